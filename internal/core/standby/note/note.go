@@ -44,6 +44,12 @@ type Note struct {
 	Commands []string `json:"commands,omitempty"`
 	// Details are the full messages that the note stands for.
 	Details []string `json:"details,omitempty"`
+	// Routine marks a detail that only explains how the operation works.
+	Routine bool `json:"-"`
+
+	// List.Gathered makes the details from these.
+	message string
+	names   []string
 }
 
 // Of begins a note.
@@ -95,7 +101,7 @@ func Messages(notes []Note) (messages []string) {
 	return messages
 }
 
-// Cover adds a note for each message that none stands for yet, so that no message is dropped.
+// Cover adds a note for each message that none stands for yet. Stored operations and older nodes have such messages.
 func Cover(notes []Note, s Severity, messages ...string) []Note {
 	covered := map[string]bool{}
 	for _, message := range Messages(notes) {

@@ -89,7 +89,8 @@ func advice(name string, ret *meta.Return) []note.Note {
 
 // outcomeFirst ranks the lines of phaseAdvice and restoreAdvice.
 func outcomeFirst(lines []string) []note.Note {
-	return note.Cover(note.Outcome.Of("phase").For(lines[:min(1, len(lines))]...), note.Warning, lines...)
+	first := min(1, len(lines))
+	return append(note.Outcome.Of("phase").For(lines[:first]...), note.Warning.Of("").For(lines[first:]...)...)
 }
 
 func clientAdvice(ret *meta.Return) []note.Note {

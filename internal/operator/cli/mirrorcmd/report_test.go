@@ -58,8 +58,8 @@ func topicName(i int) string { return fmt.Sprintf("production.payments.events-%0
 // planAfterCrash has a tail, a group and a client for each topic.
 func planAfterCrash(topics int, blocked bool) status.ReturnPlan {
 	p := status.ReturnPlan{Plan: "abc", Difference: &outcome.Difference{}}
-	var notes, blockers findings.List
-	notes.As(findings.Verification).Add("Verification is off.")
+	var notes, blockers note.List
+	notes.Add(note.Warning.Of("verification-off").Says("Verification is off."))
 	for i := range topics {
 		t := status.ReturnTopicPlan{Topic: topicName(i), Mode: meta.ModeAppend, TailRecords: 21, Compacted: i == topics-1}
 		if i%2 == 0 {
@@ -67,20 +67,20 @@ func planAfterCrash(topics int, blocked bool) status.ReturnPlan {
 			p.Difference.Changes = append(p.Difference.Changes, outcome.Change{
 				Kind: outcome.KindNewerLeave, Topic: t.Topic, Offsets: 2,
 			})
-			notes.As(findings.Replay).About("Replay", t.Topic)
+			notes.AddFor(note.Later.Of("replay").Asks("Replay"), t.Topic)
 		}
 		p.Topics = append(p.Topics, t)
 		p.GroupEffects = append(p.GroupEffects, meta.GroupEffect{
 			Group: fmt.Sprint("group-", i), Topic: t.Topic, Skips: 21, Repeats: 1,
 		})
-		notes.As(findings.Restart).About(fmt.Sprint("Reason ", i%3), fmt.Sprint("client-", i))
-		notes.As(findings.PauseOperator).About("Pause it for", t.Topic)
+		notes.AddFor(findings.Restart.Explains("Reason %d", i%3), fmt.Sprint("client-", i))
+		notes.AddFor(note.Before.Of("pause-operator").Asks("Pause it for"), t.Topic)
 		if blocked {
 			p.Plan = ""
-			blockers.As(note.Blocker.Of("rejected")).Add("Kafka rejects " + t.Topic + ".")
+			blockers.Add(note.Blocker.Of("rejected").Says("Kafka rejects %s.", t.Topic))
 		}
 	}
-	p.Message, p.Blockers, p.Findings = notes.Lines(), blockers.Lines(), append(notes.Notes(), blockers.Notes()...)
+	p.Message, p.Blockers, p.Findings = notes.Messages(), blockers.Messages(), append(notes, blockers...).Gathered()
 	p.Findings = briefing.ReturnPlan(p)
 	return p
 }

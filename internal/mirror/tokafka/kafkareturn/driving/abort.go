@@ -7,10 +7,10 @@ import (
 	"slices"
 
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/mirror/role/aclfence"
 	"tidemark/internal/mirror/tokafka/kafkaaccess"
-	"tidemark/internal/mirror/tokafka/kafkareturn/findings"
 	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
 )
@@ -52,7 +52,7 @@ func (d *driver) abort(ctx context.Context, restored bool) (err error) {
 	if err != nil {
 		return err
 	}
-	var kept findings.List
+	var kept note.List
 	var placed map[string][]meta.PlacedOffset
 	if !restored {
 		placed, err = d.putBackOffsets(ctx, &kept)
@@ -75,7 +75,7 @@ func (d *driver) abort(ctx context.Context, restored bool) (err error) {
 	}
 	return d.update(ctx, func(r *meta.Return) {
 		writeback.Advance(r, writeback.PhaseDone)
-		r.Notes = slices.Concat(r.Notes, notes, kept.Lines())
+		r.Notes = slices.Concat(r.Notes, notes, kept.Messages())
 		recordResults(r, closed)
 		for i, t := range r.Topics {
 			r.Topics[i].Placed = slices.Concat(t.Placed, placed[t.Name])

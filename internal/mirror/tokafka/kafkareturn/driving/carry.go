@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"tidemark/internal/core/acl"
+	"tidemark/internal/core/standby/note"
 	"tidemark/internal/mirror/tokafka/kafkaaccess"
-	"tidemark/internal/mirror/tokafka/kafkareturn/findings"
 )
 
 // completeACLs adds the rest of the carried ACLs if an interrupted attempt has added some. Those
@@ -24,15 +24,15 @@ func (d *driver) completeACLs(ctx context.Context) error {
 
 // revokedACLs returns a note about the carried ACLs that have been deleted here since the plan was made.
 func (d *driver) revokedACLs() []string {
-	var notes findings.List
+	var notes note.List
 	here := d.env.Node.Image().ACLs()
 	for _, b := range d.ret.ACLs {
 		if !here.Has(b) {
-			notes.About("These ACLs were deleted here during the return, but are IN FORCE at Kafka. Delete them there",
-				b.String())
+			notes.AddFor(note.Plain("These ACLs were deleted here during the return, but are IN FORCE at Kafka. "+
+				"Delete them there"), b.String())
 		}
 	}
-	return notes.Lines()
+	return notes.Messages()
 }
 
 // liftQuotas takes back the quotas of a failed cutover, which could keep the copy from catching up.

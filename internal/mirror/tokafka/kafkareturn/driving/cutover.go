@@ -69,7 +69,7 @@ func (d *driver) cutOver(ctx context.Context) error {
 			findings.Record(r, findings.MoveClients.About(groups.Names...))
 		}
 		if len(groups.Expiring) > 0 {
-			findings.Record(r, d.expiryKind(groups.Expiring), findings.NoteOffsetExpiry+": "+phrase.Names(groups.Expiring)+".")
+			findings.Record(r, d.expiryKind(groups.Expiring), findings.OffsetExpiry.Naming(groups.Expiring...)...)
 		}
 		if len(d.aborted) > 0 {
 			findings.Record(r, findings.Aborted, "Transactions that were open at the fence were aborted: "+

@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/types"
-	"tidemark/internal/mirror/tokafka/kafkareturn/findings"
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
 	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
 	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
@@ -31,7 +31,7 @@ func (d *driver) translatePlaced(ctx context.Context) (needed []meta.RestoredOff
 
 // correctedOffsets returns new values, sorted, for those offsets of aborted returns that do not fit the copy.
 // It leaves out the offsets that somebody has changed since the plan was made.
-func (d *driver) correctedOffsets(ctx context.Context, notes *findings.List) ([]meta.RestoredOffset, error) {
+func (d *driver) correctedOffsets(ctx context.Context, notes *note.List) ([]meta.RestoredOffset, error) {
 	needed, _, err := d.translatePlaced(ctx)
 	if err != nil || len(needed) == 0 {
 		return nil, err
@@ -49,8 +49,8 @@ func (d *driver) correctedOffsets(ctx context.Context, notes *findings.List) ([]
 		now, has := present.Offsets[o.Group].Offsets[planrecord.PartitionOf(o)]
 		old := d.ret.OldOffsets[i].Offset
 		if o.Offset < old && old < now.Offset {
-			notes.About("These groups may have SKIPPED records at Kafka, if they consumed there before the return "+
-				"could lower their offsets. Check them", o.Group)
+			notes.AddFor(note.Plain("These groups may have SKIPPED records at Kafka, "+
+				"if they consumed there before the return could lower their offsets. Check them"), o.Group)
 		}
 		return !has || now.Offset != old || now.Offset == o.Offset
 	}), nil
@@ -58,7 +58,7 @@ func (d *driver) correctedOffsets(ctx context.Context, notes *findings.List) ([]
 
 // putBackOffsets is the part of an abort that makes Kafka's group offsets fit the records that stay there.
 // It returns the placedOffsets.
-func (d *driver) putBackOffsets(ctx context.Context, notes *findings.List) (map[string][]meta.PlacedOffset, error) {
+func (d *driver) putBackOffsets(ctx context.Context, notes *note.List) (map[string][]meta.PlacedOffset, error) {
 	err := d.undoCutover(ctx, notes)
 	if err != nil || !d.ret.Prepared || localstate.FeatureLevel(d.env) < meta.LevelLongRunning {
 		return nil, err
@@ -76,7 +76,7 @@ func (d *driver) putBackOffsets(ctx context.Context, notes *findings.List) (map[
 	if err != nil {
 		return nil, err
 	}
-	notes.Add(skipped...)
+	notes.Add(note.Notice.Of("").For(skipped...)...)
 	return d.placedOffsets(ctx)
 }
 

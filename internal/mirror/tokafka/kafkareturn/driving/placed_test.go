@@ -5,8 +5,8 @@ import (
 	"testing"
 
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/types"
-	"tidemark/internal/mirror/tokafka/kafkareturn/findings"
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
 	"tidemark/internal/protocol/source"
 	"tidemark/internal/testkit/mirrortest"
@@ -49,7 +49,7 @@ func TestAnAbortCorrectsTheOffsetsOfEarlierAborts(t *testing.T) {
 		}}
 		check(t, commitOffsets(t.Context(), d.kafka, at(c.now)))
 		for attempt := range 2 {
-			var notes findings.List
+			var notes note.List
 			placed, err := d.putBackOffsets(t.Context(), &notes)
 			check(t, err)
 			groups, err := kafkastate.ReadGroups(t.Context(), d.kafka, []string{"t"}, kafkastate.AllGroups)
@@ -60,8 +60,8 @@ func TestAnAbortCorrectsTheOffsetsOfEarlierAborts(t *testing.T) {
 			if !slices.Equal(placed["t"], []meta.PlacedOffset{{Group: "g", Kafka: needed, Local: planned}}) {
 				t.Errorf("%s: attempt %d stores %v", name, attempt, placed)
 			}
-			if (len(notes.Lines()) > 0) != c.warns {
-				t.Errorf("%s: attempt %d has the notes %q", name, attempt, notes.Lines())
+			if (len(notes.Messages()) > 0) != c.warns {
+				t.Errorf("%s: attempt %d has the notes %q", name, attempt, notes.Messages())
 			}
 		}
 	}

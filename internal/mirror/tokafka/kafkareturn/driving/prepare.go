@@ -10,13 +10,13 @@ import (
 
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/mirror/follow/topicconfig"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/role/aclfence"
 	"tidemark/internal/mirror/tokafka/kafkaaccess"
 	"tidemark/internal/mirror/tokafka/kafkaadmin"
-	"tidemark/internal/mirror/tokafka/kafkareturn/findings"
 	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
 	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
@@ -44,7 +44,7 @@ func (d *driver) prepare(ctx context.Context) error {
 		values[t.Name] = writeback.Values(writeback.Applied(t), writeback.During)
 	}
 	view, err = d.awaitPrepared(ctx)
-	var moved findings.List
+	var moved note.List
 	var notes []string
 	if err == nil {
 		moved, err = d.checkCreated(ctx, view)
@@ -70,7 +70,7 @@ func (d *driver) prepare(ctx context.Context) error {
 	host.Sleep(ctx, applyPause)
 	return d.update(ctx, func(r *meta.Return) {
 		writeback.Advance(r, writeback.PhaseDone)
-		r.Prepared, r.Notes = true, slices.Concat(r.Notes, notes, moved.Lines())
+		r.Prepared, r.Notes = true, slices.Concat(r.Notes, notes, moved.Messages())
 		for i, t := range r.Topics {
 			r.Topics[i].KafkaID = view.Topics[t.Name].ID
 		}
@@ -142,7 +142,7 @@ func (d *driver) createTopic(ctx context.Context, view kafkastate.View, t meta.R
 }
 
 // checkCreated makes sure that the created topics have the planned replicas. It returns a note about those on other brokers.
-func (d *driver) checkCreated(ctx context.Context, view kafkastate.View) (notes findings.List, err error) {
+func (d *driver) checkCreated(ctx context.Context, view kafkastate.View) (notes note.List, err error) {
 	access, err := d.kafka.TopicAccess(ctx, tasks.TopicsOf(d.parts))
 	if err != nil {
 		return notes, err
@@ -153,7 +153,8 @@ func (d *driver) checkCreated(ctx context.Context, view kafkastate.View) (notes 
 		}
 		for n, brokers := range t.Placement {
 			if !slices.Equal(access[t.Name].Placement[int32(n)], brokers) {
-				notes.About("These topics are not on their earlier brokers. Reassign them if that matters", t.Name)
+				notes.AddFor(note.Plain("These topics are not on their earlier brokers. "+
+					"Reassign them if that matters"), t.Name)
 				break
 			}
 		}
@@ -213,10 +214,9 @@ func (d *driver) clearStale(
 		}
 	}
 	refused, err := kafkaadmin.ClearStale(ctx, d.kafka, view.Brokers, keys)
-	var notes findings.List
-	notes.About("Kafka's next restart may give these topics settings of the deleted ones, "+
-		"because it refused the change that prevents that. Check their settings then", refused...)
-	return notes.Lines(), err
+	notes := note.Plain("Kafka's next restart may give these topics settings of the deleted ones, " +
+		"because it refused the change that prevents that. Check their settings then").Naming(refused...)
+	return notes, err
 }
 
 // sourceFence is the part of a switchover's ACL fence that covers the returned topics, or nil.

@@ -7,10 +7,10 @@ import (
 
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/tokafka/kafkaadmin"
-	"tidemark/internal/mirror/tokafka/kafkareturn/findings"
 	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
 	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
@@ -28,11 +28,11 @@ func (d *driver) keepOldOffsets(ctx context.Context) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	var notes findings.List
+	var notes note.List
 	corrected, err := d.correctedOffsets(ctx, &notes)
 	deleted = append(deleted, corrected...)
 	if err != nil || len(deleted) == 0 {
-		return notes.Lines(), err
+		return notes.Messages(), err
 	}
 	slices.SortFunc(deleted, planrecord.CompareOffsets)
 	groups, err := d.leaders.FindGroups(ctx, d.rec, d.kafka, tasks.TopicsOf(d.parts))
@@ -44,7 +44,7 @@ func (d *driver) keepOldOffsets(ctx context.Context) ([]string, error) {
 		_, moves := slices.BinarySearchFunc(moving, o, planrecord.CompareOffsets)
 		return moves
 	}))
-	return append(notes.Lines(), skipped...), err
+	return append(notes.Messages(), skipped...), err
 }
 
 func (d *driver) oldOffsetsOf(topics []meta.ReturnTopic) []meta.RestoredOffset {
@@ -55,7 +55,7 @@ func (d *driver) oldOffsetsOf(topics []meta.ReturnTopic) []meta.RestoredOffset {
 }
 
 // undoCutover resets the offsets that an unfinished cutover has committed at Kafka.
-func (d *driver) undoCutover(ctx context.Context, notes *findings.List) error {
+func (d *driver) undoCutover(ctx context.Context, notes *note.List) error {
 	if len(d.ret.Committing) == 0 {
 		return nil
 	}
@@ -78,8 +78,8 @@ func (d *driver) undoCutover(ctx context.Context, notes *findings.List) error {
 		return err
 	}
 	committed, uncertain := cutoverOffsets(present.On(tasks.TopicsOf(d.parts)), moved, old, present.Share)
-	notes.About("These share groups keep their start offsets at Kafka, "+
-		"because consumers there may have set them. Check them", uncertain...)
+	notes.AddFor(note.Plain("These share groups keep their start offsets at Kafka, "+
+		"because consumers there may have set them. Check them"), uncertain...)
 	return d.undoOffsets(ctx, committed, old, notes)
 }
 
@@ -105,7 +105,7 @@ func cutoverOffsets(atKafka, moved, old []meta.RestoredOffset, shares []string) 
 }
 
 // undoOffsets gives groups their earlier positions back where they still have the committed ones, which are sorted.
-func (d *driver) undoOffsets(ctx context.Context, committed, old []meta.RestoredOffset, notes *findings.List) error {
+func (d *driver) undoOffsets(ctx context.Context, committed, old []meta.RestoredOffset, notes *note.List) error {
 	if len(committed) == 0 {
 		return nil
 	}
@@ -132,18 +132,18 @@ func (d *driver) undoOffsets(ctx context.Context, committed, old []meta.Restored
 	for group, partitions := range added {
 		someStay, err := present.DeletePositions(ctx, d.kafka, group, partitions)
 		if someStay {
-			notes.About("These share groups keep start offsets at Kafka where they had none, "+
-				"because Kafka deletes those only for whole topics", group)
+			notes.AddFor(note.Plain("These share groups keep start offsets at Kafka where they had none, "+
+				"because Kafka deletes those only for whole topics"), group)
 		}
 		if kafkaadmin.IsRefusal(err) || err != nil && present.Active[group] {
-			notes.About("These groups keep offsets at Kafka where they had none, "+
-				"because they have members or the user lacks Delete on them", group)
+			notes.AddFor(note.Plain("These groups keep offsets at Kafka where they had none, "+
+				"because they have members or the user lacks Delete on them"), group)
 		} else if err != nil {
 			return err
 		}
 	}
 	skipped, err := commitWherePossible(ctx, d.kafka, earlier)
-	notes.Add(skipped...)
+	notes.Add(note.Notice.Of("").For(skipped...)...)
 	return err
 }
 
@@ -165,10 +165,9 @@ func commitWherePossible(ctx context.Context, kafka source.Writer, offsets []met
 	}
 	skipped := append(present.Running(offsets), denied...)
 	offsets = slices.DeleteFunc(slices.Clone(offsets), func(o meta.RestoredOffset) bool { return slices.Contains(skipped, o.Group) })
-	var notes findings.List
-	notes.About("These groups did not get their earlier offsets at Kafka back, "+
-		"because they have members or the user lacks Read on them", skipped...)
-	return notes.Lines(), commitOffsets(ctx, kafka, offsets)
+	notes := note.Plain("These groups did not get their earlier offsets at Kafka back, " +
+		"because they have members or the user lacks Read on them").Naming(skipped...)
+	return notes, commitOffsets(ctx, kafka, offsets)
 }
 
 // putBackRebuilt gives an aborted rebuild's topics their existence and their groups back. Their
@@ -178,15 +177,15 @@ func (d *driver) putBackRebuilt(ctx context.Context, restored bool) ([]string, e
 	if err != nil {
 		return nil, err
 	}
-	var notes findings.List
+	var notes note.List
 	var created []meta.ReturnTopic
 	for _, t := range d.ret.Topics {
 		at := view.Topics[t.Name]
 		if t.Mode == meta.ModeRebuild && at == nil && !d.ret.Prepared {
 			err := d.createTopic(ctx, view, t, writeback.Before)
 			if kafkaadmin.IsRefusal(err) && source.CodeOf(err) != errcode.SaslAuthenticationFailed {
-				notes.Add(fmt.Sprintf("Topic %s is MISSING at Kafka, which refuses to create it: %v. Once it allows that, "+
-					"run the return again.", t.Name, err))
+				notes.Add(note.Plain("Topic %s is MISSING at Kafka, which refuses to create it: %v. "+
+					"Once it allows that, run the return again.", t.Name, err))
 				continue
 			}
 			if err != nil {
@@ -199,12 +198,12 @@ func (d *driver) putBackRebuilt(ctx context.Context, restored bool) ([]string, e
 		}
 	}
 	if len(created) == 0 || restored {
-		return notes.Lines(), nil
+		return notes.Messages(), nil
 	}
 	rebuilt := d.replacing(created)
-	notes.About("Kafka's earlier topics cannot be put back, because the rebuild has deleted them. "+
-		"They may be INCOMPLETE there, and their tails are in the vault. "+
-		"To complete them, run the return again", planrecord.NamesOf(rebuilt)...)
+	notes.AddFor(note.Plain("Kafka's earlier topics cannot be put back, because the rebuild has deleted them. "+
+		"They may be INCOMPLETE there, and their tails are in the vault. To complete them, run the return again"),
+		planrecord.NamesOf(rebuilt)...)
 	stale, err := d.clearUnprepared(ctx, view, created)
 	if err != nil {
 		return nil, err
@@ -214,7 +213,7 @@ func (d *driver) putBackRebuilt(ctx context.Context, restored bool) ([]string, e
 		return nil, err
 	}
 	skipped, err := d.commitMissing(ctx, offsets)
-	return slices.Concat(notes.Lines(), stale, skipped), err
+	return slices.Concat(notes.Messages(), stale, skipped), err
 }
 
 // commitMissing commits those of the sorted offsets for which the group has none, because it may have consumed since.
@@ -244,7 +243,7 @@ func (d *driver) clearUnprepared(ctx context.Context, view kafkastate.View, crea
 }
 
 // giveGroupsBack commits the earlier offsets on topics that an abort cannot complete, where Kafka has the partition.
-func (d *driver) giveGroupsBack(ctx context.Context, topics []meta.ReturnTopic, notes *findings.List) error {
+func (d *driver) giveGroupsBack(ctx context.Context, topics []meta.ReturnTopic, notes *note.List) error {
 	view, err := kafkastate.ReadView(ctx, d.kafka, planrecord.NamesOf(topics))
 	if err != nil {
 		return err
@@ -253,7 +252,7 @@ func (d *driver) giveGroupsBack(ctx context.Context, topics []meta.ReturnTopic, 
 		at := view.Topics[o.Topic]
 		return at == nil || int(o.Partition) >= len(at.Partitions)
 	}))
-	notes.Add(skipped...)
+	notes.Add(note.Notice.Of("").For(skipped...)...)
 	return err
 }
 
@@ -262,13 +261,13 @@ func (d *driver) beforeHalt(ctx context.Context, cause error) error {
 	if !d.ret.IsUndoing() || !halts.IsPermanent(cause) {
 		return cause
 	}
-	var notes findings.List
+	var notes note.List
 	switch err := d.giveGroupsBack(ctx, d.ret.Topics, &notes); {
 	case halts.IsPermanent(err):
 		return fmt.Errorf("%w. The groups have not got their offsets back: %s", cause, err.Error())
 	case err != nil:
 		return err
 	}
-	d.shown.remarks.add(notes.Lines()...)
+	d.shown.remarks.add(notes.Messages()...)
 	return cause
 }

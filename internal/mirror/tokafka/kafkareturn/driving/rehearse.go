@@ -55,9 +55,7 @@ func (d *driver) rehearse(ctx context.Context, topics []meta.ReturnTopic) ([]str
 		return nil, halts.Errorf(meta.HaltRehearsal, "nothing was deleted, because Kafka rejected the rehearsal: %w. "+
 			"If it would accept the real topics and records, add --accept %s", err, outcome.Unrehearsed)
 	}
-	var notes findings.List
-	notes.About(findings.NoteUnrehearsed, outlook.Denied...)
-	return notes.Lines(), err
+	return findings.Unrehearsed.Naming(outlook.Denied...), err
 }
 
 // removeRehearsal deletes what an interrupted rehearsal has left.

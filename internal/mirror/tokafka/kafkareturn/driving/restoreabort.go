@@ -8,12 +8,12 @@ import (
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/phrase"
+	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/role/aclfence"
 	"tidemark/internal/mirror/tokafka/kafkaaccess"
 	"tidemark/internal/mirror/tokafka/kafkaadmin"
-	"tidemark/internal/mirror/tokafka/kafkareturn/findings"
 	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
 	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
@@ -51,7 +51,7 @@ func recordOld(r *meta.Return, spans map[string]meta.SavedTopic, groups kafkasta
 
 // abortRestore ends a restore, or begins to put the earlier topics back.
 func (d *driver) abortRestore(ctx context.Context, restored bool) (err error) {
-	var notes findings.List
+	var notes note.List
 	var earlier meta.Return
 	if !d.ret.Force {
 		d.kafka, err = d.env.DialWriter(d.ret.Bootstrap, d.ret.ClientConfig, d.ret.ClusterID)
@@ -67,7 +67,7 @@ func (d *driver) abortRestore(ctx context.Context, restored bool) (err error) {
 			return err
 		}
 		if len(earlier.Topics) > 0 {
-			return d.update(ctx, func(r *meta.Return) { beginUndo(r, earlier, notes.Lines()) })
+			return d.update(ctx, func(r *meta.Return) { beginUndo(r, earlier, notes.Messages()) })
 		}
 		if err := aclfence.Remove(ctx, d.kafka, d.ret.ToSource.Fence); err != nil {
 			return err
@@ -78,7 +78,7 @@ func (d *driver) abortRestore(ctx context.Context, restored bool) (err error) {
 	}
 	return d.update(ctx, func(r *meta.Return) {
 		writeback.Advance(r, writeback.PhaseDone)
-		r.Notes = append(r.Notes, notes.Lines()...)
+		r.Notes = append(r.Notes, notes.Messages()...)
 		if !r.Force {
 			r.ToSource.Fence, r.Checked, r.Earlier = nil, true, earlier.Earlier
 		}
@@ -98,15 +98,15 @@ func mayHaveLostRecords(ret *meta.Return, incomplete []meta.ReturnTopic, fromBac
 
 // keepOrDiscardStaged keeps the staged topics if the abort leaves replaced topics incomplete without
 // having saved their records. Apart from the history, the staged topics may be the only copy.
-func (d *driver) keepOrDiscardStaged(ctx context.Context, unsaved bool, notes *findings.List) error {
+func (d *driver) keepOrDiscardStaged(ctx context.Context, unsaved bool, notes *note.List) error {
 	to := d.ret.ToSource
 	if !unsaved || !to.Replace || !d.hasStaged() {
 		return d.discardStaged(ctx)
 	}
-	note := fmt.Sprintf("The staged topics stay here, because the source may have lost their records. Once it has them, run `tidemark mirror restore %s --prefix %s --discard`.",
+	message := fmt.Sprintf("The staged topics stay here, because the source may have lost their records. Once it has them, run `tidemark mirror restore %s --prefix %s --discard`.",
 		source.ShellWord(d.rec.Name), to.Staging)
-	if !slices.Contains(d.ret.Notes, note) {
-		notes.Add(note)
+	if !slices.Contains(d.ret.Notes, message) {
+		notes.Add(note.Plain("%s", message))
 	}
 	return nil
 }
@@ -124,7 +124,7 @@ func beginUndo(r *meta.Return, earlier meta.Return, notes []string) {
 
 // takeBack undoes what needs no copy, and returns the plan for the topics that do. That plan's
 // Earlier lists the topics that stay incomplete.
-func (d *driver) takeBack(ctx context.Context, restored bool, notes *findings.List) (earlier meta.Return, err error) {
+func (d *driver) takeBack(ctx context.Context, restored bool, notes *note.List) (earlier meta.Return, err error) {
 	to := d.ret.ToSource
 	undoes := d.ret.Undo == meta.UndoPossible && !restored
 	if len(d.ret.Topics) == 0 {
@@ -140,7 +140,7 @@ func (d *driver) takeBack(ctx context.Context, restored bool, notes *findings.Li
 	}
 	if err := d.closeCopy(ctx, restored, notes); err != nil || !to.Changed {
 		if undoes {
-			notes.Add(noteUnchanged)
+			notes.Add(note.Plain("%s", noteUnchanged))
 		}
 		return earlier, err
 	}
@@ -165,19 +165,20 @@ func (d *driver) takeBack(ctx context.Context, restored bool, notes *findings.Li
 		earlier.Earlier = left
 	}
 	if len(to.Offsets) > 0 && !to.OffsetsSet {
-		notes.Add("The groups' offsets were not set, so auto.offset.reset would apply to the restored topics.")
+		notes.Add(note.Plain("The groups' offsets were not set, " +
+			"so auto.offset.reset would apply to the restored topics."))
 	}
 	return earlier, d.leave(ctx, view, left, notes)
 }
 
 // closeCopy ends the rehearsal, the copy's transactions and the temporary settings that are not the new topics' own.
-func (d *driver) closeCopy(ctx context.Context, restored bool, notes *findings.List) error {
+func (d *driver) closeCopy(ctx context.Context, restored bool, notes *note.List) error {
 	if err := d.removeRehearsal(ctx); err != nil || !d.ret.ToSource.Changed {
 		return err
 	}
 	if d.ret.Prepared && !restored {
 		if _, err := d.run(ctx, tasks.Close, d.parts); halts.IsPermanent(err) {
-			notes.Add(fmt.Sprintf("Padding or an open transaction may remain at the source: %v.", err))
+			notes.Add(note.Plain("Padding or an open transaction may remain at the source: %v.", err))
 		} else if err != nil {
 			return err
 		}
@@ -195,7 +196,7 @@ func (d *driver) closeCopy(ctx context.Context, restored bool, notes *findings.L
 // sortOut deletes the topics that did not exist before, plans the return of the deleted ones, and
 // lists those for which neither is possible.
 func (d *driver) sortOut(
-	ctx context.Context, view kafkastate.View, notes *findings.List,
+	ctx context.Context, view kafkastate.View, notes *note.List,
 ) (earlier meta.Return, left []meta.ReturnTopic, err error) {
 	var added, deleted []meta.ReturnTopic
 	for _, t := range d.ret.Topics {
@@ -207,14 +208,14 @@ func (d *driver) sortOut(
 		}
 	}
 	if len(added)+len(deleted) == 0 {
-		notes.Add("The topics at the source are as they were before the restore.")
+		notes.Add(note.Plain("The topics at the source are as they were before the restore."))
 	}
 	inUse, err := d.removeAdded(ctx, view, added)
 	if err != nil {
 		return earlier, nil, err
 	}
-	notes.About("These topics stay at the source and may be INCOMPLETE, because other clients use them or Kafka refuses "+
-		"their deletion. Restore them again, or delete them", planrecord.NamesOf(inUse)...)
+	notes.AddFor(note.Plain("These topics stay at the source and may be INCOMPLETE, because other clients use them or "+
+		"Kafka refuses their deletion. Restore them again, or delete them"), planrecord.NamesOf(inUse)...)
 	earlier, lost, err := d.planUndo(ctx, deleted, notes)
 	return earlier, append(inUse, lost...), err
 }
@@ -277,14 +278,14 @@ func (d *driver) removeUnused(
 
 // planUndo plans the copy of the standby's old topics, and returns those that it does not have in full.
 func (d *driver) planUndo(
-	ctx context.Context, deleted []meta.ReturnTopic, notes *findings.List,
+	ctx context.Context, deleted []meta.ReturnTopic, notes *note.List,
 ) (earlier meta.Return, lost []meta.ReturnTopic, err error) {
 	earlier.Direct = d.ret.Direct
 	for _, t := range deleted {
 		undo, transactional, err := d.planOldTopic(ctx, t)
 		if halts.IsPermanent(err) {
 			lost = append(lost, t)
-			notes.About(fmt.Sprintf(noteIncomplete, err), t.Name)
+			notes.AddFor(note.Plain(noteIncomplete, err), t.Name)
 			if err := d.saveStaged(ctx, t, notes, func(n int) types.Offset { return t.Partitions[n].Goal }); err != nil {
 				return earlier, nil, err
 			}
@@ -294,8 +295,8 @@ func (d *driver) planUndo(
 			return earlier, nil, err
 		}
 		if !slices.EqualFunc(undo.Partitions, t.Past.Old.Span.Starts, func(p meta.ReturnPartition, start types.Offset) bool { return p.Trim == start }) {
-			notes.About("The standby does not have the oldest records of these topics, "+
-				"so they do not come back at the source", t.Name)
+			notes.AddFor(note.Plain("The standby does not have the oldest records of these topics, "+
+				"so they do not come back at the source"), t.Name)
 			if err := d.saveStaged(ctx, t, notes, func(n int) types.Offset { return undo.Partitions[min(n, len(undo.Partitions)-1)].Trim }); err != nil {
 				return earlier, nil, err
 			}
@@ -311,12 +312,12 @@ func (d *driver) planUndo(
 // saveStaged puts the beginning of a staged topic's partitions in the vault. The save before the
 // deletion has left those records out, and the staged topic is about to be discarded.
 func (d *driver) saveStaged(
-	ctx context.Context, t meta.ReturnTopic, notes *findings.List, end func(partition int) types.Offset,
+	ctx context.Context, t meta.ReturnTopic, notes *note.List, end func(partition int) types.Offset,
 ) error {
 	image := d.env.Node.Image()
 	if _, staged := image.Topic(t.ID); !staged { // an earlier attempt may have saved it first
-		notes.About("The staged copy of these topics has been deleted. What `tidemark vault list` does not show of them is "+
-			"only in the history", t.Name)
+		notes.AddFor(note.Plain("The staged copy of these topics has been deleted. "+
+			"What `tidemark vault list` does not show of them is only in the history"), t.Name)
 		return nil
 	}
 	var parts []tasks.Part
@@ -334,7 +335,7 @@ func (d *driver) saveStaged(
 	if _, err := d.inspect(ctx, tasks.SaveCopy, parts); err != nil {
 		return err
 	}
-	notes.About("The records that the source no longer has are in the vault for these topics", t.Name)
+	notes.AddFor(note.Plain("The records that the source no longer has are in the vault for these topics"), t.Name)
 	return nil
 }
 
@@ -373,7 +374,7 @@ func (d *driver) planOldTopic(ctx context.Context, t meta.ReturnTopic) (undo met
 }
 
 // leave gives the restore's topics that stay at the source the settings of a restored topic.
-func (d *driver) leave(ctx context.Context, view kafkastate.View, topics []meta.ReturnTopic, notes *findings.List) error {
+func (d *driver) leave(ctx context.Context, view kafkastate.View, topics []meta.ReturnTopic, notes *note.List) error {
 	spans, err := view.Spans(ctx, d.kafka, planrecord.NamesOf(topics))
 	if err != nil {
 		return err
@@ -387,26 +388,26 @@ func (d *driver) leave(ctx context.Context, view kafkastate.View, topics []meta.
 	if err != nil {
 		return err
 	}
-	notes.Add(stale...)
+	notes.Add(note.Notice.Of("").For(stale...)...)
 	return d.applyFinal(ctx, view, values)
 }
 
 // undoChanges reverses a restore of offsets or ACLs, or the finishing of topics.
-func (d *driver) undoChanges(ctx context.Context, notes *findings.List) error {
+func (d *driver) undoChanges(ctx context.Context, notes *note.List) error {
 	to := d.ret.ToSource
 	err := errors.Join(d.undoOffsets(ctx, to.Offsets, d.ret.OldOffsets, notes),
 		kafkaaccess.ChangeACLs(ctx, d.kafka, to.RemoveACLs, to.AddACLs), d.finish(ctx, writeback.Before))
 	if halts.IsPermanent(err) {
-		notes.Add(fmt.Sprintf("Some of the planned changes may remain at the source: %s. To complete them, "+
-			"run the restore again.", phrase.Brief(err.Error())))
+		notes.Add(note.Plain("Some of the planned changes may remain at the source: %s. "+
+			"To complete them, run the restore again.", phrase.Brief(err.Error())))
 		return nil
 	}
 	if len(to.Finish) > 0 {
-		notes.Add("The topics have their earlier settings. If retention was on for a moment, " +
-			"the records that it deleted stay deleted.")
+		notes.Add(note.Plain("The topics have their earlier settings. " +
+			"If retention was on for a moment, the records that it deleted stay deleted."))
 	}
-	if notes.Count() == 0 {
-		notes.Add("The source is as it was before the restore.")
+	if len(*notes) == 0 {
+		notes.Add(note.Plain("The source is as it was before the restore."))
 	}
 	return err
 }

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
@@ -71,7 +72,7 @@ func (d *driver) stage(ctx context.Context) error {
 		return err
 	}
 	var parts []tasks.Part
-	var moved findings.List
+	var moved note.List
 	byName := map[string]status.RestoredTopic{}
 	for _, s := range staged.Topics {
 		byName[s.Of] = s
@@ -92,8 +93,8 @@ func (d *driver) stage(ctx context.Context) error {
 				return halts.Outdatedf("the history has offsets %d to %d for %s, and the plan %d to %d; start any node "+
 					"that is down and repeat the command, or abort and preview again", p.Trim, p.Goal, tp, start, end)
 			} else if p.Trim < start || p.Goal > end {
-				moved.About("Another replica's history has more offsets of the chosen time than the preview showed, for",
-					tp.String())
+				moved.AddFor(note.Plain("Another replica's history has more offsets of the chosen time than the "+
+					"preview showed, for"), tp.String())
 			}
 			parts = append(parts, tasks.Part{TopicPartition: tp, ID: t.ID, Final: keyCheck(t.Settings)})
 		}
@@ -113,12 +114,12 @@ func (d *driver) stage(ctx context.Context) error {
 	}
 	return d.update(ctx, func(r *meta.Return) {
 		writeback.Advance(r, writeback.PhaseDone)
-		r.Topics, r.Notes = topics, slices.Concat(r.Notes, moved.Lines())
+		r.Topics, r.Notes = topics, slices.Concat(r.Notes, moved.Messages())
 		first := min(1, len(staged.HoleWarnings)) // the others are its consequences
 		findings.Record(r, findings.Holes, staged.HoleWarnings[:first]...)
 		r.Notes = slices.Concat(r.Notes, staged.HoleWarnings[first:])
 		findings.Record(r, findings.Routine, unproven...) // the preview has warned of it
-		if moved.Count() > 0 {                            // the preview's offsets would be behind the output
+		if len(moved) > 0 {                               // the preview's offsets would be behind the output
 			planrecord.FollowStaged(r, staged.Groups)
 		}
 		if !backlog.Transactional {

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/note"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/tokafka/kafkareturn/findings"
 	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
@@ -20,7 +21,7 @@ func (d *driver) noteEntries(r *meta.Return, saved tasks.Report) (added bool) {
 	for _, result := range saved.Results {
 		byTopic[result.Topic] = append(byTopic[result.Topic], result.Entries...)
 	}
-	var notes findings.List
+	var notes note.List
 	for _, t := range r.Topics {
 		entries := slices.Compact(planrecord.Sorted(slices.Concat(t.Past.Entries, byTopic[t.Name])))
 		switch {
@@ -28,11 +29,11 @@ func (d *driver) noteEntries(r *meta.Return, saved tasks.Report) (added bool) {
 		case listsEntries(r):
 			t.Past.Entries, added = entries, true
 		default:
-			notes.About("Some records of "+t.Name+" are only in the vault. "+d.adviceByEntry(t)+
-				" They are in these entries", entries...)
+			notes.AddFor(note.Plain("Some records of %s are only in the vault. %s They are in these entries", t.Name,
+				d.adviceByEntry(t)), entries...)
 		}
 	}
-	for _, line := range findings.FirstLines(notes.Lines(), "`tidemark vault list` shows the entries of %d more topics.") {
+	for _, line := range findings.FirstLines(notes.Messages(), "`tidemark vault list` shows the entries of %d more topics.") {
 		if !slices.Contains(r.Notes, line) {
 			r.Notes, added = append(r.Notes, line), true
 		}

@@ -10,6 +10,7 @@ import (
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/phrase"
+	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/standby/outcome"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
@@ -59,12 +60,11 @@ func (d *driver) saveReplaced(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	image, notes := d.env.Node.Image(), findings.List{}
-	notes.About(findings.NoteLaterGroups, later...)
+	image, notes := d.env.Node.Image(), findings.LaterGroups.Naming(later...)
 	return d.update(ctx, func(r *meta.Return) {
 		// A new id gives the copy new producers, and makes the leaders forget the previous attempt.
 		r.Fillers, r.Records = "", 0
-		r.ID, r.Prepared, r.Notes = d.env.IDs.Fresh(), false, append(r.Notes, notes.Lines()...)
+		r.ID, r.Prepared, r.Notes = d.env.IDs.Fresh(), false, append(r.Notes, notes...)
 		writeback.Advance(r, writeback.PhaseDone)
 		recordOld(r, spans, groups)
 		d.noteEntries(r, saved)
@@ -177,30 +177,30 @@ func (d *driver) mirrorRestored(ctx context.Context) error {
 	if err := d.discardStaged(ctx); err != nil {
 		return err
 	}
-	var unmirrored findings.List
+	var unmirrored note.List
 	filter, err := mirrorconfig.NewFilter(d.rec)
 	if err != nil {
 		return err
 	}
 	_ = halts.Await(ctx, func() error { // what stays missing is reported
 		image := d.env.Node.Image()
-		unmirrored = findings.List{}
+		unmirrored = nil
 		for _, t := range d.ret.Topics {
 			if local, here := image.TopicByName(t.Name); filter.Topic(t.Name) &&
 				(!here || localstate.IsReadOnlyCopy(image, d.rec.Name, t.Name) &&
 					!localstate.IsSameTopic(image, local.ID, t.KafkaID)) {
-				unmirrored.About("The standby is not mirroring these topics yet; see `tidemark mirror check "+d.rec.Name+
-					"`", t.Name)
+				unmirrored.AddFor(note.Plain("The standby is not mirroring these topics yet; "+
+					"see `tidemark mirror check %s`", d.rec.Name), t.Name)
 			}
 		}
-		if e, ok := image.Mirror(d.rec.Name); ok && e.Record.Want == meta.WantRunning && unmirrored.Count() > 0 {
+		if e, ok := image.Mirror(d.rec.Name); ok && e.Record.Want == meta.WantRunning && len(unmirrored) > 0 {
 			return errors.New("not mirrored yet")
 		}
 		return nil
 	})
 	return d.update(ctx, func(r *meta.Return) {
 		writeback.Advance(r, writeback.PhaseDone)
-		r.Notes = append(r.Notes, unmirrored.Lines()...)
+		r.Notes = append(r.Notes, unmirrored.Messages()...)
 		if r.IsUndoing() {
 			r.Notes = append(r.Notes, notePutBack+": "+phrase.Names(tasks.TopicsOf(d.parts))+".")
 		}

@@ -85,7 +85,7 @@ func TestACutoverCarriesThePresentGroupConfigs(t *testing.T) {
 			}
 		}
 		if steps == 2 &&
-			(!maps.Equal(kafka, want) || !slices.Equal(rec.Return.Notes, []string{findings.NoteSettingsStay + ": idle."})) {
+			(!maps.Equal(kafka, want) || !slices.Equal(rec.Return.Notes, []string{findings.SettingsStay.Text + ": idle."})) {
 			t.Errorf("Kafka has %v, and the notes are %q", kafka, rec.Return.Notes)
 		}
 		if err := errors.Join(err, kafkaaccess.RevertGroupSettings(t.Context(), kafka, rec.Return.GroupSettings)); err != nil || !maps.Equal(kafka, original) {

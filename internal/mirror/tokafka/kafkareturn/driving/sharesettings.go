@@ -27,14 +27,15 @@ func refreshGroupSettings(
 	if err != nil {
 		return nil, err
 	}
-	var notes findings.List
-	for _, name := range slices.Sorted(maps.Keys(rejected)) {
+	names := slices.Sorted(maps.Keys(rejected))
+	for _, name := range names {
 		if planrecord.Has(groups.Shares, name) {
 			return nil, halts.Errorf(meta.HaltRefused, "%s", findings.RejectedSettings(rejected[name]))
 		}
-		notes.About(findings.NoteSettingsStay, name)
 	}
-	lines := slices.DeleteFunc(notes.Lines(), func(line string) bool { return slices.Contains(rec.Return.Notes, line) })
+	lines := slices.DeleteFunc(findings.SettingsStay.Naming(names...), func(line string) bool {
+		return slices.Contains(rec.Return.Notes, line)
+	})
 	if slices.Equal(changes, earlier) && len(lines) == 0 {
 		return nil, kafkaaccess.SetGroupSettings(ctx, kafka, changes, false)
 	}

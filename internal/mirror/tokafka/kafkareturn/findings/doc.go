@@ -1,2 +1,2 @@
-// Package findings collects the notes and blockers of a return or a restore.
+// Package findings has the findings that planning and driving share, and stores those of a result.
 package findings

@@ -7,21 +7,6 @@ import (
 	"tidemark/internal/core/standby/note"
 )
 
-// The short forms of findings that only previews have.
-var (
-	Verification = note.Warning.Of("verification-off").
-			Says("Transaction verification is off on ALL Kafka brokers meanwhile.").Asks("--keep-broker-settings avoids that.")
-	Coordinated = note.Warning.Of("coordinated").
-			Says("Transactions go through Kafka's coordinators, where an election can halt the copy. The details say why.")
-	DoubledOutput = note.Loss.Of("doubled-output").
-			Says("Exactly-once output may be doubled, because Kafka keeps transactions in the tails of")
-	PauseOperator = note.Before.Of("pause-operator").Asks("If Strimzi or another topic operator manages these topics, pause it")
-	StopConsumers = note.Before.Of("stop-consumers").Asks("Stop these consumers, because the cutover waits for them")
-	StopGroups    = note.Before.Of("stop-groups").
-			Asks("Once the copy has caught up, the cutover waits until you stop the consumers of")
-	Replay = note.Later.Of("replay").Asks("Run the replay that the result prints, to bring back the vault's records of")
-)
-
 // The findings that an operation stores for its result. Their codes must not change.
 var (
 	Restart        = note.After.Of("restart").Asks("After the cutover, restart these clients at Kafka")

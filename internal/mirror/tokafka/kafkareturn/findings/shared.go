@@ -6,12 +6,22 @@ import (
 	"slices"
 
 	"tidemark/internal/core/phrase"
+	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/standby/outcome"
 )
 
-// NoteUnrehearsed precedes the topics whose rehearsal is skipped.
-const NoteUnrehearsed = "The replacement of these topics is not rehearsed, because the user lacks the rights. " +
-	"It is unproven that Kafka's policies let them be created again"
+// The findings that a preview and a driver both make. Each is followed by names.
+var (
+	Unrehearsed = note.Warning.Of("not-rehearsed").Says("The replacement of these topics is not rehearsed, " +
+		"because the user lacks the rights. It is unproven that Kafka's policies let them be created again")
+	OffsetExpiry = note.Detail.Of("offset-expiry").Says("Kafka counts offsets.retention.minutes (7 days by " +
+		"default) from when a group last had members there, and the return does not reset that. " +
+		"The offsets can expire right after the cutover, so start these groups at once")
+	SettingsStay = note.Warning.Of("share-settings").Says("Kafka rejects or denies the share.* configs of these " +
+		"groups, which have no start offsets on the returned topics. Set them there before they read")
+	LaterGroups = note.Warning.Of("later-groups").Says("These groups start at the first restored record of the " +
+		"partitions for which the history has no offset of theirs")
+)
 
 // RejectedRehearsal explains a rejected rehearsal.
 func RejectedRehearsal(rejected map[string]error) string {
@@ -24,19 +34,18 @@ func RejectedRehearsal(rejected map[string]error) string {
 		phrase.Names(topics), phrase.Brief(rejected[topics[0]].Error()), name)
 }
 
-// NoteSettingsStay precedes the share groups whose configs are not carried.
-const NoteSettingsStay = "Kafka rejects or denies the share.* configs of these groups, " +
-	"which have no start offsets on the returned topics. Set them there before they read"
-
 // RejectedSettings explains that Kafka has rejected a share group's configs.
 func RejectedSettings(cause error) string {
 	return fmt.Sprintf("Kafka rejects the settings of a share group: %v. Change them here with kafka-configs.sh, or Kafka's limits", cause)
 }
 
-const NoteOffsetExpiry = "Kafka counts offsets.retention.minutes (7 days by default) from when a group last had members " +
-	"there, and the return does not reset that. " +
-	"The offsets can expire right after the cutover, so start these groups at once"
+// LinesShown bounds a list of sentences that has one for each topic or group.
+const LinesShown = 20
 
-// NoteLaterGroups precedes the groups that a restore moves to the log start.
-const NoteLaterGroups = "These groups start at the first restored record of the partitions for which the history has no " +
-	"offset of theirs"
+// FirstLines shortens a list of sentences. more is the format that counts the rest.
+func FirstLines(lines []string, more string) []string {
+	if len(lines) <= LinesShown {
+		return lines
+	}
+	return append(lines[:LinesShown:LinesShown], fmt.Sprintf(more, len(lines)-LinesShown))
+}

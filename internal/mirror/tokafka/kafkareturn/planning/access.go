@@ -12,7 +12,6 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/standby/writeback"
-	"tidemark/internal/mirror/tokafka/kafkareturn/findings"
 	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
 	"tidemark/internal/protocol/source"
@@ -26,7 +25,7 @@ func (p *planner) lacks(operation acl.Operation, on string) string {
 func (p *planner) require(topic string, operation acl.Operation) bool {
 	allowed := p.access[topic].Allows(int8(operation))
 	if !allowed {
-		p.blockers.As(p.denied(operation)).About(p.lacks(operation, "topics"), topic)
+		p.notes.AddFor(p.denied(operation, "topics"), topic)
 		p.needed.add(onTopic(topic), operation)
 	}
 	return allowed
@@ -53,15 +52,15 @@ func (p *planner) checkAccess(ctx context.Context) (readable bool, err error) {
 			continue
 		}
 		if !p.cluster.Allows(int8(acl.Alter)) {
-			p.blockers.As(p.denied(acl.Alter)).Add(p.lacks(acl.Alter, "the cluster, to remove the switchover's ACL fence."))
+			p.notes.Add(p.denied(acl.Alter, "the cluster, to remove the switchover's ACL fence."))
 			p.needed.add(onCluster, acl.Alter)
 		}
 		if p.access[name].Allows(int8(acl.Write)) {
-			p.notes.As(note.Detail.Of("fence")).Add("The switchover's ACL fence keeps other writers out during the copy, " +
-				"and is removed at the end.")
+			p.notes.Add(detail("fence",
+				"The switchover's ACL fence keeps other writers out during the copy, and is removed at the end."))
 		} else {
 			p.ret.LiftFence = true
-			p.notes.As(note.Warning.Of("fence-lifted")).Add(noteLiftFence)
+			p.notes.Add(noteLiftFence)
 		}
 	}
 	return readable, nil
@@ -74,8 +73,8 @@ func (p *planner) planTransactions(ctx context.Context) (err error) {
 	}
 	slowGaps := p.backlog.Gaps > 0 && !p.ret.Markers
 	if slowGaps {
-		p.notes.As(note.Warning.Of("slow-gaps")).Add(p.lacks(acl.ClusterAction,
-			"the cluster, so compacted offsets are very slow to copy where filler records cannot be used."))
+		p.notes.Add(warning("slow-gaps", "%s", p.lacks(acl.ClusterAction,
+			"the cluster, so compacted offsets are very slow to copy where filler records cannot be used.")))
 		p.helpful.add(onCluster, acl.ClusterAction)
 	}
 	_, inUse := p.image.TopicByName(transactions.StateTopic)
@@ -95,7 +94,9 @@ func (p *planner) planTransactions(ctx context.Context) (err error) {
 	}
 	obstacle, err := p.planDirect(ctx)
 	if p.ret.Direct = obstacle == ""; !p.ret.Direct {
-		p.notes.As(findings.Coordinated).Add(noteCoordinated + obstacle + ".")
+		p.notes.Add(noteCoordinated.Explains("Transactions are replayed through Kafka's coordinators. "+
+			"A Kafka leader election, or an interruption longer than transaction.max.timeout.ms, "+
+			"can then add a marker that halts the return and calls for a rebuild. The reason is that %s.", obstacle))
 	}
 	return err
 }
@@ -138,7 +139,7 @@ func (p *planner) planDirect(ctx context.Context) (obstacle string, err error) {
 	now, err := p.kafka.ConfigsAt(ctx, p.view.Controller, off)
 	before := now[source.AllBrokers][writeback.Verification]
 	p.ret.Settings = []meta.ReturnSetting{writeback.NewSetting(writeback.Verification, before, new("false"), before)}
-	p.notes.As(findings.Verification).Add(noteDirect)
+	p.notes.Add(noteVerification)
 	return "", err
 }
 
@@ -158,27 +159,27 @@ func (p *planner) verification(ctx context.Context) (verifies, pinned bool, err 
 func (p *planner) checkMirror(ctx context.Context) error {
 	for e := range p.image.Mirrors() {
 		if other := e.Record.Return; other.Active() && (other.ClusterID == p.ret.ClusterID || slices.ContainsFunc(p.topics, p.image.IsReturning)) {
-			p.blockers.As(note.Blocker.Of("other-return")).About("Wait for the return of another mirror", e.ID)
+			p.notes.AddFor(blocker("other-return", "Wait for the return of another mirror"), e.ID)
 		}
 		if other := e.Record.SourceRestore; other.Active() && (other.ClusterID == p.ret.ClusterID || e.ID == p.rec.Name) {
-			p.blockers.As(note.Blocker.Of("other-restore")).Add(fmt.Sprintf("A restore at the source is in progress. "+
+			p.notes.Add(blocker("other-restore", "A restore at the source is in progress. "+
 				"Let it finish, or run `tidemark mirror restore %s --to-source --abort`.", e.ID))
 		}
 	}
 	if p.rec.Want == meta.WantPaused {
-		p.blockers.As(note.Blocker.Of("paused")).Add("The mirror is paused. Resume it first.")
+		p.notes.Add(blocker("paused", "The mirror is paused. Resume it first."))
 	}
 	if p.rec.SourceClusterID != p.ret.ClusterID {
-		p.notes.As(note.Outcome.Of("new-source")).Add(fmt.Sprintf("Kafka cluster %s becomes the mirror's source. "+
+		p.notes.Add(note.Outcome.Of("new-source").Says("Kafka cluster %s becomes the mirror's source. "+
 			"Its ACLs then replace the mirrored ones here.", p.ret.ClusterID))
 		if p.rec.SourceFence != nil {
-			p.notes.As(note.Warning.Of("old-fence")).
-				Add("The old cluster keeps its ACL fence, and `mirror unfence` cannot remove it after this return.")
+			p.notes.Add(warning("old-fence",
+				"The old cluster keeps its ACL fence, and `mirror unfence` cannot remove it after this return."))
 		}
 		for _, tp := range p.env.UnpromotedOf(p.rec.Name, nil) {
 			if !p.early {
-				p.blockers.As(note.Blocker.Of("still-mirrored")).
-					About("Fail over the topics that still mirror the old cluster", tp.Topic)
+				p.notes.AddFor(blocker("still-mirrored",
+					"Fail over the topics that still mirror the old cluster"), tp.Topic)
 			}
 		}
 	}
@@ -189,14 +190,14 @@ func (p *planner) checkMirror(ctx context.Context) error {
 	defer reader.Close()
 	access, err := reader.TopicAccess(ctx, p.topics)
 	if err != nil {
-		p.blockers.As(note.Blocker.Of("mirror-login")).
-			Add(fmt.Sprintf("The mirror's own user cannot connect to Kafka (see --source-config): %v", err))
+		p.notes.Add(blocker("mirror-login",
+			"The mirror's own user cannot connect to Kafka (see --source-config): %v", err))
 	}
 	var missing grants
 	for name, a := range access {
 		if !a.Allows(int8(acl.Read)) || !a.Allows(int8(acl.DescribeConfigs)) {
-			p.blockers.As(note.Blocker.Of("mirror-denied")).
-				About("The mirror's own user needs Read and DescribeConfigs to mirror", name)
+			p.notes.AddFor(blocker("mirror-denied",
+				"The mirror's own user needs Read and DescribeConfigs to mirror"), name)
 			missing.add(onTopic(name), acl.Read, acl.DescribeConfigs)
 		}
 	}

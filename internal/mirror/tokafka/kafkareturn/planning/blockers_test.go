@@ -15,7 +15,7 @@ import (
 // expectBlocker fails unless the planner has one blocker that contains want, or none if want is empty.
 func expectBlocker(t *testing.T, name string, p *planner, want string) {
 	t.Helper()
-	if got := p.blockers.Lines(); len(got) != min(len(want), 1) || want != "" && !strings.Contains(got[0], want) {
+	if got, _ := p.messages(); len(got) != min(len(want), 1) || want != "" && !strings.Contains(got[0], want) {
 		t.Errorf("%s: blockers %q, want %q", name, got, want)
 	}
 }

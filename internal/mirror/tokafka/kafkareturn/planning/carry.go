@@ -69,11 +69,11 @@ func (p *planner) planCarriedACLs(ctx context.Context) error {
 	present, err := kafkaaccess.ACLs(ctx, p.kafka, fence)
 	switch code := source.CodeOf(err); {
 	case code == errcode.SecurityDisabled:
-		p.blockers.As(note.Blocker.Of("no-authorizer")).Add("Kafka has no authorizer, so it cannot take ACLs. " +
-			"Set authorizer.class.name there, or leave acls out of --carry.")
+		p.notes.Add(blocker("no-authorizer", "Kafka has no authorizer, so it cannot take ACLs. "+
+			"Set authorizer.class.name there, or leave acls out of --carry."))
 		return nil
 	case code == errcode.ClusterAuthorizationFailed, !p.cluster.Allows(int8(acl.Alter)):
-		p.blockers.As(p.denied(acl.Alter)).Add(p.lacks(acl.Alter, "the cluster, to add ACLs."))
+		p.notes.Add(p.denied(acl.Alter, "the cluster, to add ACLs."))
 		p.needed.add(onCluster, acl.Alter)
 		return nil
 	case err != nil:
@@ -84,8 +84,8 @@ func (p *planner) planCarriedACLs(ctx context.Context) error {
 		switch b := e.Record.Binding(); {
 		case present[b]:
 		case len(aclfence.Without([]source.ACL{aclfence.SourceACL(b)}, fence)) == 0:
-			p.notes.As(note.After.Of("fence-acls")).About("These ACLs are not carried, "+
-				"because they are removed with the switchover's fence. Add them at Kafka afterwards", b.String())
+			p.notes.AddFor(note.After.Of("fence-acls").Asks("These ACLs are not carried, "+
+				"because they are removed with the switchover's fence. Add them at Kafka afterwards"), b.String())
 		case filter.Copies(b) && p.isOwn(e.Record.Mirror):
 			p.ret.ACLs = append(p.ret.ACLs, b)
 		default:
@@ -94,7 +94,7 @@ func (p *planner) planCarriedACLs(ctx context.Context) error {
 	}
 	slices.SortFunc(p.ret.ACLs, acl.Compare)
 	if left > 0 {
-		p.notes.As(note.Warning.Of("acls-left")).Add(fmt.Sprintf("%d ACLs are not carried, "+
+		p.notes.Add(warning("acls-left", "%d ACLs are not carried, "+
 			"because they belong to another mirror or are outside this mirror's ACL filter.", left))
 	}
 	p.carried.acls = present
@@ -102,10 +102,9 @@ func (p *planner) planCarriedACLs(ctx context.Context) error {
 	_, isSet := settings[allowEveryone] // Kafka hides the value
 	p.carried.mayAllowEveryone = isSet || err != nil
 	if outcome.MayLockOutBrokers(present, p.ret.ACLs, p.carried.mayAllowEveryone) {
-		p.blockers.As(note.Blocker.Of("broker-lockout")).
-			Add("The ACLs on the cluster could lock out Kafka's own brokers, which no abort can undo: one denies everyone, " +
-				"or they are its first and " + allowEveryone +
-				" may be true. Create them at Kafka yourself, together with the brokers' grants, or add CLUSTER to mirror.acl.exclude.")
+		p.notes.Add(blocker("broker-lockout", "The ACLs on the cluster could lock out Kafka's own brokers, "+
+			"which no abort can undo: one denies everyone, or they are its first and %s may be true. Create them at "+
+			"Kafka yourself, together with the brokers' grants, or add CLUSTER to mirror.acl.exclude.", allowEveryone))
 	}
 	return p.findNeeds()
 }
@@ -175,11 +174,11 @@ func (p *planner) planCarriedQuotas(ctx context.Context) error {
 	case source.CodeNone:
 		return err
 	case errcode.ClusterAuthorizationFailed:
-		p.blockers.As(p.denied(acl.AlterConfigs)).Add(p.lacks(acl.AlterConfigs, "the cluster, to set quotas."))
+		p.notes.Add(p.denied(acl.AlterConfigs, "the cluster, to set quotas."))
 		p.needed.add(onCluster, acl.AlterConfigs)
 	default:
-		p.blockers.As(note.Blocker.Of("quotas")).
-			Add(fmt.Sprintf("Kafka rejects the quotas: %v. Change them here, or leave quotas out of --carry.", err))
+		p.notes.Add(blocker("quotas",
+			"Kafka rejects the quotas: %v. Change them here, or leave quotas out of --carry.", err))
 	}
 	return nil
 }

@@ -50,7 +50,7 @@ func TestTheFencesGrantsHideNoLockout(t *testing.T) {
 	if got := lockouts(p); !slices.Equal(p.ret.ACLs, []acl.Binding{grant}) || !strings.Contains(got, "User:ANONYMOUS") {
 		t.Errorf("the plan carries %v, and reports %q", p.ret.ACLs, got)
 	}
-	if notes := strings.Join(p.notes.Lines(), " "); !strings.Contains(notes, "ALLOW User:* ALL") {
+	if notes := strings.Join(p.notes.Messages(), " "); !strings.Contains(notes, "ALLOW User:* ALL") {
 		t.Errorf("the ACL that goes with the fence is not named in %q", notes)
 	}
 }

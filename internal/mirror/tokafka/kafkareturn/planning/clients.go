@@ -17,24 +17,18 @@ import (
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
 )
 
-var restartNotes = map[string]string{
-	localstate.RestartTransactional: "Kafka does not know these transactional producers' epochs, and fails them. " +
-		"Restart them after the cutover",
-	localstate.RestartSequenceGap: "librdkafka's idempotent producer can fail at Kafka with " +
-		"OUT_OF_ORDER_SEQUENCE_NUMBER. Restart these after the cutover",
-	localstate.RestartNewTopicID: "franz-go fails with UNKNOWN_TOPIC_ID on a topic that is created or rebuilt. " +
-		"Restart these after the cutover",
-	localstate.RestartLowerOffsets: "Kafka's offsets will be lower, so a running consumer could skip records. " +
-		"The cutover waits until you stop these",
-	localstate.RestartNotFetching: "A consumer that does not fetch cannot be prepared, and could skip records. " +
-		"The cutover waits until these fetch again or are stopped",
+var restartNotes = map[string]note.Note{
+	localstate.RestartTransactional: findings.Restart.Explains("Kafka does not know these transactional producers' " +
+		"epochs, and fails them. Restart them after the cutover"),
+	localstate.RestartSequenceGap: findings.Restart.Explains("librdkafka's idempotent producer can fail at Kafka with " +
+		"OUT_OF_ORDER_SEQUENCE_NUMBER. Restart these after the cutover"),
+	localstate.RestartNewTopicID: findings.Restart.Explains("franz-go fails with UNKNOWN_TOPIC_ID on a topic that is " +
+		"created or rebuilt. Restart these after the cutover"),
+	localstate.RestartLowerOffsets: noteStopConsumers.Explains("Kafka's offsets will be lower, " +
+		"so a running consumer could skip records. The cutover waits until you stop these"),
+	localstate.RestartNotFetching: noteStopConsumers.Explains("A consumer that does not fetch cannot be prepared, " +
+		"and could skip records. The cutover waits until these fetch again or are stopped"),
 }
-
-const (
-	noteHandover = "Running clients move with the cutover; keep them away from Kafka until then. This cluster first hides its leader epochs, and appends one transaction marker, " +
-		"which applications do not see, to each idle partition that is being read."
-	noteRereads = "A running consumer without a group keeps its offset, so it reads as many records again as the offsets are shifted in"
-)
 
 // movesClients decides whether a request takes running clients along. A hook implies that for a
 // new return of all topics.
@@ -47,34 +41,34 @@ func (svc *Service) movesClients(rec *meta.MirrorRecord, r status.ReturnRequest)
 }
 
 func (p *planner) explainMemberships(groups tasks.GroupSet) {
-	p.notes.As(note.Detail.Of("memberships")).About("The cutover ends the memberships of these groups, "+
-		"whose consumers rejoin at Kafka with their committed offsets", groups.ActiveHere...)
-	p.notes.As(note.Warning.Of("members-removed")).About("The cutover REMOVES the members that Kafka lists for these "+
-		"groups. Stop any that still run there, or they read the copied records again", groups.ActiveAtKafka...)
+	p.notes.AddFor(detail("memberships", "The cutover ends the memberships of these groups, "+
+		"whose consumers rejoin at Kafka with their committed offsets"), groups.ActiveHere...)
+	p.notes.AddFor(warning("members-removed", "The cutover REMOVES the members that Kafka lists for these groups. "+
+		"Stop any that still run there, or they read the copied records again"), groups.ActiveAtKafka...)
 }
 
 // planClients states what becomes of the connected clients.
 func (p *planner) planClients(ctx context.Context) error {
 	if p.shown.MoveClients = p.ret.MoveClients; !p.ret.MoveClients {
-		p.notes.As(findings.MoveClients.About(p.moving.ActiveHere...)).Add(noteClients)
+		p.notes.Add(noteClients.About(p.moving.ActiveHere...))
 		return nil
 	}
 	found, err := p.leaders.Dispatch(ctx, p.rec.Name, tasks.Task{Kind: tasks.Clients}, nil)
 	if err != nil {
 		return err
 	}
-	p.notes.As(note.Detail.Of("handover")).Add(noteHandover)
+	p.notes.Add(noteHandover)
 	p.checkWayToKafka(found.Clients)
 	p.explainFranzGo(clients.Merge(found.Clients), p.env.Node.Now())
 	for _, t := range p.ret.Topics {
 		if !t.Renumber && slices.ContainsFunc(t.Partitions, func(p meta.ReturnPartition) bool { return p.Map.Shift() > 0 }) {
-			p.notes.As(note.Detail.Of("rereads")).About(noteRereads, t.Name)
+			p.notes.AddFor(noteRereads, t.Name)
 		}
 	}
 	for _, c := range clients.Merge(found.Clients) {
 		if reason := localstate.RestartReason(c, p.ret, p.env.Node.Now()); reason != "" {
 			p.shown.Restarts = append(p.shown.Restarts, status.ClientRestart{ClientID: c.ClientID, Host: c.Host, Software: c.Software, Reason: reason})
-			p.notes.As(restartKind(reason)).About(restartNotes[reason], c.ClientID)
+			p.notes.AddFor(restartNotes[reason], c.ClientID)
 		}
 	}
 	p.shown.Restarts = slices.Compact(p.shown.Restarts)
@@ -93,13 +87,12 @@ func (p *planner) checkWayToKafka(connected []clients.Client) {
 	switch {
 	case p.env.Config.Route.SendsClientsOn():
 	case p.request.MoveClients || p.shown.Resumes:
-		p.notes.As(note.After.Of("move-addresses")).About("Nothing sends clients to Kafka. When it is ready, "+
-			"lead this cluster's addresses there, or restart these", ids...)
+		p.notes.AddFor(note.After.Of("move-addresses").Asks("Nothing sends clients to Kafka. "+
+			"When it is ready, lead this cluster's addresses there, or restart these"), ids...)
 	default:
-		p.blockers.As(note.Blocker.Of("no-way-to-kafka")).
-			About("The route hook cannot move clients that use this cluster's own addresses. "+
-				"Set mirror.route.addresses on every node, "+
-				"or pass --move-clients and move those addresses yourself, or stop these", ids...)
+		p.notes.AddFor(blocker("no-way-to-kafka",
+			"The route hook cannot move clients that use this cluster's own addresses. Set mirror.route.addresses on "+
+				"every node, or pass --move-clients and move those addresses yourself, or stop these"), ids...)
 	}
 }
 
@@ -147,7 +140,8 @@ func (svc *Service) PreviewResume(
 	}
 	p.showGrants()
 	p.shown.Findings = p.findings()
-	p.shown.Blockers, p.shown.Message = p.blockers.Lines(), append(p.shown.Message, p.notes.Lines()...)
+	blockers, others := p.messages()
+	p.shown.Blockers, p.shown.Message = blockers, append(p.shown.Message, others...)
 	return p.shown, nil
 }
 
@@ -176,20 +170,20 @@ func (p *planner) explainFranzGo(connected []clients.Client, now types.Millis) {
 				continue
 			}
 			if c.ProducedAt > 0 {
-				p.notes.As(findings.RestartStalled).
-					About("franz-go's producer stands still for about 40 seconds after the cutover, until it accepts "+
-						"Kafka's leader epochs. To avoid that, restart these at Kafka", c.ClientID)
+				p.notes.AddFor(findings.RestartStalled.Explains("franz-go's producer stands still for about 40 "+
+					"seconds after the cutover, until it accepts Kafka's leader epochs. "+
+					"To avoid that, restart these at Kafka"), c.ClientID)
 			}
 			for _, plan := range t.Partitions {
 				repeats += int64(max(0, plan.Map.Shift()))
 			}
 		}
 		if c.Member && repeats > 0 {
-			p.notes.As(note.Warning.Of("member-rereads").
-				Says("These franz-go members can reread up to %s unless you stop them", phrase.Count(repeats, "record"))).
-				About(fmt.Sprintf("A franz-go group member fetches at Kafka before it has rejoined, "+
-					"so its group can read up to %s "+
-					"again. To avoid that, stop these before the cutover", phrase.Count(repeats, "record")), c.ClientID)
+			records := phrase.Count(repeats, "record")
+			n := warning("member-rereads", "These franz-go members can reread up to %s unless you stop them", records).
+				Explains("A franz-go group member fetches at Kafka before it has rejoined, "+
+					"so its group can read up to %s again. To avoid that, stop these before the cutover", records)
+			p.notes.AddFor(n, c.ClientID)
 		}
 	}
 }

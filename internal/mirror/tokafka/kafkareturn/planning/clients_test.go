@@ -53,7 +53,7 @@ func TestThePreviewNamesFranzGoClientsThatStallOrReread(t *testing.T) {
 		{ClientID: "unshifted", Software: "kgo", Member: true, FetchedAt: 1, Topics: []string{"same"}},
 		{ClientID: "java", Software: "apache-kafka-java", Member: true, ProducedAt: 1},
 	}, 1)
-	notes := p.notes.Lines()
+	notes := p.notes.Messages()
 	if len(notes) != 2 || !strings.HasSuffix(notes[0], ": shop.") || !strings.HasSuffix(notes[1], ": billing.") ||
 		!strings.Contains(notes[1], "up to 40 records") {
 		t.Errorf("%q", notes)

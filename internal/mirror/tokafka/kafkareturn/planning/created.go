@@ -9,7 +9,6 @@ import (
 	"strconv"
 
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/tokafka/kafkaadmin"
@@ -100,7 +99,7 @@ func (p *planner) dropForbidden(ctx context.Context, local *meta.Topic, d *draft
 		case kafkaadmin.IsForbidden(err):
 			delete(allowed, key)
 			delete(d.configs.Wanted, key)
-			p.notes.As(note.Warning.Of("setting-lost")).About(lacksSetting(key, *all[key]), fresh.Name)
+			p.notes.AddFor(warning("setting-lost", "%s", lacksSetting(key, *all[key])), fresh.Name)
 		case err != nil:
 			return err
 		}
@@ -117,19 +116,19 @@ func (p *planner) explainLacking(local *meta.Topic, d *draft) {
 	name, original := local.Record.Name, originalOf(local)
 	if original.Replicas == 0 {
 		if p.promotions(local.ID) > 0 || p.early {
-			p.notes.As(note.Warning.Of("original-unknown")).
-				About("The source's replication factor and uncopied settings, such as min.insync.replicas and tiering, "+
-					"are recorded only from feature level 8. Check them afterwards on", name)
+			p.notes.AddFor(warning("original-unknown",
+				"The source's replication factor and uncopied settings, such as min.insync.replicas and tiering, "+
+					"are recorded only from feature level 8. Check them afterwards on"), name)
 		}
 		return
 	}
 	if replicas := cmp.Or(d.replicas, p.access[name].Replicas); replicas != original.Replicas {
-		p.notes.As(note.Warning.Of("replicas")).About(fmt.Sprintf("The replication factor was %d at the source, "+
-			"and will be %d for", original.Replicas, replicas), name)
+		p.notes.AddFor(warning("replicas", "The replication factor was %d at the source, and will be %d for",
+			original.Replicas, replicas), name)
 	}
 	for _, key := range slices.Sorted(maps.Keys(original.Configs)) {
 		if value := original.Configs[key]; !writeback.SameValue(d.configs.Final(key), value) {
-			p.notes.As(note.Warning.Of("setting-lost")).About(lacksSetting(key, value), name)
+			p.notes.AddFor(warning("setting-lost", "%s", lacksSetting(key, value)), name)
 		}
 	}
 }
@@ -164,8 +163,8 @@ func (p *planner) planPlacement(ctx context.Context, t *meta.ReturnTopic, like s
 		t.Placement = nil
 	}
 	if len(p.view.Brokers) > int(t.Replicas) && p.ret.ClusterID == p.rec.SourceClusterID {
-		p.notes.As(note.Detail.Of("placement")).About("Kafka chooses the brokers of these topics. "+
-			"Reassign them afterwards if they belong on particular ones", t.Name)
+		p.notes.AddFor(detail("placement", "Kafka chooses the brokers of these topics. "+
+			"Reassign them afterwards if they belong on particular ones"), t.Name)
 	}
 	return nil
 }

@@ -8,7 +8,6 @@ import (
 	"tidemark/internal/core/acl"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/phrase"
-	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/standby/outcome"
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
 	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
@@ -29,15 +28,15 @@ func (p *planner) difference(before kafkastate.Snapshot, commits []meta.Restored
 		blocking[c.Harm] = append(blocking[c.Harm], c)
 	}
 	for _, harm := range slices.Sorted(maps.Keys(blocking)) {
-		p.blockers.As(note.Blocker.Of(string(harm))).Add(describeHarm(harm, blocking[harm]))
+		p.notes.Add(blocker(string(harm), "%s", describeHarm(harm, blocking[harm])))
 	}
 	if deleted := planrecord.NamesOf(p.deleted(p.ret.Topics)); len(deleted) > 0 {
-		p.notes.As(note.Warning.Of("unstarted")).About(noteUnstarted, before.Groups.UnstartedOn(deleted)...)
-		p.notes.As(note.Loss.Of("hidden-groups")).About(p.lacks(acl.Describe,
-			"these groups. If they read the deleted topics, they lose their positions"), before.Groups.Denied...)
+		p.notes.AddFor(noteUnstarted, before.Groups.UnstartedOn(deleted)...)
+		p.notes.AddFor(loss("hidden-groups", "%s", p.lacks(acl.Describe,
+			"these groups. If they read the deleted topics, they lose their positions")), before.Groups.Denied...)
 		if !p.cluster.Allows(int8(acl.Describe)) {
-			p.notes.As(note.Loss.Of("hidden-groups")).Add(p.lacks(acl.Describe,
-				"the cluster. Groups that it cannot see lose their positions on the deleted topics."))
+			p.notes.Add(loss("hidden-groups", "%s", p.lacks(acl.Describe,
+				"the cluster. Groups that it cannot see lose their positions on the deleted topics.")))
 		}
 	}
 	return &d

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/standby/outcome"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
@@ -62,8 +61,8 @@ func (p *planner) measureLink(ctx context.Context, sizes []int64) (writeback.Lin
 	atOnce := min(writeback.Lanes, int(bytes/slices.Max(sizes)))
 	link.BytesPerSecond, err = pace.MeasureSpeed(ctx, p.kafka, p.view, atOnce)
 	if err != nil {
-		p.notes.As(note.Warning.Of("estimate")).
-			Add(fmt.Sprintf("The estimated time assumes a fast network, because its speed could not be measured: %v.", err))
+		p.notes.Add(warning("estimate",
+			"The estimated time assumes a fast network, because its speed could not be measured: %v.", err))
 	}
 	return link, nil
 }
@@ -91,8 +90,8 @@ func (p *planner) planDuration(ctx context.Context) error {
 			}
 		}
 		if writeback.HasFillerRecords(*t) {
-			p.notes.As(note.Detail.Of("fillers")).About("Compacted offsets get aborted records, "+
-				"and the return changes both compaction lags until Kafka's cleaner has removed them, in", t.Name)
+			p.notes.AddFor(detail("fillers", "Compacted offsets get aborted records, "+
+				"and the return changes both compaction lags until Kafka's cleaner has removed them, in"), t.Name)
 		}
 		parts = append(parts, timeBacklogs(link, *t, forecasts[t.Name])...)
 	}
@@ -154,8 +153,8 @@ func (p *planner) sampleWrites(ctx context.Context, link writeback.Link, parts [
 	host.Sleep(ctx, writeSample)
 	found, err := p.leaders.Dispatch(ctx, p.rec.Name, task, nil)
 	if err = cmp.Or(err, found.Failure()); err != nil {
-		p.notes.As(note.Warning.Of("estimate")).
-			Add(fmt.Sprintf("The estimated time leaves out new writes, because they could not be measured: %v.", err))
+		p.notes.Add(warning("estimate",
+			"The estimated time leaves out new writes, because they could not be measured: %v.", err))
 		return ctx.Err()
 	}
 	for _, r := range found.Results {
@@ -202,10 +201,10 @@ func (p *planner) setDuration(link writeback.Link, parts []timed) {
 	mayRenumber := localstate.FeatureLevel(p.env) >= meta.LevelLongRunning
 	if faster, ends := p.seconds(parts); ends && mayRenumber && (!finishes || faster < seconds/2) {
 		p.duration.renumber = slices.Compact(topics)
-		p.notes.As(note.Warning.Of("too-slow")).About(p.duration.why()+" Use --renumber for", p.duration.renumber...)
+		p.notes.AddFor(warning("too-slow", "%s Use --renumber for", p.duration.why()), p.duration.renumber...)
 	} else if !finishes {
-		p.notes.As(note.Warning.Of("too-slow")).Add("The applications write faster than this return can copy. " +
-			"Slow them down, or raise socket.receive.buffer.bytes and socket.send.buffer.bytes at Kafka.")
+		p.notes.Add(warning("too-slow", "The applications write faster than this return can copy. "+
+			"Slow them down, or raise socket.receive.buffer.bytes and socket.send.buffer.bytes at Kafka."))
 	}
 }
 

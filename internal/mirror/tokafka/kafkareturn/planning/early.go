@@ -13,8 +13,6 @@ import (
 // A move to another Kafka is a switchover followed by a return. An early preview plans that return
 // while the topics are still mirrored, so that its blockers are known before production moves.
 
-const noteEarly = "The topics are still mirrored, so this previews the return that would follow a switchover now. It has no plan id."
-
 // selectMirrored returns the mirror's topics if the request asks for an early preview.
 func (p *planner) selectMirrored() (topics []string) {
 	if len(p.request.To) == 0 || p.rec.Want != meta.WantRunning {

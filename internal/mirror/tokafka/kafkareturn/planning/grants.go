@@ -106,7 +106,7 @@ func (p *planner) anticipateGrants(ctx context.Context) error {
 func (p *planner) requireGroups(ctx context.Context, groups []string) error {
 	denied, err := p.kafka.DeniedGroups(ctx, groups)
 	for _, name := range denied {
-		p.blockers.As(p.denied(acl.Read)).About(p.lacks(acl.Read, "groups"), name)
+		p.notes.AddFor(p.denied(acl.Read, "groups"), name)
 		p.needed.add(onGroup(name), acl.Read)
 	}
 	return err
@@ -114,7 +114,7 @@ func (p *planner) requireGroups(ctx context.Context, groups []string) error {
 
 // blockOnTransactionalIDs reports that the user may not use the return's transactional ids.
 func (p *planner) blockOnTransactionalIDs() {
-	p.blockers.As(p.denied(acl.Write)).Add(p.lacks(acl.Write, "transactional ids with the prefix "+tasks.TransactionalPrefix))
+	p.notes.Add(p.denied(acl.Write, "transactional ids with the prefix "+tasks.TransactionalPrefix))
 	p.needed.add(onTransactional, acl.Write)
 }
 

@@ -55,12 +55,12 @@ func (p *planner) planGroups(ctx context.Context) error {
 		p.explainMemberships(groups)
 	} else {
 		p.waitForMembers(groups.ActiveAtKafka)
-		p.notes.As(findings.StopGroups).About("The copy starts now, but without --move-clients the cutover waits until you "+
-			"stop the consumers of", groups.ActiveHere...)
+		p.notes.AddFor(noteStopGroups.Explains("The copy starts now, "+
+			"but without --move-clients the cutover waits until you stop the consumers of"), groups.ActiveHere...)
 	}
-	p.notes.As(note.Warning.Of("groups-stay")).About("These groups are outside the mirror's filter, "+
-		"so their offsets stay here", groups.Filtered...)
-	p.notes.As(note.Detail.Of("offset-expiry")).About(findings.NoteOffsetExpiry, groups.Expiring...)
+	p.notes.AddFor(warning("groups-stay",
+		"These groups are outside the mirror's filter, so their offsets stay here"), groups.Filtered...)
+	p.notes.AddFor(findings.OffsetExpiry, groups.Expiring...)
 	if err := p.checkPendingOffsets(ctx, groups); err != nil {
 		return err
 	}
@@ -146,7 +146,7 @@ func (p *planner) planGroupEffects(ctx context.Context, groups tasks.GroupSet) e
 	slices.SortFunc(p.shown.GroupEffects, func(a, b meta.GroupEffect) int {
 		return cmp.Or(cmp.Compare(a.Group, b.Group), cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
 	})
-	p.notes.As(note.Detail.Of("group-effects")).Add(effectLines(p.shown.GroupEffects, p.shown.Topics)...)
+	p.notes.Add(note.Detail.Of("group-effects").For(effectLines(p.shown.GroupEffects, p.shown.Topics)...)...)
 	p.storeEffects()
 	output := map[string]int64{}
 	for tp, r := range tails {
@@ -159,7 +159,8 @@ func (p *planner) planGroupEffects(ctx context.Context, groups tasks.GroupSet) e
 			lines = append(lines, fmt.Sprintf("The tail of %s has %d records of committed transactions. Exactly-once applications may have written them again here; with append, both stay.", topic, output[topic]))
 		}
 	}
-	p.notes.As(findings.DoubledOutput.About(doubled...)).Add(findings.FirstLines(lines, "So do the tails of %d more topics.")...)
+	p.notes.Add(noteDoubledOutput.About(doubled...).For(findings.FirstLines(lines,
+		"So do the tails of %d more topics.")...)...)
 	return nil
 }
 
@@ -169,8 +170,8 @@ func (p *planner) storeEffects() {
 		p.ret.GroupEffects = effectsToStore(p.ret, effects, effectsStored)
 	}
 	if len(p.ret.GroupEffects) < len(effects) {
-		p.notes.As(note.Detail.Of("effects-unstored")).
-			Add("The return cannot store all of the groups' present offsets at Kafka. Keep the output of --dry-run -o json.")
+		p.notes.Add(detail("effects-unstored", "The return cannot store all of the groups' present offsets at Kafka. "+
+			"Keep the output of --dry-run -o json."))
 	}
 }
 

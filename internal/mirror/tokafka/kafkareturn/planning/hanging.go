@@ -48,8 +48,8 @@ func (p *planner) planHanging(ctx context.Context) error {
 	if source.CodeOf(err) == source.CodeTopicAuthorizationFailed {
 		p.offsetsUnsearched = true
 	} else if err != nil {
-		p.notes.As(note.Warning.Of("hanging-unsearched")).
-			Add(fmt.Sprintf("Cannot search Kafka's %s for hanging transactions: %v.", txnhistory.OffsetsTopic, err))
+		p.notes.Add(warning("hanging-unsearched", "Cannot search Kafka's %s for hanging transactions: %v.",
+			txnhistory.OffsetsTopic, err))
 	}
 	for _, t := range slices.Concat(open, inOffsets) {
 		if err := p.planOpen(ctx, t); err != nil {
@@ -79,13 +79,13 @@ func (p *planner) planOpen(ctx context.Context, t hanging.Transaction) error {
 		return nil
 	case rebuilt && (t.Verdict == hanging.Hanging || overdue):
 		shown.Action = status.HangingDeleted
-		p.notes.As(note.Loss.Of("hanging-deleted")).About("The rebuild deletes hanging transactions with their topic. "+
-			"Their records go to the vault, where a replay needs --open-transactions", t.TopicPartition.String())
+		p.notes.AddFor(loss("hanging-deleted", "The rebuild deletes hanging transactions with their topic. "+
+			"Their records go to the vault, where a replay needs --open-transactions"), t.TopicPartition.String())
 	case t.Verdict == hanging.Unproven:
 		shown.Action, shown.Command = status.HangingUnproven, hanging.AbortCommand(p.kafka.Config(), t.Identity())
-		p.notes.As(note.Warning.Of("hanging-unproven")).
-			About("Open transactions may be hanging. No coordinator lists their producers, but one may be down or hide "+
-				"them from a user without Describe on the transactional ids", t.TopicPartition.String())
+		p.notes.AddFor(warning("hanging-unproven", "Open transactions may be hanging. No coordinator lists their "+
+			"producers, but one may be down or hide them from a user without Describe on the transactional ids"),
+			t.TopicPartition.String())
 		p.proving.add(onAllTransactional, acl.Describe)
 		if ofTopic {
 			p.undecided = append(p.undecided, t.Topic)
@@ -113,20 +113,20 @@ func (p *planner) planAbort(ctx context.Context, t hanging.Transaction, shown st
 	surveys := p.surveys[t.Topic]
 	if obstacle == "" {
 		shown.Action, p.ret.Hanging = status.HangingAborted, append(p.ret.Hanging, t.Identity())
-		p.notes.As(note.Loss.Of("hanging-aborted")).About("The return first ABORTS hanging transactions, "+
-			"which no coordinator will end. Consumers never get their records, even if a coordinator reports a commit",
-			t.TopicPartition.String())
+		p.notes.AddFor(loss("hanging-aborted",
+			"The return first ABORTS hanging transactions, which no coordinator will end. "+
+				"Consumers never get their records, even if a coordinator reports a commit"), t.TopicPartition.String())
 		if int(t.Partition) < len(surveys) {
 			surveys[t.Partition].KafkaEnd++
 		}
 	} else {
 		shown.Action, shown.Command = status.HangingManual, hanging.AbortCommand(p.kafka.Config(), t.Identity())
-		list := p.blockers.As(note.Blocker.Of("hanging"))
+		severity := note.Blocker
 		if t.Topic == txnhistory.OffsetsTopic { // it blocks only if it holds offsets of a group that moves
-			list = p.notes.As(note.Warning.Of("hanging"))
+			severity = note.Warning
 		}
-		list.About("The return cannot abort hanging transactions, because "+obstacle+
-			". Fix that, or run the listed commands for", t.TopicPartition.String())
+		p.notes.AddFor(severity.Of("hanging").Says("The return cannot abort hanging transactions, because %s. "+
+			"Fix that, or run the listed commands for", obstacle), t.TopicPartition.String())
 	}
 	p.shown.Hanging = append(p.shown.Hanging, shown)
 	return nil
@@ -143,8 +143,8 @@ func (p *planner) checkPendingOffsets(ctx context.Context, groups tasks.GroupSet
 		}
 	}
 	if p.offsetsUnsearched && (len(pending) > 0 || len(p.shown.Hanging) > 0) {
-		p.notes.As(note.Warning.Of("hanging-unsearched")).Add(p.lacks(acl.Read,
-			txnhistory.OffsetsTopic+", so hanging transactions there cannot be named or aborted."))
+		p.notes.Add(warning("hanging-unsearched", "%s", p.lacks(acl.Read,
+			txnhistory.OffsetsTopic+", so hanging transactions there cannot be named or aborted.")))
 		p.proving.add(onTopic(txnhistory.OffsetsTopic), acl.Read)
 	}
 	if len(pending) == 0 {

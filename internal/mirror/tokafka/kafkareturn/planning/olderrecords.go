@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 
-	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/standby/outcome"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
@@ -46,7 +45,7 @@ func (p *planner) addOlderAtKafka(ctx context.Context, facts outcome.Facts) erro
 			log.Expired, log.Irreplaceable = max(log.Expired, keptThen[tp]), int64(max(0, keptThen[tp]-from))
 			facts.Logs[tp] = log
 			if log.Irreplaceable == 0 || keptThen[tp] < end {
-				p.notes.As(note.Warning.Of("older-at-kafka")).About(noteOlderAtKafka, t.Name)
+				p.notes.AddFor(noteOlderAtKafka, t.Name)
 			}
 		}
 	}
@@ -108,8 +107,8 @@ func (p *restorePlanner) addOlderAtStandby(ctx context.Context, facts outcome.Fa
 	found, err := p.leaders.Dispatch(ctx, p.rec.Name, measuring, nil)
 	for _, r := range found.Results {
 		if r.Survey == nil {
-			p.notes.As(note.Warning.Of("older-unknown")).
-				About("Cannot tell whether the standby has older records than the restore. Any go to the vault, for", r.Topic)
+			p.notes.AddFor(warning("older-unknown", "Cannot tell whether the standby has older records than the "+
+				"restore. Any go to the vault, for"), r.Topic)
 			continue
 		}
 		t, log := p.ret.Topic(r.Topic), facts.Logs[r.TopicPartition]

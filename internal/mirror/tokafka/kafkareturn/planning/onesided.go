@@ -11,7 +11,6 @@ import (
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/phrase"
-	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/standby/outcome"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/role/aclfence"
@@ -19,8 +18,6 @@ import (
 	"tidemark/internal/mirror/tokafka/kafkaaccess"
 	"tidemark/internal/protocol/source"
 )
-
-const noteUncompared = "Passwords are neither compared nor copied to Kafka."
 
 // planOneSided lists the ACLs, quotas, users and topics that only one cluster has.
 func (p *planner) planOneSided(ctx context.Context) error {
@@ -38,11 +35,11 @@ func (p *planner) planOneSided(ctx context.Context) error {
 			err = c.compare(ctx, p.kafka)
 		}
 		if err != nil {
-			p.notes.As(uncompared.About(c.what)).Add(fmt.Sprintf("Kafka's %s could not be compared with those here: %s.",
-				c.what, phrase.Brief(err.Error())))
+			p.notes.Add(warning("uncompared", "These could not be compared with Kafka's").About(c.what).
+				Explains("Kafka's %s could not be compared with those here: %s.", c.what, phrase.Brief(err.Error())))
 		}
 	}
-	p.notes.As(note.Detail.Of("passwords")).Add(noteUncompared)
+	p.notes.Add(noteUncompared)
 	return ctx.Err()
 }
 
@@ -87,7 +84,7 @@ func (p *planner) compareACLs(ctx context.Context, kafka source.Writer) error {
 	}
 	p.differ("acl", here, atKafka, "will not apply at Kafka", "will apply on both clusters")
 	if !p.carries(meta.CarryACLs) && slices.ContainsFunc(p.shown.Differences, func(d status.Difference) bool { return d.Kind == "acl" && d.OnlyAt == "here" }) {
-		p.notes.As(note.Detail.Of("carry")).Add("--carry acls gives Kafka the ACLs that only this cluster has.")
+		p.notes.Add(detail("carry", "--carry acls gives Kafka the ACLs that only this cluster has."))
 	}
 	return nil
 }
@@ -104,7 +101,7 @@ func (p *planner) compareQuotas(ctx context.Context, kafka source.Writer) error 
 	}
 	for _, q := range outcome.PlanQuotas(atKafka, here) {
 		p.shown.Differences = append(p.shown.Differences, status.Difference{Kind: "quota", Name: fmt.Sprintf("%s: %s", q.QuotaKey, q.After), OnlyAt: "here", Effect: "will not apply at Kafka"})
-		p.notes.As(note.Detail.Of("carry")).Add("--carry quotas gives Kafka the quotas that only this cluster has.")
+		p.notes.Add(detail("carry", "--carry quotas gives Kafka the quotas that only this cluster has."))
 	}
 	return nil
 }

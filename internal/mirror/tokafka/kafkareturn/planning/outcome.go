@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/standby/outcome"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
@@ -104,8 +103,8 @@ func (p *planner) planOldOffsets(
 	if len(corrected) == 0 {
 		return kept, nil
 	}
-	p.notes.As(note.Warning.Of("offsets-corrected")).About("After the copy, the return corrects offsets at Kafka that "+
-		"do not fit it. Until then, do not start these groups", planrecord.GroupsOf(corrected)...)
+	p.notes.AddFor(warning("offsets-corrected", "After the copy, the return corrects offsets at Kafka that do not fit "+
+		"it. Until then, do not start these groups"), planrecord.GroupsOf(corrected)...)
 	return kept, p.requireGroups(ctx, planrecord.GroupsOf(corrected))
 }
 

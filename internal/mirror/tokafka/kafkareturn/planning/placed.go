@@ -4,7 +4,6 @@ import (
 	"fmt"
 
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
 	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
@@ -109,8 +108,8 @@ func (p *planner) warnOfLostOffsets(present kafkastate.Groups) {
 		_, has := present.Offsets[o.Group].Offsets[tp]
 		wasDeleted := planrecord.Has(p.topics, o.Topic) && p.rec.Return.Topic(o.Topic).Mode == meta.ModeRebuild
 		if wasDeleted && !has && !planrecord.Has(p.moving.Names, o.Group) {
-			p.notes.As(note.Warning.Of("offsets-lost")).About("These groups have no offsets at Kafka after an aborted "+
-				"rebuild. Set them before you start the groups. Their positions in the logs here were",
+			p.notes.AddFor(warning("offsets-lost", "These groups have no offsets at Kafka after an aborted rebuild. "+
+				"Set them before you start the groups. Their positions in the logs here were"),
 				fmt.Sprintf("%s at %s (%d)", o.Group, tp, o.Offset))
 		}
 	}

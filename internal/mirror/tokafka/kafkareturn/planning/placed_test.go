@@ -136,7 +136,7 @@ func TestThePreviewNamesTheOffsetsThatAbortsHaveAffected(t *testing.T) {
 		}
 		_, err := p.planOldOffsets(t.Context(), before, nil, nil)
 		check(t, err)
-		if got := strings.Join(p.notes.Lines(), " "); !strings.Contains(got, c.want) || (got == "") != (c.want == "") {
+		if got := strings.Join(p.notes.Messages(), " "); !strings.Contains(got, c.want) || (got == "") != (c.want == "") {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
 		}
 	}

@@ -16,7 +16,6 @@ import (
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/peer"
 	"tidemark/internal/mirror/status"
-	"tidemark/internal/mirror/tokafka/kafkareturn/findings"
 	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
 	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
@@ -63,11 +62,10 @@ type planner struct {
 
 	ret             *meta.Return
 	shown           status.ReturnPlan
-	notes, blockers findings.List
-	inherited       []note.Note // from the preview of a restore's staging
-	required        []string    // commands that remove blockers, apart from those for needed
-	needed, helpful grants      // of the return's user
-	proving         grants      // optional, for what the preview calls unproven
+	notes           note.List
+	required        []string // commands that remove blockers, apart from those for needed
+	needed, helpful grants   // of the return's user
+	proving         grants   // optional, for what the preview calls unproven
 }
 
 // newPlanner selects the topics and connects to Kafka. The caller closes p.kafka.
@@ -160,7 +158,7 @@ func (p *planner) selectTopics() error {
 		return fmt.Errorf("mirror %s has no topic that is writable here: %w; this command applies after a failover", p.rec.Name, status.ErrState)
 	}
 	if len(r.Topics) == 0 {
-		p.notes.As(note.Warning.Of("topics-stay")).About(noteSkippedTopics, skipped...)
+		p.notes.AddFor(noteSkippedTopics, skipped...)
 	}
 	return nil
 }
@@ -239,10 +237,11 @@ func (svc *Service) plan(ctx context.Context, rec *meta.MirrorRecord, r status.R
 	p.checkSize()
 	p.showGrants()
 	if p.early {
-		p.notes.As(note.Outcome.Of("early")).Add(noteEarly)
+		p.notes.Add(noteEarly)
 	}
-	p.shown.Routine = p.notes.MoveLast(isRoutine)
-	p.shown.Settings, p.shown.Blockers, p.shown.Message = p.ret.Settings, p.blockers.Lines(), p.notes.Lines()
+	p.shown.Routine = p.notes.MoveRoutineLast()
+	p.shown.Settings = p.ret.Settings
+	p.shown.Blockers, p.shown.Message = p.messages()
 	p.shown.Findings = p.findings()
 	p.recordSteps()
 	if len(p.shown.Blockers) == 0 && !p.early {
@@ -258,8 +257,8 @@ func (p *planner) checkSize() {
 		return
 	}
 	if encoded, _ := json.Marshal(p.ret); len(encoded) > planBytesMax {
-		p.blockers.As(note.Blocker.Of("plan-size")).Add("The plan is too large to store. Run `tidemark cluster upgrade`, " +
-			"or return fewer topics at a time with --topic.")
+		p.notes.Add(blocker("plan-size", "The plan is too large to store. "+
+			"Run `tidemark cluster upgrade`, or return fewer topics at a time with --topic."))
 	}
 }
 

@@ -2,23 +2,17 @@ package planning
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"strconv"
 	"strings"
 
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/standby/outcome"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/tokafka/kafkaadmin"
 	"tidemark/internal/protocol/source"
 )
-
-const noteOperator = "If Strimzi or another topic operator manages these topics, pause it until the %s, " +
-	"and give it their final settings. " +
-	"It would revert the settings that protect the records of"
 
 // validateSettings has Kafka check a topic's settings, and replaces the unlimited values that its policy forbids.
 // leastMs is the shortest retention.ms that the copy can do with, or negative if nothing may expire.
@@ -77,8 +71,8 @@ func (p *planner) fitToPolicy(t *meta.ReturnTopic, leastMs types.Millis, validat
 		}
 		if value := *values[s.Key]; value != s.During {
 			writeback.Substitute(t, s.Key, value)
-			p.notes.As(note.Detail.Of("substitute")).
-				About(fmt.Sprintf("Kafka forbids %s=%s, so the temporary value is %s for", s.Key, s.During, value), t.Name)
+			p.notes.AddFor(detail("substitute", "Kafka forbids %s=%s, so the temporary value is %s for", s.Key,
+				s.During, value), t.Name)
 		}
 	}
 	return nil
@@ -108,8 +102,8 @@ func (p *planner) keepIrreversible(ctx context.Context, t *meta.ReturnTopic, lea
 	}
 	if i >= 0 && !t.Recreates() && leastMs > 0 && forbids(leastMs-1) && forbids(leastMs+1) {
 		t.Settings = slices.Delete(t.Settings, i, i+1)
-		p.notes.As(note.Warning.Of("retention-stays")).About("Kafka's policy would not allow their retention.ms again, "+
-			"so it stays in force during the copy of", t.Name)
+		p.notes.AddFor(warning("retention-stays",
+			"Kafka's policy would not allow their retention.ms again, so it stays in force during the copy of"), t.Name)
 	}
 }
 
@@ -129,7 +123,7 @@ func (p *planner) dropForbiddenSegmentSettings(ctx context.Context, t *meta.Retu
 	for _, s := range t.Settings {
 		optional := strings.HasPrefix(s.Key, "segment.") && s.After != "" && !writeback.Changes(s)
 		if optional && kafkaadmin.IsForbidden(validate(map[string]*string{s.Key: &s.After})) && validate(nil) == nil {
-			p.notes.As(note.Warning.Of("setting-lost")).About(lacksSetting(s.Key, s.After), t.Name)
+			p.notes.AddFor(warning("setting-lost", "%s", lacksSetting(s.Key, s.After)), t.Name)
 			continue
 		}
 		kept = append(kept, s)

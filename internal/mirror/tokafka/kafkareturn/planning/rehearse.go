@@ -4,7 +4,6 @@ import (
 	"context"
 	"slices"
 
-	"tidemark/internal/core/standby/note"
 	"tidemark/internal/mirror/tokafka/kafkaadmin"
 	"tidemark/internal/mirror/tokafka/kafkareturn/findings"
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
@@ -23,10 +22,10 @@ func (p *planner) planRehearsal(ctx context.Context) (grants []string, err error
 	if len(deleted) == 0 {
 		return nil, nil
 	}
-	p.blockers.As(note.Blocker.Of("offline-replicas")).
-		About("Start Kafka's brokers first, because replicas of these partitions are offline and their topics cannot be "+
-			"replaced safely", kafkastate.OfflineReplicas(planrecord.NamesOf(deleted), p.access)...)
-	if p.blockers.Count() > 0 { // the settings may be incomplete
+	p.notes.AddFor(blocker("offline-replicas", "Start Kafka's brokers first, "+
+		"because replicas of these partitions are offline and their topics cannot be replaced safely"),
+		kafkastate.OfflineReplicas(planrecord.NamesOf(deleted), p.access)...)
+	if p.isBlocked() { // the settings may be incomplete
 		return nil, nil
 	}
 	if err := p.rehearsal().CheckDeletion(ctx, p.view.Controller); err != nil {
@@ -37,9 +36,9 @@ func (p *planner) planRehearsal(ctx context.Context) (grants []string, err error
 		return nil, p.blockIfRejected(err)
 	}
 	if len(outlook.Rejected) > 0 {
-		p.blockers.As(note.Blocker.Of("rehearsal")).Add(findings.RejectedRehearsal(outlook.Rejected))
+		p.notes.Add(blocker("rehearsal", "%s", findings.RejectedRehearsal(outlook.Rejected)))
 	}
-	p.notes.As(note.Warning.Of("not-rehearsed")).About(findings.NoteUnrehearsed, outlook.Denied...)
+	p.notes.AddFor(findings.Unrehearsed, outlook.Denied...)
 	for topics := range slices.Chunk(outlook.Denied, source.NamesPerGrant) {
 		prefixes := make([]string, len(topics))
 		for i, name := range topics {

@@ -59,11 +59,11 @@ func (p *planner) chooseNumbering(t *meta.ReturnTopic, surveys []writeback.Surve
 	case !begun:
 		return
 	case slices.ContainsFunc(surveys, func(s writeback.Survey) bool { return s.Spoiled }):
-		p.blockers.As(note.Blocker.Of("renumber-spoiled")).
-			About("The records that an aborted return has renumbered no longer fit those here. Choose --rebuild for", t.Name)
+		p.notes.AddFor(blocker("renumber-spoiled",
+			"The records that an aborted return has renumbered no longer fit those here. Choose --rebuild for"), t.Name)
 	case !t.Renumber:
-		p.blockers.As(note.Blocker.Of("renumber-begun")).About("An aborted return has renumbered records at Kafka. "+
-			"Continue with --renumber, or choose --rebuild, for", t.Name)
+		p.notes.AddFor(blocker("renumber-begun", "An aborted return has renumbered records at Kafka. "+
+			"Continue with --renumber, or choose --rebuild, for"), t.Name)
 	}
 	t.Series = earlier.Series
 	if t.Mode == meta.ModeAppend && earlier.Mode != meta.ModeAppend && !planrecord.Covers(p.request.Append, t.Name) {
@@ -81,12 +81,11 @@ func (p *restorePlanner) selectRenumbered() error {
 	for i, t := range p.ret.Topics {
 		p.ret.Topics[i].Renumber = planrecord.Covers(p.query.Renumber, t.Name) || planrecord.Has(p.query.Renumber, t.Past.Of)
 	}
-	p.notes.As(note.Detail.Of("untranslated")).About("The preview shows the groups' offsets before their translation, in",
+	p.notes.AddFor(detail("untranslated", "The preview shows the groups' offsets before their translation, in"),
 		planrecord.Renumbered(p.ret)...)
 	if p.to.Replace {
-		p.notes.As(note.Detail.Of("slow-abort")).
-			About("After the deletion, --abort needs the time and the permissions for equal offsets to put back",
-				planrecord.Renumbered(p.ret)...)
+		p.notes.AddFor(detail("slow-abort", "After the deletion, --abort needs the time and the permissions for equal "+
+			"offsets to put back"), planrecord.Renumbered(p.ret)...)
 	}
 	return checkRenumber(p.env, p.query.Renumber)
 }
@@ -98,22 +97,18 @@ func (p *planner) adviseRenumbered(offsets []meta.RestoredOffset, ungrouped, fli
 	if len(topics) == 0 {
 		return nil
 	}
-	var advice findings.List
+	var advice note.List
 	readers, streams := planrecord.RenumberedReaders(p.ret, offsets)
-	advice.About(fmt.Sprintf("The committed records get NEW OFFSETS, and groups' offsets are translated. "+
-		"Afterwards, translate any "+
-		"stored outside Kafka with `tidemark mirror translate %s TOPIC:PARTITION:OFFSET`, "+
-		"and delete Kafka Streams state built from",
-		source.ShellWord(p.rec.Name)), topics...)
-	advice.About("DELETE the local state (state.dir) of these Kafka Streams applications on every instance, "+
-		"before they start at Kafka",
-		streams...)
-	advice.About("These consumers have no group. Stop them before the cutover, and translate any offsets that they store",
-		ungrouped...)
-	advice.About("A Flink savepoint has the old offsets. If these jobs read renumbered topics, "+
-		"give their Kafka sources a new uid, "+
-		"and start them from the committed offsets", flink...)
-	findings.Record(p.ret, findings.Renumbered, advice.Lines()...)
+	advice.AddFor(note.Plain("The committed records get NEW OFFSETS, and groups' offsets are translated. "+
+		"Afterwards, translate any stored outside Kafka with `tidemark mirror translate %s TOPIC:PARTITION:OFFSET`, "+
+		"and delete Kafka Streams state built from", source.ShellWord(p.rec.Name)), topics...)
+	advice.AddFor(note.Plain("DELETE the local state (state.dir) of these Kafka Streams applications on every "+
+		"instance, before they start at Kafka"), streams...)
+	advice.AddFor(note.Plain("These consumers have no group. "+
+		"Stop them before the cutover, and translate any offsets that they store"), ungrouped...)
+	advice.AddFor(note.Plain("A Flink savepoint has the old offsets. If these jobs read renumbered topics, "+
+		"give their Kafka sources a new uid, and start them from the committed offsets"), flink...)
+	findings.Record(p.ret, findings.Renumbered, advice.Messages()...)
 	return readers
 }
 
@@ -133,9 +128,8 @@ func (p *planner) planRenumberedClients(ctx context.Context) error {
 	}
 	flink, _ := opentxns.TwoPhaseIDs(ctx, p.peers, p.rec.Name) // planTwoPhase reports a failure
 	readers := p.adviseRenumbered(p.moving.Translated(p.ret), ungrouped, flink)
-	p.notes.As(findings.Renumbered).Add(p.ret.Notes...)
-	p.notes.As(findings.StopGroups).About("Consumers of renumbered topics cannot move while they run. "+
-		"Stop these groups for the cutover, and RESTART them at Kafka",
-		readers...)
+	p.notes.Add(findings.Renumbered.For(p.ret.Notes...)...)
+	p.notes.AddFor(noteStopGroups.Explains("Consumers of renumbered topics cannot move while they run. "+
+		"Stop these groups for the cutover, and RESTART them at Kafka"), readers...)
 	return err
 }

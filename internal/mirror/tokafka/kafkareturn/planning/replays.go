@@ -3,7 +3,6 @@ package planning
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
 
 	"tidemark/internal/core/acl"
@@ -18,11 +17,15 @@ import (
 	"tidemark/internal/protocol/source"
 )
 
-var replayNotes = map[string]string{
-	meta.ReplayAll:    "Afterwards, `vault replay --return` writes these tails to Kafka again",
-	meta.ReplayPart:   "Afterwards, `vault replay --return` writes these tails to Kafka again, without the output of exactly-once applications",
-	meta.ReplayNone:   "These tails are output of exactly-once applications, which derive it from their input again. A replay would double records, so `vault replay --return` leaves out",
-	meta.ReplayReview: "These tails may be output of exactly-once applications, or have input or output that stays at Kafka. Review them: a replay might double records, so `vault replay --return` leaves out",
+var replayNotes = map[string]note.Note{
+	meta.ReplayAll: noteReplay.Explains("Afterwards, `vault replay --return` writes these tails to Kafka again"),
+	meta.ReplayPart: noteReplay.Explains("Afterwards, `vault replay --return` writes these tails to Kafka again, " +
+		"without the output of exactly-once applications"),
+	meta.ReplayNone: detail("rewritten", "These tails are output of exactly-once applications, "+
+		"which derive it from their input again. A replay would double records, so `vault replay --return` leaves out"),
+	meta.ReplayReview: loss("withheld",
+		"These tails may be output of exactly-once applications, or have input or output that stays at Kafka. "+
+			"Review them: a replay might double records, so `vault replay --return` leaves out"),
 }
 
 // planReplays recommends modes and replays for whole applications.
@@ -42,12 +45,12 @@ func (p *planner) planReplays(ctx context.Context, groups tasks.GroupSet) {
 		}
 		shown.Replay = a.Replay
 		if t.Mode == meta.ModeAppend && shown.TailRecords > 0 {
-			p.notes.As(note.Loss.Of("not-exactly-once")).About("These exactly-once applications may miss or repeat "+
-				"records, because a topic of theirs is appended to and not rebuilt", a.Groups...)
+			p.notes.AddFor(loss("not-exactly-once", "These exactly-once applications may miss or repeat records, "+
+				"because a topic of theirs is appended to and not rebuilt"), a.Groups...)
 		}
 		planned := &p.ret.Topics[i]
 		if p.twoPhase && isShifted(planned) {
-			p.notes.As(note.Loss.Of("savepoint-shifted")).About(noteShiftsSavepoint, t.Name)
+			p.notes.AddFor(noteShiftsSavepoint, t.Name)
 		}
 		if a.Replay != "" {
 			p.planReplay(planned, a)
@@ -86,15 +89,15 @@ func mergeReplays(a, b *meta.TailReplay) *meta.TailReplay {
 
 func (p *planner) planReplay(t *meta.ReturnTopic, a writeback.Advice) {
 	if cut := p.rec.Cut; cut == nil || cut.StartID != p.rec.StartID || !cut.Groups.Covered {
-		p.notes.As(note.Loss.Of("inconsistent-failover")).About("No consistent failover covered the offsets of these "+
-			"applications, so they may have missed or repeated records at the failover point", a.Groups...)
+		p.notes.AddFor(loss("inconsistent-failover", "No consistent failover covered the offsets of these "+
+			"applications, so they may have missed or repeated records at the failover point"), a.Groups...)
 	}
 	if !localstate.StoresAdvice(p.image) && a.Replay != meta.ReplayAll {
-		p.notes.As(note.Before.Of("upgrade")).About("Run `tidemark cluster upgrade` first. "+
-			"Otherwise `vault replay --return` can double records, unless its --only leaves out", t.Name)
+		p.notes.AddFor(note.Before.Of("upgrade").Asks("Run `tidemark cluster upgrade` first. "+
+			"Otherwise `vault replay --return` can double records, unless its --only leaves out"), t.Name)
 		return
 	}
-	p.notes.As(replayKind(a.Replay)).About(replayNotes[a.Replay], t.Name)
+	p.notes.AddFor(replayNotes[a.Replay], t.Name)
 	if localstate.StoresAdvice(p.image) {
 		older := slices.ContainsFunc(p.surveys[t.Name], func(s writeback.Survey) bool { return s.KafkaStart < min(s.Start, s.Tail) })
 		t.Replay = &meta.TailReplay{Scope: a.Replay, Rewritten: a.Rewritten, Older: older}
@@ -146,7 +149,7 @@ func (p *planner) findCommits(ctx context.Context, facts []writeback.TopicFacts,
 	since := cmp.Or(tails.FirstCommitAt, p.env.Node.Now()) - longestTransactionMs
 	commits, err := p.readCommits(ctx, known, since)
 	if err != nil && slices.ContainsFunc(facts, func(t writeback.TopicFacts) bool { return t.Transactional }) {
-		p.notes.As(note.Warning.Of("applications-unknown")).Add(fmt.Sprintf("Cannot read Kafka's %s, "+
+		p.notes.Add(warning("applications-unknown", "Cannot read Kafka's %s, "+
 			"so it is unproven which topics belong to exactly-once applications: %v.", txnhistory.OffsetsTopic, err))
 		if source.CodeOf(err) == source.CodeTopicAuthorizationFailed {
 			p.proving.add(onTopic(txnhistory.OffsetsTopic), acl.Read)

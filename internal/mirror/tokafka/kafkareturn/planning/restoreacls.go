@@ -29,7 +29,7 @@ func (p *restorePlanner) planACLs(ctx context.Context) error {
 	if p.cluster, err = p.kafka.ClusterAccess(ctx); err != nil {
 		return err
 	} else if !p.cluster.Allows(int8(acl.Alter)) {
-		p.blockers.As(p.denied(acl.Alter)).Add(p.lacks(acl.Alter, "the cluster."))
+		p.notes.Add(p.denied(acl.Alter, "the cluster."))
 		p.needed.add(onCluster, acl.Alter)
 		return nil
 	}
@@ -75,19 +75,18 @@ func (p *restorePlanner) planACLRemovals(added map[acl.Binding]bool) error {
 	}
 	slices.SortFunc(p.to.RemoveACLs, acl.Compare)
 	if uncopied > 0 {
-		p.notes.As(note.Detail.Of("acls-uncopied")).
-			Add(fmt.Sprintf("%d ACLs that the mirror does not copy stay as they are.", uncopied))
+		p.notes.Add(detail("acls-uncopied", "%d ACLs that the mirror does not copy stay as they are.", uncopied))
 	}
 	if kept > 0 {
-		p.notes.As(note.Outcome.Of("acls-kept")).Add(fmt.Sprintf("%d ACLs that were added since stay, "+
+		p.notes.Add(note.Outcome.Of("acls-kept").Says("%d ACLs that were added since stay, "+
 			"because of --keep-new-acls or because they allow the mirror's or this restore's user.", kept))
 	}
 	if len(p.to.RemoveACLs) > 0 {
-		p.notes.As(note.Loss.Of("acls-removed")).
-			Add(fmt.Sprintf("%d ACLs that were added since are REMOVED. --keep-new-acls keeps them.", len(p.to.RemoveACLs)))
+		p.notes.Add(loss("acls-removed", "%d ACLs that were added since are REMOVED. --keep-new-acls keeps them.",
+			len(p.to.RemoveACLs)))
 		if !reader.KnowsPrincipal() || !p.kafka.Config().KnowsPrincipal() {
-			p.notes.As(note.Warning.Of("principal-unknown")).Add("The source derives the mirror's or this restore's " +
-				"principal from a certificate or token, so its grants cannot be recognized. Check that none of them is removed.")
+			p.notes.Add(warning("principal-unknown", "The source derives the mirror's or this restore's principal "+
+				"from a certificate or token, so its grants cannot be recognized. Check that none of them is removed."))
 		}
 	}
 	return nil

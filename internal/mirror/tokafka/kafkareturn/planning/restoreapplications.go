@@ -3,7 +3,6 @@ package planning
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
 
 	"tidemark/internal/core/acl"
@@ -20,13 +19,15 @@ import (
 	"tidemark/internal/protocol/source"
 )
 
-var restoreReplayNotes = map[string]string{
-	meta.ReplayAll: "Afterwards, one replay brings back the newer records that you want to keep, of",
-	meta.ReplayPart: "Afterwards, one replay brings back the newer records, " +
-		"without the output of exactly-once applications, of",
-	meta.ReplayNone: "Exactly-once applications write their output again, so the replay leaves out",
-	meta.ReplayReview: "A replay might double the output of exactly-once applications, " +
-		"so it leaves out these topics unless you name them",
+var restoreReplayNotes = map[string]note.Note{
+	meta.ReplayAll: noteReplay.Explains("Afterwards, " +
+		"one replay brings back the newer records that you want to keep, of"),
+	meta.ReplayPart: noteReplay.Explains("Afterwards, one replay brings back the newer records, " +
+		"without the output of exactly-once applications, of"),
+	meta.ReplayNone: detail("rewritten",
+		"Exactly-once applications write their output again, so the replay leaves out"),
+	meta.ReplayReview: loss("withheld", "A replay might double the output of exactly-once applications, "+
+		"so it leaves out these topics unless you name them"),
 }
 
 // planApplications returns what replacing the topics does to exactly-once applications, and decides what to replay.
@@ -45,8 +46,8 @@ func (p *restorePlanner) planApplications(ctx context.Context, present kafkastat
 	for _, name := range p.topics {
 		t := applications.Topic{Name: name, Writers: newer[name].writers, Moved: moved[name]}
 		if newer[name].unread != "" {
-			p.notes.As(note.Warning.Of("writers-unknown")).About("Cannot read who wrote the newer records ("+
-				phrase.Brief(newer[name].unread)+") of", name)
+			p.notes.AddFor(warning("writers-unknown", "Cannot read who wrote the newer records (%s) of",
+				phrase.Brief(newer[name].unread)), name)
 			t.Writers.Add(writeback.TailWriters{Plain: true, Producers: facts.transactors.Since(name, facts.since)})
 		}
 		if n := newer[name].onlyHere; n > 0 {
@@ -84,8 +85,8 @@ func (p *restorePlanner) findApplications(
 	ctx context.Context, facts *applicationFacts, topics []applications.Topic,
 ) (applications.Found, error) {
 	found, err := applications.Find(ctx, facts, topics)
-	p.notes.As(note.Detail.Of("applications")).Add(findings.FirstLines(found.Summary(),
-		"%d more exactly-once applications are affected.")...)
+	p.notes.Add(note.Detail.Of("applications").For(findings.FirstLines(found.Summary(),
+		"%d more exactly-once applications are affected.")...)...)
 	more := slices.DeleteFunc(slices.Clone(found.Missing), func(name string) bool {
 		return found.Topics[name].Unrestorable || outcome.Accepted(p.query.Accept).Has(outcome.SplitApplication, name)
 	})
@@ -93,11 +94,9 @@ func (p *restorePlanner) findApplications(
 		p.proposed = planrecord.Sorted(slices.Concat(p.topics, more))
 	}
 	if suspects := facts.transactional(); facts.unread != nil && len(suspects) > 0 {
-		p.notes.As(note.Warning.Of("applications-unknown")).
-			About(fmt.Sprintf("Cannot read Kafka's %s (%v), so exactly-once applications are not recognized. "+
-				"Replace the input and "+
-				"the output of each together. These topics have transactions", txnhistory.OffsetsTopic, facts.unread),
-				suspects...)
+		p.notes.AddFor(warning("applications-unknown", "Cannot read Kafka's %s (%v), "+
+			"so exactly-once applications are not recognized. Replace the input and the output of each together. "+
+			"These topics have transactions", txnhistory.OffsetsTopic, facts.unread), suspects...)
 		if source.CodeOf(facts.unread) == source.CodeTopicAuthorizationFailed {
 			p.proving.add(onTopic(txnhistory.OffsetsTopic), acl.Read)
 		}
@@ -105,11 +104,11 @@ func (p *restorePlanner) findApplications(
 	switch {
 	case len(found.Applications) == 0:
 	case facts.unlisted != nil:
-		p.notes.As(note.Warning.Of("outputs-unknown")).Add(fmt.Sprintf("Cannot list all of Kafka's producers, "+
+		p.notes.Add(warning("outputs-unknown", "Cannot list all of Kafka's producers, "+
 			"so these applications may have more output topics: %v.", facts.unlisted))
 	case facts.mayHaveForgotten():
-		p.notes.As(note.Warning.Of("outputs-unknown")).Add("Kafka forgets a producer after a day, " +
-			"so these applications may have more output topics, to which they have not written since.")
+		p.notes.Add(warning("outputs-unknown", "Kafka forgets a producer after a day, "+
+			"so these applications may have more output topics, to which they have not written since."))
 	}
 	return found, err
 }
@@ -135,7 +134,7 @@ func (p *restorePlanner) planRestoreReplays(found applications.Found, commits wr
 	for i, t := range p.ret.Topics {
 		a := advice[t.Name]
 		if a.Replay != "" && p.to.ListsEntries && p.proposed == nil {
-			p.notes.As(replayKind(a.Replay)).About(restoreReplayNotes[a.Replay], t.Name)
+			p.notes.AddFor(restoreReplayNotes[a.Replay], t.Name)
 		}
 		if p.image.FeatureLevel(meta.FeatureMetadata) >= meta.LevelCheckedPlans {
 			p.ret.Topics[i].Replay = &meta.TailReplay{Scope: cmp.Or(a.Replay, meta.ReplayAll), Rewritten: a.Rewritten}

@@ -41,7 +41,7 @@ func (p *restorePlanner) planFinish(ctx context.Context) (err error) {
 			p.require(name, operation)
 		}
 	}
-	if p.blockers.Count() > 0 {
+	if p.isBlocked() {
 		return nil
 	}
 	p.view, err = kafkastate.ReadView(ctx, p.kafka, p.topics)
@@ -80,10 +80,10 @@ func (p *restorePlanner) deferSizeLimit(topics []string) {
 		others += len(p.to.Finish[i].Settings)
 	}
 	if others == 0 {
-		p.blockers.As(note.Blocker.Of("fillers-remain")).About("The "+reason, deferred...)
+		p.notes.AddFor(blocker("fillers-remain", "The %s", reason), deferred...)
 		return
 	}
-	p.notes.As(note.Later.Of("fillers-remain")).About("The size stays unlimited for now: the "+reason, deferred...)
+	p.notes.AddFor(note.Later.Of("fillers-remain").Asks("The size stays unlimited for now: the "+reason), deferred...)
 }
 
 // addFinish plans the settings of one topic that nobody has changed since its restore.
@@ -93,8 +93,8 @@ func (p *restorePlanner) addFinish(ctx context.Context, t meta.UnfinishedTopic, 
 	case !exists && t.KafkaID.IsZero() && len(p.query.Topics) > 0:
 		return fmt.Errorf("%w: the source has no topic %s", mirrorconfig.ErrSpec, t.Name)
 	case !exists || !t.KafkaID.IsZero() && at.ID != t.KafkaID:
-		p.notes.As(note.Outcome.Of("already-deleted")).About("These topics have been deleted since their restore, "+
-			"and need nothing more", t.Name)
+		p.notes.AddFor(note.Outcome.Of("already-deleted").
+			Says("These topics have been deleted since their restore, and need nothing more"), t.Name)
 		p.to.Unfinished = slices.DeleteFunc(slices.Clone(p.to.Unfinished), func(u meta.UnfinishedTopic) bool { return u.Name == t.Name })
 		return nil
 	}
@@ -102,8 +102,8 @@ func (p *restorePlanner) addFinish(ctx context.Context, t meta.UnfinishedTopic, 
 	t.KafkaID = at.ID
 	t.Settings, changed = writeback.StillPending(t.Settings, at.Own)
 	p.to.Unfinished = writeback.Narrow(p.to.Unfinished, t)
-	p.notes.As(note.Warning.Of("settings-changed")).About("These settings of "+t.Name+
-		" have been changed since its restore, by hand or by a restart of Kafka, and stay. Check them", changed...)
+	p.notes.AddFor(warning("settings-changed", "These settings of %s have been changed since its restore, "+
+		"by hand or by a restart of Kafka, and stay. Check them", t.Name), changed...)
 	maps.Copy(at.Defaults, p.rehearsal().Defaults(ctx, p.view.Controller, t.Name, len(at.Ends), at.Replicas))
 	p.to.Finish = append(p.to.Finish, t)
 	if len(t.Settings) == 0 {
@@ -131,8 +131,8 @@ func (p *restorePlanner) findExpiring(ctx context.Context, before outcome.State)
 			switch tp := (types.TopicPartition{Topic: t.Name, Partition: int32(n)}); {
 			case !knowsAge || !knowsSize:
 				facts.Logs[tp] = outcome.Log{Expired: end}
-				p.notes.As(note.Warning.Of("retention-unknown")).About("The source does not tell this user its default "+
-					"retention, so the preview assumes that it deletes every record of", t.Name)
+				p.notes.AddFor(warning("retention-unknown", "The source does not tell this user its default "+
+					"retention, so the preview assumes that it deletes every record of"), t.Name)
 			case final.Limited():
 				expiry.Parts = append(expiry.Parts, tasks.Part{TopicPartition: tp, Final: &final})
 			}

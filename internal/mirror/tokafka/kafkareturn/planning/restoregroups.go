@@ -11,7 +11,6 @@ import (
 	"tidemark/internal/core/acl"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/phrase"
-	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/standby/outcome"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/mirrorconfig"
@@ -31,7 +30,7 @@ func (p *restorePlanner) planRestoredGroups(
 	p.keepUnmirroredGroups(present)
 	var later []string
 	p.to.Offsets, later = present.WithLaterGroups(p.ret)
-	p.notes.As(note.Warning.Of("later-groups")).About(findings.NoteLaterGroups, later...)
+	p.notes.AddFor(findings.LaterGroups, later...)
 	if p.to.Replace {
 		p.cluster, err = p.kafka.ClusterAccess(ctx)
 		if err != nil {
@@ -56,8 +55,8 @@ func (p *restorePlanner) keepUnmirroredGroups(present kafkastate.Groups) {
 			o.Metadata = "" // it describes the later position
 		}
 		p.to.Offsets = append(p.to.Offsets, o)
-		p.notes.As(note.Warning.Of("unmirrored-groups")).About("These groups are outside the mirror's --groups, "+
-			"so they keep their offsets, or move back to the first record that changes", o.Group)
+		p.notes.AddFor(warning("unmirrored-groups", "These groups are outside the mirror's --groups, "+
+			"so they keep their offsets, or move back to the first record that changes"), o.Group)
 	}
 	slices.SortFunc(p.to.Offsets, planrecord.CompareOffsets)
 }
@@ -70,8 +69,8 @@ func (p *restorePlanner) checkGroups(ctx context.Context, present kafkastate.Gro
 		}
 	}
 	p.ret.OldOffsets = present.On(p.topics)
-	p.blockers.As(note.Blocker.Of("running-groups")).About("Stop the consumers of these groups at the source, "+
-		"or wait for their sessions to time out", present.Running(p.to.Offsets)...)
+	p.notes.AddFor(blocker("running-groups", "Stop the consumers of these groups at the source, "+
+		"or wait for their sessions to time out"), present.Running(p.to.Offsets)...)
 	groups, shares := planrecord.GroupsOf(p.to.Offsets), planrecord.ShareGroupsOf(p.to.Offsets)
 	served, err := p.checkGroupTypes(ctx, groups, shares, present.All, present.Share)
 	if served && p.query.Prefix != "" { // any other group keeps its settings at the source
@@ -112,7 +111,7 @@ func (p *restorePlanner) planOffsets(ctx context.Context) error {
 	for _, name := range p.topics {
 		p.require(name, acl.Read)
 	}
-	if p.blockers.Count() > 0 {
+	if p.isBlocked() {
 		return nil
 	}
 	before, err := kafkastate.Read(ctx, p.kafka, kafkastate.Scope{Topics: p.topics, Groups: func(name string) bool {
@@ -127,8 +126,8 @@ func (p *restorePlanner) planOffsets(ctx context.Context) error {
 	present := before.Groups
 	for _, group := range p.query.Groups {
 		if len(p.query.Topics) == 0 && len(present.Offsets[group].Offsets) > len(past[group]) {
-			p.notes.As(note.Warning.Of("offsets-kept")).
-				About("These groups keep their present offsets on the partitions for which the history has none", group)
+			p.notes.AddFor(warning("offsets-kept",
+				"These groups keep their present offsets on the partitions for which the history has none"), group)
 		}
 	}
 	if err := p.checkGroups(ctx, present); err != nil {
@@ -154,8 +153,8 @@ func (p *restorePlanner) fitOffsets(ctx context.Context, spans map[string]outcom
 		}
 		past, _, err := p.pastTopics(ctx, status.TimeText(p.to.At), []string{name})
 		if errors.Is(err, mirrorconfig.ErrSpec) || errors.Is(err, status.ErrState) || err == nil && len(past.Topics) != 1 {
-			p.notes.As(note.Warning.Of("topic-unknown")).About("Cannot tell whether the source has recreated these topics, "+
-				"because they have no history at that time", name)
+			p.notes.AddFor(warning("topic-unknown", "Cannot tell whether the source has recreated these topics, "+
+				"because they have no history at that time"), name)
 		} else if err != nil {
 			return err
 		} else if !localstate.IsSameTopic(p.image, past.Topics[0].TopicID, spans[name].ID) {
@@ -168,11 +167,11 @@ func (p *restorePlanner) fitOffsets(ctx context.Context, spans map[string]outcom
 			others = append(others, o.Topic)
 		case o.Offset < span.Starts[o.Partition]:
 			p.to.Offsets[i].Offset = span.Starts[o.Partition]
-			p.notes.As(note.Loss.Of("offsets-expired")).About("The source has deleted records that were unread then, "+
-				"so these start at the log start. To read them, restore the topic",
-				fmt.Sprintf("%s on %s", o.Group, planrecord.PartitionOf(o)))
+			p.notes.AddFor(loss("offsets-expired",
+				"The source has deleted records that were unread then, so these start at the log start. "+
+					"To read them, restore the topic"), fmt.Sprintf("%s on %s", o.Group, planrecord.PartitionOf(o)))
 		}
 	}
-	p.blockers.As(note.Blocker.Of("other-log")).About(otherLog, slices.Compact(slices.Sorted(slices.Values(others)))...)
+	p.notes.AddFor(blocker("other-log", "%s", otherLog), slices.Compact(slices.Sorted(slices.Values(others)))...)
 	return nil
 }

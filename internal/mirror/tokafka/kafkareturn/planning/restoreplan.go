@@ -24,7 +24,6 @@ import (
 	"tidemark/internal/mirror/role/aclfence"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/mirror/tokafka/hanging"
-	"tidemark/internal/mirror/tokafka/kafkareturn/findings"
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
 	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
 	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
@@ -71,10 +70,10 @@ func (svc *Service) restorePlan(
 	}
 	for e := range p.image.Mirrors() {
 		if other := e.Record.Writing(); other != nil && other.ClusterID == p.ret.ClusterID {
-			p.blockers.As(note.Blocker.Of("other-return")).About("Wait for the return or restore of mirror", e.ID)
+			p.notes.AddFor(blocker("other-return", "Wait for the return or restore of mirror"), e.ID)
 		}
 	}
-	if p.blockers.Count() == 0 {
+	if !p.isBlocked() {
 		p.ret.Plan = p.planID()
 	}
 	p.preview = DescribeRestore(rec.Name, p.ret)
@@ -83,9 +82,10 @@ func (svc *Service) restorePlan(
 	for _, command := range p.proving.commands(p.kafka.Config()) {
 		p.preview.Grants = append(p.preview.Grants, command+"  # optional: lets the preview recognize exactly-once applications")
 	}
-	p.preview.Proposed, p.preview.Findings = p.proposed, note.Cover(p.findings(), note.After, p.ret.Notes...)
+	p.notes.Add(note.After.Of("").For(p.ret.Notes...)...)
+	p.preview.Proposed, p.preview.Findings = p.proposed, p.findings()
+	p.preview.Blockers, p.preview.Message = p.messages()
 	countNewer(&p.preview)
-	p.preview.Blockers, p.preview.Message = p.blockers.Lines(), append(p.notes.Lines(), p.ret.Notes...)
 	return p, nil
 }
 
@@ -230,8 +230,7 @@ func (p *restorePlanner) planRestoredTopics(ctx context.Context) error {
 			return err
 		}
 	}
-	p.notes.Add(past.Warnings...)
-	p.inherited = note.Cover(past.Findings, note.Warning, past.Warnings...)
+	p.notes.Add(note.Cover(past.Findings, note.Warning, past.Warnings...)...)
 	var originals []string
 	for _, t := range past.Topics {
 		planned := meta.ReturnTopic{Name: p.query.Prefix + t.Of, Mode: meta.ModeCreate}
@@ -255,21 +254,20 @@ func (p *restorePlanner) planRestoredTopics(ctx context.Context) error {
 		return err
 	}
 	p.checkTopicAccess()
-	if p.blockers.Count() > 0 {
+	if p.isBlocked() {
 		return p.anticipateRestoreGrants(ctx, past)
 	}
 	if p.view, err = kafkastate.ReadView(ctx, p.kafka, p.topics); err != nil {
 		return err
 	}
 	if existing := p.view.Existing(p.topics); len(existing) > 0 && !p.to.Replace {
-		p.blockers.As(note.Blocker.Of("topic-exists")).
-			About("Choose another --prefix, or delete these topics at the source", existing...)
+		p.notes.AddFor(blocker("topic-exists",
+			"Choose another --prefix, or delete these topics at the source"), existing...)
 		return nil
 	}
 	if p.to.AcceptHoles {
-		p.blockers.As(note.Blocker.Of("holes")).About("The source may have the records that the archive has lost. "+
-			"Use --prefix with --accept-holes, or first delete",
-			p.view.Existing(p.topics)...)
+		p.notes.AddFor(blocker("holes", "The source may have the records that the archive has lost. "+
+			"Use --prefix with --accept-holes, or first delete"), p.view.Existing(p.topics)...)
 	}
 	return p.planCopy(ctx, past)
 }
@@ -320,9 +318,9 @@ func (p *restorePlanner) planCopy(ctx context.Context, past status.Restore) erro
 	grants, err := p.planRehearsal(ctx)
 	p.commands, p.compared = append(p.commands, grants...), p.difference(before, p.to.Offsets, facts)
 	if slices.ContainsFunc(p.ret.Topics, func(t meta.ReturnTopic) bool { return len(t.Past.Final) > 0 }) {
-		p.notes.As(note.Later.Of("finish").Asks("Later, finish the restore as its result says, " +
-			"to turn retention and compaction back on.")).
-			Add("Retention and compaction stay off until you finish the restore with --to-source --finish.")
+		p.notes.Add(note.Later.Of("finish").
+			Asks("Later, finish the restore as its result says, to turn retention and compaction back on.").
+			Explains("Retention and compaction stay off until you finish the restore with --to-source --finish."))
 	}
 	return err
 }
@@ -361,11 +359,11 @@ func (p *restorePlanner) relateLogs(past status.Restore, before kafkastate.Snaps
 			case log.Deleted < 0 && keepsLonger && present:
 				log.Deleted = at.Starts[n]
 			case log.Deleted < 0 && keepsLonger:
-				p.notes.As(note.Warning.Of("erased-may-return")).About("The standby has its own retention, and the history "+
-					"lacks the source's log start, so records that the source had deleted may come back in", t.Name)
+				p.notes.AddFor(warning("erased-may-return", "The standby has its own retention, and the history lacks "+
+					"the source's log start, so records that the source had deleted may come back in"), t.Name)
 			case log.Deleted >= 0 && log.Deleted < plan.Trim && (!present || at.Starts[n] > log.Deleted):
-				p.notes.As(note.Loss.Of("older-missing")).
-					About("The source had older records than the standby at that time, and they do not come back, in", t.Name)
+				p.notes.AddFor(loss("older-missing", "The source had older records than the standby at that time, "+
+					"and they do not come back, in"), t.Name)
 			}
 			facts.Logs[types.TopicPartition{Topic: t.Name, Partition: int32(n)}] = log
 		}
@@ -396,19 +394,19 @@ func (p *restorePlanner) planMarkers(ctx context.Context) (err error) {
 		return nil
 	}
 	if !p.ret.Markers {
-		p.notes.As(note.Detail.Of("slow-gaps")).Add(p.lacks(acl.ClusterAction,
-			"the cluster, so compacted offsets are very slow to copy where filler records cannot be used."))
+		p.notes.Add(detail("slow-gaps", "%s", p.lacks(acl.ClusterAction,
+			"the cluster, so compacted offsets are very slow to copy where filler records cannot be used.")))
 	}
 	direct := *p.planner
-	direct.notes = findings.List{}
+	direct.notes = nil
 	obstacle, err := direct.planDirect(ctx)
 	p.ret.Direct = obstacle == ""
 	if !p.ret.Direct {
-		p.notes.As(findings.Coordinated).Add("Any transactions are replayed through Kafka's coordinators, which is slower, " +
-			"and an election there can make the copy start over. The reason is that " + obstacle + ".")
+		p.notes.Add(noteCoordinated.Explains("Any transactions are replayed through Kafka's coordinators, "+
+			"which is slower, and an election there can make the copy start over. The reason is that %s.", obstacle))
 	} else if len(p.ret.Settings) > 0 {
-		p.notes.As(findings.Verification).Add("If the records have transactions, " + p.ret.Settings[0].Key +
-			" is turned off on ALL Kafka brokers during the copy. --keep-broker-settings avoids this.")
+		p.notes.Add(noteVerification.Explains("If the records have transactions, %s is turned off on ALL Kafka "+
+			"brokers during the copy. --keep-broker-settings avoids this.", p.ret.Settings[0].Key))
 	}
 	return err
 }
@@ -418,14 +416,14 @@ func (p *restorePlanner) planReplacement(ctx context.Context) error {
 	if !p.to.Replace {
 		return nil
 	}
-	p.notes.As(note.Detail.Of("replace")).About("The restore DELETES and recreates these topics at the source",
+	p.notes.AddFor(detail("replace", "The restore DELETES and recreates these topics at the source"),
 		p.view.Existing(p.topics)...)
-	p.notes.As(p.stopClients()).Add("Stop every consumer of the topics, also those without a group: " +
-		"one that keeps running can skip records. Producers may need a restart, because the topic ids change.")
-	p.notes.As(note.Before.Of("streams-state").
-		Asks("Delete the local state of any Kafka Streams application that uses them, on every instance.")).
-		Add("Delete the local state of Kafka Streams applications that use the topics, on every instance. " +
-			"They would otherwise continue from it.")
+	p.notes.Add(p.stopClients().Explains("Stop every consumer of the topics, also those without a group: " +
+		"one that keeps running can skip records. Producers may need a restart, because the topic ids change."))
+	p.notes.Add(note.Before.Of("streams-state").
+		Asks("Delete the local state of any Kafka Streams application that uses them, on every instance.").
+		Explains("Delete the local state of Kafka Streams applications that use the topics, on every instance. " +
+			"They would otherwise continue from it."))
 	if err := p.blockOnHanging(ctx); err != nil {
 		return err
 	}
@@ -434,12 +432,12 @@ func (p *restorePlanner) planReplacement(ctx context.Context) error {
 	}
 	_, err := kafkastate.AwaitQuiet(ctx, p.kafka, p.view, p.topics)
 	if busy, ok := errors.AsType[kafkastate.BusyError](err); ok {
-		p.blockers.As(note.Blocker.Of("running-producers")).Add(fmt.Sprintf("Stop the producers of %s, or add --fence-acl: "+
-			"records are arriving, or a transaction is open.", phrase.Names(busy)))
+		p.notes.Add(blocker("running-producers", "Stop the producers of %s, or add --fence-acl: records are arriving, "+
+			"or a transaction is open.", phrase.Names(busy)))
 		return nil
 	}
-	p.notes.As(p.stopClients()).Add("Keep the producers stopped. A stray record halts the restore, " +
-		"but a record of ten bytes or less can be lost if it arrives just before the deletion.")
+	p.notes.Add(p.stopClients().Explains("Keep the producers stopped. A stray record halts the restore, " +
+		"but a record of ten bytes or less can be lost if it arrives just before the deletion."))
 	return err
 }
 
@@ -452,8 +450,8 @@ func (p *restorePlanner) blockOnHanging(ctx context.Context) error {
 	open, err := findOpen(ctx, p.kafka, slices.DeleteFunc(slices.Clone(p.topics), func(name string) bool { return !unstable[name] }))
 	for _, t := range open {
 		if t.Verdict == hanging.Hanging {
-			p.blockers.As(note.Blocker.Of("hanging")).About("Transactions are hanging at the source, "+
-				"and no timeout ends them. Abort them with the listed commands, in", t.TopicPartition.String())
+			p.notes.AddFor(blocker("hanging", "Transactions are hanging at the source, and no timeout ends them. "+
+				"Abort them with the listed commands, in"), t.TopicPartition.String())
 			p.required = append(p.required, hanging.AbortCommand(p.kafka.Config(), t.Identity()))
 		}
 	}
@@ -462,13 +460,13 @@ func (p *restorePlanner) blockOnHanging(ctx context.Context) error {
 
 func (p *restorePlanner) planFence(ctx context.Context) (err error) {
 	if p.to.Fence, err = aclfence.Plan(ctx, p.env, p.rec, p.query.AdminConfig, p.topics); err != nil {
-		p.blockers.As(note.Blocker.Of("fence")).Add(fmt.Sprintf("Cannot fence the topics: %v.", err))
+		p.notes.Add(blocker("fence", "Cannot fence the topics: %v.", err))
 		return nil
 	}
 	p.to.Fence.ClientConfig = nil
-	p.notes.As(note.Warning.Of("fence")).Add("The topics get DENY Write for User:* until the restore ends, " +
-		"so producers fail with TOPIC_AUTHORIZATION_FAILED. The restore halts before that unless " +
-		p.kafka.Config().Principal() + " is a super user.")
+	p.notes.Add(warning("fence", "The topics get DENY Write for User:* until the restore ends, "+
+		"so producers fail with TOPIC_AUTHORIZATION_FAILED. The restore halts before that unless %s is a super user.",
+		p.kafka.Config().Principal()))
 	return nil
 }
 
@@ -478,16 +476,15 @@ func (p *restorePlanner) explainMirroring() {
 		_, here := p.image.TopicByName(name)
 		switch {
 		case !p.filter.Topic(name):
-			p.notes.As(note.Warning.Of("not-mirrored")).About("These topics are outside the mirror's filter, "+
-				"so the standby will not copy them", name)
+			p.notes.AddFor(warning("not-mirrored",
+				"These topics are outside the mirror's filter, so the standby will not copy them"), name)
 		case here && !localstate.IsReadOnlyCopy(p.image, p.rec.Name, name):
-			p.notes.As(note.Warning.Of("name-taken")).
-				About(fmt.Sprintf("The mirror cannot copy these topics, and `mirror check` fails, "+
-					"until you delete those of the same name here (`tidemark mirror restore %s --discard --prefix %s`)",
-					p.rec.Name, p.query.Prefix), name)
+			p.notes.AddFor(warning("name-taken", "The mirror cannot copy these topics, and `mirror check` fails, "+
+				"until you delete those of the same name here (`tidemark mirror restore %s --discard --prefix %s`)",
+				p.rec.Name, p.query.Prefix), name)
 		case here:
-			p.notes.As(note.Detail.Of("recopy")).About("The standby shows TOPIC_ID_MISMATCH meanwhile, "+
-				"and then mirrors these topics again in full", name)
+			p.notes.AddFor(detail("recopy",
+				"The standby shows TOPIC_ID_MISMATCH meanwhile, and then mirrors these topics again in full"), name)
 		}
 	}
 }

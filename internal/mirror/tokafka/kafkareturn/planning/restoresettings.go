@@ -14,7 +14,6 @@ import (
 	"tidemark/internal/core/acl"
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/standby/outcome"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
@@ -38,7 +37,7 @@ func (p *restorePlanner) planRestoredSettings(
 	at, exists := before.Topics[t.Name]
 	switch code := source.CodeOf(err); {
 	case code == errcode.TopicAuthorizationFailed:
-		p.blockers.As(p.denied(acl.Create)).About(p.lacks(acl.Create, "topics"), t.Name)
+		p.notes.AddFor(p.denied(acl.Create, "topics"), t.Name)
 		p.needed.add(onTopic(t.Name), acl.Create)
 		return nil
 	case err != nil && !(exists && code == errcode.TopicAlreadyExists):
@@ -46,8 +45,8 @@ func (p *restorePlanner) planRestoredSettings(
 	}
 	t.Replicas = p.restoredReplicas(past, defaults.Replicas)
 	if int(t.Replicas) > len(p.view.Brokers) {
-		p.blockers.As(note.Blocker.Of("few-brokers")).
-			About(fmt.Sprintf("Too few brokers are running at the source for %d replicas of", t.Replicas), t.Name)
+		p.notes.AddFor(blocker("few-brokers", "Too few brokers are running at the source for %d replicas of",
+			t.Replicas), t.Name)
 		return nil
 	}
 	if p.query.ReplicationFactor > 0 { // a provider may put its own in place of it
@@ -81,7 +80,7 @@ func (p *restorePlanner) planRestoredSettings(
 		return err
 	}
 	if p.to.Replace {
-		p.notes.As(findings.PauseOperator).About(fmt.Sprintf(noteOperator, "restore has been finished with --finish"), t.Name)
+		p.notes.AddFor(pauseOperator("restore has been finished with --finish"), t.Name)
 	}
 	return p.planPlacement(ctx, t, past.Of)
 }
@@ -108,8 +107,8 @@ func (p *restorePlanner) planOld(t *meta.ReturnTopic, at outcome.Topic) {
 	t.Past.Old.Placement = p.placement(t.Name, len(at.Ends), at.Replicas)
 	local, here := p.image.TopicByName(t.Name)
 	if !here || !localstate.IsSameTopic(p.image, local.ID, at.ID) || p.rec.Want != meta.WantRunning {
-		p.notes.As(note.Warning.Of("no-undo")).About("The standby is not copying these topics, "+
-			"so --abort may be unable to put them back once they are deleted", t.Name)
+		p.notes.AddFor(warning("no-undo", "The standby is not copying these topics, "+
+			"so --abort may be unable to put them back once they are deleted"), t.Name)
 	}
 }
 
@@ -122,13 +121,13 @@ func (p *restorePlanner) decideSettings(t *meta.ReturnTopic, past status.Restore
 	for key, value := range keepEverything(outcome.Topic{Own: own, Defaults: at.Defaults}, unknown) {
 		c.Wanted[key] = value
 		if slices.Contains(unknown, writeback.CleanupPolicy) {
-			p.notes.As(note.Warning.Of("policy-unknown")).About("The history does not have the source's cleanup.policy, "+
-				"so retention and compaction stay off until you set all three yourself, on", t.Name)
+			p.notes.AddFor(warning("policy-unknown", "The history does not have the source's cleanup.policy, "+
+				"so retention and compaction stay off until you set all three yourself, on"), t.Name)
 			continue
 		}
 		if slices.Contains(unknown, key) {
-			p.notes.As(note.Warning.Of("retention-unknown")).About("The history does not have the source's "+key+
-				", so it stays unlimited on", t.Name)
+			p.notes.AddFor(warning("retention-unknown",
+				"The history does not have the source's %s, so it stays unlimited on", key), t.Name)
 			continue
 		}
 		var final *string
@@ -157,8 +156,8 @@ func (p *restorePlanner) decideSettings(t *meta.ReturnTopic, past status.Restore
 	}
 	var unsupported []string
 	t.Settings, unsupported = writeback.Settings(c, p.copyNeeds(past.Configs, t.Replicas, t.Pads()))
-	p.notes.As(note.Warning.Of("unknown-settings")).About("The source does not know these topic settings, "+
-		"so they are left out", unsupported...)
+	p.notes.AddFor(warning("unknown-settings",
+		"The source does not know these topic settings, so they are left out"), unsupported...)
 }
 
 // sourceID returns the id that a restored topic had at the source, if an earlier restore created it.

@@ -29,7 +29,7 @@ func TestATopicWithAnUnknownPolicyKeepsEveryRecord(t *testing.T) {
 			t.Errorf("%s is not unlimited after the restore: %+v", key, topic.Settings)
 		}
 	}
-	if len(topic.Past.Final) > 0 || len(p.notes.Lines()) == 0 {
-		t.Errorf("--finish would set %+v, and the notes are %q", topic.Past.Final, p.notes.Lines())
+	if len(topic.Past.Final) > 0 || len(p.notes.Messages()) == 0 {
+		t.Errorf("--finish would set %+v, and the notes are %q", topic.Past.Final, p.notes.Messages())
 	}
 }

@@ -4,7 +4,6 @@ import (
 	"fmt"
 
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
 	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
@@ -18,8 +17,8 @@ func (p *planner) checkRetention(t *meta.ReturnTopic, local *meta.Topic, final w
 	for n, s := range surveys {
 		f := s.Forecast
 		if f == nil {
-			p.blockers.As(note.Blocker.Of("old-broker")).
-				Add("A broker runs an older Tidemark that cannot check what Kafka would keep. Finish the rolling upgrade first.")
+			p.notes.Add(blocker("old-broker", "A broker runs an older Tidemark that cannot check what Kafka would "+
+				"keep. Finish the rolling upgrade first."))
 			return all
 		}
 		all.Due, all.TooOld, all.Keyless, all.LargestBatch = all.Due+f.Due, all.TooOld+f.TooOld, all.Keyless+f.Keyless, max(all.LargestBatch, f.LargestBatch)
@@ -35,9 +34,9 @@ func (p *planner) checkRetention(t *meta.ReturnTopic, local *meta.Topic, final w
 		p.wouldLose(t, fmt.Sprintf("a partition needs %d bytes there, of which %d fill compacted offsets, and retention.bytes is %d", all.Bytes, all.Fillers, kafka.Bytes),
 			"Raise retention.bytes of the topic here well above that")
 	} else if kafka.Bytes >= 0 && all.Fillers > 0 {
-		p.notes.As(note.Detail.Of("filler-bytes")).
-			Add(fmt.Sprintf("Topic %s: up to %d bytes of a partition fill compacted offsets. They count against "+
-				"retention.bytes=%d at Kafka until its cleaner removes them.", t.Name, all.Fillers, kafka.Bytes))
+		p.notes.Add(detail("filler-bytes", "Topic %s: up to %d bytes of a partition fill compacted offsets. "+
+			"They count against retention.bytes=%d at Kafka until its cleaner removes them.", t.Name,
+			all.Fillers, kafka.Bytes))
 	}
 	// Otherwise it is usually an application's DeleteRecords that was not mirrored.
 	if headless && (here.Compact || p.earlier(t.Name) != nil) {
@@ -45,8 +44,8 @@ func (p *planner) checkRetention(t *meta.ReturnTopic, local *meta.Topic, final w
 	}
 	if present := (writeback.Configs{Set: final.Set, Inherited: final.Inherited}); present.Retention().Compact &&
 		!here.Compact && !planrecord.Recreates(t.Mode) {
-		p.notes.As(note.Loss.Of("compacted-at-kafka")).About("Kafka's present cleanup.policy may have compacted records "+
-			"that this cluster still has. Only --rebuild restores them", t.Name)
+		p.notes.AddFor(loss("compacted-at-kafka", "Kafka's present cleanup.policy may have compacted records that "+
+			"this cluster still has. Only --rebuild restores them"), t.Name)
 	}
 	if all.TooOld > 0 {
 		p.wouldLose(t, fmt.Sprintf("%d records are older than its retention.ms of %d", all.TooOld, kafka.Ms), "Set a longer retention.ms on the topic here")
@@ -57,23 +56,22 @@ func (p *planner) checkRetention(t *meta.ReturnTopic, local *meta.Topic, final w
 		p.wouldLose(t, fmt.Sprintf("its min.compaction.lag.ms is %d, and %d here", lag, here.MinCompactionLagMs), "Set the same value on both clusters")
 	}
 	if all.Keyless > 0 {
-		p.notes.As(note.Loss.Of("keyless")).Add(fmt.Sprintf("Topic %s: %d records have no key. They are copied, "+
-			"and compaction then removes them.", t.Name, all.Keyless))
+		p.notes.Add(loss("keyless", "Topic %s: %d records have no key. "+
+			"They are copied, and compaction then removes them.", t.Name, all.Keyless))
 	}
 	return all
 }
 
 // wouldLose blocks the plan, unless the operator has accepted the loss.
 func (p *planner) wouldLose(t *meta.ReturnTopic, why, remedy string) {
-	loss := fmt.Sprintf("Kafka would delete records of topic %s that this cluster keeps: %s.", t.Name, why)
+	lost := fmt.Sprintf("Kafka would delete records of topic %s that this cluster keeps: %s.", t.Name, why)
 	switch {
 	case !planrecord.Covers(p.request.AllowExpiry, t.Name):
-		p.blockers.As(note.Blocker.Of("expiry")).Add(fmt.Sprintf("%s %s, or accept the loss with --allow-expiry %s.",
-			loss, remedy, t.Name))
+		p.notes.Add(blocker("expiry", "%s %s, or accept the loss with --allow-expiry %s.", lost, remedy, t.Name))
 	case !localstate.StoresSafeguards(p.image):
-		p.blockers.As(note.Blocker.Of("upgrade")).Add("Run `tidemark cluster upgrade`; --allow-expiry needs feature level 6.")
+		p.notes.Add(blocker("upgrade", "Run `tidemark cluster upgrade`; --allow-expiry needs feature level 6."))
 	default:
 		t.MayExpire = true
-		p.notes.As(note.Loss.Of("expiry")).Add(loss + " You accepted this with --allow-expiry.")
+		p.notes.Add(loss("expiry", "%s You accepted this with --allow-expiry.", lost))
 	}
 }

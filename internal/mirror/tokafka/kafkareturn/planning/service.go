@@ -79,7 +79,7 @@ func (p *planner) unblocked() (*meta.Return, error) {
 	if p.early {
 		return nil, errStillMirrored(p.rec.Name)
 	}
-	if blockers := p.blockers.Lines(); len(blockers) > 0 {
+	if blockers, _ := p.messages(); len(blockers) > 0 {
 		return nil, fmt.Errorf("mirror %s: %s: %w", p.rec.Name, blockers[0], status.ErrRefusedParts)
 	}
 	return p.ret, nil

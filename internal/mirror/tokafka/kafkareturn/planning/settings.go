@@ -10,12 +10,10 @@ import (
 	"tidemark/internal/core/acl"
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/mirror/follow/topicconfig"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/tokafka/kafkaadmin"
-	"tidemark/internal/mirror/tokafka/kafkareturn/findings"
 	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
 	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
 	"tidemark/internal/protocol/source"
@@ -36,7 +34,7 @@ func (p *planner) blockIfRejected(err error) error {
 	if source.CodeOf(err) == source.CodeNone {
 		return err
 	}
-	p.blockers.As(note.Blocker.Of("rejected")).Add(fmt.Sprintf("Kafka rejects the plan: %v", err))
+	p.notes.Add(blocker("rejected", "Kafka rejects the plan: %v", err))
 	return nil
 }
 
@@ -52,7 +50,7 @@ func (p *planner) draftSettings(ctx context.Context) error {
 		case err == nil:
 			p.drafts[name] = d
 		case source.CodeOf(err) == errcode.TopicAuthorizationFailed:
-			p.blockers.As(p.denied(acl.Create)).About(p.lacks(acl.Create, "topics"), name)
+			p.notes.AddFor(p.denied(acl.Create, "topics"), name)
 			p.needed.add(onTopic(name), acl.Create, acl.AlterConfigs) // its settings cannot be planned yet
 		case p.blockIfRejected(err) != nil:
 			return err
@@ -82,7 +80,7 @@ func (p *planner) draftTopic(ctx context.Context, name string, at source.TopicCo
 			d.replicas = max(d.replicas, min(originalOf(local).Replicas, int16(len(p.view.Brokers))))
 		}
 		if int(d.replicas) > len(p.view.Brokers) {
-			p.blockers.As(note.Blocker.Of("few-brokers")).About("Too few Kafka brokers are running to recreate", name)
+			p.notes.AddFor(blocker("few-brokers", "Too few Kafka brokers are running to recreate"), name)
 		}
 	}
 	if at.Code != source.CodeNone {
@@ -125,8 +123,8 @@ func (p *planner) finalConfigs(local *meta.Topic, at source.TopicConfigs, replic
 		case known && !set && !mirrored:
 			wanted[key] = last
 		case creates:
-			p.notes.As(note.Warning.Of("retention-unknown")).About("The source's last "+key+
-				" is unknown, so Kafka gets the standby's", name)
+			p.notes.AddFor(warning("retention-unknown",
+				"The source's last %s is unknown, so Kafka gets the standby's", key), name)
 		default:
 			delete(wanted, key)
 		}
@@ -165,8 +163,8 @@ func (p *planner) planSettings(ctx context.Context, t *meta.ReturnTopic, local *
 	}
 	var unknown []string
 	t.Settings, unknown = writeback.Settings(d.configs, needs)
-	p.notes.As(note.Warning.Of("unknown-settings")).About("Kafka does not know these topic settings, "+
-		"so they are left out", unknown...)
+	p.notes.AddFor(warning("unknown-settings",
+		"Kafka does not know these topic settings, so they are left out"), unknown...)
 	if !localstate.StoresSafeguards(p.image) {
 		p.dropEmptyValues(t)
 	}
@@ -180,10 +178,10 @@ func (p *planner) planSettings(ctx context.Context, t *meta.ReturnTopic, local *
 		t.UnderRetention = writeback.CanPostpone(t, d.configs, p.surveys[t.Name], p.env.Node.Now())
 	}
 	if t.Recreates() || len(writeback.Applied(*t)) > 0 {
-		p.notes.As(findings.PauseOperator).About(fmt.Sprintf(noteOperator, "return has ended"), t.Name)
+		p.notes.AddFor(pauseOperator("return has ended"), t.Name)
 	}
 	if t.UnderRetention {
-		p.notes.As(note.Detail.Of("postponed")).About(notePostponed, t.Name)
+		p.notes.AddFor(notePostponed, t.Name)
 	}
 	if err != nil || !t.Recreates() {
 		return err
@@ -196,9 +194,8 @@ func (p *planner) checkISR(topic string, minISR int64) (replicas int16) {
 	replicas = p.access[topic].Replicas
 	for _, c := range p.access[topic].InSync {
 		if replicas = min(replicas, int16(c.Replicas)); int64(c.InSync) < min(minISR, int64(c.Replicas)) {
-			p.blockers.As(note.Blocker.Of("min-isr")).About("Kafka has fewer in-sync replicas than min.insync.replicas and "+
-				"would reject the records; start its brokers or wait for them",
-				fmt.Sprintf("%s-%d", topic, c.Partition))
+			p.notes.AddFor(blocker("min-isr", "Kafka has fewer in-sync replicas than min.insync.replicas and would "+
+				"reject the records; start its brokers or wait for them"), fmt.Sprintf("%s-%d", topic, c.Partition))
 		}
 	}
 	return replicas
@@ -210,8 +207,8 @@ func (p *planner) dropEmptyValues(t *meta.ReturnTopic) {
 	for i, s := range t.Settings {
 		t.Settings[i] = meta.ReturnSetting{Key: s.Key, Before: s.Before, During: s.During, After: s.After}
 		if s.Key == writeback.CleanupPolicy && t.Settings[i] != s {
-			p.blockers.As(note.Blocker.Of("upgrade")).
-				About("Run `tidemark cluster upgrade`; an empty cleanup.policy needs feature level 6 to be carried over", t.Name)
+			p.notes.AddFor(blocker("upgrade", "Run `tidemark cluster upgrade`; "+
+				"an empty cleanup.policy needs feature level 6 to be carried over"), t.Name)
 		}
 	}
 }

@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"tidemark/internal/core/acl"
-	"tidemark/internal/core/standby/note"
 	"tidemark/internal/mirror/tokafka/kafkaaccess"
 	"tidemark/internal/mirror/tokafka/kafkareturn/findings"
 	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
@@ -17,21 +16,16 @@ import (
 // A share group's start offsets move like committed offsets, and their metadata marks them.
 // Kafka reads and writes them with other requests.
 
-const noteShareGroups = "Only the start offsets of share groups move. Records that they have finished above those are delivered again, and delivery counts start over"
-
-const noteUnstarted = "Kafka reports no start offset of these share groups in some partitions of the deleted topics. If they have read there, " +
-	"its share coordinator is failing, and they would lose their positions. Check with kafka-share-groups.sh --describe"
-
 // checkGroupTypes blocks if Kafka cannot take the groups' offsets. All lists are sorted.
 func (p *planner) checkGroupTypes(ctx context.Context, groups, shares, atKafka, sharesAtKafka []string) (served bool, err error) {
 	for _, name := range groups {
 		switch {
 		case !planrecord.Has(shares, name) && planrecord.Has(sharesAtKafka, name):
-			p.blockers.As(note.Blocker.Of("group-type")).About("Kafka has share groups of these names, which cannot take a "+
-				"consumer group's offsets. Delete them there with kafka-share-groups.sh, or leave the groups out", name)
+			p.notes.AddFor(blocker("group-type", "Kafka has share groups of these names, which cannot take a consumer "+
+				"group's offsets. Delete them there with kafka-share-groups.sh, or leave the groups out"), name)
 		case planrecord.Has(shares, name) && planrecord.Has(atKafka, name) && !planrecord.Has(sharesAtKafka, name):
-			p.blockers.As(note.Blocker.Of("group-type")).About("Kafka has consumer groups of these names, which cannot "+
-				"take a share group's offsets. Delete them there with kafka-consumer-groups.sh, or leave the groups out", name)
+			p.notes.AddFor(blocker("group-type", "Kafka has consumer groups of these names, which cannot take a share "+
+				"group's offsets. Delete them there with kafka-consumer-groups.sh, or leave the groups out"), name)
 		}
 	}
 	if len(shares) == 0 {
@@ -42,11 +36,11 @@ func (p *planner) checkGroupTypes(ctx context.Context, groups, shares, atKafka, 
 		return false, err
 	}
 	if served {
-		p.notes.As(note.Warning.Of("share-groups")).About(noteShareGroups, shares...)
+		p.notes.AddFor(noteShareGroups, shares...)
 	} else {
-		p.blockers.As(note.Blocker.Of("no-share-groups")).
-			About("Kafka does not serve share groups. Use Kafka 4.2 or later with the feature share.version, "+
-				"or leave these groups out with `tidemark mirror alter "+p.rec.Name+" --groups RE`", shares...)
+		p.notes.AddFor(blocker("no-share-groups",
+			"Kafka does not serve share groups. Use Kafka 4.2 or later with the feature share.version, "+
+				"or leave these groups out with `tidemark mirror alter %s --groups RE`", p.rec.Name), shares...)
 	}
 	return served, nil
 }
@@ -58,13 +52,12 @@ func (p *planner) planGroupSettings(ctx context.Context, wanted tasks.ShareConfi
 	for _, name := range slices.Sorted(maps.Keys(rejected)) {
 		switch {
 		case !planrecord.Has(required, name):
-			p.notes.As(note.Warning.Of("share-settings")).About(findings.NoteSettingsStay, name)
+			p.notes.AddFor(findings.SettingsStay, name)
 		case source.CodeOf(rejected[name]) == source.CodeGroupAuthorizationFailed:
-			p.blockers.As(p.denied(acl.AlterConfigs)).About(p.lacks(acl.AlterConfigs,
-				"share groups, to compare and set their settings"), name)
+			p.notes.AddFor(p.denied(acl.AlterConfigs, "share groups, to compare and set their settings"), name)
 			p.needed.add(onGroup(name), acl.AlterConfigs)
 		default:
-			p.blockers.As(note.Blocker.Of("share-settings")).Add(findings.RejectedSettings(rejected[name]) + ".")
+			p.notes.Add(blocker("share-settings", "%s.", findings.RejectedSettings(rejected[name])))
 		}
 	}
 	return err

@@ -2,13 +2,11 @@ package planning
 
 import (
 	"context"
-	"fmt"
 	"maps"
 	"slices"
 
 	"tidemark/internal/core/acl"
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
@@ -43,9 +41,9 @@ func (p *planner) planTopics(ctx context.Context) (err error) {
 	}
 	for _, broker := range slices.Sorted(maps.Keys(found.VaultRoom)) {
 		if need, room := p.vaultNeed[broker], found.VaultRoom[broker]; need > max(room, 0) {
-			p.blockers.As(note.Blocker.Of("vault-full")).
-				Add(fmt.Sprintf("The vault of broker %d needs %d bytes and has room for %d. Find entries that you no "+
-					"longer need with `tidemark vault list` and purge them, or raise vault.max.bytes.", broker, need, room))
+			p.notes.Add(blocker("vault-full", "The vault of broker %d needs %d bytes and has room for %d. "+
+				"Find entries that you no longer need with `tidemark vault list` and purge them, "+
+				"or raise vault.max.bytes.", broker, need, room))
 		}
 	}
 	return nil
@@ -97,8 +95,8 @@ func (p *planner) chooseMode(local *meta.Topic, surveys []writeback.Survey) stri
 		mode, err = "", writeback.ErrOutdated
 	}
 	if e := p.earlier(name); e != nil && writeback.HasFillerRecords(*e) && mode != meta.ModeRebuild {
-		p.blockers.As(note.Blocker.Of("fillers-left")).About("An aborted return may have left filler records at Kafka. "+
-			"Choose --rebuild for", name)
+		p.notes.AddFor(blocker("fillers-left",
+			"An aborted return may have left filler records at Kafka. Choose --rebuild for"), name)
 		return meta.ModeRebuild
 	}
 	if hasCommittedHere(surveys) {
@@ -107,8 +105,7 @@ func (p *planner) chooseMode(local *meta.Topic, surveys []writeback.Survey) stri
 	if err != nil && planrecord.Has(p.request.Append, planrecord.AllTopics) {
 		return meta.ModeAppend
 	} else if err != nil {
-		p.blockers.As(note.Blocker.Of("choose-mode")).
-			About(fmt.Sprintf("Choose --append or --rebuild for each topic that %v", err), name)
+		p.notes.AddFor(blocker("choose-mode", "Choose --append or --rebuild for each topic that %v", err), name)
 	}
 	return mode
 }
@@ -135,10 +132,10 @@ func (p *planner) place(t *meta.ReturnTopic, surveys []writeback.Survey) {
 		t.Recopy = !p.wasMirrored(t.Name, t.ID) || earlier != nil && earlier.Recopy
 		switch more := len(at.Partitions) - len(surveys); {
 		case more > 0 && t.Mode == meta.ModeRebuild:
-			p.blockers.As(note.Blocker.Of("extra-partitions")).About("Kafka has partitions that are missing here; "+
-				"add them here before you rebuild", t.Name)
+			p.notes.AddFor(blocker("extra-partitions",
+				"Kafka has partitions that are missing here; add them here before you rebuild"), t.Name)
 		case more > 0:
-			p.notes.As(note.Warning.Of("extra-partitions")).About(noteExtraPartitions, t.Name)
+			p.notes.AddFor(noteExtraPartitions, t.Name)
 		case more < 0 && t.Mode != meta.ModeRebuild:
 			p.require(t.Name, acl.Alter)
 		}
@@ -157,7 +154,7 @@ func (p *planner) place(t *meta.ReturnTopic, surveys []writeback.Survey) {
 			}
 		}
 		if !planrecord.Recreates(t.Mode) && s.Start < s.KafkaStart && len(s.Map) == 0 {
-			p.notes.As(note.Warning.Of("older-here")).About(noteOlderHere, t.Name)
+			p.notes.AddFor(noteOlderHere, t.Name)
 		}
 	}
 }
@@ -183,8 +180,8 @@ func (p *planner) checkNewPartitions(t *meta.ReturnTopic) {
 	case t.Mode == meta.ModeRebuild:
 		remedy = "Choose --append for"
 	}
-	p.blockers.As(note.Blocker.Of("many-partitions")).
-		About(fmt.Sprintf("Kafka cannot create more than %d partitions of a topic at once. %s", newPartitionsMax, remedy), t.Name)
+	p.notes.AddFor(blocker("many-partitions", "Kafka cannot create more than %d partitions of a topic at once. %s",
+		newPartitionsMax, remedy), t.Name)
 }
 
 // wasMirrored reports whether Kafka's topic is the one that the local topic was copied from.
@@ -214,12 +211,11 @@ func (p *planner) checkSavers(t *meta.ReturnTopic, partition int32) {
 	switch {
 	case len(down) == 0:
 	case tasks.IsMajority(live, down):
-		p.notes.As(note.Warning.Of("node-down")).
-			About(fmt.Sprintf("This cluster's node %d is down, so only %d replicas save what is deleted at Kafka in",
-				*down[0].Follower, 1+len(live)), t.Name)
+		p.notes.AddFor(warning("node-down", "This cluster's node %d is down, "+
+			"so only %d replicas save what is deleted at Kafka in", *down[0].Follower, 1+len(live)), t.Name)
 	default:
-		p.blockers.As(note.Blocker.Of("nodes-down")).
-			About(fmt.Sprintf("A majority of the replicas must save what is deleted at Kafka. Start this cluster's node %d, "+
-				"or move its replicas with kafka-reassign-partitions.sh, or choose --append", *down[0].Follower), t.Name)
+		p.notes.AddFor(blocker("nodes-down", "A majority of the replicas must save what is deleted at Kafka. "+
+			"Start this cluster's node %d, or move its replicas with kafka-reassign-partitions.sh, or choose --append",
+			*down[0].Follower), t.Name)
 	}
 }

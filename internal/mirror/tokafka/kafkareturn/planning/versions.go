@@ -2,12 +2,10 @@ package planning
 
 import (
 	"context"
-	"fmt"
 	"maps"
 	"slices"
 
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
 	"tidemark/internal/protocol/source"
@@ -22,14 +20,14 @@ func (p *planner) checkVersions(ctx context.Context) error {
 	needed := p.capabilities()
 	for _, c := range slices.Sorted(maps.Keys(missing)) {
 		if needed[c] {
-			p.blockers.As(note.Blocker.Of("missing-api")).
-				About(fmt.Sprintf("The plan has to %s%s, but Kafka does not offer", c, avoidable[c]), missing[c]...)
+			p.notes.AddFor(blocker("missing-api", "The plan has to %s%s, but Kafka does not offer", c,
+				avoidable[c]), missing[c]...)
 		}
 	}
 	for _, t := range p.ret.Topics {
 		if at := p.view.Topics[t.Name]; at != nil && at.ID == (types.TopicID{}) {
-			p.blockers.As(note.Blocker.Of("no-topic-ids")).About("Writing needs topic ids (Kafka 2.8), "+
-				"without which a recreated topic goes unnoticed. Kafka has none for", t.Name)
+			p.notes.AddFor(blocker("no-topic-ids", "Writing needs topic ids (Kafka 2.8), "+
+				"without which a recreated topic goes unnoticed. Kafka has none for"), t.Name)
 		}
 	}
 	return nil

@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"tidemark/internal/core/phrase"
-	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/status"
@@ -22,8 +21,8 @@ const (
 	abortIntervalMs = types.Millis(10_000)
 )
 
-func (p *planner) waitFor(what, blocker string, expected types.Millis) {
-	p.blockers.As(note.Blocker.Of("wait")).Add(blocker)
+func (p *planner) waitFor(what, message string, expected types.Millis) {
+	p.notes.Add(blocker("wait", "%s", message))
 	p.shown.Waits = append(p.shown.Waits, status.ReturnWait{For: what, ExpectedMs: expected})
 }
 
@@ -56,8 +55,8 @@ func (p *planner) planOpenTransactions(ctx context.Context) error {
 	for _, b := range p.view.Brokers {
 		open, err := p.kafka.OpenTransactions(ctx, b.ID)
 		if err != nil {
-			p.notes.As(note.Warning.Of("transactions-unknown")).
-				Add(fmt.Sprintf("Cannot list the open transactions of Kafka's broker %d: %v.", b.ID, err))
+			p.notes.Add(warning("transactions-unknown",
+				"Cannot list the open transactions of Kafka's broker %d: %v.", b.ID, err))
 		}
 		for _, t := range open {
 			if slices.ContainsFunc(t.Topics, func(topic string) bool { return slices.Contains(p.undecided, topic) }) {
