@@ -63,3 +63,19 @@ func Brief(text string) string {
 	}
 	return string(runes)
 }
+
+// Bytes writes a byte count with a binary unit.
+func Bytes(n int64) string {
+	const unit = 1024
+	if n < unit {
+		return fmt.Sprintf("%d B", n)
+	}
+	value, units := float64(n)/unit, "KMGTPE"
+	for i := range units {
+		if value < unit || i == len(units)-1 {
+			return fmt.Sprintf("%.1f %ciB", value, units[i])
+		}
+		value /= unit
+	}
+	return ""
+}

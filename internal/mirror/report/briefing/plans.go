@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"time"
 
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
@@ -90,11 +89,11 @@ func headline(plan, what string, d *outcome.Difference) []note.Note {
 	if plan != "" {
 		what = plan + " " + what
 	}
-	if d != nil && d.Cost.DiskBytes+d.Cost.Padding > 0 && !d.Cost.Endless {
-		what += fmt.Sprint(", in about ", max(time.Second, (time.Duration(d.Cost.Ms)*time.Millisecond).Round(time.Second)))
+	if d != nil && isCostly(d.Cost) && !d.Cost.Endless {
+		what += ", in " + duration(d.Cost)
 	}
 	if d != nil && d.Cost.DiskBytes >= 1<<30 {
-		what += fmt.Sprintf(", and needs %.1f GiB of disk space at Kafka", float64(d.Cost.DiskBytes)/(1<<30))
+		what += ", and " + diskSpace(d.Cost)
 	}
 	return []note.Note{note.Outcome.Of("plan").Says("The plan %s.", what)}
 }

@@ -2,11 +2,12 @@ package cmdenv
 
 import (
 	"encoding/json"
-	"fmt"
 	"io"
 	"time"
 
 	"gopkg.in/yaml.v3"
+
+	"tidemark/internal/core/phrase"
 )
 
 // Print writes value as JSON or YAML, or the table that show makes of it.
@@ -52,20 +53,7 @@ func blockStyle(n *yaml.Node) {
 }
 
 // BytesText prints a byte count with a binary unit.
-func BytesText(n int64) string {
-	const unit = 1024
-	if n < unit {
-		return fmt.Sprintf("%d B", n)
-	}
-	value, units := float64(n)/unit, "KMGTPE"
-	for i := range units {
-		if value < unit || i == len(units)-1 {
-			return fmt.Sprintf("%.1f %ciB", value, units[i])
-		}
-		value /= unit
-	}
-	return ""
-}
+func BytesText(n int64) string { return phrase.Bytes(n) }
 
 // MillisText prints a time stamp in milliseconds since the epoch, or "-" for none.
 func MillisText(ms int64) string {

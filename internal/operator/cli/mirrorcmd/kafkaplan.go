@@ -69,15 +69,8 @@ func printDifference(s cmdenv.Streams, d *outcome.Difference) {
 		fmt.Fprintln(s.Err, "Afterwards at Kafka:")
 		printLines(s, "  ", lines...)
 	}
-	if c := d.Cost; c.Padding > 0 || c.DiskBytes > 0 {
-		cost := fmt.Sprintf("It takes about %s and needs %s of disk space at Kafka", max(time.Second, (time.Duration(c.Ms)*time.Millisecond).Round(time.Second)), cmdenv.BytesText(c.DiskBytes))
-		if c.Padding > 0 {
-			cost += fmt.Sprintf(", including %d empty records that raise the log starts and are deleted as they are written", c.Padding)
-		}
-		if c.Endless {
-			cost += ". That is without new writes; at their present rate it NEVER ENDS"
-		}
-		printLines(s, "", cost+".")
+	if cost := briefing.Cost(d.Cost); cost != "" {
+		printLines(s, "", cost)
 	}
 }
 
