@@ -17,7 +17,8 @@ import (
 type document struct {
 	Paths      map[string]map[string]json.RawMessage `json:"paths"`
 	Components struct {
-		Schemas json.RawMessage `json:"schemas"`
+		Schemas   json.RawMessage `json:"schemas"`
+		Responses json.RawMessage `json:"responses"`
 	} `json:"components"`
 }
 
@@ -85,7 +86,8 @@ func TestOpenAPISchemasAreCurrent(t *testing.T) {
 // TestOpenAPIReferencesResolve finds a route whose body has no Go type, and a type that no route uses.
 func TestOpenAPIReferencesResolve(t *testing.T) {
 	schemas, used := generateSchemas(t, nil), map[string]bool{}
-	text, err := json.Marshal([]any{readDocument(t).Paths, schemas})
+	d := readDocument(t)
+	text, err := json.Marshal([]any{d.Paths, d.Components.Responses, schemas})
 	if err != nil {
 		t.Fatal(err)
 	}
