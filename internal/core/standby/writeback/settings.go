@@ -22,6 +22,7 @@ const (
 	TimestampType    = "message.timestamp.type"
 	MaxBytes         = "max.message.bytes"
 	SegmentBytes     = "segment.bytes"
+	SegmentMs        = "segment.ms"
 	MinISR           = "min.insync.replicas"
 	Verification     = "transaction.partition.verification.enable"
 )
@@ -31,6 +32,10 @@ const (
 const FrozenBytes = "78"
 
 const unlimited = "9223372036854775807"
+
+// decadeMs, as segment.ms, keeps old records from starting segments. It is not unlimited, because the first real
+// record must close the last segment of padding, whose timestamps are before 1999.
+const decadeMs = 3650 * dayMs
 
 // Configs are the inputs to a topic's settings.
 type Configs struct {
@@ -98,6 +103,8 @@ func (c Configs) during(n Needs) map[string]string {
 	compact := strings.Contains(policy, "compact")
 	if compact {
 		values[CompactionLag], values[MaxCompactionLag] = unlimited, unlimited
+		// Kafka rolls by the records' timestamps, and the suspended cleaner would not merge those segments.
+		values[SegmentMs] = strconv.FormatInt(max(c.Number(SegmentMs), int64(decadeMs)), 10)
 	}
 	switch trims := n.Trims && !strings.Contains(policy, "delete"); {
 	case compact && n.Keyless, trims && !compact:

@@ -33,10 +33,13 @@ func TestSettings(t *testing.T) {
 		"compacted":          {set: "cleanup.policy=compact", inherited: "retention.ms=5"},
 		"compacted, padded": {set: "cleanup.policy=compact retention.ms=5", needs: Needs{Trims: true},
 			want: "cleanup.policy:compact/compact,delete/compact retention.ms:5/-1/5"},
-		"keyless":       {set: "cleanup.policy=compact", needs: Needs{Keyless: true}, want: "cleanup.policy:compact/delete/compact"},
-		"recompression": {inherited: "compression.type=uncompressed", want: "compression.type:default/producer/default"},
-		"large batch":   {set: "segment.bytes=100 max.message.bytes=900", needs: Needs{BatchBytes: 500}, want: "segment.bytes:100/500/100"},
-		"few replicas":  {inherited: "min.insync.replicas=2", needs: Needs{Replicas: 1}, want: "min.insync.replicas:default/1/default"},
+		"short segments, compacted": {set: "cleanup.policy=compact segment.ms=3600000",
+			want: "segment.ms:3600000/315360000000/3600000"},
+		"short segments, not compacted": {set: "cleanup.policy=delete segment.ms=3600000"},
+		"keyless":                       {set: "cleanup.policy=compact", needs: Needs{Keyless: true}, want: "cleanup.policy:compact/delete/compact"},
+		"recompression":                 {inherited: "compression.type=uncompressed", want: "compression.type:default/producer/default"},
+		"large batch":                   {set: "segment.bytes=100 max.message.bytes=900", needs: Needs{BatchBytes: 500}, want: "segment.bytes:100/500/100"},
+		"few replicas":                  {inherited: "min.insync.replicas=2", needs: Needs{Replicas: 1}, want: "min.insync.replicas:default/1/default"},
 	} {
 		list, unknown := Settings(Configs{Set: pairs(c.set), Inherited: pairs(c.inherited), Wanted: pairs(c.wanted + " newer=1"), Removed: strings.Fields(c.removed), Recreated: c.recreated}, c.needs)
 		var got []string

@@ -49,6 +49,8 @@ func Applied(t meta.ReturnTopic) []meta.ReturnSetting {
 // any other setting. A retention.ms may be as short as leastMs, unless that is negative.
 func Substitutes(s meta.ReturnSetting, leastMs types.Millis) []string {
 	switch {
+	case s.Key == SegmentMs:
+		return segmentAges(s)
 	case s.During == unlimited && strings.HasSuffix(s.Key, ".ms"):
 		return []string{century}
 	case s.During == "-1" && s.Key == RetentionBytes:
@@ -67,6 +69,29 @@ func Substitutes(s meta.ReturnSetting, leastMs types.Millis) []string {
 	return append(values, strconv.FormatInt(int64(leastMs), 10))
 }
 
+// defaultSegmentMs is Kafka's default, under which a year of records takes 52 segments.
+const defaultSegmentMs = 7 * dayMs
+
+// segmentAges returns the substitutes for a lifted segment.ms. None is shorter than Kafka's default.
+func segmentAges(s meta.ReturnSetting) (values []string) {
+	if s.During == s.After {
+		return nil
+	}
+	own, _ := strconv.ParseInt(s.After, 10, 64)
+	for _, age := range []types.Millis{365 * dayMs, 90 * dayMs, 30 * dayMs, defaultSegmentMs} {
+		if int64(age) > own {
+			values = append(values, strconv.FormatInt(int64(age), 10))
+		}
+	}
+	if own >= int64(defaultSegmentMs) {
+		values = append(values, s.After)
+	}
+	return values
+}
+
+// MayStayInherited reports whether a copy can do without a temporary value that Kafka does not let it set at all.
+func MayStayInherited(s meta.ReturnSetting) bool { return s.Key == SegmentMs && s.After == "" }
+
 // OwnValues returns a topic's settings once nothing is temporary, which for a restore is after --finish.
 func OwnValues(t *meta.ReturnTopic) map[string]*string {
 	values := Values(t.Settings, After)
@@ -82,6 +107,9 @@ func Substitute(t *meta.ReturnTopic, key, value string) {
 	t.Settings = WithDuring(t.Settings, key, value)
 	if t.Past == nil {
 		return
+	}
+	if old := t.Past.Old; key == SegmentMs && old != nil && slices.ContainsFunc(old.Settings, hasKey) {
+		old.Settings = WithDuring(old.Settings, key, value) // an abort meets the same policy
 	}
 	if i := slices.IndexFunc(t.Past.Final, hasKey); i >= 0 {
 		t.Past.Final[i].Before, t.Past.Final[i].During = value, value

@@ -40,3 +40,16 @@ func TestASubstituteNeverShortensTheRetention(t *testing.T) {
 		}
 	}
 }
+
+func TestSubstitutesOfSegmentMs(t *testing.T) {
+	for own, want := range map[string]string{
+		"":           "31536000000 7776000000 2592000000 604800000",
+		"3600000":    "31536000000 7776000000 2592000000 604800000",
+		"2592000000": "31536000000 7776000000 2592000000",
+	} {
+		got := Substitutes(meta.ReturnSetting{Key: SegmentMs, During: "315360000000", After: own}, -1)
+		if strings.Join(got, " ") != want {
+			t.Errorf("with %q as the topic's own: got %v, want %s", own, got, want)
+		}
+	}
+}

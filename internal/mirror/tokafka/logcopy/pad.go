@@ -13,7 +13,8 @@ const (
 	// paddingRound is how many offsets are written before they are deleted, about 16 MiB.
 	paddingRound = 20_000_000
 	// Kafka deletes only closed segments. Each round's timestamp is further from the previous one
-	// than a usual segment.ms, so that it starts a segment. The last is long before any real record.
+	// than a usual segment.ms, so that it starts a segment. The last is more than a decade before any real record,
+	// so a compacted topic, whose segment.ms is lifted to that, rolls there at the latest.
 	roundStepMs = types.Millis(8 * 24 * 3_600_000)
 	lastRound   = 1300
 )

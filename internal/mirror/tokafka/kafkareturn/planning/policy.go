@@ -66,6 +66,11 @@ func (p *planner) fitToPolicy(t *meta.ReturnTopic, leastMs types.Millis, validat
 				break
 			}
 		}
+		if kafkaadmin.IsForbidden(err) && writeback.MayStayInherited(s) {
+			values[s.Key] = nil
+			writeback.Substitute(t, s.Key, "")
+			continue
+		}
 		if err != nil {
 			return err
 		}
@@ -121,9 +126,13 @@ func (p *planner) dropForbiddenSegmentSettings(ctx context.Context, t *meta.Retu
 	}
 	var kept []meta.ReturnSetting
 	for _, s := range t.Settings {
-		optional := strings.HasPrefix(s.Key, "segment.") && s.After != "" && !writeback.Changes(s)
+		optional := strings.HasPrefix(s.Key, "segment.") && s.After != "" && s.Before == s.After &&
+			(s.Key == writeback.SegmentMs || s.During == s.After)
 		if optional && kafkaadmin.IsForbidden(validate(map[string]*string{s.Key: &s.After})) && validate(nil) == nil {
 			p.notes.AddFor(warning("setting-lost", "%s", lacksSetting(s.Key, s.After)), t.Name)
+			if s.During != s.After {
+				kept = append(kept, meta.ReturnSetting{Key: s.Key, Before: s.Before, During: s.During})
+			}
 			continue
 		}
 		kept = append(kept, s)
