@@ -188,8 +188,13 @@ production: $(BIN) jars ## a crash of both sites, and the way back, with an old,
 sweep: jars ## a crash, a lost response and a refusal at steps of returns and restores at Kafka; SWEEP=full takes every step (long), F selects modes
 	TIDEMARK_SWEEP=$(or $(SWEEP),$(if $(F),,$(if $(LONG),full))) $(KAFKA_TEST) 3h -v -run '^TestSweep$$/$(F)' ./test/sweep/
 
+SCENARIOS = TIDEMARK_SCENARIOS=$(or $(N),$(if $(LONG),200)) TIDEMARK_SCENARIO_SEEDS="$(SEED)" \
+  TIDEMARK_KAFKA_VERSIONS="$(or $(KAFKA),3.9 4.4)" $(KAFKA_TEST) 6h -v ./test/scenarios/
 scenarios: $(BIN) jars-3.9 ## generated scenarios against Apache Kafka: the fixed set, N fresh ones, or those in SEED; KAFKA (default "3.9 4.4") selects versions
-	TIDEMARK_SCENARIOS=$(or $(N),$(if $(LONG),200)) TIDEMARK_SCENARIO_SEEDS="$(SEED)" TIDEMARK_KAFKA_VERSIONS="$(or $(KAFKA),3.9 4.4)" $(KAFKA_TEST) 6h -v ./test/scenarios/
+	$(SCENARIOS) -skip TestTwin
+
+twin: $(BIN) jars-3.9 ## generated scenarios beside a Kafka that never fails, with the options of scenarios
+	$(SCENARIOS) -run TestTwin
 
 clients: $(BIN) jars-3.9 ## 27 running clients through each failover, switchover and return, RUNS (default 5) times; F selects runs, LOGS=DIR keeps logs
 	GO=$(GO) test/apps/clients/build-drivers .cache/clients .cache/kafka

@@ -35,21 +35,54 @@ const (
 	originalRetention = 336 * time.Hour
 )
 
-// TestScenarios runs the seeds in TIDEMARK_SCENARIO_SEEDS, or TIDEMARK_SCENARIOS fresh ones, or the fixed set.
+// suite is a family of scenarios.
+type suite struct {
+	// target is the make target that runs it.
+	target     string
+	generate   func(seed uint64) *scenario
+	fixedSeeds []uint64
+	// features are what a complete run must exercise, and fixedCoverAll makes the fixed seeds such a run.
+	features      []string
+	fixedCoverAll bool
+	// blockedOneIn limits the scenarios of a complete run that may end blocked.
+	blockedOneIn int
+}
+
+// TestScenarios compares the clusters with a ledger of acknowledged writes, under faults and interruptions.
 func TestScenarios(t *testing.T) {
-	bin := process.Binary(t, "scenarios")
+	runSuite(t, suite{
+		target: "scenarios", generate: generate, fixedSeeds: fixedSeeds, features: features, fixedCoverAll: true, blockedOneIn: 4,
+	})
+}
+
+// runSuite runs the seeds in TIDEMARK_SCENARIO_SEEDS, or TIDEMARK_SCENARIOS fresh ones, or the fixed set.
+func runSuite(t *testing.T, s suite) {
+	bin := process.Binary(t, s.target)
 	cluster.EachVersion(t, func(t *testing.T, v cluster.Version) {
-		seeds, complete := chooseSeeds(t)
-		total := &coverage{counts: map[string]int{}}
+		seeds, complete := s.chooseSeeds(t)
+		total := &coverage{suite: s, counts: map[string]int{}}
 		defer total.report(t, v, complete)
-		for chunk := range slices.Chunk(seeds, batchSize) {
-			t.Run("seed", func(t *testing.T) { runBatch(t, bin, v, chunk, total) })
+		for _, scenarios := range s.batches(seeds) {
+			t.Run("seed", func(t *testing.T) { runBatch(t, bin, v, scenarios, total) })
 		}
 	})
 }
 
+// batches groups the scenarios that can share their Kafka clusters.
+func (s suite) batches(seeds []uint64) (batches [][]*scenario) {
+	for _, seed := range seeds {
+		next, last := s.generate(seed), len(batches)-1
+		if last < 0 || len(batches[last]) == batchSize || !maps.Equal(batches[last][0].brokerDefaults, next.brokerDefaults) {
+			batches = append(batches, nil)
+			last++
+		}
+		batches[last] = append(batches[last], next)
+	}
+	return batches
+}
+
 // chooseSeeds also reports whether the seeds must cover every feature.
-func chooseSeeds(t *testing.T) (seeds []uint64, complete bool) {
+func (s suite) chooseSeeds(t *testing.T) (seeds []uint64, complete bool) {
 	for field := range strings.FieldsSeq(os.Getenv("TIDEMARK_SCENARIO_SEEDS")) {
 		seed, err := strconv.ParseUint(field, 10, 64)
 		if err != nil {
@@ -64,7 +97,7 @@ func chooseSeeds(t *testing.T) (seeds []uint64, complete bool) {
 	case len(seeds) > 0:
 		return slices.Compact(slices.Sorted(slices.Values(seeds))), false
 	case fresh == 0:
-		return fixedSeeds, true
+		return s.fixedSeeds, s.fixedCoverAll
 	}
 	for first := rand.Uint64N(1e9); len(seeds) < fresh; first++ {
 		seeds = append(seeds, first)
@@ -80,6 +113,7 @@ const (
 	original    kafkaRole = iota
 	wiped                 // has the original's cluster id and none of its state
 	replacement           // has another cluster id
+	neverFails            // is the twin
 )
 
 // sharedKafka is a broker that the scenarios of a batch share, each with its own topics, groups and users.
@@ -106,12 +140,8 @@ type lane struct {
 	relay *relay.Relay
 }
 
-func runBatch(t *testing.T, bin string, v cluster.Version, seeds []uint64, total *coverage) {
-	var scenarios []*scenario
-	for _, seed := range seeds {
-		scenarios = append(scenarios, generate(seed))
-	}
-	free := make(chan lane, min(concurrency, len(seeds)))
+func runBatch(t *testing.T, bin string, v cluster.Version, scenarios []*scenario, total *coverage) {
+	free := make(chan lane, min(concurrency, len(scenarios)))
 	var relayed []string
 	for i := range cap(free) {
 		l := lane{i, relay.Start(t)}
@@ -121,12 +151,21 @@ func runBatch(t *testing.T, bin string, v cluster.Version, seeds []uint64, total
 	b := &batch{bin: bin, version: v, javaAddr: startJava(t), restarted: make(chan struct{})}
 	b.startKafka(t, scenarios, relayed)
 	var running sync.WaitGroup
-	for _, s := range scenarios {
-		l := <-free
+	exclusive := slices.DeleteFunc(slices.Clone(scenarios), func(s *scenario) bool { return !s.exclusive })
+	shared := slices.DeleteFunc(scenarios, func(s *scenario) bool { return s.exclusive })
+	for _, s := range append(shared, exclusive...) {
+		lanes := []lane{<-free}
+		for s.exclusive && len(lanes) < cap(free) {
+			lanes = append(lanes, <-free)
+		}
 		running.Go(func() {
-			release := sync.OnceFunc(func() { free <- l })
+			release := sync.OnceFunc(func() {
+				for _, l := range lanes {
+					free <- l
+				}
+			})
 			defer release()
-			t.Run(fmt.Sprint(s.seed), func(t *testing.T) { b.run(t, s, l, release, total) })
+			t.Run(fmt.Sprint(s.seed), func(t *testing.T) { b.run(t, s, lanes[0], release, total) })
 		})
 	}
 	for range cap(free) {
@@ -154,10 +193,13 @@ func (b *batch) startKafka(t *testing.T, scenarios []*scenario, relayed []string
 		switch role {
 		case original:
 			options.Props["transaction.partition.verification.enable"] = "false" // lets returns run concurrently
-			options.Props["log.retention.hours"] = fmt.Sprint(originalRetention.Hours())
-		case replacement:
+			if scenarios[0].brokerDefaults == nil {
+				options.Props["log.retention.hours"] = fmt.Sprint(originalRetention.Hours())
+			}
+		case replacement, neverFails:
 			options.ClusterID = ""
 		}
+		maps.Copy(options.Props, scenarios[0].brokerDefaults)
 		starting.Go(func() { k.Cluster = cluster.Start(t, options) })
 	}
 	if starting.Wait(); t.Failed() {

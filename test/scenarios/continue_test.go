@@ -37,7 +37,7 @@ type continuation struct {
 func TestApplicationsContinue(t *testing.T) {
 	bin := process.Binary(t, "scenarios")
 	cluster.EachVersion(t, func(t *testing.T, v cluster.Version) {
-		seeds, _ := chooseSeeds(t)
+		seeds, _ := suite{fixedSeeds: fixedSeeds}.chooseSeeds(t)
 		for _, seed := range seeds[:1+len(seeds)/batchSize] {
 			t.Run(fmt.Sprint(seed), func(t *testing.T) {
 				c := &continuation{t: t, random: rand.New(rand.NewPCG(seed, 0)), bin: bin, dir: t.TempDir()}

@@ -62,6 +62,7 @@ var notInV39 = []string{protocolVersion2, shareFailover, shareRestore, shareRetu
 
 // coverage counts the scenarios that exercised each feature.
 type coverage struct {
+	suite
 	mu        sync.Mutex
 	scenarios int
 	counts    map[string]int
@@ -78,22 +79,30 @@ func (c *coverage) add(covered map[string]bool) {
 
 func (c *coverage) report(t *testing.T, v cluster.Version, complete bool) {
 	var text strings.Builder
-	for _, feature := range slices.Concat(features, []string{endedRight, endedBlocked, endedFailed}) {
+	for _, feature := range slices.Concat(c.features, []string{endedRight, endedBlocked, endedFailed}) {
 		c.counts[feature] += 0
 	}
 	for _, feature := range slices.Sorted(maps.Keys(c.counts)) {
-		fmt.Fprintf(&text, "\n%5d  %s", c.counts[feature], feature)
+		if !strings.HasPrefix(feature, apiServed) {
+			fmt.Fprintf(&text, "\n%5d  %s", c.counts[feature], feature)
+		}
 	}
 	t.Logf("%d scenarios on Kafka %s:%s", c.scenarios, v, &text)
-	if !complete || t.Failed() {
+	if !complete {
 		return
 	}
-	for _, feature := range features {
+	for _, feature := range c.features {
 		if c.counts[feature] == 0 && (v > cluster.V39 || !slices.Contains(notInV39, feature)) {
 			t.Errorf("no scenario covered %q", feature)
 		}
 	}
-	if blocked := c.counts[endedBlocked]; blocked*4 > c.scenarios {
-		t.Errorf("%d of %d scenarios ended in a blocked operation, want at most a quarter", blocked, c.scenarios)
+	for feature := range c.counts {
+		api, isServed := strings.CutPrefix(feature, apiServed)
+		if isServed && v > cluster.V39 && c.counts[apiUsed+api] == 0 {
+			t.Errorf("Tidemark serves %s, and no scenario has sent it: generate it, or add it to notGenerated", api)
+		}
+	}
+	if blocked := c.counts[endedBlocked]; blocked*c.blockedOneIn > c.scenarios {
+		t.Errorf("%d of %d scenarios ended in a blocked operation, want at most one in %d", blocked, c.scenarios, c.blockedOneIn)
 	}
 }

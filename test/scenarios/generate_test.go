@@ -19,6 +19,10 @@ type scenario struct {
 	otherClusters []kafkaRole
 	// archives is set if a step needs the standby's archive.
 	archives bool
+	// brokerDefaults are the settings of all Kafka clusters in a scenario with a twin, and nil in others.
+	brokerDefaults map[string]string
+	// exclusive is set if no other scenario may use the Kafka clusters meanwhile.
+	exclusive bool
 	setup
 }
 
@@ -49,6 +53,12 @@ type generator struct {
 	kept    map[string]topicSpec
 	created int
 	indent  string
+
+	// The rest is for scenarios with a twin. recovers is set once some records may come back at other positions.
+	recovers    bool
+	readers     []reader
+	sharedTopic string
+	acls        []rule
 }
 
 // choice is a kind of step. Its method reports false, and adds nothing, if it does not apply.
@@ -91,11 +101,18 @@ var takeovers = []choice{
 	{"switchover", 1, (*generator).switchover},
 }
 
+func newGenerator(seed uint64) *generator {
+	stream := func(n uint64) *rand.Rand { return rand.New(rand.NewPCG(seed, n)) }
+	return &generator{
+		scenario: &scenario{seed: seed}, rand: stream(0), mistakes: stream(2), extras: stream(3), emphasis: map[string]int{},
+		topics: map[string]topicSpec{}, kept: map[string]topicSpec{}, open: map[producerID]bool{},
+	}
+}
+
 // generate builds a scenario of one or two rounds from Kafka to Tidemark and back. The seed's last digit
 // selects the setup, so that consecutive seeds have each in a fixed share.
 func generate(seed uint64) *scenario {
-	g := &generator{scenario: &scenario{seed: seed}, rand: rand.New(rand.NewPCG(seed, 0)), mistakes: rand.New(rand.NewPCG(seed, 2)), extras: rand.New(rand.NewPCG(seed, 3)), emphasis: map[string]int{},
-		topics: map[string]topicSpec{}, kept: map[string]topicSpec{}, open: map[producerID]bool{}}
+	g := newGenerator(seed)
 	switch seed % 10 {
 	case 0:
 		g.threeNodes = true

@@ -5,8 +5,6 @@ package scenarios
 import (
 	"cmp"
 	"fmt"
-	"os/exec"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -147,44 +145,6 @@ func (a *application) awaitCheck() {
 			})
 		}), "%+v", items)
 	})
-}
-
-type situation struct{ State, Suggested, Command string }
-
-func (a *application) situation() situation {
-	var status struct{ Situation situation }
-	a.mirror(&status, "status")
-	return status.Situation
-}
-
-// awaitAdvice returns the command that the status prints once it suggests an operation.
-func (a *application) awaitAdvice(operation string) (command string) {
-	a.poll("the status suggests a "+operation, func() error {
-		s := a.situation()
-		command = s.Command
-		return errorUnless(s.Suggested == operation, "%+v", s)
-	})
-	return command
-}
-
-// runPrinted runs a command as it was printed. more has only what a person would be asked for: a confirmation or consent.
-func (a *application) runPrinted(command string, more ...string) (out output) {
-	words, err := exec.Command("sh", "-c", `printf '%s\0' `+command).Output() // the shell removes the quotes
-	a.must(err)
-	args := slices.Concat(strings.Split(strings.TrimSuffix(string(words), "\x00"), "\x00")[1:], more)
-	code, stdout, stderr := a.node.Command(args...)
-	a.node.last = fmt.Sprintf("tidemark %s\n%s\n%s", strings.Join(args, " "), stdout, stderr)
-	a.t.Logf("as printed: %s", command)
-	return output{code, []byte(stdout), []byte(stderr)}
-}
-
-// printed returns the last command in an output that begins with some words and ends its line, or "".
-func (o output) printed(words string) string {
-	all := regexp.MustCompile("(?m)tidemark "+words+" [^`\n]*$").FindAllString(string(o.stdout)+"\n"+string(o.stderr), -1)
-	if len(all) == 0 {
-		return ""
-	}
-	return all[len(all)-1]
 }
 
 func (a *application) failOver() {

@@ -12,7 +12,7 @@ import (
 
 // The parts of the CLI's JSON output that the scenarios read.
 type (
-	note struct{ Area, Level, Kind, Detail string }
+	note struct{ Area, Level, Kind, Detail, Fix string }
 
 	verdict struct {
 		State string

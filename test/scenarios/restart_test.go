@@ -37,11 +37,17 @@ func (r *run) checkAfterRestart(release func()) {
 		r.end(r.source, id, false)
 	}
 	r.source.closeProducers()
+	if r.twin != nil {
+		r.twin.closeProducers()
+	}
 	before := r.allSettings()
 	release()
 	<-r.restarted
 	if !r.sourceUnknown {
 		r.check(r.source, r.source.ledger, when)
+	}
+	if r.twin != nil && !r.blocked {
+		r.compareWithTwin(when)
 	}
 	if r.application != nil {
 		r.application.check(when)

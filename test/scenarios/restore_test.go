@@ -127,15 +127,21 @@ func (m *restoring) chooseMoment() {
 	if m.topic != "" {
 		m.awaitArchive()
 	}
-	m.await("the history's precision has passed", func() error {
+	m.moment = m.awaitHistory(since)
+}
+
+// awaitHistory returns a moment at which the history has everything that was mirrored by a time.
+func (r *run) awaitHistory(since time.Time) (moment time.Time) {
+	r.await("the history's precision has passed", func() error {
 		var history struct{ To, PrecisionMs int64 }
-		err := m.get("/restores", &history)
+		err := r.get("/restores", &history)
 		if err != nil {
 			return err
 		}
-		m.moment = time.UnixMilli(history.To)
+		moment = time.UnixMilli(history.To)
 		return errorUnless(history.To > since.UnixMilli()+2*history.PrecisionMs, "%+v", history)
 	})
+	return moment
 }
 
 func (m *restoring) restore(result any, args ...string) {

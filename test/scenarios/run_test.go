@@ -37,6 +37,7 @@ type site struct {
 	ledger      judge.Ledger
 	producers   map[producerID]producer
 	open        map[producerID]*transaction
+	apis        apiCounter
 }
 
 // run is a scenario in progress.
@@ -54,6 +55,9 @@ type run struct {
 	peers       []*process.Node
 	divergence  judge.Choices
 	application *application
+	twin        *twinRun
+	// kafkaSites are all Kafka clusters that the scenario has used.
+	kafkaSites []*site
 	// source is the Kafka that Tidemark mirrors or last mirrored, and sourceRole says which that is.
 	source     *site
 	sourceRole kafkaRole
@@ -85,7 +89,7 @@ func (b *batch) run(t *testing.T, s *scenario, l lane, release func(), total *co
 		switch {
 		case t.Failed():
 			r.cover(endedFailed)
-			t.Logf("replay with `make scenarios SEED=%d KAFKA=%s`:%s%s", s.seed, b.version, s.describe(took), r.node.evidence())
+			t.Logf("replay with `make %s SEED=%d KAFKA=%s`:%s%s", total.target, s.seed, b.version, s.describe(took), r.node.evidence())
 		case r.blocked:
 			r.cover(endedBlocked)
 		default:
@@ -99,11 +103,14 @@ func (b *batch) run(t *testing.T, s *scenario, l lane, release func(), total *co
 	r.source = r.useKafka(original)
 	r.target = r.source
 	r.connect(original)
-	for ; current < len(s.steps) && !r.blocked; current++ {
-		began := time.Now()
-		s.steps[current].run(r)
-		took = append(took, time.Since(began))
-	}
+	func() {
+		defer r.leaveBrokers()
+		for ; current < len(s.steps) && !r.blocked; current++ {
+			began := time.Now()
+			s.steps[current].run(r)
+			took = append(took, time.Since(began))
+		}
+	}()
 	r.checkAfterRestart(release)
 }
 
@@ -142,7 +149,7 @@ func clientOptions(addr, user string) []kgo.Opt {
 
 func (r *run) newSite(name, addr string) *site {
 	s := &site{name: name, addr: addr, ledger: judge.Ledger{}, producers: map[producerID]producer{}, open: map[producerID]*transaction{}}
-	super, err := kgo.NewClient(clientOptions(addr, admin)...)
+	super, err := kgo.NewClient(append(clientOptions(addr, admin), kgo.WithHooks(&s.apis))...)
 	app, failed := kgo.NewClient(clientOptions(addr, r.name(appUser))...)
 	r.must(err, failed)
 	s.client, s.app = judge.Client{Client: super}, judge.Client{Client: app}
@@ -157,6 +164,7 @@ func (r *run) newSite(name, addr string) *site {
 // useKafka prepares a shared Kafka for the scenario, and removes the scenario's state from it afterwards.
 func (r *run) useKafka(role kafkaRole) *site {
 	s := r.newSite("Kafka", r.kafka[role].Bootstrap())
+	r.kafkaSites = append(r.kafkaSites, s)
 	r.grantTidemark(s)
 	r.t.Cleanup(func() { // only to keep the broker fast, so errors do not matter
 		ctx, cancel := context.WithTimeout(context.Background(), waitLimit)

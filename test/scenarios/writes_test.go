@@ -292,11 +292,7 @@ func (r *run) end(s *site, id producerID, commit bool) {
 	r.must(s.producers[id].end(r.ctx, commit))
 	r.coverIf(epoch >= 0 && r.epoch(s.producers[id]) == epoch, "transaction: protocol version 1")
 	r.coverIf(epoch >= 0 && r.epoch(s.producers[id]) > epoch, protocolVersion2)
-	r.await("the transaction completes", func() error {
-		described, err := s.client.Admin().DescribeTransactions(r.ctx, r.name(id.String()))
-		state := described[r.name(id.String())].State
-		return cmp.Or(err, errorUnless(strings.HasPrefix(state, "Complete"), "its state is %q", state))
-	})
+	r.awaitCompleted(s, id)
 	delete(s.open, id)
 	for _, t := range s.ledger {
 		for _, p := range t.Partitions {
@@ -309,6 +305,14 @@ func (r *run) end(s *site, id producerID, commit bool) {
 	for _, l := range txn.loads {
 		r.history[hasMarkers+l.topic] = true
 	}
+}
+
+func (r *run) awaitCompleted(s *site, id producerID) {
+	r.await("the transaction completes", func() error {
+		described, err := s.client.Admin().DescribeTransactions(r.ctx, r.name(id.String()))
+		state := described[r.name(id.String())].State
+		return cmp.Or(err, errorUnless(strings.HasPrefix(state, "Complete"), "its state is %q", state))
+	})
 }
 
 // epoch returns a franz-go producer's epoch, which protocol version 2 raises with each transaction, or -1.

@@ -65,6 +65,23 @@ func (c Client) Partitions(ctx context.Context, topic string) (int, error) {
 	return len(described.Partitions), err
 }
 
+// TopicID returns a topic's id.
+func (c Client) TopicID(ctx context.Context, topic string) ([16]byte, error) {
+	described, err := c.describe(ctx, topic)
+	return described.TopicID, err
+}
+
+// Replicas returns the brokers that hold a partition.
+func (c Client) Replicas(ctx context.Context, topic string, partition int32) ([]int32, error) {
+	described, err := c.describe(ctx, topic)
+	for _, p := range described.Partitions {
+		if p.Partition == partition {
+			return p.Replicas, err
+		}
+	}
+	return nil, errors.Join(err, kerr.UnknownTopicOrPartition)
+}
+
 // Start returns a partition's log start offset.
 func (c Client) Start(ctx context.Context, topic string, partition int32) (int64, error) {
 	return c.listOffset(ctx, topic, partition, -2, 0)

@@ -1,0 +1,57 @@
+//go:build kafka
+
+package scenarios
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+type situation struct{ State, Suggested, Command string }
+
+func (r *run) situation() situation {
+	var status struct{ Situation situation }
+	r.mirror(&status, "status")
+	return status.Situation
+}
+
+// awaitAdvice returns the command that the status prints once it suggests an operation.
+func (r *run) awaitAdvice(operation string) (command string) {
+	r.poll("the status suggests a "+operation, func() error {
+		s := r.situation()
+		command = s.Command
+		return errorUnless(s.Suggested == operation, "%+v", s)
+	})
+	return command
+}
+
+// runPrinted runs a command as it was printed. more has only what a person would be asked for: a confirmation or consent.
+func (r *run) runPrinted(command string, more ...string) (out output) {
+	words, err := exec.Command("sh", "-c", `printf '%s\0' `+command).Output() // the shell removes the quotes
+	r.must(err)
+	args := slices.Concat(strings.Split(strings.TrimSuffix(string(words), "\x00"), "\x00")[1:], more)
+	code, stdout, stderr := r.node.Command(args...)
+	r.node.last = fmt.Sprintf("tidemark %s\n%s\n%s", strings.Join(args, " "), stdout, stderr)
+	if os.Getenv("TIDEMARK_SCENARIO_TRACE") != "" {
+		r.t.Logf("%.3000s", r.node.last)
+	}
+	return output{code, []byte(stdout), []byte(stderr)}
+}
+
+// allPrinted returns the commands in an output that begin with some words and end their line.
+func (o output) allPrinted(words string) []string {
+	return regexp.MustCompile("(?m)tidemark "+words+" [^`\n]*$").FindAllString(string(o.stdout)+"\n"+string(o.stderr), -1)
+}
+
+// printed returns the last of those commands, or "".
+func (o output) printed(words string) string {
+	all := o.allPrinted(words)
+	if len(all) == 0 {
+		return ""
+	}
+	return all[len(all)-1]
+}

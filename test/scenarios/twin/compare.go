@@ -1,0 +1,172 @@
+package twin
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"tidemark/test/scenarios/judge"
+)
+
+// Kind classifies a difference.
+type Kind string
+
+// The kinds of differences.
+const (
+	MissingTopic   Kind = "missing topic"
+	ExtraTopic     Kind = "extra topic"
+	Partitions     Kind = "number of partitions"
+	MissingRecords Kind = "missing records"
+	ExtraRecords   Kind = "extra records"
+	RecordOrder    Kind = "order of records"
+	KeyValue       Kind = "last value of a key"
+	GroupPosition  Kind = "existence of a group's position"
+	GroupSkips     Kind = "group skips records"
+	GroupRepeats   Kind = "group repeats records"
+	SettingValue   Kind = "value of a setting"
+	SettingSource  Kind = "source of a setting"
+	Fact           Kind = "access or broker setting"
+)
+
+// Difference is one way in which a cluster differs from its twin.
+type Difference struct {
+	Kind Kind
+	// Subject names what differs, and stays the same while the difference lasts.
+	Subject string
+	Detail  string
+}
+
+func (d Difference) String() string { return fmt.Sprintf("%s: %s: %s", d.Kind, d.Subject, d.Detail) }
+
+type comparison struct {
+	*Allowed
+	found []Difference
+}
+
+func (c *comparison) add(kind Kind, subject, format string, args ...any) {
+	c.found = append(c.found, Difference{kind, subject, fmt.Sprintf(format, args...)})
+}
+
+// Compare returns the differences that are not allowed.
+func (a *Allowed) Compare(got, twin View) []Difference {
+	c := comparison{Allowed: a}
+	for _, name := range keysOf(got.Topics, twin.Topics) {
+		here, isHere := got.Topics[name]
+		there, isThere := twin.Topics[name]
+		switch {
+		case !isHere:
+			c.add(MissingTopic, name, "the twin has it")
+		case !isThere:
+			c.add(ExtraTopic, name, "the twin does not have it")
+		default:
+			c.topic(name, here, there)
+		}
+	}
+	for _, name := range keysOf(got.Facts, twin.Facts) {
+		if got.Facts[name] != twin.Facts[name] {
+			c.add(Fact, name, "%q, and %q at the twin", got.Facts[name], twin.Facts[name])
+		}
+	}
+	return c.found
+}
+
+func keysOf[V any](a, b map[string]V) []string {
+	return slices.Compact(slices.Sorted(slices.Values(slices.AppendSeq(slices.Collect(maps.Keys(a)), maps.Keys(b)))))
+}
+
+func (c *comparison) topic(name string, got, twin Topic) {
+	for _, key := range keysOf(got.Settings, twin.Settings) {
+		here, isHere := got.Settings[key]
+		there, isThere := twin.Settings[key]
+		switch {
+		case !isHere && !there.Own, !isThere && !here.Own: // one of the releases does not know the key
+		case !judge.SameSetting(here.Value, there.Value):
+			c.add(SettingValue, name+" "+key, "%+v, and %+v at the twin", here, there)
+		case here.Own != there.Own:
+			c.add(SettingSource, name+" "+key, "%+v, and %+v at the twin", here, there)
+		}
+	}
+	if len(got.Partitions) != len(twin.Partitions) {
+		c.add(Partitions, name, "%d, and %d at the twin", len(got.Partitions), len(twin.Partitions))
+	}
+	for n := range min(len(got.Partitions), len(twin.Partitions)) {
+		at := Place{name, int32(n)}
+		here, there := got.Partitions[n], twin.Partitions[n]
+		here.Records = c.certain(at, here.Records)
+		there.Records = c.certain(at, there.Records)
+		if c.records(at, here.Records, there.Records) {
+			c.groups(at, here, there)
+		}
+	}
+}
+
+func (p Place) String() string { return fmt.Sprintf("%s-%d", p.Topic, p.Partition) }
+
+func (r Record) String() string { return fmt.Sprintf("%d:%s@%d", r.ID, r.Key, r.Offset) }
+
+// without returns the records of a whose content is not in b.
+func without(a, b []Record) []Record {
+	in := map[Record]bool{}
+	for _, r := range b {
+		r.Offset = 0
+		in[r] = true
+	}
+	return slices.DeleteFunc(slices.Clone(a), func(r Record) bool {
+		r.Offset = 0
+		return in[r]
+	})
+}
+
+func some(records []Record) string {
+	return fmt.Sprintf("%d, such as %v", len(records), records[:min(len(records), 4)])
+}
+
+// records reports whether the clusters have the same records.
+func (c *comparison) records(at Place, got, twin []Record) bool {
+	missing, extra := without(twin, got), without(got, twin)
+	if c.compacted[at.Topic] && len(missing)+len(extra) > 0 {
+		c.add(KeyValue, at.String(), "only here %s; only at the twin %s", some(extra), some(missing))
+		return false
+	}
+	if len(missing) > 0 {
+		c.add(MissingRecords, at.String(), "%s", some(missing))
+	}
+	if len(extra) > 0 {
+		c.add(ExtraRecords, at.String(), "%s", some(extra))
+	}
+	if len(missing)+len(extra) > 0 {
+		return false
+	}
+	here, there := c.notRecovered(got), c.notRecovered(twin)
+	if !slices.EqualFunc(here, there, func(a, b Record) bool { return a.ID == b.ID }) {
+		c.add(RecordOrder, at.String(), "%s, and %s at the twin", some(here), some(there))
+	}
+	return true
+}
+
+func (c *comparison) notRecovered(records []Record) []Record {
+	return slices.DeleteFunc(slices.Clone(records), func(r Record) bool { return c.recovered[r.ID] })
+}
+
+func (c *comparison) groups(at Place, got, twin Partition) {
+	for _, group := range keysOf(got.Groups, twin.Groups) {
+		subject := group + " in " + at.String()
+		here, isHere := got.Groups[group]
+		there, isThere := twin.Groups[group]
+		if isHere != isThere {
+			c.add(GroupPosition, subject, "%t, and %t at the twin", isHere, isThere)
+			continue
+		}
+		missed := c.missed[Reader{at, group}]
+		reads := slices.DeleteFunc(slices.Clone(got.Records), func(r Record) bool { return !here.reads(r) })
+		mustRead := slices.DeleteFunc(slices.Clone(twin.Records), func(r Record) bool {
+			return !there.reads(r) && !slices.Contains(missed, r.ID)
+		})
+		if skipped := without(mustRead, reads); len(skipped) > 0 {
+			c.add(GroupSkips, subject, "from %+v: %s", here, some(skipped))
+		}
+		if repeated := c.notRecovered(without(reads, mustRead)); len(repeated) > 0 && !c.outOfOrder[group] {
+			c.add(GroupRepeats, subject, "from %+v: %s", here, some(repeated))
+		}
+	}
+}

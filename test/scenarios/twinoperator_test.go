@@ -1,0 +1,254 @@
+//go:build kafka
+
+package scenarios
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+)
+
+// loseKafka lets Kafka acknowledge writes that are never mirrored, and fails over as the status advises.
+func (g *generator) loseKafka() {
+	g.add((*run).awaitCleanCheck, "mirror check passes")
+	g.add((*run).disconnect, "the source is lost to the standby")
+	if g.percent(70) {
+		g.recovers = true
+		g.add(func(r *run) { r.twin.fate = r.twin.allowed.Unmirrored }, "Kafka accepts writes that are never mirrored")
+		g.nested(func() { g.some(1, 3, traffic) })
+	}
+	g.add(func(r *run) {
+		r.twin.fate = nil
+		r.source.closeProducers()
+		r.must(r.runPrinted(r.awaitAdvice("failover"), "--yes").err())
+		r.target = r.tidemark
+	}, "fail over as printed")
+	g.compareWithTwin("after the failover")
+}
+
+// adviceInCheck matches the commands with which a failing check asks the operator to confirm what people did at Kafka.
+var adviceInCheck = regexp.MustCompile("tidemark mirror (accept-gap|accept-removals|drop-kept|refetch) [^`\"]*")
+
+// awaitCleanCheck follows the check's advice until it passes on evidence that is newer than the last change.
+func (r *run) awaitCleanCheck() {
+	since := time.Now().UnixMilli()
+	r.poll("mirror check passes", func() error {
+		var check checkResult
+		if err := r.get("/check", &check); err != nil {
+			return err
+		}
+		if check.Ready && check.Verdict.State == "complete" && check.Verdict.AsOf > since {
+			return nil
+		}
+		failed := slices.DeleteFunc(check.Items, func(n note) bool { return n.Level != "fail" })
+		for _, n := range failed {
+			for _, command := range adviceInCheck.FindAllString(n.Fix, 1) {
+				r.runPrinted(strings.TrimSuffix(command, " --dry-run"), confirmation(command)...)
+			}
+		}
+		return fmt.Errorf("%+v; %+v", failed, check.Verdict)
+	})
+}
+
+func confirmation(command string) []string {
+	if strings.Contains(command, " refetch ") {
+		return nil
+	}
+	return []string{"--yes"}
+}
+
+// goBack returns to Kafka by the recommended plan, or in a mode that the operator has a reason to choose.
+func (g *generator) goBack() {
+	mode := oneOf(g, "recommended", "recommended", "recommended", "rebuild", "renumber", "new cluster")
+	if mode == "new cluster" {
+		g.otherClusters = append(g.otherClusters, replacement)
+	}
+	topics := g.topicNames()
+	g.add(func(r *run) {
+		r.tidemark.closeProducers()
+		var chosen []string
+		for _, topic := range topics {
+			if mode == "rebuild" || mode == "renumber" {
+				chosen = append(chosen, "--"+mode, r.name(topic))
+			}
+		}
+		if mode == "new cluster" {
+			r.source, r.sourceRole = r.useKafka(replacement), replacement
+			defer r.lockVerification()()
+			r.returnAsPrinted("tidemark mirror return standby --dry-run --admin-config admin.properties", "--to", r.source.addr)
+		} else {
+			r.connect(original)
+			r.returnAsPrinted(r.awaitAdvice("return"), chosen...)
+			r.twin.allowed.KafkaIsBack()
+		}
+		r.coverIf(!r.blocked, "return: "+mode)
+	}, "return as printed: %s", mode)
+	g.compareWithTwin("after the return")
+}
+
+func (r *run) lockVerification() (unlock func()) {
+	lock := r.kafka[r.sourceRole].verifying
+	lock.Lock()
+	return lock.Unlock
+}
+
+func (r *run) returnAsPrinted(preview string, chosen ...string) {
+	out, started := r.operate("mirror return", strings.Replace(preview, "admin.properties", r.properties(admin), 1), chosen)
+	if !started {
+		return
+	}
+	r.target = r.source
+	for _, replay := range out.allPrinted("vault replay") {
+		r.must(r.runPrinted(replay, "--yes").err())
+		r.cover("operator: printed replay")
+	}
+}
+
+// asksToAcceptLoss matches the flags with which an operator accepts that no right result exists.
+var asksToAcceptLoss = regexp.MustCompile(`--accept[ =][a-z-]+|--allow-expiry`)
+
+// operate runs a preview and the commands that it prints, until one starts the operation. It ends the scenario as
+// blocked if the operator would have to accept a loss.
+func (r *run) operate(operation, preview string, chosen []string) (result output, started bool) {
+	out := r.runPrinted(preview, chosen...)
+	for range 5 {
+		next := out.printed(operation)
+		loss := asksToAcceptLoss.Find(out.stdout)
+		switch {
+		case out.code != 0 && loss != nil:
+			r.cover("blocked: " + string(loss))
+			r.t.Logf("blocked beforehand: %s", r.node.last)
+			r.blocked = true
+			return out, false
+		case next == "":
+			r.t.Fatalf("the preview prints no command that leads on")
+		case !strings.Contains(next, "--plan"):
+			out = r.runPrinted(next)
+			continue
+		}
+		compareCost := r.watchSegments()
+		result = r.runPrinted(next, "--yes")
+		compareCost()
+		if result.code == 0 {
+			return result, true
+		}
+		// Retention can move a log start after the preview.
+		if !strings.Contains(string(result.stderr), "PLAN_STALE") {
+			r.t.Fatalf("the printed command fails: %v", result.err())
+		}
+		out = r.runPrinted(preview, chosen...)
+	}
+	r.t.Fatalf("the printed commands lead in a circle")
+	return out, false
+}
+
+func (r *run) segmentsAt(role kafkaRole) int {
+	names, err := filepath.Glob(filepath.Join(r.kafka[role].Node(1).DataDir(), r.name("t*-[0-9]"), "*.log"))
+	r.must(err)
+	return len(names)
+}
+
+// watchSegments counts Kafka's segments, each of which is an open file, until the returned function compares their peak
+// with the twin's.
+func (r *run) watchSegments() (compare func()) {
+	const spare = 30
+	limit := r.segmentsAt(r.sourceRole) + 2*r.segmentsAt(neverFails) + spare
+	ctx, stop := context.WithCancel(r.ctx)
+	var watching sync.WaitGroup
+	peak := 0
+	watching.Go(func() {
+		for ticks := time.Tick(50 * time.Millisecond); ctx.Err() == nil; <-ticks {
+			peak = max(peak, r.segmentsAt(r.sourceRole))
+		}
+	})
+	return func() {
+		stop()
+		watching.Wait()
+		if peak > limit {
+			r.cover("DIFFERENCE: segments at Kafka")
+			r.t.Errorf("WRONG at Kafka: the operation left it with %d segments, want at most %d", peak, limit)
+		}
+	}
+}
+
+// undo makes a mistake that the twin is spared, amid good writes, and undoes it as printed.
+func (g *generator) undo() {
+	topic, mistake := g.anyTopic(), oneOf(g, "bad records", "bad records", "deletion")
+	g.recovers = true
+	var moment time.Time
+	g.add(func(r *run) {
+		r.awaitCleanCheck()
+		moment = r.awaitHistory(time.Now())
+		r.twin.fate = r.twin.allowed.Recovered
+	}, "choose a moment for %s", topic)
+	good := load{topic: topic, count: 4, keys: "a", distinct: 4}
+	g.nested(func() {
+		g.writeOnBoth(good)
+		g.add((*run).awaitCleanCheck, "mirror check passes")
+		if mistake == "deletion" {
+			g.add(func(r *run) { r.deleteTopic(r.source, r.name(topic)) }, "MISTAKE: delete %s", topic)
+			return
+		}
+		g.add(func(r *run) {
+			bad := r.twinRecords(load{topic: topic, count: 3, keys: "a", distinct: 3})
+			for i := range bad {
+				bad[i].Value = []byte(badValue)
+			}
+			r.writeTo(r.source, producerID{library: franzGo}, bad, true)
+		}, "MISTAKE: bad values for a0..2 in %s-0", topic)
+		good.count, good.distinct = 1, 1
+		g.writeOnBoth(good)
+		g.add(func(r *run) { r.awaitCleaner(topic) }, "compaction runs")
+	})
+	g.add(func(r *run) {
+		r.twin.fate = nil
+		r.source.closeProducers()
+		r.restoreAsPrinted(r.name(topic), moment)
+		r.coverIf(!r.blocked, "undo: "+mistake)
+	}, "replace %s at Kafka, replay and finish, as printed", topic)
+	g.compareWithTwin("after the undo")
+}
+
+const badValue = "bad"
+
+func (r *run) restoreAsPrinted(topic string, moment time.Time) {
+	chosen := []string{"--at", moment.Format(time.RFC3339Nano), "--replace", topic, "--admin-config", r.properties(admin)}
+	out, started := r.operate("mirror restore", "tidemark mirror restore standby --to-source --dry-run", chosen)
+	if !started {
+		return
+	}
+	for _, replay := range out.allPrinted("vault replay") {
+		r.must(r.runPrinted(replay, append(r.excludeBadRecords(out.printed("vault export")), "--yes")...).err())
+	}
+	for _, finish := range out.allPrinted("mirror restore") {
+		// The twin's retention has deleted the same records, read or not.
+		r.must(r.runPrinted(finish, "--accept", unreadRecords, "--yes").err())
+	}
+}
+
+// excludeBadRecords chooses lines of the export, as the manual describes, and returns the flags that exclude them.
+func (r *run) excludeBadRecords(export string) []string {
+	if export == "" {
+		return nil
+	}
+	listed := r.runPrinted(export)
+	r.must(listed.err())
+	var bad strings.Builder
+	for line := range strings.Lines(string(listed.stdout)) {
+		if strings.Contains(line, `"value":"`+badValue+`"`) {
+			bad.WriteString(line)
+		}
+	}
+	if bad.Len() == 0 {
+		return nil
+	}
+	file := filepath.Join(r.t.TempDir(), "bad.json")
+	r.must(os.WriteFile(file, []byte(bad.String()), 0o600))
+	return []string{"--exclude-file", file}
+}
