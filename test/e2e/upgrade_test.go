@@ -294,6 +294,9 @@ func gates() []gate {
 		}, within: func(u *upgrade) {
 			u.command(u.nodes[0], 0, "", "mirror", "alter", "m", "-c", "mirror.kept.retention.ms=60000", "--yes")
 		}},
+		{level: meta.LevelFaithful, below: func(u *upgrade) {
+			u.checkForms(u.nodes[0], meta.LevelFaithful-1)
+		}, within: func(*upgrade) {}},
 	}
 }
 
