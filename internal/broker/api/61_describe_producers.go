@@ -7,8 +7,8 @@ import (
 	"tidemark/internal/protocol/wire"
 )
 
-// DescribeProducers (key 61, version 0): what the logs that this broker leads know of
-// their producers (KIP-664): who has a transaction open, and since which offset.
+// DescribeProducers (key 61, version 0): the producers of this broker's replicas, with the offset
+// at which each open transaction begins (KIP-664).
 func (c *Call) describeProducers(in *kmsg.DescribeProducersRequest) (kmsg.Response, error) {
 	out := kmsg.NewPtrDescribeProducersResponse()
 	for _, t := range in.Topics {
@@ -32,7 +32,7 @@ func (c *Call) producersOf(out *kmsg.DescribeProducersResponseTopicPartition, to
 	if !ok || out.Partition < 0 || out.Partition >= t.Record.Partitions {
 		return wire.ErrUnknownTopicOrPartition
 	}
-	p, err := c.Partitions.Get(t.Record.ID, out.Partition)
+	p, err := c.Partitions.GetReplica(t.Record.ID, out.Partition)
 	if err != nil {
 		return err
 	}

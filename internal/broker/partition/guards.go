@@ -106,11 +106,11 @@ func (s *serving) hasKept(id types.ProducerID) bool {
 	return s.log.InTransaction(id, state.Epoch) && state.TxnFirstOffset < s.keptBelow
 }
 
-// Producers implements api.Partition.
+// Producers implements api.Partition. A follower responds once its log is known to match its leader's.
 func (p *Partition) Producers(context.Context) ([]txn.Producer, error) {
 	s := p.serving.Load()
-	if s.err != nil {
-		return nil, s.err
+	if s.readErr != nil {
+		return nil, s.readErr
 	}
 	return s.log.Producers(), nil
 }
