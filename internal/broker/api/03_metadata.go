@@ -175,6 +175,8 @@ type partitionView struct {
 	leader                 types.BrokerID
 	epoch                  types.LeaderEpoch
 	replicas, isr, offline []int32
+	// lastInSync are the stopped members that the stored ISR of a leaderless partition keeps.
+	lastInSync []int32
 }
 
 // viewPartition shows a partition. Old clients don't know LISTENER_NOT_FOUND.
@@ -194,6 +196,9 @@ func (c *Call) viewPartition(p *meta.Partition, old bool) partitionView {
 		return v
 	}
 	v.code, v.leader = wire.ErrLeaderNotAvailable, types.NoBroker
+	isOffline := func(id int32) bool { return slices.Contains(v.offline, id) }
+	v.lastInSync = slices.DeleteFunc(slices.Clone(v.isr), func(id int32) bool { return !isOffline(id) })
+	v.isr = slices.DeleteFunc(v.isr, isOffline)
 	if r.Leader != types.NoBroker && !old && !control.NeedsLeader(c.Image, r) && !slices.Contains(v.offline, int32(r.Leader)) {
 		v.code = wire.ErrListenerNotFound
 	}

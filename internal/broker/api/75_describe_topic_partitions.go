@@ -101,7 +101,7 @@ func (c *Call) describedTopic(name string, from int32, limit int) (topic kmsg.De
 		to.Replicas, to.ISR, to.OfflineReplicas = v.replicas, v.isr, v.offline
 		to.EligibleLeaderReplicas, to.LastKnownELR = []int32{}, []int32{} // Java's client takes no null
 		if p.Record != nil {
-			to.EligibleLeaderReplicas = ids(p.Record.ELRIDs())
+			to.EligibleLeaderReplicas = append(ids(p.Record.ELRIDs()), v.lastInSync...)
 		}
 		topic.Partitions = append(topic.Partitions, to)
 	}
