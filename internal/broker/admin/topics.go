@@ -245,14 +245,14 @@ func onlyThrottles(changes []api.ConfigChange) bool {
 	return !slices.ContainsFunc(changes, func(c api.ConfigChange) bool { return !strings.HasSuffix(c.Name, ".throttled.replicas") })
 }
 
-// applyChanges gives a topic's configs after the changes, checked.
+// applyChanges returns a topic's validated configs after the changes. As in Kafka, any key may be deleted.
 func (t *Topics) applyChanges(now map[string]string, changes []api.ConfigChange, replace bool) (map[string]string, error) {
 	next := maps.Clone(now)
 	if next == nil || replace {
 		next = make(map[string]string)
 	}
 	for _, c := range changes {
-		if !config.IsTopicConfig(c.Name) {
+		if c.Op != api.ConfigDelete && !config.IsTopicConfig(c.Name) {
 			return nil, wire.Errorf(wire.ErrInvalidConfig, "%s", plainText(config.ValidateTopic(map[string]string{c.Name: ""})))
 		}
 		if c.Op != api.ConfigDelete && c.Value == nil {
