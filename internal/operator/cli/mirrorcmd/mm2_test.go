@@ -109,6 +109,7 @@ func TestImportMM2Refuses(t *testing.T) {
 	}
 	f("clusters = a, b\na.bootstrap.servers = x:1\n", "", "no flow is enabled")
 	f("clusters = a, b\na->b.enabled = true\nb->a.enabled = true\n", "", "several flows")
+	f("apiVersion: kafka.strimzi.io/v1beta2\nkind: KafkaMirrorMaker2\n", "", "does not read YAML")
 	f("clusters = a, b\n", "a->c", "of the clusters a, b")
 	f("clusters = a, b\n", "a->b", "no a.bootstrap.servers")
 	f("clusters = a, b\na.bootstrap.servers = x:1\ntopics = (?!secret).*\n", "a->b", "line 3")

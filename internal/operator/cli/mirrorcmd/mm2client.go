@@ -21,6 +21,10 @@ func readMM2(file, flow string) (*mm2File, error) {
 		return nil, fmt.Errorf("%w: %w", cmdenv.ErrUsage, err)
 	}
 	all := properties.Map(props)
+	if all["apiVersion"] != "" && all["kind"] != "" { // a Kubernetes resource also parses as properties
+		return nil, fmt.Errorf("%w: %s is a Kubernetes resource, and this command does not read YAML. "+
+			"Give it the MirrorSourceConnector's configuration as a properties file", cmdenv.ErrUsage, file)
+	}
 	f := &mm2File{connector: all["connector.class"] != "" && all["clusters"] == ""}
 	f.providers = properties.Providers{Settings: all, Implied: f.connector}
 	for _, p := range props {
