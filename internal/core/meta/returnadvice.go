@@ -18,6 +18,22 @@ type TailReplay struct {
 	Rewritten []types.ProducerID `json:"rewritten,omitempty"`
 	// Older is set if the rebuild also deletes records below this cluster's log start.
 	Older bool `json:"older,omitempty"`
+	// Divergences has an element for each partition of a compacted topic. Its offsets are local until the cutover.
+	Divergences []Divergence `json:"divergences,omitempty" level:"9"`
+}
+
+// Divergence says where a partition's records begin that are newer than those which a return or a restore has removed.
+type Divergence struct {
+	TopicID types.TopicID `json:"topicId,omitzero"`
+	Offset  types.Offset  `json:"offset"`
+	// At is a time before any newer record was written, or 0 if that is unknown.
+	At types.Millis `json:"at,omitempty"`
+	// Renumbered is set if the removed records' offsets mean nothing in the partition.
+	Renumbered bool `json:"renumbered,omitempty"`
+	// Compacted and Trimmed are set if compaction, or a rise of the log start, may have removed newer records
+	// before they were copied to Kafka.
+	Compacted bool `json:"compacted,omitempty"`
+	Trimmed   bool `json:"trimmed,omitempty"`
 }
 
 // HangingTransaction is open in a partition at Kafka, and no coordinator will end it.

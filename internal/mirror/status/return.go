@@ -219,6 +219,7 @@ type ReturnStatus struct {
 	Withheld  []SavedTail `json:"withheld,omitempty"`
 	// Replayed lists the entries of a restore that have been replayed. A restore uses the lists above for the records that it
 	// has removed. From is then the offset from which they count as newer, including transactions that end there or later.
+	// For a return, it lists the tails whose replay has left out records with keys that may have been deleted.
 	Replayed []SavedTail `json:"replayed,omitempty"`
 	// Skipped lists the parts of tails that stay at Kafka, that groups have skipped, and that have not been delivered.
 	Skipped []SavedTail `json:"skipped,omitempty"`
@@ -282,8 +283,10 @@ type SavedTail struct {
 	Records   int64        `json:"records"`
 	// Entry is the vault entry; absent in a dry run.
 	Entry string `json:"entry,omitempty"`
-	// Compacted is set for a skipped tail whose records would replace newer values.
+	// Compacted is set for a skipped tail of a compacted topic.
 	Compacted bool `json:"compacted,omitempty"`
+	// Divergence tells a replay which records at Kafka are newer. It is absent if that is unknown.
+	Divergence *meta.Divergence `json:"divergence,omitempty"`
 	// RewrittenProducers are the ids of the producers whose records a return's replay leaves out.
 	RewrittenProducers []types.ProducerID `json:"rewrittenProducers,omitempty"`
 }
@@ -295,7 +298,7 @@ type UnfenceRequest struct {
 	DryRun      bool              `json:"dryRun,omitempty"`
 }
 
-// IsDeliverable reports whether a skipped tail can be appended again without replacing newer values.
+// IsDeliverable reports whether a skipped tail can be appended again.
 func (t ReturnTopicPlan) IsDeliverable() bool {
-	return t.Mode == meta.ModeAppend && t.TailRecords > 0 && !t.Compacted
+	return t.Mode == meta.ModeAppend && t.TailRecords > 0
 }

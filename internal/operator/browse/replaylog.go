@@ -47,8 +47,11 @@ func OpenReplayLog(node Node, tp types.TopicPartition) (*ReplayLog, error) {
 // TopicID identifies the topic.
 func (l *ReplayLog) TopicID() types.TopicID { return l.partition.TopicID() }
 
-// Bounds returns the offsets as they were when the log was opened.
+// Bounds returns the present offsets, or the last ones if the log has been closed.
 func (l *ReplayLog) Bounds() (start, committed, end types.Offset) {
+	if view, open := l.partition.View(); open {
+		l.view = view
+	}
 	return l.view.LogStart, l.view.HighWatermark, l.view.LogEnd
 }
 

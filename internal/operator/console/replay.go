@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/url"
 	"time"
 
 	"tidemark/internal/core/types"
@@ -83,7 +84,13 @@ func (s *Server) replayHere(ctx context.Context, from entrySource, id string, re
 				FirstOffset: types.NoOffset, LastOffset: types.NoOffset}, nil
 		}
 	}
+	topic, known := s.node.Image().Topic(log.TopicID())
+	if !known {
+		return replay.Result{}, fmt.Errorf("topic %s is %w, because it has just been deleted", req.Topic, browse.ErrUnavailable)
+	}
+	settings := s.node.Config().Topic(topic.Record.Configs)
 	result, err := replay.Run(ctx, replay.Request{
+		TopicID: topic.ID, Cleanup: replay.Cleanup{Compact: settings.Compact, DeleteRetention: settings.DeleteRetentionMs},
 		Entry: entry, Local: log, Topic: req.Topic, Partition: req.Partition, OpenTransactions: req.OpenTransactions, DryRun: req.DryRun,
 		Open: func(ctx context.Context) (io.ReadCloser, error) { return from.VaultOpen(ctx, id) },
 	})
@@ -101,6 +108,17 @@ func (s *Server) replayHere(ctx context.Context, from entrySource, id string, re
 		return result, fmt.Errorf("all records were written, but the vault could not record the replay: %w", err)
 	}
 	return result, nil
+}
+
+// TopicSettings returns the settings in force for a topic, which a replay depends on.
+func (c *Client) TopicSettings(ctx context.Context, topic string) (map[string]string, error) {
+	var detail browse.TopicDetail
+	err := c.call(ctx, http.MethodGet, "/api/v1/topics/"+url.PathEscape(topic), nil, &detail)
+	settings := map[string]string{}
+	for _, s := range detail.Settings {
+		settings[s.Name] = s.Value
+	}
+	return settings, err
 }
 
 type localVault struct{ Vault }

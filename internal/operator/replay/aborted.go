@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/storage/batch"
 	"tidemark/internal/storage/vault"
@@ -27,7 +28,7 @@ type Aborted struct {
 const abortedFetchBytes = 1 << 20
 
 // RunAborted is Run for an aborted transaction, which it reads from the partition that it writes to.
-// Of r it uses the connection and DryRun.
+// Of r it uses the connection, Cleanup and DryRun.
 func RunAborted(ctx context.Context, r Request, t Aborted) (Result, error) {
 	client, err := kgo.NewClient(append(slices.Clone(r.Connect), kgo.SeedBrokers(r.Bootstrap...), kgo.ClientID("tidemark-replay"))...)
 	if err != nil {
@@ -44,6 +45,8 @@ func RunAborted(ctx context.Context, r Request, t Aborted) (Result, error) {
 	leader := client.Broker(int(topics[t.Topic].Partitions[t.Partition].Leader))
 	r.Entry = vault.Entry{ID: fmt.Sprint("producer-", t.Producer), Topic: t.Topic, Partition: t.Partition, From: t.From, To: t.To}
 	r.Topic, r.Partition, r.OpenTransactions = t.Topic, t.Partition, true
+	// Compaction removes aborted records before any tombstone that follows them, so none is uncertain.
+	r.Divergence, r.Insist = &meta.Divergence{Offset: t.To}, true
 	r.Open = func(ctx context.Context) (io.ReadCloser, error) {
 		return io.NopCloser(&abortedReader{Aborted: t, fetch: func(from types.Offset) ([]byte, error) {
 			return fetchBatches(ctx, leader, topics[t.Topic].ID, t.TopicPartition, from)

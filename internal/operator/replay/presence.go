@@ -51,45 +51,84 @@ type presence struct {
 	first, last types.Offset
 }
 
-// findPresent reads the destination from the first offset that can hold the entry's records.
-func findPresent(ctx context.Context, r *Request, d destination, wanted func(*batch.Header) bool) (*presence, error) {
+// findPresent reads the destination from the first offset that can hold the entry's records, or newer ones with their
+// keys. The index is nil unless the destination is compacted.
+func findPresent(ctx context.Context, r *Request, d destination, fates map[types.Offset]fate) (*presence, *keyIndex, error) {
 	p := &presence{replayed: map[replayedRecord]bool{}, seed: maphash.MakeSeed(), expected: map[types.Offset]uint64{}, found: map[types.Offset]bool{},
 		undecided: map[int64][]types.Offset{}, renumbered: map[types.Offset]types.Offset{}}
-	from := types.Offset(0)
-	if r.Topic == r.Entry.Topic && r.Partition == r.Entry.Partition {
-		// A topic that ended below the entry has an earlier replay at lower offsets. Those records
-		// have their own timestamps, or the broker's, which is later than the entry.
-		oldest := cmp.Or(r.Entry.At, math.MaxInt64)
-		err := walk(ctx, r, func(h *batch.Header, raw []byte) error {
-			if !wanted(h) {
+	var keys *keyIndex
+	if r.Cleanup.Compact {
+		keys = newKeyIndex(r, p)
+	}
+	from, err := p.expect(ctx, r, d, fates, keys)
+	if err != nil {
+		return nil, nil, err
+	}
+	if keys == nil {
+		p.first, p.last, err = d.scan(ctx, from, p.observe)
+		return p, nil, err
+	}
+	if err := eachSelected(ctx, r, fates, new(Result), keys.addSelected); err != nil {
+		return nil, nil, err
+	}
+	keys.divergence = r.divergence(from)
+	if r.knownDivergence() != nil {
+		from = keys.newerFrom(keys.lowest)
+	}
+	keys.next = from
+	p.first, p.last, err = d.scan(ctx, from, func(s stored) {
+		p.observe(s)
+		keys.observe(s)
+	})
+	if err != nil {
+		return nil, nil, err
+	}
+	keys.start = p.first
+	keys.skipTo(p.last + 1)
+	return p, keys, keys.catchUp(ctx, d)
+}
+
+// expect notes the records that the destination may never have lost, and returns the first offset that can hold any
+// of the entry's. keys may be nil.
+func (p *presence) expect(
+	ctx context.Context, r *Request, d destination, fates map[types.Offset]fate, keys *keyIndex,
+) (from types.Offset, err error) {
+	if !r.isOwnPartition() {
+		return 0, nil
+	}
+	// A topic that ended below the entry has an earlier replay at lower offsets. Those records
+	// have their own timestamps, or the broker's, which is later than the entry.
+	oldest := cmp.Or(r.Entry.At, math.MaxInt64)
+	err = walk(ctx, r, func(h *batch.Header, raw []byte) error {
+		if new(Result).leftOut(h, fates[h.BaseOffset], r.OpenTransactions) {
+			return nil
+		}
+		return eachRecord(raw, func(rec *batch.Record) error {
+			if at := r.Entry.AtKafka; at != nil && at.Renumbered != nil &&
+				rec.Offset >= max(at.Renumbered.From, r.Entry.From) {
+				p.renumbered[rec.Offset] = at.Renumbered.Begin + types.Offset(len(p.renumbered))
+			}
+			if keys != nil {
+				keys.addOwn(h, rec)
+			}
+			if r.isRewritten(h) {
 				return nil
 			}
-			return eachRecord(raw, func(rec *batch.Record) error {
-				if at := r.Entry.AtKafka; at != nil && at.Renumbered != nil &&
-					rec.Offset >= max(at.Renumbered.From, r.Entry.From) {
-					p.renumbered[rec.Offset] = at.Renumbered.Begin + types.Offset(len(p.renumbered))
-				}
-				if !r.Deliver {
-					p.expected[p.offsetOf(r, rec.Offset)] = p.hash(asClientRecord(rec))
-				}
-				oldest = min(oldest, rec.Timestamp)
-				return nil
-			})
+			if !r.Deliver {
+				p.expected[p.offsetOf(r, rec.Offset)] = p.hash(asClientRecord(rec))
+			}
+			oldest = min(oldest, rec.Timestamp)
+			return nil
 		})
-		if err == nil && oldest > 0 {
-			from, err = d.firstAt(ctx, oldest)
-		}
-		if err != nil {
-			return nil, err
-		}
-		from = min(from, r.Entry.From, r.Entry.KafkaOffset(r.Entry.From))
-		if len(p.renumbered) > 0 {
-			from = min(from, r.Entry.AtKafka.Renumbered.Begin)
-		}
+	})
+	if err == nil && oldest > 0 {
+		from, err = d.firstAt(ctx, oldest)
 	}
-	var err error
-	p.first, p.last, err = d.scan(ctx, from, p.observe)
-	return p, err
+	from = min(from, r.Entry.From, r.Entry.KafkaOffset(r.Entry.From))
+	if len(p.renumbered) > 0 {
+		from = min(from, r.Entry.AtKafka.Renumbered.Begin)
+	}
+	return from, err
 }
 
 // offsetOf returns the offset that one of the entry's records would have in the destination.

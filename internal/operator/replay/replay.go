@@ -8,6 +8,9 @@
 // long as the topic still has what was written. Control records, records of aborted
 // transactions and, unless asked for, records of transactions that the entry leaves open are left out.
 //
+// In a compacted topic, a record is also left out if its key has been written or deleted since, or may have been.
+// Positions in the log decide what is newer, because producers choose the timestamps.
+//
 // It doesn't read vault files and decides nothing about logs. Tested in test/e2e
 // against running nodes.
 package replay
@@ -24,6 +27,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"tidemark/internal/core/meta"
 	"tidemark/internal/core/timeline"
 	"tidemark/internal/core/types"
 	"tidemark/internal/storage/batch"
@@ -68,6 +72,15 @@ type Request struct {
 	Exclude *Exclusions
 	// Deliver also writes the records that the topic has at their own offsets, for consumers that are past them.
 	Deliver bool
+	// TopicID and Cleanup describe the target.
+	TopicID types.TopicID
+	Cleanup Cleanup
+	// Divergence, if set, is what the return or restore that made the entry knows about newer records.
+	Divergence *meta.Divergence
+	// SameLog are the ids of the entries from the same topic id and partition, and Earlier of others that precede this one.
+	SameLog, Earlier []string
+	// Insist also writes the records that would count as Result.Uncertain.
+	Insist bool
 	// DryRun: only count.
 	DryRun bool
 	// Progress is called now and then with the records looked at; nil for none.
@@ -96,6 +109,12 @@ type Result struct {
 	// Excluded and Older count the records that Request.Exclude and Request.CommittedFrom left out.
 	Excluded int64 `json:"excluded,omitempty"`
 	Older    int64 `json:"older,omitempty"`
+	// Superseded records were left out of a compacted topic because their key has a newer record, or they have no key.
+	Superseded int64 `json:"superseded,omitempty"`
+	// Uncertain records were left out because their key may have had a newer record that is gone.
+	Uncertain int64 `json:"uncertain,omitempty"`
+	// Repeated counts other producers' records that were appended again, because a replayed one had overwritten them.
+	Repeated int64 `json:"repeated,omitempty"`
 	// FirstOffset and LastOffset are where the replayed records went, -1 if none did.
 	FirstOffset types.Offset `json:"firstOffset"`
 	LastOffset  types.Offset `json:"lastOffset"`
@@ -132,9 +151,7 @@ func Run(ctx context.Context, r Request) (Result, error) {
 		return out, err
 	}
 	defer release()
-	present, err := findPresent(ctx, &r, w, func(h *batch.Header) bool {
-		return !r.isRewritten(h) && !new(Result).leftOut(h, fates[h.BaseOffset], r.OpenTransactions)
-	})
+	present, keys, err := findPresent(ctx, &r, w, fates)
 	if err != nil {
 		return out, fmt.Errorf("find the records that the topic already has: %w", err)
 	}
@@ -146,6 +163,7 @@ func Run(ctx context.Context, r Request) (Result, error) {
 			out.Present++
 		case !r.Deliver && present.isInPlace(present.offsetOf(&r, rec.Offset)):
 			out.Present, out.InPlace = out.Present+1, out.InPlace+1
+		case keys.leavesOut(h, rec, &out):
 		case r.DryRun:
 			out.Replayed++
 		default:
@@ -154,6 +172,9 @@ func Run(ctx context.Context, r Request) (Result, error) {
 		return nil
 	})
 	err = errors.Join(err, w.flush(ctx))
+	if err == nil && keys != nil && !r.DryRun {
+		err = keys.repeatOverwritten(ctx, w, &out)
+	}
 	return out, err
 }
 
@@ -189,9 +210,9 @@ func (r *Request) isRewritten(h *batch.Header) bool {
 
 // IsLasting reports whether the vault should record the replay, which ends the entry's protection.
 // It should not if any record was only found in place, because a rebuild deletes it there, or was
-// left out as undecided, because its transaction may have committed, or was not selected.
+// left out as undecided, because its transaction may have committed, or was not selected, or is uncertain.
 func (out *Result) IsLasting() bool {
-	return !out.DryRun && out.InPlace == 0 && out.Open == 0 && out.Unselected+out.Excluded+out.Older == 0
+	return !out.DryRun && out.InPlace == 0 && out.Open == 0 && out.Unselected+out.Excluded+out.Older+out.Uncertain == 0
 }
 
 // passesOver counts a record of the entry that the request does not replay.

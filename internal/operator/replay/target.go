@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tidemark/internal/core/types"
+	"tidemark/internal/storage/batch"
 )
 
 // target is the partition that is written to.
@@ -22,14 +23,23 @@ type target struct {
 	partition int32
 	start     types.Offset
 	end       types.Offset
+	scanned   bool
 }
+
+const (
+	// scanBytes is what a scan fetches in one round trip.
+	scanBytes = 8 << 20
+	// scanWait limits how long the fetch that one scan leaves waiting at the broker delays the next.
+	scanWait = 100 * time.Millisecond
+)
 
 func timeOf(ts types.Millis) time.Time { return time.UnixMilli(int64(ts)) }
 
 // openTarget connects and finds the partition's ends.
 func openTarget(ctx context.Context, r *Request) (*target, error) {
 	client, err := kgo.NewClient(append(slices.Clone(r.Connect), kgo.SeedBrokers(r.Bootstrap...), kgo.ClientID("tidemark-replay"), kgo.RecordPartitioner(kgo.ManualPartitioner()),
-		kgo.RequiredAcks(kgo.AllISRAcks()), kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.KeepControlRecords())...)
+		kgo.RequiredAcks(kgo.AllISRAcks()), kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.KeepControlRecords(),
+		kgo.FetchMaxPartitionBytes(scanBytes), kgo.FetchMaxWait(scanWait))...)
 	if err != nil {
 		return nil, err
 	}
@@ -69,6 +79,12 @@ func (t *target) offsetIn(listed kadm.ListedOffsets, err error) (types.Offset, e
 }
 
 func (t *target) scan(ctx context.Context, from types.Offset, visit func(stored)) (first, last types.Offset, err error) {
+	if t.scanned {
+		if err := t.findEnds(ctx); err != nil {
+			return 0, 0, err
+		}
+	}
+	t.scanned = true
 	from = max(from, t.start)
 	if from >= t.end {
 		return from, t.end - 1, nil
@@ -93,6 +109,9 @@ func (t *target) scan(ctx context.Context, from types.Offset, visit func(stored)
 			at = types.Offset(r.Offset) + 1
 			visit(stored{r, r.Attrs.IsTransactional(), r.Attrs.IsControl(), r.Attrs.TimestampType() == 1})
 		})
+		if at == before {
+			at = t.afterEmptyBatches(ctx, at)
+		}
 		if at > before {
 			idle = time.Now()
 		} else if time.Since(idle) > presentPatience {
@@ -101,6 +120,32 @@ func (t *target) scan(ctx context.Context, from types.Offset, visit func(stored)
 		}
 	}
 	return from, t.end - 1, nil
+}
+
+// afterEmptyBatches passes the batches that compaction has emptied, which the client skips without a sign.
+// If it cannot read them, it returns the same offset.
+func (t *target) afterEmptyBatches(ctx context.Context, at types.Offset) types.Offset {
+	topics, err := kadm.NewClient(t.client).ListTopics(ctx, t.topic)
+	if err != nil {
+		return at
+	}
+	leader := t.client.Broker(int(topics[t.topic].Partitions[t.partition].Leader))
+	raw, err := fetchBatches(ctx, leader, topics[t.topic].ID, types.TopicPartition{Topic: t.topic, Partition: t.partition}, at)
+	if err != nil {
+		return at
+	}
+	for it := batch.Iterate(raw); it.Next(); at = max(at, it.Header.NextOffset()) {
+		records := batch.Records(it.Raw, nil)
+		for records.Next() {
+			if records.Record.Offset >= at {
+				return at
+			}
+		}
+		if records.Err() != nil {
+			return at
+		}
+	}
+	return at
 }
 
 // presentPatience is how long a look for earlier replays waits for the next record.

@@ -23,7 +23,7 @@ type Replay struct {
 	At        types.Millis  `json:"at"`
 	// Delivered is set if records that groups had skipped were appended again.
 	Delivered bool `json:"delivered,omitempty"`
-	// Partial is set if the replay of a restore left out records that may exist nowhere else. It is written from
+	// Partial is set if the replay left out records that may exist nowhere else. It is written from
 	// feature level 8 on.
 	Partial bool `json:"partial,omitempty"`
 }

@@ -25,6 +25,8 @@ type Survey struct {
 	Mirrored types.Offset
 	// FirstAt is the time of the first batch of records to write, or the present if there is none. It is zero if unknown.
 	FirstAt types.Millis
+	// NewerGaps counts the offsets from Shared on that compaction has emptied here.
+	NewerGaps int64 `json:",omitempty"`
 	// HasFuture is set if a local record has a timestamp more than FutureMs ahead.
 	HasFuture bool
 	// Undecided is set if Kafka has an open transaction or unreplicated records.

@@ -10,7 +10,9 @@ import (
 
 func TestUnreplayedTails(t *testing.T) {
 	tail := func(entry string, partition int32, from, to types.Offset, replayed bool) savedTail {
-		return savedTail{status.SavedTail{Topic: "t", Partition: partition, From: from, To: to, Entry: entry}, replayed, false}
+		return savedTail{
+			SavedTail: status.SavedTail{Topic: "t", Partition: partition, From: from, To: to, Entry: entry}, Replayed: replayed,
+		}
 	}
 	var got []string
 	for _, left := range unreplayed([]savedTail{

@@ -53,6 +53,7 @@ func describeRemoved(t meta.ReplacedTopic, e vault.Entry) removedEntry {
 	out.SavedTail = status.SavedTail{Topic: e.Topic, Partition: e.Partition, From: e.From, To: e.To, Records: e.Records,
 		Entry: e.ID, RewrittenProducers: t.Replay.Rewritten}
 	out.Replayed = slices.ContainsFunc(e.Replays, func(r vault.Replay) bool { return r.Topic == e.Topic })
+	out.Divergence = restoredEnd(t, e, out.Successor)
 	allNewer := out.Successor && e.MinTimestamp >= t.At
 	switch {
 	case allNewer || int(e.Partition) >= len(t.Ends):
@@ -60,8 +61,24 @@ func describeRemoved(t meta.ReplacedTopic, e vault.Entry) removedEntry {
 		out.From = max(e.From, t.Ends[e.Partition])
 	default:
 		out.Older = true
+		out.Divergence = nil // the restored records can be newer
 	}
 	return out
+}
+
+// restoredEnd returns where the restored records of an entry's partition end at the source, or nil if that is unknown.
+func restoredEnd(t meta.ReplacedTopic, e vault.Entry, successor bool) *meta.Divergence {
+	d := &meta.Divergence{TopicID: t.KafkaID, At: e.At, Renumbered: t.Renumber || successor}
+	switch n := int(e.Partition); {
+	case n >= len(t.Ends):
+	case !t.Renumber:
+		d.Offset = t.Ends[n]
+	case n < len(t.Replay.Divergences):
+		d.Offset = t.Replay.Divergences[n].Offset
+	default:
+		return nil
+	}
+	return d
 }
 
 // addSteps adds what remains to do after a restore that has ended.

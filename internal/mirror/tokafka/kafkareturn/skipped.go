@@ -49,6 +49,7 @@ func (svc *Service) skippedTails(ret *meta.Return, entries []vault.Entry) (tails
 		}
 		tail := status.SavedTail{Topic: e.Topic, Partition: e.Partition, From: from, To: e.To, Entry: e.ID,
 			Records: min(e.Records, int64(e.To-from))}
+		tail.Divergence = &meta.Divergence{TopicID: t.KafkaID, Offset: from}
 		local, known := image.TopicByName(e.Topic)
 		tail.Compacted = !known || svc.env.Config.Topic(local.Record.Configs).Compact
 		delivered := slices.ContainsFunc(e.Replays, func(r vault.Replay) bool { return r.Delivered })

@@ -26,6 +26,8 @@ type savedTail struct {
 	Replayed bool
 	// Older marks an entry with records from before the tail, which need a review.
 	Older bool
+	// Partial is set if that replay has left out records whose keys may have been deleted.
+	Partial bool
 }
 
 // serveTails lists this node's vault entries with the tails that the newest return deleted. An
@@ -48,11 +50,36 @@ func (svc *Service) serveTails(_ context.Context, r peer.Header, _ peer.None) ([
 		p := t.Partitions[e.Partition]
 		rebuiltEarlier := t.Recopy && (e.Cause == vault.CauseSourceOnly || e.AtKafka != nil && e.AtKafka.TopicID != t.KafkaID)
 		if (planrecord.Deletes(t.Mode, p) && e.To <= p.End || rebuiltEarlier) && e.Records > 0 {
-			tails = append(tails, savedTail{status.SavedTail{Topic: e.Topic, Partition: e.Partition, From: e.From, To: e.To, Records: e.Records, Entry: e.ID},
-				slices.ContainsFunc(e.Replays, func(r vault.Replay) bool { return r.Topic == e.Topic }), e.Cause == vault.CauseSourceOnly})
+			tails = append(tails, describeTail(t, e))
 		}
 	}
 	return tails, nil
+}
+
+func describeTail(t *meta.ReturnTopic, e vault.Entry) savedTail {
+	tail := savedTail{Older: e.Cause == vault.CauseSourceOnly}
+	tail.SavedTail = status.SavedTail{Topic: e.Topic, Partition: e.Partition, From: e.From, To: e.To, Records: e.Records,
+		Entry: e.ID, Divergence: divergenceOf(t, e)}
+	tail.Replayed = slices.ContainsFunc(e.Replays, func(r vault.Replay) bool { return r.Topic == e.Topic })
+	tail.Partial = tail.Replayed && !e.IsReplayed()
+	return tail
+}
+
+// divergenceOf returns where the records begin at Kafka that are newer than an entry's, or nil if that is unknown.
+func divergenceOf(t *meta.ReturnTopic, e vault.Entry) *meta.Divergence {
+	d := meta.Divergence{Offset: t.Partitions[e.Partition].Tail}
+	if t.Replay != nil && int(e.Partition) < len(t.Replay.Divergences) {
+		d = t.Replay.Divergences[e.Partition]
+	}
+	isOlder := e.Cause == vault.CauseSourceOnly
+	if t.Renumber && (isOlder || !d.Renumbered) {
+		return nil
+	}
+	if isOlder { // its keys may have been deleted before the failover
+		d.At = 0
+	}
+	d.TopicID = t.KafkaID
+	return &d
 }
 
 // addUnrecovered adds the deleted tails that no node has replayed or purged.
@@ -75,6 +102,13 @@ func (svc *Service) addUnrecovered(ctx context.Context, st *status.ReturnStatus)
 		byAge[t.Older] = append(byAge[t.Older], t)
 	}
 	sortByAdvice(st, rec.Return, unreplayed(byAge[false]), unreplayed(byAge[true]))
+	for _, t := range byAge[false] {
+		listed := slices.ContainsFunc(st.Replayed, func(other status.SavedTail) bool { return other.Entry == t.Entry })
+		if t.Partial && !listed {
+			t.RewrittenProducers = adviceFor(rec.Return, t.SavedTail).Rewritten
+			st.Replayed = append(st.Replayed, t.SavedTail)
+		}
+	}
 	return nil
 }
 
@@ -104,16 +138,17 @@ func unsearchedBrokers(image *meta.Image, ret *meta.Return) string {
 	return ""
 }
 
+func adviceFor(ret *meta.Return, t status.SavedTail) meta.TailReplay {
+	if topic := ret.Topic(t.Topic); topic != nil && topic.Replay != nil {
+		return *topic.Replay
+	}
+	return meta.TailReplay{}
+}
+
 // sortByAdvice lists each entry by what the plan advises for its topic.
 func sortByAdvice(st *status.ReturnStatus, ret *meta.Return, tails, older []status.SavedTail) {
-	adviceFor := func(t status.SavedTail) meta.TailReplay {
-		if topic := ret.Topic(t.Topic); topic != nil && topic.Replay != nil {
-			return *topic.Replay
-		}
-		return meta.TailReplay{}
-	}
 	for _, t := range tails {
-		advice := adviceFor(t)
+		advice := adviceFor(ret, t)
 		t.RewrittenProducers = advice.Rewritten
 		st.Unadvised = st.Unadvised || advice.Scope == ""
 		switch advice.Scope {
@@ -126,7 +161,7 @@ func sortByAdvice(st *status.ReturnStatus, ret *meta.Return, tails, older []stat
 		}
 	}
 	for _, t := range older {
-		if advice := adviceFor(t); advice.Scope == meta.ReplayNone && !advice.Older { // it begins the tail's transactions
+		if advice := adviceFor(ret, t); advice.Scope == meta.ReplayNone && !advice.Older { // it begins the tail's transactions
 			st.Rewritten = append(st.Rewritten, t)
 		} else {
 			st.ToReview = append(st.ToReview, t)

@@ -61,7 +61,10 @@ func planAfterCrash(topics int, blocked bool) status.ReturnPlan {
 	var notes, blockers note.List
 	notes.Add(note.Warning.Of("verification-off").Says("Verification is off."))
 	for i := range topics {
-		t := status.ReturnTopicPlan{Topic: topicName(i), Mode: meta.ModeAppend, TailRecords: 21, Compacted: i == topics-1}
+		t := status.ReturnTopicPlan{Topic: topicName(i), Mode: meta.ModeAppend, TailRecords: 21, Compacted: true}
+		if i == topics-1 { // its group skips older records, which no replay delivers
+			t.TailRecords = 0
+		}
 		if i%2 == 0 {
 			t.Mode = meta.ModeRebuild
 			p.Difference.Changes = append(p.Difference.Changes, outcome.Change{

@@ -29,8 +29,9 @@ type VaultCmd struct {
 // nodeEntry is a vault entry and the node that keeps it.
 type nodeEntry struct {
 	vault.Entry
-	Node   types.BrokerID  `json:"node"`
-	client *console.Client // the node's API
+	Node    types.BrokerID  `json:"node"`
+	client  *console.Client // the node's API
+	sameLog []string        // as in replay.Request
 }
 
 // vaultEntries lists the vaults of all nodes, oldest entry first, and tells how full they are.
@@ -50,6 +51,7 @@ func vaultEntries(ctx context.Context, t cmdenv.Target, s cmdenv.Streams) ([]nod
 	})
 	slices.SortStableFunc(list, func(a, b nodeEntry) int { return cmp.Or(cmp.Compare(a.At, b.At), cmp.Compare(a.ID, b.ID)) })
 	shareReplays(list)
+	noteSameLog(list)
 	return list, usage, err
 }
 

@@ -20,8 +20,9 @@ import (
 
 // recover replays the tails that a mirror's last return deleted at Kafka, each to its own partition.
 func (c *vaultReplayCmd) recover(ctx context.Context, s cmdenv.Streams) error {
-	if c.ID != "" || c.Topic != "" || c.Partition >= 0 || c.Create || c.Again {
-		return fmt.Errorf("%w: --return chooses the entries and their destinations; leave out the id, --topic, --partition, --create and --again", cmdenv.ErrUsage)
+	if c.ID != "" || c.Topic != "" || c.Partition >= 0 || c.Create || c.Again && c.Skipped {
+		return fmt.Errorf("%w: --return chooses the entries and their destinations; leave out the id, --topic, "+
+			"--partition and --create, and with --skipped also --again", cmdenv.ErrUsage)
 	}
 	st, err := c.unrecovered(ctx)
 	if err != nil {
@@ -37,7 +38,7 @@ func (c *vaultReplayCmd) recover(ctx context.Context, s cmdenv.Streams) error {
 	for _, t := range tails {
 		records, topics = records+t.Records, append(topics, t.Topic)
 	}
-	warning := fmt.Sprintf("This appends up to %s to %s at %s. Consumers will read them, and on a compacted topic they replace newer values.",
+	warning := fmt.Sprintf("This appends up to %s to %s at %s. Consumers will read them.",
 		phrase.Count(records, "record"), phrase.Names(topics), c.Bootstrap)
 	if len(tails) == 0 {
 		fmt.Fprintln(s.Err, "no tail was found to replay")
@@ -53,6 +54,7 @@ func (c *vaultReplayCmd) recover(ctx context.Context, s cmdenv.Streams) error {
 		}
 		one := *c
 		one.Yes, one.rewritten = true, t.RewrittenProducers
+		one.placeAmong(tails, t.Entry)
 		if c.Skipped {
 			one.FromOffset = new(int64(t.From))
 		}
@@ -86,19 +88,10 @@ func (c *vaultReplayCmd) chooseTails(s cmdenv.Streams, st *status.ReturnStatus) 
 		}
 		return st.Unrecovered
 	}
-	var compacted []string
 	for _, t := range st.Skipped {
-		switch {
-		case len(c.Only) == 0 && t.Compacted:
-			compacted = append(compacted, t.Topic)
-		case len(c.Only) == 0 || slices.Contains(c.Only, t.Topic):
+		if len(c.Only) == 0 || slices.Contains(c.Only, t.Topic) {
 			tails = append(tails, t)
 		}
-	}
-	if len(compacted) > 0 {
-		printLines(s, "",
-			"These compacted topics are left out unless --only names them, because old values would replace newer ones: "+
-				phrase.Names(compacted)+".")
 	}
 	return tails
 }
@@ -119,6 +112,9 @@ func (c *vaultReplayCmd) unrecovered(ctx context.Context) (st status.ReturnStatu
 		if !slices.ContainsFunc(st.Partitions, func(p status.ReturnProgress) bool { return p.Topic == topic }) {
 			return st, fmt.Errorf("%w: --only: the return did not include a topic %q", cmdenv.ErrUsage, topic)
 		}
+	}
+	if c.Again {
+		st.Unrecovered = append(st.Replayed, st.Unrecovered...)
 	}
 	if len(c.Only) > 0 { // naming a topic accepts the doubt about it
 		unnamed := func(t status.SavedTail) bool { return !slices.Contains(c.Only, t.Topic) }

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"tidemark/internal/core/meta"
 	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/types"
 	"tidemark/internal/operator/cli/cmdenv"
@@ -30,7 +31,7 @@ type vaultReplayCmd struct {
 	ToOffset         *int64   `help:"Stop before this offset of the entry." placeholder:"OFFSET"`
 	Create           bool     `help:"Create the topic if it does not exist."`
 	OpenTransactions bool     `help:"Include records of transactions that have no commit or abort marker in the entry."`
-	Again            bool     `help:"Repeat a completed replay, writing the records that the topic no longer has."`
+	Again            bool     `help:"Repeat a completed replay, writing the records that the topic no longer has, even if their keys may have been deleted."`
 	DryRun           bool     `help:"Show what would be written, without writing it."`
 	Yes              bool     `short:"y" help:"Do not ask for confirmation."`
 
@@ -40,6 +41,8 @@ type vaultReplayCmd struct {
 	rewritten     []types.ProducerID
 	committedFrom types.Offset
 	exclude       *replay.Exclusions
+	divergence    *meta.Divergence
+	earlier       []string
 }
 
 func (c *vaultReplayCmd) Run(ctx context.Context, s cmdenv.Streams) error {
@@ -112,7 +115,13 @@ func (c *vaultReplayCmd) replay(ctx context.Context, s cmdenv.Streams, e nodeEnt
 			return out, err
 		}
 	}
-	if !exists {
+	var cleanup replay.Cleanup // a new topic has no newer records
+	if exists {
+		cleanup, err = c.cleanupOf(ctx, adm, e.Topic)
+		if err != nil {
+			return out, err
+		}
+	} else {
 		made, err := adm.CreateTopic(ctx, c.Partition+1, -1, nil, c.Topic)
 		if err != nil {
 			return out, fmt.Errorf("create topic %s: %w", c.Topic, err)
@@ -120,16 +129,34 @@ func (c *vaultReplayCmd) replay(ctx context.Context, s cmdenv.Streams, e nodeEnt
 		topicID = types.TopicID(made.ID)
 		fmt.Fprintf(s.Err, "topic %s created with %d partitions\n", c.Topic, c.Partition+1)
 	}
-	out, err = replay.Run(ctx, replay.Request{
-		Entry: e.Entry, Open: e.open, Connect: opts, Bootstrap: strings.Split(c.Bootstrap, ","), Topic: c.Topic, Partition: c.Partition,
-		OpenTransactions: c.OpenTransactions, Rewritten: c.rewritten, Only: &only, DryRun: c.DryRun,
-		// a restore leaves none in place
-		CommittedFrom: c.committedFrom, Exclude: c.exclude, Deliver: c.Skipped || c.Restore != "",
-	})
+	return c.write(ctx, s, e, replay.Request{Connect: opts, Only: &only, TopicID: topicID, Cleanup: cleanup})
+}
+
+// write completes a request that describes the destination, runs it and records the result.
+func (c *vaultReplayCmd) write(ctx context.Context, s cmdenv.Streams, e nodeEntry, r replay.Request) (replay.Result, error) {
+	if r.Cleanup.Compact && c.ID != "" && e.IsImported() {
+		if err := c.findOperation(ctx, e); err != nil {
+			return replay.Result{}, err
+		}
+	}
+	r.Entry, r.Open, r.SameLog = e.Entry, e.open, e.sameLog
+	r.Bootstrap, r.Topic, r.Partition = strings.Split(c.Bootstrap, ","), c.Topic, c.Partition
+	r.OpenTransactions, r.Insist, r.DryRun = c.OpenTransactions, c.Again, c.DryRun
+	r.Rewritten, r.CommittedFrom, r.Exclude = c.rewritten, c.committedFrom, c.exclude
+	r.Divergence, r.Earlier = c.divergence, c.earlier
+	r.Deliver = c.Skipped || c.Restore != "" // a restore leaves none in place
+	out, err := replay.Run(ctx, r)
 	if err != nil {
 		return out, fmt.Errorf("%w (%d records were written; repeat the command to resume)", err, out.Replayed)
 	}
-	return out, c.record(ctx, s, e, topicID, out)
+	insist := "repeat the command with --again"
+	if c.Skipped {
+		insist = "replay entry " + e.ID + " with --again"
+	}
+	for _, line := range keyNotes(out, insist) {
+		fmt.Fprintf(s.Err, "%s-%d: %s\n", out.Topic, out.Partition, line)
+	}
+	return out, c.record(ctx, s, e, r.TopicID, out)
 }
 
 // record notes a complete replay in the vault, or says why it is not complete.
@@ -144,7 +171,10 @@ func (c *vaultReplayCmd) record(ctx context.Context, s cmdenv.Streams, e nodeEnt
 		fmt.Fprintf(s.Err, "the offsets leave out %s, so the entry does not count as replayed\n", phrase.Count(out.Unselected, "record"))
 	}
 	partial := !out.IsLasting()
-	if c.DryRun || partial && c.Restore == "" {
+	if out.Uncertain > 0 && storesPartialReplays(ctx, e) {
+		out.Uncertain = 0 // a repeat would not write them either, so the status must stop asking for one
+	}
+	if c.DryRun || !out.IsLasting() && c.Restore == "" {
 		return nil
 	}
 	done := vault.Replay{
@@ -209,9 +239,10 @@ func replayTable(dryRun bool, results ...replay.Result) cmdenv.Table {
 		written = "WOULD-REPLAY"
 	}
 	out := cmdenv.Table{Columns: []string{"ENTRY", "TOPIC", "PARTITION", written, "PRESENT", "ABORTED", "OPEN", "CONTROL", "FIRST-OFFSET", "LAST-OFFSET"}}
+	out.Columns = append(out.Columns, "SUPERSEDED", "UNCERTAIN")
 	for _, r := range results {
 		out.Rows = append(out.Rows, []string{r.Entry, r.Topic, fmt.Sprint(r.Partition), fmt.Sprint(r.Replayed), fmt.Sprint(r.Present), fmt.Sprint(r.Aborted), fmt.Sprint(r.Open),
-			fmt.Sprint(r.Control), fmt.Sprint(r.FirstOffset), fmt.Sprint(r.LastOffset)})
+			fmt.Sprint(r.Control), fmt.Sprint(r.FirstOffset), fmt.Sprint(r.LastOffset), fmt.Sprint(r.Superseded), fmt.Sprint(r.Uncertain)})
 	}
 	return out
 }

@@ -117,6 +117,10 @@ func (c *vaultReplayCmd) replayRestore(ctx context.Context, s cmdenv.Streams) (e
 	if err := c.checkExclusions(ctx, list); err != nil {
 		return err
 	}
+	var tails []status.SavedTail
+	for _, r := range list {
+		tails = append(tails, r.tail)
+	}
 	if before := len(list); !c.Again {
 		list = slices.DeleteFunc(list, func(r removedRecords) bool {
 			return slices.ContainsFunc(st.Replayed, func(t status.SavedTail) bool { return t.Entry == r.tail.Entry })
@@ -130,7 +134,7 @@ func (c *vaultReplayCmd) replayRestore(ctx context.Context, s cmdenv.Streams) (e
 	if err := c.confirmRestoreReplay(s, list); err != nil {
 		return err
 	}
-	results, err := c.replayPartitions(ctx, s, list)
+	results, err := c.replayPartitions(ctx, s, list, tails)
 	err = cmp.Or(err, c.Print(s.Out, results, func() cmdenv.Table { return restoreReplayTable(c.DryRun, results) }))
 	printLines(s, "", replaySummary(c.DryRun, results)...)
 	return err
@@ -160,7 +164,7 @@ func (c *vaultReplayCmd) confirmRestoreReplay(s cmdenv.Streams, list []removedRe
 	for _, r := range list {
 		records, topics = records+r.tail.Records, append(topics, r.tail.Topic)
 	}
-	warning := fmt.Sprintf("This appends up to %s to %s at %s. Consumers will read them, and on a compacted topic they replace newer values.",
+	warning := fmt.Sprintf("This appends up to %s to %s at %s. Consumers will read them.",
 		phrase.Count(records, "record"), phrase.Names(slices.Compact(topics)), c.Bootstrap)
 	if !c.excludesAny() {
 		warning += " No record is excluded, so any bad ones come back too."
@@ -169,7 +173,10 @@ func (c *vaultReplayCmd) confirmRestoreReplay(s cmdenv.Streams, list []removedRe
 }
 
 // replayPartitions replays each partition's entries in order. A failure ends only its own partition.
-func (c *vaultReplayCmd) replayPartitions(ctx context.Context, s cmdenv.Streams, list []removedRecords) ([]replay.Result, error) {
+// tails also has the entries that have been replayed already.
+func (c *vaultReplayCmd) replayPartitions(
+	ctx context.Context, s cmdenv.Streams, list []removedRecords, tails []status.SavedTail,
+) ([]replay.Result, error) {
 	s.Err = io.Discard // the summary replaces the notes about single entries
 	results, failures := make([]replay.Result, len(list)), make([]string, len(list))
 	continues := func(i int) bool {
@@ -186,6 +193,7 @@ func (c *vaultReplayCmd) replayPartitions(ctx context.Context, s cmdenv.Streams,
 			for i := first; i == first || continues(i); i++ {
 				one, t := *c, list[i].tail
 				one.Yes, one.rewritten, one.committedFrom = true, t.RewrittenProducers, t.From
+				one.placeAmong(tails, t.Entry)
 				results[i], err = one.replay(ctx, s, list[i].entry)
 				if err != nil {
 					failures[i] = fmt.Sprintf("%s-%d", t.Topic, t.Partition)
@@ -217,11 +225,12 @@ func restoreReplayTable(dryRun bool, results []replay.Result) cmdenv.Table {
 
 // replaySummary counts what was written, and what was left out for each reason.
 func replaySummary(dryRun bool, results []replay.Result) (lines []string) {
-	var sum replay.Result
+	sum := replay.Result{DryRun: dryRun}
 	for _, r := range results {
 		sum.Replayed, sum.Present, sum.Excluded = sum.Replayed+r.Replayed, sum.Present+r.Present, sum.Excluded+r.Excluded
 		sum.Rewritten, sum.Older, sum.Open = sum.Rewritten+r.Rewritten, sum.Older+r.Older, sum.Open+r.Open
 		sum.Aborted += r.Aborted
+		sum.Superseded, sum.Uncertain, sum.Repeated = sum.Superseded+r.Superseded, sum.Uncertain+r.Uncertain, sum.Repeated+r.Repeated
 	}
 	written, left := "Replayed ", "Left out "
 	if dryRun {
@@ -239,5 +248,5 @@ func replaySummary(dryRun bool, results []replay.Result) (lines []string) {
 	add(sum.Older, " from before the restored time or offsets.")
 	add(sum.Aborted, " of aborted transactions.")
 	add(sum.Open, " of unfinished transactions, which --open-transactions includes, afterwards with --again.")
-	return lines
+	return append(lines, keyNotes(sum, "repeat the command with --again")...)
 }

@@ -50,6 +50,10 @@ func (d *driver) cutOver(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	replays, err := d.renumberedReplays(ctx)
+	if err != nil {
+		return err
+	}
 	if err := commitOffsets(ctx, d.kafka, offsets); err != nil {
 		return err
 	}
@@ -64,6 +68,9 @@ func (d *driver) cutOver(ctx context.Context) error {
 		writeback.Advance(r, writeback.PhaseDone)
 		r.Groups = len(groups.Moving)
 		recordResults(r, final)
+		for name, replay := range replays {
+			r.Topic(name).Replay = replay
+		}
 		r.Notes = append(r.Notes, d.revokedACLs()...)
 		if r.HandoverAt == 0 {
 			findings.Record(r, findings.MoveClients.About(groups.Names...))

@@ -143,3 +143,28 @@ func showRenumbered(p *status.ReturnProgress, ret *meta.Return, t *meta.ReturnTo
 		}
 	}
 }
+
+// renumberedReplays returns, by topic, the advice whose divergences a renumbering changes.
+func (d *driver) renumberedReplays(ctx context.Context) (map[string]*meta.TailReplay, error) {
+	replays := map[string]*meta.TailReplay{}
+	var nominal []meta.RestoredOffset
+	for _, t := range d.ret.Topics {
+		if !t.Renumber || t.Replay == nil {
+			continue
+		}
+		replay := *t.Replay
+		replay.Divergences = slices.Clone(replay.Divergences)
+		replays[t.Name] = &replay
+		for n, at := range replay.Divergences {
+			plan := t.Partitions[n]
+			nominal = append(nominal,
+				meta.RestoredOffset{Topic: t.Name, Partition: int32(n), Offset: max(plan.Map.Position(at.Offset), plan.Trim)})
+		}
+	}
+	offsets, err := d.renumbered(ctx, nominal)
+	for _, o := range offsets {
+		at := &replays[o.Topic].Divergences[o.Partition]
+		at.Offset, at.Renumbered = o.Offset, true
+	}
+	return replays, err
+}

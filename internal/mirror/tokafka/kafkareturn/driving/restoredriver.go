@@ -359,7 +359,7 @@ func (d *driver) openRestored(ctx context.Context) error {
 		writeback.Advance(r, writeback.PhaseDone)
 		r.ToSource.Fence, r.Notes = nil, append(r.Notes, notes...)
 		r.ToSource.Unfinished = writeback.UnfinishedAfter(r)
-		noteReplaced(r)
+		d.noteReplaced(r)
 	})
 }
 

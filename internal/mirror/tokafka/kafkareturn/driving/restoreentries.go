@@ -8,6 +8,7 @@ import (
 	"tidemark/internal/core/standby/note"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/tokafka/kafkareturn/findings"
+	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
 	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
 	"tidemark/internal/protocol/source"
@@ -55,7 +56,7 @@ func (d *driver) adviceByEntry(t meta.ReturnTopic) string {
 }
 
 // noteReplaced makes a restore's topics the ones that `vault replay --restore` covers.
-func noteReplaced(r *meta.Return) {
+func (d *driver) noteReplaced(r *meta.Return) {
 	if !listsEntries(r) {
 		return
 	}
@@ -63,5 +64,12 @@ func noteReplaced(r *meta.Return) {
 	for i, t := range r.Topics {
 		r.ToSource.Replaced[i] = meta.ReplacedTopic{Name: t.Name, At: r.ToSource.At, KafkaID: t.KafkaID, OfID: t.Past.OfID,
 			Ends: t.Past.Ends, Entries: t.Past.Entries, Renumber: t.Renumber, Replay: *t.Replay}
+		if t.Renumber && localstate.FeatureLevel(d.env) >= meta.LevelFaithful {
+			ends := make([]meta.Divergence, len(t.Partitions))
+			for n := range ends {
+				ends[n].Offset = t.KafkaEnd(n)
+			}
+			r.ToSource.Replaced[i].Replay.Divergences = ends
+		}
 	}
 }

@@ -166,7 +166,7 @@ func (d *driver) mirrorRestored(ctx context.Context) error {
 	if d.noteEntries(d.ret.Clone(), saved) { // after the deletion, a repeat would not find the entries
 		return d.update(ctx, func(r *meta.Return) {
 			d.noteEntries(r, saved)
-			noteReplaced(r)
+			d.noteReplaced(r)
 		})
 	}
 	for _, local := range copies {

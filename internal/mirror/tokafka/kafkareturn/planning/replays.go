@@ -58,7 +58,31 @@ func (p *planner) planReplays(ctx context.Context, groups tasks.GroupSet) {
 		if localstate.StoresAdvice(p.image) {
 			planned.Replay = mergeReplays(p.abortedReplay(*planned), planned.Replay)
 		}
+		if planned.Replay != nil && shown.Compacted && localstate.FeatureLevel(p.env) >= meta.LevelFaithful {
+			replay := *planned.Replay
+			replay.Divergences = p.divergences(planned)
+			planned.Replay = &replay
+		}
 	}
+}
+
+// divergences says where the records begin that were written here after the failover. An aborted return's still hold.
+func (p *planner) divergences(t *meta.ReturnTopic) (all []meta.Divergence) {
+	for n, s := range p.surveys[t.Name] {
+		d := meta.Divergence{Offset: s.Shared(), Compacted: s.NewerGaps > 0}
+		if len(s.Map) > 0 && !s.Renumbered { // an aborted return has appended to an earlier tail
+			d.Offset, d.Compacted = min(d.Offset, s.Map[0].Above), true
+		}
+		if earlier := t.Replay.Divergences; n < len(earlier) {
+			d.Offset, d.Compacted = min(d.Offset, earlier[n].Offset), true
+		}
+		if rec, _ := p.image.Partition(t.ID, int32(n)); rec != nil && len(rec.Promotions) > 0 {
+			d.At = rec.Promotions[len(rec.Promotions)-1].At
+		}
+		d.Trimmed = s.Start > d.Offset
+		all = append(all, d)
+	}
+	return all
 }
 
 // abortedReplay returns the advice for a tail that an aborted return has already deleted at Kafka, or nil.
@@ -79,6 +103,7 @@ func mergeReplays(a, b *meta.TailReplay) *meta.TailReplay {
 		return cmp.Or(a, b)
 	}
 	merged := &meta.TailReplay{Scope: meta.ReplayPart, Rewritten: slices.Compact(slices.Sorted(slices.Values(slices.Concat(a.Rewritten, b.Rewritten)))), Older: a.Older || b.Older}
+	merged.Divergences = a.Divergences
 	if a.Scope == b.Scope {
 		merged.Scope = a.Scope
 	} else if a.Scope == meta.ReplayReview || b.Scope == meta.ReplayReview {

@@ -4,6 +4,7 @@ import (
 	"tidemark/internal/config"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/writeback"
+	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
 	"tidemark/internal/mirror/tokafka/logcopy"
@@ -70,6 +71,9 @@ func (v *visit) surveyLog(local logcopy.Log, save bool) (err error) {
 	if !ok {
 		return halts.ErrDeletedHere
 	}
+	if err := countNewerGaps(s, local, from); err != nil {
+		return err
+	}
 	if err := v.surveyAges(s, local, from); err != nil {
 		return err
 	}
@@ -89,6 +93,16 @@ func (v *visit) surveyLog(local logcopy.Log, save bool) (err error) {
 	if err == nil && forecast.Sparse > 0 {
 		forecast.Dense, err = logcopy.MeasureWork(local, forecast.Sparse+1, o.BatchBytes)
 	}
+	return err
+}
+
+// countNewerGaps completes a survey whose backlog begins at an offset.
+func countNewerGaps(s *writeback.Survey, local logcopy.Log, from types.Offset) (err error) {
+	newer := s.Backlog
+	if newer.Gaps > 0 && from < s.Shared() {
+		newer, err = logcopy.Measure(local, s.Shared())
+	}
+	s.NewerGaps = newer.Gaps
 	return err
 }
 

@@ -1,0 +1,132 @@
+package mirrorcmd
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/phrase"
+	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/status"
+	"tidemark/internal/operator/cli/cmdenv"
+	"tidemark/internal/operator/replay"
+)
+
+// cleanupOf reads a topic's settings. If Kafka denies that, the standby's copy of it, or of the entry's topic, stands in.
+func (c *vaultReplayCmd) cleanupOf(ctx context.Context, adm *kadm.Client, entryTopic string) (replay.Cleanup, error) {
+	described, err := adm.DescribeTopicConfigs(ctx, c.Topic)
+	settings := map[string]string{}
+	for _, topic := range described {
+		err = cmp.Or(err, topic.Err)
+		for _, setting := range topic.Configs {
+			settings[setting.Key] = setting.MaybeValue()
+		}
+	}
+	if errors.Is(err, kerr.TopicAuthorizationFailed) {
+		for _, name := range []string{c.Topic, entryTopic} {
+			if cleanup, failed := localCleanup(ctx, c.Target, name); failed == nil {
+				return cleanup, nil
+			}
+		}
+		return replay.Cleanup{}, fmt.Errorf("cannot find out whether topic %s is compacted; "+
+			"grant DescribeConfigs on it: %w", c.Topic, err)
+	}
+	if err != nil {
+		return replay.Cleanup{}, fmt.Errorf("read the settings of topic %s: %w", c.Topic, err)
+	}
+	return parseCleanup(settings), nil
+}
+
+// localCleanup reads a topic's settings through the HTTP API.
+func localCleanup(ctx context.Context, t cmdenv.Target, topic string) (replay.Cleanup, error) {
+	cl, err := t.Client()
+	if err != nil {
+		return replay.Cleanup{}, err
+	}
+	settings, err := cl.TopicSettings(ctx, topic)
+	return parseCleanup(settings), err
+}
+
+func parseCleanup(settings map[string]string) replay.Cleanup {
+	retention, _ := strconv.ParseInt(settings["delete.retention.ms"], 10, 64) // if it is hidden, 0 is the cautious value
+	return replay.Cleanup{
+		Compact: strings.Contains(settings["cleanup.policy"], "compact"), DeleteRetention: types.Millis(retention),
+	}
+}
+
+// noteSameLog gives each entry the ids of those from the same partition of the same topic id.
+func noteSameLog(list []nodeEntry) {
+	ids := map[meta.PartitionID][]string{}
+	logOf := func(e nodeEntry) meta.PartitionID { return meta.PartitionID{Topic: e.TopicID, Number: e.Partition} }
+	for _, e := range list {
+		ids[logOf(e)] = append(ids[logOf(e)], e.ID)
+	}
+	for i, e := range list {
+		list[i].sameLog = ids[logOf(e)]
+	}
+}
+
+// placeAmong takes what an operation knows about one of its entries. tails are in the order of their replay.
+func (c *vaultReplayCmd) placeAmong(tails []status.SavedTail, id string) {
+	at := slices.IndexFunc(tails, func(t status.SavedTail) bool { return t.Entry == id })
+	if at < 0 {
+		return
+	}
+	c.divergence, c.earlier = tails[at].Divergence, nil
+	for _, t := range tails[:at] {
+		if t.Topic == tails[at].Topic && t.Partition == tails[at].Partition {
+			c.earlier = append(c.earlier, t.Entry)
+		}
+	}
+}
+
+// findOperation looks for the return or restore that has made an entry. Without one, the replay relies on the entry.
+func (c *vaultReplayCmd) findOperation(ctx context.Context, e nodeEntry) error {
+	mirrors, err := e.client.Mirrors(ctx)
+	for _, m := range mirrors {
+		for _, read := range []func(context.Context, string) (status.ReturnStatus, error){
+			e.client.ReturnStatus, e.client.SourceRestoreStatus,
+		} {
+			if st, failed := read(ctx, m.Mirror); failed == nil { // most mirrors have had neither
+				c.placeAmong(slices.Concat(st.Replayed, st.Unrecovered, st.Withheld, st.Rewritten, st.ToReview), e.ID)
+			}
+		}
+	}
+	return err
+}
+
+// storesPartialReplays reports whether an entry is known to stay protected if a partial replay is recorded.
+func storesPartialReplays(ctx context.Context, e nodeEntry) bool {
+	cluster, err := e.client.Cluster(ctx)
+	return err == nil && cluster.Levels[meta.FeatureMetadata] >= meta.LevelLongRunning
+}
+
+// keyNotes explains what a replay has done for the keys of a compacted topic. insist is how to override it.
+func keyNotes(out replay.Result, insist string) (lines []string) {
+	left := "Left out "
+	if out.DryRun {
+		left = "Would leave out "
+	}
+	if out.Superseded > 0 {
+		lines = append(lines, left+phrase.Count(out.Superseded, "record")+" that compaction would have removed, "+
+			"because the topic has newer ones.")
+	}
+	if out.Uncertain > 0 {
+		lines = append(lines, left+phrase.Count(out.Uncertain, "record")+" whose keys may have been deleted since: "+
+			"newer records have been removed, and tombstones may be among them. The vault keeps them protected. "+
+			"To write them anyway, "+insist+".")
+	}
+	if out.Repeated > 0 {
+		lines = append(lines, "Appended "+phrase.Count(out.Repeated, "record")+" of other producers again, "+
+			"because a replayed one had arrived later with the same key.")
+	}
+	return lines
+}

@@ -1,0 +1,60 @@
+package replay
+
+import (
+	"time"
+
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
+	"tidemark/internal/storage/vault"
+)
+
+// Cleanup is the part of a destination's settings that concerns keys.
+type Cleanup struct {
+	Compact         bool
+	DeleteRetention types.Millis
+}
+
+// isOwnPartition reports whether the records go back to the partition that they came from.
+func (r *Request) isOwnPartition() bool {
+	return r.Topic == r.Entry.Topic && r.Partition == r.Entry.Partition
+}
+
+// knownDivergence returns the request's divergence if it applies to the destination, or nil.
+func (r *Request) knownDivergence() *meta.Divergence {
+	if d := r.Divergence; d != nil && r.isOwnPartition() && d.TopicID == r.TopicID {
+		return d
+	}
+	return nil
+}
+
+// divergence says which of the destination's records are newer than the entry. firstByTime is the lowest offset that
+// can hold one, judging by timestamps. It decides only if nothing relates the entry's offsets to the topic's.
+func (r *Request) divergence(firstByTime types.Offset) meta.Divergence {
+	e := &r.Entry
+	d := meta.Divergence{Offset: e.KafkaOffset(e.From)}
+	isSameLog := r.TopicID == e.TopicID || e.AtKafka != nil && r.TopicID == e.AtKafka.TopicID
+	switch known := r.knownDivergence(); {
+	case known != nil:
+		d = *known
+	case !r.isOwnPartition():
+		d = meta.Divergence{Renumbered: true}
+	case !isSameLog:
+		d = meta.Divergence{Offset: firstByTime, Renumbered: true, Compacted: true}
+	case e.AtKafka != nil && e.AtKafka.Renumbered != nil:
+		d = meta.Divergence{Offset: min(d.Offset, e.AtKafka.Renumbered.Begin), Renumbered: true}
+	case e.Cause == vault.CauseSourceOnly: // its records lie between those that the topic has
+		d.Offset = e.To
+	}
+	if d.At == 0 { // the entry may have been saved long after the histories diverged
+		d.At = e.At
+		if e.MaxTimestamp > 0 {
+			d.At = min(e.At, e.MaxTimestamp)
+		}
+	}
+	return d
+}
+
+// tombstonesMayHaveExpired reports whether compaction has had the time to remove a tombstone written after d.
+func (c Cleanup) tombstonesMayHaveExpired(d meta.Divergence) bool {
+	return types.Millis(time.Now().UnixMilli())-d.At >= c.DeleteRetention
+}

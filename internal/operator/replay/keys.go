@@ -1,0 +1,224 @@
+package replay
+
+import (
+	"cmp"
+	"math"
+	"slices"
+	"strconv"
+
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
+	"tidemark/internal/storage/batch"
+)
+
+// version orders the records of one topic's partition, also across a divergence.
+type version struct {
+	epoch  types.LeaderEpoch
+	offset types.Offset
+}
+
+// beforeAll precedes every record of an entry.
+var beforeAll = version{epoch: math.MinInt32, offset: math.MaxInt64 - 1}
+
+func (v version) isAfter(other version) bool {
+	return cmp.Or(cmp.Compare(v.epoch, other.epoch), cmp.Compare(v.offset, other.offset)) > 0
+}
+
+// keyState is what the destination has committed for one of the entry's keys.
+type keyState struct {
+	// newest is the offset of the last record that another producer has written. newestAt is higher if a replay has
+	// repeated that record.
+	newest, newestAt types.Offset
+	// copied is the latest record of the entry, or of a related one, that the destination has.
+	copied version
+	// hasValue is set if such a record has a value. Compaction would have removed that before any later tombstone.
+	hasValue bool
+	// replayedAt is the offset of the last record that a replay has written. Records from outdatedFrom on are newer.
+	replayedAt, outdatedFrom types.Offset
+	// endsDeleted is set if the last record to replay is a tombstone.
+	endsDeleted bool
+}
+
+// isOverwritten reports whether a replay has put an older record after the newest one.
+func (s *keyState) isOverwritten() bool {
+	return s.replayedAt > s.newestAt && s.newest >= s.outdatedFrom
+}
+
+func (s *keyState) noteWritten(original, at types.Offset) {
+	if original >= s.newest {
+		s.newest, s.newestAt = original, at
+	}
+}
+
+func (s *keyState) noteCopy(v version, hasValue bool) {
+	if v.isAfter(s.copied) {
+		s.copied = v
+	}
+	s.hasValue = s.hasValue || hasValue
+}
+
+// ownRecord is one of the entry's records, which the destination may never have lost.
+type ownRecord struct {
+	version
+	content uint64
+}
+
+// uncommitted is a record of an open transaction, and its effect once that commits.
+type uncommitted struct {
+	at    types.Offset
+	apply func()
+}
+
+// keyIndex follows the entry's keys in a compacted destination. Its size depends on the entry, and not on the topic.
+type keyIndex struct {
+	request    *Request
+	present    *presence
+	divergence meta.Divergence
+	keys       map[string]*keyState
+	own        map[types.Offset]ownRecord // by the offset in the destination
+	open       map[int64][]uncommitted    // by producer
+	// lowest is the first offset that the replay selects.
+	lowest types.Offset
+	// start and next bound the offsets that have been read. lastGap is the highest among them without a record.
+	start, next, lastGap types.Offset
+}
+
+func newKeyIndex(r *Request, p *presence) *keyIndex {
+	return &keyIndex{
+		request: r, present: p, keys: map[string]*keyState{}, own: map[types.Offset]ownRecord{},
+		open: map[int64][]uncommitted{}, lowest: r.Entry.To, lastGap: types.NoOffset,
+	}
+}
+
+// addOwn takes any committed record of the entry.
+func (k *keyIndex) addOwn(h *batch.Header, rec *batch.Record) {
+	k.own[k.present.offsetOf(k.request, rec.Offset)] = ownRecord{
+		version: version{h.PartitionLeaderEpoch, rec.Offset}, content: k.present.hash(asClientRecord(rec)),
+	}
+}
+
+// addSelected takes the records that the request replays, in order.
+func (k *keyIndex) addSelected(_ *batch.Header, rec *batch.Record) error {
+	k.lowest = min(k.lowest, rec.Offset)
+	if rec.Key != nil {
+		k.keys[string(rec.Key)] = &keyState{
+			newest: types.NoOffset, newestAt: types.NoOffset, replayedAt: types.NoOffset, copied: beforeAll,
+			endsDeleted: rec.Value == nil,
+		}
+	}
+	return nil
+}
+
+// newerFrom returns the destination's first offset that is newer than an offset of the entry.
+func (k *keyIndex) newerFrom(own types.Offset) types.Offset {
+	if k.divergence.Renumbered || own >= k.request.Entry.To {
+		return k.divergence.Offset
+	}
+	return min(k.divergence.Offset, k.request.Entry.KafkaOffset(own)+1)
+}
+
+// skipTo notes that the offsets below one have been read.
+func (k *keyIndex) skipTo(at types.Offset) {
+	if at > k.next {
+		k.lastGap, k.next = at-1, at
+	}
+}
+
+func (k *keyIndex) observe(s stored) {
+	at := types.Offset(s.Offset)
+	if at < k.next {
+		return
+	}
+	k.skipTo(at)
+	k.next++
+	if s.control {
+		if s.commits() {
+			for _, record := range k.open[s.ProducerID] {
+				record.apply()
+			}
+		}
+		delete(k.open, s.ProducerID)
+		return
+	}
+	state := k.keys[string(s.Key)]
+	if state == nil || s.Key == nil {
+		return
+	}
+	apply := k.effectOf(s, state)
+	if s.transactional {
+		k.open[s.ProducerID] = append(k.open[s.ProducerID], uncommitted{at: at, apply: apply})
+		return
+	}
+	apply()
+}
+
+// effectOf returns the change that a record makes to its key. Transactions can apply those out of order.
+func (k *keyIndex) effectOf(s stored, state *keyState) func() {
+	at, hasValue := types.Offset(s.Offset), s.Value != nil
+	replayed := func(outdatedFrom types.Offset) {
+		if at > state.replayedAt {
+			state.replayedAt, state.outdatedFrom = at, outdatedFrom
+		}
+	}
+	if own, expected := k.own[at]; expected && own.content == k.present.hash(s.Record) {
+		return func() { state.noteCopy(own.version, hasValue) }
+	}
+	if original, ok := repeatedOffset(k.request, s.Record); ok {
+		return func() {
+			state.noteWritten(original, at)
+			replayed(original + 1)
+		}
+	}
+	if v, related := k.versionOf(s); related {
+		return func() {
+			state.noteCopy(v, hasValue)
+			replayed(k.newerFrom(v.offset))
+		}
+	}
+	return func() { state.noteWritten(at, at) }
+}
+
+// versionOf places a record that a replay has written among the entry's, if their order is known.
+func (k *keyIndex) versionOf(s stored) (v version, related bool) {
+	id, replayed := originOf(s.Headers)
+	if !replayed {
+		return v, false
+	}
+	r, entry := k.request, lastHeader(s.Record, HeaderEntry)
+	if entry != r.Entry.ID && !slices.Contains(r.SameLog, entry) {
+		return beforeAll, slices.Contains(r.Earlier, entry)
+	}
+	epoch, badEpoch := strconv.ParseInt(id.epoch, 10, 32)
+	offset, badOffset := strconv.ParseInt(id.offset, 10, 64)
+	return version{types.LeaderEpoch(epoch), types.Offset(offset)}, badEpoch == nil && badOffset == nil
+}
+
+// leavesOut counts a record that could replace a newer value or revive a deleted key. k may be nil.
+func (k *keyIndex) leavesOut(h *batch.Header, rec *batch.Record, out *Result) bool {
+	if k == nil || rec.Key == nil && !k.request.isOwnPartition() {
+		return false
+	}
+	if rec.Key == nil { // the topic has become compacted since, so the cleaner would have discarded it
+		out.Superseded++
+		return true
+	}
+	state, from := k.keys[string(rec.Key)], k.newerFrom(rec.Offset)
+	gaps := k.divergence.Compacted || k.lastGap >= from
+	switch {
+	case state.newest >= from, state.copied.isAfter(version{h.PartitionLeaderEpoch, rec.Offset}):
+		out.Superseded++
+	case state.hasValue, k.request.Insist, !k.request.isOwnPartition():
+		return false
+	case k.divergence.Trimmed, k.start > from:
+		out.Uncertain++
+	case !gaps, !k.request.Cleanup.tombstonesMayHaveExpired(k.divergence):
+		return false
+	case !state.endsDeleted:
+		out.Uncertain++
+	case rec.Value != nil: // the key ends deleted in either case
+		out.Superseded++
+	default:
+		return false
+	}
+	return true
+}

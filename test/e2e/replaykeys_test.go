@@ -1,0 +1,165 @@
+package e2e
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/mirrorconfig"
+	"tidemark/test/fixture/harness"
+	"tidemark/test/fixture/must"
+	"tidemark/test/fixture/relay"
+)
+
+// sourceAsKafka starts a node that a mirror takes for Kafka.
+func sourceAsKafka(t *testing.T, opts ...harness.Option) *harness.Broker {
+	t.Helper()
+	src := harness.StartBroker(t, append(opts, harness.WithSetting("advertised.listeners", "PLAINTEXT://"+kipAdvertises+":0"))...)
+	front := relay.StartAt(t, src.Addr)
+	front.RenameClients()
+	front.Point(strings.Replace(src.Addr, kipAdvertises, kipListens, 1))
+	return src
+}
+
+// writePairs writes a batch for each word, such as "k=v" or the tombstone "k=". It returns the log end.
+func writePairs(t *testing.T, b *harness.Broker, topic, words string) (end types.Offset) {
+	t.Helper()
+	producer := b.Client(t)
+	defer producer.Close()
+	for word := range strings.FieldsSeq(words) {
+		key, value, _ := strings.Cut(word, "=")
+		r := &kgo.Record{Topic: topic, Key: []byte(key)}
+		if value != "" {
+			r.Value = []byte(value)
+		}
+		must.NoError(t, producer.ProduceSync(harness.Context(t), r).FirstErr())
+		end = types.Offset(r.Offset + 1)
+	}
+	return end
+}
+
+// readPairs returns the records from an offset on, in the form that writePairs takes.
+func readPairs(t *testing.T, b *harness.Broker, topic string, from int64) (words []string) {
+	t.Helper()
+	ends, err := b.Admin(t).ListEndOffsets(harness.Context(t), topic)
+	must.NoError(t, err)
+	reader := b.Client(t, kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: {0: kgo.NewOffset().At(from)}}),
+		kgo.KeepControlRecords(), kgo.FetchIsolationLevel(kgo.ReadCommitted()))
+	defer reader.Close()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	for from < ends[topic][0].Offset {
+		fetches := reader.PollFetches(ctx)
+		must.NoError(t, fetches.Err())
+		for r := range fetches.RecordsAll() {
+			from = r.Offset + 1
+			if !r.Attrs.IsControl() {
+				words = append(words, string(r.Key)+"="+string(r.Value))
+			}
+		}
+	}
+	return words
+}
+
+func wantLastValues(t *testing.T, b *harness.Broker, topic, want string) {
+	t.Helper()
+	last := map[string]string{}
+	for _, word := range readPairs(t, b, topic, 0) {
+		key, value, _ := strings.Cut(word, "=")
+		last[key] = word
+		if value == "" {
+			delete(last, key)
+		}
+	}
+	if got := strings.Join(slices.Sorted(maps.Values(last)), " "); got != want {
+		t.Errorf("%s has %s, want %s", topic, got, want)
+	}
+}
+
+// compactAway writes the key z until compaction has removed a record.
+func compactAway(t *testing.T, b *harness.Broker, topic, word string) (end types.Offset) {
+	t.Helper()
+	harness.Eventually(t, "compaction has removed "+word, func() bool {
+		end = writePairs(t, b, topic, "z=1")
+		return !slices.Contains(readPairs(t, b, topic, 0), word)
+	})
+	return end
+}
+
+func eagerlyCompacted() map[string]string {
+	return map[string]string{"cleanup.policy": "compact", "segment.ms": "1", "min.cleanable.dirty.ratio": "0"}
+}
+
+func TestTheReplayOfAReturnKeepsNewerKeys(t *testing.T) {
+	t.Parallel()
+	src, standby := sourceAsKafka(t, harness.WithSetting("log.cleaner.enable", "false")), startStandby(t, quickHistory()...)
+	topics := []string{"appended", "by-id", "expired", "rebuilt", "renumbered"}
+	for _, topic := range topics {
+		settings := eagerlyCompacted()
+		if topic == "expired" {
+			settings["delete.retention.ms"] = "1"
+		}
+		src.CreateTopic(t, topic, 1, settings)
+		writePairs(t, src, topic, "a=old a=old a=old a=0 b=0 c=0 d=0")
+	}
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{src.Addr}})
+	op := operate(t, standby)
+	for _, topic := range topics {
+		awaitEnd(t, standby, topic, 0, 7)
+	}
+	op.run("mirror", "failover", "m", "--yes")
+	for _, topic := range topics {
+		writePairs(t, src, topic, "a=tail b=tail c=tail d= e=tail")
+		writePairs(t, standby, topic, "a=new b=")
+		compactAway(t, standby, topic, "a=old") // so that a renumbering moves the newer records down
+	}
+	compactAway(t, standby, "expired", "b=")
+	commit(t, src.Admin(t), "readers", "appended", 7)
+	commit(t, standby.Admin(t), "readers", "appended", 9)
+	op.run("mirror", "return", "m", "--yes", "--append", "appended", "--rebuild", "by-id", "--rebuild", "expired",
+		"--rebuild", "rebuilt", "--rebuild", "renumbered", "--renumber", "by-id,expired,renumbered")
+
+	op.args = append(op.args[:2], "--bootstrap", src.Addr)
+	stateOf := func(topic string) (id, state string) {
+		list, _ := op.run("vault", "list", "--topic", topic)
+		for line := range strings.Lines(list) {
+			if fields := strings.Fields(line); slices.Contains(fields, "SOURCE_TAIL") {
+				return fields[0], fields[len(fields)-1]
+			}
+		}
+		t.Fatalf("no tail in\n%s", list)
+		return "", ""
+	}
+	id, _ := stateOf("by-id")
+	op.run("vault", "replay", id, "--yes")
+	replay := []string{"vault", "replay", "--return", "m", "--yes"}
+	if _, said := op.run(replay...); !strings.Contains(said, "expired-0: Left out 3 records whose keys may have been deleted") {
+		t.Errorf("the uncertain records are not reported:\n%s", said)
+	}
+	op.run(append(replay, "--skipped")...)
+	for _, topic := range []string{"appended", "by-id", "rebuilt", "renumbered"} {
+		wantLastValues(t, src, topic, "a=new c=tail e=tail z=1")
+	}
+	offsets, err := src.Admin(t).FetchOffsets(t.Context(), "readers")
+	must.NoError(t, err)
+	unread := readPairs(t, src, "appended", offsets["appended"][0].At)
+	if unread = slices.DeleteFunc(unread, func(w string) bool { return w == "z=1" }); strings.Join(unread, " ") != "c=tail d= e=tail" {
+		t.Errorf("the group that skipped the tail reads %v", unread)
+	}
+
+	wantLastValues(t, src, "expired", "a=new c=0 z=1")
+	if _, state := stateOf("expired"); state != "protected" {
+		t.Errorf("the entry with uncertain records is %s", state)
+	}
+	if _, said := op.run(replay...); !strings.Contains(said, "no tail was found") {
+		t.Errorf("a repeat finds more to do:\n%s", said)
+	}
+	op.run(append(replay, "--again")...)
+	wantLastValues(t, src, "expired", "a=new b=tail c=tail e=tail z=1")
+}
