@@ -43,7 +43,7 @@ var narrower = map[string]string{
 
 	"storage/archive": "storage/batch storage/log storage/vfs",
 	"storage/batch":   "",
-	"storage/history": "config storage/log storage/vfs telemetry",
+	"storage/history": "config storage/batch storage/log storage/vfs telemetry",
 	"storage/journal": "storage/vfs",
 	"storage/log":     "storage/batch storage/vfs",
 	"storage/logread": "storage/batch storage/log",

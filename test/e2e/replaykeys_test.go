@@ -3,6 +3,8 @@ package e2e
 import (
 	"context"
 	"maps"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -162,4 +164,53 @@ func TestTheReplayOfAReturnKeepsNewerKeys(t *testing.T) {
 	}
 	op.run(append(replay, "--again")...)
 	wantLastValues(t, src, "expired", "a=new b=tail c=tail e=tail z=1")
+}
+
+func TestARestoreSavesGoodValuesThatCompactionHasRemoved(t *testing.T) {
+	t.Parallel()
+	src := sourceAsKafka(t, harness.WithSetting("log.cleaner.backoff.ms", "50"))
+	standby := startStandby(t, quickHistory()...)
+	topics := []string{"deleted", "prices", "renumbered"}
+	for _, topic := range topics {
+		src.CreateTopic(t, topic, 1, eagerlyCompacted())
+		writePairs(t, src, topic, "a=old a=0 b=0 c=0")
+	}
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{src.Addr}})
+	op := operate(t, standby)
+	mirrored := func(topic, words string) { awaitEnd(t, standby, topic, 0, int64(writePairs(t, src, topic, words))) }
+	for _, topic := range topics {
+		compactAway(t, src, topic, "a=old")
+		mirrored(topic, "z=1")
+	}
+	at := moment(t, op)
+	for _, topic := range topics {
+		mirrored(topic, "a=good b=good c=good")
+		mirrored(topic, "a=bad b=bad c=bad b=better")
+		harness.Eventually(t, "both clusters have compacted "+topic, func() bool {
+			mirrored(topic, "z=1")
+			return !slices.Contains(append(readPairs(t, src, topic, 0), readPairs(t, standby, topic, 0)...), "c=good")
+		})
+	}
+	_, err := src.Admin(t).DeleteTopic(t.Context(), "deleted")
+	must.NoError(t, err)
+	op.run("mirror", "restore", "m", "--to-source", "--yes", "--at", at, "--replace", strings.Join(topics, ","),
+		"--renumber", "renumbered")
+
+	op.args = append(op.args[:2], "--bootstrap", src.Addr)
+	exported, _ := op.run("vault", "export", "--restore", "m")
+	if n := strings.Count(exported, `"value":"good"`); n != 3*len(topics) {
+		t.Errorf("the export has %d good values:\n%s", n, exported)
+	}
+	bad := slices.DeleteFunc(slices.Collect(strings.Lines(exported)), func(line string) bool {
+		return !strings.Contains(line, `"value":"bad"`)
+	})
+	file := filepath.Join(t.TempDir(), "bad.json")
+	must.NoError(t, os.WriteFile(file, []byte(strings.Join(bad, "")), 0o600))
+	for _, topic := range topics {
+		writePairs(t, src, topic, "c=newest")
+	}
+	op.run("vault", "replay", "--restore", "m", "--exclude-file", file, "--yes")
+	for _, topic := range topics {
+		wantLastValues(t, src, topic, "a=good b=better c=newest z=1")
+	}
 }

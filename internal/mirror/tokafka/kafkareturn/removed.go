@@ -131,11 +131,12 @@ func (r *Restorer) addRemoved(ctx context.Context, st *status.ReturnStatus, repl
 }
 
 // inReplayOrder keeps one copy of each entry, which is a replayed one if there is any.
+// If the nodes' histories gave them different records of one range, the fullest entry comes first.
 func inReplayOrder(all []removedEntry) []removedEntry {
 	rank := map[bool]int{true: 1}
 	compare := func(a, b removedEntry) int {
 		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition), rank[a.Successor]-rank[b.Successor],
-			cmp.Compare(a.Start, b.Start), cmp.Compare(a.To, b.To), cmp.Compare(a.Entry, b.Entry))
+			cmp.Compare(a.Start, b.Start), cmp.Compare(a.To, b.To), cmp.Compare(b.Records, a.Records), cmp.Compare(a.Entry, b.Entry))
 	}
 	slices.SortFunc(all, func(a, b removedEntry) int { return cmp.Or(compare(a, b), rank[b.Replayed]-rank[a.Replayed]) })
 	return slices.CompactFunc(all, func(a, b removedEntry) bool { return compare(a, b) == 0 })

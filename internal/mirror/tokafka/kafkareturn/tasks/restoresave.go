@@ -6,6 +6,7 @@ import (
 
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
 	"tidemark/internal/mirror/tokafka/logcopy"
 	"tidemark/internal/storage/batch"
 	"tidemark/internal/storage/log"
@@ -25,7 +26,12 @@ func (v *visit) saveNewerAtSource() (err error) {
 		}
 	}
 	v.ID, staged.Start = v.Newer.Topic, max(staged.Start, v.Newer.Start)
-	return v.saveNewer(v.kafkaLog(v.bounds.Start, v.Newer.End), staged)
+	var mirrored types.TopicID
+	image := v.env.Node.Image()
+	if local, here := image.TopicByName(v.Topic); here && localstate.IsSameTopic(image, local.ID, v.Newer.Topic) {
+		mirrored = local.ID
+	}
+	return v.saveNewer(v.kafkaLog(v.bounds.Start, v.Newer.End), staged, mirrored)
 }
 
 // saveNewerHere saves what a local log has outside the restored range or, if Newer.End is set, from Newer.From up to that.
@@ -46,7 +52,7 @@ func (v *visit) saveNewerHere() error {
 	if err := v.saveRange(vault.CauseSourceOnly, held, held.Start, v.Newer.Start); err != nil {
 		return err
 	}
-	return v.saveNewer(held, held)
+	return v.saveNewer(held, held, v.ID)
 }
 
 // saveRange saves the records between two offsets, and the markers of their transactions.
@@ -63,7 +69,8 @@ func (v *visit) saveRange(cause log.Cause, l logcopy.Log, from, to types.Offset)
 	return err
 }
 
-func (v *visit) saveNewer(from, restored logcopy.Log) error {
+// saveNewer takes the records that compaction has removed from the history of the local topic, unless that is zero.
+func (v *visit) saveNewer(from, restored logcopy.Log, local types.TopicID) error {
 	what, tail := v.Newer, from
 	tail.Start = max(from.Start, what.From)
 	if what.Saved.From <= tail.Start && what.Saved.To > 0 {
@@ -80,7 +87,9 @@ func (v *visit) saveNewer(from, restored logcopy.Log) error {
 			return err
 		}
 	}
-	_, err := v.keep(vault.CauseSourceTail, tail, func(w io.Writer) error { return logcopy.Export(foreignBatches{w, what.Own}, tail) })
+	_, err := v.keep(vault.CauseSourceTail, tail, func(w io.Writer) error {
+		return v.exportUncompacted(foreignBatches{w, what.Own}, tail, local)
+	})
 	return err
 }
 
