@@ -167,7 +167,7 @@ func TestClampOffsets(t *testing.T) {
 		t.Errorf("group below at %d", o)
 	}
 	all, _ := c.Offsets(ctx, "members")
-	if all[0].LeaderEpoch != types.NoLeaderEpoch || all[0].Metadata != "md" {
+	if all[0].LeaderEpoch != types.NoLeaderEpoch || all[0].Metadata != "" {
 		t.Errorf("clamped offset %+v", all[0])
 	}
 	// It is in the log.

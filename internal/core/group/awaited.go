@@ -9,6 +9,7 @@ func (g *group) whileWaiting(tp types.TopicPartition, m MirrorOffset, now types.
 	}
 	next := m.committed(now)
 	next.Offset, next.LeaderEpoch, next.Awaited = m.LogEnd, types.NoLeaderEpoch, m.Offset
+	next.Metadata = PortableMetadata(m.Metadata)
 	if g == nil || g.offsets[tp] == nil {
 		return next
 	}
@@ -20,6 +21,7 @@ func (g *group) whileWaiting(tp types.TopicPartition, m MirrorOffset, now types.
 		return nil
 	}
 	next.Offset = min(stored.Offset, m.Offset) // a follower's log end can trail the one that was stored
+	next.Metadata = MetadataAt(m.Metadata, m.Offset, next.Offset)
 	return next
 }
 

@@ -297,6 +297,7 @@ func (c *Committed) within(end types.Offset, promoted bool) Committed {
 	}
 	if c.Offset > end {
 		low.Offset, low.LeaderEpoch = end, types.NoLeaderEpoch
+		low.Metadata = PortableMetadata(c.Metadata)
 	}
 	return low
 }

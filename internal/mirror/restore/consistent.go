@@ -192,7 +192,7 @@ func (s *Service) rewindGroups(ctx context.Context, p *plan, at types.Millis, of
 			}
 			list[i].Offset, rewound = old, true
 			if o.Metadata != group.ShareStart {
-				list[i].Metadata = then[tp].Metadata
+				list[i].Metadata = group.MetadataAt(then[tp].Metadata, then[tp].Offset, old)
 			}
 		}
 	}

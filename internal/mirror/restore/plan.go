@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"tidemark/internal/core/control"
+	"tidemark/internal/core/group"
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/phrase"
@@ -242,18 +243,28 @@ func (p *plan) addGroups(offsets map[string][]status.PastOffset) {
 	for _, t := range p.topics {
 		topics[t.Name] = t
 	}
+	var cleared []string
 	for _, name := range slices.Sorted(maps.Keys(offsets)) {
 		g := status.RestoredGroup{Group: p.Prefix + name, Of: name}
 		for _, o := range offsets[name] {
 			t := topics[o.Topic]
 			if t.HasOffsetsOf(o.TopicID) && o.Partition >= 0 && int(o.Partition) < len(t.partitions) {
-				o.Offset = min(o.Offset, t.partitions[o.Partition].End)
+				lowered := min(o.Offset, t.partitions[o.Partition].End)
+				metadata := group.MetadataAt(o.Metadata, o.Offset, lowered)
+				if metadata != o.Metadata {
+					cleared = append(cleared, name)
+				}
+				o.Offset, o.Metadata = lowered, metadata
 				g.Offsets = append(g.Offsets, o)
 			}
 		}
 		if len(g.Offsets) > 0 {
 			p.Groups = append(p.Groups, g)
 		}
+	}
+	if len(cleared) > 0 {
+		p.Warnings = append(p.Warnings, "These groups get lower offsets without their commits' metadata, "+
+			"and may repeat records: "+phrase.Names(slices.Compact(cleared))+".")
 	}
 }
 

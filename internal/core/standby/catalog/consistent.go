@@ -109,6 +109,7 @@ func (p *Point) RewindGroups(earlier *Point, at types.Millis, topics []restorepo
 		for i, o := range g.Offsets {
 			old := then[o.Partition]
 			old.Partition, old.Offset = o.Partition, max(old.Offset, p.Partitions[o.Partition].Start)
+			old.Metadata = group.MetadataAt(old.Metadata, then[o.Partition].Offset, old.Offset)
 			if o.Metadata == group.ShareStart {
 				old.Metadata = o.Metadata
 			}

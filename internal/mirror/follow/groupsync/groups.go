@@ -12,6 +12,7 @@ import (
 
 	"tidemark/internal/base/clock"
 	"tidemark/internal/broker/coordinator"
+	"tidemark/internal/core/group"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/eventlog"
@@ -319,6 +320,7 @@ func (g *Syncer) writeTaken(
 		if m.Offset > end {
 			clamped = append(clamped, g.clampEvent(name, tp, m.Offset, end))
 			m.Offset, m.LeaderEpoch = end, types.NoLeaderEpoch
+			m.Metadata = group.PortableMetadata(m.Metadata)
 		}
 		list = append(list, m)
 	}

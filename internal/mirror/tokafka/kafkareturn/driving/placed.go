@@ -20,7 +20,7 @@ func (d *driver) translatePlaced(ctx context.Context) (needed []meta.RestoredOff
 			i, found := slices.BinarySearchFunc(d.ret.OldOffsets, key, planrecord.CompareOffsets)
 			if found {
 				o := d.ret.OldOffsets[i]
-				o.Offset = t.Partitions[o.Partition].Map.Position(placed.Local)
+				o = planrecord.MovedTo(o, t.Partitions[o.Partition].Map.Position(placed.Local))
 				needed, local = append(needed, o), append(local, placed.Local)
 			}
 		}

@@ -26,8 +26,9 @@ func abortingWithTopic(t *testing.T) *driver {
 }
 
 func TestAnAbortCorrectsTheOffsetsOfEarlierAborts(t *testing.T) {
+	const streamTime = "AgAAAYzCUfQA" // Kafka Streams' metadata fits any offset
 	at := func(offset types.Offset) []meta.RestoredOffset {
-		return []meta.RestoredOffset{{Group: "g", Topic: "t", Offset: offset, Metadata: "kept"}}
+		return []meta.RestoredOffset{{Group: "g", Topic: "t", Offset: offset, Metadata: streamTime}}
 	}
 	const planned, needed = 90, 60
 	for name, c := range map[string]struct {
@@ -54,7 +55,7 @@ func TestAnAbortCorrectsTheOffsetsOfEarlierAborts(t *testing.T) {
 			check(t, err)
 			groups, err := kafkastate.ReadGroups(t.Context(), d.kafka, []string{"t"}, kafkastate.AllGroups)
 			check(t, err)
-			if got := groups.On([]string{"t"}); len(got) != 1 || got[0].Offset != c.want || got[0].Metadata != "kept" {
+			if got := groups.On([]string{"t"}); len(got) != 1 || got[0].Offset != c.want || got[0].Metadata != streamTime {
 				t.Errorf("%s: attempt %d leaves %v, want offset %d", name, attempt, got, c.want)
 			}
 			if !slices.Equal(placed["t"], []meta.PlacedOffset{{Group: "g", Kafka: needed, Local: planned}}) {

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"tidemark/internal/core/group"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/types"
@@ -84,7 +85,11 @@ func (d *driver) renumbered(ctx context.Context, offsets []meta.RestoredOffset) 
 	positions, indexes := map[types.TopicPartition][]types.Offset{}, map[types.TopicPartition][]int{}
 	for i, o := range offsets {
 		t, tp := d.ret.Topic(o.Topic), planrecord.PartitionOf(o)
-		if t == nil || !t.Renumber || !d.ret.Prepared || o.Offset <= t.Partitions[o.Partition].Begin {
+		if t == nil || !t.Renumber {
+			continue
+		}
+		offsets[i].Metadata = group.PortableMetadata(o.Metadata)
+		if !d.ret.Prepared || o.Offset <= t.Partitions[o.Partition].Begin {
 			continue
 		}
 		plan := t.Partitions[o.Partition]

@@ -52,6 +52,7 @@ func (p *planner) planOutcome(ctx context.Context) error {
 	if err := p.addOlderAtKafka(ctx, facts); err != nil {
 		return err
 	}
+	p.warnOfMovedMetadata()
 	p.shown.Difference = p.difference(before, append(kept, p.moving.Translated(p.ret)...), facts)
 	return nil
 }
@@ -76,7 +77,7 @@ func (p *planner) planOldOffsets(
 		if int(o.Partition) >= len(surveys) {
 			continue
 		}
-		s := surveys[o.Partition]
+		s, atKafka := surveys[o.Partition], o
 		if local, known := placed[bare(o)]; known {
 			// The difference must compare offsets of one numbering.
 			before.Offsets[outcome.Position{Group: o.Group, TopicPartition: planrecord.PartitionOf(o)}] = local
@@ -89,7 +90,7 @@ func (p *planner) planOldOffsets(
 		if slices.Contains(denied, o.Group) || staysActive && waived {
 			continue
 		}
-		kept = append(kept, o)
+		kept = append(kept, p.withoutDistances(atKafka, o.Offset, s))
 		if staysActive {
 			active = append(active, o.Group)
 		}

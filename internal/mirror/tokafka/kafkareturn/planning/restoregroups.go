@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"tidemark/internal/core/acl"
+	"tidemark/internal/core/group"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/outcome"
@@ -51,6 +52,10 @@ func (p *restorePlanner) keepUnmirroredGroups(present kafkastate.Groups) {
 			continue
 		}
 		o.Offset = outcome.KeptOffset(o.Offset, p.sharedWith(*t, int(o.Partition), at.ID), t.Partitions[o.Partition].Trim)
+		if group.PortableMetadata(o.Metadata) != o.Metadata { // it may list records that the restore removes
+			o.Metadata = ""
+			p.notes.AddFor(noteMetadataCleared, o.Group)
+		}
 		if o.Offset != o.Before && !planrecord.Has(present.Share, o.Group) {
 			o.Metadata = "" // it describes the later position
 		}
@@ -166,7 +171,7 @@ func (p *restorePlanner) fitOffsets(ctx context.Context, spans map[string]outcom
 		case int(o.Partition) >= len(span.Ends) || o.Offset > span.Ends[o.Partition]:
 			others = append(others, o.Topic)
 		case o.Offset < span.Starts[o.Partition]:
-			p.to.Offsets[i].Offset = span.Starts[o.Partition]
+			p.to.Offsets[i] = planrecord.MovedTo(o, span.Starts[o.Partition])
 			p.notes.AddFor(loss("offsets-expired",
 				"The source has deleted records that were unread then, so these start at the log start. "+
 					"To read them, restore the topic"), fmt.Sprintf("%s on %s", o.Group, planrecord.PartitionOf(o)))

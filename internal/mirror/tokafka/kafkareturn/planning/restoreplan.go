@@ -304,6 +304,7 @@ func (p *restorePlanner) planCopy(ctx context.Context, past status.Restore) erro
 	}
 	p.explainMirroring()
 	p.adviseRenumbered(p.to.Offsets, nil, nil)
+	p.warnOfRestoredMetadata(past.Groups)
 	facts := p.relateLogs(past, before)
 	facts.Splits, err = p.planApplications(ctx, before.Groups)
 	if err != nil {

@@ -41,3 +41,10 @@ func OffsetTopics(offsets []meta.RestoredOffset) (topics []string) {
 	}
 	return slices.Compact(Sorted(topics))
 }
+
+// MovedTo returns an offset with another value, and without metadata that may depend on the old one.
+func MovedTo(o meta.RestoredOffset, to types.Offset) meta.RestoredOffset {
+	o.Metadata = group.MetadataAt(o.Metadata, o.Offset, to)
+	o.Offset = to
+	return o
+}

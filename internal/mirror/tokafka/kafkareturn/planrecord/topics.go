@@ -74,8 +74,9 @@ func PastOffsets(ret *meta.Return, prefix string, groups []status.RestoredGroup)
 	for _, g := range groups {
 		for _, o := range g.Offsets {
 			if t := ret.Topic(prefix + o.Topic); t != nil && int(o.Partition) < len(t.Partitions) {
-				offsets = append(offsets, meta.RestoredOffset{Group: prefix + g.Of, Topic: t.Name, Partition: o.Partition, Before: types.NoOffset,
-					Offset: max(t.Partitions[o.Partition].Trim, min(o.Offset, t.Past.Ends[o.Partition])), Metadata: o.Metadata})
+				past := meta.RestoredOffset{Group: prefix + g.Of, Topic: t.Name, Partition: o.Partition, Before: types.NoOffset,
+					Offset: o.Offset, Metadata: o.Metadata}
+				offsets = append(offsets, MovedTo(past, max(t.Partitions[o.Partition].Trim, min(o.Offset, t.Past.Ends[o.Partition]))))
 			}
 		}
 	}

@@ -133,10 +133,16 @@ func (set GroupSet) Idle() error {
 func (set GroupSet) Translated(ret *meta.Return) (offsets []meta.RestoredOffset) {
 	for _, g := range set.Moving {
 		for _, o := range g.Offsets {
-			if partitions := ret.Topic(o.Topic).Partitions; int(o.Partition) < len(partitions) {
-				offsets = append(offsets, meta.RestoredOffset{Group: g.Name, Topic: o.Topic, Partition: o.Partition,
-					Offset: max(partitions[o.Partition].Map.Position(o.Offset), partitions[o.Partition].Trim), Metadata: o.Metadata})
+			t := ret.Topic(o.Topic)
+			if int(o.Partition) >= len(t.Partitions) {
+				continue
 			}
+			plan := t.Partitions[o.Partition]
+			here := meta.RestoredOffset{Group: g.Name, Topic: o.Topic, Partition: o.Partition, Offset: o.Offset, Metadata: o.Metadata}
+			if t.Renumber || plan.Map.Shift() != 0 { // later records move even if the offset does not
+				here.Metadata = group.PortableMetadata(o.Metadata)
+			}
+			offsets = append(offsets, planrecord.MovedTo(here, max(plan.Map.Position(o.Offset), plan.Trim)))
 		}
 	}
 	slices.SortFunc(offsets, planrecord.CompareOffsets)
