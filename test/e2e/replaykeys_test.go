@@ -2,18 +2,22 @@ package e2e
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+	"golang.org/x/sync/errgroup"
 
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/mirrorconfig"
+	reports "tidemark/internal/mirror/status"
 	"tidemark/test/fixture/harness"
 	"tidemark/test/fixture/must"
 	"tidemark/test/fixture/relay"
@@ -212,5 +216,52 @@ func TestARestoreSavesGoodValuesThatCompactionHasRemoved(t *testing.T) {
 	op.run("vault", "replay", "--restore", "m", "--exclude-file", file, "--yes")
 	for _, topic := range topics {
 		wantLastValues(t, src, topic, "a=good b=better c=newest z=1")
+	}
+}
+
+func TestAReplayLeavesTheValuesOfARunningProducer(t *testing.T) {
+	t.Parallel()
+	const keys = 20_000
+	src, standby := sourceAsKafka(t), startStandby(t)
+	src.CreateTopic(t, "prices", 1, map[string]string{"cleanup.policy": "compact"})
+	writePairs(t, src, "prices", "z=1")
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{src.Addr}})
+	op := operate(t, standby)
+	awaitEnd(t, standby, "prices", 0, 1)
+	op.run("mirror", "failover", "m", "--yes")
+	record := func(key int, value string) *kgo.Record {
+		return &kgo.Record{Topic: "prices", Key: fmt.Append(nil, key), Value: []byte(value)}
+	}
+	var tail []*kgo.Record
+	for key := range keys {
+		tail = append(tail, record(key, "tail"))
+	}
+	must.NoError(t, src.Client(t).ProduceSync(harness.Context(t), tail...).FirstErr())
+	var saved reports.SavedTails
+	op.json(&saved, "mirror", "save-tail", "m")
+
+	producer, updated := standby.Client(t, kgo.ProducerLinger(0)), keys
+	var replayed atomic.Bool
+	var producing errgroup.Group
+	producing.Go(func() (err error) { // from the last key down, which the replay writes last
+		for err == nil && updated > 0 && !replayed.Load() {
+			updated--
+			err = producer.ProduceSync(t.Context(), record(updated, "new")).FirstErr()
+		}
+		return err
+	})
+	_, said := op.run("vault", "replay", saved.Tails[0].Entry, "--yes")
+	replayed.Store(true)
+	must.NoError(t, producing.Wait())
+	t.Log(said)
+	last := map[string]string{}
+	for _, word := range readPairs(t, standby, "prices", 0) {
+		key, value, _ := strings.Cut(word, "=")
+		last[key] = value
+	}
+	for key := range keys {
+		if got := last[fmt.Sprint(key)]; got == "" || (got == "new") != (key >= updated) {
+			t.Fatalf("key %d has %q, and the producer has updated those from %d on", key, got, updated)
+		}
 	}
 }
