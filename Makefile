@@ -113,7 +113,7 @@ test: ## unit, property, end-to-end and documentation tests, which need only Go
 	  echo "$$program is not installed, so the tests that use it were skipped. make ci requires them."; done
 
 SUITES ?= test-slow race fuzz explore sim-night test-deploy test-browser guest upgrade limits large chaos chaos-mirror \
-  kafka kafka-versions production sweep scenarios clients connect flink archive soak
+  kafka kafka-versions production sweep scenarios twin clients connect flink archive soak
 test-long: ## every suite below in its long form, or those in SUITES
 	TIDEMARK_STRICT=1 $(MAKE) -k -j1 LONG=1 $(SUITES)
 

@@ -85,7 +85,6 @@ func generateTwin(seed uint64) *scenario {
 	g.add((*run).coverUsedAPIs, "count the APIs that were used")
 	g.goBack()
 	g.work(1, 3)
-	g.writeEverywhere()
 	g.cleanOnBoth()
 	g.add((*run).awaitCleanCheck, "mirror check passes")
 	g.compareWithTwin("at the end")

@@ -4,6 +4,7 @@ package scenarios
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -32,35 +33,60 @@ func (g *generator) loseKafka() {
 	g.compareWithTwin("after the failover")
 }
 
-// adviceInCheck matches the commands with which a failing check asks the operator to confirm what people did at Kafka.
-var adviceInCheck = regexp.MustCompile("tidemark mirror (accept-gap|accept-removals|drop-kept|refetch) [^`\"]*")
+// The advice with which the check and the status ask the operator to confirm what people did at Kafka, and to
+// copy one of its settings.
+var (
+	advisedCommand = regexp.MustCompile("tidemark mirror (accept-gap|accept-removals|drop-kept|refetch) [^`\"]*")
+	advisedSetting = regexp.MustCompile(`^set (\S+=\S+) on every node$`)
+)
 
-// awaitCleanCheck follows the check's advice until it passes on evidence that is newer than the last change.
+// awaitCleanCheck follows the advice on the screen until the check passes on evidence that is newer than the last change.
 func (r *run) awaitCleanCheck() {
 	since := time.Now().UnixMilli()
 	r.poll("mirror check passes", func() error {
 		var check checkResult
-		if err := r.get("/check", &check); err != nil {
+		var status mirrorStatus
+		if err := errors.Join(r.get("/check", &check), r.get("", &status)); err != nil {
 			return err
+		}
+		var advice []string
+		for _, n := range check.Items {
+			advice = append(advice, n.Fix)
+		}
+		for _, p := range status.Partitions {
+			advice = append(advice, p.Reason)
+		}
+		if i := slices.IndexFunc(advice, r.follow); i >= 0 {
+			return fmt.Errorf("it has advised: %s", advice[i])
 		}
 		if check.Ready && check.Verdict.State == "complete" && check.Verdict.AsOf > since {
 			return nil
 		}
 		failed := slices.DeleteFunc(check.Items, func(n note) bool { return n.Level != "fail" })
-		for _, n := range failed {
-			for _, command := range adviceInCheck.FindAllString(n.Fix, 1) {
-				r.runPrinted(strings.TrimSuffix(command, " --dry-run"), confirmation(command)...)
-			}
-		}
 		return fmt.Errorf("%+v; %+v", failed, check.Verdict)
 	})
 }
 
-func confirmation(command string) []string {
-	if strings.Contains(command, " refetch ") {
-		return nil
+// follow reports whether a piece of advice had something to do.
+func (r *run) follow(advice string) bool {
+	if setting := advisedSetting.FindStringSubmatch(advice); setting != nil {
+		for _, n := range append(r.peers, r.node.Node) {
+			r.must(n.Stop())
+			n.Set(setting[1]).StartReady()
+		}
+		r.cover("operator: copied a setting")
+		return true
 	}
-	return []string{"--yes"}
+	command := strings.TrimSuffix(advisedCommand.FindString(advice), " --dry-run")
+	switch {
+	case command == "":
+		return false
+	case strings.Contains(command, " refetch "):
+		r.runPrinted(command)
+	default:
+		r.runPrinted(command, "--yes")
+	}
+	return true
 }
 
 // goBack returns to Kafka by the recommended plan, or in a mode that the operator has a reason to choose.
@@ -89,6 +115,7 @@ func (g *generator) goBack() {
 		}
 		r.coverIf(!r.blocked, "return: "+mode)
 	}, "return as printed: %s", mode)
+	g.writeEverywhere()
 	g.compareWithTwin("after the return")
 }
 
