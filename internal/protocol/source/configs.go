@@ -2,6 +2,7 @@ package source
 
 import (
 	"context"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -17,6 +18,15 @@ type TopicConfigs struct {
 	Inherited map[string]string
 	// Default marks the inherited keys that nobody has set.
 	Default map[string]bool
+}
+
+// defaultValue returns a topic's default with -1 for no retention limit. Kafka treats every negative limit
+// as none, and can report log.retention.hours=-1 as -3600000.
+func defaultValue(key, value string) string {
+	if (key == "retention.ms" || key == "retention.bytes") && strings.HasPrefix(value, "-") {
+		return "-1"
+	}
+	return value
 }
 
 // sourceDynamicTopic is DescribeConfigs' source of a value that is set on the topic (KIP-226).
@@ -54,7 +64,7 @@ func (c *Client) configs(ctx context.Context, kind kmsg.ConfigResourceType, ownS
 				case own:
 					tc.Set[e.Name] = *e.Value
 				default:
-					tc.Inherited[e.Name], tc.Default[e.Name] = *e.Value, e.IsDefault || e.Source == kmsg.ConfigSourceDefaultConfig
+					tc.Inherited[e.Name], tc.Default[e.Name] = defaultValue(e.Name, *e.Value), e.IsDefault || e.Source == kmsg.ConfigSourceDefaultConfig
 				}
 			}
 			out[r.ResourceName] = tc

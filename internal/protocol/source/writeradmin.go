@@ -87,7 +87,7 @@ func (w Writer) createTopic(
 	r := resp.Topics[0]
 	d.ID, d.Replicas, d.Configs = r.TopicID, r.ReplicationFactor, map[string]string{}
 	for _, c := range r.Configs {
-		d.Configs[c.Name] = text(c.Value)
+		d.Configs[c.Name] = defaultValue(c.Name, text(c.Value))
 	}
 	return d, Rejection("create topic "+t.Name, Code(r.ErrorCode), r.ErrorMessage)
 }
