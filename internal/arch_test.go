@@ -66,6 +66,7 @@ var narrower = map[string]string{
 
 // mirrorLayers orders the packages under internal/mirror by name: each may import only those of earlier layers.
 var mirrorLayers = [][]string{
+	{"inherit"},
 	{"mirrorconfig", "topicconfig", "inspect", "refetch", "offsetlog"},
 	{"expiry"},
 	{"status", "logcopy", "kafkaadmin", "hanging"},

@@ -37,9 +37,10 @@ func (b *Broker) forgetMetrics(image *meta.Image, d meta.Delta) {
 	}
 }
 
-// applyBrokerConfigs puts the image's dynamic broker configs in force.
+// applyBrokerConfigs puts the image's dynamic and inherited broker configs in force.
 func (b *Broker) applyBrokerConfigs(image *meta.Image) {
-	b.cfg.SetDynamic(metadata.BrokerConfigs(image, b.cfg.NodeID), metadata.BrokerConfigs(image, types.NoBroker))
+	own, all := metadata.BrokerConfigs(image, b.cfg.NodeID), metadata.BrokerConfigs(image, types.NoBroker)
+	b.cfg.SetDynamic(own, all, image.Inherited().Configs)
 	b.partitions.ApplyBrokerConfigs(image)
 	if c := b.cfg.Current(); b.server != nil {
 		b.server.LimitConnections(int(c.MaxConnections), int(c.MaxConnectionsPerIP))

@@ -85,6 +85,7 @@ func (b *Broker) newHandler(handovers *handover.Service, waiting func(meta.Parti
 // newGroups makes the group coordinator, which leads nothing yet.
 func (b *Broker) newGroups() *coordinator.Coordinator {
 	o := coordinator.Options{Node: b.coordinating(), Config: coordinator.ConfigOf(b.cfg), Fresh: b.session.FreshImage, HighWatermark: b.partitions.HighWatermark}
+	o.Current = b.cfg.Current
 	o.Config.Group.Ageing = expiryRules(b).Offset
 	if v := b.opts.virtual; v != nil {
 		o.Random, o.Rules = v.Random, v.Rules.Groups
@@ -123,14 +124,14 @@ func (b *Broker) apiDeps() api.Deps {
 }
 
 func (b *Broker) apiSettings() api.Settings {
-	c := b.cfg
+	c := b.cfg.Current()
 	idle := 2 * time.Minute
 	if v := b.opts.virtual; v != nil {
 		idle = v.SessionIdle
 	}
 	return api.Settings{
 		AutoCreateTopics: c.AutoCreateTopicsEnable, DeleteTopics: c.DeleteTopicEnable, DefaultPartitions: c.NumPartitions,
-		DefaultReplicationFactor: c.DefaultReplicationFactor, FetchMaxBytes: int(c.FetchMaxBytes),
+		DefaultReplicationFactor: admin.DefaultReplicas(c, b.Image()), FetchMaxBytes: int(c.FetchMaxBytes),
 		ReadFromRack: c.Replica.Selector == config.RackAwareSelector, FetchSessionSlots: int(c.FetchSessionCacheSlots), FetchSessionIdle: idle, MaxPartitionsPerDescribe: 2000,
 	}
 }

@@ -17,7 +17,7 @@ import (
 func (b *Broker) newTransactions() *transactions.Coordinator {
 	o := transactions.Options{
 		Node: b.coordinating(), Config: transactions.ConfigOf(b.cfg), ProducerIDs: b.ids, Peers: txnPeers{b}, Sources: producerSources{b}.get,
-		Reexamine: producerSources{b}.reexamine,
+		Reexamine: producerSources{b}.reexamine, Current: b.cfg.Current,
 		WriteMarker: func(ctx context.Context, m transactions.Marker, tp types.TopicPartition) wire.ErrCode {
 			return b.markers().Write(ctx, m, tp)
 		},

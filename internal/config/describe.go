@@ -86,11 +86,15 @@ func byName(a, b Entry) int {
 	return 0
 }
 
-// synonyms lists what gives a broker key its value: dynamic configs, the setting or its alias, then the default.
+// synonyms lists what gives a broker key its value: dynamic configs, the setting or its alias,
+// the inherited value, then the default.
 func (b *Broker) synonyms(k key) []Synonym {
 	out := b.overrides(k.name)
 	if s := b.text(k); s.Source != SourceDefault {
 		out = append(out, Synonym{Name: s.Key, Value: s.Value, Source: EntryStaticBroker})
+	}
+	if value, ok := b.inherited(k.name); ok { // Kafka's protocol has no closer source
+		out = append(out, Synonym{Name: k.name, Value: value, Source: EntryStaticBroker})
 	}
 	if k.def != "" || len(out) == 0 {
 		out = append(out, Synonym{Name: k.name, Value: k.def, Source: EntryDefault})

@@ -15,7 +15,7 @@ func document() string {
 	var b strings.Builder
 	b.WriteString("# Configuration\n\n" +
 		"Generated from `internal/config` by `TIDEMARK_UPDATE_DOCS=1 go test ./internal/config`; do not edit.\n\n" +
-		"A node reads `--config server.properties` (Java properties, Kafka's names), then the environment, then `--set key=value`, then flags; the later source wins.\n" +
+		"A node reads `--config server.properties` (Java properties, Kafka's names), then the environment, then `--set key=value`, then flags; the later source wins. A standby [inherits](broker-settings.md) some keys that you leave unset.\n" +
 		"`tidemark config keys [WORD]` searches this list. [Configuration files](configuration-files.md) covers variables, providers and unknown keys.\n" +
 		"A key that needs an unsupported feature (tiered storage, a custom authorizer) stops startup. Keys marked † are specific to Tidemark.\n")
 	section := func(title string, keys []key) {

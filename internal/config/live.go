@@ -15,7 +15,9 @@ type liveConfigs = atomic.Pointer[overlay]
 
 type overlay struct {
 	own, all map[string]string
-	current  *Broker
+	// inherited are the source's values of the keys that the node's configuration does not set.
+	inherited map[string]string
+	current   *Broker
 }
 
 // liveKeys are the keys of server.properties that can change at run time.
@@ -32,10 +34,14 @@ var liveKeys = sync.OnceValue(func() []string {
 
 func isLive(name string) bool { return slices.Contains(liveKeys(), name) }
 
-// SetDynamic puts the dynamic configs of this broker and of all brokers in force.
+// SetDynamic puts the dynamic configs of this broker and of all brokers in force, and the inherited ones below them.
 // They show in Current and in topic defaults; b's fields keep the startup values.
-func (b *Broker) SetDynamic(own, all map[string]string) {
+func (b *Broker) SetDynamic(own, all, inherited map[string]string) {
 	current := *b
+	inherited = b.inheritable(inherited)
+	for name, value := range inherited {
+		store(keyIndex()[name].bind(&current), value)
+	}
 	apply := func(configs map[string]string) map[string]string {
 		valid := map[string]string{}
 		for name, value := range configs {
@@ -47,7 +53,7 @@ func (b *Broker) SetDynamic(own, all map[string]string) {
 		return valid
 	}
 	all = apply(all)
-	b.live.Store(&overlay{all: all, own: apply(own), current: &current})
+	b.live.Store(&overlay{all: all, own: apply(own), inherited: inherited, current: &current})
 }
 
 func (b *Broker) overlay() *overlay {
@@ -57,7 +63,7 @@ func (b *Broker) overlay() *overlay {
 	return b.live.Load()
 }
 
-// Current returns the configuration with dynamic configs applied.
+// Current returns the configuration with dynamic and inherited configs applied.
 func (b *Broker) Current() *Broker {
 	if o := b.overlay(); o != nil {
 		return o.current
@@ -83,6 +89,9 @@ func (b *Broker) overrides(name string) (found []Synonym) {
 func (b *Broker) effective(k key) string {
 	if found := b.overrides(k.name); len(found) > 0 {
 		return found[0].Value
+	}
+	if value, ok := b.inherited(k.name); ok {
+		return value
 	}
 	return b.text(k).Value
 }

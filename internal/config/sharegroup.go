@@ -75,7 +75,7 @@ func ShareGroupKeys() []string {
 
 // ShareGroup returns the settings of a share group that has the given, valid group configs.
 func (b *Broker) ShareGroup(configs map[string]string) Share {
-	s := b.Share
+	s := b.Current().Share
 	for _, k := range shareGroupKeys {
 		if value, ok := configs[k.name]; ok {
 			store(k.field(&s), value)

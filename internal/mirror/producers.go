@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/txn/adopter"
 	"tidemark/internal/mirror/txn/opentxns"
 )
@@ -12,7 +13,8 @@ func (m *Mirrors) newProducers() *adopter.Service {
 	env := m.env
 	return adopter.New(adopter.Deps{
 		Node: env.Node, LedHere: env.LedHere, Emit: env.Emit, Peers: m.peers,
-		ProducerExpiration: env.Config.ProducerIDExpirationMs, Defaults: env.Config.Mirror,
+		ProducerExpiration: func() types.Millis { return env.Config.Current().ProducerIDExpirationMs },
+		Defaults:           env.Config.Mirror,
 		Follower: func(name string) *adopter.Follower {
 			if r := m.run(name); r != nil {
 				return r.producers

@@ -46,7 +46,7 @@ func commandAt(t *testing.T, address string) func(line string, code int, says ..
 // awaitRetention returns after a whole retention pass: it has emptied a local topic twice.
 func awaitRetention(t *testing.T, b *harness.Broker, topic string) {
 	t.Helper()
-	b.CreateTopic(t, topic, 1, nil)
+	b.CreateTopic(t, topic, 1, map[string]string{"retention.ms": "604800000"})
 	for _, end := range []int64{100, 200} {
 		produceAged(t, b, topic)
 		awaitLogStart(t, b.Admin(t), topic, end)

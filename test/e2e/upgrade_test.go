@@ -296,7 +296,14 @@ func gates() []gate {
 		}},
 		{level: meta.LevelFaithful, below: func(u *upgrade) {
 			u.checkForms(u.nodes[0], meta.LevelFaithful-1)
-		}, within: func(*upgrade) {}},
+		}, within: func(u *upgrade) {
+			harness.Eventually(u.t, "the source's broker settings are inherited", func() bool {
+				taken, err := u.nodes[0].API().Backup(harness.Context(u.t), io.Discard)
+				return err == nil && slices.ContainsFunc(taken.KVs, func(kv meta.KV) bool {
+					return strings.Contains(above(kv, meta.LevelFaithful-1), "inherited")
+				})
+			})
+		}},
 	}
 }
 

@@ -36,10 +36,12 @@ func wrongSetting(name string, area verdict.Area, fix, key, wrong, right string)
 		cause: func(s *site) { s.standby.restart(key, wrong) }, cure: func(s *site) { s.standby.restart(key, right) }}
 }
 
-func widerAtSource(key, value string, uses ...kgo.Opt) fault {
+// widerAtSource sets the narrower limit on the standby, which would otherwise inherit the source's.
+func widerAtSource(key, narrower, value string, uses ...kgo.Opt) fault {
 	return fault{name: key, area: verdict.Features, fix: key + "=" + value,
 		cause: func(s *site) {
 			s.options = uses
+			s.standby.restart(key, narrower)
 			s.source.restart(key, value)
 		}, cure: func(s *site) { s.standby.restart(key, value) }}
 }
@@ -111,9 +113,9 @@ var faults = []fault{
 		"SCRAM-SHA-256,SCRAM-SHA-512"),
 	wrongSetting("no authorizer", verdict.ACLs, "authorizer=acl", "authorizer", "off", "acl").notSeenByClients(),
 	wrongSetting("limit below the source's default", verdict.Features, "=900000", "transaction.max.timeout.ms", "1000", "900000"),
-	widerAtSource("transaction.max.timeout.ms", "3600000", kgo.TransactionTimeout(time.Hour)).alwaysRun(),
-	widerAtSource("group.max.session.timeout.ms", "3600000", kgo.SessionTimeout(time.Hour)),
-	widerAtSource("group.min.session.timeout.ms", "1000", kgo.SessionTimeout(5*time.Second), kgo.HeartbeatInterval(time.Second)),
+	widerAtSource("transaction.max.timeout.ms", "900000", "3600000", kgo.TransactionTimeout(time.Hour)).alwaysRun(),
+	widerAtSource("group.max.session.timeout.ms", "1800000", "3600000", kgo.SessionTimeout(time.Hour)),
+	widerAtSource("group.min.session.timeout.ms", "6000", "1000", kgo.SessionTimeout(5*time.Second), kgo.HeartbeatInterval(time.Second)),
 	wrongSetting("no room for commit metadata", verdict.Features, "=4096", "offset.metadata.max.bytes", "1", "4096"),
 	openAtSource("the source allows everyone", allowEveryone, "true").alwaysRun(),
 	openAtSource("the source has no authorizer", "authorizer", "off"),

@@ -128,10 +128,10 @@ func (t *Topics) createRequest(r api.CreateTopic, configs map[string]string) (co
 		return req, nil
 	}
 	if req.Partitions == -1 {
-		req.Partitions = t.o.Config.NumPartitions
+		req.Partitions = t.o.Config.Current().NumPartitions
 	}
 	if req.ReplicationFactor == -1 {
-		req.ReplicationFactor = int(t.o.Config.DefaultReplicationFactor)
+		req.ReplicationFactor = int(DefaultReplicas(t.o.Config.Current(), t.session.Image()))
 	}
 	switch {
 	case req.Partitions < 1:
@@ -142,6 +142,19 @@ func (t *Topics) createRequest(r api.CreateTopic, configs map[string]string) (co
 		return req, wire.Errorf(wire.ErrInvalidReplicationFactor, "Replication factor must be at least 1, not %d.", r.ReplicationFactor)
 	}
 	return req, nil
+}
+
+// DefaultReplicas returns default.replication.factor. An inherited one was chosen for the
+// source's brokers, and is capped at the nodes that run here.
+func DefaultReplicas(current *config.Broker, image *meta.Image) int16 {
+	if !current.Inherits("default.replication.factor") {
+		return current.DefaultReplicationFactor
+	}
+	nodes := 0
+	for range image.Brokers() {
+		nodes++
+	}
+	return int16(min(int(current.DefaultReplicationFactor), max(nodes, 1)))
 }
 
 // Delete implements api.Topics.

@@ -65,7 +65,7 @@ func (o *Observer) Observe(ctx context.Context) (archive.Observation, error) {
 		if first == nil || !t.Record.IsProduction() || o.Excluded.MatchString(t.Record.Name) {
 			continue
 		}
-		seen.Topics[t.ID] = topicOf(t, first, sources)
+		seen.Topics[t.ID] = o.topicOf(t, first, sources)
 		compact := o.Config.Topic(t.Record.Configs).Compact
 		for p := range image.PartitionsOf(t.ID) {
 			if p.Record == nil || p.Record.Leader != o.Config.NodeID {
@@ -101,12 +101,11 @@ func (o *Observer) addPoints(ctx context.Context, seen *archive.Observation) {
 	}
 }
 
-func topicOf(t *meta.Topic, first *meta.PartitionRecord, sources *history.Past) *catalog.Topic {
+func (o *Observer) topicOf(t *meta.Topic, first *meta.PartitionRecord, sources *history.Past) *catalog.Topic {
 	topic := &catalog.Topic{
 		ID: t.ID, Name: t.Record.Name, Partitions: t.Record.Partitions, Replicas: len(first.Target()), MinISR: first.MinISR,
-		Configs: map[string]string{}, Writable: !first.IsMirror(),
+		Configs: o.Config.WithInherited(t.Record.Configs), Writable: !first.IsMirror(),
 	}
-	maps.Copy(topic.Configs, t.Record.Configs)
 	if first.Mirror != nil {
 		topic.Mirror, topic.SourceID = first.Mirror.Name, first.Mirror.SourceTopicID
 	}

@@ -65,8 +65,13 @@ func ConfigOf(b *config.Broker) Config {
 }
 
 // tableConfig adds the settings that the cluster's metadata can change.
-func (c *Coordinator) tableConfig() group.Config {
+// current is the broker's configuration in force, or nil.
+func (c *Coordinator) tableConfig(current *config.Broker) group.Config {
 	cfg := c.o.Config.Group
+	if current != nil {
+		cfg = ConfigOf(current).Group
+		cfg.Ageing, cfg.Consumer.Rules = c.o.Config.Group.Ageing, c.o.Config.Group.Consumer.Rules
+	}
 	cfg.Migration.Available = func() bool { return c.o.Image().FeatureLevel(meta.FeatureMetadata) >= meta.LevelSourceState }
 	cfg.Consumer.Overrides = func(id string) (session, heartbeat types.Millis) {
 		if configs := mirror.GroupConfigs(c.o.Image(), id); configs != nil {

@@ -7,6 +7,7 @@ import (
 	"tidemark/internal/broker/api"
 	"tidemark/internal/broker/coordinator/statelog"
 	"tidemark/internal/broker/ids"
+	"tidemark/internal/config"
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/group"
 	"tidemark/internal/core/meta"
@@ -18,6 +19,8 @@ import (
 type Options struct {
 	statelog.Node
 	Config Config
+	// Current returns the broker's configuration in force, whose limits replace those of Config. It may be nil.
+	Current func() *config.Broker
 	// Fresh waits until the image knows all that was written before the call, and gives it.
 	// It fails with ctx, and while the metadata store can't be reached.
 	Fresh func(ctx context.Context) (*meta.Image, error)

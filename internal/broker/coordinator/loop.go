@@ -8,6 +8,7 @@ import (
 	"tidemark/internal/base/clock"
 	"tidemark/internal/broker/api"
 	"tidemark/internal/broker/coordinator/statelog"
+	"tidemark/internal/config"
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/group"
 	"tidemark/internal/core/types"
@@ -19,6 +20,9 @@ type loop struct {
 	*statelog.Term
 	c     *Coordinator
 	inbox *mailbox
+
+	// configured is what the table's configuration was made of. It belongs to run.
+	configured *config.Broker
 
 	// run's own.
 	log     api.Partition
@@ -47,7 +51,8 @@ func (l *loop) Run() {
 func (l *loop) live() error {
 	l.queue, l.writing, l.looking = nil, false, false
 	l.effects.Reset()
-	l.table = group.NewTable(l.c.tableConfig())
+	l.table, l.configured = group.NewTable(l.c.tableConfig(nil)), nil
+	l.reconfigure()
 	l.clock = statelog.NewSteady(l.Context, l.c.o.Now)
 	ctx, cancel := context.WithCancel(l.Context)
 	err := statelog.Guarded(func() error { return l.loadAndServe(ctx) })
@@ -127,7 +132,19 @@ func (l *loop) idle(sweep types.Millis) time.Duration {
 	return max(time.Duration(sweep-l.clock.Now()), 1) * time.Millisecond
 }
 
+// reconfigure gives the table the broker's configuration in force, if that has changed.
+func (l *loop) reconfigure() {
+	if l.c.o.Current == nil {
+		return
+	}
+	if current := l.c.o.Current(); current != l.configured {
+		l.configured = current
+		l.table.SetConfig(l.c.tableConfig(current))
+	}
+}
+
 func (l *loop) step(ev group.Event) {
+	l.reconfigure()
 	now := l.clock.Now()
 	l.table.SetWall(l.clock.Wall() - now)
 	l.table.SetTopics(l.c.topicsView())

@@ -69,8 +69,19 @@ func AlignMinISR(image *meta.Image, minISR func(*meta.Topic) int, me Me, limits 
 }
 
 // AlterBrokerConfigs replaces the dynamic configs of a broker, or with
-// NoBroker those of all. No configs delete the entry.
+// NoBroker those of all. No configs delete the entry, unless it holds inherited ones.
 func AlterBrokerConfigs(image *meta.Image, id types.BrokerID, configs map[string]string, me Me) (meta.Plan, error) {
+	return editBrokerConfigs(image, id, me, func(r *meta.BrokerConfigRecord) { r.Configs = configs })
+}
+
+// InheritBrokerConfigs replaces the inherited broker settings, provided that the mirror has not changed.
+func InheritBrokerConfigs(image *meta.Image, from *meta.Mirror, next meta.InheritedConfigs, me Me) (meta.Plan, error) {
+	plan, err := editBrokerConfigs(image, types.NoBroker, me, func(r *meta.BrokerConfigRecord) { r.Inherited = &next })
+	plan.If = append(plan.If, meta.ModRevisionIs(image.Keys().Mirror(from.ID), from.ModRevision))
+	return plan, err
+}
+
+func editBrokerConfigs(image *meta.Image, id types.BrokerID, me Me, edit func(*meta.BrokerConfigRecord)) (meta.Plan, error) {
 	if err := me.registered(image); err != nil {
 		return meta.Plan{}, err
 	}
@@ -79,16 +90,21 @@ func AlterBrokerConfigs(image *meta.Image, id types.BrokerID, configs map[string
 		whose = "all brokers"
 	}
 	var revision meta.Revision
+	record := meta.BrokerConfigRecord{Configs: map[string]string{}}
 	if old, ok := image.BrokerConfig(id); ok {
 		revision = old.ModRevision
+		if old.Record != nil {
+			record = *old.Record
+		}
 	}
+	edit(&record)
 	plan := meta.Plan{
 		Why:  "alter configs of " + whose,
 		If:   []meta.Compare{me.compare(image), meta.ModRevisionIs(key, revision)},
 		Then: []meta.Op{meta.Delete(key)},
 	}
-	if len(configs) > 0 {
-		plan.Then = []meta.Op{meta.Put(key, meta.BrokerConfigRecord{Configs: configs}.Encode())}
+	if len(record.Configs) > 0 || record.Inherited != nil {
+		plan.Then = []meta.Op{meta.Put(key, record.Encode())}
 	}
 	return checked(plan), nil
 }

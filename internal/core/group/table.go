@@ -63,6 +63,9 @@ func NewTable(cfg Config) *Table {
 	return &Table{cfg: cfg, groups: map[string]*group{}, topics: noTopics{}}
 }
 
+// SetConfig replaces the configuration from the next step on.
+func (t *Table) SetConfig(cfg Config) { t.cfg = cfg }
+
 // SetWall says how far the wall clock is ahead of the time that steps are
 // given. Steps' time must not jump, as it ends sessions; what goes into records
 // and what is judged by them (commit times, retention) is the wall clock's.

@@ -43,7 +43,7 @@ func Describe(i *Image, prefix string) Description {
 		add(d, i.keys.Broker(id), e, summarizeBroker)
 	}
 	for id, e := range i.brokerConfigs.all() {
-		add(d, i.keys.BrokerConfig(id), e, func(r *BrokerConfigRecord) string { return summarizeMap(r.Configs) })
+		add(d, i.keys.BrokerConfig(id), e, (*BrokerConfigRecord).summarize)
 	}
 	addSingle(d, i.keys.Controller(), i.controller, func(r *ControllerRecord) string {
 		return fmt.Sprintf("broker %d, epoch %d", r.Broker, r.BrokerEpoch)

@@ -299,6 +299,8 @@ type ConsistentCut struct {
 type BrokerConfigRecord struct {
 	V       int               `json:"v"`
 	Configs map[string]string `json:"configs"`
+	// Inherited is only in the record of all brokers.
+	Inherited *InheritedConfigs `json:"inherited,omitempty" level:"9"`
 }
 
 // ProducerIDsRecord is the counter that blocks of producer ids come from: an

@@ -81,6 +81,9 @@ type write struct {
 // NewTable gives an empty table.
 func NewTable(cfg Config) *Table { return &Table{cfg: cfg, ids: map[string]*entry{}} }
 
+// SetConfig replaces the configuration from the next step on.
+func (t *Table) SetConfig(cfg Config) { t.cfg = cfg }
+
 // SetWall says how far the wall clock is ahead of the steps' time. Steps' time must
 // not jump, as it ends transactions; what goes into records is the wall clock's.
 func (t *Table) SetWall(ahead types.Millis) { t.wallAhead = ahead }

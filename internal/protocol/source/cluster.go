@@ -61,3 +61,12 @@ func (c *Client) DescribeBroker(ctx context.Context, broker types.BrokerID) (set
 	}
 	return settings, inForce, nil
 }
+
+// BrokerIDs lists the ids of the brokers.
+func (m *Metadata) BrokerIDs() []types.BrokerID {
+	ids := make([]types.BrokerID, len(m.Brokers))
+	for i, b := range m.Brokers {
+		ids[i] = b.ID
+	}
+	return ids
+}

@@ -41,6 +41,8 @@ type mirroredName struct{ mirror, topic string }
 type seenTopic struct {
 	Topic
 	entry *meta.Topic
+	// node is the configuration whose inherited defaults are in Configs.
+	node *config.Broker
 	// settings are the source's, and local this cluster's.
 	settings, local config.Topic
 }
@@ -85,14 +87,14 @@ func (s *Store) recordTopic(t *meta.Topic, first *meta.PartitionRecord, now type
 	if sourceID == t.ID {
 		sourceID = types.TopicID{}
 	}
-	if old != nil && old.entry == t && old.Deleted == deleted && old.SourceID == sourceID && old.Mirror == first.Mirror.Name {
+	node := s.o.Config.Current()
+	if old != nil && old.entry == t && old.node == node && old.Deleted == deleted && old.SourceID == sourceID && old.Mirror == first.Mirror.Name {
 		return
 	}
-	next := &seenTopic{entry: t, Topic: Topic{
+	next := &seenTopic{entry: t, node: node, Topic: Topic{
 		ID: t.ID, Mirror: first.Mirror.Name, Name: t.Record.Name, Partitions: t.Record.Partitions, Deleted: deleted, SourceID: sourceID,
-		ReplicationFactor: len(first.Target()), MinISR: first.MinISR, Configs: map[string]string{},
+		ReplicationFactor: len(first.Target()), MinISR: first.MinISR, Configs: node.WithInherited(t.Record.Configs),
 	}}
-	maps.Copy(next.Configs, t.Record.Configs)
 	maps.Copy(next.Configs, t.Record.SourceRetention)
 	next.settings, next.local = s.o.Config.Topic(next.Configs), s.o.Config.Topic(t.Record.Configs)
 	s.topics[t.ID] = next

@@ -39,12 +39,16 @@ type Config struct {
 func ConfigOf(b *config.Broker) Config {
 	t := &b.Transactions
 	return Config{
-		Table:           transaction.Config{MaxTimeout: t.MaxTimeoutMs, IDExpiration: t.IDExpirationMs},
+		Table:           tableConfig(b),
 		TopicPartitions: t.TopicPartitions, TopicReplication: t.TopicReplicationFactor, TopicMinISR: t.TopicMinISR,
 		TopicSegmentBytes: t.TopicSegmentBytes, LoadBufferBytes: int(t.LoadBufferBytes),
 		WriteTimeout:  time.Duration(b.Offsets.CommitTimeoutMs) * time.Millisecond,
 		SweepInterval: time.Duration(t.SweepIntervalMs) * time.Millisecond,
 	}
+}
+
+func tableConfig(b *config.Broker) transaction.Config {
+	return transaction.Config{MaxTimeout: b.Transactions.MaxTimeoutMs, IDExpiration: b.Transactions.IDExpirationMs}
 }
 
 // Peers reaches other brokers of the cluster. An error says that nobody knows what became of it.
@@ -68,6 +72,8 @@ type Options struct {
 	Config      Config
 	ProducerIDs api.ProducerIDs
 	Peers       Peers
+	// Current returns the broker's configuration in force, whose limits replace those of Config. It may be nil.
+	Current func() *config.Broker
 	// Sources returns nil on a node without mirrors.
 	Sources func() Sources
 	// Reexamine reports whether a producer's kept transaction is still open in a partition. If so, the

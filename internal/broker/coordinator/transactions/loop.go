@@ -137,7 +137,12 @@ func (l *loop) serve() error {
 	}
 }
 
-func (l *loop) step(ev transaction.Event) { l.table.Step(l.now(), ev, &l.effects) }
+func (l *loop) step(ev transaction.Event) {
+	if current := l.c.o.Current; current != nil {
+		l.table.SetConfig(tableConfig(current()))
+	}
+	l.table.Step(l.now(), ev, &l.effects)
+}
 
 // carryOut answers, sends markers off and writes, until the table asks for nothing more.
 func (l *loop) carryOut() error {

@@ -90,7 +90,7 @@ func (r Rules) mirrorLimits(image *meta.Image) map[string]mirrorLimits {
 			caughtUp = forever
 		}
 		caughtUp = min(caughtUp, contact)
-		if caughtUp-since < min(reconnectMargin, r.Config.ProducerIDExpirationMs) {
+		if caughtUp-since < min(reconnectMargin, r.Config.Current().ProducerIDExpirationMs) {
 			caughtUp = 0
 		}
 		all[e.ID] = mirrorLimits{topicconfig.Policy{Node: r.Config, Mirror: settings}, contact, caughtUp}
@@ -151,7 +151,7 @@ func (r Rules) Offset(groupID string, tp types.TopicPartition) (a group.Ageing) 
 	if m == nil || !m.Dropped(groupID, tp) {
 		return a
 	}
-	retention := types.Millis(r.Config.Offsets.RetentionMinutes) * 60_000
+	retention := types.Millis(r.Config.Current().Offsets.RetentionMinutes) * 60_000
 	if since, until := m.Contact(); until-since >= min(retention/2, maxSettling) {
 		a.AbsentAt = until
 	}

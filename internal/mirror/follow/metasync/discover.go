@@ -46,9 +46,13 @@ func (syncer *Syncer) discover() {
 		fails = 0
 		syncer.warnUnsaved(syncer.rememberBrokers(syncer.link.Ctx, m))
 		syncer.warnUnsaved(syncer.rememberLeftOut(syncer.link.Ctx, m))
+		due := asked || clock.Since(syncer.link.Ctx, configsAt) >= mirrorconfig.Duration(s.ConfigSyncMs)
+		if due {
+			syncer.warnUnsaved(syncer.inheritSettings(syncer.link.Ctx, m))
+		}
 		topics := syncer.takeTopics(syncer.link.Ctx, m)
 		syncer.refreshed(m)
-		if asked || clock.Since(syncer.link.Ctx, configsAt) >= mirrorconfig.Duration(s.ConfigSyncMs) {
+		if due {
 			configsAt = clock.Now(syncer.link.Ctx)
 			if err := syncer.syncConfigs(syncer.link.Ctx, m, topics); err != nil {
 				syncer.link.NoteFault(host.SyncConfigs, err)
@@ -366,7 +370,7 @@ func (syncer *Syncer) createTopic(ctx context.Context, t *source.Topic, configs 
 	if err := syncer.endCutOf(ctx, id); err != nil {
 		return err
 	}
-	set, policy := configs.set, syncer.link.ConfigPolicy()
+	set, policy := configs.set, syncer.configPolicy()
 	resolved := policy.Resolve(configs.at, nil)
 	req := control.CreateTopicRequest{
 		Name: t.Name, ID: id, Partitions: int32(len(t.Partitions)),

@@ -31,6 +31,7 @@ func (syncer *Syncer) inspectLoop(client inspect.Client) {
 			wait = securityPatience
 			continue
 		}
+		syncer.inheritBeforeInspection(syncer.link.Ctx)
 		found, err := inspect.Source(syncer.link.Ctx, client, inspect.Scope{Topics: syncer.link.Record().Topics,
 			Includes: syncer.link.Filter().Topic}, syncer.link.Config)
 		if err != nil {

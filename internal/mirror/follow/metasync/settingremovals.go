@@ -59,14 +59,16 @@ func (r *settingsRound) compare(topic string, at source.TopicConfigs) bool {
 	}
 	r.compared[topic] = true
 	before, known := r.next.configured[topic]
-	resolved := sync.OnceValue(func() topicconfig.Result { return r.syncer.link.ConfigPolicy().Resolve(at, t.Record.Configs) })
-	for key, value := range t.Record.Configs {
+	resolved := sync.OnceValue(func() topicconfig.Result { return r.syncer.configPolicy().Resolve(at, t.Record.Configs) })
+	node := r.syncer.link.Config
+	for key, value := range node.WithInherited(t.Record.Configs) {
 		_, own := at.Set[key]
 		wasOwn, wasConfigured := before[key]
 		switch inherited, listed := at.Inherited[key]; {
 		case own:
 			r.listing.Remaining++
-		case listed && inherited == value, isStored(resolved().Configs, key, value):
+		case listed && inherited == value, node.TopicText(resolved().Configs, key) == value:
+		case !listed && !isStored(t.Record.Configs, key, value): // a default that this source does not have
 		case slices.ContainsFunc(resolved().Differences, func(d topicconfig.Difference) bool { return d.Key == key }): // decided here
 		case isFinishedSetting(r.syncer.link.Record().SourceRestore, topic, key, value):
 		case !known || wasOwn || wasConfigured && at.Default[key]:

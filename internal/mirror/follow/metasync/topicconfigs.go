@@ -52,7 +52,7 @@ func (syncer *Syncer) sourceConfigs(ctx context.Context, topics []string) map[st
 			case exists:
 				out[name] = topicConfigs{at: tc}
 			default:
-				out[name] = topicConfigs{at: tc, set: syncer.link.ConfigPolicy().Resolve(tc, nil).Configs}
+				out[name] = topicConfigs{at: tc, set: syncer.configPolicy().Resolve(tc, nil).Configs}
 			}
 		}
 	}
@@ -74,7 +74,7 @@ func (syncer *Syncer) syncConfigs(ctx context.Context, md *source.Metadata, topi
 			err = syncer.rememberRetention(ctx, name, result.SourceRetention)
 		}
 		if err == nil {
-			err = syncer.rememberOriginal(ctx, name, syncer.link.ConfigPolicy().Original(listed[name], at, result))
+			err = syncer.rememberOriginal(ctx, name, syncer.configPolicy().Original(listed[name], at, result))
 		}
 		if err != nil {
 			faults = append(faults, fmt.Errorf("topic %s: %w", name, err))
@@ -129,7 +129,7 @@ func (syncer *Syncer) setConfigs(ctx context.Context, topic string, at source.To
 		if !ok {
 			return nil, nil
 		}
-		result = syncer.link.ConfigPolicy().Resolve(at, t.Record.Configs)
+		result = syncer.configPolicy().Resolve(at, t.Record.Configs)
 		next := result.Configs
 		if maps.Equal(next, t.Record.Configs) || !syncer.writesSecurity(image) && topicconfig.Agree(next, t.Record.Configs, at) {
 			return nil, nil
@@ -138,13 +138,15 @@ func (syncer *Syncer) setConfigs(ctx context.Context, topic string, at source.To
 			return nil, nil
 		}
 		syncer.link.Logger.Info("topic configs copied from the source", "mirror", syncer.link.Name, "topic", topic, "configs", next)
-		replaced = t.Record.Configs
+		replaced = syncer.link.Config.WithInherited(t.Record.Configs)
 		minISR := int(syncer.link.Config.Topic(next).MinInsyncReplicas)
 		return control.AlterTopicConfigs(image, t.ID, next, minISR, syncer.link.Node.Me(), syncer.link.Node.Limits())
 	})
 	for _, key := range slices.Sorted(maps.Keys(replaced)) {
-		now, stored := result.Configs[key]
-		if _, wasReset := reset[key]; err == nil && (!stored || wasReset && now != replaced[key]) {
+		_, stored := result.Configs[key]
+		_, wasReset := reset[key]
+		changed := syncer.link.Config.TopicText(result.Configs, key) != replaced[key]
+		if err == nil && changed && (!stored || wasReset) {
 			syncer.removed(settingRemovals, topic, settingName(topic, key, replaced[key]))
 		}
 	}

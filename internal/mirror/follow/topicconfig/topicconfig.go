@@ -11,6 +11,7 @@ import (
 	"sync"
 
 	"tidemark/internal/config"
+	"tidemark/internal/mirror/follow/inherit"
 	"tidemark/internal/protocol/source"
 )
 
@@ -33,6 +34,8 @@ var builtIn = sync.OnceValue(config.Default)
 type Policy struct {
 	Node   *config.Broker
 	Mirror *config.Mirror
+	// Defaults matter only to Resolve and LeavesToDefault.
+	Defaults inherit.Defaults
 }
 
 // Result is the decision for one topic.
@@ -68,8 +71,8 @@ func isHarmless(key, here, atSource string) bool {
 
 // Resolve decides a topic's configs. current holds those it has here, nil for a new topic.
 //
-// An inherited value is stored on the topic unless it is the default here anyway. A stored
-// value that is still right stays, so that nodes with different defaults agree.
+// A value that comes from the source's brokers is stored on the topic unless it is the default on every
+// node. Where that is unknown, a stored value that is still right stays, so that the nodes agree.
 func (p Policy) Resolve(at source.TopicConfigs, current map[string]string) Result {
 	r := Result{Configs: map[string]string{}}
 	for key, value := range current {
@@ -100,6 +103,7 @@ func (p Policy) Resolve(at source.TopicConfigs, current map[string]string) Resul
 			cause = "mirror.config.exclude"
 		case !own[key] && value != nodeValue && slices.Contains(storageKeys, key) && p.Node.SetsTopicDefault(key):
 			cause = "a node setting"
+		case !own[key] && p.LeavesToDefault(key, value) && (p.Defaults.Complete || !stored):
 		case own[key] || value != nodeValue || value != builtIn().TopicText(nil, key) || stored && kept == value ||
 			IsRetention(key) && (p.Node.SetsTopicDefault(key) || p.KeepsHistory()):
 			r.Configs[key] = value
@@ -125,6 +129,18 @@ func (p Policy) Resolve(at source.TopicConfigs, current map[string]string) Resul
 	return r
 }
 
+// LeavesToDefault reports whether a topic gets a default of the source's brokers without storing it.
+func (p Policy) LeavesToDefault(key, value string) bool {
+	if !p.Defaults.Inherited || value != p.Node.TopicText(nil, key) {
+		return false
+	}
+	onNodes := p.Defaults.SetOnNodes(key)
+	if IsRetention(key) { // whether it is stored decides whether it is enforced
+		return len(onNodes) == 0 && !p.Node.SetsTopicDefault(key) && !p.KeepsHistory()
+	}
+	return !slices.ContainsFunc(onNodes, func(other string) bool { return other != value })
+}
+
 // Agree reports whether two sets of configs differ at most in storage settings that one of
 // them leaves to the node. Nodes can disagree about those; only the controller changes them.
 func Agree(a, b map[string]string, at source.TopicConfigs) bool {
@@ -137,6 +153,9 @@ func Agree(a, b map[string]string, at source.TopicConfigs) bool {
 	}
 	return maps.Equal(a, b)
 }
+
+// IsStorage reports whether key describes how a broker stores a topic.
+func IsStorage(key string) bool { return slices.Contains(storageKeys, key) }
 
 // IsRetention reports whether key is one of the two retention limits.
 func IsRetention(key string) bool { return key == RetentionMs || key == RetentionBytes }

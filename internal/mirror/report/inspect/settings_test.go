@@ -42,3 +42,27 @@ func TestRolesOfTheSourceFail(t *testing.T) {
 		}
 	}
 }
+
+func TestARetentionThatIsNotInheritedIsReported(t *testing.T) {
+	node, source := config.Default(), map[string]string{"log.retention.hours": "-1"}
+	if got := retentionDefaults(source, node); len(got) != 1 || got[0].ID != "log.retention.ms" {
+		t.Errorf("with seven days here: %+v", got)
+	}
+	node.SetDynamic(nil, nil, map[string]string{"log.retention.ms": "-1"})
+	if got := retentionDefaults(source, node); len(got) != 0 {
+		t.Errorf("once it is inherited: %+v", got)
+	}
+}
+
+func TestIdentityRulesAreCompared(t *testing.T) {
+	const key, rule = "ssl.principal.mapping.rules", "RULE:^CN=(.*)$/$1/"
+	same, _, err := config.Resolve([]config.Setting{config.Flag("--set", key, rule)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for node, want := range map[*config.Broker]int{same: 0, config.Default(): 1} {
+		if got := identityRules(map[string]string{key: rule}, node); len(got) != want {
+			t.Errorf("got %+v, want %d findings", got, want)
+		}
+	}
+}

@@ -67,7 +67,7 @@ func Source(ctx context.Context, c Client, scope Scope, node *config.Broker) (*F
 	notes := topicNotes(c.Config(), md, names)
 	var broker brokerConfig
 	if len(md.Brokers) > 0 {
-		broker.set, broker.inForce, broker.err = c.DescribeBroker(ctx, md.Brokers[0].ID)
+		broker.set, broker.inForce, broker.err = c.DescribeBroker(ctx, slices.Min(md.BrokerIDs()))
 	}
 	entries, err := c.ACLs(ctx)
 	access := accessOf(c.Config(), entries, err, broker)
@@ -155,6 +155,8 @@ func features(c Client, broker brokerConfig, node *config.Broker) (notes []verdi
 		warn(verdict.IDAbout("unserved", what), "the source enables "+what+", which clients cannot use here", "")
 	}
 	notes = append(notes, brokerSettings(broker.inForce, node.Current())...)
+	notes = append(notes, retentionDefaults(broker.inForce, node)...)
+	notes = append(notes, identityRules(broker.set, node)...)
 	switch err := broker.err; {
 	case isDenied(err):
 		warn("settings-unknown", "broker settings, delegation tokens and authentication mechanisms were not checked: "+

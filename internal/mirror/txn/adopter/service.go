@@ -44,8 +44,8 @@ type Deps struct {
 	Peers   *peer.Router
 	// Follower returns nil for a mirror that does not run on this node.
 	Follower func(mirror string) *Follower
-	// ProducerExpiration is producer.id.expiration.ms.
-	ProducerExpiration types.Millis
+	// ProducerExpiration returns producer.id.expiration.ms.
+	ProducerExpiration func() types.Millis
 	// Defaults are the node's mirror settings.
 	Defaults config.Mirror
 }
@@ -130,7 +130,7 @@ func (s *Service) Evidence(ctx context.Context, p adoption.Producer) (*adoption.
 			reports = append(reports, *o.Producer)
 		}
 	}
-	mirror, evidence := adoption.Gather(p, adoption.Cluster{Image: promoted.image, Promotions: promoted.all, Now: s.d.Node.Now(), ProducerExpiration: s.d.ProducerExpiration}, reports)
+	mirror, evidence := adoption.Gather(p, adoption.Cluster{Image: promoted.image, Promotions: promoted.all, Now: s.d.Node.Now(), ProducerExpiration: s.d.ProducerExpiration()}, reports)
 	if evidence == nil {
 		return nil, fmt.Errorf("%s: %w", mirror, transactions.ErrNotPromoted)
 	}

@@ -99,6 +99,7 @@ func (p *planner) dropForbidden(ctx context.Context, local *meta.Topic, d *draft
 		case kafkaadmin.IsForbidden(err):
 			delete(allowed, key)
 			delete(d.configs.Wanted, key)
+			d.configs.Pinned = slices.DeleteFunc(d.configs.Pinned, func(pinned string) bool { return pinned == key })
 			p.notes.AddFor(warning("setting-lost", "%s", lacksSetting(key, *all[key])), fresh.Name)
 		case err != nil:
 			return err

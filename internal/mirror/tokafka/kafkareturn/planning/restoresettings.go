@@ -218,7 +218,7 @@ func (p *restorePlanner) sourceSettings(past status.RestoredTopic, defaults, ori
 	// A broker default that has changed since must not decide what the topic keeps.
 	for _, key := range copiedKeys {
 		_, set := own[key]
-		earlier := p.env.Config.TopicText(past.Configs, key)
+		earlier := p.env.Config.PastTopicText(past.Configs, key)
 		if fallback, known := defaults[key]; !set && isCopied(key) && !(known && writeback.SameValue(fallback, earlier)) {
 			own[key] = earlier
 		}

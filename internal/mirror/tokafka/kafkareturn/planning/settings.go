@@ -11,6 +11,8 @@ import (
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/writeback"
+	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/follow/inherit"
 	"tidemark/internal/mirror/follow/topicconfig"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/tokafka/kafkaadmin"
@@ -43,9 +45,13 @@ func (p *planner) draftSettings(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	defaults, err := p.brokerDefaults(ctx)
+	if err != nil {
+		return err
+	}
 	p.drafts = map[string]*draft{}
 	for _, name := range p.topics {
-		d, err := p.draftTopic(ctx, name, configs[name])
+		d, err := p.draftTopic(ctx, name, withDefaults(configs[name], defaults))
 		switch {
 		case err == nil:
 			p.drafts[name] = d
@@ -57,6 +63,30 @@ func (p *planner) draftSettings(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// brokerDefaults returns the defaults of Kafka's topics, or nothing if Kafka does not show them.
+func (p *planner) brokerDefaults(ctx context.Context) (map[string]string, error) {
+	var brokers []types.BrokerID
+	for _, b := range p.view.Brokers {
+		brokers = append(brokers, b.ID)
+	}
+	values, err := inherit.Read(ctx, p.kafka, brokers)
+	if source.CodeOf(err) != source.CodeNone {
+		return nil, nil
+	}
+	return values.TopicDefaults(), err
+}
+
+// withDefaults adds the defaults that a topic's own settings hide.
+func withDefaults(at source.TopicConfigs, defaults map[string]string) source.TopicConfigs {
+	at.Inherited = maps.Clone(at.Inherited)
+	for key := range at.Set {
+		if value, known := defaults[key]; known {
+			at.Inherited[key] = value
+		}
+	}
+	return at
 }
 
 func (p *planner) draftTopic(ctx context.Context, name string, at source.TopicConfigs) (*draft, error) {
@@ -100,15 +130,8 @@ func (p *planner) finalConfigs(local *meta.Topic, at source.TopicConfigs, replic
 	name, own := local.Record.Name, local.Record.Configs
 	creates, mirrored := p.view.Topics[name] == nil, p.wasMirrored(name, local.ID)
 	mirror, _ := mirrorconfig.SettingsOf(p.env.Config.Mirror, p.rec.Settings) // falls back to the node's
-	policy := topicconfig.Policy{Node: p.env.Config, Mirror: mirror}
-	wanted := map[string]string{}
-	maps.Copy(wanted, own)
-	// A broker default of Kafka's must not take the place of the value that applies here.
-	for _, key := range lifetimeKeys {
-		if _, set := at.Set[key]; set || !mirrored {
-			wanted[key] = p.env.Config.TopicText(own, key)
-		}
-	}
+	policy := topicconfig.Policy{Node: p.env.Config, Mirror: mirror, Defaults: inherit.DefaultsOf(p.image, p.rec.SourceClusterID)}
+	wanted := p.valuesToCarry(own, at, mirrored)
 	stays := slices.Clone(mirror.ConfigExclude)
 	maps.DeleteFunc(wanted, func(key, _ string) bool {
 		return slices.Contains(stays, key) && !(creates && slices.Contains(lifetimeKeys, key))
@@ -144,12 +167,41 @@ func (p *planner) finalConfigs(local *meta.Topic, at source.TopicConfigs, replic
 	if creates && p.ret.ClusterID == p.rec.SourceClusterID && p.promotions(local.ID) > 0 { // Kafka had a topic of this name
 		c.Stale = slices.AppendSeq(slices.Collect(maps.Keys(own)), maps.Keys(originalOf(local).Configs))
 	}
+	for key, value := range own { // the mirror would not have stored these, so somebody has set them
+		if wanted[key] == value && policy.Defaults.Complete && policy.LeavesToDefault(key, value) {
+			c.Pinned = append(c.Pinned, key)
+		}
+	}
 	for key, value := range at.Set {
 		if _, kept := wanted[key]; !kept && config.IsTopicValue(key, value) && !slices.Contains(stays, key) {
 			c.Removed = append(c.Removed, key)
 		}
 	}
 	return c
+}
+
+// valuesToCarry returns a topic's own settings, and those of its defaults that Kafka's must not replace:
+// the ones that decide what it keeps, that were changed at run time, or that come from another Kafka.
+func (p *planner) valuesToCarry(own map[string]string, at source.TopicConfigs, mirrored bool) map[string]string {
+	values := map[string]string{}
+	if !p.early && localstate.FeatureLevel(p.env) >= meta.LevelFaithful {
+		values = p.env.Config.DynamicTopicDefaults()
+		maps.DeleteFunc(values, func(key, _ string) bool { return topicconfig.IsStorage(key) && !topicconfig.IsRetention(key) })
+	}
+	if !mirrored {
+		values = p.env.Config.WithInherited(values)
+	}
+	for _, key := range lifetimeKeys {
+		if _, set := at.Set[key]; set || !mirrored {
+			values[key] = p.env.Config.TopicText(nil, key)
+		}
+	}
+	maps.DeleteFunc(values, func(key, value string) bool {
+		fallback, known := at.Inherited[key]
+		return known && writeback.SameValue(fallback, value)
+	})
+	maps.Copy(values, own)
+	return values
 }
 
 // planSettings decides a topic's settings during the copy, and has Kafka validate all of them.

@@ -1,0 +1,70 @@
+package metasync
+
+import (
+	"context"
+	"maps"
+	"time"
+
+	"tidemark/internal/base/clock"
+	"tidemark/internal/core/control"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/mirror/follow/inherit"
+	"tidemark/internal/mirror/follow/topicconfig"
+	"tidemark/internal/protocol/source"
+)
+
+// describeBrokerTimeout keeps one unreachable broker from holding up the discovery of topics.
+const describeBrokerTimeout = 5 * time.Second
+
+// inheritSettings makes the source's broker settings this cluster's defaults. Every node does so before it
+// creates or compares topics, which would otherwise get those values as their own.
+func (syncer *Syncer) inheritSettings(ctx context.Context, md *source.Metadata) error {
+	link := syncer.link
+	describer, ok := link.Client.(inherit.Describer)
+	if !ok || link.Node.Image().FeatureLevel(meta.FeatureMetadata) < meta.LevelFaithful || link.SourceLoss() != nil {
+		return nil
+	}
+	bounded, cancel := clock.WithTimeout(ctx, describeBrokerTimeout)
+	defer cancel()
+	values, err := inherit.Read(bounded, describer, md.BrokerIDs())
+	if err != nil { // the inspection reports it, and topics keep the source's values meanwhile
+		link.Logger.Debug("cannot read the source's broker settings", "mirror", link.Name, "err", err)
+		return nil
+	}
+	offer := inherit.Offer{
+		Mirror: link.Name, ClusterID: md.ClusterID, Values: values, Excluded: link.Settings().ConfigExclude, Node: link.Config,
+	}
+	var before, next meta.InheritedConfigs
+	err = link.CommitAll(ctx, func(image *meta.Image) ([]meta.Plan, error) {
+		before, next = image.Inherited(), image.Inherited()
+		e, exists := image.Mirror(link.Name)
+		if exists && e.Record.Want == meta.WantRunning && e.Record.SourceClusterID == md.ClusterID {
+			next = inherit.Next(image, offer)
+		}
+		if next.Equal(before) {
+			return nil, nil
+		}
+		plan, err := control.InheritBrokerConfigs(image, e, next, link.Node.Me())
+		return []meta.Plan{plan}, err
+	})
+	if err == nil && !maps.Equal(before.Configs, next.Configs) {
+		link.Logger.Info("broker settings inherited from the source", "mirror", link.Name, "configs", next.Configs)
+	}
+	return err
+}
+
+// inheritBeforeInspection keeps an inspection from reporting a change that the next config sync would inherit.
+func (syncer *Syncer) inheritBeforeInspection(ctx context.Context) {
+	if md, err := syncer.link.Client.Metadata(ctx, []string{}); err == nil { // the inspection reports an error
+		syncer.warnUnsaved(syncer.inheritSettings(ctx, md))
+	}
+}
+
+// configPolicy returns the rules for copying topic configs, with what the cluster has inherited.
+func (syncer *Syncer) configPolicy() topicconfig.Policy {
+	policy, image := syncer.link.ConfigPolicy(), syncer.link.Node.Image()
+	if e, exists := image.Mirror(syncer.link.Name); exists {
+		policy.Defaults = inherit.DefaultsOf(image, e.Record.SourceClusterID)
+	}
+	return policy
+}

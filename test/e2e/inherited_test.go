@@ -1,0 +1,141 @@
+package e2e
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"tidemark/internal/broker"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/mirror/mirrorconfig"
+	"tidemark/test/fixture/harness"
+	"tidemark/test/fixture/must"
+)
+
+// awaitTopicSetting waits for a value in force, and for whether it is the topic's own.
+func awaitTopicSetting(t *testing.T, b *harness.Broker, topic, key, value string, own bool) {
+	t.Helper()
+	adm := b.Admin(t)
+	harness.Eventually(t, topic+" has "+key+"="+value, func() bool {
+		described, err := adm.DescribeTopicConfigs(harness.Context(t), topic)
+		if err != nil {
+			return false
+		}
+		for _, c := range described[0].Configs {
+			if c.Key == key {
+				return c.MaybeValue() == value && own == (c.Source == kmsg.ConfigSourceDynamicTopicConfig)
+			}
+		}
+		return false
+	})
+}
+
+func setBrokerDefault(t *testing.T, b *harness.Broker, key, value string) {
+	t.Helper()
+	alterConfig(t, b.Client(t), kmsg.ConfigResourceTypeBroker, "", key, value, nil)
+}
+
+func TestInheritedSettingsOutliveTheSourceAndTheMirror(t *testing.T) {
+	t.Parallel()
+	source := harness.StartBroker(t, harness.WithSetting("log.retention.hours", "-1"),
+		harness.WithSetting("message.max.bytes", "2097152"), harness.WithSetting("num.partitions", "3"),
+		harness.WithSetting("default.replication.factor", "3"), harness.WithSetting("offset.metadata.max.bytes", "8192"),
+		harness.WithSetting("transaction.max.timeout.ms", "3600000"))
+	source.CreateTopic(t, "orders", 1, nil)
+	produceAged(t, source, "orders")
+	standby, ctx := startStandby(t, eagerRetention), harness.Context(t)
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{source.Addr}})
+	awaitEnd(t, standby, "orders", 0, 100)
+	awaitTopicSetting(t, standby, "orders", "retention.ms", "-1", false)
+	source.Stop(t)
+	standby = standby.Restart(t)
+	run := commandAt(t, serveAPI(t, standby).Addr())
+	run("mirror failover m --yes", 0)
+	run("mirror delete m --yes", 0)
+
+	adm := standby.Admin(t)
+	declared, err := adm.AlterTopicConfigsState(ctx, nil, "orders")
+	must.NoError(t, err, declared[0].Err)
+	setBrokerDefault(t, standby, "message.max.bytes", "8388608")
+	awaitTopicSetting(t, standby, "orders", "max.message.bytes", "8388608", false)
+	setBrokerDefault(t, standby, "message.max.bytes", "")
+	awaitTopicSetting(t, standby, "orders", "max.message.bytes", "2097152", false)
+	awaitRetention(t, standby, "weekly")
+	awaitLogStart(t, adm, "orders", 0)
+
+	created, err := adm.CreateTopic(ctx, -1, -1, nil, "new")
+	if err != nil || created.NumPartitions != 3 || created.ReplicationFactor != 1 {
+		t.Errorf("a new topic is %+v, %v", created, err)
+	}
+	awaitTopicSetting(t, standby, "new", "retention.ms", "-1", false)
+}
+
+func TestRunningCoordinatorsInheritLimits(t *testing.T) {
+	t.Parallel()
+	source := harness.StartBroker(t, harness.WithSetting("offset.metadata.max.bytes", "8192"),
+		harness.WithSetting("transaction.max.timeout.ms", "3600000"))
+	standby, ctx := startStandby(t, harness.WithSetting("transaction.state.log.num.partitions", "1")), harness.Context(t)
+	standby.CreateTopic(t, "local", 1, nil)
+	commitWith := func(metadata int) error {
+		offsets := kadm.Offsets{"local": {0: {Topic: "local", LeaderEpoch: -1, Metadata: strings.Repeat("m", metadata)}}}
+		return standby.Admin(t).CommitAllOffsets(ctx, "g", offsets)
+	}
+	initWith := func(timeout time.Duration) error {
+		_, _, err := standby.Client(t, kgo.TransactionalID("p"), kgo.TransactionTimeout(timeout)).ProducerID(ctx)
+		return err
+	}
+	must.NoError(t, commitWith(1), initWith(time.Minute))
+	if commitWith(8000) == nil || initWith(time.Hour) == nil {
+		t.Fatal("the built-in limits do not apply")
+	}
+	source.CreateTopic(t, "orders", 1, nil)
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{source.Addr}})
+	awaitTopicSetting(t, standby, "orders", "cleanup.policy", "delete", false)
+	must.NoError(t, commitWith(8000), initWith(time.Hour))
+}
+
+func TestAShorterDefaultSparesLocalTopics(t *testing.T) {
+	t.Parallel()
+	source, standby := harness.StartBroker(t), startStandby(t)
+	source.CreateTopic(t, "orders", 1, nil)
+	standby.CreateTopic(t, "local", 1, nil)
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{source.Addr}})
+	awaitTopicSetting(t, standby, "orders", "retention.ms", "604800000", false)
+	setBrokerDefault(t, source, "log.retention.ms", "3600000")
+	awaitTopicSetting(t, standby, "orders", "retention.ms", "3600000", true)
+	awaitTopicSetting(t, standby, "local", "retention.ms", "604800000", false)
+
+	alterConfig(t, standby.Client(t), kmsg.ConfigResourceTypeTopic, "local", "retention.ms", "-1", nil)
+	awaitTopicSetting(t, standby, "orders", "retention.ms", "3600000", false)
+}
+
+func TestAnUpgradeTurnsStoredValuesIntoDefaults(t *testing.T) {
+	t.Parallel()
+	source := harness.StartBroker(t, harness.WithSetting("log.retention.ms", "-1"))
+	source.CreateTopic(t, "orders", 1, nil)
+	features, dir := meta.SupportedFeatures(), harness.WithDir(t.TempDir())
+	features[meta.FeatureMetadata] = meta.LevelRange{Min: 1, Max: meta.LevelFaithful - 1}
+	old := startStandby(t, dir, harness.WithOptions(broker.Options{Features: features}))
+	mirrorOf(t, old, mirrorconfig.Spec{Bootstrap: []string{source.Addr}})
+	awaitTopicSetting(t, old, "orders", "retention.ms", "-1", true)
+	old.Stop(t)
+	standby := startStandby(t, dir)
+	commandAt(t, serveAPI(t, standby).Addr())("cluster upgrade", 0)
+	awaitTopicSetting(t, standby, "orders", "retention.ms", "-1", false)
+}
+
+func TestATopicKeepsTheSourcesValueIfOneNodeHasAnother(t *testing.T) {
+	t.Parallel()
+	source := harness.StartBroker(t, harness.WithSetting("message.max.bytes", "2097152"))
+	source.CreateTopic(t, "orders", 1, nil)
+	c := harness.StartCluster(t, 3, quick...)
+	c.RestartWith(t, 3, harness.WithSetting("message.max.bytes", "1000"))
+	mirrorOf(t, c.Any(), mirrorconfig.Spec{Bootstrap: []string{source.Addr}})
+	awaitTopicSetting(t, c.Any(), "orders", "max.message.bytes", "2097152", true)
+	c.RestartWith(t, 3, harness.WithSetting("message.max.bytes", "2097152"))
+	awaitTopicSetting(t, c.Any(), "orders", "max.message.bytes", "2097152", false)
+}
