@@ -136,6 +136,18 @@ func (t *Topics) alterEntity(ctx context.Context, e meta.Entity, changes []api.C
 				return nil, wire.Errorf(wire.ErrInvalidConfig, "%v", err)
 			}
 		}
-		return []meta.Plan{control.SetEntityConfigs(i, e, meta.EntityConfigRecord{Configs: next}, t.session.Me())}, nil
+		record, err := control.RecordChanges(i, meta.Stay{Quotas: changedQuotas(e, changes)}, t.session.Me())
+		return append(record, control.SetEntityConfigs(i, e, meta.EntityConfigRecord{Configs: next}, t.session.Me())), err
 	})
+}
+
+// changedQuotas returns the quotas that a request for an entity sets or removes.
+func changedQuotas(e meta.Entity, changes []api.ConfigChange) (keys []meta.QuotaKey) {
+	if e.Group != "" {
+		return nil
+	}
+	for _, c := range changes {
+		keys = append(keys, meta.QuotaKey{User: e.User, Client: e.Client, Key: c.Name})
+	}
+	return keys
 }

@@ -2,6 +2,7 @@ package admin
 
 import (
 	"context"
+	"slices"
 
 	"tidemark/internal/broker/api"
 	"tidemark/internal/broker/metadata"
@@ -23,7 +24,12 @@ var _ api.Security = Security{}
 func (s Security) ChangeACLs(ctx context.Context, add, remove []acl.Binding) error {
 	change := control.ACLChange{Add: add, Remove: remove}
 	return KafkaError(s.session.Plan(ctx, func(i *meta.Image) ([]meta.Plan, error) {
-		return control.ChangeACLs(i, change, s.session.Me(), s.session.Limits())
+		plans, err := control.ChangeACLs(i, change, s.session.Me(), s.session.Limits())
+		if err != nil {
+			return nil, err
+		}
+		record, err := control.RecordChanges(i, meta.Stay{ACLs: slices.Concat(add, remove)}, s.session.Me())
+		return append(record, plans...), err
 	}))
 }
 

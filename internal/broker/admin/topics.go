@@ -167,8 +167,7 @@ func (t *Topics) Delete(ctx context.Context, id types.TopicID) error {
 		if err := t.refuseMirrored(i, topic, "deleted"); err != nil {
 			return nil, err
 		}
-		p, err := control.DeleteTopic(i, id, t.session.Me())
-		return []meta.Plan{p}, err
+		return control.DeleteTopicOnRequest(i, topic, t.session.Me())
 	}))
 }
 

@@ -94,6 +94,7 @@ func large[T any](p *T) largeField {
 func (r *MirrorRecord) largeFields() map[string]largeField {
 	fields := map[string]largeField{"purges": large(&r.Purges), "leftOut": large(&r.LeftOut)}
 	fields["renumbered"] = large(&r.Renumbered)
+	fields["stay"] = large(&r.Stay)
 	addFence := func(path string, fence **SourceFence) {
 		if f := detach(fence); f != nil {
 			fields[path+".denied"], fields[path+".open"] = large(&f.Denied), large(&f.Open)
@@ -114,6 +115,7 @@ func (r *MirrorRecord) largeFields() map[string]largeField {
 		fields[path+".committing"], fields[path+".findings"] = large(&ret.Committing), large(&ret.Findings)
 		fields[path+".acls"], fields[path+".quotas"] = large(&ret.ACLs), large(&ret.Quotas)
 		fields[path+".groupSettings"] = large(&ret.GroupSettings)
+		fields[path+".deletions"] = large(&ret.Deletions)
 		if to := detach(&ret.ToSource); to != nil {
 			fields[path+".toSource.unfinished"], fields[path+".toSource.finish"] = large(&to.Unfinished), large(&to.Finish)
 			fields[path+".toSource.offsets"] = large(&to.Offsets)

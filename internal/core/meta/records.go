@@ -251,6 +251,8 @@ type MirrorRecord struct {
 	PendingStart *PendingStart `json:"pendingStart,omitempty" level:"5"`
 	// Return is the newest return to Apache Kafka, nil if there was none.
 	Return *Return `json:"return,omitempty" level:"5"`
+	// Stay is nil until something that a return has to carry is changed after a failover.
+	Stay *Stay `json:"stay,omitempty" level:"9"`
 	// SourceRestore is the newest restore at the source, nil if there was none.
 	SourceRestore *Return `json:"sourceRestore,omitempty" level:"6"`
 	// Renumbered lists the topics whose newest return or restore has renumbered them.

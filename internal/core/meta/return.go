@@ -115,11 +115,14 @@ type Return struct {
 	// Hanging are the transactions that the return aborts at Kafka before anything else.
 	Hanging []HangingTransaction `json:"hanging,omitempty" level:"7"`
 
-	// Carry has CarryACLs and CarryQuotas if they were requested. ACLs are those that Kafka
+	// Carry has the Carry constants that were requested. ACLs are those that Kafka
 	// lacks, and Quotas those that differ there. All three are sorted.
 	Carry  []string      `json:"carry,omitempty" level:"7"`
 	ACLs   []acl.Binding `json:"acls,omitempty" level:"7"`
 	Quotas []QuotaChange `json:"quotas,omitempty" level:"7"`
+
+	// Deletions is empty without CarryChanges.
+	Deletions Deletions `json:"deletions,omitzero" level:"9"`
 
 	// GroupSettings are the settings that share groups get at Kafka, sorted.
 	GroupSettings []GroupSetting `json:"groupSettings,omitempty" level:"7"`
@@ -196,6 +199,8 @@ type ReturnTopic struct {
 	Series string `json:"series,omitempty" level:"8"`
 	// Placed explains the group offsets that aborted returns may have left at Kafka.
 	Placed []PlacedOffset `json:"placed,omitempty" level:"8"`
+	// Dropped has the log ends of the partitions that only a recreated topic's predecessor has at Kafka.
+	Dropped []types.Offset `json:"dropped,omitempty" level:"9"`
 	// Recopy is set if the local topic cannot continue as a mirror of Kafka's.
 	Recopy     bool              `json:"recopy,omitempty"`
 	Settings   []ReturnSetting   `json:"settings,omitempty"`
@@ -204,6 +209,11 @@ type ReturnTopic struct {
 
 // Recreates reports whether the plan creates the topic at Kafka.
 func (t *ReturnTopic) Recreates() bool { return t.Mode == ModeCreate || t.Mode == ModeRebuild }
+
+// DropsTail reports whether a deletion here has made a partition's present tail obsolete.
+func (t *ReturnTopic) DropsTail(partition int) bool {
+	return !t.KafkaID.IsZero() && t.Partitions[partition].ObsoleteTail == t.KafkaID
+}
 
 // Lowers reports whether some of a partition's records get lower offsets at Kafka.
 func (t *ReturnTopic) Lowers(partition int32) bool {
@@ -221,6 +231,10 @@ type ReturnPartition struct {
 	// Begin is the first offset written. If Trim is above it, the log is padded to Trim and starts there.
 	Begin types.Offset `json:"begin,omitempty"`
 	Trim  types.Offset `json:"trim,omitempty"`
+	// Start, if positive, becomes the log start once Kafka is the primary, because the records below it were deleted here.
+	Start types.Offset `json:"start,omitempty" level:"9"`
+	// ObsoleteTail is the id of the topic at Kafka whose tail precedes a deletion here, and must not be replayed.
+	ObsoleteTail types.TopicID `json:"obsoleteTail,omitzero" level:"9"`
 	// Goal is where the backlog ended when the plan was made.
 	Goal types.Offset `json:"goal,omitempty"`
 	// Sparse, if positive, is the offset below which empty offsets get filler records.

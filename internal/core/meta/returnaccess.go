@@ -9,6 +9,8 @@ import (
 const (
 	CarryACLs   = "acls"
 	CarryQuotas = "quotas"
+	// CarryChanges covers what has been deleted here since the failover, and the ACLs and quotas changed since.
+	CarryChanges = "changes"
 )
 
 // QuotaKey names one quota of one entity.
@@ -18,7 +20,7 @@ type QuotaKey struct {
 	Key    string   `json:"key"`
 }
 
-// QuotaChange is a quota that a return sets at Kafka. Before is empty if Kafka had none.
+// QuotaChange is a quota that a return sets at Kafka. Before is empty if Kafka had none, and After if it is removed.
 type QuotaChange struct {
 	QuotaKey
 	Before string `json:"before,omitempty"`

@@ -1,0 +1,142 @@
+package control
+
+import (
+	"cmp"
+	"slices"
+
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
+)
+
+// RecordChanges adds deleted offsets, and changed ACLs and quotas, to the stay of each mirror that has been failed over.
+func RecordChanges(image *meta.Image, changes meta.Stay, me Me) (plans []meta.Plan, err error) {
+	for e := range image.Mirrors() {
+		if e.Record.Want != meta.WantStopped || !recordsStays(image) {
+			continue
+		}
+		old := e.Record.CurrentStay()
+		stay := openStay(image, e.Record)
+		stay.Offsets = addBounded(stay.Offsets, changes.Offsets, &stay.Incomplete)
+		stay.ACLs = addBounded(stay.ACLs, changes.ACLs, &stay.Incomplete)
+		stay.Quotas = addBounded(stay.Quotas, changes.Quotas, &stay.Incomplete)
+		added := len(stay.Offsets) + len(stay.ACLs) + len(stay.Quotas) - len(old.Offsets) - len(old.ACLs) - len(old.Quotas)
+		if added == 0 && stay.Incomplete == old.Incomplete {
+			continue
+		}
+		update, err := storeStay(image, *e.Record, stay, me)
+		if err != nil {
+			return nil, err
+		}
+		plans = append(plans, update...)
+	}
+	return plans, nil
+}
+
+// DeleteTopicOnRequest is DeleteTopic for a client. If Kafka has the topic too, the same transaction
+// records the deletion for a return.
+func DeleteTopicOnRequest(image *meta.Image, topic *meta.Topic, me Me) ([]meta.Plan, error) {
+	deletion, err := DeleteTopic(image, topic.ID, me)
+	if err != nil {
+		return nil, err
+	}
+	rec, kafkaID := counterpart(image, topic)
+	if rec == nil || !recordsStays(image) {
+		return []meta.Plan{deletion}, nil
+	}
+	stay := openStay(image, rec)
+	stay.Topics = slices.DeleteFunc(slices.Clone(stay.Topics), func(t meta.DeletedTopic) bool { return t.KafkaID == kafkaID })
+	if len(stay.Topics) < meta.StayEntriesMax {
+		stay.Topics = append(stay.Topics, meta.DeletedTopic{Name: topic.Record.Name, KafkaID: kafkaID})
+	} else {
+		stay.Incomplete = true
+	}
+	plans, err := storeStay(image, *rec, stay, me)
+	if err != nil {
+		return nil, err
+	}
+	last := &plans[len(plans)-1]
+	*last = checked(meta.Plan{
+		Why: deletion.Why, If: slices.Concat(deletion.If, last.If), Then: slices.Concat(deletion.Then, last.Then),
+	})
+	return plans, nil
+}
+
+// counterpart finds the topic at Kafka that an unfinished return has written a writable topic to, or else the one
+// that it was mirrored from. The mirror is nil if there is neither.
+func counterpart(image *meta.Image, topic *meta.Topic) (mirror *meta.MirrorRecord, kafkaID types.TopicID) {
+	first, _ := image.Partition(topic.ID, 0)
+	if first == nil || !first.Writable || !topic.Record.IsProduction() {
+		return nil, kafkaID
+	}
+	for e := range image.Mirrors() {
+		if t := writtenBy(e.Record.Return, topic); t != nil && t.Promotions == len(first.Promotions) {
+			return e.Record, t.KafkaID
+		}
+	}
+	if first.Mirror == nil || first.LastPromotion() == nil {
+		return nil, kafkaID
+	}
+	e, exists := image.Mirror(first.Mirror.Name)
+	if !exists {
+		return nil, kafkaID
+	}
+	return e.Record, cmp.Or(first.Mirror.SourceTopicID, topic.ID)
+}
+
+// writtenBy returns the plan under which a return, or an aborted one before it, has written a topic. Either may be nil.
+func writtenBy(ret *meta.Return, topic *meta.Topic) *meta.ReturnTopic {
+	if ret == nil {
+		return nil
+	}
+	if t := ret.Topic(topic.Record.Name); t != nil && t.ID == topic.ID && ret.Prepared {
+		return t
+	}
+	for i, t := range ret.Earlier {
+		if t.ID == topic.ID {
+			return &ret.Earlier[i]
+		}
+	}
+	return nil
+}
+
+func recordsStays(image *meta.Image) bool {
+	return image.FeatureLevel(meta.FeatureMetadata) >= meta.LevelFaithful
+}
+
+// openStay returns a mirror's current stay. A new one inherits the recreated topics that have yet to be returned.
+func openStay(image *meta.Image, rec *meta.MirrorRecord) meta.Stay {
+	stay := rec.CurrentStay()
+	if rec.Stay == nil || rec.Stay.StartID == stay.StartID {
+		return stay
+	}
+	for _, t := range rec.Stay.Topics {
+		successor, exists := image.TopicByName(t.Name)
+		if !exists {
+			continue
+		}
+		if first, _ := image.Partition(successor.ID, 0); first != nil && first.Mirror == nil {
+			stay.Topics = append(stay.Topics, t)
+		}
+	}
+	return stay
+}
+
+func storeStay(image *meta.Image, rec meta.MirrorRecord, stay meta.Stay, me Me) ([]meta.Plan, error) {
+	rec.Stay = &stay
+	return UpdateMirror(image, rec, me)
+}
+
+// addBounded returns a copy of list with the entries that it lacks. It sets incomplete if one does not fit.
+func addBounded[T comparable](list, entries []T, incomplete *bool) []T {
+	list = slices.Clone(list)
+	for _, entry := range entries {
+		switch {
+		case slices.Contains(list, entry):
+		case len(list) < meta.StayEntriesMax:
+			list = append(list, entry)
+		default:
+			*incomplete = true
+		}
+	}
+	return list
+}

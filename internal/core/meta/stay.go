@@ -1,0 +1,73 @@
+package meta
+
+import (
+	"slices"
+
+	"tidemark/internal/core/acl"
+	"tidemark/internal/core/types"
+)
+
+// StayEntriesMax bounds each list of a Stay, because every new entry rewrites the mirror's record.
+const StayEntriesMax = 2000
+
+// AllPartitions stands for every partition of a topic in a DeletedOffset.
+const AllPartitions = -1
+
+// Stay records what people have deleted here since a failover, and which ACLs and quotas they have changed.
+// A return deletes at Kafka only what is listed here and is still absent from this cluster.
+type Stay struct {
+	// StartID is the mirror generation that the failover ended.
+	StartID string          `json:"startId"`
+	Topics  []DeletedTopic  `json:"topics,omitempty"`
+	Offsets []DeletedOffset `json:"offsets,omitempty"`
+	ACLs    []acl.Binding   `json:"acls,omitempty"`
+	Quotas  []QuotaKey      `json:"quotas,omitempty"`
+	// Incomplete is set once a list has had no room for an entry.
+	Incomplete bool `json:"incomplete,omitempty"`
+}
+
+// DeletedTopic is a topic at Kafka whose copy has been deleted here.
+type DeletedTopic struct {
+	Name    string        `json:"name"`
+	KafkaID types.TopicID `json:"kafkaId"`
+	// Ends has the log end of each partition at Kafka. Only a plan has them.
+	Ends []types.Offset `json:"ends,omitempty"`
+}
+
+// DeletedOffset is a group's offset that has been deleted here. Without a topic, it stands for the group itself.
+type DeletedOffset struct {
+	Group     string `json:"group"`
+	Topic     string `json:"topic,omitempty"`
+	Partition int32  `json:"partition,omitempty"`
+}
+
+// Deletions are what a return deletes at Kafka once that is the primary, apart from records. All lists are sorted.
+type Deletions struct {
+	Topics []DeletedTopic `json:"topics,omitempty"`
+	// Offsets have the values that the plan saw. Groups are deleted if no other offsets are left.
+	Offsets []RestoredOffset `json:"offsets,omitempty"`
+	Groups  []string         `json:"groups,omitempty"`
+	ACLs    []acl.Binding    `json:"acls,omitempty"`
+}
+
+// IsEmpty reports whether nothing is to be deleted.
+func (d Deletions) IsEmpty() bool { return len(d.Topics)+len(d.Offsets)+len(d.Groups)+len(d.ACLs) == 0 }
+
+// HasTopic reports whether a topic is to be deleted.
+func (d Deletions) HasTopic(name string) bool {
+	return slices.ContainsFunc(d.Topics, func(t DeletedTopic) bool { return t.Name == name })
+}
+
+// CurrentStay returns the changes since the mirror's last failover. It is empty once the mirror has been started again.
+func (r *MirrorRecord) CurrentStay() Stay {
+	if r.Stay == nil || r.Stay.StartID != r.StartID {
+		return Stay{StartID: r.StartID}
+	}
+	return *r.Stay
+}
+
+// HasDeleted reports whether the copy of one of Kafka's topics has been deleted here. That still holds after
+// a return of other topics has started the mirror again.
+func (r *MirrorRecord) HasDeleted(kafkaID types.TopicID) bool {
+	return r.Stay != nil && slices.ContainsFunc(r.Stay.Topics, func(t DeletedTopic) bool { return t.KafkaID == kafkaID })
+}
