@@ -81,7 +81,7 @@ var mirrorLayers = [][]string{
 	{"planrecord", "localstate"},
 	{"kafkastate"},
 	{"tasks"},
-	{"pace"},
+	{"pace", "deletions"},
 	{"planning", "driving"},
 	{"failover", "failback", "switchover", "drill", "kafkareturn", "arrivals", "restore"},
 	{"mirror"},

@@ -23,7 +23,8 @@ type ReturnRequest struct {
 	Accept []string `json:"accept,omitempty"`
 	// To holds the bootstrap addresses of a Kafka cluster that replaces the mirror's source.
 	To []string `json:"to,omitempty"`
-	// Carry has "acls" to give Kafka this cluster's ACLs, and "quotas" for its client quotas.
+	// Carry has "acls" to give Kafka this cluster's ACLs, "quotas" for its client quotas, and "changes" for the
+	// deletions and the changes of ACLs and quotas since the failover.
 	Carry []string `json:"carry,omitempty"`
 	// AdminConfig holds client properties for writing. Empty: the mirror's.
 	AdminConfig map[string]string `json:"adminConfig,omitempty"`
@@ -78,7 +79,7 @@ type ReturnPlan struct {
 	Users []MissingUser `json:"users,omitempty"`
 	// Difference is what the return changes at Kafka. It is absent while a topic has no mode.
 	Difference *outcome.Difference `json:"difference,omitempty"`
-	// Recommendation is present if topics need a choice. It is the plan with the recommended modes.
+	// Recommendation is present if topics need a choice, or there are changes to carry. It is the recommended plan.
 	Recommendation *ReturnPlan `json:"recommendation,omitempty"`
 	// Findings rank what the messages say.
 	Findings []note.Note `json:"findings,omitempty"`

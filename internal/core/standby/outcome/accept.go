@@ -15,7 +15,7 @@ const (
 	OlderRecords Harm = "older-records"
 	// StandbyRecords are lost, because only the standby has them and its vault has no room.
 	StandbyRecords Harm = "standby-records"
-	// ErasedRecords come back, because this cluster has kept them longer than Kafka.
+	// ErasedRecords come back, because one cluster has kept them longer than the primary.
 	ErasedRecords Harm = "erased-records"
 	// UnreadRecords are deleted by retention before a group has read them.
 	UnreadRecords Harm = "unread-records"
@@ -29,12 +29,14 @@ const (
 	Lockout Harm = "lockout"
 	// Unrehearsed means that Kafka has rejected the rehearsal of a topic's replacement.
 	Unrehearsed Harm = "unrehearsed"
+	// UnrecordedChanges do not reach Kafka, because more was changed since the failover than is recorded.
+	UnrecordedChanges Harm = "unrecorded-changes"
 	// Mismatch means that Kafka differs from the plan at the end.
 	Mismatch Harm = "mismatch"
 )
 
 var harms = []Harm{OlderRecords, StandbyRecords, ErasedRecords, UnreadRecords, GroupPosition, SplitApplication,
-	NewReaders, Lockout, Unrehearsed, Mismatch}
+	NewReaders, Lockout, Unrehearsed, UnrecordedChanges, Mismatch}
 
 // On returns the name under which the harm is accepted for one topic.
 func (h Harm) On(topic string) string { return string(h) + ":" + topic }
@@ -51,7 +53,8 @@ func (a Accepted) Has(h Harm, topic string) bool {
 func (a Accepted) Validate() error {
 	for _, name := range a {
 		harm, topic, hasTopic := strings.Cut(name, ":")
-		if !slices.Contains(harms, Harm(harm)) || hasTopic && (topic == "" || Harm(harm) == Mismatch || Harm(harm) == Lockout) {
+		takesNoTopic := slices.Contains([]Harm{Mismatch, Lockout, UnrecordedChanges}, Harm(harm))
+		if !slices.Contains(harms, Harm(harm)) || hasTopic && (topic == "" || takesNoTopic) {
 			return fmt.Errorf("cannot accept %q: use a name that the preview prints, such as %s", name, OlderRecords.On("orders"))
 		}
 	}

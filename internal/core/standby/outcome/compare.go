@@ -45,7 +45,7 @@ func Compare(got State, plan *meta.Return, commits []meta.RestoredOffset) (misma
 		mismatches = append(mismatches, fmt.Sprintf("ACL %s is still there", b))
 	}
 	for _, q := range PlanQuotas(got.Quotas, want.Quotas) {
-		mismatches = append(mismatches, fmt.Sprintf("quota %s is %s instead of %s", q.QuotaKey, quotaText(q.Before), q.After))
+		mismatches = append(mismatches, fmt.Sprintf("quota %s is %s instead of %s", q.QuotaKey, quotaText(q.Before), quotaText(q.After)))
 	}
 	return mismatches
 }

@@ -13,18 +13,20 @@ import (
 
 // The kinds of change.
 const (
-	KindNewerLeave = "newer-records-leave"
-	KindOlderLeave = "older-records-leave"
-	KindErased     = "erased-records-return"
-	KindExpire     = "records-expire"
-	KindStandby    = "standby-records-leave"
-	KindPartitions = "partitions"
-	KindReplicas   = "replicas"
-	KindSetting    = "setting"
-	KindGroup      = "group"
-	KindACL        = "acl"
-	KindQuota      = "quota"
-	KindReaders    = "readers"
+	KindNewerLeave  = "newer-records-leave"
+	KindOlderLeave  = "older-records-leave"
+	KindErased      = "erased-records-return"
+	KindExpire      = "records-expire"
+	KindStandby     = "standby-records-leave"
+	KindPartitions  = "partitions"
+	KindReplicas    = "replicas"
+	KindSetting     = "setting"
+	KindGroup       = "group"
+	KindACL         = "acl"
+	KindQuota       = "quota"
+	KindReaders     = "readers"
+	KindDeletion    = "deletion"
+	KindDeletedStay = "deleted-records-stay"
 )
 
 // Change is one way in which Kafka is different afterwards.
@@ -61,6 +63,8 @@ type Facts struct {
 	MayAllowEveryone bool
 	// Splits are the effects on exactly-once applications.
 	Splits []Change
+	// Deletions are the changes that follow from deletions here, and that the states do not show.
+	Deletions []Change
 	// Ms and Endless become those of the Cost.
 	Ms      types.Millis
 	Endless bool
@@ -72,6 +76,8 @@ type Log struct {
 	Shared types.Offset
 	// Deleted is the offset below which the primary cluster had deleted the records.
 	Deleted types.Offset
+	// Obsolete is set if the records from Shared on precede a deletion at the primary.
+	Obsolete bool
 	// Expired is the offset below which the retention in force afterwards deletes the records.
 	Expired types.Offset
 	// Irreplaceable counts the offsets below Expired that only Kafka has, and that its present retention keeps.
@@ -87,6 +93,7 @@ type Log struct {
 // Diff computes the difference between two states.
 func Diff(before, after State, facts Facts) Difference {
 	d := Difference{Changes: append([]Change{}, facts.Splits...)}
+	d.Changes = append(d.Changes, facts.Deletions...)
 	for _, name := range sortedKeys(after.Topics) {
 		old, next := before.Topics[name], after.Topics[name]
 		changes := slices.Concat(recordChanges(name, old, next, facts), shapeChanges(old, next), settingChanges(old, next))
@@ -122,7 +129,11 @@ func recordChanges(name string, old, next Topic, facts Facts) (changes []Change)
 		shared := oldEnd
 		if next.ID.IsZero() { // it is created
 			shared = min(log.Shared, oldEnd)
-			newer += between(max(oldStart, shared), oldEnd)
+			if tail := between(max(oldStart, shared), oldEnd); log.Obsolete {
+				obsolete += tail
+			} else {
+				newer += tail
+			}
 			erased += between(start, min(log.Deleted, end))
 		}
 		older += between(max(oldStart, log.Deleted), min(start, shared))

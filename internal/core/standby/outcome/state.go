@@ -153,7 +153,7 @@ func topicAfter(old Topic, plan *meta.ReturnTopic, copied bool) Topic {
 		if copied && plan.Renumber {
 			p.Trim = 0
 		}
-		t.Starts[n], t.Ends[n] = max(t.Starts[n], p.Trim), p.Goal
+		t.Starts[n], t.Ends[n] = max(t.Starts[n], p.Trim, p.Start), p.Goal
 		if copied {
 			t.Ends[n] = plan.KafkaEnd(n)
 		}

@@ -48,6 +48,25 @@ type TopicFacts struct {
 	ExtraPartitions, LostTombstones bool
 	// CommittedHere is as in Survey.
 	CommittedHere bool
+	// NeedsRebuild is the reason, if there is one, why Kafka's topic cannot be continued or appended to correctly.
+	NeedsRebuild string
+	// SkipsCompactedTail is set if an append would move a group past a tail that cannot be delivered afterwards.
+	SkipsCompactedTail bool
+	// TailDeleted is set if records of the tail that no application writes again are not replayed.
+	TailDeleted bool
+}
+
+// rebuildReason says why only a rebuild gives the right records, or returns "".
+func (t TopicFacts) rebuildReason() string {
+	switch {
+	case t.NeedsRebuild != "":
+		return t.NeedsRebuild
+	case t.CommittedHere:
+		return "Kafka aborted records that are committed here"
+	case t.LostTombstones:
+		return "keys deleted here could survive at Kafka"
+	}
+	return ""
 }
 
 // OffsetCommit says that a producer has committed a group's offsets for a topic in a transaction at Kafka.
@@ -110,7 +129,7 @@ func Advise(topics []TopicFacts, commits Commits) map[string]Advice {
 		out[t.Name] = advice
 	}
 	for _, c := range commits.List {
-		if input := a.topics[c.Topic]; input == nil || out[c.Topic].Mode == meta.ModeAppend && input.Writers.Any() {
+		if input := a.topics[c.Topic]; input == nil || input.TailDeleted || out[c.Topic].Mode == meta.ModeAppend && input.Writers.Any() {
 			a.unrepeated[c.Producer] = true
 		}
 	}
@@ -171,7 +190,7 @@ func (a applications) groupsOf(t TopicFacts) []string {
 func (a applications) upstreamOfKeptOutput() map[string]bool {
 	var next []string
 	for _, t := range a.topics {
-		rebuilt := t.Mode == meta.ModeRebuild || t.Mode == "" && !t.ExtraPartitions
+		rebuilt := t.Mode == meta.ModeRebuild || t.Mode == "" && (!t.ExtraPartitions || t.rebuildReason() != "")
 		if !rebuilt {
 			next = append(next, a.inputsOf(*t)...)
 		}
@@ -189,12 +208,10 @@ func (a applications) upstreamOfKeptOutput() map[string]bool {
 
 func (a applications) recommend(t TopicFacts, spoiled, mayHideApplication bool) (mode, why string) {
 	switch {
+	case t.rebuildReason() != "":
+		return meta.ModeRebuild, t.rebuildReason()
 	case t.ExtraPartitions:
 		return meta.ModeAppend, "a rebuild would drop Kafka's extra partitions"
-	case t.CommittedHere:
-		return meta.ModeRebuild, "Kafka aborted records that are committed here"
-	case t.LostTombstones:
-		return meta.ModeRebuild, "keys deleted here could survive at Kafka"
 	case len(a.inputsOf(t)) > 0:
 		return meta.ModeRebuild, "transactions stay exactly-once"
 	case a.twoPhase:
@@ -205,6 +222,8 @@ func (a applications) recommend(t TopicFacts, spoiled, mayHideApplication bool) 
 		return meta.ModeRebuild, "an exactly-once application reads it"
 	case t.Transactional:
 		return meta.ModeRebuild, "transactions stay exactly-once"
+	case t.SkipsCompactedTail:
+		return meta.ModeRebuild, "groups would never read its compacted tail"
 	case mayHideApplication && t.Consumed:
 		return meta.ModeRebuild, "an exactly-once application may read it"
 	}

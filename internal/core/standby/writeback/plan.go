@@ -126,13 +126,22 @@ func PlanID(r *meta.Return) string {
 	if len(r.Carry) > 0 {
 		fmt.Fprintf(h, "%q %#v %#v\n", r.Carry, r.ACLs, r.Quotas)
 	}
+	if !r.Deletions.IsEmpty() {
+		fmt.Fprintf(h, "%#v\n", r.Deletions)
+	}
 	for _, t := range r.Topics {
 		fmt.Fprintf(h, "%q %s %s %q %d %#v\n", t.Name, t.ID, t.KafkaID, t.Mode, t.Replicas, t.Settings)
 		if t.Renumber {
 			fmt.Fprintln(h, "renumber")
 		}
+		if len(t.Dropped) > 0 {
+			fmt.Fprintln(h, t.Dropped)
+		}
 		for _, p := range t.Partitions {
 			fmt.Fprintln(h, p.Tail, p.End, p.Trim > p.Begin && p.Begin > 0)
+			if p.Start > 0 || !p.ObsoleteTail.IsZero() {
+				fmt.Fprintln(h, p.Start > 0, p.ObsoleteTail)
+			}
 		}
 	}
 	return hex.EncodeToString(h.Sum(nil)[:6])

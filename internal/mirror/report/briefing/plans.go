@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
@@ -23,7 +24,12 @@ const (
 	Denied = "denied"
 	// UseAdmin is the step that repeats a preview with other credentials.
 	UseAdmin = "use-admin"
+	// Deletes begins the codes of what a return deletes at Kafka because it was deleted here.
+	Deletes = "deletes-"
 )
+
+// IsDeletion reports whether a finding names something that a return deletes because it was deleted here.
+func IsDeletion(n note.Note) bool { return strings.HasPrefix(n.Code, Deletes) }
 
 var modeTexts = map[string]string{
 	meta.ModeRebuild: "It DELETES and rebuilds at Kafka",
@@ -144,6 +150,7 @@ func changes(d *outcome.Difference, known []note.Note, shown int) (notes []note.
 		case c.Harm != "" && c.Text == first[c.Harm] && note.Has(known, string(c.Harm)):
 		case c.Harm != "":
 			notes = append(notes, note.Loss.Of(string(c.Harm)).For(line...)...)
+		case c.Kind == outcome.KindDeletion: // the planner's findings name them
 		case c.Unread:
 			notes = append(notes,
 				note.Loss.Of("unread").Says("These groups have not read records that retention deletes").About(c.Group))

@@ -95,7 +95,11 @@ func (svc *Service) Start(ctx context.Context, name string, r status.ReturnReque
 
 // isFinished reports whether a request repeats a return that has completed.
 func (svc *Service) isFinished(rec *meta.MirrorRecord, r status.ReturnRequest) bool {
-	writable, partly, err := localstate.Returnable(svc.env.Node.Image(), rec)
+	image := svc.env.Node.Image()
+	writable, partly, err := localstate.Returnable(image, rec)
+	writable = slices.DeleteFunc(writable, func(t string) bool { // the return has left these out
+		return localstate.WasKept(image, rec, t) && !planning.Names(r, t)
+	})
 	return err == nil && rec.Return != nil && rec.Return.Phase == meta.ReturnDone && rec.Want == meta.WantRunning &&
 		planning.CheckResume(rec, r) == nil &&
 		!slices.ContainsFunc(writable, func(t string) bool { return host.Selects(r.Topics, t) }) &&

@@ -48,6 +48,9 @@ func (svc *Service) serveTails(_ context.Context, r peer.Header, _ peer.None) ([
 			continue
 		}
 		p := t.Partitions[e.Partition]
+		if !p.ObsoleteTail.IsZero() && (e.AtKafka == nil || e.AtKafka.TopicID == p.ObsoleteTail) {
+			continue
+		}
 		rebuiltEarlier := t.Recopy && (e.Cause == vault.CauseSourceOnly || e.AtKafka != nil && e.AtKafka.TopicID != t.KafkaID)
 		if (planrecord.Deletes(t.Mode, p) && e.To <= p.End || rebuiltEarlier) && e.Records > 0 {
 			tails = append(tails, describeTail(t, e))

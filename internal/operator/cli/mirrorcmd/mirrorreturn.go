@@ -13,6 +13,7 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/report/briefing"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/operator/cli/cmdenv"
 	"tidemark/internal/operator/console"
@@ -52,7 +53,7 @@ type mirrorReturnCmd struct {
 	Renumber           []string       `help:"Write only the committed records of this topic, at new offsets, and translate its groups; repeatable, or '*'." placeholder:"TOPIC"`
 	AllowExpiry        []string       `help:"Proceed although Kafka would delete records of this topic that this cluster keeps; repeatable, or '*'." placeholder:"TOPIC"`
 	To                 []string       `help:"Return to this new Kafka cluster, which becomes the mirror's source." placeholder:"HOST:PORT"`
-	Carry              []string       `help:"Also give Kafka this cluster's ACLs, client quotas, or both: acls,quotas. Nothing is removed there." enum:"acls,quotas" placeholder:"WHAT"`
+	Carry              []string       `help:"Also give Kafka all of this cluster's ACLs (acls), all client quotas (quotas), or the deletions and the changes of ACLs and quotas since the failover (changes)." enum:"acls,quotas,changes" placeholder:"WHAT"`
 	SourceConfig       string         `help:"Client properties for mirroring afterwards. Default: unchanged." type:"existingfile" placeholder:"FILE"`
 	ReplicationFactor  int16          `help:"Replicas of topics that are new to Kafka." placeholder:"N"`
 	KeepBrokerSettings bool           `help:"Change no broker setting. Transactions are then slower, and a Kafka election can halt them."`
@@ -185,6 +186,9 @@ func (c *mirrorReturnCmd) confirmPlan(ctx context.Context, s cmdenv.Streams, cl 
 	}
 	if len(rebuilt) > 0 {
 		warning += " It deletes and recreates " + phrase.Names(rebuilt) + " there."
+	}
+	if slices.ContainsFunc(p.Findings, briefing.IsDeletion) {
+		warning += " It deletes there what was deleted here, as listed above."
 	}
 	warning += renumberWarning(p.Topics, func(t status.ReturnTopicPlan) (string, bool) { return t.Topic, t.Renumber })
 	if slices.ContainsFunc(p.Hanging, func(t status.HangingTransaction) bool { return t.Action == status.HangingAborted }) {

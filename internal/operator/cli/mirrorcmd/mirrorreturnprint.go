@@ -36,7 +36,11 @@ func (c *mirrorReturnCmd) printPlan(s cmdenv.Streams, whole status.ReturnPlan) e
 		return c.unremembered(commandLine("mirror", "return", c.Name, "--plan", plan).flag("--admin-config", c.AdminConfig))
 	}
 	if r := whole.Recommendation; r != nil && r.Plan != "" && isResult {
-		notes = append(notes, startStep("Accept these recommended modes, and start the return.", start(r.Plan)))
+		action := "Accept these recommended modes, and start the return."
+		if len(whole.Blockers) == 0 && whole.Plan != "" && !slices.ContainsFunc(r.Topics, isRenumbered) {
+			action = "Accept this recommended plan, and start the return. --yes alone would leave part of it out."
+		}
+		notes = append(notes, startStep(action, start(r.Plan)))
 	} else if c.DryRun && p.Plan != "" {
 		notes = append(notes, startStep("Start the return.", start(p.Plan)))
 	}
@@ -51,6 +55,8 @@ func (c *mirrorReturnCmd) printPlan(s cmdenv.Streams, whole status.ReturnPlan) e
 	}
 	return err
 }
+
+func isRenumbered(t status.ReturnTopicPlan) bool { return t.Renumber }
 
 // options returns this command without its action and its --admin-config.
 func (c *mirrorReturnCmd) options() command {

@@ -17,6 +17,7 @@ import (
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/peer"
 	"tidemark/internal/mirror/tokafka/kafkaaccess"
+	"tidemark/internal/mirror/tokafka/kafkareturn/deletions"
 	"tidemark/internal/mirror/tokafka/kafkareturn/findings"
 	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
@@ -71,6 +72,7 @@ func (d *driver) cutOver(ctx context.Context) error {
 		for name, replay := range replays {
 			r.Topic(name).Replay = replay
 		}
+		r.Deletions = deletions.StillDeleted(r.Deletions, d.env.Node.Image(), offsets)
 		r.Notes = append(r.Notes, d.revokedACLs()...)
 		if r.HandoverAt == 0 {
 			findings.Record(r, findings.MoveClients.About(groups.Names...))

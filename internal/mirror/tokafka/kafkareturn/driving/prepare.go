@@ -101,7 +101,7 @@ func (d *driver) prepareTopic(ctx context.Context, view kafkastate.View, t meta.
 		return d.createTopic(ctx, view, t, writeback.During)
 	case isImpostor(t, at):
 		return d.replaceImpostor(ctx, view, t)
-	case planrecord.Recreates(t.Mode) && len(at.Partitions) > len(t.Partitions):
+	case planrecord.Recreates(t.Mode) && len(at.Partitions) > len(t.Partitions)+len(t.Dropped):
 		return halts.Outdatedf("somebody else has given topic %s %d partitions at Kafka", t.Name, len(at.Partitions))
 	case t.Mode == meta.ModeRebuild && at.ID == t.KafkaID:
 		if err := d.deleteSaved(ctx, view, t); err != nil {
@@ -116,6 +116,10 @@ func (d *driver) prepareTopic(ctx context.Context, view kafkastate.View, t meta.
 
 // deleteSaved deletes a Kafka topic if it still ends where it did when it was compared and saved.
 func (d *driver) deleteSaved(ctx context.Context, view kafkastate.View, t meta.ReturnTopic) error {
+	t.Partitions = slices.Clone(t.Partitions)
+	for _, end := range t.Dropped {
+		t.Partitions = append(t.Partitions, meta.ReturnPartition{End: end})
+	}
 	for tp, b := range view.Bounds(ctx, d.kafka, tasks.PartitionsIn(tasks.PartsOf(t))) {
 		if planned := t.Partitions[tp.Partition].End; b.Err != nil || b.End != planned {
 			return fmt.Errorf("%s: %w", tp, cmp.Or(b.Err, halts.MovedSincePlan(planned, b.End)))
@@ -224,5 +228,9 @@ func (d *driver) sourceFence() *meta.SourceFence {
 	if d.rec.SourceClusterID != d.ret.ClusterID {
 		return nil
 	}
-	return aclfence.Select(d.rec.SourceFence, func(topic string) bool { return d.ret.Topic(topic) != nil })
+	return aclfence.Select(d.rec.SourceFence, d.unfences)
+}
+
+func (d *driver) unfences(topic string) bool {
+	return d.ret.Topic(topic) != nil || d.ret.Deletions.HasTopic(topic)
 }

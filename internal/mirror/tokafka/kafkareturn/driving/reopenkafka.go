@@ -12,9 +12,12 @@ import (
 	"tidemark/internal/protocol/source"
 )
 
-// reopenKafka gives Kafka its final settings, lifts its fence and moves the clients there.
+// reopenKafka gives Kafka its final settings, deletes what was deleted here, lifts its fence and moves the clients there.
 func (d *driver) reopenKafka(ctx context.Context) error {
 	if err := d.restoreSettings(ctx); err != nil {
+		return err
+	}
+	if err := d.applyDeletions(ctx); err != nil {
 		return err
 	}
 	if err := aclfence.Remove(ctx, d.kafka, d.sourceFence()); err != nil {
@@ -25,7 +28,7 @@ func (d *driver) reopenKafka(ctx context.Context) error {
 		writeback.Advance(rec.Return, writeback.PhaseDone)
 		rec.Return.OpenedAt = d.env.Node.Now()
 		noteMove(rec.Return, moved)
-		rec.SourceFence = aclfence.Select(rec.SourceFence, func(topic string) bool { return rec.SourceClusterID == d.ret.ClusterID && d.ret.Topic(topic) == nil })
+		rec.SourceFence = aclfence.Select(rec.SourceFence, func(topic string) bool { return rec.SourceClusterID == d.ret.ClusterID && !d.unfences(topic) })
 		old := *rec
 		rec.SourceClusterID, rec.Bootstrap = d.ret.ClusterID, d.ret.Bootstrap
 		if len(d.ret.MirrorConfig) > 0 {

@@ -9,6 +9,7 @@ import (
 	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/mirror/tokafka/hanging"
+	"tidemark/internal/mirror/tokafka/kafkareturn/deletions"
 	"tidemark/internal/mirror/tokafka/kafkareturn/findings"
 	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
 	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
@@ -22,6 +23,9 @@ func (d *driver) save(ctx context.Context) error {
 		return err
 	}
 	image := d.env.Node.Image()
+	if err := deletions.Save(ctx, d.leaders, image, d.rec.Name, d.ret); err != nil {
+		return err
+	}
 	saved, err := d.run(ctx, tasks.Save, d.parts)
 	if err != nil {
 		return err

@@ -3,6 +3,7 @@ package planning
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -11,6 +12,7 @@ import (
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/note"
+	"tidemark/internal/core/standby/outcome"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
@@ -194,8 +196,12 @@ func (p *planner) checkMirror(ctx context.Context) error {
 			"The mirror's own user cannot connect to Kafka (see --source-config): %v", err))
 	}
 	var missing grants
+	carried := outcome.Grants(slices.AppendSeq(slices.Clone(p.ret.ACLs), maps.Keys(p.carried.acls)), reader.Config().Principal())
 	for name, a := range access {
-		if !a.Allows(int8(acl.Read)) || !a.Allows(int8(acl.DescribeConfigs)) {
+		may := func(operation acl.Operation) bool {
+			return a.Allows(int8(operation)) || len(p.ret.ACLs) > 0 && carried(name, operation)
+		}
+		if !may(acl.Read) || !may(acl.DescribeConfigs) {
 			p.notes.AddFor(blocker("mirror-denied",
 				"The mirror's own user needs Read and DescribeConfigs to mirror"), name)
 			missing.add(onTopic(name), acl.Read, acl.DescribeConfigs)

@@ -3,6 +3,7 @@ package planning
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 
 	"tidemark/internal/core/acl"
@@ -14,13 +15,15 @@ import (
 	"tidemark/internal/mirror/role/aclfence"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/mirror/tokafka/kafkaaccess"
+	"tidemark/internal/mirror/tokafka/kafkareturn/deletions"
 	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
 	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
 	"tidemark/internal/protocol/source"
 )
 
-// A return can give Kafka the ACLs and quotas that apply here. It removes none.
+// A return can give Kafka all ACLs and quotas that apply here, or those that were changed since the failover.
+// It removes only those that were removed here.
 
 const allowEveryone = "allow.everyone.if.no.acl.found"
 
@@ -34,8 +37,13 @@ type carried struct {
 
 func (svc *Service) checkCarry(kinds []string) error {
 	for _, kind := range kinds {
-		if kind != meta.CarryACLs && kind != meta.CarryQuotas {
-			return fmt.Errorf("%w: cannot carry %q: use %s or %s", mirrorconfig.ErrSpec, kind, meta.CarryACLs, meta.CarryQuotas)
+		if !slices.Contains([]string{meta.CarryACLs, meta.CarryQuotas, meta.CarryChanges}, kind) {
+			return fmt.Errorf("%w: cannot carry %q: use %s, %s or %s", mirrorconfig.ErrSpec, kind,
+				meta.CarryACLs, meta.CarryQuotas, meta.CarryChanges)
+		}
+		if kind == meta.CarryChanges && localstate.FeatureLevel(svc.env) < meta.LevelFaithful {
+			return fmt.Errorf("--carry %s needs feature level %d: %w; run `tidemark cluster upgrade`",
+				kind, meta.LevelFaithful, status.ErrState)
 		}
 	}
 	if len(kinds) > 0 && localstate.FeatureLevel(svc.env) < meta.LevelCheckedPlans {
@@ -54,18 +62,35 @@ func (p *planner) aclFilter() (mirrorconfig.ACLFilter, error) {
 	return mirrorconfig.NewACLFilter(settings.ACLInclude, settings.ACLExclude)
 }
 
+// sourceFence returns the switchover's fence at Kafka, or nil. The return removes it, so its grants protect nobody.
+func (p *planner) sourceFence() *meta.SourceFence {
+	if p.rec.SourceClusterID != p.ret.ClusterID {
+		return nil
+	}
+	return p.rec.SourceFence
+}
+
+// recommendForNewCluster recommends carrying all ACLs or quotas to a cluster that replaces the source.
+func (p *planner) recommendForNewCluster(kind string) {
+	if p.rec.SourceClusterID != p.ret.ClusterID && !p.early && localstate.StoresAdvice(p.image) {
+		p.changes.recommend(kind)
+	}
+}
+
 func (p *planner) planCarriedACLs(ctx context.Context) error {
-	if !p.carries(meta.CarryACLs) {
+	all := p.carries(meta.CarryACLs)
+	if some := p.carries(meta.CarryChanges) && p.changes.acls; !all && !some {
 		return nil
 	}
 	filter, err := p.aclFilter()
 	if err != nil {
 		return err
 	}
-	var fence *meta.SourceFence // the return removes it, so its grants protect nobody
-	if p.rec.SourceClusterID == p.ret.ClusterID {
-		fence = p.rec.SourceFence
+	changed, err := p.changedACLs()
+	if err != nil {
+		return err
 	}
+	fence := p.sourceFence()
 	present, err := kafkaaccess.ACLs(ctx, p.kafka, fence)
 	switch code := source.CodeOf(err); {
 	case code == errcode.SecurityDisabled:
@@ -82,7 +107,7 @@ func (p *planner) planCarriedACLs(ctx context.Context) error {
 	left := 0
 	for e := range p.image.ACLs().All() {
 		switch b := e.Record.Binding(); {
-		case present[b]:
+		case present[b], !all && !changed[b]:
 		case len(aclfence.Without([]source.ACL{aclfence.SourceACL(b)}, fence)) == 0:
 			p.notes.AddFor(note.After.Of("fence-acls").Asks("These ACLs are not carried, "+
 				"because they are removed with the switchover's fence. Add them at Kafka afterwards"), b.String())
@@ -105,6 +130,10 @@ func (p *planner) planCarriedACLs(ctx context.Context) error {
 		p.notes.Add(blocker("broker-lockout", "The ACLs on the cluster could lock out Kafka's own brokers, "+
 			"which no abort can undo: one denies everyone, or they are its first and %s may be true. Create them at "+
 			"Kafka yourself, together with the brokers' grants, or add CLUSTER to mirror.acl.exclude.", allowEveryone))
+	}
+	if outcome.RemovesBrokerGrant(p.ret.Deletions.ACLs) {
+		p.notes.Add(blocker("broker-lockout", "Removing an ACL that allows ClusterAction could lock out Kafka's own "+
+			"brokers. Remove it at Kafka yourself, or add CLUSTER to mirror.acl.exclude."))
 	}
 	return p.findNeeds()
 }
@@ -129,6 +158,8 @@ func (p *planner) findNeeds() error {
 	need(writer, acl.Group, p.moving.Shares, acl.AlterConfigs, acl.DescribeConfigs)
 	need(reader, acl.Group, p.moving.Shares, acl.DescribeConfigs)
 	need(writer, acl.TransactionalID, []string{tasks.TransactionalPrefix}, acl.Write)
+	need(writer, acl.Topic, deletions.Names(p.ret.Deletions.Topics), acl.Describe, acl.Delete)
+	need(writer, acl.Group, deletions.GroupsOf(p.ret.Deletions), acl.Describe, acl.Delete)
 	need(reader, acl.Topic, p.topics, acl.Describe, acl.Read, acl.DescribeConfigs)
 	need(reader, acl.Group, p.moving.Names, acl.Describe)
 	need(reader, acl.Cluster, []string{acl.ClusterName}, acl.Describe, acl.DescribeConfigs)
@@ -162,12 +193,20 @@ func (p *planner) quotasHere() map[meta.QuotaKey]string {
 }
 
 func (p *planner) planCarriedQuotas(ctx context.Context) error {
-	if !p.carries(meta.CarryQuotas) {
+	some := p.carries(meta.CarryChanges) && p.changes.quotas
+	if !some && !p.carries(meta.CarryQuotas) {
 		return nil
+	}
+	wanted := map[meta.QuotaKey]string{}
+	if some {
+		wanted = p.changedQuotas()
+	}
+	if p.carries(meta.CarryQuotas) {
+		maps.Copy(wanted, p.quotasHere())
 	}
 	present, err := kafkaaccess.Quotas(ctx, p.kafka)
 	if err == nil {
-		p.ret.Quotas, p.carried.quotas = outcome.PlanQuotas(present, p.quotasHere()), present
+		p.ret.Quotas, p.carried.quotas = outcome.PlanQuotas(present, wanted), present
 		err = kafkaaccess.CheckQuotas(ctx, p.kafka, p.ret.Quotas)
 	}
 	switch source.CodeOf(err) {

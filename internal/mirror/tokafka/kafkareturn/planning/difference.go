@@ -21,6 +21,7 @@ func (p *planner) difference(before kafkastate.Snapshot, commits []meta.Restored
 		before.GroupSettings[s.GroupKey] = s.Before
 	}
 	after := outcome.Finished(outcome.After(before.State, p.ret, commits), p.ret)
+	after = outcome.WithoutRemovedACLs(after, p.ret)
 	facts.Ms, facts.Endless = p.duration.ms, p.duration.endless
 	d := outcome.Diff(before.State, after, facts)
 	blocking := map[outcome.Harm][]outcome.Change{}
@@ -51,7 +52,8 @@ var harmRemedies = map[outcome.Harm]string{
 	outcome.NewReaders:     "Deny them the new name first",
 	outcome.Lockout:        "Grant those permissions at Kafka first, or leave the ACLs out with mirror.acl.exclude",
 
-	outcome.SplitApplication: "Replace all of the application's topics in one restore",
+	outcome.UnrecordedChanges: "Make the other changes at Kafka afterwards",
+	outcome.SplitApplication:  "Replace all of the application's topics in one restore",
 }
 
 // describeHarm states the changes of one kind of harm, and the option that accepts them.
@@ -70,8 +72,11 @@ func describeHarm(harm outcome.Harm, changes []outcome.Change) string {
 		name = string(harm)
 	}
 	remedy := harmRemedies[harm]
-	if changes[0].Kind == outcome.KindExpire {
+	switch changes[0].Kind {
+	case outcome.KindExpire:
 		remedy = "Give the topic here the values that it has at Kafka"
+	case outcome.KindDeletedStay:
+		remedy = "Choose --rebuild"
 	}
 	return fmt.Sprintf("%s. %s. To proceed anyway, add --accept %s", text, remedy, name)
 }

@@ -16,6 +16,7 @@ import (
 	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
 	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
+	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
 	"tidemark/internal/protocol/source"
 )
@@ -130,7 +131,7 @@ func (p *planner) planGroupEffects(ctx context.Context, groups tasks.GroupSet) e
 	tails := map[types.TopicPartition]writeback.Range{}
 	for _, topic := range p.ret.Topics {
 		for n, s := range p.surveys[topic.Name] {
-			if tp := (types.TopicPartition{Topic: topic.Name, Partition: int32(n)}); s.TailRecords > 0 && topic.Mode != meta.ModeRebuild {
+			if tp := (types.TopicPartition{Topic: topic.Name, Partition: int32(n)}); s.TailRecords > 0 && topic.Mode != meta.ModeRebuild && !topic.DropsTail(n) {
 				tails[tp] = writeback.Range{From: s.Tail, To: s.KafkaEnd}
 				t.add(tp, tails[tp])
 			}
@@ -204,6 +205,11 @@ func (p *planner) findMoves(ctx context.Context, groups tasks.GroupSet) (moves [
 				o.Offset = max(o.Offset, s.End)
 			}
 			m.skipped, m.repeated = writeback.GroupRanges(t.Mode, s, t.Partitions[o.Partition], o.Offset, m.old)
+			m.skipped = withoutDeleted(m.skipped, t, int(o.Partition))
+			m.repeated = withoutDeleted(m.repeated, t, int(o.Partition))
+			if planrecord.Has(p.changes.recreated, o.Topic) { // the old topic's records are not for this group to read
+				continue
+			}
 			if len(m.skipped)+len(m.repeated) > 0 || m.old >= 0 && s.TailRecords > 0 {
 				moves = append(moves, m)
 			}
@@ -211,7 +217,7 @@ func (p *planner) findMoves(ctx context.Context, groups tasks.GroupSet) (moves [
 	}
 	for _, name := range asked {
 		for tp, at := range old[name].Offsets {
-			if t := p.ret.Topic(tp.Topic); t != nil && t.Mode == meta.ModeRebuild {
+			if t := p.ret.Topic(tp.Topic); t != nil && t.Mode == meta.ModeRebuild && !planrecord.Has(p.changes.recreated, t.Name) {
 				moves = append(moves, move{TopicPartition: tp, group: name, old: at.Offset})
 			}
 		}

@@ -19,7 +19,8 @@ func (p *planner) addOlderAtKafka(ctx context.Context, facts outcome.Facts) erro
 	for _, t := range p.ret.Topics {
 		ends := map[types.TopicPartition]types.Offset{} // of those records
 		for n, s := range p.surveys[t.Name] {
-			if end := min(s.Map.Position(s.Start), s.Tail); s.KafkaStart < end && !planrecord.Deletes(t.Mode, t.Partitions[n]) {
+			deletes := planrecord.Deletes(t.Mode, t.Partitions[n]) || t.Partitions[n].Start > 0
+			if end := min(s.Map.Position(s.Start), s.Tail); s.KafkaStart < end && !deletes {
 				ends[types.TopicPartition{Topic: t.Name, Partition: int32(n)}] = end
 			}
 		}

@@ -59,7 +59,8 @@ func (p *planner) differ(kind string, here, atKafka map[string]bool, onlyHere, o
 // compareACLs leaves out those of the return's own user and of a fence, and those that the mirror does not copy.
 func (p *planner) compareACLs(ctx context.Context, kafka source.Writer) error {
 	listed, err := kafka.ACLs(ctx)
-	if source.CodeOf(err) == errcode.SecurityDisabled {
+	hasAuthorizer := source.CodeOf(err) != errcode.SecurityDisabled
+	if !hasAuthorizer {
 		err = nil
 	}
 	filter, invalid := p.aclFilter()
@@ -82,9 +83,15 @@ func (p *planner) compareACLs(ctx context.Context, kafka source.Writer) error {
 	for _, b := range p.ret.ACLs { // the plan's difference shows them
 		add(atKafka, b)
 	}
+	for _, b := range p.ret.Deletions.ACLs {
+		delete(atKafka, b.String())
+	}
 	p.differ("acl", here, atKafka, "will not apply at Kafka", "will apply on both clusters")
 	if !p.carries(meta.CarryACLs) && slices.ContainsFunc(p.shown.Differences, func(d status.Difference) bool { return d.Kind == "acl" && d.OnlyAt == "here" }) {
 		p.notes.Add(detail("carry", "--carry acls gives Kafka the ACLs that only this cluster has."))
+		if hasAuthorizer {
+			p.recommendForNewCluster(meta.CarryACLs)
+		}
 	}
 	return nil
 }
@@ -99,7 +106,11 @@ func (p *planner) compareQuotas(ctx context.Context, kafka source.Writer) error 
 	if err != nil {
 		return err
 	}
+	for _, q := range p.ret.Quotas { // the plan's difference shows them
+		atKafka[q.QuotaKey] = q.After
+	}
 	for _, q := range outcome.PlanQuotas(atKafka, here) {
+		p.recommendForNewCluster(meta.CarryQuotas)
 		p.shown.Differences = append(p.shown.Differences, status.Difference{Kind: "quota", Name: fmt.Sprintf("%s: %s", q.QuotaKey, q.After), OnlyAt: "here", Effect: "will not apply at Kafka"})
 		p.notes.Add(detail("carry", "--carry quotas gives Kafka the quotas that only this cluster has."))
 	}
@@ -121,6 +132,9 @@ func (p *planner) compareTopics(ctx context.Context, kafka source.Writer) error 
 		if _, exists := p.image.TopicByName(t.Name); !exists && !t.Internal && filter.Topic(t.Name) {
 			atKafka[t.Name] = true
 		}
+	}
+	for _, t := range p.ret.Deletions.Topics {
+		delete(atKafka, t.Name)
 	}
 	for _, t := range p.ret.Topics {
 		if t.Mode == meta.ModeCreate {

@@ -48,7 +48,12 @@ func (p *planner) planOutcome(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	maps.DeleteFunc(before.Offsets, func(at outcome.Position, _ types.Offset) bool {
+		o := meta.RestoredOffset{Group: at.Group, Topic: at.Topic, Partition: at.Partition}
+		return p.changes.drops(o, p.ret.Topic(at.Topic))
+	})
 	facts := p.relateSurveys()
+	facts.Deletions = p.deletionChanges()
 	if err := p.addOlderAtKafka(ctx, facts); err != nil {
 		return err
 	}
@@ -74,7 +79,7 @@ func (p *planner) planOldOffsets(
 	var active []string
 	for _, o := range groups.On(rebuilt) {
 		surveys := p.surveys[o.Topic]
-		if int(o.Partition) >= len(surveys) {
+		if int(o.Partition) >= len(surveys) || p.changes.drops(o, p.ret.Topic(o.Topic)) {
 			continue
 		}
 		s, atKafka := surveys[o.Partition], o
@@ -98,7 +103,9 @@ func (p *planner) planOldOffsets(
 	overwritten := slices.DeleteFunc(groups.On(p.topics), func(o meta.RestoredOffset) bool {
 		return planrecord.Has(rebuilt, o.Topic)
 	})
-	corrected := p.keepPlacements(overwritten, placed)
+	corrected := p.keepPlacements(slices.DeleteFunc(slices.Clone(overwritten), func(o meta.RestoredOffset) bool {
+		return p.changes.drops(o, p.ret.Topic(o.Topic))
+	}), placed)
 	p.waitForMembers(slices.Compact(planrecord.Sorted(append(active, groups.Running(corrected)...))))
 	p.ret.OldOffsets = slices.SortedFunc(slices.Values(slices.Concat(kept, overwritten)), planrecord.CompareOffsets)
 	if len(corrected) == 0 {
@@ -126,6 +133,8 @@ func (p *planner) relateSurveys() outcome.Facts {
 			log := outcome.Log{
 				Shared: s.Tail, Deleted: p.deletedBelow(t, int32(n), s), Bytes: s.Backlog.Bytes, Fillers: s.Backlog.Gaps,
 			}
+			log.Deleted = max(log.Deleted, t.Partitions[n].Start)
+			log.Obsolete = t.DropsTail(n)
 			if t.Partitions[n].Sparse > 0 { // a filler record takes about a byte
 				log.Bytes, log.Fillers = log.Bytes+log.Fillers, 0
 			}
@@ -136,6 +145,9 @@ func (p *planner) relateSurveys() outcome.Facts {
 				log.Expired = t.Partitions[n].Map.Position(f.Kept)
 			}
 			facts.Logs[types.TopicPartition{Topic: t.Name, Partition: int32(n)}] = log
+		}
+		for n := range t.Dropped {
+			facts.Logs[types.TopicPartition{Topic: t.Name, Partition: int32(len(t.Partitions) + n)}] = outcome.Log{Obsolete: true}
 		}
 	}
 	return facts
@@ -150,13 +162,17 @@ func (p *planner) deletedBelow(t meta.ReturnTopic, partition int32, s writeback.
 		return s.Start
 	}
 	promotion := rec.Promotions[len(rec.Promotions)-1]
-	settings, _ := mirrorconfig.SettingsOf(p.env.Config.Mirror, p.rec.Settings) // falls back to the node's
-	policy := topicconfig.Policy{Node: p.env.Config, Mirror: settings}
-	ownRetention := len(local.Record.SourceRetention) > 0 || // even if it has been changed since the failover
-		policy.IsStandbyLimit(writeback.RetentionMs, local.Record) || policy.IsStandbyLimit(writeback.RetentionBytes,
-		local.Record)
-	if !ownRetention && promotion.Coverage.Omitted+promotion.Coverage.BelowStart == 0 {
+	leftOut := promotion.Coverage.Omitted+promotion.Coverage.BelowStart > 0
+	if !leftOut && !p.hasOwnRetention(local) || p.startHasMoved(local, partition, s) {
 		return s.Start
 	}
 	return promotion.SourceStart
+}
+
+// hasOwnRetention reports whether the standby had its own limits for a topic, even if they have been changed since.
+func (p *planner) hasOwnRetention(local *meta.Topic) bool {
+	settings, _ := mirrorconfig.SettingsOf(p.env.Config.Mirror, p.rec.Settings) // falls back to the node's
+	policy := topicconfig.Policy{Node: p.env.Config, Mirror: settings}
+	return len(local.Record.SourceRetention) > 0 || policy.IsStandbyLimit(writeback.RetentionMs, local.Record) ||
+		policy.IsStandbyLimit(writeback.RetentionBytes, local.Record)
 }

@@ -51,6 +51,7 @@ type planner struct {
 	backlog   writeback.Backlog
 	moving    tasks.GroupSet
 	carried   carried
+	changes   changes
 	duration  duration
 	// began is when the planning began, and took how long it had taken before the measurements.
 	began, took types.Millis
@@ -220,13 +221,17 @@ func (svc *Service) plan(ctx context.Context, rec *meta.MirrorRecord, r status.R
 	}
 	defer p.kafka.Close()
 	p.shown = status.ReturnPlan{Mirror: rec.Name, ClusterID: p.ret.ClusterID, Topics: []status.ReturnTopicPlan{}}
-	readable, err := p.checkAccess(ctx)
+	var readable bool
+	err = p.leaveOutKept(ctx)
+	if err == nil {
+		readable, err = p.checkAccess(ctx)
+	}
 	if err == nil && !readable {
 		err = p.anticipateGrants(ctx)
 	}
-	for _, step := range []func(context.Context) error{p.planTopics, p.planOpenTransactions, p.planTransactions, p.planGroups, p.planClients, p.checkMirror,
-		p.planRenumberedClients, p.planCarriedACLs, p.planCarriedQuotas, p.planOneSided, p.planDuration, p.planOutcome,
-		p.checkVersions} {
+	for _, step := range []func(context.Context) error{p.planTopics, p.planOpenTransactions, p.planTransactions, p.planGroups, p.planClients,
+		p.planChanges, p.planCarriedACLs, p.planCarriedQuotas, p.checkMirror, p.planRenumberedClients, p.planOneSided,
+		p.planDuration, p.planOutcome, p.checkVersions} {
 		if err == nil && readable {
 			err = step(ctx)
 		}

@@ -88,7 +88,7 @@ func withOptions(r, earlier status.ReturnRequest) status.ReturnRequest {
 		r.Append, r.Rebuild = slices.Concat(r.Append, unnamed(earlier.Append)), slices.Concat(r.Rebuild, unnamed(earlier.Rebuild))
 	}
 	r.Topics, r.AllowExpiry, r.To = or(r.Topics, earlier.Topics), or(r.AllowExpiry, earlier.AllowExpiry), or(r.To, earlier.To)
-	r.Accept, r.Carry = slices.Concat(r.Accept, earlier.Accept), or(r.Carry, earlier.Carry)
+	r.Accept, r.Carry = slices.Concat(r.Accept, earlier.Accept), slices.Concat(r.Carry, earlier.Carry)
 	r.Renumber = slices.Concat(r.Renumber, earlier.Renumber)
 	r.ReplicationFactor = cmp.Or(r.ReplicationFactor, earlier.ReplicationFactor)
 	r.KeepBrokerSettings, r.MoveClients = r.KeepBrokerSettings || earlier.KeepBrokerSettings, r.MoveClients || earlier.MoveClients

@@ -10,9 +10,11 @@ import (
 	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/note"
 	"tidemark/internal/mirror/status"
+	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
 )
 
-// Preview plans a return. If topics need a choice, or are too slow with equal offsets, it also plans the recommended one.
+// Preview plans a return. It also plans the recommended one if topics need a choice or are too slow with equal
+// offsets, or if there are changes to carry.
 func (svc *Service) Preview(ctx context.Context, rec *meta.MirrorRecord, r status.ReturnRequest) (status.ReturnPlan, error) {
 	r, err := svc.recall(ctx, rec.Name, r)
 	if err != nil {
@@ -24,12 +26,15 @@ func (svc *Service) Preview(ctx context.Context, rec *meta.MirrorRecord, r statu
 	}
 	svc.previews.remember(rec.Name, p.shown.Plan, r)
 	open := undecided(p.shown)
-	if len(open) == 0 && len(p.duration.renumber) == 0 {
+	improves := len(open)+len(p.changes.recommended) > 0
+	isChosen := r.Plan != "" && r.Plan == p.shown.Plan
+	if isChosen || !improves && len(p.duration.renumber) == 0 {
 		return p.shown, nil
 	}
 	r = withRecommended(r, open)
+	r.Carry = slices.Concat(r.Carry, p.changes.recommended)
 	chosen := p
-	if len(open) > 0 {
+	if improves {
 		chosen, err = svc.plan(ctx, rec, r)
 	}
 	if err == nil && len(chosen.duration.renumber) > 0 {
@@ -88,4 +93,14 @@ func (svc *Service) planRenumbered(
 	p.shown.Message = slices.Insert(p.shown.Message, 0, why)
 	p.shown.Findings = append(p.shown.Findings, note.Warning.Of("too-slow").For(why)...)
 	return p, nil
+}
+
+// isModeOpen reports whether a topic stays at Kafka although the operator has not asked for that.
+func (p *planner) isModeOpen(t meta.ReturnTopic) bool {
+	return !t.Recreates() && !planrecord.Covers(p.request.Append, t.Name)
+}
+
+// keepsRecords reports whether some of a topic's present records stay at Kafka.
+func keepsRecords(t meta.ReturnTopic) bool {
+	return slices.ContainsFunc(t.Partitions, func(p meta.ReturnPartition) bool { return p.End > 0 && !planrecord.Deletes(t.Mode, p) })
 }

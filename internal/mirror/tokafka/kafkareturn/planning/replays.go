@@ -41,14 +41,17 @@ func (p *planner) planReplays(ctx context.Context, groups tasks.GroupSet) {
 		a, shown := advice[t.Name], &p.shown.Topics[i]
 		if t.Mode == "" {
 			shown.Recommended, shown.Why = a.Mode, a.Why
+		}
+		planned := &p.ret.Topics[i]
+		if planned.Mode == "" {
 			continue
 		}
+		a.Replay = p.replayOfLiveTail(planned, a.Replay)
 		shown.Replay = a.Replay
 		if t.Mode == meta.ModeAppend && shown.TailRecords > 0 {
 			p.notes.AddFor(loss("not-exactly-once", "These exactly-once applications may miss or repeat records, "+
 				"because a topic of theirs is appended to and not rebuilt"), a.Groups...)
 		}
-		planned := &p.ret.Topics[i]
 		if p.twoPhase && isShifted(planned) {
 			p.notes.AddFor(noteShiftsSavepoint, t.Name)
 		}
@@ -131,10 +134,14 @@ func (p *planner) planReplay(t *meta.ReturnTopic, a writeback.Advice) {
 
 // topicFacts describes the planned topics, in their order.
 func (p *planner) topicFacts(groups tasks.GroupSet) (facts []writeback.TopicFacts) {
-	consumed := map[string]bool{}
+	consumed, skipsTail := map[string]bool{}, map[string]bool{}
 	for _, g := range groups.Moving {
 		for _, o := range g.Offsets {
 			consumed[o.Topic] = true
+			if surveys := p.surveys[o.Topic]; int(o.Partition) < len(surveys) {
+				s := surveys[o.Partition]
+				skipsTail[o.Topic] = skipsTail[o.Topic] || s.TailRecords > 0 && (g.Active || o.Offset > s.Shared())
+			}
 		}
 	}
 	for _, t := range p.ret.Topics {
@@ -142,13 +149,20 @@ func (p *planner) topicFacts(groups tasks.GroupSet) (facts []writeback.TopicFact
 		f.CommittedHere = hasCommittedHere(surveys)
 		local, _ := p.image.Topic(t.ID)
 		f.LostTombstones = p.hasLostUpdates(local, surveys)
-		for _, s := range surveys {
+		f.NeedsRebuild = p.changes.rebuilds[t.Name]
+		f.SkipsCompactedTail = skipsTail[t.Name] && p.env.Config.Topic(local.Record.Configs).Compact
+		expire := p.tombstonesExpire(local) || p.tombstonesExpiredEarlier(local)
+		for n, s := range surveys {
 			f.Writers.Add(s.Writers)
+			f.TailDeleted = f.TailDeleted || s.Writers.Plain && t.DropsTail(n)
 			f.Transactional = f.Transactional || s.TailTransactional || s.Backlog.Transactional
-			f.LostTombstones = f.LostTombstones || s.Backlog.Gaps > 0 && p.tombstonesExpire(local)
+			f.LostTombstones = f.LostTombstones || s.Backlog.Gaps > 0 && s.KafkaStart < s.KafkaEnd && expire
 		}
 		if at := p.view.Topics[t.Name]; at != nil {
 			f.ExtraPartitions = len(at.Partitions) > len(surveys)
+		}
+		if isWrong := f.NeedsRebuild != "" || f.LostTombstones && keepsRecords(t); isWrong && p.isModeOpen(t) {
+			f.Mode = ""
 		}
 		facts = append(facts, f)
 	}

@@ -44,6 +44,7 @@ func (p *planner) checkRetention(t *meta.ReturnTopic, local *meta.Topic, final w
 	}
 	if present := (writeback.Configs{Set: final.Set, Inherited: final.Inherited}); present.Retention().Compact &&
 		!here.Compact && !planrecord.Recreates(t.Mode) {
+		p.changes.needsRebuild(t.Name, "Kafka may have compacted records that are kept here")
 		p.notes.AddFor(loss("compacted-at-kafka", "Kafka's present cleanup.policy may have compacted records that "+
 			"this cluster still has. Only --rebuild restores them"), t.Name)
 	}

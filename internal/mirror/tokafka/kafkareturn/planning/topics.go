@@ -34,6 +34,9 @@ func (p *planner) planTopics(ctx context.Context) (err error) {
 	if err := p.planHanging(ctx); err != nil {
 		return err
 	}
+	if err := p.findDeletedRecords(ctx); err != nil {
+		return err
+	}
 	for _, name := range p.topics {
 		if err := p.planTopic(ctx, name, p.surveys[name]); err != nil {
 			return err
@@ -66,6 +69,9 @@ func (p *planner) planTopic(ctx context.Context, name string, surveys []writebac
 	// A renumbered topic's transactional producers may start here after the preview, which must not outdate the plan.
 	p.backlog.Transactional = p.backlog.Transactional || backlog.Transactional
 	p.place(&t, surveys)
+	if err := p.placeDeletedRecords(ctx, &t, surveys); err != nil {
+		return err
+	}
 	p.checkNewPartitions(&t)
 	if d := p.drafts[name]; d != nil {
 		forecast := p.checkRetention(&t, local, d.configs, surveys)
@@ -118,10 +124,29 @@ func (p *planner) hasLostUpdates(local *meta.Topic, surveys []writeback.Survey) 
 // tombstonesExpire reports whether compaction may have removed tombstones that were written here.
 func (p *planner) tombstonesExpire(local *meta.Topic) bool {
 	settings := p.env.Config.Topic(local.Record.Configs)
-	if rec, _ := p.image.Partition(local.ID, 0); len(rec.Promotions) > 0 { // a topic that is no longer compacted still has the gaps
-		return p.env.Node.Now()-rec.Promotions[len(rec.Promotions)-1].At >= settings.DeleteRetentionMs
+	if p.promotions(local.ID) > 0 { // a topic that is no longer compacted still has the gaps
+		return p.sinceFailover(local) >= settings.DeleteRetentionMs
 	}
 	return settings.Compact
+}
+
+// sinceFailover returns the time since a topic's last promotion, or 0 if it has had none.
+func (p *planner) sinceFailover(local *meta.Topic) types.Millis {
+	rec, _ := p.image.Partition(local.ID, 0)
+	if len(rec.Promotions) == 0 {
+		return 0
+	}
+	return p.env.Node.Now() - rec.Promotions[len(rec.Promotions)-1].At
+}
+
+// tombstonesExpiredEarlier is tombstonesExpire under the delete.retention.ms of the failover, which Kafka still has.
+func (p *planner) tombstonesExpiredEarlier(local *meta.Topic) bool {
+	d := p.drafts[local.Record.Name]
+	if d == nil || p.promotions(local.ID) == 0 {
+		return false
+	}
+	earlier := writeback.Configs{Set: d.configs.Set, Inherited: d.configs.Inherited}.Number("delete.retention.ms")
+	return earlier >= 0 && int64(p.sinceFailover(local)) >= earlier
 }
 
 // place plans a topic's partitions, and checks what that requires.
@@ -131,6 +156,7 @@ func (p *planner) place(t *meta.ReturnTopic, surveys []writeback.Survey) {
 		t.KafkaID = at.ID
 		t.Recopy = !p.wasMirrored(t.Name, t.ID) || earlier != nil && earlier.Recopy
 		switch more := len(at.Partitions) - len(surveys); {
+		case more > 0 && t.Mode == meta.ModeRebuild && p.isRecreated(t.Name):
 		case more > 0 && t.Mode == meta.ModeRebuild:
 			p.notes.AddFor(blocker("extra-partitions",
 				"Kafka has partitions that are missing here; add them here before you rebuild"), t.Name)

@@ -46,7 +46,8 @@ func (p *planner) capabilities() map[source.Capability]bool {
 	need(source.ChangesSettings, len(ret.Settings)+len(ret.GroupSettings) > 0)
 	need(source.CommitsOffsets, len(p.moving.Names)+len(ret.OldOffsets) > 0)
 	need(source.RemovesMembers, ret.MoveClients)
-	need(source.ChangesACLs, len(ret.ACLs) > 0)
+	need(source.ChangesACLs, len(ret.ACLs)+len(ret.Deletions.ACLs) > 0)
+	need(source.DeletesTopics, len(ret.Deletions.Topics) > 0)
 	need(source.ChangesQuotas, len(ret.Quotas) > 0)
 	for _, t := range ret.Topics {
 		at := p.view.Topics[t.Name]
@@ -56,6 +57,7 @@ func (p *planner) capabilities() map[source.Capability]bool {
 		need(source.AddsPartitions, !t.Recreates() && at != nil && len(at.Partitions) < len(t.Partitions))
 		need(source.ChangesSettings, slices.ContainsFunc(t.Settings, writeback.Changes))
 		need(source.DeletesRecords, t.Pads())
+		need(source.DeletesRecords, slices.ContainsFunc(t.Partitions, func(p meta.ReturnPartition) bool { return p.Start > 0 }))
 	}
 	if to := ret.ToSource; to != nil {
 		need(source.CommitsOffsets, len(to.Offsets) > 0)

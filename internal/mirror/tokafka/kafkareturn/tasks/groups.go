@@ -142,7 +142,7 @@ func (set GroupSet) Translated(ret *meta.Return) (offsets []meta.RestoredOffset)
 			if t.Renumber || plan.Map.Shift() != 0 { // later records move even if the offset does not
 				here.Metadata = group.PortableMetadata(o.Metadata)
 			}
-			offsets = append(offsets, planrecord.MovedTo(here, max(plan.Map.Position(o.Offset), plan.Trim)))
+			offsets = append(offsets, planrecord.MovedTo(here, max(plan.Map.Position(o.Offset), plan.Trim, plan.Start)))
 		}
 	}
 	slices.SortFunc(offsets, planrecord.CompareOffsets)

@@ -21,6 +21,9 @@ func (v *visit) save(mode string, plan meta.ReturnPartition, local logcopy.Log, 
 	if b.End != plan.End {
 		return halts.MovedSincePlan(plan.End, b.End)
 	}
+	if plan.Start == plan.End && plan.Start > 0 { // the tail is saved with the other deleted records
+		return nil
+	}
 	if planrecord.Deletes(mode, plan) {
 		local.End = v.marks.HighWatermark
 		straddling, err := logcopy.FindStraddling(v.kafkaLog(b.Start, b.End), plan.Tail)

@@ -1,0 +1,232 @@
+package deletions
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+
+	"tidemark/internal/core/errcode"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/note"
+	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/host"
+	"tidemark/internal/mirror/tokafka/kafkaaccess"
+	"tidemark/internal/mirror/tokafka/kafkaadmin"
+	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
+	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
+	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
+	"tidemark/internal/protocol/source"
+)
+
+// groupsAtOnce bounds the groups whose requests are in flight together.
+const groupsAtOnce = 32
+
+var (
+	noteWritten = note.Plain("These topics were deleted here, but STAY at Kafka and are mirrored again, " +
+		"because somebody has written to them there since the preview")
+	noteInUse = note.Plain("These groups KEEP offsets at Kafka that were deleted here, " +
+		"because consumers have used them there since the preview")
+	noteSharePartitions = note.Plain("These share groups KEEP some start offsets that were deleted here, " +
+		"because Kafka deletes those only for whole topics")
+)
+
+// Apply carries out a plan's deletions, and returns notes about what it leaves. One kind's failure does not keep
+// the others from being tried. ACLs come last, because the other steps may need them.
+func Apply(ctx context.Context, kafka source.Writer, ret *meta.Return) (left []string, err error) {
+	var notes note.List
+	err = cmp.Or(
+		raiseLogStarts(ctx, kafka, logStarts(ret)),
+		deleteTopics(ctx, kafka, ret.Deletions.Topics, &notes),
+		deleteGroups(ctx, kafka, ret.Deletions, &notes),
+		kafkaaccess.ChangeACLs(ctx, kafka, nil, ret.Deletions.ACLs),
+	)
+	return notes.Messages(), err
+}
+
+func logStarts(ret *meta.Return) map[types.TopicPartition]types.Offset {
+	starts := map[types.TopicPartition]types.Offset{}
+	for _, t := range ret.Topics {
+		for n, p := range t.Partitions {
+			if p.Start > 0 {
+				starts[types.TopicPartition{Topic: t.Name, Partition: int32(n)}] = p.Start
+			}
+		}
+	}
+	return starts
+}
+
+func raiseLogStarts(ctx context.Context, kafka source.Writer, starts map[types.TopicPartition]types.Offset) error {
+	if len(starts) == 0 {
+		return nil
+	}
+	partitions := slices.SortedFunc(maps.Keys(starts), host.ComparePartitions)
+	var names []string
+	for _, tp := range partitions {
+		names = append(names, tp.Topic)
+	}
+	view, err := kafkastate.ReadView(ctx, kafka, slices.Compact(names))
+	if err != nil {
+		return err
+	}
+	byLeader := map[types.BrokerID]map[types.TopicPartition]types.Offset{}
+	for tp, b := range view.Bounds(ctx, kafka, partitions) {
+		if b.Err != nil {
+			return fmt.Errorf("%s: %w", tp, b.Err)
+		}
+		if b.Start >= starts[tp] {
+			continue
+		}
+		leader := view.Leader(tp)
+		if byLeader[leader] == nil {
+			byLeader[leader] = map[types.TopicPartition]types.Offset{}
+		}
+		byLeader[leader][tp] = starts[tp]
+	}
+	for leader, own := range byLeader {
+		err = cmp.Or(err, kafka.RaiseLogStarts(ctx, leader, own))
+	}
+	return err
+}
+
+// deleteTopics deletes the topics that still end where they did when they were saved.
+func deleteTopics(ctx context.Context, kafka source.Writer, topics []meta.DeletedTopic, notes *note.List) error {
+	if len(topics) == 0 {
+		return nil
+	}
+	view, err := kafkastate.ReadView(ctx, kafka, Names(topics))
+	if err != nil {
+		return err
+	}
+	spans, err := view.Spans(ctx, kafka, Names(topics))
+	if err != nil {
+		return err
+	}
+	var ids []types.TopicID
+	var deleted []meta.DeletedTopic
+	for _, t := range topics {
+		switch now := spans[t.Name]; {
+		case now.ID != t.KafkaID:
+		case !slices.Equal(now.Ends, t.Ends):
+			notes.AddFor(noteWritten, t.Name)
+		default:
+			ids = append(ids, t.KafkaID)
+			deleted = append(deleted, t)
+		}
+	}
+	for some := range slices.Chunk(ids, kafkaadmin.TopicsPerRequest) {
+		if err := kafka.DeleteTopics(ctx, view.Controller, some); err != nil {
+			return err
+		}
+	}
+	return awaitGone(ctx, kafka, deleted)
+}
+
+// awaitGone keeps the mirror from finding the deleted topics when it starts.
+func awaitGone(ctx context.Context, kafka source.Writer, topics []meta.DeletedTopic) error {
+	if len(topics) == 0 {
+		return nil
+	}
+	return halts.Await(ctx, func() error {
+		view, err := kafkastate.ReadView(ctx, kafka, Names(topics))
+		for _, t := range topics {
+			if at := view.Topics[t.Name]; at != nil && at.ID == t.KafkaID {
+				return fmt.Errorf("the deletion of topic %s has not reached Kafka's brokers", t.Name)
+			}
+		}
+		return err
+	})
+}
+
+func deleteGroups(ctx context.Context, kafka source.Writer, d meta.Deletions, notes *note.List) error {
+	names := GroupsOf(d)
+	if len(names) == 0 {
+		return nil
+	}
+	present, err := kafkastate.ReadGroups(ctx, kafka, planrecord.OffsetTopics(d.Offsets), func(name string) bool {
+		return planrecord.Has(names, name)
+	})
+	if err != nil {
+		return err
+	}
+	planned := map[string][]meta.RestoredOffset{}
+	for _, o := range d.Offsets {
+		planned[o.Group] = append(planned[o.Group], o)
+	}
+	left, failures := make([]*note.Note, len(present.All)), make([]error, len(present.All))
+	var work sync.WaitGroup
+	for first := range min(groupsAtOnce, len(present.All)) {
+		work.Go(func() {
+			for i := first; i < len(present.All); i += groupsAtOnce {
+				name := present.All[i]
+				g := groupDeletion{name: name, offsets: planned[name]}
+				g.whole = planrecord.Has(d.Groups, name) && g.leavesNothing(present, d)
+				left[i], failures[i] = g.apply(ctx, kafka, present)
+			}
+		})
+	}
+	work.Wait()
+	for i, n := range left {
+		if n != nil {
+			notes.AddFor(*n, present.All[i])
+		}
+	}
+	return cmp.Or(failures...)
+}
+
+// groupDeletion is the plan for one group. whole is set if the group itself is to go.
+type groupDeletion struct {
+	name    string
+	offsets []meta.RestoredOffset
+	whole   bool
+}
+
+// leavesNothing reports whether the plan covers all of the group's offsets. Kafka takes a moment to remove those
+// on deleted topics.
+func (g groupDeletion) leavesNothing(present kafkastate.Groups, d meta.Deletions) bool {
+	others := maps.Clone(present.Offsets[g.name].Offsets)
+	for _, o := range g.offsets {
+		delete(others, planrecord.PartitionOf(o))
+	}
+	for tp := range others {
+		if !d.HasTopic(tp.Topic) {
+			return false
+		}
+	}
+	return true
+}
+
+// apply returns the note that says why some offsets stay, or nil.
+func (g groupDeletion) apply(ctx context.Context, kafka source.Writer, present kafkastate.Groups) (*note.Note, error) {
+	now := present.Offsets[g.name]
+	if now.Err != nil {
+		return nil, now.Err
+	}
+	var partitions []types.TopicPartition
+	for _, o := range g.offsets {
+		at, has := now.Offsets[planrecord.PartitionOf(o)]
+		if has && at.Offset != o.Offset {
+			return &noteInUse, nil
+		}
+		if has {
+			partitions = append(partitions, planrecord.PartitionOf(o))
+		}
+	}
+	var someStay bool
+	var err error
+	switch {
+	case g.whole:
+		err = kafka.DeleteGroup(ctx, g.name)
+	case len(partitions) > 0:
+		someStay, err = present.DeletePositions(ctx, kafka, g.name, partitions)
+	}
+	switch code := source.CodeOf(err); {
+	case code == errcode.NonEmptyGroup, code == errcode.GroupSubscribedToTopic:
+		return &noteInUse, nil
+	case someStay:
+		return &noteSharePartitions, err
+	}
+	return nil, err
+}

@@ -1,0 +1,68 @@
+package deletions
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/writeback"
+	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/host"
+	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
+)
+
+// Savers returns the running brokers of this cluster, and how many of them must save each deleted record. A deleted
+// topic has no replicas here, so that is the majority of a usual replication factor.
+func Savers(image *meta.Image) (running []types.BrokerID, needed int) {
+	const usualReplicas = 3
+	for b := range image.Brokers() {
+		running = append(running, b.ID)
+	}
+	nodes := max(len(running), len(slices.Collect(image.Nodes())))
+	return running, min(nodes, usualReplicas)/2 + 1
+}
+
+// ToSave returns, for each partition, the offset below which a plan deletes records at Kafka that the saving of
+// returned partitions does not cover.
+func ToSave(ret *meta.Return) map[types.TopicPartition]types.Offset {
+	ends := logStarts(ret)
+	add := func(topic string, first int, offsets []types.Offset) {
+		for n, end := range offsets {
+			if end > 0 {
+				ends[types.TopicPartition{Topic: topic, Partition: int32(first + n)}] = end
+			}
+		}
+	}
+	for _, t := range ret.Deletions.Topics {
+		add(t.Name, 0, t.Ends)
+	}
+	for _, t := range ret.Topics {
+		add(t.Name, len(t.Partitions), t.Dropped)
+	}
+	return ends
+}
+
+// Save puts those records in the vault. The entries have no local topic id, so no return's replay selects them.
+func Save(ctx context.Context, leaders *tasks.Dispatcher, image *meta.Image, mirror string, ret *meta.Return) error {
+	ends := ToSave(ret)
+	if len(ends) == 0 {
+		return nil
+	}
+	running, needed := Savers(image)
+	if len(running) < needed {
+		return fmt.Errorf("%d of this cluster's nodes must save records before they are deleted at Kafka; start them", needed)
+	}
+	task := tasks.Task{Kind: tasks.SaveTail, Kafka: tasks.ConnectionOf(ret)}
+	for i, tp := range slices.SortedFunc(maps.Keys(ends), host.ComparePartitions) {
+		for n := range needed {
+			task.Parts = append(task.Parts, tasks.Part{
+				TopicPartition: tp, Follower: &running[(i+n)%len(running)], Ranges: []writeback.Range{{To: ends[tp]}},
+			})
+		}
+	}
+	saved, err := leaders.Dispatch(ctx, mirror, task, nil)
+	return cmp.Or(err, saved.Failure())
+}
