@@ -41,10 +41,13 @@ func RestartReason(c clients.Client, ret *meta.Return, now types.Millis) string 
 		return RestartLowerOffsets
 	case IsPaused(c, now):
 		return RestartNotFetching
-	case c.Software == "kgo" && uses((*meta.ReturnTopic).Recreates):
+	case c.Software == "kgo" && uses(hasOtherID):
 		return RestartNewTopicID
 	case c.Idempotent && (strings.Contains(c.Software, "rdkafka") || strings.HasPrefix(c.Software, "confluent-kafka")):
 		return RestartSequenceGap
 	}
 	return ""
 }
+
+// hasOtherID reports whether Kafka's topic will have another id than the one here. An aborted return may have created it.
+func hasOtherID(t *meta.ReturnTopic) bool { return t.Recreates() || t.KafkaID != t.ID }
