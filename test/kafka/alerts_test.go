@@ -137,7 +137,8 @@ func TestAlertsThroughARoundTrip(t *testing.T) {
 		0o600))
 	r.grant(kadm.NewACLs().Allow("User:eve").Topics("clicks").ResourcePatternType(kadm.ACLPatternLiteral).Operations(kadm.OpRead))
 	plan, preview := r.followPreviews(kafka, admin)
-	for _, want := range []string{"clicks append", "ledger rebuild", "acl kafka ALLOW User:eve READ", "topic kafka scratch"} {
+	for _, want := range []string{"clicks append", "ledger rebuild", "acl kafka ALLOW User:eve READ",
+		"topics, which were deleted here: scratch"} {
 		if !strings.Contains(strings.Join(strings.Fields(preview), " "), want) || strings.Contains(preview, "ALLOW User:writer") {
 			t.Errorf("the preview lacks %q, or lists the return's own ACLs", want)
 		}
@@ -189,7 +190,7 @@ func (r returnCase) requireSuperUserWarning() {
 
 // followPreviews runs the kafka-acls.sh commands of each preview until one offers a plan.
 func (r returnCase) followPreviews(kafka *cluster.Cluster, admin string) (plan, preview string) {
-	for range 3 {
+	for range 4 {
 		_, out, said := r.nodes[0].tidemark("mirror", "return", "standby", "--admin-config", admin, "--dry-run", "-o", "wide")
 		r.t.Logf("\n%s%s", out, said)
 		for _, m := range regexp.MustCompile(`kafka-acls\.sh \S+ \S+ --command-config admin\.properties ([^#\n]*)`).FindAllStringSubmatch(said, -1) {

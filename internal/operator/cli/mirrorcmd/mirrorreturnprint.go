@@ -44,6 +44,10 @@ func (c *mirrorReturnCmd) printPlan(s cmdenv.Streams, whole status.ReturnPlan) e
 	} else if c.DryRun && p.Plan != "" {
 		notes = append(notes, startStep("Start the return.", start(p.Plan)))
 	}
+	if whole.Plan != "" && p.Plan == "" {
+		notes = append(notes, note.Plain("Only the recommended plan is blocked. "+
+			"--yes without --plan returns without it, and names the changes that Kafka does not get."))
+	}
 	notes = note.Cover(notes, note.Detail, whole.Blockers...) // the recommendation removes them
 	err := c.Report(s, notes, resultIf(isResult, whole), func() cmdenv.Table { return returnTopicsTable(p) })
 	if !c.IsBrief() {

@@ -94,8 +94,14 @@ func (p *planner) planChanges(ctx context.Context) error {
 	for _, step := range []func(context.Context) error{
 		p.planDeletedTopics, p.planDeletedGroups, p.findChangedACLs, p.findChangedQuotas,
 	} {
-		if err := step(ctx); err != nil {
+		switch err := step(ctx); {
+		case err == nil:
+		case ctx.Err() != nil:
 			return err
+		case p.carries(meta.CarryChanges):
+			p.notes.Add(blocker("changes-unknown", "Cannot compare the changes since the failover with Kafka: %v.", err))
+		default: // a plan without them does not depend on that
+			p.changes.leave("those that could not be compared with Kafka")
 		}
 	}
 	if p.rec.CurrentStay().Incomplete && !p.carries(meta.CarryChanges) {
