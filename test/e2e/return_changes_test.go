@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tidemark/internal/core/standby/sourceloss"
 	"tidemark/internal/mirror/mirrorconfig"
@@ -39,7 +41,12 @@ func startAsKafka(t *testing.T) *harness.Broker {
 // beginStay mirrors topics with ten records and the groups readers and others. prepare, if not nil, runs before that.
 func beginStay(t *testing.T, prepare func(kafka *harness.Broker), topics ...string) *stay {
 	t.Helper()
-	s := &stay{t: t, kafka: startAsKafka(t)}
+	return beginStayOn(t, startStandby(t, append(quickHistory(), withAuthorizer()...)...), prepare, topics...)
+}
+
+func beginStayOn(t *testing.T, here *harness.Broker, prepare func(kafka *harness.Broker), topics ...string) *stay {
+	t.Helper()
+	s := &stay{t: t, kafka: startAsKafka(t), here: here}
 	for _, topic := range topics {
 		s.kafka.CreateTopic(t, topic, 2, nil)
 		s.kafka.Produce(t, topic, 0, harness.Values("old", 10)...)
@@ -50,7 +57,6 @@ func beginStay(t *testing.T, prepare func(kafka *harness.Broker), topics ...stri
 	if prepare != nil {
 		prepare(s.kafka)
 	}
-	s.here = startStandby(t, append(quickHistory(), withAuthorizer()...)...)
 	mirrorOf(t, s.here, mirrorconfig.Spec{Bootstrap: []string{s.kafka.Addr}})
 	s.op = operate(t, s.here)
 	admin := s.here.Admin(t)
@@ -377,4 +383,80 @@ func (s *stay) wantInVault(topics ...string) {
 	s.t.Helper()
 	listed, _ := s.op.run("vault", "list")
 	s.says(listed, topics...)
+}
+
+func TestReturnSavesADeletedTopicWithANodeDown(t *testing.T) {
+	t.Parallel()
+	replicated := []harness.Option{
+		harness.WithSetting("default.replication.factor", "3"), harness.WithSetting("mirror.replication.factor", "3"),
+		harness.WithSetting("offsets.topic.replication.factor", "3"),
+	}
+	cluster := harness.StartCluster(t, 3, slices.Concat(quick, quickHistory(), replicated)...)
+	s := beginStayOn(t, cluster.Nodes[1], nil, "orders", "scratch")
+	s.failOver()
+	s.deleteTopic(s.here, "scratch")
+	cluster.Nodes[3].Stop(t)
+	harness.Eventually(t, "node 3 is gone", func() bool {
+		_, running := s.here.Image().Broker(3)
+		return !running
+	})
+	if _, code := s.screen("--plan", s.preview(), "--yes"); code != 0 || s.kafkaHas("scratch") {
+		t.Fatalf("the return exits %d, and Kafka has the topic: %t", code, s.kafkaHas("scratch"))
+	}
+	for _, node := range []*harness.Broker{cluster.Nodes[1], cluster.Nodes[2]} {
+		entries, err := node.Vault().List()
+		var records int64
+		for _, e := range entries {
+			if e.Topic == "scratch" {
+				records += e.Records
+			}
+		}
+		if err != nil || records != 11 {
+			t.Errorf("the node at %s has saved %d of 11 records (%v)", node.Addr, records, err)
+		}
+	}
+}
+
+// sharedTopics returns the topics on whose first partition the share group has a start offset.
+func sharedTopics(t *testing.T, b *harness.Broker) (topics []string) {
+	req := kmsg.DescribeShareGroupOffsetsRequest{Groups: []kmsg.DescribeShareGroupOffsetsRequestGroup{{GroupID: "queue"}}}
+	resp, err := req.RequestWith(harness.Context(t), b.Client(t))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, topic := range resp.Groups[0].Topics {
+		if len(topic.Partitions) > 0 && topic.Partitions[0].StartOffset >= 0 {
+			topics = append(topics, topic.Topic)
+		}
+	}
+	return topics
+}
+
+func TestReturnDeletesAShareGroupsOffsets(t *testing.T) {
+	t.Parallel()
+	s := beginStay(t, func(kafka *harness.Broker) {
+		req := kmsg.AlterShareGroupOffsetsRequest{GroupID: "queue"}
+		for _, topic := range []string{"orders", "prices"} {
+			req.Topics = append(req.Topics, kmsg.AlterShareGroupOffsetsRequestTopic{
+				Topic: topic, Partitions: []kmsg.AlterShareGroupOffsetsRequestTopicPartition{{StartOffset: 4}},
+			})
+		}
+		resp, err := req.RequestWith(harness.Context(t), kafka.Client(t))
+		if err != nil || resp.ErrorCode != 0 {
+			t.Fatal(err, resp)
+		}
+	}, "orders", "prices")
+	harness.Eventually(t, "the share group is here", func() bool { return len(sharedTopics(t, s.here)) == 2 })
+	s.failOver()
+	req := kmsg.DeleteShareGroupOffsetsRequest{
+		GroupID: "queue", Topics: []kmsg.DeleteShareGroupOffsetsRequestTopic{{Topic: "orders"}},
+	}
+	resp, err := req.RequestWith(harness.Context(t), s.here.Client(t))
+	s.must(nil, err)
+	s.must(nil, kerr.ErrorForCode(resp.ErrorCode))
+
+	s.finish("--plan", s.preview("queue on orders"))
+	if got := sharedTopics(t, s.kafka); !slices.Equal(got, []string{"prices"}) {
+		t.Errorf("the share group has start offsets on %q at Kafka", got)
+	}
 }
