@@ -7,6 +7,8 @@ import (
 
 	"tidemark/internal/core/acl"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/phrase"
+	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
@@ -49,7 +51,20 @@ func (p *planner) planTopics(ctx context.Context) (err error) {
 				"or raise vault.max.bytes.", broker, need, room))
 		}
 	}
+	p.notes.Add(diskWarnings(p.vaultNeed, found.DiskFree)...)
 	return nil
+}
+
+// diskWarnings names the brokers that cannot hold the returned records twice: in the vault, and mirrored again.
+func diskWarnings(need, free map[types.BrokerID]int64) (notes []note.Note) {
+	for _, broker := range slices.Sorted(maps.Keys(free)) {
+		if need[broker] > free[broker] {
+			notes = append(notes, warning("disk-space", "Broker %d needs %s of disk space to mirror the returned records "+
+				"again beside their vault entries, and has %s free. Add space, or the mirror can stop with DISK_FULL "+
+				"until you purge those entries with --force.", broker, phrase.Bytes(need[broker]), phrase.Bytes(free[broker])))
+		}
+	}
+	return notes
 }
 
 func (p *planner) planTopic(ctx context.Context, name string, surveys []writeback.Survey) error {

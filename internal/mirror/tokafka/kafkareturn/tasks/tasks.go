@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -124,6 +125,8 @@ type Report struct {
 	Clients, Unprepared []clients.Client
 	// VaultRoom is by broker, for vaults with a limit.
 	VaultRoom map[types.BrokerID]int64
+	// DiskFree is by broker, in a survey. It is the free space of its fullest log directory.
+	DiskFree map[types.BrokerID]int64 `json:",omitempty"`
 }
 
 // Result is the outcome for one partition. Its offsets are Kafka's.
@@ -189,6 +192,7 @@ func NewDispatcher(env *host.Env, peers *peer.Router) *Dispatcher {
 func (d *Dispatcher) Dispatch(ctx context.Context, mirror string, t Task, observe func([]Result)) (Report, error) {
 	image := d.env.Node.Image()
 	all, assigned := Report{VaultRoom: map[types.BrokerID]int64{}}, map[types.BrokerID][]Part{}
+	all.DiskFree = map[types.BrokerID]int64{}
 	for _, p := range t.Parts {
 		leader := d.env.Node.NodeID()
 		if rec, _ := image.Partition(p.ID, p.Partition); p.Follower != nil {
@@ -217,6 +221,7 @@ func (d *Dispatcher) Dispatch(ctx context.Context, mirror string, t Task, observ
 			defer mu.Unlock()
 			failed, all.Results, all.Groups = cmp.Or(failed, err), append(all.Results, r.Results...), append(all.Groups, r.Groups...)
 			all.Clients, all.Unprepared = append(all.Clients, r.Clients...), append(all.Unprepared, r.Unprepared...)
+			maps.Copy(all.DiskFree, r.DiskFree)
 			if room, limited := r.VaultRoom[b.ID]; limited {
 				all.VaultRoom[b.ID] = room
 			}

@@ -178,6 +178,9 @@ func (w *Worker) inspect(ctx context.Context, j *job) error {
 	if u := w.env.VaultWriter.Usage(); u.MaxBytes >= 0 {
 		j.update(func(r *Report) { r.VaultRoom = map[types.BrokerID]int64{w.env.Node.NodeID(): u.MaxBytes - u.Bytes} })
 	}
+	if j.Kind == Survey {
+		j.update(func(r *Report) { r.DiskFree = diskFree(w.env) })
+	}
 	pool, err := newPool(w.env, j.Kafka)
 	if err != nil {
 		return err
@@ -206,6 +209,23 @@ func (w *Worker) inspect(ctx context.Context, j *job) error {
 		}
 		return v.survey(j.Kind == SaveTail)
 	})
+}
+
+// diskFree returns this broker's entry of Report.DiskFree, or nil if it is unknown.
+func diskFree(env *host.Env) map[types.BrokerID]int64 {
+	if env.Storage == nil {
+		return nil
+	}
+	var free []int64
+	for _, d := range env.Storage.Disks() {
+		if d.Fault == nil {
+			free = append(free, d.Free)
+		}
+	}
+	if len(free) == 0 {
+		return nil
+	}
+	return map[types.BrokerID]int64{env.Node.NodeID(): slices.Min(free)}
 }
 
 // perform runs a driver's task.
