@@ -62,7 +62,8 @@ func checkPause(interval, took time.Duration, partitions int) time.Duration {
 	return min(max(interval, 9*took), 4*interval)
 }
 
-// Loop checks the old source every mirror.watch.source.ms while any partition is promoted.
+// Loop checks the old source every mirror.watch.source.ms while any partition is promoted, or a return has
+// deleted topics to carry back.
 func (w *Watcher) Loop() {
 	nothingAt := meta.Revision(-1)       // the revision at which nothing was promoted
 	took, checked := time.Duration(0), 0 // of the last check, if it succeeded
@@ -80,11 +81,12 @@ func (w *Watcher) Loop() {
 			continue
 		}
 		list := w.promoted()
-		if len(list) == 0 {
+		isIdle := len(list) == 0 && len(w.link.Record().CurrentStay().Topics) == 0
+		if isIdle {
 			nothingAt = revision
 		}
 		w.count()
-		if len(list) == 0 || w.link.Settings().WatchSourceMs < 0 || w.link.Client == nil {
+		if isIdle || w.link.Settings().WatchSourceMs < 0 || w.link.Client == nil {
 			w.setSource("", nil)
 			w.fence.Reset()
 			continue
@@ -152,7 +154,7 @@ func (w *Watcher) look(ctx context.Context, list []*target) (kind string, err er
 	for _, t := range list {
 		names[t.tp.Topic] = true
 	}
-	md, err := client.Metadata(ctx, slices.Sorted(maps.Keys(names)))
+	md, err := client.Metadata(ctx, append([]string{}, slices.Sorted(maps.Keys(names))...)) // nil would list all topics
 	if err != nil {
 		return "", err
 	}
