@@ -45,7 +45,9 @@ func (r *run) awaitCleanCheck() {
 	since := time.Now().UnixMilli()
 	r.poll("mirror check passes", func() error {
 		var check checkResult
-		var status mirrorStatus
+		var status struct {
+			Situation struct{ Causes []struct{ Fix string } }
+		}
 		if err := errors.Join(r.get("/check", &check), r.get("", &status)); err != nil {
 			return err
 		}
@@ -53,8 +55,8 @@ func (r *run) awaitCleanCheck() {
 		for _, n := range check.Items {
 			advice = append(advice, n.Fix)
 		}
-		for _, p := range status.Partitions {
-			advice = append(advice, p.Reason)
+		for _, cause := range status.Situation.Causes {
+			advice = append(advice, cause.Fix)
 		}
 		if i := slices.IndexFunc(advice, r.follow); i >= 0 {
 			return fmt.Errorf("it has advised: %s", advice[i])
