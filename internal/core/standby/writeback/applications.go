@@ -50,8 +50,6 @@ type TopicFacts struct {
 	CommittedHere bool
 	// NeedsRebuild is the reason, if there is one, why Kafka's topic cannot be continued or appended to correctly.
 	NeedsRebuild string
-	// SkipsCompactedTail is set if an append would move a group past a tail that cannot be delivered afterwards.
-	SkipsCompactedTail bool
 	// TailDeleted is set if records of the tail that no application writes again are not replayed.
 	TailDeleted bool
 }
@@ -222,8 +220,6 @@ func (a applications) recommend(t TopicFacts, spoiled, mayHideApplication bool) 
 		return meta.ModeRebuild, "an exactly-once application reads it"
 	case t.Transactional:
 		return meta.ModeRebuild, "transactions stay exactly-once"
-	case t.SkipsCompactedTail:
-		return meta.ModeRebuild, "groups would never read its compacted tail"
 	case mayHideApplication && t.Consumed:
 		return meta.ModeRebuild, "an exactly-once application may read it"
 	}

@@ -46,7 +46,6 @@ func TestARebuildIsRecommendedWhereAnAppendIsWrong(t *testing.T) {
 	for name, facts := range map[string]TopicFacts{
 		"recreated":                        {NeedsRebuild: "it was recreated"},
 		"lost tombstones, more partitions": {LostTombstones: true, ExtraPartitions: true},
-		"a skipped compacted tail":         {SkipsCompactedTail: true},
 	} {
 		facts.Name, facts.Writers.Plain = "t", true
 		if got := Advise([]TopicFacts{facts}, Commits{})["t"]; got.Mode != meta.ModeRebuild {

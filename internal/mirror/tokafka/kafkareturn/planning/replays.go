@@ -134,14 +134,10 @@ func (p *planner) planReplay(t *meta.ReturnTopic, a writeback.Advice) {
 
 // topicFacts describes the planned topics, in their order.
 func (p *planner) topicFacts(groups tasks.GroupSet) (facts []writeback.TopicFacts) {
-	consumed, skipsTail := map[string]bool{}, map[string]bool{}
+	consumed := map[string]bool{}
 	for _, g := range groups.Moving {
 		for _, o := range g.Offsets {
 			consumed[o.Topic] = true
-			if surveys := p.surveys[o.Topic]; int(o.Partition) < len(surveys) {
-				s := surveys[o.Partition]
-				skipsTail[o.Topic] = skipsTail[o.Topic] || s.TailRecords > 0 && (g.Active || o.Offset > s.Shared())
-			}
 		}
 	}
 	for _, t := range p.ret.Topics {
@@ -150,7 +146,6 @@ func (p *planner) topicFacts(groups tasks.GroupSet) (facts []writeback.TopicFact
 		local, _ := p.image.Topic(t.ID)
 		f.LostTombstones = p.hasLostUpdates(local, surveys)
 		f.NeedsRebuild = p.changes.rebuilds[t.Name]
-		f.SkipsCompactedTail = skipsTail[t.Name] && p.env.Config.Topic(local.Record.Configs).Compact
 		expire := p.tombstonesExpire(local) || p.tombstonesExpiredEarlier(local)
 		for n, s := range surveys {
 			f.Writers.Add(s.Writers)
