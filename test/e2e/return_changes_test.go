@@ -189,14 +189,16 @@ func TestReturnRebuildsARecreatedTopic(t *testing.T) {
 
 func TestReturnDeletesTheRecordsThatWereDeletedHere(t *testing.T) {
 	t.Parallel()
-	s := beginStay(t, nil, "continued", "before-tail", "at-tail", "past-tail", "rebuilt", "compacted")
+	s := beginStay(t, nil, "continued", "before-tail", "at-tail", "past-tail", "rebuilt", "compacted", "late-tail")
+	s.op.run("mirror", "pause", "m")
+	for _, topic := range []string{"before-tail", "at-tail", "past-tail", "rebuilt"} {
+		s.kafka.Produce(t, topic, 0, "tail")
+	}
 	s.failOver()
+	s.kafka.Produce(t, "late-tail", 0, "from a producer that did not move")
 	for topic, below := range map[string]int64{
-		"continued": 8, "before-tail": 8, "at-tail": 10, "past-tail": 11, "rebuilt": 11, "compacted": 9,
+		"continued": 8, "before-tail": 8, "at-tail": 10, "past-tail": 11, "rebuilt": 11, "compacted": 9, "late-tail": 11,
 	} {
-		if topic != "continued" && topic != "compacted" {
-			s.kafka.Produce(t, topic, 0, "tail")
-		}
 		s.here.Produce(t, topic, 0, "new", "newer")
 		s.deleteRecords(topic, below)
 	}
@@ -215,6 +217,7 @@ func TestReturnDeletesTheRecordsThatWereDeletedHere(t *testing.T) {
 	s.wantAtKafka("at-tail", "new", "newer")
 	s.wantAtKafka("past-tail", "newer")
 	s.wantAtKafka("rebuilt", "newer")
+	s.wantAtKafka("late-tail", "from a producer that did not move", "newer")
 	s.wantAtKafka("compacted", old[9], "new", "newer")
 	s.wantOffset("readers", "at-tail", 11)
 	s.wantInVault("at-tail", "continued")

@@ -51,21 +51,27 @@ func (p *planner) findDeletedRecords(ctx context.Context) error {
 	if localstate.FeatureLevel(p.env) < meta.LevelFaithful {
 		return nil
 	}
+	moved := p.movedStarts()
+	late, err := p.lateTails(ctx, moved)
+	if err != nil {
+		return err
+	}
 	byRetention := map[types.Millis]map[types.TopicPartition]types.Offset{}
-	for _, name := range p.topics {
-		local, _ := p.image.TopicByName(name)
-		for n, s := range p.surveys[name] {
-			isSameLog := p.earlier(name) != nil && len(s.Map) == 0 || p.isMirroredPartition(local, n)
-			_, certain := s.DeletedAtKafka()
-			if !isSameLog || p.drafts[name] == nil || certain <= s.KafkaStart || !p.startHasMoved(local, int32(n), s) {
-				continue
-			}
-			retention := p.drafts[name].configs.Retention().Ms
-			if byRetention[retention] == nil {
-				byRetention[retention] = map[types.TopicPartition]types.Offset{}
-			}
-			byRetention[retention][types.TopicPartition{Topic: name, Partition: int32(n)}] = certain
+	starts := map[types.TopicPartition]types.Offset{}
+	for tp, s := range moved {
+		start, certain := s.DeletedAtKafka()
+		if late[tp] {
+			start, certain = min(start, s.Tail), min(certain, s.Tail)
 		}
+		if certain <= s.KafkaStart {
+			continue
+		}
+		retention := p.drafts[tp.Topic].configs.Retention().Ms
+		if byRetention[retention] == nil {
+			byRetention[retention] = map[types.TopicPartition]types.Offset{}
+		}
+		byRetention[retention][tp] = certain
+		starts[tp] = start
 	}
 	for retention, ends := range byRetention {
 		kept, err := p.firstWithin(ctx, ends, retention)
@@ -74,11 +80,55 @@ func (p *planner) findDeletedRecords(ctx context.Context) error {
 		}
 		for tp, end := range ends {
 			if kept[tp] < end {
-				p.changes.starts[tp], _ = p.surveys[tp.Topic][tp.Partition].DeletedAtKafka()
+				p.changes.starts[tp] = starts[tp]
 			}
 		}
 	}
 	return nil
+}
+
+// movedStarts returns the partitions whose log start has risen here, for another reason than their size limit.
+func (p *planner) movedStarts() map[types.TopicPartition]writeback.Survey {
+	moved := map[types.TopicPartition]writeback.Survey{}
+	for _, name := range p.topics {
+		if p.drafts[name] == nil {
+			continue
+		}
+		local, _ := p.image.TopicByName(name)
+		sizeLimit := p.drafts[name].configs.Retention().Bytes
+		for n, s := range p.surveys[name] {
+			isSameLog := p.earlier(name) != nil && len(s.Map) == 0 || p.isMirroredPartition(local, n)
+			isAtSizeLimit := sizeLimit >= 0 && s.LogBytes >= sizeLimit // retention never leaves less than the limit
+			if isSameLog && !isAtSizeLimit && p.startHasMoved(local, int32(n), s) {
+				moved[types.TopicPartition{Topic: name, Partition: int32(n)}] = s
+			}
+		}
+	}
+	return moved
+}
+
+// lateTails finds the tails that Kafka may have accepted after the failover, from producers that did not move.
+// Nothing shows that a deletion here came after them.
+func (p *planner) lateTails(
+	ctx context.Context, surveys map[types.TopicPartition]writeback.Survey,
+) (map[types.TopicPartition]bool, error) {
+	ends, failedOver := map[types.TopicPartition]types.Offset{}, map[types.TopicPartition]types.Millis{}
+	for tp, s := range surveys {
+		if s.Tail == s.KafkaEnd {
+			continue
+		}
+		ends[tp] = s.KafkaEnd
+		local, _ := p.image.TopicByName(tp.Topic)
+		if rec, _ := p.image.Partition(local.ID, tp.Partition); rec.LastPromotion() != nil {
+			failedOver[tp] = rec.LastPromotion().At
+		}
+	}
+	first, err := p.firstSince(ctx, ends, func(tp types.TopicPartition) types.Millis { return failedOver[tp] })
+	late := map[types.TopicPartition]bool{}
+	for tp, end := range ends {
+		late[tp] = first[tp] < end
+	}
+	return late, err
 }
 
 func (p *planner) isMirroredPartition(local *meta.Topic, partition int) bool {
@@ -107,7 +157,8 @@ func (p *planner) placeDeletedRecords(ctx context.Context, t *meta.ReturnTopic, 
 			continue
 		}
 		if planrecord.Deletes(t.Mode, *plan) && !coversTail { // the mode deletes them anyway
-			if s.Tail == s.KafkaEnd && p.carries(meta.CarryChanges) { // they need no review afterwards
+			needsNoReview := s.Tail == s.KafkaEnd && p.carries(meta.CarryChanges)
+			if needsNoReview && plan.ObsoleteTail.IsZero() {
 				plan.ObsoleteTail = t.KafkaID
 			}
 			continue

@@ -60,15 +60,23 @@ func isLowerLimit(a, b int64) bool { return a >= 0 && (b < 0 || a < b) }
 func (p *planner) firstWithin(
 	ctx context.Context, ends map[types.TopicPartition]types.Offset, retention types.Millis,
 ) (map[types.TopicPartition]types.Offset, error) {
-	first := map[types.TopicPartition]types.Offset{}
 	if retention < 0 {
-		return first, nil
+		return map[types.TopicPartition]types.Offset{}, nil
 	}
-	byLeader, since := map[types.BrokerID][]source.OffsetQuery{}, max(0, p.env.Node.Now()-retention)
+	since := max(0, p.env.Node.Now()-retention)
+	return p.firstSince(ctx, ends, func(types.TopicPartition) types.Millis { return since })
+}
+
+// firstSince returns the offset of each partition's first record at Kafka that is not older than a time, up to an end.
+func (p *planner) firstSince(
+	ctx context.Context, ends map[types.TopicPartition]types.Offset, since func(types.TopicPartition) types.Millis,
+) (map[types.TopicPartition]types.Offset, error) {
+	first := map[types.TopicPartition]types.Offset{}
+	byLeader := map[types.BrokerID][]source.OffsetQuery{}
 	for tp := range ends {
 		leader := p.view.Leader(tp)
 		byLeader[leader] = append(byLeader[leader], source.OffsetQuery{
-			TopicPartition: tp, CurrentEpoch: types.NoLeaderEpoch, Timestamp: since,
+			TopicPartition: tp, CurrentEpoch: types.NoLeaderEpoch, Timestamp: since(tp),
 		})
 	}
 	for leader, queries := range byLeader {
