@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"crypto/rand"
 	"errors"
 	"regexp"
 	"slices"
@@ -461,5 +462,24 @@ func TestReturnDeletesAShareGroupsOffsets(t *testing.T) {
 	s.finish("--plan", s.preview("queue on orders"))
 	if got := sharedTopics(t, s.kafka); !slices.Equal(got, []string{"prices"}) {
 		t.Errorf("the share group has start offsets on %q at Kafka", got)
+	}
+}
+
+func TestReturnIsBlockedIfADeletedTopicDoesNotFitInTheVault(t *testing.T) {
+	t.Parallel()
+	options := append(slices.Concat(quickHistory(), withAuthorizer()), harness.WithSetting("vault.max.bytes", "1048576"))
+	s := beginStayOn(t, startStandby(t, options...), nil, "orders", "scratch")
+	for range 3 {
+		large := make([]byte, 500_000)
+		_, _ = rand.Read(large)
+		s.kafka.Produce(t, "scratch", 0, string(large))
+	}
+	awaitEnd(t, s.here, "scratch", 0, 13)
+	s.failOver()
+	s.deleteTopic(s.here, "scratch")
+	text, code := s.screen("--carry", "changes", "--yes")
+	s.says(text, "Saving the records to delete at Kafka takes up to 1.4 MiB")
+	if code == 0 || !s.kafkaHas("scratch") {
+		t.Errorf("the return exits %d, and Kafka has the topic: %t", code, s.kafkaHas("scratch"))
 	}
 }

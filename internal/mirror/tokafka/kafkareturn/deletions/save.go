@@ -11,7 +11,9 @@ import (
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
+	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
+	"tidemark/internal/protocol/source"
 )
 
 // Savers returns the running brokers of this cluster, and how many of them must save each deleted record. A deleted
@@ -65,4 +67,43 @@ func Save(ctx context.Context, leaders *tasks.Dispatcher, image *meta.Image, mir
 	}
 	saved, err := leaders.Dispatch(ctx, mirror, task, nil)
 	return cmp.Or(err, saved.Failure())
+}
+
+// BytesPerSaver estimates the most that Save writes on one node. It takes a partition's offsets to be equally large.
+func BytesPerSaver(ctx context.Context, kafka source.Writer, image *meta.Image, ret *meta.Return) (int64, error) {
+	ends := ToSave(ret)
+	partitions := slices.SortedFunc(maps.Keys(ends), host.ComparePartitions)
+	var names []string
+	for _, tp := range partitions {
+		names = append(names, tp.Topic)
+	}
+	view, err := kafkastate.ReadView(ctx, kafka, slices.Compact(names))
+	if err != nil {
+		return 0, err
+	}
+	byLeader := map[types.BrokerID][]types.TopicPartition{}
+	for _, tp := range partitions {
+		byLeader[view.Leader(tp)] = append(byLeader[view.Leader(tp)], tp)
+	}
+	sizes := map[types.TopicPartition]int64{}
+	for leader, own := range byLeader {
+		found, err := kafka.LogSizes(ctx, leader, own)
+		if err != nil {
+			return 0, err
+		}
+		maps.Copy(sizes, found)
+	}
+	bounds := view.Bounds(ctx, kafka, partitions)
+	running, needed := Savers(image)
+	bytes := make([]int64, max(len(running), 1))
+	for i, tp := range partitions {
+		size := sizes[tp]
+		if b := bounds[tp]; b != nil && b.Err == nil && b.Start < ends[tp] && ends[tp] < b.End {
+			size = int64(float64(size) * float64(ends[tp]-b.Start) / float64(b.End-b.Start))
+		}
+		for n := range needed {
+			bytes[(i+n)%len(bytes)] += size
+		}
+	}
+	return slices.Max(bytes), nil
 }

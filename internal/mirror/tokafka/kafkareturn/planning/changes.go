@@ -9,6 +9,7 @@ import (
 	"tidemark/internal/core/acl"
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/standby/outcome"
 	"tidemark/internal/core/types"
@@ -39,6 +40,8 @@ type changes struct {
 	acls, quotas bool
 	// left names what the plan does not carry, and recommended has the kinds with which it would.
 	left, recommended []string
+	// room has the bytes that each broker's vault and disk can take besides the returned topics' entries.
+	room map[types.BrokerID]int64
 }
 
 var (
@@ -110,9 +113,44 @@ func (p *planner) planChanges(ctx context.Context) error {
 	if running, needed := deletions.Savers(p.image); len(running) < needed && len(deletions.ToSave(p.ret)) > 0 {
 		p.notes.Add(blocker("nodes-down", "%d of this cluster's nodes must save what is deleted at Kafka. Start them.", needed))
 	}
+	p.checkRoomForDeleted(ctx)
 	p.notes.AddFor(noteChangesLeft, p.changes.left...)
 	p.ret.Notes = append(p.ret.Notes, noteChangesLeft.Naming(p.changes.left...)...)
 	return nil
+}
+
+// noteRoom takes the vault's room and the free disk space of the brokers that have reported them.
+func (c *changes) noteRoom(reserved map[types.BrokerID]int64, limits ...map[types.BrokerID]int64) {
+	c.room = map[types.BrokerID]int64{}
+	for _, limit := range limits {
+		for broker, free := range limit {
+			free = max(0, free-reserved[broker])
+			if other, known := c.room[broker]; !known || free < other {
+				c.room[broker] = free
+			}
+		}
+	}
+}
+
+// checkRoomForDeleted keeps the saving of deleted records from filling a disk of the cluster that serves the clients.
+func (p *planner) checkRoomForDeleted(ctx context.Context) {
+	if len(deletions.ToSave(p.ret)) == 0 {
+		return
+	}
+	need, err := deletions.BytesPerSaver(ctx, p.kafka, p.image, p.ret)
+	if err != nil {
+		p.notes.Add(warning("deleted-size", "The records to delete at Kafka are first saved here, "+
+			"and their size is unknown: %v. Check that the nodes have room for them.", err))
+		return
+	}
+	for _, broker := range slices.Sorted(maps.Keys(p.changes.room)) {
+		if room := p.changes.room[broker]; need > room {
+			p.notes.Add(blocker("vault-full", "Saving the records to delete at Kafka takes up to %s on a node, and broker %d "+
+				"has room for %s. Make room, or delete those topics and records at Kafka yourself.",
+				phrase.Bytes(need), broker, phrase.Bytes(room)))
+			return
+		}
+	}
 }
 
 func (p *planner) planDeletedTopics(ctx context.Context) error {

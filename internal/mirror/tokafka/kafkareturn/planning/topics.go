@@ -52,6 +52,7 @@ func (p *planner) planTopics(ctx context.Context) (err error) {
 		}
 	}
 	p.notes.Add(diskWarnings(p.vaultNeed, found.DiskFree)...)
+	p.changes.noteRoom(p.vaultNeed, found.VaultRoom, found.DiskFree)
 	return nil
 }
 
