@@ -89,8 +89,11 @@ func segmentAges(s meta.ReturnSetting) (values []string) {
 	return values
 }
 
-// MayStayInherited reports whether a copy can do without a temporary value that Kafka does not let it set at all.
-func MayStayInherited(s meta.ReturnSetting) bool { return s.Key == SegmentMs && s.After == "" }
+// MayStayInherited reports whether a copy can do with the brokers' default for a setting that Kafka does not let it set.
+func MayStayInherited(s meta.ReturnSetting, defaults map[string]string) bool {
+	inherited := Configs{Inherited: defaults}.Number(SegmentMs)
+	return s.Key == SegmentMs && s.After == "" && inherited >= int64(defaultSegmentMs)
+}
 
 // OwnValues returns a topic's settings once nothing is temporary, which for a restore is after --finish.
 func OwnValues(t *meta.ReturnTopic) map[string]*string {

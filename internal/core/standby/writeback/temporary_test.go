@@ -53,3 +53,12 @@ func TestSubstitutesOfSegmentMs(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyALongInheritedSegmentMsMayStay(t *testing.T) {
+	lifted := meta.ReturnSetting{Key: SegmentMs, During: "315360000000"}
+	for inherited, want := range map[string]bool{"604800000": true, "3600000": false, "": false} {
+		if got := MayStayInherited(lifted, map[string]string{SegmentMs: inherited}); got != want {
+			t.Errorf("with a default of %q: got %t", inherited, got)
+		}
+	}
+}

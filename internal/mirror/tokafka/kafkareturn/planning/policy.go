@@ -16,7 +16,9 @@ import (
 
 // validateSettings has Kafka check a topic's settings, and replaces the unlimited values that its policy forbids.
 // leastMs is the shortest retention.ms that the copy can do with, or negative if nothing may expire.
-func (p *planner) validateSettings(ctx context.Context, t *meta.ReturnTopic, leastMs types.Millis) error {
+func (p *planner) validateSettings(
+	ctx context.Context, t *meta.ReturnTopic, leastMs types.Millis, defaults map[string]string,
+) error {
 	exists := p.view.Topics[t.Name] != nil
 	create := func(values map[string]*string) error {
 		fresh := kafkaadmin.NewTopic(*t, writeback.During)
@@ -31,18 +33,20 @@ func (p *planner) validateSettings(ctx context.Context, t *meta.ReturnTopic, lea
 		}
 	}
 	if exists && t.Recreates() && !outcome.Accepted(p.ret.Accepted).Has(outcome.Unrehearsed, t.Name) {
-		if err := p.fitToPolicy(t, leastMs, create); source.CodeOf(err) == source.CodeNone && err != nil {
+		if err := p.fitToPolicy(t, leastMs, defaults, create); source.CodeOf(err) == source.CodeNone && err != nil {
 			return err // planRehearsal reports a rejection
 		}
 	}
-	if err := p.fitToPolicy(t, leastMs, validate); err != nil {
+	if err := p.fitToPolicy(t, leastMs, defaults, validate); err != nil {
 		return err
 	}
 	return validate(writeback.Values(t.Settings, writeback.After))
 }
 
 // fitToPolicy validates the settings of the copy. If Kafka forbids them, it lifts one limit after the other as far as it may.
-func (p *planner) fitToPolicy(t *meta.ReturnTopic, leastMs types.Millis, validate func(map[string]*string) error) error {
+func (p *planner) fitToPolicy(
+	t *meta.ReturnTopic, leastMs types.Millis, defaults map[string]string, validate func(map[string]*string) error,
+) error {
 	values, own := writeback.Values(t.Settings, writeback.During), writeback.OwnValues(t)
 	rejection := validate(values)
 	if !kafkaadmin.IsForbidden(rejection) {
@@ -66,7 +70,7 @@ func (p *planner) fitToPolicy(t *meta.ReturnTopic, leastMs types.Millis, validat
 				break
 			}
 		}
-		if kafkaadmin.IsForbidden(err) && writeback.MayStayInherited(s) {
+		if kafkaadmin.IsForbidden(err) && writeback.MayStayInherited(s, defaults) {
 			values[s.Key] = nil
 			writeback.Substitute(t, s.Key, "")
 			continue
@@ -95,21 +99,33 @@ func leastRetention(t *meta.ReturnTopic, c writeback.Configs) types.Millis {
 	return max(final, present)
 }
 
-// keepIrreversible leaves a retention.ms alone if it predates a policy that would not allow it again. Kafka shows
-// its policy only the values that change, so the two neighbouring values stand in for it.
+// keepIrreversible leaves a retention.ms or a segment.ms alone if it predates a policy that would not allow it again.
+// Kafka shows its policy only the values that change, so the two neighbouring values stand in for it.
 func (p *planner) keepIrreversible(ctx context.Context, t *meta.ReturnTopic, leastMs types.Millis) {
-	i := slices.IndexFunc(t.Settings, func(s meta.ReturnSetting) bool {
-		return s.Key == writeback.RetentionMs && s.Before != "" && s.Before == s.After
-	})
-	forbids := func(ms types.Millis) bool {
-		values := source.ConfigValues{t.Name: {writeback.RetentionMs: new(strconv.FormatInt(int64(ms), 10))}}
+	forbids := func(key string, ms int64) bool {
+		values := source.ConfigValues{t.Name: {key: new(strconv.FormatInt(ms, 10))}}
 		return kafkaadmin.IsForbidden(p.kafka.AlterConfigs(ctx, values, true))
 	}
-	if i >= 0 && !t.Recreates() && leastMs > 0 && forbids(leastMs-1) && forbids(leastMs+1) {
-		t.Settings = slices.Delete(t.Settings, i, i+1)
-		p.notes.AddFor(warning("retention-stays",
-			"Kafka's policy would not allow their retention.ms again, so it stays in force during the copy of"), t.Name)
-	}
+	t.Settings = slices.DeleteFunc(t.Settings, func(s meta.ReturnSetting) bool {
+		if t.Recreates() || s.Before == "" || s.Before != s.After {
+			return false
+		}
+		var ms int64
+		var code string
+		switch s.Key {
+		case writeback.RetentionMs:
+			ms, code = int64(leastMs), "retention-stays"
+		case writeback.SegmentMs:
+			ms, _ = strconv.ParseInt(s.Before, 10, 64)
+			code = "segment-age-stays"
+		}
+		irreversible := ms > 0 && forbids(s.Key, ms-1) && forbids(s.Key, ms+1)
+		if irreversible {
+			p.notes.AddFor(warning(code, "Kafka's policy would not allow their %s again, "+
+				"so it stays in force during the copy of", s.Key), t.Name)
+		}
+		return irreversible
+	})
 }
 
 // dropForbiddenSegmentSettings lets a rebuild do without the segment settings that Kafka's topic has, but that its

@@ -76,7 +76,7 @@ func (p *restorePlanner) planRestoredSettings(
 			final.Set[key] = *value
 		}
 	}
-	if err := p.validateSettings(ctx, t, final.Retention().Ms); err != nil {
+	if err := p.validateSettings(ctx, t, final.Retention().Ms, at.Defaults); err != nil {
 		return err
 	}
 	if p.to.Replace {

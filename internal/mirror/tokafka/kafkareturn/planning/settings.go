@@ -224,7 +224,7 @@ func (p *planner) planSettings(ctx context.Context, t *meta.ReturnTopic, local *
 		leastMs := leastRetention(t, d.configs)
 		p.keepIrreversible(ctx, t, leastMs)
 		p.dropForbiddenSegmentSettings(ctx, t)
-		err = p.validateSettings(ctx, t, leastMs)
+		err = p.validateSettings(ctx, t, leastMs, d.configs.Inherited)
 	}
 	if localstate.FeatureLevel(p.env) >= meta.LevelLongRunning {
 		t.UnderRetention = writeback.CanPostpone(t, d.configs, p.surveys[t.Name], p.env.Node.Now())
