@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tidemark/test/fixture/cluster"
+	"tidemark/test/fixture/kclient"
 	"tidemark/test/fixture/must"
 	"tidemark/test/fixture/streams"
 )
@@ -94,6 +95,7 @@ func TestStreamsGroupOffsetsAreCopied(t *testing.T) {
 	kill := app.Start(t, kafka.Bootstrap(), "group.protocol=streams")
 	app.RequireExact(ctx, t, kafka.Bootstrap())
 	kill()
+	must.NoError(t, kclient.AbortTransactions(ctx, kafka.Bootstrap())) // the kill may have interrupted a commit
 	standby := startStandby(t, kafka.Bootstrap())
 	standby.awaitDescribed("though its offsets are copied: count")
 	standby.awaitGroup(ctx, t, "count", 50)
