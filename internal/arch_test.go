@@ -107,14 +107,23 @@ var reserved = map[string][]string{
 	"go.etcd.io/etcd/server/": {"internal/metastore/embed"},
 	"go.etcd.io/etcd/client/": {"internal/metastore/etcd", "internal/metastore/embed"},
 	"github.com/twmb/franz-go/pkg/kmsg": {
-		"internal/protocol/wire", "internal/protocol/source", "internal/broker/api", "internal/broker/clients/redirect", "internal/broker/clients", "internal/broker/clients/handover", "internal/broker/coordinator", "internal/broker/coordinator/transactions", "internal/operator/compare", "internal/operator/replay", "internal/sim/cluster", "internal/sim/mirrors",
+		"internal/protocol/wire", "internal/protocol/source", "internal/broker/api",
+		"internal/broker/clients/redirect", "internal/broker/clients", "internal/broker/clients/handover",
+		"internal/broker/coordinator", "internal/broker/coordinator/transactions",
+		"internal/operator/compare", "internal/operator/replay", "internal/sim/cluster",
+		"internal/sim/mirrors",
 	},
-	"github.com/twmb/franz-go/pkg/kgo":        {"internal/operator/cli/clustercmd", "internal/operator/cli/cmdenv", "internal/operator/cli/admincmd", "internal/operator/cli/mirrorcmd", "internal/operator/replay", "internal/operator/compare", "internal/operator/demo"},
-	"github.com/twmb/franz-go/pkg/kadm":       {"internal/operator/rebalance", "internal/operator/cli/cmdenv", "internal/operator/cli/admincmd", "internal/operator/cli/mirrorcmd", "internal/operator/replay", "internal/operator/demo"},
+	"github.com/twmb/franz-go/pkg/kgo": {"internal/operator/cli/clustercmd", "internal/operator/cli/cmdenv",
+		"internal/operator/cli/admincmd", "internal/operator/cli/mirrorcmd", "internal/operator/replay",
+		"internal/operator/compare", "internal/operator/demo"},
+	"github.com/twmb/franz-go/pkg/kadm": {"internal/operator/rebalance", "internal/operator/cli/cmdenv",
+		"internal/operator/cli/admincmd", "internal/operator/cli/mirrorcmd", "internal/operator/replay",
+		"internal/operator/demo"},
 	"github.com/aws/aws-sdk-go-v2/service/s3": {"internal/storage/archive/store"},
 	"github.com/IBM/sarama":                   {},
 	// A simulated node draws from its seed alone (I-161): the system's randomness is given to a node by package ids.
-	"crypto/rand": {"internal/broker/ids", "internal/storage/log", "internal/protocol/auth", "internal/testkit/authtest", "internal/metastore/embed", "internal/metastore/storetest"},
+	"crypto/rand": {"internal/broker/ids", "internal/storage/log", "internal/protocol/auth",
+		"internal/testkit/authtest", "internal/metastore/embed", "internal/metastore/storetest"},
 }
 
 type goPackage struct {

@@ -123,7 +123,8 @@ func TestInvariantsAreListed(t *testing.T) {
 	}
 	used := map[string]string{}
 	err = filepath.WalkDir(".", func(path string, d fs.DirEntry, err error) error {
-		if err != nil || d.IsDir() || !strings.HasSuffix(path, ".go") || strings.HasPrefix(path, "base/assert/") || filepath.Dir(path) == "." {
+		if err != nil || d.IsDir() || !strings.HasSuffix(path, ".go") || strings.HasPrefix(path, "base/assert/") ||
+			filepath.Dir(path) == "." {
 			return err
 		}
 		src, err := os.ReadFile(path)

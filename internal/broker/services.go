@@ -118,7 +118,9 @@ func (b *Broker) apiDeps() api.Deps {
 	return api.Deps{
 		SessionRules: b.rules.Sessions,
 		Image:        b.Image, Settings: b.apiSettings, ClusterID: b.ClusterID(), NodeID: b.cfg.NodeID, Logger: b.logger, Now: b.opts.Now,
-		Partitions: (*served)(b), Topics: b.topics, Quotas: b.topics, Groups: groups, ProducerIDs: b.ids, Transactions: b.services.Load().txns, Markers: b.markers(), Cluster: admin.NewElections(b.session), Operator: operator{b}, Metrics: b.counts, Verbs: verbs{b},
+		Partitions: (*served)(b), Topics: b.topics, Quotas: b.topics, Groups: groups, ProducerIDs: b.ids,
+		Transactions: b.services.Load().txns, Markers: b.markers(), Cluster: admin.NewElections(b.session),
+		Operator: operator{b}, Metrics: b.counts, Verbs: verbs{b},
 		Shares: newShareNode(b), ShareGroups: groups,
 		HasVault: b.vault.Viewed, Access: b.access(), Audit: b.audit, Security: admin.NewSecurity(b.session), ClusterMirrors: b.cfg.Mirror.KIP1279,
 	}

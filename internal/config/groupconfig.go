@@ -40,7 +40,8 @@ func (b *Broker) ValidateGroup(configs map[string]string) error {
 	}
 	session, heartbeat := GroupTimes(configs)
 	defaults := b.Current().Group
-	if session+heartbeat > 0 && cmp.Or(heartbeat, defaults.ConsumerHeartbeatIntervalMs) >= cmp.Or(session, defaults.ConsumerSessionTimeoutMs) {
+	if session+heartbeat > 0 && cmp.Or(heartbeat, defaults.ConsumerHeartbeatIntervalMs) >= cmp.Or(session,
+		defaults.ConsumerSessionTimeoutMs) {
 		return fmt.Errorf("%s must be less than %s", groupHeartbeat, groupSession)
 	}
 	return b.validateShareGroup(configs)

@@ -217,7 +217,8 @@ func TestSourcePartitionWithoutLeader(t *testing.T) {
 	awaitEnd(t, standby, "orders", 0, 3)
 	c.Nodes[2].Stop(t)
 	p := awaitReason(t, standby, "orders", 0, core.SourceNoLeader)
-	for _, want := range []string{"orders-0 at the source", "(down: [2])", "--bootstrap-server " + c.Nodes[1].Addr + " --election-type unclean --topic orders --partition 0"} {
+	for _, want := range []string{"orders-0 at the source", "(down: [2])",
+		"--bootstrap-server " + c.Nodes[1].Addr + " --election-type unclean --topic orders --partition 0"} {
 		if !strings.Contains(p.Reason, want) {
 			t.Errorf("%q lacks %q", p.Reason, want)
 		}

@@ -24,7 +24,8 @@ func TestNoEpochLeft(t *testing.T) {
 		if r := Identify(rec, pol, src); (r.Reason == "") != c.taken || !c.taken && r.Reason != SourceInconsistent {
 			t.Errorf("epoch %d: %v", c.epoch, r)
 		}
-		if r := judgeStart(t, rec, "s", pol, &modelSource{cluster: "a", topic: src.TopicID, epoch: c.epoch}, &own); (r.Reason == "") != c.taken {
+		if r := judgeStart(t, rec, "s", pol, &modelSource{cluster: "a", topic: src.TopicID, epoch: c.epoch},
+			&own); (r.Reason == "") != c.taken {
 			t.Errorf("epoch %d: %+v", c.epoch, r)
 		}
 

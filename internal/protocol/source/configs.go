@@ -64,7 +64,8 @@ func (c *Client) configs(ctx context.Context, kind kmsg.ConfigResourceType, ownS
 				case own:
 					tc.Set[e.Name] = *e.Value
 				default:
-					tc.Inherited[e.Name], tc.Default[e.Name] = defaultValue(e.Name, *e.Value), e.IsDefault || e.Source == kmsg.ConfigSourceDefaultConfig
+					tc.Inherited[e.Name], tc.Default[e.Name] = defaultValue(e.Name, *e.Value), e.IsDefault ||
+						e.Source == kmsg.ConfigSourceDefaultConfig
 				}
 			}
 			out[r.ResourceName] = tc

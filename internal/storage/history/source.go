@@ -88,7 +88,8 @@ func (s *Store) recordTopic(t *meta.Topic, first *meta.PartitionRecord, now type
 		sourceID = types.TopicID{}
 	}
 	node := s.o.Config.Current()
-	if old != nil && old.entry == t && old.node == node && old.Deleted == deleted && old.SourceID == sourceID && old.Mirror == first.Mirror.Name {
+	if old != nil && old.entry == t && old.node == node && old.Deleted == deleted && old.SourceID == sourceID &&
+		old.Mirror == first.Mirror.Name {
 		return
 	}
 	next := &seenTopic{entry: t, node: node, Topic: Topic{

@@ -102,7 +102,8 @@ func PlanQuotas(atKafka, wanted map[meta.QuotaKey]string) (changes []meta.QuotaC
 
 func quotaChanges(before, after map[meta.QuotaKey]string) (changes []Change) {
 	for _, q := range PlanQuotas(before, after) {
-		changes = append(changes, Change{Kind: KindQuota, Text: fmt.Sprintf("%s: %s -> %s", q.QuotaKey, quotaText(q.Before), quotaText(q.After))})
+		changes = append(changes, Change{Kind: KindQuota, Text: fmt.Sprintf("%s: %s -> %s", q.QuotaKey,
+			quotaText(q.Before), quotaText(q.After))})
 	}
 	return changes
 }

@@ -94,7 +94,8 @@ func (e Evidence) data() (notes []Note, asOf types.Millis) {
 		"up to %s damaged on disk and not copied again yet", phrase.Count(damaged.records, "record"))
 	say(below, Fail, Missing, "tidemark mirror refetch "+e.Mirror, "the source has up to %s below the log start here", phrase.Count(below.records, "record"))
 	say(behind, lagLevel, Lagging, status, "up to %s behind, for %s (RPO %s)", phrase.Count(behind.records, "record"), phrase.Span(lag), phrase.Span(e.RPO))
-	say(undated, Fail, Lagging, status, "up to %s behind, of unknown age (RPO %s)", phrase.Count(undated.records, "record"), phrase.Span(e.RPO))
+	say(undated, Fail, Lagging, status, "up to %s behind, of unknown age (RPO %s)", phrase.Count(undated.records,
+		"record"), phrase.Span(e.RPO))
 	say(deleting, Pass, Lagging, status, "up to %s deleted at the source and not yet here", phrase.Count(deleting.records, "record"))
 	say(doubted, Fail, Unproven, status, "%s", doubted.why)
 	say(moving, Warn, Unproven, status, "%s", moving.why)

@@ -31,8 +31,9 @@ func TestStartAtFailoverIncludesWhatTheStandbyLeftOut(t *testing.T) {
 		mirror    meta.MirrorState
 		want      types.Offset
 	}{
-		"a whole copy":         {meta.PromotionRecord{SourceStart: 5}, meta.MirrorState{}, 5},
-		"omitted records":      {meta.PromotionRecord{SourceStart: 5, Coverage: meta.Coverage{Omitted: 3, BelowStart: 2}}, meta.MirrorState{}, 10},
+		"a whole copy": {meta.PromotionRecord{SourceStart: 5}, meta.MirrorState{}, 5},
+		"omitted records": {meta.PromotionRecord{SourceStart: 5, Coverage: meta.Coverage{Omitted: 3,
+			BelowStart: 2}}, meta.MirrorState{}, 10},
 		"a restart since then": {meta.PromotionRecord{SourceStart: types.NoOffset}, meta.MirrorState{ChosenStart: 7}, 7},
 	} {
 		rec := meta.PartitionRecord{Writable: true, Mirror: &c.mirror, Promotions: []meta.PromotionRecord{c.promotion}}

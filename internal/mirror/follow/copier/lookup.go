@@ -237,7 +237,9 @@ func leaderless(tp types.TopicPartition, md *source.Metadata, p *source.Partitio
 		at = md.Brokers[0].Address()
 	}
 	return core.SourceFailed{Reason: core.SourceNoLeader, Detail: fmt.Sprintf(
-		"%s, and none of its in-sync replicas is up (down: %v): restart one of those brokers, or elect an out-of-sync replica, which may lose records: kafka-leader-election --bootstrap-server %s --election-type unclean --topic %s --partition %d (on a Tidemark source: tidemark cluster elect)",
+		"%s, and none of its in-sync replicas is up (down: %v): restart one of those brokers, or elect an "+
+			"out-of-sync replica, which may lose records: kafka-leader-election --bootstrap-server %s "+
+			"--election-type unclean --topic %s --partition %d (on a Tidemark source: tidemark cluster elect)",
 		where, p.Offline, at, tp.Topic, tp.Partition)}
 }
 

@@ -38,7 +38,8 @@ func TestLeaderlessSourceIsSaid(t *testing.T) {
 		}
 	}
 	f(source.Partition{ISR: []types.BrokerID{2}, Offline: []types.BrokerID{2}}, meta.MirrorFailed, core.SourceNoLeader,
-		"has no leader", "in-sync replicas is up (down: [2])", "kafka-leader-election --bootstrap-server one:9092 --election-type unclean --topic t --partition 1")
+		"has no leader", "in-sync replicas is up (down: [2])",
+		"kafka-leader-election --bootstrap-server one:9092 --election-type unclean --topic t --partition 1")
 	f(source.Partition{ISR: []types.BrokerID{2}}, meta.MirrorFailed, core.SourceNoLeader)                               // told by the brokers that there are
 	f(source.Partition{ISR: []types.BrokerID{3}, Offline: []types.BrokerID{3}}, meta.MirrorFailed, core.SourceNoLeader) // its log directory is gone
 	f(source.Partition{}, meta.MirrorFailed, core.SourceNoLeader)

@@ -130,7 +130,8 @@ func (s *Service) Evidence(ctx context.Context, p adoption.Producer) (*adoption.
 			reports = append(reports, *o.Producer)
 		}
 	}
-	mirror, evidence := adoption.Gather(p, adoption.Cluster{Image: promoted.image, Promotions: promoted.all, Now: s.d.Node.Now(), ProducerExpiration: s.d.ProducerExpiration()}, reports)
+	mirror, evidence := adoption.Gather(p, adoption.Cluster{Image: promoted.image, Promotions: promoted.all,
+		Now: s.d.Node.Now(), ProducerExpiration: s.d.ProducerExpiration()}, reports)
 	if evidence == nil {
 		return nil, fmt.Errorf("%s: %w", mirror, transactions.ErrNotPromoted)
 	}

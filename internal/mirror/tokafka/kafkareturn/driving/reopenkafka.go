@@ -28,7 +28,8 @@ func (d *driver) reopenKafka(ctx context.Context) error {
 		writeback.Advance(rec.Return, writeback.PhaseDone)
 		rec.Return.OpenedAt = d.env.Node.Now()
 		noteMove(rec.Return, moved)
-		rec.SourceFence = aclfence.Select(rec.SourceFence, func(topic string) bool { return rec.SourceClusterID == d.ret.ClusterID && !d.unfences(topic) })
+		rec.SourceFence = aclfence.Select(rec.SourceFence,
+			func(topic string) bool { return rec.SourceClusterID == d.ret.ClusterID && !d.unfences(topic) })
 		old := *rec
 		rec.SourceClusterID, rec.Bootstrap = d.ret.ClusterID, d.ret.Bootstrap
 		if len(d.ret.MirrorConfig) > 0 {

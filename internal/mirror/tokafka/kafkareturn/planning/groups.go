@@ -131,7 +131,8 @@ func (p *planner) planGroupEffects(ctx context.Context, groups tasks.GroupSet) e
 	tails := map[types.TopicPartition]writeback.Range{}
 	for _, topic := range p.ret.Topics {
 		for n, s := range p.surveys[topic.Name] {
-			if tp := (types.TopicPartition{Topic: topic.Name, Partition: int32(n)}); s.TailRecords > 0 && topic.Mode != meta.ModeRebuild && !topic.DropsTail(n) {
+			if tp := (types.TopicPartition{Topic: topic.Name, Partition: int32(n)}); s.TailRecords > 0 &&
+				topic.Mode != meta.ModeRebuild && !topic.DropsTail(n) {
 				tails[tp] = writeback.Range{From: s.Tail, To: s.KafkaEnd}
 				t.add(tp, tails[tp])
 			}

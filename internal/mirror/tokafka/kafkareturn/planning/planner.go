@@ -229,7 +229,8 @@ func (svc *Service) plan(ctx context.Context, rec *meta.MirrorRecord, r status.R
 	if err == nil && !readable {
 		err = p.anticipateGrants(ctx)
 	}
-	for _, step := range []func(context.Context) error{p.planTopics, p.planOpenTransactions, p.planTransactions, p.planGroups, p.planClients,
+	for _, step := range []func(context.Context) error{p.planTopics, p.planOpenTransactions, p.planTransactions,
+		p.planGroups, p.planClients,
 		p.planChanges, p.planCarriedACLs, p.planCarriedQuotas, p.checkMirror, p.planRenumberedClients, p.planOneSided,
 		p.planDuration, p.planOutcome, p.checkVersions} {
 		if err == nil && readable {
