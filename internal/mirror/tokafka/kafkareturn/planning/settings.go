@@ -168,6 +168,9 @@ func (p *planner) finalConfigs(local *meta.Topic, at source.TopicConfigs, replic
 		c.Stale = slices.AppendSeq(slices.Collect(maps.Keys(own)), maps.Keys(originalOf(local).Configs))
 	}
 	for key, value := range own { // the mirror would not have stored these, so somebody has set them
+		if topicconfig.IsRetention(key) && p.hasOwnRetention(local) { // the mirror stores both limits then
+			continue
+		}
 		if wanted[key] == value && policy.Defaults.Complete && policy.LeavesToDefault(key, value) {
 			c.Pinned = append(c.Pinned, key)
 		}
