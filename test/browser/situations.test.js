@@ -71,7 +71,7 @@ test('the console and the CLI lead with the same situation through a round trip'
   await page.getByLabel('Client properties').fill('! the writer\nsecurity.protocol : PLAIN\\\n  TEXT\n');
   await page.getByLabel('do not cut over').check();
   await page.shot('night-return-options');
-  await perform(page, { preview: 'which stay and will be mirrored', result: /caught up/, shot: 'night-return' });
+  await perform(page, { preview: 'which were deleted here: scratch', result: /caught up/, shot: 'night-return' });
   await shows('returning', /the copy has caught up/, ['Cut over…', 'Abort…']);
 
   await write(kafka, 'orders', 'stray\n');
