@@ -36,6 +36,7 @@ func TestKafkaIsNoWorseOff(t *testing.T) {
 			"finish": (*harmCase).finish, "rights": (*harmCase).rights, "rebuild": (*harmCase).rebuild, "padding": (*harmCase).padding,
 			"undo": (*harmCase).undo, "twice": (*harmCase).twice, "forbidden": (*harmCase).forbidden,
 			"shortened": (*harmCase).shortened,
+			"segments":  func(r *harmCase) { r.segments(kafka.Node(1).DataDir()) },
 			"operator":  (*harmCase).operator, "fullvault": (*harmCase).fullVault,
 		} {
 			t.Run(name, func(t *testing.T) {
