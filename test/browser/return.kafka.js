@@ -31,7 +31,7 @@ test('history and return with Apache Kafka', async (t) => {
 
   await page.view('operations?op=return');
   await page.push('Preview');
-  await page.see('This plan has the recommended modes');
+  await page.see('It has the recommended modes');
   await page.shot('return-recommended');
   await page.push('Back');
   await page.getByLabel('Client properties').fill('# the writer\nsecurity.protocol = PLAINTEXT\n');
