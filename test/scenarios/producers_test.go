@@ -94,7 +94,8 @@ type franzProducer struct{ *kgo.Client }
 
 func (r *run) newFranzProducer(s *site, id producerID, codec kgo.CompressionCodec) (producer, error) {
 	options := append(clientOptions(s.addr, admin), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ManualFlushing(),
-		kgo.ProducerBatchCompression(codec), kgo.ProducerBatchMaxBytes(batchBytes), kgo.WithHooks(&s.apis))
+		kgo.ProducerBatchCompression(codec), kgo.ProducerBatchMaxBytes(batchBytes), kgo.MaxBufferedRecords(1<<20),
+		kgo.WithHooks(&s.apis))
 	if id.slot > 0 {
 		options = append(options, kgo.TransactionalID(r.name(id.String())), kgo.TransactionTimeout(transactionTimeout))
 	}

@@ -67,7 +67,7 @@ func (g *generator) writeEverywhere() {
 
 // yearOfKeys gives a compacted topic keys that were last written hours apart, with gaps between them.
 func (g *generator) yearOfKeys() bool {
-	const keys, updates = 100, 40
+	const keys, updates = 100, 1500 // enough for a copy to prefer filler records to markers
 	topic := g.anyTopic()
 	if g.topics[topic].settings["cleanup.policy"] != "compact" {
 		return false
