@@ -23,7 +23,7 @@ import (
 )
 
 // fixedTwinSeeds are the short form. They lie in one block, and so share their Kafka clusters.
-var fixedTwinSeeds = []uint64{1, 2, 3, 5, 6, 8, 38}
+var fixedTwinSeeds = []uint64{1, 2, 3, 5, 6, 8, 12}
 
 // TestTwin runs scenarios beside a Kafka that never fails, and compares what applications see on the two sides.
 func TestTwin(t *testing.T) {
