@@ -18,6 +18,8 @@ type OffsetAndMeta struct {
 	Metadata    string
 	// Promotion is set for an offset that has waited until then. It does not replace a later commit.
 	Promotion Cut `json:"-"`
+	// Deleted removes the group's offset, unless the partition has been promoted. Offset must be types.NoOffset.
+	Deleted bool `json:"-"`
 }
 
 // SyncResult says what became of mirrored offsets.
@@ -100,6 +102,7 @@ func (c *Coordinator) withLogEnds(offsets []OffsetAndMeta, reported, final Ends)
 			m.TopicID = t.Record.ID
 			end, here := c.o.HighWatermark(t.Record.ID, o.Partition)
 			m.Mirrored = c.isMirrored(t.Record.ID, o.Partition)
+			m.Delete = o.Deleted && m.Mirrored
 			if here && m.Mirrored {
 				m.LogEnd = end
 			}

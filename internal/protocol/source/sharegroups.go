@@ -124,6 +124,26 @@ func (c *Client) GroupConfigs(ctx context.Context, groups []string) (map[string]
 	return c.configs(ctx, kmsg.ConfigResourceTypeGroupConfig, kmsg.ConfigSourceGroupConfig, groups)
 }
 
+// ConfiguredGroups lists the groups that have configs of their own (KIP-1142).
+func (c *Client) ConfiguredGroups(ctx context.Context) (names []string, err error) {
+	req := &kmsg.ListConfigResourcesRequest{ResourceTypes: []int8{int8(kmsg.ConfigResourceTypeGroupConfig)}}
+	err = c.anyBroker(ctx, func(cn *conn) error {
+		kr, err := cn.ask(ctx, req)
+		if err != nil {
+			return err
+		}
+		resp := kr.(*kmsg.ListConfigResourcesResponse)
+		if resp.ErrorCode != 0 {
+			return answerError(cn.address, "ListConfigResources", Code(resp.ErrorCode), "")
+		}
+		for _, resource := range resp.ConfigResources {
+			names = append(names, resource.Name)
+		}
+		return nil
+	})
+	return names, err
+}
+
 // AlterGroupConfigs is AlterConfigs for groups.
 func (w Writer) AlterGroupConfigs(ctx context.Context, values ConfigValues, validateOnly bool) error {
 	return w.alterConfigs(ctx, values, validateOnly, func(name string) (kmsg.ConfigResourceType, kmsg.ConfigSource, string) {

@@ -32,6 +32,7 @@ var apis = []apiRange{
 	{32, "DescribeConfigs", 0, 4, false},
 	{48, "DescribeClientQuotas", 0, 1, false},
 	{int16(kmsg.DescribeShareGroupOffsets), "DescribeShareGroupOffsets", 0, 0, false},
+	{int16(kmsg.ListConfigResources), "ListConfigResources", 1, 1, false},
 	{36, "SaslAuthenticate", 0, 2, false},
 	{int16(wire.KeyAddPartitionsToTxn), "AddPartitionsToTxn", 4, 5, false},
 	{int16(wire.KeyWriteTxnMarkers), "WriteTxnMarkers", 1, 2, false},

@@ -2,7 +2,6 @@ package groupsync
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -29,7 +28,9 @@ type groupRound struct {
 	filtered, streams, denied, withheld []string
 	// share are the share groups that are copied, sorted, and uncopied the others.
 	share, uncopied []string
-	faults          []error
+	// configuredOnly are the groups that have settings, and that the source does not list.
+	configuredOnly []string
+	faults         []error
 }
 
 // faultsShown bounds the failures in a round's error.
@@ -46,18 +47,19 @@ func (g *Syncer) sync(ctx context.Context, final bool) (reached bool, err error)
 	r.unlisted = err
 	names := r.selectGroups(listed)
 	if r.fail(err); err == nil {
-		g.forgetOthers(names)
+		g.forgetOthers(names, r.number)
 		g.noteContact(began)
 		g.link.Past.SeeGroupList(g.link.Name, names)
 	}
 	g.beginRound()
-	r.fail(r.copyShareSettings(ctx))
+	r.fail(r.copyShareSettings(ctx, listed))
 	for chunk := range slices.Chunk(slices.DeleteFunc(slices.Clone(names), r.isShare), groupsPerRound) {
 		r.fail(r.copyGroups(ctx, chunk, r.fetchCommitted))
 	}
 	for chunk := range slices.Chunk(r.share, groupsPerRound) { // last, because Kafka may take long to describe them
 		r.fail(r.copyGroups(ctx, chunk, r.fetchStartOffsets))
 	}
+	r.fail(r.copyDeletions(ctx))
 	r.fail(g.settleDoubts(ctx))
 	if len(r.withheld) > 0 {
 		r.fail(fmt.Errorf("cannot confirm that the source still has the mirrored log of %s", phrase.Names(r.withheld)))
@@ -123,7 +125,7 @@ func (r *groupRound) copyGroups(ctx context.Context, names []string, fetch func(
 			at.Err = r.unstable(at)
 		}
 		if at.Err != nil {
-			if se := (*source.Error)(nil); errors.As(at.Err, &se) && se.Code == source.CodeGroupAuthorizationFailed {
+			if codeOf(at.Err) == source.CodeGroupAuthorizationFailed {
 				r.denied = append(r.denied, name)
 			}
 			r.note(name, func(s *syncedGroup) { s.err = at.Err.Error() })

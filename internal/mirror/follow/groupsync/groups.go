@@ -37,6 +37,11 @@ type Syncer struct {
 	// guards the following
 	groups map[string]*syncedGroup
 	told   toldEnds
+	// missing has the copied offsets that the source no longer shows, until their deletion is settled.
+	missing map[string]missingOffsets
+	// shares has the settings of share groups, and configured the groups that have any at the source.
+	shares     map[string]*shareSettings
+	configured configuredGroups
 	// topicIDs has the source's ids of the topics with committed offsets, as last described.
 	topicIDs map[string]types.TopicID
 	// contactSince and contactUntil are wall-clock times; see Contact.
@@ -61,7 +66,7 @@ type syncedGroup struct {
 	emptied    bool   // the source has since deleted all of the offsets in source
 	round      uint64 // the newest that read source
 	err        string
-	share      *shareSettings // nil until they have been read
+	seenAt     types.Millis // when the source last had the offsets in source
 }
 
 // The reasons of GroupSync.
@@ -89,7 +94,10 @@ const groupsPerRound = 1000
 
 // New returns a syncer that reaches leaders and coordinators through peers. The caller runs Loop.
 func New(link *host.Link, peers *peer.Router) *Syncer {
-	g := &Syncer{link: link, peers: peers, groups: map[string]*syncedGroup{}, topicIDs: map[string]types.TopicID{}, writing: make(chan struct{}, 1)}
+	g := &Syncer{
+		link: link, peers: peers, writing: make(chan struct{}, 1), groups: map[string]*syncedGroup{},
+		topicIDs: map[string]types.TopicID{}, missing: map[string]missingOffsets{}, shares: map[string]*shareSettings{},
+	}
 	g.writing <- struct{}{}
 	return g
 }
@@ -118,13 +126,13 @@ func (g *Syncer) Loop() {
 	}
 }
 
-// forgetOthers drops what is known of groups that the source no longer lists.
-// Their offsets here stay: a group that is gone at the source may live on here.
-func (g *Syncer) forgetOthers(names []string) {
+// forgetOthers drops what is known of groups that the source no longer lists, and notes their offsets as missing.
+func (g *Syncer) forgetOthers(names []string, round uint64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	for name := range g.groups {
+	for name, s := range g.groups {
 		if _, ok := slices.BinarySearch(names, name); !ok {
+			g.noteMissing(name, s, nil, round)
 			delete(g.groups, name)
 		}
 	}
@@ -137,7 +145,9 @@ func (g *Syncer) hasNews(name string, offsets groupOffsets, round uint64) (news 
 	targets := g.targetsOf(offsets)
 	g.note(name, func(s *syncedGroup) {
 		now := clock.Now(g.link.Ctx)
+		g.noteMissing(name, s, offsets, round)
 		s.emptied = len(offsets) == 0
+		s.seenAt = g.link.Node.Now()
 		if news = !s.isCurrent(offsets, now) || !maps.Equal(s.targets, targets); !news {
 			s.at, s.err, s.round = now, "", max(s.round, round)
 		}

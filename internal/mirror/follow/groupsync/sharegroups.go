@@ -29,6 +29,13 @@ const deadLetterTopic = "errors.deadletterqueue.topic.name"
 type shareSource interface {
 	ShareOffsets(ctx context.Context, groups []string, metadata string) map[string]source.GroupOffsets
 	GroupConfigs(ctx context.Context, groups []string) (map[string]source.TopicConfigs, error)
+	ConfiguredGroups(ctx context.Context) ([]string, error)
+}
+
+// configuredGroups is the source's last list of the groups that have configs, whether they exist or not.
+type configuredGroups struct {
+	names []string
+	due   time.Time
 }
 
 // shareSettings are a share group's configs at the source. They are immutable.
@@ -88,13 +95,17 @@ func (r *groupRound) isMirrored(tp types.TopicPartition) bool {
 
 // copyShareSettings reads the settings that are due, and writes those that differ here. Only the
 // controller's node writes in an ordinary round, so that nodes do not undo each other's work.
-func (r *groupRound) copyShareSettings(ctx context.Context) error {
+func (r *groupRound) copyShareSettings(ctx context.Context, listed []source.GroupListing) error {
 	isLast := r.finalSyncs.Load() > 0
+	if r.unlisted == nil && r.copiesShareGroups() {
+		r.fail(r.listConfigured(ctx, isLast))
+		r.selectConfigured(listed)
+	}
 	for chunk := range slices.Chunk(r.dueShareSettings(clock.Now(ctx), isLast), groupsPerRound) {
 		r.fail(r.readShareSettings(ctx, chunk))
 	}
 	wanted := map[meta.Entity]map[string]string{}
-	for _, name := range r.share {
+	for _, name := range slices.Concat(r.share, r.configuredOnly) {
 		if s := r.shareSettingsOf(name); s != nil && !s.denied && !s.invalid {
 			wanted[meta.Entity{Group: name}] = s.configs
 		}
@@ -109,13 +120,60 @@ func (r *groupRound) copyShareSettings(ctx context.Context) error {
 	})
 }
 
-func (r *groupRound) shareSettingsOf(name string) (settings *shareSettings) {
-	r.note(name, func(s *syncedGroup) { settings = s.share })
-	return settings
+// listConfigured asks for the groups that have configs, if that is due. A source before Kafka 4.1 has no such list, and the
+// check of the broker settings reports a missing grant.
+func (r *groupRound) listConfigured(ctx context.Context, isLast bool) error {
+	now := clock.Now(ctx)
+	r.mu.Lock()
+	due := r.configured.due
+	r.mu.Unlock()
+	if now.Before(due) && !isLast {
+		return nil
+	}
+	interval := mirrorconfig.Duration(r.link.Settings().ConfigSyncMs)
+	names, err := r.link.Client.(shareSource).ConfiguredGroups(ctx)
+	switch code := codeOf(err); {
+	case code == source.CodeUnsupportedVersion, code == source.CodeClusterAuthFailed:
+		interval = max(interval, deniedRetry)
+	case err != nil:
+		return fmt.Errorf("cannot list the groups that have settings: %w", err)
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.configured = configuredGroups{names, now.Add(interval)}
+	return nil
+}
+
+// selectConfigured finds the groups that do not exist at the source and have settings there, or copied ones here.
+func (r *groupRound) selectConfigured(listed []source.GroupListing) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	selected := map[string]bool{}
+	for _, name := range r.configured.names {
+		selected[name] = true
+	}
+	for e := range r.link.Node.Image().EntityConfigs() {
+		if e.ID.Group != "" && e.Record.Mirror == r.link.Name {
+			selected[e.ID.Group] = true
+		}
+	}
+	for _, l := range listed {
+		delete(selected, l.ID)
+	}
+	filter := r.link.Filter()
+	r.configuredOnly = slices.DeleteFunc(slices.Sorted(maps.Keys(selected)), func(name string) bool { return !filter.Group(name) })
+	maps.DeleteFunc(r.shares, func(name string, _ *shareSettings) bool { return !selected[name] && !r.isShare(name) })
+}
+
+// shareSettingsOf returns nil until a group's settings have been read.
+func (r *groupRound) shareSettingsOf(name string) *shareSettings {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.shares[name]
 }
 
 func (r *groupRound) dueShareSettings(now time.Time, all bool) []string {
-	return slices.DeleteFunc(slices.Clone(r.share), func(name string) bool {
+	return slices.DeleteFunc(slices.Concat(r.share, r.configuredOnly), func(name string) bool {
 		s, interval := r.shareSettingsOf(name), mirrorconfig.Duration(r.link.Settings().ConfigSyncMs)
 		if s != nil && s.denied {
 			interval = max(interval, deniedRetry)
@@ -136,8 +194,13 @@ func (r *groupRound) readShareSettings(ctx context.Context, names []string) erro
 			continue
 		}
 		next := &shareSettings{readAt: clock.Now(ctx), configs: configuredShareSettings(at), denied: at.Code != source.CodeNone, hasDeadLetters: at.Set[deadLetterTopic] != ""}
+		if !r.isShare(name) {
+			maps.DeleteFunc(next.configs, func(key, _ string) bool { return at.Set[key] == "" })
+		}
 		next.invalid = r.link.Config.ValidateGroup(next.configs) != nil
-		r.note(name, func(s *syncedGroup) { s.share = next })
+		r.mu.Lock()
+		r.shares[name] = next
+		r.mu.Unlock()
 	}
 	return nil
 }
@@ -173,6 +236,12 @@ func (r *groupRound) reportShareGroups(add func(names []string, area verdict.Are
 			deadLetters = append(deadLetters, name)
 		}
 	}
+	unreadable := slices.DeleteFunc(slices.Clone(r.configuredOnly), func(name string) bool {
+		s := r.shareSettingsOf(name)
+		return s == nil || !s.denied && !s.invalid
+	})
+	add(unreadable, verdict.Features, verdict.Warn, "the settings of groups that do not exist yet are denied to the mirror's user, or invalid here",
+		"compare them with kafka-configs.sh --entity-type groups")
 	add(r.uncopied, verdict.Features, verdict.Fail, "share groups are not copied at this cluster's feature level", "tidemark cluster upgrade")
 	add(denied, verdict.Features, verdict.Fail, "the mirror's user may not read the settings, such as the isolation level, of share groups",
 		r.link.Client.Config().GrantCommand("DescribeConfigs", source.Denied("group", denied)))

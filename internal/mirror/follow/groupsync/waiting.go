@@ -3,6 +3,7 @@ package groupsync
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 
 	"tidemark/internal/broker/coordinator"
@@ -14,8 +15,8 @@ import (
 	"tidemark/internal/protocol/source"
 )
 
-// WaitingNotes reports the groups coordinated here with an offset that was read before its records and
-// is not stored yet. Like a lag within the RPO, that makes the copy incomplete and does not fail the check.
+// WaitingNotes reports the groups coordinated here with an offset that was read before its records and is not
+// stored yet, or that may have been deleted. Like a lag within the RPO, that makes the copy incomplete and does not fail the check.
 func (g *Syncer) WaitingNotes() []verdict.Note {
 	image := g.link.Node.Image()
 	var names []string
@@ -29,13 +30,22 @@ func (g *Syncer) WaitingNotes() []verdict.Note {
 			}
 		}
 	}
+	missing := slices.Collect(maps.Keys(g.missing))
 	g.mu.Unlock()
-	if len(names) == 0 {
-		return nil
+	var notes []verdict.Note
+	add := func(detail string, groups []string) {
+		if len(groups) > 0 {
+			slices.Sort(groups)
+			notes = append(notes, verdict.Note{
+				Area: verdict.Groups, Level: verdict.Pass, Kind: verdict.Lagging, Detail: detail + phrase.Names(groups),
+			})
+		}
 	}
-	slices.Sort(names)
-	return []verdict.Note{{Area: verdict.Groups, Level: verdict.Pass, Kind: verdict.Lagging,
-		Detail: "offsets wait for their records to be mirrored: " + phrase.Names(names)}}
+	add("offsets wait for their records to be mirrored: ", names)
+	if g.link.IsRunning() {
+		add("the source has yet to confirm that it has deleted offsets of: ", missing)
+	}
+	return notes
 }
 
 // storedWaiting returns the source's offsets that the coordinator has stored as waiting on the promoted partitions,

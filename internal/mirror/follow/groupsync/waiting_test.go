@@ -1,6 +1,7 @@
 package groupsync
 
 import (
+	"strings"
 	"testing"
 
 	"tidemark/internal/core/standby/verdict"
@@ -28,7 +29,7 @@ func TestAnOffsetThatWaitsMakesTheCopyIncomplete(t *testing.T) {
 	}
 	commit(30)
 	g.hasNews("g", groupOffsets{}, 2)
-	if notes := g.WaitingNotes(); notes != nil {
+	if notes := g.WaitingNotes(); len(notes) != 1 || !strings.Contains(notes[0].Detail, "has yet to confirm") {
 		t.Errorf("after the source has deleted the offset: %+v", notes)
 	}
 }

@@ -1,0 +1,218 @@
+package groupsync
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"tidemark/internal/broker/coordinator"
+	"tidemark/internal/core/errcode"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/phrase"
+	"tidemark/internal/core/standby/sourceloss"
+	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/host"
+	"tidemark/internal/protocol/source"
+	"tidemark/internal/protocol/wire"
+)
+
+// An offset is deleted here once the group's coordinator at the source, which had it, has responded without it in a
+// later round too. A group that is merely not listed is no evidence, because Kafka omits those without a coordinator.
+// The second round also lets all brokers learn of a deleted topic, whose offsets stay with its kept copy.
+
+// missingOffsets are those of one group that were copied, and that the source no longer shows.
+type missingOffsets struct {
+	// round found the last of them missing.
+	round uint64
+	// seenAt has when the source last had each. A promotion since then makes the offset this cluster's own.
+	seenAt map[types.TopicPartition]types.Millis
+	share  bool
+}
+
+// noteMissing compares a group's last offsets with the present ones. The caller holds g.mu.
+func (g *Syncer) noteMissing(name string, s *syncedGroup, present groupOffsets, round uint64) {
+	if s.emptied || s.elsewhere || s.round > round {
+		return
+	}
+	for tp := range s.targets {
+		if _, has := present[tp]; has {
+			continue
+		}
+		m := g.missing[name]
+		m.seenAt = maps.Clone(m.seenAt) // a round reads the old map without the lock
+		if m.seenAt == nil {
+			m.seenAt = map[types.TopicPartition]types.Millis{}
+		}
+		m.round = round
+		m.share = s.kind == "share"
+		m.seenAt[tp] = s.seenAt
+		g.missing[name] = m
+	}
+}
+
+// copyDeletions deletes the offsets that an earlier round found missing, if the source confirms that.
+// Those that it leaves in place expire by the offsets' retention.
+func (r *groupRound) copyDeletions(ctx context.Context) error {
+	r.mu.Lock()
+	due := maps.Clone(r.missing)
+	r.mu.Unlock()
+	isLast := r.finalSyncs.Load() > 0
+	maps.DeleteFunc(due, func(_ string, m missingOffsets) bool { return m.round >= r.number && !isLast })
+	if len(due) == 0 {
+		return nil
+	}
+	deleted := r.confirmMissing(ctx, due)
+	topics, err := r.describeTopics(ctx, deleted)
+	if err != nil {
+		return err
+	}
+	foreign := r.foreignPartitions(ctx, deleted, topics)
+	isLoss := r.looksLikeLoss(deleted)
+	for _, name := range slices.Sorted(maps.Keys(deleted)) {
+		maps.DeleteFunc(deleted[name], func(tp types.TopicPartition, _ source.CommittedOffset) bool {
+			return isLoss || foreign[tp] || r.isPinned(name, tp) || !r.isMirroredSince(tp, due[name].seenAt[tp])
+		})
+		if err := r.deleteOffsets(ctx, name, deleted[name]); err != nil {
+			r.fail(fmt.Errorf("group %q: cannot delete the offsets that the source has deleted: %w", name, err))
+			continue
+		}
+		r.mu.Lock()
+		if r.missing[name].round == due[name].round {
+			delete(r.missing, name)
+		}
+		r.mu.Unlock()
+	}
+	return nil
+}
+
+// confirmMissing asks the source's coordinators again. It returns, for each group that could be read, the
+// offsets that are still missing.
+func (r *groupRound) confirmMissing(ctx context.Context, due map[string]missingOffsets) map[string]groupOffsets {
+	var consumers, shares []string
+	for _, name := range slices.Sorted(maps.Keys(due)) {
+		if due[name].share {
+			shares = append(shares, name)
+		} else {
+			consumers = append(consumers, name)
+		}
+	}
+	fetched := r.fetchCommitted(ctx, consumers)
+	if len(shares) > 0 && r.unlisted == nil { // Kafka reports no start offset while a share coordinator is away
+		maps.Copy(fetched, r.link.Client.(shareSource).ShareOffsets(ctx, shares, ""))
+	}
+	missing := map[string]groupOffsets{}
+	for name, at := range fetched {
+		switch code := codeOf(at.Err); {
+		case at.Err == nil, code == errcode.GroupIDNotFound:
+		case code == source.CodeGroupAuthorizationFailed:
+			missing[name] = nil // the group has been hidden from the mirror, which says nothing about its offsets
+			continue
+		default:
+			r.fail(fmt.Errorf("group %q: cannot confirm that the source has deleted its offsets: %w", name, at.Err))
+			continue
+		}
+		missing[name] = groupOffsets{}
+		for tp := range due[name].seenAt {
+			_, has := at.Offsets[tp]
+			if !has && at.Unreadable[tp] == nil && !slices.Contains(at.Unstable, tp) {
+				missing[name][tp] = source.CommittedOffset{}
+			}
+		}
+	}
+	return missing
+}
+
+func codeOf(err error) source.Code {
+	if failure, ok := errors.AsType[*source.Error](err); ok {
+		return failure.Code
+	}
+	return source.CodeNone
+}
+
+// looksLikeLoss reports whether the source has lost offsets rather than deleted them, or a restore is rewriting them.
+func (r *groupRound) looksLikeLoss(deleted map[string]groupOffsets) bool {
+	mirror, exists := r.link.Node.Image().Mirror(r.link.Name)
+	if !exists || mirror.Record.SourceRestore.Active() || r.link.SourceLoss() != nil {
+		return true
+	}
+	var listing sourceloss.Listing
+	for name, offsets := range deleted {
+		if len(offsets) > 0 {
+			listing.Add(name, "", false, false)
+		}
+	}
+	r.mu.Lock()
+	for _, s := range r.groups {
+		if len(s.source) > 0 && !s.emptied {
+			listing.Remaining++
+		}
+	}
+	r.mu.Unlock()
+	return len(new(sourceloss.Guard).Decide(listing)) > 0
+}
+
+// isMirroredSince reports whether a partition has followed this mirror's source without a promotion since a time.
+func (r *groupRound) isMirroredSince(tp types.TopicPartition, since types.Millis) bool {
+	_, rec := host.PartitionByName(r.link.Node.Image(), tp)
+	return r.isMirrored(tp) && !slices.ContainsFunc(rec.Promotions, func(p meta.PromotionRecord) bool { return p.At >= since })
+}
+
+// deleteOffsets leaves a group alone that has members here, or that another node coordinates.
+func (r *groupRound) deleteOffsets(ctx context.Context, name string, offsets groupOffsets) error {
+	unlock, err := r.lockWrites(ctx)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	r.mu.Lock()
+	s := r.groups[name]
+	overtaken := s != nil && s.round > r.number
+	r.mu.Unlock()
+	if overtaken || len(offsets) == 0 {
+		return nil
+	}
+	var list []coordinator.OffsetAndMeta
+	for _, tp := range host.InOrder(offsets, host.Itself) {
+		list = append(list, coordinator.OffsetAndMeta{TopicPartition: tp, Offset: types.NoOffset, Deleted: true})
+	}
+	result, err := r.link.Groups.SyncOffsets(ctx, name, list, nil)
+	if errors.Is(err, wire.ErrNotCoordinator) {
+		return nil
+	}
+	if err != nil || result.HasMembers {
+		return err
+	}
+	r.forgetDeleted(name, offsets)
+	r.announceDeletion(name, result.Applied)
+	return nil
+}
+
+// forgetDeleted keeps a failover from writing the offsets again, and lets equal ones be copied again.
+func (g *Syncer) forgetDeleted(name string, deleted groupOffsets) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	s := g.groups[name]
+	if s == nil {
+		return
+	}
+	s.source = maps.Clone(s.source) // List reads the old maps without the lock
+	s.pending = maps.Clone(s.pending)
+	for tp := range deleted {
+		delete(s.source, tp)
+		delete(s.pending, tp)
+	}
+}
+
+func (g *Syncer) announceDeletion(name string, deleted []coordinator.OffsetAndMeta) {
+	var partitions []string
+	for _, o := range deleted {
+		partitions = append(partitions, o.TopicPartition.String())
+	}
+	if len(partitions) == 0 {
+		return
+	}
+	g.link.Logger.Info("deleted offsets that the source has deleted",
+		"mirror", g.link.Name, "group", name, "partitions", phrase.Names(partitions))
+}
