@@ -15,6 +15,7 @@ import (
 	"tidemark/internal/broker/api"
 	"tidemark/internal/config"
 	"tidemark/internal/core/control"
+	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/metastore/embed"
 	"tidemark/internal/metastore/etcd"
@@ -199,7 +200,13 @@ func (b *Broker) RemoveMember(ctx context.Context, id string) error {
 // partitions that it still holds. Asked again it goes on; with dryRun it begins nothing.
 func (b *Broker) Decommission(ctx context.Context, id types.BrokerID, dryRun bool) (left int, err error) {
 	moves, left, err := control.Evacuate(b.Image(), id)
-	if err != nil || len(moves) == 0 || dryRun {
+	if err != nil || dryRun {
+		return left, err
+	}
+	err = b.session.Plan(ctx, func(image *meta.Image) ([]meta.Plan, error) {
+		return control.Decommission(image, id, b.session.Me())
+	})
+	if err != nil || len(moves) == 0 {
 		return left, err
 	}
 	changes := make([]api.Reassignment, len(moves))

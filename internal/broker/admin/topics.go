@@ -145,16 +145,12 @@ func (t *Topics) createRequest(r api.CreateTopic, configs map[string]string) (co
 }
 
 // DefaultReplicas returns default.replication.factor. An inherited one was chosen for the
-// source's brokers, and is capped at the nodes that run here.
+// source's brokers, and is capped at the number of nodes here.
 func DefaultReplicas(current *config.Broker, image *meta.Image) int16 {
 	if !current.Inherits("default.replication.factor") {
 		return current.DefaultReplicationFactor
 	}
-	nodes := 0
-	for range image.Brokers() {
-		nodes++
-	}
-	return int16(min(int(current.DefaultReplicationFactor), max(nodes, 1)))
+	return int16(control.ReplicasFor(image, int(current.DefaultReplicationFactor)))
 }
 
 // Delete implements api.Topics.

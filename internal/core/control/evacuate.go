@@ -29,7 +29,7 @@ func Evacuate(image *meta.Image, id types.BrokerID) (moves []Evacuation, left in
 			}
 		}
 	}
-	sites := slices.DeleteFunc(placeable(image), func(s site) bool { return s.id == id })
+	sites := slices.DeleteFunc(membersOf(image).running, func(s site) bool { return s.id == id })
 	for p := range image.Partitions() {
 		if p.Record == nil || !slices.Contains(p.Record.Replicas, id) {
 			continue

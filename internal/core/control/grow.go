@@ -30,7 +30,7 @@ type Growth struct {
 // a partition has stay where they are, in their order; so do leaders. ok is false
 // if nothing is due.
 func Grow(image *meta.Image, t *meta.Topic, want int, me Me) (g Growth, ok bool, err error) {
-	sites := placeable(image)
+	sites := membersOf(image).running
 	g.To = min(want, len(sites))
 	if g.To <= max(t.Record.GrownTo, 1) || image.FeatureLevel(meta.FeatureMetadata) < meta.LevelCuts {
 		return g, false, nil

@@ -85,6 +85,7 @@ func claim(image *meta.Image, b *meta.BrokerRecord) (plans []meta.Plan, held met
 		revision = old.ModRevision
 		record.Replaced = old.Record.Replaced
 		if overlap(record.Directories, old.Record.Directories) {
+			record.Decommissioned = old.Record.Decommissioned
 			for _, d := range old.Record.Directories {
 				if !slices.Contains(record.Directories, d) {
 					record.Directories = append(record.Directories, d) // one that can't be read now may come back

@@ -23,9 +23,11 @@ func (p placement) replicas(image *meta.Image) ([][]types.BrokerID, error) {
 	if p.assignment != nil {
 		return p.assignment, p.checkAssignment(image)
 	}
-	brokers := placeable(image)
-	if p.replication < 1 || p.replication > len(brokers) {
-		return nil, fmt.Errorf("%w: %d, with %d brokers registered", ErrInvalidReplication, p.replication, len(brokers))
+	m := membersOf(image)
+	brokers := m.running
+	if p.replication < 1 || p.replication > m.count() || len(brokers) == 0 {
+		return nil, fmt.Errorf("%w: %d, with %d brokers registered and %d down or shutting down",
+			ErrInvalidReplication, p.replication, len(brokers), len(m.away))
 	}
 	// Leaders go round the brokers, beginning anywhere but the same for one
 	// topic; the followers' distance grows by one with each round, so that the
@@ -34,7 +36,11 @@ func (p placement) replicas(image *meta.Image) ([][]types.BrokerID, error) {
 	out := make([][]types.BrokerID, p.count)
 	for i := range out {
 		n := int(p.first) + i
-		out[i] = choose(brokers, (start+n)%len(brokers), start+n/len(brokers), p.replication)
+		out[i] = choose(brokers, (start+n)%len(brokers), start+n/len(brokers), min(p.replication, len(brokers)))
+		// Members that are away come last, and take turns.
+		for turn := start + n; len(out[i]) < p.replication; turn++ {
+			out[i] = append(out[i], m.away[turn%len(m.away)])
+		}
 	}
 	return out, nil
 }
@@ -46,26 +52,13 @@ type site struct {
 }
 
 // ReplicasFor gives how many replicas a topic of at most so many can have now: no more
-// than there are brokers that stay, and at least one.
+// than there are members, running or not, and at least one.
 func ReplicasFor(image *meta.Image, most int) int {
-	return max(min(len(placeable(image)), most), 1)
+	return max(min(membersOf(image).count(), most), 1)
 }
 
-// placeable lists the registered brokers so that neighbours are in different
-// racks where that can be: the racks take turns. Brokers that are leaving come
-// into question only if there is no other.
-func placeable(image *meta.Image) []site {
-	var staying, all []site
-	for b := range image.Brokers() {
-		s := site{id: b.ID, rack: b.Record.Rack}
-		all = append(all, s)
-		if !b.Record.Draining {
-			staying = append(staying, s)
-		}
-	}
-	if len(staying) > 0 {
-		all = staying
-	}
+// alternateRacks orders brokers so that neighbours are in different racks where possible.
+func alternateRacks(all []site) []site {
 	byRack := make(map[string][]site)
 	var order []string
 	for _, s := range all {
@@ -110,6 +103,7 @@ func (p placement) checkAssignment(image *meta.Image) error {
 	if len(p.assignment) != int(p.count) {
 		return fmt.Errorf("%w: %d partitions are assigned, %d are requested", ErrInvalidAssignment, len(p.assignment), p.count)
 	}
+	assignable := make(map[types.BrokerID]bool)
 	for i, replicas := range p.assignment {
 		n := int(p.first) + i
 		if len(replicas) == 0 || len(replicas) != len(p.assignment[0]) {
@@ -119,9 +113,16 @@ func (p placement) checkAssignment(image *meta.Image) error {
 			if id < 0 || slices.Contains(replicas[:j], id) {
 				return fmt.Errorf("%w: partition %d has a duplicate or invalid broker id %d", ErrInvalidAssignment, n, id)
 			}
-			if _, ok := image.Broker(id); !ok {
-				return fmt.Errorf("%w: partition %d is assigned to broker %d, which isn't registered", ErrInvalidAssignment, n, id)
+			if assignable[id] {
+				continue
 			}
+			if err := checkAssignable(image, id); err != nil {
+				return fmt.Errorf("partition %d: %w", n, err)
+			}
+			assignable[id] = true
+		}
+		if !slices.ContainsFunc(replicas, func(id types.BrokerID) bool { return isActive(image, id) }) {
+			return fmt.Errorf("%w: all brokers of partition %d are down or shutting down", ErrInvalidAssignment, n)
 		}
 	}
 	return nil
@@ -144,16 +145,20 @@ func (b birth) check(count int32) error {
 	return nil
 }
 
-// record is the first record of the i-th new partition: all replicas in sync,
-// the first one leads. A client-made partition has one timeline (R16), a
+// record is the first record of the i-th new partition: the active replicas are in sync,
+// and the first of them leads. A client-made partition has one timeline (R16), a
 // mirror's none until it adopts its source's (R18).
 func (b birth) record(image *meta.Image, i int, replicas []types.BrokerID) meta.PartitionRecord {
-	r := meta.PartitionRecord{Replicas: replicas, MinISR: max(b.minISR, 1), Leader: replicas[0]}
+	r := meta.PartitionRecord{Replicas: replicas, MinISR: max(b.minISR, 1)}
 	for _, id := range replicas {
+		if !isActive(image, id) {
+			probeBornAway.Reached()
+			continue
+		}
 		epoch, _ := image.BrokerEpoch(id)
 		r.ISR = append(r.ISR, meta.ISRMember{ID: id, BrokerEpoch: epoch})
 	}
-	r.LeaderBrokerEpoch = r.ISR[0].BrokerEpoch
+	r.Leader, r.LeaderBrokerEpoch = r.ISR[0].ID, r.ISR[0].BrokerEpoch
 	if b.mirrors != nil {
 		state := b.mirrors[i]
 		r.Mirror = &state

@@ -58,8 +58,11 @@ func checkTarget(image *meta.Image, r *meta.PartitionRecord, target []types.Brok
 		if id < 0 || slices.Contains(target[:i], id) {
 			return fmt.Errorf("%w: duplicate or invalid broker id %d", ErrInvalidAssignment, id)
 		}
-		if _, ok := image.Broker(id); !ok && !slices.Contains(r.Replicas, id) {
-			return fmt.Errorf("%w: broker %d isn't registered", ErrInvalidAssignment, id)
+		if slices.Contains(r.Replicas, id) {
+			continue
+		}
+		if err := checkAssignable(image, id); err != nil {
+			return err
 		}
 	}
 	return nil

@@ -22,6 +22,7 @@ var (
 	probeRestored     = probe.New("control: the best log leads after a restore")
 	probeRestoreWaits = probe.New("control: after a restore replicas are waited for")
 	probeStaleJoin    = probe.New("control: a join in a registration that has ended")
+	probeBornAway     = probe.New("control: a new partition has a replica that is down")
 	probeReassigned   = probe.New("control: a reassignment ends, and its leader goes")
 )
 

@@ -67,6 +67,8 @@ type NodeRecord struct {
 	Directories []string `json:"directories,omitempty"`
 	// Replaced are folders that were the node's and must not come back under its id.
 	Replaced []string `json:"replaced,omitempty"`
+	// Decommissioned keeps new replicas off the node for as long as it is assigned none.
+	Decommissioned bool `json:"decommissioned,omitempty" level:"9"`
 }
 
 // FeaturesRecord holds the finalized levels of the cluster's features (KIP-584).
