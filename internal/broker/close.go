@@ -76,6 +76,9 @@ func (b *Broker) shutDown(ctx context.Context) error {
 	var image *meta.Image
 	if b.session != nil {
 		image = b.Image()
+		if errors.Is(b.Health(), meta.ErrWentBack) {
+			b.dirs.RecordRollback(image)
+		}
 		note("end the registration", b.session.Unregister(context.WithoutCancel(ctx)))
 	}
 	note("write the checkpoints", b.dirs.Close(clean, epoch, image))

@@ -68,7 +68,7 @@ func (b *Broker) imageChanged(_, image *meta.Image, d meta.Delta) {
 	b.showStateTopic(s.txns, transactions.StateTopic, image, d)
 	var gone []coordinator.DeletedTopic
 	for _, c := range d.Topics {
-		if c.Deleted() {
+		if c.Deleted() && d.IsConfirmed(c.Old.CreateRevision) {
 			gone = append(gone, coordinator.DeletedTopic{Name: c.Old.Record.Name, ID: c.Old.Record.ID})
 		}
 	}

@@ -21,6 +21,9 @@ func (b *Broker) startChores() {
 		}
 	})
 	c.every(nodeRecordEvery, func() { advanceNodeRecord(c.ctx, b) })
+	if b.quorum == nil && b.opts.Store == nil { // an external etcd
+		c.every(rollbackCheckEvery, func() { checkRollback(c.ctx, b) })
+	}
 	c.every(logdir.WriteBackInterval, b.dirs.WriteBackJournals)
 	c.every(vaultPurgeEvery, b.purgeVault)
 	c.every(prepareEvery, func() { b.partitions.PrepareAgain(c.ctx) })

@@ -118,7 +118,8 @@ func (b *Broker) readImage(ctx context.Context) error {
 	}
 	session, err := metadata.Open(ctx, metadata.Options{
 		Store: b.store, ClusterID: b.ClusterID(), Self: b.self, TTL: time.Duration(b.cfg.MetadataTTLMs) * time.Millisecond,
-		Describe: b.describe, Failed: b.fail, IDs: b.fresh, Logger: b.logger, Metrics: b.metrics,
+		Describe: b.describe, Failed: func(err error) { b.fail(explainRollback(err)) },
+		IDs: b.fresh, Logger: b.logger, Metrics: b.metrics,
 		Context: b.ctx, Work: &b.work, NoLeaseFence: b.rules.NoLeaseFence,
 	})
 	if err != nil {

@@ -2,6 +2,7 @@ package logdir
 
 import (
 	"fmt"
+	"math"
 	"path/filepath"
 
 	"tidemark/internal/core/meta"
@@ -29,9 +30,24 @@ func (s *Set) nodeRecordOf(image *meta.Image) (mark seenMark, exists bool) {
 // SaveNodeRecord stores the revision of this node's record in each directory that has another one.
 // Calls must not overlap.
 func (s *Set) SaveNodeRecord(image *meta.Image) {
-	now, exists := s.nodeRecordOf(image)
+	if now, exists := s.nodeRecordOf(image); exists {
+		s.saveNodeRecord(now)
+	}
+}
+
+// rolledBack is the saved revision of a node that has seen the store go back. No store has a
+// newer record, so only a restore lets the node start again.
+const rolledBack meta.Revision = math.MaxInt64
+
+// RecordRollback keeps the node from starting on the store that was rolled back behind image.
+// The evidence may have been in memory only. It must not overlap with SaveNodeRecord.
+func (s *Set) RecordRollback(image *meta.Image) {
+	s.saveNodeRecord(seenMark{restore: markOf(image).restore, revision: rolledBack})
+}
+
+func (s *Set) saveNodeRecord(now seenMark) {
 	for _, d := range s.dirs {
-		if !exists || d.Failure() != nil || d.nodeRecord.restore == now.restore && d.nodeRecord.revision >= now.revision {
+		if d.Failure() != nil || d.nodeRecord.restore == now.restore && d.nodeRecord.revision >= now.revision {
 			continue
 		}
 		err := vfs.WriteAtomic(d.FS, filepath.Join(d.Path, nodeRecordFile), fmt.Appendf(nil, "1\n%s\n%d\n", now.restore, now.revision))
@@ -51,6 +67,9 @@ func (s *Set) checkNodeRecord(image *meta.Image) error {
 	now, exists := s.nodeRecordOf(image)
 	for _, d := range s.dirs {
 		switch saved := d.nodeRecord; {
+		case saved.revision == rolledBack && saved.restore == markOf(image).restore:
+			return &RefusedError{Dir: d.Path, Reason: "METADATA_WENT_BACK: the metadata store was rolled back " +
+				"while this node was running. " + RollbackRemedy}
 		case !exists && saved.revision > 0:
 			d.trusts.Store(false)
 		case saved.restore == now.restore && saved.revision > now.revision:

@@ -135,3 +135,12 @@ func (d *Dir) Displace(tp types.TopicPartition) error {
 func (s *Set) isReplica(r *meta.PartitionRecord) bool {
 	return r != nil && slices.Contains(r.Replicas, s.o.Config.NodeID)
 }
+
+// Keep renames the directory of a closed log to a stray, and drops its checkpoints.
+func (d *Dir) Keep(tp types.TopicPartition) (string, error) {
+	to, err := d.setAside(tp.String(), straySuffix)
+	if err == nil {
+		d.Checkpoints.Forget(tp)
+	}
+	return to, err
+}

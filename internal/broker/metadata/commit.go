@@ -19,6 +19,9 @@ const commitPatience = 20 * time.Second
 // image shows it. After a refusal or an unknown outcome it waits until the image
 // shows what there is now: whoever plans anew sees it (R8).
 func (s *Session) Commit(ctx context.Context, plan meta.Plan) (meta.Revision, error) {
+	if err := s.view.failed(); err != nil {
+		return 0, err
+	}
 	ctx, cancel := clock.WithTimeout(ctx, commitPatience)
 	defer cancel()
 	from := time.Now()

@@ -57,6 +57,7 @@ func Open(ctx context.Context, o Options) (*Session, error) {
 		o.Logger.Error("metadata can't be read", "err", f)
 	}
 	view.broken = o.Failed
+	view.self = o.Self.NodeID
 	s := &Session{o: o, view: view, lease: newRegistration(o.Context)}
 	s.lease.endless = o.NoLeaseFence
 	s.isr = newISRWriter(s)

@@ -10,6 +10,7 @@ import (
 
 	"tidemark/internal/base/clock"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
 	"tidemark/internal/metastore"
 )
 
@@ -25,6 +26,10 @@ type viewer struct {
 	// be seen; both in order, on the viewer's goroutine.
 	before, after func(old, image *meta.Image, d meta.Delta)
 	broken        func(error) // the store went back or away: nothing may be believed any more
+
+	self types.BrokerID
+	// failure is why the store can no longer be believed. Nothing is applied or written afterwards.
+	failure atomic.Pointer[error]
 
 	image atomic.Pointer[meta.Image]
 	// replicationChanged is the last revision seen to change partitions or producer ids.
@@ -78,7 +83,7 @@ func (v *viewer) run(ctx context.Context) {
 			old := v.current()
 			image, d := old.Apply(ev)
 			if isReplaced(old, image) {
-				v.broken(errReplaced)
+				v.fail(errReplaced)
 				return
 			}
 			v.take(old, image, d)
@@ -86,7 +91,7 @@ func (v *viewer) run(ctx context.Context) {
 		case ctx.Err() != nil:
 			return
 		case errors.Is(err, metastore.ErrClosed):
-			v.broken(err)
+			v.fail(err)
 			return
 		case !errors.Is(err, metastore.ErrCompacted):
 			v.logger.Warn("metadata watch failed", "err", err, "retry", watchPause)
@@ -130,9 +135,11 @@ func (v *viewer) reload(ctx context.Context, root string) bool {
 				err = errReplaced
 			}
 			if err != nil {
-				v.broken(err)
+				v.fail(err)
 				return false
 			}
+			d.Reloaded = true
+			d.Confirmed = old.Confirmed(image, v.self)
 			v.take(old, image, d)
 			return true
 		}
@@ -145,7 +152,7 @@ func (v *viewer) reload(ctx context.Context, root string) bool {
 
 // take publishes an image: who works by it is told around it, then who waits for it.
 func (v *viewer) take(old, image *meta.Image, d meta.Delta) {
-	if image == old {
+	if image == old || v.failed() != nil {
 		return
 	}
 	if !d.IsEmpty() && v.before != nil {

@@ -20,11 +20,11 @@ func (set *Set) Apply(image *meta.Image, d meta.Delta) {
 	}
 	for _, c := range d.Partitions {
 		if c.Old != nil && (c.New == nil || c.New.CreateRevision != c.Old.CreateRevision) {
-			set.dropPartition(c.Old.ID)
+			set.endPartition(c.Old.ID, d.IsConfirmed(c.Old.CreateRevision))
 			continue
 		}
 		if c.New != nil && c.New.Record != nil && !set.session.Self().IsReplica(c.New.Record) {
-			set.dropPartition(c.New.ID) // a reassignment took it away
+			set.endPartition(c.New.ID, c.Old == nil || d.IsConfirmed(c.Old.ModRevision)) // a reassignment took it away
 		}
 	}
 	told := make(map[meta.PartitionID]bool)

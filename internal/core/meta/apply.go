@@ -21,7 +21,7 @@ func Load(clusterID string, kvs []KV, revision Revision) (*Image, Delta) {
 }
 
 // Reload replaces the image by a newer snapshot, as after ErrCompacted: the
-// delta names every difference. A snapshot older than the image is refused
+// delta names every difference. A snapshot that is older than the image, or has older keys, is refused
 // with ErrWentBack and the image stays.
 func (i *Image) Reload(kvs []KV, revision Revision) (*Image, Delta, error) {
 	if revision < i.revision {
@@ -32,6 +32,9 @@ func (i *Image) Reload(kvs []KV, revision Revision) (*Image, Delta, error) {
 		e.put(kv)
 	}
 	next := e.done(revision)
+	if err := i.checkContinues(next); err != nil {
+		return i, Delta{Revision: i.revision}, err
+	}
 	return next, diff(i, next, touchedByEither(i, next)), nil
 }
 

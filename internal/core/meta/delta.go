@@ -38,6 +38,9 @@ type Delta struct {
 	Drills        []Change[Drill]
 	// ProducerIDs, Controller, Cluster and Features tell whether those single records changed.
 	ProducerIDs, Controller, Cluster, Features bool
+	// Reloaded is set by a reader that has missed the changes in between, with Confirmed from Image.Confirmed.
+	Reloaded  bool
+	Confirmed Revision
 }
 
 // IsEmpty reports whether the images differ only in their revision.
