@@ -6,6 +6,7 @@ import (
 	"tidemark/internal/base/clock"
 	"tidemark/internal/broker/coordinator"
 	"tidemark/internal/broker/coordinator/transactions"
+	"tidemark/internal/broker/listeners"
 	"tidemark/internal/broker/metadata"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
@@ -42,8 +43,8 @@ func (b *Broker) applyBrokerConfigs(image *meta.Image) {
 	own, all := metadata.BrokerConfigs(image, b.cfg.NodeID), metadata.BrokerConfigs(image, types.NoBroker)
 	b.cfg.SetDynamic(own, all, image.Inherited().Configs)
 	b.partitions.ApplyBrokerConfigs(image)
-	if c := b.cfg.Current(); b.server != nil {
-		b.server.LimitConnections(int(c.MaxConnections), int(c.MaxConnectionsPerIP))
+	if b.server != nil {
+		b.server.LimitConnections(listeners.Limits(b.ctx, b.cfg, b.logger))
 	}
 }
 

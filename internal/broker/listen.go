@@ -111,6 +111,7 @@ func (b *Broker) listen(ctx context.Context) error {
 		MaxConns: int(c.MaxConnections), MaxConnsPerIP: int(c.MaxConnectionsPerIP),
 		IdleTimeout: time.Duration(c.ConnectionsMaxIdleMs) * time.Millisecond,
 	})
+	b.server.LimitConnections(listeners.Limits(ctx, c, b.logger))
 	bound := make(map[string]int32)
 	all, credentials, err := listeners.Build(ctx, c, b.credential, b.logger)
 	if err != nil {

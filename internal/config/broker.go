@@ -31,18 +31,19 @@ type Broker struct {
 	MetadataUsername, MetadataPassword                                                 string // for an etcd that asks
 
 	// Network.
-	Listeners             []Listener
-	AdvertisedListeners   []Listener // as many as Listeners, same names; port 0 means "as bound"
-	ProtocolMap           map[string]string
-	SocketRequestMaxBytes int32
-	QueuedMaxRequestBytes int64 // -1: no bound
-	MaxConnections        int32
-	MaxConnectionsPerIP   int32
-	ConnectionsMaxIdleMs  types.Millis
-	HTTPListener          string // host:port of the admin API; empty: none
-	HTTPAllowedHosts      []string
-	HTTPTokenFile         string // the secret that it asks for; empty: none
-	HTTPProfiling         bool
+	Listeners               []Listener
+	AdvertisedListeners     []Listener // as many as Listeners, same names; port 0 means "as bound"
+	ProtocolMap             map[string]string
+	SocketRequestMaxBytes   int32
+	QueuedMaxRequestBytes   int64 // -1: no bound
+	MaxConnections          int32
+	MaxConnectionsPerIP     int32
+	MaxConnectionsOverrides string
+	ConnectionsMaxIdleMs    types.Millis
+	HTTPListener            string // host:port of the admin API; empty: none
+	HTTPAllowedHosts        []string
+	HTTPTokenFile           string // the secret that it asks for; empty: none
+	HTTPProfiling           bool
 	// MetricsPartitionsMax limits the series per partition; -1 for no limit.
 	MetricsPartitionsMax int64
 	HTTPReadTokenFile    string // a second one, for reading alone; empty: none

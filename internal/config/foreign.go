@@ -51,7 +51,6 @@ var ignoredReasons = map[string]string{
 	"sasl.mechanism":                                   "it is a client setting; brokers use sasl.enabled.mechanisms",
 	"security.protocol":                                "it is a client setting; brokers use listeners",
 	"max.connection.creation.rate":                     "new connections are bounded in number, not in rate",
-	"max.connections.per.ip.overrides":                 "max.connections.per.ip applies to every address",
 	"socket.listen.backlog.size":                       "the system's backlog is used",
 	"socket.connection.setup.timeout.":                 "the broker opens no connection but a mirror's (mirror.request.timeout.ms)",
 	"request.timeout.ms":                               "a mirror's requests have mirror.request.timeout.ms",

@@ -23,7 +23,7 @@ type overlay struct {
 // liveKeys are the keys of server.properties that can change at run time.
 var liveKeys = sync.OnceValue(func() []string {
 	names := []string{"log.cleaner.threads", "log.cleaner.backoff.ms", "log.cleaner.dedupe.buffer.size",
-		"max.connections", "max.connections.per.ip", "producer.id.expiration.ms"}
+		"max.connections", "max.connections.per.ip", connectionOverridesKey, "producer.id.expiration.ms"}
 	for _, k := range topicKeys() {
 		if k.broker != "" {
 			names = append(names, k.broker)

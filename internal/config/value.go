@@ -29,10 +29,11 @@ const (
 
 // rule is what a key's text may be.
 type rule struct {
-	kind     Kind
-	min, max float64  // inclusive; for numbers. Bounds of int64 are exact enough as float64
-	oneOf    []string // for strings and lists; nil: anything
-	nonEmpty bool     // for lists
+	kind       Kind
+	min, max   float64  // inclusive; for numbers. Bounds of int64 are exact enough as float64
+	oneOf      []string // for strings and lists; nil: anything
+	nonEmpty   bool     // for lists
+	hostCounts bool     // for strings: HOST:COUNT pairs
 }
 
 func ints(lo, hi int64) rule {
@@ -75,6 +76,9 @@ func (r rule) allowed() string {
 		}
 		return "a list of " + strings.Join(r.oneOf, ", ")
 	default:
+		if r.hostCounts {
+			return "HOST:COUNT pairs separated by commas"
+		}
 		if r.oneOf == nil {
 			return "any text"
 		}
@@ -101,6 +105,10 @@ func (r rule) check(s string) bool {
 		}
 		return r.oneOf == nil || !slices.ContainsFunc(l, func(v string) bool { return !slices.Contains(r.oneOf, v) })
 	default:
+		if r.hostCounts {
+			_, ok := ParseConnectionOverrides(s)
+			return ok
+		}
 		return r.oneOf == nil || slices.Contains(r.oneOf, strings.TrimSpace(s))
 	}
 }

@@ -69,6 +69,7 @@ func Build(ctx context.Context, cfg *config.Broker, lookup Lookup, log *slog.Log
 	b := &builder{cfg: cfg, lookup: lookup, log: log}
 	for _, configured := range cfg.Listeners {
 		l := net.Listener{Name: configured.Name, Address: configured.Addr()}
+		l.Exempt = len(cfg.Listeners) > 1 && l.Name == InterBroker(cfg)
 		if cfg.HasTLS(l.Name) {
 			err = errors.Join(err, locate(cfg, l.Name, "", b.addTLS(&l)))
 		}

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 
 	"tidemark/internal/base/assert"
+	"tidemark/internal/storage/vfs"
 )
 
 // Stats are the server's counters; all may be read at any time.
@@ -33,34 +34,74 @@ func (s *Server) admit(c *conn) bool {
 	if s.closed {
 		return false
 	}
-	if len(s.conns) >= cmp.Or(s.maxConns, s.opts.MaxConns) || s.perIP[c.ip] >= cmp.Or(s.maxConnsPerIP, s.opts.MaxConnsPerIP) {
+	if limit := s.reached(c.origin); limit != "" {
 		s.stats.Refused.Add(1)
-		s.opts.Logger.Debug("connection rejected: too many connections", "remote", c.nc.RemoteAddr(),
-			"open", len(s.conns), "from_address", s.perIP[c.ip])
+		if s.limitWarning.due() {
+			s.opts.Logger.Warn("connection rejected: too many connections", "limit", limit, "listener", c.name,
+				"remote", c.nc.RemoteAddr(), "open", len(s.conns), "from_address", s.perIP[c.origin])
+		}
 		return false
 	}
 	s.conns[c] = struct{}{}
-	s.perIP[c.ip]++
+	s.perIP[c.origin]++
+	if !c.origin.exempt {
+		s.limited++
+	}
 	s.stats.Accepted.Add(1)
 	s.stats.Open.Add(1)
 	return true
 }
 
-// LimitConnections replaces the limits of Options for new connections; 0 restores one.
-func (s *Server) LimitConnections(total, perIP int) {
+// origin is what the limit per address counts by.
+type origin struct {
+	ip     string
+	exempt bool
+}
+
+// exemptDescriptors is the fraction of the sockets' file descriptors that is kept for an exempt listener.
+const exemptDescriptors = 10
+
+// reached names the limit that one more connection would exceed, or returns "".
+func (s *Server) reached(from origin) string {
+	perIP, overridden := s.connLimits.Overrides[from.ip]
+	if !overridden {
+		perIP = s.connLimits.PerIP
+	}
+	if perIP == 0 && s.connLimits.Overrides == nil {
+		perIP = s.opts.MaxConnsPerIP
+	}
+	sockets := int(vfs.KafkaSockets.Limit())
+	switch {
+	case s.perIP[from] >= perIP:
+		return "max.connections.per.ip"
+	case from.exempt:
+		return ""
+	case s.limited >= cmp.Or(s.connLimits.Total, s.opts.MaxConns):
+		return "max.connections"
+	case s.hasExempt && s.limited >= sockets-sockets/exemptDescriptors:
+		return "file descriptors (ulimit -n, LimitNOFILE)"
+	}
+	return ""
+}
+
+// LimitConnections replaces the limits of Options for new connections.
+func (s *Server) LimitConnections(limits Limits) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.maxConns, s.maxConnsPerIP = total, perIP
+	s.connLimits = limits
 }
 
 func (s *Server) leave(c *conn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	_, known := s.conns[c]
-	assert.That(known && s.perIP[c.ip] > 0, "I-60: connection from %s counted out twice", c.ip)
+	assert.That(known && s.perIP[c.origin] > 0, "I-60: connection from %s counted out twice", c.ip)
 	delete(s.conns, c)
-	if s.perIP[c.ip]--; s.perIP[c.ip] == 0 {
-		delete(s.perIP, c.ip)
+	if s.perIP[c.origin]--; s.perIP[c.origin] == 0 {
+		delete(s.perIP, c.origin)
+	}
+	if !c.origin.exempt {
+		s.limited--
 	}
 	s.stats.Open.Add(-1)
 }

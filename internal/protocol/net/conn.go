@@ -24,6 +24,7 @@ import (
 // time and writes the answers. So answers keep the order of requests
 // (Invariant I-61), as Kafka's do. While the worker is idle, the reader handles Produce itself.
 type conn struct {
+	origin origin
 	server *Server
 	nc     net.Conn
 	ip     string
@@ -77,6 +78,7 @@ const lastWait = time.Second
 func newConn(s *Server, nc net.Conn, l Listener) *conn {
 	c := &conn{server: s, nc: nc, ip: ipOf(nc.RemoteAddr()), name: l.Name, owner: l.PrincipalOf,
 		principal: anonymous, queue: make(chan received, s.opts.Pipeline)}
+	c.origin = origin{c.ip, l.Exempt}
 	if l.Login != nil {
 		c.login = newLoginGate(l.Login(l.TLS != nil))
 	}

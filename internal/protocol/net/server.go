@@ -77,6 +77,8 @@ type Listener struct {
 	Name string
 	// Address is host:port; port 0 takes a free one.
 	Address string
+	// Exempt keeps the other listeners' clients from using up this one's connections. See Limits.
+	Exempt bool
 	// TLS, if set, makes it a TLS listener.
 	TLS *tls.Config
 	// Login, if set, begins the log-in (SASL) that a connection must go through
@@ -103,13 +105,16 @@ type Server struct {
 	work     sync.WaitGroup // accept loops and connections
 
 	mu sync.Mutex // guards the following
-	// Invariant I-60: len(conns) is the sum of perIP's counts, and at most MaxConns.
+	// Invariant I-60: len(conns) is the sum of perIP's counts.
 	conns     map[*conn]struct{}
-	perIP     map[string]int
+	perIP     map[origin]int
 	listeners []net.Listener
 	closed    bool
 
-	maxConns, maxConnsPerIP int // see LimitConnections
+	connLimits   Limits // see LimitConnections
+	limited      int    // connections of listeners that are not exempt
+	hasExempt    bool
+	limitWarning rarely
 }
 
 // NewServer makes a server without listeners.
@@ -125,7 +130,7 @@ func NewServer(o Options) *Server {
 		ctx:     ctx,
 		cancel:  cancel,
 		conns:   make(map[*conn]struct{}),
-		perIP:   make(map[string]int),
+		perIP:   make(map[origin]int),
 	}
 }
 
@@ -145,6 +150,7 @@ func (s *Server) Listen(l Listener) (net.Addr, error) {
 		return nil, errors.Join(ErrServerClosed, ln.Close())
 	}
 	s.listeners = append(s.listeners, ln)
+	s.hasExempt = s.hasExempt || l.Exempt
 	s.work.Go(func() { s.accept(ln, l) })
 	return ln.Addr(), nil
 }
