@@ -41,6 +41,13 @@ groups:
         annotations:
           summary: "A certificate or CA expires within 30 days. tidemark mirror check names it."
           runbook: docs/security.md#rotate-credentials
+      - alert: TidemarkTokenFileInvalid
+        expr: tidemark_http_token_file_valid == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot load its {{ $labels.setting }}, and would not restart. Its log has the cause."
+          runbook: docs/security.md#rotate-credentials
       - alert: TidemarkQuorumLost
         expr: tidemark_node_registered == 0 or tidemark_quorum_has_leader == 0
         for: 1m

@@ -215,3 +215,10 @@ tests:
     promql_expr_test:
       - {eval_time: 9m, expr: 'ALERTS{alertname="TidemarkDiskFilling"}'}
       - {eval_time: 28m, expr: 'count(ALERTS{alertname="TidemarkDiskFilling",alertstate="firing"})', exp_samples: [{labels: '{}', value: 1}]}
+  - name: a token file that stays invalid
+    interval: 1m
+    input_series:
+      - {series: 'tidemark_http_token_file_valid{job="tidemark",instance="a",setting="http.token.file"}', values: 1x9 0x10}
+    promql_expr_test:
+      - {eval_time: 9m, expr: 'ALERTS{alertname="TidemarkTokenFileInvalid"}'}
+      - {eval_time: 18m, expr: 'count(ALERTS{alertname="TidemarkTokenFileInvalid",alertstate="firing"})', exp_samples: [{labels: '{}', value: 1}]}

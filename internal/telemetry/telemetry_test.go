@@ -36,6 +36,7 @@ func full(t *testing.T) *Metrics {
 		m.Register(NewReadinessCollector(func() []ReadinessStat {
 			return []ReadinessStat{{Mirror: "m", Verdict: "complete", Items: map[string]int{"data": 0}}}
 		})),
+		m.Register(TokenCollector(func() map[string]bool { return map[string]bool{"http.token.file": true} })),
 		m.Register(HealthCollector(func() HealthStat {
 			return HealthStat{
 				Expiries: map[string]time.Time{"quorum": {}}, Disks: []DiskStat{{Path: "d"}}, Quorum: QuorumStat{Voters: 3},

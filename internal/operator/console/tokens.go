@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
+	"os"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -23,48 +25,105 @@ type caller struct {
 
 // Tokens are those of a node's two token files, which it reads again while requests arrive.
 type Tokens struct {
-	adminFile, readFile string
-	log                 *slog.Logger
+	log *slog.Logger
 
-	mu      sync.Mutex // guards the following
-	callers map[string]caller
-	loaded  time.Time
-	failing bool
+	mu          sync.Mutex // guards the following
+	admin, read tokenSource
+	loaded      time.Time
+}
+
+// tokenSource is one token file.
+type tokenSource struct {
+	key, path string
+	readOnly  bool
+	tokens    []tidenet.NamedToken
+	err       error // of the last load
 }
 
 // LoadTokens reads the files of http.token.file and http.read.token.file. The second may be empty.
 func LoadTokens(adminFile, readFile string, log *slog.Logger) (*Tokens, error) {
-	t := &Tokens{adminFile: adminFile, readFile: readFile, log: log}
-	return t, t.load()
+	t := &Tokens{
+		log:   log,
+		admin: tokenSource{key: "http.token.file", path: adminFile},
+		read:  tokenSource{key: "http.read.token.file", path: readFile, readOnly: true},
+	}
+	t.load()
+	return t, errors.Join(t.admin.err, t.read.err)
 }
 
-func (t *Tokens) load() error {
+func (t *Tokens) load() {
 	t.loaded = time.Now()
-	admins, err := tidenet.ReadTokens(t.adminFile, "admin")
-	if err != nil {
-		return fmt.Errorf("http.token.file: %w", err)
+	t.admin.load("admin")
+	if t.read.path != "" {
+		t.read.load("read")
 	}
-	var readers []tidenet.NamedToken
-	if t.readFile != "" {
-		readers, err = tidenet.ReadTokens(t.readFile, "read")
-	}
-	if err != nil {
-		return fmt.Errorf("http.read.token.file: %w", err)
-	}
-	callers := map[string]caller{}
-	for _, token := range admins {
-		callers[token.Secret] = caller{name: token.Name}
-	}
-	for _, token := range readers {
-		if _, isAdmin := callers[token.Secret]; isAdmin {
-			return errors.New("http.read.token.file and http.token.file hold the same token, " +
+	for _, token := range t.read.tokens {
+		if _, isAdmin := t.admin.find(token.Secret); isAdmin {
+			t.read.err = errors.New("http.read.token.file and http.token.file hold the same token, " +
 				"which would give readers full access; " +
 				"generate another with `openssl rand -hex 32`")
 		}
-		callers[token.Secret] = caller{name: token.Name, readOnly: true}
 	}
-	t.callers = callers
-	return nil
+}
+
+// load reads the file. An invalid one adds no token, but still revokes those that it no longer contains.
+func (s *tokenSource) load(firstName string) {
+	tokens, err := tidenet.ReadTokens(s.path, firstName)
+	if err == nil {
+		s.tokens, s.err = tokens, nil
+		return
+	}
+	s.err = fmt.Errorf("%s: %w", s.key, err)
+	text, err := os.ReadFile(s.path)
+	if err != nil {
+		return
+	}
+	var words []string
+	for line := range strings.Lines(string(text)) {
+		if !strings.HasPrefix(strings.TrimSpace(line), "#") {
+			words = append(words, strings.Fields(line)...)
+		}
+	}
+	s.tokens = slices.DeleteFunc(s.tokens, func(t tidenet.NamedToken) bool { return !slices.Contains(words, t.Secret) })
+	if s.readOnly && len(words) == 0 {
+		s.err = nil // no readers
+	}
+}
+
+func (s *tokenSource) find(given string) (caller, bool) {
+	for _, token := range s.tokens {
+		if isSecret(given, token.Secret) {
+			return caller{name: token.Name, readOnly: s.readOnly}, true
+		}
+	}
+	return caller{}, false
+}
+
+// refresh reloads the files if that is due, and logs those that have become invalid. The caller holds mu.
+func (t *Tokens) refresh() {
+	if time.Since(t.loaded) < tokenReload {
+		return
+	}
+	before := []error{t.admin.err, t.read.err}
+	t.load()
+	for i, err := range []error{t.admin.err, t.read.err} {
+		if err != nil && before[i] == nil {
+			t.log.Error("cannot reload a file of API tokens; its previous tokens stay valid unless they were removed from it",
+				"audit", true, "err", err)
+		}
+	}
+}
+
+// Validity reports whether each token file can be loaded, by its configuration key.
+func (t *Tokens) Validity() map[string]bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.refresh()
+	valid := map[string]bool{t.admin.key: t.admin.err == nil}
+	if t.read.path != "" {
+		valid[t.read.key] = t.read.err == nil
+	}
+	return valid
 }
 
 // callerOf returns who has sent a request. Without Tokens, everybody is allowed.
@@ -74,18 +133,13 @@ func (t *Tokens) callerOf(r *http.Request) (_ caller, known bool) {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if time.Since(t.loaded) >= tokenReload {
-		err := t.load()
-		if err != nil && !t.failing {
-			t.log.Error("cannot reload the API tokens; the previous ones stay valid", "audit", true, "err", err)
-		}
-		t.failing = err != nil
-	}
+	t.refresh()
 	given, bearer := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer ")
-	for secret, c := range t.callers {
-		if bearer && isSecret(given, secret) {
-			return c, true
-		}
+	if !bearer {
+		return caller{}, false
 	}
-	return caller{}, false
+	if c, isReader := t.read.find(given); isReader { // first: a token in both files must not give readers full access
+		return c, true
+	}
+	return t.admin.find(given)
 }

@@ -30,7 +30,8 @@ func ReadToken(file string) (string, error) {
 	return tokens[0].Secret, nil
 }
 
-// ReadTokens reads a file that only its owner and group may read. Its first line is a token, which gets firstName.
+// ReadTokens reads a file that only its owner and group may read. Its first line is a token, which gets firstName
+// unless it has a name.
 // Each further line has a name and a token, is empty, or begins with "#".
 func ReadTokens(file, firstName string) ([]NamedToken, error) {
 	fi, err := os.Stat(file)
@@ -49,6 +50,8 @@ func ReadTokens(file, firstName string) ([]NamedToken, error) {
 	tokens := []NamedToken{{Name: firstName}}
 	for i, line := range lines {
 		switch words := strings.Fields(line); {
+		case i == 0 && len(words) == 2 && tokenName.MatchString(words[0]):
+			tokens[0] = NamedToken{Name: words[0], Secret: words[1]}
 		case i == 0:
 			tokens[0].Secret = strings.TrimSpace(line)
 		case len(words) == 0 || strings.HasPrefix(words[0], "#"):

@@ -145,6 +145,11 @@ func Start(ctx context.Context, f *Flags, s cmdenv.Streams) (*node, error) {
 	}
 	n := &node{Broker: opened, cfg: cfg, log: logger, declared: declared}
 	access.Audit = n.Broker.Audit()
+	if access.Tokens != nil {
+		if err := opened.Metrics().Register(telemetry.TokenCollector(access.Tokens.Validity)); err != nil {
+			logger.Error("metrics are missing", "err", err)
+		}
+	}
 	if ln != nil {
 		n.API, err = boot.starting.Serve(ln, console.NodeOf(n.Broker), access, logger)
 		if err != nil {
