@@ -1,6 +1,9 @@
 package config
 
-import "slices"
+import (
+	"fmt"
+	"slices"
+)
 
 // EntrySource is where a described value comes from, with DescribeConfigs' numbers (KIP-226).
 type EntrySource int8
@@ -40,6 +43,9 @@ func (b *Broker) DescribeTopic(configs map[string]string) []Entry {
 	index := keyIndex()
 	var out []Entry
 	for _, k := range topicKeys() {
+		if _, set := configs[k.name]; !set && k.name == internalSegmentBytes {
+			continue
+		}
 		e := Entry{Name: k.name, Kind: k.rule.kind, Doc: k.doc}
 		if v, ok := configs[k.name]; ok {
 			e.Synonyms = append(e.Synonyms, Synonym{Name: k.name, Value: v, Source: EntryTopic})
@@ -49,7 +55,7 @@ func (b *Broker) DescribeTopic(configs map[string]string) []Entry {
 		} else {
 			e.Synonyms = append(e.Synonyms, Synonym{Name: k.name, Value: k.def, Source: EntryDefault})
 		}
-		e.Value, e.Source = e.Synonyms[0].Value, e.Synonyms[0].Source
+		e.Value, e.Source = k.rule.canonical(e.Synonyms[0].Value), e.Synonyms[0].Source
 		out = append(out, e)
 	}
 	slices.SortFunc(out, byName)
@@ -58,10 +64,14 @@ func (b *Broker) DescribeTopic(configs map[string]string) []Entry {
 
 // DescribeBroker lists the node's keys, by name.
 func (b *Broker) DescribeBroker() []Entry {
-	var out []Entry
+	out := []Entry{{
+		Name: "inter.broker.protocol.version", Value: kafkaVersion, Source: EntryDefault, Kind: KindString, ReadOnly: true,
+		Doc: "The Kafka version whose APIs this broker serves, for tools that ask. Setting it has no effect.",
+	}}
 	for _, k := range tables() {
 		if k.alias != "" {
 			if _, set := b.settings[k.name]; !set {
+				out = append(out, b.describeUnsetAlias(k)...)
 				continue
 			}
 		}
@@ -74,6 +84,26 @@ func (b *Broker) DescribeBroker() []Entry {
 	}
 	slices.SortFunc(out, byName)
 	return out
+}
+
+// kafkaVersion is the release of Kafka whose API versions are served.
+const kafkaVersion = "4.4"
+
+// describeUnsetAlias returns the entry of an alias that has a value at Kafka even if it is not set:
+// the node's id, or the default in hours of a key that takes precedence over it.
+func (b *Broker) describeUnsetAlias(k key) []Entry {
+	const hour = 3_600_000
+	e := Entry{Name: k.name, Kind: k.rule.kind, Doc: k.doc, ReadOnly: true, Source: EntryDefault}
+	switch {
+	case k.name == "broker.id":
+		e.Value = fmt.Sprint(b.NodeID)
+	case k.unit == hour:
+		e.Value = fmt.Sprint(parseInt(keyIndex()[k.alias].def) / hour)
+	default:
+		return nil
+	}
+	e.Synonyms = []Synonym{{Name: k.name, Value: e.Value, Source: e.Source}}
+	return []Entry{e}
 }
 
 func byName(a, b Entry) int {

@@ -33,6 +33,10 @@ var ErrDynamicConfig = errors.New("invalid dynamic broker config")
 func ValidateDynamic(configs map[string]string) error {
 	var faults []error
 	for _, name := range slices.Sorted(maps.Keys(configs)) {
+		if k, stored := storedKeys[name]; stored {
+			faults = append(faults, k.fault(name, configs[name]))
+			continue
+		}
 		if _, ok := dynamicDocs[name]; !ok {
 			faults = append(faults, checkLive(name, configs[name]))
 			continue
@@ -71,7 +75,7 @@ func DescribeDynamic(own, all map[string]string) []Entry {
 		e.Value, e.Source = e.Synonyms[0].Value, e.Synonyms[0].Source
 		out = append(out, e)
 	}
-	return out
+	return append(out, describeStored(own, all)...)
 }
 
 var throttledReplicas = regexp.MustCompile(`^(\*|(\s*[0-9]+:[0-9]+\s*(,\s*[0-9]+:[0-9]+\s*)*)?)$`)

@@ -122,6 +122,9 @@ func checkLive(name, value string) error {
 func DescribeClusterDefaults(all map[string]string) (entries []Entry) {
 	for _, name := range slices.Sorted(maps.Keys(all)) {
 		k := keyIndex()[name]
+		if stored, ok := storedKeys[name]; ok {
+			k.rule, k.doc = stored.rule, stored.doc()
+		}
 		entries = append(entries, Entry{Name: name, Value: all[name], Source: EntryDynamicDefault, Kind: cmp.Or(k.rule.kind, KindLong),
 			Doc: cmp.Or(k.doc, dynamicDocs[name]), Synonyms: []Synonym{{name, all[name], EntryDynamicDefault}}})
 	}

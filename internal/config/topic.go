@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"strings"
 	"sync"
@@ -48,9 +49,10 @@ type Topic struct {
 // topicText holds, while a Topic is filled, what its fields are derived from.
 type topicText struct {
 	Topic
-	cleanupPolicy []string
-	timestampType string
-	unused        string
+	cleanupPolicy   []string
+	timestampType   string
+	segmentOverride int32
+	unused          string
 }
 
 // topicKey is one row of the table of topic configs.
@@ -91,7 +93,7 @@ var topicKeys = sync.OnceValue(func() []topicKey {
 		{name: "remote.log.copy.disable", def: "false", rule: boolean(), bind: unusedBool, doc: "Accepted but ignored: tiered storage is not supported."},
 		{name: "remote.log.delete.on.disable", def: "false", rule: boolean(), bind: unusedBool, doc: "Accepted but ignored: tiered storage is not supported."},
 		{name: "remote.storage.enable", def: "false", rule: rule{kind: KindBoolean, oneOf: []string{"false"}}, bind: unusedBool, doc: "Only false: there is no tiered storage."},
-		{name: "retention.bytes", broker: "log.retention.bytes", rule: longs(-1), bind: func(t *topicText) any { return &t.RetentionBytes }, doc: "Partition size above which old segments are deleted; -1 for no limit."},
+		{name: "retention.bytes", broker: "log.retention.bytes", rule: longs(math.MinInt64), bind: func(t *topicText) any { return &t.RetentionBytes }, doc: "Partition size above which old segments are deleted; negative for no limit."},
 		{name: "retention.ms", broker: "log.retention.ms", rule: longs(-1), bind: func(t *topicText) any { return &t.RetentionMs }, doc: "Age at which segments are deleted; -1 for no limit."},
 		{name: "segment.bytes", broker: "log.segment.bytes", rule: int32s(14), bind: func(t *topicText) any { return &t.SegmentBytes }, doc: "Size at which a segment is rolled."},
 		{name: "segment.index.bytes", broker: "log.index.size.max.bytes", rule: int32s(4), bind: func(t *topicText) any { return &t.SegmentIndexBytes }, doc: "Largest offset index."},
@@ -102,11 +104,15 @@ var topicKeys = sync.OnceValue(func() []topicKey {
 		{name: "errors.deadletterqueue.group.enable", def: "false", rule: boolean(), bind: unusedBool, doc: "Accepted but ignored: share groups have no dead-letter queues."},
 		{name: "remote.copy.lag.bytes", def: "-1", rule: longs(-1), bind: unused, doc: "Accepted but ignored: tiered storage is not supported."},
 		{name: "remote.copy.lag.ms", def: "0", rule: longs(-1), bind: unused, doc: "Accepted but ignored: tiered storage is not supported."},
+		{name: internalSegmentBytes, rule: int32s(14), bind: func(t *topicText) any { return &t.segmentOverride },
+			doc: "Replaces segment.bytes if set. Kafka has it for tests."},
 		{name: "compression.gzip.level", def: "-1", rule: ints(-1, 9), bind: unused, doc: "Accepted but ignored: the default level is used."},
 		{name: "compression.lz4.level", def: "9", rule: ints(1, 17), bind: unused, doc: "Accepted but ignored: the default level is used."},
 		{name: "compression.zstd.level", def: "3", rule: ints(-131072, 22), bind: unused, doc: "Accepted but ignored: the default level is used."},
 	}
 })
+
+const internalSegmentBytes = "internal.segment.bytes"
 
 func unusedBool(*topicText) any { return new(bool) }
 
@@ -142,7 +148,7 @@ func (k topicKey) fault(value string) error {
 	switch name := k.name; {
 	case strings.HasSuffix(name, ".throttled.replicas") && !throttledReplicas.MatchString(strings.TrimSpace(value)):
 		return fmt.Errorf("%w: invalid value %s for configuration %s: must be * or a list of partition:broker", ErrTopicConfig, value, name)
-	case !k.rule.check(value) || name == "remote.storage.enable" && strings.TrimSpace(value) != "false":
+	case !k.rule.check(value) || name == "remote.storage.enable" && k.rule.canonical(value) != "false":
 		allowed := k.rule.allowed()
 		if name == "remote.storage.enable" {
 			allowed = "false: there is no tiered storage"
@@ -166,6 +172,10 @@ func (b *Broker) Topic(configs map[string]string) Topic {
 			text = v
 		}
 		store(k.bind(&t), text)
+	}
+	t.RetentionBytes = max(t.RetentionBytes, -1)
+	if t.segmentOverride > 0 {
+		t.SegmentBytes = t.segmentOverride
 	}
 	t.Compact = slices.Contains(t.cleanupPolicy, "compact")
 	t.Delete = slices.Contains(t.cleanupPolicy, "delete")

@@ -84,8 +84,8 @@ func TestDescribeBroker(t *testing.T) {
 		if e.Name == "num.partitions" && (e.Source != EntryStaticBroker || e.Value != "3" || !e.ReadOnly || len(e.Synonyms) != 2) {
 			t.Errorf("%+v", e)
 		}
-		if e.Name == "log.retention.hours" {
-			t.Error("an alias that isn't set is shown")
+		if e.Name == "log.retention.minutes" {
+			t.Error("an alias without a default is shown")
 		}
 	}
 	if len(list) < 80 {

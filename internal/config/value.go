@@ -63,6 +63,9 @@ func (r rule) allowed() string {
 	case KindDouble:
 		return fmt.Sprintf("a number from %g to %g", r.min, r.max)
 	case KindInt, KindShort, KindLong:
+		if r.min == math.MinInt64 {
+			return "an integer"
+		}
 		if r.max == math.MaxInt64 {
 			return fmt.Sprintf("an integer of at least %.0f", r.min)
 		}
@@ -110,6 +113,23 @@ func (r rule) check(s string) bool {
 			return ok
 		}
 		return r.oneOf == nil || slices.Contains(r.oneOf, strings.TrimSpace(s))
+	}
+}
+
+// canonical returns a value as Kafka describes it: true for True, and lists without spaces.
+func (r rule) canonical(s string) string {
+	if !r.check(s) {
+		return s
+	}
+	switch r.kind {
+	case KindBoolean:
+		return strings.ToLower(strings.TrimSpace(s))
+	case KindList:
+		return strings.Join(splitList(s), ",")
+	case KindInt, KindShort, KindLong:
+		return strconv.FormatInt(parseInt(strings.TrimSpace(s)), 10)
+	default:
+		return strings.TrimSpace(s)
 	}
 }
 

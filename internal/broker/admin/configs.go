@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"tidemark/internal/broker/api"
+	"tidemark/internal/broker/clients/quota"
 	"tidemark/internal/broker/metadata"
 	"tidemark/internal/config"
 	"tidemark/internal/core/control"
@@ -33,7 +34,25 @@ func checkGroupLevel(image *meta.Image, configs map[string]string) error {
 	return nil
 }
 
+// checkNewConfigs rejects configs that a node of the previous feature level could not take.
+func checkNewConfigs(image *meta.Image, configs map[string]string) error {
+	if image.FeatureLevel(meta.FeatureMetadata) >= meta.LevelFaithful {
+		return nil
+	}
+	for _, name := range slices.Sorted(maps.Keys(configs)) {
+		if config.IsNewSinceLevel8(name, configs[name]) {
+			return wire.Errorf(wire.ErrInvalidConfig,
+				"Setting %s=%s requires level %d of %s: run tidemark cluster upgrade once every node runs this version.",
+				name, configs[name], meta.LevelFaithful, meta.FeatureMetadata)
+		}
+	}
+	return nil
+}
+
 func checkTopicLevel(image *meta.Image, configs map[string]string) error {
+	if err := checkNewConfigs(image, configs); err != nil {
+		return err
+	}
 	for _, name := range []string{"max.decompressed.message.bytes", "errors.deadletterqueue.group.enable", "remote.copy.lag.bytes", "remote.copy.lag.ms"} {
 		if _, set := configs[name]; set {
 			return requireLevel(image, name)
@@ -94,6 +113,9 @@ func checkBroker(image *meta.Image, id types.BrokerID, next map[string]string) e
 	if err := config.ValidateDynamic(next); err != nil {
 		return wire.Errorf(wire.ErrInvalidConfig, "%s", strings.ReplaceAll(err.Error(), config.ErrDynamicConfig.Error()+": ", ""))
 	}
+	if err := checkNewConfigs(image, next); err != nil {
+		return err
+	}
 	for _, name := range slices.Sorted(maps.Keys(next)) {
 		if id != types.NoBroker && (name == "min.insync.replicas" || name == "unclean.leader.election.enable") {
 			return wire.Errorf(wire.ErrInvalidConfig, "%s applies to the whole cluster: set it with --entity-default.", name)
@@ -147,7 +169,9 @@ func changedQuotas(e meta.Entity, changes []api.ConfigChange) (keys []meta.Quota
 		return nil
 	}
 	for _, c := range changes {
-		keys = append(keys, meta.QuotaKey{User: e.User, Client: e.Client, Key: c.Name})
+		if c.Name != quota.Mutation { // a return does not carry it
+			keys = append(keys, meta.QuotaKey{User: e.User, Client: e.Client, Key: c.Name})
+		}
 	}
 	return keys
 }

@@ -57,7 +57,7 @@ func quotaChanges(entry kmsg.AlterClientQuotasRequestEntry) (e meta.Entity, chan
 	}
 	twice := repeated(entry.Ops, func(op kmsg.AlterClientQuotasRequestEntryOp) string { return op.Key })
 	for _, op := range entry.Ops {
-		switch value, err := quota.Format(op.Key, op.Value); {
+		switch value, err := quota.FormatStored(op.Key, op.Value); {
 		case twice[op.Key]:
 			return e, nil, fmt.Errorf("quota %q is named more than once", op.Key)
 		case op.Remove:

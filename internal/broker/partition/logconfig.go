@@ -5,6 +5,7 @@ import (
 
 	"tidemark/internal/config"
 	"tidemark/internal/core/types"
+	"tidemark/internal/storage/batch"
 	"tidemark/internal/storage/log"
 )
 
@@ -28,6 +29,10 @@ func logConfig(t config.Topic, tp types.TopicPartition) log.Config {
 	c.RetentionBytes, c.RetentionMs = t.RetentionBytes, t.RetentionMs
 	c.Compact, c.Delete = t.Compact, t.Delete
 	c.MaxMessageBytes = int(t.MaxMessageBytes)
+	if t.Compact || c.MaxMessageBytes > c.MaxDecompressedBatchLen {
+		// What every reader can decompress. The cleaner needs it also after max.message.bytes was lowered.
+		c.MaxDecompressedBatchLen = batch.DefaultMaxDecoded
+	}
 	if int(t.MaxDecompressedBytes) < c.MaxDecompressedBatchLen {
 		c.MaxUnpackedBytes = int(t.MaxDecompressedBytes)
 	}

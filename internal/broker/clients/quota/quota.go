@@ -25,7 +25,21 @@ const (
 	ClientID = "client-id"
 )
 
-// Format validates a quota and returns it as it is stored.
+// Mutation is stored and not enforced, so that a request which also sets other quotas succeeds.
+const Mutation = "controller_mutation_rate"
+
+// FormatStored is Format that also accepts Mutation.
+func FormatStored(key string, value float64) (string, error) {
+	if key != Mutation {
+		return Format(key, value)
+	}
+	if !(value > 0) || math.IsInf(value, 0) {
+		return "", fmt.Errorf("quota %s must be a number greater than 0", key)
+	}
+	return strconv.FormatFloat(value, 'f', -1, 64), nil
+}
+
+// Format validates a quota that is enforced and returns it as it is stored.
 func Format(key string, value float64) (string, error) {
 	switch {
 	case key != Produce && key != Fetch && key != Request:
