@@ -21,7 +21,7 @@ func stopMember(t *testing.T, c *harness.Cluster, id types.BrokerID) {
 	for _, b := range c.Nodes {
 		harness.Eventually(t, "the registration has ended", func() bool {
 			_, registered := b.Image().Broker(id)
-			return !registered || b.NodeID() == id
+			return !registered || b.Serving() != nil
 		})
 	}
 }

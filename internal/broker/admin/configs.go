@@ -169,7 +169,7 @@ func changedQuotas(e meta.Entity, changes []api.ConfigChange) (keys []meta.Quota
 		return nil
 	}
 	for _, c := range changes {
-		if c.Name != quota.Mutation { // a return does not carry it
+		if c.Name != quota.Mutation { // it has no effect here, so a return has no change to carry
 			keys = append(keys, meta.QuotaKey{User: e.User, Client: e.Client, Key: c.Name})
 		}
 	}
