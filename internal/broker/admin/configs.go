@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"tidemark/internal/broker/api"
-	"tidemark/internal/broker/clients/quota"
 	"tidemark/internal/broker/metadata"
 	"tidemark/internal/config"
 	"tidemark/internal/core/control"
@@ -169,7 +168,7 @@ func changedQuotas(e meta.Entity, changes []api.ConfigChange) (keys []meta.Quota
 		return nil
 	}
 	for _, c := range changes {
-		if c.Name != quota.Mutation { // it has no effect here, so a return has no change to carry
+		if c.Name != meta.MutationQuota { // it has no effect here, so a return has no change to carry
 			keys = append(keys, meta.QuotaKey{User: e.User, Client: e.Client, Key: c.Name})
 		}
 	}

@@ -101,3 +101,6 @@ func (e Entity) summarize(r *EntityConfigRecord) string {
 	}
 	return fmt.Sprintf("user %q, client id %q: %s", e.User, e.Client, summarizeMap(r.Configs))
 }
+
+// MutationQuota is stored and not enforced, so that a request which also sets other quotas succeeds.
+const MutationQuota = "controller_mutation_rate"

@@ -10,6 +10,9 @@ import (
 // checkContinues returns ErrWentBack if next cannot have followed from i, whatever its revision:
 // a restore can move the store's revision forward, but the keys keep theirs.
 func (i *Image) checkContinues(next *Image) error {
+	if i.revision == 0 {
+		return nil // nothing was seen
+	}
 	return cmp.Or(
 		checkEntries("node", i.nodes, next.nodes, i.revision),
 		checkEntries("broker", i.brokers, next.brokers, i.revision),

@@ -25,12 +25,9 @@ const (
 	ClientID = "client-id"
 )
 
-// Mutation is stored and not enforced, so that a request which also sets other quotas succeeds.
-const Mutation = "controller_mutation_rate"
-
-// FormatStored is Format that also accepts Mutation.
+// FormatStored is Format that also accepts meta.MutationQuota.
 func FormatStored(key string, value float64) (string, error) {
-	if key != Mutation {
+	if key != meta.MutationQuota {
 		return Format(key, value)
 	}
 	if !(value > 0) || math.IsInf(value, 0) {
