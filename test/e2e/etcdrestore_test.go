@@ -6,6 +6,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -127,16 +128,16 @@ func TestATopicThatVanishesInAReload(t *testing.T) {
 	old := c.CreateTopic(t, "old", []types.BrokerID{2}, noDelay)
 	b.Produce(t, "old", 0, "v")
 	recordChanges(t, b)
+	record := b.Image().Keys().Node(2)
+	_, release := c.Stores[2].Keep(func(txn metastore.Txn) bool { // keeps the next topic newer than the node's record
+		return slices.ContainsFunc(txn.Then, func(op meta.Op) bool { return op.Key == record })
+	})
+	defer release()
 	recent := c.CreateTopic(t, "recent", []types.BrokerID{2}, noDelay)
 	b.Produce(t, "recent", 0, "v")
 	want := b.LogBytes(t, "recent", 0)
 
 	c.Stores[2].Cut(true)
-	record, _ := b.Image().Node(2)
-	topic, _ := b.Image().Topic(recent)
-	if record.ModRevision > topic.CreateRevision {
-		t.Skip("the node rewrote its record in between")
-	}
 	ctx := harness.Context(t)
 	harness.Eventually(t, "the other node knows both topics", func() bool { return other.Image().TopicCount() == 2 })
 	if err := errors.Join(other.Topics().Delete(ctx, old), other.Topics().Delete(ctx, recent)); err != nil {

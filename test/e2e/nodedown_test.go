@@ -11,6 +11,7 @@ import (
 
 	"tidemark/internal/broker/api"
 	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/test/fixture/harness"
 )
 
@@ -119,4 +120,21 @@ func TestADecommissionedNodeGetsNoReplicas(t *testing.T) {
 	if _, err := b.Topics().Create(ctx, api.CreateTopic{Name: "four", Partitions: 1, ReplicationFactor: 4}); err != nil {
 		t.Errorf("a node that was given a replica again is no member: %v", err)
 	}
+}
+
+func TestAMirrorCreatesAllReplicasWhileANodeIsDown(t *testing.T) {
+	t.Parallel()
+	src := harness.StartBroker(t)
+	src.CreateTopic(t, "t", 1, nil)
+	src.Produce(t, "t", 0, harness.Values("v", 20)...)
+	c := harness.StartCluster(t, 3, append([]harness.Option{harness.WithSetting("min.insync.replicas", "2")}, quick...)...)
+	stopMember(t, c, 3)
+	mirrorOf(t, c.Nodes[1], mirrorconfig.Spec{Bootstrap: []string{src.Addr}})
+	c.Nodes[1].AwaitEnd(t, "t", 20)
+	if r := c.AwaitISR(t, "t", 1, 2); len(r.Replicas) != 3 {
+		t.Fatalf("the replicas are %v", r.Replicas)
+	}
+	c.Restart(t, 3)
+	c.AwaitISR(t, "t", 1, 2, 3)
+	c.AwaitEqual(t, "t", 1, 2, 3)
 }
