@@ -30,6 +30,9 @@ const (
 	marksSeenMax = 256
 	// marksSeenApart is the least time between two that are kept, in ms.
 	marksSeenApart types.Millis = 20
+	// marksSeenExact of the newest are kept however close they are. A response whose records are not appended,
+	// as after a pause, must not replace the entry that dates the log's end.
+	marksSeenExact = 4
 )
 
 // Never is the time of what has not been seen.
@@ -39,6 +42,7 @@ const Never types.Millis = math.MaxInt64
 // the high watermark.
 func (s *Sightings) Saw(sent, answered types.Millis, mark types.Offset) {
 	n := len(s.list)
+	aged := n - marksSeenExact
 	switch {
 	case mark < 0:
 		return
@@ -47,8 +51,8 @@ func (s *Sightings) Saw(sent, answered types.Millis, mark types.Offset) {
 	case n > 0 && mark == s.list[n-1].end:
 		s.list[n-1].sent = max(s.list[n-1].sent, sent)
 		return
-	case n > 1 && answered-s.list[n-2].known < marksSeenApart:
-		s.list = s.list[:n-1]
+	case aged > 0 && s.list[aged+1].known-s.list[aged-1].known < marksSeenApart:
+		s.list = slices.Delete(s.list, aged, aged+1)
 	case n == marksSeenMax:
 		s.thin(answered)
 	}
