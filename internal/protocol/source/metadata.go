@@ -72,6 +72,10 @@ func (c *Client) Metadata(ctx context.Context, topics []string) (*Metadata, erro
 		if err := c.checkCluster(cn.address, resp); err != nil {
 			return err
 		}
+		if len(resp.Brokers) == 0 { // a ZooKeeper-mode broker lists no topics either until its controller has updated it
+			return &Error{Kind: ErrUnreachable, Broker: cn.address, Op: "Metadata",
+				Sentence: "the broker is starting and has no cluster metadata yet"}
+		}
 		if m, err = metadataFrom(cn.address, resp); err != nil {
 			return err
 		}
@@ -87,9 +91,6 @@ func (c *Client) Metadata(ctx context.Context, topics []string) (*Metadata, erro
 
 // learn keeps the brokers' addresses; a broker that metadata no longer names is no longer asked.
 func (c *Client) learn(m *Metadata) {
-	if len(m.Brokers) == 0 {
-		return
-	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.brokers = make(map[types.BrokerID]Broker, len(m.Brokers))

@@ -150,12 +150,28 @@ func (s *Store) assessTopic(old, next *seenTopic, now types.Millis) {
 	switch {
 	case next.Deleted && !old.Deleted:
 		report(TopicDeleted, "the topic was deleted")
+	case old.Deleted && !next.Deleted:
+		s.withdrawDeletion(next)
 	case is.Delete && !was.Delete || is.Compact && !was.Compact:
 		report(PolicyChanged, fmt.Sprintf("cleanup.policy changed from %s to %s", policyOf(was), policyOf(is)))
 	case shorter(int64(was.RetentionMs), int64(is.RetentionMs)):
 		report(RetentionShortened, fmt.Sprintf("retention.ms changed from %d to %d", was.RetentionMs, is.RetentionMs))
 	case shorter(was.RetentionBytes, is.RetentionBytes):
 		report(RetentionShortened, fmt.Sprintf("retention.bytes changed from %d to %d", was.RetentionBytes, is.RetentionBytes))
+	}
+}
+
+// withdrawDeletion drops the notice of a topic that the source lists again, unless a restore has brought it back.
+func (s *Store) withdrawDeletion(t *seenTopic) {
+	subject := (&Notice{Mirror: t.Mirror, Kind: TopicDeleted, Topic: t.Name}).Subject()
+	var newest string
+	for key, n := range s.notices { // s.newest lacks those from before a restart
+		if n.Subject() == subject {
+			newest = max(newest, key)
+		}
+	}
+	if newest != "" && s.writerSince(t.Mirror, s.notices[newest].Before).Topic(t.Name) == nil {
+		s.dropNotice(newest)
 	}
 }
 

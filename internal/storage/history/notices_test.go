@@ -26,6 +26,17 @@ func TestNotices(t *testing.T) {
 			l.deleteBefore(10)
 		}
 	}
+	failWith := func(reasons ...string) func(*testLog) {
+		return func(l *testLog) {
+			for _, reason := range reasons {
+				stored, _ := l.n.image.Partition(l.id.Topic, 0)
+				rec := stored.Clone()
+				rec.Mirror.Reason = reason
+				l.n.put(l.n.image.Keys().Partition(l.id.Topic, 0), rec.Encode())
+				l.n.tick()
+			}
+		}
+	}
 	large := configs{"retention.bytes": "50000"}
 	commits := func(idle bool, offsets ...Offset) func(*testLog) {
 		return func(l *testLog) {
@@ -64,6 +75,8 @@ func TestNotices(t *testing.T) {
 		"a reset forward":       {do: commits(true, Offset{Offset: 1, HasEpoch: true}, Offset{Offset: 9}), want: OffsetsReset},
 		"manual assignment":     {do: commits(true, Offset{Offset: 1}, Offset{Offset: 9})},
 		"a member that seeks":   {do: commits(false, Offset{Offset: 9}, Offset{Offset: 1})},
+		"a topic deleted":       {do: failWith("SOURCE_TOPIC_GONE"), want: TopicDeleted},
+		"a topic that is back":  {do: failWith("SOURCE_TOPIC_GONE", "")},
 		"an ACL removed":        {do: acls([]acl.Binding{read}, nil), want: ACLsRemoved},
 		"an ACL added":          {do: acls(nil, []acl.Binding{read})},
 	} {
