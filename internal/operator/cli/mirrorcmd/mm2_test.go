@@ -58,7 +58,7 @@ func TestImportMM2(t *testing.T) {
 	if imp.Flow != "west->east" || s.Name != "west" || strings.Join(s.Bootstrap, " ") != "w1:9092 w2:9092" || s.Topics != "(?:orders.*)|(?:payments)" || s.Exclude != `.*\.tmp` || s.Groups != "shop-.*" {
 		t.Errorf("%s: %+v", imp.Flow, s)
 	}
-	for key, want := range map[string]string{"mirror.group.sync.ms": "30000", "mirror.metadata.refresh.ms": "60000", "mirror.replication.factor": "3"} {
+	for key, want := range map[string]string{"mirror.group.sync.ms": "", "mirror.metadata.refresh.ms": "", "mirror.replication.factor": "3"} {
 		if s.Settings[key] != want {
 			t.Errorf("%s is %q, want %q", key, s.Settings[key], want)
 		}
@@ -154,7 +154,8 @@ func TestImportMM2Settings(t *testing.T) {
 	f("a.consumer.auto.offset.reset = earliest\nconsumer.auto.offset.reset = latest", "consumer.auto.offset.reset", mm2Other, start, "earliest")
 	f("a.consumer.auto.offset.reset = by_duration:PT1H", "a.consumer.auto.offset.reset", mm2Lost, start, "")
 	f("a.auto.offset.reset = latest", "a.auto.offset.reset", mm2Needless, start, "")
-	f("sync.topic.acls.interval.seconds = 60", "sync.topic.acls.interval.seconds", mm2Carried, acls, "60000")
+	f("sync.topic.acls.interval.seconds = 3", "sync.topic.acls.interval.seconds", mm2Carried, acls, "3000")
+	f("sync.topic.acls.interval.seconds = 60", "sync.topic.acls.interval.seconds", mm2Needless, acls, "")
 	f("sync.topic.acls.enabled = false\nsync.topic.acls.interval.seconds = 60", "sync.topic.acls.interval.seconds", mm2Needless, acls, "-1")
 	f(`config.properties.exclude = retention\\..*`, "config.properties.exclude", mm2Carried, "mirror.config.exclude", "retention.bytes,retention.ms,follower")
 	f("use.defaults.from = source", "use.defaults.from", mm2Carried, start, "")

@@ -11,6 +11,7 @@ import (
 
 	"tidemark/internal/base/properties"
 	"tidemark/internal/config"
+	"tidemark/internal/core/types"
 	"tidemark/internal/operator/cli/cmdenv"
 	"tidemark/internal/protocol/source"
 )
@@ -234,7 +235,7 @@ func (f *mm2File) setting(key, value string) (fate, why string) {
 	return mm2Carried, key + "=" + value
 }
 
-// seconds takes an interval over; MirrorMaker's "never" (below 0) has no counterpart.
+// seconds takes an interval over unless it is longer than the default; MirrorMaker's "never" (below 0) has no counterpart.
 func (f *mm2File) seconds(p *mm2Line, to string) (fate, why string) {
 	n, err := strconv.ParseInt(p.value, 10, 64)
 	switch {
@@ -242,6 +243,14 @@ func (f *mm2File) seconds(p *mm2Line, to string) (fate, why string) {
 		return mm2Lost, "not a number"
 	case n <= 0:
 		return mm2Lost, to + " can't be switched off"
+	}
+	defaults := config.Default().Mirror
+	own := map[string]types.Millis{
+		"mirror.metadata.refresh.ms": defaults.MetadataRefreshMs, "mirror.group.sync.ms": defaults.GroupSyncMs,
+		"mirror.config.sync.ms": defaults.ConfigSyncMs, "mirror.acl.sync.ms": defaults.ACLSyncMs,
+	}[to]
+	if n > int64(own/1000) {
+		return mm2Needless, fmt.Sprintf("%s keeps its shorter default of %d, because a failover loses what has not been synced", to, own)
 	}
 	return f.setting(to, strconv.FormatInt(n*1000, 10))
 }
