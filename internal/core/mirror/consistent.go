@@ -76,6 +76,9 @@ type TxnFacts struct {
 	OlderInputs []Input `json:"-"`
 }
 
+// HasTransactions reports whether the partition is known to hold a part of a transaction.
+func (f *TxnFacts) HasTransactions() bool { return len(f.Ends)+len(f.Open)+len(f.Older) > 0 }
+
 // TxnDepth limits TxnFacts to the end of a log: to records at most Ms older than its newest, and to Bytes.
 // The zero value sets no limit.
 type TxnDepth struct {

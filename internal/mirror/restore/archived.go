@@ -32,7 +32,7 @@ func (s *Service) needsArchive(err error) (outOfReach, bool) {
 }
 
 // pointAt reads an archive's state at a time, and rejects a time inside a gap.
-func (s *Service) pointAt(ctx context.Context, ix *archive.Index, at types.Millis) (*archive.Point, error) {
+func (s *Service) pointAt(ctx context.Context, ix *archive.Index, at types.Millis, noConsistent bool) (*archive.Point, error) {
 	times := ix.Listing.Times()
 	if len(times) == 0 {
 		return nil, fmt.Errorf("%w: the archive is empty", status.ErrState)
@@ -41,7 +41,7 @@ func (s *Service) pointAt(ctx context.Context, ix *archive.Index, at types.Milli
 		return nil, fmt.Errorf("%w: the archive reaches from %s to %s", mirrorconfig.ErrSpec,
 			status.TimeText(ix.Listing.Beginning()), status.TimeText(times[len(times)-1]))
 	}
-	point, err := ix.PointAt(ctx, at)
+	point, err := ix.ChooseAt(ctx, at, chooser(noConsistent))
 	switch {
 	case err != nil:
 		return nil, fmt.Errorf("%w: %w", status.ErrState, err)
@@ -259,6 +259,9 @@ func (s *Service) addArchived(p *plan, point *archive.Point, topics []catalog.To
 	for _, origin := range slices.Sorted(maps.Keys(stored)) {
 		p.endAt(point.Choices[origin], stored[origin])
 		p.setTransactionalOffsets(point.Choices[origin], offsets)
+		if point.Choices[origin].GroupsAhead {
+			p.addWarning(note.Warning.Of("groups-ahead"), groupsAheadText)
+		}
 	}
 	p.addGroups(offsets)
 	p.warnOf(note.Loss.Of("incomplete"), incomplete,

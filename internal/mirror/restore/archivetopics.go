@@ -30,7 +30,7 @@ func (s *Service) archivedAt(
 	case fault != "":
 		return nil, 0, nil, fmt.Errorf("%w: the time %q %s", mirrorconfig.ErrSpec, r.At, fault)
 	}
-	point, err := s.pointIn(ctx, r.Archive, at)
+	point, err := s.pointIn(ctx, r, at)
 	if err != nil {
 		return nil, 0, nil, errors.Join(cause.error, err)
 	}
@@ -59,21 +59,21 @@ func (s *Service) archivedAt(
 	return point, at, topics, err
 }
 
-// pointIn reads the archive with an id, or else this cluster's. If that begins too late, the error names the others.
-func (s *Service) pointIn(ctx context.Context, id string, at types.Millis) (*archive.Point, error) {
+// pointIn reads the archive that a request names, or else this cluster's. If that begins too late, the error names the others.
+func (s *Service) pointIn(ctx context.Context, r status.RestoreRequest, at types.Millis) (*archive.Point, error) {
 	bucket, own := s.d.Archive.Bucket, s.d.Archive.ID
-	if id != "" {
-		ix, err := archive.Choose(ctx, bucket, id, "")
+	if r.Archive != "" {
+		ix, err := archive.Choose(ctx, bucket, r.Archive, "")
 		if err != nil {
 			return nil, fmt.Errorf("%w: %w", status.ErrState, err)
 		}
-		return s.pointAt(ctx, ix, at)
+		return s.pointAt(ctx, ix, at, r.NoConsistent)
 	}
 	ix, err := archive.List(ctx, bucket, own)
 	if err != nil {
 		return nil, err
 	}
-	point, err := s.pointAt(ctx, ix, at)
+	point, err := s.pointAt(ctx, ix, at, r.NoConsistent)
 	if from := ix.Listing.Beginning(); err == nil || from > 0 && at >= from {
 		return point, err
 	}

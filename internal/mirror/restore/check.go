@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"tidemark/internal/core/meta"
 	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/mirror/status"
@@ -21,7 +22,23 @@ func (s *Service) Notes(ctx context.Context, mirror string) []verdict.Note {
 	if err != nil {
 		return nil
 	}
-	return append([]verdict.Note{noteOf(h)}, s.ArchiveNotes(ctx)...)
+	notes := append([]verdict.Note{noteOf(h)}, s.ArchiveNotes(ctx)...)
+	e, exists := s.d.Node.Image().Mirror(mirror)
+	why := s.d.Points.Stall(mirror)
+	if why == "" || !exists || e.Record.Want != meta.WantRunning {
+		return notes
+	}
+	stall := verdict.Note{Level: verdict.Warn, Fix: "tidemark mirror status " + mirror,
+		Detail: why + "; a restore would leave out the transactions since then, or not keep them whole"}
+	if h.WantedMs > 0 {
+		stall.Area = verdict.History
+		notes = append(notes, stall)
+	}
+	if s.d.Archive != nil {
+		stall.Area = verdict.Archive
+		notes = append(notes, stall)
+	}
+	return notes
 }
 
 // noteOf names the gaps without a warning, because nothing can be done about them afterwards.

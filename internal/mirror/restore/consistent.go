@@ -71,17 +71,35 @@ func (s *Service) makeConsistent(ctx context.Context, p *plan, all survey, offse
 			points = append(points, n.Body...)
 		}
 	}
-	choice := restorepoint.Choose(points, stored, asOf, true)
-	groupsAt := choice.GroupsAt
-	if choice.Topics == nil && !p.wasBehind() {
-		groupsAt = max(groupsAt, asOf-unnoticedLag)
+	choice := chooser(p.noConsistent)(points, stored, asOf, true)
+	if choice.Topics == nil && (!p.wasBehind() || p.hadSource()) {
+		choice.LimitRewind(asOf)
+	}
+	if choice.GroupsAhead && p.wasBehind() {
+		p.addWarning(note.Warning.Of("groups-ahead"), groupsAheadText)
 	}
 	isCut := p.endAt(choice, stored)
 	mayHaveOutput := (len(p.topics) > 1 || isCut) && len(offsets) > 0 && p.recordsAt == p.At
 	if mayHaveOutput && (isCut || p.wasBehind() || s.grewAfter(ctx, p, min(p.At+unnoticedLag, all.Now))) {
-		s.rewindGroups(ctx, p, groupsAt, offsets)
+		s.rewindGroups(ctx, p, choice.GroupsAt, offsets)
 	}
 	p.setTransactionalOffsets(choice, offsets)
+}
+
+const groupsAheadText = "A partition was over a minute behind the source, and groups are set back by only a minute. " +
+	"Applications that write to that partition may skip records."
+
+func chooser(noConsistent bool) restorepoint.Chooser {
+	if noConsistent {
+		return restorepoint.Everything
+	}
+	return restorepoint.Choose
+}
+
+// hadSource reports whether the source of some partition was reachable.
+func (p *plan) hadSource() bool {
+	isReached := func(part plannedPartition) bool { return part.source != nil && !part.source.Unreachable }
+	return slices.ContainsFunc(p.topics, func(t plannedTopic) bool { return slices.ContainsFunc(t.partitions, isReached) })
 }
 
 // stored leaves out the copies of deleted topics, which take no part in a point.
@@ -150,7 +168,8 @@ func (p *plan) endAt(choice restorepoint.Choice, topics []restorepoint.Stored) b
 	}
 	if leftOut > 0 {
 		p.addWarning(note.Loss.Of("consistent-point"),
-			fmt.Sprintf("Transactional topics end at the last consistent point, which leaves out %s written after %s.",
+			fmt.Sprintf("Transactional topics end at the last consistent point, which leaves out %s written after %s. "+
+				"A restore here or a rebuild keeps them with --no-consistent.",
 				phrase.Count(leftOut, "offset"), status.TimeText(choice.GroupsAt)))
 	}
 	switch choice.Flaw {
@@ -158,6 +177,10 @@ func (p *plan) endAt(choice restorepoint.Choice, topics []restorepoint.Stored) b
 		p.warnOf(note.Warning.Of("inconsistent"), names,
 			"Transactions may not be whole across partitions, and exactly-once applications may repeat records, "+
 				"because no consistent point is stored for this state. An earlier time may have one. Transactional topics: %s.")
+	case restorepoint.Declined:
+		p.warnOf(note.Warning.Of("inconsistent"), names,
+			"Transactions may not be whole across partitions, and exactly-once applications may repeat records, "+
+				"because of --no-consistent. Transactional topics: %s.")
 	case restorepoint.OffsetsUnknown:
 		p.warnOf(note.Warning.Of("offsets-unread"), names,
 			"Exactly-once applications may repeat records, because __consumer_offsets could not be read at that time. "+

@@ -66,6 +66,8 @@ type plan struct {
 	topics []plannedTopic // in the order of Topics
 	// recordsAt is the time of the logs. It is later than At only for deleted topics.
 	recordsAt types.Millis
+	// noConsistent keeps the records after the last consistent point.
+	noConsistent bool
 	// downloads has each node's part of a restore from the archive. It is nil for one from the history.
 	downloads map[types.BrokerID]archive.Request
 }
@@ -95,7 +97,7 @@ func (s *Service) plan(ctx context.Context, mirror string, r status.RestoreReque
 
 func newPlan(mirror string, at types.Millis, r status.RestoreRequest) *plan {
 	return &plan{
-		recordsAt: at, Restore: status.Restore{
+		recordsAt: at, noConsistent: r.NoConsistent, Restore: status.Restore{
 			Mirror: mirror, At: at, Prefix: r.Prefix, DryRun: r.DryRun, Groups: []status.RestoredGroup{},
 			Warnings: []string{}, Message: []string{},
 		},

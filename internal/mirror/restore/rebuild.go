@@ -59,7 +59,7 @@ func (s *Service) Rebuild(ctx context.Context, request status.RebuildRequest) (s
 		return status.Rebuild{}, err
 	}
 	if r.DryRun {
-		s.rebuilding = r.point
+		s.rebuilding, s.rebuildingAll = r.point, r.NoConsistent
 		return r.preview(ctx, all, leftOut)
 	}
 	fresh, _, err := r.planOf(r.fresh)
@@ -67,7 +67,7 @@ func (s *Service) Rebuild(ctx context.Context, request status.RebuildRequest) (s
 		return status.Rebuild{}, err
 	}
 	progress, err := s.download(ctx, fresh, r.AcceptHoles)
-	s.rebuilding = r.point
+	s.rebuilding, s.rebuildingAll = r.point, r.NoConsistent
 	if err == nil && progress.Done {
 		s.addHoles(all, progress.Holes)
 		s.rebuilding, err = nil, r.create(ctx, fresh, all)
@@ -86,7 +86,9 @@ func (r *rebuild) findPoint(ctx context.Context) error {
 	if r.At != "" && fault != "" {
 		return fmt.Errorf("%w: the time %q %s", mirrorconfig.ErrSpec, r.At, fault)
 	}
-	if known := r.rebuilding; known != nil && known.Archive == r.Archive && known.Time == at && !r.DryRun {
+	known := r.rebuilding
+	isRepeated := known != nil && known.Archive == r.Archive && known.Time == at && r.rebuildingAll == r.NoConsistent
+	if isRepeated && !r.DryRun {
 		r.point = known
 		return nil
 	}
@@ -101,7 +103,7 @@ func (r *rebuild) findPoint(ctx context.Context) error {
 	if times := ix.Listing.Times(); r.At == "" && len(times) > 0 {
 		at = times[len(times)-1]
 	}
-	r.point, err = r.pointAt(ctx, ix, at)
+	r.point, err = r.pointAt(ctx, ix, at, r.NoConsistent)
 	if err == nil && len(r.point.Topics) == 0 {
 		return fmt.Errorf("the cluster had no topics at %s: %w; choose an earlier time with --at", status.TimeText(r.point.Time), status.ErrState)
 	}

@@ -64,6 +64,8 @@ type Service struct {
 	restoring sync.Mutex
 	// rebuilding is the point of the rebuild under way, which restoring guards.
 	rebuilding *archive.Point
+	// rebuildingAll is set if that point keeps the records after the last consistent one.
+	rebuildingAll bool
 }
 
 // operation is a peer.Operation whose results name the node and its registration.

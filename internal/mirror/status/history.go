@@ -90,6 +90,8 @@ type RestoreRequest struct {
 	Archive string `json:"archive,omitempty"`
 	// AcceptHoles leaves out the records of objects that the archive has lost.
 	AcceptHoles bool `json:"acceptHoles,omitempty"`
+	// NoConsistent keeps the records after the last consistent point.
+	NoConsistent bool `json:"noConsistent,omitempty"`
 }
 
 // Restore is the preview or the result of a restore on the standby.

@@ -22,6 +22,8 @@ type RebuildRequest struct {
 	CheckObjects bool `json:"checkObjects,omitempty"`
 	// AcceptHoles leaves out the records of objects that the archive has lost.
 	AcceptHoles bool `json:"acceptHoles,omitempty"`
+	// NoConsistent keeps the records after the last consistent point.
+	NoConsistent bool `json:"noConsistent,omitempty"`
 }
 
 // Rebuild is the preview, the progress or the result of a rebuild.

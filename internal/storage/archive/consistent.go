@@ -13,6 +13,11 @@ import (
 // PointAt reads the last state of each node at or before a time, and chooses the consistent points within it.
 // No group is ahead of those.
 func (ix *Index) PointAt(ctx context.Context, at types.Millis) (*Point, error) {
+	return ix.ChooseAt(ctx, at, restorepoint.Choose)
+}
+
+// ChooseAt is PointAt with another choice of where the topics end.
+func (ix *Index) ChooseAt(ctx context.Context, at types.Millis, choose restorepoint.Chooser) (*Point, error) {
 	p, err := ix.pointOf(ctx, ix.Listing.UpTo(at))
 	if err != nil {
 		return nil, err
@@ -23,16 +28,17 @@ func (ix *Index) PointAt(ctx context.Context, at types.Millis) (*Point, error) {
 	p.Choices = map[string]restorepoint.Choice{}
 	stored := p.StoredTopics()
 	for _, origin := range slices.Sorted(maps.Keys(stored)) {
-		if err := ix.makeConsistent(ctx, p, origin, stored[origin]); err != nil {
+		if err := ix.makeConsistent(ctx, p, origin, stored[origin], choose); err != nil {
 			return nil, err
 		}
 	}
 	return p, nil
 }
 
-func (ix *Index) makeConsistent(ctx context.Context, p *Point, origin string, topics []restorepoint.Stored) error {
+func (ix *Index) makeConsistent(ctx context.Context, p *Point, origin string, topics []restorepoint.Stored,
+	choose restorepoint.Chooser) error {
 	asOf, points, mirrored := p.RecordsAsOf(), catalog.PointsOf(p.nodes, origin), origin != restorepoint.Own
-	choice := restorepoint.Choose(points, topics, asOf, mirrored)
+	choice := choose(points, topics, asOf, mirrored)
 	allLater := !slices.ContainsFunc(points, func(p restorepoint.Point) bool { return p.CopiedAt <= asOf })
 	if len(points) > 0 && choice.Topics == nil && (allLater || choice.Flaw != 0) { // an upload may have been behind
 		earlier, err := ix.earlier(ctx, p, asOf)
@@ -40,7 +46,10 @@ func (ix *Index) makeConsistent(ctx context.Context, p *Point, origin string, to
 			return err
 		}
 		p.Uses(&earlier.Point)
-		choice = restorepoint.Choose(append(points, catalog.PointsOf(earlier.nodes, origin)...), topics, asOf, mirrored)
+		choice = choose(append(points, catalog.PointsOf(earlier.nodes, origin)...), topics, asOf, mirrored)
+	}
+	if choice.Topics == nil {
+		choice.LimitRewind(p.SourceActiveAt(topics, asOf))
 	}
 	p.Choices[origin] = choice
 	groupsAt := min(choice.GroupsAt, asOf)
@@ -73,7 +82,11 @@ func (p *Point) Caveats() []string {
 	for _, c := range p.Choices {
 		worst = max(worst, c.Flaw)
 	}
-	switch list := p.Point.Caveats(); worst {
+	list := p.Point.Caveats()
+	if slices.ContainsFunc(slices.Collect(maps.Values(p.Choices)), func(c restorepoint.Choice) bool { return c.GroupsAhead }) {
+		list = append(list, "a partition was over a minute behind the source, so applications that write to it may skip records")
+	}
+	switch worst {
 	case restorepoint.NoPoint:
 		return append(list, "no consistent point was stored, so transactions may not be whole")
 	case restorepoint.OffsetsUnknown:

@@ -76,6 +76,22 @@ func (p *Point) RecordsAsOf() types.Millis {
 	return at
 }
 
+// SourceActiveAt returns asOf if the source of some of the topics was reachable, and otherwise the time of the
+// last change to a group.
+func (p *Point) SourceActiveAt(topics []restorepoint.Stored, asOf types.Millis) (at types.Millis) {
+	for _, t := range topics {
+		for n := range t.Partitions {
+			if source := p.Partitions[PartitionID{t.ID, int32(n)}].Source; source.Known && !source.Unreachable {
+				return asOf
+			}
+		}
+	}
+	for _, changed := range p.groupsChanged {
+		at = max(at, changed)
+	}
+	return min(at, asOf)
+}
+
 // HasGroupsAfter reports whether an offset may have been committed after a time.
 func (p *Point) HasGroupsAfter(at types.Millis) bool {
 	for _, g := range p.Groups {

@@ -10,6 +10,8 @@ import (
 const (
 	// MaxAge bounds how far a restore goes back for the sake of a consistent point.
 	MaxAge types.Millis = 5 * 60_000
+	// MaxRewind bounds how far a partition that lags sets the groups of all topics back.
+	MaxRewind types.Millis = 60_000
 	// Margin stands for a delay that was not recorded: a mirror's lag, or the time between a transaction's markers.
 	Margin types.Millis = 5000
 )
@@ -34,6 +36,8 @@ const (
 	OffsetsUnknown Flaw = iota + 1
 	// NoPoint can also leave a transaction committed in only some of its partitions.
 	NoPoint
+	// Declined is the same, by the operator's choice.
+	Declined
 )
 
 // Choice is the state to restore.
@@ -42,7 +46,16 @@ type Choice struct {
 	Topics map[types.TopicID]*Topic
 	// GroupsAt is the latest time whose group offsets cannot be ahead of the restored records.
 	GroupsAt types.Millis
-	Flaw     Flaw
+	// GroupsAhead is set if LimitRewind has raised GroupsAt.
+	GroupsAhead bool
+	Flaw        Flaw
+}
+
+// LimitRewind keeps GroupsAt within MaxRewind of a time.
+func (c *Choice) LimitRewind(from types.Millis) {
+	if limit := from - MaxRewind; c.GroupsAt < limit {
+		c.GroupsAt, c.GroupsAhead = limit, true
+	}
 }
 
 // Choose returns the newest of the points that lies within the stored topics. asOf is the time of their oldest
@@ -81,6 +94,22 @@ func Choose(points []Point, topics []Stored, asOf types.Millis, mirrored bool) C
 	}
 	return c
 }
+
+// Everything is Choose for an operator who wants all stored records, even of transactions that are not whole.
+func Everything(points []Point, topics []Stored, asOf types.Millis, mirrored bool) Choice {
+	points = slices.Clone(points)
+	for i := range points {
+		points[i].FoundAt = 0
+	}
+	c := Choose(points, topics, asOf, mirrored)
+	if c.Flaw == NoPoint {
+		c.Flaw = Declined
+	}
+	return c
+}
+
+// Chooser is Choose or Everything.
+type Chooser func(points []Point, topics []Stored, asOf types.Millis, mirrored bool) Choice
 
 func (p Point) isBetterThan(other Point) bool {
 	if other.FoundAt > 0 && p.OffsetsUnknown != other.OffsetsUnknown {

@@ -19,7 +19,8 @@ type Times struct {
 	// By CopiedAt, every partition had all that the source had at Copied.
 	Copied   types.Millis `json:"copied,omitempty"`
 	CopiedAt types.Millis `json:"copiedAt,omitempty"`
-	// FoundAt is when Topics was last known to be the newest consistent point. It has all records up to Complete.
+	// FoundAt is when Topics was last known to be the newest consistent point. It has all records up to Complete,
+	// except in partitions outside transactions that lag by more than MaxRewind.
 	FoundAt  types.Millis `json:"foundAt,omitempty"`
 	Complete types.Millis `json:"complete,omitempty"`
 	// OffsetsUnknown means that __consumer_offsets could not be read, so the topics have no Offsets.

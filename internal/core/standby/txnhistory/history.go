@@ -139,7 +139,7 @@ type Point struct {
 
 // Point finds the newest provably consistent point of the partitions, whose times must be
 // on the history's clock and are refined in place. It has offsets only if Covered.
-func (h *History) Point(parts []mirror.TxnFacts) (Point, *mirror.Refusal) {
+func (h *History) Point(parts []mirror.TxnFacts, written TxnTopics) (Point, *mirror.Refusal) {
 	all := append(make([]mirror.TxnFacts, 0, len(parts)+len(h.Logs)), parts...)
 	index := make(map[types.TopicPartition]int, len(parts))
 	for i := range parts {
@@ -154,6 +154,7 @@ func (h *History) Point(parts []mirror.TxnFacts) (Point, *mirror.Refusal) {
 	for i := range all {
 		all[i].Refine(h.Samples.of(all[i].TopicPartition))
 	}
+	h.participants(written).release(all[:len(parts)])
 	cuts, refusal := mirror.ConsistentCuts(all, h.Samples.ongoing()...)
 	if refusal != nil {
 		return Point{}, refusal

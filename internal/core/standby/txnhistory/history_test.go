@@ -55,10 +55,10 @@ func TestNoPointInsideCompactedHistory(t *testing.T) {
 	write(l, CommitMarker, 0)
 	observe(&h, 200, 10)
 	observe(&h, 300, 10)
-	if p, refusal := h.Point([]mirror.TxnFacts{{TopicPartition: partition(0), End: 5}}); refusal == nil {
+	if p, refusal := h.Point([]mirror.TxnFacts{{TopicPartition: partition(0), End: 5}}, TxnTopics{}); refusal == nil {
 		t.Errorf("a mirror that lags into the compacted range got %v", p)
 	}
-	if p, refusal := h.Point([]mirror.TxnFacts{{TopicPartition: partition(0), End: 10}}); refusal != nil || p.Offsets[0].Offset != 10 {
+	if p, refusal := h.Point([]mirror.TxnFacts{{TopicPartition: partition(0), End: 10}}, TxnTopics{}); refusal != nil || p.Offsets[0].Offset != 10 {
 		t.Errorf("a current mirror got %v, %v", p, refusal)
 	}
 }
@@ -82,7 +82,7 @@ func TestHistoryAndLogStartWaitForTheMirror(t *testing.T) {
 		entries    int
 	}{{10, 0, 24}, {29, 20, 5}} {
 		h.Trim(map[types.TopicPartition]types.Offset{partition(0): c.end})
-		p, refusal := h.Point([]mirror.TxnFacts{{TopicPartition: partition(0), End: c.end}})
+		p, refusal := h.Point([]mirror.TxnFacts{{TopicPartition: partition(0), End: c.end}}, TxnTopics{})
 		if refusal != nil || p.Offsets[0].Offset != c.end || len(h.Logs[0].Entries) != c.entries || !h.Reaches() {
 			t.Errorf("mirrored to %d: %v, %v, %d entries", c.end, p, refusal, len(h.Logs[0].Entries))
 		}
@@ -132,7 +132,7 @@ func TestNoPointBeforeASkippedPurge(t *testing.T) {
 		h.Samples.Add(mirror.Ongoing{}, Round{at, at + 1, ends}, Round{at + 2, at + 3, ends})
 	}
 	for output, usable := range map[types.Offset]bool{10: false, 20: true} {
-		p, refusal := h.Point([]mirror.TxnFacts{{TopicPartition: shuffle, Start: 20, From: 20, End: 30}, {TopicPartition: partition(0), End: output}})
+		p, refusal := h.Point([]mirror.TxnFacts{{TopicPartition: shuffle, Start: 20, From: 20, End: 30}, {TopicPartition: partition(0), End: output}}, TxnTopics{})
 		if usable != (refusal == nil) || usable && p.Offsets[0].Offset != output {
 			t.Errorf("output mirrored to %d: %v, %v", output, p, refusal)
 		}

@@ -14,6 +14,7 @@ import (
 	"tidemark/internal/broker/coordinator/transactions"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/adoption"
+	"tidemark/internal/core/standby/txnhistory"
 	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/mirrorconfig"
@@ -114,6 +115,17 @@ func (f *Follower) report(ctx context.Context, id string, r *adoption.Report) er
 		r.Reading = f.willRead()
 	}
 	return nil
+}
+
+// TxnTopics returns what this node has read about the topics of the source's transactions.
+func (f *Follower) TxnTopics() txnhistory.TxnTopics {
+	startID := f.link.Record().StartID
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if g := f.generation; g != nil && g.startID == startID {
+		return g.reader.TxnTopics()
+	}
+	return txnhistory.TxnTopics{}
 }
 
 func (f *Follower) willRead() bool {
@@ -229,6 +241,7 @@ func (f *Follower) read(g *generation) time.Duration {
 	ctx := f.link.Ctx
 	// Before the poll, because a source creates the topic ahead of its first transaction.
 	g.transactional = g.transactional || !g.reader.HasTopic() && f.copies.HasOpenTransactions()
+	began := f.link.Node.Now()
 	atEnd, err := g.reader.Poll(ctx)
 	if err != nil {
 		g.readErr = err
@@ -244,7 +257,9 @@ func (f *Follower) read(g *generation) time.Duration {
 	}
 	g.readAt, g.readErr = clock.Now(ctx), nil
 	interval := mirrorconfig.Duration(f.link.Settings().TransactionSampleMs)
-	if !g.reader.HasTopic() {
+	if g.reader.HasTopic() {
+		g.reader.MarkRead(began, f.link.Node.Now())
+	} else {
 		if interval *= absentSlowdown; g.transactional {
 			g.readErr = errHidden
 		}

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"tidemark/internal/core/standby/txnhistory"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/follow/copier"
 	"tidemark/internal/mirror/follow/groupsync"
@@ -30,6 +31,8 @@ type History struct {
 	groups  *groupsync.Syncer
 	// isWiped asks whether the source has lost its state.
 	isWiped func(context.Context) (bool, error)
+	// written returns the topics of the source's transactions.
+	written func() txnhistory.TxnTopics
 	reader  atomic.Pointer[offsetlog.Reader]
 	named   atomic.Pointer[namedGroups]
 
@@ -40,8 +43,9 @@ type History struct {
 }
 
 // New returns a history that reads nothing until it is started.
-func New(link *host.Link, copiers *copier.Set, groups *groupsync.Syncer, isWiped func(context.Context) (bool, error)) *History {
-	return &History{link: link, copiers: copiers, groups: groups, isWiped: isWiped}
+func New(link *host.Link, copiers *copier.Set, groups *groupsync.Syncer, isWiped func(context.Context) (bool, error),
+	written func() txnhistory.TxnTopics) *History {
+	return &History{link: link, copiers: copiers, groups: groups, isWiped: isWiped, written: written}
 }
 
 // Start begins to read the source's offsets topic, if the node keeps histories.
@@ -96,10 +100,19 @@ func (h *History) current() *offsetlog.Reader {
 		return nil
 	}
 	client := r.Open(r.Client.Config(), rec.SourceClusterID)
-	reader := offsetlog.Open(offsetlog.Options{Mirror: h, Client: client, FS: r.FS, File: h.file(), Generation: generation})
+	reader := offsetlog.Open(offsetlog.Options{
+		Mirror: h, Client: client, FS: r.FS, File: h.file(), Generation: generation, TxnTopics: h.txnTopics,
+	})
 	h.stop = reader.Start(r.Ctx)
 	h.reader.Store(reader)
 	return reader
+}
+
+func (h *History) txnTopics() txnhistory.TxnTopics {
+	if h.copiers.SourceIsMirror() { // its transactions have their coordinators elsewhere
+		return txnhistory.TxnTopics{}
+	}
+	return h.written()
 }
 
 // Reader returns the reader of the mirror's present generation, or nil.

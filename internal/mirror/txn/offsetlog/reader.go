@@ -48,6 +48,8 @@ type Options struct {
 	FS         vfs.FS
 	File       string
 	Generation string
+	// TxnTopics may be nil, and every partition then holds the point back.
+	TxnTopics func() txnhistory.TxnTopics
 }
 
 // The reasons why offsets are not covered, other than a failed request.
@@ -205,17 +207,34 @@ func (r *Reader) Keys() []txnhistory.Key {
 
 // Point finds the consistent failover point of the partitions, and the state it was found in.
 func (r *Reader) Point(parts []mirror.TxnFacts) (txnhistory.Point, State, *mirror.Refusal) {
+	written := r.txnTopics()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	p, refusal := r.history.Point(parts)
+	p, refusal := r.history.Point(parts, written)
 	return p, r.state(), refusal
 }
 
-// CompleteAt returns txnhistory.History.CompleteAt, and the time of the newest sample.
-func (r *Reader) CompleteAt(ends map[types.TopicPartition]types.Offset) (complete, sampled types.Millis) {
+// Reach returns txnhistory.History.Reach.
+func (r *Reader) Reach(ends map[types.TopicPartition]types.Offset) txnhistory.Reach {
+	written := r.txnTopics()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.history.CompleteAt(ends), r.history.Samples.Newest()
+	return r.history.Reach(ends, written)
+}
+
+// AreOutside returns txnhistory.History.AreOutside.
+func (r *Reader) AreOutside(ends map[types.TopicPartition]types.Offset) bool {
+	written := r.txnTopics()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.history.AreOutside(ends, written)
+}
+
+func (r *Reader) txnTopics() txnhistory.TxnTopics {
+	if r.o.TxnTopics == nil {
+		return txnhistory.TxnTopics{}
+	}
+	return r.o.TxnTopics()
 }
 
 // EndsAt returns txnhistory.Samples.EndAt for each partition.

@@ -14,6 +14,7 @@ import (
 	"tidemark/internal/config"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/restorepoint"
+	"tidemark/internal/core/standby/txnhistory"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/follow/copier"
 	"tidemark/internal/mirror/host"
@@ -62,6 +63,8 @@ type Deps struct {
 type Finder struct {
 	d   Deps
 	own atomic.Pointer[offsetlog.Reader]
+	// stalls has a string for each mirror whose points have stopped.
+	stalls sync.Map
 
 	mu      sync.Mutex // guards mirrors, and is held during a search
 	mirrors map[string]progress
@@ -72,9 +75,11 @@ type progress struct {
 	// startID is the mirror's generation, to which the point belongs.
 	startID string
 	due     time.Time
-	// searched is the slowest partition's time in the last successful search, and ends were the high watermarks.
-	searched types.Millis
-	ends     map[types.TopicPartition]types.Offset
+	// reach is that of the last search, and searched that of the last successful one, whose high watermarks were ends.
+	reach, searched txnhistory.Reach
+	// since is the time of the first sample that a search has seen.
+	since types.Millis
+	ends  map[types.TopicPartition]types.Offset
 	// missed is the time that the last Await gave up on.
 	missed types.Millis
 }
@@ -103,7 +108,11 @@ func (f *Finder) Run(ctx context.Context) {
 		f.mu.Lock()
 		maps.DeleteFunc(f.mirrors, func(name string, _ progress) bool {
 			_, exists := image.Mirror(name)
-			return !exists && name != restorepoint.Own
+			gone := !exists && name != restorepoint.Own
+			if gone {
+				f.stalls.Delete(name)
+			}
+			return gone
 		})
 		for e := range image.Mirrors() {
 			wanted := isEnabled(image) && e.Record.Want == meta.WantRunning && f.d.History.IsOn(e.ID)
@@ -128,11 +137,16 @@ func (f *Finder) refresh(ctx context.Context, mirror string) progress {
 		at = progress{startID: e.Record.StartID}
 	}
 	s.partitions = partitionsOf(s.image, mirror)
+	var err error
 	if len(s.partitions) == 0 {
 		at = progress{}
-	} else if err := s.update(ctx, &at); err != nil {
+	} else {
+		err = s.update(ctx, &at)
+	}
+	if err != nil {
 		f.d.Logger.Debug("cannot find a consistent restore point", "mirror", mirror, "err", err)
 	}
+	f.noteStall(mirror, &at, err)
 	nodes := 0
 	for range s.image.Brokers() {
 		nodes++

@@ -78,13 +78,15 @@ func (f *Finder) ask(ctx context.Context, mirror string, partitions int, q quest
 func (f *Finder) answerHere(ctx context.Context, r peer.Header, q question) (answer, error) {
 	image, copiers, copied := f.d.Node.Image(), f.d.Copiers(r.Mirror), f.d.Node.Now()
 	led := f.d.LedHere(image, func(t *meta.Topic, p *meta.Partition) bool { return includes(r.Mirror, t, p.Record) })
-	a := answer{Partitions: len(led)}
+	var a answer
+	var served []host.LedPartition
 	for _, l := range led {
 		view, open := l.Partition.View()
 		rec, _ := image.Partition(l.ID.Topic, l.ID.Number)
 		if !open || rec.IsMirror() && (copiers == nil || rec.Mirror.State == meta.MirrorStarting) {
-			return answer{}, fmt.Errorf("%s is not being served", l.Name)
+			continue // the node that asks notices that it is missing
 		}
+		served = append(served, l)
 		if rec.IsMirror() {
 			copied = min(copied, copiers.Copier(l.ID).CompleteAt(view.HighWatermark, image.SourceOffsets(l.ID, rec.Mirror)))
 		}
@@ -92,13 +94,14 @@ func (f *Finder) answerHere(ctx context.Context, r peer.Header, q question) (ans
 			a.Facts = append(a.Facts, core.TxnFacts{TopicPartition: l.Name, End: view.HighWatermark})
 		}
 	}
+	a.Partitions = len(served)
 	a.LagMs = f.d.Node.Now() - copied
 	if copied <= 0 {
 		a.LagMs = core.Never
 	}
 	var err error
 	if q.From != nil {
-		a.Facts, err = transactionsOf(ctx, led, q.From)
+		a.Facts, err = transactionsOf(ctx, served, q.From)
 	}
 	return a, err
 }
@@ -122,9 +125,13 @@ func transactionsOf(ctx context.Context, led []host.LedPartition, from map[strin
 	defer cancel()
 	for i, l := range led {
 		for view, _ := l.Partition.View(); view.HighWatermark < facts[i].End; view, _ = l.Partition.View() {
-			if !host.Sleep(ctx, 2*time.Millisecond) {
+			if host.Sleep(ctx, 2*time.Millisecond) {
+				continue
+			}
+			if facts[i].HasTransactions() {
 				return nil, fmt.Errorf("the followers of %s are behind", l.Name)
 			}
+			facts[i].From, facts[i].End = view.HighWatermark, view.HighWatermark
 		}
 	}
 	return facts, nil

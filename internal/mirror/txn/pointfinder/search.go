@@ -3,6 +3,7 @@ package pointfinder
 import (
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 
@@ -42,43 +43,46 @@ func (s search) update(ctx context.Context, at *progress) error {
 	transactional := isSampled(s.reader)
 	asked := s.d.Node.Now()
 	leaders, err := s.ask(ctx, s.mirror, len(s.partitions), question{Ends: transactional})
-	if err != nil {
-		return err
-	}
-	if leaders.LagMs != core.Never {
+	if err == nil && leaders.LagMs != core.Never {
 		p.Copied, p.CopiedAt = asked-leaders.LagMs, s.d.Node.Now()
 	}
-	if !transactional {
-		return nil
+	if !transactional || err != nil && s.mirror == restorepoint.Own {
+		return err
 	}
-	ends := make(map[types.TopicPartition]types.Offset, len(leaders.Facts))
+	ends := make(map[types.TopicPartition]types.Offset, len(s.partitions))
+	for _, tp := range s.partitions {
+		ends[tp] = at.ends[tp] // an unavailable partition has got no further
+	}
 	for i := range leaders.Facts {
 		ends[leaders.Facts[i].TopicPartition] = leaders.Facts[i].End
 	}
-	complete, sampled := s.reader.CompleteAt(ends)
-	if complete <= 0 || sampled-complete > restorepoint.MaxAge {
-		return errors.New("a partition is too far behind the source")
+	reach := s.reader.Reach(ends)
+	at.reach = reach
+	if reach.Transactions <= 0 || reach.Sampled-reach.Transactions > restorepoint.MaxAge {
+		return fmt.Errorf("%s is too far behind the source", reach.Slowest)
 	}
-	if complete == at.searched {
-		if maps.Equal(ends, at.ends) { // the source is away; otherwise only its samples have stopped
-			p.FoundAt = s.d.Node.Now()
+	if reach.Transactions == at.searched.Transactions {
+		if maps.Equal(ends, at.ends) { // the point does not age while the source is away
+			p.FoundAt = max(p.FoundAt, s.d.Node.Now()-(reach.Sampled-at.searched.Sampled))
 		}
 		return nil
 	}
 	for _, back := range lookBacks {
-		err = s.cut(ctx, p, complete, back)
+		err = s.cut(ctx, p, ends, reach, back)
 		if _, undecided := errors.AsType[*core.Refusal](err); !undecided {
 			break
 		}
 	}
 	if err == nil {
-		at.searched, at.ends = complete, ends
+		at.searched, at.ends = reach, ends
 	}
 	return err
 }
 
 // cut applies the rule of a consistent failover to the transactions since shortly before a time.
-func (s search) cut(ctx context.Context, p *restorepoint.Point, complete, back types.Millis) error {
+func (s search) cut(ctx context.Context, p *restorepoint.Point, ends map[types.TopicPartition]types.Offset,
+	reach txnhistory.Reach, back types.Millis) error {
+	complete := reach.Transactions
 	from := map[string][]types.Offset{}
 	for i, end := range s.reader.EndsAt(s.partitions, complete-back) {
 		tp := s.partitions[i]
@@ -86,7 +90,11 @@ func (s search) cut(ctx context.Context, p *restorepoint.Point, complete, back t
 	}
 	leaders, err := s.ask(ctx, s.mirror, len(s.partitions), question{From: from})
 	if err != nil {
-		return err
+		unavailable, canDoWithout := s.standIns(leaders.Facts, ends)
+		if !canDoWithout {
+			return err
+		}
+		leaders.Facts = append(leaders.Facts, unavailable...)
 	}
 	found, state, refusal := s.reader.Point(leaders.Facts)
 	if refusal != nil {
@@ -102,8 +110,26 @@ func (s search) cut(ctx context.Context, p *restorepoint.Point, complete, back t
 		return errors.New("the point is older than the first sample")
 	}
 	p.Topics, p.OffsetsUnknown = s.topicsOf(leaders.Facts, found), state.Uncovered != nil
-	p.FoundAt, p.Complete = s.d.Node.Now(), complete
+	p.FoundAt = s.d.Node.Now()
+	p.Complete = min(complete, max(reach.Records, reach.Transactions-restorepoint.MaxRewind))
 	return nil
+}
+
+// standIns describes the partitions that no leader has reported, if none of them takes part in transactions.
+func (s search) standIns(reported []core.TxnFacts, ends map[types.TopicPartition]types.Offset) (list []core.TxnFacts, ok bool) {
+	missing := maps.Clone(ends)
+	for i := range reported {
+		delete(missing, reported[i].TopicPartition)
+	}
+	if len(reported)+len(missing) != len(ends) || !s.reader.AreOutside(missing) {
+		return nil, false
+	}
+	for _, tp := range s.partitions {
+		if end, isMissing := missing[tp]; isMissing {
+			list = append(list, core.TxnFacts{TopicPartition: tp, From: end, End: end, CompleteAt: -1})
+		}
+	}
+	return list, true
 }
 
 // topicsOf leaves out a topic of which only some partitions took part.
@@ -116,7 +142,7 @@ func (s search) topicsOf(facts []core.TxnFacts, found txnhistory.Point) map[type
 		}
 		t := byName[f.Topic]
 		t.Ends = setAt(t.Ends, f.Partition, found.Ends[i])
-		t.Transactional = t.Transactional || len(f.Ends)+len(f.Open)+len(f.Older) > 0
+		t.Transactional = t.Transactional || f.HasTransactions()
 	}
 	for _, c := range found.Offsets {
 		o := restorepoint.Offset{Group: c.Group, Partition: c.Partition, Offset: c.Offset, Metadata: c.Metadata}

@@ -62,7 +62,8 @@ type progress struct {
 	// Evicted counts the finished ids that made room for newer ones.
 	Evicted int `json:",omitempty"`
 	// Final is set once the topic was read to its end after the promotion.
-	Final bool
+	Final  bool
+	Topics topicLog
 }
 
 // Reader holds the source's transactional ids. One goroutine polls and saves; any may read.
@@ -91,7 +92,8 @@ type session struct {
 // NewReader returns a reader that knows nothing yet.
 func NewReader(from Source, charge func(ctx context.Context, bytes int64)) *Reader {
 	return &Reader{
-		source: from, charge: charge, limit: maxIDs, ids: newTable(0), progress: progress{Positions: map[int32]position{}},
+		source: from, charge: charge, limit: maxIDs, ids: newTable(0),
+		progress: progress{Positions: map[int32]position{}, Topics: topicLog{Unbroken: true}},
 	}
 }
 
@@ -179,6 +181,7 @@ func (r *Reader) findLeaders(ctx context.Context) error {
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		if t.ID != r.TopicID {
+			r.Topics.Unbroken = r.Topics.Unbroken && len(r.Positions) == 0
 			clear(r.Positions)
 		}
 		if r.topic, r.TopicID = t, t.ID; r.sessions == nil {
@@ -252,6 +255,10 @@ func (r *Reader) take(ctx context.Context, leader types.BrokerID, p *source.Fetc
 		if err := batch.VerifyCRC(it.Raw); err != nil {
 			return true, fmt.Errorf("batch at offset %d: %w", it.Header.BaseOffset, err)
 		}
+		offsets := it.Header.NextOffset() - it.Header.BaseOffset
+		if it.Header.BaseOffset > next || types.Offset(it.Header.RecordsCount) < offsets {
+			r.Topics.Unbroken = false // compaction has removed records
+		}
 		if !it.Header.IsControl() {
 			r.applyBatch(it.Raw, next, &scratch)
 			r.ageSkipped(it.Header.MaxTimestamp)
@@ -290,6 +297,7 @@ func (r *Reader) apply(id string, offset types.Offset, value *transaction.Metada
 		}
 		return
 	}
+	r.Topics.add(value.Partitions)
 	for old == nil && r.isFull() {
 		evicted := r.ids.evict()
 		if !evicted {
@@ -305,7 +313,10 @@ func (r *Reader) apply(id string, offset types.Offset, value *transaction.Metada
 
 func (r *Reader) isFull() bool { return len(r.ids.byID) >= r.limit || r.ids.liveBytes >= maxLiveBytes }
 
-func (p *progress) skip() { p.Skipped, p.SkippedAt = p.Skipped+1, 0 }
+func (p *progress) skip() {
+	p.Skipped, p.SkippedAt = p.Skipped+1, 0
+	p.Topics.Unbroken = false
+}
 
 // ageSkipped forgets skipped records that no longer matter. It goes by the timestamps of the
 // source's batches, so no time passes while the source is away.
@@ -332,5 +343,6 @@ func (r *Reader) rewind(ctx context.Context, leader types.BrokerID, p *source.Fe
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.Positions[p.Partition] = position{start.Offset, types.NoLeaderEpoch}
+	r.Topics.Unbroken = false
 	return nil
 }

@@ -21,6 +21,7 @@ type rebuildCmd struct {
 	Exclude          []string `help:"Leave out this topic, or those that an RE2 expression matches. Repeatable." sep:"none" placeholder:"TOPIC"`
 	RestoreRetention bool     `help:"Give the rebuilt topics their retention limits back. This deletes the records that have expired."`
 	AcceptHoles      bool     `help:"Leave out the records of objects that the archive has lost, and list their offsets."`
+	NoConsistent     bool     `help:"Keep the records after the last consistent point, although transactions may then not be whole."`
 	DryRun           bool     `help:"Only show what would change, and check that the objects exist."`
 	Yes              bool     `short:"y" help:"With --restore-retention: do not ask for confirmation."`
 }
@@ -32,6 +33,7 @@ func (c *rebuildCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	}
 	request := status.RebuildRequest{Archive: c.Archive, At: c.At, Topics: c.Topic, Exclude: c.Exclude, RestoreRetention: c.RestoreRetention, DryRun: true}
 	request.AcceptHoles, request.CheckObjects = c.AcceptHoles, c.DryRun
+	request.NoConsistent = c.NoConsistent
 	r, err := cl.Rebuild(ctx, request)
 	if err != nil {
 		return err

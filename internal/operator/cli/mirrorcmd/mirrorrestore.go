@@ -18,6 +18,7 @@ type mirrorRestoreCmd struct {
 	Prefix        string   `help:"The prefix of the restored topics and groups, such as old." placeholder:"PREFIX"`
 	Archive       string   `help:"Read this archive instead of the history, such as that of a standby which this one replaces." placeholder:"ID"`
 	AcceptHoles   bool     `help:"Leave out the records of objects that the archive has lost, and list their offsets."`
+	NoConsistent  bool     `help:"Keep the records after the last consistent point, although transactions may then not be whole."`
 	ToSource      bool     `help:"Restore at the source instead of here. Needs one of --prefix, --replace, --group, --acls and --finish."`
 	Discard       bool     `help:"Delete the topics that were restored here under --prefix."`
 	DryRun        bool     `help:"Show what would be done, and change nothing."`
@@ -27,6 +28,8 @@ type mirrorRestoreCmd struct {
 
 func (c *mirrorRestoreCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	switch {
+	case c.NoConsistent && (c.ToSource || c.Discard):
+		return fmt.Errorf("%w: --no-consistent applies only to a restore on this cluster", cmdenv.ErrUsage)
 	case c.ToSource:
 		return c.restoreSource(ctx, s)
 	case !reflect.ValueOf(c.toSourceFlags).IsZero():
@@ -46,7 +49,7 @@ func (c *mirrorRestoreCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 		return c.confirmed(s, c.DryRun, c.Yes, c.Prefix, func(dryRun bool) (console.Done, error) { return cl.DiscardRestore(ctx, c.Name, c.Prefix, dryRun) })
 	}
 	done, err := cl.Restore(ctx, c.Name, status.RestoreRequest{At: c.At, Topics: c.Topic, Prefix: c.Prefix, DryRun: c.DryRun,
-		Archive: c.Archive, AcceptHoles: c.AcceptHoles})
+		Archive: c.Archive, AcceptHoles: c.AcceptHoles, NoConsistent: c.NoConsistent})
 	if err != nil {
 		return err
 	}
