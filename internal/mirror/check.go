@@ -30,7 +30,7 @@ func (m *Mirrors) Check(ctx context.Context, name string) (verdict.Check, error)
 	if err != nil {
 		return verdict.Check{}, err
 	}
-	check := verdict.Check{Mirror: name, Verdict: *st.Verdict, Items: st.Readiness}
+	check := verdict.Check{Mirror: name, Verdict: *st.Verdict, Items: st.Readiness, FailedOver: st.State == status.StateStopped}
 	check.Ready = len(check.Failures()) == 0
 	return check, nil
 }

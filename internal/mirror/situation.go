@@ -31,6 +31,7 @@ func (m *Mirrors) situationOf(ctx context.Context, image *meta.Image, st *status
 	if e, ok := image.Mirror(st.Mirror); ok {
 		f.Secured = mirrorconfig.IsSecured(e.Record)
 		f.SourceFenced = e.Record.SourceFence != nil && e.Record.SourceFence.Kept
+		f.Consistent = m.env.PresentCut(st.Mirror) != nil
 		f.SwitchedOver = (&adoption.Promotion{Mirror: e.Record}).Lossless()
 		if ret := e.Record.Return; ret != nil {
 			if r, err := m.returns.Status(ctx, st.Mirror); err == nil { // it fails if the mirror has just been deleted

@@ -6,12 +6,14 @@ import (
 	"fmt"
 	"slices"
 
+	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/peer"
 	"tidemark/internal/mirror/report/readiness"
+	"tidemark/internal/mirror/role/failover"
 	"tidemark/internal/mirror/status"
 )
 
@@ -64,7 +66,7 @@ func (m *Mirrors) statusOf(ctx context.Context, name string, topics []string) (s
 	if r != nil {
 		evidence = r.evidence
 	}
-	readiness.Assess(&st, len(topics) > 0, evidence, image, nodes, m.env.Node.Now())
+	readiness.Assess(&st, len(topics) > 0, evidence, image, nodes, failover.Obstacles(image, name), m.env.Node.Now())
 	if len(topics) == 0 {
 		st.Situation = m.situationOf(ctx, image, &st, nodes)
 		if r != nil && ctx.Err() == nil {
@@ -78,7 +80,7 @@ func (m *Mirrors) statusOf(ctx context.Context, name string, topics []string) (s
 // a broker did not respond.
 func (m *Mirrors) unreportedStatus(image *meta.Image, topic string, e *meta.Partition, silent bool) status.PartitionStatus {
 	p := m.localStatus(image, topic, e)
-	if leader := e.Record.Leader; silent && leader >= 0 && leader != m.env.Node.Me().ID && p.Reason == "" {
+	if leader := e.Record.Leader; silent && !control.IsLeaderless(image, e) && leader != m.env.Node.Me().ID && p.Reason == "" {
 		p.Reason = fmt.Sprintf("its leader, broker %d, did not respond", leader)
 	}
 	// This node's own view of the source is too old to count.

@@ -3,6 +3,7 @@ package host
 import (
 	"slices"
 
+	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/status"
@@ -79,7 +80,7 @@ func PartitionByName(image *meta.Image, tp types.TopicPartition) (meta.Partition
 // LedBy is the broker that leads a mirrored partition, NoBroker if none does.
 func LedBy(image *meta.Image, p *status.PartitionStatus) types.BrokerID {
 	if t, ok := image.TopicByName(p.Topic); ok {
-		if rec, _ := image.Partition(t.ID, p.Partition); rec != nil {
+		if rec, _ := image.Partition(t.ID, p.Partition); rec != nil && !control.NeedsLeader(image, rec) {
 			return rec.Leader
 		}
 	}

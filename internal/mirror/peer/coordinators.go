@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"tidemark/internal/broker/coordinator"
+	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 )
@@ -58,7 +59,7 @@ func officesOf(image *meta.Image) (list []coordinator.Office, settled bool) {
 	}
 	settled = true
 	for p := range image.PartitionsOf(t.ID) {
-		if p.Record == nil || p.Record.Leader == types.NoBroker {
+		if control.IsLeaderless(image, p) {
 			settled = false
 			continue
 		}

@@ -5,6 +5,7 @@ import (
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/note"
+	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/core/types"
 )
 
@@ -53,6 +54,9 @@ func RouteOf(mirror string, r *meta.Route) *Route {
 	return out
 }
 
+// NextAfterRoute is the next step once a hook has moved the clients to a promoted standby.
+const NextAfterRoute = "The route hook has moved the addresses here. Check who has arrived."
+
 // AddRoute adds an operation's route, which may be nil, to its result.
 func (s *Status) AddRoute(r *Route) {
 	if r != nil {
@@ -61,6 +65,10 @@ func (s *Status) AddRoute(r *Route) {
 			severity = note.Outcome
 		}
 		s.Route = r
+		moved := r.State == meta.RouteDone && r.Target == meta.RouteStandby
+		if at := s.Situation; moved && at != nil && at.State == SituationFailedOver && at.Level == verdict.Warn {
+			at.Next = NextAfterRoute // the situation may be from before the hook ran
+		}
 		s.Add(severity.Of("route").For(r.Message))
 	}
 }

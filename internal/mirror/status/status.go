@@ -244,6 +244,9 @@ type Replication struct {
 	Fewer int `json:"fewer"`
 }
 
+// FindingUnfinished is the code of a failover's finding that some applications cannot work yet.
+const FindingUnfinished = "unfinished"
+
 // IsWritable reports whether the partition has failed over and accepts writes.
 func (p PartitionStatus) IsWritable() bool { return p.Promotion != nil && p.NotWritable == "" }
 

@@ -1,8 +1,9 @@
 package verdict
 
-import "tidemark/internal/core/phrase"
-
-import "slices"
+import (
+	"slices"
+	"tidemark/internal/core/phrase"
+)
 
 // Check says whether applications would work on the standby if the source died now.
 type Check struct {
@@ -10,6 +11,8 @@ type Check struct {
 	// Ready is true if no item fails.
 	Ready   bool    `json:"ready"`
 	Verdict Verdict `json:"verdict"`
+	// FailedOver is set if the failover has already happened.
+	FailedOver bool `json:"failedOver,omitempty"`
 	// Items has at least one note for each area, the worst first.
 	Items []Note `json:"items"`
 }
@@ -23,14 +26,16 @@ var optionalAreas = []Area{Certificates, Quorum, WayBack, Routing, History, Arch
 func (l Level) Severity() int { return slices.Index([]Level{Pass, Warn, Fail}, l) }
 
 // newCheck groups notes, which are sorted worst first. An area passes only by a note that says so.
-func newCheck(mirror string, v Verdict, notes []Note, accepted []string) Check {
-	c := Check{Mirror: mirror, Verdict: v}
+func newCheck(e Evidence, v Verdict, notes []Note) Check {
+	c := Check{Mirror: e.Mirror, Verdict: v, FailedOver: e.FailedOver}
 	for _, area := range slices.Concat(areas, optionalAreas) {
 		of := slices.DeleteFunc(slices.Clone(notes), func(n Note) bool { return n.Area != area })
 		switch {
 		case len(of) == 0 && slices.Contains(optionalAreas, area):
+		case len(of) == 0 && e.FailedOver && (area == ExactlyOnce || area == Producers):
+			of = []Note{{Area: area, Level: Pass, Detail: "not checked after a failover"}}
 		case len(of) == 0:
-			of = []Note{{Area: area, Level: Warn, Detail: "not checked: its sync is disabled or has not succeeded", Fix: "tidemark mirror describe " + mirror}}
+			of = []Note{{Area: area, Level: Warn, Detail: "not checked: its sync is disabled or has not succeeded", Fix: "tidemark mirror describe " + e.Mirror}}
 		case of[0].Level == Pass:
 			for _, n := range of[1:min(len(of), phrase.NamesShown)] {
 				of[0].Detail += "; " + n.Detail
@@ -41,7 +46,7 @@ func newCheck(mirror string, v Verdict, notes []Note, accepted []string) Check {
 		}
 		c.Items = append(c.Items, of...)
 	}
-	accept(c.Items, accepted)
+	accept(c.Items, e.Accepted)
 	c.Ready = len(c.Failures()) == 0
 	return c
 }

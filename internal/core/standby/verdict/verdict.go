@@ -33,6 +33,8 @@ type Evidence struct {
 	Mirror string
 	// At is the moment to assess: now, or the failover.
 	At types.Millis
+	// FailedOver is set once the whole mirror has been promoted.
+	FailedOver bool
 	// RPO is for how long a record may be missing before the readiness check fails.
 	RPO types.Millis
 	// MaxAge is for how long a partition's offsets at the source count as current.
@@ -85,7 +87,7 @@ func Assess(e Evidence) Check {
 		}
 		v.Notes = append(v.Notes, n)
 	}
-	return newCheck(e.Mirror, v, notes, e.Accepted)
+	return newCheck(e, v, notes)
 }
 
 // sync assesses one area by its worst node, and returns when its oldest successful round began.

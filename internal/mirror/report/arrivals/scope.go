@@ -28,7 +28,7 @@ func scopeOf(image *meta.Image, rec *meta.MirrorRecord) scope {
 		for p := range image.PartitionsOf(t.ID) {
 			r := p.Record
 			ours := r != nil && r.Mirror != nil && r.Mirror.Name == rec.Name
-			if (ours || r != nil && t.Record.Name == coordinator.OffsetsTopic) && (r.Leader == types.NoBroker || control.NeedsLeader(image, r)) {
+			if (ours || r != nil && t.Record.Name == coordinator.OffsetsTopic) && control.NeedsLeader(image, r) {
 				sc.leaderless++
 			}
 			if !ours {
@@ -57,7 +57,8 @@ func (sc scope) unreachable() []string {
 	return []string{fmt.Sprintf("Partitions without a leader here are left out: %d.", sc.leaderless)}
 }
 
-// isReturn reports a producer id with which the mirror's return writes.
+// isReturn reports a producer id with which the mirror's return, or its restore at the source, writes.
 func (sc scope) isReturn(id types.ProducerID) bool {
-	return sc.mirror.Return != nil && writeback.ProducersOf(sc.mirror.Return.ID).Owns(id)
+	owns := func(r *meta.Return) bool { return r != nil && writeback.ProducersOf(r.ID).Owns(id) }
+	return owns(sc.mirror.Return) || owns(sc.mirror.SourceRestore)
 }

@@ -12,6 +12,7 @@ import (
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/phrase"
+	"tidemark/internal/core/standby/adoption"
 	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/follow/metasync"
@@ -72,12 +73,38 @@ func (c *Collector) NodeEvidence(backlog int64) *peer.NodeEvidence {
 
 func (c *Collector) syncEvidence(name string, area verdict.Area, interval types.Millis) verdict.Sync {
 	s := verdict.Sync{Area: area, MaxAge: 2*min(interval, 1<<40) + evidenceSlack}
+	if rpo := c.link.Settings().RPOMs; interval > rpo && area != verdict.Settings { // a long interval is no excuse
+		s.MaxAge = rpo + evidenceSlack
+	}
 	for _, h := range c.link.Health.List() {
 		if h.Name == name {
 			s.LastSuccess, s.Began, s.Error = h.LastSuccess, h.Began, h.Error
 		}
 	}
 	return s
+}
+
+// limitToDiscovery moves the recovery point of a whole mirror back to the last listing of the source's topics,
+// because the partitions' own points say nothing about newer topics. at is now, or the time of the failover.
+func (c *Collector) limitToDiscovery(loss *status.LossSum, at types.Millis) {
+	if loss == nil || loss.SeenAt <= 0 || (&adoption.Promotion{Mirror: c.link.Record()}).Lossless() {
+		return
+	}
+	interval := c.link.Settings().MetadataRefreshMs
+	listed := c.syncEvidence(host.SyncMetadata, verdict.Topics, interval).LastSuccess
+	if listed <= 0 { // before this node's start
+		listed = max(loss.SeenAt-interval, 1)
+	}
+	if listed >= loss.SeenAt {
+		return
+	}
+	if loss.SeenAt-listed > evidenceSlack {
+		loss.Statement += " Topics and partitions that the source created after " + status.UTC(listed) + " are not here."
+	}
+	loss.SeenAt = listed
+	if loss.Ms != status.UnknownMs {
+		loss.Ms = max(loss.Ms, int64(at-listed))
+	}
 }
 
 // addSyncs adds what every node syncs alike, as this node has it.
@@ -109,7 +136,9 @@ func (c *Collector) addSyncs(e *verdict.Evidence, image *meta.Image) {
 
 // Assess sets a status's verdict. nodes holds the evidence of the brokers that responded,
 // and r is nil for a mirror that was never started. scoped means that st lists selected topics only.
-func Assess(st *status.Status, scoped bool, r *Collector, image *meta.Image, nodes []*peer.NodeEvidence, now types.Millis) {
+// obstacles are what the failover's own preconditions have found.
+func Assess(st *status.Status, scoped bool, r *Collector, image *meta.Image, nodes []*peer.NodeEvidence,
+	obstacles []verdict.Note, now types.Millis) {
 	e := verdict.Evidence{Mirror: st.Mirror, At: now, Partitions: make([]verdict.Partition, 0, len(st.Partitions))}
 	var deleted []string
 	promotedAt, onlyAtSource := types.NoTimestamp, int64(0)
@@ -137,8 +166,12 @@ func Assess(st *status.Status, scoped bool, r *Collector, image *meta.Image, nod
 	if st.State == status.StateStopped && promotedAt > 0 {
 		e.At = promotedAt
 	}
+	e.FailedOver = st.State == status.StateStopped
 	if r != nil {
 		r.addSyncs(&e, image)
+	}
+	if r != nil && !scoped {
+		r.limitToDiscovery(st.Loss, e.At)
 	}
 	for _, n := range nodes {
 		e.Syncs, e.Notes = append(e.Syncs, n.Syncs...), append(e.Notes, n.Notes...)
@@ -165,8 +198,8 @@ func Assess(st *status.Status, scoped bool, r *Collector, image *meta.Image, nod
 		e.Notes = append(e.Notes, verdict.Note{Area: verdict.Data, Level: verdict.Fail, Fix: "tidemark mirror verify " + st.Mirror,
 			Detail: fmt.Sprintf("the verification of %s found differences in %s", status.UTC(v.Ended), phrase.Count(v.Different, "partition"))})
 	}
-	e.Notes = append(e.Notes, replicationNotes(image, st.Partitions)...)
-	e.Notes = append(e.Notes, restoreNotes(image, st)...)
+	e.Notes = slices.Concat(e.Notes, obstacles, replicationNotes(image, st.Partitions), internalReplicaNotes(image),
+		restoreNotes(image, st))
 	e.Notes = withRoutingSummary(e.Notes, nodes)
 	check := verdict.Assess(e)
 	st.Verdict, st.Readiness = &check.Verdict, check.Items

@@ -3,6 +3,8 @@ package readiness
 import (
 	"fmt"
 
+	"tidemark/internal/broker/coordinator"
+	"tidemark/internal/broker/coordinator/transactions"
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/phrase"
@@ -51,6 +53,31 @@ func replicationNotes(image *meta.Image, partitions []status.PartitionStatus) (n
 		notes = append(notes, verdict.Note{Area: verdict.Replication, Level: verdict.Pass, Detail: fmt.Sprintf("every partition has at least %d in-sync replicas", least)})
 	}
 	return notes
+}
+
+// internalReplicaNotes warns of coordinators that would be lost with a node.
+func internalReplicaNotes(image *meta.Image) []verdict.Note {
+	var few []string
+	possible := control.ReplicasFor(image, host.ReplicasMost)
+	for _, name := range []string{coordinator.OffsetsTopic, transactions.StateTopic} {
+		t, exists := image.TopicByName(name)
+		if !exists {
+			continue
+		}
+		for p := range image.PartitionsOf(t.ID) {
+			if p.Record != nil && len(p.Record.Target()) < possible {
+				few = append(few, name)
+				break
+			}
+		}
+	}
+	if len(few) == 0 {
+		return nil
+	}
+	return []verdict.Note{{Area: verdict.Replication, Level: verdict.Warn, ID: "few-internal-replicas",
+		Detail: fmt.Sprintf("%s: fewer than the %d replicas that this cluster can hold, so the loss of a node can stop applications",
+			phrase.Names(few), possible),
+		Fix: "tidemark cluster rebalance"}}
 }
 
 // uncheckedFollowers reports this node's followers that may have missed tombstones or markers.

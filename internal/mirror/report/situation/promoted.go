@@ -30,6 +30,10 @@ func (f Facts) promoted() status.Situation {
 		s.State, s.Level = status.SituationFailingOver, verdict.Fail
 		s.Happening, s.Risk = fmt.Sprintf("Only %d of %s are writable", writable, phrase.Count(all, "partition")), "Clients cannot write to the others."
 		s.Next, s.Command = "Fix the causes below, then repeat the failover.", f.command("failover")
+		if f.Consistent {
+			s.Next += " Without --consistent it would give up the consistent point, and transactions may then not be whole."
+			s.Command = f.command("failover", "--consistent")
+		}
 		s.Operations, s.Suggested = []string{opFailover}, opFailover
 	case source.Source == "" && f.count(hasSplitBrain) == 0:
 		f.sourceAway(&s, source.SourceError)
@@ -105,16 +109,16 @@ func (f Facts) sourceAway(s *status.Situation, why string) {
 	} else if f.SwitchedOver {
 		s.Risk = "The switchover has copied every record of these partitions. Writes since then exist only here."
 	} else if l != nil {
-		s.Risk = sentences(when(l.Records > 0, "Up to %s known to be missing, counting any transaction markers.",
-			counted(l.Records, "record", "is", "are")),
+		s.Risk = sentences(when(l.SeenAt > 0, "Anything that the source accepted after %s is not here.", status.UTC(l.SeenAt)),
+			when(l.Records > 0, "The mirror had also seen %s there that it had not copied. The total is unknown.",
+				phrase.Count(l.Records, "offset")),
 			when(l.Unknown > 0, "The loss is not known for %s.", phrase.Count(l.Unknown, "partition")),
-			when(l.Unchecked > 0, "%s may hold deleted keys or aborted records.", phrase.Count(l.Unchecked, "partition")),
-			when(l.SeenAt > 0, "Anything that the source accepted after %s is not here.", status.UTC(l.SeenAt)))
+			when(l.Unchecked > 0, "%s may hold deleted keys or aborted records.", phrase.Count(l.Unchecked, "partition")))
 	}
 	s.Risk = cmp.Or(s.Risk, "Anything that was not mirrored is only at the source.")
 	s.Next, s.Command = "Point the clients at this cluster, and check who has arrived.", f.command("clients")
 	if r := f.Status.Route; r != nil && r.State == meta.RouteDone && r.Target == meta.RouteStandby {
-		s.Next = "The route hook has moved the addresses here. Check who has arrived."
+		s.Next = status.NextAfterRoute
 	}
 	if s.Primary.Producers+s.Primary.Consumers > 0 {
 		s.Next = "Check that all clients have arrived. Keep the mirror: it reports what the source has when that is back. " +

@@ -49,6 +49,8 @@ type Facts struct {
 	SourceRejects bool
 	// SourceFenced is set if ACLs were created to stop the writers of a Kafka source. See isFenceIntact.
 	SourceFenced bool
+	// Consistent is set if the failover has a consistent point.
+	Consistent bool
 	// SwitchedOver is set if a switchover, rather than a failover, has promoted the mirror.
 	SwitchedOver bool
 	// Rebuilt counts the topics that came from an archive. WithoutRetention are those whose limits are still off.

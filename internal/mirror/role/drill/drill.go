@@ -154,7 +154,7 @@ func (d *drill) addTopic(image *meta.Image, t *meta.Topic) error {
 			return fmt.Errorf("%s is not mirrored by %s any more: %w; leave its topic out (--topics)", tp, d.mirror, status.ErrState)
 		case rec.Mirror.State != meta.MirrorMirroring && !sourceloss.IsOrphan(rec):
 			return fmt.Errorf("%s is %s and not MIRRORING: %w; wait for it (`tidemark mirror wait %s --for mirroring`), or leave its topic out (--topics)", tp, rec.Mirror.State, status.ErrState, d.mirror)
-		case rec.Leader == types.NoBroker:
+		case control.NeedsLeader(image, rec):
 			return fmt.Errorf("%s has no leader at the moment: %w; try again", tp, status.ErrState)
 		}
 		p := &drilled{

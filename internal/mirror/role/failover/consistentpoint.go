@@ -24,7 +24,7 @@ const partPoint = "consistent-point"
 
 // findCut returns the best consistent point that any node can prove.
 func (svc *Service) findCut(ctx context.Context, name string, topics []string) (*consistent, error) {
-	if err := requireCoordinators(svc.env.Node.Image()); err != nil {
+	if err := requireConsistent(svc.env.Node.Image(), name, topics); err != nil {
 		return nil, fmt.Errorf("mirror %s: %w", name, err)
 	}
 	best, err := svc.findCutHere(ctx, name, topics)

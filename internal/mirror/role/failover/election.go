@@ -7,11 +7,7 @@ import (
 	"time"
 
 	"tidemark/internal/base/clock"
-	"tidemark/internal/broker/coordinator"
-	"tidemark/internal/core/meta"
-	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
-	"tidemark/internal/mirror/status"
 )
 
 // electionPending marks an error that an election in this cluster may end: a broker did not
@@ -36,20 +32,4 @@ func afterElections(ctx context.Context, step func() error) error {
 				err, waited.Round(time.Second))
 		}
 	}
-}
-
-// requireCoordinators fails if some groups have no coordinator. A consistent failover would stop the mirror, and then
-// wait for one to lower their offsets.
-func requireCoordinators(image *meta.Image) error {
-	t, ok := image.TopicByName(coordinator.OffsetsTopic)
-	if !ok {
-		return nil
-	}
-	for p := range image.PartitionsOf(t.ID) {
-		if p.Record == nil || p.Record.Leader == types.NoBroker {
-			return electionPending{fmt.Errorf("%s-%d has no leader, which only a plain failover can do without: %w",
-				coordinator.OffsetsTopic, p.ID.Number, status.ErrState)}
-		}
-	}
-	return nil
 }

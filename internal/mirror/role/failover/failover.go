@@ -75,6 +75,7 @@ func (svc *Service) Promote(ctx context.Context, p peer.Request, usable func()) 
 	st.Findings = slices.Concat(note.Outcome.Of("promoted").For(st.Message[0]), partitionFindings(st.Partitions),
 		note.Detail.Of("partition").For(st.Message[1:]...))
 	st.Add(unfinishedFindings(st.Partitions, faults))
+	st.Add(coordinatorFindings(svc.env.Node.Image()))
 	st.Add(note.Warning.Of("source-reopened").For(svc.returningWords(name, p.StartID)...))
 	svc.env.Logger.Info("failed over", "mirror", name, "partitions", len(st.Partitions), "incomplete", len(faults), "says", strings.Join(st.Message, " "))
 	return st, nil
@@ -90,6 +91,7 @@ const failoverPatience = 30 * time.Second
 func (svc *Service) promoteEverywhere(ctx context.Context, p peer.Request) (map[types.TopicPartition]string, error) {
 	until := clock.Now(ctx).Add(host.ForSize(svc.env.Node.Image(), failoverPatience))
 	for n := 1; ; n++ {
+		before := svc.env.Node.Image()
 		list, err := svc.peers.Everywhere(ctx, peer.OpPromote, p, peer.OperationTimeout)
 		faults := map[types.TopicPartition]string{}
 		for _, o := range list {
@@ -103,7 +105,9 @@ func (svc *Service) promoteEverywhere(ctx context.Context, p peer.Request) (map[
 				faults[tp] = svc.unpromotedWhy(tp, p, err)
 			}
 		}
-		if len(left) == 0 || clock.Now(ctx).After(until) {
+		// A broker that does not respond may be a coordinator, whose groups another one is about to take over.
+		electing := awaitsCoordinator(before) || awaitsCoordinator(svc.env.Node.Image()) || err != nil && len(faults) > 0
+		if len(left) == 0 && !electing || clock.Now(ctx).After(until) {
 			return faults, nil
 		}
 		if !host.Sleep(ctx, time.Duration(min(n, 10))*50*time.Millisecond) {
@@ -230,6 +234,6 @@ func unfinishedFindings(list []status.PartitionStatus, faults map[types.TopicPar
 	if len(names) == 0 {
 		return nil
 	}
-	return note.Warning.Of("unfinished").For(fmt.Sprintf("The failover of %s is not complete: %s. "+
+	return note.Blocker.Of(status.FindingUnfinished).For(fmt.Sprintf("The failover of %s is not complete: %s. "+
 		"Repeat the command before you start their consumers.", phrase.Names(names), reason))
 }

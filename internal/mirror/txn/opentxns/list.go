@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/standby/adoption"
@@ -66,7 +67,7 @@ func leaderless(image *meta.Image, mirror *meta.MirrorRecord, req peer.Request) 
 	selected := selects(mirror, req)
 	for t := range image.TopicsByName() {
 		for p := range image.PartitionsOf(t.ID) {
-			if selected(t, p) && p.Record.Leader == types.NoBroker {
+			if selected(t, p) && control.IsLeaderless(image, p) {
 				n++
 			}
 		}

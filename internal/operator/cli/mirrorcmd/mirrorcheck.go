@@ -30,6 +30,10 @@ func (c *mirrorCheckCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 		fmt.Fprintln(s.Out, verdictLine(&check.Verdict))
 		printItems(s.Out, c.Target, check.Items)
 	}
+	if err == nil && !check.Ready && check.FailedOver {
+		err = fmt.Errorf("%w: mirror %s has been failed over, and %s failed", cmdenv.ErrUnmet, c.Name,
+			phrase.Count(len(check.Failures()), "item"))
+	}
 	if err == nil && !check.Ready {
 		err = fmt.Errorf("%w: mirror %s is not ready for a failover: %s failed", cmdenv.ErrUnmet, c.Name, phrase.Count(len(check.Failures()), "item"))
 	}
@@ -38,6 +42,9 @@ func (c *mirrorCheckCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 
 // readinessLine answers the check's question. The verdict concerns only the copy, which can be complete while an item fails.
 func readinessLine(check verdict.Check) string {
+	if check.FailedOver {
+		return fmt.Sprintf("Mirror %s has been failed over, and copies nothing.", cmdenv.Escape(check.Mirror))
+	}
 	if check.Ready {
 		return fmt.Sprintf("Mirror %s is ready for a failover.", cmdenv.Escape(check.Mirror))
 	}

@@ -2,6 +2,7 @@ package mirrorcmd
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -70,6 +71,10 @@ func (c *mirrorFailoverCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	}
 	if n := unpromoted(st, c.Topic); n > 0 {
 		return fmt.Errorf("%d partitions are not writable: fix the causes named above, then run the command again", n)
+	}
+	if note.Has(st.Findings, status.FindingUnfinished) {
+		return errors.New("the partitions are writable, but some applications cannot work yet: " +
+			"fix the causes named above, then run the command again")
 	}
 	return nil
 }
