@@ -185,7 +185,8 @@ func TestFailoverWithoutAGroupCoordinator(t *testing.T) {
 		_, _, code := op.try("mirror", "failover", "m", "--yes")
 		return code == 0
 	})
-	if out, _, _ := op.try("mirror", "check", "m"); !strings.Contains(out, "has been failed over") || strings.Contains(out, "sync is disabled") {
+	out, _, _ := op.try("mirror", "check", "m")
+	if !strings.Contains(out, "has been failed over") || strings.Contains(out, "sync is disabled") {
 		t.Errorf("the check after the failover says:\n%s", out)
 	}
 }

@@ -155,6 +155,7 @@ func TestLyingSource(t *testing.T) {
 			p.Partition = 1 << 30
 			topic.Partitions = append(topic.Partitions, p)
 			r.Topics = append(r.Topics, topic)
+			r.Brokers = []kmsg.MetadataResponseBroker{{NodeID: 1, Host: "127.0.0.1", Port: 1}}
 			return r.AppendTo(append(append([]byte(nil), c...), 0))
 		}, ErrProtocol, "numbered 1073741824"},
 		{"tag section beyond the end", func(l *liar, k, v int16, c []byte) []byte {

@@ -132,7 +132,8 @@ func TestNoPointBeforeASkippedPurge(t *testing.T) {
 		h.Samples.Add(mirror.Ongoing{}, Round{at, at + 1, ends}, Round{at + 2, at + 3, ends})
 	}
 	for output, usable := range map[types.Offset]bool{10: false, 20: true} {
-		p, refusal := h.Point([]mirror.TxnFacts{{TopicPartition: shuffle, Start: 20, From: 20, End: 30}, {TopicPartition: partition(0), End: output}}, TxnTopics{})
+		p, refusal := h.Point([]mirror.TxnFacts{{TopicPartition: shuffle, Start: 20, From: 20, End: 30},
+			{TopicPartition: partition(0), End: output}}, TxnTopics{})
 		if usable != (refusal == nil) || usable && p.Offsets[0].Offset != output {
 			t.Errorf("output mirrored to %d: %v, %v", output, p, refusal)
 		}

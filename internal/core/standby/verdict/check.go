@@ -35,7 +35,8 @@ func newCheck(e Evidence, v Verdict, notes []Note) Check {
 		case len(of) == 0 && e.FailedOver && (area == ExactlyOnce || area == Producers):
 			of = []Note{{Area: area, Level: Pass, Detail: "not checked after a failover"}}
 		case len(of) == 0:
-			of = []Note{{Area: area, Level: Warn, Detail: "not checked: its sync is disabled or has not succeeded", Fix: "tidemark mirror describe " + e.Mirror}}
+			of = []Note{{Area: area, Level: Warn, Detail: "not checked: its sync is disabled or has not succeeded",
+				Fix: "tidemark mirror describe " + e.Mirror}}
 		case of[0].Level == Pass:
 			for _, n := range of[1:min(len(of), phrase.NamesShown)] {
 				of[0].Detail += "; " + n.Detail

@@ -29,6 +29,7 @@ func newTestFailover(t *testing.T, o host.Options) *Service {
 	follower.Start()
 	producers := adopter.New(adopter.Deps{Node: env.Node, Peers: peers, Follower: func(string) *adopter.Follower { return follower }})
 	openTxns := opentxns.New(opentxns.Deps{Node: env.Node, Peers: peers, Producers: producers, LedHere: env.LedHere, Emit: env.Emit, Logger: env.Logger})
-	promoter := (&Service{openTxns: openTxns}).NewPromoter(link, copiers, promotions, groups, exactlyonce.New(link, copiers, groups, nil, nil))
+	history := exactlyonce.New(link, copiers, groups, nil, nil)
+	promoter := (&Service{openTxns: openTxns}).NewPromoter(link, copiers, promotions, groups, history)
 	return New(Deps{Env: env, Peers: peers, OpenTransactions: openTxns, Routes: route.New(route.Deps{Node: env.Node}), Promoter: func(string) *Promoter { return promoter }})
 }

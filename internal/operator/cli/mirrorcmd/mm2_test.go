@@ -58,7 +58,9 @@ func TestImportMM2(t *testing.T) {
 	if imp.Flow != "west->east" || s.Name != "west" || strings.Join(s.Bootstrap, " ") != "w1:9092 w2:9092" || s.Topics != "(?:orders.*)|(?:payments)" || s.Exclude != `.*\.tmp` || s.Groups != "shop-.*" {
 		t.Errorf("%s: %+v", imp.Flow, s)
 	}
-	for key, want := range map[string]string{"mirror.group.sync.ms": "", "mirror.metadata.refresh.ms": "", "mirror.replication.factor": "3"} {
+	for key, want := range map[string]string{
+		"mirror.group.sync.ms": "", "mirror.metadata.refresh.ms": "", "mirror.replication.factor": "3",
+	} {
 		if s.Settings[key] != want {
 			t.Errorf("%s is %q, want %q", key, s.Settings[key], want)
 		}
