@@ -117,8 +117,9 @@ func expiresQuickly(t *judge.Topic) bool {
 // retention check. An expired record in a topic outside the mirror shows that a check has run.
 // The first may have been under way already, so there are two.
 func (r *run) awaitRetention(s *site) {
-	canary, hour := r.name("canary"), "3600000"
-	_, err := s.client.Admin().CreateTopic(r.ctx, 1, 1, map[string]*string{"retention.ms": &hour}, canary)
+	canary := r.name("canary")
+	settings := map[string]*string{"retention.ms": new("3600000"), "message.timestamp.type": new("CreateTime")}
+	_, err := s.client.Admin().CreateTopic(r.ctx, 1, 1, settings, canary)
 	if !errors.Is(err, kerr.TopicAlreadyExists) {
 		r.must(err)
 	}
