@@ -113,7 +113,7 @@ test: ## unit, property, end-to-end and documentation tests, which need only Go
 	  echo "$$program is not installed, so the tests that use it were skipped. make ci requires them."; done
 
 SUITES ?= test-slow race fuzz explore sim-night test-deploy test-browser guest upgrade limits large chaos chaos-mirror \
-  kafka kafka-versions production sweep scenarios twin clients connect flink archive soak
+  kafka kafka-versions production sweep scenarios twin faults clients connect flink archive soak
 test-long: ## every suite below in its long form, or those in SUITES
 	TIDEMARK_STRICT=1 $(MAKE) -k -j1 LONG=1 $(SUITES)
 
@@ -191,10 +191,14 @@ sweep: jars ## a crash, a lost response and a refusal at steps of returns and re
 SCENARIOS = TIDEMARK_SCENARIOS=$(or $(N),$(if $(LONG),200)) TIDEMARK_SCENARIO_SEEDS="$(SEED)" \
   TIDEMARK_KAFKA_VERSIONS="$(or $(KAFKA),3.9 4.4)" $(KAFKA_TEST) 6h -v ./test/scenarios/
 scenarios: $(BIN) jars-3.9 ## generated scenarios against Apache Kafka: the fixed set, N fresh ones, or those in SEED; KAFKA (default "3.9 4.4") selects versions
-	$(SCENARIOS) -skip TestTwin
+	$(SCENARIOS) -skip 'TestTwin|TestOneFault'
 
 twin: $(BIN) jars-3.9 ## generated scenarios beside a Kafka that never fails, with the options of scenarios
 	$(SCENARIOS) -run TestTwin
+
+faults: BIN = $(FAULTS)
+faults: $(FAULTS) jars-3.9 ## the same with one thing broken, and with the same options
+	$(SCENARIOS) -run TestOneFault
 
 clients: $(BIN) jars-3.9 ## 27 running clients through each failover, switchover and return, RUNS (default 5) times; F selects runs, LOGS=DIR keeps logs
 	GO=$(GO) test/apps/clients/build-drivers .cache/clients .cache/kafka

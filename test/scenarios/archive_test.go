@@ -22,26 +22,29 @@ import (
 
 const restoreFromArchive = "restore: from the archive"
 
-// awaitArchive waits until the archive has all that the standby has now.
-func (m *restoring) awaitArchive() {
+func (m *restoring) awaitArchive() { m.archived = m.awaitArchived() }
+
+// awaitArchived waits until the archive has all that the standby has now, and returns the time of that state.
+func (r *run) awaitArchived() (at types.Millis) {
 	for range 2 { // an upload that is under way may have read the groups earlier
 		since := types.Millis(time.Now().UnixMilli())
-		m.await("the archive is up to date", func() error {
-			ix, err := archive.Choose(m.ctx, bucket.Directory(m.node.archiveDir), m.node.archiveID, "")
+		r.await("the archive is up to date", func() error {
+			ix, err := archive.Choose(r.ctx, bucket.Directory(r.node.archiveDir), r.node.archiveID, "")
 			if err != nil {
 				return err
 			}
-			point, err := ix.PointAt(m.ctx, archive.Newest)
+			point, err := ix.PointAt(r.ctx, archive.Newest)
 			if err != nil {
 				return err
 			}
-			m.node.archiveID, m.archived = ix.ID, point.Time
+			r.node.archiveID, at = ix.ID, point.Time
 			if point.RewoundTo > 0 {
 				return fmt.Errorf("the newest consistent point, of %d, precedes a group's last commit", point.RewoundTo)
 			}
 			return errorUnless(point.IsComplete() && point.Reached() > since, "complete: %v, up to %d", point.IsComplete(), point.Reached())
 		})
 	}
+	return at
 }
 
 // compareWithArchive rebuilds the topic on an empty node, and compares it with the ledger and with its copy from the history.

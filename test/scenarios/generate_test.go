@@ -23,6 +23,9 @@ type scenario struct {
 	brokerDefaults map[string]string
 	// exclusive is set if no other scenario may use the Kafka clusters meanwhile.
 	exclusive bool
+	// fault is what is broken before operation, or nil.
+	fault     *fault
+	operation operation
 	setup
 }
 

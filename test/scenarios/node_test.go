@@ -11,8 +11,10 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"reflect"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"tidemark/test/fixture/process"
@@ -25,6 +27,8 @@ type node struct {
 	last string
 	// archiveDir is the bucket, and archiveID the standby's archive in it once that is known.
 	archiveDir, archiveID string
+	// settings are those of every node.
+	settings []string
 }
 
 var nodeSettings = []string{
@@ -58,11 +62,18 @@ func (r *run) startStandby() {
 	r.applySetup()
 	r.node = &node{archiveDir: r.t.TempDir(), Node: process.NewNode(r.t, r.bin)} // in this order, so that the node is killed first
 	mirror := []string{"--source", r.relay.Addr(), "--source-config", r.properties(r.name(mirrorUser)),
-		"--topics", regexp.QuoteMeta(r.name("t")) + `\d+`, "--groups", regexp.QuoteMeta(r.name("")) + ".*"}
+		"--topics", regexp.QuoteMeta(r.name("")) + `[tb]\d+`, "--groups", regexp.QuoteMeta(r.name("")) + ".*"}
 	settings := append(slices.Concat(nodeSettings, r.settings()), "mirror.acl.include=*;*;*;*;User:"+r.name(appUser), r.usersSetting())
 	if r.archives {
 		settings = append(settings, archiveSetting(r.node.archiveDir), fmt.Sprint("archive.interval.ms=", historyInterval.Milliseconds()))
 	}
+	if r.routed {
+		settings = append(settings, r.startBalancer()...)
+	}
+	if r.smallDisk {
+		r.giveSmallDisk(r.node.Node)
+	}
+	r.node.settings = settings
 	if r.threeNodes {
 		r.startThreeNodes(settings)
 		r.must(r.mirror(nil, "create", mirror...).err())
@@ -77,13 +88,29 @@ func (r *run) startStandby() {
 }
 
 // startThreeNodes gives the node that takes the commands the highest id, so that a node that was away can be the first choice.
+// With a fault, any node can be the victim, also the founder, which begins as the controller.
 func (r *run) startThreeNodes(settings []string) {
-	r.node.SetCommand("serve", "--node-id", "3").Set(settings...).StartReady()
+	nodes := []*process.Node{r.node.SetCommand("serve", "--node-id", "3")}
 	for _, id := range []string{"1", "2"} {
-		peer := process.NewNode(r.t, r.bin)
-		peer.SetCommand("serve", "--node-id", id, "--join", r.node.HTTP).Set(settings...).StartReady()
-		r.peers = append(r.peers, peer)
+		nodes = append(nodes, process.NewNode(r.t, r.bin).SetCommand("serve", "--node-id", id, "--join", r.node.HTTP))
 	}
+	roles := slices.Clone(nodes)
+	if r.fault != nil {
+		r.random.Shuffle(len(roles), reflect.Swapper(roles))
+	}
+	r.node.Node, r.peers = roles[0], roles[1:]
+	if r.wrongClock {
+		r.giveClock(r.victim())
+	}
+	for _, n := range nodes {
+		n.Set(settings...).StartReady()
+	}
+}
+
+func (r *run) idOf(n *process.Node) int32 {
+	id, err := strconv.ParseInt(n.Args[slices.Index(n.Args, "--node-id")+1], 10, 32)
+	r.must(err)
+	return int32(id)
 }
 
 func (r *run) startNode() { r.node.StartReady() }

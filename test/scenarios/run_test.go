@@ -17,7 +17,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 
+	"tidemark/internal/storage/vfs/switchboard"
 	"tidemark/internal/testkit/await"
+	"tidemark/test/fixture/haproxy"
 	"tidemark/test/fixture/process"
 	"tidemark/test/scenarios/judge"
 )
@@ -56,6 +58,12 @@ type run struct {
 	divergence  judge.Choices
 	application *application
 	twin        *twinRun
+	// awaitsCure is set while a fault lasts that has a cure.
+	awaitsCure bool
+	// board sets a node's clock, and balancer is the one in front of both clusters. Most scenarios have neither.
+	board        *switchboard.Board
+	balancer     *haproxy.Proxy
+	balancerAddr string
 	// kafkaSites are all Kafka clusters that the scenario has used.
 	kafkaSites []*site
 	// source is the Kafka that Tidemark mirrors or last mirrored, and sourceRole says which that is.

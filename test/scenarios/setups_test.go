@@ -25,6 +25,11 @@ type setup struct {
 	excluded    []string
 	retentionMs string
 	startsLate  bool
+
+	// The rest is what a fault needs. more are further settings of the nodes.
+	losesNode, hasBystander, routed, smallDisk, wrongClock bool
+	damaged                                                fileKind
+	more                                                   []string
 }
 
 func (s setup) diverges() bool { return s.trims() || s.retentionMs != "" || len(s.excluded) > 0 }
@@ -47,10 +52,12 @@ func (s setup) settings() (settings []string) {
 		settings = append(settings, "mirror.start.position=latest")
 	}
 	if s.threeNodes {
-		settings = append(settings, "default.replication.factor=3")
+		settings = append(settings, threeReplicas)
 	}
-	return settings
+	return append(settings, s.more...)
 }
+
+const threeReplicas = "default.replication.factor=3"
 
 func (g *generator) choosePolicy() {
 	g.policy = oneOf(g, createPolicy, createPolicy, alterPolicy, namePolicy, createPolicy+"-"+alterPolicy)

@@ -51,8 +51,8 @@ var brokerDefaultChoices = []struct {
 	{"offset.metadata.max.bytes", []string{"", "8192"}},
 }
 
-func brokerDefaults(seed uint64) map[string]string {
-	random, defaults := rand.New(rand.NewPCG(seed/batchSize, 5)), map[string]string{}
+func brokerDefaults(block uint64) map[string]string {
+	random, defaults := rand.New(rand.NewPCG(block, 5)), map[string]string{}
 	for _, c := range brokerDefaultChoices {
 		if value := c.values[random.IntN(len(c.values))]; value != "" {
 			defaults[c.key] = value
@@ -64,14 +64,11 @@ func brokerDefaults(seed uint64) map[string]string {
 // generateTwin builds a scenario in which people keep working before a failover, on Tidemark, and after the return.
 func generateTwin(seed uint64) *scenario {
 	g := newGenerator(seed)
-	g.brokerDefaults = brokerDefaults(seed)
+	g.brokerDefaults = brokerDefaults(seed / batchSize)
 	g.otherClusters = []kafkaRole{neverFails}
 	g.threeNodes = seed%3 == 0
 	g.exclusive = seed%8 == 4
-	g.add((*run).startTwin, "the twin starts; both brokers have %s", settingsText(g.brokerDefaults))
-	g.repeat(1, 2, func() { g.createOnBoth() })
-	g.some(2, 4, traffic)
-	g.add((*run).startStandby, "start the standby %s", strings.Join(g.settings(), " "))
+	g.beginTwin()
 	g.add((*run).coverServedAPIs, "list the APIs that Tidemark serves")
 	g.work(2, 6)
 	if g.percent(35) {
@@ -88,7 +85,18 @@ func generateTwin(seed uint64) *scenario {
 	g.cleanOnBoth()
 	g.add((*run).awaitCleanCheck, "mirror check passes")
 	g.compareWithTwin("at the end")
+	g.add((*run).compareDisks, "compare the size of the logs")
 	return g.scenario
+}
+
+func (g *generator) beginTwin() {
+	g.add((*run).startTwin, "the twin starts; both brokers have %s", settingsText(g.brokerDefaults))
+	g.repeat(1, 2, func() { g.createOnBoth() })
+	g.some(2, 4, traffic)
+	if g.hasBystander {
+		g.add((*run).createBystander, "create the bystander")
+	}
+	g.add((*run).startStandby, "start the standby %s", strings.Join(g.settings(), " "))
 }
 
 // twinRun is the twin's part of a scenario in progress.

@@ -44,6 +44,9 @@ func (g *generator) toggleOnBoth() bool {
 
 // maintainReplicas sends the requests of a rebalancing tool that finds nothing to move.
 func (g *generator) maintainReplicas() bool {
+	if g.losesNode {
+		return false // the twin has no replica that could be down
+	}
 	name := g.anyTopic()
 	g.add(func(r *run) {
 		topic := r.name(name)

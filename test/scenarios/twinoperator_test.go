@@ -3,7 +3,6 @@
 package scenarios
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -11,12 +10,11 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 )
 
 // loseKafka lets Kafka acknowledge writes that are never mirrored, and fails over as the status advises.
-func (g *generator) loseKafka() {
+func (g *generator) loseKafka(flags ...string) {
 	g.add((*run).awaitCleanCheck, "mirror check passes")
 	g.add((*run).disconnect, "the source is lost to the standby")
 	if g.percent(70) {
@@ -27,21 +25,45 @@ func (g *generator) loseKafka() {
 	g.add(func(r *run) {
 		r.twin.fate = nil
 		r.source.closeProducers()
-		r.must(r.runPrinted(r.awaitAdvice("failover"), "--yes").err())
-		r.target = r.tidemark
-	}, "fail over as printed")
+		advice := r.awaitAdvice("failover")
+		if r.operation == plainFailover {
+			advice = strings.Replace(advice, " --consistent", "", 1)
+		}
+		r.takeOver(r.runPrinted(advice, append(flags, "--yes")...))
+	}, "fail over as printed %s", strings.Join(flags, " "))
 	g.compareWithTwin("after the failover")
+}
+
+func (g *generator) switchOverAsPrinted() {
+	g.add((*run).awaitCleanCheck, "mirror check passes")
+	g.some(0, 2, traffic)
+	g.add(func(r *run) {
+		r.source.closeProducers()
+		r.takeOver(r.runPrinted("tidemark mirror switchover standby --settle 500ms --yes"))
+	}, "switch over")
+	g.compareWithTwin("after the switchover")
+}
+
+// takeOver takes the result of a command that makes Tidemark the primary.
+func (r *run) takeOver(result output) {
+	r.must(result.err())
+	r.target = r.tidemark
+	r.followRoute(result)
 }
 
 // The advice with which the check and the status ask the operator to confirm what people did at Kafka, and to
 // copy one of its settings.
 var (
-	advisedCommand = regexp.MustCompile("tidemark mirror (accept-gap|accept-removals|drop-kept|refetch) [^`\"]*")
+	advisedCommand = regexp.MustCompile("tidemark mirror (accept-gap|accept-removals|drop-kept|refetch|resume) [^`\"]*")
 	advisedSetting = regexp.MustCompile(`^set (\S+=\S+) on every node$`)
 )
 
 // awaitCleanCheck follows the advice on the screen until the check passes on evidence that is newer than the last change.
 func (r *run) awaitCleanCheck() {
+	if r.awaitsCure {
+		r.awaitMirroredDespiteFault()
+		return
+	}
 	since := time.Now().UnixMilli()
 	r.poll("mirror check passes", func() error {
 		var check checkResult
@@ -83,7 +105,7 @@ func (r *run) follow(advice string) bool {
 	switch {
 	case command == "":
 		return false
-	case strings.Contains(command, " refetch "):
+	case strings.Contains(command, " refetch "), strings.Contains(command, " resume "):
 		r.runPrinted(command)
 	default:
 		r.runPrinted(command, "--yes")
@@ -94,6 +116,12 @@ func (r *run) follow(advice string) bool {
 // goBack returns to Kafka by the recommended plan, or in a mode that the operator has a reason to choose.
 func (g *generator) goBack() {
 	mode := oneOf(g, "recommended", "recommended", "recommended", "rebuild", "renumber", "new cluster")
+	switch {
+	case g.operation == rebuild:
+		mode = "new cluster"
+	case mode == "new cluster" && (g.routed || g.hasBystander):
+		mode = "recommended"
+	}
 	if mode == "new cluster" {
 		g.otherClusters = append(g.otherClusters, replacement)
 	}
@@ -109,7 +137,11 @@ func (g *generator) goBack() {
 		if mode == "new cluster" {
 			r.source, r.sourceRole = r.useKafka(replacement), replacement
 			defer r.lockVerification()()
-			r.returnAsPrinted("tidemark mirror return standby --dry-run --admin-config admin.properties", "--to", r.source.addr)
+			chosen = []string{"--to", r.source.addr}
+			if r.operation == rebuild {
+				chosen = append(chosen, "--source-config", r.properties(r.name(mirrorUser)))
+			}
+			r.returnAsPrinted("tidemark mirror return standby --dry-run --admin-config admin.properties", chosen...)
 		} else {
 			r.connect(original)
 			r.returnAsPrinted(r.awaitAdvice("return"), chosen...)
@@ -133,6 +165,7 @@ func (r *run) returnAsPrinted(preview string, chosen ...string) {
 		return
 	}
 	r.target = r.source
+	r.followRoute(out)
 	for _, replay := range out.allPrinted("vault replay") {
 		r.must(r.runPrinted(replay, "--yes").err())
 		r.cover("operator: printed replay")
@@ -155,6 +188,11 @@ func (r *run) operate(operation, preview string, chosen []string) (result output
 			r.t.Logf("blocked beforehand: %s", r.node.last)
 			r.blocked = true
 			return out, false
+		case out.code != 0 && r.awaitsCure:
+			r.cover("blocked until the cure")
+			r.cureFault()
+			out = r.runPrinted(preview, chosen...)
+			continue
 		case next == "":
 			r.t.Fatalf("the preview prints no command that leads on")
 		case !strings.Contains(next, "--plan"):
@@ -175,35 +213,6 @@ func (r *run) operate(operation, preview string, chosen []string) (result output
 	}
 	r.t.Fatalf("the printed commands lead in a circle")
 	return out, false
-}
-
-func (r *run) segmentsAt(role kafkaRole) int {
-	names, err := filepath.Glob(filepath.Join(r.kafka[role].Node(1).DataDir(), r.name("t*-[0-9]"), "*.log"))
-	r.must(err)
-	return len(names)
-}
-
-// watchSegments counts Kafka's segments, each of which is an open file, until the returned function compares their peak
-// with the twin's.
-func (r *run) watchSegments() (compare func()) {
-	const spare = 30
-	limit := r.segmentsAt(r.sourceRole) + 2*r.segmentsAt(neverFails) + spare
-	ctx, stop := context.WithCancel(r.ctx)
-	var watching sync.WaitGroup
-	peak := 0
-	watching.Go(func() {
-		for ticks := time.Tick(50 * time.Millisecond); ctx.Err() == nil; <-ticks {
-			peak = max(peak, r.segmentsAt(r.sourceRole))
-		}
-	})
-	return func() {
-		stop()
-		watching.Wait()
-		if peak > limit {
-			r.cover("DIFFERENCE: segments at Kafka")
-			r.t.Errorf("WRONG at Kafka: the operation left it with %d segments, want at most %d", peak, limit)
-		}
-	}
 }
 
 // undo makes a mistake that the twin is spared, amid good writes, and undoes it as printed.

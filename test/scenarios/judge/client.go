@@ -59,6 +59,19 @@ func (c Client) leader(ctx context.Context, topic string, partition int32) (*kgo
 	return nil, cmp.Or(err, error(kerr.LeaderNotAvailable))
 }
 
+// Brokers returns the addresses that the client's first seed advertises.
+func (c Client) Brokers(ctx context.Context) (addresses []string, err error) {
+	req := kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}}
+	resp, err := req.RequestWith(ctx, c.broker())
+	if err != nil {
+		return nil, err
+	}
+	for _, b := range resp.Brokers {
+		addresses = append(addresses, fmt.Sprintf("%s:%d", b.Host, b.Port))
+	}
+	return addresses, nil
+}
+
 // Partitions returns the number of a topic's partitions.
 func (c Client) Partitions(ctx context.Context, topic string) (int, error) {
 	described, err := c.describe(ctx, topic)
