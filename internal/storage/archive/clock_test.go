@@ -33,3 +33,37 @@ func TestAWrongClockSpoilsNoOtherTime(t *testing.T) {
 		}
 	}
 }
+
+func TestOneUploadWithAClockAheadHidesNoLaterRecords(t *testing.T) {
+	t.Parallel()
+	const year = 365 * 24 * hour
+	for _, comesBack := range []bool{true, false} {
+		s := newSite(t)
+		s.restart(2)
+		p := s.addPartition(false)
+		s.write(p, "before")
+		s.round(1)
+		s.round(2)
+		s.now += year
+		s.round(1)
+		s.now -= year
+
+		p.leader, s.coordinator = 2, 2
+		s.restart(1)
+		for range 3 {
+			s.write(p, "after")
+			s.committed = p.log.View().LogEnd
+			s.round(2)
+			if comesBack {
+				s.round(1)
+			}
+		}
+		point := must(s.index().PointAt(s.Context(), Newest))
+		if got := point.Partitions[p.id].End; got != 4 || point.Groups["readers"] == nil {
+			t.Errorf("the node comes back=%t: the log ends at %d, want 4; the groups are %v", comesBack, got, point.Groups)
+		}
+		if comesBack && len(point.Shortfalls()) > 0 {
+			t.Errorf("the state is incomplete: %v", point.Shortfalls())
+		}
+	}
+}

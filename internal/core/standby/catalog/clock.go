@@ -60,3 +60,25 @@ func (l Listing) LastDate(at types.Millis) (last types.Millis) {
 	}
 	return last
 }
+
+// before dates a part whose own time is wrong. It yields to what other nodes had then, or makes the point incomplete.
+func before(n NodeState) types.Millis { return n.Name.Time - Tolerance(n.IntervalMs) - 1 }
+
+// datesAmong returns a function that dates the parts of the nodes' states. A time is wrong if it is later than the
+// manifest that has it. It is also wrong if another node has seen it, and has written afterwards at a much earlier time.
+func datesAmong(nodes []NodeState) func(NodeState, types.Millis) types.Millis {
+	return func(n NodeState, at types.Millis) types.Millis {
+		if at > n.Name.Time {
+			return before(n)
+		}
+		if n.Name.Order != Order(n.Name.Time) {
+			return at // its order follows another node's clock, so higher ones prove nothing
+		}
+		for _, other := range nodes {
+			if other.Name.Order > Order(at) && at-other.Name.Time > Tolerance(other.IntervalMs) {
+				return before(other)
+			}
+		}
+		return at
+	}
+}

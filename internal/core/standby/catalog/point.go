@@ -47,8 +47,9 @@ type Partition struct {
 // It leaves out the chains that need a manifest below oldest, which is the lowest order that exists.
 func Merge(nodes []NodeState, oldest Order) Point {
 	p := Point{Partitions: map[PartitionID]Partition{}, Groups: map[string]*Group{}, Coordinators: map[int32]types.Millis{}}
+	date := datesAmong(nodes)
 	nodes = slices.SortedFunc(slices.Values(nodes), func(a, b NodeState) int {
-		return cmp.Or(cmp.Compare(b.Name.Time, a.Name.Time), b.Name.Compare(a.Name))
+		return cmp.Or(cmp.Compare(date(b, b.Name.Time), date(a, a.Name.Time)), b.Name.Compare(a.Name))
 	})
 	if len(nodes) == 0 {
 		return p
@@ -67,16 +68,16 @@ func Merge(nodes []NodeState, oldest Order) Point {
 	for i, n := range nodes {
 		for id, at := range n.State.Positions {
 			part := Partition{*at, n.State.Chains[id]}
-			part.AsOf = cmp.Or(part.AsOf, n.Name.Time)
+			part.AsOf = date(n, cmp.Or(part.AsOf, n.Name.Time))
 			usable := newest.State.Topics[id.Topic] != nil && part.Chain != nil && !part.Chain.IsExpired(oldest)
 			if usable && part.AsOf > p.Partitions[id].AsOf {
 				p.Partitions[id], leaders[id] = part, i
 			}
 		}
 		for number, c := range n.State.Coordinators {
-			if at := cmp.Or(c.AsOf, n.Name.Time); at > p.Coordinators[number] {
+			if at := date(n, cmp.Or(c.AsOf, n.Name.Time)); at > p.Coordinators[number] {
 				p.Coordinators[number], coordinators[number] = at, i
-				p.groupsChanged[number] = cmp.Or(c.AsOf, n.State.GroupsChanged, at)
+				p.groupsChanged[number] = min(at, cmp.Or(c.AsOf, n.State.GroupsChanged, at))
 			}
 		}
 	}
