@@ -2,6 +2,7 @@ package archive
 
 import (
 	"bytes"
+	"cmp"
 	"compress/gzip"
 	"context"
 	"encoding/json"
@@ -40,9 +41,32 @@ type Index struct {
 	ID      string
 	Listing catalog.Listing
 
-	bucket   bucket.Bucket
-	versions map[catalog.Name][]bucket.Object // oldest first
-	writers  map[string]types.BrokerID
+	bucket bucket.Bucket
+	// first has the oldest version of each manifest in Listing, and later those that have overwritten it, oldest first.
+	first []version
+	later map[catalog.Name][]version
+	// streams holds one copy of each stream's name.
+	streams map[string]string
+	writers map[string]types.BrokerID
+}
+
+// version is what it takes to read one version of a manifest. An archive has half a million of them.
+type version struct {
+	id   string
+	size int64
+}
+
+// versionsOf returns those of a listed manifest, oldest first.
+func (ix *Index) versionsOf(name catalog.Name) []version {
+	i, _ := slices.BinarySearchFunc(ix.Listing, name.Order, func(n catalog.Name, order catalog.Order) int {
+		return cmp.Compare(n.Order, order)
+	})
+	for ; i < len(ix.Listing) && ix.Listing[i].Order == name.Order; i++ {
+		if ix.Listing[i] == name {
+			return append([]version{ix.first[i]}, ix.later[name]...)
+		}
+	}
+	return nil
 }
 
 func (ix *Index) path(name string) string     { return ix.ID + "/" + name }
@@ -58,17 +82,18 @@ func encodeManifest(m *catalog.Manifest) []byte {
 
 // manifest reads the oldest version that matches the checksum in the name.
 func (ix *Index) manifest(ctx context.Context, name catalog.Name) (*catalog.Manifest, error) {
-	damage := Damage{ix.path(name.String()), problemMissing}
-	for _, o := range ix.versions[name] {
-		object, err := ix.bucket.Get(ctx, o.Name, o.VersionID, 0, min(o.Size, objectBytesMax))
+	path := ix.path(name.String())
+	damage := Damage{path, problemMissing}
+	for _, v := range ix.versionsOf(name) {
+		object, err := ix.bucket.Get(ctx, path, v.id, 0, min(v.size, objectBytesMax))
 		switch {
 		case errors.Is(err, bucket.ErrNotFound):
 		case err != nil:
-			return nil, fmt.Errorf("cannot read %s: %w", o.Name, err)
+			return nil, fmt.Errorf("cannot read %s: %w", path, err)
 		case catalog.Sum(object) != name.Sum:
 			damage.Problem = problemChecksum
 		default:
-			return decodeManifest(o.Name, object)
+			return decodeManifest(path, object)
 		}
 	}
 	return nil, damage
@@ -102,7 +127,7 @@ type fetchedManifest struct {
 const manifestBytesAhead = 2 << 20
 
 func (ix *Index) manifests(ctx context.Context, names iter.Seq[catalog.Name]) iter.Seq[fetchedManifest] {
-	size := func(name catalog.Name) int64 { return ix.versions[name][0].Size }
+	size := func(name catalog.Name) int64 { return ix.versionsOf(name)[0].size }
 	return ahead(ctx, bySize(manifestBytesAhead, size), names, func(ctx context.Context, name catalog.Name) fetchedManifest {
 		m, err := ix.manifest(ctx, name)
 		return fetchedManifest{name, m, err}
@@ -130,7 +155,7 @@ func (ix *Index) pointFrom(ctx context.Context, used []string) (*Point, error) {
 	nodes := map[types.BrokerID][]catalog.Name{}
 	for _, text := range used {
 		last, _ := catalog.ParseName(text)
-		if ix.versions[last] == nil {
+		if ix.versionsOf(last) == nil {
 			return nil, Damage{ix.path(text), problemMissing}
 		}
 		for _, n := range ix.Listing {

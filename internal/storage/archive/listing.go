@@ -3,7 +3,6 @@ package archive
 import (
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
@@ -105,7 +104,9 @@ func listFrom(ctx context.Context, b bucket.Bucket, id string, from catalog.Orde
 }
 
 func newIndex(b bucket.Bucket, id string) *Index {
-	return &Index{ID: id, bucket: b, versions: map[catalog.Name][]bucket.Object{}, writers: map[string]types.BrokerID{}}
+	return &Index{
+		ID: id, bucket: b, later: map[catalog.Name][]version{}, streams: map[string]string{}, writers: map[string]types.BrokerID{},
+	}
 }
 
 func (ix *Index) scanner(dir string) scanner { return scanner{ix.bucket, ix.ID, dir} }
@@ -114,31 +115,56 @@ func (ix *Index) scanner(dir string) scanner { return scanner{ix.bucket, ix.ID, 
 func (ix *Index) listAgain(ctx context.Context, from catalog.Order, grown func()) error {
 	ix.drop(func(n catalog.Name) bool { return n.Order >= from })
 	return ix.scanner(catalog.ManifestDir).each(ctx, from, func(objects []bucket.Object) bool {
-		known := len(ix.Listing)
-		for _, o := range objects {
-			name, ok := catalog.ParseName(ix.relative(o.Name))
-			if !ok || o.DeleteMarker {
-				continue
-			}
-			if ix.versions[name] == nil {
-				ix.Listing = append(ix.Listing, name)
-				ix.writers[name.Stream] = name.Node
-			}
-			ix.versions[name] = append(ix.versions[name], o)
-		}
-		slices.SortFunc(ix.Listing[known:], catalog.Name.Compare)
+		ix.add(objects)
 		grown()
 		return true
 	})
 }
 
-func (ix *Index) drop(gone func(catalog.Name) bool) {
-	ix.Listing = slices.DeleteFunc(ix.Listing, func(n catalog.Name) bool {
-		if gone(n) {
-			delete(ix.versions, n)
+// add appends the manifests among objects, which are sorted by name and follow all that are listed.
+func (ix *Index) add(objects []bucket.Object) {
+	var previous catalog.Name
+	for _, o := range objects {
+		name, ok := catalog.ParseName(ix.relative(o.Name))
+		if !ok || o.DeleteMarker {
+			continue
 		}
-		return gone(n)
-	})
+		// The parts of a name would keep all of it in memory.
+		if ix.streams[name.Stream] == "" {
+			stream := strings.Clone(name.Stream)
+			ix.streams[stream] = stream
+		}
+		name.Stream = ix.streams[name.Stream]
+		name.Sum = strings.Clone(name.Sum)
+		v := version{o.VersionID, o.Size}
+		if name == previous {
+			ix.later[name] = append(ix.later[name], v)
+			continue
+		}
+		previous = name
+		at := len(ix.Listing)
+		for at > 0 && ix.Listing[at-1].Compare(name) > 0 { // only among names of one order
+			at--
+		}
+		ix.Listing = slices.Insert(ix.Listing, at, name)
+		ix.first = slices.Insert(ix.first, at, v)
+		ix.writers[name.Stream] = name.Node
+	}
+}
+
+func (ix *Index) drop(gone func(catalog.Name) bool) {
+	kept := 0
+	for i, name := range ix.Listing {
+		if gone(name) {
+			delete(ix.later, name)
+			continue
+		}
+		ix.Listing[kept] = name
+		ix.first[kept] = ix.first[i]
+		kept++
+	}
+	ix.Listing = ix.Listing[:kept]
+	ix.first = ix.first[:kept]
 }
 
 // follow brings an uploader's index up to date. It lists only the beginning, which a prune moves, and the
@@ -168,20 +194,15 @@ func (ix *Index) follow(ctx context.Context, overlap catalog.Order) error {
 
 // forgetOldVersions keeps only the times and streams of the manifests before each node's last two full ones.
 func (ix *Index) forgetOldVersions() {
-	fulls, streams := map[types.BrokerID]int{}, map[string]string{}
-	for i, left := len(ix.Listing)-1, len(ix.versions); i >= 0 && left > 0; i-- {
-		n := &ix.Listing[i]
-		if n.Sum == "" {
-			continue
-		}
-		left--
-		if fulls[n.Node] >= 2 {
-			delete(ix.versions, *n)
-			if streams[n.Stream] == "" {
-				streams[n.Stream] = strings.Clone(n.Stream) // it is a part of the object's whole name
-			}
-			n.Stream, n.Sum = streams[n.Stream], ""
-		} else if n.Full {
+	fulls := map[types.BrokerID]int{}
+	for i := range slices.Backward(ix.Listing) {
+		switch n := &ix.Listing[i]; {
+		case n.Sum == "":
+		case fulls[n.Node] >= 2:
+			delete(ix.later, *n)
+			ix.first[i] = version{}
+			n.Sum = ""
+		case n.Full:
 			fulls[n.Node]++
 		}
 	}
@@ -189,5 +210,11 @@ func (ix *Index) forgetOldVersions() {
 
 // readable returns each node's manifests that forgetOldVersions has kept.
 func (ix *Index) readable() map[types.BrokerID][]catalog.Name {
-	return catalog.Listing(slices.SortedFunc(maps.Keys(ix.versions), catalog.Name.Compare)).UpTo(Newest)
+	var kept catalog.Listing
+	for _, n := range ix.Listing {
+		if n.Sum != "" {
+			kept = append(kept, n)
+		}
+	}
+	return kept.UpTo(Newest)
 }

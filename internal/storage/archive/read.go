@@ -168,7 +168,8 @@ func (r *reading) spans(ctx context.Context) iter.Seq[span] {
 			if r.err != nil {
 				return
 			}
-			if previous, ok := catalog.ParseName(m.Previous); ok && r.versions[previous] == nil && previous.Order > r.Listing.Oldest() {
+			previous, hasPrevious := catalog.ParseName(m.Previous)
+			if hasPrevious && r.versionsOf(previous) == nil && previous.Order > r.Listing.Oldest() {
 				r.damaged = append(r.damaged, damagedManifest{previous, Damage{r.path(m.Previous), problemMissing}})
 			}
 			for _, pack := range m.Packs {

@@ -62,6 +62,7 @@ func (d *Downloads) download(ctx context.Context, job *download, r Request) (err
 		return err
 	}
 	ix.Listing = slices.Insert(ix.Listing, 0, catalog.Name{Order: needs}) // if that manifest is lost, it has not been pruned
+	ix.first = slices.Insert(ix.first, 0, version{})
 	p, err := ix.pointFrom(ctx, r.Manifests)
 	if err != nil {
 		return err

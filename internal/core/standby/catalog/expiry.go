@@ -10,13 +10,24 @@ import (
 // Listing is the manifests of an archive, sorted by Name.Compare.
 type Listing []Name
 
-// UpTo returns each node's manifests up to a time, oldest first.
+// fullsTried bounds how many of a node's full manifests a reader tries, which are two days' by default.
+const fullsTried = 48
+
+// UpTo returns each node's last manifests up to a time, oldest first.
 func (l Listing) UpTo(at types.Millis) map[types.BrokerID][]Name {
-	nodes := map[types.BrokerID][]Name{}
-	for i, date := range l.dates() {
-		if n := l[i]; date <= at {
-			nodes[n.Node] = append(nodes[n.Node], n)
+	nodes, fulls := map[types.BrokerID][]Name{}, map[types.BrokerID]int{}
+	for i, date := range slices.Backward(l.dates()) {
+		n := l[i]
+		if date > at || fulls[n.Node] == fullsTried {
+			continue
 		}
+		nodes[n.Node] = append(nodes[n.Node], n)
+		if n.Full {
+			fulls[n.Node]++
+		}
+	}
+	for _, names := range nodes {
+		slices.Reverse(names)
 	}
 	return nodes
 }
