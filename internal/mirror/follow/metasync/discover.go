@@ -205,6 +205,7 @@ func (syncer *Syncer) takeTopics(ctx context.Context, m *source.Metadata) []stri
 			missing, fresh = append(missing, t.Name), append(fresh, t)
 		}
 	}
+	syncer.inScope.Store(partitionCounts(found))
 	configs, loops := syncer.sourceConfigs(ctx, missing), syncer.copiers.Loops(ctx, fresh)
 	starts, first := syncer.chosenStarts(ctx, fresh), syncer.firstToCreate(image, len(found), len(missing))
 	before, unchanged := syncer.unchanged.Load(), make(map[string]topicState, len(found))

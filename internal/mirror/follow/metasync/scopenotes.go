@@ -107,5 +107,41 @@ func (syncer *Syncer) MissingTopics(image *meta.Image) (notes []verdict.Note) {
 	if len(others) > 0 {
 		notes = append(notes, verdict.Note{Area: verdict.Topics, Level: verdict.Fail, Detail: phrase.Names(others) + ": not mirrored: " + phrase.Brief(cause.Error()), Fix: "tidemark mirror describe " + syncer.link.Name})
 	}
+	if pending := syncer.pendingTopics(image); len(pending) > 0 {
+		notes = append(notes, verdict.Note{Area: verdict.Topics, Level: verdict.Pass, Kind: verdict.Lagging,
+			Detail: "not mirrored yet: " + phrase.Names(pending)})
+	}
 	return notes
+}
+
+func partitionCounts(topics []*source.Topic) *map[string]int {
+	counts := make(map[string]int, len(topics))
+	for _, t := range topics {
+		counts[t.Name] = len(t.Partitions)
+	}
+	return &counts
+}
+
+// pendingTopics returns those of the last listing that are missing here or lack partitions, as while they are
+// being created, or after their old copy was dropped.
+func (syncer *Syncer) pendingTopics(image *meta.Image) (names []string) {
+	listed := syncer.inScope.Load()
+	if listed == nil || !syncer.link.IsRunning() {
+		return nil
+	}
+	for name, partitions := range *listed {
+		here, exists := image.TopicByName(name)
+		if !exists {
+			names = append(names, name)
+			continue
+		}
+		if int(here.Record.Partitions) >= partitions {
+			continue
+		}
+		if follows, promoted := syncer.follows(image, here.ID); follows && !promoted {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
 }

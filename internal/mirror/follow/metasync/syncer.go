@@ -18,6 +18,8 @@ type Syncer struct {
 
 	// topicFaults are those of the last discovery, sorted by topic.
 	topicFaults atomic.Pointer[[]topicFault]
+	// inScope has the partition counts of the topics that the last listing found to mirror.
+	inScope atomic.Pointer[map[string]int]
 	// woken, inspectDue and configsDue ask for a round before its interval is over.
 	woken, inspectDue chan struct{}
 	configsDue        atomic.Bool

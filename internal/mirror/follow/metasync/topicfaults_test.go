@@ -6,6 +6,8 @@ import (
 
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
+	"tidemark/internal/core/standby/verdict"
+	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/protocol/source"
 	"tidemark/internal/testkit/mirrortest"
@@ -52,5 +54,24 @@ func TestARefusalEndsWithItsReason(t *testing.T) {
 	r.takeTopics(t.Context(), look)
 	if health := r.Syncs(n.Image())[1]; health.Detail != "" || health.Error != "" {
 		t.Errorf("nothing is left out, and %+v", health)
+	}
+}
+
+func TestATopicThatWasDroppedSinceTheListingMakesTheCopyIncomplete(t *testing.T) {
+	n, name := mirrortest.NewNode(t, 1), meta.KeysOf(mirrortest.ClusterID).Name("t")
+	n.Put(t, name, meta.NameRecord{ID: mirrortest.TopicID}.Encode())
+	r := newTestSyncer(t, host.Options{Node: n}, "m", nil)
+	r.link.Client = nil
+	r.link.SetRecord(&meta.MirrorRecord{Name: "m", Want: meta.WantRunning})
+	recreated := source.Topic{Name: "t", ID: types.TopicID{9}, Partitions: []source.Partition{{}}}
+	r.takeTopics(t.Context(), &source.Metadata{Topics: []source.Topic{recreated}})
+	if pending := r.pendingTopics(n.Image()); pending != nil {
+		t.Errorf("while the old copy exists: %v", pending)
+	}
+	if _, err := n.Apply(meta.Plan{Why: "a drop", If: []meta.Compare{}, Then: []meta.Op{meta.Delete(name)}}); err != nil {
+		t.Fatal(err)
+	}
+	if notes := r.MissingTopics(n.Image()); len(notes) != 1 || notes[0].Kind != verdict.Lagging {
+		t.Errorf("after the drop: %+v", notes)
 	}
 }
