@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 
+	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/catalog"
 	"tidemark/internal/core/standby/note"
@@ -226,6 +227,7 @@ func (s *Service) addArchived(p *plan, point *archive.Point, topics []catalog.To
 		return nil, fmt.Errorf("no broker is registered: %w", status.ErrState)
 	}
 	downloaders, assigned := point.Assign(topics, nodes), map[types.BrokerID][]catalog.PartitionID{}
+	members := len(control.Members(s.d.Node.Image()))
 	var behind, fewer []string
 	for _, t := range topics {
 		if len(point.Missing(t)) > 0 {
@@ -242,11 +244,11 @@ func (s *Service) addArchived(p *plan, point *archive.Point, topics []catalog.To
 				behind = append(behind, fmt.Sprintf("%s-%d (%s)", t.Name, n, status.TimeText(part.AsOf)))
 			}
 		}
-		if t.Replicas > len(nodes) {
+		if t.Replicas > members {
 			fewer = append(fewer, t.Name)
 		}
 		past := pastTopic(t)
-		past.MinISR = max(min(past.MinISR, len(nodes)), 1)
+		past.MinISR = max(min(past.MinISR, members), 1)
 		if err := s.addTopic(p, past, (*history.Original)(t.Source), offers); err != nil {
 			return nil, err
 		}

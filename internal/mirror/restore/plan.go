@@ -323,7 +323,7 @@ func (p *plan) record(image *meta.Image, t plannedTopic, n int32, r core.ForkReq
 	if i := slices.Index(live, replicas[0]); i >= 0 && p.downloads != nil { // spreads the followers
 		live = slices.Concat(live[i:], live[:i])
 	}
-	others = append(others, live...)
+	others = slices.Concat(others, live, control.Members(image))
 	for _, id := range others {
 		if len(replicas) < t.ReplicationFactor && !slices.Contains(replicas, id) {
 			replicas = append(replicas, id)

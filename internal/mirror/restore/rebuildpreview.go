@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"tidemark/internal/core/acl"
+	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/catalog"
@@ -91,7 +92,7 @@ func (c *comparison) topicState(configs map[string]string, partitions int32) out
 // addTopics compares the new topics' final settings with this cluster's defaults. Their offsets
 // stay 0, because a log start costs no padding here.
 func (c *comparison) addTopics(p *plan) {
-	nodes := len(liveBrokers(c.image))
+	nodes := len(control.Members(c.image))
 	for _, t := range p.topics {
 		next := c.topicState(t.Configs, t.Partitions)
 		next.Replicas = int16(min(t.ReplicationFactor, nodes))

@@ -117,9 +117,9 @@ func (op operation[Request, Response]) handle(s *Service, f func(ctx context.Con
 func (op operation[Request, Response]) askAll(ctx context.Context, s *Service, mirror string, r Request) ([]response[Response], error) {
 	image := s.d.Node.Image()
 	list, missing := op.Ask(ctx, s.d.Peers, liveBrokers(image), mirror, r)
-	for n := range image.Nodes() {
-		if _, up := image.Broker(n.ID); !up {
-			missing = errors.Join(missing, fmt.Errorf("broker %d is down", n.ID))
+	for _, id := range control.Members(image) {
+		if _, up := image.Broker(id); !up {
+			missing = errors.Join(missing, fmt.Errorf("broker %d is down", id))
 		}
 	}
 	return list, missing
