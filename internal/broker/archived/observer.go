@@ -7,6 +7,7 @@ import (
 	"maps"
 	"reflect"
 	"regexp"
+	"slices"
 
 	"tidemark/internal/config"
 	"tidemark/internal/core/group"
@@ -113,11 +114,17 @@ func (o *Observer) topicOf(t *meta.Topic, first *meta.PartitionRecord, sources *
 		maps.Copy(topic.Configs, t.Record.SourceRetention)
 		topic.Deleted, topic.Source = sourceloss.IsOrphan(first), (*catalog.SourceTopic)(sources.Original(t.ID))
 	}
+	for _, key := range slices.Sorted(maps.Keys(topic.Configs)) {
+		_, own := t.Record.Configs[key]
+		if _, overridden := t.Record.SourceRetention[key]; !own && !overridden {
+			topic.Inherited = append(topic.Inherited, key)
+		}
+	}
 	return topic
 }
 
 func clusterOf(image *meta.Image, sources *history.Past) *catalog.Cluster {
-	c := &catalog.Cluster{ID: image.ClusterID()}
+	c := &catalog.Cluster{ID: image.ClusterID(), Inherited: image.Inherited().Configs, InheritedFrom: image.Inherited().ClusterID}
 	if t, ok := image.TopicByName(txnhistory.OffsetsTopic); ok {
 		c.Coordinators = t.Record.Partitions
 	}

@@ -107,6 +107,9 @@ func (r *rebuild) findPoint(ctx context.Context) error {
 	if err == nil && len(r.point.Topics) == 0 {
 		return fmt.Errorf("the cluster had no topics at %s: %w; choose an earlier time with --at", status.TimeText(r.point.Time), status.ErrState)
 	}
+	if err == nil {
+		r.unpinDefaults()
+	}
 	if err == nil && len(r.point.Shortfalls()) > 0 {
 		r.point.Complete, err = ix.NewestComplete(ctx, at)
 		if err == nil && r.point.Complete == 0 {

@@ -13,13 +13,13 @@ import (
 	"tidemark/internal/core/standby/catalog"
 )
 
-// restoreMetadata adds the mirrors, ACLs, quotas and group settings before the first topic appears.
-// It removes and replaces nothing.
+// restoreMetadata adds the mirrors, inherited broker settings, ACLs, quotas and group settings before the first
+// topic appears. It removes and replaces nothing.
 func (r *rebuild) restoreMetadata(ctx context.Context) error {
 	if r.hasBegun(r.d.Node.Image()) {
 		return nil // the operator may have changed them since
 	}
-	for _, step := range []func(*meta.Image) ([]meta.Plan, error){r.addMirrors, r.addACLs, r.addEntities} {
+	for _, step := range []func(*meta.Image) ([]meta.Plan, error){r.addMirrors, r.inheritDefaults, r.addACLs, r.addEntities} {
 		if err := r.d.Commit(ctx, step); err != nil {
 			return fmt.Errorf("cannot restore the mirrors, ACLs and quotas: %w", err)
 		}

@@ -109,9 +109,12 @@ type Cluster struct {
 	Coordinators int32 `json:"coordinators,omitempty"`
 	// Defaults are the values of the topic configs that a topic does not set, from feature level 8 on.
 	Defaults map[string]string `json:"defaults,omitempty"`
-	Mirrors  []Mirror          `json:"mirrors,omitempty"`
-	ACLs     []ACL             `json:"acls,omitempty"`
-	Entities []EntityConfig    `json:"entities,omitempty"`
+	// Inherited has the broker settings that came from the source with the id InheritedFrom, from feature level 9 on.
+	Inherited     map[string]string `json:"inherited,omitempty"`
+	InheritedFrom string            `json:"inheritedFrom,omitempty"`
+	Mirrors       []Mirror          `json:"mirrors,omitempty"`
+	ACLs          []ACL             `json:"acls,omitempty"`
+	Entities      []EntityConfig    `json:"entities,omitempty"`
 }
 
 // Mirror is a mirror without its client properties and settings.
@@ -161,6 +164,8 @@ type Topic struct {
 	MinISR     int           `json:"minIsr"`
 	// Configs has the source's retention also where the standby applied another.
 	Configs map[string]string `json:"configs,omitempty"`
+	// Inherited are the keys in Configs that the topic did not set itself, in order.
+	Inherited []string `json:"inherited,omitempty"`
 	// Mirror copies the topic, or did until a failover.
 	Mirror   string        `json:"mirror,omitempty"`
 	SourceID types.TopicID `json:"sourceId,omitzero"`
