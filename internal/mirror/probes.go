@@ -12,12 +12,13 @@ import (
 	"tidemark/internal/mirror/report/inspect"
 	"tidemark/internal/mirror/report/readiness"
 	"tidemark/internal/mirror/role/route"
+	"tidemark/internal/mirror/status"
 )
 
 const (
 	// opProbe has a node repeat its syncs and probes now. probeTimeout is above the sum of their own limits.
 	opProbe      = "readiness-probe"
-	probeTimeout = 12 * time.Second
+	probeTimeout = 20 * time.Second
 	// Older nodes test this node's routing with these, without and with the need for a hook.
 	opRouteCheck = "route-check"
 	opHookCheck  = "route-check-hook"
@@ -37,7 +38,7 @@ func registerProbes(m *Mirrors) {
 	})
 	for _, op := range []string{opRouteCheck, opHookCheck} {
 		m.peers.Handle(op, func(ctx context.Context, p peer.Request) ([]peer.Outcome, error) {
-			notes := m.routes.CheckNode(ctx, m.env.Config, m.env.NodeHealth, p.Mirror)
+			notes := m.routes.CheckNode(ctx, m.env.Config, m.env.NodeHealth, p.Mirror, false)
 			if op == opHookCheck && !m.routes.Enabled() {
 				notes = append(notes, route.MissingHook(m.env.Node.NodeID()))
 			}
@@ -49,7 +50,12 @@ func registerProbes(m *Mirrors) {
 // newMonitor connects a mirror's background evaluation to what it tests.
 func newMonitor(r *run) *readiness.Monitor {
 	m, link := r.m, r.link
+	uploads := &readiness.Uploads{Node: link.Node.NodeID(), Interval: mirrorconfig.Duration(link.Config.Archive.IntervalMs)}
+	if link.ObjectArchive != nil {
+		uploads.Uploader = link.ObjectArchive.Uploader
+	}
 	return &readiness.Monitor{
+		Uploads:    uploads,
 		Routing:    readiness.Probe{Run: r.probeRouting},
 		Access:     readiness.Probe{Run: r.probeAccess},
 		Backups:    readiness.Probe{Run: func(ctx context.Context) []verdict.Note { return m.restores.Notes(ctx, link.Name) }},
@@ -77,8 +83,10 @@ func (r *run) probeRouting(ctx context.Context) []verdict.Note {
 	if found := r.metadata.Inspection(); found != nil {
 		brokers = found.Brokers
 	}
-	return append(routes.CheckMirror(ctx, r.newestRecord(), brokers), routes.CheckNode(ctx, link.Config, link.NodeHealth,
-		link.Name)...)
+	rec := r.newestRecord()
+	oldSource, _ := r.watch.Source()
+	canReturn := rec.Want == meta.WantStopped && oldSource == status.SourceKafka
+	return append(routes.CheckMirror(ctx, rec, brokers), routes.CheckNode(ctx, link.Config, link.NodeHealth, link.Name, canReturn)...)
 }
 
 // probeAccess compares who may use the mirrored topics, and the groups that this node coordinates, on both clusters.

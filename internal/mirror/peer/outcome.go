@@ -122,6 +122,14 @@ type NodeEvidence struct {
 	Activity      status.Activity             `json:"activity,omitzero"`
 	// Hook is nil from an older node.
 	Hook *HookSetting `json:"hook,omitempty"`
+	// Clock is nil from an older node.
+	Clock *ClockReading `json:"clock,omitempty"`
+}
+
+// ClockReading is a node's wall clock as it responded.
+type ClockReading struct {
+	Node types.BrokerID `json:"node"`
+	Now  types.Millis   `json:"now"`
 }
 
 // HookSetting says whether a node has a route hook.

@@ -61,6 +61,7 @@ func (c *Collector) NodeEvidence(backlog int64) *peer.NodeEvidence {
 	e.Notes = append(e.Notes, c.waitingOffsets()...)
 	if o.NodeHealth != nil {
 		routes := o.Config.Route
+		e.Clock = &peer.ClockReading{Node: o.Node.NodeID(), Now: o.Node.Now()}
 		e.Hook = &peer.HookSetting{Node: o.Node.NodeID(), IsSet: routes.Hook != ""}
 		e.Notes = slices.Concat(e.Notes, c.healthNotes(), c.monitor.nodeNotes(routes.Hook != "" || len(routes.Addresses) > 0))
 	}
@@ -199,7 +200,7 @@ func Assess(st *status.Status, scoped bool, r *Collector, image *meta.Image, nod
 			Detail: fmt.Sprintf("the verification of %s found differences in %s", status.UTC(v.Ended), phrase.Count(v.Different, "partition"))})
 	}
 	e.Notes = slices.Concat(e.Notes, obstacles, replicationNotes(image, st.Partitions), internalReplicaNotes(image),
-		restoreNotes(image, st))
+		restoreNotes(image, st), clockNotes(nodes))
 	e.Notes = withRoutingSummary(e.Notes, nodes)
 	check := verdict.Assess(e)
 	st.Verdict, st.Readiness = &check.Verdict, check.Items

@@ -27,6 +27,7 @@ func Interval(partitions int) time.Duration {
 type Monitor struct {
 	// Routing and Access test this node, which passes their notes to the others. Backups asks all nodes itself.
 	Routing, Access, Backups Probe
+	Uploads                  *Uploads
 	// State changes whenever the clients' addresses should lead elsewhere. It is never empty.
 	State func() string
 	// Evaluate computes the mirror's status, and passes the result to Publish.
@@ -42,6 +43,7 @@ func (m *Monitor) Loop(ctx context.Context) {
 	var pause time.Duration
 	var ended time.Time
 	for clock.Sleep(ctx, statePoll) == nil {
+		m.Uploads.observe(clock.Now(ctx))
 		now, partitions := m.State(), m.Partitions()
 		switch {
 		case now != state:

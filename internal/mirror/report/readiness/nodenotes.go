@@ -17,7 +17,7 @@ import (
 // healthNotes reports the node's health, and the certificates on both ends of its connections to the source.
 func (c *Collector) healthNotes() []verdict.Note {
 	link, now := c.link, clock.Now(c.link.Ctx)
-	notes := link.NodeHealth.Notes(now)
+	notes := append(link.NodeHealth.Notes(now), c.monitor.Uploads.notes(now)...)
 	client, ok := link.Client.(inspect.Client)
 	if !ok || client.Config().TLS == nil || link.Record().Want == meta.WantStopped {
 		return notes

@@ -33,11 +33,13 @@ type Certificates interface {
 	Covers(listener, host string) bool
 }
 
-// CheckNode tests this node's hook and certificates.
-func (s *Service) CheckNode(ctx context.Context, node *config.Broker, certificates Certificates, mirror string) []verdict.Note {
+// CheckNode tests this node's hook and certificates. canReturn says that Kafka responds after a failover.
+func (s *Service) CheckNode(
+	ctx context.Context, node *config.Broker, certificates Certificates, mirror string, canReturn bool,
+) []verdict.Note {
 	notes := s.checkCertificates(node, certificates)
 	if e, ok := s.Node.Image().Mirror(mirror); ok && s.Enabled() {
-		notes = append(notes, s.checkHook(ctx, e.Record))
+		notes = append(notes, s.checkHook(ctx, e.Record, canReturn))
 	}
 	return notes
 }
@@ -59,21 +61,32 @@ func StateOf(rec *meta.MirrorRecord) string {
 	return fmt.Sprint(rec.Want, rec.StartID, rec.Route, isMoving(rec))
 }
 
-func (s *Service) checkHook(ctx context.Context, rec *meta.MirrorRecord) verdict.Note {
+func (s *Service) checkHook(ctx context.Context, rec *meta.MirrorRecord, canReturn bool) verdict.Note {
 	if isMoving(rec) {
 		return note(verdict.Warn, "", "the route hook is not tested while the addresses are being moved")
 	}
 	id, cfg := s.Node.Me().ID, s.Config
-	cfg.TimeoutMs = min(cfg.TimeoutMs, types.Millis(probeTimeout.Milliseconds()))
-	output, err := runHook(ctx, cfg, "status", rec.Name, 0)
+	needed := []string{meta.RouteStandby}
+	if canReturn {
+		needed = append(needed, meta.RouteSource)
+	}
+	words, err := s.probe(ctx, rec.Name, needed...)
 	if err != nil {
 		return note(verdict.Fail, fmt.Sprintf("run %s status %s 0 on that node, as Tidemark's user", cfg.Hook, rec.Name), "the route hook of node %d failed: %v", id, err)
 	}
 	want := primary(s.Node.Image(), rec)
-	for _, side := range strings.Fields(output) {
+	for _, side := range words {
 		isSide := side == meta.RouteSource || side == meta.RouteStandby || side == meta.RouteCut
 		if isSide && side != want {
 			return note(verdict.Fail, "tidemark mirror route "+rec.Name, "the primary is the %s, but the route hook reports %q", want, side)
+		}
+	}
+	for _, side := range needed {
+		switch {
+		case words.isDown(side):
+			return note(verdict.Fail, downFix(side), "%s", downText(side))
+		case !words.isUp(side):
+			return note(verdict.Pass, "", "the route hook responds (whether the %s is up at the balancer is not checked)", side)
 		}
 	}
 	return note(verdict.Pass, "", "the route hook responds")

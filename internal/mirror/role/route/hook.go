@@ -14,8 +14,13 @@ import (
 	"tidemark/internal/core/phrase"
 )
 
-// outputKept bounds what is kept of each of the hook's output streams.
-const outputKept = 300
+// outputKept bounds what is kept of each of the hook's output streams, and outputShown what an error quotes.
+const (
+	outputKept  = 4096
+	outputShown = 300
+)
+
+var errKilled = errors.New("it was killed")
 
 // tail keeps the end of what is written to it.
 type tail []byte
@@ -26,7 +31,7 @@ func (t *tail) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-func (t tail) text() string { return strings.TrimSpace(phrase.Brief(string(t))) }
+func (t tail) text() string { return strings.TrimSpace(phrase.Brief(string(t[max(0, len(t)-outputShown):]))) }
 
 // runHook runs the hook and returns its standard output. At the timeout, or when ctx ends, it
 // kills the hook together with the processes that it started.
@@ -42,14 +47,14 @@ func runHook(ctx context.Context, cfg config.Route, action, mirror string, seque
 	cmd.WaitDelay = time.Second // a background process, such as an SSH master, may keep the pipes open
 	err := cmd.Run()
 	if err == nil || errors.Is(err, exec.ErrWaitDelay) {
-		return stdout.text(), nil
+		return string(stdout), nil
 	}
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		limit := "mirror.route.timeout.ms"
 		if action == "status" && timeout == probeTimeout {
 			limit = "the fixed limit for status"
 		}
-		err = fmt.Errorf("it was killed after %s (%s)", timeout, limit)
+		err = fmt.Errorf("%w after %s (%s)", errKilled, timeout, limit)
 	}
 	if output := strings.TrimSpace(stdout.text() + " " + stderr.text()); output != "" {
 		err = fmt.Errorf("%w: %s", err, output)

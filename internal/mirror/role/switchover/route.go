@@ -17,6 +17,7 @@ import (
 type Routes interface {
 	Enabled() bool
 	SwitchoverObstacle(rec *meta.MirrorRecord) string
+	CheckTarget(ctx context.Context, rec *meta.MirrorRecord, returning []string) error
 	Reserve(mirror string) (release func())
 	CutForSwitchover(ctx context.Context, mirror string) (*meta.Route, error)
 	Move(ctx context.Context, mirror string) *status.Route
@@ -27,6 +28,14 @@ type Routes interface {
 func (s *sides) willCut() bool {
 	routes := s.svc.deps.Routes
 	return routes.Enabled() && routes.SwitchoverObstacle(s.link.Record()) == ""
+}
+
+// checkRoute fails if the clients would be moved to a side that is down.
+func (s *sides) checkRoute(ctx context.Context) error {
+	if err := s.svc.deps.Routes.CheckTarget(ctx, s.link.Record(), nil); err != nil {
+		return fmt.Errorf("mirror %s: cannot switch over: %w: %w", s.name, status.ErrState, err)
+	}
+	return nil
 }
 
 func (s *sides) routePlan() []string {

@@ -100,6 +100,9 @@ func (svc *Service) Switchover(ctx context.Context, name string, r status.Switch
 	if err := s.planACLFence(ctx, r); err != nil {
 		return status.Status{}, err
 	}
+	if err := s.checkRoute(ctx); err != nil {
+		return status.Status{}, err
+	}
 	if r.DryRun {
 		st, err := svc.deps.Status(ctx, name)
 		st.Add(note.Outcome.Of("plan").For(slices.Concat(s.routePlan(), s.plan())...),
