@@ -3,7 +3,6 @@
 package archive
 
 import (
-	"encoding/json"
 	"fmt"
 	"os"
 	"os/exec"
@@ -12,7 +11,6 @@ import (
 	"testing"
 
 	"tidemark/internal/core/types"
-	"tidemark/internal/storage/archive/bucket"
 	"tidemark/internal/storage/archive/store"
 )
 
@@ -30,11 +28,11 @@ func BenchmarkAgedMemory(b *testing.B) {
 		readAged(b, reader)
 		return
 	}
-	location := must(json.Marshal(agedStore(38).Start(b)))
+	location := agedStore(38).Start(b)
 	for _, reader := range []string{"verify", "archiver"} {
 		b.Run(reader, func(b *testing.B) {
 			cmd := exec.Command(os.Args[0], "-test.run=^$", "-test.bench=AgedMemory", "-test.benchtime=1x")
-			cmd.Env = append(os.Environ(), "GOGC=100", readerVariable+"="+reader, locationVariable+"="+string(location))
+			cmd.Env = append(os.Environ(), "GOGC=100", readerVariable+"="+reader, locationVariable+"="+location)
 			out, err := cmd.CombinedOutput()
 			peak := peakMemory.FindSubmatch(out)
 			if err != nil || peak == nil {
@@ -46,9 +44,7 @@ func BenchmarkAgedMemory(b *testing.B) {
 }
 
 func readAged(b *testing.B, reader string) {
-	var location bucket.Location
-	must(0, json.Unmarshal([]byte(os.Getenv(locationVariable)), &location))
-	ctx, objects := b.Context(), must(store.Open(location))
+	ctx, objects := b.Context(), must(store.Open(os.Getenv(locationVariable)))
 	if reader == "verify" {
 		v := must(must(List(ctx, objects, archiveID)).Verify(ctx, Newest, func(int64, int64) {}))
 		if v.Records == 0 {
