@@ -161,6 +161,9 @@ func (r *run) cureFault() {
 	}
 	r.awaitsCure = false
 	r.fault.cure(r)
+	if r.fault.atSource && r.target != r.source {
+		return // the check now describes the moment of the failover
+	}
 	r.poll("the cure has an effect on the check", func() error {
 		var check checkResult
 		err := r.get("/check", &check)

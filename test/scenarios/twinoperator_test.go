@@ -68,12 +68,15 @@ func (r *run) awaitCleanCheck() {
 	r.poll("mirror check passes", func() error {
 		var check checkResult
 		var status struct {
-			Situation struct{ Causes []struct{ Fix string } }
+			Situation struct {
+				Command string
+				Causes  []struct{ Fix string }
+			}
 		}
 		if err := errors.Join(r.get("/check", &check), r.get("", &status)); err != nil {
 			return err
 		}
-		var advice []string
+		advice := []string{status.Situation.Command}
 		for _, n := range check.Items {
 			advice = append(advice, n.Fix)
 		}
