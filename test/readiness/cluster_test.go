@@ -18,8 +18,13 @@ import (
 )
 
 // mirrorInto mirrors a new source without security.
-func mirrorInto(t *testing.T, standby *harness.Broker) {
-	source := harness.StartBroker(t)
+func mirrorInto(t *testing.T, standby *harness.Broker) (source *harness.Broker) {
+	source = harness.StartBroker(t)
+	startMirror(t, source, standby)
+	return source
+}
+
+func startMirror(t *testing.T, source, standby *harness.Broker) {
 	source.CreateTopic(t, "orders", 3, nil)
 	source.Produce(t, "orders", 0, "first")
 	must.NoError(t, standby.Mirrors().Create(t.Context(), mirrorconfig.Spec{Name: "m", Bootstrap: []string{source.Addr}}))

@@ -97,6 +97,7 @@ func (sc scope) groupOf(l group.Listing, offsets []group.OffsetEntry) (g status.
 
 func (s *Service) addWrites(image *meta.Image, sc scope, since types.Millis, here *seen) {
 	index, skipped := map[write]int{}, false
+	replayers := replays{}
 	for _, p := range s.d.LedHere(image, func(t *meta.Topic, _ *meta.Partition) bool { return sc.topics[t.Record.Name] }) {
 		promotion, mirrored := sc.promotions[p.Name]
 		l := p.Partition.Log()
@@ -108,6 +109,9 @@ func (s *Service) addWrites(image *meta.Image, sc scope, since types.Millis, her
 			_, last, _ := l.Producer(producer.ID)
 			isHere := !mirrored || wroteHere(producer, last, promotion) // a partition that was added here has no source
 			if sc.isReturn(producer.ID) || !isHere && producer.LastTimestamp < since {
+				continue
+			}
+			if !isHere && replayers.has(producer.ID, l, p.Name.Topic, last) {
 				continue
 			}
 			key := write{Producer: producer.ID, Topic: p.Name.Topic}
