@@ -29,6 +29,7 @@ func (m *Mirrors) situationOf(ctx context.Context, image *meta.Image, st *status
 		f.SourceRejects = source.IsRejection(err)
 	}
 	if e, ok := image.Mirror(st.Mirror); ok {
+		f.AwaitsRoute = m.awaitsRoute(e.Record)
 		f.Secured = mirrorconfig.IsSecured(e.Record)
 		f.SourceFenced = e.Record.SourceFence != nil && e.Record.SourceFence.Kept
 		f.Consistent = m.env.PresentCut(st.Mirror) != nil

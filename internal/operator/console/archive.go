@@ -25,7 +25,7 @@ func (s *Server) archiveRebuild(w http.ResponseWriter, r *http.Request) error {
 	if err := readJSON(r, &req); err != nil {
 		return err
 	}
-	done, err := s.node.Mirrors().Restores().Rebuild(r.Context(), req)
+	done, err := s.node.Mirrors().Rebuild(r.Context(), req)
 	if err != nil {
 		return err
 	}

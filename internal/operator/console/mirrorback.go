@@ -30,6 +30,7 @@ type Changes interface {
 	Arrivals() *arrivals.Service
 	OpenTransactions() *opentxns.Service
 	Restores() *restore.Service
+	Rebuild(ctx context.Context, r status.RebuildRequest) (status.Rebuild, error)
 }
 
 // Done is what a verb did, in words.

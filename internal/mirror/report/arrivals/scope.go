@@ -3,6 +3,7 @@ package arrivals
 import (
 	"cmp"
 	"fmt"
+	"strings"
 
 	"tidemark/internal/broker/coordinator"
 	"tidemark/internal/core/control"
@@ -27,7 +28,7 @@ func scopeOf(image *meta.Image, rec *meta.MirrorRecord) scope {
 	for t := range image.TopicsByName() {
 		for p := range image.PartitionsOf(t.ID) {
 			r := p.Record
-			ours := r != nil && r.Mirror != nil && r.Mirror.Name == rec.Name
+			ours := r != nil && belongsTo(r, rec.Name)
 			if (ours || r != nil && t.Record.Name == coordinator.OffsetsTopic) && control.NeedsLeader(image, r) {
 				sc.leaderless++
 			}
@@ -43,6 +44,14 @@ func scopeOf(image *meta.Image, rec *meta.MirrorRecord) scope {
 		}
 	}
 	return sc
+}
+
+// belongsTo reports whether a mirror has copied a partition, or a rebuild has taken it from that mirror's archive.
+func belongsTo(r *meta.PartitionRecord, mirror string) bool {
+	if r.Mirror != nil {
+		return r.Mirror.Name == mirror
+	}
+	return len(r.Promotions) > 0 && r.Promotions[0].Mirror == mirror && strings.HasPrefix(r.Promotions[0].StartID, "archive/")
 }
 
 // sourceSeenAt is the time up to which this cluster knows what the source's clients did.

@@ -128,7 +128,12 @@ func Rebuild(r status.Rebuild) []note.Note {
 			note.Outcome.Of("topics").Says("The topics have %s", phrase.Count(offsets, "offset")).About(topics...))
 	}
 	for _, n := range changes(r.Difference, nil, 1) {
-		n.Text = "Once retention is on: " + n.Text
+		switch {
+		case n.Severity == note.Loss, len(topics) == 0: // without new topics, retention is all that changes
+			n.Text = "Once retention is on: " + n.Text
+		case n.Severity == note.Outcome: // it compares a new topic with this cluster's defaults, which it never had
+			continue
+		}
 		notes = append(notes, n)
 	}
 	return note.Arrange(notes)

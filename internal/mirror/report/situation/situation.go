@@ -56,6 +56,8 @@ type Facts struct {
 	// Rebuilt counts the topics that came from an archive. WithoutRetention are those whose limits are still off.
 	Rebuilt          int
 	WithoutRetention []string
+	// AwaitsRoute is set if a rebuilt cluster has a route hook that has not moved the addresses here.
+	AwaitsRoute bool
 	// IgnoresACLs is set if a rebuilt cluster has ACLs and no authorizer.
 	IgnoresACLs bool
 	Now         types.Millis
