@@ -26,7 +26,7 @@ var narrower = map[string]string{
 	"broker/controller":  "metastore",
 	"broker/coordinator": "broker/api broker/ids config protocol/wire storage/batch storage/log storage/vfs telemetry",
 	"broker/follow":      "protocol/source storage/batch",
-	"broker/health":      "config protocol/auth/tlsconfig telemetry",
+	"broker/health":      "config protocol/auth/tlsconfig protocol/source telemetry",
 	"broker/ids":         "",
 	"broker/listeners":   "config protocol",
 	"broker/logdir":      "broker/api broker/ids config metastore storage/log storage/vfs telemetry",

@@ -2,6 +2,7 @@ package mirror
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"tidemark/internal/core/acl"
@@ -18,7 +19,7 @@ import (
 const (
 	// opProbe has a node repeat its syncs and probes now. probeTimeout is above the sum of their own limits.
 	opProbe      = "readiness-probe"
-	probeTimeout = 20 * time.Second
+	probeTimeout = 25 * time.Second
 	// Older nodes test this node's routing with these, without and with the need for a hook.
 	opRouteCheck = "route-check"
 	opHookCheck  = "route-check-hook"
@@ -54,7 +55,10 @@ func newMonitor(r *run) *readiness.Monitor {
 	if link.ObjectArchive != nil {
 		uploads.Uploader = link.ObjectArchive.Uploader
 	}
+	objects := &readiness.Objects{Link: link}
 	return &readiness.Monitor{
+		Objects:    readiness.Probe{Run: objects.Probe},
+		Peers:      readiness.Probe{Run: link.NodeHealth.TryPeers},
 		Uploads:    uploads,
 		Routing:    readiness.Probe{Run: r.probeRouting},
 		Access:     readiness.Probe{Run: r.probeAccess},
@@ -90,12 +94,16 @@ func (r *run) probeRouting(ctx context.Context) []verdict.Note {
 }
 
 // probeAccess compares who may use the mirrored topics, and the groups that this node coordinates, on both clusters.
-func (r *run) probeAccess(context.Context) []verdict.Note {
+func (r *run) probeAccess(ctx context.Context) []verdict.Note {
 	link, found := r.link, r.metadata.Inspection()
-	if found == nil || !link.Config.Security.Authorizes() || link.Record().Want == meta.WantStopped {
+	if found == nil || link.Record().Want == meta.WantStopped {
 		return nil
 	}
 	image, s := link.Node.Image(), link.Settings()
+	quotas := found.Quotas.Compare(image)
+	if !link.Config.Security.Authorizes() {
+		return quotas
+	}
 	filter, _ := mirrorconfig.NewACLFilter(s.ACLInclude, s.ACLExclude) // the settings have been validated
 	here := inspect.Standby{Mirror: link.Name, Config: link.Config, Image: image, Names: map[acl.ResourceType][]string{},
 		Copies: func(b acl.Binding) bool { return s.ACLSyncMs >= 0 && filter.Copies(b) }}
@@ -106,5 +114,5 @@ func (r *run) probeAccess(context.Context) []verdict.Note {
 		}
 	}
 	here.Names[acl.Group] = r.groups.Names()
-	return found.Access.Compare(here)
+	return slices.Concat(quotas, found.Access.Compare(here), found.Access.CompareHosts(ctx, here))
 }

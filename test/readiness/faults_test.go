@@ -120,6 +120,7 @@ var faults = []fault{
 	openAtSource("the source allows everyone", allowEveryone, "true").alwaysRun(),
 	openAtSource("the source has no authorizer", "authorizer", "off"),
 	deniedHere("topic denied here", deny("app").Topics("orders").Operations(kadm.OpWrite)).alwaysRun(),
+	deniedHere("Describe denied here", deny("app").Topics("orders").Operations(kadm.OpDescribe)).alwaysRun(),
 	deniedHere("group prefix denied here",
 		deny("*").Groups("bill").ResourcePatternType(kadm.ACLPatternPrefixed).Operations(kadm.OpRead)),
 	deniedHere("transactional id denied here", deny("app").TransactionalIDs("writer").Operations(kadm.OpAll)),

@@ -1,5 +1,5 @@
 // Package health watches what a node needs in order to keep serving: its certificates, the metadata quorum and
-// free space. The readiness check and the metrics show the same readings, and no reading sends a request.
+// free space. The readiness check and the metrics show the same readings, and only TryPeers sends a request.
 package health
 
 import (
@@ -18,6 +18,7 @@ type Node struct {
 	Interfaces []Interface
 	Disks      []*Disk
 	Quorum     func() Quorum
+	Peers      func() Peers
 }
 
 // Notes returns the node's findings.

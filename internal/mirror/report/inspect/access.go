@@ -76,12 +76,32 @@ type Standby struct {
 	Copies func(acl.Binding) bool
 }
 
-// Compare reports the applications that the source authorizes and the standby would deny.
-func (a Access) Compare(here Standby) (notes []verdict.Note) {
-	rules := &acl.Rules{SuperUsers: map[string]bool{}, AllowIfNone: here.Config.Security.AllowIfNoACL}
-	for _, principal := range config.Principals(here.Config.Security.SuperUsersText) {
+func (s Standby) rules() *acl.Rules {
+	rules := &acl.Rules{SuperUsers: map[string]bool{}, AllowIfNone: s.Config.Security.AllowIfNoACL}
+	for _, principal := range config.Principals(s.Config.Security.SuperUsersText) {
 		rules.SuperUsers[principal] = true
 	}
+	return rules
+}
+
+func (a Access) isMirrorUser(principal string) bool {
+	return principal == a.mirrorUser && principal != anonymous
+}
+
+// neededOperations returns what a producer or consumer does under a grant. Each begins with Describe.
+func neededOperations(grant acl.Binding) []acl.Operation {
+	switch grant.Operation {
+	case acl.Read, acl.Write:
+		return []acl.Operation{acl.Describe, grant.Operation}
+	case acl.All:
+		return []acl.Operation{acl.Describe, acl.Read, acl.Write}
+	}
+	return nil
+}
+
+// Compare reports the applications that the source authorizes and the standby would deny.
+func (a Access) Compare(here Standby) (notes []verdict.Note) {
+	rules := here.rules()
 	fail := func(id string, subjects []string, detail, fix string) {
 		if len(subjects) > 0 {
 			notes = append(notes, verdict.Note{
@@ -134,13 +154,12 @@ func (a Access) deniedHere(here Standby, rules *acl.Rules) (denied []string) {
 	local, ownDenials := here.comparableACLs()
 	atSource := &acl.Rules{}
 	try := func(grant acl.Binding, name string) {
-		if grant.Permission != acl.Allow || grant.Principal == a.mirrorUser && a.mirrorUser != anonymous {
+		if grant.Permission != acl.Allow || a.isMirrorUser(grant.Principal) {
 			return
 		}
 		who := acl.Who{Principal: grant.Principal, Hosts: []string{grant.Host}}
-		for _, op := range []acl.Operation{acl.Read, acl.Write} {
-			granted := grant.Operation == op || grant.Operation == acl.All
-			if granted && atSource.May(a.bindings, who, op, grant.Resource, name) &&
+		for _, op := range neededOperations(grant) {
+			if atSource.May(a.bindings, who, op, grant.Resource, name) &&
 				!rules.May(local, who, op, grant.Resource, name) {
 				denied = append(denied, grant.Principal+" on "+resourceText(grant.Resource, name))
 			}

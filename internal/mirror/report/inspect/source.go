@@ -33,6 +33,7 @@ type Findings struct {
 	Notes   []verdict.Note
 	Brokers int
 	Access  Access
+	Quotas  Quotas
 }
 
 // brokerConfig is the configuration of one of the source's brokers, or why it is unknown.
@@ -96,7 +97,11 @@ func Source(ctx context.Context, c Client, scope Scope, node *config.Broker) (*F
 		return nil, err
 	}
 	notes = slices.Concat(notes, features(c, broker, node), back, guarantees(md))
-	return &Findings{Notes: notes, Brokers: len(md.Brokers), Access: access}, nil
+	found := &Findings{Notes: notes, Brokers: len(md.Brokers), Access: access}
+	if broker.err == nil { // both need the same permission, and each denial is a line in the source's audit log
+		found.Quotas = quotasOf(ctx, c)
+	}
+	return found, nil
 }
 
 func isDenied(err error) bool {

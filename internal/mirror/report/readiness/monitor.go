@@ -25,9 +25,9 @@ func Interval(partitions int) time.Duration {
 
 // Monitor evaluates one mirror's readiness in the background.
 type Monitor struct {
-	// Routing and Access test this node, which passes their notes to the others. Backups asks all nodes itself.
-	Routing, Access, Backups Probe
-	Uploads                  *Uploads
+	// Backups asks all nodes itself. The other probes test this node, which passes their notes on.
+	Routing, Access, Peers, Objects, Backups Probe
+	Uploads                                  *Uploads
 	// State changes whenever the clients' addresses should lead elsewhere. It is never empty.
 	State func() string
 	// Evaluate computes the mirror's status, and passes the result to Publish.
@@ -74,6 +74,8 @@ func (m *Monitor) Refresh(ctx context.Context) {
 	state := m.State()
 	m.Access.refresh(ctx, state)
 	m.Routing.refresh(ctx, state)
+	m.Peers.refresh(ctx, state)
+	m.Objects.refresh(ctx, state)
 }
 
 // RefreshBackups repeats the probe of the history and the archive.
@@ -82,12 +84,14 @@ func (m *Monitor) RefreshBackups(ctx context.Context) { m.Backups.refresh(ctx, m
 // nodeNotes returns this node's probed notes. routed says that it has route settings.
 func (m *Monitor) nodeNotes(routed bool) []verdict.Note {
 	access, _ := m.Access.last()
+	peers, _ := m.Peers.last()
+	objects, _ := m.Objects.last()
 	routing, state := m.Routing.last()
 	if routed && state != m.State() {
 		routing = []verdict.Note{{Area: verdict.Routing, Level: verdict.Warn,
 			Detail: "not tested yet in the mirror's present state"}}
 	}
-	return slices.Concat(access, routing)
+	return slices.Concat(access, routing, peers, objects)
 }
 
 // Publish keeps the result of an evaluation for the metrics.

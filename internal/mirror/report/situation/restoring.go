@@ -15,6 +15,9 @@ import (
 // changeShown is how long a destructive change stays in the headline, as long as its alert lasts.
 const changeShown = types.Millis(60 * 60 * 1000)
 
+// aclsRemoved is a kind of status.DestructiveChange.
+const aclsRemoved = "ACLS_REMOVED"
+
 func inProgress(r *status.ReturnStatus) bool {
 	return r != nil && r.Phase != meta.ReturnDone && r.Phase != meta.ReturnAborted
 }
@@ -39,6 +42,9 @@ func (f Facts) withRestores(s *status.Situation) {
 		s.State, s.Level, s.Happening = status.SituationRestoring, verdict.Warn, "Restoring a copy on this cluster, under the prefix "+phrase.Names(f.Copying)
 		s.Risk, s.Next, s.Command = "Nothing: the source is not touched, and mirroring continues.", "Wait until the copy is ready.", f.command("history")
 	case change == nil:
+	case change.Kind == aclsRemoved: // a revocation is routine, and loses no record
+		s.Causes = append(s.Causes, status.Cause{Level: verdict.Warn, Subject: subjectOf(change),
+			Detail: change.Detail + ". If that was intended, do nothing", Fix: f.command("history")})
 	case calm:
 		s.State, s.Level, s.Happening = status.SituationDestructiveChange, verdict.Warn, "A destructive change was copied from the source "+span(f.Now-change.At)+" ago"
 		s.Risk = fmt.Sprintf("%s: %s. The earlier state is only in the history, which expires.", subjectOf(change), change.Detail)

@@ -1,0 +1,85 @@
+package readiness
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/sasl/scram"
+
+	"tidemark/internal/core/standby/verdict"
+	"tidemark/internal/mirror/status"
+	"tidemark/test/fixture/harness"
+	"tidemark/test/fixture/must"
+)
+
+func TestAGrantForTheBalancerAloneFails(t *testing.T) {
+	t.Parallel()
+	s := startSite(t)
+	from := func(host string) *kadm.ACLBuilder {
+		return allow("reader").AllowHosts(host).Topics(s.topic).Operations(kadm.OpRead)
+	}
+	s.source.addACLs(from("127.0.0.1")) // the host of mirror.route.addresses
+	s.awaitFinding(verdict.Fail, verdict.ACLs, "the clients' own addresses")
+	s.standby.addACLs(from("127.0.0.9"))
+	s.awaitNoFinding()
+}
+
+func TestAQuotaThatOnlyTheStandbyHasWarns(t *testing.T) {
+	t.Parallel()
+	s := startSite(t)
+	alter := func(op kadm.AlterClientQuotaOp) {
+		entity := kadm.ClientQuotaEntity{{Type: "user", Name: new("app")}}
+		results, err := s.standby.admin().AlterClientQuotas(t.Context(),
+			[]kadm.AlterClientQuotaEntry{{Entity: entity, Ops: []kadm.AlterClientQuotaOp{op}}})
+		must.NoError(t, err)
+		must.NoError(t, results[0].Err)
+	}
+	alter(kadm.AlterClientQuotaOp{Key: "consumer_byte_rate", Value: 1})
+	s.awaitFinding(verdict.Warn, verdict.Features, "remove those quotas")
+	alter(kadm.AlterClientQuotaOp{Key: "consumer_byte_rate", Remove: true})
+	s.awaitNoFinding()
+}
+
+func TestARevokedGrantLeavesTheStandbyReady(t *testing.T) {
+	t.Parallel()
+	s := startSite(t)
+	var situation *status.Situation
+	number := 0
+	s.await("the status mentions a removal", func() error {
+		// The history polls, so it may miss a grant that exists only briefly.
+		s.source.removeACLs(allow(fmt.Sprint("former-", number-20)).Topics(s.topic).Operations(kadm.OpRead))
+		s.source.addACLs(allow(fmt.Sprint("former-", number)).Topics(s.topic).Operations(kadm.OpRead))
+		number++
+		st, err := s.standby.Mirrors().StatusEverywhere(t.Context(), "m")
+		must.NoError(t, err)
+		if situation = st.Situation; !strings.Contains(fmt.Sprint(situation), "ACLs were removed") {
+			return fmt.Errorf("%+v", situation)
+		}
+		return nil
+	})
+	if situation.State != status.SituationHealthy {
+		t.Errorf("%+v", situation)
+	}
+}
+
+func TestAChangeOfTheNodesPasswordIsFoundBeforeARestart(t *testing.T) {
+	t.Parallel()
+	c := harness.StartCluster(t, 2, harness.WithSetting("listeners", "SASL_PLAINTEXT://127.0.0.1:0"),
+		harness.WithSetting("sasl.enabled.mechanisms", "SCRAM-SHA-512"), harness.WithSetting("sasl.jaas.config", login("node", "secret")))
+	standby := c.Nodes[1]
+	mirrorInto(t, standby)
+	awaitFailures(t, standby, verdict.Replication)
+	admin := kadm.NewClient(standby.Client(t, kgo.SASL(scram.Auth{User: "node", Pass: "secret"}.AsSha512Mechanism())))
+	set := func(password string) {
+		results, err := admin.AlterUserSCRAMs(t.Context(), nil,
+			[]kadm.UpsertSCRAM{{User: "node", Mechanism: kadm.ScramSha512, Iterations: 4096, Password: password}})
+		must.NoError(t, err, results.Error())
+	}
+	set("other")
+	awaitFailures(t, standby, verdict.Replication, "cannot open a new connection", "cannot open a new connection")
+	set("secret")
+	awaitFailures(t, standby, verdict.Replication)
+}
