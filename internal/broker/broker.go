@@ -57,6 +57,9 @@ type Options struct {
 	Store metastore.Store
 	// DialPeer makes the connections to other brokers; nil: TCP as usual.
 	DialPeer func(ctx context.Context, address string) (stdnet.Conn, error)
+	// Listen binds the Kafka listeners, and DialSource connects to the mirrors' sources. Both default to TCP.
+	Listen     func(address string) (stdnet.Listener, error)
+	DialSource func(ctx context.Context, address string) (stdnet.Conn, error)
 	// OpenFirst is how many logs a starting node opens before it serves clients; 0 means the default.
 	OpenFirst int
 	// Progress, if not nil, follows the start.

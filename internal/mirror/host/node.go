@@ -3,6 +3,7 @@ package host
 import (
 	"context"
 	"log/slog"
+	"net"
 	"time"
 
 	"tidemark/internal/broker/coordinator"
@@ -149,6 +150,8 @@ type Options struct {
 	// empty; nil: a Kafka client. Jitter draws from [0, n); nil: at random. Both are the simulator's.
 	Connect func(cfg *source.Config, clusterID string) Source
 	Jitter  func(n int64) int64
+	// DialSource opens the connections to a source. The default is TCP.
+	DialSource func(ctx context.Context, address string) (net.Conn, error)
 	// Storage is nil on a node without real disks.
 	Storage Storage
 	// NodeHealth is nil in the simulator, which then runs no readiness probes.

@@ -71,6 +71,9 @@ func (env *Env) Open(cfg *source.Config, clusterID string) *source.Client {
 		}
 		return nil
 	}
+	if env.DialSource != nil && cfg.Dial == nil {
+		cfg.Dial = env.DialSource
+	}
 	return source.Open(cfg, source.Options{Logger: env.Logger, SoftwareVersion: env.Version, ClusterID: clusterID, Remembered: remembered})
 }
 

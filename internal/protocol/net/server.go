@@ -48,6 +48,8 @@ type Options struct {
 	// Pipeline is how many requests of one connection are read ahead of the
 	// one being handled; default 4.
 	Pipeline int
+	// Bind opens a listener; the default is a TCP socket.
+	Bind func(address string) (net.Listener, error)
 }
 
 func (o *Options) setDefaults() {
@@ -140,7 +142,11 @@ var ErrServerClosed = errors.New("the server is shut down")
 // Listen binds l's address and accepts connections there until Shutdown. It
 // returns the bound address. The error of a busy port names the address.
 func (s *Server) Listen(l Listener) (net.Addr, error) {
-	ln, err := Bind(l.Address, "--listen (key listeners)")
+	bind := s.opts.Bind
+	if bind == nil {
+		bind = func(address string) (net.Listener, error) { return Bind(address, "--listen (key listeners)") }
+	}
+	ln, err := bind(l.Address)
 	if err != nil {
 		return nil, fmt.Errorf("listener %s: %w", l.Name, err)
 	}

@@ -1,0 +1,144 @@
+package tokafka
+
+import (
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"tidemark/internal/core/meta"
+	"tidemark/internal/mirror/status"
+)
+
+var withChanges = status.ReturnRequest{Carry: []string{meta.CarryChanges}}
+
+// stayWithDeletions fails over, and deletes records, a topic and a group.
+func (p *pair) stayWithDeletions() {
+	for _, topic := range []string{"orders", "gone"} {
+		p.kafka.createTopic(topic, 1, nil)
+		p.kafka.produce(topic, "a", "b", "c")
+	}
+	p.kafka.commit("readers", "orders", 1)
+	p.startMirror("orders", "gone")
+	p.failOver()
+	p.here.produce("orders", "d")
+	p.here.deleteRecords("orders", 2)
+	p.here.deleteTopic("gone")
+	_, err := p.here.admin.DeleteGroup(p.t.Context(), "readers")
+	check(p.t, err)
+}
+
+func (p *pair) wantDeleted() {
+	p.t.Helper()
+	p.awaitEnd(meta.ReturnDone, "")
+	p.kafka.wantRecords("orders", "c", "d")
+	p.kafka.wantOffset("readers", "orders", -1)
+	if p.kafka.hasTopic("gone") {
+		p.t.Error("Kafka keeps the deleted topic")
+	}
+	entries, err := p.here.Vault().List()
+	check(p.t, err)
+	for _, e := range entries {
+		if e.Topic == "gone" && e.Records == 3 && e.IsProtected() {
+			return
+		}
+	}
+	p.t.Error("the vault lacks the deleted topic's records")
+}
+
+func TestDeletionsSurviveARestart(t *testing.T) {
+	t.Parallel()
+	for _, request := range []kmsg.Key{kmsg.DeleteRecords, kmsg.DeleteTopics, kmsg.DeleteGroups} {
+		t.Run(request.Name(), func(t *testing.T) {
+			inBubble(t, layout{}, func(_ *testing.T, p *pair) {
+				p.stayWithDeletions()
+				wait := p.loseKafkaAfter(request)
+				p.startReturn(withChanges)
+				wait()
+				p.restartStandby()
+				p.wantDeleted()
+			})
+		})
+	}
+}
+
+func TestARepeatedDeletionSparesATopicsSuccessor(t *testing.T) {
+	inBubble(t, layout{}, func(_ *testing.T, p *pair) {
+		p.stayWithDeletions()
+		wait := p.loseKafkaAfter(kmsg.DeleteTopics)
+		p.startReturn(withChanges)
+		wait()
+		p.kafka.createTopic("gone", 1, nil)
+		p.kafka.produce("gone", "x", "y", "z")
+		p.restartStandby()
+		p.awaitEnd(meta.ReturnDone, "")
+		p.kafka.wantRecords("gone", "x", "y", "z")
+	})
+}
+
+func TestAnAbortedReturnDeletesNothing(t *testing.T) {
+	inBubble(t, layout{}, func(t *testing.T, p *pair) {
+		p.stayWithDeletions()
+		wait := p.loseKafkaIn(meta.ReturnDraining)
+		p.startReturn(withChanges)
+		wait()
+		check(t, p.abortReturn(false))
+		p.endFaults()
+		p.awaitEnd(meta.ReturnAborted, "")
+		p.kafka.wantRecords("orders", "a", "b", "c", "d")
+		p.kafka.wantRecords("gone", "a", "b", "c")
+		p.kafka.wantOffset("readers", "orders", 1)
+		p.startReturn(withChanges)
+		p.wantDeleted()
+	})
+}
+
+func TestAMissingGrantBlocksDeletions(t *testing.T) {
+	open := map[string]string{"authorizer": "acl", "allow.everyone.if.no.acl.found": "true"}
+	inBubble(t, layout{kafka: open}, func(t *testing.T, p *pair) {
+		p.stayWithDeletions()
+		everyone := kmsg.CreateACLsRequestCreation{
+			ResourceType: kmsg.ACLResourceTypeTopic, ResourceName: "*", ResourcePatternType: kmsg.ACLResourcePatternTypeLiteral,
+			Principal: "User:*", Host: "*", Operation: kmsg.ACLOperationAll, PermissionType: kmsg.ACLPermissionTypeAllow,
+		}
+		butDeletions := everyone
+		butDeletions.Operation, butDeletions.PermissionType = kmsg.ACLOperationDelete, kmsg.ACLPermissionTypeDeny
+		request := &kmsg.CreateACLsRequest{Creations: []kmsg.CreateACLsRequestCreation{everyone, butDeletions}}
+		_, err := request.RequestWith(t.Context(), p.kafka.client)
+		check(t, err)
+		wantText(t, p.preview(withChanges).Blockers, "lacks DELETE on topics: gone, orders")
+	})
+}
+
+func TestAGrantThatIsRevokedBeforeTheDeletions(t *testing.T) {
+	halted := func(p *pair) {
+		p.stayWithDeletions()
+		p.startReturn(withChanges)
+		respondTo(p, kmsg.DeleteTopics, func(r *kmsg.DeleteTopicsRequest) kmsg.Response {
+			response := r.ResponseKind().(*kmsg.DeleteTopicsResponse)
+			response.Topics = []kmsg.DeleteTopicsResponseTopic{
+				{TopicID: r.Topics[0].TopicID, ErrorCode: kerr.TopicAuthorizationFailed.Code},
+			}
+			return response
+		})
+		p.awaitEnd(meta.ReturnRestoring, meta.HaltRefused)
+	}
+	t.Parallel()
+	t.Run("granted again", func(t *testing.T) {
+		inBubble(t, layout{}, func(_ *testing.T, p *pair) {
+			halted(p)
+			p.endFaults()
+			p.startReturn(withChanges)
+			p.wantDeleted()
+		})
+	})
+	t.Run("accepted", func(t *testing.T) {
+		inBubble(t, layout{}, func(t *testing.T, p *pair) {
+			halted(p)
+			p.startReturn(status.ReturnRequest{Accept: []string{"mismatch"}})
+			wantText(t, p.awaitEnd(meta.ReturnDone, "").Notes, "KEEPS some of what was deleted")
+			p.kafka.wantRecords("gone", "a", "b", "c")
+			p.kafka.wantRecords("orders", "c", "d")
+		})
+	})
+}

@@ -1,0 +1,104 @@
+package tokafka
+
+import (
+	"bytes"
+	"context"
+	"net"
+	"net/netip"
+	"sync"
+	"syscall"
+	"time"
+)
+
+// network connects listeners and clients in memory, so that a synctest bubble's time can pass while they wait.
+type network struct {
+	mu        sync.Mutex
+	listeners map[string]*listener
+}
+
+type listener struct {
+	address net.Addr
+	conns   chan net.Conn
+	closed  chan struct{}
+	close   func()
+}
+
+func tcpAddress(address string) net.Addr {
+	return net.TCPAddrFromAddrPort(netip.MustParseAddrPort(address))
+}
+
+func (n *network) listen(address string) (net.Listener, error) {
+	l := &listener{address: tcpAddress(address), conns: make(chan net.Conn), closed: make(chan struct{})}
+	l.close = sync.OnceFunc(func() { close(l.closed) })
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.listeners[address] = l
+	return l, nil
+}
+
+func (l *listener) Addr() net.Addr { return l.address }
+
+func (l *listener) Close() error {
+	l.close()
+	return nil
+}
+
+func (l *listener) Accept() (net.Conn, error) {
+	select {
+	case c := <-l.conns:
+		return c, nil
+	case <-l.closed:
+		return nil, net.ErrClosed
+	}
+}
+
+// conn is a pipe's end with the address that a broker expects of a client.
+type conn struct{ net.Conn }
+
+func (conn) RemoteAddr() net.Addr { return tcpAddress("127.0.0.1:1") }
+
+// dial connects to a listener. Data takes delay to arrive, in each direction.
+func (n *network) dial(ctx context.Context, address string, delay time.Duration) (net.Conn, error) {
+	n.mu.Lock()
+	l := n.listeners[address]
+	n.mu.Unlock()
+	if l == nil {
+		return nil, syscall.ECONNREFUSED
+	}
+	client, near := net.Pipe()
+	server, far := net.Pipe()
+	select {
+	case l.conns <- conn{server}:
+	case <-l.closed:
+		return nil, syscall.ECONNREFUSED
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+	go carry(far, near, delay)
+	go carry(near, far, delay)
+	return client, nil
+}
+
+// carry moves one direction's data. Like a socket, it lets the sender get ahead of the receiver.
+func carry(to, from net.Conn, delay time.Duration) {
+	type packet struct {
+		data []byte
+		due  time.Time
+	}
+	inFlight := make(chan packet, 64)
+	defer close(inFlight)
+	go func() {
+		defer to.Close()
+		for p := range inFlight {
+			time.Sleep(time.Until(p.due))
+			_, _ = to.Write(p.data) // the other direction passes a close on
+		}
+	}()
+	for buffer := make([]byte, 16<<10); ; {
+		n, err := from.Read(buffer)
+		if err != nil {
+			return
+		}
+		inFlight <- packet{bytes.Clone(buffer[:n]), time.Now().Add(delay)}
+	}
+}

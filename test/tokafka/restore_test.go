@@ -1,0 +1,182 @@
+package tokafka
+
+import (
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/status"
+)
+
+var restorePhases = []meta.ReturnPhase{
+	meta.RestoreStaging, meta.ReturnSaving, meta.ReturnPreparing, meta.ReturnCopying, meta.ReturnVerifying,
+	meta.ReturnRestoring, meta.ReturnMirroring,
+}
+
+// mistake mirrors a topic and a bad record, and returns the request that undoes that record. Kafka has deleted
+// the records below start by then.
+func (p *pair) mistake(start int64) status.SourceRestoreRequest {
+	p.kafka.createTopic("orders", 2, week)
+	p.kafka.produce("orders", "a", "b", "c")
+	p.kafka.deleteRecords("orders", start)
+	p.kafka.commit("readers", "orders", 2)
+	p.startMirror("orders")
+	time.Sleep(20 * time.Second)
+	at := status.TimeText(types.Millis(time.Now().UnixMilli()))
+	time.Sleep(20 * time.Second)
+	p.kafka.produce("orders", "bad")
+	p.kafka.commit("readers", "orders", 4)
+	p.awaitMirrored("orders")
+	return status.SourceRestoreRequest{At: at, Replace: []string{"orders"}}
+}
+
+func (p *pair) wantRestored() {
+	p.t.Helper()
+	p.awaitEnd(meta.ReturnDone, "")
+	p.kafka.wantRecords("orders", "a", "b", "c")
+	p.kafka.wantOffset("readers", "orders", 2)
+	p.awaitMirrored("orders")
+	st, err := p.here.Mirrors().Returns().ToSource().Status(p.t.Context(), mirror)
+	check(p.t, err)
+	if len(st.Unrecovered) != 1 || st.Unrecovered[0].Records != 1 {
+		p.t.Errorf("the records to replay are %+v, want the bad one", st.Unrecovered)
+	}
+	p.startRestore(status.SourceRestoreRequest{Finish: true})
+	p.awaitEnd(meta.ReturnDone, "")
+	p.wantSettings("orders", week)
+}
+
+func (p *pair) wantUnchanged() {
+	p.t.Helper()
+	p.awaitEnd(meta.ReturnAborted, "")
+	p.kafka.wantRecords("orders", "a", "b", "c", "bad")
+	p.kafka.wantOffset("readers", "orders", 4)
+	p.wantSettings("orders", week)
+	p.awaitMirrored("orders")
+}
+
+func TestARestoreSurvivesARestartInEachPhase(t *testing.T) {
+	eachPhase(t, restorePhases, func(_ *testing.T, p *pair, phase meta.ReturnPhase) {
+		request := p.mistake(0)
+		wait := p.loseKafkaIn(phase)
+		p.startRestore(request)
+		wait()
+		p.restartStandby()
+		p.wantRestored()
+	})
+}
+
+func TestARestoreIsAbortedInEachPhase(t *testing.T) {
+	eachPhase(t, restorePhases, func(_ *testing.T, p *pair, phase meta.ReturnPhase) {
+		request := p.mistake(0)
+		wait := p.loseKafkaIn(phase)
+		p.startRestore(request)
+		wait()
+		p.abortRestore(false)
+		p.endFaults()
+		if phase != meta.ReturnMirroring {
+			p.wantUnchanged()
+			return
+		}
+		p.awaitEnd(meta.ReturnAborted, "") // the source is complete, and stays so
+		p.kafka.wantRecords("orders", "a", "b", "c")
+		p.here.wantRecords("orders", "a", "b", "c", "bad")
+	})
+}
+
+func TestAnUndoSurvivesARestartInEachPhase(t *testing.T) {
+	eachPhase(t, restorePhases[1:], func(t *testing.T, p *pair, phase meta.ReturnPhase) {
+		request := p.mistake(0)
+		wait := p.loseKafkaIn(meta.ReturnVerifying)
+		p.startRestore(request)
+		wait()
+		p.abortRestore(false)
+		wait = p.loseKafkaIn(phase)
+		wait()
+		if !p.operation().IsUndoing() {
+			t.Fatal("the earlier topic is not being put back")
+		}
+		p.restartStandby()
+		p.wantUnchanged()
+	})
+}
+
+func TestAForcedAbortOfARestoreKeepsTheStandbysCopy(t *testing.T) {
+	eachPhase(t, restorePhases, func(_ *testing.T, p *pair, phase meta.ReturnPhase) {
+		request := p.mistake(0)
+		wait := p.loseKafkaIn(phase)
+		p.startRestore(request)
+		wait()
+		p.abortRestore(true)
+		p.awaitEnd(meta.ReturnAborted, "")
+		p.here.wantRecords("orders", "a", "b", "c", "bad")
+	})
+}
+
+func TestAnAbortRemovesATopicThatTheRestoreHasAdded(t *testing.T) {
+	inBubble(t, layout{}, func(t *testing.T, p *pair) {
+		request := status.SourceRestoreRequest{At: p.mistake(0).At, Topics: []string{"orders"}, Prefix: "old."}
+		wait := p.loseKafkaIn(meta.ReturnVerifying)
+		p.startRestore(request)
+		wait()
+		p.abortRestore(false)
+		p.endFaults()
+		p.wantUnchanged()
+		if p.kafka.hasTopic("old.orders") {
+			t.Error("the added topic stays")
+		}
+		p.startRestore(request)
+		p.awaitEnd(meta.ReturnDone, "")
+		p.kafka.wantRecords("old.orders", "a", "b", "c")
+		p.kafka.wantOffset("old.readers", "old.orders", 2)
+	})
+}
+
+func TestARestoreOfOffsetsAndItsAbort(t *testing.T) {
+	inBubble(t, layout{}, func(_ *testing.T, p *pair) {
+		request := status.SourceRestoreRequest{At: p.mistake(0).At, Groups: []string{"readers"}}
+		wait := p.loseKafkaAfter(kmsg.OffsetCommit)
+		p.startRestore(request)
+		wait()
+		p.kafka.wantOffset("readers", "orders", 2)
+		p.abortRestore(false)
+		p.endFaults()
+		p.wantUnchanged()
+		p.startRestore(request)
+		p.awaitEnd(meta.ReturnDone, "")
+		p.kafka.wantOffset("readers", "orders", 2)
+	})
+}
+
+func TestARestoreStartsOverAfterAStrayProducer(t *testing.T) {
+	inBubble(t, layout{}, func(_ *testing.T, p *pair) {
+		request := p.mistake(0)
+		wait := p.loseKafkaIn(meta.ReturnCopying)
+		p.startRestore(request)
+		wait()
+		p.kafka.produce("orders", "stray")
+		p.endFaults()
+		p.awaitEnd(meta.ReturnCopying, meta.HaltInterference)
+		p.startRestore(request)
+		p.awaitEnd(meta.ReturnDone, "")
+		p.kafka.wantRecords("orders", "a", "b", "c")
+	})
+}
+
+func TestARejectedRehearsalDeletesNothing(t *testing.T) {
+	inBubble(t, layout{}, func(t *testing.T, p *pair) {
+		request, before := p.mistake(0), p.kafka.topicID("orders")
+		p.startRestore(request)
+		p.rejectSettings(kerr.PolicyViolation, func(r alteredResource, _ alteredConfig) bool { return r.ResourceName != "orders" })
+		p.awaitEnd(meta.RestoreStaging, meta.HaltRehearsal)
+		p.abortRestore(false)
+		p.wantUnchanged()
+		if p.kafka.topicID("orders") != before {
+			t.Error("the topic was deleted")
+		}
+	})
+}
