@@ -94,8 +94,15 @@ func (w Writer) createTopic(
 
 // DeleteTopic deletes a topic by id, so that a repeat cannot hit its successor.
 func (w Writer) DeleteTopic(ctx context.Context, controller types.BrokerID, id types.TopicID) error {
-	resp, err := sendWrite[*kmsg.DeleteTopicsResponse](ctx, w, controller,
-		&kmsg.DeleteTopicsRequest{Topics: []kmsg.DeleteTopicsRequestTopic{{TopicID: id}}, TimeoutMillis: w.brokerTimeout()})
+	return w.deleteTopic(ctx, controller, w.deletionOf(id))
+}
+
+func (w Writer) deletionOf(id types.TopicID) kmsg.Request {
+	return &kmsg.DeleteTopicsRequest{Topics: []kmsg.DeleteTopicsRequestTopic{{TopicID: id}}, TimeoutMillis: w.brokerTimeout()}
+}
+
+func (w Writer) deleteTopic(ctx context.Context, controller types.BrokerID, request kmsg.Request) error {
+	resp, err := sendWrite[*kmsg.DeleteTopicsResponse](ctx, w, controller, request)
 	if err != nil {
 		return err
 	}

@@ -91,6 +91,9 @@ func (syncer *Syncer) syncConfigs(ctx context.Context, md *source.Metadata, topi
 			if errors.Is(c.err, configsDenied(source.CodeUnknownTopicOrPartition)) {
 				continue // deleted since it was listed
 			}
+			if e, ok := syncer.link.Node.Image().Mirror(syncer.link.Name); ok && e.Record.IsRestoring(name) {
+				continue // its settings may be temporary
+			}
 			if c.err == nil && recording {
 				syncer.recordOriginal(listed[name], c.at)
 			}

@@ -48,6 +48,11 @@ func (d *driver) abort(ctx context.Context, restored bool) (err error) {
 	if err := d.removeRehearsal(ctx); err != nil {
 		return err
 	}
+	if !d.ret.Prepared {
+		if err := d.endProbe(ctx); err != nil {
+			return err
+		}
+	}
 	notes, err := d.putBackRebuilt(ctx, restored)
 	if err != nil {
 		return err

@@ -12,6 +12,7 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/standby/writeback"
+	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/follow/topicconfig"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/role/aclfence"
@@ -104,31 +105,38 @@ func (d *driver) prepareTopic(ctx context.Context, view kafkastate.View, t meta.
 	case planrecord.Recreates(t.Mode) && len(at.Partitions) > len(t.Partitions)+len(t.Dropped):
 		return halts.Outdatedf("somebody else has given topic %s %d partitions at Kafka", t.Name, len(at.Partitions))
 	case t.Mode == meta.ModeRebuild && at.ID == t.KafkaID:
-		if err := d.deleteSaved(ctx, view, t); err != nil {
-			return err
-		}
-		return d.createTopic(ctx, view, t, writeback.During)
+		return d.rebuild(ctx, view, t)
 	case len(at.Partitions) < len(t.Partitions):
 		return d.kafka.GrowTopic(ctx, view.Controller, t.Name, int32(len(t.Partitions)))
 	}
 	return nil
 }
 
-// deleteSaved deletes a Kafka topic if it still ends where it did when it was compared and saved.
-func (d *driver) deleteSaved(ctx context.Context, view kafkastate.View, t meta.ReturnTopic) error {
-	t.Partitions = slices.Clone(t.Partitions)
+// rebuild replaces a Kafka topic if it still ends where it did when it was compared and saved.
+func (d *driver) rebuild(ctx context.Context, view kafkastate.View, t meta.ReturnTopic) error {
+	saved := t
+	saved.Partitions = slices.Clone(t.Partitions)
 	for _, end := range t.Dropped {
-		t.Partitions = append(t.Partitions, meta.ReturnPartition{End: end})
+		saved.Partitions = append(saved.Partitions, meta.ReturnPartition{End: end})
 	}
-	for tp, b := range view.Bounds(ctx, d.kafka, tasks.PartitionsIn(tasks.PartsOf(t))) {
-		if planned := t.Partitions[tp.Partition].End; b.Err != nil || b.End != planned {
+	for tp, b := range view.Bounds(ctx, d.kafka, tasks.PartitionsIn(tasks.PartsOf(saved))) {
+		if planned := saved.Partitions[tp.Partition].End; b.Err != nil || b.End != planned {
 			return fmt.Errorf("%s: %w", tp, cmp.Or(b.Err, halts.MovedSincePlan(planned, b.End)))
 		}
 	}
 	if err := d.checkReplicasOnline(ctx, []string{t.Name}); err != nil {
 		return err
 	}
-	return d.kafka.DeleteTopic(ctx, view.Controller, t.KafkaID)
+	return d.replaceTopic(ctx, view, t.KafkaID, t)
+}
+
+// replaceTopic deletes the topic with an id, and creates the planned one in its place.
+func (d *driver) replaceTopic(ctx context.Context, view kafkastate.View, id types.TopicID, t meta.ReturnTopic) error {
+	created, err := d.kafka.ReplaceTopic(ctx, view.Controller, id, kafkaadmin.NewTopic(t, writeback.During))
+	if err != nil || created {
+		return err
+	}
+	return d.createTopic(ctx, view, t, writeback.During)
 }
 
 func (d *driver) createTopic(ctx context.Context, view kafkastate.View, t meta.ReturnTopic, at writeback.Stage) error {
@@ -142,8 +150,19 @@ func (d *driver) createTopic(ctx context.Context, view kafkastate.View, t meta.R
 	if source.CodeOf(err) == errcode.TopicAlreadyExists {
 		return nil
 	}
-	return err
+	if err != nil {
+		return creationError{err, t.Name}
+	}
+	return nil
 }
+
+// creationError is Kafka's failure to create a topic.
+type creationError struct {
+	error
+	topic string
+}
+
+func (e creationError) Unwrap() error { return e.error }
 
 // checkCreated makes sure that the created topics have the planned replicas. It returns a note about those on other brokers.
 func (d *driver) checkCreated(ctx context.Context, view kafkastate.View) (notes note.List, err error) {
@@ -189,11 +208,11 @@ func (d *driver) replaceImpostor(ctx context.Context, view kafkastate.View, t me
 			"a client keeps creating topic %s at Kafka, without the planned partitions and %d replicas; "+
 				"stop it or turn auto.create.topics.enable off, and repeat the command", t.Name, t.Replicas)
 	}
-	if err := d.kafka.DeleteTopic(ctx, view.Controller, spans[t.Name].ID); err != nil {
+	if err := d.replaceTopic(ctx, view, spans[t.Name].ID, t); err != nil {
 		return err
 	}
 	d.impostors[t.Name]++
-	return d.createTopic(ctx, view, t, writeback.During)
+	return nil
 }
 
 // configure sets configs and waits until every live broker reports them.

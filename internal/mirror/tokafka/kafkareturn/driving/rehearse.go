@@ -55,7 +55,10 @@ func (d *driver) rehearse(ctx context.Context, topics []meta.ReturnTopic) ([]str
 		return nil, halts.Errorf(meta.HaltRehearsal, "nothing was deleted, because Kafka rejected the rehearsal: %w. "+
 			"If it would accept the real topics and records, add --accept %s", err, outcome.Unrehearsed)
 	}
-	return findings.Unrehearsed.Naming(outlook.Denied...), err
+	if err != nil {
+		return nil, err
+	}
+	return findings.Unrehearsed.Naming(outlook.Denied...), d.checkNoOperator(ctx)
 }
 
 // removeRehearsal deletes what an interrupted rehearsal has left.

@@ -173,8 +173,11 @@ func (d *driver) takeBack(ctx context.Context, restored bool, notes *note.List) 
 
 // closeCopy ends the rehearsal, the copy's transactions and the temporary settings that are not the new topics' own.
 func (d *driver) closeCopy(ctx context.Context, restored bool, notes *note.List) error {
-	if err := d.removeRehearsal(ctx); err != nil || !d.ret.ToSource.Changed {
+	if err := d.removeRehearsal(ctx); err != nil {
 		return err
+	}
+	if !d.ret.ToSource.Changed {
+		return d.endProbe(ctx)
 	}
 	if d.ret.Prepared && !restored {
 		if _, err := d.run(ctx, tasks.Close, d.parts); halts.IsPermanent(err) {

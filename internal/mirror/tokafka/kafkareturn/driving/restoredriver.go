@@ -257,13 +257,12 @@ func (d *driver) replaceSaved(ctx context.Context) (written string, err error) {
 			if err := d.checkTopics(); err != nil {
 				return "", err
 			}
-			if err := d.kafka.DeleteTopic(ctx, view.Controller, t.Past.Saved.ID); err != nil {
+			if err := d.replaceTopic(ctx, view, t.Past.Saved.ID, t); err != nil {
 				return "", err
 			}
-		}
-		if frozen[t.Name] != nil || view.Topics[t.Name] == nil {
+		} else if view.Topics[t.Name] == nil {
 			if err := d.createTopic(ctx, view, t, writeback.During); err != nil {
-				return "", creationError{err, t.Name}
+				return "", err
 			}
 		}
 	}

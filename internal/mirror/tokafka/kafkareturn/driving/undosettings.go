@@ -17,14 +17,6 @@ import (
 	"tidemark/internal/protocol/source"
 )
 
-// creationError is Kafka's failure to create a topic.
-type creationError struct {
-	error
-	topic string
-}
-
-func (e creationError) Unwrap() error { return e.error }
-
 // recreateOrSimplify is recreate, except that an undo does with fewer temporary settings if
 // Kafka's policy rejects them. The topic's earlier settings have passed that policy once.
 func (d *driver) recreateOrSimplify(ctx context.Context) error {

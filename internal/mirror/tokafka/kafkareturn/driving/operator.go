@@ -1,0 +1,76 @@
+package driving
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/phrase"
+	"tidemark/internal/core/standby/outcome"
+	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/tokafka/kafkaadmin"
+	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
+	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
+	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
+)
+
+// operatorInterval is how long a topic operator that Kafka gives no sign of gets to show itself.
+const operatorInterval = 10 * time.Second
+
+// probed returns the topics at Kafka that the operation will delete.
+func (d *driver) probed(ctx context.Context) (kafkastate.View, []meta.ReturnTopic, error) {
+	topics := d.replacing(d.ret.Topics)
+	if len(topics) == 0 {
+		return kafkastate.View{}, nil, nil
+	}
+	view, err := kafkastate.ReadView(ctx, d.kafka, planrecord.NamesOf(topics))
+	return view, slices.DeleteFunc(topics, func(t meta.ReturnTopic) bool { return view.Topics[t.Name] == nil }), err
+}
+
+// checkNoOperator halts before a deletion if somebody would revert the settings of the copy. Where no operator is
+// likely, only the topics that retention is deleting from are worth the wait.
+func (d *driver) checkNoOperator(ctx context.Context) error {
+	view, topics, err := d.probed(ctx)
+	topics = planrecord.ToRehearse(topics, d.ret.Accepted)
+	if err != nil || len(topics) == 0 {
+		return err
+	}
+	isStrimzi, err := kafkaadmin.IsStrimzi(ctx, d.kafka, view.Controller)
+	if err != nil {
+		return err
+	}
+	interval := kafkaadmin.StrimziInterval
+	if !isStrimzi {
+		interval = operatorInterval
+		spans, err := view.Spans(ctx, d.kafka, planrecord.NamesOf(topics))
+		if err != nil {
+			return err
+		}
+		topics = slices.DeleteFunc(topics, func(t meta.ReturnTopic) bool {
+			return !slices.ContainsFunc(spans[t.Name].Starts, func(start types.Offset) bool { return start > 0 })
+		})
+	}
+	if len(topics) == 0 {
+		return nil
+	}
+	d.shown.wait(fmt.Errorf("checking for %s that no topic operator reverts the settings of the copy", interval), false)
+	defer d.shown.wait(nil, false)
+	reverted, err := kafkaadmin.NewProbe(d.kafka, view.Brokers, topics).Run(ctx, interval)
+	if err != nil || len(reverted) == 0 {
+		return err
+	}
+	return halts.Errorf(meta.HaltSettings, "nothing was deleted, because somebody reverts the settings of %s at Kafka, "+
+		"which could then delete records of the copy. Pause the topic operator and repeat the command, or add --accept %s",
+		phrase.Names(reverted), outcome.Unrehearsed)
+}
+
+// endProbe follows a checkNoOperator that may have been interrupted. No topic may have been replaced yet.
+func (d *driver) endProbe(ctx context.Context) error {
+	view, topics, err := d.probed(ctx)
+	if err != nil {
+		return err
+	}
+	return kafkaadmin.NewProbe(d.kafka, view.Brokers, topics).End(ctx)
+}
