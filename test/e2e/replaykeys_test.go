@@ -145,7 +145,7 @@ func TestTheReplayOfAReturnKeepsNewerKeys(t *testing.T) {
 	id, _ := stateOf("by-id")
 	op.run("vault", "replay", id, "--yes")
 	replay := []string{"vault", "replay", "--return", "m", "--yes"}
-	if _, said := op.run(replay...); !strings.Contains(said, "expired-0: Left out 3 records whose keys may have been deleted") {
+	if said := op.fails(replay...); !strings.Contains(said, "expired-0: Left out 3 records whose keys may have been deleted") {
 		t.Errorf("the uncertain records are not reported:\n%s", said)
 	}
 	op.run(append(replay, "--skipped")...)
@@ -163,8 +163,8 @@ func TestTheReplayOfAReturnKeepsNewerKeys(t *testing.T) {
 	if _, state := stateOf("expired"); state != "protected" {
 		t.Errorf("the entry with uncertain records is %s", state)
 	}
-	if _, said := op.run(replay...); !strings.Contains(said, "no tail was found") {
-		t.Errorf("a repeat finds more to do:\n%s", said)
+	if said := op.fails(replay...); !strings.Contains(said, "no tail was found") || !strings.Contains(said, "expired-0 is incomplete") {
+		t.Errorf("a repeat must write nothing, and fail again:\n%s", said)
 	}
 	op.run(append(replay, "--again")...)
 	wantLastValues(t, src, "expired", "a=new b=tail c=tail e=tail z=1")

@@ -130,3 +130,37 @@ func keyNotes(out replay.Result, insist string) (lines []string) {
 	}
 	return lines
 }
+
+// checkCertain fails if a replay has left records in the vault that the topic may need.
+func checkCertain(results ...replay.Result) error {
+	var partitions []string
+	for _, r := range results {
+		if r.Uncertain > 0 && !r.DryRun {
+			partitions = append(partitions, fmt.Sprintf("%s-%d", r.Topic, r.Partition))
+		}
+	}
+	return errUncertain(partitions)
+}
+
+// checkEarlierCertain is checkCertain for the tails of a return that earlier commands have replayed in part.
+func (c *vaultReplayCmd) checkEarlierCertain(st *status.ReturnStatus) error {
+	if c.Again || c.Skipped || c.DryRun {
+		return nil
+	}
+	var partitions []string
+	for _, t := range st.Replayed {
+		if len(c.Only) == 0 || slices.Contains(c.Only, t.Topic) {
+			partitions = append(partitions, fmt.Sprintf("%s-%d", t.Topic, t.Partition))
+		}
+	}
+	return errUncertain(partitions)
+}
+
+func errUncertain(partitions []string) error {
+	if len(partitions) == 0 {
+		return nil
+	}
+	return fmt.Errorf("the replay of %s is incomplete: the vault keeps records whose keys may have been deleted since; "+
+		"review them with `tidemark vault export`, then write them with --again, or give them up with "+
+		"`tidemark vault purge --force`", phrase.Names(partitions))
+}

@@ -75,7 +75,7 @@ func (c *vaultReplayCmd) recover(ctx context.Context, s cmdenv.Streams) error {
 	if err == nil && st.Unsearched != "" {
 		err = fmt.Errorf("not every vault was searched: %s; repeat the command when all nodes are up", st.Unsearched)
 	}
-	return err
+	return cmp.Or(err, checkCertain(results...), c.checkEarlierCertain(&st))
 }
 
 // chooseTails returns the tails to write, and explains those that it leaves out.

@@ -1,6 +1,7 @@
 package mirrorcmd
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -70,7 +71,7 @@ func (c *vaultReplayCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	if err != nil {
 		return err
 	}
-	return c.Print(s.Out, out, func() cmdenv.Table { return replayTable(c.DryRun, out) })
+	return cmp.Or(c.Print(s.Out, out, func() cmdenv.Table { return replayTable(c.DryRun, out) }), checkCertain(out))
 }
 
 // replay confirms and carries out the replay of one entry.

@@ -137,7 +137,7 @@ func (c *vaultReplayCmd) replayRestore(ctx context.Context, s cmdenv.Streams) (e
 	results, err := c.replayPartitions(ctx, s, list, tails)
 	err = cmp.Or(err, c.Print(s.Out, results, func() cmdenv.Table { return restoreReplayTable(c.DryRun, results) }))
 	printLines(s, "", replaySummary(c.DryRun, results)...)
-	return err
+	return cmp.Or(err, checkCertain(results...))
 }
 
 // checkExclusions rejects a rule that matches nothing. It is probably mistyped, and bad records would be written.
