@@ -477,6 +477,9 @@ func TestReturnIsBlockedIfADeletedTopicDoesNotFitInTheVault(t *testing.T) {
 	awaitEnd(t, s.here, "scratch", 0, 13)
 	s.failOver()
 	s.deleteTopic(s.here, "scratch")
+	preview, _ := s.screen("--dry-run")
+	s.says(preview, "The recommended plan is BLOCKED", "BLOCKED: Saving the records", "the deletion of topic scratch",
+		"tidemark mirror return m --dry-run")
 	text, code := s.screen("--carry", "changes", "--yes")
 	s.says(text, "Saving the records to delete at Kafka takes up to 1.4 MiB")
 	if code == 0 || !s.kafkaHas("scratch") {

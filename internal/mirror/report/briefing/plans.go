@@ -26,6 +26,9 @@ const (
 	UseAdmin = "use-admin"
 	// Deletes begins the codes of what a return deletes at Kafka because it was deleted here.
 	Deletes = "deletes-"
+	// ChangesLeft and TooSlow say what a return lacks without the recommended plan.
+	ChangesLeft = "changes-left"
+	TooSlow     = "too-slow"
 )
 
 // IsDeletion reports whether a finding names something that a return deletes because it was deleted here.

@@ -45,8 +45,7 @@ func (c *mirrorReturnCmd) printPlan(s cmdenv.Streams, whole status.ReturnPlan) e
 		notes = append(notes, startStep("Start the return.", start(p.Plan)))
 	}
 	if whole.Plan != "" && p.Plan == "" {
-		notes = append(notes, note.Plain("Only the recommended plan is blocked. "+
-			"--yes without --plan returns without it, and names the changes that Kafka does not get."))
+		notes = append(notes, c.blockedRecommendation(whole)...)
 	}
 	notes = note.Cover(notes, note.Detail, whole.Blockers...) // the recommendation removes them
 	err := c.Report(s, notes, resultIf(isResult, whole), func() cmdenv.Table { return returnTopicsTable(p) })
@@ -58,6 +57,20 @@ func (c *mirrorReturnCmd) printPlan(s cmdenv.Streams, whole status.ReturnPlan) e
 		printGrants(s, p.Grants, notes)
 	}
 	return err
+}
+
+// blockedRecommendation explains a preview whose blockers are only those of the recommended plan.
+func (c *mirrorReturnCmd) blockedRecommendation(asked status.ReturnPlan) []note.Note {
+	notes := []note.Note{note.Outcome.Of("recommendation-blocked").Says("The recommended plan is BLOCKED for the " +
+		"reasons below, so it has no plan id. The return that you asked for is not blocked, but does less.")}
+	for _, n := range asked.Findings {
+		if n.Code == briefing.ChangesLeft || n.Code == briefing.TooSlow {
+			notes = append(notes, n)
+		}
+	}
+	return append(notes, note.Fix.Of("preview-again").Asks("Remove the causes of the blockers, and preview again. "+
+		"Only to return without the recommendation, use --yes in place of --dry-run.",
+		c.options().flag("--admin-config", c.AdminConfig).toggle("--dry-run", true).String()))
 }
 
 func isRenumbered(t status.ReturnTopicPlan) bool { return t.Renumber }

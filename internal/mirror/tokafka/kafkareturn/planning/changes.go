@@ -55,7 +55,7 @@ var (
 			Says("It REMOVES at Kafka these ACLs, which were removed here")
 	noteRemovesQuotas = note.Outcome.Of(briefing.Deletes + "quotas").
 				Says("It REMOVES at Kafka these quotas, which were removed here")
-	noteChangesLeft = warning("changes-left", "Without --carry changes, Kafka does NOT get these changes that were made here")
+	noteChangesLeft = warning(briefing.ChangesLeft, "Without --carry changes, Kafka does NOT get these changes that were made here")
 )
 
 func (c *changes) leave(what string) {

@@ -9,6 +9,7 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/note"
+	"tidemark/internal/mirror/report/briefing"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
 )
@@ -91,7 +92,7 @@ func (svc *Service) planRenumbered(
 	why := fmt.Sprintf("%s This plan therefore RENUMBERS %s. To keep their offsets, give the modes as flags, with --yes.",
 		slow.duration.why(), phrase.Names(slow.duration.renumber))
 	p.shown.Message = slices.Insert(p.shown.Message, 0, why)
-	p.shown.Findings = append(p.shown.Findings, note.Warning.Of("too-slow").For(why)...)
+	p.shown.Findings = append(p.shown.Findings, note.Warning.Of(briefing.TooSlow).For(why)...)
 	return p, nil
 }
 
