@@ -104,8 +104,23 @@ func (t *Topics) alterBroker(ctx context.Context, name string, changes []api.Con
 			return nil, err
 		}
 		p, err := control.AlterBrokerConfigs(i, id, next, t.session.Me())
-		return []meta.Plan{p}, err
+		if err != nil || id != types.NoBroker {
+			return []meta.Plan{p}, err
+		}
+		changed := changedDefaults(metadata.BrokerConfigs(i, id), next)
+		record, err := control.RecordChanges(i, meta.Stay{Defaults: changed}, t.session.Me())
+		return append(record, p), err
 	})
+}
+
+// changedDefaults returns the broker configs with a new value that are defaults of topics.
+func changedDefaults(old, next map[string]string) (keys []string) {
+	for _, key := range slices.Sorted(maps.Keys(next)) {
+		if next[key] != old[key] && config.TopicKeyOf(key) != "" {
+			keys = append(keys, key)
+		}
+	}
+	return keys
 }
 
 func checkBroker(image *meta.Image, id types.BrokerID, next map[string]string) error {

@@ -8,7 +8,8 @@ import (
 	"tidemark/internal/core/types"
 )
 
-// RecordChanges adds deleted offsets, and changed ACLs and quotas, to the stay of each mirror that has been failed over.
+// RecordChanges adds deleted offsets, and changed ACLs, quotas and defaults, to the stay of each mirror that
+// has been failed over.
 func RecordChanges(image *meta.Image, changes meta.Stay, me Me) (plans []meta.Plan, err error) {
 	for e := range image.Mirrors() {
 		if e.Record.Want != meta.WantStopped || !recordsStays(image) {
@@ -19,8 +20,8 @@ func RecordChanges(image *meta.Image, changes meta.Stay, me Me) (plans []meta.Pl
 		stay.Offsets = addBounded(stay.Offsets, changes.Offsets, &stay.Incomplete)
 		stay.ACLs = addBounded(stay.ACLs, changes.ACLs, &stay.Incomplete)
 		stay.Quotas = addBounded(stay.Quotas, changes.Quotas, &stay.Incomplete)
-		added := len(stay.Offsets) + len(stay.ACLs) + len(stay.Quotas) - len(old.Offsets) - len(old.ACLs) - len(old.Quotas)
-		if added == 0 && stay.Incomplete == old.Incomplete {
+		stay.Defaults = addBounded(stay.Defaults, changes.Defaults, &stay.Incomplete)
+		if countChanges(stay) == countChanges(old) && stay.Incomplete == old.Incomplete {
 			continue
 		}
 		update, err := storeStay(image, *e.Record, stay, me)
@@ -30,6 +31,10 @@ func RecordChanges(image *meta.Image, changes meta.Stay, me Me) (plans []meta.Pl
 		plans = append(plans, update...)
 	}
 	return plans, nil
+}
+
+func countChanges(s meta.Stay) int {
+	return len(s.Offsets) + len(s.ACLs) + len(s.Quotas) + len(s.Defaults)
 }
 
 // DeleteTopicOnRequest is DeleteTopic for a client. If Kafka has the topic too, the same transaction

@@ -124,6 +124,9 @@ type Return struct {
 	// Deletions is empty without CarryChanges.
 	Deletions Deletions `json:"deletions,omitzero" level:"9"`
 
+	// Defaults are the broker configs that CarryChanges sets on all brokers once Kafka is the primary, sorted.
+	Defaults []ReturnSetting `json:"defaults,omitempty" level:"9"`
+
 	// GroupSettings are the settings that share groups get at Kafka, sorted.
 	GroupSettings []GroupSetting `json:"groupSettings,omitempty" level:"7"`
 
@@ -201,6 +204,8 @@ type ReturnTopic struct {
 	Placed []PlacedOffset `json:"placed,omitempty" level:"8"`
 	// Dropped has the log ends of the partitions that only a recreated topic's predecessor has at Kafka.
 	Dropped []types.Offset `json:"dropped,omitempty" level:"9"`
+	// Defaulted are the keys whose final values only stand in for the return's Defaults, until Kafka has those.
+	Defaulted []string `json:"defaulted,omitempty" level:"9"`
 	// Recopy is set if the local topic cannot continue as a mirror of Kafka's.
 	Recopy     bool              `json:"recopy,omitempty"`
 	Settings   []ReturnSetting   `json:"settings,omitempty"`

@@ -42,6 +42,8 @@ type Survey struct {
 	Forecast *Forecast
 	// LogBytes is the size of the local log.
 	LogBytes int64
+	// StartsInSegment is set if the log start is inside a segment, where retention never leaves it.
+	StartsInSegment bool `json:",omitempty"`
 	// At is the time of End.
 	At types.Millis
 }
@@ -128,6 +130,9 @@ func PlanID(r *meta.Return) string {
 	}
 	if !r.Deletions.IsEmpty() {
 		fmt.Fprintf(h, "%#v\n", r.Deletions)
+	}
+	if len(r.Defaults) > 0 {
+		fmt.Fprintf(h, "%#v\n", r.Defaults)
 	}
 	for _, t := range r.Topics {
 		fmt.Fprintf(h, "%q %s %s %q %d %#v\n", t.Name, t.ID, t.KafkaID, t.Mode, t.Replicas, t.Settings)

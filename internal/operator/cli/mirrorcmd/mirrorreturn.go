@@ -53,7 +53,7 @@ type mirrorReturnCmd struct {
 	Renumber           []string       `help:"Write only the committed records of this topic, at new offsets, and translate its groups; repeatable, or '*'." placeholder:"TOPIC"`
 	AllowExpiry        []string       `help:"Proceed although Kafka would delete records of this topic that this cluster keeps; repeatable, or '*'." placeholder:"TOPIC"`
 	To                 []string       `help:"Return to this new Kafka cluster, which becomes the mirror's source." placeholder:"HOST:PORT"`
-	Carry              []string       `help:"Also give Kafka all of this cluster's ACLs (acls), all client quotas (quotas), or the deletions and the changes of ACLs and quotas since the failover (changes)." enum:"acls,quotas,changes" placeholder:"WHAT"`
+	Carry              []string       `help:"Also give Kafka all of this cluster's ACLs (acls), all client quotas (quotas), or the deletions and the changes of ACLs, quotas and broker defaults since the failover (changes)." enum:"acls,quotas,changes" placeholder:"WHAT"`
 	SourceConfig       string         `help:"Client properties for mirroring afterwards. Default: unchanged." type:"existingfile" placeholder:"FILE"`
 	ReplicationFactor  int16          `help:"Replicas of topics that are new to Kafka." placeholder:"N"`
 	KeepBrokerSettings bool           `help:"Change no broker setting. Transactions are then slower, and a Kafka election can halt them."`

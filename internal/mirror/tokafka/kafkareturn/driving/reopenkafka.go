@@ -2,7 +2,12 @@ package driving
 
 import (
 	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
 
+	"tidemark/internal/config"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/mirror/mirrorconfig"
@@ -17,6 +22,10 @@ func (d *driver) reopenKafka(ctx context.Context) error {
 	if err := d.restoreSettings(ctx); err != nil {
 		return err
 	}
+	carried, err := d.carryDefaults(ctx)
+	if err != nil {
+		return err
+	}
 	if err := d.applyDeletions(ctx); err != nil {
 		return err
 	}
@@ -28,6 +37,9 @@ func (d *driver) reopenKafka(ctx context.Context) error {
 		writeback.Advance(rec.Return, writeback.PhaseDone)
 		rec.Return.OpenedAt = d.env.Node.Now()
 		noteMove(rec.Return, moved)
+		if carried {
+			leaveToDefaults(rec.Return)
+		}
 		rec.SourceFence = aclfence.Select(rec.SourceFence,
 			func(topic string) bool { return rec.SourceClusterID == d.ret.ClusterID && !d.unfences(topic) })
 		old := *rec
@@ -35,10 +47,30 @@ func (d *driver) reopenKafka(ctx context.Context) error {
 		if len(d.ret.MirrorConfig) > 0 {
 			rec.ClientConfig = d.ret.MirrorConfig
 		}
-		if warning := mirrorconfig.StaleFlags(&old, rec); warning != "" {
+		if warning := staleConnection(d.env.Config, &old, rec); warning != "" {
 			rec.Return.Notes = append(rec.Return.Notes, warning)
 		}
 	})
+}
+
+// staleConnection says where the nodes' own settings still have a mirror's old connection, or returns "".
+func staleConnection(node *config.Broker, old, changed *meta.MirrorRecord) string {
+	isDeclared := slices.ContainsFunc(node.DeclaredMirrors(), func(m config.DeclaredMirror) bool { return m.Name == old.Name })
+	if !isDeclared {
+		return mirrorconfig.StaleFlags(old, changed)
+	}
+	var keys []string
+	if !slices.Equal(old.Bootstrap, changed.Bootstrap) {
+		keys = append(keys, fmt.Sprintf("mirrors.%s.source=%s", old.Name, strings.Join(changed.Bootstrap, ",")))
+	}
+	if !maps.Equal(old.ClientConfig, changed.ClientConfig) {
+		keys = append(keys, fmt.Sprintf("mirrors.%s.source.config to the new client properties", old.Name))
+	}
+	if len(keys) == 0 {
+		return ""
+	}
+	return "In every node's configuration, set " + strings.Join(keys, " and ") +
+		". Otherwise the next change of the declaration brings the old connection back."
 }
 
 // restoreSettings removes the temporary settings. On an abort, topics that Kafka had before get

@@ -49,6 +49,9 @@ func (p *planner) draftSettings(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if err := p.planDefaults(ctx, defaults); err != nil {
+		return err
+	}
 	p.drafts = map[string]*draft{}
 	for _, name := range p.topics {
 		d, err := p.draftTopic(ctx, name, withDefaults(configs[name], defaults))
@@ -117,6 +120,7 @@ func (p *planner) draftTopic(ctx context.Context, name string, at source.TopicCo
 		return nil, source.Rejection("describe configs of "+name, at.Code, nil)
 	}
 	d.configs = p.finalConfigs(local, at, d.replicas)
+	p.pinAgainstDefaults(&d.configs)
 	if p.wasMirrored(name, local.ID) {
 		return d, nil
 	}
@@ -189,7 +193,7 @@ func (p *planner) valuesToCarry(own map[string]string, at source.TopicConfigs, m
 	values := map[string]string{}
 	if !p.early && localstate.FeatureLevel(p.env) >= meta.LevelFaithful {
 		values = p.env.Config.DynamicTopicDefaults()
-		maps.DeleteFunc(values, func(key, _ string) bool { return topicconfig.IsStorage(key) && !topicconfig.IsRetention(key) })
+		maps.DeleteFunc(values, func(key, _ string) bool { return !isCarriedDefault(key) })
 	}
 	if !mirrored {
 		values = p.env.Config.WithInherited(values)
@@ -229,6 +233,7 @@ func (p *planner) planSettings(ctx context.Context, t *meta.ReturnTopic, local *
 		p.dropForbiddenSegmentSettings(ctx, t)
 		err = p.validateSettings(ctx, t, leastMs, d.configs.Inherited)
 	}
+	t.Defaulted = p.defaulted(t, local)
 	if localstate.FeatureLevel(p.env) >= meta.LevelLongRunning {
 		t.UnderRetention = writeback.CanPostpone(t, d.configs, p.surveys[t.Name], p.env.Node.Now())
 	}

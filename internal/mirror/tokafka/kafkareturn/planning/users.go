@@ -28,14 +28,18 @@ func (p *planner) compareUsers(ctx context.Context, kafka source.Writer) error {
 	for _, u := range listed {
 		atKafka[u.User], credentials[meta.ScramID{User: u.User, Mechanism: scramMechanisms[u.Mechanism]}] = true, true
 	}
+	enabled := p.enabledMechanisms(ctx, kafka)
 	missing := map[string][]string{}
 	for e := range p.image.Scrams() {
 		if !atKafka[e.ID.User] && isNodesOwn(p.env.Config, e.ID) {
 			continue
 		}
 		here[e.ID.User] = true
-		worksAsBefore := atKafka[e.ID.User] && p.ret.ClusterID == p.rec.SourceClusterID
-		if !credentials[e.ID] && !worksAsBefore {
+		needed := len(enabled) == 0 || enabled[e.ID.Mechanism]
+		if atKafka[e.ID.User] { // at the old cluster, it works as before
+			needed = enabled[e.ID.Mechanism] && p.ret.ClusterID != p.rec.SourceClusterID
+		}
+		if needed && !credentials[e.ID] {
 			missing[e.ID.User] = append(missing[e.ID.User], e.ID.Mechanism)
 		}
 	}
@@ -49,6 +53,24 @@ func (p *planner) compareUsers(ctx context.Context, kafka source.Writer) error {
 		p.shown.Users = append(p.shown.Users, status.MissingUser{Name: name, Mechanisms: missing[name], Commands: p.credentialCommands(name, missing[name])})
 	}
 	return nil
+}
+
+// enabledMechanisms returns the SCRAM mechanisms that a listener of Kafka accepts. It is empty if Kafka does not say.
+func (p *planner) enabledMechanisms(ctx context.Context, kafka source.Writer) map[string]bool {
+	md, err := kafka.Metadata(ctx, []string{})
+	if err != nil {
+		return nil
+	}
+	settings, _ := kafka.BrokerSettings(ctx, md.Controller) // the user need not be allowed to read them
+	enabled := map[string]bool{}
+	for key, value := range settings {
+		for _, mechanism := range scramMechanisms {
+			if strings.HasSuffix(key, "sasl.enabled.mechanisms") && strings.Contains(value, mechanism) {
+				enabled[mechanism] = true
+			}
+		}
+	}
+	return enabled
 }
 
 // namedUsers returns the users whom the permissions and quotas here name, if Kafka is a new cluster.

@@ -1,0 +1,59 @@
+package driving
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/writeback"
+	"tidemark/internal/mirror/tokafka/kafkaadmin"
+	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
+	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
+	"tidemark/internal/protocol/source"
+)
+
+// carryDefaults sets the plan's defaults on Kafka's brokers, and then removes the topic settings that have stood in for
+// them, so the values in force never change. If Kafka rejects either step, the topics keep those settings.
+func (d *driver) carryDefaults(ctx context.Context) (carried bool, err error) {
+	if len(d.ret.Defaults) == 0 {
+		return false, nil
+	}
+	view, err := kafkastate.ReadView(ctx, d.kafka, tasks.TopicsOf(d.parts))
+	if err != nil {
+		return false, err
+	}
+	removed := source.ConfigValues{}
+	for _, t := range d.ret.Topics {
+		if at := view.Topics[t.Name]; at == nil || at.ID != t.KafkaID {
+			continue
+		}
+		removed[t.Name] = map[string]*string{}
+		for _, key := range t.Defaulted {
+			removed[t.Name][key] = nil
+		}
+	}
+	err = d.configure(ctx, view, source.ConfigValues{source.AllBrokers: writeback.Values(d.ret.Defaults, writeback.After)})
+	if err == nil {
+		err = d.configure(ctx, view, removed)
+	}
+	if !kafkaadmin.IsRefusal(err) {
+		return err == nil, err
+	}
+	d.shown.remarks.add(fmt.Sprintf("The returned topics have the changed defaults as their own settings, "+
+		"because Kafka rejects the change: %v.", err))
+	return false, d.restoreSettings(ctx)
+}
+
+// leaveToDefaults updates the final settings after carryDefaults.
+func leaveToDefaults(r *meta.Return) {
+	for i, t := range r.Topics {
+		settings := slices.Clone(t.Settings)
+		for n, s := range settings {
+			if slices.Contains(t.Defaulted, s.Key) {
+				settings[n] = writeback.NewSetting(s.Key, writeback.Value(s, writeback.Before), writeback.Value(s, writeback.During), nil)
+			}
+		}
+		r.Topics[i].Settings = settings
+	}
+}

@@ -1,0 +1,94 @@
+package tokafka
+
+import (
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"tidemark/internal/broker/metadata"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/status"
+)
+
+const day = "86400000"
+
+func (b *node) setDefault(key, value string) {
+	b.t.Helper()
+	results, err := b.admin.AlterBrokerConfigs(b.t.Context(), []kadm.AlterConfig{{Name: key, Value: &value}})
+	check(b.t, err)
+	check(b.t, results[0].Err)
+}
+
+// stayWithADefault changes the default retention after a failover, and another default before it.
+func (p *pair) stayWithADefault() {
+	p.kafka.createTopic("plain", 1, nil)
+	p.kafka.createTopic("own", 1, week)
+	p.startMirror("plain", "own")
+	p.here.setDefault("log.cleaner.min.cleanable.ratio", "0.3")
+	p.failOver()
+	p.kafka.createTopic("other", 1, nil)
+	p.here.setDefault("log.retention.ms", day)
+	p.here.createTopic("created", 1, nil)
+}
+
+// wantRetention requires Kafka's default, and the value on the topics that have none of their own here.
+func (p *pair) wantRetention(asDefault, onTopics string) {
+	p.t.Helper()
+	p.awaitEnd(meta.ReturnDone, "")
+	defaults := metadata.BrokerConfigs(p.kafka.Image(), types.NoBroker)
+	if defaults["log.retention.ms"] != asDefault || defaults["log.cleaner.min.cleanable.ratio"] != "" {
+		p.t.Errorf("Kafka has the defaults %v, want only a retention of %q", defaults, asDefault)
+	}
+	for topic, want := range map[string]string{"plain": onTopics, "created": onTopics, "own": week["retention.ms"]} {
+		if got := p.kafka.settingsOf(topic)["retention.ms"]; got != want {
+			p.t.Errorf("%s has retention.ms=%q, want %q", topic, got, want)
+		}
+	}
+}
+
+func isForBrokers(r alteredResource, c alteredConfig) bool {
+	return r.ResourceType == kmsg.ConfigResourceTypeBroker && c.Name == "log.retention.ms"
+}
+
+func TestAChangedDefaultBecomesKafkas(t *testing.T) {
+	inBubble(t, layout{}, func(t *testing.T, p *pair) {
+		p.stayWithADefault()
+		recommended := p.preview(status.ReturnRequest{}).Recommendation
+		if recommended == nil {
+			t.Fatal("the preview does not recommend carrying the default")
+		}
+		wantText(t, recommended.Message, "log.retention.ms="+day)
+		wantText(t, recommended.Message, "records sooner: other")
+		wait := p.loseKafkaAfter(kmsg.IncrementalAlterConfigs)
+		p.startReturn(status.ReturnRequest{Plan: recommended.Plan})
+		wait()
+		p.restartStandby()
+		p.wantRetention(day, "")
+	})
+}
+
+func TestAChangedDefaultGoesToTheTopicsOtherwise(t *testing.T) {
+	t.Parallel()
+	for name, start := range map[string]func(*pair){
+		"not confirmed": func(p *pair) { p.startReturn(status.ReturnRequest{}) },
+		"denied": func(p *pair) {
+			p.rejectSettings(kerr.ClusterAuthorizationFailed, isForBrokers)
+			p.startReturn(withChanges)
+		},
+		"rejected after the preview": func(p *pair) {
+			p.startReturn(withChanges)
+			p.rejectSettings(kerr.PolicyViolation, isForBrokers)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, layout{}, func(_ *testing.T, p *pair) {
+				p.stayWithADefault()
+				start(p)
+				p.wantRetention("", day)
+			})
+		})
+	}
+}

@@ -1,0 +1,64 @@
+package tokafka
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"tidemark/internal/core/meta"
+	"tidemark/internal/mirror/status"
+)
+
+const (
+	newAddress     = "127.0.0.1:9095"
+	newBehindRelay = "127.0.0.1:9096"
+)
+
+var toNewCluster = status.ReturnRequest{To: []string{newAddress}}
+
+// loseKafka fails over with one topic, and starts another Kafka.
+func (p *pair) loseKafka(settings map[string]string) {
+	p.kafka.createTopic("orders", 1, nil)
+	p.startMirror("orders")
+	p.failOver()
+	p.front.Point("127.0.0.1:1") // nothing in the network has that address
+	p.startKafka(newAddress, newBehindRelay, settings)
+}
+
+func (b *node) addUser(name string, mechanisms ...kadm.ScramMechanism) {
+	b.t.Helper()
+	for _, mechanism := range mechanisms {
+		results, err := b.admin.AlterUserSCRAMs(b.t.Context(), nil,
+			[]kadm.UpsertSCRAM{{User: name, Mechanism: mechanism, Iterations: 4096, Password: "secret"}})
+		check(b.t, err)
+		check(b.t, results.Error())
+	}
+}
+
+func TestANewKafkaNeedsOnlyTheCredentialsThatItAccepts(t *testing.T) {
+	inBubble(t, layout{}, func(t *testing.T, p *pair) {
+		p.loseKafka(map[string]string{"sasl.enabled.mechanisms": meta.ScramSHA512})
+		p.here.addUser("present", kadm.ScramSha256, kadm.ScramSha512)
+		p.here.addUser("missing", kadm.ScramSha256, kadm.ScramSha512)
+		p.kafka.addUser("present", kadm.ScramSha512)
+		users := p.preview(toNewCluster).Users
+		if len(users) != 1 || users[0].Name != "missing" || !slices.Equal(users[0].Mechanisms, []string{meta.ScramSHA512}) {
+			t.Errorf("the preview asks for %+v", users)
+		}
+	})
+}
+
+func TestADeclaredMirrorGetsAdviceOnItsConfiguration(t *testing.T) {
+	declared := map[string]string{"mirrors.standby.source": kafkaAddress}
+	inBubble(t, layout{here: declared}, func(t *testing.T, p *pair) {
+		p.loseKafka(nil)
+		p.startReturn(toNewCluster)
+		notes := p.awaitEnd(meta.ReturnDone, "").Notes
+		wantText(t, notes, "mirrors.standby.source="+newAddress)
+		if strings.Contains(strings.Join(notes, " "), "tidemark standby") {
+			t.Errorf("the result advises on a command that is not in use: %q", notes)
+		}
+	})
+}
