@@ -142,3 +142,18 @@ func TestAGrantThatIsRevokedBeforeTheDeletions(t *testing.T) {
 		})
 	})
 }
+
+func TestDeletionsAtTheSizeLimit(t *testing.T) {
+	inBubble(t, layout{}, func(_ *testing.T, p *pair) {
+		limited := map[string]string{"retention.bytes": "100"}
+		p.kafka.createTopic("orders", 1, limited)
+		p.kafka.produce("orders", "a", "b", "c")
+		p.startMirror("orders")
+		p.failOver()
+		p.here.produce("orders", "d", "e")
+		p.here.deleteRecords("orders", 2)
+		p.startReturn(withChanges)
+		p.awaitEnd(meta.ReturnDone, "")
+		p.kafka.wantRecords("orders", "c", "d", "e")
+	})
+}

@@ -17,6 +17,8 @@ type VaultWriter interface {
 	NoteReplay(id string, r vault.Replay) error
 	NoteAtKafka(id string, at vault.AtKafka) error
 	Usage() vault.Usage
+	FreeBytes() (int64, error)
+	Purge(id string) error
 }
 
 // GroupTable lists the groups that this node coordinates.

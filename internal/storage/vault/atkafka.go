@@ -15,13 +15,16 @@ import (
 // atKafkaFile holds an entry's AtKafka. It is written from feature level 6 on.
 const atKafkaFile = "kafka.json"
 
-// AtKafka says where an entry's records should be in Apache Kafka. It is not evidence that they are.
+// AtKafka says where an entry's records should be in Apache Kafka. Only VerifiedBy is evidence that they are.
 type AtKafka struct {
 	TopicID types.TopicID `json:"topicId"`
 	// Map translates the entry's offsets to Kafka's.
 	Map meta.OffsetMap `json:"map,omitempty"`
 	// MayExpire is set if Kafka is expected to delete them.
 	MayExpire bool `json:"mayExpire,omitempty"`
+	// VerifiedBy names the mirror whose return has read all of the records back from Kafka. It is cleared if the
+	// mirror stops following Kafka before it has them again. It is written from feature level 9 on.
+	VerifiedBy string `json:"verifiedBy,omitempty"`
 	// Renumbered is set if Map applies only below its From. It is written from feature level 8 on.
 	Renumbered *Renumbered `json:"renumbered,omitempty"`
 }
@@ -36,8 +39,14 @@ type Renumbered struct {
 // IsProtected reports whether the entry comes from a return or a saved tail, and may be the
 // only copy of its records.
 func (e *Entry) IsProtected() bool {
-	return !e.IsReplayed() && (e.IsImported() || e.AtKafka != nil)
+	return !e.IsReplayed() && !e.IsVerified() && (e.IsImported() || e.AtKafka != nil)
 }
+
+// IsVerified reports whether a return has found all of the entry's records at Kafka.
+func (e *Entry) IsVerified() bool { return e.AtKafka != nil && e.AtKafka.VerifiedBy != "" }
+
+// FreeBytes returns the free space of the vault's disk.
+func (v *Vault) FreeBytes() (int64, error) { return v.opts.FS.FreeBytes(v.opts.Dir) }
 
 // KafkaOffset returns the offset that one of the entry's records should have at Kafka.
 func (e *Entry) KafkaOffset(o types.Offset) types.Offset {

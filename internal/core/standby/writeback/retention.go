@@ -36,6 +36,16 @@ func (r Retention) IsTooOld(timestamp, now types.Millis) bool {
 	return r.Ms >= 0 && timestamp >= 0 && now-timestamp > r.Ms
 }
 
+// Extension returns how much longer than retention.ms the oldest records are kept here, because an outage of the
+// source does not count as age. Less than a twentieth counts as none: such records were about to expire anyway.
+func (r Retention) Extension(outageFrom, outageTo, now types.Millis) types.Millis {
+	length := outageTo - outageFrom
+	if r.Ms < 0 || now-outageTo > r.Ms || length <= r.Ms/20 {
+		return 0
+	}
+	return length
+}
+
 // KeptBytes returns how many of the newest bytes of a log count as kept. A log that has reached
 // its limit is about to lose its oldest records anyway, so a twentieth is left as a margin for
 // the new batch boundaries. A compacted log gets none: its oldest records are live keys.
@@ -55,6 +65,10 @@ type Forecast struct {
 	// it, which retention has already passed.
 	Kept types.Offset
 	Due  int64
+	// Outlived counts those of the due records that are kept here because of the source's outage, and that Kafka
+	// would delete. They end at OutlivedEnd.
+	Outlived    int64        `json:",omitempty"`
+	OutlivedEnd types.Offset `json:",omitempty"`
 	// TooOld counts the returned records from Kept on that Kafka's retention.ms has passed.
 	TooOld int64
 	// Bytes is the size of Kafka's log from Kept on, of which Fillers fill empty offsets. It is

@@ -59,7 +59,7 @@ func (r Rules) Retention() func(meta.PartitionID, *meta.PartitionRecord) log.Lim
 		}
 		applies := !image.IsReturning(t.Record.Name)
 		if !rec.IsMirror() {
-			return log.Limits{Age: applies, Size: applies, Pause: outage(rec), TxnPause: outage(rec)}
+			return log.Limits{Age: applies, Size: applies, Pause: Outage(rec), TxnPause: Outage(rec)}
 		}
 		m, running := mirrors[rec.Mirror.Name]
 		if !running {
@@ -98,8 +98,8 @@ func (r Rules) mirrorLimits(image *meta.Image) map[string]mirrorLimits {
 	return all
 }
 
-// outage returns the time between the last contact with the source and a partition's latest promotion.
-func outage(rec *meta.PartitionRecord) log.Pause {
+// Outage returns the time between the last contact with the source and a partition's latest promotion.
+func Outage(rec *meta.PartitionRecord) log.Pause {
 	if len(rec.Promotions) == 0 {
 		return log.Pause{}
 	}

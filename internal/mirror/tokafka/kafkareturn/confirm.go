@@ -28,6 +28,7 @@ type claim struct {
 
 	entry   string
 	records int64
+	at      vault.AtKafka
 }
 
 // proof is a leader's response to a claim.
@@ -56,7 +57,14 @@ func (svc *Service) confirmEntries() {
 			}
 		}
 		if err == nil {
+			err = svc.protectAgain(pending)
+		}
+		if err == nil {
 			pending, err = svc.confirm(ctx, image, pending)
+		}
+		if failed := svc.makeRoom(ctx); failed != nil && ctx.Err() == nil {
+			svc.env.Logger.Warn("cannot free disk space by removing verified vault entries", "err", failed)
+			host.Sleep(ctx, fenceRetry)
 		}
 		if err != nil && ctx.Err() == nil {
 			svc.env.Logger.Warn("cannot confirm vault entries of a return to Kafka yet", "err", err)
@@ -78,15 +86,21 @@ func (svc *Service) claims(image *meta.Image) (list []claim, err error) {
 			}
 		}
 		if at := e.AtKafka; at != nil && !at.MayExpire {
-			from, to := e.KafkaOffset(e.From), e.KafkaOffset(e.To-1)+1
-			if r := at.Renumbered; r != nil {
-				from, to = min(from, r.Begin), r.End
-			}
+			from, to := rangeAtKafka(e)
 			list = append(list, claim{TopicPartition: types.TopicPartition{Topic: e.Topic, Partition: e.Partition}, KafkaID: at.TopicID,
-				From: from, To: to, Epoch: e.Epochs[len(e.Epochs)-1].Epoch, Cause: e.Cause, entry: e.ID, records: e.Records})
+				From: from, To: to, Epoch: e.Epochs[len(e.Epochs)-1].Epoch, Cause: e.Cause, entry: e.ID, records: e.Records, at: *at})
 		}
 	}
 	return list, err
+}
+
+// rangeAtKafka returns Kafka's offsets for an entry that has an AtKafka.
+func rangeAtKafka(e vault.Entry) (from, to types.Offset) {
+	from, to = e.KafkaOffset(e.From), e.KafkaOffset(e.To-1)+1
+	if r := e.AtKafka.Renumbered; r != nil {
+		return min(from, r.Begin), r.End
+	}
+	return from, to
 }
 
 // returnedTo returns where a mirror's newest return has copied an entry's records, or nil.
@@ -101,6 +115,9 @@ func returnedTo(image *meta.Image, e vault.Entry) *vault.AtKafka {
 			at := &vault.AtKafka{TopicID: t.KafkaID, Map: p.Map, MayExpire: t.MayExpire}
 			if t.Renumber {
 				at.Renumbered = &vault.Renumbered{From: p.From(), Begin: p.Begin, End: p.DenseEnd}
+			}
+			if isWholeAtKafka(ret, t, e) && image.FeatureLevel(meta.FeatureMetadata) >= meta.LevelFaithful {
+				at.VerifiedBy = mirror.ID
 			}
 			return at
 		}

@@ -14,6 +14,8 @@ type Outlook struct {
 	// Here is the local retention, and Kafka the final one there.
 	Here, Kafka writeback.Retention
 	Now         types.Millis
+	// Extension is the time that an outage adds to the local retention.ms.
+	Extension types.Millis
 	// From is the first local offset to be written, and Map translates those below it.
 	From types.Offset
 	Map  meta.OffsetMap
@@ -40,6 +42,9 @@ func Forecast(kafka, local Log, o Outlook) (f writeback.Forecast, err error) {
 			return f, err
 		}
 	}
+	if err := findOutlived(local, o, min(here, usual), &f); err != nil {
+		return f, err
+	}
 	expired := max(here, min(usual, o.From))
 	if f.Kept, err = firstRecord(local, expired); err != nil {
 		return f, err
@@ -64,6 +69,29 @@ func Forecast(kafka, local Log, o Outlook) (f writeback.Forecast, err error) {
 	held, err := heldBytes(kafka, local, o, f.Kept)
 	f.Bytes += held
 	return f, err
+}
+
+// findOutlived finds the records below an offset that only the extension of the retention keeps.
+func findOutlived(local Log, o Outlook, below types.Offset, f *writeback.Forecast) error {
+	if o.Extension == 0 {
+		return nil
+	}
+	extended := o.Here
+	extended.Ms += o.Extension
+	kept, err := ExpiredBelow(local, extended, o.Now)
+	if err != nil || kept >= below {
+		return err
+	}
+	outlived := local.below(below)
+	outlived.Start = kept
+	f.Outlived, err = countRecords(outlived)
+	if err != nil {
+		return err
+	}
+	const trailingMarkersMax = 1000 // a group need not have passed them
+	outlived.Start = max(kept, below-trailingMarkersMax)
+	f.OutlivedEnd, err = RecordsEnd(outlived, below)
+	return err
 }
 
 // heldBytes returns the size of Kafka's log from a local offset on. It reads there only what may differ here.
@@ -221,4 +249,10 @@ func FillersDisplace(l Log, r writeback.Retention, expired types.Offset, now typ
 		needed += int64(len(s.raw))
 	}
 	return recent && needed <= r.Bytes, s.err
+}
+
+// StartsInSegment reports whether a log whose segments have so many bytes has batches below its start.
+func StartsInSegment(l Log, segmentBytes int64) (bool, error) {
+	size, err := l.sizeFrom(l.Start)
+	return size < segmentBytes, err
 }

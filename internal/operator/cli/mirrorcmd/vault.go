@@ -145,6 +145,8 @@ func briefVaultTable(entries []nodeEntry) cmdenv.Table {
 			row[state] = "replayed"
 		case e.IsProtected():
 			row[state] = "protected"
+		case e.IsVerified():
+			row[state] = "verified"
 		}
 	}
 	return out
@@ -265,7 +267,7 @@ func (c *vaultPurgeCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 		word = list[0].ID
 	}
 	warning := fmt.Sprintf("This permanently removes %d entries (%s) from the vault.", len(list), cmdenv.BytesText(bytes))
-	if slices.ContainsFunc(list, func(e nodeEntry) bool { return !e.IsReplayed() }) {
+	if slices.ContainsFunc(list, func(e nodeEntry) bool { return !e.IsReplayed() && !e.IsVerified() }) {
 		warning += " Records that have not been replayed may exist nowhere else."
 	}
 	if err := cmdenv.Confirm(s, c.Yes, warning, word); err != nil {

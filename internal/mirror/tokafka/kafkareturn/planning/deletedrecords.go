@@ -98,8 +98,9 @@ func (p *planner) movedStarts() map[types.TopicPartition]writeback.Survey {
 		sizeLimit := p.drafts[name].configs.Retention().Bytes
 		for n, s := range p.surveys[name] {
 			isSameLog := p.earlier(name) != nil && len(s.Map) == 0 || p.isMirroredPartition(local, n)
-			isAtSizeLimit := sizeLimit >= 0 && s.LogBytes >= sizeLimit // retention never leaves less than the limit
-			if isSameLog && !isAtSizeLimit && p.startHasMoved(local, int32(n), s) {
+			// Retention deletes whole segments, and never leaves less than the limit.
+			isBySize := sizeLimit >= 0 && s.LogBytes >= sizeLimit && !s.StartsInSegment
+			if isSameLog && !isBySize && p.startHasMoved(local, int32(n), s) {
 				moved[types.TopicPartition{Topic: name, Partition: int32(n)}] = s
 			}
 		}

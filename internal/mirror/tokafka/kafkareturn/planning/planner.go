@@ -48,6 +48,7 @@ type planner struct {
 	surveys   map[string][]writeback.Survey
 	undecided []string                            // topics with transactions or writes that Kafka may still end
 	written   map[types.TopicID]*meta.ReturnTopic // ret.Earlier by Kafka's id
+	outlived  map[string]int64                    // by topic, the records that only an outage has kept, unless all groups have read them
 	backlog   writeback.Backlog
 	moving    tasks.GroupSet
 	carried   carried
@@ -55,7 +56,8 @@ type planner struct {
 	duration  duration
 	// began is when the planning began, and took how long it had taken before the measurements.
 	began, took types.Millis
-	vaultNeed   map[types.BrokerID]int64
+	// vaultNeed is what each broker's vault gets, and diskNeed the part of it that takes more disk space.
+	vaultNeed, diskNeed map[types.BrokerID]int64
 	// offsetsUnsearched is set if the user may not look for hanging transactions in Kafka's offsets topic.
 	offsetsUnsearched bool
 	// twoPhase is set if jobs like Flink's have run here, and transacts if the copy may write transactions.

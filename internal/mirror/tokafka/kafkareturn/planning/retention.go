@@ -1,10 +1,13 @@
 package planning
 
 import (
+	"context"
 	"fmt"
 
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/writeback"
+	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
 	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
 )
@@ -51,6 +54,10 @@ func (p *planner) checkRetention(t *meta.ReturnTopic, local *meta.Topic, final w
 	if all.TooOld > 0 {
 		p.wouldLose(t, fmt.Sprintf("%d records are older than its retention.ms of %d", all.TooOld, kafka.Ms), "Set a longer retention.ms on the topic here")
 	}
+	if n := p.outlived[t.Name]; n > 0 {
+		p.wouldLose(t, phrase.Count(n, "record")+" outlived retention.ms here, because the source's outage did not count as age",
+			"Let the groups read them, or set a longer retention.ms on the topic here and choose --rebuild")
+	}
 	if lag := final.Number(writeback.CompactionLag); kafka.Compact && !here.Compact {
 		p.wouldLose(t, "it compacts the topic, and this cluster does not", "Set the same cleanup.policy on both clusters")
 	} else if kafka.Compact && lag < int64(here.MinCompactionLagMs) {
@@ -61,6 +68,46 @@ func (p *planner) checkRetention(t *meta.ReturnTopic, local *meta.Topic, final w
 			"They are copied, and compaction then removes them.", t.Name, all.Keyless))
 	}
 	return all
+}
+
+// findOutlived leaves out the records that every group of their topic has read. Kafka would have deleted those
+// by now if it had never failed, and nobody misses them.
+func (p *planner) findOutlived(ctx context.Context) error {
+	found := map[types.TopicPartition]*writeback.Forecast{}
+	for name, surveys := range p.surveys {
+		for n, s := range surveys {
+			if s.Forecast != nil && s.Forecast.Outlived > 0 {
+				found[types.TopicPartition{Topic: name, Partition: int32(n)}] = s.Forecast
+			}
+		}
+	}
+	if len(found) == 0 {
+		return nil
+	}
+	groups, err := p.settledGroups(ctx)
+	if err != nil {
+		return err
+	}
+	readers, finished := map[string]int{}, map[types.TopicPartition]int{}
+	for _, g := range groups.Moving {
+		reads := map[string]bool{}
+		for _, o := range g.Offsets {
+			reads[o.Topic] = true
+			if f := found[o.TopicPartition]; f != nil && o.Offset >= f.OutlivedEnd {
+				finished[o.TopicPartition]++
+			}
+		}
+		for topic := range reads {
+			readers[topic]++
+		}
+	}
+	p.outlived = map[string]int64{}
+	for tp, f := range found {
+		if readers[tp.Topic] == 0 || finished[tp] < readers[tp.Topic] {
+			p.outlived[tp.Topic] += f.Outlived
+		}
+	}
+	return nil
 }
 
 // wouldLose blocks the plan, unless the operator has accepted the loss.

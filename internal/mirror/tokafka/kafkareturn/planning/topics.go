@@ -14,6 +14,7 @@ import (
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
+	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
 	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
 )
@@ -29,7 +30,7 @@ func (p *planner) planTopics(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	p.surveys = map[string][]writeback.Survey{}
+	p.surveys, p.diskNeed = map[string][]writeback.Survey{}, map[types.BrokerID]int64{}
 	for _, r := range found.Results {
 		p.surveys[r.Topic] = append(p.surveys[r.Topic], *r.Survey)
 	}
@@ -37,6 +38,9 @@ func (p *planner) planTopics(ctx context.Context) (err error) {
 		return err
 	}
 	if err := p.findDeletedRecords(ctx); err != nil {
+		return err
+	}
+	if err := p.findOutlived(ctx); err != nil {
 		return err
 	}
 	for _, name := range p.topics {
@@ -51,18 +55,18 @@ func (p *planner) planTopics(ctx context.Context) (err error) {
 				"or raise vault.max.bytes.", broker, need, room))
 		}
 	}
-	p.notes.Add(diskWarnings(p.vaultNeed, found.DiskFree)...)
+	p.notes.Add(diskWarnings(p.diskNeed, found.DiskFree)...)
 	p.changes.noteRoom(p.vaultNeed, found.VaultRoom, found.DiskFree)
 	return nil
 }
 
-// diskWarnings names the brokers that cannot hold the returned records twice: in the vault, and mirrored again.
+// diskWarnings names the brokers whose disks cannot hold what the return puts in their vaults.
 func diskWarnings(need, free map[types.BrokerID]int64) (notes []note.Note) {
 	for _, broker := range slices.Sorted(maps.Keys(free)) {
 		if need[broker] > free[broker] {
-			notes = append(notes, warning("disk-space", "Broker %d needs %s of disk space to mirror the returned records "+
-				"again beside their vault entries, and has %s free. Add space, or the mirror can stop with DISK_FULL "+
-				"until you purge those entries with --force.", broker, phrase.Bytes(need[broker]), phrase.Bytes(free[broker])))
+			notes = append(notes, warning("disk-space", "Broker %d needs %s of disk space for the return's vault "+
+				"entries, and has %s free. Add space, or it can stop with VAULT_FULL or DISK_FULL.",
+				broker, phrase.Bytes(need[broker]), phrase.Bytes(free[broker])))
 		}
 	}
 	return notes
@@ -234,14 +238,22 @@ func (p *planner) wasMirrored(name string, id types.TopicID) bool {
 
 // reserveVault adds what a topic will put in each broker's vault.
 func (p *planner) reserveVault(t *meta.ReturnTopic, surveys []writeback.Survey) {
+	// Truncated records move to the vault without a copy, and give way when they are mirrored again.
+	movesInPlace := !t.Recopy && !t.MayExpire && localstate.FeatureLevel(p.env) >= meta.LevelFaithful
 	for n, s := range surveys {
 		rec, _ := p.image.Partition(t.ID, int32(n))
 		for _, replica := range rec.Replicas {
-			switch p.vaultNeed[replica] += s.TailBytes; {
+			var own int64
+			switch {
 			case !t.Recopy:
-				p.vaultNeed[replica] += s.Backlog.Bytes
+				own = s.Backlog.Bytes
 			case replica == rec.Leader || t.MayExpire || !planrecord.Recreates(t.Mode) && s.Start < s.KafkaStart:
-				p.vaultNeed[replica] += s.LogBytes
+				own = s.LogBytes
+			}
+			p.vaultNeed[replica] += s.TailBytes + own
+			p.diskNeed[replica] += s.TailBytes
+			if !movesInPlace {
+				p.diskNeed[replica] += own
 			}
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/follow/expiry"
 	"tidemark/internal/mirror/tokafka/logcopy"
 	"tidemark/internal/storage/batch"
 )
@@ -55,4 +56,14 @@ func (v *visit) dueBelow(ret *meta.Return, local logcopy.Log) (types.Offset, err
 		return local.End, nil
 	}
 	return logcopy.ExpiredBelow(local, retentionOf(settings), v.env.Node.Now())
+}
+
+// extensionOf returns what the outage before the partition's failover adds to its retention.
+func (v *visit) extensionOf(r writeback.Retention, now types.Millis) types.Millis {
+	rec, _ := v.env.Node.Image().Partition(v.ID, v.Partition)
+	if rec == nil {
+		return 0
+	}
+	outage := expiry.Outage(rec)
+	return r.Extension(outage.From, outage.To, now)
 }

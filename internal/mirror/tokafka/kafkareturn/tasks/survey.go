@@ -71,6 +71,10 @@ func (v *visit) surveyLog(local logcopy.Log, save bool) (err error) {
 	if !ok {
 		return halts.ErrDeletedHere
 	}
+	s.StartsInSegment, err = logcopy.StartsInSegment(local, s.LogBytes)
+	if err != nil {
+		return err
+	}
 	if err := countNewerGaps(s, local, from); err != nil {
 		return err
 	}
@@ -79,6 +83,7 @@ func (v *visit) surveyLog(local logcopy.Log, save bool) (err error) {
 	}
 	settings := v.env.Config.Topic(t.Record.Configs)
 	o := logcopy.Outlook{Here: retentionOf(settings), Kafka: *v.Final, Now: v.env.Node.Now(), From: from, Map: s.Map, BatchBytes: batchBytes(settings)}
+	o.Extension = v.extensionOf(o.Here, o.Now)
 	if len(s.Map) == 0 && s.KafkaStart < s.KafkaEnd {
 		o.Identical = min(s.Mirrored, s.Tail)
 	}

@@ -1,0 +1,149 @@
+package kafkareturn
+
+import (
+	"context"
+	"slices"
+
+	"tidemark/internal/core/meta"
+	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
+	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
+	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
+	"tidemark/internal/storage/vault"
+)
+
+// After a return, a node has the returned records in its vault and mirrors them again. Where the disk cannot hold
+// both, the entries that the return has verified at Kafka give way.
+
+// leastFreeBytes is the free space below which they do.
+const leastFreeBytes = 256 << 20
+
+// isWholeAtKafka reports whether returns have written and verified all records of an entry that ends where the copy does.
+func isWholeAtKafka(ret *meta.Return, t *meta.ReturnTopic, e vault.Entry) bool {
+	if t.MayExpire {
+		return false
+	}
+	if e.Cause != vault.CauseReturned { // it begins at the failover point
+		return true
+	}
+	// A whole log can begin below Kafka's, unless a return has created that.
+	return t.Recreates() || slices.ContainsFunc(ret.Earlier, func(earlier meta.ReturnTopic) bool {
+		return earlier.KafkaID == t.KafkaID && earlier.Recreates()
+	})
+}
+
+// followsKafka reports whether a mirror is still going to copy a partition from the topic that was returned.
+func followsKafka(image *meta.Image, mirror, topic string, partition int32) bool {
+	e, exists := image.Mirror(mirror)
+	if !exists || e.Record.Want == meta.WantStopped {
+		return false
+	}
+	local, exists := image.TopicByName(topic)
+	if !exists { // the return has deleted it, and the mirror creates it again
+		return true
+	}
+	rec, _ := image.Partition(local.ID, partition)
+	return rec == nil || !rec.Writable && !localstate.IsOrphaned(image, local.ID)
+}
+
+// protectAgain protects the verified entries whose records will not come back from Kafka, as after another failover.
+func (svc *Service) protectAgain(unconfirmed []claim) error {
+	image := svc.env.Node.Image()
+	for i, c := range unconfirmed {
+		if c.at.VerifiedBy == "" || followsKafka(image, c.at.VerifiedBy, c.Topic, c.Partition) {
+			continue
+		}
+		c.at.VerifiedBy = ""
+		if err := svc.env.VaultWriter.NoteAtKafka(c.entry, c.at); err != nil {
+			return err
+		}
+		unconfirmed[i] = c
+	}
+	return nil
+}
+
+// makeRoom removes verified entries while the disk is nearly full, first those that have been mirrored again.
+func (svc *Service) makeRoom(ctx context.Context) error {
+	if !svc.lacksRoom() {
+		return nil
+	}
+	entries, err := svc.env.Vault.List()
+	if err != nil {
+		return err
+	}
+	var mirrored []vault.Entry
+	byMirror := map[string][]vault.Entry{}
+	for _, e := range entries {
+		switch {
+		case !e.IsVerified():
+		case e.IsReplayed():
+			mirrored = append(mirrored, e)
+		default:
+			byMirror[e.AtKafka.VerifiedBy] = append(byMirror[e.AtKafka.VerifiedBy], e)
+		}
+	}
+	if err := svc.purgeForRoom(mirrored); err != nil || !svc.lacksRoom() {
+		return err
+	}
+	for mirror, verified := range byMirror {
+		held, err := svc.stillAtKafka(ctx, mirror, verified)
+		if err != nil {
+			return err
+		}
+		if err := svc.purgeForRoom(held); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (svc *Service) lacksRoom() bool {
+	free, err := svc.env.VaultWriter.FreeBytes()
+	return err == nil && free < leastFreeBytes
+}
+
+// stillAtKafka asks Kafka, which may have been lost since the return.
+func (svc *Service) stillAtKafka(ctx context.Context, mirror string, entries []vault.Entry) ([]vault.Entry, error) {
+	rec, err := svc.mirror(mirror)
+	if err != nil {
+		return nil, err
+	}
+	kafka, err := svc.env.DialWriter(rec.Bootstrap, rec.ClientConfig, rec.SourceClusterID)
+	if err != nil {
+		return nil, err
+	}
+	defer kafka.Close()
+	var topics []string
+	for _, e := range entries {
+		topics = append(topics, e.Topic)
+	}
+	topics = slices.Compact(planrecord.Sorted(topics))
+	view, err := kafkastate.ReadView(ctx, kafka, topics)
+	if err != nil {
+		return nil, err
+	}
+	spans, err := view.Spans(ctx, kafka, topics)
+	if err != nil {
+		return nil, err
+	}
+	image := svc.env.Node.Image()
+	return slices.DeleteFunc(entries, func(e vault.Entry) bool {
+		span := spans[e.Topic]
+		_, end := rangeAtKafka(e)
+		isThere := span.ID == e.AtKafka.TopicID && int(e.Partition) < len(span.Ends) && span.Ends[e.Partition] >= end
+		return !isThere || !followsKafka(image, mirror, e.Topic, e.Partition)
+	}), nil
+}
+
+func (svc *Service) purgeForRoom(entries []vault.Entry) error {
+	for _, e := range entries {
+		if !svc.lacksRoom() {
+			break
+		}
+		if err := svc.env.VaultWriter.Purge(e.ID); err != nil {
+			return err
+		}
+		svc.env.Logger.Info("removed a vault entry to free disk space; its records are verified at Kafka",
+			"entry", e.ID, "topic", e.Topic, "partition", e.Partition, "bytes", e.Bytes)
+	}
+	return nil
+}

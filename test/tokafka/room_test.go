@@ -1,0 +1,79 @@
+package tokafka
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"tidemark/internal/core/meta"
+	"tidemark/internal/mirror/status"
+	"tidemark/internal/storage/log"
+	"tidemark/internal/storage/vault"
+	"tidemark/test/fixture/relay"
+)
+
+// fillDisk leaves the standby's disk only so many free bytes.
+func (p *pair) fillDisk(free int64) {
+	const large = 1 << 40
+	p.here.disk.SetCapacity(large)
+	left, err := p.here.disk.FreeBytes("/data")
+	check(p.t, err)
+	p.here.disk.SetCapacity(large - left + free)
+}
+
+// entry returns the vault's entry with a cause, or nil.
+func (p *pair) entry(cause log.Cause) *vault.Entry {
+	entries, err := p.here.Vault().List()
+	check(p.t, err)
+	if i := slices.IndexFunc(entries, func(e vault.Entry) bool { return e.Cause == cause }); i >= 0 {
+		return &entries[i]
+	}
+	return nil
+}
+
+// returnWithoutMirroring ends a return that rebuilds a topic of 2 MB, whose records the standby then cannot fetch.
+func (p *pair) returnWithoutMirroring() {
+	p.kafka.createTopic("orders", 1, nil)
+	p.startMirror("orders")
+	p.failOver()
+	p.kafka.produce("orders", "tail")
+	p.here.produce("orders", slices.Repeat([]string{strings.Repeat("x", 50_000)}, 20)...)
+	p.front.Intercept(func(key kmsg.Key, _ func() (kmsg.Request, error)) relay.Treatment {
+		return relay.Treatment{Drop: key == kmsg.Fetch && p.operation().Committed()}
+	})
+	p.startReturn(status.ReturnRequest{Rebuild: []string{"orders"}})
+	p.awaitEnd(meta.ReturnDone, "")
+	time.Sleep(5 * time.Second)
+}
+
+func TestVerifiedEntriesGiveWayToTheMirror(t *testing.T) {
+	inBubble(t, layout{}, func(t *testing.T, p *pair) {
+		p.returnWithoutMirroring()
+		if e := p.entry(vault.CauseReturned); e == nil || e.IsProtected() {
+			t.Errorf("while there is room, the entry must stay and need no --force: %+v", e)
+		}
+		p.fillDisk(1 << 20)
+		p.endFaults()
+		p.awaitMirrored("orders")
+		if e := p.entry(vault.CauseSourceTail); e == nil || !e.IsProtected() {
+			t.Errorf("the only copy of the tail is %+v", e)
+		}
+	})
+}
+
+func TestVerifiedEntriesStayIfKafkaIsLost(t *testing.T) {
+	inBubble(t, layout{}, func(t *testing.T, p *pair) {
+		p.returnWithoutMirroring()
+		p.front.Point("127.0.0.1:1") // nothing in the network has that address
+		p.fillDisk(1 << 20)
+		time.Sleep(time.Minute)
+		p.failOver()
+		time.Sleep(time.Minute)
+		if e := p.entry(vault.CauseReturned); e == nil || !e.IsProtected() {
+			t.Errorf("the only copy of the returned records is %+v", e)
+		}
+	})
+}
