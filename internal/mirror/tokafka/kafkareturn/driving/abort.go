@@ -16,19 +16,18 @@ import (
 )
 
 // abort reopens this cluster first, which needs no Kafka. With restored metadata it writes no records.
-func (d *driver) abort(ctx context.Context, restored bool) (err error) {
+func (d *returnDriver) abort(ctx context.Context, restored bool) error {
 	if _, err := d.run(ctx, tasks.Unfence, d.fencedParts()); err != nil {
 		return err
 	}
 	if d.ret.Force {
 		return d.update(ctx, func(r *meta.Return) { writeback.Advance(r, writeback.PhaseDone) })
 	}
-	d.kafka, err = d.env.DialWriter(d.ret.Bootstrap, d.ret.ClientConfig, d.ret.ClusterID)
-	if err != nil {
-		return err
-	}
-	defer d.kafka.Close()
-	if err := d.settle(ctx); err != nil {
+	return d.withKafka(ctx, func(ctx context.Context) error { return d.abortAtKafka(ctx, restored) })
+}
+
+func (d *returnDriver) abortAtKafka(ctx context.Context, restored bool) error {
+	if err := d.settle(ctx, d.awaitRebuildSeen); err != nil {
 		return err
 	}
 	if !restored { // first, because they may deny or throttle the other steps

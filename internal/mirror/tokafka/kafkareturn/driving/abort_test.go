@@ -121,7 +121,7 @@ func TestForcingAnAbortSaysWhatItLeaves(t *testing.T) {
 
 func TestARestoreLeavesATopicThatWasReplacedSinceItsPreview(t *testing.T) {
 	previewed, other := meta.SavedTopic{ID: types.TopicID{1}}, meta.SavedTopic{ID: types.TopicID{2}}
-	d := &driver{ret: replacement(meta.ReturnSaving)}
+	d := &restoreDriver{copier: &copier{ret: replacement(meta.ReturnSaving)}}
 	d.ret.ToSource.Changed, d.ret.Topics[0].Past = false, &meta.PastTopic{Old: &meta.OldTopic{Span: previewed}}
 	if err := d.checkPlanned(map[string]meta.SavedTopic{"t": previewed}); err != nil {
 		t.Error(err)

@@ -2,28 +2,13 @@ package driving
 
 import (
 	"context"
-	"slices"
 
-	"tidemark/internal/core/acl"
 	"tidemark/internal/core/standby/note"
 	"tidemark/internal/mirror/tokafka/kafkaaccess"
 )
 
-// completeACLs adds the rest of the carried ACLs if an interrupted attempt has added some. Those
-// can deny the return's user until its own grant follows.
-func (d *driver) completeACLs(ctx context.Context) error {
-	if len(d.ret.ACLs) == 0 {
-		return nil
-	}
-	present, err := kafkaaccess.ACLs(ctx, d.kafka)
-	if err != nil || !slices.ContainsFunc(d.ret.ACLs, func(b acl.Binding) bool { return present[b] }) {
-		return err
-	}
-	return kafkaaccess.ChangeACLs(ctx, d.kafka, d.ret.ACLs, nil)
-}
-
 // revokedACLs returns a note about the carried ACLs that have been deleted here since the plan was made.
-func (d *driver) revokedACLs() []string {
+func (d *returnDriver) revokedACLs() []string {
 	var notes note.List
 	here := d.env.Node.Image().ACLs()
 	for _, b := range d.ret.ACLs {
@@ -37,7 +22,7 @@ func (d *driver) revokedACLs() []string {
 
 // liftQuotas takes back the quotas of a failed cutover, which could keep the copy from catching up.
 // It may fail, because Kafka may be why the cutover did.
-func (d *driver) liftQuotas(ctx context.Context) {
+func (d *returnDriver) liftQuotas(ctx context.Context) {
 	if len(d.ret.Quotas) == 0 {
 		return
 	}

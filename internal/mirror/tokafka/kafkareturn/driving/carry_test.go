@@ -11,9 +11,9 @@ import (
 )
 
 // carrying returns the driver of a return of topic "t" to an empty Kafka. This cluster has the given ACLs.
-func carrying(t *testing.T, here ...acl.Binding) *driver {
+func carrying(t *testing.T, here ...acl.Binding) *returnDriver {
 	env, rec, kafka := mirrortest.CarryingACLs(t, here...)
-	return &driver{env: env, rec: rec, ret: rec.Return, kafka: kafka}
+	return &returnDriver{copier: &copier{env: env, rec: rec, ret: rec.Return, kafka: kafka}}
 }
 
 func check(t *testing.T, err error) {

@@ -24,7 +24,7 @@ import (
 	"tidemark/internal/mirror/txn/opentxns"
 )
 
-func (d *driver) fencedParts() []tasks.Part {
+func (d *returnDriver) fencedParts() []tasks.Part {
 	image := d.env.Node.Image()
 	return slices.DeleteFunc(slices.Clone(d.parts), func(p tasks.Part) bool {
 		rec, _ := image.Partition(p.ID, p.Partition)
@@ -33,7 +33,7 @@ func (d *driver) fencedParts() []tasks.Part {
 }
 
 // cutOver fences this cluster and moves the rest. Its final update makes Kafka the primary.
-func (d *driver) cutOver(ctx context.Context) error {
+func (d *returnDriver) cutOver(ctx context.Context) error {
 	if _, err := d.run(ctx, tasks.Fence, d.parts); err != nil {
 		return err
 	}
@@ -97,7 +97,7 @@ func recordResults(r *meta.Return, final tasks.Report) {
 
 // endTransactions aborts the open transactions on the fenced partitions, and fails until all are complete.
 // Those of two-phase producers are only waited for.
-func (d *driver) endTransactions(ctx context.Context) error {
+func (d *returnDriver) endTransactions(ctx context.Context) error {
 	state, ok := d.env.Node.Image().TopicByName(transactions.StateTopic)
 	if !ok {
 		return nil
@@ -127,7 +127,7 @@ func (d *driver) endTransactions(ctx context.Context) error {
 }
 
 // reopen lets clients write here again after a cutover has failed.
-func (d *driver) reopen(ctx context.Context) error {
+func (d *returnDriver) reopen(ctx context.Context) error {
 	if _, err := d.run(ctx, tasks.Unfence, d.fencedParts()); err != nil {
 		return err
 	}
@@ -139,14 +139,14 @@ func (d *driver) reopen(ctx context.Context) error {
 	})
 }
 
-func (d *driver) twoPhaseNames() *adoption.Names {
+func (d *returnDriver) twoPhaseNames() *adoption.Names {
 	settings, _ := mirrorconfig.SettingsOf(d.env.Config.Mirror, d.rec.Settings) // invalid ones yield the node's
 	return new(mirrorconfig.TransactionNames(settings))
 }
 
 // openTwoPhase names the transactions that a cutover would have to wait for with writes paused, before it
 // has disturbed any client. It is nil if none is known; endTransactions has the last word.
-func (d *driver) openTwoPhase(ctx context.Context) error {
+func (d *returnDriver) openTwoPhase(ctx context.Context) error {
 	if d.ret.CopyOnly || d.ret.HandoverAt > 0 {
 		return nil
 	}
@@ -161,7 +161,7 @@ func (d *driver) openTwoPhase(ctx context.Context) error {
 const shortStayMs = types.Millis(60 * 60_000)
 
 // expiryKind asks the operator to hurry only if the groups have been away from Kafka for a while.
-func (d *driver) expiryKind(groups []string) note.Note {
+func (d *returnDriver) expiryKind(groups []string) note.Note {
 	for _, t := range d.ret.Topics {
 		rec, _ := d.env.Node.Image().Partition(t.ID, 0)
 		if rec != nil && len(rec.Promotions) > 0 && d.env.Node.Now()-rec.Promotions[len(rec.Promotions)-1].At > shortStayMs {

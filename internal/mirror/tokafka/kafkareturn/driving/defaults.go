@@ -15,7 +15,7 @@ import (
 
 // carryDefaults sets the plan's defaults on Kafka's brokers, and then removes the topic settings that have stood in for
 // them, so the values in force never change. If Kafka rejects either step, the topics keep those settings.
-func (d *driver) carryDefaults(ctx context.Context) (carried bool, err error) {
+func (d *returnDriver) carryDefaults(ctx context.Context) (carried bool, err error) {
 	if len(d.ret.Defaults) == 0 {
 		return false, nil
 	}

@@ -9,7 +9,7 @@ import (
 )
 
 // applyDeletions deletes at Kafka what was deleted here. It runs once the return can no longer be aborted.
-func (d *driver) applyDeletions(ctx context.Context) error {
+func (d *returnDriver) applyDeletions(ctx context.Context) error {
 	left, err := deletions.Apply(ctx, d.kafka, d.ret)
 	d.shown.remarks.add(left...)
 	switch {

@@ -12,9 +12,6 @@ import (
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
-	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
-	"tidemark/internal/mirror/tokafka/kafkareturn/pace"
-	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
 	"tidemark/internal/protocol/source"
 )
@@ -27,7 +24,7 @@ const (
 )
 
 // sparseParts returns the partitions whose filler records are yet to be written or removed.
-func (d *driver) sparseParts() []tasks.Part {
+func (d *copier) sparseParts() []tasks.Part {
 	return slices.DeleteFunc(slices.Clone(d.parts), func(p tasks.Part) bool {
 		return d.ret.Fillers == writeback.FillersRemoved || d.ret.Topic(p.Topic).Partitions[p.Partition].Sparse == 0
 	})
@@ -35,7 +32,7 @@ func (d *driver) sparseParts() []tasks.Part {
 
 // copySparse takes the next step with the filler records. Their verification is recorded before the cleaner may run,
 // and nothing else is written until it is suspended again.
-func (d *driver) copySparse(ctx context.Context, parts []tasks.Part) error {
+func (d *copier) copySparse(ctx context.Context, parts []tasks.Part) error {
 	if d.ret.Fillers == writeback.FillersWritten {
 		return d.removeFillers(ctx, parts)
 	}
@@ -52,7 +49,7 @@ func (d *driver) copySparse(ctx context.Context, parts []tasks.Part) error {
 	})
 }
 
-func (d *driver) removeFillers(ctx context.Context, parts []tasks.Part) error {
+func (d *copier) removeFillers(ctx context.Context, parts []tasks.Part) error {
 	view, err := kafkastate.ReadView(ctx, d.kafka, tasks.TopicsOf(parts))
 	if err != nil {
 		return err
@@ -79,7 +76,7 @@ func (d *driver) removeFillers(ctx context.Context, parts []tasks.Part) error {
 	return d.update(ctx, func(r *meta.Return) { r.Fillers = writeback.FillersRemoved })
 }
 
-func (d *driver) awaitCleaner(ctx context.Context, parts []tasks.Part) error {
+func (d *copier) awaitCleaner(ctx context.Context, parts []tasks.Part) error {
 	for began := clock.Now(ctx); ; {
 		found, err := d.run(ctx, tasks.Clean, parts)
 		left := slices.DeleteFunc(found.Results, func(r tasks.Result) bool { return r.Cleaned })
@@ -97,25 +94,4 @@ func (d *driver) awaitCleaner(ctx context.Context, parts []tasks.Part) error {
 			return ctx.Err()
 		}
 	}
-}
-
-// chooseFillerRecords completes a restore's plan once its staged logs have been measured.
-func (d *driver) chooseFillerRecords(ctx context.Context, topics []meta.ReturnTopic, measured tasks.Report) error {
-	isSparse := func(r tasks.Result) bool { return r.Survey.Forecast.Sparse > 0 }
-	if localstate.FeatureLevel(d.env) < meta.LevelLongRunning || !slices.ContainsFunc(measured.Results, isSparse) {
-		return nil
-	}
-	view, err := kafkastate.ReadView(ctx, d.kafka, planrecord.NamesOf(topics))
-	if err != nil {
-		return err
-	}
-	forecasts := map[string][]writeback.Forecast{}
-	for _, r := range measured.Results {
-		forecasts[r.Topic] = append(forecasts[r.Topic], *r.Survey.Forecast)
-	}
-	link, err := pace.LinkOf(ctx, d.kafka, view, d.ret)
-	for i := 0; i < len(topics) && err == nil; i++ {
-		err = pace.ChooseFillerRecords(ctx, d.kafka, view, link, d.ret.ID, &topics[i], forecasts[topics[i].Name])
-	}
-	return err
 }

@@ -16,57 +16,56 @@ import (
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
 )
 
-// afterCheck runs a step once Kafka has been found to be as the plan says. The step may then
+// afterCheck runs a step once a check has found Kafka to be as the plan says. The step may then
 // delete this cluster's own copies of the records.
-func (d *driver) afterCheck(step func(context.Context) error) func(context.Context) error {
+func (d *copier) afterCheck(check func(context.Context) (notes []string, err error), next step) step {
 	return func(ctx context.Context) error {
 		if d.ret.Checked {
-			return step(ctx)
+			return next(ctx)
 		}
-		if localstate.FeatureLevel(d.env) < meta.LevelCheckedPlans { // each attempt compares again
-			if _, err := d.checkOutcome(ctx); err != nil {
-				return err
-			}
-			return step(ctx)
-		}
-		return d.checkOnce(ctx)
-	}
-}
-
-// checkOnce compares Kafka with the plan, and records that.
-func (d *driver) checkOnce(ctx context.Context) (err error) {
-	var stale []string
-	if d.ret.ToSource != nil && d.ret.Undo == "" && len(d.ret.Topics) > 0 { // release 0.3.0 may have brought it this far
-		stale, err = d.clearStaleOfOldPlan(ctx)
+		notes, err := check(ctx)
 		if err != nil {
 			return err
 		}
+		if localstate.FeatureLevel(d.env) < meta.LevelCheckedPlans { // each attempt compares again
+			return next(ctx)
+		}
+		return d.update(ctx, func(r *meta.Return) { r.Checked, r.Notes = true, slices.Concat(r.Notes, notes) })
 	}
-	notes, err := d.checkOutcome(ctx)
-	if err != nil {
-		return err
-	}
-	stale = slices.DeleteFunc(stale, func(note string) bool { return slices.Contains(d.ret.Notes, note) })
-	return d.update(ctx, func(r *meta.Return) { r.Checked, r.Notes = true, slices.Concat(r.Notes, stale, notes) })
 }
 
-// checkOutcome reads Kafka again and compares it with the state that the preview promised. A
-// return has read its group offsets back before it made Kafka the primary.
-func (d *driver) checkOutcome(ctx context.Context) (notes []string, err error) {
-	what := kafkastate.Scope{
+// checkOutcome leaves out the group offsets, which a return has read back before it made Kafka the primary.
+func (d *returnDriver) checkOutcome(ctx context.Context) ([]string, error) {
+	return d.compare(ctx, kafkastate.Scope{
 		Topics: tasks.TopicsOf(d.parts), Configs: true, Acls: len(d.ret.ACLs) > 0, Quotas: len(d.ret.Quotas) > 0,
 		GroupSettings: d.ret.GroupSettings,
+	}, nil)
+}
+
+func (d *restoreDriver) checkOutcome(ctx context.Context) (notes []string, err error) {
+	isOldPlan := d.ret.Undo == "" && len(d.ret.Topics) > 0 // release 0.3.0 may have brought it this far
+	if isOldPlan && localstate.FeatureLevel(d.env) >= meta.LevelCheckedPlans {
+		notes, err = d.clearStaleOfOldPlan(ctx)
+		if err != nil {
+			return nil, err
+		}
+		notes = slices.DeleteFunc(notes, func(note string) bool { return slices.Contains(d.ret.Notes, note) })
 	}
-	var commits []meta.RestoredOffset
-	if to := d.ret.ToSource; to != nil {
-		commits, what.Acls = to.Offsets, len(to.AddACLs)+len(to.RemoveACLs) > 0
-		what.Topics = slices.Compact(planrecord.Sorted(slices.Concat(what.Topics, planrecord.OffsetTopics(commits),
-			planrecord.UnfinishedNames(to.Finish))))
-		what.Configs = len(d.ret.Topics)+len(to.Finish) > 0
+	to := d.ret.ToSource
+	topics := slices.Concat(tasks.TopicsOf(d.parts), planrecord.OffsetTopics(to.Offsets), planrecord.UnfinishedNames(to.Finish))
+	what := kafkastate.Scope{
+		Topics: slices.Compact(planrecord.Sorted(topics)), Configs: len(d.ret.Topics)+len(to.Finish) > 0,
+		Acls: len(to.AddACLs)+len(to.RemoveACLs) > 0, GroupSettings: d.ret.GroupSettings,
 	}
-	if groups := planrecord.GroupsOf(commits); len(groups) > 0 {
+	if groups := planrecord.GroupsOf(to.Offsets); len(groups) > 0 {
 		what.Groups = func(name string) bool { return planrecord.Has(groups, name) }
 	}
+	more, err := d.compare(ctx, what, to.Offsets)
+	return append(notes, more...), err
+}
+
+// compare reads Kafka again and compares it with the state that the preview promised.
+func (d *copier) compare(ctx context.Context, what kafkastate.Scope, commits []meta.RestoredOffset) (notes []string, err error) {
 	var mismatches []string
 	err = halts.Await(ctx, func() error {
 		mismatches = nil

@@ -10,16 +10,17 @@ import (
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/mirror/tokafka/kafkaadmin"
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
+	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
 	"tidemark/internal/protocol/source"
 )
 
-func (d *driver) acceptsMismatch() bool {
+func (d *copier) acceptsMismatch() bool {
 	return outcome.Accepted(d.ret.Accepted).Has(outcome.Mismatch, "")
 }
 
 // checkFinalSettings asks whether Kafka would take the final settings. Its policy sees only the values that
 // change, so this proves something only once the temporary ones are in force.
-func (d *driver) checkFinalSettings(ctx context.Context) error {
+func (d *copier) checkFinalSettings(ctx context.Context) error {
 	if d.ret.IsUndoing() || d.acceptsMismatch() {
 		return nil
 	}
@@ -44,7 +45,7 @@ func explainForbidden(err error) error {
 }
 
 // applyFinal ends the temporary settings. An abort does not wait for those that Kafka forbids.
-func (d *driver) applyFinal(ctx context.Context, view kafkastate.View, values source.ConfigValues) error {
+func (d *copier) applyFinal(ctx context.Context, view kafkastate.View, values source.ConfigValues) error {
 	if d.ret.IsUndoing() {
 		return kafkaadmin.ApplyFinal(ctx, d.kafka, view.Brokers, values)
 	}
@@ -57,4 +58,35 @@ func (d *driver) applyFinal(ctx context.Context, view kafkastate.View, values so
 			phrase.Names(left) + ".")
 	}
 	return err
+}
+
+// restoreSettings removes the temporary settings. On an abort, topics that Kafka had before get
+// their old values back, also if a rebuild has deleted them.
+func (d *copier) restoreSettings(ctx context.Context) error {
+	view, err := kafkastate.ReadView(ctx, d.kafka, tasks.TopicsOf(d.parts))
+	if err != nil {
+		return err
+	}
+	values := source.ConfigValues{source.AllBrokers: writeback.Values(d.ret.Settings, writeback.Before)}
+	for _, t := range d.ret.Topics {
+		at, stage := view.Topics[t.Name], writeback.Before
+		if at == nil || d.ret.Prepared && at.ID != t.KafkaID {
+			continue
+		}
+		if d.ret.Committed() || t.Mode == meta.ModeCreate {
+			stage = writeback.After
+		}
+		values[t.Name] = writeback.Values(writeback.Applied(t), stage)
+		if _, planned := values[t.Name][writeback.CleanupPolicy]; !planned && t.Recreates() && (d.ret.Prepared || at.ID != t.KafkaID) && d.hasEmptyPolicy(t) {
+			values[t.Name][writeback.CleanupPolicy] = new("")
+		}
+	}
+	return d.applyFinal(ctx, view, values)
+}
+
+// hasEmptyPolicy reports whether a local topic has an empty cleanup.policy, which plans made
+// before feature level 6 left out.
+func (d *copier) hasEmptyPolicy(t meta.ReturnTopic) bool {
+	local, ok := d.env.Node.Image().Topic(t.ID)
+	return ok && d.env.Config.TopicText(local.Record.Configs, writeback.CleanupPolicy) == ""
 }

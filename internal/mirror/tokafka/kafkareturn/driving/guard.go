@@ -27,11 +27,12 @@ const guardInterval = 2 * time.Second
 
 var errPostponed = errors.New("the postponed settings are due")
 
-// guarded runs a step. While that step copies, it keeps the copy's settings in force, because a topic operator may revert them.
-func (d *driver) guarded(ctx context.Context, step func(context.Context) error) error {
-	if d.ret.Phase != meta.ReturnCopying && d.ret.Phase != meta.ReturnVerifying {
-		return step(ctx)
-	}
+// guarded keeps the copy's settings in force during a step, because a topic operator may revert them.
+func (d *copier) guarded(run step) step {
+	return func(ctx context.Context) error { return d.guard(ctx, run) }
+}
+
+func (d *copier) guard(ctx context.Context, run step) error {
 	if _, err := d.enforceSettings(ctx); halts.IsPermanent(err) {
 		return err
 	}
@@ -45,7 +46,7 @@ func (d *driver) guarded(ctx context.Context, step func(context.Context) error) 
 		defer stop()
 		interrupted <- d.watchSettings(stepping)
 	}()
-	err := step(stepping)
+	err := run(stepping)
 	stop()
 	if cause := <-interrupted; cause != nil && err != nil {
 		err = cause
@@ -66,7 +67,7 @@ func (d *driver) guarded(ctx context.Context, step func(context.Context) error) 
 }
 
 // watchSettings returns when the step has ended, or with the reason to interrupt it.
-func (d *driver) watchSettings(ctx context.Context) error {
+func (d *copier) watchSettings(ctx context.Context) error {
 	for pause := guardInterval; host.Sleep(ctx, pause); {
 		if d.hasPostponed() && d.untilPostponed() <= 0 {
 			return errPostponed
@@ -81,7 +82,7 @@ func (d *driver) watchSettings(ctx context.Context) error {
 }
 
 // protectHalted writes the postponed settings of a halted return in time. It could not resume once its records have expired.
-func (d *driver) protectHalted(ctx context.Context) (err error) {
+func (d *copier) protectHalted(ctx context.Context) error {
 	if !d.ret.Prepared || !d.ret.Phase.IsBeforeCutover() {
 		return nil
 	}
@@ -92,28 +93,25 @@ func (d *driver) protectHalted(ctx context.Context) (err error) {
 	if !d.shown.unwritten.Load() {
 		return nil
 	}
-	d.kafka, err = d.env.DialWriter(d.ret.Bootstrap, d.ret.ClientConfig, d.ret.ClusterID)
-	if err != nil {
-		return err
-	}
-	defer d.kafka.Close()
-	if _, err := d.enforceSettings(ctx); !halts.IsPermanent(err) { // resuming reports a rejection
-		return err
-	}
-	return nil
+	return d.withKafka(ctx, func(ctx context.Context) error {
+		if _, err := d.enforceSettings(ctx); !halts.IsPermanent(err) { // resuming reports a rejection
+			return err
+		}
+		return nil
+	})
 }
 
 // untilPostponed returns the time until the postponed settings are due.
-func (d *driver) untilPostponed() time.Duration {
+func (d *copier) untilPostponed() time.Duration {
 	return mirrorconfig.Duration(max(0, d.ret.StartedAt+writeback.PostponeMs-d.env.Node.Now()))
 }
 
-func (d *driver) hasPostponed() bool {
+func (d *copier) hasPostponed() bool {
 	return slices.ContainsFunc(d.ret.Topics, func(t meta.ReturnTopic) bool { return t.UnderRetention })
 }
 
 // endPostponement records that all settings apply, so that an abort knows of them. The next driver writes them.
-func (d *driver) endPostponement(ctx context.Context) error {
+func (d *copier) endPostponement(ctx context.Context) error {
 	return d.update(ctx, func(r *meta.Return) {
 		d.shown.unwritten.Store(true)
 		for i := range r.Topics {
@@ -123,7 +121,7 @@ func (d *driver) endPostponement(ctx context.Context) error {
 }
 
 // guardedValues returns the values that the copy relies on, apart from those that its steps change.
-func (d *driver) guardedValues() source.ConfigValues {
+func (d *copier) guardedValues() source.ConfigValues {
 	all := source.ConfigValues{source.AllBrokers: writeback.Values(d.ret.Settings, writeback.During)}
 	for _, t := range d.ret.Topics {
 		values := writeback.Values(writeback.Applied(t), writeback.During)
@@ -141,7 +139,7 @@ func (d *driver) guardedValues() source.ConfigValues {
 }
 
 // enforceSettings reads the copy's settings back, and writes those of a changed topic again.
-func (d *driver) enforceSettings(ctx context.Context) (differed bool, err error) {
+func (d *copier) enforceSettings(ctx context.Context) (differed bool, err error) {
 	values := d.guardedValues()
 	changed, err := kafkaadmin.Changed(ctx, d.kafka, values)
 	if err != nil || len(changed) == 0 {

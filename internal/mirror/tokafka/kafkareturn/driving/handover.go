@@ -38,7 +38,7 @@ func CancelHandover(r *meta.Return) { r.HandoverAt, r.ReleasedAt = 0, 0 }
 
 // handOver returns the change that begins the handover's next step. If there is none, d.awaited
 // says what it waits for, and is nil once the clients are ready.
-func (d *driver) handOver(ctx context.Context, groups tasks.GroupSet) (next func(*meta.Return), err error) {
+func (d *returnDriver) handOver(ctx context.Context, groups tasks.GroupSet) (next func(*meta.Return), err error) {
 	now := d.env.Node.Now()
 	d.awaited = checkReadersStopped(d.ret, groups)
 	if d.awaited != nil {
@@ -140,7 +140,7 @@ type departure struct {
 //
 // The cut comes this late so that every write before the fence has had its response. Kafka would
 // not recognize a retry of one.
-func (d *driver) moveAddresses(ctx context.Context) departure {
+func (d *returnDriver) moveAddresses(ctx context.Context) departure {
 	if d.ret.HandoverAt == 0 {
 		return departure{}
 	}

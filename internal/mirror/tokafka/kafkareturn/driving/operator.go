@@ -20,7 +20,7 @@ import (
 const operatorInterval = 10 * time.Second
 
 // probed returns the topics at Kafka that the operation will delete.
-func (d *driver) probed(ctx context.Context) (kafkastate.View, []meta.ReturnTopic, error) {
+func (d *copier) probed(ctx context.Context) (kafkastate.View, []meta.ReturnTopic, error) {
 	topics := d.replacing(d.ret.Topics)
 	if len(topics) == 0 {
 		return kafkastate.View{}, nil, nil
@@ -31,7 +31,7 @@ func (d *driver) probed(ctx context.Context) (kafkastate.View, []meta.ReturnTopi
 
 // checkNoOperator halts before a deletion if somebody would revert the settings of the copy. Where no operator is
 // likely, only the topics that retention is deleting from are worth the wait.
-func (d *driver) checkNoOperator(ctx context.Context) error {
+func (d *copier) checkNoOperator(ctx context.Context) error {
 	view, topics, err := d.probed(ctx)
 	topics = planrecord.ToRehearse(topics, d.ret.Accepted)
 	if err != nil || len(topics) == 0 {
@@ -67,7 +67,7 @@ func (d *driver) checkNoOperator(ctx context.Context) error {
 }
 
 // endProbe follows a checkNoOperator that may have been interrupted. No topic may have been replaced yet.
-func (d *driver) endProbe(ctx context.Context) error {
+func (d *copier) endProbe(ctx context.Context) error {
 	view, topics, err := d.probed(ctx)
 	if err != nil {
 		return err

@@ -13,7 +13,7 @@ import (
 )
 
 // translatePlaced returns the offsets that the plan's Placed groups need in the copy, and their local positions.
-func (d *driver) translatePlaced(ctx context.Context) (needed []meta.RestoredOffset, local []types.Offset, err error) {
+func (d *returnDriver) translatePlaced(ctx context.Context) (needed []meta.RestoredOffset, local []types.Offset, err error) {
 	for _, t := range d.ret.Topics {
 		for _, placed := range t.Placed {
 			key := meta.RestoredOffset{Group: placed.Group, Topic: t.Name, Partition: placed.Partition}
@@ -31,7 +31,7 @@ func (d *driver) translatePlaced(ctx context.Context) (needed []meta.RestoredOff
 
 // correctedOffsets returns new values, sorted, for those offsets of aborted returns that do not fit the copy.
 // It leaves out the offsets that somebody has changed since the plan was made.
-func (d *driver) correctedOffsets(ctx context.Context, notes *note.List) ([]meta.RestoredOffset, error) {
+func (d *returnDriver) correctedOffsets(ctx context.Context, notes *note.List) ([]meta.RestoredOffset, error) {
 	needed, _, err := d.translatePlaced(ctx)
 	if err != nil || len(needed) == 0 {
 		return nil, err
@@ -58,7 +58,7 @@ func (d *driver) correctedOffsets(ctx context.Context, notes *note.List) ([]meta
 
 // putBackOffsets is the part of an abort that makes Kafka's group offsets fit the records that stay there.
 // It returns the placedOffsets.
-func (d *driver) putBackOffsets(ctx context.Context, notes *note.List) (map[string][]meta.PlacedOffset, error) {
+func (d *returnDriver) putBackOffsets(ctx context.Context, notes *note.List) (map[string][]meta.PlacedOffset, error) {
 	err := d.undoCutover(ctx, notes)
 	if err != nil || !d.ret.Prepared || localstate.FeatureLevel(d.env) < meta.LevelLongRunning {
 		return nil, err
@@ -82,7 +82,7 @@ func (d *driver) putBackOffsets(ctx context.Context, notes *note.List) (map[stri
 
 // placedOffsets returns, by topic, the offsets that this return may have given to Kafka's own groups.
 // An abort stores them for the next return.
-func (d *driver) placedOffsets(ctx context.Context) (map[string][]meta.PlacedOffset, error) {
+func (d *returnDriver) placedOffsets(ctx context.Context) (map[string][]meta.PlacedOffset, error) {
 	given, local, err := d.translatePlaced(ctx)
 	if err != nil {
 		return nil, err

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"tidemark/internal/core/acl"
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/note"
@@ -29,7 +30,7 @@ import (
 const applyPause = 500 * time.Millisecond
 
 // prepare gives Kafka the topics, partitions and settings that the copy needs, the carried ACLs and the share groups' settings.
-func (d *driver) prepare(ctx context.Context) error {
+func (d *copier) prepare(ctx context.Context) error {
 	if err := d.completeACLs(ctx); err != nil {
 		return err
 	}
@@ -79,7 +80,7 @@ func (d *driver) prepare(ctx context.Context) error {
 }
 
 // awaitPrepared waits until a broker shows the created and grown topics.
-func (d *driver) awaitPrepared(ctx context.Context) (view kafkastate.View, err error) {
+func (d *copier) awaitPrepared(ctx context.Context) (view kafkastate.View, err error) {
 	err = halts.Await(ctx, func() (err error) {
 		view, err = kafkastate.ReadView(ctx, d.kafka, tasks.TopicsOf(d.parts))
 		for _, t := range d.ret.Topics {
@@ -94,7 +95,7 @@ func (d *driver) awaitPrepared(ctx context.Context) (view kafkastate.View, err e
 	return view, err
 }
 
-func (d *driver) prepareTopic(ctx context.Context, view kafkastate.View, t meta.ReturnTopic) error {
+func (d *copier) prepareTopic(ctx context.Context, view kafkastate.View, t meta.ReturnTopic) error {
 	switch at := view.Topics[t.Name]; {
 	case !planrecord.Recreates(t.Mode) && (at == nil || at.ID != t.KafkaID):
 		return halts.Outdatedf("topic %s has been deleted at Kafka since the plan was made", t.Name)
@@ -113,7 +114,7 @@ func (d *driver) prepareTopic(ctx context.Context, view kafkastate.View, t meta.
 }
 
 // rebuild replaces a Kafka topic if it still ends where it did when it was compared and saved.
-func (d *driver) rebuild(ctx context.Context, view kafkastate.View, t meta.ReturnTopic) error {
+func (d *copier) rebuild(ctx context.Context, view kafkastate.View, t meta.ReturnTopic) error {
 	saved := t
 	saved.Partitions = slices.Clone(t.Partitions)
 	for _, end := range t.Dropped {
@@ -131,7 +132,7 @@ func (d *driver) rebuild(ctx context.Context, view kafkastate.View, t meta.Retur
 }
 
 // replaceTopic deletes the topic with an id, and creates the planned one in its place.
-func (d *driver) replaceTopic(ctx context.Context, view kafkastate.View, id types.TopicID, t meta.ReturnTopic) error {
+func (d *copier) replaceTopic(ctx context.Context, view kafkastate.View, id types.TopicID, t meta.ReturnTopic) error {
 	created, err := d.kafka.ReplaceTopic(ctx, view.Controller, id, kafkaadmin.NewTopic(t, writeback.During))
 	if err != nil || created {
 		return err
@@ -139,7 +140,7 @@ func (d *driver) replaceTopic(ctx context.Context, view kafkastate.View, id type
 	return d.createTopic(ctx, view, t, writeback.During)
 }
 
-func (d *driver) createTopic(ctx context.Context, view kafkastate.View, t meta.ReturnTopic, at writeback.Stage) error {
+func (d *copier) createTopic(ctx context.Context, view kafkastate.View, t meta.ReturnTopic, at writeback.Stage) error {
 	topic := kafkaadmin.NewTopic(t, at)
 	_, err := d.kafka.CreateTopic(ctx, view.Controller, topic, false)
 	// A policy that expects a replication factor fails on a placement. checkCreated reports the other brokers.
@@ -165,7 +166,7 @@ type creationError struct {
 func (e creationError) Unwrap() error { return e.error }
 
 // checkCreated makes sure that the created topics have the planned replicas. It returns a note about those on other brokers.
-func (d *driver) checkCreated(ctx context.Context, view kafkastate.View) (notes note.List, err error) {
+func (d *copier) checkCreated(ctx context.Context, view kafkastate.View) (notes note.List, err error) {
 	access, err := d.kafka.TopicAccess(ctx, tasks.TopicsOf(d.parts))
 	if err != nil {
 		return notes, err
@@ -194,7 +195,7 @@ func isImpostor(t meta.ReturnTopic, at *source.Topic) bool {
 }
 
 // replaceImpostor creates a topic again, provided that nobody has written to the one that a client has created.
-func (d *driver) replaceImpostor(ctx context.Context, view kafkastate.View, t meta.ReturnTopic) error {
+func (d *copier) replaceImpostor(ctx context.Context, view kafkastate.View, t meta.ReturnTopic) error {
 	spans, err := kafkastate.AwaitQuiet(ctx, d.kafka, view, []string{t.Name})
 	if _, busy := errors.AsType[kafkastate.BusyError](err); err != nil && !busy {
 		return err
@@ -216,13 +217,13 @@ func (d *driver) replaceImpostor(ctx context.Context, view kafkastate.View, t me
 }
 
 // configure sets configs and waits until every live broker reports them.
-func (d *driver) configure(ctx context.Context, view kafkastate.View, values source.ConfigValues) error {
+func (d *copier) configure(ctx context.Context, view kafkastate.View, values source.ConfigValues) error {
 	return kafkaadmin.Configure(ctx, d.kafka, view.Brokers, values)
 }
 
 // clearStale keeps a restart of Kafka from giving created topics the settings of their
 // predecessors, for the keys that they do not have at a stage. It returns a note if Kafka refuses.
-func (d *driver) clearStale(
+func (d *copier) clearStale(
 	ctx context.Context, view kafkastate.View, topics []meta.ReturnTopic, at writeback.Stage,
 ) ([]string, error) {
 	keys := map[string][]string{}
@@ -232,7 +233,7 @@ func (d *driver) clearStale(
 		}
 		keys[t.Name] = kafkaadmin.UnsetKeys(t.Settings, at)
 		_, planned := writeback.Values(t.Settings, at)[writeback.MaxBytes]
-		if t.Past != nil && d.ret.ToSource.Replace && !planned { // a plan of release 0.3.0 does not list the key
+		if d.replacesAll && !planned { // a plan of release 0.3.0 does not list the key
 			keys[t.Name] = append(keys[t.Name], writeback.MaxBytes)
 		}
 	}
@@ -243,13 +244,26 @@ func (d *driver) clearStale(
 }
 
 // sourceFence is the part of a switchover's ACL fence that covers the returned topics, or nil.
-func (d *driver) sourceFence() *meta.SourceFence {
+func (d *copier) sourceFence() *meta.SourceFence {
 	if d.rec.SourceClusterID != d.ret.ClusterID {
 		return nil
 	}
 	return aclfence.Select(d.rec.SourceFence, d.unfences)
 }
 
-func (d *driver) unfences(topic string) bool {
+func (d *copier) unfences(topic string) bool {
 	return d.ret.Topic(topic) != nil || d.ret.Deletions.HasTopic(topic)
+}
+
+// completeACLs adds the rest of the carried ACLs if an interrupted attempt has added some. Those
+// can deny the return's user until its own grant follows.
+func (d *copier) completeACLs(ctx context.Context) error {
+	if len(d.ret.ACLs) == 0 {
+		return nil
+	}
+	present, err := kafkaaccess.ACLs(ctx, d.kafka)
+	if err != nil || !slices.ContainsFunc(d.ret.ACLs, func(b acl.Binding) bool { return present[b] }) {
+		return err
+	}
+	return kafkaaccess.ChangeACLs(ctx, d.kafka, d.ret.ACLs, nil)
 }

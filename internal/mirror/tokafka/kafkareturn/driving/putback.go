@@ -1,17 +1,18 @@
 package driving
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
 
+	"tidemark/internal/base/clock"
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/tokafka/kafkaadmin"
-	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
 	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
@@ -20,10 +21,7 @@ import (
 
 // keepOldOffsets gives groups the positions back that Kafka deleted with rebuilt topics, in this return or an
 // aborted one, unless the cutover sets them. It returns notes about the groups that it leaves out.
-func (d *driver) keepOldOffsets(ctx context.Context) ([]string, error) {
-	if d.ret.ToSource != nil {
-		return nil, nil
-	}
+func (d *returnDriver) keepOldOffsets(ctx context.Context) ([]string, error) {
 	deleted, err := d.renumbered(ctx, d.oldOffsetsOf(d.replacing(d.ret.Topics)))
 	if err != nil {
 		return nil, err
@@ -47,7 +45,7 @@ func (d *driver) keepOldOffsets(ctx context.Context) ([]string, error) {
 	return append(notes.Messages(), skipped...), err
 }
 
-func (d *driver) oldOffsetsOf(topics []meta.ReturnTopic) []meta.RestoredOffset {
+func (d *copier) oldOffsetsOf(topics []meta.ReturnTopic) []meta.RestoredOffset {
 	names := planrecord.NamesOf(topics)
 	return slices.DeleteFunc(slices.Clone(d.ret.OldOffsets), func(o meta.RestoredOffset) bool {
 		return !planrecord.Has(names, o.Topic)
@@ -55,7 +53,7 @@ func (d *driver) oldOffsetsOf(topics []meta.ReturnTopic) []meta.RestoredOffset {
 }
 
 // undoCutover resets the offsets that an unfinished cutover has committed at Kafka.
-func (d *driver) undoCutover(ctx context.Context, notes *note.List) error {
+func (d *returnDriver) undoCutover(ctx context.Context, notes *note.List) error {
 	if len(d.ret.Committing) == 0 {
 		return nil
 	}
@@ -105,7 +103,7 @@ func cutoverOffsets(atKafka, moved, old []meta.RestoredOffset, shares []string) 
 }
 
 // undoOffsets gives groups their earlier positions back where they still have the committed ones, which are sorted.
-func (d *driver) undoOffsets(ctx context.Context, committed, old []meta.RestoredOffset, notes *note.List) error {
+func (d *copier) undoOffsets(ctx context.Context, committed, old []meta.RestoredOffset, notes *note.List) error {
 	if len(committed) == 0 {
 		return nil
 	}
@@ -172,7 +170,7 @@ func commitWherePossible(ctx context.Context, kafka source.Writer, offsets []met
 
 // putBackRebuilt gives an aborted rebuild's topics their existence and their groups back. Their
 // records are here and in the vault, and only another return can complete them.
-func (d *driver) putBackRebuilt(ctx context.Context, restored bool) ([]string, error) {
+func (d *returnDriver) putBackRebuilt(ctx context.Context, restored bool) ([]string, error) {
 	view, err := kafkastate.ReadView(ctx, d.kafka, tasks.TopicsOf(d.parts))
 	if err != nil {
 		return nil, err
@@ -217,7 +215,7 @@ func (d *driver) putBackRebuilt(ctx context.Context, restored bool) ([]string, e
 }
 
 // commitMissing commits those of the sorted offsets for which the group has none, because it may have consumed since.
-func (d *driver) commitMissing(ctx context.Context, offsets []meta.RestoredOffset) ([]string, error) {
+func (d *copier) commitMissing(ctx context.Context, offsets []meta.RestoredOffset) ([]string, error) {
 	if len(offsets) == 0 {
 		return nil, nil
 	}
@@ -235,39 +233,38 @@ func (d *driver) commitMissing(ctx context.Context, offsets []meta.RestoredOffse
 }
 
 // clearUnprepared does the part of an interrupted preparation that created topics need even after an abort.
-func (d *driver) clearUnprepared(ctx context.Context, view kafkastate.View, created []meta.ReturnTopic) ([]string, error) {
+func (d *returnDriver) clearUnprepared(ctx context.Context, view kafkastate.View, created []meta.ReturnTopic) ([]string, error) {
 	if d.ret.Prepared {
 		return nil, nil
 	}
 	return d.clearStale(ctx, view, created, writeback.During)
 }
 
-// giveGroupsBack commits the earlier offsets on topics that an abort cannot complete, where Kafka has the partition.
-func (d *driver) giveGroupsBack(ctx context.Context, topics []meta.ReturnTopic, notes *note.List) error {
-	view, err := kafkastate.ReadView(ctx, d.kafka, planrecord.NamesOf(topics))
-	if err != nil {
+// commitOffsets sets sorted offsets at Kafka, and reads them back.
+func commitOffsets(ctx context.Context, kafka source.Writer, offsets []meta.RestoredOffset) error {
+	names, byGroup := planrecord.GroupsOf(offsets), map[string][]source.GroupPosition{}
+	for _, o := range offsets {
+		byGroup[o.Group] = append(byGroup[o.Group], source.GroupPosition{
+			TopicPartition: planrecord.PartitionOf(o), Offset: o.Offset, Metadata: o.Metadata,
+		})
+	}
+	errs, shares := make([]error, len(names)), planrecord.ShareGroupsOf(offsets)
+	err := clock.Each(ctx, len(names), tasks.Lanes, func(i int) {
+		commit := kafka.CommitOffsets
+		if planrecord.Has(shares, names[i]) {
+			commit = kafka.AlterShareOffsets
+		}
+		errs[i] = commit(ctx, names[i], byGroup[names[i]])
+	})
+	if err = cmp.Or(append(errs, err)...); err != nil {
 		return err
 	}
-	skipped, err := d.commitMissing(ctx, slices.DeleteFunc(d.oldOffsetsOf(topics), func(o meta.RestoredOffset) bool {
-		at := view.Topics[o.Topic]
-		return at == nil || int(o.Partition) >= len(at.Partitions)
-	}))
-	notes.Add(note.Notice.Of("").For(skipped...)...)
-	return err
-}
-
-// beforeHalt gives the groups back if an error is about to halt an undo. A retry takes the halt's place until that has worked.
-func (d *driver) beforeHalt(ctx context.Context, cause error) error {
-	if !d.ret.IsUndoing() || !halts.IsPermanent(cause) {
-		return cause
+	stored := kafkastate.FetchPositions(ctx, kafka, names, shares, planrecord.OffsetTopics(offsets))
+	for _, o := range offsets {
+		if got, ok := stored[o.Group].Offsets[planrecord.PartitionOf(o)]; !ok || got.Offset != o.Offset {
+			return cmp.Or(stored[o.Group].Err, fmt.Errorf("group %q does not have offset %d on %s after the commit; "+
+				"stop whatever else commits for it", o.Group, o.Offset, planrecord.PartitionOf(o)))
+		}
 	}
-	var notes note.List
-	switch err := d.giveGroupsBack(ctx, d.ret.Topics, &notes); {
-	case halts.IsPermanent(err):
-		return fmt.Errorf("%w. The groups have not got their offsets back: %s", cause, err.Error())
-	case err != nil:
-		return err
-	}
-	d.shown.remarks.add(notes.Messages()...)
-	return cause
+	return nil
 }

@@ -15,20 +15,20 @@ import (
 	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
 )
 
-func (d *driver) rehearsal() kafkaadmin.Rehearsal {
+func (d *copier) rehearsal() kafkaadmin.Rehearsal {
 	return kafkaadmin.Rehearsal{Kafka: d.kafka, ID: fmt.Sprint(d.ret.Plan, " ", d.ret.StartedAt)}
 }
 
 // replacing returns those of the topics that may take the place of one at Kafka.
-func (d *driver) replacing(topics []meta.ReturnTopic) []meta.ReturnTopic {
+func (d *copier) replacing(topics []meta.ReturnTopic) []meta.ReturnTopic {
 	return slices.DeleteFunc(slices.Clone(topics), func(t meta.ReturnTopic) bool {
-		return t.Mode != meta.ModeRebuild && (t.Past == nil || !d.ret.ToSource.Replace)
+		return t.Mode != meta.ModeRebuild && !d.replacesAll
 	})
 }
 
 // rehearse tries the replacement of each topic that the operation will delete. It returns a note
 // about those that it could not try.
-func (d *driver) rehearse(ctx context.Context, topics []meta.ReturnTopic) ([]string, error) {
+func (d *copier) rehearse(ctx context.Context, topics []meta.ReturnTopic) ([]string, error) {
 	topics = d.replacing(topics)
 	if len(topics) == 0 {
 		return nil, nil
@@ -62,23 +62,12 @@ func (d *driver) rehearse(ctx context.Context, topics []meta.ReturnTopic) ([]str
 }
 
 // removeRehearsal deletes what an interrupted rehearsal has left.
-func (d *driver) removeRehearsal(ctx context.Context) error {
+func (d *copier) removeRehearsal(ctx context.Context) error {
 	return d.rehearsal().Remove(ctx, d.replacing(d.ret.Topics))
 }
 
-// rehearseAndSave is the first phase of a return. The preview has named what cannot be rehearsed.
-func (d *driver) rehearseAndSave(ctx context.Context) error {
-	if !d.rehearsed {
-		if _, err := d.rehearse(ctx, d.ret.Topics); err != nil {
-			return err
-		}
-	}
-	d.rehearsed = true
-	return d.save(ctx)
-}
-
 // checkReplicasOnline fails while a replica of a topic that is about to be deleted is offline.
-func (d *driver) checkReplicasOnline(ctx context.Context, topics []string) error {
+func (d *copier) checkReplicasOnline(ctx context.Context, topics []string) error {
 	access, err := d.kafka.TopicAccess(ctx, topics)
 	if offline := kafkastate.OfflineReplicas(topics, access); len(offline) > 0 {
 		return fmt.Errorf("start Kafka's brokers; replicas of %s are offline", phrase.Names(offline))

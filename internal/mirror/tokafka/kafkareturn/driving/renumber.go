@@ -21,7 +21,7 @@ import (
 // which Kafka has got. That is the leader unless its log has been found to differ.
 
 // chooseReplicas gives the parts whose leader differs to a follower.
-func (d *driver) chooseReplicas(ctx context.Context, kind string, parts []tasks.Part) ([]tasks.Part, error) {
+func (d *copier) chooseReplicas(ctx context.Context, kind string, parts []tasks.Part) ([]tasks.Part, error) {
 	if !slices.Contains([]string{tasks.Copy, tasks.Verify, tasks.Drain, tasks.Translate, tasks.Close}, kind) {
 		return parts, nil
 	}
@@ -49,14 +49,14 @@ func (d *driver) chooseReplicas(ctx context.Context, kind string, parts []tasks.
 	return chosen, nil
 }
 
-func (d *driver) untriedFollowers(p tasks.Part) (live, down []tasks.Part) {
+func (d *copier) untriedFollowers(p tasks.Part) (live, down []tasks.Part) {
 	differs := func(f tasks.Part) bool { return slices.Contains(d.differing[p.TopicPartition], *f.Follower) }
 	live, down = tasks.Followers(d.env.Node.Image(), p)
 	return slices.DeleteFunc(live, differs), slices.DeleteFunc(down, differs)
 }
 
 // retryOnOtherReplicas keeps a mismatch from halting a renumbered copy while another replica may fit.
-func (d *driver) retryOnOtherReplicas(results []tasks.Result) {
+func (d *copier) retryOnOtherReplicas(results []tasks.Result) {
 	for i := range results {
 		r, t := &results[i], d.ret.Topic(results[i].Topic)
 		if r.Code != meta.HaltMismatch || !t.Renumber {
@@ -80,7 +80,7 @@ func (d *driver) retryOnOtherReplicas(results []tasks.Result) {
 }
 
 // renumbered turns nominal offsets into those that Kafka has. If an abort cannot find one out, it takes a lower one.
-func (d *driver) renumbered(ctx context.Context, offsets []meta.RestoredOffset) ([]meta.RestoredOffset, error) {
+func (d *copier) renumbered(ctx context.Context, offsets []meta.RestoredOffset) ([]meta.RestoredOffset, error) {
 	offsets = slices.Clone(offsets)
 	positions, indexes := map[types.TopicPartition][]types.Offset{}, map[types.TopicPartition][]int{}
 	for i, o := range offsets {
@@ -116,7 +116,7 @@ func (d *driver) renumbered(ctx context.Context, offsets []meta.RestoredOffset) 
 }
 
 // earlierOffsets returns the plan's OldOffsets as they apply to Kafka's present topics.
-func (d *driver) earlierOffsets(ctx context.Context) ([]meta.RestoredOffset, error) {
+func (d *returnDriver) earlierOffsets(ctx context.Context) ([]meta.RestoredOffset, error) {
 	rebuilt, err := d.renumbered(ctx, d.oldOffsetsOf(d.replacing(d.ret.Topics)))
 	all := slices.Clone(d.ret.OldOffsets)
 	for _, o := range rebuilt {
@@ -150,7 +150,7 @@ func showRenumbered(p *status.ReturnProgress, ret *meta.Return, t *meta.ReturnTo
 }
 
 // renumberedReplays returns, by topic, the advice whose divergences a renumbering changes.
-func (d *driver) renumberedReplays(ctx context.Context) (map[string]*meta.TailReplay, error) {
+func (d *returnDriver) renumberedReplays(ctx context.Context) (map[string]*meta.TailReplay, error) {
 	replays := map[string]*meta.TailReplay{}
 	var nominal []meta.RestoredOffset
 	for _, t := range d.ret.Topics {

@@ -12,13 +12,10 @@ import (
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/role/aclfence"
-	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
-	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
-	"tidemark/internal/protocol/source"
 )
 
 // reopenKafka gives Kafka its final settings, deletes what was deleted here, lifts its fence and moves the clients there.
-func (d *driver) reopenKafka(ctx context.Context) error {
+func (d *returnDriver) reopenKafka(ctx context.Context) error {
 	if err := d.restoreSettings(ctx); err != nil {
 		return err
 	}
@@ -71,35 +68,4 @@ func staleConnection(node *config.Broker, old, changed *meta.MirrorRecord) strin
 	}
 	return "In every node's configuration, set " + strings.Join(keys, " and ") +
 		". Otherwise the next change of the declaration brings the old connection back."
-}
-
-// restoreSettings removes the temporary settings. On an abort, topics that Kafka had before get
-// their old values back, also if a rebuild has deleted them.
-func (d *driver) restoreSettings(ctx context.Context) error {
-	view, err := kafkastate.ReadView(ctx, d.kafka, tasks.TopicsOf(d.parts))
-	if err != nil {
-		return err
-	}
-	values := source.ConfigValues{source.AllBrokers: writeback.Values(d.ret.Settings, writeback.Before)}
-	for _, t := range d.ret.Topics {
-		at, stage := view.Topics[t.Name], writeback.Before
-		if at == nil || d.ret.Prepared && at.ID != t.KafkaID {
-			continue
-		}
-		if d.ret.Committed() || t.Mode == meta.ModeCreate {
-			stage = writeback.After
-		}
-		values[t.Name] = writeback.Values(writeback.Applied(t), stage)
-		if _, planned := values[t.Name][writeback.CleanupPolicy]; !planned && t.Recreates() && (d.ret.Prepared || at.ID != t.KafkaID) && d.hasEmptyPolicy(t) {
-			values[t.Name][writeback.CleanupPolicy] = new("")
-		}
-	}
-	return d.applyFinal(ctx, view, values)
-}
-
-// hasEmptyPolicy reports whether a local topic has an empty cleanup.policy, which plans made
-// before feature level 6 left out.
-func (d *driver) hasEmptyPolicy(t meta.ReturnTopic) bool {
-	local, ok := d.env.Node.Image().Topic(t.ID)
-	return ok && d.env.Config.TopicText(local.Record.Configs, writeback.CleanupPolicy) == ""
 }

@@ -49,20 +49,17 @@ func recordOld(r *meta.Return, spans map[string]meta.SavedTopic, groups kafkasta
 	r.OldOffsets = slices.SortedFunc(slices.Values(append(others, groups.On(intact)...)), planrecord.CompareOffsets)
 }
 
-// abortRestore ends a restore, or begins to put the earlier topics back.
-func (d *driver) abortRestore(ctx context.Context, restored bool) (err error) {
-	var notes note.List
-	var earlier meta.Return
-	if !d.ret.Force {
-		d.kafka, err = d.env.DialWriter(d.ret.Bootstrap, d.ret.ClientConfig, d.ret.ClusterID)
-		if err != nil {
+// abort ends a restore, or begins to put the earlier topics back.
+func (d *restoreDriver) abort(ctx context.Context, restored bool) error {
+	if d.ret.Force {
+		return d.endAbort(ctx, restored, nil, nil)
+	}
+	return d.withKafka(ctx, func(ctx context.Context) error {
+		if err := d.settle(ctx, d.thawUnseen); err != nil {
 			return err
 		}
-		defer d.kafka.Close()
-		if err := d.settle(ctx); err != nil {
-			return err
-		}
-		earlier, err = d.takeBack(ctx, restored, &notes)
+		var notes note.List
+		earlier, err := d.takeBack(ctx, restored, &notes)
 		if err != nil {
 			return err
 		}
@@ -72,15 +69,19 @@ func (d *driver) abortRestore(ctx context.Context, restored bool) (err error) {
 		if err := aclfence.Remove(ctx, d.kafka, d.ret.ToSource.Fence); err != nil {
 			return err
 		}
-	}
-	if err := d.keepOrDiscardStaged(ctx, mayHaveLostRecords(d.ret, earlier.Earlier, restored), &notes); err != nil {
+		return d.endAbort(ctx, restored, earlier.Earlier, notes)
+	})
+}
+
+func (d *restoreDriver) endAbort(ctx context.Context, restored bool, incomplete []meta.ReturnTopic, notes note.List) error {
+	if err := d.keepOrDiscardStaged(ctx, mayHaveLostRecords(d.ret, incomplete, restored), &notes); err != nil {
 		return err
 	}
 	return d.update(ctx, func(r *meta.Return) {
 		writeback.Advance(r, writeback.PhaseDone)
 		r.Notes = append(r.Notes, notes.Messages()...)
 		if !r.Force {
-			r.ToSource.Fence, r.Checked, r.Earlier = nil, true, earlier.Earlier
+			r.ToSource.Fence, r.Checked, r.Earlier = nil, true, incomplete
 		}
 	})
 }
@@ -98,7 +99,7 @@ func mayHaveLostRecords(ret *meta.Return, incomplete []meta.ReturnTopic, fromBac
 
 // keepOrDiscardStaged keeps the staged topics if the abort leaves replaced topics incomplete without
 // having saved their records. Apart from the history, the staged topics may be the only copy.
-func (d *driver) keepOrDiscardStaged(ctx context.Context, unsaved bool, notes *note.List) error {
+func (d *restoreDriver) keepOrDiscardStaged(ctx context.Context, unsaved bool, notes *note.List) error {
 	to := d.ret.ToSource
 	if !unsaved || !to.Replace || !d.hasStaged() {
 		return d.discardStaged(ctx)
@@ -124,7 +125,7 @@ func beginUndo(r *meta.Return, earlier meta.Return, notes []string) {
 
 // takeBack undoes what needs no copy, and returns the plan for the topics that do. That plan's
 // Earlier lists the topics that stay incomplete.
-func (d *driver) takeBack(ctx context.Context, restored bool, notes *note.List) (earlier meta.Return, err error) {
+func (d *restoreDriver) takeBack(ctx context.Context, restored bool, notes *note.List) (earlier meta.Return, err error) {
 	to := d.ret.ToSource
 	undoes := d.ret.Undo == meta.UndoPossible && !restored
 	if len(d.ret.Topics) == 0 {
@@ -172,7 +173,7 @@ func (d *driver) takeBack(ctx context.Context, restored bool, notes *note.List) 
 }
 
 // closeCopy ends the rehearsal, the copy's transactions and the temporary settings that are not the new topics' own.
-func (d *driver) closeCopy(ctx context.Context, restored bool, notes *note.List) error {
+func (d *restoreDriver) closeCopy(ctx context.Context, restored bool, notes *note.List) error {
 	if err := d.removeRehearsal(ctx); err != nil {
 		return err
 	}
@@ -198,7 +199,7 @@ func (d *driver) closeCopy(ctx context.Context, restored bool, notes *note.List)
 
 // sortOut deletes the topics that did not exist before, plans the return of the deleted ones, and
 // lists those for which neither is possible.
-func (d *driver) sortOut(
+func (d *restoreDriver) sortOut(
 	ctx context.Context, view kafkastate.View, notes *note.List,
 ) (earlier meta.Return, left []meta.ReturnTopic, err error) {
 	var added, deleted []meta.ReturnTopic
@@ -230,7 +231,7 @@ func isOwn(t meta.ReturnTopic, span meta.SavedTopic) bool {
 }
 
 // removeAdded deletes the topics that hold nothing but restored records, and returns the others.
-func (d *driver) removeAdded(
+func (d *restoreDriver) removeAdded(
 	ctx context.Context, view kafkastate.View, topics []meta.ReturnTopic,
 ) (kept []meta.ReturnTopic, err error) {
 	spans, err := kafkastate.AwaitQuiet(ctx, d.kafka, view, planrecord.NamesOf(topics))
@@ -253,7 +254,7 @@ func (d *driver) removeAdded(
 	return kept, nil
 }
 
-func (d *driver) removeUnused(
+func (d *restoreDriver) removeUnused(
 	ctx context.Context, view kafkastate.View, t meta.ReturnTopic, span meta.SavedTopic,
 ) (removed bool, err error) {
 	parts, err := d.newerAtSource(map[string]meta.SavedTopic{t.Name: span})
@@ -280,7 +281,7 @@ func (d *driver) removeUnused(
 }
 
 // planUndo plans the copy of the standby's old topics, and returns those that it does not have in full.
-func (d *driver) planUndo(
+func (d *restoreDriver) planUndo(
 	ctx context.Context, deleted []meta.ReturnTopic, notes *note.List,
 ) (earlier meta.Return, lost []meta.ReturnTopic, err error) {
 	earlier.Direct = d.ret.Direct
@@ -314,7 +315,7 @@ func (d *driver) planUndo(
 
 // saveStaged puts the beginning of a staged topic's partitions in the vault. The save before the
 // deletion has left those records out, and the staged topic is about to be discarded.
-func (d *driver) saveStaged(
+func (d *restoreDriver) saveStaged(
 	ctx context.Context, t meta.ReturnTopic, notes *note.List, end func(partition int) types.Offset,
 ) error {
 	image := d.env.Node.Image()
@@ -342,7 +343,7 @@ func (d *driver) saveStaged(
 	return nil
 }
 
-func (d *driver) planOldTopic(ctx context.Context, t meta.ReturnTopic) (undo meta.ReturnTopic, transactional bool, err error) {
+func (d *restoreDriver) planOldTopic(ctx context.Context, t meta.ReturnTopic) (undo meta.ReturnTopic, transactional bool, err error) {
 	image, old := d.env.Node.Image(), t.Past.Old
 	local, ok := image.TopicByName(t.Name)
 	if !ok || !localstate.IsReadOnlyCopy(image, d.rec.Name, t.Name) ||
@@ -377,7 +378,7 @@ func (d *driver) planOldTopic(ctx context.Context, t meta.ReturnTopic) (undo met
 }
 
 // leave gives the restore's topics that stay at the source the settings of a restored topic.
-func (d *driver) leave(ctx context.Context, view kafkastate.View, topics []meta.ReturnTopic, notes *note.List) error {
+func (d *restoreDriver) leave(ctx context.Context, view kafkastate.View, topics []meta.ReturnTopic, notes *note.List) error {
 	spans, err := view.Spans(ctx, d.kafka, planrecord.NamesOf(topics))
 	if err != nil {
 		return err
@@ -396,7 +397,7 @@ func (d *driver) leave(ctx context.Context, view kafkastate.View, topics []meta.
 }
 
 // undoChanges reverses a restore of offsets or ACLs, or the finishing of topics.
-func (d *driver) undoChanges(ctx context.Context, notes *note.List) error {
+func (d *restoreDriver) undoChanges(ctx context.Context, notes *note.List) error {
 	to := d.ret.ToSource
 	err := errors.Join(d.undoOffsets(ctx, to.Offsets, d.ret.OldOffsets, notes),
 		kafkaaccess.ChangeACLs(ctx, d.kafka, to.RemoveACLs, to.AddACLs), d.finish(ctx, writeback.Before))
@@ -413,4 +414,37 @@ func (d *driver) undoChanges(ctx context.Context, notes *note.List) error {
 		notes.Add(note.Plain("The source is as it was before the restore."))
 	}
 	return err
+}
+
+// thawUnseen lifts a freeze that no broker may show yet, by setting the limit that the topic appears to have.
+func (d *restoreDriver) thawUnseen(ctx context.Context) error {
+	if to := d.ret.ToSource; !to.Replace || !to.Changed {
+		return nil
+	}
+	view, err := kafkastate.ReadView(ctx, d.kafka, tasks.TopicsOf(d.parts))
+	if err != nil {
+		return err
+	}
+	configs, err := kafkaadmin.Describe(ctx, d.kafka, view.Existing(tasks.TopicsOf(d.parts)))
+	if err != nil {
+		return err
+	}
+	values := source.ConfigValues{}
+	for _, t := range d.ret.Topics {
+		earlier := earlierLimit(t)
+		limit, set := configs[t.Name].Set[writeback.MaxBytes]
+		unchanged := set == (earlier != nil) && (!set || limit == *earlier)
+		if at := view.Topics[t.Name]; at != nil && at.ID == t.Past.Saved.ID && unchanged {
+			values[t.Name] = map[string]*string{writeback.MaxBytes: earlier}
+		}
+	}
+	if err := d.configure(ctx, view, values); !kafkaadmin.IsRefusal(err) { // Kafka has then refused the freeze too
+		return err
+	}
+	return nil
+}
+
+// earlierLimit returns the max.message.bytes that a topic had before its restore, or nil.
+func earlierLimit(t meta.ReturnTopic) *string {
+	return writeback.Values(t.Settings, writeback.Before)[writeback.MaxBytes]
 }

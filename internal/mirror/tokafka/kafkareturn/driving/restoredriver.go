@@ -30,19 +30,74 @@ import (
 // repeatsMax bounds how often a restore saves and deletes topics that clients keep creating or writing.
 const repeatsMax = 3
 
-// restoreStep returns the work of a restore's present phase, or nil.
-func (d *driver) restoreStep() func(context.Context) error {
-	if err := localstate.CheckFollows(d.env.Node.Image(), d.rec.Name, d.ret.Topics, d.ret.ToSource.Replace); err != nil {
-		return func(context.Context) error { return halts.Outdatedf("%w; abort the restore", err) }
+var restoreKind = kind{
+	name: "restore at Kafka", event: "RESTORE_TO_SOURCE",
+	topicChanged: "the staged copy of topic %s has been deleted or changed here; abort the restore and start a new one",
+	slot:         func(rec *meta.MirrorRecord) **meta.Return { return &rec.SourceRestore },
+}
+
+// restoreDriver carries out one phase of a restore at the source, or of the undo that its abort may need.
+type restoreDriver struct {
+	*copier
+	history localstate.History
+}
+
+func (d *restoreDriver) steps() map[meta.ReturnPhase]step {
+	return map[meta.ReturnPhase]step{
+		meta.RestoreStaging:  d.stage,
+		meta.ReturnSaving:    d.saveReplaced,
+		meta.ReturnPreparing: d.recreateOrSimplify,
+		meta.ReturnCopying:   d.guarded(d.copy),
+		meta.ReturnVerifying: d.guarded(d.verifyRestored),
+		meta.ReturnRestoring: d.openRestored,
+		meta.ReturnMirroring: d.afterCheck(d.checkOutcome, d.mirrorRestored),
 	}
-	return map[meta.ReturnPhase]func(context.Context) error{
-		meta.RestoreStaging: d.stage, meta.ReturnSaving: d.saveReplaced, meta.ReturnPreparing: d.recreateOrSimplify, meta.ReturnCopying: d.copy,
-		meta.ReturnVerifying: d.verifyRestored, meta.ReturnRestoring: d.openRestored, meta.ReturnMirroring: d.afterCheck(d.mirrorRestored),
-	}[d.ret.Phase]
+}
+
+func (d *restoreDriver) attempt(ctx context.Context) error {
+	restored, err := d.quiesce(ctx)
+	switch {
+	case err != nil:
+		return err
+	case d.ret.Phase == meta.ReturnAborting:
+		return d.abort(ctx, restored)
+	case d.ret.Halted != "" && restored:
+		return nil
+	case d.ret.Halted != "":
+		return d.protectHalted(ctx)
+	case restored:
+		return halts.Outdatedf("the metadata was restored from a backup, so this restore may have finished since; " +
+			"check the source, and abort it with --force")
+	}
+	return d.withKafka(ctx, func(ctx context.Context) error { return d.beforeHalt(ctx, d.runStep(ctx)) })
+}
+
+func (d *restoreDriver) runStep(ctx context.Context) error {
+	if err := localstate.CheckFollows(d.env.Node.Image(), d.rec.Name, d.ret.Topics, d.ret.ToSource.Replace); err != nil {
+		return halts.Outdatedf("%w; abort the restore", err)
+	}
+	run, known := d.steps()[d.ret.Phase]
+	if !known {
+		return halts.Outdatedf("unknown phase %q", d.ret.Phase)
+	}
+	return run(ctx)
+}
+
+func (d *restoreDriver) copy(ctx context.Context) error {
+	if sparse := d.sparseParts(); len(sparse) > 0 {
+		return d.copySparse(ctx, sparse)
+	}
+	if err := d.padExposed(ctx); err != nil {
+		return err
+	}
+	if _, err := d.run(ctx, tasks.Copy, d.parts); err != nil {
+		return err
+	}
+	return d.update(ctx, func(r *meta.Return) { writeback.Advance(r, writeback.PhaseDone) })
 }
 
 // discardStaged deletes the staged topics, if there are any.
-func (d *driver) discardStaged(ctx context.Context) error {
+func (d *restoreDriver) discardStaged(ctx context.Context) error {
 	if !d.hasStaged() {
 		return nil
 	}
@@ -50,7 +105,7 @@ func (d *driver) discardStaged(ctx context.Context) error {
 	return err
 }
 
-func (d *driver) hasStaged() bool {
+func (d *restoreDriver) hasStaged() bool {
 	for e := range d.env.Node.Image().Drills() {
 		if staging := d.ret.ToSource.Staging; staging != "" && e.Record.Prefix == staging {
 			return true
@@ -60,7 +115,7 @@ func (d *driver) hasStaged() bool {
 }
 
 // stage takes the topics from the history, and adapts the plan to their batches.
-func (d *driver) stage(ctx context.Context) error {
+func (d *restoreDriver) stage(ctx context.Context) error {
 	to, topics := d.ret.ToSource, slices.Clone(d.ret.Topics)
 	if err := d.discardStaged(ctx); err != nil { // what an earlier attempt staged may be incomplete
 		return err
@@ -139,7 +194,7 @@ func stagingRequest(ret *meta.Return) status.RestoreRequest {
 	return request
 }
 
-func (d *driver) checkMayTransact(ctx context.Context) error {
+func (d *restoreDriver) checkMayTransact(ctx context.Context) error {
 	allowed, err := d.kafka.MayTransact(ctx, tasks.TransactionalPrefix+d.ret.ID)
 	if err != nil || allowed {
 		return err
@@ -150,7 +205,7 @@ func (d *driver) checkMayTransact(ctx context.Context) error {
 }
 
 // measureStaged completes the topics' plans with what only their logs show.
-func (d *driver) measureStaged(
+func (d *restoreDriver) measureStaged(
 	ctx context.Context, topics []meta.ReturnTopic, parts []tasks.Part,
 ) (all writeback.Backlog, err error) {
 	var found tasks.Report
@@ -181,14 +236,14 @@ func (d *driver) measureStaged(
 }
 
 // inspect runs a task that writes nothing to the source.
-func (d *driver) inspect(ctx context.Context, kind string, parts []tasks.Part) (tasks.Report, error) {
+func (d *restoreDriver) inspect(ctx context.Context, kind string, parts []tasks.Part) (tasks.Report, error) {
 	r, err := d.leaders.Dispatch(ctx, d.rec.Name, tasks.Task{Kind: kind, Kafka: tasks.ConnectionOf(d.ret), Parts: parts}, nil)
 	return r, cmp.Or(err, r.Failure())
 }
 
 // recreate deletes the saved topics and creates empty ones. The source has no rename and creates
 // topics on demand, so a client can get in between; what it wrote is then saved in turn.
-func (d *driver) recreate(ctx context.Context) error {
+func (d *restoreDriver) recreate(ctx context.Context) error {
 	names := tasks.TopicsOf(d.parts)
 	groups, err := affectedGroups(ctx, d.kafka, d.ret)
 	if err = cmp.Or(d.checkTopics(), err); err != nil {
@@ -228,7 +283,7 @@ func (d *driver) recreate(ctx context.Context) error {
 }
 
 // replaceSaved stops writes to the saved topics, and replaces them unless one has grown, which it returns.
-func (d *driver) replaceSaved(ctx context.Context) (written string, err error) {
+func (d *restoreDriver) replaceSaved(ctx context.Context) (written string, err error) {
 	view, err := kafkastate.ReadView(ctx, d.kafka, tasks.TopicsOf(d.parts))
 	if err != nil {
 		return "", err
@@ -270,7 +325,7 @@ func (d *driver) replaceSaved(ctx context.Context) (written string, err error) {
 }
 
 // thaw gives the saved topics that are still frozen their earlier limit back.
-func (d *driver) thaw(ctx context.Context) error {
+func (d *restoreDriver) thaw(ctx context.Context) error {
 	view, err := kafkastate.ReadView(ctx, d.kafka, tasks.TopicsOf(d.parts))
 	if err != nil {
 		return err
@@ -285,7 +340,7 @@ func (d *driver) thaw(ctx context.Context) error {
 	return cmp.Or(err, d.configure(ctx, view, values))
 }
 
-func (d *driver) saveAgain(ctx context.Context, why string) error {
+func (d *restoreDriver) saveAgain(ctx context.Context, why string) error {
 	if err := d.thaw(ctx); err != nil {
 		return err
 	}
@@ -299,7 +354,7 @@ func (d *driver) saveAgain(ctx context.Context, why string) error {
 }
 
 // verifyRestored reads the topics back.
-func (d *driver) verifyRestored(ctx context.Context) error {
+func (d *restoreDriver) verifyRestored(ctx context.Context) error {
 	verified, err := d.run(ctx, tasks.Verify, d.parts)
 	if err != nil {
 		return err
@@ -324,7 +379,7 @@ func (d *driver) verifyRestored(ctx context.Context) error {
 }
 
 // openRestored sets the offsets, the final settings and the ACLs, and lifts the fence.
-func (d *driver) openRestored(ctx context.Context) error {
+func (d *restoreDriver) openRestored(ctx context.Context) error {
 	to := d.ret.ToSource
 	notes, err := d.applyFinalSettings(ctx)
 	if err != nil {
@@ -363,7 +418,7 @@ func (d *driver) openRestored(ctx context.Context) error {
 }
 
 // applyFinalSettings ends the temporary settings of restored topics, or finishes earlier restores.
-func (d *driver) applyFinalSettings(ctx context.Context) (notes []string, err error) {
+func (d *restoreDriver) applyFinalSettings(ctx context.Context) (notes []string, err error) {
 	if len(d.ret.Topics) == 0 {
 		return nil, d.finish(ctx, writeback.After)
 	}
@@ -375,7 +430,7 @@ func (d *driver) applyFinalSettings(ctx context.Context) (notes []string, err er
 
 // clearStaleOfOldPlan protects topics that release 0.3.0 may have created from the settings of their
 // predecessors. It leaves a topic or a key that somebody has changed since to the final check.
-func (d *driver) clearStaleOfOldPlan(ctx context.Context) (notes []string, err error) {
+func (d *restoreDriver) clearStaleOfOldPlan(ctx context.Context) (notes []string, err error) {
 	view, err := kafkastate.ReadView(ctx, d.kafka, tasks.TopicsOf(d.parts))
 	if err != nil {
 		return nil, err

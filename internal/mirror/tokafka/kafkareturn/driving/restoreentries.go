@@ -17,7 +17,7 @@ import (
 func listsEntries(r *meta.Return) bool { return r.ToSource.ListsEntries && !r.IsUndoing() }
 
 // noteEntries records the vault entries that a save has made, and reports whether any is new.
-func (d *driver) noteEntries(r *meta.Return, saved tasks.Report) (added bool) {
+func (d *restoreDriver) noteEntries(r *meta.Return, saved tasks.Report) (added bool) {
 	byTopic := map[string][]string{}
 	for _, result := range saved.Results {
 		byTopic[result.Topic] = append(byTopic[result.Topic], result.Entries...)
@@ -43,7 +43,7 @@ func (d *driver) noteEntries(r *meta.Return, saved tasks.Report) (added bool) {
 }
 
 // adviceByEntry is for a restore that `vault replay --restore` does not cover.
-func (d *driver) adviceByEntry(t meta.ReturnTopic) string {
+func (d *restoreDriver) adviceByEntry(t meta.ReturnTopic) string {
 	if t.Replay != nil && t.Replay.Scope != meta.ReplayAll {
 		return "Replaying them can double the output of exactly-once applications."
 	}
@@ -56,7 +56,7 @@ func (d *driver) adviceByEntry(t meta.ReturnTopic) string {
 }
 
 // noteReplaced makes a restore's topics the ones that `vault replay --restore` covers.
-func (d *driver) noteReplaced(r *meta.Return) {
+func (d *restoreDriver) noteReplaced(r *meta.Return) {
 	if !listsEntries(r) {
 		return
 	}

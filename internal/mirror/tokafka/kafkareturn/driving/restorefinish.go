@@ -14,7 +14,7 @@ import (
 )
 
 // finish gives the topics their final settings or, for an abort, the earlier ones.
-func (d *driver) finish(ctx context.Context, stage writeback.Stage) error {
+func (d *restoreDriver) finish(ctx context.Context, stage writeback.Stage) error {
 	topics := d.ret.ToSource.Finish
 	if len(topics) == 0 {
 		return nil

@@ -1,18 +1,16 @@
 package driving
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
 
-	"tidemark/internal/base/clock"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/note"
 	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
 	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
 	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
-	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
 	"tidemark/internal/protocol/source"
 )
 
@@ -27,7 +25,7 @@ func affectedGroups(ctx context.Context, kafka source.Writer, ret *meta.Return) 
 }
 
 // checkOffsetsFit fails if a restore of offsets alone has been overtaken since its plan.
-func (d *driver) checkOffsetsFit(ctx context.Context) error {
+func (d *restoreDriver) checkOffsetsFit(ctx context.Context) error {
 	if len(d.ret.Topics) > 0 {
 		return nil
 	}
@@ -53,31 +51,32 @@ func (d *driver) checkOffsetsFit(ctx context.Context) error {
 	return nil
 }
 
-// commitOffsets sets sorted offsets at Kafka, and reads them back.
-func commitOffsets(ctx context.Context, kafka source.Writer, offsets []meta.RestoredOffset) error {
-	names, byGroup := planrecord.GroupsOf(offsets), map[string][]source.GroupPosition{}
-	for _, o := range offsets {
-		byGroup[o.Group] = append(byGroup[o.Group], source.GroupPosition{
-			TopicPartition: planrecord.PartitionOf(o), Offset: o.Offset, Metadata: o.Metadata,
-		})
-	}
-	errs, shares := make([]error, len(names)), planrecord.ShareGroupsOf(offsets)
-	err := clock.Each(ctx, len(names), tasks.Lanes, func(i int) {
-		commit := kafka.CommitOffsets
-		if planrecord.Has(shares, names[i]) {
-			commit = kafka.AlterShareOffsets
-		}
-		errs[i] = commit(ctx, names[i], byGroup[names[i]])
-	})
-	if err = cmp.Or(append(errs, err)...); err != nil {
+// giveGroupsBack commits the earlier offsets on topics that an abort cannot complete, where Kafka has the partition.
+func (d *restoreDriver) giveGroupsBack(ctx context.Context, topics []meta.ReturnTopic, notes *note.List) error {
+	view, err := kafkastate.ReadView(ctx, d.kafka, planrecord.NamesOf(topics))
+	if err != nil {
 		return err
 	}
-	stored := kafkastate.FetchPositions(ctx, kafka, names, shares, planrecord.OffsetTopics(offsets))
-	for _, o := range offsets {
-		if got, ok := stored[o.Group].Offsets[planrecord.PartitionOf(o)]; !ok || got.Offset != o.Offset {
-			return cmp.Or(stored[o.Group].Err, fmt.Errorf("group %q does not have offset %d on %s after the commit; "+
-				"stop whatever else commits for it", o.Group, o.Offset, planrecord.PartitionOf(o)))
-		}
+	skipped, err := d.commitMissing(ctx, slices.DeleteFunc(d.oldOffsetsOf(topics), func(o meta.RestoredOffset) bool {
+		at := view.Topics[o.Topic]
+		return at == nil || int(o.Partition) >= len(at.Partitions)
+	}))
+	notes.Add(note.Notice.Of("").For(skipped...)...)
+	return err
+}
+
+// beforeHalt gives the groups back if an error is about to halt an undo. A retry takes the halt's place until that has worked.
+func (d *restoreDriver) beforeHalt(ctx context.Context, cause error) error {
+	if !d.ret.IsUndoing() || !halts.IsPermanent(cause) {
+		return cause
 	}
-	return nil
+	var notes note.List
+	switch err := d.giveGroupsBack(ctx, d.ret.Topics, &notes); {
+	case halts.IsPermanent(err):
+		return fmt.Errorf("%w. The groups have not got their offsets back: %s", cause, err.Error())
+	case err != nil:
+		return err
+	}
+	d.shown.remarks.add(notes.Messages()...)
+	return cause
 }

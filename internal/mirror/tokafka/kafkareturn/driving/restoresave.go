@@ -24,7 +24,7 @@ import (
 )
 
 // saveReplaced puts every record that recreating the topics would lose in the vault.
-func (d *driver) saveReplaced(ctx context.Context) error {
+func (d *restoreDriver) saveReplaced(ctx context.Context) error {
 	if d.ret.Prepared { // an earlier attempt may have left transactions open
 		if _, err := d.run(ctx, tasks.Close, d.parts); err != nil && !halts.IsPermanent(err) {
 			return err
@@ -80,7 +80,7 @@ func (d *driver) saveReplaced(ctx context.Context) error {
 }
 
 // checkPlanned fails if somebody has replaced a topic between the preview and the restore's first change.
-func (d *driver) checkPlanned(spans map[string]meta.SavedTopic) error {
+func (d *restoreDriver) checkPlanned(spans map[string]meta.SavedTopic) error {
 	for _, t := range d.ret.Topics {
 		if old := t.Past.Old; old != nil && !d.ret.ToSource.Changed && old.Span.ID != spans[t.Name].ID {
 			return halts.Outdatedf("topic %s has been deleted at the source since the preview; abort the restore, "+
@@ -90,7 +90,7 @@ func (d *driver) checkPlanned(spans map[string]meta.SavedTopic) error {
 	return nil
 }
 
-func (d *driver) fenceWriters(ctx context.Context) error {
+func (d *restoreDriver) fenceWriters(ctx context.Context) error {
 	f := d.ret.ToSource.Fence
 	if f == nil {
 		return nil
@@ -113,7 +113,7 @@ func (d *driver) fenceWriters(ctx context.Context) error {
 }
 
 // newerAtSource lists what each replica of the staged topics must save of the source's.
-func (d *driver) newerAtSource(spans map[string]meta.SavedTopic) (parts []tasks.Part, err error) {
+func (d *restoreDriver) newerAtSource(spans map[string]meta.SavedTopic) (parts []tasks.Part, err error) {
 	image := d.env.Node.Image()
 	for _, t := range d.ret.Topics {
 		span, before := spans[t.Name], t.Past.Saved
@@ -158,7 +158,7 @@ func savers(image *meta.Image, p tasks.Part, like int32) (parts []tasks.Part, er
 }
 
 // mirrorRestored replaces the standby's old copies with the restored topics.
-func (d *driver) mirrorRestored(ctx context.Context) error {
+func (d *restoreDriver) mirrorRestored(ctx context.Context) error {
 	saved, copies, err := d.saveOldCopies(ctx)
 	if err != nil {
 		return err
@@ -209,7 +209,7 @@ func (d *driver) mirrorRestored(ctx context.Context) error {
 
 // saveOldCopies saves the records of the standby's old copies that are neither restored nor saved
 // already. They have those if the source had deleted them, or accepted them just before the deletion.
-func (d *driver) saveOldCopies(ctx context.Context) (saved tasks.Report, copies []*meta.Topic, err error) {
+func (d *restoreDriver) saveOldCopies(ctx context.Context) (saved tasks.Report, copies []*meta.Topic, err error) {
 	image := d.env.Node.Image()
 	var parts []tasks.Part
 	for _, t := range d.ret.Topics {
@@ -230,7 +230,7 @@ func (d *driver) saveOldCopies(ctx context.Context) (saved tasks.Report, copies 
 }
 
 // newerHere lists what each replica must save of an old copy.
-func (d *driver) newerHere(image *meta.Image, t meta.ReturnTopic, local *meta.Topic) (parts []tasks.Part, err error) {
+func (d *restoreDriver) newerHere(image *meta.Image, t meta.ReturnTopic, local *meta.Topic) (parts []tasks.Part, err error) {
 	mirrored := t.Past.Mirrored
 	for n := range local.Record.Partitions {
 		what := &tasks.Newer{}
@@ -254,7 +254,7 @@ func (d *driver) newerHere(image *meta.Image, t meta.ReturnTopic, local *meta.To
 }
 
 // dropOldCopy deletes a local topic that has been saved.
-func (d *driver) dropOldCopy(ctx context.Context, t meta.ReturnTopic, local *meta.Topic) error {
+func (d *restoreDriver) dropOldCopy(ctx context.Context, t meta.ReturnTopic, local *meta.Topic) error {
 	return d.env.CommitAll(ctx, func(image *meta.Image) ([]meta.Plan, error) {
 		e, ok := image.Mirror(d.rec.Name)
 		if !ok || !d.isCurrent(e.Record.SourceRestore) ||

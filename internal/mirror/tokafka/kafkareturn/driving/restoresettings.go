@@ -1,6 +1,7 @@
 package driving
 
 import (
+	"context"
 	"slices"
 	"strconv"
 
@@ -9,6 +10,11 @@ import (
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
+	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
+	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
+	"tidemark/internal/mirror/tokafka/kafkareturn/pace"
+	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
+	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
 )
 
 // leastLifeMs is how long restored records must outlive their staging if Kafka does not allow unlimited retention.
@@ -51,4 +57,25 @@ func checkLifetime(t *meta.ReturnTopic, firstAt, now types.Millis) error {
 		"nothing was changed, because Kafka allows topic %s only retention.ms=%d, under which its oldest "+
 			"records would expire within an hour; abort, and have Kafka's policy relaxed or restore a copy here", t.Name,
 		limit.Ms)
+}
+
+// chooseFillerRecords completes a restore's plan once its staged logs have been measured.
+func (d *restoreDriver) chooseFillerRecords(ctx context.Context, topics []meta.ReturnTopic, measured tasks.Report) error {
+	isSparse := func(r tasks.Result) bool { return r.Survey.Forecast.Sparse > 0 }
+	if localstate.FeatureLevel(d.env) < meta.LevelLongRunning || !slices.ContainsFunc(measured.Results, isSparse) {
+		return nil
+	}
+	view, err := kafkastate.ReadView(ctx, d.kafka, planrecord.NamesOf(topics))
+	if err != nil {
+		return err
+	}
+	forecasts := map[string][]writeback.Forecast{}
+	for _, r := range measured.Results {
+		forecasts[r.Topic] = append(forecasts[r.Topic], *r.Survey.Forecast)
+	}
+	link, err := pace.LinkOf(ctx, d.kafka, view, d.ret)
+	for i := 0; i < len(topics) && err == nil; i++ {
+		err = pace.ChooseFillerRecords(ctx, d.kafka, view, link, d.ret.ID, &topics[i], forecasts[topics[i].Name])
+	}
+	return err
 }

@@ -18,7 +18,7 @@ import (
 
 // save puts the records that only Kafka has in the vault. Those that the return deletes there
 // must be on a majority of the replicas. All go to the replicas that are running.
-func (d *driver) save(ctx context.Context) error {
+func (d *returnDriver) save(ctx context.Context) error {
 	if err := d.abortHanging(ctx); err != nil {
 		return err
 	}
@@ -72,7 +72,7 @@ func savedNotes(ret *meta.Return, saved tasks.Report) []string {
 }
 
 // abortHanging aborts the transactions that the operator has confirmed with the plan.
-func (d *driver) abortHanging(ctx context.Context) error {
+func (d *returnDriver) abortHanging(ctx context.Context) error {
 	err := hanging.Abort(ctx, d.kafka, d.ret.Hanging)
 	if errors.Is(err, hanging.ErrNotHanging) {
 		return halts.Outdatedf("%w; stop its producer, abort this return and preview a new one", err)

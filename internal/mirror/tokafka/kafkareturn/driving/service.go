@@ -4,10 +4,12 @@ import (
 	"context"
 	"sync"
 
+	"tidemark/internal/core/meta"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/peer"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
+	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
 )
 
 // Failback makes local topics mirrors again.
@@ -37,4 +39,23 @@ func New(env *host.Env, peers *peer.Router, failback Failback, routes Routes, hi
 	return &Service{
 		env: env, peers: peers, failback: failback, routes: routes, history: history, progress: map[string]*progress{},
 	}
+}
+
+// Drive repeats the phase of a mirror's return or restore until it succeeds, halts or is replaced.
+func (svc *Service) Drive(ctx context.Context, e *meta.Mirror) {
+	ret := e.Record.Writing()
+	shared := &copier{env: svc.env, leaders: tasks.NewDispatcher(svc.env, svc.peers), id: svc.env.IDs.Fresh(),
+		rec: e.Record, revision: e.ModRevision, ret: ret, impostors: map[string]int{}, shown: svc.progressOf(e.ID, ret)}
+	for _, t := range ret.Topics {
+		shared.parts = append(shared.parts, tasks.PartsOf(t)...)
+	}
+	if ret.ToSource == nil {
+		shared.kind = returnKind
+		d := &returnDriver{copier: shared, peers: svc.peers, failback: svc.failback, routes: svc.routes}
+		d.drive(ctx)
+		return
+	}
+	shared.kind, shared.replacesAll = restoreKind, ret.ToSource.Replace
+	d := &restoreDriver{copier: shared, history: svc.history}
+	d.repeat(ctx, func() error { return d.attempt(ctx) })
 }

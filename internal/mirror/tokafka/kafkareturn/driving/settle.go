@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/tokafka/kafkaadmin"
@@ -21,8 +20,9 @@ import (
 const settlePause = 2 * time.Second
 
 // settle comes before an abort reads Kafka. The operation's last request may still be on its way,
-// and brokers learn of a change later than the controller that has accepted it.
-func (d *driver) settle(ctx context.Context) error {
+// and brokers learn of a change later than the controller that has accepted it. unprepared runs last, if topics
+// may have been changing.
+func (d *copier) settle(ctx context.Context, unprepared step) error {
 	if !d.paused && !host.Sleep(ctx, settlePause) {
 		return ctx.Err()
 	}
@@ -39,15 +39,12 @@ func (d *driver) settle(ctx context.Context) error {
 	if err := kafkaadmin.AwaitTopicsKnown(ctx, d.kafka, names); err != nil {
 		return err
 	}
-	if d.ret.ToSource == nil {
-		return d.awaitRebuildSeen(ctx)
-	}
-	return d.thawUnseen(ctx)
+	return unprepared(ctx)
 }
 
 // awaitRebuildSeen waits while a broker shows the old id of a topic whose leaders have the new, empty one.
 // Its existence proves nothing, because a rebuild creates the topic right after the deletion.
-func (d *driver) awaitRebuildSeen(ctx context.Context) error {
+func (d *returnDriver) awaitRebuildSeen(ctx context.Context) error {
 	rebuilt := d.replacing(d.ret.Topics)
 	if len(rebuilt) == 0 {
 		return nil
@@ -81,37 +78,4 @@ func mayBeReplaced(t meta.ReturnTopic, bounds map[types.TopicPartition]*source.B
 		}
 	}
 	return false
-}
-
-// thawUnseen lifts a freeze that no broker may show yet, by setting the limit that the topic appears to have.
-func (d *driver) thawUnseen(ctx context.Context) error {
-	if to := d.ret.ToSource; !to.Replace || !to.Changed {
-		return nil
-	}
-	view, err := kafkastate.ReadView(ctx, d.kafka, tasks.TopicsOf(d.parts))
-	if err != nil {
-		return err
-	}
-	configs, err := kafkaadmin.Describe(ctx, d.kafka, view.Existing(tasks.TopicsOf(d.parts)))
-	if err != nil {
-		return err
-	}
-	values := source.ConfigValues{}
-	for _, t := range d.ret.Topics {
-		earlier := earlierLimit(t)
-		limit, set := configs[t.Name].Set[writeback.MaxBytes]
-		unchanged := set == (earlier != nil) && (!set || limit == *earlier)
-		if at := view.Topics[t.Name]; at != nil && at.ID == t.Past.Saved.ID && unchanged {
-			values[t.Name] = map[string]*string{writeback.MaxBytes: earlier}
-		}
-	}
-	if err := d.configure(ctx, view, values); !kafkaadmin.IsRefusal(err) { // Kafka has then refused the freeze too
-		return err
-	}
-	return nil
-}
-
-// earlierLimit returns the max.message.bytes that a topic had before its restore, or nil.
-func earlierLimit(t meta.ReturnTopic) *string {
-	return writeback.Values(t.Settings, writeback.Before)[writeback.MaxBytes]
 }

@@ -17,7 +17,7 @@ import (
 
 // becomeStandby mirrors Kafka again. A topic that Kafka kept is truncated to its failover point;
 // any other goes to the vault whole, and the mirror creates it afresh.
-func (d *driver) becomeStandby(ctx context.Context) error {
+func (d *returnDriver) becomeStandby(ctx context.Context) error {
 	if localstate.AnyWritable(d.env.Node.Image(), d.ret) {
 		return halts.Outdatedf("a returned topic has become writable here again; abort the return with --force")
 	}
@@ -66,7 +66,7 @@ func (d *driver) becomeStandby(ctx context.Context) error {
 	})
 }
 
-func (d *driver) withInSyncFollowers(parts []tasks.Part) []tasks.Part {
+func (d *returnDriver) withInSyncFollowers(parts []tasks.Part) []tasks.Part {
 	image, all := d.env.Node.Image(), slices.Clone(parts)
 	for _, p := range parts {
 		rec, _ := image.Partition(p.ID, p.Partition)
@@ -77,7 +77,7 @@ func (d *driver) withInSyncFollowers(parts []tasks.Part) []tasks.Part {
 }
 
 // rollBack starts the mirror, and has it take over topics that exist here.
-func (d *driver) rollBack(ctx context.Context, topics []string) error {
+func (d *returnDriver) rollBack(ctx context.Context, topics []string) error {
 	if len(topics) == 0 {
 		return d.updateMirror(ctx, func(rec *meta.MirrorRecord) {
 			if rec.Want == meta.WantStopped || rec.Want == meta.WantCreated {

@@ -19,7 +19,7 @@ import (
 
 // recreateOrSimplify is recreate, except that an undo does with fewer temporary settings if
 // Kafka's policy rejects them. The topic's earlier settings have passed that policy once.
-func (d *driver) recreateOrSimplify(ctx context.Context) error {
+func (d *restoreDriver) recreateOrSimplify(ctx context.Context) error {
 	err := d.recreate(ctx)
 	if !d.ret.IsUndoing() || source.CodeOf(err) != errcode.PolicyViolation {
 		return err
@@ -85,7 +85,7 @@ func simplified(t meta.ReturnTopic) []meta.ReturnSetting {
 // padExposed pads an undo's exposed topics, and gives them their own cleanup.policy before any record is
 // written. A compacted topic keeps the policy delete if it has records without a key, or if it would be
 // compacted during the copy. So does any topic if Kafka's policy rejects the change.
-func (d *driver) padExposed(ctx context.Context) error {
+func (d *restoreDriver) padExposed(ctx context.Context) error {
 	for _, t := range d.ret.Topics {
 		if !d.ret.IsUndoing() || !isExposed(t.Settings) || !avoidsCompaction(t.Settings) {
 			continue
@@ -115,7 +115,7 @@ func (d *driver) padExposed(ctx context.Context) error {
 
 // protectVerified ends the retention of an undo's exposed topics, and checks that it has deleted nothing.
 // This is the last phase from which the undo can start over.
-func (d *driver) protectVerified(ctx context.Context) error {
+func (d *restoreDriver) protectVerified(ctx context.Context) error {
 	for _, t := range d.ret.Topics {
 		if !d.ret.IsUndoing() || !isExposed(t.Settings) {
 			continue
@@ -150,7 +150,7 @@ func checkStarts(t meta.ReturnTopic, span meta.SavedTopic) error {
 }
 
 // applyOwnPolicy gives a topic its final cleanup.policy.
-func (d *driver) applyOwnPolicy(ctx context.Context, t meta.ReturnTopic) (kafkastate.View, error) {
+func (d *restoreDriver) applyOwnPolicy(ctx context.Context, t meta.ReturnTopic) (kafkastate.View, error) {
 	view, err := kafkastate.ReadView(ctx, d.kafka, []string{t.Name})
 	if err != nil {
 		return view, err
