@@ -116,7 +116,8 @@ func (d *copier) run(ctx context.Context, kind string, parts []tasks.Part) (task
 		Sequence: d.sequence, Parts: parts}, d.shown.observe)
 	d.retryOnOtherReplicas(r.Results)
 	if d.ret.Phase == meta.ReturnDraining && len(parts) > 0 {
-		d.env.Logger.Info("cutover step ended", "mirror", d.rec.Name, "step", kind, "partitions", len(parts), "took", clock.Since(ctx, began).Round(time.Millisecond))
+		d.env.Logger.Info("cutover step ended", "mirror", d.rec.Name, "step", kind, "partitions", len(parts),
+			"took", clock.Since(ctx, began).Round(time.Millisecond))
 	}
 	return r, cmp.Or(err, r.Failure())
 }

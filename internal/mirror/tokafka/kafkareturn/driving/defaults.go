@@ -3,9 +3,7 @@ package driving
 import (
 	"context"
 	"fmt"
-	"slices"
 
-	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/mirror/tokafka/kafkaadmin"
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
@@ -43,17 +41,4 @@ func (d *returnDriver) carryDefaults(ctx context.Context) (carried bool, err err
 	d.shown.remarks.add(fmt.Sprintf("The returned topics have the changed defaults as their own settings, "+
 		"because Kafka rejects the change: %v.", err))
 	return false, d.restoreSettings(ctx)
-}
-
-// leaveToDefaults updates the final settings after carryDefaults.
-func leaveToDefaults(r *meta.Return) {
-	for i, t := range r.Topics {
-		settings := slices.Clone(t.Settings)
-		for n, s := range settings {
-			if slices.Contains(t.Defaulted, s.Key) {
-				settings[n] = writeback.NewSetting(s.Key, writeback.Value(s, writeback.Before), writeback.Value(s, writeback.During), nil)
-			}
-		}
-		r.Topics[i].Settings = settings
-	}
 }

@@ -77,7 +77,9 @@ func (d *copier) restoreSettings(ctx context.Context) error {
 			stage = writeback.After
 		}
 		values[t.Name] = writeback.Values(writeback.Applied(t), stage)
-		if _, planned := values[t.Name][writeback.CleanupPolicy]; !planned && t.Recreates() && (d.ret.Prepared || at.ID != t.KafkaID) && d.hasEmptyPolicy(t) {
+		_, planned := values[t.Name][writeback.CleanupPolicy]
+		isCreated := t.Recreates() && (d.ret.Prepared || at.ID != t.KafkaID)
+		if !planned && isCreated && d.hasEmptyPolicy(t) {
 			values[t.Name][writeback.CleanupPolicy] = new("")
 		}
 	}

@@ -13,7 +13,7 @@ import (
 )
 
 // abortingWithTopic returns the driver of a prepared return's abort, whose Kafka has topic "t".
-func abortingWithTopic(t *testing.T) *driver {
+func abortingWithTopic(t *testing.T) *returnDriver {
 	d := carrying(t)
 	d.env.Node.(*mirrortest.Node).Put(t, meta.KeysOf(mirrortest.ClusterID).Features(),
 		meta.FeaturesRecord{Levels: map[string]int16{meta.FeatureMetadata: meta.LevelLongRunning}}.Encode())

@@ -12,6 +12,7 @@ import (
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/role/aclfence"
+	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
 )
 
 // reopenKafka gives Kafka its final settings, deletes what was deleted here, lifts its fence and moves the clients there.
@@ -35,7 +36,9 @@ func (d *returnDriver) reopenKafka(ctx context.Context) error {
 		rec.Return.OpenedAt = d.env.Node.Now()
 		noteMove(rec.Return, moved)
 		if carried {
-			leaveToDefaults(rec.Return)
+			for i, t := range rec.Return.Topics {
+				rec.Return.Topics[i].Settings = planrecord.LeftToDefaults(t)
+			}
 		}
 		rec.SourceFence = aclfence.Select(rec.SourceFence,
 			func(topic string) bool { return rec.SourceClusterID == d.ret.ClusterID && !d.unfences(topic) })

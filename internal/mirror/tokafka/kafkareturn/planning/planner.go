@@ -277,7 +277,7 @@ func PlanInProgress(rec *meta.MirrorRecord) status.ReturnPlan {
 		Message: []string{"This return is already in the phase " + string(ret.Phase) + "; no new one would be started."}}
 	for _, t := range ret.Topics {
 		plan.Topics = append(plan.Topics, status.ReturnTopicPlan{
-			Topic: t.Name, Mode: t.Mode, Renumber: t.Renumber, Partitions: len(t.Partitions), Settings: t.Settings,
+			Topic: t.Name, Mode: t.Mode, Renumber: t.Renumber, Partitions: len(t.Partitions), Settings: planrecord.LeftToDefaults(t),
 		})
 	}
 	return plan

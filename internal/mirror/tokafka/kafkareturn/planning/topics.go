@@ -101,7 +101,8 @@ func (p *planner) planTopic(ctx context.Context, name string, surveys []writebac
 		shown.DueRecords = forecast.Due
 	}
 	p.reserveVault(&t, surveys)
-	shown.Records, shown.Bytes, shown.Gaps, shown.Settings = backlog.Records, backlog.Bytes, backlog.Gaps, t.Settings
+	shown.Records, shown.Bytes, shown.Gaps = backlog.Records, backlog.Bytes, backlog.Gaps
+	shown.Settings = planrecord.LeftToDefaults(t)
 	p.explain(t, shown)
 	p.ret.Topics, p.shown.Topics = append(p.ret.Topics, t), append(p.shown.Topics, shown)
 	return nil

@@ -93,3 +93,14 @@ func FollowStaged(ret *meta.Return, groups []status.RestoredGroup) {
 		}
 	}
 }
+
+// LeftToDefaults returns a topic's settings as they end once Kafka has the return's broker defaults.
+func LeftToDefaults(t meta.ReturnTopic) []meta.ReturnSetting {
+	settings := slices.Clone(t.Settings)
+	for i, s := range settings {
+		if slices.Contains(t.Defaulted, s.Key) {
+			settings[i].After, settings[i].EmptyAfter = "", false
+		}
+	}
+	return settings
+}

@@ -67,6 +67,11 @@ func (v *visit) surveyLog(local logcopy.Log, save bool) (err error) {
 	if s.Backlog, err = logcopy.Measure(local, from); err != nil || v.Final == nil {
 		return err
 	}
+	return v.forecast(s, kafka, local, from, renumbered)
+}
+
+// forecast completes a survey whose backlog begins at an offset. renumbered is as findTail returns it.
+func (v *visit) forecast(s *writeback.Survey, kafka, local logcopy.Log, from types.Offset, renumbered *renumber.Table) (err error) {
 	t, ok := v.env.Node.Image().Topic(v.ID)
 	if !ok {
 		return halts.ErrDeletedHere
