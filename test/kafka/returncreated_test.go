@@ -3,6 +3,7 @@
 package kafka_test
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"sync/atomic"
@@ -96,7 +97,11 @@ func (r *sharedCase) created() {
 					ErrorCode: kerr.ThrottlingQuotaExceeded.Code}}}
 		}
 		if create.Topics[0].Topic == raced && !create.ValidateOnly && !overtaken.Swap(true) {
-			if _, err := admin.CreateTopic(r.ctx, 1, 1, nil, raced); err != nil {
+			_, err := admin.CreateTopic(r.ctx, 1, 1, nil, raced)
+			for errors.Is(err, kerr.TopicAlreadyExists) { // the deletion is still in flight
+				_, err = admin.CreateTopic(r.ctx, 1, 1, nil, raced)
+			}
+			if err != nil {
 				r.t.Error(err)
 			}
 		}
