@@ -7,7 +7,7 @@ import { badge, card, link, loaded, page, partial } from '../ui/widgets.js';
 /** @import { VaultEntry } from 'api' */
 
 /** @param {VaultEntry} e */
-const isProtected = (e) => Boolean(e.atKafka) || ['SOURCE_TAIL', 'SOURCE_ONLY', 'RETURNED'].includes(e.cause);
+const isProtected = (e) => !e.atKafka?.verifiedBy && (Boolean(e.atKafka) || ['SOURCE_TAIL', 'SOURCE_ONLY', 'RETURNED'].includes(e.cause));
 
 /** @param {VaultEntry} e @returns {[string, string]} */
 const stateOf = (e) => (e.damaged ? ['fail', 'Damaged'] : e.replays?.some((r) => !r.partial) ? ['pass', 'Replayed'] : isProtected(e) ? ['warn', 'May be the only copy'] : ['plain', 'Saved']);
