@@ -41,6 +41,9 @@ func CancelHandover(r *meta.Return) { r.HandoverAt, r.ReleasedAt = 0, 0 }
 func (d *returnDriver) handOver(ctx context.Context, groups tasks.GroupSet) (next func(*meta.Return), err error) {
 	now := d.env.Node.Now()
 	d.awaited = checkReadersStopped(d.ret, groups)
+	if d.awaited == nil && d.ret.HandoverAt == 0 {
+		d.awaited = d.routes.CheckTarget(ctx, d.rec, tasks.TopicsOf(d.parts))
+	}
 	if d.awaited != nil {
 		return nil, nil
 	}
@@ -50,6 +53,9 @@ func (d *returnDriver) handOver(ctx context.Context, groups tasks.GroupSet) (nex
 	if d.ret.ReleasedAt > 0 {
 		if d.awaited = groups.Idle(); len(groups.ActiveHere) > 0 {
 			d.awaited = fmt.Errorf("members of these groups have yet to leave: %s", phrase.Names(groups.ActiveHere))
+		}
+		if d.awaited == nil { // again, because the fence is next
+			d.awaited = d.routes.CheckTarget(ctx, d.rec, tasks.TopicsOf(d.parts))
 		}
 		return nil, nil
 	}

@@ -59,6 +59,7 @@ func (p *planner) planClients(ctx context.Context) error {
 	}
 	p.notes.Add(noteHandover)
 	p.checkWayToKafka(found.Clients)
+	p.planBalancer(ctx)
 	p.explainFranzGo(clients.Merge(found.Clients), p.env.Node.Now())
 	for _, t := range p.ret.Topics {
 		if !t.Renumber && slices.ContainsFunc(t.Partitions, func(p meta.ReturnPartition) bool { return p.Map.Shift() > 0 }) {

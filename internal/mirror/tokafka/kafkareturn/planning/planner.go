@@ -33,6 +33,7 @@ type planner struct {
 	env     *host.Env
 	peers   *peer.Router
 	leaders *tasks.Dispatcher
+	hook    Hook
 
 	image   *meta.Image
 	rec     *meta.MirrorRecord

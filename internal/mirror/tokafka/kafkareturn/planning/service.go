@@ -13,8 +13,11 @@ import (
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
 )
 
-// Hook tells whether a route hook is configured.
-type Hook interface{ Enabled() bool }
+// Hook is the route hook; see package route.
+type Hook interface {
+	Enabled() bool
+	CheckTarget(ctx context.Context, rec *meta.MirrorRecord, returning []string) error
+}
 
 // Service plans returns and restores, and remembers the options of recent previews.
 type Service struct {
@@ -35,8 +38,8 @@ func New(env *host.Env, peers *peer.Router, hook Hook, history localstate.Histor
 func (svc *Service) plannerFor(rec *meta.MirrorRecord) *planner {
 	return &planner{
 		began: svc.env.Node.Now(), env: svc.env, peers: svc.peers, leaders: tasks.NewDispatcher(svc.env, svc.peers),
-		image: svc.env.Node.Image(),
-		rec:   rec, vaultNeed: map[types.BrokerID]int64{},
+		image: svc.env.Node.Image(), hook: svc.hook,
+		rec: rec, vaultNeed: map[types.BrokerID]int64{},
 	}
 }
 
