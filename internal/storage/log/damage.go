@@ -174,53 +174,6 @@ func (l *Log) Suspect(o types.Offset) {
 	}
 }
 
-// Inspection is the damage that was found in one segment of an open log.
-type Inspection struct {
-	segment pin
-	found   []extent
-}
-
-// Inspect (R) verifies every batch in the segment that holds an offset.
-func (l *Log) Inspect(o types.Offset) (Inspection, error) {
-	p, _, err := l.pinFor(max(o, l.View().LogStart))
-	if err != nil || p.seg == nil {
-		return Inspection{}, err
-	}
-	defer p.seg.release()
-	s, err := p.intactBatches(l.View())
-	if err != nil {
-		return Inspection{}, err
-	}
-	err = s.run(nil)
-	return Inspection{p, s.damaged}, l.settled(&p, err)
-}
-
-// RecordDamage (W) adds an inspection's findings to Damage. The segment stays as it is until a Refill.
-func (l *Log) RecordDamage(i Inspection) error {
-	if err := l.usable(); err != nil || len(i.found) == 0 {
-		return err
-	}
-	if i.segment.cuts != l.cuts || i.segment.seg.retired.Load() {
-		return ErrCheckOvertaken
-	}
-	f, err := i.segment.file()
-	if err != nil {
-		return err
-	}
-	for _, e := range i.found {
-		if l.isKnownDamage(e.OffsetRange) {
-			continue
-		}
-		if err := l.saveExtent(f, e, damagedSuffix); err != nil {
-			return l.refuse("save damaged batches", err)
-		}
-	}
-	if err := l.reloadDamage(); err != nil {
-		return l.fail("save damaged batches", err)
-	}
-	return nil
-}
-
 // badBatch says that the bytes at some position of a segment's file are not a batch.
 type badBatch struct {
 	file string

@@ -1,6 +1,7 @@
 package log
 
 import (
+	"tidemark/internal/core/epoch"
 	"tidemark/internal/core/types"
 	"tidemark/internal/storage/batch"
 	"tidemark/internal/storage/vfs"
@@ -36,6 +37,8 @@ type intactScan struct {
 	at       cursor
 	// nextEpoch is the epoch with which the log continues after the segment, or NoLeaderEpoch.
 	nextEpoch types.LeaderEpoch
+	// history is nil during a recovery, which derives it from the batches.
+	history *epoch.History
 	// damaged is what lies between the intact batches.
 	damaged []extent
 
@@ -46,14 +49,18 @@ type intactScan struct {
 
 func (p *pin) intactBatches(v View) (*intactScan, error) {
 	f, err := p.file()
+	return p.intactBatchesIn(f, v), err
+}
+
+func (p *pin) intactBatchesIn(f vfs.File, v View) *intactScan {
 	s := &intactScan{
 		file: f, size: p.size, offsets: OffsetRange{p.seg.base, p.next}, logStart: v.LogStart,
-		at: cursor{0, p.seg.base, types.NoLeaderEpoch}, nextEpoch: types.NoLeaderEpoch,
+		at: cursor{0, p.seg.base, types.NoLeaderEpoch}, nextEpoch: types.NoLeaderEpoch, history: v.History,
 	}
 	if e, known := v.History.EpochForOffset(p.next); known {
 		s.nextEpoch = e
 	}
-	return s, err
+	return s
 }
 
 // run passes each intact batch to visit, which may be nil.
@@ -126,11 +133,20 @@ func (s *intactScan) headerAt(pos int64) bool {
 	return s.w.next()
 }
 
+// Contradicts reports whether a batch has another leader epoch than the history of its log. No checksum covers that field.
+func Contradicts(history *epoch.History, h *batch.Header) bool {
+	e, known := history.EpochForOffset(h.LastOffset())
+	return known && e != h.PartitionLeaderEpoch
+}
+
 // isIntact loads and checks the batch that headerAt has just found.
 func (s *intactScan) isIntact(pos int64) (ok bool, err error) {
 	s.h = s.w.h
 	_, fits := relative(s.h.LastOffset(), s.offsets.From)
 	if !fits || s.h.NextOffset() > s.offsets.To || !s.at.isFollowedBy(&s.h) {
+		return false, nil
+	}
+	if s.history != nil && s.h.NextOffset() > s.logStart && Contradicts(s.history, &s.h) {
 		return false, nil
 	}
 	s.raw, err = s.w.raw(s.raw)

@@ -36,20 +36,21 @@ func OpenPreread(o Options, known Preread) (*Log, Recovery, error) {
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
+	reindexed := map[types.Offset]bool{}
 	for {
-		l, r, err := openOnce(o, known)
+		l, r, err := openOnce(o, known, reindexed)
 		known = Preread{}
-		if !errors.Is(err, errSalvaged) { // each salvage shortens a file, so this ends
+		if !errors.Is(err, errSalvaged) { // each salvage shortens a file or adds to reindexed, so this ends
 			return l, r, err
 		}
 	}
 }
 
-func openOnce(o Options, known Preread) (*Log, Recovery, error) {
+func openOnce(o Options, known Preread, reindexed map[types.Offset]bool) (*Log, Recovery, error) {
 	noting := newOpenFS(o.FS, o.Dir, known)
 	l := &Log{fs: noting, dir: o.Dir, o: o, cfg: o.Config.withDefaults(), log: o.Logger, history: &epoch.History{}}
 	l.storedStart.Store(int64(o.LogStart))
-	p := opening{l: l, r: Recovery{Clean: o.CleanShutdown}}
+	p := opening{l: l, r: Recovery{Clean: o.CleanShutdown}, reindexed: reindexed}
 	if err := p.salvageAfter(p.run()); err != nil {
 		for _, s := range l.segs {
 			s.closeFiles()
@@ -97,6 +98,8 @@ type opening struct {
 	headMissed bool
 	// beforeLast is the place before the last batch that the check has accepted in the present segment.
 	beforeLast cursor
+	// reindexed has the segments whose offset index an earlier attempt has removed.
+	reindexed map[types.Offset]bool
 }
 
 func (p *opening) run() error {
@@ -115,6 +118,9 @@ func (p *opening) run() error {
 		return err
 	}
 	l.loadDamage(names)
+	if err := p.salvageKnown(); err != nil {
+		return err
+	}
 	p.r.Clean = p.r.Clean && !l.isNewRestore(names)
 	if err := p.recoverSegments(); err != nil {
 		return err

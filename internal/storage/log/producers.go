@@ -156,7 +156,7 @@ func (l *Log) replayInto(state *txn.State, end types.Offset, aborted func(*segme
 		if err != nil {
 			return batches, err
 		}
-		pos, err := p.floor(state.End())
+		_, pos, _, err := p.locate(state.End(), 0)
 		if err != nil {
 			return batches, err
 		}

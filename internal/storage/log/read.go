@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"tidemark/internal/core/types"
+	"tidemark/internal/storage/batch"
 )
 
 // Read (R) gives whole batches from the one that holds offset `from` on, as
@@ -113,11 +114,7 @@ func (p *pin) read(from, to types.Offset, lim ReadLimit) (Chunk, error) {
 	if err != nil {
 		return c, err
 	}
-	pos, err := p.floor(from)
-	if err != nil {
-		return c, err
-	}
-	first, begin, ok, err := find(f, pos, p.size, from)
+	first, begin, ok, err := p.locate(from, 0)
 	if err != nil || !ok {
 		return c, err
 	}
@@ -148,16 +145,29 @@ func (p *pin) read(from, to types.Offset, lim ReadLimit) (Chunk, error) {
 // endBelow is where the first batch begins that reaches to or above to; begin
 // is a batch known to lie at or before it.
 func (p *pin) endBelow(to types.Offset, begin int64) (int64, error) {
+	_, end, _, err := p.locate(to, begin)
+	return end, err
+}
+
+// errMisplaced means that a batch's base offset or its index entry is damaged. Neither has a checksum.
+var errMisplaced = errors.New("a batch is not where its offsets belong")
+
+// locate is find from the index entry for an offset, or from begin if that is later.
+func (p *pin) locate(o types.Offset, begin int64) (h batch.Header, at int64, ok bool, err error) {
 	f, err := p.file()
 	if err != nil {
-		return 0, err
+		return h, 0, false, err
 	}
-	pos, err := p.floor(to)
+	pos, err := p.floor(o)
 	if err != nil {
-		return 0, err
+		return h, 0, false, err
 	}
-	_, end, _, err := find(f, max(pos, begin), p.size, to)
-	return end, err
+	h, at, ok, err = find(f, max(pos, begin), p.size, o)
+	beyondEntry := pos > 0 && at == pos && h.BaseOffset > o
+	if ok && (beyondEntry || h.NextOffset() > p.next) {
+		return h, at, false, &badBatch{f.Name(), errMisplaced}
+	}
+	return h, at, ok, err
 }
 
 // boundedEnd cuts [begin, end) to lim.MaxBytes at a batch boundary.

@@ -207,6 +207,9 @@ func (p *opening) plausible(s *segment, h *batch.Header) error {
 	if h.BaseOffset < s.next {
 		return fmt.Errorf("%w: %d after %d", ErrOffsetFell, h.BaseOffset, s.next)
 	}
+	if p.isRaised(s, h) {
+		return fmt.Errorf("%w: %d after %d", errMisplaced, h.BaseOffset, s.next)
+	}
 	if _, ok := relative(h.LastOffset(), s.base); !ok {
 		return fmt.Errorf("%w: %d in segment %d", ErrSegmentRange, h.LastOffset(), s.base)
 	}
@@ -214,6 +217,16 @@ func (p *opening) plausible(s *segment, h *batch.Header) error {
 		return fmt.Errorf("%w: %d after %d", ErrEpochFell, h.PartitionLeaderEpoch, p.implied[n-1].epoch)
 	}
 	return nil
+}
+
+// isRaised reports whether damage has raised the base offset of the last synced batch, which no later batch
+// may be there to show: it follows a gap, and without the gap it would end at the recovery point.
+func (p *opening) isRaised(s *segment, h *batch.Header) bool {
+	l := p.l
+	if l.cfg.Compact || l.o.ForeignFolder || h.BaseOffset <= s.next {
+		return false
+	}
+	return s.next+h.NextOffset()-h.BaseOffset == l.o.RecoveryPoint
 }
 
 // dropFrom removes the segments from number i on, the last one first and each on

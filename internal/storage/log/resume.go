@@ -114,7 +114,9 @@ func (p *opening) walkUnindexed(s *segment, end types.Offset) (epoch types.Leade
 	for s.next < end && w.next() {
 		rel, fits := relative(w.h.LastOffset(), s.base)
 		misindexed := indexed && w.at == int64(last.pos) && rel != last.rel
-		if !fits || misindexed || w.h.BaseOffset < s.next || w.h.PartitionLeaderEpoch < epoch {
+		knowsPrevious := !indexed || w.at > int64(last.pos)
+		raised := knowsPrevious && p.isRaised(s, &w.h)
+		if !fits || misindexed || raised || w.h.BaseOffset < s.next || w.h.PartitionLeaderEpoch < epoch {
 			return 0, false, nil
 		}
 		epoch = w.h.PartitionLeaderEpoch

@@ -41,7 +41,35 @@ func (p *opening) salvageAfter(cause error) error {
 	if !ok || i < 0 {
 		return cause
 	}
-	return cmp.Or(p.salvageAt(i, cursor{0, base, types.NoLeaderEpoch}, cause), cause)
+	if err := p.salvageAt(i, cursor{0, base, types.NoLeaderEpoch}, cause); err != nil {
+		return err
+	}
+	if _, isBadBatch := errors.AsType[*badBatch](cause); !isBadBatch || p.reindexed[base] {
+		return cause
+	}
+	p.reindexed[base] = true // the batches are intact, so the index has led to the wrong place
+	return cmp.Or(vfs.RemoveIfThere(p.l.fs, p.l.segs[i].path(indexSuffix)), errSalvaged)
+}
+
+// salvageKnown takes out the damaged batches that were found while the log was open, and never refilled.
+func (p *opening) salvageKnown() error {
+	known := p.l.damage.Load()
+	if known == nil {
+		return nil
+	}
+	for i, s := range p.l.segs {
+		end := unbounded
+		if i+1 < len(p.l.segs) {
+			end = p.l.segs[i+1].base
+		}
+		if !slices.ContainsFunc(*known, func(r OffsetRange) bool { return r.From < end && r.To > s.base }) {
+			continue
+		}
+		if err := p.salvage(i, cursor{0, s.base, types.NoLeaderEpoch}); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // salvageAt is salvage for a fault that showed in segment i. An epoch that falls there may be the fault of the

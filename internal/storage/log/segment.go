@@ -232,6 +232,9 @@ func (p *pin) file() (vfs.File, error) { return p.seg.data.get(p.seg, logSuffix)
 func (p *pin) floor(o types.Offset) (int64, error) {
 	rel := int64(o - p.seg.base)
 	e, _, err := p.entries.search(p.seg, func(_ int64, e indexEntry) bool { return int64(e.rel) <= rel })
+	if e.pos < 0 || p.size > 0 && int64(e.pos) >= p.size {
+		return 0, &badBatch{p.seg.path(logSuffix), errMisplaced}
+	}
 	return int64(e.pos), err
 }
 
