@@ -24,7 +24,7 @@ var narrower = map[string]string{
 	"broker/archived":    "config storage/archive storage/history storage/log",
 	"broker/clients":     "broker/api config mirror/mirrorconfig protocol/net protocol/wire storage/batch",
 	"broker/controller":  "metastore",
-	"broker/coordinator": "broker/api broker/ids config protocol/wire storage/batch storage/log storage/vfs telemetry",
+	"broker/coordinator": "broker/api broker/ids config protocol/wire storage/batch storage/log storage/logread storage/vfs telemetry",
 	"broker/follow":      "protocol/source storage/batch",
 	"broker/health":      "config protocol/auth/tlsconfig protocol/source telemetry",
 	"broker/ids":         "",
@@ -35,13 +35,14 @@ var narrower = map[string]string{
 	"broker/partition": "broker/api broker/follow broker/ids broker/logdir broker/metadata broker/repair config " +
 		"metastore mirror/host protocol/wire storage telemetry",
 	"broker/repair": "protocol/source storage/batch storage/log storage/logread",
+	"broker/scrub":  "storage/log storage/vfs",
 
 	"protocol/auth":   "protocol/wire storage/batch",
 	"protocol/net":    "protocol/wire storage/vfs telemetry",
 	"protocol/source": "config protocol/auth protocol/wire storage/batch",
 	"protocol/wire":   "storage/vfs",
 
-	"storage/archive": "storage/batch storage/log storage/vfs",
+	"storage/archive": "storage/batch storage/log storage/logread storage/vfs",
 	"storage/batch":   "",
 	"storage/history": "config storage/batch storage/log storage/vfs telemetry",
 	"storage/journal": "storage/vfs",

@@ -22,35 +22,27 @@ type ownBatches struct{ log *log.Log }
 func (o ownBatches) match(theirs []byte, from, to types.Offset) (bool, error) {
 	same, their := true, batch.Iterate(theirs)
 	more := their.Next()
-	for from < to {
-		raw, err := logread.Read(o.log, from, o.log.View().LogEnd, logread.ScanBytes)
-		if err != nil {
-			return false, err
+	own := logread.Scan(o.log, from, o.log.View().LogEnd)
+	for ; own.Pos < to && own.Peek() && own.Header.BaseOffset < to; own.Pos = own.Header.NextOffset() {
+		for more && their.Header.NextOffset() <= own.Header.BaseOffset {
+			same, more = false, their.Next()
 		}
-		if len(raw) == 0 {
-			break
+		if !more || their.Header.BaseOffset >= own.Header.NextOffset() {
+			same = false
+			continue
 		}
-		for own := batch.Iterate(raw); from < to && own.Next(); {
-			if from = own.Header.NextOffset(); own.Header.BaseOffset >= to {
-				break
+		if !bytes.Equal(own.Raw, their.Raw) {
+			if err := sameRecords(own.Raw, their.Raw); err != nil {
+				return false, err
 			}
-			for more && their.Header.NextOffset() <= own.Header.BaseOffset {
-				same, more = false, their.Next()
-			}
-			if !more || their.Header.BaseOffset >= from {
-				same = false
-				continue
-			}
-			if !bytes.Equal(own.Raw, their.Raw) {
-				if err := sameRecords(own.Raw, their.Raw); err != nil {
-					return false, err
-				}
-				same = false
-			}
-			more = their.Next()
+			same = false
 		}
+		more = their.Next()
 	}
-	return same && !more, nil
+	if errors.Is(own.Err(), log.ErrDamaged) {
+		return false, nil
+	}
+	return same && !more, own.Err()
 }
 
 // sameRecords checks that two versions of a batch agree on the records that both have.

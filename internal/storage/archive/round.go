@@ -12,6 +12,7 @@ import (
 	"tidemark/internal/core/types"
 	"tidemark/internal/storage/batch"
 	"tidemark/internal/storage/log"
+	"tidemark/internal/storage/logread"
 )
 
 // readBytes is how much of a log is read at a time.
@@ -217,10 +218,8 @@ func (r *round) copyOnce(p *sighted, c *cursor, isBase bool) error {
 	case err != nil:
 		return err
 	}
-	next, gaps, err := advance(c.position, batches, p)
+	next, gaps := advance(c.position, batches, p)
 	switch {
-	case err != nil:
-		return err
 	case isBase && edits.Compactions != c.edits.Compactions:
 		return errCompacted // a base must be one version of the log
 	case !isBase && gaps && catalog.MayMissTombstone(from, edits.Rewritten, c.followed):
@@ -238,28 +237,20 @@ func (r *round) copyOnce(p *sighted, c *cursor, isBase bool) error {
 }
 
 func (r *round) read(p *sighted, from types.Offset) ([]byte, error) {
-	chunk, err := p.Log.Read(from, log.ReadLimit{To: p.view.HighWatermark, MaxBytes: min(readBytes, r.u.o.PackBytes), MinOne: true})
-	if err != nil {
-		return nil, err
-	}
-	defer chunk.Release()
-	r.buffer, err = chunk.ReadInto(r.buffer)
+	var err error
+	r.buffer, err = logread.ReadIntact(p.Log, r.buffer, from, p.view.HighWatermark, min(readBytes, r.u.o.PackBytes))
 	return r.buffer, err
 }
 
-// advance checks the batches that follow a position, and returns the position after them.
+// advance returns the position after the batches that follow one.
 // gaps says that they leave out an offset.
-func advance(at catalog.Position, batches []byte, p *sighted) (_ catalog.Position, gaps bool, err error) {
+func advance(at catalog.Position, batches []byte, p *sighted) (_ catalog.Position, gaps bool) {
 	if len(batches) == 0 {
 		at.End = p.view.HighWatermark
-		return at, true, nil
+		return at, true
 	}
-	it := batch.Iterate(batches)
-	for it.Next() {
+	for it := batch.Iterate(batches); it.Next(); {
 		h := &it.Header
-		if err := batch.VerifyCRC(it.Raw); err != nil {
-			return at, false, fmt.Errorf("batch at offset %d: %w", h.BaseOffset, err)
-		}
 		gaps = gaps || h.BaseOffset > at.End || h.RecordsCount <= h.LastOffsetDelta
 		at.End = h.NextOffset()
 		at.Transactional = at.Transactional || h.IsTransactional() && !h.IsControl() // a return fills empty offsets with markers
@@ -267,7 +258,7 @@ func advance(at catalog.Position, batches []byte, p *sighted) (_ catalog.Positio
 	}
 	owner, _ := p.Timelines.Owner(at.Tail.Epoch)
 	at.Tail.Timeline = owner.ID
-	return at, gaps, it.Err()
+	return at, gaps
 }
 
 // uploadBases works on the logs that are uploaded whole: first those without a usable chain, and the smallest first.

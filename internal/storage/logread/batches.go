@@ -14,9 +14,31 @@ var errLogNotOpen = errors.New("the log is not open")
 // ScanBytes is how much a scan of a log reads at a time.
 const ScanBytes = 1 << 20
 
-// Read copies whole batches of the own log from an offset on: one at least,
-// and as many as fit into bytesMax.
+// Read copies whole batches of a local log from an offset on: one at least, and as many as fit into bytesMax.
+// It has the log inspected if one is damaged, but returns that one too.
 func Read(l *log.Log, from, to types.Offset, bytesMax int) ([]byte, error) {
+	batches, err := copyOut(l, nil, from, to, bytesMax)
+	if err != nil {
+		return nil, err
+	}
+	_, _ = inspected(l, batches, from)
+	return batches, nil
+}
+
+// ReadIntact is Read into a buffer, and ends before a damaged batch. If that is the first one, it returns a DamageError.
+func ReadIntact(l *log.Log, buffer []byte, from, to types.Offset, bytesMax int) ([]byte, error) {
+	batches, err := copyOut(l, buffer, from, to, bytesMax)
+	if err != nil {
+		return buffer[:0], err
+	}
+	intact, damage := inspected(l, batches, from)
+	if damage != nil && len(intact) == 0 {
+		return intact, damage
+	}
+	return intact, nil
+}
+
+func copyOut(l *log.Log, buffer []byte, from, to types.Offset, bytesMax int) ([]byte, error) {
 	if l == nil {
 		return nil, errLogNotOpen
 	}
@@ -25,27 +47,24 @@ func Read(l *log.Log, from, to types.Offset, bytesMax int) ([]byte, error) {
 		return nil, err
 	}
 	defer chunk.Release()
-	var out []byte
-	for _, s := range chunk.Slices {
-		at := len(out)
-		out = append(out, make([]byte, s.Len)...)
-		if _, err := s.File.ReadAt(out[at:], s.Pos); err != nil {
-			return nil, err
-		}
-	}
-	reportDamage(l, from, out)
-	return out, nil
+	return chunk.ReadInto(buffer)
 }
 
-// reportDamage has the log inspected if batches that were read from an offset on fail their checksums.
-func reportDamage(l *log.Log, from types.Offset, batches []byte) {
-	intact := 0
-	for it := batch.Iterate(batches); it.Next() && batch.VerifyCRC(it.Raw) == nil; {
-		intact, from = intact+len(it.Raw), it.Header.NextOffset()
+// inspected is verified for a local log, which is inspected if there is damage or a doubtful leader epoch.
+func inspected(l *log.Log, batches []byte, from types.Offset) ([]byte, *DamageError) {
+	intact, damage := verified(batches, from)
+	if damage != nil {
+		l.Suspect(damage.Offset)
+		return intact, damage
 	}
-	if intact < len(batches) {
-		l.Suspect(from)
+	history := l.View().History
+	for it := batch.Iterate(intact); it.Next(); {
+		if log.Contradicts(history, &it.Header) {
+			l.Suspect(it.Header.BaseOffset)
+			break
+		}
 	}
+	return intact, nil
 }
 
 // batchAt reads the batch that holds an offset, or, in a gap left by compaction, the last one before it.

@@ -6,6 +6,8 @@ import (
 	"tidemark/internal/core/types"
 	"tidemark/internal/protocol/wire"
 	"tidemark/internal/storage/batch"
+	"tidemark/internal/storage/log"
+	"tidemark/internal/storage/logread"
 )
 
 // chunk is a part of a log, with the positions of its first batches.
@@ -41,7 +43,10 @@ func (c *chunk) release() {
 }
 
 func (c *chunk) scan(from types.Offset, wanted int) error {
-	aborts := abortFilter{upcoming: c.Aborted}
+	var aborts logread.AbortFilter
+	for _, t := range c.Aborted {
+		aborts.Upcoming = append(aborts.Upcoming, log.AbortedTxn(t))
+	}
 	for _, piece := range c.Records {
 		headers := headerReader{piece: piece}
 		for at := int64(0); at < piece.Len && wanted > 0; {
@@ -49,7 +54,7 @@ func (c *chunk) scan(from types.Offset, wanted int) error {
 			if err != nil {
 				return err
 			}
-			b := delivery.Batch{First: h.BaseOffset, Last: h.LastOffset(), Skip: aborts.hides(&h) || h.IsControl() || h.RecordsCount == 0}
+			b := delivery.Batch{First: h.BaseOffset, Last: h.LastOffset(), Skip: aborts.Hides(&h) || h.RecordsCount == 0}
 			if !b.Skip {
 				wanted -= int(b.Last - max(b.First, from) + 1)
 			}
@@ -103,24 +108,4 @@ func (r *headerReader) read(at int64) (batch.Header, error) {
 	h, err := batch.ParseHeader(r.buf[at-r.bufAt:])
 	r.lastSize = h.Size()
 	return h, err
-}
-
-// abortFilter recognizes the batches of aborted transactions, as a read_committed consumer does.
-type abortFilter struct {
-	upcoming []api.AbortedTxn
-	open     map[types.ProducerID]bool
-}
-
-// hides must see every batch, in order.
-func (f *abortFilter) hides(h *batch.Header) bool {
-	for len(f.upcoming) > 0 && f.upcoming[0].FirstOffset <= h.LastOffset() {
-		if f.open == nil {
-			f.open = map[types.ProducerID]bool{}
-		}
-		f.open[f.upcoming[0].ProducerID], f.upcoming = true, f.upcoming[1:]
-	}
-	if h.IsControl() {
-		delete(f.open, h.ProducerID)
-	}
-	return h.IsTransactional() && f.open[h.ProducerID]
 }

@@ -23,37 +23,28 @@ type batchReader interface {
 	next(ctx context.Context, to types.Offset) ([]byte, error)
 }
 
-// verifyBytes is how much of a side is read at a time.
+// verifyBytes is how much of the source is read at a time.
 const verifyBytes = 2 << 20
 
-// logReader reads the own log.
+// logReader reads the local log.
 type logReader struct {
-	l   *log.Log
-	at  types.Offset
-	to  types.Offset
-	buf []byte
+	l      *log.Log
+	at, to types.Offset
+	cursor *logread.Cursor // nil before the first read
 }
 
-func (r *logReader) next(_ context.Context, to types.Offset) ([]byte, error) {
-	for r.at < to {
-		if raw, h, ok := takeBatch(&r.buf, r.at); ok {
-			r.at = h.NextOffset()
-			return raw, nil
-		}
-		data, err := logread.Read(r.l, r.at, r.to, verifyBytes)
-		if errors.Is(err, log.ErrOutOfRange) && r.at < r.l.View().LogStart {
-			r.at = r.l.View().LogStart // retention went on meanwhile
-			continue
-		}
-		if err != nil {
+func (r *logReader) next(context.Context, types.Offset) ([]byte, error) {
+	if r.cursor == nil {
+		r.cursor = logread.Scan(r.l, r.at, r.to)
+	}
+	for !r.cursor.Next() {
+		err := r.cursor.Err()
+		if !errors.Is(err, log.ErrOutOfRange) || r.cursor.Pos >= r.l.View().LogStart {
 			return nil, err
 		}
-		if len(data) == 0 {
-			return nil, nil
-		}
-		r.buf = data
+		r.cursor = logread.Scan(r.l, r.l.View().LogStart, r.to) // retention has passed the cursor
 	}
-	return nil, nil
+	return r.cursor.Raw, nil
 }
 
 // sourceReader fetches from the source's leader.
@@ -168,7 +159,7 @@ func (p *verified) compareBatches(ours, theirs []byte, out *status.VerifyPartiti
 	}
 	h := mustHeader(theirs)
 	a, b := map[types.Offset]batch.Record{}, map[types.Offset]batch.Record{}
-	if err := errors.Join(batch.VerifyCRC(ours), logread.RecordsOf(ours, a), logread.RecordsOf(theirs, b)); err != nil {
+	if err := errors.Join(logread.RecordsOf(ours, a), logread.RecordsOf(theirs, b)); err != nil {
 		return fmt.Sprintf("batch at offset %d cannot be read: %v", h.BaseOffset, err)
 	}
 	if !maps.EqualFunc(a, b, func(x, y batch.Record) bool { return logread.SameRecord(&x, &y) }) {

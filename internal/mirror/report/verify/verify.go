@@ -20,6 +20,7 @@ import (
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/protocol/source"
 	"tidemark/internal/storage/batch"
+	"tidemark/internal/storage/log"
 )
 
 // verification compares both sides of one mirror.
@@ -42,7 +43,7 @@ type verification struct {
 
 // Verify fetches both sides and compares them batch by batch: offsets, epoch, CRC,
 // size, bytes; on a compacted topic record by record, and by the last value of each key. It proves what both held
-// when it began, or, on a mirror that was failed over, what was mirrored.
+// when it began, or, on a mirror that was failed over, what was mirrored; newer batches must pass their checksums.
 // progress is called now and then from the same goroutine. A difference is no error.
 func (verifier *Verifier) Verify(ctx context.Context, name string, progress func(status.Verify)) (status.Verify, error) {
 	v, err := verifier.newVerification(name)
@@ -226,6 +227,12 @@ func (v *verification) partition(ctx context.Context, p *verified) error {
 		if err == nil {
 			err = v.compare(ctx, p, out, &from)
 			out.Difference = cmp.Or(out.Difference, p.short)
+		}
+		if err == nil && p.promoted && !v.background {
+			err = v.checkNewer(ctx, p)
+		}
+		if errors.Is(err, log.ErrDamaged) {
+			out.Difference, err = err.Error(), nil
 		}
 		if err == nil && out.Difference != "" && again {
 			// A cut on either side may be under way: what stays different is told.
