@@ -406,8 +406,23 @@ func answerOf(w *wanted, p *source.FetchedPartition) Answer {
 		a.Records, a.Fault = batch.Whole(p.Records, func(h batch.Header) {
 			a.Reply.Batches = append(a.Reply.Batches, replica.Batch{Base: h.BaseOffset, Next: h.NextOffset(), Epoch: h.PartitionLeaderEpoch})
 		})
+		if i := firstRaised(a.Reply.Batches, w.Request.Offset); i >= 0 {
+			a.Reply.Batches, a.Fault = a.Reply.Batches[:i], batch.ErrOffsetFalls
+		}
 	}
 	return a
+}
+
+// firstRaised returns the index of a batch that follows a gap and overlaps the next one, or -1. Its base offset,
+// which no checksum covers, is damaged on the leader: it must not be taken for the end of a compaction gap.
+func firstRaised(batches []replica.Batch, next types.Offset) int {
+	for i, b := range batches {
+		if b.Base > next && i+1 < len(batches) && batches[i+1].Base < b.Next {
+			return i
+		}
+		next = b.Next
+	}
+	return -1
 }
 
 // askStarts completes the answers of those beyond the leader's range with its log start.

@@ -2,22 +2,41 @@ package partition
 
 import (
 	"context"
+	"errors"
 	"sync/atomic"
 
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
+	"tidemark/internal/storage/batch"
+	"tidemark/internal/storage/log"
+	"tidemark/internal/storage/vfs"
 )
 
 // inspectionPause follows an inspection that has read a whole segment and found nothing new.
 const inspectionPause types.Millis = 300_000
 
-// damageWatch is the state of a partition that is or may be damaged. Except for suspect, it belongs to MindDamage.
+// damageWatch is the state of a partition that is or may be damaged.
 type damageWatch struct {
-	suspect      atomic.Pointer[types.Offset]
+	suspect atomic.Pointer[types.Offset]
+	resends resends
+	// stranded is set while this replica leads with damage, and will not hand over.
+	stranded atomic.Bool
+	// unreported belongs to the shard. A refill can be over before MindDamage has seen the damage.
+	unreported []log.OffsetRange
+
+	// The following belong to MindDamage.
 	inspectAfter types.Millis
 	// handedOver is set once another replica has led. Two damaged replicas must not pass the leadership back and forth.
 	handedOver bool
+}
+
+// noteDamage has the log's damage reported, if there is any. It runs on the shard.
+func (p *Partition) noteDamage() {
+	if damage := p.log.Damage(); damage != nil {
+		p.damage.unreported = damage
+		p.env.damaged.Store(p, p)
+	}
 }
 
 // suspect has the segment that holds an offset inspected. Any goroutine may call it.
@@ -37,13 +56,19 @@ func (set *Set) MindDamage(ctx context.Context) map[string][]string {
 		p.inspect(ctx)
 		var dir string
 		var ranges []string
-		var hasSuccessor bool
+		var leads, hasSuccessor bool // with damage
 		err := p.Do(ctx, func(*Owned) error {
 			dir = p.log.Dir()
-			for _, r := range p.log.Damage() {
+			damage := p.log.Damage()
+			leads = damage != nil && p.leads()
+			if damage == nil {
+				damage = p.damage.unreported
+			}
+			p.damage.unreported = nil
+			for _, r := range damage {
 				ranges = append(ranges, r.String())
 			}
-			hasSuccessor = p.leads() && len(p.record.ISR) > 1
+			hasSuccessor = leads && len(p.record.ISR) > 1
 			return nil
 		})
 		if err != nil {
@@ -53,7 +78,9 @@ func (set *Set) MindDamage(ctx context.Context) map[string][]string {
 			set.env.damaged.Store(p, p)
 		}
 		byDir[dir] = ranges
-		switch w := &p.damage; {
+		w := &p.damage
+		w.stranded.Store(leads && (!hasSuccessor || w.handedOver))
+		switch {
 		case len(ranges) == 0:
 			w.handedOver = false
 		case hasSuccessor && !w.handedOver:
@@ -77,15 +104,62 @@ func (p *Partition) inspect(ctx context.Context) {
 	if l == nil || w.suspect.Load() == nil || p.env.ticks() < w.inspectAfter {
 		return
 	}
-	before := l.DamagedOffsets()
-	found, err := l.Inspect(*w.suspect.Swap(nil))
-	if err == nil {
-		err = p.Do(ctx, func(o *Owned) error { return o.Log().RecordDamage(found) })
-	}
+	before := l.Damage()
+	found, err := p.inspectSegment(ctx, l, *w.suspect.Swap(nil), func(f vfs.File) vfs.File { return f })
 	if err != nil && ctx.Err() == nil {
 		p.env.logger.Warn("cannot inspect a segment that may be damaged", "partition", p.tp.String(), "err", err)
 	}
-	if l.DamagedOffsets() <= before {
+	if err != nil || !found.AddsTo(before) {
 		w.inspectAfter = p.env.ticks() + inspectionPause
 	}
+}
+
+// inspectionTries bounds how often a segment is read that changes meanwhile.
+const inspectionTries = 3
+
+// inspectSegment records the damaged batches of the segment at an offset, or rebuilds its damaged indexes.
+func (p *Partition) inspectSegment(
+	ctx context.Context, l *log.Log, at types.Offset, wrap func(vfs.File) vfs.File,
+) (found log.Inspection, err error) {
+	for range inspectionTries {
+		found, err = l.InspectThrough(at, wrap)
+		if err == nil && !found.IsClean() {
+			err = p.Do(ctx, func(o *Owned) error {
+				if o.Log() != l {
+					return log.ErrClosed
+				}
+				defer p.noteDamage()
+				return l.RecordDamage(found)
+			})
+		}
+		if !errors.Is(err, log.ErrCheckOvertaken) {
+			break
+		}
+	}
+	return found, err
+}
+
+// Scrub verifies the segment at an offset, reading it through wrap, and returns the offset after it.
+// An intact segment causes no work on the shard.
+func (p *Partition) Scrub(ctx context.Context, from types.Offset, wrap func(vfs.File) vfs.File) (types.Offset, error) {
+	l := p.Log()
+	if l == nil {
+		return from, log.ErrClosed
+	}
+	found, err := p.inspectSegment(ctx, l, from, wrap)
+	return found.Next, err
+}
+
+// ReadPastDamage reports damage at an offset to which a coordinator has loaded. If no other replica can take over,
+// it passes the intact batches of that segment to f, and returns the offset at which to continue.
+func (p *Partition) ReadPastDamage(from, to types.Offset, f func(*batch.Header, []byte) error) (types.Offset, error) {
+	l := p.Log()
+	if l == nil {
+		return from, log.ErrClosed
+	}
+	if !p.damage.stranded.Load() {
+		l.Suspect(from)
+		return from, nil
+	}
+	return l.EachIntact(from, min(to, l.View().HighWatermark), f)
 }

@@ -81,9 +81,7 @@ func (p *Partition) open(topic config.Topic, record *meta.PartitionRecord) error
 	p.dir.Checkpoints.Attach(l)
 	p.dir.Recovered(p.tp)
 	p.tellRecovery(rec)
-	if l.Damage() != nil {
-		p.env.damaged.Store(p, p)
-	}
+	p.noteDamage()
 	return nil
 }
 

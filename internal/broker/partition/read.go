@@ -9,6 +9,7 @@ import (
 	"tidemark/internal/core/types"
 	"tidemark/internal/protocol/wire"
 	"tidemark/internal/storage/log"
+	"tidemark/internal/storage/logread"
 )
 
 var probeEpochTwice = probe.New("replica: a follower holds other records in an epoch of its leader")
@@ -85,6 +86,9 @@ func (p *Partition) Read(from types.Offset, req api.ReadRequest, out *api.ReadRe
 	err := p.readRecords(s.log, from, to, req, out)
 	if req.Replica != types.NoBroker {
 		p.gave(out.Bytes)
+		if out.Bytes > 0 && (req.Check == types.CheckRead || p.damage.resends.note(req.Replica, from)) {
+			_, _ = logread.Read(s.log, from, to, out.Bytes) // it reports damage
+		}
 	}
 	return err
 }
