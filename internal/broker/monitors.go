@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"tidemark/internal/broker/monitor"
+	"tidemark/internal/broker/scrub"
 	"tidemark/internal/core/types"
 )
 
@@ -36,6 +37,25 @@ func (b *Broker) startMonitors() {
 			failing = err != nil
 		})
 	}
+}
+
+// startScrub has every replica of this node verified in the background.
+func (b *Broker) startScrub() {
+	dirs := b.dirs.Opened()
+	if len(dirs) == 0 {
+		return
+	}
+	o := scrub.Options{
+		FS: dirs[0].FS, Dir: dirs[0].Path, Logger: b.logger, Now: b.opts.Now,
+		Replicas: func() (all []scrub.Replica) {
+			for p := range b.partitions.All() {
+				all = append(all, p)
+			}
+			return all
+		},
+		Completed: func(began types.Millis) { b.metrics.Log.ScrubBegan.Set(float64(began) / 1000) },
+	}
+	b.chores.after(0, func() { scrub.Run(b.chores.ctx, o) })
 }
 
 func (b *Broker) recordEvents(events []monitor.Event) {

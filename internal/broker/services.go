@@ -63,6 +63,7 @@ func (b *Broker) startServices(ctx context.Context) error {
 		return err
 	}
 	b.startMonitors()
+	b.startScrub()
 	b.startHistory(s.mirrors)
 	b.startArchive(archive, s.mirrors.Restores().Points())
 	b.registerMetrics()

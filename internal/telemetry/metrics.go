@@ -133,6 +133,7 @@ type Log struct {
 	CompactionErrors prometheus.Counter
 	RetentionRemoved prometheus.Counter
 	NoSpace          prometheus.Counter
+	ScrubBegan       prometheus.Gauge
 	CutRecords       *prometheus.CounterVec // cause, ordered_by
 }
 
@@ -148,7 +149,9 @@ func newLog(r prometheus.Registerer) *Log {
 		CompactionErrors: counter(r, "kafka_log_logcleaner_uncleanable_total", "Compactions that failed."),
 		RetentionRemoved: counter(r, "tidemark_log_retention_segments_removed_total", "Segments that retention removed."),
 		NoSpace:          counter(r, "tidemark_log_no_space_total", "Appends rejected because the disk was full."),
-		CutRecords:       counterVec(r, "tidemark_log_cut_records_total", "Records truncated, by cause and initiator: SOURCE, LEADER (in this cluster) or METADATA.", "cause", "ordered_by"),
+		ScrubBegan: gauge(r, "tidemark_scrub_last_pass_started_timestamp_seconds",
+			"When the last complete pass of the scrub began, or 0."),
+		CutRecords: counterVec(r, "tidemark_log_cut_records_total", "Records truncated, by cause and initiator: SOURCE, LEADER (in this cluster) or METADATA.", "cause", "ordered_by"),
 	}
 	r.MustRegister(l.FlushMs)
 	for _, cause := range []string{"DIVERGENCE", "RESTART"} { // an alert needs their first increase

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	dto "github.com/prometheus/client_model/go"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tidemark/internal/core/types"
@@ -47,6 +48,15 @@ func awaitNodeEvent(t *testing.T, b *harness.Broker, kind string) {
 	})
 }
 
+// awaitScrub waits for the pass that follows a start. Only another reader finds what is damaged afterwards.
+func awaitScrub(t *testing.T, b *harness.Broker) {
+	t.Helper()
+	harness.Eventually(t, "a pass of the scrub", func() bool {
+		var began dto.Metric
+		return b.Metrics().Log.ScrubBegan.Write(&began) == nil && began.GetGauge().GetValue() > 0
+	})
+}
+
 func mirrorThreeBatches(t *testing.T, opts ...harness.Option) (source, standby *harness.Broker) {
 	source, standby = harness.StartBroker(t), startStandby(t, opts...)
 	source.CreateTopic(t, "t", 1, nil)
@@ -74,6 +84,7 @@ func TestDamageIsCopiedAgainFromTheSource(t *testing.T) {
 	t.Parallel()
 	source, standby := mirrorThreeBatches(t)
 	isRepaired := func() bool { return bytes.Equal(standby.LogBytes(t, "t", 0), source.LogBytes(t, "t", 0)) }
+	awaitScrub(t, standby)
 	damageValue(t, standby, "second")
 	if v, _ := standby.Mirrors().Verify(harness.Context(t), "m", nil); v.Equal {
 		t.Fatal("the verification found nothing")
