@@ -1,12 +1,15 @@
 package logcopy
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
 
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
 	"tidemark/internal/storage/batch"
 	"tidemark/internal/storage/log"
+	"tidemark/internal/storage/logread"
 )
 
 // Log is a range of a partition.
@@ -33,6 +36,7 @@ type scanner struct {
 	pos types.Offset // everything below has been consumed
 	err error
 
+	cursor  *logread.Cursor
 	rest    []byte
 	header  batch.Header
 	raw     []byte
@@ -43,7 +47,9 @@ type scanner struct {
 	scratch batch.Scratch
 }
 
-func scan(l Log, from types.Offset) *scanner { return &scanner{log: l, pos: max(from, l.Start)} }
+func scan(l Log, from types.Offset) *scanner {
+	return &scanner{log: l, pos: max(from, l.Start), cursor: logread.NewCursor(l.Read, from, l.End)}
+}
 
 // EachBatch calls f for a log's batches, from the one that holds an offset.
 func EachBatch(l Log, from types.Offset, f func(h *batch.Header, raw []byte) error) error {
@@ -58,24 +64,24 @@ func EachBatch(l Log, from types.Offset, f func(h *batch.Header, raw []byte) err
 
 // batch moves to the first batch that reaches pos.
 func (s *scanner) batch() bool {
-	for fetched := false; s.err == nil && s.pos < s.log.End; {
-		if s.raw != nil && s.header.NextOffset() > s.pos {
-			return s.header.BaseOffset < s.log.End
-		}
-		switch it := batch.Iterate(s.rest); {
-		case it.Next():
-			s.header, s.raw, s.rest, s.decoded = it.Header, it.Raw, it.Rest(), false
-			s.fail(batch.VerifyCRC(s.raw))
-		case fetched:
-			s.fail(batch.ErrShort)
-		default:
-			if s.rest, s.err = s.log.Read(s.pos); len(s.rest) == 0 {
-				s.pos = s.log.End
-			}
-			s.raw, fetched = nil, true
-		}
+	c := s.cursor
+	c.Pos = s.pos
+	if s.err != nil || !c.Peek() {
+		s.pos, s.err = c.Pos, cmp.Or(s.err, StopIfDamaged(c.Err()))
+		return false
 	}
-	return false
+	if s.raw == nil || c.Header.BaseOffset != s.header.BaseOffset {
+		s.header, s.raw, s.rest, s.decoded = c.Header, c.Raw, c.Ahead(), false
+	}
+	return true
+}
+
+// StopIfDamaged turns the error of a read that has met damage into a Stop.
+func StopIfDamaged(err error) error {
+	if errors.Is(err, log.ErrDamaged) {
+		return &Stop{Unreadable, err.Error()}
+	}
+	return err
 }
 
 func (s *scanner) fail(err error) {

@@ -7,6 +7,7 @@ import (
 	"tidemark/internal/mirror/tokafka/logcopy"
 	"tidemark/internal/storage/batch"
 	"tidemark/internal/storage/log"
+	"tidemark/internal/storage/logread"
 )
 
 // Local is a replica's log up to an offset below which every transaction is decided.
@@ -26,9 +27,8 @@ type cursor struct {
 	pos types.Offset // everything below has been consumed
 	err error
 
-	rest     []byte
-	upcoming []log.AbortedTxn
-	aborting map[types.ProducerID]bool
+	batches *logread.Cursor
+	aborts  logread.AbortFilter
 
 	header  batch.Header
 	raw     []byte
@@ -38,60 +38,41 @@ type cursor struct {
 }
 
 func newCursor(l Local, from types.Offset) *cursor {
-	return &cursor{log: l, pos: max(from, l.Start), aborting: map[types.ProducerID]bool{}}
+	c := &cursor{log: l, pos: max(from, l.Start)}
+	c.batches = logread.NewCursor(c.read, c.pos, l.End)
+	return c
+}
+
+// read is Log.Read, and looks up the aborted transactions of what it returns.
+func (c *cursor) read(from types.Offset) ([]byte, error) {
+	batches, err := c.log.Read(from)
+	if err == nil && c.log.Aborted != nil {
+		end := from
+		for it := batch.Iterate(batches); it.Next(); {
+			end = max(end, it.Header.NextOffset())
+		}
+		c.aborts = logread.AbortFilter{Upcoming: c.log.Aborted(from, end)}
+	}
+	return batches, err
 }
 
 // peekBatch moves to the first visible batch that reaches pos.
 func (c *cursor) peekBatch() bool {
+	b := c.batches
 	for c.err == nil && c.pos < c.log.End {
 		if c.raw != nil && c.header.NextOffset() > c.pos {
 			return c.header.BaseOffset < c.log.End
 		}
-		it := batch.Iterate(c.rest)
-		if !it.Next() {
-			c.read()
-			continue
+		if !b.Next() { // the filter must see the batches below pos too
+			c.pos, c.err = max(c.pos, b.Pos), logcopy.StopIfDamaged(b.Err())
+			return false
 		}
-		c.header, c.raw, c.rest, c.decoded = it.Header, it.Raw, it.Rest(), false
-		c.fail(batch.VerifyCRC(c.raw))
-		c.skipHidden()
+		c.header, c.raw, c.decoded = b.Header, b.Raw, false
+		if c.log.Aborted != nil && c.aborts.Hides(&c.header) {
+			c.pos = max(c.pos, c.header.NextOffset())
+		}
 	}
 	return false
-}
-
-func (c *cursor) read() {
-	c.raw = nil
-	c.rest, c.err = c.log.Read(c.pos)
-	end := c.pos
-	for it := batch.Iterate(c.rest); it.Next(); {
-		end = it.Header.NextOffset()
-	}
-	switch {
-	case c.err != nil:
-	case len(c.rest) == 0: // only a gap follows
-		c.pos = c.log.End
-	case end <= c.pos:
-		c.fail(batch.ErrShort)
-	case c.log.Aborted != nil:
-		clear(c.aborting)
-		c.upcoming = c.log.Aborted(c.pos, end)
-	}
-}
-
-// skipHidden consumes the present batch if it is a marker or has been aborted.
-func (c *cursor) skipHidden() {
-	h := &c.header
-	for len(c.upcoming) > 0 && c.upcoming[0].FirstOffset < h.NextOffset() {
-		c.aborting[c.upcoming[0].ProducerID] = true
-		c.upcoming = c.upcoming[1:]
-	}
-	if h.IsControl() {
-		delete(c.aborting, h.ProducerID)
-	}
-	hidden := h.IsControl() || h.IsTransactional() && c.aborting[h.ProducerID]
-	if hidden && c.log.Aborted != nil {
-		c.pos = max(c.pos, h.NextOffset())
-	}
 }
 
 // peek returns the first record at or above pos, or nil. It is valid until the next call.

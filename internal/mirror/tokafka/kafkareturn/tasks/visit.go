@@ -14,6 +14,7 @@ import (
 	"tidemark/internal/mirror/tokafka/logcopy"
 	"tidemark/internal/protocol/source"
 	"tidemark/internal/storage/log"
+	"tidemark/internal/storage/logread"
 )
 
 const (
@@ -73,15 +74,10 @@ func (v *visit) reader(buffer *[]byte) func(types.Offset) ([]byte, error) {
 			return nil, log.ErrClosed
 		}
 		end, err := l.UndamagedEnd(from, v.marks.LogEnd)
-		if err != nil {
-			return nil, &logcopy.Stop{Reason: logcopy.Unreadable, Detail: err.Error()}
-		}
-		chunk, err := l.Read(from, log.ReadLimit{To: end, MaxBytes: readBytes, MinOne: true})
-		defer chunk.Release()
 		if err == nil {
-			*buffer, err = chunk.ReadInto(*buffer)
+			*buffer, err = logread.ReadIntact(l, *buffer, from, end, readBytes)
 		}
-		return *buffer, cmp.Or(err, v.leading())
+		return *buffer, cmp.Or(logcopy.StopIfDamaged(err), v.leading())
 	}
 }
 
