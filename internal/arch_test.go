@@ -35,7 +35,6 @@ var narrower = map[string]string{
 	"broker/partition": "broker/api broker/follow broker/ids broker/logdir broker/metadata broker/repair config " +
 		"metastore mirror/host protocol/wire storage telemetry",
 	"broker/repair": "protocol/source storage/batch storage/log storage/logread",
-	"broker/scrub":  "storage/log storage/vfs",
 
 	"protocol/auth":   "protocol/wire storage/batch",
 	"protocol/net":    "protocol/wire storage/vfs telemetry",
@@ -48,6 +47,7 @@ var narrower = map[string]string{
 	"storage/journal": "storage/vfs",
 	"storage/log":     "storage/batch storage/vfs",
 	"storage/logread": "storage/batch storage/log",
+	"storage/scrub":   "storage/log storage/vfs",
 	"storage/vault":   "storage/batch storage/log storage/vfs",
 	"storage/vfs":     "",
 

@@ -4,8 +4,8 @@ import (
 	"time"
 
 	"tidemark/internal/broker/monitor"
-	"tidemark/internal/broker/scrub"
 	"tidemark/internal/core/types"
+	"tidemark/internal/storage/scrub"
 )
 
 const (

@@ -105,7 +105,7 @@ func (p *Partition) inspect(ctx context.Context) {
 		return
 	}
 	before := l.Damage()
-	found, err := p.inspectSegment(ctx, l, *w.suspect.Swap(nil), func(f vfs.File) vfs.File { return f })
+	found, err := p.inspectSegment(ctx, l, *w.suspect.Swap(nil), nil)
 	if err != nil && ctx.Err() == nil {
 		p.env.logger.Warn("cannot inspect a segment that may be damaged", "partition", p.tp.String(), "err", err)
 	}
@@ -122,7 +122,7 @@ func (p *Partition) inspectSegment(
 	ctx context.Context, l *log.Log, at types.Offset, wrap func(vfs.File) vfs.File,
 ) (found log.Inspection, err error) {
 	for range inspectionTries {
-		found, err = l.InspectThrough(at, wrap)
+		found, err = log.Inspector{Log: l, Wrap: wrap}.Inspect(at)
 		if err == nil && !found.IsClean() {
 			err = p.Do(ctx, func(o *Owned) error {
 				if o.Log() != l {
@@ -161,5 +161,5 @@ func (p *Partition) ReadPastDamage(from, to types.Offset, f func(*batch.Header, 
 		l.Suspect(from)
 		return from, nil
 	}
-	return l.EachIntact(from, min(to, l.View().HighWatermark), f)
+	return log.Inspector{Log: l}.EachIntact(from, min(to, l.View().HighWatermark), f)
 }

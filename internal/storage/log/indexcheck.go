@@ -28,7 +28,7 @@ type indexCheck struct {
 	rebuilt *segment
 }
 
-func (l *Log) newIndexCheck(p *pin) (*indexCheck, error) {
+func newIndexCheck(l *Log, p *pin) (*indexCheck, error) {
 	s := p.seg
 	c := &indexCheck{pin: p, interval: l.o.Config.IndexIntervalBytes, rebuilt: newSegment(l.fs, l.dir, s.base)}
 	l.mu.Lock()
@@ -167,8 +167,9 @@ func (c *abortCheck) listedFor(h *batch.Header, number int) (txn.Aborted, bool) 
 	return a, found
 }
 
-// replaceIndexes gives a segment the indexes that an inspection has built. It rolls an active one first.
-func (l *Log) replaceIndexes(old, fresh *segment) error {
+// replaceIndexes gives the segment the indexes that the inspection has built. It rolls an active one first.
+func (i Inspection) replaceIndexes(l *Log) error {
+	old, fresh := i.segment.seg, i.rebuilt
 	if old == l.active() {
 		if err := l.Roll(); err != nil {
 			return err
@@ -184,15 +185,15 @@ func (l *Log) replaceIndexes(old, fresh *segment) error {
 	fresh.stamp()
 	files := [...][]byte{encodeEntries(nil, fresh.entries.recent), encodeEntries(nil, fresh.stamps.recent), encodeAborted(nil, fresh.aborted)}
 	suffixes := []string{indexSuffix, timeSuffix, txnSuffix}
-	for i, suffix := range suffixes {
-		err := vfs.CopySynced(l.fs, old.path(suffix)+vfs.TempSuffix, bytes.NewReader(files[i]), 0, int64(len(files[i])))
+	for n, suffix := range suffixes {
+		err := vfs.CopySynced(l.fs, old.path(suffix)+vfs.TempSuffix, bytes.NewReader(files[n]), 0, int64(len(files[n])))
 		if err != nil {
 			return l.refuse("write indexes", err) // Open removes the temporary files
 		}
 	}
 	fresh.entries, fresh.stamps = index[indexEntry]{stored: fresh.entries.len()}, index[timeEntry]{stored: fresh.stamps.len()}
 	fresh.sealed = true
-	if err := errors.Join(l.swapIndexes(old, fresh, suffixes), l.fs.SyncDir(l.dir)); err != nil {
+	if err := errors.Join(i.swapIndexes(l, suffixes), l.fs.SyncDir(l.dir)); err != nil {
 		return l.fail("replace indexes", err)
 	}
 	l.log.Warn("rebuilt the damaged indexes of a segment", "partition", l.o.TopicPartition.String(), "segment", int64(old.base))
@@ -200,7 +201,8 @@ func (l *Log) replaceIndexes(old, fresh *segment) error {
 }
 
 // swapIndexes renames the new files into place. Readers wait meanwhile, because they open files by name.
-func (l *Log) swapIndexes(old, fresh *segment, suffixes []string) (err error) {
+func (i Inspection) swapIndexes(l *Log, suffixes []string) (err error) {
+	old := i.segment.seg
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	old.retired.Store(true)
@@ -208,7 +210,7 @@ func (l *Log) swapIndexes(old, fresh *segment, suffixes []string) (err error) {
 		err = errors.Join(err, l.fs.Rename(old.path(suffix)+vfs.TempSuffix, old.path(suffix)))
 	}
 	l.segs = slices.Clone(l.segs)
-	l.segs[l.segmentAt(old.base)] = fresh
+	l.segs[l.segmentAt(old.base)] = i.rebuilt
 	old.release()
 	return err
 }

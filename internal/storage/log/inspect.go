@@ -32,20 +32,26 @@ func (i Inspection) AddsTo(known []OffsetRange) bool {
 // IsClean reports whether RecordDamage has nothing to do.
 func (i Inspection) IsClean() bool { return len(i.found) == 0 && i.rebuilt == nil }
 
-// Inspect (R) verifies the batches and indexes of the segment that a read at an offset begins in.
-func (l *Log) Inspect(o types.Offset) (Inspection, error) {
-	return l.InspectThrough(o, func(f vfs.File) vfs.File { return f })
+// Inspect (R) is Inspector.Inspect with ordinary reads.
+func (l *Log) Inspect(o types.Offset) (Inspection, error) { return Inspector{Log: l}.Inspect(o) }
+
+// Inspector reads segments that may be damaged anywhere. Any goroutine may use one.
+type Inspector struct {
+	Log *Log
+	// Wrap, if not nil, controls how Inspect reads the batches. Inspect closes what it returns.
+	Wrap func(vfs.File) vfs.File
 }
 
-// InspectThrough (R) is Inspect for a caller that controls how the batches are read. It closes what wrap returns.
-func (l *Log) InspectThrough(o types.Offset, wrap func(vfs.File) vfs.File) (Inspection, error) {
+// Inspect verifies the batches and indexes of the segment that a read at an offset begins in.
+func (in Inspector) Inspect(o types.Offset) (Inspection, error) {
+	l := in.Log
 	for {
 		o = max(o, l.View().LogStart)
 		p, _, err := l.pinFor(o)
 		if err != nil || p.seg == nil {
 			return Inspection{Next: o}, err
 		}
-		i, reached, err := l.inspect(&p, wrap)
+		i, reached, err := in.inspect(&p)
 		err = l.settled(&p, err)
 		p.seg.release()
 		if errors.Is(err, errRetired) {
@@ -59,15 +65,18 @@ func (l *Log) InspectThrough(o types.Offset, wrap func(vfs.File) vfs.File) (Insp
 }
 
 // inspect also returns the offset that follows the last intact batch.
-func (l *Log) inspect(p *pin, wrap func(vfs.File) vfs.File) (i Inspection, reached types.Offset, err error) {
+func (in Inspector) inspect(p *pin) (i Inspection, reached types.Offset, err error) {
+	l := in.Log
 	i = Inspection{Next: p.next, segment: *p}
 	f, err := l.fs.Open(p.seg.path(logSuffix)) // the segment's own handle would stay open
 	if err != nil {
 		return i, 0, err
 	}
-	f = wrap(f)
+	if in.Wrap != nil {
+		f = in.Wrap(f)
+	}
 	defer f.Close()
-	indexes, err := l.newIndexCheck(p)
+	indexes, err := newIndexCheck(l, p)
 	if err != nil {
 		return i, 0, err
 	}
@@ -96,7 +105,7 @@ func (l *Log) RecordDamage(i Inspection) error {
 		return ErrCheckOvertaken
 	}
 	if i.rebuilt != nil {
-		return l.replaceIndexes(i.segment.seg, i.rebuilt)
+		return i.replaceIndexes(l)
 	}
 	f, err := i.segment.file()
 	if err != nil {
@@ -116,9 +125,10 @@ func (l *Log) RecordDamage(i Inspection) error {
 	return nil
 }
 
-// EachIntact (R) passes to f the intact batches of one segment that end above from and not above to, and
+// EachIntact passes to f the intact batches of one segment that end above from and not above to, and
 // returns the offset at which to continue. It leaves out only what Damage lists: other damage is ErrDamaged.
-func (l *Log) EachIntact(from, to types.Offset, f func(*batch.Header, []byte) error) (types.Offset, error) {
+func (in Inspector) EachIntact(from, to types.Offset, f func(*batch.Header, []byte) error) (types.Offset, error) {
+	l := in.Log
 	p, _, err := l.pinFor(from)
 	if err != nil || p.seg == nil {
 		return from, err
