@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"context"
+	"crypto/rand"
 	"fmt"
 	"maps"
 	"os"
@@ -15,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"golang.org/x/sync/errgroup"
 
+	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/mirrorconfig"
 	reports "tidemark/internal/mirror/status"
@@ -79,7 +81,7 @@ func wantLastValues(t *testing.T, b *harness.Broker, topic, want string) {
 	for _, word := range readPairs(t, b, topic, 0) {
 		key, value, _ := strings.Cut(word, "=")
 		last[key] = word
-		if value == "" {
+		if value == "" || strings.HasPrefix(key, padding) {
 			delete(last, key)
 		}
 	}
@@ -105,13 +107,9 @@ func eagerlyCompacted() map[string]string {
 func TestTheReplayOfAReturnKeepsNewerKeys(t *testing.T) {
 	t.Parallel()
 	src, standby := sourceAsKafka(t, harness.WithSetting("log.cleaner.enable", "false")), startStandby(t, quickHistory()...)
-	topics := []string{"appended", "by-id", "expired", "rebuilt", "renumbered"}
+	topics := []string{"appended", "by-id", "rebuilt", "renumbered"}
 	for _, topic := range topics {
-		settings := eagerlyCompacted()
-		if topic == "expired" {
-			settings["delete.retention.ms"] = "1"
-		}
-		src.CreateTopic(t, topic, 1, settings)
+		src.CreateTopic(t, topic, 1, eagerlyCompacted())
 		writePairs(t, src, topic, "a=old a=old a=old a=0 b=0 c=0 d=0")
 	}
 	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{src.Addr}})
@@ -125,31 +123,18 @@ func TestTheReplayOfAReturnKeepsNewerKeys(t *testing.T) {
 		writePairs(t, standby, topic, "a=new b=")
 		compactAway(t, standby, topic, "a=old") // so that a renumbering moves the newer records down
 	}
-	compactAway(t, standby, "expired", "b=")
 	commit(t, src.Admin(t), "readers", "appended", 7)
 	commit(t, standby.Admin(t), "readers", "appended", 9)
-	op.run("mirror", "return", "m", "--yes", "--append", "appended", "--rebuild", "by-id", "--rebuild", "expired",
-		"--rebuild", "rebuilt", "--rebuild", "renumbered", "--renumber", "by-id,expired,renumbered")
+	op.run("mirror", "return", "m", "--yes", "--append", "appended", "--rebuild", "by-id",
+		"--rebuild", "rebuilt", "--rebuild", "renumbered", "--renumber", "by-id,renumbered")
 
 	op.args = append(op.args[:2], "--bootstrap", src.Addr)
-	stateOf := func(topic string) (id, state string) {
-		list, _ := op.run("vault", "list", "--topic", topic)
-		for line := range strings.Lines(list) {
-			if fields := strings.Fields(line); slices.Contains(fields, "SOURCE_TAIL") {
-				return fields[0], fields[len(fields)-1]
-			}
-		}
-		t.Fatalf("no tail in\n%s", list)
-		return "", ""
-	}
-	id, _ := stateOf("by-id")
+	id, _ := entryOf(t, op, "by-id", "SOURCE_TAIL")
 	op.run("vault", "replay", id, "--yes")
 	replay := []string{"vault", "replay", "--return", "m", "--yes"}
-	if said := op.fails(replay...); !strings.Contains(said, "expired-0: Left out 3 records whose keys may have been deleted") {
-		t.Errorf("the uncertain records are not reported:\n%s", said)
-	}
+	op.run(replay...)
 	op.run(append(replay, "--skipped")...)
-	for _, topic := range []string{"appended", "by-id", "rebuilt", "renumbered"} {
+	for _, topic := range topics {
 		wantLastValues(t, src, topic, "a=new c=tail e=tail z=1")
 	}
 	offsets, err := src.Admin(t).FetchOffsets(t.Context(), "readers")
@@ -158,16 +143,96 @@ func TestTheReplayOfAReturnKeepsNewerKeys(t *testing.T) {
 	if unread = slices.DeleteFunc(unread, func(w string) bool { return w == "z=1" }); strings.Join(unread, " ") != "c=tail d= e=tail" {
 		t.Errorf("the group that skipped the tail reads %v", unread)
 	}
+}
 
-	wantLastValues(t, src, "expired", "a=new c=0 z=1")
-	if _, state := stateOf("expired"); state != "protected" {
+// entryOf finds a topic's vault entry by its cause.
+func entryOf(t *testing.T, op *operator, topic, cause string) (id, state string) {
+	t.Helper()
+	list, _ := op.run("vault", "list", "--topic", topic)
+	for line := range strings.Lines(list) {
+		if fields := strings.Fields(line); slices.Contains(fields, cause) {
+			return fields[0], fields[len(fields)-1]
+		}
+	}
+	t.Fatalf("no %s in\n%s", cause, list)
+	return "", ""
+}
+
+// padding begins the keys that only keep a cleaner running.
+const padding = "padding"
+
+// awaitExpiry is compactAway with keys that never repeat, so that it leaves no gaps of its own.
+func awaitExpiry(t *testing.T, b *harness.Broker, topic, word string) {
+	t.Helper()
+	harness.Eventually(t, "compaction has removed "+word+" from "+topic, func() bool {
+		writePairs(t, b, topic, padding+rand.Text()+"=1")
+		return !slices.Contains(readPairs(t, b, topic, 0), word)
+	})
+}
+
+func TestTheReplayOfAReturnAfterAStayLongerThanTombstonesLive(t *testing.T) {
+	t.Parallel()
+	src, standby := sourceAsKafka(t, harness.WithSetting("log.cleaner.backoff.ms", "50")), startStandby(t, quickHistory()...)
+	exact, uncertain := []string{"appended", "rebuilt", "renumbered"}, []string{"deleted-later", "purged"}
+	topics := slices.Concat(exact, uncertain)
+	settings := eagerlyCompacted()
+	settings["delete.retention.ms"] = "1"
+	for _, topic := range topics {
+		src.CreateTopic(t, topic, 1, settings)
+		writePairs(t, src, topic, "a=0 b=0 c=0 d=0")
+	}
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{src.Addr}})
+	op := operate(t, standby)
+	for _, topic := range topics {
+		awaitEnd(t, standby, topic, 0, 4)
+	}
+	op.run("mirror", "failover", "m", "--yes")
+	for _, topic := range topics {
+		writePairs(t, src, topic, "a=tail b=tail c=tail d=tail e=tail")
+		writePairs(t, standby, topic, "a=new b=")
+		for range 3 { // a tombstone goes in the second compaction that sees it
+			writePairs(t, standby, topic, "z=0")
+			compactAway(t, standby, topic, "z=0")
+		}
+	}
+	commit(t, src.Admin(t), "readers", "appended", 4)
+	commit(t, standby.Admin(t), "readers", "appended", 6)
+	op.run("mirror", "return", "m", "--yes", "--append", "appended", "--rebuild", "deleted-later", "--rebuild", "purged",
+		"--rebuild", "rebuilt", "--rebuild", "renumbered", "--renumber", "renumbered")
+	for _, topic := range topics {
+		writePairs(t, src, topic, "d=later")
+		awaitExpiry(t, src, topic, "b=")
+	}
+	writePairs(t, src, "deleted-later", "c=")
+	awaitExpiry(t, src, "deleted-later", "c=")
+	id, _ := entryOf(t, op, "purged", "RETURNED")
+	op.run("vault", "purge", id, "--yes", "--force")
+
+	op.args = append(op.args[:2], "--bootstrap", src.Addr)
+	replay := []string{"vault", "replay", "--return", "m", "--yes"}
+	op.run(append(replay, "--only", "rebuilt", "--only", "renumbered")...)
+	op.run(append(replay, "--skipped")...)
+	for _, topic := range exact {
+		wantLastValues(t, src, topic, "a=new c=tail d=later e=tail z=1")
+	}
+
+	said := op.fails(replay...)
+	for _, want := range []string{"deleted-later-0: Left out 2 records whose keys", "purged-0: Left out 3 records whose keys"} {
+		if !strings.Contains(said, want) {
+			t.Errorf("%q is not in\n%s", want, said)
+		}
+	}
+	wantLastValues(t, src, "deleted-later", "a=new d=later z=1")
+	wantLastValues(t, src, "purged", "a=new c=0 d=later z=1")
+	if _, state := entryOf(t, op, "purged", "SOURCE_TAIL"); state != "protected" {
 		t.Errorf("the entry with uncertain records is %s", state)
 	}
-	if said := op.fails(replay...); !strings.Contains(said, "no tail was found") || !strings.Contains(said, "expired-0 is incomplete") {
+	if said := op.fails(replay...); !strings.Contains(said, "no tail was found") || !strings.Contains(said, "purged-0 is incomplete") {
 		t.Errorf("a repeat must write nothing, and fail again:\n%s", said)
 	}
 	op.run(append(replay, "--again")...)
-	wantLastValues(t, src, "expired", "a=new b=tail c=tail e=tail z=1")
+	wantLastValues(t, src, "deleted-later", "a=new c=tail d=later e=tail z=1")
+	wantLastValues(t, src, "purged", "a=new b=tail c=tail d=later e=tail z=1")
 }
 
 func TestARestoreSavesGoodValuesThatCompactionHasRemoved(t *testing.T) {
@@ -263,5 +328,48 @@ func TestAReplayLeavesTheValuesOfARunningProducer(t *testing.T) {
 		if got := last[fmt.Sprint(key)]; got == "" || (got == "new") != (key >= updated) {
 			t.Fatalf("key %d has %q, and the producer has updated those from %d on", key, got, updated)
 		}
+	}
+}
+
+func TestTombstonesAreKeptFromAFailoverUntilTheMirrorIsDeleted(t *testing.T) {
+	t.Parallel()
+	src, standby := sourceAsKafka(t, harness.WithSetting("log.cleaner.enable", "false")), startStandby(t, quickHistory()...)
+	settings := eagerlyCompacted()
+	settings["delete.retention.ms"] = "1"
+	src.CreateTopic(t, "prices", 1, settings)
+	writePairs(t, src, "prices", "a=0 b=0 a=")
+	settings["cleanup.policy"], settings["retention.bytes"] = "compact,delete", "1000000"
+	src.CreateTopic(t, "limited", 1, settings)
+	writePairs(t, src, "limited", "b=0")
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{src.Addr}})
+	op := operate(t, standby)
+	awaitEnd(t, standby, "prices", 0, 3)
+	awaitEnd(t, standby, "limited", 0, 1)
+	op.run("mirror", "failover", "m", "--yes")
+	writePairs(t, standby, "limited", "b=")
+	awaitExpiry(t, standby, "limited", "b=")
+	writePairs(t, standby, "prices", "b=")
+	awaitExpiry(t, standby, "prices", "a=")
+	for range 3 {
+		writePairs(t, standby, "prices", "z=0")
+		compactAway(t, standby, "prices", "z=0")
+	}
+	if words := readPairs(t, standby, "prices", 0); !slices.Contains(words, "b=") {
+		t.Fatalf("the tombstone is gone: %v", words)
+	}
+
+	topic, _ := standby.Image().TopicByName("prices")
+	rec, _ := standby.Image().Partition(topic.ID, 0)
+	isHeldAfter := func(stay types.Millis) bool {
+		return standby.Image().TombstoneHold(rec, rec.LastPromotion().At+stay, meta.TombstoneHoldMs) != nil
+	}
+	if !isHeldAfter(meta.LongestStayMs) || isHeldAfter(meta.TombstoneHoldMs) {
+		t.Error("the hold must outlast the longest stay, and then end")
+	}
+	op.run("mirror", "delete", "m", "--yes")
+	awaitExpiry(t, standby, "prices", "b=")
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{src.Addr}})
+	if isHeldAfter(0) {
+		t.Error("a new mirror of the same name has resumed the hold")
 	}
 }

@@ -149,7 +149,9 @@ func (c *compactor) compact(ctx context.Context, p *Partition) {
 func (c *compactor) compactOnce(ctx context.Context, p *Partition) error {
 	var job *log.Compaction
 	err := p.Do(ctx, func(o *Owned) (err error) {
-		job, err = o.Log().StartCompaction(p.env.now(), c.limits())
+		limits := c.limits()
+		limits.KeepTombstonesFrom = p.tombstonesKeptFrom()
+		job, err = o.Log().StartCompaction(p.env.now(), limits)
 		return err
 	})
 	if err != nil || job == nil {
@@ -168,6 +170,18 @@ func (c *compactor) compactOnce(ctx context.Context, p *Partition) error {
 		}
 		return err
 	})
+}
+
+// tombstonesKeptFrom returns the first offset whose tombstone a return to Kafka may need, or nil. It runs on the shard.
+func (p *Partition) tombstonesKeptFrom() *types.Offset {
+	if p.env.image == nil {
+		return nil
+	}
+	made := p.env.image().TombstoneHold(p.record, p.env.now(), meta.TombstoneHoldMs)
+	if made == nil {
+		return nil
+	}
+	return new(made.LogEnd)
 }
 
 // setChoreFlags notes, for the background work, what the topic asks of it.

@@ -235,6 +235,8 @@ type PromotionRecord struct {
 	Coverage Coverage `json:"coverage,omitzero" level:"5"`
 	// Consistent is set if a consistent failover made the promotion.
 	Consistent bool `json:"consistent,omitempty" level:"6"`
+	// KeepsTombstones is set if compaction spares the tombstones from LogEnd on. Image.TombstoneHold says for how long.
+	KeepsTombstones bool `json:"keepsTombstones,omitempty" level:"9"`
 }
 
 // LastPromotion returns the promotion that made the partition writable, or nil.

@@ -34,6 +34,19 @@ type Divergence struct {
 	// before they were copied to Kafka.
 	Compacted bool `json:"compacted,omitempty"`
 	Trimmed   bool `json:"trimmed,omitempty"`
+	// Stay is set if this cluster has kept the last record of each key that was written here, including tombstones.
+	Stay *StayRecords `json:"stay,omitempty"`
+}
+
+// StayRecords locates the records that were written here between a failover and its return. A plan has only From.
+type StayRecords struct {
+	// From to To are their local offsets. At Kafka they end at KafkaEnd.
+	From     types.Offset `json:"from"`
+	To       types.Offset `json:"to,omitempty"`
+	KafkaEnd types.Offset `json:"kafkaEnd,omitempty"`
+	// CopiedAt is a time before Kafka got any of them, and FencedAt one before it got any later record.
+	CopiedAt types.Millis `json:"copiedAt,omitempty"`
+	FencedAt types.Millis `json:"fencedAt,omitempty"`
 }
 
 // HangingTransaction is open in a partition at Kafka, and no coordinator will end it.

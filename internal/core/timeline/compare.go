@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"strings"
 
 	"tidemark/internal/base/assert"
 	"tidemark/internal/core/types"
@@ -90,6 +91,9 @@ func Root(clusterID string, topic types.TopicID) Entry {
 }
 
 const derivedPrefix = "derived-"
+
+// BeginsAtKafka reports whether the topic was created at a source that has no timelines of its own.
+func (l List) BeginsAtKafka() bool { return len(l) > 0 && strings.HasPrefix(l[0].ID, derivedPrefix) }
 
 // FreshRoot is the list of a topic that a client made, id being fresh and random.
 func FreshRoot(id string) List { return List{{ID: id}} }

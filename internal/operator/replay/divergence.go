@@ -1,8 +1,6 @@
 package replay
 
 import (
-	"time"
-
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/storage/vault"
@@ -54,7 +52,8 @@ func (r *Request) divergence(firstByTime types.Offset) meta.Divergence {
 	return d
 }
 
-// tombstonesMayHaveExpired reports whether compaction has had the time to remove a tombstone written after d.
-func (c Cleanup) tombstonesMayHaveExpired(d meta.Divergence) bool {
-	return types.Millis(time.Now().UnixMilli())-d.At >= c.DeleteRetention
+// deliversInPlace reports whether the records to deliver were saved from the destination, and not removed from it.
+func (r *Request) deliversInPlace() bool {
+	e := &r.Entry
+	return r.Deliver && e.Cause == vault.CauseSourceTail && e.AtKafka != nil && e.AtKafka.TopicID == r.TopicID
 }

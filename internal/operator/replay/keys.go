@@ -37,6 +37,8 @@ type keyState struct {
 	replayedAt, outdatedFrom types.Offset
 	// endsDeleted is set if the last record to replay is a tombstone.
 	endsDeleted bool
+	// writtenInStay is set if the standby has committed a record with the key. The destination may have lost it.
+	writtenInStay bool
 }
 
 // isOverwritten reports whether a replay has put an older record after the newest one.
@@ -81,12 +83,18 @@ type keyIndex struct {
 	lowest types.Offset
 	// start and next bound the offsets that have been read. lastGap is the highest among them without a record.
 	start, next, lastGap types.Offset
+	// readAt is when the replay had read up to the destination's end.
+	readAt types.Millis
+	// knowsStay is set once writtenInStay is known for every key.
+	knowsStay bool
+	// inPlace is set if only compaction can have removed one of the entry's records from the destination.
+	inPlace bool
 }
 
 func newKeyIndex(r *Request, p *presence) *keyIndex {
 	return &keyIndex{
 		request: r, present: p, keys: map[string]*keyState{}, own: map[types.Offset]ownRecord{},
-		open: map[int64][]uncommitted{}, lowest: r.Entry.To, lastGap: types.NoOffset,
+		open: map[int64][]uncommitted{}, lowest: r.Entry.To, lastGap: types.NoOffset, inPlace: r.deliversInPlace(),
 	}
 }
 
@@ -131,6 +139,9 @@ func (k *keyIndex) observe(s stored) {
 	}
 	k.skipTo(at)
 	k.next++
+	if own, expected := k.own[at]; k.inPlace && expected && own.content != k.present.hash(s.Record) {
+		k.inPlace = false // Kafka has truncated its log
+	}
 	if s.control {
 		if s.commits() {
 			for _, record := range k.open[s.ProducerID] {
@@ -203,16 +214,17 @@ func (k *keyIndex) leavesOut(h *batch.Header, rec *batch.Record, out *Result) bo
 		return true
 	}
 	state, from := k.keys[string(rec.Key)], k.newerFrom(rec.Offset)
-	gaps := k.divergence.Compacted || k.lastGap >= from
 	switch {
-	case state.newest >= from, state.copied.isAfter(version{h.PartitionLeaderEpoch, rec.Offset}):
+	case state.newest >= from, state.writtenInStay, state.copied.isAfter(version{h.PartitionLeaderEpoch, rec.Offset}):
 		out.Superseded++
 	case state.hasValue, k.request.Insist, !k.request.isOwnPartition():
 		return false
 	case k.divergence.Trimmed, k.start > from:
 		out.Uncertain++
-	case !gaps, !k.request.Cleanup.tombstonesMayHaveExpired(k.divergence):
+	case !k.mayHaveLostTombstone(from):
 		return false
+	case !state.endsDeleted && k.inPlace: // compaction removes a value only in favour of a newer record
+		out.Superseded++
 	case !state.endsDeleted:
 		out.Uncertain++
 	case rec.Value != nil: // the key ends deleted in either case

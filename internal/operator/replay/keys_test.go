@@ -91,12 +91,28 @@ func appended(t *testing.T, r Request, held *heldLog) (string, Result) {
 	return strings.Join(words, " "), out
 }
 
+// stayed describes a long stay with the given records, which has ended at a time. Its entry is the whole log.
+func stayed(t *testing.T, words string, fencedAt types.Millis) func(*Request, *heldLog) {
+	batches := keyed(t, 0, "a=0 b=0 "+words)
+	end := types.Offset(len(batches))
+	return func(r *Request, _ *heldLog) {
+		stay := &meta.StayRecords{From: 2, To: end, KafkaEnd: end, CopiedAt: 1, FencedAt: fencedAt}
+		r.Divergence = &meta.Divergence{Offset: 2, At: 1, Compacted: true, Stay: stay}
+		r.Stay = &Request{Open: func(context.Context) (io.ReadCloser, error) {
+			return io.NopCloser(bytes.NewReader(slices.Concat(batches...))), nil
+		}}
+	}
+}
+
 func TestAReplayKeepsNewerValuesAndDeletions(t *testing.T) {
 	now := types.Millis(time.Now().UnixMilli())
 	diverged := func(d meta.Divergence) func(*Request, *heldLog) {
 		return func(r *Request, _ *heldLog) { r.Divergence = &d }
 	}
 	deliver := func(r *Request, _ *heldLog) { r.Deliver = true }
+	inPlace := func(r *Request, _ *heldLog) {
+		r.Deliver, r.Entry.Cause, r.Entry.AtKafka = true, vault.CauseSourceTail, &vault.AtKafka{}
+	}
 	for name, c := range map[string]struct {
 		tail, newer, want     string
 		change                func(*Request, *heldLog)
@@ -122,8 +138,27 @@ func TestAReplayKeepsNewerValuesAndDeletions(t *testing.T) {
 		"purged": {tail: "a=1 b=", newer: "a=2 c=2", uncertain: 2, change: func(_ *Request, l *heldLog) { l.start = 3 }},
 		"a transaction that spans the divergence": {tail: "+a=1 +b=1 commit", newer: "b=2 a=2", want: "b=1", superseded: 1,
 			change: diverged(meta.Divergence{Offset: 4, At: now})},
-		"skipped":               {tail: "a=1 b=1 b=2", newer: "a=1 b=1 b=2 _ a=3", want: "b=2", superseded: 2, change: deliver},
-		"skipped, then deleted": {tail: "a=1 b=1", newer: "_ b=1 _ c=1", want: "b=1", uncertain: 1, change: deliver},
+		"skipped":                         {tail: "a=1 b=1 b=2", newer: "a=1 b=1 b=2 _ a=3", want: "b=2", superseded: 2, change: deliver},
+		"skipped, then deleted":           {tail: "a=1 b=1", newer: "_ b=1 _ c=1", want: "b=1", uncertain: 1, change: deliver},
+		"skipped, and compacted in place": {tail: "a=1 b=1", newer: "_ b=1 _ c=1", want: "b=1", superseded: 1, change: inPlace},
+		"skipped, and truncated":          {tail: "a=1 b=1", newer: "c=1 b=1 _ c=1", want: "b=1", uncertain: 1, change: inPlace},
+		"deleted in the stay": {tail: "a=1 b=1", newer: "_ c=2", want: "b=1", superseded: 1,
+			change: stayed(t, "a= c=2", 1)},
+		"transactions in the stay": {tail: "a=1 b=1 c=1", newer: "_ _ _ _ _ d=1", want: "a=1 c=1", superseded: 1,
+			change: stayed(t, "+a= abort +b= commit +c= d=1", 1)},
+		"compacted after the cutover": {tail: "a=1 b=1", newer: "_ c=2 _ d=1", superseded: 1, uncertain: 1,
+			change: stayed(t, "a= c=2", 1)},
+		"compacted soon after the cutover": {tail: "a=1 b=1", newer: "_ c=2 _ d=1", want: "b=1", superseded: 1,
+			change: stayed(t, "a= c=2", now)},
+		"the stay is purged": {tail: "a=1 b=1", newer: "_ c=2", uncertain: 2, change: func(r *Request, l *heldLog) {
+			stayed(t, "a= c=2", now)(r, l)
+			r.Stay = nil
+		}},
+		"the stay is purged, and Kafka has its tombstones": {tail: "a=1 b=1", newer: "a= _ c=2", want: "b=1", superseded: 1,
+			change: func(r *Request, l *heldLog) {
+				stayed(t, "a= _ c=2", now)(r, l)
+				r.Stay, r.Divergence.Stay.CopiedAt = nil, now
+			}},
 		"not compacted": {tail: "a=1", newer: "a=2", want: "a=1",
 			change: func(r *Request, _ *heldLog) { r.Cleanup.Compact = false }},
 		"another topic": {tail: "a=1 c=1", newer: "_ d=1", want: "c=1", superseded: 1,

@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"hash/maphash"
 	"math"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -85,7 +86,14 @@ func findPresent(ctx context.Context, r *Request, d destination, fates map[types
 	}
 	keys.start = p.first
 	keys.skipTo(p.last + 1)
-	return p, keys, keys.catchUp(ctx, d)
+	if err := keys.catchUp(ctx, d); err != nil {
+		return nil, nil, err
+	}
+	keys.readAt = types.Millis(time.Now().UnixMilli())
+	if err := keys.readStay(ctx); err != nil {
+		return nil, nil, err
+	}
+	return p, keys, nil
 }
 
 // expect notes the records that the destination may never have lost, and returns the first offset that can hold any

@@ -77,6 +77,8 @@ type Request struct {
 	Cleanup Cleanup
 	// Divergence, if set, is what the return or restore that made the entry knows about newer records.
 	Divergence *meta.Divergence
+	// Stay, if set, has the Entry and Open of the entry with the records of Divergence.Stay.
+	Stay *Request
 	// SameLog are the ids of the entries from the same topic id and partition, and Earlier of others that precede this one.
 	SameLog, Earlier []string
 	// Insist also writes the records that would count as Result.Uncertain.

@@ -72,6 +72,8 @@ type CompactionLimits struct {
 	// MaxKeys is how many different keys one run remembers, at about 50 bytes
 	// each; a run with more stops at what fits. 0: 4 million.
 	MaxKeys int
+	// KeepTombstonesFrom, if set, is the offset from which tombstones outlast delete.retention.ms.
+	KeepTombstonesFrom *types.Offset
 }
 
 // Compaction is one compaction under way. The owner starts it, Run works on

@@ -205,6 +205,9 @@ func (cl *cleaner) survives(h *batch.Header, r *batch.Record) bool {
 	if newest, ok := cl.keys.newest(r.Key); ok && (newest > r.Offset || cl.c.l.o.Rules.CompactNewest) {
 		return false
 	}
+	if from := cl.c.limits.KeepTombstonesFrom; from != nil && r.Offset >= *from {
+		return true
+	}
 	return r.Value != nil || !h.HasDeleteHorizon() || cl.c.now < h.BaseTimestamp
 }
 

@@ -13,6 +13,7 @@ import (
 
 	"tidemark/internal/base/clock"
 	"tidemark/internal/broker/coordinator"
+	"tidemark/internal/config"
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/standby/sourceloss"
@@ -318,6 +319,7 @@ func (pr *Promoter) preparePromotion(ctx context.Context, p *promoting, chooser 
 		}
 		if n := len(done.Record.Promotions); n > 0 && pr.link.Node.Image().FeatureLevel(meta.FeatureMetadata) >= meta.LevelSourceFacts {
 			done.Record.Promotions[n-1].Consistent = req.At != nil
+			done.Record.Promotions[n-1].KeepsTombstones = pr.keepsTombstones(rec, o.Topic())
 		}
 		if done.Record.KeptTransactions, err = chooser.Kept(p.tp, o.Log(), done.Made.LogEnd); err != nil {
 			return err
@@ -335,6 +337,16 @@ func (pr *Promoter) preparePromotion(ctx context.Context, p *promoting, chooser 
 		return nil, err
 	}
 	return out, nil
+}
+
+// keepsTombstones reports whether a promotion may leave a tail at Kafka, whose replay will need the tombstones.
+func (pr *Promoter) keepsTombstones(rec *meta.PartitionRecord, topic config.Topic) bool {
+	if topic.Delete && topic.RetentionBytes >= 0 { // they would take the room of live keys
+		return false
+	}
+	isLossless := pr.link.Record().SwitchedOver == rec.Mirror.StartID
+	isStored := pr.link.Node.Image().FeatureLevel(meta.FeatureMetadata) >= meta.LevelFaithful
+	return isStored && !isLossless && rec.Timelines.BeginsAtKafka()
 }
 
 // mayEnd refuses what was asked of an earlier start. A start is ordered in the

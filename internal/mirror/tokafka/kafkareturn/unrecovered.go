@@ -53,23 +53,23 @@ func (svc *Service) serveTails(_ context.Context, r peer.Header, _ peer.None) ([
 		}
 		rebuiltEarlier := t.Recopy && (e.Cause == vault.CauseSourceOnly || e.AtKafka != nil && e.AtKafka.TopicID != t.KafkaID)
 		if (planrecord.Deletes(t.Mode, p) && e.To <= p.End || rebuiltEarlier) && e.Records > 0 {
-			tails = append(tails, describeTail(t, e))
+			tails = append(tails, describeTail(rec.Return, t, e))
 		}
 	}
 	return tails, nil
 }
 
-func describeTail(t *meta.ReturnTopic, e vault.Entry) savedTail {
+func describeTail(ret *meta.Return, t *meta.ReturnTopic, e vault.Entry) savedTail {
 	tail := savedTail{Older: e.Cause == vault.CauseSourceOnly}
 	tail.SavedTail = status.SavedTail{Topic: e.Topic, Partition: e.Partition, From: e.From, To: e.To, Records: e.Records,
-		Entry: e.ID, Divergence: divergenceOf(t, e)}
+		Entry: e.ID, Divergence: divergenceOf(ret, t, e)}
 	tail.Replayed = slices.ContainsFunc(e.Replays, func(r vault.Replay) bool { return r.Topic == e.Topic })
 	tail.Partial = tail.Replayed && !e.IsReplayed()
 	return tail
 }
 
 // divergenceOf returns where the records begin at Kafka that are newer than an entry's, or nil if that is unknown.
-func divergenceOf(t *meta.ReturnTopic, e vault.Entry) *meta.Divergence {
+func divergenceOf(ret *meta.Return, t *meta.ReturnTopic, e vault.Entry) *meta.Divergence {
 	d := meta.Divergence{Offset: t.Partitions[e.Partition].Tail}
 	if t.Replay != nil && int(e.Partition) < len(t.Replay.Divergences) {
 		d = t.Replay.Divergences[e.Partition]
@@ -79,10 +79,29 @@ func divergenceOf(t *meta.ReturnTopic, e vault.Entry) *meta.Divergence {
 		return nil
 	}
 	if isOlder { // its keys may have been deleted before the failover
-		d.At = 0
+		d.At, d.Stay = 0, nil
+	}
+	if d.Stay != nil {
+		d.Stay = locateStay(ret, t, int(e.Partition), d)
 	}
 	d.TopicID = t.KafkaID
 	return &d
+}
+
+// locateStay completes a plan's StayRecords. It returns nil before the cutover.
+func locateStay(ret *meta.Return, t *meta.ReturnTopic, partition int, d meta.Divergence) *meta.StayRecords {
+	if !ret.Committed() {
+		return nil
+	}
+	p := t.Partitions[partition]
+	stay := &meta.StayRecords{
+		From: d.Stay.From, To: p.Verified - p.Map.Shift(), KafkaEnd: t.KafkaEnd(partition),
+		CopiedAt: ret.StartedAt, FencedAt: ret.FencedAt,
+	}
+	if !t.Recreates() { // an aborted return may have copied some
+		stay.CopiedAt = d.At
+	}
+	return stay
 }
 
 // addUnrecovered adds the deleted tails that no node has replayed or purged.

@@ -31,7 +31,7 @@ type nodeEntry struct {
 	vault.Entry
 	Node    types.BrokerID  `json:"node"`
 	client  *console.Client // the node's API
-	sameLog []string        // as in replay.Request
+	sameLog []nodeEntry     // the entries from the same partition of the same topic id
 }
 
 // vaultEntries lists the vaults of all nodes, oldest entry first, and tells how full they are.

@@ -18,6 +18,8 @@ import (
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/operator/cli/cmdenv"
 	"tidemark/internal/operator/replay"
+	"tidemark/internal/storage/log"
+	"tidemark/internal/storage/vault"
 )
 
 // cleanupOf reads a topic's settings. If Kafka denies that, the standby's copy of it, or of the entry's topic, stands in.
@@ -62,16 +64,38 @@ func parseCleanup(settings map[string]string) replay.Cleanup {
 	}
 }
 
-// noteSameLog gives each entry the ids of those from the same partition of the same topic id.
+// noteSameLog gives each entry those from the same partition of the same topic id.
 func noteSameLog(list []nodeEntry) {
-	ids := map[meta.PartitionID][]string{}
+	entries := map[meta.PartitionID][]nodeEntry{}
 	logOf := func(e nodeEntry) meta.PartitionID { return meta.PartitionID{Topic: e.TopicID, Number: e.Partition} }
 	for _, e := range list {
-		ids[logOf(e)] = append(ids[logOf(e)], e.ID)
+		entries[logOf(e)] = append(entries[logOf(e)], e)
 	}
 	for i, e := range list {
-		list[i].sameLog = ids[logOf(e)]
+		list[i].sameLog = entries[logOf(e)]
 	}
+}
+
+func (e *nodeEntry) sameLogIDs() (ids []string) {
+	for _, other := range e.sameLog {
+		ids = append(ids, other.ID)
+	}
+	return ids
+}
+
+// stayAfter finds the entry to which a return has moved the records that are newer than a tail. d may be nil.
+func stayAfter(tail nodeEntry, d *meta.Divergence) *replay.Request {
+	if d == nil || d.Stay == nil {
+		return nil
+	}
+	for _, e := range slices.Backward(tail.sameLog) {
+		hasFirst := e.Cause == vault.CauseReturned || e.Cause == log.CauseTimeline && e.From <= d.Stay.From
+		isIntact := e.Damaged == "" && e.DamagedBytes == 0
+		if hasFirst && e.To == d.Stay.To && e.At >= d.At && isIntact {
+			return &replay.Request{Entry: e.Entry, Open: e.open}
+		}
+	}
+	return nil
 }
 
 // placeAmong takes what an operation knows about one of its entries. tails are in the order of their replay.

@@ -140,11 +140,12 @@ func (c *vaultReplayCmd) write(ctx context.Context, s cmdenv.Streams, e nodeEntr
 			return replay.Result{}, err
 		}
 	}
-	r.Entry, r.Open, r.SameLog = e.Entry, e.open, e.sameLog
+	r.Entry, r.Open, r.SameLog = e.Entry, e.open, e.sameLogIDs()
 	r.Bootstrap, r.Topic, r.Partition = strings.Split(c.Bootstrap, ","), c.Topic, c.Partition
 	r.OpenTransactions, r.Insist, r.DryRun = c.OpenTransactions, c.Again, c.DryRun
 	r.Rewritten, r.CommittedFrom, r.Exclude = c.rewritten, c.committedFrom, c.exclude
 	r.Divergence, r.Earlier = c.divergence, c.earlier
+	r.Stay = stayAfter(e, c.divergence)
 	r.Deliver = c.Skipped || c.Restore != "" // a restore leaves none in place
 	out, err := replay.Run(ctx, r)
 	if err != nil {

@@ -79,8 +79,12 @@ func (p *planner) divergences(t *meta.ReturnTopic) (all []meta.Divergence) {
 		if earlier := t.Replay.Divergences; n < len(earlier) {
 			d.Offset, d.Compacted = min(d.Offset, earlier[n].Offset), true
 		}
-		if rec, _ := p.image.Partition(t.ID, int32(n)); rec != nil && len(rec.Promotions) > 0 {
+		rec, _ := p.image.Partition(t.ID, int32(n))
+		if rec != nil && len(rec.Promotions) > 0 {
 			d.At = rec.Promotions[len(rec.Promotions)-1].At
+		}
+		if hold := p.image.TombstoneHold(rec, p.env.Node.Now(), meta.LongestStayMs); hold != nil && hold.LogEnd <= d.Offset {
+			d.Stay = &meta.StayRecords{From: d.Offset}
 		}
 		d.Trimmed = s.Start > d.Offset
 		all = append(all, d)
