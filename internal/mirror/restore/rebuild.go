@@ -228,7 +228,7 @@ func (r *rebuild) create(ctx context.Context, fresh, all *plan) error {
 	if i := slices.IndexFunc(all.Groups, func(g status.RestoredGroup) bool { return g.Fault != "" }); i >= 0 {
 		return fmt.Errorf("the topics were rebuilt, but group %q did not get its offsets (%s): %w", all.Groups[i].Group, all.Groups[i].Fault, status.ErrState)
 	}
-	for _, step := range []func(*meta.Image) ([]meta.Plan, error){r.rememberRetention, r.finishTopics} {
+	for _, step := range []func(*meta.Image) ([]meta.Plan, error){r.rememberRetention, r.rememberOriginals, r.finishTopics} {
 		if err := r.d.Commit(ctx, step); err != nil {
 			return err
 		}
