@@ -4,6 +4,7 @@ package scenarios
 
 import (
 	"errors"
+	"regexp"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -35,13 +36,15 @@ func (r *run) misconfigureBalancer() {
 	r.balancer.Reconfigure(routes)
 }
 
+var routeCommand = regexp.MustCompile("tidemark mirror route [^`\n]*")
+
 // followRoute moves the addresses if an operation's result says so, and requires that they lead to the primary.
 func (r *run) followRoute(result output) {
 	if !r.routed {
 		return
 	}
-	if command := result.printed("mirror route"); command != "" {
-		r.must(r.runPrinted(command, "--yes").err())
+	if command := routeCommand.Find(result.stdout); command != nil {
+		r.must(r.runPrinted(string(command), "--yes").err())
 	}
 	r.await("the balancer leads to "+r.target.name, func() error {
 		client, err := kgo.NewClient(clientOptions(r.balancerAddr, admin)...)

@@ -96,6 +96,12 @@ func generateWithFault(seed uint64) *scenario {
 	if g.operation == rebuild && g.routed {
 		return g.scenario // the balancer has no way to a new Kafka
 	}
+	if g.operation == wayBack {
+		g.add(func(r *run) {
+			r.connect(original)
+			r.awaitAdvice("return")
+		}, "Kafka is back")
+	}
 	g.breakBefore(wayBack)
 	g.goBack()
 	g.add((*run).awaitReportAndCure, "mirror check fails until the cure, if the fault still lasts")

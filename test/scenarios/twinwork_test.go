@@ -169,13 +169,13 @@ func (g *generator) cleanOnBoth() {
 }
 
 // awaitCleaner deletes a key in a compacted topic's first partition, and writes until its value is gone. If
-// tombstones expire quickly, it waits for that too.
+// tombstones expire quickly at Kafka, it waits for that too. Tidemark keeps those since a failover.
 func (r *run) awaitCleaner(topic string) {
 	settings := r.noteSettings(r.name(topic))
 	if !strings.Contains(settings["cleanup.policy"].Value, "compact") || settings["segment.ms"].Value != "100" {
 		return
 	}
-	expires := settings["delete.retention.ms"].Value == shortDeleteRetention
+	expires := settings["delete.retention.ms"].Value == shortDeleteRetention && r.target != r.tidemark
 	write := func(key string, tombstone bool) {
 		l := load{topic: topic, count: 1, keys: key, distinct: 1, tombstones: tombstone}
 		r.writeOnBoth(producerID{library: franzGo}, r.twinRecords(l), true)
