@@ -40,6 +40,8 @@ type Partition struct {
 	Code        Code
 	// Replicas counts the assigned replicas.
 	Replicas int16
+	// HasOffline is set if one of them is known to be down.
+	HasOffline bool
 	// ISR and Offline are, without a leader only, the in-sync replicas and those known
 	// to be down, also where one log directory is (nil before Metadata v5).
 	ISR     []types.BrokerID
@@ -148,6 +150,7 @@ func topicFrom(broker string, rt *kmsg.MetadataResponseTopic) (Topic, error) {
 		seen[n] = true
 		p := Partition{Partition: rp.Partition, Leader: types.BrokerID(rp.Leader), LeaderEpoch: types.LeaderEpoch(rp.LeaderEpoch), Code: Code(rp.ErrorCode)}
 		p.Replicas = int16(len(rp.Replicas))
+		p.HasOffline = len(rp.OfflineReplicas) > 0
 		if p.Leader < 0 {
 			p.Leader = types.NoBroker
 			p.ISR, p.Offline = brokerIDs(rp.ISR), brokerIDs(rp.OfflineReplicas)

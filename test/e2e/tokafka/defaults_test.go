@@ -13,7 +13,7 @@ import (
 	"tidemark/internal/mirror/status"
 )
 
-const day = "86400000"
+const day, year = "86400000", "31536000000"
 
 func (b *node) setDefault(key, value string) {
 	b.t.Helper()
@@ -23,14 +23,14 @@ func (b *node) setDefault(key, value string) {
 }
 
 // stayWithADefault changes the default retention after a failover, and another default before it.
-func (p *pair) stayWithADefault() {
+func (p *pair) stayWithADefault(retention string) {
 	p.kafka.createTopic("plain", 1, nil)
 	p.kafka.createTopic("own", 1, week)
 	p.startMirror("plain", "own")
 	p.here.setDefault("log.cleaner.min.cleanable.ratio", "0.3")
 	p.failOver()
 	p.kafka.createTopic("other", 1, nil)
-	p.here.setDefault("log.retention.ms", day)
+	p.here.setDefault("log.retention.ms", retention)
 	p.here.createTopic("created", 1, nil)
 }
 
@@ -55,18 +55,17 @@ func isForBrokers(r alteredResource, c alteredConfig) bool {
 
 func TestAChangedDefaultBecomesKafkas(t *testing.T) {
 	inBubble(t, layout{}, func(t *testing.T, p *pair) {
-		p.stayWithADefault()
+		p.stayWithADefault(year)
 		recommended := p.preview(status.ReturnRequest{}).Recommendation
 		if recommended == nil {
 			t.Fatal("the preview does not recommend carrying the default")
 		}
-		wantText(t, recommended.Message, "log.retention.ms="+day)
-		wantText(t, recommended.Message, "records sooner: other")
+		wantText(t, recommended.Message, "log.retention.ms="+year)
 		wait := p.loseKafkaAfter(kmsg.IncrementalAlterConfigs)
 		p.startReturn(status.ReturnRequest{Plan: recommended.Plan})
 		wait()
 		p.restartStandby()
-		p.wantRetention(day, "")
+		p.wantRetention(year, "")
 	})
 }
 
@@ -85,10 +84,18 @@ func TestAChangedDefaultGoesToTheTopicsOtherwise(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, layout{}, func(_ *testing.T, p *pair) {
-				p.stayWithADefault()
+				p.stayWithADefault(year)
 				start(p)
-				p.wantRetention("", day)
+				p.wantRetention("", year)
 			})
 		})
 	}
+}
+
+func TestAShorterDefaultSparesKafkasOtherTopics(t *testing.T) {
+	inBubble(t, layout{}, func(_ *testing.T, p *pair) {
+		p.stayWithADefault(day)
+		p.startReturn(withChanges)
+		p.wantRetention("", day)
+	})
 }

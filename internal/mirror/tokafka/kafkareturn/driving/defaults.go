@@ -3,6 +3,7 @@ package driving
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/mirror/tokafka/kafkaadmin"
@@ -21,10 +22,20 @@ func (d *returnDriver) carryDefaults(ctx context.Context) (carried bool, err err
 	if err != nil {
 		return false, err
 	}
+	overridden, err := d.isOverridden(ctx, view)
+	if err != nil {
+		return false, err
+	}
 	removed := source.ConfigValues{}
 	for _, t := range d.ret.Topics {
-		if at := view.Topics[t.Name]; at == nil || at.ID != t.KafkaID {
+		at := view.Topics[t.Name]
+		if at == nil || at.ID != t.KafkaID {
 			continue
+		}
+		if overridden || slices.ContainsFunc(at.Partitions, func(p source.Partition) bool { return p.HasOffline }) {
+			d.shown.remarks.add("The returned topics keep the changed defaults as their own settings, " +
+				"because one of Kafka's brokers is down or has other values of its own.")
+			return false, nil
 		}
 		removed[t.Name] = map[string]*string{}
 		for _, key := range t.Defaulted {
@@ -41,4 +52,20 @@ func (d *returnDriver) carryDefaults(ctx context.Context) (carried bool, err err
 	d.shown.remarks.add(fmt.Sprintf("The returned topics have the changed defaults as their own settings, "+
 		"because Kafka rejects the change: %v.", err))
 	return false, d.restoreSettings(ctx)
+}
+
+// isOverridden reports whether a running broker has a value of its own for one of the plan's defaults, or hides that.
+func (d *returnDriver) isOverridden(ctx context.Context, view kafkastate.View) (bool, error) {
+	for _, s := range d.ret.Defaults {
+		for _, broker := range view.Brokers {
+			_, own, err := d.kafka.BrokerConfig(ctx, broker.ID, s.Key)
+			if own || kafkaadmin.IsRefusal(err) {
+				return true, nil
+			}
+			if err != nil {
+				return false, err
+			}
+		}
+	}
+	return false, nil
 }

@@ -25,8 +25,8 @@ var (
 		"which were changed here")
 	noteDefaultsOnTopics = warning("defaults-on-topics", "Kafka does not let the return set these defaults on all of "+
 		"its brokers, so only the returned topics get them, as their own settings")
-	noteDefaultsDelete = loss("defaults-delete", "The new defaults also apply to these other topics at Kafka, "+
-		"which may then delete records sooner")
+	noteDefaultsDelete = warning("defaults-delete", "These defaults could delete records of Kafka's other topics, "+
+		"so only the returned topics get them, as their own settings")
 )
 
 // changedDefaults returns the cluster-wide defaults that were set here since the failover, and that topics would carry.
@@ -58,13 +58,14 @@ func (p *planner) planDefaults(ctx context.Context, present map[string]string) e
 	if len(p.request.Topics) > 0 {
 		return nil
 	}
-	var shorter []string
 	for _, s := range p.changedDefaults() {
 		needed, allowed, err := p.checkDefault(ctx, s)
 		switch text := s.Key + "=" + s.After; {
 		case err != nil:
 			return err
 		case !needed:
+		case inherit.DeletesSooner(s.Key, present[config.TopicKeyOf(s.Key)], s.After):
+			p.notes.AddFor(noteDefaultsDelete, text)
 		case !allowed:
 			p.notes.AddFor(noteDefaultsOnTopics, text)
 		case !p.carries(meta.CarryChanges):
@@ -72,12 +73,9 @@ func (p *planner) planDefaults(ctx context.Context, present map[string]string) e
 		default:
 			p.ret.Defaults = append(p.ret.Defaults, s)
 			p.notes.AddFor(noteSetsDefaults, text)
-			if topicKey := config.TopicKeyOf(s.Key); inherit.DeletesSooner(s.Key, present[topicKey], s.After) {
-				shorter = append(shorter, topicKey)
-			}
 		}
 	}
-	return p.warnOfOtherTopics(ctx, shorter)
+	return nil
 }
 
 // checkDefault reports whether Kafka lacks a default, and whether setting it would work on every broker.
@@ -98,30 +96,6 @@ func (p *planner) checkDefault(ctx context.Context, s meta.ReturnSetting) (neede
 		return true, false, nil
 	}
 	return true, !overridden, err
-}
-
-// warnOfOtherTopics names Kafka's topics outside the plan that inherit one of some keys.
-func (p *planner) warnOfOtherTopics(ctx context.Context, keys []string) error {
-	if len(keys) == 0 {
-		return nil
-	}
-	md, err := p.kafka.Metadata(ctx, nil)
-	if err != nil {
-		return err
-	}
-	var others []string
-	for _, t := range md.Topics {
-		if !t.Internal && !planrecord.Has(p.topics, t.Name) && !p.rec.HasDeleted(t.ID) {
-			others = append(others, t.Name)
-		}
-	}
-	configs, err := kafkaadmin.Describe(ctx, p.kafka, others)
-	for _, name := range planrecord.Sorted(others) {
-		if slices.ContainsFunc(keys, func(key string) bool { return configs[name].Set[key] == "" }) {
-			p.notes.AddFor(noteDefaultsDelete, name)
-		}
-	}
-	return err
 }
 
 // pinAgainstDefaults keeps the new defaults from changing a final value that a topic would only inherit.
