@@ -127,6 +127,9 @@ type Return struct {
 	// Defaults are the broker configs that CarryChanges sets on all brokers once Kafka is the primary, sorted.
 	Defaults []ReturnSetting `json:"defaults,omitempty" level:"9"`
 
+	// Probed are the topics whose limits may be lifted at Kafka to find a topic operator, sorted. It is never modified.
+	Probed []string `json:"probed,omitempty" level:"9"`
+
 	// GroupSettings are the settings that share groups get at Kafka, sorted.
 	GroupSettings []GroupSetting `json:"groupSettings,omitempty" level:"7"`
 

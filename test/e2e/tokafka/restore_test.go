@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -178,5 +179,20 @@ func TestARejectedRehearsalDeletesNothing(t *testing.T) {
 		if p.kafka.topicID("orders") != before {
 			t.Error("the topic was deleted")
 		}
+	})
+}
+
+func TestAnAbortLeavesALimitThatSomebodyElseHasLifted(t *testing.T) {
+	inBubble(t, layout{}, func(t *testing.T, p *pair) {
+		request := p.mistake(1)
+		wait := p.loseKafkaIn(meta.RestoreStaging)
+		p.startRestore(request)
+		wait()
+		_, err := p.kafka.admin.AlterTopicConfigs(t.Context(), []kadm.AlterConfig{{Name: "retention.ms", Value: new("-1")}}, "orders")
+		check(t, err)
+		p.abortRestore(false)
+		p.endFaults()
+		p.awaitEnd(meta.ReturnAborted, "")
+		p.wantSettings("orders", map[string]string{"retention.ms": "-1"})
 	})
 }

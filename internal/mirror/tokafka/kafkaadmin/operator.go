@@ -69,31 +69,23 @@ func lifting(all []meta.ReturnSetting) (settings []meta.ReturnSetting) {
 	return settings
 }
 
-// Run lifts the limits for a time, and returns the topics on which somebody else has changed them meanwhile.
-// It proves nothing about a topic that has changed since the plan, or if Kafka rejects the values.
-func (p Probe) Run(ctx context.Context, duration time.Duration) (reverted []string, err error) {
-	if err := p.End(ctx); err != nil {
-		return nil, err
-	}
+// Eligible returns the topics that have limits to lift, and that are still as the plan saw them.
+func (p Probe) Eligible(ctx context.Context) ([]string, error) {
 	outdated, err := Changed(ctx, p.kafka, p.earlier)
-	if err != nil {
-		return nil, err
-	}
-	lifted := maps.Clone(p.lifted)
-	maps.DeleteFunc(lifted, func(name string, _ map[string]*string) bool { return outdated[name] != nil })
-	if len(lifted) == 0 {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(p.lifted)), func(name string) bool { return outdated[name] != nil }), err
+}
+
+// Run lifts the limits, and returns the topics on which somebody else changes them within a time. End must follow.
+// It proves nothing if Kafka rejects the values.
+func (p Probe) Run(ctx context.Context, duration time.Duration) (reverted []string, err error) {
+	err = alter(ctx, p.kafka, p.lifted, false)
+	if IsRefusal(err) {
 		return nil, nil
 	}
-	if err := alter(ctx, p.kafka, lifted, false); IsRefusal(err) {
-		return nil, p.End(ctx)
-	} else if err != nil {
-		return nil, err
-	}
-	reverted, err = p.watch(ctx, lifted, duration)
 	if err != nil {
 		return nil, err
 	}
-	return reverted, p.End(ctx)
+	return p.watch(ctx, p.lifted, duration)
 }
 
 // watch returns the topics that lack their values, once those have had the time to reach every broker.
@@ -111,11 +103,11 @@ func (p Probe) watch(ctx context.Context, values source.ConfigValues, duration t
 }
 
 // End puts the earlier values back where the probe's are in force, also after an interruption.
-// A value that Kafka's policy does not allow again stays lifted.
-func (p Probe) End(ctx context.Context) error {
+// It returns those that Kafka's policy does not allow again.
+func (p Probe) End(ctx context.Context) (left []string, err error) {
 	others, err := Changed(ctx, p.kafka, p.lifted)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	values := source.ConfigValues{}
 	for name, earlier := range p.earlier {
@@ -124,6 +116,5 @@ func (p Probe) End(ctx context.Context) error {
 			delete(values[name], key)
 		}
 	}
-	_, err = ApplyAllowed(ctx, p.kafka, p.brokers, values)
-	return err
+	return ApplyAllowed(ctx, p.kafka, p.brokers, values)
 }

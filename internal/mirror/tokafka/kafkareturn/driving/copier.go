@@ -49,6 +49,8 @@ type copier struct {
 	shown     *progress
 	impostors map[string]int // how often each topic was deleted because a client had created it
 	paused    bool           // before an abort
+	// probeEnded is set once Kafka has the earlier values of ret.Probed again. The next update clears that list.
+	probeEnded bool
 
 	compared *meta.Return // the last stored return that was equal to ret
 	checked  *meta.Image  // the last image that had the topics of the plan
@@ -138,6 +140,9 @@ func (d *copier) updateMirror(ctx context.Context, change func(*meta.MirrorRecor
 		}
 		next = d.ret.Clone()
 		*d.kind.slot(rec) = next
+		if d.probeEnded {
+			next.Probed = nil
+		}
 		change(rec)
 		next.Notes = d.shown.remarks.after(next.Notes)
 		if next.Phase == meta.ReturnMirroring {

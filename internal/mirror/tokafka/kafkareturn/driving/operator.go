@@ -2,6 +2,7 @@ package driving
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -13,6 +14,7 @@ import (
 	"tidemark/internal/mirror/tokafka/kafkaadmin"
 	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
+	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
 	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
 )
 
@@ -32,6 +34,12 @@ func (d *copier) probed(ctx context.Context) (kafkastate.View, []meta.ReturnTopi
 // checkNoOperator halts before a deletion if somebody would revert the settings of the copy. Where no operator is
 // likely, only the topics that retention is deleting from are worth the wait.
 func (d *copier) checkNoOperator(ctx context.Context) error {
+	if localstate.FeatureLevel(d.env) < meta.LevelFaithful {
+		return nil // the record could not say which topics have been changed
+	}
+	if err := d.endProbe(ctx); err != nil {
+		return err
+	}
 	view, topics, err := d.probed(ctx)
 	topics = planrecord.ToRehearse(topics, d.ret.Accepted)
 	if err != nil || len(topics) == 0 {
@@ -55,9 +63,23 @@ func (d *copier) checkNoOperator(ctx context.Context) error {
 	if len(topics) == 0 {
 		return nil
 	}
+	names, err := kafkaadmin.NewProbe(d.kafka, view.Brokers, topics).Eligible(ctx)
+	if err != nil || len(names) == 0 {
+		return err
+	}
+	d.probeEnded = false
+	if !slices.Equal(names, d.ret.Probed) {
+		if err := d.update(ctx, func(ret *meta.Return) { ret.Probed = names }); err != nil {
+			return err
+		}
+		return errors.New("the topics to probe have just been recorded") // the next driver continues
+	}
 	d.shown.wait(fmt.Errorf("checking for %s that no topic operator reverts the settings of the copy", interval), false)
 	defer d.shown.wait(nil, false)
-	reverted, err := kafkaadmin.NewProbe(d.kafka, view.Brokers, topics).Run(ctx, interval)
+	reverted, err := d.probeOf(view, topics).Run(ctx, interval)
+	if err == nil {
+		err = d.endProbe(ctx)
+	}
 	if err != nil || len(reverted) == 0 {
 		return err
 	}
@@ -66,11 +88,29 @@ func (d *copier) checkNoOperator(ctx context.Context) error {
 		phrase.Names(reverted), outcome.Unrehearsed)
 }
 
-// endProbe follows a checkNoOperator that may have been interrupted. No topic may have been replaced yet.
+// probeOf returns the probe of those topics that the record lists.
+func (d *copier) probeOf(view kafkastate.View, topics []meta.ReturnTopic) kafkaadmin.Probe {
+	topics = slices.DeleteFunc(topics, func(t meta.ReturnTopic) bool { return !planrecord.Has(d.ret.Probed, t.Name) })
+	return kafkaadmin.NewProbe(d.kafka, view.Brokers, topics)
+}
+
+// endProbe puts back what checkNoOperator has changed, also after an interruption. It leaves the same values
+// alone if somebody else has set them at another time.
 func (d *copier) endProbe(ctx context.Context) error {
+	if len(d.ret.Probed) == 0 || d.probeEnded {
+		return nil
+	}
 	view, topics, err := d.probed(ctx)
 	if err != nil {
 		return err
 	}
-	return kafkaadmin.NewProbe(d.kafka, view.Brokers, topics).End(ctx)
+	left, err := d.probeOf(view, topics).End(ctx)
+	if err != nil {
+		return err
+	}
+	if len(left) > 0 {
+		d.shown.remarks.add("Kafka rejects the earlier values of these settings, so they stay lifted: " + phrase.Names(left) + ".")
+	}
+	d.probeEnded = true
+	return nil
 }

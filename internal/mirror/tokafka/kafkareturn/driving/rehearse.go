@@ -50,6 +50,9 @@ func (d *copier) rehearse(ctx context.Context, topics []meta.ReturnTopic) ([]str
 	if len(outlook.Rejected) > 0 {
 		return nil, halts.Errorf(meta.HaltRehearsal, "nothing was deleted. %s", findings.RejectedRehearsal(outlook.Rejected))
 	}
+	if err := d.checkNoOperator(ctx); err != nil {
+		return nil, err
+	}
 	err = d.rehearsal().Run(ctx, outlook.Possible)
 	if kafkaadmin.IsRefusal(err) {
 		return nil, halts.Errorf(meta.HaltRehearsal, "nothing was deleted, because Kafka rejected the rehearsal: %w. "+
@@ -58,7 +61,7 @@ func (d *copier) rehearse(ctx context.Context, topics []meta.ReturnTopic) ([]str
 	if err != nil {
 		return nil, err
 	}
-	return findings.Unrehearsed.Naming(outlook.Denied...), d.checkNoOperator(ctx)
+	return findings.Unrehearsed.Naming(outlook.Denied...), nil
 }
 
 // removeRehearsal deletes what an interrupted rehearsal has left.
