@@ -300,7 +300,8 @@ func (v *Vault) PurgeExpired() ([]Entry, error) {
 	var gone []Entry
 	before := v.opts.Now() - v.opts.MaxAge
 	for _, e := range entries {
-		if e.Damaged != "" || e.At >= before || e.IsProtected() {
+		isOnlyAtKafka := e.IsVerified() && !e.IsReplayed() // which may have lost it since
+		if e.Damaged != "" || e.At >= before || e.IsProtected() || isOnlyAtKafka {
 			continue
 		}
 		if err := v.Purge(e.ID); err != nil {

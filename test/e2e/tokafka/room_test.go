@@ -77,3 +77,15 @@ func TestVerifiedEntriesStayIfKafkaIsLost(t *testing.T) {
 		}
 	})
 }
+
+func TestVerifiedEntriesStayIfKafkaHasDeletedTheirRecords(t *testing.T) {
+	inBubble(t, layout{}, func(t *testing.T, p *pair) {
+		p.returnWithoutMirroring()
+		p.kafka.deleteRecords("orders", 10)
+		p.fillDisk(1 << 20)
+		time.Sleep(time.Minute)
+		if e := p.entry(vault.CauseReturned); e == nil || !e.IsProtected() {
+			t.Errorf("the only copy of the returned records is %+v", e)
+		}
+	})
+}

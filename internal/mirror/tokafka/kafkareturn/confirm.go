@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
@@ -147,7 +148,7 @@ var opConfirm = peer.Operation[[]claim, []proof]{
 func (svc *Service) confirm(ctx context.Context, image *meta.Image, claims []claim) ([]claim, error) {
 	byLeader, decided := map[types.BrokerID][]claim{}, map[string]bool{}
 	for _, c := range claims {
-		if _, rec := mirrorOf(image, c); rec != nil && rec.Leader != types.NoBroker {
+		if _, rec := mirrorOf(image, c); rec != nil && !control.NeedsLeader(image, rec) {
 			byLeader[rec.Leader] = append(byLeader[rec.Leader], c)
 		}
 	}
@@ -162,6 +163,12 @@ func (svc *Service) confirm(ctx context.Context, image *meta.Image, claims []cla
 			if proofs[i] == proofHeld {
 				if err := svc.env.VaultWriter.NoteReplay(c.entry, vault.Replay{Topic: c.Topic, TopicID: c.KafkaID,
 					Partition: c.Partition, Records: c.records, At: svc.env.Node.Now()}); err != nil {
+					failed = err
+					continue
+				}
+			}
+			if proofs[i] == proofExpired && c.at.VerifiedBy != "" {
+				if err := svc.unverify(c.entry, c.at); err != nil {
 					failed = err
 					continue
 				}

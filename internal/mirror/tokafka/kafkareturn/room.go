@@ -2,6 +2,7 @@ package kafkareturn
 
 import (
 	"context"
+	"errors"
 	"slices"
 
 	"tidemark/internal/core/meta"
@@ -52,11 +53,10 @@ func (svc *Service) protectAgain(unconfirmed []claim) error {
 		if c.at.VerifiedBy == "" || followsKafka(image, c.at.VerifiedBy, c.Topic, c.Partition) {
 			continue
 		}
-		c.at.VerifiedBy = ""
-		if err := svc.env.VaultWriter.NoteAtKafka(c.entry, c.at); err != nil {
+		if err := svc.unverify(c.entry, c.at); err != nil {
 			return err
 		}
-		unconfirmed[i] = c
+		unconfirmed[i].at.VerifiedBy = ""
 	}
 	return nil
 }
@@ -126,12 +126,24 @@ func (svc *Service) stillAtKafka(ctx context.Context, mirror string, entries []v
 		return nil, err
 	}
 	image := svc.env.Node.Image()
-	return slices.DeleteFunc(entries, func(e vault.Entry) bool {
+	var held []vault.Entry
+	for _, e := range entries {
 		span := spans[e.Topic]
-		_, end := rangeAtKafka(e)
-		isThere := span.ID == e.AtKafka.TopicID && int(e.Partition) < len(span.Ends) && span.Ends[e.Partition] >= end
-		return !isThere || !followsKafka(image, mirror, e.Topic, e.Partition)
-	}), nil
+		from, end := rangeAtKafka(e)
+		exists := span.ID == e.AtKafka.TopicID && int(e.Partition) < len(span.Ends)
+		if !exists || span.Starts[e.Partition] > from || span.Ends[e.Partition] < end {
+			err = errors.Join(err, svc.unverify(e.ID, *e.AtKafka))
+		} else if followsKafka(image, mirror, e.Topic, e.Partition) {
+			held = append(held, e)
+		}
+	}
+	return held, err
+}
+
+// unverify protects an entry again, because Kafka may no longer have its records.
+func (svc *Service) unverify(entry string, at vault.AtKafka) error {
+	at.VerifiedBy = ""
+	return svc.env.VaultWriter.NoteAtKafka(entry, at)
 }
 
 func (svc *Service) purgeForRoom(entries []vault.Entry) error {
