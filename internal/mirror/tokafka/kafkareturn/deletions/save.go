@@ -6,11 +6,13 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
+	"tidemark/internal/mirror/tokafka/kafkaadmin"
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
 	"tidemark/internal/protocol/source"
@@ -67,6 +69,19 @@ func Save(ctx context.Context, leaders *tasks.Dispatcher, image *meta.Image, mir
 	}
 	saved, err := leaders.Dispatch(ctx, mirror, task, nil)
 	return cmp.Or(err, saved.Failure())
+}
+
+// Tiered returns the topics to save whose logs are partly in tiered storage, for which Kafka reports no size.
+func Tiered(ctx context.Context, kafka source.Writer, ret *meta.Return) ([]string, error) {
+	names := map[string]bool{}
+	for tp := range ToSave(ret) {
+		names[tp.Topic] = true
+	}
+	topics := slices.Sorted(maps.Keys(names))
+	configs, err := kafkaadmin.Describe(ctx, kafka, topics)
+	return slices.DeleteFunc(topics, func(name string) bool {
+		return !strings.EqualFold(configs[name].Set["remote.storage.enable"], "true")
+	}), err
 }
 
 // BytesPerSaver estimates the most that Save writes on one node. It takes a partition's offsets to be equally large.

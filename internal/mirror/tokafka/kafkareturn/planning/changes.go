@@ -2,6 +2,7 @@ package planning
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -137,7 +138,14 @@ func (p *planner) checkRoomForDeleted(ctx context.Context) {
 	if len(deletions.ToSave(p.ret)) == 0 {
 		return
 	}
-	need, err := deletions.BytesPerSaver(ctx, p.kafka, p.image, p.ret)
+	tiered, err := deletions.Tiered(ctx, p.kafka, p.ret)
+	if err == nil && len(tiered) > 0 {
+		p.notes.Add(blocker("vault-full", "The records to delete at Kafka are first saved here, and those in tiered storage "+
+			"may not fit. Delete them at Kafka yourself: %s.", phrase.Names(tiered)))
+		return
+	}
+	need, failed := deletions.BytesPerSaver(ctx, p.kafka, p.image, p.ret)
+	err = errors.Join(err, failed)
 	if err != nil {
 		p.notes.Add(warning("deleted-size", "The records to delete at Kafka are first saved here, "+
 			"and their size is unknown: %v. Check that the nodes have room for them.", err))
