@@ -111,3 +111,27 @@ func TestSettingsOfAShareGroupAreCopiedBeforeItExists(t *testing.T) {
 		})
 	}
 }
+
+func TestThreeNodesKeepTheOffsetsThatMostGroupsLoseAtOnce(t *testing.T) {
+	t.Parallel()
+	source, groups := harness.StartBroker(t), harness.Values("lost", 12)
+	standby := startFarStandby(t, source.Addr).Nodes[1]
+	source.CreateTopic(t, "a", 1, nil)
+	source.Produce(t, "a", 0, "x", "y")
+	for _, group := range groups {
+		commit(t, source.Admin(t), group, "a", 1)
+	}
+	awaitGroupRounds(t, source, standby)
+	for _, group := range groups {
+		awaitOffsets(t, standby, group, 1, -1)
+	}
+	must.NoError(t, standby.Mirrors().Pause(t.Context(), "m"))
+	_, err := source.Admin(t).DeleteGroups(t.Context(), groups...)
+	must.NoError(t, err, standby.Mirrors().Resume(t.Context(), "m"))
+	awaitGroupRounds(t, source, standby)
+	for _, group := range groups {
+		if got := committed(t, standby.Admin(t), group, "a", 0); got != 1 {
+			t.Errorf("the group %s is at %d, want 1", group, got)
+		}
+	}
+}

@@ -31,9 +31,10 @@ type missingOffsets struct {
 	share  bool
 }
 
-// noteMissing compares a group's last offsets with the present ones. The caller holds g.mu.
+// noteMissing compares a group's last offsets with the present ones. It includes the groups that other nodes
+// coordinate, so that every node can recognize a loss. The caller holds g.mu.
 func (g *Syncer) noteMissing(name string, s *syncedGroup, present groupOffsets, round uint64) {
-	if s.emptied || s.elsewhere || s.round > round {
+	if s.emptied || s.round > round {
 		return
 	}
 	for tp := range s.targets {
