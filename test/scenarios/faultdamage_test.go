@@ -3,10 +3,15 @@
 package scenarios
 
 import (
+	"errors"
+	"io"
 	"io/fs"
+	"net/http"
 	"os"
 	"path/filepath"
 	"regexp"
+	"strconv"
+	"time"
 
 	"tidemark/test/fixture/process"
 )
@@ -55,6 +60,7 @@ func (g *generator) damageFile() {
 			r.must(n.Stop())
 		}
 		r.flipByte(n.Dir)
+		damaged := time.Now()
 		refusal := r.startOrRefuse(n)
 		if refusal != "" && !r.threeNodes {
 			r.t.Fatalf("the only node does not start: %s", refusal)
@@ -62,8 +68,9 @@ func (g *generator) damageFile() {
 		if refusal != "" {
 			r.cover("damage: the node refuses to start")
 			r.killVictim()
+			return
 		}
-		r.awaitScrub(n)
+		r.awaitScrub(n, damaged)
 	}, "a node stops (crash=%t), a byte of a %s changes, and it starts", crash, g.damaged.name)
 }
 
@@ -110,4 +117,20 @@ func (r *run) filesOf(dir string, kind fileKind) (files []string) {
 }
 
 // awaitScrub stands for the time that passes between the damage and the disaster.
-func (r *run) awaitScrub(*process.Node) { r.mirror(nil, "verify") }
+func (r *run) awaitScrub(n *process.Node, since time.Time) {
+	r.poll("the node has scrubbed its logs", func() error {
+		response, err := http.Get("http://" + n.HTTP + "/metrics")
+		if err != nil {
+			return err
+		}
+		defer response.Body.Close()
+		metrics, err := io.ReadAll(response.Body)
+		var began float64
+		if found := lastScrub.FindSubmatch(metrics); found != nil {
+			began, err = strconv.ParseFloat(string(found[1]), 64)
+		}
+		return errors.Join(err, errorUnless(int64(began) >= since.Unix(), "its last pass began at %.0f", began))
+	})
+}
+
+var lastScrub = regexp.MustCompile(`(?m)^tidemark_scrub_last_pass_started_timestamp_seconds\S* (\S+)$`)

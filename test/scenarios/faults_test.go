@@ -10,7 +10,7 @@ import (
 )
 
 // fixedFaultSeeds are the short form. They lie in one block, and so share their Kafka clusters.
-var fixedFaultSeeds = []uint64{2, 7, 13, 36}
+var fixedFaultSeeds = []uint64{2, 13, 39, 68}
 
 // TestOneFault runs scenarios beside the twin in which one thing is broken before an operation. Either the
 // result equals the twin's, or the check was failing beforehand and the fault's remedy cures it.
