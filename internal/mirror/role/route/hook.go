@@ -31,7 +31,9 @@ func (t *tail) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-func (t tail) text() string { return strings.TrimSpace(phrase.Brief(string(t[max(0, len(t)-outputShown):]))) }
+func (t tail) text() string {
+	return strings.TrimSpace(phrase.Brief(string(t[max(0, len(t)-outputShown):])))
+}
 
 // runHook runs the hook and returns its standard output. At the timeout, or when ctx ends, it
 // kills the hook together with the processes that it started.
