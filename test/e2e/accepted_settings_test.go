@@ -37,7 +37,8 @@ func TestSettingsThatKafkaAcceptsAreAccepted(t *testing.T) {
 	alterConfig(t, cl, kmsg.ConfigResourceTypeBroker, "", "num.io.threads", "many", kerr.InvalidConfig)
 	described, err := admin.DescribeBrokerConfigs(ctx, 1)
 	wantDescribed(t, described, err, map[string]string{
-		throttle: "1000", "num.replica.fetchers": "4", "broker.id": "1", "log.retention.hours": "168", "inter.broker.protocol.version": "4.4",
+		throttle: "1000", "num.replica.fetchers": "4", "broker.id": "1", "log.retention.hours": "168",
+		"inter.broker.protocol.version": "4.4",
 	})
 
 	configs := map[string]string{

@@ -95,7 +95,9 @@ func TestANodeStopsWhenItsEtcdIsRestored(t *testing.T) {
 			store := &restorableEtcd{t: t, front: relay.StartLink(t, "")}
 			store.start(t.TempDir())
 			t.Cleanup(func() { store.server.Close() })
-			settings := []harness.Option{harness.WithDir(t.TempDir()), harness.WithSetting("metadata", "etcd://"+store.front.Addr().String())}
+			settings := []harness.Option{
+				harness.WithDir(t.TempDir()), harness.WithSetting("metadata", "etcd://"+store.front.Addr().String()),
+			}
 			b := harness.StartBroker(t, settings...)
 			snapshot := store.snapshot(bump)
 			harness.Eventually(t, "the node reaches etcd again", func() bool { return createOn(t, b, "t", b.NodeID()) == nil })

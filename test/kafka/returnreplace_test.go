@@ -53,7 +53,8 @@ func TestReturnReplacesATopicInUse(t *testing.T) {
 	configs, err := r.admin(r.kafka).DescribeTopicConfigs(r.ctx, r.topic)
 	must.NoError(t, err)
 	retention := configs[0].Configs[slices.IndexFunc(configs[0].Configs, func(c kadm.Config) bool { return c.Key == "retention.ms" })]
-	if got := fmt.Sprint(retention.MaybeValue(), " ", retention.Source); got != "86400000 "+kmsg.ConfigSourceDynamicDefaultBrokerConfig.String() {
+	got := fmt.Sprint(retention.MaybeValue(), " ", retention.Source)
+	if got != "86400000 "+kmsg.ConfigSourceDynamicDefaultBrokerConfig.String() {
 		t.Errorf("retention.ms is %s", got)
 	}
 }

@@ -55,7 +55,8 @@ var faults = []fault{
 	},
 	{name: "the metadata is rolled back", prepare: func(*generator) {}, begin: (*generator).rollBackMetadata},
 	{
-		name: "the balancer leads nowhere", prepare: withBalancer, begin: does((*run).misconfigureBalancer, "the other side has wrong ports"),
+		name: "the balancer leads nowhere", prepare: withBalancer,
+		begin:      does((*run).misconfigureBalancer, "the other side has wrong ports"),
 		reportedIn: []string{"routing"}, cure: func(r *run) { r.balancer.Reconfigure(r.routes()) },
 	},
 	{

@@ -64,7 +64,9 @@ func TestNamedTokensAreAuditedAndReloaded(t *testing.T) {
 	if text := logged.String(); strings.Count(text, "audit=true caller=on-call") != 2 || strings.Contains(text, "hidden") {
 		t.Errorf("the log is:\n%s", text)
 	}
-	for _, content := range []string{token + "\ndeploy " + deploy, token + "\non-call " + onCall + "\nother " + onCall + "\ndeploy " + deploy} {
+	for _, content := range []string{
+		token + "\ndeploy " + deploy, token + "\non-call " + onCall + "\nother " + onCall + "\ndeploy " + deploy,
+	} {
 		if err := os.WriteFile(tokens.admin.path, []byte(content), 0o600); err != nil {
 			t.Fatal(err)
 		}

@@ -183,7 +183,9 @@ func (i Inspection) replaceIndexes(l *Log) error {
 	}
 	fresh.next, fresh.created, fresh.shared, fresh.limit = old.next, old.created, old.shared, old.limit
 	fresh.stamp()
-	files := [...][]byte{encodeEntries(nil, fresh.entries.recent), encodeEntries(nil, fresh.stamps.recent), encodeAborted(nil, fresh.aborted)}
+	files := [...][]byte{
+		encodeEntries(nil, fresh.entries.recent), encodeEntries(nil, fresh.stamps.recent), encodeAborted(nil, fresh.aborted),
+	}
 	suffixes := []string{indexSuffix, timeSuffix, txnSuffix}
 	for n, suffix := range suffixes {
 		err := vfs.CopySynced(l.fs, old.path(suffix)+vfs.TempSuffix, bytes.NewReader(files[n]), 0, int64(len(files[n])))

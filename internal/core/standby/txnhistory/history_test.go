@@ -58,7 +58,8 @@ func TestNoPointInsideCompactedHistory(t *testing.T) {
 	if p, refusal := h.Point([]mirror.TxnFacts{{TopicPartition: partition(0), End: 5}}, TxnTopics{}); refusal == nil {
 		t.Errorf("a mirror that lags into the compacted range got %v", p)
 	}
-	if p, refusal := h.Point([]mirror.TxnFacts{{TopicPartition: partition(0), End: 10}}, TxnTopics{}); refusal != nil || p.Offsets[0].Offset != 10 {
+	parts := []mirror.TxnFacts{{TopicPartition: partition(0), End: 10}}
+	if p, refusal := h.Point(parts, TxnTopics{}); refusal != nil || p.Offsets[0].Offset != 10 {
 		t.Errorf("a current mirror got %v, %v", p, refusal)
 	}
 }

@@ -240,7 +240,8 @@ func (r *groupRound) reportShareGroups(add func(names []string, area verdict.Are
 		s := r.shareSettingsOf(name)
 		return s == nil || !s.denied && !s.invalid
 	})
-	add(unreadable, verdict.Features, verdict.Warn, "the settings of groups that do not exist yet are denied to the mirror's user, or invalid here",
+	add(unreadable, verdict.Features, verdict.Warn,
+		"the settings of groups that do not exist yet are denied to the mirror's user, or invalid here",
 		"compare them with kafka-configs.sh --entity-type groups")
 	add(r.uncopied, verdict.Features, verdict.Fail, "share groups are not copied at this cluster's feature level", "tidemark cluster upgrade")
 	add(denied, verdict.Features, verdict.Fail, "the mirror's user may not read the settings, such as the isolation level, of share groups",
