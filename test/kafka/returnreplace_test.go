@@ -28,7 +28,7 @@ func TestReturnReplacesATopicInUse(t *testing.T) {
 	r := newDistantReturn(t, kafka, 1, "admin")
 	r.write(r.kafka, r.topic, 0, 1, "tail")
 	r.write(r.here, r.topic, 0, 5, "new")
-	altered, err := r.admin(r.here).AlterBrokerConfigs(r.ctx, []kadm.AlterConfig{{Name: "log.retention.ms", Value: new("86400000")}})
+	altered, err := r.admin(r.here).AlterBrokerConfigs(r.ctx, []kadm.AlterConfig{{Name: "log.retention.ms", Value: new("31536000000")}})
 	must.NoError(t, err)
 	must.NoError(t, altered[0].Err)
 
@@ -54,7 +54,7 @@ func TestReturnReplacesATopicInUse(t *testing.T) {
 	must.NoError(t, err)
 	retention := configs[0].Configs[slices.IndexFunc(configs[0].Configs, func(c kadm.Config) bool { return c.Key == "retention.ms" })]
 	got := fmt.Sprint(retention.MaybeValue(), " ", retention.Source)
-	if got != "86400000 "+kmsg.ConfigSourceDynamicDefaultBrokerConfig.String() {
+	if got != "31536000000 "+kmsg.ConfigSourceDynamicDefaultBrokerConfig.String() {
 		t.Errorf("retention.ms is %s", got)
 	}
 }
