@@ -62,6 +62,7 @@ func (s *sides) begin(ctx context.Context) error {
 		if err != nil {
 			return fmt.Errorf("mirror %s: %w: %w", s.name, err, status.ErrState)
 		}
+		s.mayMissFences = rec.Switch != nil && rec.Switch.StartID == rec.StartID && rec.Switch.State != meta.SwitchOver
 		*rec, s.attempt = next, next.Switch.Attempt
 		return nil
 	})

@@ -203,6 +203,8 @@ type sides struct {
 	// repeatable are the ids that the source has spared because of their names, and must abort after all.
 	repeatable []string
 	list       []switched
+	// mayMissFences is set if this attempt has superseded an unfinished one, or partitions have left its list.
+	mayMissFences bool
 	// quietEnds are the final ends of the partitions that were fenced first, which took quietTook.
 	quietEnds map[types.TopicPartition]types.Offset
 	quietTook time.Duration
@@ -318,6 +320,7 @@ func (s *sides) find(ctx context.Context) error {
 	if len(list)+len(kept) == 0 && !s.svc.env.Rules.SwitchesNothing {
 		return fmt.Errorf("mirror %s: %w", s.name, errNothingLeft)
 	}
+	s.mayMissFences = s.mayMissFences || len(list) < len(s.list)
 	s.list, s.kept, s.tidemark = list, kept, tidemark && (len(list) > 0 || len(kept) == 0)
 	s.unmirrored = s.findUnmirrored(image, md)
 	return nil
@@ -647,7 +650,7 @@ func (s *sides) reopen() string {
 				err = errors.Join(err, fmt.Errorf("%s: %s", f.TopicPartition, f.Fault))
 			}
 		}
-		if err == nil && !s.attempt.IsZero() {
+		if err == nil && !s.attempt.IsZero() && !s.leavesFences() {
 			err = s.returned(ctx)
 		}
 		if err == nil {

@@ -49,3 +49,18 @@ func (s *sides) keptPlan() []string {
 	}
 	return []string{fmt.Sprintf("The kept copies of deleted topics (%s) would become writable too; `tidemark mirror drop-kept %s` drops them.", phrase.Count(len(s.kept), "partition"), s.name)}
 }
+
+// leavesFences reports whether a partition that another mirror has taken over may still be fenced for this one.
+// The attempt then stays unfinished, and FinishRollback covers those partitions.
+func (s *sides) leavesFences() bool {
+	if !s.mayMissFences {
+		return false
+	}
+	source := s.link.Record().SourceClusterID
+	for p := range s.svc.env.Node.Image().Partitions() {
+		if mayBeClosed(p.Record, s.name, source) && p.Record.Mirror.Name != s.name {
+			return true
+		}
+	}
+	return false
+}
