@@ -63,13 +63,14 @@ func (r *run) writeProbes(onlyForMarkers bool) (probes []probe) {
 	var values, tombstones []load
 	for _, name := range r.target.ledger.Names() {
 		t := r.target.ledger[name]
-		if !t.HasPolicy("compact") || onlyForMarkers && !(expiresTombstones(t) && r.history[hasMarkers+short(name)]) {
+		expires := expiresTombstones(t) && r.target != r.tidemark // it keeps those since a failover
+		if !t.HasPolicy("compact") || onlyForMarkers && !(expires && r.history[hasMarkers+short(name)]) {
 			continue
 		}
 		for n, p := range t.Partitions {
 			if p.End > 0 && p.StableEnd() == p.End { // the cleaner stops at an open transaction
 				l := load{topic: short(name), partition: int32(n), count: 1, keys: probeKey, distinct: 1}
-				probes, values = append(probes, probe{l, p.End, expiresTombstones(t)}), append(values, l)
+				probes, values = append(probes, probe{l, p.End, expires}), append(values, l)
 				l.tombstones = true
 				tombstones = append(tombstones, l)
 			}
