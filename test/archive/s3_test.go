@@ -14,6 +14,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -253,7 +254,13 @@ func TestABucketThatHangsHoldsUpNothing(t *testing.T) {
 	write(t, source, 0, 10)
 	n := startStandby(t, source, seaweed.URL(p.endpoint, seaweed.Plain))
 	awaitRecords(t, n, url, 10)
-	p.reset(func(*http.Request) bool { return true })
+	var uploads atomic.Int32 // each check also reads a sample, for a few seconds at most
+	p.reset(func(r *http.Request) bool {
+		if r.Method == http.MethodPut {
+			uploads.Add(1)
+		}
+		return true
+	})
 	p.awaitHeld(t)
 	write(t, source, 10, 20)
 	wantRecords(t, n, 20)
@@ -261,8 +268,8 @@ func TestABucketThatHangsHoldsUpNothing(t *testing.T) {
 	n.Run("mirror", "failover", "standby", "--yes")
 	write(t, n, 20, 30)
 	must.NoError(t, n.Stop())
-	if p.held > 2 { // an upload and an audit
-		t.Errorf("%d requests were held, so something has waited until the first timed out", p.held)
+	if held := uploads.Load(); held > 1 {
+		t.Errorf("%d uploads were held, so something has waited until the first timed out", held)
 	}
 
 	p.reset(nil)
