@@ -46,7 +46,7 @@ func (r *run) checkAfterRestart(release func()) {
 	if !r.sourceUnknown {
 		r.check(r.source, r.source.ledger, when)
 	}
-	if r.twin != nil && !r.blocked {
+	if r.twin != nil && !r.blocked && r.target == r.source {
 		r.compareWithTwin(when)
 	}
 	if r.application != nil {
