@@ -14,8 +14,10 @@ func placement(image *meta.Image, rec *meta.MirrorRecord) (atSource, here []stri
 	for t := range image.TopicsByName() {
 		p, _ := image.Partition(t.ID, 0)
 		switch name := t.Record.Name; {
+		case returned && rec.Return.Topic(name) != nil: // also one that was created here
+			atSource = append(atSource, name)
 		case p == nil || p.Mirror == nil || p.Mirror.Name != rec.Name:
-		case returned && rec.Return.Topic(name) != nil, p.IsMirror() && rec.Want != meta.WantStopped:
+		case p.IsMirror() && rec.Want != meta.WantStopped:
 			atSource = append(atSource, name)
 		default:
 			here = append(here, name)
