@@ -32,6 +32,8 @@ func registerProbes(m *Mirrors) {
 			return nil, nil
 		}
 		if r.link.IsRunning() {
+			r.groups.SyncNow()
+			r.history.SampleNow()
 			r.evidence.Resync(ctx)
 		}
 		r.monitor.Refresh(ctx)

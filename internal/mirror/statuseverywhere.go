@@ -100,15 +100,21 @@ func (m *Mirrors) statusHere(p peer.Request) []peer.Outcome {
 		return e.Record.Mirror != nil && e.Record.Mirror.Name == p.Mirror
 	})
 	list, backlog := make([]peer.Outcome, 0, len(led)+2), int64(0)
+	caughtUp := make(map[meta.PartitionID]types.Offset, len(led))
 	for _, l := range led {
 		if e, ok := image.PartitionEntry(l.ID.Topic, l.ID.Number); ok && e.Record != nil {
 			st := m.partitionStatus(l.Name.Topic, e)
 			list = append(list, peer.Outcome{TopicPartition: l.Name, Status: &st})
 			backlog += max(st.LagBytes, 0)
+			if isCaughtUp(&st) {
+				caughtUp[l.ID] = st.End
+			}
 		}
 	}
 	if r := m.run(p.Mirror); r != nil {
+		readings := r.readings(caughtUp) // first, so that the notes are no older
 		evidence := r.evidence.NodeEvidence(backlog)
+		evidence.Readings = readings
 		evidence.Transactional, evidence.Activity = r.history.TransactionalGroups(), r.activity()
 		list = append(list, peer.Outcome{Evidence: evidence})
 	}

@@ -117,6 +117,8 @@ type RestoredGroup struct {
 type NodeEvidence struct {
 	Syncs []verdict.Sync `json:"syncs"`
 	Notes []verdict.Note `json:"notes"`
+	// Readings are missing from an older node.
+	Readings []verdict.Reading `json:"readings,omitempty"`
 	// Transactional are the groups that this node has seen commit offsets in transactions.
 	Transactional []status.TransactionalGroup `json:"transactional,omitempty"`
 	Activity      status.Activity             `json:"activity,omitzero"`

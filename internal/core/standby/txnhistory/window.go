@@ -1,6 +1,10 @@
 package txnhistory
 
-import "tidemark/internal/core/types"
+import (
+	"slices"
+
+	"tidemark/internal/core/types"
+)
 
 // CompleteAt returns the latest time at which the source had nothing beyond these log ends and no unread offset commit.
 // It is -1 if none is known.
@@ -23,4 +27,17 @@ func (s *Samples) EndAt(tp types.TopicPartition, at types.Millis) (end types.Off
 		}
 	}
 	return end
+}
+
+// SettledAt returns a time before which every commit lies within the consistent point, if all partitions were seen
+// complete at horizon. The point keeps only the markers that were known before that. It is -1 if no sample is old enough.
+func (s *Samples) SettledAt(horizon types.Millis) types.Millis {
+	for _, x := range slices.Backward(s.List) {
+		for _, r := range slices.Backward(x.Rows) {
+			if r.Received < horizon {
+				return r.Sent
+			}
+		}
+	}
+	return -1
 }

@@ -24,6 +24,8 @@ type Verdict struct {
 	State State `json:"state"`
 	// AsOf is the time of the oldest evidence; -1 if some of it was never gathered.
 	AsOf types.Millis `json:"asOf"`
+	// At is the moment that was assessed, on the clock that dates the evidence: now, or the failover. Older nodes omit it.
+	At types.Millis `json:"at,omitempty"`
 	// Notes say what is missing, what is unknown and what was left out by choice.
 	Notes []Note `json:"notes"`
 }
@@ -41,9 +43,10 @@ type Evidence struct {
 	MaxAge     types.Millis
 	Partitions []Partition
 	// Kept counts the other partitions, whose topics the source has deleted.
-	Kept  int
-	Syncs []Sync
-	Notes []Note
+	Kept     int
+	Syncs    []Sync
+	Readings []Reading
+	Notes    []Note
 	// Accepted are the ids of the findings that the operator has accepted.
 	Accepted []string
 }
@@ -65,8 +68,10 @@ func Assess(e Evidence) Check {
 		note, at := e.sync(area)
 		notes, asOf = append(notes, note...), min(asOf, at)
 	}
+	unread, readAt := e.readings()
+	asOf = min(asOf, readAt)
 	seen := map[Note]bool{} // several nodes report the same
-	for _, n := range e.Notes {
+	for _, n := range slices.Concat(e.Notes, unread) {
 		if n.Kind == "" && n.Level == Fail && slices.Contains([]Area{Data, Topics, Settings, Groups}, n.Area) {
 			n.Kind = Missing
 		}
@@ -75,7 +80,7 @@ func Assess(e Evidence) Check {
 		}
 	}
 	slices.SortStableFunc(notes, func(a, b Note) int { return cmp.Compare(b.Level.Severity(), a.Level.Severity()) })
-	v := Verdict{State: Complete, AsOf: asOf, Notes: []Note{}}
+	v := Verdict{State: Complete, AsOf: asOf, At: e.At, Notes: []Note{}}
 	for _, n := range notes {
 		switch {
 		case n.Kind == "":

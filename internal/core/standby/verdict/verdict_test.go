@@ -22,6 +22,9 @@ func TestAssess(t *testing.T) {
 		}
 	}
 	note := func(n Note) func(*Evidence) { return func(e *Evidence) { e.Notes = []Note{n} } }
+	unread := func(area Area) func(*Evidence) {
+		return func(e *Evidence) { e.Readings = []Reading{{Area: area, What: "x", At: -1}} }
+	}
 	for name, c := range map[string]struct {
 		change        func(*Evidence)
 		want          State
@@ -46,6 +49,8 @@ func TestAssess(t *testing.T) {
 		"one node's sync": {func(e *Evidence) { e.Syncs = append(e.Syncs, Sync{Area: Groups, Error: "a\x1b\nb"}) }, Unknown, false, true, "failed: a b"},
 		"missing topic":   {note(Note{Area: Topics, Level: Fail, Detail: "x"}), Incomplete, false, true, "x"},
 		"hidden topics":   {note(Note{Area: Topics, Level: Warn, Kind: Hidden, Detail: "x"}), Unknown, true, false, "x"},
+		"unread ACLs":     {unread(ACLs), Unknown, true, true, "waiting to read x"},
+		"new partition":   {unread(Data), Unknown, true, true, "waiting to read x"},
 		"open listener":   {note(Note{Area: Listeners, Level: Fail}), Complete, false, false, ""},
 	} {
 		e := healthy()
@@ -76,5 +81,13 @@ func TestASyncIsEvidenceOnlyForTheTimeAtWhichItBegan(t *testing.T) {
 	e.Syncs[2].Began = 60_000
 	if v := Assess(e).Verdict; v.AsOf != 60_000 || v.State != Complete {
 		t.Errorf("after a slow round, the verdict is %+v", v)
+	}
+}
+
+func TestTheOldestReadingDatesTheVerdict(t *testing.T) {
+	e := healthy()
+	e.Readings = []Reading{{Area: ACLs, At: 91_000}, {Area: ExactlyOnce, At: 99_500}}
+	if v := Assess(e).Verdict; v.AsOf != 91_000 || v.State != Complete {
+		t.Errorf("the verdict is %+v", v)
 	}
 }

@@ -32,6 +32,7 @@ type Syncer struct {
 	rounds     atomic.Uint64
 	finalSyncs atomic.Int32  // how many are running
 	writing    chan struct{} // one token; see lockWrites
+	due        chan struct{} // asks for a round before the interval is over
 
 	mu sync.Mutex
 	// guards the following
@@ -46,6 +47,10 @@ type Syncer struct {
 	topicIDs map[string]types.TopicID
 	// contactSince and contactUntil are wall-clock times; see Contact.
 	contactSince, contactUntil types.Millis
+
+	// askedAt is when SyncNow was last called, and readAt is the time of Readings.
+	askedAt time.Time
+	readAt  types.Millis
 
 	owed owedCuts
 }
@@ -97,6 +102,7 @@ func New(link *host.Link, peers *peer.Router) *Syncer {
 	g := &Syncer{
 		link: link, peers: peers, writing: make(chan struct{}, 1), groups: map[string]*syncedGroup{},
 		topicIDs: map[string]types.TopicID{}, missing: map[string]missingOffsets{}, shares: map[string]*shareSettings{},
+		due: make(chan struct{}, 1),
 	}
 	g.writing <- struct{}{}
 	return g
@@ -105,13 +111,18 @@ func New(link *host.Link, peers *peer.Router) *Syncer {
 // Loop syncs every mirror.group.sync.ms while the mirror runs.
 func (g *Syncer) Loop() {
 	fails := 0
-	for host.Sleep(g.link.Ctx, mirrorconfig.Duration(g.link.Settings().GroupSyncMs)) {
+	var previous time.Time // when the last successful round began
+	for {
+		if _, err := clock.Wait(g.link.Ctx, mirrorconfig.Duration(g.link.Settings().GroupSyncMs), g.due); err != nil {
+			return
+		}
 		if !g.link.IsRunning() || g.link.Client == nil {
 			continue
 		}
 		if _, met := g.link.Health.Last(host.SyncMetadata); !met {
 			continue // the source has not been reached yet
 		}
+		began := clock.Now(g.link.Ctx)
 		g.link.Health.Begin(host.SyncGroups)
 		if reached, err := g.sync(g.link.Ctx, false); err != nil {
 			g.link.NoteFault(host.SyncGroups, err)
@@ -122,6 +133,8 @@ func (g *Syncer) Loop() {
 			continue
 		}
 		fails = 0
+		g.noteRead(began, previous)
+		previous = began
 		g.link.Health.OK(host.SyncGroups)
 	}
 }

@@ -36,6 +36,8 @@ type shareSource interface {
 type configuredGroups struct {
 	names []string
 	due   time.Time
+	// readAt is zero if the source denies the list or has none.
+	readAt time.Time
 }
 
 // shareSettings are a share group's configs at the source. They are immutable.
@@ -125,22 +127,25 @@ func (r *groupRound) copyShareSettings(ctx context.Context, listed []source.Grou
 func (r *groupRound) listConfigured(ctx context.Context, isLast bool) error {
 	now := clock.Now(ctx)
 	r.mu.Lock()
-	due := r.configured.due
+	last := r.configured
 	r.mu.Unlock()
-	if now.Before(due) && !isLast {
+	isAskedFor := !last.readAt.IsZero() && r.isAskedFor(last.readAt)
+	if now.Before(last.due) && !isLast && !isAskedFor {
 		return nil
 	}
 	interval := mirrorconfig.Duration(r.link.Settings().ConfigSyncMs)
+	readAt := now
 	names, err := r.link.Client.(shareSource).ConfiguredGroups(ctx)
 	switch code := codeOf(err); {
 	case code == source.CodeUnsupportedVersion, code == source.CodeClusterAuthFailed:
 		interval = max(interval, deniedRetry)
+		readAt = time.Time{}
 	case err != nil:
 		return fmt.Errorf("cannot list the groups that have settings: %w", err)
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.configured = configuredGroups{names, now.Add(interval)}
+	r.configured = configuredGroups{names, now.Add(interval), readAt}
 	return nil
 }
 
@@ -175,14 +180,20 @@ func (r *groupRound) shareSettingsOf(name string) *shareSettings {
 func (r *groupRound) dueShareSettings(now time.Time, all bool) []string {
 	return slices.DeleteFunc(slices.Concat(r.share, r.configuredOnly), func(name string) bool {
 		s, interval := r.shareSettingsOf(name), mirrorconfig.Duration(r.link.Settings().ConfigSyncMs)
-		if s != nil && s.denied {
+		switch {
+		case all || s == nil:
+			return false
+		case s.denied:
 			interval = max(interval, deniedRetry)
+		case r.isAskedFor(s.readAt):
+			return false
 		}
-		return !all && s != nil && now.Sub(s.readAt) < interval
+		return now.Sub(s.readAt) < interval
 	})
 }
 
 func (r *groupRound) readShareSettings(ctx context.Context, names []string) error {
+	began := clock.Now(ctx)
 	described, err := r.link.Client.(shareSource).GroupConfigs(ctx, names)
 	if err != nil {
 		return fmt.Errorf("cannot read the settings of share groups: %w", err)
@@ -193,7 +204,10 @@ func (r *groupRound) readShareSettings(ctx context.Context, names []string) erro
 			r.fail(fmt.Errorf("cannot read the settings of share group %q: %v", name, at.Code))
 			continue
 		}
-		next := &shareSettings{readAt: clock.Now(ctx), configs: configuredShareSettings(at), denied: at.Code != source.CodeNone, hasDeadLetters: at.Set[deadLetterTopic] != ""}
+		next := &shareSettings{
+			readAt: began, configs: configuredShareSettings(at),
+			denied: at.Code != source.CodeNone, hasDeadLetters: at.Set[deadLetterTopic] != "",
+		}
 		if !r.isShare(name) {
 			maps.DeleteFunc(next.configs, func(key, _ string) bool { return at.Set[key] == "" })
 		}

@@ -6,16 +6,13 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
-	"tidemark/internal/config"
 	"tidemark/internal/core/acl"
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/sourceloss"
 	"tidemark/internal/core/standby/verdict"
-	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/role/aclfence"
@@ -31,43 +28,6 @@ type securitySource interface {
 }
 
 var _ securitySource = (*source.Client)(nil)
-
-// securityPatience is how often a sync that waits for its turn looks whether it has come.
-const securityPatience = 250 * time.Millisecond
-
-// syncEvery runs a sync at its interval (below 0: not at all) while the mirror
-// runs and the source has been met. What it says of itself is in its health.
-func (syncer *Syncer) syncEvery(name string, interval func(*config.Mirror) types.Millis, sync func(context.Context, securitySource) (string, error)) {
-	src, ok := syncer.link.Client.(securitySource)
-	if !ok {
-		return // no client, or the simulator's
-	}
-	fails := 0
-	for wait := securityPatience; host.Sleep(syncer.link.Ctx, wait); {
-		every := interval(syncer.link.Settings())
-		if _, met := syncer.link.Health.Last(host.SyncMetadata); every < 0 || !syncer.link.IsRunning() || !met {
-			wait = securityPatience
-			continue
-		}
-		detail, err := sync(syncer.link.Ctx, src)
-		syncer.link.Health.Say(name, detail)
-		if errors.Is(err, errElsewhere) {
-			wait = securityPatience
-			continue
-		}
-		if err != nil {
-			fails++
-			syncer.link.NoteFault(name, err)
-			wait = max(syncer.link.Backoff(fails), securityPatience)
-			if errors.Is(err, source.ErrAuth) { // each denial is a line in the source's audit log
-				wait = max(wait, mirrorconfig.Duration(every))
-			}
-			continue
-		}
-		fails, wait = 0, mirrorconfig.Duration(every)
-		syncer.link.Health.OK(name)
-	}
-}
 
 // writesSecurity reports whether this node writes what a mirror copies for the whole
 // cluster: the controller does, so that nodes don't undo each other's work. The

@@ -32,7 +32,7 @@ func (syncer *Syncer) discover() {
 			continue
 		}
 		asked := syncer.configsDue.Swap(false)
-		syncer.link.Health.Begin(host.SyncTopics, host.SyncConfigs)
+		syncer.link.Health.Begin(host.SyncMetadata, host.SyncTopics, host.SyncConfigs)
 		m, err := syncer.ListTopics(syncer.link.Ctx)
 		if syncer.link.Ctx.Err() == nil {
 			syncer.link.Past.SeeContact(syncer.link.Name, s.MetadataRefreshMs, err == nil)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sync/atomic"
 
 	"tidemark/internal/broker/clients/quota"
 	"tidemark/internal/config"
@@ -25,23 +26,25 @@ type quotaSource interface {
 	Quotas(ctx context.Context) ([]source.Quota, error)
 }
 
-// startQuotas starts the sync of client quotas, which runs as often as that of topic configs.
-func (syncer *Syncer) startQuotas(src quotaSource) {
-	var atLeast types.Millis
+// quotaSync returns the sync of client quotas, which runs as often as that of topic configs.
+func (syncer *Syncer) quotaSync(src quotaSource) *accessSync {
+	var isDenied atomic.Bool
 	round := func(ctx context.Context, _ securitySource) (string, error) {
 		listed, err := src.Quotas(ctx)
-		if atLeast = 0; hasSourceCode(err, source.CodeClusterAuthFailed) {
-			atLeast = types.Millis(inspectInterval.Milliseconds()) // each denial is a line in the source's audit log
-		}
+		isDenied.Store(hasSourceCode(err, source.CodeClusterAuthFailed))
 		note, err := syncer.syncQuotas(ctx, listed, err)
 		if note.Area = verdict.Features; note.Detail != "" {
 			syncer.link.Health.Note(SyncQuotas, []verdict.Note{note})
 		}
 		return note.Detail, err
 	}
-	syncer.link.Spawn(func() {
-		syncer.syncEvery(SyncQuotas, func(s *config.Mirror) types.Millis { return max(s.ConfigSyncMs, atLeast) }, round)
-	})
+	interval := func(s *config.Mirror) types.Millis {
+		if isDenied.Load() { // each denial is a line in the source's audit log
+			return max(s.ConfigSyncMs, types.Millis(inspectInterval.Milliseconds()))
+		}
+		return s.ConfigSyncMs
+	}
+	return &accessSync{name: SyncQuotas, what: "the source's quotas", area: verdict.Features, interval: interval, round: round}
 }
 
 // syncQuotas copies the source's quotas. If they cannot be listed or appear to be lost, those

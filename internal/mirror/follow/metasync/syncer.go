@@ -3,9 +3,7 @@ package metasync
 import (
 	"sync/atomic"
 
-	"tidemark/internal/config"
 	"tidemark/internal/core/standby/sourceloss"
-	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/follow/copier"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/report/inspect"
@@ -23,6 +21,7 @@ type Syncer struct {
 	// woken, inspectDue and configsDue ask for a round before its interval is over.
 	woken, inspectDue chan struct{}
 	configsDue        atomic.Bool
+	access            []*accessSync
 
 	topics topicWatch
 	// unchanged holds a topicState by name for the topics that needed nothing in the last discovery.
@@ -40,6 +39,7 @@ func New(link *host.Link, copiers *copier.Set) *Syncer {
 	syncer := &Syncer{link: link, copiers: copiers, woken: make(chan struct{}, 1), inspectDue: make(chan struct{}, 1)}
 	syncer.guards.byKind = map[removalKind]*sourceloss.Guard{}
 	syncer.topics.listed = syncer.lastListing(link.Node.Image())
+	syncer.access = syncer.accessSyncs()
 	return syncer
 }
 
@@ -48,14 +48,8 @@ func (syncer *Syncer) StartDiscovery() { syncer.link.Spawn(syncer.discover) }
 
 // StartSecurity starts the ACL, SCRAM and quota syncs and the inspection of the mirror user's access.
 func (syncer *Syncer) StartSecurity() {
-	syncer.link.Spawn(func() {
-		syncer.syncEvery(host.SyncACLs, func(s *config.Mirror) types.Millis { return s.ACLSyncMs }, syncer.syncACLs)
-	})
-	syncer.link.Spawn(func() {
-		syncer.syncEvery(host.SyncScram, func(s *config.Mirror) types.Millis { return s.ScramSyncMs }, syncer.syncScram)
-	})
-	if client, ok := syncer.link.Client.(quotaSource); ok {
-		syncer.startQuotas(client)
+	for _, s := range syncer.access {
+		syncer.link.Spawn(func() { syncer.runAccessSync(s) })
 	}
 	if client, ok := syncer.link.Client.(inspect.Client); ok {
 		syncer.link.Spawn(func() { syncer.inspectLoop(client) })
@@ -63,18 +57,14 @@ func (syncer *Syncer) StartSecurity() {
 }
 
 // Wake asks for a round of discovery now.
-func (syncer *Syncer) Wake() { signal(syncer.woken) }
+func (syncer *Syncer) Wake() { host.Signal(syncer.woken) }
 
-// SyncNow asks for discovery, a config sync and an inspection now.
+// SyncNow asks for a round of every sync and an inspection now.
 func (syncer *Syncer) SyncNow() {
 	syncer.configsDue.Store(true)
-	signal(syncer.woken)
-	signal(syncer.inspectDue)
-}
-
-func signal(wake chan struct{}) {
-	select {
-	case wake <- struct{}{}:
-	default:
+	host.Signal(syncer.woken)
+	host.Signal(syncer.inspectDue)
+	for _, s := range syncer.access {
+		host.Signal(s.due)
 	}
 }

@@ -178,6 +178,7 @@ func Assess(st *status.Status, scoped bool, r *Collector, image *meta.Image, nod
 		e.Syncs, e.Notes = append(e.Syncs, n.Syncs...), append(e.Notes, n.Notes...)
 		st.TransactionalGroups = status.MergeGroups(append(st.TransactionalGroups, n.Transactional...))
 	}
+	e.Readings = readingsOf(nodes, scoped || e.FailedOver)
 	silent := -len(nodes)
 	for range image.Brokers() {
 		silent++
@@ -204,6 +205,15 @@ func Assess(st *status.Status, scoped bool, r *Collector, image *meta.Image, nod
 	e.Notes = withRoutingSummary(e.Notes, nodes)
 	check := verdict.Assess(e)
 	st.Verdict, st.Readiness = &check.Verdict, check.Items
+}
+
+// readingsOf collects the nodes' readings. onlyDated leaves out what has not been read, for when that may
+// concern other topics, or will not be read any more.
+func readingsOf(nodes []*peer.NodeEvidence, onlyDated bool) (list []verdict.Reading) {
+	for _, n := range nodes {
+		list = append(list, n.Readings...)
+	}
+	return slices.DeleteFunc(list, func(r verdict.Reading) bool { return onlyDated && r.At <= 0 })
 }
 
 // partitionEvidence reads a leader's report of a partition as of a time.
@@ -247,12 +257,18 @@ func (c *Collector) Resync(ctx context.Context) {
 	began := types.Millis(clock.Now(c.link.Ctx).UnixMilli())
 	c.metadata.SyncNow()
 	c.metadata.RecheckUsers(ctx)
-	for _, name := range []string{host.SyncConfigs, metasync.SyncInspect, host.SyncGroups} {
-		for host.Sleep(ctx, 10*time.Millisecond) {
-			down, _ := c.link.Health.Last(host.SyncMetadata)
-			if s := c.syncEvidence(name, "", 0); down != "" || s.LastSuccess > began {
-				break
-			}
+	for host.Sleep(ctx, 10*time.Millisecond) {
+		if down, _ := c.link.Health.Last(host.SyncMetadata); down != "" || c.hasSyncedSince(began) {
+			return
 		}
 	}
+}
+
+func (c *Collector) hasSyncedSince(at types.Millis) bool {
+	for _, name := range []string{host.SyncConfigs, metasync.SyncInspect, host.SyncGroups} {
+		if c.syncEvidence(name, "", 0).LastSuccess < at {
+			return false
+		}
+	}
+	return !slices.ContainsFunc(c.metadata.Readings(), func(r verdict.Reading) bool { return r.At < at })
 }

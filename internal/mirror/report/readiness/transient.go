@@ -6,6 +6,7 @@ import (
 
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
+	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/mirror/status"
 )
 
@@ -20,6 +21,10 @@ const (
 func IsTransient(st *status.Status) bool {
 	if st.State != status.StateRunning || st.FailingMs > 0 {
 		return false
+	}
+	awaitsFetch := func(n verdict.Note) bool { return n.Kind == verdict.Unproven && n.Level == verdict.Pass }
+	if st.Verdict != nil && slices.ContainsFunc(st.Verdict.Notes, awaitsFetch) {
+		return true
 	}
 	return slices.ContainsFunc(st.Partitions, func(p status.PartitionStatus) bool {
 		if p.Promotion != nil || p.State == meta.MirrorFailed {

@@ -16,6 +16,7 @@ import (
 	"tidemark/internal/core/standby/adoption"
 	"tidemark/internal/core/standby/txnhistory"
 	"tidemark/internal/core/standby/verdict"
+	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/txn/txnlog"
@@ -62,6 +63,8 @@ type Follower struct {
 	// guards the following, which only the loop changes
 	generation *generation
 	reading    bool // the source will be read once more after a switchover
+	// polledAt is when the last poll began that reached the end of the source's transactional ids.
+	polledAt types.Millis
 }
 
 // Copies is what this node's mirrored logs show of the source's transactions.
@@ -126,6 +129,17 @@ func (f *Follower) TxnTopics() txnhistory.TxnTopics {
 		return g.reader.TxnTopics()
 	}
 	return txnhistory.TxnTopics{}
+}
+
+// Readings dates what this node knows about the source's transactional ids. It has none if the source has no such ids,
+// or once the check reports that they cannot be read.
+func (f *Follower) Readings() []verdict.Reading {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.polledAt == 0 || !f.reading || mirrorconfig.Duration(f.link.Node.Now()-f.polledAt) > staleAfter {
+		return nil
+	}
+	return []verdict.Reading{{Area: verdict.Producers, What: "the source's transactional ids", At: f.polledAt}}
 }
 
 func (f *Follower) willRead() bool {
@@ -256,6 +270,11 @@ func (f *Follower) read(g *generation) time.Duration {
 		return time.Millisecond
 	}
 	g.readAt, g.readErr = clock.Now(ctx), nil
+	if g.reader.HasTopic() || f.copies.CopiedTransaction() {
+		f.mu.Lock()
+		f.polledAt = began
+		f.mu.Unlock()
+	}
 	interval := mirrorconfig.Duration(f.link.Settings().TransactionSampleMs)
 	if g.reader.HasTopic() {
 		g.reader.MarkRead(began, f.link.Node.Now())

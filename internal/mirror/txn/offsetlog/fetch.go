@@ -128,6 +128,12 @@ func (r *Reader) apply(ctx context.Context, leader types.BrokerID, p *source.Fet
 	keys := len(l.LastTxn)
 	if l.Append(batches, end); len(l.LastTxn) > keys {
 		r.checkpointSoon()
+		if !r.transactional { // only a sample of the mirrored partitions can put this commit within the point
+			r.SampleNow()
+		}
+	}
+	if l.End > p.Asked.Offset {
+		r.advancedAt = r.o.Mirror.Now()
 	}
 	return l.End > p.Asked.Offset && l.End < end, nil
 }

@@ -65,11 +65,15 @@ const maintainEvery = 10 * time.Second
 // earlyCheckpointPause spaces the checkpoints that new transactional groups cause.
 const earlyCheckpointPause = time.Second
 
+// loadingStall is how long loading may make no progress and still be waited for.
+const loadingStall types.Millis = 30_000
+
 // Reader owns one mirror's transaction history on one node. It is safe for concurrent use.
 type Reader struct {
 	o       Options
 	sampled chan struct{} // wakes the fetch loop
 	changed chan struct{} // asks for an early checkpoint
+	due     chan struct{} // asks for an early sample
 
 	mu sync.Mutex
 	// guards the following
@@ -84,11 +88,14 @@ type Reader struct {
 	fetchErr      error
 	checkpointErr error
 	outOfReach    bool
+	// tried is set once a sample has been attempted. advancedAt is when loading last made progress.
+	tried      bool
+	advancedAt types.Millis
 }
 
 // Open returns a reader with the history of its checkpoint, if there is a valid one.
 func Open(o Options) *Reader {
-	r := &Reader{o: o, sampled: make(chan struct{}, 1), changed: make(chan struct{}, 1)}
+	r := &Reader{o: o, sampled: make(chan struct{}, 1), changed: make(chan struct{}, 1), due: make(chan struct{}, 1)}
 	if o.FS != nil {
 		r.history, r.checkpointErr = readCheckpoint(o.FS, o.File, o.Generation)
 	}
@@ -151,6 +158,8 @@ func (r *Reader) trim(ctx context.Context) {
 type State struct {
 	// Uncovered is why consumer offsets would not be part of a consistent failover, or nil.
 	Uncovered error
+	// Loading reports that Uncovered is expected to end soon.
+	Loading bool
 	// ReadUntil is when the offsets topic last had nothing unread, -1 if never.
 	ReadUntil types.Millis
 	// OutOfReach reports that the mirror lags further than the history goes back.
@@ -178,6 +187,7 @@ func (r *Reader) state() State {
 		s.Uncovered = r.fetchErr
 	default:
 		s.Uncovered = ErrLoading
+		s.Loading = !r.tried || r.o.Mirror.Now()-r.advancedAt < loadingStall
 	}
 	return s
 }
@@ -220,6 +230,25 @@ func (r *Reader) Reach(ends map[types.TopicPartition]types.Offset) txnhistory.Re
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.history.Reach(ends, written)
+}
+
+// SettledAt returns a time before which every commit lies within the consistent point, -1 if none is known. The partitions
+// were seen complete at fetched, except that only samples can date the undated ends. transactional is false if the reader
+// has seen no transaction.
+func (r *Reader) SettledAt(fetched types.Millis, undated map[types.TopicPartition]types.Offset) (at types.Millis, transactional bool) {
+	written := r.txnTopics()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	horizon := min(fetched, r.history.Reach(undated, written).Transactions)
+	return r.history.Samples.SettledAt(horizon), r.transactional || r.history.Transactional()
+}
+
+// SampleNow asks for a sample before the interval is over.
+func (r *Reader) SampleNow() {
+	select {
+	case r.due <- struct{}{}:
+	default:
+	}
 }
 
 // AreOutside returns txnhistory.History.AreOutside.

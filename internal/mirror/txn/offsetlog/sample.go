@@ -35,7 +35,10 @@ type sampler struct {
 }
 
 func (s *sampler) loop(ctx context.Context) {
-	for wait := time.Duration(0); clock.Sleep(ctx, wait) == nil; {
+	for wait := time.Duration(0); ; {
+		if _, err := clock.Wait(ctx, wait, s.due); err != nil {
+			return
+		}
 		interval := s.o.Mirror.Interval()
 		if interval <= 0 {
 			wait = suspendedPoll
@@ -43,6 +46,9 @@ func (s *sampler) loop(ctx context.Context) {
 		}
 		partitions := s.partitions()
 		s.sample(ctx, partitions)
+		s.mu.Lock()
+		s.tried = true
+		s.mu.Unlock()
 		wait = max(interval, time.Duration(len(partitions))*perPartition)
 	}
 }
@@ -164,6 +170,9 @@ func (s *sampler) findOffsetsTopic(ctx context.Context, refresh bool) (topic sou
 			absent, s.hidden, s.history.Logs = false, true, nil
 		}
 	case source.CodeNone:
+		if len(t.Partitions) > len(s.topic.Partitions) {
+			s.advancedAt = s.o.Mirror.Now()
+		}
 		s.topic, s.hidden = t, false
 		s.history.SetPartitions(len(t.Partitions))
 	}

@@ -1,6 +1,7 @@
 package mirrorcmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,8 +10,10 @@ import (
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/verdict"
+	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/operator/cli/cmdenv"
+	"tidemark/internal/operator/console"
 )
 
 type mirrorWaitCmd struct {
@@ -30,12 +33,7 @@ func (c *mirrorWaitCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	defer cancel()
 	p := cmdenv.NewProgress(s, "mirror "+c.Name)
 	defer p.End()
-	if c.For == "caught-up" {
-		// A check makes the node ask the source again. Status reports any error.
-		fresh, cancel := context.WithTimeout(ctx, c.Timeout/2)
-		_, _ = cl.Check(fresh, c.Name)
-		cancel()
-	}
+	fresh := freshness{client: cl, mirror: c.Name, patience: c.Timeout / 2}
 	missing := "the node has not responded"
 	var last *verdict.Verdict
 	var first int64 = -1
@@ -53,6 +51,9 @@ func (c *mirrorWaitCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 				cmdenv.ErrUnmet, c.Name)
 		}
 		missing, last = c.missing(st), st.Verdict
+		if c.For == "caught-up" {
+			missing = fresh.require(ctx, st.Verdict, missing)
+		}
 		lag := lagBytes(st)
 		first = max(first, lag)
 		p.At(first-lag, first)
@@ -74,6 +75,47 @@ func (c *mirrorWaitCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 		fmt.Fprintf(s.Err, "Mirror %s is %s.%s\n", c.Name, strings.ReplaceAll(c.For, "-", " "), caveat)
 	}
 	return err
+}
+
+// recheckEvery spaces the checks of a wait that lacks only newer evidence.
+const recheckEvery = 10 * time.Second
+
+// freshness keeps a wait from ending on evidence from before it began.
+type freshness struct {
+	client   *console.Client
+	mirror   string
+	patience time.Duration
+
+	// since is when the wait began, on the node's clock. It stays 0 with an older node.
+	since     types.Millis
+	checkedAt time.Time
+}
+
+// require takes each status's verdict and what else is missing, and returns what the wait still lacks.
+func (f *freshness) require(ctx context.Context, v *verdict.Verdict, missing string) string {
+	const unread = "not everything has been read from the source since the wait began"
+	if f.checkedAt.IsZero() {
+		if v != nil {
+			f.since = v.At
+		}
+		f.check(ctx)
+		return cmp.Or(missing, unread)
+	}
+	if missing != "" || v == nil || f.since == 0 || v.AsOf >= f.since {
+		return missing
+	}
+	if time.Since(f.checkedAt) > recheckEvery {
+		f.check(ctx)
+	}
+	return unread
+}
+
+// check makes every node ask the source again.
+func (f *freshness) check(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, f.patience)
+	defer cancel()
+	_, _ = f.client.Check(ctx, f.mirror) // the status reports any error
+	f.checkedAt = time.Now()
 }
 
 // staysFailedOver reports whether a mirror is failed over, and no return or switchover is about to make it a standby.
@@ -111,10 +153,20 @@ func (c *mirrorWaitCmd) missing(st status.Status) string {
 			return name + ": the lag is unknown: the source's end offset has not been read yet"
 		case c.For == "caught-up" && p.LagRecords > c.MaxLag:
 			return fmt.Sprintf("%s is %d records behind", name, p.LagRecords)
+		case c.For == "caught-up" && p.PendingDeletion > c.MaxLag:
+			return fmt.Sprintf("%s still has %d records that the source has deleted", name, p.PendingDeletion)
 		}
 	}
-	if n, blocked := st.Verdict.Blocker(); blocked && c.For == "caught-up" {
+	if c.For != "caught-up" || st.Verdict == nil {
+		return ""
+	}
+	if n, blocked := st.Verdict.Blocker(); blocked {
 		return fmt.Sprintf("%s: %s", n.Area, n.Detail)
+	}
+	for _, n := range st.Verdict.Notes {
+		if n.Area == verdict.Topics && n.Kind == verdict.Lagging { // they have no partitions to wait for yet
+			return fmt.Sprintf("%s: %s", n.Area, n.Detail)
+		}
 	}
 	return ""
 }

@@ -1,0 +1,37 @@
+package exactlyonce
+
+import (
+	"tidemark/internal/core/standby/txnhistory"
+	"tidemark/internal/core/standby/verdict"
+	"tidemark/internal/core/types"
+)
+
+// SampleNow asks for a sample of the source's high watermarks before the interval is over.
+func (h *History) SampleNow() {
+	if reader := h.current(); reader != nil {
+		reader.SampleNow()
+	}
+}
+
+// Readings dates the consistent point that this node's history allows. Its arguments are the results of copier.Set.FetchedAt.
+func (h *History) Readings(fetched types.Millis, undated map[types.TopicPartition]types.Offset) []verdict.Reading {
+	reader := h.current()
+	if reader == nil {
+		return nil
+	}
+	state := reader.State()
+	at, transactional := reader.SettledAt(fetched, undated)
+	transactional = transactional || h.MayHaveTransactions()
+	if !transactional { // an unread commit may still be the first of a transaction
+		at = state.ReadUntil
+	}
+	isStalled := h.Now()-at > offsetsLogLag+2*h.link.Settings().TransactionSampleMs
+	holdsPointBack := transactional && state.Uncovered == nil
+	switch {
+	case state.Loading:
+		at = types.NoTimestamp
+	case isStalled && !holdsPointBack: // coverage reports it, and waiting would not help
+		return nil
+	}
+	return []verdict.Reading{{Area: verdict.ExactlyOnce, What: "the source's " + txnhistory.OffsetsTopic, At: at}}
+}
