@@ -3,21 +3,24 @@ package e2e
 import (
 	"errors"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
 	"tidemark/internal/mirror"
 	"tidemark/internal/mirror/mirrorconfig"
+	reports "tidemark/internal/mirror/status"
 	"tidemark/test/fixture/harness"
 	"tidemark/test/fixture/must"
 )
 
 // mirrorGroups mirrors the topics a and b, in both of which each group has committed offset 1.
 func mirrorGroups(t *testing.T, groups ...string) (source, standby *harness.Broker) {
-	source, standby = harness.StartBroker(t), startStandby(t)
+	source, standby = harness.StartBroker(t), startStandby(t, quickHistory()...)
 	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{source.Addr}})
 	for _, topic := range []string{"a", "b"} {
 		source.CreateTopic(t, topic, 1, nil)
@@ -70,6 +73,26 @@ func TestDeletedOffsetsAreDeletedOnTheStandby(t *testing.T) {
 
 	commit(t, source.Admin(t), "part", "b", 1)
 	awaitOffsets(t, standby, "part", 1, 1)
+}
+
+func TestARestoreDoesNotReviveDeletedOffsets(t *testing.T) {
+	t.Parallel()
+	source, standby := mirrorGroups(t, "whole", "part", "stays")
+	_, err := source.Admin(t).DeleteGroup(t.Context(), "whole")
+	must.NoError(t, err)
+	_, err = source.Admin(t).DeleteOffsets(t.Context(), "part", kadm.TopicsSet{"b": {0: {}}})
+	must.NoError(t, err)
+	awaitOffsets(t, standby, "whole", -1, -1)
+	awaitOffsets(t, standby, "part", 1, -1)
+
+	op := operate(t, standby)
+	now := types.Millis(time.Now().UnixMilli())
+	harness.Eventually(t, "the history has this moment", func() bool { return historyOf(op).To > now })
+	var restored reports.Restore
+	op.json(&restored, "mirror", "restore", "m", "--at", moment(t, op), "--topic", "b", "--prefix", "old.", "--dry-run")
+	if len(restored.Groups) != 1 {
+		t.Fatalf("the restore has the groups %+v, want only stays", restored.Groups)
+	}
 }
 
 func TestAKeptCopyKeepsItsOffsets(t *testing.T) {

@@ -37,8 +37,8 @@ type seenGroup struct {
 	polled types.Millis
 }
 
-// lingerMs is how long offsets stay after the source has removed them. It does so with a deleted
-// topic, which the mirror notices later.
+// lingerMs is how long offsets stay after the source has removed them, unless the mirror confirms that their topic
+// still exists. The source removes them with a deleted topic, which the mirror notices later.
 const lingerMs types.Millis = 60_000
 
 // linger adds to offsets those that have only just disappeared.
@@ -108,6 +108,22 @@ func (s *Store) dropGroups(drop func(groupID) bool) {
 			delete(s.groups, id)
 		}
 	}
+}
+
+func (s *Store) dropOffsets(id groupID, partitions []types.TopicPartition) {
+	if g := s.groups[id]; g != nil {
+		kept := maps.Clone(g.offsets)
+		maps.DeleteFunc(kept, isAmong(partitions))
+		s.setOffsets(id, g, kept)
+	}
+}
+
+func isAmong(partitions []types.TopicPartition) func(Position, Offset) bool {
+	listed := map[types.TopicPartition]bool{}
+	for _, tp := range partitions {
+		listed[tp] = true
+	}
+	return func(p Position, _ Offset) bool { return listed[p.TopicPartition] }
 }
 
 // dropUnnamedOffsets forgets the offsets without a topic id in topics that have been deleted here,

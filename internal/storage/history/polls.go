@@ -3,6 +3,7 @@ package history
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"sync"
@@ -41,6 +42,7 @@ type inbox struct {
 
 type polls struct {
 	groups    map[groupID]seenGroup
+	deleted   map[groupID][]types.TopicPartition
 	listed    map[string][]string
 	acls      map[string][]acl.Binding
 	originals map[types.TopicID]Original
@@ -53,6 +55,7 @@ func (in *inbox) take() polls {
 	defer in.mu.Unlock()
 	taken := in.polls
 	in.polls = polls{groups: map[groupID]seenGroup{}, listed: map[string][]string{}, acls: map[string][]acl.Binding{}, originals: map[types.TopicID]Original{}}
+	in.deleted = map[groupID][]types.TopicPartition{}
 	in.points = map[string]restorepoint.Point{}
 	return taken
 }
@@ -65,6 +68,18 @@ func (s *Store) SeeGroup(mirror, name string, idle bool, offsets map[Position]Of
 	before, again := s.inbox.groups[id]
 	g.everIdle, g.everActive = idle || again && before.everIdle, !idle || before.everActive
 	s.inbox.groups[id] = g
+}
+
+// SeeDeletedOffsets takes offsets that the source has deleted from topics that still exist. They do not linger.
+func (s *Store) SeeDeletedOffsets(mirror, name string, partitions []types.TopicPartition) {
+	if len(partitions) == 0 || !s.IsOn(mirror) {
+		return
+	}
+	id := groupID{mirror, name}
+	s.inbox.mu.Lock()
+	defer s.inbox.mu.Unlock()
+	s.inbox.deleted[id] = append(s.inbox.deleted[id], partitions...)
+	maps.DeleteFunc(s.inbox.groups[id].offsets, isAmong(partitions))
 }
 
 // SeeGroupList takes the sorted names of all groups at a mirror's source.
@@ -91,6 +106,9 @@ func (s *Store) recordPolls(now types.Millis) {
 	s.recordOriginals(taken.originals)
 	for mirror, p := range taken.points {
 		s.recordPoint(mirror, p)
+	}
+	for id, partitions := range taken.deleted {
+		s.dropOffsets(id, partitions)
 	}
 	for id, g := range taken.groups {
 		if s.isOn(id.mirror) {

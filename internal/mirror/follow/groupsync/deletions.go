@@ -75,6 +75,7 @@ func (r *groupRound) copyDeletions(ctx context.Context) error {
 		maps.DeleteFunc(deleted[name], func(tp types.TopicPartition, _ source.CommittedOffset) bool {
 			return isLoss || foreign[tp] || r.isPinned(name, tp) || !r.isMirroredSince(tp, due[name].seenAt[tp])
 		})
+		r.link.Past.SeeDeletedOffsets(r.link.Name, name, slices.Collect(maps.Keys(deleted[name])))
 		if err := r.deleteOffsets(ctx, name, deleted[name]); err != nil {
 			r.fail(fmt.Errorf("group %q: cannot delete the offsets that the source has deleted: %w", name, err))
 			continue
