@@ -206,16 +206,20 @@ func (g *generator) growOnBoth() bool {
 	return true
 }
 
+func (r *run) readPartition(s *site, at twin.Place) (p twin.Partition) {
+	r.await("read from "+s.name, func() (err error) {
+		p, err = twin.ReadPartition(r.ctx, s.client, at.Topic, at.Partition)
+		return err
+	})
+	return p
+}
+
 // positions returns the offset on each cluster that lies a percentage into a partition's records.
 func (r *run) positions(at twin.Place, percent int) (offsets, ends map[*site]int64) {
 	offsets, ends = map[*site]int64{}, map[*site]int64{}
 	var landmarks []twin.Record
 	for _, s := range r.bothSites() {
-		var p twin.Partition
-		r.await("read from "+s.name, func() (err error) {
-			p, err = twin.ReadPartition(r.ctx, s.client, at.Topic, at.Partition)
-			return err
-		})
+		p := r.readPartition(s, at)
 		if s == r.twin.site {
 			landmarks = r.twin.allowed.Landmarks(at, p)
 		}
@@ -240,12 +244,14 @@ func (g *generator) trimOnBoth() bool {
 	g.add(func(r *run) {
 		at := twin.Place{Topic: r.name(name)}
 		offsets, _ := r.positions(at, percent)
+		records := r.readPartition(r.target, at).Records
+		hadAny := len(records) > 0 && records[0].Offset < offsets[r.target]
 		deleted := r.both(func(s *site) error {
 			results, err := s.client.Admin().DeleteRecords(r.ctx, kadm.Offsets{at.Topic: {0: {Topic: at.Topic, At: offsets[s]}}})
 			return errors.Join(err, results.Error())
 		})
 		if deleted {
-			r.twin.allowed.Trimmed(at)
+			r.twin.allowed.Trimmed(at, hadAny)
 		}
 	}, "delete the first %d%% of %s-0", percent, name)
 	return true

@@ -36,6 +36,7 @@ type Allowed struct {
 	written []written
 	last    map[placedKey]ID
 	// compacted holds the topics that have had compaction, which runs at different times on the two clusters.
+	// Its values say whether they still have it.
 	compacted map[string]bool
 	// expired holds the records that retention may have deleted on either cluster.
 	expired map[ID]bool
@@ -64,8 +65,8 @@ func (a *Allowed) Wrote(at Place, id ID, key string, timestamp time.Time) {
 // Configured notes the twin's settings of a topic. Call it after each write and each change of settings.
 func (a *Allowed) Configured(topic string, settings map[string]Setting, now time.Time) {
 	policy := settings["cleanup.policy"].Value
-	if strings.Contains(policy, "compact") {
-		a.compacted[topic] = true
+	if compacts := strings.Contains(policy, "compact"); compacts || a.wasCompacted(topic) {
+		a.compacted[topic] = compacts
 	}
 	retention, err := strconv.ParseInt(settings["retention.ms"].Value, 10, 64)
 	if err != nil || retention < 0 || !strings.Contains(policy, "delete") {
@@ -76,6 +77,11 @@ func (a *Allowed) Configured(topic string, settings map[string]Setting, now time
 			a.expired[w.id] = true
 		}
 	}
+}
+
+func (a *Allowed) wasCompacted(topic string) bool {
+	_, was := a.compacted[topic]
+	return was
 }
 
 // Emptied notes that a topic has no records left, so that none of them may appear again.
@@ -95,10 +101,11 @@ func (a *Allowed) Deleted(topic string) {
 	delete(a.compacted, topic)
 }
 
-// Trimmed notes that the records before one were deleted. Recovered records may lie on either side of it.
-func (a *Allowed) Trimmed(at Place) {
+// Trimmed notes that the records before one were deleted. Recovered records may lie on either side of it. So may
+// unmirrored ones if the primary had no record before it, because the request then changed nothing there.
+func (a *Allowed) Trimmed(at Place, primaryHadAny bool) {
 	for _, w := range a.written {
-		if w.Place == at && a.recovered[w.id] {
+		if w.Place == at && (a.recovered[w.id] || a.unmirrored[w.id] && !primaryHadAny) {
 			a.expired[w.id] = true
 		}
 	}
@@ -132,15 +139,18 @@ func (a *Allowed) Committed(r Reader, outOfOrder bool) {
 // certain returns those of a partition's records that both clusters must have, in their order.
 func (a *Allowed) certain(at Place, records []Record) []Record {
 	isUncertain := func(id ID) bool { return a.expired[id] || a.unmirrored[id] }
-	newest := map[string]int64{}
+	newest := map[string]Record{}
 	for _, r := range records {
-		newest[r.Key] = r.Offset
+		// Without compaction, a recovered record may follow a newer one of its key.
+		if a.compacted[at.Topic] || !a.recovered[r.ID] || r.ID > newest[r.Key].ID {
+			newest[r.Key] = r
+		}
 	}
 	return slices.DeleteFunc(slices.Clone(records), func(r Record) bool {
-		if !a.compacted[at.Topic] {
+		if !a.wasCompacted(at.Topic) {
 			return isUncertain(r.ID)
 		}
-		compactable := r.Key == "" || r.Tombstone || newest[r.Key] != r.Offset
+		compactable := r.Key == "" || r.Tombstone || newest[r.Key].Offset != r.Offset
 		return compactable || isUncertain(a.last[placedKey{at, r.Key}])
 	})
 }
