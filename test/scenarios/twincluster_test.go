@@ -101,7 +101,7 @@ func (g *generator) quotaOnBoth() bool {
 
 const changedBrokerSetting = "message.max.bytes"
 
-// alterBrokers changes a default for the whole cluster, or for each broker.
+// alterBrokers changes a default for each broker, or for the whole cluster in place of the brokers' own values.
 func (g *generator) alterBrokers() bool {
 	if !g.exclusive {
 		return false
@@ -109,6 +109,9 @@ func (g *generator) alterBrokers() bool {
 	value, eachBroker := oneOf(g, "1000000", "4000000", "8000000"), g.percent(30)
 	g.add(func(r *run) {
 		r.change(func(s *site) error { return r.setBrokerDefault(s, &value, eachBroker) })
+		if !eachBroker {
+			r.change(func(s *site) error { return r.setBrokerDefault(s, nil, true) })
+		}
 	}, "set %s=%s; for each broker=%t", changedBrokerSetting, value, eachBroker)
 	return true
 }

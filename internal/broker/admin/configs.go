@@ -104,8 +104,8 @@ func (t *Topics) alterBroker(ctx context.Context, name string, changes []api.Con
 			return nil, err
 		}
 		p, err := control.AlterBrokerConfigs(i, id, next, t.session.Me())
-		if err != nil || id != types.NoBroker {
-			return []meta.Plan{p}, err
+		if err != nil {
+			return nil, err
 		}
 		changed := changedDefaults(metadata.BrokerConfigs(i, id), next)
 		record, err := control.RecordChanges(i, meta.Stay{Defaults: changed}, t.session.Me())

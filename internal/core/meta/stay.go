@@ -22,7 +22,7 @@ type Stay struct {
 	Offsets []DeletedOffset `json:"offsets,omitempty"`
 	ACLs    []acl.Binding   `json:"acls,omitempty"`
 	Quotas  []QuotaKey      `json:"quotas,omitempty"`
-	// Defaults are the cluster-wide broker configs that have been changed, and that are defaults of topics.
+	// Defaults are the dynamic broker configs that have been changed, and that are defaults of topics.
 	Defaults []string `json:"defaults,omitempty"`
 	// Incomplete is set once a list has had no room for an entry.
 	Incomplete bool `json:"incomplete,omitempty"`

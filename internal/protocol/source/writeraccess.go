@@ -149,6 +149,24 @@ func (w Writer) BrokerConfig(ctx context.Context, broker types.BrokerID, key str
 	return value, pinned, Rejection("describe broker configs", Code(resp.Resources[0].ErrorCode), nil)
 }
 
+// RemoveBrokerConfig removes the dynamic value that one broker has for a config.
+func (w Writer) RemoveBrokerConfig(ctx context.Context, broker types.BrokerID, key string) error {
+	req := &kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{{
+		ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: strconv.Itoa(int(broker)),
+		Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: key, Op: kmsg.IncrementalAlterConfigOpDelete}},
+	}}}
+	return whileRetriable(ctx, func() error {
+		resp, err := sendWrite[*kmsg.IncrementalAlterConfigsResponse](ctx, w, broker, req)
+		if err != nil {
+			return err
+		}
+		if len(resp.Resources) != 1 {
+			return incomplete("IncrementalAlterConfigs")
+		}
+		return Rejection("alter broker configs", Code(resp.Resources[0].ErrorCode), resp.Resources[0].ErrorMessage)
+	})
+}
+
 // TopicACLs lists the ACLs on topics that one broker enforces.
 func (w Writer) TopicACLs(ctx context.Context, broker types.BrokerID) (map[ACL]bool, error) {
 	resp, err := sendWrite[*kmsg.DescribeACLsResponse](ctx, w, broker,

@@ -15,9 +15,10 @@ import (
 
 const day, year = "86400000", "31536000000"
 
-func (b *node) setDefault(key, value string) {
+// setDefault changes a config of the listed brokers, or else of the cluster.
+func (b *node) setDefault(key, value string, brokers ...int32) {
 	b.t.Helper()
-	results, err := b.admin.AlterBrokerConfigs(b.t.Context(), []kadm.AlterConfig{{Name: key, Value: &value}})
+	results, err := b.admin.AlterBrokerConfigs(b.t.Context(), []kadm.AlterConfig{{Name: key, Value: &value}}, brokers...)
 	check(b.t, err)
 	check(b.t, results[0].Err)
 }
@@ -98,4 +99,37 @@ func TestAShorterDefaultSparesKafkasOtherTopics(t *testing.T) {
 		p.startReturn(withChanges)
 		p.wantRetention("", day)
 	})
+}
+
+func TestADefaultOfEveryBrokerBecomesKafkas(t *testing.T) {
+	inBubble(t, layout{}, func(_ *testing.T, p *pair) {
+		p.stayWithADefault(day)
+		p.here.setDefault("log.retention.ms", year, p.here.id())
+		p.startReturn(withChanges)
+		p.wantRetention(year, "")
+	})
+}
+
+func TestADefaultReplacesABrokersOwnValueUnlessThatKeepsMore(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct{ own, asDefault, onTopics, left string }{{day, year, "", ""}, {"-1", "", year, "-1"}} {
+		t.Run(c.own, func(t *testing.T) {
+			inBubble(t, layout{}, func(t *testing.T, p *pair) {
+				p.stayWithADefault(year)
+				p.kafka.setDefault("log.retention.ms", c.own, p.kafka.id())
+				p.startReturn(withChanges)
+				p.wantRetention(c.asDefault, c.onTopics)
+				own := metadata.BrokerConfigs(p.kafka.Image(), types.BrokerID(p.kafka.id()))
+				if own["log.retention.ms"] != c.left {
+					t.Errorf("Kafka's broker has %v, want a retention of %q", own, c.left)
+				}
+			})
+		})
+	}
+}
+
+func (b *node) id() int32 {
+	brokers, err := b.admin.ListBrokers(b.t.Context())
+	check(b.t, err)
+	return brokers[0].NodeID
 }

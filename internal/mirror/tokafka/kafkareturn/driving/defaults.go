@@ -6,14 +6,16 @@ import (
 	"slices"
 
 	"tidemark/internal/core/standby/writeback"
+	"tidemark/internal/mirror/follow/inherit"
 	"tidemark/internal/mirror/tokafka/kafkaadmin"
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
 	"tidemark/internal/protocol/source"
 )
 
-// carryDefaults sets the plan's defaults on Kafka's brokers, and then removes the topic settings that have stood in for
-// them, so the values in force never change. If Kafka rejects either step, the topics keep those settings.
+// carryDefaults sets the plan's defaults on Kafka's brokers, removes the brokers' own values, and then the topic settings
+// that have stood in for the defaults. So the returned topics' values never change. If Kafka rejects a step, the topics
+// keep those settings.
 func (d *returnDriver) carryDefaults(ctx context.Context) (carried bool, err error) {
 	if len(d.ret.Defaults) == 0 {
 		return false, nil
@@ -22,7 +24,7 @@ func (d *returnDriver) carryDefaults(ctx context.Context) (carried bool, err err
 	if err != nil {
 		return false, err
 	}
-	overridden, err := d.isOverridden(ctx, view)
+	own, replaceable, err := d.readOwnValues(ctx, view)
 	if err != nil {
 		return false, err
 	}
@@ -32,7 +34,7 @@ func (d *returnDriver) carryDefaults(ctx context.Context) (carried bool, err err
 		if at == nil || at.ID != t.KafkaID {
 			continue
 		}
-		if overridden || slices.ContainsFunc(at.Partitions, func(p source.Partition) bool { return p.HasOffline }) {
+		if !replaceable || slices.ContainsFunc(at.Partitions, func(p source.Partition) bool { return p.HasOffline }) {
 			d.shown.remarks.add("The returned topics keep the changed defaults as their own settings, " +
 				"because one of Kafka's brokers is down or has other values of its own.")
 			return false, nil
@@ -43,6 +45,9 @@ func (d *returnDriver) carryDefaults(ctx context.Context) (carried bool, err err
 		}
 	}
 	err = d.configure(ctx, view, source.ConfigValues{source.AllBrokers: writeback.Values(d.ret.Defaults, writeback.After)})
+	for i := 0; i < len(own) && err == nil; i++ {
+		err = own[i].Remove(ctx, d.kafka, d.ret.Defaults[i].Key)
+	}
 	if err == nil {
 		err = d.configure(ctx, view, removed)
 	}
@@ -54,18 +59,18 @@ func (d *returnDriver) carryDefaults(ctx context.Context) (carried bool, err err
 	return false, d.restoreSettings(ctx)
 }
 
-// isOverridden reports whether a running broker has a value of its own for one of the plan's defaults, or hides that.
-func (d *returnDriver) isOverridden(ctx context.Context, view kafkastate.View) (bool, error) {
+// readOwnValues returns the brokers' own values for each of the plan's defaults. They are not replaceable if Kafka hides
+// them, or if a default would delete records sooner than one of them.
+func (d *returnDriver) readOwnValues(ctx context.Context, view kafkastate.View) (all []kafkaadmin.OwnValues, replaceable bool, err error) {
 	for _, s := range d.ret.Defaults {
-		for _, broker := range view.Brokers {
-			_, own, err := d.kafka.BrokerConfig(ctx, broker.ID, s.Key)
-			if own || kafkaadmin.IsRefusal(err) {
-				return true, nil
-			}
-			if err != nil {
-				return false, err
-			}
+		own, err := kafkaadmin.ReadOwnValues(ctx, d.kafka, view.Brokers, s.Key)
+		if kafkaadmin.IsRefusal(err) {
+			return nil, false, nil
 		}
+		if err != nil || own.Any(func(before string) bool { return inherit.DeletesSooner(s.Key, before, s.After) }) {
+			return nil, false, err
+		}
+		all = append(all, own)
 	}
-	return false, nil
+	return all, true, nil
 }

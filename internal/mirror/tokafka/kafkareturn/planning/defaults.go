@@ -21,30 +21,57 @@ import (
 // every forecast. With meta.CarryChanges, it then becomes Kafka's default, and those settings are removed.
 
 var (
-	noteSetsDefaults = note.Outcome.Of("defaults").Says("It sets on all of Kafka's brokers these defaults, " +
-		"which were changed here")
+	noteSetsDefaults = note.Outcome.Of("defaults").Says("It sets these defaults, which were changed here, on all of " +
+		"Kafka's brokers in place of any values of their own")
 	noteDefaultsOnTopics = warning("defaults-on-topics", "Kafka does not let the return set these defaults on all of "+
 		"its brokers, so only the returned topics get them, as their own settings")
 	noteDefaultsDelete = warning("defaults-delete", "These defaults could delete records of Kafka's other topics, "+
 		"so only the returned topics get them, as their own settings")
 )
 
-// changedDefaults returns the cluster-wide defaults that were set here since the failover, and that topics would carry.
+// changedDefaults returns the defaults that were set here since the failover, that every running broker has, and that
+// topics would carry.
 func (p *planner) changedDefaults() (changed []meta.ReturnSetting) {
-	stored, exists := p.image.BrokerConfig(types.NoBroker)
-	if p.early || !exists || stored.Record == nil {
+	if p.early {
 		return nil
 	}
 	mirror, _ := mirrorconfig.SettingsOf(p.env.Config.Mirror, p.rec.Settings) // falls back to the node's
 	inForce := p.env.Config.DynamicTopicDefaults()
 	for _, key := range planrecord.Sorted(p.rec.CurrentStay().Defaults) {
-		value, set := stored.Record.Configs[key]
+		value, set := commonValue(p.image, key)
 		topicKey := config.TopicKeyOf(key)
 		if set && value == inForce[topicKey] && isCarriedDefault(topicKey) && !slices.Contains(mirror.ConfigExclude, topicKey) {
 			changed = append(changed, writeback.NewSetting(key, nil, nil, &value))
 		}
 	}
 	return changed
+}
+
+// commonValue returns the dynamic value of a broker config if all running brokers have the same.
+func commonValue(image *meta.Image, key string) (value string, common bool) {
+	values := map[string]bool{}
+	for broker := range image.Brokers() {
+		var set bool
+		value, set = dynamicValue(image, broker.ID, key)
+		if !set {
+			return "", false
+		}
+		values[value] = true
+	}
+	return value, len(values) == 1
+}
+
+func dynamicValue(image *meta.Image, broker types.BrokerID, key string) (value string, set bool) {
+	for _, scope := range []types.BrokerID{broker, types.NoBroker} {
+		stored, exists := image.BrokerConfig(scope)
+		if !exists || stored.Record == nil {
+			continue
+		}
+		if value, set := stored.Record.Configs[key]; set {
+			return value, true
+		}
+	}
+	return "", false
 }
 
 // isCarriedDefault is false for the settings that only say how this cluster stores a topic.
@@ -59,14 +86,15 @@ func (p *planner) planDefaults(ctx context.Context, present map[string]string) e
 		return nil
 	}
 	for _, s := range p.changedDefaults() {
-		needed, allowed, err := p.checkDefault(ctx, s)
+		at, err := p.checkDefault(ctx, s)
+		deletesSooner := func(before string) bool { return inherit.DeletesSooner(s.Key, before, s.After) }
 		switch text := s.Key + "=" + s.After; {
 		case err != nil:
 			return err
-		case !needed:
-		case inherit.DeletesSooner(s.Key, present[config.TopicKeyOf(s.Key)], s.After):
+		case !at.needed:
+		case deletesSooner(present[config.TopicKeyOf(s.Key)]), at.own.Any(deletesSooner):
 			p.notes.AddFor(noteDefaultsDelete, text)
-		case !allowed:
+		case !at.allowed:
 			p.notes.AddFor(noteDefaultsOnTopics, text)
 		case !p.carries(meta.CarryChanges):
 			p.changes.leave("the default " + text + " for other topics than the returned ones")
@@ -78,24 +106,28 @@ func (p *planner) planDefaults(ctx context.Context, present map[string]string) e
 	return nil
 }
 
-// checkDefault reports whether Kafka lacks a default, and whether setting it would work on every broker.
-func (p *planner) checkDefault(ctx context.Context, s meta.ReturnSetting) (needed, allowed bool, err error) {
+// defaultAtKafka says whether one of Kafka's brokers lacks a default, and whether Kafka would accept it.
+type defaultAtKafka struct {
+	needed, allowed bool
+	own             kafkaadmin.OwnValues
+}
+
+func (p *planner) checkDefault(ctx context.Context, s meta.ReturnSetting) (at defaultAtKafka, err error) {
 	values := source.ConfigValues{source.AllBrokers: {s.Key: &s.After}}
-	differing, err := kafkaadmin.Changed(ctx, p.kafka, values)
-	if err == nil && len(differing) == 0 {
-		return false, false, nil
-	}
+	var differing map[string][]string
+	at.own, err = kafkaadmin.ReadOwnValues(ctx, p.kafka, p.view.Brokers, s.Key)
 	if err == nil {
+		differing, err = kafkaadmin.Changed(ctx, p.kafka, values)
+	}
+	at.needed = err != nil || len(differing) > 0 || len(at.own) > 0
+	if err == nil && at.needed {
 		err = kafkaadmin.Validate(ctx, p.kafka, values)
 	}
-	overridden := false
-	for i := 0; i < len(p.view.Brokers) && err == nil && !overridden; i++ {
-		_, overridden, err = p.kafka.BrokerConfig(ctx, p.view.Brokers[i].ID, s.Key)
-	}
+	at.allowed = err == nil
 	if source.CodeOf(err) != source.CodeNone {
-		return true, false, nil
+		return at, nil
 	}
-	return true, !overridden, err
+	return at, err
 }
 
 // pinAgainstDefaults keeps the new defaults from changing a final value that a topic would only inherit.
