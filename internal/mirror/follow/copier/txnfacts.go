@@ -266,26 +266,20 @@ type txnBegun struct {
 }
 
 func (s *txnScan) read(ctx context.Context, l *log.Log) error {
-	for at := s.facts.From; at < s.facts.End && ctx.Err() == nil; {
-		raw, err := logread.Read(l, at, s.facts.End, logread.ScanBytes)
-		if err != nil {
+	cursor := logread.Scan(l, s.facts.From, s.facts.End)
+	for ctx.Err() == nil && cursor.Next() {
+		h := &cursor.Header
+		// A marker that compaction has emptied ends a transaction of which no record is left.
+		emptied := h.IsControl() && h.RecordsCount == 0
+		if !h.IsTransactional() || emptied {
+			continue
+		}
+		if err := s.take(h, cursor.Raw); err != nil {
 			return err
 		}
-		next := at
-		for it := batch.Iterate(raw); it.Next(); {
-			next = it.Header.NextOffset()
-			// A marker that compaction has emptied ends a transaction of which no record is left.
-			emptied := it.Header.IsControl() && it.Header.RecordsCount == 0
-			if it.Header.IsTransactional() && !emptied && it.Header.LastOffset() >= s.facts.From {
-				if err := s.take(&it.Header, it.Raw); err != nil {
-					return err
-				}
-			}
-		}
-		if next == at {
-			break // a gap that compaction left reaches to the end
-		}
-		at = next
+	}
+	if err := cursor.Err(); err != nil {
+		return err
 	}
 	return ctx.Err()
 }

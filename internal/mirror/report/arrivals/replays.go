@@ -6,6 +6,7 @@ import (
 	"tidemark/internal/core/types"
 	"tidemark/internal/storage/batch"
 	"tidemark/internal/storage/log"
+	"tidemark/internal/storage/logread"
 )
 
 // Headers that `vault replay` adds to its records.
@@ -30,18 +31,13 @@ func (r replays) has(id types.ProducerID, l *log.Log, topic string, last types.O
 
 // headersAt returns those of the first record in a producer's batch, or nil if that is transactional or cannot be read.
 func headersAt(l *log.Log, id types.ProducerID, offset types.Offset) []batch.RecordHeader {
-	chunk, err := l.Read(offset, log.ReadLimit{To: offset + 1, MaxBytes: 1, MinOne: true})
-	if err != nil {
-		return nil
-	}
-	defer chunk.Release()
-	raw, err := chunk.ReadInto(nil)
+	raw, err := logread.ReadIntact(l, nil, offset, offset+1, 1)
 	it := batch.Iterate(raw)
 	if err != nil || !it.Next() || it.Header.ProducerID != id || it.Header.IsTransactional() {
 		return nil
 	}
 	records := batch.Records(it.Raw, nil)
-	if batch.VerifyCRC(it.Raw) != nil || !records.Next() {
+	if !records.Next() {
 		return nil
 	}
 	return records.Record.Headers()

@@ -2,49 +2,41 @@ package preview
 
 import (
 	"context"
+	"errors"
 
 	"tidemark/internal/broker/coordinator"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/peer"
 	"tidemark/internal/mirror/status"
-	"tidemark/internal/storage/batch"
 	"tidemark/internal/storage/log"
 	"tidemark/internal/storage/logread"
 )
 
-// Survey counts what the cuts would take of the leader's log.
+// Survey counts what the cuts would take of the leader's log. From a damaged batch on, every offset counts as a record.
 func Survey(l *log.Log, p *status.PartitionPlan) error {
 	producers := map[types.ProducerID]bool{}
 	for _, c := range p.Cuts {
-		for from := c.From; from < c.To; {
-			raw, err := logread.Read(l, from, c.To, logread.ScanBytes)
-			if err != nil {
-				return err
+		cursor := logread.Scan(l, c.From, c.To)
+		for cursor.Next() {
+			h := &cursor.Header
+			p.Records += int64(h.RecordsCount)
+			if h.IsControl() {
+				p.Markers += int64(h.RecordsCount)
 			}
-			next := from
-			for it := batch.Iterate(raw); it.Next(); {
-				h := it.Header
-				next = h.NextOffset()
-				if next <= c.From {
-					continue
-				}
-				p.Records += int64(h.RecordsCount)
-				if h.IsControl() {
-					p.Markers += int64(h.RecordsCount)
-				}
-				p.Bytes += int64(h.Size())
-				if p.MinTimestamp < 0 || h.BaseTimestamp < p.MinTimestamp {
-					p.MinTimestamp = h.BaseTimestamp
-				}
-				p.MaxTimestamp = max(p.MaxTimestamp, h.MaxTimestamp)
-				if h.ProducerID >= 0 {
-					producers[h.ProducerID] = true
-				}
+			p.Bytes += int64(h.Size())
+			if p.MinTimestamp < 0 || h.BaseTimestamp < p.MinTimestamp {
+				p.MinTimestamp = h.BaseTimestamp
 			}
-			if next == from {
-				break // a gap that compaction left reaches to the end
+			p.MaxTimestamp = max(p.MaxTimestamp, h.MaxTimestamp)
+			if h.ProducerID >= 0 {
+				producers[h.ProducerID] = true
 			}
-			from = next
+		}
+		switch err := cursor.Err(); {
+		case errors.Is(err, log.ErrDamaged):
+			p.Records += int64(c.To - cursor.Pos)
+		case err != nil:
+			return err
 		}
 	}
 	p.Producers = len(producers)

@@ -1,6 +1,8 @@
 package adopter
 
 import (
+	"errors"
+
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/adoption"
 	"tidemark/internal/core/txn"
@@ -11,11 +13,8 @@ import (
 	"tidemark/internal/storage/logread"
 )
 
-// The search for a marker starts at its timestamp, so it is long only behind records from the future.
-const (
-	readBytes    = 64 << 10
-	maxScanBytes = 256 << 20
-)
+// maxScanBytes bounds the search for a marker. That starts at its timestamp, so it is long only behind records from the future.
+const maxScanBytes = 256 << 20
 
 // examine adds one partition that this node leads to a report. made is nil if it is not promoted.
 // A partition that cannot be read now is left out, and the producer retries.
@@ -43,7 +42,7 @@ func examine(p adoption.Producer, l host.LedPartition, rec *meta.PartitionRecord
 
 // firstSequence returns that of a producer's open transaction, or NoSequence if it cannot be read.
 func firstSequence(l *log.Log, state txn.Producer) int32 {
-	raw, _ := logread.Read(l, state.TxnFirstOffset, l.View().LogEnd, batch.HeaderSize) // nil after an error
+	raw, _ := logread.ReadIntact(l, nil, state.TxnFirstOffset, l.View().LogEnd, batch.HeaderSize) // empty after an error
 	h, err := batch.ParseHeader(raw)
 	if err != nil || h.ProducerID != state.ID {
 		return txn.NoSequence
@@ -75,21 +74,17 @@ func lastEnding(l *log.Log, state txn.Producer, lastOffset, promotedAt types.Off
 	if err != nil || !found {
 		return adoption.Unreadable, types.NoOffset, err
 	}
-	for at, scanned := max(first.Offset, lastOffset+1), 0; at < view.LogEnd && scanned < maxScanBytes; {
-		raw, err := logread.Read(l, at, view.LogEnd, readBytes)
-		if err != nil || len(raw) == 0 {
-			return adoption.Unreadable, types.NoOffset, err
-		}
-		scanned += len(raw)
-		for it := batch.Iterate(raw); it.Next(); {
-			h := &it.Header
-			at = h.NextOffset()
-			if h.IsControl() && h.ProducerID == state.ID && h.ProducerEpoch == state.Epoch && h.MaxTimestamp == state.LastTimestamp {
-				return endingOf(it.Raw, h.BaseOffset >= promotedAt), h.BaseOffset, nil
-			}
+	cursor := logread.Scan(l, max(first.Offset, lastOffset+1), view.LogEnd)
+	for scanned := 0; scanned < maxScanBytes && cursor.Next(); scanned += len(cursor.Raw) {
+		h := &cursor.Header
+		if h.IsControl() && h.ProducerID == state.ID && h.ProducerEpoch == state.Epoch && h.MaxTimestamp == state.LastTimestamp {
+			return endingOf(cursor.Raw, h.BaseOffset >= promotedAt), h.BaseOffset, nil
 		}
 	}
-	return adoption.Unreadable, types.NoOffset, nil
+	if errors.Is(cursor.Err(), log.ErrDamaged) { // a retry would not get further
+		return adoption.Unreadable, types.NoOffset, nil
+	}
+	return adoption.Unreadable, types.NoOffset, cursor.Err()
 }
 
 func endingOf(marker []byte, afterPromotion bool) adoption.Ending {

@@ -71,19 +71,14 @@ func (c *Chooser) Kept(tp types.TopicPartition, l *log.Log, at types.Offset) (ma
 	}
 	// Truncation reopens the transactions whose markers it removes.
 	seen := map[types.ProducerID]bool{}
-	for end := l.View().LogEnd; at < end; {
-		raw, err := logread.Read(l, at, end, logread.ScanBytes)
-		if err != nil || len(raw) == 0 {
-			return kept, err
-		}
-		for it := batch.Iterate(raw); it.Next(); at = it.Header.NextOffset() {
-			if h := &it.Header; h.IsTransactional() && !seen[h.ProducerID] {
-				seen[h.ProducerID] = true
-				consider(h.ProducerID, c.dataEpoch(h))
-			}
+	cursor := logread.Scan(l, at, l.View().LogEnd)
+	for cursor.Next() {
+		if h := &cursor.Header; h.IsTransactional() && !seen[h.ProducerID] {
+			seen[h.ProducerID] = true
+			consider(h.ProducerID, c.dataEpoch(h))
 		}
 	}
-	return kept, nil
+	return kept, cursor.Err()
 }
 
 // dataEpoch is the epoch of the records of a batch's transaction. In transaction version 2, a marker has the next one.
