@@ -269,6 +269,11 @@ func (g *generator) purge() bool {
 		before = &value
 	}
 	g.add(func(r *run) {
+		hadAny := map[twin.Place]bool{}
+		for n := range int32(spec.partitions) {
+			at := twin.Place{Topic: r.name(name), Partition: n}
+			hadAny[at] = len(r.readPartition(r.target, at).Records) > 0
+		}
 		r.alterOnBoth(name, "retention.ms", new("1"))
 		for _, s := range r.bothSites() {
 			for n := range int32(spec.partitions) {
@@ -277,7 +282,9 @@ func (g *generator) purge() bool {
 			}
 		}
 		r.alterOnBoth(name, "retention.ms", before)
-		r.twin.allowed.Emptied(r.name(name))
+		for at, had := range hadAny {
+			r.twin.allowed.Emptied(at, had)
+		}
 	}, "empty %s with retention.ms=1, and put that setting back", name)
 	return true
 }

@@ -84,21 +84,27 @@ func (a *Allowed) wasCompacted(topic string) bool {
 	return was
 }
 
-// Emptied notes that a topic has no records left, so that none of them may appear again.
-func (a *Allowed) Emptied(topic string) {
-	a.written = slices.DeleteFunc(a.written, func(w written) bool {
-		if w.Topic == topic {
-			delete(a.expired, w.id)
-			delete(a.unmirrored, w.id)
-		}
-		return w.Topic == topic
-	})
+// Emptied notes that a partition has no records left, so that none of them may appear again. The exception is as in Trimmed.
+func (a *Allowed) Emptied(at Place, primaryHadAny bool) {
+	a.Trimmed(at, primaryHadAny)
+	a.forget(func(w written) bool { return w.Place == at && (primaryHadAny || !a.unmirrored[w.id]) })
 }
 
 // Deleted notes the deletion of a topic.
 func (a *Allowed) Deleted(topic string) {
-	a.Emptied(topic)
+	a.forget(func(w written) bool { return w.Topic == topic })
 	delete(a.compacted, topic)
+}
+
+func (a *Allowed) forget(isGone func(written) bool) {
+	a.written = slices.DeleteFunc(a.written, func(w written) bool {
+		if !isGone(w) {
+			return false
+		}
+		delete(a.expired, w.id)
+		delete(a.unmirrored, w.id)
+		return true
+	})
 }
 
 // Trimmed notes that the records before one were deleted. Recovered records may lie on either side of it. So may

@@ -38,7 +38,7 @@ func TestCompare(t *testing.T) {
 		a.Wrote(place, 4, "d", now.Add(-time.Hour))
 		configure(a, "delete")
 	}
-	emptied := func(a *Allowed) { a.Emptied("t") }
+	emptied := func(a *Allowed) { a.Emptied(Place{Topic: "t"}, true) }
 	type events = []func(*Allowed)
 	for name, c := range map[string]struct {
 		got, twin string
