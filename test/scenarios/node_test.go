@@ -64,6 +64,9 @@ func (r *run) startStandby() {
 	mirror := []string{"--source", r.relay.Addr(), "--source-config", r.properties(r.name(mirrorUser)),
 		"--topics", regexp.QuoteMeta(r.name("")) + `[tb]\d+`, "--groups", regexp.QuoteMeta(r.name("")) + ".*"}
 	settings := append(slices.Concat(nodeSettings, r.settings()), "mirror.acl.include=*;*;*;*;User:"+r.name(appUser), r.usersSetting())
+	if r.twin != nil { // these scenarios wait for a check, which must not depend on frequent syncs
+		settings = append(settings, "mirror.config.sync.ms=5000", "mirror.acl.sync.ms=5000")
+	}
 	if r.archives {
 		settings = append(settings, archiveSetting(r.node.archiveDir), fmt.Sprint("archive.interval.ms=", historyInterval.Milliseconds()))
 	}
