@@ -122,6 +122,9 @@ func (f *Follower) report(ctx context.Context, id string, r *adoption.Report) er
 
 // TxnTopics returns what this node has read about the topics of the source's transactions.
 func (f *Follower) TxnTopics() txnhistory.TxnTopics {
+	if _, err := clock.Wait(f.link.Ctx, clock.Forever, f.loaded); err != nil { // a failover may follow the start at once
+		return txnhistory.TxnTopics{}
+	}
 	startID := f.link.Record().StartID
 	f.mu.Lock()
 	defer f.mu.Unlock()
