@@ -35,6 +35,8 @@ type Dir struct {
 	Checkpoints *log.DirCheckpoints
 	Journal     *dirfiles.Journal
 
+	Summaries Summaries
+
 	fresh      ids.Source
 	id         string // directory.id
 	clusterID  string // as found; empty in a new folder
@@ -130,7 +132,7 @@ func openDir(fsys vfs.FS, path string, cfg *config.Broker, fresh ids.Source, l *
 	}
 	d.noteUnrecovered()
 	d.distrustLosses(l)
-	d.beginSurvey()
+	d.beginSurvey(l)
 	return d, nil
 }
 

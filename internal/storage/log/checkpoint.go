@@ -3,6 +3,7 @@ package log
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -27,6 +28,25 @@ func appendLine(b []byte, l CheckpointLine) []byte {
 	b = append(append(b, l.TopicPartition.Topic...), ' ')
 	b = append(strconv.AppendInt(b, int64(l.TopicPartition.Partition), 10), ' ')
 	return append(strconv.AppendInt(b, int64(l.Offset), 10), '\n')
+}
+
+// FormatOffsets gives the content of an offset checkpoint file, as Kafka writes
+// it: a version line (0), the number of entries, one "topic partition offset"
+// line each (docs/internals/format/checkpoints.md). Lines are sorted, so that equal
+// contents are equal bytes.
+func FormatOffsets(lines []CheckpointLine) []byte {
+	lines = slices.Clone(lines)
+	slices.SortFunc(lines, func(a, b CheckpointLine) int {
+		if c := strings.Compare(a.TopicPartition.Topic, b.TopicPartition.Topic); c != 0 {
+			return c
+		}
+		return cmpInt(int64(a.TopicPartition.Partition), int64(b.TopicPartition.Partition))
+	})
+	b := appendHeader(nil, len(lines))
+	for _, l := range lines {
+		b = appendLine(b, l)
+	}
+	return b
 }
 
 // ParseOffsets reads what this package and Kafka write. The error names the line.

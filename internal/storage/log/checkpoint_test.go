@@ -2,7 +2,6 @@ package log
 
 import (
 	"errors"
-	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -239,23 +238,4 @@ func TestAPartitionsNameComesAgain(t *testing.T) {
 		c.Detach(tp)
 		isGone(t, fsys, c)
 	})
-}
-
-// FormatOffsets gives the content of an offset checkpoint file, as Kafka writes
-// it: a version line (0), the number of entries, one "topic partition offset"
-// line each (docs/internals/format/checkpoints.md). Lines are sorted, so that equal
-// contents are equal bytes.
-func FormatOffsets(lines []CheckpointLine) []byte {
-	lines = slices.Clone(lines)
-	slices.SortFunc(lines, func(a, b CheckpointLine) int {
-		if c := strings.Compare(a.TopicPartition.Topic, b.TopicPartition.Topic); c != 0 {
-			return c
-		}
-		return cmpInt(int64(a.TopicPartition.Partition), int64(b.TopicPartition.Partition))
-	})
-	b := appendHeader(nil, len(lines))
-	for _, l := range lines {
-		b = appendLine(b, l)
-	}
-	return b
 }

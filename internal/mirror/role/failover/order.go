@@ -20,6 +20,11 @@ import (
 // FailoverOf carries out a failover. The same order once more finishes what is left and
 // gives the same outcome, until the mirror is started anew: then it is refused.
 func (svc *Service) FailoverOf(ctx context.Context, name string, o status.FailoverOrder) (status.Status, error) {
+	resume, err := svc.overtakeStart(ctx, name, o)
+	if err != nil {
+		return status.Status{}, err
+	}
+	defer resume()
 	defer svc.routes.Reserve(name)()
 	moveAddresses := sync.OnceValue(func() *status.Route { return svc.routes.Promoted(ctx, name, o.Topics) })
 	notify := o.Usable

@@ -152,6 +152,9 @@ func (pr *Promoter) promote(ctx context.Context, topics []string, start, topicSt
 
 // promoteAll promotes partitions together, and retries those whose metadata has changed meanwhile.
 func (pr *Promoter) promoteAll(ctx context.Context, todo []promoting, faults map[types.TopicPartition]string) error {
+	if err := pr.awaitLeaders(ctx, todo); err != nil {
+		return err
+	}
 	for try := 1; len(todo) > 0; try++ {
 		var err error
 		if todo, err = pr.promoteOnce(ctx, todo, faults); err != nil {
