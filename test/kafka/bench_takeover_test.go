@@ -3,6 +3,7 @@
 package kafka_test
 
 import (
+	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -14,7 +15,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"tidemark/internal/storage/log"
 	"tidemark/internal/storage/vfs"
+	"tidemark/internal/testkit/await"
 	"tidemark/test/fixture/must"
 	"tidemark/test/fixture/process"
 	"tidemark/test/fixture/relay"
@@ -38,12 +41,17 @@ func TestRecoveryTakeover(t *testing.T) {
 				if _, err := os.Stat(k.snapshot()); err != nil {
 					k.prepare(t)
 				}
-				measure := func(name string, run func(*testing.T) time.Duration) {
+				measure := func(name string, run func(*testing.T) takeoverCost) {
 					for range runsOf(t, build, 3) {
-						t.Run(name, func(t *testing.T) { results.add(build, name, run(t).Seconds()) })
+						t.Run(name, func(t *testing.T) {
+							cost := run(t)
+							results.add(build, name, cost.wall.Seconds())
+							results.add(build, name+", the standby's CPU", cost.cpuSeconds)
+						})
 					}
 				}
-				measure("both killed", k.bothKilled)
+				measure("both killed", func(t *testing.T) takeoverCost { return k.bothKilled(t, loadIntoCache) })
+				measure("cold page cache", func(t *testing.T) takeoverCost { return k.bothKilled(t, evictFromCache) })
 				measure("source dead", k.sourceDead)
 			})
 		}
@@ -112,6 +120,12 @@ type takeover struct {
 	bin, dir string
 }
 
+// takeoverCost is what a run has taken until the last application's first commit.
+type takeoverCost struct {
+	wall       time.Duration
+	cpuSeconds float64
+}
+
 func (k takeover) snapshot() string { return k.dir + "-killed" }
 
 // prepare makes the first copy, kills both clusters under load, and takes the snapshot.
@@ -121,10 +135,22 @@ func (k takeover) prepare(t *testing.T) {
 	n.StartReady()
 	n.Run("mirror", "create", "m", "--source", k.source.front.Addr())
 	stop := k.load(t, n, option(t, "SECONDS", 90)) // until the first copy has been synced
+	k.awaitSummaries(t)
 	n.Kill()
 	k.source.die()
 	stop()
 	must.NoError(t, process.CopyChanges(k.snapshot(), k.dir))
+}
+
+// awaitSummaries waits until the standby has summarized its quiet logs, as it has within two minutes of their last write.
+func (k takeover) awaitSummaries(t *testing.T) {
+	if k.bin != binary(t) {
+		return
+	}
+	await.Within(t, process.Timeout, "the quiet logs are summarized", func() bool {
+		content, _ := os.ReadFile(filepath.Join(k.dir, log.SummaryFile)) // it may not exist yet
+		return bytes.Count(content, []byte("\n")) > k.source.partitions
+	})
 }
 
 // load waits until all partitions are mirroring, and then until each application has made some commits at the source.
@@ -135,20 +161,30 @@ func (k takeover) load(t *testing.T, n *process.Node, commits int) (stop func())
 	return k.source.counters.run(t, k.source.front.Addr(), commits)
 }
 
-func (k takeover) restored(t *testing.T) *process.Node {
+func (k takeover) restored(t *testing.T, prepareCache func(*testing.T, string)) *process.Node {
 	must.NoError(t, process.CopyChanges(k.dir, k.snapshot()))
 	syscall.Sync()
-	loadIntoCache(t, k.dir)
+	prepareCache(t, k.dir)
 	return takeoverNode(t, k.bin, k.dir)
 }
 
 // loadIntoCache reads the files of a data directory, so that every run finds them in the page cache.
 func loadIntoCache(t *testing.T, dir string) {
+	eachFileIn(t, dir, func(name string) error {
+		_, err := vfs.ReadFile(vfs.OS(), name, 1<<32)
+		return err
+	})
+}
+
+// evictFromCache drops the content of a data directory's files from the page cache. Inodes and directories stay cached.
+func evictFromCache(t *testing.T, dir string) { eachFileIn(t, dir, evictFile) }
+
+func eachFileIn(t *testing.T, dir string, visit func(name string) error) {
 	entries, err := os.ReadDir(dir)
 	err = errors.Join(err, vfs.Each(vfs.OS(), len(entries), func(i int) error {
 		return filepath.WalkDir(filepath.Join(dir, entries[i].Name()), func(name string, e os.DirEntry, err error) error {
 			if err == nil && !e.IsDir() {
-				_, err = vfs.ReadFile(vfs.OS(), name, 1<<32)
+				err = visit(name)
 			}
 			return err
 		})
@@ -156,29 +192,32 @@ func loadIntoCache(t *testing.T, dir string) {
 	must.NoError(t, err)
 }
 
-func (k takeover) sourceDead(t *testing.T) time.Duration {
+func (k takeover) sourceDead(t *testing.T) takeoverCost {
 	k.source.revive(t)
-	n := k.restored(t)
+	n := k.restored(t, loadIntoCache)
 	n.StartReady()
 	stop := k.load(t, n, 15)
 	k.source.die()
 	stop()
 	n.Command("mirror", "status", "m") // the operator's first look
-	return k.failOver(t, n, time.Now())
+	before := process.CPUSeconds(t, n.PID())
+	cost := k.failOver(t, n, time.Now())
+	cost.cpuSeconds -= before
+	return cost
 }
 
-func (k takeover) bothKilled(t *testing.T) time.Duration {
-	n, began := k.restored(t), time.Now()
+func (k takeover) bothKilled(t *testing.T, prepareCache func(*testing.T, string)) takeoverCost {
+	n, began := k.restored(t, prepareCache), time.Now()
 	n.MustStart()
-	must.NoError(t, n.AwaitLog("HTTP API is up"))
+	must.NoError(t, n.AwaitLog(`msg="HTTP API `)) // it is up, or accepts failovers
 	return k.failOver(t, n, began)
 }
 
 // failOver starts the applications when the command says that they can work, or else when it ends.
-func (k takeover) failOver(t *testing.T, n *process.Node, began time.Time) time.Duration {
-	step := func(name string) time.Duration {
-		took := time.Since(began)
-		t.Logf("%s after %.2f s; the standby has used %.2f CPU seconds", name, took.Seconds(), process.CPUSeconds(t, n.PID()))
+func (k takeover) failOver(t *testing.T, n *process.Node, began time.Time) takeoverCost {
+	step := func(name string) takeoverCost {
+		took := takeoverCost{time.Since(began), process.CPUSeconds(t, n.PID())}
+		t.Logf("%s after %.2f s; the standby has used %.2f CPU seconds", name, took.wall.Seconds(), took.cpuSeconds)
 		return took
 	}
 	step("the command starts")
