@@ -1,6 +1,7 @@
 package logread
 
 import (
+	"errors"
 	"fmt"
 
 	"tidemark/internal/core/types"
@@ -66,6 +67,10 @@ type Cursor struct {
 	Header batch.Header
 	Raw    []byte
 
+	// SkippedTo is the end of the last damage that NextIntact has passed, or 0.
+	SkippedTo types.Offset
+
+	local   *log.Log
 	read    Source
 	end     types.Offset
 	suspect func(types.Offset)
@@ -96,6 +101,7 @@ func Scan(l *log.Log, from, end types.Offset) *Cursor {
 		}
 		return buffer, err
 	}, from, end)
+	c.local = l
 	c.suspect = l.Suspect
 	return c
 }
@@ -106,6 +112,34 @@ func (c *Cursor) Next() bool {
 		c.Pos = max(c.Pos, c.Header.NextOffset())
 	}
 	return c.Peek()
+}
+
+// NextIntact is Next for a Scan that continues after damage.
+func (c *Cursor) NextIntact() bool {
+	for !c.Next() {
+		if !errors.Is(c.err, log.ErrDamaged) || c.local == nil {
+			return false
+		}
+		c.Pos = min(damageEnd(c.local, c.Pos), c.end)
+		c.SkippedTo = c.Pos
+		c.err = nil
+	}
+	return true
+}
+
+// damageEnd returns where a scan that has met damage at an offset can try again. That is always a higher one.
+func damageEnd(l *log.Log, at types.Offset) types.Offset {
+	for _, known := range l.Damage() {
+		if known.From <= at && at < known.To {
+			return known.To
+		}
+	}
+	raw, _ := copyOut(l, nil, at, l.View().LogEnd, 1) // empty after an error
+	h, err := batch.ParseHeader(raw)
+	if err != nil || h.BaseOffset > at {
+		return at + 1
+	}
+	return max(at+1, h.NextOffset())
 }
 
 // Peek moves to the first batch that reaches Pos, without consuming it.

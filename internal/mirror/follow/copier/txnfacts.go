@@ -149,11 +149,18 @@ func (state logState) facts(tp types.TopicPartition, seen *core.Sightings) (f *c
 	return f, transactional
 }
 
-// addMarkers reads the log from f.From on.
+// addMarkers reads the log from f.From on. Damage limits the depth, so it raises f.From past any that it meets.
 func (state logState) addMarkers(ctx context.Context, l *log.Log, f *core.TxnFacts, seen *core.Sightings) error {
+	unread := *f
 	s := txnScan{facts: f, seen: seen, begun: map[types.ProducerID]txnBegun{}, first: map[types.ProducerID]int16{}}
-	if err := s.read(ctx, l); err != nil {
+	damagedTo, err := s.read(ctx, l)
+	if err != nil {
 		return err
+	}
+	if damagedTo > f.From {
+		*f = unread
+		f.From = damagedTo
+		return state.addMarkers(ctx, l, f, seen)
 	}
 	s.sumUp(state.producers)
 	for i := range f.Open {
@@ -286,9 +293,10 @@ type txnBegun struct {
 	epoch       int16
 }
 
-func (s *txnScan) read(ctx context.Context, l *log.Log) error {
+// read returns the end of the last damage that it has passed, or 0.
+func (s *txnScan) read(ctx context.Context, l *log.Log) (damagedTo types.Offset, err error) {
 	cursor := logread.Scan(l, s.facts.From, s.facts.End)
-	for ctx.Err() == nil && cursor.Next() {
+	for ctx.Err() == nil && cursor.NextIntact() {
 		h := &cursor.Header
 		// A marker that compaction has emptied ends a transaction of which no record is left.
 		emptied := h.IsControl() && h.RecordsCount == 0
@@ -296,13 +304,10 @@ func (s *txnScan) read(ctx context.Context, l *log.Log) error {
 			continue
 		}
 		if err := s.take(h, cursor.Raw); err != nil {
-			return err
+			return 0, err
 		}
 	}
-	if err := cursor.Err(); err != nil {
-		return err
-	}
-	return ctx.Err()
+	return cursor.SkippedTo, errors.Join(cursor.Err(), ctx.Err())
 }
 
 func (s *txnScan) take(h *batch.Header, raw []byte) error {

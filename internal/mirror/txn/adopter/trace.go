@@ -1,8 +1,6 @@
 package adopter
 
 import (
-	"errors"
-
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/adoption"
 	"tidemark/internal/core/txn"
@@ -75,14 +73,11 @@ func lastEnding(l *log.Log, state txn.Producer, lastOffset, promotedAt types.Off
 		return adoption.Unreadable, types.NoOffset, err
 	}
 	cursor := logread.Scan(l, max(first.Offset, lastOffset+1), view.LogEnd)
-	for scanned := 0; scanned < maxScanBytes && cursor.Next(); scanned += len(cursor.Raw) {
+	for scanned := 0; scanned < maxScanBytes && cursor.NextIntact(); scanned += len(cursor.Raw) {
 		h := &cursor.Header
 		if h.IsControl() && h.ProducerID == state.ID && h.ProducerEpoch == state.Epoch && h.MaxTimestamp == state.LastTimestamp {
 			return endingOf(cursor.Raw, h.BaseOffset >= promotedAt), h.BaseOffset, nil
 		}
-	}
-	if errors.Is(cursor.Err(), log.ErrDamaged) { // a retry would not get further
-		return adoption.Unreadable, types.NoOffset, nil
 	}
 	return adoption.Unreadable, types.NoOffset, cursor.Err()
 }

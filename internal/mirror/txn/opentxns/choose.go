@@ -72,7 +72,7 @@ func (c *Chooser) Kept(tp types.TopicPartition, l *log.Log, at types.Offset) (ma
 	// Truncation reopens the transactions whose markers it removes.
 	seen := map[types.ProducerID]bool{}
 	cursor := logread.Scan(l, at, l.View().LogEnd)
-	for cursor.Next() {
+	for cursor.NextIntact() {
 		if h := &cursor.Header; h.IsTransactional() && !seen[h.ProducerID] {
 			seen[h.ProducerID] = true
 			consider(h.ProducerID, c.dataEpoch(h))
