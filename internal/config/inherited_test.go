@@ -37,3 +37,13 @@ func TestInheritedValuesAreBelowTheOperators(t *testing.T) {
 		t.Errorf("a topic from before the inheritance had retention.ms=%s", got)
 	}
 }
+
+func TestWithoutOwnFallsBackToTheClustersValue(t *testing.T) {
+	b := &Broker{live: new(liveConfigs)}
+	own := map[string]string{"log.retention.ms": "1", "message.max.bytes": "5000"}
+	b.SetDynamic(own, map[string]string{"log.retention.ms": "2"}, nil)
+	shared := b.WithoutOwn(func(name string) bool { return name == "log.retention.ms" }).DynamicTopicDefaults()
+	if shared["retention.ms"] != "2" || shared["max.message.bytes"] != "5000" || b.DynamicTopicDefaults()["retention.ms"] != "1" {
+		t.Errorf("the copy has %v, and the original %v", shared, b.DynamicTopicDefaults())
+	}
+}

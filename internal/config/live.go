@@ -56,6 +56,20 @@ func (b *Broker) SetDynamic(own, all, inherited map[string]string) {
 	b.live.Store(&overlay{all: all, own: apply(own), inherited: inherited, current: &current})
 }
 
+// WithoutOwn returns the configuration as it would be without some of this broker's own dynamic configs.
+func (b *Broker) WithoutOwn(drop func(name string) bool) *Broker {
+	o := b.overlay()
+	if o == nil || len(o.own) == 0 {
+		return b
+	}
+	own := maps.Clone(o.own)
+	maps.DeleteFunc(own, func(name, _ string) bool { return drop(name) })
+	other := *b
+	other.live = new(liveConfigs)
+	other.SetDynamic(own, o.all, o.inherited)
+	return &other
+}
+
 func (b *Broker) overlay() *overlay {
 	if b.live == nil {
 		return nil

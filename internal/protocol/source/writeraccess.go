@@ -149,9 +149,9 @@ func (w Writer) BrokerConfig(ctx context.Context, broker types.BrokerID, key str
 	return value, pinned, Rejection("describe broker configs", Code(resp.Resources[0].ErrorCode), nil)
 }
 
-// RemoveBrokerConfig removes the dynamic value that one broker has for a config.
-func (w Writer) RemoveBrokerConfig(ctx context.Context, broker types.BrokerID, key string) error {
-	req := &kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{{
+// RemoveBrokerConfig removes the dynamic value that one broker has for a config, or only validates that.
+func (w Writer) RemoveBrokerConfig(ctx context.Context, broker types.BrokerID, key string, validateOnly bool) error {
+	req := &kmsg.IncrementalAlterConfigsRequest{ValidateOnly: validateOnly, Resources: []kmsg.IncrementalAlterConfigsRequestResource{{
 		ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: strconv.Itoa(int(broker)),
 		Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: key, Op: kmsg.IncrementalAlterConfigOpDelete}},
 	}}}

@@ -133,3 +133,12 @@ func (b *node) id() int32 {
 	check(b.t, err)
 	return brokers[0].NodeID
 }
+
+func TestADefaultThatKafkaRaisesAfterThePreviewStays(t *testing.T) {
+	inBubble(t, layout{}, func(_ *testing.T, p *pair) {
+		p.stayWithADefault(year)
+		p.startReturn(withChanges)
+		p.kafka.setDefault("log.retention.ms", "-1")
+		p.wantRetention("-1", year)
+	})
+}

@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"tidemark/internal/core/standby/writeback"
-	"tidemark/internal/mirror/follow/inherit"
 	"tidemark/internal/mirror/tokafka/kafkaadmin"
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
@@ -36,7 +35,7 @@ func (d *returnDriver) carryDefaults(ctx context.Context) (carried bool, err err
 		}
 		if !replaceable || slices.ContainsFunc(at.Partitions, func(p source.Partition) bool { return p.HasOffline }) {
 			d.shown.remarks.add("The returned topics keep the changed defaults as their own settings, " +
-				"because one of Kafka's brokers is down or has other values of its own.")
+				"because one of Kafka's brokers is down, hides its values or keeps records longer.")
 			return false, nil
 		}
 		removed[t.Name] = map[string]*string{}
@@ -55,19 +54,23 @@ func (d *returnDriver) carryDefaults(ctx context.Context) (carried bool, err err
 		return err == nil, err
 	}
 	d.shown.remarks.add(fmt.Sprintf("The returned topics have the changed defaults as their own settings, "+
-		"because Kafka rejects the change: %v.", err))
+		"because Kafka rejects the change, or a part of it. Check its brokers' values: %v.", err))
 	return false, d.restoreSettings(ctx)
 }
 
 // readOwnValues returns the brokers' own values for each of the plan's defaults. They are not replaceable if Kafka hides
-// them, or if a default would delete records sooner than one of them.
+// them, or if a default would delete records sooner than a broker does.
 func (d *returnDriver) readOwnValues(ctx context.Context, view kafkastate.View) (all []kafkaadmin.OwnValues, replaceable bool, err error) {
 	for _, s := range d.ret.Defaults {
 		own, err := kafkaadmin.ReadOwnValues(ctx, d.kafka, view.Brokers, s.Key)
+		deletesSooner := false
+		if err == nil {
+			deletesSooner, err = kafkaadmin.DeletesSooner(ctx, d.kafka, s.Key, s.After)
+		}
 		if kafkaadmin.IsRefusal(err) {
 			return nil, false, nil
 		}
-		if err != nil || own.Any(func(before string) bool { return inherit.DeletesSooner(s.Key, before, s.After) }) {
+		if err != nil || deletesSooner {
 			return nil, false, err
 		}
 		all = append(all, own)

@@ -2,6 +2,7 @@ package planning
 
 import (
 	"context"
+	"errors"
 	"slices"
 
 	"tidemark/internal/config"
@@ -9,7 +10,6 @@ import (
 	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
-	"tidemark/internal/mirror/follow/inherit"
 	"tidemark/internal/mirror/follow/topicconfig"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/tokafka/kafkaadmin"
@@ -74,25 +74,32 @@ func dynamicValue(image *meta.Image, broker types.BrokerID, key string) (value s
 	return "", false
 }
 
+// clusterConfig returns this node's configuration without the dynamic values that other running brokers do not share.
+func (p *planner) clusterConfig() *config.Broker {
+	return p.env.Config.WithoutOwn(func(key string) bool {
+		_, common := commonValue(p.image, key)
+		return !common
+	})
+}
+
 // isCarriedDefault is false for the settings that only say how this cluster stores a topic.
 func isCarriedDefault(topicKey string) bool {
 	return !topicconfig.IsStorage(topicKey) || topicconfig.IsRetention(topicKey)
 }
 
-// planDefaults chooses the defaults to set at Kafka. present has the defaults of Kafka's topics.
+// planDefaults chooses the defaults to set at Kafka.
 // A return of some topics sets none, because Kafka's other topics are not saved yet.
-func (p *planner) planDefaults(ctx context.Context, present map[string]string) error {
+func (p *planner) planDefaults(ctx context.Context) error {
 	if len(p.request.Topics) > 0 {
 		return nil
 	}
 	for _, s := range p.changedDefaults() {
 		at, err := p.checkDefault(ctx, s)
-		deletesSooner := func(before string) bool { return inherit.DeletesSooner(s.Key, before, s.After) }
 		switch text := s.Key + "=" + s.After; {
 		case err != nil:
 			return err
 		case !at.needed:
-		case deletesSooner(present[config.TopicKeyOf(s.Key)]), at.own.Any(deletesSooner):
+		case at.deletesSooner:
 			p.notes.AddFor(noteDefaultsDelete, text)
 		case !at.allowed:
 			p.notes.AddFor(noteDefaultsOnTopics, text)
@@ -100,6 +107,9 @@ func (p *planner) planDefaults(ctx context.Context, present map[string]string) e
 			p.changes.leave("the default " + text + " for other topics than the returned ones")
 		default:
 			p.ret.Defaults = append(p.ret.Defaults, s)
+			if len(at.own) > 0 {
+				text += " (" + at.own.String() + ")"
+			}
 			p.notes.AddFor(noteSetsDefaults, text)
 		}
 	}
@@ -108,8 +118,8 @@ func (p *planner) planDefaults(ctx context.Context, present map[string]string) e
 
 // defaultAtKafka says whether one of Kafka's brokers lacks a default, and whether Kafka would accept it.
 type defaultAtKafka struct {
-	needed, allowed bool
-	own             kafkaadmin.OwnValues
+	needed, allowed, deletesSooner bool
+	own                            kafkaadmin.OwnValues
 }
 
 func (p *planner) checkDefault(ctx context.Context, s meta.ReturnSetting) (at defaultAtKafka, err error) {
@@ -121,7 +131,10 @@ func (p *planner) checkDefault(ctx context.Context, s meta.ReturnSetting) (at de
 	}
 	at.needed = err != nil || len(differing) > 0 || len(at.own) > 0
 	if err == nil && at.needed {
-		err = kafkaadmin.Validate(ctx, p.kafka, values)
+		at.deletesSooner, err = kafkaadmin.DeletesSooner(ctx, p.kafka, s.Key, s.After)
+	}
+	if err == nil && at.needed {
+		err = errors.Join(kafkaadmin.Validate(ctx, p.kafka, values), at.own.ValidateRemoval(ctx, p.kafka, s.Key))
 	}
 	at.allowed = err == nil
 	if source.CodeOf(err) != source.CodeNone {

@@ -49,7 +49,7 @@ func (p *planner) draftSettings(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := p.planDefaults(ctx, defaults); err != nil {
+	if err := p.planDefaults(ctx); err != nil {
 		return err
 	}
 	p.drafts = map[string]*draft{}
@@ -190,17 +190,17 @@ func (p *planner) finalConfigs(local *meta.Topic, at source.TopicConfigs, replic
 // valuesToCarry returns a topic's own settings, and those of its defaults that Kafka's must not replace:
 // the ones that decide what it keeps, that were changed at run time, or that come from another Kafka.
 func (p *planner) valuesToCarry(own map[string]string, at source.TopicConfigs, mirrored bool) map[string]string {
-	values := map[string]string{}
+	values, here := map[string]string{}, p.clusterConfig()
 	if !p.early && localstate.FeatureLevel(p.env) >= meta.LevelFaithful {
-		values = p.env.Config.DynamicTopicDefaults()
+		values = here.DynamicTopicDefaults()
 		maps.DeleteFunc(values, func(key, _ string) bool { return !isCarriedDefault(key) })
 	}
 	if !mirrored {
-		values = p.env.Config.WithInherited(values)
+		values = here.WithInherited(values)
 	}
 	for _, key := range lifetimeKeys {
 		if _, set := at.Set[key]; set || !mirrored {
-			values[key] = p.env.Config.TopicText(nil, key)
+			values[key] = here.TopicText(nil, key)
 		}
 	}
 	maps.DeleteFunc(values, func(key, value string) bool {
