@@ -58,7 +58,8 @@ var (
 	advisedSetting = regexp.MustCompile(`^set (\S+=\S+) on every node$`)
 )
 
-// awaitCleanCheck follows the advice on the screen until the check passes on evidence that is newer than the last change.
+// awaitCleanCheck follows the advice on the screen until the check passes, without lag, on evidence that is newer than
+// the last change.
 func (r *run) awaitCleanCheck() {
 	if r.awaitsCure {
 		r.awaitMirroredDespiteFault()
@@ -86,7 +87,8 @@ func (r *run) awaitCleanCheck() {
 		if i := slices.IndexFunc(advice, r.follow); i >= 0 {
 			return fmt.Errorf("it has advised: %s", advice[i])
 		}
-		if check.Ready && check.Verdict.State == "complete" && check.Verdict.AsOf > since {
+		lags := slices.ContainsFunc(check.Verdict.Notes, func(n note) bool { return n.Kind == "lagging" })
+		if check.Ready && check.Verdict.State == "complete" && check.Verdict.AsOf > since && !lags {
 			return nil
 		}
 		failed := slices.DeleteFunc(check.Items, func(n note) bool { return n.Level != "fail" })
