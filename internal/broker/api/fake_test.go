@@ -595,6 +595,8 @@ func (f *fakeTopics) Delete(_ context.Context, id types.TopicID) error {
 	return f.err
 }
 
+func (f *fakeTopics) RecordTrim(context.Context, string) error { return nil }
+
 func (f *fakeTopics) AddPartitions(_ context.Context, t AddPartitions) error {
 	f.added = append(f.added, t)
 	return f.err

@@ -66,6 +66,29 @@ func DeleteTopicOnRequest(image *meta.Image, topic *meta.Topic, me Me) ([]meta.P
 	return plans, nil
 }
 
+// RecordTrim notes that a client is about to delete records of a topic, if a return may need to know that.
+// Without it, a return takes a log start that has risen for ordinary retention.
+func RecordTrim(image *meta.Image, topic *meta.Topic, me Me) []meta.Plan {
+	record := *topic.Record
+	record.TrimmedInStay = image.CurrentStayOf(topic.ID)
+	if record.TrimmedInStay == topic.Record.TrimmedInStay || topic.Fault != nil || !recordsStays(image) || !hasMirror(image) {
+		return nil
+	}
+	key := image.Keys().Topic(topic.ID)
+	return []meta.Plan{{
+		Why:  "record a deletion in topic " + record.Name,
+		If:   []meta.Compare{me.compare(image), meta.ModRevisionIs(key, topic.ModRevision)},
+		Then: []meta.Op{meta.Put(key, record.Encode())},
+	}}
+}
+
+func hasMirror(image *meta.Image) bool {
+	for range image.Mirrors() {
+		return true
+	}
+	return false
+}
+
 // counterpart finds the topic at Kafka that an unfinished return has written a writable topic to, or else the one
 // that it was mirrored from. The mirror is nil if there is neither.
 func counterpart(image *meta.Image, topic *meta.Topic) (mirror *meta.MirrorRecord, kafkaID types.TopicID) {

@@ -73,3 +73,11 @@ func (r *MirrorRecord) CurrentStay() Stay {
 func (r *MirrorRecord) HasDeleted(kafkaID types.TopicID) bool {
 	return r.Stay != nil && slices.ContainsFunc(r.Stay.Topics, func(t DeletedTopic) bool { return t.KafkaID == kafkaID })
 }
+
+// CurrentStayOf numbers the time since a topic's last failover, or since its creation, from 1.
+func (i *Image) CurrentStayOf(topic types.TopicID) int {
+	if first, _ := i.Partition(topic, 0); first != nil {
+		return len(first.Promotions) + 1
+	}
+	return 1
+}

@@ -2,8 +2,10 @@ package tokafka
 
 import (
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tidemark/internal/core/meta"
@@ -156,4 +158,29 @@ func TestDeletionsAtTheSizeLimit(t *testing.T) {
 		p.awaitEnd(meta.ReturnDone, "")
 		p.kafka.wantRecords("orders", "c", "d", "e")
 	})
+}
+
+func TestOrdinaryRetentionDoesNotMakeTheTailObsolete(t *testing.T) {
+	inBubble(t, layout{here: map[string]string{"log.retention.check.interval.ms": "1000"}}, func(t *testing.T, p *pair) {
+		p.kafka.createTopic("orders", 1, week)
+		p.startMirror("orders")
+		p.failOver()
+		p.kafka.produceAt("orders", "tail", time.Now().Add(-time.Hour))
+		p.here.produceAt("orders", "backfilled", time.Now().Add(-30*24*time.Hour))
+		await(t, "retention deletes the old record", func() bool {
+			starts, err := p.here.admin.ListStartOffsets(t.Context(), "orders")
+			return err == nil && starts["orders"][0].Offset > 0
+		})
+		request := withChanges
+		request.Append = []string{"orders"}
+		p.startReturn(request)
+		p.awaitEnd(meta.ReturnDone, "")
+		p.kafka.wantRecords("orders", "tail")
+	})
+}
+
+func (b *node) produceAt(topic, value string, at time.Time) {
+	b.t.Helper()
+	record := &kgo.Record{Topic: topic, Key: []byte(value), Value: []byte(value), Timestamp: at}
+	check(b.t, b.client.ProduceSync(b.t.Context(), record).FirstErr())
 }

@@ -2,13 +2,16 @@ package planning
 
 import (
 	"context"
+	"slices"
 	"strings"
 
+	"tidemark/internal/config"
 	"tidemark/internal/core/acl"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/follow/topicconfig"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/report/briefing"
 	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
@@ -87,14 +90,25 @@ func (p *planner) findDeletedRecords(ctx context.Context) error {
 	return nil
 }
 
-// movedStarts returns the partitions whose log start has risen here, for another reason than their size limit.
+// isTrimmed reports whether somebody has deleted records of a topic, or may have shortened its retention, since its
+// failover. Otherwise only the retention that Kafka has too can have moved its log starts.
+func (p *planner) isTrimmed(local *meta.Topic) bool {
+	changesRetention := func(brokerKey string) bool {
+		key := config.TopicKeyOf(brokerKey)
+		return topicconfig.IsRetention(key) || key == writeback.CleanupPolicy
+	}
+	return local.Record.TrimmedInStay == p.image.CurrentStayOf(local.ID) ||
+		slices.ContainsFunc(p.rec.CurrentStay().Defaults, changesRetention)
+}
+
+// movedStarts returns the partitions of trimmed topics whose log start has risen, for another reason than their size limit.
 func (p *planner) movedStarts() map[types.TopicPartition]writeback.Survey {
 	moved := map[types.TopicPartition]writeback.Survey{}
 	for _, name := range p.topics {
-		if p.drafts[name] == nil {
+		local, _ := p.image.TopicByName(name)
+		if p.drafts[name] == nil || !p.isTrimmed(local) {
 			continue
 		}
-		local, _ := p.image.TopicByName(name)
 		sizeLimit := p.drafts[name].configs.Retention().Bytes
 		for n, s := range p.surveys[name] {
 			isSameLog := p.earlier(name) != nil && len(s.Map) == 0 || p.isMirroredPartition(local, n)
