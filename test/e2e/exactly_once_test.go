@@ -161,6 +161,49 @@ func TestExactlyOnceKeepsPurgedInput(t *testing.T) {
 	harness.Eventually(t, "the idle partition's start follows once it is released", func() bool { return statusOf(t, standby, "in", 0).Start == 100 })
 }
 
+func TestAConsistentFailoverKeepsThePurgedInputThatItRereads(t *testing.T) {
+	t.Parallel()
+	standby := startStandby(t, fewOffsets)
+	src := laggingOutput(t, standby)
+	_, err := src.Admin(t).DeleteRecords(harness.Context(t), kadm.Offsets{"in": {0: {Topic: "in", At: 100}}})
+	must.NoError(t, err)
+	src.Produce(t, "in", 0, "after the purge")
+	awaitEnd(t, standby, "in", 0, 101)
+	src.Stop(t)
+	_, err = standby.Mirrors().FailoverConsistent(harness.Context(t), "m", nil, "")
+	must.NoError(t, err)
+	start, resumes := statusOf(t, standby, "in", 0).Start, committed(t, standby.Admin(t), "copier", "in", 0)
+	if int64(start) > resumes {
+		t.Errorf("the log starts at %d, and the group resumes at %d", start, resumes)
+	}
+}
+
+func TestAConsistentFailoverAppliesAPurgeThatItDoesNotNeed(t *testing.T) {
+	t.Parallel()
+	src, standby := harness.StartBroker(t, fewOffsets), startStandby(t, fewOffsets)
+	src.CreateTopic(t, "in", 1, nil)
+	src.CreateTopic(t, "out", 1, nil)
+	src.Produce(t, "in", 0, harness.Values("a", 5)...)
+	commit(t, src.Admin(t), "bystander", "in", 0)
+	wait := waitedFor(t, src, standby, nil)
+	stop := testCopier.Start(t, []string{src.Addr})
+	awaitGroupAt(t, src, "copier", "in", 5)
+	stop()
+	wait()
+	_, err := src.Admin(t).DeleteRecords(harness.Context(t), kadm.Offsets{"in": {0: {Topic: "in", At: 3}}})
+	must.NoError(t, err)
+	src.Produce(t, "in", 0, "after the purge")
+	awaitEnd(t, standby, "in", 0, 6)
+	wait()
+	deferred := statusOf(t, standby, "in", 0).Start
+	src.Stop(t)
+	_, err = standby.Mirrors().FailoverConsistent(harness.Context(t), "m", nil, "")
+	must.NoError(t, err)
+	if start := statusOf(t, standby, "in", 0).Start; deferred != 0 || start != 3 {
+		t.Errorf("the log starts at %d before the failover and at %d after it, want 0 and 3", deferred, start)
+	}
+}
+
 // The node that chose the point may die at once: the record alone must finish the failover.
 func TestExactlyOnceResumesFromTheRecord(t *testing.T) {
 	t.Parallel()

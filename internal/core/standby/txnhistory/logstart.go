@@ -17,6 +17,9 @@ type pendingStart struct {
 	// seen and asked are when the source first and last reported it.
 	seen, asked types.Millis
 	delay       types.Millis
+	// newest is the highest log start that the source has reported since, first at newestSeen.
+	newest     types.Offset
+	newestSeen types.Millis
 }
 
 // LogStart returns how far the standby may advance a log start that the source has moved to
@@ -26,6 +29,10 @@ func (h *History) LogStart(now types.Millis, tp types.TopicPartition, start type
 	pending, waiting := h.starts[tp]
 	pending.delay += min(now-pending.asked, maxStartStep)
 	pending.asked = now
+	if start > pending.newest {
+		pending.newest = start
+		pending.newestSeen = now
+	}
 	switch {
 	case waiting && (len(h.Logs) == 0 || h.CaughtUp > pending.seen+startMargin || pending.delay > maxStartDelay):
 		delete(h.starts, tp)
@@ -38,8 +45,34 @@ func (h *History) LogStart(now types.Millis, tp types.TopicPartition, start type
 	case h.starts == nil:
 		h.starts = map[types.TopicPartition]pendingStart{}
 	}
-	h.starts[tp] = pendingStart{offset: start, seen: now, asked: now}
+	h.starts[tp] = pendingStart{offset: start, seen: now, asked: now, newest: start, newestSeen: now}
 	return 0
+}
+
+// StartsAtFailover returns the deferred log starts that a consistent failover can apply. It must have read every commit
+// from before the deletion, and must not set a group back on that partition. resumesAt returns NoOffset for no offset.
+func (h *History) StartsAtFailover(resumesAt func(Key) types.Offset) map[types.TopicPartition]types.Offset {
+	starts := map[types.TopicPartition]types.Offset{}
+	for tp, pending := range h.starts {
+		switch {
+		case IsRepartition(tp.Topic): // Streams repeats its purge
+		case h.ReadUntil() > pending.newestSeen:
+			starts[tp] = pending.newest
+		case h.ReadUntil() > pending.seen:
+			starts[tp] = pending.offset
+		}
+	}
+	if len(starts) == 0 {
+		return nil
+	}
+	for _, l := range h.Logs {
+		for key, last := range l.offsetsAt(l.End, map[Key]Value{}) {
+			if resumesAt(key) < last.Offset {
+				delete(starts, key.TopicPartition)
+			}
+		}
+	}
+	return starts
 }
 
 // mayReread reports whether a failover could put a transactional group below an offset.

@@ -155,6 +155,10 @@ func (pr *Promoter) promoteAll(ctx context.Context, todo []promoting, faults map
 	if err := pr.awaitLeaders(ctx, todo); err != nil {
 		return err
 	}
+	starts := pr.history.DeferredStarts(pr.link.PresentCut(pr.link.Name))
+	for i := range todo {
+		todo[i].deferredStart = starts[todo[i].tp]
+	}
 	for try := 1; len(todo) > 0; try++ {
 		var err error
 		if todo, err = pr.promoteOnce(ctx, todo, faults); err != nil {
@@ -186,6 +190,8 @@ type promoting struct {
 	topicStart string
 	// frozenAt is when copying stopped, if that was before the partition's batch, and 0 otherwise.
 	frozenAt types.Millis
+	// deferredStart is a log start of the source that a consistent failover applies, or 0.
+	deferredStart types.Offset
 }
 
 func (pr *Promoter) unpromoted(topics []string) []promoting {
@@ -314,6 +320,9 @@ func (pr *Promoter) preparePromotion(ctx context.Context, p *promoting, chooser 
 			req.Saved = pr.link.Node.Image().NewerSourceOffsets(p.id, rec.Mirror)
 		}
 		if err := pr.atCut(&req, rec, p.id); err != nil {
+			return err
+		}
+		if err := applyDeferredStart(o.Log(), p.deferredStart, req.At); err != nil {
 			return err
 		}
 		done, rev, err := c.Promote(o, req)

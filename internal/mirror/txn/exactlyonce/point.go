@@ -38,6 +38,20 @@ func (h *History) Decide(facts []core.TxnFacts) (ends []types.Offset, groups met
 	return ends, groups, err
 }
 
+// DeferredStarts returns the source's log starts that were held back for a failover, and that its point does not need.
+func (h *History) DeferredStarts(cut *meta.ConsistentCut) map[types.TopicPartition]types.Offset {
+	reader := h.reader.Load()
+	if reader == nil || cut == nil || !cut.Groups.Covered {
+		return nil
+	}
+	return reader.StartsAtFailover(func(key txnhistory.Key) types.Offset {
+		if at, has := cut.Groups.Offsets[key.Group][key.Topic][key.Partition]; has {
+			return at.Offset
+		}
+		return types.NoOffset
+	})
+}
+
 // KeptCopies returns a test for the partitions of topics that the source has deleted. They take no part in a point.
 func (h *History) KeptCopies() func(types.TopicPartition) bool {
 	image, loss := h.link.Node.Image(), h.link.SourceLoss()

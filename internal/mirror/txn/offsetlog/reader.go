@@ -286,6 +286,13 @@ func (r *Reader) LogStart(tp types.TopicPartition, start types.Offset) (limit ty
 	return r.history.LogStart(r.o.Mirror.Now(), tp, start), true
 }
 
+// StartsAtFailover is txnhistory.History.StartsAtFailover.
+func (r *Reader) StartsAtFailover(resumesAt func(txnhistory.Key) types.Offset) map[types.TopicPartition]types.Offset {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.history.StartsAtFailover(resumesAt)
+}
+
 // deny discards the logs, which would otherwise hold the failover point back forever.
 // The caller holds mu.
 func (r *Reader) deny(now time.Time) {
