@@ -172,9 +172,24 @@ func (t *Topics) alterEntity(ctx context.Context, e meta.Entity, changes []api.C
 				return nil, wire.Errorf(wire.ErrInvalidConfig, "%v", err)
 			}
 		}
-		record, err := control.RecordChanges(i, meta.Stay{Quotas: changedQuotas(e, changes)}, t.session.Me())
+		changed := meta.Stay{Quotas: changedQuotas(e, changes), GroupConfigs: changedGroupConfigs(e, changes, i.ConfigsOf(e), next)}
+		record, err := control.RecordChanges(i, changed, t.session.Me())
 		return append(record, control.SetEntityConfigs(i, e, meta.EntityConfigRecord{Configs: next}, t.session.Me())), err
 	})
+}
+
+// changedGroupConfigs returns the configs of a share group that a request names or removes.
+func changedGroupConfigs(e meta.Entity, changes []api.ConfigChange, old, next map[string]string) (keys []meta.GroupKey) {
+	if e.Group == "" {
+		return nil
+	}
+	for _, key := range config.ShareGroupKeys() {
+		isNamed := slices.ContainsFunc(changes, func(c api.ConfigChange) bool { return c.Name == key })
+		if isNamed || old[key] != next[key] {
+			keys = append(keys, meta.GroupKey{Group: e.Group, Key: key})
+		}
+	}
+	return keys
 }
 
 // changedQuotas returns the quotas that a request for an entity sets or removes.

@@ -8,7 +8,7 @@ import (
 	"tidemark/internal/core/types"
 )
 
-// RecordChanges adds deleted offsets, and changed ACLs, quotas and defaults, to the stay of each mirror that
+// RecordChanges adds deleted offsets, and changed ACLs, quotas and configs, to the stay of each mirror that
 // has been failed over.
 func RecordChanges(image *meta.Image, changes meta.Stay, me Me) (plans []meta.Plan, err error) {
 	for e := range image.Mirrors() {
@@ -21,6 +21,7 @@ func RecordChanges(image *meta.Image, changes meta.Stay, me Me) (plans []meta.Pl
 		stay.ACLs = addBounded(stay.ACLs, changes.ACLs, &stay.Incomplete)
 		stay.Quotas = addBounded(stay.Quotas, changes.Quotas, &stay.Incomplete)
 		stay.Defaults = addBounded(stay.Defaults, changes.Defaults, &stay.Incomplete)
+		stay.GroupConfigs = addBounded(stay.GroupConfigs, changes.GroupConfigs, &stay.Incomplete)
 		if countChanges(stay) == countChanges(old) && stay.Incomplete == old.Incomplete {
 			continue
 		}
@@ -34,7 +35,7 @@ func RecordChanges(image *meta.Image, changes meta.Stay, me Me) (plans []meta.Pl
 }
 
 func countChanges(s meta.Stay) int {
-	return len(s.Offsets) + len(s.ACLs) + len(s.Quotas) + len(s.Defaults)
+	return len(s.Offsets) + len(s.ACLs) + len(s.Quotas) + len(s.Defaults) + len(s.GroupConfigs)
 }
 
 // DeleteTopicOnRequest is DeleteTopic for a client. If Kafka has the topic too, the same transaction

@@ -13,7 +13,7 @@ const StayEntriesMax = 2000
 // AllPartitions stands for every partition of a topic in a DeletedOffset.
 const AllPartitions = -1
 
-// Stay records what people have deleted here since a failover, and which ACLs, quotas and defaults they have changed.
+// Stay records what people have deleted here since a failover, and which ACLs, quotas and configs they have changed.
 // A return deletes at Kafka only what is listed here and is still absent from this cluster.
 type Stay struct {
 	// StartID is the mirror generation that the failover ended.
@@ -24,6 +24,8 @@ type Stay struct {
 	Quotas  []QuotaKey      `json:"quotas,omitempty"`
 	// Defaults are the dynamic broker configs that have been changed, and that are defaults of topics.
 	Defaults []string `json:"defaults,omitempty"`
+	// GroupConfigs are the configs of groups that have been set or removed.
+	GroupConfigs []GroupKey `json:"groupConfigs,omitempty"`
 	// Incomplete is set once a list has had no room for an entry.
 	Incomplete bool `json:"incomplete,omitempty"`
 }

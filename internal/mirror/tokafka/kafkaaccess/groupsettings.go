@@ -1,7 +1,6 @@
 package kafkaaccess
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -78,7 +77,10 @@ func PlanGroupSettings(ctx context.Context, kafka GroupStore, wanted map[string]
 func differingSettings(group string, wanted map[string]string, at source.TopicConfigs, before map[meta.GroupKey]string) (changes []meta.GroupSetting) {
 	for _, key := range slices.Sorted(maps.Keys(wanted)) {
 		c := meta.GroupSetting{GroupKey: meta.GroupKey{Group: group, Key: key}, Before: at.Set[key], After: wanted[key]}
-		original := cmp.Or(at.Set[key], at.Inherited[key])
+		original := at.Set[key]
+		if original == "" && c.After != "" {
+			original = at.Inherited[key]
+		}
 		if value, changed := before[c.GroupKey]; changed {
 			c.Before, original = value, value
 		}

@@ -14,19 +14,22 @@ import (
 	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
 )
 
-// ShareConfigs holds the share.* configs of groups, by name.
+// ShareConfigs holds the share.* configs of groups, by name. An empty value stands for a removal.
 type ShareConfigs map[string]map[string]string
 
 func (c ShareConfigs) add(name string, configs map[string]string) {
 	for _, key := range config.ShareGroupKeys() {
-		if configs[key] == "" {
-			continue
+		if configs[key] != "" {
+			c.set(meta.GroupKey{Group: name, Key: key}, configs[key])
 		}
-		if c[name] == nil {
-			c[name] = map[string]string{}
-		}
-		c[name][key] = configs[key]
 	}
+}
+
+func (c ShareConfigs) set(k meta.GroupKey, value string) {
+	if c[k.Group] == nil {
+		c[k.Group] = map[string]string{}
+	}
+	c[k.Group][k.Key] = value
 }
 
 // ShareConfigsOf returns the configs that groups have here, without a prefix.
@@ -39,7 +42,8 @@ func ShareConfigsOf(image *meta.Image, groups []string, prefix string) ShareConf
 }
 
 // ReturnedShareConfigs returns the configs of the moving share groups, and of those in the mirror's filter that
-// have yet to read. Any other group that Kafka has may be running there, so only its keys in the earlier changes count.
+// have yet to read. Any other group that Kafka has may be running there, so only its keys count that are in the earlier changes
+// or were changed here since the failover.
 func ReturnedShareConfigs(
 	ctx context.Context, kafka ShareStore, image *meta.Image, rec *meta.MirrorRecord, groups GroupSet,
 	earlier []meta.GroupSetting,
@@ -62,6 +66,11 @@ func ReturnedShareConfigs(
 			maps.DeleteFunc(wanted, func(key, _ string) bool { return !changed[meta.GroupKey{Group: name, Key: key}] })
 		}
 		configs.add(name, wanted)
+	}
+	for _, k := range rec.CurrentStay().GroupConfigs {
+		if filter.Group(k.Group) {
+			configs.set(k, image.ConfigsOf(meta.Entity{Group: k.Group})[k.Key])
+		}
 	}
 	if len(configs) == 0 {
 		return nil, nil
