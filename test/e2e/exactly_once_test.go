@@ -14,6 +14,7 @@ import (
 	"tidemark/internal/core/acl"
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/sourceloss"
 	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror"
@@ -178,14 +179,15 @@ func TestAConsistentFailoverKeepsThePurgedInputThatItRereads(t *testing.T) {
 	}
 }
 
-func TestAConsistentFailoverAppliesAPurgeThatItDoesNotNeed(t *testing.T) {
-	t.Parallel()
-	src, standby := harness.StartBroker(t, fewOffsets), startStandby(t, fewOffsets)
+// deferredPurge mirrors a source that has deleted three of the five records which an application has just processed.
+func deferredPurge(t *testing.T) (src, standby *harness.Broker, wait func()) {
+	t.Helper()
+	src, standby = harness.StartBroker(t, fewOffsets), startStandby(t, fewOffsets)
 	src.CreateTopic(t, "in", 1, nil)
 	src.CreateTopic(t, "out", 1, nil)
 	src.Produce(t, "in", 0, harness.Values("a", 5)...)
 	commit(t, src.Admin(t), "bystander", "in", 0)
-	wait := waitedFor(t, src, standby, nil)
+	wait = waitedFor(t, src, standby, nil)
 	stop := testCopier.Start(t, []string{src.Addr})
 	awaitGroupAt(t, src, "copier", "in", 5)
 	stop()
@@ -195,13 +197,40 @@ func TestAConsistentFailoverAppliesAPurgeThatItDoesNotNeed(t *testing.T) {
 	src.Produce(t, "in", 0, "after the purge")
 	awaitEnd(t, standby, "in", 0, 6)
 	wait()
-	deferred := statusOf(t, standby, "in", 0).Start
-	src.Stop(t)
-	_, err = standby.Mirrors().FailoverConsistent(harness.Context(t), "m", nil, "")
-	must.NoError(t, err)
-	if start := statusOf(t, standby, "in", 0).Start; deferred != 0 || start != 3 {
-		t.Errorf("the log starts at %d before the failover and at %d after it, want 0 and 3", deferred, start)
+	if start := statusOf(t, standby, "in", 0).Start; start != 0 {
+		t.Fatalf("the log starts at %d, so the purge was not deferred", start)
 	}
+	return src, standby, wait
+}
+
+func wantStartAfterFailover(t *testing.T, src, standby *harness.Broker, want types.Offset) {
+	t.Helper()
+	src.Stop(t)
+	_, err := standby.Mirrors().FailoverConsistent(harness.Context(t), "m", nil, "")
+	must.NoError(t, err)
+	if start := statusOf(t, standby, "in", 0).Start; start != want {
+		t.Errorf("the log starts at %d, want %d", start, want)
+	}
+}
+
+func TestAConsistentFailoverAppliesAPurgeThatItDoesNotNeed(t *testing.T) {
+	t.Parallel()
+	src, standby, _ := deferredPurge(t)
+	wantStartAfterFailover(t, src, standby, 3)
+}
+
+func TestAConsistentFailoverKeepsTheRecordsOfAPurgedTopicsSuccessor(t *testing.T) {
+	t.Parallel()
+	src, standby, wait := deferredPurge(t)
+	_, err := src.Admin(t).DeleteTopic(harness.Context(t), "in")
+	must.NoError(t, err)
+	harness.Eventually(t, "the copy is kept", func() bool { return sourceloss.IsOrphan(standby.RecordOf("in", 0)) })
+	commandAt(t, serveAPI(t, standby).Addr())("mirror drop-kept m --yes", 0)
+	src.CreateTopic(t, "in", 1, nil)
+	src.Produce(t, "in", 0, harness.Values("new", 9)...)
+	awaitEnd(t, standby, "in", 0, 9)
+	wait()
+	wantStartAfterFailover(t, src, standby, 0)
 }
 
 // The node that chose the point may die at once: the record alone must finish the failover.

@@ -71,6 +71,11 @@ func (h *History) StartsAtFailover(resumesAt func(Key) types.Offset) map[types.T
 				delete(starts, key.TopicPartition)
 			}
 		}
+		for _, open := range l.Open { // Kafka acknowledges a commit before it writes the markers
+			for _, c := range open.Commits {
+				delete(starts, c.TopicPartition)
+			}
+		}
 	}
 	return starts
 }

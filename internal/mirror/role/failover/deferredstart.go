@@ -1,18 +1,26 @@
 package failover
 
 import (
+	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/follow/copier"
+	"tidemark/internal/mirror/host"
 	"tidemark/internal/storage/log"
 )
 
-// applyDeferredStart repeats a deletion of the source, up to the partition's consistent point if it has one.
-func applyDeferredStart(l *log.Log, start types.Offset, point *types.Offset) error {
-	if start <= 0 || point == nil {
+// applyDeferredStart repeats a deletion of the source before a promotion at a consistent point. The start may date from
+// an earlier topic of that name, so it counts only up to where the source's present log was seen to start.
+func applyDeferredStart(o host.Owned, c *copier.Copier, req core.PromoteRequest, start types.Offset) error {
+	if start <= 0 || req.At == nil || o.Log() == nil {
 		return nil
+	}
+	planned, err := c.Rehearse(o, req)
+	if err != nil || planned.Outcome == core.AlreadyPromoted {
+		return nil // the promotion itself reports the error
 	}
 	reason := log.CutReason{
 		Cause: log.CauseLogStart, Order: log.OrderedBySource, Note: "the source's log start", LeaderHighWatermark: types.NoOffset,
 	}
-	_, err := l.RaiseLogStart(min(start, *point, l.View().LogEnd), true, reason)
+	_, err = o.Log().RaiseLogStart(min(start, planned.Made.SourceStart, planned.Made.LogEnd), true, reason)
 	return err
 }

@@ -322,7 +322,7 @@ func (pr *Promoter) preparePromotion(ctx context.Context, p *promoting, chooser 
 		if err := pr.atCut(&req, rec, p.id); err != nil {
 			return err
 		}
-		if err := applyDeferredStart(o.Log(), p.deferredStart, req.At); err != nil {
+		if err := applyDeferredStart(o, c, req, p.deferredStart); err != nil {
 			return err
 		}
 		done, rev, err := c.Promote(o, req)

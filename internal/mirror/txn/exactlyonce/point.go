@@ -44,6 +44,9 @@ func (h *History) DeferredStarts(cut *meta.ConsistentCut) map[types.TopicPartiti
 	if reader == nil || cut == nil || !cut.Groups.Covered {
 		return nil
 	}
+	if len(h.link.Record().HeldRemovals) > 0 || h.link.SourceLoss() != nil { // the source may have deleted them by accident
+		return nil
+	}
 	return reader.StartsAtFailover(func(key txnhistory.Key) types.Offset {
 		if at, has := cut.Groups.Offsets[key.Group][key.Topic][key.Partition]; has {
 			return at.Offset
