@@ -85,7 +85,7 @@ func (m *groupMove) changes(at Position, expireAnyway bool) (changes []Change) {
 func changedGroupSettings(before, after State) (changed []meta.GroupSetting) {
 	for key, value := range after.GroupSettings {
 		if was := before.GroupSettings[key]; was != value {
-			changed = append(changed, meta.GroupSetting{GroupKey: key, Before: cmp.Or(was, "default"), After: value})
+			changed = append(changed, meta.GroupSetting{GroupKey: key, Before: cmp.Or(was, "default"), After: cmp.Or(value, "default")})
 		}
 	}
 	slices.SortFunc(changed, func(a, b meta.GroupSetting) int {
