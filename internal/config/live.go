@@ -64,9 +64,18 @@ func (b *Broker) WithoutOwn(drop func(name string) bool) *Broker {
 	}
 	own := maps.Clone(o.own)
 	maps.DeleteFunc(own, func(name, _ string) bool { return drop(name) })
+	return b.WithDynamic(own, o.all)
+}
+
+// WithDynamic returns the configuration as it would be with other dynamic configs of this broker and of all brokers.
+func (b *Broker) WithDynamic(own, all map[string]string) *Broker {
+	var inherited map[string]string
+	if o := b.overlay(); o != nil {
+		inherited = o.inherited
+	}
 	other := *b
 	other.live = new(liveConfigs)
-	other.SetDynamic(own, o.all, o.inherited)
+	other.SetDynamic(own, all, inherited)
 	return &other
 }
 

@@ -247,7 +247,7 @@ func (t *Topics) AlterConfigs(ctx context.Context, r api.ConfigResource, changes
 		return KafkaError(err)
 	}
 	if shortens {
-		if err := t.RecordTrim(ctx, r.Name); err != nil {
+		if err := t.RecordTrim(ctx, r.Name, 0); err != nil {
 			return err
 		}
 	}

@@ -3,20 +3,45 @@ package admin
 import (
 	"context"
 
+	"tidemark/internal/broker/metadata"
 	"tidemark/internal/config"
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
 )
 
 // RecordTrim implements api.Topics. It writes at most once for each failover of a topic.
-func (t *Topics) RecordTrim(ctx context.Context, name string) error {
+func (t *Topics) RecordTrim(ctx context.Context, name string, partition int32) error {
 	return KafkaError(t.session.Plan(ctx, func(image *meta.Image) ([]meta.Plan, error) {
 		topic, exists := image.TopicByName(name)
-		if !exists {
+		if !exists || !isWritable(image, topic, partition) {
 			return nil, nil
 		}
 		return control.RecordTrim(image, topic, t.session.Me()), nil
 	}))
+}
+
+func isWritable(image *meta.Image, topic *meta.Topic, partition int32) bool {
+	rec, _ := image.Partition(topic.ID, partition)
+	return rec != nil && !rec.IsMirror()
+}
+
+// trimsByDefault records a trim for each topic whose retention is shortened by new configs of this broker, or of all.
+func (t *Topics) trimsByDefault(image *meta.Image, id types.BrokerID, next map[string]string) (plans []meta.Plan) {
+	all := metadata.BrokerConfigs(image, types.NoBroker)
+	before, after := t.o.Config.WithDynamic(nil, all), t.o.Config.WithDynamic(nil, next)
+	if id != types.NoBroker {
+		before, after = t.o.Config.WithDynamic(metadata.BrokerConfigs(image, id), all), t.o.Config.WithDynamic(next, all)
+	}
+	for topic := range image.Topics() {
+		if topic.Record == nil || !topic.Record.IsProduction() || !isWritable(image, topic, 0) {
+			continue
+		}
+		if keepsLess(after.Topic(topic.Record.Configs), before.Topic(topic.Record.Configs)) {
+			plans = append(plans, control.RecordTrim(image, topic, t.session.Me())...)
+		}
+	}
+	return control.Split(plans, t.session.Limits())
 }
 
 // keepsLess reports whether retention can delete records under the new settings that it kept under the old ones.

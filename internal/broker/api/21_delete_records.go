@@ -63,7 +63,7 @@ func (c *Call) deleteBefore(ctx context.Context, topic string, index int32, befo
 	if err != nil {
 		return types.NoOffset, err
 	}
-	if err := c.Topics.RecordTrim(ctx, topic); err != nil {
+	if err := c.Topics.RecordTrim(ctx, topic, index); err != nil {
 		return types.NoOffset, err
 	}
 	return p.DeleteRecords(ctx, before)

@@ -76,10 +76,15 @@ func (r *MirrorRecord) HasDeleted(kafkaID types.TopicID) bool {
 	return r.Stay != nil && slices.ContainsFunc(r.Stay.Topics, func(t DeletedTopic) bool { return t.KafkaID == kafkaID })
 }
 
-// CurrentStayOf numbers the time since a topic's last failover, or since its creation, from 1.
+// CurrentStayOf numbers the time since a topic's last failover, or since its creation, from 1. A topic whose first
+// partition is still mirrored gets the number of its next stay, because the others may have been promoted.
 func (i *Image) CurrentStayOf(topic types.TopicID) int {
-	if first, _ := i.Partition(topic, 0); first != nil {
-		return len(first.Promotions) + 1
+	first, _ := i.Partition(topic, 0)
+	switch {
+	case first == nil:
+		return 1
+	case first.IsMirror():
+		return len(first.Promotions) + 2
 	}
-	return 1
+	return len(first.Promotions) + 1
 }

@@ -184,3 +184,22 @@ func (b *node) produceAt(topic, value string, at time.Time) {
 	record := &kgo.Record{Topic: topic, Key: []byte(value), Value: []byte(value), Timestamp: at}
 	check(b.t, b.client.ProduceSync(b.t.Context(), record).FirstErr())
 }
+
+func TestAPurgeByADefaultIsCarried(t *testing.T) {
+	inBubble(t, layout{here: map[string]string{"log.retention.check.interval.ms": "1000"}}, func(t *testing.T, p *pair) {
+		p.kafka.createTopic("orders", 1, nil)
+		p.kafka.produce("orders", "a", "b")
+		p.startMirror("orders")
+		p.failOver()
+		p.here.setDefault("log.retention.ms", "1")
+		await(t, "retention empties the topic", func() bool {
+			starts, err := p.here.admin.ListStartOffsets(t.Context(), "orders")
+			return err == nil && starts["orders"][0].Offset == 2
+		})
+		p.here.setDefault("log.retention.ms", year)
+		p.here.produce("orders", "c")
+		p.startReturn(withChanges)
+		p.awaitEnd(meta.ReturnDone, "")
+		p.kafka.wantRecords("orders", "c")
+	})
+}

@@ -2,16 +2,13 @@ package planning
 
 import (
 	"context"
-	"slices"
 	"strings"
 
-	"tidemark/internal/config"
 	"tidemark/internal/core/acl"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
-	"tidemark/internal/mirror/follow/topicconfig"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/report/briefing"
 	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
@@ -90,15 +87,10 @@ func (p *planner) findDeletedRecords(ctx context.Context) error {
 	return nil
 }
 
-// isTrimmed reports whether somebody has deleted records of a topic, or may have shortened its retention, since its
-// failover. Otherwise only the retention that Kafka has too can have moved its log starts.
+// isTrimmed reports whether somebody has deleted records of a topic, or shortened its retention, since its failover.
+// Otherwise only the retention that Kafka has too can have moved its log starts.
 func (p *planner) isTrimmed(local *meta.Topic) bool {
-	changesRetention := func(brokerKey string) bool {
-		key := config.TopicKeyOf(brokerKey)
-		return topicconfig.IsRetention(key) || key == writeback.CleanupPolicy
-	}
-	return local.Record.TrimmedInStay == p.image.CurrentStayOf(local.ID) ||
-		slices.ContainsFunc(p.rec.CurrentStay().Defaults, changesRetention)
+	return local.Record.TrimmedInStay == p.image.CurrentStayOf(local.ID)
 }
 
 // movedStarts returns the partitions of trimmed topics whose log start has risen, for another reason than their size limit.
