@@ -59,6 +59,8 @@ type Needs struct {
 	Replicas   int16
 	// Trims is set if DeleteRecords is needed, and Keyless if records without a key are written.
 	Trims, Keyless bool
+	// Gaps is set if compaction has emptied offsets of the copy, whatever the topic's policy is now.
+	Gaps bool
 }
 
 func (c Configs) present(key string) (value string, known bool) {
@@ -103,7 +105,9 @@ func (c Configs) during(n Needs) map[string]string {
 	compact := strings.Contains(policy, "compact")
 	if compact {
 		values[CompactionLag], values[MaxCompactionLag] = unlimited, unlimited
-		// Kafka rolls by the records' timestamps, and the suspended cleaner would not merge those segments.
+	}
+	if compact || n.Gaps {
+		// Kafka rolls by the records' timestamps, and no cleaner would merge those segments.
 		values[SegmentMs] = strconv.FormatInt(max(c.Number(SegmentMs), int64(decadeMs)), 10)
 	}
 	switch trims := n.Trims && !strings.Contains(policy, "delete"); {

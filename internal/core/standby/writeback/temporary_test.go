@@ -62,3 +62,13 @@ func TestOnlyALongInheritedSegmentMsMayStay(t *testing.T) {
 		}
 	}
 }
+
+func TestGapsLiftSegmentMsWithoutCompaction(t *testing.T) {
+	configs := Configs{Inherited: pairs("cleanup.policy=delete segment.ms=3600000")}
+	for _, gaps := range []bool{false, true} {
+		settings, _ := Settings(configs, Needs{Gaps: gaps})
+		if lifted := Values(settings, During)[SegmentMs] != nil; lifted != gaps {
+			t.Errorf("with gaps=%t, the settings are %v", gaps, settings)
+		}
+	}
+}

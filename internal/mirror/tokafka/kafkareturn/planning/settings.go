@@ -216,6 +216,7 @@ func (p *planner) planSettings(ctx context.Context, t *meta.ReturnTopic, local *
 	here := p.env.Config.Topic(local.Record.Configs)
 	needs := writeback.Needs{BatchBytes: max(f.LargestBatch, int64(min(here.MaxMessageBytes, here.SegmentBytes))), Replicas: d.replicas, Keyless: f.Keyless > 0,
 		Trims: t.Pads()}
+	needs.Gaps = slices.ContainsFunc(p.surveys[t.Name], func(s writeback.Survey) bool { return s.Backlog.Gaps > 0 })
 	t.Replicas, t.LargestBatch = d.replicas, f.LargestBatch
 	if !planrecord.Recreates(t.Mode) {
 		needs.Replicas = p.checkISR(t.Name, d.configs.Number(writeback.MinISR))
