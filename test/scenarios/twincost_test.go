@@ -69,27 +69,26 @@ func (r *run) compareDisks() {
 	}
 }
 
-// fillerBytes allows for a known defect. A return that continues a topic fills each offset that compaction has
-// emptied with a marker, which Kafka keeps for delete.retention.ms.
+// fillerBytes allows for a known defect. A return fills each offset that compaction has emptied with a marker if it
+// continues the topic, or if that is no longer compacted. Kafka keeps those markers for a while.
 func (r *run) fillerBytes() (total int64) {
 	const markerBytes = 78
-	if !r.covered["return: recommended"] {
-		return 0
-	}
 	var view twin.View
 	r.await("read from the twin", func() (err error) {
 		view, err = r.view(r.twin.site)
 		return err
 	})
-	for _, topic := range view.Topics {
+	for name, topic := range view.Topics {
+		isCompacted := strings.Contains(topic.Settings["cleanup.policy"].Value, "compact")
+		if !r.twin.allowed.WasCompacted(name) || isCompacted && !r.covered["return: recommended"] {
+			continue
+		}
 		for _, p := range topic.Partitions {
 			keys := map[string]bool{}
 			for _, record := range p.Records {
 				keys[record.Key] = true
 			}
-			if strings.Contains(topic.Settings["cleanup.policy"].Value, "compact") {
-				total += markerBytes * (p.End - int64(len(keys)))
-			}
+			total += markerBytes * (p.End - int64(len(keys)))
 		}
 	}
 	return total

@@ -65,7 +65,7 @@ func (a *Allowed) Wrote(at Place, id ID, key string, timestamp time.Time) {
 // Configured notes the twin's settings of a topic. Call it after each write and each change of settings.
 func (a *Allowed) Configured(topic string, settings map[string]Setting, now time.Time) {
 	policy := settings["cleanup.policy"].Value
-	if compacts := strings.Contains(policy, "compact"); compacts || a.wasCompacted(topic) {
+	if compacts := strings.Contains(policy, "compact"); compacts || a.WasCompacted(topic) {
 		a.compacted[topic] = compacts
 	}
 	retention, err := strconv.ParseInt(settings["retention.ms"].Value, 10, 64)
@@ -79,7 +79,8 @@ func (a *Allowed) Configured(topic string, settings map[string]Setting, now time
 	}
 }
 
-func (a *Allowed) wasCompacted(topic string) bool {
+// WasCompacted reports whether a topic has had compaction.
+func (a *Allowed) WasCompacted(topic string) bool {
 	_, was := a.compacted[topic]
 	return was
 }
@@ -153,7 +154,7 @@ func (a *Allowed) certain(at Place, records []Record) []Record {
 		}
 	}
 	return slices.DeleteFunc(slices.Clone(records), func(r Record) bool {
-		if !a.wasCompacted(at.Topic) {
+		if !a.WasCompacted(at.Topic) {
 			return isUncertain(r.ID)
 		}
 		compactable := r.Key == "" || r.Tombstone || newest[r.Key].Offset != r.Offset

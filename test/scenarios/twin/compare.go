@@ -124,7 +124,7 @@ func some(records []Record) string {
 // records reports whether the clusters have the same records.
 func (c *comparison) records(at Place, got, twin []Record) bool {
 	missing, extra := without(twin, got), without(got, twin)
-	if c.wasCompacted(at.Topic) && len(missing)+len(extra) > 0 {
+	if c.WasCompacted(at.Topic) && len(missing)+len(extra) > 0 {
 		c.add(KeyValue, at.String(), "only here %s; only at the twin %s", some(extra), some(missing))
 		return false
 	}
