@@ -5,6 +5,7 @@ package scenarios
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 )
@@ -147,11 +148,15 @@ func (r *run) awaitReport() {
 		if err := r.get("/check", &check); err != nil {
 			return err
 		}
-		reported := slices.ContainsFunc(check.Items, func(n note) bool {
-			return n.Level == "fail" && n.Fix != "" && slices.Contains(r.fault.reportedIn, n.Area)
-		})
+		reported := slices.ContainsFunc(check.Items, func(n note) bool { return r.reportsFault(n) && n.Fix != "" })
 		return errorUnless(reported && !check.Ready, "%+v", slices.DeleteFunc(check.Items, func(n note) bool { return n.Level == "pass" }))
 	})
+}
+
+// reportsFault tells the fault's items from others of their area, such as a recreated topic or Kafka's tail.
+func (r *run) reportsFault(n note) bool {
+	concerns := !r.hasBystander || strings.Contains(n.Detail, r.name(bystander))
+	return n.Level == "fail" && slices.Contains(r.fault.reportedIn, n.Area) && concerns
 }
 
 func (r *run) awaitReportAndCure() {
@@ -174,7 +179,7 @@ func (r *run) cureFault() {
 		var check checkResult
 		err := r.get("/check", &check)
 		for _, n := range check.Items {
-			if n.Level == "fail" && slices.Contains(r.fault.reportedIn, n.Area) && !r.follow(n.Fix) {
+			if r.reportsFault(n) && !r.follow(n.Fix) {
 				return fmt.Errorf("%+v", n)
 			}
 		}
