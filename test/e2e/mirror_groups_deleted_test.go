@@ -95,6 +95,25 @@ func TestARestoreDoesNotReviveDeletedOffsets(t *testing.T) {
 	}
 }
 
+func TestOffsetsThatWereDeletedDuringARestartAreDeletedHere(t *testing.T) {
+	t.Parallel()
+	source, standby := mirrorGroups(t, "whole", "part", "stays")
+	commit(t, standby.Admin(t), "local", "a", 1)
+	awaitGroupRounds(t, source, standby)
+	op, now := operate(t, standby), types.Millis(time.Now().UnixMilli())
+	harness.Eventually(t, "the history has this moment", func() bool { return historyOf(op).To > now })
+	standby.Stop(t)
+	_, err := source.Admin(t).DeleteGroup(t.Context(), "whole")
+	must.NoError(t, err)
+	_, err = source.Admin(t).DeleteOffsets(t.Context(), "part", kadm.TopicsSet{"b": {0: {}}})
+	must.NoError(t, err)
+	standby = standby.Restart(t)
+	awaitOffsets(t, standby, "whole", -1, -1)
+	awaitOffsets(t, standby, "part", 1, -1)
+	awaitOffsets(t, standby, "stays", 1, 1)
+	awaitOffsets(t, standby, "local", 1, -1)
+}
+
 func TestAKeptCopyKeepsItsOffsets(t *testing.T) {
 	t.Parallel()
 	source, standby := mirrorGroups(t, "app")

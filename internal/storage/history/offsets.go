@@ -80,6 +80,28 @@ func (s *Store) loadGroups() {
 	})
 }
 
+// LastGroup is what the source had of a group when it was last read, also if that was before the node started.
+type LastGroup struct {
+	Offsets map[Position]Offset
+	At      types.Millis
+}
+
+// LastGroups returns the groups of a mirror's source by name. The maps of offsets must not be changed.
+func (s *Store) LastGroups(mirror string) map[string]LastGroup {
+	if !s.IsOn(mirror) {
+		return nil
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	groups := map[string]LastGroup{}
+	for id, g := range s.groups {
+		if id.mirror == mirror {
+			groups[id.name] = LastGroup{g.offsets, min(g.polled, s.lastPolled(mirror, Groups))}
+		}
+	}
+	return groups
+}
+
 func (s *Store) recordGroup(id groupID, next seenGroup, now types.Millis) {
 	if !s.extended {
 		next.offsets = withoutIDs(next.offsets)

@@ -9,6 +9,7 @@ import (
 
 	"tidemark/internal/broker/coordinator"
 	"tidemark/internal/core/errcode"
+	"tidemark/internal/core/group"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/sourceloss"
@@ -51,6 +52,35 @@ func (g *Syncer) noteMissing(name string, s *syncedGroup, present groupOffsets, 
 		m.seenAt[tp] = s.seenAt
 		g.missing[name] = m
 	}
+}
+
+// noteMissedDeletions compares this round with what the history knew of the source when the sync started. It thus finds
+// the offsets that were deleted while the node was down. The round must have listed all groups.
+func (r *groupRound) noteMissedDeletions() {
+	filter := r.link.Filter()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for name, last := range r.beforeStart {
+		if !filter.Group(name) {
+			continue
+		}
+		earlier := &syncedGroup{targets: map[types.TopicPartition]meta.Revision{}, seenAt: last.At}
+		for at, offset := range last.Offsets {
+			earlier.targets[at.TopicPartition] = 0
+			if offset.Metadata == group.ShareStart {
+				earlier.kind = "share"
+			}
+		}
+		if earlier.kind == "share" && !r.copiesShareGroups() {
+			continue
+		}
+		var present groupOffsets
+		if s := r.groups[name]; s != nil {
+			present = s.source
+		}
+		r.noteMissing(name, earlier, present, r.number)
+	}
+	r.beforeStart = nil
 }
 
 // copyDeletions deletes the offsets that an earlier round found missing, if the source confirms that.

@@ -59,6 +59,9 @@ func (g *Syncer) sync(ctx context.Context, final bool) (reached bool, err error)
 	for chunk := range slices.Chunk(r.share, groupsPerRound) { // last, because Kafka may take long to describe them
 		r.fail(r.copyGroups(ctx, chunk, r.fetchStartOffsets))
 	}
+	if r.unlisted == nil {
+		r.noteMissedDeletions()
+	}
 	r.fail(r.copyDeletions(ctx))
 	r.fail(g.settleDoubts(ctx))
 	if len(r.withheld) > 0 {

@@ -21,6 +21,7 @@ import (
 	"tidemark/internal/mirror/peer"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/protocol/source"
+	"tidemark/internal/storage/history"
 	"tidemark/internal/protocol/wire"
 )
 
@@ -47,6 +48,9 @@ type Syncer struct {
 	topicIDs map[string]types.TopicID
 	// contactSince and contactUntil are wall-clock times; see Contact.
 	contactSince, contactUntil types.Millis
+
+	// beforeStart has the source's groups as the history knew them, until a round has been compared with them.
+	beforeStart map[string]history.LastGroup
 
 	// askedAt is when SyncNow was last called, and readAt is the time of Readings.
 	askedAt time.Time
@@ -110,6 +114,10 @@ func New(link *host.Link, peers *peer.Router) *Syncer {
 
 // Loop syncs every mirror.group.sync.ms while the mirror runs.
 func (g *Syncer) Loop() {
+	beforeStart := g.link.Past.LastGroups(g.link.Name)
+	g.mu.Lock()
+	g.beforeStart = beforeStart
+	g.mu.Unlock()
 	fails := 0
 	var previous time.Time // when the last successful round began
 	for {

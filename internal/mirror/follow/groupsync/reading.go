@@ -30,8 +30,8 @@ func (g *Syncer) noteRead(began, previous time.Time) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	at := began.UnixMilli()
-	if len(g.missing) > 0 && !previous.IsZero() {
-		at = previous.UnixMilli()
+	if len(g.missing) > 0 {
+		at = max(previous.UnixMilli(), 1) // the first round has no predecessor
 	}
 	if !g.configured.readAt.IsZero() {
 		at = min(at, g.configured.readAt.UnixMilli())
