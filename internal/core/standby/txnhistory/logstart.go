@@ -26,6 +26,9 @@ type pendingStart struct {
 // start, 0 for not at all; the caller asks again later. Kafka Streams deletes repartition
 // records as soon as it has committed them, and a failover that drops that commit needs them.
 func (h *History) LogStart(now types.Millis, tp types.TopicPartition, start types.Offset) types.Offset {
+	if start < h.starts[tp].newest { // the entry is from an earlier log
+		delete(h.starts, tp)
+	}
 	pending, waiting := h.starts[tp]
 	pending.delay += min(now-pending.asked, maxStartStep)
 	pending.asked = now
