@@ -26,6 +26,15 @@ func isWritable(image *meta.Image, topic *meta.Topic, partition int32) bool {
 	return rec != nil && !rec.IsMirror()
 }
 
+func hasWritablePartition(image *meta.Image, topic *meta.Topic) bool {
+	for partition := range topic.Record.Partitions {
+		if isWritable(image, topic, partition) {
+			return true
+		}
+	}
+	return false
+}
+
 // trimsByDefault records a trim for each topic whose retention is shortened by new configs of this broker, or of all.
 func (t *Topics) trimsByDefault(image *meta.Image, id types.BrokerID, next map[string]string) (plans []meta.Plan) {
 	all := metadata.BrokerConfigs(image, types.NoBroker)
@@ -34,7 +43,7 @@ func (t *Topics) trimsByDefault(image *meta.Image, id types.BrokerID, next map[s
 		before, after = t.o.Config.WithDynamic(metadata.BrokerConfigs(image, id), all), t.o.Config.WithDynamic(next, all)
 	}
 	for topic := range image.Topics() {
-		if topic.Record == nil || !topic.Record.IsProduction() || !isWritable(image, topic, 0) {
+		if topic.Record == nil || !topic.Record.IsProduction() || !hasWritablePartition(image, topic) {
 			continue
 		}
 		if keepsLess(after.Topic(topic.Record.Configs), before.Topic(topic.Record.Configs)) {
