@@ -83,7 +83,8 @@ func (s *Store) loadGroups() {
 // LastGroup is what the source had of a group when it was last read, also if that was before the node started.
 type LastGroup struct {
 	Offsets map[Position]Offset
-	At      types.Millis
+	// At is a time at or before that reading.
+	At types.Millis
 }
 
 // LastGroups returns the groups of a mirror's source by name. The maps of offsets must not be changed.
@@ -96,7 +97,8 @@ func (s *Store) LastGroups(mirror string) map[string]LastGroup {
 	groups := map[string]LastGroup{}
 	for id, g := range s.groups {
 		if id.mirror == mirror {
-			groups[id.name] = LastGroup{g.offsets, min(g.polled, s.lastPolled(mirror, Groups))}
+			// The journal dates a poll by a later frame, and offsets may have lingered since an earlier poll.
+			groups[id.name] = LastGroup{g.offsets, min(g.polled, s.lastPolled(mirror, Groups)) - 2*s.Interval() - lingerMs}
 		}
 	}
 	return groups

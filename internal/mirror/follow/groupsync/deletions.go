@@ -61,6 +61,11 @@ func (r *groupRound) noteMissedDeletions() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for name, last := range r.beforeStart {
+		s := r.groups[name]
+		if s != nil && s.err != "" { // a later round may be able to read it
+			continue
+		}
+		delete(r.beforeStart, name)
 		if !filter.Group(name) {
 			continue
 		}
@@ -75,12 +80,11 @@ func (r *groupRound) noteMissedDeletions() {
 			continue
 		}
 		var present groupOffsets
-		if s := r.groups[name]; s != nil {
+		if s != nil {
 			present = s.source
 		}
 		r.noteMissing(name, earlier, present, r.number)
 	}
-	r.beforeStart = nil
 }
 
 // copyDeletions deletes the offsets that an earlier round found missing, if the source confirms that.

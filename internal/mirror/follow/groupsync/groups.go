@@ -21,8 +21,8 @@ import (
 	"tidemark/internal/mirror/peer"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/protocol/source"
-	"tidemark/internal/storage/history"
 	"tidemark/internal/protocol/wire"
+	"tidemark/internal/storage/history"
 )
 
 // Syncer copies the offsets that groups commit at the source (DESIGN §6.3): only into

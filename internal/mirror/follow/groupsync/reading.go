@@ -31,7 +31,7 @@ func (g *Syncer) noteRead(began, previous time.Time) {
 	defer g.mu.Unlock()
 	at := began.UnixMilli()
 	if len(g.missing) > 0 {
-		at = max(previous.UnixMilli(), 1) // the first round has no predecessor
+		at = max(previous.UnixMilli(), int64(types.NoTimestamp)) // the first round has no predecessor
 	}
 	if !g.configured.readAt.IsZero() {
 		at = min(at, g.configured.readAt.UnixMilli())
