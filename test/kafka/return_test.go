@@ -431,5 +431,6 @@ func (r returnCase) kills() {
 	r.requireEqual(want, r.read(r.kafka, orders, rebuilt))
 	r.requireSettings(orders)
 	r.awaitStandby(r.kafka, orders, rebuilt)
+	r.awaitReadable(orders, rebuilt)
 	r.requireEqual(want, r.read(r.here, orders, rebuilt))
 }

@@ -137,6 +137,21 @@ func (r *roundTrip) awaitStandby(source string, topics ...string) {
 	})
 }
 
+// awaitReadable waits until the standby's high watermarks, which follow its log ends, have reached Kafka's.
+func (r *roundTrip) awaitReadable(topics ...string) {
+	r.t.Helper()
+	want := r.ends(r.kafka, topics...)
+	eventually(r.t, time.Minute, "the standby's records are readable", func() (err error) {
+		got := r.ends(r.here, topics...)
+		want.Each(func(end kadm.ListedOffset) {
+			if here, _ := got.Lookup(end.Topic, end.Partition); here.Offset < end.Offset {
+				err = fmt.Errorf("%s-%d is readable up to %d of %d", end.Topic, end.Partition, here.Offset, end.Offset)
+			}
+		})
+		return err
+	})
+}
+
 // contents is what an ordinary consumer reads, by partition and isolation level.
 type contents map[string][]string
 
