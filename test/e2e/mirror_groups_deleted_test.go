@@ -58,14 +58,20 @@ func awaitGroupRounds(t *testing.T, source, standby *harness.Broker) {
 	}
 }
 
-func TestDeletedOffsetsAreDeletedOnTheStandby(t *testing.T) {
-	t.Parallel()
-	source, standby := mirrorGroups(t, "whole", "part", "stays")
-	commit(t, standby.Admin(t), "local", "a", 1)
+// deleteWholeAndPart deletes the group whole, and the offset of the group part in topic b.
+func deleteWholeAndPart(t *testing.T, source *harness.Broker) {
+	t.Helper()
 	_, err := source.Admin(t).DeleteGroup(t.Context(), "whole")
 	must.NoError(t, err)
 	_, err = source.Admin(t).DeleteOffsets(t.Context(), "part", kadm.TopicsSet{"b": {0: {}}})
 	must.NoError(t, err)
+}
+
+func TestDeletedOffsetsAreDeletedOnTheStandby(t *testing.T) {
+	t.Parallel()
+	source, standby := mirrorGroups(t, "whole", "part", "stays")
+	commit(t, standby.Admin(t), "local", "a", 1)
+	deleteWholeAndPart(t, source)
 	awaitOffsets(t, standby, "whole", -1, -1)
 	awaitOffsets(t, standby, "part", 1, -1)
 	awaitOffsets(t, standby, "stays", 1, 1)
@@ -78,10 +84,7 @@ func TestDeletedOffsetsAreDeletedOnTheStandby(t *testing.T) {
 func TestARestoreDoesNotReviveDeletedOffsets(t *testing.T) {
 	t.Parallel()
 	source, standby := mirrorGroups(t, "whole", "part", "stays")
-	_, err := source.Admin(t).DeleteGroup(t.Context(), "whole")
-	must.NoError(t, err)
-	_, err = source.Admin(t).DeleteOffsets(t.Context(), "part", kadm.TopicsSet{"b": {0: {}}})
-	must.NoError(t, err)
+	deleteWholeAndPart(t, source)
 	awaitOffsets(t, standby, "whole", -1, -1)
 	awaitOffsets(t, standby, "part", 1, -1)
 
@@ -103,10 +106,7 @@ func TestOffsetsThatWereDeletedDuringARestartAreDeletedHere(t *testing.T) {
 	op, now := operate(t, standby), types.Millis(time.Now().UnixMilli())
 	harness.Eventually(t, "the history has this moment", func() bool { return historyOf(op).To > now })
 	standby.Stop(t)
-	_, err := source.Admin(t).DeleteGroup(t.Context(), "whole")
-	must.NoError(t, err)
-	_, err = source.Admin(t).DeleteOffsets(t.Context(), "part", kadm.TopicsSet{"b": {0: {}}})
-	must.NoError(t, err)
+	deleteWholeAndPart(t, source)
 	standby = standby.Restart(t)
 	awaitOffsets(t, standby, "whole", -1, -1)
 	awaitOffsets(t, standby, "part", 1, -1)
