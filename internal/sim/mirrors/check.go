@@ -374,7 +374,10 @@ func (s *siteJudge) take(m *cluster.Machine, h *cluster.Held, l *siteLog, b *wor
 	if n := len(l.seq); n > 0 {
 		prev = l.seq[n-1]
 	}
-	g, others := s.a.orchard.find(h.ID, b, prev)
+	g, others := s.a.orchard.find(h.ID, b, prev, s.a.belongsTo(h))
+	if !first && !slices.Contains(old, g) && s.isRetryOnNewTimeline(m, h, b, g, others) {
+		g, others = nil, nil
+	}
 	if g == nil && len(others) > 0 {
 		o := others[0]
 		s.a.fail("LogMatching", "%s %s: %s lies behind %s; it was written behind %s (log: %v)", m.Name, h.Part.Name(), o, prev, o.parent, tail(l.seq))

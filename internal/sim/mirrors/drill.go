@@ -248,7 +248,7 @@ func (s *siteJudge) isPrefix(m *cluster.Machine, h *cluster.Held, f *forkLog, sh
 	var prev *grain
 	for i := range shared {
 		b := &shared[i]
-		g, _ := s.a.orchard.find(of, b, prev)
+		g, _ := s.a.orchard.find(of, b, prev, s.a.belongsTo(h))
 		switch {
 		case b.Next > f.to:
 			s.a.fail("DrillPrefix", "%s %s: %s reaches over the end %d of the mirror's records", m.Name, h.Part.Name(), b, f.to)

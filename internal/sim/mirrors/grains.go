@@ -84,9 +84,9 @@ func (o *orchard) add(g *grain, h *batch.Header) {
 	o.count++
 }
 
-// find gives the grain that a log holds behind prev, and those of its bytes that
-// were written behind something else.
-func (o *orchard) find(part meta.PartitionID, b *workload.Batch, prev *grain) (g *grain, others []*grain) {
+// find returns the grain that a log holds after prev, or else the grains with the same bytes that follow another batch.
+// Two timelines can have equal batches, and belongs then tells which of them the log should hold.
+func (o *orchard) find(part meta.PartitionID, b *workload.Batch, prev *grain, belongs func(*grain) bool) (g *grain, others []*grain) {
 	h, err := batch.ParseHeader(b.Raw)
 	if err != nil {
 		return nil, nil
@@ -99,10 +99,18 @@ func (o *orchard) find(part meta.PartitionID, b *workload.Batch, prev *grain) (g
 		if !bytes.Equal(c.raw, b.Raw) && !(o.w.o.Compacted && isPartOf(b.Raw, c.raw)) {
 			continue
 		}
-		if prev == nil || c.parent == prev || o.w.o.Compacted && c.isAbove(prev) {
-			return c, nil
+		follows := prev == nil || c.parent == prev || o.w.o.Compacted && c.isAbove(prev)
+		switch {
+		case !follows:
+			others = append(others, c)
+		case g == nil:
+			g = c
+		case c.timeline != g.timeline && !belongs(g) && belongs(c):
+			g = c
 		}
-		others = append(others, c)
+	}
+	if g != nil {
+		return g, nil
 	}
 	return nil, others
 }
