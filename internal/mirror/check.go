@@ -21,7 +21,7 @@ func (m *Mirrors) Check(ctx context.Context, name string) (verdict.Check, error)
 	}
 	began := clock.Now(ctx)
 	st, err := m.StatusEverywhere(ctx, name)
-	for err == nil && readiness.IsTransient(&st) && clock.Since(ctx, began) < readiness.TransientWait {
+	for err == nil && clock.Since(ctx, began) < readiness.TransientWait(&st) {
 		if err := clock.Sleep(ctx, readiness.TransientPoll); err != nil {
 			return verdict.Check{}, err
 		}

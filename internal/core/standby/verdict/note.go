@@ -75,4 +75,6 @@ type Note struct {
 	Accepted bool   `json:"accepted,omitempty"`
 	// Summary is set if the note only sums up what the statuses of its partitions explain.
 	Summary bool `json:"-"`
+	// Pending is set if the note only says that a first read of the source is in progress.
+	Pending bool `json:"-"`
 }

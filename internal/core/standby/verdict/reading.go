@@ -20,7 +20,7 @@ func (e Evidence) readings() (notes []Note, asOf types.Millis) {
 			continue
 		}
 		asOf = types.NoTimestamp
-		n := Note{Area: r.Area, Level: Warn, Kind: Unproven, Detail: "waiting to read " + r.What}
+		n := Note{Area: r.Area, Level: Warn, Kind: Unproven, Detail: "waiting to read " + r.What, Pending: true}
 		if r.Area == Data { // routine for each new partition
 			n.Level = Pass
 		}

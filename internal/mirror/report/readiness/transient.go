@@ -10,22 +10,40 @@ import (
 	"tidemark/internal/mirror/status"
 )
 
-// A check waits up to TransientWait for a transient state to end, and reads the status every TransientPoll.
+// TransientPoll is how often a check reads the status while it waits for a transient state to end.
+const TransientPoll = 200 * time.Millisecond
+
+// How long a check waits for a partition's next fetch, and for the first read of anything else that a failover uses.
 const (
-	TransientWait = 3 * time.Second
-	TransientPoll = 200 * time.Millisecond
+	fetchWait     = 3 * time.Second
+	firstReadWait = 10 * time.Second
 )
 
-// IsTransient reports whether the source responds and a partition is about to be fetched: it has
-// just been created, or the broker that led it at the source has just stopped.
-func IsTransient(st *status.Status) bool {
+// TransientWait returns how long a check should wait for a status to change by itself. It is 0 unless the source responds.
+func TransientWait(st *status.Status) time.Duration {
 	if st.State != status.StateRunning || st.FailingMs > 0 {
-		return false
+		return 0
 	}
-	awaitsFetch := func(n verdict.Note) bool { return n.Kind == verdict.Unproven && n.Level == verdict.Pass }
-	if st.Verdict != nil && slices.ContainsFunc(st.Verdict.Notes, awaitsFetch) {
-		return true
+	var wait time.Duration
+	if awaitsFetch(st) {
+		wait = fetchWait
 	}
+	if st.Verdict == nil {
+		return wait
+	}
+	for _, n := range st.Verdict.Notes {
+		switch {
+		case n.Pending && n.Area != verdict.Data:
+			return firstReadWait
+		case n.Kind == verdict.Unproven && n.Level == verdict.Pass:
+			wait = fetchWait
+		}
+	}
+	return wait
+}
+
+// awaitsFetch reports whether a partition has just been created, or the broker that led it at the source has just stopped.
+func awaitsFetch(st *status.Status) bool {
 	return slices.ContainsFunc(st.Partitions, func(p status.PartitionStatus) bool {
 		if p.Promotion != nil || p.State == meta.MirrorFailed {
 			return false
