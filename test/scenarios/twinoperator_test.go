@@ -172,7 +172,15 @@ func (r *run) returnAsPrinted(preview string, chosen ...string) {
 	r.target = r.source
 	r.followRoute(out)
 	for _, replay := range out.allPrinted("vault replay") {
-		r.must(r.runPrinted(replay, "--yes").err())
+		result := r.runPrinted(replay, "--yes")
+		// An expired record may have been a tombstone, so no right result exists and the operator must decide.
+		if result.code == 1 && strings.Contains(string(result.stderr), "--again") && r.twin.allowed.HasExpiredKeys() {
+			r.cover("blocked: uncertain keys")
+			r.t.Logf("blocked beforehand: %s", r.node.last)
+			r.blocked = true
+			return
+		}
+		r.must(result.err())
 		r.cover("operator: printed replay")
 	}
 }

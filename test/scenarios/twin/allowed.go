@@ -62,6 +62,11 @@ func (a *Allowed) Wrote(at Place, id ID, key string, timestamp time.Time) {
 	a.last[placedKey{at, key}] = id
 }
 
+// HasExpiredKeys reports whether retention may have deleted a record of a compacted topic.
+func (a *Allowed) HasExpiredKeys() bool {
+	return slices.ContainsFunc(a.written, func(w written) bool { return a.expired[w.id] && a.compacted[w.Topic] })
+}
+
 // Configured notes the twin's settings of a topic. Call it after each write and each change of settings.
 func (a *Allowed) Configured(topic string, settings map[string]Setting, now time.Time) {
 	policy := settings["cleanup.policy"].Value
