@@ -156,3 +156,35 @@ func TestADelayedDeletionWaitsForAnHourOfContact(t *testing.T) {
 		t.Errorf("after an hour, the log start moves to %d", got)
 	}
 }
+
+func TestADeferredLogStartIsForgottenWhenTheSourcesStartFalls(t *testing.T) {
+	const minute = 60_000
+	var h History
+	h.SetAbsent()
+	write(h.Logs[0], Transactional, 1)
+	h.LogStart(minute, partition(0), 20)
+	h.CaughtUp = 10 * minute
+	if got := h.LogStart(10*minute, partition(0), 5); got != 0 {
+		t.Errorf("the first deletion in the recreated topic moves the start to %d at once", got)
+	}
+	h.CaughtUp = 12 * minute
+	if got := h.LogStart(12*minute, partition(0), 5); got != 5 {
+		t.Errorf("after the margin, the start moves to %d", got)
+	}
+}
+
+func TestAFailoverKeepsOnlyTheDeletedInputThatAGroupReadsAgain(t *testing.T) {
+	var h History
+	h.SetAbsent()
+	write(h.Logs[0], Transactional, 100)
+	write(h.Logs[0], CommitMarker, 0)
+	h.LogStart(100, partition(0), 20)
+	write(h.Logs[0], Transactional, 110)
+	observe(&h, 200, 10)
+	for resumes, want := range map[types.Offset]types.Offset{100: 20, 90: 20, 15: 15, types.NoOffset: 0} {
+		starts := h.StartsAtFailover(func(Key) types.Offset { return resumes })
+		if got := starts[partition(0)]; got != want {
+			t.Errorf("with the group at %d, the log starts at %d, want %d", resumes, got, want)
+		}
+	}
+}

@@ -53,7 +53,7 @@ func (h *History) LogStart(now types.Millis, tp types.TopicPartition, start type
 }
 
 // StartsAtFailover returns the deferred log starts that a consistent failover can apply. It must have read every commit
-// from before the deletion, and must not set a group back on that partition. resumesAt returns NoOffset for no offset.
+// from before the deletion, and it keeps what a group reads again. resumesAt returns NoOffset for no offset.
 func (h *History) StartsAtFailover(resumesAt func(Key) types.Offset) map[types.TopicPartition]types.Offset {
 	starts := map[types.TopicPartition]types.Offset{}
 	for tp, pending := range h.starts {
@@ -68,15 +68,21 @@ func (h *History) StartsAtFailover(resumesAt func(Key) types.Offset) map[types.T
 	if len(starts) == 0 {
 		return nil
 	}
+	keepInputOf := func(key Key) {
+		starts[key.TopicPartition] = min(starts[key.TopicPartition], resumesAt(key))
+		if starts[key.TopicPartition] <= 0 {
+			delete(starts, key.TopicPartition)
+		}
+	}
 	for _, l := range h.Logs {
 		for key, last := range l.offsetsAt(l.End, map[Key]Value{}) {
 			if resumesAt(key) < last.Offset {
-				delete(starts, key.TopicPartition)
+				keepInputOf(key)
 			}
 		}
 		for _, open := range l.Open { // Kafka acknowledges a commit before it writes the markers
 			for _, c := range open.Commits {
-				delete(starts, c.TopicPartition)
+				keepInputOf(c.Key)
 			}
 		}
 	}
