@@ -168,6 +168,9 @@ func (g *Syncer) hasNews(name string, offsets groupOffsets, round uint64) (news 
 		now := clock.Now(g.link.Ctx)
 		g.noteMissing(name, s, offsets, round)
 		s.emptied = len(offsets) == 0
+		if s.emptied { // no write follows that would clear it
+			s.err = ""
+		}
 		s.seenAt = g.link.Node.Now()
 		if news = !s.isCurrent(offsets, now) || !maps.Equal(s.targets, targets); !news {
 			s.at, s.err, s.round = now, "", max(s.round, round)

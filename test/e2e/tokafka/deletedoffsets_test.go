@@ -1,0 +1,45 @@
+package tokafka
+
+import (
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"tidemark/internal/mirror/mirrorconfig"
+)
+
+func TestOffsetsDeletedDuringAStopGoOnceTheGroupCanBeRead(t *testing.T) {
+	inBubble(t, layout{}, func(t *testing.T, p *pair) {
+		for _, topic := range []string{"orders", "unmirrored"} {
+			p.kafka.createTopic(topic, 1, nil)
+			p.kafka.produce(topic, "a")
+			p.kafka.commit("readers", topic, 1)
+		}
+		spec := mirrorconfig.Spec{Name: mirror, Bootstrap: []string{kafkaAddress}, Exclude: "unmirrored"}
+		check(t, p.here.Mirrors().Create(t.Context(), spec))
+		check(t, p.here.Mirrors().Start(t.Context(), mirror))
+		p.awaitMirrored("orders")
+		time.Sleep(time.Minute) // in virtual time, until the history has the offsets
+		p.here.stop()
+		_, err := p.kafka.admin.DeleteOffsets(t.Context(), "readers", kadm.TopicsSet{"orders": {0: {}}})
+		check(t, err)
+		respondTo(p, kmsg.OffsetFetch, denyGroups)
+		p.here.start()
+		time.Sleep(30 * time.Second)
+		p.here.wantOffset("readers", "orders", 1)
+		p.endFaults()
+		await(t, "the offset is deleted", func() bool { return p.here.committed("readers", "orders") == -1 })
+	})
+}
+
+func denyGroups(r *kmsg.OffsetFetchRequest) kmsg.Response {
+	out := r.ResponseKind().(*kmsg.OffsetFetchResponse)
+	out.ErrorCode = kerr.GroupAuthorizationFailed.Code
+	for _, g := range r.Groups {
+		out.Groups = append(out.Groups, kmsg.OffsetFetchResponseGroup{Group: g.Group, ErrorCode: out.ErrorCode})
+	}
+	return out
+}
