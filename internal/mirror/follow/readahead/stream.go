@@ -35,6 +35,7 @@ type Stream struct {
 	// The pool's mutex guards the rest.
 	at       Position // where the next chunk starts
 	high     Watermark
+	logStart types.Offset  // the highest that was delivered
 	end      types.Offset  // no range starts at or after it
 	ranges   []*fetchRange // in offset order
 	density  density
@@ -110,7 +111,8 @@ func (s *Stream) serve() {
 }
 
 func (s *Stream) deliver(r *fetchRange, records []byte) {
-	reader, chunk := s.reader, &Chunk{Records: records, LogStart: r.response.Partitions[0].LogStart, High: s.high, Version: r.response.Version, Arrived: r.arrived}
+	s.logStart = max(s.logStart, r.response.Partitions[0].LogStart) // ranges are not fetched in offset order
+	reader, chunk := s.reader, &Chunk{Records: records, LogStart: s.logStart, High: s.high, Version: r.response.Version, Arrived: r.arrived}
 	s.reader, s.at, s.ranges = nil, r.sample.End, slices.Delete(s.ranges, 0, 1)
 	s.pool.link.Go(func() {
 		defer s.pool.free(r)
