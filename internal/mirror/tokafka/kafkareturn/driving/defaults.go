@@ -27,16 +27,16 @@ func (d *returnDriver) carryDefaults(ctx context.Context) (carried bool, err err
 	if err != nil {
 		return false, err
 	}
+	if !replaceable || hasOfflineReplica(view) {
+		d.shown.remarks.add("The returned topics keep the changed defaults as their own settings, " +
+			"because one of Kafka's brokers is down, hides its values or keeps records longer.")
+		return false, nil
+	}
 	removed := source.ConfigValues{}
 	for _, t := range d.ret.Topics {
 		at := view.Topics[t.Name]
 		if at == nil || at.ID != t.KafkaID {
 			continue
-		}
-		if !replaceable || slices.ContainsFunc(at.Partitions, func(p source.Partition) bool { return p.HasOffline }) {
-			d.shown.remarks.add("The returned topics keep the changed defaults as their own settings, " +
-				"because one of Kafka's brokers is down, hides its values or keeps records longer.")
-			return false, nil
 		}
 		removed[t.Name] = map[string]*string{}
 		for _, key := range t.Defaulted {
@@ -56,6 +56,15 @@ func (d *returnDriver) carryDefaults(ctx context.Context) (carried bool, err err
 	d.shown.remarks.add(fmt.Sprintf("The returned topics have the changed defaults as their own settings, "+
 		"because Kafka rejects the change, or a part of it. Check its brokers' values: %v.", err))
 	return false, d.restoreSettings(ctx)
+}
+
+func hasOfflineReplica(view kafkastate.View) bool {
+	for _, topic := range view.Topics {
+		if topic != nil && slices.ContainsFunc(topic.Partitions, func(p source.Partition) bool { return p.HasOffline }) {
+			return true
+		}
+	}
+	return false
 }
 
 // readOwnValues returns the brokers' own values for each of the plan's defaults. They are not replaceable if Kafka hides
