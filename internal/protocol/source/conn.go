@@ -62,7 +62,8 @@ type call struct {
 	id         int32
 	key        int16
 	version    int16
-	tagged     bool // the answer's header has a tag section
+	tagged     bool      // the answer's header has a tag section
+	until      time.Time // when the request times out
 	bytesMax   int
 	budget     *Budget
 	done       chan struct{}
@@ -107,6 +108,7 @@ func (c *conn) roundTrip(ctx context.Context, req kmsg.Request, timeout time.Dur
 	began := time.Now()
 	until := began.Add(timeout)
 	k := &call{key: req.Key(), version: req.GetVersion(), tagged: req.IsFlexible() && req.Key() != 18, bytesMax: bytesMax, budget: budget, done: make(chan struct{})}
+	k.until = until
 	if err := c.takeSlot(ctx, k, until); err != nil {
 		return nil, nil, err
 	}
@@ -185,15 +187,15 @@ func (c *conn) writeLocked(k *call, req kmsg.Request, timeout time.Duration) err
 	return nil
 }
 
-// abandon gives up a call. A late answer would hold up those behind it, so that
-// a time-out closes the connection; a cancelled call's answer is read and dropped.
+// abandon gives up a call, whose response is then read and dropped. After a timeout the connection
+// may be dead, so it is closed, unless that would fail a request that still has time.
 func (c *conn) abandon(k *call, why error) {
-	if errors.Is(why, context.DeadlineExceeded) {
-		c.fail(ioError(c.address, k.op(), why))
-		return
-	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if errors.Is(why, context.DeadlineExceeded) && !c.othersHaveTimeLocked(k) {
+		c.failLocked(ioError(c.address, k.op(), why))
+		return
+	}
 	if k.isAnswered() {
 		if k.answer != nil {
 			k.answer.release()
@@ -202,6 +204,14 @@ func (c *conn) abandon(k *call, why error) {
 	}
 	k.abandoned = true
 	c.endRetiredLocked()
+}
+
+// othersHaveTimeLocked reports whether somebody waits for another call, and none has passed its request timeout.
+func (c *conn) othersHaveTimeLocked(k *call) bool {
+	now := time.Now()
+	isOverdue := func(other *call) bool { return !now.Before(other.until) }
+	isAwaited := func(other *call) bool { return other != k && !other.abandoned }
+	return !slices.ContainsFunc(c.calls, isOverdue) && slices.ContainsFunc(c.calls, isAwaited)
 }
 
 // read is the reader goroutine: it takes answers until the connection fails.
