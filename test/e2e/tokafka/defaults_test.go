@@ -2,6 +2,7 @@ package tokafka
 
 import (
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -11,6 +12,7 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/status"
+	"tidemark/test/fixture/relay"
 )
 
 const day, year = "86400000", "31536000000"
@@ -140,5 +142,28 @@ func TestADefaultThatKafkaRaisesAfterThePreviewStays(t *testing.T) {
 		p.startReturn(withChanges)
 		p.kafka.setDefault("log.retention.ms", "-1")
 		p.wantRetention("-1", year)
+	})
+}
+
+func TestASlowBrokersDefaultsDoNotBecomeTopicSettings(t *testing.T) {
+	inBubble(t, layout{}, func(t *testing.T, p *pair) {
+		p.kafka.setDefault("log.retention.ms", "-1")
+		p.kafka.createTopic("plain", 1, nil)
+		p.front.Intercept(func(key kmsg.Key, decode func() (kmsg.Request, error)) relay.Treatment {
+			if key != kmsg.DescribeConfigs {
+				return relay.Treatment{}
+			}
+			request, err := decode()
+			if err == nil && request.(*kmsg.DescribeConfigsRequest).Resources[0].ResourceType == kmsg.ConfigResourceTypeBroker {
+				time.Sleep(7 * time.Second) // in virtual time
+			}
+			return relay.Treatment{}
+		})
+		p.startMirror("plain")
+		p.endFaults()
+		if own, has := p.here.settingsOf("plain")["retention.ms"]; has {
+			t.Errorf("the topic has its own retention.ms=%s", own)
+		}
+		time.Sleep(time.Minute)
 	})
 }

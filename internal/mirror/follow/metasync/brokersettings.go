@@ -13,8 +13,12 @@ import (
 	"tidemark/internal/protocol/source"
 )
 
-// describeBrokerTimeout keeps one unreachable broker from holding up the discovery of topics.
-const describeBrokerTimeout = 5 * time.Second
+// These keep one unreachable broker from holding up the discovery of topics. A node's first read gets
+// longer, because topics store the source's defaults as their own settings until it has succeeded.
+const (
+	describeBrokerTimeout      = 5 * time.Second
+	firstDescribeBrokerTimeout = 30 * time.Second
+)
 
 // inheritSettings makes the source's broker settings this cluster's defaults. Every node does so before it
 // creates or compares topics, which would otherwise get those values as their own.
@@ -24,7 +28,11 @@ func (syncer *Syncer) inheritSettings(ctx context.Context, md *source.Metadata) 
 	if !ok || link.Node.Image().FeatureLevel(meta.FeatureMetadata) < meta.LevelFaithful || link.SourceLoss() != nil {
 		return nil
 	}
-	bounded, cancel := clock.WithTimeout(ctx, describeBrokerTimeout)
+	timeout := firstDescribeBrokerTimeout
+	if _, hasRead := link.Node.Image().Inherited().Nodes[link.Node.NodeID()]; hasRead {
+		timeout = describeBrokerTimeout
+	}
+	bounded, cancel := clock.WithTimeout(ctx, timeout)
 	defer cancel()
 	values, err := inherit.Read(bounded, describer, md.BrokerIDs())
 	if err != nil { // the inspection reports it, and topics keep the source's values meanwhile
