@@ -36,6 +36,9 @@ func encodeRecord(r transaction.Record) (key, value []byte) {
 		v.ClientTransactionVersion = 2
 	}
 	encodeOrigin(m.Origin, &v.UnknownTags)
+	if m.State != transaction.Empty {
+		v.Topics = []kmsg.TxnMetadataValueTopic{} // Kafka cannot load a null list in any other state
+	}
 	for _, tp := range m.Partitions {
 		n := len(v.Topics)
 		if n == 0 || v.Topics[n-1].Topic != tp.Topic {

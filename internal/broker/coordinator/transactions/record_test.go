@@ -72,3 +72,18 @@ func FuzzDecodeRecord(f *testing.F) {
 		}
 	})
 }
+
+// Kafka stops loading a partition at a null list of partitions, unless the state is Empty.
+func TestOnlyAnEmptyTransactionHasANullPartitionList(t *testing.T) {
+	const listAt = 2 + 8 + 2 + 4 + 1 // after the version, the producer, its epoch, the timeout and the state
+	for state := transaction.Empty; state.IsKnown(); state++ {
+		key, value := encodeRecord(transaction.Record{ID: "id", Value: &transaction.Metadata{State: state}})
+		if isNull := value[listAt] == 0; isNull != (state == transaction.Empty) {
+			t.Errorf("%s: null list: %v", state, isNull)
+		}
+		value[listAt] = 0 // as earlier releases wrote it
+		if r, err := decodeRecord(key, value); err != nil || r.Value.State != state {
+			t.Errorf("%s with a null list was read as %+v, %v", state, r.Value, err)
+		}
+	}
+}
