@@ -83,8 +83,9 @@ func writeOne(ctx context.Context, log api.Partition, epoch types.LeaderEpoch, o
 		return statelog.WriteBatch(ctx, log, marker.Batch(first.time), w)
 	}
 	if first.writer != nil {
-		// Offsets of a transaction have no sequence: nobody sends them twice but its producer.
-		w.Producer, w.Guard = &batch.Producer{ID: first.writer.ProducerID, Epoch: first.writer.Epoch, BaseSequence: -1}, first.guard
+		// Nobody checks a coordinator's sequence. It is 0 as in Kafka, whose cleaner fails on a negative one.
+		w.Producer = &batch.Producer{ID: first.writer.ProducerID, Epoch: first.writer.Epoch, BaseSequence: 0}
+		w.Guard = first.guard
 	}
 	if first.divisible && first.size > statelog.MergedBytes {
 		return writeDivided(ctx, log, first.records, w)

@@ -4,7 +4,9 @@ import (
 	"testing"
 
 	"tidemark/internal/core/errcode"
+	"tidemark/internal/core/group"
 	"tidemark/internal/protocol/wire"
+	"tidemark/internal/storage/batch"
 )
 
 // What the log refuses of a transaction's offsets: an epoch that is over ends the producer,
@@ -21,4 +23,26 @@ func TestWhatProducersAreToldOfARefusal(t *testing.T) {
 	f(wire.Errorf(wire.ErrInvalidTxnState, "ended"), errcode.CoordinatorLoadInProgress)
 	f(wire.ErrNotLeaderOrFollower, errcode.NotCoordinator)
 	f(wire.ErrRequestTimedOut, errcode.CoordinatorNotAvailable)
+}
+
+// Kafka's cleaner gives up on a partition in which a transactional batch has a negative sequence.
+func TestTransactionalOffsetsHaveSequenceZero(t *testing.T) {
+	n, ctx := newFakeNode(1), testContext(t)
+	c := n.start(t)
+	n.lead(t, c)
+	for range 2 {
+		r := c.CommitTxn(ctx, group.TxnCommit{Commit: commit("g", "", -1, 5), ProducerID: 9, ProducerEpoch: 1})
+		if r.Code != errcode.None || r.Partitions[0] != errcode.None {
+			t.Fatalf("%+v", r)
+		}
+	}
+	batches := 0
+	for it := batch.Iterate(n.parts[0].raw); it.Next(); batches++ {
+		if h := it.Header; !h.IsTransactional() || h.BaseSequence != 0 {
+			t.Errorf("batch %+v", h)
+		}
+	}
+	if batches != 2 {
+		t.Errorf("%d batches, want 2", batches)
+	}
 }
