@@ -69,6 +69,7 @@ func (r *loader) replay(h *batch.Header, raw []byte) error {
 			r.loop.table.ReplayTxn(h.ProducerID, rec)
 			continue
 		}
+		r.loop.shareKeys.note(it.Record.Key, it.Record.Value)
 		r.loop.table.Replay(rec)
 	}
 	return it.Err()

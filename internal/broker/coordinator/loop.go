@@ -34,6 +34,8 @@ type loop struct {
 	writes  sync.WaitGroup // the write under way
 	looking bool           // a look for deleted topics is under way
 	looks   sync.WaitGroup
+
+	shareKeys shareKeys
 }
 
 func newLoop(c *Coordinator, partition int32, epoch types.LeaderEpoch) *loop {
@@ -50,6 +52,7 @@ func (l *loop) Run() {
 // live is one life of the table: from the load to the end of the loop or a failure.
 func (l *loop) live() error {
 	l.queue, l.writing, l.looking = nil, false, false
+	l.shareKeys = shareKeys{}
 	l.effects.Reset()
 	l.table, l.configured = group.NewTable(l.c.tableConfig(nil)), nil
 	l.reconfigure()
@@ -159,7 +162,9 @@ func (l *loop) carryOut(ctx context.Context) {
 		l.Logger.Info(n.What, "group", n.Group, "member", n.MemberID, "state", n.State, "generation", n.Generation, "members", n.Members)
 	}
 	for _, a := range l.effects.Appends {
-		l.queue = append(l.queue, encode(a, l.clock.Wall()))
+		e := encode(a, l.clock.Wall())
+		l.shareKeys.choose(e.records, l.c.o.Image())
+		l.queue = append(l.queue, e)
 	}
 	l.effects.Reset()
 	if l.writing || len(l.queue) == 0 {

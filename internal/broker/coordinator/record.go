@@ -126,6 +126,8 @@ func decodeRecord(key, value []byte, at types.Millis) (group.Record, error) {
 		return decodeConsumer(version, key, value, at)
 	case shareMemberKey, shareEpochKey:
 		return decodeShare(version, key, value)
+	case privateKeyBase + shareMemberKey, privateKeyBase + shareEpochKey:
+		return decodeShare(version-privateKeyBase, key, value)
 	default:
 		return nil, fmt.Errorf("%w: key version %d", errOtherRecord, version)
 	}
