@@ -16,6 +16,7 @@ import (
 	"tidemark/internal/base/clock"
 	"tidemark/internal/broker/admin"
 	"tidemark/internal/broker/api"
+	"tidemark/internal/broker/clients/quiesce"
 	"tidemark/internal/broker/controller"
 	"tidemark/internal/broker/coordinator"
 	"tidemark/internal/broker/coordinator/transactions"
@@ -255,6 +256,8 @@ type services struct {
 	groups  *coordinator.Coordinator
 	txns    *transactions.Coordinator
 	mirrors *mirror.Mirrors // nil in a virtual node that has none
+	// requests is set before the node is ready, except in a virtual node.
+	requests atomic.Pointer[quiesce.Gate]
 }
 
 // Groups is the group coordinator.

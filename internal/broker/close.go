@@ -18,6 +18,17 @@ func (b *Broker) Close(ctx context.Context) error {
 	return b.closeErr
 }
 
+// Quiesce stops all writes to the logs that this node leads, for a stop of the whole cluster. Only Close may follow.
+// That then writes nothing to the metadata store, which is losing its quorum.
+func (b *Broker) Quiesce(ctx context.Context) error {
+	b.ready.Store(false)
+	running := b.services.Load()
+	return running.requests.Load().Close(ctx, func() {
+		running.txns.Close()
+		running.groups.Close()
+	})
+}
+
 // abort undoes a start that failed.
 func (b *Broker) abort() error {
 	ctx, cancel := context.WithTimeout(context.Background(), abortWait)
@@ -36,7 +47,9 @@ func (b *Broker) shutDown(ctx context.Context) error {
 		}
 	}
 	b.ready.Store(false)
-	if b.session != nil && b.cfg.ControlledShutdown && (b.services.Load() != nil || b.opts.virtual != nil) {
+	running := b.services.Load()
+	quiesced := running != nil && running.requests.Load().IsClosed()
+	if b.session != nil && b.cfg.ControlledShutdown && !quiesced && (running != nil || b.opts.virtual != nil) {
 		b.session.Drain(ctx)
 	}
 	epoch := b.dirs.CleanShutdownEpoch() // what nobody has added to, if this process never registered
@@ -45,7 +58,6 @@ func (b *Broker) shutDown(ctx context.Context) error {
 			epoch = e
 		}
 	}
-	running := b.services.Load()
 	if running != nil && running.mirrors != nil {
 		running.mirrors.Close()
 	}
@@ -68,7 +80,7 @@ func (b *Broker) shutDown(ctx context.Context) error {
 	if b.fetchers != nil {
 		b.fetchers.Close()
 	}
-	if running != nil {
+	if running != nil && !quiesced {
 		advanceNodeRecord(b.ctx, b)
 	}
 	clock.Stop(b.ctx, b.cancel, &b.work)
@@ -79,7 +91,9 @@ func (b *Broker) shutDown(ctx context.Context) error {
 		if errors.Is(b.Health(), meta.ErrWentBack) {
 			b.dirs.RecordRollback(image)
 		}
-		note("end the registration", b.session.Unregister(context.WithoutCancel(ctx)))
+		if !quiesced {
+			note("end the registration", b.session.Unregister(context.WithoutCancel(ctx)))
+		}
 	}
 	note("write the checkpoints", b.dirs.Close(clean, epoch, image))
 	if b.closeMeta != nil {

@@ -8,6 +8,7 @@ import (
 	"tidemark/internal/broker/api"
 	"tidemark/internal/broker/clients"
 	"tidemark/internal/broker/clients/handover"
+	"tidemark/internal/broker/clients/quiesce"
 	"tidemark/internal/broker/clients/redirect"
 	"tidemark/internal/broker/coordinator"
 	"tidemark/internal/broker/coordinator/statelog"
@@ -55,7 +56,8 @@ func (b *Broker) startServices(ctx context.Context) error {
 	s.mirrors.LookAgain() // an image may have come before the mirrors were told of images
 	b.showAllCoordinators(s)
 	b.startChores()
-	handler := b.newHandler(handovers, s.mirrors.Demand().Add)
+	handler := quiesce.Wrap(b.newHandler(handovers, s.mirrors.Demand().Add))
+	s.requests.Store(handler)
 	if b.partitions.HasBacklog() {
 		b.gate.admit(handler)
 	}

@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"tidemark/internal/testkit/await"
 	"tidemark/internal/testkit/ports"
 	"tidemark/test/fixture/must"
 	"tidemark/test/fixture/process"
@@ -62,7 +63,7 @@ func (s *site) host(name string) *host {
 	h := &host{site: s, name: name, ip: ip, dir: s.t.TempDir()}
 	s.hosts[name] = h
 	h.node = process.NewNode(s.t, s.bin)
-	h.node.Addr = h.address("9092")
+	h.node.Addr, h.node.HTTP = h.address("9092"), h.address("9644")
 	h.env = []string{
 		"PATH=" + filepath.Dir(s.bin) + ":" + os.Getenv("PATH"),
 		"TIDEMARK_API=http://" + h.address("9644"), "TIDEMARK_BOOTSTRAP=" + h.address("9092"),
@@ -153,8 +154,10 @@ func (h *host) serve(args []string) {
 
 func (h *host) start() {
 	h.node.MustStart()
-	must.NoError(h.site.t, h.node.AwaitLog("HTTP API is up", "waiting to join or found"))
-	if h.node.Args[0] == "standby" { // it creates its mirror after opening the API
+	must.NoError(h.site.t, h.node.AwaitLog("HTTP API is up", "waiting to join or found", "waits for a conversion"))
+	if strings.Contains(h.node.Output(), "waits for a conversion") {
+		await.NoError(h.site.t, timeout, "the converted node responds", func() error { return h.node.Probe("/healthz") })
+	} else if h.node.Args[0] == "standby" { // it creates its mirror after opening the API
 		h.run(&step{command: "tidemark mirror status standby"})
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"log/slog"
 
 	"tidemark/internal/base/probe"
+	"tidemark/internal/core/group"
 	"tidemark/internal/storage/batch"
 )
 
@@ -15,7 +16,7 @@ var (
 
 // load replays the partition into the table, as it is served in the loop's own leader epoch.
 func (l *loop) load() error {
-	r := loader{loop: l}
+	r := loader{table: l.table, shareKeys: l.shareKeys, logger: l.Logger, forgetPending: l.c.o.Rules.ForgetPending}
 	done, err := l.Load(r.replay)
 	if err != nil {
 		return err
@@ -30,9 +31,13 @@ func (l *loop) load() error {
 	return nil
 }
 
-// loader replays batches into the loop's table.
+// loader replays batches into a table.
 type loader struct {
-	loop    *loop
+	table         *group.Table
+	shareKeys     shareKeys
+	logger        *slog.Logger
+	forgetPending bool
+
 	scratch batch.Scratch
 	records int
 	skipped int
@@ -46,7 +51,7 @@ func (r *loader) replay(h *batch.Header, raw []byte) error {
 			return nil // another kind of control record: nothing of groups
 		}
 		if m.Kind == batch.Commit || m.Kind == batch.Abort {
-			r.loop.table.ReplayMarker(h.ProducerID, m.Kind == batch.Commit)
+			r.table.ReplayMarker(h.ProducerID, m.Kind == batch.Commit)
 		}
 		return nil
 	}
@@ -58,19 +63,19 @@ func (r *loader) replay(h *batch.Header, raw []byte) error {
 		if err != nil {
 			r.skipped++
 			if !errors.Is(err, errOtherRecord) {
-				r.loop.Logger.Warn("skipping an unreadable record in the offsets topic", "offset", it.Record.Offset, "err", err)
+				r.logger.Warn("skipping an unreadable record in the offsets topic", "offset", it.Record.Offset, "err", err)
 			}
 			continue
 		}
 		if h.IsTransactional() {
-			if r.loop.c.o.Rules.ForgetPending {
+			if r.forgetPending {
 				continue
 			}
-			r.loop.table.ReplayTxn(h.ProducerID, rec)
+			r.table.ReplayTxn(h.ProducerID, rec)
 			continue
 		}
-		r.loop.shareKeys.note(it.Record.Key, it.Record.Value)
-		r.loop.table.Replay(rec)
+		r.shareKeys.note(it.Record.Key, it.Record.Value)
+		r.table.Replay(rec)
 	}
 	return it.Err()
 }

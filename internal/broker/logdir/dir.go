@@ -26,6 +26,9 @@ const (
 	straySuffix  = "-stray"
 )
 
+// ConversionFile marks a directory whose logs have been handed to Apache Kafka. No node opens it.
+const ConversionFile = "kafka-conversion.json"
+
 // Dir is one folder of log.dirs. The first failed write or sync anywhere in
 // it takes all of it offline (DESIGN §3).
 type Dir struct {
@@ -123,6 +126,9 @@ func openDir(fsys vfs.FS, path string, cfg *config.Broker, fresh ids.Source, l *
 		if id, ok := parseForkFolder(name); ok {
 			d.forks.put(id, waitingFork{})
 		}
+	}
+	if d.found[ConversionFile] {
+		return nil, &RefusedError{Dir: path, Reason: "it has been converted to Apache Kafka; see tidemark kafka convert --undo"}
 	}
 	if err := d.missesIdentity(cfg); err != nil {
 		return nil, err

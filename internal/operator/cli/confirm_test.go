@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -80,6 +81,7 @@ func TestNobodyIsAskedInVain(t *testing.T) {
 	f(`no vault entry "nope"`, "vault", "purge", "nope")
 	f(`nope`, "vault", "replay", "nope")
 	f("archive.url is not set", "archive", "rebuild", "--restore-retention")
+	f("--ports names too few", "kafka", "convert", "--kafka-version", "4.4", "--ports", fmt.Sprint(n.Broker.Endpoints()[0].Port))
 	f("no such archive", "archive", "prune", "file://"+t.TempDir())
 
 	parser := parserOf(t)

@@ -17,7 +17,7 @@ type helpSection struct{ title, commands string }
 var helpSections = map[string][]helpSection{
 	"": {
 		{"Run a node:", "serve standby demo"},
-		{"Disaster recovery:", "mirror vault archive events"},
+		{"Disaster recovery:", "mirror vault archive kafka events"},
 		{"Administration:", "cluster topic group user acl"},
 		{"Diagnostics:", "config log meta sim version"},
 	},
@@ -53,6 +53,7 @@ var helpExamples = map[string][]string{
 	"archive verify":      {"s3://backups/kafka --at 72h"},
 	"archive rebuild":     {"--dry-run", "--at 2026-03-01T08:00:00Z --topic 'orders.*'"},
 	"archive prune":       {"s3://backups/kafka --window 720h --dry-run"},
+	"kafka convert":       {"--kafka-version 4.4 --dry-run", "--kafka-version 4.4 --drill friday", "--undo"},
 	"events":              {"--since 1h --kind CUT", "--watch"},
 	"topic create":        {"orders -p 6 -r 3 -c min.insync.replicas=2"},
 	"group reset-offsets": {"billing --to earliest --dry-run"},

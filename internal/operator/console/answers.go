@@ -10,6 +10,7 @@ import (
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/operator/browse"
+	"tidemark/internal/operator/convert"
 )
 
 // Kinds of errors that decide the HTTP status.
@@ -38,6 +39,8 @@ func (s *Server) refuse(w http.ResponseWriter, r *http.Request, err error) {
 	case errors.Is(err, errNotFound), errors.Is(err, browse.ErrNotFound), errors.Is(err, status.ErrUnknownMirror), errors.Is(err, status.ErrNone), errors.Is(err, status.ErrUnknownDrill):
 		code = http.StatusNotFound
 	case errors.Is(err, status.ErrExists), errors.Is(err, status.ErrState), errors.Is(err, status.ErrPlan), errors.Is(err, status.ErrRefusedParts), errors.Is(err, errRefused), errors.Is(err, browse.ErrUnavailable):
+		code = http.StatusConflict
+	case errors.Is(err, convert.ErrRejected):
 		code = http.StatusConflict
 	}
 	if code == http.StatusInternalServerError {

@@ -79,7 +79,7 @@ func (s *Server) handleAudited(rt route, w http.ResponseWriter, r *http.Request)
 	log("HTTP request")
 	text := fmt.Sprintf("%s at %s requested %s", who.name, host, request)
 	isNew := s.lastEvent.isNew(text)
-	if isNew {
+	if isNew && !s.isConverting() {
 		s.node.Mirrors().RecordRequest(requestEvent, r.PathValue("name"), who.name, text)
 	}
 	err := rt.handle(w, r)

@@ -126,18 +126,34 @@ func Serve(ln net.Listener, node Node, access Access, log *slog.Logger) (*Server
 		return nil, err
 	}
 	s := &Server{node: node, access: access, log: log, ln: ln, stop: stop}
-	s.http = &http.Server{Handler: s.guardHosts(s.handler()), ReadHeaderTimeout: readHeaderTimeout, IdleTimeout: idleTimeout,
+	var serving http.Handler
+	if !s.isConverting() {
+		serving = s.handler()
+	}
+	handler := s.guardHosts(s.unlessConverting(serving))
+	s.http = &http.Server{Handler: handler, ReadHeaderTimeout: readHeaderTimeout, IdleTimeout: idleTimeout,
 		ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelDebug)}
 	closing, beginClosing := context.WithCancel(ctx)
 	s.closing = closing
 	s.http.RegisterOnShutdown(beginClosing)
-	s.work.Go(func() { s.trends.Run(ctx, node, node.Mirrors().List) })
+	if serving != nil {
+		s.work.Go(func() { s.runTrends(ctx) })
+	}
 	s.work.Go(func() {
 		if err := s.http.Serve(ln); err != nil && !errors.Is(err, http.ErrServerClosed) {
 			log.Error("HTTP API stopped", "err", err)
 		}
 	})
 	return s, nil
+}
+
+func (s *Server) runTrends(ctx context.Context) {
+	if c := s.conversion(); c != nil {
+		var cancel context.CancelFunc
+		ctx, cancel = c.WhileServing(ctx)
+		defer cancel()
+	}
+	s.trends.Run(ctx, s.node, s.node.Mirrors().List)
 }
 
 // Addr is where the API listens.
@@ -161,7 +177,7 @@ type route struct {
 }
 
 func (s *Server) routes() []route {
-	return slices.Concat(s.toolRoutes(), s.drillRoutes(), s.historyRoutes(), s.browseRoutes(), []route{
+	return slices.Concat(s.toolRoutes(), s.drillRoutes(), s.historyRoutes(), s.browseRoutes(), s.conversionRoutes(), []route{
 		{"GET", "/healthz", s.health},
 		{"GET", "/readyz", s.ready},
 		{"GET", "/insyncz", s.inSync},
@@ -211,7 +227,7 @@ func (s *Server) handler() http.Handler {
 		mux.HandleFunc(rt.method+" "+rt.path, func(w http.ResponseWriter, r *http.Request) {
 			w.Header().Set("X-Content-Type-Options", "nosniff")
 			w.Header().Set("Cache-Control", "no-store")
-			r.Body = http.MaxBytesReader(w, r.Body, requestBytesMax)
+			r.Body = http.MaxBytesReader(w, r.Body, rt.bodyLimit())
 			if err := s.dispatch(rt, w, r); err != nil {
 				s.refuse(w, r, err)
 			}

@@ -1,6 +1,7 @@
 package console
 
 import (
+	"tidemark/internal/core/group/delivery"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/standby/outcome"
@@ -11,6 +12,8 @@ import (
 	"tidemark/internal/mirror/role/preview"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/operator/browse"
+	"tidemark/internal/operator/convert"
+	"tidemark/internal/operator/convert/statetopics"
 	"tidemark/internal/operator/replay"
 	"tidemark/internal/storage/vault"
 )
@@ -36,26 +39,38 @@ var bodyTypes = []any{
 
 // renamedTypes have a schema whose name is not that of the Go type.
 var renamedTypes = map[string]any{
-	"Broker":            meta.BrokerRecord{},
-	"ClusterNode":       meta.NodeRecord{},
-	"Finding":           note.Note{},
-	"GroupList":         Items[browse.Group]{},
-	"LogOffsetsList":    Items[browse.LogOffsets]{},
-	"Member":            member.Info{},
-	"MirrorHistory":     status.History{},
-	"OutcomeChange":     outcome.Change{},
-	"OutcomeCost":       outcome.Cost{},
-	"OutcomeDifference": outcome.Difference{},
-	"RefetchRequest":    refetch.Request{},
-	"RefetchResult":     refetch.Result{},
-	"ReplayResult":      replay.Result{},
-	"SampleList":        Items[browse.Sample]{},
-	"TopicList":         Items[browse.Topic]{},
-	"VaultAtKafka":      vault.AtKafka{},
-	"VaultEntry":        vault.Entry{},
-	"VaultFile":         vault.FileEntry{},
-	"VaultRenumbered":   vault.Renumbered{},
-	"VaultReplay":       vault.Replay{},
-	"VaultUsage":        vault.Usage{},
-	"VaultView":         vault.EntryView{},
+	"Broker":              meta.BrokerRecord{},
+	"ClusterNode":         meta.NodeRecord{},
+	"ConversionFindings":  convert.Findings{},
+	"ConversionInventory": convert.Inventory{},
+	"ConversionLog":       convert.Log{},
+	"ConversionMember":    convert.Member{},
+	"ConversionOutput":    convert.Output{},
+	"ConversionPlacement": convert.Placement{},
+	"ConversionPlan":      convert.Plan{},
+	"ConversionReport":    convert.Report{},
+	"ConversionRequest":   convert.Request{},
+	"ConversionStatus":    convert.Status{},
+	"DrillGroupOffset":    statetopics.Offset{},
+	"DeliveryRun":         delivery.Run{},
+	"Finding":             note.Note{},
+	"GroupList":           Items[browse.Group]{},
+	"LogOffsetsList":      Items[browse.LogOffsets]{},
+	"Member":              member.Info{},
+	"MirrorHistory":       status.History{},
+	"OutcomeChange":       outcome.Change{},
+	"OutcomeCost":         outcome.Cost{},
+	"OutcomeDifference":   outcome.Difference{},
+	"RefetchRequest":      refetch.Request{},
+	"RefetchResult":       refetch.Result{},
+	"ReplayResult":        replay.Result{},
+	"SampleList":          Items[browse.Sample]{},
+	"TopicList":           Items[browse.Topic]{},
+	"VaultAtKafka":        vault.AtKafka{},
+	"VaultEntry":          vault.Entry{},
+	"VaultFile":           vault.FileEntry{},
+	"VaultRenumbered":     vault.Renumbered{},
+	"VaultReplay":         vault.Replay{},
+	"VaultUsage":          vault.Usage{},
+	"VaultView":           vault.EntryView{},
 }

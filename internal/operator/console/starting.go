@@ -115,7 +115,8 @@ func (s *Starting) respond(w http.ResponseWriter, r *http.Request) {
 		s.failovers.ServeHTTP(w, r)
 		return
 	}
-	if s.Hold && !open[r.URL.Path] {
+	// A node that waits for others which a conversion has stopped must say so.
+	if s.Hold && !open[r.URL.Path] && !strings.HasPrefix(r.URL.Path, conversionPath) {
 		select {
 		case <-s.released:
 		case <-r.Context().Done():

@@ -50,6 +50,9 @@ func encodeRecord(r transaction.Record) (key, value []byte) {
 	return key, v.AppendTo(nil)
 }
 
+// EncodeRecord returns a record's key and value as Kafka writes them.
+func EncodeRecord(r transaction.Record) (key, value []byte) { return encodeRecord(r) }
+
 // DecodeRecord reads a record of this or another cluster's state topic.
 func DecodeRecord(key, value []byte) (transaction.Record, error) { return decodeRecord(key, value) }
 

@@ -19,6 +19,7 @@ import (
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/operator/cli/cmdenv"
 	"tidemark/internal/operator/console"
+	"tidemark/internal/operator/convert"
 	"tidemark/internal/telemetry"
 )
 
@@ -104,6 +105,8 @@ type node struct {
 	log      *slog.Logger
 	cfg      *config.Broker
 	declared []mirrorconfig.Spec
+
+	conversion *convert.Node
 }
 
 // Start brings a node up; the error names what is in the way.
@@ -134,16 +137,24 @@ func Start(ctx context.Context, f *Flags, s cmdenv.Streams) (*node, error) {
 			return nil, err
 		}
 	}
+	access.Hosts, access.MaintenanceFile = allowedHosts(cfg), f.maintenanceFile
+	conversion, err := convert.Open(cfg, logger)
+	if err != nil {
+		return nil, err
+	}
+	if conversion.IsPaused() {
+		return nil, awaitConversion(ctx, conversion, cfg, access, logger)
+	}
 	limitHeap(logger)
 	defer garbage.Tolerate()()
 	defer garbage.Tune()()
-	access.Hosts, access.MaintenanceFile = allowedHosts(cfg), f.maintenanceFile
 	boot := &bootstrap{cfg: cfg, opts: opts, access: access}
 	opened, ln, err := boot.open(ctx)
 	if err != nil {
 		return nil, err
 	}
-	n := &node{Broker: opened, cfg: cfg, log: logger, declared: declared}
+	n := &node{Broker: opened, cfg: cfg, log: logger, declared: declared, conversion: conversion}
+	conversion.Attach(opened)
 	access.Audit = n.Broker.Audit()
 	if access.Tokens != nil {
 		if err := opened.Metrics().Register(telemetry.TokenCollector(access.Tokens.Validity)); err != nil {
@@ -151,7 +162,7 @@ func Start(ctx context.Context, f *Flags, s cmdenv.Streams) (*node, error) {
 		}
 	}
 	if ln != nil {
-		n.API, err = boot.starting.Serve(ln, console.NodeOf(n.Broker), access, logger)
+		n.API, err = boot.starting.Serve(ln, console.Convertible(console.NodeOf(n.Broker), conversion), access, logger)
 		if err != nil {
 			return nil, errors.Join(err, ln.Close(), n.Close())
 		}
@@ -168,12 +179,12 @@ func (n *node) Close() error {
 	if n.API != nil {
 		err = n.API.Close(ctx)
 	}
-	return errors.Join(err, n.Broker.Close(ctx))
+	return errors.Join(err, n.conversion.Close(), n.Broker.Close(ctx))
 }
 
 // run applies the declared mirrors, and serves until ctx ends or the broker fails.
 func (n *node) run(ctx context.Context) error {
-	applying, stopApplying := context.WithCancel(ctx)
+	applying, stopApplying := n.conversion.WhileServing(ctx)
 	var work sync.WaitGroup
 	work.Go(func() { n.applyDeclared(applying) })
 	defer garbage.Tune()()
@@ -183,6 +194,10 @@ func (n *node) run(ctx context.Context) error {
 		n.log.Info("node is shutting down")
 	case <-n.Broker.Done():
 		failed = n.Broker.Health()
+	case <-n.conversion.Ended():
+		if n.conversion.Restarts() {
+			failed = errResumed
+		}
 	}
 	stopApplying()
 	work.Wait()
@@ -202,11 +217,13 @@ func (c *ServeCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 		return err
 	}
 	c.maintenanceFile = c.MaintenanceFile
-	n, err := Start(ctx, &c.Flags, s)
-	if err != nil {
-		return err
-	}
-	return n.run(ctx)
+	return runAgainIfResumed(ctx, func() error {
+		n, err := Start(ctx, &c.Flags, s)
+		if err != nil {
+			return err
+		}
+		return n.run(ctx)
+	})
 }
 
 type StandbyCmd struct {
@@ -215,6 +232,10 @@ type StandbyCmd struct {
 }
 
 func (c *StandbyCmd) Run(ctx context.Context, s cmdenv.Streams) error {
+	return runAgainIfResumed(ctx, func() error { return c.run(ctx, s) })
+}
+
+func (c *StandbyCmd) run(ctx context.Context, s cmdenv.Streams) error {
 	spec, err := c.Spec(standbyMirror, nil)
 	if err != nil {
 		return err
@@ -250,7 +271,7 @@ func (n *node) warnOfOpenListeners(spec mirrorconfig.Spec) {
 
 // runStandby serves and tells of the first copy meanwhile.
 func (n *node) runStandby(ctx context.Context, live *liveLine) error {
-	told, end := context.WithCancel(ctx)
+	told, end := n.conversion.WhileServing(ctx)
 	var work sync.WaitGroup
 	w := &copyWatch{log: n.log, line: live, status: func(ctx context.Context) (status.Status, error) {
 		return n.Broker.Mirrors().StatusEverywhere(ctx, standbyMirror)

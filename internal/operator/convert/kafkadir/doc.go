@@ -1,0 +1,3 @@
+// Package kafkadir writes a log directory that Apache Kafka 4.4 starts from, and finds out whether Kafka
+// has changed one since.
+package kafkadir

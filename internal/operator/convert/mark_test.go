@@ -1,0 +1,94 @@
+package convert
+
+import (
+	"errors"
+	"path/filepath"
+	"testing"
+
+	"tidemark/internal/operator/convert/kafkadir"
+	"tidemark/internal/storage/vfs"
+)
+
+// crashingFS keeps the disk as a power loss would leave it after each change of a name.
+type crashingFS struct {
+	*vfs.Mem
+	crashes *[]*vfs.Mem
+}
+
+func (c crashingFS) crash(err error) error {
+	for seed := range uint64(8) {
+		*c.crashes = append(*c.crashes, c.CrashClone(vfs.CrashConfig{Seed: seed, KeepEntry: float64(seed) / 7,
+			KeepBlock: 0.5}))
+	}
+	return err
+}
+
+func (c crashingFS) Rename(from, to string) error { return c.crash(c.Mem.Rename(from, to)) }
+func (c crashingFS) Remove(name string) error     { return c.crash(c.Mem.Remove(name)) }
+func (c crashingFS) RemoveAll(name string) error  { return c.crash(c.Mem.RemoveAll(name)) }
+
+func preparedDirectories(t *testing.T, fsys vfs.FS) (directories, *mark) {
+	d := directories{fs: fsys, own: []string{"/a", "/b"}, staging: []string{"/a/tmp", "/b/tmp"},
+		final: []string{"/a/kafka", "/b/kafka"}}
+	m := &mark{Version: markVersion, Output: &Output{}, Listens: "127.0.0.1:0", Ends: []kafkadir.Ends{{"t-0": 0}, {"t-0": 0}}}
+	for i, dir := range d.staging {
+		if err := errors.Join(fsys.MkdirAll(dir+"/t-0"), fsys.SyncDir(dir), fsys.SyncDir(d.own[i]),
+			fsys.SyncDir("/")); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := d.writeMark(m, Prepared); err != nil {
+		t.Fatal(err)
+	}
+	return d, m
+}
+
+func TestNoCrashLetsBothKafkaAndTidemarkStart(t *testing.T) {
+	var crashes []*vfs.Mem
+	d, m := preparedDirectories(t, crashingFS{vfs.NewMem(), &crashes})
+	if err := errors.Join(d.commit(m), d.retract(m), d.discard()); err != nil {
+		t.Fatal(err)
+	}
+	phases := map[Phase]bool{}
+	for i, disk := range crashes {
+		d.fs = disk
+		found, err := d.readMark()
+		kafkaStarts, _ := d.exists(d.final[0])
+		if err != nil || kafkaStarts && (found == nil || found.Phase != Converted) {
+			t.Fatalf("crash %d: Kafka can start, and the mark is %+v, %v", i, found, err)
+		}
+		if found == nil {
+			continue
+		}
+		phases[found.Phase] = true
+		if err := errors.Join(d.commit(found), d.checkUnchanged(found), d.retract(found), d.discard()); err != nil {
+			t.Errorf("crash %d in the phase %s: %v", i, found.Phase, err)
+		}
+	}
+	if len(phases) != 2 {
+		t.Errorf("the crashes left only %v", phases)
+	}
+}
+
+func TestADirectoryThatWasMovedAwayCannotBeTakenBack(t *testing.T) {
+	d, m := preparedDirectories(t, vfs.NewMem())
+	if err := errors.Join(d.commit(m), d.fs.Rename(d.final[1], "/b/elsewhere")); err != nil {
+		t.Fatal(err)
+	}
+	if err := d.retract(m); !errors.Is(err, kafkadir.ErrChanged) {
+		t.Errorf("retract: %v", err)
+	}
+}
+
+func TestAnUnreadableMarkIsAnError(t *testing.T) {
+	d, _ := preparedDirectories(t, vfs.NewMem())
+	for _, text := range []string{"", "{}", "null", `{"version":2,"phase":"converted","output":{}}`,
+		`{"version":1,"phase":"converted","output":{}}`} {
+		if err := vfs.WriteAtomic(d.fs, filepath.Join("/a", "kafka-conversion.json"), []byte(text)); err != nil {
+			t.Fatal(err)
+		}
+		if m, err := d.readMark(); err == nil {
+			t.Errorf("%q was read as %+v", text, m)
+		}
+	}
+}
