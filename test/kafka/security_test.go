@@ -67,7 +67,7 @@ func sslProps(certPEM, keyPEM string) map[string]string {
 		"ssl.client.auth": "none"}
 }
 
-func tlsOf(t *testing.T, certPEM, serverName string) *tls.Config {
+func tlsOf(t testing.TB, certPEM, serverName string) *tls.Config {
 	t.Helper()
 	pool := x509.NewCertPool()
 	pool.AppendCertsFromPEM([]byte(certPEM))
