@@ -80,12 +80,15 @@ func generateTwin(seed uint64) *scenario {
 	g.cleanOnBoth()
 	g.compareWithTwin("during the stay on Tidemark")
 	g.add((*run).coverUsedAPIs, "count the APIs that were used")
+	returnAt := len(g.steps)
 	g.goBack()
 	g.work(1, 3)
 	g.cleanOnBoth()
+	mirrorAt := len(g.steps)
 	g.add((*run).awaitCleanCheck, "mirror check passes")
 	g.compareWithTwin("at the end")
 	g.add((*run).compareDisks, "compare the size of the logs")
+	g.chooseConversion(returnAt, mirrorAt)
 	return g.scenario
 }
 
@@ -109,6 +112,8 @@ type twinRun struct {
 	fate func(twin.ID)
 	// barrier is set while both clusters have the ACL that awaitApplied adds and removes.
 	barrier map[*site]bool
+	// converted is the Kafka that Tidemark has become, or nil.
+	converted *cluster.Cluster
 }
 
 func (r *run) startTwin() {

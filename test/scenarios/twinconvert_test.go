@@ -1,0 +1,61 @@
+//go:build kafka
+
+package scenarios
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+
+	"tidemark/internal/operator/convert"
+	"tidemark/internal/testkit/ports"
+	"tidemark/test/fixture/cluster"
+)
+
+// chooseConversion lets the operator of every fifth scenario convert Tidemark in place of the return at one step.
+// The steps from mirrorAt on need a standby. The fixed seeds keep their returns, and so does an older twin.
+func (g *generator) chooseConversion(returnAt, mirrorAt int) {
+	if rand.New(rand.NewPCG(g.seed, 56)).IntN(5) > 0 || slices.Contains(fixedTwinSeeds, g.seed) {
+		return
+	}
+	goBack := g.steps[returnAt]
+	g.steps[returnAt] = step{"convert to Kafka, or beside an older twin " + goBack.text, func(r *run) {
+		if r.version == cluster.Latest {
+			r.convertToKafka()
+		} else {
+			goBack.run(r)
+		}
+	}}
+	for i, s := range g.steps[mirrorAt:] {
+		g.steps[mirrorAt+i].run = func(r *run) {
+			if r.twin.converted == nil {
+				s.run(r)
+			}
+		}
+	}
+	g.add(func(r *run) {
+		if kafka := r.twin.converted; kafka != nil {
+			r.compareWithTwin("at the end")
+			r.target.closeProducers()
+			kafka.KillAll()
+			kafka.RestartAll()
+			r.compareWithTwin("after a crash of the converted Kafka")
+			kafka.KillAll()
+		}
+	}, "a converted Kafka equals the twin, also after a crash")
+}
+
+// convertToKafka leaves the target as it is, because Kafka takes over its addresses.
+func (r *run) convertToKafka() {
+	var free []string
+	for range len(r.peers) + 2 {
+		free = append(free, fmt.Sprint(ports.Free(r.t)))
+	}
+	var result convert.Result
+	r.must(r.command(&result, "kafka", "convert", "--kafka-version", string(cluster.Latest), "--ports",
+		strings.Join(free, ","), "--yes").err())
+	r.twin.converted = cluster.StartConverted(r.t, result.Nodes)
+	r.target.name = "the converted Kafka"
+	r.cover("operator: converted")
+}
