@@ -22,6 +22,9 @@ func (b *Broker) Close(ctx context.Context) error {
 // That then writes nothing to the metadata store, which is losing its quorum.
 func (b *Broker) Quiesce(ctx context.Context) error {
 	b.ready.Store(false)
+	if b.quorum != nil {
+		b.quorum.StopsWithAll()
+	}
 	running := b.services.Load()
 	return running.requests.Load().Close(ctx, func() {
 		running.txns.Close()

@@ -102,6 +102,9 @@ type Options struct {
 // Server is the node's part in the metadata quorum: a lone member without a
 // port, one member of several, or no member, only a client of those.
 type Server struct {
+	// keepsLead is set by StopsWithAll.
+	keepsLead atomic.Bool
+
 	o      Options
 	lock   *folderLock
 	store  *switched
@@ -373,6 +376,9 @@ func (s *Server) closeEtcd() {
 	if e == nil || s.ended.hasCome() {
 		return
 	}
+	if s.keepsLead.Load() {
+		e.Server.HardStop()
+	}
 	select {
 	case <-e.Server.ReadyNotify():
 	default:
@@ -380,6 +386,9 @@ func (s *Server) closeEtcd() {
 	}
 	e.Close()
 }
+
+// StopsWithAll says that every member is about to stop. Close then does not wait for another one to take the lead.
+func (s *Server) StopsWithAll() { s.keepsLead.Store(true) }
 
 // Failed gives what ended the member by itself; a broker that sees it must stop.
 func (s *Server) Failed() <-chan error { return s.failed }
