@@ -43,6 +43,7 @@ func (t *Table) Contents() (c Contents) {
 	for _, id := range slices.Sorted(maps.Keys(t.groups)) {
 		g := t.groups[id]
 		var emptiedAt types.Millis
+		var classic *Metadata
 		switch {
 		case g.share != nil:
 			c.Records = append(c.Records, ShareRecord{Group: id, Record: share.EpochRecord{Epoch: max(g.share.Epoch(), 1)}})
@@ -56,11 +57,15 @@ func (t *Table) Contents() (c Contents) {
 				emptiedAt = g.consumer.ChangedAt()
 			}
 		case g.protocolType != "":
-			c.Records = append(c.Records, GroupRecord{Group: id, Value: g.snapshot(nil)})
+			classic = g.snapshot(nil)
+			c.Records = append(c.Records, GroupRecord{Group: id, Value: classic})
 		}
 		for _, e := range t.Offsets(id) {
 			v := e.Committed
 			v.CommittedAt = max(v.CommittedAt, emptiedAt, t.ageing(g, e.TopicPartition).PromotedAt)
+			if classic != nil && g.state == Empty { // Kafka counts an empty group's retention only from this time
+				classic.StateSince = max(classic.StateSince, v.CommittedAt)
+			}
 			if !v.IsShareStart() {
 				c.Records = append(c.Records, OffsetRecord{Group: id, TopicPartition: e.TopicPartition, Value: &v})
 			}

@@ -38,3 +38,12 @@ func TestContentsDoNotDependOnCompaction(t *testing.T) {
 		}
 	}
 }
+
+func TestKafkaKeepsAnEmptyGroupsOffsetsAsLongAsTidemarkWould(t *testing.T) {
+	table := NewTable(Config{})
+	table.Replay(GroupRecord{Group: "g", Value: &Metadata{ProtocolType: "consumer", Generation: 3, StateSince: 10}})
+	table.Replay(OffsetRecord{Group: "g", TopicPartition: types.TopicPartition{Topic: "t"}, Value: &Committed{CommittedAt: 500}})
+	if got := table.Contents().Records[0].(GroupRecord).Value.StateSince; got != 500 {
+		t.Errorf("the group's state dates from %d, want the time of its last commit", got)
+	}
+}
