@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"path/filepath"
+	"slices"
 	"syscall"
 
 	"tidemark/internal/broker/logdir"
@@ -32,10 +33,14 @@ type mark struct {
 
 func (d directories) markFile() string { return filepath.Join(d.own[0], logdir.ConversionFile) }
 
-// readMark returns nil if there is none.
+// readMark returns nil if there is none. A first log directory that has failed counts as having none
+// unless another one has Kafka's directory, so that the broker can start without it.
 func (d directories) readMark() (*mark, error) {
 	data, err := vfs.ReadFile(d.fs, d.markFile(), 1<<30)
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) {
+		return nil, nil
+	}
+	if err != nil && !d.hasKafkaDirectory() {
 		return nil, nil
 	}
 	m := new(mark)
@@ -53,6 +58,13 @@ func (d directories) readMark() (*mark, error) {
 		return m, nil
 	}
 	return nil, fmt.Errorf("cannot determine whether Apache Kafka has taken over: %s: %w", d.markFile(), err)
+}
+
+func (d directories) hasKafkaDirectory() bool {
+	return slices.ContainsFunc(slices.Concat(d.staging, d.final), func(dir string) bool {
+		exists, _ := d.exists(dir)
+		return exists
+	})
 }
 
 // writeMark stores m in another phase.

@@ -2,6 +2,7 @@ package convert
 
 import (
 	"errors"
+	"os"
 	"path/filepath"
 	"testing"
 
@@ -90,5 +91,23 @@ func TestAnUnreadableMarkIsAnError(t *testing.T) {
 		if m, err := d.readMark(); err == nil {
 			t.Errorf("%q was read as %+v", text, m)
 		}
+	}
+}
+
+func TestAFailedFirstDirectoryStopsOnlyANodeThatIsInAConversion(t *testing.T) {
+	root := t.TempDir()
+	failed, other := filepath.Join(root, "a"), filepath.Join(root, "b")
+	d := directories{fs: vfs.OS(), own: []string{failed, other}, final: []string{failed + "/kafka", other + "/kafka"}}
+	if err := os.Symlink(failed, failed); err != nil { // every access fails, even root's
+		t.Fatal(err)
+	}
+	if m, err := d.readMark(); m != nil || err != nil {
+		t.Errorf("without a conversion: %+v, %v", m, err)
+	}
+	if err := os.MkdirAll(d.final[1], 0o700); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := d.readMark(); err == nil {
+		t.Error("the node may start although Kafka has a directory")
 	}
 }
