@@ -21,6 +21,10 @@ const (
 	settleWait = 30 * time.Second
 	// restartWait bounds the wait for nodes that have been told to resume.
 	restartWait = 15 * time.Minute
+	// A node that does not respond must not keep the others paused. stepWait bounds a step
+	// whose work grows with the partitions, and quickStepWait the others.
+	stepWait      = 10 * time.Minute
+	quickStepWait = 2 * pauseWait
 )
 
 // Peer is a node's HTTP API.
@@ -107,6 +111,12 @@ func (c *Cluster) IsPrepared() bool {
 // send runs a step on nodes concurrently.
 func send(ctx context.Context, nodes []*peer, step Step, r Request) ([]Report, error) {
 	reports, errs := make([]Report, len(nodes)), make([]error, len(nodes))
+	wait := stepWait
+	if step == StepPause || step == StepExit {
+		wait = quickStepWait
+	}
+	ctx, cancel := context.WithTimeout(ctx, wait)
+	defer cancel()
 	var work sync.WaitGroup
 	for i, p := range nodes {
 		work.Go(func() {
@@ -203,11 +213,10 @@ func (c *Cluster) Prepare(ctx context.Context, r Request) error {
 	if err == nil {
 		return nil
 	}
-	undoing, cancel := context.WithTimeout(context.WithoutCancel(ctx), restartWait)
-	defer cancel()
-	if undoErr := c.sendContactLast(undoing, c.nodes, StepResume, Request{ID: r.ID}); undoErr != nil {
+	// All at once, so that a node that does not respond delays no other.
+	if _, undoErr := send(context.WithoutCancel(ctx), c.nodes, StepResume, Request{ID: r.ID}); undoErr != nil {
 		return fmt.Errorf("%w\nnot every node has resumed: %w\n"+
-			"start them, then repeat the command or run it with --undo", err, undoErr)
+			"start them, then repeat the command or run it with --undo, with one of them as --api", err, undoErr)
 	}
 	return fmt.Errorf("%w\nnothing was converted, and Tidemark is starting again; repeat the command", err)
 }
