@@ -4,8 +4,11 @@ import (
 	"encoding/hex"
 	"fmt"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
+
+	"golang.org/x/sync/errgroup"
 
 	"tidemark/internal/broker"
 	"tidemark/internal/broker/partition"
@@ -129,19 +132,21 @@ func (j *job) readLedGroups(visit func(n int32, state statetopics.State)) error 
 
 // readStates replays this node's replicas of the internal topics, which must be final and still open.
 func (j *job) readStates() error {
+	var reading errgroup.Group
+	reading.SetLimit(min(runtime.GOMAXPROCS(0), 8)) // clients are paused meanwhile
 	for _, r := range j.replicas {
 		r.end = r.log.View().LogEnd
 		if !isStateTopic(r.name.Topic) {
 			continue
 		}
-		state, err := j.readState(r.log, r.name.Topic, r.end)
-		if err != nil {
+		reading.Go(func() error {
+			state, err := j.readState(r.log, r.name.Topic, r.end)
+			state.Offsets = nil // only a check and a drill need them
+			r.state = &state
 			return err
-		}
-		state.Offsets = nil // only a check and a drill need them
-		r.state = &state
+		})
 	}
-	return nil
+	return reading.Wait()
 }
 
 // inventory lists the logs as readStates found them.
