@@ -6,6 +6,7 @@ import (
 	"net"
 	"slices"
 
+	"tidemark/internal/broker/listeners"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/adoption"
@@ -253,6 +254,9 @@ func (j *job) notes() []string {
 		if slices.Contains(cfg.Mechanisms(l.Name), "OAUTHBEARER") {
 			notes.add("Kafka needs -Dorg.apache.kafka.sasl.oauthbearer.allowed.urls with the URLs of these listeners", l.Name)
 		}
+	}
+	if between := listeners.InterBroker(cfg); len(j.members) > 1 && cfg.HasSASL(between) && !cfg.HasTLS(between) {
+		notes.add("Kafka's controllers will exchange a super user's password in clear text, because this listener has no TLS", between)
 	}
 	if j.request.Drill == "" {
 		if entries, err := j.broker.Vault().List(); err == nil && len(entries) > 0 {

@@ -44,6 +44,9 @@ func Properties(n Node) (props map[string]string, faults []string) {
 	props["process.roles"] = "broker,controller"
 	props["node.id"] = fmt.Sprint(cfg.NodeID)
 	props["log.dirs"] = strings.Join(n.LogDirs, ",")
+	if cfg.LogFlushAcks { // Kafka has no other way to sync before it acknowledges
+		props["log.flush.interval.messages"] = "1"
+	}
 	fitToCluster(props, cfg.Current(), len(n.Network.Voters))
 	widenGroupBounds(props, n.Groups)
 	if cfg.Security.Authorizes() {

@@ -102,3 +102,7 @@ func TestTheFileIsReadBack(t *testing.T) {
 		t.Errorf("%+v, %v", read, err)
 	}
 }
+
+func TestKafkaSyncsBeforeItAcknowledgesIfTidemarkDid(t *testing.T) {
+	requireProperties(t, secondNode(t, false, "log.flush.acks=true"), "log.flush.interval.messages=1")
+}
