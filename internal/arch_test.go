@@ -41,15 +41,16 @@ var narrower = map[string]string{
 	"protocol/source": "config protocol/auth protocol/wire storage/batch",
 	"protocol/wire":   "storage/vfs",
 
-	"storage/archive": "storage/batch storage/log storage/logread storage/vfs",
-	"storage/batch":   "",
-	"storage/history": "config storage/batch storage/log storage/vfs telemetry",
-	"storage/journal": "storage/vfs",
-	"storage/log":     "storage/batch storage/vfs",
-	"storage/logread": "storage/batch storage/log",
-	"storage/scrub":   "storage/log storage/vfs",
-	"storage/vault":   "storage/batch storage/log storage/vfs",
-	"storage/vfs":     "",
+	"storage/archive":      "storage/batch storage/log storage/logread storage/vfs",
+	"storage/batch":        "",
+	"storage/history":      "config storage/batch storage/log storage/vfs telemetry",
+	"storage/journal":      "storage/vfs",
+	"storage/log":          "storage/batch storage/vfs",
+	"storage/logread":      "storage/batch storage/log",
+	"storage/scrub":        "storage/log storage/vfs",
+	"storage/stoppedkafka": "storage/batch storage/log storage/vfs",
+	"storage/vault":        "storage/batch storage/log storage/vfs",
+	"storage/vfs":          "",
 
 	// The checkers and the model of Kafka stay independent of the code that they check.
 	"operator/compare": "storage/batch",
@@ -62,6 +63,7 @@ var narrower = map[string]string{
 	"operator/declared":  "config mirror storage/vfs",
 	"operator/rebalance": "",
 	"operator/replay":    "storage/batch storage/vault",
+	"operator/truncate":  "mirror/status storage/batch storage/stoppedkafka",
 	"operator/rollout":   "metastore/member",
 }
 
@@ -82,7 +84,7 @@ var mirrorLayers = [][]string{
 	{"planrecord", "localstate"},
 	{"kafkastate"},
 	{"tasks"},
-	{"pace", "deletions"},
+	{"pace", "deletions", "truncation"},
 	{"planning", "driving"},
 	{"failover", "failback", "switchover", "drill", "kafkareturn", "arrivals", "restore"},
 	{"mirror"},

@@ -10,6 +10,7 @@ import (
 	"tidemark/internal/mirror/role/switchover"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/mirror/tokafka/kafkareturn"
+	"tidemark/internal/mirror/tokafka/truncation"
 )
 
 // These operations are implemented, and documented in full, by the subpackages.
@@ -118,6 +119,9 @@ func (m *Mirrors) LastVerify(name string) (status.VerifyReport, error) {
 
 // Returns is the service that returns topics to Apache Kafka.
 func (m *Mirrors) Returns() *kafkareturn.Service { return m.returns }
+
+// Truncations is the standby's part in truncating a stopped Kafka.
+func (m *Mirrors) Truncations() *truncation.Service { return m.truncations }
 
 // Arrivals reports which clients have moved here.
 func (m *Mirrors) Arrivals() *arrivals.Service { return m.arrivals }

@@ -20,6 +20,7 @@ import (
 	"tidemark/internal/mirror/role/route"
 	"tidemark/internal/mirror/role/switchover"
 	"tidemark/internal/mirror/tokafka/kafkareturn"
+	"tidemark/internal/mirror/tokafka/truncation"
 	"tidemark/internal/mirror/txn/adopter"
 	"tidemark/internal/mirror/txn/opentxns"
 )
@@ -38,6 +39,7 @@ type Mirrors struct {
 	arrivals    *arrivals.Service
 	restores    *restore.Service
 	returns     *kafkareturn.Service
+	truncations *truncation.Service
 	producers   *adopter.Service
 	openTxns    *opentxns.Service
 	routes      *route.Service

@@ -19,6 +19,7 @@ import (
 	"tidemark/internal/mirror/role/route"
 	"tidemark/internal/mirror/role/switchover"
 	"tidemark/internal/mirror/tokafka/kafkareturn"
+	"tidemark/internal/mirror/tokafka/truncation"
 	"tidemark/internal/mirror/txn/offsetlog"
 	"tidemark/internal/mirror/txn/pointfinder"
 )
@@ -49,6 +50,7 @@ func assemble(env *host.Env) *Mirrors {
 		Archive: env.ObjectArchive, Commit: env.CommitAll, LedHere: env.LedHere, Groups: env.GroupTable, Points: points,
 	})
 	m.returns = kafkareturn.New(env, peers, m.failbacks.Failback, m.routes, m.restores)
+	m.truncations = truncation.New(env, peers)
 	registerProbes(m)
 	m.arrivals = arrivals.New(arrivals.Deps{
 		Node: env.Node, Peers: peers, Groups: env.GroupTable, Clients: env.Clients, LedHere: env.LedHere, Dial: env.DialWriter, TransactionalIDs: m.producers.TransactionalIDs,

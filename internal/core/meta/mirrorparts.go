@@ -95,6 +95,7 @@ func (r *MirrorRecord) largeFields() map[string]largeField {
 	fields := map[string]largeField{"purges": large(&r.Purges), "leftOut": large(&r.LeftOut)}
 	fields["renumbered"] = large(&r.Renumbered)
 	fields["stay"] = large(&r.Stay)
+	fields["truncated"] = large(&r.Truncated)
 	addFence := func(path string, fence **SourceFence) {
 		if f := detach(fence); f != nil {
 			fields[path+".denied"], fields[path+".open"] = large(&f.Denied), large(&f.Open)

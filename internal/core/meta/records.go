@@ -258,6 +258,8 @@ type MirrorRecord struct {
 	Return *Return `json:"return,omitempty" level:"5"`
 	// Stay is nil until something that a return has to carry is changed after a failover.
 	Stay *Stay `json:"stay,omitempty" level:"9"`
+	// Truncated has the last truncation of each of Kafka's brokers, sorted.
+	Truncated []TruncatedBroker `json:"truncated,omitempty" level:"9"`
 	// SourceRestore is the newest restore at the source, nil if there was none.
 	SourceRestore *Return `json:"sourceRestore,omitempty" level:"6"`
 	// Renumbered lists the topics whose newest return or restore has renumbered them.

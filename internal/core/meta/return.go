@@ -243,6 +243,8 @@ type ReturnPartition struct {
 	Start types.Offset `json:"start,omitempty" level:"9"`
 	// ObsoleteTail is the id of the topic at Kafka whose tail precedes a deletion here, and must not be replayed.
 	ObsoleteTail types.TopicID `json:"obsoleteTail,omitzero" level:"9"`
+	// Truncated are the vault entries with the tails that were removed from Kafka's files before the return.
+	Truncated []string `json:"truncated,omitempty" level:"9"`
 	// Goal is where the backlog ended when the plan was made.
 	Goal types.Offset `json:"goal,omitempty"`
 	// Sparse, if positive, is the offset below which empty offsets get filler records.

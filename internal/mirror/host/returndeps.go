@@ -7,6 +7,8 @@ import (
 	"tidemark/internal/broker/clients"
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/group"
+	"tidemark/internal/core/types"
+	"tidemark/internal/storage/batch"
 	"tidemark/internal/storage/log"
 	"tidemark/internal/storage/vault"
 )
@@ -16,6 +18,9 @@ type VaultWriter interface {
 	Import(r log.Removal, fill func(io.Writer) error) (id string, err error)
 	NoteReplay(id string, r vault.Replay) error
 	NoteAtKafka(id string, at vault.AtKafka) error
+	NoteTruncated(id string, t vault.Truncated) error
+	EntriesOf(tp types.TopicPartition) []vault.Entry
+	Batches(id string, visit func(h *batch.Header, raw []byte) error) error
 	Usage() vault.Usage
 	FreeBytes() (int64, error)
 	Purge(id string) error

@@ -224,6 +224,9 @@ type ReturnStatus struct {
 	Replayed []SavedTail `json:"replayed,omitempty"`
 	// Skipped lists the parts of tails that stay at Kafka, that groups have skipped, and that have not been delivered.
 	Skipped []SavedTail `json:"skipped,omitempty"`
+	// Displaced lists the entries with returned records that Kafka has dropped, because a broker with a truncated tail
+	// has won an unclean election.
+	Displaced []SavedTail `json:"displaced,omitempty"`
 	// Unadvised is set if the plan does not say for every tail in Unrecovered whether applications write it again.
 	Unadvised bool `json:"unadvised,omitempty"`
 	// Secured is set if Kafka's addresses need TLS or SASL.
@@ -284,6 +287,8 @@ type SavedTail struct {
 	Records   int64        `json:"records"`
 	// Entry is the vault entry; absent in a dry run.
 	Entry string `json:"entry,omitempty"`
+	// Truncated is set if the tail was removed from Kafka's files before the return.
+	Truncated bool `json:"truncated,omitempty"`
 	// Compacted is set for a skipped tail of a compacted topic.
 	Compacted bool `json:"compacted,omitempty"`
 	// Divergence tells a replay which records at Kafka are newer. It is absent if that is unknown.

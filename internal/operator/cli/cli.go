@@ -57,7 +57,7 @@ type grammar struct {
 	Cluster clustercmd.ClusterCmd `cmd:"" help:"Manage nodes, upgrades and metadata backups."`
 	Vault   mirrorcmd.VaultCmd    `cmd:"" help:"Inspect and replay records saved from log truncations."`
 	Archive archivecmd.ArchiveCmd `cmd:"" help:"Verify and prune the archive, or rebuild a cluster from it."`
-	Kafka   kafkaCmd              `cmd:"" help:"Work on the files of Apache Kafka."`
+	Kafka   kafkacmd.KafkaCmd     `cmd:"" help:"Work on Apache Kafka's own files."`
 	Events  mirrorcmd.EventsCmd   `cmd:"" help:"List truncations, failovers, failures and alerts."`
 	Log     nodecmd.LogCmd        `cmd:"" help:"Dump or verify a partition's files."`
 	Config  nodecmd.ConfigCmd     `cmd:"" help:"Look up configuration keys."`
@@ -66,10 +66,6 @@ type grammar struct {
 	Demo    devcmd.DemoCmd        `cmd:"" help:"Demonstrate mirroring and failover in one process."`
 
 	PrintVersion versionCmd `cmd:"" name:"version" help:"Print the version."`
-}
-
-type kafkaCmd struct {
-	Convert kafkacmd.ConvertCmd `cmd:"" help:"Turn this cluster into Apache Kafka on the same machines, without copying records."`
 }
 
 type versionCmd struct{}

@@ -50,6 +50,7 @@ var helpExamples = map[string][]string{
 	"mirror restore":      {"standby --at 90m --topic orders --prefix old.", "standby --at 90m --to-source --replace orders --dry-run", "standby --to-source --finish"},
 	"mirror drill":        {"standby friday", "delete friday"},
 	"vault replay":        {"100-105-63989bff3337 --topic recovered --create", "100-105-63989bff3337 --from-offset 103"},
+	"kafka truncate":      {"standby --log-dirs /var/lib/kafka --dry-run", "standby --status"},
 	"archive verify":      {"s3://backups/kafka --at 72h"},
 	"archive rebuild":     {"--dry-run", "--at 2026-03-01T08:00:00Z --topic 'orders.*'"},
 	"archive prune":       {"s3://backups/kafka --window 720h --dry-run"},

@@ -93,7 +93,7 @@ func (s *Server) handleAudited(rt route, w http.ResponseWriter, r *http.Request)
 func describeRequest(r *http.Request) string {
 	var read bytes.Buffer
 	var fields auditedFields
-	_ = json.NewDecoder(io.TeeReader(r.Body, &read)).Decode(&fields)
+	_ = json.NewDecoder(io.TeeReader(io.LimitReader(r.Body, requestBytesMax), &read)).Decode(&fields)
 	r.Body = io.NopCloser(io.MultiReader(&read, r.Body))
 	text := r.Method + " " + r.URL.EscapedPath()
 	if query := r.URL.Query().Encode(); query != "" {

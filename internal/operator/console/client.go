@@ -64,6 +64,11 @@ func (c *Client) request(ctx context.Context, method, path string, body any) (io
 	if err != nil {
 		return nil, err
 	}
+	return c.accept(resp, method, path)
+}
+
+// accept returns the body of a success, or the failure that a response reports.
+func (c *Client) accept(resp *http.Response, method, path string) (io.ReadCloser, error) {
 	if resp.StatusCode == http.StatusOK {
 		return resp.Body, nil
 	}

@@ -177,7 +177,8 @@ type route struct {
 }
 
 func (s *Server) routes() []route {
-	return slices.Concat(s.toolRoutes(), s.drillRoutes(), s.historyRoutes(), s.browseRoutes(), s.conversionRoutes(), []route{
+	ofKafkasFiles := slices.Concat(s.truncationRoutes(), s.conversionRoutes())
+	return slices.Concat(s.toolRoutes(), s.drillRoutes(), s.historyRoutes(), s.browseRoutes(), ofKafkasFiles, []route{
 		{"GET", "/healthz", s.health},
 		{"GET", "/readyz", s.ready},
 		{"GET", "/insyncz", s.inSync},
@@ -227,7 +228,9 @@ func (s *Server) handler() http.Handler {
 		mux.HandleFunc(rt.method+" "+rt.path, func(w http.ResponseWriter, r *http.Request) {
 			w.Header().Set("X-Content-Type-Options", "nosniff")
 			w.Header().Set("Cache-Control", "no-store")
-			r.Body = http.MaxBytesReader(w, r.Body, rt.bodyLimit())
+			if rt.path != tailsRoute {
+				r.Body = http.MaxBytesReader(w, r.Body, rt.bodyLimit())
+			}
 			if err := s.dispatch(rt, w, r); err != nil {
 				s.refuse(w, r, err)
 			}

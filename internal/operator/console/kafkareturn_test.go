@@ -6,6 +6,7 @@ import (
 	"tidemark/internal/mirror/peer"
 	"tidemark/internal/mirror/report/arrivals"
 	"tidemark/internal/mirror/tokafka/kafkareturn"
+	"tidemark/internal/mirror/tokafka/truncation"
 	"tidemark/internal/mirror/txn/opentxns"
 )
 
@@ -17,6 +18,11 @@ func (withoutMirrors) Image() *meta.Image { return meta.Empty("c") }
 func (*fakeMirrors) Returns() *kafkareturn.Service {
 	env := &host.Env{Options: host.Options{Node: withoutMirrors{}}}
 	return kafkareturn.New(env, peer.NewRouter(env), nil, nil, nil)
+}
+
+func (*fakeMirrors) Truncations() *truncation.Service {
+	env := &host.Env{Options: host.Options{Node: withoutMirrors{}}}
+	return truncation.New(env, peer.NewRouter(env))
 }
 
 func (*fakeMirrors) Arrivals() *arrivals.Service {

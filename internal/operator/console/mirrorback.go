@@ -11,6 +11,7 @@ import (
 	"tidemark/internal/mirror/restore"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/mirror/tokafka/kafkareturn"
+	"tidemark/internal/mirror/tokafka/truncation"
 	"tidemark/internal/mirror/txn/opentxns"
 )
 
@@ -27,6 +28,7 @@ type Changes interface {
 	Drills
 	// Returns is the service that returns topics to Apache Kafka.
 	Returns() *kafkareturn.Service
+	Truncations() *truncation.Service
 	Arrivals() *arrivals.Service
 	OpenTransactions() *opentxns.Service
 	Restores() *restore.Service

@@ -34,6 +34,8 @@ var bodyTypes = []any{
 	status.RouteRequest{}, status.SaveTailRequest{}, status.SavedTails{}, status.SourceRestorePlan{},
 	status.SourceRestoreRequest{}, status.SwitchoverRequest{}, status.TranslateRequest{}, status.Translation{},
 	status.UnfenceRequest{}, status.VerifyReport{},
+	status.TailHeader{}, status.TruncationPoints{}, status.TruncationQuery{}, status.TruncationReport{},
+	status.TruncationStatus{},
 	status.ReturnPlan{}, verdict.Check{},
 }
 
@@ -71,6 +73,7 @@ var renamedTypes = map[string]any{
 	"VaultFile":           vault.FileEntry{},
 	"VaultRenumbered":     vault.Renumbered{},
 	"VaultReplay":         vault.Replay{},
+	"VaultTruncated":      vault.Truncated{},
 	"VaultUsage":          vault.Usage{},
 	"VaultView":           vault.EntryView{},
 }

@@ -60,6 +60,8 @@ type Entry struct {
 	Replays []Replay `json:"replays,omitempty"`
 	// AtKafka is set for entries of a return or a saved tail. It is not in the manifest.
 	AtKafka *AtKafka `json:"atKafka,omitempty"`
+	// Truncated is set for a tail that was removed from Kafka's files. It is not in the manifest.
+	Truncated *Truncated `json:"truncated,omitempty"`
 	// Damaged says what is wrong with an entry that can't be read; it isn't in the manifest.
 	Damaged string `json:"damaged,omitempty"`
 
@@ -121,5 +123,6 @@ func (v *Vault) readEntry(folder, id string) *Entry {
 	e.Damaged, e.Replays, e.dir = "", nil, path.Dir(name)
 	v.readReplays(&e)
 	v.readAtKafka(&e)
+	v.readTruncated(&e)
 	return &e
 }

@@ -52,6 +52,14 @@ type TopicFacts struct {
 	NeedsRebuild string
 	// TailDeleted is set if records of the tail that no application writes again are not replayed.
 	TailDeleted bool
+	// Truncated is set if Writers includes a tail that has been removed from Kafka's files. KeepsTail is then set if
+	// Kafka still has records of another.
+	Truncated, KeepsTail bool
+}
+
+// losesTail reports whether a mode leaves Kafka without any record of the topic's tail.
+func (t TopicFacts) losesTail(mode string) bool {
+	return mode == meta.ModeRebuild || t.Truncated && !t.KeepsTail
 }
 
 // rebuildReason says why only a rebuild gives the right records, or returns "".
@@ -127,13 +135,17 @@ func Advise(topics []TopicFacts, commits Commits) map[string]Advice {
 		out[t.Name] = advice
 	}
 	for _, c := range commits.List {
-		if input := a.topics[c.Topic]; input == nil || input.TailDeleted || out[c.Topic].Mode == meta.ModeAppend && input.Writers.Any() {
+		input := a.topics[c.Topic]
+		if input == nil || input.TailDeleted || input.Writers.Any() && !input.losesTail(out[c.Topic].Mode) {
 			a.unrepeated[c.Producer] = true
 		}
 	}
 	for _, t := range topics {
-		if advice := out[t.Name]; advice.Mode == meta.ModeRebuild && t.Writers.Any() {
+		if advice := out[t.Name]; (advice.Mode == meta.ModeRebuild || t.Truncated) && t.Writers.Any() {
 			advice.Replay, advice.Rewritten = a.replay(t, spoiled[t.Name])
+			if !t.losesTail(advice.Mode) && len(advice.Rewritten) > 0 { // their input is not replayed
+				advice.Replay = meta.ReplayReview
+			}
 			out[t.Name] = advice
 		}
 	}
@@ -188,7 +200,7 @@ func (a applications) groupsOf(t TopicFacts) []string {
 func (a applications) upstreamOfKeptOutput() map[string]bool {
 	var next []string
 	for _, t := range a.topics {
-		rebuilt := t.Mode == meta.ModeRebuild || t.Mode == "" && (!t.ExtraPartitions || t.rebuildReason() != "")
+		rebuilt := t.losesTail(t.Mode) || t.Mode == "" && (!t.ExtraPartitions || t.rebuildReason() != "")
 		if !rebuilt {
 			next = append(next, a.inputsOf(*t)...)
 		}

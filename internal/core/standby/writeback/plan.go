@@ -31,6 +31,8 @@ type Survey struct {
 	HasFuture bool
 	// Undecided is set if Kafka has an open transaction or unreplicated records.
 	Undecided bool
+	// Blanks, if Undecided is set, counts the offsets from Shared on that have only abort markers here, or nothing.
+	Blanks int64 `json:",omitempty"`
 	// CommittedHere is set if a transaction that was open at the failover is committed here and not at Kafka.
 	CommittedHere bool
 	// TailRecords and TailBytes measure what only Kafka has.

@@ -81,6 +81,10 @@ func Return(st status.ReturnStatus) []note.Note {
 	case !note.Has(notes, Superseded): // a later failover may have left another tail
 		notes = append(notes, note.Outcome.Of("recovered").For(left)...)
 	}
+	if displaced, command := situation.Displaced(&st); displaced != "" {
+		notes = append(notes, note.Loss.Of("displaced").Says("%s", displaced),
+			note.After.Of("replay-displaced").Asks("Replay them to Kafka.", command))
+	}
 	if skipped, command := situation.Skipped(&st); skipped != "" {
 		notes = append(notes, note.Loss.Of("skipped").Says("%s", skipped),
 			note.After.Of("deliver").Asks("Deliver the skipped records, if the other consumers may get them twice.", command))

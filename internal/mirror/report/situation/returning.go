@@ -129,6 +129,9 @@ func (f Facts) afterReturn(s *status.Situation) {
 	if skipped, deliver := Skipped(r); skipped != "" {
 		s.Causes = append(s.Causes, status.Cause{Level: verdict.Warn, Subject: "return", Detail: skipped, Fix: deliver})
 	}
+	if displaced, replay := Displaced(r); displaced != "" {
+		s.Causes = append(s.Causes, status.Cause{Level: verdict.Warn, Subject: "return", Detail: displaced, Fix: replay})
+	}
 	problem, next, fix := Stranded(r)
 	if problem != "" {
 		s.State, s.Level, s.Happening = status.SituationStandbyAgain, verdict.Fail, primary+", but clients have not left this cluster"
@@ -158,6 +161,18 @@ func Stranded(r *status.ReturnStatus) (problem, next, command string) {
 	return "", "", ""
 }
 
+// Displaced describes the returned records that Kafka has dropped for a tail that came back, and gives the command
+// that writes the first entry of them again. Both are empty if there are none.
+func Displaced(r *status.ReturnStatus) (problem, command string) {
+	if len(r.Displaced) == 0 {
+		return "", ""
+	}
+	problem = fmt.Sprintf("A broker that was not truncated has won an unclean election. Kafka has its old tail of %s "+
+		"again, and the records written since the failover are only in the vault.", topicsOf(r.Displaced))
+	return problem, fmt.Sprintf("tidemark vault replay %s --bootstrap %s", r.Displaced[0].Entry,
+		source.ShellWord(strings.Join(r.Bootstrap, ","))) + when(r.Secured, " --command-config %s", mirrorconfig.AdminFile)
+}
+
 // replayCommand returns the command that writes the saved tails of a return or a restore to Kafka.
 func replayCommand(r *status.ReturnStatus, operation, flags string) string {
 	bootstrap := source.ShellWord(strings.Join(r.Bootstrap, ","))
@@ -182,7 +197,12 @@ func Recovery(r *status.ReturnStatus) (left, command string) {
 	for _, t := range r.Unrecovered {
 		records, partly = records+t.Records, partly || len(t.RewrittenProducers) > 0
 	}
-	left = fmt.Sprintf("%s only in the vault, because the return rebuilt %s.", counted(records, "record", "of Kafka's tail is", "of Kafka's tail are"), topicsOf(r.Unrecovered))
+	cause := "the return rebuilt"
+	if slices.ContainsFunc(r.Unrecovered, func(t status.SavedTail) bool { return t.Truncated }) {
+		cause = "that tail was removed from"
+	}
+	left = fmt.Sprintf("%s only in the vault, because %s %s.",
+		counted(records, "record", "of Kafka's tail is", "of Kafka's tail are"), cause, topicsOf(r.Unrecovered))
 	left = sentences(left, when(partly, "The replay leaves out those that exactly-once applications write again."),
 		when(r.Unadvised, "If some are output of exactly-once applications, a replay would double them; select the other topics with --only."))
 	return left, replayCommand(r, "--return", "")

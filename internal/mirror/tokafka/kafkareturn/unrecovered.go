@@ -28,6 +28,8 @@ type savedTail struct {
 	Older bool
 	// Partial is set if that replay has left out records whose keys may have been deleted.
 	Partial bool
+	// Displaced marks an entry with returned records that Kafka has dropped, because a truncated tail came back.
+	Displaced bool `json:",omitempty"`
 }
 
 // serveTails lists this node's vault entries with the tails that the newest return deleted. An
@@ -43,8 +45,13 @@ func (svc *Service) serveTails(_ context.Context, r peer.Header, _ peer.None) ([
 	}
 	var tails []savedTail
 	for _, e := range entries {
+		tails = append(tails, describeDisplaced(rec, e)...)
 		t := rec.Return.Topic(e.Topic)
 		if e.Cause != vault.CauseSourceTail && e.Cause != vault.CauseSourceOnly || t == nil || e.TopicID != t.ID || e.Partition < 0 || int(e.Partition) >= len(t.Partitions) {
+			continue
+		}
+		if e.Truncated != nil {
+			tails = append(tails, describeTruncated(rec.Return, t, e)...)
 			continue
 		}
 		p := t.Partitions[e.Partition]
@@ -104,14 +111,22 @@ func locateStay(ret *meta.Return, t *meta.ReturnTopic, partition int, d meta.Div
 	return stay
 }
 
-// addUnrecovered adds the deleted tails that no node has replayed or purged.
-func (svc *Service) addUnrecovered(ctx context.Context, st *status.ReturnStatus) error {
-	rec, err := svc.mirror(st.Mirror)
-	if err != nil || rec.Return == nil || !slices.ContainsFunc(rec.Return.Topics, func(t meta.ReturnTopic) bool {
+// mayHaveRemovedTails reports whether a mirror's return, or a truncation before it, can have left records in the vault.
+func mayHaveRemovedTails(rec *meta.MirrorRecord) bool {
+	if rec.Return == nil {
+		return false
+	}
+	return len(rec.Truncated) > 0 || slices.ContainsFunc(rec.Return.Topics, func(t meta.ReturnTopic) bool {
 		return t.Recopy || slices.ContainsFunc(t.Partitions, func(p meta.ReturnPartition) bool {
 			return planrecord.Deletes(t.Mode, p)
 		})
-	}) {
+	})
+}
+
+// addUnrecovered adds the deleted tails that no node has replayed or purged.
+func (svc *Service) addUnrecovered(ctx context.Context, st *status.ReturnStatus) error {
+	rec, err := svc.mirror(st.Mirror)
+	if err != nil || !mayHaveRemovedTails(rec) {
 		return err
 	}
 	tails, err := opTails.Everywhere(ctx, svc.peers, st.Mirror, peer.None{})
@@ -120,9 +135,15 @@ func (svc *Service) addUnrecovered(ctx context.Context, st *status.ReturnStatus)
 	}
 	st.Unsearched = cmp.Or(st.Unsearched, unsearchedBrokers(svc.env.Node.Image(), rec.Return))
 	byAge := map[bool][]savedTail{}
+	var displaced []savedTail
 	for _, t := range slices.Concat(tails...) {
-		byAge[t.Older] = append(byAge[t.Older], t)
+		if t.Displaced {
+			displaced = append(displaced, t)
+		} else {
+			byAge[t.Older] = append(byAge[t.Older], t)
+		}
 	}
+	st.Displaced = unreplayed(displaced)
 	sortByAdvice(st, rec.Return, unreplayed(byAge[false]), unreplayed(byAge[true]))
 	for _, t := range byAge[false] {
 		listed := slices.ContainsFunc(st.Replayed, func(other status.SavedTail) bool { return other.Entry == t.Entry })
@@ -198,7 +219,15 @@ func unreplayed(all []savedTail) (left []status.SavedTail) {
 		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition), cmp.Compare(a.From, b.From), cmp.Compare(b.To, a.To), replayed[b.Replayed]-replayed[a.Replayed])
 	})
 	var last savedTail
+	listed := map[string]bool{}
 	for _, t := range all {
+		if t.Truncated { // Kafka may have had other records at the same offsets afterwards
+			if !listed[t.Entry] && !t.Replayed {
+				left = append(left, t.SavedTail)
+			}
+			listed[t.Entry] = true
+			continue
+		}
 		if t.Topic == last.Topic && t.Partition == last.Partition && t.To <= last.To {
 			continue
 		}

@@ -85,3 +85,14 @@ func Measure(l Log, from types.Offset) (writeback.Backlog, error) {
 	}
 	return b, s.err
 }
+
+// CountBlanks counts the offsets from one on that an abort marker can stand for, up to the first that it cannot.
+func CountBlanks(l Log, from types.Offset) (int64, error) {
+	s := scan(l, from)
+	for ; s.next(); s.consume() {
+		if kind := s.entry().Kind; kind == writeback.Data || kind == writeback.Commit {
+			return int64(s.offset() - from), nil
+		}
+	}
+	return int64(max(0, l.End-from)), s.err
+}

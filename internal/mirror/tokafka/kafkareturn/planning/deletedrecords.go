@@ -250,7 +250,7 @@ func (p *planner) abortedRebuild(t meta.ReturnTopic) *meta.ReturnTopic {
 // hasLiveTail reports whether a topic's tail has records that no deletion here has made obsolete.
 func hasLiveTail(t *meta.ReturnTopic, surveys []writeback.Survey) bool {
 	for n, s := range surveys {
-		if s.Writers.Any() && !t.DropsTail(n) {
+		if s.Writers.Any() && !t.DropsTail(n) || len(t.Partitions[n].Truncated) > 0 {
 			return true
 		}
 	}

@@ -99,7 +99,8 @@ func (p *planner) planDuration(ctx context.Context) error {
 	if seconds, _ := p.seconds(parts); seconds > measuredSeconds {
 		err = p.sampleWrites(ctx, link, parts)
 	}
-	p.setDuration(link, parts)
+	p.setDuration(link, slices.Clone(parts))
+	p.offerTruncation(link, parts)
 	return err
 }
 

@@ -113,12 +113,19 @@ func (p *planner) planAbort(ctx context.Context, t hanging.Transaction, shown st
 	surveys := p.surveys[t.Topic]
 	if obstacle == "" {
 		shown.Action, p.ret.Hanging = status.HangingAborted, append(p.ret.Hanging, t.Identity())
-		p.notes.AddFor(loss("hanging-aborted",
+		finding := loss("hanging-aborted",
 			"The return first ABORTS hanging transactions, which no coordinator will end. "+
-				"Consumers never get their records, even if a coordinator reports a commit"), t.TopicPartition.String())
+				"Consumers never get their records, even if a coordinator reports a commit")
 		if int(t.Partition) < len(surveys) {
-			surveys[t.Partition].KafkaEnd++
+			s := &surveys[t.Partition]
+			if p.abortsAsHere(*s) {
+				finding = noteReopened
+				s.Tail++
+				s.Blanks--
+			}
+			s.KafkaEnd++
 		}
+		p.notes.AddFor(finding, t.TopicPartition.String())
 	} else {
 		shown.Action, shown.Command = status.HangingManual, hanging.AbortCommand(p.kafka.Config(), t.Identity())
 		severity := note.Blocker

@@ -29,7 +29,8 @@ func (p *planner) planOutcome(ctx context.Context) error {
 	rebuilt := planrecord.NamesOf(p.deleted(p.ret.Topics))
 	placed := p.earlierPlacements()
 	affected := func(share string) bool {
-		return len(rebuilt) > 0 || p.followsAbort() || len(p.ret.Earlier) > 0 || planrecord.Has(p.moving.Names, share)
+		isShortened := len(rebuilt) > 0 || len(p.truncated.brokers) > 0
+		return isShortened || p.followsAbort() || len(p.ret.Earlier) > 0 || planrecord.Has(p.moving.Names, share)
 	}
 	before, err := kafkastate.Read(ctx, p.kafka, kafkastate.Scope{
 		Topics: p.topics, Groups: kafkastate.AllGroups, Shares: affected,

@@ -55,6 +55,7 @@ type planner struct {
 	carried   carried
 	changes   changes
 	duration  duration
+	truncated truncated
 	// began is when the planning began, and took how long it had taken before the measurements.
 	began, took types.Millis
 	// vaultNeed is what each broker's vault gets, and diskNeed the part of it that takes more disk space.

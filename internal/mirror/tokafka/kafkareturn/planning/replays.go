@@ -35,6 +35,9 @@ func (p *planner) planReplays(ctx context.Context, groups tasks.GroupSet) {
 	if slices.ContainsFunc(facts, func(t writeback.TopicFacts) bool { return t.Mode == "" || t.Writers.Any() }) {
 		commits = p.findCommits(ctx, facts, groups)
 	}
+	if len(p.truncated.tails) > 0 && p.ret.ClusterID != p.rec.SourceClusterID { // the commits are at the old Kafka
+		commits.Incomplete = true
+	}
 	commits.TwoPhase = p.twoPhase
 	advice := writeback.Advise(facts, commits)
 	for i, t := range facts {
@@ -157,6 +160,7 @@ func (p *planner) topicFacts(groups tasks.GroupSet) (facts []writeback.TopicFact
 			f.Transactional = f.Transactional || s.TailTransactional || s.Backlog.Transactional
 			f.LostTombstones = f.LostTombstones || s.Backlog.Gaps > 0 && s.KafkaStart < s.KafkaEnd && expire
 		}
+		p.addTruncated(&f, &t)
 		if at := p.view.Topics[t.Name]; at != nil {
 			f.ExtraPartitions = len(at.Partitions) > len(surveys)
 		}

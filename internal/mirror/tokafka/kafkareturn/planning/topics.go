@@ -40,6 +40,9 @@ func (p *planner) planTopics(ctx context.Context) (err error) {
 	if err := p.findDeletedRecords(ctx); err != nil {
 		return err
 	}
+	if err := p.findTruncated(ctx); err != nil {
+		return err
+	}
 	if err := p.findOutlived(ctx); err != nil {
 		return err
 	}
@@ -92,6 +95,7 @@ func (p *planner) planTopic(ctx context.Context, name string, surveys []writebac
 	if err := p.placeDeletedRecords(ctx, &t, surveys); err != nil {
 		return err
 	}
+	p.placeTruncated(&t, surveys)
 	p.checkNewPartitions(&t)
 	if d := p.drafts[name]; d != nil {
 		forecast := p.checkRetention(&t, local, d.configs, surveys)

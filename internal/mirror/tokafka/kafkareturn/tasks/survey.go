@@ -46,6 +46,11 @@ func (v *visit) surveyLog(local logcopy.Log, save bool) (err error) {
 		}
 		s.TailRecords, s.TailBytes, s.TailTransactional = tail.Records, tail.Bytes, tail.Transactional
 		s.Writers.Plain = tail.Records > 0
+		if s.Undecided {
+			if s.Blanks, err = logcopy.CountBlanks(local, s.Shared()); err != nil {
+				return err
+			}
+		}
 		if tail.Transactional && !save {
 			if s.Writers, err = tailWriters(kafka, s.Tail); err != nil {
 				return err

@@ -12,9 +12,14 @@ import (
 )
 
 // tailWriters finds out who wrote Kafka's log from an offset on.
-func tailWriters(kafka logcopy.Log, from types.Offset) (w writeback.TailWriters, err error) {
+func tailWriters(kafka logcopy.Log, from types.Offset) (writeback.TailWriters, error) {
+	return WritersOf(func(visit func(*batch.Header, []byte) error) error { return logcopy.EachBatch(kafka, from, visit) })
+}
+
+// WritersOf finds out who wrote the batches that each visits.
+func WritersOf(each func(visit func(*batch.Header, []byte) error) error) (w writeback.TailWriters, err error) {
 	committed, open := map[types.ProducerID]bool{}, map[types.ProducerID]bool{}
-	err = logcopy.EachBatch(kafka, from, func(h *batch.Header, raw []byte) error {
+	err = each(func(h *batch.Header, raw []byte) error {
 		switch {
 		case h.RecordsCount == 0:
 		case h.IsControl():

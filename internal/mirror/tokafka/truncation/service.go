@@ -1,0 +1,153 @@
+package truncation
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/host"
+	"tidemark/internal/mirror/peer"
+	"tidemark/internal/mirror/status"
+)
+
+// Service is a node's part in truncations.
+type Service struct {
+	env   *host.Env
+	peers *peer.Router
+	// saving serializes the vault's entries of one partition, which Kafka's brokers may upload at once.
+	saving [64]sync.Mutex
+}
+
+// New returns the service and registers its operations.
+func New(env *host.Env, peers *peer.Router) *Service {
+	svc := &Service{env: env, peers: peers}
+	opCompare.Handle(peers, svc.serveCompare)
+	opSaved.Handle(peers, svc.serveSaved)
+	return svc
+}
+
+func mirrorIn(image *meta.Image, name string) (*meta.MirrorRecord, error) {
+	e, ok := image.Mirror(name)
+	if !ok {
+		return nil, fmt.Errorf("%w: %s", status.ErrUnknownMirror, name)
+	}
+	return e.Record, nil
+}
+
+// admit returns a mirror's record if the brokers of a cluster may be truncated for it.
+func admit(image *meta.Image, name, clusterID string) (*meta.MirrorRecord, error) {
+	rec, err := mirrorIn(image, name)
+	switch {
+	case err != nil:
+		return nil, err
+	case image.FeatureLevel(meta.FeatureMetadata) < meta.LevelFaithful:
+		return nil, fmt.Errorf("mirror %s: this needs feature level %d: %w; run `tidemark cluster upgrade`",
+			name, meta.LevelFaithful, status.ErrState)
+	case clusterID != rec.SourceClusterID:
+		return nil, fmt.Errorf("the log directories belong to cluster %q, and the source of mirror %s is %q: %w",
+			clusterID, name, rec.SourceClusterID, status.ErrState)
+	}
+	if err := host.NotReturning(rec); err != nil {
+		return nil, err
+	}
+	for t := range image.TopicsByName() {
+		for p := range image.PartitionsOf(t.ID) {
+			if promotionFrom(p.Record, rec) != nil {
+				return rec, nil
+			}
+		}
+	}
+	return nil, fmt.Errorf("mirror %s has not failed over, so Kafka is the primary and has no tail to remove: %w",
+		name, status.ErrState)
+}
+
+// promotionFrom returns the promotion with which a writable partition has left a mirror's source, or nil.
+func promotionFrom(rec *meta.PartitionRecord, mirror *meta.MirrorRecord) *meta.PromotionRecord {
+	if last := rec.LastPromotion(); last != nil && rec.Writable && last.SourceClusterID == mirror.SourceClusterID {
+		return last
+	}
+	return nil
+}
+
+// partition is a local partition that has been failed over.
+type partition struct {
+	topic     *meta.Topic
+	record    *meta.PartitionRecord
+	promotion *meta.PromotionRecord
+}
+
+func findPartition(image *meta.Image, mirror *meta.MirrorRecord, topic string, number int32) (p partition, found bool) {
+	if p.topic, found = image.TopicByName(topic); !found {
+		return p, false
+	}
+	p.record, _ = image.Partition(p.topic.ID, number)
+	p.promotion = promotionFrom(p.record, mirror)
+	return p, p.promotion != nil
+}
+
+// isMajority reports whether some nodes include most of the partition's replicas.
+func (p partition) isMajority(nodes []types.BrokerID) bool {
+	among := 0
+	for _, replica := range p.record.Replicas {
+		if slices.Contains(nodes, replica) {
+			among++
+		}
+	}
+	return among > len(p.record.Replicas)/2
+}
+
+// Report records that a broker's truncation has begun or finished.
+func (svc *Service) Report(ctx context.Context, name string, r status.TruncationReport) (status.TruncationStatus, error) {
+	if _, err := admit(svc.env.Node.Image(), name, r.ClusterID); err != nil {
+		return status.TruncationStatus{}, err
+	}
+	broker := r.Broker
+	broker.At = svc.env.Node.Now()
+	broker.LeftCount = max(broker.LeftCount, len(broker.Left))
+	broker.Left = broker.Left[:min(len(broker.Left), meta.LeftReplicasMax)]
+	err := svc.env.Update(ctx, name, func(rec *meta.MirrorRecord) error {
+		others := slices.DeleteFunc(slices.Clone(rec.Truncated), func(b meta.TruncatedBroker) bool {
+			return b.Broker == broker.Broker
+		})
+		rec.Truncated = append(others, broker)
+		slices.SortFunc(rec.Truncated, func(a, b meta.TruncatedBroker) int { return cmp.Compare(a.Broker, b.Broker) })
+		return nil
+	})
+	if err != nil {
+		return status.TruncationStatus{}, err
+	}
+	return svc.Status(name)
+}
+
+// Status lists the brokers that have been truncated since the last failover.
+func (svc *Service) Status(name string) (status.TruncationStatus, error) {
+	image := svc.env.Node.Image()
+	rec, err := mirrorIn(image, name)
+	if err != nil {
+		return status.TruncationStatus{}, err
+	}
+	st := status.TruncationStatus{Mirror: name, Brokers: Brokers(image, rec)}
+	if rec.SourceBrokers != nil {
+		st.KnownBrokers = len(rec.SourceBrokers.Addresses)
+	}
+	return st, nil
+}
+
+// Brokers returns the truncations that are newer than all of a mirror's promotions.
+func Brokers(image *meta.Image, rec *meta.MirrorRecord) []meta.TruncatedBroker {
+	var failedOverAt types.Millis
+	for t := range image.TopicsByName() {
+		for p := range image.PartitionsOf(t.ID) {
+			if promotion := promotionFrom(p.Record, rec); promotion != nil {
+				failedOverAt = max(failedOverAt, promotion.At)
+			}
+		}
+	}
+	return slices.DeleteFunc(append([]meta.TruncatedBroker{}, rec.Truncated...), func(b meta.TruncatedBroker) bool {
+		return b.At < failedOverAt
+	})
+}
