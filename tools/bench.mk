@@ -12,6 +12,7 @@ bench.cpu = -bench 'BrokerCPU/$(F)'
 bench.share = -bench ShareGroups
 bench.return = -bench '^Benchmark($(or $(F),Return|Rehearsal|Padding))$$'
 bench.convert = -bench 'Convert$(F)'
+bench.truncate = -v -bench Truncation
 bench.cluster = -v -run '^TestFigure$(F)'
 bench.recovery = -v -run '^TestRecovery(Start|Takeover)?$$/($(or $(F),Busy-5000$$|Sides-2000|Failback|Shutdown))/$(BUILD)'
 KAFKA_BENCHMARKS := $(patsubst bench.%,%,$(filter bench.%,$(.VARIABLES)))
