@@ -11,6 +11,7 @@ const (
 	ObstacleCompacted       = "compacted"
 	ObstacleTiered          = "tiered"
 	ObstacleLogStart        = "log-start"
+	ObstacleStandbyStart    = "standby-start"
 	ObstacleDifferent       = "different"
 	ObstacleUnreadable      = "unreadable"
 	ObstacleMoving          = "moving"

@@ -182,6 +182,7 @@ func joined(batches [][]byte) string { return string(slices.Concat(batches...)) 
 type standby struct {
 	mirrored  story
 	compacted bool
+	expired   bool // it has deleted the mirrored records
 	aborted   []status.SpanningTransaction
 	uploadErr error
 
@@ -203,7 +204,7 @@ func (s *standby) CompareReplicas(_ context.Context, _ string, q status.Truncati
 		if r.Epoch < 0 {
 			point.End = end
 		}
-		if point.End = min(point.End, r.End); point.End > 0 {
+		if point.End = min(point.End, r.End); point.End > 0 && !s.expired {
 			h, _ := batch.ParseHeader(s.mirrored.batches[point.End-1])
 			point.Last = &status.BatchIdentity{Offset: h.BaseOffset, Epoch: h.PartitionLeaderEpoch, CRC: h.CRC}
 		}

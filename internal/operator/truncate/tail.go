@@ -3,6 +3,7 @@ package truncate
 import (
 	"crypto/sha256"
 	"encoding/hex"
+	"maps"
 	"slices"
 
 	"tidemark/internal/core/types"
@@ -53,8 +54,19 @@ func (c *candidate) inspect() (err error) {
 	if err != nil {
 		return err
 	}
-	if c.obstacle = found.obstacle(c.log.End, c.covered); c.obstacle == "" {
-		c.tail, err = c.describe(found)
+	c.obstacle = found.obstacle(c.log.End, c.covered)
+	if c.obstacle != "" {
+		return nil
+	}
+	// Only the standby's log tells which transactions span the point.
+	if c.response.Last == nil && c.end > c.log.Start && found.hasCommit() {
+		c.obstacle = status.ObstacleStandbyStart
+		return nil
+	}
+	c.tail, err = c.describe(found)
+	// A transaction that spans the point is aborted afterwards, so the cleaner must not have relied on its records.
+	if err == nil && c.log.MayBeCompactedFrom(c.tail.header.From, c.response.Compacted) {
+		c.obstacle = status.ObstacleCompacted
 	}
 	return err
 }
@@ -111,6 +123,11 @@ func scanTail(l *stoppedkafka.Log, point types.Offset) (*scan, error) {
 		return nil
 	})
 	return s, err
+}
+
+// hasCommit reports whether a producer's first marker in the tail is a commit.
+func (s *scan) hasCommit() bool {
+	return slices.Contains(slices.Collect(maps.Values(s.firstEnd)), batch.Commit)
 }
 
 // obstacle returns "" if the tail may be removed. covered is set if the vault has it with what followed.

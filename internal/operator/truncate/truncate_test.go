@@ -315,3 +315,21 @@ func TestDirectoriesThatAreRejected(t *testing.T) {
 		t.Errorf("Tidemark's own directory: %v", err)
 	}
 }
+
+func TestATransactionThatSpansThePointCanBeAnObstacle(t *testing.T) {
+	spanning := []status.SpanningTransaction{{Producer: 7, FirstOffset: 1}}
+	for want, s := range map[string]*standby{
+		status.ObstacleCompacted:    {compacted: true, aborted: spanning},
+		status.ObstacleStandbyStart: {expired: true},
+	} {
+		d := newDisk(t, false)
+		d.add(orders, tell(t, "a 7+ | b 7c"))
+		s.mirrored = tell(t, "a 7+ b")
+		before := d.files()
+		plan, err := d.run(vfs.OS(), s)
+		check(t, err)
+		if len(plan.Left) != 1 || plan.Left[0].Obstacle != want || !maps.Equal(before, d.files()) {
+			t.Errorf("left: %+v, want %s without any change", plan.Left, want)
+		}
+	}
+}

@@ -23,6 +23,8 @@ var obstacles = map[string]string{
 	status.ObstacleCompacted: "Compaction may have removed older values in favour of the tail's.",
 	status.ObstacleTiered:    "Tiered storage may have a part of the tail.",
 	status.ObstacleLogStart:  "The log starts after the last mirrored record.",
+	status.ObstacleStandbyStart: "The standby has deleted the records before the tail, so it cannot tell whether a " +
+		"transaction that commits in the tail began there.",
 	status.ObstacleDifferent: "The records differ from the standby's although their leader epochs are equal.",
 	status.ObstacleUnreadable: "The log is damaged, or has a message format from before Kafka 0.11. After a crash, " +
 		"start and stop the broker, so that it recovers the log, and repeat the command.",
