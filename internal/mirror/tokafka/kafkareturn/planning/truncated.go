@@ -11,6 +11,7 @@ import (
 	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/status"
 	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
 	"tidemark/internal/mirror/tokafka/truncation"
 	"tidemark/internal/storage/vault"
@@ -35,6 +36,8 @@ var (
 type truncated struct {
 	tails   map[types.TopicPartition][]truncation.Saved // one copy of each entry
 	brokers map[types.BrokerID]meta.TruncatedBroker
+	// replicas is as from countReplicasAtKafka, or nil until it is needed.
+	replicas map[types.BrokerID]int
 	// moved is as from movedStarts.
 	moved map[types.TopicPartition]writeback.Survey
 }
@@ -69,7 +72,28 @@ func (p *planner) findTruncated(ctx context.Context) error {
 		}
 		slices.SortFunc(p.truncated.tails[tp], func(a, b truncation.Saved) int { return int(a.At - b.At) })
 	}
+	p.rebuildCompactedReplicas(partitions)
 	return nil
+}
+
+// rebuildCompactedReplicas finds the partitions that have lost their tail although one replica was left alone because of
+// compaction. That replica has dropped the tail as a follower, and still lacks the values that the tail had replaced.
+func (p *planner) rebuildCompactedReplicas(partitions []types.TopicPartition) {
+	for _, tp := range partitions {
+		if s := p.surveys[tp.Topic][tp.Partition]; s.Tail < s.KafkaEnd {
+			continue
+		}
+		local, _ := p.image.TopicByName(tp.Topic)
+		hadCompactedTail := len(p.truncated.tails[tp]) > 0 && p.env.Config.Topic(local.Record.Configs).Compact
+		for _, b := range p.truncated.brokers {
+			isNamed := slices.Contains(b.Left, meta.LeftReplica{
+				Topic: tp.Topic, Partition: tp.Partition, Obstacle: status.ObstacleCompacted,
+			})
+			if isNamed || hadCompactedTail && b.LeftCount > len(b.Left) {
+				p.changes.needsRebuild(tp.Topic, "one of Kafka's replicas may have compacted it with a tail that is now gone")
+			}
+		}
+	}
 }
 
 // placeTruncated gives a placed topic the entries that its replay needs.
@@ -97,16 +121,38 @@ func (p *planner) placeTruncated(t *meta.ReturnTopic, surveys []writeback.Survey
 
 // warnOfMissedBrokers covers every partition, because only a missed broker may have had a tail.
 func (p *planner) warnOfMissedBrokers(topic string) {
+	if p.truncated.replicas == nil {
+		p.truncated.replicas = p.countReplicasAtKafka()
+	}
 	missed := map[types.BrokerID]bool{}
 	for partition, replicas := range p.access[topic].Placement {
 		tp := types.TopicPartition{Topic: topic, Partition: partition}
 		for _, replica := range replicas {
-			if !missed[replica] && !p.truncated.brokers[replica].HasTruncated(tp) {
+			report := p.truncated.brokers[replica]
+			sawAllDirectories := report.Replicas >= p.truncated.replicas[replica]
+			if !missed[replica] && !(sawAllDirectories && report.HasTruncated(tp)) {
 				missed[replica] = true
 				p.notes.AddFor(noteMissedBrokers, fmt.Sprint(replica))
 			}
 		}
 	}
+}
+
+// countReplicasAtKafka returns how many replicas of the mirrored partitions each broker has.
+func (p *planner) countReplicasAtKafka() map[types.BrokerID]int {
+	counts := map[types.BrokerID]int{}
+	for _, name := range p.topics {
+		local, _ := p.image.TopicByName(name)
+		for n, replicas := range p.access[name].Placement {
+			if int(n) >= len(p.surveys[name]) || !p.isMirroredPartition(local, int(n)) {
+				continue
+			}
+			for _, replica := range replicas {
+				counts[replica]++
+			}
+		}
+	}
+	return counts
 }
 
 // mayHideTails reports whether the replicas that are down can be the majority that has saved a tail.
