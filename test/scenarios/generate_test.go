@@ -40,7 +40,9 @@ func (s *scenario) name(short string) string { return fmt.Sprintf("s%d%s.%s", s.
 // generator tracks as much of the future state as it needs to generate valid steps.
 type generator struct {
 	*scenario
-	rand *rand.Rand
+	// mayStopKafka allows a step that needs the shared Kafka to itself, and stopsKafka is set once there is one.
+	mayStopKafka, stopsKafka bool
+	rand                     *rand.Rand
 	// mistakes decides the restores, so that they leave the other steps of a seed as they are.
 	mistakes *rand.Rand
 	// extras does the same for ACL restores and times inside outages.

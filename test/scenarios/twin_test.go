@@ -68,6 +68,7 @@ func generateTwin(seed uint64) *scenario {
 	g.otherClusters = []kafkaRole{neverFails}
 	g.threeNodes = seed%3 == 0
 	g.exclusive = seed%8 == 4
+	g.mayStopKafka = !g.converts() && !slices.Contains(fixedTwinSeeds, seed) // those must stay quick
 	g.beginTwin()
 	g.add((*run).coverServedAPIs, "list the APIs that Tidemark serves")
 	g.work(2, 6)
@@ -89,6 +90,7 @@ func generateTwin(seed uint64) *scenario {
 	g.compareWithTwin("at the end")
 	g.add((*run).compareDisks, "compare the size of the logs")
 	g.chooseConversion(returnAt, mirrorAt)
+	g.exclusive = g.exclusive || g.stopsKafka // only now, so that the choice changes no other step
 	return g.scenario
 }
 

@@ -16,7 +16,7 @@ import (
 // chooseConversion lets the operator of every fifth scenario convert Tidemark in place of the return at one step.
 // The steps from mirrorAt on need a standby. The fixed seeds keep their returns, and so does an older twin.
 func (g *generator) chooseConversion(returnAt, mirrorAt int) {
-	if rand.New(rand.NewPCG(g.seed, 56)).IntN(5) > 0 || slices.Contains(fixedTwinSeeds, g.seed) {
+	if !g.converts() {
 		return
 	}
 	goBack := g.steps[returnAt]
@@ -44,6 +44,10 @@ func (g *generator) chooseConversion(returnAt, mirrorAt int) {
 			kafka.KillAll()
 		}
 	}, "a converted Kafka equals the twin, also after a crash")
+}
+
+func (g *generator) converts() bool {
+	return rand.New(rand.NewPCG(g.seed, 56)).IntN(5) == 0 && !slices.Contains(fixedTwinSeeds, g.seed)
 }
 
 // convertToKafka leaves the target as it is, because Kafka takes over its addresses.

@@ -130,6 +130,9 @@ func (g *generator) goBack() {
 	if mode == "new cluster" {
 		g.otherClusters = append(g.otherClusters, replacement)
 	}
+	if mode == "recommended" {
+		g.chooseTruncation()
+	}
 	topics := g.topicNames()
 	g.add(func(r *run) {
 		r.tidemark.closeProducers()
