@@ -10,6 +10,7 @@ import (
 
 	"tidemark/internal/core/epoch"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/txnhistory"
 	"tidemark/internal/core/types"
 	"tidemark/internal/sim/kernel"
 	"tidemark/internal/sim/workload"
@@ -724,11 +725,14 @@ func (j *Judge) twice(m *Machine, h *Held) {
 		epoch    int16
 		sequence int32
 	}
+	if h.Part.Name().Topic == txnhistory.OffsetsTopic { // the coordinator gives every transactional commit the sequence 0
+		return
+	}
 	seen := map[key]workload.Batch{}
 	for _, b := range h.Batches {
 		hd, err := batch.ParseHeader(b.Raw)
 		if err != nil || hd.ProducerID < 0 || hd.BaseSequence < 0 || hd.IsControl() {
-			continue // offsets of a transaction have no sequence
+			continue
 		}
 		k := key{hd.ProducerID, hd.ProducerEpoch, hd.BaseSequence}
 		if other, dup := seen[k]; dup {
