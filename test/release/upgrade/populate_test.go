@@ -87,7 +87,18 @@ func (n *node) transact(outcomes ...kgo.TransactionEndTry) {
 		must.NoError(n.t, cl.BeginTransaction())
 		n.produce(cl, "own", transactionRecords)
 		must.NoError(n.t, cl.EndTransaction(harness.Context(n.t), outcome))
+		n.awaitMarker("own")
 	}
+}
+
+// awaitMarker waits until no transaction is open. The first release can reject a batch that races with the last marker.
+func (n *node) awaitMarker(topic string) {
+	adm, ctx := n.Admin(), harness.Context(n.t)
+	await.True(n.t, "the transaction's marker is written", func() bool {
+		stable, stableErr := adm.ListCommittedOffsets(ctx, topic)
+		ends, endErr := adm.ListEndOffsets(ctx, topic)
+		return stableErr == nil && endErr == nil && stable[topic][0].Offset == ends[topic][0].Offset
+	})
 }
 
 func (n *node) commit(group, topic string, at int64) {
