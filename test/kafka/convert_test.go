@@ -96,7 +96,7 @@ func TestConvert(t *testing.T) {
 	c.requireUnchanged("", files)
 	c.nodes[0].MustStart()
 	await.True(t, "the old node exits", func() bool { return !c.nodes[0].Running() })
-	if said := c.nodes[0].LastLine(); c.nodes[0].ExitCode() != 1 || !strings.Contains(said, "Kafka has accepted a write") {
+	if said := c.nodes[0].LastLine(); c.nodes[0].ExitCode() != 1 || !strings.Contains(said, "a write has reached Kafka") {
 		t.Errorf("the old node ended with: %s", said)
 	}
 }

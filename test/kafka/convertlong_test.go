@@ -229,7 +229,7 @@ func TestConvertIsUndoneUntilKafkaAcceptsAWrite(t *testing.T) {
 		return results[0].Err
 	})
 	kafka.Stop(1)
-	c.requireFailure("Kafka has accepted a write", "kafka", "convert", "--undo")
+	c.requireFailure("a write has reached Kafka", "kafka", "convert", "--undo")
 }
 
 // TestKafkaLoadsOurInternalTopics gives Kafka the logs that Tidemark's coordinators wrote, in place of the converted ones.

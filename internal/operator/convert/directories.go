@@ -74,7 +74,7 @@ func (d directories) check(replicas []*replica) (faults []string) {
 			errs = append(errs, err, d.checkUnlocked(i))
 		}
 		if strings.Contains(dir, ",") {
-			errs = append(errs, fmt.Errorf("Kafka cannot use %s, which has a comma", dir))
+			errs = append(errs, fmt.Errorf("the path %s has a comma, which Kafka cannot use", dir))
 		}
 		for _, err := range errs {
 			if err != nil {

@@ -40,7 +40,7 @@ func (n Node) addListeners(props map[string]string) (err error) {
 	protocols := map[string]string{}
 	for _, l := range n.Network.Bound {
 		if l.Name == controllerListener || l.Name == loopbackListener {
-			return fmt.Errorf("Kafka needs the listener name %s for itself: rename the listener", l.Name)
+			return fmt.Errorf("rename the listener %s, because Kafka needs that name for itself", l.Name)
 		}
 		protocols[l.Name] = cfg.Protocol(l.Name)
 		own := map[string]string{}
@@ -150,7 +150,7 @@ func addStore(own map[string]string, prefix string) (err error) {
 	case bytes.Contains(content, []byte("-----BEGIN ")):
 		own[prefix+"type"] = "PEM"
 	case own[prefix+"password"] == "":
-		return fmt.Errorf("Kafka cannot read %s, which is neither PEM nor a store with a password", file)
+		return fmt.Errorf("%s is neither PEM nor a store with a password, so Kafka cannot read it", file)
 	default:
 		own[prefix+"type"] = "PKCS12"
 	}

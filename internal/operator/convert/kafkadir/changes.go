@@ -17,7 +17,7 @@ import (
 )
 
 // ErrChanged means that Kafka has accepted a write, or that this cannot be ruled out.
-var ErrChanged = errors.New("Kafka has accepted a write")
+var ErrChanged = errors.New("a write has reached Kafka")
 
 // CheckUnchanged returns nil if a directory still has the logs and the metadata that it was written with.
 func CheckUnchanged(fsys vfs.FS, dir string, ends Ends) error {
