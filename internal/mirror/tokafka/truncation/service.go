@@ -54,6 +54,9 @@ func admit(image *meta.Image, name, clusterID string) (*meta.MirrorRecord, error
 	if err := host.NotReturning(rec); err != nil {
 		return nil, err
 	}
+	if rec.Want == meta.WantStopped { // its topics may all have been deleted since
+		return rec, nil
+	}
 	for t := range image.TopicsByName() {
 		for p := range image.PartitionsOf(t.ID) {
 			if promotionFrom(p.Record, rec) != nil {
