@@ -149,21 +149,24 @@ func TestASlowBrokersDefaultsDoNotBecomeTopicSettings(t *testing.T) {
 	inBubble(t, layout{}, func(t *testing.T, p *pair) {
 		p.kafka.setDefault("log.retention.ms", "-1")
 		p.kafka.createTopic("plain", 1, nil)
+		recovered := make(chan struct{})
 		p.front.Intercept(func(key kmsg.Key, decode func() (kmsg.Request, error)) relay.Treatment {
 			if key != kmsg.DescribeConfigs {
 				return relay.Treatment{}
 			}
 			request, err := decode()
 			if err == nil && request.(*kmsg.DescribeConfigsRequest).Resources[0].ResourceType == kmsg.ConfigResourceTypeBroker {
-				time.Sleep(7 * time.Second) // in virtual time
+				select {
+				case <-time.After(7 * time.Second): // the broker's delay, in virtual time
+				case <-recovered:
+				}
 			}
 			return relay.Treatment{}
 		})
 		p.startMirror("plain")
-		p.endFaults()
+		close(recovered)
 		if own, has := p.here.settingsOf("plain")["retention.ms"]; has {
 			t.Errorf("the topic has its own retention.ms=%s", own)
 		}
-		time.Sleep(time.Minute)
 	})
 }

@@ -1,6 +1,7 @@
 package tokafka
 
 import (
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -8,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/mirrorconfig"
 )
 
@@ -22,13 +24,21 @@ func TestOffsetsDeletedDuringAStopGoOnceTheGroupCanBeRead(t *testing.T) {
 		check(t, p.here.Mirrors().Create(t.Context(), spec))
 		check(t, p.here.Mirrors().Start(t.Context(), mirror))
 		p.awaitMirrored("orders")
-		time.Sleep(time.Minute) // in virtual time, until the history has the offsets
+		mirroredAt := types.Millis(time.Now().UnixMilli())
+		await(t, "the history has the offset", func() bool {
+			history, err := p.here.Mirrors().Restores().History(t.Context(), mirror)
+			return err == nil && history.To > mirroredAt+2*history.PrecisionMs
+		})
 		p.here.stop()
 		_, err := p.kafka.admin.DeleteOffsets(t.Context(), "readers", kadm.TopicsSet{"orders": {0: {}}})
 		check(t, err)
-		respondTo(p, kmsg.OffsetFetch, denyGroups)
+		var denials atomic.Int32
+		respondTo(p, kmsg.OffsetFetch, func(r *kmsg.OffsetFetchRequest) kmsg.Response {
+			denials.Add(1)
+			return denyGroups(r)
+		})
 		p.here.start()
-		time.Sleep(30 * time.Second)
+		await(t, "several rounds were denied", func() bool { return denials.Load() >= 5 })
 		p.here.wantOffset("readers", "orders", 1)
 		p.endFaults()
 		await(t, "the offset is deleted", func() bool { return p.here.committed("readers", "orders") == -1 })
