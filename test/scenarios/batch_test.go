@@ -72,13 +72,21 @@ func runSuite(t *testing.T, s suite) {
 func (s suite) batches(seeds []uint64) (batches [][]*scenario) {
 	for _, seed := range seeds {
 		next, last := s.generate(seed), len(batches)-1
-		if last < 0 || len(batches[last]) == batchSize || !maps.Equal(batches[last][0].brokerDefaults, next.brokerDefaults) {
+		if last < 0 || !canJoin(batches[last], next) {
 			batches = append(batches, nil)
 			last++
 		}
 		batches[last] = append(batches[last], next)
 	}
 	return batches
+}
+
+func canJoin(batch []*scenario, next *scenario) bool {
+	needsUnused := func(s *scenario) bool { return slices.Contains(s.otherClusters, unused) }
+	if needsUnused(next) && slices.ContainsFunc(batch, needsUnused) {
+		return false
+	}
+	return len(batch) < batchSize && maps.Equal(batch[0].brokerDefaults, next.brokerDefaults)
 }
 
 // chooseSeeds also reports whether the seeds must cover every feature.
@@ -114,6 +122,7 @@ const (
 	wiped                 // has the original's cluster id and none of its state
 	replacement           // has another cluster id
 	neverFails            // is the twin
+	unused                // has another cluster id, and only one scenario of the batch uses it
 )
 
 // sharedKafka is a broker that the scenarios of a batch share, each with its own topics, groups and users.
@@ -196,7 +205,7 @@ func (b *batch) startKafka(t *testing.T, scenarios []*scenario, relayed []string
 			if scenarios[0].brokerDefaults == nil {
 				options.Props["log.retention.hours"] = fmt.Sprint(originalRetention.Hours())
 			}
-		case replacement, neverFails:
+		case replacement, unused, neverFails:
 			options.ClusterID = ""
 		}
 		maps.Copy(options.Props, scenarios[0].brokerDefaults)

@@ -64,6 +64,8 @@ type generator struct {
 	readers     []reader
 	sharedTopic string
 	acls        []rule
+	// changesDefaults is set once a step changes a default of the brokers.
+	changesDefaults bool
 }
 
 // choice is a kind of step. Its method reports false, and adds nothing, if it does not apply.

@@ -107,6 +107,7 @@ func (g *generator) alterBrokers() bool {
 		return false
 	}
 	value, eachBroker := oneOf(g, "1000000", "4000000", "8000000"), g.percent(30)
+	g.changesDefaults = true
 	g.add(func(r *run) {
 		r.change(func(s *site) error { return r.setBrokerDefault(s, &value, eachBroker) })
 		if !eachBroker {

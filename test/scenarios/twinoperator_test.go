@@ -127,8 +127,12 @@ func (g *generator) goBack() {
 	case mode == "new cluster" && (g.routed || g.hasBystander):
 		mode = "recommended"
 	}
+	newCluster := replacement
+	if g.changesDefaults { // other scenarios' topics would keep the return from carrying the defaults
+		newCluster = unused
+	}
 	if mode == "new cluster" {
-		g.otherClusters = append(g.otherClusters, replacement)
+		g.otherClusters = append(g.otherClusters, newCluster)
 	}
 	if mode == "recommended" {
 		g.chooseTruncation()
@@ -143,7 +147,7 @@ func (g *generator) goBack() {
 			}
 		}
 		if mode == "new cluster" {
-			r.source, r.sourceRole = r.useKafka(replacement), replacement
+			r.source, r.sourceRole = r.useKafka(newCluster), newCluster
 			defer r.lockVerification()()
 			chosen = []string{"--to", r.source.addr}
 			if r.operation == rebuild {

@@ -7,7 +7,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"tidemark/internal/broker/metadata"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/status"
 )
 
@@ -61,4 +63,35 @@ func TestADeclaredMirrorGetsAdviceOnItsConfiguration(t *testing.T) {
 			t.Errorf("the result advises on a command that is not in use: %q", notes)
 		}
 	})
+}
+
+func TestANewKafkaGetsTheSourcesDefaultsUnlessItHasOtherTopics(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct{ otherTopic, asDefault, onTopic string }{
+		{"never", year, ""}, {"before", "", year}, {"during", "", year},
+	} {
+		t.Run(c.otherTopic, func(t *testing.T) {
+			inBubble(t, layout{}, func(t *testing.T, p *pair) {
+				p.kafka.setDefault("log.retention.ms", year)
+				p.loseKafka(nil)
+				if c.otherTopic == "before" {
+					p.kafka.createTopic("other", 1, nil)
+				}
+				request := toNewCluster
+				if recommended := p.preview(request).Recommendation; recommended != nil {
+					request.Plan = recommended.Plan
+				}
+				p.startReturn(request)
+				if c.otherTopic == "during" {
+					p.kafka.createTopic("other", 1, nil)
+				}
+				p.awaitEnd(meta.ReturnDone, "")
+				asDefault := metadata.BrokerConfigs(p.kafka.Image(), types.NoBroker)["log.retention.ms"]
+				onTopic := p.kafka.settingsOf("orders")["retention.ms"]
+				if asDefault != c.asDefault || onTopic != c.onTopic {
+					t.Errorf("Kafka's default is %q and the topic's setting %q, want %q and %q", asDefault, onTopic, c.asDefault, c.onTopic)
+				}
+			})
+		})
+	}
 }

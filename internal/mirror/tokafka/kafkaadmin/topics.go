@@ -50,3 +50,24 @@ func checkKnown(ctx context.Context, kafka topicCreator, topic string) error {
 	}
 	return nil
 }
+
+// MayHaveOtherTopics is false only if Kafka lists no topics but these and its internal ones, to a user who may describe
+// any name. A DENY ACL can still hide one.
+func MayHaveOtherTopics(ctx context.Context, kafka source.Writer, sorted []string) (bool, error) {
+	const unusedName = "__tidemark-no-such-topic"
+	probe, err := kafka.Metadata(ctx, []string{unusedName})
+	if err != nil {
+		return false, err
+	}
+	if len(probe.Topics) != 1 || probe.Topics[0].Code != source.CodeUnknownTopicOrPartition {
+		return true, nil
+	}
+	all, err := kafka.Metadata(ctx, nil)
+	if err != nil {
+		return false, err
+	}
+	return slices.ContainsFunc(all.Topics, func(t source.Topic) bool {
+		_, isNamed := slices.BinarySearch(sorted, t.Name)
+		return !t.Internal && !isNamed
+	}), nil
+}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/mirror/tokafka/kafkaadmin"
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
@@ -28,8 +29,16 @@ func (d *returnDriver) carryDefaults(ctx context.Context) (carried bool, err err
 		return false, err
 	}
 	if !replaceable || hasOfflineReplica(view) {
-		d.shown.remarks.add("The returned topics keep the changed defaults as their own settings, " +
+		d.shown.remarks.add("The returned topics keep the defaults as their own settings, " +
 			"because one of Kafka's brokers is down, hides its values or keeps records longer.")
+		return false, nil
+	}
+	affectsOthers, err := d.defaultsAffectOthers(ctx)
+	if err != nil {
+		return false, err
+	}
+	if affectsOthers {
+		d.shown.remarks.add("The returned topics keep the defaults as their own settings, because Kafka now has other topics.")
 		return false, nil
 	}
 	removed := source.ConfigValues{}
@@ -53,9 +62,18 @@ func (d *returnDriver) carryDefaults(ctx context.Context) (carried bool, err err
 	if !kafkaadmin.IsRefusal(err) {
 		return err == nil, err
 	}
-	d.shown.remarks.add(fmt.Sprintf("The returned topics have the changed defaults as their own settings, "+
+	d.shown.remarks.add(fmt.Sprintf("The returned topics have the defaults as their own settings, "+
 		"because Kafka rejects the change, or a part of it. Check its brokers' values: %v.", err))
 	return false, d.restoreSettings(ctx)
+}
+
+// defaultsAffectOthers reports whether a default that only the lost source had would reach a topic that is not returned.
+func (d *returnDriver) defaultsAffectOthers(ctx context.Context) (bool, error) {
+	isSources := func(s meta.ReturnSetting) bool { return !slices.Contains(d.rec.CurrentStay().Defaults, s.Key) }
+	if d.ret.ClusterID == d.rec.SourceClusterID || !slices.ContainsFunc(d.ret.Defaults, isSources) {
+		return false, nil
+	}
+	return kafkaadmin.MayHaveOtherTopics(ctx, d.kafka, slices.Sorted(slices.Values(tasks.TopicsOf(d.parts))))
 }
 
 func hasOfflineReplica(view kafkastate.View) bool {

@@ -3,7 +3,9 @@ package planning
 import (
 	"context"
 	"errors"
+	"maps"
 	"slices"
+	"strings"
 
 	"tidemark/internal/config"
 	"tidemark/internal/core/meta"
@@ -17,14 +19,16 @@ import (
 	"tidemark/internal/protocol/source"
 )
 
-// A broker default that was changed here since the failover is planned as settings of the topics, so that it counts in
-// every forecast. With meta.CarryChanges, it then becomes Kafka's default, and those settings are removed.
+// A broker default that Kafka lacks is planned as settings of the topics, so that it counts in every forecast.
+// With meta.CarryChanges, it then becomes Kafka's default, and those settings are removed.
 
 var (
-	noteSetsDefaults = note.Outcome.Of("defaults").Says("It sets these defaults, which were changed here, on all of " +
+	noteSetsDefaults = note.Outcome.Of("defaults").Says("It sets these defaults, which apply here, on all of " +
 		"Kafka's brokers in place of any values of their own")
 	noteDefaultsOnTopics = warning("defaults-on-topics", "Kafka does not let the return set these defaults on all of "+
 		"its brokers, so only the returned topics get them, as their own settings")
+	noteDefaultsShared = warning("defaults-on-topics", "Kafka has other topics, or may hide some from this user, "+
+		"so only the returned topics get these defaults of the source, as their own settings")
 	noteDefaultsDelete = warning("defaults-delete", "These defaults could delete records of Kafka's other topics, "+
 		"so only the returned topics get them, as their own settings")
 )
@@ -45,6 +49,39 @@ func (p *planner) changedDefaults() (changed []meta.ReturnSetting) {
 		}
 	}
 	return changed
+}
+
+// lostDefaults returns the inherited defaults of topics that another Kafka lacks. It returns none if that Kafka may have
+// topics besides the returned ones, because those have never had the source's defaults.
+func (p *planner) lostDefaults(ctx context.Context, atKafka map[string]string) (lost []meta.ReturnSetting, err error) {
+	inheritsFromSource := p.image.Inherited().ClusterID == p.rec.SourceClusterID
+	if p.early || p.ret.ClusterID == p.rec.SourceClusterID || !inheritsFromSource {
+		return nil, nil
+	}
+	mirror, _ := mirrorconfig.SettingsOf(p.env.Config.Mirror, p.rec.Settings) // falls back to the node's
+	inherited := p.image.Inherited().Configs
+	for _, key := range slices.Sorted(maps.Keys(inherited)) {
+		value, topicKey := inherited[key], config.TopicKeyOf(key)
+		present, shown := atKafka[topicKey]
+		differs := shown && !writeback.SameValue(present, value)
+		if differs && p.env.Config.Inherits(key) && !slices.Contains(mirror.ConfigExclude, topicKey) {
+			lost = append(lost, writeback.NewSetting(key, nil, nil, &value))
+		}
+	}
+	if len(lost) == 0 {
+		return nil, nil
+	}
+	isShared, err := kafkaadmin.MayHaveOtherTopics(ctx, p.kafka, p.topics)
+	if err != nil {
+		return nil, err
+	}
+	if isShared {
+		for _, s := range lost {
+			p.notes.AddFor(noteDefaultsShared, s.Key+"="+s.After)
+		}
+		return nil, nil
+	}
+	return lost, nil
 }
 
 // commonValue returns the dynamic value of a broker config if all running brokers have the same.
@@ -89,11 +126,17 @@ func isCarriedDefault(topicKey string) bool {
 
 // planDefaults chooses the defaults to set at Kafka.
 // A return of some topics sets none, because Kafka's other topics are not saved yet.
-func (p *planner) planDefaults(ctx context.Context) error {
+func (p *planner) planDefaults(ctx context.Context, atKafka map[string]string) error {
 	if len(p.request.Topics) > 0 {
 		return nil
 	}
-	for _, s := range p.changedDefaults() {
+	lost, err := p.lostDefaults(ctx, atKafka)
+	if err != nil {
+		return err
+	}
+	wanted := append(p.changedDefaults(), lost...)
+	slices.SortFunc(wanted, func(a, b meta.ReturnSetting) int { return strings.Compare(a.Key, b.Key) })
+	for _, s := range wanted {
 		at, err := p.checkDefault(ctx, s)
 		switch text := s.Key + "=" + s.After; {
 		case err != nil:

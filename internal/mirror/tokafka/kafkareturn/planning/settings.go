@@ -49,7 +49,7 @@ func (p *planner) draftSettings(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := p.planDefaults(ctx); err != nil {
+	if err := p.planDefaults(ctx, defaults); err != nil {
 		return err
 	}
 	p.drafts = map[string]*draft{}
