@@ -46,11 +46,16 @@ func (p *Plan) report(ctx context.Context, finished bool) (status.TruncationStat
 	broker := meta.TruncatedBroker{
 		Broker: p.Broker, Directories: p.files.Paths(), Finished: finished, Replicas: p.Replicas, LeftCount: len(p.Left),
 	}
-	for _, left := range p.Left[:min(len(p.Left), meta.LeftReplicasMax)] {
-		broker.Left = append(broker.Left, meta.LeftReplica{
-			Topic: left.Topic, Partition: left.Partition, Obstacle: left.Obstacle,
-		})
+	var others []meta.LeftReplica
+	for _, left := range p.Left {
+		replica := meta.LeftReplica{Topic: left.Topic, Partition: left.Partition, Obstacle: left.Obstacle}
+		if left.Obstacle == status.ObstacleCompacted { // the return must know these, so they come first
+			broker.Left = append(broker.Left, replica)
+		} else {
+			others = append(others, replica)
+		}
 	}
+	broker.Left = append(broker.Left, others...)[:min(len(p.Left), meta.LeftReplicasMax)]
 	return p.standby.ReportTruncation(ctx, p.mirror, status.TruncationReport{ClusterID: p.files.ClusterID, Broker: broker})
 }
 

@@ -29,8 +29,11 @@ func (svc *Service) Compare(ctx context.Context, name string, q status.Truncatio
 	}
 	points, byLeader := make([]status.TruncationPoint, len(q.Replicas)), map[types.BrokerID][]int{}
 	for i, r := range q.Replicas {
-		if p, found := findPartition(image, rec, r.Topic, r.Partition); found {
+		p, found := findPartition(image, rec, r.Topic, r.Partition)
+		if found || p.awaitsPromotion(rec) {
 			points[i] = status.TruncationPoint{FailedOver: true, Obstacle: status.ObstacleUnavailable}
+		}
+		if found {
 			byLeader[p.record.Leader] = append(byLeader[p.record.Leader], i)
 		}
 	}

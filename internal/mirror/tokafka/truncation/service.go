@@ -92,6 +92,11 @@ func findPartition(image *meta.Image, mirror *meta.MirrorRecord, topic string, n
 	return p, p.promotion != nil
 }
 
+// awaitsPromotion reports whether a failover of the whole mirror has yet to reach the partition.
+func (p partition) awaitsPromotion(mirror *meta.MirrorRecord) bool {
+	return mirror.Want == meta.WantStopped && p.record != nil && p.record.IsMirror() && p.record.Mirror.Name == mirror.Name
+}
+
 // isMajority reports whether some nodes include most of the partition's replicas.
 func (p partition) isMajority(nodes []types.BrokerID) bool {
 	among := 0
@@ -105,14 +110,21 @@ func (p partition) isMajority(nodes []types.BrokerID) bool {
 
 // Report records that a broker's truncation has begun or finished.
 func (svc *Service) Report(ctx context.Context, name string, r status.TruncationReport) (status.TruncationStatus, error) {
-	if _, err := admit(svc.env.Node.Image(), name, r.ClusterID); err != nil {
+	image := svc.env.Node.Image()
+	rec, err := admit(image, name, r.ClusterID)
+	if err != nil {
 		return status.TruncationStatus{}, err
 	}
 	broker := r.Broker
 	broker.At = svc.env.Node.Now()
 	broker.LeftCount = max(broker.LeftCount, len(broker.Left))
+	for _, earlier := range Brokers(image, rec) {
+		if earlier.Broker == broker.Broker {
+			keepCompacted(&broker, earlier)
+		}
+	}
 	broker.Left = broker.Left[:min(len(broker.Left), meta.LeftReplicasMax)]
-	err := svc.env.Update(ctx, name, func(rec *meta.MirrorRecord) error {
+	err = svc.env.Update(ctx, name, func(rec *meta.MirrorRecord) error {
 		others := slices.DeleteFunc(slices.Clone(rec.Truncated), func(b meta.TruncatedBroker) bool {
 			return b.Broker == broker.Broker
 		})
@@ -124,6 +136,21 @@ func (svc *Service) Report(ctx context.Context, name string, r status.Truncation
 		return status.TruncationStatus{}, err
 	}
 	return svc.Status(name)
+}
+
+// keepCompacted adds the replicas that an earlier run has left because of compaction. Such a replica may have dropped its
+// tail as a follower since, and still lacks the values that the tail had replaced. Reports list them first.
+func keepCompacted(report *meta.TruncatedBroker, earlier meta.TruncatedBroker) {
+	compacted := slices.DeleteFunc(slices.Clone(earlier.Left), func(r meta.LeftReplica) bool {
+		return r.Obstacle != status.ObstacleCompacted
+	})
+	unnamedMayBeCompacted := len(compacted) == meta.LeftReplicasMax
+	added := slices.DeleteFunc(compacted, func(r meta.LeftReplica) bool { return slices.Contains(report.Left, r) })
+	report.Left = append(added, report.Left...)
+	report.LeftCount += len(added)
+	if unnamedMayBeCompacted {
+		report.LeftCount = max(report.LeftCount, earlier.LeftCount)
+	}
 }
 
 // Status lists the brokers that have been truncated since the last failover.

@@ -36,7 +36,7 @@ var (
 type truncated struct {
 	tails   map[types.TopicPartition][]truncation.Saved // one copy of each entry
 	brokers map[types.BrokerID]meta.TruncatedBroker
-	// replicas is as from countReplicasAtKafka, or nil until it is needed.
+	// replicas is as from countReplicasAtKafka.
 	replicas map[types.BrokerID]int
 	// moved is as from movedStarts.
 	moved map[types.TopicPartition]writeback.Survey
@@ -58,7 +58,7 @@ func (p *planner) findTruncated(ctx context.Context) error {
 	}
 	p.truncated = truncated{
 		tails: map[types.TopicPartition][]truncation.Saved{}, brokers: map[types.BrokerID]meta.TruncatedBroker{},
-		moved: p.movedStarts(),
+		replicas: p.countReplicasAtKafka(), moved: p.movedStarts(),
 	}
 	for _, b := range truncation.Brokers(p.image, p.rec) {
 		p.truncated.brokers[b.Broker] = b
@@ -76,8 +76,9 @@ func (p *planner) findTruncated(ctx context.Context) error {
 	return nil
 }
 
-// rebuildCompactedReplicas finds the partitions that have lost their tail although one replica was left alone because of
-// compaction. That replica has dropped the tail as a follower, and still lacks the values that the tail had replaced.
+// rebuildCompactedReplicas finds the partitions that have lost their tail although one replica may have compacted it,
+// because it was left alone for that or never examined. That replica drops the tail as a follower, and still lacks the
+// values that the tail had replaced.
 func (p *planner) rebuildCompactedReplicas(partitions []types.TopicPartition) {
 	for _, tp := range partitions {
 		if s := p.surveys[tp.Topic][tp.Partition]; s.Tail < s.KafkaEnd {
@@ -85,15 +86,27 @@ func (p *planner) rebuildCompactedReplicas(partitions []types.TopicPartition) {
 		}
 		local, _ := p.image.TopicByName(tp.Topic)
 		hadCompactedTail := len(p.truncated.tails[tp]) > 0 && p.env.Config.Topic(local.Record.Configs).Compact
+		mayLackValues := hadCompactedTail && len(p.untruncatedReplicas(tp)) > 0
+		left := meta.LeftReplica{Topic: tp.Topic, Partition: tp.Partition, Obstacle: status.ObstacleCompacted}
 		for _, b := range p.truncated.brokers {
-			isNamed := slices.Contains(b.Left, meta.LeftReplica{
-				Topic: tp.Topic, Partition: tp.Partition, Obstacle: status.ObstacleCompacted,
-			})
-			if isNamed || hadCompactedTail && b.LeftCount > len(b.Left) {
-				p.changes.needsRebuild(tp.Topic, "one of Kafka's replicas may have compacted it with a tail that is now gone")
-			}
+			mayLackValues = mayLackValues || slices.Contains(b.Left, left)
+		}
+		if mayLackValues {
+			p.changes.needsRebuild(tp.Topic, "one of Kafka's replicas may have compacted it with a tail that is now gone")
 		}
 	}
+}
+
+// untruncatedReplicas returns the brokers whose replica of a partition is not known to be truncated.
+func (p *planner) untruncatedReplicas(tp types.TopicPartition) (brokers []types.BrokerID) {
+	for _, replica := range p.access[tp.Topic].Placement[tp.Partition] {
+		report := p.truncated.brokers[replica]
+		sawAllDirectories := report.Replicas >= p.truncated.replicas[replica]
+		if !sawAllDirectories || !report.HasTruncated(tp) {
+			brokers = append(brokers, replica)
+		}
+	}
+	return brokers
 }
 
 // placeTruncated gives a placed topic the entries that its replay needs.
@@ -121,18 +134,12 @@ func (p *planner) placeTruncated(t *meta.ReturnTopic, surveys []writeback.Survey
 
 // warnOfMissedBrokers covers every partition, because only a missed broker may have had a tail.
 func (p *planner) warnOfMissedBrokers(topic string) {
-	if p.truncated.replicas == nil {
-		p.truncated.replicas = p.countReplicasAtKafka()
-	}
 	missed := map[types.BrokerID]bool{}
-	for partition, replicas := range p.access[topic].Placement {
-		tp := types.TopicPartition{Topic: topic, Partition: partition}
-		for _, replica := range replicas {
-			report := p.truncated.brokers[replica]
-			sawAllDirectories := report.Replicas >= p.truncated.replicas[replica]
-			if !missed[replica] && !(sawAllDirectories && report.HasTruncated(tp)) {
-				missed[replica] = true
-				p.notes.AddFor(noteMissedBrokers, fmt.Sprint(replica))
+	for partition := range p.access[topic].Placement {
+		for _, broker := range p.untruncatedReplicas(types.TopicPartition{Topic: topic, Partition: partition}) {
+			if !missed[broker] {
+				missed[broker] = true
+				p.notes.AddFor(noteMissedBrokers, fmt.Sprint(broker))
 			}
 		}
 	}
