@@ -7,10 +7,12 @@ import (
 	"io/fs"
 	"path/filepath"
 	"slices"
+	"strings"
 	"syscall"
 
 	"tidemark/internal/broker/logdir"
 	"tidemark/internal/operator/convert/kafkadir"
+	"tidemark/internal/operator/convert/statetopics"
 	"tidemark/internal/storage/vfs"
 )
 
@@ -33,14 +35,15 @@ type mark struct {
 
 func (d directories) markFile() string { return filepath.Join(d.own[0], logdir.ConversionFile) }
 
-// readMark returns nil if there is none. A first log directory that has failed counts as having none
+// readMark returns nil if there is none. A first log directory that has failed or been replaced counts as having none
 // unless another one has Kafka's directory, so that the broker can start without it.
 func (d directories) readMark() (*mark, error) {
 	data, err := vfs.ReadFile(d.fs, d.markFile(), 1<<30)
-	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) {
+	isAbsent := errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR)
+	if isAbsent && !d.anyExists(d.final[1:]) {
 		return nil, nil
 	}
-	if err != nil && !d.hasKafkaDirectory() {
+	if err != nil && !d.anyExists(slices.Concat(d.staging, d.final)) {
 		return nil, nil
 	}
 	m := new(mark)
@@ -60,8 +63,8 @@ func (d directories) readMark() (*mark, error) {
 	return nil, fmt.Errorf("cannot determine whether Apache Kafka has taken over: %s: %w", d.markFile(), err)
 }
 
-func (d directories) hasKafkaDirectory() bool {
-	return slices.ContainsFunc(slices.Concat(d.staging, d.final), func(dir string) bool {
+func (d directories) anyExists(dirs []string) bool {
+	return slices.ContainsFunc(dirs, func(dir string) bool {
 		exists, _ := d.exists(dir)
 		return exists
 	})
@@ -81,9 +84,12 @@ func (d directories) writeMark(m *mark, phase Phase) error {
 	return err
 }
 
+// commit needs no disk space when it is repeated, as after an undo that a full disk has stopped.
 func (d directories) commit(m *mark) error {
-	if err := d.writeMark(m, Converted); err != nil {
-		return err
+	if m.Phase != Converted {
+		if err := d.writeMark(m, Converted); err != nil {
+			return err
+		}
 	}
 	return d.move(d.staging, d.final)
 }
@@ -107,7 +113,28 @@ func (d directories) checkUnchanged(m *mark) error {
 	return nil
 }
 
-// inspect returns nil if Kafka is stopped and has accepted no write on this node.
+// checkOwnLogs returns nil if Tidemark still has every log that has records, so that Kafka's is not the only copy.
+func (d directories) checkOwnLogs(m *mark) error {
+	isSegment := func(name string) bool { return filepath.Ext(name) == ".log" }
+	for i, ends := range m.Ends {
+		for name, end := range ends {
+			if end == 0 || strings.HasPrefix(name, statetopics.ShareState+"-") {
+				continue
+			}
+			dir := filepath.Join(d.own[i], name)
+			files, err := d.fs.List(dir)
+			if vfs.IgnoreAbsent(err) != nil {
+				return err
+			}
+			if !slices.ContainsFunc(files, isSegment) {
+				return fmt.Errorf("the log in %s has been deleted, so only Kafka has its records", dir)
+			}
+		}
+	}
+	return nil
+}
+
+// inspect returns nil if Kafka is stopped and has accepted no write on this node, and Tidemark can take over again.
 func (d directories) inspect(m *mark) error {
 	for i := range d.final {
 		if err := d.checkUnlocked(i); err != nil {
@@ -118,7 +145,7 @@ func (d directories) inspect(m *mark) error {
 	if err := tryPort(m.Listens); errors.Is(err, syscall.EADDRINUSE) {
 		return fmt.Errorf("%w: Kafka's controller is running at %s; stop it first", ErrRejected, m.Listens)
 	}
-	if err := d.checkUnchanged(m); err != nil {
+	if err := errors.Join(d.checkUnchanged(m), d.checkOwnLogs(m)); err != nil {
 		return fmt.Errorf("%w: going back could lose data: %w", ErrRejected, err)
 	}
 	return nil

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"syscall"
 	"testing"
 
 	"tidemark/internal/operator/convert/kafkadir"
@@ -109,5 +110,54 @@ func TestAFailedFirstDirectoryStopsOnlyANodeThatIsInAConversion(t *testing.T) {
 	}
 	if _, err := d.readMark(); err == nil {
 		t.Error("the node may start although Kafka has a directory")
+	}
+}
+
+func TestAReplacedFirstDirectoryDoesNotLetTidemarkStart(t *testing.T) {
+	d, m := preparedDirectories(t, vfs.NewMem())
+	if err := errors.Join(d.commit(m), d.fs.RemoveAll(d.own[0]), d.fs.MkdirAll(d.own[0])); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := d.readMark(); err == nil {
+		t.Error("the node may start although Kafka has a directory")
+	}
+}
+
+func TestKafkasDirectoryStaysOnceItHasTheOnlyCopy(t *testing.T) {
+	d, m := preparedDirectories(t, vfs.NewMem())
+	m.Ends[1]["t-0"] = 5
+	const own = "/b/t-0"
+	if err := errors.Join(d.fs.MkdirAll(own), vfs.WriteAtomic(d.fs, own+"/00000000000000000000.log", nil), d.commit(m)); err != nil {
+		t.Fatal(err)
+	}
+	if err := errors.Join(d.inspect(m), d.fs.RemoveAll(own)); err != nil {
+		t.Fatal(err)
+	}
+	if err := d.retract(m); !errors.Is(err, ErrRejected) {
+		t.Errorf("retract: %v", err)
+	}
+}
+
+// fullFS cannot finish a new mark.
+type fullFS struct{ vfs.FS }
+
+func (f fullFS) Rename(from, to string) error {
+	if filepath.Ext(to) == ".json" {
+		return syscall.ENOSPC
+	}
+	return f.FS.Rename(from, to)
+}
+
+func TestKafkaCanStartAfterAFullDiskHasStoppedTheUndo(t *testing.T) {
+	d, m := preparedDirectories(t, vfs.NewMem())
+	if err := d.commit(m); err != nil {
+		t.Fatal(err)
+	}
+	d.fs = fullFS{d.fs}
+	if err := d.retract(m); !errors.Is(err, syscall.ENOSPC) {
+		t.Fatalf("retract: %v", err)
+	}
+	if err := d.commit(m); err != nil || !d.anyExists(d.final[:1]) {
+		t.Errorf("Kafka's directory is not back: %v", err)
 	}
 }
