@@ -3,6 +3,7 @@
 package kafkaconfig
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -13,6 +14,7 @@ import (
 	"tidemark/internal/config"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/follow/inherit"
 )
 
 // The listeners that Kafka has in addition.
@@ -47,6 +49,7 @@ func Properties(n Node) (props map[string]string, faults []string) {
 	if cfg.LogFlushAcks { // Kafka has no other way to sync before it acknowledges
 		props["log.flush.interval.messages"] = "1"
 	}
+	keepUntilDynamicConfigsApply(props, cfg)
 	fitToCluster(props, cfg.Current(), len(n.Network.Voters))
 	widenGroupBounds(props, n.Groups)
 	if cfg.Security.Authorizes() {
@@ -59,6 +62,18 @@ func Properties(n Node) (props map[string]string, faults []string) {
 		faults = append(faults, strings.Split(err.Error(), "\n")...)
 	}
 	return props, faults
+}
+
+// keepUntilDynamicConfigsApply replaces a static default that deletes records sooner than the dynamic one in force.
+// Kafka can run its retention before it has applied the dynamic configs of its bootstrap records.
+func keepUntilDynamicConfigsApply(props map[string]string, cfg *config.Broker) {
+	dynamic := cfg.DynamicTopicDefaults()
+	for _, key := range []string{"log.retention.ms", "log.retention.bytes", "log.cleanup.policy"} {
+		value, isSet := dynamic[config.TopicKeyOf(key)]
+		if isSet && inherit.DeletesSooner(key, value, cmp.Or(props[key], config.BuiltIn(key))) {
+			props[key] = value
+		}
+	}
 }
 
 // fitToCluster lowers what Tidemark caps by itself, and with which Kafka could not create a topic.

@@ -66,6 +66,12 @@ func TestSettingsComeAlong(t *testing.T) {
 		"group.consumer.min.session.timeout.ms=10000", "group.share.max.delivery.count.limit=20", "super.users=User:u")
 }
 
+func TestADynamicRetentionThatKeepsMoreIsAlsoStatic(t *testing.T) {
+	n := secondNode(t, false, "log.retention.hours=2")
+	n.Config.SetDynamic(nil, map[string]string{"log.retention.ms": "-1", "log.retention.bytes": "1000"}, nil)
+	requireProperties(t, n, "log.retention.ms=-1", "log.retention.bytes=", "log.cleanup.policy=")
+}
+
 const withSASL = "listener.security.protocol.map=MAIN:SASL_PLAINTEXT"
 
 func TestOAuthTokensAreStillVerified(t *testing.T) {
