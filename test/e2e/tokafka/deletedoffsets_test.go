@@ -11,6 +11,7 @@ import (
 
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/mirrorconfig"
+	"tidemark/internal/mirror/status"
 )
 
 func TestOffsetsDeletedDuringAStopGoOnceTheGroupCanBeRead(t *testing.T) {
@@ -42,6 +43,32 @@ func TestOffsetsDeletedDuringAStopGoOnceTheGroupCanBeRead(t *testing.T) {
 		p.here.wantOffset("readers", "orders", 1)
 		p.endFaults()
 		await(t, "the offset is deleted", func() bool { return p.here.committed("readers", "orders") == -1 })
+	})
+}
+
+func TestAWaitingOffsetDoesNotPassToARecreatedTopic(t *testing.T) {
+	inBubble(t, layout{}, func(t *testing.T, p *pair) {
+		p.kafka.createTopic("orders", 1, nil)
+		p.kafka.createTopic("unmirrored", 1, nil)
+		p.kafka.commit("readers", "unmirrored", 0) // keeps the group listed
+		p.kafka.commit("readers", "orders", 26)
+		spec := mirrorconfig.Spec{Name: mirror, Bootstrap: []string{kafkaAddress}, Exclude: "unmirrored"}
+		check(t, p.here.Mirrors().Create(t.Context(), spec))
+		check(t, p.here.Mirrors().Start(t.Context(), mirror))
+		await(t, "the offset waits for its records", func() bool {
+			groups, _ := p.here.Mirrors().Groups(t.Context(), mirror)
+			return p.here.hasTopic("orders") && len(groups) > 0
+		})
+		p.kafka.deleteTopic("orders")
+		p.kafka.createTopic("orders", 1, nil)
+		p.kafka.produce("orders", "new")
+		await(t, "the old copy is dropped", func() bool {
+			_, _ = p.here.Mirrors().DropKept(t.Context(), mirror, status.RemovalRequest{Topics: []string{"orders"}})
+			return p.here.hasTopic("orders") && p.here.topicID("orders") == p.kafka.topicID("orders")
+		})
+		p.awaitMirrored("orders")
+		p.failOver()
+		p.here.wantOffset("readers", "orders", -1)
 	})
 }
 

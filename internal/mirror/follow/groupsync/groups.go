@@ -297,7 +297,7 @@ func tellLowered(env *host.Env, name string, list []coordinator.Lowered) {
 }
 
 // writeWaiting writes the pending offsets of the groups coordinated here, up to the promoted ends.
-// It drops those that were read after the promotion, during a failback that was then undone.
+// It drops those of a topic's predecessor, and those that were read after the promotion, during a failback that was then undone.
 func (g *Syncer) writeWaiting(ctx context.Context, promoted []coordinator.Cut) error {
 	cuts := make(map[types.TopicPartition]coordinator.Cut, len(promoted))
 	for _, c := range promoted {
@@ -307,6 +307,7 @@ func (g *Syncer) writeWaiting(ctx context.Context, promoted []coordinator.Cut) e
 	if err != nil {
 		return err
 	}
+	image := g.link.Node.Image()
 	g.mu.Lock()
 	for name, s := range g.groups {
 		s.pending = maps.Clone(s.pending) // List reads the old map without the lock
@@ -315,7 +316,8 @@ func (g *Syncer) writeWaiting(ctx context.Context, promoted []coordinator.Cut) e
 			if !isPromoted || s.hasMembers {
 				continue
 			}
-			if epoch := cut.OwnEpoch; epoch > 0 && s.readIn[tp] >= epoch { // older brokers send no epoch
+			readAfterPromotion := cut.OwnEpoch > 0 && s.readIn[tp] >= cut.OwnEpoch // older brokers send no epoch
+			if readAfterPromotion || s.mayBeOfPredecessor(image, tp) {
 				delete(s.pending, tp)
 				continue
 			}
@@ -333,6 +335,17 @@ func (g *Syncer) writeWaiting(ctx context.Context, promoted []coordinator.Cut) e
 		}
 	}
 	return errors.Join(faults...)
+}
+
+// mayBeOfPredecessor reports whether an offset was read for an earlier topic of the same name. Of one that was read before
+// any copy existed, that is assumed once the source no longer has it.
+func (s *syncedGroup) mayBeOfPredecessor(image *meta.Image, tp types.TopicPartition) bool {
+	created, hadCopy := s.targets[tp]
+	if !hadCopy {
+		return s.emptied
+	}
+	topic, exists := image.TopicByName(tp.Topic)
+	return !exists || topic.CreateRevision != created
 }
 
 // writeTaken writes a group's waiting offsets, up to the promoted ends, unless it has committed there since.
