@@ -59,7 +59,7 @@ func (r *run) convertToKafka() {
 	var result convert.Result
 	r.must(r.command(&result, "kafka", "convert", "--kafka-version", string(cluster.Latest), "--ports",
 		strings.Join(free, ","), "--yes").err())
-	r.twin.converted = cluster.StartConverted(r.t, result.Nodes)
+	r.twin.converted = cluster.StartConverted(r.t, result.Nodes, "log.initial.task.delay.ms=100") // as the twin
 	r.target.name = "the converted Kafka"
 	r.cover("operator: converted")
 }
