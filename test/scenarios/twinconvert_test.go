@@ -59,7 +59,9 @@ func (r *run) convertToKafka() {
 	var result convert.Result
 	r.must(r.command(&result, "kafka", "convert", "--kafka-version", string(cluster.Latest), "--ports",
 		strings.Join(free, ","), "--yes").err())
-	r.twin.converted = cluster.StartConverted(r.t, result.Nodes, "log.initial.task.delay.ms=100") // as the twin
+	// Retention starts as early as the twin's. The crash must not undo a DeleteRecords, as it can for a minute at any Kafka.
+	r.twin.converted = cluster.StartConverted(r.t, result.Nodes,
+		"log.initial.task.delay.ms=100", "log.flush.start.offset.checkpoint.interval.ms=200")
 	r.target.name = "the converted Kafka"
 	r.cover("operator: converted")
 }
