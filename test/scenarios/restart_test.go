@@ -32,7 +32,7 @@ func (r *run) checkAfterRestart(release func()) {
 	for _, n := range append(r.peers, r.node.Node) {
 		n.Kill()
 	}
-	r.tidemark.closeProducers()
+	r.tidemark.close() // its clients would keep dialing the dead nodes
 	for id := range r.source.open { // they could time out meanwhile
 		r.end(r.source, id, false)
 	}

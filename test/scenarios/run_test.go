@@ -11,6 +11,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -40,6 +41,8 @@ type site struct {
 	producers   map[producerID]producer
 	open        map[producerID]*transaction
 	apis        apiCounter
+	// close ends all of the site's clients.
+	close func()
 }
 
 // run is a scenario in progress.
@@ -161,11 +164,12 @@ func (r *run) newSite(name, addr string) *site {
 	app, failed := kgo.NewClient(clientOptions(addr, r.name(appUser))...)
 	r.must(err, failed)
 	s.client, s.app = judge.Client{Client: super}, judge.Client{Client: app}
-	r.t.Cleanup(func() {
+	s.close = sync.OnceFunc(func() {
 		s.closeProducers()
 		super.Close()
 		app.Close()
 	})
+	r.t.Cleanup(s.close)
 	return s
 }
 
