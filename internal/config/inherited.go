@@ -51,8 +51,11 @@ func BuiltIn(name string) string { return keyIndex()[name].def }
 
 // Sets reports whether the operator has set a broker key for this node, at startup or at run time.
 func (b *Broker) Sets(name string) bool {
-	return len(b.overrides(name)) > 0 || b.text(keyIndex()[name]).Source != SourceDefault
+	return b.SetsAtRunTime(name) || b.text(keyIndex()[name]).Source != SourceDefault
 }
+
+// SetsAtRunTime reports whether a dynamic config hides the value that a broker key has in the node's configuration.
+func (b *Broker) SetsAtRunTime(name string) bool { return len(b.overrides(name)) > 0 }
 
 // Inherits reports whether the value in force of a broker key comes from the source of a mirror.
 func (b *Broker) Inherits(name string) bool {

@@ -52,10 +52,11 @@ func (r *run) takeOver(result output) {
 }
 
 // The advice with which the check and the status ask the operator to confirm what people did at Kafka, and to
-// copy one of its settings.
+// copy one of its settings or to remove one that differs.
 var (
 	advisedCommand = regexp.MustCompile("tidemark mirror (accept-gap|accept-removals|drop-kept|refetch|resume) [^`\"]*")
 	advisedSetting = regexp.MustCompile(`^set (\S+=\S+) on every node$`)
+	advisedRemoval = regexp.MustCompile(`^delete the dynamic ` + changedBrokerSetting + ` of this cluster`)
 )
 
 // awaitCleanCheck follows the advice on the screen until the check passes, without lag, on evidence that is newer than
@@ -104,6 +105,11 @@ func (r *run) follow(advice string) bool {
 			n.Set(setting[1]).StartReady()
 		}
 		r.cover("operator: copied a setting")
+		return true
+	}
+	if advisedRemoval.MatchString(advice) {
+		r.must(r.setBrokerDefault(r.tidemark, nil, false), r.setBrokerDefault(r.tidemark, nil, true))
+		r.cover("operator: removed a setting")
 		return true
 	}
 	command := strings.TrimSuffix(advisedCommand.FindString(advice), " --dry-run")

@@ -17,8 +17,12 @@ import (
 // A limit that rejects a client fails, because somebody has widened it at the source for an application.
 func brokerSettings(inForce map[string]string, node *config.Broker) (notes []verdict.Note) {
 	report := func(level verdict.Level, key string, there, here any, effect string) {
+		fix := fmt.Sprintf("set %s=%v on every node", key, there)
+		if node.SetsAtRunTime(key) {
+			fix = fmt.Sprintf("delete the dynamic %s of this cluster and of its nodes with kafka-configs.sh", key)
+		}
 		notes = append(notes, verdict.Note{
-			Area: verdict.Features, Level: level, ID: key, Fix: fmt.Sprintf("set %s=%v on every node", key, there),
+			Area: verdict.Features, Level: level, ID: key, Fix: fix,
 			Detail: fmt.Sprintf("%s is %v at the source and %v here, so %s after a failover", key, there, here, effect),
 		})
 	}

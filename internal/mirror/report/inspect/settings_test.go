@@ -1,6 +1,7 @@
 package inspect
 
 import (
+	"strings"
 	"testing"
 
 	"tidemark/internal/config"
@@ -15,6 +16,14 @@ func TestOnlySettingsThatGiveLessHereAreReported(t *testing.T) {
 		if got := brokerSettings(map[string]string{"offsets.retention.minutes": value}, config.Default()); len(got) != want {
 			t.Errorf("%q: %+v", value, got)
 		}
+	}
+}
+
+func TestTheFixForADynamicSettingDoesNotNameTheConfiguration(t *testing.T) {
+	node := config.Default().WithDynamic(map[string]string{"message.max.bytes": "1000"}, nil)
+	got := brokerSettings(map[string]string{"message.max.bytes": "2000"}, node.Current())
+	if len(got) != 1 || !strings.Contains(got[0].Fix, "kafka-configs.sh") {
+		t.Errorf("%+v", got)
 	}
 }
 
