@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"os"
 	"slices"
 	"sync"
 
@@ -31,8 +32,9 @@ func (r *run) checkAfterRestart(release func()) {
 	const when = "after its restart"
 	for _, n := range append(r.peers, r.node.Node) {
 		n.Kill()
+		_ = os.RemoveAll(n.Dir) // only to save space, because each node's etcd allocates 128 MiB
 	}
-	r.tidemark.close() // its clients would keep dialing the dead nodes
+	r.tidemark.close()              // its clients would keep dialing the dead nodes
 	for id := range r.source.open { // they could time out meanwhile
 		r.end(r.source, id, false)
 	}
