@@ -14,6 +14,7 @@ import (
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/mirrorconfig"
 	mirrorstatus "tidemark/internal/mirror/status"
+	"tidemark/internal/storage/batch"
 	"tidemark/internal/storage/log"
 	"tidemark/internal/storage/log/dirfiles"
 	"tidemark/test/fixture/harness"
@@ -96,6 +97,33 @@ func TestDamageIsCopiedAgainFromTheSource(t *testing.T) {
 	damageValue(t, standby, "first")
 	standby = standby.Restart(t)
 	harness.Eventually(t, "the log equals the source's", isRepaired)
+}
+
+func TestAMirrorResumesAfterItsLastBatchIsDamaged(t *testing.T) {
+	t.Parallel()
+	// Each position counts from the start of the last batch.
+	for part, position := range map[string]int{"base offset": 3, "length": 11, "value": 68} {
+		t.Run(part, func(t *testing.T) {
+			t.Parallel()
+			source, standby := mirrorThreeBatches(t)
+			standby.Stop(t)
+			name := filepath.Join(standby.Dir, "t-0", log.FileName(0, ".log"))
+			data, err := os.ReadFile(name)
+			must.NoError(t, err)
+			last := 0
+			for it := batch.Iterate(data); it.Next(); {
+				last = len(data) - len(it.Raw)
+			}
+			data[last+position] ^= 1
+			must.NoError(t, os.WriteFile(name, data, 0o600))
+			source.Produce(t, "t", 0, "fourth")
+			standby = standby.Restart(t)
+			harness.Eventually(t, "the log equals the source's", func() bool {
+				copied, _ := os.ReadFile(name)
+				return bytes.Equal(copied, source.LogBytes(t, "t", 0))
+			})
+		})
+	}
 }
 
 func TestAFailoverKeepsAndReportsWhatDamageHasLeft(t *testing.T) {

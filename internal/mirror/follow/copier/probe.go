@@ -5,11 +5,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/types"
 	"tidemark/internal/protocol/source"
 	"tidemark/internal/storage/batch"
+	"tidemark/internal/storage/log"
 	"tidemark/internal/storage/logread"
 )
 
@@ -37,8 +39,21 @@ func (set *Set) probe(c *Copier, e core.Probe) {
 
 var errOwnLog = errors.New("cannot read the local log")
 
+// beforeDamage lowers the end of a comparison until it is in no damaged range. Those are refilled only after it.
+func beforeDamage(l *log.Log, end types.Offset) types.Offset {
+	if l == nil {
+		return end
+	}
+	for _, r := range slices.Backward(l.Damage()) {
+		if r.From < end && end <= r.To {
+			end = r.From
+		}
+	}
+	return end
+}
+
 func (set *Set) compareLast(ctx context.Context, c *Copier, leader *sourceLeader, e core.Probe) (core.Probed, error) {
-	own, h, ok, err := logread.LastBatchBelow(c.part.Log(), e.Below)
+	own, h, ok, err := logread.LastBatchBelow(c.part.Log(), beforeDamage(c.part.Log(), e.Below))
 	if err != nil {
 		return core.Probed{}, fmt.Errorf("%w: %w", errOwnLog, err)
 	}
