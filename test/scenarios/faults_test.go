@@ -190,6 +190,9 @@ func (r *run) cureFault() {
 // awaitMirroredDespiteFault stands in for a clean check while the bystander makes that fail.
 func (r *run) awaitMirroredDespiteFault() {
 	r.poll("all but the bystander is mirrored", func() error {
+		if err := r.get("/check", new(checkResult)); err != nil { // it has the settings read anew
+			return err
+		}
 		got, err := r.view(r.tidemark)
 		if err != nil {
 			return err
@@ -199,6 +202,11 @@ func (r *run) awaitMirroredDespiteFault() {
 			return err
 		}
 		for name, topic := range want.Topics {
+			for key, here := range got.Topics[name].Settings {
+				if there, known := topic.Settings[key]; known && (here.Own || there.Own) && here.Value != there.Value {
+					return fmt.Errorf("%s has %s=%s, and %s at the source", name, key, here.Value, there.Value)
+				}
+			}
 			for n, p := range topic.Partitions {
 				here := got.Topics[name].Partitions
 				if n >= len(here) || here[n].End != p.End || fmt.Sprint(here[n].Groups) != fmt.Sprint(p.Groups) {
