@@ -118,10 +118,15 @@ func (svc *Service) Report(ctx context.Context, name string, r status.Truncation
 	broker := r.Broker
 	broker.At = svc.env.Node.Now()
 	broker.LeftCount = max(broker.LeftCount, len(broker.Left))
-	for _, earlier := range Brokers(image, rec) {
-		if earlier.Broker == broker.Broker {
-			keepCompacted(&broker, earlier)
+	for _, earlier := range rec.Truncated {
+		if earlier.Broker != broker.Broker {
+			continue
 		}
+		earlier.Left = slices.DeleteFunc(slices.Clone(earlier.Left), func(r meta.LeftReplica) bool {
+			p, found := findPartition(image, rec, r.Topic, r.Partition)
+			return !found || earlier.At < p.promotion.At // it concerns an earlier failover
+		})
+		keepCompacted(&broker, earlier)
 	}
 	broker.Left = broker.Left[:min(len(broker.Left), meta.LeftReplicasMax)]
 	err = svc.env.Update(ctx, name, func(rec *meta.MirrorRecord) error {

@@ -76,7 +76,7 @@ func (p *planner) findTruncated(ctx context.Context) error {
 	return nil
 }
 
-// rebuildCompactedReplicas finds the partitions that have lost their tail although one replica may have compacted it,
+// rebuildCompactedReplicas finds the partitions whose tail was truncated although one replica may have compacted it,
 // because it was left alone for that or never examined. That replica drops the tail as a follower, and still lacks the
 // values that the tail had replaced.
 func (p *planner) rebuildCompactedReplicas(partitions []types.TopicPartition) {
