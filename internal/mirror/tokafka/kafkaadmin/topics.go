@@ -52,14 +52,15 @@ func checkKnown(ctx context.Context, kafka topicCreator, topic string) error {
 }
 
 // MayHaveOtherTopics is false only if Kafka lists no topics but these and its internal ones, to a user who may describe
-// any name. A DENY ACL can still hide one.
+// unused names. A topic can still be hidden by a DENY ACL, or by its own ACLs under allow.everyone.if.no.acl.found.
 func MayHaveOtherTopics(ctx context.Context, kafka source.Writer, sorted []string) (bool, error) {
-	const unusedName = "__tidemark-no-such-topic"
-	probe, err := kafka.Metadata(ctx, []string{unusedName})
+	unused := []string{"__tidemark-no-such-topic", "no-such-topic.tidemark"} // no prefix covers both
+	probe, err := kafka.Metadata(ctx, unused)
 	if err != nil {
 		return false, err
 	}
-	if len(probe.Topics) != 1 || probe.Topics[0].Code != source.CodeUnknownTopicOrPartition {
+	mayExist := func(t source.Topic) bool { return t.Code != source.CodeUnknownTopicOrPartition }
+	if len(probe.Topics) != len(unused) || slices.ContainsFunc(probe.Topics, mayExist) {
 		return true, nil
 	}
 	all, err := kafka.Metadata(ctx, nil)
