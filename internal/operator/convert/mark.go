@@ -86,7 +86,8 @@ func (d directories) writeMark(m *mark, phase Phase) error {
 
 // commit needs no disk space when it is repeated, as after an undo that a full disk has stopped.
 func (d directories) commit(m *mark) error {
-	if m.Phase != Converted {
+	stored, _ := d.readMark() // a failed write may have changed it all the same
+	if m.Phase != Converted || stored == nil || stored.Phase != Converted {
 		if err := d.writeMark(m, Converted); err != nil {
 			return err
 		}
