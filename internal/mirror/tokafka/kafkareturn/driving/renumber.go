@@ -51,7 +51,15 @@ func (d *copier) chooseReplicas(ctx context.Context, kind string, parts []tasks.
 
 func (d *copier) untriedFollowers(p tasks.Part) (live, down []tasks.Part) {
 	differs := func(f tasks.Part) bool { return slices.Contains(d.differing[p.TopicPartition], *f.Follower) }
-	live, down = tasks.Followers(d.env.Node.Image(), p)
+	image := d.env.Node.Image()
+	live, left := tasks.Followers(image, p)
+	for _, f := range left { // one that is out of sync may have the records
+		if _, running := image.Broker(*f.Follower); running {
+			live = append(live, f)
+		} else {
+			down = append(down, f)
+		}
+	}
 	return slices.DeleteFunc(live, differs), slices.DeleteFunc(down, differs)
 }
 

@@ -82,7 +82,7 @@ func (p *planner) saveOnFollowers(ctx context.Context, found tasks.Report) []str
 	if err = cmp.Or(err, saved.Failure()); err != nil {
 		return []string{fmt.Sprintf("Not every replica has saved a copy: %v.", err)}
 	} else if len(missed) > 0 {
-		return []string{"Replicas that are down have no copy of the tail of " + phrase.Names(missed) + "."}
+		return []string{"Replicas that are down or out of sync have no copy of the tail of " + phrase.Names(missed) + "."}
 	}
 	return nil
 }

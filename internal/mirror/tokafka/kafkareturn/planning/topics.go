@@ -270,7 +270,7 @@ func (p *planner) checkSavers(t *meta.ReturnTopic, partition int32) {
 	switch {
 	case len(down) == 0:
 	case tasks.IsMajority(live, down):
-		p.notes.AddFor(warning("node-down", "This cluster's node %d is down, "+
+		p.notes.AddFor(warning("node-down", "This cluster's node %d is down or out of sync, "+
 			"so only %d replicas save what is deleted at Kafka in", *down[0].Follower, 1+len(live)), t.Name)
 	default:
 		p.notes.AddFor(blocker("nodes-down", "A majority of the replicas must save what is deleted at Kafka. "+

@@ -21,21 +21,31 @@ type Newer struct {
 	Own writeback.Producers
 }
 
-// Followers returns a part for each replica that is not the leader, by whether its broker is running.
+// Followers returns a part for each replica that is not the leader, by whether its broker is running. One that is out of
+// sync may be unable to open its log, so it counts as down unless a majority needs it.
 func Followers(image *meta.Image, p Part) (live, down []Part) {
 	rec, _ := image.Partition(p.ID, p.Partition)
 	if rec == nil {
 		return nil, nil
 	}
+	var behind []Part
 	for _, replica := range rec.Replicas {
 		p.Follower = &replica
-		if _, running := image.Broker(replica); !running {
+		_, running := image.Broker(replica)
+		switch {
+		case !running:
 			down = append(down, p)
-		} else if replica != rec.Leader {
+		case replica == rec.Leader:
+		case rec.InISR(replica):
 			live = append(live, p)
+		default:
+			behind = append(behind, p)
 		}
 	}
-	return live, down
+	if left := slices.Concat(down, behind); IsMajority(live, left) {
+		return live, left
+	}
+	return append(live, behind...), down
 }
 
 // TopicsOf returns the topics of sorted parts.
