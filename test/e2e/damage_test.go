@@ -117,7 +117,7 @@ func TestAMirrorResumesAfterItsLastBatchIsDamaged(t *testing.T) {
 			data[last+position] ^= 1
 			must.NoError(t, os.WriteFile(name, data, 0o600))
 			source.Produce(t, "t", 0, "fourth")
-			standby = standby.Restart(t)
+			standby.Restart(t)
 			harness.Eventually(t, "the log equals the source's", func() bool {
 				copied, _ := os.ReadFile(name)
 				return bytes.Equal(copied, source.LogBytes(t, "t", 0))
