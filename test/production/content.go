@@ -99,6 +99,7 @@ func (s *Site) writeTransactionalIDs() {
 			at := spread(i, s.Age.TransactionalIDs, 6)
 			value := kmsg.TxnMetadataValue{ProducerID: firstProducerID + BulkPartitions + int64(i), TimeoutMillis: 60_000,
 				State: kmsg.TransactionStateCompleteCommit, LastUpdateTimestamp: int64(at), StartTimestamp: int64(at)}
+			value.Topics = []kmsg.TxnMetadataValueTopic{} // Kafka stops loading at a null list in this state
 			b.Append(at, key.AppendTo(nil), value.AppendTo(nil))
 			if b.Count() == perBatch {
 				w.add(b)
