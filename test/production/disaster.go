@@ -4,8 +4,13 @@ package production
 
 import (
 	"errors"
+	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+
+	"tidemark/internal/operator/convert"
+	"tidemark/test/fixture/cluster"
+	"tidemark/test/fixture/kclient"
 )
 
 // CrashWithTail disconnects the standby, and kills Kafka and its applications once they have written more.
@@ -36,6 +41,25 @@ func (s *Site) RestartKafka() {
 	s.t.Helper()
 	s.Kafka.RestartAll()
 	s.ends(s.admin)
+}
+
+// AwaitEndOfTransactions waits until Kafka's coordinators have ended the transactions of the killed applications.
+func (s *Site) AwaitEndOfTransactions() {
+	s.t.Helper()
+	s.await("Kafka has no open transaction", func() error {
+		open, err := s.admin.ListTransactions(s.t.Context(), nil, []string{"Ongoing", "PrepareCommit", "PrepareAbort"})
+		if err == nil && len(open) > 0 {
+			return fmt.Errorf("it has %v", open.TransactionalIDs())
+		}
+		return err
+	})
+}
+
+// AdoptConverted starts the Kafka that the standby has become, and makes it the site's Kafka.
+func (s *Site) AdoptConverted(nodes []convert.Output) {
+	s.t.Helper()
+	s.Kafka = cluster.StartConverted(s.t, nodes)
+	s.admin = kclient.Admin(s.t, s.Kafka.Bootstrap(), s.ClientOptions(Admin)...)
 }
 
 // ReplaceKafka starts an empty Kafka with the same users and ACLs. The returned site has it in place of the lost

@@ -81,6 +81,29 @@ func (o operator) preview(line string) (start string) {
 	return start
 }
 
+// truncateKafka truncates every broker, and does that again if Kafka had to end a transaction of the tail first.
+func (o operator) truncateKafka() {
+	o.t.Helper()
+	const leftReplicas = 3
+	for range 2 {
+		o.site.Kafka.KillAll()
+		complete := true
+		for id := 1; id <= len(o.site.Nodes); id++ {
+			code, _ := o.run("tidemark kafka truncate " + production.Mirror + " --yes --log-dirs " + o.site.Kafka.Node(id).DataDir())
+			if code != 0 && code != leftReplicas {
+				o.t.Fatalf("the truncation of broker %d has failed", id)
+			}
+			complete = complete && code == 0
+		}
+		o.site.RestartKafka()
+		if complete {
+			return
+		}
+		o.site.AwaitEndOfTransactions()
+	}
+	o.t.Fatal("the second truncation has left replicas")
+}
+
 // carryOut runs a return, and calls stopClients once it waits for nothing else.
 func (o operator) carryOut(start string, stopClients func()) (output string) {
 	o.t.Helper()

@@ -86,7 +86,7 @@ func Start(t testing.TB, p Profile) *Site {
 	}
 	s.startPlatform()
 	s.StartApplications(s.Kafka.Bootstrap())
-	s.startStandby()
+	s.StartStandby()
 	t.Logf("the mirror was created after %s", time.Since(began).Round(time.Second))
 	if p.Shape {
 		s.AwaitOutput(s.Kafka.Bootstrap())
@@ -132,7 +132,8 @@ func (s *Site) startKafka() {
 	s.admin = kclient.Admin(s.t, s.Kafka.AdminBootstrap())
 }
 
-func (s *Site) startStandby() {
+// StartStandby starts empty nodes that mirror Kafka, and makes them the site's standby.
+func (s *Site) StartStandby() {
 	s.standby = site.NewTidemark(s.t, site.TidemarkOptions{Nodes: s.brokers()})
 	s.Nodes = s.standby.Nodes
 	for _, n := range s.Nodes {

@@ -21,6 +21,7 @@ func TestWayBack(t *testing.T) {
 	tier.Long(t)
 	for _, c := range []wayBack{
 		{name: "same-kafka", source: production.SelfManaged(), groups: 2000},
+		{name: "truncated", source: production.SelfManaged(), truncates: true},
 		{name: "same-msk-node-down", source: production.MSK(), nodeDown: true},
 		{name: "new-msk", source: production.MSK(), replacement: production.MSK()},
 		{name: "new-strimzi", source: production.Strimzi(), replacement: production.Strimzi()},
@@ -37,6 +38,8 @@ type wayBack struct {
 	source, replacement *production.Platform
 	groups              int
 	nodeDown            bool
+	// truncates removes the tail from Kafka's files before the return.
+	truncates bool
 }
 
 func (c wayBack) run(t *testing.T) {
@@ -67,6 +70,15 @@ func (c wayBack) run(t *testing.T) {
 			t.Fatalf("Kafka has no tail: it has %d input records, and the standby had %d", len(input), mirrored)
 		}
 	}
+	if c.truncates {
+		ids := topicIDs(t, s, s.Kafka.Bootstrap())
+		defer func() {
+			if !t.Failed() && !maps.Equal(topicIDs(t, s, s.Kafka.Bootstrap()), ids) {
+				t.Error("the return has deleted or recreated a topic")
+			}
+		}()
+		o.truncateKafka()
+	}
 	s.AwaitOutput(s.Standby())
 	unread := unreadByIdleGroups(t, s, s.Standby())
 	result := o.carryOut(o.preview(o.awaitAdvice(advice)), func() {
@@ -94,6 +106,16 @@ func (c wayBack) run(t *testing.T) {
 	t.Logf("Streams counted %d records exactly", s.RequireExact(kafka))
 	s.KillApplications()
 	o.mustRun(printed(result, "mirror wait"))
+}
+
+func topicIDs(t *testing.T, s *production.Site, bootstrap string) map[string]kadm.TopicID {
+	topics, err := kadm.NewClient(s.Client(bootstrap)).ListTopics(t.Context())
+	must.NoError(t, err)
+	ids := map[string]kadm.TopicID{}
+	for name, topic := range topics {
+		ids[name] = topic.ID
+	}
+	return ids
 }
 
 // inputOf returns the input of Streams, in which no record may appear twice.

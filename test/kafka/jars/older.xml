@@ -25,6 +25,12 @@
       </dependencies>
     </profile>
     <profile>
+      <id>3.0</id>
+      <dependencies>
+        <dependency><groupId>org.apache.kafka</groupId><artifactId>kafka_2.13</artifactId><version>3.0.2</version></dependency>
+      </dependencies>
+    </profile>
+    <profile>
       <id>3.9</id>
       <dependencies>
         <dependency><groupId>org.apache.kafka</groupId><artifactId>kafka_2.13</artifactId><version>3.9.1</version></dependency>
