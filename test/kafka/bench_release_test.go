@@ -71,15 +71,15 @@ func reportRatios(b *testing.B, figures map[string][2][]float64) {
 }
 
 // BenchmarkProduceAgainstRelease reports a node's CPU time and the producer's latency under a steady load, as ratios
-// to the last release. The two nodes run one after the other, so that one's syncs do not delay the other, and for
-// long enough to include the background syncs.
+// to the last release, and then its CPU time for serving those records. The two nodes run one after the other, so that
+// one's syncs do not delay the other, and for long enough to include the background syncs.
 func BenchmarkProduceAgainstRelease(b *testing.B) {
 	binaries := [2]string{os.Getenv("TIDEMARK_OLD_BIN"), binary(b)}
 	if binaries[0] == "" {
 		b.Skip("run make bench B=release")
 	}
 	length, rate := time.Duration(option(b, "SECONDS", 75))*time.Second, option(b, "RATE", 20_000)
-	var cpu, p99, p999 [2][]float64
+	var cpu, consumeCPU, p99, p999 [2][]float64
 	for b.Loop() {
 		for run := range 2 * option(b, "RUNS", 3) {
 			side := (run + run/2) % 2
@@ -91,9 +91,25 @@ func BenchmarkProduceAgainstRelease(b *testing.B) {
 			times := steady(b, s, "load", rate, 5*time.Millisecond, length)
 			cpu[side] = append(cpu[side], s.cpu()-before)
 			p99[side], p999[side] = append(p99[side], times.at(0.99)), append(p999[side], times.at(0.999))
+			consumeCPU[side] = append(consumeCPU[side], cpuToConsume(b, s, "load", int(length.Seconds())*rate))
 			s.nodes[0].kill()
 			must.NoError(b, os.RemoveAll(s.folders[0]))
 		}
 	}
-	reportRatios(b, map[string][2][]float64{"cpu": cpu, "p99": p99, "p99.9": p999})
+	reportRatios(b, map[string][2][]float64{"cpu": cpu, "consume-cpu": consumeCPU, "p99": p99, "p99.9": p999})
+}
+
+// cpuToConsume returns the CPU seconds that a system needs to serve a topic's records five times.
+func cpuToConsume(b *testing.B, s *system, topic string, records int) float64 {
+	before := s.cpu()
+	for range 5 {
+		consumer := client(b, s.bootstrap[0], kgo.ConsumeTopics(topic))
+		for read := 0; read < records; {
+			fetches := consumer.PollFetches(b.Context())
+			must.NoError(b, fetches.Err())
+			read += fetches.NumRecords()
+		}
+		consumer.Close()
+	}
+	return s.cpu() - before
 }
