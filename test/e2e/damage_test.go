@@ -102,7 +102,7 @@ func TestDamageIsCopiedAgainFromTheSource(t *testing.T) {
 func TestAMirrorResumesAfterItsLastBatchIsDamaged(t *testing.T) {
 	t.Parallel()
 	// Each position counts from the start of the last batch.
-	for part, position := range map[string]int{"base offset": 3, "length": 11, "value": 68} {
+	for part, position := range map[string]int{"base offset": 3, "length": 11, "leader epoch": 14, "value": 68} {
 		t.Run(part, func(t *testing.T) {
 			t.Parallel()
 			source, standby := mirrorThreeBatches(t)

@@ -76,6 +76,35 @@ func TestABadByteCostsOnlyItsBatch(t *testing.T) {
 	}
 }
 
+func TestARaisedEpochInTheLastBatchDoesNotEnterTheHistory(t *testing.T) {
+	const epochPosition = 12
+	original, want := closedStory(t)
+	name := lastSegment(t, original)
+	for pos := epochPosition; pos < epochPosition+4; pos++ {
+		for _, clean := range []bool{true, false} {
+			disk := original.CrashClone(vfs.CrashConfig{})
+			data := get(t, disk, name)
+			last := batchesOutside(data, OffsetRange{0, 39})
+			data[len(data)-len(last)+pos] ^= 0x40
+			put(t, disk, name, data)
+			l, _ := reopened(t, disk, clean, 40)
+			if latest, _ := l.View().History.Latest(); latest.Epoch != 3 || l.View().LogEnd != 39 {
+				t.Fatalf("byte %d, clean %t: the log ends at %d in %v", pos, clean, l.View().LogEnd, latest)
+			}
+			kept := get(t, disk, join(testDir, OffsetRange{39, 40}.fileName(removedSuffix)))
+			if !bytes.Equal(kept, data[len(data)-len(last):]) {
+				t.Errorf("byte %d, clean %t: the damaged batch was not kept", pos, clean)
+			}
+			_, err := l.AppendAsFollower(last, 3)
+			mustDo(t, err)
+			if !bytes.Equal(contents(t, l, 500), []byte(want.Bytes)) {
+				t.Errorf("byte %d, clean %t: the log differs after the batch was fetched again", pos, clean)
+			}
+			l.CloseUnclean()
+		}
+	}
+}
+
 func TestLostSectorsAreTornWritesUnlessTheSegmentIsOld(t *testing.T) {
 	harms := map[string]func(data []byte) []byte{
 		"zeros":      func(data []byte) []byte { return append(make([]byte, sectorSize), data[sectorSize:]...) },

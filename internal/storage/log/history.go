@@ -46,6 +46,11 @@ func (p *opening) recoverHistory() error {
 			return err
 		}
 	}
+	if onDisk != nil && (why != "" || endsInLaterEpoch(&h, onDisk)) {
+		if err := p.salvageRaisedEpoch(onDisk); err != nil {
+			return err
+		}
+	}
 	if why == "" {
 		if err := l.lowerHistory(&h); err != nil {
 			return err
@@ -79,6 +84,12 @@ func (p *opening) recoverHistory() error {
 	}
 	l.history = &h
 	return nil
+}
+
+func endsInLaterEpoch(h, other *epoch.History) bool {
+	own, _ := h.Latest()
+	others, _ := other.Latest()
+	return own.Epoch > others.Epoch
 }
 
 // lacksOnlyEmptyEntries says whether h is what the checkpoint holds but for

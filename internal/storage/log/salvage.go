@@ -10,6 +10,7 @@ import (
 	"math/bits"
 	"path"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -82,6 +83,55 @@ func (p *opening) salvageAt(i int, from cursor, fault error) error {
 		}
 	}
 	return p.salvage(i, from)
+}
+
+// salvageRaisedEpoch takes out the log's last batch and returns errSalvaged, if damage has raised its leader epoch.
+// No checksum covers that field and no later batch contradicts it, but the checkpoint is synced before the batch is.
+func (p *opening) salvageRaisedEpoch(checkpoint *epoch.History) error {
+	l := p.l
+	isSynced := l.o.CleanShutdown || l.marks.end <= l.o.RecoveryPoint
+	if !isSynced || l.o.ForeignFolder {
+		return nil
+	}
+	last, found, err := l.batchBefore(l.marks.end)
+	if !found || err != nil {
+		return err
+	}
+	raised, err := l.hasRaisedEpoch(&last, checkpoint)
+	if !raised || err != nil {
+		return err
+	}
+	s := l.segs[l.segmentAt(last.BaseOffset)]
+	f, err := l.fs.Open(s.path(logSuffix))
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	size := int64(last.Size())
+	e := extent{OffsetRange{last.BaseOffset, last.NextOffset()}, s.size - size, size}
+	if err := l.saveExtent(f, e, damagedSuffix); err != nil {
+		return err
+	}
+	if err := l.replaceExtents(s, f, s.size, []extent{e}, [][]byte{nil}); err != nil {
+		return err
+	}
+	return errSalvaged
+}
+
+// hasRaisedEpoch reports whether the last batch has an epoch beyond the checkpoint, and the checkpoint is the one to trust.
+func (l *Log) hasRaisedEpoch(last *batch.Header, checkpoint *epoch.History) (bool, error) {
+	latest, _ := checkpoint.Latest()
+	expected, known := checkpoint.EpochForOffset(last.LastOffset())
+	if !known || last.PartitionLeaderEpoch <= latest.Epoch {
+		return false, nil
+	}
+	entry, _ := checkpoint.Entry(expected)
+	if entry.Start >= last.BaseOffset {
+		// No other batch confirms the entry, but a bad byte in the checkpoint cannot have changed the number of digits.
+		return len(strconv.Itoa(int(last.PartitionLeaderEpoch))) > len(strconv.Itoa(int(expected))), nil
+	}
+	previous, found, err := l.batchBefore(last.BaseOffset)
+	return found && previous.PartitionLeaderEpoch == expected, err
 }
 
 // firstEpoch returns the epoch of the segment's first batch, or NoLeaderEpoch if it cannot be read.
