@@ -58,7 +58,7 @@ func (w Writer) PartitionTransactions(ctx context.Context, leader types.BrokerID
 // Transactors lists the transactional ids that one coordinator has for producers, with their states.
 // Kafka leaves out those that the user may not describe.
 func (w Writer) Transactors(ctx context.Context, coordinator types.BrokerID, producers []types.ProducerID) (list []Transactor, err error) {
-	req := &kmsg.ListTransactionsRequest{}
+	req := kmsg.NewPtrListTransactionsRequest()
 	for _, id := range producers {
 		req.ProducerIDFilters = append(req.ProducerIDFilters, int64(id))
 	}

@@ -95,7 +95,9 @@ func (w Writer) DescribeTransactor(ctx context.Context, t *Transactor) error {
 
 // OpenTransactions describes a coordinator's undecided transactions, as far as the user may see them.
 func (w Writer) OpenTransactions(ctx context.Context, coordinator types.BrokerID) (open []*Transactor, err error) {
-	resp, err := sendWrite[*kmsg.ListTransactionsResponse](ctx, w, coordinator, &kmsg.ListTransactionsRequest{StateFilters: []string{"Ongoing"}})
+	req := kmsg.NewPtrListTransactionsRequest()
+	req.StateFilters = []string{"Ongoing"}
+	resp, err := sendWrite[*kmsg.ListTransactionsResponse](ctx, w, coordinator, req)
 	if err != nil {
 		return nil, err
 	}
