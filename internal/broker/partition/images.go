@@ -121,6 +121,7 @@ func (set *Set) dropPartition(id meta.PartitionID) {
 	}
 	set.partitions.Delete(id)
 	set.tell(p, func() {
+		p.setAsideIfUnopenable()
 		if folder := p.delete(); folder != "" {
 			set.dirs.RemoveLater(p.dir, folder, deleteDelay(p.topic))
 		}

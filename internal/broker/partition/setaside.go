@@ -51,3 +51,19 @@ func (p *Partition) setAside() {
 		p.dir.Fail(err)
 	}
 }
+
+// setAsideIfUnopenable keeps the directory of a removed replica as a stray if its log could not be opened. Nothing proves
+// whose records it has, and it would keep a new topic of that name offline too.
+func (p *Partition) setAsideIfUnopenable() {
+	if p.log != nil || p.offline == nil || p.deleted || p.dir == nil || p.dir.Failure() != nil {
+		return
+	}
+	to, err := p.dir.Keep(p.tp)
+	switch {
+	case err == nil:
+		p.env.logger.Warn("a removed replica could not be opened; its directory is kept, so delete it if it is not needed",
+			"partition", p.tp.String(), "to", to)
+	case !errors.Is(err, fs.ErrNotExist):
+		p.env.logger.Error("cannot set a partition's directory aside", "partition", p.tp.String(), "err", err)
+	}
+}

@@ -50,3 +50,44 @@ func TestAReturnReportsDamageAndEndsOnceTheLossIsAccepted(t *testing.T) {
 		p.kafka.wantRecords("t", "mirrored", "before", "after")
 	})
 }
+
+// breakReplica restarts a node of the standby with a topic's first replica in a state in which it cannot be opened.
+func (p *pair) breakReplica(n *node, topic string) {
+	inSync := func(count int) func() bool {
+		return func() bool {
+			local, _ := p.here.Image().TopicByName(topic)
+			rec, _ := p.here.Image().Partition(local.ID, 0)
+			return len(rec.ISR) == count && rec.Leader >= 0
+		}
+	}
+	await(p.t, "all replicas are in sync", inSync(3))
+	n.stop()
+	check(p.t, vfs.WriteAtomic(n.disk, "/data/"+topic+"-0/partition.metadata", []byte("version: none\n")))
+	n.start()
+	await(p.t, "the others are in sync", inSync(2))
+	if _, end := n.bounds(topic); end >= 0 {
+		p.t.Fatal("the damaged log was opened")
+	}
+}
+
+func TestAReplicaThatCannotBeOpenedDoesNotHoldUpAReturn(t *testing.T) {
+	inBubble(t, layout{threeNodes: true}, func(_ *testing.T, p *pair) {
+		p.stayWithAllModes()
+		p.breakReplica(p.others[0], "rebuilt")
+		p.startReturn(allModes)
+		p.wantReturned()
+	})
+}
+
+func TestAReplicaThatCannotBeOpenedDoesNotHoldUpARestore(t *testing.T) {
+	inBubble(t, layout{threeNodes: true}, func(t *testing.T, p *pair) {
+		request := p.mistake(0)
+		p.breakReplica(p.others[0], "orders")
+		p.startRestore(request)
+		p.wantRestored()
+		await(t, "the node has a replica of the restored topic", func() bool {
+			_, end := p.others[0].bounds("orders")
+			return end == 3
+		})
+	})
+}

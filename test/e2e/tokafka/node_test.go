@@ -17,7 +17,7 @@ import (
 	"tidemark/test/fixture/harness"
 )
 
-// node is a cluster of one broker, with its disk and its metadata in memory, and a client.
+// node is a broker with its disk and its metadata in memory, and a client.
 type node struct {
 	*broker.Broker
 	t        *testing.T
@@ -28,16 +28,41 @@ type node struct {
 	admin    *kadm.Client
 }
 
-// startNode listens on an address. Its client reaches it there, whatever it advertises.
+// startNode starts a cluster of one node, which its client reaches at an address, whatever it advertises.
 func startNode(t *testing.T, n *network, address string, delay time.Duration, settings map[string]string) *node {
+	direct := func(ctx context.Context, _ string) (net.Conn, error) { return n.dial(ctx, address, 0) }
+	return startMember(t, n, address, delay, settings, newStore(t), direct)
+}
+
+// startThreeNodes starts a cluster in which every topic has three replicas.
+func startThreeNodes(t *testing.T, n *network) (nodes []*node) {
+	store := newStore(t)
+	dial := func(ctx context.Context, to string) (net.Conn, error) { return n.dial(ctx, to, 0) }
+	for _, id := range []string{"1", "2", "3"} {
+		settings := map[string]string{"node.id": id, "mirror.replication.factor": "3", "default.replication.factor": "3"}
+		nodes = append(nodes, startMember(t, n, "127.0.0.1:910"+id, 0, settings, store, dial))
+	}
+	await(t, "all nodes have registered", func() bool {
+		_, registered := nodes[0].Image().Broker(3)
+		return registered
+	})
+	return nodes
+}
+
+func newStore(t *testing.T) *mem.Store {
+	store := mem.New()
+	t.Cleanup(func() { check(t, store.Close()) })
+	return store
+}
+
+func startMember(t *testing.T, n *network, address string, delay time.Duration, settings map[string]string, store *mem.Store,
+	direct func(context.Context, string) (net.Conn, error),
+) *node {
 	b := &node{t: t, disk: vfs.NewMem()}
 	b.settings = []config.Setting{config.Flag("test", "listeners", "PLAINTEXT://"+address)}
 	for key, value := range settings {
 		b.settings = append(b.settings, config.Flag("test", key, value))
 	}
-	direct := func(ctx context.Context, _ string) (net.Conn, error) { return n.dial(ctx, address, 0) }
-	store := mem.New()
-	t.Cleanup(func() { check(t, store.Close()) })
 	b.options = broker.Options{
 		FS: b.disk, Store: store, Logger: harness.Logger(t), Listen: n.listen, DialPeer: direct,
 		DialSource: func(ctx context.Context, to string) (net.Conn, error) { return n.dial(ctx, to, delay) },

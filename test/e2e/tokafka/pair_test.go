@@ -31,7 +31,9 @@ type pair struct {
 	t           *testing.T
 	network     *network
 	kafka, here *node
-	front       *relay.Relay
+	// others are the other nodes of a standby of three.
+	others []*node
+	front  *relay.Relay
 }
 
 // layout has a pair's special properties.
@@ -39,6 +41,7 @@ type layout struct {
 	// delay is the time from the standby to Kafka.
 	delay       time.Duration
 	kafka, here map[string]string
+	threeNodes  bool
 }
 
 // inBubble runs a test with a new pair, in parallel with others.
@@ -48,7 +51,12 @@ func inBubble(t *testing.T, l layout, test func(*testing.T, *pair)) {
 		t.Cleanup(func() { time.Sleep(time.Second) }) // for the data in flight
 		p := &pair{t: t, network: &network{listeners: map[string]*listener{}}}
 		p.startKafka(kafkaAddress, behindRelay, l.kafka)
-		p.here = startNode(t, p.network, standbyAddress, l.delay, l.here)
+		if l.threeNodes {
+			nodes := startThreeNodes(t, p.network)
+			p.here, p.others = nodes[0], nodes[1:]
+		} else {
+			p.here = startNode(t, p.network, standbyAddress, l.delay, l.here)
+		}
 		test(t, p)
 	})
 }

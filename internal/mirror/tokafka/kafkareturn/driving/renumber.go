@@ -51,15 +51,7 @@ func (d *copier) chooseReplicas(ctx context.Context, kind string, parts []tasks.
 
 func (d *copier) untriedFollowers(p tasks.Part) (live, down []tasks.Part) {
 	differs := func(f tasks.Part) bool { return slices.Contains(d.differing[p.TopicPartition], *f.Follower) }
-	image := d.env.Node.Image()
-	live, left := tasks.Followers(image, p)
-	for _, f := range left { // one that is out of sync may have the records
-		if _, running := image.Broker(*f.Follower); running {
-			live = append(live, f)
-		} else {
-			down = append(down, f)
-		}
-	}
+	live, down = tasks.Followers(d.env.Node.Image(), p)
 	return slices.DeleteFunc(live, differs), slices.DeleteFunc(down, differs)
 }
 
@@ -81,7 +73,7 @@ func (d *copier) retryOnOtherReplicas(results []tasks.Result) {
 			r.Permanent, r.Error = false, r.Error+"; trying another replica"
 		case len(down) > 0 && d.ret.Phase != meta.ReturnAborting:
 			r.Permanent = false
-			r.Error = fmt.Sprintf("the running replicas are compacted differently from the copy; start broker %d, or abort",
+			r.Error = fmt.Sprintf("the running replicas are compacted differently from the copy; start broker %d and let it catch up, or abort",
 				*down[0].Follower)
 		}
 	}

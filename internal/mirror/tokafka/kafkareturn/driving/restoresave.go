@@ -139,20 +139,22 @@ func (d *restoreDriver) newerAtSource(spans map[string]meta.SavedTopic) (parts [
 	return parts, nil
 }
 
-// savers gives a part to each running replica of a local partition, if they are a majority.
+// savers gives a part to each running in-sync replica of a local partition, if they are a majority. A replica that is out
+// of sync may lack records, or be unable to open its log.
 func savers(image *meta.Image, p tasks.Part, like int32) (parts []tasks.Part, err error) {
 	rec, _ := image.Partition(p.ID, like)
 	if rec == nil {
 		return nil, halts.ErrDeletedHere
 	}
 	for _, replica := range rec.Replicas {
-		if _, running := image.Broker(replica); running {
+		if _, running := image.Broker(replica); running && rec.InISR(replica) {
 			p.Follower = &replica
 			parts = append(parts, p)
 		}
 	}
 	if 2*len(parts) <= len(rec.Replicas) {
-		return nil, fmt.Errorf("a majority of the brokers %v must be running to save the newer records of %s", rec.Replicas, p.TopicPartition)
+		return nil, fmt.Errorf("a majority of the brokers %v must be running and in sync to save the newer records of %s",
+			rec.Replicas, p.TopicPartition)
 	}
 	return parts, nil
 }
