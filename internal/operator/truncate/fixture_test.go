@@ -246,4 +246,8 @@ func (s *standby) ReportTruncation(_ context.Context, _ string, r status.Truncat
 	return status.TruncationStatus{}, nil
 }
 
+func (s *standby) TruncationStatus(context.Context, string) (status.TruncationStatus, error) {
+	return status.TruncationStatus{Brokers: s.reports}, nil
+}
+
 func (s *standby) isDone() bool { return len(s.reports) > 0 && s.reports[len(s.reports)-1].Finished }

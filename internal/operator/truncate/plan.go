@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"tidemark/internal/core/meta"
 	"tidemark/internal/core/replica"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/status"
@@ -25,6 +26,7 @@ const (
 type Standby interface {
 	CompareReplicas(ctx context.Context, mirror string, q status.TruncationQuery) (status.TruncationPoints, error)
 	UploadTails(ctx context.Context, mirror string, upload io.Reader) error
+	TruncationStatus(ctx context.Context, mirror string) (status.TruncationStatus, error)
 	ReportTruncation(ctx context.Context, mirror string, r status.TruncationReport) (status.TruncationStatus, error)
 }
 
@@ -72,6 +74,11 @@ func Prepare(ctx context.Context, files *stoppedkafka.Broker, standby Standby, m
 	if err := p.compare(ctx, nil); err != nil { // a refusal comes before any log is read
 		return nil, err
 	}
+	earlier, err := standby.TruncationStatus(ctx, mirror)
+	if err != nil {
+		return nil, err
+	}
+	isFirstRun := !slices.ContainsFunc(earlier.Brokers, func(b meta.TruncatedBroker) bool { return b.Broker == files.ID })
 	var all []*candidate
 	for _, l := range files.Logs {
 		all = append(all, &candidate{log: l})
@@ -86,7 +93,7 @@ func Prepare(ctx context.Context, files *stoppedkafka.Broker, standby Standby, m
 		open = slices.DeleteFunc(open, func(c *candidate) bool { return c.settled })
 	}
 	all = slices.DeleteFunc(all, func(c *candidate) bool { return !c.response.FailedOver })
-	inspect := func(_ context.Context, c *candidate) error { return c.leaveIfUnreadable(c.inspect()) }
+	inspect := func(_ context.Context, c *candidate) error { return c.leaveIfUnreadable(c.inspect(isFirstRun)) }
 	if err := inLanes(ctx, all, inspect); err != nil {
 		return nil, err
 	}

@@ -32,16 +32,24 @@ type Tail struct {
 	header   status.TailHeader
 }
 
-// inspect sets a settled candidate's tail or its obstacle, unless the log ends at the point.
-func (c *candidate) inspect() (err error) {
-	if c.obstacle != "" || c.end == c.log.End {
+// inspect sets a settled candidate's tail or its obstacle. isFirstRun is set if the broker has not been truncated yet.
+func (c *candidate) inspect(isFirstRun bool) (err error) {
+	if c.obstacle != "" {
+		return nil
+	}
+	if c.end == c.log.End {
+		// A broker that was missed may have compacted the tail, and then dropped it as a follower.
+		othersHadTail := len(c.response.Digests) > 0
+		if isFirstRun && othersHadTail && c.log.IsCleanedToActiveSegment() {
+			c.obstacle = status.ObstacleCompacted
+		}
 		return nil
 	}
 	switch {
-	case c.log.IsMoving():
-		c.obstacle = status.ObstacleMoving
 	case c.log.MayBeCompactedFrom(c.end, c.response.Compacted):
 		c.obstacle = status.ObstacleCompacted
+	case c.log.IsMoving():
+		c.obstacle = status.ObstacleMoving
 	case c.log.MayBeTieredFrom(c.end):
 		c.obstacle = status.ObstacleTiered
 	default:

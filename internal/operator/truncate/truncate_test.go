@@ -82,6 +82,14 @@ func TestReplicasThatCannotBeTruncatedStayAsTheyAre(t *testing.T) {
 			checkpoint(log.LogStartFile, 0)(d, s)
 			check(t, os.Mkdir(d.path("remote-log-index-cache"), 0o755))
 		}},
+		"tiered storage with deleted records": {"a b c | d", status.ObstacleTiered, func(d disk, s *standby) {
+			checkpoint(log.LogStartFile, 1)(d, s)
+			check(t, os.Mkdir(d.path("remote-log-index-cache"), 0o755))
+		}},
+		"a compacted tail that it has dropped as a follower": {"a b", status.ObstacleCompacted, func(d disk, s *standby) {
+			checkpoint(log.CleanerFile, 0)(d, s)
+			s.headers = []status.TailHeader{{Digest: "of another broker", To: 4}}
+		}},
 		"a move": {"a b c", status.ObstacleMoving, func(d disk, _ *standby) {
 			check(t, os.Mkdir(d.path(orders+".0123456789abcdef0123456789abcdef-future"), 0o755))
 		}},
@@ -115,8 +123,14 @@ func TestACompactedTailInTheActiveSegmentIsRemoved(t *testing.T) {
 	d, kafka := newDisk(t, true), tell(t, "a b | c d")
 	d.add(orders, kafka)
 	d.write(log.CleanerFile, "0\n1\norders 0 2\n")
-	_, err := d.run(vfs.OS(), &standby{mirrored: tell(t, "a b c"), compacted: true})
-	check(t, err)
+	s := &standby{mirrored: tell(t, "a b c"), compacted: true}
+	for range 2 {
+		plan, err := d.run(vfs.OS(), s)
+		check(t, err)
+		if len(plan.Left) > 0 {
+			t.Errorf("left: %+v", plan.Left)
+		}
+	}
 	if d.records(orders) != joined(kafka.batches[:3]) {
 		t.Error("the log does not end at offset 3")
 	}

@@ -157,9 +157,16 @@ func (l *Log) MayBeCompactedFrom(offset types.Offset, topicIsCompacted bool) boo
 	return cleanedTo > offset || offset < l.activeBase() && (topicIsCompacted || wasCleaned || l.cleaning)
 }
 
+// IsCleanedToActiveSegment reports whether the cleaner's offset has reached the active segment. That is so after a pass,
+// and after a follower has truncated records that the cleaner had read.
+func (l *Log) IsCleanedToActiveSegment() bool {
+	cleanedTo, wasCleaned := l.dir.cleaned[l.TopicPartition]
+	return wasCleaned && cleanedTo >= l.activeBase()
+}
+
 // MayBeTieredFrom reports whether tiered storage may have records from an offset on. It takes only closed segments.
 // Kafka checkpoints the log start of every tiered partition, and of another only if that lies inside a segment.
 func (l *Log) MayBeTieredFrom(offset types.Offset) bool {
-	start, listed := l.dir.starts[l.TopicPartition]
-	return l.broker.tiering && listed && start <= l.bases[0] && offset < l.activeBase()
+	_, listed := l.dir.starts[l.TopicPartition]
+	return l.broker.tiering && listed && offset < l.activeBase()
 }

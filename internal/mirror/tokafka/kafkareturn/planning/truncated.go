@@ -122,7 +122,7 @@ func (p *planner) placeTruncated(t *meta.ReturnTopic, surveys []writeback.Survey
 				p.notes.AddFor(noteTailBack, t.Name)
 			}
 		}
-		if len(p.truncated.brokers) > 0 && p.mayHideTails(t.ID, tp.Partition) {
+		if len(p.rec.Truncated) > 0 && p.mayHideTails(t.ID, tp.Partition) {
 			p.notes.AddFor(blocker("nodes-down", "Only nodes that are down may have the tails that were truncated at "+
 				"Kafka. Start a majority of the replicas of"), t.Name)
 		}
