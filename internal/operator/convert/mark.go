@@ -130,6 +130,34 @@ func (d directories) checkOwnLogs(m *mark) error {
 			if !slices.ContainsFunc(files, isSegment) {
 				return fmt.Errorf("the log in %s has been deleted, so only Kafka has its records", dir)
 			}
+			if err := d.checkOwnSegments(i, name, files); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// checkOwnSegments returns nil if every segment that was linked for a partition is among Tidemark's own files.
+func (d directories) checkOwnSegments(i int, partition string, own []string) error {
+	if strings.HasPrefix(partition, "__") { // the internal topics are written anew
+		return nil
+	}
+	dir := filepath.Join(d.final[i], partition)
+	linked, err := d.fs.List(dir)
+	if err != nil {
+		return vfs.IgnoreAbsent(err)
+	}
+	for _, name := range linked {
+		if filepath.Ext(name) != ".log" || slices.Contains(own, name) {
+			continue
+		}
+		info, err := d.fs.Stat(filepath.Join(dir, name))
+		if err != nil {
+			return err
+		}
+		if info.Size > 0 {
+			return fmt.Errorf("%s has been deleted, so only Kafka has its records", filepath.Join(d.own[i], partition, name))
 		}
 	}
 	return nil

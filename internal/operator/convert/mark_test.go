@@ -161,3 +161,17 @@ func TestKafkaCanStartAfterAFullDiskHasStoppedTheUndo(t *testing.T) {
 		t.Errorf("Kafka's directory is not back: %v", err)
 	}
 }
+
+func TestKafkasDirectoryStaysOnceItHasTheOnlyCopyOfASegment(t *testing.T) {
+	d, m := preparedDirectories(t, vfs.NewMem())
+	m.Ends[1]["t-0"] = 5
+	const first, second = "/t-0/00000000000000000000.log", "/t-0/00000000000000000003.log"
+	err := errors.Join(d.fs.MkdirAll("/b/t-0"), vfs.WriteAtomic(d.fs, "/b"+first, []byte("records")),
+		vfs.WriteAtomic(d.fs, "/b"+second, nil), d.fs.Link("/b"+first, "/b/tmp"+first), d.commit(m), d.checkOwnLogs(m))
+	if err := errors.Join(err, d.fs.Remove("/b"+first)); err != nil {
+		t.Fatal(err)
+	}
+	if err := d.checkOwnLogs(m); err == nil {
+		t.Error("the missing segment is not noticed")
+	}
+}
