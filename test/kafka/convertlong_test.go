@@ -116,6 +116,7 @@ func TestConvertADrill(t *testing.T) {
 	source := c.mirrorSource(cl)
 	there := client(t, source.Addr, kclient.Partitioned())
 	c.nodes[0].Run("mirror", "drill", "standby", "friday")
+	c.requireFailure("no node has", "kafka", "convert", "--drill", "friday", "--undo")
 	want := c.must(c.records(c.bootstrap(), "drill.friday.", "mirrored"))
 	c.run("--drill", "friday") // the second run replaces it
 	nodes := c.run("--drill", "friday")

@@ -79,6 +79,8 @@ type Report struct {
 	Findings  *Findings  `json:"findings,omitempty"`
 	Inventory *Inventory `json:"inventory,omitempty"`
 	Output    *Output    `json:"output,omitempty"`
+	// Removed is set if the node had directories of a drill, and has deleted them.
+	Removed bool `json:"removed,omitempty"`
 }
 
 // Findings are the result of a node's check.

@@ -167,12 +167,13 @@ func mergeFindings(reports []Report) (all Findings) {
 	unique := func(list, more []string) []string {
 		return slices.Compact(slices.Sorted(slices.Values(append(list, more...))))
 	}
-	var unread []string
+	var unread, expiring []string
 	for _, r := range reports {
 		all.Problems = unique(all.Problems, r.Findings.Problems)
 		all.Waiting = unique(all.Waiting, r.Findings.Waiting)
 		all.Notes = unique(all.Notes, r.Findings.Notes)
 		for partition, below := range r.Findings.Expiring {
+			expiring = append(expiring, partition)
 			for _, other := range reports {
 				if position, ok := other.Findings.Positions[partition]; ok && position < below {
 					unread = append(unread, partition)
@@ -183,6 +184,9 @@ func mergeFindings(reports []Report) (all Findings) {
 	if len(unread) > 0 {
 		all.Problems = append(all.Problems, "Kafka would expire records that a group has not read, and that only the source's "+
 			"outage has kept; raise retention.ms, or move the group past them: "+phrase.Names(unread))
+	} else if len(expiring) > 0 {
+		all.Notes = append(all.Notes, "Kafka will expire records that only the source's outage has kept; raise retention.ms "+
+			"first if a reader without committed offsets needs them: "+phrase.Names(unique(expiring, nil)))
 	}
 	return all
 }
@@ -294,6 +298,9 @@ func (c *Cluster) WriteDrill(ctx context.Context, r Request) (_ []Output, err er
 
 // RemoveDrill deletes Kafka's directories of a drill.
 func (c *Cluster) RemoveDrill(ctx context.Context, name string) error {
-	_, err := send(ctx, c.nodes, StepRemoveDrill, Request{Drill: name})
+	reports, err := send(ctx, c.nodes, StepRemoveDrill, Request{Drill: name})
+	if err == nil && !slices.ContainsFunc(reports, func(r Report) bool { return r.Removed }) {
+		return fmt.Errorf("no node has Kafka's directories of a drill named %q", name)
+	}
 	return err
 }

@@ -337,5 +337,13 @@ func (n *Node) removeDrill(_ context.Context, r Request) (Report, error) {
 	if err != nil {
 		return Report{}, err
 	}
-	return Report{}, dirs.removeDrill()
+	var found bool
+	for _, dir := range slices.Concat(dirs.final, dirs.staging) {
+		exists, err := dirs.exists(dir)
+		if err != nil {
+			return Report{}, err
+		}
+		found = found || exists
+	}
+	return Report{Removed: found}, dirs.removeDrill()
 }

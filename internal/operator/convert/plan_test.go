@@ -63,3 +63,10 @@ func TestUnreadRecordsThatKafkaWouldExpireAreAProblem(t *testing.T) {
 		t.Errorf("problems %q", all.Problems)
 	}
 }
+
+func TestOtherRecordsThatKafkaWouldExpireAreNoted(t *testing.T) {
+	all := mergeFindings([]Report{{Findings: &Findings{Expiring: map[string]types.Offset{"unused-0": 10}}}})
+	if len(all.Problems) != 0 || len(all.Notes) != 1 || !strings.HasSuffix(all.Notes[0], ": unused-0") {
+		t.Errorf("problems %q, notes %q", all.Problems, all.Notes)
+	}
+}
