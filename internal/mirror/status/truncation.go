@@ -108,4 +108,6 @@ type TruncationStatus struct {
 	Brokers []meta.TruncatedBroker `json:"brokers"`
 	// KnownBrokers is how many brokers Kafka had when it was last reached, or 0 if that is unknown.
 	KnownBrokers int `json:"knownBrokers"`
+	// UnseenReplicas is how many of Kafka's replicas of the failed-over partitions were in no truncated log directory.
+	UnseenReplicas int `json:"unseenReplicas"`
 }

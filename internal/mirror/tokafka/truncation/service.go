@@ -169,7 +169,23 @@ func (svc *Service) Status(name string) (status.TruncationStatus, error) {
 	if rec.SourceBrokers != nil {
 		st.KnownBrokers = len(rec.SourceBrokers.Addresses)
 	}
+	st.UnseenReplicas = replicasAtSource(image, rec)
+	for _, b := range st.Brokers {
+		st.UnseenReplicas = max(0, st.UnseenReplicas-b.Replicas)
+	}
 	return st, nil
+}
+
+// replicasAtSource counts Kafka's replicas of the failed-over partitions, as far as their replication factors are known.
+func replicasAtSource(image *meta.Image, rec *meta.MirrorRecord) (count int) {
+	for t := range image.TopicsByName() {
+		for p := range image.PartitionsOf(t.ID) {
+			if t.Record.Original != nil && promotionFrom(p.Record, rec) != nil {
+				count += int(t.Record.Original.Replicas)
+			}
+		}
+	}
+	return count
 }
 
 // Brokers returns the truncations that are newer than all of a mirror's promotions.

@@ -83,6 +83,9 @@ func (c *truncateCmd) apply(ctx context.Context, s cmdenv.Streams, plan *truncat
 		say(s, fmt.Sprintf("Nothing was removed from broker %d.", plan.Broker))
 	}
 	say(s, summarize(st))
+	if missesReplicas(st) {
+		return fmt.Errorf("%w: a log directory or a broker may have been missed", cmdenv.ErrUnmet)
+	}
 	return nil
 }
 

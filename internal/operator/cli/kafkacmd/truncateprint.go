@@ -117,19 +117,32 @@ func brokerTable(st status.TruncationStatus) cmdenv.Table {
 	return out
 }
 
-// summarize says how many brokers are done, and what to do next.
-func summarize(st status.TruncationStatus) string {
-	finished := 0
+func countBrokers(st status.TruncationStatus) (finished, known int) {
 	for _, b := range st.Brokers {
 		if b.Finished {
 			finished++
 		}
 	}
-	known := max(st.KnownBrokers, len(st.Brokers))
+	return finished, max(st.KnownBrokers, len(st.Brokers))
+}
+
+// missesReplicas reports whether every known broker is done, although some of Kafka's replicas have not been seen.
+func missesReplicas(st status.TruncationStatus) bool {
+	finished, known := countBrokers(st)
+	return known > 0 && finished == known && st.UnseenReplicas > 0
+}
+
+// summarize says how many brokers are done, and what to do next.
+func summarize(st status.TruncationStatus) string {
+	finished, known := countBrokers(st)
 	count := fmt.Sprintf("Truncated since the failover: %d of %s that the standby knows.",
 		finished, phrase.Count(known, "broker"))
 	if finished < known || known == 0 {
 		return count + " Truncate the others before you start any."
+	}
+	if missesReplicas(st) {
+		return fmt.Sprintf("%s Their directories lack %s of the mirrored topics. Unless Kafka has deleted those, "+
+			"repeat the command with all of log.dirs, and on every broker.", count, phrase.Count(st.UnseenReplicas, "replica"))
 	}
 	return fmt.Sprintf("%s If Kafka has no other, start it and run `tidemark mirror return %s`.", count, st.Mirror)
 }
