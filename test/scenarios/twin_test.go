@@ -76,7 +76,11 @@ func generateTwin(seed uint64) *scenario {
 		g.undo()
 		g.work(0, 2)
 	}
-	g.loseKafka()
+	if g.converts() && g.percent(25) {
+		g.switchOverAsPrinted() // a migration
+	} else {
+		g.loseKafka()
+	}
 	g.work(3, 8)
 	g.cleanOnBoth()
 	g.compareWithTwin("during the stay on Tidemark")
