@@ -45,6 +45,7 @@ type Streams = cmdenv.Streams
 
 // grammar is the whole command line.
 type grammar struct {
+	HelpAll helpAllFlag      `help:"Show the help with the rarely needed commands."`
 	Version kong.VersionFlag `help:"Print the version and exit."`
 
 	Serve   nodecmd.ServeCmd      `cmd:"" help:"Run a broker node."`
@@ -125,6 +126,7 @@ func run(ctx context.Context, args []string, s cmdenv.Streams) (code int) {
 		fmt.Fprintln(s.Err, "Run tidemark --help, or tidemark COMMAND --help.")
 		return exitUsage
 	}
+	warnOfIgnoredFlags(s.Err, parsed)
 	return report(parsed.Run(), s, targetOf(parsed))
 }
 

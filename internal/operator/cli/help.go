@@ -33,6 +33,38 @@ var helpSections = map[string][]helpSection{
 	},
 }
 
+// rareCommands are listed only by --help-all, by their parent's path. The screen names them when they are needed.
+var rareCommands = map[string]string{
+	"":       "log meta sim",
+	"mirror": "preview start abandon reopen refetch accept-gap accept-removals drop-kept save-tail translate unfence route",
+}
+
+type helpAllFlag bool
+
+// BeforeReset prints the help before kong checks the arguments.
+func (helpAllFlag) BeforeReset(ctx *kong.Context) error {
+	if err := ctx.PrintUsage(false); err != nil {
+		return err
+	}
+	ctx.Exit(exitDone)
+	return nil
+}
+
+// hideRare leaves out the flags that a command ignores, and without --help-all its rare subcommands.
+func hideRare(ctx *kong.Context, node *kong.Node) {
+	path := commandPath(node)
+	ignored, _ := ignoredFlags(path)
+	for _, flag := range node.Flags {
+		flag.Hidden = flag.Hidden || slices.Contains(ignored, flag.Name)
+	}
+	if slices.ContainsFunc(ctx.Path, func(p *kong.Path) bool { return p.Flag != nil && p.Flag.Name == "help-all" }) {
+		return
+	}
+	for _, child := range node.Children {
+		child.Hidden = child.Hidden || slices.Contains(strings.Fields(rareCommands[path]), child.Name)
+	}
+}
+
 // helpExamples holds example arguments for a command, by its path.
 var helpExamples = map[string][]string{
 	"serve":               {"--data-dir ./data", "--config server.properties --node-id 2 --join n1:9644"},
@@ -69,6 +101,7 @@ func printHelp(options kong.HelpOptions, ctx *kong.Context) error {
 	if node == nil {
 		node = ctx.Model.Node
 	}
+	hideRare(ctx, node)
 	path := commandPath(node)
 	var order []string
 	for _, section := range helpSections[path] {

@@ -38,7 +38,7 @@ func TestHelpExamplesParse(t *testing.T) {
 
 func TestEveryCommandIsInASection(t *testing.T) {
 	for path := range helpSections {
-		if _, help, _ := command(t, "", strings.Fields(path+" --help")...); strings.Contains(help, "Commands:") {
+		if _, help, _ := command(t, "", strings.Fields(path+" --help-all")...); strings.Contains(help, "Commands:") {
 			t.Errorf("tidemark %s has commands outside its sections:\n%s", path, help)
 		}
 	}
@@ -55,5 +55,38 @@ func TestAdviceInAnErrorKeepsTheAPIAddress(t *testing.T) {
 	_, _, said := command(t, "", "mirror", "restore", "dr", "--prefix", "old.", "--api", "http://127.0.0.1:1")
 	if want := "`tidemark mirror history dr --api http://127.0.0.1:1`"; !strings.Contains(said, want) {
 		t.Errorf("got %q, want %s", said, want)
+	}
+}
+
+func TestRareCommandsAreListedOnlyByHelpAll(t *testing.T) {
+	for path, names := range rareCommands {
+		_, short, _ := command(t, "", strings.Fields(path+" --help")...)
+		code, all, _ := command(t, "", strings.Fields(path+" --help-all")...)
+		for name := range strings.FieldsSeq(names) {
+			row := "\n  " + strings.TrimSpace(path+" "+name) + " "
+			if code != exitDone || strings.Contains(short, row) || !strings.Contains(all, row) {
+				t.Errorf("%q: exit %d, --help:\n%s--help-all:\n%s", row, code, short, all)
+			}
+		}
+	}
+}
+
+func TestAnIgnoredFlagIsHiddenAndWarns(t *testing.T) {
+	t.Setenv("TIDEMARK_BOOTSTRAP", "other:9092")
+	for path, want := range map[string][2]bool{ // --api and --bootstrap
+		"mirror failover": {true, false}, "topic list": {false, true}, "user import": {true, false}, "vault replay": {true, true},
+	} {
+		_, help, _ := command(t, "", strings.Fields(path+" --help")...)
+		if got := [2]bool{strings.Contains(help, "--api="), strings.Contains(help, "--bootstrap=")}; got != want {
+			t.Errorf("the help of %s:\n%s", path, help)
+		}
+	}
+	const warning = "mirror list ignores --bootstrap"
+	invalid := []string{"mirror", "list", "--api", "no address"}
+	if _, _, said := command(t, "", invalid...); strings.Contains(said, warning) {
+		t.Errorf("a variable causes a warning: %s", said)
+	}
+	if _, _, said := command(t, "", append(invalid, "--bootstrap", "other:9092")...); !strings.Contains(said, warning) {
+		t.Errorf("no warning: %s", said)
 	}
 }

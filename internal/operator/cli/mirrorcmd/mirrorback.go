@@ -102,7 +102,7 @@ func brokerText(id types.BrokerID) string {
 type mirrorFailbackCmd struct {
 	named
 	Topic    []string `help:"Only this topic; repeatable. Default: all that match the mirror's filters."`
-	Plan     string   `help:"Plan id from mirror preview. Default: show a preview and use its plan."`
+	Plan     string   `help:"Plan id from --dry-run. Default: show a preview and use its plan."`
 	Rollback bool     `help:"Undo this cluster's failover. Records written here since then move to the vault."`
 	DryRun   bool     `help:"Show what would be truncated, without failing back."`
 	Yes      bool     `short:"y" help:"Do not ask for confirmation."`
