@@ -67,7 +67,7 @@ func timeWayBack(b *testing.B, storedMiB, newMiB int, truncates bool) float64 {
 		b.ReportMetric(time.Since(last).Seconds(), unit)
 		last = time.Now()
 	}
-	options := []string{"--yes", "--wait", "10m", "--to", kafka.DistantBootstrap()}
+	options := []string{"--yes", "--wait", "2h", "--to", kafka.DistantBootstrap()}
 	if truncates {
 		r.expect(0, "from 6 replicas", "kafka", "truncate", "standby", "--yes",
 			"--log-dirs", kafka.Node(1).DataDir(), "--api", "http://"+api.Addr().String())
