@@ -8,7 +8,7 @@ import (
 	"tidemark/internal/core/types"
 )
 
-// facts is a set of conditions that hold for a retried commit. docs/internals/retried-commits.md
+// facts is a set of conditions that hold for a retried commit. docs/internals/promotion.md
 // defines each of them and has the table below.
 type facts uint16
 

@@ -29,7 +29,7 @@ type documentedRule struct {
 }
 
 func documentedRules(t *testing.T) (table []documentedRule) {
-	page, err := os.ReadFile("../../../../docs/internals/retried-commits.md")
+	page, err := os.ReadFile("../../../../docs/internals/promotion.md")
 	if err != nil {
 		t.Fatal(err)
 	}
