@@ -47,7 +47,7 @@ func (p *opening) recoverHistory() error {
 		}
 	}
 	if onDisk != nil && (why != "" || endsInLaterEpoch(&h, onDisk)) {
-		if err := p.salvageRaisedEpoch(onDisk); err != nil {
+		if err := p.repairRaisedEpoch(onDisk); err != nil {
 			return err
 		}
 	}

@@ -40,7 +40,7 @@ func OpenPreread(o Options, known Preread) (*Log, Recovery, error) {
 	for {
 		l, r, err := openOnce(o, known, reindexed)
 		known = Preread{}
-		if !errors.Is(err, errSalvaged) { // each salvage shortens a file or adds to reindexed, so this ends
+		if !errors.Is(err, errSalvaged) { // each salvage removes damage or adds to reindexed, so this ends
 			return l, r, err
 		}
 	}

@@ -85,9 +85,9 @@ func (p *opening) salvageAt(i int, from cursor, fault error) error {
 	return p.salvage(i, from)
 }
 
-// salvageRaisedEpoch takes out the log's last batch and returns errSalvaged, if damage has raised its leader epoch.
-// No checksum covers that field and no later batch contradicts it, but the checkpoint is synced before the batch is.
-func (p *opening) salvageRaisedEpoch(checkpoint *epoch.History) error {
+// repairRaisedEpoch gives the log's last batch the checkpoint's leader epoch and returns errSalvaged, if damage has raised
+// its own. No checksum covers that field and no later batch contradicts it, but the checkpoint is synced before the batch is.
+func (p *opening) repairRaisedEpoch(checkpoint *epoch.History) error {
 	l := p.l
 	isSynced := l.o.CleanShutdown || l.marks.end <= l.o.RecoveryPoint
 	if !isSynced || l.o.ForeignFolder {
@@ -109,12 +109,23 @@ func (p *opening) salvageRaisedEpoch(checkpoint *epoch.History) error {
 	defer f.Close()
 	size := int64(last.Size())
 	e := extent{OffsetRange{last.BaseOffset, last.NextOffset()}, s.size - size, size}
-	if err := l.saveExtent(f, e, damagedSuffix); err != nil {
+	raw := make([]byte, size)
+	if err := readFull(f, raw, e.pos); err != nil {
 		return err
 	}
-	if err := l.replaceExtents(s, f, s.size, []extent{e}, [][]byte{nil}); err != nil {
+	if batch.VerifyCRC(raw) != nil {
+		return nil // more than the epoch is wrong
+	}
+	expected, _ := checkpoint.EpochForOffset(last.LastOffset())
+	batch.Stamp(raw, last.BaseOffset, expected)
+	if err := l.saveExtent(f, e, removedSuffix); err != nil {
 		return err
 	}
+	if err := l.replaceExtents(s, f, s.size, []extent{e}, [][]byte{raw}); err != nil {
+		return err
+	}
+	l.log.Warn("the leader epoch of the last batch was damaged, and has been restored from the checkpoint",
+		"partition", l.o.TopicPartition.String(), "offset", int64(last.BaseOffset), "found", last.PartitionLeaderEpoch, "epoch", expected)
 	return errSalvaged
 }
 
@@ -127,7 +138,7 @@ func (l *Log) hasRaisedEpoch(last *batch.Header, checkpoint *epoch.History) (boo
 	}
 	entry, _ := checkpoint.Entry(expected)
 	if entry.Start >= last.BaseOffset {
-		// No other batch confirms the entry, but a bad byte in the checkpoint cannot have changed the number of digits.
+		// No other batch confirms the entry, but a bad byte in the checkpoint rarely changes the number of digits.
 		return len(strconv.Itoa(int(last.PartitionLeaderEpoch))) > len(strconv.Itoa(int(expected))), nil
 	}
 	previous, found, err := l.batchBefore(last.BaseOffset)
