@@ -140,7 +140,8 @@ func (d directories) checkOwnLogs(m *mark) error {
 
 // checkOwnSegments returns nil if every segment that was linked for a partition is among Tidemark's own files.
 func (d directories) checkOwnSegments(i int, partition string, own []string) error {
-	if strings.HasPrefix(partition, "__") { // the internal topics are written anew
+	topic := partition[:max(0, strings.LastIndexByte(partition, '-'))]
+	if isStateTopic(topic) { // these are generated, not linked
 		return nil
 	}
 	dir := filepath.Join(d.final[i], partition)
