@@ -62,6 +62,8 @@ type TruncationPoint struct {
 	// Covered is set if one of them has the replica's last record.
 	Digests []string `json:"digests,omitempty"`
 	Covered bool     `json:"covered,omitempty"`
+	// FirstSavedAt is when a tail of the partition was first saved, or 0.
+	FirstSavedAt types.Millis `json:"firstSavedAt,omitempty"`
 }
 
 // BatchIdentity tells one batch from another.

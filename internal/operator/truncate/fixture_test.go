@@ -211,6 +211,7 @@ func (s *standby) CompareReplicas(_ context.Context, _ string, q status.Truncati
 		for _, h := range s.headers {
 			if h.Partition == r.Partition {
 				point.Digests = append(point.Digests, h.Digest)
+				point.FirstSavedAt = 1 // before any file was written
 				point.Covered = point.Covered || h.To >= r.LogEnd
 			}
 		}

@@ -9,7 +9,6 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"tidemark/internal/core/meta"
 	"tidemark/internal/core/replica"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/status"
@@ -78,7 +77,12 @@ func Prepare(ctx context.Context, files *stoppedkafka.Broker, standby Standby, m
 	if err != nil {
 		return nil, err
 	}
-	isFirstRun := !slices.ContainsFunc(earlier.Brokers, func(b meta.TruncatedBroker) bool { return b.Broker == files.ID })
+	var examined []string
+	for _, b := range earlier.Brokers {
+		if b.Broker == files.ID {
+			examined = b.Directories
+		}
+	}
 	var all []*candidate
 	for _, l := range files.Logs {
 		all = append(all, &candidate{log: l})
@@ -93,7 +97,7 @@ func Prepare(ctx context.Context, files *stoppedkafka.Broker, standby Standby, m
 		open = slices.DeleteFunc(open, func(c *candidate) bool { return c.settled })
 	}
 	all = slices.DeleteFunc(all, func(c *candidate) bool { return !c.response.FailedOver })
-	inspect := func(_ context.Context, c *candidate) error { return c.leaveIfUnreadable(c.inspect(isFirstRun)) }
+	inspect := func(_ context.Context, c *candidate) error { return c.leaveIfUnreadable(c.inspect(examined)) }
 	if err := inLanes(ctx, all, inspect); err != nil {
 		return nil, err
 	}

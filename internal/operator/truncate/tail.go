@@ -32,20 +32,19 @@ type Tail struct {
 	header   status.TailHeader
 }
 
-// inspect sets a settled candidate's tail or its obstacle. isFirstRun is set if the broker has not been truncated yet.
-func (c *candidate) inspect(isFirstRun bool) (err error) {
+// inspect sets a settled candidate's tail or its obstacle. examined are the log directories of the broker's last truncation.
+func (c *candidate) inspect(examined []string) (err error) {
 	if c.obstacle != "" {
 		return nil
 	}
-	if c.end == c.log.End {
-		// A broker that was missed may have compacted the tail, and then dropped it as a follower.
-		othersHadTail := len(c.response.Digests) > 0
-		if isFirstRun && othersHadTail && c.log.IsCleanedToActiveSegment() {
-			c.obstacle = status.ObstacleCompacted
-		}
-		return nil
-	}
+	// A replica that was missed may have compacted the tail, and then dropped it as a follower.
+	savedAt := c.response.FirstSavedAt
+	wasMissed := savedAt > 0 && c.log.RanAfter(savedAt) && !slices.Contains(examined, c.log.LogDir())
 	switch {
+	case wasMissed && c.response.Compacted:
+		c.obstacle = status.ObstacleCompacted
+	case c.end == c.log.End:
+		return nil
 	case c.log.MayBeCompactedFrom(c.end, c.response.Compacted):
 		c.obstacle = status.ObstacleCompacted
 	case c.log.IsMoving():

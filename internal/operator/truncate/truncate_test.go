@@ -61,6 +61,11 @@ func TestReplicasThatCannotBeTruncatedStayAsTheyAre(t *testing.T) {
 	checkpoint := func(file string, offset int) func(disk, *standby) {
 		return func(d disk, _ *standby) { d.write(file, fmt.Sprintf("0\n1\norders 0 %d\n", offset)) }
 	}
+	ranSinceAnotherTruncation := func(d disk, s *standby) {
+		checkpoint(log.HighWatermarkFile, 2)(d, s)
+		s.compacted = true
+		s.headers = []status.TailHeader{{Digest: "of another broker", To: 4}}
+	}
 	appendBytes := func(bytes string) func(disk, *standby) {
 		return func(d disk, _ *standby) { d.write(segment(orders, 0, ".log"), d.records(orders)+bytes) }
 	}
@@ -86,10 +91,8 @@ func TestReplicasThatCannotBeTruncatedStayAsTheyAre(t *testing.T) {
 			checkpoint(log.LogStartFile, 1)(d, s)
 			check(t, os.Mkdir(d.path("remote-log-index-cache"), 0o755))
 		}},
-		"a compacted tail that it has dropped as a follower": {"a b", status.ObstacleCompacted, func(d disk, s *standby) {
-			checkpoint(log.CleanerFile, 0)(d, s)
-			s.headers = []status.TailHeader{{Digest: "of another broker", To: 4}}
-		}},
+		"a compacted tail that it has dropped as a follower": {"a b", status.ObstacleCompacted, ranSinceAnotherTruncation},
+		"a later record in place of a compacted tail":        {"a b e1 x", status.ObstacleCompacted, ranSinceAnotherTruncation},
 		"a move": {"a b c", status.ObstacleMoving, func(d disk, _ *standby) {
 			check(t, os.Mkdir(d.path(orders+".0123456789abcdef0123456789abcdef-future"), 0o755))
 		}},
@@ -123,6 +126,7 @@ func TestACompactedTailInTheActiveSegmentIsRemoved(t *testing.T) {
 	d, kafka := newDisk(t, true), tell(t, "a b | c d")
 	d.add(orders, kafka)
 	d.write(log.CleanerFile, "0\n1\norders 0 2\n")
+	d.write(log.HighWatermarkFile, "0\n1\norders 0 4\n")
 	s := &standby{mirrored: tell(t, "a b c"), compacted: true}
 	for range 2 {
 		plan, err := d.run(vfs.OS(), s)

@@ -157,12 +157,11 @@ func (l *Log) MayBeCompactedFrom(offset types.Offset, topicIsCompacted bool) boo
 	return cleanedTo > offset || offset < l.activeBase() && (topicIsCompacted || wasCleaned || l.cleaning)
 }
 
-// IsCleanedToActiveSegment reports whether the cleaner's offset has reached the active segment. That is so after a pass,
-// and after a follower has truncated records that the cleaner had read.
-func (l *Log) IsCleanedToActiveSegment() bool {
-	cleanedTo, wasCleaned := l.dir.cleaned[l.TopicPartition]
-	return wasCleaned && cleanedTo >= l.activeBase()
-}
+// LogDir returns the element of log.dirs that has the replica.
+func (l *Log) LogDir() string { return l.dir.path }
+
+// RanAfter reports whether the broker has used the replica's log directory after a time, by this machine's clock.
+func (l *Log) RanAfter(t types.Millis) bool { return l.dir.lastUsed > t }
 
 // MayBeTieredFrom reports whether tiered storage may have records from an offset on. It takes only closed segments.
 // Kafka checkpoints the log start of every tiered partition, and of another only if that lies inside a segment.

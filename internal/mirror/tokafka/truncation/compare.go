@@ -182,6 +182,9 @@ func (svc *Service) addSaved(
 			for _, digest := range tail.Truncated.Digests {
 				holders[digest] = append(holders[digest], tail.Node)
 			}
+			if points[i].FirstSavedAt == 0 || tail.At < points[i].FirstSavedAt {
+				points[i].FirstSavedAt = tail.At
+			}
 			points[i].Covered = points[i].Covered || r.End == r.LogEnd && r.Epoch >= 0 && tail.EpochAt(r.End-1) == r.Epoch
 		}
 		for digest, nodes := range holders {

@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/sourceloss"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/peer"
@@ -180,7 +181,7 @@ func (svc *Service) Status(name string) (status.TruncationStatus, error) {
 func replicasAtSource(image *meta.Image, rec *meta.MirrorRecord) (count int) {
 	for t := range image.TopicsByName() {
 		for p := range image.PartitionsOf(t.ID) {
-			if t.Record.Original != nil && promotionFrom(p.Record, rec) != nil {
+			if t.Record.Original != nil && promotionFrom(p.Record, rec) != nil && !sourceloss.WasKept(p.Record) {
 				count += int(t.Record.Original.Replicas)
 			}
 		}
