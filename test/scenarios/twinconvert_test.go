@@ -22,7 +22,7 @@ func (g *generator) chooseConversion(returnAt, mirrorAt int) {
 	goBack := g.steps[returnAt]
 	g.steps[returnAt] = step{"convert to Kafka, or beside an older twin " + goBack.text, func(r *run) {
 		if r.version == cluster.Latest {
-			r.convertToKafka()
+			r.convertToKafka(g.changesDefaults)
 		} else {
 			goBack.run(r)
 		}
@@ -51,7 +51,7 @@ func (g *generator) converts() bool {
 }
 
 // convertToKafka leaves the target as it is, because Kafka takes over its addresses.
-func (r *run) convertToKafka() {
+func (r *run) convertToKafka(changesDefaults bool) {
 	var free []string
 	for range len(r.peers) + 2 {
 		free = append(free, fmt.Sprint(ports.Free(r.t)))
@@ -60,8 +60,11 @@ func (r *run) convertToKafka() {
 	r.must(r.command(&result, "kafka", "convert", "--kafka-version", string(cluster.Latest), "--ports",
 		strings.Join(free, ","), "--yes").err())
 	// Retention starts as early as the twin's. The crash must not undo a DeleteRecords, as it can for a minute at any Kafka.
-	r.twin.converted = cluster.StartConverted(r.t, result.Nodes,
-		"log.initial.task.delay.ms=100", "log.flush.start.offset.checkpoint.interval.ms=200")
+	settings := []string{"log.initial.task.delay.ms=100", "log.flush.start.offset.checkpoint.interval.ms=200"}
+	if changesDefaults { // at a restart, any Kafka 4.4 takes back a broker's last dynamic config if its newest snapshot has it
+		settings = append(settings, "metadata.log.max.snapshot.interval.ms=300")
+	}
+	r.twin.converted = cluster.StartConverted(r.t, result.Nodes, settings...)
 	r.target.name = "the converted Kafka"
 	r.cover("operator: converted")
 }
