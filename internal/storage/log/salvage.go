@@ -97,7 +97,7 @@ func (p *opening) repairRaisedEpoch(checkpoint *epoch.History) error {
 	if !found || err != nil {
 		return err
 	}
-	raised, err := l.hasRaisedEpoch(&last, checkpoint)
+	raised, err := p.hasRaisedEpoch(&last, checkpoint)
 	if !raised || err != nil {
 		return err
 	}
@@ -130,7 +130,7 @@ func (p *opening) repairRaisedEpoch(checkpoint *epoch.History) error {
 }
 
 // hasRaisedEpoch reports whether the last batch has an epoch beyond the checkpoint, and the checkpoint is the one to trust.
-func (l *Log) hasRaisedEpoch(last *batch.Header, checkpoint *epoch.History) (bool, error) {
+func (p *opening) hasRaisedEpoch(last *batch.Header, checkpoint *epoch.History) (bool, error) {
 	latest, _ := checkpoint.Latest()
 	expected, known := checkpoint.EpochForOffset(last.LastOffset())
 	if !known || last.PartitionLeaderEpoch <= latest.Epoch {
@@ -141,7 +141,7 @@ func (l *Log) hasRaisedEpoch(last *batch.Header, checkpoint *epoch.History) (boo
 		// No other batch confirms the entry, but a bad byte in the checkpoint rarely changes the number of digits.
 		return len(strconv.Itoa(int(last.PartitionLeaderEpoch))) > len(strconv.Itoa(int(expected))), nil
 	}
-	previous, found, err := l.batchBefore(last.BaseOffset)
+	previous, found, err := p.l.batchBefore(last.BaseOffset)
 	return found && previous.PartitionLeaderEpoch == expected, err
 }
 
