@@ -56,13 +56,14 @@ func BenchmarkConvertSize(b *testing.B) {
 		must.NoError(b, cl.Flush(c.ctx))
 		syscall.Sync()
 		var runs, added []float64
-		for range 3 {
+		for range 9 {
 			before := diskUsedMiB(b, c.nodes[0].Dir)
 			runs = append(runs, c.timeConvert())
 			added = append(added, diskUsedMiB(b, c.nodes[0].Dir)-before)
 			c.startWaiting()
 			c.nodes[0].Run("kafka", "convert", "--undo")
 		}
+		b.Logf("%d MiB: %.2f s", mib, runs)
 		seconds = append(seconds, median(runs))
 		b.ReportMetric(median(runs), fmt.Sprintf("s/%dMiB", mib))
 		b.ReportMetric(median(added), fmt.Sprintf("added-MiB/%dMiB", mib))
