@@ -80,7 +80,8 @@ func documents() (reference, tuning string) {
 		}
 		fmt.Fprintf(&b, "| `%s` | %s | %s | %s |\n", k.name, def, k.rule.allowed(), k.doc)
 	}
-	advanced.WriteString("\n## Without effect\n\nThese keys are accepted and ignored, with a warning at startup. A name that ends with a dot is a prefix.\n\n| key | why |\n| --- | --- |\n")
+	advanced.WriteString("\n## Without effect\n\nThese keys are accepted and ignored, with a warning at startup. " +
+		"A name that ends with a dot is a prefix.\n\n| key | why |\n| --- | --- |\n")
 	for _, name := range slices.Sorted(maps.Keys(ignoredReasons)) {
 		fmt.Fprintf(&advanced, "| `%s` | %s |\n", name, ignoredReasons[name])
 	}

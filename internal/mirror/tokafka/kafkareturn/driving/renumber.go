@@ -73,8 +73,8 @@ func (d *copier) retryOnOtherReplicas(results []tasks.Result) {
 			r.Permanent, r.Error = false, r.Error+"; trying another replica"
 		case len(down) > 0 && d.ret.Phase != meta.ReturnAborting:
 			r.Permanent = false
-			r.Error = fmt.Sprintf("the running replicas are compacted differently from the copy; start broker %d and let it catch up, or abort",
-				*down[0].Follower)
+			r.Error = fmt.Sprintf("the running replicas are compacted differently from the copy; "+
+				"start broker %d and let it catch up, or abort", *down[0].Follower)
 		}
 	}
 }
