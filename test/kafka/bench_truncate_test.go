@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"fmt"
 	"os"
+	"os/exec"
 	"strconv"
 	"strings"
 	"testing"
@@ -54,7 +55,7 @@ func timeWayBack(b *testing.B, storedMiB, newMiB int, truncates bool) float64 {
 	createTopic(r.ctx, b, client(b, r.kafka), topic, partitions, 1)
 	fill(r.kafka, storedMiB)
 	r.mirror("create", "--source", r.kafka)
-	r.mirror("wait", "--timeout", "2h")
+	runLong(b, r.nodes[0], "wait", "--timeout", "2h")
 	r.mirror("failover", "--yes")
 	fill(r.kafka, 1)
 	kafka.KillAll()
@@ -67,7 +68,7 @@ func timeWayBack(b *testing.B, storedMiB, newMiB int, truncates bool) float64 {
 		b.ReportMetric(time.Since(last).Seconds(), unit)
 		last = time.Now()
 	}
-	options := []string{"--yes", "--wait", "2h", "--to", kafka.DistantBootstrap()}
+	options := []string{"--yes", "--wait", "10m", "--to", kafka.DistantBootstrap()}
 	if truncates {
 		r.expect(0, "from 6 replicas", "kafka", "truncate", "standby", "--yes",
 			"--log-dirs", kafka.Node(1).DataDir(), "--api", "http://"+api.Addr().String())
@@ -78,11 +79,20 @@ func timeWayBack(b *testing.B, storedMiB, newMiB int, truncates bool) float64 {
 	kafka.RestartAll()
 	r.ends(r.kafka, topic)
 	lap("s-kafka-start")
-	r.mirror("return", options...)
+	runLong(b, r.nodes[0], "return", options...)
 	lap("s-return")
-	r.mirror("wait", "--timeout", "2h")
+	runLong(b, r.nodes[0], "wait", "--timeout", "2h")
 	lap("s-standby")
 	took := time.Since(began).Seconds()
 	b.ReportMetric(took, "s-in-all")
 	return took
+}
+
+// runLong runs an operation on the mirror without the fixture's time limit for commands.
+func runLong(b *testing.B, n *node, operation string, options ...string) {
+	args := append([]string{"mirror", operation, "standby", "--api", "http://" + n.http}, options...)
+	out, err := exec.CommandContext(b.Context(), n.Bin, args...).CombinedOutput()
+	if err != nil {
+		b.Fatalf("mirror %s: %v\n%s", operation, err, out)
+	}
 }
