@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -41,6 +42,9 @@ func (s *Store) FinishPurge(ctx context.Context, mirror, topic string, at types.
 	case behind:
 		return nil, fmt.Errorf("%w: a replica has not yet deleted or compacted as far as the others", ErrPurgePending)
 	}
+	if unopened := s.unopenedReplicas(topic, logs); len(unopened) > 0 {
+		return nil, fmt.Errorf("%w: the replica of %s has not been opened; see the node's log", ErrPurgePending, unopened[0])
+	}
 	for _, l := range logs {
 		if err := l.Do(ctx, l.RemoveDeletedSegments); err != nil {
 			return nil, fmt.Errorf("cannot remove the deleted segments of %s: %w", l.TopicPartition(), err)
@@ -50,6 +54,25 @@ func (s *Store) FinishPurge(ctx context.Context, mirror, topic string, at types.
 		}
 	}
 	return partly, s.eraseDeletedLogs(topic)
+}
+
+// unopenedReplicas returns this node's mirrored replicas of a topic that are not among the open logs.
+func (s *Store) unopenedReplicas(topic string, open []Log) (unopened []types.TopicPartition) {
+	image := s.o.Image()
+	t, exists := image.TopicByName(topic)
+	if !exists {
+		return nil
+	}
+	isOpen := map[int32]bool{}
+	for _, l := range open {
+		isOpen[l.TopicPartition().Partition] = true
+	}
+	for p := range image.PartitionsOf(t.ID) {
+		if p.Record.Mirror != nil && slices.Contains(p.Record.Replicas, s.o.Config.NodeID) && !isOpen[p.ID.Number] {
+			unopened = append(unopened, types.TopicPartition{Topic: topic, Partition: p.ID.Number})
+		}
+	}
+	return unopened
 }
 
 // eraseDeletedLogs removes the directories of a topic's deleted logs, without waiting for file.delete.delay.ms.

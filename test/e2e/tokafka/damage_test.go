@@ -91,3 +91,23 @@ func TestAReplicaThatCannotBeOpenedDoesNotHoldUpARestore(t *testing.T) {
 		})
 	})
 }
+
+func TestAPurgeFailsWhileAReplicaCannotBeOpened(t *testing.T) {
+	inBubble(t, layout{threeNodes: true}, func(t *testing.T, p *pair) {
+		p.mistake(0)
+		p.kafka.deleteRecords("orders", 2)
+		time.Sleep(time.Minute)
+		p.breakReplica(p.others[0], "orders")
+		purge := func() error {
+			_, err := p.here.Mirrors().Restores().Purge(t.Context(), mirror, status.PurgeRequest{Topic: "orders"})
+			return err
+		}
+		if err := purge(); err == nil || !strings.Contains(err.Error(), "orders-0") {
+			t.Fatalf("the purge does not name the replica that keeps the deleted records: %v", err)
+		}
+		p.others[0].stop()
+		check(t, p.others[0].disk.RemoveAll("/data/orders-0"))
+		p.others[0].start()
+		await(t, "the purge succeeds", func() bool { return purge() == nil })
+	})
+}
