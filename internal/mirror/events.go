@@ -83,7 +83,7 @@ func (m *Mirrors) promotionEvents(topic string, p *meta.Partition, known map[pro
 		out = append(out, status.Event{
 			Seq: int64(made.At) * 1000, Node: m.env.Node.NodeID(), At: made.At, Mirror: made.Mirror, Kind: eventlog.Promoted,
 			Topic: topic, Partition: p.ID.Number, From: made.LogEnd, To: made.LogEnd,
-			Message: fmt.Sprintf("%s: promoted at offset %d in epoch %d", name, made.LogEnd, made.PromotedEpoch),
+			Message: fmt.Sprintf("%s: failed over at offset %d in epoch %d", name, made.LogEnd, made.PromotedEpoch),
 		})
 	}
 	return out

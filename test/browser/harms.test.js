@@ -52,7 +52,7 @@ test('a harmful restore is accepted by name, and finished', async (t) => {
   await page.push('Preview');
   await acceptOlderRecords(page, 'harm-restore-blocked');
   await page.unfold();
-  assert.match(await changes.innerText(), /loses 10 offsets of older records[^]*group "<b>late<\/b>" skips 6 offsets[^]*loses 2 offsets of newer records/);
+  assert.match(await changes.innerText(), /loses up to 10 records, which are older[^]*group "<b>late<\/b>" skips up to 6 records[^]*loses up to 2 records, which are newer/);
   await page.push('Preview again');
   await page.see('You accept older-records:orders.');
 
@@ -97,7 +97,7 @@ test('a harmful return is accepted by name, and the overview names the client th
   await page.push('Preview');
   await acceptOlderRecords(page, 'harm-return-blocked');
   await page.unfold();
-  assert.match(await changes.innerText(), /loses 10 offsets of older records/);
+  assert.match(await changes.innerText(), /loses up to 10 records, which are older/);
   await page.see('including 10 empty records');
   await perform(page, { button: 'Preview again', preview: 'You accept older-records:orders.', result: /clients have not left/, shot: 'harm-return' });
   assert.equal(await read(), `${'good\n'.repeat(5)}new\n`);

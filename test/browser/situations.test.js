@@ -57,7 +57,7 @@ test('the console and the CLI lead with the same situation through a round trip'
   await write(standby, 'clicks', records(5));
   await topic(standby, 'delete', 'scratch');
   await shows('failed-over', /Failed over: 41 partitions are writable here/, ['Return to a new Kafka…']);
-  await page.see('25 offsets');
+  await page.see('25 records');
   assert.equal(await page.locator('.badge.fail').count(), 0);
 
   kafka.setDown(false);

@@ -73,7 +73,7 @@ func TestRebuildWithHoles(t *testing.T) {
 
 	single := operate(t, harness.StartBroker(t, rehearsingFrom(dir)...))
 	wantPhrases(t, single.fails("archive", "rebuild", "--dry-run"),
-		"has lost 4 offsets", "orders-0 (0 to 1), orders-0 (3 to 4)", "--accept-holes", "fewer replicas", "oldest complete state")
+		"has lost up to 4 records", "orders-0 (0 to 1), orders-0 (3 to 4)", "--accept-holes", "fewer replicas", "oldest restore point")
 	fresh := harness.StartCluster(t, 3, rehearsingFrom(dir)...)
 	op := operate(t, fresh.Any())
 	wantPhrases(t, op.fails("archive", "rebuild"), filepath.Base(packs[0]), "--accept-holes")
@@ -223,7 +223,7 @@ func TestRebuildShowsWhatItChanges(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, said = op.run("archive", "rebuild", "--restore-retention", "--dry-run", "-o", "wide")
-	wantPhrases(t, said, "daily: retention deletes up to 3 offsets", `group "readers" has not read 1 offset`,
+	wantPhrases(t, said, "daily: retention deletes up to 3 records", `group "readers" has not read up to 1 record`,
 		"daily: retention.ms: -1 -> 86400000", fmt.Sprintf("up to %d B of records", size/4*3))
 	op.run("archive", "rebuild", "--restore-retention", "--yes")
 	if strings.Contains(said, "forever") || retentionOf(t, fresh, "forever") != "-1" ||

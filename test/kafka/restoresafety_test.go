@@ -239,13 +239,13 @@ func (r *harmCase) older() {
 	r.chooseMoment(topic)
 	r.write(r.kafka, topic, 0, 2, "bad")
 	replace := []string{"--to-source", "--keep-broker-settings", "--replace", topic}
-	r.restore(1, "loses 10 offsets of older records", replace...)
-	r.restore(1, "skips 6 offsets", replace...)
+	r.restore(1, "loses up to 10 records, which are older", replace...)
+	r.restore(1, "skips up to 6 records", replace...)
 	r.restore(1, "cannot accept", append(replace, "--accept", "everything")...)
 	if start := r.start(topic); start != 0 {
 		r.t.Fatalf("after a blocked restore the log starts at %d", start)
 	}
-	r.restore(0, "loses 2 offsets of newer records", append(replace, "--accept", "older-records:"+topic)...)
+	r.restore(0, "loses up to 2 records, which are newer", append(replace, "--accept", "older-records:"+topic)...)
 	r.requireKept(topic, "seed", "good", "bad")
 }
 
@@ -258,7 +258,7 @@ func (r *harmCase) erased() {
 	r.write(r.kafka, topic, 0, 1, "good")
 	r.chooseMoment(topic)
 	want := r.read(r.kafka, topic)
-	r.restore(0, "The standby loses 6 offsets", "--to-source", "--keep-broker-settings", "--replace", topic)
+	r.restore(0, "The standby loses up to 6 records", "--to-source", "--keep-broker-settings", "--replace", topic)
 	r.expect(0, "SOURCE_ONLY 0 ", "vault", "list", "--topic", topic, "-o", "wide")
 	r.requireEqual(want, r.read(r.kafka, topic))
 	r.finishRestore(0, "retention.ms: -1 -> 604800000")
@@ -272,7 +272,7 @@ func (r *harmCase) erased() {
 	r.write(r.kafka, kept, 0, 1, "good")
 	r.awaitStandby(r.kafka, kept)
 	r.mirror("failover", "--yes")
-	r.goBack(1, "gets back 6 offsets", "--rebuild", kept, "--keep-broker-settings")
+	r.goBack(1, "gets back up to 6 records", "--rebuild", kept, "--keep-broker-settings")
 	r.goBack(0, "", "--rebuild", kept, "--keep-broker-settings", "--accept", "erased-records:"+kept)
 }
 
@@ -289,10 +289,10 @@ func (r *harmCase) finish() {
 	r.awaitOffset(r.here, group, topic, 6)
 	r.chooseMoment(topic)
 	r.restore(0, "--to-source --finish", "--to-source", "--keep-broker-settings", "--replace", topic)
-	r.finishRestore(1, `has not read 15 offsets that retention deletes`)
+	r.finishRestore(1, `has not read up to 15 records that retention deletes`)
 	r.requireSettings(topic, "retention.ms=-1")
 	r.commit(r.kafka, group, topic, 21)
-	r.finishRestore(0, "Retention deletes up to 20 offsets")
+	r.finishRestore(0, "Retention deletes up to 20 records")
 	r.keepsSettings(topic, "retention.ms=3600000")
 	eventually(r.t, time.Minute, "retention has run", func() error {
 		if r.start(topic) != 21 {

@@ -95,8 +95,8 @@ func (r returnCase) exact() {
 	if code != 0 || replay == nil || strings.Count(said, "tidemark vault replay") != 1 {
 		r.t.Fatalf("the return: exit %d\n%s", code, said)
 	}
-	r.expect(0, "Do not replay the tails of "+ledger, append(replay, "--yes")...)
-	r.expect(0, "No unmirrored tail is left to recover", "mirror", "return", "standby", "--status")
+	r.expect(0, "Do not replay the unmirrored records of "+ledger, append(replay, "--yes")...)
+	r.expect(0, "No unmirrored record is left to recover", "mirror", "return", "standby", "--status")
 	if _, out, said := r.nodes[0].tidemark("mirror", "status", "standby"); strings.Contains(out+said, "vault replay") {
 		r.t.Errorf("the status advises another replay:\n%s%s", out, said)
 	}

@@ -128,8 +128,8 @@ func TestReturnOverADistance(t *testing.T) {
 			r.requireEqual(r.read(r.here, r.topic), r.read(r.kafka, r.topic))
 			r.goBack(0, "")
 			r.requireSettings(r.topic, "cleanup.policy=compact", "min.cleanable.dirty.ratio=0.0", "segment.ms=600000")
-			if !strings.Contains(r.nodes[0].LogEnd(1<<20), "filler records are removed") {
-				t.Error("the return used no filler records")
+			if !strings.Contains(r.nodes[0].LogEnd(1<<20), "placeholder records are removed") {
+				t.Error("the return used no placeholder records")
 			}
 		})
 	}

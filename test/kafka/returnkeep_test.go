@@ -153,7 +153,7 @@ func (r returnCase) shapes() {
 
 	args := []string{r.as("admin"), "--rebuild", forever}
 	r.goBack(0, "10 records have no key", append(args, "--dry-run")...)
-	r.goBack(0, "retention deletes up to 10 offsets", append(args, "--dry-run")...)
+	r.goBack(0, "retention deletes up to 10 records", append(args, "--dry-run")...)
 	r.requireKept([]string{forever, added, keyless}, args...)
 	r.requireSettings(forever, "cleanup.policy=")
 	r.requireSettings(added, "cleanup.policy=")

@@ -77,7 +77,7 @@ func (r *harmCase) shortened() {
 	r.mirror("failover", "--yes")
 	r.mirror("alter", "-c", "mirror.retention.ms=-2", "--yes")
 	r.set(raised, "retention.ms", "259200000")
-	r.goBack(1, raised+": its new retention or cleanup.policy deletes up to 20 offsets", "--keep-broker-settings")
+	r.goBack(1, raised+": its new retention or cleanup.policy deletes up to 20 records", "--keep-broker-settings")
 	r.goBack(0, "", "--keep-broker-settings", "--accept", "older-records:"+raised)
 	r.awaitRetention()
 	if r.start(raised) != 20 || r.start(untouched) != 0 {
@@ -118,6 +118,6 @@ func (r *harmCase) fullVault() {
 	r.write(r.kafka, topic, 0, 1, "good")
 	r.chooseMoment(topic)
 	replace := []string{"--to-source", "--keep-broker-settings", "--replace", topic}
-	r.restore(1, "2000 offsets of older records that only it has; they do NOT go to the vault", replace...)
+	r.restore(1, "2000 records that only it has; they do NOT go to the vault", replace...)
 	r.restore(0, "Start the clients", append(replace, "--accept", "standby-records:"+topic)...)
 }

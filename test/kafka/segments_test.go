@@ -43,8 +43,8 @@ func (r *harmCase) segments(logDir string) {
 	if n := peak(); n == 0 || n > 20 {
 		r.t.Errorf("the topic had up to %d segments, want a few", n)
 	}
-	if !strings.Contains(r.nodes[0].LogEnd(1<<20), "filler records are removed") {
-		r.t.Error("the restore used no filler records, which leave each key in a batch of its own")
+	if !strings.Contains(r.nodes[0].LogEnd(1<<20), "placeholder records are removed") {
+		r.t.Error("the restore used no placeholder records, which leave each key in a batch of its own")
 	}
 	r.finishRestore(0, "")
 	r.keepsSettings(topic, "cleanup.policy=compact", "min.cleanable.dirty.ratio=0.0", "segment.ms=3600000")

@@ -112,14 +112,14 @@ func (r truncation) returnAndReplay(topics ...string) {
 	r.t.Helper()
 	want := r.read(r.here, topics...)
 	r.goBack(0, "", "--dry-run", "--wait", "1m")
-	for _, p := range r.goBack(0, "that tail was removed from").Partitions {
+	for _, p := range r.goBack(0, "a truncation has cut").Partitions {
 		if p.Mode != "continue" || len(p.OffsetMap) > 0 {
 			r.t.Errorf("the return has not continued %+v", p)
 		}
 	}
 	r.requireEqual(want, r.read(r.kafka, topics...))
 	r.expect(0, "", "vault", "replay", "--return", "standby", "--bootstrap", r.kafka, "--yes")
-	r.expect(0, "No unmirrored tail is left to recover", "mirror", "return", "standby", "--status")
+	r.expect(0, "No unmirrored record is left to recover", "mirror", "return", "standby", "--status")
 }
 
 // TestTruncation truncates one broker after a clean stop, and the other after a crash.
@@ -240,7 +240,7 @@ func TestTruncationThatMissesABroker(t *testing.T) {
 	r.brokers.Restart(1)
 	r.awaitISR("orders", 1)
 	r.goBack(0, "are truncated or in sync again: 2", "--dry-run")
-	r.goBack(0, "that tail was removed from")
+	r.goBack(0, "a truncation has cut")
 	r.awaitStandby(r.kafka, "orders")
 
 	r.brokers.Stop(1)

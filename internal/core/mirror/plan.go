@@ -225,10 +225,10 @@ func (p *Plan) Consent(rec *meta.PartitionRecord, r StartRequest, rules Rules) R
 	}
 	wasWritable := rec.Writable || rec.Fence != nil || rec.Mirror != nil && rec.Mirror.WasWritable
 	needed := p.ownEntry || p.noRoot && !rules.NoRootConsent || p.Takes() && wasWritable || p.removesOwnRecords(rec)
-	facts := fmt.Sprintf("%s: %d offsets starting at %d would be truncated", p.Relation, p.offsets(), p.CutAt)
+	facts := fmt.Sprintf("%s: up to %d records from offset %d on would be truncated", p.Relation, p.offsets(), p.CutAt)
 	switch {
 	case p.ownEntry && p.Relation == timeline.Ahead.String() && !r.Rollback:
-		return Refusal{AheadOfSource, fmt.Sprintf("this cluster was promoted at epoch %d and the source was not: copy the new records back with a return (Apache Kafka) or a failback at the source (Tidemark), or undo the failover with --rollback", p.FirstUnshared)}
+		return Refusal{AheadOfSource, fmt.Sprintf("this cluster failed over at epoch %d and the source did not follow: copy the new records back with a return (Apache Kafka) or a failback at the source (Tidemark), or undo the failover with --rollback", p.FirstUnshared)}
 	case !needed:
 		return Refusal{}
 	case r.PlanID == "" && p.noRoot && p.forgot:

@@ -76,9 +76,9 @@ func consent(rec *meta.PartitionRecord, pol Policy, list timeline.List, c timeli
 			continue
 		}
 		if c.Relation == timeline.Ahead {
-			return Refusal{AheadOfSource, fmt.Sprintf("this cluster was promoted at epoch %d and the source was not", e.FirstEpoch)}
+			return Refusal{AheadOfSource, fmt.Sprintf("this cluster failed over at epoch %d and the source did not follow", e.FirstEpoch)}
 		}
-		return Refusal{PlanRequired, fmt.Sprintf("this cluster was promoted at epoch %d, and the source continued on another timeline", e.FirstEpoch)}
+		return Refusal{PlanRequired, fmt.Sprintf("this cluster failed over at epoch %d, and the source has diverged from it", e.FirstEpoch)}
 	}
 	if c.Relation == timeline.NoCommon && !own.IsEmpty() && len(list) > 0 && !pol.Rules.NoRootConsent {
 		return Refusal{UnrelatedLogs, "the source's log shares no history with the local log"}

@@ -17,9 +17,9 @@ func (r Reason) WayOut() string {
 	case SourceGap:
 		return "the source deleted records before they were copied: run `tidemark mirror accept-gap NAME --topic T` to skip them and resume mirroring"
 	case UnrelatedLogs, PlanRequired:
-		return "run `tidemark mirror preview NAME --topic T` to see what would be truncated here, then `tidemark mirror failback NAME --plan PLAN`; truncated records are saved in the vault"
+		return "run `tidemark mirror failback NAME --topic T --dry-run` to see what would be truncated here, then `tidemark mirror failback NAME --plan PLAN`; truncated records are saved in the vault"
 	case AheadOfSource:
-		return "this cluster was promoted and the source was not: copy the new records back with `tidemark mirror return NAME` (Apache Kafka) or a failback at the source (Tidemark), or preview discarding them with `tidemark mirror preview NAME --topic T --rollback`"
+		return "this cluster has failed over and the source does not follow it: copy the new records back with `tidemark mirror return NAME` (Apache Kafka) or a failback at the source (Tidemark), or preview discarding them with `tidemark mirror failback NAME --topic T --rollback --dry-run`"
 	case MirrorLoop:
 		return "skip the topic here with `tidemark mirror alter NAME --exclude RE`, or fail it over at the source"
 	case VaultFull:

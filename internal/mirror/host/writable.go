@@ -36,7 +36,7 @@ func (env *Env) NotWritable(e *meta.Partition) string {
 		return err.Error()
 	}
 	if _, err := part.LeaderEpoch(); err != nil {
-		return "promoted, but not serving: " + err.Error()
+		return "failed over, but not serving: " + err.Error()
 	}
 	if len(rec.ISR) < rec.MinISRNow() {
 		return fmt.Sprintf("NOT_ENOUGH_REPLICAS: %d in sync, min.insync.replicas is %d", len(rec.ISR), rec.MinISRNow())

@@ -76,7 +76,7 @@ func archiveNote(nodes []response[archiveStatus], missing error, url string, now
 			incomplete = fmt.Sprintf("As broker %d reads it, %s", n.Node, at.Shortfalls[0])
 		}
 		if at.Skipped > 0 {
-			problems = append(problems, fmt.Sprintf("On broker %d, %s left the log before the upload", n.Node, phrase.Count(at.Skipped, "offset")))
+			problems = append(problems, fmt.Sprintf("On broker %d, up to %s left the log before the upload", n.Node, phrase.Count(at.Skipped, "record")))
 		}
 	}
 	if incomplete != "" && complete > 0 {
@@ -85,13 +85,13 @@ func archiveNote(nodes []response[archiveStatus], missing error, url string, now
 	if incomplete != "" {
 		warn("run `tidemark archive verify`, and check that all nodes write to the same storage", "%s", incomplete)
 	}
-	note.Detail = "the archive has no complete state yet"
+	note.Detail = "the archive has no restore point yet"
 	if reached > 0 && newest.From > 0 {
 		age := (time.Duration(now-reached) * time.Millisecond).Round(time.Second)
 		note.Detail = fmt.Sprintf("the archive reaches from %s to %s (%s ago)", status.TimeText(newest.From),
 			status.TimeText(max(newest.From, reached)), age)
 		if reached < newest.From {
-			problems = append(problems, "Not every node has uploaded that first state yet")
+			problems = append(problems, "Not every node has finished its first upload")
 		}
 	} else {
 		note.Level, note.Fix = verdict.Warn, cmp.Or(note.Fix, "wait for the first upload")

@@ -48,7 +48,7 @@ func (s *Service) addHoles(p *plan, holes []archive.Hole) {
 		}
 	}
 	first := len(p.Warnings)
-	p.warnOf(note.Loss.Of("holes"), ranges, "The archive has lost "+phrase.Count(offsets, "offset")+
+	p.warnOf(note.Loss.Of("holes"), ranges, "The archive has lost up to "+phrase.Count(offsets, "record")+
 		", which consumers skip: %s.")
 	p.warnOf(note.Loss.Of("hole-keys"), compacted,
 		"Keys that were changed or deleted in a hole have an older value, or none, in: %s.")

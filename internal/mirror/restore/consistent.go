@@ -168,9 +168,9 @@ func (p *plan) endAt(choice restorepoint.Choice, topics []restorepoint.Stored) b
 	}
 	if leftOut > 0 {
 		p.addWarning(note.Loss.Of("consistent-point"),
-			fmt.Sprintf("Transactional topics end at the last consistent point, which leaves out %s written after %s. "+
+			fmt.Sprintf("Transactional topics end at the last consistent point, which leaves out up to %s written after %s. "+
 				"A restore here or a rebuild keeps them with --no-consistent.",
-				phrase.Count(leftOut, "offset"), status.TimeText(choice.GroupsAt)))
+				phrase.Count(leftOut, "record"), status.TimeText(choice.GroupsAt)))
 	}
 	switch choice.Flaw {
 	case restorepoint.NoPoint:

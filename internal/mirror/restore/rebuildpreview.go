@@ -73,7 +73,7 @@ func (r *rebuild) checkObjects(ctx context.Context, p *plan) error {
 		return err
 	}
 	newest, err := r.index.NewestComplete(ctx, archive.Newest)
-	p.Message = append(p.Message, fmt.Sprintf("The archive's oldest complete state is that of %s, and its newest that of %s.",
+	p.Message = append(p.Message, fmt.Sprintf("The archive's oldest restore point is %s, and its newest %s.",
 		status.TimeText(oldest), status.TimeText(max(oldest, newest))))
 	return err
 }

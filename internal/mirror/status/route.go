@@ -36,14 +36,14 @@ func RouteOf(mirror string, r *meta.Route) *Route {
 	if r == nil {
 		return nil
 	}
-	action, result := "move the source's broker addresses to the "+r.Target, "now lead to the "+r.Target
+	action, result := "move the clients' broker addresses to the "+r.Target, "now lead to the "+r.Target
 	if r.Target == meta.RouteCut {
-		action, result = "cut the source's broker addresses", "are cut"
+		action, result = "cut the clients' broker addresses", "are cut"
 	}
 	out := &Route{Target: r.Target, State: r.State, Error: r.Error, At: r.At}
 	switch {
 	case r.State == meta.RouteDone:
-		out.Message = "The source's broker addresses " + result + "."
+		out.Message = "The clients' broker addresses " + result + "."
 	case r.State == meta.RoutePending:
 		out.Message = fmt.Sprintf("Broker %d is running the route hook to %s.", r.Broker, action)
 	case r.Target == meta.RouteCut:

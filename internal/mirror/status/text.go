@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/storage/log"
 )
@@ -50,4 +51,15 @@ func OrderText(o log.Order) string {
 		return "origin not recorded"
 	}
 	return "required by " + string(o)
+}
+
+// PhaseText names a phase in a progress line. Two of the names in JSON would be mistaken for other operations.
+func PhaseText(phase meta.ReturnPhase) string {
+	switch phase {
+	case meta.RestoreStaging:
+		return "reading the earlier state"
+	case meta.ReturnRestoring:
+		return "applying the final settings"
+	}
+	return string(phase)
 }

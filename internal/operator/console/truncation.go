@@ -63,7 +63,7 @@ func (s *Server) saveTails(w http.ResponseWriter, r *http.Request) (err error) {
 	if err != nil {
 		return err
 	}
-	return answer(w, Done{Message: []string{"The tails are saved."}})
+	return answer(w, Done{Message: []string{"The unmirrored records are saved."}})
 }
 
 // storeCopy must not count for another node that has the same address, such as a loopback one.

@@ -27,14 +27,14 @@ func (p *Plan) Apply(ctx context.Context, progress func(done, total int64)) (st 
 		return st, err
 	}
 	if err := p.save(ctx, progress); err != nil {
-		return st, fmt.Errorf("cannot save the tails, so no log was changed: %w", err)
+		return st, fmt.Errorf("cannot save the unmirrored records, so no log was changed: %w", err)
 	}
 	var list []stoppedkafka.Truncation
 	for _, t := range p.Tails {
 		list = append(list, stoppedkafka.Truncation{Log: t.log, At: t.From})
 	}
 	if err := p.files.Truncate(list); err != nil {
-		return st, fmt.Errorf("%w; the tails are in the vault, so fix the cause and repeat the command", err)
+		return st, fmt.Errorf("%w; the unmirrored records are in the vault, so fix the cause and repeat the command", err)
 	}
 	if st, err = p.report(ctx, true); err != nil {
 		return st, fmt.Errorf("the logs are truncated, but the standby has not recorded that; repeat the command: %w", err)

@@ -29,7 +29,7 @@ func DeletionChanges(plan *meta.Return, offsets []meta.RestoredOffset) (changes 
 // KeepsDeleted is the harm of a mode that leaves records at Kafka which were deleted here.
 func KeepsDeleted(topic string, offsets int64) Change {
 	return Change{Kind: KindDeletedStay, Harm: ErasedRecords, Topic: topic, Offsets: offsets,
-		Text: fmt.Sprintf("keeps %s of records that were deleted here", phrase.Count(offsets, "offset"))}
+		Text: fmt.Sprintf("keeps up to %s that were deleted here", phrase.Count(offsets, "record"))}
 }
 
 // WithoutRemovedACLs returns the state once a return has removed the ACLs that were removed here.

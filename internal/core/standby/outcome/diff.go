@@ -144,18 +144,18 @@ func recordChanges(name string, old, next Topic, facts Facts) (changes []Change)
 	}
 	add := func(kind string, harm Harm, offsets int64, format string) {
 		if offsets > 0 {
-			changes = append(changes, Change{Kind: kind, Harm: harm, Offsets: offsets, Text: fmt.Sprintf(format, phrase.Count(offsets, "offset"))})
+			changes = append(changes, Change{Kind: kind, Harm: harm, Offsets: offsets, Text: fmt.Sprintf(format, phrase.Count(offsets, "record"))})
 		}
 	}
-	add(KindOlderLeave, OlderRecords, older, "loses %s of older records, which this cluster does not have; they go to the vault")
+	add(KindOlderLeave, OlderRecords, older, "loses up to %s, which are older than this cluster's; they go to the vault")
 	add(KindExpire, OlderRecords, irreplaceable,
-		"its new retention or cleanup.policy deletes up to %s of older records, which neither this cluster nor the vault has")
+		"its new retention or cleanup.policy deletes up to %s, which neither this cluster nor the vault has")
 	add(KindStandby, StandbyRecords, standby[true],
-		"the standby loses %s of older records that only it has; they do NOT go to the vault")
-	add(KindStandby, "", standby[false], "the standby loses %s of older records that only it has; they go to the vault")
-	add(KindErased, ErasedRecords, erased, "gets back %s of records that the source had deleted")
-	add(KindNewerLeave, "", newer, "loses %s of newer records; they go to the vault")
-	add(KindOlderLeave, "", obsolete, "loses %s of records that have been deleted here; they go to the vault")
+		"the standby loses up to %s that only it has; they do NOT go to the vault")
+	add(KindStandby, "", standby[false], "the standby loses up to %s that only it has; they go to the vault")
+	add(KindErased, ErasedRecords, erased, "gets back up to %s that the source had deleted")
+	add(KindNewerLeave, "", newer, "loses up to %s, which are newer; they go to the vault")
+	add(KindOlderLeave, "", obsolete, "loses up to %s that have been deleted here; they go to the vault")
 	add(KindExpire, "", expiring, "retention deletes up to %s")
 	return changes
 }

@@ -60,23 +60,23 @@ func (m *groupMove) changes(at Position, expireAnyway bool) (changes []Change) {
 			return
 		}
 		c := Change{Kind: KindGroup, Topic: at.Topic, Group: at.Group, Harm: harm, Text: fmt.Sprintf("group %q "+format, at.Group, phrase.Count(n, noun))}
-		if noun == "offset" {
+		if noun == "record" {
 			c.Offsets = n
 		}
 		changes = append(changes, c)
 	}
 	add(GroupPosition, int64(m.lost), "partition", "loses its position on %s")
-	add(OlderRecords, m.skipped, "offset", "skips %s that it has not read")
+	add(OlderRecords, m.skipped, "record", "skips up to %s that it has not read")
 	unread := UnreadRecords
 	if expireAnyway {
 		unread = ""
 	}
-	add(unread, m.unread, "offset", "has not read %s that retention deletes")
+	add(unread, m.unread, "record", "has not read up to %s that retention deletes")
 	if m.unread > 0 {
 		changes[len(changes)-1].Unread = true
 	}
-	add("", m.back, "offset", "moves back by %s")
-	add("", max(0, m.forward-m.skipped), "offset", "moves forward by %s")
+	add("", m.back, "record", "moves back by up to %s")
+	add("", max(0, m.forward-m.skipped), "record", "moves forward by up to %s")
 	add("", int64(m.gained), "partition", "gets a position on %s")
 	return changes
 }

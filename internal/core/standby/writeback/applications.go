@@ -227,7 +227,7 @@ func (a applications) recommend(t TopicFacts, spoiled, mayHideApplication bool) 
 	case a.twoPhase:
 		return meta.ModeRebuild, "a Flink job may store its offsets"
 	case spoiled:
-		return meta.ModeAppend, "Kafka keeps the output of its tail"
+		return meta.ModeAppend, "Kafka keeps its unmirrored output"
 	case len(a.readers[t.Name]) > 0:
 		return meta.ModeRebuild, "an exactly-once application reads it"
 	case t.Transactional:

@@ -174,7 +174,7 @@ func (g *Syncer) settleDoubts(ctx context.Context) error {
 // groupsTakenHere brings the groups coordinated here in line with logs that a failover took.
 func (h *handlers) groupsTakenHere(ctx context.Context, p peer.Request) error {
 	if err := h.groupsCutHere(ctx, p); err != nil {
-		return fmt.Errorf("cannot yet lower committed offsets to the promoted log ends: %w", err)
+		return fmt.Errorf("cannot yet lower committed offsets to the log ends of the failover: %w", err)
 	}
 	r := h.syncerOf(p.Mirror)
 	if r == nil {

@@ -117,7 +117,7 @@ func advise(r status.Arrivals, there atSource) []string {
 	}
 	switch {
 	case r.FailoverAt == 0:
-		return append(lines, "No topic is promoted, so the source is the primary.")
+		return append(lines, "No topic has failed over, so the source is the primary.")
 	case len(topics) == 0 && there.checked:
 		return append(lines, "The source has no writes from after the failover.")
 	case len(topics) == 0:

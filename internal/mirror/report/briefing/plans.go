@@ -36,7 +36,7 @@ func IsDeletion(n note.Note) bool { return strings.HasPrefix(n.Code, Deletes) }
 
 var modeTexts = map[string]string{
 	meta.ModeRebuild: "It DELETES and rebuilds at Kafka",
-	meta.ModeAppend:  "It appends after Kafka's tail, at shifted offsets",
+	meta.ModeAppend:  "It appends after Kafka's unmirrored records, at shifted offsets",
 	meta.ModeCreate:  "It creates at Kafka",
 	"replace":        "It DELETES and recreates at Kafka",
 }
@@ -48,7 +48,7 @@ func ReturnPlan(p status.ReturnPlan) []note.Note {
 	for _, t := range p.Topics {
 		records += t.Records
 		if p.Difference == nil && t.Mode == meta.ModeRebuild && t.TailRecords > 0 { // otherwise the difference counts it
-			notes = append(notes, note.Loss.Of("tail").Says("Kafka loses its tail, which goes to the vault, in").About(t.Topic))
+			notes = append(notes, note.Loss.Of("tail").Says("Kafka loses its unmirrored records, which go to the vault, in").About(t.Topic))
 		}
 		notes = append(notes, modes(t.Topic, t.Mode, t.Renumber)...)
 	}
@@ -85,7 +85,7 @@ func SourceRestorePlan(p status.SourceRestorePlan) []note.Note {
 	what, shown := "restores the state of "+status.TimeText(p.At), changesShown
 	switch {
 	case len(p.Topics) > 0:
-		what, shown = fmt.Sprintf("restores %s of %s as of %s", phrase.Count(offsets, "offset"),
+		what, shown = fmt.Sprintf("restores up to %s of %s as of %s", phrase.Count(offsets, "record"),
 			phrase.Count(len(p.Topics), "topic"), status.TimeText(p.At)), 1
 	case p.At == 0:
 		what = "turns retention and compaction back on"
@@ -132,9 +132,9 @@ func finishPlan(notes []note.Note, blockers, messages []string) []note.Note {
 }
 
 var lossTexts = map[string]string{
-	outcome.KindNewerLeave: "Kafka loses %s of newer records, which go to the vault, in",
-	outcome.KindOlderLeave: "Kafka loses %s of records that were deleted here, which go to the vault, in",
-	outcome.KindStandby:    "The standby loses %s of older records that only it has, which go to the vault, in",
+	outcome.KindNewerLeave: "Kafka loses up to %s, which are newer and go to the vault, in",
+	outcome.KindOlderLeave: "Kafka loses up to %s that were deleted here, which go to the vault, in",
+	outcome.KindStandby:    "The standby loses up to %s that only it has, which go to the vault, in",
 	outcome.KindExpire:     "Retention deletes up to %s of",
 }
 
@@ -167,12 +167,12 @@ func changes(d *outcome.Difference, known []note.Note, shown int) (notes []note.
 	}
 	for _, kind := range slices.Sorted(maps.Keys(topics)) {
 		notes = append(notes,
-			note.Loss.Of(kind).Says(lossTexts[kind], phrase.Count(offsets[kind], "offset")).About(topics[kind]...))
+			note.Loss.Of(kind).Says(lossTexts[kind], phrase.Count(offsets[kind], "record")).About(topics[kind]...))
 	}
 	lines := outcome.Summary(others)
 	if more := len(lines) - shown; more > 0 {
 		lines = lines[:shown]
-		lines[shown-1] += fmt.Sprintf(" (and %s)", phrase.Count(more, "more lasting change"))
+		lines[shown-1] += fmt.Sprintf(" (and %s)", phrase.Count(more, "more change"))
 	}
 	return append(notes, note.Outcome.Of("").For(lines...)...)
 }

@@ -129,7 +129,7 @@ func Rebuild(r status.Rebuild) []note.Note {
 	}
 	if len(topics) > 0 {
 		notes = append(notes,
-			note.Outcome.Of("topics").Says("The topics have %s", phrase.Count(offsets, "offset")).About(topics...))
+			note.Outcome.Of("topics").Says("The topics have up to %s", phrase.Count(offsets, "record")).About(topics...))
 	}
 	for _, n := range changes(r.Difference, nil, 1) {
 		switch {

@@ -167,7 +167,7 @@ func Displaced(r *status.ReturnStatus) (problem, command string) {
 	if len(r.Displaced) == 0 {
 		return "", ""
 	}
-	problem = fmt.Sprintf("A broker that was not truncated has won an unclean election. Kafka has its old tail of %s "+
+	problem = fmt.Sprintf("A broker that was not truncated has won an unclean election. Kafka has the unmirrored records of %s "+
 		"again, and the records written since the failover are only in the vault.", topicsOf(r.Displaced))
 	return problem, fmt.Sprintf("tidemark vault replay %s --bootstrap %s", r.Displaced[0].Entry,
 		source.ShellWord(strings.Join(r.Bootstrap, ","))) + when(r.Secured, " --command-config %s", mirrorconfig.AdminFile)
@@ -186,11 +186,11 @@ func Recovery(r *status.ReturnStatus) (left, command string) {
 	switch {
 	case len(r.Unrecovered) > 0:
 	case r.Unsearched != "":
-		return "Not every vault could be searched for tails to recover: " + r.Unsearched + ".", ""
+		return "Not every vault could be searched for records to recover: " + r.Unsearched + ".", ""
 	case len(r.Withheld) > 0, len(r.Skipped) > 0:
-		return "No other tail is left to recover.", ""
+		return "No other unmirrored record is left to recover.", ""
 	default:
-		return "No unmirrored tail is left to recover.", ""
+		return "No unmirrored record is left to recover.", ""
 	}
 	var records int64
 	partly := false
@@ -199,10 +199,10 @@ func Recovery(r *status.ReturnStatus) (left, command string) {
 	}
 	cause := "the return rebuilt"
 	if slices.ContainsFunc(r.Unrecovered, func(t status.SavedTail) bool { return t.Truncated }) {
-		cause = "that tail was removed from"
+		cause = "a truncation has cut"
 	}
 	left = fmt.Sprintf("%s only in the vault, because %s %s.",
-		counted(records, "record", "of Kafka's tail is", "of Kafka's tail are"), cause, topicsOf(r.Unrecovered))
+		counted(records, "unmirrored record", "is", "are"), cause, topicsOf(r.Unrecovered))
 	left = sentences(left, when(partly, "The replay leaves out those that exactly-once applications write again."),
 		when(r.Unadvised, "If some are output of exactly-once applications, a replay would double them; select the other topics with --only."))
 	return left, replayCommand(r, "--return", "")
@@ -218,11 +218,11 @@ func topicsOf(tails []status.SavedTail) string {
 
 // NotReplayed explains the tails that the recovery's command leaves out, or returns "".
 func NotReplayed(r *status.ReturnStatus) string {
-	return sentences(when(len(r.Rewritten) > 0, "Do not replay the tails of %s: exactly-once applications derive that output from their input again.", topicsOf(r.Rewritten)), withheld(r))
+	return sentences(when(len(r.Rewritten) > 0, "Do not replay the unmirrored records of %s: exactly-once applications derive that output from their input again.", topicsOf(r.Rewritten)), withheld(r))
 }
 
 func withheld(r *status.ReturnStatus) string {
-	return when(len(r.Withheld) > 0, "The tails of %s are only in the vault, but a replay might double the output of exactly-once applications. "+
+	return when(len(r.Withheld) > 0, "The unmirrored records of %s are only in the vault, but a replay might double the output of exactly-once applications. "+
 		"Review them, and add --only TOPIC to the replay for those that you want.", topicsOf(r.Withheld))
 }
 
@@ -232,7 +232,7 @@ func Review(r *status.ReturnStatus) string {
 	for _, t := range r.ToReview {
 		ids = append(ids, t.Entry)
 	}
-	return when(len(ids) > 0, "The return also deleted older records at Kafka, and some may belong to transactions that end in a tail. Review these vault entries one by one, and replay those that no application writes again: %s.", phrase.Names(ids))
+	return when(len(ids) > 0, "The return also deleted older records at Kafka, and some may belong to transactions whose commit was not mirrored. Review these vault entries one by one, and replay those that no application writes again: %s.", phrase.Names(ids))
 }
 
 // Skipped names the groups that a finished return has moved past records which are still in Kafka's

@@ -187,7 +187,7 @@ func (d *drill) make(ctx context.Context) error {
 		do       func(context.Context) error
 	}{
 		{"reserve the name", false, d.begin},
-		{"stop fetching and compute the promotions", true, d.rehearse},
+		{"stop fetching and plan the failover", true, d.rehearse},
 		{"begin segments", false, d.roll},
 		{"agree on where the fork ends", false, d.findPoints},
 		{"link", false, d.fork},

@@ -247,7 +247,7 @@ func (svc *Service) offsetsHere(ctx context.Context, p peer.Request) []peer.Outc
 		case res.HasMembers:
 			answer.Fault = "the group has members"
 		case len(res.Pending) > 0:
-			answer.Fault = fmt.Sprintf("%d offsets are beyond the fork", len(res.Pending))
+			answer.Fault = fmt.Sprintf("up to %d records are newer than the drill's copy", len(res.Pending))
 		}
 		out = append(out, peer.Outcome{Drill: &answer})
 	}

@@ -108,9 +108,9 @@ func mayFailBack(p *status.Preview, r status.FailbackRequest) error {
 	}
 	switch {
 	case p.PlanNeeded && r.Plan == "":
-		return fmt.Errorf("%s: failback would truncate %d records; run `tidemark mirror preview %s`, then pass its plan with --plan: %w", core.PlanRequired, p.Records, p.Mirror, status.ErrPlan)
+		return fmt.Errorf("%s: failback would truncate %d records; run `tidemark mirror failback %s --dry-run`, then pass its plan with --plan: %w", core.PlanRequired, p.Records, p.Mirror, status.ErrPlan)
 	case r.Plan != "" && r.Plan != p.Plan:
-		return fmt.Errorf("%s: plan %s is out of date; run `tidemark mirror preview %s` again: %w", core.PlanStale, r.Plan, p.Mirror, status.ErrPlan)
+		return fmt.Errorf("%s: plan %s is out of date; run `tidemark mirror failback %s --dry-run` again: %w", core.PlanStale, r.Plan, p.Mirror, status.ErrPlan)
 	}
 	return nil
 }
@@ -339,7 +339,7 @@ func (svc *Service) standing(p peer.Request, l host.LedPartition, rec *meta.Part
 	case switchoverRunning(image, e.Record) && !svc.env.Rules.SwitchesNothing:
 		return end("a switchover of the mirror is in progress; run the command again when it has finished")
 	case rec != nil && rec.Mirror != nil && rec.Writable && host.InCut(e.Record, l.ID, rec.Mirror.StartID):
-		return end("it was promoted at consistent point %s after this request was sent: run the command again", e.Record.Cut.ID)
+		return end("it failed over at consistent point %s after this request was sent: run the command again", e.Record.Cut.ID)
 	}
 	return []meta.Compare{meta.ModRevisionIs(key, e.ModRevision)}, nil
 }

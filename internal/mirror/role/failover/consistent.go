@@ -130,11 +130,11 @@ func (svc *Service) orderCut(ctx context.Context, name string, topics []string, 
 // mayBegin judges a cut by the plan that was quoted; one below compaction needs it.
 func (c *consistent) mayBegin(mirror, plan string) error {
 	if plan != "" && plan != c.id {
-		return fmt.Errorf("%s: plan %s is out of date, the current plan is %s; run `tidemark mirror preview %s --failover` again: %w", core.PlanStale, plan, c.id, mirror, status.ErrPlan)
+		return fmt.Errorf("%s: plan %s is out of date, the current plan is %s; run `tidemark mirror failover %s --consistent --dry-run` again: %w", core.PlanStale, plan, c.id, mirror, status.ErrPlan)
 	}
 	for i := range c.facts {
 		if below := c.below(i); below != nil && plan == "" {
-			return fmt.Errorf("%s: %s: %w; leave its topic out, fail over without --consistent, or pass the plan from `tidemark mirror preview %s --failover` with --plan: %w",
+			return fmt.Errorf("%s: %s: %w; leave its topic out, fail over without --consistent, or pass the plan from `tidemark mirror failover %s --consistent --dry-run` with --plan: %w",
 				core.PlanRequired, c.facts[i].TopicPartition, below, mirror, status.ErrPlan)
 		}
 	}
@@ -403,11 +403,11 @@ func (svc *Service) previewCut(ctx context.Context, name string, topics []string
 	if err := preview.AddPast(ctx, svc.peers, &out); err != nil {
 		return out, electionPending{err}
 	}
-	head := fmt.Sprintf("%d partitions would be promoted without truncation: no transaction is partly mirrored.", len(list))
+	head := fmt.Sprintf("%d partitions would become writable without truncation: no transaction is partly mirrored.", len(list))
 	severity := note.Outcome
 	if cut > 0 {
 		severity = note.Loss
-		head = fmt.Sprintf("%d partitions would be promoted; %d of them would be truncated so that no transaction is partly mirrored: %s would move to their brokers' vaults.",
+		head = fmt.Sprintf("%d partitions would become writable; %d of them would be truncated so that no transaction is partly mirrored: %s would move to their brokers' vaults.",
 			len(list), cut, out.Amount())
 	}
 	out.Findings = slices.Concat(severity.Of("truncation").For(head),

@@ -121,7 +121,7 @@ func (svc *Service) promoteEverywhere(ctx context.Context, p peer.Request) (map[
 func (svc *Service) unpromotedWhy(tp types.TopicPartition, p peer.Request, err error) string {
 	why := "it has no leader"
 	if leader := host.LedBy(svc.env.Node.Image(), &status.PartitionStatus{Topic: tp.Topic, Partition: tp.Partition}); leader >= 0 {
-		why = fmt.Sprintf("its leader, broker %d, has not promoted it", leader)
+		why = fmt.Sprintf("its leader, broker %d, has not made it writable", leader)
 	}
 	if err != nil {
 		why += fmt.Sprintf(" (%v)", err)
@@ -175,7 +175,7 @@ func failoverMessage(mirror string, list []status.PartitionStatus, took time.Dur
 	if len(lines) > shown {
 		lines = append(lines[:shown], fmt.Sprintf("… and %d more partitions; `tidemark mirror status %s -o wide` shows all", len(lines)-shown, mirror))
 	}
-	head := fmt.Sprintf("Promoted %s in %d ms", phrase.Count(promoted, "partition"), took.Milliseconds())
+	head := fmt.Sprintf("Made %s writable in %d ms", phrase.Count(promoted, "partition"), took.Milliseconds())
 	if undone > 0 {
 		head += fmt.Sprintf("; %s not writable yet", phrase.Count(undone, "partition"))
 	}

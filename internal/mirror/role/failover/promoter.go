@@ -389,7 +389,7 @@ func (pr *Promoter) servedEnds(ctx context.Context, image *meta.Image, topics []
 			continue
 		}
 		if err := host.AwaitServing(ctx, part, p.Record.LeaderEpoch); err != nil {
-			faults[part.Name()] = "promoted, but not serving yet: " + err.Error()
+			faults[part.Name()] = "failed over, but not serving yet: " + err.Error()
 			continue
 		}
 		if n := len(p.Record.Promotions); n > 0 {
@@ -428,12 +428,12 @@ func (pr *Promoter) afterPromotion(ctx context.Context, topics []string, began t
 			pr.told[tp] = c.OwnEpoch
 			pr.link.Emit(status.Event{
 				At: pr.link.Node.Now(), Mirror: pr.link.Name, Kind: "PROMOTED", Topic: tp.Topic, Partition: tp.Partition, From: end, To: end,
-				Message: fmt.Sprintf("%s: promoted at offset %d, clients may write", tp, end),
+				Message: fmt.Sprintf("%s: failed over at offset %d, clients may write", tp, end),
 			})
 		}
 	}
 	if err != nil {
-		reason := "promoted, but the groups' offsets have not been adjusted yet: " + err.Error()
+		reason := "failed over, but the groups' offsets have not been adjusted yet: " + err.Error()
 		for _, c := range due {
 			faults[c.TopicPartition] = reason
 		}

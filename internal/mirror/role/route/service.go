@@ -166,7 +166,7 @@ func (s *Service) Promoted(ctx context.Context, mirror string, topics []string) 
 		why = "the mirror had been failed over before"
 	}
 	return &status.Route{Target: meta.RouteStandby, State: status.RouteSkipped, Error: why,
-		Message: fmt.Sprintf("The source's broker addresses were not moved: %s. To move all clients here, run `tidemark mirror route %s --to standby`.", why, mirror)}
+		Message: fmt.Sprintf("The clients' broker addresses were not moved: %s. To move all clients here, run `tidemark mirror route %s --to standby`.", why, mirror)}
 }
 
 // Repeat runs the hook at an operator's request.

@@ -41,9 +41,9 @@ func (s *sides) checkRoute(ctx context.Context) error {
 func (s *sides) routePlan() []string {
 	switch routes := s.svc.deps.Routes; {
 	case s.willCut():
-		return []string{"The route hook would first cut the source's broker addresses, and move them here after the promotion."}
+		return []string{"The route hook would first cut the clients' broker addresses, and move them here once this cluster is writable."}
 	case routes.Enabled():
-		return []string{"The source's broker addresses would not move: " + routes.SwitchoverObstacle(s.link.Record()) + "."}
+		return []string{"The clients' broker addresses would not move: " + routes.SwitchoverObstacle(s.link.Record()) + "."}
 	}
 	return nil
 }
@@ -51,7 +51,7 @@ func (s *sides) routePlan() []string {
 // cutAddresses disconnects the source's clients. If the hook fails, the switchover continues as it does without one.
 func (s *sides) cutAddresses(ctx context.Context) (err error) {
 	if s.cut, err = s.svc.deps.Routes.CutForSwitchover(ctx, s.name); err != nil {
-		return fmt.Errorf("cannot cut the source's broker addresses: %w", err)
+		return fmt.Errorf("cannot cut the clients' broker addresses: %w", err)
 	}
 	return nil
 }

@@ -62,7 +62,7 @@ func (svc *Service) statusHere(name string) (status.ReturnStatus, error) {
 	}
 	st := svc.drivers.StatusOf(name, ret, advice(name, ret))
 	if ret.Phase == meta.ReturnDone && localstate.AnyWritable(svc.env.Node.Image(), ret) {
-		st.Message = []string{fmt.Sprintf("The last return ended at %s, and this cluster has been promoted again since.",
+		st.Message = []string{fmt.Sprintf("The last return ended at %s, and this cluster has failed over again since.",
 			status.UTC(ret.OpenedAt))}
 		st.Findings = note.Outcome.Of(briefing.Superseded).For(st.Message...)
 	}

@@ -65,7 +65,7 @@ func admit(image *meta.Image, name, clusterID string) (*meta.MirrorRecord, error
 			}
 		}
 	}
-	return nil, fmt.Errorf("mirror %s has not failed over, so Kafka is the primary and has no tail to remove: %w",
+	return nil, fmt.Errorf("mirror %s has not failed over, so Kafka is the primary and has no records to remove: %w",
 		name, status.ErrState)
 }
 

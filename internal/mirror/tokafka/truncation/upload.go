@@ -112,7 +112,7 @@ func checkMajorities(sent map[types.TopicPartition]partition, branches map[types
 	}
 	for tp, p := range sent {
 		if !p.isMajority(stored) {
-			return fmt.Errorf("a majority of the replicas of %s must save its tail: %w", tp, failures)
+			return fmt.Errorf("a majority of the replicas of %s must save its unmirrored records: %w", tp, failures)
 		}
 	}
 	return nil

@@ -76,13 +76,13 @@ func (s *Service) Ended(id string, m *transaction.Metadata) {
 	switch {
 	case m.State == transaction.PrepareAbort:
 		e.Kind = eventlog.KeptAborted
-		e.Message = who + " was open at the promotion and is now aborted; unless its application writes the records again, replay them with " +
+		e.Message = who + " was open at the failover and is now aborted; unless its application writes the records again, replay them with " +
 			fmt.Sprintf("`tidemark mirror transactions replay %s --producer %d`", name, m.ProducerID)
 	case !slices.ContainsFunc(m.Partitions, func(tp types.TopicPartition) bool { return !lossless[promotedIn(image, tp)] }):
 		return
 	default:
 		e.Kind, e.Records = eventlog.MayBePartial, Missing(image, topics)
-		e.Message = fmt.Sprintf("%s was open at the failover and is now committed; it lacks any part that was not mirrored, or that `tidemark mirror transactions %s` lists as aborted; its topics lacked %d offsets at the last contact with the source, and later writes cannot be counted", who, name, e.Records)
+		e.Message = fmt.Sprintf("%s was open at the failover and is now committed; it lacks any part that was not mirrored, or that `tidemark mirror transactions %s` lists as aborted; its topics lacked up to %d records at the last contact with the source, and later writes cannot be counted", who, name, e.Records)
 	}
 	s.d.Emit(e)
 }

@@ -63,6 +63,6 @@ func (s *Service) ReportAborted(mirror string, c *Chooser, promoted []types.Topi
 	if len(partitions) == 0 {
 		return
 	}
-	s.emit(mirror, eventlog.KeptAborted, fmt.Sprintf("the promotion aborts or truncates the transactions of %s in %s; their producers may be unable to repeat them, and other partitions may have committed parts; see `tidemark mirror transactions %s`",
+	s.emit(mirror, eventlog.KeptAborted, fmt.Sprintf("the failover aborts or truncates the transactions of %s in %s; their producers may be unable to repeat them, and other partitions may have committed parts; see `tidemark mirror transactions %s`",
 		phrase.Names(slices.Sorted(maps.Keys(producers))), phrase.Names(partitions), mirror))
 }

@@ -91,7 +91,7 @@ func summary(list status.OpenTransactions, op Operation) (notes []note.Note) {
 	if slices.ContainsFunc(list.Transactions, because(adoption.UnknownID)) ||
 		slices.ContainsFunc(list.Transactions, because(adoption.NotStored)) {
 		notes = append(notes,
-			note.Later.Of("replay-aborted").For(fmt.Sprintf("If a producer does not repeat its transaction after the promotion, "+
+			note.Later.Of("replay-aborted").For(fmt.Sprintf("If a producer does not repeat its transaction after the failover, "+
 				"`tidemark mirror transactions replay %s --producer ID` can write the aborted records again.", list.Mirror))...)
 	}
 	if len(list.Incomplete) > 0 {

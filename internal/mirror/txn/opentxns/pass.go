@@ -36,7 +36,7 @@ const (
 	evidenceWaitMs types.Millis = 10_000
 )
 
-var errNotServing = errors.New("a promoted partition is not being served yet")
+var errNotServing = errors.New("a partition has failed over but is not being served yet")
 
 // HasKept reports whether a partition's promotion kept transactions.
 func HasKept(rec *meta.PartitionRecord) bool {

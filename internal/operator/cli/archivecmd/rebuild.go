@@ -74,7 +74,7 @@ func (c *rebuildCmd) print(s cmdenv.Streams, r status.Rebuild) error {
 	}
 	if len(r.LeftOut) > 0 {
 		return fmt.Errorf("the archive lacks a partition of %s at that time; "+
-			"repeat the command with the --at of a complete state", phrase.Names(r.LeftOut))
+			"repeat the command with the --at of a restore point", phrase.Names(r.LeftOut))
 	}
 	if len(r.Holes) > 0 && !c.AcceptHoles {
 		return fmt.Errorf("the rebuild would fail for lack of object %s; --accept-holes restores the other records",

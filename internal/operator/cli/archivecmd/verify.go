@@ -63,7 +63,7 @@ func printVerification(w io.Writer, v archive.Verification) {
 		say("Archive %s reaches from %s to %s.", v.Archive, status.TimeText(v.From), status.TimeText(v.To))
 	}
 	if v.OldestComplete > 0 && v.NewestComplete > 0 && (v.OldestComplete != v.From || v.NewestComplete != v.To) {
-		say("Its oldest complete state is that of %s, and its newest that of %s.", status.TimeText(v.OldestComplete),
+		say("Its oldest restore point is %s, and its newest %s.", status.TimeText(v.OldestComplete),
 			status.TimeText(v.NewestComplete))
 	}
 	if hidden := len(v.Gaps) - gapsShown; hidden > 0 {
@@ -75,8 +75,8 @@ func printVerification(w io.Writer, v archive.Verification) {
 	for _, f := range v.Faults {
 		fmt.Fprintln(w, "DAMAGED:", cmdenv.Escape(f.Error()))
 		if len(f.Partitions) > 0 {
-			printLines(w, "    ", fmt.Sprintf("It affects %s, from %s on. --accept-holes restores all but %s.",
-				phrase.Names(f.Partitions), status.TimeText(f.Since), phrase.Count(f.Offsets, "offset")))
+			printLines(w, "    ", fmt.Sprintf("It affects %s, from %s on. --accept-holes restores all but at most %s.",
+				phrase.Names(f.Partitions), status.TimeText(f.Since), phrase.Count(f.Offsets, "record")))
 		}
 	}
 	if len(v.Missing) > 0 {

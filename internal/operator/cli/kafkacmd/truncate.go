@@ -18,7 +18,7 @@ type truncateCmd struct {
 	cmdenv.Target
 	Mirror  string   `arg:"" help:"The mirror that has failed over from this Kafka."`
 	LogDirs []string `help:"All directories of the broker's log.dirs, separated by commas." placeholder:"DIR"`
-	DryRun  bool     `help:"List the tails without changing anything."`
+	DryRun  bool     `help:"List the unmirrored records without changing anything."`
 	Status  bool     `help:"Only show which brokers have been truncated."`
 	Yes     bool     `short:"y" help:"Do not ask for confirmation."`
 }
@@ -71,7 +71,7 @@ func (c *truncateCmd) apply(ctx context.Context, s cmdenv.Streams, plan *truncat
 	if err := cmdenv.Confirm(s, c.Yes || len(plan.Tails) == 0, warning, c.Mirror); err != nil {
 		return err
 	}
-	progress := cmdenv.NewProgress(s, "saving the tails")
+	progress := cmdenv.NewProgress(s, "saving the unmirrored records")
 	st, err := plan.Apply(ctx, progress.At)
 	progress.End()
 	if err != nil {

@@ -18,13 +18,13 @@ const tailRows = 20
 
 // obstacles gives the cause of each obstacle, and its remedy if there is one.
 var obstacles = map[string]string{
-	status.ObstacleOpenTransaction: "A transaction is open in the tail. Start Kafka, wait until it has ended the " +
+	status.ObstacleOpenTransaction: "An unmirrored transaction is open. Start Kafka, wait until it has ended the " +
 		"transaction, stop Kafka, and repeat the command on every broker.",
-	status.ObstacleCompacted: "Compaction may have removed older values in favour of the tail's.",
-	status.ObstacleTiered:    "Tiered storage may have a part of the tail.",
+	status.ObstacleCompacted: "Compaction may have removed older values in favour of unmirrored ones.",
+	status.ObstacleTiered:    "Tiered storage may have some of the unmirrored records.",
 	status.ObstacleLogStart:  "The log starts after the last mirrored record.",
-	status.ObstacleStandbyStart: "The standby has deleted the records before the tail, so it cannot tell whether a " +
-		"transaction that commits in the tail began there.",
+	status.ObstacleStandbyStart: "The standby has deleted the last mirrored records, so it cannot tell whether a " +
+		"transaction with an unmirrored commit began in them.",
 	status.ObstacleDifferent: "The records differ from the standby's although their leader epochs are equal.",
 	status.ObstacleUnreadable: "The log is damaged, or has a message format from before Kafka 0.11. After a crash, " +
 		"start and stop the broker, so that it recovers the log, and repeat the command.",
@@ -83,7 +83,7 @@ func explainLeft(left []truncate.Left) (lines []string) {
 		lines = append(lines, "The first "+left[at].Detail+".")
 	}
 	if len(left) > 0 {
-		lines = append(lines, "A return needs --append or --rebuild for a topic that keeps a tail.")
+		lines = append(lines, "A return needs --append or --rebuild for a topic that keeps unmirrored records.")
 	}
 	return lines
 }

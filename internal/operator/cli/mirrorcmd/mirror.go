@@ -22,21 +22,21 @@ type MirrorCmd struct {
 	Resume     mirrorResumeCmd     `cmd:"" help:"Resume a paused mirror, or retry failed partitions."`
 	Preview    mirrorPreviewCmd    `cmd:"" help:"Show what a failback would truncate, and its plan id."`
 	Failback   mirrorFailbackCmd   `cmd:"" help:"Make this cluster a mirror again; records that only it has move to the vault. With --rollback, undo its own failover."`
-	Switchover mirrorSwitchoverCmd `cmd:"" help:"Take over without data loss: fence the source, catch up and promote."`
+	Switchover mirrorSwitchoverCmd `cmd:"" help:"Take over without data loss: stop writes at the source, catch up and become the primary."`
 	Return     mirrorReturnCmd     `cmd:"" help:"Copy new records and group offsets to Apache Kafka, and become its standby again."`
 	Translate  mirrorTranslateCmd  `cmd:"" help:"Translate offsets that are stored outside Kafka, after a return or a restore."`
 	SaveTail   mirrorSaveTailCmd   `cmd:"" name:"save-tail" help:"After a failover, save the records that only Apache Kafka has in the vault."`
 	Clients    mirrorClientsCmd    `cmd:"" help:"Show which groups and producers have arrived here, and which still use the source."`
-	Fence      mirrorFenceCmd      `cmd:"" help:"After a failover, stop writes to the promoted topics at Apache Kafka with ACLs."`
+	Fence      mirrorFenceCmd      `cmd:"" help:"After a failover, stop writes to the same topics at Apache Kafka with ACLs."`
 	Unfence    mirrorUnfenceCmd    `cmd:"" help:"Remove the ACL fence from Apache Kafka."`
-	Route      mirrorRouteCmd      `cmd:"" help:"Run the route hook again, to move the source's broker addresses to the primary."`
+	Route      mirrorRouteCmd      `cmd:"" help:"Run the route hook again, to move the clients' broker addresses to the primary."`
 	Abandon    mirrorAbandonCmd    `cmd:"" help:"Undo a failback that has not yet copied any records."`
 	AcceptGap  mirrorAcceptGapCmd  `cmd:"" name:"accept-gap" help:"Skip records the source has deleted and resume mirroring."`
 
 	DropKept       mirrorDropKeptCmd       `cmd:"" name:"drop-kept" help:"Delete the copies of topics that the source has deleted."`
 	AcceptRemovals mirrorAcceptRemovalsCmd `cmd:"" name:"accept-removals" help:"Copy removals that were held because the source appeared to have lost its state."`
 
-	Transactions mirrorTransactionsCmd `cmd:"" help:"List the transactions that a promotion keeps open or aborts, and replay aborted ones."`
+	Transactions mirrorTransactionsCmd `cmd:"" help:"List the transactions that a failover keeps open or aborts, and replay aborted ones."`
 	Positions    mirrorPositionsCmd    `cmd:"" help:"After a failover, show the highest offsets from which consumers can safely resume."`
 
 	Drill     mirrorDrillCmd     `cmd:"" help:"Rehearse a failover on a disposable, writable fork."`
@@ -134,7 +134,7 @@ func statusTable(st status.Status, output string) cmdenv.Table {
 // stateText explains STOPPED, which alone reads like a failure after a successful failover.
 func stateText(p status.PartitionStatus) string {
 	if p.State == meta.MirrorStopped && p.IsWritable() {
-		return p.State + " (promoted, writable)"
+		return p.State + " (failed over, writable)"
 	}
 	return p.ShownState()
 }

@@ -71,7 +71,7 @@ func printItems(w io.Writer, t cmdenv.Target, items []verdict.Note) {
 func verdictLine(v *verdict.Verdict) string {
 	line := "Verdict: " + string(v.State)
 	if v.AsOf > 0 {
-		line += " (evidence as of " + cmdenv.MillisText(int64(v.AsOf)) + ")"
+		line += " (as of " + cmdenv.MillisText(int64(v.AsOf)) + ")"
 	}
 	return line
 }

@@ -21,8 +21,8 @@ type mirrorFailoverCmd struct {
 	Yes    bool     `short:"y" help:"Do not ask for confirmation."`
 	DryRun bool     `help:"Report potential data loss without failing over."`
 
-	Consistent   bool   `xor:"point" help:"Promote at a point where every transaction is whole. Later records move to the vault. The prompt proposes this if any group commits offsets in transactions."`
-	NoConsistent bool   `xor:"point" help:"Promote at the log ends without proposing a consistent failover. --yes alone does the same."`
+	Consistent   bool   `xor:"point" help:"Fail over at a point where every transaction is whole. Later records move to the vault. The prompt proposes this if any group commits offsets in transactions."`
+	NoConsistent bool   `xor:"point" help:"Fail over at the log ends without proposing a consistent failover. --yes alone does the same."`
 	Plan         string `help:"With --consistent: require this plan id from a preview."`
 }
 
@@ -104,7 +104,7 @@ func (c *mirrorFailoverCmd) order(ctx context.Context, s cmdenv.Streams, cl *con
 // sayUsable returns the function that reports the moment from which applications can work.
 func sayUsable(s cmdenv.Streams) func() {
 	return func() {
-		fmt.Fprintln(s.Err, "Applications can work now. The remaining partitions are being promoted, and any that a producer waits for come first.")
+		fmt.Fprintln(s.Err, "Applications can work now. The remaining partitions are failing over, and any that a producer waits for come first.")
 	}
 }
 

@@ -43,13 +43,13 @@ func (c *mirrorPositionsCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	}
 	list := safePositions(st)
 	if len(list) == 0 {
-		return fmt.Errorf("mirror %s has no promoted partition; positions exist only after a failover", c.Name)
+		return fmt.Errorf("mirror %s has not failed over; positions exist only after a failover", c.Name)
 	}
 	if c.Lower != "" {
 		return c.lower(s, st)
 	}
 	if left := len(st.Partitions) - len(list); left > 0 {
-		fmt.Fprintf(s.Err, "%d partitions are not promoted, and are left out\n", left)
+		fmt.Fprintf(s.Err, "%d partitions have not failed over, and are left out\n", left)
 	}
 	return c.Print(s.Out, list, func() cmdenv.Table {
 		t := cmdenv.Table{Columns: []string{"TOPIC", "PARTITION", "SAFE-OFFSET", "SOURCE-END"}}
@@ -109,7 +109,7 @@ func lowerOffsets(text []byte, st status.Status) (_ []byte, notes []string, _ er
 				case !mirrored:
 					notes = append(notes, fmt.Sprintf("%s: unchanged, because it is not in this mirror", tp))
 				case promotion == nil:
-					return nil, nil, fmt.Errorf("%s is not promoted yet; fail it over first", tp)
+					return nil, nil, fmt.Errorf("%s is still read-only; fail it over first", tp)
 				case stored[topic][n] > promotion.LastMirroredOffset:
 					notes = append(notes, fmt.Sprintf("%s: lowered from %d to %d", tp, stored[topic][n], promotion.LastMirroredOffset))
 					stored[topic][n] = promotion.LastMirroredOffset

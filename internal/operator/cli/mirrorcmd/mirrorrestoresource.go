@@ -230,7 +230,7 @@ func sourceRestoreHeadline(st status.ReturnStatus) string {
 	if len(st.Partitions) > 0 && st.Phase != meta.ReturnMirroring { // a return's would invite the clients before the replay
 		return returnHeadline(st)
 	}
-	line := string(st.Phase)
+	line := status.PhaseText(st.Phase)
 	if st.Halted != "" {
 		line = fmt.Sprintf("HALTED: %s (%s)", st.Halted, line)
 	} else if st.Waiting != "" {

@@ -48,7 +48,7 @@ type mirrorReturnCmd struct {
 	adminFlag
 	acceptFlag
 	Topic              []string       `help:"Only this topic; repeatable. Default: all writable topics in the mirror's filter."`
-	Append             []string       `help:"Keep Kafka's unmirrored tail of this topic and write after it; repeatable, or '*'." placeholder:"TOPIC"`
+	Append             []string       `help:"Keep Kafka's unmirrored records of this topic and write after them; repeatable, or '*'." placeholder:"TOPIC"`
 	Rebuild            []string       `help:"Delete this topic at Kafka and recreate it with exact offsets; repeatable." placeholder:"TOPIC"`
 	Renumber           []string       `help:"Write only the committed records of this topic, at new offsets, and translate its groups; repeatable, or '*'." placeholder:"TOPIC"`
 	AllowExpiry        []string       `help:"Proceed although Kafka would delete records of this topic that this cluster keeps; repeatable, or '*'." placeholder:"TOPIC"`

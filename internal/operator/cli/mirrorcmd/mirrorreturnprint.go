@@ -36,7 +36,7 @@ func (c *mirrorReturnCmd) printPlan(s cmdenv.Streams, whole status.ReturnPlan) e
 		return c.unremembered(commandLine("mirror", "return", c.Name, "--plan", plan).flag("--admin-config", c.AdminConfig))
 	}
 	if r := whole.Recommendation; r != nil && r.Plan != "" && isResult {
-		action := "Accept these recommended modes, and start the return."
+		action := "Accept this recommended plan, and start the return."
 		if len(whole.Blockers) == 0 && whole.Plan != "" && !slices.ContainsFunc(r.Topics, isRenumbered) {
 			action = "Accept this recommended plan, and start the return. --yes alone would leave part of it out."
 		}
@@ -160,7 +160,7 @@ func returnSettingsTable(p status.ReturnPlan) cmdenv.Table {
 }
 
 func returnHeadline(st status.ReturnStatus) string {
-	line := fmt.Sprintf("%s: %d of %d offsets copied, %d verified", st.Phase, st.Copied, st.Total, st.Verified)
+	line := fmt.Sprintf("%s: %d of %d offsets copied, %d verified", status.PhaseText(st.Phase), st.Copied, st.Total, st.Verified)
 	if st.Phase == meta.ReturnMirroring {
 		line += "; Kafka is ready for clients"
 	}

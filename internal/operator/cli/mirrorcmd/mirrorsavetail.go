@@ -11,7 +11,7 @@ import (
 type mirrorSaveTailCmd struct {
 	named
 	Topic  []string `help:"Only this topic; repeatable. Default: all that were failed over."`
-	DryRun bool     `help:"List the tails without saving them."`
+	DryRun bool     `help:"List the unmirrored records without saving them."`
 }
 
 func (c *mirrorSaveTailCmd) Run(ctx context.Context, s cmdenv.Streams) error {

@@ -16,7 +16,7 @@ import (
 )
 
 type mirrorTransactionsCmd struct {
-	List   mirrorTransactionsListCmd   `cmd:"" default:"withargs" help:"List the open transactions that a promotion would keep or abort, or those that it did."`
+	List   mirrorTransactionsListCmd   `cmd:"" default:"withargs" help:"List the open transactions that a failover would keep or abort, or those that it did."`
 	Replay mirrorTransactionsReplayCmd `cmd:"" help:"Append the records of aborted transactions to their partitions."`
 }
 
@@ -120,7 +120,7 @@ func (c *mirrorTransactionsReplayCmd) find(ctx context.Context) (parts []replay.
 			return t.ProducerID == types.ProducerID(producer) && t.State == status.TransactionAborted
 		})
 		if i < 0 {
-			return nil, fmt.Errorf("producer %d has no transaction that was aborted at or after the promotion; see `tidemark mirror transactions %s`", producer, c.Name)
+			return nil, fmt.Errorf("producer %d has no transaction that was aborted at or after the failover; see `tidemark mirror transactions %s`", producer, c.Name)
 		}
 		for _, p := range list.Transactions[i].Partitions {
 			parts = append(parts, replay.Aborted{TopicPartition: types.TopicPartition{Topic: p.Topic, Partition: p.Partition}, Producer: types.ProducerID(producer), From: p.From, To: p.To})

@@ -94,7 +94,7 @@ func TestAReturnsPreviewFitsOneScreen(t *testing.T) {
 		recommended := returnPreview(status.ReturnPlan{
 			Blockers: []string{"Choose."}, Recommendation: new(planAfterCrash(n, false)),
 		})
-		recommended.requireScreen(t, "The plan abc", "DELETES", never, fmt.Sprintf("LOSS: Kafka loses %d offsets", n), "WARNING:",
+		recommended.requireScreen(t, "The plan abc", "DELETES", never, fmt.Sprintf("LOSS: Kafka loses up to %d records", n), "WARNING:",
 			"Step 1:", "tidemark mirror return dr --plan abc", "restart these clients at Kafka: client-0")
 		blocked := returnPreview(planAfterCrash(n, true))
 		blocked.requireScreen(t, "BLOCKED: Kafka rejects "+topicName(0), fmt.Sprintf("BLOCKED: There are %d more", n-1), never)
@@ -128,9 +128,9 @@ func TestRestoresAndResultsFitOneScreen(t *testing.T) {
 			findings.Record(&stored, findings.Restart.About(fmt.Sprint("client-", i)))
 		}
 		done.Findings = findings.Recorded(&stored)
-		report(briefing.SourceRestorePlan(atSource)).requireScreen(t, "DELETES", fmt.Sprintf("LOSS: Kafka loses %d offsets", n))
+		report(briefing.SourceRestorePlan(atSource)).requireScreen(t, "DELETES", fmt.Sprintf("LOSS: Kafka loses up to %d records", n))
 		report(briefing.Restore(here)).requireScreen(t, topicName(0))
-		report(briefing.Rebuild(rebuild)).requireScreen(t, "LOSS:", fmt.Sprintf("up to %d offsets", n))
+		report(briefing.Rebuild(rebuild)).requireScreen(t, "LOSS:", fmt.Sprintf("up to %d records", n))
 		report(briefing.Return(done)).requireScreen(t, fmt.Sprintf("LOSS: %d records", n), "Step 1:", "client-0",
 			"Step 2:", "tidemark vault replay")
 	}

@@ -225,7 +225,7 @@ type vaultPurgeCmd struct {
 	Topic     string        `help:"All entries of this topic." placeholder:"NAME"`
 	OlderThan time.Duration `help:"Only entries older than this." placeholder:"DURATION"`
 	Replayed  bool          `help:"Only entries that have been replayed or returned."`
-	Force     bool          `help:"Also delete protected entries, which may be the only copy of records from a return or a saved tail."`
+	Force     bool          `help:"Also delete protected entries, which may be the only copy of records from a return or from save-tail."`
 	DryRun    bool          `help:"Show what would be deleted, without deleting it."`
 	Yes       bool          `short:"y" help:"Do not ask for confirmation."`
 }

@@ -41,7 +41,7 @@ func (c *vaultReplayCmd) recover(ctx context.Context, s cmdenv.Streams) error {
 	warning := fmt.Sprintf("This appends up to %s to %s at %s. Consumers will read them.",
 		phrase.Count(records, "record"), phrase.Names(topics), c.Bootstrap)
 	if len(tails) == 0 {
-		fmt.Fprintln(s.Err, "no tail was found to replay")
+		fmt.Fprintln(s.Err, "no unmirrored record was found to replay")
 	} else if err := cmdenv.Confirm(s, c.Yes || c.DryRun, warning, c.Return); err != nil {
 		return err
 	}

@@ -22,7 +22,7 @@ import (
 type vaultReplayCmd struct {
 	cmdenv.Target
 	ID               string   `arg:"" optional:"" help:"The entry's id, as vault list prints it."`
-	Return           string   `help:"Instead of one entry, replay the tails that this mirror's last return deleted at Kafka, without the output of exactly-once applications." placeholder:"MIRROR"`
+	Return           string   `help:"Instead of one entry, replay the unmirrored records that this mirror's last return deleted at Kafka, without the output of exactly-once applications." placeholder:"MIRROR"`
 	Restore          string   `help:"Instead of one entry, replay the records that this mirror's last restore with --replace removed, without the output of exactly-once applications." placeholder:"MIRROR"`
 	Only             []string `help:"With --return or --restore: only this topic, even if the operation advises a review; repeatable." placeholder:"TOPIC"`
 	Skipped          bool     `help:"With --return: append the records that groups skipped in appended topics again, so that they read them."`

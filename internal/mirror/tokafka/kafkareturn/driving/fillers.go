@@ -72,7 +72,7 @@ func (d *copier) removeFillers(ctx context.Context, parts []tasks.Part) error {
 		return err
 	}
 	host.Sleep(ctx, applyPause)
-	d.env.Logger.Info("filler records are removed at Kafka", "mirror", d.rec.Name, "partitions", len(parts))
+	d.env.Logger.Info("placeholder records are removed at Kafka", "mirror", d.rec.Name, "partitions", len(parts))
 	return d.update(ctx, func(r *meta.Return) { r.Fillers = writeback.FillersRemoved })
 }
 
@@ -84,7 +84,7 @@ func (d *copier) awaitCleaner(ctx context.Context, parts []tasks.Part) error {
 			return err
 		}
 		waited := clock.Since(ctx, began)
-		reason := fmt.Errorf("the cleaner at Kafka has yet to remove the filler records of %s",
+		reason := fmt.Errorf("the cleaner at Kafka has yet to remove the placeholder records of %s",
 			phrase.Count(len(left), "partition"))
 		if waited > cleanerPatience {
 			reason = fmt.Errorf("%w, such as %s; if it does not, abort and use --renumber", reason, left[0].TopicPartition)

@@ -200,7 +200,7 @@ func (d *returnDriver) putBackRebuilt(ctx context.Context, restored bool) ([]str
 	}
 	rebuilt := d.replacing(created)
 	notes.AddFor(note.Plain("Kafka's earlier topics cannot be put back, because the rebuild has deleted them. "+
-		"They may be INCOMPLETE there, and their tails are in the vault. To complete them, run the return again"),
+		"They may be INCOMPLETE there, and their unmirrored records are in the vault. To complete them, run the return again"),
 		planrecord.NamesOf(rebuilt)...)
 	stale, err := d.clearUnprepared(ctx, view, created)
 	if err != nil {

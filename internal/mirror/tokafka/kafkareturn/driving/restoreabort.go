@@ -104,7 +104,7 @@ func (d *restoreDriver) keepOrDiscardStaged(ctx context.Context, unsaved bool, n
 	if !unsaved || !to.Replace || !d.hasStaged() {
 		return d.discardStaged(ctx)
 	}
-	message := fmt.Sprintf("The staged topics stay here, because the source may have lost their records. Once it has them, run `tidemark mirror restore %s --prefix %s --discard`.",
+	message := fmt.Sprintf("The temporary copies stay here, because the source may have lost their records. Once it has them, run `tidemark mirror restore %s --prefix %s --discard`.",
 		source.ShellWord(d.rec.Name), to.Staging)
 	if !slices.Contains(d.ret.Notes, message) {
 		notes.Add(note.Plain("%s", message))
@@ -320,7 +320,7 @@ func (d *restoreDriver) saveStaged(
 ) error {
 	image := d.env.Node.Image()
 	if _, staged := image.Topic(t.ID); !staged { // an earlier attempt may have saved it first
-		notes.AddFor(note.Plain("The staged copy of these topics has been deleted. "+
+		notes.AddFor(note.Plain("The temporary copy of these topics has been deleted. "+
 			"What `tidemark vault list` does not show of them is only in the history"), t.Name)
 		return nil
 	}

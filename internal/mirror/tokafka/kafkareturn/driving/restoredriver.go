@@ -32,7 +32,7 @@ const repeatsMax = 3
 
 var restoreKind = kind{
 	name: "restore at Kafka", event: "RESTORE_TO_SOURCE",
-	topicChanged: "the staged copy of topic %s has been deleted or changed here; abort the restore and start a new one",
+	topicChanged: "the temporary copy of topic %s has been deleted or changed here; abort the restore and start a new one",
 	slot:         func(rec *meta.MirrorRecord) **meta.Return { return &rec.SourceRestore },
 }
 

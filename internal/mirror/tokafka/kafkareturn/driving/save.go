@@ -68,7 +68,7 @@ func savedNotes(ret *meta.Return, saved tasks.Report) []string {
 	if len(kept) == 0 {
 		return nil
 	}
-	return []string{"Kafka keeps the tails of these topics at their own offsets: " + phrase.Names(kept) + "."}
+	return []string{"Kafka keeps the unmirrored records of these topics at their own offsets: " + phrase.Names(kept) + "."}
 }
 
 // abortHanging aborts the transactions that the operator has confirmed with the plan.

@@ -76,7 +76,7 @@ func (p *planner) planTransactions(ctx context.Context) (err error) {
 	slowGaps := p.backlog.Gaps > 0 && !p.ret.Markers
 	if slowGaps {
 		p.notes.Add(warning("slow-gaps", "%s", p.lacks(acl.ClusterAction,
-			"the cluster, so compacted offsets are very slow to copy where filler records cannot be used.")))
+			"the cluster, so compacted offsets are very slow to copy where placeholder records cannot be used.")))
 		p.helpful.add(onCluster, acl.ClusterAction)
 	}
 	_, inUse := p.image.TopicByName(transactions.StateTopic)

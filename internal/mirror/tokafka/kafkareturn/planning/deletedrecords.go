@@ -22,7 +22,7 @@ var (
 		"failover, so Kafka still has their predecessors")
 	noteRaisesStart = note.Outcome.Of(briefing.Deletes + "records").
 			Says("It DELETES at Kafka the records that were deleted " +
-			"here, and any tail that they precede, in")
+			"here, and any unmirrored records that follow them, in")
 	noteTailDeleted = detail("tail-deleted", "Kafka's records go to the vault and are not replayed, "+
 		"because they come before a deletion here in")
 )

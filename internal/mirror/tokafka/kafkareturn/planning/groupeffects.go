@@ -56,7 +56,7 @@ func skipLine(group string, skips int64, t status.ReturnTopicPlan) string {
 	}
 	line := fmt.Sprintf("Group %q will never read %s. To deliver them, pass --rebuild %s", group, records, t.Topic)
 	if t.TailRecords > 0 {
-		line += ", and replay its tail afterwards"
+		line += ", and replay its unmirrored records afterwards"
 	}
 	return line + "."
 }
@@ -76,7 +76,7 @@ func skipCaveats(plan status.ReturnPlan) map[string]string {
 		case t.Mode != meta.ModeRebuild && !t.IsDeliverable():
 			caveats[t.Topic] = "; but these groups will never read some of its records: " + names
 		case t.Replay != meta.ReplayNone:
-			caveats[t.Topic] = "; these groups skip its tail until you replay it: " + names
+			caveats[t.Topic] = "; these groups skip its unmirrored records until you replay them: " + names
 		}
 	}
 	return caveats

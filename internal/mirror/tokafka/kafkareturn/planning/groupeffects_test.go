@@ -38,7 +38,7 @@ func TestTheWarningOfSkippedRecordsFitsTheMode(t *testing.T) {
 
 func TestARecommendationNamesTheGroupsThatSkipRecords(t *testing.T) {
 	const never = "; but these groups will never read some of its records: g"
-	const later = "; these groups skip its tail until you replay it: g"
+	const later = "; these groups skip its unmirrored records until you replay them: g"
 	want := map[string]string{"appended": later, "continued": never, "rebuilt": later}
 	if got := skipCaveats(skippingPlan); !maps.Equal(got, want) {
 		t.Errorf("%q", got)

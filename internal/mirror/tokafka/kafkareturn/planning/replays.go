@@ -18,13 +18,13 @@ import (
 )
 
 var replayNotes = map[string]note.Note{
-	meta.ReplayAll: noteReplay.Explains("Afterwards, `vault replay --return` writes these tails to Kafka again"),
-	meta.ReplayPart: noteReplay.Explains("Afterwards, `vault replay --return` writes these tails to Kafka again, " +
+	meta.ReplayAll: noteReplay.Explains("Afterwards, `vault replay --return` writes these topics' unmirrored records to Kafka again"),
+	meta.ReplayPart: noteReplay.Explains("Afterwards, `vault replay --return` writes these topics' unmirrored records to Kafka again, " +
 		"without the output of exactly-once applications"),
-	meta.ReplayNone: detail("rewritten", "These tails are output of exactly-once applications, "+
+	meta.ReplayNone: detail("rewritten", "These topics' unmirrored records are output of exactly-once applications, "+
 		"which derive it from their input again. A replay would double records, so `vault replay --return` leaves out"),
 	meta.ReplayReview: loss("withheld",
-		"These tails may be output of exactly-once applications, or have input or output that stays at Kafka. "+
+		"These topics' unmirrored records may be output of exactly-once applications, or have input or output that stays at Kafka. "+
 			"Review them: a replay might double records, so `vault replay --return` leaves out"),
 }
 

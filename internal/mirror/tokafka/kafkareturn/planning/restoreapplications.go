@@ -52,7 +52,7 @@ func (p *restorePlanner) planApplications(ctx context.Context, present kafkastat
 		}
 		if n := newer[name].onlyHere; n > 0 {
 			changes = append(changes, outcome.Change{Kind: outcome.KindNewerLeave, Topic: name, Offsets: n,
-				Text: "got " + phrase.Count(n, "offset") + " of newer records before its deletion; they go to the vault"})
+				Text: "got up to " + phrase.Count(n, "newer record") + " before its deletion; they go to the vault"})
 		}
 		restored = append(restored, t)
 	}

@@ -68,7 +68,7 @@ func (p *restorePlanner) planFinish(ctx context.Context) (err error) {
 
 // deferSizeLimit leaves the retention.bytes of topics for a later --finish, so that Kafka's cleaner can remove their fillers first.
 func (p *restorePlanner) deferSizeLimit(topics []string) {
-	const reason = "retention.bytes would delete records only because of the fillers of compacted offsets. " +
+	const reason = "retention.bytes would delete records only because of the placeholders of compacted offsets. " +
 		"Repeat --finish once Kafka's cleaner has removed those, which takes at least delete.retention.ms, or add --accept " + string(outcome.OlderRecords) + ". This concerns"
 	isLimit := func(s meta.ReturnSetting) bool { return s.Key == writeback.RetentionBytes && !writeback.IsStale(s) }
 	var deferred []string

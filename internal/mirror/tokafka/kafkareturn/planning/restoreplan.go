@@ -396,7 +396,7 @@ func (p *restorePlanner) planMarkers(ctx context.Context) (err error) {
 	}
 	if !p.ret.Markers {
 		p.notes.Add(detail("slow-gaps", "%s", p.lacks(acl.ClusterAction,
-			"the cluster, so compacted offsets are very slow to copy where filler records cannot be used.")))
+			"the cluster, so compacted offsets are very slow to copy where placeholder records cannot be used.")))
 	}
 	direct := *p.planner
 	direct.notes = nil

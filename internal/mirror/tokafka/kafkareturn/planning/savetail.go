@@ -56,7 +56,7 @@ func (svc *Service) SaveTail(ctx context.Context, rec *meta.MirrorRecord, r stat
 	if len(undecided) > 0 {
 		out.Message = append(out.Message, "Run this again when Kafka's open transactions have ended in "+phrase.Names(undecided)+".")
 	}
-	out.Message = append(out.Message, fmt.Sprintf("%d of %d partitions have an unmirrored tail.", len(out.Tails), len(found.Results)))
+	out.Message = append(out.Message, fmt.Sprintf("%d of %d partitions have unmirrored records.", len(out.Tails), len(found.Results)))
 	return out, nil
 }
 
@@ -82,7 +82,7 @@ func (p *planner) saveOnFollowers(ctx context.Context, found tasks.Report) []str
 	if err = cmp.Or(err, saved.Failure()); err != nil {
 		return []string{fmt.Sprintf("Not every replica has saved a copy: %v.", err)}
 	} else if len(missed) > 0 {
-		return []string{"Replicas that are down or out of sync have no copy of the tail of " + phrase.Names(missed) + "."}
+		return []string{"Replicas that are down or out of sync have no copy of the unmirrored records of " + phrase.Names(missed) + "."}
 	}
 	return nil
 }

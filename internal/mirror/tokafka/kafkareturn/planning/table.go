@@ -35,15 +35,15 @@ var (
 	noteEarly = note.Outcome.Of("early").Says("The topics are still mirrored, " +
 		"so this previews the return that would follow a switchover now. It has no plan id.")
 	noteDoubledOutput = loss("doubled-output",
-		"Exactly-once output may be doubled, because Kafka keeps transactions in the tails of")
+		"Exactly-once output may be doubled, because Kafka keeps unmirrored transactions in")
 	noteShiftsSavepoint = loss("savepoint-shifted", "A Flink job that reads one of these topics would MISS and "+
 		"REPEAT records, because an append shifts the offsets in its savepoint. Choose --rebuild for its input")
 	noteCommittedHere = loss("committed-here",
 		"Transactions that were open at the failover are or can be committed here, and stay ABORTED at Kafka, "+
 			"whose consumers will not get their records. Only --rebuild avoids that for")
 	noteAppendCompacted = warning("append-compacted",
-		"Keys can keep the values of Kafka's tail, and deleted ones can come back, in").
-		Explains("With append, a compacted key keeps the tail's value unless it was written here later, " +
+		"Keys can keep Kafka's unmirrored values, and deleted ones can come back, in").
+		Explains("With append, a compacted key keeps its unmirrored value unless it was written here later, " +
 			"and a key whose last write or tombstone has expired here comes back")
 	noteVerification = warning("verification-off", "Transaction verification is off on ALL Kafka brokers meanwhile.").
 				Asks("--keep-broker-settings avoids that.").
@@ -85,15 +85,15 @@ var (
 	noteRereads = detail("rereads", "A running consumer without a group keeps its offset, "+
 		"so it reads as many records again as the offsets are shifted in")
 	noteAppend = routine("mode",
-		"Append deletes nothing. Kafka's tail stays, and the records written here follow it at shifted offsets. "+
-			"Groups move by the offset map: those past the failover point skip the tail, and the others read it. "+
-			"Offsets stored outside Kafka need the map, and exactly-once applications may miss the tail or count it twice")
+		"Append deletes nothing. Kafka's unmirrored records stay, and those written here follow at shifted offsets. "+
+			"Groups move by the offset map: those past the failover point skip the unmirrored records, and the others read them. "+
+			"Offsets stored outside Kafka need the map, and exactly-once applications may miss those records or count them twice")
 	noteRebuild = routine("mode", "Rebuild DELETES the topic at Kafka and recreates it with exactly the records, "+
-		"keys and offsets held here. Kafka's tail is then only in the vault. "+
+		"keys and offsets held here. Kafka's unmirrored records are then only in the vault. "+
 		"The topic gets a new id, and an abort does not bring the old topic back")
 	noteRecopy = routine("mode", "Afterwards the local logs move to the vault and are mirrored again in full")
 	noteGaps   = routine("mode",
-		"Offsets that compaction has emptied get fillers at Kafka, which consumers do not see")
+		"Offsets that compaction has emptied get placeholders at Kafka, which consumers do not see")
 	noteAppendTime = routine("mode", "Returned records keep their append time, but its type becomes CreateTime")
 	noteUncompared = routine("passwords", "Passwords are neither compared nor copied to Kafka.")
 	notePostponed  = routine("postponed", "The records are recent, "+

@@ -127,7 +127,7 @@ func (p *planner) chooseMode(local *meta.Topic, surveys []writeback.Survey) stri
 	}
 	if e := p.earlier(name); e != nil && writeback.HasFillerRecords(*e) && mode != meta.ModeRebuild {
 		p.notes.AddFor(blocker("fillers-left",
-			"An aborted return may have left filler records at Kafka. Choose --rebuild for"), name)
+			"An aborted return may have left placeholder records at Kafka. Choose --rebuild for"), name)
 		return meta.ModeRebuild
 	}
 	if hasCommittedHere(surveys) {

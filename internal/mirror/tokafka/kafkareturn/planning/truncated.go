@@ -23,10 +23,10 @@ import (
 const slowRebuildMs = 3 * 60_000
 
 var (
-	noteTruncated = note.Outcome.Of("truncated").Says("A truncation has moved Kafka's tail to the vault in")
-	noteTailBack  = warning("tail-back", "Kafka has a tail again in these truncated topics, from a broker that was "+
-		"missed, a late transaction marker or a client").Asks("Stop Kafka and truncate every broker again, or choose a mode.")
-	noteMissedBrokers = warning("missed-brokers", "An unclean election would bring the tail back and drop the returned "+
+	noteTruncated = note.Outcome.Of("truncated").Says("A truncation has moved Kafka's unmirrored records to the vault in")
+	noteTailBack  = warning("tail-back", "Kafka has unmirrored records again in these truncated topics, from a broker that was "+
+		"missed, a late transaction marker or a client").Asks("Stop Kafka and truncate every broker again, or choose --append or --rebuild.")
+	noteMissedBrokers = warning("missed-brokers", "An unclean election would bring the unmirrored records back and drop the returned "+
 		"records, until these brokers are truncated or in sync again")
 	noteReopened = detail("reopened", "The return first aborts the transactions that a truncation has reopened, "+
 		"as the failover has done here, in")
@@ -92,7 +92,7 @@ func (p *planner) rebuildCompactedReplicas(partitions []types.TopicPartition) {
 			mayLackValues = mayLackValues || slices.Contains(b.Left, left)
 		}
 		if mayLackValues {
-			p.changes.needsRebuild(tp.Topic, "one of Kafka's replicas may have compacted it with a tail that is now gone")
+			p.changes.needsRebuild(tp.Topic, "one of Kafka's replicas may have compacted it with unmirrored records that are now gone")
 		}
 	}
 }
@@ -123,7 +123,7 @@ func (p *planner) placeTruncated(t *meta.ReturnTopic, surveys []writeback.Survey
 			}
 		}
 		if len(p.rec.Truncated) > 0 && p.mayHideTails(t.ID, tp.Partition) {
-			p.notes.AddFor(blocker("nodes-down", "Only nodes that are down may have the tails that were truncated at "+
+			p.notes.AddFor(blocker("nodes-down", "Only nodes that are down may have the records that were truncated at "+
 				"Kafka. Start a majority of the replicas of"), t.Name)
 		}
 	}

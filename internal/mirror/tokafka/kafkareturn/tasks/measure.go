@@ -17,7 +17,7 @@ func (v *visit) measure() error {
 		return halts.Outdatedf("the standby had not copied all of the deleted topic")
 	}
 	if err == nil && v.marks.LastStable < local.End {
-		err = errors.New("its staged copy is not yet replicated, or has an open transaction")
+		err = errors.New("its temporary copy is not yet replicated, or has an open transaction")
 	}
 	if err != nil {
 		return err

@@ -177,7 +177,7 @@ export const abortReturn = (mirror) => ({
 
 /** @param {string} mirror @returns {Operation} */
 export const fence = (mirror) => ({
-  title: 'Fence Kafka', action: 'Fence', about: 'Stop writes to the promoted topics at an Apache Kafka that has come back.',
+  title: 'Fence Kafka', action: 'Fence', about: 'Stop writes to the same topics at an Apache Kafka that has come back.',
   fields: [adminField('of a user that may alter ACLs (empty for the mirror’s)')],
   async preview(values) {
     const admin = await properties(values.admin);

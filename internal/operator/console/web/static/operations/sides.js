@@ -83,7 +83,7 @@ export const switchover = (mirror) => ({
     return {
       details: [findingList(planned.findings), checkList(status.readiness?.filter((n) => n.level === 'fail') ?? [])],
       blocked: status.state === 'STOPPED' && 'This mirror has already failed over.',
-      confirm: mirror, warning: 'Writes move to this cluster. Closing this page before the promotion cancels the switchover.',
+      confirm: mirror, warning: 'Writes move to this cluster. Closing this page before that cancels the switchover.',
       run: (report) => promotion(mirror, send(url`mirrors/${mirror}/switchover`, order), report),
     };
   },

@@ -20,7 +20,7 @@ export function Partitions({ mirror }) {
 /** @param {api.History} history */
 function explanation({ failback, sourceError, source, local }) {
   if (sourceError) return notice('warn', el('strong', 'The source’s history is unavailable. '), visible(sourceError));
-  if (!failback) return notice('info', `This partition is a read-only mirror, ${count(Math.max(source.end - local.end, 0), 'offset')} behind the source.`);
+  if (!failback) return notice('info', `This partition is a read-only mirror, up to ${count(Math.max(source.end - local.end, 0), 'record')} behind the source.`);
   if (failback.refused) return notice('fail', el('strong', 'A failback would be rejected. '), visible(failback.refused));
   const onlyThere = source.end > failback.cutAt && ` Offsets ${offsets(failback.cutAt, source.end)} of the source are not here.`;
   if (failback.cutAt >= failback.logEnd) return notice('info', 'A failback would truncate nothing.', onlyThere);
