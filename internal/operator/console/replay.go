@@ -90,7 +90,10 @@ func (s *Server) replayHere(ctx context.Context, from entrySource, id string, re
 	}
 	settings := s.node.Config().Topic(topic.Record.Configs)
 	result, err := replay.Run(ctx, replay.Request{
-		TopicID: topic.ID, Cleanup: replay.Cleanup{Compact: settings.Compact, DeleteRetention: settings.DeleteRetentionMs},
+		TopicID: topic.ID,
+		Settings: replay.Settings{
+			Compact: settings.Compact, DeleteRetention: settings.DeleteRetentionMs, LogAppendTime: settings.LogAppendTime,
+		},
 		Entry: entry, Local: log, Topic: req.Topic, Partition: req.Partition, OpenTransactions: req.OpenTransactions, DryRun: req.DryRun,
 		Open: func(ctx context.Context) (io.ReadCloser, error) { return from.VaultOpen(ctx, id) },
 	})

@@ -28,7 +28,7 @@ type Aborted struct {
 const abortedFetchBytes = 1 << 20
 
 // RunAborted is Run for an aborted transaction, which it reads from the partition that it writes to.
-// Of r it uses the connection, Cleanup and DryRun.
+// Of r it uses the connection, Settings and DryRun.
 func RunAborted(ctx context.Context, r Request, t Aborted) (Result, error) {
 	client, err := kgo.NewClient(append(slices.Clone(r.Connect), kgo.SeedBrokers(r.Bootstrap...), kgo.ClientID("tidemark-replay"))...)
 	if err != nil {

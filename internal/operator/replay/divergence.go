@@ -6,10 +6,13 @@ import (
 	"tidemark/internal/storage/vault"
 )
 
-// Cleanup is the part of a destination's settings that concerns keys.
-type Cleanup struct {
+// Settings are the destination's topic settings that a replay depends on.
+type Settings struct {
 	Compact         bool
 	DeleteRetention types.Millis
+	LogAppendTime   bool
+	// MaxMessageBytes is 0 if it is not known.
+	MaxMessageBytes int
 }
 
 // isOwnPartition reports whether the records go back to the partition that they came from.

@@ -71,7 +71,7 @@ func keyedTail(t *testing.T, tail, newer string) (Request, *heldLog) {
 		Open: func(context.Context) (io.ReadCloser, error) {
 			return io.NopCloser(bytes.NewReader(slices.Concat(batches...))), nil
 		},
-		Local: held, Cleanup: Cleanup{Compact: true, DeleteRetention: 3_600_000},
+		Local: held, Settings: Settings{Compact: true, DeleteRetention: 3_600_000},
 	}, held
 }
 
@@ -160,7 +160,7 @@ func TestAReplayKeepsNewerValuesAndDeletions(t *testing.T) {
 				r.Stay, r.Divergence.Stay.CopiedAt = nil, now
 			}},
 		"not compacted": {tail: "a=1", newer: "a=2", want: "a=1",
-			change: func(r *Request, _ *heldLog) { r.Cleanup.Compact = false }},
+			change: func(r *Request, _ *heldLog) { r.Settings.Compact = false }},
 		"another topic": {tail: "a=1 c=1", newer: "_ d=1", want: "c=1", superseded: 1,
 			change: func(r *Request, _ *heldLog) { r.Topic = "other" }},
 	} {

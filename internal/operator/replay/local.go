@@ -44,7 +44,8 @@ func openDestination(ctx context.Context, r *Request, out *Result) (d destinatio
 	if err != nil {
 		return nil, nil, err
 	}
-	return &writer{target: t, out: out}, t.client.Close, nil
+	w := &writer{target: t, request: r, out: out}
+	return w, w.close, nil
 }
 
 var localBatch = batch.BuilderOptions{LeaderEpoch: types.NoLeaderEpoch}

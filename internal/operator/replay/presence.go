@@ -58,7 +58,7 @@ func findPresent(ctx context.Context, r *Request, d destination, fates map[types
 	p := &presence{replayed: map[replayedRecord]bool{}, seed: maphash.MakeSeed(), expected: map[types.Offset]uint64{}, found: map[types.Offset]bool{},
 		undecided: map[int64][]types.Offset{}, renumbered: map[types.Offset]types.Offset{}}
 	var keys *keyIndex
-	if r.Cleanup.Compact {
+	if r.Settings.Compact {
 		keys = newKeyIndex(r, p)
 	}
 	from, err := p.expect(ctx, r, d, fates, keys)
@@ -177,6 +177,9 @@ func (p *presence) observe(s stored) {
 // identify takes a record that ends with the headers of a replay.
 func (p *presence) identify(id origin, r *kgo.Record) replayedRecord {
 	own := kgo.Record{Key: r.Key, Value: r.Value, Headers: r.Headers[:max(len(r.Headers)-originHeaders, 0)]}
+	if last := len(own.Headers) - 1; last >= 0 && own.Headers[last].Key == HeaderTimestamp {
+		own.Headers = own.Headers[:last]
+	}
 	return replayedRecord{id, p.hash(&own), r.Timestamp.UnixMilli()}
 }
 

@@ -42,6 +42,8 @@ const (
 	HeaderEpoch     = "tidemark.origin.epoch"
 	HeaderTimeline  = "tidemark.origin.timeline"
 	HeaderEntry     = "tidemark.origin.vault-entry"
+	// HeaderTimestamp precedes those in a topic with LogAppendTime, which replaces the timestamp itself.
+	HeaderTimestamp = "tidemark.origin.timestamp"
 
 	originHeaders = 6
 )
@@ -72,9 +74,9 @@ type Request struct {
 	Exclude *Exclusions
 	// Deliver also writes the records that the topic has at their own offsets, for consumers that are past them.
 	Deliver bool
-	// TopicID and Cleanup describe the target.
-	TopicID types.TopicID
-	Cleanup Cleanup
+	// TopicID and Settings describe the target.
+	TopicID  types.TopicID
+	Settings Settings
 	// Divergence, if set, is what the return or restore that made the entry knows about newer records.
 	Divergence *meta.Divergence
 	// Stay, if set, has the Entry and Open of the entry with the records of Divergence.Stay.
@@ -117,6 +119,8 @@ type Result struct {
 	Uncertain int64 `json:"uncertain,omitempty"`
 	// Repeated counts other producers' records that were appended again, because a replayed one had overwritten them.
 	Repeated int64 `json:"repeated,omitempty"`
+	// Restamped is set if the topic gives the replayed records a new timestamp.
+	Restamped bool `json:"restamped,omitempty"`
 	// FirstOffset and LastOffset are where the replayed records went, -1 if none did.
 	FirstOffset types.Offset `json:"firstOffset"`
 	LastOffset  types.Offset `json:"lastOffset"`
@@ -173,7 +177,10 @@ func Run(ctx context.Context, r Request) (Result, error) {
 		}
 		return nil
 	})
-	err = errors.Join(err, w.flush(ctx))
+	if err == nil {
+		err = w.flush(ctx)
+	}
+	out.Restamped = r.Settings.LogAppendTime && out.Replayed > 0
 	if err == nil && keys != nil && !r.DryRun {
 		err = keys.repeatOverwritten(ctx, w, &out)
 	}
@@ -278,6 +285,9 @@ func (n names) nameOf(epoch types.LeaderEpoch) string {
 func record(r *Request, id origin, rec *batch.Record) *kgo.Record {
 	out := asClientRecord(rec)
 	out.Topic, out.Partition = r.Topic, r.Partition
+	if r.Settings.LogAppendTime {
+		out.Headers = append(out.Headers, kgo.RecordHeader{Key: HeaderTimestamp, Value: strconv.AppendInt(nil, int64(rec.Timestamp), 10)})
+	}
 	for _, h := range [originHeaders][2]string{{HeaderTopic, id.topic}, {HeaderPartition, id.partition}, {HeaderOffset, id.offset}, {HeaderEpoch, id.epoch}, {HeaderTimeline, id.timeline}, {HeaderEntry, r.Entry.ID}} {
 		out.Headers = append(out.Headers, kgo.RecordHeader{Key: h[0], Value: []byte(h[1])})
 	}

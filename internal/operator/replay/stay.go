@@ -13,7 +13,7 @@ import (
 // mayHaveLostTombstone reports whether compaction may have removed a tombstone from an offset on without a trace.
 func (k *keyIndex) mayHaveLostTombstone(from types.Offset) bool {
 	d := k.divergence
-	expired := func(written types.Millis) bool { return k.readAt-written >= k.request.Cleanup.DeleteRetention }
+	expired := func(written types.Millis) bool { return k.readAt-written >= k.request.Settings.DeleteRetention }
 	switch {
 	case d.Stay == nil, from < d.Offset:
 		return (d.Compacted || k.lastGap >= from) && expired(d.At)

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -35,11 +34,16 @@ const (
 
 func timeOf(ts types.Millis) time.Time { return time.UnixMilli(int64(ts)) }
 
+func (r *Request) newClient(opts ...kgo.Opt) (*kgo.Client, error) {
+	common := []kgo.Opt{kgo.SeedBrokers(r.Bootstrap...), kgo.ClientID("tidemark-replay"), kgo.RecordPartitioner(kgo.ManualPartitioner())}
+	return kgo.NewClient(slices.Concat(r.Connect, common, opts)...)
+}
+
 // openTarget connects and finds the partition's ends.
 func openTarget(ctx context.Context, r *Request) (*target, error) {
-	client, err := kgo.NewClient(append(slices.Clone(r.Connect), kgo.SeedBrokers(r.Bootstrap...), kgo.ClientID("tidemark-replay"), kgo.RecordPartitioner(kgo.ManualPartitioner()),
-		kgo.RequiredAcks(kgo.AllISRAcks()), kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.KeepControlRecords(),
-		kgo.FetchMaxPartitionBytes(scanBytes), kgo.FetchMaxWait(scanWait))...)
+	client, err := r.newClient(kgo.KeepControlRecords(), kgo.FetchMaxPartitionBytes(scanBytes), kgo.FetchMaxWait(scanWait),
+		kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.ProducerBatchMaxBytes(int32(r.Settings.batchBytes())),
+		kgo.ManualFlushing(), kgo.MaxBufferedRecords(windowBytes))
 	if err != nil {
 		return nil, err
 	}
@@ -150,54 +154,3 @@ func (t *target) afterEmptyBatches(ctx context.Context, at types.Offset) types.O
 
 // presentPatience is how long a look for earlier replays waits for the next record.
 const presentPatience = 30 * time.Second
-
-// writer produces in order and keeps the first failure.
-type writer struct {
-	*target
-	out *Result
-
-	mu sync.Mutex
-	// guards the following
-	err error
-}
-
-func (w *writer) write(ctx context.Context, r *kgo.Record) error {
-	w.mu.Lock()
-	err := w.err
-	w.mu.Unlock()
-	if err != nil {
-		return nil // flush tells it
-	}
-	w.target.client.Produce(ctx, r, func(r *kgo.Record, err error) {
-		w.mu.Lock()
-		defer w.mu.Unlock()
-		if err != nil {
-			if w.err == nil {
-				w.err = refused(r.Topic, r.Partition, err)
-			}
-			return
-		}
-		w.out.Replayed++
-		if at := types.Offset(r.Offset); w.out.FirstOffset < 0 || at < w.out.FirstOffset {
-			w.out.FirstOffset = at
-		}
-		w.out.LastOffset = max(w.out.LastOffset, types.Offset(r.Offset))
-	})
-	return nil
-}
-
-// refused says why a write failed. The client keeps the code of an answer and not its
-// sentence, and a mirror's POLICY_VIOLATION alone tells nobody what to do.
-func refused(topic string, partition int32, err error) error {
-	if errors.Is(err, kerr.PolicyViolation) {
-		return fmt.Errorf("write to %s-%d: %w: a mirrored topic is read-only: name the primary cluster with --bootstrap, replay into another topic (--topic NAME --create), or fail the mirror over first (`tidemark mirror failover NAME --topic %s`)", topic, partition, err, topic)
-	}
-	return fmt.Errorf("write to %s-%d: %w", topic, partition, err)
-}
-
-func (w *writer) flush(ctx context.Context) error {
-	err := w.target.client.Flush(ctx)
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return errors.Join(w.err, err)
-}

@@ -96,7 +96,7 @@ func (c *mirrorHistoryCmd) printChanges(w io.Writer, changes []status.Destructiv
 	for i, change := range changes {
 		subject, unit := "ACLs", "ACL"
 		if change.Topic != "" {
-			subject, unit = "topic "+change.Topic, "offset"
+			subject, unit = "topic "+change.Topic, "record"
 		} else if change.Group != "" {
 			subject, unit = "group "+change.Group, "offset"
 		}

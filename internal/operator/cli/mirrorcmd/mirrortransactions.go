@@ -87,12 +87,12 @@ func (c *mirrorTransactionsReplayCmd) Run(ctx context.Context, s cmdenv.Streams)
 	}
 	var results []replay.Result
 	for _, part := range parts {
-		cleanup, err := localCleanup(ctx, c.Target, part.Topic)
+		topicSettings, err := localSettings(ctx, c.Target, part.Topic)
 		if err != nil {
 			return err
 		}
 		out, err := replay.RunAborted(ctx, replay.Request{
-			Connect: connect, Bootstrap: strings.Split(c.Bootstrap, ","), Cleanup: cleanup, DryRun: c.DryRun,
+			Connect: connect, Bootstrap: strings.Split(c.Bootstrap, ","), Settings: topicSettings, DryRun: c.DryRun,
 		}, part)
 		if err != nil {
 			return fmt.Errorf("%w (repeat the command to resume; it writes no record twice)", err)

@@ -22,8 +22,8 @@ import (
 	"tidemark/internal/storage/vault"
 )
 
-// cleanupOf reads a topic's settings. If Kafka denies that, the standby's copy of it, or of the entry's topic, stands in.
-func (c *vaultReplayCmd) cleanupOf(ctx context.Context, adm *kadm.Client, entryTopic string) (replay.Cleanup, error) {
+// settingsOf reads a topic's settings. If Kafka denies that, the standby's copy of it, or of the entry's topic, stands in.
+func (c *vaultReplayCmd) settingsOf(ctx context.Context, adm *kadm.Client, entryTopic string) (replay.Settings, error) {
 	described, err := adm.DescribeTopicConfigs(ctx, c.Topic)
 	settings := map[string]string{}
 	for _, topic := range described {
@@ -34,33 +34,45 @@ func (c *vaultReplayCmd) cleanupOf(ctx context.Context, adm *kadm.Client, entryT
 	}
 	if errors.Is(err, kerr.TopicAuthorizationFailed) {
 		for _, name := range []string{c.Topic, entryTopic} {
-			if cleanup, failed := localCleanup(ctx, c.Target, name); failed == nil {
-				return cleanup, nil
+			if local, failed := localSettings(ctx, c.Target, name); failed == nil {
+				return local, nil
 			}
 		}
-		return replay.Cleanup{}, fmt.Errorf("cannot find out whether topic %s is compacted; "+
+		return replay.Settings{}, fmt.Errorf("cannot find out whether topic %s is compacted; "+
 			"grant DescribeConfigs on it: %w", c.Topic, err)
 	}
 	if err != nil {
-		return replay.Cleanup{}, fmt.Errorf("read the settings of topic %s: %w", c.Topic, err)
+		return replay.Settings{}, fmt.Errorf("read the settings of topic %s: %w", c.Topic, err)
 	}
-	return parseCleanup(settings), nil
+	return parseSettings(settings), nil
 }
 
-// localCleanup reads a topic's settings through the HTTP API.
-func localCleanup(ctx context.Context, t cmdenv.Target, topic string) (replay.Cleanup, error) {
+// localSettings reads a topic's settings through the HTTP API.
+func localSettings(ctx context.Context, t cmdenv.Target, topic string) (replay.Settings, error) {
 	cl, err := t.Client()
 	if err != nil {
-		return replay.Cleanup{}, err
+		return replay.Settings{}, err
 	}
 	settings, err := cl.TopicSettings(ctx, topic)
-	return parseCleanup(settings), err
+	return parseSettings(settings), err
 }
 
-func parseCleanup(settings map[string]string) replay.Cleanup {
+// settingsOfNew leaves out compaction, because a new topic has no newer records.
+func settingsOfNew(created kadm.CreateTopicResponse) replay.Settings {
+	settings := map[string]string{}
+	for key, setting := range created.Configs {
+		settings[key] = setting.MaybeValue()
+	}
+	delete(settings, "cleanup.policy")
+	return parseSettings(settings)
+}
+
+func parseSettings(settings map[string]string) replay.Settings {
 	retention, _ := strconv.ParseInt(settings["delete.retention.ms"], 10, 64) // if it is hidden, 0 is the cautious value
-	return replay.Cleanup{
+	maxBytes, _ := strconv.Atoi(settings["max.message.bytes"])
+	return replay.Settings{
 		Compact: strings.Contains(settings["cleanup.policy"], "compact"), DeleteRetention: types.Millis(retention),
+		LogAppendTime: settings["message.timestamp.type"] == "LogAppendTime", MaxMessageBytes: maxBytes,
 	}
 }
 
@@ -141,12 +153,15 @@ func keyNotes(out replay.Result, insist string) (lines []string) {
 	}
 	if out.Superseded > 0 {
 		lines = append(lines, left+phrase.Count(out.Superseded, "record")+" that compaction would have removed, "+
-			"because the topic has newer ones.")
+			"because the topic has newer ones or they have no key.")
 	}
 	if out.Uncertain > 0 {
 		lines = append(lines, left+phrase.Count(out.Uncertain, "record")+" whose keys may have been deleted since: "+
 			"newer records have been removed, and tombstones may be among them. The vault keeps them protected. "+
 			"To write them anyway, "+insist+".")
+	}
+	if out.Restamped {
+		lines = append(lines, restampedNote)
 	}
 	if out.Repeated > 0 {
 		lines = append(lines, "Appended "+phrase.Count(out.Repeated, "record")+" of other producers again, "+
@@ -188,3 +203,6 @@ func errUncertain(partitions []string) error {
 		"review them with `tidemark vault export`, then write them with --again, or give them up with "+
 		"`tidemark vault purge --force`", phrase.Names(partitions))
 }
+
+const restampedNote = "With LogAppendTime, replayed records get the time of the replay. The header " + replay.HeaderTimestamp +
+	" has their original time."

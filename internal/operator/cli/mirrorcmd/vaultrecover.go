@@ -3,6 +3,7 @@ package mirrorcmd
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -45,37 +46,64 @@ func (c *vaultReplayCmd) recover(ctx context.Context, s cmdenv.Streams) error {
 	} else if err := cmdenv.Confirm(s, c.Yes || c.DryRun, warning, c.Return); err != nil {
 		return err
 	}
-	results := []replay.Result{}
-	for _, t := range tails {
-		at := slices.IndexFunc(entries, func(e nodeEntry) bool { return e.ID == t.Entry && e.Topic == t.Topic && e.Partition == t.Partition })
-		if at < 0 {
-			err = fmt.Errorf("no vault entry %q on any reachable node", t.Entry)
-			break
-		}
-		one := *c
-		one.Yes, one.rewritten = true, t.RewrittenProducers
-		one.placeAmong(tails, t.Entry)
-		if c.Skipped {
-			one.FromOffset = new(int64(t.From))
-		}
-		var out replay.Result
-		if out, err = one.replay(ctx, s, entries[at]); err != nil {
-			err = fmt.Errorf("%s-%d: %w", t.Topic, t.Partition, err)
-			break
-		}
-		results = append(results, out)
-		if out.Rewritten > 0 {
-			fmt.Fprintf(s.Err, "%s-%d: %d records were skipped, because exactly-once applications write them again\n", t.Topic, t.Partition, out.Rewritten)
-		}
-		if out.Open > 0 {
-			fmt.Fprintf(s.Err, "%s-%d: %d records of unfinished transactions were skipped; --open-transactions replays them\n", t.Topic, t.Partition, out.Open)
-		}
-	}
+	results, err := c.replayTails(ctx, s, tails, entries)
 	err = cmp.Or(err, c.Print(s.Out, results, func() cmdenv.Table { return replayTable(c.DryRun, results...) }))
 	if err == nil && st.Unsearched != "" {
 		err = fmt.Errorf("not every vault was searched: %s; repeat the command when all nodes are up", st.Unsearched)
 	}
 	return cmp.Or(err, checkCertain(results...), c.checkEarlierCertain(&st))
+}
+
+// replayTails replays entries in turn. A failure leaves out only the later entries of the same partition.
+func (c *vaultReplayCmd) replayTails(
+	ctx context.Context, s cmdenv.Streams, tails []status.SavedTail, entries []nodeEntry,
+) ([]replay.Result, error) {
+	results := []replay.Result{}
+	var incomplete []string
+	for _, t := range tails {
+		partition := fmt.Sprintf("%s-%d", t.Topic, t.Partition)
+		if slices.Contains(incomplete, partition) {
+			continue
+		}
+		out, err := c.replayTail(ctx, s, t, tails, entries)
+		switch {
+		case ctx.Err() != nil:
+			return results, ctx.Err()
+		case errors.Is(err, cmdenv.ErrUsage):
+			return results, err
+		case err != nil:
+			fmt.Fprintf(s.Err, "%s: %s\n", partition, cmdenv.Escape(err.Error()))
+			incomplete = append(incomplete, partition)
+			continue
+		}
+		results = append(results, out)
+		if out.Rewritten > 0 {
+			fmt.Fprintf(s.Err, "%s: %d records were skipped, because exactly-once applications write them again\n", partition, out.Rewritten)
+		}
+		if out.Open > 0 {
+			fmt.Fprintf(s.Err, "%s: %d records of unfinished transactions were skipped; --open-transactions replays them\n", partition, out.Open)
+		}
+	}
+	if len(incomplete) > 0 {
+		return results, fmt.Errorf("the replay is incomplete for %s", phrase.Names(incomplete))
+	}
+	return results, nil
+}
+
+func (c *vaultReplayCmd) replayTail(
+	ctx context.Context, s cmdenv.Streams, t status.SavedTail, all []status.SavedTail, entries []nodeEntry,
+) (replay.Result, error) {
+	at := slices.IndexFunc(entries, func(e nodeEntry) bool { return e.ID == t.Entry && e.Topic == t.Topic && e.Partition == t.Partition })
+	if at < 0 {
+		return replay.Result{}, fmt.Errorf("no vault entry %q on any reachable node", t.Entry)
+	}
+	one := *c
+	one.Yes, one.rewritten = true, t.RewrittenProducers
+	one.placeAmong(all, t.Entry)
+	if c.Skipped {
+		one.FromOffset = new(int64(t.From))
+	}
+	return one.replay(ctx, s, entries[at])
 }
 
 // chooseTails returns the tails to write, and explains those that it leaves out.

@@ -116,9 +116,9 @@ func (c *vaultReplayCmd) replay(ctx context.Context, s cmdenv.Streams, e nodeEnt
 			return out, err
 		}
 	}
-	var cleanup replay.Cleanup // a new topic has no newer records
+	var topicSettings replay.Settings
 	if exists {
-		cleanup, err = c.cleanupOf(ctx, adm, e.Topic)
+		topicSettings, err = c.settingsOf(ctx, adm, e.Topic)
 		if err != nil {
 			return out, err
 		}
@@ -128,14 +128,15 @@ func (c *vaultReplayCmd) replay(ctx context.Context, s cmdenv.Streams, e nodeEnt
 			return out, fmt.Errorf("create topic %s: %w", c.Topic, err)
 		}
 		topicID = types.TopicID(made.ID)
+		topicSettings = settingsOfNew(made)
 		fmt.Fprintf(s.Err, "topic %s created with %d partitions\n", c.Topic, c.Partition+1)
 	}
-	return c.write(ctx, s, e, replay.Request{Connect: opts, Only: &only, TopicID: topicID, Cleanup: cleanup})
+	return c.write(ctx, s, e, replay.Request{Connect: opts, Only: &only, TopicID: topicID, Settings: topicSettings})
 }
 
 // write completes a request that describes the destination, runs it and records the result.
 func (c *vaultReplayCmd) write(ctx context.Context, s cmdenv.Streams, e nodeEntry, r replay.Request) (replay.Result, error) {
-	if r.Cleanup.Compact && c.ID != "" && e.IsImported() {
+	if r.Settings.Compact && c.ID != "" && e.IsImported() {
 		if err := c.findOperation(ctx, e); err != nil {
 			return replay.Result{}, err
 		}

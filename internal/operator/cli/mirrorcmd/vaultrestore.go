@@ -230,6 +230,7 @@ func replaySummary(dryRun bool, results []replay.Result) (lines []string) {
 		sum.Replayed, sum.Present, sum.Excluded = sum.Replayed+r.Replayed, sum.Present+r.Present, sum.Excluded+r.Excluded
 		sum.Rewritten, sum.Older, sum.Open = sum.Rewritten+r.Rewritten, sum.Older+r.Older, sum.Open+r.Open
 		sum.Aborted += r.Aborted
+		sum.Restamped = sum.Restamped || r.Restamped
 		sum.Superseded, sum.Uncertain, sum.Repeated = sum.Superseded+r.Superseded, sum.Uncertain+r.Uncertain, sum.Repeated+r.Repeated
 	}
 	written, left := "Replayed ", "Left out "

@@ -36,7 +36,7 @@ const reach = (history, query) => [
     ['Last known time', (g) => g.from, (g) => knownTime(g.from, query)], ['Next known time', (g) => g.to, (g) => (g.to ? knownTime(g.to, query) : 'none yet')], ['Cause', gapCause],
   ], previewRows)),
   card('Destructive changes', table('changes', history.changes.toReversed(), 'None has been seen.', [
-    ['Seen', (c) => time(c.at)], ['Of', changeSubject], ['Change', (c) => c.detail], ['Size', (c) => c.size, (c) => count(c.size, c.topic || c.group ? 'offset' : 'ACL')], ['Action', () => '', (c) => link('Undo…', 'restore', undoing(c))],
+    ['Seen', (c) => time(c.at)], ['Of', changeSubject], ['Change', (c) => c.detail], ['Size', (c) => c.size, (c) => count(c.size, c.topic ? 'record' : c.group ? 'offset' : 'ACL')], ['Action', () => '', (c) => link('Undo…', 'restore', undoing(c))],
   ], previewRows)),
 ];
 
