@@ -85,7 +85,7 @@ fmt-check:
 
 vet:
 	$(GO) vet ./...
-	$(GO) vet -tags kafka,versions,bench,chaos,limits,upgrade,deploy,soak,s3,guest ./test/...
+	$(GO) vet -tags kafka,versions,bench,chaos,limits,upgrade,deploy,soak,s3,guest,kubernetes ./test/...
 	$(GO) vet -tags chaos ./test/chaosmirror/
 	$(GO) vet -tags faults ./internal/operator/cli/...
 
@@ -112,7 +112,7 @@ test: ## unit, property, end-to-end and documentation tests, which need only Go
 	@for program in kcat haproxy socat promtool; do command -v $$program >/dev/null || \
 	  echo "$$program is not installed, so the tests that use it were skipped. make ci requires them."; done
 
-SUITES ?= test-slow race fuzz explore sim-night test-deploy test-browser guest upgrade limits large chaos chaos-mirror \
+SUITES ?= test-slow race fuzz explore sim-night test-deploy test-browser guest kubernetes upgrade limits large chaos chaos-mirror \
   kafka kafka-versions production sweep scenarios twin faults clients connect flink archive soak
 test-long: ## every suite below in its long form, or those in SUITES
 	TIDEMARK_STRICT=1 $(MAKE) -k -j1 LONG=1 $(SUITES)
@@ -153,6 +153,10 @@ test-browser: $(BIN) $(WEB_TOOLS) ## the web console in headless Chromium; SCREE
 
 guest: $(BIN) $(RELEASE_BIN) jars ## the deb under systemd and the image under podman, in a Debian guest whose power is cut; run it as root
 	TIDEMARK_RELEASE_BIN=$(abspath $(RELEASE_BIN)) $(JARS) $(TEST) -tags kafka,guest -v -timeout 2h ./test/release/guest/
+
+kubernetes: $(BIN) $(RELEASE_BIN) jars ## the Helm chart on a one-node Kubernetes in namespaces of its own; run it as root
+	TIDEMARK_RELEASE=$(lastword $(RELEASES)) TIDEMARK_RELEASE_BIN=$(abspath $(RELEASE_BIN)) $(JARS) $(TEST) -tags kafka,kubernetes \
+	  -exec $(CURDIR)/test/release/kubernetes/testdata/on-node -v -timeout 1h -run '$(F)' ./test/release/kubernetes/
 
 ROLL ?= $(RELEASES)
 upgrade: $(BIN) $(RELEASE_BINS) ## open data written by each release, and roll a three-node cluster forward under load from those in ROLL (default: all)

@@ -14,10 +14,12 @@ jobs:
         suites:
           - test-slow race fuzz
           - explore sim-night chaos chaos-mirror
-          - test-deploy test-browser guest upgrade limits large archive
+          - test-deploy test-browser guest kubernetes upgrade limits large archive
           - kafka
           - kafka-versions production
           - sweep scenarios
+          - twin
+          - faults
           - clients connect flink soak
     uses: ./.github/workflows/make.yml
     with:

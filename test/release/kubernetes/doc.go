@@ -1,0 +1,2 @@
+// Package kubernetes holds the tests that run the Helm chart on a real Kubernetes node, which testdata/on-node starts.
+package kubernetes
