@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -248,4 +249,30 @@ func TestConsumerProtocolMirrorFailover(t *testing.T) {
 	if twice := y.twice(); len(twice) > 0 {
 		t.Errorf("read twice: %v", twice)
 	}
+}
+
+func TestGroupCommandsKnowTheConsumerProtocol(t *testing.T) {
+	t.Parallel()
+	b := harness.StartBroker(t, quickConsumer()...)
+	b.CreateTopic(t, "t", 1, nil)
+	fill(t, b, "t", 1, 5)
+	read := &tally{}
+	member := startMember(t, b, "g", "t", read, newProtocol()...)
+	harness.Eventually(t, "all is read", func() bool { return read.count() == 5 })
+	op := operate(t, b)
+	var described struct {
+		Offsets []struct {
+			End    int
+			Member string
+		}
+	}
+	op.json(&described, "group", "describe", "g")
+	if rows := described.Offsets; len(rows) != 1 || rows[0].End != 5 || rows[0].Member == "" {
+		t.Errorf("group describe: %+v", rows)
+	}
+	if said := op.fails("group", "delete", "g", "--yes"); !strings.Contains(said, "1 members") {
+		t.Errorf("with a member: %s", said)
+	}
+	member.leave()
+	op.run("group", "delete", "g", "--yes")
 }

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kerr"
 
 	"tidemark/internal/operator/cli/cmdenv"
 )
@@ -86,21 +85,9 @@ func (c *groupDescribeCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 		return err
 	}
 	defer closeClient()
-	lags, err := adm.Lag(ctx, c.Group)
+	d, err := describeOffsets(ctx, adm, c.Group)
 	if err != nil {
-		return c.Reach(err)
-	}
-	lag := lags[c.Group]
-	if err := lag.Error(); err != nil {
 		return c.Reach(fmt.Errorf("group %s: %w", c.Group, err))
-	}
-	d := groupDescription{Group: c.Group, State: lag.State, Offsets: []groupOffsetRow{}}
-	for _, l := range lag.Lag.Sorted() {
-		row := groupOffsetRow{Topic: l.Topic, Partition: l.Partition, Committed: l.Commit.At, End: l.End.Offset, Lag: l.Lag}
-		if l.Member != nil {
-			row.Member, row.Client = l.Member.MemberID, l.Member.ClientID
-		}
-		d.Offsets = append(d.Offsets, row)
 	}
 	return c.Print(s.Out, d, func() cmdenv.Table {
 		out := cmdenv.Table{Columns: []string{"TOPIC", "PARTITION", "COMMITTED", "END", "LAG", "CLIENT", "MEMBER"}, WideFrom: 6}
@@ -289,8 +276,13 @@ func (c *groupDeleteCmd) find(ctx context.Context, adm *kadm.Client) error {
 		return err
 	}
 	g := groups[c.Group]
+	if isUnknownAsClassic(g.State, g.Err) {
+		if newer, found := describeConsumerGroup(ctx, adm, c.Group); found {
+			g = kadm.DescribedGroup{State: newer.State, Members: make([]kadm.DescribedGroupMember, len(newer.Members))}
+		}
+	}
 	switch {
-	case g.State == "Dead", errors.Is(g.Err, kerr.GroupIDNotFound):
+	case isUnknownAsClassic(g.State, g.Err):
 		return fmt.Errorf("there is no group %s: tidemark group list shows them", c.Group)
 	case g.Err != nil:
 		return fmt.Errorf("group %s: %w", c.Group, g.Err)
