@@ -43,6 +43,9 @@ func (svc *Service) skippedTails(ret *meta.Return, entries []vault.Entry) (tails
 		if len(plan.Map) > 0 { // an aborted return may have written after an earlier tail
 			unmirrored = min(unmirrored, plan.Map[0].Above)
 		}
+		if e.From < unmirrored && unmirrored < e.To { // its first records begin transactions that commit in the tail
+			unmirrored = e.From
+		}
 		from = max(from, unmirrored, e.From)
 		if from >= e.To || e.To > plan.End {
 			continue

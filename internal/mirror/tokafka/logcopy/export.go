@@ -18,34 +18,95 @@ type Straddling struct {
 	first     map[types.ProducerID]types.Offset
 }
 
-// FindStraddling finds the transactions of Kafka's log that are open at tail and then committed.
-func FindStraddling(kafka Log, tail types.Offset) (Straddling, error) {
-	found := Straddling{Tail: tail, End: tail, first: map[types.ProducerID]types.Offset{}}
-	decided, commits := map[types.ProducerID]bool{}, map[types.ProducerID]types.Offset{}
-	s := scan(kafka, tail)
-	for ; s.next(); s.pos = s.header.NextOffset() {
-		if id := s.header.ProducerID; s.header.IsControl() && !decided[id] {
-			if decided[id] = true; s.marker.Kind == batch.Commit {
-				commits[id] = s.offset()
-			}
-		}
-	}
-	if s.err != nil || len(commits) == 0 {
-		return found, s.err
-	}
-	for s = scan(kafka.below(tail), kafka.Start); s.batch(); s.pos = s.header.NextOffset() {
-		h := &s.header
-		_, committed := commits[h.ProducerID]
-		if _, open := found.first[h.ProducerID]; h.IsControl() {
-			delete(found.first, h.ProducerID)
-		} else if committed && !open && h.IsTransactional() {
-			found.first[h.ProducerID] = h.BaseOffset
-		}
+// firstLookBack is how many offsets below the tail the search for transactions' beginnings covers at first.
+const firstLookBack = 1024
+
+// FindStraddling finds the transactions of Kafka's log that are open at tail and then committed. It reads back only
+// as far as they may have begun.
+func FindStraddling(kafka Log, tail types.Offset) (found Straddling, err error) {
+	found = Straddling{Tail: tail, End: tail}
+	commits, err := firstCommits(kafka, tail)
+	complete := len(commits) == 0
+	for distance := types.Offset(firstLookBack); err == nil && !complete; distance *= 8 {
+		from := max(kafka.Start, tail-distance)
+		found.first, complete, err = openAtEnd(kafka.below(tail), from, commits)
+		complete = complete || from == kafka.Start
 	}
 	for id := range found.first {
 		found.End = max(found.End, commits[id]+1)
 	}
-	return found, s.err
+	return found, err
+}
+
+// firstCommits returns the offset of each producer's first marker from an offset on, if that is a commit and the
+// transaction may have begun earlier.
+func firstCommits(l Log, from types.Offset) (map[types.ProducerID]types.Offset, error) {
+	decided, commits := map[types.ProducerID]bool{}, map[types.ProducerID]types.Offset{}
+	s := scan(l, from)
+	for ; s.next(); s.pos = s.header.NextOffset() {
+		id := s.header.ProducerID
+		switch {
+		case decided[id] || !s.header.IsTransactional():
+		case s.header.IsControl():
+			decided[id] = true
+			if s.marker.Kind == batch.Commit {
+				commits[id] = s.offset()
+			}
+		case s.header.BaseSequence == 0 && s.header.BaseOffset >= from:
+			decided[id] = true
+		}
+	}
+	return commits, s.err
+}
+
+// openAtEnd returns the first offsets, from one on, of the given producers' open transactions. complete is set if
+// none of these can begin earlier.
+func openAtEnd(
+	l Log, from types.Offset, producers map[types.ProducerID]types.Offset,
+) (first map[types.ProducerID]types.Offset, complete bool, err error) {
+	first = map[types.ProducerID]types.Offset{}
+	bounded := map[types.ProducerID]bool{}
+	s := scan(l, from)
+	for ; s.batch(); s.pos = s.header.NextOffset() {
+		h := &s.header
+		if _, wanted := producers[h.ProducerID]; !wanted || !h.IsTransactional() {
+			continue
+		}
+		if h.IsControl() || h.BaseSequence == 0 {
+			bounded[h.ProducerID] = true
+		}
+		if _, open := first[h.ProducerID]; h.IsControl() {
+			delete(first, h.ProducerID)
+		} else if !open {
+			first[h.ProducerID] = h.BaseOffset
+		}
+	}
+	return first, len(bounded) == len(producers), s.err
+}
+
+// Start returns the first offset of the transactions, or else Tail.
+func (t Straddling) Start() types.Offset {
+	start := t.Tail
+	for _, first := range t.first {
+		start = min(start, first)
+	}
+	return start
+}
+
+// ExportTail writes the batches from t.Tail on, after those with which the transactions in t begin.
+func ExportTail(w io.Writer, from Log, t Straddling) error {
+	err := EachBatch(from.below(t.Tail), t.Start(), func(h *batch.Header, raw []byte) (err error) {
+		first, straddles := t.first[h.ProducerID]
+		if straddles && h.BaseOffset >= first && h.NextOffset() <= t.Tail {
+			_, err = w.Write(raw)
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	from.Start = t.Tail
+	return Export(w, from)
 }
 
 // Export writes a log's batches.

@@ -26,13 +26,9 @@ func (v *visit) save(mode string, plan meta.ReturnPartition, local logcopy.Log, 
 	}
 	if planrecord.Deletes(mode, plan) {
 		local.End = v.marks.HighWatermark
-		straddling, err := logcopy.FindStraddling(v.kafkaLog(b.Start, b.End), plan.Tail)
-		if err != nil {
-			return err
-		}
-		older := v.kafkaLog(b.Start, straddling.End)
+		older := v.kafkaLog(b.Start, plan.Tail)
 		if _, err := v.keep(vault.CauseSourceOnly, older, func(w io.Writer) error {
-			return logcopy.ExportMissing(foreignBatches{w, renumbered}, older, local, straddling)
+			return logcopy.ExportMissing(foreignBatches{w, renumbered}, older, local, logcopy.Straddling{Tail: plan.Tail})
 		}); err != nil {
 			return err
 		}
@@ -40,13 +36,18 @@ func (v *visit) save(mode string, plan meta.ReturnPartition, local logcopy.Log, 
 	return v.saveTail(plan.Tail, b.End)
 }
 
-// saveTail saves a range of Kafka's log, and notes which of Kafka's topics holds it.
+// saveTail saves a range of Kafka's log, with the first records of the transactions that commit in it, which the
+// failover has aborted here. It notes which of Kafka's topics holds them.
 func (v *visit) saveTail(from, to types.Offset) error {
-	if v.bounds == nil {
+	if v.bounds == nil || max(from, v.bounds.Start) >= to {
 		return nil
 	}
-	tail := v.kafkaLog(max(from, v.bounds.Start), to)
-	id, err := v.keep(vault.CauseSourceTail, tail, func(w io.Writer) error { return logcopy.Export(w, tail) })
+	straddling, err := logcopy.FindStraddling(v.kafkaLog(v.bounds.Start, to), max(from, v.bounds.Start))
+	if err != nil {
+		return err
+	}
+	tail := v.kafkaLog(straddling.Start(), to)
+	id, err := v.keep(vault.CauseSourceTail, tail, func(w io.Writer) error { return logcopy.ExportTail(w, tail, straddling) })
 	if id == "" || err != nil || !localstate.StoresSafeguards(v.env.Node.Image()) {
 		return err
 	}
