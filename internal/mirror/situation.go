@@ -70,6 +70,7 @@ func (m *Mirrors) situationOf(ctx context.Context, image *meta.Image, st *status
 func (r *run) activity() (a status.Activity) {
 	a.Source, a.SourceError = r.watch.Source()
 	a.FenceFault = r.watch.FenceFault()
+	a.NeverMirrored = r.watch.NeverMirrored()
 	a.Change, a.Preview = r.m.restores.NewestChange(r.link.Name), r.m.returns.LastPreview(r.link.Name)
 	if env := r.link.Env; env.Clients != nil && r.link.Record().Want == meta.WantStopped {
 		a.Producers, a.Consumers = situation.ActiveClients(env.Clients.Connected(), r.link.Filter().Topic, env.Node.Now())

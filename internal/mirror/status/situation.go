@@ -95,6 +95,8 @@ type Activity struct {
 	SourceError string `json:"sourceError,omitempty"`
 	// FenceFault says why the ACL fence at the old source does not hold.
 	FenceFault string `json:"fenceFault,omitempty"`
+	// NeverMirrored are the topics that the old source has created, recreated or grown without this cluster following.
+	NeverMirrored []string `json:"neverMirrored,omitempty"`
 	// Producers and Consumers identify the active clients.
 	Producers []string `json:"producers,omitempty"`
 	Consumers []string `json:"consumers,omitempty"`

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/types"
 	"tidemark/internal/storage/log"
 )
@@ -62,4 +63,13 @@ func PhaseText(phase meta.ReturnPhase) string {
 		return "applying the final settings"
 	}
 	return string(phase)
+}
+
+// NeverMirroredText warns of topics whose records no count covers, or returns "" if there are none.
+func NeverMirroredText(topics []string) string {
+	if len(topics) == 0 {
+		return ""
+	}
+	return "The source has created, recreated or grown these topics, so they may have records that were never mirrored: " +
+		phrase.Names(topics) + "."
 }

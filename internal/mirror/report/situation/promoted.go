@@ -56,6 +56,9 @@ func (f Facts) oldSource() (view status.Activity) {
 	for _, n := range f.Nodes {
 		view.Source, view.SourceError = cmp.Or(view.Source, n.Source), cmp.Or(view.SourceError, n.SourceError)
 		view.FenceFault = cmp.Or(view.FenceFault, n.FenceFault)
+		if len(n.NeverMirrored) > len(view.NeverMirrored) {
+			view.NeverMirrored = n.NeverMirrored
+		}
 	}
 	return view
 }
@@ -132,7 +135,8 @@ func (f Facts) sourceBack(s *status.Situation, kind string) {
 	name := cmp.Or(when(kind == status.SourceKafka, "Kafka"), "the old source")
 	records := counted(s.OnlyAtSource, "record", "exists", "exist")
 	s.State, s.Happening = status.SituationSourceBack, f.takeover()+", and "+name+" is available"
-	s.Risk = "No record exists only there. Writes since the failover exist only here."
+	uncounted := status.NeverMirroredText(f.oldSource().NeverMirrored)
+	s.Risk = sentences(when(uncounted == "", "No record exists only there."), "Writes since the failover exist only here.")
 	if n := f.belowStart(); n > 0 {
 		s.Risk = fmt.Sprintf("Up to %s only there. Writes since the failover exist only here.", counted(n, "older record", "exists", "exist"))
 	}
@@ -140,6 +144,7 @@ func (f Facts) sourceBack(s *status.Situation, kind string) {
 		s.Happening = fmt.Sprintf("%s: up to %s only at %s", f.takeover(), records, name)
 		s.Risk = "Applications here do not see those records, and retention there will delete them. Writes since the failover exist only here."
 	}
+	s.Risk = sentences(uncounted, s.Risk)
 	if kind == status.SourceKafka {
 		s.Next, s.Command = "Preview the return to Kafka, which saves any records that only Kafka has. "+
 			"To move to another Kafka instead, add --to HOST:PORT.", f.adminCommand("return", "--dry-run")

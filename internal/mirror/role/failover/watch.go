@@ -25,12 +25,16 @@ type Watcher struct {
 	fence aclfence.Watch
 	// written is set once a partition has grown between two checks, until the fence's watch knows. Only Loop uses it.
 	written bool
+	// checks counts the checks since the source was last unreachable. Only Loop uses it.
+	checks int
 
 	mu sync.Mutex
 	// guards the following
 	seen map[meta.PartitionID]*watched
 	// kind is that of the source if the last check reached it, and failure why it did not.
 	kind, failure string
+	// neverMirrored is as from host.NeverMirrored, as of the last listing of all topics.
+	neverMirrored []string
 }
 
 // watched is one promoted partition at its old source.
@@ -89,6 +93,8 @@ func (w *Watcher) Loop() {
 		if isIdle || w.link.Settings().WatchSourceMs < 0 || w.link.Client == nil {
 			w.setSource("", nil)
 			w.fence.Reset()
+			w.checks = 0
+			w.setNeverMirrored(nil)
 			continue
 		}
 		began := clock.Now(w.link.Ctx)
@@ -105,6 +111,9 @@ func (w *Watcher) Loop() {
 		took, checked = clock.Since(w.link.Ctx, began), len(list)
 	}
 }
+
+// checksPerListing is how often a check lists all of the source's topics, and not only those that are led here.
+const checksPerListing = 6
 
 // syncWatch names the watch among the syncs whose health is told.
 const syncWatch = "old source"
@@ -154,15 +163,24 @@ func (w *Watcher) look(ctx context.Context, list []*target) (kind string, err er
 	for _, t := range list {
 		names[t.tp.Topic] = true
 	}
-	md, err := client.Metadata(ctx, append([]string{}, slices.Sorted(maps.Keys(names))...)) // nil would list all topics
+	asked := append([]string{}, slices.Sorted(maps.Keys(names))...)
+	if w.checks%checksPerListing == 0 {
+		asked = nil // all topics
+	}
+	md, err := client.Metadata(ctx, asked)
 	if err != nil {
+		w.checks = 0
 		return "", err
 	}
+	w.checks++
 	if rec := w.link.Record(); rec.SourceClusterID != "" && md.ClusterID != rec.SourceClusterID {
 		return "", fmt.Errorf("the source's address belongs to another cluster (%s)", md.ClusterID)
 	}
 	if kind = status.SourceKafka; md.Tidemark {
 		kind = status.SourceTidemark
+	}
+	if asked == nil {
+		w.setNeverMirrored(host.NeverMirrored(w.link.Node.Image(), w.link.Record(), w.link.Filter(), md))
 	}
 	topics := map[string]*source.Topic{}
 	for i := range md.Topics {
@@ -433,3 +451,16 @@ func (w *Watcher) Source() (kind, failure string) {
 
 // FenceFault says why the ACL fence at the old source does not hold, if there is one.
 func (w *Watcher) FenceFault() string { return w.fence.Fault() }
+
+func (w *Watcher) setNeverMirrored(topics []string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.neverMirrored = topics
+}
+
+// NeverMirrored returns the old source's topics whose records Seen does not cover.
+func (w *Watcher) NeverMirrored() []string {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.neverMirrored
+}

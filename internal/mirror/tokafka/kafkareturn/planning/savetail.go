@@ -8,6 +8,8 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/writeback"
+	"tidemark/internal/mirror/host"
+	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
@@ -53,6 +55,13 @@ func (svc *Service) SaveTail(ctx context.Context, rec *meta.MirrorRecord, r stat
 	if !r.DryRun {
 		out.Message = append(out.Message, p.saveOnFollowers(ctx, found)...)
 	}
+	others, err := p.neverMirrored(ctx)
+	if err != nil {
+		return out, fmt.Errorf("mirror %s: %w", rec.Name, err)
+	}
+	if len(others) > 0 && len(r.Topics) == 0 {
+		out.Message = append(out.Message, status.NeverMirroredText(others)+" Only partitions that exist here are covered.")
+	}
 	if len(undecided) > 0 {
 		out.Message = append(out.Message, "Run this again when Kafka's open transactions have ended in "+phrase.Names(undecided)+".")
 	}
@@ -85,4 +94,16 @@ func (p *planner) saveOnFollowers(ctx context.Context, found tasks.Report) []str
 		return []string{"Replicas that are down or out of sync have no copy of the unmirrored records of " + phrase.Names(missed) + "."}
 	}
 	return nil
+}
+
+func (p *planner) neverMirrored(ctx context.Context) ([]string, error) {
+	filter, err := mirrorconfig.NewFilter(p.rec)
+	if err != nil {
+		return nil, err
+	}
+	md, err := p.kafka.Metadata(ctx, nil)
+	if err != nil {
+		return nil, err
+	}
+	return host.NeverMirrored(p.image, p.rec, filter, md), nil
 }
