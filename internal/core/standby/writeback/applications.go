@@ -50,6 +50,9 @@ type TopicFacts struct {
 	CommittedHere bool
 	// NeedsRebuild is the reason, if there is one, why Kafka's topic cannot be continued or appended to correctly.
 	NeedsRebuild string
+	// Misplaces is the reason, if there is one, why an append would double or reorder records although a truncation or a
+	// rebuild would not.
+	Misplaces string
 	// TailDeleted is set if records of the tail that no application writes again are not replayed.
 	TailDeleted bool
 	// Truncated is set if Writers includes a tail that has been removed from Kafka's files. KeepsTail is then set if
@@ -222,6 +225,8 @@ func (a applications) recommend(t TopicFacts, spoiled, mayHideApplication bool) 
 		return meta.ModeRebuild, t.rebuildReason()
 	case t.ExtraPartitions:
 		return meta.ModeAppend, "a rebuild would drop Kafka's extra partitions"
+	case t.Misplaces != "":
+		return meta.ModeRebuild, t.Misplaces
 	case len(a.inputsOf(t)) > 0:
 		return meta.ModeRebuild, "transactions stay exactly-once"
 	case a.twoPhase:

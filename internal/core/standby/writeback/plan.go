@@ -35,6 +35,8 @@ type Survey struct {
 	Blanks int64 `json:",omitempty"`
 	// CommittedHere is set if a transaction that was open at the failover is committed here and not at Kafka.
 	CommittedHere bool
+	// TailReplayed is set if a replay has written records of Kafka's tail to the local log.
+	TailReplayed bool `json:",omitempty"`
 	// TailRecords and TailBytes measure what only Kafka has.
 	TailRecords, TailBytes int64
 	TailTransactional      bool

@@ -55,6 +55,9 @@ func (p *planner) planReplays(ctx context.Context, groups tasks.GroupSet) {
 			p.notes.AddFor(loss("not-exactly-once", "These exactly-once applications may miss or repeat records, "+
 				"because a topic of theirs is appended to and not rebuilt"), a.Groups...)
 		}
+		if t.Mode == meta.ModeAppend && t.Misplaces != "" {
+			p.notes.AddFor(loss("append-misplaces", "Only --rebuild gives the right records, because %s, in", t.Misplaces), t.Name)
+		}
 		if p.twoPhase && isShifted(planned) {
 			p.notes.AddFor(noteShiftsSavepoint, t.Name)
 		}
@@ -83,8 +86,11 @@ func (p *planner) divergences(t *meta.ReturnTopic) (all []meta.Divergence) {
 			d.Offset, d.Compacted = min(d.Offset, earlier[n].Offset), true
 		}
 		rec, _ := p.image.Partition(t.ID, int32(n))
-		if rec != nil && len(rec.Promotions) > 0 {
-			d.At = rec.Promotions[len(rec.Promotions)-1].At
+		if failover := rec.LastPromotion(); failover != nil {
+			d.At = failover.At
+			// Mirrored records that Kafka has lost are older than whatever it has instead.
+			d.Renumbered = d.Offset < failover.LogEnd && !t.Renumber // the cutover sets it for such a topic
+			d.Offset = max(d.Offset, failover.LogEnd)
 		}
 		if hold := p.image.TombstoneHold(rec, p.env.Node.Now(), meta.LongestStayMs); hold != nil && hold.LogEnd <= d.Offset {
 			d.Stay = &meta.StayRecords{From: d.Offset}
@@ -153,6 +159,7 @@ func (p *planner) topicFacts(groups tasks.GroupSet) (facts []writeback.TopicFact
 		local, _ := p.image.Topic(t.ID)
 		f.LostTombstones = p.hasLostUpdates(local, surveys)
 		f.NeedsRebuild = p.changes.rebuilds[t.Name]
+		f.Misplaces = p.whyAppendMisplaces(local, surveys)
 		expire := p.tombstonesExpire(local) || p.tombstonesExpiredEarlier(local)
 		for n, s := range surveys {
 			f.Writers.Add(s.Writers)

@@ -96,6 +96,9 @@ func (p *planner) planTopic(ctx context.Context, name string, surveys []writebac
 		return err
 	}
 	p.placeTruncated(&t, surveys)
+	if p.isRecreatedAtKafka(local) {
+		p.notes.AddFor(noteRecreatedAtKafka, name)
+	}
 	p.checkNewPartitions(&t)
 	if d := p.drafts[name]; d != nil {
 		forecast := p.checkRetention(&t, local, d.configs, surveys)

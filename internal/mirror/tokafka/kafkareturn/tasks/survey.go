@@ -1,6 +1,8 @@
 package tasks
 
 import (
+	"slices"
+
 	"tidemark/internal/config"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/writeback"
@@ -10,6 +12,7 @@ import (
 	"tidemark/internal/mirror/tokafka/logcopy"
 	"tidemark/internal/mirror/tokafka/renumber"
 	"tidemark/internal/mirror/txn/opentxns"
+	"tidemark/internal/storage/vault"
 )
 
 // surveyAttempts bounds how often a survey starts over because retention has overtaken it.
@@ -46,6 +49,7 @@ func (v *visit) surveyLog(local logcopy.Log, save bool) (err error) {
 		}
 		s.TailRecords, s.TailBytes, s.TailTransactional = tail.Records, tail.Bytes, tail.Transactional
 		s.Writers.Plain = tail.Records > 0
+		s.TailReplayed = v.isTailReplayed(s)
 		if s.Undecided {
 			if s.Blanks, err = logcopy.CountBlanks(local, s.Shared()); err != nil {
 				return err
@@ -73,6 +77,15 @@ func (v *visit) surveyLog(local logcopy.Log, save bool) (err error) {
 		return err
 	}
 	return v.forecast(s, kafka, local, from, renumbered)
+}
+
+// isTailReplayed reports whether records that Kafka still has in its tail were saved and then replayed here.
+func (v *visit) isTailReplayed(s *writeback.Survey) bool {
+	return slices.ContainsFunc(v.env.VaultWriter.EntriesOf(v.TopicPartition), func(e vault.Entry) bool {
+		isOfTopic := e.Cause == vault.CauseSourceTail && e.AtKafka != nil && e.AtKafka.TopicID == v.view.Topics[v.Topic].ID
+		isInTail := s.Tail < e.To && e.To <= s.KafkaEnd
+		return isOfTopic && isInTail && slices.ContainsFunc(e.Replays, func(r vault.Replay) bool { return r.TopicID == v.ID && r.Records > 0 })
+	})
 }
 
 // forecast completes a survey whose backlog begins at an offset. renumbered is as findTail returns it.
