@@ -28,9 +28,11 @@ type Replay struct {
 	Partial bool `json:"partial,omitempty"`
 }
 
-// IsReplayed reports whether a replay has covered the whole entry.
+// IsReplayed reports whether a replay has covered the whole entry. Records from Kafka count only in their own topic,
+// because a copy for review is no recovery.
 func (e *Entry) IsReplayed() bool {
-	return slices.ContainsFunc(e.Replays, func(r Replay) bool { return !r.Partial })
+	isFromKafka := e.IsImported() || e.AtKafka != nil
+	return slices.ContainsFunc(e.Replays, func(r Replay) bool { return !r.Partial && (r.Topic == e.Topic || !isFromKafka) })
 }
 
 // NoteReplay writes down a replay that is complete. A later one into the same

@@ -31,7 +31,7 @@ func describeDisplaced(rec *meta.MirrorRecord, e vault.Entry) []savedTail {
 	if int(e.Partition) >= len(t.Partitions) || e.From > t.Partitions[e.Partition].Tail {
 		return nil
 	}
-	tail := savedTail{Displaced: true, Replayed: len(e.Replays) > 0}
+	tail := savedTail{Displaced: true, Replayed: isReplayedInto(e, e.Topic)}
 	tail.SavedTail = status.SavedTail{
 		Topic: e.Topic, Partition: e.Partition, From: e.From, To: e.To, Records: e.Records, Entry: e.ID,
 	}

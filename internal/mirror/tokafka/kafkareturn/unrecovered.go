@@ -70,9 +70,13 @@ func describeTail(ret *meta.Return, t *meta.ReturnTopic, e vault.Entry) savedTai
 	tail := savedTail{Older: e.Cause == vault.CauseSourceOnly}
 	tail.SavedTail = status.SavedTail{Topic: e.Topic, Partition: e.Partition, From: e.From, To: e.To, Records: e.Records,
 		Entry: e.ID, Divergence: divergenceOf(ret, t, e)}
-	tail.Replayed = slices.ContainsFunc(e.Replays, func(r vault.Replay) bool { return r.Topic == e.Topic })
+	tail.Replayed = isReplayedInto(e, e.Topic)
 	tail.Partial = tail.Replayed && !e.IsReplayed()
 	return tail
+}
+
+func isReplayedInto(e vault.Entry, topic string) bool {
+	return slices.ContainsFunc(e.Replays, func(r vault.Replay) bool { return r.Topic == topic })
 }
 
 // divergenceOf returns where the records begin at Kafka that are newer than an entry's, or nil if that is unknown.
