@@ -48,6 +48,8 @@ type presence struct {
 	found     map[types.Offset]bool
 	undecided map[int64][]types.Offset // by producer
 	equal     int
+	// retried has the base offsets of the batches that their producers have written again.
+	retried map[types.Offset]bool
 	// first and last bound the offsets that were read.
 	first, last types.Offset
 }
@@ -66,8 +68,7 @@ func findPresent(ctx context.Context, r *Request, d destination, fates map[types
 		return nil, nil, err
 	}
 	if keys == nil {
-		p.first, p.last, err = d.scan(ctx, from, p.observe)
-		return p, nil, err
+		return p, nil, p.scanUncompacted(ctx, r, d, from)
 	}
 	if err := eachSelected(ctx, r, fates, new(Result), keys.addSelected); err != nil {
 		return nil, nil, err
@@ -94,6 +95,22 @@ func findPresent(ctx context.Context, r *Request, d destination, fates map[types
 		return nil, nil, err
 	}
 	return p, keys, nil
+}
+
+func (p *presence) scanUncompacted(ctx context.Context, r *Request, d destination, from types.Offset) error {
+	retries, err := newRetries(ctx, r, p)
+	if err != nil {
+		return err
+	}
+	p.first, p.last, err = d.scan(ctx, from, func(s stored) {
+		p.observe(s)
+		retries.observe(s)
+	})
+	if err != nil {
+		return err
+	}
+	p.retried, err = retries.batches(ctx)
+	return err
 }
 
 // expect notes the records that the destination may never have lost, and returns the first offset that can hold any

@@ -87,8 +87,8 @@ type Request struct {
 	Insist bool
 	// DryRun: only count.
 	DryRun bool
-	// Progress is called now and then with the records looked at; nil for none.
-	Progress func(done int64)
+	// Progress, if set, is called now and then during a long read of the destination.
+	Progress func(at, end types.Offset)
 }
 
 // Result says what a replay did, or would do.
@@ -102,6 +102,8 @@ type Result struct {
 	Present  int64 `json:"present"`
 	// InPlace counts the present records that the topic never lost, as opposed to replayed ones.
 	InPlace int64 `json:"inPlace,omitempty"`
+	// Retried counts the present records that their producers have written again.
+	Retried int64 `json:"retried,omitempty"`
 	// Control, Aborted and Open records were left out.
 	Control int64 `json:"control"`
 	Aborted int64 `json:"aborted"`
@@ -167,6 +169,9 @@ func Run(ctx context.Context, r Request) (Result, error) {
 		switch {
 		case present.wasReplayed(id, written):
 			out.Present++
+		case present.retried[h.BaseOffset]:
+			out.Present++
+			out.Retried++
 		case !r.Deliver && present.isInPlace(present.offsetOf(&r, rec.Offset)):
 			out.Present, out.InPlace = out.Present+1, out.InPlace+1
 		case keys.leavesOut(h, rec, &out):
@@ -191,13 +196,9 @@ func Run(ctx context.Context, r Request) (Result, error) {
 func eachSelected(
 	ctx context.Context, r *Request, fates map[types.Offset]fate, out *Result, visit func(*batch.Header, *batch.Record) error,
 ) error {
-	n := int64(0)
 	return walk(ctx, r, func(h *batch.Header, raw []byte) error {
 		fate := fates[h.BaseOffset]
 		return eachRecord(raw, func(rec *batch.Record) error {
-			if n++; r.Progress != nil && n%1000 == 0 {
-				r.Progress(n)
-			}
 			switch {
 			case rec.Offset < r.Entry.From || rec.Offset >= r.Entry.To: // a segment's batches below the log start went with it
 			case out.passesOver(r, h, fate, rec.Offset):

@@ -23,6 +23,7 @@ type target struct {
 	start     types.Offset
 	end       types.Offset
 	scanned   bool
+	progress  func(at, end types.Offset)
 }
 
 const (
@@ -30,6 +31,11 @@ const (
 	scanBytes = 8 << 20
 	// scanWait limits how long the fetch that one scan leaves waiting at the broker delays the next.
 	scanWait = 100 * time.Millisecond
+	// responseTime lets a fetch arrive at 50 KB/s, and scanPatience is how long a scan waits for its next record.
+	responseTime = 3 * time.Minute
+	scanPatience = responseTime + time.Minute
+	// progressInterval is the time between two calls of Request.Progress.
+	progressInterval = 15 * time.Second
 )
 
 func timeOf(ts types.Millis) time.Time { return time.UnixMilli(int64(ts)) }
@@ -42,12 +48,13 @@ func (r *Request) newClient(opts ...kgo.Opt) (*kgo.Client, error) {
 // openTarget connects and finds the partition's ends.
 func openTarget(ctx context.Context, r *Request) (*target, error) {
 	client, err := r.newClient(kgo.KeepControlRecords(), kgo.FetchMaxPartitionBytes(scanBytes), kgo.FetchMaxWait(scanWait),
+		kgo.RequestTimeoutOverhead(responseTime),
 		kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.ProducerBatchMaxBytes(int32(r.Settings.batchBytes())),
 		kgo.ManualFlushing(), kgo.MaxBufferedRecords(windowBytes))
 	if err != nil {
 		return nil, err
 	}
-	t := &target{client: client, topic: r.Topic, partition: r.Partition}
+	t := &target{client: client, topic: r.Topic, partition: r.Partition, progress: r.Progress}
 	if err := t.findEnds(ctx); err != nil {
 		client.Close()
 		return nil, err
@@ -95,9 +102,14 @@ func (t *target) scan(ctx context.Context, from types.Offset, visit func(stored)
 	}
 	t.client.AddConsumePartitions(map[string]map[int32]kgo.Offset{t.topic: {t.partition: kgo.NewOffset().At(int64(from))}})
 	defer t.client.RemoveConsumePartitions(map[string][]int32{t.topic: {t.partition}})
-	idle := time.Now()
+	idle, reported := time.Now(), time.Now()
 	for at := from; at < t.end; {
-		poll, cancel := context.WithTimeout(ctx, time.Second)
+		if t.progress != nil && time.Since(reported) >= progressInterval {
+			t.progress(at, t.end)
+			reported = time.Now()
+		}
+		// The wait grows, because the search for empty batches competes with a fetch that is merely slow.
+		poll, cancel := context.WithTimeout(ctx, min(time.Second+time.Since(idle), progressInterval))
 		fetches := t.client.PollFetches(poll)
 		cancel()
 		if err := ctx.Err(); err != nil {
@@ -118,7 +130,7 @@ func (t *target) scan(ctx context.Context, from types.Offset, visit func(stored)
 		}
 		if at > before {
 			idle = time.Now()
-		} else if time.Since(idle) > presentPatience {
+		} else if time.Since(idle) > scanPatience {
 			// Going on without knowing what is there could write it twice.
 			return 0, 0, fmt.Errorf("cannot read %s-%d from offset %d; it ends at %d", t.topic, t.partition, at, t.end)
 		}
@@ -151,6 +163,3 @@ func (t *target) afterEmptyBatches(ctx context.Context, at types.Offset) types.O
 	}
 	return at
 }
-
-// presentPatience is how long a look for earlier replays waits for the next record.
-const presentPatience = 30 * time.Second

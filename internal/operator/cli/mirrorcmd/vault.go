@@ -31,6 +31,7 @@ type nodeEntry struct {
 	vault.Entry
 	Node    types.BrokerID  `json:"node"`
 	client  *console.Client // the node's API
+	copies  []nodeEntry     // the same entry on every node, including this one
 	sameLog []nodeEntry     // the entries from the same partition of the same topic id
 }
 
@@ -55,10 +56,12 @@ func vaultEntries(ctx context.Context, t cmdenv.Target, s cmdenv.Streams) ([]nod
 	return list, usage, err
 }
 
-// shareReplays gives each copy of an entry the replays of all. A replay is recorded on one node only.
+// shareReplays gives each copy of an entry the other copies and their replays, which a node misses while it is down.
 func shareReplays(list []nodeEntry) {
 	all := map[string][]vault.Replay{}
+	copies := map[string][]nodeEntry{}
 	for _, e := range list {
+		copies[e.ID] = append(copies[e.ID], e)
 		for _, r := range e.Replays {
 			if !slices.ContainsFunc(all[e.ID], func(o vault.Replay) bool {
 				return o.Topic == r.Topic && o.TopicID == r.TopicID && o.Partition == r.Partition
@@ -69,6 +72,7 @@ func shareReplays(list []nodeEntry) {
 	}
 	for i := range list {
 		list[i].Replays = all[list[i].ID]
+		list[i].copies = copies[list[i].ID]
 	}
 }
 

@@ -160,6 +160,10 @@ func keyNotes(out replay.Result, insist string) (lines []string) {
 			"newer records have been removed, and tombstones may be among them. The vault keeps them protected. "+
 			"To write them anyway, "+insist+".")
 	}
+	if out.Retried > 0 {
+		lines = append(lines, left+phrase.Count(out.Retried, "record")+" that producers have sent again, "+
+			"with the same timestamps and contents.")
+	}
 	if out.Restamped {
 		lines = append(lines, restampedNote)
 	}

@@ -13,10 +13,10 @@ import (
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/phrase"
+	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/report/situation"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/operator/cli/cmdenv"
-	"tidemark/internal/operator/replay"
 )
 
 // recover replays the tails that a mirror's last return deleted at Kafka, each to its own partition.
@@ -46,7 +46,19 @@ func (c *vaultReplayCmd) recover(ctx context.Context, s cmdenv.Streams) error {
 	} else if err := cmdenv.Confirm(s, c.Yes || c.DryRun, warning, c.Return); err != nil {
 		return err
 	}
-	results, err := c.replayTails(ctx, s, tails, entries)
+	list, missing := withEntries(tails, entries)
+	results, err := c.replayPartitions(ctx, s, list, tails)
+	err = errors.Join(missing, err)
+	for _, out := range results {
+		if out.Rewritten > 0 {
+			fmt.Fprintf(s.Err, "%s-%d: %d records were skipped, because exactly-once applications write them again\n",
+				out.Topic, out.Partition, out.Rewritten)
+		}
+		if out.Open > 0 {
+			fmt.Fprintf(s.Err, "%s-%d: %d records of unfinished transactions were skipped; --open-transactions replays them\n",
+				out.Topic, out.Partition, out.Open)
+		}
+	}
 	err = cmp.Or(err, c.Print(s.Out, results, func() cmdenv.Table { return replayTable(c.DryRun, results...) }))
 	if err == nil && st.Unsearched != "" {
 		err = fmt.Errorf("not every vault was searched: %s; repeat the command when all nodes are up", st.Unsearched)
@@ -54,56 +66,22 @@ func (c *vaultReplayCmd) recover(ctx context.Context, s cmdenv.Streams) error {
 	return cmp.Or(err, checkCertain(results...), c.checkEarlierCertain(&st))
 }
 
-// replayTails replays entries in turn. A failure leaves out only the later entries of the same partition.
-func (c *vaultReplayCmd) replayTails(
-	ctx context.Context, s cmdenv.Streams, tails []status.SavedTail, entries []nodeEntry,
-) ([]replay.Result, error) {
-	results := []replay.Result{}
-	var incomplete []string
+// withEntries finds the tails' vault entries. It leaves out a partition from the first entry on that is missing.
+func withEntries(tails []status.SavedTail, entries []nodeEntry) (list []removedRecords, missing error) {
+	incomplete := map[types.TopicPartition]bool{}
 	for _, t := range tails {
-		partition := fmt.Sprintf("%s-%d", t.Topic, t.Partition)
-		if slices.Contains(incomplete, partition) {
-			continue
-		}
-		out, err := c.replayTail(ctx, s, t, tails, entries)
+		tp := types.TopicPartition{Topic: t.Topic, Partition: t.Partition}
+		at := slices.IndexFunc(entries, func(e nodeEntry) bool { return e.ID == t.Entry && e.Topic == t.Topic && e.Partition == t.Partition })
 		switch {
-		case ctx.Err() != nil:
-			return results, ctx.Err()
-		case errors.Is(err, cmdenv.ErrUsage):
-			return results, err
-		case err != nil:
-			fmt.Fprintf(s.Err, "%s: %s\n", partition, cmdenv.Escape(err.Error()))
-			incomplete = append(incomplete, partition)
-			continue
-		}
-		results = append(results, out)
-		if out.Rewritten > 0 {
-			fmt.Fprintf(s.Err, "%s: %d records were skipped, because exactly-once applications write them again\n", partition, out.Rewritten)
-		}
-		if out.Open > 0 {
-			fmt.Fprintf(s.Err, "%s: %d records of unfinished transactions were skipped; --open-transactions replays them\n", partition, out.Open)
+		case incomplete[tp]:
+		case at < 0:
+			incomplete[tp] = true
+			missing = fmt.Errorf("%s: no vault entry %q on any reachable node", tp, t.Entry)
+		default:
+			list = append(list, removedRecords{tail: t, entry: entries[at]})
 		}
 	}
-	if len(incomplete) > 0 {
-		return results, fmt.Errorf("the replay is incomplete for %s", phrase.Names(incomplete))
-	}
-	return results, nil
-}
-
-func (c *vaultReplayCmd) replayTail(
-	ctx context.Context, s cmdenv.Streams, t status.SavedTail, all []status.SavedTail, entries []nodeEntry,
-) (replay.Result, error) {
-	at := slices.IndexFunc(entries, func(e nodeEntry) bool { return e.ID == t.Entry && e.Topic == t.Topic && e.Partition == t.Partition })
-	if at < 0 {
-		return replay.Result{}, fmt.Errorf("no vault entry %q on any reachable node", t.Entry)
-	}
-	one := *c
-	one.Yes, one.rewritten = true, t.RewrittenProducers
-	one.placeAmong(all, t.Entry)
-	if c.Skipped {
-		one.FromOffset = new(int64(t.From))
-	}
-	return one.replay(ctx, s, entries[at])
+	return list, missing
 }
 
 // chooseTails returns the tails to write, and explains those that it leaves out.

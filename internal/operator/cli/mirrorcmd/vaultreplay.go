@@ -3,7 +3,9 @@ package mirrorcmd
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"io"
 	"slices"
 	"strings"
 
@@ -44,6 +46,8 @@ type vaultReplayCmd struct {
 	exclude       *replay.Exclusions
 	divergence    *meta.Divergence
 	earlier       []string
+	// progress is where a long read of the topic is reported.
+	progress io.Writer
 }
 
 func (c *vaultReplayCmd) Run(ctx context.Context, s cmdenv.Streams) error {
@@ -67,6 +71,7 @@ func (c *vaultReplayCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	if err != nil {
 		return err
 	}
+	c.progress = s.Err
 	out, err := c.replay(ctx, s, e)
 	if err != nil {
 		return err
@@ -136,7 +141,7 @@ func (c *vaultReplayCmd) replay(ctx context.Context, s cmdenv.Streams, e nodeEnt
 
 // write completes a request that describes the destination, runs it and records the result.
 func (c *vaultReplayCmd) write(ctx context.Context, s cmdenv.Streams, e nodeEntry, r replay.Request) (replay.Result, error) {
-	if r.Settings.Compact && c.ID != "" && e.IsImported() {
+	if c.ID != "" && e.IsImported() {
 		if err := c.findOperation(ctx, e); err != nil {
 			return replay.Result{}, err
 		}
@@ -148,6 +153,9 @@ func (c *vaultReplayCmd) write(ctx context.Context, s cmdenv.Streams, e nodeEntr
 	r.Divergence, r.Earlier = c.divergence, c.earlier
 	r.Stay = stayAfter(e, c.divergence)
 	r.Deliver = c.Skipped || c.Restore != "" // a restore leaves none in place
+	r.Progress = func(at, end types.Offset) {
+		fmt.Fprintf(c.progress, "%s-%d: looking for records that are there already, at offset %d of %d\n", c.Topic, c.Partition, at, end)
+	}
 	out, err := replay.Run(ctx, r)
 	if err != nil {
 		return out, fmt.Errorf("%w (%d records were written; repeat the command to resume)", err, out.Replayed)
@@ -184,8 +192,14 @@ func (c *vaultReplayCmd) record(ctx context.Context, s cmdenv.Streams, e nodeEnt
 		Topic: c.Topic, TopicID: id, Partition: c.Partition, Records: out.Replayed + out.Present, Delivered: c.Skipped,
 		Partial: partial,
 	}
-	if err := e.client.VaultReplayed(ctx, e.ID, done); err != nil {
-		return fmt.Errorf("all records were written, but the vault could not record the replay: %w", err)
+	var failures []error
+	for _, held := range e.copies {
+		if err := held.client.VaultReplayed(ctx, e.ID, done); err != nil {
+			failures = append(failures, err)
+		}
+	}
+	if len(failures) == len(e.copies) {
+		return fmt.Errorf("all records were written, but the vault could not record the replay: %w", errors.Join(failures...))
 	}
 	return nil
 }

@@ -5,10 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"slices"
-
-	"golang.org/x/sync/errgroup"
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/phrase"
@@ -170,45 +167,6 @@ func (c *vaultReplayCmd) confirmRestoreReplay(s cmdenv.Streams, list []removedRe
 		warning += " No record is excluded, so any bad ones come back too."
 	}
 	return cmdenv.Confirm(s, c.Yes || c.DryRun || len(list) == 0, warning, c.Restore)
-}
-
-// replayPartitions replays each partition's entries in order. A failure ends only its own partition.
-// tails also has the entries that have been replayed already.
-func (c *vaultReplayCmd) replayPartitions(
-	ctx context.Context, s cmdenv.Streams, list []removedRecords, tails []status.SavedTail,
-) ([]replay.Result, error) {
-	s.Err = io.Discard // the summary replaces the notes about single entries
-	results, failures := make([]replay.Result, len(list)), make([]string, len(list))
-	continues := func(i int) bool {
-		return i > 0 && i < len(list) && list[i].tail.Topic == list[i-1].tail.Topic &&
-			list[i].tail.Partition == list[i-1].tail.Partition
-	}
-	var lanes errgroup.Group
-	lanes.SetLimit(replayLanes)
-	for first := range list {
-		if continues(first) {
-			continue
-		}
-		lanes.Go(func() (err error) {
-			for i := first; i == first || continues(i); i++ {
-				one, t := *c, list[i].tail
-				one.Yes, one.rewritten, one.committedFrom = true, t.RewrittenProducers, t.From
-				one.placeAmong(tails, t.Entry)
-				results[i], err = one.replay(ctx, s, list[i].entry)
-				if err != nil {
-					failures[i] = fmt.Sprintf("%s-%d", t.Topic, t.Partition)
-					return fmt.Errorf("entry %s: %w", t.Entry, err)
-				}
-			}
-			return nil
-		})
-	}
-	err := lanes.Wait()
-	if err != nil {
-		err = fmt.Errorf("the replay is incomplete for %s: %w",
-			phrase.Names(slices.DeleteFunc(failures, func(name string) bool { return name == "" })), err)
-	}
-	return slices.DeleteFunc(results, func(r replay.Result) bool { return r.Entry == "" }), err
 }
 
 func restoreReplayTable(dryRun bool, results []replay.Result) cmdenv.Table {

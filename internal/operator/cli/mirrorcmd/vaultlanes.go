@@ -1,0 +1,97 @@
+package mirrorcmd
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"sync"
+
+	"golang.org/x/sync/errgroup"
+
+	"tidemark/internal/core/phrase"
+	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/status"
+	"tidemark/internal/operator/cli/cmdenv"
+	"tidemark/internal/operator/replay"
+)
+
+// replayPartitions replays several partitions at once, and each one's entries in order. A failure leaves out only the
+// later entries of its partition. tails are all of the operation's entries.
+func (c *vaultReplayCmd) replayPartitions(
+	ctx context.Context, s cmdenv.Streams, list []removedRecords, tails []status.SavedTail,
+) ([]replay.Result, error) {
+	results, failures := make([]replay.Result, len(list)), make([]error, len(list))
+	byPartition := map[types.TopicPartition][]int{}
+	for i, r := range list {
+		byPartition[r.partition()] = append(byPartition[r.partition()], i)
+	}
+	shared := &lockedWriter{to: s.Err}
+	s.Err = shared
+	if c.Restore != "" {
+		s.Err = io.Discard // the summary replaces the notes about single entries
+	}
+	var lanes errgroup.Group
+	lanes.SetLimit(replayLanes)
+	for _, indexes := range byPartition {
+		lanes.Go(func() error {
+			for _, i := range indexes {
+				one := c.forEntry(list[i].tail, tails, shared)
+				out, err := one.replay(ctx, s, list[i].entry)
+				if err != nil {
+					failures[i] = fmt.Errorf("%s, entry %s: %w", list[i].partition(), list[i].tail.Entry, err)
+					break
+				}
+				results[i] = out
+			}
+			return nil
+		})
+	}
+	_ = lanes.Wait() // the lanes report through failures
+	return slices.DeleteFunc(results, func(r replay.Result) bool { return r.Entry == "" }), incompleteError(list, failures)
+}
+
+// forEntry returns the command that replays one of an operation's entries.
+func (c vaultReplayCmd) forEntry(t status.SavedTail, all []status.SavedTail, progress io.Writer) *vaultReplayCmd {
+	c.Yes = true
+	c.rewritten = t.RewrittenProducers
+	c.progress = progress
+	c.placeAmong(all, t.Entry)
+	if c.Restore != "" {
+		c.committedFrom = t.From
+	}
+	if c.Skipped {
+		c.FromOffset = new(int64(t.From))
+	}
+	return &c
+}
+
+// incompleteError names every partition that has failed, and gives the first failure's cause.
+func incompleteError(list []removedRecords, failures []error) error {
+	first := slices.IndexFunc(failures, func(err error) bool { return err != nil })
+	if first < 0 {
+		return nil
+	}
+	var names []string
+	for i, err := range failures {
+		if err != nil {
+			names = append(names, list[i].partition().String())
+		}
+	}
+	return fmt.Errorf("the replay is incomplete for %s: %w", phrase.Names(names), failures[first])
+}
+
+func (r removedRecords) partition() types.TopicPartition {
+	return types.TopicPartition{Topic: r.tail.Topic, Partition: r.tail.Partition}
+}
+
+type lockedWriter struct {
+	mu sync.Mutex
+	to io.Writer
+}
+
+func (w *lockedWriter) Write(p []byte) (int, error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.to.Write(p)
+}
