@@ -65,8 +65,8 @@ func (f Facts) restoringAtSource(s *status.Situation) {
 	*s = status.Situation{State: status.SituationRestoring, Level: verdict.Warn, Operations: []string{opRestore}, Causes: causes,
 		Happening: fmt.Sprintf("Restoring at the source: %s", status.PhaseText(r.Phase)) +
 			when(r.Total > 0, ", %d of %d offsets copied", r.Copied, r.Total),
-		Risk:      "What is being restored is incomplete at the source until the restore ends.",
-		Next:      "Wait, and keep its clients stopped.", Command: f.command("restore", "--to-source", "--status")}
+		Risk: "What is being restored is incomplete at the source until the restore ends.",
+		Next: "Wait, and keep its clients stopped.", Command: f.command("restore", "--to-source", "--status")}
 	if r.Halted != "" {
 		s.State, s.Level, s.Happening = status.SituationHalted, verdict.Fail,
 			"The restore at the source has halted in the phase "+string(r.Phase)

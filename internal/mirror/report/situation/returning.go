@@ -114,7 +114,7 @@ func (f Facts) afterReturn(s *status.Situation) {
 		}
 	case recent: // the heading must not depend on whether the first syncs have found the problem yet
 		s.Happening = primary + ", and this standby is not ready for a failover"
-		s.Next = "Clients can use that cluster already. Fix the causes below."
+		s.Next = "Fix the causes below."
 		f.excuseFirstSyncs(s.Causes)
 	}
 	if recent && f.Status.Loss == nil {

@@ -106,7 +106,7 @@ func clientAdvice(ret *meta.Return) []note.Note {
 		hold := mirrorconfig.Duration(driving.HoldMs)
 		text += fmt.Sprintf(" For %s after the cutover, this cluster serves no consumers of the returned topics. "+
 			"Unless a hook has moved the addresses, move them in that time.", hold)
-		kind = note.After.Of("clients").Asks(fmt.Sprintf("Unless a hook has done so, "+
+		kind = note.After.Of("clients").Asks(fmt.Sprintf("Without a route hook, "+
 			"lead the broker addresses to Kafka within %s. Running clients continue there.", hold))
 	}
 	if len(ret.Findings) == 0 { // below feature level 8, only the preview names the clients

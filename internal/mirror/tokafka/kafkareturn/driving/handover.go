@@ -52,7 +52,7 @@ func (d *returnDriver) handOver(ctx context.Context, groups tasks.GroupSet) (nex
 	}
 	if d.ret.ReleasedAt > 0 {
 		if d.awaited = groups.Idle(); len(groups.ActiveHere) > 0 {
-			d.awaited = fmt.Errorf("members of these groups have yet to leave: %s", phrase.Names(groups.ActiveHere))
+			d.awaited = fmt.Errorf("members of these groups have yet to leave, so stop any that hang: %s", phrase.Names(groups.ActiveHere))
 		}
 		if d.awaited == nil { // again, because the fence is next
 			d.awaited = d.routes.CheckTarget(ctx, d.rec, tasks.TopicsOf(d.parts))
