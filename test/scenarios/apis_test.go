@@ -67,5 +67,5 @@ var twinFeatures = []string{
 	"standby: three nodes", "event: compaction ran", "event: Kafka restarted", "operator: printed replay",
 	"undo: bad records", "undo: deletion",
 	"return: recommended", "return: rebuild", "return: renumber", "return: new cluster",
-	"operator: truncated Kafka",
+	"operator: truncated Kafka", awkwardTails,
 }

@@ -64,6 +64,8 @@ type generator struct {
 	readers     []reader
 	sharedTopic string
 	acls        []rule
+	// hasAwkwardTails adds the steps of twintails_test.go to the loss of Kafka.
+	hasAwkwardTails bool
 	// changesDefaults is set once a step changes a default of the brokers.
 	changesDefaults bool
 }

@@ -68,6 +68,7 @@ func generateTwin(seed uint64) *scenario {
 	g.otherClusters = []kafkaRole{neverFails}
 	g.threeNodes = seed%3 == 0
 	g.exclusive = seed%8 == 4
+	g.hasAwkwardTails = seed%5 == 3
 	g.mayStopKafka = !g.converts() && !slices.Contains(fixedTwinSeeds, seed) // those must stay quick
 	g.beginTwin()
 	g.add((*run).coverServedAPIs, "list the APIs that Tidemark serves")
@@ -118,6 +119,8 @@ type twinRun struct {
 	fate func(twin.ID)
 	// barrier is set while both clusters have the ACL that awaitApplied adds and removes.
 	barrier map[*site]bool
+	// firstHalf begins a transaction that a failover splits, and retried is sent to both clusters.
+	firstHalf, retried []outgoing
 	// converted is the Kafka that Tidemark has become, or nil.
 	converted *cluster.Cluster
 }

@@ -15,8 +15,14 @@ import (
 
 // loseKafka lets Kafka acknowledge writes that are never mirrored, and fails over as the status advises.
 func (g *generator) loseKafka(flags ...string) {
+	if g.hasAwkwardTails {
+		g.beforeAwkwardTails()
+	}
 	g.add((*run).awaitCleanCheck, "mirror check passes")
 	g.add((*run).disconnect, "the source is lost to the standby")
+	if g.hasAwkwardTails {
+		g.nested(g.writeAwkwardTails)
+	}
 	if g.percent(70) {
 		g.recovers = true
 		g.add(func(r *run) { r.twin.fate = r.twin.allowed.Unmirrored }, "Kafka accepts writes that are never mirrored")
@@ -31,6 +37,9 @@ func (g *generator) loseKafka(flags ...string) {
 		}
 		r.takeOver(r.runPrinted(advice, append(flags, "--yes")...))
 	}, "fail over as printed %s", strings.Join(flags, " "))
+	if g.hasAwkwardTails {
+		g.retryAtTidemark()
+	}
 	g.compareWithTwin("after the failover")
 }
 
@@ -151,6 +160,9 @@ func (g *generator) goBack() {
 			if mode == "rebuild" || mode == "renumber" {
 				chosen = append(chosen, "--"+mode, r.name(topic))
 			}
+		}
+		if r.twin.retried != nil && mode != "new cluster" { // an append would keep both copies
+			chosen = append(chosen, "--rebuild", r.name(retriedTopic), "--rebuild", r.name(largeTopic), "--rebuild", r.name(narrowTopic))
 		}
 		if mode == "new cluster" {
 			r.source, r.sourceRole = r.useKafka(newCluster), newCluster

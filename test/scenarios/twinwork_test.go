@@ -87,7 +87,12 @@ func (g *generator) yearOfKeys() bool {
 
 // largeRecord is larger than Kafka's default limit, so its result shows which limit is in force.
 func (g *generator) largeRecord() bool {
-	l := load{topic: g.anyTopic(), count: 1, keys: "large", distinct: 1, padding: 1_500_000}
+	g.largeRecordIn(g.anyTopic())
+	return true
+}
+
+func (g *generator) largeRecordIn(topic string) {
+	l := load{topic: topic, count: 1, keys: "large", distinct: 1, padding: 1_500_000}
 	g.add(func(r *run) {
 		records := r.twinRecords(l)
 		written := r.both(func(s *site) error {
@@ -101,7 +106,6 @@ func (g *generator) largeRecord() bool {
 			r.noteWritten(records)
 		}
 	}, "franz-go writes %v", l)
-	return true
 }
 
 // twinRecords returns records that the judge can recognize at any offset.

@@ -1,0 +1,174 @@
+package e2e
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"tidemark/internal/mirror/mirrorconfig"
+	"tidemark/test/fixture/harness"
+	"tidemark/test/fixture/must"
+)
+
+// outage is a mirror of topic t, whose source goes on writing after the failover.
+type outage struct {
+	t            *testing.T
+	src, standby *harness.Broker
+	op           *operator
+}
+
+func newOutage(t *testing.T, settings map[string]string, mirrored string) *outage {
+	o := &outage{t: t, src: sourceAsKafka(t), standby: startStandby(t, harness.WithSetting("mirror.watch.source.ms", "50"))}
+	o.src.CreateTopic(t, "t", 1, settings)
+	end := writePairs(t, o.src, "t", mirrored)
+	mirrorOf(t, o.standby, mirrorconfig.Spec{Bootstrap: []string{o.src.Addr}})
+	o.op = operate(t, o.standby)
+	awaitEnd(t, o.standby, "t", 0, int64(end))
+	return o
+}
+
+func (o *outage) failOver() { o.op.run("mirror", "failover", "m", "--yes") }
+
+// returnAsRecommended returns the preview's text, and leaves the operator connected to the source.
+func (o *outage) returnAsRecommended() string {
+	preview, _, _ := o.op.try("mirror", "return", "m", "--dry-run")
+	_, plan, found := strings.Cut(preview, "--plan ")
+	if !found {
+		o.t.Fatalf("no plan in:\n%s", preview)
+	}
+	o.op.run("mirror", "return", "m", "--yes", "--plan", strings.Fields(plan)[0])
+	o.op.args = append(o.op.args[:2], "--bootstrap", o.src.Addr)
+	return preview
+}
+
+func (o *outage) rebuild() {
+	o.op.run("mirror", "return", "m", "--yes", "--rebuild", "t")
+	o.op.args = append(o.op.args[:2], "--bootstrap", o.src.Addr)
+}
+
+func (o *outage) replay() { o.op.run("vault", "replay", "--return", "m", "--yes") }
+
+func (o *outage) want(b *harness.Broker, want string) {
+	o.t.Helper()
+	if got := strings.Join(readPairs(o.t, b, "t", 0), " "); got != want {
+		o.t.Errorf("the topic has %s, want %s", got, want)
+	}
+}
+
+func (o *outage) saveAndReplayHere() {
+	o.op.run("mirror", "save-tail", "m")
+	id, _ := entryOf(o.t, o.op, "t", "SOURCE_TAIL")
+	o.op.run("vault", "replay", id, "--yes")
+}
+
+func TestAReplayKeepsATransactionWholeThatTheFailoverSplit(t *testing.T) {
+	t.Parallel()
+	o := newOutage(t, nil, "a=0")
+	producer, ctx := o.src.Client(t, kgo.TransactionalID("ledger")), harness.Context(t)
+	write := func(key string) {
+		must.NoError(t, producer.ProduceSync(ctx, &kgo.Record{Topic: "t", Key: []byte(key), Value: []byte("1")}).FirstErr())
+	}
+	must.NoError(t, producer.BeginTransaction())
+	write("debit")
+	awaitEnd(t, o.standby, "t", 0, 2)
+	o.failOver()
+	write("credit")
+	must.NoError(t, producer.EndTransaction(ctx, kgo.TryCommit))
+	readPairs(t, o.src, "t", 0) // waits for the marker
+	o.saveAndReplayHere()
+	o.want(o.standby, "a=0 debit=1 credit=1")
+}
+
+func TestAReviewCopyDoesNotLetAPurgeDeleteTheTail(t *testing.T) {
+	t.Parallel()
+	o := newOutage(t, nil, "a=0")
+	o.failOver()
+	writePairs(t, o.src, "t", "b=tail")
+	o.rebuild()
+	id, _ := entryOf(t, o.op, "t", "SOURCE_TAIL")
+	o.op.run("vault", "replay", id, "--topic", "review", "--create", "--yes")
+	o.op.try("vault", "purge", "--replayed", "--yes")
+	o.replay()
+	o.want(o.src, "a=0 b=tail")
+}
+
+func TestAReturnDoesNotDoubleATailThatWasReplayedHere(t *testing.T) {
+	t.Parallel()
+	o := newOutage(t, nil, "a=0")
+	o.failOver()
+	writePairs(t, o.src, "t", "b=tail")
+	writePairs(t, o.standby, "t", "c=new")
+	o.saveAndReplayHere()
+	o.returnAsRecommended()
+	o.replay()
+	o.want(o.src, "a=0 c=new b=tail")
+}
+
+func TestAReplayLeavesOutWhatAProducerRetriedAfterTheFailover(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct{ acknowledged, want string }{
+		"at its own offset": {"", "same=1 same=1 same=1"},
+		"at another offset": {"b=tail", "same=1 same=1 b=tail same=1"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			o, at := newOutage(t, nil, ""), time.Now()
+			write := func(b *harness.Broker) {
+				r := &kgo.Record{Topic: "t", Key: []byte("same"), Value: []byte("1"), Timestamp: at}
+				must.NoError(t, b.Client(t).ProduceSync(harness.Context(t), r).FirstErr())
+			}
+			write(o.src)
+			awaitEnd(t, o.standby, "t", 0, 1)
+			o.failOver()
+			writePairs(t, o.src, "t", c.acknowledged)
+			write(o.src) // retried
+			write(o.src) // an equal record that was not
+			write(o.standby)
+			o.rebuild()
+			o.replay()
+			o.want(o.src, c.want)
+			if _, state := entryOf(t, o.op, "t", "SOURCE_TAIL"); state != "replayed" {
+				t.Errorf("the entry is %s", state)
+			}
+		})
+	}
+}
+
+func TestAReturnToATopicThatKafkaHasRecreated(t *testing.T) {
+	t.Parallel()
+	compacted := map[string]string{"cleanup.policy": "compact"}
+	o := newOutage(t, compacted, "a=old b=old y=old z=old")
+	o.failOver()
+	_, err := o.src.Admin(t).DeleteTopic(harness.Context(t), "t")
+	must.NoError(t, err)
+	o.src.CreateTopic(t, "t", 1, compacted)
+	writePairs(t, o.src, "t", "a=kafka b= y=kafka c=kafka")
+	writePairs(t, o.standby, "t", "y=here")
+	o.awaitUncounted("t")
+	if preview := o.returnAsRecommended(); !strings.Contains(preview, "recreated") {
+		t.Errorf("the preview does not name the recreation:\n%s", preview)
+	}
+	o.replay()
+	wantLastValues(t, o.src, "t", "a=kafka c=kafka y=here z=old")
+}
+
+func (o *outage) awaitUncounted(topics string) {
+	harness.Eventually(o.t, "the status names "+topics, func() bool {
+		status, _ := o.op.run("mirror", "status", "m", "-o", "json")
+		return strings.Contains(status, "never mirrored: "+topics+".") && !strings.Contains(status, "No record exists only there")
+	})
+}
+
+func TestTheStatusNamesWhatKafkaCreatedAfterTheLastContact(t *testing.T) {
+	t.Parallel()
+	o := newOutage(t, nil, "a=0")
+	o.failOver()
+	o.src.CreateTopic(t, "late", 1, nil)
+	_, err := o.src.Admin(t).UpdatePartitions(harness.Context(t), 2, "t")
+	must.NoError(t, err)
+	o.awaitUncounted("late, t")
+	if out, said, _ := o.op.try("mirror", "save-tail", "m", "--dry-run"); !strings.Contains(out+said, "late, t") {
+		t.Errorf("save-tail does not name them: %s%s", out, said)
+	}
+}

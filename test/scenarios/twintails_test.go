@@ -1,0 +1,91 @@
+//go:build kafka
+
+package scenarios
+
+// Unmirrored records that are hard to bring back. Each kind has a topic that no other step touches.
+const (
+	splitTopic     = "t90"
+	retriedTopic   = "t91"
+	largeTopic     = "t92"
+	narrowTopic    = "t93"
+	recreatedTopic = "t94"
+)
+
+var awkwardSettings = map[string]map[string]string{
+	splitTopic:     {},
+	retriedTopic:   {"message.timestamp.type": "CreateTime"},
+	largeTopic:     {"max.message.bytes": "3000000"},
+	narrowTopic:    {"max.message.bytes": "100000"},
+	recreatedTopic: {"cleanup.policy": "compact"},
+}
+
+var (
+	splitProducer = producerID{franzGo, 9}
+	plainProducer = producerID{library: franzGo}
+)
+
+func fewRecords(topic string, count int) load {
+	return load{topic: topic, count: count, keys: "a", distinct: count}
+}
+
+// beforeAwkwardTails writes what the standby still copies, including the first half of a transaction.
+func (g *generator) beforeAwkwardTails() {
+	for _, topic := range []string{splitTopic, retriedTopic, largeTopic, narrowTopic, recreatedTopic} {
+		g.createAs(topic, topicSpec{partitions: 1, settings: awkwardSettings[topic]})
+		delete(g.topics, topic)
+		g.add(func(r *run) { r.writeOnBoth(plainProducer, r.twinRecords(fewRecords(topic, 4)), true) }, "write to %s", topic)
+	}
+	g.add(func(r *run) {
+		r.twin.firstHalf = r.twinRecords(fewRecords(splitTopic, 2))
+		for _, s := range r.bothSites() {
+			p := r.producer(s, splitProducer)
+			r.must(p.begin())
+			r.must(p.send(r.ctx, r.twin.firstHalf))
+		}
+	}, "a transaction begins in %s", splitTopic)
+}
+
+// writeAwkwardTails runs while Kafka accepts writes that are never mirrored.
+func (g *generator) writeAwkwardTails() {
+	g.add(func(r *run) {
+		r.twin.fate = r.twin.allowed.Unmirrored
+		secondHalf := r.twinRecords(fewRecords(splitTopic, 2))
+		for _, s := range r.bothSites() {
+			p := r.producer(s, splitProducer)
+			r.must(p.send(r.ctx, secondHalf))
+			r.must(p.end(r.ctx, true))
+			r.awaitCompleted(s, splitProducer)
+		}
+		r.noteWritten(append(r.twin.firstHalf, secondHalf...))
+	}, "the transaction commits")
+	g.largeRecordIn(largeTopic)
+	g.add(func(r *run) {
+		for range 4 {
+			r.writeOnBoth(plainProducer, r.twinRecords(load{topic: narrowTopic, count: 50, padding: 1000}), true)
+		}
+	}, "%s gets more than fits in one batch", narrowTopic)
+	g.add((*run).recreateOnlyAtKafka, "Kafka loses %s, which is created again and gets newer values", recreatedTopic)
+	g.add(func(r *run) {
+		r.writeOnBoth(plainProducer, r.twinRecords(fewRecords(retriedTopic, 2)), true)
+		r.twin.fate = nil
+		r.twin.retried = r.twinRecords(fewRecords(retriedTopic, 3))
+		r.writeOnBoth(plainProducer, r.twin.retried, true)
+		r.cover(awkwardTails)
+	}, "%s gets records, and the last response is lost", retriedTopic)
+}
+
+const awkwardTails = "tail: split, retried, large and recreated"
+
+func (r *run) recreateOnlyAtKafka() {
+	topic := r.name(recreatedTopic)
+	r.deleteTopic(r.source, topic)
+	_, err := r.source.client.Admin().CreateTopic(r.ctx, 1, -1, map[string]*string{"cleanup.policy": new("compact")}, topic)
+	r.must(err)
+	r.awaitLeaders(r.source, topic, 1)
+	r.writeOnBoth(plainProducer, r.twinRecords(fewRecords(recreatedTopic, 2)), true)
+}
+
+// retryAtTidemark sends the records again whose response was lost. The twin's producer had no reason to.
+func (g *generator) retryAtTidemark() {
+	g.add(func(r *run) { r.writeTo(r.tidemark, plainProducer, r.twin.retried, true) }, "the producer retries at Tidemark")
+}
