@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/sourceloss"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/test/fixture/harness"
@@ -485,4 +486,32 @@ func TestReturnIsBlockedIfADeletedTopicDoesNotFitInTheVault(t *testing.T) {
 	if code == 0 || !s.kafkaHas("scratch") {
 		t.Errorf("the return exits %d, and Kafka has the topic: %t", code, s.kafkaHas("scratch"))
 	}
+}
+
+func TestCarriedACLsAndQuotasFollowKafkaAfterTheReturn(t *testing.T) {
+	t.Parallel()
+	ctx := harness.Context(t)
+	setQuota := func(b *harness.Broker, value float64) {
+		_, err := b.Admin(t).AlterClientQuotas(ctx, []kadm.AlterClientQuotaEntry{{
+			Entity: kadm.ClientQuotaEntity{{Type: "user", Name: new("app")}},
+			Ops:    []kadm.AlterClientQuotaOp{{Key: "producer_byte_rate", Value: value}},
+		}})
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	s := beginStay(t, nil, "orders")
+	s.must(s.kafka.Admin(t).CreateACLs(ctx, readGrant("kept")))
+	s.must(s.here.Admin(t).CreateACLs(ctx, readGrant("standby")))
+	s.failOver()
+	s.must(s.here.Admin(t).CreateACLs(ctx, readGrant("emergency")))
+	setQuota(s.here, 2000)
+	s.finish("--carry", "changes")
+
+	s.must(s.kafka.Admin(t).DeleteACLs(ctx, readGrant("emergency")))
+	setQuota(s.kafka, 5000)
+	harness.Eventually(t, "the standby follows", func() bool {
+		quota := s.here.Image().ConfigsOf(meta.Entity{User: meta.Named("app")})["producer_byte_rate"]
+		return quota == "5000" && slices.Equal(principals(s.here), []string{"kept", "standby"})
+	})
 }

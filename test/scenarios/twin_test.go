@@ -93,6 +93,7 @@ func generateTwin(seed uint64) *scenario {
 	mirrorAt := len(g.steps)
 	g.add((*run).awaitCleanCheck, "mirror check passes")
 	g.compareWithTwin("at the end")
+	g.changeAccessAtKafka()
 	g.add((*run).compareDisks, "compare the size of the logs")
 	g.chooseConversion(returnAt, mirrorAt)
 	g.exclusive = g.exclusive || g.stopsKafka // only now, so that the choice changes no other step

@@ -4,6 +4,7 @@ package scenarios
 
 import (
 	"errors"
+	"maps"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -156,4 +157,27 @@ func (g *generator) temporaryUser() bool {
 		alter([]kadm.DeleteSCRAM{{User: user, Mechanism: kadm.ScramSha256}}, nil)
 	}, "add a SCRAM user, and remove it")
 	return true
+}
+
+// changeAccessAtKafka changes what may have been set on Tidemark during the stay, and expects the standby to follow.
+func (g *generator) changeAccessAtKafka() {
+	acls := slices.Clone(g.acls)
+	g.add(func(r *run) {
+		for _, acl := range acls {
+			_, err := r.target.client.Admin().DeleteACLs(r.ctx, r.aclOf(acl))
+			r.must(err)
+		}
+		if r.exclusive {
+			r.setQuota(r.target, appUser, "producer_byte_rate", 7e6)
+		}
+		r.awaitCleanCheck()
+		for _, acl := range acls {
+			r.awaitACLs(r.tidemark, r.aclOf(acl), 0)
+		}
+		r.poll("the standby has Kafka's quotas", func() error {
+			got, err := r.tidemark.client.Quotas(r.ctx, r.name(appUser))
+			want, failed := r.target.client.Quotas(r.ctx, r.name(appUser))
+			return errors.Join(err, failed, errorUnless(maps.Equal(got, want), "it has %v, and Kafka %v", got, want))
+		})
+	}, "Kafka revokes the ACLs and changes a quota")
 }

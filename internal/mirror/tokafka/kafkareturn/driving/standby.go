@@ -21,6 +21,9 @@ func (d *returnDriver) becomeStandby(ctx context.Context) error {
 	if localstate.AnyWritable(d.env.Node.Image(), d.ret) {
 		return halts.Outdatedf("a returned topic has become writable here again; abort the return with --force")
 	}
+	if err := d.followAccess(ctx); err != nil {
+		return err
+	}
 	var kept, replaced []tasks.Part
 	for _, p := range d.fencedParts() {
 		if d.ret.Topic(p.Topic).Recopy {
