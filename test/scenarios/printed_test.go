@@ -22,6 +22,8 @@ type application struct {
 	topics []string
 	stages []copier.Copier
 	stops  []func()
+	// partitions is how many each topic had at first.
+	partitions int
 	// acknowledged holds the values that were written to the first topic.
 	acknowledged []string
 }
@@ -43,11 +45,17 @@ func (g *generator) followPrinted() {
 	g.add((*run).disconnect, "the source is lost to the standby")
 	feed(0, 12)
 	add(a.stop, "the application processes that input at Kafka, and stops")
+	if g.extras.IntN(3) == 0 {
+		add(a.growInput, "Kafka gets another input partition, whose records the application processes")
+	}
 	if g.percent(60) {
 		feed(1, 8)
 	}
 	add(a.failOver, "fail over as printed; the application starts at Tidemark")
 	feed(1, 12)
+	if g.extras.IntN(3) == 0 {
+		add(a.expireGroups, "Kafka forgets the idle groups")
+	}
 	add(a.returnToKafka, "return and recover as printed; the application moves to Kafka")
 	feed(0, 5)
 	add(func() {
@@ -59,6 +67,7 @@ func (g *generator) followPrinted() {
 
 func (a *application) create(r *run, stages, partitions, perTransaction int) {
 	a.run, r.application = r, a
+	a.partitions = partitions
 	for i := range stages + 1 {
 		name := fmt.Sprint("t", i+1)
 		r.createTopic(r.source, name, topicSpec{partitions: partitions})
@@ -135,6 +144,29 @@ func (a *application) check(when string) {
 	}
 }
 
+func (a *application) growInput() {
+	results, err := a.source.client.Admin().CreatePartitions(a.ctx, 1, a.topics[0])
+	a.must(err, results.Error())
+	a.poll("Kafka serves the partition", func() error {
+		partitions, err := a.source.client.Partitions(a.ctx, a.topics[0])
+		return cmp.Or(err, errorUnless(partitions > a.partitions, "it has %d", partitions))
+	})
+	a.awaitLeaders(a.source, a.topics[0], a.partitions+1)
+	a.source.closeProducers()
+	a.start()
+	a.feed(20)
+	a.stop()
+	a.cover("application: input grown in the tail")
+}
+
+func (a *application) expireGroups() {
+	for _, stage := range a.stages {
+		_, err := a.source.client.Admin().DeleteGroup(a.ctx, stage.Group)
+		a.must(err)
+	}
+	a.cover("application: expired at Kafka")
+}
+
 // awaitCheck is the manual's preparation for exactly-once applications.
 func (a *application) awaitCheck() {
 	a.poll("the check names the groups", func() error {
@@ -159,8 +191,13 @@ func (a *application) returnToKafka() {
 	preview := a.awaitAdvice("return")
 	consent := a.renumberFlags("return", a.topics...)
 	a.coverIf(len(consent) > 0, renumberedExact)
-	start := a.runPrinted(strings.Replace(preview, "admin.properties", a.properties(admin), 1), consent...).
-		printed("mirror return")
+	preview = strings.Replace(preview, "admin.properties", a.properties(admin), 1)
+	shown := a.runPrinted(preview, consent...)
+	if grow := shown.printed("topic alter"); grow != "" {
+		a.must(a.runPrinted(grow, "--bootstrap", a.tidemark.addr, "--command-config", a.properties(admin)).err())
+		shown = a.runPrinted(preview, consent...)
+	}
+	start := shown.printed("mirror return")
 	if start == "" {
 		a.t.Fatal("the preview prints no command that starts the return")
 	}

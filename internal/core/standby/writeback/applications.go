@@ -106,6 +106,8 @@ type Advice struct {
 	Replay string
 	// Rewritten are the producers whose records a replay leaves out.
 	Rewritten []types.ProducerID
+	// NeedsPartitions is set if an application must read Kafka's extra partitions again, because its output is removed.
+	NeedsPartitions bool
 }
 
 // rewrittenMax bounds the producers that a plan stores for one topic.
@@ -150,9 +152,22 @@ func Advise(topics []TopicFacts, commits Commits) map[string]Advice {
 				advice.Replay = meta.ReplayReview
 			}
 			out[t.Name] = advice
+			a.requirePartitions(out, advice.Rewritten)
 		}
 	}
 	return out
+}
+
+// requirePartitions marks the inputs of producers that a return must take whole, so that they write their output again.
+func (a applications) requirePartitions(out map[string]Advice, rewritten []types.ProducerID) {
+	for _, producer := range rewritten {
+		for _, c := range a.commits[producer] {
+			if advice := out[c.Topic]; a.topics[c.Topic].ExtraPartitions {
+				advice.NeedsPartitions = true
+				out[c.Topic] = advice
+			}
+		}
+	}
 }
 
 func link(topics []TopicFacts, commits Commits) applications {
@@ -198,12 +213,18 @@ func (a applications) groupsOf(t TopicFacts) []string {
 	return slices.Compact(groups)
 }
 
+// keepsExtraPartitions reports whether Kafka's extra partitions speak against a rebuild. Those of an exactly-once
+// application's input are added here instead.
+func (a applications) keepsExtraPartitions(t TopicFacts) bool {
+	return t.ExtraPartitions && len(a.readers[t.Name]) == 0
+}
+
 // upstreamOfKeptOutput finds the topics whose replay would double output that stays at Kafka,
 // directly or through other applications.
 func (a applications) upstreamOfKeptOutput() map[string]bool {
 	var next []string
 	for _, t := range a.topics {
-		rebuilt := t.losesTail(t.Mode) || t.Mode == "" && (!t.ExtraPartitions || t.rebuildReason() != "")
+		rebuilt := t.losesTail(t.Mode) || t.Mode == "" && (!a.keepsExtraPartitions(*t) || t.rebuildReason() != "")
 		if !rebuilt {
 			next = append(next, a.inputsOf(*t)...)
 		}
@@ -223,7 +244,7 @@ func (a applications) recommend(t TopicFacts, spoiled, mayHideApplication bool) 
 	switch {
 	case t.rebuildReason() != "":
 		return meta.ModeRebuild, t.rebuildReason()
-	case t.ExtraPartitions:
+	case a.keepsExtraPartitions(t):
 		return meta.ModeAppend, "a rebuild would drop Kafka's extra partitions"
 	case t.Misplaces != "":
 		return meta.ModeRebuild, t.Misplaces

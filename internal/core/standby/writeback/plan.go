@@ -143,6 +143,9 @@ func PlanID(r *meta.Return) string {
 		if t.Renumber {
 			fmt.Fprintln(h, "renumber")
 		}
+		if t.Replay != nil {
+			fmt.Fprintln(h, t.Replay.Scope)
+		}
 		if len(t.Dropped) > 0 {
 			fmt.Fprintln(h, t.Dropped)
 		}

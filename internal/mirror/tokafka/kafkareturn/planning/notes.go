@@ -31,7 +31,7 @@ func (p *planner) explain(t meta.ReturnTopic, shown status.ReturnTopicPlan) {
 	for _, s := range t.Settings {
 		add(s.Key == writeback.TimestampType && s.During != s.After, noteAppendTime)
 		add(s.Key == writeback.MaxBytes && s.During != s.After,
-			detail("mode", "Batches here can exceed Kafka's max.message.bytes, which is raised to %s for the copy", s.During))
+			detail("mode", "Batches here can exceed Kafka's max.message.bytes, which is %s during the copy", s.During))
 	}
 }
 

@@ -45,6 +45,9 @@ func (p *planner) planReplays(ctx context.Context, groups tasks.GroupSet) {
 		if t.Mode == "" {
 			shown.Recommended, shown.Why = a.Mode, a.Why
 		}
+		if a.NeedsPartitions && t.Mode != meta.ModeRebuild { // a rebuild has asked for them
+			p.requirePartitions(t.Name)
+		}
 		planned := &p.ret.Topics[i]
 		if planned.Mode == "" {
 			continue
@@ -182,9 +185,12 @@ func (p *planner) topicFacts(groups tasks.GroupSet) (facts []writeback.TopicFact
 // findCommits reads which producers commit offsets at Kafka.
 func (p *planner) findCommits(ctx context.Context, facts []writeback.TopicFacts, groups tasks.GroupSet) writeback.Commits {
 	// Kafka does not list the groups that the user is denied. The modes, and so the grants, must not change once it does.
+	// Nor does it list those that have expired there since they wrote a tail.
 	known := slices.Clone(groups.AtKafka)
+	hasTransactions := slices.ContainsFunc(facts, func(t writeback.TopicFacts) bool { return len(t.Writers.Producers) > 0 })
 	for _, name := range groups.Names {
-		if p.needed[onGroup(name)] != nil && !planrecord.Has(groups.AtKafka, name) {
+		mayBeUnlisted := hasTransactions || p.needed[onGroup(name)] != nil
+		if mayBeUnlisted && !planrecord.Has(groups.AtKafka, name) {
 			known = append(known, name)
 		}
 	}

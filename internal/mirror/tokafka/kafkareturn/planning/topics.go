@@ -2,6 +2,7 @@ package planning
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 
@@ -186,8 +187,7 @@ func (p *planner) place(t *meta.ReturnTopic, surveys []writeback.Survey) {
 		switch more := len(at.Partitions) - len(surveys); {
 		case more > 0 && t.Mode == meta.ModeRebuild && p.isRecreated(t.Name):
 		case more > 0 && t.Mode == meta.ModeRebuild:
-			p.notes.AddFor(blocker("extra-partitions",
-				"Kafka has partitions that are missing here; add them here before you rebuild"), t.Name)
+			p.requirePartitions(t.Name)
 		case more > 0:
 			p.notes.AddFor(noteExtraPartitions, t.Name)
 		case more < 0 && t.Mode != meta.ModeRebuild:
@@ -211,6 +211,13 @@ func (p *planner) place(t *meta.ReturnTopic, surveys []writeback.Survey) {
 			p.notes.AddFor(noteOlderHere, t.Name)
 		}
 	}
+}
+
+// requirePartitions blocks a return until a topic has as many partitions here as at Kafka.
+func (p *planner) requirePartitions(topic string) {
+	command := fmt.Sprintf("tidemark topic alter %s --partitions %d", topic, len(p.view.Topics[topic].Partitions))
+	p.notes.AddFor(blocker("extra-partitions", "A rebuild or an exactly-once application needs partitions that only Kafka has, of").
+		Asks("Add them here.", command), topic)
 }
 
 // newPartitionsMax is how many partitions one request can create. Kafka's controller accepts 10,000
