@@ -117,11 +117,12 @@ func TestDamagedStreamIsRefused(t *testing.T) {
 
 // TestRefusedByAMirror: a replay into a mirrored topic said POLICY_VIOLATION and no way out.
 func TestRefusedByAMirror(t *testing.T) {
-	err := refused("orders", 3, kerr.PolicyViolation)
+	w := &writer{target: &target{topic: "orders", partition: 3}}
+	err := w.explain(kerr.PolicyViolation, nil)
 	if !errors.Is(err, kerr.PolicyViolation) || !strings.Contains(err.Error(), "--topic NAME --create") || !strings.Contains(err.Error(), "mirror failover NAME --topic orders") {
 		t.Error(err)
 	}
-	if err := refused("orders", 3, kerr.MessageTooLarge); strings.Contains(err.Error(), "mirror") || !strings.Contains(err.Error(), "orders-3") {
+	if err := w.explain(kerr.InvalidTimestamp, nil); strings.Contains(err.Error(), "mirror") || !strings.Contains(err.Error(), "orders-3") {
 		t.Error(err)
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tidemark/internal/core/types"
 	"tidemark/internal/storage/batch"
@@ -62,31 +63,50 @@ func openTarget(ctx context.Context, r *Request) (*target, error) {
 	return t, nil
 }
 
+// The timestamps with which ListOffsets asks for a log's ends.
+const (
+	latest   = -1
+	earliest = -2
+)
+
 func (t *target) findEnds(ctx context.Context) (err error) {
-	adm := kadm.NewClient(t.client)
-	if t.start, err = t.offsetIn(adm.ListStartOffsets(ctx, t.topic)); err != nil {
+	t.start, err = t.listOffset(ctx, earliest)
+	if err != nil {
 		return err
 	}
-	t.end, err = t.offsetIn(adm.ListEndOffsets(ctx, t.topic))
+	t.end, err = t.listOffset(ctx, latest)
 	return err
 }
 
 func (t *target) firstAt(ctx context.Context, ts types.Millis) (types.Offset, error) {
-	return t.offsetIn(kadm.NewClient(t.client).ListOffsetsAfterMilli(ctx, int64(ts), t.topic))
+	first, err := t.listOffset(ctx, int64(ts))
+	if err == nil && first < 0 {
+		return t.end, nil
+	}
+	return first, err
 }
 
-// offsetIn picks the partition's offset from a listing of its topic.
-func (t *target) offsetIn(listed kadm.ListedOffsets, err error) (types.Offset, error) {
-	o, ok := listed.Lookup(t.topic, t.partition)
-	switch {
-	case err != nil:
-		return 0, fmt.Errorf("topic %s: %w", t.topic, err)
-	case !ok, errors.Is(o.Err, kerr.UnknownTopicOrPartition):
-		return 0, fmt.Errorf("topic %s has no partition %d: create the topic with enough partitions, or choose one with --partition", t.topic, t.partition)
-	case o.Err != nil:
-		return 0, fmt.Errorf("topic %s, partition %d: %w", t.topic, t.partition, o.Err)
+// listOffset asks for this partition alone, because the topic's others may be offline.
+func (t *target) listOffset(ctx context.Context, timestamp int64) (types.Offset, error) {
+	partition := kmsg.NewListOffsetsRequestTopicPartition()
+	partition.Partition, partition.Timestamp = t.partition, timestamp
+	req := kmsg.NewPtrListOffsetsRequest()
+	req.Topics = []kmsg.ListOffsetsRequestTopic{{Topic: t.topic, Partitions: []kmsg.ListOffsetsRequestTopicPartition{partition}}}
+	resp, err := req.RequestWith(ctx, t.client)
+	if err == nil && (len(resp.Topics) == 0 || len(resp.Topics[0].Partitions) == 0) {
+		err = errors.New("the response omits the partition")
 	}
-	return types.Offset(o.Offset), nil
+	if err == nil {
+		err = kerr.ErrorForCode(resp.Topics[0].Partitions[0].ErrorCode)
+	}
+	switch {
+	case errors.Is(err, kerr.UnknownTopicOrPartition):
+		return 0, fmt.Errorf("topic %s has no partition %d: create the topic with enough partitions, or choose one with --partition",
+			t.topic, t.partition)
+	case err != nil:
+		return 0, fmt.Errorf("topic %s, partition %d: %w", t.topic, t.partition, err)
+	}
+	return types.Offset(resp.Topics[0].Partitions[0].Offset), nil
 }
 
 func (t *target) scan(ctx context.Context, from types.Offset, visit func(stored)) (first, last types.Offset, err error) {

@@ -2,6 +2,7 @@ package replay
 
 import (
 	"bytes"
+	"cmp"
 	"compress/gzip"
 	"context"
 	"errors"
@@ -105,8 +106,12 @@ func (w *writer) send(ctx context.Context, client *kgo.Client, records []*kgo.Re
 	for _, r := range records {
 		client.Produce(ctx, r, func(r *kgo.Record, err error) { results <- kgo.ProduceResult{Record: r, Err: err} })
 	}
-	if err := client.Flush(ctx); err != nil {
-		return err
+	// The client retries forever, for example while a partition has too few in-sync replicas.
+	limited, cancel := context.WithTimeout(ctx, responseTime)
+	defer cancel()
+	if client.Flush(limited) != nil {
+		return cmp.Or(ctx.Err(), fmt.Errorf("%s-%d has not acknowledged a write within %s; check that it has a leader "+
+			"and enough in-sync replicas", w.topic, w.partition, responseTime))
 	}
 	var failure error
 	for range records {

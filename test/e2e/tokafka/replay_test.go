@@ -1,0 +1,68 @@
+package tokafka
+
+import (
+	"bytes"
+	"context"
+	"io"
+	"net"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"tidemark/internal/operator/replay"
+	"tidemark/internal/storage/batch"
+	"tidemark/internal/storage/vault"
+)
+
+// replayOne replays a record to the first partition of orders at Kafka.
+func (p *pair) replayOne() (replay.Result, error) {
+	b := batch.NewBuilder(batch.BuilderOptions{})
+	b.Append(1, nil, []byte("tail"))
+	raw, err := b.Build()
+	check(p.t, err)
+	dial := func(ctx context.Context, _, to string) (net.Conn, error) { return p.network.dial(ctx, to, 0) }
+	return replay.Run(p.t.Context(), replay.Request{
+		Entry: vault.Entry{ID: "e", Topic: "orders", To: 1}, Bootstrap: []string{kafkaAddress}, Connect: []kgo.Opt{kgo.Dialer(dial)},
+		Open: func(context.Context) (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(raw)), nil },
+	})
+}
+
+func TestAReplayGivesUpOnAPartitionWithTooFewReplicas(t *testing.T) {
+	inBubble(t, layout{}, func(t *testing.T, p *pair) {
+		p.kafka.createTopic("orders", 1, week)
+		respondTo(p, kmsg.Produce, func(r *kmsg.ProduceRequest) kmsg.Response {
+			resp := r.ResponseKind().(*kmsg.ProduceResponse)
+			resp.Topics = []kmsg.ProduceResponseTopic{{
+				Topic: r.Topics[0].Topic, TopicID: r.Topics[0].TopicID,
+				Partitions: []kmsg.ProduceResponseTopicPartition{{ErrorCode: kerr.NotEnoughReplicas.Code}},
+			}}
+			return resp
+		})
+		if _, err := p.replayOne(); err == nil || !strings.Contains(err.Error(), "orders-0") {
+			t.Errorf("the replay ends with %v", err)
+		}
+	})
+}
+
+func TestAReplayNeedsOnlyItsOwnPartition(t *testing.T) {
+	inBubble(t, layout{}, func(t *testing.T, p *pair) {
+		p.kafka.createTopic("orders", 2, week)
+		req := kmsg.NewPtrMetadataRequest()
+		req.Topics = []kmsg.MetadataRequestTopic{{Topic: new("orders")}}
+		md, err := req.RequestWith(t.Context(), p.kafka.client)
+		check(t, err)
+		other := &md.Topics[0].Partitions[1]
+		other.Leader, other.ErrorCode = -1, kerr.LeaderNotAvailable.Code
+		respondTo(p, kmsg.Metadata, func(r *kmsg.MetadataRequest) kmsg.Response {
+			resp := *md
+			resp.Version = r.Version
+			return &resp
+		})
+		if out, err := p.replayOne(); err != nil || out.Replayed != 1 {
+			t.Errorf("%d records were replayed: %v", out.Replayed, err)
+		}
+	})
+}
