@@ -196,6 +196,7 @@ func (r *run) returnAsPrinted(preview string, chosen ...string) {
 	}
 	r.target = r.source
 	r.followRoute(out)
+	r.runPrinted("tidemark vault purge --replayed --yes") // too early, so it must find nothing that a replay needs
 	for _, replay := range out.allPrinted("vault replay") {
 		result := r.runPrinted(replay, "--yes")
 		// An expired record may have been a tombstone, so no right result exists and the operator must decide.

@@ -99,6 +99,8 @@ type Return struct {
 	// Topics are sorted by name. Earlier are the topics that aborted returns wrote to.
 	Topics  []ReturnTopic `json:"topics"`
 	Earlier []ReturnTopic `json:"earlier,omitempty"`
+	// Unreplayed are the topics of finished returns whose tails were still only in the vault when this one began.
+	Unreplayed []ReturnTopic `json:"unreplayed,omitempty" level:"9"`
 	// GroupEffects are those of the preview, up to a limit.
 	GroupEffects []GroupEffect `json:"groupEffects,omitempty" level:"6"`
 	// Accepted names the harmful differences that the operator has accepted.

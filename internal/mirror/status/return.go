@@ -210,8 +210,8 @@ type ReturnStatus struct {
 	Message      []string           `json:"message,omitempty"`
 	// Unrecovered lists the tails that a finished return deleted at Kafka, and that are only in the vault.
 	Unrecovered []SavedTail `json:"unrecovered,omitempty"`
-	// ToReview lists the entries with other records that it deleted: expired ones, and the first parts of transactions
-	// that a tail commits. Unsearched says why either list may be incomplete.
+	// ToReview lists the entries with other records that it deleted, such as expired ones.
+	// Unsearched says why either list may be incomplete.
 	ToReview   []SavedTail `json:"toReview,omitempty"`
 	Unsearched string      `json:"unsearched,omitempty"`
 	// Rewritten lists the deleted tails that are output of exactly-once applications, and Withheld those whose

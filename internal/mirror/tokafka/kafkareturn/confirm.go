@@ -77,8 +77,16 @@ func (svc *Service) confirmEntries() {
 // claims lists the entries that await confirmation, and notes on new ones where they belong.
 func (svc *Service) claims(image *meta.Image) (list []claim, err error) {
 	entries, err := svc.env.Vault.List()
+	isSkipped := map[string]bool{} // Kafka has these records, but groups still need them delivered
+	for mirror := range image.Mirrors() {
+		if ret := mirror.Record.Return; ret != nil {
+			for _, t := range svc.skippedTails(ret, entries) {
+				isSkipped[t.Entry] = true
+			}
+		}
+	}
 	for _, e := range entries {
-		if len(e.Replays) > 0 || len(e.Epochs) == 0 {
+		if len(e.Replays) > 0 || len(e.Epochs) == 0 || isSkipped[e.ID] {
 			continue
 		}
 		if at := returnedTo(image, e); e.AtKafka == nil && at != nil {

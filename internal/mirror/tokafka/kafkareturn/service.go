@@ -80,6 +80,8 @@ func (svc *Service) Preview(ctx context.Context, name string, r status.ReturnReq
 	plan, err := svc.plans.Preview(ctx, rec, r)
 	if err == nil { // a choice of modes is no obstacle if the recommended ones would work
 		svc.lastPreviews.note(name, status.LastPreview{At: svc.env.Node.Now()}, cmp.Or(plan.Recommendation, &plan).Blockers)
+		shown := cmp.Or(plan.Recommendation, &plan)
+		shown.Findings = append(shown.Findings, svc.warnOfSkipped(ctx, name)...)
 	}
 	return plan, err
 }
@@ -88,7 +90,7 @@ func (svc *Service) Preview(ctx context.Context, name string, r status.ReturnReq
 func (svc *Service) Start(ctx context.Context, name string, r status.ReturnRequest) (status.ReturnStatus, error) {
 	return svc.start(ctx, returning, name, confirmation{plan: r.Plan, adminConfig: r.AdminConfig, accept: r.Accept,
 		isFinished: func(rec *meta.MirrorRecord) bool { return svc.isFinished(rec, r) },
-		planAgain:  func(rec *meta.MirrorRecord) (*meta.Return, error) { return svc.plans.PlanReturn(ctx, rec, r) },
+		planAgain:  func(rec *meta.MirrorRecord) (*meta.Return, error) { return svc.planWithUnreplayed(ctx, rec, r) },
 		resume:     func(rec *meta.MirrorRecord) (amendment, error) { return svc.resume(ctx, rec, r) },
 	})
 }

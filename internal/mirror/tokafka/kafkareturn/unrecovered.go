@@ -30,6 +30,8 @@ type savedTail struct {
 	Partial bool
 	// Displaced marks an entry with returned records that Kafka has dropped, because a truncated tail came back.
 	Displaced bool `json:",omitempty"`
+	// Carried is the advice of the earlier return that the entry is from, and nil for the newest return's.
+	Carried *meta.TailReplay `json:",omitempty"`
 }
 
 // serveTails lists this node's vault entries with the tails that the newest return deleted. An
@@ -46,24 +48,33 @@ func (svc *Service) serveTails(_ context.Context, r peer.Header, _ peer.None) ([
 	var tails []savedTail
 	for _, e := range entries {
 		tails = append(tails, describeDisplaced(rec, e)...)
-		t := rec.Return.Topic(e.Topic)
-		if e.Cause != vault.CauseSourceTail && e.Cause != vault.CauseSourceOnly || t == nil || e.TopicID != t.ID || e.Partition < 0 || int(e.Partition) >= len(t.Partitions) {
-			continue
+		found := describeDeleted(rec.Return, rec.Return.Topic(e.Topic), e)
+		if len(found) == 0 {
+			found = describeCarried(rec.Return, e)
 		}
-		if e.Truncated != nil {
-			tails = append(tails, describeTruncated(rec.Return, t, e)...)
-			continue
-		}
-		p := t.Partitions[e.Partition]
-		if !p.ObsoleteTail.IsZero() && (e.AtKafka == nil || e.AtKafka.TopicID == p.ObsoleteTail) {
-			continue
-		}
-		rebuiltEarlier := t.Recopy && (e.Cause == vault.CauseSourceOnly || e.AtKafka != nil && e.AtKafka.TopicID != t.KafkaID)
-		if (planrecord.Deletes(t.Mode, p) && e.To <= p.End || rebuiltEarlier) && e.Records > 0 {
-			tails = append(tails, describeTail(rec.Return, t, e))
-		}
+		tails = append(tails, found...)
 	}
 	return tails, nil
+}
+
+// describeDeleted lists an entry if it has records that were removed from Kafka for a topic's return. t may be nil.
+func describeDeleted(ret *meta.Return, t *meta.ReturnTopic, e vault.Entry) []savedTail {
+	isFromKafka := e.Cause == vault.CauseSourceTail || e.Cause == vault.CauseSourceOnly
+	if !isFromKafka || t == nil || e.TopicID != t.ID || e.Partition < 0 || int(e.Partition) >= len(t.Partitions) {
+		return nil
+	}
+	if e.Truncated != nil {
+		return describeTruncated(ret, t, e)
+	}
+	p := t.Partitions[e.Partition]
+	if !p.ObsoleteTail.IsZero() && (e.AtKafka == nil || e.AtKafka.TopicID == p.ObsoleteTail) {
+		return nil
+	}
+	rebuiltEarlier := t.Recopy && (e.Cause == vault.CauseSourceOnly || e.AtKafka != nil && e.AtKafka.TopicID != t.KafkaID)
+	if (planrecord.Deletes(t.Mode, p) && e.To <= p.End || rebuiltEarlier) && e.Records > 0 {
+		return []savedTail{describeTail(ret, t, e)}
+	}
+	return nil
 }
 
 func describeTail(ret *meta.Return, t *meta.ReturnTopic, e vault.Entry) savedTail {
@@ -120,7 +131,7 @@ func mayHaveRemovedTails(rec *meta.MirrorRecord) bool {
 	if rec.Return == nil {
 		return false
 	}
-	return len(rec.Truncated) > 0 || slices.ContainsFunc(rec.Return.Topics, func(t meta.ReturnTopic) bool {
+	return len(rec.Truncated)+len(rec.Return.Unreplayed) > 0 || slices.ContainsFunc(rec.Return.Topics, func(t meta.ReturnTopic) bool {
 		return t.Recopy || slices.ContainsFunc(t.Partitions, func(p meta.ReturnPartition) bool {
 			return planrecord.Deletes(t.Mode, p)
 		})
@@ -139,8 +150,10 @@ func (svc *Service) addUnrecovered(ctx context.Context, st *status.ReturnStatus)
 	}
 	st.Unsearched = cmp.Or(st.Unsearched, unsearchedBrokers(svc.env.Node.Image(), rec.Return))
 	byAge := map[bool][]savedTail{}
+	advice := map[string]meta.TailReplay{} // by entry
 	var displaced []savedTail
 	for _, t := range slices.Concat(tails...) {
+		advice[t.Entry] = adviceFor(rec.Return, t)
 		if t.Displaced {
 			displaced = append(displaced, t)
 		} else {
@@ -148,11 +161,11 @@ func (svc *Service) addUnrecovered(ctx context.Context, st *status.ReturnStatus)
 		}
 	}
 	st.Displaced = unreplayed(displaced)
-	sortByAdvice(st, rec.Return, unreplayed(byAge[false]), unreplayed(byAge[true]))
+	sortByAdvice(st, advice, unreplayed(byAge[false]), unreplayed(byAge[true]))
 	for _, t := range byAge[false] {
 		listed := slices.ContainsFunc(st.Replayed, func(other status.SavedTail) bool { return other.Entry == t.Entry })
 		if t.Partial && !listed {
-			t.RewrittenProducers = adviceFor(rec.Return, t.SavedTail).Rewritten
+			t.RewrittenProducers = advice[t.Entry].Rewritten
 			st.Replayed = append(st.Replayed, t.SavedTail)
 		}
 	}
@@ -185,7 +198,10 @@ func unsearchedBrokers(image *meta.Image, ret *meta.Return) string {
 	return ""
 }
 
-func adviceFor(ret *meta.Return, t status.SavedTail) meta.TailReplay {
+func adviceFor(ret *meta.Return, t savedTail) meta.TailReplay {
+	if t.Carried != nil {
+		return *t.Carried
+	}
 	if topic := ret.Topic(t.Topic); topic != nil && topic.Replay != nil {
 		return *topic.Replay
 	}
@@ -193,9 +209,9 @@ func adviceFor(ret *meta.Return, t status.SavedTail) meta.TailReplay {
 }
 
 // sortByAdvice lists each entry by what the plan advises for its topic.
-func sortByAdvice(st *status.ReturnStatus, ret *meta.Return, tails, older []status.SavedTail) {
+func sortByAdvice(st *status.ReturnStatus, byEntry map[string]meta.TailReplay, tails, older []status.SavedTail) {
 	for _, t := range tails {
-		advice := adviceFor(ret, t)
+		advice := byEntry[t.Entry]
 		t.RewrittenProducers = advice.Rewritten
 		st.Unadvised = st.Unadvised || advice.Scope == ""
 		switch advice.Scope {
@@ -208,7 +224,7 @@ func sortByAdvice(st *status.ReturnStatus, ret *meta.Return, tails, older []stat
 		}
 	}
 	for _, t := range older {
-		if advice := adviceFor(ret, t); advice.Scope == meta.ReplayNone && !advice.Older { // it begins the tail's transactions
+		if advice := byEntry[t.Entry]; advice.Scope == meta.ReplayNone && !advice.Older { // it begins the tail's transactions
 			st.Rewritten = append(st.Rewritten, t)
 		} else {
 			st.ToReview = append(st.ToReview, t)
@@ -225,7 +241,7 @@ func unreplayed(all []savedTail) (left []status.SavedTail) {
 	var last savedTail
 	listed := map[string]bool{}
 	for _, t := range all {
-		if t.Truncated { // Kafka may have had other records at the same offsets afterwards
+		if t.Truncated || t.Carried != nil { // Kafka may have had other records at the same offsets afterwards
 			if !listed[t.Entry] && !t.Replayed {
 				left = append(left, t.SavedTail)
 			}

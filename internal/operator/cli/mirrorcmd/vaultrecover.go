@@ -115,7 +115,9 @@ func (c *vaultReplayCmd) unrecovered(ctx context.Context) (st status.ReturnStatu
 		return st, fmt.Errorf("the last return of mirror %s is %s, not done; replay single entries by their ids", c.Return, st.Phase)
 	}
 	for _, topic := range c.Only {
-		if !slices.ContainsFunc(st.Partitions, func(p status.ReturnProgress) bool { return p.Topic == topic }) {
+		isReturned := slices.ContainsFunc(st.Partitions, func(p status.ReturnProgress) bool { return p.Topic == topic })
+		hasTail := slices.ContainsFunc(slices.Concat(st.Unrecovered, st.Withheld), func(t status.SavedTail) bool { return t.Topic == topic })
+		if !isReturned && !hasTail {
 			return st, fmt.Errorf("%w: --only: the return did not include a topic %q", cmdenv.ErrUsage, topic)
 		}
 	}

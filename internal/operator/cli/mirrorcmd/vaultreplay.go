@@ -175,6 +175,9 @@ func (c *vaultReplayCmd) record(ctx context.Context, s cmdenv.Streams, e nodeEnt
 	if c.Skipped {
 		out.Unselected = 0 // the topic keeps the rest, which the groups have read
 	}
+	if c.Return != "" && !c.Skipped {
+		out.InPlace = 0 // the return has ended, so no rebuild will delete those
+	}
 	if out.InPlace > 0 {
 		fmt.Fprintf(s.Err, "%s-%d still has %d of these records at their own offsets; they are not written again\n", out.Topic, out.Partition, out.InPlace)
 	}
