@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tidemark/internal/mirror/mirrorconfig"
+	reports "tidemark/internal/mirror/status"
 	"tidemark/test/fixture/harness"
 	"tidemark/test/fixture/must"
 )
@@ -155,8 +156,8 @@ func TestAReturnToATopicThatKafkaHasRecreated(t *testing.T) {
 
 func (o *outage) awaitUncounted(topics string) {
 	harness.Eventually(o.t, "the status names "+topics, func() bool {
-		status, _ := o.op.run("mirror", "status", "m", "-o", "json")
-		return strings.Contains(status, "never mirrored: "+topics+".") && !strings.Contains(status, "No record exists only there")
+		said, _ := o.op.run("mirror", "status", "m", "-o", "json")
+		return strings.Contains(said, "never mirrored: "+topics+".") && !strings.Contains(said, "No record exists only there")
 	})
 }
 
@@ -170,5 +171,66 @@ func TestTheStatusNamesWhatKafkaCreatedAfterTheLastContact(t *testing.T) {
 	o.awaitUncounted("late, t")
 	if out, said, _ := o.op.try("mirror", "save-tail", "m", "--dry-run"); !strings.Contains(out+said, "late, t") {
 		t.Errorf("save-tail does not name them: %s%s", out, said)
+	}
+}
+
+func TestALaterReturnKeepsWhatAnEarlierOneLeftToReplay(t *testing.T) {
+	t.Parallel()
+	o := newOutage(t, nil, "a=0")
+	o.src.CreateTopic(t, "u", 1, nil)
+	awaitEnd(t, o.standby, "u", 0, int64(writePairs(t, o.src, "u", "a=0")))
+	o.failOver()
+	writePairs(t, o.src, "t", "b=tail")
+	o.op.run("mirror", "return", "m", "--yes", "--topic", "t", "--rebuild", "t")
+	o.op.run("mirror", "return", "m", "--yes")
+	o.op.args = append(o.op.args[:2], "--bootstrap", o.src.Addr)
+	o.replay()
+	o.want(o.src, "a=0 b=tail")
+	if said, _ := o.op.run("mirror", "return", "m", "--status"); !strings.Contains(said, "No unmirrored record is left") {
+		t.Errorf("after the replay: %s", said)
+	}
+}
+
+func TestATailThatAGroupHasSkippedStaysProtected(t *testing.T) {
+	t.Parallel()
+	o := newOutage(t, nil, "a=0")
+	commit(t, o.src.Admin(t), "readers", "t", 1)
+	o.failOver()
+	writePairs(t, o.src, "t", "b=tail")
+	commit(t, o.standby.Admin(t), "readers", "t", int64(writePairs(t, o.standby, "t", "c=new")))
+	o.returnAsRecommended()
+	harness.Eventually(t, "the returned records are confirmed", func() bool {
+		list, _ := o.op.run("vault", "list")
+		return strings.Contains(list, "replayed")
+	})
+	o.op.run("vault", "purge", "--replayed", "--yes")
+	o.op.run("vault", "replay", "--return", "m", "--skipped", "--yes")
+	o.want(o.src, "a=0 b=tail c=new b=tail")
+}
+
+func TestTheCopiesOfAForcedAbortAreNoSplitBrain(t *testing.T) {
+	t.Parallel()
+	o := newOutage(t, nil, "a=0")
+	o.failOver()
+	writePairs(t, o.standby, "t", "b=new c=new")
+	o.op.run("mirror", "return", "m", "--yes", "--copy-only")
+	o.op.try("mirror", "return", "m", "--yes", "--abort", "--force")
+	checked := func(since time.Time) (p reports.PartitionStatus) {
+		harness.Eventually(t, "the source has been checked", func() bool {
+			var st reports.Status
+			o.op.json(&st, "mirror", "status", "m")
+			p = st.Partitions[0]
+			return p.OldSource != nil && int64(p.OldSource.SeenAt) > since.UnixMilli()
+		})
+		return p
+	}
+	checked(time.Now())
+	if p := checked(time.Now()); p.OldSource.Unmirrored > 0 {
+		t.Errorf("the copies count as unmirrored: %+v", p.OldSource)
+	}
+	writePairs(t, o.src, "t", "d=stray")
+	checked(time.Now())
+	if p := checked(time.Now()); p.OldSource.Unmirrored == 0 {
+		t.Error("a write to the source is not noticed")
 	}
 }

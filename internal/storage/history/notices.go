@@ -221,11 +221,18 @@ func (s *Store) assessOffsets(id groupID, g *seenGroup, next seenGroup, now type
 		was, known := g.offsets[tp]
 		back := is.Offset < was.Offset && (g.idle || next.everIdle)
 		forward := is.Offset > was.Offset && stayedIdle && was.HasEpoch && !is.HasEpoch
-		if known && (back || forward) && !setsOffsets(ours, id.name, tp.Topic) {
+		isOurs := setsOffsets(ours, id.name, tp.Topic) || s.wasReturnedSince(id.mirror, tp.Topic, g.polled)
+		if known && (back || forward) && !isOurs {
 			s.notice(Notice{
 				Mirror: id.mirror, Kind: OffsetsReset, Group: id.name, Before: s.staleSince(id.mirror, Groups), Follower: !s.isController(),
 				Detail: fmt.Sprintf("the offset of %s moved from %d to %d", tp.TopicPartition, was.Offset, is.Offset),
 			}, tp.String(), int64(max(is.Offset-was.Offset, was.Offset-is.Offset)), now)
 		}
 	}
+}
+
+// wasReturnedSince reports whether a return has set the groups' offsets of a topic at the source since a time.
+func (s *Store) wasReturnedSince(mirror, topic string, since types.Millis) bool {
+	e, ok := s.o.Image().Mirror(mirror)
+	return ok && e.Record.Return.Topic(topic) != nil && e.Record.Return.FencedAt >= since
 }

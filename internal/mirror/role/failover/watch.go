@@ -27,6 +27,10 @@ type Watcher struct {
 	written bool
 	// checks counts the checks since the source was last unreachable. Only Loop uses it.
 	checks int
+	// abortedEnds has the first end of each partition that was seen after the forced abort of the return abortedID.
+	// Only Loop uses them.
+	abortedID   string
+	abortedEnds map[types.TopicPartition]types.Offset
 
 	mu sync.Mutex
 	// guards the following
@@ -249,7 +253,7 @@ func (w *Watcher) lookAt(ctx context.Context, leader types.BrokerID, list []*tar
 		}
 		if l, ok := told[t.tp]; ok && (l.IsMirror || !l.Writable) { // nobody writes to it
 			w.exempt(t, status.OldSource{Mirror: l.IsMirror})
-		} else if ret := w.link.Record().Return; ret.Explains(t.tp, t.end) {
+		} else if ret := w.link.Record().Return; ret.Explains(t.tp, t.end) || w.mayBeCopied(ret, t) {
 			w.exempt(t, status.OldSource{Unmirrored: tailAfterAbort(ret, t.tp)})
 		} else if written, err := w.judge(ctx, leader, t, events); err != nil {
 			return err
@@ -276,6 +280,30 @@ func (w *Watcher) exempt(t *target, shown status.OldSource) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.seen[t.id] = &watched{promoted: types.NoLeaderEpoch, shown: shown}
+}
+
+// mayBeCopied reports whether a partition's end is that of a return whose forced abort could not record it.
+func (w *Watcher) mayBeCopied(ret *meta.Return, t *target) bool {
+	topic := ret.Topic(t.tp.Topic)
+	if topic == nil || ret.Phase != meta.ReturnAborted || !ret.Force || !ret.Prepared || int(t.tp.Partition) >= len(topic.Partitions) {
+		return false
+	}
+	if w.abortedID != ret.ID {
+		w.abortedID, w.abortedEnds = ret.ID, map[types.TopicPartition]types.Offset{}
+	}
+	if first, seen := w.abortedEnds[t.tp]; seen {
+		return t.end == first
+	}
+	partition, held := w.link.Node.Partition(t.id.Topic, t.id.Number)
+	if !held {
+		return false
+	}
+	local, open := partition.View()
+	if !open || t.end > topic.Partitions[t.tp.Partition].Map.Position(local.LogEnd) {
+		return false
+	}
+	w.abortedEnds[t.tp] = t.end
+	return true
 }
 
 // tailAfterAbort is the size of the unmirrored tail that an aborted return has left at Kafka.
