@@ -173,6 +173,34 @@ func TestExportKeepsATransactionThatOnlyKafkaCommitted(t *testing.T) {
 	}
 }
 
+func TestExportTailReadsBackOnlyToTheTransactionsBeginnings(t *testing.T) {
+	filler := slices.Repeat([]string{"x"}, 3*firstLookBack)
+	kafka := logOf("a").data(1, "committed")
+	for range 4 {
+		kafka.data(0, filler...)
+	}
+	kafka.marker(1, batch.Commit).data(1, "first half").data(0, filler...)
+	tail := kafka.end
+	kafka.data(1, "second half").marker(1, batch.Commit).data(2, "new producer").marker(2, batch.Commit)
+	l, lowest := kafka.log(), tail
+	read := l.Read
+	l.Read = func(from types.Offset) ([]byte, error) {
+		lowest = min(lowest, from)
+		return read(from)
+	}
+	var got bytes.Buffer
+	found, err := FindStraddling(l, tail)
+	if err == nil {
+		err = ExportTail(&got, l, found)
+	}
+	if want := slices.Concat(kafka.batches[7], slices.Concat(kafka.batches[9:]...)); err != nil || !bytes.Equal(got.Bytes(), want) {
+		t.Errorf("exported %d bytes, want %d: %v", got.Len(), len(want), err)
+	}
+	if lowest < 2 {
+		t.Errorf("it has read from offset %d", lowest)
+	}
+}
+
 func TestDamageGetsNoFreshChecksum(t *testing.T) {
 	local, k := logOf("abc"), newFake(t, nil)
 	local.batches[0][len(local.batches[0])-2] ^= 1

@@ -31,7 +31,11 @@ func (m *memoryLog) add(raw []byte) types.Offset {
 
 // data adds a batch, in a transaction if producer is positive. An empty value leaves a gap.
 func (m *memoryLog) data(producer types.ProducerID, values ...string) *memoryLog {
-	b := batch.NewBuilder(batch.BuilderOptions{Producer: &batch.Producer{ID: producer}, Transactional: producer > 0, LastOffset: new(types.Offset(len(values) - 1))})
+	from := &batch.Producer{ID: producer}
+	if slices.ContainsFunc(m.batches, func(raw []byte) bool { return producer > 0 && headerOf(raw).ProducerID == producer }) {
+		from.BaseSequence = 1
+	}
+	b := batch.NewBuilder(batch.BuilderOptions{Producer: from, Transactional: producer > 0, LastOffset: new(types.Offset(len(values) - 1))})
 	for i, value := range values {
 		if value != "" {
 			b.AppendAt(types.Offset(i), types.Millis(len(value)), nil, []byte(value))
