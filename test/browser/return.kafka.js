@@ -26,7 +26,7 @@ test('history and return with Apache Kafka', async (t) => {
   await page.getByRole('table', { name: 'groups' }).getByText('<b>late</b>').waitFor();
   await page.shot('clients');
   await page.follow('Fence the source…');
-  await page.see('Stop writes to the promoted topics');
+  await page.see('Stop writes to the same topics');
   await perform(page, { preview: 'DENY Write', result: /rejects writes to orders/, shot: 'fence' });
 
   await page.view('operations?op=return');

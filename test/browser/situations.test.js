@@ -91,7 +91,7 @@ test('the console and the CLI lead with the same situation through a round trip'
   await mirror('wait');
   await shows('standby-again', /Kafka at \S+ is the primary, and this cluster is its standby/, standbyButtons);
 
-  await page.see('71 records of Kafka\'s tail are only in the vault'); // the aborted return saved 70 of them
+  await page.see('71 unmirrored records are only in the vault'); // the aborted return saved 70 of them
   const [, ...recover] = (await page.locator('.hero .command').innerText()).split(' ');
   await finish('tidemark', [...recover, '--api', standby.url, '--yes']);
   assert.equal(await finish('kcat', ['-b', kafka.kafka, '-C', '-e', '-q', '-t', 'orders', '-p', '0']), `${records(190)}stray\n`);

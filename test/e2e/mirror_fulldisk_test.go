@@ -38,6 +38,6 @@ func TestFailoverOnAFullDiskIsNotReportedWritable(t *testing.T) {
 	run("mirror failover m --yes", 1, "0 of 1 partition", "t-0: DISK_FULL")
 	disk.full.Store(false)
 	harness.Eventually(t, "the partition is writable", func() bool { return statusOf(t, standby, "t", 0).IsWritable() })
-	run("mirror failover m --yes", 0, "Promoted 1 partition in")
+	run("mirror failover m --yes", 0, "Made 1 partition writable in")
 	standby.Produce(t, "t", 0, "b")
 }

@@ -148,7 +148,7 @@ func TestLostOldestRecordsAreReportedAndRefetched(t *testing.T) {
 
 	source.Stop(t)
 	run("mirror check m", 3, "Verdict: unknown")
-	run("mirror failover m --yes", 0, "Promoted 3 partitions", "c-0: the source has up to 100 records", "may lack records")
+	run("mirror failover m --yes", 0, "Made 3 partitions writable", "c-0: the source has up to 100 records", "may lack records")
 	st, err := nodes[0].API().Status(harness.Context(t), "m")
 	if err != nil || st.Loss.Records != 100 {
 		t.Fatalf("the loss after the failover is %+v, want 100 records: %v", st.Loss, err)

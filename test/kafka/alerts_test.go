@@ -167,7 +167,7 @@ func TestAlertsThroughARoundTrip(t *testing.T) {
 
 	r.expect(0, "tidemark vault replay --return standby", "mirror", "status", "standby")
 	r.expect(0, "", "vault", "replay", "--return", "standby", "--bootstrap", r.kafka, "--yes")
-	r.expect(0, "No unmirrored tail is left", "mirror", "return", "standby", "--status")
+	r.expect(0, "No unmirrored record is left", "mirror", "return", "standby", "--status")
 	all := r.read(r.kafka, "clicks", "ledger")
 	for key, want := range map[string]int{"clicks-0 committed": 8, "ledger-1 committed": 5} {
 		if got := strings.Count(strings.Join(all[key], "\n"), `="tail"`); got != want {

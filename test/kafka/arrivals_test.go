@@ -57,7 +57,7 @@ func (r returnCase) arrivals() {
 	}
 	r.follow(topic)
 	expect(map[string]string{"stuck": "at-source", "gone": "at-source", "moving": "at-source", "stopped": "at-source", "staying": "at-source"})
-	r.expect(1, "no promoted topic", "mirror", "fence", "standby", "--yes", r.as("admin"))
+	r.expect(1, "no topic that has failed over", "mirror", "fence", "standby", "--yes", r.as("admin"))
 	r.mirror("failover", "--yes")
 	expect(map[string]string{"stuck": "missing", "gone": "missing", "moving": "missing", "stopped": "missing", "staying": "missing"})
 	r.expect(0, "no writes from after the failover", "mirror", "clients", "standby")

@@ -114,7 +114,7 @@ func (r returnCase) skipped() {
 	deliver := []string{"vault", "replay", "--return", "standby", "--skipped", "--bootstrap", r.kafka, "--yes"}
 	r.expect(0, topic+" 0 7 0", append(deliver, "--dry-run")...)
 	r.expect(0, topic+" 0 7 0 0 0 0 24 30", deliver...)
-	r.expect(0, "no tail was found", deliver...)
+	r.expect(0, "no unmirrored record was found", deliver...)
 	r.awaitCommitted(r.kafka, "shipping", topic, 24)
 }
 

@@ -105,7 +105,7 @@ func TestARebuildLeadsThroughTheMoveOfTheClients(t *testing.T) {
 	must.NoError(t, err)
 	expectCommand("tidemark archive rebuild --restore-retention")
 	clients, err := m.Arrivals().Report(t.Context(), "m", time.Hour)
-	if err != nil || strings.Contains(fmt.Sprint(clients.Message), "No topic is promoted") {
+	if err != nil || strings.Contains(fmt.Sprint(clients.Message), "No topic has failed over") {
 		t.Errorf("%v: %q", err, clients.Message)
 	}
 }

@@ -244,7 +244,8 @@ func (j *job) notes() []string {
 		entry, _ := image.Topic(t.id)
 		for key, atSource := range entry.Record.SourceRetention {
 			if cfg.TopicText(t.configs, key) != atSource {
-				notes.add("Kafka keeps the retention that applies here, which is not the source's", name)
+				notes.add("Kafka keeps the retention that applies here, which is not the source's, and is unlimited after a "+
+					"rebuild until `archive rebuild --restore-retention`", name)
 			}
 		}
 	}

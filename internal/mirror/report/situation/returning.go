@@ -59,7 +59,7 @@ func (f Facts) returning() status.Situation {
 		s.Causes = append([]status.Cause{{Level: verdict.Fail, Subject: "return", Detail: phrase.Brief(r.Halted)}}, s.Causes...)
 	case r.CaughtUp && r.CopyOnly:
 		s.Happening = "Returning to " + kafka + ": the copy has caught up"
-		s.Next, s.Command = "Cut over. Stop the consumers first, or add --move-clients.", f.command("return")
+		s.Next, s.Command = "Cut over. Without a route hook, stop the consumers first or add --move-clients.", f.command("return")
 		s.Operations, s.Suggested = []string{opResume, opAbort}, opResume
 	case r.Behind != "":
 		s.Level, s.Next = verdict.Fail, "The return is falling behind: "+r.Behind+"."

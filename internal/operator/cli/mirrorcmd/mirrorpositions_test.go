@@ -21,7 +21,7 @@ func TestLowerOffsets(t *testing.T) {
 	if want := "in-0: lowered from 150 to 100|other-0: unchanged, because it is not in this mirror"; strings.Join(notes, "|") != want {
 		t.Errorf("notes: %q", notes)
 	}
-	for text, want := range map[string]string{"": "no line has offsets", `{"in":{"x":1}}`: "no line has offsets", `{"late":{"0":1}}`: "late-0 is not promoted"} {
+	for text, want := range map[string]string{"": "no line has offsets", `{"in":{"x":1}}`: "no line has offsets", `{"late":{"0":1}}`: "late-0 is still read-only"} {
 		if _, _, err := lowerOffsets([]byte(text), st); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: got %v, want %q", text, err, want)
 		}
