@@ -163,12 +163,14 @@ func (g *generator) temporaryUser() bool {
 func (g *generator) changeAccessAtKafka() {
 	acls := slices.Clone(g.acls)
 	g.add(func(r *run) {
-		for _, acl := range acls {
-			_, err := r.target.client.Admin().DeleteACLs(r.ctx, r.aclOf(acl))
-			r.must(err)
-		}
-		if r.exclusive {
-			r.setQuota(r.target, appUser, "producer_byte_rate", 7e6)
+		for _, s := range r.bothSites() {
+			for _, acl := range acls {
+				_, err := s.client.Admin().DeleteACLs(r.ctx, r.aclOf(acl))
+				r.must(err)
+			}
+			if r.exclusive {
+				r.setQuota(s, appUser, "producer_byte_rate", 7e6)
+			}
 		}
 		r.awaitCleanCheck()
 		for _, acl := range acls {
