@@ -515,3 +515,25 @@ func TestCarriedACLsAndQuotasFollowKafkaAfterTheReturn(t *testing.T) {
 		return quota == "5000" && slices.Equal(principals(s.here), []string{"kept", "standby"})
 	})
 }
+
+func TestAnACLThatKafkaGetsAfterTheReturnFollowsKafka(t *testing.T) {
+	t.Parallel()
+	ctx := harness.Context(t)
+	s := beginStay(t, nil, "orders")
+	s.must(s.kafka.Admin(t).CreateACLs(ctx, readGrant("kept")))
+	s.failOver()
+	s.must(s.here.Admin(t).CreateACLs(ctx, readGrant("emergency")))
+	s.finish()
+	s.must(s.kafka.Admin(t).CreateACLs(ctx, readGrant("emergency")))
+	harness.Eventually(t, "the mirror has both", func() bool {
+		copied := 0
+		for e := range s.here.Image().ACLs().All() {
+			if e.Record.Mirror == "m" {
+				copied++
+			}
+		}
+		return copied == 2
+	})
+	s.must(s.kafka.Admin(t).DeleteACLs(ctx, readGrant("emergency")))
+	harness.Eventually(t, "the standby follows", func() bool { return slices.Equal(principals(s.here), []string{"kept"}) })
+}

@@ -63,6 +63,9 @@ func (syncer *Syncer) syncACLs(ctx context.Context, src securitySource) (string,
 		return "", err
 	}
 	syncer.recordACLs(listed)
+	if err := syncer.adoptACLs(ctx, f, listed); err != nil {
+		return "", err
+	}
 	image := syncer.link.Node.Image()
 	d := syncer.compareACLs(image, f, listed)
 	keep, err := syncer.hold(ctx, aclRemovals, syncer.aclListing(image, listed))

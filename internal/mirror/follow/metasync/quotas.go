@@ -65,6 +65,9 @@ func (syncer *Syncer) syncQuotas(ctx context.Context, listed []source.Quota, err
 		return warning("quotas are not copied at this cluster's feature level", "tidemark cluster upgrade"), nil
 	}
 	wanted, unsupported := supportedQuotas(listed)
+	if err := syncer.adoptQuotas(ctx, wanted); err != nil {
+		return verdict.Note{}, err
+	}
 	next, removed, err := syncer.withHeldQuotas(ctx, image, wanted)
 	if err != nil {
 		return verdict.Note{}, err
