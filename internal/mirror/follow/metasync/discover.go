@@ -391,6 +391,9 @@ func (syncer *Syncer) createTopic(ctx context.Context, t *source.Topic, configs 
 	if errors.Is(err, control.ErrTopicExists) {
 		return nil // another node of this cluster has just made it
 	}
+	if other, collides := syncer.link.Node.Image().NameCollision(t.Name); collides && err != nil {
+		return fmt.Errorf("cannot create it: %w; remove %s here, with `tidemark mirror drop-kept` if it is a kept copy", err, other)
+	}
 	if err != nil {
 		return fmt.Errorf("cannot create it: %w", err)
 	}

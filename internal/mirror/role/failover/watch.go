@@ -37,8 +37,8 @@ type Watcher struct {
 	seen map[meta.PartitionID]*watched
 	// kind is that of the source if the last check reached it, and failure why it did not.
 	kind, failure string
-	// neverMirrored is as from host.NeverMirrored, as of the last listing of all topics.
-	neverMirrored []string
+	// unmatched has the topics of the last complete listing that had no copy here, or is nil.
+	unmatched *source.Metadata
 }
 
 // watched is one promoted partition at its old source.
@@ -75,6 +75,7 @@ func checkPause(interval, took time.Duration, partitions int) time.Duration {
 func (w *Watcher) Loop() {
 	nothingAt := meta.Revision(-1)       // the revision at which nothing was promoted
 	took, checked := time.Duration(0), 0 // of the last check, if it succeeded
+	promotedBefore := 0
 	for {
 		every := w.link.Settings().WatchSourceMs
 		if every < 0 {
@@ -98,9 +99,13 @@ func (w *Watcher) Loop() {
 			w.setSource("", nil)
 			w.fence.Reset()
 			w.checks = 0
-			w.setNeverMirrored(nil)
+			w.keepUnmatched(&source.Metadata{})
 			continue
 		}
+		if len(list) != promotedBefore { // a failover or a return has changed what the last listing meant
+			w.checks = 0
+		}
+		promotedBefore = len(list)
 		began := clock.Now(w.link.Ctx)
 		kind, err := w.look(w.link.Ctx, list)
 		if w.setSource(kind, err); err != nil {
@@ -184,7 +189,7 @@ func (w *Watcher) look(ctx context.Context, list []*target) (kind string, err er
 		kind = status.SourceTidemark
 	}
 	if asked == nil {
-		w.setNeverMirrored(host.NeverMirrored(w.link.Node.Image(), w.link.Record(), w.link.Filter(), md))
+		w.keepUnmatched(md)
 	}
 	topics := map[string]*source.Topic{}
 	for i := range md.Topics {
@@ -480,15 +485,27 @@ func (w *Watcher) Source() (kind, failure string) {
 // FenceFault says why the ACL fence at the old source does not hold, if there is one.
 func (w *Watcher) FenceFault() string { return w.fence.Fault() }
 
-func (w *Watcher) setNeverMirrored(topics []string) {
+func (w *Watcher) keepUnmatched(all *source.Metadata) {
+	names := w.link.Filter().NeverMirrored(w.link.Node.Image(), w.link.Record(), all)
+	unmatched := &source.Metadata{Tidemark: all.Tidemark}
+	for _, t := range all.Topics {
+		if _, listed := slices.BinarySearch(names, t.Name); listed {
+			unmatched.Topics = append(unmatched.Topics, t)
+		}
+	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.neverMirrored = topics
+	w.unmatched = unmatched
 }
 
-// NeverMirrored returns the old source's topics whose records Seen does not cover.
+// NeverMirrored returns the old source's topics whose records Seen does not cover. It leaves out those that have been
+// mirrored since they were listed.
 func (w *Watcher) NeverMirrored() []string {
 	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.neverMirrored
+	unmatched := w.unmatched
+	w.mu.Unlock()
+	if unmatched == nil {
+		return nil
+	}
+	return w.link.Filter().NeverMirrored(w.link.Node.Image(), w.link.Record(), unmatched)
 }

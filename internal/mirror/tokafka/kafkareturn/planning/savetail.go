@@ -8,7 +8,6 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/writeback"
-	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
@@ -105,5 +104,5 @@ func (p *planner) neverMirrored(ctx context.Context) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	return host.NeverMirrored(p.image, p.rec, filter, md), nil
+	return filter.NeverMirrored(p.image, p.rec, md), nil
 }
