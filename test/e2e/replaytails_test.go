@@ -234,3 +234,47 @@ func TestTheCopiesOfAForcedAbortAreNoSplitBrain(t *testing.T) {
 		t.Error("a write to the source is not noticed")
 	}
 }
+
+func TestTheTailsOfTwoRebuildsAreBothReplayed(t *testing.T) {
+	t.Parallel()
+	o := newOutage(t, nil, "a=0")
+	o.failOver()
+	writePairs(t, o.src, "t", "b=tail")
+	o.op.run("mirror", "return", "m", "--yes", "--rebuild", "t", "--copy-only")
+	o.op.run("mirror", "return", "m", "--yes", "--abort")
+	writePairs(t, o.src, "t", "c=stray d=stray")
+	o.rebuild()
+	o.replay()
+	o.want(o.src, "a=0 b=tail c=stray d=stray")
+}
+
+func TestAReplayToAnotherClusterIsNoRecovery(t *testing.T) {
+	t.Parallel()
+	o := newOutage(t, nil, "a=0")
+	o.failOver()
+	writePairs(t, o.src, "t", "b=tail")
+	o.rebuild()
+	id, _ := entryOf(t, o.op, "t", "SOURCE_TAIL")
+	o.op.args = append(o.op.args[:2], "--bootstrap", harness.StartBroker(t).Addr)
+	o.op.run("vault", "replay", id, "--create", "--yes")
+	if _, state := entryOf(t, o.op, "t", "SOURCE_TAIL"); state != "protected" {
+		t.Errorf("the entry is %s", state)
+	}
+}
+
+func TestADeletedTopicsTailIsNotReplayedIntoItsSuccessor(t *testing.T) {
+	t.Parallel()
+	o := newOutage(t, nil, "a=0")
+	o.failOver()
+	writePairs(t, o.src, "t", "b=tail")
+	o.op.run("mirror", "return", "m", "--yes", "--rebuild", "t")
+	o.op.run("mirror", "wait", "m")
+	o.failOver()
+	_, err := o.standby.Admin(t).DeleteTopic(harness.Context(t), "t")
+	must.NoError(t, err)
+	o.standby.CreateTopic(t, "t", 1, nil)
+	writePairs(t, o.standby, "t", "c=new")
+	o.returnAsRecommended()
+	o.replay()
+	o.want(o.src, "c=new")
+}

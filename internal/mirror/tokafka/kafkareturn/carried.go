@@ -31,19 +31,20 @@ func (svc *Service) planWithUnreplayed(ctx context.Context, rec *meta.MirrorReco
 		return nil, err
 	}
 	isLeft := map[string]bool{}
-	for _, t := range slices.Concat(st.Unrecovered, st.Withheld) {
+	for _, t := range slices.Concat(st.Unrecovered, st.Withheld, st.ToReview, st.Replayed) {
 		isLeft[t.Topic] = true
 	}
 	ret.Unreplayed = slices.DeleteFunc(slices.Concat(last.Unreplayed, last.Topics), func(t meta.ReturnTopic) bool {
 		mayBeHidden := st.Unsearched != "" && t.Replay != nil
-		return !isLeft[t.Name] && !mayBeHidden
+		isNeeded := isLeft[t.Name] || mayBeHidden
+		return !isNeeded || rec.HasDeleted(t.KafkaID)
 	})
 	return ret, nil
 }
 
-// describeCarried lists an entry if it has a tail that an earlier return has left in the vault.
+// describeCarried lists an entry if it has records that an earlier return has left in the vault.
 func describeCarried(ret *meta.Return, e vault.Entry) []savedTail {
-	if e.Cause != vault.CauseSourceTail || e.At >= ret.StartedAt {
+	if e.At >= ret.StartedAt {
 		return nil
 	}
 	for _, t := range ret.Unreplayed {

@@ -8,14 +8,16 @@ import (
 )
 
 func TestEntriesAreListedByAdvice(t *testing.T) {
-	ret := &meta.Return{Topics: []meta.ReturnTopic{{Name: "doubtful", Replay: &meta.TailReplay{Scope: meta.ReplayReview}},
-		{Name: "expired", Replay: &meta.TailReplay{Scope: meta.ReplayNone, Older: true}}, {Name: "output", Replay: &meta.TailReplay{Scope: meta.ReplayNone}}, {Name: "unknown"}}}
+	advice := map[string]meta.TailReplay{
+		"doubtful": {Scope: meta.ReplayReview}, "expired": {Scope: meta.ReplayNone, Older: true}, "output": {Scope: meta.ReplayNone},
+	}
 	var st status.ReturnStatus
-	sortByAdvice(&st, ret, []status.SavedTail{{Topic: "doubtful"}, {Topic: "output"}, {Topic: "unknown"}}, []status.SavedTail{{Topic: "expired"}, {Topic: "output"}})
+	sortByAdvice(&st, advice, []status.SavedTail{{Entry: "doubtful"}, {Entry: "output"}, {Entry: "unknown"}},
+		[]status.SavedTail{{Entry: "expired"}, {Entry: "output"}})
 	var got string
 	for _, list := range [][]status.SavedTail{st.Unrecovered, st.Withheld, st.Rewritten, st.ToReview} {
 		for _, entry := range list {
-			got += entry.Topic + " "
+			got += entry.Entry + " "
 		}
 		got += "| "
 	}

@@ -8,6 +8,7 @@ import (
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/phrase"
+	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/peer"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
@@ -30,6 +31,9 @@ type savedTail struct {
 	Partial bool
 	// Displaced marks an entry with returned records that Kafka has dropped, because a truncated tail came back.
 	Displaced bool `json:",omitempty"`
+	// KafkaID is the topic at Kafka that had the records, if that is known, and SavedAt when this copy was made.
+	KafkaID types.TopicID `json:",omitzero"`
+	SavedAt types.Millis  `json:",omitempty"`
 	// Carried is the advice of the earlier return that the entry is from, and nil for the newest return's.
 	Carried *meta.TailReplay `json:",omitempty"`
 }
@@ -78,7 +82,10 @@ func describeDeleted(ret *meta.Return, t *meta.ReturnTopic, e vault.Entry) []sav
 }
 
 func describeTail(ret *meta.Return, t *meta.ReturnTopic, e vault.Entry) savedTail {
-	tail := savedTail{Older: e.Cause == vault.CauseSourceOnly}
+	tail := savedTail{Older: e.Cause == vault.CauseSourceOnly, SavedAt: e.At}
+	if e.AtKafka != nil {
+		tail.KafkaID = e.AtKafka.TopicID
+	}
 	tail.SavedTail = status.SavedTail{Topic: e.Topic, Partition: e.Partition, From: e.From, To: e.To, Records: e.Records,
 		Entry: e.ID, Divergence: divergenceOf(ret, t, e)}
 	tail.Replayed = isReplayedInto(e, e.Topic)
@@ -232,11 +239,20 @@ func sortByAdvice(st *status.ReturnStatus, byEntry map[string]meta.TailReplay, t
 	}
 }
 
-// unreplayed returns one entry for each range that no node has replayed, without those inside another.
+// unreplayed returns one entry for each range that no node has replayed, without those inside another. Offsets are
+// comparable only within one of Kafka's topics, and an earlier topic of the same name comes first.
 func unreplayed(all []savedTail) (left []status.SavedTail) {
+	firstSaved := map[types.TopicID]types.Millis{}
+	for _, t := range all {
+		if at, seen := firstSaved[t.KafkaID]; !seen || t.SavedAt < at {
+			firstSaved[t.KafkaID] = t.SavedAt
+		}
+	}
 	replayed := map[bool]int{true: 1}
 	slices.SortFunc(all, func(a, b savedTail) int {
-		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition), cmp.Compare(a.From, b.From), cmp.Compare(b.To, a.To), replayed[b.Replayed]-replayed[a.Replayed])
+		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition),
+			cmp.Compare(firstSaved[a.KafkaID], firstSaved[b.KafkaID]),
+			cmp.Compare(a.From, b.From), cmp.Compare(b.To, a.To), replayed[b.Replayed]-replayed[a.Replayed])
 	})
 	var last savedTail
 	listed := map[string]bool{}
@@ -248,7 +264,7 @@ func unreplayed(all []savedTail) (left []status.SavedTail) {
 			listed[t.Entry] = true
 			continue
 		}
-		if t.Topic == last.Topic && t.Partition == last.Partition && t.To <= last.To {
+		if t.Topic == last.Topic && t.Partition == last.Partition && t.KafkaID == last.KafkaID && t.To <= last.To {
 			continue
 		}
 		if last = t; !t.Replayed {

@@ -139,6 +139,24 @@ func (c *vaultReplayCmd) findOperation(ctx context.Context, e nodeEntry) error {
 	return err
 }
 
+// isUnrelatedCluster reports whether a destination is neither the cluster that keeps an entry nor one of its sources.
+func isUnrelatedCluster(ctx context.Context, destination *kadm.Client, e nodeEntry) (bool, error) {
+	md, err := destination.BrokerMetadata(ctx)
+	if err != nil {
+		return false, err
+	}
+	own, err := e.client.Cluster(ctx)
+	if err != nil {
+		return false, err
+	}
+	mirrors, err := e.client.Mirrors(ctx)
+	isRelated := md.Cluster == own.ClusterID
+	for _, m := range mirrors {
+		isRelated = isRelated || m.SourceClusterID == md.Cluster
+	}
+	return !isRelated, err
+}
+
 // storesPartialReplays reports whether an entry is known to stay protected if a partial replay is recorded.
 func storesPartialReplays(ctx context.Context, e nodeEntry) bool {
 	cluster, err := e.client.Cluster(ctx)

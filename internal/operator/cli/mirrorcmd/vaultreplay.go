@@ -46,6 +46,8 @@ type vaultReplayCmd struct {
 	exclude       *replay.Exclusions
 	divergence    *meta.Divergence
 	earlier       []string
+	// isTrial is set if the destination is no cluster that the entry's applications use.
+	isTrial bool
 	// progress is where a long read of the topic is reported.
 	progress io.Writer
 }
@@ -136,6 +138,12 @@ func (c *vaultReplayCmd) replay(ctx context.Context, s cmdenv.Streams, e nodeEnt
 		topicSettings = settingsOfNew(made)
 		fmt.Fprintf(s.Err, "topic %s created with %d partitions\n", c.Topic, c.Partition+1)
 	}
+	if c.ID != "" && (e.IsImported() || e.AtKafka != nil) {
+		c.isTrial, err = isUnrelatedCluster(ctx, adm, e)
+		if err != nil {
+			return out, err
+		}
+	}
 	return c.write(ctx, s, e, replay.Request{Connect: opts, Only: &only, TopicID: topicID, Settings: topicSettings})
 }
 
@@ -172,6 +180,10 @@ func (c *vaultReplayCmd) write(ctx context.Context, s cmdenv.Streams, e nodeEntr
 
 // record notes a complete replay in the vault, or says why it is not complete.
 func (c *vaultReplayCmd) record(ctx context.Context, s cmdenv.Streams, e nodeEntry, id types.TopicID, out replay.Result) error {
+	if c.isTrial {
+		fmt.Fprintln(s.Err, "the destination is neither this cluster nor a mirror's source, so the entry does not count as replayed")
+		return nil
+	}
 	if c.Skipped {
 		out.Unselected = 0 // the topic keeps the rest, which the groups have read
 	}

@@ -115,9 +115,21 @@ func (p *planner) planChanges(ctx context.Context) error {
 		p.notes.Add(blocker("nodes-down", "%d of this cluster's nodes must save what is deleted at Kafka. Start them.", needed))
 	}
 	p.checkRoomForDeleted(ctx)
+	p.warnOfStages()
 	p.notes.AddFor(noteChangesLeft, p.changes.left...)
 	p.ret.Notes = append(p.ret.Notes, noteChangesLeft.Naming(p.changes.left...)...)
 	return nil
+}
+
+// warnOfStages names the topics that stay writable here although the return ends the recording of changes.
+func (p *planner) warnOfStages() {
+	if p.rec.Want != meta.WantStopped || len(p.request.Topics) == 0 {
+		return
+	}
+	writable, _, _ := localstate.Returnable(p.image, p.rec)
+	p.notes.AddFor(warning("staged", "Afterwards, ACLs, quotas, groups and topics that you change or delete here are not "+
+		"carried to Kafka, and the mirror can bring them back. Make such changes on both clusters until you have returned"),
+		slices.DeleteFunc(writable, func(name string) bool { return planrecord.Has(p.topics, name) })...)
 }
 
 // noteRoom takes the vault's room and the free disk space of the brokers that have reported them.
