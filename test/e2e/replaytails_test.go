@@ -278,3 +278,21 @@ func TestADeletedTopicsTailIsNotReplayedIntoItsSuccessor(t *testing.T) {
 	o.replay()
 	o.want(o.src, "c=new")
 }
+
+func TestTheLaterValueWinsAfterASplitBrain(t *testing.T) {
+	t.Parallel()
+	o := newOutage(t, map[string]string{"cleanup.policy": "compact"}, "a=0 b=0 c=0")
+	o.failOver()
+	for _, step := range []struct {
+		to    *harness.Broker
+		words string
+	}{{o.standby, "a=here b=here"}, {o.src, "a=kafka b= c=kafka"}, {o.standby, "c=here"}} {
+		began := time.Now().UnixMilli()
+		harness.Eventually(t, "the clock has advanced", func() bool { return time.Now().UnixMilli() > began })
+		writePairs(t, step.to, "t", step.words)
+	}
+	o.returnAsRecommended()
+	o.replay()
+	o.op.run("vault", "replay", "--return", "m", "--again", "--yes")
+	wantLastValues(t, o.src, "t", "a=kafka c=here")
+}

@@ -37,6 +37,9 @@ type keyState struct {
 	replayedAt, outdatedFrom types.Offset
 	// endsDeleted is set if the last record to replay is a tombstone.
 	endsDeleted bool
+	// lateAt is the timestamp of that record if the old source accepted it after the failover, and otherwise 0.
+	// Positions cannot order it and the records that the new primary accepted meanwhile, so timestamps do.
+	lateAt types.Millis
 	// writtenInStay is set if the standby has committed a record with the key. The destination may have lost it.
 	writtenInStay bool
 }
@@ -113,8 +116,17 @@ func (k *keyIndex) addSelected(_ *batch.Header, rec *batch.Record) error {
 			newest: types.NoOffset, newestAt: types.NoOffset, replayedAt: types.NoOffset, copied: beforeAll,
 			endsDeleted: rec.Value == nil,
 		}
+		if k.request.isLate(rec.Timestamp) {
+			k.keys[string(rec.Key)].lateAt = rec.Timestamp
+		}
 	}
 	return nil
+}
+
+// isLate reports whether a timestamp in the entry lies between the failover and the saving of the entry.
+func (r *Request) isLate(timestamp types.Millis) bool {
+	d := r.knownDivergence()
+	return d != nil && d.At > 0 && r.SplitBrain && d.At < timestamp && timestamp <= r.Entry.At
 }
 
 // newerFrom returns the destination's first offset that is newer than an offset of the entry.
@@ -185,6 +197,9 @@ func (k *keyIndex) effectOf(s stored, state *keyState) func() {
 			state.noteCopy(v, hasValue)
 			replayed(k.newerFrom(v.offset))
 		}
+	}
+	if written := types.Millis(s.Timestamp.UnixMilli()); k.divergence.At <= written && written < state.lateAt {
+		return func() {}
 	}
 	return func() { state.noteWritten(at, at) }
 }

@@ -9,7 +9,8 @@
 // transactions and, unless asked for, records of transactions that the entry leaves open are left out.
 //
 // In a compacted topic, a record is also left out if its key has been written or deleted since, or may have been.
-// Positions in the log decide what is newer, because producers choose the timestamps.
+// Positions in the log decide what is newer, because producers choose the timestamps. Those decide only between
+// records that two clusters accepted after a failover.
 //
 // It doesn't read vault files and decides nothing about logs. Tested in test/e2e
 // against running nodes.
@@ -79,6 +80,8 @@ type Request struct {
 	Settings Settings
 	// Divergence, if set, is what the return or restore that made the entry knows about newer records.
 	Divergence *meta.Divergence
+	// SplitBrain is set if the Divergence is a failover, after which both clusters may have accepted writes.
+	SplitBrain bool
 	// Stay, if set, has the Entry and Open of the entry with the records of Divergence.Stay.
 	Stay *Request
 	// SameLog are the ids of the entries from the same topic id and partition, and Earlier of others that precede this one.

@@ -159,6 +159,7 @@ func (c *vaultReplayCmd) write(ctx context.Context, s cmdenv.Streams, e nodeEntr
 	r.OpenTransactions, r.Insist, r.DryRun = c.OpenTransactions, c.Again, c.DryRun
 	r.Rewritten, r.CommittedFrom, r.Exclude = c.rewritten, c.committedFrom, c.exclude
 	r.Divergence, r.Earlier = c.divergence, c.earlier
+	r.SplitBrain = c.Return != ""
 	r.Stay = stayAfter(e, c.divergence)
 	r.Deliver = c.Skipped || c.Restore != "" // a restore leaves none in place
 	r.Progress = func(at, end types.Offset) {

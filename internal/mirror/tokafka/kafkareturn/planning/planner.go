@@ -56,6 +56,8 @@ type planner struct {
 	changes   changes
 	duration  duration
 	truncated truncated
+	// splitBrain has the compacted topics that both clusters have written since the failover.
+	splitBrain map[string]bool
 	// began is when the planning began, and took how long it had taken before the measurements.
 	began, took types.Millis
 	// vaultNeed is what each broker's vault gets, and diskNeed the part of it that takes more disk space.

@@ -44,6 +44,9 @@ func (p *planner) planTopics(ctx context.Context) (err error) {
 	if err := p.findTruncated(ctx); err != nil {
 		return err
 	}
+	if err := p.findSplitBrain(ctx); err != nil {
+		return err
+	}
 	if err := p.findOutlived(ctx); err != nil {
 		return err
 	}
