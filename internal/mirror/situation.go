@@ -63,7 +63,11 @@ func (m *Mirrors) situationOf(ctx context.Context, image *meta.Image, st *status
 		f.Rebuilt, f.WithoutRetention = restore.Rebuilt(image)
 		f.IgnoresACLs = image.ACLs().Len() > 0 && !m.env.Config.Security.Authorizes()
 	}
-	return situation.Describe(f)
+	s := situation.Describe(f)
+	if s.State == status.SituationSourceDown || s.State == status.SituationFailedOver {
+		situation.AddNotMirroredAgain(s, m.returns.NotMirroredAgain(ctx, st))
+	}
+	return s
 }
 
 // activity is this node's part of the facts.

@@ -1,6 +1,7 @@
 package tokafka
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -86,6 +87,21 @@ func TestVerifiedEntriesStayIfKafkaHasDeletedTheirRecords(t *testing.T) {
 		time.Sleep(time.Minute)
 		if e := p.entry(vault.CauseReturned); e == nil || !e.IsProtected() {
 			t.Errorf("the only copy of the returned records is %+v", e)
+		}
+	})
+}
+
+func TestAFailoverRightAfterAReturnNamesTheRecordsInTheVault(t *testing.T) {
+	inBubble(t, layout{}, func(t *testing.T, p *pair) {
+		p.returnWithoutMirroring()
+		p.front.Point("")
+		_, err := p.here.Mirrors().Failover(t.Context(), mirror, nil)
+		check(t, err)
+		time.Sleep(10 * time.Second)
+		st, err := p.here.Mirrors().StatusEverywhere(t.Context(), mirror)
+		check(t, err)
+		if causes := fmt.Sprint(st.Situation.Causes); !strings.Contains(causes, "vault replay "+p.entry(vault.CauseReturned).ID) {
+			t.Errorf("%s: %s", st.Situation.State, causes)
 		}
 	})
 }

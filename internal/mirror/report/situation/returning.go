@@ -232,7 +232,8 @@ func Review(r *status.ReturnStatus) string {
 	for _, t := range r.ToReview {
 		ids = append(ids, t.Entry)
 	}
-	return when(len(ids) > 0, "The return also deleted older records at Kafka, and some may belong to transactions whose commit was not mirrored. Review these vault entries one by one, and replay those that no application writes again: %s.", phrase.Names(ids))
+	return when(len(ids) > 0, "The return also deleted older records at Kafka that were gone here, usually by retention "+
+		"or compaction. Review these vault entries, and then replay or purge them: %s.", phrase.Names(ids))
 }
 
 // Skipped names the groups that a finished return has moved past records which are still in Kafka's
@@ -254,4 +255,20 @@ func Skipped(r *status.ReturnStatus) (problem, command string) {
 	return fmt.Sprintf("These groups have skipped records that only Kafka had: %s. To deliver them, append them to %s again; "+
 			"all other consumers then get them twice.", phrase.Names(groups), topicsOf(r.Skipped)), replayCommand(r,
 			"--return", " --skipped")
+}
+
+// AddNotMirroredAgain tells of the returned records that only a lost Kafka and the vault have.
+func AddNotMirroredAgain(s *status.Situation, entries []status.SavedTail) {
+	if len(entries) == 0 {
+		return
+	}
+	var ids []string
+	for _, e := range entries {
+		ids = append(ids, e.Entry)
+	}
+	detail := fmt.Sprintf("the mirror has not copied back all that the last return wrote to %s. Kafka has it, so wait for "+
+		"Kafka if you can. Otherwise replay these vault entries after the failover and before clients start, and check "+
+		"the groups' offsets: %s", topicsOf(entries), phrase.Names(ids))
+	cause := status.Cause{Level: verdict.Fail, Subject: "return", Detail: detail, Fix: "tidemark vault replay " + ids[0] + " --create"}
+	s.Causes = slices.Insert(s.Causes, 0, cause)
 }

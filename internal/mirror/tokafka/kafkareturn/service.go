@@ -50,6 +50,7 @@ func New(
 	opTranslate.Handle(peers, svc.serveTranslate)
 	opTails.Handle(peers, svc.serveTails)
 	opSkipped.Handle(peers, svc.serveSkipped)
+	opReturned.Handle(peers, svc.serveReturned)
 	opStranded.Handle(peers, svc.serveStranded)
 	opStatus.Handle(peers, func(_ context.Context, h peer.Header, _ *peer.None) (status.ReturnStatus, error) {
 		return svc.statusHere(h.Mirror)

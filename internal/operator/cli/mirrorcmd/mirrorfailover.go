@@ -69,6 +69,9 @@ func (c *mirrorFailoverCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	}); err != nil {
 		return err
 	}
+	if len(st.Partitions)+st.OmittedPartitions == 0 {
+		return errors.New("the mirror has no partition, so this cluster has nothing for clients")
+	}
 	if n := unpromoted(st, c.Topic); n > 0 {
 		return fmt.Errorf("%d partitions are not writable: fix the causes named above, then run the command again", n)
 	}
@@ -115,6 +118,9 @@ func (c *mirrorFailoverCmd) explain(ctx context.Context, s cmdenv.Streams, cl *c
 	if propose {
 		notes = append(notes, note.Warning.Of("consistent").
 			Says("These groups commit offsets in transactions and need a consistent failover").About(c.groupsAtRisk(st)...))
+	}
+	if len(c.Topic) > 0 {
+		notes = append(notes, note.Notice.Of("").Says("Except for the table, these counts cover the whole mirror."))
 	}
 	start := commandLine("mirror", "failover", c.Name).flag("--topic", c.Topic...).toggle("--consistent",
 		c.Consistent || propose).toggle("--no-consistent", c.NoConsistent)

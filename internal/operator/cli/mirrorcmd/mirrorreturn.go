@@ -167,7 +167,7 @@ func (c *mirrorReturnCmd) confirmPlan(ctx context.Context, s cmdenv.Streams, cl 
 	case err != nil:
 		return "", err
 	case len(p.Blockers) > 0 && p.Recommendation != nil && p.Recommendation.Plan != "":
-		return "", errors.New("nothing was changed; accept the recommended plan, or choose --append or --rebuild for each topic")
+		return "", errors.New("nothing was changed; accept the recommended plan, or remove what blocks the requested one")
 	case len(p.Blockers) > 0:
 		return "", errors.New("the return is blocked; nothing was changed, and -o wide shows all details")
 	case p.Plan == "" && c.DryRun:
