@@ -227,7 +227,8 @@ func TestTheReplayOfAReturnAfterAStayLongerThanTombstonesLive(t *testing.T) {
 	if _, state := entryOf(t, op, "purged", "SOURCE_TAIL"); state != "protected" {
 		t.Errorf("the entry with uncertain records is %s", state)
 	}
-	if said := op.fails(replay...); !strings.Contains(said, "no unmirrored record was found") || !strings.Contains(said, "purged-0 is incomplete") {
+	if said := op.fails(replay...); !strings.Contains(said, "no unmirrored record was found") || !strings.Contains(said,
+		"purged-0 is incomplete") {
 		t.Errorf("a repeat must write nothing, and fail again:\n%s", said)
 	}
 	op.run(append(replay, "--again")...)

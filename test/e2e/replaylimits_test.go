@@ -102,11 +102,13 @@ func TestAReplayWritesWhatTheTopicAccepts(t *testing.T) {
 		written []*kgo.Record
 		codec   kgo.Opt
 	}{
-		"a large record":               {"5000000", amidSmallRecords(incompressible(1_100_000)), plain},
-		"a small limit":                {"100000", small, plain},
-		"a record that fits with gzip": {"1000000", amidSmallRecords(&kgo.Record{Value: make([]byte, 3<<20)}), kgo.ProducerBatchCompression(kgo.GzipCompression())},
+		"a large record": {"5000000", amidSmallRecords(incompressible(1_100_000)), plain},
+		"a small limit":  {"100000", small, plain},
+		"a record that fits with gzip": {"1000000", amidSmallRecords(&kgo.Record{Value: make([]byte, 3<<20)}),
+			kgo.ProducerBatchCompression(kgo.GzipCompression())},
 		"a record that fits with zstd": {
-			"1000000", amidSmallRecords(&kgo.Record{Value: bytes.Repeat(incompressible(300_000).Value, 10)}), kgo.WithCompressor(wideZstd{}),
+			"1000000", amidSmallRecords(&kgo.Record{Value: bytes.Repeat(incompressible(300_000).Value, 10)}),
+			kgo.WithCompressor(wideZstd{}),
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -53,7 +53,8 @@ func (p *Partition) appendAfterGap(op *appendOp, s *serving, a log.LeaderAppend)
 	if !forgotten && !p.env.rules.GapsAtOnce && !p.gaps.IsOldest(b, connection) {
 		// After most other retriable codes, franz-go waits seconds for new metadata.
 		return log.Appended{}, wire.Errorf(wire.ErrRequestTimedOut,
-			"Partition %s has failed over and does not have producer %d's records before sequence %d; retry from the oldest unacknowledged batch.", p.tp, b.ProducerID, b.FirstSequence)
+			"Partition %s has failed over and does not have producer %d's records before sequence %d; retry from the "+
+				"oldest unacknowledged batch.", p.tp, b.ProducerID, b.FirstSequence)
 	}
 	a.AcceptGap = true
 	done, err := p.log.AppendAsLeader(op.raw, s.epoch, a)

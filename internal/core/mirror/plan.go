@@ -228,7 +228,9 @@ func (p *Plan) Consent(rec *meta.PartitionRecord, r StartRequest, rules Rules) R
 	facts := fmt.Sprintf("%s: up to %d records from offset %d on would be truncated", p.Relation, p.offsets(), p.CutAt)
 	switch {
 	case p.ownEntry && p.Relation == timeline.Ahead.String() && !r.Rollback:
-		return Refusal{AheadOfSource, fmt.Sprintf("this cluster failed over at epoch %d and the source did not follow: copy the new records back with a return (Apache Kafka) or a failback at the source (Tidemark), or undo the failover with --rollback", p.FirstUnshared)}
+		return Refusal{AheadOfSource, fmt.Sprintf("this cluster failed over at epoch %d and the source did not follow: "+
+			"copy the new records back with a return (Apache Kafka) or a failback at the source (Tidemark), or undo the "+
+			"failover with --rollback", p.FirstUnshared)}
 	case !needed:
 		return Refusal{}
 	case r.PlanID == "" && p.noRoot && p.forgot:

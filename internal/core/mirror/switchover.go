@@ -81,7 +81,8 @@ func GiveUpSwitchover(rec *meta.MirrorRecord, by Holder, restore string, alive f
 	case s.State == meta.SwitchOrdered || rec.Want == meta.WantStopped || s.StartID != rec.StartID:
 		return meta.MirrorRecord{}, &Refusal{TooLate, "the mirror has since been failed over, so the source stays fenced"}
 	case s.Attempt.Restore != restore:
-		return meta.MirrorRecord{}, &Refusal{TooLate, "the metadata has since been restored from a backup that may predate a failover, so an operator must lift the source's fence (tidemark mirror reopen there)"}
+		return meta.MirrorRecord{}, &Refusal{TooLate, "the metadata has since been restored from a backup that may predate " +
+			"a failover, so an operator must lift the source's fence (tidemark mirror reopen there)"}
 	case holderOf(s) != by && alive(holderOf(s)):
 		return meta.MirrorRecord{}, &Refusal{TooLate, fmt.Sprintf("broker %d is running it", s.Broker)}
 	}

@@ -76,7 +76,8 @@ func archiveNote(nodes []response[archiveStatus], missing error, url string, now
 			incomplete = fmt.Sprintf("As broker %d reads it, %s", n.Node, at.Shortfalls[0])
 		}
 		if at.Skipped > 0 {
-			problems = append(problems, fmt.Sprintf("On broker %d, up to %s left the log before the upload", n.Node, phrase.Count(at.Skipped, "record")))
+			problems = append(problems, fmt.Sprintf("On broker %d, up to %s left the log before the upload", n.Node,
+				phrase.Count(at.Skipped, "record")))
 		}
 	}
 	if incomplete != "" && complete > 0 {

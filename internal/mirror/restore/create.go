@@ -114,7 +114,8 @@ func (p *plan) summary(verb string) string {
 			offsets += int64(part.End - part.Start)
 		}
 	}
-	return fmt.Sprintf("%s with up to %s and %s %s restored to %s under the prefix %s", phrase.Count(len(p.topics), "topic"), phrase.Count(offsets, "record"),
+	return fmt.Sprintf("%s with up to %s and %s %s restored to %s under the prefix %s",
+		phrase.Count(len(p.topics), "topic"), phrase.Count(offsets, "record"),
 		phrase.Count(len(p.Groups), "group"), verb, status.TimeText(p.At), `"`+p.Prefix+`".`)
 }
 

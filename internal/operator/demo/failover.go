@@ -77,7 +77,8 @@ func (s *story) failOver(ctx context.Context) error {
 	if len(st.Partitions) != len(before) {
 		faults = append(faults, fmt.Errorf("%d partitions in the response, %d mirrored", len(st.Partitions), len(before)))
 	}
-	s.claim(errors.Join(faults...), "one command failed over %d partitions in %d ms and reported that nothing is missing", len(st.Partitions), s.report.FailoverMillis)
+	s.claim(errors.Join(faults...), "one command failed over %d partitions in %d ms and reported that nothing is missing",
+		len(st.Partitions), s.report.FailoverMillis)
 	return nil
 }
 

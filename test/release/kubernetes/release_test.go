@@ -72,7 +72,8 @@ sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule require
 
 func (r *release) remove() {
 	if r.t.Failed() {
-		for _, command := range []string{"get pods,pvc,jobs -o wide", "events", "logs --prefix --tail=15 -l app.kubernetes.io/instance=dr"} {
+		for _, command := range []string{"get pods,pvc,jobs -o wide", "events",
+			"logs --prefix --tail=15 -l app.kubernetes.io/instance=dr"} {
 			out, err := try("", "kubectl", inNamespace(command)...)
 			r.t.Logf("kubectl %s: %v\n%s", command, err, out)
 		}

@@ -144,7 +144,8 @@ func recordChanges(name string, old, next Topic, facts Facts) (changes []Change)
 	}
 	add := func(kind string, harm Harm, offsets int64, format string) {
 		if offsets > 0 {
-			changes = append(changes, Change{Kind: kind, Harm: harm, Offsets: offsets, Text: fmt.Sprintf(format, phrase.Count(offsets, "record"))})
+			text := fmt.Sprintf(format, phrase.Count(offsets, "record"))
+			changes = append(changes, Change{Kind: kind, Harm: harm, Offsets: offsets, Text: text})
 		}
 	}
 	add(KindOlderLeave, OlderRecords, older, "loses up to %s, which are older than this cluster's; they go to the vault")

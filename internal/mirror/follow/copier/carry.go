@@ -163,7 +163,8 @@ func (c *Copier) tellCut(o host.Owned, before log.View, r log.CutResult, cause l
 	n := int64(r.To - r.From)
 	c.link.Metrics.Mirror.Cuts.WithLabelValues(c.link.Name, string(cause)).Inc()
 	c.link.Metrics.Log.CutRecords.WithLabelValues(string(cause), string(log.OrderedBySource)).Add(float64(n))
-	message := fmt.Sprintf("%s: up to %d records (offsets %d to %d) were truncated because of %s, %s; vault entry %s", c.tp, n, r.From, r.To-1, cause, status.OrderText(log.OrderedBySource), status.OrNone(r.KeptID))
+	message := fmt.Sprintf("%s: up to %d records (offsets %d to %d) were truncated because of %s, %s; vault entry %s",
+		c.tp, n, r.From, r.To-1, cause, status.OrderText(log.OrderedBySource), status.OrNone(r.KeptID))
 	if len(r.LostTransactions) > 0 {
 		message += fmt.Sprintf("; %d producers' transactions lost their marker", len(r.LostTransactions))
 	}

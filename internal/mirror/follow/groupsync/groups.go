@@ -282,7 +282,8 @@ func (g *Syncer) note(name string, f func(*syncedGroup)) {
 func (g *Syncer) clampEvent(name string, tp types.TopicPartition, from, to types.Offset) status.Event {
 	return status.Event{
 		At: g.link.Node.Now(), Mirror: g.link.Name, Kind: eventlog.GroupClamped, Group: name, Topic: tp.Topic, Partition: tp.Partition, From: to, To: from,
-		Message: fmt.Sprintf("group %s was at offset %d of %s at the source; the log failed over at %d, so its committed offset is %d", name, from, tp, to, to),
+		Message: fmt.Sprintf("group %s was at offset %d of %s at the source; the log failed over at %d, so its committed "+
+			"offset is %d", name, from, tp, to, to),
 	}
 }
 

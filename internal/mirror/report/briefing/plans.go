@@ -213,7 +213,14 @@ func groupEffects(p status.ReturnPlan) (notes []note.Note) {
 	}
 	state(never, note.Loss.Of("never-read").Asks("--rebuild and a replay deliver them."), "will never read")
 	state(skipped, note.Loss.Of("skipped").Asks("A replay can deliver them afterwards."), "skip")
-	state(repeated, note.Warning.Of("repeated"), "will reread")
+	rereads := note.Warning.Of("repeated")
+	isReplayed := func(topic string) bool {
+		return plans[topic].Replay == meta.ReplayAll || plans[topic].Replay == meta.ReplayPart
+	}
+	if slices.ContainsFunc(repeated.topics, isReplayed) {
+		rereads = rereads.Asks("They also get the replayed records, even those that they have read at Kafka.")
+	}
+	state(repeated, rereads, "will reread")
 	return notes
 }
 

@@ -201,7 +201,7 @@ func Recovery(r *status.ReturnStatus) (left, command string) {
 	if slices.ContainsFunc(r.Unrecovered, func(t status.SavedTail) bool { return t.Truncated }) {
 		cause = "a truncation has cut"
 	}
-	left = fmt.Sprintf("%s only in the vault, because %s %s.",
+	left = fmt.Sprintf("Up to %s only in the vault, because %s %s.",
 		counted(records, "unmirrored record", "is", "are"), cause, topicsOf(r.Unrecovered))
 	left = sentences(left, when(partly, "The replay leaves out those that exactly-once applications write again."),
 		when(r.Unadvised, "If some are output of exactly-once applications, a replay would double them; select the other topics with --only."))
@@ -218,11 +218,13 @@ func topicsOf(tails []status.SavedTail) string {
 
 // NotReplayed explains the tails that the recovery's command leaves out, or returns "".
 func NotReplayed(r *status.ReturnStatus) string {
-	return sentences(when(len(r.Rewritten) > 0, "Do not replay the unmirrored records of %s: exactly-once applications derive that output from their input again.", topicsOf(r.Rewritten)), withheld(r))
+	return sentences(when(len(r.Rewritten) > 0, "Do not replay the unmirrored records of %s: exactly-once applications "+
+		"derive that output from their input again.", topicsOf(r.Rewritten)), withheld(r))
 }
 
 func withheld(r *status.ReturnStatus) string {
-	return when(len(r.Withheld) > 0, "The unmirrored records of %s are only in the vault, but a replay might double the output of exactly-once applications. "+
+	return when(len(r.Withheld) > 0, "The unmirrored records of %s are only in the vault, but a replay might double the "+
+		"output of exactly-once applications. "+
 		"Review them, and add --only TOPIC to the replay for those that you want.", topicsOf(r.Withheld))
 }
 

@@ -20,7 +20,8 @@ func Impose(ctx context.Context, env *host.Env, rec *meta.MirrorRecord, topics [
 		return nil, err
 	}
 	if len(topics) == 0 {
-		return nil, fmt.Errorf("mirror %s has no topic that has failed over: %w; a fence applies after a failover", rec.Name, status.ErrState)
+		return nil, fmt.Errorf("mirror %s has no topic that has failed over: %w; a fence applies after a failover",
+			rec.Name, status.ErrState)
 	}
 	f, err := planKept(ctx, env, rec, r.AdminConfig, topics)
 	if err != nil {

@@ -97,7 +97,8 @@ func (svc *Service) abandonHere(ctx context.Context, p peer.Request) ([]peer.Out
 // copies beside it until its outcome is certain, as beside a promotion (I-251).
 func (svc *Service) abandonOne(ctx context.Context, r *copier.Set, l host.LedPartition, p peer.Request) (out peer.Outcome, change *host.Awaited) {
 	if svc.promotions.IsUnsettled(l.ID) {
-		return peer.RefusedOutcome(l.Name, &core.Refusal{Reason: core.StaleRequest, Detail: "the outcome of its failover is not known yet; try again"}), nil
+		return peer.RefusedOutcome(l.Name, &core.Refusal{Reason: core.StaleRequest,
+			Detail: "the outcome of its failover is not known yet; try again"}), nil
 	}
 	svc.promotions.Begin(l.ID)
 	defer func() {

@@ -407,7 +407,8 @@ func (svc *Service) previewCut(ctx context.Context, name string, topics []string
 	severity := note.Outcome
 	if cut > 0 {
 		severity = note.Loss
-		head = fmt.Sprintf("%d partitions would become writable; %d of them would be truncated so that no transaction is partly mirrored: %s would move to their brokers' vaults.",
+		head = fmt.Sprintf("%d partitions would become writable; %d of them would be truncated so that no transaction is "+
+			"partly mirrored: %s would move to their brokers' vaults.",
 			len(list), cut, out.Amount())
 	}
 	out.Findings = slices.Concat(severity.Of("truncation").For(head),

@@ -35,7 +35,8 @@ func (s *sides) planACLFence(ctx context.Context, r status.SwitchoverRequest) (e
 
 func (s *sides) aclFencePlan() []string {
 	lines := []string{fmt.Sprintf("Kafka would get DENY Write for User:* on %s. Producers then fail with an authorization error; super users are not stopped. "+
-		"%d partitions would become writable here once their end offsets are unchanged for %s, within %s.", phrase.Names(s.aclFence.Denied), len(s.list), s.settle, s.timeout)}
+		"%d partitions would become writable here once their end offsets are unchanged for %s, within %s.",
+		phrase.Names(s.aclFence.Denied), len(s.list), s.settle, s.timeout)}
 	if len(s.aclFence.Open) > 0 {
 		lines = append(lines, "These topics have no ACL. If Kafka allows everyone on such topics, they also get ALLOW All for User:*, so that they stay readable: "+phrase.Names(s.aclFence.Open)+".")
 	}

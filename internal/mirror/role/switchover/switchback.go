@@ -248,9 +248,12 @@ func (svc *Service) takeBack(ctx context.Context, link *host.Link, given *meta.S
 		return err
 	}
 	e := status.Event{At: svc.env.Node.Now(), Mirror: link.Name, Kind: eventlog.SwitchoverReturned, Message: fmt.Sprintf(
-		"mirror %s: the switchover on broker %d was interrupted before this cluster took over: %d source partitions accept writes again, and mirroring continues%s", link.Name, began, opened, svc.stayClosedWords(link.Name, given.StartID, given.At))}
+		"mirror %s: the switchover on broker %d was interrupted before this cluster took over: %d source partitions accept "+
+			"writes again, and mirroring continues%s", link.Name, began, opened, svc.stayClosedWords(link.Name,
+			given.StartID, given.At))}
 	if unnamed {
-		e.Kind, e.Message = eventlog.SourceLeftClosed, fmt.Sprintf("mirror %s: the switchover on broker %d was interrupted before this cluster took over, and the source's version "+
+		e.Kind, e.Message = eventlog.SourceLeftClosed, fmt.Sprintf("mirror %s: the switchover on broker %d was interrupted "+
+			"before this cluster took over, and the source's version "+
 			"or feature level cannot lift the fence automatically: run `tidemark mirror reopen` there", link.Name, began)
 	}
 	svc.env.Logger.Info("finished cleaning up an interrupted switchover", "mirror", link.Name, "attempt", given.Attempt.Number, "opened", opened)

@@ -331,12 +331,16 @@ func (s *sides) plan() []string {
 		return s.aclFencePlan()
 	}
 	if s.tidemark {
-		return []string{fmt.Sprintf("%s would be fenced at the source, drained within %s, and made writable here.", phrase.Count(len(s.list), "partition"), s.timeout)}
+		return []string{fmt.Sprintf("%s would be fenced at the source, drained within %s, and made writable here.",
+			phrase.Count(len(s.list), "partition"), s.timeout)}
 	}
 	if s.willCut() {
-		return []string{fmt.Sprintf("%d partitions would become writable here once their end offsets are unchanged for %s, within %s. Stop any producer that reaches the source by other addresses.", len(s.list), s.settle, s.timeout)}
+		return []string{fmt.Sprintf("%d partitions would become writable here once their end offsets are unchanged for %s, "+
+			"within %s. Stop any producer that reaches the source by other addresses.", len(s.list), s.settle, s.timeout)}
 	}
-	return []string{fmt.Sprintf("The source is not a Tidemark cluster: stop its producers first, or add --fence-acl. %d partitions would become writable here once their end offsets are unchanged for %s, within %s.", len(s.list), s.settle, s.timeout)}
+	return []string{fmt.Sprintf("The source is not a Tidemark cluster: stop its producers first, or add --fence-acl. %d "+
+		"partitions would become writable here once their end offsets are unchanged for %s, within %s.", len(s.list),
+		s.settle, s.timeout)}
 }
 
 // fenceAndDrain closes the source to writes and waits until all of it is here; it gives the ends that were reached.

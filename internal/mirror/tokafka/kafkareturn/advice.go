@@ -26,7 +26,8 @@ func finishAdvice(to *meta.ToSource) (lines []string) {
 		lines = append(lines, fmt.Sprintf("Finished the restore of %s.", phrase.Count(finished, "topic")))
 	}
 	if len(deferred) > 0 {
-		lines = append(lines, "retention.bytes stays unlimited until Kafka's cleaner has removed the placeholders of "+phrase.Names(deferred)+".")
+		lines = append(lines, "retention.bytes stays unlimited until Kafka's cleaner has removed the placeholders of "+
+			phrase.Names(deferred)+".")
 	}
 	return lines
 }

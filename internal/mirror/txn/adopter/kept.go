@@ -76,7 +76,8 @@ func (s *Service) Ended(id string, m *transaction.Metadata) {
 	switch {
 	case m.State == transaction.PrepareAbort:
 		e.Kind = eventlog.KeptAborted
-		e.Message = who + " was open at the failover and is now aborted; unless its application writes the records again, replay them with " +
+		e.Message = who + " was open at the failover and is now aborted; unless its application writes the records again, " +
+			"replay them with " +
 			fmt.Sprintf("`tidemark mirror transactions replay %s --producer %d`", name, m.ProducerID)
 	case !slices.ContainsFunc(m.Partitions, func(tp types.TopicPartition) bool { return !lossless[promotedIn(image, tp)] }):
 		return

@@ -178,7 +178,8 @@ func (s *Service) Rejected(p adoption.Producer, c transaction.Claim) {
 func (s *Service) SequenceGap(mirror string, tp types.TopicPartition, producer types.ProducerID, records int64, at types.Offset) {
 	s.d.Emit(status.Event{
 		At: s.d.Node.Now(), Mirror: mirror, Kind: eventlog.SequenceGap, Topic: tp.Topic, Partition: tp.Partition, From: at, To: at, Records: records,
-		Message: fmt.Sprintf("%s: producer %d continued at offset %d; %d of its records were not mirrored before the failover", tp, producer, at, records),
+		Message: fmt.Sprintf("%s: producer %d continued at offset %d; %d of its records were not mirrored before the "+
+			"failover", tp, producer, at, records),
 	})
 }
 

@@ -286,7 +286,8 @@ func (c *mirrorReopenCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 		if err != nil || c.DryRun {
 			return printWords(s, c.DryRun, words, err)
 		}
-		warning := "This lifts a switchover's fence so that clients can write here again. If the other cluster has taken over, there will be two primaries."
+		warning := "This lifts a switchover's fence so that clients can write here again. If the other cluster has taken " +
+			"over, there will be two primaries."
 		if err := cmdenv.Confirm(s, c.Yes, strings.Join(append(words, warning), "\n"), "reopen"); err != nil {
 			return err
 		}

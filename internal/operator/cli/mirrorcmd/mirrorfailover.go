@@ -107,7 +107,8 @@ func (c *mirrorFailoverCmd) order(ctx context.Context, s cmdenv.Streams, cl *con
 // sayUsable returns the function that reports the moment from which applications can work.
 func sayUsable(s cmdenv.Streams) func() {
 	return func() {
-		fmt.Fprintln(s.Err, "Applications can work now. The remaining partitions are failing over, and any that a producer waits for come first.")
+		fmt.Fprintln(s.Err, "Applications can work now. The remaining partitions are failing over, and any that a producer "+
+			"waits for come first.")
 	}
 }
 

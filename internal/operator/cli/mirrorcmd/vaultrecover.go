@@ -116,7 +116,9 @@ func (c *vaultReplayCmd) unrecovered(ctx context.Context) (st status.ReturnStatu
 	}
 	for _, topic := range c.Only {
 		isReturned := slices.ContainsFunc(st.Partitions, func(p status.ReturnProgress) bool { return p.Topic == topic })
-		hasTail := slices.ContainsFunc(slices.Concat(st.Unrecovered, st.Withheld), func(t status.SavedTail) bool { return t.Topic == topic })
+		hasTail := slices.ContainsFunc(slices.Concat(st.Unrecovered, st.Withheld, st.Replayed), func(t status.SavedTail) bool {
+			return t.Topic == topic
+		})
 		if !isReturned && !hasTail {
 			return st, fmt.Errorf("%w: --only: the return did not include a topic %q", cmdenv.ErrUsage, topic)
 		}

@@ -158,7 +158,8 @@ func (p *planner) planGroupEffects(ctx context.Context, groups tasks.GroupSet) e
 	for _, topic := range p.topics {
 		if output[topic] > 0 {
 			doubled = append(doubled, topic)
-			lines = append(lines, fmt.Sprintf("Kafka's %s has %d unmirrored records of committed transactions. Exactly-once applications may have written them again here; with append, both stay.", topic, output[topic]))
+			lines = append(lines, fmt.Sprintf("Kafka's %s has %d unmirrored records of committed transactions. "+
+				"Exactly-once applications may have written them again here; with append, both stay.", topic, output[topic]))
 		}
 	}
 	p.notes.Add(noteDoubledOutput.About(doubled...).For(findings.FirstLines(lines,

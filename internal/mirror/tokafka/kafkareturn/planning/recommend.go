@@ -89,7 +89,8 @@ func (svc *Service) planRenumbered(
 	if err != nil {
 		return nil, err
 	}
-	why := fmt.Sprintf("%s This plan therefore RENUMBERS %s. To keep their offsets, give the plan's other flags without --renumber, with --yes.",
+	why := fmt.Sprintf("%s This plan therefore RENUMBERS %s. To keep their offsets, give the plan's other flags without "+
+		"--renumber, with --yes.",
 		slow.duration.why(), phrase.Names(slow.duration.renumber))
 	p.shown.Message = slices.Insert(p.shown.Message, 0, why)
 	p.shown.Findings = append(p.shown.Findings, note.Warning.Of(briefing.TooSlow).For(why)...)

@@ -25,7 +25,8 @@ const slowRebuildMs = 3 * 60_000
 var (
 	noteTruncated = note.Outcome.Of("truncated").Says("A truncation has moved Kafka's unmirrored records to the vault in")
 	noteTailBack  = warning("tail-back", "Kafka has unmirrored records again in these truncated topics, from a broker that was "+
-		"missed, a late transaction marker or a client").Asks("Stop Kafka and truncate every broker again, or choose --append or --rebuild.")
+		"missed, a late transaction marker or a client").Asks("Stop Kafka and truncate every broker again, or choose " +
+		"--append or --rebuild.")
 	noteMissedBrokers = warning("missed-brokers", "An unclean election would bring the unmirrored records back and drop the returned "+
 		"records, until these brokers are truncated or in sync again")
 	noteReopened = detail("reopened", "The return first aborts the transactions that a truncation has reopened, "+

@@ -84,7 +84,8 @@ func (v *visit) isTailReplayed(s *writeback.Survey) bool {
 	return slices.ContainsFunc(v.env.VaultWriter.EntriesOf(v.TopicPartition), func(e vault.Entry) bool {
 		isOfTopic := e.Cause == vault.CauseSourceTail && e.AtKafka != nil && e.AtKafka.TopicID == v.view.Topics[v.Topic].ID
 		isInTail := s.Tail < e.To && e.To <= s.KafkaEnd
-		return isOfTopic && isInTail && slices.ContainsFunc(e.Replays, func(r vault.Replay) bool { return r.TopicID == v.ID && r.Records > 0 })
+		wentHere := func(r vault.Replay) bool { return r.TopicID == v.ID && r.Records > 0 }
+		return isOfTopic && isInTail && slices.ContainsFunc(e.Replays, wentHere)
 	})
 }
 
