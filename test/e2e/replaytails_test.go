@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tidemark/internal/mirror/mirrorconfig"
@@ -21,7 +22,8 @@ type outage struct {
 }
 
 func newOutage(t *testing.T, settings map[string]string, mirrored string) *outage {
-	o := &outage{t: t, src: sourceAsKafka(t), standby: startStandby(t, harness.WithSetting("mirror.watch.source.ms", "50"))}
+	o := &outage{t: t, src: sourceAsKafka(t, harness.WithSetting("log.cleaner.backoff.ms", "50"))}
+	o.standby = startStandby(t, harness.WithSetting("mirror.watch.source.ms", "50"))
 	o.src.CreateTopic(t, "t", 1, settings)
 	end := writePairs(t, o.src, "t", mirrored)
 	mirrorOf(t, o.standby, mirrorconfig.Spec{Bootstrap: []string{o.src.Addr}})
@@ -282,11 +284,13 @@ func TestADeletedTopicsTailIsNotReplayedIntoItsSuccessor(t *testing.T) {
 func TestTheLaterValueWinsAfterASplitBrain(t *testing.T) {
 	t.Parallel()
 	o := newOutage(t, map[string]string{"cleanup.policy": "compact"}, "a=0 b=0 c=0")
+	buffered := &kgo.Record{Topic: "t", Key: []byte("c"), Value: []byte("buffered"), Timestamp: time.Now().Add(-time.Minute)}
 	o.failOver()
+	must.NoError(t, o.standby.Client(t).ProduceSync(harness.Context(t), buffered).FirstErr())
 	for _, step := range []struct {
 		to    *harness.Broker
 		words string
-	}{{o.standby, "a=here b=here"}, {o.src, "a=kafka b= c=kafka"}, {o.standby, "c=here"}} {
+	}{{o.standby, "a=here b=here"}, {o.src, "a=kafka b= c=kafka d=kafka"}, {o.standby, "d=here"}} {
 		began := time.Now().UnixMilli()
 		harness.Eventually(t, "the clock has advanced", func() bool { return time.Now().UnixMilli() > began })
 		writePairs(t, step.to, "t", step.words)
@@ -294,5 +298,50 @@ func TestTheLaterValueWinsAfterASplitBrain(t *testing.T) {
 	o.returnAsRecommended()
 	o.replay()
 	o.op.run("vault", "replay", "--return", "m", "--again", "--yes")
-	wantLastValues(t, o.src, "t", "a=kafka c=here")
+	wantLastValues(t, o.src, "t", "a=kafka c=kafka d=here")
+}
+
+func TestTheTailOfAnEarlierAppendIsNotReplayed(t *testing.T) {
+	t.Parallel()
+	o := newOutage(t, nil, "a=0")
+	commit(t, o.src.Admin(t), "readers", "t", 1)
+	o.failOver()
+	writePairs(t, o.src, "t", "b=tail")
+	commit(t, o.standby.Admin(t), "readers", "t", int64(writePairs(t, o.standby, "t", "c=new")))
+	o.returnAsRecommended()
+	awaitEnd(t, o.standby, "t", 0, int64(writePairs(t, o.src, "t", "d=later")))
+	_, err := o.src.Admin(t).DeleteRecords(harness.Context(t), kadm.Offsets{"t": {0: {Topic: "t", At: 3}}})
+	must.NoError(t, err)
+	harness.Eventually(t, "the standby has deleted them too", func() bool {
+		starts, err := o.standby.Admin(t).ListStartOffsets(harness.Context(t), "t")
+		return err == nil && starts["t"][0].Offset == 3
+	})
+	o.failOver()
+	writePairs(t, o.src, "t", "e=tail")
+	o.rebuild()
+	o.replay()
+	if got := strings.Join(readPairs(t, o.src, "t", 3), " "); got != "d=later e=tail" {
+		t.Errorf("the topic has %s", got)
+	}
+}
+
+func TestARetryAtItsOwnOffsetDoesNotHideTheRestOfTheTail(t *testing.T) {
+	t.Parallel()
+	o, at := newOutage(t, map[string]string{"cleanup.policy": "compact"}, "a=0"), time.Now()
+	retry := func(b *harness.Broker) {
+		r := &kgo.Record{Topic: "t", Key: []byte("r"), Value: []byte("1"), Timestamp: at}
+		must.NoError(t, b.Client(t).ProduceSync(harness.Context(t), r).FirstErr())
+	}
+	o.failOver()
+	writePairs(t, o.src, "t", "b=tail")
+	retry(o.src)
+	writePairs(t, o.src, "t", "c=tail")
+	writePairs(t, o.standby, "t", "hot=1")
+	retry(o.standby)
+	writePairs(t, o.standby, "t", "hot=2 hot=3")
+	o.rebuild()
+	o.op.run("topic", "alter", "t", "--config", "segment.ms=10", "--config", "min.cleanable.dirty.ratio=0")
+	awaitExpiry(t, o.src, "t", "hot=2")
+	o.replay()
+	wantLastValues(t, o.src, "t", "a=0 b=tail c=tail hot=3 r=1")
 }

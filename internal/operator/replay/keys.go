@@ -198,7 +198,9 @@ func (k *keyIndex) effectOf(s stored, state *keyState) func() {
 			replayed(k.newerFrom(v.offset))
 		}
 	}
-	if written := types.Millis(s.Timestamp.UnixMilli()); k.divergence.At <= written && written < state.lateAt {
+	written := types.Millis(s.Timestamp.UnixMilli())
+	isFromStay := k.divergence.At <= written || k.divergence.Stay != nil && at < k.divergence.Stay.KafkaEnd
+	if isFromStay && state.lateAt > 0 && written < state.lateAt {
 		return func() {}
 	}
 	return func() { state.noteWritten(at, at) }

@@ -12,6 +12,7 @@ import (
 
 	"tidemark/internal/core/types"
 	"tidemark/internal/storage/batch"
+	"tidemark/internal/storage/vault"
 )
 
 // stored is a record or marker in the destination.
@@ -146,7 +147,9 @@ func (p *presence) expect(
 			return nil
 		})
 	})
-	if err == nil && oldest > 0 {
+	if known := r.knownDivergence(); known != nil && !known.Renumbered {
+		from = known.Offset
+	} else if err == nil && oldest > 0 {
 		from, err = d.firstAt(ctx, oldest)
 	}
 	from = min(from, r.Entry.From, r.Entry.KafkaOffset(r.Entry.From))
@@ -215,9 +218,12 @@ func (p *presence) confirm(offsets ...types.Offset) {
 
 // isInPlace reports whether the destination never lost the record that belongs at an offset. If
 // everything that it has at the entry's offsets is equal, a gap is a record that compaction
-// has removed, and writing it would bring back an old value.
-func (p *presence) isInPlace(at types.Offset) bool {
+// has removed, and writing it would bring back an old value. That does not hold for a tail that is known to be removed.
+func (p *presence) isInPlace(r *Request, at types.Offset) bool {
 	equal, found := p.found[at]
+	if r.knownDivergence() != nil && r.Entry.Cause == vault.CauseSourceTail {
+		return equal
+	}
 	return equal || !found && p.equal > 0 && p.equal == len(p.found) && p.first <= at && at <= p.last
 }
 

@@ -49,6 +49,9 @@ const (
 	originHeaders = 6
 )
 
+// ErrUnreadable is matched by the error of a replay that could not read its entry, and has written nothing.
+var ErrUnreadable = errors.New("cannot read the records to replay")
+
 // Request says what is replayed and where to.
 type Request struct {
 	// Entry is the vault's entry; Open gives its raw batches, one behind the other, each time anew.
@@ -155,7 +158,7 @@ func Run(ctx context.Context, r Request) (Result, error) {
 	}
 	fates, err := transactions(ctx, &r)
 	if err != nil {
-		return out, err
+		return out, fmt.Errorf("%w: %w", ErrUnreadable, err)
 	}
 	w, release, err := openDestination(ctx, &r, &out)
 	if err != nil {
@@ -175,7 +178,7 @@ func Run(ctx context.Context, r Request) (Result, error) {
 		case present.retried[h.BaseOffset]:
 			out.Present++
 			out.Retried++
-		case !r.Deliver && present.isInPlace(present.offsetOf(&r, rec.Offset)):
+		case !r.Deliver && present.isInPlace(&r, present.offsetOf(&r, rec.Offset)):
 			out.Present, out.InPlace = out.Present+1, out.InPlace+1
 		case keys.leavesOut(h, rec, &out):
 		case r.DryRun:

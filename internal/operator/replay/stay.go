@@ -46,7 +46,7 @@ func (k *keyIndex) readStay(ctx context.Context) error {
 			state := k.keys[string(rec.Key)]
 			switch {
 			case state == nil, rec.Key == nil, rec.Offset < stay.From, k.isReplayed(rec):
-			case k.divergence.At <= rec.Timestamp && rec.Timestamp < state.lateAt:
+			case state.lateAt > 0 && rec.Timestamp < state.lateAt:
 			case h.IsTransactional():
 				open[h.ProducerID] = append(open[h.ProducerID], state)
 			default:

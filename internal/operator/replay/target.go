@@ -56,11 +56,48 @@ func openTarget(ctx context.Context, r *Request) (*target, error) {
 		return nil, err
 	}
 	t := &target{client: client, topic: r.Topic, partition: r.Partition, progress: r.Progress}
-	if err := t.findEnds(ctx); err != nil {
+	if err := t.awaitReplicated(ctx); err != nil {
 		client.Close()
 		return nil, err
 	}
 	return t, nil
+}
+
+// awaitReplicated finds the ends once consumers can read all that the leader has now. Otherwise a scan would miss the
+// records of an interrupted replay.
+func (t *target) awaitReplicated(ctx context.Context) error {
+	logEnd, began := t.logEnd(ctx), time.Now()
+	for {
+		err := t.findEnds(ctx)
+		if err != nil || t.end >= logEnd {
+			return err
+		}
+		if time.Since(began) > responseTime {
+			return fmt.Errorf("%s-%d has records that are not replicated; check that it has enough in-sync replicas", t.topic, t.partition)
+		}
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-time.After(scanWait):
+		}
+		logEnd = min(logEnd, t.logEnd(ctx)) // an election may have truncated the log
+	}
+}
+
+// logEnd returns the leader's log end offset, or -1 if it does not tell.
+func (t *target) logEnd(ctx context.Context) types.Offset {
+	adm := kadm.NewClient(t.client)
+	topics, err := adm.ListTopics(ctx, t.topic)
+	partition, exists := topics[t.topic].Partitions[t.partition]
+	if err != nil || !exists || partition.LeaderEpoch < 0 {
+		return types.NoOffset
+	}
+	ends, _ := adm.OffsetForLeaderEpoch(ctx, kadm.OffsetForLeaderEpochRequest{t.topic: {t.partition: partition.LeaderEpoch}})
+	end, found := ends[t.topic][t.partition]
+	if !found || end.Err != nil {
+		return types.NoOffset
+	}
+	return types.Offset(end.EndOffset)
 }
 
 // The timestamps with which ListOffsets asks for a log's ends.

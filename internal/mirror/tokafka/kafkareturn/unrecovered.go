@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"path"
 	"slices"
+	"strings"
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/phrase"
@@ -31,6 +33,8 @@ type savedTail struct {
 	Partial bool
 	// Displaced marks an entry with returned records that Kafka has dropped, because a truncated tail came back.
 	Displaced bool `json:",omitempty"`
+	// Damaged marks an entry whose manifest cannot be read, so that only Entry is known.
+	Damaged bool `json:",omitempty"`
 	// KafkaID is the topic at Kafka that had the records, if that is known, and SavedAt when this copy was made.
 	KafkaID types.TopicID `json:",omitzero"`
 	SavedAt types.Millis  `json:",omitempty"`
@@ -51,6 +55,7 @@ func (svc *Service) serveTails(_ context.Context, r peer.Header, _ peer.None) ([
 	}
 	var tails []savedTail
 	for _, e := range entries {
+		tails = append(tails, describeDamaged(rec.Return, e)...)
 		tails = append(tails, describeDisplaced(rec, e)...)
 		found := describeDeleted(rec.Return, rec.Return.Topic(e.Topic), e)
 		if len(found) == 0 {
@@ -61,6 +66,27 @@ func (svc *Service) serveTails(_ context.Context, r peer.Header, _ peer.None) ([
 	return tails, nil
 }
 
+// describeDamaged lists an unreadable entry of a returned topic. Its id is then TOPIC-PARTITION/ID.
+func describeDamaged(ret *meta.Return, e vault.Entry) []savedTail {
+	folder, id := path.Split(e.ID)
+	topic := folder[:max(strings.LastIndexByte(folder, '-'), 0)]
+	if e.Damaged == "" || ret.Topic(topic) == nil {
+		return nil
+	}
+	return []savedTail{{SavedTail: status.SavedTail{Entry: id}, Damaged: true}}
+}
+
+// withoutDamaged returns the readable entries, and a problem if no node can read one of the others.
+func withoutDamaged(all []savedTail) (readable []savedTail, problem string) {
+	readable = slices.DeleteFunc(slices.Clone(all), func(t savedTail) bool { return t.Damaged })
+	for _, t := range all {
+		if t.Damaged && !slices.ContainsFunc(readable, func(other savedTail) bool { return other.Entry == t.Entry }) {
+			problem = "entry " + t.Entry + " is damaged"
+		}
+	}
+	return readable, problem
+}
+
 // describeDeleted lists an entry if it has records that were removed from Kafka for a topic's return. t may be nil.
 func describeDeleted(ret *meta.Return, t *meta.ReturnTopic, e vault.Entry) []savedTail {
 	isFromKafka := e.Cause == vault.CauseSourceTail || e.Cause == vault.CauseSourceOnly
@@ -69,6 +95,9 @@ func describeDeleted(ret *meta.Return, t *meta.ReturnTopic, e vault.Entry) []sav
 	}
 	if e.Truncated != nil {
 		return describeTruncated(ret, t, e)
+	}
+	if e.AtKafka != nil && 0 < e.AtKafka.Promotions && e.AtKafka.Promotions < t.Promotions {
+		return nil // it is from an earlier outage, after which Kafka kept it
 	}
 	p := t.Partitions[e.Partition]
 	if !p.ObsoleteTail.IsZero() && (e.AtKafka == nil || e.AtKafka.TopicID == p.ObsoleteTail) {
@@ -155,11 +184,12 @@ func (svc *Service) addUnrecovered(ctx context.Context, st *status.ReturnStatus)
 	if err != nil {
 		st.Unsearched = phrase.Brief(err.Error())
 	}
-	st.Unsearched = cmp.Or(st.Unsearched, unsearchedBrokers(svc.env.Node.Image(), rec.Return))
+	readable, damage := withoutDamaged(slices.Concat(tails...))
+	st.Unsearched = cmp.Or(st.Unsearched, unsearchedBrokers(svc.env.Node.Image(), rec.Return), damage)
 	byAge := map[bool][]savedTail{}
 	advice := map[string]meta.TailReplay{} // by entry
 	var displaced []savedTail
-	for _, t := range slices.Concat(tails...) {
+	for _, t := range readable {
 		advice[t.Entry] = adviceFor(rec.Return, t)
 		if t.Displaced {
 			displaced = append(displaced, t)

@@ -166,6 +166,13 @@ func (c *vaultReplayCmd) write(ctx context.Context, s cmdenv.Streams, e nodeEntr
 		fmt.Fprintf(c.progress, "%s-%d: looking for records that are there already, at offset %d of %d\n", c.Topic, c.Partition, at, end)
 	}
 	out, err := replay.Run(ctx, r)
+	for _, other := range e.copies {
+		if other.Node != e.Node && errors.Is(err, replay.ErrUnreadable) {
+			fmt.Fprintf(c.progress, "%s; trying the copy on node %d\n", cmdenv.Escape(err.Error()), other.Node)
+			r.Open = other.open
+			out, err = replay.Run(ctx, r)
+		}
+	}
 	if err != nil {
 		return out, fmt.Errorf("%w (%d records were written; repeat the command to resume)", err, out.Replayed)
 	}

@@ -51,7 +51,11 @@ func (v *visit) saveTail(from, to types.Offset) error {
 	if id == "" || err != nil || !localstate.StoresSafeguards(v.env.Node.Image()) {
 		return err
 	}
-	return v.env.VaultWriter.NoteAtKafka(id, vault.AtKafka{TopicID: v.view.Topics[v.Topic].ID})
+	at := vault.AtKafka{TopicID: v.view.Topics[v.Topic].ID}
+	if first, _ := v.env.Node.Image().Partition(v.ID, 0); first != nil && localstate.FeatureLevel(v.env) >= meta.LevelFaithful {
+		at.Promotions = len(first.Promotions)
+	}
+	return v.env.VaultWriter.NoteAtKafka(id, at)
 }
 
 // archive saves a local log before it is replaced. Followers do so only if Kafka may not keep all of it.
