@@ -112,8 +112,8 @@ func (f Facts) sourceAway(s *status.Situation, why string) {
 	} else if f.SwitchedOver {
 		s.Risk = "The switchover has copied every record of these partitions. Writes since then exist only here."
 	} else if l != nil {
-		s.Risk = sentences(when(l.SeenAt > 0, "Anything that the source accepted after %s is not here.", status.UTC(l.SeenAt)),
-			when(l.Records > 0, "The mirror had also seen about %s there that it had not copied. The total is unknown.",
+		s.Risk = sentences(when(l.SeenAt > 0, "Anything that the source accepted after %s may be missing.", status.UTC(l.SeenAt)),
+			when(l.Records > 0, "The mirror had also seen about %s there that are not here. The total is unknown.",
 				phrase.Count(l.Records, "record")),
 			when(l.Unknown > 0, "The loss is not known for %s.", phrase.Count(l.Unknown, "partition")),
 			when(l.Unchecked > 0, "%s may hold deleted keys or aborted records.", phrase.Count(l.Unchecked, "partition")))
