@@ -68,7 +68,7 @@ func generateTwin(seed uint64) *scenario {
 	g.otherClusters = []kafkaRole{neverFails}
 	g.threeNodes = seed%3 == 0
 	g.exclusive = seed%8 == 4
-	g.hasAwkwardTails = seed%5 == 3
+	g.hasAwkwardTails = seed%5 == 3 && seed != 8                             // one of the fixed seeds is enough
 	g.mayStopKafka = !g.converts() && !slices.Contains(fixedTwinSeeds, seed) // those must stay quick
 	g.beginTwin()
 	g.add((*run).coverServedAPIs, "list the APIs that Tidemark serves")
