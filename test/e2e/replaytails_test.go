@@ -297,8 +297,65 @@ func TestTheLaterValueWinsAfterASplitBrain(t *testing.T) {
 	}
 	o.returnAsRecommended()
 	o.replay()
-	o.op.run("vault", "replay", "--return", "m", "--again", "--yes")
 	wantLastValues(t, o.src, "t", "a=kafka c=kafka d=here")
+	id, _ := entryOf(t, o.op, "t", "SOURCE_TAIL")
+	o.op.run("vault", "replay", id, "--again", "--yes")
+	wantLastValues(t, o.src, "t", "a=kafka c=kafka d=here")
+}
+
+func TestAWriteAfterTheReturnWinsWhateverItsTimestamp(t *testing.T) {
+	t.Parallel()
+	o := newOutage(t, map[string]string{"cleanup.policy": "compact"}, "a=0")
+	o.failOver()
+	eventTime := time.Now()
+	harness.Eventually(t, "the clock has advanced", func() bool { return time.Now().UnixMilli() > eventTime.UnixMilli() })
+	writePairs(t, o.src, "t", "a=tail")
+	o.rebuild()
+	derived := &kgo.Record{Topic: "t", Key: []byte("a"), Value: []byte("after"), Timestamp: eventTime}
+	must.NoError(t, o.src.Client(t).ProduceSync(harness.Context(t), derived).FirstErr())
+	o.replay()
+	wantLastValues(t, o.src, "t", "a=after")
+}
+
+func TestAReplayToAnotherMirrorsSourceIsNoRecovery(t *testing.T) {
+	t.Parallel()
+	o, other := newOutage(t, nil, "a=0"), harness.StartBroker(t)
+	other.CreateTopic(t, "u", 1, nil)
+	o.op.run("mirror", "create", "other", "--source", other.Addr, "--topics", "u")
+	o.op.run("mirror", "wait", "other")
+	o.failOver()
+	writePairs(t, o.src, "t", "b=tail")
+	o.op.run("mirror", "save-tail", "m")
+	id, _ := entryOf(t, o.op, "t", "SOURCE_TAIL")
+	o.op.args = append(o.op.args[:2], "--bootstrap", other.Addr)
+	o.op.run("vault", "replay", id, "--create", "--yes")
+	if _, state := entryOf(t, o.op, "t", "SOURCE_TAIL"); state != "protected" {
+		t.Errorf("the entry is %s", state)
+	}
+}
+
+func TestTheTailOfAnEarlierAppendIsNotReplayedAfterARecopy(t *testing.T) {
+	t.Parallel()
+	o := newOutage(t, nil, "a=0")
+	commit(t, o.src.Admin(t), "readers", "t", 1)
+	o.failOver()
+	writePairs(t, o.src, "t", "b=tail")
+	o.op.run("mirror", "save-tail", "m")
+	commit(t, o.standby.Admin(t), "readers", "t", int64(writePairs(t, o.standby, "t", "c=new d=new")))
+	_, err := o.standby.Admin(t).DeleteRecords(harness.Context(t), kadm.Offsets{"t": {0: {Topic: "t", At: 2}}})
+	must.NoError(t, err)
+	o.returnAsRecommended()
+	writePairs(t, o.src, "t", "e=later")
+	_, err = o.src.Admin(t).DeleteRecords(harness.Context(t), kadm.Offsets{"t": {0: {Topic: "t", At: 2}}})
+	must.NoError(t, err)
+	o.op.run("mirror", "wait", "m")
+	o.failOver()
+	writePairs(t, o.src, "t", "f=tail")
+	o.rebuild()
+	o.replay()
+	if got := strings.Join(readPairs(t, o.src, "t", 2), " "); got != "d=new e=later f=tail" {
+		t.Errorf("the topic has %s", got)
+	}
 }
 
 func TestTheTailOfAnEarlierAppendIsNotReplayed(t *testing.T) {
@@ -344,4 +401,65 @@ func TestARetryAtItsOwnOffsetDoesNotHideTheRestOfTheTail(t *testing.T) {
 	awaitExpiry(t, o.src, "t", "hot=2")
 	o.replay()
 	wantLastValues(t, o.src, "t", "a=0 b=tail c=tail hot=3 r=1")
+}
+
+func TestARepeatedReplayFindsItsRecordsBelowTheirOldOffsets(t *testing.T) {
+	t.Parallel()
+	o := newOutage(t, nil, "a=0")
+	o.failOver()
+	producer, ctx := o.src.Client(t, kgo.TransactionalID("aborter")), harness.Context(t)
+	must.NoError(t, producer.BeginTransaction())
+	for range 5 {
+		must.NoError(t, producer.ProduceSync(ctx, &kgo.Record{Topic: "t", Value: []byte("aborted")}).FirstErr())
+	}
+	must.NoError(t, producer.EndTransaction(ctx, kgo.TryAbort))
+	harness.Eventually(t, "the marker is written", func() bool {
+		ends, err := o.src.Admin(t).ListEndOffsets(ctx, "t")
+		return err == nil && ends["t"][0].Offset == 7
+	})
+	writePairs(t, o.standby, "t", "c=new")
+	o.op.run("mirror", "return", "m", "--yes", "--append", "t", "--copy-only")
+	o.op.run("mirror", "return", "m", "--yes", "--abort")
+	writePairs(t, o.src, "t", "d=stray e=stray")
+	o.rebuild()
+	var st reports.ReturnStatus
+	o.op.json(&st, "mirror", "return", "m", "--status")
+	o.op.run("vault", "replay", st.Unrecovered[1].Entry, "--to-offset", "9", "--yes")
+	o.replay()
+	o.want(o.src, "a=0 c=new d=stray e=stray")
+}
+
+func TestADeletedTopicsTailIsNotCarriedPastAnAbortedReturn(t *testing.T) {
+	t.Parallel()
+	o := newOutage(t, nil, "a=0")
+	o.failOver()
+	writePairs(t, o.src, "t", "b=tail")
+	o.op.run("mirror", "return", "m", "--yes", "--rebuild", "t")
+	o.op.run("mirror", "wait", "m")
+	o.failOver()
+	o.op.run("mirror", "return", "m", "--yes", "--copy-only")
+	o.op.run("mirror", "return", "m", "--yes", "--abort")
+	_, err := o.standby.Admin(t).DeleteTopic(harness.Context(t), "t")
+	must.NoError(t, err)
+	o.standby.CreateTopic(t, "t", 1, nil)
+	writePairs(t, o.standby, "t", "c=new")
+	o.returnAsRecommended()
+	o.replay()
+	o.want(o.src, "c=new")
+}
+
+func TestAReplayHereCountsAlthoughSomeRecordsAreInPlace(t *testing.T) {
+	t.Parallel()
+	o, at := newOutage(t, nil, "a=0"), time.Now()
+	o.failOver()
+	for b, first := range map[*harness.Broker]string{o.src: "c=tail", o.standby: "d=new"} {
+		writePairs(t, b, "t", first)
+		r := &kgo.Record{Topic: "t", Key: []byte("b"), Value: []byte("both"), Timestamp: at}
+		must.NoError(t, b.Client(t).ProduceSync(harness.Context(t), r).FirstErr())
+	}
+	o.saveAndReplayHere()
+	o.want(o.standby, "a=0 d=new b=both c=tail")
+	if _, state := entryOf(t, o.op, "t", "SOURCE_TAIL"); state != "replayed" {
+		t.Errorf("the entry is %s", state)
+	}
 }

@@ -183,6 +183,8 @@ type ReturnTopic struct {
 	ID   types.TopicID `json:"id"`
 	// KafkaID is the topic that the plan saw and, once the return is prepared, the one written to.
 	KafkaID types.TopicID `json:"kafkaId,omitzero"`
+	// PromotedAt is the time of the topic's last failover.
+	PromotedAt types.Millis `json:"promotedAt,omitempty" level:"9"`
 	// Promotions counts the topic's failovers.
 	Promotions int    `json:"promotions,omitempty"`
 	Mode       string `json:"mode"`

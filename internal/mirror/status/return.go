@@ -293,6 +293,8 @@ type SavedTail struct {
 	Compacted bool `json:"compacted,omitempty"`
 	// Divergence tells a replay which records at Kafka are newer. It is absent if that is unknown.
 	Divergence *meta.Divergence `json:"divergence,omitempty"`
+	// ReturnEnd is the offset up to which the return has written the partition at Kafka.
+	ReturnEnd types.Offset `json:"returnEnd,omitempty"`
 	// RewrittenProducers are the ids of the producers whose records a return's replay leaves out.
 	RewrittenProducers []types.ProducerID `json:"rewrittenProducers,omitempty"`
 }

@@ -9,6 +9,7 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/storage/batch"
+	"tidemark/internal/storage/vault"
 )
 
 // version orders the records of one topic's partition, also across a divergence.
@@ -29,6 +30,7 @@ type keyState struct {
 	// newest is the offset of the last record that another producer has written. newestAt is higher if a replay has
 	// repeated that record.
 	newest, newestAt types.Offset
+	newestTime       types.Millis
 	// copied is the latest record of the entry, or of a related one, that the destination has.
 	copied version
 	// hasValue is set if such a record has a value. Compaction would have removed that before any later tombstone.
@@ -49,9 +51,9 @@ func (s *keyState) isOverwritten() bool {
 	return s.replayedAt > s.newestAt && s.newest >= s.outdatedFrom
 }
 
-func (s *keyState) noteWritten(original, at types.Offset) {
+func (s *keyState) noteWritten(original, at types.Offset, timestamp types.Millis) {
 	if original >= s.newest {
-		s.newest, s.newestAt = original, at
+		s.newest, s.newestAt, s.newestTime = original, at, timestamp
 	}
 }
 
@@ -86,6 +88,8 @@ type keyIndex struct {
 	lowest types.Offset
 	// start and next bound the offsets that have been read. lastGap is the highest among them without a record.
 	start, next, lastGap types.Offset
+	// settled is set while the index reads what a completed replay has left, whose order that replay has checked.
+	settled bool
 	// readAt is when the replay had read up to the destination's end.
 	readAt types.Millis
 	// knowsStay is set once writtenInStay is known for every key.
@@ -98,7 +102,23 @@ func newKeyIndex(r *Request, p *presence) *keyIndex {
 	return &keyIndex{
 		request: r, present: p, keys: map[string]*keyState{}, own: map[types.Offset]ownRecord{},
 		open: map[int64][]uncommitted{}, lowest: r.Entry.To, lastGap: types.NoOffset, inPlace: r.deliversInPlace(),
+		settled: r.isRepetition(),
 	}
+}
+
+// returnEnd returns ReturnEnd if it applies to the destination, and otherwise 0.
+func (r *Request) returnEnd() types.Offset {
+	if r.knownDivergence() == nil {
+		return 0
+	}
+	return r.ReturnEnd
+}
+
+// isRepetition reports whether a replay of the entry into the destination has run to its end before.
+func (r *Request) isRepetition() bool {
+	return slices.ContainsFunc(r.Entry.Replays, func(done vault.Replay) bool {
+		return done.Topic == r.Topic && done.TopicID == r.TopicID && done.Partition == r.Partition
+	})
 }
 
 // addOwn takes any committed record of the entry.
@@ -126,7 +146,7 @@ func (k *keyIndex) addSelected(_ *batch.Header, rec *batch.Record) error {
 // isLate reports whether a timestamp in the entry lies between the failover and the saving of the entry.
 func (r *Request) isLate(timestamp types.Millis) bool {
 	d := r.knownDivergence()
-	return d != nil && d.At > 0 && r.SplitBrain && d.At < timestamp && timestamp <= r.Entry.At
+	return d != nil && d.At > 0 && r.ReturnEnd > 0 && d.At < timestamp && timestamp <= r.Entry.At
 }
 
 // newerFrom returns the destination's first offset that is newer than an offset of the entry.
@@ -178,6 +198,7 @@ func (k *keyIndex) observe(s stored) {
 // effectOf returns the change that a record makes to its key. Transactions can apply those out of order.
 func (k *keyIndex) effectOf(s stored, state *keyState) func() {
 	at, hasValue := types.Offset(s.Offset), s.Value != nil
+	written := types.Millis(s.Timestamp.UnixMilli())
 	replayed := func(outdatedFrom types.Offset) {
 		if at > state.replayedAt {
 			state.replayedAt, state.outdatedFrom = at, outdatedFrom
@@ -188,22 +209,24 @@ func (k *keyIndex) effectOf(s stored, state *keyState) func() {
 	}
 	if original, ok := repeatedOffset(k.request, s.Record); ok {
 		return func() {
-			state.noteWritten(original, at)
+			state.noteWritten(original, at, written)
 			replayed(original + 1)
 		}
 	}
 	if v, related := k.versionOf(s); related {
 		return func() {
 			state.noteCopy(v, hasValue)
-			replayed(k.newerFrom(v.offset))
+			wasSeen := k.settled || state.newest < k.request.returnEnd()
+			wonByTimestamp := wasSeen && written > state.newestTime
+			if !wonByTimestamp {
+				replayed(k.newerFrom(v.offset))
+			}
 		}
 	}
-	written := types.Millis(s.Timestamp.UnixMilli())
-	isFromStay := k.divergence.At <= written || k.divergence.Stay != nil && at < k.divergence.Stay.KafkaEnd
-	if isFromStay && state.lateAt > 0 && written < state.lateAt {
+	if at < k.request.returnEnd() && state.lateAt > 0 && written < state.lateAt {
 		return func() {}
 	}
-	return func() { state.noteWritten(at, at) }
+	return func() { state.noteWritten(at, at, written) }
 }
 
 // versionOf places a record that a replay has written among the entry's, if their order is known.

@@ -87,6 +87,7 @@ func findPresent(ctx context.Context, r *Request, d destination, fates map[types
 		return nil, nil, err
 	}
 	keys.start = p.first
+	keys.settled = false
 	keys.skipTo(p.last + 1)
 	if err := keys.catchUp(ctx, d); err != nil {
 		return nil, nil, err
@@ -149,6 +150,9 @@ func (p *presence) expect(
 	})
 	if known := r.knownDivergence(); known != nil && !known.Renumbered {
 		from = known.Offset
+		if r.ReturnEnd > 0 { // a rebuild after an aborted append leaves a shorter log
+			from = min(from, r.ReturnEnd)
+		}
 	} else if err == nil && oldest > 0 {
 		from, err = d.firstAt(ctx, oldest)
 	}

@@ -83,8 +83,9 @@ type Request struct {
 	Settings Settings
 	// Divergence, if set, is what the return or restore that made the entry knows about newer records.
 	Divergence *meta.Divergence
-	// SplitBrain is set if the Divergence is a failover, after which both clusters may have accepted writes.
-	SplitBrain bool
+	// ReturnEnd is where the partition ended after the return that Divergence is from, and otherwise 0. Both clusters may
+	// have accepted writes until then.
+	ReturnEnd types.Offset
 	// Stay, if set, has the Entry and Open of the entry with the records of Divergence.Stay.
 	Stay *Request
 	// SameLog are the ids of the entries from the same topic id and partition, and Earlier of others that precede this one.

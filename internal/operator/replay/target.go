@@ -80,7 +80,9 @@ func (t *target) awaitReplicated(ctx context.Context) error {
 			return ctx.Err()
 		case <-time.After(scanWait):
 		}
-		logEnd = min(logEnd, t.logEnd(ctx)) // an election may have truncated the log
+		if now := t.logEnd(ctx); now != types.NoOffset {
+			logEnd = min(logEnd, now) // an election may have truncated the log
+		}
 	}
 }
 

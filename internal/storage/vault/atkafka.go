@@ -20,8 +20,8 @@ type AtKafka struct {
 	TopicID types.TopicID `json:"topicId"`
 	// Map translates the entry's offsets to Kafka's.
 	Map meta.OffsetMap `json:"map,omitempty"`
-	// Promotions counts the topic's failovers until a tail was saved. It is written from feature level 9 on.
-	Promotions int `json:"promotions,omitempty"`
+	// PromotedAt is the time of the failover that left a tail. It is written from feature level 9 on.
+	PromotedAt types.Millis `json:"promotedAt,omitempty"`
 	// MayExpire is set if Kafka is expected to delete them.
 	MayExpire bool `json:"mayExpire,omitempty"`
 	// VerifiedBy names the mirror whose return has read all of the records back from Kafka. It is cleared if the

@@ -22,8 +22,9 @@ func (svc *Service) planWithUnreplayed(ctx context.Context, rec *meta.MirrorReco
 	if err != nil || last == nil || localstate.FeatureLevel(svc.env) < meta.LevelFaithful {
 		return ret, err
 	}
-	ret.Unreplayed = last.Unreplayed
+	isDeleted := func(t meta.ReturnTopic) bool { return rec.HasDeleted(t.KafkaID) }
 	if last.Phase != meta.ReturnDone { // the plan covers an aborted return's own tails
+		ret.Unreplayed = slices.DeleteFunc(slices.Clone(last.Unreplayed), isDeleted)
 		return ret, nil
 	}
 	st := status.ReturnStatus{Mirror: rec.Name}
@@ -37,7 +38,7 @@ func (svc *Service) planWithUnreplayed(ctx context.Context, rec *meta.MirrorReco
 	ret.Unreplayed = slices.DeleteFunc(slices.Concat(last.Unreplayed, last.Topics), func(t meta.ReturnTopic) bool {
 		mayBeHidden := st.Unsearched != "" && t.Replay != nil
 		isNeeded := isLeft[t.Name] || mayBeHidden
-		return !isNeeded || rec.HasDeleted(t.KafkaID)
+		return !isNeeded || isDeleted(t)
 	})
 	return ret, nil
 }

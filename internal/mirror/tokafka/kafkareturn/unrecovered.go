@@ -70,7 +70,8 @@ func (svc *Service) serveTails(_ context.Context, r peer.Header, _ peer.None) ([
 func describeDamaged(ret *meta.Return, e vault.Entry) []savedTail {
 	folder, id := path.Split(e.ID)
 	topic := folder[:max(strings.LastIndexByte(folder, '-'), 0)]
-	if e.Damaged == "" || ret.Topic(topic) == nil {
+	isCarried := slices.ContainsFunc(ret.Unreplayed, func(t meta.ReturnTopic) bool { return t.Name == topic })
+	if e.Damaged == "" || ret.Topic(topic) == nil && !isCarried {
 		return nil
 	}
 	return []savedTail{{SavedTail: status.SavedTail{Entry: id}, Damaged: true}}
@@ -96,8 +97,9 @@ func describeDeleted(ret *meta.Return, t *meta.ReturnTopic, e vault.Entry) []sav
 	if e.Truncated != nil {
 		return describeTruncated(ret, t, e)
 	}
-	if e.AtKafka != nil && 0 < e.AtKafka.Promotions && e.AtKafka.Promotions < t.Promotions {
-		return nil // it is from an earlier outage, after which Kafka kept it
+	knowsOutages := e.AtKafka != nil && e.AtKafka.PromotedAt != 0 && t.PromotedAt != 0
+	if knowsOutages && e.AtKafka.PromotedAt != t.PromotedAt {
+		return nil // it is from another outage
 	}
 	p := t.Partitions[e.Partition]
 	if !p.ObsoleteTail.IsZero() && (e.AtKafka == nil || e.AtKafka.TopicID == p.ObsoleteTail) {
@@ -116,7 +118,7 @@ func describeTail(ret *meta.Return, t *meta.ReturnTopic, e vault.Entry) savedTai
 		tail.KafkaID = e.AtKafka.TopicID
 	}
 	tail.SavedTail = status.SavedTail{Topic: e.Topic, Partition: e.Partition, From: e.From, To: e.To, Records: e.Records,
-		Entry: e.ID, Divergence: divergenceOf(ret, t, e)}
+		Entry: e.ID, Divergence: divergenceOf(ret, t, e), ReturnEnd: t.KafkaEnd(int(e.Partition))}
 	tail.Replayed = isReplayedInto(e, e.Topic)
 	tail.Partial = tail.Replayed && !e.IsReplayed()
 	return tail

@@ -116,7 +116,8 @@ func (c *vaultReplayCmd) placeAmong(tails []status.SavedTail, id string) {
 	if at < 0 {
 		return
 	}
-	c.divergence, c.earlier = tails[at].Divergence, nil
+	c.divergence, c.returnEnd = tails[at].Divergence, tails[at].ReturnEnd
+	c.earlier = nil
 	for _, t := range tails[:at] {
 		if t.Topic == tails[at].Topic && t.Partition == tails[at].Partition {
 			c.earlier = append(c.earlier, t.Entry)
@@ -139,22 +140,36 @@ func (c *vaultReplayCmd) findOperation(ctx context.Context, e nodeEntry) error {
 	return err
 }
 
-// isUnrelatedCluster reports whether a destination is neither the cluster that keeps an entry nor one of its sources.
-func isUnrelatedCluster(ctx context.Context, destination *kadm.Client, e nodeEntry) (bool, error) {
+// clusterRole is what a replay's destination is to the applications of an entry's topic.
+type clusterRole int
+
+const (
+	sourceCluster clusterRole = iota
+	thisCluster
+	unrelatedCluster
+)
+
+// roleOf accepts the source of any mirror if none has the entry's topic.
+func roleOf(ctx context.Context, destination *kadm.Client, e nodeEntry) (clusterRole, error) {
 	md, err := destination.BrokerMetadata(ctx)
 	if err != nil {
-		return false, err
+		return unrelatedCluster, err
 	}
 	own, err := e.client.Cluster(ctx)
-	if err != nil {
-		return false, err
+	if err != nil || md.Cluster == own.ClusterID {
+		return thisCluster, err
 	}
 	mirrors, err := e.client.Mirrors(ctx)
-	isRelated := md.Cluster == own.ClusterID
-	for _, m := range mirrors {
-		isRelated = isRelated || m.SourceClusterID == md.Cluster
+	hasTopic := func(m status.Status) bool {
+		return slices.ContainsFunc(m.Partitions, func(p status.PartitionStatus) bool { return p.Topic == e.Topic })
 	}
-	return !isRelated, err
+	isMirrored := slices.ContainsFunc(mirrors, hasTopic)
+	for _, m := range mirrors {
+		if m.SourceClusterID == md.Cluster && (hasTopic(m) || !isMirrored) {
+			return sourceCluster, nil
+		}
+	}
+	return unrelatedCluster, err
 }
 
 // storesPartialReplays reports whether an entry is known to stay protected if a partial replay is recorded.

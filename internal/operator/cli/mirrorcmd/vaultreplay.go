@@ -45,9 +45,10 @@ type vaultReplayCmd struct {
 	committedFrom types.Offset
 	exclude       *replay.Exclusions
 	divergence    *meta.Divergence
+	returnEnd     types.Offset
 	earlier       []string
-	// isTrial is set if the destination is no cluster that the entry's applications use.
-	isTrial bool
+	// destination is known only for an entry from Kafka that is named by its id.
+	destination clusterRole
 	// progress is where a long read of the topic is reported.
 	progress io.Writer
 }
@@ -139,7 +140,7 @@ func (c *vaultReplayCmd) replay(ctx context.Context, s cmdenv.Streams, e nodeEnt
 		fmt.Fprintf(s.Err, "topic %s created with %d partitions\n", c.Topic, c.Partition+1)
 	}
 	if c.ID != "" && (e.IsImported() || e.AtKafka != nil) {
-		c.isTrial, err = isUnrelatedCluster(ctx, adm, e)
+		c.destination, err = roleOf(ctx, adm, e)
 		if err != nil {
 			return out, err
 		}
@@ -158,8 +159,7 @@ func (c *vaultReplayCmd) write(ctx context.Context, s cmdenv.Streams, e nodeEntr
 	r.Bootstrap, r.Topic, r.Partition = strings.Split(c.Bootstrap, ","), c.Topic, c.Partition
 	r.OpenTransactions, r.Insist, r.DryRun = c.OpenTransactions, c.Again, c.DryRun
 	r.Rewritten, r.CommittedFrom, r.Exclude = c.rewritten, c.committedFrom, c.exclude
-	r.Divergence, r.Earlier = c.divergence, c.earlier
-	r.SplitBrain = c.Return != ""
+	r.Divergence, r.ReturnEnd, r.Earlier = c.divergence, c.returnEnd, c.earlier
 	r.Stay = stayAfter(e, c.divergence)
 	r.Deliver = c.Skipped || c.Restore != "" // a restore leaves none in place
 	r.Progress = func(at, end types.Offset) {
@@ -188,15 +188,15 @@ func (c *vaultReplayCmd) write(ctx context.Context, s cmdenv.Streams, e nodeEntr
 
 // record notes a complete replay in the vault, or says why it is not complete.
 func (c *vaultReplayCmd) record(ctx context.Context, s cmdenv.Streams, e nodeEntry, id types.TopicID, out replay.Result) error {
-	if c.isTrial {
-		fmt.Fprintln(s.Err, "the destination is neither this cluster nor a mirror's source, so the entry does not count as replayed")
+	if c.destination == unrelatedCluster {
+		fmt.Fprintln(s.Err, "the destination is neither this cluster nor the topic's source, so the entry does not count as replayed")
 		return nil
 	}
 	if c.Skipped {
 		out.Unselected = 0 // the topic keeps the rest, which the groups have read
 	}
-	if c.Return != "" && !c.Skipped {
-		out.InPlace = 0 // the return has ended, so no rebuild will delete those
+	if c.Return != "" && !c.Skipped || c.destination == thisCluster {
+		out.InPlace = 0 // no rebuild will delete those
 	}
 	if out.InPlace > 0 {
 		fmt.Fprintf(s.Err, "%s-%d still has %d of these records at their own offsets; they are not written again\n", out.Topic, out.Partition, out.InPlace)

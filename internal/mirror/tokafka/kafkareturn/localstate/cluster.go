@@ -49,3 +49,13 @@ func StoresAdvice(image *meta.Image) bool {
 
 // FeatureLevel returns the cluster's present level of the metadata.
 func FeatureLevel(env *host.Env) int16 { return env.Node.Image().FeatureLevel(meta.FeatureMetadata) }
+
+// PromotedAt returns the time of a topic's last failover, or 0 if there was none or the feature level cannot store it.
+// Unlike the number of failovers, it also tells outages apart if the topic was copied again between them.
+func PromotedAt(image *meta.Image, topic types.TopicID) types.Millis {
+	first, _ := image.Partition(topic, 0)
+	if first == nil || len(first.Promotions) == 0 || image.FeatureLevel(meta.FeatureMetadata) < meta.LevelFaithful {
+		return 0
+	}
+	return first.Promotions[len(first.Promotions)-1].At
+}

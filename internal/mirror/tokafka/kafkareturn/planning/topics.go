@@ -82,6 +82,7 @@ func diskWarnings(need, free map[types.BrokerID]int64) (notes []note.Note) {
 func (p *planner) planTopic(ctx context.Context, name string, surveys []writeback.Survey) error {
 	local, _ := p.image.TopicByName(name)
 	t := meta.ReturnTopic{Name: name, ID: local.ID, Promotions: p.promotions(local.ID), Mode: p.chooseMode(local, surveys)}
+	t.PromotedAt = localstate.PromotedAt(p.image, local.ID)
 	p.chooseNumbering(&t, surveys)
 	shown := status.ReturnTopicPlan{Topic: name, Mode: t.Mode, Renumber: t.Renumber,
 		Partitions: len(surveys), Compacted: p.env.Config.Topic(local.Record.Configs).Compact}

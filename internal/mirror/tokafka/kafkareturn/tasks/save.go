@@ -51,10 +51,7 @@ func (v *visit) saveTail(from, to types.Offset) error {
 	if id == "" || err != nil || !localstate.StoresSafeguards(v.env.Node.Image()) {
 		return err
 	}
-	at := vault.AtKafka{TopicID: v.view.Topics[v.Topic].ID}
-	if first, _ := v.env.Node.Image().Partition(v.ID, 0); first != nil && localstate.FeatureLevel(v.env) >= meta.LevelFaithful {
-		at.Promotions = len(first.Promotions)
-	}
+	at := vault.AtKafka{TopicID: v.view.Topics[v.Topic].ID, PromotedAt: localstate.PromotedAt(v.env.Node.Image(), v.ID)}
 	return v.env.VaultWriter.NoteAtKafka(id, at)
 }
 
