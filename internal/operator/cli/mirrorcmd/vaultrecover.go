@@ -61,7 +61,8 @@ func (c *vaultReplayCmd) recover(ctx context.Context, s cmdenv.Streams) error {
 	}
 	err = cmp.Or(err, c.Print(s.Out, results, func() cmdenv.Table { return replayTable(c.DryRun, results...) }))
 	if err == nil && st.Unsearched != "" {
-		err = fmt.Errorf("not every vault was searched: %s; repeat the command when all nodes are up and all entries readable", st.Unsearched)
+		err = fmt.Errorf("not every vault was searched: %s; repeat the command when all nodes are up and all entries readable",
+			st.Unsearched)
 	}
 	return cmp.Or(err, checkCertain(results...), c.checkEarlierCertain(&st))
 }
