@@ -13,7 +13,7 @@ test('the archive card shows the error of the bucket, and then how far the archi
   const page = await openConsole(t, standby.url);
   const item = (text) => page.locator('.card', { has: page.getByRole('heading', { name: 'Archive' }) }).getByRole('listitem').filter({ hasText: text });
 
-  assert.match(await item('<b>mount').innerText(), /warn[^]*no complete state yet[^]*no such file or directory[^]*check archive\.url/i);
+  assert.match(await item('<b>mount').innerText(), /warn[^]*no restore point yet[^]*no such file or directory[^]*check archive\.url/i);
   await item('').scrollIntoViewIfNeeded();
   await page.shot('archive-failing');
 
