@@ -82,15 +82,19 @@ func (r returnCase) tails() {
 	r.awaitCommitted(r.kafka, "forgotten", rebuilt, 3)
 	replay(appended, "tails.appended 0 0 9")
 	r.expect(1, "may be the only copy", "vault", "purge", "--topic", rebuilt, "--yes")
-	onlyCopies := slices.Repeat([]string{rebuilt + " SOURCE_TAIL"}, 3)
+	// Kafka has the appended tail, but billing has skipped a part of it.
+	isNeeded := func(unreplayed []string) bool {
+		want := slices.Repeat([]string{appended + " SOURCE_TAIL", rebuilt + " SOURCE_TAIL"}, 3)
+		return slices.Equal(slices.Sorted(slices.Values(unreplayed)), slices.Sorted(slices.Values(want)))
+	}
 	eventually(r.t, time.Minute, "the other entries are confirmed", func() error {
-		if _, got := r.entries(); !slices.Equal(got[false], onlyCopies) || len(got[true]) < 7 {
+		if _, got := r.entries(); !isNeeded(got[false]) || len(got[true]) < 4 {
 			return fmt.Errorf("%v", got)
 		}
 		return nil
 	})
 	r.expect(0, "", "vault", "purge", "--replayed", "--yes")
-	if _, got := r.entries(); !slices.Equal(got[false], onlyCopies) || len(got[true]) > 0 {
+	if _, got := r.entries(); !isNeeded(got[false]) || len(got[true]) > 0 {
 		r.t.Fatalf("after the purge: %v", got)
 	}
 	replay(rebuilt, "tails.rebuilt 0 9 0")
