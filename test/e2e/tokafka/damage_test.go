@@ -96,7 +96,10 @@ func TestAPurgeFailsWhileAReplicaCannotBeOpened(t *testing.T) {
 	inBubble(t, layout{threeNodes: true}, func(t *testing.T, p *pair) {
 		p.mistake(0)
 		p.kafka.deleteRecords("orders", 2)
-		time.Sleep(time.Minute)
+		await(t, "the replica has followed the deletion", func() bool {
+			start, _ := p.others[0].bounds("orders")
+			return start == 2
+		})
 		p.breakReplica(p.others[0], "orders")
 		purge := func() error {
 			_, err := p.here.Mirrors().Restores().Purge(t.Context(), mirror, status.PurgeRequest{Topic: "orders"})

@@ -97,11 +97,9 @@ func TestAFailoverRightAfterAReturnNamesTheRecordsInTheVault(t *testing.T) {
 		p.front.Point("")
 		_, err := p.here.Mirrors().Failover(t.Context(), mirror, nil)
 		check(t, err)
-		time.Sleep(10 * time.Second)
-		st, err := p.here.Mirrors().StatusEverywhere(t.Context(), mirror)
-		check(t, err)
-		if causes := fmt.Sprint(st.Situation.Causes); !strings.Contains(causes, "vault replay "+p.entry(vault.CauseReturned).ID) {
-			t.Errorf("%s: %s", st.Situation.State, causes)
-		}
+		await(t, "the status names the entry with the returned records", func() bool {
+			st, err := p.here.Mirrors().StatusEverywhere(t.Context(), mirror)
+			return err == nil && strings.Contains(fmt.Sprint(st.Situation.Causes), "vault replay "+p.entry(vault.CauseReturned).ID)
+		})
 	})
 }
