@@ -218,9 +218,11 @@ func (k *keyIndex) effectOf(s stored, state *keyState) func() {
 			state.noteCopy(v, hasValue)
 			wasSeen := k.settled || state.newest < k.request.returnEnd()
 			wonByTimestamp := wasSeen && written > state.newestTime
-			if !wonByTimestamp {
-				replayed(k.newerFrom(v.offset))
+			outdatedFrom := k.newerFrom(v.offset)
+			if wonByTimestamp { // only over that record, because a transaction that is still open may have a newer one
+				outdatedFrom = max(outdatedFrom, state.newest+1)
 			}
+			replayed(outdatedFrom)
 		}
 	}
 	if at < k.request.returnEnd() && state.lateAt > 0 && written < state.lateAt {

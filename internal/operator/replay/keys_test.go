@@ -233,6 +233,32 @@ func TestAValueThatArrivesDuringAReplayStaysTheNewest(t *testing.T) {
 	}
 }
 
+func TestATransactionThatSurroundsAReplayedRecordStaysTheNewest(t *testing.T) {
+	r, held := keyedTail(t, "c=1", "")
+	watched := &watchedLog{heldLog: held, onScan: func(int) {
+		if len(held.batches) == 4 {
+			held.batches = append(held.batches, keyed(t, 4, "commit")...)
+		}
+	}}
+	r.Local = &transactingLog{watchedLog: watched, t: t}
+	if got, out := appended(t, r, held); !strings.HasSuffix(got, " c=2") || out.Repeated != 1 {
+		t.Errorf("%q: %+v", got, out)
+	}
+}
+
+// transactingLog has a producer whose transaction writes c=2 just before the first append.
+type transactingLog struct {
+	*watchedLog
+	t *testing.T
+}
+
+func (l *transactingLog) Append(ctx context.Context, raw []byte) (types.Offset, error) {
+	if len(l.batches) == 2 {
+		l.batches = append(l.batches, keyed(l.t, 2, "+c=2")...)
+	}
+	return l.watchedLog.Append(ctx, raw)
+}
+
 func TestARepeatRestoresWhatAnInterruptedReplayOverwrote(t *testing.T) {
 	r, held := keyedTail(t, "a=1", "")
 	r.Local = &busyLog{heldLog: held, t: t, words: []string{"a=2"}, failAt: 4}
