@@ -205,6 +205,8 @@ func TestATailThatAGroupHasSkippedStaysProtected(t *testing.T) {
 		list, _ := o.op.run("vault", "list")
 		return strings.Contains(list, "replayed")
 	})
+	id, _ := entryOf(t, o.op, "t", "SOURCE_TAIL")
+	operate(t, o.standby).run("vault", "replay", id, "--yes") // the standby has the records in place, which delivers none
 	o.op.run("vault", "purge", "--replayed", "--yes")
 	o.op.run("vault", "replay", "--return", "m", "--skipped", "--yes")
 	o.want(o.src, "a=0 b=tail c=new b=tail")

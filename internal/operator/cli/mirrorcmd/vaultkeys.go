@@ -144,6 +144,7 @@ func (c *vaultReplayCmd) findOperation(ctx context.Context, e nodeEntry) error {
 type clusterRole int
 
 const (
+	// sourceCluster is the topic's source, or this cluster while it mirrors the partition from there.
 	sourceCluster clusterRole = iota
 	thisCluster
 	unrelatedCluster
@@ -156,10 +157,16 @@ func roleOf(ctx context.Context, destination *kadm.Client, e nodeEntry) (cluster
 		return unrelatedCluster, err
 	}
 	own, err := e.client.Cluster(ctx)
-	if err != nil || md.Cluster == own.ClusterID {
-		return thisCluster, err
+	if err != nil {
+		return unrelatedCluster, err
 	}
 	mirrors, err := e.client.Mirrors(ctx)
+	if md.Cluster == own.ClusterID {
+		if slices.ContainsFunc(mirrors, e.isStillMirroredBy) {
+			return sourceCluster, err
+		}
+		return thisCluster, err
+	}
 	hasTopic := func(m status.Status) bool {
 		return slices.ContainsFunc(m.Partitions, func(p status.PartitionStatus) bool { return p.Topic == e.Topic })
 	}
@@ -170,6 +177,13 @@ func roleOf(ctx context.Context, destination *kadm.Client, e nodeEntry) (cluster
 		}
 	}
 	return unrelatedCluster, err
+}
+
+// isStillMirroredBy reports whether a mirror has the entry's partition, and has not failed it over.
+func (e nodeEntry) isStillMirroredBy(m status.Status) bool {
+	return slices.ContainsFunc(m.Partitions, func(p status.PartitionStatus) bool {
+		return p.Topic == e.Topic && p.Partition == e.Partition && p.Promotion == nil
+	})
 }
 
 // storesPartialReplays reports whether an entry is known to stay protected if a partial replay is recorded.
