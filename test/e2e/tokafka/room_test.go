@@ -98,8 +98,57 @@ func TestAFailoverRightAfterAReturnNamesTheRecordsInTheVault(t *testing.T) {
 		_, err := p.here.Mirrors().Failover(t.Context(), mirror, nil)
 		check(t, err)
 		await(t, "the status names the entry with the returned records", func() bool {
-			st, err := p.here.Mirrors().StatusEverywhere(t.Context(), mirror)
-			return err == nil && strings.Contains(fmt.Sprint(st.Situation.Causes), "vault replay "+p.entry(vault.CauseReturned).ID)
+			return strings.Contains(p.causes(), "vault replay "+p.entry(vault.CauseReturned).ID)
 		})
+	})
+}
+
+// causes returns the causes in the mirror's status as text.
+func (p *pair) causes() string {
+	st, err := p.here.Mirrors().StatusEverywhere(p.t.Context(), mirror)
+	check(p.t, err)
+	return fmt.Sprint(st.Situation.Causes)
+}
+
+func TestAForcedAbortNamesTheRecordsThatHaveMovedToTheVault(t *testing.T) {
+	inBubble(t, layout{}, func(t *testing.T, p *pair) {
+		p.stayWithAllModes()
+		p.front.Intercept(func(kmsg.Key, func() (kmsg.Request, error)) relay.Treatment {
+			return relay.Treatment{Drop: p.entry(log.CauseTimeline) != nil}
+		})
+		p.startReturn(allModes)
+		await(t, "the standby has truncated its log", func() bool { return p.entry(log.CauseTimeline) != nil })
+		check(t, p.abortReturn(true))
+		p.awaitEnd(meta.ReturnAborted, "")
+		p.failOver()
+		p.here.wantRecords("continued", "a", "b")
+		await(t, "the entry is protected", func() bool { return p.entry(log.CauseTimeline).IsProtected() })
+		await(t, "the status names it", func() bool { return strings.Contains(p.causes(), p.entry(log.CauseTimeline).ID) })
+	})
+}
+
+func TestAForcedAbortDoesNotNameTheCopyOfATopicThatIsStillHere(t *testing.T) {
+	inBubble(t, layout{}, func(t *testing.T, p *pair) {
+		p.kafka.createTopic("orders", 1, nil)
+		p.startMirror("orders")
+		p.failOver()
+		p.kafka.produce("orders", "tail")
+		p.here.produce("orders", "a")
+		p.here.createTopic("large", 1, nil)
+		p.here.produce("large", slices.Repeat([]string{strings.Repeat("x", 50_000)}, 20)...)
+		wait := p.loseKafkaIn(meta.ReturnMirroring)
+		p.startReturn(status.ReturnRequest{Rebuild: []string{"orders"}})
+		wait()
+		p.fillDisk(500_000) // only the small topic fits into the vault
+		p.endFaults()
+		await(t, "a topic is in the vault", func() bool { return p.entry(vault.CauseReturned) != nil })
+		p.front.Point("")
+		check(t, p.abortReturn(true))
+		p.awaitEnd(meta.ReturnAborted, "")
+		p.failOver()
+		p.here.wantRecords("orders", "a")
+		if causes := p.causes(); strings.Contains(causes, "vault replay") {
+			t.Error(causes)
+		}
 	})
 }

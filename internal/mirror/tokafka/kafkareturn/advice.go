@@ -125,7 +125,9 @@ func phaseAdvice(ret *meta.Return) []string {
 		return []string{"The return is being aborted. If Kafka is lost, add --force."}
 	case meta.ReturnAborted:
 		if ret.Force {
-			return append([]string{"The return was aborted and its fence here is lifted. Topics that were already mirroring again need a failover."}, slices.Concat(leftovers(ret), deletedAdvice(ret))...)
+			aborted := "The return was aborted and its fence here is lifted. Topics that were already mirroring again need a failover. " +
+				"If their records have moved to the vault, mirror status names the entries."
+			return slices.Concat([]string{aborted}, leftovers(ret), deletedAdvice(ret))
 		}
 		return append([]string{"The return was aborted. This cluster is the primary, and Kafka's settings are restored. Topics and records written to Kafka stay there, and a new return continues after them."},
 			deletedAdvice(ret)...)

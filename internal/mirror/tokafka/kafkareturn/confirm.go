@@ -112,12 +112,16 @@ func rangeAtKafka(e vault.Entry) (from, to types.Offset) {
 	return from, to
 }
 
+// mayHaveTruncated reports whether a return may have moved the records that were written here to the vault.
+// A forced abort does not record the phase that it has interrupted.
+func mayHaveTruncated(ret *meta.Return) bool { return ret.Committed() || ret.Force }
+
 // returnedTo returns where a mirror's newest return has copied an entry's records, or nil.
 func returnedTo(image *meta.Image, e vault.Entry) *vault.AtKafka {
 	for mirror := range image.Mirrors() {
 		ret := mirror.Record.Return
 		t := ret.Topic(e.Topic)
-		if t == nil || !ret.Committed() || e.TopicID != t.ID || e.At < ret.StartedAt || e.Partition < 0 || int(e.Partition) >= len(t.Partitions) {
+		if t == nil || !mayHaveTruncated(ret) || e.TopicID != t.ID || e.At < ret.StartedAt || e.Partition < 0 || int(e.Partition) >= len(t.Partitions) {
 			continue
 		}
 		if p := t.Partitions[e.Partition]; (e.Cause == log.CauseTimeline || e.Cause == vault.CauseReturned) && e.To == p.Verified-p.Map.Shift() {
@@ -125,7 +129,7 @@ func returnedTo(image *meta.Image, e vault.Entry) *vault.AtKafka {
 			if t.Renumber {
 				at.Renumbered = &vault.Renumbered{From: p.From(), Begin: p.Begin, End: p.DenseEnd}
 			}
-			if isWholeAtKafka(ret, t, e) && image.FeatureLevel(meta.FeatureMetadata) >= meta.LevelFaithful {
+			if ret.Committed() && isWholeAtKafka(ret, t, e) && image.FeatureLevel(meta.FeatureMetadata) >= meta.LevelFaithful {
 				at.VerifiedBy = mirror.ID
 			}
 			return at

@@ -2,9 +2,9 @@ package kafkareturn
 
 import (
 	"context"
+	"math"
 	"slices"
 
-	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/peer"
 	"tidemark/internal/mirror/status"
@@ -36,7 +36,7 @@ func (svc *Service) serveReturned(_ context.Context, r peer.Header, _ peer.None)
 // mirror has not copied back. They matter once Kafka is lost again. Nodes that do not respond are left out.
 func (svc *Service) NotMirroredAgain(ctx context.Context, st *status.Status) []status.SavedTail {
 	rec, err := svc.mirror(st.Mirror)
-	if err != nil || rec.Return == nil || rec.Return.Phase != meta.ReturnDone {
+	if err != nil || rec.Return == nil || rec.Return.Active() || !mayHaveTruncated(rec.Return) {
 		return nil
 	}
 	found, _ := opReturned.Everywhere(ctx, svc.peers, st.Mirror, peer.None{})
@@ -47,7 +47,11 @@ func (svc *Service) NotMirroredAgain(ctx context.Context, st *status.Status) []s
 	mirrored := map[types.TopicPartition]types.Offset{}
 	for _, p := range st.Partitions {
 		end := p.End
-		if p.Promotion != nil {
+		switch {
+		case p.Promotion == nil:
+		case p.Promotion.At < rec.Return.StartedAt: // the return was aborted before it replaced this log
+			end = math.MaxInt64
+		default:
 			end = p.Promotion.LastMirroredOffset
 		}
 		mirrored[types.TopicPartition{Topic: p.Topic, Partition: p.Partition}] = end
