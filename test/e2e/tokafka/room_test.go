@@ -134,19 +134,31 @@ func TestAForcedAbortDoesNotNameTheCopyOfATopicThatIsStillHere(t *testing.T) {
 		p.failOver()
 		p.kafka.produce("orders", "tail")
 		p.here.produce("orders", "a")
-		p.here.createTopic("large", 1, nil)
-		p.here.produce("large", slices.Repeat([]string{strings.Repeat("x", 50_000)}, 20)...)
+		p.here.createTopic("created", 1, nil)
+		p.here.produce("created", "a")
+		p.here.createTopic("spacious", 1, nil)
+		p.here.produce("spacious", slices.Repeat([]string{strings.Repeat("x", 50_000)}, 20)...)
 		wait := p.loseKafkaIn(meta.ReturnMirroring)
 		p.startReturn(status.ReturnRequest{Rebuild: []string{"orders"}})
 		wait()
-		p.fillDisk(500_000) // only the small topic fits into the vault
+		p.fillDisk(500_000) // only the small topics fit into the vault
 		p.endFaults()
-		await(t, "a topic is in the vault", func() bool { return p.entry(vault.CauseReturned) != nil })
+		await(t, "both are in the vault", func() bool {
+			entries, err := p.here.Vault().List()
+			check(t, err)
+			return len(slices.DeleteFunc(entries, func(e vault.Entry) bool { return e.Cause != vault.CauseReturned })) == 2
+		})
 		p.front.Point("")
 		check(t, p.abortReturn(true))
 		p.awaitEnd(meta.ReturnAborted, "")
+		p.fillDisk(1 << 30)
 		p.failOver()
+		await(t, "the failover is complete", func() bool {
+			st, err := p.here.Mirrors().StatusEverywhere(t.Context(), mirror)
+			return err == nil && st.Situation.State == status.SituationFailedOver
+		})
 		p.here.wantRecords("orders", "a")
+		p.here.wantRecords("created", "a")
 		if causes := p.causes(); strings.Contains(causes, "vault replay") {
 			t.Error(causes)
 		}

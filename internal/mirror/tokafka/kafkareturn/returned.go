@@ -24,6 +24,9 @@ func (svc *Service) serveReturned(_ context.Context, r peer.Header, _ peer.None)
 		if e.AtKafka == nil || rec.Return.Topic(e.Topic) == nil || e.Records == 0 {
 			continue
 		}
+		if local, _ := svc.env.Node.Image().Partition(e.TopicID, e.Partition); local != nil && local.Mirror == nil {
+			continue // the topic was created here, and the return was aborted before it replaced it
+		}
 		tail := savedTail{Replayed: e.IsReplayed()}
 		tail.SavedTail = status.SavedTail{Topic: e.Topic, Partition: e.Partition, Entry: e.ID, Records: e.Records}
 		tail.From, tail.To = rangeAtKafka(e)
