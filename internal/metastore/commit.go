@@ -72,13 +72,13 @@ func failure(plan meta.Plan, err error, unknown bool) error {
 	return fmt.Errorf("%s: %w", plan.Why, err)
 }
 
-// happened looks whether a plan's effect is there, and since which revision. A plan puts
-// all its keys at one revision: one of them that is as the plan found it, or was written
-// before the one that holds what the plan puts there, says that this is somebody else's
-// doing. Two writers may well put the same (an ISR without a broker that has gone).
+// happened reports whether the store shows a plan's effect, and at which revision. A plan puts all its keys at
+// one revision, so each must have the plan's value from that revision, or have been overwritten since. One equal value
+// is not enough, because two writers can put the same. A key that is absent leaves the outcome unknown.
+// The keys that the plan deletes must be gone, or be newer than its puts.
 func happened(ctx context.Context, store Store, plan meta.Plan) (Revision, bool, error) {
-	var revision, at Revision // at: when a key was written that holds what the plan puts there
-	oldest := Revision(math.MaxInt64)
+	const never = Revision(math.MaxInt64)
+	firstEqual, firstDifferent := never, never
 	puts := false
 	for _, op := range plan.Then {
 		if op.Kind != meta.OpPut {
@@ -86,42 +86,50 @@ func happened(ctx context.Context, store Store, plan meta.Plan) (Revision, bool,
 		}
 		puts = true
 		kv, _, err := store.Get(ctx, op.Key)
-		switch {
-		case err != nil:
+		if err != nil {
 			return 0, false, err
-		case kv.ModRevision == 0:
-			continue // deleted since, or never there: it says nothing
-		case slices.ContainsFunc(plan.If, func(c Compare) bool {
-			return c.Kind == meta.CompareModRevision && c.Key == op.Key && c.Revision == kv.ModRevision
-		}):
-			return 0, false, nil
-		case bytes.Equal(kv.Value, op.Value) && (at == 0 || kv.ModRevision < at):
-			at = kv.ModRevision
 		}
-		oldest = min(oldest, kv.ModRevision)
+		isUnchanged := slices.ContainsFunc(plan.If, func(c Compare) bool {
+			return c.Kind == meta.CompareModRevision && c.Key == op.Key && c.Revision == kv.ModRevision
+		})
+		switch {
+		case kv.ModRevision == 0, isUnchanged:
+			return 0, false, nil
+		case bytes.Equal(kv.Value, op.Value):
+			firstEqual = min(firstEqual, kv.ModRevision)
+		default:
+			firstDifferent = min(firstDifferent, kv.ModRevision)
+		}
+	}
+	if puts && firstEqual >= firstDifferent {
+		return 0, false, nil
+	}
+	var readAt Revision
+	for _, op := range plan.Then {
+		if op.Kind == meta.OpPut {
+			continue
+		}
+		kvs, revision, err := remaining(ctx, store, op)
+		survived := slices.ContainsFunc(kvs, func(kv KV) bool { return kv.ModRevision < firstEqual })
+		if err != nil || survived {
+			return 0, false, err
+		}
+		readAt = max(readAt, revision)
 	}
 	if puts {
-		return at, at != 0 && at <= oldest, nil
+		return firstEqual, true, nil
 	}
-	// A plan that only deletes has happened if nothing is left to delete.
-	for _, op := range plan.Then {
-		kvs, rev, err := remaining(ctx, store, op)
-		if err != nil || kvs > 0 {
-			return 0, false, err
-		}
-		revision = max(revision, rev)
-	}
-	return revision, true, nil
+	return readAt, true, nil
 }
 
-func remaining(ctx context.Context, store Store, op Op) (int, Revision, error) {
+// remaining returns the keys that a deletion covers, and the revision at which it has read them.
+func remaining(ctx context.Context, store Store, op Op) ([]KV, Revision, error) {
 	if op.Kind == meta.OpDeletePrefix {
-		kvs, revision, err := store.Range(ctx, op.Key)
-		return len(kvs), revision, err
+		return store.Range(ctx, op.Key)
 	}
 	kv, revision, err := store.Get(ctx, op.Key)
 	if err != nil || kv.ModRevision == 0 {
-		return 0, revision, err
+		return nil, revision, err
 	}
-	return 1, revision, nil
+	return []KV{kv}, revision, nil
 }

@@ -109,6 +109,7 @@ func testCommitUnknown(t *testing.T, sub Subject) {
 	}, lost)
 	f("happened, then one half was put again by others", nil, func() { do(t, s, put(fmt.Sprintf("/u/%d/more", n), "theirs")) }, happens)
 	testCommitUnwritten(t, s)
+	testCommitSharedValue(t, s)
 
 	ctx, cancel := context.WithCancel(context.Background())
 	start := do(t, s, put("/u/x", "old"))
@@ -163,6 +164,32 @@ func testCommitUnwritten(t *testing.T, s metastore.Store) {
 	a, b := do(t, s, put("/v/a", "old")), do(t, s, put("/v/b", "mine"))
 	plan := meta.Plan{Why: "both", If: []meta.Compare{meta.ModRevisionIs("/v/a", a), meta.ModRevisionIs("/v/b", b)}, Then: []meta.Op{put("/v/a", "mine"), put("/v/b", "mine")}}
 	store := &forgetful{Store: s, outcomes: []outcome{lost}, between: func() { do(t, s, put("/v/a", "mine")) }}
+	_, err := metastore.Commit(bounded(t), store, plan)
+	wantError(t, err, metastore.ErrUnknownOutcome)
+}
+
+// testCommitSharedValue loses a plan like a registration: it creates one key, and puts into another a value that others
+// put too. That value alone is no evidence, whether the other writer leaves the first key absent or creates it.
+func testCommitSharedValue(t *testing.T, s metastore.Store) {
+	t.Helper()
+	for _, other := range [][]meta.Op{{put("/w/node", "same")}, {put("/w/node", "same"), put("/w/broker", "theirs")}} {
+		at := do(t, s, put("/w/node", "same"))
+		plan := meta.Plan{
+			Why:  "register",
+			If:   []meta.Compare{meta.Absent("/w/broker"), meta.ModRevisionIs("/w/node", at)},
+			Then: []meta.Op{put("/w/broker", "mine"), put("/w/node", "same")},
+		}
+		store := &forgetful{Store: s, outcomes: []outcome{lost}, between: func() { do(t, s, other...) }}
+		_, err := metastore.Commit(bounded(t), store, plan)
+		wantError(t, err, metastore.ErrUnknownOutcome)
+	}
+	at := do(t, s, put("/w/node", "same"))
+	plan := meta.Plan{
+		Why:  "unregister",
+		If:   []meta.Compare{meta.ModRevisionIs("/w/node", at)},
+		Then: []meta.Op{meta.Delete("/w/broker"), put("/w/node", "same")},
+	}
+	store := &forgetful{Store: s, outcomes: []outcome{lost}, between: func() { do(t, s, put("/w/node", "same")) }}
 	_, err := metastore.Commit(bounded(t), store, plan)
 	wantError(t, err, metastore.ErrUnknownOutcome)
 }
