@@ -43,6 +43,11 @@ func (l *Log) Cleanable(now types.Millis) Cleanable {
 	if now < types.Millis(l.compactAfter.Load()) {
 		return c
 	}
+	// A producer snapshot omits ended transactions, so the last stable offset of a reopened log does not wait for
+	// their markers to be replicated. An election could still remove a marker that compaction had relied on.
+	if l.marks.high < l.openedEnd {
+		return c
+	}
 	oldest := types.NoTimestamp
 	for _, s := range l.segs[:len(l.segs)-1] {
 		tooNew := l.cfg.MinCompactionLagMs > 0 && s.maxTs > now-l.cfg.MinCompactionLagMs

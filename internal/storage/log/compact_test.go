@@ -706,6 +706,28 @@ func TestCompactionGoesByLaterMarkers(t *testing.T) {
 	f(batch.Abort, false, 3, 3)
 }
 
+func TestAReopenedLogIsNotCompactedByAnUnreplicatedMarker(t *testing.T) {
+	for _, kind := range []batch.MarkerKind{batch.Commit, batch.Abort} {
+		o := compactOptions(memFS(t))
+		l, _ := mustOpen(t, o)
+		fillEnding(t, l, kind, true)
+		end := l.View().LogEnd
+		if err := l.Close(); err != nil {
+			t.Fatal(err)
+		}
+		const marker = 3
+		o.CleanShutdown, o.RecoveryPoint, o.HighWatermark = true, end, marker
+		l, _ = mustOpen(t, o)
+		if r, err := compactNow(l, 10_000); err != nil || r.RecordsKept < r.RecordsBefore {
+			t.Errorf("%v above the high watermark: %+v, %v", kind, r, err)
+		}
+		l.SetHighWatermark(end)
+		if r, err := compactNow(l, 10_000); err != nil || r.RecordsKept == r.RecordsBefore {
+			t.Errorf("%v below the high watermark: %+v, %v", kind, r, err)
+		}
+	}
+}
+
 func TestAbandonedCompactionLeavesNoFiles(t *testing.T) {
 	l, _ := mustOpen(t, compactOptions(memFS(t)))
 	fillForCompaction(t, l)

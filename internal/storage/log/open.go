@@ -134,6 +134,7 @@ func (p *opening) run() error {
 	l.cleaned, l.evidence, l.startSynced = l.o.Cleaned, l.o.Evidence, l.o.LogStart
 	l.unchecked.Store(slices.Contains(names, UncheckedFile))
 	l.marks = marks{start: max(l.o.LogStart, l.segs[0].base), end: l.active().next, recovery: l.o.RecoveryPoint, high: l.o.HighWatermark}
+	l.openedEnd = l.marks.end
 	if reached := max(l.cleaned, l.evidence); reached > l.marks.end && l.marks.end > l.marks.start {
 		l.beyond = reached
 	}
