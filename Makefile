@@ -152,7 +152,8 @@ test-browser: $(BIN) $(WEB_TOOLS) ## the web console in headless Chromium; SCREE
 	TIDEMARK_BIN=$(abspath $(BIN)) node --test --test-timeout=600000 --test-reporter=spec test/browser/*.test.js
 
 guest: $(BIN) $(RELEASE_BIN) jars ## the deb under systemd and the image under podman, in a Debian guest whose power is cut; run it as root
-	TIDEMARK_RELEASE_BIN=$(abspath $(RELEASE_BIN)) $(JARS) $(TEST) -tags kafka,guest -v -timeout 2h ./test/release/guest/
+	TIDEMARK_RELEASE_BIN=$(abspath $(RELEASE_BIN)) $(JARS) $(TEST) -tags kafka,guest -v -timeout 2h \
+	  -run '$(F)' ./test/release/guest/
 
 kubernetes: $(BIN) $(RELEASE_BIN) jars ## the Helm chart on a one-node Kubernetes in namespaces of its own; run it as root
 	TIDEMARK_RELEASE=$(lastword $(RELEASES)) TIDEMARK_RELEASE_BIN=$(abspath $(RELEASE_BIN)) $(JARS) $(TEST) -tags kafka,kubernetes \
