@@ -103,7 +103,7 @@ func clusterMutations() []*kernel.Mutation {
 			Change: &Mutation{Rules: partition.Rules{KeepsEpoch: true}, adjust: quickRestarts}},
 		{Name: "kept-after-crash", Rule: "R11: membership of the ISR survives a restart that lost bytes", Finds: harm,
 			Change: &Mutation{Change: claimsAll, adjust: quickRestarts}},
-		{Name: "unknown-is-refused", Rule: "R8: a write of unknown outcome is taken for not in force", Finds: harm, FirstSeed: 431,
+		{Name: "unknown-is-refused", Rule: "R8: a write of unknown outcome is taken for not in force", Finds: harm, FirstSeed: 687,
 			Change: &Mutation{Rules: partition.Rules{UnknownIsRefused: true}, sureOfAll: true, adjust: func(o *Options) {
 				o.TxnFault, o.SlowWatch, o.Unclean, o.Compacted, o.MinISR, o.LagMax = 0.5, 0.5, false, false, 1, 2*time.Second
 				o.SlowMessage, o.DropMessage = 0.1, 0.02

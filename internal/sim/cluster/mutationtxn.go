@@ -57,7 +57,7 @@ func txnMutations() []*kernel.Mutation {
 		{Name: "txn-markers-dropped", Rule: "KIP-98: compaction drops markers while records of their transactions are left", Profile: "cluster-txn-compacted", Finds: append([]string{"PANIC", "AckedIsKept"}, whole...),
 			Change: &Mutation{Rules: partition.Rules{Log: log.Rules{DropMarkers: true}}}},
 		{Name: "gaps-unchecked", Rule: "R31: a replica that copies a compaction gap is not compared with its leader",
-			Profile: "cluster-txn-compacted", Finds: whole, FirstSeed: 349,
+			Profile: "cluster-txn-compacted", Finds: whole, FirstSeed: 613,
 			Change: &Mutation{Rules: partition.Rules{Log: log.Rules{IgnoreGaps: true}}, adjust: replicasStayAway}},
 		{Name: "txn-offsets-at-once", Rule: "KIP-98: a transaction's offsets are the group's before it has ended", Profile: "cluster-txn-offsets", Finds: append([]string{"CommitKept"}, whole...),
 			Change: &Mutation{Rules: partition.Rules{Groups: coordinator.Rules{OffsetsAtOnce: true}}}},
