@@ -25,7 +25,7 @@ prints() {
 speed_up_logins() {
   sed -i '/pam_systemd\|pam_motd/d' /etc/pam.d/{common-session,sshd}
   echo KexAlgorithms ecdh-sha2-nistp256 >/etc/ssh/sshd_config.d/test.conf
-  systemctl reload ssh
+  systemctl restart ssh # a reload would return before sshd listens again
 }
 
 await_node() { eventually curl -sS --fail-with-body --cacert ca.pem $TIDEMARK_API/insyncz; }
