@@ -121,7 +121,10 @@ func returnedTo(image *meta.Image, e vault.Entry) *vault.AtKafka {
 	for mirror := range image.Mirrors() {
 		ret := mirror.Record.Return
 		t := ret.Topic(e.Topic)
-		if t == nil || !mayHaveTruncated(ret) || e.TopicID != t.ID || e.At < ret.StartedAt || e.Partition < 0 || int(e.Partition) >= len(t.Partitions) {
+		if t == nil || !mayHaveTruncated(ret) {
+			continue
+		}
+		if e.TopicID != t.ID || e.At < ret.StartedAt || e.Partition < 0 || int(e.Partition) >= len(t.Partitions) {
 			continue
 		}
 		if p := t.Partitions[e.Partition]; (e.Cause == log.CauseTimeline || e.Cause == vault.CauseReturned) && e.To == p.Verified-p.Map.Shift() {
