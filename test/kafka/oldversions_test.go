@@ -5,6 +5,7 @@ package kafka_test
 import (
 	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"regexp"
@@ -30,14 +31,14 @@ func (n *node) decode(into any, args ...string) {
 	}
 }
 
-var truncationLine = regexp.MustCompile(`([\w.-]+): \d+ offsets \((\d+ to \d+)\)`)
+var truncationLine = regexp.MustCompile(`kind=CUT topic=(\S+) partition=(\d+) from=(\d+) to=(\d+)`)
 
-// mustHaveTruncated checks every truncation that the node has logged, as "topic-0 10 to 19".
+// mustHaveTruncated checks every truncation that the node has logged, as "topic-0 [10, 20)".
 func (n *node) mustHaveTruncated(want ...string) {
 	n.t.Helper()
 	var got []string
 	for _, m := range truncationLine.FindAllStringSubmatch(n.LogEnd(1<<24), -1) {
-		got = append(got, m[1]+" "+m[2])
+		got = append(got, fmt.Sprintf("%s-%s [%s, %s)", m[1], m[2], m[3], m[4]))
 	}
 	if slices.Sort(got); !slices.Equal(got, want) {
 		n.t.Errorf("truncated %q, want %q", got, want)
@@ -120,7 +121,7 @@ func TestVersionsUncleanElection(t *testing.T) {
 			s.connect(fmt.Sprint("127.0.0.1:", s.Node(2).Port))
 			write("", 0, 10)
 			write("new", 3, 13)
-			n.mustHaveTruncated("v1-0 10 to 19", "v2-0 10 to 19")
+			n.mustHaveTruncated("v1-0 [10, 20)", "v2-0 [10, 20)")
 		})
 	}
 }
@@ -153,9 +154,10 @@ func TestVersionsRecreatedWithoutIDs(t *testing.T) {
 	}
 	var offsets kadm.Offsets
 	offsets.AddOffset("trimmed", 0, 20, -1)
-	if deleted, err := adm.DeleteRecords(s.ctx, offsets); err != nil || deleted.Error() != nil {
-		t.Fatal(err, deleted.Error())
-	}
+	eventually(t, time.Minute, "deleting records", func() error { // the client may have cached that the topic is gone
+		deleted, err := adm.DeleteRecords(s.ctx, offsets)
+		return errors.Join(err, deleted.Error())
+	})
 	n.start()
 	for topic := range counts {
 		if p := n.awaitPartition(topic, "TOPIC_ID_MISMATCH", 20); p.Start != 0 {

@@ -72,9 +72,8 @@ func TestVersionsReportsAreTrue(t *testing.T) {
 		stopFeed()
 
 		var report status.Status
-		if err := json.Unmarshal([]byte(p.run(failover, 0, "Verdict: incomplete", "has no SASL_PLAINTEXT listener")), &report); err != nil {
-			t.Fatal(err)
-		}
+		out := p.run(failover, 0, "These partitions may lack records", "has no SASL_PLAINTEXT listener")
+		must.NoError(t, json.Unmarshal([]byte(out), &report))
 		p.compareLogs(report, srcStarts)
 		p.compareSettings(report)
 		p.compareOffsets()
