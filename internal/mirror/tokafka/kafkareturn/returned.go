@@ -52,7 +52,7 @@ func (svc *Service) NotMirroredAgain(ctx context.Context, st *status.Status) []s
 		end := p.End
 		switch {
 		case p.Promotion == nil:
-		case p.Promotion.At < rec.Return.StartedAt: // the return was aborted before it replaced this log
+		case rec.Return.Force && p.Promotion.At < rec.Return.StartedAt: // the abort came before this log was replaced
 			end = math.MaxInt64
 		default:
 			end = p.Promotion.LastMirroredOffset
