@@ -248,7 +248,7 @@ func TestTruncationThatMissesABroker(t *testing.T) {
 	var replay []string
 	eventually(t, time.Minute, "the status reports the election", func() error {
 		_, out, said := r.nodes[0].tidemark("mirror", "return", "standby", "--status")
-		if !strings.Contains(out+said, "A broker that was not truncated") || strings.Count(out+said, "vault replay") != 1 {
+		if !strings.Contains(out+said, "was not truncated") || strings.Count(out+said, "vault replay") != 1 {
 			return fmt.Errorf("%s%s", out, said)
 		}
 		replay = printed(out+said, "vault replay")

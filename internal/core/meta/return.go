@@ -257,6 +257,8 @@ type ReturnPartition struct {
 	Room int64 `json:"room,omitempty" level:"6"`
 	// DenseEnd is recorded with Verified if the topic is renumbered. It is where Kafka's log then ends.
 	DenseEnd types.Offset `json:"denseEnd,omitempty" level:"8"`
+	// NextEpoch, if positive, follows Kafka's leader epoch at the cutover. The return has written no batch in it or later.
+	NextEpoch types.LeaderEpoch `json:"nextEpoch,omitempty" level:"9"`
 	// Verified is recorded when the copy ends; no transaction is open there.
 	Verified types.Offset `json:"verified,omitempty"`
 	Map      OffsetMap    `json:"map,omitempty"`

@@ -224,8 +224,8 @@ type ReturnStatus struct {
 	Replayed []SavedTail `json:"replayed,omitempty"`
 	// Skipped lists the parts of tails that stay at Kafka, that groups have skipped, and that have not been delivered.
 	Skipped []SavedTail `json:"skipped,omitempty"`
-	// Displaced lists the entries with returned records that Kafka has dropped, because a broker with a truncated tail
-	// has won an unclean election.
+	// Displaced lists the entries with returned records that Kafka has lost before they were mirrored again, or has
+	// dropped because a broker with a truncated tail has won an unclean election.
 	Displaced []SavedTail `json:"displaced,omitempty"`
 	// Unadvised is set if the plan does not say for every tail in Unrecovered whether applications write it again.
 	Unadvised bool `json:"unadvised,omitempty"`

@@ -225,6 +225,9 @@ func (p *presence) confirm(offsets ...types.Offset) {
 // has removed, and writing it would bring back an old value. That does not hold for a tail that is known to be removed.
 func (p *presence) isInPlace(r *Request, at types.Offset) bool {
 	equal, found := p.found[at]
+	if r.Entry.IsLostIn(r.TopicID) && r.isOwnPartition() { // what is missing below the loss was deleted or compacted
+		return equal || !found && at < r.Entry.AtKafka.KeptTo
+	}
 	if r.knownDivergence() != nil && r.Entry.Cause == vault.CauseSourceTail {
 		return equal
 	}

@@ -22,11 +22,17 @@ type AtKafka struct {
 	Map meta.OffsetMap `json:"map,omitempty"`
 	// PromotedAt is the time of the failover that left a tail. It is written from feature level 9 on.
 	PromotedAt types.Millis `json:"promotedAt,omitempty"`
-	// MayExpire is set if Kafka is expected to delete them.
+	// MayExpire is set if Kafka is expected to delete them, or its offsets cannot confirm them for another reason.
 	MayExpire bool `json:"mayExpire,omitempty"`
 	// VerifiedBy names the mirror whose return has read all of the records back from Kafka. It is cleared if the
 	// mirror stops following Kafka before it has them again. It is written from feature level 9 on.
 	VerifiedBy string `json:"verifiedBy,omitempty"`
+	// NextEpoch, if positive, is above the leader epochs of the records at Kafka. If their offsets have this epoch or
+	// a later one, Kafka has lost them. It is written from feature level 9 on.
+	NextEpoch types.LeaderEpoch `json:"nextEpoch,omitempty"`
+	// Lost is set once NextEpoch has shown that. KeptTo is then Kafka's offset at which the loss begins.
+	Lost   bool         `json:"lost,omitempty"`
+	KeptTo types.Offset `json:"keptTo,omitempty"`
 	// Renumbered is set if Map applies only below its From. It is written from feature level 8 on.
 	Renumbered *Renumbered `json:"renumbered,omitempty"`
 }
@@ -46,6 +52,11 @@ func (e *Entry) IsProtected() bool {
 
 // IsVerified reports whether a return has found all of the entry's records at Kafka.
 func (e *Entry) IsVerified() bool { return e.AtKafka != nil && e.AtKafka.VerifiedBy != "" }
+
+// IsLostIn reports whether one of Kafka's topics has lost records of the entry that a return had written to it.
+func (e *Entry) IsLostIn(topic types.TopicID) bool {
+	return e.AtKafka != nil && e.AtKafka.Lost && e.AtKafka.TopicID == topic
+}
 
 // FreeBytes returns the free space of the vault's disk.
 func (v *Vault) FreeBytes() (int64, error) { return v.opts.FS.FreeBytes(v.opts.Dir) }

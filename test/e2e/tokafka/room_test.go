@@ -42,6 +42,10 @@ func (p *pair) returnWithoutMirroring() {
 	p.failOver()
 	p.kafka.produce("orders", "tail")
 	p.here.produce("orders", slices.Repeat([]string{strings.Repeat("x", 50_000)}, 20)...)
+	p.rebuildWithoutMirroring()
+}
+
+func (p *pair) rebuildWithoutMirroring() {
 	p.front.Intercept(func(key kmsg.Key, _ func() (kmsg.Request, error)) relay.Treatment {
 		return relay.Treatment{Drop: key == kmsg.Fetch && p.operation().Committed()}
 	})

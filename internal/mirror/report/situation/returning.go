@@ -161,14 +161,14 @@ func Stranded(r *status.ReturnStatus) (problem, next, command string) {
 	return "", "", ""
 }
 
-// Displaced describes the returned records that Kafka has dropped for a tail that came back, and gives the command
+// Displaced describes the returned records that Kafka no longer has, and gives the command
 // that writes the first entry of them again. Both are empty if there are none.
 func Displaced(r *status.ReturnStatus) (problem, command string) {
 	if len(r.Displaced) == 0 {
 		return "", ""
 	}
-	problem = fmt.Sprintf("A broker that was not truncated has won an unclean election. Kafka has the unmirrored records of %s "+
-		"again, and the records written since the failover are only in the vault.", topicsOf(r.Displaced))
+	problem = fmt.Sprintf("Kafka has lost records that the return wrote to %s, and they are only in the vault. "+
+		"A broker has crashed, or one that was behind or was not truncated has won an unclean election.", topicsOf(r.Displaced))
 	return problem, fmt.Sprintf("tidemark vault replay %s --bootstrap %s", r.Displaced[0].Entry,
 		source.ShellWord(strings.Join(r.Bootstrap, ","))) + when(r.Secured, " --command-config %s", mirrorconfig.AdminFile)
 }

@@ -2,9 +2,11 @@ package kafkareturn
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
+	"tidemark/internal/base/clock"
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
@@ -26,25 +28,48 @@ type claim struct {
 	// Epoch is the leader epoch of the entry's last batch. A saved tail comes back with it.
 	Epoch types.LeaderEpoch
 	Cause log.Cause
+	// NextEpoch is that of the entry's vault.AtKafka.
+	NextEpoch types.LeaderEpoch `json:",omitempty"`
 
 	entry   string
 	records int64
 	at      vault.AtKafka
+	// hasOffsets is set while the leader responds with proofLaterEpoch.
+	hasOffsets bool
 }
 
-// proof is a leader's response to a claim.
+// claimOf describes an entry that has an AtKafka.
+func claimOf(e vault.Entry) claim {
+	c := claim{
+		TopicPartition: types.TopicPartition{Topic: e.Topic, Partition: e.Partition}, Cause: e.Cause,
+		KafkaID: e.AtKafka.TopicID, NextEpoch: e.AtKafka.NextEpoch, entry: e.ID, records: e.Records, at: *e.AtKafka,
+	}
+	c.From, c.To = rangeAtKafka(e)
+	if len(e.Epochs) > 0 {
+		c.Epoch = e.Epochs[len(e.Epochs)-1].Epoch
+	}
+	return c
+}
+
+// proof is what a leader here, or Kafka, says of a claim.
 type proof int8
 
 const (
 	proofPending proof = iota
 	proofHeld
 	proofExpired
+	// proofLaterEpoch says that the offsets are mirrored, and end in an epoch after the return. They may hold other
+	// records, or be a gap that compaction has left, which the mirror gives the next batch's epoch.
+	proofLaterEpoch
+	// proofLost says that Kafka has lost some of the records.
+	proofLost
 )
 
 // confirmEntries marks this node's entries as replayed. Replicas add entries whenever they catch up.
 func (svc *Service) confirmEntries() {
 	var seen string
 	var pending []claim
+	kafkaCheckedAt := clock.Now(svc.env.Ctx)
 	for ctx := svc.env.Ctx; host.Sleep(ctx, superviseInterval); {
 		image := svc.env.Node.Image()
 		state := fmt.Sprint(svc.env.VaultWriter.Usage(), localstate.StoresSafeguards(image))
@@ -63,7 +88,17 @@ func (svc *Service) confirmEntries() {
 		if err == nil {
 			pending, err = svc.confirm(ctx, image, pending)
 		}
-		if failed := svc.makeRoom(ctx); failed != nil && ctx.Err() == nil {
+		if clock.Since(ctx, kafkaCheckedAt) >= kafkaCheckInterval {
+			var failed error
+			pending, failed = svc.confirmAtKafka(ctx, image, pending)
+			err = errors.Join(err, failed)
+			kafkaCheckedAt = clock.Now(ctx)
+		}
+		changed, failed := svc.makeRoom(ctx)
+		if changed {
+			seen = ""
+		}
+		if failed != nil && ctx.Err() == nil {
 			svc.env.Logger.Warn("cannot free disk space by removing verified vault entries", "err", failed)
 			host.Sleep(ctx, fenceRetry)
 		}
@@ -94,13 +129,28 @@ func (svc *Service) claims(image *meta.Image) (list []claim, err error) {
 				err = svc.env.VaultWriter.NoteAtKafka(e.ID, *at)
 			}
 		}
-		if at := e.AtKafka; at != nil && !at.MayExpire {
-			from, to := rangeAtKafka(e)
-			list = append(list, claim{TopicPartition: types.TopicPartition{Topic: e.Topic, Partition: e.Partition}, KafkaID: at.TopicID,
-				From: from, To: to, Epoch: e.Epochs[len(e.Epochs)-1].Epoch, Cause: e.Cause, entry: e.ID, records: e.Records, at: *at})
+		switch at := e.AtKafka; {
+		case at == nil || at.MayExpire || at.Lost:
+		case isOfEarlierReturn(image, e):
+			unprovable := *at
+			unprovable.MayExpire = true
+			err = errors.Join(err, svc.unverify(e.ID, unprovable))
+		default:
+			list = append(list, claimOf(e))
 		}
 	}
 	return list, err
+}
+
+// isOfEarlierReturn reports whether an entry has returned records, and its topic has been returned again since.
+// That may have reused their offsets in the same leader epoch, which Kafka 3.9 can keep through a crash.
+func isOfEarlierReturn(image *meta.Image, e vault.Entry) bool {
+	for mirror := range image.Mirrors() {
+		if ret := mirror.Record.Return; ret.Topic(e.Topic) != nil && e.At < ret.StartedAt {
+			return e.Cause == log.CauseTimeline || e.Cause == vault.CauseReturned
+		}
+	}
+	return false
 }
 
 // rangeAtKafka returns Kafka's offsets for an entry that has an AtKafka.
@@ -128,11 +178,11 @@ func returnedTo(image *meta.Image, e vault.Entry) *vault.AtKafka {
 			continue
 		}
 		if p := t.Partitions[e.Partition]; (e.Cause == log.CauseTimeline || e.Cause == vault.CauseReturned) && e.To == p.Verified-p.Map.Shift() {
-			at := &vault.AtKafka{TopicID: t.KafkaID, Map: p.Map, MayExpire: t.MayExpire}
+			at := &vault.AtKafka{TopicID: t.KafkaID, Map: p.Map, MayExpire: t.MayExpire, NextEpoch: p.NextEpoch}
 			if t.Renumber {
 				at.Renumbered = &vault.Renumbered{From: p.From(), Begin: p.Begin, End: p.DenseEnd}
 			}
-			if ret.Committed() && isWholeAtKafka(ret, t, e) && image.FeatureLevel(meta.FeatureMetadata) >= meta.LevelFaithful {
+			if ret.Committed() && isWholeAtKafka(ret, t, e) && p.NextEpoch > 0 {
 				at.VerifiedBy = mirror.ID
 			}
 			return at
@@ -161,7 +211,8 @@ var opConfirm = peer.Operation[[]claim, []proof]{
 
 // confirm asks the leaders about claims, and returns those that are still undecided.
 func (svc *Service) confirm(ctx context.Context, image *meta.Image, claims []claim) ([]claim, error) {
-	byLeader, decided := map[types.BrokerID][]claim{}, map[string]bool{}
+	byLeader := map[types.BrokerID][]claim{}
+	found := map[string]proof{} // by entry
 	for _, c := range claims {
 		if _, rec := mirrorOf(image, c); rec != nil && !control.NeedsLeader(image, rec) {
 			byLeader[rec.Leader] = append(byLeader[rec.Leader], c)
@@ -175,23 +226,35 @@ func (svc *Service) confirm(ctx context.Context, image *meta.Image, claims []cla
 			continue
 		}
 		for i, c := range list[:min(len(list), len(proofs))] {
-			if proofs[i] == proofHeld {
-				if err := svc.env.VaultWriter.NoteReplay(c.entry, vault.Replay{Topic: c.Topic, TopicID: c.KafkaID,
-					Partition: c.Partition, Records: c.records, At: svc.env.Node.Now()}); err != nil {
-					failed = err
-					continue
-				}
+			if err := svc.noteProof(c, proofs[i]); err != nil {
+				failed = err
+				continue
 			}
-			if proofs[i] == proofExpired && c.at.VerifiedBy != "" {
-				if err := svc.unverify(c.entry, c.at); err != nil {
-					failed = err
-					continue
-				}
-			}
-			decided[c.entry] = proofs[i] != proofPending
+			found[c.entry] = proofs[i]
 		}
 	}
-	return slices.DeleteFunc(claims, func(c claim) bool { return decided[c.entry] }), failed
+	for i, c := range claims {
+		claims[i].hasOffsets = found[c.entry] == proofLaterEpoch
+	}
+	isDecided := func(c claim) bool { return found[c.entry] == proofHeld || found[c.entry] == proofExpired }
+	return slices.DeleteFunc(claims, isDecided), failed
+}
+
+// noteProof records a decision about a claim in the vault.
+func (svc *Service) noteProof(c claim, p proof) error {
+	switch {
+	case p == proofHeld:
+		return svc.env.VaultWriter.NoteReplay(c.entry, vault.Replay{Topic: c.Topic, TopicID: c.KafkaID,
+			Partition: c.Partition, Records: c.records, At: svc.env.Node.Now()})
+	case p == proofLost:
+		svc.env.Logger.Warn("Kafka no longer has all records that a return wrote; their vault entry is protected",
+			"entry", c.entry, "topic", c.Topic, "partition", c.Partition)
+		c.at.Lost = true
+		return svc.unverify(c.entry, c.at)
+	case p == proofExpired && c.at.VerifiedBy != "":
+		return svc.unverify(c.entry, c.at)
+	}
+	return nil
 }
 
 func (svc *Service) serveConfirm(_ context.Context, _ peer.Header, claims []claim) ([]proof, error) {
@@ -212,10 +275,14 @@ func (c claim) check(view log.View) proof {
 	if view.HighWatermark < c.To {
 		return proofPending
 	}
+	lastEpoch, _ := view.History.EpochForOffset(c.To - 1)
+	if c.NextEpoch > 0 && lastEpoch >= c.NextEpoch {
+		return proofLaterEpoch
+	}
 	if view.LogStart > c.From {
 		return proofExpired
 	}
-	if epoch, _ := view.History.EpochForOffset(c.To - 1); c.Cause == vault.CauseSourceTail && epoch != c.Epoch {
+	if c.Cause == vault.CauseSourceTail && lastEpoch != c.Epoch {
 		return proofPending
 	}
 	return proofHeld

@@ -5,9 +5,11 @@ import (
 	"math"
 	"slices"
 
+	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/peer"
 	"tidemark/internal/mirror/status"
+	"tidemark/internal/storage/vault"
 )
 
 var opReturned = peer.Operation[peer.None, []savedTail]{Name: "return-returned", Timeout: peer.StatusTimeout, Field: peer.FieldReturn}
@@ -27,12 +29,30 @@ func (svc *Service) serveReturned(_ context.Context, r peer.Header, _ peer.None)
 		if local, _ := svc.env.Node.Image().Partition(e.TopicID, e.Partition); local != nil && local.Mirror == nil {
 			continue // the topic was created here, and the return was aborted before it replaced it
 		}
-		tail := savedTail{Replayed: e.IsReplayed()}
-		tail.SavedTail = status.SavedTail{Topic: e.Topic, Partition: e.Partition, Entry: e.ID, Records: e.Records}
-		tail.From, tail.To = rangeAtKafka(e)
-		tails = append(tails, tail)
+		tails = append(tails, describeReturned(e))
 	}
 	return tails, err
+}
+
+// describeLost lists an entry if Kafka has lost records of it that the newest return wrote. Those of an earlier return
+// are left out, because they may have become a tail that is replayed from another entry.
+func describeLost(ret *meta.Return, e vault.Entry) []savedTail {
+	isLost := e.AtKafka != nil && e.AtKafka.Lost
+	if !isLost || e.Records == 0 || ret.Topic(e.Topic) == nil || e.At < ret.StartedAt {
+		return nil
+	}
+	tail := describeReturned(e)
+	tail.Displaced = true
+	tail.Replayed = isReplayedInto(e, e.Topic) // a partial replay has written all that a repeat would
+	return []savedTail{tail}
+}
+
+// describeReturned describes an entry that has an AtKafka by its offsets at Kafka.
+func describeReturned(e vault.Entry) savedTail {
+	tail := savedTail{Replayed: e.IsReplayed()}
+	tail.SavedTail = status.SavedTail{Topic: e.Topic, Partition: e.Partition, Entry: e.ID, Records: e.Records}
+	tail.From, tail.To = rangeAtKafka(e)
+	return tail
 }
 
 // NotMirroredAgain returns the vault entries with records that the newest return has moved to Kafka, and that the

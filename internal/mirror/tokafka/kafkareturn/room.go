@@ -3,12 +3,11 @@ package kafkareturn
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 
 	"tidemark/internal/core/meta"
-	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
 	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
-	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
 	"tidemark/internal/storage/vault"
 )
 
@@ -62,13 +61,14 @@ func (svc *Service) protectAgain(unconfirmed []claim) error {
 }
 
 // makeRoom removes verified entries while the disk is nearly full, first those that have been mirrored again.
-func (svc *Service) makeRoom(ctx context.Context) error {
+// changed reports that it may have protected others, so that claims must be listed again.
+func (svc *Service) makeRoom(ctx context.Context) (changed bool, err error) {
 	if !svc.lacksRoom() {
-		return nil
+		return false, nil
 	}
 	entries, err := svc.env.Vault.List()
 	if err != nil {
-		return err
+		return false, err
 	}
 	var mirrored []vault.Entry
 	byMirror := map[string][]vault.Entry{}
@@ -82,18 +82,13 @@ func (svc *Service) makeRoom(ctx context.Context) error {
 		}
 	}
 	if err := svc.purgeForRoom(mirrored); err != nil || !svc.lacksRoom() {
-		return err
+		return false, err
 	}
 	for mirror, verified := range byMirror {
-		held, err := svc.stillAtKafka(ctx, mirror, verified)
-		if err != nil {
-			return err
-		}
-		if err := svc.purgeForRoom(held); err != nil {
-			return err
-		}
+		held, failed := svc.stillAtKafka(ctx, mirror, verified)
+		err = errors.Join(err, failed, svc.purgeForRoom(held))
 	}
-	return nil
+	return len(byMirror) > 0, err
 }
 
 func (svc *Service) lacksRoom() bool {
@@ -101,41 +96,26 @@ func (svc *Service) lacksRoom() bool {
 	return err == nil && free < leastFreeBytes
 }
 
-// stillAtKafka asks Kafka, which may have been lost since the return.
+// stillAtKafka returns the entries whose records Kafka still has, and protects those that it has lost or deleted.
+// An error concerns only other entries than the returned ones.
 func (svc *Service) stillAtKafka(ctx context.Context, mirror string, entries []vault.Entry) ([]vault.Entry, error) {
-	rec, err := svc.mirror(mirror)
-	if err != nil {
-		return nil, err
-	}
-	kafka, err := svc.env.DialWriter(rec.Bootstrap, rec.ClientConfig, rec.SourceClusterID)
-	if err != nil {
-		return nil, err
-	}
-	defer kafka.Close()
-	var topics []string
+	var claims []claim
 	for _, e := range entries {
-		topics = append(topics, e.Topic)
+		claims = append(claims, claimOf(e))
 	}
-	topics = slices.Compact(planrecord.Sorted(topics))
-	view, err := kafkastate.ReadView(ctx, kafka, topics)
-	if err != nil {
-		return nil, err
-	}
-	spans, err := view.Spans(ctx, kafka, topics)
-	if err != nil {
-		return nil, err
-	}
+	proofs, err := svc.askKafka(ctx, mirror, claims)
 	image := svc.env.Node.Image()
 	var held []vault.Entry
-	for _, e := range entries {
-		span := spans[e.Topic]
-		from, end := rangeAtKafka(e)
-		exists := span.ID == e.AtKafka.TopicID && int(e.Partition) < len(span.Ends)
-		if !exists || span.Starts[e.Partition] > from || span.Ends[e.Partition] < end {
-			err = errors.Join(err, svc.unverify(e.ID, *e.AtKafka))
-		} else if followsKafka(image, mirror, e.Topic, e.Partition) {
-			held = append(held, e)
+	for i, p := range proofs {
+		c := claims[i]
+		if p != proofHeld {
+			err = errors.Join(err, svc.noteProof(c, p))
+		} else if followsKafka(image, mirror, c.Topic, c.Partition) {
+			held = append(held, entries[i])
 		}
+	}
+	if i := slices.Index(proofs, proofPending); i >= 0 {
+		err = errors.Join(err, fmt.Errorf("no leader at Kafka has confirmed the records of %s", claims[i].TopicPartition))
 	}
 	return held, err
 }

@@ -31,7 +31,7 @@ type savedTail struct {
 	Older bool
 	// Partial is set if that replay has left out records whose keys may have been deleted.
 	Partial bool
-	// Displaced marks an entry with returned records that Kafka has dropped, because a truncated tail came back.
+	// Displaced marks an entry with returned records that Kafka has lost, or dropped for a truncated tail.
 	Displaced bool `json:",omitempty"`
 	// Damaged marks an entry whose manifest cannot be read, so that only Entry is known.
 	Damaged bool `json:",omitempty"`
@@ -57,6 +57,7 @@ func (svc *Service) serveTails(_ context.Context, r peer.Header, _ peer.None) ([
 	for _, e := range entries {
 		tails = append(tails, describeDamaged(rec.Return, e)...)
 		tails = append(tails, describeDisplaced(rec, e)...)
+		tails = append(tails, describeLost(rec.Return, e)...)
 		found := describeDeleted(rec.Return, rec.Return.Topic(e.Topic), e)
 		if len(found) == 0 {
 			found = describeCarried(rec.Return, e)
@@ -176,13 +177,17 @@ func mayHaveRemovedTails(rec *meta.MirrorRecord) bool {
 	})
 }
 
-// addUnrecovered adds the deleted tails that no node has replayed or purged.
+// addUnrecovered adds the deleted tails, and the returned records that Kafka has lost, which no node has replayed or purged.
 func (svc *Service) addUnrecovered(ctx context.Context, st *status.ReturnStatus) error {
 	rec, err := svc.mirror(st.Mirror)
-	if err != nil || !mayHaveRemovedTails(rec) {
+	if err != nil || rec.Return == nil {
 		return err
 	}
 	tails, err := opTails.Everywhere(ctx, svc.peers, st.Mirror, peer.None{})
+	st.Displaced = unreplayed(slices.DeleteFunc(slices.Concat(tails...), func(t savedTail) bool { return !t.Displaced }))
+	if !mayHaveRemovedTails(rec) {
+		return nil
+	}
 	if err != nil {
 		st.Unsearched = phrase.Brief(err.Error())
 	}
@@ -190,16 +195,12 @@ func (svc *Service) addUnrecovered(ctx context.Context, st *status.ReturnStatus)
 	st.Unsearched = cmp.Or(st.Unsearched, unsearchedBrokers(svc.env.Node.Image(), rec.Return), damage)
 	byAge := map[bool][]savedTail{}
 	advice := map[string]meta.TailReplay{} // by entry
-	var displaced []savedTail
 	for _, t := range readable {
 		advice[t.Entry] = adviceFor(rec.Return, t)
-		if t.Displaced {
-			displaced = append(displaced, t)
-		} else {
+		if !t.Displaced {
 			byAge[t.Older] = append(byAge[t.Older], t)
 		}
 	}
-	st.Displaced = unreplayed(displaced)
 	sortByAdvice(st, advice, unreplayed(byAge[false]), unreplayed(byAge[true]))
 	for _, t := range byAge[false] {
 		listed := slices.ContainsFunc(st.Replayed, func(other status.SavedTail) bool { return other.Entry == t.Entry })

@@ -198,6 +198,9 @@ func (c *vaultReplayCmd) record(ctx context.Context, s cmdenv.Streams, e nodeEnt
 	if c.Return != "" && !c.Skipped || c.destination == thisCluster {
 		out.InPlace = 0 // no rebuild will delete those
 	}
+	if e.IsLostIn(id) {
+		out.InPlace = 0 // they are the returned records that Kafka has kept
+	}
 	if out.InPlace > 0 {
 		fmt.Fprintf(s.Err, "%s-%d still has %d of these records at their own offsets; they are not written again\n", out.Topic, out.Partition, out.InPlace)
 	}

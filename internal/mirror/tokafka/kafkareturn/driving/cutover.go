@@ -20,6 +20,7 @@ import (
 	"tidemark/internal/mirror/tokafka/kafkareturn/deletions"
 	"tidemark/internal/mirror/tokafka/kafkareturn/findings"
 	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
+	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
 	"tidemark/internal/mirror/txn/opentxns"
 )
@@ -69,6 +70,9 @@ func (d *returnDriver) cutOver(ctx context.Context) error {
 		writeback.Advance(r, writeback.PhaseDone)
 		r.Groups = len(groups.Moving)
 		recordResults(r, final)
+		if localstate.FeatureLevel(d.env) >= meta.LevelFaithful {
+			recordEpochs(r, final)
+		}
 		for name, replay := range replays {
 			r.Topic(name).Replay = replay
 		}
@@ -92,6 +96,15 @@ func recordResults(r *meta.Return, final tasks.Report) {
 		p := &r.Topic(res.Topic).Partitions[res.Partition]
 		p.Verified, p.DenseEnd = max(p.Verified, res.Verified), res.DenseEnd
 		r.Records += res.Records
+	}
+}
+
+// recordEpochs notes Kafka's leader epochs. They distinguish the returned records from others that Kafka may write at
+// the same offsets after a loss. The task must have begun after the last write.
+func recordEpochs(r *meta.Return, final tasks.Report) {
+	for _, res := range final.Results {
+		p := &r.Topic(res.Topic).Partitions[res.Partition]
+		p.NextEpoch = max(p.NextEpoch, res.NextEpoch)
 	}
 }
 

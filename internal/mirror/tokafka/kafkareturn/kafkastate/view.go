@@ -122,6 +122,33 @@ func (view View) Bounds(
 	return out
 }
 
+// EpochEnds returns the offset up to which no batch of a partition has a later leader epoch than the given one.
+// That is types.NoOffset if Kafka does not know the epoch. Partitions without a responding leader are left out.
+func (view View) EpochEnds(
+	ctx context.Context, w source.Writer, epochs map[types.TopicPartition]types.LeaderEpoch,
+) map[types.TopicPartition]types.Offset {
+	byLeader := map[types.BrokerID][]source.EpochQuery{}
+	for tp, epoch := range epochs {
+		t := view.Topics[tp.Topic]
+		if t == nil || int(tp.Partition) >= len(t.Partitions) || view.Leader(tp) == types.NoBroker {
+			continue
+		}
+		p := t.Partitions[tp.Partition]
+		query := source.EpochQuery{TopicPartition: tp, CurrentEpoch: p.LeaderEpoch, Epoch: epoch}
+		byLeader[p.Leader] = append(byLeader[p.Leader], query)
+	}
+	ends := map[types.TopicPartition]types.Offset{}
+	for leader, queries := range byLeader {
+		responses, err := w.EpochEnds(ctx, leader, queries)
+		for tp, r := range responses {
+			if err == nil && r.Code == source.CodeNone {
+				ends[tp] = r.End
+			}
+		}
+	}
+	return ends
+}
+
 // OfflineReplicas names the partitions with a replica that is down. Kafka may not finish deleting those.
 func OfflineReplicas(topics []string, access map[string]source.TopicAccess) (partitions []string) {
 	for _, name := range topics {

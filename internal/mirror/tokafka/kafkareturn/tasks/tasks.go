@@ -148,6 +148,8 @@ type Result struct {
 	// DenseEnd is where a renumbered copy ends at Kafka. The offsets above are then nominal.
 	DenseEnd  types.Offset   `json:",omitempty"`
 	Positions []types.Offset `json:",omitempty"`
+	// NextEpoch follows Kafka's leader epoch at the start of a Drain. It is 0 if Kafka does not report one.
+	NextEpoch types.LeaderEpoch `json:",omitempty"`
 
 	// OnlyHere counts the offsets that Writers covers in the copy of a topic that Kafka has deleted.
 	OnlyHere int64                  `json:",omitempty"`
