@@ -126,22 +126,13 @@ func (c *Controller) ImageChanged(d meta.Delta) {
 	for _, p := range d.Partitions {
 		if !p.Deleted() {
 			c.dirty[p.New.ID] = struct{}{}
-			c.logsAsked = c.logsAsked || outdatesReports(p) && control.NeedsLeader(image, p.New.Record)
+			// A log report holds for one revision of the record, so any write without a live leader needs new ones.
+			awaitsElection := p.New.Record != nil && control.NeedsLeader(image, p.New.Record)
+			c.logsAsked = c.logsAsked || awaitsElection
 		}
 	}
 	c.mu.Unlock()
 	c.Poke()
-}
-
-// outdatesReports reports a change of a partition whose unclean election may wait: reports
-// are of one revision of the record. An election ends the wait, and so does whoever may lead
-// cleanly; what else is written into the record (a reassignment, the min ISR, consent) asks anew.
-func outdatesReports(p meta.Change[meta.Partition]) bool {
-	next := p.New.Record
-	if next == nil || p.Old == nil || p.Old.Record == nil {
-		return next != nil && next.UncleanOnce
-	}
-	return next.LeaderEpoch == p.Old.Record.LeaderEpoch && slices.Equal(next.ISR, p.Old.Record.ISR)
 }
 
 // Poke has the controller look soon.

@@ -280,8 +280,12 @@ func TestReportsAreAskedAnew(t *testing.T) {
 	f("consent", true, func(r *meta.PartitionRecord) { r.UncleanOnce = true })
 	f("min ISR", true, func(r *meta.PartitionRecord) { r.MinISR = 2 })
 	f("reassignment", true, func(r *meta.PartitionRecord) { r.Replicas = append(r.Replicas, 4) })
-	f("ISR", false, func(r *meta.PartitionRecord) { r.ISR = append(r.ISR, meta.ISRMember{ID: 2, BrokerEpoch: 6}) })
-	f("election", false, func(r *meta.PartitionRecord) { r.Leader, r.LeaderBrokerEpoch, r.LeaderEpoch = 2, 6, 4 })
+	f("ISR", true, func(r *meta.PartitionRecord) { r.ISR = append(r.ISR, meta.ISRMember{ID: 2, BrokerEpoch: 6}) })
+	elect := func(registration types.BrokerEpoch) func(*meta.PartitionRecord) {
+		return func(r *meta.PartitionRecord) { r.Leader, r.LeaderBrokerEpoch, r.LeaderEpoch = 2, registration, 4 }
+	}
+	f("election", false, elect(node.Me().Epoch))
+	f("election of a broker that has restarted since", true, elect(node.Me().Epoch-1))
 	old.Leader, old.LeaderBrokerEpoch = 2, node.Me().Epoch
 	f("min ISR under a live leader", false, func(r *meta.PartitionRecord) { r.MinISR = 2 })
 }
