@@ -40,6 +40,14 @@ type FetchPartition struct {
 	MaxBytes int32
 }
 
+// SentLastEpoch returns the LastFetchedEpoch of the request.
+func (p FetchPartition) SentLastEpoch() types.LeaderEpoch {
+	if p.OmitLastEpoch {
+		return types.NoLeaderEpoch
+	}
+	return p.LastEpoch
+}
+
 // FetchLimits bound one fetch.
 type FetchLimits struct {
 	MaxWait            time.Duration
@@ -459,10 +467,7 @@ func (s *Session) request(version int16, lim FetchLimits) (*kmsg.FetchRequest, [
 		}
 		p := kmsg.NewFetchRequestTopicPartition()
 		p.Partition, p.FetchOffset = tp.Partition, int64(w.Offset)
-		p.CurrentLeaderEpoch, p.LastFetchedEpoch = int32(w.CurrentEpoch), int32(w.LastEpoch)
-		if w.OmitLastEpoch {
-			p.LastFetchedEpoch = int32(types.NoLeaderEpoch)
-		}
+		p.CurrentLeaderEpoch, p.LastFetchedEpoch = int32(w.CurrentEpoch), int32(w.SentLastEpoch())
 		p.LogStartOffset, p.PartitionMaxBytes = -1, w.MaxBytes
 		if w.Check != types.CheckNone {
 			p.UnknownTags.Set(wire.FetchCheckTag, wire.FormatFetchCheck(w.Check, w.Compaction))

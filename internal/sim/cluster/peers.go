@@ -213,7 +213,8 @@ func (s *serving) read() (a *src.FetchAnswer, empty bool) {
 		part, err := s.m.Node.Partitions().Get(p.TopicID, p.Partition)
 		if err == nil {
 			err = part.Read(p.Offset, api.ReadRequest{
-				CurrentLeaderEpoch: p.CurrentEpoch, LastFetchedEpoch: p.LastEpoch, MaxBytes: s.m.Cluster.Options.FetchBytes, MinOne: true,
+				CurrentLeaderEpoch: p.CurrentEpoch, LastFetchedEpoch: p.SentLastEpoch(),
+				MaxBytes: s.m.Cluster.Options.FetchBytes, MinOne: true,
 				Replica: s.from, ReplicaEpoch: s.epoch, ReplicaStart: p.LogStart, ReplicaTail: p.Tail, Check: p.Check, Compaction: p.Compaction,
 			}, &out)
 		}

@@ -175,7 +175,7 @@ func readFor(m *cluster.Machine, asked []src.FetchPartition) (list []src.Fetched
 		part, err := m.Node.Partitions().Get(p.TopicID, p.Partition)
 		if err == nil {
 			err = part.Read(p.Offset, api.ReadRequest{
-				CurrentLeaderEpoch: p.CurrentEpoch, LastFetchedEpoch: p.LastEpoch, MaxBytes: int(p.MaxBytes), MinOne: true,
+				CurrentLeaderEpoch: p.CurrentEpoch, LastFetchedEpoch: p.SentLastEpoch(), MaxBytes: int(p.MaxBytes), MinOne: true,
 				Replica: types.NoBroker, ReplicaEpoch: types.NoBrokerEpoch, ReplicaStart: types.NoOffset, Check: p.Check,
 			}, &out)
 		}
