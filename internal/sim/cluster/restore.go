@@ -114,7 +114,9 @@ func (c *Cluster) whenUnregistered(then func()) {
 // silently, as a snapshot of the store does. Then some node has to notice.
 func (c *Cluster) putBack(b *metadataBackup, d kernel.Dice) {
 	if c.healed {
-		c.start()
+		if !c.restores.wentBack { // otherwise recoverInPlace needs the nodes stopped, and starts them
+			c.start()
+		}
 		return
 	}
 	c.Store.ReleaseLate()
