@@ -26,7 +26,7 @@ type consumerLedger struct {
 	epochs map[string]int32            // the last one of each member
 	given  map[consumer.Partition]gift // whom each partition was given to last
 	gone   map[string]goneMember       // members that were told that they are none
-	newest map[int32]memberOffset      // the highest offset of each partition that was acknowledged
+	newest map[int32]memberOffset      // the acknowledged offset from which each partition continues
 }
 
 // gift is that a coordinator has told a member that a partition is its own.
@@ -270,7 +270,8 @@ func (j *Judge) judgeCommit(m *Machine, c *memberCommit, codes []errcode.Code) {
 			j.fail("CommitGoesOn", "%s takes offset %d of partition %d from %q of %s; %q had committed %d at %v, before that was sent", m.Name, o.Offset, o.Partition, c.id, c.group, top.id, top.offset, top.acked.Round(time.Millisecond))
 			return
 		}
-		if top.offset <= o.Offset {
+		// As in Kafka, a delayed commit replaces the same member's newer one, and its successor starts from there.
+		if top.offset <= o.Offset || top.id == c.id {
 			l.newest[o.Partition] = memberOffset{c.id, o.Offset, j.c.Kernel.Now}
 		}
 	}
