@@ -226,7 +226,7 @@ func (p *presence) confirm(offsets ...types.Offset) {
 func (p *presence) isInPlace(r *Request, at types.Offset) bool {
 	equal, found := p.found[at]
 	if r.Entry.IsLostIn(r.TopicID) && r.isOwnPartition() { // what is missing below the loss was deleted or compacted
-		return equal || !found && at < r.Entry.AtKafka.KeptTo
+		return equal || !found && at < min(r.Entry.AtKafka.KeptTo, p.last+1)
 	}
 	if r.knownDivergence() != nil && r.Entry.Cause == vault.CauseSourceTail {
 		return equal

@@ -107,6 +107,7 @@ func TestReplaySkipsRecordsThatTheTopicNeverLost(t *testing.T) {
 		gaps              []int
 		start             types.Offset
 		shift             meta.OffsetMap
+		keptTo            types.Offset // where Kafka has lost the records, if positive
 		topic             string
 		replayed, inPlace int64
 	}{
@@ -117,6 +118,9 @@ func TestReplaySkipsRecordsThatTheTopicNeverLost(t *testing.T) {
 		"gap among others":   {held: []string{"p", "d2", "p", "c2"}, gaps: []int{0}, replayed: 2, inPlace: 1},
 		"aborted there":      {held: []string{"p", "d1", "p", "a1"}, replayed: 1, inPlace: 2},
 		"at shifted offsets": {held: append([]string{"d2", "a2"}, tail...), shift: meta.OffsetMap{{To: 2}}, inPlace: 3},
+		"lost and compacted": {held: []string{"p", "p", "p", "a2"}, gaps: []int{1, 2}, keptTo: 1, replayed: 2, inPlace: 1},
+		"lost and expired":   {held: tail[:1], start: 1, keptTo: 1, replayed: 2, inPlace: 1},
+		"lost twice":         {held: tail[:1], keptTo: 2, replayed: 2, inPlace: 1},
 		"another topic":      {held: tail, topic: "other", replayed: 3},
 	} {
 		held := &heldLog{start: c.start}
@@ -131,7 +135,7 @@ func TestReplaySkipsRecordsThatTheTopicNeverLost(t *testing.T) {
 			held.batches[gap] = nil
 		}
 		r := entry(t, tail...)
-		r.Local, r.Topic, r.Entry.AtKafka = held, c.topic, &vault.AtKafka{Map: c.shift}
+		r.Local, r.Topic, r.Entry.AtKafka = held, c.topic, &vault.AtKafka{Map: c.shift, Lost: c.keptTo > 0, KeptTo: c.keptTo}
 		got, err := Run(t.Context(), *r)
 		if err != nil || got.Replayed != c.replayed || got.InPlace != c.inPlace || got.Present != c.inPlace || got.IsLasting() != (c.inPlace == 0) {
 			t.Errorf("%s: %+v, %v", name, got, err)
