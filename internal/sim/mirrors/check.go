@@ -126,6 +126,8 @@ type siteJudge struct {
 	uncleanly map[meta.PartitionID]bool
 	// timelines are those on which clients wrote, by the leader epoch.
 	timelines map[writtenIn]string
+	// sources has the cluster that was mirrored in each leader epoch.
+	sources map[writtenIn]string
 	// leaders has the broker that each leader epoch was given to.
 	leaders map[writtenIn]types.BrokerID
 	// adoptedAt is when a partition's list changed last.
@@ -177,7 +179,7 @@ func newSiteJudge(a *arbiter, c *site) *siteJudge {
 		logs: map[*cluster.Held]*siteLog{}, before: map[string]*siteLog{}, promised: map[meta.PartitionID]map[*grain]bool{}, kept: map[string]map[string]bool{},
 		closed: map[meta.PartitionID]meta.Fence{}, uncleanly: map[meta.PartitionID]bool{}, timelines: map[writtenIn]string{}, adoptedAt: map[meta.PartitionID]time.Duration{}, copies: map[meta.PartitionID]time.Duration{}, wants: map[string]string{}, consent: map[consentTo]string{}, shrunk: -1,
 		givenUp: map[*grain]types.LeaderEpoch{}, leaders: map[writtenIn]types.BrokerID{},
-		promisedIn: map[*grain]types.LeaderEpoch{},
+		promisedIn: map[*grain]types.LeaderEpoch{}, sources: map[writtenIn]string{},
 	}
 }
 
@@ -483,7 +485,12 @@ func (s *siteJudge) copied(m *cluster.Machine, h *cluster.Held, l *siteLog, g *g
 		s.a.fail("EpochCovers", "%s %s: %s lies in the log, the leader epoch is %d (R21)", m.Name, h.Part.Name(), g, now.LeaderEpoch)
 		return
 	}
-	far := s.a.w.farOf(rec.Mirror.SourceClusterID)
+	sourceID := rec.Mirror.SourceClusterID
+	_, applied := h.Part.Leader()
+	if earlier := s.sources[writtenIn{h.ID, applied}]; applied < rec.LeaderEpoch && earlier != "" {
+		sourceID = earlier // the shard learns of a new source after the image
+	}
+	far := s.a.w.farOf(sourceID)
 	if far == nil || g.isCommitted(far) {
 		return
 	}

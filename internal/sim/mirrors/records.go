@@ -84,6 +84,9 @@ func (s *siteJudge) written(kv meta.KV, id meta.PartitionID) {
 	if last, ok := rec.Timelines.Last(); ok && rec.Writable {
 		s.timelines[writtenIn{id, rec.LeaderEpoch}] = last.ID
 	}
+	if rec.IsMirror() {
+		s.sources[writtenIn{id, rec.LeaderEpoch}] = rec.Mirror.SourceClusterID
+	}
 	if s.c.Topic != id.Topic && !s.c.Topic.IsZero() && old == nil {
 		return // another topic's
 	}
