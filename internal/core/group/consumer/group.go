@@ -227,14 +227,14 @@ func (g *Group) rest() {
 	}
 }
 
-// Postpone moves what is due to a later time: its removal couldn't be written.
+// Postpone follows a failed write. It moves the deadlines that have passed to a later time, and shortens none.
 func (g *Group) Postpone(now, until types.Millis) {
 	for _, m := range g.members {
 		if at, waits := g.sessions[m.ID]; !waits || at <= now {
 			g.sessions[m.ID] = until
 		}
 		if r, waits := g.revokes[m.ID]; m.State == UnrevokedPartitions && (!waits || r.epoch != m.Epoch || r.by <= now) {
-			g.revokes[m.ID] = revoke{epoch: m.Epoch, by: until}
+			g.revokes[m.ID] = revoke{epoch: m.Epoch, by: max(r.by, until)}
 		}
 	}
 	g.rest()

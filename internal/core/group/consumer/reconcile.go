@@ -18,7 +18,7 @@ func (g *Group) reconcile(env Env, m *Member, h Heartbeat) *Member {
 	next := g.next(m, h)
 	if !next.equal(&m.Position) {
 		g.write(PositionRecord{Member: m.ID, Value: &next})
-		delete(g.revokes, m.ID)
+		// The earlier deadline stays, because the write may fail. Expire ignores it otherwise.
 		if next.State == UnrevokedPartitions {
 			g.giveTime(g.members[m.ID], env.Now)
 		}
