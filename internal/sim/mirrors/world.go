@@ -370,7 +370,7 @@ func (w *world) behindSource(c *site, p *meta.Partition, far farCluster) string 
 			return "its source has another topic, or none, and it doesn't say so"
 		}
 		if at := w.leaderEnd(f.c, p.ID); at != end {
-			if w.roundabout(c, p.ID, map[int]bool{}) || end > at && !r.Writable && r.Mirror != nil && r.Mirror.State == meta.MirrorFailed {
+			if w.roundabout(c, p.ID, map[int]bool{}) || end > at && w.isStalled(f.c, p.ID) {
 				return "" // ahead of a mirror that stands still
 			}
 			return fmt.Sprintf("the log ends at %d, the source's at %d", end, at)
@@ -393,6 +393,25 @@ func (w *world) behindSource(c *site, p *meta.Partition, far farCluster) string 
 		}
 	}
 	return ""
+}
+
+// isStalled reports whether a partition is a failed mirror, or copies from one through a chain of mirrors.
+func (w *world) isStalled(c *site, id meta.PartitionID) bool {
+	for range w.fars {
+		r := c.record(id)
+		if r == nil || !r.IsMirror() {
+			return false
+		}
+		if r.Mirror.State == meta.MirrorFailed {
+			return true
+		}
+		upstream, isTidemark := w.farOf(r.Mirror.SourceClusterID).(tideFar)
+		if !isTidemark {
+			return false
+		}
+		c = upstream.c
+	}
+	return false
 }
 
 // leaderEnd is the log end of a partition's leader, -1 if it can't be seen.
