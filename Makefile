@@ -103,7 +103,7 @@ test-tools: ## install the programs that ci and test-long need (on Debian, with 
 	tools/install-test-tools $(if $(LONG),--long)
 
 # The packages whose tests start nodes or etcd, or simulate clusters.
-NOT_QUICK := /internal/(sim.*|metastore/(embed|etcd)|broker|operator/(cli|cli/nodecmd|demo)|storage/archive)$$
+NOT_QUICK := /internal/(sim.*|metastore/(embed|etcd)|server|operator/(cli|cli/nodecmd|demo)|storage/archive)$$
 test-quick: ## the unit tests
 	$(GO) test -short -vet=off -p 4 $$($(GO) list ./internal/... | grep -vE '$(NOT_QUICK)')
 
@@ -136,7 +136,7 @@ RACE := -race "-gcflags=all=-l -dwarf=false"
 RACE_TESTS := Failover|Switchover|Missed|Unchecked|BackToBackElections|ReadersAtTheEnd|DeleteRecords|Drill
 race-ci:
 	CGO_ENABLED=1 GOGC=400 $(GO) build $(RACE) ./test/fixture/harness
-	CGO_ENABLED=1 timeout 900 sh -c '$(GO) test -vet=off $(RACE) -short ./internal/broker/... ./internal/mirror/... ./internal/storage/logread && $(GO) test -vet=off $(RACE) -short -parallel 4 -run "$(RACE_TESTS)" ./test/e2e'
+	CGO_ENABLED=1 timeout 900 sh -c '$(GO) test -vet=off $(RACE) -short ./internal/server ./internal/broker/... ./internal/mirror/... ./internal/storage/logread && $(GO) test -vet=off $(RACE) -short -parallel 4 -run "$(RACE_TESTS)" ./test/e2e'
 
 fuzz: ## every fuzz target for T (default 60s) each
 	@set -e; for p in $(FUZZ_PACKAGES); do for f in $$($(GO) test -list '^Fuzz' $$p | grep '^Fuzz'); do \

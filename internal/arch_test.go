@@ -274,7 +274,7 @@ func TestEdgeFaultFindsFaults(t *testing.T) {
 
 // systemsIDs are where the system's randomness may be asked for by name.
 var systemsIDs = []string{
-	"broker/broker.go", // a node that isn't simulated is given it
+	"server/broker.go", // a node that isn't simulated is given it
 	"broker/partition/inline.go",
 	"broker/coordinator/coordinator.go",
 }
@@ -297,7 +297,7 @@ func TestNodesDrawFromWhatTheyWereGiven(t *testing.T) {
 		}
 		return err
 	}
-	if err := errors.Join(filepath.WalkDir("broker", visit), filepath.WalkDir("mirror", visit)); err != nil {
+	if err := errors.Join(filepath.WalkDir("server", visit), filepath.WalkDir("broker", visit), filepath.WalkDir("mirror", visit)); err != nil {
 		t.Fatal(err)
 	}
 	if asked != len(systemsIDs) {
@@ -318,7 +318,7 @@ func TestDrawsFromTheSystem(t *testing.T) {
 
 func TestBinaryLinksNoTestSupport(t *testing.T) {
 	out, err := exec.Command("go", "list", "-deps", "tidemark/cmd/tidemark").Output()
-	if err != nil || !strings.Contains(string(out), "tidemark/internal/broker\n") {
+	if err != nil || !strings.Contains(string(out), "tidemark/internal/server\n") {
 		t.Fatalf("go list: %v", err)
 	}
 	for _, path := range strings.Fields(string(out)) {

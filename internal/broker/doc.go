@@ -1,8 +1,4 @@
-// Package broker assembles one node. It owns startup and shutdown, the listeners, the
-// dispatch of metadata images and the schedule of background tasks. Every goroutine
-// has an owner that stops it and waits for it.
-//
-// The node's state belongs to its subpackages:
+// Package broker groups the parts of a Kafka broker, which package server assembles. These hold the node's state:
 //
 //   - logdir: the log directories
 //   - metadata: the image, commits and the registration
@@ -11,8 +7,5 @@
 //
 // Replication decisions are made in internal/core, and package api speaks the protocol.
 //
-// The tests here run whole nodes on in-memory file systems and an in-memory store.
-// Those with real clients are in test/e2e.
-//
-// It may import: base, config, core, metastore, mirror, protocol, storage, telemetry.
+// It may import: base, config, core, metastore, mirror/host, mirror/mirrorconfig, protocol, storage, telemetry.
 package broker

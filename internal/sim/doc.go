@@ -19,5 +19,5 @@
 //
 // docs/internals/simulation.md tells how to replay, search and read a story.
 //
-// It may import: base, broker, config, core, metastore, mirror, protocol, storage, telemetry.
+// It may import: base, broker, config, core, metastore, mirror, protocol, server, storage, telemetry.
 package sim

@@ -15,19 +15,19 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"tidemark/internal/broker"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/metastore/embed"
 	"tidemark/internal/metastore/mem"
 	"tidemark/internal/metastore/member"
 	"tidemark/internal/metastore/storetest"
 	"tidemark/internal/operator/console"
+	"tidemark/internal/server"
 	"tidemark/internal/testkit/ports"
 	"tidemark/test/fixture/harness"
 )
 
 // clusterNode shows a node to the HTTP API, as `tidemark serve` does.
-type clusterNode struct{ *broker.Broker }
+type clusterNode struct{ *server.Broker }
 
 func (n clusterNode) Healthy() error                 { return n.Health() }
 func (n clusterNode) Mirrors() console.Mirrors       { return n.Broker.Mirrors() }
@@ -145,7 +145,7 @@ func startCluster(t *testing.T, n int, opts ...harness.Option) []*harness.Broker
 	for i := range n {
 		nodes[i] = harness.StartBroker(t, append([]harness.Option{
 			harness.WithSetting("node.id", fmt.Sprint(i+1)), harness.WithSetting("broker.rack", fmt.Sprintf("rack-%d", i%3)),
-			harness.WithOptions(broker.Options{Store: store}),
+			harness.WithOptions(server.Options{Store: store}),
 		}, opts...)...)
 	}
 	harness.Eventually(t, "everybody knows everybody", func() bool {

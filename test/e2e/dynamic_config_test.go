@@ -9,8 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"tidemark/internal/broker"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/server"
 	"tidemark/test/fixture/harness"
 )
 
@@ -103,7 +103,7 @@ func TestNewSettingsNeedTheFeatureLevel(t *testing.T) {
 	t.Parallel()
 	features := meta.SupportedFeatures()
 	features[meta.FeatureMetadata] = meta.LevelRange{Min: 1, Max: meta.LevelSourceState - 1}
-	cl := harness.StartBroker(t, harness.WithOptions(broker.Options{Features: features})).Client(t)
+	cl := harness.StartBroker(t, harness.WithOptions(server.Options{Features: features})).Client(t)
 	alterConfig(t, cl, kmsg.ConfigResourceTypeGroupConfig, "g", "consumer.heartbeat.interval.ms", "123", kerr.InvalidConfig)
 	alterConfig(t, cl, kmsg.ConfigResourceTypeBroker, "", "log.retention.ms", "123", kerr.InvalidConfig)
 	alterConfig(t, cl, kmsg.ConfigResourceTypeBroker, "", "leader.replication.throttled.rate", "123", nil)

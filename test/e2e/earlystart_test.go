@@ -9,8 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"tidemark/internal/broker"
 	"tidemark/internal/mirror/mirrorconfig"
+	"tidemark/internal/server"
 	"tidemark/internal/storage/vfs"
 	"tidemark/internal/storage/vfs/faultfs"
 	"tidemark/internal/testkit/ports"
@@ -43,7 +43,7 @@ func TestClientsAreServedWhileLogsAreOpened(t *testing.T) {
 	go func() {
 		defer close(started)
 		next, startErr = harness.TryBroker(t, harness.WithDir(b.Dir), harness.WithSetting("listeners", "PLAINTEXT://"+addr),
-			harness.WithOptions(broker.Options{FS: disk, OpenFirst: 1}))
+			harness.WithOptions(server.Options{FS: disk, OpenFirst: 1}))
 	}()
 	defer func() { slow.Release(); <-started }()
 	harness.Receive(t, "the quiet log is being opened", slow.Arrived())

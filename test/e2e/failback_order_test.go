@@ -6,10 +6,10 @@ import (
 	"testing"
 	"time"
 
-	"tidemark/internal/broker"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/mirror/mirrorconfig"
 	mirrorstatus "tidemark/internal/mirror/status"
+	"tidemark/internal/server"
 	"tidemark/test/fixture/harness"
 	"tidemark/test/fixture/must"
 )
@@ -17,7 +17,7 @@ import (
 func TestAFailbackMirrorsChangedPartitionsBeforeItFencesTheOthers(t *testing.T) {
 	t.Parallel()
 	store := newDelayedStore(t, func(rec *meta.PartitionRecord) bool { return !rec.Writable })
-	old := startStandby(t, harness.WithOptions(broker.Options{Store: store}), fewOffsets, harness.WithSetting("mirror.promotion.batch.partitions", "1"))
+	old := startStandby(t, harness.WithOptions(server.Options{Store: store}), fewOffsets, harness.WithSetting("mirror.promotion.batch.partitions", "1"))
 	promoted := startStandby(t, fewOffsets)
 	defer store.release()
 	ctx := harness.Context(t)

@@ -8,13 +8,13 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"tidemark/internal/broker"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/metastore"
 	"tidemark/internal/metastore/mem"
 	"tidemark/internal/mirror/mirrorconfig"
 	mirrorstatus "tidemark/internal/mirror/status"
 	"tidemark/internal/operator/console"
+	"tidemark/internal/server"
 	"tidemark/test/fixture/harness"
 	"tidemark/test/fixture/must"
 )
@@ -59,7 +59,7 @@ func TestApplicationsWorkBeforeQuietPartitionsArePromoted(t *testing.T) {
 func promoteInBatches(t *testing.T, operation string) {
 	store, hook := newDelayedStore(t, func(rec *meta.PartitionRecord) bool { return rec.Writable }), newScriptedHook(t)
 	source := harness.StartBroker(t, fewOffsets)
-	standby := startStandby(t, harness.WithOptions(broker.Options{Store: store}), fewOffsets, hook.setting(), harness.WithSetting("mirror.promotion.batch.partitions", "1"))
+	standby := startStandby(t, harness.WithOptions(server.Options{Store: store}), fewOffsets, hook.setting(), harness.WithSetting("mirror.promotion.batch.partitions", "1"))
 	defer store.release()
 
 	source.CreateTopic(t, "busy", 1, nil)
@@ -138,7 +138,7 @@ func promoteInBatches(t *testing.T, operation string) {
 func TestSwitchoverFencesBusyPartitionsLast(t *testing.T) {
 	t.Parallel()
 	store, hook := newDelayedStore(t, func(rec *meta.PartitionRecord) bool { return rec.Fence != nil }), newScriptedHook(t)
-	source := harness.StartBroker(t, harness.WithOptions(broker.Options{Store: store}), fewOffsets)
+	source := harness.StartBroker(t, harness.WithOptions(server.Options{Store: store}), fewOffsets)
 	standby := startStandby(t, fewOffsets, hook.setting(), harness.WithSetting("mirror.promotion.batch.partitions", "1"),
 		harness.WithSetting("mirror.switchover.quiet.ms", "3600000"))
 	defer store.release()

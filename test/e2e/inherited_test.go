@@ -9,9 +9,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"tidemark/internal/broker"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/mirror/mirrorconfig"
+	"tidemark/internal/server"
 	"tidemark/test/fixture/harness"
 	"tidemark/test/fixture/must"
 )
@@ -119,7 +119,7 @@ func TestAnUpgradeTurnsStoredValuesIntoDefaults(t *testing.T) {
 	source.CreateTopic(t, "orders", 1, nil)
 	features, dir := meta.SupportedFeatures(), harness.WithDir(t.TempDir())
 	features[meta.FeatureMetadata] = meta.LevelRange{Min: 1, Max: meta.LevelFaithful - 1}
-	old := startStandby(t, dir, harness.WithOptions(broker.Options{Features: features}))
+	old := startStandby(t, dir, harness.WithOptions(server.Options{Features: features}))
 	mirrorOf(t, old, mirrorconfig.Spec{Bootstrap: []string{source.Addr}})
 	awaitTopicSetting(t, old, "orders", "retention.ms", "-1", true)
 	old.Stop(t)

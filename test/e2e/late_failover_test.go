@@ -7,10 +7,10 @@ import (
 	"testing"
 	"time"
 
-	"tidemark/internal/broker"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/mirrorconfig"
 	mirrorstatus "tidemark/internal/mirror/status"
+	"tidemark/internal/server"
 	"tidemark/internal/storage/batch"
 	"tidemark/test/fixture/harness"
 	"tidemark/test/fixture/must"
@@ -28,7 +28,7 @@ type agingStandby struct {
 func newAgingStandby(t *testing.T, opts ...harness.Option) *agingStandby {
 	s := &agingStandby{}
 	now := func() types.Millis { return types.Millis(time.Now().UnixMilli() + s.ahead.Load()) }
-	s.Broker = startStandby(t, append(opts, harness.WithOptions(broker.Options{Now: now}),
+	s.Broker = startStandby(t, append(opts, harness.WithOptions(server.Options{Now: now}),
 		harness.WithSetting("offsets.topic.num.partitions", "1"),
 		harness.WithSetting("offsets.retention.check.interval.ms", "20"),
 		harness.WithSetting("log.retention.check.interval.ms", "20"))...)

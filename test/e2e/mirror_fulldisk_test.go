@@ -4,8 +4,8 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"tidemark/internal/broker"
 	"tidemark/internal/mirror/mirrorconfig"
+	"tidemark/internal/server"
 	"tidemark/internal/storage/vfs"
 	"tidemark/test/fixture/harness"
 )
@@ -26,7 +26,7 @@ func (f *fillable) FreeBytes(dir string) (int64, error) {
 func TestFailoverOnAFullDiskIsNotReportedWritable(t *testing.T) {
 	t.Parallel()
 	disk := &fillable{FS: vfs.OS()}
-	source, standby := harness.StartBroker(t), startStandby(t, harness.WithOptions(broker.Options{FS: disk}))
+	source, standby := harness.StartBroker(t), startStandby(t, harness.WithOptions(server.Options{FS: disk}))
 	source.CreateTopic(t, "t", 1, nil)
 	source.Produce(t, "t", 0, "a")
 	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{source.Addr}})

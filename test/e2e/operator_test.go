@@ -8,14 +8,14 @@ import (
 	"regexp"
 	"testing"
 
-	"tidemark/internal/broker"
 	"tidemark/internal/operator/cli"
 	"tidemark/internal/operator/console"
+	"tidemark/internal/server"
 	"tidemark/test/fixture/harness"
 )
 
 // apiNode shows a node to its HTTP API, as the command line's nodes do.
-type apiNode struct{ *broker.Broker }
+type apiNode struct{ *server.Broker }
 
 func (n apiNode) Healthy() error                 { return n.Health() }
 func (n apiNode) Mirrors() console.Mirrors       { return n.Broker.Mirrors() }

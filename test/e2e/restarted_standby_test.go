@@ -7,10 +7,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"tidemark/internal/broker"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/mirror/mirrorconfig"
 	mirrorstatus "tidemark/internal/mirror/status"
+	"tidemark/internal/server"
 	"tidemark/test/fixture/harness"
 	"tidemark/test/fixture/must"
 )
@@ -26,7 +26,7 @@ func TestARestartedStandbyPromotesBusyPartitionsFirst(t *testing.T) {
 func failOverAfterRestart(t *testing.T, consistent bool) {
 	ctx, store := harness.Context(t), newDelayedStore(t, func(rec *meta.PartitionRecord) bool { return rec.Writable })
 	source := harness.StartBroker(t, fewOffsets)
-	standby := startStandby(t, harness.WithOptions(broker.Options{Store: store, OpenFirst: 1}), fewOffsets,
+	standby := startStandby(t, harness.WithOptions(server.Options{Store: store, OpenFirst: 1}), fewOffsets,
 		harness.WithSetting("mirror.promotion.batch.partitions", "1"))
 	defer store.release()
 	source.CreateTopic(t, "busy", 1, nil)

@@ -16,13 +16,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"tidemark/internal/broker"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/metastore/storetest"
 	"tidemark/internal/mirror"
 	"tidemark/internal/mirror/mirrorconfig"
 	mirrorstatus "tidemark/internal/mirror/status"
+	"tidemark/internal/server"
 	"tidemark/test/fixture/harness"
 )
 
@@ -105,7 +105,7 @@ func (l *logBook) has(texts ...string) bool {
 func TestABrokersWrongPassword(t *testing.T) {
 	book := &logBook{}
 	opts := append(securedTrio(t, "SCRAM-SHA-512"), harness.WithSetting("replica.lag.time.max.ms", "1000"),
-		harness.WithOptions(broker.Options{Logger: slog.New(slog.NewTextHandler(book, nil))}))
+		harness.WithOptions(server.Options{Logger: slog.New(slog.NewTextHandler(book, nil))}))
 	c := harness.StartCluster(t, 3, opts...)
 	c.CreateTopic(t, "orders", []types.BrokerID{1, 2, 3}, map[string]string{"min.insync.replicas": "2"})
 	c.AwaitISR(t, "orders", 1, 2, 3)
@@ -130,7 +130,7 @@ func TestABrokersWrongPassword(t *testing.T) {
 func TestABrokersMechanismThatIsntTaken(t *testing.T) {
 	book := &logBook{}
 	c := harness.StartCluster(t, 2, append(securedTrio(t, "SCRAM-SHA-512"), harness.WithSetting("sasl.enabled.mechanisms", "SCRAM-SHA-512"),
-		harness.WithOptions(broker.Options{Logger: slog.New(slog.NewTextHandler(book, nil))}))...)
+		harness.WithOptions(server.Options{Logger: slog.New(slog.NewTextHandler(book, nil))}))...)
 	c.CreateTopic(t, "orders", []types.BrokerID{1, 2}, nil)
 	c.AwaitISR(t, "orders", 1, 2)
 	c.RestartWith(t, 2, brokersLogIn("SCRAM-SHA-256", "secret")...)

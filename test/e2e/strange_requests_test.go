@@ -21,9 +21,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"tidemark/internal/broker"
 	"tidemark/internal/core/types"
 	"tidemark/internal/protocol/wire"
+	"tidemark/internal/server"
 	"tidemark/internal/storage/batch"
 	"tidemark/test/fixture/harness"
 )
@@ -42,7 +42,7 @@ func TestStrangeRequests(t *testing.T) {
 	_, _ = fmt.Sscan(os.Getenv("TIDEMARK_STRANGE_REQUESTS"), &count) // unset: the default stays
 	_, _ = fmt.Sscan(os.Getenv("TIDEMARK_STRANGE_SEED"), &seed)
 	watch := &panicWatch{Handler: harness.Logger(t).Handler()}
-	b := harness.StartBroker(t, harness.WithOptions(broker.Options{Logger: slog.New(watch)}), harness.WithSetting("mirror.kip1279.enable", "true"),
+	b := harness.StartBroker(t, harness.WithOptions(server.Options{Logger: slog.New(watch)}), harness.WithSetting("mirror.kip1279.enable", "true"),
 		harness.WithSetting("socket.request.max.bytes", "33554432"), harness.WithSetting("queued.max.request.bytes", "67108864"))
 	for _, topic := range strangeNames[:2] {
 		b.CreateTopic(t, topic, 2, nil)

@@ -13,10 +13,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"tidemark/internal/broker"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/mirrorconfig"
 	mirrorstatus "tidemark/internal/mirror/status"
+	"tidemark/internal/server"
 	"tidemark/internal/storage/log"
 	"tidemark/test/fixture/harness"
 	"tidemark/test/fixture/must"
@@ -73,7 +73,7 @@ func produceToAll(t *testing.T, b *harness.Broker, topic string, partitions int3
 // startWith calls early at the point of the start from which failovers are accepted. The start waits for it.
 func startWith(t *testing.T, dir string, early func(*harness.Broker)) *harness.Broker {
 	called := false
-	o := broker.Options{OpenFirst: 1, AcceptFailovers: func(b *broker.Broker) {
+	o := server.Options{OpenFirst: 1, AcceptFailovers: func(b *server.Broker) {
 		called = true
 		early(&harness.Broker{Broker: b, Addr: b.KafkaAddr()})
 	}}

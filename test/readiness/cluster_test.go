@@ -8,10 +8,10 @@ import (
 	"testing"
 	"time"
 
-	"tidemark/internal/broker"
 	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/mirrorconfig"
+	"tidemark/internal/server"
 	"tidemark/internal/testkit/await"
 	"tidemark/test/fixture/harness"
 	"tidemark/test/fixture/must"
@@ -52,7 +52,7 @@ func TestAWrongClockIsNamed(t *testing.T) {
 	var shift atomic.Int64
 	now := func() types.Millis { return types.Millis(time.Now().Add(time.Duration(shift.Load())).UnixMilli()) }
 	c := harness.StartCluster(t, 3)
-	wrong := c.RestartWith(t, 2, harness.WithOptions(broker.Options{Now: now}))
+	wrong := c.RestartWith(t, 2, harness.WithOptions(server.Options{Now: now}))
 	right := c.Nodes[1]
 	mirrorInto(t, right)
 	try := func(by time.Duration) {

@@ -13,12 +13,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"tidemark/internal/broker"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/metastore/mem"
 	"tidemark/internal/metastore/storetest"
 	"tidemark/internal/mirror/mirrorconfig"
+	"tidemark/internal/server"
 	"tidemark/internal/testkit/await"
 	"tidemark/test/fixture/harness"
 	"tidemark/test/fixture/kclient"
@@ -92,7 +92,7 @@ func (r *run) startNode() {
 	alive, end := context.WithCancel(r.ctx)
 	r.alive = alive
 	r.in.locked(func() { r.in.dead, r.in.kill = false, func() { store.Cut(true); end() } })
-	options := []harness.Option{harness.WithDir(r.dir), harness.WithOptions(broker.Options{Store: faultyStore{store, r.in}})}
+	options := []harness.Option{harness.WithDir(r.dir), harness.WithOptions(server.Options{Store: faultyStore{store, r.in}})}
 	for key, value := range map[string]string{
 		"mirror.history.interval.ms": "200", "mirror.metadata.refresh.ms": "1000", "mirror.group.sync.ms": "500", "mirror.config.sync.ms": "1000", "mirror.acl.sync.ms": "500",
 		"mirror.retry.backoff.max.ms": "300", "offsets.topic.num.partitions": "1", "transaction.state.log.num.partitions": "1",

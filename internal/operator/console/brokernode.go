@@ -1,11 +1,11 @@
 package console
 
-import "tidemark/internal/broker"
+import "tidemark/internal/server"
 
 // NodeOf presents a running broker to the API.
-func NodeOf(b *broker.Broker) Node { return brokerNode{b} }
+func NodeOf(b *server.Broker) Node { return brokerNode{b} }
 
-type brokerNode struct{ *broker.Broker }
+type brokerNode struct{ *server.Broker }
 
 func (n brokerNode) Healthy() error         { return n.Health() }
 func (n brokerNode) Mirrors() Mirrors       { return n.Broker.Mirrors() }

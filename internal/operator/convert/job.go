@@ -10,20 +10,20 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"tidemark/internal/broker"
 	"tidemark/internal/broker/partition"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/operator/convert/kafkaconfig"
 	"tidemark/internal/operator/convert/kafkadir"
 	"tidemark/internal/operator/convert/statetopics"
+	"tidemark/internal/server"
 	"tidemark/internal/storage/log"
 	"tidemark/internal/storage/logread"
 )
 
 // job is one node's part of one attempt.
 type job struct {
-	broker   *broker.Broker
+	broker   *server.Broker
 	request  Request
 	dirs     directories
 	members  []Member // at the start, since registrations expire once nodes stop
@@ -46,7 +46,7 @@ type replica struct {
 	state *statetopics.State
 }
 
-func newJob(b *broker.Broker, r Request) (j *job, err error) {
+func newJob(b *server.Broker, r Request) (j *job, err error) {
 	if r.KafkaVersion != kafkadir.Version {
 		return nil, fmt.Errorf("%w: this release converts only to Kafka %s", ErrRejected, kafkadir.Version)
 	}

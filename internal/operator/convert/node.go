@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"tidemark/internal/base/clock"
-	"tidemark/internal/broker"
 	"tidemark/internal/config"
+	"tidemark/internal/server"
 	"tidemark/internal/storage/log/dirfiles"
 )
 
@@ -38,7 +38,7 @@ type Node struct {
 
 	mu     sync.Mutex // is held during a step, and guards the following
 	phase  Phase
-	broker *broker.Broker // nil if the process started with a mark
+	broker *server.Broker // nil if the process started with a mark
 	job    *job
 	mark   *mark
 	lock   io.Closer // of the first log directory, while no broker holds it
@@ -92,7 +92,7 @@ func (n *Node) takeLock() (err error) {
 }
 
 // Attach gives the node its running broker.
-func (n *Node) Attach(b *broker.Broker) {
+func (n *Node) Attach(b *server.Broker) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.broker = b

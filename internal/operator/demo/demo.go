@@ -19,10 +19,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"tidemark/internal/broker"
 	"tidemark/internal/config"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/operator/compare"
+	"tidemark/internal/server"
 	"tidemark/internal/telemetry"
 )
 
@@ -75,9 +75,9 @@ type story struct {
 	logger     *slog.Logger
 	dir        string
 	report     Report
-	source     *broker.Broker
+	source     *server.Broker
 	sourceAddr string
-	standby    *broker.Broker
+	standby    *server.Broker
 	// clients of both sides; the source's is made anew after its restart.
 	atSource, atStandby *kgo.Client
 }
@@ -149,7 +149,7 @@ func (s *story) claim(fault error, format string, args ...any) {
 }
 
 // openNode starts a node with data below the demo's folder.
-func (s *story) openNode(ctx context.Context, name, listen string) (*broker.Broker, error) {
+func (s *story) openNode(ctx context.Context, name, listen string) (*server.Broker, error) {
 	settings := []config.Setting{
 		config.Flag("demo", "log.dirs", filepath.Join(s.dir, name)),
 		config.Flag("demo", "listeners", "PLAINTEXT://"+listen),
@@ -166,7 +166,7 @@ func (s *story) openNode(ctx context.Context, name, listen string) (*broker.Brok
 	if err != nil {
 		return nil, err
 	}
-	return broker.Open(ctx, cfg, broker.Options{Logger: s.logger.With("node", name), Version: "demo"})
+	return server.Open(ctx, cfg, server.Options{Logger: s.logger.With("node", name), Version: "demo"})
 }
 
 func connect(addr string, opts ...kgo.Opt) (*kgo.Client, error) {
@@ -214,7 +214,7 @@ func (s *story) close() error {
 		}
 	}
 	var err error
-	for _, b := range []*broker.Broker{s.source, s.standby} {
+	for _, b := range []*server.Broker{s.source, s.standby} {
 		if b != nil {
 			err = errors.Join(err, b.Close(ctx))
 		}

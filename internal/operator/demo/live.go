@@ -11,9 +11,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"tidemark/internal/broker"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/operator/console"
+	"tidemark/internal/server"
 )
 
 const (
@@ -160,7 +160,7 @@ func (v *visit) stopApplication() {
 	}
 }
 
-func (s *story) serveConsole(node *broker.Broker, address string) (*console.Server, error) {
+func (s *story) serveConsole(node *server.Broker, address string) (*console.Server, error) {
 	ln, err := console.Listen(address)
 	if err != nil {
 		return nil, err

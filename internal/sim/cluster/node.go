@@ -9,18 +9,18 @@ import (
 	"sync"
 	"time"
 
-	"tidemark/internal/broker"
 	"tidemark/internal/broker/partition"
 	"tidemark/internal/config"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
+	"tidemark/internal/server"
 	"tidemark/internal/sim/kernel"
 	"tidemark/internal/sim/workload"
 	"tidemark/internal/storage/vfs"
 )
 
 // Machine is one machine of the cluster: a disk, clocks, and one process of the
-// broker after another. All of the broker is production code (broker.Virtual).
+// broker after another. All of the broker is production code (server.Virtual).
 type Machine struct {
 	Cluster *Cluster
 	Kernel  *kernel.Kernel
@@ -36,7 +36,7 @@ type Machine struct {
 	Process *kernel.Process
 	Disk    *kernel.Disk
 	link    *StoreLink
-	Node    *broker.Virtual
+	Node    *server.Virtual
 	closing bool
 	waiting bool // an operator will restart it
 	work    sync.WaitGroup
@@ -125,7 +125,7 @@ func (m *Machine) boot() {
 	}
 	p.Ended, p.Gone, p.Looked = func() bool { return disk.Dead && !p.Dead }, m.gone, m.look
 	m.link = newStoreLink(m)
-	m.Node = broker.NewVirtual(m.config(), broker.VirtualOptions{
+	m.Node = server.NewVirtual(m.config(), server.VirtualOptions{
 		Logger: slog.New(&storyHandler{m: m}), FS: disk, Store: m.link, Clock: p, Wall: m.Wall.Now, Metrics: kernel.SharedMetrics,
 		Turns: m.turns(p), Random: m.random("ids"), IDs: m.random("node ids"), SessionIdle: sessionIdle,
 		Peers: &peerLinks{m: m}, Frames: m.framesOf(), Rules: m.Cluster.mutation.rulesOf(m), Mirrors: m.Cluster.mirrorsOf(m),

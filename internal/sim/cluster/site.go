@@ -5,12 +5,12 @@ import (
 	"fmt"
 	"time"
 
-	"tidemark/internal/broker"
 	"tidemark/internal/config"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
 	src "tidemark/internal/protocol/source"
+	"tidemark/internal/server"
 	"tidemark/internal/sim/kernel"
 )
 
@@ -58,7 +58,7 @@ func (c *Cluster) storeName() string { return c.Prefix + "store" }
 func (c *Cluster) WatchName() string { return c.storeName() + " watch" }
 
 // mirrorsOf are the connections of a machine's mirrors; nil where there is one cluster.
-func (c *Cluster) mirrorsOf(m *Machine) *broker.VirtualMirrors {
+func (c *Cluster) mirrorsOf(m *Machine) *server.VirtualMirrors {
 	if c.Host == nil {
 		return nil
 	}
@@ -71,7 +71,7 @@ func (c *Cluster) mirrorsOf(m *Machine) *broker.VirtualMirrors {
 	if c.Options.TxnsMove {
 		transactionsDir = kernel.LogDir + "/transactions"
 	}
-	return &broker.VirtualMirrors{
+	return &server.VirtualMirrors{
 		TransactionsDir: transactionsDir,
 		Connect:         func(cfg *src.Config, _ string) host.Source { return c.Host.Connect(m, p, cfg) },
 		Ask:             m.askPeer,

@@ -11,12 +11,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
-	"tidemark/internal/broker"
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/group/delivery"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/mirrorconfig"
+	"tidemark/internal/server"
 	"tidemark/test/fixture/harness"
 )
 
@@ -89,7 +89,7 @@ func TestShareGroupsNeedTheFeatureLevel(t *testing.T) {
 	t.Parallel()
 	features := meta.SupportedFeatures()
 	features[meta.FeatureMetadata] = meta.LevelRange{Min: 1, Max: meta.LevelCheckedPlans - 1}
-	client := harness.StartBroker(t, harness.WithOptions(broker.Options{Features: features})).Client(t)
+	client := harness.StartBroker(t, harness.WithOptions(server.Options{Features: features})).Client(t)
 	for _, api := range ask[*kmsg.ApiVersionsResponse](t, client, &kmsg.ApiVersionsRequest{ClientSoftwareName: "test", ClientSoftwareVersion: "1", NodeID: -1}).ApiKeys {
 		if api.ApiKey >= kmsg.ShareGroupHeartbeat.Int16() {
 			t.Errorf("key %d is advertised", api.ApiKey)

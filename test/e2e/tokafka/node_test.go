@@ -10,19 +10,19 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"tidemark/internal/broker"
 	"tidemark/internal/config"
 	"tidemark/internal/metastore/mem"
+	"tidemark/internal/server"
 	"tidemark/internal/storage/vfs"
 	"tidemark/test/fixture/harness"
 )
 
 // node is a broker with its disk and its metadata in memory, and a client.
 type node struct {
-	*broker.Broker
+	*server.Broker
 	t        *testing.T
 	settings []config.Setting
-	options  broker.Options
+	options  server.Options
 	disk     *vfs.Mem
 	client   *kgo.Client
 	admin    *kadm.Client
@@ -63,7 +63,7 @@ func startMember(t *testing.T, n *network, address string, delay time.Duration, 
 	for key, value := range settings {
 		b.settings = append(b.settings, config.Flag("test", key, value))
 	}
-	b.options = broker.Options{
+	b.options = server.Options{
 		FS: b.disk, Store: store, Logger: harness.Logger(t), Listen: n.listen, DialPeer: direct,
 		DialSource: func(ctx context.Context, to string) (net.Conn, error) { return n.dial(ctx, to, delay) },
 	}
@@ -99,7 +99,7 @@ func await(t *testing.T, what string, ok func() bool) {
 
 func (b *node) start() {
 	var err error
-	b.Broker, err = broker.Open(b.t.Context(), harness.Config(b.t, "/data", b.settings...), b.options)
+	b.Broker, err = server.Open(b.t.Context(), harness.Config(b.t, "/data", b.settings...), b.options)
 	check(b.t, err)
 }
 

@@ -8,7 +8,6 @@ import (
 	"strings"
 	"time"
 
-	"tidemark/internal/broker"
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
@@ -18,6 +17,7 @@ import (
 	"tidemark/internal/operator/cli/cmdenv"
 	"tidemark/internal/operator/cli/nodecmd"
 	"tidemark/internal/operator/console"
+	"tidemark/internal/server"
 )
 
 // ClusterCmd is `tidemark cluster …`.
@@ -222,8 +222,8 @@ func (c *clusterResetCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	if err := becomeOwner(s, cfg); err != nil {
 		return err
 	}
-	dir := broker.MetadataDir(cfg)
-	if err := embed.CanReset(ctx, broker.EmbedOptions(cfg)); err != nil {
+	dir := server.MetadataDir(cfg)
+	if err := embed.CanReset(ctx, server.EmbedOptions(cfg)); err != nil {
 		return err
 	}
 	warning := "This makes the metadata in " + dir + " the cluster's only copy. What the other members had and this one hadn't received is lost, " +
@@ -232,7 +232,7 @@ func (c *clusterResetCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 		return err
 	}
 	now := types.Millis(time.Now().UnixMilli())
-	err = embed.Reset(ctx, broker.EmbedOptions(cfg), func(ctx context.Context, store metastore.Store) error {
+	err = embed.Reset(ctx, server.EmbedOptions(cfg), func(ctx context.Context, store metastore.Store) error {
 		// What the others had committed may be missing: who was in sync is not known any more.
 		_, err := recoverStore(ctx, store, now)
 		return err

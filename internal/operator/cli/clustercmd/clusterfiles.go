@@ -12,7 +12,6 @@ import (
 	"strings"
 	"time"
 
-	"tidemark/internal/broker"
 	"tidemark/internal/broker/ids"
 	"tidemark/internal/config"
 	"tidemark/internal/core/meta"
@@ -22,6 +21,7 @@ import (
 	"tidemark/internal/metastore/embed"
 	"tidemark/internal/operator/cli/cmdenv"
 	"tidemark/internal/operator/cli/nodecmd"
+	"tidemark/internal/server"
 	"tidemark/internal/storage/log/dirfiles"
 	"tidemark/internal/storage/vfs"
 )
@@ -101,7 +101,7 @@ func (c *clusterRestoreCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	}
 	where := "the metadata of " + cfg.Metadata
 	if cfg.Metadata == "embedded" {
-		where = "the metadata in " + broker.MetadataDir(cfg)
+		where = "the metadata in " + server.MetadataDir(cfg)
 	}
 	warning := "This restore replaces " + where + ". All nodes of the cluster must be stopped: one left running would be a second cluster with the same id. " +
 		"Later metadata changes are lost: newer topics are set aside in the log dirs, deleted ones come back empty, and each partition elects its most complete replica."
@@ -190,14 +190,14 @@ func (c *clusterRestoreCmd) restore(ctx context.Context, cfg *config.Broker, tak
 		return err
 	}
 	if cfg.Metadata != "embedded" {
-		store, err := broker.DialStore(ctx, cfg, nil)
+		store, err := server.DialStore(ctx, cfg, nil)
 		if err != nil {
 			return sum, "", err
 		}
 		defer store.Close()
 		return sum, "", into(ctx, store)
 	}
-	o := broker.EmbedOptions(cfg)
+	o := server.EmbedOptions(cfg)
 	if taken == nil {
 		return sum, "", embed.Edit(ctx, o, into)
 	}

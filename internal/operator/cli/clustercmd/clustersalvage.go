@@ -7,7 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"tidemark/internal/broker"
 	"tidemark/internal/broker/logdir"
 	"tidemark/internal/config"
 	"tidemark/internal/core/meta"
@@ -16,6 +15,7 @@ import (
 	"tidemark/internal/metastore/backup"
 	"tidemark/internal/metastore/embed"
 	"tidemark/internal/operator/cli/cmdenv"
+	"tidemark/internal/server"
 	"tidemark/internal/storage/vfs"
 )
 
@@ -47,7 +47,7 @@ func (f salvageFlags) salvage(s cmdenv.Streams, cfg *config.Broker) (*backup.Bac
 }
 
 func fromDatabase(s cmdenv.Streams, cfg *config.Broker) (*backup.Backup, error) {
-	found, err := embed.Salvage(broker.MetadataDir(cfg))
+	found, err := embed.Salvage(server.MetadataDir(cfg))
 	if errors.Is(err, embed.ErrNoDatabase) {
 		return nil, fmt.Errorf("%w; if this was the only node: tidemark cluster restore --from-folders", err)
 	}
@@ -56,14 +56,14 @@ func fromDatabase(s cmdenv.Streams, cfg *config.Broker) (*backup.Backup, error) 
 	}
 	at := slices.IndexFunc(found.KVs, func(kv metastore.KV) bool { return kv.Key == meta.DefaultClusterKey })
 	if at < 0 {
-		return nil, fmt.Errorf("the database in %s holds no cluster; if this was the only node: tidemark cluster restore --from-folders", broker.MetadataDir(cfg))
+		return nil, fmt.Errorf("the database in %s holds no cluster; if this was the only node: tidemark cluster restore --from-folders", server.MetadataDir(cfg))
 	}
 	id := string(found.KVs[at].Value)
 	root := meta.KeysOf(id).Root()
 	below := slices.DeleteFunc(found.KVs, func(kv metastore.KV) bool { return !strings.HasPrefix(kv.Key, root) })
 	taken, err := backup.Of(id, below, found.Revision)
 	if err != nil {
-		return nil, fmt.Errorf("the database in %s: %w; if this was the only node: tidemark cluster restore --from-folders", broker.MetadataDir(cfg), err)
+		return nil, fmt.Errorf("the database in %s: %w; if this was the only node: tidemark cluster restore --from-folders", server.MetadataDir(cfg), err)
 	}
 	taken.TakenAt = types.Millis(found.At.UnixMilli())
 	fmt.Fprintf(s.Err, "the database holds %d keys at revision %d, up to entry %d of the metadata's log\n", taken.Keys, found.Revision, found.Applied)
@@ -71,10 +71,10 @@ func fromDatabase(s cmdenv.Streams, cfg *config.Broker) (*backup.Backup, error) 
 }
 
 func fromFolders(s cmdenv.Streams, cfg *config.Broker) (*backup.Backup, error) {
-	alone, err := embed.WasLone(broker.MetadataDir(cfg))
+	alone, err := embed.WasLone(server.MetadataDir(cfg))
 	if err == nil && (!alone || cfg.MetadataJoin != "" || len(cfg.MetadataSeeds) > 1) {
 		err = fmt.Errorf("the metadata in %s was one copy of several, and other nodes may hold partitions that this node does not: "+
-			"make an intact member the only one (tidemark cluster reset), or restore from a database (--from-database)", broker.MetadataDir(cfg))
+			"make an intact member the only one (tidemark cluster reset), or restore from a database (--from-database)", server.MetadataDir(cfg))
 	}
 	if err != nil {
 		return nil, err

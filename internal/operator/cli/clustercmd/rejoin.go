@@ -3,11 +3,11 @@ package clustercmd
 import (
 	"fmt"
 
-	"tidemark/internal/broker"
 	"tidemark/internal/broker/logdir"
 	"tidemark/internal/metastore/embed"
 	"tidemark/internal/operator/cli/cmdenv"
 	"tidemark/internal/operator/cli/nodecmd"
+	"tidemark/internal/server"
 	"tidemark/internal/storage/vfs"
 )
 
@@ -31,11 +31,11 @@ func (c *clusterRejoinCmd) Run(s cmdenv.Streams) error {
 	if !logdir.WasUsed(vfs.OS(), cfg.LogDirs[0]) {
 		return fmt.Errorf("no node has used %s: check --config or --data-dir; a new node joins without this command", cfg.LogDirs[0])
 	}
-	warning := "This sets aside the metadata in " + broker.MetadataDir(cfg) + " and keeps the records. Use it only after a restore or reset on another node."
+	warning := "This sets aside the metadata in " + server.MetadataDir(cfg) + " and keeps the records. Use it only after a restore or reset on another node."
 	if err := cmdenv.Confirm(s, c.Yes, warning, fmt.Sprint(cfg.NodeID)); err != nil {
 		return err
 	}
-	moved, err := embed.SetAside(broker.EmbedOptions(cfg))
+	moved, err := embed.SetAside(server.EmbedOptions(cfg))
 	if err != nil {
 		return err
 	}

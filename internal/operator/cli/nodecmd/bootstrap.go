@@ -11,7 +11,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"tidemark/internal/broker"
 	"tidemark/internal/broker/ids"
 	"tidemark/internal/broker/logdir"
 	"tidemark/internal/config"
@@ -20,6 +19,7 @@ import (
 	"tidemark/internal/operator/cli/cmdenv"
 	"tidemark/internal/operator/console"
 	tidenet "tidemark/internal/protocol/net"
+	"tidemark/internal/server"
 	"tidemark/internal/storage/vfs"
 )
 
@@ -34,7 +34,7 @@ const (
 // bootstrap takes a node from its configuration to an open broker in the right cluster.
 type bootstrap struct {
 	cfg    *config.Broker
-	opts   broker.Options
+	opts   server.Options
 	access console.Access
 
 	instance string
@@ -56,7 +56,7 @@ func (b *bootstrap) serveStarting(ln net.Listener, hold bool) (err error) {
 	return err
 }
 
-func (b *bootstrap) acceptFailovers(node *broker.Broker) {
+func (b *bootstrap) acceptFailovers(node *server.Broker) {
 	access := b.access
 	access.Audit = node.Audit()
 	b.starting.AcceptFailovers(console.NodeOf(node), access, b.opts.Logger)
@@ -64,8 +64,8 @@ func (b *bootstrap) acceptFailovers(node *broker.Broker) {
 }
 
 // open returns the broker and the listener for its HTTP API, which is nil if it has none.
-func (b *bootstrap) open(ctx context.Context) (node *broker.Broker, ln net.Listener, err error) {
-	b.instance, b.opts.Progress = ids.Fresh(), new(broker.StartProgress)
+func (b *bootstrap) open(ctx context.Context) (node *server.Broker, ln net.Listener, err error) {
+	b.instance, b.opts.Progress = ids.Fresh(), new(server.StartProgress)
 	if b.cfg.HTTPListener != "" {
 		if err := b.awaitNames(ctx, hostOf(b.cfg.HTTPListener)); err != nil {
 			return nil, nil, err
@@ -91,18 +91,18 @@ func (b *bootstrap) open(ctx context.Context) (node *broker.Broker, ln net.Liste
 	return node, ln, err
 }
 
-func (b *bootstrap) openWithoutSeeds(ctx context.Context, ln net.Listener) (*broker.Broker, error) {
+func (b *bootstrap) openWithoutSeeds(ctx context.Context, ln net.Listener) (*server.Broker, error) {
 	if err := b.serveStarting(ln, true); err != nil {
 		return nil, err
 	}
 	if err := b.awaitJoinTarget(ctx); err != nil {
 		return nil, err
 	}
-	return broker.Open(ctx, b.cfg, b.opts)
+	return server.Open(ctx, b.cfg, b.opts)
 }
 
-func (b *bootstrap) openWithSeeds(ctx context.Context, ln net.Listener) (node *broker.Broker, err error) {
-	needs, tried, err := embed.NeedsCluster(broker.MetadataDir(b.cfg))
+func (b *bootstrap) openWithSeeds(ctx context.Context, ln net.Listener) (node *server.Broker, err error) {
+	needs, tried, err := embed.NeedsCluster(server.MetadataDir(b.cfg))
 	if err != nil {
 		return nil, err
 	}
@@ -118,7 +118,7 @@ func (b *bootstrap) openWithSeeds(ctx context.Context, ln net.Listener) (node *b
 		return nil, err
 	}
 	if !needs {
-		return broker.Open(ctx, b.cfg, b.opts)
+		return server.Open(ctx, b.cfg, b.opts)
 	}
 	attempts := 0
 	err = retry(ctx, b.opts.Logger, "waiting to join or found the cluster", func() (bool, error) {
@@ -137,7 +137,7 @@ func (b *bootstrap) openWithSeeds(ctx context.Context, ln net.Listener) (node *b
 			b.cfg.MetadataJoin = ready[attempts%len(ready)]
 			attempts++
 		}
-		node, err = broker.Open(ctx, b.cfg, b.opts)
+		node, err = server.Open(ctx, b.cfg, b.opts)
 		return errors.As(err, new(embed.JoinError)), err
 	})
 	return node, err
@@ -149,7 +149,7 @@ func (b *bootstrap) awaitJoinTarget(ctx context.Context) error {
 	if target == "" || b.cfg.Metadata != "embedded" {
 		return nil
 	}
-	if needs, _, _ := embed.NeedsCluster(broker.MetadataDir(b.cfg)); !needs {
+	if needs, _, _ := embed.NeedsCluster(server.MetadataDir(b.cfg)); !needs {
 		return nil // the broker reports a directory that cannot be read
 	}
 	deadline := time.Now().Add(joinWait)

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"os"
 
-	"tidemark/internal/broker"
 	"tidemark/internal/core/types"
+	"tidemark/internal/server"
 	"tidemark/internal/storage/vfs"
 	"tidemark/internal/storage/vfs/switchboard"
 )
@@ -16,7 +16,7 @@ import (
 const boardVariable = "TIDEMARK_SWITCHBOARD"
 
 // harm puts the node's disk and clock under a test's switches, in builds with the tag faults alone.
-func harm(o *broker.Options) error {
+func harm(o *server.Options) error {
 	o.Version += "+faults"
 	dir := os.Getenv(boardVariable)
 	if dir == "" {

@@ -2,7 +2,7 @@
 
 package nodecmd
 
-import "tidemark/internal/broker"
+import "tidemark/internal/server"
 
 // harm does nothing: disks and clocks of this build can't be harmed. Builds with the tag faults differ.
-func harm(*broker.Options) error { return nil }
+func harm(*server.Options) error { return nil }

@@ -13,13 +13,13 @@ import (
 	"time"
 
 	"tidemark/internal/base/garbage"
-	"tidemark/internal/broker"
 	"tidemark/internal/config"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/operator/cli/cmdenv"
 	"tidemark/internal/operator/console"
 	"tidemark/internal/operator/convert"
+	"tidemark/internal/server"
 	"tidemark/internal/telemetry"
 )
 
@@ -100,7 +100,7 @@ func (f *Flags) Resolve() (*config.Broker, []config.Warning, error) {
 
 // node is a running broker with its HTTP API.
 type node struct {
-	Broker   *broker.Broker
+	Broker   *server.Broker
 	API      *console.Server
 	log      *slog.Logger
 	cfg      *config.Broker
@@ -126,7 +126,7 @@ func Start(ctx context.Context, f *Flags, s cmdenv.Streams) (*node, error) {
 	if err != nil {
 		return nil, err
 	}
-	opts := broker.Options{Logger: logger, Version: s.Version, Features: s.Features}
+	opts := server.Options{Logger: logger, Version: s.Version, Features: s.Features}
 	if err := harm(&opts); err != nil {
 		return nil, err
 	}

@@ -1,0 +1,69 @@
+package server
+
+import (
+	"errors"
+
+	"tidemark/internal/broker/logdir"
+	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/follow/expiry"
+)
+
+// startChores starts what happens by the clock.
+func (b *Broker) startChores() {
+	c, cfg := b.chores, b.cfg
+	c.every(cfg.LogRetentionCheckIntervalMs, func() { b.partitions.EnforceRetention(c.ctx, expiryRules(b).Retention()) })
+	c.every(flushEvery(cfg.LogFlushSchedulerMs), func() { b.partitions.FlushDue(c.ctx) })
+	c.every(cfg.LogFlushCheckpointMs, func() { b.dirs.WriteCheckpoints(b.Image()) })
+	c.every(cfg.LogFlushBackgroundMs, func() {
+		synced := b.partitions.SyncWritten(c.ctx)
+		if synced {
+			b.dirs.WriteOffsets()
+		}
+	})
+	c.every(nodeRecordEvery, func() { advanceNodeRecord(c.ctx, b) })
+	if b.quorum == nil && b.opts.Store == nil { // an external etcd
+		c.every(rollbackCheckEvery, func() { checkRollback(c.ctx, b) })
+	}
+	c.every(logdir.WriteBackInterval, b.dirs.WriteBackJournals)
+	c.every(vaultPurgeEvery, b.purgeVault)
+	c.every(prepareEvery, func() { b.partitions.PrepareAgain(c.ctx) })
+	c.every(b.partitions.ISRTickInterval(), b.partitions.TickISRs)
+	if cfg.LogCleanerEnable {
+		b.partitions.StartCompaction(c.ctx, &c.work, expiryRules(b).CompactionTime)
+	}
+}
+
+func expiryRules(b *Broker) expiry.Rules {
+	return expiry.Rules{Image: b.Image, Config: b.cfg, Mirror: func(name string) expiry.Mirror {
+		return b.Mirrors().Observed(name)
+	}}
+}
+
+// registerMetrics adds the figures that are taken when somebody asks for them.
+func (b *Broker) registerMetrics() {
+	if err := errors.Join(b.metrics.Register(newPartitionCollector(b)), b.metrics.Register(newNetCollector(b)), b.metrics.Register(newGroupCollector(b))); err != nil {
+		b.logger.Error("metrics are missing", "err", err)
+	}
+}
+
+// vaultPurgeEvery is how often entries older than vault.max.age.ms are looked for, in milliseconds.
+const vaultPurgeEvery types.Millis = 60_000
+
+// prepareEvery is how often partitions are tried again that could not be made
+// ready to lead, in milliseconds.
+const prepareEvery types.Millis = 1000
+
+// flushEvery is how often partitions with flush.ms are looked at. Kafka's default
+// of "never" would leave a topic's own flush.ms without effect, so a second is the most.
+func flushEvery(configured types.Millis) types.Millis { return min(configured, 1000) }
+
+// purgeVault drops vault entries beyond their age.
+func (b *Broker) purgeVault() {
+	gone, err := b.vault.PurgeExpired()
+	if err != nil {
+		b.logger.Warn("vault can't be purged", "err", err)
+	}
+	if len(gone) > 0 {
+		b.logger.Info("expired vault entries purged", "entries", len(gone))
+	}
+}

@@ -1,0 +1,155 @@
+package server
+
+import (
+	"context"
+	"time"
+
+	"tidemark/internal/broker/admin"
+	"tidemark/internal/broker/api"
+	"tidemark/internal/broker/clients"
+	"tidemark/internal/broker/clients/handover"
+	"tidemark/internal/broker/clients/quiesce"
+	"tidemark/internal/broker/clients/redirect"
+	"tidemark/internal/broker/coordinator"
+	"tidemark/internal/broker/coordinator/statelog"
+	"tidemark/internal/broker/coordinator/transactions"
+	"tidemark/internal/config"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/telemetry"
+)
+
+// openPartitions starts the shards and opens the logs of everything in the image, many at a time.
+func (b *Broker) openPartitions(ctx context.Context) error {
+	follow := b.startFollowing
+	if b.opts.virtual != nil {
+		follow = b.followVirtually
+	}
+	if err := follow(); err != nil {
+		return err
+	}
+	b.chores = newChores(b.ctx)
+	b.topics = admin.NewTopics(b.session, admin.TopicOptions{
+		Config: b.cfg, LogLevel: telemetry.LevelOf(b.logger), IDs: b.fresh, NewTopicID: b.freshTopicID, AwaitServed: b.partitions.AwaitServed, CoordinatorTopic: b.coordinatorTopic,
+	})
+	b.ids = admin.NewProducerIDs(b.session, b.fresh, b.logger)
+	b.partitions.Start(b.session, b.vault, b.history, b.fetchers)
+	image := b.Image()
+	b.dirs.Sweep(image)
+	b.dirs.RecordRestore(image)
+	b.session.Watch(b.imageComing, b.imageChanged)
+	return nil
+}
+
+// startServices starts what clients see and opens the gate. What reads every log starts after the backlog.
+func (b *Broker) startServices(ctx context.Context) error {
+	s := &services{groups: b.newGroups(), txns: b.newTransactions()}
+	handovers := handover.New(handover.Deps{NodeID: b.cfg.NodeID, Image: b.Image, Now: b.opts.Now, Clients: clients.New(b.Image, b.opts.Now),
+		Offsets: s.groups.Offsets, WriteMarker: api.MarkerWriter{Image: b.Image, Partitions: (*served)(b), Groups: s.groups, Now: b.opts.Now}.Write})
+	archive, err := b.newArchive(s.groups)
+	if err != nil {
+		return err
+	}
+	if s.mirrors, err = b.startMirrors(s.groups, s.txns, handovers, archive); err != nil {
+		return err
+	}
+	b.services.Store(s)
+	s.mirrors.LookAgain() // an image may have come before the mirrors were told of images
+	b.showAllCoordinators(s)
+	b.startChores()
+	handler := quiesce.Wrap(b.newHandler(handovers, s.mirrors.Demand().Add))
+	s.requests.Store(handler)
+	if b.partitions.HasBacklog() {
+		b.gate.admit(handler)
+	}
+	if err := b.openBacklog(ctx); err != nil {
+		return err
+	}
+	b.startMonitors()
+	b.startScrub()
+	b.chores.every(b.cfg.LogFlushCheckpointMs, func() { b.partitions.SummarizeQuiet(b.chores.ctx) })
+	b.startHistory(s.mirrors)
+	b.startArchive(archive, s.mirrors.Restores().Points())
+	b.registerMetrics()
+	b.gate.release(handler)
+	return ctx.Err()
+}
+
+// newHandler returns the request handlers behind the filters that follow a change of primary.
+func (b *Broker) newHandler(handovers *handover.Service, waiting func(meta.PartitionID) func()) clients.Server {
+	holdBytes := int64(16 << 20)
+	if limit := b.cfg.QueuedMaxRequestBytes; limit >= 0 {
+		holdBytes = limit / 16 // a waiting request also keeps those that follow it on its connection in memory
+	}
+	redirects := redirect.New(redirect.Deps{Config: b.cfg.Route, Image: b.Image, Now: b.opts.Now, HoldBytes: holdBytes, Waiting: waiting})
+	deps := b.apiDeps()
+	deps.Routing = redirects
+	return handovers.Clients.Wrap(redirects.Wrap(handovers.Wrap(api.NewServer(deps))))
+}
+
+// newGroups makes the group coordinator, which leads nothing yet.
+func (b *Broker) newGroups() *coordinator.Coordinator {
+	o := coordinator.Options{Node: b.coordinating(), Config: coordinator.ConfigOf(b.cfg), Fresh: b.session.FreshImage, HighWatermark: b.partitions.HighWatermark}
+	o.Current = b.cfg.Current
+	o.Config.Group.Ageing = expiryRules(b).Offset
+	if v := b.opts.virtual; v != nil {
+		o.Random, o.Rules = v.Random, v.Rules.Groups
+	}
+	return coordinator.New(o)
+}
+
+// coordinating is what coordinators have of this node.
+func (b *Broker) coordinating() statelog.Node {
+	n := statelog.Node{NodeID: b.cfg.NodeID, Image: b.Image, Partitions: (*served)(b), Topics: b.topics, Logger: b.logger, Now: b.opts.Now}
+	if v := b.opts.virtual; v != nil {
+		n.Context = v.context(context.Background())
+	}
+	return n
+}
+
+// showAllCoordinators tells coordinators that have just been made which partitions of their topics this node leads.
+func (b *Broker) showAllCoordinators(s *services) {
+	b.showAll(s.groups, coordinator.OffsetsTopic)
+	b.showAll(s.txns, transactions.StateTopic)
+}
+
+// markers writes the ends of transactions into partitions of this node.
+func (b *Broker) markers() api.MarkerWriter {
+	return api.MarkerWriter{Image: b.Image, Partitions: (*served)(b), Groups: b.Groups(), Now: b.opts.Now}
+}
+
+func (b *Broker) apiDeps() api.Deps {
+	groups := admin.NewGroups(b.Groups(), b.session, b.logger)
+	return api.Deps{
+		SessionRules: b.rules.Sessions,
+		Image:        b.Image, Settings: b.apiSettings, ClusterID: b.ClusterID(), NodeID: b.cfg.NodeID, Logger: b.logger, Now: b.opts.Now,
+		Partitions: (*served)(b), Topics: b.topics, Quotas: b.topics, Groups: groups, ProducerIDs: b.ids,
+		Transactions: b.services.Load().txns, Markers: b.markers(), Cluster: admin.NewElections(b.session),
+		Operator: operator{b}, Metrics: b.counts, Verbs: verbs{b},
+		Shares: newShareNode(b), ShareGroups: groups,
+		HasVault: b.vault.Viewed, Access: b.access(), Audit: b.audit, Security: admin.NewSecurity(b.session), ClusterMirrors: b.cfg.Mirror.KIP1279,
+	}
+}
+
+func (b *Broker) apiSettings() api.Settings {
+	c := b.cfg.Current()
+	idle := 2 * time.Minute
+	if v := b.opts.virtual; v != nil {
+		idle = v.SessionIdle
+	}
+	return api.Settings{
+		AutoCreateTopics: c.AutoCreateTopicsEnable, DeleteTopics: c.DeleteTopicEnable, DefaultPartitions: c.NumPartitions,
+		DefaultReplicationFactor: admin.DefaultReplicas(c, b.Image()), FetchMaxBytes: int(c.FetchMaxBytes),
+		ReadFromRack: c.Replica.Selector == config.RackAwareSelector, FetchSessionSlots: int(c.FetchSessionCacheSlots), FetchSessionIdle: idle, MaxPartitionsPerDescribe: 2000,
+	}
+}
+
+// coordinatorTopic returns the request with which a running coordinator creates the named topic.
+func (b *Broker) coordinatorTopic(name string) (api.CreateTopic, bool) {
+	switch s := b.services.Load(); {
+	case s != nil && name == coordinator.OffsetsTopic:
+		return s.groups.TopicAsMade(), true
+	case s != nil && name == transactions.StateTopic:
+		return s.txns.TopicAsMade(), true
+	}
+	return api.CreateTopic{}, false
+}
