@@ -22,7 +22,7 @@ var narrower = map[string]string{
 	"broker/admin":       "broker/api broker/ids broker/metadata config metastore protocol/wire",
 	"broker/api":         "broker/clients/quota config protocol/net protocol/wire storage/batch storage/log storage/vfs telemetry",
 	"broker/archived":    "config storage/archive storage/history storage/log",
-	"broker/clients":     "broker/api config mirror/mirrorconfig protocol/net protocol/wire storage/batch",
+	"broker/clients":     "broker/api config protocol/net protocol/wire storage/batch",
 	"broker/controller":  "metastore",
 	"broker/coordinator": "broker/api broker/ids config protocol/wire storage/batch storage/log storage/logread storage/vfs telemetry",
 	"broker/follow":      "protocol/source storage/batch",
@@ -33,7 +33,7 @@ var narrower = map[string]string{
 	"broker/metadata":    "broker/ids metastore telemetry",
 	"broker/monitor":     "",
 	"broker/partition": "broker/api broker/follow broker/ids broker/logdir broker/metadata broker/repair config " +
-		"metastore mirror/host protocol/wire storage telemetry",
+		"metastore protocol/wire storage telemetry",
 	"broker/repair": "protocol/source storage/batch storage/log storage/logread",
 
 	"protocol/auth":   "protocol/wire storage/batch",
@@ -268,6 +268,8 @@ func TestEdgeFaultFindsFaults(t *testing.T) {
 	f("internal/broker/ids", "crypto/rand", false)
 	f("internal/mirror/role/failover", "tidemark/internal/mirror/report/verify", true)
 	f("internal/mirror/role/failover", "tidemark/internal/operator/console", true)
+	f("internal/broker/partition", "tidemark/internal/mirror/host", true)
+	f("internal/mirror", "tidemark/internal/server", true)
 	f("internal/core/meta", "tidemark/internal/base/clock", true)
 	f("internal/storage/log", "tidemark/internal/storage/vault", true)
 }

@@ -7,5 +7,5 @@
 //
 // Replication decisions are made in internal/core, and package api speaks the protocol.
 //
-// It may import: base, config, core, metastore, mirror/host, mirror/mirrorconfig, protocol, storage, telemetry.
+// It may import: base, config, core, metastore, protocol, storage, telemetry.
 package broker

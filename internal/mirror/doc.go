@@ -14,6 +14,6 @@
 //
 // Tests of whole mirrors are in test/e2e and internal/sim.
 //
-// It may import: base, broker/clients, broker/coordinator, broker/health, broker/ids, broker/repair, config, core,
-// metastore, protocol/source, protocol/wire, storage, telemetry.
+// It may import: base, broker/clients, broker/coordinator, broker/health, broker/ids, broker/partition/hosted,
+// broker/repair, config, core, metastore, protocol/source, protocol/wire, storage, telemetry.
 package mirror

@@ -10,11 +10,11 @@ import (
 	"tidemark/internal/base/clock"
 	"tidemark/internal/broker/api"
 	"tidemark/internal/broker/logdir"
+	"tidemark/internal/broker/partition/hosted"
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/timeline"
 	"tidemark/internal/core/types"
-	"tidemark/internal/mirror/host"
 	"tidemark/internal/storage/batch"
 	"tidemark/internal/storage/log"
 	"tidemark/internal/storage/vfs"
@@ -22,52 +22,56 @@ import (
 
 // Fork makes the fork of a partition held here, once. A
 // request may arrive twice, and the drill counts on what either of them was answered.
-func (set *Set) Fork(ctx context.Context, r host.ForkRequest) (host.ForkSize, error) {
+func (set *Set) Fork(ctx context.Context, r hosted.ForkRequest) (hosted.ForkSize, error) {
 	p, ok := set.Lookup(r.Of.Topic, r.Of.Number)
 	if !ok {
-		return host.ForkSize{}, errors.New("this broker doesn't hold the partition")
+		return hosted.ForkSize{}, errors.New("this broker doesn't hold the partition")
 	}
-	return set.forkOnceIn(ctx, p.dir, r, func() (host.ForkSize, error) { return p.fork(ctx, r) })
+	return set.forkOnceIn(ctx, p.dir, r, func() (hosted.ForkSize, error) { return p.fork(ctx, r) })
 }
 
 // forkOnceIn calls create for the first request for a fork, and returns its outcome to all.
-func (set *Set) forkOnceIn(ctx context.Context, dir *logdir.Dir, r host.ForkRequest, create func() (host.ForkSize, error)) (host.ForkSize, error) {
+func (set *Set) forkOnceIn(ctx context.Context, dir *logdir.Dir, r hosted.ForkRequest,
+	create func() (hosted.ForkSize, error),
+) (hosted.ForkSize, error) {
 	// An image that doesn't know the drill yet can't tell it from one that is over.
 	if err := set.session.Await(ctx, r.Begun); err != nil {
-		return host.ForkSize{}, err
+		return hosted.ForkSize{}, err
 	}
 	if set.session.Image().DrillState(&r.Run) != meta.DrillMaking {
-		return host.ForkSize{}, fmt.Errorf("drill %s was canceled", r.Run.Name)
+		return hosted.ForkSize{}, fmt.Errorf("drill %s was canceled", r.Run.Name)
 	}
 	if _, taken := set.session.Image().NameEntry(r.Name.Topic); taken {
-		return host.ForkSize{}, fmt.Errorf("topic %s exists", r.Name.Topic)
+		return hosted.ForkSize{}, fmt.Errorf("topic %s exists", r.Name.Topic)
 	}
 	// A deleted topic of that name may have its folder and its marks still.
 	if err := set.passed(ctx, r.Name); err != nil {
-		return host.ForkSize{}, err
+		return hosted.ForkSize{}, err
 	}
 	making, first, err := dir.ClaimFork(r.As, r.Name, r.Run)
 	switch {
 	case err != nil:
-		return host.ForkSize{}, err
+		return hosted.ForkSize{}, err
 	case first:
 		size, err := set.makeFork(dir, r, create)
 		making.Linked, making.Copied, making.Err = size.Linked, size.Copied, err
 		close(making.Done)
 	default:
 		if _, err := set.shardOf(r.Name).wait(ctx, clock.Forever, making.Done); err != nil {
-			return host.ForkSize{}, err
+			return hosted.ForkSize{}, err
 		}
 	}
-	return host.ForkSize{Linked: making.Linked, Copied: making.Copied}, making.Err
+	return hosted.ForkSize{Linked: making.Linked, Copied: making.Copied}, making.Err
 }
 
 // makeFork makes a fork that the caller has claimed, or removes what it made of it.
-func (set *Set) makeFork(dir *logdir.Dir, r host.ForkRequest, create func() (host.ForkSize, error)) (host.ForkSize, error) {
+func (set *Set) makeFork(dir *logdir.Dir, r hosted.ForkRequest,
+	create func() (hosted.ForkSize, error),
+) (hosted.ForkSize, error) {
 	// Gone before the claim, it may be that its forks are forgotten (ended).
 	if set.session.Image().DrillState(&r.Run) != meta.DrillMaking {
 		dir.CancelFork(r.As)
-		return host.ForkSize{}, fmt.Errorf("drill %s has since been canceled", r.Run.Name)
+		return hosted.ForkSize{}, fmt.Errorf("drill %s has since been canceled", r.Run.Name)
 	}
 	size, err := create()
 	if err == nil {
@@ -111,7 +115,7 @@ func (set *Set) passed(ctx context.Context, tp types.TopicPartition) error {
 const forkTries = 10
 
 // fork makes a fork of the partition's log.
-func (p *Partition) fork(ctx context.Context, r host.ForkRequest) (host.ForkSize, error) {
+func (p *Partition) fork(ctx context.Context, r hosted.ForkRequest) (hosted.ForkSize, error) {
 	for try := 1; ; try++ {
 		size, err := p.forkOnce(ctx, r)
 		if !errors.Is(err, log.ErrForkMoved) || try == forkTries {
@@ -123,14 +127,14 @@ func (p *Partition) fork(ctx context.Context, r host.ForkRequest) (host.ForkSize
 	}
 }
 
-func logFork(dir *logdir.Dir, r host.ForkRequest) log.Fork {
+func logFork(dir *logdir.Dir, r hosted.ForkRequest) log.Fork {
 	return log.Fork{
 		Dir: dir.ForkPath(r.As), TopicID: r.As.Topic, Start: r.Start,
 		Timelines: timeline.Checkpoint{List: timeline.FreshRoot(r.TimelineID), LeaderEpoch: r.Epoch}.Format(),
 	}
 }
 
-func (p *Partition) forkOnce(ctx context.Context, r host.ForkRequest) (host.ForkSize, error) {
+func (p *Partition) forkOnce(ctx context.Context, r hosted.ForkRequest) (hosted.ForkSize, error) {
 	f := logFork(p.dir, r)
 	var job *log.ForkJob
 	err := p.Do(ctx, func(*Owned) error {
@@ -142,7 +146,7 @@ func (p *Partition) forkOnce(ctx context.Context, r host.ForkRequest) (host.Fork
 		return err
 	})
 	if job == nil {
-		return host.ForkSize{}, err
+		return hosted.ForkSize{}, err
 	}
 	defer job.Release()
 	if err == nil {
@@ -156,18 +160,18 @@ func (p *Partition) forkOnce(ctx context.Context, r host.ForkRequest) (host.Fork
 		return p.mayFork(r)
 	})
 	if err != nil {
-		return host.ForkSize{}, err
+		return hosted.ForkSize{}, err
 	}
 	p.dir.Checkpoints.Put(r.Name, job.Marks(f))
 	linked, copied := job.Size()
-	return host.ForkSize{Linked: linked, Copied: copied}, nil
+	return hosted.ForkSize{Linked: linked, Copied: copied}, nil
 }
 
 // mayFork says why this replica's log may not be what the mirror's leader has
 // committed: it was in sync in the leader epoch in which the leader said where the
 // fork ends, or it isn't asked. Then it holds the same bytes up to there (R14), and
 // no cut takes them within that epoch (R20).
-func (p *Partition) mayFork(r host.ForkRequest) error {
+func (p *Partition) mayFork(r hosted.ForkRequest) error {
 	v := p.log.View()
 	switch {
 	case p.record == nil || p.record.LeaderEpoch != r.LeaderEpoch:

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"path/filepath"
 
-	"tidemark/internal/mirror/host"
+	"tidemark/internal/broker/partition/hosted"
 	"tidemark/internal/storage/history"
 )
 
@@ -26,19 +26,19 @@ func (p *Partition) attachHistory() {
 }
 
 // ForkPast creates a fork from the history of a partition, which the node may no longer hold.
-func (set *Set) ForkPast(ctx context.Context, past host.Past, r host.ForkRequest) error {
+func (set *Set) ForkPast(ctx context.Context, past hosted.Past, r hosted.ForkRequest) error {
 	path, create, err := past.Fork(ctx, r.Of, r.Start, r.To)
 	if err != nil {
 		return err
 	}
 	for _, dir := range set.dirs.Opened() {
 		if filepath.Clean(dir.Path) == filepath.Clean(path) && dir.Failure() == nil {
-			_, err := set.forkOnceIn(ctx, dir, r, func() (host.ForkSize, error) {
+			_, err := set.forkOnceIn(ctx, dir, r, func() (hosted.ForkSize, error) {
 				marks, err := create(logFork(dir, r))
 				if err == nil {
 					dir.Checkpoints.Put(r.Name, marks)
 				}
-				return host.ForkSize{}, err
+				return hosted.ForkSize{}, err
 			})
 			return err
 		}

@@ -7,12 +7,12 @@ import (
 
 	"tidemark/internal/broker/ids"
 	"tidemark/internal/broker/logdir"
+	"tidemark/internal/broker/partition/hosted"
 	"tidemark/internal/config"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/replica"
 	"tidemark/internal/core/timeline"
 	"tidemark/internal/core/types"
-	"tidemark/internal/mirror/host"
 	"tidemark/internal/storage/log"
 	"tidemark/internal/storage/vfs"
 	"tidemark/internal/telemetry"
@@ -102,7 +102,7 @@ func (i *Inline) PrepareAgain() error {
 func (i *Inline) Partition() *Partition { return i.p }
 
 // Mirrored is the partition as its mirror sees it.
-func (i *Inline) Mirrored() host.Partition { return mirrorPartition{i.p} }
+func (i *Inline) Mirrored() hosted.Partition { return mirrorPartition{i.p} }
 
 // Report is what the replica says of its log before an unclean election (R11).
 func (i *Inline) Report() meta.LogReport { return i.p.report() }

@@ -12,13 +12,13 @@ import (
 	"tidemark/internal/broker/api"
 	"tidemark/internal/broker/ids"
 	"tidemark/internal/broker/logdir"
+	"tidemark/internal/broker/partition/hosted"
 	"tidemark/internal/broker/repair"
 	"tidemark/internal/config"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/replica"
 	"tidemark/internal/core/timeline"
 	"tidemark/internal/core/types"
-	"tidemark/internal/mirror/host"
 	"tidemark/internal/protocol/wire"
 	"tidemark/internal/storage/history"
 	"tidemark/internal/storage/log"
@@ -369,13 +369,13 @@ var _ api.Partition = (*Partition)(nil)
 // mirrorPartition is a partition as its mirror sees it.
 type mirrorPartition struct{ *Partition }
 
-// Do implements host.Partition.
-func (p mirrorPartition) Do(ctx context.Context, f func(host.Owned) error) error {
+// Do implements hosted.Partition.
+func (p mirrorPartition) Do(ctx context.Context, f func(hosted.Owned) error) error {
 	return p.Partition.Do(ctx, func(o *Owned) error { return f(o) })
 }
 
 // Mirrored returns the partition as its mirror sees it.
-func (p *Partition) Mirrored() host.Partition { return mirrorPartition{p} }
+func (p *Partition) Mirrored() hosted.Partition { return mirrorPartition{p} }
 
 // Dir returns the log directory that holds the partition.
 func (p *Partition) Dir() *logdir.Dir { return p.dir }
@@ -383,5 +383,5 @@ func (p *Partition) Dir() *logdir.Dir { return p.dir }
 // IsOffline reports whether a failure has taken this replica offline.
 func (p *Partition) IsOffline() bool { return p.down.Load() }
 
-// Shard implements host.Partition.
+// Shard implements hosted.Partition.
 func (p mirrorPartition) Shard() int { return p.shard.index }

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"tidemark/internal/base/clock"
+	"tidemark/internal/broker/partition/hosted"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/timeline"
-	"tidemark/internal/mirror/host"
 	"tidemark/internal/storage/log"
 )
 
@@ -152,16 +152,16 @@ func (s *Summarized) Len() int { return len(*s.logs.Load()) }
 func (s *Summarized) IsActive() bool { return s.logs.Load() != nil }
 
 // Summary implements host.Backlog.
-func (s *Summarized) Summary(id meta.PartitionID) (host.LogSummary, bool) {
+func (s *Summarized) Summary(id meta.PartitionID) (hosted.LogSummary, bool) {
 	l, ok := s.lookup(id)
 	if !ok || !l.partition.isDeferred() || l.partition.dir.Failure() != nil {
-		return host.LogSummary{}, false
+		return hosted.LogSummary{}, false
 	}
 	rec, _ := s.env.image().Partition(id.Topic, id.Number)
 	if !l.isPromotable(rec) {
-		return host.LogSummary{}, false
+		return hosted.LogSummary{}, false
 	}
-	return host.LogSummary{Summary: l.summary, StartID: rec.Mirror.StartID}, true
+	return hosted.LogSummary{Summary: l.summary, StartID: rec.Mirror.StartID}, true
 }
 
 // Suspend implements host.Backlog.

@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"tidemark/internal/core/meta"
-	"tidemark/internal/storage/log"
 )
 
 // Backlog is the quiet logs that a starting node has yet to elect leaders for and to open. The node holds their
@@ -21,12 +20,6 @@ type Backlog interface {
 	Resume()
 	// AwaitLeaders resumes the elections and waits for them.
 	AwaitLeaders(ctx context.Context) error
-}
-
-// LogSummary stands for an unopened log of a mirror generation.
-type LogSummary struct {
-	log.Summary
-	StartID string
 }
 
 // HasBacklog reports whether Backlog is in use.

@@ -19,7 +19,6 @@ import (
 	"tidemark/internal/protocol/source"
 	"tidemark/internal/storage/archive"
 	"tidemark/internal/storage/history"
-	"tidemark/internal/storage/log"
 	"tidemark/internal/storage/vault"
 	"tidemark/internal/storage/vfs"
 	"tidemark/internal/telemetry"
@@ -50,45 +49,6 @@ type Node interface {
 	// Addresses are this cluster's, HOST:PORT, for a mirror elsewhere.
 	Addresses() []string
 	Forks
-}
-
-// Partition is one partition of the node.
-type Partition interface {
-	Name() types.TopicPartition
-	// Shard identifies the event loop that runs Do.
-	Shard() int
-	// Do runs f on the partition's shard and waits for it. f must not block on
-	// anything but the partition's own disk.
-	Do(ctx context.Context, f func(o Owned) error) error
-	// View gives the log as it is now; false if it isn't open.
-	View() (log.View, bool)
-	// Log gives the open log for reading; nil if it isn't open.
-	Log() *log.Log
-	// LeaderEpoch gives the epoch in which clients are served, or why they aren't.
-	LeaderEpoch() (types.LeaderEpoch, error)
-}
-
-// Owned is a partition in the hands of its shard, valid only inside Do.
-type Owned interface {
-	Log() *log.Log
-	Record() (*meta.PartitionRecord, meta.Revision)
-	// Leading reports R10 without R19.
-	Leading() bool
-	Topic() config.Topic
-	// Hold stops or allows answering clients, beside R10 and R19.
-	Hold(held bool)
-	// AllFetched reports whether every in-sync replica has fetched in the record's leader epoch.
-	AllFetched() bool
-	// WhenAllFetched has f called once, on the shard, when AllFetched holds.
-	WhenAllFetched(f func())
-	// CutMade says that the log was cut.
-	CutMade()
-	// CutOwed reports that committed offsets may lie beyond end, and that clients of a
-	// mirror's leader wait until CutFollowed has quoted made.
-	CutOwed() (end types.Offset, made uint64, owed bool)
-	CutFollowed(made uint64)
-	// Refresh tells whoever counts on the log that it was cut (R1); Do does the same at its end.
-	Refresh()
 }
 
 // Groups is the group coordinator, as far as mirrors need it.

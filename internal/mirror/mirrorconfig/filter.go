@@ -86,3 +86,9 @@ func IsBrokersOwn(name string) bool {
 	}
 	return strings.HasPrefix(name, "__vault.") || strings.Contains(name, RehearsalInfix)
 }
+
+// MirrorsGroup reports whether a mirror copies a group's offsets. A mirror with an invalid expression copies none.
+func MirrorsGroup(rec *meta.MirrorRecord, group string) bool {
+	selected, err := NewFilter(rec)
+	return err == nil && selected.Group(group)
+}

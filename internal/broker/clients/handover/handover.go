@@ -27,6 +27,8 @@ type Deps struct {
 	Clients *clients.Registry
 	// Offsets returns the committed offsets of a group that this node coordinates.
 	Offsets func(ctx context.Context, group string) ([]group.OffsetEntry, errcode.Code)
+	// MirrorsGroup reports whether a mirror copies a group.
+	MirrorsGroup func(m *meta.MirrorRecord, group string) bool
 	// WriteMarker appends a transaction marker to a partition that this node leads.
 	WriteMarker func(ctx context.Context, m api.TxnMarker, tp types.TopicPartition) wire.ErrCode
 }

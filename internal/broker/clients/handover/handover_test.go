@@ -37,6 +37,7 @@ func newNode(t *testing.T) *node {
 	n.metadata.Put(t, meta.KeysOf(mirrortest.ClusterID).Name("t"), meta.NameRecord{ID: mirrortest.TopicID}.Encode())
 	now := func() types.Millis { return n.now }
 	n.Service = New(Deps{NodeID: 1, Image: n.metadata.Image, Now: now, Clients: clients.New(n.metadata.Image, now),
+		MirrorsGroup: func(*meta.MirrorRecord, string) bool { return true },
 		Offsets: func(_ context.Context, name string) ([]group.OffsetEntry, errcode.Code) {
 			return []group.OffsetEntry{{TopicPartition: types.TopicPartition{Topic: map[string]string{"g": "t"}[name]}}}, errcode.None
 		},

@@ -10,7 +10,6 @@ import (
 	"tidemark/internal/base/clock"
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/group"
-	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/protocol/wire"
 )
 
@@ -61,8 +60,7 @@ func (f *filter) releasing(ctx context.Context, v *view, name string) *handover 
 			return false
 		}
 		offsets, _ := f.Offsets(ctx, name) // there are none if another node coordinates it
-		selected, err := mirrorconfig.NewFilter(h.mirror)
-		return err == nil && selected.Group(name) && slices.ContainsFunc(offsets, func(o group.OffsetEntry) bool { return h.covers(o.Topic) })
+		return f.MirrorsGroup(h.mirror, name) && slices.ContainsFunc(offsets, func(o group.OffsetEntry) bool { return h.covers(o.Topic) })
 	})
 }
 
