@@ -3,7 +3,7 @@ SHELL := /bin/bash
 GO ?= go
 BIN := bin/tidemark
 # The released commits, oldest first.
-RELEASES := da068ea 8d165e7 ccd05f5f f307cd90 4d2619b5
+RELEASES := da068ea 8d165e7 ccd05f5f f307cd90 4d2619b5 643afacc
 RELEASE_BINS := $(RELEASES:%=.cache/tidemark-%)
 FIRST_RELEASE_BIN := $(firstword $(RELEASE_BINS))
 RELEASE_BIN := $(lastword $(RELEASE_BINS))
@@ -25,7 +25,8 @@ SOURCES := $(shell find cmd internal -name '*.go' -not -name '*_test.go') go.mod
 FAULTS := bin/tidemark-faults
 WEB_TOOLS := tools/web/node_modules/.package-lock.json
 # TEST runs tests of the built binary. KAFKA_TEST adds Apache Kafka, and is followed by the timeout.
-TEST = TIDEMARK_STRICT=1 TIDEMARK_BIN=$(abspath $(BIN)) $(GO) test -count=1
+WITH_BIN = TIDEMARK_STRICT=1 TIDEMARK_BIN=$(abspath $(BIN))
+TEST = $(WITH_BIN) $(GO) test -count=1 -vet=off
 JARS = TIDEMARK_KAFKA_LIBS=$(CURDIR)/.cache/kafka/libs
 KAFKA_TEST = $(JARS) $(TEST) -tags kafka -timeout
 # A suite includes its long tests with LONG=1, and when F selects tests by name.
@@ -33,7 +34,7 @@ LONG ?= $(if $(F),1)
 export TIDEMARK_LONG = $(LONG)
 export PATH := $(PATH):$(CURDIR)/.cache/test-tools/bin
 
-.PHONY: all fmt-check vet race-ci jars jars-3.9 mirrormaker $(shell grep -hE '^[a-z-]+:.*[#][#] ' $(MAKEFILE_LIST) | cut -d: -f1)
+.PHONY: upgrade stored-data all fmt-check vet race-ci jars jars-3.9 mirrormaker $(shell grep -hE '^[a-z-]+:.*[#][#] ' $(MAKEFILE_LIST) | cut -d: -f1)
 all: fmt-check vet lint test ## what a change must pass: formatting, vet, lint and tests
 
 FIRST_TARGETS := build install dist demo test-quick test test-long test-tools all lint lint-web ci bench
@@ -159,13 +160,22 @@ kubernetes: $(BIN) $(RELEASE_BIN) jars ## the Helm chart on a one-node Kubernete
 	TIDEMARK_RELEASE=$(lastword $(RELEASES)) TIDEMARK_RELEASE_BIN=$(abspath $(RELEASE_BIN)) $(JARS) $(TEST) -tags kafka,kubernetes \
 	  -exec $(CURDIR)/test/release/kubernetes/testdata/on-node -v -timeout 1h -run '$(F)' ./test/release/kubernetes/
 
-ROLL ?= $(RELEASES)
-upgrade: $(BIN) $(RELEASE_BINS) ## open data written by each release, and roll a three-node cluster forward under load from those in ROLL (default: all)
+FROM ?= $(if $(LONG),$(RELEASES),$(lastword $(RELEASES)))
+UPGRADE_TESTS := TestReleasedDataOpens TestReleasedDataOfARestore TestReleasedDataOfAReturn TestReleasedDataOfAnArchive \
+  TestReleasedDataOfShareGroups TestReleasedDataOfTransactionalIDs TestRollingUpgradeOfThreeNodes
+UPGRADE = $(GO) test -count=1 -vet=off -tags upgrade -parallel 4 ./test/release/upgrade/ ./test/e2e/
+# Earlier releases skip the tests of features that they do not have.
+upgrade: $(BIN) $(RELEASE_BIN) $(FROM:%=.cache/tidemark-%)
 	@git diff --quiet $(lastword $(RELEASES)) -- deploy/package/server.properties || \
 	  { echo "deploy/package/server.properties has changed, so dpkg would stop each upgrade with a question"; exit 1; }
-	for old in $(RELEASES); do echo "upgrading from $$old"; \
-	  case " $(ROLL) " in *" $$old "*) rolling=./test/e2e/ ;; *) rolling= ;; esac; \
-	  TIDEMARK_OLD_BIN=$(CURDIR)/.cache/tidemark-$$old $(TEST) -tags upgrade -run 'ReleasedData|RollingUpgrade' ./test/release/upgrade/ $$rolling || exit 1; done
+	$(WITH_BIN) TIDEMARK_RELEASES='$(RELEASES)' TIDEMARK_OLD_BIN=$(abspath $(RELEASE_BIN)) \
+	  tools/run-named-tests 'TestStoredDataOpens $(UPGRADE_TESTS)' $(UPGRADE)
+	for old in $(filter-out $(lastword $(RELEASES)),$(FROM)); do echo "upgrading from $$old"; \
+	  $(WITH_BIN) TIDEMARK_OLD_BIN=$(CURDIR)/.cache/tidemark-$$old $(UPGRADE) -run 'ReleasedData|RollingUpgrade' || exit 1; done
+
+stored-data: $(FROM:%=.cache/tidemark-%)
+	for old in $(FROM); do TIDEMARK_STORE_RELEASE=$$old TIDEMARK_OLD_BIN=$(CURDIR)/.cache/tidemark-$$old \
+	  tools/run-named-tests TestWriteStoredData $(GO) test -count=1 -vet=off -tags upgrade ./test/release/upgrade/ || exit 1; done
 
 limits: $(BIN) ## a node with 2 GiB, few descriptors and a full disk; ARGS='-segments 50000 -descriptors 4096' for full size
 	$(TEST) -tags limits -v ./test/scale/limits/ $(ARGS)

@@ -67,7 +67,7 @@ func newUpgrade(t *testing.T) *upgrade {
 		t.Fatal(err)
 	}
 	u.old.Levels = st.Supported[meta.FeatureMetadata]
-	if level := st.Levels[meta.FeatureMetadata]; level != u.old.Levels.Max || level >= u.new.Levels.Max {
+	if level := st.Levels[meta.FeatureMetadata]; level != u.old.Levels.Max || level > u.new.Levels.Max {
 		t.Fatalf("the older program began at level %d and supports %v, the newer one %v", level, u.old.Levels, u.new.Levels)
 	}
 	harness.Eventually(t, "all three keep the metadata", func() bool {
@@ -373,9 +373,21 @@ func TestRollingUpgradeOfThreeNodes(t *testing.T) {
 	u.roll(u.nodes[0], u.new, l)
 	u.roll(u.nodes[0], u.old, l)
 	u.roll(u.nodes[0], u.new, l)
-	u.command(u.nodes[0], 1, fmt.Sprintf("supports %d to %d; upgrade it first", u.old.Levels.Min, u.old.Levels.Max), "cluster", "upgrade")
+	addsLevel := u.new.Levels.Max > u.old.Levels.Max // not so in the first commits after a release
+	if addsLevel {
+		u.command(u.nodes[0], 1, fmt.Sprintf("supports %d to %d; upgrade it first", u.old.Levels.Min, u.old.Levels.Max), "cluster", "upgrade")
+	}
 	u.roll(u.nodes[1], u.new, l)
 	u.roll(u.nodes[2], u.new, l)
+	if addsLevel {
+		u.raiseLevel(opened, l)
+	}
+	u.judge(l, atSource, source, everywhere)
+}
+
+// raiseLevel finalizes the upgrade, after which the older version cannot start.
+func (u *upgrade) raiseLevel(opened []gate, l *workload) {
+	t := u.t
 	u.command(u.nodes[2], 0, fmt.Sprintf("could be at level %d, previously %d", u.new.Levels.Max, u.old.Levels.Max), "cluster", "upgrade", "--dry-run")
 	u.command(u.nodes[2], 0, fmt.Sprintf("%s %d (this node supports %d: tidemark cluster upgrade)", meta.FeatureMetadata, u.old.Levels.Max, u.new.Levels.Max), "cluster", "status")
 	u.command(u.nodes[2], 0, fmt.Sprintf("is now at level %d, previously %d", u.new.Levels.Max, u.old.Levels.Max), "cluster", "upgrade")
@@ -404,7 +416,6 @@ func TestRollingUpgradeOfThreeNodes(t *testing.T) {
 	u.whole("after the older program was refused")
 	l.awaitKnown(u.nodes[2])
 	l.progress("in the end")
-	u.judge(l, atSource, source, everywhere)
 }
 
 // judge ends the load, fails over, and demands that everything is there, and the same everywhere.

@@ -23,12 +23,15 @@ const (
 	plainRecords       = 50
 	deletedRecords     = 7
 	ownRecords         = plainRecords - deletedRecords + 2*transactionRecords
+	// The retention times are decades, because stored data is opened long after it was written.
+	mirroredRetentionMs = "999000000000"
+	ownRetentionMs      = "888000000000"
 )
 
 // populate gives the node one of everything that it stores, and returns what it then serves.
 func populate(source, n *node) state {
 	t := n.t
-	source.run("topic create mirrored -c segment.bytes=1000 -c retention.ms=999000000")
+	source.run("topic create mirrored -c segment.bytes=1000 -c retention.ms=" + mirroredRetentionMs)
 	source.run("acl add --allow-principal User:bob --operation read --topic mirrored")
 	source.produce(source.Client(), "mirrored", mirroredRecords)
 	source.commit("remote", "mirrored", 30)
@@ -42,7 +45,7 @@ func populate(source, n *node) state {
 	n.run("mirror wait dr --timeout 1m")
 	n.run("mirror drill dr friday")
 
-	n.run("topic create own -c segment.bytes=1000 -c retention.ms=888000000")
+	n.run("topic create own -c segment.bytes=1000 -c retention.ms=" + ownRetentionMs)
 	n.run("user add alice --password secret")
 	n.run("acl add --allow-principal User:alice --operation write --topic own")
 	n.produce(n.Client(), "own", plainRecords)
@@ -63,7 +66,8 @@ func populate(source, n *node) state {
 		}
 		if len(s.Records["own"]) != ownRecords || len(s.Records["mirrored"]) != mirroredRecords ||
 			len(s.Records["drill.friday.mirrored"]) < mirroredRecords || len(s.Records["__vault.mirrored"]) != vaultedRecords ||
-			len(s.Vault) != 1 || s.Offsets["remote"] != 30 || s.Offsets["local"] != 20 || s.Retention["mirrored"] != "999000000" ||
+			len(s.Vault) != 1 || s.Offsets["remote"] != 30 || s.Offsets["local"] != 20 ||
+			s.Retention["mirrored"] != mirroredRetentionMs ||
 			!strings.Contains(s.ACLs, "User:bob") || !strings.Contains(s.ACLs, "User:alice") || !strings.Contains(s.Users, "alice") {
 			return fmt.Errorf("incomplete: %+v", s)
 		}

@@ -1,7 +1,7 @@
 //go:build upgrade
 
 // Package upgrade checks that the current binary opens what a release wrote.
-// `make upgrade` builds the binaries and runs it for each release.
+// `make upgrade` runs it on the stored data of each release, and on the binary of the last one or of all.
 package upgrade
 
 import (
@@ -25,11 +25,16 @@ type node struct {
 	t *testing.T
 }
 
-func startNode(t *testing.T, bin string, settings ...string) *node {
+// newNode returns a stopped node. Its group offsets do not expire, because stored data is opened years later.
+func newNode(t *testing.T, settings ...string) *node {
 	settings = append(settings, "authorizer=acl", "super.users=User:ANONYMOUS",
 		"offsets.topic.num.partitions=2", "transaction.state.log.num.partitions=2", "mirror.group.sync.ms=100",
-		"log.flush.offset.checkpoint.interval.ms=500")
-	n := &node{t: t, Process: harness.NewProcess(t, 1, nil, settings...)}
+		"log.flush.offset.checkpoint.interval.ms=500", "offsets.retention.minutes=2147483647")
+	return &node{t: t, Process: harness.NewProcess(t, 1, nil, settings...)}
+}
+
+func startNode(t *testing.T, bin string, settings ...string) *node {
+	n := newNode(t, settings...)
 	n.start(bin)
 	return n
 }
@@ -69,11 +74,7 @@ func TestReleasedDataOpens(t *testing.T) {
 			backup := filepath.Join(n.t.TempDir(), "backup")
 			n.run("cluster backup", backup)
 			must.NoError(n.t, n.Stop())
-			must.NoError(n.t, os.RemoveAll(filepath.Join(n.Dir, "metadata")))
-			n.Bin = current
-			n.run("cluster restore --yes --data-dir", n.Dir, backup)
-			n.start(current)
-			n.run("mirror resume dr")
+			n.restoreMetadata(current, backup)
 		},
 		"rollback before finalizing": func(n *node, want state) {
 			for _, bin := range []string{current, released, current} {
@@ -90,15 +91,28 @@ func TestReleasedDataOpens(t *testing.T) {
 			want := populate(source, n)
 			upgrade(n, want)
 			n.expect(want)
-
-			n.run("cluster upgrade")
-			n.run("mirror wait dr --timeout 1m")
-			must.NoError(t, n.Stop())
-			n.start(current)
-			n.expect(want)
-			checkStillWorks(source, n, want)
+			finalizeAndUse(source, n, want)
 		})
 	}
+}
+
+// restoreMetadata starts a stopped node from a backup in place of its metadata store.
+func (n *node) restoreMetadata(bin, backup string) {
+	must.NoError(n.t, os.RemoveAll(filepath.Join(n.Dir, "metadata")))
+	n.Bin = bin
+	n.run("cluster restore --yes --data-dir", n.Dir, backup)
+	n.start(bin)
+	n.run("mirror resume dr")
+}
+
+// finalizeAndUse raises the feature level of an upgraded node, restarts it, and works with its data.
+func finalizeAndUse(source, n *node, want state) {
+	n.run("cluster upgrade")
+	n.run("mirror wait dr --timeout 1m")
+	must.NoError(n.t, n.Stop())
+	n.start(n.Bin)
+	n.expect(want)
+	checkStillWorks(source, n, want)
 }
 
 func (n *node) expect(want state) {
