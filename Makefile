@@ -58,12 +58,13 @@ jars-3.9:
 	test/kafka/fetch-kafka .cache/kafka 3.9
 mirrormaker: jars
 	mvn -q -B -f test/kafka/mirrormaker/pom.xml dependency:copy-dependencies -DoutputDirectory=$(CURDIR)/.cache/mirrormaker -DincludeScope=runtime
-$(RELEASE_BINS): .cache/tidemark-%:
+.cache/source-%:
 	@git cat-file -e '$*^{commit}' || { echo "commit $* is not in this clone: run git fetch --unshallow"; exit 1; }
-	rm -rf $@.src && mkdir -p $@.src
-	git archive $* | tar -x -C $@.src
-	GOGC=400 $(GO) build -C $@.src -buildvcs=false -ldflags '-s -w -X main.version=$*' -o $(CURDIR)/$@ ./cmd/tidemark
-	rm -rf $@.src
+	rm -rf $@.tmp && mkdir -p $@.tmp
+	git archive $* | tar -x -C $@.tmp
+	mv $@.tmp $@
+$(RELEASE_BINS): .cache/tidemark-%: | .cache/source-%
+	GOGC=400 $(GO) build -C $| -buildvcs=false -ldflags '-s -w -X main.version=$*' -o $(CURDIR)/$@ ./cmd/tidemark
 
 PREFIX ?= /usr/local
 install: $(BIN) ## the binary and shell completions, under PREFIX (default /usr/local)

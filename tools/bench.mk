@@ -3,20 +3,14 @@
 # These are filters of test/kafka/bench_*_test.go.
 bench.mirror = -bench '$(or $(F),Mirror|ManyPartitions)'
 bench.distance = -bench 'Distance$(F)'
-bench.release = -bench '$(F)AgainstRelease'
-bench.clients = -bench ProduceAgainstRelease
-bench.large = -bench LargeMirror
-bench.source = -v -bench SourceLoad
-bench.history = -bench 'History$(F)'
+bench.history = -bench HistoryDisk
 bench.cpu = -bench 'BrokerCPU/$(F)'
-bench.share = -bench ShareGroups
 bench.return = -bench '^Benchmark($(or $(F),Return|Rehearsal|Padding))$$'
 bench.convert = -bench 'Convert$(F)'
 bench.truncate = -v -bench Truncation
-bench.cluster = -v -run '^TestFigure$(F)'
-bench.recovery = -v -run '^TestRecovery(Start|Takeover)?$$/($(or $(F),Busy-5000$$|Sides-2000|Failback|Shutdown))/$(BUILD)'
+bench.recovery = -v -run '^TestRecovery(Start|Takeover)?$$/($(or $(F),Busy-5000$$))/$(BUILD)'
 KAFKA_BENCHMARKS := $(patsubst bench.%,%,$(filter bench.%,$(.VARIABLES)))
-BENCHMARKS := $(sort $(KAFKA_BENCHMARKS) parts size readiness archive console)
+BENCHMARKS := $(sort $(KAFKA_BENCHMARKS) parts size readiness archive)
 
 .PHONY: bench $(BENCHMARKS:%=bench-%)
 bench: bench-$(or $(B),parts) ## the benchmark B, from the list at the end; docs/performance.md has the results
@@ -38,5 +32,8 @@ bench-readiness:
 bench-archive: $(BIN)
 	$(TEST) -tags s3,bench -p 1 -timeout 30m -run '^$$' -bench '$(or $(F),.)' -benchtime 1x ./test/archive/ ./internal/storage/archive/
 
-bench-console: $(BIN) $(WEB_TOOLS)
-	TIDEMARK_BIN=$(abspath $(BIN)) node --test --test-reporter=spec test/browser/overview.bench.js
+# These released targets run the benchmark code of 0.6.0, the last release that has it, against this build.
+RETIRED_BENCHMARKS := clients cluster console large release share source
+.PHONY: $(RETIRED_BENCHMARKS:%=bench-%)
+$(RETIRED_BENCHMARKS:%=bench-%): bench-%: $(BIN) $(OLD) .cache/source-643afacc
+	$(MAKE) -C .cache/source-643afacc -o $(abspath $(BIN)) -o $(abspath $(OLD)) BIN=$(abspath $(BIN)) OLD=$(abspath $(OLD)) $@

@@ -89,7 +89,7 @@ func (r *recoveryRun) busy() {
 	a.nodes[0].stop()
 	a.nodes[0].set("mirror.route.listener=PLAINTEXT", "mirror.route.addresses="+b.bootstrap[0])
 	a.nodes[0].start()
-	r.topics = a.many(r.partitions, 0)
+	r.topics = a.many(r.partitions)
 	b.operate("mirror", "create", "m", "--source", a.bootstrap[0])
 	b.waitMirroring("m", r.partitions)
 	r.awaitWriteBack(a.folders[0], b.folders[0])

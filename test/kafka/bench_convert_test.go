@@ -98,7 +98,7 @@ func BenchmarkConvertPartitions(b *testing.B) {
 	c := newConversion(b, 1, false)
 	s := &system{tb: b, name: "Tidemark", bootstrap: []string{c.bootstrap()}, nodes: make([]systemNode, 1)}
 	s.connect()
-	s.many(option(b, "PARTITIONS", 50_000), 0)
+	s.many(option(b, "PARTITIONS", 50_000))
 	s.adm.Close()
 	pid := c.nodes[0].PID()
 	serving, peak := process.ResidentMiB(b, pid), watchPeakMiB(b, pid)

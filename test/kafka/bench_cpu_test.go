@@ -11,7 +11,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -52,7 +51,6 @@ func (s cpuBroker) kcat(b *testing.B, secure bool, args ...string) int64 {
 		// With Nagle's algorithm, kcat is several times slower over TLS.
 		connect = []string{"-b", s.tls, "-X", "socket.nagle.disable=true", "-X", "security.protocol=ssl", "-X", "ssl.ca.location=" + s.ca}
 	}
-	// Reading a pipe would count as the bare broker's CPU time.
 	file, err := os.CreateTemp(filepath.Dir(s.input), "kcat")
 	if err != nil {
 		b.Error(err)
@@ -166,8 +164,6 @@ func BenchmarkBrokerCPU(b *testing.B) {
 		createTopic(b.Context(), b, client(b, s.plain), "read", cpuPartitions, 1)
 		s.produce(b, false, "read")
 	}
-	bare := cpuBroker{pid: os.Getpid(), plain: startBareBroker(b), input: sides[0].input}
-	bare.produce(b, false, "read")
 	produce := func(name string, secure bool, settings ...string) {
 		b.Run(name, func(b *testing.B) {
 			for _, s := range sides {
@@ -175,11 +171,7 @@ func BenchmarkBrokerCPU(b *testing.B) {
 				createTopic(b.Context(), b, cl, name, cpuPartitions, 1)
 				defer kadm.NewClient(cl).DeleteTopic(b.Context(), name)
 			}
-			compared := sides[:]
-			if !secure {
-				compared = append(compared, bare)
-			}
-			compareCPU(b, compared, func(s cpuBroker) { s.produce(b, secure, name, settings...) })
+			compareCPU(b, sides, func(s cpuBroker) { s.produce(b, secure, name, settings...) })
 		})
 	}
 	for _, codec := range []string{"lz4", "snappy", "zstd", "gzip", "none"} {
@@ -188,52 +180,48 @@ func BenchmarkBrokerCPU(b *testing.B) {
 	produce("produce-tls-lz4", true, "compression.codec=lz4")
 	produce("produce-tls-none", true) // kcat sends these in very small TLS records
 	produce("produce-tls-nagle", true, "socket.nagle.disable=false")
-	consume := func(name string, secure bool, compared []cpuBroker) {
+	consume := func(name string, secure bool) {
 		b.Run(name, func(b *testing.B) {
 			sides[0].warmUpFetch(b, secure)
-			compareCPU(b, compared, func(s cpuBroker) {
+			compareCPU(b, sides, func(s cpuBroker) {
 				for range cpuPasses {
 					s.consume(b, secure, "read")
 				}
 			})
 		})
 	}
-	consume("consume-plain", false, append(sides[:], bare))
-	consume("consume-tls", true, sides[:])
+	consume("consume-plain", false)
+	consume("consume-tls", true)
 	b.Run("tail-lz4", func(b *testing.B) {
 		topics := 0
-		compareCPU(b, sides[:], func(s cpuBroker) { topics++; s.tail(b, fmt.Sprint("tail-", topics)) })
+		compareCPU(b, sides, func(s cpuBroker) { topics++; s.tail(b, fmt.Sprint("tail-", topics)) })
 	})
 	b.Run("mirror-tls", func(b *testing.B) {
 		var standby []float64
-		compareCPU(b, sides[:], func(s cpuBroker) { standby = append(standby, s.mirror(b)) })
+		compareCPU(b, sides, func(s cpuBroker) { standby = append(standby, s.mirror(b)) })
 		b.Logf("the standby's CPU seconds, with startup: %.2f", standby)
 	})
 }
 
-// compareCPU takes Kafka, Tidemark and optionally the bare broker, which needs no warm-up.
-func compareCPU(b *testing.B, sides []cpuBroker, work func(cpuBroker)) {
-	var seconds, elapsed, ratios [3][]float64
+// compareCPU alternates Kafka and Tidemark.
+func compareCPU(b *testing.B, sides [2]cpuBroker, work func(cpuBroker)) {
+	var seconds, elapsed [2][]float64
+	var ratios []float64
 	for round := range cpuWarmUps + cpuRounds {
 		for i, s := range sides {
-			if i == 2 && round < cpuWarmUps {
-				continue
-			}
 			before, began := process.CPUSeconds(b, s.pid), time.Now()
-			if work(s); b.Failed() {
+			work(s)
+			if b.Failed() {
 				return
 			}
 			elapsed[i] = append(elapsed[i], time.Since(began).Seconds())
-			used := process.CPUSeconds(b, s.pid) - before
-			if seconds[i] = append(seconds[i], used); round >= cpuWarmUps {
-				ratios[i] = append(ratios[i], used/seconds[0][round])
-			}
+			seconds[i] = append(seconds[i], process.CPUSeconds(b, s.pid)-before)
+		}
+		if round >= cpuWarmUps {
+			ratios = append(ratios, seconds[1][round]/seconds[0][round])
 		}
 	}
 	b.Logf("Kafka: CPU seconds %.3f, elapsed %.1f", seconds[0], elapsed[0])
-	for i, unit := range []string{"cpu-ratio", "floor-ratio"}[:len(sides)-1] {
-		slices.Sort(ratios[i+1])
-		b.ReportMetric(ratios[i+1][cpuRounds/2], unit)
-		b.Logf("%s %.2f, CPU seconds %.3f, elapsed %.1f", unit, ratios[i+1], seconds[i+1], elapsed[i+1])
-	}
+	b.ReportMetric(median(ratios), "cpu-ratio")
+	b.Logf("Tidemark: ratios %.2f, CPU seconds %.3f, elapsed %.1f", ratios, seconds[1], elapsed[1])
 }

@@ -5,9 +5,6 @@ package kafka_test
 import (
 	"encoding/json"
 	"fmt"
-	"os"
-	"slices"
-	"syscall"
 	"testing"
 	"time"
 
@@ -16,15 +13,6 @@ import (
 	"tidemark/internal/mirror/status"
 	"tidemark/test/fixture/must"
 )
-
-// BenchmarkHistoryCatchUp reports catch-up with the history on as ratios to the history off.
-func BenchmarkHistoryCatchUp(b *testing.B) {
-	compareCatchUp(b, func(n *node, side int) {
-		if side == 0 {
-			n.Set("mirror.history.ms=0")
-		}
-	})
-}
 
 func historyOfStandby(b *testing.B, n *node) (h status.History) {
 	must.NoError(b, json.Unmarshal([]byte(n.Run("mirror", "history", "standby", "-o", "json")), &h))
@@ -44,46 +32,6 @@ func produceEach(b *testing.B, cl *kgo.Client, n int, record func(i int) *kgo.Re
 
 func plainProducer(b *testing.B, n *node) *kgo.Client {
 	return client(b, n.kafka, kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchCompression(kgo.NoCompression()))
-}
-
-// BenchmarkHistoryRestore alternates restores and drills of 1,000 partitions, each on a new
-// standby. All data is in the active segments, inside which the restore ends.
-func BenchmarkHistoryRestore(b *testing.B) {
-	const partitions, rounds = 1000, 3
-	source := startNode(b, "serve")
-	source.waitReady()
-	cl, value := plainProducer(b, source), make([]byte, 16<<10)
-	createTopic(b.Context(), b, cl, "fill", partitions, 1)
-	write := func(records int) {
-		produceEach(b, cl, records, func(i int) *kgo.Record {
-			return &kgo.Record{Topic: "fill", Partition: int32(i % partitions), Value: value}
-		})
-	}
-	write(int(benchMiB(b) << 6))
-	var restores, drills []float64
-	for b.Loop() {
-		for run := range 2 * rounds {
-			standby := startNode(b, "standby", "--source", source.kafka)
-			standby.waitCaughtUp(20*time.Minute, ends(b.Context(), b, cl, "fill"))
-			times, args := &restores, []string{"mirror", "restore", "standby", "--at", status.TimeText(historyOfStandby(b, standby).To), "--prefix", "old."}
-			if run%2 == 1 {
-				times, args = &drills, []string{"mirror", "drill", "standby", "d"}
-			}
-			syscall.Sync()
-			write(partitions)
-			standby.waitCaughtUp(time.Minute, ends(b.Context(), b, cl, "fill"))
-			began := time.Now()
-			standby.Run(args...)
-			*times = append(*times, time.Since(began).Seconds())
-			standby.kill()
-			must.NoError(b, os.RemoveAll(standby.dir))
-		}
-	}
-	b.Logf("restores %.2f s, drills %.2f s", restores, drills)
-	slices.Sort(restores)
-	slices.Sort(drills)
-	b.ReportMetric(restores[len(restores)/2], "s/restore")
-	b.ReportMetric(restores[len(restores)/2]/drills[len(drills)/2], "drill-ratio")
 }
 
 // BenchmarkHistoryDisk reports the history's size per byte written during its window, which is

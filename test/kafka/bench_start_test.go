@@ -40,7 +40,7 @@ func TestRecoveryStart(t *testing.T) {
 
 func (r *recoveryRun) starts(runs int) {
 	s := r.start(1)
-	r.topics = s.many(r.partitions, 0)
+	r.topics = s.many(r.partitions)
 	producer := r.busyProducer(s, stayingClient)
 	producer.run()
 	for range runs {

@@ -4,8 +4,11 @@ package kafka_test
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
+	"net/http"
 	"os"
+	"os/exec"
 	"slices"
 	"strconv"
 	"strings"
@@ -17,12 +20,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tidemark/internal/testkit/await"
-	"tidemark/test/fixture/cluster"
 	"tidemark/test/fixture/kclient"
 	"tidemark/test/fixture/process"
 )
 
-// system is a cluster of three processes under measurement; each is a broker and a voter of the metadata quorum.
+// system is a cluster of processes under measurement; each is a broker and a voter of the metadata quorum.
 type system struct {
 	tb        testing.TB
 	name      string
@@ -41,30 +43,6 @@ type systemNode struct {
 	start func() // returns when its listener accepts
 	// set adds settings for the next start of a Tidemark node.
 	set func(settings ...string)
-}
-
-// heap are the JVM options that Kafka's own start script gives a broker.
-var heap = []string{"-Xms1G", "-Xmx1G", "-server", "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20", "-XX:InitiatingHeapOccupancyPercent=35",
-	"-XX:+ExplicitGCInvokesConcurrent", "-Djava.awt.headless=true"}
-
-// kafkaDefaults put back what the test clusters change for speed.
-var kafkaDefaults = map[string]string{
-	"broker.session.timeout.ms": "9000", "broker.heartbeat.interval.ms": "2000", "log.retention.check.interval.ms": "300000",
-	"log.cleaner.backoff.ms": "15000", "log.initial.task.delay.ms": "30000",
-	"offsets.topic.replication.factor": "3", "offsets.topic.num.partitions": "50", "auto.leader.rebalance.enable": "false",
-}
-
-func startKafka(tb testing.TB) *system {
-	tb.Helper()
-	c := cluster.Start(tb, cluster.Options{Brokers: 3, Combined: true, JVM: heap, Props: kafkaDefaults})
-	s := &system{tb: tb, name: "Kafka", bootstrap: strings.Split(c.Bootstrap(), ",")}
-	for id := 1; id <= 3; id++ {
-		s.nodes = append(s.nodes, systemNode{
-			pid: func() int { return c.Node(id).Pid() }, kill: func() { c.Kill(id) }, stop: func() { c.Stop(id) }, start: func() { c.Restart(id) },
-		})
-	}
-	s.connect()
-	return s
 }
 
 // startTidemark starts n nodes that keep their metadata themselves.
@@ -91,32 +69,6 @@ func startTidemark(tb testing.TB, n int, settings ...string) *system {
 	return s
 }
 
-// names are the systems that a figure measures; TIDEMARK_PERF_SYSTEMS chooses others ("Tidemark", "Kafka Tidemark").
-func names(otherwise string) []string {
-	if text := os.Getenv("TIDEMARK_PERF_SYSTEMS"); text != "" {
-		return strings.Fields(text)
-	}
-	return strings.Fields(otherwise)
-}
-
-func startNamed(tb testing.TB, name string) *system {
-	tb.Helper()
-	if name == "Kafka" {
-		return startKafka(tb)
-	}
-	return startTidemark(tb, 3, "auto.leader.rebalance.enable=false")
-}
-
-// startSystems starts what is to be compared, in the order of the turns.
-func startSystems(tb testing.TB) []*system {
-	tb.Helper()
-	var out []*system
-	for _, name := range names("Kafka Tidemark") {
-		out = append(out, startNamed(tb, name))
-	}
-	return out
-}
-
 func (s *system) connect() { s.adm = kadm.NewClient(loadClient(s.tb, s.bootstrap)) }
 
 // client is a client that is closed with the test.
@@ -124,21 +76,6 @@ func loadClient(tb testing.TB, bootstrap []string, opts ...kgo.Opt) *kgo.Client 
 	tb.Helper()
 	return kclient.New(tb, strings.Join(bootstrap, ","),
 		append([]kgo.Opt{kgo.MetadataMinAge(50 * time.Millisecond)}, opts...)...)
-}
-
-// createTopic makes a topic and waits until all its replicas are in sync.
-func (s *system) createTopic(name string, partitions int32, rf int16, configs map[string]*string) {
-	s.tb.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), process.Timeout)
-	defer cancel()
-	await.NoError(s.tb, process.Timeout, "topic "+name+" is made", func() error {
-		_, err := s.adm.CreateTopic(ctx, partitions, rf, configs, name)
-		if err != nil && strings.Contains(err.Error(), "TOPIC_ALREADY_EXISTS") {
-			err = nil
-		}
-		return err
-	})
-	s.waitWhole(name, int(partitions), int(rf))
 }
 
 // waitWhole waits until all partitions of a topic have a leader and all replicas in sync.
@@ -170,30 +107,57 @@ func (s *system) whole(name string, partitions, rf int) error {
 	return nil
 }
 
-func (s *system) deleteTopic(name string) {
+// operate runs one command of the binary against a system's first node and gives how long it took.
+func (s *system) operate(args ...string) time.Duration {
 	s.tb.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), process.Timeout)
 	defer cancel()
-	if _, err := s.adm.DeleteTopics(ctx, name); err != nil {
-		s.tb.Fatal(err)
+	begin := time.Now()
+	out, err := exec.CommandContext(ctx, os.Getenv("TIDEMARK_BIN"), append(args, "--api", "http://"+s.http[0])...).CombinedOutput()
+	if err != nil {
+		s.tb.Fatalf("tidemark %s: %v\n%s", strings.Join(args, " "), err, out)
 	}
+	return time.Since(begin)
 }
 
-// cpu is the processor time that all processes have used so far, in seconds.
-func (s *system) cpu() float64 {
-	total := 0.0
-	for _, m := range s.nodes {
-		total += process.CPUSeconds(s.tb, m.pid())
-	}
-	return total
-}
-
-func (s *system) rss() float64 {
-	total := 0.0
-	for _, m := range s.nodes {
-		total += process.ResidentMiB(s.tb, m.pid())
-	}
-	return total
+// waitMirroring waits until n partitions of a mirror have all that its source had when last asked, and gives how long that took. It
+// asks rarely where there are many: each answer lists them all.
+func (s *system) waitMirroring(mirror string, n int) time.Duration {
+	s.tb.Helper()
+	begin := time.Now()
+	rest := time.NewTicker(time.Duration(max(100, n)) * 200 * time.Microsecond)
+	defer rest.Stop()
+	await.NoError(s.tb, process.Timeout, fmt.Sprintf("%d partitions mirror", n), func() error {
+		<-rest.C
+		resp, err := http.Get("http://" + s.http[0] + "/api/v1/mirrors/" + mirror)
+		if err != nil {
+			return err
+		}
+		defer resp.Body.Close()
+		var st struct {
+			Partitions []struct {
+				State           string
+				End, LagRecords int64
+				Reason          string
+			}
+		}
+		if err := json.NewDecoder(resp.Body).Decode(&st); err != nil {
+			return err
+		}
+		there, other := 0, ""
+		for _, p := range st.Partitions {
+			if p.State == "MIRRORING" && p.End > 0 && p.LagRecords == 0 {
+				there++
+			} else {
+				other = p.State + " " + p.Reason
+			}
+		}
+		if there != n {
+			return fmt.Errorf("%d of %d, another one is %s", there, n, other)
+		}
+		return nil
+	})
+	return time.Since(begin)
 }
 
 // option is a number that the environment may change.
@@ -233,21 +197,6 @@ func median(values []float64) float64 {
 		return 0
 	}
 	return (s[(len(s)-1)/2] + s[len(s)/2]) / 2
-}
-
-// print writes one line a figure; the ratio is Tidemark's median by Kafka's.
-func (t *table) print(title string) {
-	var out strings.Builder
-	fmt.Fprintf(&out, "\n%s (load average %s)\n| figure | Kafka | Tidemark | ratio | Kafka's runs | Tidemark's runs |\n|---|---|---|---|---|---|\n", title, loadAverage())
-	for _, name := range t.names {
-		k, m := t.runs[name]["Kafka"], t.runs[name]["Tidemark"]
-		ratio := "-"
-		if len(k) > 0 && len(m) > 0 && median(k) != 0 {
-			ratio = fmt.Sprintf("%.2f", median(m)/median(k))
-		}
-		fmt.Fprintf(&out, "| %s | %.4g | %.4g | %s | %s | %s |\n", name, median(k), median(m), ratio, short(k), short(m))
-	}
-	t.tb.Log(out.String())
 }
 
 func short(values []float64) string {

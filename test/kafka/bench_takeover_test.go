@@ -103,7 +103,7 @@ func (s *takeoverSource) revive(t *testing.T) {
 func (s *takeoverSource) fill(t *testing.T) {
 	sys := &system{tb: t, bootstrap: []string{s.front.Addr()}, nodes: make([]systemNode, 1)}
 	sys.connect()
-	topics := sys.many(s.partitions, 0)
+	topics := sys.many(s.partitions)
 	for group := range s.partitions/partitionsPerGroup - int(s.counters) {
 		var offsets kadm.Offsets
 		for i := group * partitionsPerGroup; i < (group+1)*partitionsPerGroup; i++ {
