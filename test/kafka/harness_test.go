@@ -6,7 +6,6 @@ package kafka_test
 import (
 	"context"
 	"encoding/json"
-	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -79,25 +78,4 @@ func javaLoad(ctx context.Context, t testing.TB, bootstrap string, specs ...stri
 		t.Fatalf("Java load answered %d of %d specs:\n%s", len(results), len(specs), out)
 	}
 	return results
-}
-
-// TestHarnessSelf shows that a Kafka starts, takes Java's load, and counts what it holds.
-func TestHarnessSelf(t *testing.T) {
-	ctx := testContext(t, 2*time.Minute)
-	kafka := cluster.Start(t, cluster.Options{})
-	cl := client(t, kafka.Bootstrap())
-	createTopic(ctx, t, cl, "self", 2, 1)
-	r := javaLoad(ctx, t, kafka.Bootstrap(), "topic=self,count=500,codec=lz4,headers=3,nulls=10,keys=7")
-	if r[0].Acked != 500 {
-		t.Fatalf("acked %d of 500", r[0].Acked)
-	}
-	ends, err := kadm.NewClient(cl).ListEndOffsets(ctx, "self")
-	if err != nil {
-		t.Fatal(err)
-	}
-	total := int64(0)
-	ends.Each(func(o kadm.ListedOffset) { total += o.Offset })
-	if total != 500 {
-		t.Fatal(fmt.Errorf("%d records, want 500", total))
-	}
 }

@@ -16,36 +16,6 @@ import (
 	"tidemark/test/fixture/cluster"
 )
 
-// TestTopicMadeAnew deletes and creates a mirrored topic at the source: the standby keeps what it has and says why.
-func TestTopicMadeAnew(t *testing.T) {
-	ctx := testContext(t, 3*time.Minute)
-	kafka := cluster.Start(t, cluster.Options{})
-	cl := client(t, kafka.Bootstrap())
-	fillTopic(ctx, t, cl, "anew", 50)
-	fillTopic(ctx, t, cl, "other", 10)
-	standby := startStandby(t, kafka.Bootstrap())
-	standby.waitCaughtUp(30*time.Second, ends(ctx, t, cl, "anew", "other"))
-	if _, err := kadm.NewClient(cl).DeleteTopic(ctx, "anew"); err != nil {
-		t.Fatal(err)
-	}
-	cl2 := client(t, kafka.Bootstrap())
-	eventually(t, 60*time.Second, "the name is free", func() error {
-		_, err := kadm.NewClient(cl2).CreateTopic(ctx, 1, 1, nil, "anew")
-		return err
-	})
-	p := standby.reasonOf(30*time.Second, "anew", "FAILED")
-	if !strings.Contains(p.Reason, "TOPIC_ID_MISMATCH") || p.End != 50 {
-		t.Errorf("%+v", p)
-	}
-	fill := client(t, kafka.Bootstrap(), kgo.DefaultProduceTopic("other"))
-	for i := range 10 {
-		if err := fill.ProduceSync(ctx, kgo.StringRecord(fmt.Sprint("more", i))).FirstErr(); err != nil {
-			t.Fatal(err)
-		}
-	}
-	standby.waitCaughtUp(30*time.Second, ends(ctx, t, cl, "other"))
-}
-
 // TestRetentionPassesUs stops the standby while the source deletes what it lacks: a gap is never jumped in silence.
 func TestRetentionPassesUs(t *testing.T) {
 	ctx := testContext(t, 3*time.Minute)

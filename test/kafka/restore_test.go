@@ -20,7 +20,6 @@ import (
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/mirror/status"
-	"tidemark/internal/testkit/tier"
 	"tidemark/test/fixture/cluster"
 	"tidemark/test/fixture/must"
 )
@@ -43,13 +42,10 @@ func TestRestore(t *testing.T) {
 			nodes int
 			run   func(*restoreCase)
 		}{
-			{"mistakes", 1, (*restoreCase).mistakes}, {"clients", 1, (*restoreCase).clients}, {"stray", 1, (*restoreCase).stray},
+			{"clients", 1, (*restoreCase).clients}, {"stray", 1, (*restoreCase).stray},
 			{"badwrites", 1, (*restoreCase).badWrites}, {"crashes", 3, (*restoreCase).mistakes},
 		} {
 			t.Run(c.name, func(t *testing.T) {
-				if c.name == "mistakes" { // "crashes" takes the same steps
-					tier.Long(t)
-				}
 				r := &restoreCase{returnCase: returnCase{newRoundTrip(t, kafka.AdminBootstrap(), c.nodes), c.name, kafka.Bootstrap()}, kills: c.nodes > 1}
 				r.progress = r.api.SourceRestoreStatus
 				r.grant(kadm.NewACLs().Allow("User:mirror").Clusters().ResourcePatternType(kadm.ACLPatternLiteral).Operations(kadm.OpDescribe))
@@ -234,7 +230,7 @@ func (r *restoreCase) mistakes() {
 	r.awaitStandby(r.kafka, trimmed)
 	trim(1, 7)
 	r.transact(r.kafka, typo, 12)
-	r.transact(r.kafka, recreated, map[bool]int{false: 6, true: 200}[r.kills]) // long enough to be killed in
+	r.transact(r.kafka, recreated, 200) // long enough to be killed in
 	r.write(r.kafka, poisoned, 0, 5, "good")
 	r.awaitLoss(poisoned, true) // the restored log has gaps
 	for _, topic := range topics {
