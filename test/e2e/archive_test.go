@@ -194,7 +194,8 @@ func TestRestoreReachesIntoTheArchive(t *testing.T) {
 	op, here := operate(t, standby), standby.Admin(t)
 	harness.Eventually(t, "the check names the bucket's error", func() bool {
 		item := archiveItem(op)
-		return item.Level == verdict.Warn && strings.Contains(item.Detail, "no such file")
+		// The warning becomes a failure after a few intervals, which a busy machine may need to get here.
+		return item.Level != verdict.Pass && strings.Contains(item.Detail, "no such file")
 	})
 	must.NoError(t, os.Mkdir(dir, 0o700))
 	harness.Eventually(t, "the group is here", func() bool { return committed(t, here, "readers", "orders", 0) == 12 })
