@@ -9,7 +9,8 @@
 // A step is one operation from outside (a write, a crash, an election, a verb) or
 // one piece of work that a broker does by itself. It calls the core as the
 // broker's shard does, in its order: broker/partition/serve.go, lead.go, firstcut.go,
-// following.go, mirror/copier.go, carry.go, failover.go, failback.go, abandon.go.
+// following.go, mirror/follow/copier/copier.go, carry.go, mirror/role/failover/failover.go,
+// mirror/role/failback/failback.go, abandon.go.
 // Whoever changes those files changes step.go, mirror.go and verbs.go here.
 //
 // Common successions are one step: a follower fetches until it has everything, a
