@@ -13,6 +13,7 @@ import (
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/testkit/await"
+	"tidemark/internal/testkit/tier"
 	"tidemark/test/fixture/harness"
 	"tidemark/test/fixture/kclient"
 	"tidemark/test/fixture/must"
@@ -105,6 +106,7 @@ func (c crashCluster) wantOfflineGauge(t *testing.T, want int) {
 }
 
 func TestClusterRecoversAfterKillOfAllNodes(t *testing.T) {
+	tier.Slow(t)
 	t.Parallel()
 	c := startCrashCluster(t)
 	c.awaitOutput(t, "created", "topic", "create", "t", "-p", "1", "-r", "3")

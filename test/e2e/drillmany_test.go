@@ -15,6 +15,7 @@ import (
 	"tidemark/internal/metastore/mem"
 	"tidemark/internal/mirror/mirrorconfig"
 	mirrorstatus "tidemark/internal/mirror/status"
+	"tidemark/internal/testkit/tier"
 	"tidemark/test/fixture/harness"
 )
 
@@ -101,6 +102,7 @@ func ofDrill(n int) func(metastore.Txn) bool {
 // They are seen at one revision and gone at one; a drill that is dropped while it is
 // made, and one whose node dies behind its last transaction's back, leave nothing.
 func TestADrillOfManyTopics(t *testing.T) {
+	tier.Slow(t)
 	t.Parallel()
 	names := make([]string, manyTopics)
 	for i := range names {

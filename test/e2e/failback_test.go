@@ -17,6 +17,7 @@ import (
 	mirrorstatus "tidemark/internal/mirror/status"
 	"tidemark/internal/operator/compare"
 	"tidemark/internal/storage/batch"
+	"tidemark/internal/testkit/tier"
 	"tidemark/test/fixture/harness"
 )
 
@@ -336,6 +337,7 @@ func (s *side) failBack(t *testing.T, lost int) {
 // writes on both sides each time: no byte differs at the end, and the vaults
 // hold what was cut and nothing else.
 func TestFailbackRounds(t *testing.T) {
+	tier.Slow(t)
 	t.Parallel()
 	for _, shape := range []struct {
 		name   string

@@ -10,6 +10,7 @@ import (
 
 	"tidemark/internal/core/meta"
 	reports "tidemark/internal/mirror/status"
+	"tidemark/internal/testkit/tier"
 	"tidemark/test/fixture/harness"
 	"tidemark/test/fixture/must"
 )
@@ -46,6 +47,7 @@ func awaitISRSize(t *testing.T, p *harness.Process, topic string, size int) (lea
 }
 
 func TestRestoreWithANodeAwayAtTheChosenTimeAndAKill(t *testing.T) {
+	tier.Slow(t)
 	t.Parallel()
 	src := harness.StartBroker(t)
 	src.CreateTopic(t, "users", 1, map[string]string{"cleanup.policy": "compact", "segment.bytes": "1000", "min.cleanable.dirty.ratio": "0.01"})

@@ -12,6 +12,7 @@ import (
 	mirrorstatus "tidemark/internal/mirror/status"
 	"tidemark/internal/server"
 	"tidemark/internal/storage/batch"
+	"tidemark/internal/testkit/tier"
 	"tidemark/test/fixture/harness"
 	"tidemark/test/fixture/must"
 )
@@ -82,6 +83,7 @@ func (s txnSource) transact(t *testing.T, epoch int16, value string, marked ...i
 }
 
 func TestAFailoverGivesTheSameResultAtOnceAfterARestartAndAMonthLater(t *testing.T) {
+	tier.Slow(t)
 	t.Parallel()
 	for _, c := range []struct{ restart, wait bool }{{}, {restart: true}, {wait: true}, {true, true}} {
 		t.Run(fmt.Sprintf("%+v", c), func(t *testing.T) {

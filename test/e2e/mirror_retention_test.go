@@ -15,6 +15,7 @@ import (
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/operator/cli"
 	"tidemark/internal/operator/compare"
+	"tidemark/internal/testkit/tier"
 	"tidemark/test/fixture/harness"
 	"tidemark/test/fixture/must"
 )
@@ -100,6 +101,7 @@ func TestStandbyDeletesOnlyWhatTheSourceDeletes(t *testing.T) {
 }
 
 func TestLostOldestRecordsAreReportedAndRefetched(t *testing.T) {
+	tier.Slow(t)
 	t.Parallel()
 	source := harness.StartBroker(t, harness.WithSetting("log.retention.ms", "-1"))
 	var nodes []*harness.Process

@@ -12,6 +12,7 @@ import (
 	"tidemark/internal/core/types"
 	"tidemark/internal/operator/cli"
 	"tidemark/internal/operator/console"
+	"tidemark/internal/testkit/tier"
 	"tidemark/test/fixture/harness"
 )
 
@@ -101,6 +102,7 @@ func (c *trio) awaitISR(topic string, n int) {
 // are written; then the metadata is lost and the backup put back. Nothing that was acknowledged is
 // missing, epochs go on above all that were used, and a topic made since is kept aside.
 func TestRestoreOfOlderMetadata(t *testing.T) {
+	tier.Slow(t)
 	c := newTrio(t)
 	c.awaitVoters(3)
 	if _, err := c.nodes[1].Admin(t).CreateTopic(harness.Context(t), 1, 3, nil, "kept"); err != nil {
@@ -182,6 +184,7 @@ func TestRestoreOfOlderMetadata(t *testing.T) {
 // TestReplaceALostNode: a machine is gone for good; another one takes its id, and
 // copies what it held from the others before it counts for anything.
 func TestReplaceALostNode(t *testing.T) {
+	tier.Slow(t)
 	c := newTrio(t)
 	c.awaitVoters(3)
 	if _, err := c.nodes[1].Admin(t).CreateTopic(harness.Context(t), 1, 3, nil, "a"); err != nil {

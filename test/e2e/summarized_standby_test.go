@@ -18,6 +18,7 @@ import (
 	mirrorstatus "tidemark/internal/mirror/status"
 	"tidemark/internal/server"
 	"tidemark/internal/storage/log"
+	"tidemark/internal/testkit/tier"
 	"tidemark/test/fixture/harness"
 	"tidemark/test/fixture/must"
 	"tidemark/test/fixture/process"
@@ -186,6 +187,7 @@ func TestAPlanFromOpenLogsHoldsForTheirSummaries(t *testing.T) {
 
 // The second process appends to summarized logs and updates no checkpoint, so only their segments show the change.
 func TestAKilledStandbyDistrustsTheSummariesOfChangedLogs(t *testing.T) {
+	tier.Slow(t)
 	t.Parallel()
 	sizes := map[string]int32{"changed": 10, "quiet": 40, "recent": 1024}
 	source := harness.StartBroker(t)

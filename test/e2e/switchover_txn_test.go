@@ -18,6 +18,7 @@ import (
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/mirrorconfig"
 	mirrorstatus "tidemark/internal/mirror/status"
+	"tidemark/internal/testkit/tier"
 	"tidemark/test/fixture/harness"
 )
 
@@ -129,6 +130,7 @@ func (l *txnLoad) check(t *testing.T, s *side) {
 // commit that was acknowledged is there, and the promotion finds nothing open; and so it
 // is on the way back.
 func TestSwitchoverKeepsTransactionsWhole(t *testing.T) {
+	tier.Slow(t)
 	t.Parallel()
 	for _, n := range []int{1, 3} {
 		t.Run(fmt.Sprintf("%d nodes each", n), func(t *testing.T) {

@@ -18,6 +18,7 @@ import (
 	"tidemark/internal/protocol/wire"
 	"tidemark/internal/storage/batch"
 	"tidemark/internal/testkit/await"
+	"tidemark/internal/testkit/tier"
 	"tidemark/test/fixture/harness"
 )
 
@@ -221,6 +222,7 @@ func TestOffsetsInTransactions(t *testing.T) {
 // On three nodes a transaction outlives the death of its coordinator, of its
 // partitions' leaders, and both.
 func TestTransactionsOutliveNodes(t *testing.T) {
+	tier.Slow(t)
 	t.Parallel()
 	protocols(t, func(t *testing.T, opts ...kgo.Opt) {
 		c := harness.StartCluster(t, 3, harness.WithSetting("min.insync.replicas", "2"))

@@ -21,12 +21,20 @@ func Long(t testing.TB) {
 	}
 }
 
+// Slow skips the test under -short, as in make test. A plain go test and make test-slow run it.
+func Slow(t testing.TB) {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("a slow test: make test-slow runs it")
+	}
+}
+
 // Has reports whether a program is installed. In a strict run, a missing one fails the test.
 func Has(t testing.TB, program string) bool {
 	t.Helper()
 	_, err := exec.LookPath(program)
 	if err != nil && isStrict() {
-		t.Fatalf("%v; make test-tools installs it", err)
+		t.Fatalf("%v; make test-tools LONG=1 installs it", err)
 	}
 	return err == nil
 }
