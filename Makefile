@@ -27,7 +27,8 @@ FAULTS := bin/tidemark-faults
 WEB_TOOLS := tools/web/node_modules/.package-lock.json
 # TEST runs tests of the built binary. KAFKA_TEST adds Apache Kafka, and is followed by the timeout.
 WITH_BIN = TIDEMARK_STRICT=1 TIDEMARK_BIN=$(abspath $(BIN))
-TEST = $(WITH_BIN) $(GO) test -count=1 -vet=off
+GO_TEST = $(GO) test -count=1 -vet=off
+TEST = $(WITH_BIN) $(GO_TEST)
 JARS = TIDEMARK_KAFKA_LIBS=$(CURDIR)/.cache/kafka/libs
 KAFKA_TEST = $(JARS) $(TEST) -tags kafka -timeout
 # A suite includes its long tests with LONG=1, and when F selects tests by name.
@@ -35,16 +36,18 @@ LONG ?= $(if $(F),1)
 export TIDEMARK_LONG = $(LONG)
 export PATH := $(PATH):$(CURDIR)/.cache/test-tools/bin
 
-.PHONY: upgrade stored-data all fmt-check vet race-ci jars jars-3.9 mirrormaker $(shell grep -hE '^[a-z-]+:.*[#][#] ' $(MAKEFILE_LIST) | cut -d: -f1)
+.PHONY: fmt-check vet release-binary jars jars-3.9 mirrormaker $(shell grep -hE '^[a-z-]+:.*[#][#] ' $(MAKEFILE_LIST) | cut -d: -f1)
 all: fmt-check vet lint test ## what a change must pass: formatting, vet, lint and tests
 
-FIRST_TARGETS := build install dist demo test-quick test test-long test-tools all lint lint-web ci bench
+FIRST_TARGETS := build install dist demo all test-quick test ci test-long test-tools lint lint-web bench help-suites
 .PHONY: help
 help:
-	@for t in $(FIRST_TARGETS); do grep -h "^$$t:.*## " $(MAKEFILE_LIST); done | sed 's/:.*## /\t/' | expand -t 16
-	@printf '\nThe suites of test-long. F=PATTERN selects tests, and LONG=1 adds the long ones:\n'
+	@for t in $(FIRST_TARGETS); do grep -h "^$$t:.*## " $(MAKEFILE_LIST); done | sed 's/:.*## /\t/' | expand -t 13
+	@printf '\nSuites: %s\n\nBenchmarks: %s\n' '$(SUITES)' '$(BENCHMARKS)' | fold -s -w 80
+
+help-suites: ## what each suite runs, and its options
+	@echo 'F=PATTERN selects tests, and LONG=1 adds the long ones.'
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | grep -v $(FIRST_TARGETS:%=-e ^%:) | sed 's/:.*## /\t/' | expand -t 16
-	@printf '\nBenchmarks: %s\n' '$(BENCHMARKS)'
 
 build: $(BIN) ## bin/tidemark
 $(BIN): $(SOURCES) $(shell find internal/operator/console -type f -not -name '*.go') VERSION
@@ -64,11 +67,12 @@ mirrormaker: jars
 	rm -rf $@.tmp && mkdir -p $@.tmp
 	git archive $* | tar -x -C $@.tmp
 	mv $@.tmp $@
+release-binary: $(RELEASE_BIN)
 $(RELEASE_BINS): .cache/tidemark-%: | .cache/source-%
 	$(GO) build -C $| -buildvcs=false -ldflags '-s -w -X main.version=$*' -o $(CURDIR)/$@ ./cmd/tidemark
 
 PREFIX ?= /usr/local
-install: $(BIN) ## the binary and shell completions, under PREFIX (default /usr/local)
+install: $(BIN) ## the binary and shell completions, under PREFIX (/usr/local)
 	mkdir -p "$(DESTDIR)$(PREFIX)"/{bin,share/{bash-completion/completions,zsh/site-functions,fish/vendor_completions.d}}
 	install $(BIN) "$(DESTDIR)$(PREFIX)/bin/"
 	install -m 644 deploy/completions/tidemark.bash "$(DESTDIR)$(PREFIX)/share/bash-completion/completions/tidemark"
@@ -77,10 +81,10 @@ install: $(BIN) ## the binary and shell completions, under PREFIX (default /usr/
 
 DIST ?= dist
 PLATFORMS ?= linux/amd64 linux/arm64 darwin/amd64 darwin/arm64
-dist: ## archives, deb and rpm packages and checksums for PLATFORMS, in dist/
+dist: ## archives, packages and checksums for PLATFORMS, in dist/
 	GO=$(GO) tools/dist "$(DIST)" $(VERSION) $(PLATFORMS)
 
-demo: $(BIN) ## a source and a standby in one process: mirror, unclean election, failover, proof
+demo: $(BIN) ## mirroring, an unclean election and a failover, in one process
 	$(BIN) demo --once
 
 fmt-check:
@@ -92,17 +96,17 @@ vet:
 	$(GO) vet -tags chaos ./test/chaosmirror/
 	$(GO) vet -tags faults ./internal/operator/cli/...
 
-lint: ## staticcheck, shellcheck and the line width, on what was added after the first release
+lint: ## staticcheck, shellcheck and line width, on the newer files
 	GO=$(GO) tools/lint
 
-lint-web: $(WEB_TOOLS) ## tsc and ESLint on the web console, and actionlint on the workflows
+lint-web: $(WEB_TOOLS) ## tsc and ESLint on the console, and actionlint on the workflows
 	tools/web/lint
 	actionlint .github/workflows/*.yml
 
-ci: ## make test and a short form of most suites, as CI runs them
-	TIDEMARK_INSTALL_DEB=$(TIDEMARK_INSTALL_DEB) bash .ci/run
+ci: ## make, the upgrade tests and the main Kafka tests, as in CI
+	bash .ci/run
 
-test-tools: ## install the programs that ci and test-long need (on Debian, with micromamba)
+test-tools: ## install what ci needs, or with LONG=1 all suites (on Debian)
 	tools/install-test-tools $(if $(LONG),--long)
 
 # The packages whose tests start nodes or etcd, or simulate clusters.
@@ -118,27 +122,19 @@ test: ## unit, end-to-end and documentation tests, which need only Go
 
 SUITES ?= test-slow race fuzz explore sim-night test-deploy test-browser guest kubernetes upgrade limits large chaos chaos-mirror \
   kafka kafka-versions production sweep scenarios twin faults clients connect flink archive soak
-test-long: ## every suite below in its long form, or those in SUITES
-	TIDEMARK_STRICT=1 $(MAKE) -k -j1 LONG=1 $(SUITES)
+test-long: ## every suite in its long form, or those in SUITES
+	TIDEMARK_STRICT=1 TIDEMARK_INSTALL_DEB=$${TIDEMARK_INSTALL_DEB-1} $(MAKE) -k -j1 LONG=1 $(SUITES)
 
 test-slow: ## the tests of make test, and those that it shortens or skips
 	TIDEMARK_STRICT=1 $(GO) test -vet=off -p 2 -parallel 4 -timeout 60m ./...
 
-explore: $(BIN) ## every order of every operation on two small clusters, as deep as T (default 60s; 1h) allows on two cores
+explore: $(BIN) ## every order of every operation on two small clusters, as deep as T (60s; 10m with LONG=1) allows on two cores
 	$(BIN) sim --exhaustive --for $(T) -j 2
 
 # The simulator runs one task at a time, and its long searches need more than 20 GiB under the detector.
 race: ## all Go-only tests under the race detector, with the simulator's searches shortened
 	CGO_ENABLED=1 TIDEMARK_LONG= $(GO) test -race -timeout 60m $$($(GO) list ./... | grep -v '/internal/sim$$')
 	CGO_ENABLED=1 $(GO) test -race -timeout 60m -short ./internal/sim
-
-# CI's form of race takes the broker packages and some end-to-end tests.
-# Most of its time is compilation, which is faster without inlining and debug information.
-RACE := -race "-gcflags=all=-l -dwarf=false"
-RACE_TESTS := Failover|Switchover|Missed|Unchecked|BackToBackElections|ReadersAtTheEnd|DeleteRecords|Drill
-race-ci:
-	CGO_ENABLED=1 GOGC=400 $(GO) build $(RACE) ./test/fixture/harness
-	CGO_ENABLED=1 timeout 900 sh -c '$(GO) test -vet=off $(RACE) -short ./internal/server ./internal/broker/... ./internal/mirror/... ./internal/storage/logread && $(GO) test -vet=off $(RACE) -short -parallel 4 -run "$(RACE_TESTS)" ./test/e2e'
 
 fuzz: ## every fuzz target for T (default 60s) each
 	@set -e; for p in $(FUZZ_PACKAGES); do for f in $$($(GO) test -list '^Fuzz' $$p | grep '^Fuzz'); do \
@@ -164,9 +160,9 @@ kubernetes: $(BIN) $(RELEASE_BIN) jars ## the Helm chart on a one-node Kubernete
 FROM ?= $(if $(LONG),$(RELEASES),$(lastword $(RELEASES)))
 UPGRADE_TESTS := TestReleasedDataOpens TestReleasedDataOfARestore TestReleasedDataOfAReturn TestReleasedDataOfAnArchive \
   TestReleasedDataOfShareGroups TestReleasedDataOfTransactionalIDs TestRollingUpgradeOfThreeNodes
-UPGRADE = $(GO) test -count=1 -vet=off -tags upgrade -parallel 4 ./test/release/upgrade/ ./test/e2e/
+UPGRADE = $(GO_TEST) -tags upgrade -parallel 4 ./test/release/upgrade/ ./test/e2e/
 # Earlier releases skip the tests of features that they do not have.
-upgrade: $(BIN) $(RELEASE_BIN) $(FROM:%=.cache/tidemark-%)
+upgrade: $(BIN) $(RELEASE_BIN) $(FROM:%=.cache/tidemark-%) ## open the stored data of every release, and upgrade from the last one; FROM or LONG=1 adds earlier ones
 	@git diff --quiet $(lastword $(RELEASES)) -- deploy/package/server.properties || \
 	  { echo "deploy/package/server.properties has changed, so dpkg would stop each upgrade with a question"; exit 1; }
 	$(WITH_BIN) TIDEMARK_RELEASES='$(RELEASES)' TIDEMARK_OLD_BIN=$(abspath $(RELEASE_BIN)) \
@@ -174,9 +170,9 @@ upgrade: $(BIN) $(RELEASE_BIN) $(FROM:%=.cache/tidemark-%)
 	for old in $(filter-out $(lastword $(RELEASES)),$(FROM)); do echo "upgrading from $$old"; \
 	  $(WITH_BIN) TIDEMARK_OLD_BIN=$(CURDIR)/.cache/tidemark-$$old $(UPGRADE) -run 'ReleasedData|RollingUpgrade' || exit 1; done
 
-stored-data: $(FROM:%=.cache/tidemark-%)
+stored-data: $(FROM:%=.cache/tidemark-%) ## have the last release, or those in FROM, write the data that upgrade opens
 	for old in $(FROM); do TIDEMARK_STORE_RELEASE=$$old TIDEMARK_OLD_BIN=$(CURDIR)/.cache/tidemark-$$old \
-	  tools/run-named-tests TestWriteStoredData $(GO) test -count=1 -vet=off -tags upgrade ./test/release/upgrade/ || exit 1; done
+	  tools/run-named-tests TestWriteStoredData $(GO_TEST) -tags upgrade ./test/release/upgrade/ || exit 1; done
 
 limits: $(BIN) ## a node with 2 GiB, few descriptors and a full disk; ARGS='-segments 50000 -descriptors 4096' for full size
 	$(TEST) -tags limits -v ./test/scale/limits/ $(ARGS)
@@ -198,23 +194,36 @@ kafka: $(BIN) $(RELEASE_BINS) $(WEB_TOOLS) jars-3.9 ## tests against Apache Kafk
 	  TIDEMARK_MIGRATION_START=$(or $(START),$(if $(LONG),50000000)) TIDEMARK_RETURN_TOPICS=$(TOPICS) \
 	  $(KAFKA_TEST) $(if $(LONG),6h,45m) -v -run '$(F)' ./test/kafka/...
 
+KAFKA_CI_TESTS := TestUncleanElectionAtSource TestFailoverGroupsGoOn TestExactlyOnceAcrossFailover TestTruncation \
+  TestReturn/4.4/prefix TestReturn/4.4/tail TestRestore/4.4/clients TestConvert
+kafka-ci: $(BIN) jars ## CI's part of kafka: a mirror, failovers, a truncation, returns, a restore and a conversion
+	$(JARS) $(WITH_BIN) TIDEMARK_KAFKA_VERSIONS=4.4 \
+	  tools/run-named-tests '$(KAFKA_CI_TESTS)' $(GO_TEST) -tags kafka -timeout 20m ./test/kafka/
+
 production: $(BIN) jars ## a crash of both sites, and the way back, with an old, distant and secured Kafka; FORM=full makes it large
 	TIDEMARK_PRODUCTION=$(FORM) $(KAFKA_TEST) 2h -v -run '$(F)' ./test/production/
 
 sweep: jars ## a crash, a lost response and a refusal at steps of returns and restores at Kafka; SWEEP=full takes every step (long), F selects modes
 	TIDEMARK_SWEEP=$(or $(SWEEP),$(if $(F),,$(if $(LONG),full))) $(KAFKA_TEST) 3h -v -run '^TestSweep$$/$(F)' ./test/sweep/
 
-SCENARIOS = TIDEMARK_SCENARIOS=$(or $(N),$(if $(LONG),200)) TIDEMARK_SCENARIO_SEEDS="$(SEED)" \
-  TIDEMARK_KAFKA_VERSIONS="$(or $(KAFKA),3.9 4.4)" $(KAFKA_TEST) 6h -v ./test/scenarios/
+# scenarios_of runs the tests that match $(1), with $(2) fresh seeds. Without a number they run the fixed set.
+scenarios_of = TIDEMARK_SCENARIOS=$(2) TIDEMARK_SCENARIO_SEEDS="$(SEED)" TIDEMARK_KAFKA_VERSIONS="$(or $(KAFKA),3.9 4.4)" \
+  $(KAFKA_TEST) 6h -v ./test/scenarios/ $(1)
+# The long form runs the fixed set, and then 200 fresh seeds.
+scenarios = $(call scenarios_of,$(1),$(N))$(if $(N)$(SEED),,$(if $(LONG), && $(call scenarios_of,$(1),200)))
 scenarios: $(BIN) jars-3.9 ## generated scenarios against Apache Kafka: the fixed set, N fresh ones, or those in SEED; KAFKA (default "3.9 4.4") selects versions
-	$(SCENARIOS) -skip 'TestTwin|TestOneFault'
+	$(call scenarios,-skip '^TestTwin|^TestOneFault|^TestShort$$')
 
 twin: $(BIN) jars-3.9 ## generated scenarios beside a Kafka that never fails, with the options of scenarios
-	$(SCENARIOS) -run TestTwin
+	$(call scenarios,-run '^TestTwin')
 
-faults: BIN = $(FAULTS)
+faults scenarios-ci: BIN = $(FAULTS)
 faults: $(FAULTS) jars-3.9 ## the same with one thing broken, and with the same options
-	$(SCENARIOS) -run TestOneFault
+	$(call scenarios,-run '^TestOneFault')
+
+scenarios-ci: $(FAULTS) jars ## CI's batch of scenarios, twin and faults
+	$(JARS) $(WITH_BIN) TIDEMARK_KAFKA_VERSIONS=4.4 \
+	  tools/run-named-tests TestShort $(GO_TEST) -tags kafka -timeout 20m ./test/scenarios/
 
 clients: $(BIN) jars-3.9 ## 27 running clients through each failover, switchover and return, RUNS (default 5) times; F selects runs, LOGS=DIR keeps logs
 	GO=$(GO) test/apps/clients/build-drivers .cache/clients .cache/kafka
@@ -241,6 +250,6 @@ V ?= 2.1 2.8 3.9
 kafka-versions: $(BIN) $(FIRST_RELEASE_BIN) ## TestVersions* against older Kafka (V, default "2.1 2.8 3.9"), with upgrades and a KRaft migration; F narrows the test name
 	test/kafka/fetch-kafka .cache/kafka 2.1 2.8 3.9
 	TIDEMARK_OLD_BIN=$(abspath $(FIRST_RELEASE_BIN)) TIDEMARK_KAFKA_VERSIONS="$(V)" TIDEMARK_LONG=1 $(JARS) \
-	  $(TEST) -tags kafka,versions -p 1 -timeout 90m -run '^TestVersions$(F)' ./test/kafka/...
+	  $(TEST) -tags kafka,versions -p 1 -timeout 90m -run '^TestVersions$(F)' ./test/kafka/... ./test/fixture/cluster
 
 include tools/bench.mk tools/aliases.mk

@@ -1,5 +1,5 @@
-# Released target names that now select a part of a suite.
-alias.kafka-ci := kafka
+# Released target names that now select a suite or a part of one.
+alias.race-ci := race
 alias.kafka-archive := kafka F=^TestArchiveOutlives
 alias.kafka-restore := kafka 'F=^TestRestore\b'
 alias.kafka-return := kafka F=^TestReturn

@@ -13,7 +13,7 @@ KAFKA_BENCHMARKS := $(patsubst bench.%,%,$(filter bench.%,$(.VARIABLES)))
 BENCHMARKS := $(sort $(KAFKA_BENCHMARKS) parts size readiness archive)
 
 .PHONY: bench $(BENCHMARKS:%=bench-%)
-bench: bench-$(or $(B),parts) ## the benchmark B, from the list at the end; docs/performance.md has the results
+bench: bench-$(or $(B),parts) ## the benchmark B; docs/performance.md has the results
 
 OLD ?= $(RELEASE_BIN)
 $(KAFKA_BENCHMARKS:%=bench-%): bench-%: $(BIN) $(OLD) mirrormaker

@@ -12,8 +12,6 @@ jobs:
     container:
       image: golang:1.26-bookworm
       options: --privileged --init # tests mount small disks and create network namespaces
-    env:
-      TIDEMARK_INSTALL_DEB: 1
     steps:
       - uses: actions/checkout@v4
         with:
