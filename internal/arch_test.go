@@ -299,7 +299,8 @@ func TestNodesDrawFromWhatTheyWereGiven(t *testing.T) {
 		}
 		return err
 	}
-	if err := errors.Join(filepath.WalkDir("server", visit), filepath.WalkDir("broker", visit), filepath.WalkDir("mirror", visit)); err != nil {
+	err := errors.Join(filepath.WalkDir("server", visit), filepath.WalkDir("broker", visit), filepath.WalkDir("mirror", visit))
+	if err != nil {
 		t.Fatal(err)
 	}
 	if asked != len(systemsIDs) {
