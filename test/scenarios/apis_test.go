@@ -67,5 +67,6 @@ var twinFeatures = []string{
 	"standby: three nodes", "event: compaction ran", "event: Kafka restarted", "operator: printed replay",
 	"undo: bad records", "undo: deletion",
 	"return: recommended", "return: rebuild", "return: renumber", "return: new cluster",
-	"operator: truncated Kafka", awkwardTails,
+	"operator: truncated Kafka", awkwardTails, manySmallGaps, deletionUnderProducer,
+	streamsRan, listenerRan, lostPages, supervised, followedManual, abortedReturn, distantReturn,
 }

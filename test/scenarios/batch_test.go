@@ -44,39 +44,50 @@ type suite struct {
 	// features are what a complete run must exercise, and fixedCoverAll makes the fixed seeds such a run.
 	features      []string
 	fixedCoverAll bool
-	// blockedOneIn limits the scenarios of a complete run that may end blocked.
+	// isPartial is set if even a complete run need not use every API.
+	isPartial bool
+	// blockedOneIn limits the scenarios that may end blocked.
 	blockedOneIn int
+	// hasTwin is set if the twin's exemptions apply, and knownFailures are the seeds that must fail.
+	hasTwin       bool
+	knownFailures []knownFailure
 }
 
 // TestScenarios compares the clusters with a ledger of acknowledged writes, under faults and interruptions.
-func TestScenarios(t *testing.T) {
-	runSuite(t, suite{
-		target: "scenarios", generate: generate, fixedSeeds: fixedSeeds, features: features, fixedCoverAll: true, blockedOneIn: 4,
-	})
+func TestScenarios(t *testing.T) { runSuite(t, ledgerSuite) }
+
+var ledgerSuite = suite{
+	target: "scenarios", generate: generate, fixedSeeds: fixedSeeds, features: features, fixedCoverAll: true, blockedOneIn: 4,
 }
 
 // runSuite runs the seeds in TIDEMARK_SCENARIO_SEEDS, or TIDEMARK_SCENARIOS fresh ones, or the fixed set.
 func runSuite(t *testing.T, s suite) {
-	bin := process.Binary(t, s.target)
 	cluster.EachVersion(t, func(t *testing.T, v cluster.Version) {
 		seeds, complete := s.chooseSeeds(t)
-		total := &coverage{suite: s, counts: map[string]int{}}
-		defer total.report(t, v, complete)
-		for _, scenarios := range s.batches(seeds) {
-			t.Run("seed", func(t *testing.T) { runBatch(t, bin, v, scenarios, total) })
-		}
+		s.run(t, v, seeds, complete)
 	})
+}
+
+// run requires the suite's features if complete is set.
+func (s suite) run(t *testing.T, v cluster.Version, seeds []uint64, complete bool) {
+	bin := process.Binary(t, s.target)
+	total := &coverage{suite: s, counts: map[string]int{}}
+	defer total.report(t, v, complete)
+	for _, scenarios := range s.batches(seeds) {
+		t.Run("seed", func(t *testing.T) { runBatch(t, bin, v, scenarios, total) })
+	}
 }
 
 // batches groups the scenarios that can share their Kafka clusters.
 func (s suite) batches(seeds []uint64) (batches [][]*scenario) {
 	for _, seed := range seeds {
-		next, last := s.generate(seed), len(batches)-1
-		if last < 0 || !canJoin(batches[last], next) {
-			batches = append(batches, nil)
-			last++
+		next := s.generate(seed)
+		i := slices.IndexFunc(batches, func(batch []*scenario) bool { return canJoin(batch, next) })
+		if i < 0 {
+			batches = append(batches, []*scenario{next})
+			continue
 		}
-		batches[last] = append(batches[last], next)
+		batches[i] = append(batches[i], next)
 	}
 	return batches
 }
@@ -86,7 +97,11 @@ func canJoin(batch []*scenario, next *scenario) bool {
 	if needsUnused(next) && slices.ContainsFunc(batch, needsUnused) {
 		return false
 	}
-	return len(batch) < batchSize && maps.Equal(batch[0].brokerDefaults, next.brokerDefaults)
+	size := batchSize
+	if next.crash.happens { // all must be running when it does
+		size = concurrency
+	}
+	return len(batch) < size && batch[0].crash == next.crash && maps.Equal(batch[0].brokerDefaults, next.brokerDefaults)
 }
 
 // chooseSeeds also reports whether the seeds must cover every feature.
@@ -105,7 +120,7 @@ func (s suite) chooseSeeds(t *testing.T) (seeds []uint64, complete bool) {
 	case len(seeds) > 0:
 		return slices.Compact(slices.Sorted(slices.Values(seeds))), false
 	case fresh == 0:
-		return s.fixedSeeds, s.fixedCoverAll
+		return slices.Concat(s.fixedSeeds, s.knownSeeds()), s.fixedCoverAll
 	}
 	for first := rand.Uint64N(1e9); len(seeds) < fresh; first++ {
 		seeds = append(seeds, first)
@@ -139,26 +154,35 @@ type batch struct {
 	version  cluster.Version
 	kafka    map[kafkaRole]*sharedKafka
 	javaAddr string
+	// crashing is nil unless the scenarios share a crash of the original Kafka.
+	crashing *sharedCrash
 	// restarted is closed when all scenarios have run their steps and Kafka has restarted.
 	restarted chan struct{}
 }
 
-// lane is a running scenario's own way to Kafka. Kafka advertises the relay's address on the lane's listener.
+// lane is a running scenario's own way to Kafka. Each broker advertises its relay's address on the lane's listener.
 type lane struct {
-	index int
-	relay *relay.Relay
+	index  int
+	relays []*relay.Relay
 }
 
 func runBatch(t *testing.T, bin string, v cluster.Version, scenarios []*scenario, total *coverage) {
 	free := make(chan lane, min(concurrency, len(scenarios)))
 	var relayed []string
 	for i := range cap(free) {
-		l := lane{i, relay.Start(t)}
-		relayed = append(relayed, l.relay.Addr())
+		l := lane{index: i}
+		for range scenarios[0].crash.brokers() {
+			entrance := relay.Start(t)
+			l.relays = append(l.relays, entrance)
+			relayed = append(relayed, entrance.Addr())
+		}
 		free <- l
 	}
 	b := &batch{bin: bin, version: v, javaAddr: startJava(t), restarted: make(chan struct{})}
 	b.startKafka(t, scenarios, relayed)
+	if c := scenarios[0].crash; c.happens {
+		b.crashing = newSharedCrash(c, b.kafka[original].Cluster, len(scenarios))
+	}
 	var running sync.WaitGroup
 	exclusive := slices.DeleteFunc(slices.Clone(scenarios), func(s *scenario) bool { return !s.exclusive })
 	shared := slices.DeleteFunc(scenarios, func(s *scenario) bool { return s.exclusive })
@@ -169,6 +193,9 @@ func runBatch(t *testing.T, bin string, v cluster.Version, scenarios []*scenario
 		}
 		running.Go(func() {
 			release := sync.OnceFunc(func() {
+				if b.crashing != nil {
+					b.crashing.leave()
+				}
 				for _, l := range lanes {
 					free <- l
 				}
@@ -201,12 +228,20 @@ func (b *batch) startKafka(t *testing.T, scenarios []*scenario, relayed []string
 		options := cluster.Options{Version: b.version, Users: users, Authorizer: true, Relayed: relayed, ClusterID: "b3JpZ2luYWwtY2x1c3Rlcg", Props: maps.Clone(kafkaSettings)}
 		switch role {
 		case original:
+			if scenarios[0].crash.happens {
+				useThreeBrokers(&options)
+				k.verifying = &sync.Mutex{}
+				break
+			}
 			options.Props["transaction.partition.verification.enable"] = "false" // lets returns run concurrently
 			if scenarios[0].brokerDefaults == nil {
 				options.Props["log.retention.hours"] = fmt.Sprint(originalRetention.Hours())
 			}
 		case replacement, unused, neverFails:
 			options.ClusterID = ""
+		}
+		if role == neverFails { // Tidemark never connects to it
+			options.Relayed = nil
 		}
 		maps.Copy(options.Props, scenarios[0].brokerDefaults)
 		starting.Go(func() { k.Cluster = cluster.Start(t, options) })

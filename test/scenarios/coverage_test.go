@@ -5,12 +5,14 @@ package scenarios
 import (
 	"fmt"
 	"maps"
+	"os"
 	"slices"
 	"strings"
 	"sync"
 	"testing"
 
 	"tidemark/test/fixture/cluster"
+	"tidemark/test/scenarios/twin"
 )
 
 // features are what a complete run must exercise. A step counts one when it has happened.
@@ -54,6 +56,7 @@ const (
 	// partition that would differ, beforehand.
 	endedBlocked = "ended: blocked beforehand"
 	endedRight   = "ended: right"
+	endedKnown   = "ended: known failure"
 	endedFailed  = "ended: FAILED"
 )
 
@@ -82,12 +85,20 @@ func (c *coverage) report(t *testing.T, v cluster.Version, complete bool) {
 	for _, feature := range slices.Concat(c.features, []string{endedRight, endedBlocked, endedFailed}) {
 		c.counts[feature] += 0
 	}
+	for _, e := range twin.Exemptions {
+		if c.hasTwin {
+			c.counts[exempted+string(e)] += 0
+		}
+	}
 	for _, feature := range slices.Sorted(maps.Keys(c.counts)) {
 		if !strings.HasPrefix(feature, apiServed) {
 			fmt.Fprintf(&text, "\n%5d  %s", c.counts[feature], feature)
 		}
 	}
 	t.Logf("%d scenarios on Kafka %s:%s", c.scenarios, v, &text)
+	if blocked := c.counts[endedBlocked]; blocked > c.mostBlocked() {
+		t.Errorf("%d of %d scenarios ended in a blocked operation, want at most %d", blocked, c.scenarios, c.mostBlocked())
+	}
 	if !complete {
 		return
 	}
@@ -98,11 +109,28 @@ func (c *coverage) report(t *testing.T, v cluster.Version, complete bool) {
 	}
 	for feature := range c.counts {
 		api, isServed := strings.CutPrefix(feature, apiServed)
-		if isServed && v > cluster.V39 && c.counts[apiUsed+api] == 0 {
+		if isServed && !c.isPartial && v > cluster.V39 && c.counts[apiUsed+api] == 0 {
 			t.Errorf("Tidemark serves %s, and no scenario has sent it: generate it, or add it to notGenerated", api)
 		}
 	}
-	if blocked := c.counts[endedBlocked]; blocked*c.blockedOneIn > c.scenarios {
-		t.Errorf("%d of %d scenarios ended in a blocked operation, want at most one in %d", blocked, c.scenarios, c.blockedOneIn)
+}
+
+// mostBlocked rounds down for fixed seeds, which are chosen to end right, and up for others.
+func (c *coverage) mostBlocked() int {
+	if os.Getenv("TIDEMARK_SCENARIO_SEEDS")+os.Getenv("TIDEMARK_SCENARIOS") == "" {
+		return c.scenarios / c.blockedOneIn
+	}
+	return (c.scenarios + c.blockedOneIn - 1) / c.blockedOneIn
+}
+
+// exempted is the prefix of the coverage of the twin's exemptions.
+const exempted = "exemption: "
+
+func (r *run) coverExemptions() {
+	if r.twin == nil {
+		return
+	}
+	for _, e := range slices.Concat(r.avoided, r.twin.allowed.Used()) {
+		r.cover(exempted + string(e))
 	}
 }

@@ -5,5 +5,5 @@
 //
 // A seed determines a scenario: a list of steps. To add a kind of step, write a generator method
 // that appends it, and list the method in one of the tables in generate_test.go.
-// The tests need the build tag kafka; see `make scenarios` and docs/internals/testing.md.
+// The tests need the build tag kafka; see `make scenarios` and docs/internals/scenarios.md.
 package scenarios

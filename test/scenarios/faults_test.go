@@ -15,14 +15,18 @@ var fixedFaultSeeds = []uint64{2, 13, 39, 68}
 
 // TestOneFault runs scenarios beside the twin in which one thing is broken before an operation. Either the
 // result equals the twin's, or the check was failing beforehand and the fault's remedy cures it.
-func TestOneFault(t *testing.T) {
+func TestOneFault(t *testing.T) { runSuite(t, faultSuite()) }
+
+func faultSuite() suite {
 	var pairs []string
 	for _, f := range faults {
 		for _, op := range operations {
 			pairs = append(pairs, pairOf(f, op))
 		}
 	}
-	runSuite(t, suite{target: "faults", generate: generateWithFault, fixedSeeds: fixedFaultSeeds, features: pairs, blockedOneIn: 20})
+	return suite{
+		target: "faults", generate: generateWithFault, fixedSeeds: fixedFaultSeeds, features: pairs, blockedOneIn: 20, hasTwin: true,
+	}
 }
 
 // operation is what happens while a fault lasts.

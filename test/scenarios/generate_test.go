@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"tidemark/test/scenarios/twin"
 )
 
 // scenario is the list of steps that a seed determines.
@@ -23,6 +25,10 @@ type scenario struct {
 	brokerDefaults map[string]string
 	// exclusive is set if no other scenario may use the Kafka clusters meanwhile.
 	exclusive bool
+	// crash is what happens to a Kafka of three brokers. It is the zero value if Kafka has one.
+	crash crash
+	// avoided are the cases that the generator has left out.
+	avoided []twin.Exemption
 	// fault is what is broken before operation, or nil.
 	fault     *fault
 	operation operation
@@ -68,6 +74,10 @@ type generator struct {
 	hasAwkwardTails bool
 	// changesDefaults is set once a step changes a default of the brokers.
 	changesDefaults bool
+	// applications run on the primary, and busyTopic is the last one that got many small gaps.
+	applications []exactlyOnce
+	busyTopic    string
+	habits       habits
 }
 
 // choice is a kind of step. Its method reports false, and adds nothing, if it does not apply.
@@ -172,6 +182,9 @@ func generate(seed uint64) *scenario {
 func (g *generator) add(do func(*run), format string, args ...any) {
 	g.steps = append(g.steps, step{g.indent + fmt.Sprintf(format, args...), do})
 }
+
+// avoid counts a case that the scenario leaves out.
+func (g *generator) avoid(e twin.Exemption) { g.avoided = append(g.avoided, e) }
 
 // nested indents the steps that add generates.
 func (g *generator) nested(add func()) {

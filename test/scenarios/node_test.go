@@ -61,8 +61,9 @@ func (r *run) usersSetting() string {
 func (r *run) startStandby() {
 	r.applySetup()
 	r.node = &node{archiveDir: r.t.TempDir(), Node: process.NewNode(r.t, r.bin)} // in this order, so that the node is killed first
-	mirror := []string{"--source", r.relay.Addr(), "--source-config", r.properties(r.name(mirrorUser)),
-		"--topics", regexp.QuoteMeta(r.name("")) + `[tb]\d+`, "--groups", regexp.QuoteMeta(r.name("")) + ".*"}
+	mirror := []string{"--source", r.relays[0].Addr(), "--source-config", r.properties(r.name(mirrorUser)),
+		"--topics", regexp.QuoteMeta(r.name("")) + `[tb]\d+(-[a-z]+)?`,
+		"--groups", regexp.QuoteMeta(r.name("")) + ".*"}
 	settings := append(slices.Concat(nodeSettings, r.settings()), "mirror.acl.include=*;*;*;*;User:"+r.name(appUser), r.usersSetting())
 	if r.twin != nil { // these scenarios wait for a check, which must not depend on frequent syncs
 		settings = append(settings, "mirror.config.sync.ms=5000", "mirror.acl.sync.ms=5000")

@@ -18,6 +18,9 @@ func (b *batch) restartKafka() {
 	defer close(b.restarted)
 	var restarting sync.WaitGroup
 	for _, k := range b.kafka {
+		if b.crashing != nil { // its restarts were the scenarios' own
+			break
+		}
 		restarting.Go(func() {
 			k.Stop(1)
 			k.Restart(1)
@@ -48,7 +51,7 @@ func (r *run) checkAfterRestart(release func()) {
 	if !r.sourceUnknown {
 		r.check(r.source, r.source.ledger, when)
 	}
-	if r.twin != nil && !r.blocked && r.target == r.source {
+	if r.twin != nil && !r.blocked && r.target == r.source && r.crashing == nil {
 		r.compareWithTwin(when)
 	}
 	if r.application != nil {

@@ -22,6 +22,7 @@ import (
 	"tidemark/internal/testkit/await"
 	"tidemark/test/fixture/haproxy"
 	"tidemark/test/fixture/process"
+	"tidemark/test/fixture/relay"
 	"tidemark/test/scenarios/judge"
 )
 
@@ -50,8 +51,10 @@ type run struct {
 	*scenario
 	*batch
 	lane
-	t   *testing.T
-	ctx context.Context
+	// known is how the scenario is expected to fail, or nil.
+	known *knownFailure
+	t     *testing.T
+	ctx   context.Context
 	// random is for the contents of records.
 	random *rand.Rand
 
@@ -95,17 +98,21 @@ type run struct {
 func (b *batch) run(t *testing.T, s *scenario, l lane, release func(), total *coverage) {
 	r := &run{scenario: s, batch: b, lane: l, t: t, ctx: t.Context(), random: rand.New(rand.NewPCG(s.seed, 1)),
 		kept: judge.Ledger{}, refetchable: map[string]bool{}, covered: map[string]bool{}, history: map[string]bool{}}
+	r.known = total.knownFailureOf(s.seed)
 	current, took := 0, []time.Duration(nil)
 	defer func() {
 		switch {
 		case t.Failed():
 			r.cover(endedFailed)
 			t.Logf("replay with `make %s SEED=%d KAFKA=%s`:%s%s", total.target, s.seed, b.version, s.describe(took), r.node.evidence())
+		case t.Skipped():
+			r.cover(endedKnown)
 		case r.blocked:
 			r.cover(endedBlocked)
 		default:
 			r.cover(endedRight)
 		}
+		r.coverExemptions()
 		if !t.Failed() && os.Getenv("TIDEMARK_SCENARIO_TRACE") != "" {
 			t.Logf("covered: %s%s", strings.Join(slices.Sorted(maps.Keys(r.covered)), "; "), s.describe(took))
 		}
@@ -123,6 +130,7 @@ func (b *batch) run(t *testing.T, s *scenario, l lane, release func(), total *co
 		}
 	}()
 	r.checkAfterRestart(release)
+	r.requireNoKnownFailure()
 }
 
 func (r *run) cover(feature string) { r.covered[feature] = true }
@@ -175,9 +183,14 @@ func (r *run) newSite(name, addr string) *site {
 
 // useKafka prepares a shared Kafka for the scenario, and removes the scenario's state from it afterwards.
 func (r *run) useKafka(role kafkaRole) *site {
-	s := r.newSite("Kafka", r.kafka[role].Bootstrap())
+	addresses := strings.Split(r.kafka[role].Bootstrap(), ",")
+	s := r.newSite("Kafka", addresses[0])
+	s.client.Replicated = len(addresses) > 1
 	r.kafkaSites = append(r.kafkaSites, s)
 	r.grantTidemark(s)
+	if s.client.Replicated { // it may be down by then, and ends with the few scenarios of its batch
+		return s
+	}
 	r.t.Cleanup(func() { // only to keep the broker fast, so errors do not matter
 		ctx, cancel := context.WithTimeout(context.Background(), waitLimit)
 		defer cancel()
@@ -190,10 +203,27 @@ func (r *run) useKafka(role kafkaRole) *site {
 }
 
 // connect points the address that Tidemark knows as its source at a Kafka.
-func (r *run) connect(role kafkaRole) { r.relay.Point(r.kafka[role].Node(1).Relayed[r.index]) }
+func (r *run) connect(role kafkaRole) { r.connectAt(role, 0) }
+
+// connectAt is connect over a distance.
+func (r *run) connectAt(role kafkaRole, roundTrip time.Duration) {
+	for i, entrance := range r.relays {
+		target := r.kafka[role].Node(i + 1).Relayed[r.index]
+		if roundTrip > 0 {
+			link := relay.StartLink(r.t, target)
+			link.SetRoundTrip(roundTrip)
+			target = link.Addr().String()
+		}
+		entrance.Point(target)
+	}
+}
 
 // disconnect makes the source unreachable for Tidemark.
-func (r *run) disconnect() { r.relay.Point("") }
+func (r *run) disconnect() {
+	for _, entrance := range r.relays {
+		entrance.Point("")
+	}
+}
 
 // standbyLedger is what a standby that has caught up must hold.
 func (r *run) standbyLedger() judge.Ledger {

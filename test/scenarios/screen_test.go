@@ -30,16 +30,38 @@ func (r *run) awaitAdvice(operation string) (command string) {
 }
 
 // runPrinted runs a command as it was printed. more has only what a person would be asked for: a confirmation or consent.
-func (r *run) runPrinted(command string, more ...string) (out output) {
+func (r *run) runPrinted(command string, more ...string) output {
+	return r.startPrinted(command, more...).wait()
+}
+
+// started is a command that runs in the background.
+type started struct {
+	*run
+	args []string
+	done chan struct{}
+	out  output
+}
+
+func (r *run) startPrinted(command string, more ...string) *started {
 	words, err := exec.Command("sh", "-c", `printf '%s\0' `+command).Output() // the shell removes the quotes
 	r.must(err)
 	args := slices.Concat(strings.Split(strings.TrimSuffix(string(words), "\x00"), "\x00")[1:], more)
-	code, stdout, stderr := r.node.Command(args...)
-	r.node.last = fmt.Sprintf("tidemark %s\n%s\n%s", strings.Join(args, " "), stdout, stderr)
+	s := &started{run: r, args: args, done: make(chan struct{})}
+	go func() {
+		defer close(s.done)
+		code, stdout, stderr := r.node.Command(args...)
+		s.out = output{code, []byte(stdout), []byte(stderr)}
+	}()
+	return s
+}
+
+func (s *started) wait() output {
+	<-s.done
+	s.node.last = fmt.Sprintf("tidemark %s\n%s\n%s", strings.Join(s.args, " "), s.out.stdout, s.out.stderr)
 	if os.Getenv("TIDEMARK_SCENARIO_TRACE") != "" {
-		r.t.Logf("%.3000s", r.node.last)
+		s.t.Logf("%.3000s", s.node.last)
 	}
-	return output{code, []byte(stdout), []byte(stderr)}
+	return s.out
 }
 
 // allPrinted returns the commands in an output that begin with some words and end their line.

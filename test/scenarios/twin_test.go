@@ -22,14 +22,15 @@ import (
 	"tidemark/test/scenarios/twin"
 )
 
-// fixedTwinSeeds are the short form. They lie in one block, and so share their Kafka clusters.
-var fixedTwinSeeds = []uint64{1, 2, 3, 5, 6, 8, 12}
+// fixedTwinSeeds run with the known failures unless others are asked for.
+var fixedTwinSeeds = []uint64{1014, 1026, 1030, 1039, 1048, 777, 1174, 2860}
 
 // TestTwin runs scenarios beside a Kafka that never fails, and compares what applications see on the two sides.
-func TestTwin(t *testing.T) {
-	runSuite(t, suite{
-		target: "twin", generate: generateTwin, fixedSeeds: fixedTwinSeeds, features: twinFeatures, blockedOneIn: 20,
-	})
+func TestTwin(t *testing.T) { runSuite(t, twinSuite) }
+
+var twinSuite = suite{
+	target: "twin", generate: generateTwin, fixedSeeds: fixedTwinSeeds, features: twinFeatures, blockedOneIn: 20,
+	hasTwin: true, knownFailures: knownFailures,
 }
 
 // settleLimit is how long a difference may last while a cluster applies what it has acknowledged.
@@ -62,14 +63,21 @@ func brokerDefaults(block uint64) map[string]string {
 }
 
 // generateTwin builds a scenario in which people keep working before a failover, on Tidemark, and after the return.
+// In every other block of seeds, Kafka has three brokers that crash.
 func generateTwin(seed uint64) *scenario {
 	g := newGenerator(seed)
-	g.brokerDefaults = brokerDefaults(seed / batchSize)
 	g.otherClusters = []kafkaRole{neverFails}
+	g.chooseHabits()
+	if seed/batchSize%2 == 1 {
+		g.crashAndReturn()
+		return g.scenario
+	}
+	g.brokerDefaults = brokerDefaults(seed / batchSize)
 	g.threeNodes = seed%3 == 0
 	g.exclusive = seed%8 == 4
-	g.hasAwkwardTails = seed%5 == 3 && seed != 8                             // one of the fixed seeds is enough
-	g.mayStopKafka = !g.converts() && !slices.Contains(fixedTwinSeeds, seed) // those must stay quick
+	g.hasAwkwardTails = seed%5 == 3
+	g.mayStopKafka = !g.converts()
+	g.chooseApplications(25)
 	g.beginTwin()
 	g.add((*run).coverServedAPIs, "list the APIs that Tidemark serves")
 	g.work(2, 6)
@@ -103,7 +111,11 @@ func generateTwin(seed uint64) *scenario {
 func (g *generator) beginTwin() {
 	g.add((*run).startTwin, "the twin starts; both brokers have %s", settingsText(g.brokerDefaults))
 	g.repeat(1, 2, func() { g.createOnBoth() })
+	g.createApplicationTopics()
 	g.some(2, 4, traffic)
+	if !g.crash.happens {
+		g.avoid(twin.NoVerification)
+	}
 	if g.hasBystander {
 		g.add((*run).createBystander, "create the bystander")
 	}
@@ -122,6 +134,16 @@ type twinRun struct {
 	barrier map[*site]bool
 	// firstHalf begins a transaction that a failover splits, and retried is sent to both clusters.
 	firstHalf, retried []outgoing
+	// mirrored is what the standby had copied when it took over, and firstOfStay the ID of the next record.
+	mirrored    map[string]mirroredTopic
+	firstOfStay twin.ID
+	// firstUnsynced is the ID of the first record that a crash can take from Kafka.
+	firstUnsynced twin.ID
+	// truncated is set once the operator has truncated Kafka, and left says why that left a topic's replicas alone.
+	truncated bool
+	left      map[string]string
+	// running are the applications whose topics exist.
+	running []exactlyOnce
 	// converted is the Kafka that Tidemark has become, or nil.
 	converted *cluster.Cluster
 }
@@ -129,7 +151,8 @@ type twinRun struct {
 func (r *run) startTwin() {
 	r.twin = &twinRun{
 		site: r.useKafka(neverFails), allowed: twin.NewAllowed(),
-		reported: map[twin.Difference]bool{}, barrier: map[*site]bool{},
+		reported: map[twin.Difference]bool{}, barrier: map[*site]bool{}, left: map[string]string{},
+		firstUnsynced: twin.End,
 	}
 	r.twin.name = "the twin"
 }
@@ -227,11 +250,8 @@ func (r *run) compareWithTwin(when string) {
 		})
 		return errorUnless(len(found) == 0 || time.Since(since) > settleLimit, "%v", found)
 	})
-	for _, d := range found {
-		r.twin.reported[twin.Difference{Kind: d.Kind, Subject: d.Subject}] = true
-		r.cover("DIFFERENCE: " + string(d.Kind) + " at " + r.target.name)
-		r.t.Errorf("WRONG at %s %s: %v", r.target.name, when, d)
-	}
+	r.wrong(when, found...)
+	r.checkApplications(when)
 }
 
 func (r *run) hasShareGroups() bool { return r.version > cluster.V39 }

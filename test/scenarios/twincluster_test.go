@@ -9,6 +9,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+
+	"tidemark/test/scenarios/twin"
 )
 
 var clusterWork = []choice{
@@ -46,7 +48,8 @@ func (g *generator) toggleOnBoth() bool {
 // maintainReplicas sends the requests of a rebalancing tool that finds nothing to move.
 func (g *generator) maintainReplicas() bool {
 	if g.losesNode {
-		return false // the twin has no replica that could be down
+		g.avoid(twin.NoReassignment)
+		return false
 	}
 	name := g.anyTopic()
 	g.add(func(r *run) {

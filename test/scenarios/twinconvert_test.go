@@ -5,7 +5,6 @@ package scenarios
 import (
 	"fmt"
 	"math/rand/v2"
-	"slices"
 	"strings"
 
 	"tidemark/internal/operator/convert"
@@ -14,7 +13,7 @@ import (
 )
 
 // chooseConversion lets the operator of every fifth scenario convert Tidemark in place of the return at one step.
-// The steps from mirrorAt on need a standby. The fixed seeds keep their returns, and so does an older twin.
+// The steps from mirrorAt on need a standby. An older twin keeps the return.
 func (g *generator) chooseConversion(returnAt, mirrorAt int) {
 	if !g.converts() {
 		return
@@ -47,7 +46,7 @@ func (g *generator) chooseConversion(returnAt, mirrorAt int) {
 }
 
 func (g *generator) converts() bool {
-	return rand.New(rand.NewPCG(g.seed, 56)).IntN(5) == 0 && !slices.Contains(fixedTwinSeeds, g.seed)
+	return rand.New(rand.NewPCG(g.seed, 56)).IntN(5) == 0
 }
 
 // convertToKafka leaves the target as it is, because Kafka takes over its addresses.

@@ -24,12 +24,13 @@ func (r *run) dirOf(role kafkaRole) string { return r.kafka[role].Node(1).DataDi
 
 func (r *run) segmentsAt(role kafkaRole) int { return len(r.segmentsIn(r.dirOf(role))) }
 
-// watchSegments counts Kafka's segments, each of which is an open file, until the returned function compares their peak
-// with the twin's.
-func (r *run) watchSegments() (compare func()) {
+// watchingSegments counts Kafka's segments, each of which is an open file, while an operation runs. It compares their
+// peak with the twin's.
+func (r *run) watchingSegments(operation func() output) output {
 	const spare = 30
 	limit := r.segmentsAt(r.sourceRole) + 2*r.segmentsAt(neverFails) + spare
 	ctx, stop := context.WithCancel(r.ctx)
+	defer stop()
 	var watching sync.WaitGroup
 	peak := 0
 	watching.Go(func() {
@@ -37,14 +38,15 @@ func (r *run) watchSegments() (compare func()) {
 			peak = max(peak, r.segmentsAt(r.sourceRole))
 		}
 	})
-	return func() {
-		stop()
-		watching.Wait()
-		if peak > limit {
-			r.cover("DIFFERENCE: segments at Kafka")
-			r.t.Errorf("WRONG at Kafka: the operation left it with %d segments, want at most %d", peak, limit)
-		}
+	result := operation()
+	stop()
+	watching.Wait()
+	limit = max(limit, 2*r.segmentsAt(neverFails)+spare) // an application may have written meanwhile
+	if peak > limit {
+		r.cover("DIFFERENCE: segments at Kafka")
+		r.t.Errorf("WRONG at Kafka: the operation left it with %d segments, want at most %d", peak, limit)
 	}
+	return result
 }
 
 func (r *run) bytesIn(dir string) (total int64) {
@@ -60,11 +62,12 @@ func (r *run) bytesIn(dir string) (total int64) {
 // only the twin has compacted away.
 func (r *run) compareDisks() {
 	const spare = 2 << 20
-	limit := 2*r.bytesIn(r.dirOf(neverFails)) + spare + r.fillerBytes()
+	limit, fillers := 2*r.bytesIn(r.dirOf(neverFails))+spare, r.fillerBytes()
 	for name, dir := range map[string]string{"Kafka": r.dirOf(r.sourceRole), "Tidemark": r.node.Dir} {
 		r.poll("the logs at "+name+" are not much larger than the twin's", func() error {
 			size := r.bytesIn(dir)
-			return errorUnless(size <= limit, "they have %d bytes, want at most %d", size, limit)
+			isAllowed := size <= limit || r.twin.allowed.Exempts(twin.FillerSpace, size <= limit+fillers)
+			return errorUnless(isAllowed, "they have %d bytes, want at most %d", size, limit+fillers)
 		})
 	}
 }

@@ -44,7 +44,7 @@ func (g *generator) groupReads() bool {
 	g.readers = append(g.readers, reader{group, topic})
 	g.add(func(r *run) {
 		reader := twin.Reader{Place: twin.Place{Topic: r.name(topic)}, Group: r.name(group)}
-		offsets, ends := r.positions(reader.Place, percent)
+		offsets, ends, _ := r.positions(reader.Place, percent)
 		r.both(func(s *site) error {
 			position := twin.Position{Offset: offsets[s]}
 			if group == outOfOrderGroup {
@@ -204,7 +204,7 @@ func (g *generator) shareGroupReads() bool {
 			return
 		}
 		reader := twin.Reader{Place: twin.Place{Topic: r.name(topic)}, Group: r.name(judge.ShareGroup)}
-		offsets, _ := r.positions(reader.Place, percent)
+		offsets, _, _ := r.positions(reader.Place, percent)
 		r.both(func(s *site) error { return s.client.SetStartOffset(r.ctx, reader.Group, reader.Topic, 0) })
 		r.both(func(s *site) error { return s.client.Accept(r.ctx, reader.Group, reader.Topic, offsets[s]) })
 		r.both(func(s *site) error { return s.client.SetStartOffset(r.ctx, reader.Group, reader.Topic, offsets[s]) })

@@ -5,38 +5,78 @@ package scenarios
 import (
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
 	"time"
+
+	"tidemark/test/scenarios/twin"
 )
 
-// loseKafka lets Kafka acknowledge writes that are never mirrored, and fails over as the status advises.
+// habits are how a scenario's operator works.
+type habits struct {
+	// readsManual is set if the operator types the manual's commands where the screen prints others.
+	readsManual bool
+	// aborts is set if the first return is aborted once it has copied everything.
+	aborts bool
+	// isDistant is set if Kafka is far away at the return, during which an application keeps writing.
+	isDistant bool
+}
+
+const followedManual = "operator: followed the manual"
+
+func (g *generator) chooseHabits() {
+	g.habits = habits{readsManual: g.percent(20), aborts: g.percent(20), isDistant: g.percent(15)}
+}
+
+// loseKafka lets Kafka acknowledge writes that are never mirrored, and fails over.
 func (g *generator) loseKafka(flags ...string) {
 	if g.hasAwkwardTails {
 		g.beforeAwkwardTails()
 	}
-	g.add((*run).awaitCleanCheck, "mirror check passes")
-	g.add((*run).disconnect, "the source is lost to the standby")
+	g.cutOffKafka()
 	if g.hasAwkwardTails {
 		g.nested(g.writeAwkwardTails)
 	}
-	if g.percent(70) {
-		g.recovers = true
-		g.add(func(r *run) { r.twin.fate = r.twin.allowed.Unmirrored }, "Kafka accepts writes that are never mirrored")
-		g.nested(func() { g.some(1, 3, traffic) })
+	g.writeTail()
+	g.failOver(flags...)
+}
+
+func (g *generator) cutOffKafka() {
+	g.add((*run).awaitCleanCheck, "mirror check passes")
+	g.add(func(r *run) {
+		r.disconnect()
+		r.noteMirrored()
+	}, "the source is lost to the standby")
+}
+
+func (g *generator) writeTail() {
+	if !g.percent(70) {
+		return
 	}
+	g.recovers = true
+	g.add(func(r *run) { r.twin.fate = r.twin.allowed.Unmirrored }, "Kafka accepts writes that are never mirrored")
+	g.nested(func() {
+		g.some(1, 3, traffic)
+		g.runApplications()
+	})
+}
+
+func (g *generator) failOver(flags ...string) {
+	readsManual := g.habits.readsManual
 	g.add(func(r *run) {
 		r.twin.fate = nil
+		r.twin.firstOfStay = twin.ID(r.serial + 1)
 		r.source.closeProducers()
-		advice := r.awaitAdvice("failover")
-		if r.operation == plainFailover {
-			advice = strings.Replace(advice, " --consistent", "", 1)
+		command := r.awaitAdvice("failover")
+		switch {
+		case readsManual:
+			command = "tidemark mirror failover standby --consistent"
+		case r.operation == plainFailover:
+			command = strings.Replace(command, " --consistent", "", 1)
 		}
-		r.takeOver(r.runPrinted(advice, append(flags, "--yes")...))
-	}, "fail over as printed %s", strings.Join(flags, " "))
+		r.takeOver(r.runPrinted(command, append(flags, "--yes")...))
+	}, "fail over %s; by the manual=%t", strings.Join(flags, " "), readsManual)
 	if g.hasAwkwardTails {
 		g.retryAtTidemark()
 	}
@@ -48,7 +88,9 @@ func (g *generator) switchOverAsPrinted() {
 	g.some(0, 2, traffic)
 	g.add(func(r *run) {
 		r.source.closeProducers()
+		r.twin.firstOfStay = twin.ID(r.serial + 1)
 		r.takeOver(r.runPrinted("tidemark mirror switchover standby --settle 500ms --yes"))
+		r.noteMirrored()
 	}, "switch over")
 	g.compareWithTwin("after the switchover")
 }
@@ -128,101 +170,27 @@ func (r *run) follow(advice string) bool {
 	case strings.Contains(command, " refetch "), strings.Contains(command, " resume "):
 		r.runPrinted(command)
 	default:
+		r.twin.allowed.Exempts(twin.KeptCopyDropped, strings.Contains(command, " drop-kept "))
 		r.runPrinted(command, "--yes")
 	}
 	return true
 }
 
-// goBack returns to Kafka by the recommended plan, or in a mode that the operator has a reason to choose.
-func (g *generator) goBack() {
-	mode := oneOf(g, "recommended", "recommended", "recommended", "rebuild", "renumber", "new cluster")
-	switch {
-	case g.operation == rebuild:
-		mode = "new cluster"
-	case mode == "new cluster" && (g.routed || g.hasBystander):
-		mode = "recommended"
-	}
-	newCluster := replacement
-	if g.changesDefaults { // other scenarios' topics would keep the return from carrying the defaults
-		newCluster = unused
-	}
-	if mode == "new cluster" {
-		g.otherClusters = append(g.otherClusters, newCluster)
-	}
-	if mode == "recommended" {
-		g.chooseTruncation()
-	}
-	topics := g.topicNames()
-	g.add(func(r *run) {
-		r.tidemark.closeProducers()
-		var chosen []string
-		for _, topic := range topics {
-			if mode == "rebuild" || mode == "renumber" {
-				chosen = append(chosen, "--"+mode, r.name(topic))
-			}
-		}
-		if r.twin.retried != nil && mode != "new cluster" { // an append would keep both copies
-			chosen = append(chosen, "--rebuild", r.name(retriedTopic), "--rebuild", r.name(largeTopic), "--rebuild", r.name(narrowTopic))
-		}
-		if mode == "new cluster" {
-			r.source, r.sourceRole = r.useKafka(newCluster), newCluster
-			defer r.lockVerification()()
-			chosen = []string{"--to", r.source.addr}
-			if r.operation == rebuild {
-				chosen = append(chosen, "--source-config", r.properties(r.name(mirrorUser)))
-			}
-			r.returnAsPrinted("tidemark mirror return standby --dry-run --admin-config admin.properties", chosen...)
-		} else {
-			r.connect(original)
-			r.returnAsPrinted(r.awaitAdvice("return"), chosen...)
-			r.twin.allowed.KafkaIsBack()
-		}
-		r.coverIf(!r.blocked, "return: "+mode)
-	}, "return as printed: %s", mode)
-	g.writeEverywhere()
-	g.compareWithTwin("after the return")
-}
+// asksToAcceptLoss matches the flags with which an operator accepts that deleted records leave no right result.
+var asksToAcceptLoss = regexp.MustCompile(`--accept[ =](older|standby|erased)-records|--allow-expiry`)
 
-func (r *run) lockVerification() (unlock func()) {
-	lock := r.kafka[r.sourceRole].verifying
-	lock.Lock()
-	return lock.Unlock
-}
+// confirm runs a command that a preview has printed.
+func (r *run) confirm(command string) output { return r.runPrinted(command, "--yes") }
 
-func (r *run) returnAsPrinted(preview string, chosen ...string) {
-	out, started := r.operate("mirror return", strings.Replace(preview, "admin.properties", r.properties(admin), 1), chosen)
-	if !started {
-		return
-	}
-	r.target = r.source
-	r.followRoute(out)
-	r.runPrinted("tidemark vault purge --replayed --yes") // too early, so it must find nothing that a replay needs
-	for _, replay := range out.allPrinted("vault replay") {
-		result := r.runPrinted(replay, "--yes")
-		// An expired record may have been a tombstone, so no right result exists and the operator must decide.
-		if result.code == 1 && strings.Contains(string(result.stderr), "--again") && r.twin.allowed.HasExpiredKeys() {
-			r.cover("blocked: uncertain keys")
-			r.t.Logf("blocked beforehand: %s", r.node.last)
-			r.blocked = true
-			return
-		}
-		r.must(result.err())
-		r.cover("operator: printed replay")
-	}
-}
-
-// asksToAcceptLoss matches the flags with which an operator accepts that no right result exists.
-var asksToAcceptLoss = regexp.MustCompile(`--accept[ =][a-z-]+|--allow-expiry`)
-
-// operate runs a preview and the commands that it prints, until one starts the operation. It ends the scenario as
-// blocked if the operator would have to accept a loss.
-func (r *run) operate(operation, preview string, chosen []string) (result output, started bool) {
+// operate runs a preview and the commands that it prints, and hands start the one that starts the operation. It ends the
+// scenario as blocked if the operator would have to accept a loss that the scenario's deletions can explain.
+func (r *run) operate(operation, preview string, chosen []string, start func(string) output) (result output, started bool) {
 	out := r.runPrinted(preview, chosen...)
 	for range 5 {
 		next := out.printed(operation)
 		loss := asksToAcceptLoss.Find(out.stdout)
 		switch {
-		case out.code != 0 && loss != nil:
+		case out.code != 0 && loss != nil && r.twin.allowed.Exempts(twin.BlockedByDeletion, r.twin.allowed.HasDeleted()):
 			r.cover("blocked: " + string(loss))
 			r.t.Logf("blocked beforehand: %s", r.node.last)
 			r.blocked = true
@@ -234,13 +202,13 @@ func (r *run) operate(operation, preview string, chosen []string) (result output
 			continue
 		case next == "":
 			r.t.Fatalf("the preview prints no command that leads on")
+		case strings.Contains(next, "--accept"), strings.Contains(next, "--allow-expiry"):
+			r.t.Fatalf("the preview asks to accept a loss that nothing explains")
 		case !strings.Contains(next, "--plan"):
 			out = r.runPrinted(next)
 			continue
 		}
-		compareCost := r.watchSegments()
-		result = r.runPrinted(next, "--yes")
-		compareCost()
+		result = r.watchingSegments(func() output { return start(next) })
 		if result.code == 0 {
 			return result, true
 		}
@@ -252,80 +220,4 @@ func (r *run) operate(operation, preview string, chosen []string) (result output
 	}
 	r.t.Fatalf("the printed commands lead in a circle")
 	return out, false
-}
-
-// undo makes a mistake that the twin is spared, amid good writes, and undoes it as printed.
-func (g *generator) undo() {
-	topic, mistake := g.anyTopic(), oneOf(g, "bad records", "bad records", "deletion")
-	g.recovers = true
-	var moment time.Time
-	g.add(func(r *run) {
-		r.awaitCleanCheck()
-		moment = r.awaitHistory(time.Now())
-		r.twin.fate = r.twin.allowed.Recovered
-	}, "choose a moment for %s", topic)
-	good := load{topic: topic, count: 4, keys: "a", distinct: 4}
-	g.nested(func() {
-		g.writeOnBoth(good)
-		g.add((*run).awaitCleanCheck, "mirror check passes")
-		if mistake == "deletion" {
-			g.add(func(r *run) { r.deleteTopic(r.source, r.name(topic)) }, "MISTAKE: delete %s", topic)
-			return
-		}
-		g.add(func(r *run) {
-			bad := r.twinRecords(load{topic: topic, count: 3, keys: "a", distinct: 3})
-			for i := range bad {
-				bad[i].Value = []byte(badValue)
-			}
-			r.writeTo(r.source, producerID{library: franzGo}, bad, true)
-		}, "MISTAKE: bad values for a0..2 in %s-0", topic)
-		good.count, good.distinct = 1, 1
-		g.writeOnBoth(good)
-		g.add(func(r *run) { r.awaitCleaner(topic) }, "compaction runs")
-	})
-	g.add(func(r *run) {
-		r.twin.fate = nil
-		r.source.closeProducers()
-		r.restoreAsPrinted(r.name(topic), moment)
-		r.coverIf(!r.blocked, "undo: "+mistake)
-	}, "replace %s at Kafka, replay and finish, as printed", topic)
-	g.compareWithTwin("after the undo")
-}
-
-const badValue = "bad"
-
-func (r *run) restoreAsPrinted(topic string, moment time.Time) {
-	chosen := []string{"--at", moment.Format(time.RFC3339Nano), "--replace", topic, "--admin-config", r.properties(admin)}
-	out, started := r.operate("mirror restore", "tidemark mirror restore standby --to-source --dry-run", chosen)
-	if !started {
-		return
-	}
-	for _, replay := range out.allPrinted("vault replay") {
-		r.must(r.runPrinted(replay, append(r.excludeBadRecords(out.printed("vault export")), "--yes")...).err())
-	}
-	for _, finish := range out.allPrinted("mirror restore") {
-		// The twin's retention has deleted the same records, read or not.
-		r.must(r.runPrinted(finish, "--accept", unreadRecords, "--yes").err())
-	}
-}
-
-// excludeBadRecords chooses lines of the export, as the manual describes, and returns the flags that exclude them.
-func (r *run) excludeBadRecords(export string) []string {
-	if export == "" {
-		return nil
-	}
-	listed := r.runPrinted(export)
-	r.must(listed.err())
-	var bad strings.Builder
-	for line := range strings.Lines(string(listed.stdout)) {
-		if strings.Contains(line, `"value":"`+badValue+`"`) {
-			bad.WriteString(line)
-		}
-	}
-	if bad.Len() == 0 {
-		return nil
-	}
-	file := filepath.Join(r.t.TempDir(), "bad.json")
-	r.must(os.WriteFile(file, []byte(bad.String()), 0o600))
-	return []string{"--exclude-file", file}
 }

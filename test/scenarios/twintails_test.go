@@ -2,6 +2,8 @@
 
 package scenarios
 
+import "tidemark/test/scenarios/twin"
+
 // Unmirrored records that are hard to bring back. Each kind has a topic that no other step touches.
 const (
 	splitTopic     = "t90"
@@ -87,5 +89,10 @@ func (r *run) recreateOnlyAtKafka() {
 
 // retryAtTidemark sends the records again whose response was lost. The twin's producer had no reason to.
 func (g *generator) retryAtTidemark() {
-	g.add(func(r *run) { r.writeTo(r.tidemark, plainProducer, r.twin.retried, true) }, "the producer retries at Tidemark")
+	g.add(func(r *run) {
+		r.writeTo(r.tidemark, plainProducer, r.twin.retried, true)
+		for _, record := range r.twin.retried {
+			r.twin.allowed.Retried(twin.IDOf(record.Header), record.Offset)
+		}
+	}, "the producer retries at Tidemark")
 }

@@ -120,17 +120,20 @@ func (g *generator) autoCreate() bool {
 	partitions := g.defaultPartitions()
 	g.topics[name] = topicSpec{partitions: partitions, settings: map[string]string{}}
 	g.add(func(r *run) {
-		r.change(func(s *site) error {
-			req := kmsg.MetadataRequest{AllowAutoTopicCreation: true, Topics: []kmsg.MetadataRequestTopic{{Topic: new(r.name(name))}}}
-			resp, err := req.RequestWith(r.ctx, s.client.SeedBrokers()[0])
-			if err != nil {
-				return err
-			}
-			return kerr.ErrorForCode(resp.Topics[0].ErrorCode)
-		})
+		r.change(func(s *site) error { return r.useTopic(s, name) })
 		r.awaitPartitions(name, partitions)
 	}, "a client creates %s by using it", name)
 	return true
+}
+
+// useTopic asks for a topic's metadata as a producer does, which creates it if the brokers allow that.
+func (r *run) useTopic(s *site, name string) error {
+	req := kmsg.MetadataRequest{AllowAutoTopicCreation: true, Topics: []kmsg.MetadataRequestTopic{{Topic: new(r.name(name))}}}
+	resp, err := req.RequestWith(r.ctx, s.client.SeedBrokers()[0])
+	if err != nil {
+		return err
+	}
+	return kerr.ErrorForCode(resp.Topics[0].ErrorCode)
 }
 
 func (g *generator) alterOnBoth() bool {
@@ -138,6 +141,7 @@ func (g *generator) alterOnBoth() bool {
 	spec, value := g.topics[name], oneOf(g, twinSettings[key]...)
 	// Compaction would turn the position of recovered records into the values of keys.
 	if key == "cleanup.policy" && g.recovers && !spec.compacted() {
+		g.avoid(twin.NoLateCompaction)
 		return false
 	}
 	spec.settings = maps.Clone(spec.settings)
@@ -214,14 +218,15 @@ func (r *run) readPartition(s *site, at twin.Place) (p twin.Partition) {
 	return p
 }
 
-// positions returns the offset on each cluster that lies a percentage into a partition's records.
-func (r *run) positions(at twin.Place, percent int) (offsets, ends map[*site]int64) {
+// positions returns the offset on each cluster that lies a percentage into a partition's records, and the record there.
+func (r *run) positions(at twin.Place, percent int) (offsets, ends map[*site]int64, landmark twin.ID) {
 	offsets, ends = map[*site]int64{}, map[*site]int64{}
+	landmark = twin.End
 	var landmarks []twin.Record
 	for _, s := range r.bothSites() {
 		p := r.readPartition(s, at)
 		if s == r.twin.site {
-			landmarks = r.twin.allowed.Landmarks(at, p)
+			landmarks = r.twin.allowed.Landmarks(p)
 		}
 		offsets[s], ends[s] = p.End, p.End
 		if percent == 100 || len(landmarks) == 0 {
@@ -234,8 +239,9 @@ func (r *run) positions(at twin.Place, percent int) (offsets, ends map[*site]int
 			r.t.Fatalf("WRONG at %s: %v lacks the twin's record %v", s.name, at, next)
 		}
 		offsets[s] = p.Records[i].Offset
+		landmark = next.ID
 	}
-	return offsets, ends
+	return offsets, ends, landmark
 }
 
 // trimOnBoth also asks for what Kafka rejects on a compacted topic.
@@ -243,7 +249,7 @@ func (g *generator) trimOnBoth() bool {
 	name, percent := g.anyTopic(), oneOf(g, 50, 100)
 	g.add(func(r *run) {
 		at := twin.Place{Topic: r.name(name)}
-		offsets, _ := r.positions(at, percent)
+		offsets, _, landmark := r.positions(at, percent)
 		records := r.readPartition(r.target, at).Records
 		hadAny := len(records) > 0 && records[0].Offset < offsets[r.target]
 		deleted := r.both(func(s *site) error {
@@ -251,7 +257,7 @@ func (g *generator) trimOnBoth() bool {
 			return errors.Join(err, results.Error())
 		})
 		if deleted {
-			r.twin.allowed.Trimmed(at, hadAny)
+			r.twin.allowed.Trimmed(at, landmark, hadAny)
 		}
 	}, "delete the first %d%% of %s-0", percent, name)
 	return true
@@ -277,13 +283,13 @@ func (g *generator) purge() bool {
 		r.alterOnBoth(name, "retention.ms", new("1"))
 		for _, s := range r.bothSites() {
 			for n := range int32(spec.partitions) {
-				_, ends := r.positions(twin.Place{Topic: r.name(name), Partition: n}, 100)
+				_, ends, _ := r.positions(twin.Place{Topic: r.name(name), Partition: n}, 100)
 				r.awaitStart(s, r.name(name), n, ends[s])
 			}
 		}
 		r.alterOnBoth(name, "retention.ms", before)
 		for at, had := range hadAny {
-			r.twin.allowed.Emptied(at, had)
+			r.twin.allowed.Trimmed(at, twin.End, had)
 		}
 	}, "empty %s with retention.ms=1, and put that setting back", name)
 	return true
@@ -317,6 +323,7 @@ func (g *generator) deleteNamed(name string) {
 func (g *generator) recreateOnBoth() bool {
 	name := g.anyTopic()
 	spec := g.topics[name]
+	g.avoid(twin.SameSettings)
 	g.deleteNamed(name)
 	g.createAs(name, spec)
 	g.writeOnBoth(load{topic: name, count: 3, keys: "new", distinct: 3})

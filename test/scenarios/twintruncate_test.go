@@ -14,13 +14,25 @@ func (g *generator) chooseTruncation() {
 	g.add(func(r *run) {
 		kafka := r.kafka[r.sourceRole]
 		kafka.Stop(1)
-		result := r.runPrinted("tidemark kafka truncate standby --yes --log-dirs", kafka.Node(1).DataDir())
-		kafka.Restart(1)
-		const leftReplicas = 3 // the return handles those
-		if result.code != leftReplicas {
-			r.must(result.err())
-		}
-		r.coverIf(result.code == leftReplicas, "truncation: replicas left")
-		r.cover("operator: truncated Kafka")
+		defer kafka.Restart(1)
+		r.truncateBroker(1)
 	}, "stop Kafka, truncate it and start it")
+}
+
+// truncateBroker accepts replicas that are left alone. What they cost shows in the return.
+func (r *run) truncateBroker(id int) {
+	const leftReplicas = 3
+	var plan struct {
+		Left []struct{ Topic, Obstacle string }
+	}
+	result := r.command(&plan, "kafka", "truncate", "standby", "--yes", "--log-dirs", r.kafka[r.sourceRole].Node(id).DataDir())
+	if result.code != leftReplicas {
+		r.must(result.err())
+	}
+	for _, replica := range plan.Left {
+		r.twin.left[replica.Topic] = replica.Obstacle
+		r.cover("truncation: replica left as " + replica.Obstacle)
+	}
+	r.twin.truncated = true
+	r.cover("operator: truncated Kafka")
 }

@@ -19,11 +19,13 @@ import (
 var traffic = []choice{
 	{"records", 6, (*generator).recordsOnBoth},
 	{"transactions", 3, (*generator).transactionsOnBoth},
+	{"applications", 3, (*generator).runApplications},
 }
 
 // everydayWork is what applications and people do on the primary, whichever cluster that is.
 var everydayWork = slices.Concat(traffic, topicWork, groupWork, clusterWork, []choice{
 	{"a year of keys", 1, (*generator).yearOfKeys},
+	{"busy and rare keys", 1, (*generator).busyAndRareKeys},
 	{"large record", 1, (*generator).largeRecord},
 })
 
@@ -85,6 +87,31 @@ func (g *generator) yearOfKeys() bool {
 	return true
 }
 
+// busyAndRareKeys lets compaction leave a small gap after every other record.
+func (g *generator) busyAndRareKeys() bool {
+	return g.busyAndRareKeysIn(g.anyTopic())
+}
+
+func (g *generator) busyAndRareKeysIn(topic string) bool {
+	const pairs = 500
+	if g.topics[topic].settings["cleanup.policy"] != "compact" {
+		return false
+	}
+	g.busyTopic = topic
+	g.add(func(r *run) {
+		records := r.twinRecords(load{topic: topic, count: 2 * pairs, keys: "busy", distinct: 3})
+		for i := range pairs {
+			records[2*i].Key = fmt.Append(nil, "rare", r.serial, "-", i)
+		}
+		r.writeOnBoth(plainProducer, records, true)
+		r.cover(manySmallGaps)
+	}, "%s-0 gets %d rare keys, each followed by a busy one", topic, pairs)
+	g.cleanOnBoth()
+	return true
+}
+
+const manySmallGaps = "records: many small gaps"
+
 // largeRecord is larger than Kafka's default limit, so its result shows which limit is in force.
 func (g *generator) largeRecord() bool {
 	g.largeRecordIn(g.anyTopic())
@@ -144,7 +171,7 @@ func (r *run) writeTo(s *site, id producerID, records []outgoing, commit bool) {
 	}
 }
 
-// noteWritten takes records of one partition.
+// noteWritten takes records of one partition, with the offsets that the primary has given them.
 func (r *run) noteWritten(records []outgoing) {
 	at := twin.Place{Topic: records[0].Topic, Partition: records[0].Partition}
 	appendTime := r.noteSettings(at.Topic)["message.timestamp.type"].Value == "LogAppendTime"
@@ -153,7 +180,9 @@ func (r *run) noteWritten(records []outgoing) {
 		if appendTime {
 			timestamp = time.Now()
 		}
-		r.twin.allowed.Wrote(at, id, string(record.Key), timestamp)
+		r.twin.allowed.Wrote(twin.Written{
+			Place: at, Record: twin.Record{ID: id, Offset: record.Offset, Key: string(record.Key)}, Time: timestamp,
+		})
 		if r.twin.fate != nil {
 			r.twin.fate(id)
 		}

@@ -72,6 +72,15 @@ func (c Client) Brokers(ctx context.Context) (addresses []string, err error) {
 	return addresses, nil
 }
 
+// Topics returns all topics that the client's first seed knows.
+func (c Client) Topics(ctx context.Context) ([]kmsg.MetadataResponseTopic, error) {
+	resp, err := kmsg.NewPtrMetadataRequest().RequestWith(ctx, c.broker())
+	if err != nil {
+		return nil, err
+	}
+	return resp.Topics, nil
+}
+
 // Partitions returns the number of a topic's partitions.
 func (c Client) Partitions(ctx context.Context, topic string) (int, error) {
 	described, err := c.describe(ctx, topic)

@@ -1,6 +1,8 @@
 package twin
 
 import (
+	"maps"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -24,62 +26,99 @@ type placedKey struct {
 	key string
 }
 
-type written struct {
+// Written is a committed record, with the offset at which the primary acknowledged it.
+type Written struct {
 	Place
-	id   ID
-	time time.Time
+	Record
+	Time time.Time
 }
 
-// Allowed tracks the ways in which a cluster may differ from its twin. It knows only what the clients did and
-// which cluster was lost, and nothing that Tidemark has announced.
+// tracked is what has happened to a written record.
+type tracked struct {
+	Written
+	// compactable is set once its topic has had compaction, and expired once retention may have deleted it.
+	compactable, expired bool
+	// unmirrored is set while only the lost Kafka has it, and lost if that Kafka's disks may not have it either.
+	unmirrored, lost bool
+	// recovered is set if it may have come back after newer records, and replayed if it has come back in its order.
+	recovered, replayed bool
+	// skipped is set if a group has committed while it was unmirrored, and deliveredAgain once the operator has repeated it.
+	skipped, deliveredAgain bool
+	// shifted is set if a plan has given it another offset.
+	shifted bool
+	// outlives is set if the twin has deleted it, and says why the primary may still have it.
+	outlives Exemption
+}
+
+// Allowed tracks the ways in which a cluster may differ from its twin. It knows what the clients and the operator did,
+// and which cluster was lost. No warning of Tidemark's excuses a difference.
 type Allowed struct {
-	written []written
-	last    map[placedKey]ID
-	// compacted holds the topics that have had compaction, which runs at different times on the two clusters.
-	// Its values say whether they still have it.
+	records map[ID]*tracked
+	// last holds each key's newest record, and lastCompactable the newest for which compaction may drop older ones.
+	last, lastCompactable map[placedKey]ID
+	// compacted holds the topics that have had compaction. Its values say whether they still have it.
 	compacted map[string]bool
-	// expired holds the records that retention may have deleted on either cluster.
-	expired map[ID]bool
-	// unmirrored holds the records that only the lost Kafka has, and recovered those that came back at any position.
-	unmirrored, recovered map[ID]bool
 	// missed holds the groups that committed while records of their partition were lost, and so have yet to read them.
 	missed map[Reader][]ID
 	// outOfOrder holds the groups that process out of order, and may repeat what they had finished.
 	outOfOrder map[string]bool
+	// hasDeleted is set once retention or a request may have deleted a record.
+	hasDeleted bool
+	used       map[Exemption]bool
 }
 
 // NewAllowed returns one that allows no difference.
 func NewAllowed() *Allowed {
 	return &Allowed{
-		last: map[placedKey]ID{}, compacted: map[string]bool{}, expired: map[ID]bool{}, unmirrored: map[ID]bool{},
-		recovered: map[ID]bool{}, missed: map[Reader][]ID{}, outOfOrder: map[string]bool{},
+		records: map[ID]*tracked{}, last: map[placedKey]ID{}, lastCompactable: map[placedKey]ID{},
+		compacted: map[string]bool{}, missed: map[Reader][]ID{}, outOfOrder: map[string]bool{}, used: map[Exemption]bool{},
 	}
 }
 
-// Wrote notes a committed record with its timestamp.
-func (a *Allowed) Wrote(at Place, id ID, key string, timestamp time.Time) {
-	a.written = append(a.written, written{at, id, timestamp})
-	a.last[placedKey{at, key}] = id
+// Wrote notes a record. IDs must rise with the order in which a partition gets its records.
+func (a *Allowed) Wrote(w Written) {
+	a.records[w.ID] = &tracked{Written: w}
+	key := placedKey{w.Place, w.Key}
+	a.last[key] = max(a.last[key], w.ID)
 }
+
+// Retried notes the offset at which another primary has acknowledged a record again.
+func (a *Allowed) Retried(id ID, offset int64) { a.records[id].Offset = offset }
+
+// HasDeleted reports whether retention or a request may have deleted a record.
+func (a *Allowed) HasDeleted() bool { return a.hasDeleted }
 
 // HasExpiredKeys reports whether retention may have deleted a record of a compacted topic.
 func (a *Allowed) HasExpiredKeys() bool {
-	return slices.ContainsFunc(a.written, func(w written) bool { return a.expired[w.id] && a.compacted[w.Topic] })
+	for _, r := range a.records {
+		if r.expired && a.compacted[r.Topic] {
+			return true
+		}
+	}
+	return false
 }
 
 // Configured notes the twin's settings of a topic. Call it after each write and each change of settings.
 func (a *Allowed) Configured(topic string, settings map[string]Setting, now time.Time) {
 	policy := settings["cleanup.policy"].Value
-	if compacts := strings.Contains(policy, "compact"); compacts || a.WasCompacted(topic) {
+	compacts := strings.Contains(policy, "compact")
+	if compacts || a.WasCompacted(topic) {
 		a.compacted[topic] = compacts
 	}
 	retention, err := strconv.ParseInt(settings["retention.ms"].Value, 10, 64)
-	if err != nil || retention < 0 || !strings.Contains(policy, "delete") {
-		return
-	}
-	for _, w := range a.written {
-		if w.Topic == topic && now.Sub(w.time).Milliseconds() > retention {
-			a.expired[w.id] = true
+	expires := err == nil && retention >= 0 && strings.Contains(policy, "delete")
+	for _, r := range a.records {
+		if r.Topic != topic {
+			continue
+		}
+		if expires && now.Sub(r.Time).Milliseconds() > retention {
+			r.expired = true
+			a.hasDeleted = true
+		}
+		if compacts && !r.compactable {
+			r.compactable = true
+			key := placedKey{r.Place, r.Key}
+			a.lastCompactable[key] = max(a.lastCompactable[key], r.ID)
 		}
 	}
 }
@@ -90,84 +129,145 @@ func (a *Allowed) WasCompacted(topic string) bool {
 	return was
 }
 
-// Emptied notes that a partition has no records left, so that none of them may appear again. The exception is as in Trimmed.
-func (a *Allowed) Emptied(at Place, primaryHadAny bool) {
-	a.Trimmed(at, primaryHadAny)
-	a.forget(func(w written) bool { return w.Place == at && (primaryHadAny || !a.unmirrored[w.id]) })
-}
-
 // Deleted notes the deletion of a topic.
 func (a *Allowed) Deleted(topic string) {
-	a.forget(func(w written) bool { return w.Topic == topic })
+	maps.DeleteFunc(a.records, func(_ ID, r *tracked) bool { return r.Topic == topic })
 	delete(a.compacted, topic)
+	a.hasDeleted = true
 }
 
-func (a *Allowed) forget(isGone func(written) bool) {
-	a.written = slices.DeleteFunc(a.written, func(w written) bool {
-		if !isGone(w) {
-			return false
-		}
-		delete(a.expired, w.id)
-		delete(a.unmirrored, w.id)
-		return true
-	})
-}
+// End is an ID after those of all records.
+const End ID = math.MaxInt
 
-// Trimmed notes that the records before one were deleted. Recovered records may lie on either side of it. So may
-// unmirrored ones if the primary had no record before it, because the request then changed nothing there.
-func (a *Allowed) Trimmed(at Place, primaryHadAny bool) {
-	for _, w := range a.written {
-		if w.Place == at && (a.recovered[w.id] || a.unmirrored[w.id] && !primaryHadAny) {
-			a.expired[w.id] = true
+// Trimmed notes that a partition's records before a landmark, or before End, were deleted. None of them may appear
+// again, unless it lies elsewhere on the primary. If the primary had no such record, the request changed nothing there.
+func (a *Allowed) Trimmed(at Place, before ID, primaryHadAny bool) {
+	a.hasDeleted = true
+	for id, r := range a.records {
+		switch {
+		case r.Place != at || id >= before:
+		case r.unmirrored && !primaryHadAny:
+			r.outlives = EmptiedInVain
+		case r.recovered && before != End:
+			r.outlives = RecoveredPastTrim
+		default:
+			delete(a.records, id)
 		}
 	}
 }
 
 // Unmirrored notes a record that is lost with Kafka.
-func (a *Allowed) Unmirrored(id ID) { a.unmirrored[id] = true }
+func (a *Allowed) Unmirrored(id ID) { a.records[id].unmirrored = true }
 
-// Recovered notes a record that an operator brings back.
-func (a *Allowed) Recovered(id ID) { a.recovered[id] = true }
+// Replayed notes a record that an undo removes, and brings back before any newer one is written.
+func (a *Allowed) Replayed(id ID) { a.records[id].replayed = true }
+
+// Crashed takes what a Kafka has after it has lost pages. The unmirrored records that it lacks are lost, and the others
+// that it lacks must come back from the standby. That can be late if the standby has followed this Kafka.
+func (a *Allowed) Crashed(kafka View, standbyFollows bool) {
+	survivors := map[ID]bool{}
+	for _, topic := range kafka.Topics {
+		for _, p := range topic.Partitions {
+			for _, r := range p.Records {
+				survivors[r.ID] = true
+			}
+		}
+	}
+	for id, r := range a.records {
+		switch {
+		case survivors[id]:
+		case r.unmirrored:
+			r.lost = true
+		case standbyFollows:
+			r.recovered = true
+		}
+	}
+}
 
 // KafkaIsBack notes that the unmirrored records must have been recovered.
 func (a *Allowed) KafkaIsBack() {
-	for id := range a.unmirrored {
-		a.recovered[id] = true
+	for _, r := range a.records {
+		if r.unmirrored {
+			r.recovered = true
+			r.unmirrored = false
+		}
 	}
-	clear(a.unmirrored)
+}
+
+// SkippedWereDelivered notes that the operator has replayed the records that groups had skipped.
+func (a *Allowed) SkippedWereDelivered() {
+	for _, r := range a.records {
+		r.deliveredAgain = r.skipped
+	}
+}
+
+// Shifted notes that a plan gives other offsets to a topic's records from one on.
+func (a *Allowed) Shifted(topic string, from ID) {
+	for id, r := range a.records {
+		if r.Topic == topic && id >= from {
+			r.shifted = true
+		}
+	}
 }
 
 // Committed notes that a group has read on, or was reset.
-func (a *Allowed) Committed(r Reader, outOfOrder bool) {
-	a.outOfOrder[r.Group] = a.outOfOrder[r.Group] || outOfOrder
-	delete(a.missed, r)
-	for _, w := range a.written {
-		if w.Place == r.Place && a.unmirrored[w.id] {
-			a.missed[r] = append(a.missed[r], w.id)
+func (a *Allowed) Committed(reader Reader, outOfOrder bool) {
+	a.outOfOrder[reader.Group] = a.outOfOrder[reader.Group] || outOfOrder
+	delete(a.missed, reader)
+	for id, r := range a.records {
+		if r.Place == reader.Place && r.unmirrored {
+			r.skipped = true
+			a.missed[reader] = append(a.missed[reader], id)
 		}
 	}
 }
 
-// certain returns those of a partition's records that both clusters must have, in their order.
-func (a *Allowed) certain(at Place, records []Record) []Record {
-	isUncertain := func(id ID) bool { return a.expired[id] || a.unmirrored[id] }
-	newest := map[string]Record{}
-	for _, r := range records {
-		// Without compaction, a recovered record may follow a newer one of its key.
-		if a.compacted[at.Topic] || !a.recovered[r.ID] || r.ID > newest[r.Key].ID {
-			newest[r.Key] = r
-		}
+// of returns what is known of a record, which is nothing if it was never committed or has been deleted.
+func (a *Allowed) of(r Record) *tracked {
+	if known := a.records[r.ID]; known != nil {
+		return known
 	}
-	return slices.DeleteFunc(slices.Clone(records), func(r Record) bool {
-		if !a.WasCompacted(at.Topic) {
-			return isUncertain(r.ID)
-		}
-		compactable := r.Key == "" || r.Tombstone || newest[r.Key].Offset != r.Offset
-		return compactable || isUncertain(a.last[placedKey{at, r.Key}])
-	})
+	return &tracked{}
+}
+
+// whyCleaned says why either cluster may have removed a record by itself, or returns "".
+func (a *Allowed) whyCleaned(r Record) Exemption {
+	known := a.of(r)
+	isSuperseded := a.lastCompactable[placedKey{known.Place, r.Key}] > r.ID
+	switch {
+	case known.expired:
+		return Expired
+	case known.compactable && (r.Key == "" || r.Tombstone || isSuperseded):
+		return Compacted
+	}
+	return ""
+}
+
+// whyAbsent says why the primary may lack a record that the twin has, or returns "".
+func (a *Allowed) whyAbsent(r Record) Exemption {
+	switch known := a.of(r); {
+	case known.lost:
+		return LostWithDisks
+	case known.unmirrored:
+		return NotMirrored
+	}
+	return a.whyCleaned(r)
+}
+
+// whyPresent says why the primary may have a record that the twin lacks, or returns "".
+func (a *Allowed) whyPresent(r Record) Exemption {
+	if why := a.of(r).outlives; why != "" {
+		return why
+	}
+	return a.whyCleaned(r)
+}
+
+// certain returns those of a partition's records that both clusters must have.
+func (a *Allowed) certain(records []Record) []Record {
+	return slices.DeleteFunc(slices.Clone(records), func(r Record) bool { return a.whyAbsent(r) != "" || a.whyPresent(r) != "" })
 }
 
 // Landmarks returns the records of the twin's partition that mark the same position on both clusters.
-func (a *Allowed) Landmarks(at Place, twin Partition) []Record {
-	return slices.DeleteFunc(a.certain(at, twin.Records), func(r Record) bool { return a.recovered[r.ID] })
+func (a *Allowed) Landmarks(twin Partition) []Record {
+	return slices.DeleteFunc(a.certain(twin.Records), func(r Record) bool { return a.of(r).recovered || a.of(r).replayed })
 }

@@ -18,7 +18,9 @@ const (
 	Partitions     Kind = "number of partitions"
 	MissingRecords Kind = "missing records"
 	ExtraRecords   Kind = "extra records"
+	DoubledRecords Kind = "doubled records"
 	RecordOrder    Kind = "order of records"
+	RecordOffsets  Kind = "offsets of records"
 	KeyValue       Kind = "last value of a key"
 	GroupPosition  Kind = "existence of a group's position"
 	GroupSkips     Kind = "group skips records"
@@ -26,6 +28,13 @@ const (
 	SettingValue   Kind = "value of a setting"
 	SettingSource  Kind = "source of a setting"
 	Fact           Kind = "access or broker setting"
+)
+
+// The kinds of wrong results that the steps find, because no view shows them.
+const (
+	NotContinued Kind = "needless rebuild or append"
+	FallsBehind  Kind = "copy falls behind"
+	NotExact     Kind = "application is not exact"
 )
 
 // Difference is one way in which a cluster differs from its twin.
@@ -92,8 +101,6 @@ func (c *comparison) topic(name string, got, twin Topic) {
 	for n := range min(len(got.Partitions), len(twin.Partitions)) {
 		at := Place{name, int32(n)}
 		here, there := got.Partitions[n], twin.Partitions[n]
-		here.Records = c.certain(at, here.Records)
-		there.Records = c.certain(at, there.Records)
 		if c.records(at, here.Records, there.Records) {
 			c.groups(at, here, there)
 		}
@@ -121,33 +128,6 @@ func some(records []Record) string {
 	return fmt.Sprintf("%d, such as %v", len(records), records[:min(len(records), 4)])
 }
 
-// records reports whether the clusters have the same records.
-func (c *comparison) records(at Place, got, twin []Record) bool {
-	missing, extra := without(twin, got), without(got, twin)
-	if c.WasCompacted(at.Topic) && len(missing)+len(extra) > 0 {
-		c.add(KeyValue, at.String(), "only here %s; only at the twin %s", some(extra), some(missing))
-		return false
-	}
-	if len(missing) > 0 {
-		c.add(MissingRecords, at.String(), "%s", some(missing))
-	}
-	if len(extra) > 0 {
-		c.add(ExtraRecords, at.String(), "%s", some(extra))
-	}
-	if len(missing)+len(extra) > 0 {
-		return false
-	}
-	here, there := c.notRecovered(got), c.notRecovered(twin)
-	if !slices.EqualFunc(here, there, func(a, b Record) bool { return a.ID == b.ID }) {
-		c.add(RecordOrder, at.String(), "%s, and %s at the twin", some(here), some(there))
-	}
-	return true
-}
-
-func (c *comparison) notRecovered(records []Record) []Record {
-	return slices.DeleteFunc(slices.Clone(records), func(r Record) bool { return c.recovered[r.ID] })
-}
-
 func (c *comparison) groups(at Place, got, twin Partition) {
 	for _, group := range keysOf(got.Groups, twin.Groups) {
 		subject := group + " in " + at.String()
@@ -158,14 +138,17 @@ func (c *comparison) groups(at Place, got, twin Partition) {
 			continue
 		}
 		missed := c.missed[Reader{at, group}]
-		reads := slices.DeleteFunc(slices.Clone(got.Records), func(r Record) bool { return !here.reads(r) })
-		mustRead := slices.DeleteFunc(slices.Clone(twin.Records), func(r Record) bool {
+		reads := slices.DeleteFunc(c.certain(got.Records), func(r Record) bool { return !here.reads(r) })
+		mustRead := slices.DeleteFunc(c.certain(twin.Records), func(r Record) bool {
 			return !there.reads(r) && !slices.Contains(missed, r.ID)
 		})
 		if skipped := without(mustRead, reads); len(skipped) > 0 {
 			c.add(GroupSkips, subject, "from %+v: %s", here, some(skipped))
 		}
-		if repeated := c.notRecovered(without(reads, mustRead)); len(repeated) > 0 && !c.outOfOrder[group] {
+		repeated := slices.DeleteFunc(without(reads, mustRead), func(r Record) bool {
+			return c.Exempts(RecoveredReread, c.of(r).recovered || c.of(r).replayed) || c.Exempts(OutOfOrderReread, c.outOfOrder[group])
+		})
+		if len(repeated) > 0 {
 			c.add(GroupRepeats, subject, "from %+v: %s", here, some(repeated))
 		}
 	}

@@ -95,11 +95,11 @@ type Scope struct {
 // Read returns a cluster's topics, records and group positions.
 func Read(ctx context.Context, c judge.Client, scope Scope) (View, error) {
 	v := View{Topics: map[string]Topic{}, Facts: map[string]string{}}
-	listed, err := kmsg.NewPtrMetadataRequest().RequestWith(ctx, c.SeedBrokers()[0])
+	listed, err := c.Topics(ctx)
 	if err != nil {
 		return v, err
 	}
-	for _, t := range listed.Topics {
+	for _, t := range listed {
 		if !scope.Topic(*t.Topic) {
 			continue
 		}

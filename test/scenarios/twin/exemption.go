@@ -1,0 +1,80 @@
+package twin
+
+import (
+	"maps"
+	"slices"
+)
+
+// Exemption is a case in which the judge accepts what it otherwise rejects, or which the scenarios avoid.
+// A run reports how many scenarios have used each one.
+type Exemption string
+
+// Differences that any correct recovery can have. Each has a test that the judge still fails just outside it.
+const (
+	NotMirrored       Exemption = "a record is absent while only the lost Kafka has it"
+	LostWithDisks     Exemption = "a record is absent because it was never mirrored and Kafka's crash lost it"
+	Expired           Exemption = "retention may have deleted a record on one side"
+	Compacted         Exemption = "compaction may have removed a record on one side"
+	RecoveredLate     Exemption = "a recovered record follows newer ones"
+	RecoveredPastTrim Exemption = "a recovered record lies after the offset of a DeleteRecords that it preceded"
+	RecoveredOffset   Exemption = "a recovered or replayed record has another offset"
+	RecoveredReread   Exemption = "a group reads a recovered or replayed record again"
+	PlannedShift      Exemption = "an append or a renumbering has changed an offset"
+	OutOfOrderReread  Exemption = "a group repeats records that it had finished out of order"
+)
+
+// Reasons for which a return may rebuild a topic or append to it.
+const (
+	OperatorsChoice   Exemption = "not continued: the operator chose that"
+	TailAtKafka       Exemption = "not continued: Kafka has a tail, and was not truncated"
+	LostAtKafka       Exemption = "not continued: Kafka has lost a record that the standby has"
+	TopicRecreated    Exemption = "not continued: the topic was recreated on one side"
+	DeletedAtKafka    Exemption = "not continued: Kafka has deleted records that the standby never had"
+	DeletedInTheStay  Exemption = "not continued: the standby has deleted records of a topic that was compacted"
+	BlockedByDeletion Exemption = "blocked: the preview asks to accept a loss after retention or a deletion"
+)
+
+// Cases that the scenarios avoid because of Kafka or of their own cost.
+const (
+	SameSettings   Exemption = "avoided: a recreated topic keeps its settings, because Kafka can bring back the old ones"
+	NoVerification Exemption = "avoided: a shared Kafka does not verify transactions, so that returns can run at once"
+	NoReassignment Exemption = "avoided: no reassignment while a node is down, because the twin has none that is"
+	UnreadOnFinish Exemption = "avoided: the operator accepts that retention deletes unread records, as it has at the twin"
+	OnlyPlainLost  Exemption = "avoided: a Kafka that the standby follows loses only records outside transactions"
+)
+
+// Known defects of Tidemark, which the judge accepts or the scenarios avoid.
+const (
+	DeliveredTwice   Exemption = "known defect: a tail that one group has skipped is delivered again to all"
+	EmptiedInVain    Exemption = "known defect: the tail of a partition that was emptied while it had no records is replayed"
+	FillerSpace      Exemption = "known defect: filler markers take disk space at Kafka"
+	UncertainKeys    Exemption = "known defect: a replay leaves keys out after retention has run in a compacted topic"
+	RebuildForRetry  Exemption = "known defect, avoided: the operator rebuilds a topic in which an append would double a retry"
+	KeptCopyDropped  Exemption = "known defect, avoided: the operator drops a deleted topic, which a failover would bring back"
+	NoLateCompaction Exemption = "known defect, avoided: no topic becomes compacted after its records were recovered out of order"
+	SilentTruncation Exemption = "known defect, avoided: the operator replays records that Kafka has lost, which the status does not name"
+)
+
+// Exemptions lists them all.
+var Exemptions = []Exemption{
+	NotMirrored, LostWithDisks, Expired, Compacted, RecoveredLate, RecoveredPastTrim, RecoveredOffset, RecoveredReread,
+	PlannedShift, OutOfOrderReread,
+	OperatorsChoice, TailAtKafka, LostAtKafka, TopicRecreated, DeletedAtKafka, DeletedInTheStay, BlockedByDeletion,
+	SameSettings, NoVerification, NoReassignment, UnreadOnFinish, OnlyPlainLost,
+	DeliveredTwice, EmptiedInVain, FillerSpace, UncertainKeys, RebuildForRetry, KeptCopyDropped, NoLateCompaction,
+	SilentTruncation,
+}
+
+// Use counts a use of an exemption.
+func (a *Allowed) Use(e Exemption) { a.used[e] = true }
+
+// Exempts returns applies, and counts a use of the exemption if it is true.
+func (a *Allowed) Exempts(e Exemption, applies bool) bool {
+	if applies {
+		a.Use(e)
+	}
+	return applies
+}
+
+// Used returns the exemptions that have been used.
+func (a *Allowed) Used() []Exemption { return slices.Sorted(maps.Keys(a.used)) }

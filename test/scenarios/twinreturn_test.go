@@ -1,0 +1,251 @@
+//go:build kafka
+
+package scenarios
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"tidemark/test/scenarios/twin"
+)
+
+// The ways back that an operator can choose.
+const (
+	recommended  = "recommended"
+	byRebuild    = "rebuild"
+	byRenumber   = "renumber"
+	toNewCluster = "new cluster"
+
+	abortedReturn = "return: aborted and started again"
+	distantReturn = "return: to a distant Kafka, under writes"
+)
+
+// goBack returns to Kafka by the recommended plan, or in a mode that the operator has a reason to choose.
+func (g *generator) goBack() {
+	mode := oneOf(g, recommended, recommended, recommended, byRebuild, byRenumber, toNewCluster)
+	switch {
+	case g.operation == rebuild:
+		mode = toNewCluster
+	case mode == toNewCluster && (g.routed || g.hasBystander):
+		mode = recommended
+	}
+	if mode == recommended {
+		g.chooseTruncation()
+	}
+	g.returnBy(mode)
+}
+
+// twinReturn is a return in a scenario with a twin.
+type twinReturn struct {
+	*run
+	habits
+	mode string
+	// topics are those to which the mode applies, and busy is the one that an application writes meanwhile.
+	topics []string
+	busy   string
+	// chosen are the flags that the operator adds to the preview.
+	chosen []string
+}
+
+func (g *generator) returnBy(mode string) {
+	newCluster := replacement
+	if g.changesDefaults { // other scenarios' topics would keep the return from carrying the defaults
+		newCluster = unused
+	}
+	if mode == toNewCluster {
+		g.otherClusters = append(g.otherClusters, newCluster)
+	}
+	w := twinReturn{habits: g.habits, mode: mode, topics: g.topicNames(), busy: g.busyTopic}
+	if !slices.Contains(w.topics, w.busy) {
+		w.busy = g.anyTopic()
+	}
+	g.add(func(r *run) {
+		w.run = r
+		r.tidemark.closeProducers()
+		w.choose()
+		if mode == toNewCluster {
+			w.toNewCluster(newCluster)
+		} else {
+			w.toOriginal()
+		}
+		r.coverIf(!r.blocked, "return: "+mode)
+	}, "return: %s; %+v", mode, g.habits)
+	g.writeEverywhere()
+	g.compareWithTwin("after the return")
+}
+
+func (w *twinReturn) choose() {
+	for _, topic := range w.topics {
+		if w.mode == byRebuild || w.mode == byRenumber {
+			w.chosen = append(w.chosen, "--"+w.mode, w.name(topic))
+		}
+	}
+	if w.twin.allowed.Exempts(twin.RebuildForRetry, w.twin.retried != nil && w.mode != toNewCluster && !w.twin.truncated) {
+		w.chosen = append(w.chosen, "--rebuild", w.name(retriedTopic))
+	}
+}
+
+func (w *twinReturn) toNewCluster(role kafkaRole) {
+	w.source, w.sourceRole = w.useKafka(role), role
+	w.chosen = []string{"--to", w.source.addr}
+	if w.operation == rebuild {
+		w.chosen = append(w.chosen, "--source-config", w.properties(w.name(mirrorUser)))
+	}
+	w.isDistant = false
+	w.carryOut("tidemark mirror return standby --dry-run --admin-config admin.properties", nil)
+}
+
+func (w *twinReturn) toOriginal() {
+	if w.isDistant {
+		w.connectAt(original, 80*time.Millisecond)
+		w.cover(distantReturn)
+	} else {
+		w.connect(original)
+	}
+	w.carryOut(w.awaitAdvice("return"), w.assessKafka(w.chosen))
+	w.twin.allowed.KafkaIsBack()
+}
+
+// carryOut takes the command that previews the return, and what Kafka has before it.
+func (w *twinReturn) carryOut(preview string, before map[string]topicAtKafka) {
+	preview = strings.Replace(preview, "admin.properties", w.properties(admin), 1)
+	out, started := w.start(preview)
+	if !started {
+		return
+	}
+	w.target = w.source
+	w.followRoute(out)
+	w.checkModes(before)
+	w.runPrinted("tidemark vault purge --replayed --yes") // too early, so it must find nothing that a replay needs
+	replays := out.allPrinted("vault replay")
+	if w.usesManual() && w.twin.truncated {
+		const replay = "tidemark vault replay --return standby --bootstrap %s --command-config %s"
+		replays = append([]string{fmt.Sprintf(replay, w.source.addr, w.properties(admin))}, replays...)
+	}
+	for _, replay := range replays {
+		if !w.blocked {
+			w.replay(replay)
+		}
+	}
+}
+
+func (w *twinReturn) usesManual() bool { return w.readsManual && len(w.chosen) == 0 }
+
+func (w *twinReturn) start(preview string) (out output, started bool) {
+	if lock := w.kafka[w.sourceRole].verifying; lock != nil {
+		lock.Lock()
+		defer lock.Unlock()
+	}
+	if w.aborts {
+		_, started = w.operate("mirror return", preview, w.chosen, w.copyFirst)
+		if !started {
+			return out, false
+		}
+		w.must(w.runPrinted("tidemark mirror return standby --abort --yes").err())
+		w.writeOnBoth(plainProducer, w.twinRecords(fewRecords(w.busy, 3)), true)
+		w.cover(abortedReturn)
+	}
+	if w.usesManual() && w.runPrinted(preview).code == 0 {
+		w.cover(followedManual)
+		out = w.finish(strings.Replace(preview, " --dry-run", "", 1))
+		w.must(out.err())
+		return out, true
+	}
+	return w.operate("mirror return", preview, w.chosen, w.finish)
+}
+
+// finish runs a return to its end.
+func (w *twinReturn) finish(command string) output {
+	if w.isDistant {
+		copied := w.copyFirst(command)
+		if copied.code != 0 {
+			return copied
+		}
+	}
+	w.tidemark.closeProducers()
+	return w.confirm(command)
+}
+
+// copyFirst runs a return until it has caught up.
+func (w *twinReturn) copyFirst(command string) output {
+	if !w.isDistant {
+		return w.runPrinted(command, "--copy-only", "--yes")
+	}
+	race := w.newCopyRace()
+	copying := w.startPrinted(command, "--copy-only", "--yes")
+	const writesPerTick, tick = 10, 200 * time.Millisecond
+	for ticks := time.Tick(tick); ; {
+		select {
+		case <-copying.done:
+			return copying.wait()
+		case <-ticks:
+		}
+		w.writeOnBoth(plainProducer, w.twinRecords(load{topic: w.busy, count: writesPerTick, keys: "busy", distinct: 3}), true)
+		if behind := race.wrote(writesPerTick); behind != nil {
+			w.runPrinted("tidemark mirror return standby --abort --force --yes")
+			copying.wait()
+			w.wrong("during the return", twin.Difference{Kind: twin.FallsBehind, Subject: w.name(w.busy), Detail: behind.Error()})
+			w.t.FailNow()
+		}
+	}
+}
+
+// raceWindow is about 250 round trips, which no stall of a busy machine fills.
+const raceWindow = 20 * time.Second
+
+// copyRace compares what an application writes to a partition with what Kafka gets of it.
+type copyRace struct {
+	*twinReturn
+	// since is when Kafka's log was first seen to grow, from the end offset from. It is zero until then.
+	since         time.Time
+	from, written int64
+}
+
+func (w *twinReturn) newCopyRace() *copyRace {
+	_, end, _ := w.source.client.Ends(w.ctx, w.name(w.busy), 0) // 0 if Kafka does not have the topic
+	return &copyRace{twinReturn: w, from: end}
+}
+
+// wrote returns an error if Kafka has got less than half of what the application has written, over a whole window.
+func (c *copyRace) wrote(records int64) error {
+	_, end, err := c.source.client.Ends(c.ctx, c.name(c.busy), 0)
+	c.written += records
+	switch {
+	case err != nil, end < c.from: // a rebuild has deleted the topic
+		c.since = time.Time{}
+		c.from = 0
+	case c.since.IsZero() && end == c.from:
+	case c.since.IsZero():
+		c.restart(end)
+	case time.Since(c.since) < raceWindow:
+	case 2*(end-c.from) < c.written:
+		return fmt.Errorf("Kafka got %d offsets while the application wrote %d", end-c.from, c.written)
+	default:
+		c.restart(end)
+	}
+	return nil
+}
+
+func (c *copyRace) restart(end int64) {
+	c.since = time.Now()
+	c.from = end
+	c.written = 0
+}
+
+func (w *twinReturn) replay(command string) {
+	result := w.confirm(command)
+	// An expired record may have been a tombstone, so the operator must decide.
+	asksForReview := result.code == 1 && strings.Contains(string(result.stderr), "--again")
+	if w.twin.allowed.Exempts(twin.UncertainKeys, asksForReview && w.twin.allowed.HasExpiredKeys()) {
+		w.t.Logf("blocked beforehand: %s", w.node.last)
+		w.blocked = true
+		return
+	}
+	w.must(result.err())
+	if strings.Contains(command, "--skipped") {
+		w.twin.allowed.SkippedWereDelivered()
+	}
+	w.cover("operator: printed replay")
+}
