@@ -1,0 +1,30 @@
+//go:build kafka
+
+package scenarios
+
+import (
+	"testing"
+
+	"tidemark/test/fixture/cluster"
+)
+
+// TestShort is the part of the three suites that every change must pass. Each of its scenarios must end right, and
+// together they must do what the suite's features here say.
+func TestShort(t *testing.T) {
+	for _, short := range []struct {
+		suite
+		seeds    []uint64
+		features []string
+	}{
+		{ledgerSuite, []uint64{87, 352, 6, 26}, []string{"restore: replace", "operator: only printed commands"}},
+		{twinSuite, []uint64{1026, 1030, 1039}, []string{"operator: truncated Kafka", "operator: converted", "undo: bad records"}},
+		{faultSuite(), []uint64{2, 39}, nil},
+	} {
+		t.Run(short.target, func(t *testing.T) {
+			short.suite.features = short.features
+			short.blockedOneIn = len(short.seeds) + 1
+			short.isPartial = true
+			short.run(t, cluster.Latest, short.seeds, true)
+		})
+	}
+}
