@@ -21,7 +21,6 @@ type knownFailure struct {
 
 // knownFailures are the twin's. A seed that fails in another way, or no longer fails, fails the test.
 var knownFailures = []knownFailure{
-	{5375, twin.MissingRecords, defaultTopic, "a return leaves records aborted whose commit markers Kafka has lost"},
 	{6057, twin.NotContinued, "t2", "a stay beyond delete.retention.ms rebuilds a topic, although its tombstones are kept"},
 	{11283, twin.NotContinued, repartition, "a repartition topic that was purged in the stay cannot be truncated"},
 	{1581, twin.NotContinued, changelog, "a tail in a closed segment cannot be truncated, although the cleaner has not run"},

@@ -33,7 +33,7 @@ type Survey struct {
 	Undecided bool
 	// Blanks, if Undecided is set, counts the offsets from Shared on that have only abort markers here, or nothing.
 	Blanks int64 `json:",omitempty"`
-	// CommittedHere is set if a transaction that was open at the failover is committed here and not at Kafka.
+	// CommittedHere is set if a transaction is committed here and not at Kafka, which has lost its marker or never had it.
 	CommittedHere bool
 	// TailReplayed is set if a replay has written records of Kafka's tail to the local log.
 	TailReplayed bool `json:",omitempty"`

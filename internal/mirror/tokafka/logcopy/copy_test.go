@@ -79,8 +79,8 @@ func TestCloseLeavesAPrefix(t *testing.T) {
 		local, k := randomLog(rand.New(rand.NewPCG(seed, 1))), newFake(t, nil)
 		plan := meta.ReturnPartition{Trim: local.start}
 		err := errors.Join(copyTo(newCopy(plan), k, local, local.start+10), newCopy(plan).Close(k, k.log(), local.log(), local.end))
-		if tail, failed := FindTail(k.log(), local.log(), History{}); err != nil || failed != nil || tail != k.end {
-			t.Fatalf("seed %d: the logs agree up to %d of %d: %v, %v", seed, tail, k.end, err, failed)
+		if tail, failed := FindTail(k.log(), local.log(), History{}); err != nil || failed != nil || tail.Offset != k.end {
+			t.Fatalf("seed %d: the logs agree up to %d of %d: %v, %v", seed, tail.Offset, k.end, err, failed)
 		}
 	}
 }
@@ -144,8 +144,8 @@ func TestFindTail(t *testing.T) {
 		"committed only there":   {open().marker(1, batch.Commit), open().marker(1, batch.Abort), 2},
 		"half a copy is no copy": {logOf("a", "b").data(9, "c").marker(9, batch.Abort), logOf("a", "b").data(1, "c", "d").marker(1, batch.Commit), 2},
 	} {
-		if got, err := FindTail(c.kafka.log(), c.local.log(), History{Trusted: 2}); err != nil || got != c.want {
-			t.Errorf("%s: %d, %v; want %d", name, got, err, c.want)
+		if got, err := FindTail(c.kafka.log(), c.local.log(), History{Trusted: 2}); err != nil || got.Offset != c.want {
+			t.Errorf("%s: %d, %v; want %d", name, got.Offset, err, c.want)
 		}
 	}
 }

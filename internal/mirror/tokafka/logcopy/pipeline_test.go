@@ -62,8 +62,8 @@ func TestPipelinedCopyIsExactThroughRejectionsAndCrashes(t *testing.T) {
 		if got, want := k.visible(0), local.visible(0); !slices.Equal(got, want) {
 			t.Fatalf("seed %d:\n got %q\nwant %q", seed, got, want)
 		}
-		if tail, err := FindTail(k.log(), local.log(), History{}); err != nil || tail != k.end {
-			t.Fatalf("seed %d: a later return finds a tail at %d of %d: %v", seed, tail, k.end, err)
+		if tail, err := FindTail(k.log(), local.log(), History{}); err != nil || tail.Offset != k.end {
+			t.Fatalf("seed %d: a later return finds a tail at %d of %d: %v", seed, tail.Offset, k.end, err)
 		}
 	}
 }

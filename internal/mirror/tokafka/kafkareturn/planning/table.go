@@ -31,7 +31,7 @@ func routine(code, text string) note.Note {
 // Where the full message depends on the plan, the planner adds it with Explains.
 var (
 	blockCommittedHere = blocker("committed-here", "Choose --rebuild for these topics, "+
-		"because transactions that were open at the failover are committed here and not at Kafka, or still can be")
+		"because transactions are committed here and not at Kafka, or still can be")
 	noteEarly = note.Outcome.Of("early").Says("The topics are still mirrored, " +
 		"so this previews the return that would follow a switchover now. It has no plan id.")
 	noteDoubledOutput = loss("doubled-output",
@@ -39,7 +39,7 @@ var (
 	noteShiftsSavepoint = loss("savepoint-shifted", "A Flink job that reads one of these topics would MISS and "+
 		"REPEAT records, because an append shifts the offsets in its savepoint. Choose --rebuild for its input")
 	noteCommittedHere = loss("committed-here",
-		"Transactions that were open at the failover are or can be committed here, and stay ABORTED at Kafka, "+
+		"Transactions are or can be committed here, and stay ABORTED at Kafka, "+
 			"whose consumers will not get their records. Only --rebuild avoids that for")
 	noteAppendCompacted = warning("append-compacted",
 		"Keys can keep Kafka's unmirrored values, and deleted ones can come back, in").

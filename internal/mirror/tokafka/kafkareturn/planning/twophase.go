@@ -20,8 +20,8 @@ func (p *planner) planTwoPhase(ctx context.Context) {
 	p.notes.AddFor(noteTwoPhase, ids...)
 }
 
-// modeForCommitted returns no mode, and blocks, unless the chosen one gives Kafka the transactions that were
-// committed here after the failover. The operator can give them up by naming the topic to append to.
+// modeForCommitted returns no mode, and blocks, unless the chosen one gives Kafka the transactions that are
+// committed only here. The operator can give them up by naming the topic to append to.
 func (p *planner) modeForCommitted(name, mode string) string {
 	switch {
 	case planrecord.Recreates(mode):

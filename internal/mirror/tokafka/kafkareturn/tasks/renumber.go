@@ -135,9 +135,13 @@ func (v *visit) copyRenumbered(kind string, k *target, c *renumber.Copy, local r
 // findTail sets a survey's Tail. The records that an aborted return has renumbered are not part of the tail,
 // and if there are any, it returns their table.
 func (v *visit) findTail(s *writeback.Survey, kafka, whole logcopy.Log) (_ *renumber.Table, err error) {
-	history := v.history(s)
+	history, err := v.history(s)
+	if err != nil {
+		return nil, err
+	}
 	if v.Series == "" || kafka.End <= v.Earlier.Begin {
-		s.Tail, err = logcopy.FindTail(kafka, whole, history)
+		tail, err := logcopy.FindTail(kafka, whole, history)
+		s.Tail, s.CommittedHere = tail.Offset, tail.CommittedHere
 		return nil, err
 	}
 	local, closed := v.committed(whole)

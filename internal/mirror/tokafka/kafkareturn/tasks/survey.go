@@ -4,10 +4,8 @@ import (
 	"slices"
 
 	"tidemark/internal/config"
-	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
-	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
 	"tidemark/internal/mirror/tokafka/logcopy"
 	"tidemark/internal/mirror/tokafka/renumber"
@@ -60,7 +58,8 @@ func (v *visit) surveyLog(local logcopy.Log, save bool) (err error) {
 				return err
 			}
 		}
-		if rec, _ := v.env.Node.Image().Partition(v.ID, v.Partition); s.Mirrored > 0 && opentxns.HasKept(rec) && !save {
+		rec, _ := v.env.Node.Image().Partition(v.ID, v.Partition)
+		if s.Mirrored > 0 && opentxns.HasKept(rec) && !s.CommittedHere && !save {
 			if s.CommittedHere, err = v.isCommittedOnlyHere(rec, kafka, local, s.Mirrored); err != nil {
 				return err
 			}
@@ -137,21 +136,4 @@ func countNewerGaps(s *writeback.Survey, local logcopy.Log, from types.Offset) (
 
 func retentionOf(t config.Topic) writeback.Retention {
 	return writeback.NewRetention(t.Compact, t.Delete, t.RetentionMs, t.RetentionBytes)
-}
-
-// history says how far the logs are known to have agreed, by the failover or an aborted return.
-func (v *visit) history(s *writeback.Survey) logcopy.History {
-	image := v.env.Node.Image()
-	rec, _ := image.Partition(v.ID, v.Partition)
-	if rec != nil && len(rec.Promotions) > 0 &&
-		host.IsSourceTopic(image, meta.PartitionID{Topic: v.ID, Number: v.Partition}, v.view.Topics[v.Topic].ID) {
-		if last := rec.Promotions[len(rec.Promotions)-1]; last.SourceClusterID == v.view.ClusterID {
-			s.Mirrored = last.LogEnd
-		}
-	}
-	if e := v.Earlier; e != nil && e.Begin <= s.KafkaEnd {
-		s.Map = e.Map
-		return logcopy.History{Floor: e.Begin, Trusted: e.Verified, Shift: e.Map.Shift()}
-	}
-	return logcopy.History{Trusted: s.Mirrored}
 }

@@ -1,0 +1,61 @@
+package tasks
+
+import (
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/replica"
+	"tidemark/internal/core/standby/writeback"
+	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/host"
+	"tidemark/internal/mirror/tokafka/logcopy"
+	"tidemark/internal/protocol/source"
+)
+
+// history says how far the logs are known to agree, by their leader epochs or by an aborted return.
+func (v *visit) history(s *writeback.Survey) (logcopy.History, error) {
+	promotion := v.promotionFromKafka()
+	if promotion != nil {
+		s.Mirrored = promotion.LogEnd
+	}
+	if e := v.Earlier; e != nil && e.Begin <= s.KafkaEnd {
+		s.Map = e.Map
+		return logcopy.History{Floor: e.Begin, Trusted: e.Verified, Shift: e.Map.Shift(), Returned: true}, nil
+	}
+	if s.Mirrored == 0 {
+		return logcopy.History{}, nil
+	}
+	divergence, err := v.findDivergence(promotion)
+	return logcopy.History{Trusted: divergence, Mirrored: s.Mirrored, Stable: v.bounds.Stable}, err
+}
+
+// promotionFromKafka returns the partition's last promotion, or nil unless it had mirrored Kafka's present topic until then.
+func (v *visit) promotionFromKafka() *meta.PromotionRecord {
+	image := v.env.Node.Image()
+	rec, _ := image.Partition(v.ID, v.Partition)
+	if rec == nil || !host.IsSourceTopic(image, meta.PartitionID{Topic: v.ID, Number: v.Partition}, v.view.Topics[v.Topic].ID) {
+		return nil
+	}
+	last := rec.LastPromotion()
+	if last == nil || last.SourceClusterID != v.view.ClusterID {
+		return nil
+	}
+	return last
+}
+
+// findDivergence takes one round trip, and one more for each mirrored epoch that Kafka has lost whole.
+func (v *visit) findDivergence(promotion *meta.PromotionRecord) (types.Offset, error) {
+	mirrored := replica.Log{LogStart: v.marks.LogStart, LogEnd: promotion.LogEnd, History: v.marks.History}
+	search := writeback.SearchDivergence(mirrored, promotion.LastMirroredEpoch)
+	for !search.Done {
+		query := source.EpochQuery{TopicPartition: v.TopicPartition, CurrentEpoch: types.NoLeaderEpoch, Epoch: search.Epoch}
+		responses, err := v.client.EpochEnds(v.ctx, v.view.Leader(v.TopicPartition), []source.EpochQuery{query})
+		if err != nil {
+			return 0, err
+		}
+		response := responses[v.TopicPartition]
+		if err := source.Rejection("OffsetForLeaderEpoch", response.Code, nil); err != nil {
+			return 0, err
+		}
+		search.Apply(replica.EpochEnd{Epoch: response.Epoch, End: response.End})
+	}
+	return search.Mirrored.LogEnd, nil
+}
