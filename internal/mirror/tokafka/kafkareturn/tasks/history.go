@@ -43,7 +43,7 @@ func (v *visit) promotionFromKafka() *meta.PromotionRecord {
 
 // findDivergence takes one round trip, and one more for each mirrored epoch that Kafka has lost whole.
 func (v *visit) findDivergence(promotion *meta.PromotionRecord) (types.Offset, error) {
-	mirrored := replica.Log{LogStart: v.marks.LogStart, LogEnd: promotion.LogEnd, History: v.marks.History}
+	mirrored := replica.Log{LogStart: v.marks.LogStart, LogEnd: promotion.LogEnd, History: *v.marks.History}
 	search := writeback.SearchDivergence(mirrored, promotion.LastMirroredEpoch)
 	for !search.Done {
 		query := source.EpochQuery{TopicPartition: v.TopicPartition, CurrentEpoch: types.NoLeaderEpoch, Epoch: search.Epoch}
