@@ -63,7 +63,7 @@ var narrower = map[string]string{
 	"operator/declared":  "config mirror storage/vfs",
 	"operator/rebalance": "",
 	"operator/replay":    "storage/batch storage/vault",
-	"operator/truncate":  "mirror/status storage/batch storage/stoppedkafka",
+	"operator/truncate":  "mirror/status mirror/tokafka/logcopy storage/batch storage/stoppedkafka",
 	"operator/rollout":   "metastore/member",
 }
 

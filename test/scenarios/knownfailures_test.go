@@ -22,7 +22,6 @@ type knownFailure struct {
 // knownFailures are the twin's. A seed that fails in another way, or no longer fails, fails the test.
 var knownFailures = []knownFailure{
 	{6057, twin.NotContinued, "t2", "a stay beyond delete.retention.ms rebuilds a topic, although its tombstones are kept"},
-	{11283, twin.NotContinued, repartition, "a repartition topic that was purged in the stay cannot be truncated"},
 	{1581, twin.NotContinued, changelog, "a tail in a closed segment cannot be truncated, although the cleaner has not run"},
 	{11359, twin.FallsBehind, "t1", "each small gap costs a return a round trip"},
 	{3152, twin.GroupPosition, "t1", "the manual's return after a truncation carries no changes"},

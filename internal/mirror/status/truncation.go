@@ -11,7 +11,6 @@ const (
 	ObstacleCompacted       = "compacted"
 	ObstacleTiered          = "tiered"
 	ObstacleLogStart        = "log-start"
-	ObstacleStandbyStart    = "standby-start"
 	ObstacleDifferent       = "different"
 	ObstacleUnreadable      = "unreadable"
 	ObstacleMoving          = "moving"

@@ -44,6 +44,7 @@ type story struct {
 func tell(t *testing.T, words string) story {
 	t.Helper()
 	s, current := story{rolls: []int{0}}, types.LeaderEpoch(0)
+	sequences := map[types.ProducerID]int32{}
 	for word := range strings.FieldsSeq(words) {
 		at, producer := types.Offset(len(s.batches)), types.ProducerID(word[0]-'0')
 		options := batch.BuilderOptions{}
@@ -60,7 +61,8 @@ func tell(t *testing.T, words string) story {
 		case isProducer && word[1] == 'a':
 			raw = batch.NewMarker(batch.Abort, producer, 0, 0, 1)
 		case isProducer:
-			options.Producer, options.Transactional = &batch.Producer{ID: producer}, true
+			options.Producer, options.Transactional = &batch.Producer{ID: producer, BaseSequence: sequences[producer]}, true
+			sequences[producer]++
 			fallthrough
 		default:
 			builder := batch.NewBuilder(options)

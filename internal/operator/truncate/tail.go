@@ -3,7 +3,6 @@ package truncate
 import (
 	"crypto/sha256"
 	"encoding/hex"
-	"maps"
 	"slices"
 
 	"tidemark/internal/core/types"
@@ -63,11 +62,6 @@ func (c *candidate) inspect(examined []string) (err error) {
 	}
 	c.obstacle = found.obstacle(c.log.End, c.covered)
 	if c.obstacle != "" {
-		return nil
-	}
-	// Only the standby's log tells which transactions span the point.
-	if c.response.Last == nil && c.end > c.log.Start && found.hasCommit() {
-		c.obstacle = status.ObstacleStandbyStart
 		return nil
 	}
 	c.tail, err = c.describe(found)
@@ -132,11 +126,6 @@ func scanTail(l *stoppedkafka.Log, point types.Offset) (*scan, error) {
 	return s, err
 }
 
-// hasCommit reports whether a producer's first marker in the tail is a commit.
-func (s *scan) hasCommit() bool {
-	return slices.Contains(slices.Collect(maps.Values(s.firstEnd)), batch.Commit)
-}
-
 // obstacle returns "" if the tail may be removed. covered is set if the vault has it with what followed.
 func (s *scan) obstacle(end types.Offset, covered bool) string {
 	switch {
@@ -156,15 +145,14 @@ func (s *scan) obstacle(end types.Offset, covered bool) string {
 func (c *candidate) describe(found *scan) (*Tail, error) {
 	l := c.log
 	t := &Tail{Topic: l.Topic, Partition: l.Partition, From: c.end, To: l.End, Records: found.records, log: l}
-	t.spanning = map[types.ProducerID]types.Offset{}
-	for _, open := range c.response.Aborted {
-		if kind, ended := found.firstEnd[open.Producer]; ended && kind == batch.Commit {
-			t.spanning[open.Producer] = open.FirstOffset
-		}
+	var err error
+	t.spanning, err = c.findSpanning(found)
+	if err != nil {
+		return nil, err
 	}
 	h := status.TailHeader{Topic: l.Topic, Partition: l.Partition, TopicID: l.TopicID, From: t.From, Point: t.From, To: t.To}
 	digest := sha256.New()
-	err := t.batches(func(b *batch.Header, raw []byte) error {
+	err = t.batches(func(b *batch.Header, raw []byte) error {
 		h.From = min(h.From, b.BaseOffset)
 		h.LastEpoch = b.PartitionLeaderEpoch
 		h.Bytes += int64(len(raw))

@@ -168,15 +168,22 @@ func TestOnlyACrashExplainsATornWriteOrAWrongIndex(t *testing.T) {
 }
 
 func TestATransactionThatCommitsInTheTailIsSavedWhole(t *testing.T) {
-	d, kafka := newDisk(t, true), tell(t, "7+ 7c 7+ | 8+ a 7+ 7+ 8a 7c")
-	s := &standby{mirrored: tell(t, "7+ 7c 7+ 8+ a 7+"),
-		aborted: []status.SpanningTransaction{{Producer: 7, FirstOffset: 2}, {Producer: 8, FirstOffset: 3}}}
-	d.add(orders, kafka)
-	_, err := d.run(vfs.OS(), s)
-	check(t, err)
-	want := string(kafka.batches[2]) + joined(kafka.batches[5:])
-	if h := s.headers[0]; s.tails[0] != want || h.From != 2 || h.Point != 6 || d.records(orders) != joined(kafka.batches[:6]) {
-		t.Errorf("saved %+v", h)
+	for name, s := range map[string]*standby{
+		"known to the standby":   {aborted: []status.SpanningTransaction{{Producer: 7, FirstOffset: 2}, {Producer: 8, FirstOffset: 3}}},
+		"deleted at the standby": {expired: true},
+	} {
+		d, kafka := newDisk(t, true), tell(t, "7+ 7c 7+ | 8+ a 7+ 7+ 8a 7c")
+		s.mirrored = tell(t, "7+ 7c 7+ 8+ a 7+")
+		d.add(orders, kafka)
+		plan, err := d.run(vfs.OS(), s)
+		check(t, err)
+		if len(plan.Left) > 0 {
+			t.Fatalf("%s: left %+v", name, plan.Left)
+		}
+		want := string(kafka.batches[2]) + joined(kafka.batches[5:])
+		if h := s.headers[0]; s.tails[0] != want || h.From != 2 || h.Point != 6 || d.records(orders) != joined(kafka.batches[:6]) {
+			t.Errorf("%s: saved %+v", name, h)
+		}
 	}
 }
 
@@ -335,10 +342,9 @@ func TestDirectoriesThatAreRejected(t *testing.T) {
 }
 
 func TestATransactionThatSpansThePointCanBeAnObstacle(t *testing.T) {
-	spanning := []status.SpanningTransaction{{Producer: 7, FirstOffset: 1}}
-	for want, s := range map[string]*standby{
-		status.ObstacleCompacted:    {compacted: true, aborted: spanning},
-		status.ObstacleStandbyStart: {expired: true},
+	for name, s := range map[string]*standby{
+		"known to the standby":   {compacted: true, aborted: []status.SpanningTransaction{{Producer: 7, FirstOffset: 1}}},
+		"deleted at the standby": {compacted: true, expired: true},
 	} {
 		d := newDisk(t, false)
 		d.add(orders, tell(t, "a 7+ | b 7c"))
@@ -346,8 +352,8 @@ func TestATransactionThatSpansThePointCanBeAnObstacle(t *testing.T) {
 		before := d.files()
 		plan, err := d.run(vfs.OS(), s)
 		check(t, err)
-		if len(plan.Left) != 1 || plan.Left[0].Obstacle != want || !maps.Equal(before, d.files()) {
-			t.Errorf("left: %+v, want %s without any change", plan.Left, want)
+		if len(plan.Left) != 1 || plan.Left[0].Obstacle != status.ObstacleCompacted || !maps.Equal(before, d.files()) {
+			t.Errorf("%s: left %+v, want it as compacted and without any change", name, plan.Left)
 		}
 	}
 }

@@ -84,6 +84,9 @@ func openAtEnd(
 	return first, len(bounded) == len(producers), s.err
 }
 
+// FirstOffsets returns where each producer's transaction begins.
+func (t Straddling) FirstOffsets() map[types.ProducerID]types.Offset { return t.first }
+
 // Start returns the first offset of the transactions, or else Tail.
 func (t Straddling) Start() types.Offset {
 	start := t.Tail

@@ -23,8 +23,6 @@ var obstacles = map[string]string{
 	status.ObstacleCompacted: "Compaction may have removed older values in favour of unmirrored ones.",
 	status.ObstacleTiered:    "Tiered storage may have some of the unmirrored records.",
 	status.ObstacleLogStart:  "The log starts after the last mirrored record.",
-	status.ObstacleStandbyStart: "The standby has deleted the last mirrored records, so it cannot tell whether a " +
-		"transaction with an unmirrored commit began in them.",
 	status.ObstacleDifferent: "The records differ from the standby's although their leader epochs are equal.",
 	status.ObstacleUnreadable: "The log is damaged, or has a message format from before Kafka 0.11. After a crash, " +
 		"start and stop the broker, so that it recovers the log, and repeat the command.",
