@@ -102,7 +102,8 @@ func breaksMirrorLayers(from, to string) bool {
 // clock, network, file, goroutine or randomness can be reached from it.
 var pureStd = []string{
 	"bytes", "cmp", "crypto/sha256", "encoding/base64", "encoding/binary", "encoding/hex", "encoding/json", "errors",
-	"fmt", "hash/crc32", "hash/fnv", "iter", "maps", "math", "math/bits", "regexp", "slices", "sort", "strconv", "strings", "unicode", "unicode/utf8",
+	"fmt", "hash/crc32", "hash/fnv", "iter", "maps", "math", "math/bits", "net/netip", "regexp", "slices", "sort",
+	"strconv", "strings", "unicode", "unicode/utf8",
 }
 
 // reserved names the few packages that may import a heavy or telling dependency (test files aside).

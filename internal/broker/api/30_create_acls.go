@@ -12,6 +12,7 @@ import (
 // Behaviour
 //   - Each entry has its own result, in the order of the request: INVALID_REQUEST
 //     with a sentence for one that can't be. An entry that exists is fine.
+//   - A host with a slash must be an address range (KIP-1276).
 //   - An entry that a mirror had copied becomes this cluster's own: the mirror takes it away no more.
 //   - Once it is answered, this broker enforces it; the others when they see it.
 //   - Below level 2 of tidemark.version: UNSUPPORTED_VERSION.
@@ -29,7 +30,7 @@ func (c *Call) createACLs(in *kmsg.CreateACLsRequest) (kmsg.Response, error) {
 		if faults[i] = disabled; disabled != nil {
 			continue
 		}
-		if err := b.Validate(); err != nil {
+		if err := b.ValidateNew(); err != nil {
 			faults[i] = wire.Errorf(wire.ErrInvalidRequest, "%s.", err)
 			continue
 		}

@@ -9,9 +9,9 @@ func (r *Rules) MayOnAny(index Index, who Who, op Operation, resource ResourceTy
 	if r.May(index, who, op, resource, "hardcode") {
 		return true
 	}
-	d := decision{index: index, principals: principalsOf(who), hosts: hostsOf(who), op: op}
+	d := decision{index: index, principals: principalsOf(who), hosts: who.Hosts, op: op}
 	everything := Binding{Resource: resource, Pattern: Literal, Name: Wildcard}
-	if d.has(everything, Deny, op) || d.has(everything, Deny, All) {
+	if d.has(everything, Deny) {
 		return false
 	}
 	var allowed []Binding
@@ -42,7 +42,7 @@ func (r *Rules) MayOnAny(index Index, who Who, op Operation, resource ResourceTy
 
 // concerns reports whether a binding names the principal, the host and the operation.
 func (d *decision) concerns(b Binding) bool {
-	return (b.Operation == d.op || b.Operation == All) && slices.Contains(d.principals, b.Principal) && slices.Contains(d.hosts, b.Host)
+	return (b.Operation == d.op || b.Operation == All) && slices.Contains(d.principals, b.Principal) && d.comesFrom(b.Host)
 }
 
 func coveredByPrefix(prefixes map[string]bool, name string) bool {

@@ -90,7 +90,7 @@ type Binding struct {
 	Name     string
 	// Principal is TYPE:NAME, such as User:alice.
 	Principal string
-	// Host is an IP address, or Wildcard.
+	// Host is an IP address, an address range, or Wildcard.
 	Host       string
 	Operation  Operation
 	Permission Permission

@@ -2,13 +2,12 @@ package acl
 
 import (
 	"iter"
+	"slices"
 	"strings"
 )
 
 // Index holds bindings in the order of Compare.
 type Index interface {
-	// Has reports whether exactly this binding is there.
-	Has(b Binding) bool
 	// From walks the bindings in order, beginning with the first that is not below b.
 	From(b Binding) iter.Seq[Binding]
 }
@@ -26,7 +25,7 @@ type Who struct {
 	Principal string
 	// Hosts are the texts that the address it comes from may have in a binding,
 	// without a port. Java writes IPv6 addresses in full, where Go shortens them:
-	// neither may slip past a denial.
+	// neither may slip past a denial. A range stands for a client anywhere in it.
 	Hosts []string
 }
 
@@ -42,7 +41,7 @@ func (r *Rules) May(index Index, who Who, op Operation, resource ResourceType, n
 	if r.SuperUsers[who.Principal] {
 		return true
 	}
-	d := decision{index: index, principals: principalsOf(who), hosts: hostsOf(who), op: op}
+	d := decision{index: index, principals: principalsOf(who), hosts: who.Hosts, op: op}
 	if d.denies(resource, name) {
 		return false
 	}
@@ -59,7 +58,7 @@ func (r *Rules) MayOnCopy(index Index, who Who, op Operation, resource ResourceT
 	if r.SuperUsers[who.Principal] {
 		return true
 	}
-	inherited := decision{index: index, principals: principalsOf(who), hosts: hostsOf(who), op: op}
+	inherited := decision{index: index, principals: principalsOf(who), hosts: who.Hosts, op: op}
 	own := inherited
 	own.namespace = namespace
 	if inherited.denies(resource, original) || own.denies(resource, name) {
@@ -91,8 +90,6 @@ func principalsOf(who Who) []string {
 	return []string{who.Principal, Everyone}
 }
 
-func hostsOf(who Who) []string { return append([]string{Wildcard}, who.Hosts...) }
-
 // look takes a pattern into account and reports a denial, which ends everything.
 func (d *decision) look(resource ResourceType, pattern PatternType, name string) (denied bool) {
 	b := Binding{Resource: resource, Pattern: pattern, Name: name}
@@ -101,30 +98,36 @@ func (d *decision) look(resource ResourceType, pattern PatternType, name string)
 		return false
 	}
 	d.found = true
-	if d.has(b, Deny, d.op) || d.has(b, Deny, All) {
+	if d.has(b, Deny) {
 		return true
 	}
 	if d.allowed || !strings.HasPrefix(name, d.namespace) {
 		return false
 	}
-	d.allowed = d.has(b, Allow, d.op) || d.has(b, Allow, All)
-	for _, by := range impliedBy[d.op] {
-		d.allowed = d.allowed || d.has(b, Allow, by)
-	}
+	d.allowed = d.has(b, Allow, impliedBy[d.op]...)
 	return false
 }
 
-// has reports whether the pattern has a binding for whoever asks.
-func (d *decision) has(b Binding, permission Permission, op Operation) bool {
-	b.Permission, b.Operation = permission, op
-	for _, b.Principal = range d.principals {
-		for _, b.Host = range d.hosts {
-			if d.index.Has(b) {
+// has reports whether the pattern has a binding for whoever asks, for the operation or one that implies it.
+func (d *decision) has(pattern Binding, permission Permission, implying ...Operation) bool {
+	for _, pattern.Principal = range d.principals {
+		for b := range d.index.From(pattern) {
+			if b.Resource != pattern.Resource || b.Pattern != pattern.Pattern || b.Name != pattern.Name ||
+				b.Principal != pattern.Principal {
+				break
+			}
+			namesOp := b.Operation == All || b.Operation == d.op || slices.Contains(implying, b.Operation)
+			if b.Permission == permission && namesOp && d.comesFrom(b.Host) {
 				return true
 			}
 		}
 	}
 	return false
+}
+
+// comesFrom reports whether a binding's host applies to whoever asks.
+func (d *decision) comesFrom(host string) bool {
+	return host == Wildcard || slices.ContainsFunc(d.hosts, func(client string) bool { return Covers(host, client) })
 }
 
 // lookAtPrefixes looks at every prefixed pattern that name begins with. Each step

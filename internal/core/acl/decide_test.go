@@ -18,11 +18,6 @@ func indexOf(list ...Binding) sortedBindings {
 	return slices.Compact(out)
 }
 
-func (s sortedBindings) Has(b Binding) bool {
-	_, ok := slices.BinarySearchFunc(s, b, Compare)
-	return ok
-}
-
 func (s sortedBindings) From(b Binding) iter.Seq[Binding] {
 	at, _ := slices.BinarySearchFunc(s, b, Compare)
 	return slices.Values(s[at:])

@@ -38,6 +38,7 @@ type conn struct {
 	cfg       *Config
 	formatter *kmsg.RequestFormatter
 	versions  versionTable
+	aclRanges aclRanges
 	slots     chan struct{} // bounds the pipeline
 	fastest   minDuration   // response time
 

@@ -107,6 +107,7 @@ func (c *conn) negotiateAt(ctx context.Context, version int16, softwareVersion s
 		return answerError(c.address, "ApiVersions", Code(resp.ErrorCode), "")
 	}
 	c.versions = tableFrom(resp.ApiKeys)
+	c.aclRanges = aclRangesOf(resp.ApiVersionsResponse)
 	return nil
 }
 

@@ -67,7 +67,28 @@ const (
 	RemovesMembers     Capability = "remove group members"
 	ChangesACLs        Capability = "change ACLs"
 	ChangesQuotas      Capability = "change quotas"
+	EnforcesACLRanges  Capability = "enforce ACLs for address ranges"
 )
+
+// aclRanges is what a broker does with an address range as an ACL's host. Ranges came without a new API version
+// (KIP-1276), and an older broker stores one as a host that matches nobody.
+type aclRanges struct {
+	enforced, creatable bool
+}
+
+func aclRangesOf(resp *kmsg.ApiVersionsResponse) (r aclRanges) {
+	hasRanges := func(feature string, level int16) bool {
+		const kafka44IV1 = 32
+		return feature == "metadata.version" && level >= kafka44IV1 || feature == "tidemark.version"
+	}
+	for _, f := range resp.SupportedFeatures {
+		r.enforced = r.enforced || hasRanges(f.Name, f.MaxVersion)
+	}
+	for _, f := range resp.FinalizedFeatures {
+		r.creatable = r.creatable || hasRanges(f.Name, f.MaxVersionLevel)
+	}
+	return r
+}
 
 var capabilityAPIs = map[Capability][]kmsg.Key{
 	WritesRecords: {kmsg.Produce, kmsg.ListOffsets},
@@ -94,6 +115,9 @@ func (w Writer) MissingAPIs(ctx context.Context) (map[Capability][]string, error
 	}
 	missing := map[Capability][]string{}
 	note := func(cn *conn) error {
+		if !cn.aclRanges.creatable {
+			missing[EnforcesACLRanges] = []string{"metadata.version 4.4-IV1"}
+		}
 		for capability, keys := range capabilityAPIs {
 			for _, key := range keys {
 				name := fmt.Sprintf("%s in %s", key.Name(), writerVersions[key])
@@ -118,7 +142,8 @@ func (c *Client) MissingCapabilities(ctx context.Context, wanted ...Capability) 
 	err = c.anyBroker(ctx, func(cn *conn) error {
 		isMissing := func(key kmsg.Key) bool { _, err := writerVersion(cn, key); return err != nil }
 		for _, capability := range wanted {
-			if slices.ContainsFunc(capabilityAPIs[capability], isMissing) {
+			lacksFeature := capability == EnforcesACLRanges && !cn.aclRanges.enforced
+			if lacksFeature || slices.ContainsFunc(capabilityAPIs[capability], isMissing) {
 				missing = append(missing, string(capability))
 			}
 		}

@@ -24,11 +24,6 @@ type Need struct {
 // sortedACLs is an acl.Index.
 type sortedACLs []acl.Binding
 
-func (s sortedACLs) Has(b acl.Binding) bool {
-	_, found := slices.BinarySearchFunc(s, b, acl.Compare)
-	return found
-}
-
 func (s sortedACLs) From(b acl.Binding) iter.Seq[acl.Binding] {
 	first, _ := slices.BinarySearchFunc(s, b, acl.Compare)
 	return slices.Values(s[first:])
@@ -72,11 +67,22 @@ func lockouts(before, after map[acl.Binding]bool, facts Facts) (changes []Change
 	was, is := sortedACLs(slices.SortedFunc(maps.Keys(before), acl.Compare)), sortedACLs(slices.SortedFunc(maps.Keys(after), acl.Compare))
 	added := missingFrom(before, after)
 	denials := map[bool]sortedACLs{false: allowingAllBut(added, false), true: allowingAllBut(added, true)}
+	// The user's address is unknown, so it may be in any host or range whose grant is removed.
+	hostsOf := map[string][]string{acl.Everyone: {acl.Wildcard}}
+	for _, b := range missingFrom(after, before) {
+		if b.Permission == acl.Allow && !slices.Contains(hostsOf[b.Principal], b.Host) {
+			hostsOf[b.Principal] = append(hostsOf[b.Principal], b.Host)
+		}
+	}
 	lost := map[string][]string{}
 	for _, n := range facts.Needs {
-		who := acl.Who{Principal: n.Principal}
-		may := func(index sortedACLs) bool { return rules.May(index, who, n.Operation, n.Resource, n.Name) }
-		if may(was) && !may(is) || !may(denials[n.MayBeAnyone]) {
+		may := func(index sortedACLs, host string) bool {
+			who := acl.Who{Principal: n.Principal, Hosts: []string{host}}
+			return rules.May(index, who, n.Operation, n.Resource, n.Name)
+		}
+		losesFrom := func(host string) bool { return may(was, host) && !may(is, host) }
+		hosts := slices.Concat(hostsOf[n.Principal], hostsOf[acl.Everyone])
+		if slices.ContainsFunc(hosts, losesFrom) || !may(denials[n.MayBeAnyone], acl.Wildcard) {
 			lost[n.Principal] = append(lost[n.Principal], fmt.Sprintf("%s on %s %q", n.Operation, n.Resource, n.Name))
 		}
 	}

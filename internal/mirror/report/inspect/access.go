@@ -53,7 +53,7 @@ func accessOf(cfg *source.Config, entries []source.ACL, listErr error, broker br
 // bindings is a sorted acl.Index.
 type bindings []acl.Binding
 
-// Has implements acl.Index.
+// Has reports whether exactly this binding is there.
 func (s bindings) Has(b acl.Binding) bool {
 	_, found := slices.BinarySearchFunc(s, b, acl.Compare)
 	return found
@@ -153,11 +153,11 @@ func (a Access) closedHere(here Standby, rules *acl.Rules) (closed []string) {
 func (a Access) deniedHere(here Standby, rules *acl.Rules) (denied []string) {
 	local, ownDenials := here.comparableACLs()
 	atSource := &acl.Rules{}
-	try := func(grant acl.Binding, name string) {
+	try := func(grant acl.Binding, name, host string) {
 		if grant.Permission != acl.Allow || a.isMirrorUser(grant.Principal) {
 			return
 		}
-		who := acl.Who{Principal: grant.Principal, Hosts: []string{grant.Host}}
+		who := acl.Who{Principal: grant.Principal, Hosts: []string{host}}
 		for _, op := range neededOperations(grant) {
 			if atSource.May(a.bindings, who, op, grant.Resource, name) &&
 				!rules.May(local, who, op, grant.Resource, name) {
@@ -170,14 +170,22 @@ func (a Access) deniedHere(here Standby, rules *acl.Rules) (denied []string) {
 		if !used || here.Copies(grant) && !local.Has(grant) {
 			continue
 		}
-		try(grant, name)
+		try(grant, name, grant.Host)
 		for _, denial := range ownDenials {
 			if name, used := here.firstMatch(denial); used && denial.Resource == grant.Resource {
-				try(grant, name)
+				try(grant, name, narrower(grant.Host, denial.Host))
 			}
 		}
 	}
 	return denied
+}
+
+// narrower returns the denial's host if it is a part of the grant's, and otherwise the grant's.
+func narrower(granted, denied string) string {
+	if acl.Covers(granted, denied) {
+		return denied
+	}
+	return granted
 }
 
 // comparableACLs leaves out the DENY entries that the mirror keeps in step, because they may be newer than the inspection.

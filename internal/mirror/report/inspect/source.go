@@ -96,7 +96,11 @@ func Source(ctx context.Context, c Client, scope Scope, node *config.Broker) (*F
 	if err != nil {
 		return nil, err
 	}
-	notes = slices.Concat(notes, features(c, broker, node), back, guarantees(md))
+	ranges, err := access.ignoredRanges(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+	notes = slices.Concat(notes, features(c, broker, node), ranges, back, guarantees(md))
 	found := &Findings{Notes: notes, Brokers: len(md.Brokers), Access: access}
 	if broker.err == nil { // both need the same permission, and each denial is a line in the source's audit log
 		found.Quotas = quotasOf(ctx, c)

@@ -67,8 +67,8 @@ func (c *aclResources) filters() ([]acl.Filter, error) {
 type aclEntries struct {
 	AllowPrincipal []string `help:"Principal to allow, as TYPE:NAME; repeatable. User:* matches everyone." placeholder:"User:NAME" sep:"none"`
 	DenyPrincipal  []string `help:"Principal to deny; repeatable. Deny overrides allow." placeholder:"User:NAME" sep:"none"`
-	AllowHost      []string `help:"Client address for --allow-principal; repeatable. Default: any." placeholder:"IP"`
-	DenyHost       []string `help:"Client address for --deny-principal; repeatable. Default: any." placeholder:"IP"`
+	AllowHost      []string `help:"Client address or CIDR range for --allow-principal; repeatable. Default: any." placeholder:"IP"`
+	DenyHost       []string `help:"Client address or CIDR range for --deny-principal; repeatable. Default: any." placeholder:"IP"`
 	Operation      []string `help:"One of read, write, create, delete, alter, describe, cluster-action, describe-configs, alter-configs, idempotent-write, two-phase-commit or all; repeatable. Default: all." placeholder:"OPERATION"`
 	Producer       bool     `help:"Producer permissions: WRITE, DESCRIBE and CREATE on the topics, WRITE and DESCRIBE on the transactional ids."`
 	Consumer       bool     `help:"Consumer permissions: READ and DESCRIBE on the topics, READ on the groups."`
@@ -208,7 +208,7 @@ func (c *aclEntries) bindings(r *aclResources) ([]acl.Binding, error) {
 	var out []acl.Binding
 	for _, g := range grants {
 		for _, b := range spread(g, who, pattern) {
-			if err := b.Validate(); err != nil {
+			if err := b.ValidateNew(); err != nil {
 				return nil, fmt.Errorf("%w: %w", cmdenv.ErrUsage, err)
 			}
 			out = append(out, b)

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"tidemark/internal/core/acl"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
@@ -36,6 +37,7 @@ func (p *planner) checkVersions(ctx context.Context) error {
 var avoidable = map[source.Capability]string{
 	source.WritesTransactions: " unless you pass --renumber '*'",
 	source.DeletesRecords:     " unless you pass --renumber '*'",
+	source.EnforcesACLRanges:  " unless you replace them with ACLs for single addresses",
 }
 
 // capabilities returns what the plan, its rehearsal and its abort ask of Kafka.
@@ -47,6 +49,7 @@ func (p *planner) capabilities() map[source.Capability]bool {
 	need(source.CommitsOffsets, len(p.moving.Names)+len(ret.OldOffsets) > 0)
 	need(source.RemovesMembers, ret.MoveClients)
 	need(source.ChangesACLs, len(ret.ACLs)+len(ret.Deletions.ACLs) > 0)
+	need(source.EnforcesACLRanges, slices.ContainsFunc(ret.ACLs, acl.Binding.HasRange))
 	need(source.DeletesTopics, len(ret.Deletions.Topics) > 0)
 	need(source.ChangesQuotas, len(ret.Quotas) > 0)
 	for _, t := range ret.Topics {
