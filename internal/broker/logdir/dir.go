@@ -117,6 +117,9 @@ func openDir(fsys vfs.FS, path string, cfg *config.Broker, fresh ids.Source, l *
 	if err := d.readIdentity(cfg); err != nil {
 		return nil, err
 	}
+	if d.id == "" {
+		d.id = fresh.Fresh()
+	}
 	names, err := fsys.List(path)
 	if err != nil {
 		return nil, fmt.Errorf("log dir %s: can't be read: %w", path, err)
@@ -170,7 +173,7 @@ func (d *Dir) readIdentity(cfg *config.Broker) error {
 			d.Path, err)
 	}
 	if !ok {
-		d.id, d.clusterID = d.fresh.Fresh(), cfg.ClusterID
+		d.clusterID = cfg.ClusterID
 		return nil
 	}
 	if m.NodeID != cfg.NodeID {
@@ -181,9 +184,6 @@ func (d *Dir) readIdentity(cfg *config.Broker) error {
 		return &RefusedError{Dir: d.Path, Reason: fmt.Sprintf("it belongs to cluster %s but cluster.id is %s; correct --data-dir, or unset cluster.id", m.ClusterID, cfg.ClusterID)}
 	}
 	d.clusterID, d.id = m.ClusterID, m.DirectoryID
-	if d.id == "" {
-		d.id = d.fresh.Fresh()
-	}
 	return nil
 }
 

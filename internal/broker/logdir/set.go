@@ -117,7 +117,7 @@ func (s *Set) settleClusterID(sharedStore bool) error {
 		case s.clusterID == "":
 			s.clusterID = d.clusterID
 		default:
-			return &RefusedError{Dir: d.Path, Reason: fmt.Sprintf("it belongs to cluster %s, the other log dirs to %s", d.clusterID, s.clusterID)}
+			return d.otherCluster(s.clusterID)
 		}
 	}
 	if s.clusterID == "" && sharedStore {

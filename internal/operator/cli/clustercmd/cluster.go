@@ -215,7 +215,7 @@ type clusterResetCmd struct {
 }
 
 func (c *clusterResetCmd) Run(ctx context.Context, s cmdenv.Streams) error {
-	cfg, _, err := c.Resolve()
+	cfg, err := stoppedNode(&c.Flags)
 	if err != nil {
 		return err
 	}

@@ -91,7 +91,7 @@ func (c *clusterRestoreCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	if given := c.given(c.File != "", c.InPlace); given != 1 {
 		return fmt.Errorf("%w: name the backup, or use one of --in-place, --from-database and --from-folders", cmdenv.ErrUsage)
 	}
-	cfg, _, err := c.Resolve()
+	cfg, err := stoppedNode(&c.Flags)
 	if err != nil {
 		return err
 	}

@@ -9,9 +9,21 @@ import (
 	"strconv"
 	"syscall"
 
+	"tidemark/internal/broker/logdir"
 	"tidemark/internal/config"
 	"tidemark/internal/operator/cli/cmdenv"
+	"tidemark/internal/operator/cli/nodecmd"
+	"tidemark/internal/storage/vfs"
 )
+
+// stoppedNode returns the configuration of the node whose directories an offline command changes.
+func stoppedNode(f *nodecmd.Flags) (*config.Broker, error) {
+	cfg, _, err := f.Resolve()
+	if err != nil {
+		return nil, err
+	}
+	return cfg, logdir.RejectKafkaDirs(vfs.OS(), cfg)
+}
 
 // becomeOwner makes an offline command that was started as root continue as the user that the node
 // runs as, so that the node can read what it writes. Changing owners afterwards would miss an

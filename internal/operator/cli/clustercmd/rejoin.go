@@ -18,7 +18,7 @@ type clusterRejoinCmd struct {
 }
 
 func (c *clusterRejoinCmd) Run(s cmdenv.Streams) error {
-	cfg, _, err := c.Resolve()
+	cfg, err := stoppedNode(&c.Flags)
 	if err != nil {
 		return err
 	}

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"tidemark/internal/base/garbage"
+	"tidemark/internal/broker/logdir"
 	"tidemark/internal/config"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/status"
@@ -20,6 +21,7 @@ import (
 	"tidemark/internal/operator/console"
 	"tidemark/internal/operator/convert"
 	"tidemark/internal/server"
+	"tidemark/internal/storage/vfs"
 	"tidemark/internal/telemetry"
 )
 
@@ -138,6 +140,9 @@ func Start(ctx context.Context, f *Flags, s cmdenv.Streams) (*node, error) {
 		}
 	}
 	access.Hosts, access.MaintenanceFile = allowedHosts(cfg), f.maintenanceFile
+	if err := logdir.CheckOwner(vfs.OS(), cfg); err != nil {
+		return nil, err
+	}
 	conversion, err := convert.Open(cfg, logger)
 	if err != nil {
 		return nil, err
