@@ -37,12 +37,25 @@ func (c *Client) BrokerSettings(ctx context.Context, broker types.BrokerID) (map
 
 // DescribeBroker is BrokerSettings, and also returns all values in force, with the defaults of the broker's version.
 func (c *Client) DescribeBroker(ctx context.Context, broker types.BrokerID) (settings, inForce map[string]string, err error) {
+	return c.describeBroker(ctx, broker, nil)
+}
+
+// BrokerValues returns the values in force of some of a broker's configs.
+func (c *Client) BrokerValues(ctx context.Context, broker types.BrokerID, keys []string) (map[string]string, error) {
+	_, inForce, err := c.describeBroker(ctx, broker, keys)
+	return inForce, err
+}
+
+func (c *Client) describeBroker(
+	ctx context.Context, broker types.BrokerID, keys []string,
+) (settings, inForce map[string]string, err error) {
 	cn, err := c.brokerConn(ctx, broker, purposeRequests)
 	if err != nil {
 		return nil, nil, err
 	}
 	req := kmsg.NewPtrDescribeConfigsRequest()
 	req.Resources = []kmsg.DescribeConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: strconv.Itoa(int(broker))}}
+	req.Resources[0].ConfigNames = keys
 	kr, err := cn.ask(ctx, req)
 	if err != nil {
 		return nil, nil, err

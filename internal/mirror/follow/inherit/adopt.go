@@ -105,7 +105,7 @@ var lifetimeLimits = []string{
 
 // DeletesSooner reports whether one value of a broker key may delete what another keeps.
 func DeletesSooner(key, before, value string) bool {
-	if key == "log.cleanup.policy" {
+	if key == cleanupPolicy {
 		return value != before
 	}
 	return slices.Contains(lifetimeLimits, key) && limit(value) < limit(before)

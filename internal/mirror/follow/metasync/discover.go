@@ -46,9 +46,10 @@ func (syncer *Syncer) discover() {
 		fails = 0
 		syncer.warnUnsaved(syncer.rememberBrokers(syncer.link.Ctx, m))
 		syncer.warnUnsaved(syncer.rememberLeftOut(syncer.link.Ctx, m))
+		syncer.replicaOffline.Store(slices.ContainsFunc(m.Topics, hasOfflineReplica))
 		due := asked || clock.Since(syncer.link.Ctx, configsAt) >= mirrorconfig.Duration(s.ConfigSyncMs)
 		if due {
-			syncer.warnUnsaved(syncer.inheritSettings(syncer.link.Ctx, m))
+			syncer.brokers.Store(syncer.inheritSettings(syncer.link.Ctx, m))
 		}
 		topics := syncer.takeTopics(syncer.link.Ctx, m)
 		syncer.refreshed(m)

@@ -31,7 +31,7 @@ func (syncer *Syncer) inspectLoop(client inspect.Client) {
 			wait = securityPatience
 			continue
 		}
-		syncer.inheritBeforeInspection(syncer.link.Ctx)
+		differences := syncer.inheritBeforeInspection(syncer.link.Ctx)
 		found, err := inspect.Source(syncer.link.Ctx, client, inspect.Scope{Topics: syncer.link.Record().Topics,
 			Includes: syncer.link.Filter().Topic}, syncer.link.Config)
 		if err != nil {
@@ -43,7 +43,7 @@ func (syncer *Syncer) inspectLoop(client inspect.Client) {
 		wait, fails = inspectInterval, 0
 		syncer.inspection.Store(found)
 		probeErr = probeBootstrap(syncer.link.Ctx, syncer.probe, probeErr != nil, func(err error) {
-			syncer.link.Health.Note(SyncInspect, slices.Concat(found.Notes, syncer.bootstrapNotes(err)))
+			syncer.link.Health.Note(SyncInspect, slices.Concat(found.Notes, differences, syncer.bootstrapNotes(err)))
 			syncer.link.Health.OK(SyncInspect)
 		})
 	}

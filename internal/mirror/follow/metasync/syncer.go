@@ -5,6 +5,7 @@ import (
 
 	"tidemark/internal/core/standby/sourceloss"
 	"tidemark/internal/mirror/follow/copier"
+	"tidemark/internal/mirror/follow/inherit"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/report/inspect"
 )
@@ -32,6 +33,10 @@ type Syncer struct {
 	// settings is the outcome of the last config sync; nil before the first.
 	settings   atomic.Pointer[settingsMemory]
 	inspection atomic.Pointer[inspect.Findings]
+	// brokers is what the last config sync knew of the source's broker settings; nil if nothing.
+	brokers atomic.Pointer[inherit.Reading]
+	// replicaOffline is set if the last discovery saw a replica whose broker or log directory is down.
+	replicaOffline atomic.Bool
 }
 
 // New returns a syncer that passes the source's metadata on to copiers.

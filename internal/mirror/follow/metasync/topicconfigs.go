@@ -34,7 +34,7 @@ const topicsPerDescribe = 500
 // sourceConfigs reads the configs in force for topics at the source.
 func (syncer *Syncer) sourceConfigs(ctx context.Context, topics []string) map[string]topicConfigs {
 	out := make(map[string]topicConfigs, len(topics))
-	image := syncer.link.Node.Image()
+	image, brokers := syncer.link.Node.Image(), syncer.brokers.Load()
 	for chunk := range slices.Chunk(topics, topicsPerDescribe) {
 		client, err := syncer.link.Source()
 		var all map[string]source.TopicConfigs
@@ -43,6 +43,9 @@ func (syncer *Syncer) sourceConfigs(ctx context.Context, topics []string) map[st
 		}
 		for _, name := range chunk {
 			tc, ok := all[name]
+			if brokers != nil {
+				brokers.Apply(tc)
+			}
 			_, exists := image.TopicByName(name)
 			switch {
 			case err != nil:
