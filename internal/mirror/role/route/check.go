@@ -78,7 +78,11 @@ func (s *Service) checkHook(ctx context.Context, rec *meta.MirrorRecord, canRetu
 	for _, side := range words {
 		isSide := side == meta.RouteSource || side == meta.RouteStandby || side == meta.RouteCut
 		if isSide && side != want {
-			return note(verdict.Fail, "tidemark mirror route "+rec.Name, "the primary is the %s, but the route hook reports %q", want, side)
+			fix := "tidemark mirror route " + rec.Name
+			if words.isDown(want) {
+				fix = downFix(want) + "; no server is up there, so move the addresses only after that"
+			}
+			return note(verdict.Fail, fix, "the primary is the %s, but the route hook reports %q", want, side)
 		}
 	}
 	for _, side := range needed {

@@ -29,6 +29,10 @@ type report []string
 func (r report) isDown(side string) bool { return slices.Contains(r, side+"=down") }
 func (r report) isUp(side string) bool   { return slices.Contains(r, side+"=up") && !r.isDown(side) }
 
+func (r report) isDownEverywhere(side string) bool {
+	return r.isDown(side) && !slices.Contains(r, side+"=up")
+}
+
 // probe asks the hook for its status. It asks a second time before it reports one of the sides as down.
 func (s *Service) probe(ctx context.Context, mirror string, sides ...string) (report, error) {
 	r, err := s.askStatus(ctx, mirror)

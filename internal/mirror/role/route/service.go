@@ -180,10 +180,18 @@ func (s *Service) Repeat(ctx context.Context, mirror string, req status.RouteReq
 	if err != nil {
 		return status.Route{}, err
 	}
+	// One balancer that reaches the side is enough, because another may be at the site that was lost.
+	words, _ := s.probe(ctx, mirror, target) // a hook whose status fails may still move the addresses
+	if words.isDownEverywhere(target) {
+		return status.Route{}, fmt.Errorf("mirror %s: %s: %w; %s", mirror, downText(target), status.ErrState, downFix(target))
+	}
 	if req.DryRun {
 		text := fmt.Sprintf("This moves the source's broker addresses to the %s and closes the clients' connections to the other cluster.", target)
 		if atSource, here := placement(image, e.Record); target == meta.RouteStandby && len(atSource) > 0 || target == meta.RouteSource && len(here) > 0 {
 			text += fmt.Sprintf(" The %s is NOT the primary of all of the mirror's topics.", target)
+		}
+		if words.isDown(target) {
+			text += fmt.Sprintf(" One of the load balancers has no server up on the %s side.", target)
 		}
 		return status.Route{Target: target, State: status.RouteSkipped, Message: text}, nil
 	}
