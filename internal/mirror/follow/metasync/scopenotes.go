@@ -25,6 +25,7 @@ const (
 // inspectLoop inspects the source periodically, and when a check asks for it.
 func (syncer *Syncer) inspectLoop(client inspect.Client) {
 	var probeErr error
+	advertised := &inspect.Advertised{Node: syncer.link.Config, ClusterID: syncer.link.Node.ClusterID()}
 	for wait, fails := securityPatience, 0; syncer.link.Ctx.Err() == nil; {
 		_, _ = clock.Wait(syncer.link.Ctx, wait, syncer.inspectDue) // the loop checks the context
 		if down, met := syncer.link.Health.Last(host.SyncMetadata); !met || down != "" || !syncer.link.IsRunning() {
@@ -42,11 +43,22 @@ func (syncer *Syncer) inspectLoop(client inspect.Client) {
 		}
 		wait, fails = inspectInterval, 0
 		syncer.inspection.Store(found)
+		own := syncer.advertisedNotes(advertised, found)
 		probeErr = probeBootstrap(syncer.link.Ctx, syncer.probe, probeErr != nil, func(err error) {
-			syncer.link.Health.Note(SyncInspect, slices.Concat(found.Notes, differences, syncer.bootstrapNotes(err)))
+			syncer.link.Health.Note(SyncInspect, slices.Concat(found.Notes, differences, own, syncer.bootstrapNotes(err)))
 			syncer.link.Health.OK(SyncInspect)
 		})
 	}
+}
+
+// advertisedNotes reports this node's addresses that do not lead here.
+func (syncer *Syncer) advertisedNotes(advertised *inspect.Advertised, found *inspect.Findings) []verdict.Note {
+	link := syncer.link
+	me, registered := link.Node.Image().Broker(link.Node.NodeID())
+	if !registered {
+		return nil
+	}
+	return advertised.Notes(link.Ctx, me.Record.Endpoints, slices.Concat(found.Addresses, link.Config.Route.Addresses))
 }
 
 // Inspection returns the result of the last successful inspection, or nil.

@@ -32,8 +32,10 @@ type Client interface {
 type Findings struct {
 	Notes   []verdict.Note
 	Brokers int
-	Access  Access
-	Quotas  Quotas
+	// Addresses are those that the brokers advertise to the mirror.
+	Addresses []string
+	Access    Access
+	Quotas    Quotas
 }
 
 // brokerConfig is the configuration of one of the source's brokers, or why it is unknown.
@@ -102,6 +104,9 @@ func Source(ctx context.Context, c Client, scope Scope, node *config.Broker) (*F
 	}
 	notes = slices.Concat(notes, features(c, broker, node), ranges, back, guarantees(md))
 	found := &Findings{Notes: notes, Brokers: len(md.Brokers), Access: access}
+	for _, b := range md.Brokers {
+		found.Addresses = append(found.Addresses, b.Address())
+	}
 	if broker.err == nil { // both need the same permission, and each denial is a line in the source's audit log
 		found.Quotas = quotasOf(ctx, c)
 	}
