@@ -3,12 +3,8 @@ package convert
 import (
 	"fmt"
 	"maps"
-	"math"
 	"net"
-	"os"
 	"slices"
-	"strconv"
-	"strings"
 
 	"tidemark/internal/broker/listeners"
 	"tidemark/internal/core/meta"
@@ -263,8 +259,12 @@ func (j *job) notes() []string {
 	if between := listeners.InterBroker(cfg); len(j.members) > 1 && cfg.HasSASL(between) && !cfg.HasTLS(between) {
 		notes.add("Kafka's controllers will exchange a super user's password in clear text, because this listener has no TLS", between)
 	}
-	if needed := mapsNeeded(len(j.replicas)); needed > mapsAllowed() {
-		notes.add(fmt.Sprintf("Kafka cannot load its logs until vm.max_map_count is above %d", needed), fmt.Sprint("node ", cfg.NodeID))
+	segments := 0
+	for _, r := range j.replicas {
+		segments += r.log.View().Segments
+	}
+	for _, shortfall := range systemLimits().shortfalls(segments) {
+		notes.add(shortfall, fmt.Sprint("node ", cfg.NodeID))
 	}
 	if j.request.Drill == "" {
 		if entries, err := j.broker.Vault().List(); err == nil && len(entries) > 0 {
@@ -272,17 +272,4 @@ func (j *job) notes() []string {
 		}
 	}
 	return notes.sentences("")
-}
-
-// mapsNeeded is the least that Kafka maps: both indexes of each active segment, and what the JVM needs itself.
-func mapsNeeded(replicas int) int { return 2*replicas + 1000 }
-
-// mapsAllowed returns the limit of a process's memory mappings, or the largest number if the system shows none.
-func mapsAllowed() int {
-	text, _ := os.ReadFile("/proc/sys/vm/max_map_count")
-	limit, err := strconv.Atoi(strings.TrimSpace(string(text)))
-	if err != nil {
-		return math.MaxInt
-	}
-	return limit
 }
