@@ -40,7 +40,7 @@ func checkFindsWhatOnlyKafkaAllows(s *realSource) {
 		"transaction.max.timeout.ms=60000")
 	eventually(s.t, time.Minute, "the findings", func() error {
 		_, out, _ := n.tidemark("mirror", "check", "standby")
-		for _, want := range []string{"FAIL acls these need no ACL", "FAIL features transaction.max.timeout.ms is 900000",
+		for _, want := range []string{"FAIL acls the source does not show", "FAIL features transaction.max.timeout.ms is 900000",
 			"PASS way-back"} {
 			if !strings.Contains(strings.Join(strings.Fields(out), " "), want) {
 				return fmt.Errorf("no %q in %s", want, out)

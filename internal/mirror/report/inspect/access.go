@@ -26,7 +26,9 @@ type Access struct {
 	bindings bindings
 	// mayBeOpen is set unless the source is known to deny a resource that has no ACL. Kafka shows that
 	// the setting is set, but not its value. That the mirror can see such a resource is the other half of the evidence.
-	mayBeOpen  bool
+	mayBeOpen bool
+	// isOpen is set if that is certain.
+	isOpen     bool
 	mirrorUser string
 }
 
@@ -34,10 +36,12 @@ func accessOf(cfg *source.Config, entries []source.ACL, listErr error, broker br
 	a := Access{mirrorUser: cfg.Principal()}
 	if listErr != nil {
 		e, ok := errors.AsType[*source.Error](listErr)
-		a.mayBeOpen = ok && e.Code == errcode.SecurityDisabled
+		a.isOpen = ok && e.Code == errcode.SecurityDisabled
+		a.mayBeOpen = a.isOpen
 		return a
 	}
 	value, isSet := broker.set[allowEveryone]
+	a.isOpen = strings.EqualFold(value, "true")
 	a.mayBeOpen = isSet && !strings.EqualFold(value, "false") || isDenied(broker.err)
 	for _, e := range entries {
 		a.bindings = append(a.bindings, acl.Binding{
@@ -109,9 +113,14 @@ func (a Access) Compare(here Standby) (notes []verdict.Note) {
 			})
 		}
 	}
-	fail("open-at-source", a.closedHere(here, rules),
-		"these need no ACL at the source, and only super users could use them here: ",
-		"set "+allowEveryone+"=true on every node, or grant the applications ACLs")
+	detail := "these need no ACL at the source, and only super users could use them here: "
+	fix := "grant the applications ACLs, or set " + allowEveryone + "=true on every node"
+	if !a.isOpen {
+		detail = "the source does not show whether " + allowEveryone + " is true, " +
+			"and only super users could use these here, which have no ACL: "
+		fix = "look it up in the brokers' configuration; if it is false or unset, accept this finding; otherwise " + fix
+	}
+	fail("open-at-source", a.closedHere(here, rules), detail, fix)
 	denied := a.deniedHere(here, rules)
 	fail(verdict.IDAbout("denied-here", denied...), denied, "allowed at the source and denied here: ",
 		"remove the DENY entries that were added here, or let mirror.acl.include, "+
