@@ -83,6 +83,10 @@ func (syncer *Syncer) refresh(ctx context.Context) (*source.Metadata, error) {
 	}
 	known := syncer.link.Record().SourceClusterID
 	switch {
+	case m.ClusterID == syncer.link.Node.ClusterID() && syncer.link.Config.ClusterID != "":
+		return nil, &source.Error{Kind: source.ErrOtherCluster, Sentence: "the source has the id that cluster.id " +
+			"(or KAFKA_CLUSTER_ID) gives this cluster itself; if that is Kafka's id, remove the setting and start the " +
+			"standby with new directories, and otherwise point the mirror at another cluster"}
 	case m.ClusterID == syncer.link.Node.ClusterID():
 		return nil, &source.Error{Kind: source.ErrOtherCluster, Sentence: "the source is this cluster itself; point the mirror at another cluster"}
 	case m.ClusterID == "":
