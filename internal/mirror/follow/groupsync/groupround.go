@@ -168,6 +168,18 @@ func (r *groupRound) report() []verdict.Note {
 	return notes
 }
 
+// StreamsGroups lists the groups that used the streams protocol at the last poll.
+func (g *Syncer) StreamsGroups() (names []string) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for name, s := range g.groups {
+		if s.kind == "streams" {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
 // WithOffsets lists the groups that had offsets on mirrored topics at the last poll.
 func (g *Syncer) WithOffsets() (names []string) {
 	g.mu.Lock()

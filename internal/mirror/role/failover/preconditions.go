@@ -97,6 +97,20 @@ func coordinatorFindings(image *meta.Image) (notes []note.Note) {
 	return notes
 }
 
+// streamsFindings names the groups whose applications stop, because they use a protocol that is not served.
+func (svc *Service) streamsFindings(mirror string) []note.Note {
+	promoter := svc.promoterOf(mirror)
+	if promoter == nil {
+		return nil
+	}
+	groups := promoter.groups.StreamsGroups()
+	if len(groups) == 0 {
+		return nil
+	}
+	return note.Warning.Of("streams-groups").For(fmt.Sprintf("The streams group protocol is not served here. "+
+		"Restart the applications of these groups with group.protocol=classic: %s.", phrase.Names(groups)))
+}
+
 // partlyFailedBack finds the topics of which a failback has taken only some partitions. It has truncated
 // those, while the others still have their parts of the same transactions.
 func partlyFailedBack(image *meta.Image, mirror string, topics []string) []obstacle {
