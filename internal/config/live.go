@@ -121,14 +121,19 @@ func (b *Broker) effective(k key) string {
 
 // checkLive reports why a key cannot take a value at run time.
 func checkLive(name, value string) error {
-	k, known := keyIndex()[name]
+	k := keyIndex()[name]
 	switch name {
 	case "max.connections", "max.connections.per.ip":
 		k.rule = int32s(1) // with 0, nobody could connect to undo the change
 	case "log.cleaner.threads":
 		k.rule = ints(1, 1024)
 	}
+	_, _, base := splitListenerKey(name)
+	_, known := keyIndex()[base]
 	switch {
+	case base == "ssl.keystore.location" || base == "ssl.truststore.location":
+		return fmt.Errorf("%w: %s can't be changed at run time: a node reloads the file by itself when it changes, "+
+			"and needs a restart for another path", ErrDynamicConfig, name)
 	case !known:
 		return fmt.Errorf("%w: %s can't be changed at run time: Tidemark does not use it%s", ErrDynamicConfig, name, notThere(Nearest(name, slices.Clone(liveKeys()))))
 	case isLive(k.alias):
