@@ -35,18 +35,3 @@ func (d *Divergence) Apply(kafka replica.EpochEnd) {
 		d.Done = !hasRecords || previous >= kafka.Epoch
 	}
 }
-
-// Outcomes holds each producer's first marker after a divergence, which ends its transaction there if it has one.
-type Outcomes map[types.ProducerID]Kind
-
-// CommittedOnlyIn reports whether a transaction is committed in one log and aborted in another. If undecided is set, the
-// other log has an open transaction from before the divergence, which may be that of any producer without a marker there.
-func CommittedOnlyIn(one, other Outcomes, undecided bool) bool {
-	for producer, outcome := range one {
-		theirs, isDecided := other[producer]
-		if outcome == Commit && (theirs == Abort || !isDecided && undecided) {
-			return true
-		}
-	}
-	return false
-}

@@ -5,7 +5,6 @@ import (
 
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
-	"tidemark/internal/storage/batch"
 )
 
 // History is what is known of two logs before they are compared, in Kafka's offsets: from Floor
@@ -16,8 +15,6 @@ type History struct {
 	// Otherwise the range was mirrored and has equal leader epochs, and the mirror had copied up to Mirrored.
 	Returned bool
 	Mirrored types.Offset
-	// Stable is Kafka's last stable offset.
-	Stable types.Offset
 }
 
 // Tail is where Kafka's log differs from the local one.
@@ -42,17 +39,16 @@ func FindTail(kafka, local Log, h History) (Tail, error) {
 	// Kafka can keep its leader epoch through a crash, so the epochs alone do not prove that the range is still equal.
 	shared := kafka
 	shared.Start, shared.End = max(kafka.Start, h.Floor, local.Start+h.Shift), min(kafka.End, h.Trusted)
-	agreed, records, err := compareShared(shared, local, shared.End-sampleOffsets, h)
-	if err == nil && (agreed < shared.End || records == 0) && shared.Start < shared.End-sampleOffsets {
-		agreed, _, err = compareShared(shared, local, shared.Start, h)
-	}
+	found, err := findDifference(shared, local, h)
 	if err != nil {
 		return Tail{}, err
 	}
-	if agreed < h.Mirrored && !h.Returned {
-		onlyHere, onlyThere, err := compareOutcomes(kafka, local.below(h.Mirrored), agreed, h.Stable < agreed)
-		if err != nil || onlyHere || onlyThere {
-			return Tail{Offset: agreed, CommittedHere: onlyHere}, err
+	agreed := found.differs
+	if doubtful := min(agreed, found.doubtful); doubtful < h.Mirrored {
+		onlyHere, onlyThere, err := compareOutcomes(kafka, local.below(h.Mirrored), doubtful)
+		// Kafka may also have a commit whose marker and records the cleaner has removed here.
+		if err != nil || onlyHere || onlyThere && agreed < h.Mirrored {
+			return Tail{Offset: doubtful, CommittedHere: onlyHere}, err
 		}
 	}
 	if agreed < shared.End {
@@ -62,8 +58,30 @@ func FindTail(kafka, local Log, h History) (Tail, error) {
 	return Tail{Offset: matched}, err
 }
 
-// compareShared compares the offsets that both logs still hold, and returns the first that differs.
-func compareShared(kafka, local Log, from types.Offset, h History) (agreed types.Offset, records int, err error) {
+// comparison is the result for a range that both logs hold.
+type comparison struct {
+	// differs is the first offset that does, or the range's end. records counts the equal ones before it.
+	differs types.Offset
+	records int
+	// doubtful is Kafka's first abort marker after the last equal record whose offset is empty here, or the range's end.
+	// It may have taken the place of a lost record.
+	doubtful types.Offset
+}
+
+// findDifference compares more and more of a range's end, until a record before the first difference is equal.
+func findDifference(kafka, local Log, h History) (comparison, error) {
+	for distance := types.Offset(sampleOffsets); ; distance *= 8 {
+		from := max(kafka.Start, kafka.End-distance)
+		found, err := compareShared(kafka, local, from, h)
+		if err != nil || found.records > 0 || from == kafka.Start {
+			return found, err
+		}
+	}
+}
+
+// compareShared compares the offsets that both logs still hold, from one on.
+func compareShared(kafka, local Log, from types.Offset, h History) (comparison, error) {
+	c := comparison{differs: kafka.End, doubtful: kafka.End}
 	k, l := scan(kafka, from), scan(local, from-h.Shift)
 	for k.next() {
 		k.consume()
@@ -73,47 +91,41 @@ func compareShared(kafka, local Log, from types.Offset, h History) (agreed types
 		case k.atFillerRecords():
 			k.pos = k.header.NextOffset()
 		case k.offset()-h.Shift >= local.End:
-			return local.End + h.Shift, records, l.err
+			c.differs = local.End + h.Shift
+			return c, l.err
+		case own.Kind == writeback.Gap && theirs.Kind == writeback.Abort:
+			c.doubtful = min(c.doubtful, k.offset())
 		case own.Kind == writeback.Gap:
 		case areOtherMarkers && h.Returned: // a filler or a stand-in
 		case areOtherMarkers, own.Kind != theirs.Kind, !sameContent(k, l, own):
-			return k.offset(), records, nil
+			c.differs = k.offset()
+			return c, nil
 		case own.Kind == writeback.Data:
-			records++
+			c.records++
+			c.doubtful = kafka.End
 		}
 	}
-	return kafka.End, records, cmp.Or(k.err, l.err)
+	return c, cmp.Or(k.err, l.err)
 }
 
-// compareOutcomes reports whether a transaction that ends after a divergence is committed in only one of the logs.
-// undecided is set if Kafka has an open transaction from before it.
-func compareOutcomes(kafka, mirrored Log, divergence types.Offset, undecided bool) (onlyHere, onlyThere bool, err error) {
-	here, err := FirstOutcomes(mirrored, divergence)
+// compareOutcomes reports whether a transaction that is open at a divergence is committed in only one of the logs.
+// The failover has aborted those without a mirrored marker.
+func compareOutcomes(kafka, mirrored Log, divergence types.Offset) (onlyHere, onlyThere bool, err error) {
+	here, err := FindStraddling(mirrored, divergence)
 	if err != nil {
 		return false, false, err
 	}
-	there, err := FirstOutcomes(kafka, divergence)
-	// The failover has aborted the transactions without a mirrored marker.
-	return writeback.CommittedOnlyIn(here, there, undecided), writeback.CommittedOnlyIn(there, here, true), err
+	there, err := FindStraddling(kafka, divergence)
+	return here.hasOthersThan(there), there.hasOthersThan(here), err
 }
 
-// FirstOutcomes returns each producer's first marker from an offset on.
-func FirstOutcomes(l Log, from types.Offset) (writeback.Outcomes, error) {
-	outcomes := writeback.Outcomes{}
-	err := EachBatch(l, from, func(h *batch.Header, raw []byte) error {
-		if _, found := outcomes[h.ProducerID]; found || !h.IsControl() || h.RecordsCount == 0 {
-			return nil
+func (t Straddling) hasOthersThan(other Straddling) bool {
+	for producer := range t.first {
+		if _, found := other.first[producer]; !found {
+			return true
 		}
-		marker, err := batch.ParseMarker(raw)
-		switch marker.Kind {
-		case batch.Commit:
-			outcomes[h.ProducerID] = writeback.Commit
-		case batch.Abort:
-			outcomes[h.ProducerID] = writeback.Abort
-		}
-		return err
-	})
-	return outcomes, err
+	}
+	return false
 }
 
 // matchFrom returns how far the entries after a divergence mean the same in both logs, with no transaction left open.

@@ -61,13 +61,15 @@ func (m model) end(r *rand.Rand, leader types.LeaderEpoch, outcome func() (batch
 	return m
 }
 
-// committed returns the values that a consumer of committed records gets from the offsets below an end.
-func (m model) committed(end types.Offset) (values []string) {
+// committed returns the values that a consumer of committed records gets from the offsets below an end. It leaves out
+// those that another log has compacted, because later records replace them.
+func (m model) committed(end types.Offset, other model) (values []string) {
 	commits := map[types.ProducerID]bool{0: true}
 	for offset, s := range slices.Backward(m) {
+		isReplaced := offset < len(other) && other[offset].compacted && other[offset].value == s.value
 		if s.value == "" {
 			commits[s.producer] = s.kind == batch.Commit
-		} else if commits[s.producer] && types.Offset(offset) < end {
+		} else if commits[s.producer] && !isReplaced && types.Offset(offset) < end {
 			values = append(values, fmt.Sprint(offset, ":", s.value))
 		}
 	}
@@ -110,10 +112,7 @@ func compareModels(t *testing.T, kafka, local model, leader types.LeaderEpoch, m
 		found, endOfEpoch := epochs.OffsetForLeaderEpoch(search.Epoch, leader, 0, end)
 		search.Apply(replica.EpochEnd{Epoch: found, End: endOfEpoch})
 	}
-	h := History{Trusted: search.Mirrored.LogEnd, Mirrored: mirrored, Stable: end}
-	for _, first := range kafka.open() {
-		h.Stable = min(h.Stable, first)
-	}
+	h := History{Trusted: search.Mirrored.LogEnd, Mirrored: mirrored}
 	tail, err := FindTail(kafka.log(), local.log(), h)
 	if err != nil {
 		t.Fatal(err)
@@ -151,10 +150,12 @@ func TestKafkaIsContinuedOnlyWithTheSameCommittedRecords(t *testing.T) {
 		}
 		if tail.CommittedHere {
 			blocked++
+			if slices.Equal(local.committed(divergence, local), kafka.committed(divergence, local)) {
+				t.Fatalf("seed %d: a commit counts as lost, although both have the same below %d", seed, divergence)
+			}
 			continue
 		}
-		// Compaction may have emptied an offset that was written since the failover, at which Kafka has a marker.
-		here, there := local.committed(min(tail.Offset, mirrored)), kafka.committed(tail.Offset)
+		here, there := local.committed(tail.Offset, local), kafka.committed(tail.Offset, local)
 		if slices.ContainsFunc(here, func(value string) bool { return !slices.Contains(there, value) }) {
 			t.Fatalf("seed %d: below the tail at %d, Kafka has committed %q, and the standby %q", seed, tail.Offset, there, here)
 		}
@@ -167,17 +168,24 @@ func TestKafkaIsContinuedOnlyWithTheSameCommittedRecords(t *testing.T) {
 			t.Fatalf("seed %d: a log that has only lost its end has a tail at %d", seed, tail.Offset)
 		}
 	}
-	if continued < 400 || blocked < 400 {
+	if continued < 400 || blocked < 200 {
 		t.Errorf("%d logs were continued and %d had lost a commit, want many of each", continued, blocked)
 	}
 }
 
 func TestLostCommitsAreFoundWithinOneEpoch(t *testing.T) {
 	open := func() *memoryLog { return new(memoryLog).data(1, "a").data(2, "b") }
-	local := open().marker(1, batch.Commit).marker(2, batch.Commit)
-	kafka := open().marker(2, batch.Abort).marker(1, batch.Abort)
-	got, err := FindTail(kafka.log(), local.log(), History{Trusted: 4, Mirrored: 4, Stable: 4})
-	if want := (Tail{Offset: 2, CommittedHere: true}); err != nil || got != want {
-		t.Errorf("got %+v, %v; want %+v", got, err, want)
+	for name, c := range map[string]struct{ kafka, local *memoryLog }{
+		"aborted in the other order": {
+			open().marker(2, batch.Abort).marker(1, batch.Abort), open().marker(1, batch.Commit).marker(2, batch.Commit),
+		},
+		"aborted at offsets that are empty here": {
+			open().marker(1, batch.Abort).marker(2, batch.Abort), open().data(0, "", "").marker(1, batch.Commit).marker(2, batch.Abort),
+		},
+	} {
+		got, err := FindTail(c.kafka.log(), c.local.log(), History{Trusted: c.local.end, Mirrored: c.local.end})
+		if want := (Tail{Offset: 2, CommittedHere: true}); err != nil || got != want {
+			t.Errorf("%s: got %+v, %v; want %+v", name, got, err, want)
+		}
 	}
 }

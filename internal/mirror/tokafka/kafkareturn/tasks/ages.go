@@ -20,9 +20,9 @@ func (v *visit) surveyAges(s *writeback.Survey, local logcopy.Log, from types.Of
 			return nil
 		}
 		s.FirstAt = h.MaxTimestamp
-		return errFound
+		return errAllFound
 	})
-	if err != nil && !errors.Is(err, errFound) {
+	if err != nil && !errors.Is(err, errAllFound) {
 		return err
 	}
 	_, s.HasFuture, err = local.Index.OffsetForTimestamp(now+writeback.FutureMs, local.End)
@@ -67,6 +67,3 @@ func (v *visit) extensionOf(r writeback.Retention, now types.Millis) types.Milli
 	outage := expiry.Outage(rec)
 	return r.Extension(outage.From, outage.To, now)
 }
-
-// errFound ends a search of a log.
-var errFound = errors.New("found")

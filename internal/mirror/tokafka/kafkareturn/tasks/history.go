@@ -24,7 +24,7 @@ func (v *visit) history(s *writeback.Survey) (logcopy.History, error) {
 		return logcopy.History{}, nil
 	}
 	divergence, err := v.findDivergence(promotion)
-	return logcopy.History{Trusted: divergence, Mirrored: s.Mirrored, Stable: v.bounds.Stable}, err
+	return logcopy.History{Trusted: divergence, Mirrored: s.Mirrored}, err
 }
 
 // promotionFromKafka returns the partition's last promotion, or nil unless it had mirrored Kafka's present topic until then.

@@ -1,12 +1,12 @@
 package tasks
 
 import (
-	"maps"
+	"errors"
 
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/tokafka/logcopy"
+	"tidemark/internal/storage/batch"
 )
 
 // isCommittedOnlyHere reports whether a transaction that the promotion kept is committed here and not at Kafka.
@@ -15,11 +15,37 @@ func (v *visit) isCommittedOnlyHere(rec *meta.PartitionRecord, kafka, local logc
 	if l := v.partition.Log(); l == nil || l.View().LastStable < promotedAt {
 		return true, nil
 	}
-	here, err := logcopy.FirstOutcomes(local, promotedAt)
-	maps.DeleteFunc(here, func(producer types.ProducerID, _ writeback.Kind) bool { return rec.KeptTransactions[producer] == "" })
+	here, err := firstOutcomes(local, promotedAt, rec.KeptTransactions)
 	if err != nil || len(here) == 0 {
 		return false, err
 	}
-	there, err := logcopy.FirstOutcomes(kafka, promotedAt)
-	return writeback.CommittedOnlyIn(here, there, true), err
+	there, err := firstOutcomes(kafka, promotedAt, rec.KeptTransactions)
+	for producer, committed := range here {
+		if committed && !there[producer] {
+			return true, err
+		}
+	}
+	return false, err
+}
+
+var errAllFound = errors.New("all markers are found")
+
+// firstOutcomes reports for some producers whether their first marker from an offset on is a commit.
+func firstOutcomes(l logcopy.Log, from types.Offset, producers map[types.ProducerID]string) (map[types.ProducerID]bool, error) {
+	commits := map[types.ProducerID]bool{}
+	err := logcopy.EachBatch(l, from, func(h *batch.Header, raw []byte) error {
+		if _, found := commits[h.ProducerID]; found || producers[h.ProducerID] == "" || !h.IsControl() || h.RecordsCount == 0 {
+			return nil
+		}
+		marker, err := batch.ParseMarker(raw)
+		commits[h.ProducerID] = marker.Kind == batch.Commit
+		if err == nil && len(commits) == len(producers) {
+			return errAllFound
+		}
+		return err
+	})
+	if errors.Is(err, errAllFound) {
+		err = nil
+	}
+	return commits, err
 }
