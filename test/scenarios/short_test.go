@@ -9,7 +9,7 @@ import (
 )
 
 // TestShort is the part of the three suites that every change must pass. Each of its scenarios must end right, and
-// together they must do what the suite's features here say.
+// together they must cover the listed features.
 func TestShort(t *testing.T) {
 	for _, short := range []struct {
 		suite
@@ -17,7 +17,9 @@ func TestShort(t *testing.T) {
 		features []string
 	}{
 		{ledgerSuite, []uint64{87, 352, 6, 26}, []string{"restore: replace", "operator: only printed commands"}},
-		{twinSuite, []uint64{1026, 1030, 1039}, []string{"operator: truncated Kafka", "operator: converted", "undo: bad records"}},
+		{twinSuite, []uint64{1026, 1030, 1039, 5375}, []string{
+			"operator: truncated Kafka", "operator: converted", "undo: bad records", lostPages,
+		}},
 		{faultSuite(), []uint64{2, 39}, nil},
 	} {
 		t.Run(short.target, func(t *testing.T) {
