@@ -103,6 +103,8 @@ func (r *run) whyNotContinued(topic string, mirrored mirroredTopic) twin.Exempti
 		switch {
 		case !r.twin.truncated && (kafka.End != point || mirrored.hadOpenTransaction):
 			return twin.TailAtKafka
+		case kafka.End > point && kafka.StableEnd < kafka.End:
+			return twin.HangingInTail
 		case kafka.Start > point:
 			return twin.DeletedAtKafka
 		case wasCompacted && standby.Start > kafka.Start:

@@ -202,7 +202,7 @@ func (r *run) operate(operation, preview string, chosen []string, start func(str
 			continue
 		case next == "":
 			r.t.Fatalf("the preview prints no command that leads on")
-		case strings.Contains(next, "--accept"), strings.Contains(next, "--allow-expiry"):
+		case strings.Contains(next, "--accept") && !slices.Contains(chosen, "--accept"), strings.Contains(next, "--allow-expiry"):
 			r.t.Fatalf("the preview asks to accept a loss that nothing explains")
 		case !strings.Contains(next, "--plan"):
 			out = r.runPrinted(next)

@@ -76,7 +76,14 @@ const badValue = "bad"
 
 func (r *run) restoreAsPrinted(topic string, moment time.Time) {
 	chosen := []string{"--at", moment.Format(time.RFC3339Nano), "--replace", topic, "--admin-config", r.properties(admin)}
-	out, started := r.operate("mirror restore", "tidemark mirror restore standby --to-source --dry-run", chosen, r.confirm)
+	const preview, splitApplication = "tidemark mirror restore standby --to-source --dry-run", "split-application"
+	if r.covered["group: "+transactionalGroup] {
+		asks := bytes.Contains(r.runPrinted(preview, chosen...).stdout, []byte(splitApplication))
+		if r.twin.allowed.Exempts(twin.NoOutput, asks) {
+			chosen = append(chosen, "--accept", splitApplication)
+		}
+	}
+	out, started := r.operate("mirror restore", preview, chosen, r.confirm)
 	if !started {
 		return
 	}

@@ -27,6 +27,7 @@ const (
 const (
 	OperatorsChoice   Exemption = "not continued: the operator chose that"
 	TailAtKafka       Exemption = "not continued: Kafka has a tail, and was not truncated"
+	HangingInTail     Exemption = "not continued: a transaction hangs in Kafka's tail, and the operator has not aborted it"
 	LostAtKafka       Exemption = "not continued: Kafka has lost a record that the standby has"
 	TopicRecreated    Exemption = "not continued: the topic was recreated on one side"
 	DeletedAtKafka    Exemption = "not continued: Kafka has deleted records that the standby never had"
@@ -40,6 +41,7 @@ const (
 	NoVerification Exemption = "avoided: a shared Kafka does not verify transactions, so that returns can run at once"
 	NoReassignment Exemption = "avoided: no reassignment while a node is down, because the twin has none that is"
 	UnreadOnFinish Exemption = "avoided: the operator accepts that retention deletes unread records, as it has at the twin"
+	NoOutput       Exemption = "avoided: the operator accepts that a restore finds no output of a group that has none"
 	OnlyPlainLost  Exemption = "avoided: a Kafka that the standby follows loses only records outside transactions"
 )
 
@@ -59,8 +61,9 @@ const (
 var Exemptions = []Exemption{
 	NotMirrored, LostWithDisks, Expired, Compacted, RecoveredLate, RecoveredPastTrim, RecoveredOffset, RecoveredReread,
 	PlannedShift, OutOfOrderReread,
-	OperatorsChoice, TailAtKafka, LostAtKafka, TopicRecreated, DeletedAtKafka, DeletedInTheStay, BlockedByDeletion,
-	SameSettings, NoVerification, NoReassignment, UnreadOnFinish, OnlyPlainLost,
+	OperatorsChoice, TailAtKafka, HangingInTail, LostAtKafka, TopicRecreated, DeletedAtKafka, DeletedInTheStay,
+	BlockedByDeletion,
+	SameSettings, NoVerification, NoReassignment, UnreadOnFinish, NoOutput, OnlyPlainLost,
 	DeliveredTwice, EmptiedInVain, FillerSpace, UncertainKeys, RebuildForRetry, KeptCopyDropped, NoLateCompaction,
 	SilentTruncation,
 }
