@@ -121,14 +121,25 @@ const (
 	waitMargin = 15 * time.Second
 )
 
-// previewSettled repeats the preview, with a countdown, while its only blockers time out at Kafka.
-// A dry run waits only with --wait.
+// waitsFor reports whether the command waits for a plan's blockers that time out at Kafka. A return does if there are no
+// others. A dry run does with --wait, also for a Kafka that has a tail and is to be truncated next.
+func (c *mirrorReturnCmd) waitsFor(p status.ReturnPlan) bool {
+	switch {
+	case len(p.Waits) == 0:
+		return false
+	case c.DryRun:
+		return c.Wait != nil
+	}
+	return len(p.Waits) >= len(p.Blockers)
+}
+
+// previewSettled repeats the preview, with a countdown, while the command waits for Kafka.
 func (c *mirrorReturnCmd) previewSettled(ctx context.Context, s cmdenv.Streams, cl *console.Client, r status.ReturnRequest) (whole status.ReturnPlan, err error) {
 	var deadline, printedAt time.Time
 	err = cmdenv.Watch(ctx, waitPoll, func() (done bool, err error) {
 		whole, err = cl.PreviewReturn(ctx, c.Name, r)
 		p := c.proposed(whole)
-		if err != nil || len(p.Waits) == 0 || len(p.Waits) < len(p.Blockers) || c.DryRun && c.Wait == nil {
+		if err != nil || !c.waitsFor(p) {
 			return true, err
 		}
 		limit, what := leastWait, []string(nil)
