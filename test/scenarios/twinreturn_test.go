@@ -104,7 +104,12 @@ func (w *twinReturn) toOriginal() {
 	} else {
 		w.connect(original)
 	}
-	w.carryOut(w.awaitAdvice("return"), w.assessKafka(w.chosen))
+	preview := w.awaitAdvice("return")
+	if w.readsManual {
+		preview = "tidemark mirror return standby --dry-run --wait 1m --admin-config admin.properties"
+		w.cover(followedManual)
+	}
+	w.carryOut(preview, w.assessKafka(w.chosen))
 	w.twin.allowed.KafkaIsBack()
 }
 
@@ -120,7 +125,7 @@ func (w *twinReturn) carryOut(preview string, before map[string]topicAtKafka) {
 	w.checkModes(before)
 	w.runPrinted("tidemark vault purge --replayed --yes") // too early, so it must find nothing that a replay needs
 	replays := out.allPrinted("vault replay")
-	if w.usesManual() && w.twin.truncated {
+	if w.readsManual && w.twin.truncated {
 		const replay = "tidemark vault replay --return standby --bootstrap %s --command-config %s"
 		replays = append([]string{fmt.Sprintf(replay, w.source.addr, w.properties(admin))}, replays...)
 	}
@@ -130,8 +135,6 @@ func (w *twinReturn) carryOut(preview string, before map[string]topicAtKafka) {
 		}
 	}
 }
-
-func (w *twinReturn) usesManual() bool { return w.readsManual && len(w.chosen) == 0 }
 
 func (w *twinReturn) start(preview string) (out output, started bool) {
 	if lock := w.kafka[w.sourceRole].verifying; lock != nil {
@@ -146,12 +149,6 @@ func (w *twinReturn) start(preview string) (out output, started bool) {
 		w.must(w.runPrinted("tidemark mirror return standby --abort --yes").err())
 		w.writeOnBoth(plainProducer, w.twinRecords(fewRecords(w.busy, 3)), true)
 		w.cover(abortedReturn)
-	}
-	if w.usesManual() && w.runPrinted(preview).code == 0 {
-		w.cover(followedManual)
-		out = w.finish(strings.Replace(preview, " --dry-run", "", 1))
-		w.must(out.err())
-		return out, true
 	}
 	return w.operate("mirror return", preview, w.chosen, w.finish)
 }

@@ -66,7 +66,7 @@ type mirrorReturnCmd struct {
 	Status             bool           `help:"Show the progress or result of the last return, with its offset map." xor:"action"`
 	Abort              bool           `help:"Stay on this cluster and restore Kafka's settings." xor:"action"`
 	Force              bool           `help:"With --abort: do not contact Kafka, and list what is left to restore."`
-	Yes                bool           `short:"y" help:"Do not ask for confirmation."`
+	Yes                bool           `short:"y" help:"Do not ask for confirmation. Without --plan, this runs only what the flags ask for, and not the recommended plan, so it carries no deletions to Kafka."`
 }
 
 func (c *mirrorReturnCmd) request() (r status.ReturnRequest, err error) {
