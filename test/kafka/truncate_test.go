@@ -206,7 +206,7 @@ func TestTruncationWithAnOpenTransaction(t *testing.T) {
 		r.write(r.here, "orders", 0, 1, "new")
 		r.write(r.here, "transfers", 0, 1, "new")
 
-		r.truncate(3, "Left alone: transfers-0. A transaction is open", 1)
+		r.truncate(3, "Left alone: transfers-0. An unmirrored transaction is open", 1)
 		r.truncate(3, "leave: open-transaction", 2)
 		r.expect(0, "2 partial 2 1: transfers-0", "kafka", "truncate", "standby", "--status")
 		r.brokers.RestartAll()
@@ -214,7 +214,7 @@ func TestTruncationWithAnOpenTransaction(t *testing.T) {
 		r.awaitStable(r.kafka, topics...)
 		r.stopBoth()
 		r.nodes[2].stop()
-		r.truncate(0, "transfers 0 0 4 2 save and truncate", 1)
+		r.truncate(0, "2 save and truncate", 1) // its end varies, because a coordinator can repeat a marker after a crash
 		r.truncate(0, "2 of 2 brokers", 2)
 		r.nodes[2].start()
 		r.nodes[2].waitReady()
