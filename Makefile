@@ -18,7 +18,8 @@ VERSION := $(shell cat VERSION)$(if $(COMMIT),+$(shell git rev-list --count HEAD
 # One set of build flags for binary and tests, so that nothing is compiled twice: static, no paths of the machine.
 export CGO_ENABLED := 0
 # The compiler collects less garbage and saves an eighth of its time. That changes neither its output nor the tests' GOGC.
-export GOFLAGS := -trimpath '-toolexec=env GOGC=400'
+# Nor does it write debug information, which the linker would drop.
+export GOFLAGS := -trimpath -gcflags=all=-dwarf=false '-toolexec=env GOGC=400'
 LDFLAGS := -s -w -X main.version=$(VERSION)
 FUZZ_PACKAGES := $(shell grep -rl --include=*_test.go '^func Fuzz' internal | xargs -n1 dirname | sort -u | sed 's,^,./,')
 
