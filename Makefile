@@ -117,7 +117,7 @@ test-quick: ## the unit tests
 
 # The packages that mostly wait start first, and the others are compiled meanwhile.
 test: ## unit, end-to-end and documentation tests, which need only Go
-	$(GO) test -short -vet=off -p 5 -parallel 8 -timeout 30m ./internal/metastore/... ./test/e2e ./...
+	$(GO) test -short -vet=off -p 6 -parallel 8 -timeout 30m ./internal/metastore/... ./test/e2e ./test/manual ./test/readiness ./...
 	@for program in kcat haproxy socat promtool; do command -v $$program >/dev/null || \
 	  echo "$$program is not installed, so the tests that use it were skipped. make ci requires them."; done
 
@@ -222,7 +222,7 @@ faults scenarios-ci: BIN = $(FAULTS)
 faults: $(FAULTS) jars-3.9 ## the same with one thing broken, and with the same options
 	$(call scenarios,-run '^TestOneFault')
 
-scenarios-ci: $(FAULTS) jars ## CI's batch of scenarios, twin and faults
+scenarios-ci: $(FAULTS) jars ## CI's part of scenarios, twin and faults
 	$(JARS) $(WITH_BIN) TIDEMARK_KAFKA_VERSIONS=4.4 \
 	  tools/run-named-tests TestShort $(GO_TEST) -tags kafka -timeout 20m ./test/scenarios/
 

@@ -22,6 +22,7 @@ import (
 	"tidemark/internal/storage/vfs"
 	"tidemark/internal/testkit/await"
 	"tidemark/internal/testkit/history"
+	"tidemark/internal/testkit/tier"
 	"tidemark/test/fixture/harness"
 )
 
@@ -337,6 +338,7 @@ func (u *upgrade) addUser() error {
 // nothing is written that the older program can't read, so that a node may go back to
 // it; from then on it may not.
 func TestRollingUpgradeOfThreeNodes(t *testing.T) {
+	tier.Slow(t)
 	t.Parallel()
 	u := newUpgrade(t)
 	source := harness.StartBroker(t)

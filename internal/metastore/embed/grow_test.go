@@ -24,6 +24,7 @@ import (
 	"tidemark/internal/metastore/member"
 	"tidemark/internal/testkit/await"
 	"tidemark/internal/testkit/ports"
+	"tidemark/internal/testkit/tier"
 )
 
 // grown is a cluster that a test grows node by node.
@@ -135,6 +136,7 @@ func (g *grown) want(name, key, value string) {
 // TestGrow: 1 → 3, with a writer and a watch that go on through the first
 // member's restart with ports; a member lost; the lost one back; all back.
 func TestGrow(t *testing.T) {
+	tier.Slow(t)
 	g := newGrown(t)
 	a := g.start("a", "")
 	w := a.Store().Watch(within(t), "/w/", 0)
@@ -367,6 +369,7 @@ type writerFunc func([]byte) (int, error)
 func (f writerFunc) Write(b []byte) (int, error) { return f(b) }
 
 func TestSixNodes(t *testing.T) {
+	tier.Slow(t)
 	g := newGrown(t)
 	g.options = func(_ string, o *embed.Options) { o.Look = 200 * time.Millisecond }
 	g.start("a", "")
