@@ -358,6 +358,8 @@ func (l *Log) swap(c *Compaction, first int) error {
 	if err := l.fs.SyncDir(l.dir); err != nil {
 		return err
 	}
+	l.swapping.Store(true)
+	defer l.swapping.Store(false)
 	l.replaceSegments(c, first)
 	for _, g := range slices.Backward(c.groups) {
 		for _, p := range slices.Backward(g.old) {

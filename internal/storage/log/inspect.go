@@ -51,6 +51,10 @@ func (in Inspector) Inspect(o types.Offset) (Inspection, error) {
 		if err != nil || p.seg == nil {
 			return Inspection{Next: o}, err
 		}
+		if l.swapping.Load() { // the inspection opens the files by name
+			p.seg.release()
+			return Inspection{Next: o}, ErrCheckOvertaken
+		}
 		i, reached, err := in.inspect(&p)
 		err = l.settled(&p, err)
 		p.seg.release()

@@ -99,6 +99,8 @@ type Log struct {
 	closed    bool
 
 	replacements, compactions int // see Edits
+	// swapping is set while the names of newly compacted segments may still lead to the files that they replace.
+	swapping atomic.Bool
 }
 
 // marks are the offsets of a View.
