@@ -305,6 +305,9 @@ func gates() []gate {
 				})
 			})
 		}},
+		{level: meta.LevelRecorded, below: func(u *upgrade) {
+			u.checkForms(u.nodes[0], meta.LevelRecorded-1)
+		}, within: func(*upgrade) {}},
 	}
 }
 
