@@ -74,16 +74,16 @@ func (c *Connection) observe(req *wire.Request, r *Registry) {
 	}
 	c.sampledAt = now
 	if msg, err := req.Decode(); err == nil { // the handler reports a malformed request
-		c.client.learn(msg, r.image())
+		learn(&c.client, msg, r.image())
 	}
 }
 
-func (c *Client) learn(msg kmsg.Request, image *meta.Image) {
+func learn(c *Client, msg kmsg.Request, image *meta.Image) {
 	use := func(name string, id types.TopicID) {
 		if t, ok := image.Topic(id); ok {
-			c.addTopic(t.Record.Name)
+			c.AddTopic(t.Record.Name)
 		} else if t, ok := image.TopicByName(name); ok {
-			c.addTopic(t.Record.Name)
+			c.AddTopic(t.Record.Name)
 		}
 	}
 	var transactionalID *string

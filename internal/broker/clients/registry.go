@@ -8,10 +8,14 @@ import (
 	"sync"
 
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/clientinfo"
 	"tidemark/internal/core/types"
 	"tidemark/internal/protocol/net"
 	"tidemark/internal/protocol/wire"
 )
+
+// Client is an application as a broker sees it.
+type Client = clientinfo.Client
 
 // Server handles requests, and ends those that only wait when the node shuts down.
 type Server interface {
@@ -89,5 +93,5 @@ func (r *Registry) Clients() []Client {
 			list = append(list, client)
 		}
 	}
-	return Merge(list)
+	return clientinfo.Merge(list)
 }

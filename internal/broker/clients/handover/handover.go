@@ -15,6 +15,7 @@ import (
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/group"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/clientinfo"
 	"tidemark/internal/core/types"
 	"tidemark/internal/protocol/wire"
 )
@@ -185,7 +186,7 @@ func (s *Service) Unprepared(mirror string) (list []clients.Client) {
 			list = append(list, client)
 		}
 	}
-	return clients.Merge(list)
+	return clientinfo.Merge(list)
 }
 
 func (s *Service) ofMirror(name string) *handover {

@@ -8,6 +8,7 @@ import (
 
 	"tidemark/internal/broker/clients"
 	"tidemark/internal/core/phrase"
+	"tidemark/internal/core/standby/clientinfo"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/status"
 )
@@ -19,7 +20,8 @@ func urgency(state string) int {
 
 func summarize(sc scope, since types.Millis, all seen, there atSource, names func(types.ProducerID) string) status.Arrivals {
 	r := status.Arrivals{Mirror: sc.mirror.Name, FailoverAt: sc.failoverAt, Since: since, Fenced: sc.mirror.SourceFence != nil, Incomplete: all.Incomplete,
-		Groups: append([]status.GroupArrival{}, all.Groups...), Connected: append([]clients.Client{}, clients.Merge(all.Connected)...),
+		Groups:       append([]status.GroupArrival{}, all.Groups...),
+		Connected:    append([]clients.Client{}, clientinfo.Merge(all.Connected)...),
 		SourceWrites: sourceWrites(all.Writes, there.offsets)}
 	for i, g := range r.Groups {
 		r.Groups[i].State = groupState(g, there.occupied[g.Group], sc.failoverAt > 0, since)

@@ -14,25 +14,13 @@ import (
 	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/standby/outcome"
+	"tidemark/internal/core/standby/returnplan/returnapi"
 	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/mirror/status"
 )
 
-// Codes that the planner and the CLI share with this package.
-const (
-	// Denied is the blocker of all missing permissions.
-	Denied = "denied"
-	// UseAdmin is the step that repeats a preview with other credentials.
-	UseAdmin = "use-admin"
-	// Deletes begins the codes of what a return deletes at Kafka because it was deleted here.
-	Deletes = "deletes-"
-	// ChangesLeft and TooSlow say what a return lacks without the recommended plan.
-	ChangesLeft = "changes-left"
-	TooSlow     = "too-slow"
-)
-
 // IsDeletion reports whether a finding names something that a return deletes because it was deleted here.
-func IsDeletion(n note.Note) bool { return strings.HasPrefix(n.Code, Deletes) }
+func IsDeletion(n note.Note) bool { return strings.HasPrefix(n.Code, returnapi.Deletes) }
 
 var modeTexts = map[string]string{
 	meta.ModeRebuild: "It DELETES and rebuilds at Kafka",
@@ -121,7 +109,7 @@ func modes(topic, mode string, renumber bool) (notes []note.Note) {
 // warnings also wait for the next preview, because most of them have that cause.
 func finishPlan(notes []note.Note, blockers, messages []string) []note.Note {
 	notes = note.Cover(note.Cover(notes, note.Blocker, blockers...), note.Notice, messages...)
-	denied := note.Has(notes, Denied)
+	denied := note.Has(notes, returnapi.Denied)
 	for i, n := range notes {
 		premature := len(blockers) > 0 && n.Severity.IsStep() && n.Severity != note.Fix
 		if premature || denied && n.Severity == note.Warning {

@@ -8,13 +8,13 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/note"
+	"tidemark/internal/core/standby/returnplan/findings"
+	"tidemark/internal/core/standby/returnplan/planrecord"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/report/situation"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/mirror/tokafka/kafkareturn/driving"
-	"tidemark/internal/mirror/tokafka/kafkareturn/findings"
-	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
 )
 
 func finishAdvice(to *meta.ToSource) (lines []string) {

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/returnplan/planrecord"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
-	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
 )
 
 // Kafka can lose returned records in a crash or an unclean election, and give their offsets to others. The new ones

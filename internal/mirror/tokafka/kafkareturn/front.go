@@ -3,16 +3,17 @@ package kafkareturn
 import (
 	"context"
 	"fmt"
+	"reflect"
 	"slices"
 
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/standby/outcome"
+	"tidemark/internal/core/standby/returnplan/planrecord"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/mirror/tokafka/kafkareturn/driving"
 	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
-	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
 )
 
 // operation is a return or a restore at the source. Both are started, resumed and aborted alike.
@@ -94,7 +95,7 @@ func (svc *Service) begin(ctx context.Context, op operation, rec *meta.MirrorRec
 	ret.FitLevel(localstate.FeatureLevel(svc.env))
 	return svc.env.Update(ctx, rec.Name, func(now *meta.MirrorRecord) error {
 		failedOver := op == restoring && now.Want == meta.WantStopped
-		if now.StartID != rec.StartID || failedOver || now.Writing() != nil || !planrecord.Equal(*op.slot(now), *op.slot(rec)) {
+		if now.StartID != rec.StartID || failedOver || now.Writing() != nil || !reflect.DeepEqual(*op.slot(now), *op.slot(rec)) {
 			return op.stale(rec.Name, c.plan)
 		}
 		*op.slot(now) = ret

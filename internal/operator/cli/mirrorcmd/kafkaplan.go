@@ -11,6 +11,7 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/standby/outcome"
+	"tidemark/internal/core/standby/returnplan/returnapi"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/report/briefing"
 	"tidemark/internal/mirror/status"
@@ -32,7 +33,7 @@ func startStep(action string, c command) note.Note {
 // withAdminStep gives the step that asks for other credentials its command.
 func withAdminStep(notes []note.Note, preview command) []note.Note {
 	for i, n := range notes {
-		if n.Code == briefing.UseAdmin {
+		if n.Code == returnapi.UseAdmin {
 			notes[i].Commands = []string{preview.toggle("--dry-run", true).flag("--admin-config", mirrorconfig.AdminFile).
 				String()}
 		}

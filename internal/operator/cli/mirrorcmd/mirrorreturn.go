@@ -12,6 +12,7 @@ import (
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/phrase"
+	"tidemark/internal/core/standby/returnplan/returnapi"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/report/briefing"
 	"tidemark/internal/mirror/status"
@@ -202,7 +203,7 @@ func (c *mirrorReturnCmd) confirmPlan(ctx context.Context, s cmdenv.Streams, cl 
 		warning += " It deletes there what was deleted here, as listed above."
 	}
 	warning += renumberWarning(p.Topics, func(t status.ReturnTopicPlan) (string, bool) { return t.Topic, t.Renumber })
-	if slices.ContainsFunc(p.Hanging, func(t status.HangingTransaction) bool { return t.Action == status.HangingAborted }) {
+	if slices.ContainsFunc(p.Hanging, func(t status.HangingTransaction) bool { return t.Action == returnapi.HangingAborted }) {
 		warning += " It aborts the listed hanging transactions, which cannot be undone."
 	}
 	if groups := groupsLeftShort(p); groups != "" {

@@ -10,6 +10,7 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/note"
+	"tidemark/internal/core/standby/returnplan/returnapi"
 	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/mirror/report/briefing"
@@ -64,7 +65,7 @@ func (c *mirrorReturnCmd) blockedRecommendation(asked status.ReturnPlan) []note.
 	notes := []note.Note{note.Outcome.Of("recommendation-blocked").Says("The recommended plan is BLOCKED for the " +
 		"reasons below, so it has no plan id. The return that you asked for is not blocked, but does less.")}
 	for _, n := range asked.Findings {
-		if n.Code == briefing.ChangesLeft || n.Code == briefing.TooSlow {
+		if n.Code == returnapi.ChangesLeft || n.Code == returnapi.TooSlow {
 			notes = append(notes, n)
 		}
 	}

@@ -8,9 +8,9 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/standby/outcome"
+	"tidemark/internal/core/standby/returnplan/findings"
 	"tidemark/internal/mirror/report/briefing"
 	"tidemark/internal/mirror/status"
-	"tidemark/internal/mirror/tokafka/kafkareturn/findings"
 	"tidemark/internal/operator/cli/cmdenv"
 )
 

@@ -6,10 +6,10 @@ import (
 	"testing"
 
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/returnplan/planrecord"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
-	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
 )
 
 func replacement(phase meta.ReturnPhase) *meta.Return {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"reflect"
 	"time"
 
 	"tidemark/internal/base/clock"
@@ -14,7 +15,6 @@ import (
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
 	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
-	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
 	"tidemark/internal/protocol/source"
 )
@@ -101,7 +101,7 @@ func (d *copier) withKafka(ctx context.Context, run step) (err error) {
 
 // isCurrent reports whether a stored return is the driver's. It compares each version only once.
 func (d *copier) isCurrent(stored *meta.Return) bool {
-	if stored != nil && stored != d.compared && planrecord.Equal(stored, d.ret) {
+	if stored != nil && stored != d.compared && reflect.DeepEqual(stored, d.ret) {
 		d.compared = stored
 	}
 	return stored != nil && stored == d.compared
@@ -135,7 +135,7 @@ func (d *copier) updateMirror(ctx context.Context, change func(*meta.MirrorRecor
 	}
 	var next *meta.Return
 	err := d.env.Update(d.env.Ctx, d.rec.Name, func(rec *meta.MirrorRecord) error { // its own success cancels ctx
-		if !planrecord.Equal(*d.kind.slot(rec), d.ret) {
+		if !reflect.DeepEqual(*d.kind.slot(rec), d.ret) {
 			return errors.New("the return has changed")
 		}
 		next = d.ret.Clone()

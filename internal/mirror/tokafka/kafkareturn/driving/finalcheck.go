@@ -8,11 +8,11 @@ import (
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/outcome"
-	"tidemark/internal/mirror/tokafka/kafkareturn/findings"
+	"tidemark/internal/core/standby/returnplan/findings"
+	"tidemark/internal/core/standby/returnplan/planrecord"
 	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
 	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
-	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
 )
 

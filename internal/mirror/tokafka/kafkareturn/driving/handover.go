@@ -9,10 +9,11 @@ import (
 	"tidemark/internal/broker/clients"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/phrase"
+	"tidemark/internal/core/standby/clientinfo"
+	"tidemark/internal/core/standby/returnplan/findings"
+	"tidemark/internal/core/standby/returnplan/planrecord"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/status"
-	"tidemark/internal/mirror/tokafka/kafkareturn/findings"
-	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
 	"tidemark/internal/protocol/source"
 )
@@ -69,7 +70,7 @@ func (d *returnDriver) handOver(ctx context.Context, groups tasks.GroupSet) (nex
 	if err != nil {
 		return nil, err
 	}
-	awaited := awaitedConsumers(found.Unprepared, clients.Merge(found.Clients), now)
+	awaited := awaitedConsumers(found.Unprepared, clientinfo.Merge(found.Clients), now)
 	if d.preparedAt == 0 {
 		d.preparedAt = d.env.Node.Now()
 	}
@@ -77,7 +78,7 @@ func (d *returnDriver) handOver(ctx context.Context, groups tasks.GroupSet) (nex
 	case len(awaited) > 0:
 		d.awaited = fmt.Errorf("these consumers must fetch again or be stopped: %s", phrase.Names(awaited))
 	case len(groups.Occupied) > 0:
-		d.awaited = tasks.GroupSet{ActiveAtKafka: groups.ActiveAtKafka}.Idle()
+		d.awaited = tasks.GroupSet{Groups: planrecord.Groups{ActiveAtKafka: groups.ActiveAtKafka}}.Idle()
 	case d.removed.mayRejoin(now):
 		d.awaited = errors.New("members that were removed at Kafka would rejoin now if they were still running")
 	case now-d.preparedAt < refreshMs:
@@ -85,7 +86,7 @@ func (d *returnDriver) handOver(ctx context.Context, groups tasks.GroupSet) (nex
 	default:
 		return func(r *meta.Return) {
 			r.ReleasedAt = now
-			recordRestarts(r, clients.Merge(found.Clients), now)
+			recordRestarts(r, clientinfo.Merge(found.Clients), now)
 		}, nil
 	}
 	return nil, nil
@@ -126,8 +127,8 @@ func (r *removals) mayRejoin(now types.Millis) bool {
 // silent connection does not count if its client fetches on another one, or keeps no position.
 func awaitedConsumers(unprepared, connected []clients.Client, now types.Millis) (ids []string) {
 	for _, c := range unprepared {
-		i, found := slices.BinarySearchFunc(connected, c, clients.Compare)
-		if now-c.FetchedAt < localstate.SilentMs || found && localstate.IsPaused(connected[i], now) {
+		i, found := slices.BinarySearchFunc(connected, c, clientinfo.Compare)
+		if now-c.FetchedAt < planrecord.SilentMs || found && planrecord.IsPaused(connected[i], now) {
 			ids = append(ids, c.ClientID)
 		}
 	}
@@ -172,7 +173,7 @@ func noteMove(r *meta.Return, moved departure) {
 func recordRestarts(r *meta.Return, connected []clients.Client, now types.Millis) {
 	var ids []string
 	for _, c := range connected {
-		if localstate.RestartReason(c, r, now) != "" {
+		if planrecord.RestartReason(c, r, now) != "" {
 			ids = append(ids, c.ClientID)
 		}
 	}

@@ -9,10 +9,10 @@ import (
 
 	"tidemark/internal/config"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/returnplan/planrecord"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/role/aclfence"
-	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
 )
 
 // reopenKafka gives Kafka its final settings, deletes what was deleted here, lifts its fence and moves the clients there.

@@ -10,6 +10,8 @@ import (
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/note"
+	"tidemark/internal/core/standby/returnplan/findings"
+	"tidemark/internal/core/standby/returnplan/planrecord"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
@@ -18,11 +20,9 @@ import (
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/mirror/tokafka/kafkaaccess"
 	"tidemark/internal/mirror/tokafka/kafkaadmin"
-	"tidemark/internal/mirror/tokafka/kafkareturn/findings"
 	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
 	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
-	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
 	"tidemark/internal/protocol/source"
 )
@@ -139,7 +139,7 @@ func (d *restoreDriver) stage(ctx context.Context) error {
 		if !found || !ok || int(local.Record.Partitions) != len(t.Partitions) {
 			return halts.Outdatedf("the history no longer has topic %s as the plan describes it", t.Past.Of)
 		}
-		planrecord.Place(t, past)
+		localstate.PlacePast(t, past)
 		t.Past.Old, t.Past.Final, t.Past.Archived = planned.Past.Old, planned.Past.Final, planned.Past.Archived
 		t.ID = local.ID
 		for n, p := range t.Partitions {
@@ -175,7 +175,7 @@ func (d *restoreDriver) stage(ctx context.Context) error {
 		r.Notes = slices.Concat(r.Notes, staged.HoleWarnings[first:])
 		findings.Record(r, findings.Routine, unproven...) // the preview has warned of it
 		if len(moved) > 0 {                               // the preview's offsets would be behind the output
-			planrecord.FollowStaged(r, staged.Groups)
+			localstate.FollowStaged(r, staged.Groups)
 		}
 		if !backlog.Transactional {
 			r.Settings = nil

@@ -9,8 +9,9 @@ import (
 
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/returnplan/findings"
+	"tidemark/internal/core/standby/returnplan/planrecord"
 	"tidemark/internal/mirror/tokafka/kafkaaccess"
-	"tidemark/internal/mirror/tokafka/kafkareturn/findings"
 	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
 	"tidemark/internal/protocol/source"
@@ -76,7 +77,7 @@ func TestACutoverCarriesThePresentGroupConfigs(t *testing.T) {
 		err := kafkaaccess.SetGroupSettings(t.Context(), kafka, planned, false)
 		for step := range steps {
 			next, failed := refreshGroupSettings(t.Context(), kafka, image, rec,
-				tasks.GroupSet{Shares: []string{"moving"}, AtKafka: []string{"moving", "staying"}})
+				tasks.GroupSet{Groups: planrecord.Groups{Shares: []string{"moving"}, AtKafka: []string{"moving", "staying"}}})
 			if failed != nil || (next != nil) != (step == 0) {
 				t.Fatalf("step %d changes the record: %t, and fails with %v", step, next != nil, failed)
 			}
@@ -97,7 +98,7 @@ func TestACutoverCarriesThePresentGroupConfigs(t *testing.T) {
 func TestARejectedConfigOfAMovingGroupHaltsTheReturn(t *testing.T) {
 	image := imageWith(t, tasks.ShareConfigs{"moving": {isolation: "rejected"}})
 	_, err := refreshGroupSettings(t.Context(), groupConfigs{}, image, &meta.MirrorRecord{Return: &meta.Return{}},
-		tasks.GroupSet{Shares: []string{"moving"}, AtKafka: []string{"moving", "staying"}})
+		tasks.GroupSet{Groups: planrecord.Groups{Shares: []string{"moving"}, AtKafka: []string{"moving", "staying"}}})
 	if halts.Code(err) != meta.HaltRefused {
 		t.Errorf("got %v", err)
 	}

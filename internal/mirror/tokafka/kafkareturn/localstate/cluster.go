@@ -2,24 +2,13 @@ package localstate
 
 import (
 	"context"
-	"strings"
 
-	"tidemark/internal/broker/clients"
 	"tidemark/internal/core/acl"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/status"
 )
-
-// SilentMs is the time without a fetch after which a connection may be a leftover.
-const SilentMs = types.Millis(30_000)
-
-// IsPaused reports a consumer that has stopped fetching and may resume where it was. A group
-// member gets new positions when it rejoins, and Streams' restore consumer with each task.
-func IsPaused(c clients.Client, now types.Millis) bool {
-	return c.FetchedAt > 0 && now-c.FetchedAt >= SilentMs && !c.Member && !strings.HasSuffix(c.ClientID, "-restore-consumer")
-}
 
 // History reproduces earlier states of a mirror (restore.Service).
 type History interface {

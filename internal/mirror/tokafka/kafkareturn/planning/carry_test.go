@@ -8,6 +8,7 @@ import (
 	"tidemark/internal/core/acl"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/outcome"
+	"tidemark/internal/core/standby/returnplan/planrecord"
 	"tidemark/internal/mirror/role/aclfence"
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
@@ -27,7 +28,7 @@ func planningToCarry(t *testing.T, here ...acl.Binding) *planner {
 	env, rec, kafka := mirrortest.CarryingACLs(t, here...)
 	return &planner{env: env, image: env.Node.Image(), rec: rec, ret: rec.Return, kafka: kafka, topics: []string{"t"},
 		view: kafkastate.View{Metadata: &source.Metadata{}}, cluster: 1 << acl.Alter,
-		moving: tasks.GroupSet{Names: []string{"billing"}}}
+		moving: tasks.GroupSet{Groups: planrecord.Groups{Names: []string{"billing"}}}}
 }
 
 // lockouts returns what a preview says of the carried ACLs if Kafka allows everyone where it has none.

@@ -13,14 +13,14 @@ import (
 	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/standby/outcome"
+	"tidemark/internal/core/standby/returnplan/planrecord"
+	"tidemark/internal/core/standby/returnplan/returnapi"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/mirrorconfig"
-	"tidemark/internal/mirror/report/briefing"
 	"tidemark/internal/mirror/tokafka/kafkaaccess"
 	"tidemark/internal/mirror/tokafka/kafkareturn/deletions"
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
 	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
-	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
 	"tidemark/internal/protocol/source"
 )
 
@@ -46,17 +46,17 @@ type changes struct {
 }
 
 var (
-	noteDeletesTopics = note.Outcome.Of(briefing.Deletes + "topics").
+	noteDeletesTopics = note.Outcome.Of(returnapi.Deletes + "topics").
 				Says("It saves in the vault and DELETES at Kafka these topics, which were deleted here")
-	noteDeletesGroups = note.Outcome.Of(briefing.Deletes + "groups").
+	noteDeletesGroups = note.Outcome.Of(returnapi.Deletes + "groups").
 				Says("It DELETES at Kafka these groups, which were deleted here")
-	noteDeletesOffsets = note.Outcome.Of(briefing.Deletes + "offsets").
+	noteDeletesOffsets = note.Outcome.Of(returnapi.Deletes + "offsets").
 				Says("It DELETES at Kafka the offsets that were deleted here of")
-	noteRemovesACLs = note.Outcome.Of(briefing.Deletes + "acls").
+	noteRemovesACLs = note.Outcome.Of(returnapi.Deletes + "acls").
 			Says("It REMOVES at Kafka these ACLs, which were removed here")
-	noteRemovesQuotas = note.Outcome.Of(briefing.Deletes + "quotas").
+	noteRemovesQuotas = note.Outcome.Of(returnapi.Deletes + "quotas").
 				Says("It REMOVES at Kafka these quotas, which were removed here")
-	noteChangesLeft = warning(briefing.ChangesLeft, "Without --carry changes, Kafka does NOT get these changes that were made here")
+	noteChangesLeft = warning(returnapi.ChangesLeft, "Without --carry changes, Kafka does NOT get these changes that were made here")
 )
 
 func (c *changes) leave(what string) {

@@ -9,24 +9,26 @@ import (
 	"tidemark/internal/broker/clients"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/phrase"
+	"tidemark/internal/core/standby/clientinfo"
 	"tidemark/internal/core/standby/note"
+	"tidemark/internal/core/standby/returnplan/findings"
+	"tidemark/internal/core/standby/returnplan/planrecord"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/status"
-	"tidemark/internal/mirror/tokafka/kafkareturn/findings"
 	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
 )
 
 var restartNotes = map[string]note.Note{
-	localstate.RestartTransactional: findings.Restart.Explains("Kafka does not know these transactional producers' " +
+	planrecord.RestartTransactional: findings.Restart.Explains("Kafka does not know these transactional producers' " +
 		"epochs, and fails them. Restart them after the cutover"),
-	localstate.RestartSequenceGap: findings.Restart.Explains("librdkafka's idempotent producer can fail at Kafka with " +
+	planrecord.RestartSequenceGap: findings.Restart.Explains("librdkafka's idempotent producer can fail at Kafka with " +
 		"OUT_OF_ORDER_SEQUENCE_NUMBER. Restart these after the cutover"),
-	localstate.RestartNewTopicID: findings.Restart.Explains("franz-go fails with UNKNOWN_TOPIC_ID on a topic that is " +
+	planrecord.RestartNewTopicID: findings.Restart.Explains("franz-go fails with UNKNOWN_TOPIC_ID on a topic that is " +
 		"created or rebuilt. Restart these after the cutover"),
-	localstate.RestartLowerOffsets: noteStopConsumers.Explains("Kafka's offsets will be lower, " +
+	planrecord.RestartLowerOffsets: noteStopConsumers.Explains("Kafka's offsets will be lower, " +
 		"so a running consumer could skip records. The cutover waits until you stop these"),
-	localstate.RestartNotFetching: noteStopConsumers.Explains("A consumer that does not fetch cannot be prepared, " +
+	planrecord.RestartNotFetching: noteStopConsumers.Explains("A consumer that does not fetch cannot be prepared, " +
 		"and could skip records. The cutover waits until these fetch again or are stopped"),
 }
 
@@ -60,14 +62,14 @@ func (p *planner) planClients(ctx context.Context) error {
 	p.notes.Add(noteHandover)
 	p.checkWayToKafka(found.Clients)
 	p.planBalancer(ctx)
-	p.explainFranzGo(clients.Merge(found.Clients), p.env.Node.Now())
+	p.explainFranzGo(clientinfo.Merge(found.Clients), p.env.Node.Now())
 	for _, t := range p.ret.Topics {
 		if !t.Renumber && slices.ContainsFunc(t.Partitions, func(p meta.ReturnPartition) bool { return p.Map.Shift() > 0 }) {
 			p.notes.AddFor(noteRereads, t.Name)
 		}
 	}
-	for _, c := range clients.Merge(found.Clients) {
-		if reason := localstate.RestartReason(c, p.ret, p.env.Node.Now()); reason != "" {
+	for _, c := range clientinfo.Merge(found.Clients) {
+		if reason := planrecord.RestartReason(c, p.ret, p.env.Node.Now()); reason != "" {
 			p.shown.Restarts = append(p.shown.Restarts, status.ClientRestart{ClientID: c.ClientID, Host: c.Host, Software: c.Software, Reason: reason})
 			p.notes.AddFor(restartNotes[reason], c.ClientID)
 		}
@@ -162,7 +164,7 @@ func (svc *Service) ResumesWithClients(ctx context.Context, rec *meta.MirrorReco
 // ignores hidden leader epochs, and a cooperative member keeps fetching from its old position until it has rejoined.
 func (p *planner) explainFranzGo(connected []clients.Client, now types.Millis) {
 	for _, c := range connected {
-		if c.Software != "kgo" || localstate.RestartReason(c, p.ret, now) != "" {
+		if c.Software != "kgo" || planrecord.RestartReason(c, p.ret, now) != "" {
 			continue
 		}
 		var repeats int64

@@ -6,8 +6,8 @@ import (
 
 	"tidemark/internal/broker/clients"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/returnplan/planrecord"
 	"tidemark/internal/core/types"
-	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
 )
 
 func TestWhoNeedsARestart(t *testing.T) {
@@ -22,20 +22,20 @@ func TestWhoNeedsARestart(t *testing.T) {
 		client clients.Client
 		want   string
 	}{
-		{"same", clients.Client{TransactionalID: "x"}, localstate.RestartTransactional},
+		{"same", clients.Client{TransactionalID: "x"}, planrecord.RestartTransactional},
 		{"staying", clients.Client{TransactionalID: "x"}, ""},
-		{"same", clients.Client{Software: "confluent-kafka-python", Idempotent: true}, localstate.RestartSequenceGap},
+		{"same", clients.Client{Software: "confluent-kafka-python", Idempotent: true}, planrecord.RestartSequenceGap},
 		{"same", clients.Client{Software: "librdkafka"}, ""},
 		{"same", clients.Client{Software: "kgo", Idempotent: true}, ""},
-		{"rebuilt", clients.Client{Software: "kgo", FetchedAt: now}, localstate.RestartNewTopicID},
+		{"rebuilt", clients.Client{Software: "kgo", FetchedAt: now}, planrecord.RestartNewTopicID},
 		{"rebuilt", clients.Client{Software: "apache-kafka-java", FetchedAt: now}, ""},
-		{"lower", clients.Client{FetchedAt: now}, localstate.RestartLowerOffsets},
+		{"lower", clients.Client{FetchedAt: now}, planrecord.RestartLowerOffsets},
 		{"lower", clients.Client{ProducedAt: now}, ""},
 		{"higher", clients.Client{FetchedAt: now}, ""},
-		{"same", clients.Client{FetchedAt: now - localstate.SilentMs}, localstate.RestartNotFetching},
+		{"same", clients.Client{FetchedAt: now - planrecord.SilentMs}, planrecord.RestartNotFetching},
 	} {
 		c.client.Topics = []string{c.topic}
-		if got := localstate.RestartReason(c.client, ret, now); got != c.want {
+		if got := planrecord.RestartReason(c.client, ret, now); got != c.want {
 			t.Errorf("%+v: %q, want %q", c.client, got, c.want)
 		}
 	}

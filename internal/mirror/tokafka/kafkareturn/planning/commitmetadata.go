@@ -5,10 +5,10 @@ import (
 
 	"tidemark/internal/core/group"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/returnplan/planrecord"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/status"
-	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
 )
 
 var noteMetadataCleared = warning("metadata-cleared", "These groups lose their commits' metadata, "+

@@ -7,12 +7,12 @@ import (
 	"tidemark/internal/core/acl"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/note"
+	"tidemark/internal/core/standby/returnplan/planrecord"
+	"tidemark/internal/core/standby/returnplan/returnapi"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
-	"tidemark/internal/mirror/report/briefing"
 	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
-	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
 )
 
 // Records that were deleted here since the failover, alone or with a topic that was then recreated.
@@ -20,7 +20,7 @@ import (
 var (
 	noteRecreated = note.Outcome.Of("recreated").Says("These topics were deleted and recreated here since the " +
 		"failover, so Kafka still has their predecessors")
-	noteRaisesStart = note.Outcome.Of(briefing.Deletes + "records").
+	noteRaisesStart = note.Outcome.Of(returnapi.Deletes + "records").
 			Says("It DELETES at Kafka the records that were deleted " +
 			"here, and any unmirrored records that follow them, in")
 	noteTailDeleted = detail("tail-deleted", "Kafka's records go to the vault and are not replayed, "+

@@ -9,10 +9,10 @@ import (
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/outcome"
+	"tidemark/internal/core/standby/returnplan/returnapi"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
-	"tidemark/internal/mirror/report/briefing"
 	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
 	"tidemark/internal/mirror/tokafka/kafkareturn/pace"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
@@ -203,9 +203,9 @@ func (p *planner) setDuration(link writeback.Link, parts []timed) {
 	mayRenumber := localstate.FeatureLevel(p.env) >= meta.LevelLongRunning
 	if faster, ends := p.seconds(parts); ends && mayRenumber && (!finishes || faster < seconds/2) {
 		p.duration.renumber = slices.Compact(topics)
-		p.notes.AddFor(warning(briefing.TooSlow, "%s Use --renumber for", p.duration.why()), p.duration.renumber...)
+		p.notes.AddFor(warning(returnapi.TooSlow, "%s Use --renumber for", p.duration.why()), p.duration.renumber...)
 	} else if !finishes {
-		p.notes.Add(warning(briefing.TooSlow, "The applications write faster than this return can copy. "+
+		p.notes.Add(warning(returnapi.TooSlow, "The applications write faster than this return can copy. "+
 			"Slow them down, or raise socket.receive.buffer.bytes and socket.send.buffer.bytes at Kafka."))
 	}
 }

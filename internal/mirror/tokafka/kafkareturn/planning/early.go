@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/returnplan/planrecord"
 	"tidemark/internal/mirror/status"
-	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
 )
 
 // A move to another Kafka is a switchover followed by a return. An early preview plans that return

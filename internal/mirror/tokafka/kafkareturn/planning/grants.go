@@ -7,8 +7,9 @@ import (
 	"strings"
 
 	"tidemark/internal/core/acl"
+	"tidemark/internal/core/standby/returnplan/planrecord"
 	"tidemark/internal/mirror/status"
-	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
+	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
 	"tidemark/internal/protocol/source"
 )
@@ -137,5 +138,5 @@ func (p *restorePlanner) anticipateRestoreGrants(ctx context.Context, past statu
 			p.needed.add(onTopic(name), acl.Create)
 		}
 	}
-	return p.requireGroups(ctx, planrecord.GroupsOf(planrecord.PastOffsets(p.ret, p.query.Prefix, past.Groups)))
+	return p.requireGroups(ctx, planrecord.GroupsOf(localstate.PastOffsets(p.ret, p.query.Prefix, past.Groups)))
 }

@@ -5,9 +5,9 @@ import (
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/phrase"
+	"tidemark/internal/core/standby/returnplan/findings"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/status"
-	"tidemark/internal/mirror/tokafka/kafkareturn/findings"
 )
 
 // afterRebuild says how a group gets the records that a rebuild moves to the vault, by the advice for their replay.

@@ -10,6 +10,8 @@ import (
 	"tidemark/internal/core/acl"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/note"
+	"tidemark/internal/core/standby/returnplan/planrecord"
+	"tidemark/internal/core/standby/returnplan/returnapi"
 	"tidemark/internal/core/standby/txnhistory"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
@@ -18,7 +20,6 @@ import (
 	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
 	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
-	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
 	"tidemark/internal/protocol/source"
 )
@@ -78,11 +79,11 @@ func (p *planner) planOpen(ctx context.Context, t hanging.Transaction) error {
 	case t.Verdict == hanging.Alive:
 		return nil
 	case rebuilt && (t.Verdict == hanging.Hanging || overdue):
-		shown.Action = status.HangingDeleted
+		shown.Action = returnapi.HangingDeleted
 		p.notes.AddFor(loss("hanging-deleted", "The rebuild deletes hanging transactions with their topic. "+
 			"Their records go to the vault, where a replay needs --open-transactions"), t.TopicPartition.String())
 	case t.Verdict == hanging.Unproven:
-		shown.Action, shown.Command = status.HangingUnproven, hanging.AbortCommand(p.kafka.Config(), t.Identity())
+		shown.Action, shown.Command = returnapi.HangingUnproven, hanging.AbortCommand(p.kafka.Config(), t.Identity())
 		p.notes.AddFor(warning("hanging-unproven", "Open transactions may be hanging. No coordinator lists their "+
 			"producers, but one may be down or hide them from a user without Describe on the transactional ids"),
 			t.TopicPartition.String())
@@ -112,7 +113,7 @@ func (p *planner) planAbort(ctx context.Context, t hanging.Transaction, shown st
 	}
 	surveys := p.surveys[t.Topic]
 	if obstacle == "" {
-		shown.Action, p.ret.Hanging = status.HangingAborted, append(p.ret.Hanging, t.Identity())
+		shown.Action, p.ret.Hanging = returnapi.HangingAborted, append(p.ret.Hanging, t.Identity())
 		finding := loss("hanging-aborted",
 			"The return first ABORTS hanging transactions, which no coordinator will end. "+
 				"Consumers never get their records, even if a coordinator reports a commit")
@@ -127,7 +128,7 @@ func (p *planner) planAbort(ctx context.Context, t hanging.Transaction, shown st
 		}
 		p.notes.AddFor(finding, t.TopicPartition.String())
 	} else {
-		shown.Action, shown.Command = status.HangingManual, hanging.AbortCommand(p.kafka.Config(), t.Identity())
+		shown.Action, shown.Command = returnapi.HangingManual, hanging.AbortCommand(p.kafka.Config(), t.Identity())
 		severity := note.Blocker
 		if t.Topic == txnhistory.OffsetsTopic { // it blocks only if it holds offsets of a group that moves
 			severity = note.Warning
@@ -176,7 +177,7 @@ func (p *planner) abortsAllIn(tp types.TopicPartition) (aborts bool) {
 		if t.Topic != tp.Topic || t.Partition != tp.Partition {
 			continue
 		}
-		if t.Action != status.HangingAborted {
+		if t.Action != returnapi.HangingAborted {
 			return false
 		}
 		aborts = true

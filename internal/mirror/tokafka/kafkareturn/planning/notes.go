@@ -7,11 +7,11 @@ import (
 	"tidemark/internal/core/acl"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/note"
+	"tidemark/internal/core/standby/returnplan/findings"
+	"tidemark/internal/core/standby/returnplan/planrecord"
+	"tidemark/internal/core/standby/returnplan/returnapi"
 	"tidemark/internal/core/standby/writeback"
-	"tidemark/internal/mirror/report/briefing"
 	"tidemark/internal/mirror/status"
-	"tidemark/internal/mirror/tokafka/kafkareturn/findings"
-	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
 )
 
 // explain states what a topic's mode means. Until one is chosen, it states both.
@@ -41,7 +41,7 @@ func pauseOperator(until string) note.Note {
 }
 
 func (p *planner) denied(operation acl.Operation, on string) note.Note {
-	return blocker(briefing.Denied, "%s lacks permissions at Kafka", p.kafka.Config().Principal()).
+	return blocker(returnapi.Denied, "%s lacks permissions at Kafka", p.kafka.Config().Principal()).
 		About(kafkaOperations[operation]).Explains("%s", p.lacks(operation, on))
 }
 
@@ -79,8 +79,8 @@ func (p *planner) messages() (blockers, others []string) {
 func (p *planner) findings() []note.Note {
 	notes := slices.Concat(p.gathered())
 	commands := p.required
-	if note.Has(notes, briefing.Denied) && maps.Equal(p.ret.ClientConfig, p.mirrorConfig()) {
-		notes = append(notes, note.Fix.Of(briefing.UseAdmin).
+	if note.Has(notes, returnapi.Denied) && maps.Equal(p.ret.ClientConfig, p.mirrorConfig()) {
+		notes = append(notes, note.Fix.Of(returnapi.UseAdmin).
 			Asks("Preview again with the client properties of a Kafka user who may write. The mirror's user should only read."))
 	} else {
 		commands = append(p.needed.commands(p.kafka.Config()), commands...)

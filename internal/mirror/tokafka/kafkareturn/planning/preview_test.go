@@ -8,8 +8,8 @@ import (
 	"testing"
 
 	"tidemark/internal/core/acl"
+	"tidemark/internal/core/standby/returnplan/planrecord"
 	"tidemark/internal/mirror/status"
-	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
 	"tidemark/internal/protocol/source"
 )
 

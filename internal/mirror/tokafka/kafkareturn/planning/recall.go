@@ -7,10 +7,10 @@ import (
 	"slices"
 	"sync"
 
+	"tidemark/internal/core/standby/returnplan/planrecord"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/peer"
 	"tidemark/internal/mirror/status"
-	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
 )
 
 var opRecall = peer.Operation[string, previewed]{

@@ -9,9 +9,9 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/note"
-	"tidemark/internal/mirror/report/briefing"
+	"tidemark/internal/core/standby/returnplan/planrecord"
+	"tidemark/internal/core/standby/returnplan/returnapi"
 	"tidemark/internal/mirror/status"
-	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
 )
 
 // Preview plans a return. It also plans the recommended one if topics need a choice or are too slow with equal
@@ -93,7 +93,7 @@ func (svc *Service) planRenumbered(
 		"--renumber, with --yes.",
 		slow.duration.why(), phrase.Names(slow.duration.renumber))
 	p.shown.Message = slices.Insert(p.shown.Message, 0, why)
-	p.shown.Findings = append(p.shown.Findings, note.Warning.Of(briefing.TooSlow).For(why)...)
+	p.shown.Findings = append(p.shown.Findings, note.Warning.Of(returnapi.TooSlow).For(why)...)
 	return p, nil
 }
 

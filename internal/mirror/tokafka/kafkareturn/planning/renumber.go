@@ -6,16 +6,16 @@ import (
 	"slices"
 	"strings"
 
-	"tidemark/internal/broker/clients"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/clientinfo"
 	"tidemark/internal/core/standby/note"
+	"tidemark/internal/core/standby/returnplan/findings"
+	"tidemark/internal/core/standby/returnplan/planrecord"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/status"
-	"tidemark/internal/mirror/tokafka/kafkareturn/findings"
 	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
-	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
 	"tidemark/internal/mirror/txn/opentxns"
 	"tidemark/internal/protocol/source"
@@ -120,7 +120,7 @@ func (p *planner) planRenumberedClients(ctx context.Context) error {
 	}
 	found, err := p.leaders.Dispatch(ctx, p.rec.Name, tasks.Task{Kind: tasks.Clients}, nil)
 	var ungrouped []string
-	for _, c := range clients.Merge(found.Clients) {
+	for _, c := range clientinfo.Merge(found.Clients) {
 		reads := c.FetchedAt > 0 && c.MayUse(func(name string) bool { return planrecord.Has(topics, name) })
 		if reads && !c.Member && !strings.HasSuffix(c.ClientID, "-restore-consumer") {
 			ungrouped = append(ungrouped, c.ClientID+" at "+c.Host)

@@ -13,13 +13,13 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/outcome"
+	"tidemark/internal/core/standby/returnplan/findings"
+	"tidemark/internal/core/standby/returnplan/planrecord"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/status"
-	"tidemark/internal/mirror/tokafka/kafkareturn/findings"
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
 	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
-	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
 )
 
@@ -27,7 +27,7 @@ import (
 func (p *restorePlanner) planRestoredGroups(
 	ctx context.Context, groups []status.RestoredGroup, present kafkastate.Groups,
 ) (err error) {
-	p.to.Offsets = planrecord.PastOffsets(p.ret, p.query.Prefix, groups)
+	p.to.Offsets = localstate.PastOffsets(p.ret, p.query.Prefix, groups)
 	p.keepUnmirroredGroups(present)
 	var later []string
 	p.to.Offsets, later = present.WithLaterGroups(p.ret)

@@ -26,7 +26,6 @@ import (
 	"tidemark/internal/mirror/tokafka/hanging"
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
 	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
-	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
 )
 
 // restorePlanner builds the plan of a restore at the source. It changes nothing.
@@ -237,7 +236,7 @@ func (p *restorePlanner) planRestoredTopics(ctx context.Context) error {
 		if err := control.ValidTopicName(planned.Name); err != nil {
 			return fmt.Errorf("%w: %w", mirrorconfig.ErrSpec, err)
 		}
-		planrecord.Place(&planned, t)
+		localstate.PlacePast(&planned, t)
 		planned.Past.Archived = past.Archived && p.to.Replace
 		p.ret.Topics, p.topics, originals = append(p.ret.Topics, planned), append(p.topics, planned.Name), append(originals, t.Of)
 	}
@@ -348,7 +347,7 @@ func (p *restorePlanner) relateLogs(past status.Restore, before kafkastate.Snaps
 			facts.CopyOf[t.Name] = t.Past.Of
 		}
 		for n, plan := range t.Partitions {
-			log, present := outcome.Log{Deleted: planrecord.SourceStart(past.Topics[i], n),
+			log, present := outcome.Log{Deleted: localstate.SourceStart(past.Topics[i], n),
 				Bytes: past.Topics[i].Partitions[n].Bytes}, same && n < len(at.Ends)
 			if n < len(at.Ends) {
 				log.Shared = p.sharedWith(t, n, at.ID)

@@ -6,9 +6,9 @@ import (
 	"slices"
 
 	"tidemark/internal/core/acl"
+	"tidemark/internal/core/standby/returnplan/findings"
+	"tidemark/internal/core/standby/returnplan/planrecord"
 	"tidemark/internal/mirror/tokafka/kafkaaccess"
-	"tidemark/internal/mirror/tokafka/kafkareturn/findings"
-	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
 	"tidemark/internal/protocol/source"
 )

@@ -2,8 +2,8 @@ package planning
 
 import (
 	"tidemark/internal/core/standby/note"
+	"tidemark/internal/core/standby/returnplan/findings"
 	"tidemark/internal/core/standby/writeback"
-	"tidemark/internal/mirror/tokafka/kafkareturn/findings"
 )
 
 func blocker(code, text string, args ...any) note.Note {

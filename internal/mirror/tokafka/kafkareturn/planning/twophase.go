@@ -4,8 +4,8 @@ import (
 	"context"
 	"slices"
 
+	"tidemark/internal/core/standby/returnplan/planrecord"
 	"tidemark/internal/core/standby/writeback"
-	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
 	"tidemark/internal/mirror/txn/opentxns"
 )
 

@@ -12,23 +12,15 @@ import (
 	"tidemark/internal/core/group"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/phrase"
+	"tidemark/internal/core/standby/returnplan/planrecord"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
-	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
 	"tidemark/internal/protocol/source"
 )
 
-// LocalGroup is a group with offsets on returned topics.
-type LocalGroup struct {
-	Name string
-	// Active is set if it has members, or offsets in an open transaction.
-	Active  bool
-	Offsets []source.GroupPosition
-}
-
 // groupsHere lists the groups that this broker coordinates. The task's topics are sorted.
-func groupsHere(ctx context.Context, env *host.Env, t *Task) (groups []LocalGroup, err error) {
+func groupsHere(ctx context.Context, env *host.Env, t *Task) (groups []planrecord.LocalGroup, err error) {
 	if _, err := env.Groups.ClampAt(ctx, nil, t.Offices); err != nil { // lowers nothing; waits until all groups are loaded
 		return nil, err
 	}
@@ -36,11 +28,13 @@ func groupsHere(ctx context.Context, env *host.Env, t *Task) (groups []LocalGrou
 	for _, l := range listed {
 		entries, failed := env.GroupTable.Offsets(ctx, l.Group)
 		code = cmp.Or(code, failed)
-		g := LocalGroup{Name: l.Group, Active: l.State != group.Empty && l.State != group.Dead}
+		g := planrecord.LocalGroup{Name: l.Group, Active: l.State != group.Empty && l.State != group.Dead}
 		for _, e := range entries {
 			if _, ok := slices.BinarySearch(t.Topics, e.Topic); ok {
 				g.Active = g.Active || e.Unstable
-				g.Offsets = append(g.Offsets, source.GroupPosition{TopicPartition: e.TopicPartition, Offset: e.Offset, Metadata: e.Metadata})
+				g.Offsets = append(g.Offsets, planrecord.Position{
+					TopicPartition: e.TopicPartition, Offset: e.Offset, Metadata: e.Metadata,
+				})
 			}
 		}
 		if len(g.Offsets) > 0 {
@@ -55,13 +49,7 @@ func groupsHere(ctx context.Context, env *host.Env, t *Task) (groups []LocalGrou
 
 // GroupSet is the cluster's groups with offsets on returned topics.
 type GroupSet struct {
-	Moving                                     []LocalGroup
-	Names, Filtered, ActiveHere, ActiveAtKafka []string
-	// AtKafka are all of Kafka's groups, and expiring the moving ones whose offsets expire by
-	// the time at which they became empty.
-	AtKafka, Expiring []string
-	// Shares are the share groups among the moving ones, and SharesAtKafka among Kafka's.
-	Shares, SharesAtKafka []string
+	planrecord.Groups
 	// Occupied are the listings of ActiveAtKafka.
 	Occupied []source.GroupListing
 }
@@ -82,7 +70,7 @@ func (d *Dispatcher) FindGroups(
 	if err != nil {
 		return set, err
 	}
-	slices.SortFunc(found.Groups, func(a, b LocalGroup) int { return strings.Compare(a.Name, b.Name) })
+	slices.SortFunc(found.Groups, func(a, b planrecord.LocalGroup) int { return strings.Compare(a.Name, b.Name) })
 	for _, g := range found.Groups {
 		if !filter.Group(g.Name) {
 			set.Filtered = append(set.Filtered, g.Name)
@@ -127,24 +115,4 @@ func (set GroupSet) Idle() error {
 			phrase.Names(set.ActiveAtKafka))
 	}
 	return nil
-}
-
-// Translated returns the groups' offsets as Kafka is to have them, in order.
-func (set GroupSet) Translated(ret *meta.Return) (offsets []meta.RestoredOffset) {
-	for _, g := range set.Moving {
-		for _, o := range g.Offsets {
-			t := ret.Topic(o.Topic)
-			if int(o.Partition) >= len(t.Partitions) {
-				continue
-			}
-			plan := t.Partitions[o.Partition]
-			here := meta.RestoredOffset{Group: g.Name, Topic: o.Topic, Partition: o.Partition, Offset: o.Offset, Metadata: o.Metadata}
-			if t.Renumber || plan.Map.Shift() != 0 { // later records move even if the offset does not
-				here.Metadata = group.PortableMetadata(o.Metadata)
-			}
-			offsets = append(offsets, planrecord.MovedTo(here, max(plan.Map.Position(o.Offset), plan.Trim, plan.Start)))
-		}
-	}
-	slices.SortFunc(offsets, planrecord.CompareOffsets)
-	return offsets
 }

@@ -8,10 +8,10 @@ import (
 
 	"tidemark/internal/config"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/returnplan/planrecord"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/tokafka/kafkaaccess"
 	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
-	"tidemark/internal/mirror/tokafka/kafkareturn/planrecord"
 )
 
 // ShareConfigs holds the share.* configs of groups, by name. An empty value stands for a removal.

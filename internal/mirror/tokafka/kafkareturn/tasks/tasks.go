@@ -13,6 +13,7 @@ import (
 	"tidemark/internal/broker/clients"
 	"tidemark/internal/broker/coordinator"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/returnplan/planrecord"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
@@ -120,7 +121,7 @@ type Report struct {
 	Done    bool
 	Error   string
 	Results []Result
-	Groups  []LocalGroup
+	Groups  []planrecord.LocalGroup
 	// Clients are connected, and Unprepared are those that a handover has not reached.
 	Clients, Unprepared []clients.Client
 	// VaultRoom is by broker, for vaults with a limit.

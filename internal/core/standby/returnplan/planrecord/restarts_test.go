@@ -1,4 +1,4 @@
-package localstate
+package planrecord
 
 import (
 	"testing"

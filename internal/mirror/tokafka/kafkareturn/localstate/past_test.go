@@ -1,4 +1,4 @@
-package planrecord
+package localstate
 
 import (
 	"testing"

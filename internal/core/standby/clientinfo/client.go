@@ -1,4 +1,5 @@
-package clients
+// Package clientinfo describes the applications that are connected to a broker.
+package clientinfo
 
 import (
 	"cmp"
@@ -45,7 +46,7 @@ func Merge(list []Client) (merged []Client) {
 		m.Idempotent, m.Member = m.Idempotent || c.Idempotent, m.Member || c.Member
 		m.ProducedAt, m.FetchedAt = max(m.ProducedAt, c.ProducedAt), max(m.FetchedAt, c.FetchedAt)
 		for _, topic := range c.Topics {
-			m.addTopic(topic)
+			m.AddTopic(topic)
 		}
 	}
 	return merged
@@ -54,8 +55,8 @@ func Merge(list []Client) (merged []Client) {
 // topicsMax bounds Client.Topics.
 const topicsMax = 64
 
-// addTopic never changes the present list, which copies of the client share.
-func (c *Client) addTopic(topic string) {
+// AddTopic adds a topic to the sample. It never changes the present list, which copies of the client share.
+func (c *Client) AddTopic(topic string) {
 	if i, found := slices.BinarySearch(c.Topics, topic); !found && len(c.Topics) < topicsMax {
 		c.Topics = slices.Insert(slices.Clip(c.Topics), i, topic)
 	}

@@ -1,13 +1,22 @@
-package localstate
+package planrecord
 
 import (
 	"slices"
 	"strings"
 
-	"tidemark/internal/broker/clients"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/clientinfo"
 	"tidemark/internal/core/types"
 )
+
+// SilentMs is the time without a fetch after which a connection may be a leftover.
+const SilentMs = types.Millis(30_000)
+
+// IsPaused reports a consumer that has stopped fetching and may resume where it was. A group
+// member gets new positions when it rejoins, and Streams' restore consumer with each task.
+func IsPaused(c clientinfo.Client, now types.Millis) bool {
+	return c.FetchedAt > 0 && now-c.FetchedAt >= SilentMs && !c.Member && !strings.HasSuffix(c.ClientID, "-restore-consumer")
+}
 
 // Why a client needs a restart.
 const (
@@ -19,7 +28,7 @@ const (
 )
 
 // RestartReason says why a client will not continue at Kafka, or returns "".
-func RestartReason(c clients.Client, ret *meta.Return, now types.Millis) string {
+func RestartReason(c clientinfo.Client, ret *meta.Return, now types.Millis) string {
 	uses := func(match func(*meta.ReturnTopic) bool) bool {
 		return slices.ContainsFunc(ret.Topics, func(t meta.ReturnTopic) bool {
 			return match(&t) && c.MayUse(func(name string) bool { return name == t.Name })
