@@ -16,6 +16,8 @@ import (
 type TailWriters struct {
 	// Producers have a committed or unfinished transaction in it.
 	Producers []types.ProducerID `json:",omitempty"`
+	// Committed has the epochs of each one's commit markers. Those of a producer without an element are unknown.
+	Committed map[types.ProducerID]Epochs `json:",omitempty"`
 	// Plain is set if it has records outside transactions.
 	Plain bool `json:",omitempty"`
 	// FirstCommitAt is the time of its oldest commit marker, or 0.
@@ -25,8 +27,29 @@ type TailWriters struct {
 // Any reports whether the tail has records that a consumer of committed data may read.
 func (w TailWriters) Any() bool { return w.Plain || len(w.Producers) > 0 }
 
-// Add includes the writers of another partition.
+// unknownEpoch stands for the transactions of a tail that was not read.
+const unknownEpoch = -1
+
+// committedBy takes one of the Producers.
+func (w TailWriters) committedBy(producer types.ProducerID) Epochs {
+	if epochs, known := w.Committed[producer]; known {
+		return epochs
+	}
+	return EpochsOf(unknownEpoch)
+}
+
+// Add includes the writers of another partition. Copies of w are not affected.
 func (w *TailWriters) Add(o TailWriters) {
+	if len(o.Producers) > 0 {
+		committed := map[types.ProducerID]Epochs{}
+		for _, producer := range w.Producers {
+			committed[producer] = w.committedBy(producer)
+		}
+		for _, producer := range o.Producers {
+			committed[producer] = committed[producer].Union(o.committedBy(producer))
+		}
+		w.Committed = committed
+	}
 	w.Producers = slices.Compact(slices.Sorted(slices.Values(slices.Concat(w.Producers, o.Producers))))
 	w.Plain = w.Plain || o.Plain
 	if w.FirstCommitAt == 0 || o.FirstCommitAt != 0 && o.FirstCommitAt < w.FirstCommitAt {
@@ -84,6 +107,12 @@ type OffsetCommit struct {
 	Group, Topic string
 	// Moves is set if the group has offsets here, which replace those at Kafka.
 	Moves bool
+	// Single has the epochs of the transactions that have done so and have an epoch of their own. In the epochs of Shared,
+	// some transaction has, or may have.
+	Single, Shared Epochs `json:",omitempty"`
+	// Always are the topics that the producer is known to have written only in transactions with offsets, and Never
+	// those that it has written only in others.
+	Always, Never []string `json:",omitempty"`
 }
 
 // Commits are the transactional offset commits from the time of the tails.
@@ -91,6 +120,8 @@ type Commits struct {
 	List []OffsetCommit
 	// Incomplete is set if Kafka may have others.
 	Incomplete bool
+	// StateUnread says why the coordinators' log could not be read, so that Always and Never may be missing.
+	StateUnread string `json:",omitempty"`
 	// TwoPhase is set if a job like Flink's runs here. It keeps its input offsets in its own checkpoints, so it
 	// may read any topic, and may be any producer without commits.
 	TwoPhase bool
@@ -119,12 +150,15 @@ type applications struct {
 	// commits are by producer, and readers are groups by topic. Both cover only returned topics.
 	commits map[types.ProducerID][]OffsetCommit
 	readers map[string][]string
-	// unrepeated are the producers with input that the return does not give them again: it is not
-	// returned, or its tail stays at Kafka.
-	unrepeated map[types.ProducerID]bool
-	// suspects are the topics that a producer without known commits may have read.
-	suspects []string
-	twoPhase bool
+	// outside are the commits of other topics, by producer.
+	outside map[types.ProducerID][]OffsetCommit
+	// works are by topic, in the order of its producers.
+	works map[string][]work
+	// unrepeated are the topics whose tail the return does not give to its readers again.
+	unrepeated map[string]bool
+	// suspects are the topics that a transaction without known commits may have read.
+	suspects             []string
+	twoPhase, incomplete bool
 }
 
 // Advise recommends a mode for each topic that has none, and says which tails to replay afterwards.
@@ -139,11 +173,8 @@ func Advise(topics []TopicFacts, commits Commits) map[string]Advice {
 		}
 		out[t.Name] = advice
 	}
-	for _, c := range commits.List {
-		input := a.topics[c.Topic]
-		if input == nil || input.TailDeleted || input.Writers.Any() && !input.losesTail(out[c.Topic].Mode) {
-			a.unrepeated[c.Producer] = true
-		}
+	for _, t := range topics {
+		a.unrepeated[t.Name] = t.TailDeleted || t.Writers.Any() && !t.losesTail(out[t.Name].Mode)
 	}
 	for _, t := range topics {
 		if advice := out[t.Name]; (advice.Mode == meta.ModeRebuild || t.Truncated) && t.Writers.Any() {
@@ -172,7 +203,8 @@ func (a applications) requirePartitions(out map[string]Advice, rewritten []types
 
 func link(topics []TopicFacts, commits Commits) applications {
 	a := applications{topics: map[string]*TopicFacts{}, commits: map[types.ProducerID][]OffsetCommit{}, readers: map[string][]string{},
-		unrepeated: map[types.ProducerID]bool{}, twoPhase: commits.TwoPhase}
+		outside: map[types.ProducerID][]OffsetCommit{}, works: map[string][]work{}, unrepeated: map[string]bool{},
+		twoPhase: commits.TwoPhase, incomplete: commits.Incomplete}
 	for i, t := range topics {
 		a.topics[t.Name] = &topics[i]
 		if commits.TwoPhase || commits.Incomplete && t.Consumed {
@@ -182,6 +214,13 @@ func link(topics []TopicFacts, commits Commits) applications {
 	for _, c := range commits.List {
 		if a.topics[c.Topic] != nil {
 			a.commits[c.Producer], a.readers[c.Topic] = append(a.commits[c.Producer], c), append(a.readers[c.Topic], c.Group)
+		} else {
+			a.outside[c.Producer] = append(a.outside[c.Producer], c)
+		}
+	}
+	for _, t := range topics {
+		for _, producer := range t.Writers.Producers {
+			a.works[t.Name] = append(a.works[t.Name], a.workOf(t, producer))
 		}
 	}
 	return a
@@ -190,9 +229,9 @@ func link(topics []TopicFacts, commits Commits) applications {
 // inputsOf lists the topics from which a topic's tail was, or may have been, derived.
 func (a applications) inputsOf(t TopicFacts) (inputs []string) {
 	unknown := false
-	for _, producer := range t.Writers.Producers {
-		unknown = unknown || len(a.commits[producer]) == 0
-		for _, c := range a.commits[producer] {
+	for _, w := range a.works[t.Name] {
+		unknown = unknown || w.unexplained
+		for _, c := range w.commits {
 			inputs = append(inputs, c.Topic)
 		}
 	}
@@ -204,8 +243,8 @@ func (a applications) inputsOf(t TopicFacts) (inputs []string) {
 
 func (a applications) groupsOf(t TopicFacts) []string {
 	groups := slices.Clone(a.readers[t.Name])
-	for _, producer := range t.Writers.Producers {
-		for _, c := range a.commits[producer] {
+	for _, w := range a.works[t.Name] {
+		for _, c := range w.commits {
 			groups = append(groups, c.Group)
 		}
 	}
@@ -256,8 +295,6 @@ func (a applications) recommend(t TopicFacts, spoiled, mayHideApplication bool) 
 		return meta.ModeAppend, "Kafka keeps its unmirrored output"
 	case len(a.readers[t.Name]) > 0:
 		return meta.ModeRebuild, "an exactly-once application reads it"
-	case t.Transactional:
-		return meta.ModeRebuild, "transactions stay exactly-once"
 	case mayHideApplication && t.Consumed:
 		return meta.ModeRebuild, "an exactly-once application may read it"
 	}
@@ -267,15 +304,17 @@ func (a applications) recommend(t TopicFacts, spoiled, mayHideApplication bool) 
 // replay decides which part of a rebuilt topic's tail has to be written again from the vault.
 func (a applications) replay(t TopicFacts, spoiled bool) (scope string, rewritten []types.ProducerID) {
 	original, doubtful := t.Writers.Plain, false
-	for _, producer := range t.Writers.Producers {
-		commits := a.commits[producer]
+	isUnrepeated := func(c OffsetCommit) bool { return !c.Moves || a.unrepeated[c.Topic] }
+	for i, w := range a.works[t.Name] {
 		switch {
-		case len(commits) == 0 && len(a.suspects) == 0:
+		case w.unproven, w.unexplained && len(a.suspects) > 0:
+			doubtful = true
+		case len(w.commits) == 0:
 			original = true
-		case len(commits) == 0, a.unrepeated[producer], slices.ContainsFunc(commits, func(c OffsetCommit) bool { return !c.Moves }), len(rewritten) == rewrittenMax:
+		case w.original, slices.ContainsFunc(w.commits, isUnrepeated), len(rewritten) == rewrittenMax:
 			doubtful = true
 		default:
-			rewritten = append(rewritten, producer)
+			rewritten = append(rewritten, t.Writers.Producers[i])
 		}
 	}
 	switch {

@@ -10,9 +10,60 @@ import (
 	"tidemark/internal/core/types"
 )
 
+// commitOf is made by the transaction of epoch 1.
+func commitOf(producer types.ProducerID, group, topic string, moves bool) OffsetCommit {
+	return OffsetCommit{Producer: producer, Group: group, Topic: topic, Moves: moves, Single: EpochsOf(1)}
+}
+
+func committedBy(producer types.ProducerID, epochs ...int16) TailWriters {
+	return TailWriters{
+		Producers: []types.ProducerID{producer}, Committed: map[types.ProducerID]Epochs{producer: EpochsOf(epochs...)},
+	}
+}
+
+func TestAdviceDecidesForEachTransaction(t *testing.T) {
+	single := OffsetCommit{Producer: 1, Group: "app", Topic: "in", Moves: true, Single: EpochsOf(1, 3)}
+	shared := OffsetCommit{Producer: 1, Group: "app", Topic: "in", Moves: true, Shared: EpochsOf(1)}
+	logged := shared
+	logged.Always, logged.Never = []string{"out"}, []string{"own"}
+	elsewhere := OffsetCommit{Producer: 1, Group: "other", Topic: "elsewhere", Single: EpochsOf(2)}
+	unread := committedBy(1, 1)
+	unread.Add(TailWriters{Producers: []types.ProducerID{1}})
+	for name, c := range map[string]struct {
+		out, own TailWriters
+		commits  Commits
+		// want has the replays of out and own after a rebuild, and the mode that is recommended for own.
+		want string
+	}{
+		"an epoch for each":     {committedBy(1, 1, 3), committedBy(1, 2), Commits{List: []OffsetCommit{single}}, "none all append"},
+		"both kinds in a topic": {committedBy(1, 1, 2), committedBy(1, 4), Commits{List: []OffsetCommit{single}}, "review all append"},
+		"another input": {committedBy(1, 1), committedBy(1, 2),
+			Commits{List: []OffsetCommit{single, elsewhere}, Incomplete: true}, "none all append"},
+		"compacted commits": {committedBy(1, 1), committedBy(1, 2),
+			Commits{List: []OffsetCommit{single}, Incomplete: true}, "none review rebuild"},
+		"one epoch":                           {committedBy(1, 1), committedBy(1, 1), Commits{List: []OffsetCommit{shared}}, "review review rebuild"},
+		"one epoch and the coordinator's log": {committedBy(1, 1), committedBy(1, 1), Commits{List: []OffsetCommit{logged}}, "none all append"},
+		"an epoch without offsets":            {committedBy(1, 1), committedBy(1, 2), Commits{List: []OffsetCommit{shared}}, "review all append"},
+		"an unread partition":                 {unread, committedBy(1, 2), Commits{List: []OffsetCommit{single}}, "review all append"},
+		"only an unfinished transaction":      {committedBy(1), committedBy(1, 2), Commits{List: []OffsetCommit{single}}, "none all append"},
+	} {
+		topics := []TopicFacts{
+			{Name: "in", Mode: meta.ModeRebuild, Consumed: true, Writers: TailWriters{Plain: true}},
+			{Name: "out", Mode: meta.ModeRebuild, Transactional: true, Writers: c.out},
+			{Name: "own", Mode: meta.ModeRebuild, Transactional: true, Writers: c.own},
+		}
+		rebuilt := Advise(topics, c.commits)
+		topics[2].Mode = ""
+		got := rebuilt["out"].Replay + " " + rebuilt["own"].Replay + " " + Advise(topics, c.commits)["own"].Mode
+		if got != c.want {
+			t.Errorf("%s: got %s, want %s", name, got, c.want)
+		}
+	}
+}
+
 func TestAdviceCoversWholeApplications(t *testing.T) {
 	// Producer 1 copies orders to ledger, and producer 2 ledger to totals. Producer 3 reads nothing.
-	chain := []OffsetCommit{{1, "copier", "orders", true}, {2, "adder", "ledger", true}}
+	chain := []OffsetCommit{commitOf(1, "copier", "orders", true), commitOf(2, "adder", "ledger", true)}
 	for name, c := range map[string]struct {
 		change  func(orders, ledger, totals *TopicFacts)
 		commits Commits
@@ -20,16 +71,16 @@ func TestAdviceCoversWholeApplications(t *testing.T) {
 		want string
 	}{
 		"only the first input is replayed": {nil, Commits{List: chain}, "rebuild all [], rebuild none [1], rebuild none [2], append  []"},
-		"without applications":             {nil, Commits{}, "append  [], rebuild all [], rebuild all [], append  []"},
-		"input from outside the return": {nil, Commits{List: []OffsetCommit{{1, "copier", "elsewhere", true}}},
-			"append  [], rebuild all [], rebuild all [], append  []"},
-		"one of two inputs is not returned": {nil, Commits{List: append(chain[:2:2], OffsetCommit{1, "copier", "elsewhere", true})},
+		"without applications":             {nil, Commits{}, "append  [], append  [], append  [], append  []"},
+		"input from outside the return": {nil, Commits{List: []OffsetCommit{commitOf(1, "copier", "elsewhere", true)}},
+			"append  [], append  [], append  [], append  []"},
+		"one of two inputs is not returned": {nil, Commits{List: append(chain[:2:2], commitOf(1, "copier", "elsewhere", true))},
 			"rebuild all [], rebuild review [], rebuild none [2], append  []"},
 		"the input's tail stays": {func(orders, _, _ *TopicFacts) { orders.Mode = meta.ModeAppend },
 			Commits{List: chain}, "append  [], rebuild review [], rebuild none [2], append  []"},
 		"output with other writers": {func(_, ledger, totals *TopicFacts) {
 			ledger.Writers.Plain = true
-			totals.Writers.Add(TailWriters{Producers: []types.ProducerID{3}})
+			totals.Writers.Add(committedBy(3, 1))
 		}, Commits{List: chain}, "rebuild all [], rebuild part [1], rebuild part [2], append  []"},
 		"the last output stays": {func(_, _, totals *TopicFacts) { totals.Mode = meta.ModeAppend },
 			Commits{List: chain}, "append  [], rebuild review [], append  [], append  []"},
@@ -39,23 +90,24 @@ func TestAdviceCoversWholeApplications(t *testing.T) {
 			ledger.Mode, ledger.Writers, totals.Mode = meta.ModeContinue, TailWriters{}, meta.ModeAppend
 		}, Commits{List: chain}, "rebuild all [], continue  [], append  [], append  []"},
 		"a cycle": {func(orders, _, totals *TopicFacts) {
-			orders.Writers.Producers, totals.Mode = []types.ProducerID{2}, meta.ModeAppend
+			orders.Writers.Add(committedBy(2, 1))
+			totals.Mode = meta.ModeAppend
 		}, Commits{List: chain}, "rebuild review [2], rebuild none [1], append  [], append  []"},
-		"a group that is unknown here": {nil, Commits{List: []OffsetCommit{{1, "copier", "orders", false}}},
-			"rebuild all [], rebuild review [], rebuild all [], append  []"},
+		"a group that is unknown here": {nil, Commits{List: []OffsetCommit{commitOf(1, "copier", "orders", false)}},
+			"rebuild all [], rebuild review [], append  [], append  []"},
 		"unreadable commits": {nil, Commits{Incomplete: true}, "rebuild all [], rebuild review [], rebuild review [], append  []"},
 		"unreadable commits without groups": {func(orders, ledger, _ *TopicFacts) { orders.Consumed, ledger.Consumed = false, false },
-			Commits{Incomplete: true}, "append  [], rebuild all [], rebuild all [], append  []"},
+			Commits{Incomplete: true}, "append  [], append  [], append  [], append  []"},
 		"a Flink job copies orders to ledger": {nil, Commits{List: chain[1:], TwoPhase: true},
 			"rebuild all [], rebuild review [], rebuild none [2], rebuild all []"},
 		"a Flink job has not processed the tail": {func(_, ledger, _ *TopicFacts) { ledger.Writers = TailWriters{} },
 			Commits{List: chain[1:], TwoPhase: true}, "rebuild all [], rebuild  [], rebuild none [2], rebuild all []"},
-		"expired tombstones": {func(orders, _, _ *TopicFacts) { orders.LostTombstones = true }, Commits{}, "rebuild all [], rebuild all [], rebuild all [], append  []"},
+		"expired tombstones": {func(orders, _, _ *TopicFacts) { orders.LostTombstones = true }, Commits{}, "rebuild all [], append  [], append  [], append  []"},
 	} {
 		topics := []TopicFacts{
 			{Name: "orders", Consumed: true, Writers: TailWriters{Plain: true}},
-			{Name: "ledger", Consumed: true, Transactional: true, Writers: TailWriters{Producers: []types.ProducerID{1}}},
-			{Name: "totals", Transactional: true, Writers: TailWriters{Producers: []types.ProducerID{2}}},
+			{Name: "ledger", Consumed: true, Transactional: true, Writers: committedBy(1, 1)},
+			{Name: "totals", Transactional: true, Writers: committedBy(2, 1)},
 			{Name: "clicks", Writers: TailWriters{Plain: true}},
 		}
 		if c.change != nil {

@@ -4,11 +4,10 @@ import (
 	"testing"
 
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/types"
 )
 
 func TestAdviceForTruncatedTails(t *testing.T) {
-	commits := Commits{List: []OffsetCommit{{Producer: 7, Group: "app", Topic: "input", Moves: true}}}
+	commits := Commits{List: []OffsetCommit{commitOf(7, "app", "input", true)}}
 	truncated, rebuilt := TopicFacts{Mode: meta.ModeContinue, Truncated: true}, TopicFacts{Mode: meta.ModeRebuild}
 	appended := TopicFacts{Mode: meta.ModeAppend}
 	partly := TopicFacts{Mode: meta.ModeAppend, Truncated: true, KeepsTail: true}
@@ -25,7 +24,7 @@ func TestAdviceForTruncatedTails(t *testing.T) {
 		"some input is at Kafka":  {partly, truncated, meta.ReplayAll, meta.ReplayReview},
 	} {
 		c.input.Name, c.input.Writers = "input", TailWriters{Plain: true}
-		c.output.Name, c.output.Writers = "output", TailWriters{Producers: []types.ProducerID{7}}
+		c.output.Name, c.output.Writers = "output", committedBy(7, 1)
 		advice := Advise([]TopicFacts{c.input, c.output}, commits)
 		if advice["input"].Replay != c.wantInput || advice["output"].Replay != c.wantOutput {
 			t.Errorf("%s: %+v, want %q and %q", name, advice, c.wantInput, c.wantOutput)

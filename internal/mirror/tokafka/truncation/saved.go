@@ -7,6 +7,8 @@ import (
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/peer"
+	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
+	"tidemark/internal/storage/batch"
 	"tidemark/internal/storage/vault"
 )
 
@@ -16,12 +18,14 @@ var opSaved = peer.Operation[[]types.TopicPartition, []Saved]{Name: "truncation-
 type Saved struct {
 	vault.Entry
 	Node types.BrokerID `json:"node"`
+	// Committed is as in writeback.TailWriters.
+	Committed map[types.ProducerID]writeback.Epochs `json:"committed,omitempty"`
 }
 
 // Writers says who wrote the tail.
 func (s *Saved) Writers() writeback.TailWriters {
 	t := s.Truncated
-	return writeback.TailWriters{Producers: t.Producers, Plain: t.Plain, FirstCommitAt: t.FirstCommitAt}
+	return writeback.TailWriters{Producers: t.Producers, Committed: s.Committed, Plain: t.Plain, FirstCommitAt: t.FirstCommitAt}
 }
 
 // FindSaved returns the copies that the running nodes have. After an error, those of some nodes are missing.
@@ -51,9 +55,23 @@ func (svc *Service) serveSaved(_ context.Context, h peer.Header, partitions []ty
 		}
 		for _, e := range svc.env.VaultWriter.EntriesOf(tp) {
 			if e.Truncated != nil && e.TopicID == p.topic.ID && e.Truncated.FailedOverAt == p.promotion.At {
-				saved = append(saved, Saved{Entry: e, Node: svc.env.Node.NodeID()})
+				saved = append(saved, Saved{Entry: e, Node: svc.env.Node.NodeID(), Committed: svc.committedIn(e)})
 			}
 		}
 	}
 	return saved, nil
+}
+
+// committedIn returns nil for an entry that cannot be read, which leaves its transactions for a review.
+func (svc *Service) committedIn(e vault.Entry) map[types.ProducerID]writeback.Epochs {
+	if len(e.Truncated.Producers) == 0 {
+		return nil
+	}
+	writers, err := tasks.WritersOf(func(visit func(*batch.Header, []byte) error) error {
+		return svc.env.VaultWriter.Batches(e.ID, visit)
+	})
+	if err != nil {
+		return nil
+	}
+	return writers.Committed
 }

@@ -42,49 +42,145 @@ func ReadCommits(
 			parts = append(parts, tp)
 		}
 	}
-	found, reader := map[writeback.OffsetCommit]bool{}, &lane{client: kafka}
+	reader := &lane{client: kafka}
 	for tp, b := range view.Bounds(ctx, kafka, parts) {
 		v := &visit{ctx: ctx, lane: reader, view: view, Part: Part{TopicPartition: tp}}
 		if b.Err != nil {
 			return commits, b.Err
 		}
-		compacted, err := collectCommits(v.kafkaLog(b.Start, b.High), since, found)
+		found, err := collectCommits(v.kafkaLog(b.Start, b.High), since)
 		if err != nil {
 			return commits, fmt.Errorf("%s: %w", tp, err)
 		}
-		commits.Incomplete = commits.Incomplete || compacted
+		commits.List = append(commits.List, found.List...)
+		commits.Incomplete = commits.Incomplete || found.Incomplete
 	}
-	commits.List = slices.Collect(maps.Keys(found))
+	if err := addOutputs(ctx, kafka, commits.List, since); err != nil {
+		commits.StateUnread = err.Error()
+	}
 	return commits, nil
 }
 
-// collectCommits reports whether compaction may have removed commits that were made after since.
-func collectCommits(l logcopy.Log, since types.Millis, found map[writeback.OffsetCommit]bool) (compacted bool, err error) {
-	var scratch batch.Scratch
+// readBack visits a log in steps from its end, each in the log's order, until it has passed a time. It reports whether
+// compaction may have removed records that were written since.
+func readBack(
+	l logcopy.Log, since types.Millis, visit func(*batch.Header, []byte) error, afterStep func(),
+) (compacted bool, err error) {
 	for oldest := types.Millis(math.MaxInt64); l.End > l.Start && oldest >= since; l.End -= commitsPerStep {
 		next := max(l.Start, l.End-commitsPerStep)
 		err := logcopy.EachBatch(l, next, func(h *batch.Header, raw []byte) error {
 			hasGap := h.BaseOffset > next || types.Offset(h.RecordsCount) < h.NextOffset()-h.BaseOffset
 			compacted = compacted || hasGap && h.MaxTimestamp >= since
 			oldest, next = min(oldest, h.MaxTimestamp), h.NextOffset()
-			if !h.IsTransactional() || h.IsControl() {
-				return nil
-			}
-			it := batch.Records(raw, &scratch)
-			for it.Next() {
-				r, err := coordinator.DecodeOffset(it.Record.Key, it.Record.Value)
-				if err != nil {
-					return err
-				}
-				if r != nil {
-					found[writeback.OffsetCommit{Producer: h.ProducerID, Group: r.Group, Topic: r.Topic}] = true
-				}
-			}
-			return it.Err()
+			return visit(h, raw)
 		})
 		if err != nil {
 			return false, err
 		}
+		afterStep()
 	}
 	return compacted, nil
+}
+
+// commitKey identifies a writeback.OffsetCommit.
+type commitKey struct {
+	producer     types.ProducerID
+	group, topic string
+}
+
+// pendingCommit waits for its transaction's marker.
+type pendingCommit struct {
+	commitKey
+	epoch int16
+}
+
+// commitReader pairs the commits in one partition of the offsets topic with their markers.
+type commitReader struct {
+	single, shared map[commitKey][]int16
+	open           map[types.ProducerID]map[pendingCommit]bool
+	// first has each producer's first marker in this step, and later that of the steps before, which follow in the log.
+	first, later map[types.ProducerID]batch.Marker
+	// newest has each producer's highest epoch.
+	newest  map[types.ProducerID]int16
+	scratch batch.Scratch
+}
+
+// collectCommits returns the commits of one partition.
+func collectCommits(l logcopy.Log, since types.Millis) (commits writeback.Commits, err error) {
+	r := &commitReader{
+		single: map[commitKey][]int16{}, shared: map[commitKey][]int16{}, open: map[types.ProducerID]map[pendingCommit]bool{},
+		first: map[types.ProducerID]batch.Marker{}, later: map[types.ProducerID]batch.Marker{},
+		newest: map[types.ProducerID]int16{},
+	}
+	commits.Incomplete, err = readBack(l, since, r.add, r.endStep)
+	for key, single := range r.single {
+		// A crash can cut the last commits from this log, and leave the output of their transactions.
+		shared := writeback.EpochsOf(r.shared[key]...).Union(writeback.EpochsAfter(r.newest[key.producer]))
+		commits.List = append(commits.List, writeback.OffsetCommit{
+			Producer: key.producer, Group: key.group, Topic: key.topic, Single: writeback.EpochsOf(single...), Shared: shared,
+		})
+	}
+	return commits, err
+}
+
+func (r *commitReader) add(h *batch.Header, raw []byte) error {
+	if !h.IsTransactional() || h.RecordsCount == 0 {
+		return nil
+	}
+	r.newest[h.ProducerID] = max(r.newest[h.ProducerID], h.ProducerEpoch)
+	if h.IsControl() {
+		marker, err := batch.ParseMarker(raw)
+		if _, seen := r.first[h.ProducerID]; !seen {
+			r.first[h.ProducerID] = marker
+		}
+		r.end(marker)
+		return err
+	}
+	if r.open[h.ProducerID] == nil {
+		r.open[h.ProducerID] = map[pendingCommit]bool{}
+	}
+	it := batch.Records(raw, &r.scratch)
+	for it.Next() {
+		offset, err := coordinator.DecodeOffset(it.Record.Key, it.Record.Value)
+		if err != nil {
+			return err
+		}
+		if offset == nil {
+			continue
+		}
+		key := commitKey{producer: h.ProducerID, group: offset.Group, topic: offset.Topic}
+		r.open[h.ProducerID][pendingCommit{commitKey: key, epoch: h.ProducerEpoch}] = true
+		if _, listed := r.single[key]; !listed { // even an aborted commit shows that an application reads the topic
+			r.single[key] = nil
+		}
+	}
+	return it.Err()
+}
+
+func (r *commitReader) end(marker batch.Marker) {
+	for c := range r.open[marker.ProducerID] {
+		switch {
+		case marker.Kind != batch.Commit:
+		case marker.ProducerEpoch > c.epoch:
+			r.single[c.commitKey] = appendEpoch(r.single[c.commitKey], marker.ProducerEpoch)
+		default:
+			r.shared[c.commitKey] = appendEpoch(r.shared[c.commitKey], marker.ProducerEpoch)
+		}
+	}
+	delete(r.open, marker.ProducerID)
+}
+
+func (r *commitReader) endStep() {
+	for producer, pending := range r.open {
+		if marker, ended := r.later[producer]; ended {
+			r.end(marker)
+			continue
+		}
+		for c := range pending { // other partitions may have its marker
+			r.shared[c.commitKey] = appendEpoch(r.shared[c.commitKey], c.epoch)
+		}
+	}
+	maps.Copy(r.later, r.first)
+	clear(r.first)
+	clear(r.open)
 }

@@ -18,7 +18,7 @@ func tailWriters(kafka logcopy.Log, from types.Offset) (writeback.TailWriters, e
 
 // WritersOf finds out who wrote the batches that each visits.
 func WritersOf(each func(visit func(*batch.Header, []byte) error) error) (w writeback.TailWriters, err error) {
-	committed, open := map[types.ProducerID]bool{}, map[types.ProducerID]bool{}
+	committed, open := map[types.ProducerID][]int16{}, map[types.ProducerID]bool{}
 	err = each(func(h *batch.Header, raw []byte) error {
 		switch {
 		case h.RecordsCount == 0:
@@ -26,7 +26,7 @@ func WritersOf(each func(visit func(*batch.Header, []byte) error) error) (w writ
 			marker, err := batch.ParseMarker(raw)
 			delete(open, h.ProducerID)
 			if err == nil && marker.Kind == batch.Commit {
-				committed[h.ProducerID] = true
+				committed[h.ProducerID] = appendEpoch(committed[h.ProducerID], h.ProducerEpoch)
 				w.Add(writeback.TailWriters{FirstCommitAt: h.MaxTimestamp})
 			}
 			return err
@@ -37,9 +37,23 @@ func WritersOf(each func(visit func(*batch.Header, []byte) error) error) (w writ
 		}
 		return nil
 	})
-	maps.Copy(committed, open)
-	w.Producers = slices.Sorted(maps.Keys(committed))
+	w.Committed = map[types.ProducerID]writeback.Epochs{}
+	for producer := range open {
+		w.Committed[producer] = writeback.Epochs{}
+	}
+	for producer, epochs := range committed {
+		w.Committed[producer] = writeback.EpochsOf(epochs...)
+	}
+	w.Producers = slices.Sorted(maps.Keys(w.Committed))
 	return w, err
+}
+
+// appendEpoch leaves out an immediate repetition, because any number of transactions can share an epoch.
+func appendEpoch(epochs []int16, epoch int16) []int16 {
+	if len(epochs) > 0 && epochs[len(epochs)-1] == epoch {
+		return epochs
+	}
+	return append(epochs, epoch)
 }
 
 // findWriters covers both logs, either of which may be missing. It fetches only what the local one does not have.
