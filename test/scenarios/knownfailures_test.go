@@ -24,7 +24,6 @@ var knownFailures = []knownFailure{
 	{6057, twin.NotContinued, "t2", "a stay beyond delete.retention.ms rebuilds a topic, although its tombstones are kept"},
 	{1581, twin.NotContinued, changelog, "a tail in a closed segment cannot be truncated, although the cleaner has not run"},
 	{11359, twin.FallsBehind, "t1", "each small gap costs a return a round trip"},
-	{8906, twin.MissingRecords, "t1", "a replay leaves out a recreated topic that has a record from before the restored time"},
 }
 
 func (s suite) knownSeeds() (seeds []uint64) {

@@ -29,6 +29,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/timeline"
 	"tidemark/internal/core/types"
 	"tidemark/internal/storage/batch"
@@ -42,7 +43,7 @@ const (
 	HeaderOffset    = "tidemark.origin.offset"
 	HeaderEpoch     = "tidemark.origin.epoch"
 	HeaderTimeline  = "tidemark.origin.timeline"
-	HeaderEntry     = "tidemark.origin.vault-entry"
+	HeaderEntry     = writeback.HeaderReplayed
 	// HeaderTimestamp precedes those in a topic with LogAppendTime, which replaces the timestamp itself.
 	HeaderTimestamp = "tidemark.origin.timestamp"
 

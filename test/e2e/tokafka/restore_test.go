@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tidemark/internal/core/meta"
@@ -194,5 +195,55 @@ func TestAnAbortLeavesALimitThatSomebodyElseHasLifted(t *testing.T) {
 		p.endFaults()
 		p.awaitEnd(meta.ReturnAborted, "")
 		p.wantSettings("orders", map[string]string{"retention.ms": "-1"})
+	})
+}
+
+func (p *pair) wantRemoved(toReplay, toReview int64) {
+	p.t.Helper()
+	st, err := p.here.Mirrors().Returns().ToSource().Status(p.t.Context(), mirror)
+	check(p.t, err)
+	if recordsIn(st.Unrecovered) != toReplay || recordsIn(st.ToReview) != toReview {
+		p.t.Errorf("want %d records in %+v, and %d in %+v", toReplay, st.Unrecovered, toReview, st.ToReview)
+	}
+}
+
+func recordsIn(tails []status.SavedTail) (records int64) {
+	for _, t := range tails {
+		records += t.Records
+	}
+	return records
+}
+
+func TestARestoreOffersAllRecordsOfARecreatedTopic(t *testing.T) {
+	inBubble(t, layout{}, func(t *testing.T, p *pair) {
+		inFlight := &kgo.Record{Topic: "orders", Value: []byte("in flight"), Timestamp: time.Now()}
+		request := p.mistake(0)
+		p.kafka.deleteTopic("orders")
+		p.kafka.createTopic("orders", 2, week)
+		p.kafka.client.PurgeTopicsFromClient("orders")
+		p.kafka.produce("orders", "x")
+		check(t, p.kafka.client.ProduceSync(t.Context(), inFlight).FirstErr())
+		p.startRestore(request)
+		p.awaitEnd(meta.ReturnDone, "")
+		p.kafka.wantRecords("orders", "a", "b", "c")
+		p.wantRemoved(3, 0) // including the bad one
+	})
+}
+
+func TestASecondRestoreDoesNotOfferWhatTheFirstHasWritten(t *testing.T) {
+	inBubble(t, layout{}, func(_ *testing.T, p *pair) {
+		request := p.mistake(0)
+		p.startRestore(request)
+		p.awaitEnd(meta.ReturnDone, "")
+		p.awaitMirrored("orders")
+		p.kafka.client.PurgeTopicsFromClient("orders")
+		p.kafka.produce("orders", "later", "still later")
+		at, err := time.Parse(time.RFC3339Nano, request.At)
+		check(p.t, err)
+		request.At = status.TimeText(types.Millis(at.Add(time.Second).UnixMilli()))
+		p.startRestore(request)
+		p.awaitEnd(meta.ReturnDone, "")
+		p.kafka.wantRecords("orders", "a", "b", "c")
+		p.wantRemoved(2, 0)
 	})
 }

@@ -196,6 +196,12 @@ func ProducersOf(returnID string) Producers {
 	return Producers(binary.BigEndian.Uint32(sum[:])>>1|1<<30) << 32
 }
 
+// IsStandIn reports whether an id is one of any return's or restore's.
+func IsStandIn(id types.ProducerID) bool { return id >= 1<<62 }
+
+// HeaderReplayed is the last header of a record that a replay has written. Its value is the vault entry's id.
+const HeaderReplayed = "tidemark.origin.vault-entry"
+
 // Owns reports whether an id is one of the return's.
 func (p Producers) Owns(id types.ProducerID) bool { return Producers(id)>>32 == p>>32 }
 

@@ -54,7 +54,7 @@ func describeRemoved(t meta.ReplacedTopic, e vault.Entry) removedEntry {
 		Entry: e.ID, RewrittenProducers: t.Replay.Rewritten}
 	out.Replayed = slices.ContainsFunc(e.Replays, func(r vault.Replay) bool { return r.Topic == e.Topic })
 	out.Divergence = restoredEnd(t, e, out.Successor)
-	allNewer := out.Successor && e.MinTimestamp >= t.At
+	allNewer := out.Successor && e.Cause == vault.CauseSourceTail // it begins after the last copy of an older record
 	switch {
 	case allNewer || int(e.Partition) >= len(t.Ends):
 	case e.To > t.Ends[e.Partition]:

@@ -125,6 +125,7 @@ func (d *restoreDriver) newerAtSource(spans map[string]meta.SavedTopic) (parts [
 			what := &tasks.Newer{Topic: span.ID, End: end, Own: writeback.ProducersOf(d.ret.ID)}
 			if n < len(t.Past.Ends) {
 				what.Start, what.From = t.Partitions[n].Trim, min(t.Past.Ends[n], end)
+				what.Successor, what.RestoredEnd = !localstate.IsSameTopic(image, t.Past.OfID, span.ID), t.Past.Ends[n]
 			}
 			if before.ID == span.ID && n < len(before.Ends) && before.Ends[n] <= end {
 				what.Saved = writeback.Range{From: before.Starts[n], To: before.Ends[n]}
@@ -241,6 +242,10 @@ func (d *restoreDriver) newerHere(image *meta.Image, t meta.ReturnTopic, local *
 			if !outcome.Accepted(d.ret.Accepted).Has(outcome.StandbyRecords, t.Name) {
 				what.Start = t.Partitions[n].Trim
 			}
+		}
+		if local.ID != t.Past.OfID && int(n) < len(t.Past.Ends) {
+			what.Successor, what.RestoredEnd = true, t.Past.Ends[n]
+			what.Unrelatable = t.Past.Archived
 		}
 		if int(n) < len(mirrored.Ends) && localstate.IsSameTopic(image, local.ID, mirrored.ID) {
 			what.Saved = writeback.Range{From: mirrored.Starts[n], To: mirrored.Ends[n]}

@@ -61,9 +61,9 @@ func ReadCommits(
 	return commits, nil
 }
 
-// readBack visits a log in steps from its end, each in the log's order, until it has passed a time. It reports whether
+// readBackward visits a log in steps from its end, each in the log's order, until it has passed a time. It reports whether
 // compaction may have removed records that were written since.
-func readBack(
+func readBackward(
 	l logcopy.Log, since types.Millis, visit func(*batch.Header, []byte) error, afterStep func(),
 ) (compacted bool, err error) {
 	for oldest := types.Millis(math.MaxInt64); l.End > l.Start && oldest >= since; l.End -= commitsPerStep {
@@ -112,7 +112,7 @@ func collectCommits(l logcopy.Log, since types.Millis) (commits writeback.Commit
 		first: map[types.ProducerID]batch.Marker{}, later: map[types.ProducerID]batch.Marker{},
 		newest: map[types.ProducerID]int16{},
 	}
-	commits.Incomplete, err = readBack(l, since, r.add, r.endStep)
+	commits.Incomplete, err = readBackward(l, since, r.add, r.endStep)
 	for key, single := range r.single {
 		// A crash can cut the last commits from this log, and leave the output of their transactions.
 		shared := writeback.EpochsOf(r.shared[key]...).Union(writeback.EpochsAfter(r.newest[key.producer]))

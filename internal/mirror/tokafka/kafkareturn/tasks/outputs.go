@@ -101,7 +101,7 @@ func readOutputs(
 func collectOutputs(l logcopy.Log, wanted map[types.ProducerID]bool, since types.Millis) (outputs, error) {
 	found := outputs{}
 	var scratch batch.Scratch
-	compacted, err := readBack(l, since, func(h *batch.Header, raw []byte) error {
+	compacted, err := readBackward(l, since, func(h *batch.Header, raw []byte) error {
 		if h.IsControl() {
 			return nil
 		}

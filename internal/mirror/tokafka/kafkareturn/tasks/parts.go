@@ -19,6 +19,16 @@ type Newer struct {
 	End   types.Offset
 	// Own are the producers of an earlier attempt, whose batches are left out.
 	Own writeback.Producers
+	// Successor is set if the log is of another topic than the restored one, whose partition ends at RestoredEnd.
+	Successor   bool         `json:",omitempty"`
+	RestoredEnd types.Offset `json:",omitempty"`
+	// Unrelatable is set if that topic may have the same records all the same, which cannot be checked.
+	Unrelatable bool `json:",omitempty"`
+}
+
+// isSavedFrom reports whether the records that a log has from an offset on begin inside the Saved range.
+func (n *Newer) isSavedFrom(offset types.Offset) bool {
+	return n.Saved.From <= offset && n.Saved.To > 0
 }
 
 // Followers returns a part for each replica that is not the leader, by whether its broker is running. One that is out of

@@ -31,7 +31,14 @@ func (v *visit) saveNewerAtSource() (err error) {
 	if local, here := image.TopicByName(v.Topic); here && localstate.IsSameTopic(image, local.ID, v.Newer.Topic) {
 		mirrored = local.ID
 	}
-	return v.saveNewer(v.kafkaLog(v.bounds.Start, v.Newer.End), staged, mirrored)
+	atSource, what := v.kafkaLog(v.bounds.Start, v.Newer.End), *v.Newer
+	if what.Successor {
+		what.From, err = endOfCopies(atSource, staged, &what)
+		if err != nil {
+			return err
+		}
+	}
+	return v.saveNewer(&what, atSource, staged, mirrored)
 }
 
 // saveNewerHere saves what a local log has outside the restored range or, if Newer.End is set, from Newer.From up to that.
@@ -49,10 +56,18 @@ func (v *visit) saveNewerHere() error {
 	if v.Newer.End > 0 {
 		return v.saveRange(vault.CauseSourceTail, held, v.Newer.From, v.Newer.End)
 	}
-	if err := v.saveRange(vault.CauseSourceOnly, held, held.Start, v.Newer.Start); err != nil {
+	what := *v.Newer
+	if what.Successor && !what.isSavedFrom(held.Start) {
+		what.From, err = endOfCopies(held, logcopy.Log{}, &what)
+		if err != nil {
+			return err
+		}
+		what.Start = what.From
+	}
+	if err := v.saveRange(vault.CauseSourceOnly, held, held.Start, what.Start); err != nil {
 		return err
 	}
-	return v.saveNewer(held, held, v.ID)
+	return v.saveNewer(&what, held, held, v.ID)
 }
 
 // saveRange saves the records between two offsets, and the markers of their transactions.
@@ -70,10 +85,10 @@ func (v *visit) saveRange(cause log.Cause, l logcopy.Log, from, to types.Offset)
 }
 
 // saveNewer takes the records that compaction has removed from the history of the local topic, unless that is zero.
-func (v *visit) saveNewer(from, restored logcopy.Log, local types.TopicID) error {
-	what, tail := v.Newer, from
+func (v *visit) saveNewer(what *Newer, from, restored logcopy.Log, local types.TopicID) error {
+	tail := from
 	tail.Start = max(from.Start, what.From)
-	if what.Saved.From <= tail.Start && what.Saved.To > 0 {
+	if what.isSavedFrom(tail.Start) {
 		tail.Start = max(from.Start, what.Saved.To)
 	} else {
 		straddling, err := logcopy.FindStraddling(from, what.From)

@@ -1,0 +1,41 @@
+package tasks
+
+import (
+	"testing"
+
+	"tidemark/internal/core/standby/writeback"
+	"tidemark/internal/core/types"
+	"tidemark/internal/storage/batch"
+	"tidemark/test/fixture/must"
+)
+
+func TestASuccessorsNewerRecordsFollowItsLastCopy(t *testing.T) {
+	own, earlier := writeback.ProducersOf("this restore"), writeback.ProducersOf("an earlier one")
+	// Each letter is a record: new, equal to the restored one, replayed, or written by an earlier restore or by this one.
+	logOf := func(records string) *testLog {
+		l := &testLog{t: t}
+		for _, kind := range records {
+			var options batch.BuilderOptions
+			var headers []batch.RecordHeader
+			switch kind {
+			case 'r':
+				headers = []batch.RecordHeader{{Key: writeback.HeaderReplayed}}
+			case 'e':
+				options.Producer = &batch.Producer{ID: earlier.Plain()}
+			case 't':
+				options.Producer = &batch.Producer{ID: own.Plain()}
+			}
+			l.record(options, nil, []byte{byte(kind)}, headers...)
+		}
+		return l
+	}
+	for records, want := range map[string]types.Offset{
+		"nn": 0, "nnnnnn": 0, "eeeeee": 4, "eenn": 2, "enrnnr": 3, "==nn": 2, "tntt": 0, "": 0,
+	} {
+		got, err := endOfCopies(logOf(records).log(), logOf("====").log(), &Newer{RestoredEnd: 4, Own: own})
+		must.NoError(t, err)
+		if got != want {
+			t.Errorf("%q: the newer records begin at %d, want %d", records, got, want)
+		}
+	}
+}
