@@ -12,6 +12,8 @@ import (
 	"strings"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"tidemark/internal/base/clock"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
@@ -24,6 +26,8 @@ const (
 	// electionPause precedes a second look at a producer that no coordinator lists. A broker announces
 	// that it leads a partition of the state topic before it loads it, and lists nothing meanwhile.
 	electionPause = 3 * time.Second
+	// abortsPerProof bounds the markers that follow one proof, and with them the time in which it can become outdated.
+	abortsPerProof = 64
 )
 
 // Kafka is the part of source.Writer that the package uses.
@@ -194,27 +198,66 @@ func sameCoordinators(before, after *source.Metadata) bool {
 // Abort writes one abort marker for each of the transactions that is still open, right after it
 // has proven again that it hangs. It is safe to repeat, and needs ClusterAction on the cluster.
 func Abort(ctx context.Context, k Kafka, confirmed []meta.HangingTransaction) error {
-	for _, want := range confirmed {
-		tp := types.TopicPartition{Topic: want.Topic, Partition: want.Partition}
-		if err := abort(ctx, k, tp, want); err != nil {
-			return fmt.Errorf("cannot abort the transaction at offset %d of %s: %w", want.FirstOffset, tp, err)
+	for some := range slices.Chunk(confirmed, abortsPerProof) {
+		markers, err := prove(ctx, k, some)
+		if err != nil {
+			return err
+		}
+		var writing errgroup.Group
+		for to, list := range markers {
+			writing.Go(func() error {
+				if err := k.AppendMarkers(ctx, to.leader, to.TopicPartition, list); err != nil {
+					return fmt.Errorf("cannot abort a transaction in %s: %w", to.TopicPartition, err)
+				}
+				return nil
+			})
+		}
+		if err := writing.Wait(); err != nil {
+			return err
 		}
 	}
 	return nil
 }
 
-func abort(ctx context.Context, k Kafka, tp types.TopicPartition, want meta.HangingTransaction) error {
-	open, err := find(ctx, k, []string{tp.Topic}, func(other types.TopicPartition) bool { return other == tp })
-	at := slices.IndexFunc(open, func(t Transaction) bool { return t.Producer == want.Producer && t.FirstOffset == want.FirstOffset })
-	if err != nil || at < 0 {
-		return err
+// destination is a partition with its leader.
+type destination struct {
+	types.TopicPartition
+	leader types.BrokerID
+}
+
+// prove returns the markers for those of some transactions that are still open, and fails unless all of those hang.
+func prove(ctx context.Context, k Kafka, wanted []meta.HangingTransaction) (map[destination][]batch.Marker, error) {
+	var topics []string
+	selected := map[types.TopicPartition]bool{}
+	for _, want := range wanted {
+		topics = append(topics, want.Topic)
+		selected[types.TopicPartition{Topic: want.Topic, Partition: want.Partition}] = true
 	}
-	t := open[at]
-	if t.Verdict != Hanging || t.Epoch != want.Epoch {
-		return ErrNotHanging
+	slices.Sort(topics)
+	open, err := find(ctx, k, slices.Compact(topics), func(tp types.TopicPartition) bool { return selected[tp] })
+	if err != nil {
+		return nil, fmt.Errorf("cannot check the transactions that are to be aborted: %w", err)
 	}
-	// A higher coordinator epoch would fence the producer's real coordinator.
-	return k.AppendMarkers(ctx, t.leader, tp, []batch.Marker{{Kind: batch.Abort, ProducerID: t.Producer, ProducerEpoch: t.Epoch, CoordinatorEpoch: max(t.CoordinatorEpoch, 0)}})
+	markers := map[destination][]batch.Marker{}
+	for _, want := range wanted {
+		tp := types.TopicPartition{Topic: want.Topic, Partition: want.Partition}
+		at := slices.IndexFunc(open, func(t Transaction) bool {
+			return t.TopicPartition == tp && t.Producer == want.Producer && t.FirstOffset == want.FirstOffset
+		})
+		if at < 0 {
+			continue
+		}
+		t := open[at]
+		if t.Verdict != Hanging || t.Epoch != want.Epoch {
+			return nil, fmt.Errorf("cannot abort the transaction at offset %d of %s: %w", want.FirstOffset, tp, ErrNotHanging)
+		}
+		to := destination{tp, t.leader}
+		markers[to] = append(markers[to], batch.Marker{
+			Kind: batch.Abort, ProducerID: t.Producer, ProducerEpoch: t.Epoch,
+			CoordinatorEpoch: max(t.CoordinatorEpoch, 0), // a higher one would fence the producer's real coordinator
+		})
+	}
+	return markers, nil
 }
 
 // AbortCommand returns the command with which an administrator aborts a transaction.

@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
@@ -99,4 +101,42 @@ func TestALaterTransactionOfTheProducerStays(t *testing.T) {
 	if err := Abort(t.Context(), k, []meta.HangingTransaction{{Topic: "t", Producer: 7, FirstOffset: 10}}); err != nil || len(k.markers) > 0 {
 		t.Errorf("the abort wrote %+v and returned %v", k.markers, err)
 	}
+}
+
+// distantKafka takes a second for each request that an abort repeats.
+type distantKafka struct {
+	*fakeKafka
+	written atomic.Int32
+}
+
+func (k *distantKafka) Metadata(_ context.Context, topics []string) (*source.Metadata, error) {
+	t := source.Topic{Name: topics[0]}
+	for _, open := range k.open {
+		t.Partitions = append(t.Partitions, source.Partition{Partition: open.Partition})
+	}
+	<-time.After(time.Second)
+	return &source.Metadata{Brokers: []source.Broker{{}}, Topics: []source.Topic{t}}, nil
+}
+
+func (k *distantKafka) AppendMarkers(_ context.Context, _ types.BrokerID, _ types.TopicPartition, m []batch.Marker) error {
+	<-time.After(time.Second)
+	k.written.Add(int32(len(m)))
+	return nil
+}
+
+func TestManyTransactionsShareTheirRoundTrips(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k := &distantKafka{fakeKafka: &fakeKafka{}}
+		var confirmed []meta.HangingTransaction
+		for n := range int32(200) {
+			open := source.PartitionTransaction{TopicPartition: types.TopicPartition{Topic: "t", Partition: n / 2}}
+			open.Producer = types.ProducerID(n % 2)
+			k.open = append(k.open, open)
+			confirmed = append(confirmed, Transaction{PartitionTransaction: open}.Identity())
+		}
+		began := time.Now()
+		if err := Abort(t.Context(), k, confirmed); err != nil || k.written.Load() != 200 || time.Since(began) > 20*time.Second {
+			t.Errorf("%d markers in %s: %v", k.written.Load(), time.Since(began), err)
+		}
+	})
 }
