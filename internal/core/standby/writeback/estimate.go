@@ -75,7 +75,7 @@ func (l Link) Copy(w Work) float64 {
 	gaps := float64(w.GapOffsets) * l.transaction()
 	if l.Markers {
 		requests := float64(w.Gaps + w.GapOffsets/FillersPerRequest)
-		gaps = requests*5*l.request() + float64(w.GapOffsets)/markersPerSecond
+		gaps = requests*2*l.request() + float64(w.GapOffsets)/markersPerSecond
 	}
 	return batches + float64(w.Transactions)*l.transaction() + float64(w.Markers)*marker + gaps
 }

@@ -67,6 +67,8 @@ type Copy struct {
 	Written, Verified writeback.Ledger
 	// Records counts the records that were found equal.
 	Records int64
+	// BacklogGaps rises while gaps below the plan's goal are being filled.
+	BacklogGaps int64
 	// Added is the size of the verified batches beyond the plan's goal.
 	Added   int64
 	inStep  bool         // Written describes Kafka's log

@@ -14,7 +14,7 @@ const (
 	wholeBytes = 64 << 10
 	// shortestRun is how many more commits of a producer must follow for its transactions to be merged.
 	shortestRun = 4
-	// pipelinedFillers is the largest gap in a run whose markers are sent without waiting.
+	// pipelinedFillers is the largest gap whose markers are sent one by one, without waiting.
 	pipelinedFillers = 16
 )
 
@@ -215,6 +215,9 @@ func (w *writer) fill(at, n types.Offset) error {
 			return w.end(id, batch.Commit)
 		}
 	}
+	if w.Written.Next < w.Plan.Goal {
+		w.BacklogGaps++
+	}
 	if w.FillerRecords {
 		return w.fillWithRecords(at, n)
 	}
@@ -223,7 +226,7 @@ func (w *writer) fill(at, n types.Offset) error {
 
 func (w *writer) fillWithMarkers(n types.Offset) error {
 	l := &w.Written
-	if w.Pipelined && len(w.inRun) > 0 && n <= pipelinedFillers {
+	if w.Pipelined && n <= pipelinedFillers {
 		m := FillerMarker(l, w.Producers, l.Next)
 		l.Advance(l.Next + 1)
 		return w.pipe.marker(m)

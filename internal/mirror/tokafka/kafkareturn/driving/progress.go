@@ -56,7 +56,7 @@ func (p *progress) observe(results []tasks.Result) {
 			p.results[r.TopicPartition] = old
 		} else {
 			p.results[r.TopicPartition], advanced = r, advanced || r.Copied > old.Copied
-			p.trend.Observe(p.now(), r.TopicPartition, r.Copied, r.End)
+			p.trend.Observe(p.now(), r.TopicPartition, r.Copied, r.End, r.BacklogGaps)
 		}
 	}
 	if advanced && !p.caughtUp && !slices.ContainsFunc(results, func(r tasks.Result) bool { return r.Error != "" }) {

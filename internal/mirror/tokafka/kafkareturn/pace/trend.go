@@ -15,18 +15,22 @@ type Trend map[types.TopicPartition]sample
 type sample struct {
 	at          types.Millis
 	copied, end types.Offset
+	gaps        int64
 	behind      bool
 }
 
-// Observe records a partition's progress. One that waits for its turn, or for Kafka, is not falling behind.
-func (t Trend) Observe(now types.Millis, tp types.TopicPartition, copied, end types.Offset) {
+// Observe records a partition's progress. One that waits for its turn, or for Kafka, is not falling behind. Nor is one
+// whose count of gaps rises: compaction is suspended, so the newer records have none and are copied faster.
+func (t Trend) Observe(now types.Millis, tp types.TopicPartition, copied, end types.Offset, gaps int64) {
 	old, known := t[tp]
+	next := sample{at: now, copied: copied, end: end, gaps: gaps}
 	switch {
 	case !known || copied >= old.end:
-		t[tp] = sample{at: now, copied: copied, end: end}
+		t[tp] = next
 	case now-old.at >= trendMs:
 		advance := copied - old.copied
-		t[tp] = sample{at: now, copied: copied, end: end, behind: advance > 0 && end-old.end > advance}
+		next.behind = advance > 0 && end-old.end > advance && gaps == old.gaps
+		t[tp] = next
 	}
 }
 

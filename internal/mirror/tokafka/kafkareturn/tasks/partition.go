@@ -71,6 +71,7 @@ func (v *visit) perform(kind string, ret *meta.Return, s *session) error {
 		r := &v.result
 		r.Copied, r.Verified = c.Position()
 		r.End, r.Records, r.Added = v.presentEnd(ret)+c.Plan.Map.Shift(), c.Records, c.Added
+		r.BacklogGaps = c.BacklogGaps
 		v.publish()
 	}
 	if kind == Drain {

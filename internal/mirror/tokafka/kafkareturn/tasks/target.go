@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"math"
 	"time"
 
@@ -154,7 +155,18 @@ func (t *target) Fill(l *writeback.Ledger, n types.Offset) (types.Offset, error)
 		return 1, err
 	}
 	// The response has one code for all markers of a producer, so a failure can hide behind a success.
-	return types.Offset(len(markers)), t.expectEnd(at + types.Offset(len(markers)))
+	return types.Offset(len(markers)), t.expectHighWatermark(at + types.Offset(len(markers)))
+}
+
+// expectHighWatermark takes one round trip, where expectEnd takes four. Every write must have been acknowledged.
+func (t *target) expectHighWatermark(at types.Offset) error {
+	query := source.OffsetQuery{TopicPartition: t.TopicPartition, CurrentEpoch: types.NoLeaderEpoch, Timestamp: source.Latest}
+	responses, err := t.client.ListOffsets(t.ctx, t.leader(), []source.OffsetQuery{query})
+	got := responses[t.TopicPartition]
+	if err == nil && got.Offset != at {
+		err = fmt.Errorf("the log at Kafka ends at offset %d instead of %d", got.Offset, at)
+	}
+	return cmp.Or(source.Rejection("ListOffsets", got.Code, nil), err)
 }
 
 // awaitStill waits until a log reaches end, has not grown for quiet, or stays unreadable. Kafka appends a request's

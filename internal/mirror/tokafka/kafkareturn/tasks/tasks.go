@@ -146,6 +146,7 @@ type Result struct {
 	Copied, Verified, End types.Offset
 	Records               int64
 	Added                 int64 `json:",omitempty"`
+	BacklogGaps           int64 `json:",omitempty"`
 	// DenseEnd is where a renumbered copy ends at Kafka. The offsets above are then nominal.
 	DenseEnd  types.Offset   `json:",omitempty"`
 	Positions []types.Offset `json:",omitempty"`
