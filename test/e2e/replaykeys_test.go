@@ -100,8 +100,11 @@ func compactAway(t *testing.T, b *harness.Broker, topic, word string) (end types
 	return end
 }
 
+// eagerlyCompacted has a maximum lag, without which nothing is compacted between a failover and its return.
 func eagerlyCompacted() map[string]string {
-	return map[string]string{"cleanup.policy": "compact", "segment.ms": "1", "min.cleanable.dirty.ratio": "0"}
+	return map[string]string{
+		"cleanup.policy": "compact", "segment.ms": "1", "min.cleanable.dirty.ratio": "0", "max.compaction.lag.ms": "1",
+	}
 }
 
 func TestTheReplayOfAReturnKeepsNewerKeys(t *testing.T) {

@@ -108,6 +108,12 @@ func (r returnCase) trim(topic string, before int64) error {
 
 // compact overwrites some keys here until compaction has left gaps inside and between batches.
 func (r returnCase) compact(topic string, keys int) {
+	const maxLag = "max.compaction.lag.ms" // without it, the records stay for the return
+	r.set(topic, maxLag, "100")
+	defer func() {
+		_, err := r.admin(r.here).AlterTopicConfigs(r.ctx, []kadm.AlterConfig{{Op: kadm.DeleteConfig, Name: maxLag}}, topic)
+		must.NoError(r.t, err)
+	}()
 	r.write(r.here, topic, 1, keys, "first")
 	r.write(r.here, topic, 1, keys/2, "second")
 	eventually(r.t, time.Minute, "compaction", func() error {

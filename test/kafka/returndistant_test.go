@@ -90,6 +90,7 @@ func (r *distantReturn) writeChangelog(keys, spacing int) {
 	r.awaitStable(r.here, r.topic)
 	setSegmentMs := func(ms string) { r.setConfig(r.here, "segment.ms", &ms) }
 	setSegmentMs("1")
+	r.setConfig(r.here, "max.compaction.lag.ms", new("1")) // without it, the records stay for the return
 	eventually(r.t, 5*time.Minute, "the changelog is compacted", func() error {
 		r.write(r.here, r.topic, 0, 1, "rolls the segment")
 		plan, err := r.api.PreviewReturn(r.ctx, "standby", status.ReturnRequest{})
@@ -99,6 +100,7 @@ func (r *distantReturn) writeChangelog(keys, spacing int) {
 		return err
 	})
 	setSegmentMs("600000")
+	r.setConfig(r.here, "max.compaction.lag.ms", nil)
 	r.request.Rebuild = []string{r.topic}
 }
 

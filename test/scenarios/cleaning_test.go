@@ -49,7 +49,13 @@ func (r *run) cleanUp() {
 	// A marker outlives its records by one pass, so it takes a second tombstone's life to expire.
 	for pass := range 2 {
 		probes := r.writeProbes(pass > 0)
+		var topics []string
+		for _, p := range probes {
+			topics = append(topics, p.topic)
+		}
+		undo := r.demandCompaction(slices.Compact(topics)...)
 		r.awaitCompaction(r.target, probes)
+		undo()
 		if r.following && len(probes) > 0 && !slices.Contains(r.excluded, "cleanup.policy") {
 			r.awaitReady()
 			r.awaitCompaction(r.tidemark, probes)
@@ -57,6 +63,22 @@ func (r *run) cleanUp() {
 		}
 	}
 	r.awaitRetention(r.target)
+}
+
+// demandCompaction makes Tidemark, if it is the primary, compact what it would keep whole for a return. It sets
+// max.compaction.lag.ms, which no scenario uses otherwise, until undo is called.
+func (r *run) demandCompaction(topics ...string) (undo func()) {
+	alter := func(value *string) {
+		if r.target != r.tidemark || r.t.Failed() {
+			return
+		}
+		for _, topic := range topics {
+			change := setOrRemove("max.compaction.lag.ms", value)
+			r.must(alterResult(r.target.client.Admin().AlterTopicConfigs(r.ctx, change, r.name(topic))))
+		}
+	}
+	alter(new("100"))
+	return func() { alter(nil) }
 }
 
 func (r *run) writeProbes(onlyForMarkers bool) (probes []probe) {

@@ -23,7 +23,6 @@ type knownFailure struct {
 var knownFailures = []knownFailure{
 	{6057, twin.NotContinued, "t2", "a stay beyond delete.retention.ms rebuilds a topic, although its tombstones are kept"},
 	{1581, twin.NotContinued, changelog, "a tail in a closed segment cannot be truncated, although the cleaner has not run"},
-	{11359, twin.FallsBehind, "t1", "each small gap costs a return a round trip"},
 }
 
 func (s suite) knownSeeds() (seeds []uint64) {

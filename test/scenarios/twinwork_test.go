@@ -195,26 +195,42 @@ func (g *generator) cleanOnBoth() {
 	topics := g.topicNames()
 	g.add(func(r *run) {
 		for _, topic := range topics {
-			r.awaitCleaner(topic)
+			if r.target == r.tidemark && g.habits.isDistant {
+				r.offerToCleaner(topic)
+			} else {
+				r.awaitCleaner(topic)
+			}
 		}
 		r.awaitRetention(r.target)
 	}, "retention and compaction run")
 }
 
-// awaitCleaner deletes a key in a compacted topic's first partition, and writes until its value is gone. If
-// tombstones expire quickly at Kafka, it waits for that too. Tidemark keeps those since a failover.
-func (r *run) awaitCleaner(topic string) {
-	settings := r.noteSettings(r.name(topic))
+// offerToCleaner deletes a key in a topic's first partition, if that topic is compacted and rolls its segments quickly.
+// Tidemark must then leave no gap that slows a return.
+func (r *run) offerToCleaner(topic string) (settings map[string]twin.Setting, offered bool) {
+	settings = r.noteSettings(r.name(topic))
 	if !strings.Contains(settings["cleanup.policy"].Value, "compact") || settings["segment.ms"].Value != "100" {
+		return nil, false
+	}
+	r.writeKey(topic, probeKey, false)
+	r.writeKey(topic, probeKey, true)
+	return settings, true
+}
+
+func (r *run) writeKey(topic, key string, tombstone bool) {
+	l := load{topic: topic, count: 1, keys: key, distinct: 1, tombstones: tombstone}
+	r.writeOnBoth(producerID{library: franzGo}, r.twinRecords(l), true)
+}
+
+// awaitCleaner is offerToCleaner, and then writes until the key's value is gone. If tombstones expire quickly at
+// Kafka, it waits for that too. Tidemark keeps those since a failover.
+func (r *run) awaitCleaner(topic string) {
+	settings, offered := r.offerToCleaner(topic)
+	if !offered {
 		return
 	}
 	expires := settings["delete.retention.ms"].Value == shortDeleteRetention && r.target != r.tidemark
-	write := func(key string, tombstone bool) {
-		l := load{topic: topic, count: 1, keys: key, distinct: 1, tombstones: tombstone}
-		r.writeOnBoth(producerID{library: franzGo}, r.twinRecords(l), true)
-	}
-	write(probeKey, false)
-	write(probeKey, true)
+	defer r.demandCompaction(topic)()
 	r.poll("compaction at "+r.target.name, func() error {
 		log, err := r.target.client.Read(r.ctx, r.name(topic), 0, 0)
 		if err != nil {
@@ -224,7 +240,7 @@ func (r *run) awaitCleaner(topic string) {
 			return strings.HasPrefix(string(record.Key), probeKey) && (record.Value != nil || expires)
 		})
 		if waiting {
-			write(rollKey, false)
+			r.writeKey(topic, rollKey, false)
 		}
 		return errorUnless(!waiting, "%s still has the probe", topic)
 	})

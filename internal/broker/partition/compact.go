@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"tidemark/internal/base/clock"
+	"tidemark/internal/broker/logdir"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/storage/log"
@@ -77,8 +78,8 @@ func (c *compactor) limits() log.CompactionLimits {
 
 func (c *compactor) run(ctx context.Context) {
 	for changed := c.checkIn(); changed != nil && ctx.Err() == nil; changed = c.checkIn() {
-		if p := c.choose(ctx); p != nil {
-			c.compact(ctx, p)
+		if chosen := c.choose(ctx); chosen != nil {
+			c.compact(ctx, chosen)
 			continue
 		}
 		pause := time.Duration(min(max(c.set.cfg.Current().LogCleanerBackoffMs, 1), 1<<40)) * time.Millisecond
@@ -86,27 +87,40 @@ func (c *compactor) run(ctx context.Context) {
 	}
 }
 
+// candidate is a partition that may be due for compaction.
+type candidate struct {
+	*Partition
+	logDir *logdir.Dir
+	// all is what could be compacted, and allowed the part of it that no return to Kafka will copy. Each gap that
+	// compaction leaves costs such a return round trips.
+	all, allowed log.Cleanable
+	// needsRoom is set if all is to be compacted nevertheless.
+	needsRoom bool
+}
+
+func (c *candidate) cleanable() log.Cleanable {
+	if c.needsRoom {
+		return c.all
+	}
+	return c.allowed
+}
+
 // choose takes the dirtiest partition that is due, nil if none is.
-func (c *compactor) choose(ctx context.Context) *Partition {
+func (c *compactor) choose(ctx context.Context) *candidate {
 	if c.set.HasBacklog() {
 		return nil // the history and the archive have not started
 	}
-	var best *Partition
-	var most float64
-	for p := range c.set.All() {
-		if !p.compacts.Load() || !c.free(p) || p.isReturning() {
-			continue
-		}
-		var what log.Cleanable
-		at := c.timeOf(meta.PartitionID{Topic: p.id, Number: p.tp.Partition}, p.env.now())
-		err := p.Do(ctx, func(o *Owned) error {
-			if o.Log() != nil {
-				what = o.Log().Cleanable(at)
-			}
-			return nil
-		})
-		if err == nil && what.Due && (best == nil || what.Ratio() > most) {
-			best, most = p, what.Ratio()
+	candidates, held := c.survey(ctx)
+	filling := map[*logdir.Dir]bool{}
+	for dir, bytes := range held {
+		free, err := dir.FS.FreeBytes(dir.Path)
+		filling[dir] = err == nil && bytes > free
+	}
+	var best *candidate
+	for _, next := range candidates {
+		next.needsRoom = filling[next.logDir]
+		if what := next.cleanable(); what.Due && (best == nil || what.Ratio() > best.cleanable().Ratio()) {
+			best = next
 		}
 	}
 	if best == nil {
@@ -114,11 +128,39 @@ func (c *compactor) choose(ctx context.Context) *Partition {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.busy[best] {
+	if c.busy[best.Partition] {
 		return nil // another worker was faster
 	}
-	c.busy[best] = true
+	c.busy[best.Partition] = true
 	return best
+}
+
+// survey returns the partitions that may be due, and the bytes that stay uncompacted for a return in each log directory.
+func (c *compactor) survey(ctx context.Context) (candidates []*candidate, held map[*logdir.Dir]int64) {
+	held = map[*logdir.Dir]int64{}
+	for p := range c.set.All() {
+		if !p.compacts.Load() || !c.free(p) || p.isReturning() {
+			continue
+		}
+		next := &candidate{Partition: p}
+		at := c.timeOf(meta.PartitionID{Topic: p.id, Number: p.tp.Partition}, p.env.now())
+		err := p.Do(ctx, func(o *Owned) error {
+			if o.Log() != nil {
+				next.logDir = p.dir
+				next.all = o.Log().Cleanable(at, nil)
+				next.allowed = o.Log().Cleanable(at, p.keptForReturnFrom())
+			}
+			return nil
+		})
+		if err != nil || !next.all.Due && !next.allowed.Due {
+			continue
+		}
+		candidates = append(candidates, next)
+		if bytes := next.all.DirtyBytes - next.allowed.DirtyBytes; bytes > 0 {
+			held[next.logDir] += bytes
+		}
+	}
+	return candidates, held
 }
 
 func (c *compactor) free(p *Partition) bool {
@@ -133,8 +175,9 @@ func (c *compactor) free(p *Partition) bool {
 }
 
 // compact runs one compaction: begun and ended on the shard, done beside it.
-func (c *compactor) compact(ctx context.Context, p *Partition) {
-	err := c.compactOnce(ctx, p)
+func (c *compactor) compact(ctx context.Context, chosen *candidate) {
+	p := chosen.Partition
+	err := c.compactOnce(ctx, p, chosen.needsRoom)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	delete(c.busy, p)
@@ -146,11 +189,14 @@ func (c *compactor) compact(ctx context.Context, p *Partition) {
 	c.set.env.logger.Error("compaction failed; the partition will be retried later", "partition", p.tp.String(), "err", err, "for", compactionRest)
 }
 
-func (c *compactor) compactOnce(ctx context.Context, p *Partition) error {
+func (c *compactor) compactOnce(ctx context.Context, p *Partition, needsRoom bool) error {
 	var job *log.Compaction
 	err := p.Do(ctx, func(o *Owned) (err error) {
 		limits := c.limits()
-		limits.KeepTombstonesFrom = p.tombstonesKeptFrom()
+		limits.KeepTombstonesFrom = p.keptForReturnFrom()
+		if !needsRoom {
+			limits.Hold = limits.KeepTombstonesFrom
+		}
 		job, err = o.Log().StartCompaction(p.env.now(), limits)
 		return err
 	})
@@ -172,8 +218,8 @@ func (c *compactor) compactOnce(ctx context.Context, p *Partition) error {
 	})
 }
 
-// tombstonesKeptFrom returns the first offset whose tombstone a return to Kafka may need, or nil. It runs on the shard.
-func (p *Partition) tombstonesKeptFrom() *types.Offset {
+// keptForReturnFrom returns the first offset that a return to Kafka would copy, or nil. It runs on the shard.
+func (p *Partition) keptForReturnFrom() *types.Offset {
 	if p.env.image == nil {
 		return nil
 	}

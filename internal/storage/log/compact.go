@@ -34,7 +34,9 @@ func (c Cleanable) Ratio() float64 {
 // segments below the last stable offset, all of whose records are older than
 // min.compaction.lag.ms, can be compacted: replicas that compact differently
 // still agree on every surviving offset (KAFKA-3330).
-func (l *Log) Cleanable(now types.Millis) Cleanable {
+//
+// If hold is set, the segments that reach beyond it are left out, as far as max.compaction.lag.ms allows.
+func (l *Log) Cleanable(now types.Millis, hold *types.Offset) Cleanable {
 	c := Cleanable{FirstDirty: l.cleaned}
 	if c.FirstDirty < l.marks.start || c.FirstDirty > l.marks.end {
 		c.FirstDirty = l.marks.start
@@ -48,10 +50,10 @@ func (l *Log) Cleanable(now types.Millis) Cleanable {
 	if l.marks.high < l.openedEnd {
 		return c
 	}
-	oldest := types.NoTimestamp
+	oldest, held := types.NoTimestamp, heldFrom(l, now, hold)
 	for _, s := range l.segs[:len(l.segs)-1] {
 		tooNew := l.cfg.MinCompactionLagMs > 0 && s.maxTs > now-l.cfg.MinCompactionLagMs
-		if s.next > l.marks.stable || (s.next > c.FirstDirty && tooNew) {
+		if s.next > l.marks.stable || (s.next > c.FirstDirty && (tooNew || s.next > held)) {
 			break
 		}
 		if s.next <= c.FirstDirty {
@@ -61,15 +63,33 @@ func (l *Log) Cleanable(now types.Millis) Cleanable {
 		c.DirtyBytes += s.size
 		c.End = s.next
 		if oldest < 0 {
-			oldest = s.firstTs
-			if oldest < 0 {
-				oldest = s.maxTs
-			}
+			oldest = s.beganAt()
 		}
 	}
 	tooLong := oldest >= 0 && now-oldest > l.cfg.MaxCompactionLagMs
 	c.Due = l.cfg.Compact && !l.awaitsCheck() && c.DirtyBytes > 0 && (tooLong || c.Ratio() > l.cfg.MinCleanableDirtyRatio)
 	return c
+}
+
+// heldFrom raises a hold to the end of the last closed segment that is older than max.compaction.lag.ms.
+func heldFrom(l *Log, now types.Millis, hold *types.Offset) types.Offset {
+	if hold == nil {
+		return l.marks.end
+	}
+	for _, s := range slices.Backward(l.segs[:len(l.segs)-1]) {
+		if began := s.beganAt(); began >= 0 && now-began > l.cfg.MaxCompactionLagMs {
+			return max(*hold, s.next)
+		}
+	}
+	return *hold
+}
+
+// beganAt returns the time from which a segment's compaction lag counts. It is negative if there is none.
+func (s *segment) beganAt() types.Millis {
+	if s.firstTs < 0 {
+		return s.maxTs
+	}
+	return s.firstTs
 }
 
 // CompactionLimits bound one compaction.
@@ -79,6 +99,8 @@ type CompactionLimits struct {
 	MaxKeys int
 	// KeepTombstonesFrom, if set, is the offset from which tombstones outlast delete.retention.ms.
 	KeepTombstonesFrom *types.Offset
+	// Hold is as for Cleanable.
+	Hold *types.Offset
 }
 
 // Compaction is one compaction under way. The owner starts it, Run works on
@@ -130,7 +152,7 @@ func (l *Log) StartCompaction(now types.Millis, limits CompactionLimits) (*Compa
 	if err := l.usable(); err != nil {
 		return nil, err
 	}
-	what := l.Cleanable(now)
+	what := l.Cleanable(now, limits.Hold)
 	if what.DirtyBytes == 0 || l.compacting || l.awaitsCheck() {
 		return nil, nil
 	}

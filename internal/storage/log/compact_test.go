@@ -304,11 +304,11 @@ func TestMinCompactionLag(t *testing.T) {
 		}
 	}
 	l.SetHighWatermark(4)
-	if c := l.Cleanable(1160); c.End != 2 || !c.Due {
+	if c := l.Cleanable(1160, nil); c.End != 2 || !c.Due {
 		t.Errorf("cleanable at 1160: %+v", c)
 	}
 	l.SetHighWatermark(1)
-	if c := l.Cleanable(9999); c.End != 1 {
+	if c := l.Cleanable(9999, nil); c.End != 1 {
 		t.Errorf("above the high watermark: %+v", c)
 	}
 }
@@ -693,7 +693,7 @@ func TestCompactionGoesByLaterMarkers(t *testing.T) {
 			t.Errorf("%v, later %t: a cut below %d is one below compaction, on the disk below %d; want %d", kind, isLater, l.Cleaned(), after.Cleaned(), reached)
 		}
 		// The next compaction goes on where this one stopped all the same.
-		if d := after.Cleanable(10_000); d.FirstDirty != upTo {
+		if d := after.Cleanable(10_000, nil); d.FirstDirty != upTo {
 			t.Errorf("%v, later %t: the next compaction begins at %d, not %d", kind, isLater, d.FirstDirty, upTo)
 		}
 		if _, err := after.Cut(upTo, CutReason{Cause: CauseDivergence}); err != nil || after.Cleaned() != upTo {
@@ -741,5 +741,23 @@ func TestAbandonedCompactionLeavesNoFiles(t *testing.T) {
 	names, err := l.fs.List(l.dir)
 	if err != nil || strings.Contains(strings.Join(names, " "), cleanedSuffix) {
 		t.Fatal(names, err)
+	}
+}
+
+func TestAHoldGivesWayToTheMaximumLag(t *testing.T) {
+	o := compactOptions(memFS(t))
+	o.Config.MaxCompactionLagMs = 1000
+	l, _ := mustOpen(t, o)
+	for i, at := range []types.Millis{1000, 9000, 1100, 1200} { // the second is from the future
+		mustFollow(t, l, kv(t, types.Offset(i), 0, at, batch.BuilderOptions{}, "k", fmt.Sprint(i)))
+		if err := l.Roll(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	l.SetHighWatermark(4)
+	for now, want := range map[types.Millis]types.Offset{1300: 1, 2050: 1, 2150: 3, 2250: 4} {
+		if c := l.Cleanable(now, new(types.Offset(1))); c.End != want {
+			t.Errorf("cleanable at %d: %+v, want it to end at %d", now, c, want)
+		}
 	}
 }

@@ -1,0 +1,66 @@
+package tokafka
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"tidemark/internal/core/meta"
+	"tidemark/internal/mirror/status"
+)
+
+// stayWithBusyKeys fails over a compacted topic, and writes closed segments in which a busy key follows each rare one.
+// It returns how many records that is.
+func (p *pair) stayWithBusyKeys(more map[string]string) int {
+	settings := map[string]string{"cleanup.policy": "compact", "segment.ms": "1000", "min.cleanable.dirty.ratio": "0"}
+	maps.Copy(settings, more)
+	p.kafka.createTopic("state", 1, settings)
+	p.startMirror("state")
+	p.failOver()
+	const rare = 20
+	busy := strings.Repeat("b", 10_000)
+	for n := range rare {
+		p.here.produce("state", fmt.Sprint("rare", n), busy, busy, busy)
+	}
+	time.Sleep(2 * time.Second)
+	p.here.produce("state", "last")
+	time.Sleep(time.Minute) // the cleaner has had several turns
+	return 4*rare + 1
+}
+
+func TestTheStayIsCompactedOnlyOnceTheDiskFills(t *testing.T) {
+	inBubble(t, layout{}, func(t *testing.T, p *pair) {
+		written := p.stayWithBusyKeys(nil)
+		if got := len(p.here.records("state")); got != written {
+			t.Fatalf("%d of %d records are left", got, written)
+		}
+		p.fillDisk(1 << 20)
+		time.Sleep(time.Minute)
+		if got := len(p.here.records("state")); got > written/3 {
+			t.Errorf("%d of %d records are left on a disk that is nearly full", got, written)
+		}
+	})
+}
+
+func TestALogWithGapsReturnsInTheEstimatedTime(t *testing.T) {
+	inBubble(t, layout{delay: 40 * time.Millisecond}, func(t *testing.T, p *pair) {
+		written := p.stayWithBusyKeys(map[string]string{"max.compaction.lag.ms": "1000"})
+		want := p.here.records("state")
+		if len(want) > written/3 {
+			t.Fatalf("%d of %d records are left after max.compaction.lag.ms", len(want), written)
+		}
+		estimate := time.Duration(p.preview(status.ReturnRequest{}).Difference.Cost.Ms) * time.Millisecond
+		began := time.Now()
+		p.startReturn(status.ReturnRequest{})
+		p.awaitEnd(meta.ReturnDone, "")
+		if took := time.Since(began); took > 2*estimate || estimate > 2*took {
+			t.Errorf("the return took %s, and the estimate was %s", took, estimate)
+		}
+		if got := p.kafka.records("state"); !slices.Equal(got, want) {
+			t.Errorf("Kafka has %.10q", got)
+		}
+	})
+}
