@@ -22,7 +22,6 @@ type knownFailure struct {
 // knownFailures are the twin's. A seed that fails in another way, or no longer fails, fails the test.
 var knownFailures = []knownFailure{
 	{6057, twin.NotContinued, "t2", "a stay beyond delete.retention.ms rebuilds a topic, although its tombstones are kept"},
-	{1581, twin.NotContinued, changelog, "a tail in a closed segment cannot be truncated, although the cleaner has not run"},
 }
 
 func (s suite) knownSeeds() (seeds []uint64) {

@@ -6,7 +6,7 @@ import (
 	"tidemark/internal/core/types"
 )
 
-// LeftReplicasMax bounds the replicas that a TruncatedBroker names.
+// LeftReplicasMax bounds TruncatedBroker.Left.
 const LeftReplicasMax = 100
 
 // TruncatedBroker is the last truncation of the log directories of one of Kafka's brokers.
@@ -21,6 +21,15 @@ type TruncatedBroker struct {
 	// LeftCount counts those that may still have a tail, and Left names the first of them.
 	LeftCount int           `json:"leftCount,omitempty"`
 	Left      []LeftReplica `json:"left,omitempty"`
+	// MoreLeft has the others.
+	MoreLeft []LeftPartitions `json:"moreLeft,omitempty" level:"10"`
+}
+
+// LeftPartitions are the replicas of one topic that have the same obstacle.
+type LeftPartitions struct {
+	Topic      string  `json:"topic"`
+	Obstacle   string  `json:"obstacle"`
+	Partitions []int32 `json:"partitions"`
 }
 
 // LeftReplica is a replica that could not be truncated.
@@ -30,10 +39,53 @@ type LeftReplica struct {
 	Obstacle  string `json:"obstacle"`
 }
 
+// SetLeft records the replicas that could not be truncated. Those of one topic should be adjacent.
+func (b *TruncatedBroker) SetLeft(all []LeftReplica) {
+	named := min(len(all), LeftReplicasMax)
+	b.LeftCount = len(all)
+	b.Left = slices.Clone(all[:named])
+	b.MoreLeft = nil
+	for _, r := range all[named:] {
+		last := len(b.MoreLeft) - 1
+		if last < 0 || b.MoreLeft[last].Topic != r.Topic || b.MoreLeft[last].Obstacle != r.Obstacle {
+			b.MoreLeft = append(b.MoreLeft, LeftPartitions{Topic: r.Topic, Obstacle: r.Obstacle})
+			last++
+		}
+		b.MoreLeft[last].Partitions = append(b.MoreLeft[last].Partitions, r.Partition)
+	}
+}
+
+// AllLeft returns the replicas that could not be truncated. Below LevelRecorded they can be fewer than LeftCount.
+func (b TruncatedBroker) AllLeft() []LeftReplica {
+	all := slices.Clone(b.Left)
+	for _, more := range b.MoreLeft {
+		for _, n := range more.Partitions {
+			all = append(all, LeftReplica{Topic: more.Topic, Partition: n, Obstacle: more.Obstacle})
+		}
+	}
+	return all
+}
+
+// ObstacleOf returns why the broker's replica of a partition was left alone, or "" if that is not recorded.
+func (b TruncatedBroker) ObstacleOf(tp types.TopicPartition) string {
+	for _, r := range b.Left {
+		if r.Topic == tp.Topic && r.Partition == tp.Partition {
+			return r.Obstacle
+		}
+	}
+	for _, more := range b.MoreLeft {
+		if more.Topic == tp.Topic && slices.Contains(more.Partitions, tp.Partition) {
+			return more.Obstacle
+		}
+	}
+	return ""
+}
+
 // HasTruncated reports whether the broker's replica of a partition is known to have no tail.
 func (b TruncatedBroker) HasTruncated(tp types.TopicPartition) bool {
-	isLeft := slices.ContainsFunc(b.Left, func(r LeftReplica) bool {
-		return r.Topic == tp.Topic && r.Partition == tp.Partition
-	})
-	return b.Finished && !isLeft && b.LeftCount == len(b.Left)
+	recorded := len(b.Left)
+	for _, more := range b.MoreLeft {
+		recorded += len(more.Partitions)
+	}
+	return b.Finished && recorded == b.LeftCount && b.ObstacleOf(tp) == ""
 }

@@ -1,6 +1,9 @@
 package status
 
 import (
+	"crypto/sha256"
+	"encoding/base64"
+
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 )
@@ -36,6 +39,28 @@ type ReplicaEnd struct {
 	End types.Offset `json:"end"`
 	// Epoch is the leader epoch of the record before End, or -1.
 	Epoch types.LeaderEpoch `json:"epoch"`
+	// Gaps are in order. They ask for the records that this cluster has where the replica has none.
+	Gaps []LogGap `json:"gaps,omitempty"`
+}
+
+// LogGap is the offsets from one on and below another, at which a replica has no record.
+type LogGap struct {
+	From types.Offset `json:"from"`
+	To   types.Offset `json:"to"`
+}
+
+// GapRecord is a committed record that this cluster has in a replica's gap.
+type GapRecord struct {
+	Offset types.Offset `json:"offset"`
+	// Key is a digest of its key.
+	Key       string `json:"key"`
+	Tombstone bool   `json:"tombstone,omitempty"`
+}
+
+// GapKey returns the Key of a GapRecord.
+func GapKey(key []byte) string {
+	sum := sha256.Sum256(key)
+	return base64.RawStdEncoding.EncodeToString(sum[:15])
 }
 
 // TruncationPoints has an element for each replica of a query, in its order.
@@ -63,6 +88,11 @@ type TruncationPoint struct {
 	Covered bool     `json:"covered,omitempty"`
 	// FirstSavedAt is when a tail of the partition was first saved, or 0.
 	FirstSavedAt types.Millis `json:"firstSavedAt,omitempty"`
+	// ReadsGaps is set unless the release is too old for a query with gaps.
+	ReadsGaps bool `json:"readsGaps,omitempty"`
+	// InGaps has the last record of each key in the query's gaps, up to the offset GapsEnd.
+	InGaps  []GapRecord  `json:"inGaps,omitempty"`
+	GapsEnd types.Offset `json:"gapsEnd,omitempty"`
 }
 
 // BatchIdentity tells one batch from another.

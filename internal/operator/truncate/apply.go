@@ -43,19 +43,20 @@ func (p *Plan) Apply(ctx context.Context, progress func(done, total int64)) (st 
 }
 
 func (p *Plan) report(ctx context.Context, finished bool) (status.TruncationStatus, error) {
-	broker := meta.TruncatedBroker{
-		Broker: p.Broker, Directories: p.files.Paths(), Finished: finished, Replicas: p.Replicas, LeftCount: len(p.Left),
-	}
-	var others []meta.LeftReplica
+	broker := meta.TruncatedBroker{Broker: p.Broker, Directories: p.files.Paths(), Finished: finished, Replicas: p.Replicas}
+	var compacted, others []meta.LeftReplica
 	for _, left := range p.Left {
 		replica := meta.LeftReplica{Topic: left.Topic, Partition: left.Partition, Obstacle: left.Obstacle}
-		if left.Obstacle == status.ObstacleCompacted { // the return must know these, so they come first
-			broker.Left = append(broker.Left, replica)
+		if left.Obstacle == status.ObstacleCompacted {
+			compacted = append(compacted, replica)
 		} else {
 			others = append(others, replica)
 		}
 	}
-	broker.Left = append(broker.Left, others...)[:min(len(p.Left), meta.LeftReplicasMax)]
+	broker.SetLeft(append(compacted, others...)) // below feature level 10, only the first ones are stored
+	if p.isOldStandby {
+		broker.MoreLeft = nil
+	}
 	return p.standby.ReportTruncation(ctx, p.mirror, status.TruncationReport{ClusterID: p.files.ClusterID, Broker: broker})
 }
 

@@ -40,7 +40,8 @@ type story struct {
 }
 
 // tell builds a log from words. "e2" begins an epoch and "|" a segment. "7+" is a transactional record of producer 7,
-// "7c" its commit and "7a" its abort. Any other word is a plain record.
+// "7c" its commit and "7a" its abort. Any other word is a plain record. "k=v" and "7+k=v" have a key, and "k=" is a tombstone.
+// The cleaner has removed a word that ends in "!".
 func tell(t *testing.T, words string) story {
 	t.Helper()
 	s, current := story{rolls: []int{0}}, types.LeaderEpoch(0)
@@ -66,7 +67,7 @@ func tell(t *testing.T, words string) story {
 			fallthrough
 		default:
 			builder := batch.NewBuilder(options)
-			builder.Append(1, nil, []byte(word))
+			builder.Append(1, keyOf(word), valueOf(word))
 			var err error
 			raw, err = builder.Build()
 			check(t, err)
@@ -74,9 +75,26 @@ func tell(t *testing.T, words string) story {
 		batch.Stamp(raw, at, current)
 		_, err := s.history.Assign(current, at)
 		check(t, err)
+		if strings.HasSuffix(word, "!") {
+			raw = nil
+		}
 		s.batches = append(s.batches, raw)
 	}
 	return s
+}
+
+func keyOf(word string) []byte {
+	if key, _, keyed := strings.Cut(word, "="); keyed {
+		return []byte(key[len(key)-1:])
+	}
+	return nil
+}
+
+func valueOf(word string) []byte {
+	if strings.HasSuffix(word, "=") {
+		return nil
+	}
+	return []byte(word)
 }
 
 // kafkaUser owns the files if the test may give them away.
@@ -128,7 +146,7 @@ func (d disk) add(replica string, s story) {
 	for i, base := range s.rolls {
 		var records, index []byte
 		for n, raw := range s.batches[base:ends[i]] {
-			if n > 0 {
+			if len(records) > 0 && raw != nil {
 				index = append(index, 0, 0, 0, byte(n), 0, 0, byte(len(records)>>8), byte(len(records)))
 			}
 			records = append(records, raw...)
@@ -193,6 +211,7 @@ type standby struct {
 	tails             []string
 	reports           []meta.TruncatedBroker
 	compares, uploads int
+	gapReads          int
 }
 
 func (s *standby) CompareReplicas(_ context.Context, _ string, q status.TruncationQuery) (out status.TruncationPoints, _ error) {
@@ -210,16 +229,29 @@ func (s *standby) CompareReplicas(_ context.Context, _ string, q status.Truncati
 			h, _ := batch.ParseHeader(s.mirrored.batches[point.End-1])
 			point.Last = &status.BatchIdentity{Offset: h.BaseOffset, Epoch: h.PartitionLeaderEpoch, CRC: h.CRC}
 		}
+		point.ReadsGaps = true
+		if len(r.Gaps) > 0 {
+			s.readGap(r.Gaps[0].From, &point)
+		}
 		for _, h := range s.headers {
 			if h.Partition == r.Partition {
 				point.Digests = append(point.Digests, h.Digest)
-				point.FirstSavedAt = 1 // before any file was written
+				point.FirstSavedAt = 1
 				point.Covered = point.Covered || h.To >= r.LogEnd
 			}
 		}
 		out.Points = append(out.Points, point)
 	}
 	return out, nil
+}
+
+// readGap covers only one offset.
+func (s *standby) readGap(at types.Offset, point *status.TruncationPoint) {
+	s.gapReads++
+	point.GapsEnd = at + 1
+	if it := batch.Records(s.mirrored.batches[at], nil); it.Next() && it.Record.Key != nil {
+		point.InGaps = []status.GapRecord{{Offset: at, Key: status.GapKey(it.Record.Key), Tombstone: it.Record.Value == nil}}
+	}
 }
 
 func (s *standby) UploadTails(_ context.Context, _ string, upload io.Reader) error {

@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"tidemark/internal/core/meta"
 	"tidemark/internal/core/replica"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/status"
@@ -41,6 +42,10 @@ type Plan struct {
 	mirror  string
 	standby Standby
 	files   *stoppedkafka.Broker
+	// earlier is the broker's last truncation, if there is one.
+	earlier meta.TruncatedBroker
+	// isOldStandby is set if the standby would reject a report with MoreLeft.
+	isOldStandby bool
 }
 
 // Left is a replica that cannot be truncated.
@@ -77,10 +82,9 @@ func Prepare(ctx context.Context, files *stoppedkafka.Broker, standby Standby, m
 	if err != nil {
 		return nil, err
 	}
-	var examined []string
 	for _, b := range earlier.Brokers {
 		if b.Broker == files.ID {
-			examined = b.Directories
+			p.earlier = b
 		}
 	}
 	var all []*candidate
@@ -97,11 +101,17 @@ func Prepare(ctx context.Context, files *stoppedkafka.Broker, standby Standby, m
 		open = slices.DeleteFunc(open, func(c *candidate) bool { return c.settled })
 	}
 	all = slices.DeleteFunc(all, func(c *candidate) bool { return !c.response.FailedOver })
-	inspect := func(_ context.Context, c *candidate) error { return c.leaveIfUnreadable(c.inspect(examined)) }
+	inspect := func(ctx context.Context, c *candidate) error {
+		if err := c.inspect(); err != nil || c.obstacle != "" {
+			return c.leaveIfUnreadable(err)
+		}
+		return c.leaveIfUnreadable(p.checkCompaction(ctx, c))
+	}
 	if err := inLanes(ctx, all, inspect); err != nil {
 		return nil, err
 	}
 	p.Replicas = len(all)
+	p.isOldStandby = !slices.ContainsFunc(all, func(c *candidate) bool { return c.response.ReadsGaps })
 	for _, c := range all {
 		if c.obstacle != "" {
 			p.Left = append(p.Left, Left{
@@ -148,10 +158,7 @@ func (c *candidate) leaveIfUnreadable(err error) error {
 func (p *Plan) compare(ctx context.Context, open []*candidate) error {
 	q := status.TruncationQuery{ClusterID: p.files.ClusterID, Replicas: []status.ReplicaEnd{}}
 	for _, c := range open {
-		q.Replicas = append(q.Replicas, status.ReplicaEnd{
-			Topic: c.log.Topic, Partition: c.log.Partition, TopicID: c.log.TopicID,
-			LogEnd: c.log.End, End: c.end, Epoch: c.log.EpochBefore(c.end),
-		})
+		q.Replicas = append(q.Replicas, c.query())
 	}
 	found, err := p.standby.CompareReplicas(ctx, p.mirror, q)
 	if err != nil {
@@ -164,6 +171,13 @@ func (p *Plan) compare(ctx context.Context, open []*candidate) error {
 		c.advance(q.Replicas[i].Epoch, found.Points[i])
 	}
 	return nil
+}
+
+func (c *candidate) query() status.ReplicaEnd {
+	return status.ReplicaEnd{
+		Topic: c.log.Topic, Partition: c.log.Partition, TopicID: c.log.TopicID,
+		LogEnd: c.log.End, End: c.end, Epoch: c.log.EpochBefore(c.end),
+	}
 }
 
 // advance applies the response for an epoch. If that names a lower one, the next round asks for what remains.

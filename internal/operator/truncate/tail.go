@@ -29,23 +29,17 @@ type Tail struct {
 	// has aborted their first records, so those are saved with the tail, and a replay writes whole transactions.
 	spanning map[types.ProducerID]types.Offset
 	header   status.TailHeader
+	// commits is set if the tail has a plain record or a commit marker. The cleaner relies on nothing else.
+	commits bool
 }
 
-// inspect sets a settled candidate's tail or its obstacle. examined are the log directories of the broker's last truncation.
-func (c *candidate) inspect(examined []string) (err error) {
-	if c.obstacle != "" {
-		return nil
-	}
-	// A replica that was missed may have compacted the tail, and then dropped it as a follower.
-	savedAt := c.response.FirstSavedAt
-	wasMissed := savedAt > 0 && c.log.RanAfter(savedAt) && !slices.Contains(examined, c.log.LogDir())
+// inspect sets a settled candidate's tail or its obstacle.
+func (c *candidate) inspect() (err error) {
 	switch {
-	case wasMissed && c.response.Compacted:
-		c.obstacle = status.ObstacleCompacted
-	case c.end == c.log.End:
+	case c.obstacle != "", c.end == c.log.End:
 		return nil
-	case c.log.MayBeCompactedFrom(c.end, c.response.Compacted):
-		c.obstacle = status.ObstacleCompacted
+	case c.log.IsSwapping() && c.log.MayBeCompactedFrom(c.end, c.response.Compacted):
+		return errSwapping(c.log)
 	case c.log.IsMoving():
 		c.obstacle = status.ObstacleMoving
 	case c.log.MayBeTieredFrom(c.end):
@@ -65,10 +59,6 @@ func (c *candidate) inspect(examined []string) (err error) {
 		return nil
 	}
 	c.tail, err = c.describe(found)
-	// A transaction that spans the point is aborted afterwards, so the cleaner must not have relied on its records.
-	if err == nil && c.log.MayBeCompactedFrom(c.tail.header.From, c.response.Compacted) {
-		c.obstacle = status.ObstacleCompacted
-	}
 	return err
 }
 
@@ -97,6 +87,7 @@ type scan struct {
 	next               types.Offset
 	records            int64
 	splitsBatch, holes bool
+	commits            bool
 	// open are the producers whose last batch is not followed by a marker.
 	open map[types.ProducerID]bool
 	// firstEnd has each producer's first marker.
@@ -111,6 +102,7 @@ func scanTail(l *stoppedkafka.Log, point types.Offset) (*scan, error) {
 		s.next = h.NextOffset()
 		if !h.IsControl() {
 			s.records += int64(h.RecordsCount)
+			s.commits = s.commits || !h.IsTransactional()
 			if h.IsTransactional() {
 				s.open[h.ProducerID] = true
 			}
@@ -118,6 +110,7 @@ func scanTail(l *stoppedkafka.Log, point types.Offset) (*scan, error) {
 		}
 		marker, err := batch.ParseMarker(raw)
 		delete(s.open, h.ProducerID)
+		s.commits = s.commits || marker.Kind == batch.Commit
 		if _, ended := s.firstEnd[h.ProducerID]; !ended && err == nil {
 			s.firstEnd[h.ProducerID] = marker.Kind
 		}
@@ -133,7 +126,7 @@ func (s *scan) obstacle(end types.Offset, covered bool) string {
 		return status.ObstacleDifferent
 	case s.next != end:
 		return status.ObstacleUnreadable
-	case s.holes:
+	case s.holes: // other replicas may have other parts of it, which the vault could not merge
 		return status.ObstacleCompacted
 	case len(s.open) > 0 && !covered:
 		// Only Kafka's coordinator knows the outcome, and its marker would take an offset that the return needs.
@@ -145,6 +138,7 @@ func (s *scan) obstacle(end types.Offset, covered bool) string {
 func (c *candidate) describe(found *scan) (*Tail, error) {
 	l := c.log
 	t := &Tail{Topic: l.Topic, Partition: l.Partition, From: c.end, To: l.End, Records: found.records, log: l}
+	t.commits = found.commits
 	var err error
 	t.spanning, err = c.findSpanning(found)
 	if err != nil {

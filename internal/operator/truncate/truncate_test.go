@@ -61,11 +61,6 @@ func TestReplicasThatCannotBeTruncatedStayAsTheyAre(t *testing.T) {
 	checkpoint := func(file string, offset int) func(disk, *standby) {
 		return func(d disk, _ *standby) { d.write(file, fmt.Sprintf("0\n1\norders 0 %d\n", offset)) }
 	}
-	ranSinceAnotherTruncation := func(d disk, s *standby) {
-		checkpoint(log.HighWatermarkFile, 2)(d, s)
-		s.compacted = true
-		s.headers = []status.TailHeader{{Digest: "of another broker", To: 4}}
-	}
 	appendBytes := func(bytes string) func(disk, *standby) {
 		return func(d disk, _ *standby) { d.write(segment(orders, 0, ".log"), d.records(orders)+bytes) }
 	}
@@ -75,10 +70,8 @@ func TestReplicasThatCannotBeTruncatedStayAsTheyAre(t *testing.T) {
 	}{
 		"an open transaction": {"a b 7+ 7c 7+", status.ObstacleOpenTransaction, func(disk, *standby) {}},
 		"other bytes":         {"a x c", status.ObstacleDifferent, func(disk, *standby) {}},
-		"a cleaned tail":      {"a b c", status.ObstacleCompacted, checkpoint(log.CleanerFile, 3)},
-		"a pass that a stop may have interrupted": {"a b c | d", status.ObstacleCompacted,
-			func(_ disk, s *standby) { s.compacted = true }},
-		"the cleaner's files": {"a b c | d", status.ObstacleCompacted,
+		"a cleaned tail":      {"a b c! d", status.ObstacleCompacted, checkpoint(log.CleanerFile, 4)},
+		"the cleaner's files": {"a b c | d", status.ObstacleUnreadable,
 			func(d disk, _ *standby) { d.write(segment(orders, 0, ".log.swap"), "") }},
 		"a log start in the tail": {"a b c d", status.ObstacleLogStart, checkpoint(log.LogStartFile, 3)},
 		"a deleted first segment": {"a b c | d", status.ObstacleLogStart,
@@ -91,8 +84,6 @@ func TestReplicasThatCannotBeTruncatedStayAsTheyAre(t *testing.T) {
 			checkpoint(log.LogStartFile, 1)(d, s)
 			check(t, os.Mkdir(d.path("remote-log-index-cache"), 0o755))
 		}},
-		"a compacted tail that it has dropped as a follower": {"a b", status.ObstacleCompacted, ranSinceAnotherTruncation},
-		"a later record in place of a compacted tail":        {"a b e1 x", status.ObstacleCompacted, ranSinceAnotherTruncation},
 		"a move": {"a b c", status.ObstacleMoving, func(d disk, _ *standby) {
 			check(t, os.Mkdir(d.path(orders+".0123456789abcdef0123456789abcdef-future"), 0o755))
 		}},
@@ -338,22 +329,5 @@ func TestDirectoriesThatAreRejected(t *testing.T) {
 	tidemark.write(orders+"/timeline-checkpoint", "")
 	if _, err := tidemark.run(vfs.OS(), &standby{}); err == nil || !strings.Contains(err.Error(), "a Tidemark node") {
 		t.Errorf("Tidemark's own directory: %v", err)
-	}
-}
-
-func TestATransactionThatSpansThePointCanBeAnObstacle(t *testing.T) {
-	for name, s := range map[string]*standby{
-		"known to the standby":   {compacted: true, aborted: []status.SpanningTransaction{{Producer: 7, FirstOffset: 1}}},
-		"deleted at the standby": {compacted: true, expired: true},
-	} {
-		d := newDisk(t, false)
-		d.add(orders, tell(t, "a 7+ | b 7c"))
-		s.mirrored = tell(t, "a 7+ b")
-		before := d.files()
-		plan, err := d.run(vfs.OS(), s)
-		check(t, err)
-		if len(plan.Left) != 1 || plan.Left[0].Obstacle != status.ObstacleCompacted || !maps.Equal(before, d.files()) {
-			t.Errorf("%s: left %+v, want it as compacted and without any change", name, plan.Left)
-		}
 	}
 }

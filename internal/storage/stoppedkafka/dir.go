@@ -45,8 +45,6 @@ type directory struct {
 	// clean is set after a clean stop, when Kafka checks no segment at its next start.
 	clean           bool
 	starts, cleaned map[types.TopicPartition]types.Offset
-	// lastUsed is when the high watermarks were checkpointed, which a running broker does every few seconds.
-	lastUsed types.Millis
 }
 
 // Open locks a broker's log directories until Close, and lists their replicas. With readOnly it changes no file.
@@ -101,13 +99,6 @@ func (b *Broker) add(dir string, readOnly bool) error {
 	}
 	if d.cleaned, err = b.readOffsets(d, log.CleanerFile); err != nil {
 		return err
-	}
-	checkpoint, err := b.fs.Stat(path.Join(dir, log.HighWatermarkFile))
-	if vfs.IgnoreAbsent(err) != nil {
-		return err
-	}
-	if err == nil {
-		d.lastUsed = types.Millis(checkpoint.ModTime.UnixMilli())
 	}
 	names, err := b.fs.List(dir)
 	if err != nil {

@@ -40,8 +40,8 @@ type Log struct {
 	dir    *directory
 	path   string
 	bases  []types.Offset // of the segments, in order
-	// cleaning is set if the cleaner was interrupted.
-	cleaning bool
+	// cleaning is set if the cleaner was interrupted while it wrote segments, and swapping if that was afterwards.
+	cleaning, swapping bool
 }
 
 // Load reads a log's identity, bounds and epochs. Of the records, it reads only those after the last index entry.
@@ -59,7 +59,8 @@ func (l *Log) Load() error {
 		if suffix == logSuffix {
 			l.bases = append(l.bases, base)
 		}
-		l.cleaning = l.cleaning || strings.HasSuffix(suffix, ".cleaned") || strings.HasSuffix(suffix, ".swap")
+		l.cleaning = l.cleaning || strings.HasSuffix(suffix, ".cleaned")
+		l.swapping = l.swapping || strings.HasSuffix(suffix, ".swap")
 	}
 	if len(l.bases) == 0 {
 		return l.unreadable(errors.New("it has no segment"))
@@ -154,14 +155,14 @@ func (l *Log) IsMoving() bool { return l.broker.moving[l.TopicPartition] }
 // It reads only closed segments, but notes its progress only at the end of a pass, which a stop interrupts.
 func (l *Log) MayBeCompactedFrom(offset types.Offset, topicIsCompacted bool) bool {
 	cleanedTo, wasCleaned := l.dir.cleaned[l.TopicPartition]
-	return cleanedTo > offset || offset < l.activeBase() && (topicIsCompacted || wasCleaned || l.cleaning)
+	return cleanedTo > offset || offset < l.activeBase() && (topicIsCompacted || wasCleaned || l.cleaning || l.swapping)
 }
 
 // LogDir returns the element of log.dirs that has the replica.
 func (l *Log) LogDir() string { return l.dir.path }
 
-// RanAfter reports whether the broker has used the replica's log directory after a time, by this machine's clock.
-func (l *Log) RanAfter(t types.Millis) bool { return l.dir.lastUsed > t }
+// IsSwapping reports whether the cleaner was replacing segments. Kafka completes that at its next start.
+func (l *Log) IsSwapping() bool { return l.swapping }
 
 // MayBeTieredFrom reports whether tiered storage may have records from an offset on. It takes only closed segments.
 // Kafka checkpoints the log start of every tiered partition, and of another only if that lies inside a segment.

@@ -29,7 +29,7 @@ func (b *Broker) Truncate(list []Truncation) error {
 		ends[t.Log.TopicPartition] = t.At
 	}
 	for _, d := range b.dirs {
-		for _, file := range []string{log.RecoveryPointFile, log.HighWatermarkFile} {
+		for _, file := range []string{log.RecoveryPointFile, log.HighWatermarkFile, log.CleanerFile} {
 			if err := b.lower(d, file, ends); err != nil {
 				return fmt.Errorf("log directory %s: %w", d.path, err)
 			}

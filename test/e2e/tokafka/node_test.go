@@ -131,6 +131,28 @@ func (b *node) produce(topic string, values ...string) {
 	}
 }
 
+// transact is produce for one value in a transaction of a new producer. end returns once its marker is in the log.
+func (b *node) transact(topic, value string) (end func(commit bool)) {
+	b.t.Helper()
+	dial := func(ctx context.Context, _, to string) (net.Conn, error) { return b.options.DialPeer(ctx, to) }
+	producer, err := kgo.NewClient(kgo.SeedBrokers(b.client.OptValue(kgo.SeedBrokers).([]string)...), kgo.Dialer(dial),
+		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.TransactionalID(value), kgo.TransactionTimeout(10*time.Minute))
+	check(b.t, err)
+	b.t.Cleanup(producer.Close)
+	check(b.t, producer.BeginTransaction())
+	record := &kgo.Record{Topic: topic, Key: []byte(value), Value: []byte(value)}
+	check(b.t, producer.ProduceSync(b.t.Context(), record).FirstErr())
+	return func(commit bool) {
+		b.t.Helper()
+		_, before := b.bounds(topic)
+		check(b.t, producer.EndTransaction(b.t.Context(), kgo.TransactionEndTry(commit)))
+		await(b.t, "the marker is written", func() bool {
+			_, end := b.bounds(topic)
+			return end > before
+		})
+	}
+}
+
 func (b *node) deleteRecords(topic string, below int64) {
 	b.t.Helper()
 	results, err := b.admin.DeleteRecords(b.t.Context(), kadm.Offsets{topic: {0: {Topic: topic, At: below}}})

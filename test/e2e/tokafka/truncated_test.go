@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
+	"slices"
 	"testing"
 
 	"tidemark/internal/core/meta"
@@ -70,4 +71,51 @@ func TestATruncatedTopicIsRebuiltIfAReplicaMayHaveCompactedItsTail(t *testing.T)
 			})
 		})
 	}
+}
+
+func TestTheStandbyNamesItsCommittedRecordsInAReplicasGaps(t *testing.T) {
+	inBubble(t, layout{}, func(t *testing.T, p *pair) {
+		p.kafka.createTopic("state", 1, compacted)
+		p.kafka.produce("state", "a", "b", "a", "c")
+		p.kafka.transact("state", "aborted")(false)
+		p.kafka.transact("state", "committed")(true)
+		p.kafka.produce("state", "d")
+		p.startMirror("state")
+		p.failOver()
+		topic, _ := p.kafka.Image().TopicByName("state")
+		gaps := []status.LogGap{{From: 0, To: 1}, {From: 2, To: 3}, {From: 4, To: 8}}
+		found, err := p.here.Mirrors().Truncations().Compare(t.Context(), mirror, status.TruncationQuery{
+			ClusterID: p.kafka.ClusterID(),
+			Replicas:  []status.ReplicaEnd{{Topic: "state", TopicID: topic.ID, LogEnd: 9, End: 9, Gaps: gaps}},
+		})
+		check(t, err)
+		want := []status.GapRecord{
+			{Offset: 2, Key: status.GapKey([]byte("a"))}, {Offset: 6, Key: status.GapKey([]byte("committed"))},
+		}
+		if got := found.Points[0]; !slices.Equal(got.InGaps, want) || got.GapsEnd != 8 {
+			t.Errorf("the response is %+v", got)
+		}
+	})
+}
+
+func TestEveryReplicaThatWasLeftAloneIsRecorded(t *testing.T) {
+	inBubble(t, layout{}, func(t *testing.T, p *pair) {
+		p.kafka.createTopic("state", 1, compacted)
+		p.startMirror("state")
+		p.failOver()
+		p.uploadTail("state")
+		var left []meta.LeftReplica
+		for n := range int32(2 * meta.LeftReplicasMax) {
+			left = append(left, meta.LeftReplica{Topic: "other", Partition: n, Obstacle: status.ObstacleLogStart})
+		}
+		report := meta.TruncatedBroker{Broker: types.BrokerID(p.kafka.id()), Finished: true, Replicas: 1 + len(left)}
+		report.SetLeft(left)
+		st, err := p.here.Mirrors().Truncations().Report(t.Context(), mirror,
+			status.TruncationReport{ClusterID: p.kafka.ClusterID(), Broker: report})
+		check(t, err)
+		topic := p.preview(status.ReturnRequest{}).Topics[0]
+		if topic.Recommended != "" || !slices.Equal(st.Brokers[0].AllLeft(), left) {
+			t.Errorf("the preview has %+v after %+v", topic, st.Brokers)
+		}
+	})
 }

@@ -86,6 +86,7 @@ func (svc *Service) serveCompare(
 			point = svc.compare(image, p, r, wasWritten && first != nil && promotions == len(first.Promotions))
 		}
 		point.FailedOver = true
+		point.ReadsGaps = true
 		points[i] = point
 		peer.Progress(ctx)
 	}
@@ -105,6 +106,11 @@ func (svc *Service) compare(image *meta.Image, p partition, r status.ReplicaEnd,
 	point.Epoch, point.End = mirroredEnd(l.View(), p.promotion, r.Epoch)
 	point.End = min(point.End, r.End)
 	switch {
+	case len(r.Gaps) > 0:
+		if err := readGaps(l, r.Gaps, &point); err != nil {
+			svc.env.Logger.Warn("cannot read the records in a replica's gaps", "topic", r.Topic, "partition", r.Partition, "err", err)
+			point.Obstacle = status.ObstacleUnavailable
+		}
 	case point.Epoch < r.Epoch: // the replica asks again for its part of that epoch
 	case point.End == r.LogEnd: // it has no tail
 	case returnBegun:
@@ -167,7 +173,7 @@ func (svc *Service) addSaved(
 ) {
 	var partitions []types.TopicPartition
 	for i, r := range replicas {
-		if points[i].FailedOver && points[i].Obstacle == "" {
+		if points[i].FailedOver && points[i].Obstacle == "" && len(r.Gaps) == 0 {
 			partitions = append(partitions, types.TopicPartition{Topic: r.Topic, Partition: r.Partition})
 		}
 	}

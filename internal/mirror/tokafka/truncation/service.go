@@ -118,18 +118,20 @@ func (svc *Service) Report(ctx context.Context, name string, r status.Truncation
 	}
 	broker := r.Broker
 	broker.At = svc.env.Node.Now()
-	broker.LeftCount = max(broker.LeftCount, len(broker.Left))
 	for _, earlier := range rec.Truncated {
-		if earlier.Broker != broker.Broker {
-			continue
+		if earlier.Broker == broker.Broker {
+			keepCompacted(&broker, earlier, func(r meta.LeftReplica) bool {
+				p, found := findPartition(image, rec, r.Topic, r.Partition)
+				return found && earlier.At >= p.promotion.At
+			})
 		}
-		earlier.Left = slices.DeleteFunc(slices.Clone(earlier.Left), func(r meta.LeftReplica) bool {
-			p, found := findPartition(image, rec, r.Topic, r.Partition)
-			return !found || earlier.At < p.promotion.At // it concerns an earlier failover
-		})
-		keepCompacted(&broker, earlier)
 	}
-	broker.Left = broker.Left[:min(len(broker.Left), meta.LeftReplicasMax)]
+	count := broker.LeftCount
+	broker.SetLeft(broker.AllLeft())
+	broker.LeftCount = max(broker.LeftCount, count)
+	if image.FeatureLevel(meta.FeatureMetadata) < meta.LevelRecorded {
+		broker.MoreLeft = nil
+	}
 	err = svc.env.Update(ctx, name, func(rec *meta.MirrorRecord) error {
 		others := slices.DeleteFunc(slices.Clone(rec.Truncated), func(b meta.TruncatedBroker) bool {
 			return b.Broker == broker.Broker
@@ -144,19 +146,29 @@ func (svc *Service) Report(ctx context.Context, name string, r status.Truncation
 	return svc.Status(name)
 }
 
-// keepCompacted adds the replicas that an earlier run has left because of compaction. Such a replica may have dropped its
-// tail as a follower since, and still lacks the values that the tail had replaced. Reports list them first.
-func keepCompacted(report *meta.TruncatedBroker, earlier meta.TruncatedBroker) {
-	compacted := slices.DeleteFunc(slices.Clone(earlier.Left), func(r meta.LeftReplica) bool {
-		return r.Obstacle != status.ObstacleCompacted
-	})
-	unnamedMayBeCompacted := len(compacted) == meta.LeftReplicasMax
-	added := slices.DeleteFunc(compacted, func(r meta.LeftReplica) bool { return slices.Contains(report.Left, r) })
-	report.Left = append(added, report.Left...)
-	report.LeftCount += len(added)
-	if unnamedMayBeCompacted {
-		report.LeftCount = max(report.LeftCount, earlier.LeftCount)
+// keepCompacted adds the replicas that an earlier run has found compacted, if that was since their last failover. Such a
+// replica may have dropped its tail as a follower, and still lacks the values that the tail had replaced.
+func keepCompacted(report *meta.TruncatedBroker, earlier meta.TruncatedBroker, isCurrent func(meta.LeftReplica) bool) {
+	before, now := earlier.AllLeft(), report.AllLeft()
+	unrecorded := max(0, report.LeftCount-len(now))
+	var all []meta.LeftReplica
+	kept := map[types.TopicPartition]bool{}
+	for _, r := range before {
+		if r.Obstacle == status.ObstacleCompacted && isCurrent(r) {
+			all = append(all, r)
+			kept[types.TopicPartition{Topic: r.Topic, Partition: r.Partition}] = true
+		}
 	}
+	if len(all) == len(before) { // reports list those first, so the unrecorded ones may be compacted too
+		unrecorded = max(unrecorded, earlier.LeftCount-len(before))
+	}
+	for _, r := range now {
+		if !kept[types.TopicPartition{Topic: r.Topic, Partition: r.Partition}] {
+			all = append(all, r)
+		}
+	}
+	report.SetLeft(all)
+	report.LeftCount += unrecorded
 }
 
 // Status lists the brokers that have been truncated since the last failover.

@@ -20,7 +20,7 @@ const tailRows = 20
 var obstacles = map[string]string{
 	status.ObstacleOpenTransaction: "An unmirrored transaction is open. Start Kafka, wait until it has ended the " +
 		"transaction, stop Kafka, and repeat the command on every broker.",
-	status.ObstacleCompacted: "Compaction may have removed older values in favour of unmirrored ones.",
+	status.ObstacleCompacted: "Kafka's cleaner has removed records that the standby has, or has rewritten unmirrored ones.",
 	status.ObstacleTiered:    "Tiered storage may have some of the unmirrored records.",
 	status.ObstacleLogStart:  "The log starts after the last mirrored record.",
 	status.ObstacleDifferent: "The records differ from the standby's although their leader epochs are equal.",
@@ -100,7 +100,7 @@ func brokerTable(st status.TruncationStatus) cmdenv.Table {
 	out := cmdenv.Table{Columns: []string{"BROKER", "STATE", "REPLICAS", "LEFT", "AT", "LOG-DIRS"}}
 	for _, b := range st.Brokers {
 		var names []string
-		for _, l := range b.Left {
+		for _, l := range b.AllLeft() {
 			names = append(names, fmt.Sprintf("%s-%d", l.Topic, l.Partition))
 		}
 		left := fmt.Sprint(b.LeftCount)
