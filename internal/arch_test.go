@@ -53,6 +53,8 @@ var narrower = map[string]string{
 	"storage/vfs":          "",
 
 	// The checkers and the model of Kafka stay independent of the code that they check.
+	"mirror/tokafka/lossguard": "storage/batch",
+
 	"operator/compare": "storage/batch",
 	"sim/kafkamodel":   "sim/kernel storage/batch",
 	"sim/kernel":       "metastore/mem storage/vfs telemetry",
@@ -69,7 +71,7 @@ var narrower = map[string]string{
 
 // mirrorLayers orders the packages under internal/mirror by name: each may import only those of earlier layers.
 var mirrorLayers = [][]string{
-	{"inherit"},
+	{"inherit", "lossguard"},
 	{"mirrorconfig", "topicconfig", "inspect", "refetch", "offsetlog"},
 	{"expiry"},
 	{"status", "logcopy", "kafkaadmin", "hanging"},

@@ -11,12 +11,13 @@ import (
 // writerVersions are the versions in which the Writer's requests have the meaning that it needs. Newer
 // transactional versions would change the producer's epoch with every transaction (KIP-890).
 var writerVersions = map[kmsg.Key]versionRange{
-	kmsg.Produce:      {7, 9},  // 7 allows zstd
-	kmsg.ListOffsets:  {2, 6},  // 2 has the isolation level
-	kmsg.Metadata:     {8, 11}, // 8 lists the permissions
-	kmsg.OffsetCommit: {5, 8},  // 5 leaves the retention to the broker
-	kmsg.CreateTopics: {7, 7},  // 7 returns the topic id
-	kmsg.DeleteTopics: {6, 6},  // 6 deletes by id
+	kmsg.Produce:      {7, 9},   // 7 allows zstd
+	kmsg.Fetch:        {10, 12}, // 10 allows zstd
+	kmsg.ListOffsets:  {2, 6},   // 2 has the isolation level
+	kmsg.Metadata:     {8, 11},  // 8 lists the permissions
+	kmsg.OffsetCommit: {5, 8},   // 5 leaves the retention to the broker
+	kmsg.CreateTopics: {7, 7},   // 7 returns the topic id
+	kmsg.DeleteTopics: {6, 6},   // 6 deletes by id
 
 	kmsg.DeleteRecords: {1, 2}, kmsg.CreatePartitions: {1, 3}, kmsg.DescribeCluster: {0, 0},
 	kmsg.DescribeConfigs: {2, 4}, kmsg.IncrementalAlterConfigs: {0, 1}, kmsg.AlterClientQuotas: {0, 1},

@@ -136,7 +136,7 @@ func (b *node) transact(topic, value string) (end func(commit bool)) {
 	b.t.Helper()
 	dial := func(ctx context.Context, _, to string) (net.Conn, error) { return b.options.DialPeer(ctx, to) }
 	producer, err := kgo.NewClient(kgo.SeedBrokers(b.client.OptValue(kgo.SeedBrokers).([]string)...), kgo.Dialer(dial),
-		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.TransactionalID(value), kgo.TransactionTimeout(10*time.Minute))
+		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.TransactionalID(value), kgo.TransactionTimeout(time.Minute))
 	check(b.t, err)
 	b.t.Cleanup(producer.Close)
 	check(b.t, producer.BeginTransaction())

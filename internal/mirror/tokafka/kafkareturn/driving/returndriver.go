@@ -38,6 +38,7 @@ type returnDriver struct {
 	routes   Routes
 
 	rehearsed  bool
+	isGuarded  bool         // guardRecords has passed
 	aborted    []string     // transactional ids
 	awaited    error        // what a handover is waiting for
 	preparedAt types.Millis // when this driver first had the nodes prepare their clients
@@ -169,6 +170,9 @@ func (d *returnDriver) nextStep(ctx context.Context, groups tasks.GroupSet) (nex
 		d.shown.wait(open, true)
 		return nil, nil
 	}
+	if !d.isGuarded && !d.ret.CopyOnly && d.ret.HandoverAt == 0 {
+		return nil, d.guardRecords(ctx) // another round copies what has been written meanwhile
+	}
 	now, waiting := d.env.Node.Now(), groups.Idle()
 	if d.ret.MoveClients && !d.ret.CopyOnly {
 		if next, err = d.handOver(ctx, groups); next != nil || err != nil {
@@ -202,6 +206,15 @@ func (d *returnDriver) nextStep(ctx context.Context, groups tasks.GroupSet) (nex
 			r.Committing = slices.Compact(planrecord.Sorted(slices.Concat(r.Committing, groups.Names)))
 		}
 	}, nil
+}
+
+// guardRecords fails if this cluster would lose a committed record by following Kafka. It leaves out the topics whose
+// local logs go to the vault whole.
+func (d *returnDriver) guardRecords(ctx context.Context) error {
+	kept := slices.DeleteFunc(slices.Clone(d.parts), func(p tasks.Part) bool { return d.ret.Topic(p.Topic).Recopy })
+	_, err := d.run(ctx, tasks.Guard, kept)
+	d.isGuarded = err == nil
+	return err
 }
 
 // checkRoom fails if a compacted topic has outgrown its size limit since the preview.

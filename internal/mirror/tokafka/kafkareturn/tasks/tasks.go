@@ -54,6 +54,7 @@ const (
 	Clean   = "clean"
 	Copy    = "copy"
 	Verify  = "verify"
+	Guard   = "guard"
 	Prepare = "prepare-clients"
 	Fence   = "fence"
 	Drain   = "drain"
