@@ -8,6 +8,7 @@ bench.cpu = -bench 'BrokerCPU/$(F)'
 bench.return = -bench '^Benchmark($(or $(F),Return|Rehearsal|Padding))$$'
 bench.convert = -bench 'Convert$(F)'
 bench.truncate = -v -bench Truncation
+bench.stay = -v -bench 'Stay$(F)'
 bench.recovery = -v -run '^TestRecovery(Start|Takeover)?$$/($(or $(F),Busy-5000$$))/$(BUILD)'
 KAFKA_BENCHMARKS := $(patsubst bench.%,%,$(filter bench.%,$(.VARIABLES)))
 BENCHMARKS := $(sort $(KAFKA_BENCHMARKS) parts size readiness archive)

@@ -89,10 +89,11 @@ func timeWayBack(b *testing.B, storedMiB, newMiB int, truncates bool) float64 {
 }
 
 // runLong runs an operation on the mirror without the fixture's time limit for commands.
-func runLong(b *testing.B, n *node, operation string, options ...string) {
+func runLong(b *testing.B, n *node, operation string, options ...string) string {
 	args := append([]string{"mirror", operation, "standby", "--api", "http://" + n.http}, options...)
 	out, err := exec.CommandContext(b.Context(), n.Bin, args...).CombinedOutput()
 	if err != nil {
 		b.Fatalf("mirror %s: %v\n%s", operation, err, out)
 	}
+	return string(out)
 }
