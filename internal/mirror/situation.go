@@ -12,6 +12,7 @@ import (
 	"tidemark/internal/mirror/report/situation"
 	"tidemark/internal/mirror/restore"
 	"tidemark/internal/mirror/status"
+	"tidemark/internal/mirror/tokafka/truncation"
 	"tidemark/internal/protocol/source"
 )
 
@@ -34,6 +35,7 @@ func (m *Mirrors) situationOf(ctx context.Context, image *meta.Image, st *status
 		f.SourceFenced = e.Record.SourceFence != nil && e.Record.SourceFence.Kept
 		f.Consistent = m.env.PresentCut(st.Mirror) != nil
 		f.SwitchedOver = (&adoption.Promotion{Mirror: e.Record}).Lossless()
+		f.Truncation = truncation.Offered(image, e.Record)
 		if ret := e.Record.Return; ret != nil {
 			if r, err := m.returns.Status(ctx, st.Mirror); err == nil { // it fails if the mirror has just been deleted
 				f.Return, f.ReturnedAt = &r, ret.OpenedAt

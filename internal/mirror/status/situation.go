@@ -40,6 +40,8 @@ type Situation struct {
 	// Operations are those that apply now, and Suggested the one that is the next step.
 	Operations []string `json:"operations"`
 	Suggested  string   `json:"suggested,omitempty"`
+	// WaysBack are present while a Kafka that may have unmirrored records is down.
+	WaysBack []WayBack `json:"waysBack,omitempty"`
 	// Causes lists each problem once, worst first.
 	Causes []Cause `json:"causes,omitempty"`
 	// Primary is present while the mirror's topics are writable here.
@@ -48,6 +50,19 @@ type Situation struct {
 	OnlyAtSource int64 `json:"onlyAtSource,omitempty"`
 	// ReturnStartedAt is present while a return is in progress.
 	ReturnStartedAt types.Millis `json:"returnStartedAt,omitempty"`
+}
+
+// WayBack is one way to make Apache Kafka the primary again.
+type WayBack struct {
+	Summary string `json:"summary"`
+	// Steps are in order.
+	Steps []WayBackStep `json:"steps"`
+}
+
+// WayBackStep is something to do, with its command.
+type WayBackStep struct {
+	Text    string `json:"text"`
+	Command string `json:"command"`
 }
 
 // Cause is one problem, however many partitions or readiness items have it.

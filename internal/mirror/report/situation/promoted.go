@@ -118,6 +118,9 @@ func (f Facts) sourceAway(s *status.Situation, why string) {
 			when(l.Unknown > 0, "The loss is not known for %s.", phrase.Count(l.Unknown, "partition")),
 			when(l.Unchecked > 0, "%s may hold deleted keys or aborted records.", phrase.Count(l.Unchecked, "partition")))
 	}
+	if mayHaveTail := !f.SwitchedOver || s.OnlyAtSource > 0; mayHaveTail && f.Truncation != nil {
+		s.WaysBack = f.waysBack()
+	}
 	s.Risk = cmp.Or(s.Risk, "Anything that was not mirrored is only at the source.")
 	s.Next, s.Command = "Point the clients at this cluster, and check who has arrived.", f.command("clients")
 	if r := f.Status.Route; r != nil && r.State == meta.RouteDone && r.Target == meta.RouteStandby {

@@ -53,6 +53,8 @@ type Facts struct {
 	Consistent bool
 	// SwitchedOver is set if a switchover, rather than a failover, has promoted the mirror.
 	SwitchedOver bool
+	// Truncation is present after a failover from Apache Kafka, if the feature level lets its brokers be truncated.
+	Truncation *status.TruncationStatus
 	// Rebuilt counts the topics that came from an archive. WithoutRetention are those whose limits are still off.
 	Rebuilt          int
 	WithoutRetention []string

@@ -178,7 +178,26 @@ func (svc *Service) Status(name string) (status.TruncationStatus, error) {
 	if err != nil {
 		return status.TruncationStatus{}, err
 	}
-	st := status.TruncationStatus{Mirror: name, Brokers: Brokers(image, rec)}
+	return statusOf(image, rec), nil
+}
+
+// Offered returns the status of a mirror's truncation, or nil unless it has failed over from Apache Kafka and may have one.
+func Offered(image *meta.Image, rec *meta.MirrorRecord) *status.TruncationStatus {
+	if rec.Want != meta.WantStopped || image.FeatureLevel(meta.FeatureMetadata) < meta.LevelFaithful {
+		return nil
+	}
+	for t := range image.TopicsByName() {
+		first, _ := image.Partition(t.ID, 0)
+		// A third timeline means that the source was a Tidemark cluster, which had taken over from Kafka.
+		if promotionFrom(first, rec) != nil && first.Timelines.BeginsAtKafka() && len(first.Timelines) <= 2 {
+			return new(statusOf(image, rec))
+		}
+	}
+	return nil
+}
+
+func statusOf(image *meta.Image, rec *meta.MirrorRecord) status.TruncationStatus {
+	st := status.TruncationStatus{Mirror: rec.Name, Brokers: Brokers(image, rec)}
 	if rec.SourceBrokers != nil {
 		st.KnownBrokers = len(rec.SourceBrokers.Addresses)
 	}
@@ -186,7 +205,7 @@ func (svc *Service) Status(name string) (status.TruncationStatus, error) {
 	for _, b := range st.Brokers {
 		st.UnseenReplicas = max(0, st.UnseenReplicas-b.Replicas)
 	}
-	return st, nil
+	return st
 }
 
 // replicasAtSource counts Kafka's replicas of the failed-over partitions, as far as their replication factors are known.

@@ -18,8 +18,8 @@ const tailRows = 20
 
 // obstacles gives the cause of each obstacle, and its remedy if there is one.
 var obstacles = map[string]string{
-	status.ObstacleOpenTransaction: "An unmirrored transaction is open. Start Kafka, wait until it has ended the " +
-		"transaction, stop Kafka, and repeat the command on every broker.",
+	status.ObstacleOpenTransaction: "An unmirrored transaction is open. Start Kafka with log.cleaner.enable=false, " +
+		"wait until it has ended the transaction, stop Kafka, and repeat the command on every broker.",
 	status.ObstacleCompacted: "Kafka's cleaner has removed records that the standby has, or has rewritten unmirrored ones.",
 	status.ObstacleTiered:    "Tiered storage may have some of the unmirrored records.",
 	status.ObstacleLogStart:  "The log starts after the last mirrored record.",

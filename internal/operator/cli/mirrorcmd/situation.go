@@ -26,6 +26,20 @@ func printSituation(w io.Writer, t cmdenv.Target, s *status.Situation) {
 	}
 }
 
+func printWaysBack(w io.Writer, t cmdenv.Target, ways []status.WayBack) {
+	for i, way := range ways {
+		label := "Back:"
+		if i > 0 {
+			label = "Or:"
+		}
+		fmt.Fprint(w, cmdenv.Wrap(fmt.Sprintf("%-9s", label), way.Summary))
+		for n, step := range way.Steps {
+			fmt.Fprint(w, cmdenv.Wrap(fmt.Sprintf("%7d. ", n+1), step.Text))
+			printCommand(w, t.Runnable(step.Command))
+		}
+	}
+}
+
 func printCauses(w io.Writer, t cmdenv.Target, causes []status.Cause) {
 	for _, c := range causes {
 		fmt.Fprint(w, cmdenv.Wrap(fmt.Sprintf("%-9s", strings.ToUpper(string(c.Level))), c.Subject+": "+t.Runnable(c.Detail)))
@@ -54,6 +68,7 @@ func printLead(w io.Writer, t cmdenv.Target, st status.Status) {
 	}
 	printSituation(w, t, st.Situation)
 	printCauses(w, t, st.Situation.Causes)
+	printWaysBack(w, t, st.Situation.WaysBack)
 	if st.Verdict != nil && len(st.Partitions) > 0 && st.Situation.ReturnStartedAt == 0 {
 		fmt.Fprintln(w, verdictLine(st.Verdict))
 	}

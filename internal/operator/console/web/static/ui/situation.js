@@ -22,7 +22,11 @@ export const situationBanner = (situation, mayOperate) => el(`section.hero.${sit
   el('p.headline', visible(situation.happening)),
   el('dl.advice',
     el('dt', 'At risk'), el('dd', visible(situation.risk)),
-    el('dt', 'Next'), el('dd', visible(situation.next), situation.command && el('code.command', visible(situation.command)))),
+    el('dt', 'Next'), el('dd', visible(situation.next), situation.command && el('code.command', visible(situation.command))),
+    (situation.waysBack ?? []).flatMap(({ summary, steps }, i) => [
+      el('dt', i === 0 ? 'Way back' : 'Or'),
+      el('dd', visible(summary), el('ol', steps.map((s) => el('li', visible(s.text), el('code.command', visible(s.command)))))),
+    ])),
   mayOperate && situation.operations.length > 0 && el('.row', situation.operations.map((op) => operationButton(op, situation))));
 
 /** @param {Cause[]} causes */

@@ -1,0 +1,51 @@
+package situation
+
+import (
+	"fmt"
+	"slices"
+
+	"tidemark/internal/core/meta"
+	"tidemark/internal/mirror/status"
+)
+
+// waysBack returns what is left of a truncation and its return, and then the conversion.
+func (f Facts) waysBack() []status.WayBack {
+	brokers := f.Truncation.Brokers
+	done := 0
+	for _, b := range brokers {
+		if b.Finished {
+			done++
+		}
+	}
+	known := max(f.Truncation.KnownBrokers, len(brokers))
+	awaitsTransactions := slices.ContainsFunc(brokers, func(b meta.TruncatedBroker) bool {
+		return slices.ContainsFunc(b.AllLeft(), func(r meta.LeftReplica) bool {
+			return r.Obstacle == status.ObstacleOpenTransaction
+		})
+	})
+	var steps []status.WayBackStep
+	if len(brokers) == 0 || awaitsTransactions {
+		steps = append(steps, status.WayBackStep{
+			Text: "If applications use transactions, start Kafka without clients and with log.cleaner.enable=false. " +
+				"Wait until it has ended them, stop all brokers, and remove that setting.",
+			Command: f.adminCommand("return", "--dry-run", "--wait", "15m"),
+		})
+	}
+	if len(steps) > 0 || done < known {
+		steps = append(steps, status.WayBackStep{
+			Text: "On each stopped broker, move the unmirrored records to the vault" +
+				when(done > 0 && !awaitsTransactions, " (%d of %d are done)", done, known) + ".",
+			Command: fmt.Sprintf("tidemark kafka truncate %s --log-dirs DIR --api URL", f.Status.Mirror),
+		})
+	}
+	steps = append(steps, status.WayBackStep{
+		Text:    "Start Kafka, preview the return, and run the commands that it prints.",
+		Command: f.adminCommand("return", "--dry-run"),
+	})
+	return []status.WayBack{
+		{Summary: "If Kafka's disks are intact, truncate it, so that a return copies only the new records.", Steps: steps},
+		{Summary: "Otherwise this cluster can become Apache Kafka itself.", Steps: []status.WayBackStep{{
+			Text: "Preview the conversion.", Command: "tidemark kafka convert --kafka-version 4.4 --dry-run",
+		}}},
+	}
+}

@@ -1,0 +1,47 @@
+package situation
+
+import (
+	"strings"
+	"testing"
+
+	"tidemark/internal/core/meta"
+	"tidemark/internal/mirror/status"
+)
+
+func TestALostKafkaGetsWhatIsLeftOfTheWayBack(t *testing.T) {
+	lost := func(brokers ...meta.TruncatedBroker) change {
+		return func(f *Facts) {
+			failedOver(f)
+			f.Nodes = []status.Activity{{SourceError: "connection refused"}}
+			f.Truncation = &status.TruncationStatus{KnownBrokers: 2, Brokers: brokers}
+		}
+	}
+	done := meta.TruncatedBroker{Finished: true}
+	open := meta.TruncatedBroker{Finished: true, Left: []meta.LeftReplica{{Obstacle: status.ObstacleOpenTransaction}}}
+	const (
+		wait     = "tidemark mirror return dr --dry-run --wait 15m; "
+		truncate = "tidemark kafka truncate dr --log-dirs DIR --api URL; "
+		rest     = "tidemark mirror return dr --dry-run; tidemark kafka convert --kafka-version 4.4 --dry-run"
+	)
+	for name, c := range map[string]struct {
+		changes []change
+		want    string
+	}{
+		"nothing done":        {[]change{lost()}, wait + truncate + rest},
+		"one broker done":     {[]change{lost(done)}, truncate + rest},
+		"all done":            {[]change{lost(done, done)}, rest},
+		"an open transaction": {[]change{lost(done, open)}, wait + truncate + rest},
+		"a switchover":        {[]change{lost(), func(f *Facts) { f.SwitchedOver = true }}, ""},
+		"no Kafka":            {[]change{lost(), func(f *Facts) { f.Truncation = nil }}, ""},
+	} {
+		var commands []string
+		for _, way := range describe(c.changes...).WaysBack {
+			for _, step := range way.Steps {
+				commands = append(commands, step.Command)
+			}
+		}
+		if got := strings.Join(commands, "; "); got != c.want {
+			t.Errorf("%s: got %q, want %q", name, got, c.want)
+		}
+	}
+}
