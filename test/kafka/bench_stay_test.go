@@ -28,8 +28,8 @@ func numberFrom(b *testing.B, variable string, preset int) int {
 	return n
 }
 
-// BenchmarkStayCompacted returns the same busy and rare keys to a Kafka 80 ms away: from a plain topic, from a compacted
-// one, and from one that max.compaction.lag.ms has left gaps in. TIDEMARK_STAY_RECORDS is their number.
+// BenchmarkStayCompacted returns the same busy and rare keys to a Kafka 80 ms away: from a plain topic, from a
+// compacted one, and from one that max.compaction.lag.ms has left gaps in. TIDEMARK_STAY_RECORDS is their number.
 func BenchmarkStayCompacted(b *testing.B) {
 	records := numberFrom(b, "TIDEMARK_STAY_RECORDS", 200_000)
 	kafka := startDistantKafka(b, cluster.Options{RoundTrip: regionRoundTrip, Props: map[string]string{}})
@@ -83,8 +83,8 @@ func (r *distantReturn) writeBusyAndRareKeys(n int) {
 	}
 }
 
-// BenchmarkStayStreams kills three brokers under Kafka Streams with exactly-once, and follows the status's recipe back to
-// them over 80 ms, with two stored sizes. It fails if a topic is not continued or a count is wrong.
+// BenchmarkStayStreams kills three brokers under Kafka Streams with exactly-once, and follows the status's recipe back
+// to them over 80 ms, with two stored sizes. It fails if a topic is not continued or a count is wrong.
 // TIDEMARK_STAY_MIB is the smaller size, and TIDEMARK_STAY_PARTITIONS the total of the application's four topics.
 func BenchmarkStayStreams(b *testing.B) {
 	stored, partitions := numberFrom(b, "TIDEMARK_STAY_MIB", 2048), numberFrom(b, "TIDEMARK_STAY_PARTITIONS", 200)
@@ -122,11 +122,12 @@ type streamsStay struct {
 // newStreamsStay stores half of the size in a plain topic and half in a compacted one, each with one replica.
 func newStreamsStay(b *testing.B, partitions int32, storedMiB int) *streamsStay {
 	timer := fmt.Sprint(shortTimer.Milliseconds())
-	brokers := cluster.Start(b, cluster.Options{Brokers: 3, Combined: true, RoundTrip: regionRoundTrip, Props: map[string]string{
+	props := map[string]string{
 		"default.replication.factor": "3", "offsets.topic.replication.factor": "3", "min.insync.replicas": "1",
 		"transaction.state.log.replication.factor": "3", "controller.quorum.fetch.timeout.ms": "20000",
 		"log.roll.ms": timer, "log.cleaner.delete.retention.ms": timer, "log.cleaner.backoff.ms": "15000",
-	}})
+	}
+	brokers := cluster.Start(b, cluster.Options{Brokers: 3, Combined: true, RoundTrip: regionRoundTrip, Props: props})
 	s := &streamsStay{roundTrip: newRoundTrip(b, brokers.Bootstrap(), 1), b: b, brokers: brokers}
 	s.ctx = testContext(b, 2*time.Hour)
 	s.app = streams.Count{ID: "count", Input: "words", Output: "counts"}
@@ -138,7 +139,8 @@ func newStreamsStay(b *testing.B, partitions int32, storedMiB int) *streamsStay 
 	for _, policy := range []string{"delete", "compact"} {
 		createTopic(s.ctx, b, producer, "stored-"+policy, 3, 1, "cleanup.policy", policy, "segment.ms", "604800000")
 		for key := range storedMiB * recordsPerMiB / 2 {
-			producer.Produce(s.ctx, &kgo.Record{Topic: "stored-" + policy, Key: fmt.Append(nil, key), Value: value}, s.failUnlessSent)
+			record := &kgo.Record{Topic: "stored-" + policy, Key: fmt.Append(nil, key), Value: value}
+			producer.Produce(s.ctx, record, s.failUnlessSent)
 		}
 	}
 	must.NoError(b, producer.Flush(s.ctx))
@@ -173,7 +175,9 @@ func (s *streamsStay) work(bootstrap string, length time.Duration) {
 		kill()
 		stopFeed()
 	}
-	eventually(s.b, 5*time.Minute, "Streams commits", func() error { return errorIf(progress() <= before, "no new offset") })
+	eventually(s.b, 5*time.Minute, "Streams commits", func() error {
+		return errorIf(progress() <= before, "no new offset")
+	})
 	<-time.After(length)
 }
 
@@ -212,7 +216,8 @@ func (s *streamsStay) truncate() {
 	s.b.ReportMetric(time.Since(began).Seconds(), "s-truncate")
 }
 
-// goBack returns the seconds from Kafka's last start until it is the primary. Streams runs until the copy has caught up.
+// goBack returns the seconds from Kafka's last start until it is the primary. Streams runs until the copy has caught
+// up.
 func (s *streamsStay) goBack() float64 {
 	began := time.Now()
 	s.brokers.RestartAll()

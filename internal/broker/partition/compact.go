@@ -135,7 +135,8 @@ func (c *compactor) choose(ctx context.Context) *candidate {
 	return best
 }
 
-// survey returns the partitions that may be due, and the bytes that stay uncompacted for a return in each log directory.
+// survey returns the partitions that may be due, and the bytes that stay uncompacted for a return in each log
+// directory.
 func (c *compactor) survey(ctx context.Context) (candidates []*candidate, held map[*logdir.Dir]int64) {
 	held = map[*logdir.Dir]int64{}
 	for p := range c.set.All() {

@@ -43,7 +43,9 @@ func (p *Plan) Apply(ctx context.Context, progress func(done, total int64)) (st 
 }
 
 func (p *Plan) report(ctx context.Context, finished bool) (status.TruncationStatus, error) {
-	broker := meta.TruncatedBroker{Broker: p.Broker, Directories: p.files.Paths(), Finished: finished, Replicas: p.Replicas}
+	broker := meta.TruncatedBroker{
+		Broker: p.Broker, Directories: p.files.Paths(), Finished: finished, Replicas: p.Replicas,
+	}
 	var compacted, others []meta.LeftReplica
 	for _, left := range p.Left {
 		replica := meta.LeftReplica{Topic: left.Topic, Partition: left.Partition, Obstacle: left.Obstacle}

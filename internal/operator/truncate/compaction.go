@@ -131,7 +131,9 @@ func eachRecord(raw []byte, scratch *batch.Scratch, visit func(*batch.Record) er
 }
 
 // addMissing updates the offset of each key's last value that only the standby has.
-func (p *Plan) addMissing(ctx context.Context, c *candidate, gaps []status.LogGap, missing map[string]types.Offset) error {
+func (p *Plan) addMissing(
+	ctx context.Context, c *candidate, gaps []status.LogGap, missing map[string]types.Offset,
+) error {
 	for len(gaps) > 0 {
 		if !c.response.ReadsGaps {
 			return errUnavailable

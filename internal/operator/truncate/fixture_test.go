@@ -40,8 +40,8 @@ type story struct {
 }
 
 // tell builds a log from words. "e2" begins an epoch and "|" a segment. "7+" is a transactional record of producer 7,
-// "7c" its commit and "7a" its abort. Any other word is a plain record. "k=v" and "7+k=v" have a key, and "k=" is a tombstone.
-// The cleaner has removed a word that ends in "!".
+// "7c" its commit and "7a" its abort. Any other word is a plain record. "k=v" and "7+k=v" have a key, and "k=" is a
+// tombstone. The cleaner has removed a word that ends in "!".
 func tell(t *testing.T, words string) story {
 	t.Helper()
 	s, current := story{rolls: []int{0}}, types.LeaderEpoch(0)

@@ -118,7 +118,9 @@ func (k *distantKafka) Metadata(_ context.Context, topics []string) (*source.Met
 	return &source.Metadata{Brokers: []source.Broker{{}}, Topics: []source.Topic{t}}, nil
 }
 
-func (k *distantKafka) AppendMarkers(_ context.Context, _ types.BrokerID, _ types.TopicPartition, m []batch.Marker) error {
+func (k *distantKafka) AppendMarkers(
+	_ context.Context, _ types.BrokerID, _ types.TopicPartition, m []batch.Marker,
+) error {
 	<-time.After(time.Second)
 	k.written.Add(int32(len(m)))
 	return nil
@@ -135,7 +137,8 @@ func TestManyTransactionsShareTheirRoundTrips(t *testing.T) {
 			confirmed = append(confirmed, Transaction{PartitionTransaction: open}.Identity())
 		}
 		began := time.Now()
-		if err := Abort(t.Context(), k, confirmed); err != nil || k.written.Load() != 200 || time.Since(began) > 20*time.Second {
+		err := Abort(t.Context(), k, confirmed)
+		if err != nil || k.written.Load() != 200 || time.Since(began) > 20*time.Second {
 			t.Errorf("%d markers in %s: %v", k.written.Load(), time.Since(began), err)
 		}
 	})

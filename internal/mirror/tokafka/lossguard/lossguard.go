@@ -3,7 +3,8 @@
 //
 // A return reads back the records that it writes. The rest of a log is what its plan assumes Kafka to have. Once this
 // cluster mirrors Kafka again, it truncates its log where the two differ. The records above that point go to the vault,
-// but those below it get the outcomes of Kafka's transactions. So the guard finds the point, and reads what depends on it.
+// but those below it get the outcomes of Kafka's transactions. So the guard finds the point, and reads what depends on
+// it.
 //
 // It must share no code with the planner or the copy. It uses no leader epoch history and no stored result, and reads
 // both logs as a read_committed consumer does.

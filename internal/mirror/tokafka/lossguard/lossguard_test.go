@@ -10,9 +10,9 @@ import (
 	"tidemark/internal/storage/batch"
 )
 
-// logOf builds a log with one offset for each word, and counts its fetches. "7k" is a transactional record of producer 7
-// with the key k, "7+" its commit and "7-" its abort. "." is an empty offset, and "|" begins a leader epoch.
-// Any other word is the key of a plain record.
+// logOf builds a log with one offset for each word, and counts its fetches. "7k" is a transactional record of producer
+// 7 with the key k, "7+" its commit and "7-" its abort. "." is an empty offset, and "|" begins a leader epoch. Any
+// other word is the key of a plain record.
 func logOf(t *testing.T, words string, fetches *int) Log {
 	type ended struct {
 		Aborted

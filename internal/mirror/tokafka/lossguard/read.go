@@ -92,7 +92,9 @@ func each(l Log, from, to types.Offset, overlapping map[Aborted]bool, visit func
 }
 
 // visitResponse returns the offset from which to continue.
-func visitResponse(records []byte, aborted []Aborted, from, to types.Offset, visit func(*fetched) error) (types.Offset, error) {
+func visitResponse(
+	records []byte, aborted []Aborted, from, to types.Offset, visit func(*fetched) error,
+) (types.Offset, error) {
 	slices.SortFunc(aborted, func(a, b Aborted) int { return cmp.Compare(a.First, b.First) })
 	aborting := map[types.ProducerID]bool{}
 	for it := batch.Iterate(records); it.Next(); {

@@ -108,7 +108,8 @@ func (svc *Service) compare(image *meta.Image, p partition, r status.ReplicaEnd,
 	switch {
 	case len(r.Gaps) > 0:
 		if err := readGaps(l, r.Gaps, &point); err != nil {
-			svc.env.Logger.Warn("cannot read the records in a replica's gaps", "topic", r.Topic, "partition", r.Partition, "err", err)
+			svc.env.Logger.Warn("cannot read the records in a replica's gaps",
+				"topic", r.Topic, "partition", r.Partition, "err", err)
 			point.Obstacle = status.ObstacleUnavailable
 		}
 	case point.Epoch < r.Epoch: // the replica asks again for its part of that epoch

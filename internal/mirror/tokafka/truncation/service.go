@@ -146,8 +146,8 @@ func (svc *Service) Report(ctx context.Context, name string, r status.Truncation
 	return svc.Status(name)
 }
 
-// keepCompacted adds the replicas that an earlier run has found compacted, if that was since their last failover. Such a
-// replica may have dropped its tail as a follower, and still lacks the values that the tail had replaced.
+// keepCompacted adds the replicas that an earlier run has found compacted, if that was since their last failover. Such
+// a replica may have dropped its tail as a follower, and still lacks the values that the tail had replaced.
 func keepCompacted(report *meta.TruncatedBroker, earlier meta.TruncatedBroker, isCurrent func(meta.LeftReplica) bool) {
 	before, now := earlier.AllLeft(), report.AllLeft()
 	unrecorded := max(0, report.LeftCount-len(now))
@@ -181,7 +181,8 @@ func (svc *Service) Status(name string) (status.TruncationStatus, error) {
 	return statusOf(image, rec), nil
 }
 
-// Offered returns the status of a mirror's truncation, or nil unless it has failed over from Apache Kafka and may have one.
+// Offered returns the status of a mirror's truncation, or nil unless it has failed over from Apache Kafka and may have
+// one.
 func Offered(image *meta.Image, rec *meta.MirrorRecord) *status.TruncationStatus {
 	if rec.Want != meta.WantStopped || image.FeatureLevel(meta.FeatureMetadata) < meta.LevelFaithful {
 		return nil

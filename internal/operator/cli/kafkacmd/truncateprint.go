@@ -20,7 +20,8 @@ const tailRows = 20
 var obstacles = map[string]string{
 	status.ObstacleOpenTransaction: "An unmirrored transaction is open. Start Kafka with log.cleaner.enable=false, " +
 		"wait until it has ended the transaction, stop Kafka, and repeat the command on every broker.",
-	status.ObstacleCompacted: "Kafka's cleaner has removed records that the standby has, or has rewritten unmirrored ones.",
+	status.ObstacleCompacted: "Kafka's cleaner has removed records that the standby has, " +
+		"or has rewritten unmirrored ones.",
 	status.ObstacleTiered:    "Tiered storage may have some of the unmirrored records.",
 	status.ObstacleLogStart:  "The log starts after the last mirrored record.",
 	status.ObstacleDifferent: "The records differ from the standby's although their leader epochs are equal.",

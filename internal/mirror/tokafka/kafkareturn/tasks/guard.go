@@ -28,8 +28,8 @@ func (v *visit) guard(plan meta.ReturnPartition) error {
 	if len(plan.Map) > 0 {
 		assumed = min(promotion.LogEnd, plan.Map[0].From)
 	}
-	here := lossguard.Log{Start: v.marks.LogStart, Stable: v.marks.LastStable, Fetch: v.fetchCommittedHere}
-	kafka := lossguard.Log{Start: v.bounds.Start, Stable: v.bounds.Stable, Fetch: v.fetchCommittedAtKafka}
+	here := lossguard.Log{Start: v.marks.LogStart, Stable: v.marks.LastStable, Fetch: v.fetchHere}
+	kafka := lossguard.Log{Start: v.bounds.Start, Stable: v.bounds.Stable, Fetch: v.fetchAtKafka}
 	err := lossguard.Check(here, kafka, assumed, promotion.LogEnd)
 	if loss, isLoss := errors.AsType[*lossguard.Loss](err); isLoss {
 		return halts.Errorf(meta.HaltMismatch, "%w; this cluster stays the primary, so abort the return, "+
@@ -38,7 +38,7 @@ func (v *visit) guard(plan meta.ReturnPartition) error {
 	return err
 }
 
-func (v *visit) fetchCommittedHere(from types.Offset, maxBytes int) (_ []byte, aborted []lossguard.Aborted, err error) {
+func (v *visit) fetchHere(from types.Offset, maxBytes int) (_ []byte, aborted []lossguard.Aborted, err error) {
 	l := v.partition.Log()
 	if l == nil {
 		return nil, nil, log.ErrClosed
@@ -59,13 +59,15 @@ func (v *visit) fetchCommittedHere(from types.Offset, maxBytes int) (_ []byte, a
 	return v.localBytes, aborted, v.leading()
 }
 
-func (v *visit) fetchCommittedAtKafka(from types.Offset, maxBytes int) (_ []byte, aborted []lossguard.Aborted, err error) {
+func (v *visit) fetchAtKafka(from types.Offset, maxBytes int) (_ []byte, aborted []lossguard.Aborted, err error) {
 	got, err := v.client.FetchCommitted(v.ctx, v.view.Leader(v.TopicPartition), v.TopicPartition, from, int32(maxBytes))
 	if err == nil && len(got.Records) == 0 {
 		err = fmt.Errorf("no records came from Kafka for offset %d", from)
 	}
 	for _, t := range got.Aborted {
-		aborted = append(aborted, lossguard.Aborted{Producer: types.ProducerID(t.ProducerID), First: types.Offset(t.FirstOffset)})
+		aborted = append(aborted, lossguard.Aborted{
+			Producer: types.ProducerID(t.ProducerID), First: types.Offset(t.FirstOffset),
+		})
 	}
 	return got.Records, aborted, err
 }

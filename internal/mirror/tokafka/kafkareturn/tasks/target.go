@@ -160,7 +160,9 @@ func (t *target) Fill(l *writeback.Ledger, n types.Offset) (types.Offset, error)
 
 // expectHighWatermark takes one round trip, where expectEnd takes four. Every write must have been acknowledged.
 func (t *target) expectHighWatermark(at types.Offset) error {
-	query := source.OffsetQuery{TopicPartition: t.TopicPartition, CurrentEpoch: types.NoLeaderEpoch, Timestamp: source.Latest}
+	query := source.OffsetQuery{
+		TopicPartition: t.TopicPartition, CurrentEpoch: types.NoLeaderEpoch, Timestamp: source.Latest,
+	}
 	responses, err := t.client.ListOffsets(t.ctx, t.leader(), []source.OffsetQuery{query})
 	got := responses[t.TopicPartition]
 	if err == nil && got.Offset != at {
