@@ -17,6 +17,7 @@ const (
 	architecturePage = "../docs/internals/architecture.md"
 	maxSiblings      = 15
 	maxLogMethods    = 219
+	maxPlanMethods   = 40
 )
 
 var (
@@ -109,5 +110,24 @@ func TestLogGainsNoMethods(t *testing.T) {
 	})
 	if methods == 0 || methods > maxLogMethods {
 		t.Errorf("log.Log has %d methods, want at most %d: give new work a type of its own", methods, maxLogMethods)
+	}
+}
+
+func TestNoTypeOfThePlanningHasManyMethods(t *testing.T) {
+	for _, dir := range []string{"core/standby/returnplan", "mirror/tokafka/kafkareturn/planning"} {
+		methods := map[string]int{}
+		inspectSources(t, dir, func(_ string, n ast.Node) {
+			if f, ok := n.(*ast.FuncDecl); ok && f.Recv != nil {
+				methods[strings.TrimPrefix(types.ExprString(f.Recv.List[0].Type), "*")]++
+			}
+		})
+		if len(methods) == 0 {
+			t.Errorf("%s has no methods", dir)
+		}
+		for name, n := range methods {
+			if n > maxPlanMethods {
+				t.Errorf("%s in %s has %d methods, want at most %d: give new work a type of its own", name, dir, n, maxPlanMethods)
+			}
+		}
 	}
 }

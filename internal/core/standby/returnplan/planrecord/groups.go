@@ -8,7 +8,7 @@ import (
 	"tidemark/internal/core/types"
 )
 
-// Position is a group's offset on one partition.
+// Position is an offset in one partition. A group's can have metadata.
 type Position struct {
 	types.TopicPartition
 	Offset   types.Offset

@@ -42,6 +42,9 @@ func Deletes(mode string, p meta.ReturnPartition) bool {
 // Recreates reports whether a mode creates the topic at Kafka.
 func Recreates(mode string) bool { return mode == meta.ModeCreate || mode == meta.ModeRebuild }
 
+// TransactionalPrefix begins the transactional ids that a return uses at Kafka.
+const TransactionalPrefix = "tidemark-return-"
+
 const DefaultTimeout = types.Millis(60_000)
 
 // LeftToDefaults returns a topic's settings as they end once Kafka has the return's broker defaults.

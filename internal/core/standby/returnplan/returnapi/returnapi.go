@@ -12,6 +12,8 @@ import (
 const (
 	// Denied is the blocker of all missing permissions.
 	Denied = "denied"
+	// Early marks the preview of a return whose topics are still mirrored.
+	Early = "early"
 	// UseAdmin is the step that repeats a preview with other credentials.
 	UseAdmin = "use-admin"
 	// Deletes begins the codes of what a return deletes at Kafka because it was deleted here.

@@ -96,11 +96,11 @@ func deleteTopics(ctx context.Context, kafka source.Writer, topics []meta.Delete
 	if len(topics) == 0 {
 		return nil
 	}
-	view, err := kafkastate.ReadView(ctx, kafka, Names(topics))
+	view, err := kafkastate.ReadView(ctx, kafka, planrecord.DeletedNames(topics))
 	if err != nil {
 		return err
 	}
-	spans, err := view.Spans(ctx, kafka, Names(topics))
+	spans, err := view.Spans(ctx, kafka, planrecord.DeletedNames(topics))
 	if err != nil {
 		return err
 	}
@@ -130,7 +130,7 @@ func awaitGone(ctx context.Context, kafka source.Writer, topics []meta.DeletedTo
 		return nil
 	}
 	return halts.Await(ctx, func() error {
-		view, err := kafkastate.ReadView(ctx, kafka, Names(topics))
+		view, err := kafkastate.ReadView(ctx, kafka, planrecord.DeletedNames(topics))
 		for _, t := range topics {
 			if at := view.Topics[t.Name]; at != nil && at.ID == t.KafkaID {
 				return fmt.Errorf("the deletion of topic %s has not reached Kafka's brokers", t.Name)
@@ -141,7 +141,7 @@ func awaitGone(ctx context.Context, kafka source.Writer, topics []meta.DeletedTo
 }
 
 func deleteGroups(ctx context.Context, kafka source.Writer, d meta.Deletions, notes *note.List) error {
-	names := GroupsOf(d)
+	names := planrecord.DeletedGroups(d)
 	if len(names) == 0 {
 		return nil
 	}

@@ -56,14 +56,6 @@ func Topics(
 	return topics, hidden, err
 }
 
-// Names returns the names of topics.
-func Names(topics []meta.DeletedTopic) (names []string) {
-	for _, t := range topics {
-		names = append(names, t.Name)
-	}
-	return names
-}
-
 // GroupSearch says where to look for deleted offsets.
 type GroupSearch struct {
 	Deleted []meta.DeletedOffset
@@ -120,11 +112,6 @@ func (s GroupSearch) Find(ctx context.Context, kafka source.Writer) (found Group
 	}
 	found.Active = atKafka.Active
 	return found, nil
-}
-
-// GroupsOf returns the groups that lose offsets or are deleted, sorted.
-func GroupsOf(d meta.Deletions) []string {
-	return slices.Compact(planrecord.Sorted(slices.Concat(planrecord.GroupsOf(d.Offsets), d.Groups)))
 }
 
 // StillDeleted leaves out what has come back here since the plan was made. committed are the cutover's offsets, sorted.

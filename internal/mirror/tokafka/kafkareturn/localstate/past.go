@@ -36,7 +36,8 @@ func PastOffsets(ret *meta.Return, prefix string, groups []status.RestoredGroup)
 			if t := ret.Topic(prefix + o.Topic); t != nil && int(o.Partition) < len(t.Partitions) {
 				past := meta.RestoredOffset{Group: prefix + g.Of, Topic: t.Name, Partition: o.Partition, Before: types.NoOffset,
 					Offset: o.Offset, Metadata: o.Metadata}
-				offsets = append(offsets, planrecord.MovedTo(past, max(t.Partitions[o.Partition].Trim, min(o.Offset, t.Past.Ends[o.Partition]))))
+				within := max(t.Partitions[o.Partition].Trim, min(o.Offset, t.Past.Ends[o.Partition]))
+				offsets = append(offsets, planrecord.MovedTo(past, within))
 			}
 		}
 	}

@@ -1,2 +1,3 @@
-// Package planning previews returns and restores, and builds their plans. It changes nothing at Kafka.
+// Package planning reads what the plan of a return depends on, and gives it to core/standby/returnplan, which decides.
+// It also plans restores at the source, with the same reader and the same checks. It changes neither cluster.
 package planning

@@ -1,54 +1,105 @@
 package planning
 
 import (
+	"cmp"
 	"context"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
 
+	"tidemark/internal/core/acl"
+	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/standby/outcome"
+	"tidemark/internal/core/standby/returnplan"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/tokafka/kafkaadmin"
 	"tidemark/internal/protocol/source"
 )
 
-// validateSettings has Kafka check a topic's settings, and replaces the unlimited values that its policy forbids.
+// fitter asks Kafka about one topic's settings and brokers, and changes those that its policy forbids.
+type fitter struct {
+	r   *reader
+	t   *meta.ReturnTopic
+	fit returnplan.Fit
+}
+
+func newFitter(r *reader, t *meta.ReturnTopic) *fitter {
+	return &fitter{r: r, t: t, fit: returnplan.Fit{Lacking: map[string]string{}, Forbidden: map[string]string{}}}
+}
+
+// fitReturned answers for a topic of a return.
+func (r *reader) fitReturned(ctx context.Context, q returnplan.FitQuestion) (fit returnplan.Fit, err error) {
+	t := &meta.ReturnTopic{Name: q.Topic, Mode: q.Mode, Replicas: q.Replicas, Partitions: make([]meta.ReturnPartition, q.Partitions)}
+	f, configs := newFitter(r, t), q.Configs
+	if q.IsNew {
+		configs, err = f.dropForbidden(ctx, configs)
+	}
+	t.Settings, _ = writeback.Settings(configs, q.Needs)
+	if err == nil && len(t.Settings) > 0 && !r.known.Access[t.Name].Denied.Has(acl.AlterConfigs) {
+		leastMs := leastRetention(t, configs)
+		f.keepIrreversible(ctx, leastMs)
+		f.dropForbiddenSegmentSettings(ctx)
+		err = f.validate(ctx, leastMs, configs.Inherited, q.IsUnrehearsed)
+	}
+	if err == nil && t.Recreates() {
+		err = f.place(ctx, t.Name)
+	}
+	if planned, _ := writeback.Settings(q.Configs, q.Needs); !slices.Equal(t.Settings, planned) {
+		f.fit.Settings = append([]meta.ReturnSetting{}, t.Settings...)
+	}
+	f.fit.Rejection, err = rejectionOf(err)
+	return f.fit, err
+}
+
+// validateCreation asks whether Kafka would create a topic, also if it has one of that name now.
+func (r *reader) validateCreation(ctx context.Context, t source.NewTopic) (source.TopicDefaults, error) {
+	if r.view.Topics[t.Name] != nil {
+		return r.rehearsal().Validate(ctx, r.view.Controller, t)
+	}
+	return r.kafka.CreateTopic(ctx, r.view.Controller, t, true)
+}
+
+// validateNew asks whether Kafka would create the topic with some settings.
+func (f *fitter) validateNew(ctx context.Context, values map[string]*string) error {
+	fresh := kafkaadmin.NewTopic(*f.t, writeback.During)
+	fresh.Configs = values
+	_, err := f.r.validateCreation(ctx, fresh)
+	return err
+}
+
+// validateValues asks whether Kafka would give some settings to its topic, or to a new one if it has none.
+func (f *fitter) validateValues(ctx context.Context, values map[string]*string) error {
+	if f.r.view.Topics[f.t.Name] == nil {
+		return f.validateNew(ctx, values)
+	}
+	return kafkaadmin.Validate(ctx, f.r.kafka, source.ConfigValues{f.t.Name: values})
+}
+
+// validate has Kafka check the settings, and replaces the unlimited values that its policy forbids.
 // leastMs is the shortest retention.ms that the copy can do with, or negative if nothing may expire.
-func (p *planner) validateSettings(
-	ctx context.Context, t *meta.ReturnTopic, leastMs types.Millis, defaults map[string]string,
-) error {
-	exists := p.view.Topics[t.Name] != nil
-	create := func(values map[string]*string) error {
-		fresh := kafkaadmin.NewTopic(*t, writeback.During)
-		fresh.Configs = values
-		_, err := p.validateCreation(ctx, fresh)
-		return err
-	}
-	validate := create
-	if exists {
-		validate = func(values map[string]*string) error {
-			return kafkaadmin.Validate(ctx, p.kafka, source.ConfigValues{t.Name: values})
+func (f *fitter) validate(ctx context.Context, leastMs types.Millis, defaults map[string]string, unrehearsed bool) error {
+	if f.r.view.Topics[f.t.Name] != nil && f.t.Recreates() && !unrehearsed {
+		_, err := rejectionOf(f.fitToPolicy(ctx, leastMs, defaults, f.validateNew)) // the rehearsal reports a rejection
+		if err != nil {
+			return err
 		}
 	}
-	if exists && t.Recreates() && !outcome.Accepted(p.ret.Accepted).Has(outcome.Unrehearsed, t.Name) {
-		if err := p.fitToPolicy(t, leastMs, defaults, create); source.CodeOf(err) == source.CodeNone && err != nil {
-			return err // planRehearsal reports a rejection
-		}
-	}
-	if err := p.fitToPolicy(t, leastMs, defaults, validate); err != nil {
+	if err := f.fitToPolicy(ctx, leastMs, defaults, f.validateValues); err != nil {
 		return err
 	}
-	return validate(writeback.Values(t.Settings, writeback.After))
+	return f.validateValues(ctx, writeback.Values(f.t.Settings, writeback.After))
 }
 
 // fitToPolicy validates the settings of the copy. If Kafka forbids them, it lifts one limit after the other as far as it may.
-func (p *planner) fitToPolicy(
-	t *meta.ReturnTopic, leastMs types.Millis, defaults map[string]string, validate func(map[string]*string) error,
+func (f *fitter) fitToPolicy(
+	ctx context.Context, leastMs types.Millis, defaults map[string]string,
+	validate func(context.Context, map[string]*string) error,
 ) error {
+	t := f.t
 	values, own := writeback.Values(t.Settings, writeback.During), writeback.OwnValues(t)
-	rejection := validate(values)
+	rejection := validate(ctx, values)
 	if !kafkaadmin.IsForbidden(rejection) {
 		return rejection
 	}
@@ -58,14 +109,14 @@ func (p *planner) fitToPolicy(
 	for _, s := range lifted {
 		values[s.Key] = own[s.Key]
 	}
-	if validate(values) != nil {
+	if validate(ctx, values) != nil {
 		return rejection
 	}
 	for _, s := range lifted { // by key, which puts the maximum compaction lag before the minimum
 		var err error
 		for _, value := range append([]string{s.During}, writeback.Substitutes(s, leastMs)...) {
 			values[s.Key] = &value
-			err = validate(values)
+			err = validate(ctx, values)
 			if !kafkaadmin.IsForbidden(err) {
 				break
 			}
@@ -80,8 +131,7 @@ func (p *planner) fitToPolicy(
 		}
 		if value := *values[s.Key]; value != s.During {
 			writeback.Substitute(t, s.Key, value)
-			p.notes.AddFor(detail("substitute", "Kafka forbids %s=%s, so the temporary value is %s for", s.Key,
-				s.During, value), t.Name)
+			f.fit.Forbidden[s.Key] = cmp.Or(f.fit.Forbidden[s.Key], s.During)
 		}
 	}
 	return nil
@@ -101,28 +151,25 @@ func leastRetention(t *meta.ReturnTopic, c writeback.Configs) types.Millis {
 
 // keepIrreversible leaves a retention.ms or a segment.ms alone if it predates a policy that would not allow it again.
 // Kafka shows its policy only the values that change, so the two neighbouring values stand in for it.
-func (p *planner) keepIrreversible(ctx context.Context, t *meta.ReturnTopic, leastMs types.Millis) {
+func (f *fitter) keepIrreversible(ctx context.Context, leastMs types.Millis) {
 	forbids := func(key string, ms int64) bool {
-		values := source.ConfigValues{t.Name: {key: new(strconv.FormatInt(ms, 10))}}
-		return kafkaadmin.IsForbidden(p.kafka.AlterConfigs(ctx, values, true))
+		values := source.ConfigValues{f.t.Name: {key: new(strconv.FormatInt(ms, 10))}}
+		return kafkaadmin.IsForbidden(f.r.kafka.AlterConfigs(ctx, values, true))
 	}
-	t.Settings = slices.DeleteFunc(t.Settings, func(s meta.ReturnSetting) bool {
-		if t.Recreates() || s.Before == "" || s.Before != s.After {
+	f.t.Settings = slices.DeleteFunc(f.t.Settings, func(s meta.ReturnSetting) bool {
+		if f.t.Recreates() || s.Before == "" || s.Before != s.After {
 			return false
 		}
 		var ms int64
-		var code string
 		switch s.Key {
 		case writeback.RetentionMs:
-			ms, code = int64(leastMs), "retention-stays"
+			ms = int64(leastMs)
 		case writeback.SegmentMs:
 			ms, _ = strconv.ParseInt(s.Before, 10, 64)
-			code = "segment-age-stays"
 		}
 		irreversible := ms > 0 && forbids(s.Key, ms-1) && forbids(s.Key, ms+1)
 		if irreversible {
-			p.notes.AddFor(warning(code, "Kafka's policy would not allow their %s again, "+
-				"so it stays in force during the copy of", s.Key), t.Name)
+			f.fit.Irreversible = append(f.fit.Irreversible, s.Key)
 		}
 		return irreversible
 	})
@@ -130,22 +177,16 @@ func (p *planner) keepIrreversible(ctx context.Context, t *meta.ReturnTopic, lea
 
 // dropForbiddenSegmentSettings lets a rebuild do without the segment settings that Kafka's topic has, but that its
 // policy would not allow again. Kafka Streams sets one on each repartition topic.
-func (p *planner) dropForbiddenSegmentSettings(ctx context.Context, t *meta.ReturnTopic) {
-	if t.Mode != meta.ModeRebuild {
+func (f *fitter) dropForbiddenSegmentSettings(ctx context.Context) {
+	if f.t.Mode != meta.ModeRebuild {
 		return
 	}
-	validate := func(values map[string]*string) error {
-		fresh := kafkaadmin.NewTopic(*t, writeback.After)
-		fresh.Configs = values
-		_, err := p.validateCreation(ctx, fresh)
-		return err
-	}
 	var kept []meta.ReturnSetting
-	for _, s := range t.Settings {
+	for _, s := range f.t.Settings {
 		optional := strings.HasPrefix(s.Key, "segment.") && s.After != "" && s.Before == s.After &&
 			(s.Key == writeback.SegmentMs || s.During == s.After)
-		if optional && kafkaadmin.IsForbidden(validate(map[string]*string{s.Key: &s.After})) && validate(nil) == nil {
-			p.notes.AddFor(warning("setting-lost", "%s", lacksSetting(s.Key, s.After)), t.Name)
+		if optional && kafkaadmin.IsForbidden(f.validateNew(ctx, map[string]*string{s.Key: &s.After})) && f.validateNew(ctx, nil) == nil {
+			f.fit.Lacking[s.Key] = s.After
 			if s.During != s.After {
 				kept = append(kept, meta.ReturnSetting{Key: s.Key, Before: s.Before, During: s.During})
 			}
@@ -153,5 +194,71 @@ func (p *planner) dropForbiddenSegmentSettings(ctx context.Context, t *meta.Retu
 		}
 		kept = append(kept, s)
 	}
-	t.Settings = kept
+	f.t.Settings = kept
+}
+
+// dropForbidden leaves out the settings that Kafka does not allow, unless they decide which records a topic takes or keeps.
+func (f *fitter) dropForbidden(ctx context.Context, c writeback.Configs) (writeback.Configs, error) {
+	settings, _ := writeback.Settings(c, writeback.Needs{})
+	all, allowed := map[string]*string{}, map[string]*string{}
+	var optional []string
+	for _, s := range settings {
+		if s.After == s.Before || s.After == "" {
+			continue
+		}
+		all[s.Key] = &s.After
+		if slices.Contains(lifetimeKeys, s.Key) || s.Key == writeback.TimestampType || s.Key == writeback.MaxBytes {
+			allowed[s.Key] = &s.After
+		} else {
+			optional = append(optional, s.Key)
+		}
+	}
+	if len(optional) == 0 || !kafkaadmin.IsForbidden(f.validateValues(ctx, all)) || f.validateValues(ctx, allowed) != nil {
+		return c, nil // the validation of the whole plan reports any error
+	}
+	c.Wanted, c.Pinned = maps.Clone(c.Wanted), slices.Clone(c.Pinned)
+	for _, key := range optional {
+		allowed[key] = all[key]
+		switch err := f.validateValues(ctx, allowed); {
+		case kafkaadmin.IsForbidden(err):
+			delete(allowed, key)
+			delete(c.Wanted, key)
+			c.Pinned = slices.DeleteFunc(c.Pinned, func(pinned string) bool { return pinned == key })
+			f.fit.Lacking[key] = *all[key]
+		case err != nil:
+			return c, err
+		}
+	}
+	return c, nil
+}
+
+// placement returns the brokers that a topic's partitions have now, for the topic that replaces it. Added partitions
+// repeat them. It returns nil if Kafka is to choose.
+func (r *reader) placement(name string, partitions int, replicas int16) (brokers [][]types.BrokerID) {
+	present := r.known.Access[name].Placement
+	if len(present) == 0 || len(r.view.Brokers) == 1 || r.level() < meta.LevelLongRunning {
+		return nil
+	}
+	for n := range partitions {
+		brokers = append(brokers, present[int32(n%len(present))])
+		if len(brokers[n]) != int(replicas) {
+			return nil
+		}
+	}
+	return brokers
+}
+
+// place puts a created topic on the brokers of the topic like, if Kafka has that and allows it.
+func (f *fitter) place(ctx context.Context, like string) (err error) {
+	fresh := kafkaadmin.NewTopic(*f.t, writeback.During)
+	fresh.Placement = f.r.placement(like, len(f.t.Partitions), f.t.Replicas)
+	if fresh.Placement != nil {
+		_, err = f.r.validateCreation(ctx, fresh)
+	}
+	rejection, err := rejectionOf(err)
+	if rejection == nil || rejection.Is(errcode.TopicAuthorizationFailed) { // that concerns the rehearsal's name
+		f.fit.Placement = fresh.Placement
+	}
+	f.fit.IsUnplaced = f.fit.Placement == nil
+	return err
 }

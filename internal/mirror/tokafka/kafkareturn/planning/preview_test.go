@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"tidemark/internal/core/acl"
+	"tidemark/internal/core/standby/returnplan"
 	"tidemark/internal/core/standby/returnplan/planrecord"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/protocol/source"
@@ -36,13 +37,13 @@ func TestARequestsChoicesWinOverRecalledOnes(t *testing.T) {
 }
 
 func TestGrantCommands(t *testing.T) {
-	var g grants
-	g.add(onTopic("b"), acl.Write, acl.Read)
-	g.add(onTopic("a"), acl.Read, acl.Write, acl.Read)
-	g.add(onGroup("-it's"), acl.Read)
-	g.add(onTransactional, acl.Write)
+	var g returnplan.Grants
+	g.Add(returnplan.OnTopic("b"), acl.Write, acl.Read)
+	g.Add(returnplan.OnTopic("a"), acl.Read, acl.Write, acl.Read)
+	g.Add(returnplan.OnGroup("-it's"), acl.Read)
+	g.Add(returnplan.OnTransactional, acl.Write)
 	var got []string
-	for _, command := range g.commands(&source.Config{Bootstrap: []string{"k:9092"}}) {
+	for _, command := range grantCommands(g, &source.Config{Bootstrap: []string{"k:9092"}}, "") {
 		_, options, _ := strings.Cut(command, "User:ANONYMOUS ")
 		got = append(got, options)
 	}

@@ -8,6 +8,7 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/outcome"
 	"tidemark/internal/core/standby/returnplan/planrecord"
+	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
@@ -63,4 +64,54 @@ func Fingerprint(q status.SourceRestoreRequest) string {
 		sum = sha256.Sum256(fmt.Appendf(sum[:], "%q %t", q.Archive, q.AcceptHoles))
 	}
 	return fmt.Sprintf("%x", sum[:8]) // --finish is the one form without any of the other four
+}
+
+func (svc *Service) checkCarry(kinds []string) error {
+	for _, kind := range kinds {
+		if !slices.Contains([]string{meta.CarryACLs, meta.CarryQuotas, meta.CarryChanges}, kind) {
+			return fmt.Errorf("%w: cannot carry %q: use %s, %s or %s", mirrorconfig.ErrSpec, kind,
+				meta.CarryACLs, meta.CarryQuotas, meta.CarryChanges)
+		}
+		if kind == meta.CarryChanges && localstate.FeatureLevel(svc.env) < meta.LevelFaithful {
+			return fmt.Errorf("--carry %s needs feature level %d: %w; run `tidemark cluster upgrade`",
+				kind, meta.LevelFaithful, status.ErrState)
+		}
+	}
+	if len(kinds) > 0 && localstate.FeatureLevel(svc.env) < meta.LevelCheckedPlans {
+		return fmt.Errorf("--carry needs feature level %d: %w; run `tidemark cluster upgrade`", meta.LevelCheckedPlans, status.ErrState)
+	}
+	return nil
+}
+
+func checkRenumber(env *host.Env, topics []string) error {
+	if len(topics) == 0 || localstate.FeatureLevel(env) >= meta.LevelLongRunning {
+		return nil
+	}
+	return fmt.Errorf("--renumber needs feature level %d: %w; run `tidemark cluster upgrade`",
+		meta.LevelLongRunning, status.ErrState)
+}
+
+// renumbersAll reports whether a return renumbers every topic that a request names.
+func renumbersAll(ret *meta.Return, names []string) bool {
+	return !slices.ContainsFunc(names, func(name string) bool {
+		if name == planrecord.AllTopics {
+			return ret.KeepsOffsets()
+		}
+		return ret.Topic(name) == nil || !ret.Topic(name).Renumber
+	})
+}
+
+// movesClients decides whether a request takes running clients along. A hook implies that for a
+// new return of all topics.
+func (svc *Service) movesClients(rec *meta.MirrorRecord, r status.ReturnRequest) (bool, error) {
+	stored := localstate.StoresSafeguards(svc.env.Node.Image())
+	if r.MoveClients && !stored {
+		return false, fmt.Errorf("mirror %s: --move-clients needs feature level %d: %w; run `tidemark cluster upgrade`", rec.Name, meta.LevelRouting, status.ErrState)
+	}
+	return r.MoveClients || stored && svc.hook.Enabled() && len(r.Topics) == 0 && !rec.Return.Active(), nil
+}
+
+// Names reports whether a request names a topic in one of its options.
+func Names(r status.ReturnRequest, topic string) bool {
+	return slices.Contains(slices.Concat(r.Topics, r.Append, r.Rebuild, r.Renumber, r.AllowExpiry), topic)
 }

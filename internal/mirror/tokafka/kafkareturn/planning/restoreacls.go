@@ -9,6 +9,7 @@ import (
 	"tidemark/internal/core/acl"
 	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/standby/outcome"
+	"tidemark/internal/core/standby/returnplan"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/mirror/tokafka/kafkaaccess"
@@ -26,11 +27,10 @@ func (p *restorePlanner) planACLs(ctx context.Context) error {
 	if len(past) == 0 {
 		return fmt.Errorf("%w: the history has no ACLs at %s; the source had none, or the mirror was not copying them", mirrorconfig.ErrSpec, status.TimeText(at))
 	}
-	if p.cluster, err = p.kafka.ClusterAccess(ctx); err != nil {
+	if err := p.readClusterAccess(ctx); err != nil {
 		return err
-	} else if !p.cluster.Allows(int8(acl.Alter)) {
-		p.notes.Add(p.denied(acl.Alter, "the cluster."))
-		p.needed.add(onCluster, acl.Alter)
+	} else if p.known.Denied.Has(acl.Alter) {
+		p.draft.Deny(acl.Alter, returnplan.OnCluster, "the cluster.")
 		return nil
 	}
 	present, err := kafkaaccess.ACLs(ctx, p.kafka, p.rec.SourceFence)
@@ -46,7 +46,7 @@ func (p *restorePlanner) planACLs(ctx context.Context) error {
 	}
 	slices.SortFunc(p.to.AddACLs, acl.Compare)
 	err = p.planACLRemovals(present)
-	p.compared = p.difference(before, nil, outcome.Facts{})
+	p.compared = p.draft.Difference(before.State, nil, outcome.Facts{})
 	return err
 }
 
@@ -75,17 +75,17 @@ func (p *restorePlanner) planACLRemovals(added map[acl.Binding]bool) error {
 	}
 	slices.SortFunc(p.to.RemoveACLs, acl.Compare)
 	if uncopied > 0 {
-		p.notes.Add(detail("acls-uncopied", "%d ACLs that the mirror does not copy stay as they are.", uncopied))
+		p.draft.Notes.Add(note.Detail.Of("acls-uncopied").Says("%d ACLs that the mirror does not copy stay as they are.", uncopied))
 	}
 	if kept > 0 {
-		p.notes.Add(note.Outcome.Of("acls-kept").Says("%d ACLs that were added since stay, "+
+		p.draft.Notes.Add(note.Outcome.Of("acls-kept").Says("%d ACLs that were added since stay, "+
 			"because of --keep-new-acls or because they allow the mirror's or this restore's user.", kept))
 	}
 	if len(p.to.RemoveACLs) > 0 {
-		p.notes.Add(loss("acls-removed", "%d ACLs that were added since are REMOVED. --keep-new-acls keeps them.",
+		p.draft.Notes.Add(note.Loss.Of("acls-removed").Says("%d ACLs that were added since are REMOVED. --keep-new-acls keeps them.",
 			len(p.to.RemoveACLs)))
 		if !reader.KnowsPrincipal() || !p.kafka.Config().KnowsPrincipal() {
-			p.notes.Add(warning("principal-unknown", "The source derives the mirror's or this restore's principal "+
+			p.draft.Notes.Add(note.Warning.Of("principal-unknown").Says("The source derives the mirror's or this restore's principal " +
 				"from a certificate or token, so its grants cannot be recognized. Check that none of them is removed."))
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/standby/outcome"
+	"tidemark/internal/core/standby/returnplan"
 	"tidemark/internal/core/standby/returnplan/findings"
 	"tidemark/internal/core/standby/returnplan/planrecord"
 	"tidemark/internal/core/standby/txnhistory"
@@ -20,13 +21,13 @@ import (
 )
 
 var restoreReplayNotes = map[string]note.Note{
-	meta.ReplayAll: noteReplay.Explains("Afterwards, " +
+	meta.ReplayAll: returnplan.NoteReplay.Explains("Afterwards, " +
 		"one replay brings back the newer records that you want to keep, of"),
-	meta.ReplayPart: noteReplay.Explains("Afterwards, one replay brings back the newer records, " +
+	meta.ReplayPart: returnplan.NoteReplay.Explains("Afterwards, one replay brings back the newer records, " +
 		"without the output of exactly-once applications, of"),
-	meta.ReplayNone: detail("rewritten",
+	meta.ReplayNone: note.Detail.Of("rewritten").Says(
 		"Exactly-once applications write their output again, so the replay leaves out"),
-	meta.ReplayReview: loss("withheld", "A replay might double the output of exactly-once applications, "+
+	meta.ReplayReview: note.Loss.Of("withheld").Says("A replay might double the output of exactly-once applications, " +
 		"so it leaves out these topics unless you name them"),
 }
 
@@ -46,7 +47,7 @@ func (p *restorePlanner) planApplications(ctx context.Context, present kafkastat
 	for _, name := range p.topics {
 		t := applications.Topic{Name: name, Writers: newer[name].writers, Moved: moved[name]}
 		if newer[name].unread != "" {
-			p.notes.AddFor(warning("writers-unknown", "Cannot read who wrote the newer records (%s) of",
+			p.draft.Notes.AddFor(note.Warning.Of("writers-unknown").Says("Cannot read who wrote the newer records (%s) of",
 				phrase.Brief(newer[name].unread)), name)
 			t.Writers.Add(writeback.TailWriters{Plain: true, Producers: facts.transactors.Since(name, facts.since)})
 		}
@@ -85,7 +86,7 @@ func (p *restorePlanner) findApplications(
 	ctx context.Context, facts *applicationFacts, topics []applications.Topic,
 ) (applications.Found, error) {
 	found, err := applications.Find(ctx, facts, topics)
-	p.notes.Add(note.Detail.Of("applications").For(findings.FirstLines(found.Summary(),
+	p.draft.Notes.Add(note.Detail.Of("applications").For(findings.FirstLines(found.Summary(),
 		"%d more exactly-once applications are affected.")...)...)
 	more := slices.DeleteFunc(slices.Clone(found.Missing), func(name string) bool {
 		return found.Topics[name].Unrestorable || outcome.Accepted(p.query.Accept).Has(outcome.SplitApplication, name)
@@ -94,20 +95,20 @@ func (p *restorePlanner) findApplications(
 		p.proposed = planrecord.Sorted(slices.Concat(p.topics, more))
 	}
 	if suspects := facts.transactional(); facts.unread != nil && len(suspects) > 0 {
-		p.notes.AddFor(warning("applications-unknown", "Cannot read Kafka's %s (%v), "+
+		p.draft.Notes.AddFor(note.Warning.Of("applications-unknown").Says("Cannot read Kafka's %s (%v), "+
 			"so exactly-once applications are not recognized. Replace the input and the output of each together. "+
 			"These topics have transactions", txnhistory.OffsetsTopic, facts.unread), suspects...)
 		if source.CodeOf(facts.unread) == source.CodeTopicAuthorizationFailed {
-			p.proving.add(onTopic(txnhistory.OffsetsTopic), acl.Read)
+			p.draft.Permissions.Proving.Add(returnplan.OnTopic(txnhistory.OffsetsTopic), acl.Read)
 		}
 	}
 	switch {
 	case len(found.Applications) == 0:
 	case facts.unlisted != nil:
-		p.notes.Add(warning("outputs-unknown", "Cannot list all of Kafka's producers, "+
+		p.draft.Notes.Add(note.Warning.Of("outputs-unknown").Says("Cannot list all of Kafka's producers, "+
 			"so these applications may have more output topics: %v.", facts.unlisted))
 	case facts.mayHaveForgotten():
-		p.notes.Add(warning("outputs-unknown", "Kafka forgets a producer after a day, "+
+		p.draft.Notes.Add(note.Warning.Of("outputs-unknown").Says("Kafka forgets a producer after a day, " +
 			"so these applications may have more output topics, to which they have not written since."))
 	}
 	return found, err
@@ -134,9 +135,9 @@ func (p *restorePlanner) planRestoreReplays(found applications.Found, commits wr
 	for i, t := range p.ret.Topics {
 		a := advice[t.Name]
 		if a.Replay != "" && p.to.ListsEntries && p.proposed == nil {
-			p.notes.AddFor(restoreReplayNotes[a.Replay], t.Name)
+			p.draft.Notes.AddFor(restoreReplayNotes[a.Replay], t.Name)
 		}
-		if p.image.FeatureLevel(meta.FeatureMetadata) >= meta.LevelCheckedPlans {
+		if p.level() >= meta.LevelCheckedPlans {
 			p.ret.Topics[i].Replay = &meta.TailReplay{Scope: cmp.Or(a.Replay, meta.ReplayAll), Rewritten: a.Rewritten}
 		}
 	}

@@ -8,7 +8,9 @@ import (
 	"slices"
 
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/standby/outcome"
+	"tidemark/internal/core/standby/returnplan"
 	"tidemark/internal/core/standby/txnhistory"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
@@ -38,11 +40,11 @@ type applicationFacts struct {
 }
 
 func (p *restorePlanner) readApplicationFacts(ctx context.Context, present kafkastate.Groups) *applicationFacts {
-	f := &applicationFacts{plan: p, present: present, since: p.to.At - longestTransactionMs,
+	f := &applicationFacts{plan: p, present: present, since: p.to.At - returnplan.LongestTransactionMs,
 		transactors: kafkastate.Transactors{}, read: map[string]bool{}}
 	f.unlisted = f.transactors.Read(ctx, p.kafka)
 	if len(p.query.AdminConfig) > 0 { // the mirror's user may be able to read more
-		reader, err := p.env.DialWriter(p.ret.Bootstrap, p.mirrorConfig(), p.ret.ClusterID)
+		reader, err := p.dialMirror()
 		if err == nil {
 			defer reader.Close()
 			err = f.transactors.Read(ctx, reader)
@@ -54,7 +56,7 @@ func (p *restorePlanner) readApplicationFacts(ctx context.Context, present kafka
 
 // mayHaveForgotten reports whether Kafka may no longer list a producer of the chosen time.
 func (f *applicationFacts) mayHaveForgotten() bool {
-	return f.plan.began-f.since > producerExpiryMs
+	return f.plan.env.Node.Now()-f.since > producerExpiryMs
 }
 
 // Commits implements applications.Source.
@@ -209,4 +211,45 @@ func (p *restorePlanner) sharedWith(t meta.ReturnTopic, partition int, id types.
 		}
 	}
 	return 0
+}
+
+// addOlderAtStandby finds the records of the standby's old copies below the restored logs, and whether the vaults can take them.
+func (p *restorePlanner) addOlderAtStandby(ctx context.Context, facts outcome.Facts) error {
+	measuring := tasks.Task{Kind: tasks.MeasureOlder, Kafka: tasks.ConnectionOf(p.ret)}
+	for _, t := range p.ret.Topics {
+		local, here := p.image.TopicByName(t.Name)
+		if !p.to.Replace || !here || local.ID != t.Past.OfID {
+			continue
+		}
+		for n, part := range tasks.PartsOf(t) {
+			if start := t.Partitions[n].Trim; start > 0 {
+				part.ID, part.Newer = local.ID, &tasks.Newer{End: start}
+				measuring.Parts = append(measuring.Parts, part)
+			}
+		}
+	}
+	if len(measuring.Parts) == 0 {
+		return nil
+	}
+	found, err := p.leaders.Dispatch(ctx, p.rec.Name, measuring, nil)
+	need := map[types.BrokerID]int64{}
+	for _, r := range found.Results {
+		if r.Survey == nil {
+			p.draft.Notes.AddFor(note.Warning.Of("older-unknown").Says("Cannot tell whether the standby has older records than the "+
+				"restore. Any go to the vault, for"), r.Topic)
+			continue
+		}
+		t, log := p.ret.Topic(r.Topic), facts.Logs[r.TopicPartition]
+		log.OnlyAtStandby = int64(max(0, t.Partitions[r.Partition].Trim-r.Survey.Start))
+		log.Unsaved = outcome.Accepted(p.ret.Accepted).Has(outcome.StandbyRecords, t.Name)
+		if rec, _ := p.image.Partition(t.Past.OfID, r.Partition); rec != nil && !log.Unsaved {
+			for _, replica := range rec.Replicas {
+				need[replica] += r.Survey.LogBytes
+				room, limited := found.VaultRoom[replica]
+				log.Unsaved = log.Unsaved || limited && need[replica] > room
+			}
+		}
+		facts.Logs[r.TopicPartition] = log
+	}
+	return err
 }

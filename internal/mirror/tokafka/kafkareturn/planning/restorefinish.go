@@ -17,14 +17,13 @@ import (
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
-	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
 	"tidemark/internal/protocol/source"
 )
 
 // planFinish plans the final settings of restored topics, and finds the records that retention will then delete.
 func (p *restorePlanner) planFinish(ctx context.Context) (err error) {
-	if localstate.FeatureLevel(p.env) < meta.LevelCheckedPlans {
+	if p.level() < meta.LevelCheckedPlans {
 		return fmt.Errorf("mirror %s: --finish needs feature level %d: %w; run `tidemark cluster upgrade`", p.rec.Name, meta.LevelCheckedPlans, status.ErrState)
 	}
 	selected := writeback.SelectUnfinished(p.to.Unfinished, p.query.Topics)
@@ -32,19 +31,17 @@ func (p *restorePlanner) planFinish(ctx context.Context) (err error) {
 		return fmt.Errorf("mirror %s: no restored topic is waiting to be finished: %w", p.rec.Name, status.ErrState)
 	}
 	p.topics = planrecord.UnfinishedNames(selected)
-	p.access, err = p.kafka.TopicAccess(ctx, p.topics)
+	err = p.readAccess(ctx, p.topics)
 	if err != nil {
 		return err
 	}
 	for _, name := range p.topics {
-		for _, operation := range []acl.Operation{acl.Read, acl.DescribeConfigs, acl.AlterConfigs} {
-			p.require(name, operation)
-		}
+		p.draft.Require(name, acl.Read, acl.DescribeConfigs, acl.AlterConfigs)
 	}
-	if p.isBlocked() {
+	if p.draft.IsBlocked() {
 		return nil
 	}
-	p.view, err = kafkastate.ReadView(ctx, p.kafka, p.topics)
+	err = p.readView(ctx, p.topics)
 	if err != nil {
 		return err
 	}
@@ -62,7 +59,7 @@ func (p *restorePlanner) planFinish(ctx context.Context) (err error) {
 		p.deferSizeLimit(displaced)
 		facts, _, err = p.findExpiring(ctx, before.State)
 	}
-	p.compared = p.difference(before, nil, facts)
+	p.compared = p.draft.Difference(before.State, nil, facts)
 	return err
 }
 
@@ -80,10 +77,10 @@ func (p *restorePlanner) deferSizeLimit(topics []string) {
 		others += len(p.to.Finish[i].Settings)
 	}
 	if others == 0 {
-		p.notes.AddFor(blocker("fillers-remain", "The %s", reason), deferred...)
+		p.draft.Notes.AddFor(note.Blocker.Of("fillers-remain").Says("The %s", reason), deferred...)
 		return
 	}
-	p.notes.AddFor(note.Later.Of("fillers-remain").Asks("The size stays unlimited for now: the "+reason), deferred...)
+	p.draft.Notes.AddFor(note.Later.Of("fillers-remain").Asks("The size stays unlimited for now: the "+reason), deferred...)
 }
 
 // addFinish plans the settings of one topic that nobody has changed since its restore.
@@ -93,7 +90,7 @@ func (p *restorePlanner) addFinish(ctx context.Context, t meta.UnfinishedTopic, 
 	case !exists && t.KafkaID.IsZero() && len(p.query.Topics) > 0:
 		return fmt.Errorf("%w: the source has no topic %s", mirrorconfig.ErrSpec, t.Name)
 	case !exists || !t.KafkaID.IsZero() && at.ID != t.KafkaID:
-		p.notes.AddFor(note.Outcome.Of("already-deleted").
+		p.draft.Notes.AddFor(note.Outcome.Of("already-deleted").
 			Says("These topics have been deleted since their restore, and need nothing more"), t.Name)
 		p.to.Unfinished = slices.DeleteFunc(slices.Clone(p.to.Unfinished), func(u meta.UnfinishedTopic) bool { return u.Name == t.Name })
 		return nil
@@ -102,7 +99,7 @@ func (p *restorePlanner) addFinish(ctx context.Context, t meta.UnfinishedTopic, 
 	t.KafkaID = at.ID
 	t.Settings, changed = writeback.StillPending(t.Settings, at.Own)
 	p.to.Unfinished = writeback.Narrow(p.to.Unfinished, t)
-	p.notes.AddFor(warning("settings-changed", "These settings of %s have been changed since its restore, "+
+	p.draft.Notes.AddFor(note.Warning.Of("settings-changed").Says("These settings of %s have been changed since its restore, "+
 		"by hand or by a restart of Kafka, and stay. Check them", t.Name), changed...)
 	maps.Copy(at.Defaults, p.rehearsal().Defaults(ctx, p.view.Controller, t.Name, len(at.Ends), at.Replicas))
 	p.to.Finish = append(p.to.Finish, t)
@@ -116,7 +113,7 @@ func (p *restorePlanner) addFinish(ctx context.Context, t meta.UnfinishedTopic, 
 // returns the topics in which fillers make records expire, unless the operator has accepted that.
 func (p *restorePlanner) findExpiring(ctx context.Context, before outcome.State) (facts outcome.Facts, displaced []string, err error) {
 	after := outcome.After(before, p.ret, nil)
-	expiry := tasks.Task{Kind: tasks.Expiry, Kafka: p.connection()}
+	expiry := tasks.Task{Kind: tasks.Expiry, Kafka: tasks.ConnectionOf(p.ret)}
 	facts.Logs = map[types.TopicPartition]outcome.Log{}
 	for _, t := range p.to.Finish {
 		at := after.Topics[t.Name]
@@ -131,7 +128,7 @@ func (p *restorePlanner) findExpiring(ctx context.Context, before outcome.State)
 			switch tp := (types.TopicPartition{Topic: t.Name, Partition: int32(n)}); {
 			case !knowsAge || !knowsSize:
 				facts.Logs[tp] = outcome.Log{Expired: end}
-				p.notes.AddFor(warning("retention-unknown", "The source does not tell this user its default "+
+				p.draft.Notes.AddFor(note.Warning.Of("retention-unknown").Says("The source does not tell this user its default "+
 					"retention, so the preview assumes that it deletes every record of"), t.Name)
 			case final.Limited():
 				expiry.Parts = append(expiry.Parts, tasks.Part{TopicPartition: tp, Final: &final})

@@ -12,7 +12,9 @@ import (
 	"tidemark/internal/core/group"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/phrase"
+	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/standby/outcome"
+	"tidemark/internal/core/standby/returnplan"
 	"tidemark/internal/core/standby/returnplan/findings"
 	"tidemark/internal/core/standby/returnplan/planrecord"
 	"tidemark/internal/core/types"
@@ -31,9 +33,9 @@ func (p *restorePlanner) planRestoredGroups(
 	p.keepUnmirroredGroups(present)
 	var later []string
 	p.to.Offsets, later = present.WithLaterGroups(p.ret)
-	p.notes.AddFor(findings.LaterGroups, later...)
+	p.draft.Notes.AddFor(findings.LaterGroups, later...)
 	if p.to.Replace {
-		p.cluster, err = p.kafka.ClusterAccess(ctx)
+		err = p.readClusterAccess(ctx)
 		if err != nil {
 			return err
 		}
@@ -54,13 +56,13 @@ func (p *restorePlanner) keepUnmirroredGroups(present kafkastate.Groups) {
 		o.Offset = outcome.KeptOffset(o.Offset, p.sharedWith(*t, int(o.Partition), at.ID), t.Partitions[o.Partition].Trim)
 		if group.PortableMetadata(o.Metadata) != o.Metadata { // it may list records that the restore removes
 			o.Metadata = ""
-			p.notes.AddFor(noteMetadataCleared, o.Group)
+			p.draft.Notes.AddFor(returnplan.NoteMetadataCleared, o.Group)
 		}
 		if o.Offset != o.Before && !planrecord.Has(present.Share, o.Group) {
 			o.Metadata = "" // it describes the later position
 		}
 		p.to.Offsets = append(p.to.Offsets, o)
-		p.notes.AddFor(warning("unmirrored-groups", "These groups are outside the mirror's --groups, "+
+		p.draft.Notes.AddFor(note.Warning.Of("unmirrored-groups").Says("These groups are outside the mirror's --groups, "+
 			"so they keep their offsets, or move back to the first record that changes"), o.Group)
 	}
 	slices.SortFunc(p.to.Offsets, planrecord.CompareOffsets)
@@ -74,12 +76,15 @@ func (p *restorePlanner) checkGroups(ctx context.Context, present kafkastate.Gro
 		}
 	}
 	p.ret.OldOffsets = present.On(p.topics)
-	p.notes.AddFor(blocker("running-groups", "Stop the consumers of these groups at the source, "+
+	p.draft.Notes.AddFor(note.Blocker.Of("running-groups").Says("Stop the consumers of these groups at the source, "+
 		"or wait for their sessions to time out"), present.Running(p.to.Offsets)...)
 	groups, shares := planrecord.GroupsOf(p.to.Offsets), planrecord.ShareGroupsOf(p.to.Offsets)
-	served, err := p.checkGroupTypes(ctx, groups, shares, present.All, present.Share)
+	served, err := p.servesShares(ctx, shares)
+	p.draft.CheckGroupTypes(planrecord.Groups{Names: groups, Shares: shares, AtKafka: present.All, SharesAtKafka: present.Share}, served)
 	if served && p.query.Prefix != "" { // any other group keeps its settings at the source
-		err = p.planGroupSettings(ctx, tasks.ShareConfigsOf(p.image, shares, p.query.Prefix), shares)
+		var settings returnplan.GroupSettings
+		settings, err = p.groupSettings(ctx, tasks.ShareConfigsOf(p.image, shares, p.query.Prefix))
+		p.draft.SetGroupSettings(settings, shares)
 	}
 	return cmp.Or(err, p.requireGroups(ctx, groups))
 }
@@ -109,14 +114,14 @@ func (p *restorePlanner) planOffsets(ctx context.Context) error {
 	if unread := slices.DeleteFunc(slices.Clone(p.query.Topics), func(t string) bool { return slices.Contains(p.topics, t) }); len(unread) > 0 {
 		return fmt.Errorf("%w: the groups had no offsets on %s at %s", mirrorconfig.ErrSpec, phrase.Names(unread), status.TimeText(at))
 	}
-	p.access, err = p.kafka.TopicAccess(ctx, p.topics)
+	err = p.readAccess(ctx, p.topics)
 	if err != nil {
 		return err
 	}
 	for _, name := range p.topics {
-		p.require(name, acl.Read)
+		p.draft.Require(name, acl.Read)
 	}
-	if p.isBlocked() {
+	if p.draft.IsBlocked() {
 		return nil
 	}
 	before, err := kafkastate.Read(ctx, p.kafka, kafkastate.Scope{Topics: p.topics, Groups: func(name string) bool {
@@ -131,7 +136,7 @@ func (p *restorePlanner) planOffsets(ctx context.Context) error {
 	present := before.Groups
 	for _, group := range p.query.Groups {
 		if len(p.query.Topics) == 0 && len(present.Offsets[group].Offsets) > len(past[group]) {
-			p.notes.AddFor(warning("offsets-kept",
+			p.draft.Notes.AddFor(note.Warning.Of("offsets-kept").Says(
 				"These groups keep their present offsets on the partitions for which the history has none"), group)
 		}
 	}
@@ -139,7 +144,7 @@ func (p *restorePlanner) planOffsets(ctx context.Context) error {
 		return err
 	}
 	splits, err := p.planRewinds(ctx, present)
-	p.compared = p.difference(before, p.to.Offsets, outcome.Facts{Splits: splits})
+	p.compared = p.draft.Difference(before.State, p.to.Offsets, outcome.Facts{Splits: splits})
 	return err
 }
 
@@ -158,7 +163,7 @@ func (p *restorePlanner) fitOffsets(ctx context.Context, spans map[string]outcom
 		}
 		past, _, err := p.pastTopics(ctx, status.TimeText(p.to.At), []string{name})
 		if errors.Is(err, mirrorconfig.ErrSpec) || errors.Is(err, status.ErrState) || err == nil && len(past.Topics) != 1 {
-			p.notes.AddFor(warning("topic-unknown", "Cannot tell whether the source has recreated these topics, "+
+			p.draft.Notes.AddFor(note.Warning.Of("topic-unknown").Says("Cannot tell whether the source has recreated these topics, "+
 				"because they have no history at that time"), name)
 		} else if err != nil {
 			return err
@@ -172,11 +177,35 @@ func (p *restorePlanner) fitOffsets(ctx context.Context, spans map[string]outcom
 			others = append(others, o.Topic)
 		case o.Offset < span.Starts[o.Partition]:
 			p.to.Offsets[i] = planrecord.MovedTo(o, span.Starts[o.Partition])
-			p.notes.AddFor(loss("offsets-expired",
+			p.draft.Notes.AddFor(note.Loss.Of("offsets-expired").Says(
 				"The source has deleted records that were unread then, so these start at the log start. "+
 					"To read them, restore the topic"), fmt.Sprintf("%s on %s", o.Group, planrecord.PartitionOf(o)))
 		}
 	}
-	p.notes.AddFor(blocker("other-log", "%s", otherLog), slices.Compact(slices.Sorted(slices.Values(others)))...)
+	p.draft.Notes.AddFor(note.Blocker.Of("other-log").Says("%s", otherLog), slices.Compact(slices.Sorted(slices.Values(others)))...)
 	return nil
+}
+
+// warnOfRestoredMetadata names the groups whose metadata a restore does not bring back.
+func (p *restorePlanner) warnOfRestoredMetadata(groups []status.RestoredGroup) {
+	for _, g := range groups {
+		for _, o := range g.Offsets {
+			key := meta.RestoredOffset{Group: p.query.Prefix + g.Of, Topic: p.query.Prefix + o.Topic, Partition: o.Partition}
+			i, found := slices.BinarySearchFunc(p.to.Offsets, key, planrecord.CompareOffsets)
+			if !found || group.PortableMetadata(o.Metadata) == o.Metadata {
+				continue
+			}
+			if p.ret.Topic(key.Topic).Renumber || p.to.Offsets[i].Metadata != o.Metadata {
+				p.draft.Notes.AddFor(returnplan.NoteMetadataCleared, key.Group)
+				break
+			}
+		}
+	}
+}
+
+// requireGroups adds a blocker for each group whose offsets the user may not commit.
+func (p *restorePlanner) requireGroups(ctx context.Context, groups []string) error {
+	denied, err := p.kafka.DeniedGroups(ctx, groups)
+	p.draft.DenyGroups(acl.Read, denied)
+	return err
 }

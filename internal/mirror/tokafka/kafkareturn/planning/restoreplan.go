@@ -16,6 +16,8 @@ import (
 	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/standby/outcome"
+	"tidemark/internal/core/standby/returnplan"
+	"tidemark/internal/core/standby/returnplan/planrecord"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/follow/topicconfig"
@@ -30,14 +32,16 @@ import (
 
 // restorePlanner builds the plan of a restore at the source. It changes nothing.
 type restorePlanner struct {
-	*planner
+	*reader
+	draft    *returnplan.Draft
+	topics   []string // sorted
 	history  localstate.History
 	query    status.SourceRestoreRequest
 	to       *meta.ToSource
 	compared *outcome.Difference
 	proposed []string // the topics to replace instead
 	filter   *mirrorconfig.Filter
-	commands []string // for Kafka's administrator
+	required []string // the commands that remove blockers, apart from grants
 	preview  status.SourceRestorePlan
 }
 
@@ -60,7 +64,9 @@ func (svc *Service) restorePlan(
 	}
 	err = step(ctx)
 	if err == nil {
-		err = p.checkVersions(ctx)
+		var missing []returnplan.MissingAPI
+		missing, err = p.missingAPIs(ctx, returnplan.APIQuestion{Plan: *p.ret})
+		p.draft.CheckAPIs(missing)
 	}
 	if errors.Is(err, mirrorconfig.ErrSpec) || errors.Is(err, status.ErrState) {
 		return nil, err
@@ -69,23 +75,32 @@ func (svc *Service) restorePlan(
 	}
 	for e := range p.image.Mirrors() {
 		if other := e.Record.Writing(); other != nil && other.ClusterID == p.ret.ClusterID {
-			p.notes.AddFor(blocker("other-return", "Wait for the return or restore of mirror"), e.ID)
+			p.draft.Notes.AddFor(note.Blocker.Of("other-return").Says("Wait for the return or restore of mirror"), e.ID)
 		}
 	}
-	if !p.isBlocked() {
+	if !p.draft.IsBlocked() {
 		p.ret.Plan = p.planID()
 	}
 	p.preview = DescribeRestore(rec.Name, p.ret)
-	p.preview.Difference, p.preview.Grants = p.compared, slices.Concat(p.needed.commands(p.kafka.Config()), p.required,
-		p.commands)
-	for _, command := range p.proving.commands(p.kafka.Config()) {
-		p.preview.Grants = append(p.preview.Grants, command+"  # optional: lets the preview recognize exactly-once applications")
-	}
-	p.notes.Add(note.After.Of("").For(p.ret.Notes...)...)
-	p.preview.Proposed, p.preview.Findings = p.proposed, p.findings()
-	p.preview.Blockers, p.preview.Message = p.messages()
+	missing, user := p.draft.Permissions, p.kafka.Config()
+	needed := grantCommands(missing.Needed, user, "")
+	p.preview.Grants = slices.Concat(needed, p.required, missing.Commands,
+		grantCommands(missing.Proving, user, "  # optional: lets the preview recognize exactly-once applications"))
+	p.draft.Notes.Add(note.After.Of("").For(p.ret.Notes...)...)
+	blockers, others := p.draft.Ranked()
+	p.preview.Difference = p.compared
+	p.preview.Proposed = p.proposed
+	p.preview.Findings = slices.Concat(blockers, others, p.fixes(blockers, needed, p.required))
+	p.preview.Blockers, p.preview.Message = note.Messages(blockers), note.Messages(others)
 	countNewer(&p.preview)
 	return p, nil
+}
+
+// blockIfRejected turns an error code from Kafka into a blocker.
+func (p *restorePlanner) blockIfRejected(err error) error {
+	rejection, err := rejectionOf(err)
+	p.draft.Reject(rejection)
+	return err
 }
 
 // countNewer copies the offsets that go to the vault from the difference to the topics.
@@ -138,14 +153,11 @@ func (svc *Service) newRestorePlanner(rec *meta.MirrorRecord, q status.SourceRes
 	if err != nil {
 		return nil, err
 	}
-	p = &restorePlanner{filter: filter, planner: svc.plannerFor(rec), history: svc.history, query: q, to: to}
-	p.request = status.ReturnRequest{KeepBrokerSettings: q.KeepBrokerSettings, ReplicationFactor: q.ReplicationFactor}
-	p.ret = &meta.Return{ID: env.IDs.Fresh(), Phase: first, Restore: host.RestoreOf(image), ClusterID: rec.SourceClusterID,
+	ret := &meta.Return{ID: env.IDs.Fresh(), Phase: first, Restore: host.RestoreOf(image), ClusterID: rec.SourceClusterID,
 		Bootstrap: rec.Bootstrap, ClientConfig: q.AdminConfig, Accepted: q.Accept, Undo: meta.UndoPossible, ToSource: to}
-	if len(q.AdminConfig) == 0 {
-		p.ret.ClientConfig = rec.ClientConfig
-	}
-	p.kafka, err = env.DialWriter(p.ret.Bootstrap, p.ret.ClientConfig, p.ret.ClusterID)
+	draft := &returnplan.Draft{Mirror: rec.Name, Level: localstate.FeatureLevel(env), Kafka: &returnplan.Kafka{}, Return: ret}
+	p = &restorePlanner{draft: draft, filter: filter, history: svc.history, query: q, to: to}
+	p.reader, err = svc.connect(rec, ret, draft.Kafka)
 	return p, err
 }
 
@@ -229,7 +241,7 @@ func (p *restorePlanner) planRestoredTopics(ctx context.Context) error {
 			return err
 		}
 	}
-	p.notes.Add(note.Cover(past.Findings, note.Warning, past.Warnings...)...)
+	p.draft.Notes.Add(note.Cover(past.Findings, note.Warning, past.Warnings...)...)
 	var originals []string
 	for _, t := range past.Topics {
 		planned := meta.ReturnTopic{Name: p.query.Prefix + t.Of, Mode: meta.ModeCreate}
@@ -249,23 +261,23 @@ func (p *restorePlanner) planRestoredTopics(ctx context.Context) error {
 	if err := localstate.CheckFollows(p.image, p.rec.Name, p.ret.Topics, p.to.Replace); err != nil {
 		return fmt.Errorf("%w: %w", err, status.ErrState)
 	}
-	if p.access, err = p.kafka.TopicAccess(ctx, slices.Compact(slices.Sorted(slices.Values(slices.Concat(p.topics, originals))))); err != nil {
+	if err := p.readAccess(ctx, slices.Compact(slices.Sorted(slices.Values(slices.Concat(p.topics, originals))))); err != nil {
 		return err
 	}
 	p.checkTopicAccess()
-	if p.isBlocked() {
+	if p.draft.IsBlocked() {
 		return p.anticipateRestoreGrants(ctx, past)
 	}
-	if p.view, err = kafkastate.ReadView(ctx, p.kafka, p.topics); err != nil {
+	if err := p.readView(ctx, p.topics); err != nil {
 		return err
 	}
 	if existing := p.view.Existing(p.topics); len(existing) > 0 && !p.to.Replace {
-		p.notes.AddFor(blocker("topic-exists",
+		p.draft.Notes.AddFor(note.Blocker.Of("topic-exists").Says(
 			"Choose another --prefix, or delete these topics at the source"), existing...)
 		return nil
 	}
 	if p.to.AcceptHoles {
-		p.notes.AddFor(blocker("holes", "The source may have the records that the archive has lost. "+
+		p.draft.Notes.AddFor(note.Blocker.Of("holes").Says("The source may have the records that the archive has lost. "+
 			"Use --prefix with --accept-holes, or first delete"), p.view.Existing(p.topics)...)
 	}
 	return p.planCopy(ctx, past)
@@ -277,7 +289,7 @@ func (p *restorePlanner) checkArchived(past status.Restore) error {
 		return fmt.Errorf("the archive's state at %s cannot replace topics at the source, because %s: %w; restore it under a --prefix instead",
 			status.TimeText(past.At), past.NotOfSource, status.ErrState)
 	}
-	if p.image.FeatureLevel(meta.FeatureMetadata) < meta.LevelCheckedPlans {
+	if p.level() < meta.LevelCheckedPlans {
 		return fmt.Errorf("--replace from the archive needs feature level %d: %w; run `tidemark cluster upgrade`", meta.LevelCheckedPlans, status.ErrState)
 	}
 	return nil
@@ -291,9 +303,10 @@ func (p *restorePlanner) planCopy(ctx context.Context, past status.Restore) erro
 	if err != nil {
 		return p.blockIfRejected(err)
 	}
+	settings := restoredSettings{reader: p.reader, draft: p.draft, query: p.query, to: p.to}
 	for i, t := range past.Topics {
-		p.checkNewPartitions(&p.ret.Topics[i])
-		if err := p.blockIfRejected(p.planRestoredSettings(ctx, &p.ret.Topics[i], t, before)); err != nil {
+		p.draft.CheckNewPartitions(&p.ret.Topics[i])
+		if err := p.blockIfRejected(settings.plan(ctx, &p.ret.Topics[i], t, before)); err != nil {
 			return err
 		}
 	}
@@ -302,23 +315,34 @@ func (p *restorePlanner) planCopy(ctx context.Context, past status.Restore) erro
 		return err
 	}
 	p.explainMirroring()
-	p.adviseRenumbered(p.to.Offsets, nil, nil)
+	p.draft.AdviseRenumbered(p.to.Offsets, nil, nil)
 	p.warnOfRestoredMetadata(past.Groups)
 	facts := p.relateLogs(past, before)
 	facts.Splits, err = p.planApplications(ctx, before.Groups)
 	if err != nil {
 		return err
 	}
-	if err := p.planRestoreDuration(ctx, facts); err != nil {
+	var sizes []int64
+	for _, log := range facts.Logs {
+		sizes = append(sizes, log.Bytes)
+	}
+	link, err := p.measureLink(ctx, returnplan.LinkFor(sizes))
+	if err != nil {
 		return err
 	}
+	returnplan.NewTimer(p.draft, link, p.nodes(), p.took()).Restore(&facts)
 	if err := p.addOlderAtStandby(ctx, facts); err != nil {
 		return err
 	}
-	grants, err := p.planRehearsal(ctx)
-	p.commands, p.compared = append(p.commands, grants...), p.difference(before, p.to.Offsets, facts)
+	if question := p.draft.CheckReplacement(); question != nil {
+		var rehearsal returnplan.Rehearsal
+		rehearsal, err = p.rehearse(ctx, *question)
+		p.draft.ExplainRehearsal(rehearsal)
+	}
+	p.compared = p.draft.Difference(before.State, p.to.Offsets, facts)
+	p.draft.WarnOfHiddenGroups(stateOf(before, p.topics))
 	if slices.ContainsFunc(p.ret.Topics, func(t meta.ReturnTopic) bool { return len(t.Past.Final) > 0 }) {
-		p.notes.Add(note.Later.Of("finish").
+		p.draft.Notes.Add(note.Later.Of("finish").
 			Asks("Later, finish the restore as its result says, to turn retention and compaction back on.").
 			Explains("Retention and compaction stay off until you finish the restore with --to-source --finish."))
 	}
@@ -337,7 +361,7 @@ func (p *restorePlanner) affects(groups []status.RestoredGroup) func(string) boo
 // relateLogs says which records the restored topics share with the present ones, and which the source had deleted.
 func (p *restorePlanner) relateLogs(past status.Restore, before kafkastate.Snapshot) outcome.Facts {
 	facts := outcome.Facts{Logs: map[types.TopicPartition]outcome.Log{}, CopyOf: map[string]string{}}
-	settings, _ := mirrorconfig.SettingsOf(p.env.Config.Mirror, p.rec.Settings) // falls back to the node's
+	settings := p.settings()
 	keepsLonger := topicconfig.Policy{Node: p.env.Config, Mirror: settings}.KeepsHistory()
 	for i, t := range p.ret.Topics {
 		at := before.Topics[t.Name]
@@ -359,10 +383,10 @@ func (p *restorePlanner) relateLogs(past status.Restore, before kafkastate.Snaps
 			case log.Deleted < 0 && keepsLonger && present:
 				log.Deleted = at.Starts[n]
 			case log.Deleted < 0 && keepsLonger:
-				p.notes.AddFor(warning("erased-may-return", "The standby has its own retention, and the history lacks "+
+				p.draft.Notes.AddFor(note.Warning.Of("erased-may-return").Says("The standby has its own retention, and the history lacks "+
 					"the source's log start, so records that the source had deleted may come back in"), t.Name)
 			case log.Deleted >= 0 && log.Deleted < plan.Trim && (!present || at.Starts[n] > log.Deleted):
-				p.notes.AddFor(loss("older-missing", "The source had older records than the standby at that time, "+
+				p.draft.Notes.AddFor(note.Loss.Of("older-missing").Says("The source had older records than the standby at that time, "+
 					"and they do not come back, in"), t.Name)
 			}
 			facts.Logs[types.TopicPartition{Topic: t.Name, Partition: int32(n)}] = log
@@ -373,11 +397,9 @@ func (p *restorePlanner) relateLogs(past status.Restore, before kafkastate.Snaps
 
 func (p *restorePlanner) checkTopicAccess() {
 	for _, t := range p.ret.Topics {
-		for _, operation := range []acl.Operation{acl.Read, acl.Write, acl.DescribeConfigs, acl.AlterConfigs} {
-			p.require(t.Name, operation)
-		}
+		p.draft.Require(t.Name, acl.Read, acl.Write, acl.DescribeConfigs, acl.AlterConfigs)
 		if p.to.Replace || t.Pads() {
-			p.require(t.Name, acl.Delete)
+			p.draft.Require(t.Name, acl.Delete)
 		}
 	}
 }
@@ -394,18 +416,15 @@ func (p *restorePlanner) planMarkers(ctx context.Context) (err error) {
 		return nil
 	}
 	if !p.ret.Markers {
-		p.notes.Add(detail("slow-gaps", "%s", p.lacks(acl.ClusterAction,
-			"the cluster, so compacted offsets are very slow to copy where placeholder records cannot be used.")))
+		p.draft.Notes.Add(note.Detail.Of("slow-gaps").Says("%s", p.draft.WhyGapsAreSlow()))
 	}
-	direct := *p.planner
-	direct.notes = nil
-	obstacle, err := direct.planDirect(ctx)
-	p.ret.Direct = obstacle == ""
-	if !p.ret.Direct {
-		p.notes.Add(noteCoordinated.Explains("Any transactions are replayed through Kafka's coordinators, "+
+	verification, err := p.verification(ctx, !p.query.KeepBrokerSettings)
+	obstacle := p.draft.PlanDirect(verification, p.query.KeepBrokerSettings)
+	if obstacle != "" {
+		p.draft.Notes.Add(returnplan.NoteCoordinated.Explains("Any transactions are replayed through Kafka's coordinators, "+
 			"which is slower, and an election there can make the copy start over. The reason is that %s.", obstacle))
 	} else if len(p.ret.Settings) > 0 {
-		p.notes.Add(noteVerification.Explains("If the records have transactions, %s is turned off on ALL Kafka "+
+		p.draft.Notes.Add(returnplan.NoteVerification.Explains("If the records have transactions, %s is turned off on ALL Kafka "+
 			"brokers during the copy. --keep-broker-settings avoids this.", p.ret.Settings[0].Key))
 	}
 	return err
@@ -416,11 +435,11 @@ func (p *restorePlanner) planReplacement(ctx context.Context) error {
 	if !p.to.Replace {
 		return nil
 	}
-	p.notes.AddFor(detail("replace", "The restore DELETES and recreates these topics at the source"),
+	p.draft.Notes.AddFor(note.Detail.Of("replace").Says("The restore DELETES and recreates these topics at the source"),
 		p.view.Existing(p.topics)...)
-	p.notes.Add(p.stopClients().Explains("Stop every consumer of the topics, also those without a group: " +
+	p.draft.Notes.Add(p.stopClients().Explains("Stop every consumer of the topics, also those without a group: " +
 		"one that keeps running can skip records. Producers may need a restart, because the topic ids change."))
-	p.notes.Add(note.Before.Of("streams-state").
+	p.draft.Notes.Add(note.Before.Of("streams-state").
 		Asks("Delete the local state of any Kafka Streams application that uses them, on every instance.").
 		Explains("Delete the local state of Kafka Streams applications that use the topics, on every instance. " +
 			"They would otherwise continue from it."))
@@ -432,11 +451,11 @@ func (p *restorePlanner) planReplacement(ctx context.Context) error {
 	}
 	_, err := kafkastate.AwaitQuiet(ctx, p.kafka, p.view, p.topics)
 	if busy, ok := errors.AsType[kafkastate.BusyError](err); ok {
-		p.notes.Add(blocker("running-producers", "Stop the producers of %s, or add --fence-acl: records are arriving, "+
+		p.draft.Notes.Add(note.Blocker.Of("running-producers").Says("Stop the producers of %s, or add --fence-acl: records are arriving, "+
 			"or a transaction is open.", phrase.Names(busy)))
 		return nil
 	}
-	p.notes.Add(p.stopClients().Explains("Keep the producers stopped. A stray record halts the restore, " +
+	p.draft.Notes.Add(p.stopClients().Explains("Keep the producers stopped. A stray record halts the restore, " +
 		"but a record of ten bytes or less can be lost if it arrives just before the deletion."))
 	return err
 }
@@ -447,10 +466,10 @@ func (p *restorePlanner) blockOnHanging(ctx context.Context) error {
 	if err != nil || p.view.Tidemark {
 		return err
 	}
-	open, err := findOpen(ctx, p.kafka, slices.DeleteFunc(slices.Clone(p.topics), func(name string) bool { return !unstable[name] }))
+	open, err := p.findOpen(ctx, slices.DeleteFunc(slices.Clone(p.topics), func(name string) bool { return !unstable[name] }))
 	for _, t := range open {
 		if t.Verdict == hanging.Hanging {
-			p.notes.AddFor(blocker("hanging", "Transactions are hanging at the source, and no timeout ends them. "+
+			p.draft.Notes.AddFor(note.Blocker.Of("hanging").Says("Transactions are hanging at the source, and no timeout ends them. "+
 				"Abort them with the listed commands, in"), t.TopicPartition.String())
 			p.required = append(p.required, hanging.AbortCommand(p.kafka.Config(), t.Identity()))
 		}
@@ -460,11 +479,11 @@ func (p *restorePlanner) blockOnHanging(ctx context.Context) error {
 
 func (p *restorePlanner) planFence(ctx context.Context) (err error) {
 	if p.to.Fence, err = aclfence.Plan(ctx, p.env, p.rec, p.query.AdminConfig, p.topics); err != nil {
-		p.notes.Add(blocker("fence", "Cannot fence the topics: %v.", err))
+		p.draft.Notes.Add(note.Blocker.Of("fence").Says("Cannot fence the topics: %v.", err))
 		return nil
 	}
 	p.to.Fence.ClientConfig = nil
-	p.notes.Add(warning("fence", "The topics get DENY Write for User:* until the restore ends, "+
+	p.draft.Notes.Add(note.Warning.Of("fence").Says("The topics get DENY Write for User:* until the restore ends, "+
 		"so producers fail with TOPIC_AUTHORIZATION_FAILED. The restore halts before that unless %s is a super user.",
 		p.kafka.Config().Principal()))
 	return nil
@@ -476,14 +495,14 @@ func (p *restorePlanner) explainMirroring() {
 		_, here := p.image.TopicByName(name)
 		switch {
 		case !p.filter.Topic(name):
-			p.notes.AddFor(warning("not-mirrored",
+			p.draft.Notes.AddFor(note.Warning.Of("not-mirrored").Says(
 				"These topics are outside the mirror's filter, so the standby will not copy them"), name)
 		case here && !localstate.IsReadOnlyCopy(p.image, p.rec.Name, name):
-			p.notes.AddFor(warning("name-taken", "The mirror cannot copy these topics, and `mirror check` fails, "+
+			p.draft.Notes.AddFor(note.Warning.Of("name-taken").Says("The mirror cannot copy these topics, and `mirror check` fails, "+
 				"until you delete those of the same name here (`tidemark mirror restore %s --discard --prefix %s`)",
 				p.rec.Name, p.query.Prefix), name)
 		case here:
-			p.notes.AddFor(detail("recopy",
+			p.draft.Notes.AddFor(note.Detail.Of("recopy").Says(
 				"The standby shows TOPIC_ID_MISMATCH meanwhile, and then mirrors these topics again in full"), name)
 		}
 	}
@@ -495,4 +514,42 @@ func RestoreMode(ret *meta.Return) string {
 		return "replace"
 	}
 	return meta.ModeCreate
+}
+
+// selectRenumbered marks the topics of a restore, which the request may name as they were or as they will be.
+func (p *restorePlanner) selectRenumbered() error {
+	for _, name := range planrecord.Named(p.query.Renumber) {
+		if p.ret.Topic(name) == nil && p.ret.Topic(p.query.Prefix+name) == nil {
+			return fmt.Errorf("%w: --renumber names %q, which is not one of the restored topics", mirrorconfig.ErrSpec, name)
+		}
+	}
+	for i, t := range p.ret.Topics {
+		p.ret.Topics[i].Renumber = planrecord.Covers(p.query.Renumber, t.Name) || planrecord.Has(p.query.Renumber, t.Past.Of)
+	}
+	p.draft.Notes.AddFor(note.Detail.Of("untranslated").Says("The preview shows the groups' offsets before their translation, in"),
+		planrecord.Renumbered(p.ret)...)
+	if p.to.Replace {
+		p.draft.Notes.AddFor(note.Detail.Of("slow-abort").Says("After the deletion, --abort needs the time and the permissions for equal "+
+			"offsets to put back"), planrecord.Renumbered(p.ret)...)
+	}
+	return checkRenumber(p.env, p.query.Renumber)
+}
+
+func (p *restorePlanner) stopClients() note.Note {
+	action := "Stop all producers and consumers of the topics until the restore has ended"
+	if len(p.to.Offsets) > 0 {
+		action += ", including"
+	}
+	return note.Before.Of("stop-clients").Asks(action).About(planrecord.GroupsOf(p.to.Offsets)...)
+}
+
+// anticipateRestoreGrants adds what a user who lacks permissions will need next, so that one round of commands is
+// usually enough.
+func (p *restorePlanner) anticipateRestoreGrants(ctx context.Context, past status.Restore) error {
+	for _, name := range p.topics {
+		if p.known.Access[name].Denied.Has(acl.Create) {
+			p.draft.Permissions.Needed.Add(returnplan.OnTopic(name), acl.Create)
+		}
+	}
+	return p.requireGroups(ctx, planrecord.GroupsOf(localstate.PastOffsets(p.ret, p.query.Prefix, past.Groups)))
 }

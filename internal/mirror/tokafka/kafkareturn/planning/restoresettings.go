@@ -14,22 +14,31 @@ import (
 	"tidemark/internal/core/acl"
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/standby/outcome"
+	"tidemark/internal/core/standby/returnplan"
 	"tidemark/internal/core/standby/returnplan/findings"
 	"tidemark/internal/core/standby/returnplan/planrecord"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/follow/topicconfig"
-	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
 	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
 	"tidemark/internal/protocol/source"
 )
 
-// planRestoredSettings decides a restored topic's settings and replicas, and has the source
+// restoredSettings plans the settings of restored topics.
+type restoredSettings struct {
+	*reader
+	draft *returnplan.Draft
+	query status.SourceRestoreRequest
+	to    *meta.ToSource
+}
+
+// plan decides a restored topic's settings and replicas, and has the source
 // validate them. It adds the source's defaults to the state before the restore.
-func (p *restorePlanner) planRestoredSettings(
+func (p restoredSettings) plan(
 	ctx context.Context, t *meta.ReturnTopic, past status.RestoredTopic, before kafkastate.Snapshot,
 ) error {
 	fresh := source.NewTopic{Name: t.Name, Partitions: int32(len(t.Partitions)), Replicas: -1}
@@ -37,15 +46,14 @@ func (p *restorePlanner) planRestoredSettings(
 	at, exists := before.Topics[t.Name]
 	switch code := source.CodeOf(err); {
 	case code == errcode.TopicAuthorizationFailed:
-		p.notes.AddFor(p.denied(acl.Create, "topics"), t.Name)
-		p.needed.add(onTopic(t.Name), acl.Create)
+		p.draft.Deny(acl.Create, returnplan.OnTopic(t.Name), "topics")
 		return nil
 	case err != nil && !(exists && code == errcode.TopicAlreadyExists):
 		return err
 	}
 	t.Replicas = p.restoredReplicas(past, defaults.Replicas)
 	if int(t.Replicas) > len(p.view.Brokers) {
-		p.notes.AddFor(blocker("few-brokers", "Too few brokers are running at the source for %d replicas of",
+		p.draft.Notes.AddFor(note.Blocker.Of("few-brokers").Says("Too few brokers are running at the source for %d replicas of",
 			t.Replicas), t.Name)
 		return nil
 	}
@@ -76,23 +84,26 @@ func (p *restorePlanner) planRestoredSettings(
 			final.Set[key] = *value
 		}
 	}
-	if err := p.validateSettings(ctx, t, final.Retention().Ms, at.Defaults); err != nil {
-		return err
+	f := newFitter(p.reader, t)
+	err = f.validate(ctx, final.Retention().Ms, at.Defaults, outcome.Accepted(p.query.Accept).Has(outcome.Unrehearsed, t.Name))
+	if err == nil {
+		err = f.place(ctx, past.Of)
 	}
-	if p.to.Replace {
-		p.notes.AddFor(pauseOperator("restore has been finished with --finish"), t.Name)
+	if err == nil && p.to.Replace {
+		p.draft.Notes.AddFor(returnplan.PauseOperator("restore has been finished with --finish"), t.Name)
 	}
-	return p.planPlacement(ctx, t, past.Of)
+	p.draft.ApplyFit(t, f.fit, true)
+	return err
 }
 
 // copyNeeds leaves out what only the staged logs show: larger batches, and records without a key.
-func (p *restorePlanner) copyNeeds(local map[string]string, replicas int16, pads bool) writeback.Needs {
+func (p restoredSettings) copyNeeds(local map[string]string, replicas int16, pads bool) writeback.Needs {
 	here := p.env.Config.Topic(local)
 	return writeback.Needs{BatchBytes: int64(min(here.MaxMessageBytes, here.SegmentBytes)), Replicas: replicas, Trims: pads}
 }
 
 // presentCopy returns the settings of the standby's topic of a name, or nil.
-func (p *restorePlanner) presentCopy(name string) map[string]string {
+func (p restoredSettings) presentCopy(name string) map[string]string {
 	if local, here := p.image.TopicByName(name); here {
 		return local.Record.Configs
 	}
@@ -100,33 +111,35 @@ func (p *restorePlanner) presentCopy(name string) map[string]string {
 }
 
 // planOld records how an abort would recreate the topic that the restore deletes.
-func (p *restorePlanner) planOld(t *meta.ReturnTopic, at outcome.Topic) {
+func (p restoredSettings) planOld(t *meta.ReturnTopic, at outcome.Topic) {
 	configs := writeback.Configs{Set: at.Own, Inherited: at.Defaults, Recreated: true}
 	settings, _ := writeback.Settings(configs, p.copyNeeds(p.presentCopy(t.Name), at.Replicas, true))
 	t.Past.Old = &meta.OldTopic{Span: meta.SavedTopic{ID: at.ID, Starts: at.Starts, Ends: at.Ends}, Replicas: at.Replicas, Settings: settings}
 	t.Past.Old.Placement = p.placement(t.Name, len(at.Ends), at.Replicas)
 	local, here := p.image.TopicByName(t.Name)
 	if !here || !localstate.IsSameTopic(p.image, local.ID, at.ID) || p.rec.Want != meta.WantRunning {
-		p.notes.AddFor(warning("no-undo", "The standby is not copying these topics, "+
+		p.draft.Notes.AddFor(note.Warning.Of("no-undo").Says("The standby is not copying these topics, "+
 			"so --abort may be unable to put them back once they are deleted"), t.Name)
 	}
 }
 
 // decideSettings gives a topic the source's own settings of the chosen time, with retention and
 // compaction turned off until the restore is finished.
-func (p *restorePlanner) decideSettings(t *meta.ReturnTopic, past status.RestoredTopic, at outcome.Topic, original map[string]string) {
+func (p restoredSettings) decideSettings(
+	t *meta.ReturnTopic, past status.RestoredTopic, at outcome.Topic, original map[string]string,
+) {
 	own, unknown := p.sourceSettings(past, at.Defaults, original)
 	c := writeback.Configs{Set: at.Own, Inherited: at.Defaults, Wanted: maps.Clone(own), Recreated: true}
 	var overridden []string
 	for key, value := range keepEverything(outcome.Topic{Own: own, Defaults: at.Defaults}, unknown) {
 		c.Wanted[key] = value
 		if slices.Contains(unknown, writeback.CleanupPolicy) {
-			p.notes.AddFor(warning("policy-unknown", "The history does not have the source's cleanup.policy, "+
+			p.draft.Notes.AddFor(note.Warning.Of("policy-unknown").Says("The history does not have the source's cleanup.policy, "+
 				"so retention and compaction stay off until you set all three yourself, on"), t.Name)
 			continue
 		}
 		if slices.Contains(unknown, key) {
-			p.notes.AddFor(warning("retention-unknown",
+			p.draft.Notes.AddFor(note.Warning.Of("retention-unknown").Says(
 				"The history does not have the source's %s, so it stays unlimited on", key), t.Name)
 			continue
 		}
@@ -145,7 +158,7 @@ func (p *restorePlanner) decideSettings(t *meta.ReturnTopic, past status.Restore
 		}
 	}
 	slices.SortFunc(t.Past.Final, func(a, b meta.ReturnSetting) int { return strings.Compare(a.Key, b.Key) })
-	if len(overridden) > 0 && localstate.FeatureLevel(p.env) < meta.LevelCheckedPlans && len(p.ret.Notes) < findings.LinesShown {
+	if len(overridden) > 0 && p.level() < meta.LevelCheckedPlans && len(p.ret.Notes) < findings.LinesShown {
 		p.ret.Notes = append(p.ret.Notes, fmt.Sprintf("Topic %s keeps every record until you set %s at the source. --finish needs feature level %d at the time of the restore.",
 			t.Name, strings.Join(planrecord.Sorted(overridden), ", "), meta.LevelCheckedPlans))
 	}
@@ -156,12 +169,12 @@ func (p *restorePlanner) decideSettings(t *meta.ReturnTopic, past status.Restore
 	}
 	var unsupported []string
 	t.Settings, unsupported = writeback.Settings(c, p.copyNeeds(past.Configs, t.Replicas, t.Pads()))
-	p.notes.AddFor(warning("unknown-settings",
+	p.draft.Notes.AddFor(note.Warning.Of("unknown-settings").Says(
 		"The source does not know these topic settings, so they are left out"), unsupported...)
 }
 
 // sourceID returns the id that a restored topic had at the source, if an earlier restore created it.
-func (p *restorePlanner) sourceID(past status.RestoredTopic) types.TopicID {
+func (p restoredSettings) sourceID(past status.RestoredTopic) types.TopicID {
 	for _, t := range p.to.Unfinished {
 		if t.Name == past.Of && localstate.IsSameTopic(p.image, past.TopicID, t.KafkaID) {
 			return t.KafkaID
@@ -192,8 +205,10 @@ func keepEverything(t outcome.Topic, unknown []string) map[string]string {
 // sourceSettings returns the settings that the source's topic had, and the keys for retention that
 // are unknown. A history from release 0.3.0 has only the standby's settings; the keys for which
 // those say nothing about the source are then taken from the original topic as it is now.
-func (p *restorePlanner) sourceSettings(past status.RestoredTopic, defaults, original map[string]string) (own map[string]string, unknown []string) {
-	mirror, _ := mirrorconfig.SettingsOf(p.env.Config.Mirror, p.rec.Settings) // falls back to the node's
+func (p restoredSettings) sourceSettings(
+	past status.RestoredTopic, defaults, original map[string]string,
+) (own map[string]string, unknown []string) {
+	mirror := p.settings()
 	policy := topicconfig.Policy{Node: p.env.Config, Mirror: mirror}
 	isCopied := func(key string) bool {
 		_, stored := past.Configs[key]
@@ -230,15 +245,15 @@ func (p *restorePlanner) sourceSettings(past status.RestoredTopic, defaults, ori
 }
 
 // isOriginal reports whether the source still has the topic of the chosen time.
-func (p *restorePlanner) isOriginal(past status.RestoredTopic) bool {
+func (p restoredSettings) isOriginal(past status.RestoredTopic) bool {
 	local, here := p.image.TopicByName(past.Of)
-	return here && p.access[past.Of].Replicas > 0 && local.ID == past.TopicID && !localstate.IsOrphaned(p.image, local.ID)
+	return here && p.known.Access[past.Of].Replicas > 0 && local.ID == past.TopicID && !localstate.IsOrphaned(p.image, local.ID)
 }
 
 // restoredReplicas returns the original's replication factor. A recreated topic may have got
 // the default by accident, so it counts only as a minimum.
-func (p *restorePlanner) restoredReplicas(past status.RestoredTopic, byDefault int16) int16 {
-	present := p.access[past.Of].Replicas
+func (p restoredSettings) restoredReplicas(past status.RestoredTopic, byDefault int16) int16 {
+	present := p.known.Access[past.Of].Replicas
 	local, here := p.image.TopicByName(past.Of)
 	switch {
 	case p.query.ReplicationFactor > 0:

@@ -6,6 +6,7 @@ import (
 	"tidemark/internal/config"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/outcome"
+	"tidemark/internal/core/standby/returnplan"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/status"
@@ -15,7 +16,7 @@ import (
 func TestATopicWithAnUnknownPolicyKeepsEveryRecord(t *testing.T) {
 	node := config.Default()
 	node.Mirror.ConfigExclude = []string{writeback.CleanupPolicy}
-	p := &restorePlanner{to: &meta.ToSource{}, planner: &planner{
+	p := restoredSettings{to: &meta.ToSource{}, draft: &returnplan.Draft{}, reader: &reader{
 		env: &host.Env{Options: host.Options{Config: node}}, image: meta.Empty("c"), rec: &meta.MirrorRecord{},
 		ret: &meta.Return{},
 	}}
@@ -29,7 +30,7 @@ func TestATopicWithAnUnknownPolicyKeepsEveryRecord(t *testing.T) {
 			t.Errorf("%s is not unlimited after the restore: %+v", key, topic.Settings)
 		}
 	}
-	if len(topic.Past.Final) > 0 || len(p.notes.Messages()) == 0 {
-		t.Errorf("--finish would set %+v, and the notes are %q", topic.Past.Final, p.notes.Messages())
+	if len(topic.Past.Final) > 0 || len(p.draft.Notes.Messages()) == 0 {
+		t.Errorf("--finish would set %+v, and the notes are %q", topic.Past.Final, p.draft.Notes.Messages())
 	}
 }

@@ -10,26 +10,25 @@ import (
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/status"
-	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
 )
 
 // SaveTail copies the records that only the old source has into the vault. It only reads from Kafka.
 func (svc *Service) SaveTail(ctx context.Context, rec *meta.MirrorRecord, r status.SaveTailRequest) (status.SavedTails, error) {
 	out := status.SavedTails{Tails: []status.SavedTail{}}
-	p, err := svc.newPlanner(ctx, rec, status.ReturnRequest{Topics: r.Topics})
+	g, err := svc.newGatherer(ctx, rec, status.ReturnRequest{Topics: r.Topics})
 	if err != nil {
 		return out, err
 	}
-	defer p.kafka.Close()
+	defer g.kafka.Close()
 	kind := tasks.SaveTail
 	if r.DryRun {
 		kind = tasks.Survey
 	}
 	var found tasks.Report
-	p.view, err = kafkastate.ReadView(ctx, p.kafka, p.topics)
+	err = g.readView(ctx, g.topics)
 	if err == nil {
-		found, err = p.survey(ctx, kind)
+		found, err = g.dispatch(ctx, tasks.Task{Kind: kind, Parts: g.partsOf(g.topics)})
 	}
 	if err != nil {
 		return out, fmt.Errorf("mirror %s: %w", rec.Name, err)
@@ -52,9 +51,9 @@ func (svc *Service) SaveTail(ctx context.Context, rec *meta.MirrorRecord, r stat
 		}
 	}
 	if !r.DryRun {
-		out.Message = append(out.Message, p.saveOnFollowers(ctx, found)...)
+		out.Message = append(out.Message, g.saveOnFollowers(ctx, found)...)
 	}
-	others, err := p.neverMirrored(ctx)
+	others, err := g.neverMirrored(ctx)
 	if err != nil {
 		return out, fmt.Errorf("mirror %s: %w", rec.Name, err)
 	}
@@ -69,15 +68,15 @@ func (svc *Service) SaveTail(ctx context.Context, rec *meta.MirrorRecord, r stat
 }
 
 // saveOnFollowers has the live followers save the tails that their leaders found. It returns a message for those that did not.
-func (p *planner) saveOnFollowers(ctx context.Context, found tasks.Report) []string {
-	t := tasks.Task{Kind: tasks.SaveTail, Kafka: p.connection()}
+func (g *gatherer) saveOnFollowers(ctx context.Context, found tasks.Report) []string {
+	t := tasks.Task{Kind: tasks.SaveTail, Kafka: tasks.ConnectionOf(g.ret)}
 	var missed []string
 	for _, r := range found.Results {
-		local, _ := p.image.TopicByName(r.Topic)
+		local, _ := g.image.TopicByName(r.Topic)
 		if len(r.Entries) == 0 {
 			continue
 		}
-		live, down := tasks.Followers(p.image, tasks.Part{
+		live, down := tasks.Followers(g.image, tasks.Part{
 			TopicPartition: r.TopicPartition, ID: local.ID,
 			Ranges: []writeback.Range{{From: r.Survey.Tail, To: r.Survey.KafkaEnd}},
 		})
@@ -86,7 +85,7 @@ func (p *planner) saveOnFollowers(ctx context.Context, found tasks.Report) []str
 			missed = append(missed, r.String())
 		}
 	}
-	saved, err := p.leaders.Dispatch(ctx, p.rec.Name, t, nil)
+	saved, err := g.leaders.Dispatch(ctx, g.rec.Name, t, nil)
 	if err = cmp.Or(err, saved.Failure()); err != nil {
 		return []string{fmt.Sprintf("Not every replica has saved a copy: %v.", err)}
 	} else if len(missed) > 0 {
@@ -95,14 +94,14 @@ func (p *planner) saveOnFollowers(ctx context.Context, found tasks.Report) []str
 	return nil
 }
 
-func (p *planner) neverMirrored(ctx context.Context) ([]string, error) {
-	filter, err := mirrorconfig.NewFilter(p.rec)
+func (g *gatherer) neverMirrored(ctx context.Context) ([]string, error) {
+	filter, err := mirrorconfig.NewFilter(g.rec)
 	if err != nil {
 		return nil, err
 	}
-	md, err := p.kafka.Metadata(ctx, nil)
+	md, err := g.kafka.Metadata(ctx, nil)
 	if err != nil {
 		return nil, err
 	}
-	return filter.NeverMirrored(p.image, p.rec, md), nil
+	return filter.NeverMirrored(g.image, g.rec, md), nil
 }

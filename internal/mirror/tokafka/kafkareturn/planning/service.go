@@ -1,16 +1,19 @@
 package planning
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/types"
+	"tidemark/internal/core/standby/note"
+	"tidemark/internal/core/standby/returnplan"
+	"tidemark/internal/core/standby/returnplan/planrecord"
+	"tidemark/internal/core/standby/returnplan/returnapi"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/peer"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
-	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
 )
 
 // Hook is the route hook; see package route.
@@ -35,25 +38,132 @@ func New(env *host.Env, peers *peer.Router, hook Hook, history localstate.Histor
 	return svc
 }
 
-func (svc *Service) plannerFor(rec *meta.MirrorRecord) *planner {
-	return &planner{
-		began: svc.env.Node.Now(), env: svc.env, peers: svc.peers, leaders: tasks.NewDispatcher(svc.env, svc.peers),
-		image: svc.env.Node.Image(), hook: svc.hook,
-		rec: rec, vaultNeed: map[types.BrokerID]int64{},
+// Preview plans a return. It also plans the recommended one if topics need a choice or are too slow with equal
+// offsets, or if there are changes to carry.
+func (svc *Service) Preview(
+	ctx context.Context, rec *meta.MirrorRecord, r status.ReturnRequest,
+) (status.ReturnPlan, error) {
+	series, err := svc.plan(ctx, rec, r, true)
+	if err != nil {
+		return status.ReturnPlan{}, err
 	}
+	first, last := series[0], series[len(series)-1]
+	svc.previews.remember(rec.Name, first.Preview.Plan, first.Request)
+	if len(series) > 1 {
+		svc.previews.remember(rec.Name, last.Preview.Plan, last.Request)
+		first.Preview.Recommendation = returnplan.Recommend(series)
+	}
+	return first.Preview, nil
 }
 
 // PlanReturn returns the plan to store, or its first blocker.
 func (svc *Service) PlanReturn(ctx context.Context, rec *meta.MirrorRecord, r status.ReturnRequest) (*meta.Return, error) {
-	r, err := svc.recall(ctx, rec.Name, r)
+	series, err := svc.plan(ctx, rec, r, false)
 	if err != nil {
 		return nil, err
 	}
-	p, err := svc.plan(ctx, rec, r)
+	plan := series[0]
+	if note.Has(plan.Preview.Findings, returnapi.Early) {
+		return nil, fmt.Errorf("the topics of mirror %s are still mirrored: %w; run `tidemark mirror switchover %s` first",
+			rec.Name, status.ErrState, rec.Name)
+	}
+	return plan.Return, firstBlocker(rec.Name, plan.Preview.Blockers)
+}
+
+func firstBlocker(mirror string, blockers []string) error {
+	if len(blockers) == 0 {
+		return nil
+	}
+	return fmt.Errorf("mirror %s: %s: %w", mirror, blockers[0], status.ErrRefusedParts)
+}
+
+// plan returns the plan of a request. If it is to improve that, the better plans follow, which use the same facts.
+func (svc *Service) plan(
+	ctx context.Context, rec *meta.MirrorRecord, r status.ReturnRequest, improve bool,
+) (series []returnplan.Result, err error) {
+	r, err = svc.recall(ctx, rec.Name, r)
 	if err != nil {
 		return nil, err
 	}
-	return p.unblocked()
+	g, err := svc.newGatherer(ctx, rec, r)
+	if err != nil {
+		return nil, err
+	}
+	defer g.kafka.Close()
+	err = g.gather(ctx)
+	for again := true; again && err == nil; {
+		var result returnplan.Result
+		result, err = g.decide(ctx, func() returnplan.Result { return returnplan.Plan(g.facts, r) })
+		series = append(series, result)
+		isChosen := r.Plan != "" && r.Plan == series[0].Preview.Plan
+		r, again = result.Improved()
+		again = again && improve && !isChosen
+	}
+	if err != nil {
+		return nil, fmt.Errorf("mirror %s: cannot plan the return: %w: %w", rec.Name, err, status.ErrState)
+	}
+	for _, result := range series {
+		ret := result.Return
+		ret.ID, ret.Restore = g.ret.ID, g.ret.Restore
+		ret.Bootstrap, ret.ClientConfig, ret.MirrorConfig = g.ret.Bootstrap, g.ret.ClientConfig, g.ret.MirrorConfig
+	}
+	return series, nil
+}
+
+// PlanInProgress describes a mirror's stored return.
+func PlanInProgress(rec *meta.MirrorRecord) status.ReturnPlan {
+	ret := rec.Return
+	plan := status.ReturnPlan{Mirror: rec.Name, ClusterID: ret.ClusterID, Plan: ret.Plan, Resumes: true, Settings: ret.Settings, GroupEffects: ret.GroupEffects, MoveClients: ret.MoveClients,
+		Message: []string{"This return is already in the phase " + string(ret.Phase) + "; no new one would be started."}}
+	for _, t := range ret.Topics {
+		plan.Topics = append(plan.Topics, status.ReturnTopicPlan{
+			Topic: t.Name, Mode: t.Mode, Renumber: t.Renumber, Partitions: len(t.Partitions), Settings: planrecord.LeftToDefaults(t),
+		})
+	}
+	return plan
+}
+
+// PreviewResume shows the plan in progress, with the clients as they are now.
+func (svc *Service) PreviewResume(
+	ctx context.Context, rec *meta.MirrorRecord, r status.ReturnRequest,
+) (status.ReturnPlan, error) {
+	ret, shown := *rec.Return, PlanInProgress(rec)
+	moves, err := svc.movesClients(rec, r)
+	err = cmp.Or(CheckResume(rec, r), err, svc.env.CheckProperties(r.AdminConfig))
+	ret.MoveClients = ret.MoveClients || moves
+	if err != nil || !ret.MoveClients || !ret.Phase.IsBeforeCutover() {
+		return shown, err
+	}
+	if len(r.AdminConfig) > 0 {
+		ret.ClientConfig = r.AdminConfig
+	}
+	g, err := svc.connectGatherer(rec, &ret, r)
+	if err != nil {
+		return shown, err
+	}
+	defer g.kafka.Close()
+	g.topics = planrecord.NamesOf(ret.Topics)
+	var result returnplan.Result
+	err = inOrder(ctx, g.findGroups, g.readClients)
+	if err == nil {
+		result, err = g.decide(ctx, func() returnplan.Result { return returnplan.Resume(g.facts, r, &ret, shown) })
+	}
+	if err != nil {
+		return shown, fmt.Errorf("mirror %s: cannot plan the move of the clients: %w: %w", rec.Name, err, status.ErrState)
+	}
+	return result.Preview, nil
+}
+
+// ResumesWithClients reports whether a request adds running clients to a return, and fails if it cannot.
+func (svc *Service) ResumesWithClients(ctx context.Context, rec *meta.MirrorRecord, r status.ReturnRequest) (bool, error) {
+	if moves, err := svc.movesClients(rec, r); !moves || rec.Return.MoveClients {
+		return false, err
+	}
+	plan, err := svc.PreviewResume(ctx, rec, r)
+	if err == nil {
+		err = firstBlocker(rec.Name, plan.Blockers)
+	}
+	return err == nil, err
 }
 
 // PlanRestore returns the plan to store, or its first blocker.
@@ -64,7 +174,7 @@ func (svc *Service) PlanRestore(
 	if err != nil {
 		return nil, err
 	}
-	return p.unblocked()
+	return p.ret, firstBlocker(rec.Name, p.preview.Blockers)
 }
 
 // PreviewRestore plans a restore. isRepeat is set if the last one has created exactly the requested topics.
@@ -76,14 +186,4 @@ func (svc *Service) PreviewRestore(
 		return plan, false, err
 	}
 	return p.preview, p.isRepeat(), nil
-}
-
-func (p *planner) unblocked() (*meta.Return, error) {
-	if p.early {
-		return nil, errStillMirrored(p.rec.Name)
-	}
-	if blockers, _ := p.messages(); len(blockers) > 0 {
-		return nil, fmt.Errorf("mirror %s: %s: %w", p.rec.Name, blockers[0], status.ErrRefusedParts)
-	}
-	return p.ret, nil
 }

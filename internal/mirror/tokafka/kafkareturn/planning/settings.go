@@ -1,84 +1,52 @@
 package planning
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 
 	"tidemark/internal/config"
-	"tidemark/internal/core/acl"
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/standby/returnplan/planrecord"
+	"tidemark/internal/core/standby/returnplan"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/follow/inherit"
 	"tidemark/internal/mirror/follow/topicconfig"
-	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/tokafka/kafkaadmin"
-	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
 	"tidemark/internal/protocol/source"
 )
 
 // lifetimeKeys decide how long a topic keeps a record.
 var lifetimeKeys = []string{writeback.CleanupPolicy, writeback.RetentionMs, writeback.RetentionBytes, writeback.CompactionLag, "delete.retention.ms"}
 
-// draft holds a topic's final settings, which are decided before the logs are read.
-type draft struct {
-	configs writeback.Configs
-	// replicas is the replication factor, if the return creates the topic.
+// targets works out the settings that returned topics are to have at Kafka. That takes this node's configuration.
+type targets struct {
+	*reader
+	early bool
+	// replicas is the requested replication factor of new topics, or 0.
 	replicas int16
+	// present has the settings of Kafka's topics, and defaults those of its brokers if it shows them.
+	present  map[string]source.TopicConfigs
+	defaults map[string]string
 }
 
-// blockIfRejected turns an error code from Kafka into a blocker.
-func (p *planner) blockIfRejected(err error) error {
-	if source.CodeOf(err) == source.CodeNone {
-		return err
-	}
-	p.notes.Add(blocker("rejected", "Kafka rejects the plan: %v", err))
-	return nil
-}
-
-func (p *planner) draftSettings(ctx context.Context) error {
-	configs, err := kafkaadmin.Describe(ctx, p.kafka, p.topics)
+func (tg *targets) read(ctx context.Context, topics []string) (err error) {
+	tg.present, err = kafkaadmin.Describe(ctx, tg.kafka, topics)
 	if err != nil {
 		return err
 	}
-	defaults, err := p.brokerDefaults(ctx)
-	if err != nil {
-		return err
-	}
-	if err := p.planDefaults(ctx, defaults); err != nil {
-		return err
-	}
-	p.drafts = map[string]*draft{}
-	for _, name := range p.topics {
-		d, err := p.draftTopic(ctx, name, withDefaults(configs[name], defaults))
-		switch {
-		case err == nil:
-			p.drafts[name] = d
-		case source.CodeOf(err) == errcode.TopicAuthorizationFailed:
-			p.notes.AddFor(p.denied(acl.Create, "topics"), name)
-			p.needed.add(onTopic(name), acl.Create, acl.AlterConfigs) // its settings cannot be planned yet
-		case p.blockIfRejected(err) != nil:
-			return err
-		}
-	}
-	return nil
-}
-
-// brokerDefaults returns the defaults of Kafka's topics, or nothing if Kafka does not show them.
-func (p *planner) brokerDefaults(ctx context.Context) (map[string]string, error) {
 	var brokers []types.BrokerID
-	for _, b := range p.view.Brokers {
+	for _, b := range tg.view.Brokers {
 		brokers = append(brokers, b.ID)
 	}
-	values, err := inherit.Read(ctx, p.kafka, brokers)
-	if source.CodeOf(err) != source.CodeNone {
-		return nil, nil
-	}
-	return values.TopicDefaults(), err
+	values, err := inherit.Read(ctx, tg.kafka, brokers)
+	tg.defaults = values.TopicDefaults()
+	_, err = rejectionOf(err)
+	return err
 }
 
 // withDefaults adds the defaults that a topic's own settings hide.
@@ -92,56 +60,90 @@ func withDefaults(at source.TopicConfigs, defaults map[string]string) source.Top
 	return at
 }
 
-func (p *planner) draftTopic(ctx context.Context, name string, at source.TopicConfigs) (*draft, error) {
-	local, _ := p.image.TopicByName(name)
-	d := &draft{}
+// find returns a topic's target without the surveys.
+func (tg *targets) find(ctx context.Context, t *returnplan.Topic, rebuild bool) (target returnplan.Target, err error) {
+	local, _ := tg.image.Topic(t.ID)
+	at := withDefaults(tg.present[t.Name], tg.defaults)
 	switch {
-	case p.view.Topics[name] == nil:
-		defaults, err := p.defaultsFor(ctx, local)
-		if err != nil {
-			return nil, err
-		}
-		d.replicas, at = defaults.Replicas, source.TopicConfigs{Inherited: defaults.Configs}
-	case planrecord.Has(p.request.Rebuild, name):
+	case tg.view.Topics[t.Name] == nil:
+		var defaults source.TopicDefaults
+		defaults, err = tg.defaultsFor(ctx, local)
+		target.Replicas, at = defaults.Replicas, source.TopicConfigs{Inherited: defaults.Configs}
+	case rebuild:
 		// Kafka checks the permission first, which may be one on the cluster that it does not report.
-		_, err := p.kafka.CreateTopic(ctx, p.view.Controller, source.NewTopic{Name: name, Partitions: -1, Replicas: -1}, true)
-		if err != nil && source.CodeOf(err) != errcode.TopicAlreadyExists {
-			return nil, err
+		_, err = tg.kafka.CreateTopic(ctx, tg.view.Controller, source.NewTopic{Name: t.Name, Partitions: -1, Replicas: -1}, true)
+		if source.CodeOf(err) == errcode.TopicAlreadyExists {
+			err = nil
 		}
-		d.replicas = p.access[name].Replicas
-		if !p.wasMirrored(name, local.ID) { // a client may have created it with the default
-			d.replicas = max(d.replicas, min(originalOf(local).Replicas, int16(len(p.view.Brokers))))
-		}
-		if int(d.replicas) > len(p.view.Brokers) {
-			p.notes.AddFor(blocker("few-brokers", "Too few Kafka brokers are running to recreate"), name)
+		target.Replicas = tg.known.Access[t.Name].Replicas
+		if !t.WasMirrored { // a client may have created it with the default
+			target.Replicas = max(target.Replicas, min(t.Original.Replicas, int16(len(tg.view.Brokers))))
 		}
 	}
-	if at.Code != source.CodeNone {
-		return nil, source.Rejection("describe configs of "+name, at.Code, nil)
+	err = cmp.Or(err, source.Rejection("describe configs of "+t.Name, at.Code, nil))
+	if err != nil {
+		rejection, err := rejectionOf(err)
+		return returnplan.Target{Failure: rejection}, err
 	}
-	d.configs = p.finalConfigs(local, at, d.replicas)
-	p.pinAgainstDefaults(&d.configs)
-	if p.wasMirrored(name, local.ID) {
+	target.Configs, target.UnknownLimits = tg.finalConfigs(t, local, at, target.Replicas)
+	return target, nil
+}
+
+func originalOf(local *meta.Topic) meta.OriginalTopic {
+	return *cmp.Or(local.Record.Original, &meta.OriginalTopic{})
+}
+
+// defaultsFor returns the configs and replication factor that a new topic would get.
+func (tg *targets) defaultsFor(ctx context.Context, local *meta.Topic) (source.TopicDefaults, error) {
+	chosen, original := tg.replicas, originalOf(local).Replicas
+	fresh := source.NewTopic{Name: local.Record.Name, Partitions: local.Record.Partitions, Replicas: cmp.Or(chosen, -1)}
+	d, err := tg.validateCreation(ctx, fresh)
+	if err == nil && len(d.Configs) == 0 {
+		err = fmt.Errorf("no default configs came from Kafka for topic %s; create it there first", fresh.Name)
+	}
+	if err != nil || chosen > 0 {
+		return d, err
+	}
+	rec, _ := tg.image.Partition(local.ID, 0)
+	fresh.Replicas = min(cmp.Or(original, max(d.Replicas, int16(len(rec.Target())))), int16(len(tg.view.Brokers)))
+	if fresh.Replicas == d.Replicas {
 		return d, nil
 	}
-	err := p.dropForbidden(ctx, local, d)
-	p.explainLacking(local, d)
-	return d, err
+	wanted, err := tg.validateCreation(ctx, fresh) // a provider may reject the number, or replace it
+	if kafkaadmin.IsForbidden(err) {
+		return d, nil
+	}
+	return wanted, err
+}
+
+// addOriginalSettings gives a created topic the source's settings that the standby did not copy.
+func addOriginalSettings(local *meta.Topic, wanted map[string]string, excluded []string, replicas int16) {
+	for key, value := range originalOf(local).Configs {
+		if _, setHere := local.Record.Configs[key]; !setHere || slices.Contains(excluded, key) {
+			wanted[key] = value
+		}
+	}
+	if minISR, _ := strconv.Atoi(wanted[writeback.MinISR]); minISR > int(replicas) {
+		wanted[writeback.MinISR] = strconv.Itoa(int(replicas))
+	}
 }
 
 // finalConfigs decides which local settings Kafka's topic is to have. Those that were the standby's own stay here.
-func (p *planner) finalConfigs(local *meta.Topic, at source.TopicConfigs, replicas int16) writeback.Configs {
-	name, own := local.Record.Name, local.Record.Configs
-	creates, mirrored := p.view.Topics[name] == nil, p.wasMirrored(name, local.ID)
-	mirror, _ := mirrorconfig.SettingsOf(p.env.Config.Mirror, p.rec.Settings) // falls back to the node's
-	policy := topicconfig.Policy{Node: p.env.Config, Mirror: mirror, Defaults: inherit.DefaultsOf(p.image, p.rec.SourceClusterID)}
-	wanted := p.valuesToCarry(own, at, mirrored)
+// It also returns the retention settings whose values at the source are unknown.
+func (tg *targets) finalConfigs(
+	t *returnplan.Topic, local *meta.Topic, at source.TopicConfigs, replicas int16,
+) (c writeback.Configs, unknown []string) {
+	own := local.Record.Configs
+	creates, mirrored := tg.view.Topics[t.Name] == nil, t.WasMirrored
+	mirror := tg.settings()
+	policy := topicconfig.Policy{Node: tg.env.Config, Mirror: mirror, Defaults: inherit.DefaultsOf(tg.image, tg.rec.SourceClusterID)}
+	wanted := tg.valuesToCarry(own, at, mirrored)
 	stays := slices.Clone(mirror.ConfigExclude)
 	maps.DeleteFunc(wanted, func(key, _ string) bool {
 		return slices.Contains(stays, key) && !(creates && slices.Contains(lifetimeKeys, key))
 	})
 	for _, key := range []string{writeback.RetentionMs, writeback.RetentionBytes} {
-		if p.promotions(local.ID) == 0 || !policy.IsStandbyLimit(key, local.Record) {
+		if t.Promotions == 0 || !policy.IsStandbyLimit(key, local.Record) {
 			continue
 		}
 		stays = append(stays, key)
@@ -150,29 +152,28 @@ func (p *planner) finalConfigs(local *meta.Topic, at source.TopicConfigs, replic
 		case known && !set && !mirrored:
 			wanted[key] = last
 		case creates:
-			p.notes.AddFor(warning("retention-unknown",
-				"The source's last %s is unknown, so Kafka gets the standby's", key), name)
+			unknown = append(unknown, key)
 		default:
 			delete(wanted, key)
 		}
 	}
 	if creates {
 		for _, key := range []string{writeback.TimestampType, writeback.MaxBytes} {
-			wanted[key] = p.env.Config.TopicText(own, key)
+			wanted[key] = tg.env.Config.TopicText(own, key)
 		}
-		if own[writeback.MinISR] != "" && int(p.env.Config.Topic(own).MinInsyncReplicas) <= int(replicas) {
+		if own[writeback.MinISR] != "" && int(tg.env.Config.Topic(own).MinInsyncReplicas) <= int(replicas) {
 			wanted[writeback.MinISR] = own[writeback.MinISR]
 		}
 	}
 	if replicas > 0 && !mirrored {
-		p.addOriginalSettings(local, wanted, mirror.ConfigExclude, replicas)
+		addOriginalSettings(local, wanted, mirror.ConfigExclude, replicas)
 	}
-	c := writeback.Configs{Set: at.Set, Inherited: at.Inherited, Wanted: wanted, Recreated: replicas > 0}
-	if creates && p.ret.ClusterID == p.rec.SourceClusterID && p.promotions(local.ID) > 0 { // Kafka had a topic of this name
+	c = writeback.Configs{Set: at.Set, Inherited: at.Inherited, Wanted: wanted, Recreated: replicas > 0}
+	if creates && tg.isSource() && t.Promotions > 0 { // Kafka had a topic of this name
 		c.Stale = slices.AppendSeq(slices.Collect(maps.Keys(own)), maps.Keys(originalOf(local).Configs))
 	}
 	for key, value := range own { // the mirror would not have stored these, so somebody has set them
-		if topicconfig.IsRetention(key) && p.hasOwnRetention(local) { // the mirror stores both limits then
+		if topicconfig.IsRetention(key) && t.HadOwnRetention { // the mirror stores both limits then
 			continue
 		}
 		if wanted[key] == value && policy.Defaults.Complete && policy.LeavesToDefault(key, value) {
@@ -184,14 +185,17 @@ func (p *planner) finalConfigs(local *meta.Topic, at source.TopicConfigs, replic
 			c.Removed = append(c.Removed, key)
 		}
 	}
-	return c
+	slices.Sort(c.Pinned)
+	slices.Sort(c.Removed)
+	slices.Sort(c.Stale)
+	return c, unknown
 }
 
 // valuesToCarry returns a topic's own settings, and those of its defaults that Kafka's must not replace:
 // the ones that decide what it keeps, that were changed at run time, or that come from another Kafka.
-func (p *planner) valuesToCarry(own map[string]string, at source.TopicConfigs, mirrored bool) map[string]string {
-	values, here := map[string]string{}, p.clusterConfig()
-	if !p.early && localstate.FeatureLevel(p.env) >= meta.LevelFaithful {
+func (tg *targets) valuesToCarry(own map[string]string, at source.TopicConfigs, mirrored bool) map[string]string {
+	values, here := map[string]string{}, tg.clusterConfig()
+	if !tg.early && tg.level() >= meta.LevelFaithful {
 		values = here.DynamicTopicDefaults()
 		maps.DeleteFunc(values, func(key, _ string) bool { return !isCarriedDefault(key) })
 	}
@@ -209,67 +213,4 @@ func (p *planner) valuesToCarry(own map[string]string, at source.TopicConfigs, m
 	})
 	maps.Copy(values, own)
 	return values
-}
-
-// planSettings decides a topic's settings during the copy, and has Kafka validate all of them.
-func (p *planner) planSettings(ctx context.Context, t *meta.ReturnTopic, local *meta.Topic, d *draft, f writeback.Forecast) (err error) {
-	here := p.env.Config.Topic(local.Record.Configs)
-	needs := writeback.Needs{BatchBytes: max(f.LargestBatch, int64(min(here.MaxMessageBytes, here.SegmentBytes))), Replicas: d.replicas, Keyless: f.Keyless > 0,
-		Trims: t.Pads()}
-	needs.Gaps = slices.ContainsFunc(p.surveys[t.Name], func(s writeback.Survey) bool { return s.Backlog.Gaps > 0 })
-	t.Replicas, t.LargestBatch = d.replicas, f.LargestBatch
-	if !planrecord.Recreates(t.Mode) {
-		needs.Replicas = p.checkISR(t.Name, d.configs.Number(writeback.MinISR))
-	}
-	var unknown []string
-	t.Settings, unknown = writeback.Settings(d.configs, needs)
-	p.notes.AddFor(warning("unknown-settings",
-		"Kafka does not know these topic settings, so they are left out"), unknown...)
-	if !localstate.StoresSafeguards(p.image) {
-		p.dropEmptyValues(t)
-	}
-	if len(t.Settings) > 0 && p.require(t.Name, acl.AlterConfigs) {
-		leastMs := leastRetention(t, d.configs)
-		p.keepIrreversible(ctx, t, leastMs)
-		p.dropForbiddenSegmentSettings(ctx, t)
-		err = p.validateSettings(ctx, t, leastMs, d.configs.Inherited)
-	}
-	t.Defaulted = p.defaulted(t, local)
-	if localstate.FeatureLevel(p.env) >= meta.LevelLongRunning {
-		t.UnderRetention = writeback.CanPostpone(t, d.configs, p.surveys[t.Name], p.env.Node.Now())
-	}
-	if t.Recreates() || len(writeback.Applied(*t)) > 0 {
-		p.notes.AddFor(pauseOperator("return has ended"), t.Name)
-	}
-	if t.UnderRetention {
-		p.notes.AddFor(notePostponed, t.Name)
-	}
-	if err != nil || !t.Recreates() {
-		return err
-	}
-	return p.planPlacement(ctx, t, t.Name)
-}
-
-// checkISR blocks if Kafka would reject acks=all, and returns the topic's smallest replication factor.
-func (p *planner) checkISR(topic string, minISR int64) (replicas int16) {
-	replicas = p.access[topic].Replicas
-	for _, c := range p.access[topic].InSync {
-		if replicas = min(replicas, int16(c.Replicas)); int64(c.InSync) < min(minISR, int64(c.Replicas)) {
-			p.notes.AddFor(blocker("min-isr", "Kafka has fewer in-sync replicas than min.insync.replicas and would "+
-				"reject the records; start its brokers or wait for them"), fmt.Sprintf("%s-%d", topic, c.Partition))
-		}
-	}
-	return replicas
-}
-
-// dropEmptyValues makes a plan storable below feature level 6. Of Kafka's topic configs, only
-// the cleanup policy means something else when it is empty than when it is not set.
-func (p *planner) dropEmptyValues(t *meta.ReturnTopic) {
-	for i, s := range t.Settings {
-		t.Settings[i] = meta.ReturnSetting{Key: s.Key, Before: s.Before, During: s.During, After: s.After}
-		if s.Key == writeback.CleanupPolicy && t.Settings[i] != s {
-			p.notes.AddFor(blocker("upgrade", "Run `tidemark cluster upgrade`; "+
-				"an empty cleanup.policy needs feature level 6 to be carried over"), t.Name)
-		}
-	}
 }

@@ -11,6 +11,7 @@ import (
 	"tidemark/internal/base/clock"
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/returnplan/planrecord"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
@@ -22,7 +23,7 @@ import (
 
 const (
 	// TransactionalPrefix begins every transactional id of a return.
-	TransactionalPrefix = "tidemark-return-"
+	TransactionalPrefix = planrecord.TransactionalPrefix
 )
 
 // target implements logcopy.Kafka.

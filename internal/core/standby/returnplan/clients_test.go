@@ -1,0 +1,51 @@
+package returnplan
+
+import (
+	"strings"
+	"testing"
+
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/clientinfo"
+	"tidemark/internal/core/standby/returnplan/findings"
+	"tidemark/internal/core/standby/returnplan/returnapi"
+)
+
+func TestAHookWithoutAddressesBlocksRunningClients(t *testing.T) {
+	for name, c := range map[string]struct {
+		hasAddresses, running, byOwner bool
+		want                           string
+	}{
+		"only a hook":             {false, true, false, "mirror.route.addresses"},
+		"with addresses":          {true, true, false, ""},
+		"no client is running":    {false, false, false, ""},
+		"the operator moves them": {false, true, true, ""},
+	} {
+		s := newSite(prefix)
+		s.Clients = Clients{Move: true, HasHook: true, AreSentOn: c.hasAddresses}
+		s.request.MoveClients = c.byOwner
+		if c.running {
+			s.Clients.Connected = []clientinfo.Client{{ClientID: "app"}}
+		}
+		expectBlocker(t, name, s.plan().Preview.Blockers, c.want)
+	}
+}
+
+func TestThePreviewNamesFranzGoClientsThatStallOrReread(t *testing.T) {
+	shifted := meta.ReturnPartition{Map: meta.OffsetMap{{From: 5, To: 25}}}
+	ret := &meta.Return{MoveClients: true, Markers: true, Topics: []meta.ReturnTopic{
+		{Name: "orders", Mode: meta.ModeAppend, Partitions: []meta.ReturnPartition{shifted, shifted}},
+		{Name: "same", Mode: meta.ModeContinue},
+	}}
+	facts := &Facts{Now: 1, Clients: Clients{AreSentOn: true, Connected: []clientinfo.Client{
+		{ClientID: "shop", Software: "kgo", ProducedAt: 1, Topics: []string{"same"}},
+		{ClientID: "billing", Software: "kgo", Member: true, FetchedAt: 1, Topics: []string{"orders"}},
+		{ClientID: "unshifted", Software: "kgo", Member: true, FetchedAt: 1, Topics: []string{"same"}},
+		{ClientID: "java", Software: "apache-kafka-java", Member: true, ProducedAt: 1},
+	}}}
+	result := Resume(facts, returnapi.ReturnRequest{}, ret, returnapi.ReturnPlan{})
+	stalls, rereads := finding(result, findings.RestartStalled.Code), finding(result, "member-rereads")
+	if !strings.HasSuffix(stalls, ": shop.") || !strings.HasSuffix(rereads, ": billing.") ||
+		!strings.Contains(rereads, "up to 40 records") {
+		t.Errorf("%q and %q", stalls, rereads)
+	}
+}

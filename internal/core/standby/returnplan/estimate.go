@@ -1,0 +1,270 @@
+package returnplan
+
+import (
+	"fmt"
+	"slices"
+
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/phrase"
+	"tidemark/internal/core/standby/outcome"
+	"tidemark/internal/core/standby/returnplan/returnapi"
+	"tidemark/internal/core/standby/writeback"
+	"tidemark/internal/core/types"
+)
+
+const (
+	// A smaller backlog needs no measurement of the speed or of the write rate. One that is being outrun is not small for long.
+	measuredBytes   = 16 << 20
+	measuredSeconds = 5
+	// passes is how often an operation goes through the topics and groups as its planning does: to plan again,
+	// to prepare, to cut over and to check the result.
+	passes = 4
+	// handoverMs is the usual time to prepare running clients.
+	handoverMs = 15_000
+	// slowSeconds is the time from which renumbering is recommended, if that is several times as fast.
+	slowSeconds = 15 * 60
+	// slowRebuildMs is the estimate from which a preview offers a truncation.
+	slowRebuildMs = 3 * 60_000
+)
+
+// estimate is how long an operation takes.
+type estimate struct {
+	ms      types.Millis
+	endless bool
+	// renumber are the topics that are too slow with equal offsets, and not when they are renumbered.
+	renumber []string
+}
+
+// why gives the reason to renumber.
+func (e estimate) why() string {
+	if e.endless {
+		return "With equal offsets, the copy would never catch up with the applications."
+	}
+	return fmt.Sprintf("With equal offsets, the copy would take about %s.", clockTime((e.ms+30_000)/60_000*60_000))
+}
+
+// clockTime formats whole seconds as the command line takes a duration.
+func clockTime(ms types.Millis) string {
+	switch seconds := ms / 1000; {
+	case seconds < 60:
+		return fmt.Sprintf("%ds", seconds)
+	case seconds < 3600:
+		return fmt.Sprintf("%dm%ds", seconds/60, seconds%60)
+	default:
+		return fmt.Sprintf("%dh%dm%ds", seconds/3600, seconds/60%60, seconds%60)
+	}
+}
+
+// timed is a partition, with its loads as planned and if it were renumbered.
+type timed struct {
+	types.TopicPartition
+	planned, renumbered writeback.Load
+}
+
+// Timer estimates the time of a return or a restore.
+type Timer struct {
+	draft *Draft
+	link  writeback.Link
+	// nodes counts this cluster's running nodes, and took is how long the planning has taken.
+	nodes int
+	took  types.Millis
+	parts []timed
+}
+
+// LinkFor asks for the speed only if the partitions' backlogs, given in bytes, are large.
+func LinkFor(sizes []int64) LinkQuestion {
+	var bytes int64
+	for _, size := range sizes {
+		bytes += size
+	}
+	if bytes < measuredBytes {
+		return LinkQuestion{}
+	}
+	return LinkQuestion{Connections: min(writeback.Lanes, int(bytes/slices.Max(sizes)))}
+}
+
+// NewTimer also decides whether the plan sends requests without waiting for each response.
+func NewTimer(d *Draft, link Link, nodes int, took types.Millis) *Timer {
+	ret := d.Return
+	ret.Pipelined = ret.Markers && d.Level >= meta.LevelLongRunning
+	if link.Failure != nil {
+		d.Notes.Add(warning("estimate",
+			"The estimated time assumes a fast network, because its speed could not be measured: %s.", link.Failure.Text))
+	}
+	return &Timer{draft: d, nodes: nodes, took: took, link: writeback.Link{
+		RoundTrip: link.RoundTrip, BytesPerSecond: link.BytesPerSecond, Markers: ret.Markers, Direct: ret.Direct,
+		Pipelined: ret.Pipelined,
+	}}
+}
+
+// Restore adds a restore's time to the facts of its difference. Only staging shows its transactions and gaps.
+func (timer *Timer) Restore(facts *outcome.Facts) {
+	for _, t := range timer.draft.Return.Topics {
+		for n := range t.Partitions {
+			log := facts.Logs[types.TopicPartition{Topic: t.Name, Partition: int32(n)}]
+			part := timer.add(&t, n, writeback.Forecast{Work: writeback.Work{Bytes: log.Bytes}})
+			part.planned.Backlog += timer.link.Pad(log.Fillers)
+		}
+	}
+	e := timer.estimate()
+	facts.Ms, facts.Endless = e.ms, e.endless
+}
+
+func (timer *Timer) add(t *meta.ReturnTopic, n int, f writeback.Forecast) *timed {
+	link, plan := timer.link, t.Partitions[n]
+	part := timed{
+		TopicPartition: types.TopicPartition{Topic: t.Name, Partition: int32(n)},
+		renumbered:     writeback.Load{Backlog: link.Transfer(f.Work.Bytes)},
+	}
+	switch padding := link.Pad(int64(max(0, plan.Trim-plan.Begin))); {
+	case t.Renumber:
+		part.planned = part.renumbered
+	case plan.Sparse > 0:
+		part.planned.Backlog = padding + link.CopySparse(f)
+	default:
+		part.planned.Backlog = padding + link.Copy(f.Work)
+	}
+	timer.parts = append(timer.parts, part)
+	return &timer.parts[len(timer.parts)-1]
+}
+
+// addGrowth adds what the applications write during the copy.
+func (timer *Timer) addGrowth(growth Growth) {
+	if growth.Failure != nil {
+		timer.draft.Notes.Add(warning("estimate",
+			"The estimated time leaves out new writes, because they could not be measured: %s.", growth.Failure.Text))
+	}
+	for i := range timer.parts {
+		part := &timer.parts[i]
+		samples := growth.Samples[part.Topic]
+		if int(part.Partition) >= len(samples) {
+			continue
+		}
+		s := samples[part.Partition]
+		part.renumbered.Growth = timer.link.Transfer(s.Work.Bytes) / s.Seconds
+		part.planned.Growth = part.renumbered.Growth
+		if !timer.draft.Return.Topic(part.Topic).Renumber {
+			ofAnyRound := writeback.Work{Waits: 2, Transactions: 1}
+			part.planned.Growth = timer.link.Copy(s.Work.Without(ofAnyRound)) / s.Seconds
+		}
+	}
+}
+
+func (timer *Timer) seconds(parts []timed) (seconds float64, finishes bool) {
+	loads := make([]writeback.Load, len(parts))
+	for i, part := range parts {
+		loads[i] = part.planned
+	}
+	return writeback.Seconds(loads, timer.nodes)
+}
+
+// estimate warns if the copy is too slow, and finds the topics whose renumbering would cure that.
+func (timer *Timer) estimate() estimate {
+	d := timer.draft
+	seconds, finishes := timer.seconds(timer.parts)
+	e := estimate{ms: types.Millis((seconds+timer.link.Setup())*1000) + passes*timer.took, endless: !finishes}
+	if d.Return.MoveClients {
+		e.ms += handoverMs
+	}
+	if finishes && seconds < slowSeconds {
+		return e
+	}
+	var topics []string
+	parts := slices.Clone(timer.parts)
+	for i, part := range parts {
+		equal, dense := part.planned, part.renumbered
+		isSlow := equal.Backlog > 60 && equal.Backlog > 4*dense.Backlog
+		if isSlow || equal.Growth > 0.1 && equal.Growth > 4*dense.Growth {
+			topics = append(topics, part.Topic)
+			parts[i].planned = dense
+		}
+	}
+	faster, ends := timer.seconds(parts)
+	if ends && d.Level >= meta.LevelLongRunning && (!finishes || faster < seconds/2) {
+		e.renumber = slices.Compact(topics)
+		d.Notes.AddFor(warning(returnapi.TooSlow, "%s Use --renumber for", e.why()), e.renumber...)
+	} else if !finishes {
+		d.Notes.Add(warning(returnapi.TooSlow, "The applications write faster than this return can copy. "+
+			"Slow them down, or raise socket.receive.buffer.bytes and socket.send.buffer.bytes at Kafka."))
+	}
+	return e
+}
+
+// planDuration chooses where a return uses filler records, and estimates its time.
+func planDuration(p *planning) estimate {
+	var sizes []int64
+	for _, t := range p.topics {
+		for _, s := range t.surveys {
+			sizes = append(sizes, s.Backlog.Bytes)
+		}
+	}
+	link, _ := ask(p, p.facts.Known.Links, LinkFor(sizes))
+	timer := NewTimer(p.draft, link, p.facts.Nodes, p.facts.Took)
+	for _, t := range p.topics {
+		forecasts := make([]writeback.Forecast, len(t.surveys))
+		for n, s := range t.surveys {
+			if s.Forecast != nil {
+				forecasts[n] = *s.Forecast
+			}
+		}
+		chooseFillerRecords(t, timer.link, forecasts)
+		for n, f := range forecasts {
+			timer.add(t.plan, n, f)
+		}
+	}
+	if seconds, _ := timer.seconds(timer.parts); seconds > measuredSeconds {
+		growth, _ := ask(p, p.facts.Known.Growth, GrowthQuestion{})
+		timer.addGrowth(growth)
+	}
+	e := timer.estimate()
+	offerTruncation(p, timer, e)
+	return e
+}
+
+func chooseFillerRecords(t *topic, link writeback.Link, forecasts []writeback.Forecast) {
+	isSparse := slices.ContainsFunc(forecasts, func(f writeback.Forecast) bool { return f.Sparse > 0 })
+	if !isSparse || !t.plan.Recreates() || t.p.facts.Level < meta.LevelLongRunning {
+		return
+	}
+	ends, _ := ask(t.p, t.p.facts.Known.Fillers, FillerQuestion{Topic: *t.plan, Link: link, Forecasts: forecasts})
+	for n, end := range ends {
+		t.plan.Partitions[n].Sparse = end
+	}
+	if writeback.HasFillerRecords(*t.plan) {
+		t.add(detail("fillers", "Compacted offsets get aborted records, "+
+			"and the return changes both compaction lags until Kafka's cleaner has removed them, in"))
+	}
+}
+
+// offerTruncation offers to truncate Kafka's files instead of a slow rebuild, if that would at least halve the time.
+func offerTruncation(p *planning, timer *Timer, e estimate) {
+	if e.ms < slowRebuildMs || p.facts.Level < meta.LevelFaithful {
+		return
+	}
+	avoided := map[string]bool{}
+	for _, t := range p.topics {
+		hasOtherReason := t.needsRebuild != "" || slices.ContainsFunc(t.surveys, isCommittedHere) || t.earlier != nil
+		avoided[t.Name] = t.plan.Mode == meta.ModeRebuild && t.WasMirrored && slices.ContainsFunc(t.surveys, hasTail) && !hasOtherReason
+	}
+	var tailBytes, rebuiltBytes int64
+	shorter := slices.Clone(timer.parts)
+	for i, part := range shorter {
+		if s := p.topic(part.Topic).surveys[part.Partition]; avoided[part.Topic] {
+			newer := s.End - min(max(s.Shared(), s.Start), s.End)
+			shorter[i].planned.Backlog *= float64(newer) / float64(max(1, s.End-s.Start))
+			tailBytes += s.TailBytes
+			rebuiltBytes += s.LogBytes
+		}
+	}
+	rebuilding, _ := timer.seconds(timer.parts)
+	continuing, _ := timer.seconds(shorter)
+	faster := e.ms - types.Millis((rebuilding-continuing-timer.link.Transfer(tailBytes))*1000)
+	if faster > e.ms/2 {
+		return
+	}
+	p.draft.Notes.Add(warning("truncate-instead", "The rebuild takes about %s, and the standby then copies %s again. "+
+		"After a truncation of Kafka's files, the return would take about %s and delete no topic.",
+		clockTime(e.ms+500), phrase.Bytes(rebuiltBytes), clockTime(faster+500)).
+		Asks("If you can reach the brokers' disks, stop Kafka and run this on each broker.",
+			fmt.Sprintf("tidemark kafka truncate %s --log-dirs DIR", p.draft.Mirror)))
+}

@@ -1,0 +1,101 @@
+package returnplan
+
+import (
+	"fmt"
+
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/phrase"
+	"tidemark/internal/core/standby/returnplan/findings"
+	"tidemark/internal/core/standby/returnplan/returnapi"
+	"tidemark/internal/core/types"
+)
+
+// afterRebuild says how a group gets the records that a rebuild moves to the vault, by the advice for their replay.
+var afterRebuild = map[string]string{
+	meta.ReplayAll:    "`vault replay --return` delivers them afterwards",
+	meta.ReplayPart:   "`vault replay --return` delivers those that exactly-once applications do not write again",
+	meta.ReplayNone:   "exactly-once applications write them again",
+	meta.ReplayReview: reviewFirst,
+	"":                reviewFirst,
+}
+
+const reviewFirst = "they are delivered only if you review and replay them"
+
+// effectLines sums up sorted effects by group and topic.
+func effectLines(effects []meta.GroupEffect, topics []returnapi.ReturnTopicPlan) (lines []string) {
+	plans := map[string]returnapi.ReturnTopicPlan{}
+	for _, t := range topics {
+		plans[t.Topic] = t
+	}
+	var skips, repeats int64
+	for i, e := range effects {
+		skips, repeats = skips+e.Skips, repeats+e.Repeats
+		if i+1 < len(effects) && effects[i+1].Group == e.Group && effects[i+1].Topic == e.Topic {
+			continue
+		}
+		if skips > 0 {
+			lines = append(lines, skipLine(e.Group, skips, plans[e.Topic]))
+		}
+		if repeats > 0 {
+			lines = append(lines, fmt.Sprintf("Group %q will read %s of %s again.", e.Group, phrase.Count(repeats, "record"), e.Topic))
+		}
+		skips, repeats = 0, 0
+	}
+	return findings.FirstLines(lines, "%d more counts of skipped or repeated records are in the output of -o json.")
+}
+
+// skipLine says what a topic's mode means for the records that a group skips.
+func skipLine(group string, skips int64, t returnapi.ReturnTopicPlan) string {
+	records := phrase.Count(skips, "record") + " of " + t.Topic
+	if t.Mode == meta.ModeRebuild {
+		return fmt.Sprintf("Group %q skips %s, which the rebuild moves to the vault; %s.", group, records, afterRebuild[t.Replay])
+	}
+	if t.IsDeliverable() {
+		return fmt.Sprintf("Group %q skips %s; `vault replay --return --skipped` delivers them afterwards, "+
+			"to every group.", group, records)
+	}
+	line := fmt.Sprintf("Group %q will never read %s. To deliver them, pass --rebuild %s", group, records, t.Topic)
+	if t.TailRecords > 0 {
+		line += ", and replay its unmirrored records afterwards"
+	}
+	return line + "."
+}
+
+// skipCaveats returns, by topic, what a recommendation must add because groups skip records in its plan.
+func skipCaveats(plan returnapi.ReturnPlan) map[string]string {
+	groups := map[string][]string{}
+	for _, e := range plan.GroupEffects {
+		if e.Skips > 0 {
+			groups[e.Topic] = append(groups[e.Topic], e.Group)
+		}
+	}
+	caveats := map[string]string{}
+	for _, t := range plan.Topics {
+		switch names := phrase.Names(groups[t.Topic]); {
+		case names == "":
+		case t.Mode != meta.ModeRebuild && !t.IsDeliverable():
+			caveats[t.Topic] = "; but these groups will never read some of its records: " + names
+		case t.Replay != meta.ReplayNone:
+			caveats[t.Topic] = "; these groups skip its unmirrored records until you replay them: " + names
+		}
+	}
+	return caveats
+}
+
+// effectsToStore returns the effects up to a limit. Beyond it, it keeps the group that skips most in each appended
+// partition, because the delivery of skipped records begins at its offset.
+func effectsToStore(ret *meta.Return, effects []meta.GroupEffect, limit int) (stored []meta.GroupEffect) {
+	most := map[types.TopicPartition]meta.GroupEffect{}
+	for _, e := range effects {
+		t, tp := ret.Topic(e.Topic), types.TopicPartition{Topic: e.Topic, Partition: e.Partition}
+		if t != nil && t.Mode == meta.ModeAppend && e.Skips > most[tp].Skips {
+			most[tp] = e
+		}
+	}
+	for i, e := range effects {
+		if i < limit || e == most[types.TopicPartition{Topic: e.Topic, Partition: e.Partition}] {
+			stored = append(stored, e)
+		}
+	}
+	return stored
+}

@@ -1,0 +1,55 @@
+package returnplan
+
+import (
+	"maps"
+	"slices"
+	"testing"
+
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/returnplan/returnapi"
+)
+
+var skippingPlan = returnapi.ReturnPlan{
+	Topics: []returnapi.ReturnTopicPlan{
+		{Topic: "appended", Mode: meta.ModeAppend, TailRecords: 9},
+		{Topic: "continued", Mode: meta.ModeContinue},
+		{Topic: "output", Mode: meta.ModeRebuild, Replay: meta.ReplayNone, TailRecords: 9},
+		{Topic: "rebuilt", Mode: meta.ModeRebuild, Replay: meta.ReplayAll, TailRecords: 9},
+		{Topic: "reread", Mode: meta.ModeAppend, TailRecords: 9},
+	},
+	GroupEffects: []meta.GroupEffect{
+		{Group: "g", Topic: "appended", Skips: 3}, {Group: "g", Topic: "appended", Partition: 1, Skips: 4}, {Group: "g", Topic: "continued", Skips: 2},
+		{Group: "g", Topic: "output", Skips: 5}, {Group: "g", Topic: "rebuilt", Skips: 6}, {Group: "g", Topic: "reread", Repeats: 1},
+	},
+}
+
+func TestTheWarningOfSkippedRecordsFitsTheMode(t *testing.T) {
+	want := []string{
+		"Group \"g\" skips 7 records of appended; `vault replay --return --skipped` delivers them afterwards, to every group.",
+		`Group "g" will never read 2 records of continued. To deliver them, pass --rebuild continued.`,
+		`Group "g" skips 5 records of output, which the rebuild moves to the vault; exactly-once applications write them again.`,
+		"Group \"g\" skips 6 records of rebuilt, which the rebuild moves to the vault; `vault replay --return` delivers them afterwards.",
+		`Group "g" will read 1 record of reread again.`,
+	}
+	if got := effectLines(skippingPlan.GroupEffects, skippingPlan.Topics); !slices.Equal(got, want) {
+		t.Errorf("%q", got)
+	}
+}
+
+func TestARecommendationNamesTheGroupsThatSkipRecords(t *testing.T) {
+	const never = "; but these groups will never read some of its records: g"
+	const later = "; these groups skip its unmirrored records until you replay them: g"
+	want := map[string]string{"appended": later, "continued": never, "rebuilt": later}
+	if got := skipCaveats(skippingPlan); !maps.Equal(got, want) {
+		t.Errorf("%q", got)
+	}
+}
+
+func TestTheLongestSkipOfAnAppendedPartitionIsAlwaysStored(t *testing.T) {
+	ret := &meta.Return{Topics: []meta.ReturnTopic{{Name: "t", Mode: meta.ModeAppend}}}
+	effects := []meta.GroupEffect{{Group: "a", Topic: "t", Repeats: 1}, {Group: "b", Topic: "t", Skips: 5},
+		{Group: "c", Topic: "t", Skips: 2}}
+	if got := effectsToStore(ret, effects, 1); !slices.Equal(got, effects[:2]) {
+		t.Errorf("%+v", got)
+	}
+}

@@ -1,0 +1,178 @@
+package returnplan
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"tidemark/internal/core/acl"
+	"tidemark/internal/core/errcode"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/note"
+	"tidemark/internal/core/standby/outcome"
+	"tidemark/internal/core/standby/returnplan/findings"
+	"tidemark/internal/core/standby/returnplan/planrecord"
+	"tidemark/internal/core/standby/writeback"
+	"tidemark/internal/core/types"
+)
+
+// planGroups checks that Kafka can take the offsets of the groups that move.
+func planGroups(p *planning, open openTransactions) {
+	d, groups := p.draft, p.facts.Groups
+	p.requireGroups(acl.Read, groups.Names)
+	p.shown.Groups = groups.Names
+	d.CheckGroupTypes(groups.Groups, groups.ServesShares)
+	d.SetGroupSettings(groups.Settings, groups.Shares)
+	if d.Return.MoveClients {
+		explainMemberships(p)
+	} else {
+		p.waitForMembers(groups.ActiveAtKafka)
+		d.Notes.AddFor(noteStopGroups.Explains("The copy starts now, "+
+			"but without --move-clients the cutover waits until you stop the consumers of"), groups.ActiveHere...)
+	}
+	d.Notes.AddFor(warning("groups-stay",
+		"These groups are outside the mirror's filter, so their offsets stay here"), groups.Filtered...)
+	d.Notes.AddFor(findings.OffsetExpiry, groups.Expiring...)
+	waitForOffsets(p, open)
+}
+
+// CheckGroupTypes blocks if Kafka cannot take the groups' offsets. A share group's start offsets move like committed
+// offsets, but Kafka reads and writes them with other requests.
+func (d *Draft) CheckGroupTypes(groups planrecord.Groups, servesShares bool) {
+	for _, name := range groups.Names {
+		isShare, isShareAtKafka := planrecord.Has(groups.Shares, name), planrecord.Has(groups.SharesAtKafka, name)
+		switch {
+		case !isShare && isShareAtKafka:
+			d.Notes.AddFor(blocker("group-type", "Kafka has share groups of these names, which cannot take a consumer "+
+				"group's offsets. Delete them there with kafka-share-groups.sh, or leave the groups out"), name)
+		case isShare && !isShareAtKafka && planrecord.Has(groups.AtKafka, name):
+			d.Notes.AddFor(blocker("group-type", "Kafka has consumer groups of these names, which cannot take a share "+
+				"group's offsets. Delete them there with kafka-consumer-groups.sh, or leave the groups out"), name)
+		}
+	}
+	if servesShares {
+		d.Notes.AddFor(noteShareGroups, groups.Shares...)
+		return
+	}
+	d.Notes.AddFor(blocker("no-share-groups",
+		"Kafka does not serve share groups. Use Kafka 4.2 or later with the feature share.version, "+
+			"or leave these groups out with `tidemark mirror alter %s --groups RE`", d.Mirror), groups.Shares...)
+}
+
+// SetGroupSettings gives groups their configs at Kafka. It blocks if that fails for one of the sorted list required.
+func (d *Draft) SetGroupSettings(settings GroupSettings, required []string) {
+	d.Return.GroupSettings = settings.Changes
+	for _, name := range slices.Sorted(maps.Keys(settings.Rejected)) {
+		switch failure := settings.Rejected[name]; {
+		case !planrecord.Has(required, name):
+			d.Notes.AddFor(findings.SettingsStay, name)
+		case failure.Is(errcode.GroupAuthorizationFailed):
+			d.Deny(acl.AlterConfigs, OnGroup(name), "share groups, to compare and set their settings")
+		default:
+			d.Notes.Add(blocker("share-settings", "%s.", findings.RejectedSettings(errors.New(failure.Text))))
+		}
+	}
+}
+
+// effectsStored bounds the group effects in the return's record.
+const effectsStored = 500
+
+// count counts the committed records in ranges of a partition.
+func (p *planning) count(tp types.TopicPartition, ranges ...writeback.Range) (sum writeback.Count) {
+	for _, r := range ranges {
+		c, _ := ask(p, p.facts.Known.Counts, CountQuestion{TopicPartition: tp, Range: r})
+		sum.Records += c.Records
+		sum.Transactional += c.Transactional
+	}
+	return sum
+}
+
+// planGroupEffects counts the records that each group skips or repeats, and those that applications may double.
+func planGroupEffects(p *planning) {
+	d, effects := p.draft, findEffects(p)
+	slices.SortFunc(effects, func(a, b meta.GroupEffect) int {
+		return cmp.Or(cmp.Compare(a.Group, b.Group), cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
+	})
+	p.shown.GroupEffects = effects
+	d.Notes.Add(note.Detail.Of("group-effects").For(effectLines(effects, p.shown.Topics)...)...)
+	if d.Level >= meta.LevelSafeReturns {
+		d.Return.GroupEffects = effectsToStore(d.Return, effects, effectsStored)
+	}
+	if len(d.Return.GroupEffects) < len(effects) {
+		d.Notes.Add(detail("effects-unstored", "The return cannot store all of the groups' present offsets at Kafka. "+
+			"Keep the output of --dry-run -o json."))
+	}
+	var lines, doubled []string
+	for _, t := range p.topics {
+		var output int64
+		for n, s := range t.surveys {
+			if s.TailRecords > 0 && t.plan.Mode != meta.ModeRebuild && !t.plan.DropsTail(n) {
+				output += p.count(t.partition(n), writeback.Range{From: s.Tail, To: s.KafkaEnd}).Transactional
+			}
+		}
+		if output > 0 {
+			doubled = append(doubled, t.Name)
+			lines = append(lines, fmt.Sprintf("Kafka's %s has %d unmirrored records of committed transactions. "+
+				"Exactly-once applications may have written them again here; with append, both stay.", t.Name, output))
+		}
+	}
+	d.Notes.Add(noteDoubledOutput.About(doubled...).For(findings.FirstLines(lines, "So do %d more topics.")...)...)
+}
+
+// findEffects lists the group offsets that skip or repeat records, or whose value at Kafka shows how much of a tail was
+// read. It leaves out recreated topics, whose old records are not for the groups to read.
+func findEffects(p *planning) (effects []meta.GroupEffect) {
+	atKafka := map[outcome.Position]types.Offset{}
+	for _, o := range p.state().Offsets {
+		atKafka[outcome.PositionOf(o)] = o.Offset
+	}
+	for _, g := range p.facts.Groups.Moving {
+		for _, o := range g.Offsets {
+			t, n, position := p.topic(o.Topic), int(o.Partition), outcome.Position{Group: g.Name, TopicPartition: o.TopicPartition}
+			if n >= len(t.surveys) || t.isRecreatedHere() {
+				continue
+			}
+			old, isAtKafka := atKafka[position]
+			if !isAtKafka {
+				old = types.NoOffset
+			}
+			delete(atKafka, position)
+			s := t.surveys[n]
+			if g.Active { // it keeps reading until the cutover
+				o.Offset = max(o.Offset, s.End)
+			}
+			skipped, repeated := writeback.GroupRanges(t.plan.Mode, s, t.plan.Partitions[n], o.Offset, old)
+			skipped, repeated = withoutDeleted(skipped, t.plan, n), withoutDeleted(repeated, t.plan, n)
+			if len(skipped)+len(repeated) > 0 || old >= 0 && s.TailRecords > 0 {
+				effects = append(effects, meta.GroupEffect{
+					Group: g.Name, Topic: o.Topic, Partition: o.Partition, KafkaOffset: old,
+					Skips: p.count(o.TopicPartition, skipped...).Records, Repeats: p.count(o.TopicPartition, repeated...).Records,
+				})
+			}
+		}
+	}
+	for at, offset := range atKafka {
+		if t := p.topic(at.Topic); t.plan.Mode == meta.ModeRebuild && !t.isRecreatedHere() {
+			effects = append(effects, meta.GroupEffect{Group: at.Group, Topic: at.Topic, Partition: at.Partition, KafkaOffset: offset})
+		}
+	}
+	return effects
+}
+
+// withoutDeleted removes from a group's ranges the records that the plan deletes because they were deleted here.
+func withoutDeleted(ranges []writeback.Range, t *meta.ReturnTopic, partition int) (left []writeback.Range) {
+	if t.DropsTail(partition) {
+		return nil
+	}
+	for _, r := range ranges {
+		if !r.Local {
+			r.From = max(r.From, t.Partitions[partition].Start)
+		}
+		if r.From < r.To {
+			left = append(left, r)
+		}
+	}
+	return left
+}

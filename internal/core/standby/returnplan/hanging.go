@@ -1,0 +1,210 @@
+package returnplan
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"maps"
+	"slices"
+
+	"tidemark/internal/core/acl"
+	"tidemark/internal/core/errcode"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/phrase"
+	"tidemark/internal/core/standby/note"
+	"tidemark/internal/core/standby/returnplan/planrecord"
+	"tidemark/internal/core/standby/returnplan/returnapi"
+	"tidemark/internal/core/standby/txnhistory"
+	"tidemark/internal/core/types"
+)
+
+// A Kafka that has crashed comes back with the group members and open transactions that it had. It ends most of them
+// after their timeouts, so they are blockers that waiting removes. The return aborts the transactions that hang.
+
+const (
+	// LongestTransactionMs is Kafka's default of transaction.max.timeout.ms.
+	LongestTransactionMs = types.Millis(15 * 60_000)
+	// sessionTimeoutMs is the consumers' default. Kafka does not report a member's own.
+	sessionTimeoutMs = types.Millis(45_000)
+	// abortIntervalMs is how often Kafka looks for expired transactions by default.
+	abortIntervalMs = types.Millis(10_000)
+)
+
+// openTransactions is what the later steps need to know of the transactions that are open at Kafka.
+type openTransactions struct {
+	// undecided are the topics with transactions or writes that Kafka may still end.
+	undecided []string
+	// offsetsDenied is set if the user may not search Kafka's offsets topic.
+	offsetsDenied bool
+}
+
+// planHanging decides what becomes of each transaction that is open at Kafka. It precedes the
+// choice of modes, because an abort marker lengthens Kafka's log.
+func planHanging(p *planning) (open openTransactions) {
+	var question OpenQuestion
+	unexplained := map[types.TopicPartition]bool{}
+	for _, t := range p.topics {
+		for n, s := range t.surveys {
+			if s.Undecided {
+				question.Topics = slices.Compact(append(question.Topics, t.Name))
+				unexplained[t.partition(n)] = true
+			}
+		}
+	}
+	found, _ := ask(p, p.facts.Known.Open, question)
+	open.offsetsDenied = found.Failure.Is(errcode.TopicAuthorizationFailed)
+	if found.Failure != nil && !open.offsetsDenied {
+		p.draft.Notes.Add(warning("hanging-unsearched", "Cannot search Kafka's %s for hanging transactions: %s.",
+			txnhistory.OffsetsTopic, found.Failure.Text))
+	}
+	for _, t := range found.Items {
+		delete(unexplained, types.TopicPartition{Topic: t.Topic, Partition: t.Partition})
+		mayEnd := planOpen(p, t)
+		if mayEnd && t.Topic != txnhistory.OffsetsTopic { // its marker would invalidate the plan, also of a rebuild
+			open.undecided = append(open.undecided, t.Topic)
+		}
+	}
+	for tp := range unexplained { // records are being replicated
+		open.undecided = append(open.undecided, tp.Topic)
+	}
+	open.undecided = slices.Compact(planrecord.Sorted(open.undecided))
+	return open
+}
+
+// planOpen plans one open transaction, and reports whether Kafka may still end it.
+func planOpen(p *planning, t OpenTransaction) (mayEnd bool) {
+	d, shown := p.draft, t.HangingTransaction
+	partition := types.TopicPartition{Topic: t.Topic, Partition: t.Partition}.String()
+	overdue := p.facts.Now-t.LastAt > LongestTransactionMs
+	obstacle := ""
+	if !d.Kafka.TakesMarkers {
+		obstacle = d.Lacks(acl.ClusterAction, "the cluster")
+	} else if d.Level < meta.LevelCheckedPlans {
+		obstacle = fmt.Sprintf("that needs feature level %d (`tidemark cluster upgrade`)", meta.LevelCheckedPlans)
+	}
+	switch {
+	case t.IsAlive:
+		return true
+	case planrecord.Has(p.request.Rebuild, t.Topic) && (!t.IsUnproven || overdue):
+		shown.Action, shown.Command = returnapi.HangingDeleted, ""
+		d.Notes.AddFor(loss("hanging-deleted", "The rebuild deletes hanging transactions with their topic. "+
+			"Their records go to the vault, where a replay needs --open-transactions"), partition)
+	case t.IsUnproven:
+		shown.Action = returnapi.HangingUnproven
+		d.Notes.AddFor(warning("hanging-unproven", "Open transactions may be hanging. No coordinator lists their "+
+			"producers, but one may be down or hide them from a user without Describe on the transactional ids"), partition)
+		d.Permissions.Proving.Add(OnAllTransactional, acl.Describe)
+	case obstacle == "":
+		shown.Action, shown.Command = returnapi.HangingAborted, ""
+		d.Notes.AddFor(planAbort(p, t), partition)
+	default:
+		shown.Action = returnapi.HangingManual
+		if !d.Kafka.TakesMarkers {
+			d.Permissions.Needed.Add(OnCluster, acl.ClusterAction)
+		}
+		severity := note.Blocker
+		if t.Topic == txnhistory.OffsetsTopic { // it blocks only if it holds offsets of a group that moves
+			severity = note.Warning
+		}
+		d.Notes.AddFor(severity.Of("hanging").Says("The return cannot abort hanging transactions, because %s. "+
+			"Fix that, or run the listed commands for", obstacle), partition)
+	}
+	p.shown.Hanging = append(p.shown.Hanging, shown)
+	return shown.Action == returnapi.HangingUnproven
+}
+
+// planAbort has the return abort a transaction, adds the marker to the partition's survey, and returns the finding.
+func planAbort(p *planning, t OpenTransaction) note.Note {
+	p.draft.Return.Hanging = append(p.draft.Return.Hanging, meta.HangingTransaction{
+		Topic: t.Topic, Partition: t.Partition, Producer: t.Producer, Epoch: t.Epoch, FirstOffset: t.FirstOffset,
+	})
+	finding := loss("hanging-aborted", "The return first ABORTS hanging transactions, which no coordinator will end. "+
+		"Consumers never get their records, even if a coordinator reports a commit")
+	planned := p.topic(t.Topic)
+	if planned == nil || int(t.Partition) >= len(planned.surveys) {
+		return finding
+	}
+	// If a truncation has reopened the transaction, the failover has aborted it here, and the marker takes an offset
+	// that holds no record.
+	s := &planned.surveys[t.Partition]
+	if p.facts.Mirror.WasTruncated && !hasTail(*s) && s.Blanks > 0 {
+		finding = noteReopened
+		s.Tail++
+		s.Blanks--
+	}
+	s.KafkaEnd++
+	return finding
+}
+
+// withHanging makes a plan id stand for the transactions that the plan aborts, too.
+func withHanging(plan string, aborted []meta.HangingTransaction) string {
+	if len(aborted) == 0 {
+		return plan
+	}
+	sum := sha256.Sum256(fmt.Append(nil, plan, aborted))
+	return hex.EncodeToString(sum[:])[:len(plan)]
+}
+
+func (p *planning) waitFor(what, message string, expected types.Millis) {
+	p.draft.Notes.Add(blocker("wait", "%s", message))
+	p.shown.Waits = append(p.shown.Waits, returnapi.ReturnWait{For: what, ExpectedMs: expected})
+}
+
+func (p *planning) waitForMembers(groups []string) {
+	if len(groups) == 0 {
+		return
+	}
+	what := "the members of " + phrase.Names(groups)
+	p.waitFor(what, fmt.Sprintf("Kafka still has %s. Stop those consumers. Members from before a crash leave after their "+
+		"session.timeout.ms, %s by default.", what, clockTime(sessionTimeoutMs)), sessionTimeoutMs)
+}
+
+// waitForTransactions blocks while Kafka has open transactions on topics, and says when it aborts them.
+func waitForTransactions(p *planning, topics []string) {
+	if len(topics) == 0 {
+		return
+	}
+	what := "open transactions or writes in flight on " + phrase.Names(topics)
+	ongoing, _ := ask(p, p.facts.Known.Ongoing, OngoingQuestion{Topics: topics})
+	for _, broker := range slices.Sorted(maps.Keys(ongoing.Failures)) {
+		p.draft.Notes.Add(warning("transactions-unknown",
+			"Cannot list the open transactions of Kafka's broker %d: %s.", broker, ongoing.Failures[broker]))
+	}
+	if len(ongoing.IDs) == 0 {
+		p.waitFor(what, fmt.Sprintf("Kafka has %s. Stop its producers and wait for their transaction.timeout.ms; "+
+			"Describe on their transactional ids would show how long. "+
+			"Transactions that stay open longer are hanging: abort them with the listed commands.", what), 0)
+		return
+	}
+	left := ongoing.LeftMs + abortIntervalMs
+	p.waitFor(what, fmt.Sprintf("Kafka has %s. Stop the producers %s. Kafka aborts their transactions within %s.",
+		what, phrase.Names(ongoing.IDs), clockTime(left)), left)
+}
+
+// waitForOffsets blocks while a transaction that the return does not abort holds offsets of a
+// moving group. The group's consumers could not fetch their offsets at Kafka.
+func waitForOffsets(p *planning, open openTransactions) {
+	d, pending := p.draft, p.facts.Groups.Pending
+	if open.offsetsDenied && (len(pending) > 0 || len(p.shown.Hanging) > 0) {
+		d.Notes.Add(warning("hanging-unsearched", "%s", d.Lacks(acl.Read,
+			txnhistory.OffsetsTopic+", so hanging transactions there cannot be named or aborted.")))
+		d.Permissions.Proving.Add(OnTopic(txnhistory.OffsetsTopic), acl.Read)
+	}
+	aborts, leaves := map[int32]bool{}, map[int32]bool{}
+	for _, t := range p.shown.Hanging {
+		if t.Topic == txnhistory.OffsetsTopic && t.Action == returnapi.HangingAborted {
+			aborts[t.Partition] = true
+		} else if t.Topic == txnhistory.OffsetsTopic {
+			leaves[t.Partition] = true
+		}
+	}
+	groups := slices.DeleteFunc(slices.Collect(maps.Keys(pending)), func(name string) bool {
+		return aborts[pending[name]] && !leaves[pending[name]]
+	})
+	if len(groups) > 0 {
+		what := "open transactions with offsets of " + phrase.Names(groups)
+		p.waitFor(what, fmt.Sprintf("Kafka has %s, whose consumers could not start there. "+
+			"Stop their producers and wait for their transaction.timeout.ms. "+
+			"Transactions that stay open longer are hanging in __consumer_offsets, and must be aborted.", what), 0)
+	}
+}

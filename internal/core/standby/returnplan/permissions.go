@@ -1,0 +1,204 @@
+package returnplan
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"tidemark/internal/core/acl"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/note"
+	"tidemark/internal/core/standby/outcome"
+	"tidemark/internal/core/standby/returnplan/planrecord"
+	"tidemark/internal/core/standby/returnplan/returnapi"
+)
+
+// Permissions are those that are missing at Kafka.
+type Permissions struct {
+	// The writing user's are Needed, Helpful for speed, or Proving what the preview calls unproven.
+	Needed, Helpful, Proving Grants
+	// OfMirror are those that the mirror's own user needs.
+	OfMirror Grants
+	// Commands grant further optional ones.
+	Commands []string
+}
+
+// Grants has the names of operations, as kafka-acls.sh takes them.
+type Grants map[Resource][]string
+
+// Resource is one at Kafka.
+type Resource struct{ Kind, Name string }
+
+// The resources without a name of their own. OnTransactional stands for the return's transactional ids.
+var (
+	OnCluster          = Resource{Kind: "cluster"}
+	OnTransactional    = Resource{Kind: "transactional-id", Name: planrecord.TransactionalPrefix}
+	OnAllTransactional = Resource{Kind: "all-transactional-ids"}
+)
+
+// OnTopic returns the resource of a topic.
+func OnTopic(name string) Resource { return Resource{Kind: "topic", Name: name} }
+
+// OnGroup returns the resource of a group.
+func OnGroup(name string) Resource { return Resource{Kind: "group", Name: name} }
+
+// OperationNames has the operations that a plan can need.
+var OperationNames = map[acl.Operation]string{
+	acl.Read: "Read", acl.Write: "Write", acl.Create: "Create", acl.Delete: "Delete", acl.Alter: "Alter",
+	acl.Describe: "Describe", acl.ClusterAction: "ClusterAction", acl.DescribeConfigs: "DescribeConfigs",
+	acl.AlterConfigs: "AlterConfigs",
+}
+
+// Add includes operations on a resource.
+func (g *Grants) Add(on Resource, operations ...acl.Operation) {
+	if *g == nil {
+		*g = Grants{}
+	}
+	for _, op := range operations {
+		(*g)[on] = slices.Compact(planrecord.Sorted(append((*g)[on], OperationNames[op])))
+	}
+}
+
+// Lacks says that the user lacks a permission.
+func (d *Draft) Lacks(operation acl.Operation, on string) string {
+	return fmt.Sprintf("%s (see --admin-config) lacks %s on %s", d.Kafka.User.Principal, operation, on)
+}
+
+// Deny blocks because the user lacks a permission. what describes the resource, or precedes its name.
+func (d *Draft) Deny(operation acl.Operation, on Resource, what string) {
+	d.Permissions.Needed.Add(on, operation)
+	n := blocker(returnapi.Denied, "%s lacks permissions at Kafka", d.Kafka.User.Principal).
+		About(OperationNames[operation]).Explains("%s", d.Lacks(operation, what))
+	if on == OnCluster || on == OnTransactional {
+		d.Notes.Add(n)
+	} else {
+		d.Notes.AddFor(n, on.Name)
+	}
+}
+
+// Require blocks unless the user has permissions on a topic.
+func (d *Draft) Require(topic string, operations ...acl.Operation) {
+	for _, operation := range operations {
+		if d.Kafka.Access[topic].Denied.Has(operation) {
+			d.Deny(operation, OnTopic(topic), "topics")
+		}
+	}
+}
+
+// DenyGroups blocks because the user lacks a permission on groups.
+func (d *Draft) DenyGroups(operation acl.Operation, groups []string) {
+	for _, name := range groups {
+		d.Deny(operation, OnGroup(name), "groups")
+	}
+}
+
+func (p *planning) requireGroups(operation acl.Operation, groups []string) {
+	if len(groups) > 0 {
+		denied, _ := ask(p, p.facts.Known.DeniedGroups, GroupQuestion{Groups: groups, Operation: operation})
+		p.draft.DenyGroups(operation, denied)
+	}
+}
+
+func (p *planning) mayTransact() bool {
+	allowed, known := ask(p, p.facts.Known.MayTransact, TransactQuestion{})
+	return allowed || !known
+}
+
+func (p *planning) requireTransactionalIDs() {
+	if !p.mayTransact() {
+		p.draft.Deny(acl.Write, OnTransactional, "transactional ids with the prefix "+planrecord.TransactionalPrefix)
+	}
+}
+
+// IsReadable reports whether the user may read all topics and their settings. Otherwise Plan needs only the facts
+// about permissions and groups.
+func (f *Facts) IsReadable() bool {
+	return !slices.ContainsFunc(f.Topics, func(t Topic) bool {
+		denied := f.Kafka.Access[t.Name].Denied
+		return denied.Has(acl.Read) || denied.Has(acl.DescribeConfigs)
+	})
+}
+
+// checkAccess checks the permissions that every return needs.
+func checkAccess(p *planning) {
+	d, f := p.draft, p.facts
+	for _, t := range f.Topics {
+		d.Require(t.Name, acl.Read, acl.DescribeConfigs)
+		if !f.isSource() || !planrecord.Has(f.Mirror.Fenced, t.Name) {
+			d.Require(t.Name, acl.Write)
+			continue
+		}
+		if f.Kafka.Denied.Has(acl.Alter) {
+			d.Deny(acl.Alter, OnCluster, "the cluster, to remove the switchover's ACL fence.")
+		}
+		if f.Kafka.Access[t.Name].Denied.Has(acl.Write) {
+			d.Return.LiftFence = true
+			d.Notes.Add(noteLiftFence)
+		} else {
+			d.Notes.Add(detail("fence",
+				"The switchover's ACL fence keeps other writers out during the copy, and is removed at the end."))
+		}
+	}
+}
+
+// anticipateGrants adds what a user who cannot even read the topics will need next, so that one
+// round of commands is usually enough.
+func anticipateGrants(p *planning) {
+	missing, kafka := &p.draft.Permissions, p.facts.Kafka
+	for _, name := range p.request.Rebuild {
+		missing.Needed.Add(OnTopic(name), acl.Create, acl.Delete)
+	}
+	for _, t := range p.facts.Topics {
+		if kafka.Access[t.Name].Denied.Has(acl.AlterConfigs) {
+			missing.Needed.Add(OnTopic(t.Name), acl.AlterConfigs)
+		}
+	}
+	for _, op := range []acl.Operation{acl.ClusterAction, acl.DescribeConfigs, acl.AlterConfigs} {
+		if kafka.Denied.Has(op) {
+			missing.Helpful.Add(OnCluster, op)
+		}
+	}
+	if !p.mayTransact() {
+		missing.Needed.Add(OnTransactional, acl.Write)
+	}
+	p.requireGroups(acl.Read, p.facts.Groups.Names)
+}
+
+// checkMirror checks that this cluster can become the standby afterwards.
+func checkMirror(p *planning, c carried) {
+	d, m := p.draft, p.facts.Mirror
+	d.Notes.AddFor(blocker("other-return", "Wait for the return of another mirror"), m.OtherReturns...)
+	for _, name := range m.Restores {
+		d.Notes.Add(blocker("other-restore", "A restore at the source is in progress. "+
+			"Let it finish, or run `tidemark mirror restore %s --to-source --abort`.", name))
+	}
+	if m.Want == meta.WantPaused {
+		d.Notes.Add(blocker("paused", "The mirror is paused. Resume it first."))
+	}
+	if !p.facts.isSource() {
+		d.Notes.Add(note.Outcome.Of("new-source").Says("Kafka cluster %s becomes the mirror's source. "+
+			"Its ACLs then replace the mirrored ones here.", d.Return.ClusterID))
+		if m.HasFence {
+			d.Notes.Add(warning("old-fence",
+				"The old cluster keeps its ACL fence, and `mirror unfence` cannot remove it after this return."))
+		}
+		if !p.facts.Early {
+			d.Notes.AddFor(blocker("still-mirrored", "Fail over the topics that still mirror the old cluster"),
+				m.StillMirrored...)
+		}
+	}
+	if m.LoginFailure != nil {
+		d.Notes.Add(blocker("mirror-login",
+			"The mirror's own user cannot connect to Kafka (see --source-config): %s", m.LoginFailure.Text))
+	}
+	granted := outcome.Grants(slices.AppendSeq(slices.Clone(d.Return.ACLs), maps.Keys(c.acls)), m.User.Principal)
+	for _, name := range slices.Sorted(maps.Keys(m.Denied)) {
+		staysDenied := func(operation acl.Operation) bool {
+			return m.Denied[name].Has(operation) && (len(d.Return.ACLs) == 0 || !granted(name, operation))
+		}
+		if staysDenied(acl.Read) || staysDenied(acl.DescribeConfigs) {
+			d.Notes.AddFor(blocker("mirror-denied", "The mirror's own user needs Read and DescribeConfigs to mirror"), name)
+			d.Permissions.OfMirror.Add(OnTopic(name), acl.Read, acl.DescribeConfigs)
+		}
+	}
+}

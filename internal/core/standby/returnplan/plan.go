@@ -1,0 +1,208 @@
+// Package returnplan decides what a return to Kafka does. Plan is a function of the facts about both clusters and of
+// the operator's request. Package kafkareturn/planning gathers the facts. See docs/internals/return.md.
+package returnplan
+
+import (
+	"cmp"
+	"encoding/json"
+	"slices"
+	"strings"
+
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/note"
+	"tidemark/internal/core/standby/returnplan/findings"
+	"tidemark/internal/core/standby/returnplan/planrecord"
+	"tidemark/internal/core/standby/returnplan/returnapi"
+	"tidemark/internal/core/standby/writeback"
+)
+
+// planBytesMax applies below feature level 6, where the mirror's record is one value. It
+// leaves room for what a return adds later.
+const planBytesMax = 900 << 10
+
+// Result is a plan with its preview.
+type Result struct {
+	// Open is a slice of questions of one kind. Unless it is nil, the rest of the result is only a guess.
+	Open any
+	// Request is the one that was planned, with its lists sorted.
+	Request returnapi.ReturnRequest
+	// Return lacks its id, and what it needs to connect to Kafka.
+	Return *meta.Return
+	// Preview lacks the commands that grant Permissions.
+	Preview     returnapi.ReturnPlan
+	Permissions Permissions
+
+	// toCarry has the kinds of changes that the plan leaves out.
+	toCarry  []string
+	estimate estimate
+}
+
+// planning is what the steps of one call share. They add to the draft and the preview, and pass on all else explicitly.
+type planning struct {
+	facts   *Facts
+	request returnapi.ReturnRequest
+	draft   *Draft
+	shown   returnapi.ReturnPlan
+	// topics are in the order of the facts, once they have been surveyed.
+	topics []*topic
+	// left names the changes that the plan does not carry, and toCarry the kinds with which it would.
+	left, toCarry []string
+	open          any
+}
+
+// Plan plans a return. It does not change the facts.
+func Plan(f *Facts, r returnapi.ReturnRequest) Result {
+	r = Normalized(r)
+	p := newPlanning(f, r, &meta.Return{
+		Phase: meta.ReturnSaving, ClusterID: f.Kafka.ClusterID, Accepted: r.Accept, Carry: r.Carry, Undo: meta.UndoPossible,
+		CopyOnly: r.CopyOnly, TimeoutMs: cmp.Or(r.TimeoutMs, planrecord.DefaultTimeout), MoveClients: f.Clients.Move,
+	})
+	p.draft.Notes.AddFor(noteSkippedTopics, f.Skipped...)
+	p.draft.Notes.AddFor(noteKeptStays, f.Kept...)
+	checkAccess(p)
+	var e estimate
+	switch {
+	case !f.IsReadable():
+		anticipateGrants(p)
+	case p.findTargets():
+		e = p.decide()
+	}
+	p.finish()
+	return p.result(e)
+}
+
+// Normalized returns a request with its lists sorted.
+func Normalized(r returnapi.ReturnRequest) returnapi.ReturnRequest {
+	for _, list := range []*[]string{&r.Topics, &r.Append, &r.Rebuild, &r.Renumber, &r.AllowExpiry, &r.Carry} {
+		*list = slices.Compact(planrecord.Sorted(*list))
+	}
+	return r
+}
+
+func newPlanning(f *Facts, r returnapi.ReturnRequest, ret *meta.Return) *planning {
+	return &planning{
+		facts: f, request: r, draft: &Draft{Mirror: f.Mirror.Name, Level: f.Level, Kafka: &f.Kafka, Return: ret},
+		shown: returnapi.ReturnPlan{Mirror: f.Mirror.Name, ClusterID: ret.ClusterID, Topics: []returnapi.ReturnTopicPlan{}},
+	}
+}
+
+// decide takes the steps in the order of the return, so that each is checked against what the earlier ones leave.
+func (p *planning) decide() estimate {
+	open := planHanging(p)
+	room := planTopics(p)
+	waitForTransactions(p, open.undecided)
+	transacts := planTransactions(p)
+	planGroups(p, open)
+	planReplays(p)
+	planGroupEffects(p)
+	transacts = planClients(p) || transacts
+	deleted := planChanges(p, room)
+	carried := planSecurity(p)
+	checkMirror(p, carried)
+	planRenumberedClients(p)
+	listDifferences(p)
+	e := planDuration(p)
+	planOutcome(p, deleted, carried, e)
+	missing, _ := ask(p, p.facts.Known.MissingAPIs, APIQuestion{
+		Plan: *p.draft.Return, Transacts: transacts, MovesGroups: len(p.facts.Groups.Names) > 0,
+	})
+	p.draft.CheckAPIs(missing)
+	return e
+}
+
+// finish completes the preview, and gives a plan without blockers its id.
+func (p *planning) finish() {
+	d, ret := p.draft, p.draft.Return
+	if d.Level < meta.LevelSafeReturns {
+		encoded, _ := json.Marshal(ret)
+		if len(encoded) > planBytesMax {
+			d.Notes.Add(blocker("plan-size", "The plan is too large to store. "+
+				"Run `tidemark cluster upgrade`, or return fewer topics at a time with --topic."))
+		}
+	}
+	if p.facts.Early {
+		d.Notes.Add(noteEarly)
+	}
+	p.shown.Routine = d.Notes.MoveRoutineLast()
+	p.shown.Settings = ret.Settings
+	recordSteps(d)
+	if !d.IsBlocked() && !p.facts.Early {
+		ret.Plan = withHanging(writeback.PlanID(ret), ret.Hanging)
+		p.shown.Plan = ret.Plan
+	}
+}
+
+func (p *planning) result(e estimate) Result {
+	blockers, others := p.draft.Ranked()
+	p.shown.Blockers = note.Messages(blockers)
+	p.shown.Message = append(p.shown.Message, note.Messages(others)...)
+	p.shown.Findings = slices.Concat(blockers, others)
+	return Result{
+		Open: p.open, Request: p.request, Return: p.draft.Return, Preview: p.shown, Permissions: p.draft.Permissions,
+		toCarry: p.toCarry, estimate: e,
+	}
+}
+
+// recordSteps keeps the preview's steps that the result repeats.
+func recordSteps(d *Draft) {
+	for _, n := range note.Arrange(d.Notes.Gathered()) {
+		switch n.Code {
+		case findings.Restart.Code, findings.RestartStalled.Code:
+			findings.Record(d.Return, n)
+		case noteStopConsumers.Code:
+			findings.Record(d.Return, findings.Restart.About(n.Subjects...))
+		case notePauseOperator.Code:
+			findings.Record(d.Return, findings.ResumeOperator)
+		}
+	}
+}
+
+// Names returns the names of the selected topics.
+func (f *Facts) Names() []string {
+	names := make([]string, len(f.Topics))
+	for i, t := range f.Topics {
+		names[i] = t.Name
+	}
+	return names
+}
+
+// isSource reports whether Kafka is the cluster that the mirror has copied.
+func (f *Facts) isSource() bool { return f.Kafka.ClusterID == f.Mirror.SourceClusterID }
+
+func (f *Facts) followsAbort() bool {
+	return f.Mirror.Last != nil && f.Mirror.Last.Phase == meta.ReturnAborted
+}
+
+// topic returns a planned topic, or nil.
+func (p *planning) topic(name string) *topic {
+	i, found := slices.BinarySearchFunc(p.topics, name, func(t *topic, name string) int { return strings.Compare(t.Name, name) })
+	if !found {
+		return nil
+	}
+	return p.topics[i]
+}
+
+func (p *planning) moves(group string) bool { return planrecord.Has(p.facts.Groups.Names, group) }
+
+func (p *planning) carries(kind string) bool { return planrecord.Has(p.request.Carry, kind) }
+
+// leave notes a change that the plan does not carry.
+func (p *planning) leave(what string) {
+	p.left = append(p.left, what)
+	p.toCarry = append(p.toCarry, meta.CarryChanges)
+}
+
+// state returns what Kafka has. It includes the share groups that do not move only if a log may get shorter.
+func (p *planning) state() State {
+	f := p.facts
+	rebuilds := slices.ContainsFunc(p.request.Rebuild, func(name string) bool { return f.Kafka.Topics[name] != nil })
+	mayShorten := rebuilds || len(f.Mirror.Truncated) > 0 || f.followsAbort() || len(f.Mirror.Earlier) > 0
+	var question StateQuestion
+	for _, name := range planrecord.Sorted(f.Groups.SharesAtKafka) {
+		if mayShorten || p.moves(name) {
+			question.Shares = append(question.Shares, name)
+		}
+	}
+	state, _ := ask(p, f.Known.States, question)
+	return state
+}

@@ -1,0 +1,202 @@
+package returnplan
+
+import (
+	"fmt"
+	"slices"
+
+	"tidemark/internal/core/acl"
+	"tidemark/internal/core/group"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/outcome"
+	"tidemark/internal/core/standby/returnplan/planrecord"
+	"tidemark/internal/core/types"
+)
+
+// positions plans what becomes of the offsets that groups have at Kafka.
+type positions struct {
+	p     *planning
+	state State
+	// deleted are the offsets that were deleted here, sorted.
+	deleted []meta.RestoredOffset
+	// placed maps the offsets that aborted returns may have left, without their metadata, to their local positions.
+	placed map[meta.RestoredOffset]types.Offset
+	// before has the offsets that the difference starts from, in the numbering of the plan.
+	before map[outcome.Position]types.Offset
+}
+
+func newPositions(p *planning, state State, deleted []meta.RestoredOffset) *positions {
+	all := &positions{p: p, state: state, deleted: deleted, placed: earlierPlacements(p), before: map[outcome.Position]types.Offset{}}
+	for _, o := range state.Offsets {
+		if !all.drops(o) {
+			all.before[outcome.PositionOf(o)] = o.Offset
+		}
+	}
+	return all
+}
+
+func bare(o meta.RestoredOffset) meta.RestoredOffset {
+	return meta.RestoredOffset{Group: o.Group, Topic: o.Topic, Partition: o.Partition, Offset: o.Offset}
+}
+
+// earlierPlacements returns the group offsets that aborted returns may have left in Kafka's present topics.
+func earlierPlacements(p *planning) map[meta.RestoredOffset]types.Offset {
+	placed, last := map[meta.RestoredOffset]types.Offset{}, p.facts.Mirror.Last
+	add := func(t *meta.ReturnTopic) {
+		for _, o := range t.Placed {
+			placed[meta.RestoredOffset{Group: o.Group, Topic: t.Name, Partition: o.Partition, Offset: o.Kafka}] = o.Local
+		}
+	}
+	unprepared := map[string]bool{} // rebuilds that were aborted before their copy, and have committed local positions
+	for _, t := range p.topics {
+		if t.earlier != nil {
+			add(t.earlier)
+		}
+		was := last.Topic(t.Name)
+		if was == nil || last.Prepared || was.ID != t.ID || was.Promotions != t.Promotions {
+			continue
+		}
+		unprepared[t.Name] = was.Mode == meta.ModeRebuild
+		if was.KafkaID == t.plan.KafkaID {
+			add(was)
+		}
+	}
+	if last == nil {
+		return placed
+	}
+	for _, o := range last.OldOffsets {
+		t := p.topic(o.Topic)
+		if !unprepared[o.Topic] || int(o.Partition) >= len(t.surveys) {
+			continue
+		}
+		recreated := last.Topic(o.Topic).KafkaID != t.plan.KafkaID
+		if recreated || t.surveys[o.Partition].KafkaEnd == 0 {
+			placed[bare(o)] = o.Offset
+		}
+	}
+	return placed
+}
+
+// drops reports whether one of Kafka's offsets must not be kept.
+func (all *positions) drops(o meta.RestoredOffset) bool {
+	_, deleted := slices.BinarySearchFunc(all.deleted, o, planrecord.CompareOffsets)
+	t := all.p.topic(o.Topic)
+	return deleted || t.plan.Mode == meta.ModeRebuild && t.isRecreatedHere()
+}
+
+// plan records the offsets that the return overwrites, and those that Kafka deletes
+// with rebuilt topics. It returns those of the latter that the return can give back.
+func (all *positions) plan() (kept []meta.RestoredOffset) {
+	p := all.p
+	if p.facts.Level < meta.LevelCheckedPlans {
+		return nil
+	}
+	all.warnOfLost()
+	var rebuilt, overwritten, corrected []meta.RestoredOffset
+	for _, o := range all.state.Offsets {
+		if t := p.topic(o.Topic); t.plan.Recreates() && t.at != nil {
+			rebuilt = append(rebuilt, o)
+			continue
+		}
+		overwritten = append(overwritten, o)
+		if all.keepPlacement(o) {
+			corrected = append(corrected, o)
+		}
+	}
+	kept = all.keepInRebuilt(rebuilt)
+	affected := slices.Compact(planrecord.Sorted(slices.Concat(planrecord.GroupsOf(kept), planrecord.GroupsOf(corrected))))
+	p.waitForMembers(slices.DeleteFunc(affected, func(name string) bool { return !all.staysActive(name) }))
+	p.draft.Return.OldOffsets = slices.SortedFunc(slices.Values(slices.Concat(kept, overwritten)), planrecord.CompareOffsets)
+	p.draft.Notes.AddFor(warning("offsets-corrected", "After the copy, the return corrects offsets at Kafka that do not fit "+
+		"it. Until then, do not start these groups"), planrecord.GroupsOf(corrected)...)
+	p.requireGroups(acl.Read, planrecord.GroupsOf(corrected))
+	return kept
+}
+
+// staysActive reports whether a group has members at Kafka that the cutover does not deal with.
+func (all *positions) staysActive(name string) bool {
+	return planrecord.Has(all.state.Active, name) && !all.p.moves(name)
+}
+
+// keepInRebuilt returns the values that offsets get in rebuilt topics, where other records replace the tail.
+func (all *positions) keepInRebuilt(offsets []meta.RestoredOffset) (kept []meta.RestoredOffset) {
+	if len(offsets) == 0 {
+		return nil
+	}
+	p := all.p
+	denied, _ := ask(p, p.facts.Known.DeniedGroups, GroupQuestion{Groups: planrecord.GroupsOf(offsets), Operation: acl.Read})
+	for _, o := range offsets {
+		t := p.topic(o.Topic)
+		if int(o.Partition) >= len(t.surveys) || all.drops(o) {
+			continue
+		}
+		s := t.surveys[o.Partition]
+		sameBelow := s.Tail // below it, the two logs have each record at the same offset
+		if len(s.Map) > 0 {
+			sameBelow = s.Map[0].Above
+		}
+		to := outcome.KeptOffset(o.Offset, sameBelow, s.Start)
+		if local, known := all.placed[bare(o)]; known {
+			all.before[outcome.PositionOf(o)] = local
+			to = outcome.KeptOffset(local, s.End, s.Start)
+		}
+		waived := outcome.Accepted(p.request.Accept).Has(outcome.GroupPosition, o.Topic)
+		if slices.Contains(denied, o.Group) || waived && all.staysActive(o.Group) {
+			continue
+		}
+		moved := planrecord.MovedTo(o, to)
+		if t.plan.Renumber || sameBelow < s.KafkaEnd {
+			moved.Metadata = group.PortableMetadata(o.Metadata)
+		}
+		if moved.Metadata != o.Metadata && !p.moves(o.Group) {
+			p.draft.Notes.AddFor(NoteMetadataCleared, o.Group)
+		}
+		kept = append(kept, moved)
+	}
+	return kept
+}
+
+// keepPlacement stores what is known of an offset in a topic that Kafka keeps.
+// It reports whether the offset may need a correction that the cutover does not make.
+func (all *positions) keepPlacement(o meta.RestoredOffset) bool {
+	t := all.p.topic(o.Topic)
+	isKept := !t.plan.Recreates() && int(o.Partition) < len(t.surveys) && !all.drops(o)
+	if !isKept || all.p.facts.Level < meta.LevelLongRunning {
+		return false
+	}
+	s := t.surveys[o.Partition]
+	local, known := all.placed[bare(o)]
+	switch { // a forced abort or an older release's stores no positions
+	case known:
+	case o.Offset <= s.KafkaEnd:
+		return false
+	case t.plan.Series != "" || len(s.Map) > 0: // the offset may be in either numbering
+		local = s.Shared()
+	case t.WasMirrored: // no rebuild has happened, so Kafka has lost what the group has read
+		local = min(o.Offset, max(s.Mirrored, s.Shared()))
+	default:
+		local = o.Offset
+	}
+	if hasTail(s) { // the group has not read the tail
+		local = min(local, s.Shared())
+	}
+	t.plan.Placed = append(t.plan.Placed, meta.PlacedOffset{Group: o.Group, Partition: o.Partition, Kafka: o.Offset, Local: local})
+	mayChange := t.plan.Renumber || t.plan.Partitions[o.Partition].Map.Position(local) != o.Offset
+	return mayChange && !all.p.moves(o.Group)
+}
+
+// warnOfLost names the offsets that an aborted rebuild has not given back. The new plan replaces their record.
+func (all *positions) warnOfLost() {
+	p, last := all.p, all.p.facts.Mirror.Last
+	if !p.facts.followsAbort() {
+		return
+	}
+	for _, o := range last.OldOffsets {
+		_, isAtKafka := slices.BinarySearchFunc(all.state.Offsets, o, planrecord.CompareOffsets)
+		wasDeleted := p.topic(o.Topic) != nil && last.Topic(o.Topic).Mode == meta.ModeRebuild
+		if wasDeleted && !isAtKafka && !p.moves(o.Group) {
+			p.draft.Notes.AddFor(warning("offsets-lost", "These groups have no offsets at Kafka after an aborted rebuild. "+
+				"Set them before you start the groups. Their positions in the logs here were"),
+				fmt.Sprintf("%s at %s (%d)", o.Group, planrecord.PartitionOf(o), o.Offset))
+		}
+	}
+}

@@ -1,0 +1,56 @@
+package returnplan
+
+import (
+	"fmt"
+	"slices"
+
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/phrase"
+	"tidemark/internal/core/standby/note"
+	"tidemark/internal/core/standby/returnplan/returnapi"
+)
+
+// Improved returns a request with the modes that the plan leaves open and the changes that it leaves out. If there are
+// none, it renumbers the topics that are too slow. It reports false if the plan needs nothing. Each improvement adds
+// options, so a series of them ends.
+func (result Result) Improved() (returnapi.ReturnRequest, bool) {
+	r := result.Request
+	r.Carry = slices.Concat(r.Carry, result.toCarry)
+	for _, t := range result.Preview.Topics {
+		switch t.Recommended {
+		case meta.ModeRebuild:
+			r.Rebuild = append(slices.Clip(r.Rebuild), t.Topic)
+		case meta.ModeAppend:
+			r.Append = append(slices.Clip(r.Append), t.Topic)
+		}
+	}
+	options := func(r returnapi.ReturnRequest) int {
+		r = Normalized(r)
+		return len(r.Carry) + len(r.Rebuild) + len(r.Append) + len(r.Renumber)
+	}
+	if options(r) == options(result.Request) {
+		r.Renumber = slices.Concat(r.Renumber, result.estimate.renumber)
+	}
+	return r, options(r) > options(result.Request)
+}
+
+// Recommend returns the preview of the last of a series of improved plans, with the reasons for its choices.
+func Recommend(series []Result) *returnapi.ReturnPlan {
+	last := series[len(series)-1]
+	chosen, caveats := last.Preview, skipCaveats(last.Preview)
+	chosen.Topics = slices.Clone(chosen.Topics)
+	for step, earlier := range series[:len(series)-1] {
+		for i, t := range earlier.Preview.Topics {
+			if t.Recommended != "" {
+				chosen.Topics[i].Recommended, chosen.Topics[i].Why = t.Recommended, t.Why+caveats[t.Topic]
+			}
+		}
+		if len(series[step+1].Request.Renumber) > len(earlier.Request.Renumber) {
+			why := fmt.Sprintf("%s This plan therefore RENUMBERS %s. To keep their offsets, give the plan's other flags "+
+				"without --renumber, with --yes.", earlier.estimate.why(), phrase.Names(earlier.estimate.renumber))
+			chosen.Message = slices.Concat([]string{why}, chosen.Message)
+			chosen.Findings = slices.Concat(chosen.Findings, note.Warning.Of(returnapi.TooSlow).For(why))
+		}
+	}
+	return &chosen
+}

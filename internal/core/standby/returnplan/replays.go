@@ -1,0 +1,209 @@
+package returnplan
+
+import (
+	"cmp"
+	"slices"
+
+	"tidemark/internal/core/acl"
+	"tidemark/internal/core/errcode"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/note"
+	"tidemark/internal/core/standby/returnplan/planrecord"
+	"tidemark/internal/core/standby/txnhistory"
+	"tidemark/internal/core/standby/writeback"
+	"tidemark/internal/core/types"
+)
+
+var replayNotes = map[string]note.Note{
+	meta.ReplayAll: NoteReplay.Explains("Afterwards, `vault replay --return` writes these topics' unmirrored records to Kafka again"),
+	meta.ReplayPart: NoteReplay.Explains("Afterwards, `vault replay --return` writes these topics' unmirrored records to Kafka again, " +
+		"without the output of exactly-once applications"),
+	meta.ReplayNone: detail("rewritten", "These topics' unmirrored records are output of exactly-once applications, "+
+		"which derive it from their input again. A replay would double records, so `vault replay --return` leaves out"),
+	meta.ReplayReview: loss("withheld",
+		"These topics' unmirrored records may be output of exactly-once applications, or have input or output that stays at Kafka. "+
+			"Review them: a replay might double records, so `vault replay --return` leaves out"),
+}
+
+// planReplays recommends modes and replays for whole applications.
+func planReplays(p *planning) {
+	consumed := map[string]bool{}
+	for _, g := range p.facts.Groups.Moving {
+		for _, o := range g.Offsets {
+			consumed[o.Topic] = true
+		}
+	}
+	var facts []writeback.TopicFacts
+	for _, t := range p.topics {
+		facts = append(facts, t.applicationFacts(consumed[t.Name]))
+	}
+	commits := findCommits(p, facts)
+	advice := writeback.Advise(facts, commits)
+	for i, t := range p.topics {
+		f, a := facts[i], advice[t.Name]
+		if f.Mode == "" {
+			t.shown.Recommended, t.shown.Why = a.Mode, a.Why
+		}
+		if a.NeedsPartitions && f.Mode != meta.ModeRebuild { // a rebuild has asked for them
+			t.requirePartitions()
+		}
+		if t.plan.Mode == "" {
+			continue
+		}
+		a.Replay = replayOfLiveTail(t, a.Replay)
+		t.shown.Replay = a.Replay
+		if f.Mode == meta.ModeAppend && t.shown.TailRecords > 0 {
+			p.draft.Notes.AddFor(loss("not-exactly-once", "These exactly-once applications may miss or repeat records, "+
+				"because a topic of theirs is appended to and not rebuilt"), a.Groups...)
+		}
+		if f.Mode == meta.ModeAppend && f.Misplaces != "" {
+			t.add(loss("append-misplaces", "Only --rebuild gives the right records, because %s, in", f.Misplaces))
+		}
+		isShifted := slices.ContainsFunc(t.plan.Partitions, func(p meta.ReturnPartition) bool { return p.Map.Shift() != 0 })
+		if commits.TwoPhase && isShifted {
+			t.add(noteShiftsSavepoint)
+		}
+		planReplay(t, a)
+	}
+}
+
+// findCommits finds out which producers commit offsets at Kafka, if a tail or a choice depends on that.
+func findCommits(p *planning, facts []writeback.TopicFacts) (commits writeback.Commits) {
+	d, groups := p.draft, p.facts.Groups
+	var tails writeback.TailWriters
+	var isNeeded, hasTransactions, isTruncated bool
+	for _, t := range facts {
+		tails.Add(t.Writers)
+		isNeeded = isNeeded || t.Mode == "" || t.Writers.Any()
+		hasTransactions = hasTransactions || t.Transactional
+		isTruncated = isTruncated || t.Truncated
+	}
+	// Kafka does not list the groups that the user is denied. The modes, and so the grants, must not change once it does.
+	// Nor does it list those that have expired there since they wrote a tail.
+	question := CommitQuestion{
+		Groups: slices.Clone(groups.AtKafka), Since: cmp.Or(tails.FirstCommitAt, p.facts.Now) - LongestTransactionMs,
+	}
+	for _, name := range groups.Names {
+		mayBeUnlisted := len(tails.Producers) > 0 || d.Permissions.Needed[OnGroup(name)] != nil
+		if mayBeUnlisted && !planrecord.Has(groups.AtKafka, name) {
+			question.Groups = append(question.Groups, name)
+		}
+	}
+	var found Commits
+	if isNeeded && len(question.Groups) > 0 {
+		found, _ = ask(p, p.facts.Known.Commits, question)
+	}
+	if found.Failure != nil && hasTransactions {
+		d.Notes.Add(warning("applications-unknown", "Cannot read Kafka's %s, so it is unproven which topics belong to "+
+			"exactly-once applications: %s.", txnhistory.OffsetsTopic, found.Failure.Text))
+		if found.Failure.Is(errcode.TopicAuthorizationFailed) {
+			d.Permissions.Proving.Add(OnTopic(txnhistory.OffsetsTopic), acl.Read)
+		}
+	}
+	commits = found.Commits
+	commits.List = slices.Clone(commits.List)
+	for i, c := range commits.List {
+		commits.List[i].Moves = p.moves(c.Group)
+	}
+	areAtOldKafka := isTruncated && !p.facts.isSource()
+	commits.Incomplete = commits.Incomplete || found.Failure != nil || areAtOldKafka
+	commits.TwoPhase = len(p.facts.Clients.TwoPhase.Items) > 0
+	return commits
+}
+
+// replayOfLiveTail returns the advice for a replay, or "" if a deletion here has made the whole tail obsolete. The output
+// of exactly-once applications keeps its advice, because they delete it once they have processed it, and write it again.
+func replayOfLiveTail(t *topic, scope string) string {
+	isLive := false
+	for n, s := range t.surveys {
+		if scope == meta.ReplayNone && !t.isRecreatedHere() && t.plan.DropsTail(n) {
+			t.plan.Partitions[n].ObsoleteTail = types.TopicID{}
+		}
+		isLive = isLive || s.Writers.Any() && !t.plan.DropsTail(n) || len(t.plan.Partitions[n].Truncated) > 0
+	}
+	if !isLive {
+		return ""
+	}
+	return scope
+}
+
+// planReplay stores what a replay of a topic's tails needs to know.
+func planReplay(t *topic, a writeback.Advice) {
+	d, plan := t.p.draft, t.plan
+	if a.Replay != "" && !t.p.facts.Mirror.OffsetsAreConsistent {
+		d.Notes.AddFor(loss("inconsistent-failover", "No consistent failover covered the offsets of these "+
+			"applications, so they may have missed or repeated records at the failover point"), a.Groups...)
+	}
+	switch {
+	case a.Replay == "":
+	case d.Level < meta.LevelCheckedPlans && a.Replay != meta.ReplayAll:
+		t.add(note.Before.Of("upgrade").Asks("Run `tidemark cluster upgrade` first. " +
+			"Otherwise `vault replay --return` can double records, unless its --only leaves out"))
+	default:
+		t.add(replayNotes[a.Replay])
+	}
+	if d.Level < meta.LevelCheckedPlans {
+		return
+	}
+	if a.Replay != "" {
+		plan.Replay = &meta.TailReplay{Scope: a.Replay, Rewritten: a.Rewritten, Older: slices.ContainsFunc(t.surveys, hasOlderAtKafka)}
+	}
+	plan.Replay = mergeReplays(abortedReplay(t), plan.Replay)
+	if plan.Replay != nil && t.Compact && d.Level >= meta.LevelFaithful {
+		replay := *plan.Replay
+		replay.Divergences = divergences(t)
+		plan.Replay = &replay
+	}
+}
+
+// divergences says where the records begin that were written here after the failover. An aborted return's still hold.
+func divergences(t *topic) (all []meta.Divergence) {
+	for n, s := range t.surveys {
+		d, local := meta.Divergence{Offset: s.Shared(), Compacted: s.NewerGaps > 0}, t.Partitions[n]
+		if len(s.Map) > 0 && !s.Renumbered { // an aborted return has appended to an earlier tail
+			d.Offset, d.Compacted = min(d.Offset, s.Map[0].Above), true
+		}
+		if earlier := t.plan.Replay.Divergences; n < len(earlier) {
+			d.Offset, d.Compacted = min(d.Offset, earlier[n].Offset), true
+		}
+		if failover := local.Failover; failover != nil {
+			d.At = failover.At
+			// Mirrored records that Kafka has lost are older than whatever it has instead.
+			d.Renumbered = d.Offset < failover.LogEnd && !t.plan.Renumber // the cutover sets it for such a topic
+			d.Offset = max(d.Offset, failover.LogEnd)
+		}
+		if local.KeepsTombstones {
+			d.Stay = &meta.StayRecords{From: d.Offset}
+		}
+		d.Trimmed = s.Start > d.Offset
+		all = append(all, d)
+	}
+	return all
+}
+
+// abortedReplay returns the advice for a tail that an aborted return has already deleted at Kafka, or nil.
+func abortedReplay(t *topic) *meta.TailReplay {
+	if t.earlier != nil {
+		return t.earlier.Replay
+	}
+	last := t.abortedRebuild()
+	if last == nil || last.Promotions != t.Promotions || last.KafkaID == t.plan.KafkaID {
+		return nil
+	}
+	return last.Replay
+}
+
+// mergeReplays combines the advice for two tails of a topic. Either may be nil.
+func mergeReplays(a, b *meta.TailReplay) *meta.TailReplay {
+	if a == nil || b == nil {
+		return cmp.Or(a, b)
+	}
+	merged := &meta.TailReplay{Scope: meta.ReplayPart, Older: a.Older || b.Older, Divergences: a.Divergences}
+	merged.Rewritten = slices.Compact(slices.Sorted(slices.Values(slices.Concat(a.Rewritten, b.Rewritten))))
+	if a.Scope == b.Scope {
+		merged.Scope = a.Scope
+	} else if a.Scope == meta.ReplayReview || b.Scope == meta.ReplayReview {
+		merged.Scope = meta.ReplayReview
+	}
+	return merged
+}

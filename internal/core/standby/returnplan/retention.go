@@ -1,0 +1,146 @@
+package returnplan
+
+import (
+	"fmt"
+	"slices"
+
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/phrase"
+	"tidemark/internal/core/standby/outcome"
+	"tidemark/internal/core/standby/returnplan/planrecord"
+	"tidemark/internal/core/standby/writeback"
+	"tidemark/internal/core/types"
+)
+
+// presentConfigs returns the settings that Kafka's topic has before the return.
+func presentConfigs(c writeback.Configs) writeback.Configs {
+	return writeback.Configs{Set: c.Set, Inherited: c.Inherited}
+}
+
+// checkRetention blocks if Kafka would delete records that this cluster keeps, and states what
+// expires anyway. It returns the counts summed over the partitions, and the largest sizes.
+func (t *topic) checkRetention() (all writeback.Forecast) {
+	d, final, kafka := t.p.draft, t.target.Configs, t.target.Configs.Retention()
+	headless := false // Kafka's log starts above records that are kept here
+	for n, s := range t.surveys {
+		f := s.Forecast
+		if f == nil {
+			d.Notes.Add(blocker("old-broker", "A broker runs an older Tidemark that cannot check what Kafka would "+
+				"keep. Finish the rolling upgrade first."))
+			return all
+		}
+		all.Due += f.Due
+		all.TooOld += f.TooOld
+		all.Keyless += f.Keyless
+		all.LargestBatch = max(all.LargestBatch, f.LargestBatch)
+		headless = headless || !t.plan.Recreates() && f.Kept < s.Shared() && s.Map.Position(f.Kept) < s.KafkaStart
+		if f.Bytes > all.Bytes {
+			all.Bytes, all.Fillers = f.Bytes, f.Fillers
+		}
+		if d.Level >= meta.LevelSafeReturns && !planrecord.Covers(t.p.request.AllowExpiry, t.Name) {
+			t.plan.Partitions[n].Room = f.Room(kafka)
+		}
+	}
+	if all.Outgrows(kafka) {
+		t.wouldLose(fmt.Sprintf("a partition needs %d bytes there, of which %d fill compacted offsets, and retention.bytes is %d",
+			all.Bytes, all.Fillers, kafka.Bytes), "Raise retention.bytes of the topic here well above that")
+	} else if kafka.Bytes >= 0 && all.Fillers > 0 {
+		d.Notes.Add(detail("filler-bytes", "Topic %s: up to %d bytes of a partition fill compacted offsets. "+
+			"They count against retention.bytes=%d at Kafka until its cleaner removes them.", t.Name, all.Fillers, kafka.Bytes))
+	}
+	// Otherwise it is usually an application's DeleteRecords that was not mirrored.
+	if headless && (t.Compact || t.earlier != nil) {
+		t.wouldLose("its log already starts above records that cleanup.policy and retention keep here", "Choose --rebuild")
+	}
+	if presentConfigs(final).Retention().Compact && !t.Compact && !t.plan.Recreates() {
+		t.needsRebuild = "Kafka may have compacted records that are kept here"
+		t.add(loss("compacted-at-kafka", "Kafka's present cleanup.policy may have compacted records that "+
+			"this cluster still has. Only --rebuild restores them"))
+	}
+	if all.TooOld > 0 {
+		t.wouldLose(fmt.Sprintf("%d records are older than its retention.ms of %d", all.TooOld, kafka.Ms),
+			"Set a longer retention.ms on the topic here")
+	}
+	if n := countOutlived(t); n > 0 {
+		t.wouldLose(phrase.Count(n, "record")+" outlived retention.ms here, because the source's outage did not count as age",
+			"Let the groups read them, or set a longer retention.ms on the topic here and choose --rebuild")
+	}
+	if lag := final.Number(writeback.CompactionLag); kafka.Compact && !t.Compact {
+		t.wouldLose("it compacts the topic, and this cluster does not", "Set the same cleanup.policy on both clusters")
+	} else if kafka.Compact && lag < int64(t.MinCompactionLagMs) {
+		t.wouldLose(fmt.Sprintf("its min.compaction.lag.ms is %d, and %d here", lag, t.MinCompactionLagMs),
+			"Set the same value on both clusters")
+	}
+	if all.Keyless > 0 {
+		d.Notes.Add(loss("keyless", "Topic %s: %d records have no key. "+
+			"They are copied, and compaction then removes them.", t.Name, all.Keyless))
+	}
+	return all
+}
+
+// countOutlived counts the records that only an outage has kept. It leaves out those that every group of the topic has
+// read: Kafka would have deleted them by now if it had never failed, and nobody misses them.
+func countOutlived(t *topic) (records int64) {
+	if !slices.ContainsFunc(t.surveys, func(s writeback.Survey) bool { return s.Forecast.Outlived > 0 }) {
+		return 0
+	}
+	readers, finished := map[string]bool{}, map[int32]int{}
+	for _, g := range t.p.facts.Groups.Moving {
+		for _, o := range g.Offsets {
+			if o.Topic != t.Name {
+				continue
+			}
+			readers[g.Name] = true
+			if int(o.Partition) < len(t.surveys) && o.Offset >= t.surveys[o.Partition].Forecast.OutlivedEnd {
+				finished[o.Partition]++
+			}
+		}
+	}
+	for n, s := range t.surveys {
+		if len(readers) == 0 || finished[int32(n)] < len(readers) {
+			records += s.Forecast.Outlived
+		}
+	}
+	return records
+}
+
+// wouldLose blocks the plan, unless the operator has accepted the loss.
+func (t *topic) wouldLose(why, remedy string) {
+	d, lost := t.p.draft, fmt.Sprintf("Kafka would delete records of topic %s that this cluster keeps: %s.", t.Name, why)
+	switch {
+	case !planrecord.Covers(t.p.request.AllowExpiry, t.Name):
+		d.Notes.Add(blocker("expiry", "%s %s, or accept the loss with --allow-expiry %s.", lost, remedy, t.Name))
+	case d.Level < meta.LevelSafeReturns:
+		d.Notes.Add(blocker("upgrade", "Run `tidemark cluster upgrade`; --allow-expiry needs feature level 6."))
+	default:
+		t.plan.MayExpire = true
+		d.Notes.Add(loss("expiry", "%s You accepted this with --allow-expiry.", lost))
+	}
+}
+
+// expireOlderAtKafka applies the final settings to the records that Kafka has below a partition's local log start.
+func expireOlderAtKafka(t *topic, n int, log *outcome.Log) {
+	s, placed := t.surveys[n], t.plan.Partitions[n]
+	end := min(s.Map.Position(s.Start), s.Tail)
+	if end <= s.KafkaStart || planrecord.Deletes(t.plan.Mode, placed) || placed.Start > 0 {
+		return
+	}
+	present, final := presentConfigs(t.target.Configs).Retention(), t.target.Configs.Retention()
+	// Kafka does not say at which offset a size is reached, or which keys are superseded.
+	losesAny := isLowerLimit(final.Bytes, present.Bytes) || final.Compact && !present.Compact
+	var keptNow, keptThen types.Offset
+	if losesAny {
+		keptNow, keptThen = t.p.firstWithin(t.partition(n), present.Ms, end), end
+	} else if isLowerLimit(int64(final.Ms), int64(present.Ms)) {
+		keptNow = t.p.firstWithin(t.partition(n), present.Ms, end)
+		keptThen = t.p.firstWithin(t.partition(n), final.Ms, end)
+	}
+	log.Expired = max(log.Expired, keptThen)
+	log.Irreplaceable = int64(max(0, keptThen-max(s.KafkaStart, log.Deleted, keptNow)))
+	if log.Irreplaceable == 0 || keptThen < end {
+		t.add(noteOlderAtKafka)
+	}
+}
+
+// isLowerLimit compares two limits, of which a negative one is none.
+func isLowerLimit(a, b int64) bool { return a >= 0 && (b < 0 || a < b) }

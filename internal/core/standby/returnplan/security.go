@@ -1,0 +1,277 @@
+package returnplan
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"tidemark/internal/core/acl"
+	"tidemark/internal/core/errcode"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/phrase"
+	"tidemark/internal/core/standby/note"
+	"tidemark/internal/core/standby/outcome"
+	"tidemark/internal/core/standby/returnplan/planrecord"
+	"tidemark/internal/core/standby/returnplan/returnapi"
+)
+
+// A return can give Kafka all ACLs and quotas that apply here, or those that were changed since the failover.
+// It removes only those that were removed here.
+
+// AllowEveryone is the broker setting that opens the resources without ACLs.
+const AllowEveryone = "allow.everyone.if.no.acl.found"
+
+// carried has Kafka's present ACLs and quotas, if the plan changes them, and the permissions that must survive that.
+type carried struct {
+	acls   map[acl.Binding]bool
+	quotas map[meta.QuotaKey]string
+	needs  []outcome.Need
+}
+
+func bindings(list []ACL) map[acl.Binding]bool {
+	set := map[acl.Binding]bool{}
+	for _, a := range list {
+		set[a.Binding] = true
+	}
+	return set
+}
+
+func quotaValues(list []Quota) map[meta.QuotaKey]string {
+	values := map[meta.QuotaKey]string{}
+	for _, q := range list {
+		values[q.QuotaKey] = q.Value
+	}
+	return values
+}
+
+func planSecurity(p *planning) (c carried) {
+	carriesChanges := p.carries(meta.CarryChanges) && !p.facts.Early
+	added, removed := changedACLs(p)
+	if p.carries(meta.CarryACLs) || carriesChanges && len(added)+len(removed) > 0 {
+		c.acls = planACLs(p)
+	}
+	if c.acls != nil {
+		c.needs = findNeeds(p)
+	}
+	var wanted []Quota
+	if carriesChanges && len(changedQuotas(p)) > 0 {
+		wanted = p.facts.Changes.Quotas
+	}
+	if p.carries(meta.CarryQuotas) {
+		wanted = slices.Concat(wanted, p.facts.Security.Quotas)
+	}
+	if len(wanted) > 0 {
+		c.quotas = planQuotas(p, quotaValues(wanted))
+	}
+	return c
+}
+
+// planACLs plans the ACLs to add, and returns those that Kafka has. It returns nil, and blocks, if none can be added.
+func planACLs(p *planning) map[acl.Binding]bool {
+	d, security := p.draft, p.facts.Security
+	switch failure := security.KafkaACLs.Failure; {
+	case failure.Is(errcode.SecurityDisabled):
+		d.Notes.Add(blocker("no-authorizer", "Kafka has no authorizer, so it cannot take ACLs. "+
+			"Set authorizer.class.name there, or leave acls out of --carry."))
+		return nil
+	case failure.Is(errcode.ClusterAuthorizationFailed), d.Kafka.Denied.Has(acl.Alter):
+		d.Deny(acl.Alter, OnCluster, "the cluster, to add ACLs.")
+		return nil
+	case failure != nil:
+		d.Notes.Add(changesUnknown(failure))
+		return nil
+	}
+	present, left := bindings(security.KafkaACLs.Items), 0
+	for _, a := range security.ACLs {
+		_, isChanged := slices.BinarySearchFunc(p.facts.Changes.ACLs, a.Binding, acl.Compare)
+		switch {
+		case present[a.Binding], !isChanged && !p.carries(meta.CarryACLs):
+		case a.IsOfFence:
+			d.Notes.AddFor(note.After.Of("fence-acls").Asks("These ACLs are not carried, "+
+				"because they are removed with the switchover's fence. Add them at Kafka afterwards"), a.String())
+		case a.IsExcluded || a.IsForeign:
+			left++
+		default:
+			d.Return.ACLs = append(d.Return.ACLs, a.Binding)
+		}
+	}
+	slices.SortFunc(d.Return.ACLs, acl.Compare)
+	if left > 0 {
+		d.Notes.Add(warning("acls-left", "%d ACLs are not carried, "+
+			"because they belong to another mirror or are outside this mirror's ACL filter.", left))
+	}
+	if outcome.MayLockOutBrokers(present, d.Return.ACLs, security.MayAllowEveryone) {
+		d.Notes.Add(blocker("broker-lockout", "The ACLs on the cluster could lock out Kafka's own brokers, "+
+			"which no abort can undo: one denies everyone, or they are its first and %s may be true. Create them at "+
+			"Kafka yourself, together with the brokers' grants, or add CLUSTER to mirror.acl.exclude.", AllowEveryone))
+	}
+	if outcome.RemovesBrokerGrant(d.Return.Deletions.ACLs) {
+		d.Notes.Add(blocker("broker-lockout", "Removing an ACL that allows ClusterAction could lock out Kafka's own "+
+			"brokers. Remove it at Kafka yourself, or add CLUSTER to mirror.acl.exclude."))
+	}
+	return present
+}
+
+// applicationNeeds are the operations that running applications use.
+var applicationNeeds = map[acl.ResourceType][]acl.Operation{
+	acl.Topic: {acl.Read, acl.Write}, acl.Group: {acl.Read}, acl.TransactionalID: {acl.Write},
+}
+
+// findNeeds lists the permissions that the carried ACLs must not take away.
+func findNeeds(p *planning) (needs []outcome.Need) {
+	need := func(user User, resource acl.ResourceType, names []string, operations ...acl.Operation) {
+		for _, name := range names {
+			for _, op := range operations {
+				needs = append(needs, outcome.Need{
+					Principal: user.Principal, Operation: op, Resource: resource, Name: name, MayBeAnyone: user.IsGuessed,
+				})
+			}
+		}
+	}
+	f, ret := p.facts, p.draft.Return
+	writer, reader, topics := f.Kafka.User, f.Mirror.User, f.Names()
+	need(writer, acl.Cluster, []string{acl.ClusterName}, acl.Alter, acl.AlterConfigs, acl.ClusterAction)
+	need(writer, acl.Topic, topics, acl.Describe, acl.Read, acl.Write, acl.Delete, acl.DescribeConfigs, acl.AlterConfigs)
+	need(writer, acl.Group, f.Groups.Names, acl.Read)
+	need(writer, acl.Group, f.Groups.Shares, acl.AlterConfigs, acl.DescribeConfigs)
+	need(reader, acl.Group, f.Groups.Shares, acl.DescribeConfigs)
+	need(writer, acl.TransactionalID, []string{planrecord.TransactionalPrefix}, acl.Write)
+	need(writer, acl.Topic, planrecord.DeletedNames(ret.Deletions.Topics), acl.Describe, acl.Delete)
+	need(writer, acl.Group, planrecord.DeletedGroups(ret.Deletions), acl.Describe, acl.Delete)
+	need(reader, acl.Topic, topics, acl.Describe, acl.Read, acl.DescribeConfigs)
+	need(reader, acl.Group, f.Groups.Names, acl.Describe)
+	need(reader, acl.Cluster, []string{acl.ClusterName}, acl.Describe, acl.DescribeConfigs)
+	for _, b := range ret.ACLs {
+		namesMoved := b.Resource == acl.Topic && planrecord.Has(topics, b.Name) || b.Resource == acl.Group && p.moves(b.Name)
+		coversOthers := b.Pattern != acl.Literal || !namesMoved
+		if f.Security.MayAllowEveryone && coversOthers {
+			need(User{Principal: "any other user of Kafka"}, b.Resource, []string{b.Name}, applicationNeeds[b.Resource]...)
+		}
+	}
+	return needs
+}
+
+// planQuotas plans the quotas to set or remove, and returns those that Kafka has, or nil if it does not say.
+func planQuotas(p *planning, wanted map[meta.QuotaKey]string) (present map[meta.QuotaKey]string) {
+	d, listed := p.draft, p.facts.Security.KafkaQuotas
+	failure := listed.Failure
+	if failure == nil {
+		present = quotaValues(listed.Items)
+		d.Return.Quotas = outcome.PlanQuotas(present, wanted)
+		failure, _ = ask(p, p.facts.Known.Quotas, QuotaQuestion{Changes: d.Return.Quotas})
+	}
+	if failure.Is(errcode.ClusterAuthorizationFailed) {
+		d.Deny(acl.AlterConfigs, OnCluster, "the cluster, to set quotas.")
+	} else if failure != nil {
+		d.Notes.Add(blocker("quotas", "Kafka rejects the quotas: %s. Change them here, or leave quotas out of --carry.", failure.Text))
+	}
+	return present
+}
+
+// listDifferences lists the ACLs, quotas, users and topics that only one cluster has after the return.
+func listDifferences(p *planning) {
+	f := p.facts
+	list := func(what string, unread bool, failure *Failure, differences func(*planning) []returnapi.Difference) {
+		if !unread {
+			p.shown.Differences = append(p.shown.Differences, differences(p)...)
+			return
+		}
+		p.draft.Notes.Add(warning("uncompared", "These could not be compared with Kafka's").About(what).
+			Explains("Kafka's %s could not be compared with those here: %s.", what, phrase.Brief(failure.Text)))
+	}
+	list("ACLs", f.Security.KafkaACLs.Unread, f.Security.KafkaACLs.Failure, differentACLs)
+	if len(f.Security.Quotas) > 0 && !p.carries(meta.CarryQuotas) {
+		list("quotas", f.Security.KafkaQuotas.Unread, f.Security.KafkaQuotas.Failure, differentQuotas)
+	}
+	list("users", f.Security.Users.Unread, f.Security.Users.Failure, func(*planning) []returnapi.Difference {
+		return f.Security.Users.Items
+	})
+	list("topics", f.OnlyAtKafka.Unread, f.OnlyAtKafka.Failure, differentTopics)
+	p.shown.Users = f.Security.MissingUsers
+	p.draft.Notes.Add(noteUncompared)
+}
+
+// Differences returns the names that only one side has, with what becomes of them.
+func Differences(kind string, here, atKafka map[string]bool, onlyHere, onlyAtKafka string) (all []returnapi.Difference) {
+	list := func(has, lacks map[string]bool, where, effect string) {
+		for _, name := range slices.Sorted(maps.Keys(has)) {
+			if !lacks[name] {
+				all = append(all, returnapi.Difference{Kind: kind, Name: name, OnlyAt: where, Effect: effect})
+			}
+		}
+	}
+	list(atKafka, here, "kafka", onlyAtKafka)
+	list(here, atKafka, "here", onlyHere)
+	return all
+}
+
+// recommendForNewCluster recommends carrying all ACLs or quotas to a cluster that replaces the source.
+func (p *planning) recommendForNewCluster(kind string) {
+	if !p.facts.isSource() && !p.facts.Early && p.facts.Level >= meta.LevelCheckedPlans {
+		p.toCarry = append(p.toCarry, kind)
+	}
+}
+
+// differentACLs leaves out those of the return's own user, and those that the mirror does not copy.
+func differentACLs(p *planning) []returnapi.Difference {
+	security, ret := p.facts.Security, p.draft.Return
+	names := func(list []ACL) map[string]bool {
+		set := map[string]bool{}
+		for _, a := range list {
+			isAdmins := len(p.request.AdminConfig) > 0 && a.Principal == p.facts.Kafka.User.Principal
+			if !a.IsExcluded && !isAdmins {
+				set[a.String()] = true
+			}
+		}
+		return set
+	}
+	after := slices.Clone(security.KafkaACLs.Items)
+	for _, b := range ret.ACLs { // the plan's difference shows them
+		after = append(after, ACL{Binding: b})
+	}
+	atKafka := names(after)
+	for _, b := range ret.Deletions.ACLs {
+		delete(atKafka, b.String())
+	}
+	all := Differences("acl", names(security.ACLs), atKafka, "will not apply at Kafka", "will apply on both clusters")
+	if !p.carries(meta.CarryACLs) && slices.ContainsFunc(all, func(d returnapi.Difference) bool { return d.OnlyAt == "here" }) {
+		p.draft.Notes.Add(detail("carry", "--carry acls gives Kafka the ACLs that only this cluster has."))
+		if !security.KafkaACLs.Failure.Is(errcode.SecurityDisabled) {
+			p.recommendForNewCluster(meta.CarryACLs)
+		}
+	}
+	return all
+}
+
+// differentQuotas lists the quotas here that will not apply at Kafka.
+func differentQuotas(p *planning) (all []returnapi.Difference) {
+	atKafka := quotaValues(p.facts.Security.KafkaQuotas.Items)
+	for _, q := range p.draft.Return.Quotas { // the plan's difference shows them
+		atKafka[q.QuotaKey] = q.After
+	}
+	for _, q := range outcome.PlanQuotas(atKafka, quotaValues(p.facts.Security.Quotas)) {
+		p.recommendForNewCluster(meta.CarryQuotas)
+		p.draft.Notes.Add(detail("carry", "--carry quotas gives Kafka the quotas that only this cluster has."))
+		all = append(all, returnapi.Difference{
+			Kind: "quota", Name: fmt.Sprintf("%s: %s", q.QuotaKey, q.After), OnlyAt: "here", Effect: "will not apply at Kafka",
+		})
+	}
+	return all
+}
+
+// differentTopics lists the topics that are created at Kafka, and Kafka's that were deleted here or never mirrored.
+func differentTopics(p *planning) []returnapi.Difference {
+	here, atKafka := map[string]bool{}, map[string]bool{}
+	for _, name := range p.facts.OnlyAtKafka.Items {
+		atKafka[name] = true
+	}
+	for _, t := range p.draft.Return.Deletions.Topics {
+		delete(atKafka, t.Name)
+	}
+	for _, t := range p.topics {
+		if t.plan.Mode == meta.ModeCreate {
+			here[t.Name] = true
+		}
+	}
+	return Differences("topic", here, atKafka, "is created at Kafka", "stays at Kafka and is mirrored here")
+}

@@ -1,0 +1,87 @@
+package returnplan
+
+import (
+	"fmt"
+	"strings"
+
+	"tidemark/internal/core/acl"
+	"tidemark/internal/core/errcode"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/writeback"
+)
+
+// planTransactions decides how markers get into Kafka's logs, and reports whether the copy may write transactions.
+func planTransactions(p *planning) bool {
+	d, clients := p.draft, p.facts.Clients
+	var hasGaps, hasTransactions bool
+	for _, t := range p.topics {
+		hasGaps = hasGaps || t.shown.Gaps > 0 && !t.plan.Renumber
+		for _, s := range t.surveys {
+			hasTransactions = hasTransactions || s.Backlog.Transactional
+		}
+	}
+	d.Return.Markers = d.Kafka.TakesMarkers
+	slowGaps := hasGaps && !d.Return.Markers
+	if slowGaps {
+		d.Notes.Add(warning("slow-gaps", "%s", d.WhyGapsAreSlow()))
+		d.Permissions.Helpful.Add(OnCluster, acl.ClusterAction)
+	}
+	if failure := clients.TwoPhase.Failure; failure != nil {
+		d.Notes.Add(warning("flink-unknown",
+			"Cannot list this cluster's transactional ids, so Flink jobs may be overlooked: %s.", failure.Text))
+	}
+	d.Notes.AddFor(noteTwoPhase, clients.TwoPhase.Items...)
+	// Transactional producers may start here after the preview, which must not outdate the plan.
+	mayWrite := clients.UseTransactions || hasTransactions || slowGaps
+	if !mayWrite || !d.Return.KeepsOffsets() {
+		return false
+	}
+	p.requireTransactionalIDs()
+	verification, _ := ask(p, p.facts.Known.Verification, VerificationQuestion{})
+	obstacle := d.PlanDirect(verification, p.request.KeepBrokerSettings)
+	switch {
+	case obstacle != "":
+		d.Notes.Add(NoteCoordinated.Explains("Transactions are replayed through Kafka's coordinators. "+
+			"A Kafka leader election, or an interruption longer than transaction.max.timeout.ms, "+
+			"can then add a marker that halts the return and calls for a rebuild. The reason is that %s.", obstacle))
+	case len(d.Return.Settings) > 0:
+		d.Notes.Add(NoteVerification)
+	}
+	return true
+}
+
+// WhyGapsAreSlow explains what follows if the user may not write markers.
+func (d *Draft) WhyGapsAreSlow() string {
+	return d.Lacks(acl.ClusterAction,
+		"the cluster, so compacted offsets are very slow to copy where placeholder records cannot be used.")
+}
+
+// PlanDirect has the plan write markers itself, if Kafka can be made to accept transactional records that no
+// coordinator knows of. A coordinator may write a marker twice after an election. Otherwise it returns the reason.
+func (d *Draft) PlanDirect(v Verification, keepBrokerSettings bool) (obstacle string) {
+	var missing []string
+	if !d.Return.Markers {
+		missing = append(missing, "ClusterAction")
+	}
+	if v.IsHidden {
+		missing = append(missing, "DescribeConfigs")
+	}
+	if v.Rejection.Is(errcode.ClusterAuthorizationFailed) {
+		missing = append(missing, "AlterConfigs")
+	}
+	switch {
+	case !v.IsOff && keepBrokerSettings:
+		return "you passed --keep-broker-settings"
+	case len(missing) > 0:
+		d.Permissions.Helpful.Add(OnCluster, acl.ClusterAction, acl.DescribeConfigs, acl.AlterConfigs)
+		return fmt.Sprintf("%s (see --admin-config) lacks %s on the cluster", d.Kafka.User.Principal, strings.Join(missing, ", "))
+	case v.IsPinned:
+		return "a broker has its own " + writeback.Verification + "=true"
+	case v.Rejection != nil:
+		return "Kafka rejects the broker setting: " + v.Rejection.Text
+	case !v.IsOff:
+		d.Return.Settings = []meta.ReturnSetting{writeback.NewSetting(writeback.Verification, v.Value, new("false"), v.Value)}
+	}
+	d.Return.Direct = true
+	return ""
+}

@@ -1,0 +1,124 @@
+package returnplan
+
+import (
+	"fmt"
+	"slices"
+
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/note"
+	"tidemark/internal/core/standby/returnplan/planrecord"
+	"tidemark/internal/core/types"
+)
+
+// Tails that `tidemark kafka truncate` has moved from Kafka's files to the vault.
+
+var (
+	noteTruncated = note.Outcome.Of("truncated").Says("A truncation has moved Kafka's unmirrored records to the vault in")
+	noteTailBack  = warning("tail-back", "Kafka has unmirrored records again in these truncated topics, from a broker that was "+
+		"missed, a late transaction marker or a client").Asks("Stop Kafka and truncate every broker again, or choose " +
+		"--append or --rebuild.")
+	noteMissedBrokers = warning("missed-brokers", "An unclean election would bring the unmirrored records back and drop the returned "+
+		"records, until these brokers are truncated or in sync again")
+	noteReopened = detail("reopened", "The return first aborts the transactions that a truncation has reopened, "+
+		"as the failover has done here, in")
+)
+
+// truncation knows which of Kafka's replicas have been truncated.
+type truncation struct {
+	kafka   *Kafka
+	reports map[types.BrokerID]meta.TruncatedBroker
+	// replicas counts each broker's replicas of the mirrored partitions.
+	replicas map[types.BrokerID]int
+}
+
+func newTruncation(p *planning) truncation {
+	tr := truncation{
+		kafka: &p.facts.Kafka, reports: map[types.BrokerID]meta.TruncatedBroker{}, replicas: map[types.BrokerID]int{},
+	}
+	for _, report := range p.facts.Mirror.Truncated {
+		tr.reports[report.Broker] = report
+	}
+	for _, t := range p.topics {
+		for n, brokers := range tr.kafka.Access[t.Name].Placement {
+			if int(n) >= len(t.Partitions) || !t.Partitions[n].WasMirrored {
+				continue
+			}
+			for _, broker := range brokers {
+				tr.replicas[broker]++
+			}
+		}
+	}
+	return tr
+}
+
+// missed returns the brokers whose replica of a partition is not known to be truncated.
+func (tr truncation) missed(tp types.TopicPartition) (brokers []types.BrokerID) {
+	for _, broker := range tr.kafka.Access[tp.Topic].Placement[tp.Partition] {
+		report := tr.reports[broker]
+		sawAllDirectories := report.Replicas >= tr.replicas[broker]
+		if !sawAllDirectories || !report.HasTruncated(tp) {
+			brokers = append(brokers, broker)
+		}
+	}
+	return brokers
+}
+
+// checkReplicas finds a partition whose tail was truncated although one replica may have compacted it, because it was
+// left alone for that or never examined. That replica drops the tail as a follower, and still lacks the values that
+// the tail had replaced.
+func (tr truncation) checkReplicas(t *topic) {
+	for n, s := range t.surveys {
+		if hasTail(s) {
+			continue
+		}
+		mayLackValues := t.Compact && len(t.Partitions[n].Tails) > 0 && len(tr.missed(t.partition(n))) > 0
+		if mayLackValues || t.Partitions[n].MayBeCompacted {
+			t.needsRebuild = "one of Kafka's replicas may have compacted it with unmirrored records that are now gone"
+		}
+	}
+}
+
+// place gives a placed topic the entries that its replay needs.
+func (tr truncation) place(t *topic) {
+	for n, local := range t.Partitions {
+		for _, tail := range local.Tails {
+			if !dropsTruncated(t, n, tail) {
+				t.plan.Partitions[n].Truncated = append(t.plan.Partitions[n].Truncated, tail.ID)
+				t.add(noteTruncated)
+			}
+			if t.plan.Mode != meta.ModeRebuild && hasTail(t.surveys[n]) {
+				t.add(noteTailBack)
+			}
+		}
+		if t.p.facts.Mirror.WasTruncated && local.Down > len(local.Replicas)/2 {
+			t.add(blocker("nodes-down", "Only nodes that are down may have the records that were truncated at "+
+				"Kafka. Start a majority of the replicas of"))
+		}
+	}
+	if len(tr.reports) == 0 || t.plan.Recreates() || !t.WasMirrored {
+		return
+	}
+	var missed []string // of every partition, because only a missed broker may have had a tail
+	for n := range tr.kafka.Access[t.Name].Placement {
+		for _, broker := range tr.missed(t.partition(int(n))) {
+			missed = append(missed, fmt.Sprint(broker))
+		}
+	}
+	t.p.draft.Notes.AddFor(noteMissedBrokers, slices.Compact(planrecord.Sorted(missed))...)
+}
+
+// dropsTruncated reports whether a deletion here has made a tail obsolete, as it would one that is still at Kafka.
+func dropsTruncated(t *topic, n int, tail Tail) bool {
+	start := t.surveys[n].Start
+	_, deletesAtKafka := t.raisedStart(n)
+	isCovered := t.wasTrimmed(n) && (start > tail.Point || start == tail.Point && deletesAtKafka)
+	if !isCovered || tail.MaxTimestamp >= tail.FailedOverAt {
+		return false
+	}
+	if !t.p.carries(meta.CarryChanges) {
+		t.p.leave("the deletion of records of " + t.Name)
+		return false
+	}
+	t.add(noteTailDeleted)
+	return true
+}

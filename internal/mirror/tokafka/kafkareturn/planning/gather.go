@@ -1,0 +1,467 @@
+package planning
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"tidemark/internal/broker/coordinator/transactions"
+	"tidemark/internal/core/acl"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/clientinfo"
+	"tidemark/internal/core/standby/returnplan"
+	"tidemark/internal/core/standby/returnplan/planrecord"
+	"tidemark/internal/core/standby/txnhistory"
+	"tidemark/internal/core/standby/writeback"
+	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/follow/topicconfig"
+	"tidemark/internal/mirror/host"
+	"tidemark/internal/mirror/mirrorconfig"
+	"tidemark/internal/mirror/status"
+	"tidemark/internal/mirror/tokafka/kafkareturn/deletions"
+	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
+	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
+	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
+	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
+	"tidemark/internal/mirror/tokafka/truncation"
+	"tidemark/internal/mirror/txn/opentxns"
+	"tidemark/internal/protocol/source"
+	"tidemark/internal/storage/vault"
+)
+
+// gatherer reads the facts of a return. gather reads those that every plan needs, and decide those that one asks for.
+type gatherer struct {
+	*reader
+	hook    Hook
+	request status.ReturnRequest
+	topics  []string // sorted
+	targets targets
+	facts   *returnplan.Facts
+}
+
+func (svc *Service) connectGatherer(rec *meta.MirrorRecord, ret *meta.Return, r status.ReturnRequest) (*gatherer, error) {
+	facts := &returnplan.Facts{Now: svc.env.Node.Now(), Mirror: returnplan.Mirror{Name: rec.Name}}
+	reader, err := svc.connect(rec, ret, &facts.Kafka)
+	if err != nil {
+		return nil, err
+	}
+	facts.Level = reader.level()
+	facts.Nodes = reader.nodes()
+	return &gatherer{reader: reader, hook: svc.hook, request: r, facts: facts}, nil
+}
+
+// newGatherer checks a request, connects to Kafka and selects the topics. The caller closes kafka.
+func (svc *Service) newGatherer(ctx context.Context, rec *meta.MirrorRecord, r status.ReturnRequest) (*gatherer, error) {
+	env, r := svc.env, returnplan.Normalized(r)
+	if localstate.FeatureLevel(env) < meta.LevelSourceState {
+		return nil, fmt.Errorf("mirror %s: this needs feature level %d: %w; run `tidemark cluster upgrade`",
+			rec.Name, meta.LevelSourceState, status.ErrState)
+	}
+	moves, err := svc.movesClients(rec, r)
+	err = cmp.Or(host.NotReturning(rec), checkNumbers(r), svc.CheckAccepted(r.Accept), svc.checkCarry(r.Carry),
+		checkRenumber(env, r.Renumber), env.CheckProperties(r.AdminConfig), env.CheckProperties(r.SourceConfig), err)
+	ret := &meta.Return{
+		ID: env.IDs.Fresh(), Restore: host.RestoreOf(env.Node.Image()), ClusterID: rec.SourceClusterID, Bootstrap: rec.Bootstrap,
+		ClientConfig: r.AdminConfig, MirrorConfig: r.SourceConfig, MoveClients: moves, CopyOnly: r.CopyOnly,
+	}
+	if len(r.To) > 0 {
+		ret.ClusterID, ret.Bootstrap = "", r.To
+	}
+	if err == nil && len(r.To) > 0 && len(r.SourceConfig) == 0 { // the mirror's credentials would go to a new address
+		err = env.CheckProperties(rec.ClientConfig)
+	}
+	if err != nil {
+		return nil, err
+	}
+	g, err := svc.connectGatherer(rec, ret, r)
+	if err != nil {
+		return nil, err
+	}
+	err = inOrder(ctx, g.selectTopics, g.identifyKafka)
+	if err != nil {
+		g.kafka.Close()
+		return nil, err
+	}
+	return g, nil
+}
+
+// inOrder runs steps until one fails.
+func inOrder(ctx context.Context, steps ...func(context.Context) error) error {
+	for _, step := range steps {
+		if err := step(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// selectTopics selects the writable topics. A move to another Kafka is a switchover followed by a return, so it selects
+// the mirrored ones for an early preview, which shows the blockers before production moves.
+func (g *gatherer) selectTopics(context.Context) error {
+	r, f := g.request, g.facts
+	for _, tp := range g.env.UnpromotedOf(g.rec.Name, nil) {
+		f.Mirror.StillMirrored = append(f.Mirror.StillMirrored, tp.Topic)
+	}
+	f.Mirror.StillMirrored = slices.Compact(planrecord.Sorted(f.Mirror.StillMirrored))
+	topics, skipped, err := localstate.Returnable(g.image, g.rec)
+	if err != nil {
+		return err
+	}
+	f.Early = len(topics) == 0 && len(r.To) > 0 && g.rec.Want == meta.WantRunning
+	if f.Early {
+		topics = f.Mirror.StillMirrored
+	}
+	for _, name := range topics {
+		if len(r.Topics) == 0 || planrecord.Has(r.Topics, name) {
+			g.topics = append(g.topics, name)
+		} else {
+			f.Unselected = append(f.Unselected, name)
+		}
+	}
+	if len(r.Topics) == 0 {
+		f.Skipped = skipped
+	}
+	appended := planrecord.Named(r.Append)
+	for _, name := range slices.Concat(r.Topics, appended, r.Rebuild, planrecord.Named(r.AllowExpiry), planrecord.Named(r.Renumber)) {
+		if !planrecord.Has(g.topics, name) {
+			return fmt.Errorf("%w: %q is not a selected topic that is writable here and in the filter of mirror %s",
+				mirrorconfig.ErrSpec, name, g.rec.Name)
+		}
+		if planrecord.Has(appended, name) && planrecord.Has(r.Rebuild, name) {
+			return fmt.Errorf("%w: topic %s cannot be both appended to and rebuilt", mirrorconfig.ErrSpec, name)
+		}
+	}
+	if len(g.topics) == 0 {
+		return fmt.Errorf("mirror %s has no topic that is writable here: %w; this command applies after a failover",
+			g.rec.Name, status.ErrState)
+	}
+	// An aborted return counts only for the topics that have not been failed over again since.
+	f.Mirror.Earlier = slices.DeleteFunc(slices.Clone(writeback.Written(g.rec.Return)), func(t meta.ReturnTopic) bool {
+		first, _ := g.image.Partition(t.ID, 0)
+		return first == nil || t.Promotions != len(first.Promotions)
+	})
+	return nil
+}
+
+// identifyKafka makes sure that all further requests go to the same cluster.
+func (g *gatherer) identifyKafka(ctx context.Context) error {
+	md, err := g.kafka.Metadata(ctx, []string{})
+	switch {
+	case errors.Is(err, source.ErrOtherCluster), errors.Is(err, source.ErrUnreachable) && len(g.request.To) == 0:
+		err = fmt.Errorf("%w; to return to a new Kafka cluster, name it with --to", err)
+	case err == nil && md.Tidemark:
+		err = errors.New("the other cluster runs Tidemark; create a mirror of this cluster there, " +
+			"run `tidemark mirror failback NAME` on it, and then a switchover")
+	case err == nil && g.facts.Early && md.ClusterID == g.rec.SourceClusterID:
+		err = errors.New("--to names the mirror's own source, which is the primary")
+	}
+	if err != nil {
+		return fmt.Errorf("mirror %s: %w: %w", g.rec.Name, status.ErrState, err)
+	}
+	g.ret.ClusterID, g.known.ClusterID = md.ClusterID, md.ClusterID
+	g.kafka.Pin(md.ClusterID)
+	return nil
+}
+
+// gather reads the facts that do not depend on the plan.
+func (g *gatherer) gather(ctx context.Context) error {
+	err := inOrder(ctx, g.leaveOutKept, g.readClusterAccess, g.findGroups)
+	if err == nil {
+		err = g.readAccess(ctx, g.topics)
+	}
+	g.describeMirror()
+	for _, name := range g.topics {
+		g.facts.Topics = append(g.facts.Topics, returnplan.Topic{Name: name})
+	}
+	if err != nil || !g.facts.IsReadable() {
+		return err
+	}
+	return inOrder(ctx, g.readTopics, g.findTails, g.readGroups, g.readClients, g.readChanges, g.readAsMirror)
+}
+
+// leaveOutKept removes the kept copies that nobody has written to or named from the selection. If the mirror has
+// nothing else to return, they are what the operator means.
+func (g *gatherer) leaveOutKept(ctx context.Context) error {
+	kept := slices.DeleteFunc(slices.Clone(g.topics), func(name string) bool {
+		return !localstate.WasKept(g.image, g.rec, name) || Names(g.request, name)
+	})
+	if len(kept) == 0 {
+		return nil
+	}
+	err := g.readView(ctx, kept)
+	if source.CodeOf(err) == source.CodeTopicAuthorizationFailed { // the check of the permissions reports that
+		return nil
+	} else if err != nil {
+		return err
+	}
+	found, err := g.dispatch(ctx, tasks.Task{Kind: tasks.Survey, Parts: g.partsOf(kept)})
+	if err != nil {
+		return err
+	}
+	used := map[string]bool{}
+	for _, r := range found.Results {
+		local, _ := g.image.TopicByName(r.Topic)
+		rec, _ := g.image.Partition(local.ID, r.Partition)
+		promotion := rec.LastPromotion()
+		if promotion == nil || r.Survey.End > promotion.LogEnd || g.view.Topics[r.Topic] != nil {
+			used[r.Topic] = true
+		}
+	}
+	kept = slices.DeleteFunc(kept, func(name string) bool { return used[name] })
+	if len(kept) < len(g.topics) {
+		g.topics = slices.DeleteFunc(g.topics, func(name string) bool { return planrecord.Has(kept, name) })
+		g.facts.Kept = kept
+	}
+	return nil
+}
+
+// partsOf returns the partitions of topics for a survey.
+func (g *gatherer) partsOf(topics []string) (parts []tasks.Part) {
+	written := g.facts.WrittenEarlier()
+	for _, name := range topics {
+		local, _ := g.image.TopicByName(name)
+		for n := range local.Record.Partitions {
+			part := tasks.Part{TopicPartition: types.TopicPartition{Topic: name, Partition: n}, ID: local.ID}
+			if earlier := written[name]; earlier != nil && int(n) < len(earlier.Partitions) {
+				part.Earlier, part.Series = &earlier.Partitions[n], earlier.Series
+			}
+			parts = append(parts, part)
+		}
+	}
+	return parts
+}
+
+func (g *gatherer) describeMirror() {
+	m, rec := &g.facts.Mirror, g.rec
+	m.SourceClusterID = rec.SourceClusterID
+	m.Want = rec.Want
+	m.OffsetsAreConsistent = rec.Cut != nil && rec.Cut.StartID == rec.StartID && rec.Cut.Groups.Covered
+	if fence := rec.SourceFence; fence != nil {
+		m.HasFence, m.Fenced = true, planrecord.Sorted(fence.Denied)
+	}
+	if last := rec.Return; last != nil { // without its credentials
+		m.Last = &meta.Return{Phase: last.Phase, Prepared: last.Prepared, Topics: last.Topics, OldOffsets: last.OldOffsets}
+	}
+	for e := range g.image.Mirrors() {
+		other := e.Record.Return
+		if other.Active() && (other.ClusterID == g.ret.ClusterID || slices.ContainsFunc(g.topics, g.image.IsReturning)) {
+			m.OtherReturns = append(m.OtherReturns, e.ID)
+		}
+		if other := e.Record.SourceRestore; other.Active() && (other.ClusterID == g.ret.ClusterID || e.ID == rec.Name) {
+			m.Restores = append(m.Restores, e.ID)
+		}
+	}
+}
+
+// readTopics describes the topics of both clusters, and the defaults that apply to them.
+func (g *gatherer) readTopics(ctx context.Context) (err error) {
+	g.targets = targets{reader: g.reader, early: g.facts.Early, replicas: g.request.ReplicationFactor}
+	err = g.readView(ctx, g.topics)
+	if err == nil {
+		err = g.targets.read(ctx, g.topics)
+	}
+	if err == nil && len(g.request.Topics) == 0 { // otherwise Kafka's other topics are not saved yet
+		g.facts.Defaults, err = g.targets.findDefaults(ctx, g.topics)
+	}
+	if err != nil {
+		return err
+	}
+	for i, name := range g.topics {
+		g.facts.Topics[i] = g.describeTopic(name)
+	}
+	g.known.TakesMarkers, err = g.kafka.MayAppendMarkers(ctx, g.topics[0])
+	return err
+}
+
+func (g *gatherer) describeTopic(name string) returnplan.Topic {
+	local, _ := g.image.TopicByName(name)
+	here, at := g.env.Config.Topic(local.Record.Configs), g.view.Topics[name]
+	policy := topicconfig.Policy{Node: g.env.Config, Mirror: g.settings()}
+	isAtSource := at != nil && g.isSource()
+	t := returnplan.Topic{
+		Name: name, ID: local.ID, PromotedAt: localstate.PromotedAt(g.image, local.ID), Original: originalOf(local),
+		Compact: here.Compact, DeleteRetentionMs: here.DeleteRetentionMs, MinCompactionLagMs: here.MinCompactionLagMs,
+		BatchBytes: int64(min(here.MaxMessageBytes, here.SegmentBytes)), OwnKeys: slices.Sorted(maps.Keys(local.Record.Configs)),
+		HadOwnRetention: len(local.Record.SourceRetention) > 0 || policy.IsStandbyLimit(writeback.RetentionMs, local.Record) ||
+			policy.IsStandbyLimit(writeback.RetentionBytes, local.Record),
+		IsTrimmed:   local.Record.TrimmedInStay == g.image.CurrentStayOf(local.ID),
+		WasMirrored: isAtSource && host.IsSourceOfAll(g.image, local.ID, at.ID),
+		WasDeleted:  at != nil && g.rec.HasDeleted(at.ID),
+	}
+	for n := range local.Record.Partitions {
+		rec, _ := g.image.Partition(local.ID, n)
+		if n == 0 {
+			t.Promotions = len(rec.Promotions)
+		}
+		p := returnplan.Partition{
+			Failover: rec.LastPromotion(), StartAtFailover: writeback.StartAtFailover(rec), Replicas: rec.Replicas, Leader: rec.Leader,
+			KeepsTombstones: g.image.TombstoneHold(rec, g.env.Node.Now(), meta.LongestStayMs) != nil,
+			WasMirrored:     isAtSource && host.IsSourceTopic(g.image, meta.PartitionID{Topic: local.ID, Number: n}, at.ID),
+		}
+		_, lagging := tasks.Followers(g.image, tasks.Part{TopicPartition: types.TopicPartition{Partition: n}, ID: local.ID})
+		for _, follower := range lagging {
+			p.Lagging = append(p.Lagging, *follower.Follower)
+		}
+		for _, replica := range rec.Replicas {
+			if _, running := g.image.Broker(replica); !running {
+				p.Down++
+			}
+		}
+		t.Partitions = append(t.Partitions, p)
+	}
+	return t
+}
+
+// topic returns the facts of a selected topic.
+func (g *gatherer) topic(name string) *returnplan.Topic {
+	i, _ := slices.BinarySearch(g.topics, name)
+	return &g.facts.Topics[i]
+}
+
+// findTails finds what `kafka truncate` has moved to the vaults.
+func (g *gatherer) findTails(ctx context.Context) error {
+	if len(g.rec.Truncated) == 0 || g.facts.Early {
+		return nil
+	}
+	m := &g.facts.Mirror
+	m.WasTruncated, m.Truncated = true, truncation.Brokers(g.image, g.rec)
+	var partitions []types.TopicPartition
+	for _, part := range g.partsOf(g.topics) {
+		partitions = append(partitions, part.TopicPartition)
+	}
+	copies, err := truncation.FindSaved(ctx, g.peers, g.rec.Name, partitions)
+	if err != nil {
+		return fmt.Errorf("search the vaults for truncated tails: %w", err)
+	}
+	for _, tp := range partitions {
+		p := &g.topic(tp.Topic).Partitions[tp.Partition]
+		for _, e := range slices.SortedFunc(slices.Values(copies[tp]), func(a, b truncation.Saved) int { return cmp.Compare(a.At, b.At) }) {
+			isListed := slices.ContainsFunc(p.Tails, func(other returnplan.Tail) bool { return other.ID == e.ID })
+			if e.Cause == vault.CauseSourceTail && !isListed {
+				p.Tails = append(p.Tails, returnplan.Tail{
+					ID: e.ID, Point: e.Truncated.Point, Writers: e.Writers(),
+					MaxTimestamp: e.MaxTimestamp, FailedOverAt: e.Truncated.FailedOverAt,
+				})
+			}
+		}
+		left := meta.LeftReplica{Topic: tp.Topic, Partition: tp.Partition, Obstacle: status.ObstacleCompacted}
+		p.MayBeCompacted = slices.ContainsFunc(m.Truncated, func(b meta.TruncatedBroker) bool { return slices.Contains(b.Left, left) })
+	}
+	return nil
+}
+
+// findGroups finds the groups, and rides out a coordinator's move.
+func (g *gatherer) findGroups(ctx context.Context) error {
+	return halts.Await(ctx, func() error {
+		found, err := g.leaders.FindGroups(ctx, g.rec, g.kafka, g.topics)
+		g.facts.Groups.Groups = found.Groups
+		return err
+	})
+}
+
+// readGroups reads what Kafka has to say about the groups that move.
+func (g *gatherer) readGroups(ctx context.Context) (err error) {
+	groups := &g.facts.Groups
+	groups.ServesShares, err = g.servesShares(ctx, groups.Shares)
+	if err != nil {
+		return err
+	}
+	configs, err := tasks.ReturnedShareConfigs(ctx, g.kafka, g.image, g.rec, tasks.GroupSet{Groups: groups.Groups}, nil)
+	if err != nil {
+		return err
+	}
+	groups.Settings, err = g.groupSettings(ctx, configs)
+	// Asking for a group that Kafka does not have could create its offsets topic.
+	asked := slices.DeleteFunc(slices.Clone(groups.AtKafka), func(name string) bool { return !planrecord.Has(groups.Names, name) })
+	groups.Pending = map[string]int32{}
+	for name, offsets := range g.kafka.GroupOffsets(ctx, asked, true) {
+		if slices.ContainsFunc(offsets.Unstable, func(tp types.TopicPartition) bool { return planrecord.Has(g.topics, tp.Topic) }) {
+			groups.Pending[name] = -1
+		}
+	}
+	if len(groups.Pending) == 0 {
+		return err
+	}
+	view, _ := kafkastate.ReadView(ctx, g.kafka, []string{txnhistory.OffsetsTopic}) // the user may not describe it
+	if offsets := view.Topics[txnhistory.OffsetsTopic]; offsets != nil {
+		for name := range groups.Pending {
+			groups.Pending[name] = tasks.OffsetsPartition(name, offsets).Partition
+		}
+	}
+	return err
+}
+
+func (g *gatherer) readClients(ctx context.Context) error {
+	found, err := g.leaders.Dispatch(ctx, g.rec.Name, tasks.Task{Kind: tasks.Clients}, nil)
+	c := &g.facts.Clients
+	*c = returnplan.Clients{
+		Connected: clientinfo.Merge(found.Clients), Move: g.ret.MoveClients, HasHook: g.hook.Enabled(),
+		AreSentOn: g.env.Config.Route.SendsClientsOn(),
+	}
+	if c.Move && c.HasHook && !g.ret.CopyOnly {
+		c.HookFailure = failureOf(g.hook.CheckTarget(ctx, g.rec, g.topics))
+	}
+	_, c.UseTransactions = g.image.TopicByName(transactions.StateTopic)
+	if c.UseTransactions {
+		ids, err := opentxns.TwoPhaseIDs(ctx, g.peers, g.rec.Name)
+		c.TwoPhase = returnplan.Listing[string]{Items: ids, Failure: failureOf(err)}
+	}
+	return err
+}
+
+// readChanges finds the topics that were deleted here and not at Kafka.
+func (g *gatherer) readChanges(ctx context.Context) error {
+	c, stay := &g.facts.Changes, g.rec.CurrentStay()
+	if g.facts.Early {
+		return nil
+	}
+	c.HasDeletedOffsets = len(stay.Offsets) > 0
+	c.IsIncomplete = stay.Incomplete
+	_, c.SaversNeeded = deletions.Savers(g.image)
+	topics, hidden, err := deletions.Topics(ctx, g.kafka, g.image, g.rec)
+	if names := slices.Concat(planrecord.DeletedNames(topics), hidden); err == nil && len(names) > 0 {
+		err = g.readAccess(ctx, names)
+	}
+	c.Topics = returnplan.Listing[meta.DeletedTopic]{Items: topics, Failure: failureOf(err)}
+	c.Hidden = hidden
+	return ctx.Err()
+}
+
+// readAsMirror reads what the mirror's user may do, and the lists that only one of the two users may be able to read.
+func (g *gatherer) readAsMirror(ctx context.Context) error {
+	filter, err := mirrorconfig.NewFilter(g.rec)
+	if err != nil {
+		return err
+	}
+	mirror, err := g.dialMirror()
+	if err != nil {
+		return err
+	}
+	defer mirror.Close()
+	access, err := mirror.TopicAccess(ctx, g.topics)
+	m := &g.facts.Mirror
+	m.User = userOf(mirror.Config())
+	m.LoginFailure = failureOf(err)
+	m.Denied = map[string]returnplan.Operations{}
+	for name, a := range access {
+		if !a.Allows(int8(acl.Read)) || !a.Allows(int8(acl.DescribeConfigs)) {
+			m.Denied[name] = deniedOf(a.Operations)
+		}
+	}
+	g.facts.OnlyAtKafka = listed(ctx, mirror, g.kafka, func(ctx context.Context, kafka source.Writer) (names []string, err error) {
+		md, err := kafka.Metadata(ctx, nil)
+		if err != nil {
+			return nil, err
+		}
+		for _, t := range md.Topics {
+			if _, exists := g.image.TopicByName(t.Name); !exists && !t.Internal && filter.Topic(t.Name) {
+				names = append(names, t.Name)
+			}
+		}
+		return names, nil
+	})
+	return g.readSecurity(ctx, mirror)
+}

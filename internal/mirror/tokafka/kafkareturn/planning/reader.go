@@ -1,0 +1,290 @@
+package planning
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+
+	"tidemark/internal/config"
+	"tidemark/internal/core/errcode"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/returnplan"
+	"tidemark/internal/core/standby/returnplan/findings"
+	"tidemark/internal/core/standby/writeback"
+	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/host"
+	"tidemark/internal/mirror/mirrorconfig"
+	"tidemark/internal/mirror/peer"
+	"tidemark/internal/mirror/tokafka/hanging"
+	"tidemark/internal/mirror/tokafka/kafkaaccess"
+	"tidemark/internal/mirror/tokafka/kafkaadmin"
+	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
+	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
+	"tidemark/internal/mirror/tokafka/kafkareturn/pace"
+	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
+	"tidemark/internal/protocol/source"
+)
+
+// reader reads both clusters for a return or a restore.
+type reader struct {
+	env     *host.Env
+	peers   *peer.Router
+	leaders *tasks.Dispatcher
+	image   *meta.Image
+	rec     *meta.MirrorRecord
+	// ret has the operation's id, and says how to reach Kafka.
+	ret *meta.Return
+	// mirrorConfig has the client properties with which the mirror reads Kafka afterwards.
+	mirrorConfig map[string]string
+	kafka        source.Writer
+	view         kafkastate.View
+	// known has what has been read of Kafka so far.
+	known *returnplan.Kafka
+	// began is when the reading began. It moves on by the time of each measurement.
+	began types.Millis
+}
+
+// connect opens the connection that ret describes. The caller closes kafka.
+func (svc *Service) connect(rec *meta.MirrorRecord, ret *meta.Return, known *returnplan.Kafka) (*reader, error) {
+	r := &reader{
+		env: svc.env, peers: svc.peers, leaders: tasks.NewDispatcher(svc.env, svc.peers), image: svc.env.Node.Image(),
+		rec: rec, ret: ret, mirrorConfig: rec.ClientConfig, known: known, began: svc.env.Node.Now(),
+	}
+	if len(ret.MirrorConfig) > 0 {
+		r.mirrorConfig = ret.MirrorConfig
+	}
+	if len(ret.ClientConfig) == 0 {
+		ret.ClientConfig = r.mirrorConfig
+	}
+	var err error
+	r.kafka, err = svc.env.DialWriter(ret.Bootstrap, ret.ClientConfig, ret.ClusterID)
+	if err != nil {
+		return nil, err
+	}
+	*known = returnplan.Kafka{ClusterID: ret.ClusterID, User: userOf(r.kafka.Config()), Access: map[string]returnplan.Access{}}
+	return r, nil
+}
+
+// dialMirror connects as the mirror's user.
+func (r *reader) dialMirror() (source.Writer, error) {
+	return r.env.DialWriter(r.ret.Bootstrap, r.mirrorConfig, r.ret.ClusterID)
+}
+
+func (r *reader) level() int16 { return r.image.FeatureLevel(meta.FeatureMetadata) }
+
+// isSource reports whether Kafka is the cluster that the mirror has copied.
+func (r *reader) isSource() bool { return r.ret.ClusterID == r.rec.SourceClusterID }
+
+// settings returns the mirror's, or the node's if those are invalid.
+func (r *reader) settings() *config.Mirror {
+	settings, _ := mirrorconfig.SettingsOf(r.env.Config.Mirror, r.rec.Settings)
+	return settings
+}
+
+func (r *reader) aclFilter() (mirrorconfig.ACLFilter, error) {
+	return mirrorconfig.NewACLFilter(r.settings().ACLInclude, r.settings().ACLExclude)
+}
+
+func userOf(c *source.Config) returnplan.User {
+	return returnplan.User{Principal: c.Principal(), IsGuessed: !c.KnowsPrincipal()}
+}
+
+func failureOf(err error) *returnplan.Failure {
+	if err == nil {
+		return nil
+	}
+	return &returnplan.Failure{Code: source.CodeOf(err), Text: err.Error()}
+}
+
+// rejectionOf separates an error code from Kafka, which is a fact, from any other error.
+func rejectionOf(err error) (*returnplan.Failure, error) {
+	if source.CodeOf(err) == source.CodeNone {
+		return nil, err
+	}
+	return failureOf(err), nil
+}
+
+func deniedOf(allowed source.Operations) (denied returnplan.Operations) {
+	for _, operation := range slices.Sorted(maps.Keys(returnplan.OperationNames)) {
+		if !allowed.Allows(int8(operation)) {
+			denied = append(denied, operation)
+		}
+	}
+	return denied
+}
+
+func (r *reader) readClusterAccess(ctx context.Context) error {
+	allowed, err := r.kafka.ClusterAccess(ctx)
+	r.known.Denied = deniedOf(allowed)
+	return err
+}
+
+func (r *reader) readAccess(ctx context.Context, topics []string) error {
+	all, err := r.kafka.TopicAccess(ctx, topics)
+	for _, name := range topics {
+		at := all[name]
+		access := returnplan.Access{Denied: deniedOf(at.Operations), Replicas: at.Replicas, Placement: at.Placement}
+		for _, c := range at.InSync {
+			access.InSync = append(access.InSync, returnplan.ReplicaCount(c))
+		}
+		r.known.Access[name] = access
+	}
+	return err
+}
+
+func (r *reader) readView(ctx context.Context, topics []string) (err error) {
+	r.view, err = kafkastate.ReadView(ctx, r.kafka, topics)
+	if err != nil {
+		return err
+	}
+	r.known.Brokers = len(r.view.Brokers)
+	r.known.IsTidemark = r.view.Tidemark
+	r.known.Topics = map[string]*returnplan.KafkaTopic{}
+	for name, t := range r.view.Topics {
+		r.known.Topics[name] = &returnplan.KafkaTopic{ID: t.ID, Partitions: len(t.Partitions)}
+	}
+	return nil
+}
+
+// dispatch has the leaders run a task, and rides out an election. Any partition's error is an error.
+func (r *reader) dispatch(ctx context.Context, t tasks.Task) (found tasks.Report, err error) {
+	t.Kafka = tasks.ConnectionOf(r.ret)
+	err = halts.Await(ctx, func() (err error) {
+		found, err = r.leaders.Dispatch(ctx, r.rec.Name, t, nil)
+		return cmp.Or(err, found.Failure())
+	})
+	return found, err
+}
+
+// findOpen lists the open transactions of topics, and rides out an election.
+func (r *reader) findOpen(ctx context.Context, topics []string) (open []hanging.Transaction, err error) {
+	err = halts.Await(ctx, func() (err error) {
+		open, err = hanging.Find(ctx, r.kafka, topics)
+		return err
+	})
+	return open, err
+}
+
+// verification tries each permission, because Kafka lists them only to users with Describe on the cluster.
+func (r *reader) verification(ctx context.Context, mayChange bool) (v returnplan.Verification, err error) {
+	v.IsOff = true
+	for _, b := range r.view.Brokers {
+		value, own, err := r.kafka.BrokerConfig(ctx, b.ID, writeback.Verification)
+		if source.CodeOf(err) == errcode.ClusterAuthorizationFailed {
+			v = returnplan.Verification{IsHidden: true}
+			break
+		} else if err != nil {
+			return v, err
+		}
+		v.IsOff = v.IsOff && value != "true"
+		v.IsPinned = v.IsPinned || own && value == "true"
+	}
+	if v.IsOff || !mayChange {
+		return v, nil
+	}
+	off := source.ConfigValues{source.AllBrokers: {writeback.Verification: new("false")}}
+	v.Rejection, err = rejectionOf(r.kafka.AlterConfigs(ctx, off, true))
+	if err != nil || v.Rejection != nil || v.IsHidden {
+		return v, err
+	}
+	present, err := r.kafka.ConfigsAt(ctx, r.view.Controller, off)
+	v.Value = present[source.AllBrokers][writeback.Verification]
+	return v, err
+}
+
+func (r *reader) groupSettings(ctx context.Context, wanted tasks.ShareConfigs) (returnplan.GroupSettings, error) {
+	changes, rejected, err := kafkaaccess.PlanGroupSettings(ctx, r.kafka, wanted, nil)
+	settings := returnplan.GroupSettings{Changes: changes, Rejected: map[string]*returnplan.Failure{}}
+	for name, cause := range rejected {
+		settings.Rejected[name] = failureOf(cause)
+	}
+	return settings, err
+}
+
+func (r *reader) servesShares(ctx context.Context, shares []string) (bool, error) {
+	if len(shares) == 0 {
+		return false, nil
+	}
+	return r.kafka.ServesShareGroups(ctx, shares[0])
+}
+
+// readCommits also tries the mirror's user, who needs the same permission for a consistent failover.
+func (r *reader) readCommits(ctx context.Context, groups []string, since types.Millis) (writeback.Commits, error) {
+	commits, err := tasks.ReadCommits(ctx, r.kafka, groups, since)
+	if source.CodeOf(err) == source.CodeTopicAuthorizationFailed {
+		if mirror, failed := r.dialMirror(); failed == nil {
+			defer mirror.Close()
+			return tasks.ReadCommits(ctx, mirror, groups, since)
+		}
+	}
+	return commits, err
+}
+
+// stateOf describes what has been read of sorted topics.
+func stateOf(s kafkastate.Snapshot, topics []string) returnplan.State {
+	state := returnplan.State{
+		Topics: s.Topics, Offsets: s.Groups.On(topics), Active: activeOf(s.Groups.Active), Denied: s.Groups.Denied,
+		Unstarted: map[string][]string{},
+	}
+	for _, name := range topics {
+		state.Unstarted[name] = s.Groups.UnstartedOn([]string{name})
+	}
+	return state
+}
+
+func activeOf(groups map[string]bool) []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(groups)), func(name string) bool { return !groups[name] })
+}
+
+func (r *reader) measureLink(ctx context.Context, q returnplan.LinkQuestion) (returnplan.Link, error) {
+	defer r.measuring()()
+	measured, err := pace.LinkOf(ctx, r.kafka, r.view, r.ret)
+	link := returnplan.Link{RoundTrip: measured.RoundTrip}
+	if err != nil || q.Connections == 0 {
+		return link, err
+	}
+	link.BytesPerSecond, err = pace.MeasureSpeed(ctx, r.kafka, r.view, q.Connections)
+	link.Failure = failureOf(err)
+	return link, nil
+}
+
+// measuring leaves the time until the returned function is called out of took.
+func (r *reader) measuring() func() {
+	from := r.env.Node.Now()
+	return func() { r.began += r.env.Node.Now() - from }
+}
+
+// took returns how long the reading has taken, without the measurements.
+func (r *reader) took() types.Millis { return r.env.Node.Now() - r.began }
+
+func (r *reader) nodes() int { return len(slices.Collect(r.image.Brokers())) }
+
+func (r *reader) rehearsal() kafkaadmin.Rehearsal {
+	return kafkaadmin.Rehearsal{Kafka: r.kafka, ID: r.ret.ID}
+}
+
+func (r *reader) rehearse(ctx context.Context, q returnplan.RehearsalQuestion) (verdict returnplan.Rehearsal, err error) {
+	var outlook kafkaadmin.Outlook
+	err = r.rehearsal().CheckDeletion(ctx, r.view.Controller)
+	if err == nil && len(q.Topics) > 0 {
+		outlook, err = r.rehearsal().Check(ctx, r.view.Controller, q.Topics)
+	}
+	if err != nil {
+		verdict.Rejection, err = rejectionOf(err)
+		return verdict, err
+	}
+	if len(outlook.Rejected) > 0 {
+		verdict.Blocker = findings.RejectedRehearsal(outlook.Rejected)
+	}
+	verdict.Denied = outlook.Denied
+	for topics := range slices.Chunk(outlook.Denied, source.NamesPerGrant) {
+		prefixes := make([]string, len(topics))
+		for i, name := range topics {
+			prefixes[i] = kafkaadmin.Prefix(name)
+		}
+		on := source.Resources("topic", prefixes) + " --resource-pattern-type prefixed"
+		verdict.Grants = append(verdict.Grants, r.kafka.Config().GrantCommand(kafkaadmin.RehearsalRights, on)+"  # optional: the rehearsal")
+	}
+	return verdict, nil
+}
