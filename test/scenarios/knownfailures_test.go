@@ -20,9 +20,7 @@ type knownFailure struct {
 }
 
 // knownFailures are the twin's. A seed that fails in another way, or no longer fails, fails the test.
-var knownFailures = []knownFailure{
-	{6057, twin.NotContinued, "t2", "a stay beyond delete.retention.ms rebuilds a topic, although its tombstones are kept"},
-}
+var knownFailures []knownFailure
 
 func (s suite) knownSeeds() (seeds []uint64) {
 	for _, k := range s.knownFailures {

@@ -24,7 +24,7 @@ import (
 
 // fixedTwinSeeds run with the known failures unless others are asked for.
 var fixedTwinSeeds = []uint64{
-	1014, 1026, 1030, 1039, 1048, 777, 1174, 2860, 3152, 5375, 11283, 2092, 8906, 11359, 1581,
+	1014, 1026, 1030, 1039, 1048, 777, 1174, 2860, 3152, 5375, 11283, 2092, 8906, 11359, 1581, 6057,
 }
 
 // TestTwin runs scenarios beside a Kafka that never fails, and compares what applications see on the two sides.

@@ -54,12 +54,14 @@ func (t *topic) hasLostUpdates() bool {
 // mayLackTombstones reports whether compaction may have removed tombstones of keys that Kafka still has, under a
 // delete.retention.ms. A topic that is no longer compacted still has the gaps.
 func (t *topic) mayLackTombstones(retention types.Millis) bool {
-	for _, s := range t.surveys {
-		if s.Backlog.Gaps == 0 || s.KafkaStart == s.KafkaEnd {
-			continue
-		}
-		failover := t.Partitions[0].Failover
-		if failover == nil && t.Compact || failover != nil && t.p.facts.Now-failover.At >= retention {
+	mayHaveExpired := t.Compact
+	if failover := t.Partitions[0].Failover; failover != nil {
+		mayHaveExpired = t.p.facts.Now-failover.At >= retention
+	}
+	for n, s := range t.surveys {
+		local := t.Partitions[n]
+		areKept := local.KeepsTombstones && s.Shared() >= local.Failover.LogEnd
+		if mayHaveExpired && !areKept && s.Backlog.Gaps > 0 && s.KafkaStart < s.KafkaEnd {
 			return true
 		}
 	}
