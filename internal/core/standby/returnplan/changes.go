@@ -62,15 +62,11 @@ func cannotCompare(p *planning, failure *Failure) bool {
 	case failure == nil:
 		return false
 	case p.carries(meta.CarryChanges):
-		p.draft.Notes.Add(changesUnknown(failure))
+		p.draft.Notes.Add(blocker("changes-unknown", "Cannot compare the changes since the failover with Kafka: %s.", failure.Text))
 	default:
 		p.leave("those that could not be compared with Kafka")
 	}
 	return true
-}
-
-func changesUnknown(failure *Failure) note.Note {
-	return blocker("changes-unknown", "Cannot compare the changes since the failover with Kafka: %s.", failure.Text)
 }
 
 // checkSaving keeps the saving of deleted records from filling a disk of the cluster that serves the clients.

@@ -60,15 +60,16 @@ func planClients(p *planning) bool {
 		}
 	}
 	for _, c := range p.facts.Clients.Connected {
-		reason := planrecord.RestartReason(c, ret, p.facts.Now)
+		reason := planrecord.RestartReason(c, ret, p.facts.Clients.At)
 		if reason != "" {
 			restart := returnapi.ClientRestart{ClientID: c.ClientID, Host: c.Host, Software: c.Software, Reason: reason}
-			p.shown.Restarts = slices.Compact(append(p.shown.Restarts, restart))
+			p.shown.Restarts = append(p.shown.Restarts, restart)
 			d.Notes.AddFor(restartNotes[reason], c.ClientID)
 		} else if c.Software == "kgo" {
 			explainFranzGo(d, c)
 		}
 	}
+	p.shown.Restarts = slices.Compact(p.shown.Restarts)
 	if ret.Markers || !ret.KeepsOffsets() {
 		return false
 	}

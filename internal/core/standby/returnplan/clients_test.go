@@ -1,12 +1,14 @@
 package returnplan
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/clientinfo"
 	"tidemark/internal/core/standby/returnplan/findings"
+	"tidemark/internal/core/standby/returnplan/planrecord"
 	"tidemark/internal/core/standby/returnplan/returnapi"
 )
 
@@ -36,7 +38,7 @@ func TestThePreviewNamesFranzGoClientsThatStallOrReread(t *testing.T) {
 		{Name: "orders", Mode: meta.ModeAppend, Partitions: []meta.ReturnPartition{shifted, shifted}},
 		{Name: "same", Mode: meta.ModeContinue},
 	}}
-	facts := &Facts{Now: 1, Clients: Clients{AreSentOn: true, Connected: []clientinfo.Client{
+	facts := &Facts{Clients: Clients{At: 1, AreSentOn: true, Connected: []clientinfo.Client{
 		{ClientID: "shop", Software: "kgo", ProducedAt: 1, Topics: []string{"same"}},
 		{ClientID: "billing", Software: "kgo", Member: true, FetchedAt: 1, Topics: []string{"orders"}},
 		{ClientID: "unshifted", Software: "kgo", Member: true, FetchedAt: 1, Topics: []string{"same"}},
@@ -47,5 +49,17 @@ func TestThePreviewNamesFranzGoClientsThatStallOrReread(t *testing.T) {
 	if !strings.HasSuffix(stalls, ": shop.") || !strings.HasSuffix(rereads, ": billing.") ||
 		!strings.Contains(rereads, "up to 40 records") {
 		t.Errorf("%q and %q", stalls, rereads)
+	}
+}
+
+func TestALongSurveyMakesNoConsumerLookPaused(t *testing.T) {
+	s := newSite(prefix)
+	listedAt := s.Now - 2*planrecord.SilentMs
+	s.Clients = Clients{Move: true, AreSentOn: true, At: listedAt, Connected: []clientinfo.Client{
+		{ClientID: "running", FetchedAt: listedAt}, {ClientID: "paused", FetchedAt: listedAt - planrecord.SilentMs},
+	}}
+	want := []returnapi.ClientRestart{{ClientID: "paused", Reason: planrecord.RestartNotFetching}}
+	if got := s.plan().Preview.Restarts; !slices.Equal(got, want) {
+		t.Errorf("%+v", got)
 	}
 }

@@ -94,14 +94,9 @@ func (d *Draft) replaced() []meta.ReturnTopic {
 	})
 }
 
-// offlineReplicas names the partitions with a replica that is down. Kafka may not finish deleting those.
 func (d *Draft) offlineReplicas(topics []string) (partitions []string) {
 	for _, name := range topics {
-		for _, c := range d.Kafka.Access[name].InSync {
-			if c.Offline > 0 {
-				partitions = append(partitions, fmt.Sprintf("%s-%d", name, c.Partition))
-			}
-		}
+		partitions = append(partitions, d.Kafka.Access[name].Offline...)
 	}
 	return partitions
 }

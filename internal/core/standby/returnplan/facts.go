@@ -59,7 +59,7 @@ func (f *Failure) Is(code errcode.Code) bool { return f != nil && f.Code == code
 // Listing is a list that Kafka may not have given.
 type Listing[T any] struct {
 	Items []T
-	// Failure is that of the return's user. Unread is set if the mirror's user could not read the list either.
+	// Failure is that of the first user who has tried. Unread is set if the other could not read the list either.
 	Failure *Failure
 	Unread  bool
 }
@@ -124,13 +124,14 @@ type Access struct {
 	Replicas  int16
 	Placement map[int32][]types.BrokerID
 	InSync    []ReplicaCount
+	// Offline names the partitions with a replica that is down. Kafka may not finish deleting those.
+	Offline []string
 }
 
 // ReplicaCount counts the replicas of one of Kafka's partitions.
 type ReplicaCount struct {
 	Partition        int32
 	InSync, Replicas int
-	Offline          int
 }
 
 // KafkaTopic is a topic that Kafka has.
@@ -210,7 +211,9 @@ type GroupSettings struct {
 
 // Clients describes the applications that use this cluster, and how they would reach Kafka.
 type Clients struct {
+	// Connected were listed at the time At.
 	Connected []clientinfo.Client
+	At        types.Millis
 	// Move is set if the return takes running clients along.
 	Move bool
 	// HasHook is set if there is a route hook, and HookFailure if it cannot move the addresses to Kafka.
@@ -243,7 +246,8 @@ type Changes struct {
 
 // Security has the ACLs, quotas and users of both clusters.
 type Security struct {
-	// ACLs are those here. KafkaACLs are sorted, and leave out those of a fence.
+	// ACLs are those here. KafkaACLs are sorted, and leave out those of a fence. The return's user tries first to read
+	// them and the quotas.
 	ACLs      []ACL
 	KafkaACLs Listing[ACL]
 	// MayAllowEveryone is set unless Kafka is known to deny access to resources without ACLs.

@@ -91,6 +91,9 @@ func (p *planning) count(tp types.TopicPartition, ranges ...writeback.Range) (su
 
 // planGroupEffects counts the records that each group skips or repeats, and those that applications may double.
 func planGroupEffects(p *planning) {
+	if slices.ContainsFunc(p.topics, func(t *topic) bool { return t.target.Failure != nil }) {
+		return
+	}
 	d, effects := p.draft, findEffects(p)
 	slices.SortFunc(effects, func(a, b meta.GroupEffect) int {
 		return cmp.Or(cmp.Compare(a.Group, b.Group), cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))

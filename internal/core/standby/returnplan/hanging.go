@@ -46,11 +46,12 @@ func planHanging(p *planning) (open openTransactions) {
 	for _, t := range p.topics {
 		for n, s := range t.surveys {
 			if s.Undecided {
-				question.Topics = slices.Compact(append(question.Topics, t.Name))
+				question.Topics = append(question.Topics, t.Name)
 				unexplained[t.partition(n)] = true
 			}
 		}
 	}
+	question.Topics = slices.Compact(question.Topics)
 	found, _ := ask(p, p.facts.Known.Open, question)
 	open.offsetsDenied = found.Failure.Is(errcode.TopicAuthorizationFailed)
 	if found.Failure != nil && !open.offsetsDenied {

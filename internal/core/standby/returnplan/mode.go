@@ -138,10 +138,11 @@ func (t *topic) whyAppendMisplaces() string {
 }
 
 // applicationFacts returns what the advice on the topic's mode and replay depends on.
-func (t *topic) applicationFacts(consumed bool) writeback.TopicFacts {
+func (t *topic) applicationFacts() writeback.TopicFacts {
 	f := writeback.TopicFacts{
-		Name: t.Name, Mode: t.plan.Mode, Consumed: consumed, CommittedHere: slices.ContainsFunc(t.surveys, isCommittedHere),
-		NeedsRebuild: t.needsRebuild, Misplaces: t.whyAppendMisplaces(),
+		Name: t.Name, Mode: t.plan.Mode, Consumed: len(t.readers) > 0,
+		CommittedHere: slices.ContainsFunc(t.surveys, isCommittedHere),
+		NeedsRebuild:  t.needsRebuild, Misplaces: t.whyAppendMisplaces(),
 		ExtraPartitions: t.at != nil && t.at.Partitions > len(t.surveys),
 	}
 	retention := t.DeleteRetentionMs

@@ -22,7 +22,7 @@ const planBytesMax = 900 << 10
 
 // Result is a plan with its preview.
 type Result struct {
-	// Open is a slice of questions of one kind. Unless it is nil, the rest of the result is only a guess.
+	// Open is a slice of questions of one kind. Unless it is nil, the rest of the result is incomplete.
 	Open any
 	// Request is the one that was planned, with its lists sorted.
 	Request returnapi.ReturnRequest
@@ -94,6 +94,9 @@ func (p *planning) decide() estimate {
 	transacts := planTransactions(p)
 	planGroups(p, open)
 	planReplays(p)
+	if p.open != nil { // the other steps would spend their time on guesses
+		return estimate{}
+	}
 	planGroupEffects(p)
 	transacts = planClients(p) || transacts
 	deleted := planChanges(p, room)
@@ -102,6 +105,9 @@ func (p *planning) decide() estimate {
 	planRenumberedClients(p)
 	listDifferences(p)
 	e := planDuration(p)
+	if p.open != nil {
+		return e
+	}
 	planOutcome(p, deleted, carried, e)
 	missing, _ := ask(p, p.facts.Known.MissingAPIs, APIQuestion{
 		Plan: *p.draft.Return, Transacts: transacts, MovesGroups: len(p.facts.Groups.Names) > 0,

@@ -17,7 +17,8 @@ func TestThePlannerAsksForOneKindOfFactAtATime(t *testing.T) {
 	if open := Plan(&s.Facts, s.request).Open; !reflect.DeepEqual(open, []TargetQuestion{{Topic: "t"}}) {
 		t.Errorf("without surveys it asks %#v", open)
 	}
-	if open := s.plan().Open; !reflect.DeepEqual(open, []OpenQuestion{{}}) {
+	s.Known.Targets.Set(TargetQuestion{Topic: "t"}, s.target)
+	if open := Plan(&s.Facts, s.request).Open; !reflect.DeepEqual(open, []OpenQuestion{{}}) {
 		t.Errorf("with surveys it asks %#v", open)
 	}
 }
@@ -36,10 +37,22 @@ func TestATooSmallISRBlocksAReturn(t *testing.T) {
 			{Partition: 0, InSync: 3, Replicas: 3}, {Partition: 1, InSync: c.inSync, Replicas: c.replicas},
 		}}}
 		expectBlocker(t, name, s.plan().Preview.Blockers, c.want)
-		if got := checkISR(&Draft{Kafka: &s.Kafka}, "t", 2); int(got) != c.replicas {
+		if got := leastReplicas(s.Kafka.Access["t"]); int(got) != c.replicas {
 			t.Errorf("%s: the smallest replication factor is %d, want %d", name, got, c.replicas)
 		}
 	}
+}
+
+func TestTheISRIsCheckedAgainstTheMinimumThatKafkaAllows(t *testing.T) {
+	s := newSite(prefix)
+	s.Topics[0].WasMirrored = false
+	s.target.Configs.Wanted = map[string]string{writeback.MinISR: "1"}
+	s.Kafka.Access = map[string]Access{"t": {Replicas: 3, InSync: []ReplicaCount{{InSync: 1, Replicas: 3}}}}
+	expectBlocker(t, "the wanted minimum", s.plan().Preview.Blockers, "")
+	for question := range s.Known.Fits {
+		s.Known.Fits[question] = Fit{Lacking: s.target.Configs.Wanted}
+	}
+	expectBlocker(t, "Kafka's minimum", s.plan().Preview.Blockers, "wait for them: t-0.")
 }
 
 func TestRecordsThatKafkaWouldNotKeepBlockAReturn(t *testing.T) {

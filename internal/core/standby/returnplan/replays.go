@@ -27,15 +27,9 @@ var replayNotes = map[string]note.Note{
 
 // planReplays recommends modes and replays for whole applications.
 func planReplays(p *planning) {
-	consumed := map[string]bool{}
-	for _, g := range p.facts.Groups.Moving {
-		for _, o := range g.Offsets {
-			consumed[o.Topic] = true
-		}
-	}
 	var facts []writeback.TopicFacts
 	for _, t := range p.topics {
-		facts = append(facts, t.applicationFacts(consumed[t.Name]))
+		facts = append(facts, t.applicationFacts())
 	}
 	commits := findCommits(p, facts)
 	advice := writeback.Advise(facts, commits)
@@ -71,9 +65,10 @@ func planReplays(p *planning) {
 func findCommits(p *planning, facts []writeback.TopicFacts) (commits writeback.Commits) {
 	d, groups := p.draft, p.facts.Groups
 	var tails writeback.TailWriters
-	var isNeeded, hasTransactions, isTruncated bool
+	var isNeeded, hasProducers, hasTransactions, isTruncated bool
 	for _, t := range facts {
-		tails.Add(t.Writers)
+		tails.Add(writeback.TailWriters{FirstCommitAt: t.Writers.FirstCommitAt})
+		hasProducers = hasProducers || len(t.Writers.Producers) > 0
 		isNeeded = isNeeded || t.Mode == "" || t.Writers.Any()
 		hasTransactions = hasTransactions || t.Transactional
 		isTruncated = isTruncated || t.Truncated
@@ -84,7 +79,7 @@ func findCommits(p *planning, facts []writeback.TopicFacts) (commits writeback.C
 		Groups: slices.Clone(groups.AtKafka), Since: cmp.Or(tails.FirstCommitAt, p.facts.Now) - LongestTransactionMs,
 	}
 	for _, name := range groups.Names {
-		mayBeUnlisted := len(tails.Producers) > 0 || d.Permissions.Needed[OnGroup(name)] != nil
+		mayBeUnlisted := hasProducers || d.Permissions.Needed[OnGroup(name)] != nil
 		if mayBeUnlisted && !planrecord.Has(groups.AtKafka, name) {
 			question.Groups = append(question.Groups, name)
 		}

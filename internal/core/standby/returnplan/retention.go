@@ -2,7 +2,6 @@ package returnplan
 
 import (
 	"fmt"
-	"slices"
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/phrase"
@@ -81,23 +80,16 @@ func (t *topic) checkRetention() (all writeback.Forecast) {
 // countOutlived counts the records that only an outage has kept. It leaves out those that every group of the topic has
 // read: Kafka would have deleted them by now if it had never failed, and nobody misses them.
 func countOutlived(t *topic) (records int64) {
-	if !slices.ContainsFunc(t.surveys, func(s writeback.Survey) bool { return s.Forecast.Outlived > 0 }) {
-		return 0
-	}
-	readers, finished := map[string]bool{}, map[int32]int{}
-	for _, g := range t.p.facts.Groups.Moving {
-		for _, o := range g.Offsets {
-			if o.Topic != t.Name {
-				continue
-			}
-			readers[g.Name] = true
+	finished := map[int32]int{}
+	for _, offsets := range t.readers {
+		for _, o := range offsets {
 			if int(o.Partition) < len(t.surveys) && o.Offset >= t.surveys[o.Partition].Forecast.OutlivedEnd {
 				finished[o.Partition]++
 			}
 		}
 	}
 	for n, s := range t.surveys {
-		if len(readers) == 0 || finished[int32(n)] < len(readers) {
+		if len(t.readers) == 0 || finished[int32(n)] < len(t.readers) {
 			records += s.Forecast.Outlived
 		}
 	}

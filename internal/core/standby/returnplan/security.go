@@ -78,7 +78,7 @@ func planACLs(p *planning) map[acl.Binding]bool {
 		d.Deny(acl.Alter, OnCluster, "the cluster, to add ACLs.")
 		return nil
 	case failure != nil:
-		d.Notes.Add(changesUnknown(failure))
+		d.Notes.Add(blocker("changes-unknown", "Cannot read Kafka's ACLs: %s.", failure.Text))
 		return nil
 	}
 	present, left := bindings(security.KafkaACLs.Items), 0
@@ -162,6 +162,8 @@ func planQuotas(p *planning, wanted map[meta.QuotaKey]string) (present map[meta.
 	}
 	if failure.Is(errcode.ClusterAuthorizationFailed) {
 		d.Deny(acl.AlterConfigs, OnCluster, "the cluster, to set quotas.")
+	} else if listed.Failure != nil {
+		d.Notes.Add(blocker("quotas", "Cannot read Kafka's quotas: %s.", failure.Text))
 	} else if failure != nil {
 		d.Notes.Add(blocker("quotas", "Kafka rejects the quotas: %s. Change them here, or leave quotas out of --carry.", failure.Text))
 	}

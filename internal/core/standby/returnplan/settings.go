@@ -2,7 +2,6 @@ package returnplan
 
 import (
 	"cmp"
-	"fmt"
 	"maps"
 	"slices"
 
@@ -93,7 +92,7 @@ func (t *topic) planSettings(f writeback.Forecast) {
 	if plan.Recreates() {
 		q.Mode = plan.Mode
 	} else {
-		q.Needs.Replicas = checkISR(d, t.Name, q.Configs.Number(writeback.MinISR))
+		q.Needs.Replicas = leastReplicas(d.Kafka.Access[t.Name])
 	}
 	for _, key := range slices.Sorted(maps.Keys(defaults)) { // they must not change a value that the topic only inherits
 		if !writeback.SameValue(q.Configs.Final(key), defaults[key]) {
@@ -110,20 +109,28 @@ func (t *topic) planSettings(f writeback.Forecast) {
 	}
 	fit, _ := ask(t.p, t.p.facts.Known.Fits, q)
 	d.ApplyFit(plan, fit, t.p.facts.isSource())
+	final := q.Configs
+	final.Wanted = maps.Clone(final.Wanted)
+	for key := range fit.Lacking {
+		delete(final.Wanted, key)
+	}
+	if !plan.Recreates() {
+		checkISR(t, final.Number(writeback.MinISR))
+	}
 	if !t.WasMirrored {
 		explainLacking(t, fit)
 	}
 	if d.Level < meta.LevelSafeReturns {
 		dropEmptyValues(t)
 	}
-	final := writeback.Values(plan.Settings, writeback.After)
+	after := writeback.Values(plan.Settings, writeback.After)
 	for _, key := range slices.Sorted(maps.Keys(defaults)) {
-		if !slices.Contains(t.OwnKeys, key) && writeback.IsApplied(final[key], new(defaults[key])) {
+		if !slices.Contains(t.OwnKeys, key) && writeback.IsApplied(after[key], new(defaults[key])) {
 			plan.Defaulted = append(plan.Defaulted, key)
 		}
 	}
 	if d.Level >= meta.LevelLongRunning {
-		plan.UnderRetention = writeback.CanPostpone(plan, q.Configs, t.surveys, t.p.facts.Now)
+		plan.UnderRetention = writeback.CanPostpone(plan, final, t.surveys, t.p.facts.Now)
 	}
 	if plan.Recreates() || len(writeback.Applied(*plan)) > 0 {
 		t.add(PauseOperator("return has ended"))
@@ -192,17 +199,22 @@ func explainLacking(t *topic, fit Fit) {
 	}
 }
 
-// checkISR blocks if Kafka would reject acks=all, and returns the topic's smallest replication factor.
-func checkISR(d *Draft, topic string, minISR int64) (replicas int16) {
-	replicas = d.Kafka.Access[topic].Replicas
-	for _, c := range d.Kafka.Access[topic].InSync {
-		replicas = min(replicas, int16(c.Replicas))
+// leastReplicas returns the smallest replication factor of a topic's partitions.
+func leastReplicas(at Access) int16 {
+	for _, c := range at.InSync {
+		at.Replicas = min(at.Replicas, int16(c.Replicas))
+	}
+	return at.Replicas
+}
+
+// checkISR blocks if Kafka would reject acks=all.
+func checkISR(t *topic, minISR int64) {
+	for _, c := range t.p.facts.Kafka.Access[t.Name].InSync {
 		if int64(c.InSync) < min(minISR, int64(c.Replicas)) {
-			d.Notes.AddFor(blocker("min-isr", "Kafka has fewer in-sync replicas than min.insync.replicas and would "+
-				"reject the records; start its brokers or wait for them"), fmt.Sprintf("%s-%d", topic, c.Partition))
+			t.p.draft.Notes.AddFor(blocker("min-isr", "Kafka has fewer in-sync replicas than min.insync.replicas and would "+
+				"reject the records; start its brokers or wait for them"), t.partition(int(c.Partition)).String())
 		}
 	}
-	return replicas
 }
 
 // dropEmptyValues makes a plan storable below feature level 6. Of Kafka's topic configs, only

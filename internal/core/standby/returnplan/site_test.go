@@ -1,6 +1,8 @@
 package returnplan
 
 import (
+	"fmt"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -53,7 +55,35 @@ var prefix = writeback.Survey{End: 100, Tail: 50, KafkaEnd: 50, Mirrored: 50}
 func (s *site) plan() Result {
 	s.Known.Targets.Set(TargetQuestion{Topic: "t"}, s.target)
 	s.Known.Targets.Set(TargetQuestion{Topic: "t", Rebuild: true}, s.target)
-	return Plan(&s.Facts, s.request)
+	return settle(&s.Facts, s.request)
+}
+
+// settle plans a request, and gives each open question the answer of a Kafka that objects to nothing and has nothing to
+// report. That is the zero value, with two exceptions.
+func settle(f *Facts, r returnapi.ReturnRequest) Result {
+	for {
+		result := Plan(f, r)
+		switch open := result.Open.(type) {
+		case nil:
+			return result
+		case []TargetQuestion:
+			panic(fmt.Sprintf("the facts lack %+v", open))
+		case []TransactQuestion:
+			f.Known.MayTransact.Set(TransactQuestion{}, true)
+		case []TimeQuestion:
+			for _, question := range open {
+				f.Known.Times.Set(question, types.NoOffset)
+			}
+		default:
+			questions, known := reflect.ValueOf(open), reflect.ValueOf(&f.Known).Elem()
+			for i := range known.NumField() {
+				set := known.Field(i).Addr().MethodByName("Set")
+				for n := 0; n < questions.Len() && set.Type().In(0) == questions.Type().Elem(); n++ {
+					set.Call([]reflect.Value{questions.Index(n), reflect.Zero(set.Type().In(1))})
+				}
+			}
+		}
+	}
 }
 
 // expectBlocker fails unless there is one blocker that contains want, or none if want is empty.

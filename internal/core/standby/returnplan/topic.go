@@ -25,6 +25,8 @@ type topic struct {
 	// at is Kafka's topic, and earlier what an aborted return has written to it. Either may be nil.
 	at      *KafkaTopic
 	earlier *meta.ReturnTopic
+	// readers has the offsets of the moving groups, by group.
+	readers map[string][]planrecord.Position
 
 	plan  *meta.ReturnTopic
 	shown *returnapi.ReturnTopicPlan
@@ -49,7 +51,14 @@ func (p *planning) findTargets() bool {
 		p.topics = append(p.topics, &topic{
 			Topic: local, p: p, target: target, surveys: slices.Clone(target.Surveys),
 			at: f.Kafka.Topics[local.Name], earlier: written[local.Name], plan: &ret.Topics[i], shown: &p.shown.Topics[i],
+			readers: map[string][]planrecord.Position{},
 		})
+	}
+	for _, g := range f.Groups.Moving {
+		for _, o := range g.Offsets {
+			readers := p.topic(o.Topic).readers
+			readers[g.Name] = append(readers[g.Name], o)
+		}
 	}
 	return p.open == nil
 }

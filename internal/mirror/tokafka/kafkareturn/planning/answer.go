@@ -85,7 +85,9 @@ func (a answerer) answer(ctx context.Context, open any) error {
 	case []returnplan.QuotaQuestion:
 		return each(ctx, open, &known.Quotas, a.checkQuotas)
 	case []returnplan.LinkQuestion:
-		g.facts.Took = g.took()
+		if g.facts.Took == 0 { // the measurements do not count
+			g.facts.Took = g.took()
+		}
 		return each(ctx, open, &known.Links, g.measureLink)
 	case []returnplan.FillerQuestion:
 		return each(ctx, open, &known.Fillers, a.chooseFillers)
@@ -118,7 +120,7 @@ func each[Q, A any](
 
 // survey finds the topics' final settings, and has the leaders compare their partitions with Kafka's.
 func (a answerer) survey(ctx context.Context, open []returnplan.TargetQuestion) error {
-	g, found := a.g, map[string]*returnplan.Target{}
+	g, found, before := a.g, map[string]*returnplan.Target{}, a.g.took()
 	var topics []string
 	for _, q := range open {
 		target, err := g.targets.find(ctx, g.topic(q.Topic), q.Rebuild)
@@ -148,6 +150,9 @@ func (a answerer) survey(ctx context.Context, open []returnplan.TargetQuestion) 
 	}
 	g.facts.VaultRoom, g.facts.DiskFree = report.VaultRoom, report.DiskFree
 	g.facts.Now = g.env.Node.Now()
+	if g.facts.Took > 0 { // a recommended rebuild has read whole logs
+		g.facts.Took += g.took() - before
+	}
 	return nil
 }
 
@@ -321,7 +326,6 @@ func (a answerer) chooseFillers(ctx context.Context, q returnplan.FillerQuestion
 // sampleWrites measures what has been written since the survey.
 func (a answerer) sampleWrites(ctx context.Context, _ returnplan.GrowthQuestion) (returnplan.Growth, error) {
 	g, surveys := a.g, map[string][]writeback.Survey{}
-	defer g.measuring()()
 	for _, name := range g.topics {
 		target, _ := g.facts.Known.Targets.Get(returnplan.TargetQuestion{Topic: name, Rebuild: planrecord.Has(g.request.Rebuild, name)})
 		surveys[name] = target.Surveys

@@ -395,11 +395,15 @@ func (g *gatherer) readGroups(ctx context.Context) (err error) {
 }
 
 func (g *gatherer) readClients(ctx context.Context) error {
-	found, err := g.leaders.Dispatch(ctx, g.rec.Name, tasks.Task{Kind: tasks.Clients}, nil)
+	var found tasks.Report
+	err := halts.Await(ctx, func() (err error) { // rides out a node's restart
+		found, err = g.leaders.Dispatch(ctx, g.rec.Name, tasks.Task{Kind: tasks.Clients}, nil)
+		return err
+	})
 	c := &g.facts.Clients
 	*c = returnplan.Clients{
-		Connected: clientinfo.Merge(found.Clients), Move: g.ret.MoveClients, HasHook: g.hook.Enabled(),
-		AreSentOn: g.env.Config.Route.SendsClientsOn(),
+		Connected: clientinfo.Merge(found.Clients), At: g.env.Node.Now(), Move: g.ret.MoveClients,
+		HasHook: g.hook.Enabled(), AreSentOn: g.env.Config.Route.SendsClientsOn(),
 	}
 	if c.Move && c.HasHook && !g.ret.CopyOnly {
 		c.HookFailure = failureOf(g.hook.CheckTarget(ctx, g.rec, g.topics))

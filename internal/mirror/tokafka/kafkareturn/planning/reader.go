@@ -41,7 +41,6 @@ type reader struct {
 	view         kafkastate.View
 	// known has what has been read of Kafka so far.
 	known *returnplan.Kafka
-	// began is when the reading began. It moves on by the time of each measurement.
 	began types.Millis
 }
 
@@ -126,8 +125,9 @@ func (r *reader) readAccess(ctx context.Context, topics []string) error {
 		at := all[name]
 		access := returnplan.Access{Denied: deniedOf(at.Operations), Replicas: at.Replicas, Placement: at.Placement}
 		for _, c := range at.InSync {
-			access.InSync = append(access.InSync, returnplan.ReplicaCount(c))
+			access.InSync = append(access.InSync, returnplan.ReplicaCount{Partition: c.Partition, InSync: c.InSync, Replicas: c.Replicas})
 		}
+		access.Offline = kafkastate.OfflineReplicas([]string{name}, all)
 		r.known.Access[name] = access
 	}
 	return err
@@ -238,7 +238,6 @@ func activeOf(groups map[string]bool) []string {
 }
 
 func (r *reader) measureLink(ctx context.Context, q returnplan.LinkQuestion) (returnplan.Link, error) {
-	defer r.measuring()()
 	measured, err := pace.LinkOf(ctx, r.kafka, r.view, r.ret)
 	link := returnplan.Link{RoundTrip: measured.RoundTrip}
 	if err != nil || q.Connections == 0 {
@@ -249,13 +248,7 @@ func (r *reader) measureLink(ctx context.Context, q returnplan.LinkQuestion) (re
 	return link, nil
 }
 
-// measuring leaves the time until the returned function is called out of took.
-func (r *reader) measuring() func() {
-	from := r.env.Node.Now()
-	return func() { r.began += r.env.Node.Now() - from }
-}
-
-// took returns how long the reading has taken, without the measurements.
+// took returns how long the reading has taken.
 func (r *reader) took() types.Millis { return r.env.Node.Now() - r.began }
 
 func (r *reader) nodes() int { return len(slices.Collect(r.image.Brokers())) }

@@ -326,11 +326,12 @@ func (p *restorePlanner) planCopy(ctx context.Context, past status.Restore) erro
 	for _, log := range facts.Logs {
 		sizes = append(sizes, log.Bytes)
 	}
+	took := p.took()
 	link, err := p.measureLink(ctx, returnplan.LinkFor(sizes))
 	if err != nil {
 		return err
 	}
-	returnplan.NewTimer(p.draft, link, p.nodes(), p.took()).Restore(&facts)
+	returnplan.NewTimer(p.draft, link, p.nodes(), took).Restore(&facts)
 	if err := p.addOlderAtStandby(ctx, facts); err != nil {
 		return err
 	}
