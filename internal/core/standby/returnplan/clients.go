@@ -144,8 +144,9 @@ func planRenumberedClients(p *planning) {
 			ungrouped = append(ungrouped, c.ClientID+" at "+c.Host)
 		}
 	}
+	others := len(d.Return.Notes)
 	readers := d.AdviseRenumbered(p.facts.Groups.Translated(d.Return), ungrouped, p.facts.Clients.TwoPhase.Items)
-	d.Notes.Add(findings.Renumbered.For(d.Return.Notes...)...)
+	d.Notes.Add(findings.Renumbered.For(d.Return.Notes[others:]...)...)
 	d.Notes.AddFor(noteStopGroups.Explains("Consumers of renumbered topics cannot move while they run. "+
 		"Stop these groups for the cutover, and RESTART them at Kafka"), readers...)
 }
