@@ -86,7 +86,7 @@ var mirrorLayers = [][]string{
 	{"localstate"},
 	{"kafkastate"},
 	{"tasks"},
-	{"pace", "deletions", "truncation"},
+	{"pace", "deletions", "truncation", "ledger"},
 	{"planning", "driving"},
 	{"failover", "failback", "switchover", "drill", "kafkareturn", "arrivals", "restore"},
 	{"mirror"},

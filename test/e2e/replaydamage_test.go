@@ -119,3 +119,23 @@ func TestARepeatedReplayWaitsForTheRecordsOfTheFirst(t *testing.T) {
 		t.Errorf("the topic has %s", got)
 	}
 }
+
+func TestAnEntryThatNoNodeHasIsGivenUpWithForce(t *testing.T) {
+	t.Parallel()
+	o := newOutage(t, nil, "a=0")
+	o.failOver()
+	writePairs(t, o.src, "t", "b=tail")
+	o.rebuild()
+	entry := filepath.Dir(tailFile(t, o.standby.Dir, "manifest.json"))
+	must.NoError(t, os.RemoveAll(entry))
+	op, id := operate(t, o.standby.Restart(t)), filepath.Base(entry)
+	if out, _ := op.run("mirror", "return", "m", "--status"); !strings.Contains(out, "No node has a readable copy") {
+		t.Error(out)
+	}
+	op.fails("vault", "purge", id, "--yes")
+	op.fails("vault", "purge", "mistyped", "--force", "--yes")
+	op.run("vault", "purge", id, "--force", "--yes")
+	if out, _ := op.run("mirror", "return", "m", "--status"); !strings.Contains(out, "No unmirrored record is left") {
+		t.Error(out)
+	}
+}

@@ -248,14 +248,36 @@ func (g *generator) crashUnderSupervisor() {
 	g.compareWithTwin("after Kafka's restart")
 }
 
-// recoverLostRecords replays what the standby has truncated because Kafka had lost it.
+// recoverLostRecords follows the status, which names what the standby has truncated because Kafka had lost it.
 func (r *run) recoverLostRecords() {
 	r.awaitCleanCheck()
-	var entries []struct{ ID string }
-	r.must(r.command(&entries, "vault", "list").err())
-	for _, entry := range entries {
-		r.twin.allowed.Use(twin.SilentTruncation)
-		replay := fmt.Sprintf("tidemark vault replay %s --bootstrap %s --command-config %s", entry.ID, r.source.addr, r.properties(admin))
-		r.must(r.confirm(replay).err())
+	for last := ""; ; {
+		replay := r.advisedReplay()
+		if replay == "" {
+			return
+		}
+		r.must(errorUnless(replay != last, "the status still advises %s", replay))
+		r.must(r.confirm(strings.Replace(replay, "admin.properties", r.properties(admin), 1)).err())
+		last = replay
 	}
+}
+
+func (r *run) advisedReplay() string {
+	var status struct {
+		Situation struct {
+			Command string
+			Causes  []struct{ Fix string }
+		}
+	}
+	r.must(r.get("", &status))
+	advice := []string{status.Situation.Command}
+	for _, cause := range status.Situation.Causes {
+		advice = append(advice, cause.Fix)
+	}
+	for _, command := range advice {
+		if strings.HasPrefix(command, "tidemark vault replay ") {
+			return command
+		}
+	}
+	return ""
 }

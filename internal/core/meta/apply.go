@@ -82,6 +82,7 @@ type imageEdit struct {
 	reports       *edit[types.BrokerID, *Report]
 	nodes         *edit[types.BrokerID, *Node]
 	drills        *edit[string, *Drill]
+	ledger        *edit[string, *LedgerEntry]
 	entities      *edit[Entity, *EntityConfig]
 	faults        *edit[string, *ValueError]
 	security      *securityEdit
@@ -103,6 +104,7 @@ func newImageEdit(i *Image) *imageEdit {
 		reports:       i.reports.edit(),
 		nodes:         i.nodes.edit(),
 		drills:        i.drills.edit(),
+		ledger:        i.ledger.edit(),
 		entities:      i.entities.edit(),
 		faults:        i.faults.edit(),
 		security:      i.security.edit(),
@@ -127,6 +129,7 @@ func (e *imageEdit) done(revision Revision) *Image {
 	n.reports = e.reports.done()
 	n.nodes = e.nodes.done()
 	n.drills = e.drills.done()
+	n.ledger = e.ledger.done()
 	n.entities = e.entities.done()
 	n.faults = e.faults.done()
 	n.security = e.security.done(n.security, revision)
@@ -172,6 +175,8 @@ func (e *imageEdit) put(kv KV) {
 	case KeyDrill:
 		e.touched.drills = append(e.touched.drills, key.Name)
 		e.fault(kv.Key, putEntry(e.drills, key.Name, kv, DecodeDrill))
+	case KeyLedger:
+		e.fault(kv.Key, putEntry(e.ledger, key.Name, kv, decodeLedger))
 	case KeyEntityConfig:
 		e.fault(kv.Key, putEntry(e.entities, key.Entity, kv, DecodeEntityConfig))
 	case KeyACL:
@@ -292,6 +297,8 @@ func (e *imageEdit) delete(name string) {
 	case KeyDrill:
 		e.touched.drills = append(e.touched.drills, key.Name)
 		e.drills.remove(key.Name)
+	case KeyLedger:
+		e.ledger.remove(key.Name)
 	case KeyEntityConfig:
 		e.entities.remove(key.Entity)
 	case KeyACL:

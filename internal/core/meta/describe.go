@@ -60,6 +60,9 @@ func Describe(i *Image, prefix string) Description {
 	for name, e := range i.drills.all() {
 		add(d, i.keys.Drill(name), e, summarizeDrill)
 	}
+	for id, e := range i.ledger.all() {
+		add(d, i.keys.Ledger(id), e, summarizeLedger)
+	}
 	for name, e := range i.names.all() {
 		add(d, i.keys.Name(name), e, func(r *NameRecord) string { return r.ID.String() })
 	}

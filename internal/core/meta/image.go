@@ -77,6 +77,7 @@ type Image struct {
 	nodes         tree[types.BrokerID, *Node]
 	features      *FeatureLevel
 	drills        tree[string, *Drill]
+	ledger        tree[string, *LedgerEntry]
 	entities      tree[Entity, *EntityConfig]
 	faults        tree[string, *ValueError]
 	security      security
@@ -99,6 +100,7 @@ func Empty(clusterID string) *Image {
 		reports:       newTree[types.BrokerID, *Report](cmp.Compare[types.BrokerID]),
 		nodes:         newTree[types.BrokerID, *Node](cmp.Compare[types.BrokerID]),
 		drills:        newTree[string, *Drill](strings.Compare),
+		ledger:        newTree[string, *LedgerEntry](strings.Compare),
 		entities:      newTree[Entity, *EntityConfig](compareEntity),
 		faults:        newTree[string, *ValueError](strings.Compare),
 		security:      emptySecurity(),

@@ -99,6 +99,7 @@ const (
 	KeyEntityConfig
 	KeyMirrorPart
 	KeySourceOffsets
+	KeyLedger
 )
 
 // Key is a key taken apart. Only the fields of its kind are set.
@@ -107,7 +108,7 @@ type Key struct {
 	Broker    types.BrokerID // KeyBroker, KeyNode, KeyReport, KeySourceOffsets; KeyBrokerConfig, where NoBroker means the default for all
 	TopicID   types.TopicID  // KeyTopic, KeyPartition
 	Partition int32          // KeyPartition
-	Name      string         // KeyName, KeyMirror, KeyDrill; KeyACL: the id of the binding; KeyMirrorPart: the part's id
+	Name      string         // KeyName, KeyMirror, KeyDrill; KeyACL: the id of the binding; KeyMirrorPart: the part's id; KeyLedger: the vault entry's
 	Bucket    int32          // KeySourceOffsets
 	Scram     ScramID        // KeyScram
 	Entity    Entity         // KeyEntityConfig
@@ -147,6 +148,8 @@ func (k Keys) Parse(key string) (Key, error) {
 		return parseMirrorPartKey(key, arg)
 	case "source-offsets":
 		return parseSourceOffsetsKey(key, arg)
+	case "ledger":
+		return parseName(key, KeyLedger, arg)
 	case "drills":
 		return parseName(key, KeyDrill, arg)
 	case "partitions":

@@ -14,7 +14,7 @@ import (
 // recordTypes are the records that the store holds.
 var recordTypes = []any{
 	ACLRecord{}, BrokerConfigRecord{}, BrokerRecord{}, ClusterRecord{}, ControllerRecord{}, DrillRecord{}, FeaturesRecord{}, MirrorRecord{},
-	MirrorPartRecord{}, SourceOffsetsRecord{},
+	MirrorPartRecord{}, SourceOffsetsRecord{}, LedgerRecord{},
 	EntityConfigRecord{}, NameRecord{}, NodeRecord{}, PartitionRecord{}, ProducerIDsRecord{}, ReportRecord{}, ScramRecord{}, TopicRecord{},
 }
 

@@ -16,10 +16,19 @@ type TailReplay struct {
 	Scope string `json:"scope"`
 	// Rewritten are Kafka's ids of the producers whose records applications write again.
 	Rewritten []types.ProducerID `json:"rewritten,omitempty"`
+	// Own are those producers' transactions that have consumed nothing, and are replayed all the same.
+	Own []Transactions `json:"own,omitempty" level:"10"`
 	// Older is set if the rebuild also deletes records below this cluster's log start.
 	Older bool `json:"older,omitempty"`
 	// Divergences has an element for each partition of a compacted topic. Its offsets are local until the cutover.
 	Divergences []Divergence `json:"divergences,omitempty" level:"9"`
+}
+
+// Transactions are those of a producer whose commit markers have the epochs from First to Last.
+type Transactions struct {
+	Producer types.ProducerID `json:"producerId"`
+	First    int16            `json:"firstEpoch"`
+	Last     int16            `json:"lastEpoch"`
 }
 
 // Divergence says where a partition's records begin that are newer than those which a return or a restore has removed.

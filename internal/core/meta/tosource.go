@@ -57,6 +57,8 @@ type ReplacedTopic struct {
 	Entries  []string       `json:"entries,omitempty"`
 	Renumber bool           `json:"renumber,omitempty"`
 	Replay   TailReplay     `json:"replay"`
+
+	Repartitioned []types.TopicID `json:"repartitioned,omitempty" level:"10"`
 }
 
 // The values of Return.Undo.
@@ -99,6 +101,8 @@ type PastTopic struct {
 	Mirrored SavedTopic `json:"mirrored,omitzero"`
 	// Entries are the ids of the vault entries with the records that are not restored, sorted.
 	Entries []string `json:"entries,omitempty" level:"8"`
+	// Repartitioned are the topics in those entries that had replaced this one with another number of partitions.
+	Repartitioned []types.TopicID `json:"repartitioned,omitempty" level:"10"`
 	// Old is the source's topic before the restore, or nil if it had none.
 	Old *OldTopic `json:"old,omitempty" level:"7"`
 	// Final becomes the topic's UnfinishedTopic.Settings.

@@ -24,6 +24,7 @@ type VaultWriter interface {
 	Usage() vault.Usage
 	FreeBytes() (int64, error)
 	Purge(id string) error
+	OnChange(f func()) (cancel func())
 }
 
 // GroupTable lists the groups that this node coordinates.

@@ -76,6 +76,8 @@ type ReturnStatus struct {
 	// Displaced lists the entries with returned records that Kafka has lost before they were mirrored again, or has
 	// dropped because a broker with a truncated tail has won an unclean election.
 	Displaced []SavedTail `json:"displaced,omitempty"`
+	// Owed lists the mirror's other open vault entries, which the replay of this operation does not cover.
+	Owed []OwedEntry `json:"owed,omitempty"`
 	// Unadvised is set if the plan does not say for every tail in Unrecovered whether applications write it again.
 	Unadvised bool `json:"unadvised,omitempty"`
 	// Secured is set if Kafka's addresses need TLS or SASL.
@@ -146,6 +148,25 @@ type SavedTail struct {
 	ReturnEnd types.Offset `json:"returnEnd,omitempty"`
 	// RewrittenProducers are the ids of the producers whose records a return's replay leaves out.
 	RewrittenProducers []types.ProducerID `json:"rewrittenProducers,omitempty"`
+	// OwnTransactions are those of their transactions that have consumed nothing, and are replayed.
+	OwnTransactions []meta.Transactions `json:"ownTransactions,omitempty"`
+}
+
+// Why the records of an OwedEntry are missing.
+const (
+	OwedLostAtSource = "lost-at-source"
+	OwedLeftOver     = "left-over"
+	OwedNoCopy       = "no-copy"
+)
+
+// OwedEntry is a vault entry with records that applications are missing.
+type OwedEntry struct {
+	Entry     string `json:"entry"`
+	Topic     string `json:"topic"`
+	Partition int32  `json:"partition"`
+	Records   int64  `json:"records"`
+	// Reason is lost-at-source, left-over (by an earlier return or restore) or no-copy (no node can read it).
+	Reason string `json:"reason"`
 }
 
 // UnfenceRequest removes the ACL fence that a switchover left at a Kafka source.

@@ -2,6 +2,7 @@ package console
 
 import (
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/peer"
 	"tidemark/internal/mirror/report/arrivals"
@@ -14,6 +15,8 @@ import (
 type withoutMirrors struct{ host.Node }
 
 func (withoutMirrors) Image() *meta.Image { return meta.Empty("c") }
+
+func (withoutMirrors) NodeID() types.BrokerID { return 1 }
 
 func (*fakeMirrors) Returns() *kafkareturn.Service {
 	env := &host.Env{Options: host.Options{Node: withoutMirrors{}}}

@@ -45,8 +45,17 @@ func (s *Server) vaultShow(w http.ResponseWriter, r *http.Request) error {
 }
 
 func (s *Server) vaultPurge(w http.ResponseWriter, r *http.Request) error {
-	if err := s.node.Vault().Purge(r.PathValue("id")); err != nil {
-		return vaultError(err)
+	id := r.PathValue("id")
+	failure := s.node.Vault().Purge(id) // first, because a full disk can keep the metadata from changing
+	if failure != nil && !errors.Is(failure, vault.ErrNoEntry) {
+		return vaultError(failure)
+	}
+	wasOwed, err := s.node.Mirrors().Returns().Waive(r.Context(), id)
+	if err != nil {
+		return err
+	}
+	if failure != nil && !wasOwed {
+		return vaultError(failure)
 	}
 	return answer(w, struct{}{})
 }
@@ -64,6 +73,7 @@ func (s *Server) vaultReplayed(w http.ResponseWriter, r *http.Request) error {
 	if err := s.node.Vault().NoteReplay(r.PathValue("id"), done); err != nil {
 		return vaultError(err)
 	}
+	s.node.Mirrors().Returns().NoteReplay(r.Context())
 	return answer(w, struct{}{})
 }
 

@@ -267,9 +267,27 @@ func (j *job) notes() []string {
 		notes.add(shortfall, fmt.Sprint("node ", cfg.NodeID))
 	}
 	if j.request.Drill == "" {
-		if entries, err := j.broker.Vault().List(); err == nil && len(entries) > 0 {
-			notes.add("The vault's entries cannot be replayed afterwards", fmt.Sprint("node ", cfg.NodeID))
-		}
+		j.noteVault(notes)
 	}
 	return notes.sentences("")
+}
+
+// noteVault names the entries that still matter. The others are copies, or records that the operator has chosen to remove.
+func (j *job) noteVault(notes named) {
+	const owed = "These vault entries may have the only copy of their records, so replay or export them first"
+	name := func(id, topic string) string { return id + " of " + topic }
+	for e := range j.layout.image.Ledger() {
+		if e.Record.IsOpen() && len(e.Record.Holders) > 0 {
+			notes.add(owed, name(e.ID, e.Record.Topic))
+		}
+	}
+	entries, _ := j.broker.Vault().List() // it lists what is in memory
+	for _, e := range entries {
+		if _, isInLedger := j.layout.image.LedgerEntry(e.ID); !isInLedger && e.IsProtected() {
+			notes.add(owed, name(e.ID, e.Topic))
+		}
+	}
+	if len(entries) > 0 {
+		notes.add("The vault's entries cannot be replayed afterwards", fmt.Sprint("node ", j.broker.NodeID()))
+	}
 }

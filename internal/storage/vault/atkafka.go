@@ -44,7 +44,7 @@ type Renumbered struct {
 	End   types.Offset `json:"end"`
 }
 
-// IsProtected reports whether the entry comes from a return or a saved tail, and may be the
+// IsProtected reports whether the entry comes from a return, a saved tail or a loss at Kafka, and may be the
 // only copy of its records.
 func (e *Entry) IsProtected() bool {
 	return !e.IsReplayed() && !e.IsVerified() && (e.IsImported() || e.AtKafka != nil)
@@ -53,7 +53,7 @@ func (e *Entry) IsProtected() bool {
 // IsVerified reports whether a return has found all of the entry's records at Kafka.
 func (e *Entry) IsVerified() bool { return e.AtKafka != nil && e.AtKafka.VerifiedBy != "" }
 
-// IsLostIn reports whether one of Kafka's topics has lost records of the entry that a return had written to it.
+// IsLostIn reports whether one of Kafka's topics has lost records of the entry.
 func (e *Entry) IsLostIn(topic types.TopicID) bool {
 	return e.AtKafka != nil && e.AtKafka.Lost && e.AtKafka.TopicID == topic
 }
@@ -97,6 +97,7 @@ func (v *Vault) annotate(id, file string, next func(Entry) (content any, apply f
 	if err := vfs.WriteAtomic(v.opts.FS, path.Join(e.dir, file), append(data, '\n')); err != nil {
 		return err
 	}
+	defer v.changed()
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if kept, ok := v.entries[id]; ok {

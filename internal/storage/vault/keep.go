@@ -170,6 +170,7 @@ func (v *Vault) renew(id string, at types.Millis) (still bool, err error) {
 	if err := v.writeManifest(next.dir, &next); err != nil {
 		return true, fmt.Errorf("vault: entry %s, which holds the removed records already: %w", id, err)
 	}
+	defer v.changed()
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if kept, still = v.entries[id]; still {

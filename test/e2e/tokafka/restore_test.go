@@ -207,6 +207,14 @@ func (p *pair) wantRemoved(toReplay, toReview int64) {
 	}
 }
 
+// aSecondLater returns a request that is no repetition of another, and restores the same records.
+func aSecondLater(t *testing.T, request status.SourceRestoreRequest) status.SourceRestoreRequest {
+	at, err := time.Parse(time.RFC3339Nano, request.At)
+	check(t, err)
+	request.At = status.TimeText(types.Millis(at.Add(time.Second).UnixMilli()))
+	return request
+}
+
 func recordsIn(tails []status.SavedTail) (records int64) {
 	for _, t := range tails {
 		records += t.Records
@@ -238,10 +246,7 @@ func TestASecondRestoreDoesNotOfferWhatTheFirstHasWritten(t *testing.T) {
 		p.awaitMirrored("orders")
 		p.kafka.client.PurgeTopicsFromClient("orders")
 		p.kafka.produce("orders", "later", "still later")
-		at, err := time.Parse(time.RFC3339Nano, request.At)
-		check(p.t, err)
-		request.At = status.TimeText(types.Millis(at.Add(time.Second).UnixMilli()))
-		p.startRestore(request)
+		p.startRestore(aSecondLater(p.t, request))
 		p.awaitEnd(meta.ReturnDone, "")
 		p.kafka.wantRecords("orders", "a", "b", "c")
 		p.wantRemoved(2, 0)

@@ -54,7 +54,6 @@ const (
 	RebuildForRetry  Exemption = "known defect, avoided: the operator rebuilds a topic in which an append would double a retry"
 	KeptCopyDropped  Exemption = "known defect, avoided: the operator drops a deleted topic, which a failover would bring back"
 	NoLateCompaction Exemption = "known defect, avoided: no topic becomes compacted after its records were recovered out of order"
-	SilentTruncation Exemption = "known defect, avoided: the operator replays records that Kafka has lost, which the status does not name"
 )
 
 // Exemptions lists them all.
@@ -65,7 +64,6 @@ var Exemptions = []Exemption{
 	BlockedByDeletion,
 	SameSettings, NoVerification, NoReassignment, UnreadOnFinish, NoOutput, OnlyPlainLost,
 	DeliveredTwice, EmptiedInVain, FillerSpace, UncertainKeys, RebuildForRetry, KeptCopyDropped, NoLateCompaction,
-	SilentTruncation,
 }
 
 // Use counts a use of an exemption.

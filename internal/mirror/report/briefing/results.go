@@ -102,6 +102,9 @@ func Operation(st status.ReturnStatus) []note.Note {
 	if len(st.Incomplete) > 0 {
 		notes = append(notes, note.Loss.Of("incomplete").Says("These topics are not as they were before").About(st.Incomplete...))
 	}
+	for _, d := range situation.Debts(st.Owed, situation.ReplayTarget(st.Bootstrap, st.Secured)) {
+		notes = append(notes, note.Warning.Of(d.Reason).Says("%s %s", d.Problem, d.Next))
+	}
 	for _, p := range st.Partitions {
 		if p.Error != "" && st.Halted == "" {
 			notes = append(notes, note.Warning.Of("copy-error").For(p.Topic+": "+p.Error)...)

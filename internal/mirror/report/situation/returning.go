@@ -169,15 +169,18 @@ func Displaced(r *status.ReturnStatus) (problem, command string) {
 	}
 	problem = fmt.Sprintf("Kafka has lost records that the return wrote to %s, and they are only in the vault. "+
 		"A broker has crashed, or one that was behind or was not truncated has won an unclean election.", topicsOf(r.Displaced))
-	return problem, fmt.Sprintf("tidemark vault replay %s --bootstrap %s", r.Displaced[0].Entry,
-		source.ShellWord(strings.Join(r.Bootstrap, ","))) + when(r.Secured, " --command-config %s", mirrorconfig.AdminFile)
+	return problem, "tidemark vault replay " + r.Displaced[0].Entry + ReplayTarget(r.Bootstrap, r.Secured)
+}
+
+// ReplayTarget returns the options with which a replay reaches Kafka.
+func ReplayTarget(bootstrap []string, secured bool) string {
+	return " --bootstrap " + source.ShellWord(strings.Join(bootstrap, ",")) +
+		when(secured, " --command-config %s", mirrorconfig.AdminFile)
 }
 
 // replayCommand returns the command that writes the saved tails of a return or a restore to Kafka.
 func replayCommand(r *status.ReturnStatus, operation, flags string) string {
-	bootstrap := source.ShellWord(strings.Join(r.Bootstrap, ","))
-	return fmt.Sprintf("tidemark vault replay %s %s%s --bootstrap %s", operation, r.Mirror, flags, bootstrap) +
-		when(r.Secured, " --command-config %s", mirrorconfig.AdminFile)
+	return fmt.Sprintf("tidemark vault replay %s %s%s", operation, r.Mirror, flags) + ReplayTarget(r.Bootstrap, r.Secured)
 }
 
 // Recovery says what a finished return has left to recover, and gives the command for it.
@@ -187,7 +190,7 @@ func Recovery(r *status.ReturnStatus) (left, command string) {
 	case len(r.Unrecovered) > 0:
 	case r.Unsearched != "":
 		return "Not every vault could be searched for records to recover: " + r.Unsearched + ".", ""
-	case len(r.Withheld) > 0, len(r.Skipped) > 0:
+	case len(r.Withheld)+len(r.Skipped)+len(r.Replayed)+len(r.Displaced)+len(r.Owed) > 0:
 		return "No other unmirrored record is left to recover.", ""
 	default:
 		return "No unmirrored record is left to recover.", ""

@@ -40,6 +40,10 @@ type Facts struct {
 	SourceRestore *status.ReturnStatus
 	Copying       []string
 	RestoredAt    types.Millis
+	// Owed are the open vault entries that Return and SourceRestore do not offer to replay, and SourceBootstrap is where
+	// the source is.
+	Owed            []status.OwedEntry
+	SourceBootstrap []string
 	// Nodes has an element for each node that responded.
 	Nodes     []status.Activity
 	Addresses []status.Address
@@ -80,6 +84,7 @@ func Describe(f Facts) *status.Situation {
 	}
 	f.withRestores(&s)
 	f.withBlockedPreview(&s)
+	f.withOwed(&s)
 	if s.Operations == nil {
 		s.Operations = []string{}
 	}

@@ -28,7 +28,7 @@ func (svc *Service) planWithUnreplayed(ctx context.Context, rec *meta.MirrorReco
 		return ret, nil
 	}
 	st := status.ReturnStatus{Mirror: rec.Name}
-	if err := svc.addUnrecovered(ctx, &st); err != nil {
+	if err := svc.addUnrecovered(ctx, &st, svc.holdingsOf(ctx, rec.Name)); err != nil {
 		return nil, err
 	}
 	isLeft := map[string]bool{}

@@ -54,6 +54,7 @@ func describeRemoved(t meta.ReplacedTopic, e vault.Entry) removedEntry {
 		Entry: e.ID, RewrittenProducers: t.Replay.Rewritten}
 	out.Replayed = slices.ContainsFunc(e.Replays, func(r vault.Replay) bool { return r.Topic == e.Topic })
 	out.Divergence = restoredEnd(t, e, out.Successor)
+	out.KafkaID, out.SavedAt = e.TopicID, e.At
 	allNewer := out.Successor && e.Cause == vault.CauseSourceTail // it begins after the last copy of an older record
 	switch {
 	case allNewer || int(e.Partition) >= len(t.Ends):
@@ -88,26 +89,38 @@ func (r *Restorer) addSteps(ctx context.Context, st *status.ReturnStatus) error 
 		return err
 	}
 	st.Secured = mirrorconfig.IsSecured(rec)
-	err = r.addRemoved(ctx, st, rec.SourceRestore.ToSource.Replaced)
+	h := r.svc.holdingsOf(ctx, st.Mirror)
+	st.Owed = h.owed(true)
+	r.addRemoved(ctx, st, rec.SourceRestore.ToSource.Replaced, h)
 	steps := stepsAfterRestore(rec.SourceRestore, st)
 	st.Message, st.Findings = append(st.Message, note.Messages(steps)...), append(st.Findings, steps...)
-	return err
+	return nil
+}
+
+func replacedByName(replaced []meta.ReplacedTopic) map[string]meta.ReplacedTopic {
+	topics := map[string]meta.ReplacedTopic{}
+	for _, t := range replaced {
+		topics[t.Name] = t
+	}
+	return topics
 }
 
 // addRemoved lists the entries of the newest restore that has replaced topics, in the order of their replay.
-func (r *Restorer) addRemoved(ctx context.Context, st *status.ReturnStatus, replaced []meta.ReplacedTopic) error {
-	topics, expected := map[string]meta.ReplacedTopic{}, 0
+func (r *Restorer) addRemoved(ctx context.Context, st *status.ReturnStatus, replaced []meta.ReplacedTopic, h holdings) {
+	topics, expected := replacedByName(replaced), 0
 	for _, t := range replaced {
-		topics[t.Name], expected = t, expected+len(t.Entries)
+		expected += len(t.Entries)
 	}
 	if expected == 0 {
-		return nil
+		return
 	}
-	found, silent := opRemoved.Everywhere(ctx, r.svc.peers, st.Mirror, topics)
-	all := inReplayOrder(slices.Concat(found...))
+	found, silent := r.svc.removed(ctx, st.Mirror, topics, h)
+	all := inReplayOrder(found)
 	for _, e := range all {
+		advice := topics[e.Topic].Replay
+		e.RewrittenProducers, e.OwnTransactions = advice.Rewritten, advice.Own
 		list := &st.Unrecovered
-		switch scope := topics[e.Topic].Replay.Scope; {
+		switch scope := advice.Scope; {
 		case e.Older && e.Replayed:
 			continue
 		case e.Older:
@@ -127,7 +140,6 @@ func (r *Restorer) addRemoved(ctx context.Context, st *status.ReturnStatus, repl
 			st.Unsearched = phrase.Brief(silent.Error())
 		}
 	}
-	return nil
 }
 
 // inReplayOrder keeps one copy of each entry, which is a replayed one if there is any.

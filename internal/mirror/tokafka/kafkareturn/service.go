@@ -17,6 +17,7 @@ import (
 	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
 	"tidemark/internal/mirror/tokafka/kafkareturn/planning"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
+	"tidemark/internal/mirror/tokafka/ledger"
 )
 
 // Service is a node's part in returns.
@@ -27,9 +28,11 @@ type Service struct {
 	plans    *planning.Service
 	drivers  *driving.Service
 	restorer *Restorer
+	ledger   *ledger.Ledger
 
 	lastPreviews lastPreviews
 
+	recording   sync.Once
 	supervising sync.Once
 	wake        chan struct{}
 }
@@ -45,6 +48,10 @@ func New(
 	svc.plans = planning.New(env, peers, routes, history)
 	svc.drivers = driving.New(env, peers, failback, routes, history)
 	svc.restorer = newRestorer(svc)
+	svc.ledger = ledger.New(env.Node, peers, svc.surveyVault)
+	if env.VaultWriter != nil {
+		env.VaultWriter.OnChange(svc.ledger.Changed) // both last as long as the node
+	}
 	svc.worker.Register(peers)
 	opConfirm.Handle(peers, svc.serveConfirm)
 	opTranslate.Handle(peers, svc.serveTranslate)

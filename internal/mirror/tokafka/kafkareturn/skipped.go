@@ -77,15 +77,15 @@ func (svc *Service) serveSkipped(_ context.Context, r peer.Header, _ peer.None) 
 }
 
 // addSkipped adds the skipped records that no node has delivered or purged.
-func (svc *Service) addSkipped(ctx context.Context, st *status.ReturnStatus) error {
+func (svc *Service) addSkipped(ctx context.Context, st *status.ReturnStatus, h holdings) error {
 	rec, err := svc.mirror(st.Mirror)
 	if err != nil || rec.Return == nil || len(firstSkipped(rec.Return)) == 0 {
 		return err
 	}
-	tails, err := opSkipped.Everywhere(ctx, svc.peers, st.Mirror, peer.None{})
+	tails, err := svc.skipped(ctx, rec, h)
 	if err != nil {
 		st.Unsearched = cmp.Or(st.Unsearched, phrase.Brief(err.Error()))
 	}
-	st.Skipped = unreplayed(slices.Concat(tails...))
+	st.Skipped = unreplayed(tails)
 	return nil
 }

@@ -18,7 +18,9 @@ import (
 func (svc *Service) Status(ctx context.Context, name string) (status.ReturnStatus, error) {
 	st, err := svc.statusHere(name)
 	if err == nil && st.Phase == meta.ReturnDone {
-		err = cmp.Or(svc.addUnrecovered(ctx, &st), svc.addSkipped(ctx, &st), svc.addStranded(ctx, &st))
+		h := svc.holdingsOf(ctx, name)
+		st.Owed = h.owed(true)
+		err = cmp.Or(svc.addUnrecovered(ctx, &st, h), svc.addSkipped(ctx, &st, h), svc.addStranded(ctx, &st))
 	}
 	if err != nil {
 		return st, err

@@ -10,6 +10,7 @@ import (
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/role/aclfence"
 	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
+	"tidemark/internal/mirror/tokafka/ledger"
 )
 
 const (
@@ -19,6 +20,10 @@ const (
 
 // Notice is called with a mirror's record whenever it may have changed. It does not block.
 func (svc *Service) Notice(rec *meta.MirrorRecord) {
+	if svc.env.VaultWriter != nil {
+		svc.recording.Do(func() { svc.env.Start(func() { svc.ledger.Run(svc.env.Ctx, svc.env.Logger) }) })
+		svc.ledger.Wake()
+	}
 	if rec.Return == nil && rec.SourceRestore == nil && rec.SourceFence == nil {
 		return
 	}
@@ -103,6 +108,9 @@ func (svc *Service) due(image *meta.Image) map[string]routine {
 	for e := range image.Mirrors() {
 		if ret := e.Record.Writing(); ret != nil {
 			due["return/"+e.ID] = routine{version: ret, revision: e.ModRevision, run: func(ctx context.Context) {
+				if ret == e.Record.Return && ret.Phase == meta.ReturnPreparing && ledger.IsStored(image) {
+					svc.holdingsOf(ctx, e.ID) // the nodes enter the saved tails before Kafka's are deleted
+				}
 				svc.drivers.Drive(ctx, e)
 			}}
 		}

@@ -24,7 +24,7 @@ func describeTruncated(ret *meta.Return, t *meta.ReturnTopic, e vault.Entry) []s
 // The mirror follows such an election by truncating back to where the return began.
 func describeDisplaced(rec *meta.MirrorRecord, e vault.Entry) []savedTail {
 	t := rec.Return.Topic(e.Topic)
-	followsElection := e.Cause == log.CauseDivergence && e.OrderedBy == log.OrderedBySource
+	followsElection := e.Cause == log.CauseDivergence && e.OrderedBy == log.OrderedBySource || isMarkedLost(e)
 	if len(rec.Truncated) == 0 || t == nil || t.Recreates() || !followsElection || e.At < rec.Return.StartedAt {
 		return nil
 	}

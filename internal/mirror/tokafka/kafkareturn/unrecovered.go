@@ -53,7 +53,10 @@ func (svc *Service) serveTails(_ context.Context, r peer.Header, _ peer.None) ([
 	if err != nil {
 		return nil, err
 	}
-	var tails []savedTail
+	return tailsOf(rec, entries), nil
+}
+
+func tailsOf(rec *meta.MirrorRecord, entries []vault.Entry) (tails []savedTail) {
 	for _, e := range entries {
 		tails = append(tails, describeDamaged(rec.Return, e)...)
 		tails = append(tails, describeDisplaced(rec, e)...)
@@ -64,7 +67,7 @@ func (svc *Service) serveTails(_ context.Context, r peer.Header, _ peer.None) ([
 		}
 		tails = append(tails, found...)
 	}
-	return tails, nil
+	return tails
 }
 
 // describeDamaged lists an unreadable entry of a returned topic. Its id is then TOPIC-PARTITION/ID.
@@ -178,20 +181,20 @@ func mayHaveRemovedTails(rec *meta.MirrorRecord) bool {
 }
 
 // addUnrecovered adds the deleted tails, and the returned records that Kafka has lost, which no node has replayed or purged.
-func (svc *Service) addUnrecovered(ctx context.Context, st *status.ReturnStatus) error {
+func (svc *Service) addUnrecovered(ctx context.Context, st *status.ReturnStatus, h holdings) error {
 	rec, err := svc.mirror(st.Mirror)
 	if err != nil || rec.Return == nil {
 		return err
 	}
-	tails, err := opTails.Everywhere(ctx, svc.peers, st.Mirror, peer.None{})
-	st.Displaced = unreplayed(slices.DeleteFunc(slices.Concat(tails...), func(t savedTail) bool { return !t.Displaced }))
+	tails, err := svc.tails(ctx, rec, h)
+	st.Displaced = unreplayed(slices.DeleteFunc(slices.Clone(tails), func(t savedTail) bool { return !t.Displaced }))
 	if !mayHaveRemovedTails(rec) {
 		return nil
 	}
 	if err != nil {
 		st.Unsearched = phrase.Brief(err.Error())
 	}
-	readable, damage := withoutDamaged(slices.Concat(tails...))
+	readable, damage := withoutDamaged(tails)
 	st.Unsearched = cmp.Or(st.Unsearched, unsearchedBrokers(svc.env.Node.Image(), rec.Return), damage)
 	byAge := map[bool][]savedTail{}
 	advice := map[string]meta.TailReplay{} // by entry
@@ -205,7 +208,7 @@ func (svc *Service) addUnrecovered(ctx context.Context, st *status.ReturnStatus)
 	for _, t := range byAge[false] {
 		listed := slices.ContainsFunc(st.Replayed, func(other status.SavedTail) bool { return other.Entry == t.Entry })
 		if t.Partial && !listed {
-			t.RewrittenProducers = advice[t.Entry].Rewritten
+			t.RewrittenProducers, t.OwnTransactions = advice[t.Entry].Rewritten, advice[t.Entry].Own
 			st.Replayed = append(st.Replayed, t.SavedTail)
 		}
 	}
@@ -252,7 +255,7 @@ func adviceFor(ret *meta.Return, t savedTail) meta.TailReplay {
 func sortByAdvice(st *status.ReturnStatus, byEntry map[string]meta.TailReplay, tails, older []status.SavedTail) {
 	for _, t := range tails {
 		advice := byEntry[t.Entry]
-		t.RewrittenProducers = advice.Rewritten
+		t.RewrittenProducers, t.OwnTransactions = advice.Rewritten, advice.Own
 		st.Unadvised = st.Unadvised || advice.Scope == ""
 		switch advice.Scope {
 		case meta.ReplayNone:

@@ -229,7 +229,7 @@ type vaultPurgeCmd struct {
 	Topic     string        `help:"All entries of this topic." placeholder:"NAME"`
 	OlderThan time.Duration `help:"Only entries older than this." placeholder:"DURATION"`
 	Replayed  bool          `help:"Only entries that have been replayed or returned."`
-	Force     bool          `help:"Also delete protected entries, which may be the only copy of records from a return or from save-tail."`
+	Force     bool          `help:"Also delete protected entries, which may be the only copy of their records, and give up named ones that no node has any longer."`
 	DryRun    bool          `help:"Show what would be deleted, without deleting it."`
 	Yes       bool          `short:"y" help:"Do not ask for confirmation."`
 }
@@ -245,7 +245,11 @@ func (c *vaultPurgeCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	if err != nil {
 		return err
 	}
-	list, err := c.chosen(all)
+	vanished, err := c.vanished(all)
+	if err != nil {
+		return err
+	}
+	list, err := c.chosen(append(vanished, all...))
 	if err != nil {
 		return err
 	}
@@ -278,12 +282,31 @@ func (c *vaultPurgeCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 		return err
 	}
 	for _, e := range list {
-		if err := e.client.VaultPurge(ctx, e.ID); err != nil {
+		err := e.client.VaultPurge(ctx, e.ID)
+		if err != nil && e.Node == types.NoBroker {
+			return fmt.Errorf("no vault entry %q on any reachable node: %w", e.ID, err)
+		}
+		if err != nil {
 			return fmt.Errorf("node %d: %w", e.Node, err)
 		}
 		fmt.Fprintf(s.Out, "purged %s\n", e.ID)
 	}
 	return nil
+}
+
+// vanished stands in for the named entries that no node has, which --force gives up if they are still owed. They must be
+// purged first, so that a mistyped id fails before any records are deleted.
+func (c *vaultPurgeCmd) vanished(all []nodeEntry) (list []nodeEntry, err error) {
+	if !c.Force || c.DryRun {
+		return nil, nil
+	}
+	cl, err := c.Client()
+	for _, id := range c.ID {
+		if !slices.ContainsFunc(all, func(e nodeEntry) bool { return e.ID == id }) {
+			list = append(list, nodeEntry{Entry: vault.Entry{ID: id}, Node: types.NoBroker, client: cl})
+		}
+	}
+	return list, err
 }
 
 // checkProtected rejects a purge of protected entries without --force.

@@ -93,6 +93,9 @@ func (c *vaultReplayCmd) chooseTails(s cmdenv.Streams, st *status.ReturnStatus) 
 				printLines(s, "", note)
 			}
 		}
+		for _, d := range situation.Debts(st.Owed, situation.ReplayTarget(st.Bootstrap, st.Secured)) {
+			printLines(s, "", d.Problem+" "+d.Next)
+		}
 		return st.Unrecovered
 	}
 	for _, t := range st.Skipped {

@@ -1,0 +1,68 @@
+package situation
+
+import (
+	"fmt"
+	"slices"
+
+	"tidemark/internal/core/phrase"
+	"tidemark/internal/core/standby/verdict"
+	"tidemark/internal/mirror/status"
+)
+
+// Debt describes the open vault entries that have one reason.
+type Debt struct {
+	Reason, Problem, Next, Command string
+}
+
+// Debts describes open vault entries. toPrimary has the options with which a replay reaches the primary.
+func Debts(owed []status.OwedEntry, toPrimary string) (debts []Debt) {
+	for _, reason := range []string{status.OwedLostAtSource, status.OwedLeftOver, status.OwedNoCopy} {
+		var records int64
+		var topics, ids []string
+		for _, e := range owed {
+			if e.Reason == reason {
+				records += e.Records
+				topics, ids = append(topics, e.Topic), append(ids, e.Entry)
+			}
+		}
+		if len(ids) == 0 {
+			continue
+		}
+		d := Debt{Reason: reason}
+		what := fmt.Sprintf("up to %s of %s", phrase.Count(records, "record"), phrase.Names(topics))
+		first, entries := slices.Min(ids), phrase.Names(ids)
+		waive := "tidemark vault purge " + first + " --force"
+		switch reason {
+		case status.OwedLostAtSource:
+			d.Problem = "Kafka has lost " + what + " in a crash or an unclean election. They are only in the vault."
+			d.Next = fmt.Sprintf("Replay each of the entries %s, or give it up with `%s`.", entries, waive)
+			d.Command = "tidemark vault replay " + first + toPrimary
+		case status.OwedLeftOver:
+			d.Problem = "An earlier return or restore has left " + what + " in the vault."
+			d.Next = fmt.Sprintf("Review each of the entries %s. Then write it with `tidemark vault replay %s%s`, or give it up with `%s`.",
+				entries, first, toPrimary, waive)
+			d.Command = "tidemark vault export " + first
+		case status.OwedNoCopy:
+			d.Problem = "No node has a readable copy of " + what + " that had been saved for a replay."
+			d.Next = fmt.Sprintf("Unless a vault's disk can be recovered, give up the entries %s.", entries)
+			d.Command = waive
+		}
+		debts = append(debts, d)
+	}
+	return debts
+}
+
+// withOwed amends any situation with the open vault entries that it does not cover.
+func (f Facts) withOwed(s *status.Situation) {
+	toPrimary := ""
+	if s.Primary == nil {
+		toPrimary = ReplayTarget(f.SourceBootstrap, f.Secured)
+	}
+	for _, d := range Debts(f.Owed, toPrimary) {
+		if s.Level == verdict.Pass {
+			s.Level, s.Risk, s.Next, s.Command = verdict.Warn, d.Problem, d.Next, d.Command
+			continue
+		}
+		s.Causes = append(s.Causes, status.Cause{Level: verdict.Warn, Subject: "vault", Detail: d.Problem + " " + d.Next, Fix: d.Command})
+	}
+}

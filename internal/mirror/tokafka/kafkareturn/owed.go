@@ -1,0 +1,167 @@
+package kafkareturn
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"tidemark/internal/core/meta"
+	"tidemark/internal/mirror/peer"
+	"tidemark/internal/mirror/status"
+	"tidemark/internal/mirror/tokafka/ledger"
+	"tidemark/internal/storage/vault"
+)
+
+// record returns a tail's form in the ledger.
+func (t savedTail) record(mirror, kind string) *meta.LedgerRecord {
+	r := &meta.LedgerRecord{
+		Mirror: mirror, Kind: kind, State: meta.LedgerOwed,
+		Topic: t.Topic, Partition: t.Partition, From: t.From, To: t.To, Records: t.Records, TopicID: t.KafkaID, SavedAt: t.SavedAt,
+		Carried: t.Carried != nil, Truncated: t.Truncated, Older: t.Older,
+		Divergence: t.Divergence, ReturnEnd: t.ReturnEnd, Compacted: t.Compacted,
+	}
+	switch {
+	case t.Partial:
+		r.State = meta.LedgerPartial
+	case t.Replayed:
+		r.State = meta.LedgerDelivered
+	}
+	return r
+}
+
+// tailOf reverses savedTail.record.
+func tailOf(e ledger.Entry) savedTail {
+	t := savedTail{
+		Replayed: e.State != meta.LedgerOwed, Partial: e.State == meta.LedgerPartial,
+		Older: e.Older, Displaced: e.Kind == meta.LedgerDisplaced, KafkaID: e.TopicID, SavedAt: e.SavedAt,
+		SavedTail: status.SavedTail{
+			Entry: e.ID, Topic: e.Topic, Partition: e.Partition, From: e.From, To: e.To, Records: e.Records,
+			Truncated: e.Truncated, Compacted: e.Compacted, Divergence: e.Divergence, ReturnEnd: e.ReturnEnd,
+		},
+	}
+	if e.Carried {
+		t.Carried = &e.Replay
+	}
+	return t
+}
+
+// holdings are what the vaults have for a mirror.
+type holdings struct {
+	ledger.View
+	// err says why entries may be missing.
+	err error
+	// isStored is false below feature level 10. Nodes may then run a release without a ledger, so a return's and a
+	// restore's entries are taken from the requests that it serves.
+	isStored bool
+}
+
+func (svc *Service) holdingsOf(ctx context.Context, mirror string) holdings {
+	h := holdings{isStored: ledger.IsStored(svc.env.Node.Image())}
+	if svc.env.VaultWriter != nil {
+		h.View, h.err = svc.ledger.View(ctx, mirror)
+	}
+	return h
+}
+
+// held returns the entries of some kinds that a node has, which may be down.
+func (h holdings) held(kinds ...string) []ledger.Entry {
+	return slices.DeleteFunc(slices.Clone(h.Entries), func(e ledger.Entry) bool {
+		return !slices.Contains(kinds, e.Kind) || len(e.Holders) == 0
+	})
+}
+
+// tails returns the entries of opTails.
+func (svc *Service) tails(ctx context.Context, rec *meta.MirrorRecord, h holdings) (tails []savedTail, err error) {
+	if !h.isStored {
+		found, err := opTails.Everywhere(ctx, svc.peers, rec.Name, peer.None{})
+		return slices.Concat(found...), err
+	}
+	for _, e := range h.held(meta.LedgerTail, meta.LedgerDisplaced) {
+		tails = append(tails, tailOf(e))
+	}
+	for _, id := range h.Damaged {
+		tails = append(tails, describeDamaged(rec.Return, vault.Entry{ID: id, Damaged: "unreadable"})...)
+	}
+	return tails, h.err
+}
+
+// skipped returns the entries of opSkipped.
+func (svc *Service) skipped(ctx context.Context, rec *meta.MirrorRecord, h holdings) (tails []savedTail, err error) {
+	if !h.isStored {
+		found, err := opSkipped.Everywhere(ctx, svc.peers, rec.Name, peer.None{})
+		return slices.Concat(found...), err
+	}
+	for _, e := range h.held(meta.LedgerSkipped) {
+		if e.Return == rec.Return.ID {
+			tails = append(tails, tailOf(e))
+		}
+	}
+	return tails, h.err
+}
+
+// removed returns the entries of opRemoved.
+func (svc *Service) removed(
+	ctx context.Context, mirror string, topics map[string]meta.ReplacedTopic, h holdings,
+) (removed []removedEntry, err error) {
+	if !h.isStored {
+		found, err := opRemoved.Everywhere(ctx, svc.peers, mirror, topics)
+		return slices.Concat(found...), err
+	}
+	for _, e := range h.held(meta.LedgerRemoved) {
+		if _, isListed := slices.BinarySearch(topics[e.Topic].Entries, e.ID); isListed {
+			removed = append(removed, removedEntry{savedTail: tailOf(e), Successor: e.Successor, Start: e.Start})
+		}
+	}
+	return removed, h.err
+}
+
+// owed returns the open entries that the replay of no return or restore covers. If tailsAreShown is false, it
+// includes those of finished returns.
+func (h holdings) owed(tailsAreShown bool) (owed []status.OwedEntry) {
+	for _, e := range h.Entries {
+		o := status.OwedEntry{Entry: e.ID, Topic: e.Topic, Partition: e.Partition, Records: e.Records}
+		switch {
+		case !e.IsOpen():
+		case len(e.Holders) == 0:
+			o.Reason = status.OwedNoCopy
+		case e.Kind == meta.LedgerLost, e.Kind == meta.LedgerDisplaced && !tailsAreShown:
+			o.Reason = status.OwedLostAtSource
+		case e.Kind == meta.LedgerLeftover, e.Kind == meta.LedgerTail && !e.Pending && !tailsAreShown:
+			o.Reason = status.OwedLeftOver
+		}
+		if o.Reason != "" {
+			owed = append(owed, o)
+		}
+	}
+	return owed
+}
+
+// Owed returns a mirror's open entries, except those that the status of its finished return or restore offers to replay.
+func (svc *Service) Owed(ctx context.Context, name string) []status.OwedEntry {
+	rec, err := svc.mirror(name)
+	if err != nil || svc.env.VaultWriter == nil {
+		return nil
+	}
+	hasReturned := rec.Return != nil && rec.Return.Phase == meta.ReturnDone && rec.Want == meta.WantRunning
+	if !ledger.IsStored(svc.env.Node.Image()) {
+		return svc.holdingsOf(ctx, name).owed(hasReturned)
+	}
+	return holdings{View: ledger.View{Entries: svc.ledger.Stored(ctx, name)}}.owed(hasReturned)
+}
+
+// NoteReplay enters a replay that this node's vault has recorded, so that every node's next status shows it.
+func (svc *Service) NoteReplay(ctx context.Context) {
+	if svc.env.VaultWriter != nil {
+		svc.ledger.Update(ctx)
+	}
+}
+
+// Waive records that the operator has purged this node's copy of a vault entry. For an entry that this node does not have,
+// it reports whether the ledger has given it up, because no other node has it either.
+func (svc *Service) Waive(ctx context.Context, id string) (bool, error) {
+	changed, err := svc.ledger.Waive(ctx, id)
+	if err != nil {
+		return false, fmt.Errorf("the metadata still lists entry %s, so repeat the purge: %w", id, err)
+	}
+	return changed, nil
+}

@@ -1,0 +1,147 @@
+package kafkareturn
+
+import (
+	"cmp"
+	"errors"
+	"slices"
+
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/returnplan/planrecord"
+	"tidemark/internal/mirror/tokafka/ledger"
+	"tidemark/internal/storage/log"
+	"tidemark/internal/storage/vault"
+)
+
+// surveyVault describes this node's vault for the ledger. It also protects the records that Kafka has lost.
+func (svc *Service) surveyVault(image *meta.Image) (contents ledger.Contents, err error) {
+	entries, err := svc.env.Vault.List()
+	if err != nil {
+		return contents, err
+	}
+	if err := svc.protectLost(image, entries); err != nil { // the status must name them even if the disk is full
+		svc.env.Logger.Warn("cannot protect the vault entries of records that Kafka has lost", "err", err)
+	}
+	described := map[string]*meta.LedgerRecord{}
+	for mirror := range image.Mirrors() {
+		svc.describeReturn(mirror.Record, entries, described)
+		describeRestore(mirror.Record, entries, described)
+	}
+	for _, e := range entries {
+		if e.Damaged != "" {
+			contents.Damaged = append(contents.Damaged, e.ID)
+			continue
+		}
+		record := cmp.Or(described[e.ID], describeLostMirrored(image, e))
+		contents.Copies = append(contents.Copies, ledger.Copy{ID: e.ID, Replayed: e.IsReplayed(), Record: record})
+	}
+	return contents, nil
+}
+
+// describeReturn adds the entries that a mirror's newest return accounts for.
+func (svc *Service) describeReturn(rec *meta.MirrorRecord, entries []vault.Entry, described map[string]*meta.LedgerRecord) {
+	ret := rec.Return
+	if ret == nil {
+		return
+	}
+	add := func(kind string, t savedTail) *meta.LedgerRecord {
+		r := t.record(rec.Name, kind)
+		r.Return = ret.ID
+		r.Pending = ret.Phase != meta.ReturnDone && kind != meta.LedgerDisplaced && t.Carried == nil
+		described[t.Entry] = r
+		return r
+	}
+	for _, t := range svc.skippedTails(ret, entries) {
+		add(meta.LedgerSkipped, t)
+	}
+	for _, t := range tailsOf(rec, entries) {
+		switch {
+		case t.Damaged:
+		case t.Displaced:
+			add(meta.LedgerDisplaced, t)
+		default:
+			r := add(meta.LedgerTail, t)
+			r.Replay = adviceFor(ret, t)
+			r.Replay.Divergences = nil
+		}
+	}
+}
+
+// describeRestore adds the entries of the newest restore that has replaced topics.
+func describeRestore(rec *meta.MirrorRecord, entries []vault.Entry, described map[string]*meta.LedgerRecord) {
+	if rec.SourceRestore == nil {
+		return
+	}
+	topics := replacedByName(rec.SourceRestore.ToSource.Replaced)
+	for _, e := range entries {
+		t := topics[e.Topic]
+		if !planrecord.Has(t.Entries, e.ID) {
+			continue
+		}
+		removed := describeRemoved(t, e)
+		r := removed.record(rec.Name, meta.LedgerRemoved)
+		r.Successor, r.Start = removed.Successor, removed.Start
+		r.Replay = t.Replay
+		r.Replay.Divergences = nil
+		described[e.ID] = r
+	}
+}
+
+// Kafka can lose acknowledged records in a crash or an unclean election. The mirror then truncates its copy of them.
+
+// followsLoss reports whether a mirror of Kafka has made an entry by following such a loss.
+func followsLoss(image *meta.Image, e vault.Entry) bool {
+	if e.Cause != log.CauseDivergence || e.OrderedBy != log.OrderedBySource || e.Records == 0 || len(e.Epochs) == 0 {
+		return false
+	}
+	rec, _ := image.Partition(e.TopicID, e.Partition)
+	if rec == nil || rec.Mirror == nil || !rec.Timelines.BeginsAtKafka() {
+		return false
+	}
+	// A return has written the records that were here at a failover to Kafka again, or a rollback has given them up.
+	return !slices.ContainsFunc(rec.Promotions, func(p meta.PromotionRecord) bool {
+		return p.At <= e.At && e.To <= p.LogEnd && e.Epochs[len(e.Epochs)-1].Epoch <= p.LastMirroredEpoch
+	})
+}
+
+// isMarkedLost reports whether protectLost has marked an entry.
+func isMarkedLost(e vault.Entry) bool {
+	return e.Cause == log.CauseDivergence && e.AtKafka != nil && e.AtKafka.Lost
+}
+
+// protectLost marks the entries of such a loss, including a follower's copy of one, and updates them in the list.
+func (svc *Service) protectLost(image *meta.Image, entries []vault.Entry) (err error) {
+	if image.FeatureLevel(meta.FeatureMetadata) < meta.LevelFaithful {
+		return nil
+	}
+	for i, e := range entries {
+		if e.Cause != log.CauseDivergence || e.AtKafka != nil || e.IsReplayed() {
+			continue
+		}
+		_, isInLedger := image.LedgerEntry(e.ID)
+		if !isInLedger && !followsLoss(image, e) {
+			continue
+		}
+		at := vault.AtKafka{TopicID: e.TopicID, MayExpire: true, Lost: true, KeptTo: e.From}
+		if rec, _ := image.Partition(e.TopicID, e.Partition); rec != nil && rec.Mirror != nil {
+			at.TopicID = cmp.Or(rec.Mirror.SourceTopicID, e.TopicID)
+		}
+		entries[i].AtKafka = &at
+		err = errors.Join(err, svc.env.VaultWriter.NoteAtKafka(e.ID, at))
+	}
+	return err
+}
+
+// describeLostMirrored returns nil unless an entry has records of such a loss that have not been replayed.
+func describeLostMirrored(image *meta.Image, e vault.Entry) *meta.LedgerRecord {
+	if e.IsReplayed() || !isMarkedLost(e) && !followsLoss(image, e) {
+		return nil
+	}
+	rec, _ := image.Partition(e.TopicID, e.Partition)
+	if rec == nil || rec.Mirror == nil {
+		return nil
+	}
+	return &meta.LedgerRecord{
+		Mirror: rec.Mirror.Name, Kind: meta.LedgerLost, State: meta.LedgerOwed,
+		Topic: e.Topic, Partition: e.Partition, From: e.From, To: e.To, Records: e.Records, TopicID: e.TopicID, SavedAt: e.At,
+	}
+}

@@ -1,0 +1,249 @@
+// Package ledger records in the metadata which vault entries have records that applications are missing.
+//
+// Each node enters the entries of its own vault, so an entry stays known when its holders are down or have lost their
+// disks. Only evidence or the operator closes one: a replay, or a purge of every copy. Below feature level 10 nothing
+// is stored, and the running nodes are asked instead. See docs/internals/ledger.md.
+package ledger
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"sync/atomic"
+	"time"
+
+	"tidemark/internal/base/clock"
+	"tidemark/internal/core/control"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
+	"tidemark/internal/metastore"
+	"tidemark/internal/mirror/peer"
+)
+
+// Node is the broker whose vault a Ledger enters.
+type Node interface {
+	NodeID() types.BrokerID
+	Image() *meta.Image
+	Limits() control.Limits
+	Commit(ctx context.Context, plan meta.Plan) (meta.Revision, error)
+}
+
+// Copy is a readable entry of a node's vault.
+type Copy struct {
+	ID string
+	// Replayed is set if the vault has recorded a complete replay of it.
+	Replayed bool
+	// Record is what the mirrors' newest operations say of it, or nil. It has no holders.
+	Record *meta.LedgerRecord
+}
+
+// Contents are those of a node's vault.
+type Contents struct {
+	Copies []Copy
+	// Damaged has the ids of the entries that cannot be read.
+	Damaged []string
+}
+
+// Ledger is one node's access to the ledger.
+type Ledger struct {
+	node   Node
+	peers  *peer.Router
+	survey func(*meta.Image) (Contents, error)
+
+	wake chan struct{}
+	// changes counts the calls of Changed.
+	changes atomic.Int64
+	// turn is held during an update, and guards last.
+	turn chan struct{}
+	last update
+}
+
+// update is the result of comparing the vault with an image.
+type update struct {
+	image   *meta.Image
+	changes int64
+	report  report
+}
+
+// report is a node's response once it has entered its vault.
+type report struct {
+	// Revision is one at which the ledger agrees with that vault.
+	Revision meta.Revision
+	Damaged  []string `json:",omitempty"`
+	// Unstored has the entries while the feature level does not allow storing them.
+	Unstored map[string]*meta.LedgerRecord `json:",omitempty"`
+}
+
+var opUpdate = peer.Operation[peer.None, report]{Name: "ledger-update", Timeout: peer.StatusTimeout, Field: peer.FieldReturn}
+
+// New registers the ledger's operation. survey describes this node's vault.
+func New(node Node, peers *peer.Router, survey func(*meta.Image) (Contents, error)) *Ledger {
+	l := &Ledger{node: node, peers: peers, survey: survey, wake: make(chan struct{}, 1), turn: make(chan struct{}, 1)}
+	opUpdate.Handle(peers, func(ctx context.Context, _ peer.Header, _ peer.None) (report, error) { return l.update(ctx) })
+	return l
+}
+
+// IsStored reports whether a cluster keeps the ledger in its metadata.
+func IsStored(image *meta.Image) bool {
+	return image.FeatureLevel(meta.FeatureMetadata) >= meta.LevelRecorded
+}
+
+// Changed must be called after each change of the vault. It does not block.
+func (l *Ledger) Changed() {
+	l.changes.Add(1)
+	l.Wake()
+}
+
+// Wake makes Run compare the vault with the newest image. It does not block.
+func (l *Ledger) Wake() {
+	select {
+	case l.wake <- struct{}{}:
+	default:
+	}
+}
+
+const (
+	// updatePause lets one update cover a burst of changes.
+	updatePause = time.Second
+	// updateInterval is how soon a node notices what others have entered, or tries again.
+	updateInterval = 30 * time.Second
+	// updateRounds bounds how often an update starts over because other nodes have changed the same entries.
+	updateRounds = 20
+	// imagePoll is how often View checks whether this node has seen the others' changes.
+	imagePoll = 2 * time.Millisecond
+)
+
+// Run keeps the ledger in line with this node's vault until the context ends.
+func (l *Ledger) Run(ctx context.Context, logger *slog.Logger) {
+	for ctx.Err() == nil {
+		if _, err := l.update(ctx); err != nil && ctx.Err() == nil {
+			logger.Warn("cannot record the vault's entries in the metadata yet", "err", err)
+		}
+		_ = clock.Sleep(ctx, updatePause) // the loop checks the context
+		_, _ = clock.Wait(ctx, updateInterval, l.wake)
+	}
+}
+
+// inTurn runs f while no update does.
+func (l *Ledger) inTurn(ctx context.Context, f func() error) error {
+	select {
+	case l.turn <- struct{}{}:
+		defer func() { <-l.turn }()
+		return f()
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+func (l *Ledger) update(ctx context.Context) (r report, err error) {
+	err = l.inTurn(ctx, func() error {
+		for range updateRounds {
+			isCurrent, err := l.compare(ctx)
+			if err != nil || isCurrent {
+				r = l.last.report
+				return err
+			}
+		}
+		return errors.New("other nodes keep changing the same entries of the ledger")
+	})
+	return r, err
+}
+
+// compare commits what the ledger lacks, and reports whether that was nothing.
+func (l *Ledger) compare(ctx context.Context) (isCurrent bool, err error) {
+	now := update{image: l.node.Image(), changes: l.changes.Load()}
+	if l.last.image != nil && l.last.image.SameLedger(now.image) && l.last.changes == now.changes {
+		return true, nil
+	}
+	contents, err := l.survey(now.image)
+	if err != nil {
+		return false, err
+	}
+	now.report = report{Revision: now.image.Revision(), Damaged: contents.Damaged}
+	wanted := enter(now.image, l.node.NodeID(), contents.Copies)
+	if !IsStored(now.image) {
+		now.report.Unstored, wanted = wanted, nil
+	}
+	if len(wanted) == 0 {
+		l.last = now
+		return true, nil
+	}
+	for _, plan := range control.Split(plansFor(now.image, wanted), l.node.Limits()) {
+		if _, err := l.node.Commit(ctx, plan); err != nil && !errors.Is(err, metastore.ErrRefused) {
+			return false, err
+		}
+	}
+	return false, nil
+}
+
+// View is the ledger after all running nodes have entered their vaults.
+type View struct {
+	// Entries are sorted by id. Their holders are nodes of the cluster.
+	Entries []Entry
+	// Damaged has the ids of the vault entries that a node cannot read.
+	Damaged []string
+}
+
+// Entry is a vault entry's id and its record.
+type Entry struct {
+	ID string
+	meta.LedgerRecord
+}
+
+// View returns a mirror's entries. After an error it may lack some, or their newest state.
+func (l *Ledger) View(ctx context.Context, mirror string) (view View, err error) {
+	reports, err := opUpdate.Everywhere(ctx, l.peers, mirror, peer.None{})
+	var revision meta.Revision
+	for _, r := range reports {
+		revision = max(revision, r.Revision)
+		view.Damaged = append(view.Damaged, r.Damaged...)
+	}
+	err = errors.Join(err, l.awaitRevision(ctx, revision))
+	view.Entries = entriesOf(l.node.Image(), reports, mirror)
+	return view, err
+}
+
+// Stored returns a mirror's entries without waiting for other nodes, which enter their changes within seconds.
+func (l *Ledger) Stored(ctx context.Context, mirror string) []Entry {
+	l.Update(ctx)
+	return entriesOf(l.node.Image(), nil, mirror)
+}
+
+// Update enters this node's vault now. If that takes long or fails, Run completes it and reports the cause.
+func (l *Ledger) Update(ctx context.Context) {
+	ctx, cancel := clock.WithTimeout(ctx, updatePause)
+	defer cancel()
+	_, _ = l.update(ctx)
+}
+
+func (l *Ledger) awaitRevision(ctx context.Context, revision meta.Revision) error {
+	ctx, cancel := clock.WithTimeout(ctx, peer.StatusTimeout)
+	defer cancel()
+	for l.node.Image().Revision() < revision {
+		if err := clock.Sleep(ctx, imagePoll); err != nil {
+			return fmt.Errorf("this node has not seen the newest metadata: %w", err)
+		}
+	}
+	return nil
+}
+
+// Waive records that the operator has purged this node's copy of an entry, or has tried to. With the last copy, the
+// entry leaves the ledger. changed is false if the ledger does not have it, or only other nodes hold it.
+func (l *Ledger) Waive(ctx context.Context, id string) (changed bool, err error) {
+	err = l.inTurn(ctx, func() error {
+		for range updateRounds {
+			image := l.node.Image()
+			wanted := waive(image, l.node.NodeID(), id)
+			changed = len(wanted) > 0
+			if !changed {
+				return nil
+			}
+			if _, err := l.node.Commit(ctx, plansFor(image, wanted)[0]); !errors.Is(err, metastore.ErrRefused) {
+				return err
+			}
+		}
+		return errors.New("other nodes keep changing the entry")
+	})
+	return changed, err
+}

@@ -1,0 +1,219 @@
+package ledger
+
+import (
+	"bytes"
+	"maps"
+	"slices"
+
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
+)
+
+// changes are the new records by entry id. A nil one is deleted.
+type changes = map[string]*meta.LedgerRecord
+
+// enter returns the changes that make the ledger agree with one node's vault.
+func enter(image *meta.Image, self types.BrokerID, copies []Copy) changes {
+	wanted, isHeld := changes{}, map[string]bool{}
+	delivered := deliveredRanges(image)
+	for _, c := range copies {
+		isHeld[c.ID] = true
+		stored := recordOf(image, c.ID)
+		next := merge(image, self, stored, c)
+		if next != nil && delivered.covers(next) {
+			next.State = meta.LedgerDelivered
+		}
+		if !isSame(stored, next) {
+			wanted[c.ID] = next
+		}
+	}
+	for e := range image.Ledger() {
+		if !isHeld[e.ID] && slices.Contains(e.Record.Holders, self) {
+			wanted[e.ID] = withoutHolder(*e.Record, self)
+		}
+	}
+	return wanted
+}
+
+func recordOf(image *meta.Image, id string) *meta.LedgerRecord {
+	if e, found := image.LedgerEntry(id); found {
+		return e.Record
+	}
+	return nil
+}
+
+func isSame(a, b *meta.LedgerRecord) bool {
+	if a == nil || b == nil {
+		return a == b
+	}
+	return bytes.Equal(a.Encode(), b.Encode())
+}
+
+// merge returns a new record for an entry that this node holds, or nil if the entry needs none. Holders describe an entry
+// slightly differently, so the first description stands until its return advances.
+func merge(image *meta.Image, self types.BrokerID, stored *meta.LedgerRecord, c Copy) *meta.LedgerRecord {
+	switch described := c.Record; {
+	case described == nil && stored == nil:
+		return nil
+	case described == nil:
+		return mergeUndescribed(image, self, *stored, c.Replayed)
+	case stored == nil:
+		return withHolder(*described, self)
+	}
+	next, state := *stored, laterState(stored.State, c.Record.State)
+	if c.Record.Return != stored.Return || c.Record.Pending != stored.Pending || stored.Kind == meta.LedgerLeftover {
+		next = *c.Record
+		next.Holders = stored.Holders
+	}
+	if wasOnlySkipped := stored.Kind == meta.LedgerSkipped && next.Kind != stored.Kind; !wasOnlySkipped {
+		next.State = state
+	}
+	return withHolder(next, self)
+}
+
+// mergeUndescribed takes an entry that none of the newest operations accounts for on this node.
+func mergeUndescribed(image *meta.Image, self types.BrokerID, next meta.LedgerRecord, replayed bool) *meta.LedgerRecord {
+	if replayed && next.Kind != meta.LedgerSkipped {
+		next.State = meta.LedgerDelivered
+	}
+	isStillAtKafka := next.Pending || next.Kind == meta.LedgerSkipped // or a later return would have taken them over
+	switch {
+	case isOfNewestReturn(image, &next) && !next.Pending: // another holder may have described it
+	case isStillAtKafka && !isOfNewestReturn(image, &next):
+		return nil
+	case !next.IsOpen():
+		return withoutHolder(next, self)
+	case next.Kind != meta.LedgerLost && !next.Pending:
+		next.Kind = meta.LedgerLeftover
+	}
+	return withHolder(next, self)
+}
+
+func isOfNewestReturn(image *meta.Image, r *meta.LedgerRecord) bool {
+	mirror, exists := image.Mirror(r.Mirror)
+	return exists && mirror.Record.Return != nil && mirror.Record.Return.ID == r.Return
+}
+
+func laterState(a, b string) string {
+	return meta.LedgerStates[max(slices.Index(meta.LedgerStates, a), slices.Index(meta.LedgerStates, b))]
+}
+
+func withHolder(r meta.LedgerRecord, node types.BrokerID) *meta.LedgerRecord {
+	r.Holders = slices.Compact(slices.Sorted(slices.Values(append(slices.Clip(r.Holders), node))))
+	return &r
+}
+
+// withoutHolder keeps an open entry even if it has no holder left, because that is no evidence and no decision.
+func withoutHolder(r meta.LedgerRecord, node types.BrokerID) *meta.LedgerRecord {
+	r.Holders = slices.DeleteFunc(slices.Clone(r.Holders), func(holder types.BrokerID) bool { return holder == node })
+	if len(r.Holders) == 0 && !r.IsOpen() {
+		return nil
+	}
+	return &r
+}
+
+// waive returns the change for a purge on one node, if there is any.
+func waive(image *meta.Image, self types.BrokerID, id string) changes {
+	stored := recordOf(image, id)
+	if stored == nil {
+		return nil
+	}
+	next := withoutHolder(*stored, self)
+	switch {
+	case next == nil || len(members(image, next.Holders)) == 0:
+		return changes{id: nil}
+	case isSame(stored, next):
+		return nil
+	}
+	return changes{id: next}
+}
+
+// members leaves out the nodes that the cluster has forgotten.
+func members(image *meta.Image, nodes []types.BrokerID) []types.BrokerID {
+	return slices.DeleteFunc(slices.Clone(nodes), func(id types.BrokerID) bool {
+		_, isKnown := image.NodeEntry(id)
+		_, isRunning := image.Broker(id)
+		return !isKnown && !isRunning
+	})
+}
+
+// offsetSpace identifies the entries whose offsets name the same records.
+type offsetSpace struct {
+	types.TopicPartition
+	topicID      types.TopicID
+	kind, replay string
+	older        bool
+}
+
+// spaceOf fails for an entry at whose offsets Kafka may have had other records too.
+func spaceOf(r *meta.LedgerRecord) (offsetSpace, bool) {
+	space := offsetSpace{
+		TopicPartition: types.TopicPartition{Topic: r.Topic, Partition: r.Partition},
+		topicID:        r.TopicID, kind: r.Kind, replay: r.Return, older: r.Older,
+	}
+	return space, r.Kind == meta.LedgerTail && !r.Truncated && !r.Carried && !r.Pending
+}
+
+// ranges are delivered entries. They cover the shorter copies of their tails, such as those of `mirror save-tail`.
+type ranges map[offsetSpace][]*meta.LedgerRecord
+
+func deliveredRanges(image *meta.Image) ranges {
+	delivered := ranges{}
+	for e := range image.Ledger() {
+		if space, ok := spaceOf(e.Record); ok && e.Record.State == meta.LedgerDelivered {
+			delivered[space] = append(delivered[space], e.Record)
+		}
+	}
+	return delivered
+}
+
+func (delivered ranges) covers(r *meta.LedgerRecord) bool {
+	space, ok := spaceOf(r)
+	return ok && slices.ContainsFunc(delivered[space], func(d *meta.LedgerRecord) bool {
+		return d.From <= r.From && r.To <= d.To
+	})
+}
+
+// plansFor returns a plan for each change, which applies only if nobody has changed that entry since the image.
+func plansFor(image *meta.Image, wanted changes) (plans []meta.Plan) {
+	for _, id := range slices.Sorted(maps.Keys(wanted)) {
+		key := image.Keys().Ledger(id)
+		unchanged, write := meta.Absent(key), meta.Delete(key)
+		if e, found := image.LedgerEntry(id); found {
+			unchanged = meta.ModRevisionIs(key, e.ModRevision)
+		}
+		if r := wanted[id]; r != nil {
+			write = meta.Put(key, r.Encode())
+		}
+		plans = append(plans, meta.Plan{Why: "update the ledger", If: []meta.Compare{unchanged}, Then: []meta.Op{write}})
+	}
+	return plans
+}
+
+// entriesOf returns a mirror's stored entries together with those that nodes could not store, sorted by id.
+func entriesOf(image *meta.Image, reports []report, mirror string) (entries []Entry) {
+	all := map[string]meta.LedgerRecord{}
+	for e := range image.Ledger() {
+		all[e.ID] = *e.Record
+	}
+	for _, r := range reports {
+		for id, unstored := range r.Unstored {
+			merged, found := all[id]
+			if found {
+				merged.State = laterState(merged.State, unstored.State)
+				merged.Holders = slices.Concat(merged.Holders, unstored.Holders)
+			} else {
+				merged = *unstored
+			}
+			all[id] = merged
+		}
+	}
+	for _, id := range slices.Sorted(maps.Keys(all)) {
+		e := Entry{ID: id, LedgerRecord: all[id]}
+		if e.Mirror == mirror {
+			e.Holders = members(image, e.Holders)
+			entries = append(entries, e)
+		}
+	}
+	return entries
+}

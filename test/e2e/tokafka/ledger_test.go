@@ -1,0 +1,198 @@
+package tokafka
+
+import (
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/verdict"
+	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/report/situation"
+	"tidemark/internal/mirror/status"
+	"tidemark/internal/storage/log"
+	"tidemark/internal/storage/vault"
+)
+
+func (p *pair) returnStatus() status.ReturnStatus {
+	p.t.Helper()
+	st, err := p.here.Mirrors().Returns().Status(p.t.Context(), mirror)
+	check(p.t, err)
+	return st
+}
+
+// advice returns all that the mirror's status says about risks and remedies.
+func (p *pair) advice() (verdict.Level, string) {
+	p.t.Helper()
+	st, err := p.here.Mirrors().StatusEverywhere(p.t.Context(), mirror)
+	check(p.t, err)
+	s := st.Situation
+	return s.Level, strings.Join([]string{s.Risk, s.Next, s.Command, p.causes()}, "\n")
+}
+
+// setLevel gives a cluster another feature level, which an operator can only raise.
+func (b *node) setLevel(level int16) {
+	b.t.Helper()
+	image := b.Image()
+	levels, _ := image.FinalizedFeatures()
+	levels[meta.FeatureMetadata] = level
+	write := meta.Put(image.Keys().Features(), meta.FeaturesRecord{Levels: levels}.Encode())
+	_, err := b.Commit(b.t.Context(), meta.Plan{Then: []meta.Op{write}})
+	check(b.t, err)
+}
+
+func (b *node) ledgerSize() (n int) {
+	for range b.Image().Ledger() {
+		n++
+	}
+	return n
+}
+
+// rebuildWithTail leaves one record of orders in the vault, and returns its entry.
+func (p *pair) rebuildWithTail() string {
+	p.kafka.createTopic("orders", 1, week)
+	p.kafka.produce("orders", "a")
+	p.startMirror("orders")
+	p.failOver()
+	p.kafka.produce("orders", "tail")
+	p.startReturn(status.ReturnRequest{Rebuild: []string{"orders"}})
+	p.awaitEnd(meta.ReturnDone, "")
+	p.awaitMirrored("orders")
+	return p.entry(vault.CauseSourceTail).ID
+}
+
+func TestALostVaultIsNotTakenForNothingToRecover(t *testing.T) {
+	inBubble(t, layout{}, func(t *testing.T, p *pair) {
+		id := p.rebuildWithTail()
+		p.here.stop()
+		check(t, p.here.disk.RemoveAll("/data/vault"))
+		p.here.start()
+		st := p.returnStatus()
+		if left, _ := situation.Recovery(&st); len(st.Owed) != 1 || strings.HasPrefix(left, "No unmirrored") {
+			t.Errorf("the status says %q, and lists %+v", left, st.Owed)
+		}
+		if _, advice := p.advice(); !strings.Contains(advice, "tidemark vault purge "+id+" --force") {
+			t.Errorf("the mirror's status says:\n%s", advice)
+		}
+		waived, err := p.here.Mirrors().Returns().Waive(t.Context(), id)
+		check(t, err)
+		if st := p.returnStatus(); !waived || len(st.Owed) > 0 || p.here.ledgerSize() > 0 {
+			t.Errorf("waived: %t; the status lists %+v", waived, st.Owed)
+		}
+	})
+}
+
+func TestTheLedgerIsBuiltFromWhatAnEarlierLevelHasStored(t *testing.T) {
+	inBubble(t, layout{}, func(t *testing.T, p *pair) {
+		p.here.setLevel(meta.LevelFaithful)
+		id := p.rebuildWithTail()
+		before := p.returnStatus()
+		if len(before.Unrecovered) != 1 || p.here.ledgerSize() > 0 {
+			t.Fatalf("at level 9, the status lists %+v and the ledger has %d entries", before.Unrecovered, p.here.ledgerSize())
+		}
+		p.here.setLevel(meta.LevelRecorded)
+		await(t, "the entry is in the ledger", func() bool {
+			_, found := p.here.Image().LedgerEntry(id)
+			return found
+		})
+		if after := p.returnStatus(); !reflect.DeepEqual(after.Unrecovered, before.Unrecovered) {
+			t.Errorf("the status lists %+v, and listed %+v", after.Unrecovered, before.Unrecovered)
+		}
+	})
+}
+
+func TestEveryHolderOfATailIsRecorded(t *testing.T) {
+	inBubble(t, layout{threeNodes: true}, func(t *testing.T, p *pair) {
+		id := p.rebuildWithTail()
+		st := p.returnStatus()
+		e, _ := p.here.Image().LedgerEntry(id)
+		if len(st.Unrecovered) != 1 || !slices.Equal(e.Record.Holders, []types.BrokerID{1, 2, 3}) || e.Record.Pending {
+			t.Fatalf("the status lists %+v, and the ledger has %+v", st.Unrecovered, e.Record)
+		}
+		time.Sleep(2 * time.Minute)
+		if later, _ := p.here.Image().LedgerEntry(id); later.ModRevision != e.ModRevision {
+			t.Errorf("the nodes keep changing the entry: %+v", later.Record)
+		}
+		check(t, p.others[0].Vault().NoteReplay(id, vault.Replay{Topic: "orders"}))
+		if st := p.returnStatus(); len(st.Unrecovered) > 0 {
+			t.Errorf("after a replay, the status lists %+v", st.Unrecovered)
+		}
+	})
+}
+
+func TestAnotherFailoverDoesNotHideATail(t *testing.T) {
+	inBubble(t, layout{}, func(t *testing.T, p *pair) {
+		id := p.rebuildWithTail()
+		p.failOver()
+		if _, advice := p.advice(); !strings.Contains(advice, "tidemark vault replay "+id+"`") {
+			t.Errorf("the status says:\n%s", advice)
+		}
+	})
+}
+
+func TestASecondRestoreDoesNotHideWhatTheFirstHasRemoved(t *testing.T) {
+	inBubble(t, layout{}, func(t *testing.T, p *pair) {
+		request := p.mistake(0)
+		p.startRestore(request)
+		p.awaitEnd(meta.ReturnDone, "")
+		p.awaitMirrored("orders")
+		id := p.entry(vault.CauseSourceTail).ID
+		p.kafka.client.PurgeTopicsFromClient("orders")
+		p.kafka.produce("orders", "later")
+		p.startRestore(aSecondLater(t, request))
+		p.awaitEnd(meta.ReturnDone, "")
+		st, err := p.here.Mirrors().Returns().ToSource().Status(t.Context(), mirror)
+		check(t, err)
+		if len(st.Owed) != 1 || st.Owed[0].Entry != id || st.Owed[0].Reason != status.OwedLeftOver {
+			t.Errorf("the status lists %+v, want %s", st.Owed, id)
+		}
+	})
+}
+
+func TestTheStatusNamesMirroredRecordsThatKafkaHasLost(t *testing.T) {
+	t.Parallel()
+	for _, level := range []int16{meta.LevelFaithful, meta.LevelRecorded} {
+		t.Run(fmt.Sprint("level ", level), func(t *testing.T) {
+			inBubble(t, neverSyncs, func(t *testing.T, p *pair) {
+				p.here.setLevel(level)
+				p.kafka.createTopic("orders", 1, week)
+				p.kafka.produce("orders", "a", "b")
+				p.startMirror("orders")
+				p.cutKafkasPower()
+				p.kafka.produce("orders", "other")
+				p.awaitMirrored("orders")
+				time.Sleep(time.Minute)
+				e := p.entry(log.CauseDivergence)
+				replay := "tidemark vault replay " + e.ID + " --bootstrap " + kafkaAddress
+				if level, advice := p.advice(); level == verdict.Pass || !strings.Contains(advice, replay) || !e.IsProtected() {
+					t.Errorf("protected: %t; the status has the level %s:\n%s", e.IsProtected(), level, advice)
+				}
+				check(t, p.here.Vault().NoteReplay(e.ID, vault.Replay{Topic: "orders"}))
+				if _, advice := p.advice(); strings.Contains(advice, e.ID) || p.here.ledgerSize() > 0 {
+					t.Errorf("after the replay, the status says:\n%s", advice)
+				}
+			})
+		})
+	}
+}
+
+func TestAReturnThatRewritesLostRecordsOwesNone(t *testing.T) {
+	inBubble(t, neverSyncs, func(t *testing.T, p *pair) {
+		p.kafka.createTopic("orders", 1, week)
+		p.kafka.produce("orders", "a", "b")
+		p.startMirror("orders")
+		p.failOver()
+		p.cutKafkasPower()
+		p.kafka.produce("orders", "other")
+		p.startReturn(status.ReturnRequest{Append: []string{"orders"}})
+		p.awaitEnd(meta.ReturnDone, "")
+		p.awaitMirrored("orders")
+		p.kafka.wantRecords("orders", "other", "a", "b")
+		if owed := p.returnStatus().Owed; len(owed) > 0 {
+			t.Errorf("the status lists %+v", owed)
+		}
+	})
+}
