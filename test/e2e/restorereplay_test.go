@@ -1,13 +1,18 @@
 package e2e
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	"tidemark/internal/mirror/mirrorconfig"
 	reports "tidemark/internal/mirror/status"
 	"tidemark/test/fixture/harness"
+	"tidemark/test/fixture/must"
 )
 
 func TestOneReplayCoversARestore(t *testing.T) {
@@ -85,5 +90,65 @@ func TestOneReplayCoversARestore(t *testing.T) {
 
 	if op.json(&second, append(restore, "--dry-run")...); second.Topics[0].Newer != 2 {
 		t.Errorf("a second restore would move %d offsets to the vault, want the 2 replayed ones", second.Topics[0].Newer)
+	}
+}
+
+func TestAReplayPlacesTheKeysOfATopicThatWasRecreatedWithOnePartition(t *testing.T) {
+	t.Parallel()
+	const partitions, keys = 5, 30
+	src, standby := harness.StartBroker(t), startStandby(t, quickHistory()...)
+	write := func(value string, firstKey int) {
+		producer := src.Client(t, kgo.RecordPartitioner(kgo.StickyKeyPartitioner(nil)))
+		var records []*kgo.Record
+		for n := firstKey; n < firstKey+keys; n++ {
+			records = append(records, &kgo.Record{Topic: "orders", Key: fmt.Append(nil, n), Value: []byte(value)})
+		}
+		must.NoError(t, producer.ProduceSync(harness.Context(t), records...).FirstErr())
+	}
+	awaitCopy := func() {
+		ends, err := src.Admin(t).ListEndOffsets(harness.Context(t), "orders")
+		must.NoError(t, err)
+		ends.Each(func(end kadm.ListedOffset) { awaitEnd(t, standby, "orders", end.Partition, end.Offset) })
+	}
+	src.CreateTopic(t, "orders", partitions, map[string]string{"cleanup.policy": "compact"})
+	write("restored", 0)
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{src.Addr}})
+	op := operate(t, standby)
+	awaitCopy()
+	at := moment(t, op)
+	write("before the deletion", 0)
+	awaitCopy()
+	_, err := src.Admin(t).DeleteTopic(t.Context(), "orders")
+	must.NoError(t, err)
+	src.CreateTopic(t, "orders", 1, nil)
+	write("recreated", keys/2)
+	op.run("mirror", "restore", "m", "--to-source", "--yes", "--at", at, "--replace", "orders")
+	op.args = append(op.args[:2], "--bootstrap", src.Addr)
+	op.run("vault", "replay", "--restore", "m", "--yes")
+	op.run("vault", "replay", "--restore", "m", "--yes", "--again")
+
+	ends, err := src.Admin(t).ListEndOffsets(harness.Context(t), "orders")
+	must.NoError(t, err)
+	var total int64
+	ends.Each(func(end kadm.ListedOffset) { total += end.Offset })
+	if total != 3*keys {
+		t.Fatalf("the topic has %d records, want %d", total, 3*keys)
+	}
+	reader, last := src.Client(t, kgo.ConsumeTopics("orders")), map[string]string{}
+	for read := int64(0); read < total; {
+		fetches := reader.PollFetches(harness.Context(t))
+		must.NoError(t, fetches.Err())
+		for r := range fetches.RecordsAll() {
+			read++
+			last[string(r.Key)] = string(r.Value)
+			if want := kgo.StickyKeyPartitioner(nil).ForTopic("").Partition(r, partitions); int(r.Partition) != want {
+				t.Errorf("key %s has %q in partition %d, want %d", r.Key, r.Value, r.Partition, want)
+			}
+		}
+	}
+	for n := keys / 2; n < keys/2+keys; n++ {
+		if got := last[fmt.Sprint(n)]; got != "recreated" {
+			t.Errorf("key %d ends with %q", n, got)
+		}
 	}
 }

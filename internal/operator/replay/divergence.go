@@ -15,9 +15,9 @@ type Settings struct {
 	MaxMessageBytes int
 }
 
-// isOwnPartition reports whether the records go back to the partition that they came from.
+// isOwnPartition reports whether the records go back to the partition that they came from, or to the one that stands for it.
 func (r *Request) isOwnPartition() bool {
-	return r.Topic == r.Entry.Topic && r.Partition == r.Entry.Partition
+	return r.Topic == r.Entry.Topic && (r.Partition == r.Entry.Partition || r.belongs != nil)
 }
 
 // knownDivergence returns the request's divergence if it applies to the destination, or nil.

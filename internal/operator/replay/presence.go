@@ -148,7 +148,11 @@ func (p *presence) expect(
 			return nil
 		})
 	})
-	if known := r.knownDivergence(); known != nil && !known.Renumbered {
+	known := r.knownDivergence()
+	if known != nil && known.Renumbered && (r.Deliver || r.belongs != nil) { // only restored records precede it
+		return known.Offset, err
+	}
+	if known != nil && !known.Renumbered {
 		from = known.Offset
 		if r.ReturnEnd > 0 { // a rebuild after an aborted append leaves a shorter log
 			from = min(from, r.ReturnEnd)

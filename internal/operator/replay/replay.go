@@ -97,6 +97,9 @@ type Request struct {
 	DryRun bool
 	// Progress, if set, is called now and then during a long read of the destination.
 	Progress func(at, end types.Offset)
+
+	// belongs, if set, chooses the records of Partition among those that RunPlaced distributes.
+	belongs func(key []byte) bool
 }
 
 // Result says what a replay did, or would do.
@@ -214,6 +217,7 @@ func eachSelected(
 				out.Older++
 			case r.Exclude.excludes(r, h, rec):
 				out.Excluded++
+			case r.belongs != nil && !r.belongs(rec.Key):
 			default:
 				return visit(h, rec)
 			}

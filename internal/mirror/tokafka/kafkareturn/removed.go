@@ -53,7 +53,7 @@ func describeRemoved(t meta.ReplacedTopic, e vault.Entry) removedEntry {
 	out.SavedTail = status.SavedTail{Topic: e.Topic, Partition: e.Partition, From: e.From, To: e.To, Records: e.Records,
 		Entry: e.ID, RewrittenProducers: t.Replay.Rewritten}
 	out.Replayed = slices.ContainsFunc(e.Replays, func(r vault.Replay) bool { return r.Topic == e.Topic })
-	out.Divergence = restoredEnd(t, e, out.Successor)
+	out.Divergence = restoredEnd(t, int(e.Partition), e.At, out.Successor)
 	out.KafkaID, out.SavedAt = e.TopicID, e.At
 	allNewer := out.Successor && e.Cause == vault.CauseSourceTail // it begins after the last copy of an older record
 	switch {
@@ -67,10 +67,10 @@ func describeRemoved(t meta.ReplacedTopic, e vault.Entry) removedEntry {
 	return out
 }
 
-// restoredEnd returns where the restored records of an entry's partition end at the source, or nil if that is unknown.
-func restoredEnd(t meta.ReplacedTopic, e vault.Entry, successor bool) *meta.Divergence {
-	d := &meta.Divergence{TopicID: t.KafkaID, At: e.At, Renumbered: t.Renumber || successor}
-	switch n := int(e.Partition); {
+// restoredEnd returns where the restored records of a partition end at the source, or nil if that is unknown.
+func restoredEnd(t meta.ReplacedTopic, n int, savedAt types.Millis, successor bool) *meta.Divergence {
+	d := &meta.Divergence{TopicID: t.KafkaID, At: savedAt, Renumbered: t.Renumber || successor}
+	switch {
 	case n >= len(t.Ends):
 	case !t.Renumber:
 		d.Offset = t.Ends[n]
@@ -80,6 +80,17 @@ func restoredEnd(t meta.ReplacedTopic, e vault.Entry, successor bool) *meta.Dive
 		return nil
 	}
 	return d
+}
+
+// repartitionedEnds returns the restoredEnd of every partition, if an entry's topic had another number of them.
+func repartitionedEnds(t meta.ReplacedTopic, e savedTail) (ends []meta.Divergence) {
+	if !slices.Contains(t.Repartitioned, e.KafkaID) {
+		return nil
+	}
+	for n := range t.Ends {
+		ends = append(ends, *cmp.Or(restoredEnd(t, n, e.SavedAt, true), &meta.Divergence{}))
+	}
+	return ends
 }
 
 // addSteps adds what remains to do after a restore that has ended.
@@ -119,6 +130,7 @@ func (r *Restorer) addRemoved(ctx context.Context, st *status.ReturnStatus, repl
 	for _, e := range all {
 		advice := topics[e.Topic].Replay
 		e.RewrittenProducers, e.OwnTransactions = advice.Rewritten, advice.Own
+		e.Repartitioned = repartitionedEnds(topics[e.Topic], e.savedTail)
 		list := &st.Unrecovered
 		switch scope := advice.Scope; {
 		case e.Older && e.Replayed:

@@ -117,9 +117,13 @@ func (c *vaultReplayCmd) placeAmong(tails []status.SavedTail, id string) {
 		return
 	}
 	c.divergence, c.returnEnd = tails[at].Divergence, tails[at].ReturnEnd
-	c.earlier = nil
-	for _, t := range tails[:at] {
-		if t.Topic == tails[at].Topic && t.Partition == tails[at].Partition {
+	c.earlier, c.repartitioned = nil, tails[at].Repartitioned
+	for i, t := range tails {
+		precedes := i < at && t.Partition == tails[at].Partition
+		if len(c.repartitioned) > 0 { // its records can go to any partition, after those that keep theirs
+			precedes = i < at || len(t.Repartitioned) == 0
+		}
+		if t.Topic == tails[at].Topic && precedes {
 			c.earlier = append(c.earlier, t.Entry)
 		}
 	}

@@ -22,10 +22,6 @@ func (c *vaultReplayCmd) replayPartitions(
 	ctx context.Context, s cmdenv.Streams, list []removedRecords, tails []status.SavedTail,
 ) ([]replay.Result, error) {
 	results, failures := make([]replay.Result, len(list)), make([]error, len(list))
-	byPartition := map[types.TopicPartition][]int{}
-	for i, r := range list {
-		byPartition[r.partition()] = append(byPartition[r.partition()], i)
-	}
 	shared := &lockedWriter{to: s.Err}
 	s.Err = shared
 	if c.Restore != "" {
@@ -33,7 +29,7 @@ func (c *vaultReplayCmd) replayPartitions(
 	}
 	var lanes errgroup.Group
 	lanes.SetLimit(replayLanes)
-	for _, indexes := range byPartition {
+	for _, indexes := range lanesOf(list) {
 		lanes.Go(func() error {
 			for _, i := range indexes {
 				one := c.forEntry(list[i].tail, tails, shared)
@@ -49,6 +45,32 @@ func (c *vaultReplayCmd) replayPartitions(
 	}
 	_ = lanes.Wait() // the lanes report through failures
 	return slices.DeleteFunc(results, func(r replay.Result) bool { return r.Entry == "" }), incompleteError(list, failures)
+}
+
+// lanesOf returns the indexes of the entries that must be replayed in order. Those are a partition's, or a whole topic's
+// if some are placed by their keys, which then come last.
+func lanesOf(list []removedRecords) map[types.TopicPartition][]int {
+	placed := map[string][]int{}
+	for i, r := range list {
+		if len(r.tail.Repartitioned) > 0 {
+			placed[r.tail.Topic] = append(placed[r.tail.Topic], i)
+		}
+	}
+	lanes := map[types.TopicPartition][]int{}
+	for i, r := range list {
+		lane := r.partition()
+		if placed[lane.Topic] != nil {
+			lane.Partition = 0
+		}
+		if len(r.tail.Repartitioned) == 0 {
+			lanes[lane] = append(lanes[lane], i)
+		}
+	}
+	for topic, last := range placed {
+		lane := types.TopicPartition{Topic: topic}
+		lanes[lane] = append(lanes[lane], last...)
+	}
+	return lanes
 }
 
 // forEntry returns the command that replays one of an operation's entries.

@@ -47,6 +47,11 @@ type vaultReplayCmd struct {
 	divergence    *meta.Divergence
 	returnEnd     types.Offset
 	earlier       []string
+	// repartitioned is as in status.SavedTail. It does not apply if the operator has chosen the destination.
+	repartitioned []meta.Divergence
+	isDirected    bool
+	// partitions counts the destination's.
+	partitions int32
 	// destination is known only for an entry from Kafka that is named by its id.
 	destination clusterRole
 	// progress is where a long read of the topic is reported.
@@ -87,6 +92,7 @@ func (c *vaultReplayCmd) replay(ctx context.Context, s cmdenv.Streams, e nodeEnt
 	if e.Damaged != "" {
 		return out, fmt.Errorf("entry %s can't be read: %s", e.ID, e.Damaged)
 	}
+	c.isDirected = c.Partition >= 0 || c.Topic != "" && c.Topic != e.Topic
 	if c.Topic == "" {
 		c.Topic = e.Topic
 	}
@@ -165,12 +171,12 @@ func (c *vaultReplayCmd) write(ctx context.Context, s cmdenv.Streams, e nodeEntr
 	r.Progress = func(at, end types.Offset) {
 		fmt.Fprintf(c.progress, "%s-%d: looking for records that are there already, at offset %d of %d\n", c.Topic, c.Partition, at, end)
 	}
-	out, err := replay.Run(ctx, r)
+	out, err := c.run(ctx, r)
 	for _, other := range e.copies {
 		if other.Node != e.Node && errors.Is(err, replay.ErrUnreadable) {
 			fmt.Fprintf(c.progress, "%s; trying the copy on node %d\n", cmdenv.Escape(err.Error()), other.Node)
 			r.Open = other.open
-			out, err = replay.Run(ctx, r)
+			out, err = c.run(ctx, r)
 		}
 	}
 	if err != nil {
@@ -184,6 +190,13 @@ func (c *vaultReplayCmd) write(ctx context.Context, s cmdenv.Streams, e nodeEntr
 		fmt.Fprintf(s.Err, "%s-%d: %s\n", out.Topic, out.Partition, line)
 	}
 	return out, c.record(ctx, s, e, r.TopicID, out)
+}
+
+func (c *vaultReplayCmd) run(ctx context.Context, r replay.Request) (replay.Result, error) {
+	if len(c.repartitioned) > 0 && !c.isDirected && c.partitions > 0 {
+		return replay.RunPlaced(ctx, r, c.partitions, c.repartitioned)
+	}
+	return replay.Run(ctx, r)
 }
 
 // record notes a complete replay in the vault, or says why it is not complete.
@@ -267,6 +280,7 @@ func (c *vaultReplayCmd) target(ctx context.Context, adm *kadm.Client) (id types
 	case err != nil:
 		return id, false, fmt.Errorf("topic %s: %w", c.Topic, err)
 	case topics.Has(c.Topic):
+		c.partitions = int32(len(topics[c.Topic].Partitions))
 		return types.TopicID(topics[c.Topic].ID), true, nil
 	case !c.Create:
 		return id, false, fmt.Errorf("there is no topic %s: add --create to create it", c.Topic)

@@ -8,6 +8,7 @@ import (
 	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/standby/returnplan/findings"
 	"tidemark/internal/core/standby/returnplan/planrecord"
+	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
@@ -42,6 +43,14 @@ func (d *restoreDriver) noteEntries(r *meta.Return, saved tasks.Report) (added b
 	return added
 }
 
+// noteRepartitioned records a saved topic that had replaced the restored one, if it has another number of partitions.
+func noteRepartitioned(image *meta.Image, past *meta.PastTopic, saved types.TopicID, partitions int) {
+	differs := partitions > 0 && partitions != len(past.Ends) && !localstate.IsSameTopic(image, past.OfID, saved)
+	if differs && !slices.Contains(past.Repartitioned, saved) && image.FeatureLevel(meta.FeatureMetadata) >= meta.LevelRecorded {
+		past.Repartitioned = append(slices.Clip(past.Repartitioned), saved)
+	}
+}
+
 // adviceByEntry is for a restore that `vault replay --restore` does not cover.
 func (d *restoreDriver) adviceByEntry(t meta.ReturnTopic) string {
 	if t.Replay != nil && t.Replay.Scope != meta.ReplayAll {
@@ -63,7 +72,8 @@ func (d *restoreDriver) noteReplaced(r *meta.Return) {
 	r.ToSource.Replaced = make([]meta.ReplacedTopic, len(r.Topics))
 	for i, t := range r.Topics {
 		r.ToSource.Replaced[i] = meta.ReplacedTopic{Name: t.Name, At: r.ToSource.At, KafkaID: t.KafkaID, OfID: t.Past.OfID,
-			Ends: t.Past.Ends, Entries: t.Past.Entries, Renumber: t.Renumber, Replay: *t.Replay}
+			Ends: t.Past.Ends, Entries: t.Past.Entries, Renumber: t.Renumber, Replay: *t.Replay,
+			Repartitioned: t.Past.Repartitioned}
 		if t.Renumber && localstate.FeatureLevel(d.env) >= meta.LevelFaithful {
 			ends := make([]meta.Divergence, len(t.Partitions))
 			for n := range ends {

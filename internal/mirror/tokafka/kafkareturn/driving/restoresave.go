@@ -71,6 +71,7 @@ func (d *restoreDriver) saveReplaced(ctx context.Context) error {
 		r.ToSource.Changed, r.ToSource.Offsets = true, offsets
 		for _, t := range r.Topics {
 			t.Past.Saved = spans[t.Name]
+			noteRepartitioned(image, t.Past, t.Past.Saved.ID, len(t.Past.Saved.Ends))
 			if local, ok := image.TopicByName(t.Name); ok && !t.Past.Saved.ID.IsZero() &&
 				localstate.IsSameTopic(image, local.ID, t.Past.Saved.ID) {
 				t.Past.Mirrored = t.Past.Saved
@@ -169,6 +170,9 @@ func (d *restoreDriver) mirrorRestored(ctx context.Context) error {
 	if d.noteEntries(d.ret.Clone(), saved) { // after the deletion, a repeat would not find the entries
 		return d.update(ctx, func(r *meta.Return) {
 			d.noteEntries(r, saved)
+			for _, local := range copies {
+				noteRepartitioned(d.env.Node.Image(), r.Topic(local.Record.Name).Past, local.ID, int(local.Record.Partitions))
+			}
 			d.noteReplaced(r)
 		})
 	}
