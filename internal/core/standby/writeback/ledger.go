@@ -196,8 +196,11 @@ func ProducersOf(returnID string) Producers {
 	return Producers(binary.BigEndian.Uint32(sum[:])>>1|1<<30) << 32
 }
 
-// IsStandIn reports whether an id is one of any return's or restore's.
+// IsStandIn reports whether an id may be one of a return's or a restore's.
 func IsStandIn(id types.ProducerID) bool { return id >= 1<<62 }
+
+// RangeOf returns the first of the 2³² ids that an id belongs to.
+func RangeOf(id types.ProducerID) Producers { return Producers(id >> 32 << 32) }
 
 // HeaderReplayed is the last header of a record that a replay has written. Its value is the vault entry's id.
 const HeaderReplayed = "tidemark.origin.vault-entry"

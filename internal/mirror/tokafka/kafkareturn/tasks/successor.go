@@ -34,9 +34,11 @@ func endOfCopies(successor, restored logcopy.Log, what *Newer) (types.Offset, er
 // lastCopy returns the end of the last batch with a copy from an offset on, or 0. The batches of own are not saved, so they
 // do not count.
 func lastCopy(successor, restored logcopy.Log, from types.Offset, own writeback.Producers) (end types.Offset, err error) {
-	checksums := map[types.Offset]uint32{}
+	// A Tidemark source gives its clients ids of one range, which can look like a restore's.
+	checksums, clients := map[types.Offset]uint32{}, map[writeback.Producers]bool{}
 	err = logcopy.EachBatch(restored, max(from, restored.Start), func(h *batch.Header, _ []byte) error {
 		checksums[h.BaseOffset] = h.CRC
+		clients[writeback.RangeOf(h.ProducerID)] = true
 		return nil
 	})
 	if err != nil {
@@ -48,7 +50,8 @@ func lastCopy(successor, restored logcopy.Log, from types.Offset, own writeback.
 			return nil
 		}
 		checksum, isRestored := checksums[h.BaseOffset]
-		isCopy := writeback.IsStandIn(h.ProducerID) || isRestored && checksum == h.CRC
+		isStandIn := writeback.IsStandIn(h.ProducerID) && !clients[writeback.RangeOf(h.ProducerID)]
+		isCopy := isStandIn || isRestored && checksum == h.CRC
 		if !isCopy {
 			isCopy, err = hasReplayedRecord(raw, &scratch)
 		}

@@ -11,7 +11,8 @@ import (
 
 func TestASuccessorsNewerRecordsFollowItsLastCopy(t *testing.T) {
 	own, earlier := writeback.ProducersOf("this restore"), writeback.ProducersOf("an earlier one")
-	// Each letter is a record: new, equal to the restored one, replayed, or written by an earlier restore or by this one.
+	// Each letter is a record: new, new from a client of a Tidemark source, equal to the restored one, replayed,
+	// or written by an earlier restore or by this one.
 	logOf := func(records string) *testLog {
 		l := &testLog{t: t}
 		for _, kind := range records {
@@ -22,6 +23,8 @@ func TestASuccessorsNewerRecordsFollowItsLastCopy(t *testing.T) {
 				headers = []batch.RecordHeader{{Key: writeback.HeaderReplayed}}
 			case 'e':
 				options.Producer = &batch.Producer{ID: earlier.Plain()}
+			case 'c', '=':
+				options.Producer = &batch.Producer{ID: 1<<62 + types.ProducerID(kind)}
 			case 't':
 				options.Producer = &batch.Producer{ID: own.Plain()}
 			}
@@ -30,7 +33,7 @@ func TestASuccessorsNewerRecordsFollowItsLastCopy(t *testing.T) {
 		return l
 	}
 	for records, want := range map[string]types.Offset{
-		"nn": 0, "nnnnnn": 0, "eeeeee": 4, "eenn": 2, "enrnnr": 3, "==nn": 2, "tntt": 0, "": 0,
+		"nn": 0, "nnnnnn": 0, "eeeeee": 4, "eenn": 2, "enrnnr": 3, "==nn": 2, "tntt": 0, "cccc": 0, "": 0,
 	} {
 		got, err := endOfCopies(logOf(records).log(), logOf("====").log(), &Newer{RestoredEnd: 4, Own: own})
 		must.NoError(t, err)
