@@ -176,15 +176,15 @@ func (p *plan) endAt(choice restorepoint.Choice, topics []restorepoint.Stored) b
 	case restorepoint.NoPoint:
 		p.warnOf(note.Warning.Of("inconsistent"), names,
 			"Transactions may not be whole across partitions, and exactly-once applications may repeat records, "+
-				"because no consistent point is stored for this state. An earlier time may have one. Transactional topics: %s.")
+				"because no consistent point is stored for this state. An earlier time may have one. Topics with transaction markers: %s.")
 	case restorepoint.Declined:
 		p.warnOf(note.Warning.Of("inconsistent"), names,
 			"Transactions may not be whole across partitions, and exactly-once applications may repeat records, "+
-				"because of --no-consistent. Transactional topics: %s.")
+				"because of --no-consistent. Topics with transaction markers: %s.")
 	case restorepoint.OffsetsUnknown:
 		p.warnOf(note.Warning.Of("offsets-unread"), names,
 			"Exactly-once applications may repeat records, because __consumer_offsets could not be read at that time. "+
-				"Transactional topics: %s.")
+				"Topics with transaction markers: %s.")
 	}
 	return leftOut > 0
 }

@@ -39,7 +39,8 @@ func connect(ctx context.Context, cfg *Config, softwareVersion, address string, 
 		}
 		if err = c.negotiateAt(ctx, 0, softwareVersion); errors.Is(err, ErrUnreachable) {
 			err = &Error{Kind: ErrUnreachable, Broker: address, Cause: err,
-				Sentence: "the broker closed the connection at the first request; check that security.protocol matches the port, and ssl.keystore.location if it requires a certificate"}
+				Sentence: "the broker closed the connection at the first request; it may be down behind a proxy. " +
+					"If it is running, check that security.protocol matches the port, and ssl.keystore.location"}
 		}
 	}
 	if err == nil && cfg.SASL != nil {

@@ -168,7 +168,8 @@ func (f Facts) sourceBack(s *status.Situation, kind string) {
 		s.Happening = fmt.Sprintf("Split brain: %s has accepted writes to %s since the failover", name, phrase.Count(n, "partition"))
 		s.Risk = fmt.Sprintf("Up to %s only there, and the logs diverge further with each write.", records)
 		if kind == status.SourceKafka {
-			s.Next, s.Command, s.Suggested = "Stop the producers that still use Kafka, or fence it.",
+			s.Next, s.Command, s.Suggested = "Stop the producers that still use Kafka, or block their access to it. "+
+				"If Kafka has an authorizer, you can fence it instead.",
 				f.adminCommand("fence"), opFence
 		} else {
 			s.Next = "Stop the producers that still use the old source. " + s.Next

@@ -235,7 +235,7 @@ func withheld(r *status.ReturnStatus) string {
 func Review(r *status.ReturnStatus) string {
 	var ids []string
 	for _, t := range r.ToReview {
-		ids = append(ids, t.Entry)
+		ids = append(ids, t.Entry+" of "+t.Topic)
 	}
 	return when(len(ids) > 0, "The return also deleted older records at Kafka that were gone here, usually by retention "+
 		"or compaction. Review these vault entries, and then replay or purge them: %s.", phrase.Names(ids))
@@ -258,7 +258,8 @@ func Skipped(r *status.ReturnStatus) (problem, command string) {
 		return "", ""
 	}
 	return fmt.Sprintf("These groups have skipped records that only Kafka had: %s. To deliver them, append them to %s again; "+
-			"all other consumers then get them twice.", phrase.Names(groups), topicsOf(r.Skipped)), replayCommand(r,
+			"all other consumers then get them twice, and all get them after newer records of their keys, "+
+			"which is wrong for change capture.", phrase.Names(groups), topicsOf(r.Skipped)), replayCommand(r,
 			"--return", " --skipped")
 }
 

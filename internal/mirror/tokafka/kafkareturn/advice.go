@@ -72,18 +72,19 @@ func restoreAdvice(ret *meta.Return) []string {
 }
 
 // advice says which cluster clients belong on.
-func advice(name string, ret *meta.Return) []note.Note {
+func advice(rec *meta.MirrorRecord) []note.Note {
+	ret := rec.Return
 	switch ret.Phase {
 	case meta.ReturnDone:
-		wait := "tidemark mirror wait " + name
+		wait := "tidemark mirror wait " + rec.Name
 		return slices.Concat(note.Outcome.Of("copied").
 			For(fmt.Sprintf("Copied and verified %s, and moved %s. Writes paused for %d ms.",
 				phrase.Count(ret.Records, "record"), phrase.Count(ret.Groups, "group"), max(0, ret.OpenedAt-ret.FencedAt))),
-			clientAdvice(ret),
+			clientAdvice(ret, rec.Route),
 			note.Later.Of("wait").Asks("Wait until the standby is complete again.", wait).
 				For("This cluster is the standby again, and is complete once `"+wait+"` returns."))
 	case meta.ReturnMirroring:
-		return clientAdvice(ret)
+		return clientAdvice(ret, rec.Route)
 	}
 	return outcomeFirst(phaseAdvice(ret))
 }
@@ -94,16 +95,20 @@ func outcomeFirst(lines []string) []note.Note {
 	return append(note.Outcome.Of("phase").For(lines[:first]...), note.Warning.Of("").For(lines[first:]...)...)
 }
 
-func clientAdvice(ret *meta.Return) []note.Note {
+func clientAdvice(ret *meta.Return, route *meta.Route) []note.Note {
 	if ret.HandoverAt == 0 {
 		return findings.MoveClients.For("Kafka is the primary. Point producers at it, and restart every consumer there: " +
 			"one that keeps running loses its position.")
 	}
 	kind := note.Outcome.Of("clients").Says("Running clients continue there once their broker addresses lead to Kafka.")
 	text := "Kafka is the primary. Running clients continue there once their broker addresses lead to it; " +
-		"restart those that the preview listed. " +
+		"restart those that the preview listed, because a transactional producer can hang for minutes otherwise. " +
 		"They need longer than the pause to get there, and franz-go needs about 40 seconds."
-	if ret.HeldUntil > 0 {
+	isRouted := route != nil && route.Target == meta.RouteSource && route.State == meta.RouteDone && route.At >= ret.StartedAt
+	if isRouted {
+		kind = note.Outcome.Of("clients").Says("The route hook has moved the broker addresses. Running clients continue there.")
+	}
+	if ret.HeldUntil > 0 && !isRouted {
 		hold := mirrorconfig.Duration(driving.HoldMs)
 		text += fmt.Sprintf(" For %s after the cutover, this cluster serves no consumers of the returned topics. "+
 			"Unless a hook has moved the addresses, move them in that time.", hold)

@@ -27,7 +27,7 @@ func (c *mirrorCheckCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 		err = c.Print(s.Out, check, nil)
 	} else {
 		fmt.Fprintln(s.Out, readinessLine(check))
-		fmt.Fprintln(s.Out, verdictLine(&check.Verdict))
+		fmt.Fprintln(s.Out, verdictLine(&check.Verdict)+verdictScope(&check.Verdict, check.FailedOver))
 		printItems(s.Out, c.Target, check.Items)
 	}
 	if err == nil && !check.Ready && check.FailedOver {
@@ -74,6 +74,14 @@ func verdictLine(v *verdict.Verdict) string {
 		line += " (as of " + cmdenv.MillisText(int64(v.AsOf)) + ")"
 	}
 	return line
+}
+
+// verdictScope explains a verdict that would otherwise read like a doubt about the failover.
+func verdictScope(v *verdict.Verdict, failedOver bool) string {
+	if !failedOver || v.State != verdict.Unknown {
+		return ""
+	}
+	return ", because a mirror that has failed over no longer copies its source"
 }
 
 // printVerdict prints a verdict with its reasons, then the other readiness items that fail

@@ -203,8 +203,8 @@ func (c *mirrorReturnCmd) confirmPlan(ctx context.Context, s cmdenv.Streams, cl 
 		warning += " It deletes there what was deleted here, as listed above."
 	}
 	warning += renumberWarning(p.Topics, func(t status.ReturnTopicPlan) (string, bool) { return t.Topic, t.Renumber })
-	if slices.ContainsFunc(p.Hanging, func(t status.HangingTransaction) bool { return t.Action == returnapi.HangingAborted }) {
-		warning += " It aborts the listed hanging transactions, which cannot be undone."
+	if aborted := abortedIn(p); aborted != "" {
+		warning += " It aborts the hanging transactions in " + aborted + ", which cannot be undone."
 	}
 	if groups := groupsLeftShort(p); groups != "" {
 		warning += " These groups skip some records: " + cmdenv.Escape(groups) + "."
@@ -216,6 +216,17 @@ func (c *mirrorReturnCmd) confirmPlan(ctx context.Context, s cmdenv.Streams, cl 
 		warning += " Running consumers lose their group memberships on both clusters, and rejoin at Kafka."
 	}
 	return p.Plan, cmdenv.Confirm(s, c.Yes || c.DryRun, warning, c.Name)
+}
+
+// abortedIn names the partitions in which a plan aborts hanging transactions.
+func abortedIn(p status.ReturnPlan) string {
+	var partitions []string
+	for _, t := range p.Hanging {
+		if t.Action == returnapi.HangingAborted {
+			partitions = append(partitions, fmt.Sprintf("%s-%d", t.Topic, t.Partition))
+		}
+	}
+	return phrase.Names(partitions)
 }
 
 func (c *mirrorReturnCmd) abort(ctx context.Context, s cmdenv.Streams, cl *console.Client, st status.ReturnStatus, r status.ReturnRequest) error {

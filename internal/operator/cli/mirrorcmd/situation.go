@@ -70,6 +70,6 @@ func printLead(w io.Writer, t cmdenv.Target, st status.Status) {
 	printCauses(w, t, st.Situation.Causes)
 	printWaysBack(w, t, st.Situation.WaysBack)
 	if st.Verdict != nil && len(st.Partitions) > 0 && st.Situation.ReturnStartedAt == 0 {
-		fmt.Fprintln(w, verdictLine(st.Verdict))
+		fmt.Fprintln(w, verdictLine(st.Verdict)+verdictScope(st.Verdict, st.State == status.StateStopped))
 	}
 }

@@ -17,6 +17,7 @@ import (
 	"tidemark/internal/mirror/report/situation"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/operator/cli/cmdenv"
+	"tidemark/internal/operator/replay"
 )
 
 // recover replays the tails that a mirror's last return deleted at Kafka, each to its own partition.
@@ -60,11 +61,30 @@ func (c *vaultReplayCmd) recover(ctx context.Context, s cmdenv.Streams) error {
 		}
 	}
 	err = cmp.Or(err, c.Print(s.Out, results, func() cmdenv.Table { return replayTable(c.DryRun, results...) }))
+	if len(results) > 0 {
+		printLines(s, "", returnSummary(c.DryRun, results))
+	}
 	if err == nil && st.Unsearched != "" {
 		err = fmt.Errorf("not every vault was searched: %s; repeat the command when all nodes are up and all entries readable",
 			st.Unsearched)
 	}
 	return cmp.Or(err, checkCertain(results...), c.checkEarlierCertain(&st))
+}
+
+// returnSummary explains the table's totals in words.
+func returnSummary(dryRun bool, results []replay.Result) string {
+	var written, present, aborted int64
+	for _, r := range results {
+		written += r.Replayed
+		present += r.Present
+		aborted += r.Aborted
+	}
+	verb := "Replayed"
+	if dryRun {
+		verb = "Would replay"
+	}
+	return fmt.Sprintf("%s %s. Kafka had %d already (PRESENT), and %d belong to aborted transactions.",
+		verb, phrase.Count(written, "record"), present, aborted)
 }
 
 // withEntries finds the tails' vault entries. It leaves out a partition from the first entry on that is missing.

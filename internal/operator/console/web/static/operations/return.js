@@ -108,7 +108,8 @@ async function previewReturn(mirror, values, options) {
     warning: [`Plan ${plan.plan} writes to Kafka cluster ${plan.clusterId}.`, rebuilt.length > 0 && `It deletes and recreates ${names(rebuilt)} there.`,
       plan.findings?.some((n) => n.code?.startsWith('deletes-')) && 'It deletes there what was deleted here, as listed above.',
       renumberWarning(plan.topics), acceptance(order.accept),
-      plan.hanging?.some((t) => t.action === 'abort') && 'It aborts the listed hanging transactions, which cannot be undone.',
+      plan.hanging?.some((t) => t.action === 'abort') && `It aborts the hanging transactions in ${
+        names([...new Set(plan.hanging.filter((t) => t.action === 'abort').map((t) => `${t.topic}-${t.partition}`))])}, which cannot be undone.`,
       !order.copyOnly && 'The topics then become read-only here.',
       !order.copyOnly && plan.moveClients && 'Running consumers lose their group memberships on both clusters, and rejoin at Kafka.'].filter(Boolean).join(' '),
     async run(report) {
