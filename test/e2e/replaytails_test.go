@@ -465,3 +465,75 @@ func TestAReplayHereCountsAlthoughSomeRecordsAreInPlace(t *testing.T) {
 		t.Errorf("the entry is %s", state)
 	}
 }
+
+// listenerWithOwnSends writes Kafka's tail as a Spring application does, whose one producer copies t to out and also sends
+// records of its own there.
+func (o *outage) listenerWithOwnSends() {
+	t, ctx := o.t, harness.Context(o.t)
+	session, err := kgo.NewGroupTransactSession(kgo.SeedBrokers(o.src.Addr), kgo.TransactionalID("pooled"),
+		kgo.ConsumerGroup("listener"), kgo.ConsumeTopics("t"))
+	must.NoError(t, err)
+	defer session.Close()
+	transact := func(key string) {
+		must.NoError(t, session.Begin())
+		must.NoError(t, session.ProduceSync(ctx, &kgo.Record{Topic: "out", Key: []byte(key), Value: []byte("1")}).FirstErr())
+		if committed, err := session.End(ctx, kgo.TryCommit); !committed {
+			t.Fatalf("the transaction of %s was aborted: %v", key, err)
+		}
+	}
+	for _, key := range []string{"b", "c"} {
+		writePairs(t, o.src, "t", key+"=tail")
+		must.NoError(t, session.PollFetches(ctx).Err())
+		transact("derived-" + key)
+		transact("own-" + key)
+	}
+}
+
+func TestAReplayTakesOnlyTheTransactionsThatConsumedNothing(t *testing.T) {
+	t.Parallel()
+	o := newOutage(t, nil, "a=0")
+	o.src.CreateTopic(t, "out", 1, nil)
+	commit(t, o.src.Admin(t), "listener", "t", 1)
+	awaitEnd(t, o.standby, "out", 0, int64(writePairs(t, o.src, "out", "a=0")))
+	o.failOver()
+	commit(t, o.standby.Admin(t), "listener", "t", 1)
+	o.listenerWithOwnSends()
+	readPairs(t, o.src, "out", 0) // waits for the last marker
+	preview := o.returnAsRecommended()
+	o.replay()
+	o.want(o.src, "a=0 b=tail c=tail")
+	if got := strings.Join(readPairs(t, o.src, "out", 0), " "); got != "a=0 own-b=1 own-c=1" {
+		t.Errorf("the output has %s, after the preview:\n%s", got, preview)
+	}
+}
+
+func TestThePreviewCountsTheRecordsThatWouldFollowNewerOnes(t *testing.T) {
+	t.Parallel()
+	o := newOutage(t, nil, "a=0")
+	o.failOver()
+	writePairs(t, o.src, "t", "a=tail b=tail a=tail c=tail")
+	writePairs(t, o.standby, "t", "a=new c=new d=new")
+	if preview, _ := o.op.run("mirror", "return", "m", "--rebuild", "t", "--dry-run"); !strings.Contains(preview, "t (3)") {
+		t.Error(preview)
+	}
+}
+
+func TestAReturnDoesNotCombineTwoHistoriesOfSchemas(t *testing.T) {
+	t.Parallel()
+	o := newOutage(t, nil, "a=0")
+	o.src.CreateTopic(t, "_schemas", 1, map[string]string{"cleanup.policy": "compact"})
+	awaitEnd(t, o.standby, "_schemas", 0, int64(writePairs(t, o.src, "_schemas", "first=1")))
+	if out, _ := o.op.run("mirror", "failover", "m", "--yes"); !strings.Contains(out, "_schemas may lack") {
+		t.Errorf("the failover does not warn:\n%s", out)
+	}
+	// The registration had been made before the failover, and was not mirrored.
+	unmirrored := &kgo.Record{Topic: "_schemas", Key: []byte("orders"), Value: []byte("2"), Timestamp: time.Now().Add(-time.Minute)}
+	must.NoError(t, o.src.Client(t).ProduceSync(harness.Context(t), unmirrored).FirstErr())
+	writePairs(t, o.standby, "_schemas", "payments=2")
+	o.returnAsRecommended()
+	o.replay()
+	wantLastValues(t, o.src, "_schemas", "first=1 payments=2")
+	if out, _ := o.op.run("mirror", "return", "m", "--status"); !strings.Contains(out, "redefine the ids") {
+		t.Errorf("the status does not name the tail:\n%s", out)
+	}
+}

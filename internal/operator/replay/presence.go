@@ -138,7 +138,7 @@ func (p *presence) expect(
 			if keys != nil {
 				keys.addOwn(h, rec)
 			}
-			if r.isRewritten(h) {
+			if r.isRewritten(h, fates[h.BaseOffset]) {
 				return nil
 			}
 			if !r.Deliver {

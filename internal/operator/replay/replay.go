@@ -71,6 +71,8 @@ type Request struct {
 	OpenTransactions bool
 	// Rewritten are producers whose records are left out, because applications write them again.
 	Rewritten []types.ProducerID
+	// Own are those producers' transactions that are replayed all the same.
+	Own []meta.Transactions
 	// Only, if set, limits the replay to these offsets of the entry.
 	Only *batch.Range
 	// CommittedFrom leaves out the records below this offset, unless their transaction commits there or later.
@@ -226,8 +228,24 @@ func eachSelected(
 	})
 }
 
-func (r *Request) isRewritten(h *batch.Header) bool {
-	return h.IsTransactional() && !h.IsControl() && slices.Contains(r.Rewritten, h.ProducerID)
+func (r *Request) isRewritten(h *batch.Header, f fate) bool {
+	return h.IsTransactional() && !h.IsControl() && f != committedOwn && slices.Contains(r.Rewritten, h.ProducerID)
+}
+
+// outcomeOf returns the fate of the batches that a marker ends.
+func (r *Request) outcomeOf(m batch.Marker, at types.Offset) fate {
+	isOwn := func(t meta.Transactions) bool {
+		return t.Producer == m.ProducerID && t.First <= m.ProducerEpoch && m.ProducerEpoch <= t.Last
+	}
+	switch {
+	case m.Kind != batch.Commit:
+		return aborted
+	case at < r.CommittedFrom:
+		return committedEarlier
+	case slices.ContainsFunc(r.Own, isOwn):
+		return committedOwn
+	}
+	return committed
 }
 
 // IsLasting reports whether the vault should record the replay, which ends the entry's protection.
@@ -240,7 +258,7 @@ func (out *Result) IsLasting() bool {
 // passesOver counts a record of the entry that the request does not replay.
 func (out *Result) passesOver(r *Request, h *batch.Header, f fate, at types.Offset) bool {
 	switch {
-	case f != aborted && r.isRewritten(h):
+	case f != aborted && r.isRewritten(h, f):
 		out.Rewritten++
 	case f != aborted && !h.IsControl() && r.Only != nil && (at < r.Only.From || at >= r.Only.To):
 		out.Unselected++
@@ -337,6 +355,7 @@ const (
 	aborted
 	undecided
 	committedEarlier // below Request.CommittedFrom
+	committedOwn     // one of Request.Own
 )
 
 // transactions walks the entry once and decides the fate of each transactional batch, by its base offset.
@@ -354,12 +373,7 @@ func transactions(ctx context.Context, r *Request) (map[types.Offset]fate, error
 			if err != nil {
 				return nil // a control record that is no marker ends nothing
 			}
-			end := aborted
-			if m.Kind == batch.Commit && h.BaseOffset < r.CommittedFrom {
-				end = committedEarlier
-			} else if m.Kind == batch.Commit {
-				end = committed
-			}
+			end := r.outcomeOf(m, h.BaseOffset)
 			for _, base := range open[h.ProducerID] {
 				fates[base] = end
 			}

@@ -129,6 +129,8 @@ func (t *topic) whyAppendMisplaces() string {
 	switch {
 	case replayed:
 		return "Kafka's unmirrored records were replayed here, and an append would double them"
+	case t.hasTwoSchemaHistories():
+		return "both clusters have registered schemas, and an append could define an id twice"
 	case bothWrote:
 		return "both clusters have accepted writes, and an append would put older values after Kafka's"
 	case lost && orderMatters:
@@ -144,6 +146,8 @@ func (t *topic) applicationFacts() writeback.TopicFacts {
 		CommittedHere: slices.ContainsFunc(t.surveys, isCommittedHere),
 		NeedsRebuild:  t.needsRebuild, Misplaces: t.whyAppendMisplaces(),
 		ExtraPartitions: t.at != nil && t.at.Partitions > len(t.surveys),
+		// In a changelog, a transaction without offsets can store state that was derived from input.
+		Divisible: !t.Compact && t.p.facts.Level >= meta.LevelRecorded,
 	}
 	retention := t.DeleteRetentionMs
 	atFailover := presentConfigs(t.target.Configs).Number("delete.retention.ms") // Kafka still has that value

@@ -2,11 +2,13 @@ package returnplan
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 
 	"tidemark/internal/core/acl"
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/standby/returnplan/planrecord"
 	"tidemark/internal/core/standby/txnhistory"
@@ -45,6 +47,13 @@ func planReplays(p *planning) {
 			continue
 		}
 		a.Replay = replayOfLiveTail(t, a.Replay)
+		if a.Replay != "" && t.hasTwoSchemaHistories() {
+			a.Replay = meta.ReplayReview
+		}
+		if a.Replay == meta.ReplayReview && len(f.Writers.Producers) > 0 && commits.StateUnread != "" {
+			t.add(warning("transactions-unknown", "Cannot read Kafka's __transaction_state (%s), which may show what the "+
+				"transactions have consumed. Grant Read on it to avoid a review of", phrase.Brief(commits.StateUnread)))
+		}
 		t.shown.Replay = a.Replay
 		if f.Mode == meta.ModeAppend && t.shown.TailRecords > 0 {
 			p.draft.Notes.AddFor(loss("not-exactly-once", "These exactly-once applications may miss or repeat records, "+
@@ -134,20 +143,50 @@ func planReplay(t *topic, a writeback.Advice) {
 	case d.Level < meta.LevelCheckedPlans && a.Replay != meta.ReplayAll:
 		t.add(note.Before.Of("upgrade").Asks("Run `tidemark cluster upgrade` first. " +
 			"Otherwise `vault replay --return` can double records, unless its --only leaves out"))
+	case t.hasTwoSchemaHistories():
+		t.add(loss("schemas", "Both clusters have registered schemas, perhaps under the same ids. Review Kafka's unmirrored "+
+			"ones in the vault, because `vault replay --return` leaves out"))
 	default:
 		t.add(replayNotes[a.Replay])
+	}
+	if a.Replay == meta.ReplayAll || a.Replay == meta.ReplayPart {
+		warnOfOrder(t)
 	}
 	if d.Level < meta.LevelCheckedPlans {
 		return
 	}
 	if a.Replay != "" {
-		plan.Replay = &meta.TailReplay{Scope: a.Replay, Rewritten: a.Rewritten, Older: slices.ContainsFunc(t.surveys, hasOlderAtKafka)}
+		plan.Replay = &meta.TailReplay{Scope: a.Replay, Rewritten: a.Rewritten, Own: a.Own}
+		plan.Replay.Older = slices.ContainsFunc(t.surveys, hasOlderAtKafka)
 	}
 	plan.Replay = mergeReplays(abortedReplay(t), plan.Replay)
 	if plan.Replay != nil && t.Compact && d.Level >= meta.LevelFaithful {
 		replay := *plan.Replay
 		replay.Divergences = divergences(t)
 		plan.Replay = &replay
+	}
+}
+
+// hasTwoSchemaHistories reports whether a schema registry has written here, where it did not see Kafka's tail.
+func (t *topic) hasTwoSchemaHistories() bool {
+	var hasTail, wasWritten bool
+	for n, s := range t.surveys {
+		hasTail = hasTail || s.TailRecords > 0 || len(t.Partitions[n].Tails) > 0
+		wasWritten = wasWritten || s.Shared() < s.End
+	}
+	return t.Name == writeback.SchemasTopic && hasTail && wasWritten
+}
+
+var noteReordered = warning("reordered", "The replay puts some records after newer ones of their key, which is wrong for change "+
+	"capture. To leave those topics in the vault, name only the others with its --only. The topics, with at most how many")
+
+func warnOfOrder(t *topic) {
+	var overtaken int64
+	for _, s := range t.surveys {
+		overtaken += s.Overtaken
+	}
+	if overtaken > 0 {
+		t.p.draft.Notes.AddFor(noteReordered, fmt.Sprintf("%s (%d)", t.Name, overtaken))
 	}
 }
 
@@ -195,6 +234,8 @@ func mergeReplays(a, b *meta.TailReplay) *meta.TailReplay {
 	}
 	merged := &meta.TailReplay{Scope: meta.ReplayPart, Older: a.Older || b.Older, Divergences: a.Divergences}
 	merged.Rewritten = slices.Compact(slices.Sorted(slices.Values(slices.Concat(a.Rewritten, b.Rewritten))))
+	isRepeated := func(own meta.Transactions) bool { return slices.Contains(a.Own, own) }
+	merged.Own = slices.Concat(a.Own, slices.DeleteFunc(slices.Clone(b.Own), isRepeated))
 	if a.Scope == b.Scope {
 		merged.Scope = a.Scope
 	} else if a.Scope == meta.ReplayReview || b.Scope == meta.ReplayReview {

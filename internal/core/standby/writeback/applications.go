@@ -81,6 +81,8 @@ type TopicFacts struct {
 	// Truncated is set if Writers includes a tail that has been removed from Kafka's files. KeepsTail is then set if
 	// Kafka still has records of another.
 	Truncated, KeepsTail bool
+	// Divisible is set if a replay may take some of a producer's transactions and leave out the others.
+	Divisible bool
 }
 
 // losesTail reports whether a mode leaves Kafka without any record of the topic's tail.
@@ -137,11 +139,13 @@ type Advice struct {
 	Replay string
 	// Rewritten are the producers whose records a replay leaves out.
 	Rewritten []types.ProducerID
+	// Own are their transactions that it writes all the same.
+	Own []meta.Transactions
 	// NeedsPartitions is set if an application must read Kafka's extra partitions again, because its output is removed.
 	NeedsPartitions bool
 }
 
-// rewrittenMax bounds the producers that a plan stores for one topic.
+// rewrittenMax bounds the producers, and the ranges of their own transactions, that a plan stores for one topic.
 const rewrittenMax = 1000
 
 // applications links the returned topics through the producers of their tails.
@@ -178,7 +182,7 @@ func Advise(topics []TopicFacts, commits Commits) map[string]Advice {
 	}
 	for _, t := range topics {
 		if advice := out[t.Name]; (advice.Mode == meta.ModeRebuild || t.Truncated) && t.Writers.Any() {
-			advice.Replay, advice.Rewritten = a.replay(t, spoiled[t.Name])
+			advice.Replay, advice.Rewritten, advice.Own = a.replay(t, spoiled[t.Name])
 			if !t.losesTail(advice.Mode) && len(advice.Rewritten) > 0 { // their input is not replayed
 				advice.Replay = meta.ReplayReview
 			}
@@ -302,7 +306,7 @@ func (a applications) recommend(t TopicFacts, spoiled, mayHideApplication bool) 
 }
 
 // replay decides which part of a rebuilt topic's tail has to be written again from the vault.
-func (a applications) replay(t TopicFacts, spoiled bool) (scope string, rewritten []types.ProducerID) {
+func (a applications) replay(t TopicFacts, spoiled bool) (scope string, rewritten []types.ProducerID, own []meta.Transactions) {
 	original, doubtful := t.Writers.Plain, false
 	isUnrepeated := func(c OffsetCommit) bool { return !c.Moves || a.unrepeated[c.Topic] }
 	for i, w := range a.works[t.Name] {
@@ -311,19 +315,26 @@ func (a applications) replay(t TopicFacts, spoiled bool) (scope string, rewritte
 			doubtful = true
 		case len(w.commits) == 0:
 			original = true
-		case w.original, slices.ContainsFunc(w.commits, isUnrepeated), len(rewritten) == rewrittenMax:
+		case slices.ContainsFunc(w.commits, isUnrepeated), len(w.original) > 0 && !t.Divisible:
+			doubtful = true
+		case len(rewritten) == rewrittenMax, len(own)+len(w.original) > rewrittenMax:
 			doubtful = true
 		default:
-			rewritten = append(rewritten, t.Writers.Producers[i])
+			producer := t.Writers.Producers[i]
+			rewritten = append(rewritten, producer)
+			for _, epochs := range w.original {
+				own = append(own, meta.Transactions{Producer: producer, First: epochs.First, Last: epochs.Last})
+			}
 		}
 	}
+	original = original || len(own) > 0
 	switch {
 	case doubtful, original && spoiled:
-		return meta.ReplayReview, rewritten
+		return meta.ReplayReview, rewritten, own
 	case !original:
-		return meta.ReplayNone, rewritten
+		return meta.ReplayNone, rewritten, nil
 	case len(rewritten) > 0:
-		return meta.ReplayPart, rewritten
+		return meta.ReplayPart, rewritten, own
 	}
-	return meta.ReplayAll, nil
+	return meta.ReplayAll, nil, nil
 }

@@ -127,3 +127,14 @@ func TestAdviceCoversWholeApplications(t *testing.T) {
 		}
 	}
 }
+
+func TestAReplayTakesAProducersOwnTransactionsFromAmongItsOutput(t *testing.T) {
+	commit := OffsetCommit{Producer: 1, Group: "app", Topic: "in", Moves: true, Single: EpochsOf(1, 4)}
+	advice := Advise([]TopicFacts{
+		{Name: "in", Mode: meta.ModeRebuild, Writers: TailWriters{Plain: true}},
+		{Name: "out", Mode: meta.ModeRebuild, Writers: committedBy(1, 1, 2, 3, 4, 5), Divisible: true},
+	}, Commits{List: []OffsetCommit{commit}})["out"]
+	if got := fmt.Sprint(advice.Replay, advice.Rewritten, advice.Own); got != "part[1] [{1 2 3} {1 5 5}]" {
+		t.Errorf("got %s", got)
+	}
+}

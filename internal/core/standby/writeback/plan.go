@@ -37,6 +37,9 @@ type Survey struct {
 	CommittedHere bool
 	// TailReplayed is set if a replay has written records of Kafka's tail to the local log.
 	TailReplayed bool `json:",omitempty"`
+	// Overtaken is at most how many records of the tail have a key that was written here since the failover. It includes a
+	// truncated tail, and is 0 for a compacted topic.
+	Overtaken int64 `json:",omitempty"`
 	// TailRecords and TailBytes measure what only Kafka has.
 	TailRecords, TailBytes int64
 	TailTransactional      bool

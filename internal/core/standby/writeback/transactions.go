@@ -14,9 +14,9 @@ import (
 type work struct {
 	// commits are those of returned topics that the transactions have made, or may have.
 	commits []OffsetCommit
-	// original is set if some transactions have consumed nothing that is returned.
-	original bool
-	// unexplained is set if some of those may have made commits that are not known.
+	// original are the other transactions, if there are commits. They have consumed nothing that is returned.
+	original Epochs
+	// unexplained is set if some transactions may have made commits that are not known.
 	unexplained bool
 	// unproven is set if it is unknown which transactions have made the commits, or they also have other input.
 	unproven bool
@@ -27,7 +27,7 @@ func (a applications) workOf(t TopicFacts, producer types.ProducerID) work {
 	ended := t.Writers.committedBy(producer)
 	switch {
 	case len(returned) == 0:
-		return work{original: true, unexplained: true}
+		return work{unexplained: true}
 	case len(ended) == 0: // it has only an unfinished transaction, which no replay writes unless it is told to
 		return work{commits: returned}
 	case ended[0].First == unknownEpoch:
@@ -48,7 +48,9 @@ func (a applications) workOf(t TopicFacts, producer types.ProducerID) work {
 		outside = outside.Union(possible)
 	}
 	original := ended.Without(derived)
-	w.original = len(original) > 0
+	if len(w.commits) > 0 {
+		w.original = original
+	}
 	w.unexplained = a.incomplete && len(original.Without(outside)) > 0
 	w.unproven = len(derived.Without(proven)) > 0 || len(derived.Within(outside)) > 0
 	return w

@@ -260,7 +260,7 @@ func FailoverPlan(st status.Status) []note.Note {
 		loss = st.Loss.Statement
 	}
 	notes := slices.Concat(note.Outcome.Of("situation").For(s.Happening+"."), note.Loss.Of("unmirrored").For(loss),
-		note.Loss.Of("only-at-source").For(st.OnlyAtSourceWarning()...))
+		note.Loss.Of("only-at-source").For(st.OnlyAtSourceWarning()...), lostSchemas(st))
 	if s.Level == verdict.Fail { // its advice may be against a failover
 		notes = append(notes, note.Notice.Of("advice").For(s.Next)...)
 	}

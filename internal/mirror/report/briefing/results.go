@@ -56,6 +56,7 @@ func Promotion(st status.Status, lossless bool) []note.Note {
 		}
 	}
 	if !lossless {
+		notes = append(notes, lostSchemas(st)...)
 		notes = append(notes, note.After.Of("positions").
 			Asks("If consumers store their own offsets (Flink, Spark), check that they skip no new records.",
 				"tidemark mirror positions "+st.Mirror))

@@ -8,6 +8,7 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/verdict"
+	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/status"
@@ -226,9 +227,12 @@ func NotReplayed(r *status.ReturnStatus) string {
 }
 
 func withheld(r *status.ReturnStatus) string {
-	return when(len(r.Withheld) > 0, "The unmirrored records of %s are only in the vault, but a replay might double the "+
+	output := slices.DeleteFunc(slices.Clone(r.Withheld), func(t status.SavedTail) bool { return t.Topic == writeback.SchemasTopic })
+	return sentences(when(len(output) > 0, "The unmirrored records of %s are only in the vault, but a replay might double the "+
 		"output of exactly-once applications. "+
-		"Review them, and add --only TOPIC to the replay for those that you want.", topicsOf(r.Withheld))
+		"Review them, and add --only TOPIC to the replay for those that you want.", topicsOf(output)),
+		when(len(output) < len(r.Withheld), "The unmirrored records of %s are only in the vault, because a replay could "+
+			"redefine the ids of newer schemas. Review them, and then purge them or replay them with --only.", writeback.SchemasTopic))
 }
 
 // Review names the vault entries that the recovery's command leaves out, or returns "".

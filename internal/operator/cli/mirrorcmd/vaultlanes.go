@@ -76,7 +76,7 @@ func lanesOf(list []removedRecords) map[types.TopicPartition][]int {
 // forEntry returns the command that replays one of an operation's entries.
 func (c vaultReplayCmd) forEntry(t status.SavedTail, all []status.SavedTail, progress io.Writer) *vaultReplayCmd {
 	c.Yes = true
-	c.rewritten = t.RewrittenProducers
+	c.rewritten, c.own = t.RewrittenProducers, t.OwnTransactions
 	c.progress = progress
 	c.placeAmong(all, t.Entry)
 	if c.Restore != "" {

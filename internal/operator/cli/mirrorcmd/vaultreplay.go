@@ -42,6 +42,7 @@ type vaultReplayCmd struct {
 
 	// These are as in replay.Request.
 	rewritten     []types.ProducerID
+	own           []meta.Transactions
 	committedFrom types.Offset
 	exclude       *replay.Exclusions
 	divergence    *meta.Divergence
@@ -164,7 +165,8 @@ func (c *vaultReplayCmd) write(ctx context.Context, s cmdenv.Streams, e nodeEntr
 	r.Entry, r.Open, r.SameLog = e.Entry, e.open, e.sameLogIDs()
 	r.Bootstrap, r.Topic, r.Partition = strings.Split(c.Bootstrap, ","), c.Topic, c.Partition
 	r.OpenTransactions, r.Insist, r.DryRun = c.OpenTransactions, c.Again, c.DryRun
-	r.Rewritten, r.CommittedFrom, r.Exclude = c.rewritten, c.committedFrom, c.exclude
+	r.Rewritten, r.Own = c.rewritten, c.own
+	r.CommittedFrom, r.Exclude = c.committedFrom, c.exclude
 	r.Divergence, r.ReturnEnd, r.Earlier = c.divergence, c.returnEnd, c.earlier
 	r.Stay = stayAfter(e, c.divergence)
 	r.Deliver = c.Skipped || c.Restore != "" // a restore leaves none in place

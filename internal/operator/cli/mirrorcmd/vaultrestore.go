@@ -26,7 +26,8 @@ type removedRecords struct {
 
 func (r removedRecords) request() replay.Request {
 	return replay.Request{
-		Entry: r.entry.Entry, Open: r.entry.open, Rewritten: r.tail.RewrittenProducers, CommittedFrom: r.tail.From,
+		Entry: r.entry.Entry, Open: r.entry.open, CommittedFrom: r.tail.From,
+		Rewritten: r.tail.RewrittenProducers, Own: r.tail.OwnTransactions,
 	}
 }
 

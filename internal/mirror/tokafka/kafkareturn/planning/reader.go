@@ -212,11 +212,18 @@ func (r *reader) servesShares(ctx context.Context, shares []string) (bool, error
 // readCommits also tries the mirror's user, who needs the same permission for a consistent failover.
 func (r *reader) readCommits(ctx context.Context, groups []string, since types.Millis) (writeback.Commits, error) {
 	commits, err := tasks.ReadCommits(ctx, r.kafka, groups, since)
-	if source.CodeOf(err) == source.CodeTopicAuthorizationFailed {
-		if mirror, failed := r.dialMirror(); failed == nil {
-			defer mirror.Close()
-			return tasks.ReadCommits(ctx, mirror, groups, since)
-		}
+	isDenied := source.CodeOf(err) == source.CodeTopicAuthorizationFailed
+	if !isDenied && commits.StateUnread == "" {
+		return commits, err
+	}
+	mirror, failed := r.dialMirror()
+	if failed != nil {
+		return commits, err
+	}
+	defer mirror.Close()
+	again, failed := tasks.ReadCommits(ctx, mirror, groups, since)
+	if isDenied || failed == nil {
+		return again, failed
 	}
 	return commits, err
 }

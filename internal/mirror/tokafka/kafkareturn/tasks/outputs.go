@@ -28,11 +28,19 @@ type output struct {
 	hasOffsets bool
 }
 
-// outputs are by producer.
-type outputs map[types.ProducerID]map[output]bool
+// producerOutputs describes one producer's committed transactions.
+type producerOutputs struct {
+	// topics is empty if compaction may have removed some of them.
+	topics map[output]bool
+	// withoutOffsets has the epochs of those that have their own, and have committed no offsets.
+	withoutOffsets []int16
+}
 
-// addOutputs sets Always and Never from the coordinators' log, which decides the transactions that their epochs
-// do not. After an error, it has done so for the commits that it could.
+// outputs are by producer.
+type outputs map[types.ProducerID]producerOutputs
+
+// addOutputs sets Always and Never, and narrows Shared, from the coordinators' log, which decides more
+// transactions. After an error, it has done so for the commits that it could.
 func addOutputs(ctx context.Context, kafka source.Writer, commits []writeback.OffsetCommit, since types.Millis) error {
 	wanted := map[types.ProducerID]bool{}
 	for _, c := range commits {
@@ -45,14 +53,15 @@ func addOutputs(ctx context.Context, kafka source.Writer, commits []writeback.Of
 	for i, c := range commits {
 		commits[i].Always = found.only(c.Producer, true)
 		commits[i].Never = found.only(c.Producer, false)
+		commits[i].Shared = c.Shared.Without(writeback.EpochsOf(found[c.Producer].withoutOffsets...))
 	}
 	return err
 }
 
 // only returns the topics that a producer has written in just one kind of transaction, sorted.
 func (all outputs) only(producer types.ProducerID, hasOffsets bool) (topics []string) {
-	for o := range all[producer] {
-		if o.hasOffsets == hasOffsets && !all[producer][output{topic: o.topic, hasOffsets: !hasOffsets}] {
+	for o := range all[producer].topics {
+		if o.hasOffsets == hasOffsets && !all[producer].topics[output{topic: o.topic, hasOffsets: !hasOffsets}] {
 			topics = append(topics, o.topic)
 		}
 	}
@@ -96,8 +105,7 @@ func readOutputs(
 	return all, err
 }
 
-// collectOutputs reads one partition of the coordinators' log, which has all transactions of its producers. It returns
-// nothing if compaction may have removed one since the given time.
+// collectOutputs reads one partition of the coordinators' log, which has all transactions of its producers.
 func collectOutputs(l logcopy.Log, wanted map[types.ProducerID]bool, since types.Millis) (outputs, error) {
 	found := outputs{}
 	var scratch batch.Scratch
@@ -117,18 +125,24 @@ func collectOutputs(l logcopy.Log, wanted map[types.ProducerID]bool, since types
 		}
 		return it.Err()
 	}, func() {})
-	if err != nil || compacted {
-		return nil, err
+	if compacted {
+		for _, p := range found {
+			clear(p.topics)
+		}
 	}
-	return found, nil
+	return found, err
 }
 
 func (all outputs) add(m *transaction.Metadata) {
-	if all[m.ProducerID] == nil {
-		all[m.ProducerID] = map[output]bool{}
+	p, hasOffsets := all[m.ProducerID], m.HasOffsets()
+	if p.topics == nil {
+		p.topics = map[output]bool{}
 	}
-	hasOffsets := m.HasOffsets()
 	for _, tp := range m.Partitions {
-		all[m.ProducerID][output{topic: tp.Topic, hasOffsets: hasOffsets}] = true
+		p.topics[output{topic: tp.Topic, hasOffsets: hasOffsets}] = true
 	}
+	if m.Bumps && !hasOffsets {
+		p.withoutOffsets = append(p.withoutOffsets, m.Epoch)
+	}
+	all[m.ProducerID] = p
 }

@@ -101,6 +101,9 @@ func (v *visit) forecast(s *writeback.Survey, kafka, local logcopy.Log, from typ
 	if err := countNewerGaps(s, local, from); err != nil {
 		return err
 	}
+	if err := v.surveyOvertaken(s, kafka, local); err != nil {
+		return err
+	}
 	if err := v.surveyAges(s, local, from); err != nil {
 		return err
 	}
