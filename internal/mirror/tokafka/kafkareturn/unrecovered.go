@@ -11,6 +11,7 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/returnplan/planrecord"
+	"tidemark/internal/core/standby/txnhistory"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/peer"
 	"tidemark/internal/mirror/status"
@@ -97,6 +98,9 @@ func describeDeleted(ret *meta.Return, t *meta.ReturnTopic, e vault.Entry) []sav
 	isFromKafka := e.Cause == vault.CauseSourceTail || e.Cause == vault.CauseSourceOnly
 	if !isFromKafka || t == nil || e.TopicID != t.ID || e.Partition < 0 || int(e.Partition) >= len(t.Partitions) {
 		return nil
+	}
+	if e.Cause == vault.CauseSourceOnly && txnhistory.IsRepartition(t.Name) {
+		return nil // Kafka Streams has processed and purged them here
 	}
 	if e.Truncated != nil {
 		return describeTruncated(ret, t, e)
