@@ -21,7 +21,7 @@ const timeout = time.Minute
 // TestRunbooks runs each page's commands from top to bottom. With -v it prints their full output.
 func TestRunbooks(t *testing.T) {
 	required := []string{"tutorial.md", "install.md", "standby.md", "failover.md", "failback.md", "return.md", "vault.md",
-		"cluster.md", "production.md", "archive.md"}
+		"cluster.md", "production.md", "archive.md", "way-back.md"}
 	for _, page := range files(t, "docs", ".md") {
 		steps := parseSteps(read(t, page))
 		if len(steps) == 0 {
@@ -88,6 +88,10 @@ func (h *host) run(s *step) {
 		h.consume(words[1], number(t, words[2]))
 	case words[0] == "commit":
 		h.commit(words[1], words[2], number(t, words[3]))
+	case words[0] == "process":
+		h.process(words[1], words[2], words[3], number(t, words[4]))
+	case words[0] == "processed":
+		h.requireProcessed(words[1], words[2])
 	case words[0] == "in-sync":
 		h.awaitInSync(number(t, words[1]))
 	case readOnly.MatchString(command):
