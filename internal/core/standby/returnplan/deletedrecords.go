@@ -8,6 +8,7 @@ import (
 	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/standby/returnplan/planrecord"
 	"tidemark/internal/core/standby/returnplan/returnapi"
+	"tidemark/internal/core/standby/txnhistory"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
 )
@@ -72,6 +73,9 @@ func (t *topic) wasTrimmed(n int) bool {
 	return isSameLog && !isBySize && t.startHasMoved(n)
 }
 
+// isPurged reports whether Kafka Streams deletes the topic's records once it has read them. It has never read a tail.
+func (t *topic) isPurged() bool { return txnhistory.IsRepartition(t.Name) }
+
 // raisedStart returns the log start that Kafka would have by now, if it has a lower one. It leaves out the records that
 // Kafka's own retention is about to delete.
 func (t *topic) raisedStart(n int) (start types.Offset, isRaised bool) {
@@ -80,7 +84,7 @@ func (t *topic) raisedStart(n int) (start types.Offset, isRaised bool) {
 	}
 	s := t.surveys[n]
 	start, certain := s.DeletedAtKafka()
-	if t.hasLateTail(n) { // nothing shows that the deletion here came after it
+	if t.isPurged() || t.hasLateTail(n) { // nothing shows that the deletion here concerns the tail
 		start, certain = min(start, s.Tail), min(certain, s.Tail)
 	}
 	if certain <= s.KafkaStart {

@@ -13,7 +13,6 @@ import (
 	"tidemark/internal/core/standby/returnplan/planrecord"
 	"tidemark/internal/core/standby/txnhistory"
 	"tidemark/internal/core/standby/writeback"
-	"tidemark/internal/core/types"
 )
 
 var replayNotes = map[string]note.Note{
@@ -115,14 +114,10 @@ func findCommits(p *planning, facts []writeback.TopicFacts) (commits writeback.C
 	return commits
 }
 
-// replayOfLiveTail returns the advice for a replay, or "" if a deletion here has made the whole tail obsolete. The output
-// of exactly-once applications keeps its advice, because they delete it once they have processed it, and write it again.
+// replayOfLiveTail returns the advice for a replay, or "" if a deletion here has made the whole tail obsolete.
 func replayOfLiveTail(t *topic, scope string) string {
 	isLive := false
 	for n, s := range t.surveys {
-		if scope == meta.ReplayNone && !t.isRecreatedHere() && t.plan.DropsTail(n) {
-			t.plan.Partitions[n].ObsoleteTail = types.TopicID{}
-		}
 		isLive = isLive || s.Writers.Any() && !t.plan.DropsTail(n) || len(t.plan.Partitions[n].Truncated) > 0
 	}
 	if !isLive {

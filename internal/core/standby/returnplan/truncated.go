@@ -71,9 +71,13 @@ func (tr truncation) checkReplicas(t *topic) {
 		if hasTail(s) {
 			continue
 		}
-		mayLackValues := t.Compact && len(t.Partitions[n].Tails) > 0 && len(tr.missed(t.partition(n))) > 0
-		if mayLackValues || t.Partitions[n].MayBeCompacted {
-			t.needsRebuild = "one of Kafka's replicas may have compacted it with unmirrored records that are now gone"
+		switch {
+		case t.Partitions[n].MayBeCompacted:
+			t.needsRebuild = "one of Kafka's replicas has compacted it with unmirrored records that are now gone"
+			return
+		case t.Compact && len(t.Partitions[n].Tails) > 0 && len(tr.missed(t.partition(n))) > 0:
+			t.needsRebuild = "a replica that was not truncated may have compacted it, " +
+				"which `kafka truncate` on its broker checks"
 		}
 	}
 }
@@ -112,7 +116,7 @@ func dropsTruncated(t *topic, n int, tail Tail) bool {
 	start := t.surveys[n].Start
 	_, deletesAtKafka := t.raisedStart(n)
 	isCovered := t.wasTrimmed(n) && (start > tail.Point || start == tail.Point && deletesAtKafka)
-	if !isCovered || tail.MaxTimestamp >= tail.FailedOverAt {
+	if !isCovered || t.isPurged() || tail.MaxTimestamp >= tail.FailedOverAt {
 		return false
 	}
 	if !t.p.carries(meta.CarryChanges) {

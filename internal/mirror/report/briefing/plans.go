@@ -15,6 +15,7 @@ import (
 	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/standby/outcome"
 	"tidemark/internal/core/standby/returnplan/returnapi"
+	"tidemark/internal/core/standby/txnhistory"
 	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/mirror/status"
 )
@@ -142,6 +143,7 @@ func changes(d *outcome.Difference, known []note.Note, shown int) (notes []note.
 		case c.Harm != "":
 			notes = append(notes, note.Loss.Of(string(c.Harm)).For(line...)...)
 		case c.Kind == outcome.KindDeletion: // the planner's findings name them
+		case c.Kind == outcome.KindOlderLeave && txnhistory.IsRepartition(c.Topic): // Kafka Streams has read and purged them
 		case c.Unread:
 			notes = append(notes,
 				note.Loss.Of("unread").Says("These groups have not read records that retention deletes").About(c.Group))

@@ -347,8 +347,9 @@ func (g *gatherer) findTails(ctx context.Context) error {
 				})
 			}
 		}
-		left := meta.LeftReplica{Topic: tp.Topic, Partition: tp.Partition, Obstacle: status.ObstacleCompacted}
-		p.MayBeCompacted = slices.ContainsFunc(m.Truncated, func(b meta.TruncatedBroker) bool { return slices.Contains(b.Left, left) })
+		p.MayBeCompacted = slices.ContainsFunc(m.Truncated, func(b meta.TruncatedBroker) bool {
+			return b.ObstacleOf(tp) == status.ObstacleCompacted
+		})
 	}
 	return nil
 }
