@@ -12,7 +12,6 @@ package lossguard
 
 import (
 	"crypto/sha256"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -27,6 +26,8 @@ const (
 	readBytes      = 1 << 20
 	// widening is the factor by which a search extends its range.
 	widening = 8
+	// stepBatches bounds the local batches whose entries are in memory.
+	stepBatches = 512
 )
 
 // Aborted is an aborted transaction, by its producer and its first offset.
@@ -66,69 +67,112 @@ func Check(here, kafka Log, assumed, mirrored types.Offset) error {
 	case kafka.Stable < assumed:
 		return fmt.Errorf("Kafka's last stable offset is %d, and must reach %d", kafka.Stable, assumed)
 	}
-	c := comparison{here: here, kafka: kafka, floor: floor, from: assumed, end: assumed}
-	agreed, err := c.findAgreement()
-	if err != nil {
-		return err
+	c := newComparison(here, kafka, assumed, nil)
+	for c.agreed == types.NoOffset && c.from > floor {
+		if err := c.stepBack(floor); err != nil {
+			return err
+		}
 	}
-	exposed, err := c.findCommitsAbove(agreed, mirrored)
+	exposed, err := c.findCommitsAbove(max(c.agreed, floor), mirrored)
 	if err != nil {
 		return err
 	}
 	from := c.from
-	for _, first := range exposed {
-		from = min(from, first)
-	}
-	for t := range c.theirs.aborted {
-		if !c.ours.aborted[t] {
-			from = min(from, t.First)
+	for t := range c.abortedAtKafka {
+		if !c.abortedHere[t] {
+			from = max(floor, min(from, t.First))
 		}
 	}
-	if err := c.extend(from); err != nil {
-		return err
+	for _, first := range exposed {
+		from = max(floor, min(from, first))
 	}
-	return c.findLoss(exposed)
-}
-
-// comparison has both logs from one offset to another.
-type comparison struct {
-	here, kafka      Log
-	floor, from, end types.Offset
-	ours, theirs     excerpt
-}
-
-// extend lowers the start of the range, as far as both logs reach.
-func (c *comparison) extend(from types.Offset) error {
-	from = max(from, c.floor)
-	err := errors.Join(c.ours.read(c.here, from, c.from), c.theirs.read(c.kafka, from, c.from))
-	c.from = min(c.from, from)
+	if len(exposed) > 0 { // what has been compared must be seen in that light
+		c = newComparison(here, kafka, assumed, exposed)
+	}
+	for err == nil && c.from > from {
+		err = c.stepBack(from)
+	}
 	return err
 }
 
-// findAgreement returns the offset after the last entry that one leader has appended to both logs.
-func (c *comparison) findAgreement() (types.Offset, error) {
-	for distance := types.Offset(1); c.from > c.floor; distance *= widening {
-		if err := c.extend(c.end - distance); err != nil {
-			return 0, err
+// comparison walks both logs backwards. It holds the entries of only one step.
+type comparison struct {
+	here, kafka Log
+	// from is how far it has come, and batches the number of local batches in its next step.
+	from    types.Offset
+	batches int
+	// agreed is the offset after the last entry that one leader has appended to both logs, once that is found.
+	agreed                      types.Offset
+	abortedHere, abortedAtKafka map[Aborted]bool
+	// exposed is as from findCommitsAbove. If it has any, superseded has the keys that are committed here above from.
+	exposed    map[types.ProducerID]types.Offset
+	superseded map[digest]bool
+}
+
+func newComparison(here, kafka Log, end types.Offset, exposed map[types.ProducerID]types.Offset) *comparison {
+	return &comparison{
+		here: here, kafka: kafka, from: end, batches: 1, agreed: types.NoOffset, exposed: exposed,
+		abortedHere: map[Aborted]bool{}, abortedAtKafka: map[Aborted]bool{}, superseded: map[digest]bool{},
+	}
+}
+
+// stepBack compares some more local batches, not below an offset. It reads Kafka only where they have entries.
+func (c *comparison) stepBack(floor types.Offset) error {
+	to := c.from
+	from, err := startOfLast(c.here, c.batches, floor, to)
+	if err != nil {
+		return err
+	}
+	c.from = from
+	c.batches = min(widening*c.batches, stepBatches)
+	ours, err := read(span{Log: c.here, from: from, to: to, aborted: c.abortedHere})
+	if err != nil || len(ours) == 0 {
+		return err
+	}
+	offsets := slices.Sorted(maps.Keys(ours))
+	theirs, err := read(span{Log: c.kafka, from: from, to: to, aborted: c.abortedAtKafka, only: offsets})
+	if err != nil {
+		return err
+	}
+	for _, offset := range slices.Backward(offsets) {
+		other, found := theirs[offset]
+		if found && other.origin == ours[offset].origin && other.content == ours[offset].content {
+			c.agreed = max(c.agreed, offset+1)
 		}
-		agreed := types.NoOffset
-		for offset, own := range c.ours.entries {
-			if other, found := c.theirs.entries[offset]; found && own.origin == other.origin && own.content == other.content {
-				agreed = max(agreed, offset+1)
-			}
-		}
-		if agreed != types.NoOffset {
-			return agreed, nil
+		if atKafka := c.check(offset, ours[offset], other, found); atKafka != "" {
+			return &Loss{offset, atKafka}
 		}
 	}
-	return c.floor, nil
+	return nil
+}
+
+// check returns the AtKafka of a Loss, or "". It takes an offset that is empty at Kafka as compacted. That does not
+// explain the last value of a key whose transaction is exposed to Kafka's outcome.
+func (c *comparison) check(offset types.Offset, own, other entry, found bool) string {
+	if !own.committed {
+		return ""
+	}
+	first, isExposed := c.exposed[own.origin.producer]
+	isLastValue := !own.tombstone && !c.superseded[own.key]
+	if len(c.exposed) > 0 {
+		c.superseded[own.key] = true
+	}
+	switch {
+	case found && other.content != own.content:
+		return "something else there"
+	case found && !other.committed:
+		return "aborted it"
+	case !found && isExposed && offset >= first && isLastValue:
+		return "lost its commit and removed it"
+	}
+	return ""
 }
 
 // findCommitsAbove returns the first offsets of the transactions that begin below agreed, and whose mirrored commit
 // marker lies above. Kafka's list of aborted transactions may lack them, once its cleaner has removed their records.
 func (c *comparison) findCommitsAbove(agreed, mirrored types.Offset) (map[types.ProducerID]types.Offset, error) {
 	first, sought, seen := map[types.ProducerID]types.Offset{}, map[types.ProducerID]bool{}, map[types.ProducerID]bool{}
-	err := each(c.here, agreed, mirrored, nil, func(b *fetched) error {
+	err := each(span{Log: c.here, from: agreed, to: mirrored}, func(b *fetched) error {
 		if !b.IsTransactional() || seen[b.ProducerID] {
 			return nil
 		}
@@ -138,10 +182,11 @@ func (c *comparison) findCommitsAbove(agreed, mirrored types.Offset) (map[types.
 		seen[b.ProducerID] = b.IsControl() || b.BaseSequence == 0 && b.BaseOffset >= agreed // it has ended or begun
 		return nil
 	})
-	for to, distance := agreed, types.Offset(1); err == nil && len(sought) > 0 && to > c.floor; distance *= widening {
-		from := max(c.floor, to-distance)
+	floor := max(c.here.Start, c.kafka.Start)
+	for to, distance := agreed, types.Offset(1); err == nil && len(sought) > 0 && to > floor; distance *= widening {
+		from := max(floor, to-distance)
 		var headers []batch.Header
-		err = each(c.here, from, to, nil, func(b *fetched) error {
+		err = each(span{Log: c.here, from: from, to: to}, func(b *fetched) error {
 			if sought[b.ProducerID] {
 				headers = append(headers, b.Header)
 			}
@@ -158,30 +203,6 @@ func (c *comparison) findCommitsAbove(agreed, mirrored types.Offset) (map[types.
 		to = from
 	}
 	return first, err
-}
-
-// findLoss takes an offset that is empty at Kafka as compacted. That does not explain the last value of a key whose
-// transaction is exposed to Kafka's outcome.
-func (c *comparison) findLoss(exposed map[types.ProducerID]types.Offset) error {
-	var loss error
-	superseded := map[digest]bool{}
-	for _, offset := range slices.Backward(slices.Sorted(maps.Keys(c.ours.entries))) {
-		own := c.ours.entries[offset]
-		if !own.committed {
-			continue
-		}
-		first, isExposed := exposed[own.origin.producer]
-		switch other, found := c.theirs.entries[offset]; {
-		case found && other.content != own.content:
-			loss = &Loss{offset, "something else there"}
-		case found && !other.committed:
-			loss = &Loss{offset, "aborted it"}
-		case !found && isExposed && offset >= first && !own.tombstone && !superseded[own.key]:
-			loss = &Loss{offset, "lost its commit and removed it"}
-		}
-		superseded[own.key] = true
-	}
-	return loss
 }
 
 type digest [16]byte

@@ -97,7 +97,7 @@ func TestWhatAPlanMayAssume(t *testing.T) {
 		"commits written again":             {"7a 8b 7+ 8+", "7a 8b | 8+ 7+", 4, 4, passes},
 		"compacted at Kafka":                {"a b a 7c 7+ c", ". b a . . c", 6, 6, passes},
 		"records that a return has written": {"a 7b 7+ c", "a | 9b 9+ c", 4, 4, passes},
-		"two commits lost":                  {"7a 8b 7+ 8+", "7a 8b | 8- 7-", 4, 4, 0},
+		"two commits lost":                  {"7a 8b 7+ 8+", "7a 8b | 8- 7-", 4, 4, 1},
 		"a commit lost long after":          {"7a 7+ 7b " + filler + "7+", "7a 7+ 7b " + filler + "| 7-", 34, 34, 2},
 		"a commit above Kafka's end":        {"7a b c 7+", "7a b | 7-", 2, 4, 0},
 		"a kept transaction":                {"7a " + filler + "| 7b 7+", "7a " + filler + "| 7-", 31, 31, 0},
@@ -121,10 +121,13 @@ func TestWhatAPlanMayAssume(t *testing.T) {
 	}
 }
 
-func TestAnIntactLogTakesOneFetchFromEachCluster(t *testing.T) {
-	words := "7a " + strings.Repeat("8b 8+ c ", 100) + "| 7-"
-	var here, kafka int
-	if err := Check(logOf(t, words, &here), logOf(t, words, &kafka), 301, 301); err != nil || here != 1 || kafka != 1 {
-		t.Errorf("%d fetches here and %d from Kafka: %v", here, kafka, err)
+func TestOneFetchFromKafkaIsEnoughForALogThatHasLostNothing(t *testing.T) {
+	whole := "7a " + strings.Repeat("8b 8+ c ", 100) + "| 7-"
+	compacted := "7a " + strings.Repeat(". ", 300) + "| 7-"
+	for name, here := range map[string]string{"equal": whole, "compacted here": compacted} {
+		var fetches int
+		if err := Check(logOf(t, here, new(int)), logOf(t, whole, &fetches), 301, 301); err != nil || fetches != 1 {
+			t.Errorf("%s: %d fetches: %v", name, fetches, err)
+		}
 	}
 }

@@ -24,28 +24,62 @@ type origin struct {
 	timestamp types.Millis
 }
 
-// excerpt is the part of a log that has been read.
-type excerpt struct {
-	entries map[types.Offset]entry
+// span is a range of a log.
+type span struct {
+	Log
+	from, to types.Offset
+	// only, if set, has the offsets in the range that matter, in order.
+	only []types.Offset
+	// aborted, if set, collects the aborted transactions that overlap what is read.
 	aborted map[Aborted]bool
 }
 
-// read adds a range.
-func (e *excerpt) read(l Log, from, to types.Offset) error {
-	if e.entries == nil {
-		e.entries, e.aborted = map[types.Offset]entry{}, map[Aborted]bool{}
+// next returns the first offset from one on that matters, or the end of the range.
+func (s span) next(offset types.Offset) types.Offset {
+	offset = max(offset, s.from)
+	if s.only == nil {
+		return min(offset, s.to)
 	}
+	if i, _ := slices.BinarySearch(s.only, offset); i < len(s.only) {
+		return s.only[i]
+	}
+	return s.to
+}
+
+// startOfLast returns where up to n of the last batches below an offset begin, or the floor if there is none above it.
+func startOfLast(l Log, n int, floor, end types.Offset) (types.Offset, error) {
+	for to, distance := end, types.Offset(n); to > floor; distance *= 2 {
+		from := max(floor, to-distance)
+		var last []types.Offset
+		err := each(span{Log: l, from: from, to: to}, func(b *fetched) error {
+			last = append(last[max(0, len(last)+1-n):], b.BaseOffset)
+			return nil
+		})
+		if err != nil {
+			return 0, err
+		}
+		if len(last) > 0 {
+			return max(floor, last[0]), nil
+		}
+		to = from
+	}
+	return floor, nil
+}
+
+// read returns the entries that matter.
+func read(s span) (map[types.Offset]entry, error) {
+	entries := map[types.Offset]entry{}
 	var scratch batch.Scratch
 	var text []byte
-	return each(l, from, to, e.aborted, func(b *fetched) error {
+	return entries, each(s, func(b *fetched) error {
 		it := batch.Records(b.raw, &scratch)
 		for it.Next() {
 			r := &it.Record
-			if r.Offset < from || r.Offset >= to {
+			if r.Offset >= s.to || s.next(r.Offset) != r.Offset {
 				continue
 			}
 			text = fmt.Appendf(text[:0], "%t %t %x %x %x", b.IsControl(), r.Value == nil, r.Key, r.Value, r.Headers())
-			e.entries[r.Offset] = entry{
+			entries[r.Offset] = entry{
 				origin: origin{b.PartitionLeaderEpoch, b.ProducerID, r.Timestamp}, content: digestOf(text), key: digestOf(r.Key),
 				committed: !b.IsControl() && !b.aborted, tombstone: r.Value == nil,
 			}
@@ -66,27 +100,26 @@ func (b *fetched) commits() bool {
 	return b.IsControl() && err == nil && marker.Kind == batch.Commit
 }
 
-// each visits the batches that have offsets in a range. It adds the aborted transactions that begin below the end
-// of the range and do not end before it to a set, if one is given.
-func each(l Log, from, to types.Offset, overlapping map[Aborted]bool, visit func(*fetched) error) error {
-	for maxBytes := firstReadBytes; from < to; maxBytes = readBytes {
-		records, aborted, err := l.Fetch(from, maxBytes)
+// each visits the batches of a span. It fetches nothing for the offsets that do not matter.
+func each(s span, visit func(*fetched) error) error {
+	for from, maxBytes := s.next(s.from), firstReadBytes; from < s.to; {
+		records, aborted, err := s.Fetch(from, maxBytes)
 		if err != nil || len(records) == 0 {
 			return err
 		}
 		for _, t := range aborted {
-			if overlapping != nil && t.First < to {
-				overlapping[t] = true
+			if s.aborted != nil && t.First < s.to {
+				s.aborted[t] = true
 			}
 		}
-		next, err := visitResponse(records, aborted, from, to, visit)
+		end, err := visitResponse(records, aborted, from, s.to, visit)
 		if err != nil {
 			return err
 		}
-		if next == from {
+		if end == from {
 			return fmt.Errorf("the response for offset %d has no whole batch", from)
 		}
-		from = next
+		from, maxBytes = s.next(end), readBytes
 	}
 	return nil
 }
