@@ -119,7 +119,7 @@ func Place(mode string, s Survey) (p meta.ReturnPartition, recopy bool) {
 		recopy = len(p.Map) > 0 && s.Start > s.Mirrored
 	}
 	p.Verified, p.Goal = p.Begin, s.End+p.Map.Shift()
-	return p, recopy || s.Shared() < s.Mirrored
+	return p, recopy || s.Shared() < s.Mirrored || s.CommittedHere
 }
 
 // PlanID identifies what a return does to Kafka. It leaves out local offsets, which clients keep moving.

@@ -116,7 +116,9 @@ func (d *copier) run(ctx context.Context, kind string, parts []tasks.Part) (task
 	d.sequence++
 	r, err := d.leaders.Dispatch(ctx, d.rec.Name, tasks.Task{Kind: kind, Revision: d.revision, Driver: d.id,
 		Sequence: d.sequence, Parts: parts}, d.shown.observe)
-	d.retryOnOtherReplicas(r.Results)
+	if kind != tasks.Guard { // no other replica cures what it finds
+		d.retryOnOtherReplicas(r.Results)
+	}
 	if d.ret.Phase == meta.ReturnDraining && len(parts) > 0 {
 		d.env.Logger.Info("cutover step ended", "mirror", d.rec.Name, "step", kind, "partitions", len(parts),
 			"took", clock.Since(ctx, began).Round(time.Millisecond))
