@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 
 	"tidemark/internal/core/types"
@@ -70,12 +71,12 @@ func (p *Plan) mayHaveDroppedTail(c *candidate) bool {
 	return c.response.Compacted && c.response.FirstSavedAt > 0 && !stillHasIt && !wasChecked
 }
 
-// lacksValues reports whether the replica lacks a key's last value below the point, which the standby has.
+// lacksValues reports whether the replica lacks a key's last record below the point, which the standby has.
 func (p *Plan) lacksValues(ctx context.Context, c *candidate) (bool, error) {
 	if c.log.IsSwapping() {
 		return false, errSwapping(c.log)
 	}
-	missing := map[string]types.Offset{}
+	missing := map[string]status.GapRecord{}
 	var gaps []status.LogGap
 	err := eachGap(c.log, c.end, func(gap status.LogGap) (err error) {
 		gaps = append(gaps, gap)
@@ -89,7 +90,7 @@ func (p *Plan) lacksValues(ctx context.Context, c *candidate) (bool, error) {
 		err = p.addMissing(ctx, c, gaps, missing)
 	}
 	if err == nil && len(missing) > 0 {
-		err = dropSuperseded(c.log, c.end, missing)
+		err = dropHarmless(c.log, c.end, missing)
 	}
 	return err == nil && len(missing) > 0, err
 }
@@ -130,9 +131,9 @@ func eachRecord(raw []byte, scratch *batch.Scratch, visit func(*batch.Record) er
 	return nil
 }
 
-// addMissing updates the offset of each key's last value that only the standby has.
+// addMissing updates each key's last record that only the standby has.
 func (p *Plan) addMissing(
-	ctx context.Context, c *candidate, gaps []status.LogGap, missing map[string]types.Offset,
+	ctx context.Context, c *candidate, gaps []status.LogGap, missing map[string]status.GapRecord,
 ) error {
 	for len(gaps) > 0 {
 		if !c.response.ReadsGaps {
@@ -149,10 +150,7 @@ func (p *Plan) addMissing(
 			return errUnavailable
 		}
 		for _, r := range found.Points[0].InGaps {
-			missing[r.Key] = r.Offset
-			if r.Tombstone { // the cleaner removes one only after the older values
-				delete(missing, r.Key)
-			}
+			missing[r.Key] = r
 		}
 		done := found.Points[0].GapsEnd
 		gaps = slices.DeleteFunc(gaps, func(gap status.LogGap) bool { return gap.To <= done })
@@ -163,34 +161,42 @@ func (p *Plan) addMissing(
 	return nil
 }
 
-// dropSuperseded removes the keys of which the log has a later record that is committed below an offset.
-func dropSuperseded(l *stoppedkafka.Log, end types.Offset, missing map[string]types.Offset) error {
-	from := end
-	for _, offset := range missing {
-		from = min(from, offset)
+// dropHarmless removes the records after which the log has another of their key that is committed below an offset,
+// and the tombstones before which it has no value.
+func dropHarmless(l *stoppedkafka.Log, end types.Offset, missing map[string]status.GapRecord) error {
+	last := map[string]status.GapRecord{} // of the missing keys, in the log
+	undecided := map[types.ProducerID][]status.GapRecord{}
+	note := func(r status.GapRecord) {
+		if other, found := last[r.Key]; !found || other.Offset < r.Offset {
+			last[r.Key] = r
+		}
 	}
-	undecided := map[types.ProducerID][]string{}
 	var scratch batch.Scratch
-	return l.Batches(from, end, func(h *batch.Header, raw []byte) error {
+	err := l.Batches(l.Start, end, func(h *batch.Header, raw []byte) error {
 		if h.IsControl() {
 			if marker, err := batch.ParseMarker(raw); err == nil && marker.Kind == batch.Commit {
-				for _, key := range undecided[h.ProducerID] {
-					delete(missing, key)
+				for _, r := range undecided[h.ProducerID] {
+					note(r)
 				}
 			}
 			delete(undecided, h.ProducerID)
 			return nil
 		}
-		return eachRecord(raw, &scratch, func(r *batch.Record) error {
-			key := status.GapKey(r.Key)
-			switch at, isMissing := missing[key]; {
-			case !isMissing || r.Offset < at || r.Key == nil:
+		return eachRecord(raw, &scratch, func(record *batch.Record) error {
+			r := status.GapRecord{Offset: record.Offset, Key: status.GapKey(record.Key), Tombstone: record.Value == nil}
+			switch _, isMissing := missing[r.Key]; {
+			case !isMissing || record.Key == nil:
 			case h.IsTransactional():
-				undecided[h.ProducerID] = append(undecided[h.ProducerID], key)
+				undecided[h.ProducerID] = append(undecided[h.ProducerID], r)
 			default:
-				delete(missing, key)
+				note(r)
 			}
 			return nil
 		})
 	})
+	maps.DeleteFunc(missing, func(key string, r status.GapRecord) bool {
+		own, found := last[key]
+		return found && own.Offset > r.Offset || r.Tombstone && (!found || own.Tombstone)
+	})
+	return err
 }

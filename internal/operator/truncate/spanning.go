@@ -10,9 +10,10 @@ import (
 )
 
 // findSpanning returns the first offsets of the transactions that begin before the tail and commit in it. The standby's
-// index of aborted transactions has them, unless it has deleted those records. Kafka's log is then read backwards.
+// index of aborted transactions has them, unless it has deleted or compacted those records. Kafka's log is then read
+// backwards.
 func (c *candidate) findSpanning(found *scan) (map[types.ProducerID]types.Offset, error) {
-	if c.response.Last == nil {
+	if c.response.Last == nil || c.response.Compacted {
 		straddling, err := logcopy.FindStraddling(readable(c.log), c.end)
 		return straddling.FirstOffsets(), err
 	}
