@@ -98,6 +98,18 @@ type candidate struct {
 	needsRoom bool
 }
 
+// A partition is compacted once what it holds for a return exceeds both of these. Kafka would have to store all of it.
+const (
+	heldBytesMin  = 1 << 30
+	heldFactorMax = 10 // times the rest of the log
+)
+
+func (c *candidate) heldBytes() int64 { return c.all.DirtyBytes - c.allowed.DirtyBytes }
+
+func (c *candidate) hasOutgrownHold() bool {
+	return c.heldBytes() > max(heldBytesMin, heldFactorMax*(c.allowed.CleanBytes+c.allowed.DirtyBytes))
+}
+
 func (c *candidate) cleanable() log.Cleanable {
 	if c.needsRoom {
 		return c.all
@@ -118,7 +130,7 @@ func (c *compactor) choose(ctx context.Context) *candidate {
 	}
 	var best *candidate
 	for _, next := range candidates {
-		next.needsRoom = filling[next.logDir]
+		next.needsRoom = filling[next.logDir] || next.hasOutgrownHold()
 		if what := next.cleanable(); what.Due && (best == nil || what.Ratio() > best.cleanable().Ratio()) {
 			best = next
 		}
@@ -157,7 +169,7 @@ func (c *compactor) survey(ctx context.Context) (candidates []*candidate, held m
 			continue
 		}
 		candidates = append(candidates, next)
-		if bytes := next.all.DirtyBytes - next.allowed.DirtyBytes; bytes > 0 {
+		if bytes := next.heldBytes(); bytes > 0 {
 			held[next.logDir] += bytes
 		}
 	}
