@@ -203,6 +203,7 @@ func (s *streamsStay) truncate() {
 	s.brokers.Configure(map[string]string{"log.cleaner.enable": "false"})
 	s.brokers.RestartAll()
 	s.awaitStable(s.kafka, s.app.Output, s.app.ID+"-words-repartition", s.app.ID+"-counts-changelog")
+	s.nodes[0].tidemark("mirror", "return", "standby", "--dry-run", "--wait", "15m") // it exits 1 because of the tails
 	s.brokers.KillAll()
 	s.brokers.Configure(map[string]string{"log.cleaner.enable": ""})
 	s.b.ReportMetric(time.Since(began).Seconds(), "s-first-run")
@@ -232,7 +233,7 @@ func (s *streamsStay) goBack() float64 {
 	})
 	for _, t := range plan.Topics {
 		if t.Mode != meta.ModeContinue || t.Renumber {
-			s.b.Errorf("the plan does not continue %+v", t)
+			s.b.Fatalf("the plan has the mode %s for %s, because %s; hanging: %+v", t.Mode, t.Topic, t.Why, plan.Hanging)
 		}
 	}
 	planned := time.Now()
