@@ -112,7 +112,7 @@ func RemoveDeleted(fsys vfs.FS, dir string) error {
 
 // lastModified is the newest change of a segment's file by the file system's
 // clock, or the present time where it can't be told: retention's fallback for
-// record times that no clock can vouch for (KAFKA-20609).
+// records without a timestamp.
 func (l *Log) lastModified(s *segment) types.Millis {
 	info, err := l.fs.Stat(s.path(logSuffix))
 	if err != nil {

@@ -111,11 +111,11 @@ func (l *Log) expired(now types.Millis, limits Limits) (n int, start types.Offse
 	return n, start
 }
 
-// tooOld judges a segment by its newest record, unless that claims to be from
-// the future: then by the file's last change (KAFKA-20609).
+// tooOld judges a segment by its newest record, or by the file's last change if no record
+// has a timestamp. A record from the future keeps its segment, as in Kafka.
 func (l *Log) tooOld(s *segment, now types.Millis, pause Pause) bool {
 	newest := s.maxTs
-	if newest < 0 || newest > now {
+	if newest < 0 {
 		newest = l.lastModified(s)
 	}
 	return pause.age(newest, now) > l.cfg.RetentionMs

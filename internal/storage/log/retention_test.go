@@ -76,8 +76,8 @@ func TestRetentionStopsAtTheHighWatermark(t *testing.T) {
 	}
 }
 
-// TestRetentionOfFutureTimes is KAFKA-20609: a segment whose records claim a
-// time to come is judged by the file's last change.
+// TestRetentionOfFutureTimes: as in Kafka, a segment stays until its newest timestamp has expired,
+// however old its file is, and so do the segments after it.
 func TestRetentionOfFutureTimes(t *testing.T) {
 	mem := memFS(t)
 	clock := time.UnixMilli(5000)
@@ -86,10 +86,10 @@ func TestRetentionOfFutureTimes(t *testing.T) {
 	o.Config.RetentionMs = 100
 	l, _ := mustOpen(t, o)
 	dated(t, l, 1<<50, 4000)
-	if r, err := l.EnforceRetention(5050); err != nil || r.Segments != 0 {
+	if r, err := l.EnforceRetention(5200); err != nil || r.Segments != 0 {
 		t.Fatalf("%+v %v", r, err)
 	}
-	if r, err := l.EnforceRetention(5200); err != nil || r.Segments != 2 {
+	if r, err := l.EnforceRetention(1<<50 + 1000); err != nil || r.Segments != 2 {
 		t.Fatalf("%+v %v", r, err)
 	}
 }
