@@ -42,8 +42,8 @@ func logConfig(t config.Topic, tp types.TopicPartition) log.Config {
 	c.FlushMessages = zeroIfNever(t.FlushMessages)
 	c.FlushMs = zeroIfNever(t.FlushMs)
 	c.LogAppendTime = t.LogAppendTime
-	c.TimestampBeforeMaxMs = zeroIfNever(t.TimestampBeforeMaxMs)
-	c.TimestampAfterMaxMs = zeroIfNever(t.TimestampAfterMaxMs)
+	c.TimestampBeforeMaxMs = t.TimestampBeforeMaxMs
+	c.TimestampAfterMaxMs = t.TimestampAfterMaxMs
 	c.Compression = t.CompressionType
 	c.FileDeleteDelayMs = t.FileDeleteDelayMs
 	c.Preallocate = t.Preallocate

@@ -34,7 +34,7 @@ type pair struct {
 func newPair(t *testing.T, seed uint64) *pair {
 	open := func() *log.Log {
 		c := log.DefaultConfig()
-		c.SegmentBytes, c.Compact, c.DeleteRetentionMs, c.TimestampAfterMaxMs = 400, true, 0, 0
+		c.SegmentBytes, c.Compact, c.DeleteRetentionMs, c.TimestampAfterMaxMs = 400, true, 0, -1
 		l, _, err := log.Open(log.Options{FS: vfs.NewMem(), Dir: "t-0", Config: c})
 		must(t, err)
 		t.Cleanup(l.CloseUnclean)

@@ -71,7 +71,7 @@ func (l *Log) validate(raw []byte, a LeaderAppend, now types.Millis) ([]byte, ba
 	}
 	rules := batch.ProduceRules{
 		MaxBytes: l.cfg.MaxMessageBytes, Compacted: l.cfg.Compact, LogAppendTime: l.cfg.LogAppendTime, RefuseZstd: a.RefuseZstd,
-		MaxUnpacked: l.cfg.MaxUnpackedBytes, Now: now, BeforeMax: orOff(l.cfg.TimestampBeforeMaxMs), AfterMax: orOff(l.cfg.TimestampAfterMaxMs),
+		MaxUnpacked: l.cfg.MaxUnpackedBytes, Now: now, BeforeMax: l.cfg.TimestampBeforeMaxMs, AfterMax: l.cfg.TimestampAfterMaxMs,
 	}
 	if a.MaxBytes > 0 {
 		rules.MaxBytes = a.MaxBytes
@@ -104,14 +104,6 @@ func (l *Log) validate(raw []byte, a LeaderAppend, now types.Millis) ([]byte, ba
 	}
 	h, err = batch.ParseHeader(raw)
 	return raw, h, err
-}
-
-// orOff turns "0: no limit" into package batch's negative.
-func orOff(limit types.Millis) types.Millis {
-	if limit <= 0 {
-		return -1
-	}
-	return limit
 }
 
 // validateOwn checks what this broker's own coordinators built.

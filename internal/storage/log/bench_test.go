@@ -14,7 +14,7 @@ func diskLog(tb testing.TB) *Log {
 	o := options(vfs.OS())
 	o.Dir = filepath.Join(tb.TempDir(), "topic-0")
 	o.Config = DefaultConfig()
-	o.Config.SegmentBytes, o.Config.TimestampAfterMaxMs = 256<<20, 0
+	o.Config.SegmentBytes, o.Config.TimestampAfterMaxMs = 256<<20, -1
 	l, _, err := Open(o)
 	if err != nil {
 		tb.Fatal(err)
@@ -144,7 +144,7 @@ func BenchmarkOpen(b *testing.B) {
 func TestHotPathAllocations(t *testing.T) {
 	o := options(memFS(t))
 	o.Config = DefaultConfig()
-	o.Config.TimestampAfterMaxMs = 0
+	o.Config.TimestampAfterMaxMs = -1
 	l, _ := mustOpen(t, o)
 	if err := l.AssignEpoch(1); err != nil {
 		t.Fatal(err)

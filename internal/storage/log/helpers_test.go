@@ -19,7 +19,7 @@ var testPartition = types.TopicPartition{Topic: "topic", Partition: 0}
 // pass through all paths.
 func smallConfig() Config {
 	c := DefaultConfig()
-	c.SegmentBytes, c.IndexIntervalBytes, c.RetentionMs, c.TimestampAfterMaxMs = 1000, 150, -1, 0
+	c.SegmentBytes, c.IndexIntervalBytes, c.RetentionMs, c.TimestampAfterMaxMs = 1000, 150, -1, -1
 	return c
 }
 

@@ -80,8 +80,8 @@ type Config struct {
 	FlushMessages           int64        // flush.messages; 0: never by count
 	FlushMs                 types.Millis // flush.ms; 0: never by time
 	LogAppendTime           bool         // message.timestamp.type = LogAppendTime
-	TimestampBeforeMaxMs    types.Millis // message.timestamp.before.max.ms; 0: no limit
-	TimestampAfterMaxMs     types.Millis // message.timestamp.after.max.ms; 0: no limit (KAFKA-20609)
+	TimestampBeforeMaxMs    types.Millis // message.timestamp.before.max.ms; -1: no limit
+	TimestampAfterMaxMs     types.Millis // message.timestamp.after.max.ms; -1: no limit (KAFKA-20609)
 	Compression             string       // compression.type: "producer" or "" keeps what came
 	FileDeleteDelayMs       types.Millis // file.delete.delay.ms: how long renamed files of a deleted log stay
 	Preallocate             bool         // preallocate: reserve disk blocks of a new segment
@@ -95,7 +95,7 @@ func DefaultConfig() Config {
 		SegmentBytes: 1 << 30, SegmentMs: 7 * 24 * 3600 * 1000, SegmentIndexBytes: 10 << 20, IndexIntervalBytes: 4096,
 		RetentionBytes: -1, RetentionMs: 7 * 24 * 3600 * 1000, Delete: true, MaxMessageBytes: 1048588,
 		MaxCompactionLagMs: 1<<63 - 1, DeleteRetentionMs: 24 * 3600 * 1000, MinCleanableDirtyRatio: 0.5,
-		TimestampAfterMaxMs: 3600 * 1000, Compression: "producer", FileDeleteDelayMs: 60 * 1000,
+		TimestampBeforeMaxMs: -1, TimestampAfterMaxMs: 3600 * 1000, Compression: "producer", FileDeleteDelayMs: 60 * 1000,
 		ProducerIDExpirationMs: 24 * 3600 * 1000, MaxDecompressedBatchLen: 64 << 20,
 	}
 }
