@@ -5,10 +5,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/test/fixture/harness"
+	"tidemark/test/fixture/must"
 )
 
 func TestTimestampLimitOfZeroIsALimit(t *testing.T) {
@@ -27,4 +30,33 @@ func TestTimestampLimitOfZeroIsALimit(t *testing.T) {
 			t.Errorf("%s, in the other direction: %v", key, err)
 		}
 	}
+}
+
+func TestEmptyCleanupPolicyIsInheritedAndAllowsDeleteRecords(t *testing.T) {
+	t.Parallel()
+	source, standby := harness.StartBroker(t, harness.WithSetting("log.cleanup.policy", "")), startStandby(t)
+	source.CreateTopic(t, "old", 1, nil)
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{source.Addr}})
+	harness.Eventually(t, "the empty policy is inherited", func() bool {
+		policy, inherited := standby.Image().Inherited().Configs["log.cleanup.policy"]
+		return inherited && policy == ""
+	})
+	awaitEnd(t, standby, "old", 0, 0)
+	failover(t, standby)
+	standby.CreateTopic(t, "new", 1, nil)
+	admin, ctx := standby.Admin(t), harness.Context(t)
+	described, err := admin.DescribeTopicConfigs(ctx, "old", "new")
+	must.NoError(t, err)
+	for _, topic := range described {
+		for _, c := range topic.Configs {
+			if c.Key == "cleanup.policy" && c.MaybeValue() != "" {
+				t.Errorf("%s has the policy %q", topic.Name, c.MaybeValue())
+			}
+		}
+	}
+	standby.Produce(t, "new", 0, "a", "b")
+	var before kadm.Offsets
+	before.AddOffset("new", 0, 1, -1)
+	deleted, err := admin.DeleteRecords(ctx, before)
+	must.NoError(t, err, deleted.Error())
 }

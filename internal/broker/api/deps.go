@@ -218,7 +218,7 @@ type Partition interface {
 	// DeleteRecords raises the log start to before (-1: the high watermark)
 	// and gives the new log start once all in-sync replicas have it.
 	// OFFSET_OUT_OF_RANGE above the high watermark; ErrReadOnly on a mirror;
-	// POLICY_VIOLATION where cleanup.policy has no delete.
+	// POLICY_VIOLATION where cleanup.policy is only compact.
 	DeleteRecords(ctx context.Context, before types.Offset) (types.Offset, error)
 }
 

@@ -183,7 +183,7 @@ type serving struct {
 	// epochStart is where the leader epoch began: before the high watermark has
 	// reached it, latest offsets aren't told (KIP-207).
 	epochStart types.Offset
-	deletes    bool // cleanup.policy has delete
+	deletes    bool // cleanup.policy allows DeleteRecords
 	// keptBelow is the offset of a promotion that kept transactions open (R37), or 0.
 	keptBelow types.Offset
 }

@@ -286,7 +286,7 @@ func (p *Partition) computeServing() serving {
 			s.registration = p.record.LeaderBrokerEpoch
 		}
 	}
-	s.deletes = p.topic.Delete
+	s.deletes = p.topic.Delete || !p.topic.Compact
 	s.epochStart = p.leader.EpochStart()
 	s.err = p.refusal()
 	s.readErr = s.err

@@ -1,7 +1,6 @@
 package inherit
 
 import (
-	"cmp"
 	"maps"
 	"slices"
 
@@ -44,7 +43,7 @@ func Next(image *meta.Image, o Offer) meta.InheritedConfigs {
 	}
 	maps.Copy(values, o.Values)
 	for key, value := range values {
-		before := cmp.Or(present.Configs[key], config.BuiltIn(key))
+		before := inheritedValue(present, key)
 		switch {
 		case value == before, o.mustWait(image, key, before, value):
 		case value == config.BuiltIn(key):
@@ -54,6 +53,13 @@ func Next(image *meta.Image, o Offer) meta.InheritedConfigs {
 		}
 	}
 	return next
+}
+
+func inheritedValue(inherited meta.InheritedConfigs, key string) string {
+	if value, stored := inherited.Configs[key]; stored {
+		return value
+	}
+	return config.BuiltIn(key)
 }
 
 // isInUse reports whether a mirror, or an application here, may rely on the settings of a source.

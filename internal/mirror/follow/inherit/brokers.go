@@ -1,7 +1,6 @@
 package inherit
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -63,12 +62,12 @@ func ReadAll(ctx context.Context, client Brokers, brokers []types.BrokerID, oneI
 		partial: oneIsDown || slices.ContainsFunc(each, func(v Values) bool { return v == nil }),
 	}
 	for _, key := range deletingKeys {
-		if values[key] == "" {
+		if !values.has(key) {
 			continue
 		}
 		byValue := map[string][]types.BrokerID{}
 		for i, v := range each {
-			if v[key] != "" {
+			if v.has(key) {
 				byValue[v[key]] = append(byValue[v[key]], brokers[i])
 				r.Values[key] = keepsMost(key, r.Values[key], v[key])
 			}
@@ -76,7 +75,7 @@ func ReadAll(ctx context.Context, client Brokers, brokers []types.BrokerID, oneI
 		if len(byValue) > 1 {
 			r.disputed[key] = byValue
 		}
-		if r.partial && before[key] != "" {
+		if r.partial && before.has(key) {
 			r.Values[key] = keepsMost(key, before[key], r.Values[key])
 		}
 	}
@@ -86,7 +85,7 @@ func ReadAll(ctx context.Context, client Brokers, brokers []types.BrokerID, oneI
 // keepsMost returns a unless b keeps more. Neither of the cleanup policies delete and compact keeps more than the other.
 func keepsMost(key, a, b string) string {
 	if key == cleanupPolicy {
-		if strings.Contains(a, ",") && !strings.Contains(b, ",") {
+		if b == "" || strings.Contains(a, ",") && !strings.Contains(b, ",") {
 			return b
 		}
 		return a
@@ -105,7 +104,7 @@ func Stored(image *meta.Image, clusterID string) Values {
 	}
 	values := Values{}
 	for _, key := range deletingKeys {
-		values[key] = cmp.Or(inherited.Configs[key], config.BuiltIn(key))
+		values[key] = inheritedValue(inherited, key)
 	}
 	return values
 }
@@ -113,7 +112,7 @@ func Stored(image *meta.Image, clusterID string) Values {
 // Apply corrects a topic's description, which has the defaults of whichever broker gave it.
 func (r Reading) Apply(at source.TopicConfigs) {
 	for _, key := range deletingKeys {
-		if r.Values[key] == "" || !r.partial && r.disputed[key] == nil {
+		if !r.Values.has(key) || !r.partial && r.disputed[key] == nil {
 			continue
 		}
 		topicKey := config.TopicKeyOf(key)

@@ -20,8 +20,14 @@ type Describer interface {
 }
 
 // Values are the values in force at a source of the inherited settings, under this node's keys and in its units.
-// They lack what the source does not have or show, and what would be invalid here.
+// They lack what the source does not have or show, and what would be invalid here. Only the cleanup policy can be
+// empty, which deletes nothing.
 type Values map[string]string
+
+func (v Values) has(key string) bool {
+	_, known := v[key]
+	return known
+}
 
 // Read asks the broker with the lowest id, so that all nodes get the same values from brokers that disagree.
 func Read(ctx context.Context, source Describer, brokers []types.BrokerID) (Values, error) {
@@ -76,7 +82,7 @@ func ValuesOf(inForce map[string]string) Values {
 		values["group.min.session.timeout.ms"] = "1" // the least that a node accepts
 	}
 	maps.DeleteFunc(values, func(key, value string) bool {
-		return value == "" || !config.IsValue(key, value) || ClassOf(key) != Inherited
+		return value == "" && key != cleanupPolicy || !config.IsValue(key, value) || ClassOf(key) != Inherited
 	})
 	return values
 }
