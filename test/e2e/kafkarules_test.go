@@ -2,13 +2,16 @@ package e2e
 
 import (
 	"errors"
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/sasl/scram"
 
+	"tidemark/internal/core/acl"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/test/fixture/harness"
 	"tidemark/test/fixture/must"
@@ -59,4 +62,25 @@ func TestEmptyCleanupPolicyIsInheritedAndAllowsDeleteRecords(t *testing.T) {
 	before.AddOffset("new", 0, 1, -1)
 	deleted, err := admin.DeleteRecords(ctx, before)
 	must.NoError(t, err, deleted.Error())
+}
+
+func TestDescribeTransactionsHidesTopicsWithoutDescribe(t *testing.T) {
+	t.Parallel()
+	b, ctx := guardedBroker(t), harness.Context(t)
+	setPassword(t, b, "viewer", "secret")
+	grant(t, b, allowed("viewer", acl.Describe, acl.TransactionalID, "app"),
+		allowed("viewer", acl.Describe, acl.Topic, "open"))
+	producer := b.Client(t, kgo.TransactionalID("app"))
+	must.NoError(t, producer.BeginTransaction())
+	for _, topic := range []string{"open", "secret"} {
+		b.CreateTopic(t, topic, 1, nil)
+		produceTo(t, producer, topic, 0, "v")
+	}
+	viewer := harness.Connect(t, kgo.SeedBrokers(at(t, b, "SASL_PLAINTEXT")),
+		kgo.SASL(scram.Auth{User: "viewer", Pass: "secret"}.AsSha256Mechanism()))
+	described, err := kadm.NewClient(viewer).DescribeTransactions(ctx, "app")
+	must.NoError(t, err, described["app"].Err)
+	if topics := described["app"].Topics.Topics(); !slices.Equal(topics, []string{"open"}) {
+		t.Errorf("the transaction shows %q", topics)
+	}
 }
