@@ -198,6 +198,10 @@ func (r *groupRound) readShareSettings(ctx context.Context, names []string) erro
 	if err != nil {
 		return fmt.Errorf("cannot read the settings of share groups: %w", err)
 	}
+	bounds, err := r.readShareBounds(ctx, described)
+	if err != nil {
+		return fmt.Errorf("cannot read the source's bounds for the settings of share groups: %w", err)
+	}
 	for _, name := range names {
 		at, listed := described[name]
 		if !listed || at.Code != source.CodeNone && at.Code != source.CodeGroupAuthorizationFailed {
@@ -211,6 +215,7 @@ func (r *groupRound) readShareSettings(ctx context.Context, names []string) erro
 		if !r.isShare(name) {
 			maps.DeleteFunc(next.configs, func(key, _ string) bool { return at.Set[key] == "" })
 		}
+		bounds.clamp(next.configs)
 		next.invalid = r.link.Config.ValidateGroup(next.configs) != nil
 		r.mu.Lock()
 		r.shares[name] = next

@@ -3,6 +3,8 @@ package groupsync
 import (
 	"context"
 	"errors"
+	"maps"
+	"slices"
 	"testing"
 
 	"tidemark/internal/core/meta"
@@ -53,5 +55,51 @@ func TestAStartOffsetThatCannotBeReadIsKept(t *testing.T) {
 		if got.Err != nil || got.Offsets[readable].Offset != 9 || (got.Offsets[mirrored].Offset == 5) != c.kept || (len(r.faults) > 0) != c.fails {
 			t.Errorf("%s: %+v, with the faults %v", name, got, r.faults)
 		}
+	}
+}
+
+// boundedSource has a share group whose settings were stored before the brokers' bounds were narrowed.
+type boundedSource struct {
+	host.Source
+	shareSource
+}
+
+func (boundedSource) Metadata(context.Context, []string) (*source.Metadata, error) {
+	return &source.Metadata{Brokers: []source.Broker{{ID: 1}, {ID: 2}}}, nil
+}
+
+func (boundedSource) GroupConfigs(context.Context, []string) (map[string]source.TopicConfigs, error) {
+	return map[string]source.TopicConfigs{"g": {Set: map[string]string{
+		"share.delivery.count.limit": "20", "share.record.lock.duration.ms": "2000",
+		"share.partition.max.record.locks": "500", "share.isolation.level": "read_committed",
+	}}}, nil
+}
+
+func (boundedSource) BrokerValues(_ context.Context, broker types.BrokerID, keys []string) (map[string]string, error) {
+	if broker == 1 {
+		return nil, source.ErrUnreachable
+	}
+	values := map[string]string{
+		"group.share.max.delivery.count.limit": "10", "group.share.min.record.lock.duration.ms": "15000",
+		"group.share.min.partition.max.record.locks": "100", "group.share.max.partition.max.record.locks": "4000",
+	}
+	maps.DeleteFunc(values, func(key, _ string) bool { return !slices.Contains(keys, key) })
+	return values, nil
+}
+
+func TestShareSettingsAreCopiedAsTheSourceAppliesThem(t *testing.T) {
+	env := mirrortest.NewEnv(t, host.Options{Node: mirrortest.NewNode(t, 1)})
+	link := mirrortest.NewLink(t, env, "m", nil)
+	link.Client = boundedSource{Source: link.Client}
+	r := &groupRound{Syncer: New(link, peer.NewRouter(env)), share: []string{"g"}}
+	if err := r.readShareSettings(t.Context(), []string{"g"}); err != nil {
+		t.Fatal(err)
+	}
+	want := map[string]string{
+		"share.delivery.count.limit": "10", "share.record.lock.duration.ms": "15000",
+		"share.partition.max.record.locks": "500", "share.isolation.level": "read_committed",
+	}
+	if got := r.shareSettingsOf("g").configs; !maps.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
 	}
 }
