@@ -26,7 +26,7 @@ groups:
           summary: "Readiness item {{ $labels.item }} fails. Run tidemark mirror check {{ $labels.mirror }}."
           runbook: docs/checklist.md
       - alert: TidemarkCheckWarns
-        # Deleted topics, certificates and the quorum have their own alerts.
+        # Topics that are left out were chosen. Certificates and the quorum have their own alerts.
         expr: max by (job, mirror, item) (tidemark_mirror_check{item!~"topics|certificates|quorum"}) == 1 and on (job, mirror) tidemark_mirror_state{state!="STOPPED"}
         for: 6h
         labels: {severity: warning}
@@ -123,7 +123,8 @@ groups:
           summary: "A return has suspended retention for {{ $value | humanizeDuration }}. Run tidemark mirror status {{ $labels.mirror }}."
           runbook: docs/return.md#interruptions-and-rollback
       - alert: TidemarkDestructiveChange
-        expr: time() - max by (job, mirror, kind) (tidemark_mirror_destructive_change_timestamp_seconds) < 3600
+        # A deleted topic is routine, and stays restorable. The loss of most topics fails the check.
+        expr: time() - max by (job, mirror, kind) (tidemark_mirror_destructive_change_timestamp_seconds{kind!="TOPIC_DELETED"}) < 3600
         labels: {severity: warning}
         annotations:
           summary: "The source made a destructive change ({{ $labels.kind }}). If it was a mistake, run tidemark mirror history {{ $labels.mirror }}."

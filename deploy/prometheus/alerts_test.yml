@@ -149,7 +149,8 @@ tests:
       - {eval_time: 28m, expr: 'count(ALERTS{alertname="TidemarkHistoryShortened",alertstate="firing"})', exp_samples: [{labels: '{}', value: 1}]}
   - interval: 1m
     input_series:
-      - {series: 'tidemark_mirror_destructive_change_timestamp_seconds{job="tidemark",instance="a",mirror="m",kind="TOPIC_DELETED"}', values: _x10 600x80}
+      - {series: 'tidemark_mirror_destructive_change_timestamp_seconds{job="tidemark",instance="a",mirror="m",kind="TOPIC_DELETED"}', values: _x5 300x85}
+      - {series: 'tidemark_mirror_destructive_change_timestamp_seconds{job="tidemark",instance="a",mirror="m",kind="RECORDS_DELETED"}', values: _x10 600x80}
     promql_expr_test:
       - {eval_time: 9m, expr: 'ALERTS{alertname="TidemarkDestructiveChange"}'}
       - {eval_time: 18m, expr: 'count(ALERTS{alertname="TidemarkDestructiveChange",alertstate="firing"})', exp_samples: [{labels: '{}', value: 1}]}

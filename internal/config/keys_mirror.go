@@ -35,11 +35,7 @@ func keysMirror() []key {
 		},
 			doc: "Maximum rate at which all nodes together fetch from a mirror's source, including verification; " +
 				"-1 for no limit."},
-		{name: "mirror.kept.retention.ms", def: "-1", rule: longs(-1), bind: func(b *Broker) any {
-			return &b.Mirror.KeptRetentionMs
-		},
-			doc: "How long the copy of a topic is kept after the source has deleted the topic; " +
-				"-1 keeps it until it is dropped. Needs feature level 8."},
+		keyKeptRetention(),
 		{name: "mirror.fetch.max.bytes", def: "16777216", rule: int32s(1024), bind: func(b *Broker) any { return &b.Mirror.FetchMaxBytes }, doc: "Maximum bytes per fetch from the source."},
 		{name: "mirror.partition.fetch.bytes", def: "4194304", rule: int32s(1024), bind: func(b *Broker) any { return &b.Mirror.PartitionFetchBytes }, doc: "Maximum bytes per partition in a fetch from the source."},
 		{name: "mirror.fetch.min.bytes", def: "1", rule: int32s(0), bind: func(b *Broker) any { return &b.Mirror.FetchMinBytes }, doc: "Minimum bytes that a fetch waits for at the source."},
@@ -58,7 +54,7 @@ func keysMirror() []key {
 		{name: "mirror.watch.source.ms", def: "5000", rule: longs(-1), bind: func(b *Broker) any { return &b.Mirror.WatchSourceMs }, doc: "Interval between checks of the old source for new writes (split brain) after a failover; -1 disables them. With 5,000 or more partitions on a node, slow checks stretch it up to four times."},
 		{name: "mirror.kip1279.enable", def: "false", rule: boolean(), bind: func(b *Broker) any { return &b.Mirror.KIP1279 }, doc: "Experimental. Serve the KIP-1279 prototype's ListClusterMirrors and DescribeClusterMirrors (keys 98 and 99), and use them with sources that report no timelines. A mirror can override the latter."},
 		{name: StartPositionKey, def: "earliest", rule: text(), bind: func(b *Broker) any { return &b.Mirror.StartPosition }, doc: "Where a new mirror starts in the topics that the source already has: earliest, earliest-local, latest, or a time such as 2026-03-01T08:00:00Z. Topics and partitions created later are copied whole."},
-		{name: "gap.policy", def: "fail", rule: words("fail", "continue"), bind: func(b *Broker) any { return &b.Mirror.GapPolicy }, doc: "Whether a mirror stops or skips ahead when the source deletes records before they are copied. Kafka Streams topics named `*-repartition` always continue."},
+		keyGapPolicy(),
 		{name: "vault.dir", def: "", rule: text(), bind: func(b *Broker) any { return &b.Vault.Dir }, doc: "Vault directory. Default: vault/ in the first log directory. On the logs' file system, whole segments are linked instead of copied."},
 		{name: "vault.max.bytes", def: "-1", rule: longs(-1), bind: func(b *Broker) any { return &b.Vault.MaxBytes }, doc: "Maximum vault size; -1 for no limit. A full vault blocks truncation; only a follower's uncommitted, divergent records may be dropped."},
 		{name: "vault.max.age.ms", def: "-1", rule: longs(-1), bind: func(b *Broker) any { return &b.Vault.MaxAgeMs }, doc: "Age at which vault entries are purged, except protected ones; -1: never."},
@@ -69,4 +65,22 @@ func keysMirror() []key {
 		keys[i].own = true
 	}
 	return keys
+}
+
+// keyKeptRetention has a default that depends on the mirror (mirrorconfig.KeptRetention).
+func keyKeptRetention() key {
+	return key{name: "mirror.kept.retention.ms", def: "-2", rule: longs(-2), bind: func(b *Broker) any {
+		return &b.Mirror.KeptRetentionMs
+	},
+		doc: "How long a topic can be restored after the source has deleted it; -1: until its copy is dropped; " +
+			"-2: seven days, or like -1 for a mirror that was created below feature level 10. " +
+			"Needs feature level 8."}
+}
+
+// keyGapPolicy is the setting of R28.
+func keyGapPolicy() key {
+	return key{name: "gap.policy", def: "continue", rule: words("fail", "continue"),
+		bind: func(b *Broker) any { return &b.Mirror.GapPolicy },
+		doc: "Whether a mirror stops or skips ahead when the source deletes records before they are copied. " +
+			"Skipping moves the older records to the vault. Kafka Streams topics named `*-repartition` always continue."}
 }

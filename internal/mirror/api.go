@@ -76,7 +76,16 @@ func (m *Mirrors) Switchover(ctx context.Context, name string, r status.Switchov
 			return status.Status{}, err
 		}
 	}
-	return m.switchovers.Switchover(ctx, name, r)
+	if r.DryRun {
+		return m.switchovers.Switchover(ctx, name, r)
+	}
+	deleted := deletedTopics{m}
+	deleted.LeaveOut(ctx, name)
+	st, err := m.switchovers.Switchover(ctx, name, r)
+	if err == nil {
+		st.Add(deleted.Findings(ctx, name))
+	}
+	return st, err
 }
 
 // Reopen lifts the fences that a switchover left on this cluster.

@@ -6,30 +6,32 @@ import (
 	"tidemark/internal/mirror/follow/metasync"
 	"tidemark/internal/mirror/follow/rateshare"
 	"tidemark/internal/mirror/host"
+	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/peer"
 )
 
 // syncKept names the expiry of kept copies in a mirror's health.
 const syncKept = "kept-copies"
 
-// limits enforces a mirror's optional limits. Each has a goroutine only while it is set.
+// limits enforces a mirror's optional limits. Each has a goroutine only while it has work.
 type limits struct {
 	link               *host.Link
 	rate               rateshare.Divider
-	kept               keptcopies.Expiry
+	kept               *keptcopies.Expiry
 	dividing, expiring host.Duty
 }
 
-func newLimits(link *host.Link, peers *peer.Router, metadata *metasync.Syncer) *limits {
-	return &limits{
+func newLimits(link *host.Link, peers *peer.Router, metadata *metasync.Syncer, copies *keptcopies.Service) *limits {
+	l := &limits{
 		link: link,
 		rate: rateshare.Divider{
 			Throttle: link.Throttle, Others: rateshare.FromPeers(link.Node, peers, link.Name),
 			Total: func() int64 { return link.Settings().TotalBytesPerSec },
 		},
-		kept: keptcopies.Expiry{
+		kept: &keptcopies.Expiry{
 			Name: link.Name, Node: link.Node, Mirror: link, ListTopics: metadata.ListTopics,
-			Retention: func() types.Millis { return link.Settings().KeptRetentionMs },
+			Copies: copies, Settings: link.Settings, Removed: metadata.Wake,
+			Retention: func() types.Millis { return mirrorconfig.KeptRetention(link.Record(), link.Settings()) },
 			Report: func(err error) {
 				if err != nil {
 					link.NoteFault(syncKept, err)
@@ -39,7 +41,17 @@ func newLimits(link *host.Link, peers *peer.Router, metadata *metasync.Syncer) *
 			},
 		},
 	}
+	l.kept.Brokers, _ = link.Client.(keptcopies.Brokers)
+	if link.Vault != nil && link.VaultWriter != nil {
+		l.kept.Vault = struct {
+			host.VaultLister
+			purger
+		}{link.Vault, link.VaultWriter}
+	}
+	return l
 }
+
+type purger interface{ Purge(id string) error }
 
 // apply starts what the present settings ask for.
 func (l *limits) apply() {
@@ -49,7 +61,7 @@ func (l *limits) apply() {
 			l.link.ResetShare() // the last division may have overtaken the limit's removal
 		})
 	}
-	if l.kept.Retention() >= 0 {
+	if l.kept.Retention() >= 0 || l.kept.Copies != nil {
 		l.expiring.Ask(l.link.Spawn, func() {
 			l.kept.Run(l.link.Ctx)
 			l.link.Health.Forget(syncKept)

@@ -8,6 +8,7 @@ import (
 	"tidemark/internal/base/clock"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/mirror/follow/copier"
+	"tidemark/internal/mirror/follow/keptcopies"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/peer"
 	"tidemark/internal/mirror/report/arrivals"
@@ -38,6 +39,7 @@ type Mirrors struct {
 	drills      *drill.Service
 	arrivals    *arrivals.Service
 	restores    *restore.Service
+	setAside    *keptcopies.Service
 	returns     *kafkareturn.Service
 	truncations *truncation.Service
 	producers   *adopter.Service

@@ -3,8 +3,11 @@ package mirror
 import (
 	"context"
 	"fmt"
+	"time"
 
+	"tidemark/internal/base/clock"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/note"
 	"tidemark/internal/mirror/follow/keptcopies"
 	"tidemark/internal/mirror/status"
 )
@@ -20,7 +23,44 @@ func (m *Mirrors) DropKept(ctx context.Context, name string, req status.RemovalR
 		return status.Removal{}, m.env.NeedsSource(name, "dropping kept copies", err)
 	}
 	defer r.metadata.Wake()
-	return keptcopies.Job{Name: name, Node: m.env.Node, Mirror: r.link, Source: md}.Run(ctx, req)
+	return keptcopies.Job{Name: name, Node: m.env.Node, Mirror: r.link, Copies: m.setAside, Source: md}.Run(ctx, req)
+}
+
+// leaveOutTimeout bounds how long a promotion waits for the kept copies to be set aside.
+const leaveOutTimeout = 5 * time.Second
+
+// deletedTopics implements failover.Deleted.
+type deletedTopics struct{ m *Mirrors }
+
+func (d deletedTopics) Findings(ctx context.Context, name string) []note.Note {
+	ctx, cancel := clock.WithTimeout(ctx, leaveOutTimeout)
+	defer cancel()
+	return d.m.restores.LeftOut(ctx, name)
+}
+
+func (d deletedTopics) Advice(ctx context.Context, name string, topics []string) string {
+	return d.m.restores.SetAsideAdvice(ctx, name, topics)
+}
+
+func (d deletedTopics) LeaveOut(ctx context.Context, name string) {
+	m := d.m
+	r := m.run(name)
+	if r == nil || m.setAside == nil {
+		return
+	}
+	ctx, cancel := clock.WithTimeout(ctx, leaveOutTimeout)
+	defer cancel()
+	job := keptcopies.Job{Name: name, Node: m.env.Node, Mirror: r.link, Copies: m.setAside}
+	if err := job.LeaveOut(ctx, r.metadata.IsListed); err != nil {
+		m.env.Logger.Warn("promoting the copies of deleted topics", "mirror", name, "err", err)
+	}
+}
+
+// ForgetDeletedMirrors removes what deleted mirrors have set aside on this node, until ctx ends.
+func (m *Mirrors) ForgetDeletedMirrors(ctx context.Context) {
+	m.setAside.Run(ctx, func(err error) {
+		m.env.Logger.Warn("cannot remove the set-aside copies of a deleted mirror; retrying", "err", err)
+	})
 }
 
 // AcceptRemovals copies the removals that were held because the source appeared to have lost its state.

@@ -46,7 +46,7 @@ func newRun(m *Mirrors, rec *meta.MirrorRecord) *run {
 		Transactional: func() bool { return r.history.Transactional() },
 	})
 	r.metadata = metasync.New(link, r.copiers)
-	r.limits = newLimits(link, m.peers, r.metadata)
+	r.limits = newLimits(link, m.peers, r.metadata, m.setAside)
 	r.producers = adopter.NewFollower(link, r.copiers)
 	r.history = exactlyonce.New(link, r.copiers, r.groups, r.metadata.IsWiped, r.producers.TxnTopics)
 	r.monitor = newMonitor(r)

@@ -32,6 +32,9 @@ func (m *Mirrors) Create(ctx context.Context, spec mirrorconfig.Spec) error {
 		return err
 	}
 	rec.CreatedAt = m.env.Node.Now()
+	if m.setAside.IsOn() {
+		rec.DefaultKeptMs = mirrorconfig.DefaultKeptMs
+	}
 	if err := mirrorconfig.PlanStart(&rec, m.env.Config.Mirror, m.env.Node.Image()); err != nil {
 		return fmt.Errorf("mirror %s: %w", spec.Name, err)
 	}

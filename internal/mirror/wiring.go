@@ -6,6 +6,7 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/mirror/follow/copier"
 	"tidemark/internal/mirror/follow/groupsync"
+	"tidemark/internal/mirror/follow/keptcopies"
 	"tidemark/internal/mirror/follow/rateshare"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/peer"
@@ -34,7 +35,11 @@ func assemble(env *host.Env) *Mirrors {
 	m.routes = route.New(route.Deps{Config: env.Config.Route, Node: env.Node, Update: env.Update, Emit: env.Emit, Start: env.Start, Ctx: env.Ctx})
 	m.producers = m.newProducers()
 	m.openTxns = m.newOpenTransactions()
-	m.failovers = failover.New(failover.Deps{Env: env, Peers: peers, Promoter: m.promoterOf, Status: m.statusOf, Routes: m.routes, OpenTransactions: m.openTxns})
+	m.setAside = keptcopies.NewService(env.Node, peers, env.Past, func() string { return env.IDs.Fresh() })
+	m.failovers = failover.New(failover.Deps{
+		Env: env, Peers: peers, Promoter: m.promoterOf, Status: m.statusOf, Routes: m.routes,
+		OpenTransactions: m.openTxns, Deleted: deletedTopics{m},
+	})
 	m.failbacks = failback.New(failback.Deps{Env: env, Peers: peers, Promotions: m.promotions, Copiers: m.copiersOf, Preview: m.Preview})
 	m.switchovers = switchover.New(switchover.Deps{
 		Env: env, Peers: peers, Running: m.running, Status: m.Status, Promote: m.failovers.Promote,
@@ -48,6 +53,7 @@ func assemble(env *host.Env) *Mirrors {
 	m.restores = restore.New(restore.Deps{
 		Node: env.Node, Peers: peers, Forks: m.drills, History: env.Past, ForkPast: env.ForkPast, Config: env.Config, IDs: env.IDs, Update: env.Update, Emit: env.Emit,
 		Archive: env.ObjectArchive, Commit: env.CommitAll, LedHere: env.LedHere, Groups: env.GroupTable, Points: points,
+		SetAside: m.setAside,
 	})
 	m.returns = kafkareturn.New(env, peers, m.failbacks.Failback, m.routes, m.restores)
 	m.truncations = truncation.New(env, peers)

@@ -79,7 +79,9 @@ func (m *Mirrors) Would(ctx context.Context, name, verb string, topics []string)
 		if _, err := control.DeleteMirror(image, name, m.env.Node.Me()); err != nil {
 			return nil, deleteFault(name, err)
 		}
-		return []string{fmt.Sprintf("mirror %s would be deleted; its topics stay", name)}, nil
+		return []string{
+			fmt.Sprintf("mirror %s would be deleted with its history and set-aside copies; its topics stay", name),
+		}, nil
 	case "abandon":
 		return wouldOnTopics(image, name, topics, "no failback is in progress", wouldAbandon)
 	case "accept-gap":

@@ -50,6 +50,7 @@ func (b *Broker) startHistory(mirrors *mirror.Mirrors) {
 		b.logger.Error("metrics are missing", "err", err)
 	}
 	b.chores.work.Go(func() { mirrors.Restores().Points().Run(b.chores.ctx) })
+	b.chores.work.Go(func() { mirrors.ForgetDeletedMirrors(b.chores.ctx) })
 	b.chores.work.Go(func() {
 		b.history.Run(b.chores.ctx, mirrors.Restores().Announce)
 		if err := b.history.Close(); err != nil {

@@ -69,10 +69,10 @@ func TestTopicsAndPartitionsAreFound(t *testing.T) {
 	})
 }
 
-func TestRecreatedTopic(t *testing.T) {
+func TestRecreatedTopicStopsBelowLevel10(t *testing.T) {
 	t.Parallel()
 	source := harness.StartBroker(t)
-	standby := startStandby(t)
+	standby := startStandby(t, belowLevel10())
 	source.CreateTopic(t, "t", 1, nil)
 	source.CreateTopic(t, "u", 1, nil)
 	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{source.Addr}})

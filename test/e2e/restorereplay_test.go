@@ -18,7 +18,8 @@ import (
 func TestOneReplayCoversARestore(t *testing.T) {
 	t.Parallel()
 	old := harness.Values("old", 10)
-	src, standby := harness.StartBroker(t), startStandby(t, quickHistory()...)
+	src := harness.StartBroker(t)
+	standby := startStandby(t, append(quickHistory(), belowLevel10())...) // so that it keeps the recreated topic's copy
 	for _, topic := range []string{"orders", "recreated"} {
 		src.CreateTopic(t, topic, 1, nil)
 		src.Produce(t, topic, 0, old...)

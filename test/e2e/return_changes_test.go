@@ -322,6 +322,7 @@ func TestReturnLeavesOutAnUnusedKeptCopy(t *testing.T) {
 		s.deleteTopic(s.kafka, topic)
 		harness.Eventually(t, topic+" is a kept copy", func() bool { return sourceloss.IsOrphan(s.here.RecordOf(topic, 0)) })
 	}
+	failover(t, s.here, "unused", "used") // a failover of the whole mirror would leave them out
 	s.failOver()
 	s.here.Produce(t, "used", 0, "new")
 	s.finish("--plan", s.preview("are NOT returned", "It creates at Kafka: used."))

@@ -23,8 +23,8 @@ import (
 )
 
 // withKeptCopy mirrors the topics live and gone, and deletes the second at the source.
-func withKeptCopy(t *testing.T) (source, standby *harness.Broker) {
-	source, standby = harness.StartBroker(t), startStandby(t)
+func withKeptCopy(t *testing.T, options ...harness.Option) (source, standby *harness.Broker) {
+	source, standby = harness.StartBroker(t), startStandby(t, options...)
 	for _, topic := range []string{"live", "gone"} {
 		source.CreateTopic(t, topic, 1, nil)
 		source.Produce(t, topic, 0, "old")
@@ -65,7 +65,7 @@ func TestKeptCopyBlocksNothing(t *testing.T) {
 		t.Errorf("the mirror is %s: %s", st.State, st.Reason)
 	}
 	awaitReason(t, standby, "gone", 0, core.SourceTopicGone)
-	awaitNote(t, standby, verdict.Warn, "kept here: gone")
+	awaitNote(t, standby, verdict.Pass, "kept here: gone")
 	for s := range m.Stats() {
 		if s.Topic == "gone" && (s.State != "KEPT" || s.LossMs != 0) {
 			t.Errorf("the metrics would raise an alert: %+v", s)
@@ -74,20 +74,21 @@ func TestKeptCopyBlocksNothing(t *testing.T) {
 	if v, err := m.Verify(ctx, "m", nil); err != nil || !v.Equal || !slices.Equal(v.Kept, []string{"gone"}) {
 		t.Errorf("verify: %+v, %v", v, err)
 	}
-	if d, err := m.Drill(ctx, "m", mirrorstatus.DrillRequest{Drill: "d"}); err != nil || len(d.Partitions) != 2 || !d.Partitions[0].Proved {
+	d, err := m.Drill(ctx, "m", mirrorstatus.DrillRequest{Drill: "d"})
+	if err != nil || len(d.Partitions) != 1 || !d.Partitions[0].Proved {
 		t.Errorf("drill: %+v, %v", d, err)
 	}
 	if _, err := m.Switchover(ctx, "m", mirrorstatus.SwitchoverRequest{}); err != nil {
 		t.Fatal(err)
 	}
-	if got := standby.Consume(t, "gone", 0, 0, 1); got[0] != "old" {
-		t.Errorf("the kept copy has %q", got)
+	if _, exists := standby.Image().TopicByName("gone"); exists {
+		t.Error("the switchover has brought the deleted topic back")
 	}
 }
 
 func TestKeptCopyDoesNotHoldTheConsistentPointBack(t *testing.T) {
 	t.Parallel()
-	source, standby := withKeptCopy(t)
+	source, standby := withKeptCopy(t, belowLevel10())
 	ctx, m := harness.Context(t), standby.Mirrors()
 	producer := source.Client(t, kgo.TransactionalID("app"))
 	must.NoError(t, producer.BeginTransaction())
@@ -116,7 +117,7 @@ func TestKeptCopyDoesNotHoldTheConsistentPointBack(t *testing.T) {
 
 func TestDropKeptCopyOfARecreatedTopic(t *testing.T) {
 	t.Parallel()
-	source, standby := withKeptCopy(t)
+	source, standby := withKeptCopy(t, belowLevel10())
 	ctx, m := harness.Context(t), standby.Mirrors()
 	preview, err := m.DropKept(ctx, "m", mirrorstatus.RemovalRequest{DryRun: true})
 	if err != nil || len(preview.Items) != 1 {

@@ -64,6 +64,11 @@ func TestVersionsOffsetsStayWithTheirLog(t *testing.T) {
 			standby.reasonOf(time.Minute, "words", "FAILED")
 		}
 		fill(50, 4)
+		if v != cluster.V21 { // the new topic replaces the old copy, and gets its own offsets
+			standby.awaitGroup(ctx, t, "app", 4)
+			standby.waitCaughtUp(time.Minute, ends(ctx, t, client(t, kafka.Bootstrap()), "words"))
+			return
+		}
 		standby.reasonOf(time.Minute, "words", "FAILED")
 		standby.awaitDescribed("may no longer be the mirrored one: words-0")
 		if at := committedTotal(ctx, t, standby.kafka, "app"); at != 20 {

@@ -16,13 +16,13 @@ import (
 	"tidemark/test/fixture/cluster"
 )
 
-// TestRetentionPassesUs stops the standby while the source deletes what it lacks: a gap is never jumped in silence.
+// TestRetentionPassesUs stops the standby while the source deletes what it lacks: gap.policy=fail stops there.
 func TestRetentionPassesUs(t *testing.T) {
 	ctx := testContext(t, 3*time.Minute)
 	kafka := cluster.Start(t, cluster.Options{})
 	cl := client(t, kafka.Bootstrap())
 	fillTopic(ctx, t, cl, "gap", 50)
-	standby := startStandby(t, kafka.Bootstrap())
+	standby := startStandby(t, kafka.Bootstrap(), "--set", "gap.policy=fail")
 	standby.waitCaughtUp(30*time.Second, ends(ctx, t, cl, "gap"))
 	standby.kill()
 	writer := client(t, kafka.Bootstrap(), kgo.DefaultProduceTopic("gap"))

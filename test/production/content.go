@@ -22,7 +22,7 @@ import (
 const (
 	Events    = "events"    // is at its retention.bytes, and loses a segment about twice a minute
 	Changelog = "changelog" // is compacted to one record in OffsetsPerKey, and a year old
-	Deleted   = "deleted"   // exists only as the standby's kept copy
+	Deleted   = "deleted"   // is deleted at the source, so a failover leaves it out
 	Bulk      = "bulk"
 )
 

@@ -82,10 +82,10 @@ func requireAge(t *testing.T, s *production.Site) {
 			t.Fatalf("the changelog has a record at offset %d", r.Offset)
 		}
 	}
-	if len(streams.CommittedRecords(t.Context(), t, s.Standby(), production.Deleted, options...)) == 0 {
-		t.Error("the kept copy is empty")
-	}
 	admin := kadm.NewClient(s.Client(s.Standby()))
+	if topics, err := admin.ListTopics(t.Context()); err != nil || topics.Has(production.Deleted) {
+		t.Errorf("the failover has brought the deleted topic back: %v", err)
+	}
 	for i := range s.Age.IdleGroups {
 		group, want := production.IdleGroup(i)
 		offsets, err := admin.FetchOffsets(t.Context(), group)

@@ -3,6 +3,7 @@ package readiness
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -44,13 +45,17 @@ func TestRoutineEventsAreSilent(t *testing.T) {
 		s.awaitNoFinding()
 		s.requireAlert("", false)
 	}
-	// A deletion may be a mistake, so it is announced, but the standby stays ready.
 	_, err := s.source.admin().DeleteTopic(t.Context(), "new-2")
 	must.NoError(s.t, err)
-	s.awaitFinding(verdict.Warn, verdict.Topics, "drop-kept")
-	s.setMirror("mirror.check.accept", "one-replica,disk,topics")
+	s.await("the copy is kept", func() error {
+		isKept := func(n verdict.Note) bool { return strings.Contains(n.Detail, "kept here: new-2") }
+		if items := s.check().Items; !slices.ContainsFunc(items, isKept) {
+			return fmt.Errorf("%+v", items)
+		}
+		return nil
+	})
 	s.awaitNoFinding()
-	s.requireAlert(`alertname!="TidemarkDestructiveChange"`, false)
+	s.requireAlert("", false)
 }
 
 func TestABrokenHookIsFoundWithoutACheck(t *testing.T) {

@@ -3,6 +3,7 @@
 package scenarios
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -155,17 +156,19 @@ func (g *generator) recreateTopic() bool {
 	return true
 }
 
-// recopy waits until the standby reports a recreated topic, and replaces its copy.
+// recopy waits until the standby has replaced its copy of a recreated topic. If that was the last of the scenario's
+// first topics, the standby holds the removal, and the operator accepts it.
 func (r *run) recopy(topic string) {
-	r.poll("the standby reports the recreated topic", func() error {
-		var status mirrorStatus
-		r.must(r.get("", &status))
-		return errorUnless(status.Verdict.State == "incomplete" && slices.ContainsFunc(status.Partitions, func(p partitionStatus) bool {
-			return p.Topic == topic && strings.Contains(p.Reason, "TOPIC_ID_MISMATCH")
-		}), "%+v", status)
+	r.poll("the standby mirrors the recreated topic", func() error {
+		var check checkResult
+		r.must(r.get("/check", &check))
+		if slices.ContainsFunc(check.Items, func(n note) bool { return strings.Contains(n.Fix, "accept-removals") }) {
+			r.must(r.mirror(nil, "accept-removals", "--yes").err())
+		}
+		atSource, errSource := r.source.client.TopicID(r.ctx, topic)
+		here, errHere := r.tidemark.client.TopicID(r.ctx, topic)
+		return errors.Join(errSource, errHere, errorUnless(here == atSource, "%+v", check.Items))
 	})
-	r.must(r.mirror(nil, "failover", "--topic", topic, "--yes").err())
-	r.deleteTopic(r.tidemark, topic)
 }
 
 // comeBackEmpty puts a Kafka without the scenario's state at the source's address, and

@@ -109,6 +109,7 @@ func (r *run) failOver(d disaster, check checkResult) {
 			d.consistent = false
 		}
 	}
+	r.promoteKept()
 	var status mirrorStatus
 	if err := r.mirror(&status, "failover", args...).err(); err != nil {
 		r.t.Fatalf("the failover fails, although check passed and the preview named no obstacle: %v", err)
@@ -124,6 +125,13 @@ func (r *run) failOver(d disaster, check checkResult) {
 			kind.limit(r, 0)
 			delete(r.history, limited+kind.name)
 		}
+	}
+}
+
+// promoteKept names the deleted topics, which the ledger goes on using. The twin's scenarios have them left out.
+func (r *run) promoteKept() {
+	for _, topic := range slices.Sorted(maps.Keys(r.kept)) {
+		r.must(r.mirror(nil, "failover", "--topic", topic, "--yes").err())
 	}
 }
 
@@ -239,6 +247,7 @@ func (r *run) switchOver(fence bool) {
 	if fence {
 		args = append(args, "--fence-acl", "--admin-config", r.properties(r.name(operatorUser)))
 	}
+	r.promoteKept()
 	out := r.mirror(nil, "switchover", args...)
 	if out.code != 0 && bytes.Contains(out.stderr, []byte("SOURCE_GAP")) {
 		r.awaitReady()

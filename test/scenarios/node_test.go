@@ -67,6 +67,8 @@ func (r *run) startStandby() {
 	settings := append(slices.Concat(nodeSettings, r.settings()), "mirror.acl.include=*;*;*;*;User:"+r.name(appUser), r.usersSetting())
 	if r.twin != nil { // these scenarios wait for a check, which must not depend on frequent syncs
 		settings = append(settings, "mirror.config.sync.ms=5000", "mirror.acl.sync.ms=5000")
+	} else {
+		settings = append(settings, "gap.policy=fail") // the ledger must explain each gap before it is accepted
 	}
 	if r.archives {
 		settings = append(settings, archiveSetting(r.node.archiveDir), fmt.Sprint("archive.interval.ms=", historyInterval.Milliseconds()))

@@ -105,7 +105,7 @@ func (r *run) takeOver(result output) {
 // The advice with which the check and the status ask the operator to confirm what people did at Kafka, and to
 // copy one of its settings or to remove one that differs.
 var (
-	advisedCommand = regexp.MustCompile("tidemark mirror (accept-gap|accept-removals|drop-kept|refetch|resume) [^`\"]*")
+	advisedCommand = regexp.MustCompile("tidemark mirror (accept-removals|refetch|resume) [^`\"]*")
 	advisedSetting = regexp.MustCompile(`^set (\S+=\S+) on every node$`)
 	advisedRemoval = regexp.MustCompile(`^delete the dynamic ` + changedBrokerSetting + ` of this cluster`)
 )
@@ -170,7 +170,6 @@ func (r *run) follow(advice string) bool {
 	case strings.Contains(command, " refetch "), strings.Contains(command, " resume "):
 		r.runPrinted(command)
 	default:
-		r.twin.allowed.Exempts(twin.KeptCopyDropped, strings.Contains(command, " drop-kept "))
 		r.runPrinted(command, "--yes")
 	}
 	return true

@@ -308,7 +308,13 @@ func (p *Partition) lacksCompacted(at types.Offset) bool {
 func (p *Partition) restartAt(at types.Offset, why string) error {
 	p.endFlush()
 	before := p.log.View()
-	r, err := p.log.Restart(at, log.CutReason{Cause: log.CauseRestart, Order: log.OrderedByLeader, Note: why, LeaderHighWatermark: types.NoOffset})
+	reason := log.CutReason{
+		Cause: log.CauseRestart, Order: log.OrderedByLeader, Note: why, LeaderHighWatermark: types.NoOffset,
+	}
+	if at > before.LogEnd && p.record.IsMirror() {
+		reason.GapOf = p.record.Mirror.Name
+	}
+	r, err := p.log.Restart(at, reason)
 	p.tellCut(r, log.CauseRestart, log.OrderedByLeader, before)
 	if err != nil {
 		return p.storageFault(err)

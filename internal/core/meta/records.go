@@ -284,6 +284,8 @@ type MirrorRecord struct {
 	Route *Route `json:"route,omitempty" level:"6"`
 	// Purges has the newest purge of each topic's history.
 	Purges map[string]Purge `json:"purges,omitempty" level:"6"`
+	// DefaultKeptMs applies unless mirror.kept.retention.ms is set. It is 0 for a mirror from before feature level 10.
+	DefaultKeptMs types.Millis `json:"defaultKeptMs,omitempty" level:"10"`
 	// Parts has the digests of the parts of each field that is stored separately. It is nil in an image.
 	Parts map[string][]string `json:"parts,omitempty" level:"6"`
 }

@@ -5,7 +5,9 @@ package mirror
 func (r Reason) WayOut() string {
 	switch r {
 	case SourceTopicGone:
-		return "if the deletion was a mistake, `tidemark mirror history NAME` prints the command that restores the topic at the source; if it was intended, `tidemark mirror drop-kept NAME --topic T` drops the copy that is kept here"
+		return "if the deletion was a mistake, `tidemark mirror history NAME` prints the command that " +
+			"restores the topic at the source; otherwise do nothing, or free its disk space early with " +
+			"`tidemark mirror drop-kept NAME --topic T`"
 	case TopicIDMismatch:
 		return "if the old topic was deleted by mistake, `tidemark mirror history NAME` prints the command that restores it at the source; to discard this copy and mirror the source's new topic, run `tidemark mirror drop-kept NAME --topic T`"
 	case OtherCluster:

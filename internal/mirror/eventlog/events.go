@@ -91,6 +91,8 @@ const (
 	SourceStateLost = "SOURCE_STATE_LOST"
 	// KeptCopyDropped: an operator deleted the copy of a topic that the source no longer has.
 	KeptCopyDropped = "KEPT_COPY_DROPPED"
+	// TopicSetAside: the copy of a deleted or recreated topic is no longer a topic here, and can be restored.
+	TopicSetAside = "TOPIC_SET_ASIDE"
 	// RouteChanged and RouteFailed: the route hook cut or moved the source's broker addresses, or did not.
 	RouteChanged = "ROUTE_CHANGED"
 	RouteFailed  = "ROUTE_FAILED"

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/protocol/source"
@@ -25,7 +26,11 @@ func CheckClientLevel(props map[string]string, image *meta.Image) error {
 func CheckSettingsLevel(settings map[string]string, image *meta.Image) error {
 	level := image.FeatureLevel(meta.FeatureMetadata)
 	for _, key := range slices.Sorted(maps.Keys(settings)) {
-		if needed := settingLevels[key]; level < needed {
+		needed := settingLevels[key]
+		if key == "mirror.kept.retention.ms" && strings.TrimSpace(settings[key]) == "-2" {
+			needed = meta.LevelRecorded
+		}
+		if level < needed {
 			return fmt.Errorf("%w: %s needs feature level %d and the cluster is at %d; run tidemark cluster upgrade, or set it on the nodes", ErrSpec, key, needed, level)
 		}
 	}

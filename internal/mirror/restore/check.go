@@ -18,10 +18,11 @@ func (s *Service) Notes(ctx context.Context, mirror string) []verdict.Note {
 	if s.d.ForkPast == nil { // the simulator
 		return nil
 	}
-	h, err := s.History(ctx, mirror)
+	all, err := s.survey(ctx, mirror)
 	if err != nil {
 		return nil
 	}
+	h := all.History
 	notes := append([]verdict.Note{noteOf(h)}, s.ArchiveNotes(ctx)...)
 	e, exists := s.d.Node.Image().Mirror(mirror)
 	why := s.d.Points.Stall(mirror)

@@ -19,6 +19,7 @@ import (
 	"tidemark/internal/mirror/peer"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/protocol/source"
+	"tidemark/internal/storage/setaside"
 )
 
 var opFork = newOperation[forkRequest, []string]("history-fork", 5*time.Minute)
@@ -34,6 +35,8 @@ type forkRequest struct {
 	Forks []host.ForkRequest `json:"forks"`
 	// Download is the key of a download from the archive, which then takes the history's place.
 	Download string `json:"download,omitempty"`
+	// SetAside are copies that take the history's place.
+	SetAside []setaside.Key `json:"setAside,omitempty"`
 }
 
 // forkHere returns an error text for each fork, empty for those that were created.
@@ -174,7 +177,7 @@ func (s *Service) forkOn(ctx context.Context, p *plan, byNode map[types.BrokerID
 	outcomes := make([][]outcome, len(nodes))
 	interrupted := clock.Each(ctx, len(nodes), len(nodes), func(i int) {
 		for some := range slices.Chunk(byNode[nodes[i]], forksPerRequest) {
-			r := forkRequest{At: p.recordsAt}
+			r := forkRequest{At: p.recordsAt, SetAside: p.setAside}
 			if p.downloads != nil {
 				r.Download = p.downloads[nodes[i]].Key()
 			}

@@ -43,6 +43,8 @@ func (s *Service) releaseHere(_ context.Context, _, key string) (struct{}, error
 
 func (s *Service) pastOf(mirror string, r forkRequest) (host.Past, error) {
 	switch {
+	case len(r.SetAside) > 0:
+		return s.d.SetAside.Forks(mirror, r.SetAside), nil
 	case r.Download == "":
 		return s.d.History.At(mirror, r.At)
 	case s.d.Archive == nil:

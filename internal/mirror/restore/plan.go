@@ -21,6 +21,7 @@ import (
 	"tidemark/internal/protocol/source"
 	"tidemark/internal/storage/archive"
 	"tidemark/internal/storage/history"
+	"tidemark/internal/storage/setaside"
 )
 
 var opPlan = newOperation[planRequest, []offer]("history-plan", peer.OperationTimeout)
@@ -70,6 +71,8 @@ type plan struct {
 	noConsistent bool
 	// downloads has each node's part of a restore from the archive. It is nil for one from the history.
 	downloads map[types.BrokerID]archive.Request
+	// setAside is nil unless the records come from these copies.
+	setAside []setaside.Key
 }
 
 type plannedTopic struct {
@@ -88,9 +91,20 @@ func (s *Service) plan(ctx context.Context, mirror string, r status.RestoreReque
 	if r.Archive != "" {
 		return s.planFromArchive(ctx, mirror, r, selected, outOfReach{})
 	}
-	p, err := s.planFromHistory(ctx, mirror, r, selected)
+	p, errSetAside := s.planFromSetAside(ctx, mirror, r, selected)
+	if _, isIncomplete := errors.AsType[outOfReach](errSetAside); p != nil || errSetAside != nil && !isIncomplete {
+		return p, errSetAside
+	}
+	p, err = s.planFromHistory(ctx, mirror, r, selected)
+	_, isOutOfReach := errors.AsType[outOfReach](err)
 	if cause, ok := s.needsArchive(err); ok {
-		return s.planFromArchive(ctx, mirror, r, selected, cause)
+		p, err = s.planFromArchive(ctx, mirror, r, selected, cause)
+	}
+	switch {
+	case err != nil && errSetAside != nil:
+		return nil, errSetAside
+	case err != nil && isOutOfReach:
+		return nil, fmt.Errorf("%w%s", err, s.SetAsideAdvice(ctx, mirror, selected.names))
 	}
 	return p, err
 }
@@ -145,6 +159,7 @@ func (s *Service) planFromHistory(ctx context.Context, mirror string, r status.R
 		p.Warnings = append(p.Warnings, "Groups may be behind or missing: "+state.staleness("group offsets")+".")
 	}
 	p.warn()
+	s.warnOfLaterRecords(ctx, p)
 	return p, nil
 }
 

@@ -14,12 +14,14 @@ import (
 	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/sourceloss"
 	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/follow/keptcopies"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/peer"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/protocol/source"
 	"tidemark/internal/storage/history"
+	"tidemark/internal/storage/setaside"
 )
 
 func restoresOf(image *meta.Image, mirror string) []status.RestoredCopy {
@@ -92,6 +94,9 @@ const purgeWait = peer.OperationTimeout / 2
 
 // purgeHere returns once the erased records have left this node's disks.
 func (s *Service) purgeHere(ctx context.Context, mirror string, r purgeRequest) (purged, error) {
+	if err := s.d.SetAside.RemoveHere(mirror, keptcopies.Purged(r.Topic, r.At)); err != nil {
+		return purged{}, err
+	}
 	waiting, cancel := clock.WithTimeout(ctx, purgeWait)
 	defer cancel()
 	for pause := 20 * time.Millisecond; ; pause = min(2*pause, time.Second) {
@@ -115,6 +120,8 @@ func (s *Service) Purge(ctx context.Context, mirror string, r status.PurgeReques
 	if rec, err := s.mirror(mirror); err == nil && rec.Purges[r.Topic].At > 0 {
 		ok = true // a purge that did not finish can be repeated
 	}
+	deleted, _ := s.d.SetAside.List(ctx, mirror, setaside.Filter{Topics: []string{r.Topic}}) // the purge asks all nodes
+	ok = ok || len(deleted) > 0
 	if _, exists := s.d.Node.Image().TopicByName(r.Topic); all.To == 0 || !ok && (!exists && len(all.Incomplete) == 0 || control.ValidTopicName(r.Topic) != nil) {
 		return nil, fmt.Errorf("%w: mirror %s has no history of topic %q", mirrorconfig.ErrSpec, mirror, r.Topic)
 	}
@@ -132,6 +139,9 @@ func (s *Service) Purge(ctx context.Context, mirror string, r status.PurgeReques
 			lines = append(lines, "Deleted records are still on disk in these partitions, because they share a segment with records that remain: "+phrase.Names(partly)+
 				". Purge again after that segment has left the log.")
 		}
+	}
+	if len(deleted) > 0 {
+		lines = append(lines, "That includes what was set aside when the source deleted the topic.")
 	}
 	var copies []string
 	for _, c := range all.Restores {

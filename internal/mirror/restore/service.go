@@ -13,6 +13,7 @@ import (
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/follow/keptcopies"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/peer"
 	"tidemark/internal/mirror/status"
@@ -45,6 +46,7 @@ type Deps struct {
 	Forks    Forks
 	History  *history.Store
 	Points   *pointfinder.Finder
+	SetAside *keptcopies.Service
 	ForkPast func(context.Context, host.Past, host.ForkRequest) error
 	// Archive is nil unless archive.url is set.
 	Archive *archive.Service

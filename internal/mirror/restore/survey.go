@@ -37,6 +37,9 @@ type survey struct {
 // History reports what a mirror can restore. It lists the nodes that do not respond, instead of failing.
 func (s *Service) History(ctx context.Context, mirror string) (status.History, error) {
 	all, err := s.survey(ctx, mirror)
+	if err == nil {
+		s.addSetAside(ctx, &all.History)
+	}
 	return all.History, err
 }
 

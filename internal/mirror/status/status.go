@@ -90,6 +90,8 @@ type PartitionStatus struct {
 	// Kept is set if the source has deleted the topic. State and Reason are those of a failure,
 	// but the copy blocks nothing.
 	Kept bool `json:"kept,omitempty"`
+	// Changing is set by the verdict if the source has just created, deleted or recreated the topic.
+	Changing bool `json:"-"`
 	// Promotion is set once the partition has been failed over.
 	Promotion *Promotion `json:"promotion,omitempty"`
 	// Loss is what a failover now would lack, or lacked when it was made.

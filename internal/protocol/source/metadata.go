@@ -51,6 +51,19 @@ type Partition struct {
 // Metadata asks for the cluster, its brokers and the named topics; nil names
 // all topics, an empty list none. Topics are never created by asking.
 func (c *Client) Metadata(ctx context.Context, topics []string) (*Metadata, error) {
+	var m *Metadata
+	err := c.anyBroker(ctx, func(cn *conn) (err error) {
+		m, err = c.metadataOn(ctx, cn, topics)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	c.learn(m)
+	return m, nil
+}
+
+func (c *Client) metadataOn(ctx context.Context, cn *conn, topics []string) (*Metadata, error) {
 	req := kmsg.NewPtrMetadataRequest()
 	req.AllowAutoTopicCreation = false
 	if topics != nil {
@@ -61,33 +74,26 @@ func (c *Client) Metadata(ctx context.Context, topics []string) (*Metadata, erro
 			req.Topics = append(req.Topics, t)
 		}
 	}
-	var m *Metadata
-	err := c.anyBroker(ctx, func(cn *conn) error {
-		kr, err := cn.ask(ctx, req)
-		if err != nil {
-			return err
-		}
-		resp := kr.(*kmsg.MetadataResponse)
-		if resp.ErrorCode != 0 {
-			return answerError(cn.address, "Metadata", Code(resp.ErrorCode), "")
-		}
-		if err := c.checkCluster(cn.address, resp); err != nil {
-			return err
-		}
-		if len(resp.Brokers) == 0 { // a ZooKeeper-mode broker lists no topics either until its controller has updated it
-			return &Error{Kind: ErrUnreachable, Broker: cn.address, Op: "Metadata",
-				Sentence: "the broker is starting and has no cluster metadata yet"}
-		}
-		if m, err = metadataFrom(cn.address, resp); err != nil {
-			return err
-		}
-		_, m.Tidemark = cn.versions[int16(wire.KeyDescribeLineage)]
-		return nil
-	})
+	kr, err := cn.ask(ctx, req)
 	if err != nil {
 		return nil, err
 	}
-	c.learn(m)
+	resp := kr.(*kmsg.MetadataResponse)
+	if resp.ErrorCode != 0 {
+		return nil, answerError(cn.address, "Metadata", Code(resp.ErrorCode), "")
+	}
+	if err := c.checkCluster(cn.address, resp); err != nil {
+		return nil, err
+	}
+	if len(resp.Brokers) == 0 { // a ZooKeeper-mode broker lists no topics either until its controller has updated it
+		return nil, &Error{Kind: ErrUnreachable, Broker: cn.address, Op: "Metadata",
+			Sentence: "the broker is starting and has no cluster metadata yet"}
+	}
+	m, err := metadataFrom(cn.address, resp)
+	if err != nil {
+		return nil, err
+	}
+	_, m.Tidemark = cn.versions[int16(wire.KeyDescribeLineage)]
 	return m, nil
 }
 
@@ -169,4 +175,13 @@ func brokerIDs(list []int32) []types.BrokerID {
 		out = append(out, types.BrokerID(id))
 	}
 	return out
+}
+
+// MetadataAt returns what one broker knows of some topics.
+func (c *Client) MetadataAt(ctx context.Context, broker types.BrokerID, topics []string) (*Metadata, error) {
+	cn, err := c.brokerConn(ctx, broker, purposeRequests)
+	if err != nil {
+		return nil, err
+	}
+	return c.metadataOn(ctx, cn, topics)
 }

@@ -45,6 +45,8 @@ type seenTopic struct {
 	node *config.Broker
 	// settings are the source's, and local this cluster's.
 	settings, local config.Topic
+	// deletion is nil unless the node has seen the source delete the topic.
+	deletion *seenDeletion
 }
 
 func (s *Store) loadSource() {
@@ -58,15 +60,20 @@ func (s *Store) loadSource() {
 
 // recordTopics compares the mirrored topics with those recorded last.
 func (s *Store) recordTopics(image *meta.Image, now types.Millis) {
-	mirrored := map[types.TopicID]bool{}
+	mirrored, justDeleted := map[types.TopicID]bool{}, map[mirroredName]*seenTopic{}
 	if len(*s.windows.Load()) > 0 {
 		for t := range image.Topics() {
 			if rec, _ := image.Partition(t.ID, 0); rec != nil && rec.IsMirror() && s.window(rec.Mirror.Name, t.Record.Name) > 0 {
 				mirrored[t.ID] = true
+				old := s.topics[t.ID]
 				s.recordTopic(t, rec, now)
+				if next := s.topics[t.ID]; old != nil && !old.Deleted && next.Deleted {
+					justDeleted[mirroredName{next.Mirror, next.Name}] = next
+				}
 			}
 		}
 	}
+	s.noteDeletions(justDeleted)
 	gone := map[mirroredName]bool{}
 	for id, t := range s.topics {
 		if !mirrored[id] {
@@ -92,11 +99,11 @@ func (s *Store) recordTopic(t *meta.Topic, first *meta.PartitionRecord, now type
 		old.Mirror == first.Mirror.Name {
 		return
 	}
-	next := &seenTopic{entry: t, node: node, Topic: Topic{
-		ID: t.ID, Mirror: first.Mirror.Name, Name: t.Record.Name, Partitions: t.Record.Partitions, Deleted: deleted, SourceID: sourceID,
-		ReplicationFactor: len(first.Target()), MinISR: first.MinISR, Configs: node.WithInherited(t.Record.Configs),
-	}}
-	maps.Copy(next.Configs, t.Record.SourceRetention)
+	next := &seenTopic{entry: t, node: node, Topic: s.describe(t, first)}
+	next.Deleted = deleted
+	if old != nil && deleted {
+		next.deletion = old.deletion
+	}
 	next.settings, next.local = s.o.Config.Topic(next.Configs), s.o.Config.Topic(t.Record.Configs)
 	s.topics[t.ID] = next
 	s.journal.setJSON(topicKeys+t.ID.String(), next.Topic)

@@ -71,7 +71,8 @@ func (l *Log) validate(raw []byte, a LeaderAppend, now types.Millis) ([]byte, ba
 	}
 	rules := batch.ProduceRules{
 		MaxBytes: l.cfg.MaxMessageBytes, Compacted: l.cfg.Compact, LogAppendTime: l.cfg.LogAppendTime, RefuseZstd: a.RefuseZstd,
-		MaxUnpacked: l.cfg.MaxUnpackedBytes, Now: now, BeforeMax: l.cfg.TimestampBeforeMaxMs, AfterMax: l.cfg.TimestampAfterMaxMs,
+		MaxUnpacked: l.cfg.MaxUnpackedBytes, Now: now,
+		BeforeMax: l.cfg.TimestampBeforeMaxMs, AfterMax: l.cfg.TimestampAfterMaxMs,
 	}
 	if a.MaxBytes > 0 {
 		rules.MaxBytes = a.MaxBytes

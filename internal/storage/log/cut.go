@@ -167,7 +167,7 @@ func (l *Log) keep(ranges []RemovedRange, from, to types.Offset, c CutReason) (s
 	}
 	id, err := l.o.Keeper.Keep(Removal{
 		TopicPartition: l.o.TopicPartition, TopicID: l.o.TopicID, Cause: c.Cause, Order: c.Order, Note: c.Note, From: from, To: to,
-		HighWatermark: l.marks.high, LeaderHighWatermark: c.LeaderHighWatermark, Ranges: ranges,
+		HighWatermark: l.marks.high, LeaderHighWatermark: c.LeaderHighWatermark, Ranges: ranges, GapOf: c.GapOf,
 		EpochsBefore: l.history.Entries(), TimelinesBefore: l.timelines, TimelinesAfter: c.Timelines, At: l.now(),
 	})
 	switch {

@@ -95,7 +95,8 @@ func DefaultConfig() Config {
 		SegmentBytes: 1 << 30, SegmentMs: 7 * 24 * 3600 * 1000, SegmentIndexBytes: 10 << 20, IndexIntervalBytes: 4096,
 		RetentionBytes: -1, RetentionMs: 7 * 24 * 3600 * 1000, Delete: true, MaxMessageBytes: 1048588,
 		MaxCompactionLagMs: 1<<63 - 1, DeleteRetentionMs: 24 * 3600 * 1000, MinCleanableDirtyRatio: 0.5,
-		TimestampBeforeMaxMs: -1, TimestampAfterMaxMs: 3600 * 1000, Compression: "producer", FileDeleteDelayMs: 60 * 1000,
+		TimestampBeforeMaxMs: -1, TimestampAfterMaxMs: 3600 * 1000,
+		Compression: "producer", FileDeleteDelayMs: 60 * 1000,
 		ProducerIDExpirationMs: 24 * 3600 * 1000, MaxDecompressedBatchLen: 64 << 20,
 	}
 }
@@ -129,6 +130,8 @@ type CutReason struct {
 	Cause Cause
 	Order Order
 	Note  string // free words for the operator
+	// GapOf names the mirror if the log restarts because its source has deleted the records that would follow.
+	GapOf string
 	// Timelines is the timeline-checkpoint that this cut makes true, written as
 	// R1 step 6. nil: the cut changes no timeline checkpoint.
 	Timelines []byte
@@ -154,6 +157,7 @@ type Removal struct {
 	Cause          Cause
 	Order          Order
 	Note           string
+	GapOf          string
 	From, To       types.Offset // offsets that go, end-exclusive
 	HighWatermark  types.Offset // own high watermark before the cut
 	// LeaderHighWatermark as in CutReason.

@@ -31,6 +31,8 @@ type Entry struct {
 	// OrderedBy is empty in entries written before it was noted.
 	OrderedBy log.Order `json:"orderedBy,omitempty"`
 	Note      string    `json:"note,omitempty"`
+	// GapOf names the mirror if the entry has the records before a gap at its source.
+	GapOf string `json:"gapOf,omitempty"`
 
 	From    types.Offset `json:"from"` // first offset that went
 	To      types.Offset `json:"to"`   // end, exclusive

@@ -11,7 +11,6 @@ import (
 
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/mirrorconfig"
-	"tidemark/internal/mirror/status"
 )
 
 func TestOffsetsDeletedDuringAStopGoOnceTheGroupCanBeRead(t *testing.T) {
@@ -62,8 +61,7 @@ func TestAWaitingOffsetDoesNotPassToARecreatedTopic(t *testing.T) {
 		p.kafka.deleteTopic("orders")
 		p.kafka.createTopic("orders", 1, nil)
 		p.kafka.produce("orders", "new")
-		await(t, "the old copy is dropped", func() bool {
-			_, _ = p.here.Mirrors().DropKept(t.Context(), mirror, status.RemovalRequest{Topics: []string{"orders"}})
+		await(t, "the old copy is replaced", func() bool {
 			return p.here.hasTopic("orders") && p.here.topicID("orders") == p.kafka.topicID("orders")
 		})
 		p.awaitMirrored("orders")

@@ -52,7 +52,6 @@ const (
 	FillerSpace      Exemption = "known defect: filler markers take disk space at Kafka"
 	UncertainKeys    Exemption = "known defect: a replay leaves keys out after retention has run in a compacted topic"
 	RebuildForRetry  Exemption = "known defect, avoided: the operator rebuilds a topic in which an append would double a retry"
-	KeptCopyDropped  Exemption = "known defect, avoided: the operator drops a deleted topic, which a failover would bring back"
 	NoLateCompaction Exemption = "known defect, avoided: no topic becomes compacted after its records were recovered out of order"
 )
 
@@ -63,7 +62,7 @@ var Exemptions = []Exemption{
 	OperatorsChoice, TailAtKafka, HangingInTail, LostAtKafka, TopicRecreated, DeletedAtKafka, DeletedInTheStay,
 	BlockedByDeletion,
 	SameSettings, NoVerification, NoReassignment, UnreadOnFinish, NoOutput, OnlyPlainLost,
-	DeliveredTwice, EmptiedInVain, FillerSpace, UncertainKeys, RebuildForRetry, KeptCopyDropped, NoLateCompaction,
+	DeliveredTwice, EmptiedInVain, FillerSpace, UncertainKeys, RebuildForRetry, NoLateCompaction,
 }
 
 // Use counts a use of an exemption.

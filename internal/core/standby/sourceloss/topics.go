@@ -17,6 +17,18 @@ func IsOrphan(rec *meta.PartitionRecord) bool {
 	return hasReason(rec, mirror.SourceTopicGone) || hasReason(rec, mirror.TopicIDMismatch)
 }
 
+// IsReplaced reports whether the source has a topic of the same name with another id. Without ids, a recreated topic
+// cannot be told from one that has lost its records.
+func IsReplaced(rec *meta.PartitionRecord) bool {
+	return hasReason(rec, mirror.TopicIDMismatch) && HasSourceID(rec)
+}
+
+// HasSourceID is false for the copy of a topic that had no id at the source. A partition that has never reached its
+// source has no records, and counts as having one.
+func HasSourceID(rec *meta.PartitionRecord) bool {
+	return rec != nil && rec.IsMirror() && (!rec.Mirror.SourceTopicID.IsZero() || len(rec.Timelines) == 0)
+}
+
 // IsKept reports whether a partition is the copy of a topic that the source deleted in the
 // ordinary way and has not recreated. loss may be nil.
 func IsKept(loss *meta.SourceLoss, topic string, rec *meta.PartitionRecord) bool {

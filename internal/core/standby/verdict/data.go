@@ -35,6 +35,11 @@ type Partition struct {
 	PendingDeletion int64
 }
 
+// IsDated reports whether the partition follows its source, and the age of anything that it lacks is known.
+func (p Partition) IsDated() bool {
+	return p.Unavailable == "" && p.Doubt == "" && !p.Recreated && p.SeenAt >= 0 && p.BehindMs >= 0
+}
+
 // tally collects the partitions that share one finding.
 type tally struct {
 	names   []string
@@ -102,6 +107,9 @@ func (e Evidence) data() (notes []Note, asOf types.Millis) {
 	say(unchecked, Fail, Unproven, status, "may hold deleted keys or aborted records, because the source compacted offsets before they were mirrored; not compared with the source since")
 	say(stale, Fail, Unproven, status, "the source's offsets are up to %s old; later writes cannot be counted", phrase.Span(age))
 	say(omitted, Warn, Chosen, "", "up to %s left out by the chosen start position or retention", phrase.Count(omitted.records, "older record"))
+	if len(e.Partitions) == 0 && e.Changing > 0 {
+		return nil, asOf
+	}
 	if len(e.Partitions) == 0 && e.Kept > 0 {
 		return []Note{{Area: Data, Level: Pass, Detail: "the source has deleted every mirrored topic"}}, asOf
 	}

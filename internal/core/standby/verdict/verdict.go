@@ -43,7 +43,9 @@ type Evidence struct {
 	MaxAge     types.Millis
 	Partitions []Partition
 	// Kept counts the other partitions, whose topics the source has deleted.
-	Kept     int
+	Kept int
+	// Changing counts those whose topics it has just created, deleted or recreated. A note covers them.
+	Changing int
 	Syncs    []Sync
 	Readings []Reading
 	Notes    []Note

@@ -111,6 +111,9 @@ func (c *Copier) onLog(o host.Owned, e core.Effect, checkpoint, data []byte) err
 		return err
 	case core.Restart:
 		reason := log.CutReason{Cause: log.Cause(e.Cause), Order: log.OrderedBySource, Note: "mirror " + c.link.Name + ": whole log", LeaderHighWatermark: types.NoOffset}
+		if e.At > before.LogEnd {
+			reason.GapOf = c.link.Name
+		}
 		r, err := o.Log().Restart(e.At, reason)
 		o.Refresh()
 		c.tellCut(o, before, r, reason.Cause, err)

@@ -29,7 +29,7 @@ func (r *groupRound) withholdForeign(ctx context.Context, groups map[string]grou
 				if !foreign[tp] || known && before == o {
 					continue
 				}
-				if _, rec := host.PartitionByName(r.link.Node.Image(), tp); !sourceloss.IsKept(r.link.SourceLoss(), tp.Topic, rec) {
+				if !r.isRemoved(tp, topics[tp.Topic]) {
 					r.withheld = append(r.withheld, tp.String())
 				}
 				if offsets[tp] = before; !known {
@@ -38,6 +38,20 @@ func (r *groupRound) withholdForeign(ctx context.Context, groups map[string]grou
 			}
 		})
 	}
+}
+
+// isRemoved reports whether the source has deleted a partition's topic, or given its name to another id. The
+// partition's own status reports that, and a new topic gets its offsets once it is here.
+func (r *groupRound) isRemoved(tp types.TopicPartition, at *source.Topic) bool {
+	id, rec := host.PartitionByName(r.link.Node.Image(), tp)
+	switch loss := r.link.SourceLoss(); {
+	case sourceloss.IsKept(loss, tp.Topic, rec):
+		return true
+	case loss != nil || at == nil:
+		return false
+	}
+	return at.Code == source.CodeUnknownTopicOrPartition ||
+		sourceloss.HasSourceID(rec) && !core.SameTopic(rec.Mirror, id.Topic, at.ID)
 }
 
 // describeTopics asks for topic ids after the offsets were read, so that a recreation in between

@@ -1,4 +1,4 @@
-// Package keptcopies deletes the standby's copies of topics that the source no longer has.
+// Package keptcopies sets aside and deletes the standby's copies of topics that the source no longer has.
 package keptcopies
 
 import (
@@ -16,6 +16,7 @@ import (
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/protocol/source"
+	"tidemark/internal/storage/setaside"
 )
 
 // Node is the broker that drops the copies.
@@ -37,6 +38,8 @@ type Job struct {
 	Name   string
 	Node   Node
 	Mirror Mirror
+	// Copies is nil if nothing can be set aside.
+	Copies *Service
 	// Source lists all topics, and was read for this job.
 	Source *source.Metadata
 	// allows, if not nil, is a further condition for each deletion.
@@ -68,6 +71,21 @@ func (j Job) Run(ctx context.Context, req status.RemovalRequest) (status.Removal
 		}
 		items, ids = append(items, status.RemovedItem{Kind: "topic", Name: name, Detail: detail}), append(ids, t.ID)
 	}
+	kept := len(items)
+	copies, unlisted := j.Copies.List(ctx, j.Name, setaside.Filter{Topics: req.Topics})
+	var keys []setaside.Key
+	for _, c := range copies {
+		switch {
+		case slices.Contains(ids, c.ID): // an attempt to set it aside has failed
+		case len(req.Topics) == 0 && (listed[c.Name] != nil || j.Mirror.SourceLoss() != nil):
+			skipped = append(skipped, c.Name)
+			continue
+		default:
+			detail := fmt.Sprintf("%s, topic id %s; set aside", phrase.Count(int(c.Partitions), "partition"), c.ID)
+			items = append(items, status.RemovedItem{Kind: "topic", Name: c.Name, Detail: detail})
+		}
+		keys = append(keys, c.Key())
+	}
 	for _, name := range req.Topics {
 		if !slices.ContainsFunc(items, func(item status.RemovedItem) bool { return item.Name == name }) {
 			return status.Removal{}, fmt.Errorf("%w: %q is not a read-only copy of a topic that the source of mirror %s has deleted", mirrorconfig.ErrSpec, name, j.Name)
@@ -77,16 +95,33 @@ func (j Job) Run(ctx context.Context, req status.RemovalRequest) (status.Removal
 	if len(skipped) > 0 {
 		out.Message = []string{"Left out, because the source has recreated them or has lost its state: " + phrase.Names(skipped) + ". Name each with --topic to drop it."}
 	}
+	if unlisted != nil || len(copies) == MaxListed {
+		out.Message = append(out.Message,
+			"More copies may have been set aside. Run the command again when all nodes are up.")
+	}
 	if err != nil || req.DryRun {
 		return out, err
 	}
-	for i, item := range items {
+	for i, item := range items[:kept] {
 		if err := j.drop(ctx, ids[i], listed[item.Name]); err != nil {
 			return out, fmt.Errorf("dropped %d of %d copies; cannot drop %s: %w", i, len(items), item.Name, err)
 		}
 		j.announce(item.Name, item.Detail)
 	}
-	return out, nil
+	return out, j.dropSetAside(ctx, keys, items[kept:])
+}
+
+func (j Job) dropSetAside(ctx context.Context, keys []setaside.Key, items []status.RemovedItem) error {
+	if len(keys) == 0 {
+		return nil
+	}
+	if _, err := opRemove.Everywhere(ctx, j.Copies.peers, j.Name, setaside.Filter{Keys: keys}); err != nil {
+		return fmt.Errorf("cannot drop the copies that were set aside on every node; run the command again: %w", err)
+	}
+	for _, item := range items {
+		j.announce(item.Name, item.Detail)
+	}
+	return nil
 }
 
 // listed returns the source's topics by name.

@@ -68,7 +68,7 @@ func TestOnlyOldConfirmedCopiesExpire(t *testing.T) {
 		s.Put(t, keys.Name("old"), meta.NameRecord{ID: id}.Encode())
 		s.Put(t, keys.Partition(id, 0), kept.Encode())
 
-		e := Expiry{Name: "m", Node: s, Mirror: s, ListTopics: s.list, Retention: func() types.Millis { return 30 * day }}
+		e := &Expiry{Name: "m", Node: s, Mirror: s, ListTopics: s.list, Retention: func() types.Millis { return 30 * day }}
 		err := e.dropExpired(t.Context())
 		if want := map[string]int{"expired": 1}[name]; s.deletes != want {
 			t.Errorf("%s: %d topics are deleted (%v)", name, s.deletes, err)

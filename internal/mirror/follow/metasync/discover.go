@@ -249,7 +249,7 @@ func (syncer *Syncer) takeTopics(ctx context.Context, m *source.Metadata) []stri
 	} else {
 		syncer.link.NoteFault(host.SyncTopics, errors.New(words))
 	}
-	syncer.link.Health.Note(host.SyncTopics, scopeNotes(syncer.link.Name, m, f))
+	syncer.link.Health.Note(host.SyncTopics, scopeNotes(syncer.link.Name, m, f, syncer.hasJustChanged))
 	syncer.link.Health.Say(host.SyncTopics, leftOut(left))
 	return names
 }
@@ -295,6 +295,9 @@ func (syncer *Syncer) takeTopic(ctx context.Context, t *source.Topic, configs to
 		}
 		if named, taken := image.NameEntry(t.Name); taken {
 			return false, fmt.Errorf("cannot read the topic's local metadata: %w", named.Fault)
+		}
+		if errors.Is(configs.err, configsDenied(source.CodeUnknownTopicOrPartition)) && syncer.hasJustChanged(t.Name) {
+			return false, nil // it is deleted again, or has not reached all brokers yet
 		}
 		if err := syncer.createTopic(ctx, t, configs, starts); err != nil {
 			return false, err

@@ -106,7 +106,8 @@ func (syncer *Syncer) LossNotes() (notes []verdict.Note) {
 	accept := "if that was intended, run tidemark mirror accept-removals " + syncer.link.Name
 	if lost := syncer.unacceptedTopics(); len(lost) > 0 {
 		notes = append(notes, verdict.Note{Area: verdict.Topics, Level: verdict.Fail, Kind: verdict.Unproven, Fix: "fail over; or, " + accept,
-			Detail: "the source appears to have lost its state: all its topics disappeared at once, including " + phrase.Names(lost)})
+			Detail: "the source appears to have lost its state: most or all of its topics have disappeared, including " +
+				phrase.Names(lost)})
 	}
 	for _, kind := range removalKinds {
 		if held := syncer.guards.held(kind); len(held) > 0 || syncer.isRecorded(kind) {

@@ -65,7 +65,7 @@ func (syncer *Syncer) advertisedNotes(advertised *inspect.Advertised, found *ins
 func (syncer *Syncer) Inspection() *inspect.Findings { return syncer.inspection.Load() }
 
 // scopeNotes reports how many of the source's topics are visible, and which are left out.
-func scopeNotes(mirror string, md *source.Metadata, f *mirrorconfig.Filter) []verdict.Note {
+func scopeNotes(mirror string, md *source.Metadata, f *mirrorconfig.Filter, isNew func(string) bool) []verdict.Note {
 	var unlisted, platform []string
 	filtered, visible := filteredOut(md, f), 0
 	for _, t := range md.Topics {
@@ -76,7 +76,7 @@ func scopeNotes(mirror string, md *source.Metadata, f *mirrorconfig.Filter) []ve
 		if f.IsPlatforms(t.Name) {
 			platform = append(platform, t.Name)
 		}
-		if f.Topic(t.Name) && (t.Code != 0 || len(t.Partitions) == 0) {
+		if f.Topic(t.Name) && (t.Code != 0 || len(t.Partitions) == 0) && !isNew(t.Name) {
 			unlisted = append(unlisted, t.Name)
 		}
 	}

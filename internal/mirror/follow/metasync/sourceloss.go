@@ -22,12 +22,14 @@ import (
 // That may be a deletion or a loss, so the topic itself counts as a kept copy.
 const wipeWindow = 2 * time.Minute
 
-// topicWatch notices when all of the source's topics disappear between two listings.
+// topicWatch compares the listings of the source's topics.
 type topicWatch struct {
 	mu sync.Mutex
 	// guards the following
-	listed  sourceloss.Topics
-	wipedAt time.Time
+	listed   sourceloss.Topics
+	wipedAt  time.Time
+	turnover sourceloss.Turnover
+	changes  topicChanges
 }
 
 // replace stores a listing. If no topic of the previous one is left, it returns that one.
@@ -77,15 +79,19 @@ func canRecord(image *meta.Image) bool {
 
 // ListTopics returns the source's metadata, and notes whether the source has lost its state.
 func (syncer *Syncer) ListTopics(ctx context.Context) (*source.Metadata, error) {
+	askedAt := syncer.link.Node.Now()
 	md, err := syncer.refresh(ctx)
 	if err != nil {
 		return nil, err
 	}
 	link, listed := syncer.link, topicIDs(md)
 	vanished := syncer.topics.replace(listed, clock.Now(link.Ctx))
+	turnedOver := syncer.watchChanges(md, listed, askedAt)
 	switch loss := link.SourceLoss(); {
 	case loss == nil && len(vanished) > 1:
 		syncer.beginLoss(vanished, listed)
+	case loss == nil && len(turnedOver) > 0:
+		syncer.beginLoss(withNames(listed, turnedOver), listed)
 	case loss != nil && len(syncer.lostTopics(loss, listed)) == 0:
 		syncer.warnUnsaved(syncer.endLoss(ctx))
 	}
@@ -102,6 +108,47 @@ func (syncer *Syncer) ListTopics(ctx context.Context) (*source.Metadata, error) 
 		syncer.warnUnsaved(err)
 	}
 	return md, nil
+}
+
+// watchChanges returns the topics that the source has removed one after another, if that now amounts to a loss.
+func (syncer *Syncer) watchChanges(md *source.Metadata, listed sourceloss.Topics, askedAt types.Millis) []string {
+	link, w := syncer.link, &syncer.topics
+	image, filter := link.Node.Image(), link.Filter()
+	mirror, exists := image.Mirror(link.Name)
+	isLost := link.SourceLoss() != nil
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	isOvertaken := askedAt < w.changes.listedAt
+	w.changes.see(md, askedAt, link.Settings().RPOMs)
+	if !exists || isOvertaken {
+		return nil
+	}
+	uncounted := map[string]bool{}
+	for _, t := range md.Topics {
+		if t.Internal {
+			uncounted[t.Name] = true
+		}
+	}
+	if restore := mirror.Record.SourceRestore; restore.Active() { // it replaces its topics
+		for _, t := range restore.Topics {
+			uncounted[t.Name] = true
+		}
+	}
+	lost := w.turnover.Observe(askedAt, listed, func(name string) bool { return !uncounted[name] && filter.Topic(name) })
+	if isLost || image.FeatureLevel(meta.FeatureMetadata) < meta.LevelRecorded { // nothing is set aside then
+		w.turnover.Forget()
+		return nil
+	}
+	return lost
+}
+
+// withNames adds topics with any id to a listing.
+func withNames(listed sourceloss.Topics, names []string) sourceloss.Topics {
+	all := maps.Clone(listed)
+	for _, name := range names {
+		all[name] = types.TopicID{}
+	}
+	return all
 }
 
 func topicIDs(md *source.Metadata) sourceloss.Topics {
@@ -125,7 +172,8 @@ func (syncer *Syncer) beginLoss(vanished, listed sourceloss.Topics) {
 		}
 	}
 	if lost := syncer.lostTopics(loss, listed); len(lost) > 0 && link.UnsavedLoss.CompareAndSwap(nil, loss) {
-		syncer.emit(eventlog.SourceStateLost, "", fmt.Sprintf("all topics disappeared from the source at once (%s); nothing is removed here", phrase.Names(lost)))
+		syncer.emit(eventlog.SourceStateLost, "", fmt.Sprintf(
+			"most or all topics have disappeared from the source (%s); nothing is removed here", phrase.Names(lost)))
 	}
 }
 

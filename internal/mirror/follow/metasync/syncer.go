@@ -44,6 +44,7 @@ func New(link *host.Link, copiers *copier.Set) *Syncer {
 	syncer := &Syncer{link: link, copiers: copiers, woken: make(chan struct{}, 1), inspectDue: make(chan struct{}, 1)}
 	syncer.guards.byKind = map[removalKind]*sourceloss.Guard{}
 	syncer.topics.listed = syncer.lastListing(link.Node.Image())
+	syncer.topics.turnover.Observe(link.Node.Now()-1, syncer.topics.listed, func(string) bool { return true })
 	syncer.access = syncer.accessSyncs()
 	return syncer
 }

@@ -141,7 +141,7 @@ func (c *Collector) addSyncs(e *verdict.Evidence, image *meta.Image) {
 func Assess(st *status.Status, scoped bool, r *Collector, image *meta.Image, nodes []*peer.NodeEvidence,
 	obstacles []verdict.Note, now types.Millis) {
 	e := verdict.Evidence{Mirror: st.Mirror, At: now, Partitions: make([]verdict.Partition, 0, len(st.Partitions))}
-	var deleted []string
+	var deleted, changing []string
 	promotedAt, onlyAtSource := types.NoTimestamp, int64(0)
 	for i := range st.Partitions {
 		p := &st.Partitions[i]
@@ -159,11 +159,18 @@ func Assess(st *status.Status, scoped bool, r *Collector, image *meta.Image, nod
 			at = cmp.Or(p.Promotion.At, now)
 			promotedAt = max(promotedAt, at)
 		}
+		evidence := partitionEvidence(p, at)
+		p.Changing = r.isChanging(image, p, evidence)
+		if p.Changing {
+			changing = append(changing, p.Topic)
+			continue
+		}
 		// A topic that failed over alone has left the scope of a mirror that still runs.
 		if p.Promotion == nil || st.State == status.StateStopped || st.State == status.StateStopping || scoped {
-			e.Partitions = append(e.Partitions, partitionEvidence(p, at))
+			e.Partitions = append(e.Partitions, evidence)
 		}
 	}
+	e.Changing = len(changing)
 	if st.State == status.StateStopped && promotedAt > 0 {
 		e.At = promotedAt
 	}
@@ -187,11 +194,6 @@ func Assess(st *status.Status, scoped bool, r *Collector, image *meta.Image, nod
 		e.Notes = append(e.Notes, verdict.Note{Area: verdict.Groups, Level: verdict.Fail, Kind: verdict.Unproven, Fix: "tidemark cluster status",
 			Detail: phrase.Count(silent, "broker") + " here did not report (unreachable, or an older version)"})
 	}
-	if len(deleted) > 0 {
-		e.Notes = append(e.Notes, verdict.Note{Area: verdict.Topics, Level: verdict.Warn,
-			Fix:    fmt.Sprintf("to restore them, see `tidemark mirror history %s`; if the deletion was intended, run `tidemark mirror drop-kept %[1]s`", st.Mirror),
-			Detail: "deleted at the source and kept here: " + phrase.Names(deleted)})
-	}
 	if onlyAtSource > 0 && st.State == status.StateStopped {
 		e.Notes = append(e.Notes, verdict.Note{Area: verdict.Data, Level: verdict.Fail, Summary: true, Fix: "tidemark mirror status " + st.Mirror,
 			Detail: "the old source has up to " + phrase.Count(onlyAtSource, "record") + " that were not mirrored"})
@@ -200,8 +202,8 @@ func Assess(st *status.Status, scoped bool, r *Collector, image *meta.Image, nod
 		e.Notes = append(e.Notes, verdict.Note{Area: verdict.Data, Level: verdict.Fail, Fix: "tidemark mirror verify " + st.Mirror,
 			Detail: fmt.Sprintf("the verification of %s found differences in %s", status.UTC(v.Ended), phrase.Count(v.Different, "partition"))})
 	}
-	e.Notes = slices.Concat(e.Notes, obstacles, replicationNotes(image, st.Partitions), internalReplicaNotes(image),
-		restoreNotes(image, st), clockNotes(nodes))
+	e.Notes = slices.Concat(e.Notes, changingNotes(changing), keptNotes(deleted), obstacles,
+		replicationNotes(image, st.Partitions), internalReplicaNotes(image), restoreNotes(image, st), clockNotes(nodes))
 	e.Notes = withRoutingSummary(e.Notes, nodes)
 	check := verdict.Assess(e)
 	st.Verdict, st.Readiness = &check.Verdict, check.Items

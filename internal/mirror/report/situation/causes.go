@@ -64,7 +64,7 @@ func (f Facts) partitionCauses(sourceAway bool) []status.Cause {
 		}
 		c := &list[at]
 		c.Partitions++
-		routine := p.Kept || code == core.SourceThrottled || code == core.SourceLeaderMoved && !unproven
+		routine := p.Kept || p.Changing || code == core.SourceThrottled || code == core.SourceLeaderMoved && !unproven
 		if !routine {
 			c.Level = verdict.Fail
 		}
@@ -79,7 +79,7 @@ func (f Facts) partitionCauses(sourceAway bool) []status.Cause {
 
 // wayOut completes the commands in the advice for a reason, so that they run as printed.
 func (f Facts) wayOut(p *status.PartitionStatus, code core.Reason) string {
-	if code == core.SourceTopicGone && !p.Kept { // the source has lost its state, which a note explains
+	if p.Changing || code == core.SourceTopicGone && !p.Kept { // in the latter case, a note explains the source's loss
 		return ""
 	}
 	return strings.NewReplacer("topic delete T", "topic delete "+p.Topic, "NAME", f.Status.Mirror, "--topic T", "--topic="+p.Topic).Replace(code.WayOut())

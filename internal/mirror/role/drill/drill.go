@@ -129,6 +129,10 @@ func (svc *Service) planDrill(name string, r status.DrillRequest) (*drill, error
 			d.report.Message = append(d.report.Message, "Topic "+t.Record.Name+" is not forked: the source deleted it, and its copy has been failed over.")
 			continue
 		}
+		if svc.isLeftOut(image, name, t) {
+			d.report.Message = append(d.report.Message, "Topic "+t.Record.Name+" is not forked: the source deleted it.")
+			continue
+		}
 		if err := d.addTopic(image, t); err != nil {
 			return nil, err
 		}
@@ -139,8 +143,16 @@ func (svc *Service) planDrill(name string, r status.DrillRequest) (*drill, error
 	return d, nil
 }
 
+// isLeftOut reports whether a topic is a kept copy that a failover would set aside.
+func (svc *Service) isLeftOut(image *meta.Image, mirror string, t *meta.Topic) bool {
+	e, exists := image.Mirror(mirror)
+	first, _ := image.Partition(t.ID, 0)
+	return exists && e.Record.SourceLoss == nil && sourceloss.IsKept(nil, t.Record.Name, first) &&
+		svc.env.Past != nil && image.FeatureLevel(meta.FeatureMetadata) >= meta.LevelRecorded
+}
+
 // addTopic adds one topic of the mirror. Its partitions must be mirroring, unless the source has
-// deleted or recreated it: a failover promotes such copies too.
+// deleted or recreated it: a failover promotes the copies that it does not set aside.
 func (d *drill) addTopic(image *meta.Image, t *meta.Topic) error {
 	out := &drilledTopic{name: d.report.Prefix + t.Record.Name, id: d.svc.env.IDs.FreshTopic(), configs: maps.Clone(t.Record.Configs)}
 	if err := control.ValidTopicName(out.name); err != nil {

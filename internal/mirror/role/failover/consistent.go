@@ -227,8 +227,24 @@ func (svc *Service) findCutWithin(ctx context.Context, name string, topics []str
 	if c.cuts, c.groups, err = r.history.Decide(c.facts); err != nil {
 		return nil, fmt.Errorf("mirror %s: %w: %w", name, err, status.ErrState)
 	}
-	c.id = core.CutsID(c.facts, c.cuts)
+	if len(topics) > 0 || svc.env.Node.Image().FeatureLevel(meta.FeatureMetadata) < meta.LevelRecorded {
+		isKept = func(types.TopicPartition) bool { return false }
+	}
+	c.id = c.idWithout(isKept)
 	return c, nil
+}
+
+// idWithout leaves out the kept copies, so that a previewed plan still holds after they have been set aside.
+func (c *consistent) idWithout(isKept func(types.TopicPartition) bool) string {
+	var facts []core.TxnFacts
+	var cuts []types.Offset
+	for i := range c.facts {
+		if !isKept(c.facts[i].TopicPartition) || c.cuts[i] < c.facts[i].End {
+			facts = append(facts, c.facts[i])
+			cuts = append(cuts, c.cuts[i])
+		}
+	}
+	return core.CutsID(facts, cuts)
 }
 
 // askTxns collects the leaders' facts. Unless p.Earliest is set, it fails if a partition is missing.

@@ -1,6 +1,7 @@
 package failover
 
 import (
+	"context"
 	"testing"
 
 	"tidemark/internal/core/meta"
@@ -31,5 +32,13 @@ func newTestFailover(t *testing.T, o host.Options) *Service {
 	openTxns := opentxns.New(opentxns.Deps{Node: env.Node, Peers: peers, Producers: producers, LedHere: env.LedHere, Emit: env.Emit, Logger: env.Logger})
 	history := exactlyonce.New(link, copiers, groups, nil, nil)
 	promoter := (&Service{openTxns: openTxns}).NewPromoter(link, copiers, promotions, groups, history)
-	return New(Deps{Env: env, Peers: peers, OpenTransactions: openTxns, Routes: route.New(route.Deps{Node: env.Node}), Promoter: func(string) *Promoter { return promoter }})
+	return New(Deps{
+		Env: env, Peers: peers, OpenTransactions: openTxns, Routes: route.New(route.Deps{Node: env.Node}),
+		Promoter: func(string) *Promoter { return promoter }, Deleted: noneDeleted{},
+	})
 }
+
+// noneDeleted is a source that has deleted no topic.
+type noneDeleted struct{ Deleted }
+
+func (noneDeleted) LeaveOut(context.Context, string) {}

@@ -2,10 +2,13 @@ package failover
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/phrase"
+	"tidemark/internal/core/standby/note"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/peer"
@@ -25,6 +28,11 @@ func (svc *Service) FailoverOf(ctx context.Context, name string, o status.Failov
 		return status.Status{}, err
 	}
 	defer resume()
+	if err := svc.mayFailOver(name, o); errors.Is(err, mirrorconfig.ErrSpec) {
+		return status.Status{}, fmt.Errorf("%w%s", err, svc.deleted.Advice(ctx, name, o.Topics))
+	} else if err == nil && len(o.Topics) == 0 {
+		svc.deleted.LeaveOut(ctx, name)
+	}
 	defer svc.routes.Reserve(name)()
 	moveAddresses := sync.OnceValue(func() *status.Route { return svc.routes.Promoted(ctx, name, o.Topics) })
 	notify := o.Usable
@@ -37,7 +45,25 @@ func (svc *Service) FailoverOf(ctx context.Context, name string, o status.Failov
 	if err == nil {
 		st.AddRoute(moveAddresses())
 	}
+	if err == nil && len(o.Topics) == 0 {
+		st.Add(svc.deleted.Findings(ctx, name), promotedCopies(st.Partitions))
+	}
 	return st, err
+}
+
+// promotedCopies names the deleted topics that could not be left out.
+func promotedCopies(partitions []status.PartitionStatus) []note.Note {
+	var topics []string
+	for _, p := range partitions {
+		if p.Loss != nil && p.Loss.SourceDeleted {
+			topics = append(topics, p.Topic)
+		}
+	}
+	if len(topics) == 0 {
+		return nil
+	}
+	return note.Warning.Of("kept-copies").For("The source had deleted these topics, which are now writable here: " +
+		phrase.Names(topics) + ". Delete those that you do not need.")
 }
 
 // stop decides the failover of a whole mirror. The source's addresses are cut while it is promoted.

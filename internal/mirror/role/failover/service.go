@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/note"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/peer"
 	"tidemark/internal/mirror/status"
@@ -20,6 +21,17 @@ type Deps struct {
 	Status           func(ctx context.Context, mirror string, topics []string) (status.Status, error)
 	Routes           Routes
 	OpenTransactions *opentxns.Service
+	Deleted          Deleted
+}
+
+// Deleted handles the topics that the source has deleted.
+type Deleted interface {
+	// LeaveOut sets the kept copies aside. One for which that fails is promoted with the other topics.
+	LeaveOut(ctx context.Context, mirror string)
+	// Findings names the topics that were set aside recently.
+	Findings(ctx context.Context, mirror string) []note.Note
+	// Advice is a clause that says how to restore those of the topics that were set aside, or is empty.
+	Advice(ctx context.Context, mirror string, topics []string) string
 }
 
 // Routes moves the source's broker addresses; see package route.
@@ -38,6 +50,7 @@ type Service struct {
 	env        *host.Env
 	peers      *peer.Router
 	routes     Routes
+	deleted    Deleted
 	openTxns   *opentxns.Service
 	promoterOf func(mirror string) *Promoter
 	statusOf   func(ctx context.Context, mirror string, topics []string) (status.Status, error)
@@ -46,6 +59,7 @@ type Service struct {
 // New returns the service and registers its operations with d.Peers.
 func New(d Deps) *Service {
 	svc := &Service{env: d.Env, peers: d.Peers, routes: d.Routes, openTxns: d.OpenTransactions, promoterOf: d.Promoter, statusOf: d.Status}
+	svc.deleted = d.Deleted
 	d.Peers.Handle(peer.OpPromote, svc.promoteHere)
 	d.Peers.Handle(opAwaitUsable, svc.awaitUsableHere)
 	d.Peers.Handle(peer.OpTxns, svc.txnsHere)

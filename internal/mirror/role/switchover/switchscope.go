@@ -47,6 +47,10 @@ func (s *sides) keptPlan() []string {
 	if len(s.kept) == 0 {
 		return nil
 	}
+	if len(s.list) > 0 && s.svc.env.Node.Image().FeatureLevel(meta.FeatureMetadata) >= meta.LevelRecorded {
+		return []string{fmt.Sprintf("The kept copies of deleted topics (%s) would be set aside.",
+			phrase.Count(len(s.kept), "partition"))}
+	}
 	return []string{fmt.Sprintf("The kept copies of deleted topics (%s) would become writable too; `tidemark mirror drop-kept %s` drops them.", phrase.Count(len(s.kept), "partition"), s.name)}
 }
 

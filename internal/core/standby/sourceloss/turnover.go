@@ -1,0 +1,115 @@
+package sourceloss
+
+import (
+	"math"
+	"slices"
+
+	"tidemark/internal/core/types"
+)
+
+// turnoverMs is how long a topic's removal counts, and how old a topic must be to count as lasting.
+const turnoverMs types.Millis = 24 * 3600 * 1000
+
+// Turnover notices when a source's topics are deleted or recreated one after another until they amount to a loss.
+// The zero value has seen no topic.
+type Turnover struct {
+	live map[string]member
+	// removed is sorted by the time of the removal.
+	removed []member
+}
+
+type member struct {
+	name              string
+	id                types.TopicID
+	seenAt, removedAt types.Millis
+}
+
+// Observe takes a listing of the source, of which only the topics in scope count. It returns the topics that were
+// removed in the last day if they are all that there were, or ten or more and most of the lasting ones.
+func (t *Turnover) Observe(now types.Millis, listed Topics, inScope func(name string) bool) (lost []string) {
+	t.update(now, listed, inScope)
+	if !t.tookAll() && !t.tookMost() {
+		return nil
+	}
+	for _, m := range t.removed {
+		lost = append(lost, m.name)
+	}
+	slices.Sort(lost)
+	t.Forget()
+	return slices.Compact(lost)
+}
+
+// Forget stops counting the removals so far.
+func (t *Turnover) Forget() { t.removed = nil }
+
+func (t *Turnover) update(now types.Millis, listed Topics, inScope func(string) bool) {
+	if t.live == nil {
+		t.live = map[string]member{}
+	}
+	for name, m := range t.live {
+		if !listed.Has(name, m.id) {
+			m.removedAt = now
+			t.removed = append(t.removed, m)
+			delete(t.live, name)
+		} else if !inScope(name) {
+			delete(t.live, name)
+		}
+	}
+	t.removed = slices.DeleteFunc(t.removed, func(m member) bool {
+		isBack := listed.Has(m.name, m.id) // a broker had stale metadata
+		if isBack && inScope(m.name) {
+			t.live[m.name] = m
+		}
+		return isBack || now-m.removedAt > turnoverMs || !inScope(m.name)
+	})
+	for name, id := range listed {
+		m, known := t.live[name]
+		if !known && !inScope(name) {
+			continue
+		}
+		if !known {
+			m = member{name: name, seenAt: now}
+		}
+		m.id = id
+		t.live[name] = m
+	}
+}
+
+// tookAll reports whether there were several topics at the time of one removal, of which none is left.
+func (t *Turnover) tookAll() bool {
+	oldest := types.Millis(math.MaxInt64)
+	for _, m := range t.live {
+		oldest = min(oldest, m.seenAt)
+	}
+	// went is the time of the last removal so far that no live topic is older than.
+	went := types.Millis(-1)
+	for _, m := range t.removed {
+		if m.seenAt < went {
+			return true
+		}
+		if m.removedAt <= oldest {
+			went = m.removedAt
+		}
+	}
+	return false
+}
+
+// tookMost counts the topics that were a day old at the first of the removals.
+func (t *Turnover) tookMost() bool {
+	if len(t.removed) < bulk {
+		return false
+	}
+	isLasting := func(m member) bool { return t.removed[0].removedAt-m.seenAt >= turnoverMs }
+	removed, left := 0, 0
+	for _, m := range t.removed {
+		if isLasting(m) {
+			removed++
+		}
+	}
+	for _, m := range t.live {
+		if isLasting(m) {
+			left++
+		}
+	}
+	return removed >= bulk && removed > left
+}

@@ -1,0 +1,100 @@
+package sourceloss
+
+import (
+	"fmt"
+	"testing"
+
+	"tidemark/internal/core/types"
+)
+
+// cluster is a source whose listings a Turnover sees.
+type cluster struct {
+	Turnover
+	now    types.Millis
+	topics Topics
+	ids    int
+	// lost is the first loss that was reported.
+	lost []string
+}
+
+func newCluster(topics int) *cluster {
+	c := &cluster{now: 1, topics: Topics{"__consumer_offsets": {}}}
+	for i := range topics {
+		c.create(fmt.Sprint("t", i))
+	}
+	c.pass(0)
+	return c
+}
+
+func (c *cluster) create(name string) {
+	c.ids++
+	c.topics[name] = types.TopicID{1, byte(c.ids), byte(c.ids >> 8)}
+}
+
+func (c *cluster) pass(d types.Millis) {
+	c.now += d
+	lost := c.Observe(c.now, c.topics, func(name string) bool { return name != "__consumer_offsets" })
+	if c.lost == nil {
+		c.lost = lost
+	}
+}
+
+func (c *cluster) recreate(from, to int, pause types.Millis) {
+	for i := from; i < to; i++ {
+		c.create(fmt.Sprint("t", i))
+		c.pass(pause)
+	}
+}
+
+func TestTurnover(t *testing.T) {
+	const minute, day = types.Millis(60_000), turnoverMs
+	for name, c := range map[string]struct {
+		topics int
+		change func(*cluster)
+		lost   int
+	}{
+		"all are recreated in turn": {5, func(c *cluster) { c.recreate(0, 5, minute) }, 5},
+		"all are deleted at once": {3, func(c *cluster) {
+			c.topics = Topics{"__consumer_offsets": {}}
+			c.pass(minute)
+		}, 3},
+		"most of the lasting ones":  {30, func(c *cluster) { c.pass(day); c.recreate(0, 29, minute) }, 16},
+		"half of the lasting ones":  {30, func(c *cluster) { c.pass(day); c.recreate(0, 15, minute) }, 0},
+		"most, but fewer than ten":  {10, func(c *cluster) { c.pass(day); c.recreate(0, 9, minute) }, 0},
+		"all, over several days":    {30, func(c *cluster) { c.pass(day); c.recreate(0, 30, day/5) }, 0},
+		"the only topic, each hour": {1, func(c *cluster) { c.recreate(0, 1, minute); c.recreate(0, 1, 60*minute) }, 0},
+		"the oldest ones": {2, func(c *cluster) {
+			c.create("newer")
+			c.pass(minute)
+			c.recreate(0, 2, minute)
+		}, 0},
+		"short-lived topics outnumber the others": {18, func(c *cluster) {
+			for range 200 {
+				c.recreate(3, 18, minute)
+			}
+		}, 0},
+		"stale listings miss each in turn": {2, func(c *cluster) {
+			for _, name := range []string{"t0", "t1"} {
+				id := c.topics[name]
+				delete(c.topics, name)
+				c.pass(minute)
+				c.topics[name] = id
+				c.pass(minute)
+			}
+		}, 0},
+		"all, after the only topic was replaced": {1, func(c *cluster) {
+			delete(c.topics, "t0")
+			c.pass(minute)
+			c.create("t1")
+			c.create("t2")
+			c.pass(minute)
+			c.recreate(1, 3, minute)
+		}, 3},
+	} {
+		source := newCluster(c.topics)
+		c.change(source)
+		if len(source.lost) != c.lost {
+			t.Errorf("%s: %q count as lost, want %d", name, source.lost, c.lost)
+		}
+	}
+}
