@@ -243,9 +243,9 @@ flink: $(BIN) jars ## Flink and Spark through crashes, a lost tail, a switchover
 archive: $(BIN) ## the archive against SeaweedFS on loopback
 	$(TEST) -tags s3 -timeout 15m ./test/archive/
 
-soak: $(BIN) jars ## a standby of Apache Kafka under mixed traffic and operations for T (default 1h); fails if memory or stored data keeps growing. LOGS=DIR keeps profiles
+soak: $(BIN) jars ## a standby of Apache Kafka under mixed traffic and operations for T (default 1h); fails if memory or stored data keeps growing. F=Soak or F=Year runs one of its two tests, and LOGS=DIR keeps profiles
 	TIDEMARK_SOAK_TIME=$(if $(filter file,$(origin T)),1h,$(T)) $(JARS) \
-	  $(TEST) -tags kafka,soak -timeout 0 -v $(if $(LOGS),-artifacts -outputdir $(LOGS)) ./test/scale/soak/
+	  $(TEST) -tags kafka,soak -timeout 0 -v -run '^Test$(F)' $(if $(LOGS),-artifacts -outputdir $(LOGS)) ./test/scale/soak/
 
 V ?= 2.1 2.8 3.9
 kafka-versions: $(BIN) $(FIRST_RELEASE_BIN) ## TestVersions* against older Kafka (V, default "2.1 2.8 3.9"), with upgrades and a KRaft migration; F narrows the test name

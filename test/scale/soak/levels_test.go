@@ -73,6 +73,30 @@ func growth(levels [periods]sample) (problems []string) {
 	return problems
 }
 
+// growthSinceHalfTime describes each series that ends more than a fifth and its slack above its middle period.
+func growthSinceHalfTime(levels [periods]sample) (problems []string) {
+	half, end := levels[periods/2], levels[periods-1]
+	for i, s := range series {
+		if end.values[i] > half.values[i]*1.2+s.slack {
+			problems = append(problems,
+				fmt.Sprintf("%s has grown from %.1f to %.1f", s.name, half.values[i], end.values[i]))
+		}
+	}
+	return problems
+}
+
+func TestGrowthSinceHalfTimeIsFound(t *testing.T) {
+	for end, problems := range map[float64]int{11_900: 0, 13_000: len(series)} {
+		var levels [periods]sample
+		for i := range series {
+			levels[periods/2].values[i], levels[periods-1].values[i] = 10_000, end
+		}
+		if got := growthSinceHalfTime(levels); len(got) != problems {
+			t.Errorf("with %g at the end: %q", end, got)
+		}
+	}
+}
+
 func TestGrowthIsFound(t *testing.T) {
 	for name, c := range map[string]struct {
 		goroutines func(minute int) int

@@ -94,7 +94,9 @@ func (s *site) sample(ctx context.Context, at time.Duration) sample {
 	must.NoError(s.t, err)
 	database := float64(len(bytes.TrimRight(file, "\x00"))) / 1024 // without the space allocated ahead
 	vault, _ := s.usage("vault")
-	history, _ := s.usage("history/segments")
+	removed, _ := s.usage("history/segments")
+	setAside, _ := s.usage("history/set-aside")
+	history := removed + setAside
 	_, files := s.usage(".")
 	return sample{at: at, values: [len(series)]float64{
 		process.ResidentMiB(s.t, s.standby.PID()), metric("go_memstats_heap_alloc_bytes") / (1 << 20), metric("go_goroutines"), metric("process_open_fds"),

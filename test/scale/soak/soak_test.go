@@ -43,7 +43,6 @@ var (
 		"offsets.retention.minutes=2", "offsets.retention.check.interval.ms=10000", "offsets.topic.num.partitions=2", "offsets.topic.segment.bytes=65536",
 		"log.cleaner.delete.retention.ms=60000", "producer.id.expiration.ms=120000", "transactional.id.expiration.ms=120000",
 		"http.pprof.enable=true",
-		"gap.policy=continue", // on a busy machine, Kafka's restart can outlast the retention
 	}
 )
 
@@ -55,30 +54,47 @@ type site struct {
 	admin   *kadm.Client
 	standby *process.Node
 	token   string
+	// replicas is the replication factor of new topics at Kafka.
+	replicas int16
+}
+
+// startKafka returns a site without a standby.
+func startKafka(t *testing.T, o cluster.Options) *site {
+	o.Authorizer = true
+	s := &site{t: t, token: rand.Text(), kafka: cluster.Start(t, o), replicas: int16(max(o.Brokers, 1))}
+	s.client = kclient.New(t, s.kafka.AdminBootstrap())
+	s.admin = kadm.NewClient(s.client)
+	return s
+}
+
+// newNode prepares a node that logs to a file among the test's artifacts.
+func (s *site) newNode(name, command string, args ...string) *process.Node {
+	n, tokenFile := process.NewNode(s.t, process.Binary(s.t, "soak")), filepath.Join(s.t.TempDir(), "token")
+	must.NoError(s.t, os.WriteFile(tokenFile, []byte(s.token), 0o600))
+	n.Env = []string{"TIDEMARK_TOKEN_FILE=" + tokenFile}
+	n.LogFile = filepath.Join(s.t.ArtifactDir(), name+".log")
+	return n.SetCommand(command, args...).Set(standbySettings...).Set("http.token.file=" + tokenFile)
 }
 
 func startSite(t *testing.T) *site {
-	s := &site{t: t, token: rand.Text(), standby: process.NewNode(t, process.Binary(t, "soak"))}
-	s.kafka = cluster.Start(t, cluster.Options{Authorizer: true, Props: kafkaSettings})
-	s.client = kclient.New(t, s.kafka.AdminBootstrap())
-	s.admin = kadm.NewClient(s.client)
-	tokenFile := filepath.Join(t.TempDir(), "token")
-	must.NoError(t, os.WriteFile(tokenFile, []byte(s.token), 0o600))
-	s.standby.Env = []string{"TIDEMARK_TOKEN_FILE=" + tokenFile}
-	s.standby.LogFile = filepath.Join(t.ArtifactDir(), "standby.log")
-	s.standby.SetCommand("standby", "--source", s.kafka.AdminBootstrap()).Set(standbySettings...).Set("http.token.file=" + tokenFile)
+	s := startKafka(t, cluster.Options{Props: kafkaSettings})
+	s.standby = s.newNode("standby", "standby", "--source", s.kafka.AdminBootstrap())
 	s.standby.StartReady()
 	return s
+}
+
+func runLength(t *testing.T) time.Duration {
+	length, err := time.ParseDuration(cmp.Or(os.Getenv("TIDEMARK_SOAK_TIME"), "1h"))
+	if err != nil || length < roundEvery {
+		t.Fatalf("TIDEMARK_SOAK_TIME must be a duration of at least %s: %v", roundEvery, err)
+	}
+	return length
 }
 
 // TestSoak runs for TIDEMARK_SOAK_TIME. Pauses and crashes of Kafka end after three of the five
 // periods: they renew the mirror's sessions, which would hide what grows within one.
 func TestSoak(t *testing.T) {
-	length, err := time.ParseDuration(cmp.Or(os.Getenv("TIDEMARK_SOAK_TIME"), "1h"))
-	if err != nil || length < roundEvery {
-		t.Fatalf("TIDEMARK_SOAK_TIME must be a duration of at least %s: %v", roundEvery, err)
-	}
-	s := startSite(t)
+	length, s := runLength(t), startSite(t)
 	stopTraffic := s.startTraffic()
 	s.standby.Run("mirror", "wait", mirror, "--for", "mirroring")
 

@@ -34,7 +34,7 @@ func (s *site) createTopic(ctx context.Context, name string, partitions int32, s
 	for key, value := range settings {
 		configs[key] = &value
 	}
-	_, err := s.admin.CreateTopic(ctx, partitions, 1, configs, name)
+	_, err := s.admin.CreateTopic(ctx, partitions, s.replicas, configs, name)
 	return err
 }
 
