@@ -158,3 +158,17 @@ func TestASlowTopicIsRenumberedOnlyOnceItHasAMode(t *testing.T) {
 		t.Errorf("after %d plans: %+v", len(series), got)
 	}
 }
+
+func TestADefaultReplacesTheSettingThatAnAbortedReturnHasLeft(t *testing.T) {
+	for name, present := range map[string]map[string]string{"first": nil, "after an abort": {writeback.MaxBytes: "1000"}} {
+		s := newSite(prefix)
+		s.Defaults = []Default{{Setting: meta.ReturnSetting{Key: "message.max.bytes", After: "1000"}, TopicKey: writeback.MaxBytes}}
+		s.target.Configs.Inherited[writeback.MaxBytes] = "2000"
+		s.target.Configs.Wanted = map[string]string{writeback.MaxBytes: "1000"}
+		s.target.Configs.Set = present
+		s.request.Carry = []string{meta.CarryChanges}
+		if got := s.plan().Return.Topics[0].Defaulted; !slices.Equal(got, []string{writeback.MaxBytes}) {
+			t.Errorf("%s: the return leaves %q to the defaults", name, got)
+		}
+	}
+}

@@ -125,7 +125,11 @@ func (t *topic) planSettings(f writeback.Forecast) {
 	}
 	after := writeback.Values(plan.Settings, writeback.After)
 	for _, key := range slices.Sorted(maps.Keys(defaults)) {
-		if !slices.Contains(t.OwnKeys, key) && writeback.IsApplied(after[key], new(defaults[key])) {
+		value, changes := after[key]
+		if present, isSet := final.Set[key]; isSet && !changes { // an aborted return has given it to the topic
+			value = &present
+		}
+		if !slices.Contains(t.OwnKeys, key) && writeback.IsApplied(value, new(defaults[key])) {
 			plan.Defaulted = append(plan.Defaulted, key)
 		}
 	}
