@@ -18,8 +18,7 @@ import (
 func TestOneReplayCoversARestore(t *testing.T) {
 	t.Parallel()
 	old := harness.Values("old", 10)
-	src := harness.StartBroker(t)
-	standby := startStandby(t, append(quickHistory(), belowLevel10())...) // so that it keeps the recreated topic's copy
+	src, standby := harness.StartBroker(t), startStandby(t, quickHistory()...)
 	for _, topic := range []string{"orders", "recreated"} {
 		src.CreateTopic(t, topic, 1, nil)
 		src.Produce(t, topic, 0, old...)
@@ -40,6 +39,7 @@ func TestOneReplayCoversARestore(t *testing.T) {
 	}
 	src.CreateTopic(t, "recreated", 1, nil)
 	src.Produce(t, "recreated", 0, "in-the-successor")
+	awaitEnd(t, standby, "recreated", 0, 1) // the earlier copy has been set aside
 	var first, second reports.SourceRestorePlan
 	if op.json(&first, append(restore, "--replace", "recreated", "--dry-run")...); first.Topics[1].Newer != 2 {
 		t.Errorf("the preview must count one record at the standby and one at the source: %+v", first.Topics[1])

@@ -133,7 +133,7 @@ func TestRecreatedTopicIsMirroredAgain(t *testing.T) {
 	}
 }
 
-func TestRestoreAtTheSourceNamesTheLaterRecordsOfASetAsideCopy(t *testing.T) {
+func TestRestoreAtTheSourceCountsTheLaterRecordsOfASetAsideCopy(t *testing.T) {
 	t.Parallel()
 	standby := startStandby(t, append(quickHistory(), fewOffsets)...)
 	source, op := mirrorTopics(t, standby, "in", "orders"), operate(t, standby)
@@ -144,7 +144,7 @@ func TestRestoreAtTheSourceNamesTheLaterRecordsOfASetAsideCopy(t *testing.T) {
 	awaitEnd(t, standby, "orders", 0, 1)
 	restore := []string{"mirror", "restore", "m", "--to-source", "--replace", "orders", "--at"}
 	out, said := op.run(append(restore, at, "--dry-run")...)
-	requireText(t, strings.Join(strings.Fields(out+said), " "), "got up to 2 records after that time")
+	requireText(t, strings.Join(strings.Fields(out+said), " "), "Kafka loses up to 3 records")
 
 	op.run(append(restore, mirrorstatus.TimeText(deletionsIn(t, standby)[0].Before), "--yes")...)
 	wantRestored(t, source, "orders", []string{"old", "old", "old", "later", "later"})

@@ -159,7 +159,6 @@ func (s *Service) planFromHistory(ctx context.Context, mirror string, r status.R
 		p.Warnings = append(p.Warnings, "Groups may be behind or missing: "+state.staleness("group offsets")+".")
 	}
 	p.warn()
-	s.warnOfLaterRecords(ctx, p)
 	return p, nil
 }
 

@@ -85,40 +85,6 @@ func offersOf(copies []*keptcopies.Copy, topic types.TopicID) map[meta.Partition
 	return offers
 }
 
-// warnOfLaterRecords names the topics that got more records before they were deleted. A restore at the source saves
-// the newer records of the topics that exist on either cluster, but not these.
-func (s *Service) warnOfLaterRecords(ctx context.Context, p *plan) {
-	gone := map[types.TopicID]plannedTopic{}
-	for _, t := range p.topics {
-		if !s.d.Node.Image().Known(t.ID) {
-			gone[t.ID] = t
-		}
-	}
-	if len(gone) == 0 {
-		return
-	}
-	copies, _ := s.d.SetAside.List(ctx, p.Mirror, setaside.Filter{Since: p.At}) // missing nodes have been reported
-	for _, c := range copies {
-		t, isRestored := gone[c.ID]
-		if !isRestored {
-			continue
-		}
-		var later int64
-		for id, offers := range offersOf([]*keptcopies.Copy{c}, c.ID) {
-			best, _ := choose(offers, true)
-			if int(id.Number) < len(t.partitions) {
-				best.Start = max(best.Start, t.partitions[id.Number].End)
-			}
-			later += int64(max(best.End-best.Start, 0))
-		}
-		if later > 0 {
-			p.addWarning(note.Loss.Of("set-aside"), fmt.Sprintf("Topic %s got up to %s after that time and before "+
-				"its deletion, which no replay brings back. To read them, run `%s`.",
-				c.Name, phrase.Count(later, "record"), changeOf(c).Command))
-		}
-	}
-}
-
 func changeOf(c *keptcopies.Copy) status.DestructiveChange {
 	n := history.Notice{Mirror: c.Mirror, Kind: history.TopicDeleted, Topic: c.Name, Before: c.Before}
 	return status.DestructiveChange{At: c.DeletedAt, Before: c.Before, Kind: n.Kind, Topic: c.Name, Size: c.Records(),

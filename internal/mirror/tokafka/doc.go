@@ -2,6 +2,6 @@
 // the restore at the source.
 //
 // It may import: mirror/host, mirror/mirrorconfig, mirror/peer, mirror/status, mirror/follow/topicconfig,
-// mirror/follow/inherit, mirror/follow/expiry, mirror/report/briefing, mirror/report/situation, mirror/role/aclfence,
-// mirror/txn/opentxns.
+// mirror/follow/inherit, mirror/follow/expiry, mirror/follow/keptcopies, mirror/report/briefing,
+// mirror/report/situation, mirror/role/aclfence, mirror/txn/opentxns.
 package tokafka

@@ -60,6 +60,11 @@ func (d *restoreDriver) saveReplaced(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	setAside, savedAside, err := d.saveSetAside(ctx)
+	if err != nil {
+		return err
+	}
+	saved.Results = append(saved.Results, savedAside.Results...)
 	image, notes := d.env.Node.Image(), findings.LaterGroups.Naming(later...)
 	return d.update(ctx, func(r *meta.Return) {
 		// A new id gives the copy new producers, and makes the leaders forget the previous attempt.
@@ -69,6 +74,9 @@ func (d *restoreDriver) saveReplaced(ctx context.Context) error {
 		recordOld(r, spans, groups)
 		d.noteEntries(r, saved)
 		r.ToSource.Changed, r.ToSource.Offsets = true, offsets
+		for _, p := range setAside {
+			noteRepartitioned(image, r.Topic(p.Topic).Past, p.ID, int(p.SetAside.Partitions))
+		}
 		for _, t := range r.Topics {
 			t.Past.Saved = spans[t.Name]
 			noteRepartitioned(image, t.Past, t.Past.Saved.ID, len(t.Past.Saved.Ends))
@@ -78,6 +86,36 @@ func (d *restoreDriver) saveReplaced(ctx context.Context) error {
 			}
 		}
 	})
+}
+
+// saveSetAside saves what deleted topics had got after the restored time. Their copies stay as they are.
+func (d *restoreDriver) saveSetAside(ctx context.Context) (parts []tasks.Part, saved tasks.Report, err error) {
+	parts, err = tasks.SetAsideParts(ctx, d.history, d.rec.Name, d.ret)
+	if err != nil { // a copy that stays unreadable must not prevent the restore
+		d.env.Logger.Warn("cannot list all set-aside copies, so a restore's replay may lack their newer records",
+			"mirror", d.rec.Name, "err", err)
+	}
+	if len(parts) == 0 {
+		return nil, saved, nil
+	}
+	for i, p := range parts {
+		parts[i].Newer = newerIn(d.ret.Topic(p.Topic).Past, p.ID, p.Partition)
+	}
+	saved, err = d.inspect(ctx, tasks.SaveCopy, parts)
+	return parts, saved, err
+}
+
+// newerIn says where the records begin that a restore removes from one of the standby's copies.
+func newerIn(past *meta.PastTopic, copied types.TopicID, partition int32) *tasks.Newer {
+	switch {
+	case int(partition) >= len(past.Ends):
+		return &tasks.Newer{}
+	case copied != past.OfID:
+		return &tasks.Newer{Successor: true, RestoredEnd: past.Ends[partition], Unrelatable: past.Archived}
+	case past.Archived:
+		return &tasks.Newer{}
+	}
+	return &tasks.Newer{From: past.Ends[partition]}
 }
 
 // checkPlanned fails if somebody has replaced a topic between the preview and the restore's first change.
@@ -240,16 +278,9 @@ func (d *restoreDriver) saveOldCopies(ctx context.Context) (saved tasks.Report, 
 func (d *restoreDriver) newerHere(image *meta.Image, t meta.ReturnTopic, local *meta.Topic) (parts []tasks.Part, err error) {
 	mirrored := t.Past.Mirrored
 	for n := range local.Record.Partitions {
-		what := &tasks.Newer{}
-		if local.ID == t.Past.OfID && int(n) < len(t.Past.Ends) && !t.Past.Archived {
-			what.From = t.Past.Ends[n]
-			if !outcome.Accepted(d.ret.Accepted).Has(outcome.StandbyRecords, t.Name) {
-				what.Start = t.Partitions[n].Trim
-			}
-		}
-		if local.ID != t.Past.OfID && int(n) < len(t.Past.Ends) {
-			what.Successor, what.RestoredEnd = true, t.Past.Ends[n]
-			what.Unrelatable = t.Past.Archived
+		what := newerIn(t.Past, local.ID, n)
+		if what.From > 0 && !outcome.Accepted(d.ret.Accepted).Has(outcome.StandbyRecords, t.Name) {
+			what.Start = t.Partitions[n].Trim
 		}
 		if int(n) < len(mirrored.Ends) && localstate.IsSameTopic(image, local.ID, mirrored.ID) {
 			what.Saved = writeback.Range{From: mirrored.Starts[n], To: mirrored.Ends[n]}

@@ -6,6 +6,7 @@ import (
 	"tidemark/internal/core/acl"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/follow/keptcopies"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/status"
 )
@@ -14,6 +15,7 @@ import (
 type History interface {
 	Restore(ctx context.Context, mirror string, r status.RestoreRequest) (status.Restore, error)
 	Discard(ctx context.Context, mirror, prefix string, dryRun bool) ([]string, error)
+	DeletedSince(ctx context.Context, mirror string, topics []string, since types.Millis) ([]*keptcopies.Copy, error)
 	OffsetsAt(ctx context.Context, mirror, at, archive string) (types.Millis, map[string][]status.PastOffset, error)
 	ACLsAt(ctx context.Context, mirror, at, archive string) (types.Millis, []acl.Binding, error)
 }

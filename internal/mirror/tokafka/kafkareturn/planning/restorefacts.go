@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/standby/outcome"
 	"tidemark/internal/core/standby/returnplan"
@@ -179,6 +180,8 @@ func (p *restorePlanner) surveyNewer(ctx context.Context) (map[string]newerRecor
 				Positions: []types.Offset{p.sharedWith(t, n, here), p.sharedWith(t, n, atSource)}})
 		}
 	}
+	parts = append(parts, setAsideParts(ctx, p)...)
+	slices.SortStableFunc(parts, func(a, b tasks.Part) int { return cmp.Compare(a.Topic, b.Topic) })
 	report, err := p.leaders.Dispatch(ctx, p.rec.Name, tasks.Task{
 		Kind: tasks.Writers, Kafka: tasks.ConnectionOf(p.ret), Parts: parts,
 	}, nil)
@@ -194,6 +197,25 @@ func (p *restorePlanner) surveyNewer(ctx context.Context) (map[string]newerRecor
 		topics[r.Topic] = t
 	}
 	return topics, err
+}
+
+// setAsideParts returns one part for each partition of the deleted topics' copies.
+func setAsideParts(ctx context.Context, p *restorePlanner) []tasks.Part {
+	all, err := tasks.SetAsideParts(ctx, p.history, p.rec.Name, p.ret)
+	if err != nil {
+		p.draft.Notes.Add(note.Warning.Of("copies-unknown").Says("Cannot list all copies of deleted topics, so the replay "+
+			"may lack the records that those got after the restored time: %s.", phrase.Brief(err.Error())))
+	}
+	var parts []tasks.Part
+	isListed := map[meta.PartitionID]bool{}
+	for _, part := range all {
+		if id := (meta.PartitionID{Topic: part.ID, Number: part.Partition}); !isListed[id] {
+			isListed[id] = true
+			part.Positions = []types.Offset{p.sharedWith(*p.ret.Topic(part.Topic), int(part.Partition), part.ID), 0}
+			parts = append(parts, part)
+		}
+	}
+	return parts
 }
 
 // sharedWith returns the offset up to which a restored partition has the records of the topic with an id.

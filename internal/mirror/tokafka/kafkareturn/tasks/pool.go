@@ -2,6 +2,7 @@ package tasks
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -57,7 +58,9 @@ func (p *pool) visit(ctx context.Context, j *job, f func(*visit) error) error {
 	if err != nil {
 		return err
 	}
-	bounds := view.Bounds(ctx, p.lanes[0].client, PartitionsIn(j.Parts))
+	partitions := PartitionsIn(j.Parts) // set-aside copies repeat names, which one request must not
+	slices.SortFunc(partitions, host.ComparePartitions)
+	bounds := view.Bounds(ctx, p.lanes[0].client, slices.Compact(partitions))
 	j.update(func(r *Report) { r.Results = make([]Result, len(j.Parts)) })
 	var next atomic.Int64
 	var work sync.WaitGroup

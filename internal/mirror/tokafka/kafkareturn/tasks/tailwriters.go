@@ -58,6 +58,9 @@ func appendEpoch(epochs []int16, epoch int16) []int16 {
 
 // findWriters covers both logs, either of which may be missing. It fetches only what the local one does not have.
 func (v *visit) findWriters(here, atKafka types.Offset) error {
+	if v.SetAside != nil {
+		return v.findSetAsideWriters(here)
+	}
 	var all writeback.TailWriters
 	image := v.env.Node.Image()
 	if rec, _ := image.Partition(v.ID, v.Partition); rec != nil {

@@ -97,6 +97,8 @@ type Part struct {
 	types.TopicPartition
 	ID       types.TopicID
 	Follower *types.BrokerID `json:",omitempty"`
+	// SetAside is set if the local log is one of a copy that has been set aside.
+	SetAside *SetAside `json:",omitempty"`
 	// Ranges are to be counted, or saved by a follower.
 	Ranges  []writeback.Range     `json:",omitempty"`
 	Rebuild bool                  `json:",omitempty"`

@@ -44,6 +44,9 @@ type visit struct {
 
 // openLocal returns the local log up to its end. This broker must lead it, unless the part is a follower's.
 func (v *visit) openLocal() (logcopy.Log, error) {
+	if v.SetAside != nil {
+		return v.openSetAside()
+	}
 	rec, _ := v.env.Node.Image().Partition(v.ID, v.Partition)
 	if rec == nil {
 		return logcopy.Log{}, halts.ErrDeletedHere
