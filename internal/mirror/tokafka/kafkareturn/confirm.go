@@ -121,7 +121,8 @@ func (svc *Service) claims(image *meta.Image) (list []claim, err error) {
 		}
 	}
 	for _, e := range entries {
-		if len(e.Replays) > 0 || len(e.Epochs) == 0 || isSkipped[e.ID] {
+		// A return gives a truncated tail's offsets to other records, perhaps in the same leader epoch.
+		if len(e.Replays) > 0 || len(e.Epochs) == 0 || isSkipped[e.ID] || e.Truncated != nil {
 			continue
 		}
 		if at := returnedTo(image, e); e.AtKafka == nil && at != nil {

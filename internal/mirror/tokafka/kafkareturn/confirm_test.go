@@ -4,7 +4,9 @@ import (
 	"testing"
 
 	"tidemark/internal/core/epoch"
+	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/host"
 	"tidemark/internal/storage/log"
 	"tidemark/internal/storage/vault"
 )
@@ -31,5 +33,28 @@ func TestEntryIsConfirmedOnlyOnceMirroredAgain(t *testing.T) {
 		if got := (claim{From: 10, To: 20, Epoch: c.entry, Cause: c.cause}).check(log.View{LogStart: c.start, HighWatermark: c.high, History: &history}); got != c.want {
 			t.Errorf("%s: got %d, want %d", name, got, c.want)
 		}
+	}
+}
+
+// listedVault can only list its entries.
+type listedVault struct {
+	host.VaultLister
+	entries []vault.Entry
+}
+
+func (v listedVault) List() ([]vault.Entry, error) { return v.entries, nil }
+
+// A return refills a truncated tail's offsets, and Kafka 3.9 can still be in the same leader epoch then.
+func TestMirroringATruncatedTailsOffsetsConfirmsNothing(t *testing.T) {
+	kept := vault.Entry{AtKafka: &vault.AtKafka{}}
+	kept.ID, kept.Cause, kept.To = "kept", vault.CauseSourceTail, 5
+	kept.Epochs = make([]vault.EpochStart, 1)
+	truncated := kept
+	truncated.ID, truncated.Truncated = "truncated", &vault.Truncated{}
+	svc := &Service{env: &host.Env{}}
+	svc.env.Vault = listedVault{entries: []vault.Entry{kept, truncated}}
+	claims, err := svc.claims(meta.Empty("c"))
+	if err != nil || len(claims) != 1 || claims[0].entry != kept.ID {
+		t.Errorf("got %+v, %v", claims, err)
 	}
 }
