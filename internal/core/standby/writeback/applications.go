@@ -156,6 +156,8 @@ type applications struct {
 	readers map[string][]string
 	// outside are the commits of other topics, by producer.
 	outside map[types.ProducerID][]OffsetCommit
+	// stateful are the producers that have written the tail of an internal topic of Kafka Streams.
+	stateful map[types.ProducerID]bool
 	// works are by topic, in the order of its producers.
 	works map[string][]work
 	// unrepeated are the topics whose tail the return does not give to its readers again.
@@ -208,11 +210,14 @@ func (a applications) requirePartitions(out map[string]Advice, rewritten []types
 func link(topics []TopicFacts, commits Commits) applications {
 	a := applications{topics: map[string]*TopicFacts{}, commits: map[types.ProducerID][]OffsetCommit{}, readers: map[string][]string{},
 		outside: map[types.ProducerID][]OffsetCommit{}, works: map[string][]work{}, unrepeated: map[string]bool{},
-		twoPhase: commits.TwoPhase, incomplete: commits.Incomplete}
+		stateful: map[types.ProducerID]bool{}, twoPhase: commits.TwoPhase, incomplete: commits.Incomplete}
 	for i, t := range topics {
 		a.topics[t.Name] = &topics[i]
 		if commits.TwoPhase || commits.Incomplete && t.Consumed {
 			a.suspects = append(a.suspects, t.Name)
+		}
+		for _, producer := range t.Writers.Producers {
+			a.stateful[producer] = a.stateful[producer] || isOfStreams(t.Name)
 		}
 	}
 	for _, c := range commits.List {
@@ -291,7 +296,7 @@ func (a applications) recommend(t TopicFacts, spoiled, mayHideApplication bool) 
 		return meta.ModeAppend, "a rebuild would drop Kafka's extra partitions"
 	case t.Misplaces != "":
 		return meta.ModeRebuild, t.Misplaces
-	case len(a.inputsOf(t)) > 0:
+	case len(a.inputsOf(t)) > 0, slices.ContainsFunc(a.works[t.Name], func(w work) bool { return w.unproven }):
 		return meta.ModeRebuild, "transactions stay exactly-once"
 	case a.twoPhase:
 		return meta.ModeRebuild, "a Flink job may store its offsets"

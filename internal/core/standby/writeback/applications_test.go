@@ -27,6 +27,8 @@ func TestAdviceDecidesForEachTransaction(t *testing.T) {
 	logged := shared
 	logged.Always, logged.Never = []string{"out"}, []string{"own"}
 	elsewhere := OffsetCommit{Producer: 1, Group: "other", Topic: "elsewhere", Single: EpochsOf(2)}
+	cut := single
+	cut.Always = []string{"out", "own"}
 	unread := committedBy(1, 1)
 	unread.Add(TailWriters{Producers: []types.ProducerID{1}})
 	for name, c := range map[string]struct {
@@ -44,8 +46,10 @@ func TestAdviceDecidesForEachTransaction(t *testing.T) {
 		"one epoch":                           {committedBy(1, 1), committedBy(1, 1), Commits{List: []OffsetCommit{shared}}, "review review rebuild"},
 		"one epoch and the coordinator's log": {committedBy(1, 1), committedBy(1, 1), Commits{List: []OffsetCommit{logged}}, "none all append"},
 		"an epoch without offsets":            {committedBy(1, 1), committedBy(1, 2), Commits{List: []OffsetCommit{shared}}, "review all append"},
-		"an unread partition":                 {unread, committedBy(1, 2), Commits{List: []OffsetCommit{single}}, "review all append"},
-		"only an unfinished transaction":      {committedBy(1), committedBy(1, 2), Commits{List: []OffsetCommit{single}}, "none all append"},
+		"commits that are missing": {committedBy(1, 1), committedBy(1, 2),
+			Commits{List: []OffsetCommit{cut}}, "none review rebuild"},
+		"an unread partition":            {unread, committedBy(1, 2), Commits{List: []OffsetCommit{single}}, "review all append"},
+		"only an unfinished transaction": {committedBy(1), committedBy(1, 2), Commits{List: []OffsetCommit{single}}, "none all append"},
 	} {
 		topics := []TopicFacts{
 			{Name: "in", Mode: meta.ModeRebuild, Consumed: true, Writers: TailWriters{Plain: true}},
@@ -136,5 +140,23 @@ func TestAReplayTakesAProducersOwnTransactionsFromAmongItsOutput(t *testing.T) {
 	}, Commits{List: []OffsetCommit{commit}})["out"]
 	if got := fmt.Sprint(advice.Replay, advice.Rewritten, advice.Own); got != "part[1] [{1 2 3} {1 5 5}]" {
 		t.Errorf("got %s", got)
+	}
+}
+
+// A punctuator emits a record and deletes it from its store, in a transaction without offsets.
+func TestOutputOfAStreamsApplicationsStateIsNotTakenForOriginal(t *testing.T) {
+	for name, commits := range map[string][]OffsetCommit{
+		"after a commit": {commitOf(1, "app", "in", true)}, "with idle input": nil,
+	} {
+		advice := Advise([]TopicFacts{
+			{Name: "in"},
+			{Name: "out", Writers: committedBy(1, 2), Divisible: true},
+			{Name: "app-store-changelog", Writers: committedBy(1, 2)},
+		}, Commits{List: commits})
+		for _, topic := range []string{"out", "app-store-changelog"} {
+			if a := advice[topic]; a.Mode != meta.ModeRebuild || a.Replay != meta.ReplayReview {
+				t.Errorf("%s: %s gets %+v", name, topic, a)
+			}
+		}
 	}
 }

@@ -2,7 +2,9 @@ package writeback
 
 import (
 	"slices"
+	"strings"
 
+	"tidemark/internal/core/standby/txnhistory"
 	"tidemark/internal/core/types"
 )
 
@@ -18,7 +20,7 @@ type work struct {
 	original Epochs
 	// unexplained is set if some transactions may have made commits that are not known.
 	unexplained bool
-	// unproven is set if it is unknown which transactions have made the commits, or they also have other input.
+	// unproven is set if it is unknown which transactions are derived from input, or they also have other input.
 	unproven bool
 }
 
@@ -27,7 +29,8 @@ func (a applications) workOf(t TopicFacts, producer types.ProducerID) work {
 	ended := t.Writers.committedBy(producer)
 	switch {
 	case len(returned) == 0:
-		return work{unexplained: true}
+		isIdle := a.stateful[producer] && len(a.outside[producer]) == 0
+		return work{unexplained: true, unproven: isIdle && len(ended) > 0}
 	case len(ended) == 0: // it has only an unfinished transaction, which no replay writes unless it is told to
 		return work{commits: returned}
 	case ended[0].First == unknownEpoch:
@@ -48,12 +51,29 @@ func (a applications) workOf(t TopicFacts, producer types.ProducerID) work {
 		outside = outside.Union(possible)
 	}
 	original := ended.Without(derived)
+	withoutCommits := original.Without(outside)
+	if len(withoutCommits) > 0 && a.mayDeriveWithoutCommits(t.Name, producer) {
+		return work{commits: returned, unproven: true, unexplained: a.incomplete}
+	}
 	if len(w.commits) > 0 {
 		w.original = original
 	}
-	w.unexplained = a.incomplete && len(original.Without(outside)) > 0
+	w.unexplained = a.incomplete && len(withoutCommits) > 0
 	w.unproven = len(derived.Without(proven)) > 0 || len(derived.Within(outside)) > 0
 	return w
+}
+
+// mayDeriveWithoutCommits reports whether a producer's transactions in a topic may be derived from input although they
+// have no known commits. A crash can cut those, and a punctuator of Kafka Streams writes from its stores without any.
+func (a applications) mayDeriveWithoutCommits(topic string, producer types.ProducerID) bool {
+	return a.stateful[producer] || slices.ContainsFunc(a.commits[producer], func(c OffsetCommit) bool {
+		return slices.Contains(c.Always, topic)
+	})
+}
+
+// isOfStreams reports whether a topic is named like an internal one of a Kafka Streams application.
+func isOfStreams(topic string) bool {
+	return strings.HasSuffix(topic, "-changelog") || txnhistory.IsRepartition(topic)
 }
 
 // transactionsIn returns those of a topic's transactions that may have made the commit, and those that have.
