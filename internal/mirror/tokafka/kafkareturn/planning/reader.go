@@ -42,6 +42,8 @@ type reader struct {
 	// known has what has been read of Kafka so far.
 	known *returnplan.Kafka
 	began types.Millis
+	// outputs is nil until readCommits has needed it.
+	outputs *outputsRead
 }
 
 // connect opens the connection that ret describes. The caller closes kafka.
@@ -209,23 +211,46 @@ func (r *reader) servesShares(ctx context.Context, shares []string) (bool, error
 	return r.kafka.ServesShareGroups(ctx, shares[0])
 }
 
-// readCommits also tries the mirror's user, who needs the same permission for a consistent failover.
+// readCommits reads the coordinators' log only once, although a restore asks for the commits of many sets of groups.
 func (r *reader) readCommits(ctx context.Context, groups []string, since types.Millis) (writeback.Commits, error) {
-	commits, err := tasks.ReadCommits(ctx, r.kafka, groups, since)
-	isDenied := source.CodeOf(err) == source.CodeTopicAuthorizationFailed
-	if !isDenied && commits.StateUnread == "" {
+	commits, err := asEitherUser(r, func(kafka source.Writer) (writeback.Commits, error) {
+		return tasks.ReadCommits(ctx, kafka, groups, since)
+	})
+	if err != nil || len(commits.List) == 0 {
 		return commits, err
+	}
+	if r.outputs == nil || r.outputs.since != since {
+		r.outputs = &outputsRead{since: since}
+		r.outputs.found, r.outputs.err = asEitherUser(r, func(kafka source.Writer) (tasks.Outputs, error) {
+			return tasks.ReadOutputs(ctx, kafka, since)
+		})
+	}
+	r.outputs.found.AddTo(commits.List)
+	if r.outputs.err != nil {
+		commits.StateUnread = r.outputs.err.Error()
+	}
+	return commits, nil
+}
+
+// outputsRead is the result of reading the coordinators' log back to a time.
+type outputsRead struct {
+	since types.Millis
+	found tasks.Outputs
+	err   error
+}
+
+// asEitherUser repeats a denied read as the mirror's user, who needs the same permissions for a consistent failover.
+func asEitherUser[T any](r *reader, read func(source.Writer) (T, error)) (T, error) {
+	found, err := read(r.kafka)
+	if source.CodeOf(err) != source.CodeTopicAuthorizationFailed {
+		return found, err
 	}
 	mirror, failed := r.dialMirror()
 	if failed != nil {
-		return commits, err
+		return found, err
 	}
 	defer mirror.Close()
-	again, failed := tasks.ReadCommits(ctx, mirror, groups, since)
-	if isDenied || failed == nil {
-		return again, failed
-	}
-	return commits, err
+	return read(mirror)
 }
 
 // stateOf describes what has been read of sorted topics.

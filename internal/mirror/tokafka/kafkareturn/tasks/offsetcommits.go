@@ -55,29 +55,36 @@ func ReadCommits(
 		commits.List = append(commits.List, found.List...)
 		commits.Incomplete = commits.Incomplete || found.Incomplete
 	}
-	if err := addOutputs(ctx, kafka, commits.List, since); err != nil {
-		commits.StateUnread = err.Error()
-	}
 	return commits, nil
 }
 
-// readBackward visits a log in steps from its end, each in the log's order, until it has passed a time. It reports whether
-// compaction may have removed records that were written since.
+// readBackward visits a log in steps from its end, each in the log's order, until it has passed a time or afterStep
+// returns false. It reports whether compaction may have removed records that were written since.
 func readBackward(
-	l logcopy.Log, since types.Millis, visit func(*batch.Header, []byte) error, afterStep func(),
+	l logcopy.Log, since types.Millis, visit func(*batch.Header, []byte) error, afterStep func(compacted bool) bool,
 ) (compacted bool, err error) {
-	for oldest := types.Millis(math.MaxInt64); l.End > l.Start && oldest >= since; l.End -= commitsPerStep {
-		next := max(l.Start, l.End-commitsPerStep)
-		err := logcopy.EachBatch(l, next, func(h *batch.Header, raw []byte) error {
+	end, step := l.End, types.Offset(commitsPerStep)
+	for oldest := types.Millis(math.MaxInt64); l.End > l.Start && oldest >= since; {
+		from := max(l.Start, l.End-step)
+		next, batches := from, 0
+		err := logcopy.EachBatch(l, from, func(h *batch.Header, raw []byte) error {
 			hasGap := h.BaseOffset > next || types.Offset(h.RecordsCount) < h.NextOffset()-h.BaseOffset
 			compacted = compacted || hasGap && h.MaxTimestamp >= since
 			oldest, next = min(oldest, h.MaxTimestamp), h.NextOffset()
+			batches++
 			return visit(h, raw)
 		})
 		if err != nil {
 			return false, err
 		}
-		afterStep()
+		compacted = compacted || next < l.End && l.End < end // the gap precedes the previous step
+		if !afterStep(compacted) {
+			break
+		}
+		if batches == 0 { // compaction can leave a billion offsets without a record
+			step *= 2
+		}
+		l.End = from
 	}
 	return compacted, nil
 }
@@ -100,9 +107,30 @@ type commitReader struct {
 	open           map[types.ProducerID]map[pendingCommit]bool
 	// first has each producer's first marker in this step, and later that of the steps before, which follow in the log.
 	first, later map[types.ProducerID]batch.Marker
-	// newest has each producer's highest epoch.
-	newest  map[types.ProducerID]int16
+	// spans have the epochs from each producer's first commit under a leader to its last, and paired those of the markers
+	// that have completed commits.
+	spans   map[types.ProducerID]map[types.LeaderEpoch]writeback.EpochRange
+	paired  map[types.ProducerID][]int16
 	scratch batch.Scratch
+}
+
+// mayBeCut returns the epochs of the transactions whose commits a crash may have cut from the log, while leaving their
+// output. A marker proves nothing about earlier epochs, because the coordinator writes one after the crash.
+func (r *commitReader) mayBeCut(producer types.ProducerID) writeback.Epochs {
+	spans := writeback.Epochs{}.Union(slices.Collect(maps.Values(r.spans[producer])))
+	return writeback.EpochsAfter(spans[0].First).Without(spans).Without(writeback.EpochsOf(r.paired[producer]...))
+}
+
+func (r *commitReader) extendSpan(h *batch.Header) {
+	if r.spans[h.ProducerID] == nil {
+		r.spans[h.ProducerID] = map[types.LeaderEpoch]writeback.EpochRange{}
+	}
+	span, found := r.spans[h.ProducerID][h.PartitionLeaderEpoch]
+	if !found {
+		span.First = h.ProducerEpoch
+	}
+	span.First, span.Last = min(span.First, h.ProducerEpoch), max(span.Last, h.ProducerEpoch)
+	r.spans[h.ProducerID][h.PartitionLeaderEpoch] = span
 }
 
 // collectCommits returns the commits of one partition.
@@ -110,12 +138,14 @@ func collectCommits(l logcopy.Log, since types.Millis) (commits writeback.Commit
 	r := &commitReader{
 		single: map[commitKey][]int16{}, shared: map[commitKey][]int16{}, open: map[types.ProducerID]map[pendingCommit]bool{},
 		first: map[types.ProducerID]batch.Marker{}, later: map[types.ProducerID]batch.Marker{},
-		newest: map[types.ProducerID]int16{},
+		spans: map[types.ProducerID]map[types.LeaderEpoch]writeback.EpochRange{}, paired: map[types.ProducerID][]int16{},
 	}
-	commits.Incomplete, err = readBackward(l, since, r.add, r.endStep)
+	commits.Incomplete, err = readBackward(l, since, r.add, func(bool) bool {
+		r.endStep()
+		return true
+	})
 	for key, single := range r.single {
-		// A crash can cut the last commits from this log, and leave the output of their transactions.
-		shared := writeback.EpochsOf(r.shared[key]...).Union(writeback.EpochsAfter(r.newest[key.producer]))
+		shared := writeback.EpochsOf(r.shared[key]...).Union(r.mayBeCut(key.producer))
 		commits.List = append(commits.List, writeback.OffsetCommit{
 			Producer: key.producer, Group: key.group, Topic: key.topic, Single: writeback.EpochsOf(single...), Shared: shared,
 		})
@@ -127,7 +157,6 @@ func (r *commitReader) add(h *batch.Header, raw []byte) error {
 	if !h.IsTransactional() || h.RecordsCount == 0 {
 		return nil
 	}
-	r.newest[h.ProducerID] = max(r.newest[h.ProducerID], h.ProducerEpoch)
 	if h.IsControl() {
 		marker, err := batch.ParseMarker(raw)
 		if _, seen := r.first[h.ProducerID]; !seen {
@@ -136,6 +165,7 @@ func (r *commitReader) add(h *batch.Header, raw []byte) error {
 		r.end(marker)
 		return err
 	}
+	r.extendSpan(h)
 	if r.open[h.ProducerID] == nil {
 		r.open[h.ProducerID] = map[pendingCommit]bool{}
 	}
@@ -163,6 +193,7 @@ func (r *commitReader) end(marker batch.Marker) {
 		case marker.Kind != batch.Commit:
 		case marker.ProducerEpoch > c.epoch:
 			r.single[c.commitKey] = appendEpoch(r.single[c.commitKey], marker.ProducerEpoch)
+			r.paired[c.producer] = appendEpoch(r.paired[c.producer], marker.ProducerEpoch)
 		default:
 			r.shared[c.commitKey] = appendEpoch(r.shared[c.commitKey], marker.ProducerEpoch)
 		}

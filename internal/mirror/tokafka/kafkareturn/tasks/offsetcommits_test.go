@@ -19,10 +19,12 @@ import (
 type testLog struct {
 	t       *testing.T
 	batches [][]byte
+	// leaderEpoch is that of the next batch.
+	leaderEpoch types.LeaderEpoch
 }
 
 func (l *testLog) append(raw []byte) {
-	batch.Stamp(raw, types.Offset(len(l.batches)), 0)
+	batch.Stamp(raw, types.Offset(len(l.batches)), l.leaderEpoch)
 	l.batches = append(l.batches, raw)
 }
 
@@ -98,7 +100,7 @@ func TestTheCoordinatorsLogShowsWhichTopicsAreOutput(t *testing.T) {
 	end(transaction.Ongoing, "out")
 	end(transaction.PrepareAbort, "out")
 	read := func() string {
-		found, err := collectOutputs(l.log(), map[types.ProducerID]bool{1: true}, 0)
+		found, err := collectOutputs(l.log(), 0)
 		must.NoError(t, err)
 		return fmt.Sprint(found.only(1, true), found.only(1, false))
 	}
@@ -108,5 +110,46 @@ func TestTheCoordinatorsLogShowsWhichTopicsAreOutput(t *testing.T) {
 	l.batches[1] = nil
 	if got := read(); got != "[] []" {
 		t.Errorf("after compaction, got %s", got)
+	}
+}
+
+func TestCommitsThatACrashMayHaveCutAreNotTakenForAbsent(t *testing.T) {
+	for name, c := range map[string]struct {
+		afterCrash func(*testLog)
+		want       string
+	}{
+		"the coordinator aborts": {func(l *testLog) { l.mark(batch.Abort, 1, 107) }, "[{101 32767}]"},
+		"the application continues": {func(l *testLog) {
+			l.commitOffset(1, 108)
+			l.mark(batch.Commit, 1, 109)
+		}, "[{101 107} {110 32767}]"},
+	} {
+		l := &testLog{t: t}
+		l.commitOffset(1, 99)
+		l.mark(batch.Commit, 1, 100)
+		l.leaderEpoch++
+		c.afterCrash(l)
+		commits, err := collectCommits(l.log(), 0)
+		must.NoError(t, err)
+		if got := fmt.Sprint(commits.List[0].Shared); got != c.want {
+			t.Errorf("%s: got %s, want %s", name, got, c.want)
+		}
+	}
+}
+
+func TestALongCompactedRangeTakesFewFetches(t *testing.T) {
+	const end = 1_000_000_000
+	l := &testLog{t: t}
+	l.commitOffset(1, 0)
+	batch.Stamp(l.batches[0], end-1, 0)
+	fetches := 0
+	old := logcopy.Log{End: end, Read: func(types.Offset) ([]byte, error) {
+		fetches++
+		return l.batches[0], nil
+	}}
+	commits, err := collectCommits(old, 0)
+	must.NoError(t, err)
+	if fetches > 40 || !commits.Incomplete {
+		t.Errorf("%d fetches; incomplete: %t", fetches, commits.Incomplete)
 	}
 }

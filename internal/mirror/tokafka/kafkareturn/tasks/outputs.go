@@ -36,30 +36,20 @@ type producerOutputs struct {
 	withoutOffsets []int16
 }
 
-// outputs are by producer.
-type outputs map[types.ProducerID]producerOutputs
+// Outputs is what the coordinators' log says of each producer.
+type Outputs map[types.ProducerID]producerOutputs
 
-// addOutputs sets Always and Never, and narrows Shared, from the coordinators' log, which decides more
-// transactions. After an error, it has done so for the commits that it could.
-func addOutputs(ctx context.Context, kafka source.Writer, commits []writeback.OffsetCommit, since types.Millis) error {
-	wanted := map[types.ProducerID]bool{}
-	for _, c := range commits {
-		wanted[c.Producer] = true
-	}
-	if len(wanted) == 0 {
-		return nil
-	}
-	found, err := readOutputs(ctx, kafka, wanted, since)
+// AddTo sets Always and Never, and narrows Shared, which decides more transactions.
+func (all Outputs) AddTo(commits []writeback.OffsetCommit) {
 	for i, c := range commits {
-		commits[i].Always = found.only(c.Producer, true)
-		commits[i].Never = found.only(c.Producer, false)
-		commits[i].Shared = c.Shared.Without(writeback.EpochsOf(found[c.Producer].withoutOffsets...))
+		commits[i].Always = all.only(c.Producer, true)
+		commits[i].Never = all.only(c.Producer, false)
+		commits[i].Shared = c.Shared.Without(writeback.EpochsOf(all[c.Producer].withoutOffsets...))
 	}
-	return err
 }
 
 // only returns the topics that a producer has written in just one kind of transaction, sorted.
-func (all outputs) only(producer types.ProducerID, hasOffsets bool) (topics []string) {
+func (all Outputs) only(producer types.ProducerID, hasOffsets bool) (topics []string) {
 	for o := range all[producer].topics {
 		if o.hasOffsets == hasOffsets && !all[producer].topics[output{topic: o.topic, hasOffsets: !hasOffsets}] {
 			topics = append(topics, o.topic)
@@ -69,9 +59,8 @@ func (all outputs) only(producer types.ProducerID, hasOffsets bool) (topics []st
 	return topics
 }
 
-func readOutputs(
-	ctx context.Context, kafka source.Writer, wanted map[types.ProducerID]bool, since types.Millis,
-) (outputs, error) {
+// ReadOutputs reads the coordinators' log back to a time. With an error, it returns what it could read.
+func ReadOutputs(ctx context.Context, kafka source.Writer, since types.Millis) (Outputs, error) {
 	view, err := kafkastate.ReadView(ctx, kafka, []string{transactions.StateTopic})
 	state := view.Topics[transactions.StateTopic]
 	if err != nil || state == nil {
@@ -81,7 +70,7 @@ func readOutputs(
 	for n := range state.Partitions {
 		parts = append(parts, types.TopicPartition{Topic: transactions.StateTopic, Partition: int32(n)})
 	}
-	all := outputs{}
+	all := Outputs{}
 	var mu sync.Mutex
 	var readers errgroup.Group
 	readers.SetLimit(stateReaders)
@@ -91,7 +80,7 @@ func readOutputs(
 				return b.Err
 			}
 			v := &visit{ctx: ctx, lane: &lane{client: kafka}, view: view, Part: Part{TopicPartition: tp}}
-			found, err := collectOutputs(v.kafkaLog(b.Start, b.High), wanted, since)
+			found, err := collectOutputs(v.kafkaLog(b.Start, b.High), since)
 			if err != nil {
 				return fmt.Errorf("%s: %w", tp, err)
 			}
@@ -106,8 +95,8 @@ func readOutputs(
 }
 
 // collectOutputs reads one partition of the coordinators' log, which has all transactions of its producers.
-func collectOutputs(l logcopy.Log, wanted map[types.ProducerID]bool, since types.Millis) (outputs, error) {
-	found := outputs{}
+func collectOutputs(l logcopy.Log, since types.Millis) (Outputs, error) {
+	found := Outputs{}
 	var scratch batch.Scratch
 	compacted, err := readBackward(l, since, func(h *batch.Header, raw []byte) error {
 		if h.IsControl() {
@@ -119,12 +108,12 @@ func collectOutputs(l logcopy.Log, wanted map[types.ProducerID]bool, since types
 			if err != nil {
 				return err
 			}
-			if m := r.Value; m != nil && m.State == transaction.PrepareCommit && wanted[m.ProducerID] {
+			if m := r.Value; m != nil && m.State == transaction.PrepareCommit {
 				found.add(m)
 			}
 		}
 		return it.Err()
-	}, func() {})
+	}, func(compacted bool) bool { return !compacted })
 	if compacted {
 		for _, p := range found {
 			clear(p.topics)
@@ -133,7 +122,7 @@ func collectOutputs(l logcopy.Log, wanted map[types.ProducerID]bool, since types
 	return found, err
 }
 
-func (all outputs) add(m *transaction.Metadata) {
+func (all Outputs) add(m *transaction.Metadata) {
 	p, hasOffsets := all[m.ProducerID], m.HasOffsets()
 	if p.topics == nil {
 		p.topics = map[output]bool{}
