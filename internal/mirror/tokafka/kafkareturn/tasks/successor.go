@@ -13,6 +13,9 @@ import (
 // copiesPerStep is how many offsets are searched for copies at once.
 const copiesPerStep = 100_000
 
+// clientSample is how many of the restored log's last offsets show the ids of the source's clients.
+const clientSample = 1000
+
 // endOfCopies returns the offset that follows a successor's last copy below the restored end, or else its log start.
 // The restored log is empty where it cannot be read.
 func endOfCopies(successor, restored logcopy.Log, what *Newer) (types.Offset, error) {
@@ -20,10 +23,20 @@ func endOfCopies(successor, restored logcopy.Log, what *Newer) (types.Offset, er
 	if what.Unrelatable {
 		return limit, nil
 	}
+	// A Tidemark source gives its clients ids of one range, which can look like a restore's.
+	clients := map[writeback.Producers]bool{}
+	sampled := max(restored.Start, restored.End-clientSample)
+	err := logcopy.EachBatch(restored, sampled, func(h *batch.Header, _ []byte) error {
+		clients[writeback.RangeOf(h.ProducerID)] = true
+		return nil
+	})
+	if err != nil {
+		return 0, err
+	}
 	for to := limit; to > successor.Start; to -= copiesPerStep {
 		successor.End = to
 		restored.End = min(restored.End, to)
-		end, err := lastCopy(successor, restored, max(successor.Start, to-copiesPerStep), what.Own)
+		end, err := lastCopy(successor, restored, max(successor.Start, to-copiesPerStep), what.Own, clients)
 		if err != nil || end > 0 {
 			return min(end, limit), err
 		}
@@ -32,10 +45,11 @@ func endOfCopies(successor, restored logcopy.Log, what *Newer) (types.Offset, er
 }
 
 // lastCopy returns the end of the last batch with a copy from an offset on, or 0. The batches of own are not saved, so they
-// do not count.
-func lastCopy(successor, restored logcopy.Log, from types.Offset, own writeback.Producers) (end types.Offset, err error) {
-	// A Tidemark source gives its clients ids of one range, which can look like a restore's.
-	checksums, clients := map[types.Offset]uint32{}, map[writeback.Producers]bool{}
+// do not count. It adds the restored log's producers to clients.
+func lastCopy(
+	successor, restored logcopy.Log, from types.Offset, own writeback.Producers, clients map[writeback.Producers]bool,
+) (end types.Offset, err error) {
+	checksums := map[types.Offset]uint32{}
 	err = logcopy.EachBatch(restored, max(from, restored.Start), func(h *batch.Header, _ []byte) error {
 		checksums[h.BaseOffset] = h.CRC
 		clients[writeback.RangeOf(h.ProducerID)] = true

@@ -5,6 +5,7 @@ import (
 
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/tokafka/logcopy"
 	"tidemark/internal/storage/batch"
 	"tidemark/test/fixture/must"
 )
@@ -40,5 +41,21 @@ func TestASuccessorsNewerRecordsFollowItsLastCopy(t *testing.T) {
 		if got != want {
 			t.Errorf("%q: the newer records begin at %d, want %d", records, got, want)
 		}
+	}
+}
+
+func TestClientsAreRecognizedAfterTheRestoredLogsStartHasMoved(t *testing.T) {
+	logOf := func(producer types.ProducerID, records int) logcopy.Log {
+		l := &testLog{t: t}
+		for range records {
+			l.record(batch.BuilderOptions{Producer: &batch.Producer{ID: producer}}, nil, nil)
+		}
+		return l.log()
+	}
+	restored := logOf(1<<62, 9)
+	restored.Start = 6
+	got, err := endOfCopies(logOf(1<<62+1, 3), restored, &Newer{RestoredEnd: 9})
+	if err != nil || got != 0 {
+		t.Errorf("the newer records begin at %d: %v", got, err)
 	}
 }
