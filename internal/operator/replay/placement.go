@@ -5,11 +5,15 @@ import (
 	"fmt"
 	"hash/crc32"
 	"hash/fnv"
+	"io"
 	"maps"
 	"math"
+	"os"
 	"slices"
+	"sync"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+	"golang.org/x/sync/errgroup"
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
@@ -25,6 +29,8 @@ const (
 	leastSampled   = 50
 	// coincidenceOneIn bounds the chance that a partitioner explains the sample although the producers use another.
 	coincidenceOneIn = 1e6
+	// placementLanes is how many partitions are read or written at once.
+	placementLanes = 8
 )
 
 // partitioner returns the partition of a key.
@@ -56,23 +62,34 @@ type placement struct {
 
 func samplePlacement(ctx context.Context, r Request, partitions int32) (*placement, error) {
 	p := &placement{partitions: partitions, seen: map[string][]int32{}, isComplete: true}
+	var mu sync.Mutex
+	readers, ctx := errgroup.WithContext(ctx)
+	readers.SetLimit(placementLanes)
 	for n := range partitions {
-		r.Partition = n
-		t, err := openTarget(ctx, &r)
-		if err != nil {
-			return nil, err
-		}
-		from := t.end - types.Offset(max(sampledOffsets/partitions, leastSampled))
-		p.isComplete = p.isComplete && from <= t.start
-		_, _, err = t.scan(ctx, from, func(s stored) {
-			if !s.control && s.Key != nil {
-				p.note(s.Key, n)
+		one := r
+		one.Partition = n
+		readers.Go(func() error {
+			t, err := openTarget(ctx, &one)
+			if err != nil {
+				return err
 			}
+			defer t.client.Close()
+			from := t.end - types.Offset(max(sampledOffsets/partitions, leastSampled))
+			mu.Lock()
+			p.isComplete = p.isComplete && from <= t.start
+			mu.Unlock()
+			_, _, err = t.scan(ctx, from, func(s stored) {
+				if !s.control && s.Key != nil {
+					mu.Lock()
+					defer mu.Unlock()
+					p.note(s.Key, n)
+				}
+			})
+			return err
 		})
-		t.client.Close()
-		if err != nil {
-			return nil, err
-		}
+	}
+	if err := readers.Wait(); err != nil {
+		return nil, err
 	}
 	p.findPartitioner()
 	return p, nil
@@ -126,27 +143,63 @@ func RunPlaced(ctx context.Context, r Request, partitions int32, divergences []m
 	if err != nil {
 		return sum, fmt.Errorf("find the partitions of the topic's keys: %w", err)
 	}
+	defer spool(ctx, &r)()
 	destinations, err := p.destinationsOf(ctx, &r, &sum)
 	if err != nil {
 		return sum, err
 	}
-	for _, n := range destinations {
-		r.Partition = n
-		r.Divergence = &meta.Divergence{TopicID: r.TopicID, At: r.Entry.At, Renumbered: true} // a partition that was added since
+	results := make([]Result, len(destinations))
+	var writers errgroup.Group
+	writers.SetLimit(placementLanes)
+	for i, n := range destinations {
+		one := r
+		one.Partition = n
+		one.Divergence = &meta.Divergence{TopicID: r.TopicID, At: r.Entry.At, Renumbered: true} // if it was added since
 		if int(n) < len(divergences) {
-			r.Divergence = &divergences[n]
+			one.Divergence = &divergences[n]
 		}
-		r.belongs = func(key []byte) bool {
+		one.belongs = func(key []byte) bool {
 			partition, _ := p.of(key, r.Entry.Partition)
 			return partition == n
 		}
-		out, err := Run(ctx, r)
-		sum.addWrites(out)
-		if err != nil {
-			return sum, err
-		}
+		writers.Go(func() (err error) {
+			results[i], err = Run(ctx, one)
+			return err
+		})
 	}
-	return sum, nil
+	err = writers.Wait()
+	for _, out := range results {
+		sum.addWrites(out)
+	}
+	return sum, err
+}
+
+// spool downloads an entry to a temporary file, because each destination reads it several times. If that fails, the
+// request keeps reading from the vault.
+func spool(ctx context.Context, r *Request) (release func()) {
+	file, err := os.CreateTemp("", "tidemark-replay-")
+	if err != nil {
+		return func() {}
+	}
+	_ = os.Remove(file.Name()) // so no records stay behind if the process is killed
+	size, err := download(ctx, r, file)
+	if err != nil {
+		_ = file.Close() // it frees the space
+		return func() {}
+	}
+	r.Open = func(context.Context) (io.ReadCloser, error) {
+		return io.NopCloser(io.NewSectionReader(file, 0, size)), nil
+	}
+	return func() { _ = file.Close() } // it has been removed
+}
+
+func download(ctx context.Context, r *Request, to io.Writer) (int64, error) {
+	batches, err := r.Open(ctx)
+	if err != nil {
+		return 0, err
+	}
+	defer batches.Close()
+	return io.Copy(to, batches)
 }
 
 // destinationsOf returns the partitions that get records of the entry, and counts those that are left out.

@@ -1,7 +1,10 @@
 package replay
 
 import (
+	"context"
 	"fmt"
+	"io"
+	"strings"
 	"testing"
 )
 
@@ -36,5 +39,20 @@ func TestThePartitionerIsRecognizedOnlyFromEnoughKeys(t *testing.T) {
 	_, isFirstOfItsKey := custom.of([]byte("new"), 0)
 	if known != 3 || unkeyed != 1 || isGuessed || !isFirstOfItsKey {
 		t.Errorf("with a custom partitioner: %d, %d, %t, %t", known, unkeyed, isGuessed, isFirstOfItsKey)
+	}
+}
+
+func TestAPlacedEntryIsDownloadedOnce(t *testing.T) {
+	downloads := 0
+	r := Request{Open: func(context.Context) (io.ReadCloser, error) {
+		downloads++
+		return io.NopCloser(strings.NewReader("batches")), nil
+	}}
+	defer spool(t.Context(), &r)()
+	for range 3 {
+		var got strings.Builder
+		if _, err := download(t.Context(), &r, &got); err != nil || got.String() != "batches" || downloads != 1 {
+			t.Fatalf("read %q after %d downloads: %v", &got, downloads, err)
+		}
 	}
 }
