@@ -157,9 +157,17 @@ type SavedTail struct {
 
 // Why the records of an OwedEntry are missing.
 const (
-	OwedLostAtSource = "lost-at-source"
-	OwedLeftOver     = "left-over"
-	OwedNoCopy       = "no-copy"
+	OwedLostAtSource   = "lost-at-source"
+	OwedLeftOver       = "left-over"
+	OwedNoCopy         = "no-copy"
+	OwedPartlyReplayed = "partly-replayed"
+	OwedSkipped        = "skipped"
+)
+
+// The operations whose status can offer the replay of an OwedEntry.
+const (
+	OfferedByReturn  = "return"
+	OfferedByRestore = "restore"
 )
 
 // OwedEntry is a vault entry with records that applications are missing.
@@ -168,8 +176,11 @@ type OwedEntry struct {
 	Topic     string `json:"topic"`
 	Partition int32  `json:"partition"`
 	Records   int64  `json:"records"`
-	// Reason is lost-at-source, left-over (by an earlier return or restore) or no-copy (no node can read it).
+	// Reason is lost-at-source, left-over (by an earlier return or restore), no-copy (no node can read it),
+	// partly-replayed or skipped (by groups).
 	Reason string `json:"reason"`
+	// OfferedBy is set if the status of the newest return or restore has the entry, with better advice than Reason's.
+	OfferedBy string `json:"-"`
 }
 
 // UnfenceRequest removes the ACL fence that a switchover left at a Kafka source.

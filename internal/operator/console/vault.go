@@ -73,7 +73,6 @@ func (s *Server) vaultReplayed(w http.ResponseWriter, r *http.Request) error {
 	if err := s.node.Vault().NoteReplay(r.PathValue("id"), done); err != nil {
 		return vaultError(err)
 	}
-	s.node.Mirrors().Returns().NoteReplay(r.Context())
 	return answer(w, struct{}{})
 }
 

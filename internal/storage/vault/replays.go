@@ -26,6 +26,9 @@ type Replay struct {
 	// Partial is set if the replay left out records that may exist nowhere else. It is written from
 	// feature level 8 on.
 	Partial bool `json:"partial,omitempty"`
+	// Undecided is set too if the operator has not chosen that: their keys may have been deleted, or their
+	// transactions are unfinished. It is written from feature level 10 on.
+	Undecided bool `json:"undecided,omitempty"`
 }
 
 // IsReplayed reports whether a replay has covered the whole entry. Records from Kafka count only in their own topic,

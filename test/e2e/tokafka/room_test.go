@@ -163,8 +163,13 @@ func TestAForcedAbortDoesNotNameTheCopyOfATopicThatIsStillHere(t *testing.T) {
 		})
 		p.here.wantRecords("orders", "a")
 		p.here.wantRecords("created", "a")
-		if causes := p.causes(); strings.Contains(causes, "vault replay") {
-			t.Error(causes)
+		_, advice := p.advice()
+		entries, err := p.here.Vault().List()
+		check(t, err)
+		for _, e := range entries { // the rebuild has deleted the tail at Kafka
+			if isTail := e.Cause == vault.CauseSourceTail; strings.Contains(advice, e.ID) != isTail {
+				t.Errorf("entry %s has the cause %s, and the status says:\n%s", e.ID, e.Cause, advice)
+			}
 		}
 	})
 }

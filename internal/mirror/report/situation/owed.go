@@ -16,7 +16,9 @@ type Debt struct {
 
 // Debts describes open vault entries. toPrimary has the options with which a replay reaches the primary.
 func Debts(owed []status.OwedEntry, toPrimary string) (debts []Debt) {
-	for _, reason := range []string{status.OwedLostAtSource, status.OwedLeftOver, status.OwedNoCopy} {
+	for _, reason := range []string{
+		status.OwedLostAtSource, status.OwedLeftOver, status.OwedPartlyReplayed, status.OwedSkipped, status.OwedNoCopy,
+	} {
 		var records int64
 		var topics, ids []string
 		for _, e := range owed {
@@ -28,20 +30,28 @@ func Debts(owed []status.OwedEntry, toPrimary string) (debts []Debt) {
 		if len(ids) == 0 {
 			continue
 		}
-		d := Debt{Reason: reason}
 		what := fmt.Sprintf("up to %s of %s", phrase.Count(records, "record"), phrase.Names(topics))
 		first, entries := slices.Min(ids), phrase.Names(ids)
 		waive := "tidemark vault purge " + first + " --force"
+		review := "Review each of the entries " + entries
+		orWaive := fmt.Sprintf(", or give it up with `%s`.", waive)
+		replay := fmt.Sprintf(". Then write it with `tidemark vault replay %s%s`", first, toPrimary) + orWaive
+		d := Debt{Reason: reason, Command: "tidemark vault export " + first}
 		switch reason {
 		case status.OwedLostAtSource:
 			d.Problem = "Kafka has lost " + what + " in a crash or an unclean election. They are only in the vault."
-			d.Next = fmt.Sprintf("Replay each of the entries %s, or give it up with `%s`.", entries, waive)
+			d.Next = review + ", because an application that has lost its offsets too has written them again" + replay
 			d.Command = "tidemark vault replay " + first + toPrimary
 		case status.OwedLeftOver:
 			d.Problem = "An earlier return or restore has left " + what + " in the vault."
-			d.Next = fmt.Sprintf("Review each of the entries %s. Then write it with `tidemark vault replay %s%s`, or give it up with `%s`.",
-				entries, first, toPrimary, waive)
-			d.Command = "tidemark vault export " + first
+			d.Next = review + replay
+		case status.OwedPartlyReplayed:
+			d.Problem = "A replay has left " + what + " in the vault, whose keys may have been deleted or whose " +
+				"transactions are unfinished."
+			d.Next = review + ". Then repeat its replay with --again" + orWaive
+		case status.OwedSkipped:
+			d.Problem = "Groups have skipped " + what + " in the last return."
+			d.Next = review + ", and have the applications process it if they need it. Then purge it with `" + waive + "`."
 		case status.OwedNoCopy:
 			d.Problem = "No node has a readable copy of " + what + " that had been saved for a replay."
 			d.Next = fmt.Sprintf("Unless a vault's disk can be recovered, give up the entries %s.", entries)
@@ -52,13 +62,15 @@ func Debts(owed []status.OwedEntry, toPrimary string) (debts []Debt) {
 	return debts
 }
 
-// withOwed amends any situation with the open vault entries that it does not cover.
-func (f Facts) withOwed(s *status.Situation) {
+// withOwed amends any situation with the open vault entries that it does not cover. isOffered has the operations whose
+// entries it does.
+func (f Facts) withOwed(s *status.Situation, isOffered map[string]bool) {
+	owed := slices.DeleteFunc(slices.Clone(f.Owed), func(e status.OwedEntry) bool { return isOffered[e.OfferedBy] })
 	toPrimary := ""
 	if s.Primary == nil {
 		toPrimary = ReplayTarget(f.SourceBootstrap, f.Secured)
 	}
-	for _, d := range Debts(f.Owed, toPrimary) {
+	for _, d := range Debts(owed, toPrimary) {
 		if s.Level == verdict.Pass {
 			s.Level, s.Risk, s.Next, s.Command = verdict.Warn, d.Problem, d.Next, d.Command
 			continue

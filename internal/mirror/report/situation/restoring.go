@@ -29,6 +29,11 @@ func (f Facts) withRestores(s *status.Situation) {
 		s.Causes = append(s.Causes, status.Cause{Level: verdict.Warn, Subject: "restore", Detail: left + " Replay or purge them.",
 			Fix: f.command("restore", "--to-source", "--status")})
 	}
+	if r != nil && len(r.Withheld) > 0 && s.Primary == nil {
+		s.Causes = append(s.Causes, status.Cause{Level: verdict.Warn, Subject: "restore",
+			Detail: "The newer records of " + topicsOf(r.Withheld) + " are only in the vault, and need a review.",
+			Fix:    f.command("restore", "--to-source", "--status")})
+	}
 	switch change := f.newestChange(); {
 	case inProgress(r) && s.State == status.SituationSourceDown:
 		s.Causes = append(s.Causes, status.Cause{

@@ -121,6 +121,15 @@ func (f Facts) afterReturn(s *status.Situation) {
 	if recent && f.Status.Loss == nil {
 		s.Risk = "This cluster cannot take over again until it has found Kafka's topics."
 	}
+	problem, next, fix := Stranded(r)
+	if problem != "" {
+		s.State, s.Level, s.Happening = status.SituationStandbyAgain, verdict.Fail, primary+", but clients have not left this cluster"
+		s.Risk, s.Next, s.Command = problem, next, fix
+	}
+}
+
+// withRecovery amends a standby's situation with what its finished return has left in the vault.
+func withRecovery(s *status.Situation, r *status.ReturnStatus) {
 	if len(r.ToReview) > 0 {
 		s.Causes = append(s.Causes, status.Cause{Level: verdict.Warn, Subject: "return", Detail: Review(r), Fix: "tidemark vault export " + r.ToReview[0].Entry})
 	}
@@ -133,16 +142,11 @@ func (f Facts) afterReturn(s *status.Situation) {
 	if displaced, replay := Displaced(r); displaced != "" {
 		s.Causes = append(s.Causes, status.Cause{Level: verdict.Warn, Subject: "return", Detail: displaced, Fix: replay})
 	}
-	problem, next, fix := Stranded(r)
-	if problem != "" {
-		s.State, s.Level, s.Happening = status.SituationStandbyAgain, verdict.Fail, primary+", but clients have not left this cluster"
-		s.Risk, s.Next, s.Command = problem, next, fix
-	}
 	if len(r.Unrecovered) == 0 {
 		return
 	}
 	left, command := Recovery(r)
-	if s.State != status.SituationStandbyAgain || problem != "" {
+	if s.State != status.SituationStandbyAgain || s.Level == verdict.Fail {
 		s.Causes = append(s.Causes, status.Cause{Level: verdict.Warn, Subject: "return", Detail: left, Fix: command})
 		return
 	}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"tidemark/internal/core/meta"
 	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/mirrorconfig"
@@ -40,8 +41,7 @@ type Facts struct {
 	SourceRestore *status.ReturnStatus
 	Copying       []string
 	RestoredAt    types.Millis
-	// Owed are the open vault entries that Return and SourceRestore do not offer to replay, and SourceBootstrap is where
-	// the source is.
+	// Owed are the open vault entries, and SourceBootstrap is where the source is.
 	Owed            []status.OwedEntry
 	SourceBootstrap []string
 	// Nodes has an element for each node that responded.
@@ -72,6 +72,7 @@ type Facts struct {
 // Describe returns the situation.
 func Describe(f Facts) *status.Situation {
 	var s status.Situation
+	isOffered := map[string]bool{}
 	switch st := f.Status; {
 	case inProgress(f.Return):
 		s = f.returning()
@@ -81,10 +82,15 @@ func Describe(f Facts) *status.Situation {
 		s = f.promoted()
 	default:
 		s = f.standby()
+		isOffered[status.OfferedByReturn] = f.Return != nil && f.Return.Phase == meta.ReturnDone
 	}
+	if isOffered[status.OfferedByReturn] {
+		withRecovery(&s, f.Return)
+	}
+	isOffered[status.OfferedByRestore] = f.SourceRestore != nil && s.Primary == nil
 	f.withRestores(&s)
 	f.withBlockedPreview(&s)
-	f.withOwed(&s)
+	f.withOwed(&s, isOffered)
 	if s.Operations == nil {
 		s.Operations = []string{}
 	}

@@ -115,45 +115,64 @@ func (svc *Service) removed(
 	return removed, h.err
 }
 
-// owed returns the open entries that the replay of no return or restore covers. If tailsAreShown is false, it
-// includes those of finished returns.
-func (h holdings) owed(tailsAreShown bool) (owed []status.OwedEntry) {
+// owed returns the open entries, except those of a return in progress.
+func (h holdings) owed() (owed []status.OwedEntry) {
 	for _, e := range h.Entries {
+		if !e.IsOpen() || e.Pending && len(e.Holders) > 0 {
+			continue
+		}
 		o := status.OwedEntry{Entry: e.ID, Topic: e.Topic, Partition: e.Partition, Records: e.Records}
-		switch {
-		case !e.IsOpen():
-		case len(e.Holders) == 0:
-			o.Reason = status.OwedNoCopy
-		case e.Kind == meta.LedgerLost, e.Kind == meta.LedgerDisplaced && !tailsAreShown:
-			o.Reason = status.OwedLostAtSource
-		case e.Kind == meta.LedgerLeftover, e.Kind == meta.LedgerTail && !e.Pending && !tailsAreShown:
-			o.Reason = status.OwedLeftOver
-		}
-		if o.Reason != "" {
-			owed = append(owed, o)
-		}
+		o.Reason, o.OfferedBy = whyOwed(&e.LedgerRecord)
+		owed = append(owed, o)
 	}
 	return owed
 }
 
-// Owed returns a mirror's open entries, except those that the status of its finished return or restore offers to replay.
+func whyOwed(r *meta.LedgerRecord) (reason, offeredBy string) {
+	switch {
+	case len(r.Holders) == 0:
+		return status.OwedNoCopy, ""
+	case r.State == meta.LedgerPartial:
+		return status.OwedPartlyReplayed, ""
+	}
+	switch r.Kind {
+	case meta.LedgerLost:
+		return status.OwedLostAtSource, ""
+	case meta.LedgerDisplaced:
+		return status.OwedLostAtSource, status.OfferedByReturn
+	case meta.LedgerTail:
+		return status.OwedLeftOver, status.OfferedByReturn
+	case meta.LedgerSkipped:
+		return status.OwedSkipped, status.OfferedByReturn
+	case meta.LedgerRemoved:
+		return status.OwedLeftOver, status.OfferedByRestore
+	}
+	return status.OwedLeftOver, ""
+}
+
+// notOffered returns the open entries that the replay of no return or restore covers.
+func (h holdings) notOffered() []status.OwedEntry {
+	return slices.DeleteFunc(h.owed(), func(e status.OwedEntry) bool { return e.OfferedBy != "" })
+}
+
+// Owed returns a mirror's open entries. They include the tails that an aborted return may have deleted at Kafka.
 func (svc *Service) Owed(ctx context.Context, name string) []status.OwedEntry {
 	rec, err := svc.mirror(name)
 	if err != nil || svc.env.VaultWriter == nil {
 		return nil
 	}
-	hasReturned := rec.Return != nil && rec.Return.Phase == meta.ReturnDone && rec.Want == meta.WantRunning
-	if !ledger.IsStored(svc.env.Node.Image()) {
-		return svc.holdingsOf(ctx, name).owed(hasReturned)
+	var h holdings
+	if ledger.IsStored(svc.env.Node.Image()) {
+		h.Entries = svc.ledger.Stored(ctx, name)
+	} else {
+		h = svc.holdingsOf(ctx, name)
 	}
-	return holdings{View: ledger.View{Entries: svc.ledger.Stored(ctx, name)}}.owed(hasReturned)
-}
-
-// NoteReplay enters a replay that this node's vault has recorded, so that every node's next status shows it.
-func (svc *Service) NoteReplay(ctx context.Context) {
-	if svc.env.VaultWriter != nil {
-		svc.ledger.Update(ctx)
+	for i, e := range h.Entries {
+		if e.Kind == meta.LedgerTail && rec.Return != nil && rec.Return.Phase == meta.ReturnAborted {
+			h.Entries[i].Pending = false
+		}
 	}
+	return h.owed()
 }
 
 // Waive records that the operator has purged this node's copy of a vault entry. For an entry that this node does not have,

@@ -53,6 +53,8 @@ func describeRemoved(t meta.ReplacedTopic, e vault.Entry) removedEntry {
 	out.SavedTail = status.SavedTail{Topic: e.Topic, Partition: e.Partition, From: e.From, To: e.To, Records: e.Records,
 		Entry: e.ID, RewrittenProducers: t.Replay.Rewritten}
 	out.Replayed = slices.ContainsFunc(e.Replays, func(r vault.Replay) bool { return r.Topic == e.Topic })
+	isUndecided := func(r vault.Replay) bool { return r.Topic == e.Topic && r.Undecided }
+	out.Partial = !e.IsReplayed() && slices.ContainsFunc(e.Replays, isUndecided)
 	out.Divergence = restoredEnd(t, int(e.Partition), e.At, out.Successor)
 	out.KafkaID, out.SavedAt = e.TopicID, e.At
 	allNewer := out.Successor && e.Cause == vault.CauseSourceTail // it begins after the last copy of an older record
@@ -101,7 +103,7 @@ func (r *Restorer) addSteps(ctx context.Context, st *status.ReturnStatus) error 
 	}
 	st.Secured = mirrorconfig.IsSecured(rec)
 	h := r.svc.holdingsOf(ctx, st.Mirror)
-	st.Owed = h.owed(true)
+	st.Owed = h.notOffered()
 	r.addRemoved(ctx, st, rec.SourceRestore.ToSource.Replaced, h)
 	steps := stepsAfterRestore(rec.SourceRestore, st)
 	st.Message, st.Findings = append(st.Message, note.Messages(steps)...), append(st.Findings, steps...)

@@ -19,7 +19,7 @@ func (svc *Service) Status(ctx context.Context, name string) (status.ReturnStatu
 	st, err := svc.statusHere(name)
 	if err == nil && st.Phase == meta.ReturnDone {
 		h := svc.holdingsOf(ctx, name)
-		st.Owed = h.owed(true)
+		st.Owed = h.notOffered()
 		err = cmp.Or(svc.addUnrecovered(ctx, &st, h), svc.addSkipped(ctx, &st, h), svc.addStranded(ctx, &st))
 	}
 	if err != nil {

@@ -46,7 +46,8 @@ func (svc *Service) describeReturn(rec *meta.MirrorRecord, entries []vault.Entry
 	add := func(kind string, t savedTail) *meta.LedgerRecord {
 		r := t.record(rec.Name, kind)
 		r.Return = ret.ID
-		r.Pending = ret.Phase != meta.ReturnDone && kind != meta.LedgerDisplaced && t.Carried == nil
+		isRemoved := kind == meta.LedgerTail && ret.Phase == meta.ReturnAborted && (ret.Prepared || t.Truncated)
+		r.Pending = ret.Phase != meta.ReturnDone && kind != meta.LedgerDisplaced && t.Carried == nil && !isRemoved
 		described[t.Entry] = r
 		return r
 	}
@@ -62,6 +63,9 @@ func (svc *Service) describeReturn(rec *meta.MirrorRecord, entries []vault.Entry
 			r := add(meta.LedgerTail, t)
 			r.Replay = adviceFor(ret, t)
 			r.Replay.Divergences = nil
+			if t.Carried == nil { // the return's plan has them once for all partitions
+				r.Replay.Rewritten, r.Replay.Own = nil, nil
+			}
 		}
 	}
 }
@@ -80,8 +84,7 @@ func describeRestore(rec *meta.MirrorRecord, entries []vault.Entry, described ma
 		removed := describeRemoved(t, e)
 		r := removed.record(rec.Name, meta.LedgerRemoved)
 		r.Successor, r.Start = removed.Successor, removed.Start
-		r.Replay = t.Replay
-		r.Replay.Divergences = nil
+		r.Replay = meta.TailReplay{Scope: t.Replay.Scope, Older: t.Replay.Older}
 		described[e.ID] = r
 	}
 }

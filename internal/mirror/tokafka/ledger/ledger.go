@@ -206,15 +206,10 @@ func (l *Ledger) View(ctx context.Context, mirror string) (view View, err error)
 
 // Stored returns a mirror's entries without waiting for other nodes, which enter their changes within seconds.
 func (l *Ledger) Stored(ctx context.Context, mirror string) []Entry {
-	l.Update(ctx)
-	return entriesOf(l.node.Image(), nil, mirror)
-}
-
-// Update enters this node's vault now. If that takes long or fails, Run completes it and reports the cause.
-func (l *Ledger) Update(ctx context.Context) {
 	ctx, cancel := clock.WithTimeout(ctx, updatePause)
 	defer cancel()
-	_, _ = l.update(ctx)
+	_, _ = l.update(ctx) // if it takes long or fails, Run completes it and reports the cause
+	return entriesOf(l.node.Image(), nil, mirror)
 }
 
 func (l *Ledger) awaitRevision(ctx context.Context, revision meta.Revision) error {

@@ -79,6 +79,8 @@ func mergeUndescribed(image *meta.Image, self types.BrokerID, next meta.LedgerRe
 	isStillAtKafka := next.Pending || next.Kind == meta.LedgerSkipped // or a later return would have taken them over
 	switch {
 	case isOfNewestReturn(image, &next) && !next.Pending: // another holder may have described it
+	case next.Pending && next.Kind == meta.LedgerTail && next.IsOpen() && !returnsTopic(image, &next):
+		next.Kind, next.Pending = meta.LedgerLeftover, false // an aborted return may have deleted them
 	case isStillAtKafka && !isOfNewestReturn(image, &next):
 		return nil
 	case !next.IsOpen():
@@ -92,6 +94,12 @@ func mergeUndescribed(image *meta.Image, self types.BrokerID, next meta.LedgerRe
 func isOfNewestReturn(image *meta.Image, r *meta.LedgerRecord) bool {
 	mirror, exists := image.Mirror(r.Mirror)
 	return exists && mirror.Record.Return != nil && mirror.Record.Return.ID == r.Return
+}
+
+// returnsTopic reports whether the mirror's newest return includes an entry's topic, and so knows what Kafka has of it.
+func returnsTopic(image *meta.Image, r *meta.LedgerRecord) bool {
+	mirror, exists := image.Mirror(r.Mirror)
+	return exists && mirror.Record.Return.Topic(r.Topic) != nil
 }
 
 func laterState(a, b string) string {

@@ -37,6 +37,7 @@ func (c *cluster) apply(op meta.Op) {
 
 func (c *cluster) beginReturn(id string) {
 	record := meta.MirrorRecord{Name: "m", Want: meta.WantRunning, Return: &meta.Return{ID: id}}
+	record.Return.Topics = []meta.ReturnTopic{{Name: "t"}}
 	c.apply(meta.Put(c.image.Keys().Mirror("m"), record.Encode()))
 }
 
@@ -135,4 +136,12 @@ func TestALaterReturnForgetsOnlyWhatKafkaStillHas(t *testing.T) {
 	later[1][2].Replayed = true
 	c.enter(later)
 	c.want("carried: tail owed [1 2];")
+}
+
+func TestAnAbortedReturnsTailStaysOwedIfTheNextLeavesOutItsTopic(t *testing.T) {
+	c := newCluster(t)
+	c.enter(vaults{1: {tail("e", pending, func(r *meta.LedgerRecord) { r.Topic = "other" })}})
+	c.beginReturn("second")
+	c.enter(vaults{1: {{ID: "e"}}})
+	c.want("e: leftover owed [1];")
 }

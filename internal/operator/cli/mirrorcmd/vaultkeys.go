@@ -137,11 +137,23 @@ func (c *vaultReplayCmd) findOperation(ctx context.Context, e nodeEntry) error {
 			e.client.ReturnStatus, e.client.SourceRestoreStatus,
 		} {
 			if st, failed := read(ctx, m.Mirror); failed == nil { // most mirrors have had neither
-				c.placeAmong(slices.Concat(st.Replayed, st.Unrecovered, st.Withheld, st.Rewritten, st.ToReview), e.ID)
+				c.followOperation(&st, e.ID)
 			}
 		}
 	}
 	return err
+}
+
+// followOperation takes what a return or a restore knows about an entry that is named by its id. Like the
+// operation's own replay, it leaves out the output that applications write again, unless the operator has chosen the
+// destination, or an entry that has nothing else.
+func (c *vaultReplayCmd) followOperation(st *status.ReturnStatus, id string) {
+	offered := slices.Concat(st.Replayed, st.Unrecovered, st.Withheld)
+	c.placeAmong(slices.Concat(offered, st.Rewritten, st.ToReview), id)
+	at := slices.IndexFunc(offered, func(t status.SavedTail) bool { return t.Entry == id })
+	if at >= 0 && !c.isDirected {
+		c.rewritten, c.own = offered[at].RewrittenProducers, offered[at].OwnTransactions
+	}
 }
 
 // clusterRole is what a replay's destination is to the applications of an entry's topic.
@@ -190,10 +202,10 @@ func (e nodeEntry) isStillMirroredBy(m status.Status) bool {
 	})
 }
 
-// storesPartialReplays reports whether an entry is known to stay protected if a partial replay is recorded.
-func storesPartialReplays(ctx context.Context, e nodeEntry) bool {
+// hasLevel reports whether an entry's cluster is known to have a feature level.
+func hasLevel(ctx context.Context, e nodeEntry, level int16) bool {
 	cluster, err := e.client.Cluster(ctx)
-	return err == nil && cluster.Levels[meta.FeatureMetadata] >= meta.LevelLongRunning
+	return err == nil && cluster.Levels[meta.FeatureMetadata] >= level
 }
 
 // keyNotes explains what a replay has done for the keys of a compacted topic. insist is how to override it.

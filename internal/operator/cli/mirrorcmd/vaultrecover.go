@@ -113,9 +113,7 @@ func (c *vaultReplayCmd) chooseTails(s cmdenv.Streams, st *status.ReturnStatus) 
 				printLines(s, "", note)
 			}
 		}
-		for _, d := range situation.Debts(st.Owed, situation.ReplayTarget(st.Bootstrap, st.Secured)) {
-			printLines(s, "", d.Problem+" "+d.Next)
-		}
+		printDebts(s, st)
 		return st.Unrecovered
 	}
 	for _, t := range st.Skipped {
@@ -124,6 +122,13 @@ func (c *vaultReplayCmd) chooseTails(s cmdenv.Streams, st *status.ReturnStatus) 
 		}
 	}
 	return tails
+}
+
+// printDebts names the open entries that the command does not write.
+func printDebts(s cmdenv.Streams, st *status.ReturnStatus) {
+	for _, d := range situation.Debts(st.Owed, situation.ReplayTarget(st.Bootstrap, st.Secured)) {
+		printLines(s, "", d.Problem+" "+d.Next)
+	}
 }
 
 // unrecovered returns the return's status with only the selected tails.

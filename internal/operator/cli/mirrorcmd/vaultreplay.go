@@ -80,10 +80,14 @@ func (c *vaultReplayCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	if err != nil {
 		return err
 	}
-	c.progress = s.Err
+	c.progress = &lockedWriter{to: s.Err}
 	out, err := c.replay(ctx, s, e)
 	if err != nil {
 		return err
+	}
+	if out.Rewritten > 0 {
+		fmt.Fprintf(s.Err, "%s-%d: %s skipped, because exactly-once applications write that output again; with --partition, "+
+			"the replay includes it\n", out.Topic, out.Partition, phrase.Count(out.Rewritten, "record"))
 	}
 	return cmp.Or(c.Print(s.Out, out, func() cmdenv.Table { return replayTable(c.DryRun, out) }), checkCertain(out))
 }
@@ -223,7 +227,8 @@ func (c *vaultReplayCmd) record(ctx context.Context, s cmdenv.Streams, e nodeEnt
 		fmt.Fprintf(s.Err, "the offsets leave out %s, so the entry does not count as replayed\n", phrase.Count(out.Unselected, "record"))
 	}
 	partial := !out.IsLasting()
-	if out.Uncertain > 0 && storesPartialReplays(ctx, e) {
+	undecided := out.Uncertain+out.Open > 0 && hasLevel(ctx, e, meta.LevelRecorded)
+	if out.Uncertain > 0 && hasLevel(ctx, e, meta.LevelLongRunning) { // the entry stays protected after a partial replay
 		out.Uncertain = 0 // a repeat would not write them either, so the status must stop asking for one
 	}
 	if c.DryRun || !out.IsLasting() && c.Restore == "" {
@@ -231,7 +236,7 @@ func (c *vaultReplayCmd) record(ctx context.Context, s cmdenv.Streams, e nodeEnt
 	}
 	done := vault.Replay{
 		Topic: c.Topic, TopicID: id, Partition: c.Partition, Records: out.Replayed + out.Present, Delivered: c.Skipped,
-		Partial: partial,
+		Partial: partial, Undecided: undecided,
 	}
 	var failures []error
 	for _, held := range e.copies {

@@ -127,6 +127,7 @@ func (c *vaultReplayCmd) replayRestore(ctx context.Context, s cmdenv.Streams) (e
 			fmt.Fprintf(s.Err,
 				"%d of %d entries have been replayed already. With --again, the replay adds what their topics lack, "+
 					"including records that were excluded earlier.\n", before-len(list), before)
+			printDebts(s, &st)
 		}
 	}
 	if err := c.confirmRestoreReplay(s, list); err != nil {
