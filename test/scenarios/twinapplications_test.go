@@ -189,8 +189,33 @@ func (r *run) beginProcessing(a exactlyOnce, s stage) (position int64, began boo
 		}
 		output = append(output, outgoing{Topic: r.name(s.output), Record: out})
 	}
-	r.must(p.begin(), p.send(r.ctx, output), p.sendOffset(group, topic, 0, input.StableEnd))
+	err := errors.Join(p.begin(), p.send(r.ctx, output), p.sendOffset(group, topic, 0, input.StableEnd))
+	if err != nil && r.hasLostEpochs(a.producer) {
+		p.close()
+		delete(r.target.producers, a.producer)
+		return r.beginProcessing(a, s)
+	}
+	r.must(err)
 	return input.StableEnd, true
+}
+
+// hasLostEpochs reports whether a partition at Kafka knows a higher epoch of a producer than its coordinator, which has
+// lost pages. Kafka then fences the producer until it has been restarted often enough, with or without a standby.
+func (r *run) hasLostEpochs(id producerID) bool {
+	if !r.crash.losesTransactions || r.target != r.source {
+		return false
+	}
+	admin := r.target.client.Admin()
+	described, err := admin.DescribeTransactions(r.ctx, r.name(id.String()))
+	r.must(err)
+	topics, err := admin.ListTopicsWithInternal(r.ctx)
+	r.must(err)
+	producers, _ := admin.DescribeProducers(r.ctx, topics.TopicsSet()) // other scenarios delete topics meanwhile
+	own, isBehind := described[r.name(id.String())], false
+	producers.EachProducer(func(p kadm.DescribedProducer) {
+		isBehind = isBehind || p.ProducerID == own.ProducerID && p.ProducerEpoch > own.ProducerEpoch
+	})
+	return isBehind
 }
 
 func (r *run) readLog(s *site, topic string, partition int32) (log judge.Log) {
