@@ -108,7 +108,7 @@ type Key struct {
 	Broker    types.BrokerID // KeyBroker, KeyNode, KeyReport, KeySourceOffsets; KeyBrokerConfig, where NoBroker means the default for all
 	TopicID   types.TopicID  // KeyTopic, KeyPartition
 	Partition int32          // KeyPartition
-	Name      string         // KeyName, KeyMirror, KeyDrill; KeyACL: the id of the binding; KeyMirrorPart: the part's id; KeyLedger: the vault entry's
+	Name      string         // KeyName, KeyMirror, KeyDrill; KeyACL: the id of the binding; KeyMirrorPart, KeyLedger: the id
 	Bucket    int32          // KeySourceOffsets
 	Scram     ScramID        // KeyScram
 	Entity    Entity         // KeyEntityConfig

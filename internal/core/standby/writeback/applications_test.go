@@ -43,9 +43,15 @@ func TestAdviceDecidesForEachTransaction(t *testing.T) {
 			Commits{List: []OffsetCommit{single, elsewhere}, Incomplete: true}, "none all append"},
 		"compacted commits": {committedBy(1, 1), committedBy(1, 2),
 			Commits{List: []OffsetCommit{single}, Incomplete: true}, "none review rebuild"},
-		"one epoch":                           {committedBy(1, 1), committedBy(1, 1), Commits{List: []OffsetCommit{shared}}, "review review rebuild"},
-		"one epoch and the coordinator's log": {committedBy(1, 1), committedBy(1, 1), Commits{List: []OffsetCommit{logged}}, "none all append"},
-		"an epoch without offsets":            {committedBy(1, 1), committedBy(1, 2), Commits{List: []OffsetCommit{shared}}, "review all append"},
+		"one epoch": {
+			committedBy(1, 1), committedBy(1, 1), Commits{List: []OffsetCommit{shared}}, "review review rebuild",
+		},
+		"one epoch and the coordinator's log": {
+			committedBy(1, 1), committedBy(1, 1), Commits{List: []OffsetCommit{logged}}, "none all append",
+		},
+		"an epoch without offsets": {
+			committedBy(1, 1), committedBy(1, 2), Commits{List: []OffsetCommit{shared}}, "review all append",
+		},
 		"commits that are missing": {committedBy(1, 1), committedBy(1, 2),
 			Commits{List: []OffsetCommit{cut}}, "none review rebuild"},
 		"an unread partition":            {unread, committedBy(1, 2), Commits{List: []OffsetCommit{single}}, "review all append"},
@@ -106,7 +112,10 @@ func TestAdviceCoversWholeApplications(t *testing.T) {
 			"rebuild all [], rebuild review [], rebuild none [2], rebuild all []"},
 		"a Flink job has not processed the tail": {func(_, ledger, _ *TopicFacts) { ledger.Writers = TailWriters{} },
 			Commits{List: chain[1:], TwoPhase: true}, "rebuild all [], rebuild  [], rebuild none [2], rebuild all []"},
-		"expired tombstones": {func(orders, _, _ *TopicFacts) { orders.LostTombstones = true }, Commits{}, "rebuild all [], append  [], append  [], append  []"},
+		"expired tombstones": {
+			func(orders, _, _ *TopicFacts) { orders.LostTombstones = true }, Commits{},
+			"rebuild all [], append  [], append  [], append  []",
+		},
 	} {
 		topics := []TopicFacts{
 			{Name: "orders", Consumed: true, Writers: TailWriters{Plain: true}},
