@@ -67,7 +67,7 @@ func startYear(t *testing.T) *year {
 		}
 		n := y.newNode(fmt.Sprint("node-", id), "serve", args...).Set("authorizer=acl", "super.users=User:ANONYMOUS",
 			fmt.Sprint("mirror.history.ms=", yearsHistory.Milliseconds()), "transaction.state.log.num.partitions=2",
-			fmt.Sprint("mirror.kept.retention.ms=", yearsKept.Milliseconds()))
+			fmt.Sprint("mirror.kept.retention.ms=", yearsKept.Milliseconds()), "offsets.retention.minutes=10080")
 		n.StartReady()
 		y.nodes = append(y.nodes, n)
 	}

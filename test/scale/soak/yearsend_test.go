@@ -55,7 +55,7 @@ func (v view) readTopics(ctx context.Context, c judge.Client, prefix string, inc
 	}
 	for _, t := range topics {
 		name, has := strings.CutPrefix(t.Topic, prefix)
-		if !has || !includes(name) {
+		if !has || strings.HasPrefix(name, "__") || !includes(name) {
 			continue
 		}
 		for n := range int32(len(t.Partitions)) {
