@@ -120,6 +120,9 @@ func (y *year) live(samples [][]sample) {
 		{35, "the replacement of a broker", y.replaceBroker},
 		{65, "an outage of the standby", y.outlastRetention},
 	}
+	if y.length < 2*time.Minute { // only enough to try the test itself
+		events = nil
+	}
 	tick := time.NewTicker(max(y.length/samplesPerYear, 10*time.Second))
 	defer tick.Stop()
 	for len(events) > 0 || time.Since(y.start) < y.length {
