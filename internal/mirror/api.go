@@ -3,6 +3,7 @@ package mirror
 import (
 	"context"
 
+	"tidemark/internal/core/meta"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/report/arrivals"
 	"tidemark/internal/mirror/restore"
@@ -76,7 +77,8 @@ func (m *Mirrors) Switchover(ctx context.Context, name string, r status.Switchov
 			return status.Status{}, err
 		}
 	}
-	if r.DryRun {
+	e, exists := m.env.Node.Image().Mirror(name)
+	if r.DryRun || !exists || e.Record.Want != meta.WantRunning || host.IsPresent(e.Record, r.StartID) != nil {
 		return m.switchovers.Switchover(ctx, name, r)
 	}
 	deleted := deletedTopics{m}

@@ -310,7 +310,7 @@ func TestRecreatingEveryTopicIsHeld(t *testing.T) {
 				awaitReady(t, standby)
 				return
 			}
-			failover(t, standby)
+			requireText(t, strings.Join(failover(t, standby).Message, " "), "lack their records: a.")
 			if got := standby.Consume(t, "b", 0, 0, 3); got[0] != "old" {
 				t.Errorf("the held topic has %q", got)
 			}
@@ -374,6 +374,21 @@ func TestMirrorContinuesAfterAGapAndExpiresTheOlderRecords(t *testing.T) {
 	}
 	alterSettings(t, standby, "mirror.kept.retention.ms", "0")
 	harness.Eventually(t, "the older records expire", func() bool { return standby.Vault().Usage().Entries == 0 })
+}
+
+func TestMirrorWithItsOwnRetentionStopsAtAGap(t *testing.T) {
+	t.Parallel()
+	standby := startStandby(t, fewOffsets, noHistory, harness.WithSetting("mirror.retention.ms", "-1"))
+	source := mirrorTopics(t, standby, "t")
+	standby.Stop(t)
+	source.Produce(t, "t", 0, "missed", "new")
+	deleteRecordsOf(t, source, "t", 4)
+	standby = standby.Restart(t)
+	if p := awaitReason(t, standby, "t", 0, core.SourceGap); p.Start != 0 || p.End != 3 {
+		t.Errorf("the older records have left: %+v", p)
+	}
+	alterSettings(t, standby, "gap.policy", "continue")
+	awaitEnd(t, standby, "t", 0, 5)
 }
 
 func TestNewTopicFailsNoCheckWithinTheRPO(t *testing.T) {

@@ -137,13 +137,16 @@ const (
 	commandsShown              = 3
 )
 
-// LeftOut names the topics that the source has recently deleted and not recreated, for the result of a failover.
+// LeftOut names the topics that the source has recently deleted, for the result of a failover. Recreated ones count
+// only if the source appears to have lost its state.
 func (s *Service) LeftOut(ctx context.Context, mirror string) []note.Note {
 	since := s.d.Node.Now() - recentMs
 	copies, _ := s.d.SetAside.List(ctx, mirror, setaside.Filter{Since: since}) // the failover reports missing nodes
+	rec, err := s.mirror(mirror)
+	isLost := err == nil && rec.SourceLoss != nil
 	var names, commands []string
 	for _, c := range slices.Backward(copies) {
-		if _, exists := s.d.Node.Image().TopicByName(c.Name); exists || slices.Contains(names, c.Name) {
+		if _, exists := s.d.Node.Image().TopicByName(c.Name); exists && !isLost || slices.Contains(names, c.Name) {
 			continue
 		}
 		names = append(names, c.Name)
@@ -154,11 +157,16 @@ func (s *Service) LeftOut(ctx context.Context, mirror string) []note.Note {
 	if len(names) == 0 {
 		return nil
 	}
-	const text = "The source deleted these topics in the last day, so they are left out"
+	severity, text := note.Notice, "The source deleted these topics in the last day, so they are left out"
+	if isLost {
+		severity = note.Loss
+		text = "The source deleted or recreated these topics before its removals were held, so they lack their records"
+	}
 	if len(names) > commandsShown {
 		commands = append(commands, "tidemark mirror history "+source.ShellWord(mirror))
 	}
-	return note.Notice.Of("deleted-topics").Says(text).About(names...).Asks("Restore any that you need.", commands...).
+	return severity.Of("deleted-topics").Says("%s", text).About(names...).
+		Asks("Restore any that you need.", commands...).
 		For(fmt.Sprintf("%s: %s. Restore any that you need: `%s`.",
 			text, phrase.Names(names), strings.Join(commands, "`, `")))
 }

@@ -22,13 +22,15 @@ type member struct {
 	name              string
 	id                types.TopicID
 	seenAt, removedAt types.Millis
+	// wasThere is set for the topics of the first listing that had any.
+	wasThere bool
 }
 
 // Observe takes a listing of the source, of which only the topics in scope count. It returns the topics that were
-// removed in the last day if they are all that there were, or ten or more and most of the lasting ones.
+// removed in the last day if they are all that there were, or most of the lasting ones.
 func (t *Turnover) Observe(now types.Millis, listed Topics, inScope func(name string) bool) (lost []string) {
 	t.update(now, listed, inScope)
-	if !t.tookAll() && !t.tookMost() {
+	if !t.tookAll() && !t.tookMost(now) {
 		return nil
 	}
 	for _, m := range t.removed {
@@ -62,13 +64,14 @@ func (t *Turnover) update(now types.Millis, listed Topics, inScope func(string) 
 		}
 		return isBack || now-m.removedAt > turnoverMs || !inScope(m.name)
 	})
+	isFirst := len(t.live)+len(t.removed) == 0
 	for name, id := range listed {
 		m, known := t.live[name]
 		if !known && !inScope(name) {
 			continue
 		}
 		if !known {
-			m = member{name: name, seenAt: now}
+			m = member{name: name, seenAt: now, wasThere: isFirst}
 		}
 		m.id = id
 		t.live[name] = m
@@ -94,22 +97,27 @@ func (t *Turnover) tookAll() bool {
 	return false
 }
 
-// tookMost counts the topics that were a day old at the first of the removals.
-func (t *Turnover) tookMost() bool {
-	if len(t.removed) < bulk {
-		return false
-	}
-	isLasting := func(m member) bool { return t.removed[0].removedAt-m.seenAt >= turnoverMs }
-	removed, left := 0, 0
+// tookMost reports whether ten or more lasting topics went and are the majority of those, or several went and leave
+// less than a quarter of the topics that there were.
+func (t *Turnover) tookMost(now types.Millis) bool {
+	removed, lasting, older := 0, 0, 0
+	firstAt := now
 	for _, m := range t.removed {
-		if isLasting(m) {
+		if m.isLasting(m.removedAt) {
 			removed++
+			firstAt = min(firstAt, m.removedAt)
 		}
 	}
 	for _, m := range t.live {
-		if isLasting(m) {
-			left++
+		if m.isLasting(now) {
+			lasting++
+		}
+		if m.seenAt < firstAt {
+			older++
 		}
 	}
-	return removed >= bulk && removed > left
+	return removed >= bulk && removed > lasting || removed > 1 && removed > 3*older
 }
+
+// isLasting is true for a topic of unknown age, so that a restart does not lower the guard.
+func (m member) isLasting(at types.Millis) bool { return m.wasThere || at-m.seenAt >= turnoverMs }

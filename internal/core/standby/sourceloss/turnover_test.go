@@ -53,14 +53,15 @@ func TestTurnover(t *testing.T) {
 		change func(*cluster)
 		lost   int
 	}{
-		"all are recreated in turn": {5, func(c *cluster) { c.recreate(0, 5, minute) }, 5},
+		"all are recreated in turn": {5, func(c *cluster) { c.recreate(0, 5, minute) }, 4},
 		"all are deleted at once": {3, func(c *cluster) {
 			c.topics = Topics{"__consumer_offsets": {}}
 			c.pass(minute)
 		}, 3},
 		"most of the lasting ones":  {30, func(c *cluster) { c.pass(day); c.recreate(0, 29, minute) }, 16},
 		"half of the lasting ones":  {30, func(c *cluster) { c.pass(day); c.recreate(0, 15, minute) }, 0},
-		"most, but fewer than ten":  {10, func(c *cluster) { c.pass(day); c.recreate(0, 9, minute) }, 0},
+		"most, but fewer than ten":  {10, func(c *cluster) { c.pass(day); c.recreate(0, 9, minute) }, 8},
+		"most, just after a start":  {30, func(c *cluster) { c.recreate(0, 29, minute) }, 16},
 		"all, over several days":    {30, func(c *cluster) { c.pass(day); c.recreate(0, 30, day/5) }, 0},
 		"the only topic, each hour": {1, func(c *cluster) { c.recreate(0, 1, minute); c.recreate(0, 1, 60*minute) }, 0},
 		"the oldest ones": {2, func(c *cluster) {
@@ -68,7 +69,7 @@ func TestTurnover(t *testing.T) {
 			c.pass(minute)
 			c.recreate(0, 2, minute)
 		}, 0},
-		"short-lived topics outnumber the others": {18, func(c *cluster) {
+		"short-lived topics outnumber the others": {3, func(c *cluster) {
 			for range 200 {
 				c.recreate(3, 18, minute)
 			}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"tidemark/internal/base/clock"
+	"tidemark/internal/config"
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/mirror/host"
@@ -32,4 +33,15 @@ func (c *Copier) owesGap() bool {
 		return false
 	}
 	return rec.IsMirror() && (rec.Mirror.State == meta.MirrorMirroring || rec.Mirror.State == meta.MirrorLogAlignment)
+}
+
+// continuesOverGaps is false by default for a mirror with its own retention, because a gap empties the log.
+func (c *Copier) continuesOverGaps(s *config.Mirror) bool {
+	const key = "gap.policy"
+	followsRetention := s.RetentionMs == config.SourceRetention && s.RetentionBytes == config.SourceRetention
+	if s.GapPolicy != "continue" || followsRetention {
+		return s.GapPolicy == "continue"
+	}
+	rec := c.link.Record() // the simulator's detached links have none, and always set the policy
+	return rec == nil || rec.Settings[key] != "" || c.link.Config.Sets(key)
 }

@@ -3,6 +3,7 @@ package keptcopies
 import (
 	"context"
 	"errors"
+	"math"
 	"slices"
 	"time"
 
@@ -54,11 +55,16 @@ type Expiry struct {
 	// recreated has the topics that the last check found recreated, and when that was first seen.
 	recreated map[types.TopicID]types.Millis
 	sweptAt   types.Millis
+	// heldAt is when a check last found that the source appears to have lost its state, or 0.
+	heldAt types.Millis
 }
 
 // Run checks until ctx ends or there is nothing that it could do.
 func (e *Expiry) Run(ctx context.Context) {
 	for retention := e.Retention(); retention >= 0 || e.Copies != nil; retention = e.Retention() {
+		if e.Mirror.SourceLoss() != nil {
+			e.heldAt = e.Node.Now()
+		}
 		e.Report(errors.Join(e.dropExpired(ctx), e.setAsideDue(ctx), e.sweep(ctx)))
 		pause := types.Millis(maxCheckMs)
 		if retention >= 0 {
@@ -120,6 +126,9 @@ func (e *Expiry) dropExpired(ctx context.Context) error {
 func (e *Expiry) mayExpire(image *meta.Image) bool {
 	mirror, exists := image.Mirror(e.Name)
 	if e.Retention() < 0 || !exists || mirror.Record.Want != meta.WantRunning {
+		return false
+	}
+	if e.heldAt > 0 && e.Node.Now()-e.heldAt < e.Retention() { // accepted removals get the whole retention
 		return false
 	}
 	return !mirror.Record.SourceRestore.Active() && e.Mirror.SourceLoss() == nil
@@ -216,11 +225,30 @@ func (e *Expiry) sweep(ctx context.Context) (faults error) {
 	if len(gaps) == 0 && !e.Copies.store.Has(e.Name, expired) {
 		return errors.Join(faults, err)
 	}
-	if _, err := e.ListTopics(ctx); err != nil || !e.mayExpire(e.Node.Image()) {
+	listing, err := e.ListTopics(ctx)
+	if err != nil || !e.mayExpire(e.Node.Image()) {
 		return errors.Join(faults, err)
+	}
+	if mirror.Record.DefaultKeptMs == 0 {
+		return errors.Join(faults, e.removeUnlisted(expired, listing))
 	}
 	for _, id := range gaps {
 		faults = errors.Join(faults, e.Vault.Purge(id))
+	}
+	return errors.Join(faults, e.Copies.RemoveHere(e.Name, expired))
+}
+
+// removeUnlisted spares the copies of recreated topics, which a mirror from before feature level 10 never let expire.
+func (e *Expiry) removeUnlisted(expired setaside.Filter, listing *source.Metadata) error {
+	copies, faults := e.Copies.store.List(e.Name, expired, math.MaxInt)
+	listed := e.job(listing).listed()
+	for _, c := range copies {
+		if listed[c.Name] == nil {
+			expired.Keys = append(expired.Keys, c.Key())
+		}
+	}
+	if len(expired.Keys) == 0 {
+		return faults
 	}
 	return errors.Join(faults, e.Copies.RemoveHere(e.Name, expired))
 }

@@ -105,7 +105,8 @@ func (syncer *Syncer) removed(kind removalKind, topic, item string) {
 func (syncer *Syncer) LossNotes() (notes []verdict.Note) {
 	accept := "if that was intended, run tidemark mirror accept-removals " + syncer.link.Name
 	if lost := syncer.unacceptedTopics(); len(lost) > 0 {
-		notes = append(notes, verdict.Note{Area: verdict.Topics, Level: verdict.Fail, Kind: verdict.Unproven, Fix: "fail over; or, " + accept,
+		notes = append(notes, verdict.Note{Area: verdict.Topics, Level: verdict.Fail, Kind: verdict.Unproven,
+			Fix: "fail over, and restore any other topics that `tidemark mirror history` lists as deleted; or, " + accept,
 			Detail: "the source appears to have lost its state: most or all of its topics have disappeared, including " +
 				phrase.Names(lost)})
 	}

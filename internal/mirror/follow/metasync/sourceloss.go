@@ -92,7 +92,7 @@ func (syncer *Syncer) ListTopics(ctx context.Context) (*source.Metadata, error) 
 		syncer.beginLoss(vanished, listed)
 	case loss == nil && len(turnedOver) > 0:
 		syncer.beginLoss(withNames(listed, turnedOver), listed)
-	case loss != nil && len(syncer.lostTopics(loss, listed)) == 0:
+	case loss != nil && askedAt > loss.At && len(syncer.lostTopics(loss, listed)) == 0:
 		syncer.warnUnsaved(syncer.endLoss(ctx))
 	}
 	if loss := link.UnsavedLoss.Load(); loss != nil && canRecord(link.Node.Image()) {

@@ -310,7 +310,8 @@ func (c *mirrorDeleteCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	if _, err := cl.TryDelete(ctx, c.Name); err != nil {
 		return err
 	}
-	if err := cmdenv.Confirm(s, c.Yes, "This deletes the mirror "+c.Name+". Its topics stay.", c.Name); err != nil {
+	warning := "This deletes the mirror " + c.Name + ", its history and the copies it has set aside. Its topics stay."
+	if err := cmdenv.Confirm(s, c.Yes, warning, c.Name); err != nil {
 		return err
 	}
 	if err := cl.Delete(ctx, c.Name); err != nil {
