@@ -65,7 +65,7 @@ func Check(here, kafka Log, assumed, mirrored types.Offset) error {
 	case here.Stable < mirrored:
 		return fmt.Errorf("a transaction from before the failover is still open here at offset %d", here.Stable)
 	case kafka.Stable < assumed:
-		return fmt.Errorf("Kafka's last stable offset is %d, and must reach %d", kafka.Stable, assumed)
+		return fmt.Errorf("the last stable offset at Kafka is %d, and must reach %d", kafka.Stable, assumed)
 	}
 	c := newComparison(here, kafka, assumed, nil)
 	for c.agreed == types.NoOffset && c.from > floor {
