@@ -161,7 +161,7 @@ func isMistake(topic string) bool { return topic == mistake }
 
 // deletion returns the history's entry for the topic that was deleted by mistake, and how far back the history reaches.
 func (y *year) deletion() (change status.DestructiveChange, h status.History) {
-	must.NoError(y.t, json.Unmarshal(y.mustGet(y.t.Context(), "/api/v1/mirrors/"+mirror+"/history"), &h))
+	must.NoError(y.t, json.Unmarshal(y.mustGet(y.t.Context(), "/api/v1/mirrors/"+mirror+"/restores"), &h))
 	if i := slices.IndexFunc(h.Changes, func(c status.DestructiveChange) bool { return isMistake(c.Topic) }); i >= 0 {
 		change = h.Changes[i]
 	}
