@@ -145,13 +145,13 @@ func (c *vaultReplayCmd) findOperation(ctx context.Context, e nodeEntry) error {
 }
 
 // followOperation takes what a return or a restore knows about an entry that is named by its id. Like the
-// operation's own replay, it leaves out the output that applications write again, unless the operator has chosen the
+// operation's own replay, it leaves out the output that applications write again, unless the operator has chosen another
 // destination, or an entry that has nothing else.
 func (c *vaultReplayCmd) followOperation(st *status.ReturnStatus, id string) {
 	offered := slices.Concat(st.Replayed, st.Unrecovered, st.Withheld)
 	c.placeAmong(slices.Concat(offered, st.Rewritten, st.ToReview), id)
 	at := slices.IndexFunc(offered, func(t status.SavedTail) bool { return t.Entry == id })
-	if at >= 0 && !c.isDirected {
+	if at >= 0 && !c.isDirected && c.destination != unrelatedCluster {
 		c.rewritten, c.own = offered[at].RewrittenProducers, offered[at].OwnTransactions
 	}
 }

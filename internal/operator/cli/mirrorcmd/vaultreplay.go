@@ -86,8 +86,9 @@ func (c *vaultReplayCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 		return err
 	}
 	if out.Rewritten > 0 {
-		fmt.Fprintf(s.Err, "%s-%d: %s skipped, because exactly-once applications write that output again; with --partition, "+
-			"the replay includes it\n", out.Topic, out.Partition, phrase.Count(out.Rewritten, "record"))
+		fmt.Fprintf(s.Err, "%s-%d: %s skipped, because exactly-once applications write that output again; to include it, "+
+			"repeat the command with --partition %d --again\n",
+			out.Topic, out.Partition, phrase.Count(out.Rewritten, "record"), out.Partition)
 	}
 	return cmp.Or(c.Print(s.Out, out, func() cmdenv.Table { return replayTable(c.DryRun, out) }), checkCertain(out))
 }
