@@ -159,6 +159,7 @@ type SavedTail struct {
 const (
 	OwedLostAtSource   = "lost-at-source"
 	OwedLeftOver       = "left-over"
+	OwedAborted        = "aborted-return"
 	OwedNoCopy         = "no-copy"
 	OwedPartlyReplayed = "partly-replayed"
 	OwedSkipped        = "skipped"
@@ -177,7 +178,7 @@ type OwedEntry struct {
 	Partition int32  `json:"partition"`
 	Records   int64  `json:"records"`
 	// Reason is lost-at-source, left-over (by an earlier return or restore), no-copy (no node can read it),
-	// partly-replayed or skipped (by groups).
+	// aborted-return, partly-replayed or skipped (by groups).
 	Reason string `json:"reason"`
 	// OfferedBy is set if the status of the newest return or restore has the entry, with better advice than Reason's.
 	OfferedBy string `json:"-"`

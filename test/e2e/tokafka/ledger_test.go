@@ -196,3 +196,19 @@ func TestAReturnThatRewritesLostRecordsOwesNone(t *testing.T) {
 		}
 	})
 }
+
+func TestTheTailOfAnAbortedReturnIsLeftToTheNextOne(t *testing.T) {
+	inBubble(t, layout{}, func(t *testing.T, p *pair) {
+		p.stayWithAllModes()
+		request := allModes
+		request.CopyOnly = true
+		p.startReturn(request)
+		await(t, "the copy has caught up", func() bool { return p.returnStatus().CaughtUp })
+		check(t, p.abortReturn(false))
+		p.awaitEnd(meta.ReturnAborted, "")
+		// A replay by id would also write the output that applications derive again.
+		if _, advice := p.advice(); !strings.Contains(advice, "until the next return") || strings.Contains(advice, "vault replay") {
+			t.Error(advice)
+		}
+	})
+}

@@ -164,6 +164,9 @@ func TestAForcedAbortDoesNotNameTheCopyOfATopicThatIsStillHere(t *testing.T) {
 		p.here.wantRecords("orders", "a")
 		p.here.wantRecords("created", "a")
 		_, advice := p.advice()
+		if strings.Contains(advice, "vault replay") { // it could double the output of applications
+			t.Error(advice)
+		}
 		entries, err := p.here.Vault().List()
 		check(t, err)
 		for _, e := range entries { // the rebuild has deleted the tail at Kafka

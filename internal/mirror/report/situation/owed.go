@@ -17,7 +17,8 @@ type Debt struct {
 // Debts describes open vault entries. toPrimary has the options with which a replay reaches the primary.
 func Debts(owed []status.OwedEntry, toPrimary string) (debts []Debt) {
 	for _, reason := range []string{
-		status.OwedLostAtSource, status.OwedLeftOver, status.OwedPartlyReplayed, status.OwedSkipped, status.OwedNoCopy,
+		status.OwedLostAtSource, status.OwedLeftOver, status.OwedAborted, status.OwedPartlyReplayed,
+		status.OwedSkipped, status.OwedNoCopy,
 	} {
 		var records int64
 		var topics, ids []string
@@ -45,6 +46,9 @@ func Debts(owed []status.OwedEntry, toPrimary string) (debts []Debt) {
 		case status.OwedLeftOver:
 			d.Problem = "An earlier return or restore has left " + what + " in the vault."
 			d.Next = review + replay
+		case status.OwedAborted:
+			d.Problem = "An aborted return has saved " + what + " in the vault, and may have deleted them at Kafka."
+			d.Next = "Leave the entries " + entries + " until the next return, whose result says which of them to replay."
 		case status.OwedPartlyReplayed:
 			d.Problem = "A replay has left " + what + " in the vault, whose keys may have been deleted or whose " +
 				"transactions are unfinished."

@@ -167,12 +167,23 @@ func (svc *Service) Owed(ctx context.Context, name string) []status.OwedEntry {
 	} else {
 		h = svc.holdingsOf(ctx, name)
 	}
+	if rec.Return == nil || rec.Return.Phase != meta.ReturnAborted {
+		return h.owed()
+	}
+	isOfAborted := map[string]bool{}
 	for i, e := range h.Entries {
-		if e.Kind == meta.LedgerTail && rec.Return != nil && rec.Return.Phase == meta.ReturnAborted {
+		if e.Kind == meta.LedgerTail {
+			isOfAborted[e.ID] = e.Return == rec.Return.ID && !e.Carried
 			h.Entries[i].Pending = false
 		}
 	}
-	return h.owed()
+	owed := h.owed()
+	for i, e := range owed {
+		if isOfAborted[e.Entry] && e.Reason == status.OwedLeftOver {
+			owed[i].Reason = status.OwedAborted
+		}
+	}
+	return owed
 }
 
 // Waive records that the operator has purged this node's copy of a vault entry. For an entry that this node does not have,
