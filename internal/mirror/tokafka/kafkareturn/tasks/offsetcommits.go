@@ -118,7 +118,13 @@ type commitReader struct {
 // output. A marker proves nothing about earlier epochs, because the coordinator writes one after the crash.
 func (r *commitReader) mayBeCut(producer types.ProducerID) writeback.Epochs {
 	spans := writeback.Epochs{}.Union(slices.Collect(maps.Values(r.spans[producer])))
-	return writeback.EpochsAfter(spans[0].First).Without(spans).Without(writeback.EpochsOf(r.paired[producer]...))
+	var intact writeback.Epochs
+	for _, span := range r.spans[producer] {
+		if span.First < span.Last { // a marker with the first epoch ends the transaction before the span
+			intact = intact.Union(writeback.Epochs{{First: span.First + 1, Last: span.Last}})
+		}
+	}
+	return writeback.EpochsAfter(spans[0].First).Without(intact).Without(writeback.EpochsOf(r.paired[producer]...))
 }
 
 func (r *commitReader) extendSpan(h *batch.Header) {

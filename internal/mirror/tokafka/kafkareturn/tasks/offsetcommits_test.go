@@ -122,7 +122,7 @@ func TestCommitsThatACrashMayHaveCutAreNotTakenForAbsent(t *testing.T) {
 		"the application continues": {func(l *testLog) {
 			l.commitOffset(1, 108)
 			l.mark(batch.Commit, 1, 109)
-		}, "[{101 107} {110 32767}]"},
+		}, "[{101 108} {110 32767}]"},
 	} {
 		l := &testLog{t: t}
 		l.commitOffset(1, 99)
