@@ -91,9 +91,9 @@ func (d *restoreDriver) saveReplaced(ctx context.Context) error {
 // saveSetAside saves what deleted topics had got after the restored time. Their copies stay as they are.
 func (d *restoreDriver) saveSetAside(ctx context.Context) (parts []tasks.Part, saved tasks.Report, err error) {
 	parts, err = tasks.SetAsideParts(ctx, d.history, d.rec.Name, d.ret)
-	if err != nil { // a copy that stays unreadable must not prevent the restore
-		d.env.Logger.Warn("cannot list all set-aside copies, so a restore's replay may lack their newer records",
-			"mirror", d.rec.Name, "err", err)
+	if err != nil { // a node that stays down must not prevent the restore
+		d.shown.remarks.add(fmt.Sprintf("The replay may lack newer records of deleted topics, because not all set-aside "+
+			"copies could be listed: %v. `tidemark mirror history %s` shows how to restore them.", err, d.rec.Name))
 	}
 	if len(parts) == 0 {
 		return nil, saved, nil
