@@ -98,12 +98,15 @@ func (s *site) writeRecords(ctx context.Context, _ int) error {
 
 // transactOnce writes one transaction under a new transactional id, and aborts every fourth.
 func (s *site) transactOnce(ctx context.Context, n int) error {
-	cl, err := kclient.Open(s.kafka.AdminBootstrap(), kgo.WithContext(ctx), kgo.TransactionalID(fmt.Sprint("job-", n)),
+	cl, err := kclient.Open(s.kafka.AdminBootstrap(), kgo.TransactionalID(fmt.Sprint("job-", n)),
 		kgo.TransactionTimeout(20*time.Second))
 	if err != nil {
 		return err
 	}
 	defer cl.Close()
+	// The end of the traffic leaves no transaction open.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Minute)
+	defer cancel()
 	if err := cl.BeginTransaction(); err != nil {
 		return err
 	}
