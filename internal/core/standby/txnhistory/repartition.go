@@ -3,6 +3,7 @@ package txnhistory
 import (
 	"fmt"
 	"math"
+	"regexp"
 	"strings"
 
 	"tidemark/internal/core/mirror"
@@ -12,7 +13,18 @@ import (
 // IsRepartition reports whether a topic is named like a Kafka Streams repartition topic.
 // Streams deletes such records once it has processed them, so a lagging mirror skips some.
 // A point is then only consistent if it lies after the deletion.
-func IsRepartition(topic string) bool { return strings.HasSuffix(topic, "-repartition") }
+func IsRepartition(topic string) bool {
+	return strings.HasSuffix(topic, "-repartition") || strings.HasSuffix(topic, "-topic") && foreignKeyJoin.MatchString(topic)
+}
+
+// foreignKeyJoin matches the two repartition topics of such a join, with a given name or a generated one.
+var foreignKeyJoin = regexp.MustCompile(
+	`-(subscription-(registration|response)|KTABLE-FK-JOIN-SUBSCRIPTION-(REGISTRATION|RESPONSE)-\d+)-topic$`)
+
+// IsStreamsInternal reports whether a topic is named like one that a reset of Kafka Streams deletes.
+func IsStreamsInternal(topic string) bool {
+	return strings.HasSuffix(topic, "-changelog") || IsRepartition(topic)
+}
 
 // addSkippedProducers assumes that each producer of an application has markers in the
 // deleted part of its repartition topics, of which the standby may have seen nothing.

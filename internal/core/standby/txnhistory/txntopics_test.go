@@ -41,3 +41,15 @@ func TestStuckPartitionHoldsThePointBackUnlessProvenOutsideTransactions(t *testi
 		}
 	}
 }
+
+func TestTheTopicsThatStreamsPurges(t *testing.T) {
+	for topic, want := range map[string]bool{
+		"app-store-repartition": true, "app-join-subscription-response-topic": true,
+		"app-KTABLE-FK-JOIN-SUBSCRIPTION-REGISTRATION-0000000006-topic": true,
+		"app-store-changelog": false, "orders-topic": false,
+	} {
+		if IsRepartition(topic) != want {
+			t.Errorf("%s: want %t", topic, want)
+		}
+	}
+}

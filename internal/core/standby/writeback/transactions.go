@@ -2,7 +2,6 @@ package writeback
 
 import (
 	"slices"
-	"strings"
 
 	"tidemark/internal/core/standby/txnhistory"
 	"tidemark/internal/core/types"
@@ -73,7 +72,7 @@ func (a applications) mayDeriveWithoutCommits(topic string, producer types.Produ
 
 // isOfStreams reports whether a topic is named like an internal one of a Kafka Streams application.
 func isOfStreams(topic string) bool {
-	return strings.HasSuffix(topic, "-changelog") || txnhistory.IsRepartition(topic)
+	return txnhistory.IsStreamsInternal(topic)
 }
 
 // transactionsIn returns those of a topic's transactions that may have made the commit, and those that have.
