@@ -4,6 +4,7 @@ import (
 	"math"
 	"slices"
 
+	"tidemark/internal/core/standby/txnhistory"
 	"tidemark/internal/core/types"
 )
 
@@ -98,24 +99,34 @@ func (t *Turnover) tookAll() bool {
 }
 
 // tookMost reports whether ten or more lasting topics went and are the majority of those, or several went and leave
-// less than a quarter of the topics that there were.
+// less than a quarter of the topics that there were. A reset of Kafka Streams does not count. Nor does a topic of
+// unknown age for which one with a new name has appeared, because that is how short-lived topics come and go.
 func (t *Turnover) tookMost(now types.Millis) bool {
-	removed, lasting, older := 0, 0, 0
-	firstAt := now
+	removed, ofUnknownAge, firstAt := 0, 0, now
+	wasRemoved := map[string]bool{}
 	for _, m := range t.removed {
-		if m.isLasting(m.removedAt) {
-			removed++
-			firstAt = min(firstAt, m.removedAt)
+		wasRemoved[m.name] = true
+		if !m.isLasting(m.removedAt) || txnhistory.IsStreamsInternal(m.name) {
+			continue
+		}
+		removed++
+		firstAt = min(firstAt, m.removedAt)
+		if m.removedAt-m.seenAt < turnoverMs {
+			ofUnknownAge++
 		}
 	}
+	lasting, older, added := 0, 0, 0
 	for _, m := range t.live {
 		if m.isLasting(now) {
 			lasting++
+		} else if !wasRemoved[m.name] {
+			added++
 		}
 		if m.seenAt < firstAt {
 			older++
 		}
 	}
+	removed -= min(ofUnknownAge, added)
 	return removed >= bulk && removed > lasting || removed > 1 && removed > 3*older
 }
 

@@ -74,6 +74,22 @@ func TestTurnover(t *testing.T) {
 				c.recreate(3, 18, minute)
 			}
 		}, 0},
+		"short-lived topics at a start": {18, func(c *cluster) {
+			for i := range 200 {
+				delete(c.topics, fmt.Sprint("t", 3+i))
+				c.create(fmt.Sprint("t", 18+i))
+				c.pass(minute)
+			}
+		}, 0},
+		"a reset of a small site's Streams application": {2, func(c *cluster) {
+			for range 2 {
+				for i := range 12 {
+					c.create(fmt.Sprintf("app-%d-changelog", i))
+				}
+				c.pass(minute)
+				c.pass(day)
+			}
+		}, 0},
 		"stale listings miss each in turn": {2, func(c *cluster) {
 			for _, name := range []string{"t0", "t1"} {
 				id := c.topics[name]
