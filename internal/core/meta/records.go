@@ -286,6 +286,8 @@ type MirrorRecord struct {
 	Purges map[string]Purge `json:"purges,omitempty" level:"6"`
 	// DefaultKeptMs applies unless mirror.kept.retention.ms is set. It is 0 for a mirror from before feature level 10.
 	DefaultKeptMs types.Millis `json:"defaultKeptMs,omitempty" level:"10"`
+	// HoldEndedAt is when SourceLoss last ended. What was removed gets the whole retention from then on.
+	HoldEndedAt types.Millis `json:"holdEndedAt,omitempty" level:"10"`
 	// Parts has the digests of the parts of each field that is stored separately. It is nil in an image.
 	Parts map[string][]string `json:"parts,omitempty" level:"6"`
 }

@@ -55,16 +55,11 @@ type Expiry struct {
 	// recreated has the topics that the last check found recreated, and when that was first seen.
 	recreated map[types.TopicID]types.Millis
 	sweptAt   types.Millis
-	// heldAt is when a check last found that the source appears to have lost its state, or 0.
-	heldAt types.Millis
 }
 
 // Run checks until ctx ends or there is nothing that it could do.
 func (e *Expiry) Run(ctx context.Context) {
 	for retention := e.Retention(); retention >= 0 || e.Copies != nil; retention = e.Retention() {
-		if e.Mirror.SourceLoss() != nil {
-			e.heldAt = e.Node.Now()
-		}
 		e.Report(errors.Join(e.dropExpired(ctx), e.setAsideDue(ctx), e.sweep(ctx)))
 		pause := types.Millis(maxCheckMs)
 		if retention >= 0 {
@@ -128,10 +123,10 @@ func (e *Expiry) mayExpire(image *meta.Image) bool {
 	if e.Retention() < 0 || !exists || mirror.Record.Want != meta.WantRunning {
 		return false
 	}
-	if e.heldAt > 0 && e.Node.Now()-e.heldAt < e.Retention() { // accepted removals get the whole retention
+	if ended := mirror.Record.HoldEndedAt; ended > 0 && e.Node.Now()-ended < e.Retention() {
 		return false
 	}
-	return !mirror.Record.SourceRestore.Active() && e.Mirror.SourceLoss() == nil
+	return !mirror.Record.SourceRestore.Active() && mirror.Record.SourceLoss == nil && e.Mirror.SourceLoss() == nil
 }
 
 func (e *Expiry) isExpired(image *meta.Image, t *meta.Topic) bool {

@@ -77,11 +77,12 @@ func TestOnlyOldConfirmedCopiesExpire(t *testing.T) {
 }
 
 func TestAcceptedRemovalsGetTheWholeRetention(t *testing.T) {
-	s := &standby{Node: mirrortest.NewNode(t, 1),
-		record: meta.MirrorRecord{Name: "m", Want: meta.WantRunning, StartID: "s", Bootstrap: []string{"h:1"}}}
-	s.Put(t, s.Image().Keys().Mirror("m"), s.record.Encode())
 	for heldAt, want := range map[types.Millis]bool{0: true, 24 * day: true, 25 * day: false} {
-		e := &Expiry{Name: "m", Node: s, Mirror: s, Retention: func() types.Millis { return 7 * day }, heldAt: heldAt}
+		s := &standby{Node: mirrortest.NewNode(t, 1), record: meta.MirrorRecord{
+			Name: "m", Want: meta.WantRunning, StartID: "s", Bootstrap: []string{"h:1"}, HoldEndedAt: heldAt,
+		}}
+		s.Put(t, s.Image().Keys().Mirror("m"), s.record.Encode())
+		e := &Expiry{Name: "m", Node: s, Mirror: s, Retention: func() types.Millis { return 7 * day }}
 		if got := e.mayExpire(s.Image()); got != want {
 			t.Errorf("after a hold until day %d: %t", heldAt/day, got)
 		}

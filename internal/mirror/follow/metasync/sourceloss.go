@@ -200,6 +200,9 @@ func (syncer *Syncer) endLoss(ctx context.Context) error {
 	}
 	return link.Update(ctx, link.Name, func(rec *meta.MirrorRecord) error {
 		rec.SourceLoss = nil
+		if link.Node.Image().FeatureLevel(meta.FeatureMetadata) >= meta.LevelRecorded {
+			rec.HoldEndedAt = link.Node.Now()
+		}
 		return nil
 	})
 }
