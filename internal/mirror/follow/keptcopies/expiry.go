@@ -234,11 +234,17 @@ func (e *Expiry) sweep(ctx context.Context) (faults error) {
 }
 
 // removeUnlisted spares the copies of recreated topics, which a mirror from before feature level 10 never let expire.
+// Once the source deletes such a topic again, its older copies last as long as the newest.
 func (e *Expiry) removeUnlisted(expired setaside.Filter, listing *source.Metadata) error {
-	copies, faults := e.Copies.store.List(e.Name, expired, math.MaxInt)
+	copies, faults := e.Copies.store.List(e.Name, setaside.Filter{}, math.MaxInt)
+	hasNewer := map[string]bool{}
+	for _, c := range copies {
+		hasNewer[c.Name] = hasNewer[c.Name] || c.DeletedAt >= expired.Before
+	}
 	listed := e.job(listing).listed()
 	for _, c := range copies {
-		if listed[c.Name] == nil {
+		_, isTopic := e.Node.Image().TopicByName(c.Name)
+		if listed[c.Name] == nil && !isTopic && !hasNewer[c.Name] {
 			expired.Keys = append(expired.Keys, c.Key())
 		}
 	}
