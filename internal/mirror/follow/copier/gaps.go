@@ -35,13 +35,15 @@ func (c *Copier) owesGap() bool {
 	return rec.IsMirror() && (rec.Mirror.State == meta.MirrorMirroring || rec.Mirror.State == meta.MirrorLogAlignment)
 }
 
-// continuesOverGaps is false by default for a mirror with its own retention, because a gap empties the log.
+// continuesOverGaps is false by default for a mirror with its own retention, because a gap empties the log. So it is
+// for a mirror from before feature level 10 if the vault would purge those records, which used to stay.
 func (c *Copier) continuesOverGaps(s *config.Mirror) bool {
 	const key = "gap.policy"
-	followsRetention := s.RetentionMs == config.SourceRetention && s.RetentionBytes == config.SourceRetention
-	if s.GapPolicy != "continue" || followsRetention {
+	rec := c.link.Record() // the simulator's detached links have none, and always set the policy
+	if s.GapPolicy != "continue" || rec == nil || rec.Settings[key] != "" || c.link.Config.Sets(key) {
 		return s.GapPolicy == "continue"
 	}
-	rec := c.link.Record() // the simulator's detached links have none, and always set the policy
-	return rec == nil || rec.Settings[key] != "" || c.link.Config.Sets(key)
+	followsRetention := s.RetentionMs == config.SourceRetention && s.RetentionBytes == config.SourceRetention
+	wouldBePurged := rec.DefaultKeptMs == 0 && c.link.Config.Vault.MaxAgeMs >= 0
+	return followsRetention && !wouldBePurged
 }
