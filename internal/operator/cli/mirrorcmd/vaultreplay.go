@@ -86,9 +86,12 @@ func (c *vaultReplayCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 		return err
 	}
 	if out.Rewritten > 0 {
-		fmt.Fprintf(s.Err, "%s-%d: %s skipped, because exactly-once applications write that output again; to include it, "+
-			"repeat the command with --partition %d --again\n",
-			out.Topic, out.Partition, phrase.Count(out.Rewritten, "record"), out.Partition)
+		remedy := fmt.Sprintf("to include it, repeat the command with --partition %d --again", out.Partition)
+		if len(c.repartitioned) > 0 { // that would write the records again that have gone to other partitions
+			remedy = "`tidemark vault export` shows it"
+		}
+		fmt.Fprintf(s.Err, "%s-%d: %s skipped, because exactly-once applications write that output again; %s\n",
+			out.Topic, out.Partition, phrase.Count(out.Rewritten, "record"), remedy)
 	}
 	return cmp.Or(c.Print(s.Out, out, func() cmdenv.Table { return replayTable(c.DryRun, out) }), checkCertain(out))
 }
