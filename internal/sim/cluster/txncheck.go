@@ -407,6 +407,13 @@ func (j *txnJudge) openEnds(image *meta.Image) string {
 			return j.endsInTime(why)
 		}
 	}
+	for _, t := range j.runs { // also where others may stay open, because final demands their markers
+		for _, p := range SortedKeys(t.Acked) {
+			if t.Told == Committed && t.ends[p] == Open && j.isWhole(j.ledgerAt(p), t) {
+				return j.endsInTime(fmt.Sprintf("%v has no marker in %s", t, j.nameOf(p)))
+			}
+		}
+	}
 	return ""
 }
 
