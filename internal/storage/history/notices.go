@@ -6,10 +6,10 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
 	"tidemark/internal/config"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/txnhistory"
 	"tidemark/internal/core/types"
 )
 
@@ -209,7 +209,7 @@ func (s *Store) assessDeletions(id meta.PartitionID, open Log, deletions []delet
 func isRoutine(topic string, c config.Topic, d deletion, now types.Millis) bool {
 	byAge := c.RetentionMs >= 0 && now+clockSlack-d.Newest > c.RetentionMs
 	bySize := c.RetentionBytes >= 0 && d.Remaining >= c.RetentionBytes/2
-	return c.Delete && (byAge || bySize) || strings.HasSuffix(topic, "-repartition")
+	return c.Delete && (byAge || bySize) || txnhistory.IsRepartition(topic)
 }
 
 // assessOffsets looks for a reset, which Kafka allows only in a group without members. A move

@@ -71,6 +71,7 @@ func TestNotices(t *testing.T) {
 		"before the mirror":     {do: deleteWhile(20, 10)},
 		"after the mirror":      {do: deleteWhile(20, 9), want: RecordsDeleted},
 		"a purge by Streams":    {topic: "a-repartition", do: deleteAfter(0)},
+		"a purge by a join":     {topic: "a-j-subscription-response-topic", do: deleteAfter(0)},
 		"a reset backward":      {do: commits(true, Offset{Offset: 9}, Offset{Offset: 1}), want: OffsetsReset},
 		"a reset forward":       {do: commits(true, Offset{Offset: 1, HasEpoch: true}, Offset{Offset: 9}), want: OffsetsReset},
 		"manual assignment":     {do: commits(true, Offset{Offset: 1}, Offset{Offset: 9})},
