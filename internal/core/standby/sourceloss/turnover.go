@@ -99,19 +99,21 @@ func (t *Turnover) tookAll() bool {
 }
 
 // tookMost reports whether ten or more lasting topics went and are the majority of those, or several went and leave
-// less than a quarter of the topics that there were. A reset of Kafka Streams does not count. Nor does a topic of
-// unknown age for which one with a new name has appeared, because that is how short-lived topics come and go.
+// less than a quarter of the topics that there were. A topic of unknown age does not count if one with a new name has
+// appeared since the removals began, because that is how short-lived topics come and go.
 func (t *Turnover) tookMost(now types.Millis) bool {
-	removed, ofUnknownAge, firstAt := 0, 0, now
+	removed, internal, ofUnknownAge, firstAt := 0, 0, 0, now
 	wasRemoved := map[string]bool{}
 	for _, m := range t.removed {
 		wasRemoved[m.name] = true
-		if !m.isLasting(m.removedAt) || txnhistory.IsStreamsInternal(m.name) {
+		if !m.isLasting(m.removedAt) {
 			continue
 		}
 		removed++
 		firstAt = min(firstAt, m.removedAt)
-		if m.removedAt-m.seenAt < turnoverMs {
+		if txnhistory.IsStreamsInternal(m.name) {
+			internal++
+		} else if m.removedAt-m.seenAt < turnoverMs {
 			ofUnknownAge++
 		}
 	}
@@ -119,7 +121,7 @@ func (t *Turnover) tookMost(now types.Millis) bool {
 	for _, m := range t.live {
 		if m.isLasting(now) {
 			lasting++
-		} else if !wasRemoved[m.name] {
+		} else if !wasRemoved[m.name] && m.seenAt >= firstAt {
 			added++
 		}
 		if m.seenAt < firstAt {
@@ -127,7 +129,10 @@ func (t *Turnover) tookMost(now types.Millis) bool {
 		}
 	}
 	removed -= min(ofUnknownAge, added)
-	return removed >= bulk && removed > lasting || removed > 1 && removed > 3*older
+	if removed-internal < 2 { // a reset of Kafka Streams, or a single removal
+		return false
+	}
+	return removed >= bulk && removed > lasting || removed > 3*older
 }
 
 // isLasting is true for a topic of unknown age, so that a restart does not lower the guard.

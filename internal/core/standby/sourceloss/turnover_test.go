@@ -90,6 +90,25 @@ func TestTurnover(t *testing.T) {
 				c.pass(day)
 			}
 		}, 0},
+		"most, after others were added": {40, func(c *cluster) {
+			for i := range 25 {
+				c.create(fmt.Sprint("new", i))
+			}
+			c.pass(minute)
+			for i := range 30 {
+				delete(c.topics, fmt.Sprint("t", i))
+			}
+			c.pass(minute)
+		}, 30},
+		"most, of which many are changelogs": {11, func(c *cluster) {
+			for i := range 20 {
+				c.create(fmt.Sprintf("app-%d-changelog", i))
+			}
+			c.pass(minute)
+			c.pass(day)
+			c.topics = Topics{"t0": c.topics["t0"], "t1": c.topics["t1"], "t2": c.topics["t2"]}
+			c.pass(minute)
+		}, 28},
 		"stale listings miss each in turn": {2, func(c *cluster) {
 			for _, name := range []string{"t0", "t1"} {
 				id := c.topics[name]
