@@ -225,7 +225,7 @@ func (e *Expiry) sweep(ctx context.Context) (faults error) {
 		return errors.Join(faults, err)
 	}
 	if mirror.Record.DefaultKeptMs == 0 {
-		return errors.Join(faults, e.removeUnlisted(expired, listing))
+		return errors.Join(faults, e.removeUnlisted(ctx, expired, listing))
 	}
 	for _, id := range gaps {
 		faults = errors.Join(faults, e.Vault.Purge(id))
@@ -234,24 +234,41 @@ func (e *Expiry) sweep(ctx context.Context) (faults error) {
 }
 
 // removeUnlisted spares the copies of recreated topics, which a mirror from before feature level 10 never let expire.
-// Once the source deletes such a topic again, its older copies last as long as the newest.
-func (e *Expiry) removeUnlisted(expired setaside.Filter, listing *source.Metadata) error {
-	copies, faults := e.Copies.store.List(e.Name, setaside.Filter{}, math.MaxInt)
-	hasNewer := map[string]bool{}
-	for _, c := range copies {
-		hasNewer[c.Name] = hasNewer[c.Name] || c.DeletedAt >= expired.Before
-	}
+func (e *Expiry) removeUnlisted(ctx context.Context, expired setaside.Filter, listing *source.Metadata) error {
+	here, faults := e.Copies.store.List(e.Name, expired, math.MaxInt)
 	listed := e.job(listing).listed()
-	for _, c := range copies {
-		_, isTopic := e.Node.Image().TopicByName(c.Name)
-		if listed[c.Name] == nil && !isTopic && !hasNewer[c.Name] {
-			expired.Keys = append(expired.Keys, c.Key())
+	var unused setaside.Filter
+	for _, c := range here {
+		if _, isTopic := e.Node.Image().TopicByName(c.Name); listed[c.Name] == nil && !isTopic {
+			unused.Topics = append(unused.Topics, c.Name)
 		}
 	}
+	if len(unused.Topics) == 0 {
+		return faults
+	}
+	everywhere, err := e.Copies.List(ctx, e.Name, unused) // a successor's copy may be on other nodes
+	if err != nil {
+		return errors.Join(faults, err)
+	}
+	expired.Keys = withoutNewerCopy(everywhere, expired.Before)
 	if len(expired.Keys) == 0 {
 		return faults
 	}
 	return errors.Join(faults, e.Copies.RemoveHere(e.Name, expired))
+}
+
+// withoutNewerCopy returns the copies of the topics whose copies were all set aside before a time.
+func withoutNewerCopy(copies []*Copy, before types.Millis) (keys []setaside.Key) {
+	hasNewer := map[string]bool{}
+	for _, c := range copies {
+		hasNewer[c.Name] = hasNewer[c.Name] || c.DeletedAt >= before
+	}
+	for _, c := range copies {
+		if !hasNewer[c.Name] {
+			keys = append(keys, c.Key())
+		}
+	}
+	return keys
 }
 
 // Purged selects the copies that a purge of a topic's history erases.
