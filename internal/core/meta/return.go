@@ -94,6 +94,8 @@ type Return struct {
 	LiftFence bool `json:"liftFence,omitempty"`
 	// Prepared is set once records may have been written.
 	Prepared bool `json:"prepared,omitempty"`
+	// Delivered is set once the tails of the topics with Deliver have been written here, or left in the vault.
+	Delivered bool `json:"delivered,omitempty" level:"10"`
 	// Settings are cluster-wide broker settings.
 	Settings []ReturnSetting `json:"settings,omitempty"`
 	// Topics are sorted by name. Earlier are the topics that aborted returns wrote to.
@@ -193,6 +195,8 @@ type ReturnTopic struct {
 	MayExpire bool `json:"mayExpire,omitempty" level:"6"`
 	// Replay is set if a rebuild deletes a tail.
 	Replay *TailReplay `json:"replay,omitempty" level:"7"`
+	// Deliver is set if that tail is written to the local topic before the copy.
+	Deliver bool `json:"deliver,omitempty" level:"10"`
 	// LargestBatch is the size of the largest batch that the plan has to write.
 	LargestBatch int64 `json:"largestBatch,omitempty" level:"7"`
 	// Rejected holds an undo's planned settings while it does with simpler ones, because Kafka's policy rejected them.

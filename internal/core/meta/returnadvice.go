@@ -20,6 +20,8 @@ type TailReplay struct {
 	Own []Transactions `json:"own,omitempty" level:"10"`
 	// Older is set if the rebuild also deletes records below this cluster's log start.
 	Older bool `json:"older,omitempty"`
+	// Repartitioned is set if Kafka's topic had been recreated with fewer partitions, so its keys belong in others.
+	Repartitioned bool `json:"repartitioned,omitempty" level:"10"`
 	// Divergences has an element for each partition of a compacted topic. Its offsets are local until the cutover.
 	Divergences []Divergence `json:"divergences,omitempty" level:"9"`
 }

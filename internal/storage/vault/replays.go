@@ -29,6 +29,8 @@ type Replay struct {
 	// Undecided is set too if the operator has not chosen that: their keys may have been deleted, or their
 	// transactions are unfinished. It is written from feature level 10 on.
 	Undecided bool `json:"undecided,omitempty"`
+	// Uncertain is set with Undecided if keys are the reason, or one of them.
+	Uncertain bool `json:"uncertain,omitempty"`
 }
 
 // IsReplayed reports whether a replay has covered the whole entry. Records from Kafka count only in their own topic,
