@@ -132,6 +132,10 @@ func TestAnEntryThatNoNodeHasIsGivenUpWithForce(t *testing.T) {
 	if out, _ := op.run("mirror", "return", "m", "--status"); !strings.Contains(out, "No node has a readable copy") {
 		t.Error(out)
 	}
+	op.args = append(op.args[:2], "--bootstrap", o.src.Addr)
+	if said := op.fails("vault", "replay", "--return", "m", "--yes"); !strings.Contains(said, "the replay is incomplete") {
+		t.Error(said)
+	}
 	op.fails("vault", "purge", id, "--yes")
 	op.fails("vault", "purge", "mistyped", "--force", "--yes")
 	op.run("vault", "purge", id, "--force", "--yes")

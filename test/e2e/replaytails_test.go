@@ -21,9 +21,9 @@ type outage struct {
 	op           *operator
 }
 
-func newOutage(t *testing.T, settings map[string]string, mirrored string) *outage {
+func newOutage(t *testing.T, settings map[string]string, mirrored string, here ...harness.Option) *outage {
 	o := &outage{t: t, src: sourceAsKafka(t, harness.WithSetting("log.cleaner.backoff.ms", "50"))}
-	o.standby = startStandby(t, harness.WithSetting("mirror.watch.source.ms", "50"))
+	o.standby = startStandby(t, append(here, harness.WithSetting("mirror.watch.source.ms", "50"))...)
 	o.src.CreateTopic(t, "t", 1, settings)
 	end := writePairs(t, o.src, "t", mirrored)
 	mirrorOf(t, o.standby, mirrorconfig.Spec{Bootstrap: []string{o.src.Addr}})

@@ -79,7 +79,7 @@ func (s *Server) replayHere(ctx context.Context, from entrySource, id string, re
 		return replay.Result{}, err
 	}
 	for _, done := range entry.Replays { // retention may have removed the evidence from the topic
-		if done.TopicID == log.TopicID() && done.Partition == req.Partition {
+		if done.TopicID == log.TopicID() && done.Partition == req.Partition && !done.Partial {
 			return replay.Result{Entry: id, Topic: req.Topic, Partition: req.Partition, DryRun: req.DryRun, Present: done.Records,
 				FirstOffset: types.NoOffset, LastOffset: types.NoOffset}, nil
 		}

@@ -56,7 +56,7 @@ func (svc *Service) skippedTails(ret *meta.Return, entries []vault.Entry) (tails
 		local, known := image.TopicByName(e.Topic)
 		tail.Compacted = !known || svc.env.Config.Topic(local.Record.Configs).Compact
 		delivered := slices.ContainsFunc(e.Replays, func(r vault.Replay) bool { return r.Delivered })
-		tails = append(tails, savedTail{SavedTail: tail, Replayed: delivered})
+		tails = append(tails, savedTail{SavedTail: tail, Replayed: delivered, Partial: delivered && !e.IsReplayed()})
 	}
 	return tails
 }

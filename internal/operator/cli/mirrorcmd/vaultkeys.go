@@ -248,18 +248,48 @@ func checkCertain(results ...replay.Result) error {
 	return errUncertain(partitions)
 }
 
-// checkEarlierCertain is checkCertain for the tails of a return that earlier commands have replayed in part.
-func (c *vaultReplayCmd) checkEarlierCertain(st *status.ReturnStatus) error {
-	if c.Again || c.Skipped || c.DryRun {
+// checkEarlierCertain is checkCertain for the entries that earlier commands have replayed in part.
+func (c *vaultReplayCmd) checkEarlierCertain(incomplete []status.SavedTail) error {
+	if c.Again || c.DryRun {
 		return nil
 	}
 	var partitions []string
-	for _, t := range st.Replayed {
-		if len(c.Only) == 0 || slices.Contains(c.Only, t.Topic) {
+	for _, t := range incomplete {
+		if c.selects(t.Topic) {
 			partitions = append(partitions, fmt.Sprintf("%s-%d", t.Topic, t.Partition))
 		}
 	}
 	return errUncertain(partitions)
+}
+
+// leftIncomplete returns the entries that are still open after one of their replays, which must match.
+func leftIncomplete(st *status.ReturnStatus, entries []nodeEntry, matches func(vault.Replay) bool) (left []status.SavedTail) {
+	for _, e := range entries {
+		isOpen := func(o status.OwedEntry) bool { return o.Entry == e.ID && o.Reason == status.OwedPartlyReplayed }
+		if slices.ContainsFunc(e.Replays, matches) && slices.ContainsFunc(st.Owed, isOpen) {
+			left = append(left, status.SavedTail{Entry: e.ID, Topic: e.Topic, Partition: e.Partition})
+		}
+	}
+	return left
+}
+
+// checkCopies fails if records that were saved for a replay are in no vault.
+func (c *vaultReplayCmd) checkCopies(st *status.ReturnStatus) error {
+	var ids []string
+	for _, e := range st.Owed {
+		if e.Reason == status.OwedNoCopy && c.selects(e.Topic) && !c.DryRun {
+			ids = append(ids, e.Entry)
+		}
+	}
+	if len(ids) == 0 {
+		return nil
+	}
+	return fmt.Errorf("the replay is incomplete, because no node has a readable copy of the entries %s; recover the vault's "+
+		"disk, or give them up with `tidemark vault purge ID --force`", phrase.Names(ids))
+}
+
+func (c *vaultReplayCmd) selects(topic string) bool {
+	return len(c.Only) == 0 || slices.Contains(c.Only, topic)
 }
 
 func errUncertain(partitions []string) error {

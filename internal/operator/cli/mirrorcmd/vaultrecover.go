@@ -18,6 +18,7 @@ import (
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/operator/cli/cmdenv"
 	"tidemark/internal/operator/replay"
+	"tidemark/internal/storage/vault"
 )
 
 // recover replays the tails that a mirror's last return deleted at Kafka, each to its own partition.
@@ -68,7 +69,11 @@ func (c *vaultReplayCmd) recover(ctx context.Context, s cmdenv.Streams) error {
 		err = fmt.Errorf("not every vault was searched: %s; repeat the command when all nodes are up and all entries readable",
 			st.Unsearched)
 	}
-	return cmp.Or(err, checkCertain(results...), c.checkEarlierCertain(&st))
+	incomplete := st.Replayed
+	if c.Skipped {
+		incomplete = leftIncomplete(&st, entries, func(r vault.Replay) bool { return r.Delivered && r.Partial })
+	}
+	return cmp.Or(err, checkCertain(results...), c.checkEarlierCertain(incomplete), c.checkCopies(&st))
 }
 
 // returnSummary explains the table's totals in words.
@@ -113,11 +118,13 @@ func (c *vaultReplayCmd) chooseTails(s cmdenv.Streams, st *status.ReturnStatus) 
 				printLines(s, "", note)
 			}
 		}
-		printDebts(s, st)
+	}
+	printDebts(s, st)
+	if !c.Skipped {
 		return st.Unrecovered
 	}
 	for _, t := range st.Skipped {
-		if len(c.Only) == 0 || slices.Contains(c.Only, t.Topic) {
+		if c.selects(t.Topic) {
 			tails = append(tails, t)
 		}
 	}

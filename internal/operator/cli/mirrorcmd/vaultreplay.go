@@ -232,15 +232,17 @@ func (c *vaultReplayCmd) record(ctx context.Context, s cmdenv.Streams, e nodeEnt
 	}
 	partial := !out.IsLasting()
 	undecided := out.Uncertain+out.Open > 0 && hasLevel(ctx, e, meta.LevelRecorded)
+	uncertain := undecided && out.Uncertain > 0
 	if out.Uncertain > 0 && hasLevel(ctx, e, meta.LevelLongRunning) { // the entry stays protected after a partial replay
 		out.Uncertain = 0 // a repeat would not write them either, so the status must stop asking for one
 	}
 	if c.DryRun || !out.IsLasting() && c.Restore == "" {
 		return nil
 	}
+	completesSkipped := slices.ContainsFunc(e.Replays, func(r vault.Replay) bool { return r.Delivered && r.Topic == c.Topic })
 	done := vault.Replay{
-		Topic: c.Topic, TopicID: id, Partition: c.Partition, Records: out.Replayed + out.Present, Delivered: c.Skipped,
-		Partial: partial, Undecided: undecided,
+		Topic: c.Topic, TopicID: id, Partition: c.Partition, Records: out.Replayed + out.Present,
+		Delivered: c.Skipped || completesSkipped, Partial: partial, Undecided: undecided, Uncertain: uncertain,
 	}
 	var failures []error
 	for _, held := range e.copies {

@@ -13,6 +13,7 @@ import (
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/operator/cli/cmdenv"
 	"tidemark/internal/operator/replay"
+	"tidemark/internal/storage/vault"
 )
 
 // replayLanes is how many partitions are replayed at once.
@@ -116,9 +117,12 @@ func (c *vaultReplayCmd) replayRestore(ctx context.Context, s cmdenv.Streams) (e
 		return err
 	}
 	var tails []status.SavedTail
+	var entries []nodeEntry
 	for _, r := range list {
 		tails = append(tails, r.tail)
+		entries = append(entries, r.entry)
 	}
+	incomplete := leftIncomplete(&st, entries, func(r vault.Replay) bool { return r.Uncertain })
 	if before := len(list); !c.Again {
 		list = slices.DeleteFunc(list, func(r removedRecords) bool {
 			return slices.ContainsFunc(st.Replayed, func(t status.SavedTail) bool { return t.Entry == r.tail.Entry })
@@ -136,7 +140,7 @@ func (c *vaultReplayCmd) replayRestore(ctx context.Context, s cmdenv.Streams) (e
 	results, err := c.replayPartitions(ctx, s, list, tails)
 	err = cmp.Or(err, c.Print(s.Out, results, func() cmdenv.Table { return restoreReplayTable(c.DryRun, results) }))
 	printLines(s, "", replaySummary(c.DryRun, results)...)
-	return cmp.Or(err, checkCertain(results...))
+	return cmp.Or(err, checkCertain(results...), c.checkEarlierCertain(incomplete), c.checkCopies(&st))
 }
 
 // checkExclusions rejects a rule that matches nothing. It is probably mistyped, and bad records would be written.

@@ -1,0 +1,69 @@
+package e2e
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"tidemark/test/fixture/harness"
+	"tidemark/test/fixture/must"
+)
+
+var compactedAndDeleted = map[string]string{"cleanup.policy": "compact,delete"}
+
+// trimSource deletes records at the source, so that a replay cannot know whether they had deleted its keys.
+func (o *outage) trimSource(below int64) {
+	deleted, err := o.src.Admin(o.t).DeleteRecords(harness.Context(o.t), kadm.Offsets{"t": {0: {Topic: "t", At: below}}})
+	must.NoError(o.t, err)
+	must.NoError(o.t, deleted.Error())
+}
+
+// failsEachTime requires that a replay and its repetition both report the keys that they leave out.
+func (o *outage) failsEachTime(replay ...string) {
+	o.t.Helper()
+	for range 2 {
+		if said := o.op.fails(replay...); !strings.Contains(said, "the replay of t-0 is incomplete") {
+			o.t.Error(said)
+		}
+	}
+}
+
+func TestAnIncompleteReplayOfARestoreFailsUntilItIsCompleted(t *testing.T) {
+	t.Parallel()
+	o := newOutage(t, compactedAndDeleted, "a=0", quickHistory()...)
+	at := moment(t, o.op)
+	awaitEnd(t, o.standby, "t", 0, int64(writePairs(t, o.src, "t", "b=removed")))
+	o.op.run("mirror", "restore", "m", "--to-source", "--yes", "--at", at, "--replace", "t")
+	o.op.run("mirror", "restore", "m", "--to-source", "--finish", "--yes")
+	o.trimSource(int64(writePairs(t, o.src, "t", "b= c=new")) - 1)
+	o.op.args = append(o.op.args[:2], "--bootstrap", o.src.Addr)
+	replay := []string{"vault", "replay", "--restore", "m", "--yes"}
+	o.failsEachTime(replay...)
+	o.op.run(append(replay, "--dry-run")...)
+	o.op.run(append(replay, "--again")...)
+	o.op.run(replay...)
+}
+
+func TestAnIncompleteReplayOfSkippedRecordsFailsUntilItIsCompleted(t *testing.T) {
+	t.Parallel()
+	o := newOutage(t, compactedAndDeleted, "a=0")
+	o.failOver()
+	writePairs(t, o.src, "t", "b=tail")
+	commit(t, o.src.Admin(t), "readers", "t", 1)
+	commit(t, o.standby.Admin(t), "readers", "t", int64(writePairs(t, o.standby, "t", "c=new d=new")))
+	o.op.run("mirror", "return", "m", "--yes", "--append", "t")
+	o.trimSource(3)
+	o.op.args = append(o.op.args[:2], "--bootstrap", o.src.Addr)
+	replay := []string{"vault", "replay", "--return", "m", "--skipped", "--yes"}
+	o.failsEachTime(replay...)
+	id, _ := entryOf(t, o.op, "t", "SOURCE_TAIL")
+	if said, _ := o.op.run("mirror", "return", "m", "--status"); !strings.Contains(said, id) {
+		t.Errorf("the status does not name the entry:\n%s", said)
+	}
+	o.op.run("vault", "replay", id, "--again", "--yes")
+	o.op.run(replay...)
+	if said, _ := o.op.run("mirror", "return", "m", "--status"); !strings.Contains(said, "No unmirrored record is left") {
+		t.Error(said)
+	}
+}
