@@ -27,14 +27,7 @@ func TestAReturnReportsDamageAndEndsOnceTheLossIsAccepted(t *testing.T) {
 			return partition.Log()
 		}
 		dir, disk := openLog().Dir(), p.here.disk
-		segment := path.Join(dir, log.FileName(0, ".log"))
-		data, err := vfs.ReadFile(disk, segment, 1<<20)
-		check(t, err)
-		f, err := disk.OpenReadWrite(segment)
-		check(t, err)
-		_, err = f.WriteAt([]byte("?"), int64(bytes.Index(data, []byte("destroyed"))))
-		check(t, err)
-		check(t, f.Close())
+		p.here.destroy(path.Join(dir, log.FileName(0, ".log")), "destroyed")
 
 		plan, err := p.here.Mirrors().Returns().Preview(t.Context(), mirror, status.ReturnRequest{})
 		if outcome := fmt.Sprint(plan.Blockers, err); !strings.Contains(outcome, meta.HaltUnreadable) {
@@ -90,6 +83,38 @@ func TestAReplicaThatCannotBeOpenedDoesNotHoldUpARestore(t *testing.T) {
 			return end == 3
 		})
 	})
+}
+
+func TestADamagedSetAsideReplicaDoesNotHoldUpARestore(t *testing.T) {
+	inBubble(t, layout{threeNodes: true}, func(t *testing.T, p *pair) {
+		for _, topic := range []string{"kept", "also-kept"} { // or the deletion would be held
+			p.kafka.createTopic(topic, 1, week)
+		}
+		request := p.mistake(0)
+		p.kafka.deleteTopic("orders")
+		p.kafka.createTopic("orders", 2, week)
+		p.awaitMirrored("orders")
+		time.Sleep(time.Minute) // of virtual time, in which every node sets its replica aside
+		dir := "/data/history/set-aside/mirror-" + mirror
+		copies, err := p.here.disk.List(dir)
+		check(t, err)
+		p.here.destroy(path.Join(dir, copies[0], "0-4", log.FileName(0, ".log")), "bad")
+		p.startRestore(request)
+		p.awaitEnd(meta.ReturnDone, "")
+		p.kafka.wantRecords("orders", "a", "b", "c")
+		p.wantRemoved(1, 0)
+	})
+}
+
+// destroy changes a byte of the first occurrence of a text in a file.
+func (b *node) destroy(file, text string) {
+	data, err := vfs.ReadFile(b.disk, file, 1<<20)
+	check(b.t, err)
+	f, err := b.disk.OpenReadWrite(file)
+	check(b.t, err)
+	_, err = f.WriteAt([]byte("?"), int64(bytes.Index(data, []byte(text))))
+	check(b.t, err)
+	check(b.t, f.Close())
 }
 
 func TestAPurgeFailsWhileAReplicaCannotBeOpened(t *testing.T) {

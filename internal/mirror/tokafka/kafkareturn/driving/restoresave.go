@@ -101,8 +101,10 @@ func (d *restoreDriver) saveSetAside(ctx context.Context) (parts []tasks.Part, s
 	for i, p := range parts {
 		parts[i].Newer = newerIn(d.ret.Topic(p.Topic).Past, p.ID, p.Partition)
 	}
-	saved, err = d.inspect(ctx, tasks.SaveCopy, parts)
-	return parts, saved, err
+	task := tasks.Task{Kind: tasks.SaveCopy, Kafka: tasks.ConnectionOf(d.ret), Parts: parts}
+	saved, err = d.leaders.Dispatch(ctx, d.rec.Name, task, nil)
+	saved = saved.WithoutSpareFailures()
+	return parts, saved, cmp.Or(err, saved.Failure())
 }
 
 // newerIn says where the records begin that a restore removes from one of the standby's copies.

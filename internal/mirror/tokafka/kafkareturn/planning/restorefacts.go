@@ -186,7 +186,7 @@ func (p *restorePlanner) surveyNewer(ctx context.Context) (map[string]newerRecor
 		Kind: tasks.Writers, Kafka: tasks.ConnectionOf(p.ret), Parts: parts,
 	}, nil)
 	topics := map[string]newerRecords{}
-	for _, r := range report.Results {
+	for _, r := range report.Distinct() {
 		t := topics[r.Topic]
 		if r.Writers == nil {
 			t.unread = cmp.Or(r.Error, "a node runs an older version")
@@ -199,21 +199,15 @@ func (p *restorePlanner) surveyNewer(ctx context.Context) (map[string]newerRecor
 	return topics, err
 }
 
-// setAsideParts returns one part for each partition of the deleted topics' copies.
+// setAsideParts returns a part for each replica of the deleted topics' copies.
 func setAsideParts(ctx context.Context, p *restorePlanner) []tasks.Part {
-	all, err := tasks.SetAsideParts(ctx, p.history, p.rec.Name, p.ret)
+	parts, err := tasks.SetAsideParts(ctx, p.history, p.rec.Name, p.ret)
 	if err != nil {
 		p.draft.Notes.Add(note.Warning.Of("copies-unknown").Says("Cannot list all copies of deleted topics, so the replay "+
 			"may lack the records that those got after the restored time: %s.", phrase.Brief(err.Error())))
 	}
-	var parts []tasks.Part
-	isListed := map[meta.PartitionID]bool{}
-	for _, part := range all {
-		if id := (meta.PartitionID{Topic: part.ID, Number: part.Partition}); !isListed[id] {
-			isListed[id] = true
-			part.Positions = []types.Offset{p.sharedWith(*p.ret.Topic(part.Topic), int(part.Partition), part.ID), 0}
-			parts = append(parts, part)
-		}
+	for i, part := range parts {
+		parts[i].Positions = []types.Offset{p.sharedWith(*p.ret.Topic(part.Topic), int(part.Partition), part.ID), 0}
 	}
 	return parts
 }

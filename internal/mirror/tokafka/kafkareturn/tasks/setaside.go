@@ -65,7 +65,36 @@ func longestReplicas(mirror string, c *keptcopies.Copy) (parts []Part) {
 	return parts
 }
 
+// WithoutSpareFailures leaves out the failures of set-aside replicas whose partition has a replica that succeeded.
+func (r Report) WithoutSpareFailures() Report {
+	wasRead := map[meta.PartitionID]bool{}
+	for _, result := range r.Results {
+		if result.Error == "" && !result.CopyOf.IsZero() {
+			wasRead[result.copied()] = true
+		}
+	}
+	r.Results = slices.DeleteFunc(slices.Clone(r.Results), func(result Result) bool {
+		return result.Error != "" && wasRead[result.copied()]
+	})
+	return r
+}
+
+// Distinct returns the results with only one for each set-aside partition, which is a success if there is any.
+func (r Report) Distinct() []Result {
+	isListed := map[meta.PartitionID]bool{}
+	return slices.DeleteFunc(r.WithoutSpareFailures().Results, func(result Result) bool {
+		isRepeated := isListed[result.copied()]
+		isListed[result.copied()] = !result.CopyOf.IsZero()
+		return isRepeated
+	})
+}
+
+func (r Result) copied() meta.PartitionID {
+	return meta.PartitionID{Topic: r.CopyOf, Number: r.Partition}
+}
+
 func (v *visit) openSetAside() (logcopy.Log, error) {
+	v.result.CopyOf = v.ID
 	if v.env.Past == nil {
 		return logcopy.Log{}, errors.New("this node has no history")
 	}

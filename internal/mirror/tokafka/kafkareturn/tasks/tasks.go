@@ -156,6 +156,8 @@ type Result struct {
 	// NextEpoch follows Kafka's leader epoch at the start of a Drain. It is 0 if Kafka does not report one.
 	NextEpoch types.LeaderEpoch `json:",omitempty"`
 
+	// CopyOf is the deleted topic, if the part was one of its set-aside replicas.
+	CopyOf types.TopicID `json:",omitzero"`
 	// OnlyHere counts the offsets that Writers covers in the copy of a topic that Kafka has deleted.
 	OnlyHere int64                  `json:",omitempty"`
 	Writers  *writeback.TailWriters `json:",omitempty"`
