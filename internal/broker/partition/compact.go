@@ -94,6 +94,8 @@ type candidate struct {
 	// all is what could be compacted, and allowed the part of it that no return to Kafka will copy. Each gap that
 	// compaction leaves costs such a return round trips.
 	all, allowed log.Cleanable
+	// hold is the offset from which the log is left alone for that return, or nil.
+	hold *types.Offset
 	// needsRoom is set if all is to be compacted nevertheless.
 	needsRoom bool
 }
@@ -151,17 +153,20 @@ func (c *compactor) choose(ctx context.Context) *candidate {
 // directory.
 func (c *compactor) survey(ctx context.Context) (candidates []*candidate, held map[*logdir.Dir]int64) {
 	held = map[*logdir.Dir]int64{}
+	isFailedOver := sync.OnceValue(c.isFailedOver)
 	for p := range c.set.All() {
 		if !p.compacts.Load() || !c.free(p) || p.isReturning() {
 			continue
 		}
 		next := &candidate{Partition: p}
 		at := c.timeOf(meta.PartitionID{Topic: p.id, Number: p.tp.Partition}, p.env.now())
+		mayHold := isFailedOver()
 		err := p.Do(ctx, func(o *Owned) error {
 			if o.Log() != nil {
 				next.logDir = p.dir
 				next.all = o.Log().Cleanable(at, nil)
-				next.allowed = o.Log().Cleanable(at, p.keptForReturnFrom())
+				next.hold = p.heldForReturnFrom(mayHold)
+				next.allowed = o.Log().Cleanable(at, next.hold)
 			}
 			return nil
 		})
@@ -190,7 +195,7 @@ func (c *compactor) free(p *Partition) bool {
 // compact runs one compaction: begun and ended on the shard, done beside it.
 func (c *compactor) compact(ctx context.Context, chosen *candidate) {
 	p := chosen.Partition
-	err := c.compactOnce(ctx, p, chosen.needsRoom)
+	err := c.compactOnce(ctx, chosen)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	delete(c.busy, p)
@@ -202,13 +207,14 @@ func (c *compactor) compact(ctx context.Context, chosen *candidate) {
 	c.set.env.logger.Error("compaction failed; the partition will be retried later", "partition", p.tp.String(), "err", err, "for", compactionRest)
 }
 
-func (c *compactor) compactOnce(ctx context.Context, p *Partition, needsRoom bool) error {
+func (c *compactor) compactOnce(ctx context.Context, chosen *candidate) error {
+	p := chosen.Partition
 	var job *log.Compaction
 	err := p.Do(ctx, func(o *Owned) (err error) {
 		limits := c.limits()
 		limits.KeepTombstonesFrom = p.keptForReturnFrom()
-		if !needsRoom {
-			limits.Hold = limits.KeepTombstonesFrom
+		if !chosen.needsRoom {
+			limits.Hold = chosen.hold
 		}
 		job, err = o.Log().StartCompaction(p.env.now(), limits)
 		return err
@@ -231,7 +237,40 @@ func (c *compactor) compactOnce(ctx context.Context, p *Partition, needsRoom boo
 	})
 }
 
-// keptForReturnFrom returns the first offset that a return to Kafka would copy, or nil. It runs on the shard.
+// isFailedOver reports whether any partition is waiting for a return to Kafka.
+func (c *compactor) isFailedOver() bool {
+	env := c.set.env
+	if env.image == nil {
+		return false
+	}
+	image, now := env.image(), env.now()
+	for p := range image.Partitions() {
+		if image.TombstoneHold(p.Record, now, meta.TombstoneHoldMs) != nil {
+			return true
+		}
+	}
+	return false
+}
+
+// heldForReturnFrom returns the offset from which the log is not compacted, or nil. A return also copies the
+// partitions that were created here, from their start. It runs on the shard.
+func (p *Partition) heldForReturnFrom(isFailedOver bool) *types.Offset {
+	if !isFailedOver || p.record == nil {
+		return nil
+	}
+	if p.topic.Delete && p.topic.RetentionBytes >= 0 { // old values would take the room of live keys
+		return nil
+	}
+	if p.record.Mirror != nil {
+		return p.keptForReturnFrom()
+	}
+	if topic, exists := p.env.image().Topic(p.id); exists && topic.Record.IsProduction() {
+		return new(types.Offset(0))
+	}
+	return nil
+}
+
+// keptForReturnFrom returns the offset from which a failed-over log keeps its tombstones, or nil. It runs on the shard.
 func (p *Partition) keptForReturnFrom() *types.Offset {
 	if p.env.image == nil {
 		return nil
