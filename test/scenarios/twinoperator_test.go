@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"tidemark/test/fixture/cluster"
 	"tidemark/test/scenarios/twin"
 )
 
@@ -178,6 +179,19 @@ func (r *run) follow(advice string) bool {
 // asksToAcceptLoss matches the flags with which an operator accepts that deleted records leave no right result.
 var asksToAcceptLoss = regexp.MustCompile(`--accept[ =](older|standby|erased)-records|--allow-expiry`)
 
+var printedAbort = regexp.MustCompile(`(?m)kafka-transactions.sh (.* abort .*)$`)
+
+// abortAsPrinted runs Kafka's tool for the transactions that a preview cannot prove to hang, because ACLs may hide
+// their coordinator's state.
+func (r *run) abortAsPrinted(preview output) {
+	for _, command := range printedAbort.FindAllStringSubmatch(string(preview.stdout), -1) {
+		args := strings.Fields(strings.Replace(command[1], "admin.properties", r.properties(admin), 1))
+		out, err := cluster.RunJava(r.ctx, r.t, "org.apache.kafka.tools.TransactionsCommand", args...)
+		r.must(errorUnless(err == nil, "%s: %v\n%s", command[0], err, out))
+	}
+	r.cover("operator: aborted a hanging transaction")
+}
+
 // confirm runs a command that a preview has printed.
 func (r *run) confirm(command string) output { return r.runPrinted(command, "--yes") }
 
@@ -197,6 +211,10 @@ func (r *run) operate(operation, preview string, chosen []string, start func(str
 		case out.code != 0 && r.awaitsCure:
 			r.cover("blocked until the cure")
 			r.cureFault()
+			out = r.runPrinted(preview, chosen...)
+			continue
+		case next == "" && printedAbort.Match(out.stdout):
+			r.abortAsPrinted(out)
 			out = r.runPrinted(preview, chosen...)
 			continue
 		case next == "":
