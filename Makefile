@@ -122,7 +122,7 @@ test: ## unit, end-to-end and documentation tests, which need only Go
 	  echo "$$program is not installed, so the tests that use it were skipped. make ci requires them."; done
 
 SUITES ?= test-slow race fuzz explore sim-night test-deploy test-browser guest kubernetes upgrade limits large chaos chaos-mirror \
-  kafka kafka-versions production sweep scenarios twin faults clients connect flink archive soak
+  kafka kafka-versions production sweep scenarios twin faults clients connect spring flink archive soak
 test-long: ## every suite in its long form, or those in SUITES
 	TIDEMARK_STRICT=1 TIDEMARK_INSTALL_DEB=$${TIDEMARK_INSTALL_DEB-1} $(MAKE) -k -j1 LONG=1 $(SUITES)
 
@@ -235,9 +235,13 @@ connect: $(BIN) jars ## a Kafka Connect worker with Debezium through a failover 
 	test/apps/connect/fetch-plugins .cache/connect
 	TIDEMARK_CONNECT_PLUGINS=$(CURDIR)/.cache/connect $(KAFKA_TEST) 15m ./test/apps/connect/
 
+spring: $(BIN) jars ## a Spring Kafka application with transactions through a failover and a return
+	test/apps/build-java test/apps/spring .cache/spring app
+	TIDEMARK_SPRING_APP=$(CURDIR)/.cache/spring/app $(KAFKA_TEST) 15m ./test/apps/spring/
+
 ENGINES ?= flink spark
 flink: $(BIN) jars ## Flink and Spark through crashes, a lost tail, a switchover and returns; F selects tests, LOGS=DIR keeps logs
-	test/apps/flink/build-jobs .cache/flink $(ENGINES)
+	test/apps/build-java test/apps/flink .cache/flink $(ENGINES)
 	TIDEMARK_FLINK_JOBS=$(CURDIR)/.cache/flink $(KAFKA_TEST) 30m $(if $(LOGS),-artifacts -outputdir $(LOGS)) -run '$(F)' ./test/apps/flink/
 
 archive: $(BIN) ## the archive against SeaweedFS on loopback

@@ -20,7 +20,7 @@ jobs:
           - sweep scenarios
           - twin
           - faults
-          - clients connect flink soak
+          - clients connect spring flink soak
     uses: ./.github/workflows/make.yml
     with:
       arguments: test-tools test-long LONG=1 SUITES='${{ matrix.suites }}'

@@ -156,7 +156,7 @@ func (s *clusters) compare(address, topic string, want []int) error {
 	return nil
 }
 
-// classPath is that of an engine that build-jobs has prepared.
+// classPath is that of an engine that build-java has prepared.
 func classPath(t *testing.T, engine string) string {
 	root := os.Getenv("TIDEMARK_FLINK_JOBS")
 	if root == "" {

@@ -1,0 +1,153 @@
+//go:build kafka
+
+package spring
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"tidemark/internal/testkit/await"
+	"tidemark/test/fixture/kclient"
+	"tidemark/test/fixture/must"
+	"tidemark/test/fixture/process"
+	"tidemark/test/fixture/site"
+)
+
+const waitLimit = 3 * time.Minute
+
+var topics = []string{"in", "out", "own"}
+
+// application is the running Spring Boot application.
+type application struct {
+	*process.Process
+	t       *testing.T
+	address string
+	input   io.Writer
+}
+
+func startApplication(t *testing.T, address string) *application {
+	dir := os.Getenv("TIDEMARK_SPRING_APP")
+	if dir == "" {
+		t.Fatal("TIDEMARK_SPRING_APP is not set: run make spring")
+	}
+	a := &application{t: t, address: address}
+	a.Process = &process.Process{
+		Bin: "java", LogFile: filepath.Join(t.ArtifactDir(), "application.log"),
+		Args: []string{
+			"-Xmx256m", "-XX:TieredStopAtLevel=1", "-cp", dir + "/classes:" + dir + "/libs/*", "app.Application",
+			"--spring.kafka.bootstrap-servers=" + address, "--spring.kafka.producer.transaction-id-prefix=tx-",
+			"--spring.kafka.consumer.isolation-level=read_committed", "--spring.kafka.consumer.auto-offset-reset=earliest",
+		},
+		Launch: func(cmd *exec.Cmd) (err error) {
+			a.input, err = cmd.StdinPipe()
+			if err != nil {
+				return err
+			}
+			return cmd.Start()
+		},
+	}
+	must.NoError(t, a.Start())
+	t.Cleanup(func() {
+		a.End(syscall.SIGKILL)
+		if t.Failed() {
+			t.Logf("the application's log ends:\n%s", a.LogEnd(4000))
+		}
+	})
+	return a
+}
+
+func numbers(from, to int) (list []int) {
+	for n := from; n < to; n++ {
+		list = append(list, n)
+	}
+	return list
+}
+
+// work writes each number to the input, and has the application write it to its own topic. It takes turns, so that
+// one producer of the pool runs both kinds of transaction.
+func (a *application) work(values []int) {
+	a.t.Helper()
+	for _, n := range values {
+		record := kgo.KeyStringRecord(strconv.Itoa(n), strconv.Itoa(n))
+		record.Topic = "in"
+		must.NoError(a.t, kclient.Produce(a.t.Context(), a.address, []*kgo.Record{record}))
+		a.await("out", n)
+		_, err := fmt.Fprintln(a.input, n)
+		must.NoError(a.t, err)
+		a.await("own", n)
+	}
+}
+
+func (a *application) await(topic string, value int) {
+	a.t.Helper()
+	await.Within(a.t, waitLimit, fmt.Sprint(topic, " has ", value), func() bool {
+		return slices.Contains(a.read(topic), value)
+	})
+}
+
+// read returns a topic's committed values, sorted.
+func (a *application) read(topic string) (values []int) {
+	a.t.Helper()
+	ctx, cancel := context.WithTimeout(a.t.Context(), waitLimit)
+	defer cancel()
+	records, err := kclient.Read(ctx, a.address, kclient.Committed, []string{topic})
+	must.NoError(a.t, err)
+	for _, text := range kclient.Values(records) {
+		n, err := strconv.Atoi(text)
+		must.NoError(a.t, err)
+		values = append(values, n)
+	}
+	slices.Sort(values)
+	return values
+}
+
+// All three topics have a tail. The application derives that of "out" again, but not that of "own".
+func TestEveryAcknowledgedRecordIsAtKafkaOnceAfterAReturn(t *testing.T) {
+	s := site.Start(t, site.Options{})
+	admin := kclient.Admin(t, s.Kafka.Direct())
+	defer admin.Close()
+	created, err := admin.CreateTopics(t.Context(), 1, 1, nil, topics...)
+	must.NoError(t, err, created.Error())
+	app := startApplication(t, s.Address)
+	app.work(numbers(0, 5))
+	s.Standby.Mirror("create", "--source", s.Kafka.Direct())
+	s.Standby.Mirror("wait")
+	await.Within(t, waitLimit, "the check names the group", func() bool {
+		report, _ := s.Standby.TryMirror("check") // it fails until the groups are copied
+		return strings.Contains(report, "--consistent: copier")
+	})
+
+	s.Standby.Mirror("pause")
+	app.work(numbers(5, 10))
+	s.Kafka.Kill(1)
+	app.End(syscall.SIGKILL)
+	s.Standby.Mirror("failover", "--consistent", "--yes")
+	app = startApplication(t, s.Standby.Direct())
+	app.work(numbers(10, 15))
+	s.Kafka.Restart(1)
+	app.End(syscall.SIGTERM)
+
+	s.Standby.ReturnAsRecommended()
+	app = startApplication(t, s.Address)
+	app.work(numbers(15, 20))
+	for _, topic := range topics {
+		if got := app.read(topic); !slices.Equal(got, numbers(0, 20)) {
+			t.Errorf("%s has %v", topic, got)
+		}
+	}
+	if status := s.Standby.Mirror("return", "--status"); !strings.Contains(status, "No unmirrored record is left") {
+		t.Errorf("the status is:\n%s", status)
+	}
+}
