@@ -210,18 +210,20 @@ func TestReturnDeletesTheRecordsThatWereDeletedHere(t *testing.T) {
 
 	text, _ := s.screen("--rebuild", "rebuilt", "--dry-run")
 	s.says(text, "It DELETES at Kafka the records that were deleted here", "It DELETES and rebuilds at Kafka: compacted, rebuilt")
-	if text := s.finish("--plan", printedPlan.FindStringSubmatch(text)[1]); strings.Contains(text, "replay") {
-		t.Error("the result advises a replay of deleted records")
+	if text := s.finish("--plan", printedPlan.FindStringSubmatch(text)[1]); strings.Contains(text, "--return m --b") {
+		t.Error("the result advises a replay without a review")
 	}
+	text, _ = s.screen("--status")
+	s.says(text, "Unmirrored records precede a DeleteRecords request", "rebuilt")
 	old := harness.Values("old", 10)
 	s.wantAtKafka("continued", old[8], old[9], "new", "newer")
 	s.wantAtKafka("before-tail", old[8], old[9], "tail", "new", "newer")
-	s.wantAtKafka("at-tail", "new", "newer")
-	s.wantAtKafka("past-tail", "newer")
+	s.wantAtKafka("at-tail", "tail", "new", "newer")
+	s.wantAtKafka("past-tail", "tail", "newer")
 	s.wantAtKafka("rebuilt", "newer")
 	s.wantAtKafka("late-tail", "from a producer that did not move", "newer")
 	s.wantAtKafka("compacted", old[9], "new", "newer")
-	s.wantOffset("readers", "at-tail", 11)
+	s.wantOffset("readers", "at-tail", 10)
 	s.wantInVault("at-tail", "continued")
 }
 

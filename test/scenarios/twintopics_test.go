@@ -250,14 +250,12 @@ func (g *generator) trimOnBoth() bool {
 	g.add(func(r *run) {
 		at := twin.Place{Topic: r.name(name)}
 		offsets, _, landmark := r.positions(at, percent)
-		records := r.readPartition(r.target, at).Records
-		hadAny := len(records) > 0 && records[0].Offset < offsets[r.target]
 		deleted := r.both(func(s *site) error {
 			results, err := s.client.Admin().DeleteRecords(r.ctx, kadm.Offsets{at.Topic: {0: {Topic: at.Topic, At: offsets[s]}}})
 			return errors.Join(err, results.Error())
 		})
 		if deleted {
-			r.twin.allowed.Trimmed(at, landmark, hadAny)
+			r.twin.allowed.Trimmed(at, landmark)
 		}
 	}, "delete the first %d%% of %s-0", percent, name)
 	return true
@@ -275,11 +273,6 @@ func (g *generator) purge() bool {
 		before = &value
 	}
 	g.add(func(r *run) {
-		hadAny := map[twin.Place]bool{}
-		for n := range int32(spec.partitions) {
-			at := twin.Place{Topic: r.name(name), Partition: n}
-			hadAny[at] = len(r.readPartition(r.target, at).Records) > 0
-		}
 		r.alterOnBoth(name, "retention.ms", new("1"))
 		for _, s := range r.bothSites() {
 			for n := range int32(spec.partitions) {
@@ -288,8 +281,12 @@ func (g *generator) purge() bool {
 			}
 		}
 		r.alterOnBoth(name, "retention.ms", before)
-		for at, had := range hadAny {
-			r.twin.allowed.Trimmed(at, twin.End, had)
+		for n := range int32(spec.partitions) {
+			if at := (twin.Place{Topic: r.name(name), Partition: n}); r.target == r.tidemark {
+				r.twin.allowed.EmptiedAtStandby(at)
+			} else {
+				r.twin.allowed.Trimmed(at, twin.End)
+			}
 		}
 	}, "empty %s with retention.ms=1, and put that setting back", name)
 	return true

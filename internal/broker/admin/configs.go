@@ -109,7 +109,7 @@ func (t *Topics) alterBroker(ctx context.Context, name string, changes []api.Con
 		}
 		changed := changedDefaults(metadata.BrokerConfigs(i, id), next)
 		record, err := control.RecordChanges(i, meta.Stay{Defaults: changed}, t.session.Me())
-		return append(slices.Concat(record, t.trimsByDefault(i, id, next)), p), err
+		return append(record, p), err
 	})
 }
 

@@ -226,7 +226,6 @@ func (t *Topics) AlterConfigs(ctx context.Context, r api.ConfigResource, changes
 	default:
 		return wire.Errorf(wire.ErrInvalidRequest, "Configs of resource type %d are not served.", r.Kind)
 	}
-	shortens := false
 	build := func(i *meta.Image) ([]meta.Plan, error) {
 		topic, ok := i.TopicByName(r.Name)
 		if !ok {
@@ -239,17 +238,11 @@ func (t *Topics) AlterConfigs(ctx context.Context, r api.ConfigResource, changes
 		if err != nil {
 			return nil, err
 		}
-		shortens = keepsLess(t.o.Config.Topic(next), t.o.Config.Topic(topic.Record.Configs))
 		return control.AlterTopicConfigs(i, topic.ID, next, int(t.o.Config.Topic(next).MinInsyncReplicas), t.session.Me(), t.session.Limits())
 	}
-	_, err := build(t.session.Image())
 	if validateOnly {
+		_, err := build(t.session.Image())
 		return KafkaError(err)
-	}
-	if shortens {
-		if err := t.RecordTrim(ctx, r.Name, 0); err != nil {
-			return err
-		}
 	}
 	return KafkaError(t.session.Plan(ctx, build))
 }

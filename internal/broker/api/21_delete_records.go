@@ -63,8 +63,13 @@ func (c *Call) deleteBefore(ctx context.Context, topic string, index int32, befo
 	if err != nil {
 		return types.NoOffset, err
 	}
-	if err := c.Topics.RecordTrim(ctx, topic, index); err != nil {
-		return types.NoOffset, err
+	low, err := p.DeleteRecords(ctx, before)
+	if err != nil {
+		return low, err
 	}
-	return p.DeleteRecords(ctx, before)
+	if before == types.NoOffset { // the high watermark
+		before = low
+	}
+	// If this fails, so does the request, and the client repeats it.
+	return low, c.Topics.RecordDeletion(ctx, topic, index, before)
 }

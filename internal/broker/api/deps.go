@@ -393,8 +393,9 @@ type Topics interface {
 	// key 33). INVALID_CONFIG names the config; ErrReadOnly for the configs of a
 	// mirrored topic that come from the source.
 	AlterConfigs(ctx context.Context, r ConfigResource, changes []ConfigChange, replace, validateOnly bool) error
-	// RecordTrim notes that a client is about to delete records of a partition, so that a return deletes them at Kafka too.
-	RecordTrim(ctx context.Context, topic string, partition int32) error
+	// RecordDeletion notes that a client has deleted a partition's records below an offset, so that a return deletes them
+	// at Kafka too.
+	RecordDeletion(ctx context.Context, topic string, partition int32, below types.Offset) error
 	// DescribeConfigs gives the effective configs of a resource, sorted by
 	// name; names limits them (nil: all). UNKNOWN_TOPIC_OR_PARTITION, INVALID_REQUEST.
 	DescribeConfigs(ctx context.Context, r ConfigResource, names []string) ([]ConfigEntry, error)

@@ -595,7 +595,7 @@ func (f *fakeTopics) Delete(_ context.Context, id types.TopicID) error {
 	return f.err
 }
 
-func (f *fakeTopics) RecordTrim(context.Context, string, int32) error { return nil }
+func (f *fakeTopics) RecordDeletion(context.Context, string, int32, types.Offset) error { return nil }
 
 func (f *fakeTopics) AddPartitions(_ context.Context, t AddPartitions) error {
 	f.added = append(f.added, t)

@@ -67,27 +67,31 @@ func DeleteTopicOnRequest(image *meta.Image, topic *meta.Topic, me Me) ([]meta.P
 	return plans, nil
 }
 
-// RecordTrim notes that a client is about to delete records of a topic, if a return may need to know that.
-// Without it, a return takes a log start that has risen for ordinary retention.
-func RecordTrim(image *meta.Image, topic *meta.Topic, me Me) []meta.Plan {
-	record := *topic.Record
-	record.TrimmedInStay = image.CurrentStayOf(topic.ID)
-	if record.TrimmedInStay == topic.Record.TrimmedInStay || topic.Fault != nil || !recordsStays(image) || !hasMirror(image) {
+// RecordDeletion notes a served DeleteRecords request, if Kafka may have records that it is the first to cover. An
+// application that purges periodically therefore causes no more writes once it has passed the failover point.
+//
+// An aborted return may have copied later records. Requests then count again, unless isPurge says that the application
+// will repeat them at Kafka.
+func RecordDeletion(
+	image *meta.Image, topic *meta.Topic, partition int32, below types.Offset, isPurge bool, me Me,
+) []meta.Plan {
+	rec, _ := image.Partition(topic.ID, partition)
+	mirror, _ := counterpart(image, topic)
+	isStored := image.FeatureLevel(meta.FeatureMetadata) >= meta.LevelRecorded
+	if !isStored || mirror == nil || rec == nil || !rec.Writable || below <= rec.DeletedBelow {
 		return nil
 	}
-	key := image.Keys().Topic(topic.ID)
-	return []meta.Plan{{
-		Why:  "record a deletion in topic " + record.Name,
-		If:   []meta.Compare{me.compare(image), meta.ModRevisionIs(key, topic.ModRevision)},
-		Then: []meta.Op{meta.Put(key, record.Encode())},
-	}}
-}
-
-func hasMirror(image *meta.Image) bool {
-	for range image.Mirrors() {
-		return true
+	var failoverPoint types.Offset
+	if promotion := rec.LastPromotion(); promotion != nil {
+		failoverPoint = promotion.LogEnd
 	}
-	return false
+	if rec.DeletedBelow > failoverPoint && (isPurge || writtenBy(mirror.Return, topic) == nil) {
+		return nil
+	}
+	p, _ := image.PartitionEntry(topic.ID, partition)
+	next := rec.Clone()
+	next.DeletedBelow = below
+	return []meta.Plan{writePartition(image, p, next, me, "record a deletion in")}
 }
 
 // counterpart finds the topic at Kafka that an unfinished return has written a writable topic to, or else the one

@@ -64,6 +64,9 @@ type PartitionRecord struct {
 	Promotions []PromotionRecord `json:"promotions,omitempty"`
 	// KeptTransactions has the transactional ids, by producer id, whose transactions the last promotion does not abort (R37).
 	KeptTransactions map[types.ProducerID]string `json:"keptTransactions,omitempty" level:"7"`
+	// DeletedBelow is the offset of a DeleteRecords request that was served since the last promotion, and that a return
+	// repeats at Kafka. See control.RecordDeletion.
+	DeletedBelow types.Offset `json:"deletedBelow,omitempty" level:"10"`
 }
 
 // Fence says who closed a partition for a switchover (DESIGN §6.4).

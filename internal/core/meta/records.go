@@ -134,8 +134,7 @@ type TopicRecord struct {
 	SourceRetention map[string]string `json:"sourceRetention,omitempty" level:"6"`
 	// Original describes the source's topic as it was when it was last mirrored.
 	Original *OriginalTopic `json:"original,omitempty" level:"8"`
-	// TrimmedInStay is set when a client deletes records or shortens the retention. It is Image.CurrentStayOf
-	// at that time.
+	// TrimmedInStay was written by release 0.6.0, and is ignored.
 	TrimmedInStay int `json:"trimmedInStay,omitempty" level:"9"`
 	// Internal marks a topic of the broker's own, such as __consumer_offsets.
 	Internal bool `json:"internal,omitempty"`

@@ -226,7 +226,7 @@ type ReturnTopic struct {
 // Recreates reports whether the plan creates the topic at Kafka.
 func (t *ReturnTopic) Recreates() bool { return t.Mode == ModeCreate || t.Mode == ModeRebuild }
 
-// DropsTail reports whether a deletion here has made a partition's present tail obsolete.
+// DropsTail reports whether everything that a partition loses at Kafka was deleted here on request.
 func (t *ReturnTopic) DropsTail(partition int) bool {
 	return !t.KafkaID.IsZero() && t.Partitions[partition].ObsoleteTail == t.KafkaID
 }
@@ -249,7 +249,8 @@ type ReturnPartition struct {
 	Trim  types.Offset `json:"trim,omitempty"`
 	// Start, if positive, becomes the log start once Kafka is the primary, because the records below it were deleted here.
 	Start types.Offset `json:"start,omitempty" level:"9"`
-	// ObsoleteTail is the id of the topic at Kafka whose tail precedes a deletion here, and must not be replayed.
+	// ObsoleteTail is the id of a topic at Kafka whose records need neither a replay nor a review, because they were
+	// deleted here on request. Release 0.6.0 also set it for a tail that preceded a deletion.
 	ObsoleteTail types.TopicID `json:"obsoleteTail,omitzero" level:"9"`
 	// Truncated are the vault entries with the tails that were removed from Kafka's files before the return.
 	Truncated []string `json:"truncated,omitempty" level:"9"`

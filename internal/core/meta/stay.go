@@ -75,16 +75,3 @@ func (r *MirrorRecord) CurrentStay() Stay {
 func (r *MirrorRecord) HasDeleted(kafkaID types.TopicID) bool {
 	return r.Stay != nil && slices.ContainsFunc(r.Stay.Topics, func(t DeletedTopic) bool { return t.KafkaID == kafkaID })
 }
-
-// CurrentStayOf numbers the time since a topic's last failover, or since its creation, from 1. A topic whose first
-// partition is still mirrored gets the number of its next stay, because the others may have been promoted.
-func (i *Image) CurrentStayOf(topic types.TopicID) int {
-	first, _ := i.Partition(topic, 0)
-	switch {
-	case first == nil:
-		return 1
-	case first.IsMirror():
-		return len(first.Promotions) + 2
-	}
-	return len(first.Promotions) + 1
-}

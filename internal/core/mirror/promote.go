@@ -107,6 +107,7 @@ func Promote(rec *meta.PartitionRecord, r PromoteRequest) (Promotion, error) {
 	out.Mirror.State, out.Mirror.Reason = meta.MirrorStopped, ""
 	forgetStart(out.Mirror)
 	out.Promotions, out.KeptTransactions = append(out.Promotions, made), nil
+	out.DeletedBelow = 0
 	checkChange(rec, &out)
 	return Promotion{Record: out, Made: made, OnLeaderOnlyFrom: min(made.HighWatermark, made.LogEnd), OnLeaderOnlyTo: made.LogEnd}, nil
 }

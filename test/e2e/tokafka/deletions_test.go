@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -185,7 +186,7 @@ func (b *node) produceAt(topic, value string, at time.Time) {
 	check(b.t, b.client.ProduceSync(b.t.Context(), record).FirstErr())
 }
 
-func TestAPurgeByADefaultIsCarried(t *testing.T) {
+func TestWhatAShorterRetentionHasDeletedStaysAtKafka(t *testing.T) {
 	inBubble(t, layout{here: map[string]string{"log.retention.check.interval.ms": "1000"}}, func(t *testing.T, p *pair) {
 		p.kafka.createTopic("orders", 1, nil)
 		p.kafka.produce("orders", "a", "b")
@@ -198,8 +199,68 @@ func TestAPurgeByADefaultIsCarried(t *testing.T) {
 		})
 		p.here.setDefault("log.retention.ms", year)
 		p.here.produce("orders", "c")
+		wantText(t, p.preview(withChanges).Message, "Kafka keeps records below this cluster's log start")
 		p.startReturn(withChanges)
 		p.awaitEnd(meta.ReturnDone, "")
-		p.kafka.wantRecords("orders", "c")
+		p.kafka.wantRecords("orders", "a", "b", "c")
+	})
+}
+
+func TestOnlyWhatWasRequestedIsDeletedAtKafka(t *testing.T) {
+	inBubble(t, layout{here: map[string]string{"log.retention.check.interval.ms": "1000"}}, func(t *testing.T, p *pair) {
+		p.kafka.createTopic("orders", 1, nil)
+		p.kafka.produce("orders", "a", "b", "c")
+		p.startMirror("orders")
+		p.failOver()
+		p.here.deleteRecords("orders", 1)
+		_, err := p.here.admin.DeleteRecords(t.Context(), kadm.Offsets{"orders": {0: {Topic: "orders", At: 9}}})
+		check(t, err) // the partition rejects it as out of range
+		p.here.setDefault("log.retention.ms", "1")
+		await(t, "retention empties the topic", func() bool {
+			starts, err := p.here.admin.ListStartOffsets(t.Context(), "orders")
+			return err == nil && starts["orders"][0].Offset == 3
+		})
+		p.here.setDefault("log.retention.ms", year)
+		p.startReturn(withChanges)
+		p.awaitEnd(meta.ReturnDone, "")
+		p.kafka.wantRecords("orders", "b", "c")
+	})
+}
+
+func (b *node) deletedBelow(name string) int64 {
+	topic, _ := b.Image().TopicByName(name)
+	rec, _ := b.Image().Partition(topic.ID, 0)
+	return int64(rec.DeletedBelow)
+}
+
+func TestPeriodicDeletionsStopWritingMetadata(t *testing.T) {
+	inBubble(t, layout{}, func(t *testing.T, p *pair) {
+		p.kafka.createTopic("orders", 1, nil)
+		p.kafka.produce("orders", "a", "b")
+		p.startMirror("orders")
+		p.failOver()
+		p.here.produce("orders", "c", "d", "e")
+		for _, step := range []struct{ requested, recorded int64 }{{1, 1}, {2, 2}, {3, 3}, {4, 3}, {-1, 3}} {
+			p.here.deleteRecords("orders", step.requested)
+			if got := p.here.deletedBelow("orders"); got != step.recorded {
+				t.Errorf("after a request for %d, the metadata has %d, want %d", step.requested, got, step.recorded)
+			}
+		}
+	})
+}
+
+func TestADeletionDoesNotOutliveItsFailover(t *testing.T) {
+	inBubble(t, layout{}, func(t *testing.T, p *pair) {
+		p.kafka.createTopic("orders", 1, nil)
+		p.kafka.produce("orders", "a", "b")
+		p.startMirror("orders")
+		p.failOver()
+		p.here.deleteRecords("orders", 1)
+		p.startReturn(withChanges)
+		p.awaitEnd(meta.ReturnDone, "")
+		p.failOver()
+		if got := p.here.deletedBelow("orders"); got != 0 {
+			t.Errorf("the second failover begins with a deletion below %d", got)
+		}
 	})
 }

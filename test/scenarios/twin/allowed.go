@@ -48,6 +48,8 @@ type tracked struct {
 	shifted bool
 	// outlives is set if the twin has deleted it, and says why the primary may still have it.
 	outlives Exemption
+	// held is set if the return may leave it in the vault for a review.
+	held bool
 }
 
 // Allowed tracks the ways in which a cluster may differ from its twin. It knows what the clients and the operator did,
@@ -140,18 +142,34 @@ func (a *Allowed) Deleted(topic string) {
 const End ID = math.MaxInt
 
 // Trimmed notes that a partition's records before a landmark, or before End, were deleted. None of them may appear
-// again, unless it lies elsewhere on the primary. If the primary had no such record, the request changed nothing there.
-func (a *Allowed) Trimmed(at Place, before ID, primaryHadAny bool) {
+// again, unless it lies elsewhere on the primary or was never mirrored.
+func (a *Allowed) Trimmed(at Place, before ID) {
 	a.hasDeleted = true
+	passesTail := false
 	for id, r := range a.records {
 		switch {
 		case r.Place != at || id >= before:
-		case r.unmirrored && !primaryHadAny:
-			r.outlives = EmptiedInVain
+		case r.unmirrored:
+			r.outlives = KeptDespiteTrim
+			passesTail = true
 		case r.recovered && before != End:
 			r.outlives = RecoveredPastTrim
 		default:
 			delete(a.records, id)
+		}
+	}
+	for _, r := range a.records {
+		r.held = r.held || passesTail && r.unmirrored && r.Topic == at.Topic
+	}
+}
+
+// EmptiedAtStandby notes that a shorter retention has emptied a partition after a failover.
+// A return does not repeat that.
+func (a *Allowed) EmptiedAtStandby(at Place) {
+	a.hasDeleted = true
+	for _, r := range a.records {
+		if r.Place == at {
+			r.outlives = RetentionStays
 		}
 	}
 }
@@ -250,6 +268,8 @@ func (a *Allowed) whyAbsent(r Record) Exemption {
 		return LostWithDisks
 	case known.unmirrored:
 		return NotMirrored
+	case known.held:
+		return HeldForReview
 	}
 	return a.whyCleaned(r)
 }

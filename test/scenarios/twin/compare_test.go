@@ -60,9 +60,11 @@ func play(history string) *Allowed {
 		case "shift":
 			a.Shifted("t", ID(id))
 		case "trim":
-			a.Trimmed(place, ID(id), true)
-		case "empty", "emptyInVain":
-			a.Trimmed(place, End, name == "empty")
+			a.Trimmed(place, ID(id))
+		case "empty":
+			a.Trimmed(place, End)
+		case "purge":
+			a.EmptiedAtStandby(place)
 		case "crashKeeps", "followedCrashKeeps":
 			a.Crashed(view(strings.ReplaceAll(argument, ",", " ")), name != "crashKeeps")
 		default:
@@ -113,6 +115,8 @@ func TestWrongResultsAreReported(t *testing.T) {
 
 		"a tail missing after a DeleteRecords":     {"e0 " + tail + " trim:1", "_ a1 d4", "_ " + tailAtTwin, MissingRecords},
 		"a tail that outlives an emptying":         {tail + " empty", "@2 b2", "", ExtraRecords},
+		"a mirrored record missing with a tail":    {"?a1 b2 trim:2 back", "", "_ b2", MissingRecords},
+		"a later record missing after a purge":     {"a1 purge b2", "a1", "_ b2", MissingRecords},
 		"a deleted record that is back":            {"a1 b2 later trim:2", "a1 b2", "_ b2", ExtraRecords},
 		"a loss after compaction was turned off":   {"compact a1 delete b2 b3", "a1 _ b3", "a1 b2 b3", MissingRecords},
 		"a value replaced after it was turned off": {"compact a1 delete a2", "_ a2", "a1 a2", MissingRecords},
@@ -166,7 +170,9 @@ func TestExemptionsAreCounted(t *testing.T) {
 		{"a1 !b2", "a1 | _ b2", "a1 b2 |", []Exemption{RecoveredOffset, RecoveredReread}},
 		{"a1 ?b2 c3 back shift:3", "a1 b2 c3", "a1 b2 c3", []Exemption{PlannedShift}},
 		{"a1 parallel", "| a1", "a1 |", []Exemption{OutOfOrderReread}},
-		{"?a1 emptyInVain back", "a1", "", []Exemption{EmptiedInVain}},
+		{"?a1 empty back", "a1", "", []Exemption{KeptDespiteTrim}},
+		{"?a1 ?b2 trim:2 back", "", "_ b2", []Exemption{HeldForReview}},
+		{"a1 purge", "a1", "", []Exemption{RetentionStays}},
 		{
 			"a1 ?a2 a3 commit back shift:3 redeliver", "a1 a2 a3 | a2", "a1 a2 a3 |",
 			[]Exemption{DeliveredTwice, PlannedShift, RecoveredLate, RecoveredOffset},

@@ -17,6 +17,9 @@ const (
 	Compacted         Exemption = "compaction may have removed a record on one side"
 	RecoveredLate     Exemption = "a recovered record follows newer ones"
 	RecoveredPastTrim Exemption = "a recovered record lies after the offset of a DeleteRecords that it preceded"
+	KeptDespiteTrim   Exemption = "an unmirrored record is kept although it preceded a DeleteRecords"
+	HeldForReview     Exemption = "an unmirrored record waits for a review after a DeleteRecords on its topic"
+	RetentionStays    Exemption = "Kafka keeps a record that a shorter retention has deleted at the standby"
 	RecoveredOffset   Exemption = "a recovered or replayed record has another offset"
 	RecoveredReread   Exemption = "a group reads a recovered or replayed record again"
 	PlannedShift      Exemption = "an append or a renumbering has changed an offset"
@@ -48,7 +51,6 @@ const (
 // Known defects of Tidemark, which the judge accepts or the scenarios avoid.
 const (
 	DeliveredTwice   Exemption = "known defect: a tail that one group has skipped is delivered again to all"
-	EmptiedInVain    Exemption = "known defect: the tail of a partition that was emptied while it had no records is replayed"
 	FillerSpace      Exemption = "known defect: filler markers take disk space at Kafka"
 	UncertainKeys    Exemption = "known defect: a replay leaves keys out after retention has run in a compacted topic"
 	RebuildForRetry  Exemption = "known defect, avoided: the operator rebuilds a topic in which an append would double a retry"
@@ -57,12 +59,13 @@ const (
 
 // Exemptions lists them all.
 var Exemptions = []Exemption{
-	NotMirrored, LostWithDisks, Expired, Compacted, RecoveredLate, RecoveredPastTrim, RecoveredOffset, RecoveredReread,
-	PlannedShift, OutOfOrderReread,
+	NotMirrored, LostWithDisks, Expired, Compacted, RecoveredLate, RecoveredPastTrim,
+	KeptDespiteTrim, HeldForReview, RetentionStays,
+	RecoveredOffset, RecoveredReread, PlannedShift, OutOfOrderReread,
 	OperatorsChoice, TailAtKafka, HangingInTail, LostAtKafka, TopicRecreated, DeletedAtKafka, DeletedInTheStay,
 	BlockedByDeletion,
 	SameSettings, NoVerification, NoReassignment, UnreadOnFinish, NoOutput, OnlyPlainLost,
-	DeliveredTwice, EmptiedInVain, FillerSpace, UncertainKeys, RebuildForRetry, NoLateCompaction,
+	DeliveredTwice, FillerSpace, UncertainKeys, RebuildForRetry, NoLateCompaction,
 }
 
 // Use counts a use of an exemption.

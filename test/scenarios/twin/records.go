@@ -51,6 +51,7 @@ func (c *comparison) lastValues(at Place, got, twin []Record) {
 		}
 		switch last := c.of(Record{ID: c.last[placedKey{at, key}]}); {
 		case c.Exempts(LostWithDisks, last.lost), c.Exempts(NotMirrored, last.unmirrored), c.Exempts(Expired, last.expired):
+		case c.Exempts(HeldForReview, last.held):
 		case c.Exempts(c.of(here[key]).outlives, c.of(here[key]).outlives != ""):
 		default:
 			wrong = append(wrong, Record{ID: here[key].ID, Offset: here[key].Offset, Key: key})

@@ -51,7 +51,15 @@ func planChanges(p *planning, room map[types.BrokerID]int64) (deletedOffsets []m
 			"carried to Kafka, and the mirror can bring them back. Make such changes on both clusters until you have returned"),
 			p.facts.Unselected...)
 	}
+	var withTails []string
+	for _, t := range p.topics {
+		if t.tailPrecedesDeletion {
+			withTails = append(withTails, t.Name)
+		}
+	}
+	d.Notes.AddFor(noteTailPrecedes, withTails...)
 	d.Notes.AddFor(noteChangesLeft, p.left...)
+	d.Return.Notes = append(d.Return.Notes, noteTailPrecedes.Naming(withTails...)...)
 	d.Return.Notes = append(d.Return.Notes, noteChangesLeft.Naming(p.left...)...)
 	return deletedOffsets
 }

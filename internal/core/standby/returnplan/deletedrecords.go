@@ -1,6 +1,7 @@
 package returnplan
 
 import (
+	"slices"
 	"strings"
 
 	"tidemark/internal/core/acl"
@@ -18,10 +19,12 @@ import (
 var (
 	noteRecreated = note.Outcome.Of("recreated").Says("These topics were deleted and recreated here since the " +
 		"failover, so Kafka still has their predecessors")
-	noteRaisesStart = note.Outcome.Of(returnapi.Deletes + "records").Says("It DELETES at Kafka the records that were " +
-		"deleted here, and any unmirrored records that follow them, in")
-	noteTailDeleted = detail("tail-deleted", "Kafka's records go to the vault and are not replayed, "+
+	noteRaisesStart = note.Outcome.Of(returnapi.Deletes + "records").
+			Says("It DELETES at Kafka the records that were deleted here in")
+	notePredecessorSaved = detail("tail-deleted", "Kafka's records go to the vault and are not replayed, "+
 		"because they come before a deletion here in")
+	noteTailPrecedes = warning("tail-deleted", "Unmirrored records precede a DeleteRecords request that was served here. "+
+		"They are kept, so check whether they should have been deleted too, in")
 )
 
 // firstSince returns the offset of a partition's first record at Kafka that is not older than a time, up to an end.
@@ -52,47 +55,6 @@ func (t *topic) hasLateTail(n int) bool {
 	return hasTail(s) && t.p.firstSince(t.partition(n), failedOver, s.KafkaEnd) < s.KafkaEnd
 }
 
-// startHasMoved reports whether a log start has risen since the failover, as it would have at Kafka.
-// Under the standby's own retention, that cannot be told from a deletion that only the standby makes.
-func (t *topic) startHasMoved(n int) bool {
-	if t.p.facts.Early || t.Promotions > 0 && t.HadOwnRetention {
-		return false
-	}
-	return t.surveys[n].Start > t.Partitions[n].StartAtFailover
-}
-
-// wasTrimmed reports whether a partition's log start has risen for another reason than the retention that Kafka has too.
-func (t *topic) wasTrimmed(n int) bool {
-	if t.target.Failure != nil || !t.IsTrimmed || t.p.facts.Level < meta.LevelFaithful {
-		return false
-	}
-	s, sizeLimit := t.surveys[n], t.target.Configs.Retention().Bytes
-	isSameLog := t.earlier != nil && len(s.Map) == 0 || t.Partitions[n].WasMirrored
-	// Retention deletes whole segments, and never leaves less than the limit.
-	isBySize := sizeLimit >= 0 && s.LogBytes >= sizeLimit && !s.StartsInSegment
-	return isSameLog && !isBySize && t.startHasMoved(n)
-}
-
-// isPurged reports whether Kafka Streams deletes the topic's records once it has read them. It has never read a tail.
-func (t *topic) isPurged() bool { return txnhistory.IsRepartition(t.Name) }
-
-// raisedStart returns the log start that Kafka would have by now, if it has a lower one. It leaves out the records that
-// Kafka's own retention is about to delete.
-func (t *topic) raisedStart(n int) (start types.Offset, isRaised bool) {
-	if !t.wasTrimmed(n) {
-		return 0, false
-	}
-	s := t.surveys[n]
-	start, certain := s.DeletedAtKafka()
-	if t.isPurged() || t.hasLateTail(n) { // nothing shows that the deletion here concerns the tail
-		start, certain = min(start, s.Tail), min(certain, s.Tail)
-	}
-	if certain <= s.KafkaStart {
-		return 0, false
-	}
-	return start, t.p.firstWithin(t.partition(n), t.target.Configs.Retention().Ms, certain) < certain
-}
-
 // placeDeletedRecords adds to a placed topic what becomes of the deleted records that Kafka still has.
 func (t *topic) placeDeletedRecords() {
 	if aborted := t.abortedRebuild(); aborted != nil {
@@ -106,46 +68,44 @@ func (t *topic) placeDeletedRecords() {
 		t.placeRecreated()
 		return
 	}
-	for n := range t.surveys {
-		if start, isRaised := t.raisedStart(n); isRaised {
-			t.raiseStart(n, start)
+	for n, local := range t.Partitions {
+		if local.DeletedBelow > 0 && t.target.Failure == nil && (local.WasMirrored || t.earlier != nil) {
+			t.repeatDeletion(n, min(local.DeletedBelow, t.surveys[n].Start))
 		}
 	}
 }
 
-// raiseStart plans the deletion of a partition's records below an offset at Kafka.
-func (t *topic) raiseStart(n int, start types.Offset) {
+// repeatDeletion plans a partition's DeleteRecords request at Kafka. It deletes no unmirrored record.
+func (t *topic) repeatDeletion(n int, below types.Offset) {
 	s, plan, placed := t.surveys[n], t.plan, &t.plan.Partitions[n]
-	coversTail := start == s.KafkaEnd && hasTail(s)
-	carries := t.p.carries(meta.CarryChanges)
-	if planrecord.Deletes(plan.Mode, *placed) && !coversTail { // the mode deletes them anyway
-		needsNoReview := !hasTail(s) && carries
-		if needsNoReview && placed.ObsoleteTail.IsZero() {
-			placed.ObsoleteTail = plan.KafkaID
+	safe, complete := s.DeletedAtKafka(below)
+	isAtKafka := complete > s.KafkaStart && !planrecord.Deletes(plan.Mode, *placed) // unless the mode deletes them anyway
+	// Kafka Streams purges the records that it has read, and it has never read a tail.
+	passesTail := !txnhistory.IsRepartition(t.Name) && (safe < complete || s.TailRecords > 0 && below >= s.Shared() ||
+		slices.ContainsFunc(t.Partitions[n].Tails, func(tail Tail) bool { return below >= tail.Point }))
+	canRaise := strings.Contains(t.target.Configs.Final(writeback.CleanupPolicy), "delete") && !s.Renumbered
+	if isAtKafka && (!canRaise || safe < complete) {
+		t.needsRebuild = "records were deleted here, which Kafka cannot do in this topic"
+	}
+	if !t.p.carries(meta.CarryChanges) {
+		if isAtKafka || passesTail {
+			t.p.leave("the deletion of records of " + t.Name)
 		}
 		return
 	}
-	canRaise := strings.Contains(t.target.Configs.Final(writeback.CleanupPolicy), "delete") && !s.Renumbered
-	if plan.Mode != meta.ModeRebuild && !canRaise {
-		t.needsRebuild = "records were deleted here, which Kafka cannot do in this topic"
-	}
+	t.tailPrecedesDeletion = t.tailPrecedesDeletion || passesTail
 	switch {
-	case !carries:
-		t.p.leave("the deletion of records of " + t.Name)
-		return
-	case plan.Mode == meta.ModeRebuild:
-	case !canRaise:
-		t.keptDeleted += int64(start - s.KafkaStart)
-		return
-	default:
-		placed.Start = start
-		plan.Recopy = plan.Recopy || start > s.Mirrored // a mirror could not continue from the failover point
+	case isAtKafka && (!canRaise || safe < complete):
+		t.keptDeleted += int64(complete - s.KafkaStart)
+	case isAtKafka:
+		placed.Start = complete
+		plan.Recopy = plan.Recopy || complete > s.Mirrored // a mirror could not continue from the failover point
 		t.p.draft.Require(t.Name, acl.Delete)
 		t.add(noteRaisesStart)
 	}
-	if coversTail {
+	coversAllOlder := safe >= min(s.Map.Position(s.Start), s.Tail)
+	if planrecord.Deletes(plan.Mode, *placed) && coversAllOlder && !hasTail(s) && placed.ObsoleteTail.IsZero() {
 		placed.ObsoleteTail = plan.KafkaID
-		t.add(noteTailDeleted)
 	}
 }
 
@@ -173,7 +133,7 @@ func (t *topic) placeRecreated() {
 	switch {
 	case offsets == 0:
 	case rebuilds:
-		t.add(noteTailDeleted)
+		t.add(notePredecessorSaved)
 	default:
 		t.keptDeleted += int64(offsets)
 	}
@@ -193,13 +153,14 @@ func (t *topic) abortedRebuild() *meta.ReturnTopic {
 // deletedBelow returns the offset below which a primary has deleted a partition's records: Kafka
 // before the failover, or this cluster since. What the standby left out by itself does not count.
 func (t *topic) deletedBelow(n int) types.Offset {
-	failover, start := t.Partitions[n].Failover, t.surveys[n].Start
-	if failover == nil || t.plan.MayExpire { // with --allow-expiry, Kafka's retention decides
+	local, start := t.Partitions[n], t.surveys[n].Start
+	if local.Failover == nil || t.plan.MayExpire { // with --allow-expiry, Kafka's retention decides
 		return start
 	}
-	leftOut := failover.Coverage.Omitted+failover.Coverage.BelowStart > 0
-	if !leftOut && !t.HadOwnRetention || t.startHasMoved(n) {
+	leftOut := local.Failover.Coverage.Omitted+local.Failover.Coverage.BelowStart > 0
+	hasMoved := start > local.StartAtFailover && !t.p.facts.Early
+	if !t.HadOwnRetention && (!leftOut || hasMoved) {
 		return start
 	}
-	return failover.SourceStart
+	return max(local.Failover.SourceStart, min(local.DeletedBelow, start))
 }

@@ -157,8 +157,6 @@ type Topic struct {
 	Original meta.OriginalTopic
 	// HadOwnRetention is set if the standby had its own limits for it, even if they have been changed since.
 	HadOwnRetention bool
-	// IsTrimmed is set if somebody has deleted records, or shortened the retention, since the failover.
-	IsTrimmed bool
 	// WasMirrored is set if it was copied from Kafka's present topic, and WasDeleted if the copy of that was deleted here.
 	WasMirrored, WasDeleted bool
 	Partitions              []Partition
@@ -169,6 +167,8 @@ type Partition struct {
 	// Failover is the last one, or nil. StartAtFailover is as from writeback.StartAtFailover.
 	Failover        *meta.PromotionRecord
 	StartAtFailover types.Offset
+	// DeletedBelow is the offset of a DeleteRecords request since then, or 0.
+	DeletedBelow types.Offset
 	// KeepsTombstones is set if the cleaner has kept every tombstone that was written since the failover.
 	KeepsTombstones bool
 	// WasMirrored is set if it was copied from Kafka's present topic.
@@ -186,10 +186,9 @@ type Partition struct {
 
 // Tail is a vault entry with records that were removed from Kafka's files at the offset Point.
 type Tail struct {
-	ID                         string
-	Point                      types.Offset
-	Writers                    writeback.TailWriters
-	MaxTimestamp, FailedOverAt types.Millis
+	ID      string
+	Point   types.Offset
+	Writers writeback.TailWriters
 }
 
 // Groups describes the groups of both clusters.

@@ -111,7 +111,7 @@ func planGroupEffects(p *planning) {
 	for _, t := range p.topics {
 		var output int64
 		for n, s := range t.surveys {
-			if s.TailRecords > 0 && t.plan.Mode != meta.ModeRebuild && !t.plan.DropsTail(n) {
+			if s.TailRecords > 0 && t.plan.Mode != meta.ModeRebuild {
 				output += p.count(t.partition(n), writeback.Range{From: s.Tail, To: s.KafkaEnd}).Transactional
 			}
 		}

@@ -155,20 +155,19 @@ func (t *topic) applicationFacts() writeback.TopicFacts {
 		retention = min(retention, types.Millis(atFailover))
 	}
 	f.LostTombstones = t.hasLostUpdates() || t.mayLackTombstones(retention)
-	for n, s := range t.surveys {
+	for _, s := range t.surveys {
 		f.Writers.Add(s.Writers)
-		f.TailDeleted = f.TailDeleted || s.Writers.Plain && t.plan.DropsTail(n)
 		f.Transactional = f.Transactional || s.TailTransactional || s.Backlog.Transactional
 	}
 	f.KeepsTail = f.Writers.Any()
-	for n, local := range t.Partitions {
+	for _, local := range t.Partitions {
 		for _, tail := range local.Tails {
 			f.Writers.Add(tail.Writers)
 			f.Truncated = true
 			f.Transactional = f.Transactional || len(tail.Writers.Producers) > 0
-			f.TailDeleted = f.TailDeleted || tail.Writers.Plain && !slices.Contains(t.plan.Partitions[n].Truncated, tail.ID)
 		}
 	}
+	f.TailDeleted = f.Writers.Plain && (t.tailPrecedesDeletion || t.isRecreatedHere() && t.plan.Mode == meta.ModeRebuild)
 	keepsRecords := slices.ContainsFunc(t.plan.Partitions, func(p meta.ReturnPartition) bool {
 		return p.End > 0 && !planrecord.Deletes(t.plan.Mode, p)
 	})

@@ -45,8 +45,11 @@ func planReplays(p *planning) {
 		if t.plan.Mode == "" {
 			continue
 		}
-		a.Replay = replayOfLiveTail(t, a.Replay)
-		if a.Replay != "" && t.hasTwoSchemaHistories() {
+		switch {
+		case t.isRecreatedHere():
+			a.Replay = ""
+		case a.Replay == "":
+		case t.hasTwoSchemaHistories(), t.tailPrecedesDeletion && a.Replay != meta.ReplayNone:
 			a.Replay = meta.ReplayReview
 		}
 		if a.Replay == meta.ReplayReview && len(f.Writers.Producers) > 0 && commits.StateUnread != "" {
@@ -114,18 +117,6 @@ func findCommits(p *planning, facts []writeback.TopicFacts) (commits writeback.C
 	return commits
 }
 
-// replayOfLiveTail returns the advice for a replay, or "" if a deletion here has made the whole tail obsolete.
-func replayOfLiveTail(t *topic, scope string) string {
-	isLive := false
-	for n, s := range t.surveys {
-		isLive = isLive || s.Writers.Any() && !t.plan.DropsTail(n) || len(t.plan.Partitions[n].Truncated) > 0
-	}
-	if !isLive {
-		return ""
-	}
-	return scope
-}
-
 // planReplay stores what a replay of a topic's tails needs to know.
 func planReplay(t *topic, a writeback.Advice) {
 	d, plan := t.p.draft, t.plan
@@ -141,6 +132,9 @@ func planReplay(t *topic, a writeback.Advice) {
 	case t.hasTwoSchemaHistories():
 		t.add(loss("schemas", "Both clusters have registered schemas, perhaps under the same ids. Review Kafka's unmirrored "+
 			"ones in the vault, because `vault replay --return` leaves out"))
+	case t.tailPrecedesDeletion && a.Replay == meta.ReplayReview:
+		t.add(loss("withheld", "These topics' unmirrored records precede a deletion here. Review them in the vault, "+
+			"because `vault replay --return` leaves out"))
 	default:
 		t.add(replayNotes[a.Replay])
 	}

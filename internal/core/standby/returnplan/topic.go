@@ -34,6 +34,8 @@ type topic struct {
 	needsRebuild string
 	// keptDeleted counts the offsets of records that were deleted here, and that the mode leaves at Kafka.
 	keptDeleted int64
+	// tailPrecedesDeletion is set if a Kafka that never failed might have deleted unmirrored records on request.
+	tailPrecedesDeletion bool
 }
 
 // findTargets reports whether all topics have been surveyed.

@@ -86,10 +86,8 @@ func (tr truncation) checkReplicas(t *topic) {
 func (tr truncation) place(t *topic) {
 	for n, local := range t.Partitions {
 		for _, tail := range local.Tails {
-			if !dropsTruncated(t, n, tail) {
-				t.plan.Partitions[n].Truncated = append(t.plan.Partitions[n].Truncated, tail.ID)
-				t.add(noteTruncated)
-			}
+			t.plan.Partitions[n].Truncated = append(t.plan.Partitions[n].Truncated, tail.ID)
+			t.add(noteTruncated)
 			if t.plan.Mode != meta.ModeRebuild && hasTail(t.surveys[n]) {
 				t.add(noteTailBack)
 			}
@@ -109,20 +107,4 @@ func (tr truncation) place(t *topic) {
 		}
 	}
 	t.p.draft.Notes.AddFor(noteMissedBrokers, slices.Compact(planrecord.Sorted(missed))...)
-}
-
-// dropsTruncated reports whether a deletion here has made a tail obsolete, as it would one that is still at Kafka.
-func dropsTruncated(t *topic, n int, tail Tail) bool {
-	start := t.surveys[n].Start
-	_, deletesAtKafka := t.raisedStart(n)
-	isCovered := t.wasTrimmed(n) && (start > tail.Point || start == tail.Point && deletesAtKafka)
-	if !isCovered || t.isPurged() || tail.MaxTimestamp >= tail.FailedOverAt {
-		return false
-	}
-	if !t.p.carries(meta.CarryChanges) {
-		t.p.leave("the deletion of records of " + t.Name)
-		return false
-	}
-	t.add(noteTailDeleted)
-	return true
 }

@@ -5,21 +5,31 @@ import (
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/writeback"
+	"tidemark/internal/core/types"
 )
 
-func TestOnlyAPersonsDeletionDropsATruncatedTail(t *testing.T) {
-	for name, isReplayed := range map[string]bool{"orders": false, "app-words-repartition": true} {
+func TestATailThatPrecedesADeletionIsKeptForAReview(t *testing.T) {
+	for _, c := range []struct {
+		topic        string
+		deletedBelow types.Offset
+		want         string
+	}{
+		{"orders", 0, meta.ReplayAll}, // retention has moved the log start
+		{"orders", 49, meta.ReplayAll},
+		{"orders", 50, meta.ReplayReview},
+		{"app-words-repartition", 100, meta.ReplayAll},
+	} {
 		s := newSite(writeback.Survey{Start: 100, End: 100, Tail: 50, KafkaEnd: 50, Mirrored: 50})
-		s.Kafka.Topics = map[string]*KafkaTopic{name: s.Kafka.Topics["t"]}
-		local := &s.Topics[0]
-		local.Name, local.IsTrimmed = name, true
-		local.Partitions[0].Tails = []Tail{
-			{ID: "entry", Point: 50, FailedOverAt: 1, Writers: writeback.TailWriters{Plain: true}},
-		}
-		s.Known.Targets.Set(TargetQuestion{Topic: name}, s.target)
+		s.Kafka.Topics = map[string]*KafkaTopic{c.topic: s.Kafka.Topics["t"]}
+		s.Topics[0].Name = c.topic
+		local := &s.Topics[0].Partitions[0]
+		local.DeletedBelow = c.deletedBelow
+		local.Tails = []Tail{{ID: "entry", Point: 50, Writers: writeback.TailWriters{Plain: true}}}
+		s.Known.Targets.Set(TargetQuestion{Topic: c.topic}, s.target)
 		s.request.Carry = []string{meta.CarryChanges}
-		if got := s.plan().Return.Topics[0].Partitions[0].Truncated; len(got) > 0 != isReplayed {
-			t.Errorf("%s: the replay gets %q", name, got)
+		got := s.plan().Return.Topics[0]
+		if len(got.Partitions[0].Truncated) != 1 || got.Replay.Scope != c.want {
+			t.Errorf("%+v: the replay gets %q, as %s", c, got.Partitions[0].Truncated, got.Replay.Scope)
 		}
 	}
 }

@@ -19,18 +19,17 @@ func StartAtFailover(rec *meta.PartitionRecord) types.Offset {
 	return start
 }
 
-// DeletedAtKafka translates a log start that has moved since the failover. The records below start at Kafka come
-// before it in time. That includes Kafka's tail, once every record before the tail is deleted.
-//
-// Only those below certain are known to have been due: if the log starts exactly where the tail does,
-// ordinary retention may have stopped there.
-func (s Survey) DeletedAtKafka() (start, certain types.Offset) {
-	switch {
-	case s.Start > s.Shared():
-		return s.KafkaEnd, s.KafkaEnd
-	case s.Start == s.Shared():
-		return s.KafkaEnd, s.Tail
+// DeletedAtKafka translates the offset below which records were deleted here. It returns the log start that Kafka can
+// get without losing an unmirrored record, and the one that would remove all of the deleted records.
+// They differ if an aborted return has appended such records to a tail.
+func (s Survey) DeletedAtKafka(below types.Offset) (safe, complete types.Offset) {
+	complete = min(s.Map.Position(below), s.Tail)
+	var shift types.Offset
+	for _, m := range s.Map {
+		if tail := m.Above + shift; tail < m.To {
+			return min(complete, tail), complete
+		}
+		shift = m.To - m.From
 	}
-	certain = s.Map.Position(s.Start)
-	return max(certain, s.Map.Position(s.Start+1)-1), certain // an aborted return may have appended to a tail
+	return complete, complete
 }

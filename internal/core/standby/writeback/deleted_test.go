@@ -7,20 +7,23 @@ import (
 	"tidemark/internal/core/types"
 )
 
-func TestDeletedAtKafka(t *testing.T) {
-	appended := meta.OffsetMap{{Above: 10, From: 10, To: 13}}
+func TestADeletionAtKafkaStopsAtTheFirstTail(t *testing.T) {
+	tail := Survey{Tail: 10, KafkaEnd: 13}
+	appended := Survey{Tail: 20, KafkaEnd: 20, Map: meta.OffsetMap{{Above: 10, From: 10, To: 13}}}
+	closedUp := Survey{Tail: 20, KafkaEnd: 20, Map: meta.OffsetMap{{Above: 10, From: 15, To: 10}}}
 	for name, c := range map[string]struct {
-		survey         Survey
-		start, certain types.Offset
+		survey                Survey
+		below, safe, complete types.Offset
 	}{
-		"before the tail":       {Survey{Start: 8, Tail: 10, KafkaEnd: 13}, 8, 8},
-		"up to the tail":        {Survey{Start: 10, Tail: 10, KafkaEnd: 13}, 13, 10},
-		"past the tail":         {Survey{Start: 11, Tail: 10, KafkaEnd: 13}, 13, 13},
-		"up to an earlier tail": {Survey{Start: 10, Tail: 20, KafkaEnd: 20, Map: appended}, 13, 10},
-		"past an earlier tail":  {Survey{Start: 12, Tail: 20, KafkaEnd: 20, Map: appended}, 15, 15},
+		"before the tail":          {tail, 8, 8, 8},
+		"up to the tail":           {tail, 10, 10, 10},
+		"past the tail":            {tail, 11, 10, 10},
+		"up to an earlier tail":    {appended, 10, 10, 10},
+		"past an earlier tail":     {appended, 12, 10, 15},
+		"an append without a tail": {closedUp, 17, 12, 12},
 	} {
-		if start, certain := c.survey.DeletedAtKafka(); start != c.start || certain != c.certain {
-			t.Errorf("%s: got %d and %d, want %d and %d", name, start, certain, c.start, c.certain)
+		if safe, complete := c.survey.DeletedAtKafka(c.below); safe != c.safe || complete != c.complete {
+			t.Errorf("%s: got %d and %d, want %d and %d", name, safe, complete, c.safe, c.complete)
 		}
 	}
 }

@@ -49,8 +49,6 @@ type Survey struct {
 	Forecast *Forecast
 	// LogBytes is the size of the local log.
 	LogBytes int64
-	// StartsInSegment is set if the log start is inside a segment, where retention never leaves it.
-	StartsInSegment bool `json:",omitempty"`
 	// At is the time of End.
 	At types.Millis
 }

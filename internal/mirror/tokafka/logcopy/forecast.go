@@ -250,9 +250,3 @@ func FillersDisplace(l Log, r writeback.Retention, expired types.Offset, now typ
 	}
 	return recent && needed <= r.Bytes, s.err
 }
-
-// StartsInSegment reports whether a log whose segments have so many bytes has batches below its start.
-func StartsInSegment(l Log, segmentBytes int64) (bool, error) {
-	size, err := l.sizeFrom(l.Start)
-	return size < segmentBytes, err
-}

@@ -287,7 +287,6 @@ func (g *gatherer) describeTopic(name string) returnplan.Topic {
 		BatchBytes: int64(min(here.MaxMessageBytes, here.SegmentBytes)), OwnKeys: slices.Sorted(maps.Keys(local.Record.Configs)),
 		HadOwnRetention: len(local.Record.SourceRetention) > 0 || policy.IsStandbyLimit(writeback.RetentionMs, local.Record) ||
 			policy.IsStandbyLimit(writeback.RetentionBytes, local.Record),
-		IsTrimmed:   local.Record.TrimmedInStay == g.image.CurrentStayOf(local.ID),
 		WasMirrored: isAtSource && host.IsSourceOfAll(g.image, local.ID, at.ID),
 		WasDeleted:  at != nil && g.rec.HasDeleted(at.ID),
 	}
@@ -300,6 +299,9 @@ func (g *gatherer) describeTopic(name string) returnplan.Topic {
 			Failover: rec.LastPromotion(), StartAtFailover: writeback.StartAtFailover(rec), Replicas: rec.Replicas, Leader: rec.Leader,
 			KeepsTombstones: g.image.TombstoneHold(rec, g.env.Node.Now(), meta.LongestStayMs) != nil,
 			WasMirrored:     isAtSource && host.IsSourceTopic(g.image, meta.PartitionID{Topic: local.ID, Number: n}, at.ID),
+		}
+		if rec.Writable { // a mirrored partition may still have that of an earlier failover
+			p.DeletedBelow = rec.DeletedBelow
 		}
 		_, lagging := tasks.Followers(g.image, tasks.Part{TopicPartition: types.TopicPartition{Partition: n}, ID: local.ID})
 		for _, follower := range lagging {
@@ -341,10 +343,7 @@ func (g *gatherer) findTails(ctx context.Context) error {
 		for _, e := range slices.SortedFunc(slices.Values(copies[tp]), func(a, b truncation.Saved) int { return cmp.Compare(a.At, b.At) }) {
 			isListed := slices.ContainsFunc(p.Tails, func(other returnplan.Tail) bool { return other.ID == e.ID })
 			if e.Cause == vault.CauseSourceTail && !isListed {
-				p.Tails = append(p.Tails, returnplan.Tail{
-					ID: e.ID, Point: e.Truncated.Point, Writers: e.Writers(),
-					MaxTimestamp: e.MaxTimestamp, FailedOverAt: e.Truncated.FailedOverAt,
-				})
+				p.Tails = append(p.Tails, returnplan.Tail{ID: e.ID, Point: e.Truncated.Point, Writers: e.Writers()})
 			}
 		}
 		p.MayBeCompacted = slices.ContainsFunc(m.Truncated, func(b meta.TruncatedBroker) bool {

@@ -94,10 +94,6 @@ func (v *visit) forecast(s *writeback.Survey, kafka, local logcopy.Log, from typ
 	if !ok {
 		return halts.ErrDeletedHere
 	}
-	s.StartsInSegment, err = logcopy.StartsInSegment(local, s.LogBytes)
-	if err != nil {
-		return err
-	}
 	if err := countNewerGaps(s, local, from); err != nil {
 		return err
 	}
