@@ -27,6 +27,8 @@ const (
 	// concurrency is the number of scenarios that run at a time. Most of a scenario is waiting,
 	// but each standby polls Kafka meanwhile, so more lanes are slower on two cores.
 	concurrency = 7
+	// serialReturnsMax is the largest batch with a crash whose Kafka verifies transactions, so that its returns take turns.
+	serialReturnsMax = 3
 	// batchSize is the number of scenarios that share a Kafka and its restart.
 	batchSize = 50
 	// fullCoverageFrom is the number of fresh scenarios that must cover every feature.
@@ -230,6 +232,8 @@ func (b *batch) startKafka(t *testing.T, scenarios []*scenario, relayed []string
 		case original:
 			if scenarios[0].crash.happens {
 				useThreeBrokers(&options)
+			}
+			if scenarios[0].crash.happens && len(scenarios) <= serialReturnsMax {
 				k.verifying = &sync.Mutex{}
 				break
 			}

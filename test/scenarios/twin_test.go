@@ -115,9 +115,6 @@ func (g *generator) beginTwin() {
 	g.repeat(1, 2, func() { g.createOnBoth() })
 	g.createApplicationTopics()
 	g.some(2, 4, traffic)
-	if !g.crash.happens {
-		g.avoid(twin.NoVerification)
-	}
 	if g.hasBystander {
 		g.add((*run).createBystander, "create the bystander")
 	}
@@ -157,6 +154,7 @@ func (r *run) startTwin() {
 		firstUnsynced: twin.End,
 	}
 	r.twin.name = "the twin"
+	r.twin.allowed.Exempts(twin.NoVerification, r.kafka[original].verifying == nil)
 }
 
 // bothSites returns the twin and the primary.
