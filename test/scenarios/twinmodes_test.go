@@ -111,9 +111,19 @@ func (r *run) whyNotContinued(topic string, mirrored mirroredTopic) twin.Exempti
 			return twin.DeletedInTheStay
 		case lacksRecords(kafka, standby, point, wasCompacted):
 			return twin.LostAtKafka
+		case wasCompacted && r.isTailCleaned(topic, int32(n), point, kafka.End):
+			return twin.TailCompacted
 		}
 	}
 	return ""
+}
+
+func (r *run) isTailCleaned(topic string, partition int32, point, end int64) (isCleaned bool) {
+	r.await("read Kafka's tail", func() (err error) {
+		isCleaned, err = r.source.client.IsCleanedFrom(r.ctx, topic, partition, point, end)
+		return err
+	})
+	return isCleaned
 }
 
 // lacksRecords reports whether Kafka has lost a record below a point that the standby has. Of a compacted partition,

@@ -53,6 +53,7 @@ const (
 	DeliveredTwice   Exemption = "known defect: a tail that one group has skipped is delivered again to all"
 	FillerSpace      Exemption = "known defect: filler markers take disk space at Kafka"
 	UncertainKeys    Exemption = "known defect: a replay leaves keys out after retention has run in a compacted topic"
+	TailCompacted    Exemption = "known defect: a replica is not truncated if Kafka's cleaner has rewritten its tail"
 	RebuildForRetry  Exemption = "known defect, avoided: the operator rebuilds a topic in which an append would double a retry"
 	NoLateCompaction Exemption = "known defect, avoided: no topic becomes compacted after its records were recovered out of order"
 )
@@ -65,7 +66,7 @@ var Exemptions = []Exemption{
 	OperatorsChoice, TailAtKafka, HangingInTail, LostAtKafka, TopicRecreated, DeletedAtKafka, DeletedInTheStay,
 	BlockedByDeletion,
 	SameSettings, NoVerification, NoReassignment, UnreadOnFinish, NoOutput, OnlyPlainLost,
-	DeliveredTwice, FillerSpace, UncertainKeys, RebuildForRetry, NoLateCompaction,
+	DeliveredTwice, FillerSpace, UncertainKeys, TailCompacted, RebuildForRetry, NoLateCompaction,
 }
 
 // Use counts a use of an exemption.
