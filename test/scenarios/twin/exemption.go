@@ -19,7 +19,6 @@ const (
 	RecoveredPastTrim Exemption = "a recovered record lies after the offset of a DeleteRecords that it preceded"
 	KeptDespiteTrim   Exemption = "an unmirrored record is kept although it preceded a DeleteRecords"
 	HeldForReview     Exemption = "an unmirrored record waits for a review after a DeleteRecords on its topic"
-	RetentionStays    Exemption = "Kafka keeps a record that a shorter retention has deleted at the standby"
 	RecoveredOffset   Exemption = "a recovered or replayed record has another offset"
 	RecoveredReread   Exemption = "a group reads a recovered or replayed record again"
 	PlannedShift      Exemption = "an append or a renumbering has changed an offset"
@@ -51,6 +50,7 @@ const (
 // Known defects of Tidemark, which the judge accepts or the scenarios avoid.
 const (
 	DeliveredTwice   Exemption = "known defect: a tail that one group has skipped is delivered again to all"
+	RetentionStays   Exemption = "known defect: Kafka keeps a record that a shorter retention has deleted at the standby"
 	FillerSpace      Exemption = "known defect: filler markers take disk space at Kafka"
 	UncertainKeys    Exemption = "known defect: a replay leaves keys out after retention has run in a compacted topic"
 	TailCompacted    Exemption = "known defect: a replica is not truncated if Kafka's cleaner has rewritten its tail"
@@ -61,12 +61,12 @@ const (
 // Exemptions lists them all.
 var Exemptions = []Exemption{
 	NotMirrored, LostWithDisks, Expired, Compacted, RecoveredLate, RecoveredPastTrim,
-	KeptDespiteTrim, HeldForReview, RetentionStays,
+	KeptDespiteTrim, HeldForReview,
 	RecoveredOffset, RecoveredReread, PlannedShift, OutOfOrderReread,
 	OperatorsChoice, TailAtKafka, HangingInTail, LostAtKafka, TopicRecreated, DeletedAtKafka, DeletedInTheStay,
 	BlockedByDeletion,
 	SameSettings, NoVerification, NoReassignment, UnreadOnFinish, NoOutput, OnlyPlainLost,
-	DeliveredTwice, FillerSpace, UncertainKeys, TailCompacted, RebuildForRetry, NoLateCompaction,
+	DeliveredTwice, RetentionStays, FillerSpace, UncertainKeys, TailCompacted, RebuildForRetry, NoLateCompaction,
 }
 
 // Use counts a use of an exemption.
