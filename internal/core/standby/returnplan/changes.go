@@ -31,19 +31,25 @@ var (
 	noteChangesLeft = warning(returnapi.ChangesLeft, "Without --carry changes, Kafka does NOT get these changes that were made here")
 )
 
-// planChanges plans the deletion of topics, groups and offsets, and the removal of ACLs and quotas. room has the bytes
-// that each node can still save. It returns the group offsets that Kafka is to lose, also with rebuilt topics, sorted.
-func planChanges(p *planning, room map[types.BrokerID]int64) (deletedOffsets []meta.RestoredOffset) {
+// changes are those that a plan carries, and that later steps depend on.
+type changes struct {
+	// offsets are the group offsets that Kafka is to lose, also with rebuilt topics, sorted.
+	offsets []meta.RestoredOffset
+	hasACLs bool
+	quotas  []Quota
+}
+
+// planChanges plans the deletion of topics, groups and offsets, and the removal of ACLs. room has the bytes that each
+// node can still save.
+func planChanges(p *planning, room map[types.BrokerID]int64) changes {
 	if p.facts.Early {
-		return nil
+		return changes{}
 	}
 	d := p.draft
 	planDeletedTopics(p)
-	deletedOffsets = planDeletedGroups(p)
-	planChangedACLs(p)
-	planChangedQuotas(p)
+	planned := changes{offsets: planDeletedGroups(p), hasACLs: planChangedACLs(p), quotas: planChangedQuotas(p)}
 	if p.facts.Changes.IsIncomplete && !p.carries(meta.CarryChanges) {
-		p.leave("more changes than could be recorded")
+		p.leave("%s", "more changes than could be recorded")
 	}
 	checkSaving(p, room)
 	if p.facts.Mirror.Want == meta.WantStopped { // the return ends the recording of changes
@@ -61,7 +67,7 @@ func planChanges(p *planning, room map[types.BrokerID]int64) (deletedOffsets []m
 	d.Notes.AddFor(noteChangesLeft, p.left...)
 	d.Return.Notes = append(d.Return.Notes, noteTailPrecedes.Naming(withTails...)...)
 	d.Return.Notes = append(d.Return.Notes, noteChangesLeft.Naming(p.left...)...)
-	return deletedOffsets
+	return planned
 }
 
 // cannotCompare reports whether there is a failure. That blocks only a plan that carries the changes.
@@ -72,7 +78,7 @@ func cannotCompare(p *planning, failure *Failure) bool {
 	case p.carries(meta.CarryChanges):
 		p.draft.Notes.Add(blocker("changes-unknown", "Cannot compare the changes since the failover with Kafka: %s.", failure.Text))
 	default:
-		p.leave("those that could not be compared with Kafka")
+		p.leave("%s", "those that could not be compared with Kafka")
 	}
 	return true
 }
@@ -87,7 +93,7 @@ func checkSaving(p *planning, room map[types.BrokerID]int64) {
 	if needed := p.facts.Changes.SaversNeeded; p.facts.Nodes < needed {
 		d.Notes.Add(blocker("nodes-down", "%d of this cluster's nodes must save what is deleted at Kafka. Start them.", needed))
 	}
-	size, _ := ask(p, p.facts.Known.DeletedSizes, DeletedSizeQuestion{Ends: ends})
+	size := ask(p.draft, p.facts.Known.DeletedSizes, DeletedSizeQuestion{Ends: ends})
 	brokers := slices.Sorted(maps.Keys(room))
 	full := slices.IndexFunc(brokers, func(broker types.BrokerID) bool { return size.Bytes > room[broker] })
 	switch {
@@ -105,52 +111,42 @@ func checkSaving(p *planning, room map[types.BrokerID]int64) {
 }
 
 func planDeletedTopics(p *planning) {
-	d, changes := p.draft, p.facts.Changes
-	names := slices.Concat(planrecord.DeletedNames(changes.Topics.Items), changes.Hidden)
-	if cannotCompare(p, changes.Topics.Failure) || len(names) == 0 {
+	d, found := p.draft, p.facts.Changes
+	names := slices.Concat(planrecord.DeletedNames(found.Topics.Items), found.Hidden)
+	if cannotCompare(p, found.Topics.Failure) || len(names) == 0 {
 		return
 	}
 	if !p.carries(meta.CarryChanges) {
-		for _, name := range names {
-			p.leave("the deletion of topic " + name)
-		}
+		p.leave("the deletion of topic %s", names...)
 		return
 	}
 	for _, name := range names {
 		d.Require(name, acl.Read, acl.Delete)
 	}
-	d.Return.Deletions.Topics = changes.Topics.Items
+	d.Return.Deletions.Topics = found.Topics.Items
 	d.Notes.AddFor(noteDeletesTopics, names...)
-	d.Notes.AddFor(blocker("offline-replicas", "Start Kafka's brokers first, because replicas of these partitions "+
-		"are offline and their topics cannot be deleted safely"), d.offlineReplicas(names)...)
-	deletion, _ := ask(p, p.facts.Known.Rehearsals, RehearsalQuestion{})
-	d.Reject(deletion.Rejection)
+	d.checkOnline(names, "deleted")
+	d.Reject(ask(d, d.Known.Rehearsals, RehearsalQuestion{}).Rejection)
 }
 
-func planDeletedGroups(p *planning) (offsets []meta.RestoredOffset) {
-	var question DeletedGroupQuestion
-	for _, t := range p.topics {
-		if t.isRecreatedHere() && t.plan.Mode != meta.ModeRebuild {
-			question.Recreated = append(question.Recreated, t.Name)
-		}
-	}
-	if !p.facts.Changes.HasDeletedOffsets && len(question.Recreated) == 0 {
-		return nil
-	}
-	found, _ := ask(p, p.facts.Known.DeletedGroups, question)
+func planDeletedGroups(p *planning) []meta.RestoredOffset {
+	d, found, planned := p.draft, p.facts.Changes.Groups, &p.draft.Return.Deletions
+	isRebuilt := func(name string) bool { return p.topic(name) != nil && p.topic(name).plan.Mode == meta.ModeRebuild }
+	// The offsets on a predecessor need not be carried if a rebuild deletes it.
+	offsets := slices.DeleteFunc(slices.Clone(found.Offsets), func(o meta.RestoredOffset) bool {
+		return isRebuilt(o.Topic) && p.topic(o.Topic).IsRecreated
+	})
 	if cannotCompare(p, found.Failure) {
 		return nil
 	}
 	if !p.carries(meta.CarryChanges) {
-		for _, name := range planrecord.DeletedGroups(meta.Deletions{Offsets: found.Offsets, Groups: found.Groups}) {
-			p.leave("the deletion of group " + name + " or of its offsets")
-		}
+		p.leave("the deletion of group %s or of its offsets",
+			planrecord.DeletedGroups(meta.Deletions{Offsets: offsets, Groups: found.Groups})...)
 		return nil
 	}
-	d, planned := p.draft, &p.draft.Return.Deletions
 	planned.Groups = found.Groups
-	for _, o := range found.Offsets {
-		if t := p.topic(o.Topic); t == nil || t.plan.Mode != meta.ModeRebuild { // a rebuild deletes it with the topic
+	for _, o := range offsets {
+		if !isRebuilt(o.Topic) {
 			planned.Offsets = append(planned.Offsets, o)
 		}
 		if !planrecord.Has(found.Groups, o.Group) {
@@ -159,11 +155,11 @@ func planDeletedGroups(p *planning) (offsets []meta.RestoredOffset) {
 	}
 	d.Notes.AddFor(noteDeletesGroups, found.Groups...)
 	groups := planrecord.DeletedGroups(*planned)
-	p.requireGroups(acl.Delete, groups)
+	d.RequireGroups(acl.Delete, groups)
 	p.waitForMembers(slices.DeleteFunc(slices.Clone(groups), func(name string) bool {
-		return !planrecord.Has(found.Active, name) || p.moves(name)
+		return !found.Active[name] || p.moves(name)
 	}))
-	return found.Offsets
+	return offsets
 }
 
 // isComparable reports whether changes can be compared with a list of Kafka's. If the user may not read that, they all
@@ -172,68 +168,49 @@ func isComparable(p *planning, failure *Failure) bool {
 	return failure.Is(errcode.ClusterAuthorizationFailed) || !cannotCompare(p, failure)
 }
 
-// changedACLs returns the ACLs that were added or removed here and not at Kafka, apart from those that meta.CarryACLs adds.
-func changedACLs(p *planning) (added, removed []acl.Binding) {
+// planChangedACLs plans the removals. It reports whether the plan carries a change that meta.CarryACLs would not.
+func planChangedACLs(p *planning) (isCarried bool) {
 	security := p.facts.Security
 	failure := security.KafkaACLs.Failure
-	if failure != nil && !failure.Is(errcode.ClusterAuthorizationFailed) {
-		return nil, nil
+	if len(p.facts.Changes.ACLs) == 0 || failure.Is(errcode.SecurityDisabled) || !isComparable(p, failure) {
+		return false
 	}
-	here, atKafka := bindings(security.ACLs), bindings(security.KafkaACLs.Items)
+	here, atKafka, carries := bindings(security.ACLs), bindings(security.KafkaACLs.Items), p.carries(meta.CarryChanges)
 	for _, b := range p.facts.Changes.ACLs {
 		switch {
-		case failure == nil && here[b] == atKafka[b]:
+		case failure == nil && here[b] == atKafka[b], here[b] && p.carries(meta.CarryACLs):
+			continue
+		case !carries && here[b]:
+			p.leave("the new ACL %s", b.String())
+		case !carries:
+			p.leave("the removal of the ACL %s", b.String())
 		case !here[b]:
-			removed = append(removed, b)
-		case !p.carries(meta.CarryACLs):
-			added = append(added, b)
-		}
-	}
-	return added, removed
-}
-
-func planChangedACLs(p *planning) {
-	failure := p.facts.Security.KafkaACLs.Failure
-	if len(p.facts.Changes.ACLs) == 0 || failure.Is(errcode.SecurityDisabled) || !isComparable(p, failure) {
-		return
-	}
-	added, removed := changedACLs(p)
-	if p.carries(meta.CarryChanges) {
-		p.draft.Return.Deletions.ACLs = removed
-		for _, b := range removed {
+			p.draft.Return.Deletions.ACLs = append(p.draft.Return.Deletions.ACLs, b)
 			p.draft.Notes.AddFor(noteRemovesACLs, b.String())
 		}
-		return
+		isCarried = carries
 	}
-	for _, b := range added {
-		p.leave("the new ACL " + b.String())
-	}
-	for _, b := range removed {
-		p.leave("the removal of the ACL " + b.String())
-	}
+	return isCarried
 }
 
-// changedQuotas returns the quotas that were changed here and not at Kafka, apart from those that meta.CarryQuotas sets.
-func changedQuotas(p *planning) []Quota {
-	listed := p.facts.Security.KafkaQuotas
-	if listed.Failure != nil && !listed.Failure.Is(errcode.ClusterAuthorizationFailed) {
+// planChangedQuotas returns the changed quotas if the plan carries one that meta.CarryQuotas would not.
+func planChangedQuotas(p *planning) (wanted []Quota) {
+	changed, listed := p.facts.Changes.Quotas, p.facts.Security.KafkaQuotas
+	if len(changed) == 0 || !isComparable(p, listed.Failure) {
 		return nil
 	}
 	atKafka := quotaValues(listed.Items)
-	return slices.DeleteFunc(slices.Clone(p.facts.Changes.Quotas), func(q Quota) bool {
-		return listed.Failure == nil && q.Value == atKafka[q.QuotaKey] || q.Value != "" && p.carries(meta.CarryQuotas)
-	})
-}
-
-func planChangedQuotas(p *planning) {
-	if len(p.facts.Changes.Quotas) == 0 || !isComparable(p, p.facts.Security.KafkaQuotas.Failure) {
-		return
-	}
-	for _, q := range changedQuotas(p) {
-		if !p.carries(meta.CarryChanges) {
-			p.leave("the change of the quota " + q.QuotaKey.String())
-		} else if q.Value == "" {
+	for _, q := range changed {
+		switch {
+		case listed.Failure == nil && q.Value == atKafka[q.QuotaKey], q.Value != "" && p.carries(meta.CarryQuotas):
+		case !p.carries(meta.CarryChanges):
+			p.leave("the change of the quota %s", q.QuotaKey.String())
+		case q.Value == "":
 			p.draft.Notes.AddFor(noteRemovesQuotas, q.QuotaKey.String())
+			wanted = changed
+		default:
+			wanted = changed
 		}
 	}
+	return wanted
 }

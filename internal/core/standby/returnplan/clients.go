@@ -33,7 +33,7 @@ func Resume(f *Facts, r returnapi.ReturnRequest, ret *meta.Return, shown returna
 	p.shown = shown
 	explainMemberships(p)
 	planClients(p)
-	return p.result(estimate{})
+	return p.result()
 }
 
 func explainMemberships(p *planning) {
@@ -43,14 +43,13 @@ func explainMemberships(p *planning) {
 		"Stop any that still run there, or they read the copied records again"), p.facts.Groups.ActiveAtKafka...)
 }
 
-// planClients states what becomes of the connected clients. It reports whether the markers of their handover have to
-// be copied as transactions.
-func planClients(p *planning) bool {
+// planClients states what becomes of the connected clients.
+func planClients(p *planning) {
 	d, ret := p.draft, p.draft.Return
 	p.shown.MoveClients = ret.MoveClients
 	if !ret.MoveClients {
 		d.Notes.Add(noteClients.About(p.facts.Groups.ActiveHere...))
-		return false
+		return
 	}
 	d.Notes.Add(noteHandover)
 	checkWayToKafka(p)
@@ -70,11 +69,9 @@ func planClients(p *planning) bool {
 		}
 	}
 	p.shown.Restarts = slices.Compact(p.shown.Restarts)
-	if ret.Markers || !ret.KeepsOffsets() {
-		return false
+	if !ret.Markers && ret.KeepsOffsets() { // the markers of the handover are copied as transactions
+		d.requireTransactionalIDs()
 	}
-	p.requireTransactionalIDs()
-	return true
 }
 
 // checkWayToKafka blocks if the hook cannot move the addresses. It also blocks if only a hook implies that clients move,
@@ -162,7 +159,7 @@ func (d *Draft) AdviseRenumbered(offsets []meta.RestoredOffset, ungrouped, flink
 	readers, streams := planrecord.RenumberedReaders(d.Return, offsets)
 	advice.AddFor(note.Plain("The committed records get NEW OFFSETS, and groups' offsets are translated. "+
 		"Afterwards, translate any stored outside Kafka with `tidemark mirror translate %s TOPIC:PARTITION:OFFSET`, "+
-		"and delete Kafka Streams state built from", d.Mirror), topics...)
+		"and delete Kafka Streams state built from", d.Mirror.Name), topics...)
 	advice.AddFor(note.Plain("DELETE the local state (state.dir) of these Kafka Streams applications on every "+
 		"instance, before they start at Kafka"), streams...)
 	advice.AddFor(note.Plain("These consumers have no group. "+

@@ -29,11 +29,10 @@ var (
 
 // firstSince returns the offset of a partition's first record at Kafka that is not older than a time, up to an end.
 func (p *planning) firstSince(tp types.TopicPartition, since types.Millis, end types.Offset) types.Offset {
-	first, known := ask(p, p.facts.Known.Times, TimeQuestion{TopicPartition: tp, Since: since})
-	if !known || first < 0 {
-		return end
+	if first := ask(p.draft, p.facts.Known.Times, TimeQuestion{TopicPartition: tp, Since: since}); first != nil {
+		return min(*first, end)
 	}
-	return min(first, end)
+	return end
 }
 
 // firstWithin returns the offset of a partition's first record at Kafka that a retention.ms keeps, up to an end.
@@ -64,7 +63,7 @@ func (t *topic) placeDeletedRecords() {
 			}
 		}
 	}
-	if t.isRecreatedHere() {
+	if t.IsRecreated {
 		t.placeRecreated()
 		return
 	}
@@ -89,7 +88,7 @@ func (t *topic) repeatDeletion(n int, below types.Offset) {
 	}
 	if !t.p.carries(meta.CarryChanges) {
 		if isAtKafka || passesTail {
-			t.p.leave("the deletion of records of " + t.Name)
+			t.p.leave("the deletion of records of %s", t.Name)
 		}
 		return
 	}

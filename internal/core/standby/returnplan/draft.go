@@ -14,32 +14,29 @@ import (
 	"tidemark/internal/core/standby/returnplan/planrecord"
 )
 
-// Draft is a plan in the making, with its findings. Its methods are the checks that returns and restores share.
+// Draft is a plan in the making, with its findings. Its methods are the steps that returns and restores share.
+// A restore has only the facts about this cluster's nodes and about Kafka.
 type Draft struct {
-	Mirror string
-	// Level is this cluster's feature level.
-	Level       int16
-	Kafka       *Kafka
+	*Facts
 	Return      *meta.Return
 	Notes       note.List
 	Permissions Permissions
+	// Open is a slice of questions of one kind. Unless it is nil, the draft rests on guesses.
+	Open any
+	// transacts is set if the copy needs transactional ids.
+	transacts bool
 }
 
+func isBlocker(n note.Note) bool { return n.Severity == note.Blocker }
+
 // IsBlocked reports whether there is a blocker so far.
-func (d *Draft) IsBlocked() bool {
-	return slices.ContainsFunc(d.Notes, func(n note.Note) bool { return n.Severity == note.Blocker })
-}
+func (d *Draft) IsBlocked() bool { return slices.ContainsFunc(d.Notes, isBlocker) }
 
 // Ranked returns the blockers and the other findings.
 func (d *Draft) Ranked() (blockers, others []note.Note) {
-	for _, n := range d.Notes.Gathered() {
-		if n.Severity == note.Blocker {
-			blockers = append(blockers, n)
-		} else {
-			others = append(others, n)
-		}
-	}
-	return blockers, others
+	all := d.Notes.Gathered()
+	blockers = slices.DeleteFunc(slices.Clone(all), func(n note.Note) bool { return !isBlocker(n) })
+	return blockers, slices.DeleteFunc(all, isBlocker)
 }
 
 // Reject blocks the plan if there is a failure.
@@ -75,9 +72,11 @@ func (d *Draft) CheckNewPartitions(t *meta.ReturnTopic) {
 }
 
 // CheckAPIs blocks a finished plan that needs something which Kafka does not offer.
-func (d *Draft) CheckAPIs(missing []MissingAPI) {
-	for _, m := range missing {
-		d.Notes.AddFor(blocker("missing-api", "The plan has to %s, but Kafka does not offer", m.Purpose), m.Names...)
+func (d *Draft) CheckAPIs() {
+	question := APIQuestion{Plan: *d.Return, Transacts: d.transacts, MovesGroups: len(d.Groups.Names) > 0}
+	missing := ask(d, d.Known.MissingAPIs, question)
+	for _, purpose := range slices.Sorted(maps.Keys(missing)) {
+		d.Notes.AddFor(blocker("missing-api", "The plan has to %s, but Kafka does not offer", purpose), missing[purpose]...)
 	}
 	for _, t := range d.Return.Topics {
 		if at := d.Kafka.Topics[t.Name]; at != nil && at.ID.IsZero() {
@@ -94,28 +93,22 @@ func (d *Draft) replaced() []meta.ReturnTopic {
 	})
 }
 
-func (d *Draft) offlineReplicas(topics []string) (partitions []string) {
+// checkOnline blocks while one of a topic's replicas is offline, because Kafka may not finish its deletion.
+func (d *Draft) checkOnline(topics []string, verb string) {
 	for _, name := range topics {
-		partitions = append(partitions, d.Kafka.Access[name].Offline...)
+		d.Notes.AddFor(blocker("offline-replicas", "Start Kafka's brokers first, because replicas of these partitions "+
+			"are offline and their topics cannot be %s safely", verb), d.Kafka.Access[name].Offline...)
 	}
-	return partitions
 }
 
-// CheckReplacement blocks while topics cannot be replaced safely. It returns what to ask Kafka next, or nil if nothing
-// is replaced or the settings may be incomplete.
-func (d *Draft) CheckReplacement() *RehearsalQuestion {
+// CheckReplacement blocks unless Kafka would delete the topics that are replaced, and create them again.
+func (d *Draft) CheckReplacement() {
 	replaced := d.replaced()
-	d.Notes.AddFor(blocker("offline-replicas", "Start Kafka's brokers first, "+
-		"because replicas of these partitions are offline and their topics cannot be replaced safely"),
-		d.offlineReplicas(planrecord.NamesOf(replaced))...)
-	if len(replaced) == 0 || d.IsBlocked() {
-		return nil
+	d.checkOnline(planrecord.NamesOf(replaced), "replaced")
+	if len(replaced) == 0 || d.IsBlocked() { // the settings may be incomplete
+		return
 	}
-	return &RehearsalQuestion{Topics: planrecord.ToRehearse(replaced, d.Return.Accepted)}
-}
-
-// ExplainRehearsal blocks unless Kafka would delete the topics and create them again.
-func (d *Draft) ExplainRehearsal(r Rehearsal) {
+	r := ask(d, d.Known.Rehearsals, RehearsalQuestion{Topics: planrecord.ToRehearse(replaced, d.Return.Accepted)})
 	d.Reject(r.Rejection)
 	if r.Blocker != "" {
 		d.Notes.Add(blocker("rehearsal", "%s", r.Blocker))
@@ -177,17 +170,13 @@ var harmRemedies = map[outcome.Harm]string{
 
 // describeHarm states the changes of one kind of harm, and the option that accepts them.
 func describeHarm(harm outcome.Harm, changes []outcome.Change) string {
-	var topics []string
-	for _, c := range changes {
-		topics = append(topics, c.Topic)
-	}
-	topics = slices.Compact(planrecord.Sorted(topics))
-	lines, name := outcome.Summary(changes), harm.On(topics[0])
+	isOneTopic := !slices.ContainsFunc(changes, func(c outcome.Change) bool { return c.Topic != changes[0].Topic })
+	lines, name := outcome.Summary(changes), harm.On(changes[0].Topic)
 	text := lines[0]
 	if len(lines) > 1 {
 		text += fmt.Sprintf(" (and %s of this kind)", phrase.Count(len(lines)-1, "more change"))
 	}
-	if len(topics) > 1 || topics[0] == "" {
+	if !isOneTopic || changes[0].Topic == "" {
 		name = string(harm)
 	}
 	remedy := harmRemedies[harm]

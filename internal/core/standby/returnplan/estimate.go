@@ -61,57 +61,53 @@ type timed struct {
 	planned, renumbered writeback.Load
 }
 
-// Timer estimates the time of a return or a restore.
-type Timer struct {
+// timer estimates the time of a return or a restore.
+type timer struct {
 	draft *Draft
 	link  writeback.Link
-	// nodes counts this cluster's running nodes, and took is how long the planning has taken.
-	nodes int
-	took  types.Millis
 	parts []timed
 }
 
-// LinkFor asks for the speed only if the partitions' backlogs, given in bytes, are large.
-func LinkFor(sizes []int64) LinkQuestion {
-	var bytes int64
-	for _, size := range sizes {
-		bytes += size
+// newTimer also decides whether the plan sends requests without waiting for each response. It asks for the speed only
+// if the backlogs are large.
+func newTimer(d *Draft, logs map[types.TopicPartition]outcome.Log) *timer {
+	var question LinkQuestion
+	var bytes, largest int64
+	for _, log := range logs {
+		bytes += log.Bytes
+		largest = max(largest, log.Bytes)
 	}
-	if bytes < measuredBytes {
-		return LinkQuestion{}
+	if bytes >= measuredBytes {
+		question.Connections = min(writeback.Lanes, int(bytes/largest))
 	}
-	return LinkQuestion{Connections: min(writeback.Lanes, int(bytes/slices.Max(sizes)))}
-}
-
-// NewTimer also decides whether the plan sends requests without waiting for each response.
-func NewTimer(d *Draft, link Link, nodes int, took types.Millis) *Timer {
-	ret := d.Return
+	ret, link := d.Return, ask(d, d.Known.Links, question)
 	ret.Pipelined = ret.Markers && d.Level >= meta.LevelLongRunning
 	if link.Failure != nil {
 		d.Notes.Add(warning("estimate",
 			"The estimated time assumes a fast network, because its speed could not be measured: %s.", link.Failure.Text))
 	}
-	return &Timer{draft: d, nodes: nodes, took: took, link: writeback.Link{
+	return &timer{draft: d, link: writeback.Link{
 		RoundTrip: link.RoundTrip, BytesPerSecond: link.BytesPerSecond, Markers: ret.Markers, Direct: ret.Direct,
 		Pipelined: ret.Pipelined,
 	}}
 }
 
-// Restore adds a restore's time to the facts of its difference. Only staging shows its transactions and gaps.
-func (timer *Timer) Restore(facts *outcome.Facts) {
-	for _, t := range timer.draft.Return.Topics {
+// TimeRestore adds a restore's time to the facts of its difference. Only staging shows its transactions and gaps.
+func (d *Draft) TimeRestore(facts *outcome.Facts) {
+	tm := newTimer(d, facts.Logs)
+	for _, t := range d.Return.Topics {
 		for n := range t.Partitions {
 			log := facts.Logs[types.TopicPartition{Topic: t.Name, Partition: int32(n)}]
-			part := timer.add(&t, n, writeback.Forecast{Work: writeback.Work{Bytes: log.Bytes}})
-			part.planned.Backlog += timer.link.Pad(log.Fillers)
+			part := tm.add(&t, n, writeback.Forecast{Work: writeback.Work{Bytes: log.Bytes}})
+			part.planned.Backlog += tm.link.Pad(log.Fillers)
 		}
 	}
-	e := timer.estimate()
+	e := tm.estimate()
 	facts.Ms, facts.Endless = e.ms, e.endless
 }
 
-func (timer *Timer) add(t *meta.ReturnTopic, n int, f writeback.Forecast) *timed {
-	link, plan := timer.link, t.Partitions[n]
+func (tm *timer) add(t *meta.ReturnTopic, n int, f writeback.Forecast) *timed {
+	link, plan := tm.link, t.Partitions[n]
 	part := timed{
 		TopicPartition: types.TopicPartition{Topic: t.Name, Partition: int32(n)},
 		renumbered:     writeback.Load{Backlog: link.Transfer(f.Work.Bytes)},
@@ -124,45 +120,45 @@ func (timer *Timer) add(t *meta.ReturnTopic, n int, f writeback.Forecast) *timed
 	default:
 		part.planned.Backlog = padding + link.Copy(f.Work)
 	}
-	timer.parts = append(timer.parts, part)
-	return &timer.parts[len(timer.parts)-1]
+	tm.parts = append(tm.parts, part)
+	return &tm.parts[len(tm.parts)-1]
 }
 
 // addGrowth adds what the applications write during the copy.
-func (timer *Timer) addGrowth(growth Growth) {
+func (tm *timer) addGrowth(growth Growth) {
 	if growth.Failure != nil {
-		timer.draft.Notes.Add(warning("estimate",
+		tm.draft.Notes.Add(warning("estimate",
 			"The estimated time leaves out new writes, because they could not be measured: %s.", growth.Failure.Text))
 	}
-	for i := range timer.parts {
-		part := &timer.parts[i]
+	for i := range tm.parts {
+		part := &tm.parts[i]
 		samples := growth.Samples[part.Topic]
 		if int(part.Partition) >= len(samples) {
 			continue
 		}
 		s := samples[part.Partition]
-		part.renumbered.Growth = timer.link.Transfer(s.Work.Bytes) / s.Seconds
+		part.renumbered.Growth = tm.link.Transfer(s.Work.Bytes) / s.Seconds
 		part.planned.Growth = part.renumbered.Growth
-		if !timer.draft.Return.Topic(part.Topic).Renumber {
+		if !tm.draft.Return.Topic(part.Topic).Renumber {
 			ofAnyRound := writeback.Work{Waits: 2, Transactions: 1}
-			part.planned.Growth = timer.link.Copy(s.Work.Without(ofAnyRound)) / s.Seconds
+			part.planned.Growth = tm.link.Copy(s.Work.Without(ofAnyRound)) / s.Seconds
 		}
 	}
 }
 
-func (timer *Timer) seconds(parts []timed) (seconds float64, finishes bool) {
+func (tm *timer) seconds(parts []timed) (seconds float64, finishes bool) {
 	loads := make([]writeback.Load, len(parts))
 	for i, part := range parts {
 		loads[i] = part.planned
 	}
-	return writeback.Seconds(loads, timer.nodes)
+	return writeback.Seconds(loads, tm.draft.Nodes)
 }
 
 // estimate warns if the copy is too slow, and finds the topics whose renumbering would cure that.
-func (timer *Timer) estimate() estimate {
-	d := timer.draft
-	seconds, finishes := timer.seconds(timer.parts)
-	e := estimate{ms: types.Millis((seconds+timer.link.Setup())*1000) + passes*timer.took, endless: !finishes}
+func (tm *timer) estimate() estimate {
+	d := tm.draft
+	seconds, finishes := tm.seconds(tm.parts)
+	e := estimate{ms: types.Millis((seconds+tm.link.Setup())*1000) + passes*d.Took, endless: !finishes}
 	if d.Return.MoveClients {
 		e.ms += handoverMs
 	}
@@ -170,7 +166,7 @@ func (timer *Timer) estimate() estimate {
 		return e
 	}
 	var topics []string
-	parts := slices.Clone(timer.parts)
+	parts := slices.Clone(tm.parts)
 	for i, part := range parts {
 		equal, dense := part.planned, part.renumbered
 		isSlow := equal.Backlog > 60 && equal.Backlog > 4*dense.Backlog
@@ -179,7 +175,7 @@ func (timer *Timer) estimate() estimate {
 			parts[i].planned = dense
 		}
 	}
-	faster, ends := timer.seconds(parts)
+	faster, ends := tm.seconds(parts)
 	if ends && d.Level >= meta.LevelLongRunning && (!finishes || faster < seconds/2) {
 		e.renumber = slices.Compact(topics)
 		d.Notes.AddFor(warning(returnapi.TooSlow, "%s Use --renumber for", e.why()), e.renumber...)
@@ -191,15 +187,14 @@ func (timer *Timer) estimate() estimate {
 }
 
 // planDuration chooses where a return uses filler records, and estimates its time.
-func planDuration(p *planning) estimate {
-	var sizes []int64
+func planDuration(p *planning) {
+	backlogs := map[types.TopicPartition]outcome.Log{}
 	for _, t := range p.topics {
-		for _, s := range t.surveys {
-			sizes = append(sizes, s.Backlog.Bytes)
+		for n, s := range t.surveys {
+			backlogs[t.partition(n)] = outcome.Log{Bytes: s.Backlog.Bytes}
 		}
 	}
-	link, _ := ask(p, p.facts.Known.Links, LinkFor(sizes))
-	timer := NewTimer(p.draft, link, p.facts.Nodes, p.facts.Took)
+	tm := newTimer(p.draft, backlogs)
 	for _, t := range p.topics {
 		forecasts := make([]writeback.Forecast, len(t.surveys))
 		for n, s := range t.surveys {
@@ -207,18 +202,16 @@ func planDuration(p *planning) estimate {
 				forecasts[n] = *s.Forecast
 			}
 		}
-		chooseFillerRecords(t, timer.link, forecasts)
+		chooseFillerRecords(t, tm.link, forecasts)
 		for n, f := range forecasts {
-			timer.add(t.plan, n, f)
+			tm.add(t.plan, n, f)
 		}
 	}
-	if seconds, _ := timer.seconds(timer.parts); seconds > measuredSeconds {
-		growth, _ := ask(p, p.facts.Known.Growth, GrowthQuestion{})
-		timer.addGrowth(growth)
+	if seconds, _ := tm.seconds(tm.parts); seconds > measuredSeconds {
+		tm.addGrowth(ask(p.draft, p.facts.Known.Growth, GrowthQuestion{}))
 	}
-	e := timer.estimate()
-	offerTruncation(p, timer, e)
-	return e
+	p.estimate = tm.estimate()
+	offerTruncation(p, tm, p.estimate)
 }
 
 func chooseFillerRecords(t *topic, link writeback.Link, forecasts []writeback.Forecast) {
@@ -226,8 +219,8 @@ func chooseFillerRecords(t *topic, link writeback.Link, forecasts []writeback.Fo
 	if !isSparse || !t.plan.Recreates() || t.p.facts.Level < meta.LevelLongRunning {
 		return
 	}
-	ends, _ := ask(t.p, t.p.facts.Known.Fillers, FillerQuestion{Topic: *t.plan, Link: link, Forecasts: forecasts})
-	for n, end := range ends {
+	question := FillerQuestion{Topic: *t.plan, Link: link, Forecasts: forecasts}
+	for n, end := range ask(t.p.draft, t.p.facts.Known.Fillers, question) {
 		t.plan.Partitions[n].Sparse = end
 	}
 	if writeback.HasFillerRecords(*t.plan) {
@@ -237,7 +230,7 @@ func chooseFillerRecords(t *topic, link writeback.Link, forecasts []writeback.Fo
 }
 
 // offerTruncation offers to truncate Kafka's files instead of a slow rebuild, if that would at least halve the time.
-func offerTruncation(p *planning, timer *Timer, e estimate) {
+func offerTruncation(p *planning, tm *timer, e estimate) {
 	if e.ms < slowRebuildMs || p.facts.Level < meta.LevelFaithful {
 		return
 	}
@@ -247,7 +240,7 @@ func offerTruncation(p *planning, timer *Timer, e estimate) {
 		avoided[t.Name] = t.plan.Mode == meta.ModeRebuild && t.WasMirrored && slices.ContainsFunc(t.surveys, hasTail) && !hasOtherReason
 	}
 	var tailBytes, rebuiltBytes int64
-	shorter := slices.Clone(timer.parts)
+	shorter := slices.Clone(tm.parts)
 	for i, part := range shorter {
 		if s := p.topic(part.Topic).surveys[part.Partition]; avoided[part.Topic] {
 			newer := s.End - min(max(s.Shared(), s.Start), s.End)
@@ -256,9 +249,9 @@ func offerTruncation(p *planning, timer *Timer, e estimate) {
 			rebuiltBytes += s.LogBytes
 		}
 	}
-	rebuilding, _ := timer.seconds(timer.parts)
-	continuing, _ := timer.seconds(shorter)
-	faster := e.ms - types.Millis((rebuilding-continuing-timer.link.Transfer(tailBytes))*1000)
+	rebuilding, _ := tm.seconds(tm.parts)
+	continuing, _ := tm.seconds(shorter)
+	faster := e.ms - types.Millis((rebuilding-continuing-tm.link.Transfer(tailBytes))*1000)
 	if faster > e.ms/2 {
 		return
 	}
@@ -266,5 +259,5 @@ func offerTruncation(p *planning, timer *Timer, e estimate) {
 		"After a truncation of Kafka's files, the return would take about %s and delete no topic.",
 		clockTime(e.ms+500), phrase.Bytes(rebuiltBytes), clockTime(faster+500)).
 		Asks("If you can reach the brokers' disks, stop Kafka and run this on each broker.",
-			fmt.Sprintf("tidemark kafka truncate %s --log-dirs DIR", p.draft.Mirror)))
+			fmt.Sprintf("tidemark kafka truncate %s --log-dirs DIR", p.facts.Mirror.Name)))
 }

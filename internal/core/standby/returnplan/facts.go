@@ -77,7 +77,7 @@ type Mirror struct {
 	StillMirrored []string
 	// OtherReturns and Restores name the mirrors whose operations in progress conflict with this one.
 	OtherReturns, Restores []string
-	// Last is the previous return, and Earlier has the topics that aborted ones have written.
+	// Last is the previous return, and Earlier has the topics that aborted ones have written, sorted.
 	Last    *meta.Return
 	Earlier []meta.ReturnTopic
 	// WasTruncated is set if `kafka truncate` has ever run, and Truncated has its reports since the last failover.
@@ -157,9 +157,9 @@ type Topic struct {
 	Original meta.OriginalTopic
 	// HadOwnRetention is set if the standby had its own limits for it, even if they have been changed since.
 	HadOwnRetention bool
-	// WasMirrored is set if it was copied from Kafka's present topic, and WasDeleted if the copy of that was deleted here.
-	WasMirrored, WasDeleted bool
-	Partitions              []Partition
+	// WasMirrored is set if it was copied from Kafka's present topic, and IsRecreated if that is its predecessor.
+	WasMirrored, IsRecreated bool
+	Partitions               []Partition
 }
 
 // Partition describes a partition of this cluster.
@@ -231,8 +231,7 @@ type Changes struct {
 	// Topics have been deleted here, and not at Kafka. Hidden ones may not be described there.
 	Topics Listing[meta.DeletedTopic]
 	Hidden []string
-	// HasDeletedOffsets is set if groups or offsets have been deleted.
-	HasDeletedOffsets bool
+	Groups DeletedGroups
 	// ACLs are the added or removed ones within the mirror's filter, sorted.
 	ACLs []acl.Binding
 	// Quotas have their present values, sorted. A removed one is empty.
@@ -241,6 +240,15 @@ type Changes struct {
 	IsIncomplete bool
 	// SaversNeeded is how many nodes must save what is deleted at Kafka.
 	SaversNeeded int
+}
+
+// DeletedGroups has the groups and offsets that Kafka still has although they were deleted here, alone or with the
+// predecessor of a recreated topic. Active are the groups with members at Kafka. All lists are sorted.
+type DeletedGroups struct {
+	Offsets []meta.RestoredOffset
+	Groups  []string
+	Active  map[string]bool
+	Failure *Failure
 }
 
 // Security has the ACLs, quotas and users of both clusters.

@@ -19,9 +19,9 @@ import (
 )
 
 // planGroups checks that Kafka can take the offsets of the groups that move.
-func planGroups(p *planning, open openTransactions) {
+func planGroups(p *planning) {
 	d, groups := p.draft, p.facts.Groups
-	p.requireGroups(acl.Read, groups.Names)
+	p.draft.RequireGroups(acl.Read, groups.Names)
 	p.shown.Groups = groups.Names
 	d.CheckGroupTypes(groups.Groups, groups.ServesShares)
 	d.SetGroupSettings(groups.Settings, groups.Shares)
@@ -35,7 +35,6 @@ func planGroups(p *planning, open openTransactions) {
 	d.Notes.AddFor(warning("groups-stay",
 		"These groups are outside the mirror's filter, so their offsets stay here"), groups.Filtered...)
 	d.Notes.AddFor(findings.OffsetExpiry, groups.Expiring...)
-	waitForOffsets(p, open)
 }
 
 // CheckGroupTypes blocks if Kafka cannot take the groups' offsets. A share group's start offsets move like committed
@@ -58,7 +57,7 @@ func (d *Draft) CheckGroupTypes(groups planrecord.Groups, servesShares bool) {
 	}
 	d.Notes.AddFor(blocker("no-share-groups",
 		"Kafka does not serve share groups. Use Kafka 4.2 or later with the feature share.version, "+
-			"or leave these groups out with `tidemark mirror alter %s --groups RE`", d.Mirror), groups.Shares...)
+			"or leave these groups out with `tidemark mirror alter %s --groups RE`", d.Mirror.Name), groups.Shares...)
 }
 
 // SetGroupSettings gives groups their configs at Kafka. It blocks if that fails for one of the sorted list required.
@@ -82,7 +81,7 @@ const effectsStored = 500
 // count counts the committed records in ranges of a partition.
 func (p *planning) count(tp types.TopicPartition, ranges ...writeback.Range) (sum writeback.Count) {
 	for _, r := range ranges {
-		c, _ := ask(p, p.facts.Known.Counts, CountQuestion{TopicPartition: tp, Range: r})
+		c := ask(p.draft, p.facts.Known.Counts, CountQuestion{TopicPartition: tp, Range: r})
 		sum.Records += c.Records
 		sum.Transactional += c.Transactional
 	}
@@ -134,7 +133,7 @@ func findEffects(p *planning) (effects []meta.GroupEffect) {
 	for _, g := range p.facts.Groups.Moving {
 		for _, o := range g.Offsets {
 			t, n, position := p.topic(o.Topic), int(o.Partition), outcome.Position{Group: g.Name, TopicPartition: o.TopicPartition}
-			if n >= len(t.surveys) || t.isRecreatedHere() {
+			if n >= len(t.surveys) || t.IsRecreated {
 				continue
 			}
 			old, isAtKafka := atKafka[position]
@@ -157,7 +156,7 @@ func findEffects(p *planning) (effects []meta.GroupEffect) {
 		}
 	}
 	for at, offset := range atKafka {
-		if t := p.topic(at.Topic); t.plan.Mode == meta.ModeRebuild && !t.isRecreatedHere() {
+		if t := p.topic(at.Topic); t.plan.Mode == meta.ModeRebuild && !t.IsRecreated {
 			effects = append(effects, meta.GroupEffect{Group: at.Group, Topic: at.Topic, Partition: at.Partition, KafkaOffset: offset})
 		}
 	}

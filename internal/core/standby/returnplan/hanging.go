@@ -30,46 +30,35 @@ const (
 	abortIntervalMs = types.Millis(10_000)
 )
 
-// openTransactions is what the later steps need to know of the transactions that are open at Kafka.
-type openTransactions struct {
-	// undecided are the topics with transactions or writes that Kafka may still end.
-	undecided []string
-	// offsetsDenied is set if the user may not search Kafka's offsets topic.
-	offsetsDenied bool
-}
-
-// planHanging decides what becomes of each transaction that is open at Kafka. It precedes the
-// choice of modes, because an abort marker lengthens Kafka's log.
-func planHanging(p *planning) (open openTransactions) {
-	var question OpenQuestion
+// planHanging decides what becomes of each transaction that is open at Kafka. It precedes the choice of modes, because
+// an abort marker lengthens Kafka's log. undecided are the topics with transactions or writes that Kafka may still end.
+func planHanging(p *planning) (open Open, undecided []string) {
+	var topics []string
 	unexplained := map[types.TopicPartition]bool{}
 	for _, t := range p.topics {
 		for n, s := range t.surveys {
 			if s.Undecided {
-				question.Topics = append(question.Topics, t.Name)
+				topics = append(topics, t.Name)
 				unexplained[t.partition(n)] = true
 			}
 		}
 	}
-	question.Topics = slices.Compact(question.Topics)
-	found, _ := ask(p, p.facts.Known.Open, question)
-	open.offsetsDenied = found.Failure.Is(errcode.TopicAuthorizationFailed)
-	if found.Failure != nil && !open.offsetsDenied {
+	open = ask(p.draft, p.facts.Known.Open, OpenQuestion{Topics: slices.Compact(topics)})
+	if open.Failure != nil && !open.Failure.Is(errcode.TopicAuthorizationFailed) {
 		p.draft.Notes.Add(warning("hanging-unsearched", "Cannot search Kafka's %s for hanging transactions: %s.",
-			txnhistory.OffsetsTopic, found.Failure.Text))
+			txnhistory.OffsetsTopic, open.Failure.Text))
 	}
-	for _, t := range found.Items {
+	for _, t := range open.Items {
 		delete(unexplained, types.TopicPartition{Topic: t.Topic, Partition: t.Partition})
 		mayEnd := planOpen(p, t)
 		if mayEnd && t.Topic != txnhistory.OffsetsTopic { // its marker would invalidate the plan, also of a rebuild
-			open.undecided = append(open.undecided, t.Topic)
+			undecided = append(undecided, t.Topic)
 		}
 	}
 	for tp := range unexplained { // records are being replicated
-		open.undecided = append(open.undecided, tp.Topic)
+		undecided = append(undecided, tp.Topic)
 	}
-	open.undecided = slices.Compact(planrecord.Sorted(open.undecided))
-	return open
+	return open, undecided
 }
 
 // planOpen plans one open transaction, and reports whether Kafka may still end it.
@@ -161,32 +150,38 @@ func (p *planning) waitForMembers(groups []string) {
 }
 
 // waitForTransactions blocks while Kafka has open transactions on topics, and says when it aborts them.
-func waitForTransactions(p *planning, topics []string) {
+func waitForTransactions(p *planning, open Open, topics []string) {
 	if len(topics) == 0 {
 		return
 	}
 	what := "open transactions or writes in flight on " + phrase.Names(topics)
-	ongoing, _ := ask(p, p.facts.Known.Ongoing, OngoingQuestion{Topics: topics})
-	for _, broker := range slices.Sorted(maps.Keys(ongoing.Failures)) {
+	for _, broker := range slices.Sorted(maps.Keys(open.Unlisted)) {
 		p.draft.Notes.Add(warning("transactions-unknown",
-			"Cannot list the open transactions of Kafka's broker %d: %s.", broker, ongoing.Failures[broker]))
+			"Cannot list the open transactions of Kafka's broker %d: %s.", broker, open.Unlisted[broker]))
 	}
-	if len(ongoing.IDs) == 0 {
+	var ids []string
+	left := abortIntervalMs
+	for _, t := range open.Ongoing {
+		if slices.ContainsFunc(t.Topics, func(name string) bool { return slices.Contains(topics, name) }) {
+			ids = append(ids, t.ID)
+			left = max(left, t.LeftMs+abortIntervalMs)
+		}
+	}
+	if len(ids) == 0 {
 		p.waitFor(what, fmt.Sprintf("Kafka has %s. Stop its producers and wait for their transaction.timeout.ms; "+
 			"Describe on their transactional ids would show how long. "+
 			"Transactions that stay open longer are hanging: abort them with the listed commands.", what), 0)
 		return
 	}
-	left := ongoing.LeftMs + abortIntervalMs
 	p.waitFor(what, fmt.Sprintf("Kafka has %s. Stop the producers %s. Kafka aborts their transactions within %s.",
-		what, phrase.Names(ongoing.IDs), clockTime(left)), left)
+		what, phrase.Names(ids), clockTime(left)), left)
 }
 
 // waitForOffsets blocks while a transaction that the return does not abort holds offsets of a
 // moving group. The group's consumers could not fetch their offsets at Kafka.
-func waitForOffsets(p *planning, open openTransactions) {
+func waitForOffsets(p *planning, open Open) {
 	d, pending := p.draft, p.facts.Groups.Pending
-	if open.offsetsDenied && (len(pending) > 0 || len(p.shown.Hanging) > 0) {
+	if open.Failure.Is(errcode.TopicAuthorizationFailed) && (len(pending) > 0 || len(p.shown.Hanging) > 0) {
 		d.Notes.Add(warning("hanging-unsearched", "%s", d.Lacks(acl.Read,
 			txnhistory.OffsetsTopic+", so hanging transactions there cannot be named or aborted.")))
 		d.Permissions.Proving.Add(OnTopic(txnhistory.OffsetsTopic), acl.Read)

@@ -100,13 +100,10 @@ func (t *topic) chooseNumbering() {
 	}
 }
 
-// isRecreatedHere reports whether Kafka's topic is the predecessor of the one here.
-func (t *topic) isRecreatedHere() bool { return t.WasDeleted && t.Promotions == 0 }
-
 // isRecreatedAtKafka reports whether Kafka's topic is the successor of the mirrored one, and not made by a return.
 func (t *topic) isRecreatedAtKafka() bool {
 	f := t.p.facts
-	return t.at != nil && f.isSource() && t.Promotions > 0 && !t.WasMirrored && !f.followsAbort()
+	return t.at != nil && f.IsSource() && t.Promotions > 0 && !t.WasMirrored && !f.followsAbort()
 }
 
 // whyAppendMisplaces returns the value of writeback.TopicFacts.Misplaces.
@@ -167,7 +164,7 @@ func (t *topic) applicationFacts() writeback.TopicFacts {
 			f.Transactional = f.Transactional || len(tail.Writers.Producers) > 0
 		}
 	}
-	f.TailDeleted = f.Writers.Plain && (t.tailPrecedesDeletion || t.isRecreatedHere() && t.plan.Mode == meta.ModeRebuild)
+	f.TailDeleted = f.Writers.Plain && (t.tailPrecedesDeletion || t.IsRecreated && t.plan.Mode == meta.ModeRebuild)
 	keepsRecords := slices.ContainsFunc(t.plan.Partitions, func(p meta.ReturnPartition) bool {
 		return p.End > 0 && !planrecord.Deletes(t.plan.Mode, p)
 	})

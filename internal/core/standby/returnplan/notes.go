@@ -53,13 +53,12 @@ var (
 		"Keys can keep Kafka's unmirrored values, and deleted ones can come back, in").
 		Explains("With append, a compacted key keeps its unmirrored value unless it was written here later, " +
 			"and a key whose last write or tombstone has expired here comes back")
-		// NoteVerification and NoteCoordinated say how transactions get into Kafka's logs.
-	NoteVerification = warning("verification-off", "Transaction verification is off on ALL Kafka brokers meanwhile.").
+	noteVerification = warning("verification-off", "Transaction verification is off on ALL Kafka brokers meanwhile.").
 				Asks("--keep-broker-settings avoids that.").
 				Explains(writeback.Verification + " is turned off on ALL Kafka brokers until the return ends. " +
 			"Other transactional producers there lose that protection against hanging transactions meanwhile. " +
 			"--keep-broker-settings avoids this.")
-	NoteCoordinated = warning("coordinated",
+	noteCoordinated = warning("coordinated",
 		"Transactions go through Kafka's coordinators, where an election can halt the copy. The details say why.")
 	noteSkippedTopics = warning("topics-stay", "These topics stay here, "+
 		"because they are outside the mirror's filter, belong to another mirror or are not fully writable")

@@ -13,31 +13,25 @@ import (
 
 // planOutcome checks the rehearsal of a return, and computes its difference. deleted are the group offsets that Kafka is
 // to lose, sorted.
-func planOutcome(p *planning, deleted []meta.RestoredOffset, c carried, e estimate) {
+func planOutcome(p *planning, deleted []meta.RestoredOffset, c carried) {
 	if slices.ContainsFunc(p.topics, func(t *topic) bool { return t.plan.Mode == "" || t.target.Failure != nil }) {
 		return
 	}
 	d, state := p.draft, p.state()
-	if question := d.CheckReplacement(); question != nil {
-		rehearsal, _ := ask(p, p.facts.Known.Rehearsals, *question)
-		d.ExplainRehearsal(rehearsal)
-	}
-	before := outcome.State{Topics: map[string]outcome.Topic{}, Running: map[string]bool{}, ACLs: c.acls, Quotas: c.quotas}
+	d.CheckReplacement()
+	before := outcome.State{Topics: map[string]outcome.Topic{}, Running: state.Active, ACLs: c.acls, Quotas: c.quotas}
 	for _, t := range p.topics {
 		at := state.Topics[t.Name]
 		at.Own, at.Defaults = t.target.Configs.Set, map[string]string{}
 		maps.Copy(at.Defaults, t.target.Configs.Inherited)
 		before.Topics[t.Name] = at
 	}
-	for _, name := range state.Active {
-		before.Running[name] = true
-	}
 	positions := newPositions(p, state, deleted)
 	kept := positions.plan()
 	before.Offsets = positions.before
 	facts := outcome.Facts{
 		Logs: relateLogs(p), Needs: c.needs, MayAllowEveryone: c.acls != nil && p.facts.Security.MayAllowEveryone,
-		Deletions: deletionChanges(p, deleted), Ms: e.ms, Endless: e.endless,
+		Deletions: deletionChanges(p, deleted), Ms: p.estimate.ms, Endless: p.estimate.endless,
 		ExpireAnyway: true, // checkRetention blocks on any others
 	}
 	moved := p.facts.Groups.Translated(d.Return)

@@ -85,28 +85,24 @@ func (d *Draft) Require(topic string, operations ...acl.Operation) {
 	}
 }
 
-// DenyGroups blocks because the user lacks a permission on groups.
-func (d *Draft) DenyGroups(operation acl.Operation, groups []string) {
-	for _, name := range groups {
+func (d *Draft) deniedGroups(operation acl.Operation, groups []string) []string {
+	if len(groups) == 0 {
+		return nil
+	}
+	return ask(d, d.Known.DeniedGroups, GroupQuestion{Groups: groups, Operation: operation})
+}
+
+// RequireGroups blocks unless the user has a permission on groups.
+func (d *Draft) RequireGroups(operation acl.Operation, groups []string) {
+	for _, name := range d.deniedGroups(operation, groups) {
 		d.Deny(operation, OnGroup(name), "groups")
 	}
 }
 
-func (p *planning) requireGroups(operation acl.Operation, groups []string) {
-	if len(groups) > 0 {
-		denied, _ := ask(p, p.facts.Known.DeniedGroups, GroupQuestion{Groups: groups, Operation: operation})
-		p.draft.DenyGroups(operation, denied)
-	}
-}
-
-func (p *planning) mayTransact() bool {
-	allowed, known := ask(p, p.facts.Known.MayTransact, TransactQuestion{})
-	return allowed || !known
-}
-
-func (p *planning) requireTransactionalIDs() {
-	if !p.mayTransact() {
-		p.draft.Deny(acl.Write, OnTransactional, "transactional ids with the prefix "+planrecord.TransactionalPrefix)
+func (d *Draft) requireTransactionalIDs() {
+	d.transacts = true
+	if ask(d, d.Known.DeniedTransact, TransactQuestion{}) {
+		d.Deny(acl.Write, OnTransactional, "transactional ids with the prefix "+planrecord.TransactionalPrefix)
 	}
 }
 
@@ -124,7 +120,7 @@ func checkAccess(p *planning) {
 	d, f := p.draft, p.facts
 	for _, t := range f.Topics {
 		d.Require(t.Name, acl.Read, acl.DescribeConfigs)
-		if !f.isSource() || !planrecord.Has(f.Mirror.Fenced, t.Name) {
+		if !f.IsSource() || !planrecord.Has(f.Mirror.Fenced, t.Name) {
 			d.Require(t.Name, acl.Write)
 			continue
 		}
@@ -158,10 +154,10 @@ func anticipateGrants(p *planning) {
 			missing.Helpful.Add(OnCluster, op)
 		}
 	}
-	if !p.mayTransact() {
+	if ask(p.draft, p.facts.Known.DeniedTransact, TransactQuestion{}) {
 		missing.Needed.Add(OnTransactional, acl.Write)
 	}
-	p.requireGroups(acl.Read, p.facts.Groups.Names)
+	p.draft.RequireGroups(acl.Read, p.facts.Groups.Names)
 }
 
 // checkMirror checks that this cluster can become the standby afterwards.
@@ -175,7 +171,7 @@ func checkMirror(p *planning, c carried) {
 	if m.Want == meta.WantPaused {
 		d.Notes.Add(blocker("paused", "The mirror is paused. Resume it first."))
 	}
-	if !p.facts.isSource() {
+	if !p.facts.IsSource() {
 		d.Notes.Add(note.Outcome.Of("new-source").Says("Kafka cluster %s becomes the mirror's source. "+
 			"Its ACLs then replace the mirrored ones here.", d.Return.ClusterID))
 		if m.HasFence {

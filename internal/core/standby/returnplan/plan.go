@@ -5,6 +5,7 @@ package returnplan
 import (
 	"cmp"
 	"encoding/json"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -22,15 +23,12 @@ const planBytesMax = 900 << 10
 
 // Result is a plan with its preview.
 type Result struct {
-	// Open is a slice of questions of one kind. Unless it is nil, the rest of the result is incomplete.
-	Open any
+	// Draft's plan lacks its id, and what it needs to connect to Kafka.
+	*Draft
 	// Request is the one that was planned, with its lists sorted.
 	Request returnapi.ReturnRequest
-	// Return lacks its id, and what it needs to connect to Kafka.
-	Return *meta.Return
 	// Preview lacks the commands that grant Permissions.
-	Preview     returnapi.ReturnPlan
-	Permissions Permissions
+	Preview returnapi.ReturnPlan
 
 	// toCarry has the kinds of changes that the plan leaves out.
 	toCarry  []string
@@ -47,7 +45,7 @@ type planning struct {
 	topics []*topic
 	// left names the changes that the plan does not carry, and toCarry the kinds with which it would.
 	left, toCarry []string
-	open          any
+	estimate      estimate
 }
 
 // Plan plans a return. It does not change the facts.
@@ -60,15 +58,14 @@ func Plan(f *Facts, r returnapi.ReturnRequest) Result {
 	p.draft.Notes.AddFor(noteSkippedTopics, f.Skipped...)
 	p.draft.Notes.AddFor(noteKeptStays, f.Kept...)
 	checkAccess(p)
-	var e estimate
 	switch {
 	case !f.IsReadable():
 		anticipateGrants(p)
 	case p.findTargets():
-		e = p.decide()
+		p.decide()
 	}
 	p.finish()
-	return p.result(e)
+	return p.result()
 }
 
 // Normalized returns a request with its lists sorted.
@@ -81,39 +78,35 @@ func Normalized(r returnapi.ReturnRequest) returnapi.ReturnRequest {
 
 func newPlanning(f *Facts, r returnapi.ReturnRequest, ret *meta.Return) *planning {
 	return &planning{
-		facts: f, request: r, draft: &Draft{Mirror: f.Mirror.Name, Level: f.Level, Kafka: &f.Kafka, Return: ret},
+		facts: f, request: r, draft: &Draft{Facts: f, Return: ret},
 		shown: returnapi.ReturnPlan{Mirror: f.Mirror.Name, ClusterID: ret.ClusterID, Topics: []returnapi.ReturnTopicPlan{}},
 	}
 }
 
 // decide takes the steps in the order of the return, so that each is checked against what the earlier ones leave.
-func (p *planning) decide() estimate {
-	open := planHanging(p)
+func (p *planning) decide() {
+	open, undecided := planHanging(p)
 	room := planTopics(p)
-	waitForTransactions(p, open.undecided)
-	transacts := planTransactions(p)
-	planGroups(p, open)
+	waitForTransactions(p, open, undecided)
+	planTransactions(p)
+	planGroups(p)
+	waitForOffsets(p, open)
 	planReplays(p)
-	if p.open != nil { // the other steps would spend their time on guesses
-		return estimate{}
+	if p.draft.Open != nil { // the other steps would spend their time on guesses
+		return
 	}
 	planGroupEffects(p)
-	transacts = planClients(p) || transacts
-	deleted := planChanges(p, room)
-	carried := planSecurity(p)
+	planClients(p)
+	changed := planChanges(p, room)
+	carried := planSecurity(p, changed)
 	checkMirror(p, carried)
 	planRenumberedClients(p)
 	listDifferences(p)
-	e := planDuration(p)
-	if p.open != nil {
-		return e
+	planDuration(p)
+	if p.draft.Open == nil {
+		planOutcome(p, changed.offsets, carried)
+		p.draft.CheckAPIs()
 	}
-	planOutcome(p, deleted, carried, e)
-	missing, _ := ask(p, p.facts.Known.MissingAPIs, APIQuestion{
-		Plan: *p.draft.Return, Transacts: transacts, MovesGroups: len(p.facts.Groups.Names) > 0,
-	})
-	p.draft.CheckAPIs(missing)
-	return e
 }
 
 // finish completes the preview, and gives a plan without blockers its id.
@@ -138,15 +131,12 @@ func (p *planning) finish() {
 	}
 }
 
-func (p *planning) result(e estimate) Result {
+func (p *planning) result() Result {
 	blockers, others := p.draft.Ranked()
 	p.shown.Blockers = note.Messages(blockers)
 	p.shown.Message = append(p.shown.Message, note.Messages(others)...)
 	p.shown.Findings = slices.Concat(blockers, others)
-	return Result{
-		Open: p.open, Request: p.request, Return: p.draft.Return, Preview: p.shown, Permissions: p.draft.Permissions,
-		toCarry: p.toCarry, estimate: e,
-	}
+	return Result{Draft: p.draft, Request: p.request, Preview: p.shown, toCarry: p.toCarry, estimate: p.estimate}
 }
 
 // recordSteps keeps the preview's steps that the result repeats.
@@ -172,8 +162,8 @@ func (f *Facts) Names() []string {
 	return names
 }
 
-// isSource reports whether Kafka is the cluster that the mirror has copied.
-func (f *Facts) isSource() bool { return f.Kafka.ClusterID == f.Mirror.SourceClusterID }
+// IsSource reports whether Kafka is the cluster that the mirror has copied.
+func (f *Facts) IsSource() bool { return f.Kafka.ClusterID == f.Mirror.SourceClusterID }
 
 func (f *Facts) followsAbort() bool {
 	return f.Mirror.Last != nil && f.Mirror.Last.Phase == meta.ReturnAborted
@@ -192,10 +182,12 @@ func (p *planning) moves(group string) bool { return planrecord.Has(p.facts.Grou
 
 func (p *planning) carries(kind string) bool { return planrecord.Has(p.request.Carry, kind) }
 
-// leave notes a change that the plan does not carry.
-func (p *planning) leave(what string) {
-	p.left = append(p.left, what)
-	p.toCarry = append(p.toCarry, meta.CarryChanges)
+// leave notes changes that the plan does not carry. A format describes them by their names.
+func (p *planning) leave(format string, names ...string) {
+	for _, name := range names {
+		p.left = append(p.left, fmt.Sprintf(format, name))
+		p.toCarry = append(p.toCarry, meta.CarryChanges)
+	}
 }
 
 // state returns what Kafka has. It includes the share groups that do not move only if a log may get shorter.
@@ -209,6 +201,5 @@ func (p *planning) state() State {
 			question.Shares = append(question.Shares, name)
 		}
 	}
-	state, _ := ask(p, f.Known.States, question)
-	return state
+	return ask(p.draft, f.Known.States, question)
 }

@@ -110,7 +110,7 @@ func TestATopicThatKafkaCannotCreateBlocks(t *testing.T) {
 		"a large growth":      {meta.ModeContinue, 20_000, 1, nil, "in steps"},
 		"a small growth":      {meta.ModeContinue, 20_000, 19_000, nil, ""},
 	} {
-		d := &Draft{Kafka: &Kafka{}}
+		d := &Draft{Facts: &Facts{}}
 		if c.atKafka > 0 {
 			d.Kafka.Topics = map[string]*KafkaTopic{"t": {Partitions: c.atKafka}}
 		}

@@ -80,7 +80,7 @@ func earlierPlacements(p *planning) map[meta.RestoredOffset]types.Offset {
 func (all *positions) drops(o meta.RestoredOffset) bool {
 	_, deleted := slices.BinarySearchFunc(all.deleted, o, planrecord.CompareOffsets)
 	t := all.p.topic(o.Topic)
-	return deleted || t.plan.Mode == meta.ModeRebuild && t.isRecreatedHere()
+	return deleted || t.plan.Mode == meta.ModeRebuild && t.IsRecreated
 }
 
 // plan records the offsets that the return overwrites, and those that Kafka deletes
@@ -108,22 +108,19 @@ func (all *positions) plan() (kept []meta.RestoredOffset) {
 	p.draft.Return.OldOffsets = slices.SortedFunc(slices.Values(slices.Concat(kept, overwritten)), planrecord.CompareOffsets)
 	p.draft.Notes.AddFor(warning("offsets-corrected", "After the copy, the return corrects offsets at Kafka that do not fit "+
 		"it. Until then, do not start these groups"), planrecord.GroupsOf(corrected)...)
-	p.requireGroups(acl.Read, planrecord.GroupsOf(corrected))
+	p.draft.RequireGroups(acl.Read, planrecord.GroupsOf(corrected))
 	return kept
 }
 
 // staysActive reports whether a group has members at Kafka that the cutover does not deal with.
 func (all *positions) staysActive(name string) bool {
-	return planrecord.Has(all.state.Active, name) && !all.p.moves(name)
+	return all.state.Active[name] && !all.p.moves(name)
 }
 
 // keepInRebuilt returns the values that offsets get in rebuilt topics, where other records replace the tail.
 func (all *positions) keepInRebuilt(offsets []meta.RestoredOffset) (kept []meta.RestoredOffset) {
-	if len(offsets) == 0 {
-		return nil
-	}
 	p := all.p
-	denied, _ := ask(p, p.facts.Known.DeniedGroups, GroupQuestion{Groups: planrecord.GroupsOf(offsets), Operation: acl.Read})
+	denied := p.draft.deniedGroups(acl.Read, planrecord.GroupsOf(offsets))
 	for _, o := range offsets {
 		t := p.topic(o.Topic)
 		if int(o.Partition) >= len(t.surveys) || all.drops(o) {

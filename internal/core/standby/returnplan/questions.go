@@ -21,25 +21,23 @@ import (
 
 // Known has the answers so far.
 type Known struct {
-	Targets       Answers[TargetQuestion, Target]
-	Open          Answers[OpenQuestion, Listing[OpenTransaction]]
-	Ongoing       Answers[OngoingQuestion, Ongoing]
-	Times         Answers[TimeQuestion, types.Offset]
-	Fits          Answers[FitQuestion, Fit]
-	MayTransact   Answers[TransactQuestion, bool]
-	Verification  Answers[VerificationQuestion, Verification]
-	DeniedGroups  Answers[GroupQuestion, []string]
-	Commits       Answers[CommitQuestion, Commits]
-	States        Answers[StateQuestion, State]
-	Counts        Answers[CountQuestion, writeback.Count]
-	DeletedGroups Answers[DeletedGroupQuestion, DeletedGroups]
-	DeletedSizes  Answers[DeletedSizeQuestion, DeletedSize]
-	Quotas        Answers[QuotaQuestion, *Failure]
-	Links         Answers[LinkQuestion, Link]
-	Fillers       Answers[FillerQuestion, []types.Offset]
-	Growth        Answers[GrowthQuestion, Growth]
-	Rehearsals    Answers[RehearsalQuestion, Rehearsal]
-	MissingAPIs   Answers[APIQuestion, []MissingAPI]
+	Targets        Answers[TargetQuestion, Target]
+	Open           Answers[OpenQuestion, Open]
+	Times          Answers[TimeQuestion, *types.Offset]
+	Fits           Answers[FitQuestion, Fit]
+	DeniedTransact Answers[TransactQuestion, bool]
+	Verification   Answers[VerificationQuestion, Verification]
+	DeniedGroups   Answers[GroupQuestion, []string]
+	Commits        Answers[CommitQuestion, Commits]
+	States         Answers[StateQuestion, State]
+	Counts         Answers[CountQuestion, writeback.Count]
+	DeletedSizes   Answers[DeletedSizeQuestion, DeletedSize]
+	Quotas         Answers[QuotaQuestion, *Failure]
+	Links          Answers[LinkQuestion, Link]
+	Fillers        Answers[FillerQuestion, []types.Offset]
+	Growth         Answers[GrowthQuestion, Growth]
+	Rehearsals     Answers[RehearsalQuestion, Rehearsal]
+	MissingAPIs    Answers[APIQuestion, map[string][]string]
 }
 
 // Answers has the answers to one kind of question.
@@ -73,13 +71,13 @@ func keyOf(question any) string {
 
 // ask returns the answer to a question. Without one, the planning continues with the zero value, which is the
 // favourable answer. Only the first kind of open question is collected, because later ones may follow from that guess.
-func ask[Q, A any](p *planning, answers Answers[Q, A], question Q) (answer A, known bool) {
-	answer, known = answers.Get(question)
-	batch, isSameKind := p.open.([]Q)
-	if !known && (p.open == nil || isSameKind) {
-		p.open = append(batch, question)
+func ask[Q, A any](d *Draft, answers Answers[Q, A], question Q) A {
+	answer, known := answers.Get(question)
+	batch, isSameKind := d.Open.([]Q)
+	if !known && (d.Open == nil || isSameKind) {
+		d.Open = append(batch, question)
 	}
-	return answer, known
+	return answer
 }
 
 // TargetQuestion asks about a topic if Kafka keeps its own, or if that is rebuilt. Only a rebuild measures the whole log.
@@ -101,8 +99,16 @@ type Target struct {
 }
 
 // OpenQuestion asks for the open transactions of topics at Kafka, and for those of its offsets topic.
-// A failure in the answer concerns only the latter.
 type OpenQuestion struct{ Topics []string }
+
+// Open lists them. Failure concerns only the offsets topic.
+type Open struct {
+	Items   []OpenTransaction
+	Failure *Failure
+	// Ongoing are the transactions that Kafka's coordinators list, and Unlisted has the errors of the brokers that do not.
+	Ongoing  []Ongoing
+	Unlisted map[types.BrokerID]string
+}
 
 // OpenTransaction is open in one partition at Kafka. Its Command would abort it, and it has no Action yet.
 type OpenTransaction struct {
@@ -112,17 +118,14 @@ type OpenTransaction struct {
 	LastAt              types.Millis
 }
 
-// OngoingQuestion asks Kafka's coordinators for their open transactions on topics.
-type OngoingQuestion struct{ Topics []string }
-
-// Ongoing has their transactional ids, and the time until the last of them expires.
+// Ongoing is a transaction that its coordinator aborts after LeftMs.
 type Ongoing struct {
-	IDs      []string
-	LeftMs   types.Millis
-	Failures map[types.BrokerID]string
+	ID     string
+	Topics []string
+	LeftMs types.Millis
 }
 
-// TimeQuestion asks for the offset of Kafka's first record that is not older than a time. That is -1 if there is none.
+// TimeQuestion asks for the offset of Kafka's first record that is not older than a time. That is nil if there is none.
 type TimeQuestion struct {
 	types.TopicPartition
 	Since types.Millis
@@ -157,11 +160,12 @@ type Fit struct {
 	Rejection  *Failure
 }
 
-// TransactQuestion asks whether the user may use the return's transactional ids.
+// TransactQuestion asks whether the user is denied the return's transactional ids.
 type TransactQuestion struct{}
 
 // VerificationQuestion asks whether Kafka's verification of transactions can be turned off.
-type VerificationQuestion struct{}
+// OnlyReads is set if it may not.
+type VerificationQuestion struct{ OnlyReads bool }
 
 // Verification describes the broker setting writeback.Verification.
 type Verification struct {
@@ -200,7 +204,8 @@ type State struct {
 	Topics  map[string]outcome.Topic
 	Offsets []meta.RestoredOffset
 	// Active groups have members, and the offsets of Denied ones may not be read.
-	Active, Denied []string
+	Active map[string]bool
+	Denied []string
 	// Unstarted has, by topic, the share groups that lack a start offset in one of its partitions.
 	Unstarted map[string][]string
 }
@@ -209,17 +214,6 @@ type State struct {
 type CountQuestion struct {
 	types.TopicPartition
 	Range writeback.Range
-}
-
-// DeletedGroupQuestion asks which groups and offsets Kafka still has although they were deleted here, alone or with
-// the predecessors of the recreated topics.
-type DeletedGroupQuestion struct{ Recreated []string }
-
-// DeletedGroups has them, sorted. Active are the groups with members at Kafka.
-type DeletedGroups struct {
-	Offsets        []meta.RestoredOffset
-	Groups, Active []string
-	Failure        *Failure
 }
 
 // DeletedSizeQuestion asks how much a node must save of the records that a plan deletes at Kafka besides the tails.
@@ -279,15 +273,9 @@ type Rehearsal struct {
 	Denied, Grants []string
 }
 
-// APIQuestion asks which of the requests that a plan needs Kafka does not offer.
+// APIQuestion asks which of the requests that a plan needs Kafka does not offer. The answer has them by purpose.
 type APIQuestion struct {
 	Plan meta.Return
 	// Transacts is set if the copy may write transactions, and MovesGroups if the cutover commits offsets.
 	Transacts, MovesGroups bool
-}
-
-// MissingAPI has the requests that are missing for one purpose.
-type MissingAPI struct {
-	Purpose string
-	Names   []string
 }

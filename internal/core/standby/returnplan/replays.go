@@ -46,7 +46,7 @@ func planReplays(p *planning) {
 			continue
 		}
 		switch {
-		case t.isRecreatedHere():
+		case t.IsRecreated:
 			a.Replay = ""
 		case a.Replay == "":
 		case t.hasTwoSchemaHistories(), t.tailPrecedesDeletion && a.Replay != meta.ReplayNone:
@@ -97,7 +97,7 @@ func findCommits(p *planning, facts []writeback.TopicFacts) (commits writeback.C
 	}
 	var found Commits
 	if isNeeded && len(question.Groups) > 0 {
-		found, _ = ask(p, p.facts.Known.Commits, question)
+		found = ask(p.draft, p.facts.Known.Commits, question)
 	}
 	if found.Failure != nil && hasTransactions {
 		d.Notes.Add(warning("applications-unknown", "Cannot read Kafka's %s, so it is unproven which topics belong to "+
@@ -111,7 +111,7 @@ func findCommits(p *planning, facts []writeback.TopicFacts) (commits writeback.C
 	for i, c := range commits.List {
 		commits.List[i].Moves = p.moves(c.Group)
 	}
-	areAtOldKafka := isTruncated && !p.facts.isSource()
+	areAtOldKafka := isTruncated && !p.facts.IsSource()
 	commits.Incomplete = commits.Incomplete || found.Failure != nil || areAtOldKafka
 	commits.TwoPhase = len(p.facts.Clients.TwoPhase.Items) > 0
 	return commits

@@ -44,19 +44,14 @@ func quotaValues(list []Quota) map[meta.QuotaKey]string {
 	return values
 }
 
-func planSecurity(p *planning) (c carried) {
-	carriesChanges := p.carries(meta.CarryChanges) && !p.facts.Early
-	added, removed := changedACLs(p)
-	if p.carries(meta.CarryACLs) || carriesChanges && len(added)+len(removed) > 0 {
+func planSecurity(p *planning, changed changes) (c carried) {
+	if p.carries(meta.CarryACLs) || changed.hasACLs {
 		c.acls = planACLs(p)
 	}
 	if c.acls != nil {
 		c.needs = findNeeds(p)
 	}
-	var wanted []Quota
-	if carriesChanges && len(changedQuotas(p)) > 0 {
-		wanted = p.facts.Changes.Quotas
-	}
+	wanted := changed.quotas
 	if p.carries(meta.CarryQuotas) {
 		wanted = slices.Concat(wanted, p.facts.Security.Quotas)
 	}
@@ -158,7 +153,7 @@ func planQuotas(p *planning, wanted map[meta.QuotaKey]string) (present map[meta.
 	if failure == nil {
 		present = quotaValues(listed.Items)
 		d.Return.Quotas = outcome.PlanQuotas(present, wanted)
-		failure, _ = ask(p, p.facts.Known.Quotas, QuotaQuestion{Changes: d.Return.Quotas})
+		failure = ask(p.draft, p.facts.Known.Quotas, QuotaQuestion{Changes: d.Return.Quotas})
 	}
 	if failure.Is(errcode.ClusterAuthorizationFailed) {
 		d.Deny(acl.AlterConfigs, OnCluster, "the cluster, to set quotas.")
@@ -197,7 +192,7 @@ func listDifferences(p *planning) {
 func Differences(kind string, here, atKafka map[string]bool, onlyHere, onlyAtKafka string) (all []returnapi.Difference) {
 	list := func(has, lacks map[string]bool, where, effect string) {
 		for _, name := range slices.Sorted(maps.Keys(has)) {
-			if !lacks[name] {
+			if has[name] && !lacks[name] {
 				all = append(all, returnapi.Difference{Kind: kind, Name: name, OnlyAt: where, Effect: effect})
 			}
 		}
@@ -209,7 +204,7 @@ func Differences(kind string, here, atKafka map[string]bool, onlyHere, onlyAtKaf
 
 // recommendForNewCluster recommends carrying all ACLs or quotas to a cluster that replaces the source.
 func (p *planning) recommendForNewCluster(kind string) {
-	if !p.facts.isSource() && !p.facts.Early && p.facts.Level >= meta.LevelCheckedPlans {
+	if !p.facts.IsSource() && !p.facts.Early && p.facts.Level >= meta.LevelCheckedPlans {
 		p.toCarry = append(p.toCarry, kind)
 	}
 }
@@ -221,9 +216,7 @@ func differentACLs(p *planning) []returnapi.Difference {
 		set := map[string]bool{}
 		for _, a := range list {
 			isAdmins := len(p.request.AdminConfig) > 0 && a.Principal == p.facts.Kafka.User.Principal
-			if !a.IsExcluded && !isAdmins {
-				set[a.String()] = true
-			}
+			set[a.String()] = !a.IsExcluded && !isAdmins
 		}
 		return set
 	}
@@ -265,15 +258,10 @@ func differentQuotas(p *planning) (all []returnapi.Difference) {
 func differentTopics(p *planning) []returnapi.Difference {
 	here, atKafka := map[string]bool{}, map[string]bool{}
 	for _, name := range p.facts.OnlyAtKafka.Items {
-		atKafka[name] = true
-	}
-	for _, t := range p.draft.Return.Deletions.Topics {
-		delete(atKafka, t.Name)
+		atKafka[name] = !p.draft.Return.Deletions.HasTopic(name)
 	}
 	for _, t := range p.topics {
-		if t.plan.Mode == meta.ModeCreate {
-			here[t.Name] = true
-		}
+		here[t.Name] = t.plan.Mode == meta.ModeCreate
 	}
 	return Differences("topic", here, atKafka, "is created at Kafka", "stays at Kafka and is mirrored here")
 }

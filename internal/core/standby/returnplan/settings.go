@@ -39,7 +39,7 @@ func planDefaults(p *planning) {
 		case wanted.IsRejected:
 			d.Notes.AddFor(noteDefaultsOnTopics, text)
 		case !p.carries(meta.CarryChanges):
-			p.leave("the default " + text + " for other topics than the returned ones")
+			p.leave("the default %s for other topics than the returned ones", text)
 		default:
 			d.Return.Defaults = append(d.Return.Defaults, wanted.Setting)
 			if wanted.Replaces != "" {
@@ -107,8 +107,8 @@ func (t *topic) planSettings(f writeback.Forecast) {
 	if len(planned) > 0 {
 		d.Require(t.Name, acl.AlterConfigs)
 	}
-	fit, _ := ask(t.p, t.p.facts.Known.Fits, q)
-	d.ApplyFit(plan, fit, t.p.facts.isSource())
+	fit := ask(t.p.draft, t.p.facts.Known.Fits, q)
+	d.ApplyFit(plan, fit, t.p.facts.IsSource())
 	final := q.Configs
 	final.Wanted = maps.Clone(final.Wanted)
 	for key := range fit.Lacking {

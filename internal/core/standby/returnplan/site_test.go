@@ -59,7 +59,7 @@ func (s *site) plan() Result {
 }
 
 // settle plans a request, and gives each open question the answer of a Kafka that objects to nothing and has nothing to
-// report. That is the zero value, with two exceptions.
+// report. That is the zero value.
 func settle(f *Facts, r returnapi.ReturnRequest) Result {
 	for {
 		result := Plan(f, r)
@@ -68,12 +68,6 @@ func settle(f *Facts, r returnapi.ReturnRequest) Result {
 			return result
 		case []TargetQuestion:
 			panic(fmt.Sprintf("the facts lack %+v", open))
-		case []TransactQuestion:
-			f.Known.MayTransact.Set(TransactQuestion{}, true)
-		case []TimeQuestion:
-			for _, question := range open {
-				f.Known.Times.Set(question, types.NoOffset)
-			}
 		default:
 			questions, known := reflect.ValueOf(open), reflect.ValueOf(&f.Known).Elem()
 			for i := range known.NumField() {

@@ -44,16 +44,15 @@ func (p *planning) findTargets() bool {
 	ret.Earlier = f.Mirror.Earlier
 	ret.Topics = make([]meta.ReturnTopic, len(f.Topics))
 	p.shown.Topics = make([]returnapi.ReturnTopicPlan, len(f.Topics))
-	written := f.WrittenEarlier()
 	for i := range f.Topics {
 		local := &f.Topics[i]
 		question := TargetQuestion{Topic: local.Name, Rebuild: planrecord.Has(p.request.Rebuild, local.Name)}
-		target, _ := ask(p, f.Known.Targets, question)
+		target := ask(p.draft, p.facts.Known.Targets, question)
 		ret.Topics[i] = meta.ReturnTopic{Name: local.Name, ID: local.ID, Promotions: local.Promotions, PromotedAt: local.PromotedAt}
 		p.topics = append(p.topics, &topic{
 			Topic: local, p: p, target: target, surveys: slices.Clone(target.Surveys),
-			at: f.Kafka.Topics[local.Name], earlier: written[local.Name], plan: &ret.Topics[i], shown: &p.shown.Topics[i],
-			readers: map[string][]planrecord.Position{},
+			at: f.Kafka.Topics[local.Name], earlier: f.WrittenEarlier(local.Name),
+			plan: &ret.Topics[i], shown: &p.shown.Topics[i], readers: map[string][]planrecord.Position{},
 		})
 	}
 	for _, g := range f.Groups.Moving {
@@ -62,20 +61,16 @@ func (p *planning) findTargets() bool {
 			readers[g.Name] = append(readers[g.Name], o)
 		}
 	}
-	return p.open == nil
+	return p.draft.Open == nil
 }
 
-// WrittenEarlier returns, by name, what aborted returns have written to Kafka's present topics.
-func (f *Facts) WrittenEarlier() map[string]*meta.ReturnTopic {
-	byID := map[types.TopicID]*meta.ReturnTopic{}
-	for i, t := range slices.Backward(f.Mirror.Earlier) {
-		byID[t.KafkaID] = &f.Mirror.Earlier[i]
+// WrittenEarlier returns what aborted returns have written to one of Kafka's present topics, or nil.
+func (f *Facts) WrittenEarlier(name string) *meta.ReturnTopic {
+	aborted := meta.Return{Topics: f.Mirror.Earlier}
+	if t, at := aborted.Topic(name), f.Kafka.Topics[name]; t != nil && at != nil && t.KafkaID == at.ID {
+		return t
 	}
-	written := map[string]*meta.ReturnTopic{}
-	for name, at := range f.Kafka.Topics {
-		written[name] = byID[at.ID]
-	}
-	return written
+	return nil
 }
 
 // planTopics decides what becomes of each topic's records and settings. It returns the room that each node has left.
@@ -120,7 +115,7 @@ func (t *topic) place() {
 		plan.KafkaID = t.at.ID
 		plan.Recopy = !t.WasMirrored || t.earlier != nil && t.earlier.Recopy
 		switch more := t.at.Partitions - len(t.surveys); {
-		case more > 0 && plan.Mode == meta.ModeRebuild && t.isRecreatedHere():
+		case more > 0 && plan.Mode == meta.ModeRebuild && t.IsRecreated:
 		case more > 0 && plan.Mode == meta.ModeRebuild:
 			t.requirePartitions()
 		case more > 0:

@@ -10,8 +10,8 @@ import (
 	"tidemark/internal/core/standby/writeback"
 )
 
-// planTransactions decides how markers get into Kafka's logs, and reports whether the copy may write transactions.
-func planTransactions(p *planning) bool {
+// planTransactions decides how markers get into Kafka's logs.
+func planTransactions(p *planning) {
 	d, clients := p.draft, p.facts.Clients
 	var hasGaps, hasTransactions bool
 	for _, t := range p.topics {
@@ -23,7 +23,7 @@ func planTransactions(p *planning) bool {
 	d.Return.Markers = d.Kafka.TakesMarkers
 	slowGaps := hasGaps && !d.Return.Markers
 	if slowGaps {
-		d.Notes.Add(warning("slow-gaps", "%s", d.WhyGapsAreSlow()))
+		d.Notes.Add(warning("slow-gaps", "%s", d.whyGapsAreSlow()))
 		d.Permissions.Helpful.Add(OnCluster, acl.ClusterAction)
 	}
 	if failure := clients.TwoPhase.Failure; failure != nil {
@@ -34,31 +34,48 @@ func planTransactions(p *planning) bool {
 	// Transactional producers may start here after the preview, which must not outdate the plan.
 	mayWrite := clients.UseTransactions || hasTransactions || slowGaps
 	if !mayWrite || !d.Return.KeepsOffsets() {
-		return false
+		return
 	}
-	p.requireTransactionalIDs()
-	verification, _ := ask(p, p.facts.Known.Verification, VerificationQuestion{})
-	obstacle := d.PlanDirect(verification, p.request.KeepBrokerSettings)
-	switch {
-	case obstacle != "":
-		d.Notes.Add(NoteCoordinated.Explains("Transactions are replayed through Kafka's coordinators. "+
+	d.requireTransactionalIDs()
+	obstacle := d.planDirect(p.request.KeepBrokerSettings)
+	if obstacle != "" {
+		d.Notes.Add(noteCoordinated.Explains("Transactions are replayed through Kafka's coordinators. "+
 			"A Kafka leader election, or an interruption longer than transaction.max.timeout.ms, "+
 			"can then add a marker that halts the return and calls for a rebuild. The reason is that %s.", obstacle))
-	case len(d.Return.Settings) > 0:
-		d.Notes.Add(NoteVerification)
+	} else if len(d.Return.Settings) > 0 {
+		d.Notes.Add(noteVerification)
 	}
-	return true
 }
 
-// WhyGapsAreSlow explains what follows if the user may not write markers.
-func (d *Draft) WhyGapsAreSlow() string {
+// PlanRestoredMarkers decides how a restore would write markers. Staging shows whether any are needed.
+func (d *Draft) PlanRestoredMarkers(keepBrokerSettings bool) {
+	d.Return.Markers = d.Kafka.TakesMarkers
+	// Tidemark accepts transactional records only through its coordinators, and a renumbered copy has none.
+	if d.Kafka.IsTidemark || !d.Return.KeepsOffsets() {
+		return
+	}
+	if !d.Return.Markers {
+		d.Notes.Add(detail("slow-gaps", "%s", d.whyGapsAreSlow()))
+	}
+	obstacle := d.planDirect(keepBrokerSettings)
+	if obstacle != "" {
+		d.Notes.Add(noteCoordinated.Explains("Any transactions are replayed through Kafka's coordinators, "+
+			"which is slower, and an election there can make the copy start over. The reason is that %s.", obstacle))
+	} else if len(d.Return.Settings) > 0 {
+		d.Notes.Add(noteVerification.Explains("If the records have transactions, %s is turned off on ALL Kafka "+
+			"brokers during the copy. --keep-broker-settings avoids this.", writeback.Verification))
+	}
+}
+
+func (d *Draft) whyGapsAreSlow() string {
 	return d.Lacks(acl.ClusterAction,
 		"the cluster, so compacted offsets are very slow to copy where placeholder records cannot be used.")
 }
 
-// PlanDirect has the plan write markers itself, if Kafka can be made to accept transactional records that no
+// planDirect has the plan write markers itself, if Kafka can be made to accept transactional records that no
 // coordinator knows of. A coordinator may write a marker twice after an election. Otherwise it returns the reason.
-func (d *Draft) PlanDirect(v Verification, keepBrokerSettings bool) (obstacle string) {
+func (d *Draft) planDirect(keepBrokerSettings bool) (obstacle string) {
+	v := ask(d, d.Known.Verification, VerificationQuestion{OnlyReads: keepBrokerSettings})
 	var missing []string
 	if !d.Return.Markers {
 		missing = append(missing, "ClusterAction")

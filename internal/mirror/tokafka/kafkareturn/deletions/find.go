@@ -7,6 +7,7 @@ import (
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/outcome"
+	"tidemark/internal/core/standby/returnplan"
 	"tidemark/internal/core/standby/returnplan/planrecord"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
@@ -68,18 +69,8 @@ type GroupSearch struct {
 	Selects func(group string) bool
 }
 
-// Groups is what a GroupSearch finds at Kafka. All lists are sorted.
-type Groups struct {
-	// Offsets have been deleted here, and not committed again.
-	Offsets []meta.RestoredOffset
-	// Deleted are the groups that have been deleted here, and have no offsets here.
-	Deleted []string
-	// Active are the groups with members.
-	Active map[string]bool
-}
-
 // Find reads Kafka's groups.
-func (s GroupSearch) Find(ctx context.Context, kafka source.Writer) (found Groups, err error) {
+func (s GroupSearch) Find(ctx context.Context, kafka source.Writer) (found returnplan.DeletedGroups, err error) {
 	deleted, named := map[meta.DeletedOffset]bool{}, map[string]bool{}
 	for _, o := range s.Deleted {
 		deleted[o] = true
@@ -107,7 +98,7 @@ func (s GroupSearch) Find(ctx context.Context, kafka source.Writer) (found Group
 	}
 	for _, name := range atKafka.All {
 		if deleted[meta.DeletedOffset{Group: name}] && !planrecord.Has(s.Here.Names, name) {
-			found.Deleted = append(found.Deleted, name)
+			found.Groups = append(found.Groups, name)
 		}
 	}
 	found.Active = atKafka.Active

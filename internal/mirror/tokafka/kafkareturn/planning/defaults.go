@@ -20,9 +20,6 @@ import (
 
 // findDefaults returns the broker defaults that apply here and that one of Kafka's brokers lacks, sorted.
 func (tg *targets) findDefaults(ctx context.Context, topics []string) (list []returnplan.Default, err error) {
-	if tg.early {
-		return nil, nil
-	}
 	wanted, lost := tg.changedDefaults(), tg.lostDefaults()
 	var isShared bool
 	if len(lost) > 0 {
@@ -54,12 +51,12 @@ func (tg *targets) findDefaults(ctx context.Context, topics []string) (list []re
 // changedDefaults returns the defaults that were set here since the failover, that every running broker has, and that
 // topics would carry.
 func (tg *targets) changedDefaults() (changed []meta.ReturnSetting) {
-	mirror := tg.settings()
 	inForce := tg.env.Config.DynamicTopicDefaults()
 	for _, key := range planrecord.Sorted(tg.rec.CurrentStay().Defaults) {
 		value, set := commonValue(tg.image, key)
 		topicKey := config.TopicKeyOf(key)
-		if set && value == inForce[topicKey] && isCarriedDefault(topicKey) && !slices.Contains(mirror.ConfigExclude, topicKey) {
+		isCarried := isCarriedDefault(topicKey) && !slices.Contains(tg.settings.ConfigExclude, topicKey)
+		if set && value == inForce[topicKey] && isCarried {
 			changed = append(changed, writeback.NewSetting(key, nil, nil, &value))
 		}
 	}
@@ -69,14 +66,14 @@ func (tg *targets) changedDefaults() (changed []meta.ReturnSetting) {
 // lostDefaults returns the inherited defaults of topics that another Kafka lacks.
 func (tg *targets) lostDefaults() (lost []meta.ReturnSetting) {
 	inherited := tg.image.Inherited()
-	if tg.isSource() || inherited.ClusterID != tg.rec.SourceClusterID {
+	if tg.facts.IsSource() || inherited.ClusterID != tg.rec.SourceClusterID {
 		return nil
 	}
 	for _, key := range slices.Sorted(maps.Keys(inherited.Configs)) {
 		value, topicKey := inherited.Configs[key], config.TopicKeyOf(key)
 		present, shown := tg.defaults[topicKey]
 		differs := shown && !writeback.SameValue(present, value)
-		if differs && tg.env.Config.Inherits(key) && !slices.Contains(tg.settings().ConfigExclude, topicKey) {
+		if differs && tg.env.Config.Inherits(key) && !slices.Contains(tg.settings.ConfigExclude, topicKey) {
 			lost = append(lost, writeback.NewSetting(key, nil, nil, &value))
 		}
 	}
@@ -88,7 +85,10 @@ func commonValue(image *meta.Image, key string) (value string, common bool) {
 	values := map[string]bool{}
 	for broker := range image.Brokers() {
 		var set bool
-		value, set = dynamicValue(image, broker.ID, key)
+		value, set = dynamicConfigs(image, broker.ID)[key]
+		if !set {
+			value, set = dynamicConfigs(image, types.NoBroker)[key]
+		}
 		if !set {
 			return "", false
 		}
@@ -97,17 +97,11 @@ func commonValue(image *meta.Image, key string) (value string, common bool) {
 	return value, len(values) == 1
 }
 
-func dynamicValue(image *meta.Image, broker types.BrokerID, key string) (value string, set bool) {
-	for _, scope := range []types.BrokerID{broker, types.NoBroker} {
-		stored, exists := image.BrokerConfig(scope)
-		if !exists || stored.Record == nil {
-			continue
-		}
-		if value, set := stored.Record.Configs[key]; set {
-			return value, true
-		}
+func dynamicConfigs(image *meta.Image, broker types.BrokerID) map[string]string {
+	if stored, exists := image.BrokerConfig(broker); exists && stored.Record != nil {
+		return stored.Record.Configs
 	}
-	return "", false
+	return nil
 }
 
 // clusterConfig returns this node's configuration without the dynamic values that other running brokers do not share.

@@ -32,37 +32,32 @@ import (
 	"tidemark/internal/storage/vault"
 )
 
-// gatherer reads the facts of a return. gather reads those that every plan needs, and decide those that one asks for.
+// gatherer reads the facts that the plan of every return needs. An answerer reads those that one asks for.
 type gatherer struct {
 	*reader
 	hook    Hook
 	request status.ReturnRequest
-	topics  []string // sorted
-	targets targets
-	facts   *returnplan.Facts
+	targets *targets
 }
 
-func (svc *Service) connectGatherer(rec *meta.MirrorRecord, ret *meta.Return, r status.ReturnRequest) (*gatherer, error) {
-	facts := &returnplan.Facts{Now: svc.env.Node.Now(), Mirror: returnplan.Mirror{Name: rec.Name}}
-	reader, err := svc.connect(rec, ret, &facts.Kafka)
-	if err != nil {
-		return nil, err
-	}
-	facts.Level = reader.level()
-	facts.Nodes = reader.nodes()
-	return &gatherer{reader: reader, hook: svc.hook, request: r, facts: facts}, nil
+// plan calls the planner until it has no open question.
+func (g *gatherer) plan(ctx context.Context, plan func() returnplan.Result) (result returnplan.Result, err error) {
+	err = answerer{g.reader, g.targets}.decide(ctx, func() any {
+		result = plan()
+		return result.Open
+	})
+	shown := &result.Preview
+	shown.Grants, shown.Findings = g.grants(result.Permissions, shown.Findings, "check transactions")
+	return result, err
 }
 
-// newGatherer checks a request, connects to Kafka and selects the topics. The caller closes kafka.
+// newGatherer checks a request, connects to Kafka and selects the topics. The caller closes it.
 func (svc *Service) newGatherer(ctx context.Context, rec *meta.MirrorRecord, r status.ReturnRequest) (*gatherer, error) {
 	env, r := svc.env, returnplan.Normalized(r)
-	if localstate.FeatureLevel(env) < meta.LevelSourceState {
-		return nil, fmt.Errorf("mirror %s: this needs feature level %d: %w; run `tidemark cluster upgrade`",
-			rec.Name, meta.LevelSourceState, status.ErrState)
-	}
 	moves, err := svc.movesClients(rec, r)
-	err = cmp.Or(host.NotReturning(rec), checkNumbers(r), svc.CheckAccepted(r.Accept), svc.checkCarry(r.Carry),
-		checkRenumber(env, r.Renumber), env.CheckProperties(r.AdminConfig), env.CheckProperties(r.SourceConfig), err)
+	if err := cmp.Or(svc.checkReturn(rec, r), err); err != nil {
+		return nil, err
+	}
 	ret := &meta.Return{
 		ID: env.IDs.Fresh(), Restore: host.RestoreOf(env.Node.Image()), ClusterID: rec.SourceClusterID, Bootstrap: rec.Bootstrap,
 		ClientConfig: r.AdminConfig, MirrorConfig: r.SourceConfig, MoveClients: moves, CopyOnly: r.CopyOnly,
@@ -70,22 +65,16 @@ func (svc *Service) newGatherer(ctx context.Context, rec *meta.MirrorRecord, r s
 	if len(r.To) > 0 {
 		ret.ClusterID, ret.Bootstrap = "", r.To
 	}
-	if err == nil && len(r.To) > 0 && len(r.SourceConfig) == 0 { // the mirror's credentials would go to a new address
-		err = env.CheckProperties(rec.ClientConfig)
-	}
+	reader, err := svc.connect(rec, ret)
 	if err != nil {
 		return nil, err
 	}
-	g, err := svc.connectGatherer(rec, ret, r)
-	if err != nil {
-		return nil, err
-	}
+	g := &gatherer{reader: reader, hook: svc.hook, request: r}
 	err = inOrder(ctx, g.selectTopics, g.identifyKafka)
 	if err != nil {
-		g.kafka.Close()
-		return nil, err
+		g.close()
 	}
-	return g, nil
+	return g, err
 }
 
 // inOrder runs steps until one fails.
@@ -143,6 +132,7 @@ func (g *gatherer) selectTopics(context.Context) error {
 		first, _ := g.image.Partition(t.ID, 0)
 		return first == nil || t.Promotions != len(first.Promotions)
 	})
+	slices.SortFunc(f.Mirror.Earlier, func(a, b meta.ReturnTopic) int { return cmp.Compare(a.Name, b.Name) })
 	return nil
 }
 
@@ -161,8 +151,9 @@ func (g *gatherer) identifyKafka(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("mirror %s: %w: %w", g.rec.Name, status.ErrState, err)
 	}
-	g.ret.ClusterID, g.known.ClusterID = md.ClusterID, md.ClusterID
+	g.ret.ClusterID, g.facts.Kafka.ClusterID = md.ClusterID, md.ClusterID
 	g.kafka.Pin(md.ClusterID)
+	g.mirror.Pin(md.ClusterID)
 	return nil
 }
 
@@ -179,7 +170,8 @@ func (g *gatherer) gather(ctx context.Context) error {
 	if err != nil || !g.facts.IsReadable() {
 		return err
 	}
-	return inOrder(ctx, g.readTopics, g.findTails, g.readGroups, g.readClients, g.readChanges, g.readAsMirror)
+	return inOrder(ctx, g.readTopics, g.readMarkerAccess, g.findTails, g.readGroups, g.readClients,
+		g.findDeletedTopics, g.findDeletedGroups, g.readAsMirror, g.readSecurity)
 }
 
 // leaveOutKept removes the kept copies that nobody has written to or named from the selection. If the mirror has
@@ -197,7 +189,7 @@ func (g *gatherer) leaveOutKept(ctx context.Context) error {
 	} else if err != nil {
 		return err
 	}
-	found, err := g.dispatch(ctx, tasks.Task{Kind: tasks.Survey, Parts: g.partsOf(kept)})
+	found, err := g.dispatch(ctx, tasks.Task{Kind: tasks.Survey, Parts: g.partsOf(kept...)})
 	if err != nil {
 		return err
 	}
@@ -219,13 +211,13 @@ func (g *gatherer) leaveOutKept(ctx context.Context) error {
 }
 
 // partsOf returns the partitions of topics for a survey.
-func (g *gatherer) partsOf(topics []string) (parts []tasks.Part) {
-	written := g.facts.WrittenEarlier()
+func (r *reader) partsOf(topics ...string) (parts []tasks.Part) {
 	for _, name := range topics {
-		local, _ := g.image.TopicByName(name)
+		local, _ := r.image.TopicByName(name)
+		earlier := r.facts.WrittenEarlier(name)
 		for n := range local.Record.Partitions {
 			part := tasks.Part{TopicPartition: types.TopicPartition{Topic: name, Partition: n}, ID: local.ID}
-			if earlier := written[name]; earlier != nil && int(n) < len(earlier.Partitions) {
+			if earlier != nil && int(n) < len(earlier.Partitions) {
 				part.Earlier, part.Series = &earlier.Partitions[n], earlier.Series
 			}
 			parts = append(parts, part)
@@ -236,7 +228,6 @@ func (g *gatherer) partsOf(topics []string) (parts []tasks.Part) {
 
 func (g *gatherer) describeMirror() {
 	m, rec := &g.facts.Mirror, g.rec
-	m.SourceClusterID = rec.SourceClusterID
 	m.Want = rec.Want
 	m.OffsetsAreConsistent = rec.Cut != nil && rec.Cut.StartID == rec.StartID && rec.Cut.Groups.Covered
 	if fence := rec.SourceFence; fence != nil {
@@ -258,12 +249,12 @@ func (g *gatherer) describeMirror() {
 
 // readTopics describes the topics of both clusters, and the defaults that apply to them.
 func (g *gatherer) readTopics(ctx context.Context) (err error) {
-	g.targets = targets{reader: g.reader, early: g.facts.Early, replicas: g.request.ReplicationFactor}
+	g.targets = &targets{reader: g.reader, request: g.request}
 	err = g.readView(ctx, g.topics)
 	if err == nil {
 		err = g.targets.read(ctx, g.topics)
 	}
-	if err == nil && len(g.request.Topics) == 0 { // otherwise Kafka's other topics are not saved yet
+	if err == nil && len(g.request.Topics) == 0 && !g.facts.Early { // otherwise Kafka's other topics are not saved yet
 		g.facts.Defaults, err = g.targets.findDefaults(ctx, g.topics)
 	}
 	if err != nil {
@@ -272,15 +263,14 @@ func (g *gatherer) readTopics(ctx context.Context) (err error) {
 	for i, name := range g.topics {
 		g.facts.Topics[i] = g.describeTopic(name)
 	}
-	g.known.TakesMarkers, err = g.kafka.MayAppendMarkers(ctx, g.topics[0])
-	return err
+	return nil
 }
 
 func (g *gatherer) describeTopic(name string) returnplan.Topic {
 	local, _ := g.image.TopicByName(name)
 	here, at := g.env.Config.Topic(local.Record.Configs), g.view.Topics[name]
-	policy := topicconfig.Policy{Node: g.env.Config, Mirror: g.settings()}
-	isAtSource := at != nil && g.isSource()
+	policy := topicconfig.Policy{Node: g.env.Config, Mirror: g.settings}
+	isAtSource := at != nil && g.facts.IsSource()
 	t := returnplan.Topic{
 		Name: name, ID: local.ID, PromotedAt: localstate.PromotedAt(g.image, local.ID), Original: originalOf(local),
 		Compact: here.Compact, DeleteRetentionMs: here.DeleteRetentionMs, MinCompactionLagMs: here.MinCompactionLagMs,
@@ -288,7 +278,6 @@ func (g *gatherer) describeTopic(name string) returnplan.Topic {
 		HadOwnRetention: len(local.Record.SourceRetention) > 0 || policy.IsStandbyLimit(writeback.RetentionMs, local.Record) ||
 			policy.IsStandbyLimit(writeback.RetentionBytes, local.Record),
 		WasMirrored: isAtSource && host.IsSourceOfAll(g.image, local.ID, at.ID),
-		WasDeleted:  at != nil && g.rec.HasDeleted(at.ID),
 	}
 	for n := range local.Record.Partitions {
 		rec, _ := g.image.Partition(local.ID, n)
@@ -314,13 +303,14 @@ func (g *gatherer) describeTopic(name string) returnplan.Topic {
 		}
 		t.Partitions = append(t.Partitions, p)
 	}
+	t.IsRecreated = at != nil && g.rec.HasDeleted(at.ID) && t.Promotions == 0
 	return t
 }
 
 // topic returns the facts of a selected topic.
-func (g *gatherer) topic(name string) *returnplan.Topic {
-	i, _ := slices.BinarySearch(g.topics, name)
-	return &g.facts.Topics[i]
+func (r *reader) topic(name string) *returnplan.Topic {
+	i, _ := slices.BinarySearch(r.topics, name)
+	return &r.facts.Topics[i]
 }
 
 // findTails finds what `kafka truncate` has moved to the vaults.
@@ -331,7 +321,7 @@ func (g *gatherer) findTails(ctx context.Context) error {
 	m := &g.facts.Mirror
 	m.WasTruncated, m.Truncated = true, truncation.Brokers(g.image, g.rec)
 	var partitions []types.TopicPartition
-	for _, part := range g.partsOf(g.topics) {
+	for _, part := range g.partsOf(g.topics...) {
 		partitions = append(partitions, part.TopicPartition)
 	}
 	copies, err := truncation.FindSaved(ctx, g.peers, g.rec.Name, partitions)
@@ -416,14 +406,13 @@ func (g *gatherer) readClients(ctx context.Context) error {
 	return err
 }
 
-// readChanges finds the topics that were deleted here and not at Kafka.
-func (g *gatherer) readChanges(ctx context.Context) error {
-	c, stay := &g.facts.Changes, g.rec.CurrentStay()
+// findDeletedTopics finds the topics that were deleted here and not at Kafka.
+func (g *gatherer) findDeletedTopics(ctx context.Context) error {
 	if g.facts.Early {
 		return nil
 	}
-	c.HasDeletedOffsets = len(stay.Offsets) > 0
-	c.IsIncomplete = stay.Incomplete
+	c := &g.facts.Changes
+	c.IsIncomplete = g.rec.CurrentStay().Incomplete
 	_, c.SaversNeeded = deletions.Savers(g.image)
 	topics, hidden, err := deletions.Topics(ctx, g.kafka, g.image, g.rec)
 	if names := slices.Concat(planrecord.DeletedNames(topics), hidden); err == nil && len(names) > 0 {
@@ -434,20 +423,30 @@ func (g *gatherer) readChanges(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// readAsMirror reads what the mirror's user may do, and the lists that only one of the two users may be able to read.
+// findDeletedGroups also covers the writable topics that the return leaves here, because it ends the stay.
+func (g *gatherer) findDeletedGroups(ctx context.Context) (err error) {
+	search := deletions.GroupSearch{
+		Deleted: g.rec.CurrentStay().Offsets, Selects: g.filter.Group, Here: tasks.GroupSet{Groups: g.facts.Groups.Groups},
+		Topics:    planrecord.Sorted(slices.Concat(g.topics, g.facts.Unselected, g.facts.Kept)),
+		Recreated: slices.DeleteFunc(slices.Clone(g.topics), func(name string) bool { return !g.topic(name).IsRecreated }),
+	}
+	if g.facts.Early || len(search.Deleted)+len(search.Recreated) == 0 {
+		return nil
+	}
+	if len(search.Topics) > len(g.topics) {
+		search.Here, err = g.leaders.FindGroups(ctx, g.rec, g.kafka, search.Topics)
+	}
+	if err == nil {
+		g.facts.Changes.Groups, err = search.Find(ctx, g.kafka)
+	}
+	g.facts.Changes.Groups.Failure = failureOf(err)
+	return ctx.Err()
+}
+
+// readAsMirror reads what the mirror's user may do, and the topics that it would mirror afterwards.
 func (g *gatherer) readAsMirror(ctx context.Context) error {
-	filter, err := mirrorconfig.NewFilter(g.rec)
-	if err != nil {
-		return err
-	}
-	mirror, err := g.dialMirror()
-	if err != nil {
-		return err
-	}
-	defer mirror.Close()
-	access, err := mirror.TopicAccess(ctx, g.topics)
+	access, err := g.mirror.TopicAccess(ctx, g.topics)
 	m := &g.facts.Mirror
-	m.User = userOf(mirror.Config())
 	m.LoginFailure = failureOf(err)
 	m.Denied = map[string]returnplan.Operations{}
 	for name, a := range access {
@@ -455,17 +454,17 @@ func (g *gatherer) readAsMirror(ctx context.Context) error {
 			m.Denied[name] = deniedOf(a.Operations)
 		}
 	}
-	g.facts.OnlyAtKafka = listed(ctx, mirror, g.kafka, func(ctx context.Context, kafka source.Writer) (names []string, err error) {
+	g.facts.OnlyAtKafka = listed(g.mirror, g.kafka, func(kafka source.Writer) (names []string, err error) {
 		md, err := kafka.Metadata(ctx, nil)
 		if err != nil {
 			return nil, err
 		}
 		for _, t := range md.Topics {
-			if _, exists := g.image.TopicByName(t.Name); !exists && !t.Internal && filter.Topic(t.Name) {
+			if _, exists := g.image.TopicByName(t.Name); !exists && !t.Internal && g.filter.Topic(t.Name) {
 				names = append(names, t.Name)
 			}
 		}
 		return names, nil
 	})
-	return g.readSecurity(ctx, mirror)
+	return ctx.Err()
 }

@@ -9,7 +9,6 @@ import (
 	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/standby/returnplan"
 	"tidemark/internal/core/standby/returnplan/returnapi"
-	"tidemark/internal/mirror/status"
 	"tidemark/internal/protocol/source"
 )
 
@@ -42,31 +41,25 @@ func grantCommand(user *source.Config, operations, kind string, names []string) 
 	return user.GrantCommand(operations, on)
 }
 
-// fixes returns the steps that remove the blockers: the needed grants, and other commands for Kafka's administrator.
-// The mirror's user is meant to read only, so the remedy for its missing permissions is another user.
-func (r *reader) fixes(found []note.Note, needed, others []string) (steps []note.Note) {
-	if note.Has(found, returnapi.Denied) && maps.Equal(r.ret.ClientConfig, r.mirrorConfig) {
-		steps = append(steps, note.Fix.Of(returnapi.UseAdmin).
+// grants returns the commands for the missing permissions, and the findings with the steps that remove the blockers.
+// proves says what the optional permissions let the preview do. required are other commands for Kafka's administrator.
+func (r *reader) grants(
+	missing returnplan.Permissions, found []note.Note, proves string, required ...string,
+) (commands []string, all []note.Note) {
+	user := r.kafka.Config()
+	needed := grantCommands(missing.Needed, user, "")
+	required = append(grantCommands(missing.OfMirror, r.mirror.Config(), ""), required...)
+	commands = slices.Concat(needed, required, missing.Commands,
+		grantCommands(missing.Helpful, user, "  # optional: faster transactions and compacted topics"),
+		grantCommands(missing.Proving, user, "  # optional: lets the preview "+proves))
+	if note.Has(found, returnapi.Denied) && !r.hasAdmin {
+		found = append(found, note.Fix.Of(returnapi.UseAdmin).
 			Asks("Preview again with the client properties of a Kafka user who may write. The mirror's user should only read."))
 		needed = nil
 	}
-	if commands := slices.Concat(needed, others); len(commands) > 0 {
-		steps = append(steps, note.Fix.Of("grants").Asks("Have a Kafka administrator run these commands, and preview again.", commands...))
+	if fixes := slices.Concat(needed, required); len(fixes) > 0 {
+		found = append(found, note.Fix.Of("grants").
+			Asks("Have a Kafka administrator run these commands, and preview again.", fixes...))
 	}
-	return steps
-}
-
-// withGrants adds the commands for the missing permissions to a return's preview.
-func (r *reader) withGrants(shown status.ReturnPlan, missing returnplan.Permissions) (status.ReturnPlan, error) {
-	mirror, err := source.NewConfig(r.ret.Bootstrap, r.mirrorConfig)
-	if err != nil {
-		return shown, err
-	}
-	user := r.kafka.Config()
-	needed, ofMirror := grantCommands(missing.Needed, user, ""), grantCommands(missing.OfMirror, mirror, "")
-	shown.Grants = slices.Concat(needed, ofMirror, missing.Commands,
-		grantCommands(missing.Helpful, user, "  # optional: faster transactions and compacted topics"),
-		grantCommands(missing.Proving, user, "  # optional: lets the preview check transactions"))
-	shown.Findings = append(shown.Findings, r.fixes(shown.Findings, needed, ofMirror)...)
-	return shown, nil
+	return commands, found
 }

@@ -37,7 +37,7 @@ func (r *reader) fitReturned(ctx context.Context, q returnplan.FitQuestion) (fit
 		configs, err = f.dropForbidden(ctx, configs)
 	}
 	t.Settings, _ = writeback.Settings(configs, q.Needs)
-	if err == nil && len(t.Settings) > 0 && !r.known.Access[t.Name].Denied.Has(acl.AlterConfigs) {
+	if err == nil && len(t.Settings) > 0 && !r.facts.Kafka.Access[t.Name].Denied.Has(acl.AlterConfigs) {
 		leastMs := leastRetention(t, configs)
 		f.keepIrreversible(ctx, leastMs)
 		f.dropForbiddenSegmentSettings(ctx)
@@ -235,8 +235,8 @@ func (f *fitter) dropForbidden(ctx context.Context, c writeback.Configs) (writeb
 // placement returns the brokers that a topic's partitions have now, for the topic that replaces it. Added partitions
 // repeat them. It returns nil if Kafka is to choose.
 func (r *reader) placement(name string, partitions int, replicas int16) (brokers [][]types.BrokerID) {
-	present := r.known.Access[name].Placement
-	if len(present) == 0 || len(r.view.Brokers) == 1 || r.level() < meta.LevelLongRunning {
+	present := r.facts.Kafka.Access[name].Placement
+	if len(present) == 0 || len(r.view.Brokers) == 1 || r.facts.Level < meta.LevelLongRunning {
 		return nil
 	}
 	for n := range partitions {

@@ -16,7 +16,6 @@ import (
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/peer"
-	"tidemark/internal/mirror/tokafka/hanging"
 	"tidemark/internal/mirror/tokafka/kafkaaccess"
 	"tidemark/internal/mirror/tokafka/kafkaadmin"
 	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
@@ -32,59 +31,61 @@ type reader struct {
 	peers   *peer.Router
 	leaders *tasks.Dispatcher
 	image   *meta.Image
-	rec     *meta.MirrorRecord
+	// rec is the mirror's record. Its settings are the node's if they are invalid.
+	rec       *meta.MirrorRecord
+	settings  *config.Mirror
+	filter    *mirrorconfig.Filter
+	aclFilter mirrorconfig.ACLFilter
 	// ret has the operation's id, and says how to reach Kafka.
 	ret *meta.Return
-	// mirrorConfig has the client properties with which the mirror reads Kafka afterwards.
-	mirrorConfig map[string]string
-	kafka        source.Writer
-	view         kafkastate.View
-	// known has what has been read of Kafka so far.
-	known *returnplan.Kafka
+	// kafka connects as the user who writes, and mirror as the one with which the mirror reads afterwards.
+	kafka, mirror source.Writer
+	// hasAdmin is set if those have different properties.
+	hasAdmin bool
+	view     kafkastate.View
+	topics   []string // sorted
+	// facts has what has been read so far.
+	facts *returnplan.Facts
 	began types.Millis
 	// outputs is nil until readCommits has needed it.
 	outputs *outputsRead
 }
 
-// connect opens the connection that ret describes. The caller closes kafka.
-func (svc *Service) connect(rec *meta.MirrorRecord, ret *meta.Return, known *returnplan.Kafka) (*reader, error) {
-	r := &reader{
-		env: svc.env, peers: svc.peers, leaders: tasks.NewDispatcher(svc.env, svc.peers), image: svc.env.Node.Image(),
-		rec: rec, ret: ret, mirrorConfig: rec.ClientConfig, known: known, began: svc.env.Node.Now(),
-	}
+// connect prepares the connections that ret describes. The caller closes the reader.
+func (svc *Service) connect(rec *meta.MirrorRecord, ret *meta.Return) (r *reader, err error) {
+	env, mirrorConfig := svc.env, rec.ClientConfig
 	if len(ret.MirrorConfig) > 0 {
-		r.mirrorConfig = ret.MirrorConfig
+		mirrorConfig = ret.MirrorConfig
 	}
 	if len(ret.ClientConfig) == 0 {
-		ret.ClientConfig = r.mirrorConfig
+		ret.ClientConfig = mirrorConfig
 	}
-	var err error
-	r.kafka, err = svc.env.DialWriter(ret.Bootstrap, ret.ClientConfig, ret.ClusterID)
-	if err != nil {
+	r = &reader{
+		env: env, peers: svc.peers, leaders: tasks.NewDispatcher(env, svc.peers), image: env.Node.Image(),
+		rec: rec, ret: ret, hasAdmin: !maps.Equal(ret.ClientConfig, mirrorConfig), began: env.Node.Now(),
+	}
+	r.settings, _ = mirrorconfig.SettingsOf(env.Config.Mirror, rec.Settings)
+	var failures [4]error
+	r.filter, failures[0] = mirrorconfig.NewFilter(rec)
+	r.aclFilter, failures[1] = mirrorconfig.NewACLFilter(r.settings.ACLInclude, r.settings.ACLExclude)
+	r.kafka, failures[2] = env.DialWriter(ret.Bootstrap, ret.ClientConfig, ret.ClusterID)
+	r.mirror, failures[3] = env.DialWriter(ret.Bootstrap, mirrorConfig, ret.ClusterID)
+	if err := cmp.Or(failures[:]...); err != nil { // nothing connects before its first request
 		return nil, err
 	}
-	*known = returnplan.Kafka{ClusterID: ret.ClusterID, User: userOf(r.kafka.Config()), Access: map[string]returnplan.Access{}}
+	r.facts = &returnplan.Facts{
+		Now: r.began, Level: r.image.FeatureLevel(meta.FeatureMetadata), Nodes: len(slices.Collect(r.image.Brokers())),
+		Mirror: returnplan.Mirror{Name: rec.Name, SourceClusterID: rec.SourceClusterID, User: userOf(r.mirror.Config())},
+		Kafka: returnplan.Kafka{
+			ClusterID: ret.ClusterID, User: userOf(r.kafka.Config()), Access: map[string]returnplan.Access{},
+		},
+	}
 	return r, nil
 }
 
-// dialMirror connects as the mirror's user.
-func (r *reader) dialMirror() (source.Writer, error) {
-	return r.env.DialWriter(r.ret.Bootstrap, r.mirrorConfig, r.ret.ClusterID)
-}
-
-func (r *reader) level() int16 { return r.image.FeatureLevel(meta.FeatureMetadata) }
-
-// isSource reports whether Kafka is the cluster that the mirror has copied.
-func (r *reader) isSource() bool { return r.ret.ClusterID == r.rec.SourceClusterID }
-
-// settings returns the mirror's, or the node's if those are invalid.
-func (r *reader) settings() *config.Mirror {
-	settings, _ := mirrorconfig.SettingsOf(r.env.Config.Mirror, r.rec.Settings)
-	return settings
-}
-
-func (r *reader) aclFilter() (mirrorconfig.ACLFilter, error) {
-	return mirrorconfig.NewACLFilter(r.settings().ACLInclude, r.settings().ACLExclude)
+func (r *reader) close() {
+	r.kafka.Close()
+	r.mirror.Close()
 }
 
 func userOf(c *source.Config) returnplan.User {
@@ -117,7 +118,7 @@ func deniedOf(allowed source.Operations) (denied returnplan.Operations) {
 
 func (r *reader) readClusterAccess(ctx context.Context) error {
 	allowed, err := r.kafka.ClusterAccess(ctx)
-	r.known.Denied = deniedOf(allowed)
+	r.facts.Kafka.Denied = deniedOf(allowed)
 	return err
 }
 
@@ -126,11 +127,11 @@ func (r *reader) readAccess(ctx context.Context, topics []string) error {
 	for _, name := range topics {
 		at := all[name]
 		access := returnplan.Access{Denied: deniedOf(at.Operations), Replicas: at.Replicas, Placement: at.Placement}
+		access.Offline = kafkastate.OfflineReplicas([]string{name}, all)
 		for _, c := range at.InSync {
 			access.InSync = append(access.InSync, returnplan.ReplicaCount{Partition: c.Partition, InSync: c.InSync, Replicas: c.Replicas})
 		}
-		access.Offline = kafkastate.OfflineReplicas([]string{name}, all)
-		r.known.Access[name] = access
+		r.facts.Kafka.Access[name] = access
 	}
 	return err
 }
@@ -140,13 +141,20 @@ func (r *reader) readView(ctx context.Context, topics []string) (err error) {
 	if err != nil {
 		return err
 	}
-	r.known.Brokers = len(r.view.Brokers)
-	r.known.IsTidemark = r.view.Tidemark
-	r.known.Topics = map[string]*returnplan.KafkaTopic{}
+	r.facts.Kafka.Brokers = len(r.view.Brokers)
+	r.facts.Kafka.IsTidemark = r.view.Tidemark
+	r.facts.Kafka.Topics = map[string]*returnplan.KafkaTopic{}
 	for name, t := range r.view.Topics {
-		r.known.Topics[name] = &returnplan.KafkaTopic{ID: t.ID, Partitions: len(t.Partitions)}
+		r.facts.Kafka.Topics[name] = &returnplan.KafkaTopic{ID: t.ID, Partitions: len(t.Partitions)}
 	}
 	return nil
+}
+
+func (r *reader) readMarkerAccess(ctx context.Context) (err error) {
+	if !r.view.Tidemark {
+		r.facts.Kafka.TakesMarkers, err = r.kafka.MayAppendMarkers(ctx, r.topics[0])
+	}
+	return err
 }
 
 // dispatch has the leaders run a task, and rides out an election. Any partition's error is an error.
@@ -159,17 +167,10 @@ func (r *reader) dispatch(ctx context.Context, t tasks.Task) (found tasks.Report
 	return found, err
 }
 
-// findOpen lists the open transactions of topics, and rides out an election.
-func (r *reader) findOpen(ctx context.Context, topics []string) (open []hanging.Transaction, err error) {
-	err = halts.Await(ctx, func() (err error) {
-		open, err = hanging.Find(ctx, r.kafka, topics)
-		return err
-	})
-	return open, err
-}
-
 // verification tries each permission, because Kafka lists them only to users with Describe on the cluster.
-func (r *reader) verification(ctx context.Context, mayChange bool) (v returnplan.Verification, err error) {
+func (r *reader) verification(
+	ctx context.Context, q returnplan.VerificationQuestion,
+) (v returnplan.Verification, err error) {
 	v.IsOff = true
 	for _, b := range r.view.Brokers {
 		value, own, err := r.kafka.BrokerConfig(ctx, b.ID, writeback.Verification)
@@ -182,7 +183,7 @@ func (r *reader) verification(ctx context.Context, mayChange bool) (v returnplan
 		v.IsOff = v.IsOff && value != "true"
 		v.IsPinned = v.IsPinned || own && value == "true"
 	}
-	if v.IsOff || !mayChange {
+	if v.IsOff || q.OnlyReads {
 		return v, nil
 	}
 	off := source.ConfigValues{source.AllBrokers: {writeback.Verification: new("false")}}
@@ -242,21 +243,16 @@ type outputsRead struct {
 // asEitherUser repeats a denied read as the mirror's user, who needs the same permissions for a consistent failover.
 func asEitherUser[T any](r *reader, read func(source.Writer) (T, error)) (T, error) {
 	found, err := read(r.kafka)
-	if source.CodeOf(err) != source.CodeTopicAuthorizationFailed {
-		return found, err
+	if source.CodeOf(err) == source.CodeTopicAuthorizationFailed {
+		return read(r.mirror)
 	}
-	mirror, failed := r.dialMirror()
-	if failed != nil {
-		return found, err
-	}
-	defer mirror.Close()
-	return read(mirror)
+	return found, err
 }
 
 // stateOf describes what has been read of sorted topics.
 func stateOf(s kafkastate.Snapshot, topics []string) returnplan.State {
 	state := returnplan.State{
-		Topics: s.Topics, Offsets: s.Groups.On(topics), Active: activeOf(s.Groups.Active), Denied: s.Groups.Denied,
+		Topics: s.Topics, Offsets: s.Groups.On(topics), Active: s.Groups.Active, Denied: s.Groups.Denied,
 		Unstarted: map[string][]string{},
 	}
 	for _, name := range topics {
@@ -265,11 +261,10 @@ func stateOf(s kafkastate.Snapshot, topics []string) returnplan.State {
 	return state
 }
 
-func activeOf(groups map[string]bool) []string {
-	return slices.DeleteFunc(slices.Sorted(maps.Keys(groups)), func(name string) bool { return !groups[name] })
-}
-
 func (r *reader) measureLink(ctx context.Context, q returnplan.LinkQuestion) (returnplan.Link, error) {
+	if r.facts.Took == 0 { // the measurements do not count
+		r.facts.Took = r.env.Node.Now() - r.began
+	}
 	measured, err := pace.LinkOf(ctx, r.kafka, r.view, r.ret)
 	link := returnplan.Link{RoundTrip: measured.RoundTrip}
 	if err != nil || q.Connections == 0 {
@@ -279,11 +274,6 @@ func (r *reader) measureLink(ctx context.Context, q returnplan.LinkQuestion) (re
 	link.Failure = failureOf(err)
 	return link, nil
 }
-
-// took returns how long the reading has taken.
-func (r *reader) took() types.Millis { return r.env.Node.Now() - r.began }
-
-func (r *reader) nodes() int { return len(slices.Collect(r.image.Brokers())) }
 
 func (r *reader) rehearsal() kafkaadmin.Rehearsal {
 	return kafkaadmin.Rehearsal{Kafka: r.kafka, ID: r.ret.ID}

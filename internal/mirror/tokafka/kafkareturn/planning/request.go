@@ -1,6 +1,7 @@
 package planning
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"fmt"
 	"slices"
@@ -42,16 +43,21 @@ func checkNumbers(r status.ReturnRequest) error {
 	return nil
 }
 
+// checkLevel fails if a request uses something that this cluster cannot store yet. needs is the start of the message.
+func checkLevel(env *host.Env, isUsed bool, level int16, needs string) error {
+	if !isUsed || localstate.FeatureLevel(env) >= level {
+		return nil
+	}
+	return fmt.Errorf("%s feature level %d: %w; run `tidemark cluster upgrade`", needs, level, status.ErrState)
+}
+
 // CheckAccepted rejects unknown names, and those that must be stored but cannot be.
 func (svc *Service) CheckAccepted(accept outcome.Accepted) error {
 	if err := accept.Validate(); err != nil {
 		return fmt.Errorf("%w: %w", mirrorconfig.ErrSpec, err)
 	}
-	if accept.AffectsRun() && localstate.FeatureLevel(svc.env) < meta.LevelCheckedPlans {
-		return fmt.Errorf("accepting %s, %s or %s needs feature level %d: %w; run `tidemark cluster upgrade`",
-			outcome.StandbyRecords, outcome.Unrehearsed, outcome.Mismatch, meta.LevelCheckedPlans, status.ErrState)
-	}
-	return nil
+	return checkLevel(svc.env, accept.AffectsRun(), meta.LevelCheckedPlans,
+		fmt.Sprintf("accepting %s, %s or %s needs", outcome.StandbyRecords, outcome.Unrehearsed, outcome.Mismatch))
 }
 
 // Fingerprint identifies a normalized request, apart from its time and credentials.
@@ -66,29 +72,41 @@ func Fingerprint(q status.SourceRestoreRequest) string {
 	return fmt.Sprintf("%x", sum[:8]) // --finish is the one form without any of the other four
 }
 
-func (svc *Service) checkCarry(kinds []string) error {
-	for _, kind := range kinds {
+// checkReturn rejects a request for a new return that is invalid whatever Kafka has.
+func (svc *Service) checkReturn(rec *meta.MirrorRecord, r status.ReturnRequest) error {
+	for _, kind := range r.Carry {
 		if !slices.Contains([]string{meta.CarryACLs, meta.CarryQuotas, meta.CarryChanges}, kind) {
 			return fmt.Errorf("%w: cannot carry %q: use %s, %s or %s", mirrorconfig.ErrSpec, kind,
 				meta.CarryACLs, meta.CarryQuotas, meta.CarryChanges)
 		}
-		if kind == meta.CarryChanges && localstate.FeatureLevel(svc.env) < meta.LevelFaithful {
-			return fmt.Errorf("--carry %s needs feature level %d: %w; run `tidemark cluster upgrade`",
-				kind, meta.LevelFaithful, status.ErrState)
-		}
 	}
-	if len(kinds) > 0 && localstate.FeatureLevel(svc.env) < meta.LevelCheckedPlans {
-		return fmt.Errorf("--carry needs feature level %d: %w; run `tidemark cluster upgrade`", meta.LevelCheckedPlans, status.ErrState)
+	if len(r.To) > 0 && len(r.SourceConfig) == 0 { // the mirror's credentials would go to a new address
+		r.SourceConfig = rec.ClientConfig
 	}
-	return nil
+	return cmp.Or(
+		checkLevel(svc.env, true, meta.LevelSourceState, "mirror "+rec.Name+": this needs"),
+		host.NotReturning(rec), checkNumbers(r), svc.CheckAccepted(r.Accept),
+		checkLevel(svc.env, slices.Contains(r.Carry, meta.CarryChanges), meta.LevelFaithful, "--carry changes needs"),
+		checkLevel(svc.env, len(r.Carry) > 0, meta.LevelCheckedPlans, "--carry needs"),
+		checkLevel(svc.env, len(r.Renumber) > 0, meta.LevelLongRunning, "--renumber needs"),
+		svc.env.CheckProperties(r.AdminConfig), svc.env.CheckProperties(r.SourceConfig),
+	)
 }
 
-func checkRenumber(env *host.Env, topics []string) error {
-	if len(topics) == 0 || localstate.FeatureLevel(env) >= meta.LevelLongRunning {
-		return nil
+// checkRestore does the same for a restore.
+func (svc *Service) checkRestore(rec *meta.MirrorRecord, q status.SourceRestoreRequest) error {
+	follows := localstate.CheckFollows(svc.env.Node.Image(), rec.Name, nil, false)
+	if follows != nil {
+		follows = fmt.Errorf("%w: %w; restore a copy here, without --to-source", follows, status.ErrState)
 	}
-	return fmt.Errorf("--renumber needs feature level %d: %w; run `tidemark cluster upgrade`",
-		meta.LevelLongRunning, status.ErrState)
+	return cmp.Or(
+		checkLevel(svc.env, true, meta.LevelHistory, "mirror "+rec.Name+": this needs"), follows,
+		host.NotReturning(rec), host.NotRestoring(rec), svc.env.CheckProperties(q.AdminConfig), svc.CheckAccepted(q.Accept),
+		checkLevel(svc.env, q.Archive != "" || q.AcceptHoles, meta.LevelLongRunning,
+			"with --to-source, --archive and --accept-holes need"),
+		checkLevel(svc.env, q.Finish, meta.LevelCheckedPlans, "mirror "+rec.Name+": --finish needs"),
+		checkLevel(svc.env, len(q.Renumber) > 0, meta.LevelLongRunning, "--renumber needs"),
+	)
 }
 
 // renumbersAll reports whether a return renumbers every topic that a request names.
@@ -104,11 +122,9 @@ func renumbersAll(ret *meta.Return, names []string) bool {
 // movesClients decides whether a request takes running clients along. A hook implies that for a
 // new return of all topics.
 func (svc *Service) movesClients(rec *meta.MirrorRecord, r status.ReturnRequest) (bool, error) {
-	stored := localstate.StoresSafeguards(svc.env.Node.Image())
-	if r.MoveClients && !stored {
-		return false, fmt.Errorf("mirror %s: --move-clients needs feature level %d: %w; run `tidemark cluster upgrade`", rec.Name, meta.LevelRouting, status.ErrState)
-	}
-	return r.MoveClients || stored && svc.hook.Enabled() && len(r.Topics) == 0 && !rec.Return.Active(), nil
+	err := checkLevel(svc.env, r.MoveClients, meta.LevelRouting, "mirror "+rec.Name+": --move-clients needs")
+	isImplied := svc.hook.Enabled() && len(r.Topics) == 0 && !rec.Return.Active()
+	return err == nil && (r.MoveClients || isImplied && localstate.StoresSafeguards(svc.env.Node.Image())), err
 }
 
 // Names reports whether a request names a topic in one of its options.

@@ -14,7 +14,6 @@ import (
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/mirror/tokafka/kafkaaccess"
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
-	"tidemark/internal/protocol/source"
 )
 
 // planACLs compares the source's ACLs with those of the chosen time.
@@ -29,7 +28,7 @@ func (p *restorePlanner) planACLs(ctx context.Context) error {
 	}
 	if err := p.readClusterAccess(ctx); err != nil {
 		return err
-	} else if p.known.Denied.Has(acl.Alter) {
+	} else if p.facts.Kafka.Denied.Has(acl.Alter) {
 		p.draft.Deny(acl.Alter, returnplan.OnCluster, "the cluster.")
 		return nil
 	}
@@ -45,29 +44,24 @@ func (p *restorePlanner) planACLs(ctx context.Context) error {
 		delete(present, b)
 	}
 	slices.SortFunc(p.to.AddACLs, acl.Compare)
-	err = p.planACLRemovals(present)
+	p.planACLRemovals(present)
 	p.compared = p.draft.Difference(before.State, nil, outcome.Facts{})
-	return err
+	return nil
 }
 
 // planACLRemovals picks those ACLs that the history would have if they had existed. Grants to
 // the restore's and the mirror's users stay, because both must keep working.
-func (p *restorePlanner) planACLRemovals(added map[acl.Binding]bool) error {
-	filter, err := p.aclFilter()
-	if err != nil {
-		return err
-	}
-	reader, err := source.NewConfig(p.rec.Bootstrap, p.rec.ClientConfig)
-	if err != nil {
-		return err
-	}
+func (p *restorePlanner) planACLRemovals(added map[acl.Binding]bool) {
+	reader, writer := p.facts.Mirror.User, p.facts.Kafka.User
 	var uncopied, kept int
 	for b := range added {
 		local, here := p.image.ACLs().Entry(b)
+		isForeign := here && local.Record != nil && local.Record.Mirror != p.rec.Name
+		isNeeded := b.Permission == acl.Allow && (b.Principal == reader.Principal || b.Principal == writer.Principal)
 		switch {
-		case b.Validate() != nil || !filter.Copies(b) || here && local.Record != nil && local.Record.Mirror != p.rec.Name:
+		case b.Validate() != nil || !p.aclFilter.Copies(b) || isForeign:
 			uncopied++
-		case p.query.KeepNewACLs || b.Permission == acl.Allow && (b.Principal == reader.Principal() || b.Principal == p.kafka.Config().Principal()):
+		case p.query.KeepNewACLs || isNeeded:
 			kept++
 		default:
 			p.to.RemoveACLs = append(p.to.RemoveACLs, b)
@@ -84,10 +78,9 @@ func (p *restorePlanner) planACLRemovals(added map[acl.Binding]bool) error {
 	if len(p.to.RemoveACLs) > 0 {
 		p.draft.Notes.Add(note.Loss.Of("acls-removed").Says("%d ACLs that were added since are REMOVED. --keep-new-acls keeps them.",
 			len(p.to.RemoveACLs)))
-		if !reader.KnowsPrincipal() || !p.kafka.Config().KnowsPrincipal() {
+		if reader.IsGuessed || writer.IsGuessed {
 			p.draft.Notes.Add(note.Warning.Of("principal-unknown").Says("The source derives the mirror's or this restore's principal " +
 				"from a certificate or token, so its grants cannot be recognized. Check that none of them is removed."))
 		}
 	}
-	return nil
 }

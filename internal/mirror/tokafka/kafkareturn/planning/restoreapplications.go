@@ -137,7 +137,7 @@ func (p *restorePlanner) planRestoreReplays(found applications.Found, commits wr
 		if a.Replay != "" && p.to.ListsEntries && p.proposed == nil {
 			p.draft.Notes.AddFor(restoreReplayNotes[a.Replay], t.Name)
 		}
-		if p.level() >= meta.LevelCheckedPlans {
+		if p.facts.Level >= meta.LevelCheckedPlans {
 			p.ret.Topics[i].Replay = &meta.TailReplay{Scope: cmp.Or(a.Replay, meta.ReplayAll), Rewritten: a.Rewritten}
 		}
 	}

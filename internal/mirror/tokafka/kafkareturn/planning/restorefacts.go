@@ -3,7 +3,6 @@ package planning
 import (
 	"cmp"
 	"context"
-	"errors"
 	"maps"
 	"slices"
 
@@ -15,7 +14,6 @@ import (
 	"tidemark/internal/core/standby/txnhistory"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
-	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/mirror/tokafka/kafkareturn/applications"
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
@@ -44,13 +42,8 @@ func (p *restorePlanner) readApplicationFacts(ctx context.Context, present kafka
 	f := &applicationFacts{plan: p, present: present, since: p.to.At - returnplan.LongestTransactionMs,
 		transactors: kafkastate.Transactors{}, read: map[string]bool{}}
 	f.unlisted = f.transactors.Read(ctx, p.kafka)
-	if len(p.query.AdminConfig) > 0 { // the mirror's user may be able to read more
-		reader, err := p.dialMirror()
-		if err == nil {
-			defer reader.Close()
-			err = f.transactors.Read(ctx, reader)
-		}
-		f.unlisted = cmp.Or(f.unlisted, err)
+	if p.hasAdmin { // the mirror's user may be able to read more
+		f.unlisted = cmp.Or(f.unlisted, f.transactors.Read(ctx, p.mirror))
 	}
 	return f
 }
@@ -110,7 +103,7 @@ func (f *applicationFacts) Topic(ctx context.Context, name string) (applications
 	p, names := f.plan, []string{name}
 	t := applications.Topic{Name: name, Writers: writeback.TailWriters{Producers: f.transactors.Since(name, f.since)}}
 	past, _, err := p.pastTopics(ctx, status.TimeText(p.to.At), names)
-	if err != nil && !errors.Is(err, mirrorconfig.ErrSpec) && !errors.Is(err, status.ErrState) {
+	if err != nil && !isInvalid(err) {
 		return t, err
 	}
 	var then []meta.RestoredOffset

@@ -23,23 +23,14 @@ import (
 
 // planFinish plans the final settings of restored topics, and finds the records that retention will then delete.
 func (p *restorePlanner) planFinish(ctx context.Context) (err error) {
-	if p.level() < meta.LevelCheckedPlans {
-		return fmt.Errorf("mirror %s: --finish needs feature level %d: %w; run `tidemark cluster upgrade`", p.rec.Name, meta.LevelCheckedPlans, status.ErrState)
-	}
 	selected := writeback.SelectUnfinished(p.to.Unfinished, p.query.Topics)
 	if len(selected) == 0 {
 		return fmt.Errorf("mirror %s: no restored topic is waiting to be finished: %w", p.rec.Name, status.ErrState)
 	}
 	p.topics = planrecord.UnfinishedNames(selected)
-	err = p.readAccess(ctx, p.topics)
-	if err != nil {
+	err = p.require(ctx, acl.Read, acl.DescribeConfigs, acl.AlterConfigs)
+	if err != nil || p.draft.IsBlocked() {
 		return err
-	}
-	for _, name := range p.topics {
-		p.draft.Require(name, acl.Read, acl.DescribeConfigs, acl.AlterConfigs)
-	}
-	if p.draft.IsBlocked() {
-		return nil
 	}
 	err = p.readView(ctx, p.topics)
 	if err != nil {

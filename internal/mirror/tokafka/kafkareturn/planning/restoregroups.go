@@ -3,7 +3,6 @@ package planning
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -28,18 +27,12 @@ import (
 // planRestoredGroups gives the groups of restored topics their offsets of the chosen time.
 func (p *restorePlanner) planRestoredGroups(
 	ctx context.Context, groups []status.RestoredGroup, present kafkastate.Groups,
-) (err error) {
+) error {
 	p.to.Offsets = localstate.PastOffsets(p.ret, p.query.Prefix, groups)
 	p.keepUnmirroredGroups(present)
 	var later []string
 	p.to.Offsets, later = present.WithLaterGroups(p.ret)
 	p.draft.Notes.AddFor(findings.LaterGroups, later...)
-	if p.to.Replace {
-		err = p.readClusterAccess(ctx)
-		if err != nil {
-			return err
-		}
-	}
 	return p.checkGroups(ctx, present)
 }
 
@@ -114,15 +107,9 @@ func (p *restorePlanner) planOffsets(ctx context.Context) error {
 	if unread := slices.DeleteFunc(slices.Clone(p.query.Topics), func(t string) bool { return slices.Contains(p.topics, t) }); len(unread) > 0 {
 		return fmt.Errorf("%w: the groups had no offsets on %s at %s", mirrorconfig.ErrSpec, phrase.Names(unread), status.TimeText(at))
 	}
-	err = p.readAccess(ctx, p.topics)
-	if err != nil {
+	err = p.require(ctx, acl.Read)
+	if err != nil || p.draft.IsBlocked() {
 		return err
-	}
-	for _, name := range p.topics {
-		p.draft.Require(name, acl.Read)
-	}
-	if p.draft.IsBlocked() {
-		return nil
 	}
 	before, err := kafkastate.Read(ctx, p.kafka, kafkastate.Scope{Topics: p.topics, Groups: func(name string) bool {
 		return planrecord.Has(p.query.Groups, name)
@@ -152,7 +139,6 @@ func (p *restorePlanner) planOffsets(ctx context.Context) error {
 // of range would let auto.offset.reset skip records.
 // ids are those that the topics had at the source, where the history has them.
 func (p *restorePlanner) fitOffsets(ctx context.Context, spans map[string]outcome.Topic, ids map[string]types.TopicID) error {
-	const otherLog = "The source has deleted, recreated or truncated these topics since, so the offsets would mean other records. Restore the topics with --replace, or choose the others with --topic"
 	var others []string
 	for _, name := range slices.Sorted(maps.Keys(spans)) {
 		if id := ids[name]; !id.IsZero() {
@@ -162,12 +148,13 @@ func (p *restorePlanner) fitOffsets(ctx context.Context, spans map[string]outcom
 			continue
 		}
 		past, _, err := p.pastTopics(ctx, status.TimeText(p.to.At), []string{name})
-		if errors.Is(err, mirrorconfig.ErrSpec) || errors.Is(err, status.ErrState) || err == nil && len(past.Topics) != 1 {
+		switch {
+		case err != nil && !isInvalid(err):
+			return err
+		case err != nil || len(past.Topics) != 1:
 			p.draft.Notes.AddFor(note.Warning.Of("topic-unknown").Says("Cannot tell whether the source has recreated these topics, "+
 				"because they have no history at that time"), name)
-		} else if err != nil {
-			return err
-		} else if !localstate.IsSameTopic(p.image, past.Topics[0].TopicID, spans[name].ID) {
+		case !localstate.IsSameTopic(p.image, past.Topics[0].TopicID, spans[name].ID):
 			others = append(others, name)
 		}
 	}
@@ -182,7 +169,9 @@ func (p *restorePlanner) fitOffsets(ctx context.Context, spans map[string]outcom
 					"To read them, restore the topic"), fmt.Sprintf("%s on %s", o.Group, planrecord.PartitionOf(o)))
 		}
 	}
-	p.draft.Notes.AddFor(note.Blocker.Of("other-log").Says("%s", otherLog), slices.Compact(slices.Sorted(slices.Values(others)))...)
+	p.draft.Notes.AddFor(note.Blocker.Of("other-log").Says("The source has deleted, recreated or truncated these topics "+
+		"since, so the offsets would mean other records. Restore the topics with --replace, "+
+		"or choose the others with --topic"), slices.Compact(planrecord.Sorted(others))...)
 	return nil
 }
 
@@ -205,7 +194,5 @@ func (p *restorePlanner) warnOfRestoredMetadata(groups []status.RestoredGroup) {
 
 // requireGroups adds a blocker for each group whose offsets the user may not commit.
 func (p *restorePlanner) requireGroups(ctx context.Context, groups []string) error {
-	denied, err := p.kafka.DeniedGroups(ctx, groups)
-	p.draft.DenyGroups(acl.Read, denied)
-	return err
+	return p.decide(ctx, func(d *returnplan.Draft) { d.RequireGroups(acl.Read, groups) })
 }

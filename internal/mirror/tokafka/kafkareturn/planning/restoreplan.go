@@ -6,6 +6,7 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -25,7 +26,6 @@ import (
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/role/aclfence"
 	"tidemark/internal/mirror/status"
-	"tidemark/internal/mirror/tokafka/hanging"
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
 	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
 )
@@ -34,13 +34,11 @@ import (
 type restorePlanner struct {
 	*reader
 	draft    *returnplan.Draft
-	topics   []string // sorted
 	history  localstate.History
 	query    status.SourceRestoreRequest
 	to       *meta.ToSource
 	compared *outcome.Difference
 	proposed []string // the topics to replace instead
-	filter   *mirrorconfig.Filter
 	required []string // the commands that remove blockers, apart from grants
 	preview  status.SourceRestorePlan
 }
@@ -52,23 +50,21 @@ func (svc *Service) restorePlan(
 	if err != nil {
 		return nil, err
 	}
-	defer p.kafka.Close()
-	step := p.planRestoredTopics
+	defer p.close()
 	switch {
 	case q.ACLs:
-		step = p.planACLs
+		err = p.planACLs(ctx)
 	case len(q.Groups) > 0:
-		step = p.planOffsets
+		err = p.planOffsets(ctx)
 	case q.Finish:
-		step = p.planFinish
+		err = p.planFinish(ctx)
+	default:
+		err = p.planRestoredTopics(ctx)
 	}
-	err = step(ctx)
 	if err == nil {
-		var missing []returnplan.MissingAPI
-		missing, err = p.missingAPIs(ctx, returnplan.APIQuestion{Plan: *p.ret})
-		p.draft.CheckAPIs(missing)
+		err = p.decide(ctx, (*returnplan.Draft).CheckAPIs)
 	}
-	if errors.Is(err, mirrorconfig.ErrSpec) || errors.Is(err, status.ErrState) {
+	if isInvalid(err) {
 		return nil, err
 	} else if err != nil {
 		return nil, fmt.Errorf("mirror %s: cannot plan the restore: %w: %w", rec.Name, err, status.ErrState)
@@ -82,18 +78,40 @@ func (svc *Service) restorePlan(
 		p.ret.Plan = p.planID()
 	}
 	p.preview = DescribeRestore(rec.Name, p.ret)
-	missing, user := p.draft.Permissions, p.kafka.Config()
-	needed := grantCommands(missing.Needed, user, "")
-	p.preview.Grants = slices.Concat(needed, p.required, missing.Commands,
-		grantCommands(missing.Proving, user, "  # optional: lets the preview recognize exactly-once applications"))
 	p.draft.Notes.Add(note.After.Of("").For(p.ret.Notes...)...)
 	blockers, others := p.draft.Ranked()
 	p.preview.Difference = p.compared
 	p.preview.Proposed = p.proposed
-	p.preview.Findings = slices.Concat(blockers, others, p.fixes(blockers, needed, p.required))
+	p.draft.Permissions.Helpful = nil // staging shows whether there are transactions
+	p.preview.Grants, p.preview.Findings = p.grants(p.draft.Permissions, slices.Concat(blockers, others),
+		"recognize exactly-once applications", p.required...)
 	p.preview.Blockers, p.preview.Message = note.Messages(blockers), note.Messages(others)
 	countNewer(&p.preview)
 	return p, nil
+}
+
+// isInvalid reports whether an error says that a request cannot be served, however often it is repeated.
+func isInvalid(err error) bool {
+	return errors.Is(err, mirrorconfig.ErrSpec) || errors.Is(err, status.ErrState)
+}
+
+// require reads what the user may do with the selected topics, and blocks on the missing permissions.
+func (p *restorePlanner) require(ctx context.Context, operations ...acl.Operation) error {
+	err := p.readAccess(ctx, p.topics)
+	for _, name := range p.topics {
+		p.draft.Require(name, operations...)
+	}
+	return err
+}
+
+// decide takes a step of the draft, and starts it over until it has no open question.
+func (p *restorePlanner) decide(ctx context.Context, step func(*returnplan.Draft)) error {
+	draft, ret := *p.draft, *p.ret
+	return answerer{reader: p.reader}.decide(ctx, func() any {
+		*p.draft, *p.ret = draft, ret
+		step(p.draft)
+		return p.draft.Open
+	})
 }
 
 // blockIfRejected turns an error code from Kafka into a blocker.
@@ -119,46 +137,32 @@ func countNewer(plan *status.SourceRestorePlan) {
 	}
 }
 
-func (svc *Service) newRestorePlanner(rec *meta.MirrorRecord, q status.SourceRestoreRequest) (p *restorePlanner, err error) {
-	env := svc.env
-	image := env.Node.Image()
-	if !localstate.StoresSafeguards(image) {
-		return nil, fmt.Errorf("mirror %s: this needs feature level %d: %w; run `tidemark cluster upgrade`", rec.Name, meta.LevelHistory, status.ErrState)
-	}
-	if err := localstate.CheckFollows(image, rec.Name, nil, false); err != nil {
-		return nil, fmt.Errorf("%w: %w; restore a copy here, without --to-source", err, status.ErrState)
-	}
-	if err := cmp.Or(host.NotReturning(rec), host.NotRestoring(rec), env.CheckProperties(q.AdminConfig),
-		svc.CheckAccepted(q.Accept)); err != nil {
+func (svc *Service) newRestorePlanner(rec *meta.MirrorRecord, q status.SourceRestoreRequest) (*restorePlanner, error) {
+	if err := svc.checkRestore(rec, q); err != nil {
 		return nil, err
-	}
-	first := meta.ReturnRestoring
-	if q.Prefix != "" || len(q.Replace) > 0 {
-		first = meta.RestoreStaging
 	}
 	to := &meta.ToSource{
 		Request: Fingerprint(q), Replace: len(q.Replace) > 0, Unfinished: writeback.Unfinished(rec.SourceRestore),
+		Archive: q.Archive, AcceptHoles: q.AcceptHoles,
 	}
-	to.Archive, to.AcceptHoles = q.Archive, q.AcceptHoles
-	if (q.Archive != "" || q.AcceptHoles) && localstate.FeatureLevel(env) < meta.LevelLongRunning {
-		return nil,
-			fmt.Errorf("with --to-source, --archive and --accept-holes need feature level %d: %w; run `tidemark cluster upgrade`",
-				meta.LevelLongRunning, status.ErrState)
-	}
-	to.ListsEntries = to.Replace && image.FeatureLevel(meta.FeatureMetadata) >= meta.LevelLongRunning
+	to.ListsEntries = to.Replace && localstate.FeatureLevel(svc.env) >= meta.LevelLongRunning
 	if last := rec.SourceRestore; last != nil && last.ClusterID == rec.SourceClusterID {
 		to.Replaced = last.ToSource.Replaced
 	}
-	filter, err := mirrorconfig.NewFilter(rec)
+	ret := &meta.Return{
+		Phase: meta.ReturnRestoring, ClusterID: rec.SourceClusterID, Bootstrap: rec.Bootstrap, ClientConfig: q.AdminConfig,
+		Accepted: q.Accept, Undo: meta.UndoPossible, ToSource: to,
+		ID: svc.env.IDs.Fresh(), Restore: host.RestoreOf(svc.env.Node.Image()),
+	}
+	if q.Prefix != "" || to.Replace {
+		ret.Phase = meta.RestoreStaging
+	}
+	reader, err := svc.connect(rec, ret)
 	if err != nil {
 		return nil, err
 	}
-	ret := &meta.Return{ID: env.IDs.Fresh(), Phase: first, Restore: host.RestoreOf(image), ClusterID: rec.SourceClusterID,
-		Bootstrap: rec.Bootstrap, ClientConfig: q.AdminConfig, Accepted: q.Accept, Undo: meta.UndoPossible, ToSource: to}
-	draft := &returnplan.Draft{Mirror: rec.Name, Level: localstate.FeatureLevel(env), Kafka: &returnplan.Kafka{}, Return: ret}
-	p = &restorePlanner{draft: draft, filter: filter, history: svc.history, query: q, to: to}
-	p.reader, err = svc.connect(rec, ret, draft.Kafka)
-	return p, err
+	draft := &returnplan.Draft{Facts: reader.facts, Return: ret}
+	return &restorePlanner{reader: reader, draft: draft, history: svc.history, query: q, to: to}, nil
 }
 
 // planID identifies what a restore does to the source. It covers the previous restore, so that
@@ -236,10 +240,13 @@ func (p *restorePlanner) planRestoredTopics(ctx context.Context) error {
 		return err
 	}
 	p.to.At, p.to.Staging = past.At, staging
-	if past.Archived && p.to.Replace {
-		if err := p.checkArchived(past); err != nil {
-			return err
-		}
+	isArchived := past.Archived && p.to.Replace
+	if isArchived && past.NotOfSource != "" {
+		return fmt.Errorf("the archive's state at %s cannot replace topics at the source, because %s: %w; "+
+			"restore it under a --prefix instead", status.TimeText(past.At), past.NotOfSource, status.ErrState)
+	}
+	if err := checkLevel(p.env, isArchived, meta.LevelCheckedPlans, "--replace from the archive needs"); err != nil {
+		return err
 	}
 	p.draft.Notes.Add(note.Cover(past.Findings, note.Warning, past.Warnings...)...)
 	var originals []string
@@ -249,7 +256,7 @@ func (p *restorePlanner) planRestoredTopics(ctx context.Context) error {
 			return fmt.Errorf("%w: %w", mirrorconfig.ErrSpec, err)
 		}
 		localstate.PlacePast(&planned, t)
-		planned.Past.Archived = past.Archived && p.to.Replace
+		planned.Past.Archived = isArchived
 		p.ret.Topics, p.topics, originals = append(p.ret.Topics, planned), append(p.topics, planned.Name), append(originals, t.Of)
 	}
 	if len(p.topics) == 0 {
@@ -261,10 +268,15 @@ func (p *restorePlanner) planRestoredTopics(ctx context.Context) error {
 	if err := localstate.CheckFollows(p.image, p.rec.Name, p.ret.Topics, p.to.Replace); err != nil {
 		return fmt.Errorf("%w: %w", err, status.ErrState)
 	}
-	if err := p.readAccess(ctx, slices.Compact(slices.Sorted(slices.Values(slices.Concat(p.topics, originals))))); err != nil {
+	if err := p.readAccess(ctx, slices.Compact(planrecord.Sorted(slices.Concat(p.topics, originals)))); err != nil {
 		return err
 	}
-	p.checkTopicAccess()
+	for _, t := range p.ret.Topics {
+		p.draft.Require(t.Name, acl.Read, acl.Write, acl.DescribeConfigs, acl.AlterConfigs)
+		if p.to.Replace || t.Pads() {
+			p.draft.Require(t.Name, acl.Delete)
+		}
+	}
 	if p.draft.IsBlocked() {
 		return p.anticipateRestoreGrants(ctx, past)
 	}
@@ -283,18 +295,6 @@ func (p *restorePlanner) planRestoredTopics(ctx context.Context) error {
 	return p.planCopy(ctx, past)
 }
 
-// checkArchived rejects an archived state that must not replace topics at the source.
-func (p *restorePlanner) checkArchived(past status.Restore) error {
-	if past.NotOfSource != "" {
-		return fmt.Errorf("the archive's state at %s cannot replace topics at the source, because %s: %w; restore it under a --prefix instead",
-			status.TimeText(past.At), past.NotOfSource, status.ErrState)
-	}
-	if p.level() < meta.LevelCheckedPlans {
-		return fmt.Errorf("--replace from the archive needs feature level %d: %w; run `tidemark cluster upgrade`", meta.LevelCheckedPlans, status.ErrState)
-	}
-	return nil
-}
-
 // planCopy plans topics whose names are free or may be taken.
 func (p *restorePlanner) planCopy(ctx context.Context, past status.Restore) error {
 	before, err := kafkastate.Read(ctx, p.kafka, kafkastate.Scope{
@@ -310,7 +310,9 @@ func (p *restorePlanner) planCopy(ctx context.Context, past status.Restore) erro
 			return err
 		}
 	}
-	err = cmp.Or(p.planMarkers(ctx), p.planRestoredGroups(ctx, past.Groups, before.Groups), p.planReplacement(ctx))
+	planMarkers := func(d *returnplan.Draft) { d.PlanRestoredMarkers(p.query.KeepBrokerSettings) }
+	err = cmp.Or(p.readClusterAccess(ctx), p.readMarkerAccess(ctx), p.decide(ctx, planMarkers),
+		p.planRestoredGroups(ctx, past.Groups, before.Groups), p.planReplacement(ctx))
 	if err != nil {
 		return err
 	}
@@ -319,27 +321,16 @@ func (p *restorePlanner) planCopy(ctx context.Context, past status.Restore) erro
 	p.warnOfRestoredMetadata(past.Groups)
 	facts := p.relateLogs(past, before)
 	facts.Splits, err = p.planApplications(ctx, before.Groups)
+	if err == nil {
+		err = p.addOlderAtStandby(ctx, facts)
+	}
 	if err != nil {
 		return err
 	}
-	var sizes []int64
-	for _, log := range facts.Logs {
-		sizes = append(sizes, log.Bytes)
-	}
-	took := p.took()
-	link, err := p.measureLink(ctx, returnplan.LinkFor(sizes))
-	if err != nil {
-		return err
-	}
-	returnplan.NewTimer(p.draft, link, p.nodes(), took).Restore(&facts)
-	if err := p.addOlderAtStandby(ctx, facts); err != nil {
-		return err
-	}
-	if question := p.draft.CheckReplacement(); question != nil {
-		var rehearsal returnplan.Rehearsal
-		rehearsal, err = p.rehearse(ctx, *question)
-		p.draft.ExplainRehearsal(rehearsal)
-	}
+	err = p.decide(ctx, func(d *returnplan.Draft) {
+		d.TimeRestore(&facts)
+		d.CheckReplacement()
+	})
 	p.compared = p.draft.Difference(before.State, p.to.Offsets, facts)
 	p.draft.WarnOfHiddenGroups(stateOf(before, p.topics))
 	if slices.ContainsFunc(p.ret.Topics, func(t meta.ReturnTopic) bool { return len(t.Past.Final) > 0 }) {
@@ -362,8 +353,7 @@ func (p *restorePlanner) affects(groups []status.RestoredGroup) func(string) boo
 // relateLogs says which records the restored topics share with the present ones, and which the source had deleted.
 func (p *restorePlanner) relateLogs(past status.Restore, before kafkastate.Snapshot) outcome.Facts {
 	facts := outcome.Facts{Logs: map[types.TopicPartition]outcome.Log{}, CopyOf: map[string]string{}}
-	settings := p.settings()
-	keepsLonger := topicconfig.Policy{Node: p.env.Config, Mirror: settings}.KeepsHistory()
+	keepsLonger := topicconfig.Policy{Node: p.env.Config, Mirror: p.settings}.KeepsHistory()
 	for i, t := range p.ret.Topics {
 		at := before.Topics[t.Name]
 		same := !at.ID.IsZero() && localstate.IsSameTopic(p.image, t.Past.OfID, at.ID)
@@ -394,41 +384,6 @@ func (p *restorePlanner) relateLogs(past status.Restore, before kafkastate.Snaps
 		}
 	}
 	return facts
-}
-
-func (p *restorePlanner) checkTopicAccess() {
-	for _, t := range p.ret.Topics {
-		p.draft.Require(t.Name, acl.Read, acl.Write, acl.DescribeConfigs, acl.AlterConfigs)
-		if p.to.Replace || t.Pads() {
-			p.draft.Require(t.Name, acl.Delete)
-		}
-	}
-}
-
-// planMarkers decides how markers would be written. Staging shows whether any are needed.
-func (p *restorePlanner) planMarkers(ctx context.Context) (err error) {
-	if p.view.Tidemark { // it accepts transactional records only through its coordinators
-		return nil
-	}
-	if p.ret.Markers, err = p.kafka.MayAppendMarkers(ctx, p.topics[0]); err != nil {
-		return err
-	}
-	if !p.ret.KeepsOffsets() { // only an abort would write any
-		return nil
-	}
-	if !p.ret.Markers {
-		p.draft.Notes.Add(note.Detail.Of("slow-gaps").Says("%s", p.draft.WhyGapsAreSlow()))
-	}
-	verification, err := p.verification(ctx, !p.query.KeepBrokerSettings)
-	obstacle := p.draft.PlanDirect(verification, p.query.KeepBrokerSettings)
-	if obstacle != "" {
-		p.draft.Notes.Add(returnplan.NoteCoordinated.Explains("Any transactions are replayed through Kafka's coordinators, "+
-			"which is slower, and an election there can make the copy start over. The reason is that %s.", obstacle))
-	} else if len(p.ret.Settings) > 0 {
-		p.draft.Notes.Add(returnplan.NoteVerification.Explains("If the records have transactions, %s is turned off on ALL Kafka "+
-			"brokers during the copy. --keep-broker-settings avoids this.", p.ret.Settings[0].Key))
-	}
-	return err
 }
 
 // planReplacement checks that nobody writes to the topics that are deleted.
@@ -467,12 +422,13 @@ func (p *restorePlanner) blockOnHanging(ctx context.Context) error {
 	if err != nil || p.view.Tidemark {
 		return err
 	}
-	open, err := p.findOpen(ctx, slices.DeleteFunc(slices.Clone(p.topics), func(name string) bool { return !unstable[name] }))
+	maps.DeleteFunc(unstable, func(_ string, isOpen bool) bool { return !isOpen })
+	open, err := p.listOpen(ctx, slices.Sorted(maps.Keys(unstable)))
 	for _, t := range open {
-		if t.Verdict == hanging.Hanging {
+		if !t.IsAlive && !t.IsUnproven {
 			p.draft.Notes.AddFor(note.Blocker.Of("hanging").Says("Transactions are hanging at the source, and no timeout ends them. "+
-				"Abort them with the listed commands, in"), t.TopicPartition.String())
-			p.required = append(p.required, hanging.AbortCommand(p.kafka.Config(), t.Identity()))
+				"Abort them with the listed commands, in"), fmt.Sprintf("%s-%d", t.Topic, t.Partition))
+			p.required = append(p.required, t.Command)
 		}
 	}
 	return err
@@ -533,7 +489,7 @@ func (p *restorePlanner) selectRenumbered() error {
 		p.draft.Notes.AddFor(note.Detail.Of("slow-abort").Says("After the deletion, --abort needs the time and the permissions for equal "+
 			"offsets to put back"), planrecord.Renumbered(p.ret)...)
 	}
-	return checkRenumber(p.env, p.query.Renumber)
+	return nil
 }
 
 func (p *restorePlanner) stopClients() note.Note {
@@ -548,7 +504,7 @@ func (p *restorePlanner) stopClients() note.Note {
 // usually enough.
 func (p *restorePlanner) anticipateRestoreGrants(ctx context.Context, past status.Restore) error {
 	for _, name := range p.topics {
-		if p.known.Access[name].Denied.Has(acl.Create) {
+		if p.facts.Kafka.Access[name].Denied.Has(acl.Create) {
 			p.draft.Permissions.Needed.Add(returnplan.OnTopic(name), acl.Create)
 		}
 	}

@@ -158,7 +158,7 @@ func (p restoredSettings) decideSettings(
 		}
 	}
 	slices.SortFunc(t.Past.Final, func(a, b meta.ReturnSetting) int { return strings.Compare(a.Key, b.Key) })
-	if len(overridden) > 0 && p.level() < meta.LevelCheckedPlans && len(p.ret.Notes) < findings.LinesShown {
+	if len(overridden) > 0 && p.facts.Level < meta.LevelCheckedPlans && len(p.ret.Notes) < findings.LinesShown {
 		p.ret.Notes = append(p.ret.Notes, fmt.Sprintf("Topic %s keeps every record until you set %s at the source. --finish needs feature level %d at the time of the restore.",
 			t.Name, strings.Join(planrecord.Sorted(overridden), ", "), meta.LevelCheckedPlans))
 	}
@@ -208,12 +208,11 @@ func keepEverything(t outcome.Topic, unknown []string) map[string]string {
 func (p restoredSettings) sourceSettings(
 	past status.RestoredTopic, defaults, original map[string]string,
 ) (own map[string]string, unknown []string) {
-	mirror := p.settings()
-	policy := topicconfig.Policy{Node: p.env.Config, Mirror: mirror}
+	policy := topicconfig.Policy{Node: p.env.Config, Mirror: p.settings}
 	isCopied := func(key string) bool {
 		_, stored := past.Configs[key]
 		ownRetention := topicconfig.IsRetention(key) && (policy.Overrides(key, past.Configs, nil) || !stored && p.env.Config.SetsTopicDefault(key))
-		return !ownRetention && !slices.Contains(mirror.ConfigExclude, key)
+		return !ownRetention && !slices.Contains(p.settings.ConfigExclude, key)
 	}
 	own, copiedKeys := map[string]string{}, lifetimeKeys
 	if past.Source != nil {
@@ -247,13 +246,14 @@ func (p restoredSettings) sourceSettings(
 // isOriginal reports whether the source still has the topic of the chosen time.
 func (p restoredSettings) isOriginal(past status.RestoredTopic) bool {
 	local, here := p.image.TopicByName(past.Of)
-	return here && p.known.Access[past.Of].Replicas > 0 && local.ID == past.TopicID && !localstate.IsOrphaned(p.image, local.ID)
+	isAtSource := p.facts.Kafka.Access[past.Of].Replicas > 0
+	return here && isAtSource && local.ID == past.TopicID && !localstate.IsOrphaned(p.image, local.ID)
 }
 
 // restoredReplicas returns the original's replication factor. A recreated topic may have got
 // the default by accident, so it counts only as a minimum.
 func (p restoredSettings) restoredReplicas(past status.RestoredTopic, byDefault int16) int16 {
-	present := p.known.Access[past.Of].Replicas
+	present := p.facts.Kafka.Access[past.Of].Replicas
 	local, here := p.image.TopicByName(past.Of)
 	switch {
 	case p.query.ReplicationFactor > 0:

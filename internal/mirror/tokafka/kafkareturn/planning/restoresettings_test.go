@@ -18,7 +18,7 @@ func TestATopicWithAnUnknownPolicyKeepsEveryRecord(t *testing.T) {
 	node.Mirror.ConfigExclude = []string{writeback.CleanupPolicy}
 	p := restoredSettings{to: &meta.ToSource{}, draft: &returnplan.Draft{}, reader: &reader{
 		env: &host.Env{Options: host.Options{Config: node}}, image: meta.Empty("c"), rec: &meta.MirrorRecord{},
-		ret: &meta.Return{},
+		ret: &meta.Return{}, settings: &node.Mirror, facts: &returnplan.Facts{},
 	}}
 	topic := &meta.ReturnTopic{Name: "t", Past: &meta.PastTopic{}}
 	defaults := map[string]string{writeback.CleanupPolicy: "delete", writeback.RetentionMs: "604800000", writeback.RetentionBytes: "1000"}

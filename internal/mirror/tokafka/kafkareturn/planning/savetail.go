@@ -8,7 +8,6 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/writeback"
-	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
 )
@@ -20,7 +19,7 @@ func (svc *Service) SaveTail(ctx context.Context, rec *meta.MirrorRecord, r stat
 	if err != nil {
 		return out, err
 	}
-	defer g.kafka.Close()
+	defer g.close()
 	kind := tasks.SaveTail
 	if r.DryRun {
 		kind = tasks.Survey
@@ -28,7 +27,7 @@ func (svc *Service) SaveTail(ctx context.Context, rec *meta.MirrorRecord, r stat
 	var found tasks.Report
 	err = g.readView(ctx, g.topics)
 	if err == nil {
-		found, err = g.dispatch(ctx, tasks.Task{Kind: kind, Parts: g.partsOf(g.topics)})
+		found, err = g.dispatch(ctx, tasks.Task{Kind: kind, Parts: g.partsOf(g.topics...)})
 	}
 	if err != nil {
 		return out, fmt.Errorf("mirror %s: %w", rec.Name, err)
@@ -53,11 +52,11 @@ func (svc *Service) SaveTail(ctx context.Context, rec *meta.MirrorRecord, r stat
 	if !r.DryRun {
 		out.Message = append(out.Message, g.saveOnFollowers(ctx, found)...)
 	}
-	others, err := g.neverMirrored(ctx)
+	md, err := g.kafka.Metadata(ctx, nil)
 	if err != nil {
 		return out, fmt.Errorf("mirror %s: %w", rec.Name, err)
 	}
-	if len(others) > 0 && len(r.Topics) == 0 {
+	if others := g.filter.NeverMirrored(g.image, rec, md); len(others) > 0 && len(r.Topics) == 0 {
 		out.Message = append(out.Message, status.NeverMirroredText(others)+" Only partitions that exist here are covered.")
 	}
 	if len(undecided) > 0 {
@@ -92,16 +91,4 @@ func (g *gatherer) saveOnFollowers(ctx context.Context, found tasks.Report) []st
 		return []string{"Replicas that are down or out of sync have no copy of the unmirrored records of " + phrase.Names(missed) + "."}
 	}
 	return nil
-}
-
-func (g *gatherer) neverMirrored(ctx context.Context) ([]string, error) {
-	filter, err := mirrorconfig.NewFilter(g.rec)
-	if err != nil {
-		return nil, err
-	}
-	md, err := g.kafka.Metadata(ctx, nil)
-	if err != nil {
-		return nil, err
-	}
-	return filter.NeverMirrored(g.image, g.rec, md), nil
 }

@@ -20,42 +20,36 @@ import (
 )
 
 // listed reads a list as one user, or else as another.
-func listed[T any](
-	ctx context.Context, first, second source.Writer, read func(context.Context, source.Writer) ([]T, error),
-) returnplan.Listing[T] {
-	items, err := read(ctx, first)
+func listed[T any](first, second source.Writer, read func(source.Writer) ([]T, error)) returnplan.Listing[T] {
+	items, err := read(first)
 	list := returnplan.Listing[T]{Items: items, Failure: failureOf(err)}
 	if err != nil && source.CodeOf(err) != errcode.SecurityDisabled {
-		list.Items, err = read(ctx, second)
+		list.Items, err = read(second)
 		list.Unread = err != nil
 	}
 	return list
 }
 
 // readSecurity reads the ACLs, quotas and users of both clusters.
-func (g *gatherer) readSecurity(ctx context.Context, mirror source.Writer) error {
-	filter, err := g.aclFilter()
-	if err != nil {
-		return err
-	}
+func (g *gatherer) readSecurity(ctx context.Context) error {
 	var fence *meta.SourceFence // the return removes it, so its grants protect nobody
-	if g.isSource() {
+	if g.facts.IsSource() {
 		fence = g.rec.SourceFence
 	}
 	security, changes := &g.facts.Security, &g.facts.Changes
 	for e := range g.image.ACLs().All() {
 		b := e.Record.Binding()
 		security.ACLs = append(security.ACLs, returnplan.ACL{
-			Binding: b, IsExcluded: !filter.Copies(b), IsForeign: !localstate.BelongsTo(g.image, g.rec, e.Record.Mirror),
+			Binding: b, IsExcluded: !g.aclFilter.Copies(b), IsForeign: !localstate.BelongsTo(g.image, g.rec, e.Record.Mirror),
 			IsOfFence: len(aclfence.Without([]source.ACL{aclfence.SourceACL(b)}, fence)) == 0,
 		})
 	}
 	changes.ACLs = slices.DeleteFunc(slices.SortedFunc(slices.Values(g.rec.CurrentStay().ACLs), acl.Compare),
-		func(b acl.Binding) bool { return !filter.Copies(b) })
-	security.KafkaACLs = listed(ctx, g.kafka, mirror, func(ctx context.Context, kafka source.Writer) (list []returnplan.ACL, err error) {
+		func(b acl.Binding) bool { return !g.aclFilter.Copies(b) })
+	security.KafkaACLs = listed(g.kafka, g.mirror, func(kafka source.Writer) (list []returnplan.ACL, err error) {
 		present, err := kafkaaccess.ACLs(ctx, kafka, fence)
 		for _, b := range slices.SortedFunc(maps.Keys(present), acl.Compare) {
-			list = append(list, returnplan.ACL{Binding: b, IsExcluded: !filter.Copies(b)})
+			list = append(list, returnplan.ACL{Binding: b, IsExcluded: !g.aclFilter.Copies(b)})
 		}
 		return list, err
 	})
@@ -64,8 +58,10 @@ func (g *gatherer) readSecurity(ctx context.Context, mirror source.Writer) error
 		_, isSet := settings[returnplan.AllowEveryone] // Kafka hides the value
 		security.MayAllowEveryone = isSet || err != nil
 	}
-	g.readQuotas(ctx, mirror)
-	security.Users = listed(ctx, mirror, g.kafka, g.compareUsers)
+	g.readQuotas(ctx)
+	security.Users = listed(g.mirror, g.kafka, func(kafka source.Writer) ([]status.Difference, error) {
+		return g.compareUsers(ctx, kafka)
+	})
 	return ctx.Err()
 }
 
@@ -76,7 +72,7 @@ func quotaList(values map[meta.QuotaKey]string) (list []returnplan.Quota) {
 	return list
 }
 
-func (g *gatherer) readQuotas(ctx context.Context, mirror source.Writer) {
+func (g *gatherer) readQuotas(ctx context.Context) {
 	here, changed := map[meta.QuotaKey]string{}, map[meta.QuotaKey]string{}
 	for e := range g.image.EntityConfigs() {
 		if e.ID.Group != "" || !localstate.BelongsTo(g.image, g.rec, e.Record.Mirror) {
@@ -94,7 +90,7 @@ func (g *gatherer) readQuotas(ctx context.Context, mirror source.Writer) {
 	if len(here)+len(changed) == 0 {
 		return
 	}
-	g.facts.Security.KafkaQuotas = listed(ctx, g.kafka, mirror, func(ctx context.Context, kafka source.Writer) ([]returnplan.Quota, error) {
+	g.facts.Security.KafkaQuotas = listed(g.kafka, g.mirror, func(kafka source.Writer) ([]returnplan.Quota, error) {
 		present, err := kafkaaccess.Quotas(ctx, kafka)
 		return quotaList(present), err
 	})
@@ -123,7 +119,7 @@ func (g *gatherer) compareUsers(ctx context.Context, kafka source.Writer) ([]sta
 		here[e.ID.User] = true
 		needed := len(enabled) == 0 || enabled[e.ID.Mechanism]
 		if atKafka[e.ID.User] { // at the old cluster, it works as before
-			needed = enabled[e.ID.Mechanism] && !g.isSource()
+			needed = enabled[e.ID.Mechanism] && !g.facts.IsSource()
 		}
 		if needed && !credentials[e.ID] {
 			missing[e.ID.User] = append(missing[e.ID.User], e.ID.Mechanism)
@@ -163,7 +159,7 @@ func enabledMechanisms(ctx context.Context, kafka source.Writer) map[string]bool
 // namedUsers returns the users whom the permissions and quotas here name, if Kafka is a new cluster.
 // The return's own users are left out, because they have connected to it.
 func (g *gatherer) namedUsers() (names []string) {
-	if g.isSource() {
+	if g.facts.IsSource() {
 		return nil
 	}
 	for _, a := range g.facts.Security.ACLs {
@@ -176,7 +172,7 @@ func (g *gatherer) namedUsers() (names []string) {
 			names = append(names, name)
 		}
 	}
-	known := []string{acl.Everyone, "User:ANONYMOUS", g.known.User.Principal, g.facts.Mirror.User.Principal}
+	known := []string{acl.Everyone, "User:ANONYMOUS", g.facts.Kafka.User.Principal, g.facts.Mirror.User.Principal}
 	return slices.DeleteFunc(names, func(name string) bool { return slices.Contains(known, "User:"+name) })
 }
 

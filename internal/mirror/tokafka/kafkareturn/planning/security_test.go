@@ -6,7 +6,6 @@ import (
 	"tidemark/internal/core/acl"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/mirror/role/aclfence"
-	"tidemark/internal/mirror/status"
 	"tidemark/internal/protocol/source"
 	"tidemark/internal/testkit/mirrortest"
 )
@@ -24,11 +23,12 @@ func TestTheFencesGrantsAreNotCountedAsKafkas(t *testing.T) {
 	rec.SourceFence = &meta.SourceFence{ID: "f", Denied: []string{"t"}, Open: []string{"t"}}
 	check(t, kafka.CreateACLs(t.Context(), []source.ACL{aclfence.SourceACL(likeTheFence),
 		aclfence.SourceACL(mirrortest.ACL("t", acl.Everyone, acl.Write, acl.Deny))}))
-	g, err := (&Service{env: env}).connectGatherer(rec, rec.Return, status.ReturnRequest{})
+	r, err := (&Service{env: env}).connect(rec, rec.Return)
 	check(t, err)
-	defer g.kafka.Close()
+	defer r.close()
+	g := &gatherer{reader: r}
 	check(t, g.readView(t.Context(), []string{}))
-	check(t, g.readSecurity(t.Context(), kafka))
+	check(t, g.readSecurity(t.Context()))
 
 	security := g.facts.Security
 	if len(security.KafkaACLs.Items) > 0 || security.KafkaACLs.Failure != nil || len(security.ACLs) != 2 {

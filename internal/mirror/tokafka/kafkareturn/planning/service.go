@@ -89,11 +89,11 @@ func (svc *Service) plan(
 	if err != nil {
 		return nil, err
 	}
-	defer g.kafka.Close()
+	defer g.close()
 	err = g.gather(ctx)
 	for again := true; again && err == nil; {
 		var result returnplan.Result
-		result, err = g.decide(ctx, func() returnplan.Result { return returnplan.Plan(g.facts, r) })
+		result, err = g.plan(ctx, func() returnplan.Result { return returnplan.Plan(g.facts, r) })
 		series = append(series, result)
 		isChosen := r.Plan != "" && r.Plan == series[0].Preview.Plan
 		r, again = result.Improved()
@@ -137,16 +137,17 @@ func (svc *Service) PreviewResume(
 	if len(r.AdminConfig) > 0 {
 		ret.ClientConfig = r.AdminConfig
 	}
-	g, err := svc.connectGatherer(rec, &ret, r)
+	reader, err := svc.connect(rec, &ret)
 	if err != nil {
 		return shown, err
 	}
-	defer g.kafka.Close()
+	defer reader.close()
+	g := &gatherer{reader: reader, hook: svc.hook}
 	g.topics = planrecord.NamesOf(ret.Topics)
 	var result returnplan.Result
 	err = inOrder(ctx, g.findGroups, g.readClients)
 	if err == nil {
-		result, err = g.decide(ctx, func() returnplan.Result { return returnplan.Resume(g.facts, r, &ret, shown) })
+		result, err = g.plan(ctx, func() returnplan.Result { return returnplan.Resume(g.facts, r, &ret, shown) })
 	}
 	if err != nil {
 		return shown, fmt.Errorf("mirror %s: cannot plan the move of the clients: %w: %w", rec.Name, err, status.ErrState)

@@ -16,6 +16,7 @@ import (
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/follow/inherit"
 	"tidemark/internal/mirror/follow/topicconfig"
+	"tidemark/internal/mirror/status"
 	"tidemark/internal/mirror/tokafka/kafkaadmin"
 	"tidemark/internal/protocol/source"
 )
@@ -26,9 +27,7 @@ var lifetimeKeys = []string{writeback.CleanupPolicy, writeback.RetentionMs, writ
 // targets works out the settings that returned topics are to have at Kafka. That takes this node's configuration.
 type targets struct {
 	*reader
-	early bool
-	// replicas is the requested replication factor of new topics, or 0.
-	replicas int16
+	request status.ReturnRequest
 	// present has the settings of Kafka's topics, and defaults those of its brokers if it shows them.
 	present  map[string]source.TopicConfigs
 	defaults map[string]string
@@ -75,7 +74,7 @@ func (tg *targets) find(ctx context.Context, t *returnplan.Topic, rebuild bool) 
 		if source.CodeOf(err) == errcode.TopicAlreadyExists {
 			err = nil
 		}
-		target.Replicas = tg.known.Access[t.Name].Replicas
+		target.Replicas = tg.facts.Kafka.Access[t.Name].Replicas
 		if !t.WasMirrored { // a client may have created it with the default
 			target.Replicas = max(target.Replicas, min(t.Original.Replicas, int16(len(tg.view.Brokers))))
 		}
@@ -95,7 +94,7 @@ func originalOf(local *meta.Topic) meta.OriginalTopic {
 
 // defaultsFor returns the configs and replication factor that a new topic would get.
 func (tg *targets) defaultsFor(ctx context.Context, local *meta.Topic) (source.TopicDefaults, error) {
-	chosen, original := tg.replicas, originalOf(local).Replicas
+	chosen, original := tg.request.ReplicationFactor, originalOf(local).Replicas
 	fresh := source.NewTopic{Name: local.Record.Name, Partitions: local.Record.Partitions, Replicas: cmp.Or(chosen, -1)}
 	d, err := tg.validateCreation(ctx, fresh)
 	if err == nil && len(d.Configs) == 0 {
@@ -135,10 +134,10 @@ func (tg *targets) finalConfigs(
 ) (c writeback.Configs, unknown []string) {
 	own := local.Record.Configs
 	creates, mirrored := tg.view.Topics[t.Name] == nil, t.WasMirrored
-	mirror := tg.settings()
-	policy := topicconfig.Policy{Node: tg.env.Config, Mirror: mirror, Defaults: inherit.DefaultsOf(tg.image, tg.rec.SourceClusterID)}
+	policy := topicconfig.Policy{Node: tg.env.Config, Mirror: tg.settings}
+	policy.Defaults = inherit.DefaultsOf(tg.image, tg.rec.SourceClusterID)
 	wanted := tg.valuesToCarry(own, at, mirrored)
-	stays := slices.Clone(mirror.ConfigExclude)
+	stays := slices.Clone(tg.settings.ConfigExclude)
 	maps.DeleteFunc(wanted, func(key, _ string) bool {
 		return slices.Contains(stays, key) && !(creates && slices.Contains(lifetimeKeys, key))
 	})
@@ -166,10 +165,10 @@ func (tg *targets) finalConfigs(
 		}
 	}
 	if replicas > 0 && !mirrored {
-		addOriginalSettings(local, wanted, mirror.ConfigExclude, replicas)
+		addOriginalSettings(local, wanted, tg.settings.ConfigExclude, replicas)
 	}
 	c = writeback.Configs{Set: at.Set, Inherited: at.Inherited, Wanted: wanted, Recreated: replicas > 0}
-	if creates && tg.isSource() && t.Promotions > 0 { // Kafka had a topic of this name
+	if creates && tg.facts.IsSource() && t.Promotions > 0 { // Kafka had a topic of this name
 		c.Stale = slices.AppendSeq(slices.Collect(maps.Keys(own)), maps.Keys(originalOf(local).Configs))
 	}
 	for key, value := range own { // the mirror would not have stored these, so somebody has set them
@@ -195,7 +194,7 @@ func (tg *targets) finalConfigs(
 // the ones that decide what it keeps, that were changed at run time, or that come from another Kafka.
 func (tg *targets) valuesToCarry(own map[string]string, at source.TopicConfigs, mirrored bool) map[string]string {
 	values, here := map[string]string{}, tg.clusterConfig()
-	if !tg.early && tg.level() >= meta.LevelFaithful {
+	if !tg.facts.Early && tg.facts.Level >= meta.LevelFaithful {
 		values = here.DynamicTopicDefaults()
 		maps.DeleteFunc(values, func(key, _ string) bool { return !isCarriedDefault(key) })
 	}

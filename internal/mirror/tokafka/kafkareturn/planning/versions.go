@@ -2,7 +2,6 @@ package planning
 
 import (
 	"context"
-	"maps"
 	"slices"
 
 	"tidemark/internal/core/acl"
@@ -13,15 +12,15 @@ import (
 )
 
 // missingAPIs returns the requests that a finished plan needs, and that Kafka does not offer.
-func (r *reader) missingAPIs(ctx context.Context, q returnplan.APIQuestion) (list []returnplan.MissingAPI, err error) {
+func (r *reader) missingAPIs(ctx context.Context, q returnplan.APIQuestion) (map[string][]string, error) {
 	missing, err := r.kafka.MissingAPIs(ctx)
-	needed := r.capabilities(&q.Plan, q.Transacts, q.MovesGroups)
-	for _, c := range slices.Sorted(maps.Keys(missing)) {
-		if needed[c] {
-			list = append(list, returnplan.MissingAPI{Purpose: string(c) + avoidable[c], Names: missing[c]})
+	byPurpose := map[string][]string{}
+	for c, isNeeded := range r.capabilities(&q.Plan, q.Transacts, q.MovesGroups) {
+		if isNeeded && len(missing[c]) > 0 {
+			byPurpose[string(c)+avoidable[c]] = missing[c]
 		}
 	}
-	return list, err
+	return byPurpose, err
 }
 
 var avoidable = map[source.Capability]string{
