@@ -52,6 +52,8 @@ var narrower = map[string]string{
 	"storage/vault":        "storage/batch storage/log storage/vfs",
 	"storage/vfs":          "",
 
+	"mirror/tokafka/replay": "storage/batch storage/log storage/logread storage/vault",
+
 	// The checkers and the model of Kafka stay independent of the code that they check.
 	"mirror/tokafka/lossguard": "storage/batch",
 
@@ -64,14 +66,13 @@ var narrower = map[string]string{
 	"operator/browse":    "broker config mirror/status storage/log storage/logread telemetry",
 	"operator/declared":  "config mirror storage/vfs",
 	"operator/rebalance": "",
-	"operator/replay":    "storage/batch storage/vault",
 	"operator/truncate":  "mirror/status mirror/tokafka/logcopy storage/batch storage/stoppedkafka",
 	"operator/rollout":   "metastore/member",
 }
 
 // mirrorLayers orders the packages under internal/mirror by name: each may import only those of earlier layers.
 var mirrorLayers = [][]string{
-	{"inherit", "lossguard"},
+	{"inherit", "lossguard", "replay"},
 	{"mirrorconfig", "topicconfig", "inspect", "refetch", "offsetlog"},
 	{"expiry"},
 	{"status", "logcopy", "kafkaadmin", "hanging"},
@@ -116,14 +117,14 @@ var reserved = map[string][]string{
 		"internal/protocol/wire", "internal/protocol/source", "internal/broker/api",
 		"internal/broker/clients/redirect", "internal/broker/clients", "internal/broker/clients/handover",
 		"internal/broker/coordinator", "internal/broker/coordinator/transactions",
-		"internal/operator/compare", "internal/operator/replay", "internal/sim/cluster",
+		"internal/operator/compare", "internal/mirror/tokafka/replay", "internal/sim/cluster",
 		"internal/sim/mirrors",
 	},
 	"github.com/twmb/franz-go/pkg/kgo": {"internal/operator/cli/clustercmd", "internal/operator/cli/cmdenv",
-		"internal/operator/cli/admincmd", "internal/operator/cli/mirrorcmd", "internal/operator/replay",
+		"internal/operator/cli/admincmd", "internal/operator/cli/mirrorcmd", "internal/mirror/tokafka/replay",
 		"internal/operator/compare", "internal/operator/demo"},
 	"github.com/twmb/franz-go/pkg/kadm": {"internal/operator/rebalance", "internal/operator/cli/cmdenv",
-		"internal/operator/cli/admincmd", "internal/operator/cli/mirrorcmd", "internal/operator/replay",
+		"internal/operator/cli/admincmd", "internal/operator/cli/mirrorcmd", "internal/mirror/tokafka/replay",
 		"internal/operator/demo"},
 	"github.com/aws/aws-sdk-go-v2/service/s3": {"internal/storage/archive/store"},
 	"github.com/IBM/sarama":                   {},

@@ -15,7 +15,7 @@ import (
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
-	"tidemark/internal/operator/replay"
+	"tidemark/internal/mirror/tokafka/replay"
 	"tidemark/internal/storage/batch"
 	"tidemark/internal/storage/vault"
 	"tidemark/test/fixture/harness"

@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tidemark/internal/mirror/mirrorconfig"
-	"tidemark/internal/operator/replay"
+	"tidemark/internal/mirror/tokafka/replay"
 	"tidemark/test/fixture/harness"
 	"tidemark/test/fixture/must"
 )

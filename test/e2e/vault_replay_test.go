@@ -8,8 +8,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"tidemark/internal/mirror/tokafka/replay"
 	"tidemark/internal/operator/cli"
-	"tidemark/internal/operator/replay"
 	"tidemark/internal/storage/vault"
 	"tidemark/test/fixture/harness"
 	"tidemark/test/fixture/kclient"

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"tidemark/internal/mirror/status"
-	"tidemark/internal/operator/replay"
+	"tidemark/internal/mirror/tokafka/replay"
 	"tidemark/internal/storage/vault"
 	"tidemark/test/fixture/harness"
 	"tidemark/test/fixture/must"

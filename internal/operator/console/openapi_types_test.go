@@ -11,10 +11,10 @@ import (
 	"tidemark/internal/mirror/follow/refetch"
 	"tidemark/internal/mirror/role/preview"
 	"tidemark/internal/mirror/status"
+	"tidemark/internal/mirror/tokafka/replay"
 	"tidemark/internal/operator/browse"
 	"tidemark/internal/operator/convert"
 	"tidemark/internal/operator/convert/statetopics"
-	"tidemark/internal/operator/replay"
 	"tidemark/internal/storage/vault"
 )
 

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/tokafka/replay"
 	"tidemark/internal/operator/browse"
-	"tidemark/internal/operator/replay"
 	"tidemark/internal/storage/vault"
 )
 

@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"tidemark/internal/operator/replay"
+	"tidemark/internal/mirror/tokafka/replay"
 	"tidemark/internal/storage/batch"
 	"tidemark/internal/storage/vault"
 )

@@ -10,9 +10,9 @@ import (
 	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/status"
+	"tidemark/internal/mirror/tokafka/replay"
 	"tidemark/internal/operator/cli/cmdenv"
 	"tidemark/internal/operator/console"
-	"tidemark/internal/operator/replay"
 )
 
 type mirrorTransactionsCmd struct {

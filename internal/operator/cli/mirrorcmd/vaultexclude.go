@@ -6,8 +6,8 @@ import (
 	"os"
 
 	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/tokafka/replay"
 	"tidemark/internal/operator/cli/cmdenv"
-	"tidemark/internal/operator/replay"
 )
 
 // excludeFlags leave records out of a replay.

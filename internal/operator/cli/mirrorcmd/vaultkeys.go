@@ -16,8 +16,8 @@ import (
 	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/status"
+	"tidemark/internal/mirror/tokafka/replay"
 	"tidemark/internal/operator/cli/cmdenv"
-	"tidemark/internal/operator/replay"
 	"tidemark/internal/storage/log"
 	"tidemark/internal/storage/vault"
 )

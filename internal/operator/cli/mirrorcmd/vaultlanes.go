@@ -12,8 +12,8 @@ import (
 	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/status"
+	"tidemark/internal/mirror/tokafka/replay"
 	"tidemark/internal/operator/cli/cmdenv"
-	"tidemark/internal/operator/replay"
 )
 
 // replayPartitions replays several partitions at once, and each one's entries in order. A failure leaves out only the

@@ -15,8 +15,8 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/tokafka/replay"
 	"tidemark/internal/operator/cli/cmdenv"
-	"tidemark/internal/operator/replay"
 	"tidemark/internal/storage/batch"
 	"tidemark/internal/storage/vault"
 )

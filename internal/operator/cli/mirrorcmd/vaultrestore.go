@@ -11,8 +11,8 @@ import (
 	"tidemark/internal/core/phrase"
 	"tidemark/internal/mirror/report/situation"
 	"tidemark/internal/mirror/status"
+	"tidemark/internal/mirror/tokafka/replay"
 	"tidemark/internal/operator/cli/cmdenv"
-	"tidemark/internal/operator/replay"
 	"tidemark/internal/storage/vault"
 )
 
