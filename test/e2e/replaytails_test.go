@@ -1,6 +1,9 @@
 package e2e
 
 import (
+	"fmt"
+	"maps"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -37,11 +40,11 @@ func (o *outage) failOver() { o.op.run("mirror", "failover", "m", "--yes") }
 // returnAsRecommended returns the preview's text, and leaves the operator connected to the source.
 func (o *outage) returnAsRecommended() string {
 	preview, _, _ := o.op.try("mirror", "return", "m", "--dry-run")
-	_, plan, found := strings.Cut(preview, "--plan ")
-	if !found {
+	plans := printedPlan.FindAllStringSubmatch(preview, -1)
+	if len(plans) == 0 {
 		o.t.Fatalf("no plan in:\n%s", preview)
 	}
-	o.op.run("mirror", "return", "m", "--yes", "--plan", strings.Fields(plan)[0])
+	o.op.run("mirror", "return", "m", "--yes", "--plan", plans[len(plans)-1][1])
 	o.op.args = append(o.op.args[:2], "--bootstrap", o.src.Addr)
 	return preview
 }
@@ -500,8 +503,10 @@ func TestAReplayTakesOnlyTheTransactionsThatConsumedNothing(t *testing.T) {
 	o.listenerWithOwnSends()
 	readPairs(t, o.src, "out", 0) // waits for the last marker
 	preview := o.returnAsRecommended()
-	o.replay()
 	o.want(o.src, "a=0 b=tail c=tail")
+	o.replay() // it has nothing to add, and neither has a replay by id
+	id, _ := entryOf(t, o.op, "out", "SOURCE_TAIL")
+	o.op.run("vault", "replay", id, "--yes")
 	if got := strings.Join(readPairs(t, o.src, "out", 0), " "); got != "a=0 own-b=1 own-c=1" {
 		t.Errorf("the output has %s, after the preview:\n%s", got, preview)
 	}
@@ -513,8 +518,54 @@ func TestThePreviewCountsTheRecordsThatWouldFollowNewerOnes(t *testing.T) {
 	o.failOver()
 	writePairs(t, o.src, "t", "a=tail b=tail a=tail c=tail")
 	writePairs(t, o.standby, "t", "a=new c=new d=new")
-	if preview, _ := o.op.run("mirror", "return", "m", "--rebuild", "t", "--dry-run"); !strings.Contains(preview, "t (3)") {
-		t.Error(preview)
+	preview, _ := o.op.run("mirror", "return", "m", "--rebuild", "t", "--dry-run")
+	plans := printedPlan.FindAllStringSubmatch(preview, -1)
+	if !strings.Contains(preview, "t (3)") || len(plans) != 2 {
+		t.Fatal(preview)
+	}
+	result, _ := o.op.run("mirror", "return", "m", "--yes", "--plan", plans[0][1])
+	o.want(o.src, "a=0 a=new c=new d=new")
+	if !strings.Contains(result, "vault replay --return m") {
+		t.Errorf("the plan that keeps the order does not name what it leaves:\n%s", result)
+	}
+}
+
+func TestTheTailOfATopicThatKafkaHasRecreatedWithOnePartitionIsPlacedByItsKeys(t *testing.T) {
+	t.Parallel()
+	const partitions, keys = 5, 30
+	o := newOutage(t, nil, "a=0")
+	write := func(value string) {
+		producer := o.src.Client(t, kgo.RecordPartitioner(kgo.StickyKeyPartitioner(nil)))
+		for n := range keys {
+			record := &kgo.Record{Topic: "orders", Key: fmt.Append(nil, n), Value: []byte(value)}
+			must.NoError(t, producer.ProduceSync(harness.Context(t), record).FirstErr())
+			if value == "mirrored" {
+				awaitEnd(t, o.standby, "orders", record.Partition, record.Offset+1)
+			}
+		}
+	}
+	o.src.CreateTopic(t, "orders", partitions, map[string]string{"cleanup.policy": "compact"})
+	write("mirrored")
+	o.failOver()
+	removeAtSource(t, o.src, "orders")
+	o.src.CreateTopic(t, "orders", 1, nil)
+	write("tail")
+	o.returnAsRecommended()
+	o.replay()
+	reader, last := o.src.Client(t, kgo.ConsumeTopics("orders")), map[string]string{}
+	for read := 0; read < 2*keys; {
+		fetches := reader.PollFetches(harness.Context(t))
+		must.NoError(t, fetches.Err())
+		for r := range fetches.RecordsAll() {
+			read++
+			last[string(r.Key)] = string(r.Value)
+			if want := kgo.StickyKeyPartitioner(nil).ForTopic("").Partition(r, partitions); int(r.Partition) != want {
+				t.Errorf("key %s has %q in partition %d, want %d", r.Key, r.Value, r.Partition, want)
+			}
+		}
+	}
+	if slices.Contains(slices.Collect(maps.Values(last)), "mirrored") {
+		t.Errorf("the last values are %v", last)
 	}
 }
 

@@ -165,8 +165,6 @@ func TestAlertsThroughARoundTrip(t *testing.T) {
 	prom.await(takesLong, 5*time.Hour, "mirror")
 	prom.await(fired, 0, "alertname", "TidemarkHalted", "TidemarkRecordsOnlyAtSource", "TidemarkSplitBrain")
 
-	r.expect(0, "tidemark vault replay --return standby", "mirror", "status", "standby")
-	r.expect(0, "", "vault", "replay", "--return", "standby", "--bootstrap", r.kafka, "--yes")
 	r.expect(0, "No unmirrored record is left", "mirror", "return", "standby", "--status")
 	all := r.read(r.kafka, "clicks", "ledger")
 	for key, want := range map[string]int{"clicks-0 committed": 8, "ledger-1 committed": 5} {
@@ -199,8 +197,8 @@ func (r returnCase) followPreviews(kafka *cluster.Cluster, admin string) (plan, 
 				r.t.Fatalf("%s: %v\n%s", m[0], err, out)
 			}
 		}
-		if m := regexp.MustCompile(`--plan (\w+)`).FindStringSubmatch(said); m != nil {
-			return m[1], out + said
+		if all := regexp.MustCompile(`--plan (\w+)`).FindAllStringSubmatch(said, -1); all != nil {
+			return all[len(all)-1][1], out + said
 		}
 	}
 	r.t.Fatal("the printed commands did not unblock the return")

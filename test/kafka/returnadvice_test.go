@@ -91,11 +91,11 @@ func (r returnCase) exact() {
 	code, out, said := r.nodes[0].tidemark("mirror", "return", "standby", admin, "--yes")
 	requireOneScreen(r.t, out)
 	said += out
-	replay := printed(said, "vault replay")
-	if code != 0 || replay == nil || strings.Count(said, "tidemark vault replay") != 1 {
+	if code != 0 || strings.Contains(said, "tidemark vault replay") { // the aborted return has delivered the tails
 		r.t.Fatalf("the return: exit %d\n%s", code, said)
 	}
-	r.expect(0, "Do not replay the unmirrored records of "+ledger, append(replay, "--yes")...)
+	r.expect(0, "Do not replay the unmirrored records of "+ledger,
+		"vault", "replay", "--return", "standby", "--bootstrap", r.kafka, "--yes")
 	r.expect(0, "No unmirrored record is left to recover", "mirror", "return", "standby", "--status")
 	if _, out, said := r.nodes[0].tidemark("mirror", "status", "standby"); strings.Contains(out+said, "vault replay") {
 		r.t.Errorf("the status advises another replay:\n%s%s", out, said)

@@ -128,7 +128,9 @@ func TestEachScreenLeadsToTheNext(t *testing.T) {
 	if !strings.Contains(result, "restart these clients at Kafka: checkout.") {
 		t.Error("the result does not name the client")
 	}
-	s.paste(0, printed(result, "vault replay --return standby --bootstrap"), "--yes")
+	if !strings.Contains(result, "Delivered Kafka's unmirrored records") {
+		t.Error("the result does not name the delivered tail")
+	}
 	s.paste(0, printed(result, "vault replay --return standby --skipped"), "--yes")
 	s.paste(0, printed(result, "mirror wait"))
 

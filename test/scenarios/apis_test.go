@@ -68,5 +68,5 @@ var twinFeatures = []string{
 	"undo: bad records", "undo: deletion",
 	"return: recommended", "return: rebuild", "return: renumber", "return: new cluster",
 	"operator: truncated Kafka", awkwardTails, manySmallGaps, deletionUnderProducer,
-	streamsRan, listenerRan, lostPages, supervised, followedManual, abortedReturn, distantReturn,
+	streamsRan, listenerRan, lostPages, supervised, followedManual, abortedReturn, distantReturn, deliveredTail,
 }

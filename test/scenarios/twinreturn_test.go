@@ -20,6 +20,7 @@ const (
 
 	abortedReturn = "return: aborted and started again"
 	distantReturn = "return: to a distant Kafka, under writes"
+	deliveredTail = "return: delivered a tail"
 )
 
 // goBack returns to Kafka by the recommended plan, or in a mode that the operator has a reason to choose.
@@ -82,6 +83,9 @@ func (w *twinReturn) choose() {
 			w.chosen = append(w.chosen, "--"+w.mode, w.name(topic))
 		}
 	}
+	if w.mode == byRenumber { // the other topics' tails are left to the replay
+		w.chosen = append(w.chosen, "--deliver", w.name(w.busy))
+	}
 	if w.twin.allowed.Exempts(twin.RebuildForRetry, w.twin.retried != nil && w.mode != toNewCluster && !w.twin.truncated) {
 		w.chosen = append(w.chosen, "--rebuild", w.name(retriedTopic))
 	}
@@ -125,7 +129,9 @@ func (w *twinReturn) carryOut(preview string, before map[string]topicAtKafka) {
 	w.checkModes(before)
 	w.runPrinted("tidemark vault purge --replayed --yes") // too early, so it must find nothing that a replay needs
 	replays := out.allPrinted("vault replay")
-	if w.readsManual && w.twin.truncated {
+	delivered := strings.Contains(string(out.stdout)+string(out.stderr), "Delivered Kafka's unmirrored records")
+	w.coverIf(delivered, deliveredTail)
+	if w.readsManual && (w.twin.truncated || delivered) { // it must double nothing
 		const replay = "tidemark vault replay --return standby --bootstrap %s --command-config %s"
 		replays = append([]string{fmt.Sprintf(replay, w.source.addr, w.properties(admin))}, replays...)
 	}

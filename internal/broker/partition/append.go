@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"time"
 
 	"tidemark/internal/base/assert"
 	"tidemark/internal/base/clock"
@@ -20,6 +21,8 @@ import (
 type appendOp struct {
 	raw []byte
 	req api.AppendRequest
+	// check, if set, can reject the append in its turn on the shard.
+	check func() error
 
 	res     api.AppendResult
 	err     error
@@ -32,10 +35,29 @@ type appendOp struct {
 
 // Append implements api.Partition.
 func (p *Partition) Append(ctx context.Context, raw []byte, req api.AppendRequest) (api.AppendResult, error) {
+	return p.appendChecked(ctx, raw, req, nil)
+}
+
+const (
+	replayTimeout = 30 * time.Second
+	// replayVersion is the Produce version whose rules apply to replayed batches.
+	replayVersion = 9
+)
+
+// Replay implements hosted.Partition.
+func (p *Partition) Replay(ctx context.Context, raw []byte, epoch types.LeaderEpoch, check func() error) (types.Offset, error) {
+	req := api.AppendRequest{Acks: -1, Timeout: replayTimeout, LeaderEpoch: epoch, RequestVersion: replayVersion}
+	result, err := p.appendChecked(ctx, raw, req, check)
+	return result.BaseOffset, err
+}
+
+func (p *Partition) appendChecked(
+	ctx context.Context, raw []byte, req api.AppendRequest, check func() error,
+) (api.AppendResult, error) {
 	if err := p.serving.Load().mayAppend(p.tp, req); err != nil {
 		return api.AppendResult{}, err
 	}
-	op := &appendOp{raw: raw, req: req, reply: make(chan struct{}, 2)}
+	op := &appendOp{raw: raw, req: req, check: check, reply: make(chan struct{}, 2)}
 	if err := p.shard.sendOrRun(ctx, event{p: p, op: op}); err != nil {
 		return api.AppendResult{}, outcomeOf(err)
 	}
@@ -144,6 +166,12 @@ func (p *Partition) runAppend(op *appendOp) {
 	}
 	if s.fenced && p.stopsAtFence(op) {
 		return
+	}
+	if op.check != nil {
+		op.err = op.check()
+		if op.err != nil {
+			return
+		}
 	}
 	a := log.LeaderAppend{RefuseGaps: true}
 	if op.req.Origin == api.OriginCoordinator {

@@ -144,8 +144,8 @@ type SavedTail struct {
 	Compacted bool `json:"compacted,omitempty"`
 	// Divergence tells a replay which records at Kafka are newer. It is absent if that is unknown.
 	Divergence *meta.Divergence `json:"divergence,omitempty"`
-	// Repartitioned is set if the records were in a topic with another number of partitions than the restored one, so that
-	// a replay places them by their keys. It has the Divergence of each restored partition.
+	// Repartitioned is set if the records were in a topic with another number of partitions than the present one, so that
+	// a replay places them by their keys. It has the Divergence of each present partition.
 	Repartitioned []meta.Divergence `json:"repartitioned,omitempty"`
 	// ReturnEnd is the offset up to which the return has written the partition at Kafka.
 	ReturnEnd types.Offset `json:"returnEnd,omitempty"`

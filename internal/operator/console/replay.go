@@ -74,17 +74,21 @@ func (s *Server) replayHere(ctx context.Context, from entrySource, id string, re
 	if err != nil {
 		return replay.Result{}, vaultError(err)
 	}
-	log, err := browse.OpenReplayLog(s.node, types.TopicPartition{Topic: req.Topic, Partition: req.Partition})
+	partition, epoch, err := browse.WritableLeader(s.node, types.TopicPartition{Topic: req.Topic, Partition: req.Partition})
+	if err != nil {
+		return replay.Result{}, err
+	}
+	log, err := replay.LogOf(partition, epoch)
 	if err != nil {
 		return replay.Result{}, err
 	}
 	for _, done := range entry.Replays { // retention may have removed the evidence from the topic
-		if done.TopicID == log.TopicID() && done.Partition == req.Partition && !done.Partial {
+		if done.TopicID == partition.TopicID() && done.Partition == req.Partition && !done.Partial {
 			return replay.Result{Entry: id, Topic: req.Topic, Partition: req.Partition, DryRun: req.DryRun, Present: done.Records,
 				FirstOffset: types.NoOffset, LastOffset: types.NoOffset}, nil
 		}
 	}
-	topic, known := s.node.Image().Topic(log.TopicID())
+	topic, known := s.node.Image().Topic(partition.TopicID())
 	if !known {
 		return replay.Result{}, fmt.Errorf("topic %s is %w, because it has just been deleted", req.Topic, browse.ErrUnavailable)
 	}
@@ -93,6 +97,7 @@ func (s *Server) replayHere(ctx context.Context, from entrySource, id string, re
 		TopicID: topic.ID,
 		Settings: replay.Settings{
 			Compact: settings.Compact, DeleteRetention: settings.DeleteRetentionMs, LogAppendTime: settings.LogAppendTime,
+			MaxMessageBytes: int(settings.MaxMessageBytes),
 		},
 		Entry: entry, Local: log, Topic: req.Topic, Partition: req.Partition, OpenTransactions: req.OpenTransactions, DryRun: req.DryRun,
 		Open: func(ctx context.Context) (io.ReadCloser, error) { return from.VaultOpen(ctx, id) },
@@ -106,7 +111,8 @@ func (s *Server) replayHere(ctx context.Context, from entrySource, id string, re
 	if !result.IsLasting() {
 		return result, nil
 	}
-	done := vault.Replay{Topic: req.Topic, TopicID: log.TopicID(), Partition: req.Partition, Records: result.Replayed + result.Present, At: types.Millis(time.Now().UnixMilli())}
+	done := vault.Replay{Topic: req.Topic, TopicID: partition.TopicID(), Partition: req.Partition,
+		Records: result.Replayed + result.Present, At: types.Millis(time.Now().UnixMilli())}
 	if err := from.VaultReplayed(ctx, id, done); err != nil {
 		return result, fmt.Errorf("all records were written, but the vault could not record the replay: %w", err)
 	}

@@ -25,6 +25,9 @@ type Partition interface {
 	Log() *log.Log
 	// LeaderEpoch gives the epoch in which clients are served, or why they aren't.
 	LeaderEpoch() (types.LeaderEpoch, error)
+	// Replay appends a batch with acks=all in a leader epoch, and returns its base offset. check, unless nil, runs on the
+	// shard, so that no other write gets between it and the append. Its error prevents the append.
+	Replay(ctx context.Context, raw []byte, epoch types.LeaderEpoch, check func() error) (types.Offset, error)
 }
 
 // Owned is a partition in the hands of its shard, valid only inside Do.

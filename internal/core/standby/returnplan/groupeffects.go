@@ -47,6 +47,9 @@ func effectLines(effects []meta.GroupEffect, topics []returnapi.ReturnTopicPlan)
 // skipLine says what a topic's mode means for the records that a group skips.
 func skipLine(group string, skips int64, t returnapi.ReturnTopicPlan) string {
 	records := phrase.Count(skips, "record") + " of " + t.Topic
+	if t.Mode == meta.ModeRebuild && t.Deliver {
+		return fmt.Sprintf("Group %q skips %s at their old offsets, and reads them once they are delivered.", group, records)
+	}
 	if t.Mode == meta.ModeRebuild {
 		return fmt.Sprintf("Group %q skips %s, which the rebuild moves to the vault; %s.", group, records, afterRebuild[t.Replay])
 	}

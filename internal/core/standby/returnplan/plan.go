@@ -27,12 +27,15 @@ type Result struct {
 	*Draft
 	// Request is the one that was planned, with its lists sorted.
 	Request returnapi.ReturnRequest
+	// InOrder is the request of Preview.PlanInOrder, if there is one.
+	InOrder returnapi.ReturnRequest
 	// Preview lacks the commands that grant Permissions.
 	Preview returnapi.ReturnPlan
 
 	// toCarry has the kinds of changes that the plan leaves out.
-	toCarry  []string
-	estimate estimate
+	toCarry       []string
+	shouldDeliver bool
+	estimate      estimate
 }
 
 // planning is what the steps of one call share. They add to the draft and the preview, and pass on all else explicitly.
@@ -70,7 +73,7 @@ func Plan(f *Facts, r returnapi.ReturnRequest) Result {
 
 // Normalized returns a request with its lists sorted.
 func Normalized(r returnapi.ReturnRequest) returnapi.ReturnRequest {
-	for _, list := range []*[]string{&r.Topics, &r.Append, &r.Rebuild, &r.Renumber, &r.AllowExpiry, &r.Carry} {
+	for _, list := range []*[]string{&r.Topics, &r.Append, &r.Rebuild, &r.Renumber, &r.Deliver, &r.AllowExpiry, &r.Carry} {
 		*list = slices.Compact(planrecord.Sorted(*list))
 	}
 	return r
@@ -136,7 +139,11 @@ func (p *planning) result() Result {
 	p.shown.Blockers = note.Messages(blockers)
 	p.shown.Message = append(p.shown.Message, note.Messages(others)...)
 	p.shown.Findings = slices.Concat(blockers, others)
-	return Result{Draft: p.draft, Request: p.request, Preview: p.shown, toCarry: p.toCarry, estimate: p.estimate}
+	inOrder := offerInOrder(p)
+	return Result{
+		Draft: p.draft, Request: p.request, InOrder: inOrder, Preview: p.shown,
+		toCarry: p.toCarry, shouldDeliver: shouldDeliver(p), estimate: p.estimate,
+	}
 }
 
 // recordSteps keeps the preview's steps that the result repeats.

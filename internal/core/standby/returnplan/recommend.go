@@ -7,15 +7,19 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/note"
+	"tidemark/internal/core/standby/returnplan/planrecord"
 	"tidemark/internal/core/standby/returnplan/returnapi"
 )
 
-// Improved returns a request with the modes that the plan leaves open and the changes that it leaves out. If there are
-// none, it renumbers the topics that are too slow. It reports false if the plan needs nothing. Each improvement adds
-// options, so a series of them ends.
+// Improved returns a request with the modes that the plan leaves open, and the changes and tails that it leaves out. If
+// there are none, it renumbers the topics that are too slow. It reports false if the plan needs nothing. Each improvement
+// adds options, so a series of them ends.
 func (result Result) Improved() (returnapi.ReturnRequest, bool) {
 	r := result.Request
 	r.Carry = slices.Concat(r.Carry, result.toCarry)
+	if result.shouldDeliver && len(r.Deliver) == 0 {
+		r.Deliver = []string{planrecord.AllTopics}
+	}
 	for _, t := range result.Preview.Topics {
 		switch t.Recommended {
 		case meta.ModeRebuild:
@@ -26,7 +30,7 @@ func (result Result) Improved() (returnapi.ReturnRequest, bool) {
 	}
 	options := func(r returnapi.ReturnRequest) int {
 		r = Normalized(r)
-		return len(r.Carry) + len(r.Rebuild) + len(r.Append) + len(r.Renumber)
+		return len(r.Carry) + len(r.Rebuild) + len(r.Append) + len(r.Renumber) + len(r.Deliver)
 	}
 	if options(r) == options(result.Request) {
 		r.Renumber = slices.Concat(r.Renumber, result.estimate.renumber)

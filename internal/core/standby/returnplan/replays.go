@@ -11,6 +11,7 @@ import (
 	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/standby/returnplan/planrecord"
+	"tidemark/internal/core/standby/returnplan/returnapi"
 	"tidemark/internal/core/standby/txnhistory"
 	"tidemark/internal/core/standby/writeback"
 )
@@ -117,14 +118,19 @@ func findCommits(p *planning, facts []writeback.TopicFacts) (commits writeback.C
 	return commits
 }
 
-// planReplay stores what a replay of a topic's tails needs to know.
+// planReplay decides what becomes of a topic's tails.
 func planReplay(t *topic, a writeback.Advice) {
 	d, plan := t.p.draft, t.plan
 	if a.Replay != "" && !t.p.facts.Mirror.OffsetsAreConsistent {
 		d.Notes.AddFor(loss("inconsistent-failover", "No consistent failover covered the offsets of these "+
 			"applications, so they may have missed or repeated records at the failover point"), a.Groups...)
 	}
+	if d.Level >= meta.LevelCheckedPlans {
+		storeReplay(t, a)
+	}
 	switch {
+	case plan.Deliver:
+		t.add(noteDelivered)
 	case a.Replay == "":
 	case d.Level < meta.LevelCheckedPlans && a.Replay != meta.ReplayAll:
 		t.add(note.Before.Of("upgrade").Asks("Run `tidemark cluster upgrade` first. " +
@@ -138,22 +144,42 @@ func planReplay(t *topic, a writeback.Advice) {
 	default:
 		t.add(replayNotes[a.Replay])
 	}
-	if a.Replay == meta.ReplayAll || a.Replay == meta.ReplayPart {
+	if isReplayed(a.Replay) || plan.Deliver {
 		warnOfOrder(t)
 	}
-	if d.Level < meta.LevelCheckedPlans {
-		return
-	}
+}
+
+// storeReplay adds the advice for a topic's present tail to that for an earlier one.
+func storeReplay(t *topic, a writeback.Advice) {
+	level, plan := t.p.draft.Level, t.plan
 	if a.Replay != "" {
 		plan.Replay = &meta.TailReplay{Scope: a.Replay, Rewritten: a.Rewritten, Own: a.Own}
 		plan.Replay.Older = slices.ContainsFunc(t.surveys, hasOlderAtKafka)
+		isOtherTopic := t.at != nil && !t.WasMirrored && t.earlier == nil
+		plan.Replay.Repartitioned = isOtherTopic && t.at.Partitions < len(t.surveys) && level >= meta.LevelRecorded
 	}
 	plan.Replay = mergeReplays(abortedReplay(t), plan.Replay)
-	if plan.Replay != nil && t.Compact && d.Level >= meta.LevelFaithful {
+	if plan.Replay != nil && t.Compact && level >= meta.LevelFaithful {
 		replay := *plan.Replay
 		replay.Divergences = divergences(t)
 		plan.Replay = &replay
 	}
+	plan.Deliver = canDeliver(t) && planrecord.Covers(t.p.request.Deliver, t.Name)
+	t.shown.Deliver = plan.Deliver
+}
+
+func isReplayed(scope string) bool { return scope == meta.ReplayAll || scope == meta.ReplayPart }
+
+// canDeliver reports whether a topic's tail can be written here before the copy. After an append, Kafka may still have it.
+func canDeliver(t *topic) bool {
+	replay := t.plan.Replay
+	return replay != nil && isReplayed(replay.Scope) && !replay.Repartitioned && t.plan.Mode != meta.ModeAppend &&
+		t.p.draft.Level >= meta.LevelRecorded
+}
+
+// shouldDeliver reports whether to recommend a delivery. The state of a job like Flink's may already include the tail.
+func shouldDeliver(p *planning) bool {
+	return slices.ContainsFunc(p.topics, canDeliver) && len(p.facts.Clients.TwoPhase.Items) == 0
 }
 
 // hasTwoSchemaHistories reports whether a schema registry has written here, where it did not see Kafka's tail.
@@ -166,17 +192,52 @@ func (t *topic) hasTwoSchemaHistories() bool {
 	return t.Name == writeback.SchemasTopic && hasTail && wasWritten
 }
 
-var noteReordered = warning("reordered", "The replay puts some records after newer ones of their key, which is wrong for change "+
-	"capture. To leave those topics in the vault, name only the others with its --only. The topics, with at most how many")
+var (
+	noteDelivered = note.Outcome.Of("deliver").Says("Before the copy, it appends Kafka's unmirrored records here, " +
+		"except any output of exactly-once applications, to")
+	noteReordered = warning(returnapi.Reordered, "The replay puts some records after newer ones of their key, "+
+		"which is wrong for change capture. To leave those topics in the vault, name only the others with its "+
+		"--only. The topics, with at most how many")
+	noteDeliveredLate = warning(returnapi.Reordered, "Some of those records follow newer ones of their key, "+
+		"which is wrong for change capture. The topics, with at most how many").
+		Asks("This other plan leaves their tails in the vault.")
+)
+
+func overtaken(t *topic) (records int64) {
+	for _, s := range t.surveys {
+		records += s.Overtaken
+	}
+	return records
+}
 
 func warnOfOrder(t *topic) {
-	var overtaken int64
-	for _, s := range t.surveys {
-		overtaken += s.Overtaken
+	n := noteReordered
+	if t.plan.Deliver {
+		n = noteDeliveredLate
 	}
-	if overtaken > 0 {
-		t.p.draft.Notes.AddFor(noteReordered, fmt.Sprintf("%s (%d)", t.Name, overtaken))
+	if overtaken(t) > 0 {
+		t.p.draft.Notes.AddFor(n, fmt.Sprintf("%s (%d)", t.Name, overtaken(t)))
 	}
+}
+
+// offerInOrder adds the plan that delivers no topic out of order to a finished preview, and returns its request.
+func offerInOrder(p *planning) returnapi.ReturnRequest {
+	r, other := p.request, p.draft.Return.Clone()
+	r.Deliver = nil
+	for i, t := range p.topics {
+		other.Topics[i].Deliver = t.plan.Deliver && overtaken(t) == 0
+		if other.Topics[i].Deliver {
+			r.Deliver = append(r.Deliver, t.Name)
+		}
+	}
+	for i, n := range p.shown.Findings {
+		if n.Code == returnapi.Reordered && n.Action != "" && p.shown.Plan != "" {
+			p.shown.PlanInOrder = withHanging(writeback.PlanID(other), other.Hanging)
+			start := "tidemark mirror return " + p.shown.Mirror + " --plan " + p.shown.PlanInOrder
+			p.shown.Findings[i].Commands = []string{start}
+		}
+	}
+	return r
 }
 
 // divergences says where the records begin that were written here after the failover. An aborted return's still hold.
@@ -222,6 +283,7 @@ func mergeReplays(a, b *meta.TailReplay) *meta.TailReplay {
 		return cmp.Or(a, b)
 	}
 	merged := &meta.TailReplay{Scope: meta.ReplayPart, Older: a.Older || b.Older, Divergences: a.Divergences}
+	merged.Repartitioned = a.Repartitioned || b.Repartitioned
 	merged.Rewritten = slices.Compact(slices.Sorted(slices.Values(slices.Concat(a.Rewritten, b.Rewritten))))
 	isRepeated := func(own meta.Transactions) bool { return slices.Contains(a.Own, own) }
 	merged.Own = slices.Concat(a.Own, slices.DeleteFunc(slices.Clone(b.Own), isRepeated))

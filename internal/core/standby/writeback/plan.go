@@ -147,6 +147,9 @@ func PlanID(r *meta.Return) string {
 		if t.Replay != nil {
 			fmt.Fprintln(h, t.Replay.Scope)
 		}
+		if t.Deliver {
+			fmt.Fprintln(h, "deliver")
+		}
 		if len(t.Dropped) > 0 {
 			fmt.Fprintln(h, t.Dropped)
 		}

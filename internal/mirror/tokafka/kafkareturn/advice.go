@@ -177,6 +177,9 @@ func leftovers(ret *meta.Return) []string {
 func deletedAdvice(ret *meta.Return) []string {
 	var topics []string
 	for _, t := range ret.Topics {
+		if t.Deliver && ret.Delivered { // the mirror's status names any that are left
+			continue
+		}
 		if slices.ContainsFunc(t.Partitions, func(p meta.ReturnPartition) bool { return planrecord.Deletes(t.Mode, p) }) {
 			topics = append(topics, t.Name)
 		}

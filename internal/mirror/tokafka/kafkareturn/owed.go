@@ -85,6 +85,24 @@ func (svc *Service) tails(ctx context.Context, rec *meta.MirrorRecord, h holding
 	return tails, h.err
 }
 
+// tailsToDeliver is a driving.Tails. Tails that an earlier return has left stay the operator's decision.
+func (svc *Service) tailsToDeliver(
+	ctx context.Context, rec *meta.MirrorRecord,
+) (open []status.SavedTail, delivered []string, err error) {
+	h := svc.holdingsOf(ctx, rec.Name)
+	var tails []savedTail
+	for _, e := range h.held(meta.LedgerTail) {
+		if t := rec.Return.Topic(e.Topic); t == nil || !t.Deliver || e.Return != rec.Return.ID || e.Carried || e.Older {
+			continue
+		}
+		tails = append(tails, tailOf(e))
+		if e.State == meta.LedgerDelivered {
+			delivered = append(delivered, e.Topic)
+		}
+	}
+	return unreplayed(tails), delivered, h.err
+}
+
 // skipped returns the entries of opSkipped.
 func (svc *Service) skipped(ctx context.Context, rec *meta.MirrorRecord, h holdings) (tails []savedTail, err error) {
 	if !h.isStored {

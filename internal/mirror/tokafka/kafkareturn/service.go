@@ -46,7 +46,7 @@ func New(
 		wake: make(chan struct{}, 1),
 	}
 	svc.plans = planning.New(env, peers, routes, history)
-	svc.drivers = driving.New(env, peers, failback, routes, history)
+	svc.drivers = driving.New(env, peers, failback, routes, history, svc.tailsToDeliver)
 	svc.restorer = newRestorer(svc)
 	svc.ledger = ledger.New(env.Node, peers, svc.surveyVault)
 	if env.VaultWriter != nil {

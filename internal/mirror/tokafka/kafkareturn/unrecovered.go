@@ -156,6 +156,21 @@ func divergenceOf(ret *meta.Return, t *meta.ReturnTopic, e vault.Entry) *meta.Di
 	return &d
 }
 
+// divergencesOfTopic returns the divergence of each partition to which a tail's keys can belong.
+func divergencesOfTopic(ret *meta.Return, tail savedTail) (all []meta.Divergence) {
+	t := ret.Topic(tail.Topic)
+	at := slices.IndexFunc(ret.Unreplayed, func(earlier meta.ReturnTopic) bool { return earlier.Name == tail.Topic })
+	if tail.Carried != nil && at >= 0 {
+		t = &ret.Unreplayed[at]
+	}
+	for n := 0; t != nil && n < len(t.Partitions); n++ {
+		d := *cmp.Or(divergenceOf(ret, t, vault.Entry{Partition: int32(n)}), &meta.Divergence{TopicID: t.KafkaID})
+		d.Renumbered, d.Stay = true, nil
+		all = append(all, d)
+	}
+	return all
+}
+
 // locateStay completes a plan's StayRecords. It returns nil before the cutover.
 func locateStay(ret *meta.Return, t *meta.ReturnTopic, partition int, d meta.Divergence) *meta.StayRecords {
 	if !ret.Committed() {
@@ -204,6 +219,9 @@ func (svc *Service) addUnrecovered(ctx context.Context, st *status.ReturnStatus,
 	advice := map[string]meta.TailReplay{} // by entry
 	for _, t := range readable {
 		advice[t.Entry] = adviceFor(rec.Return, t)
+		if advice[t.Entry].Repartitioned {
+			t.Repartitioned = divergencesOfTopic(rec.Return, t)
+		}
 		if !t.Displaced {
 			byAge[t.Older] = append(byAge[t.Older], t)
 		}

@@ -16,7 +16,7 @@ import (
 )
 
 // Kafka has no conditional write, so a producer can write a key between a replay's last read and its own write.
-// The replay finds that by reading on, and appends the producer's record once more.
+// The replay finds that by reading on, and appends the producer's record once more. A local Log prevents it.
 
 // HeaderRepeats is the last header of such a record. Its value is the entry's id, "@" and the original's offset.
 const HeaderRepeats = "tidemark.repeats"

@@ -73,6 +73,7 @@ type ownRecord struct {
 // uncommitted is a record of an open transaction, and its effect once that commits.
 type uncommitted struct {
 	at    types.Offset
+	state *keyState
 	apply func()
 }
 
@@ -114,10 +115,11 @@ func (r *Request) returnEnd() types.Offset {
 	return r.ReturnEnd
 }
 
-// isRepetition reports whether a replay of the entry into the destination has run to its end before.
+// isRepetition reports whether a replay of the entry into the destination has run to its end before. The topic may have
+// had another id then, if a return has copied it since.
 func (r *Request) isRepetition() bool {
 	return slices.ContainsFunc(r.Entry.Replays, func(done vault.Replay) bool {
-		return done.Topic == r.Topic && done.TopicID == r.TopicID && done.Partition == r.Partition
+		return done.Topic == r.Topic && done.Partition == r.Partition
 	})
 }
 
@@ -189,7 +191,7 @@ func (k *keyIndex) observe(s stored) {
 	}
 	apply := k.effectOf(s, state)
 	if s.transactional {
-		k.open[s.ProducerID] = append(k.open[s.ProducerID], uncommitted{at: at, apply: apply})
+		k.open[s.ProducerID] = append(k.open[s.ProducerID], uncommitted{at: at, state: state, apply: apply})
 		return
 	}
 	apply()

@@ -205,7 +205,8 @@ func TestCopiesOfEarlierRecordsAreNotNewer(t *testing.T) {
 	}
 }
 
-// busyLog has a producer that gets ahead of each append. An append fails once the log has failAt offsets.
+// busyLog has a producer that gets ahead of each append, which checks nothing, as at Kafka.
+// An append fails once the log has failAt offsets.
 type busyLog struct {
 	*heldLog
 	t      *testing.T
@@ -213,7 +214,7 @@ type busyLog struct {
 	failAt int
 }
 
-func (l *busyLog) Append(ctx context.Context, raw []byte) (types.Offset, error) {
+func (l *busyLog) Append(ctx context.Context, raw []byte, _ func() error) (types.Offset, error) {
 	if len(l.batches) == l.failAt {
 		return 0, io.ErrClosedPipe
 	}
@@ -221,7 +222,7 @@ func (l *busyLog) Append(ctx context.Context, raw []byte) (types.Offset, error) 
 		l.batches = append(l.batches, keyed(l.t, types.Offset(len(l.batches)), l.words[0])...)
 		l.words = l.words[1:]
 	}
-	return l.heldLog.Append(ctx, raw)
+	return l.heldLog.Append(ctx, raw, nil)
 }
 
 func TestAValueThatArrivesDuringAReplayStaysTheNewest(t *testing.T) {
@@ -252,11 +253,11 @@ type transactingLog struct {
 	t *testing.T
 }
 
-func (l *transactingLog) Append(ctx context.Context, raw []byte) (types.Offset, error) {
+func (l *transactingLog) Append(ctx context.Context, raw []byte, _ func() error) (types.Offset, error) {
 	if len(l.batches) == 2 {
 		l.batches = append(l.batches, keyed(l.t, 2, "+c=2")...)
 	}
-	return l.watchedLog.Append(ctx, raw)
+	return l.watchedLog.Append(ctx, raw, nil)
 }
 
 func TestARepeatRestoresWhatAnInterruptedReplayOverwrote(t *testing.T) {

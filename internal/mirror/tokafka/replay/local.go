@@ -3,6 +3,8 @@ package replay
 import (
 	"context"
 	"errors"
+	"slices"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -11,7 +13,10 @@ import (
 )
 
 // localBatchBytes is the size at which a batch for a local log is complete.
-const localBatchBytes = 16 << 10
+const localBatchBytes = 64 << 10
+
+// ErrUnreplicated is the error of a replay into a Log that must wait for the followers.
+var ErrUnreplicated = errors.New("records of an earlier replay are not replicated yet: try again")
 
 // Log is a partition that this process leads.
 type Log interface {
@@ -21,8 +26,9 @@ type Log interface {
 	Read(from, to types.Offset) ([]byte, error)
 	// FirstAt returns the first offset whose timestamp is ts or later, or the log end.
 	FirstAt(ts types.Millis) (types.Offset, error)
-	// Append writes a batch with acks=all and returns its base offset.
-	Append(ctx context.Context, raw []byte) (types.Offset, error)
+	// Append writes a batch with acks=all and returns its base offset. No other write gets between check, unless that is
+	// nil, and the append. If check fails, nothing is written.
+	Append(ctx context.Context, raw []byte, check func() error) (types.Offset, error)
 }
 
 // destination is where a replay writes: a partition behind a client, or a Log.
@@ -38,7 +44,8 @@ type destination interface {
 // openDestination returns the request's destination, which counts what it writes in out.
 func openDestination(ctx context.Context, r *Request, out *Result) (d destination, release func(), err error) {
 	if r.Local != nil {
-		return &localWriter{log: r.Local, out: out, pending: batch.NewBuilder(localBatch)}, func() {}, nil
+		batchBytes := min(localBatchBytes, r.Settings.batchBytes())
+		return &localWriter{log: r.Local, out: out, batchBytes: batchBytes}, func() {}, nil
 	}
 	t, err := openTarget(ctx, r)
 	if err != nil {
@@ -48,13 +55,27 @@ func openDestination(ctx context.Context, r *Request, out *Result) (d destinatio
 	return w, w.close, nil
 }
 
-var localBatch = batch.BuilderOptions{LeaderEpoch: types.NoLeaderEpoch}
-
+// localWriter decides about a key and appends its record in one step, so it never overwrites a producer's value.
 type localWriter struct {
-	log     Log
-	out     *Result
-	pending *batch.Builder
+	log        Log
+	out        *Result
+	batchBytes int
+	// keys is nil unless the partition is compacted.
+	keys *keyIndex
+
+	pending      []pendingRecord
+	pendingBytes int
 }
+
+// pendingRecord has been chosen while its key's newest record was at an offset. state is nil if keys do not matter.
+type pendingRecord struct {
+	*kgo.Record
+	state  *keyState
+	newest types.Offset
+}
+
+// errUndecided says that a record's key has a write that is not committed yet, or that the replay has not read.
+var errUndecided = errors.New("a producer has written one of its keys, and that write is not committed yet")
 
 func (w *localWriter) firstAt(_ context.Context, ts types.Millis) (types.Offset, error) {
 	return w.log.FirstAt(ts)
@@ -63,63 +84,144 @@ func (w *localWriter) firstAt(_ context.Context, ts types.Millis) (types.Offset,
 func (w *localWriter) scan(ctx context.Context, from types.Offset, visit func(stored)) (first, last types.Offset, err error) {
 	start, committed, end := w.log.Bounds()
 	first = max(from, start)
-	for at, before := first, types.NoOffset; before < at && at < end; {
-		raw, err := w.log.Read(at, end)
+	err = w.eachBetween(ctx, first, end, func(h *batch.Header, rec *batch.Record) error {
+		s := stored{asClientRecord(rec), h.IsTransactional(), h.IsControl(), h.IsLogAppendTime()}
+		s.ProducerID = int64(h.ProducerID)
+		if rec.Offset < committed {
+			visit(s)
+		} else if _, replayed := originOf(s.Headers); replayed {
+			return ErrUnreplicated
+		}
+		return nil
+	})
+	return first, committed - 1, err
+}
+
+// eachBetween visits the log's records from one offset up to another.
+func (w *localWriter) eachBetween(
+	ctx context.Context, from, to types.Offset, visit func(*batch.Header, *batch.Record) error,
+) error {
+	for at, before := from, types.NoOffset; before < at && at < to; {
+		raw, err := w.log.Read(at, to)
 		if err := errors.Join(err, ctx.Err()); err != nil {
-			return 0, 0, err
+			return err
 		}
 		before = at
 		for it := batch.Iterate(raw); it.Next(); at = it.Header.NextOffset() {
 			err := eachRecord(it.Raw, func(rec *batch.Record) error {
-				s := stored{asClientRecord(rec), it.Header.IsTransactional(), it.Header.IsControl(), it.Header.IsLogAppendTime()}
-				if _, replayed := originOf(s.Headers); replayed && rec.Offset >= committed {
-					return errors.New("records of an earlier replay are not replicated yet: try again")
+				if rec.Offset < from {
+					return nil
 				}
-				if s.ProducerID = int64(it.Header.ProducerID); rec.Offset >= first && rec.Offset < committed {
-					visit(s)
-				}
-				return nil
+				return visit(&it.Header, rec)
 			})
 			if err != nil {
-				return 0, 0, err
+				return err
 			}
 		}
 	}
-	return first, committed - 1, nil
+	return nil
 }
 
 func (w *localWriter) write(ctx context.Context, r *kgo.Record) error {
-	if w.pending.Size()+len(r.Key)+len(r.Value) > localBatchBytes {
+	next := pendingRecord{Record: r}
+	if w.keys != nil && r.Key != nil {
+		next.state = w.keys.keys[string(r.Key)]
+		next.newest = next.state.newest
+	}
+	size := sizeAlone(r)
+	if w.pendingBytes+size > w.batchBytes {
 		if err := w.flush(ctx); err != nil {
 			return err
 		}
 	}
-	headers := make([]batch.RecordHeader, len(r.Headers))
-	for i, h := range r.Headers {
-		headers[i] = batch.RecordHeader{Key: h.Key, Value: h.Value}
-	}
-	w.pending.Append(types.Millis(r.Timestamp.UnixMilli()), r.Key, r.Value, headers...)
+	w.pending = append(w.pending, next)
+	w.pendingBytes += size
 	return nil
 }
 
 func (w *localWriter) flush(ctx context.Context) error {
-	count := w.pending.Count()
-	if count == 0 {
+	defer func() { w.pending, w.pendingBytes = nil, 0 }() // a failed batch may be in the log, so it is never sent again
+	for deadline := time.Now().Add(transactionWait); ; {
+		err := w.tryFlush(ctx)
+		if !errors.Is(err, errUndecided) || time.Now().After(deadline) {
+			return err
+		}
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-time.After(transactionPoll):
+		}
+	}
+}
+
+func (w *localWriter) tryFlush(ctx context.Context) error {
+	var check func() error
+	if w.keys != nil && len(w.pending) > 0 {
+		if err := w.keys.readOn(ctx, w); err != nil {
+			return err
+		}
+		w.dropSuperseded()
+		check = w.checkKeys
+	}
+	if len(w.pending) == 0 {
 		return nil
 	}
-	defer w.pending.Reset(localBatch) // a failed batch may be in the log, so it is never sent again
-	raw, err := w.pending.Build()
+	raw, err := w.build()
 	if err != nil {
 		return err
 	}
-	base, err := w.log.Append(ctx, raw)
+	base, err := w.log.Append(ctx, raw, check)
 	if err != nil {
 		return err
 	}
 	if w.out.FirstOffset < 0 {
 		w.out.FirstOffset = base
 	}
-	w.out.Replayed += int64(count)
-	w.out.LastOffset = base + types.Offset(count) - 1
+	w.out.Replayed += int64(len(w.pending))
+	w.out.LastOffset = base + types.Offset(len(w.pending)) - 1
 	return nil
+}
+
+// dropSuperseded removes the pending records whose keys have been written since they were chosen.
+func (w *localWriter) dropSuperseded() {
+	w.pending = slices.DeleteFunc(w.pending, func(r pendingRecord) bool {
+		isSuperseded := r.state != nil && r.state.newest != r.newest
+		if _, isRepeat := repeatedOffset(w.keys.request, r.Record); isSuperseded && !isRepeat {
+			w.out.Superseded++
+		}
+		return isSuperseded
+	})
+}
+
+// checkKeys fails if a pending key is in an open transaction, or in a record that the index has not read. The index has
+// just read up to the high watermark, so that leaves few batches.
+func (w *localWriter) checkKeys() error {
+	isPending := map[*keyState]bool{}
+	for _, r := range w.pending {
+		isPending[r.state] = r.state != nil
+	}
+	for _, records := range w.keys.open {
+		if slices.ContainsFunc(records, func(r uncommitted) bool { return isPending[r.state] }) {
+			return errUndecided
+		}
+	}
+	_, _, end := w.log.Bounds()
+	return w.eachBetween(context.Background(), w.keys.next, end, func(h *batch.Header, rec *batch.Record) error {
+		if !h.IsControl() && rec.Key != nil && isPending[w.keys.keys[string(rec.Key)]] {
+			return errUndecided
+		}
+		return nil
+	})
+}
+
+func (w *localWriter) build() ([]byte, error) {
+	b := batch.NewBuilder(batch.BuilderOptions{LeaderEpoch: types.NoLeaderEpoch})
+	for _, r := range w.pending {
+		headers := make([]batch.RecordHeader, len(r.Headers))
+		for i, h := range r.Headers {
+			headers[i] = batch.RecordHeader{Key: h.Key, Value: h.Value}
+		}
+		b.Append(types.Millis(r.Timestamp.UnixMilli()), r.Key, r.Value, headers...)
+	}
+	return b.Build()
 }

@@ -38,7 +38,7 @@ func (l *heldLog) FirstAt(ts types.Millis) (types.Offset, error) {
 	return types.Offset(len(l.batches)), nil
 }
 
-func (l *heldLog) Append(_ context.Context, raw []byte) (types.Offset, error) {
+func (l *heldLog) Append(_ context.Context, raw []byte, _ func() error) (types.Offset, error) {
 	base, raw := types.Offset(len(l.batches)), slices.Clone(raw)
 	batch.Stamp(raw, base, 0)
 	if l.appendTime > 0 {

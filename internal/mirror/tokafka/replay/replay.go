@@ -91,6 +91,8 @@ type Request struct {
 	ReturnEnd types.Offset
 	// Stay, if set, has the Entry and Open of the entry with the records of Divergence.Stay.
 	Stay *Request
+	// KeepsTombstones is set if the destination still has every tombstone from the Divergence on.
+	KeepsTombstones bool
 	// SameLog are the ids of the entries from the same topic id and partition, and Earlier of others that precede this one.
 	SameLog, Earlier []string
 	// Insist also writes the records that would count as Result.Uncertain.
@@ -175,6 +177,9 @@ func Run(ctx context.Context, r Request) (Result, error) {
 	present, keys, err := findPresent(ctx, &r, w, fates)
 	if err != nil {
 		return out, fmt.Errorf("find the records that the topic already has: %w", err)
+	}
+	if local, isLocal := w.(*localWriter); isLocal {
+		local.keys = keys
 	}
 	err = eachSelected(ctx, &r, fates, &out, func(h *batch.Header, rec *batch.Record) error {
 		id := origin{r.Entry.Topic, strconv.Itoa(int(r.Entry.Partition)), strconv.FormatInt(int64(rec.Offset), 10), strconv.Itoa(int(h.PartitionLeaderEpoch)), lists.nameOf(h.PartitionLeaderEpoch)}

@@ -15,6 +15,8 @@ func (k *keyIndex) mayHaveLostTombstone(from types.Offset) bool {
 	d := k.divergence
 	expired := func(written types.Millis) bool { return k.readAt-written >= k.request.Settings.DeleteRetention }
 	switch {
+	case k.request.KeepsTombstones && from >= d.Offset:
+		return false
 	case d.Stay == nil, from < d.Offset:
 		return (d.Compacted || k.lastGap >= from) && expired(d.At)
 	case k.knowsStay:

@@ -52,6 +52,7 @@ type mirrorReturnCmd struct {
 	Append             []string       `help:"Keep Kafka's unmirrored records of this topic and write after them; repeatable, or '*'." placeholder:"TOPIC"`
 	Rebuild            []string       `help:"Delete this topic at Kafka and recreate it with exact offsets; repeatable." placeholder:"TOPIC"`
 	Renumber           []string       `help:"Write only the committed records of this topic, at new offsets, and translate its groups; repeatable, or '*'." placeholder:"TOPIC"`
+	Deliver            []string       `help:"Before the copy, write this topic's unmirrored records from the vault to this cluster, if a rebuild or a truncation removes them at Kafka; repeatable, or '*'." placeholder:"TOPIC"`
 	AllowExpiry        []string       `help:"Proceed although Kafka would delete records of this topic that this cluster keeps; repeatable, or '*'." placeholder:"TOPIC"`
 	To                 []string       `help:"Return to this new Kafka cluster, which becomes the mirror's source." placeholder:"HOST:PORT"`
 	Carry              []string       `help:"Also give Kafka all of this cluster's ACLs (acls), all client quotas (quotas), or the deletions and the changes of ACLs, quotas and broker defaults since the failover (changes)." enum:"acls,quotas,changes" placeholder:"WHAT"`
@@ -67,13 +68,13 @@ type mirrorReturnCmd struct {
 	Status             bool           `help:"Show the progress or result of the last return, with its offset map." xor:"action"`
 	Abort              bool           `help:"Stay on this cluster and restore Kafka's settings." xor:"action"`
 	Force              bool           `help:"With --abort: do not contact Kafka, and list what is left to restore."`
-	Yes                bool           `short:"y" help:"Do not ask for confirmation. Without --plan, this runs only what the flags ask for, and not the recommended plan, so it carries no deletions to Kafka."`
+	Yes                bool           `short:"y" help:"Do not ask for confirmation. Without --plan, this runs only what the flags ask for, and not the recommended plan, so it carries no deletions to Kafka and delivers no tail."`
 }
 
 func (c *mirrorReturnCmd) request() (r status.ReturnRequest, err error) {
 	r = status.ReturnRequest{Topics: c.Topic, Append: c.Append, Rebuild: c.Rebuild, AllowExpiry: c.AllowExpiry, Accept: c.Accept, To: c.To, Carry: c.Carry, ReplicationFactor: c.ReplicationFactor,
 		Renumber: c.Renumber, KeepBrokerSettings: c.KeepBrokerSettings, CopyOnly: c.CopyOnly, MoveClients: c.MoveClients,
-		TimeoutMs: types.Millis(c.Timeout.Milliseconds()), Plan: c.Plan}
+		Deliver: c.Deliver, TimeoutMs: types.Millis(c.Timeout.Milliseconds()), Plan: c.Plan}
 	if r.SourceConfig, err = optionalProperties("--source-config", c.SourceConfig); err != nil {
 		return r, err
 	}
@@ -190,14 +191,21 @@ func (c *mirrorReturnCmd) confirmPlan(ctx context.Context, s cmdenv.Streams, cl 
 		return "", fmt.Errorf("plan %q is out of date, the current plan is %s: review it and pass the new id with --plan", r.Plan, p.Plan)
 	}
 	warning := fmt.Sprintf("This writes to Kafka cluster %s as plan %s describes.", cmdenv.Escape(p.ClusterID), p.Plan)
-	var rebuilt []string
+	var rebuilt, delivered []string
 	for _, t := range p.Topics {
 		if t.Mode == meta.ModeRebuild && !p.Resumes {
 			rebuilt = append(rebuilt, t.Topic)
 		}
+		if t.Deliver && !p.Resumes {
+			delivered = append(delivered, t.Topic)
+		}
 	}
 	if len(rebuilt) > 0 {
 		warning += " It deletes and recreates " + phrase.Names(rebuilt) + " there."
+	}
+	if len(delivered) > 0 {
+		warning += " It appends Kafka's unmirrored records to " + phrase.Names(delivered) +
+			" here, where consumers read them."
 	}
 	if slices.ContainsFunc(p.Findings, briefing.IsDeletion) {
 		warning += " It deletes there what was deleted here, as listed above."

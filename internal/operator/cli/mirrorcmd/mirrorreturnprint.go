@@ -36,6 +36,11 @@ func (c *mirrorReturnCmd) printPlan(s cmdenv.Streams, whole status.ReturnPlan) e
 	start := func(plan string) command {
 		return c.unremembered(commandLine("mirror", "return", c.Name, "--plan", plan).flag("--admin-config", c.AdminConfig))
 	}
+	for i, n := range notes {
+		if n.Code == returnapi.Reordered && p.PlanInOrder != "" {
+			notes[i].Commands = []string{start(p.PlanInOrder).String()}
+		}
+	}
 	if r := whole.Recommendation; r != nil && r.Plan != "" && isResult {
 		action := "Accept this recommended plan, and start the return."
 		if len(whole.Blockers) == 0 && whole.Plan != "" && !slices.ContainsFunc(r.Topics, isRenumbered) {
@@ -79,7 +84,7 @@ func isRenumbered(t status.ReturnTopicPlan) bool { return t.Renumber }
 // options returns this command without its action and its --admin-config.
 func (c *mirrorReturnCmd) options() command {
 	line := commandLine("mirror", "return", c.Name).flag("--topic", c.Topic...).flag("--append", c.Append...).
-		flag("--rebuild", c.Rebuild...).
+		flag("--rebuild", c.Rebuild...).flag("--deliver", c.Deliver...).
 		flag("--renumber", c.Renumber...).flag("--allow-expiry", c.AllowExpiry...).flag("--accept", c.Accept...).
 		flag("--to", c.To...).
 		flag("--carry", c.Carry...).toggle("--keep-broker-settings", c.KeepBrokerSettings).toggle("--move-clients",

@@ -126,9 +126,13 @@ func (c *vaultReplayCmd) replay(ctx context.Context, s cmdenv.Streams, e nodeEnt
 	if err != nil {
 		return out, err
 	}
-	same := func(r vault.Replay) bool {
-		return r.Topic == c.Topic && r.Partition == c.Partition && r.TopicID == topicID && !r.Partial
+	if c.ID != "" && (e.IsImported() || e.AtKafka != nil) {
+		c.destination, err = roleOf(ctx, adm, e)
+		if err != nil {
+			return out, err
+		}
 	}
+	same := func(r vault.Replay) bool { return c.repeats(r, e.Entry, topicID) }
 	if i := slices.IndexFunc(e.Replays, same); i >= 0 && exists && !c.Again && !c.Skipped {
 		return c.reportEarlier(s, e.ID, e.Replays[i]), nil
 	}
@@ -154,13 +158,15 @@ func (c *vaultReplayCmd) replay(ctx context.Context, s cmdenv.Streams, e nodeEnt
 		topicSettings = settingsOfNew(made)
 		fmt.Fprintf(s.Err, "topic %s created with %d partitions\n", c.Topic, c.Partition+1)
 	}
-	if c.ID != "" && (e.IsImported() || e.AtKafka != nil) {
-		c.destination, err = roleOf(ctx, adm, e)
-		if err != nil {
-			return out, err
-		}
-	}
 	return c.write(ctx, s, e, replay.Request{Connect: opts, Only: &only, TopicID: topicID, Settings: topicSettings})
+}
+
+// repeats reports whether a complete replay has reached the destination. A tail that was written to the standby's topic is
+// part of that topic's history on both clusters, whatever their ids. So is one that only the ledger knows to be delivered.
+func (c *vaultReplayCmd) repeats(r vault.Replay, e vault.Entry, destination types.TopicID) bool {
+	isInHistory := e.Cause == vault.CauseSourceTail && (r.TopicID == e.TopicID || r.TopicID.IsZero()) &&
+		c.destination != unrelatedCluster
+	return r.Topic == c.Topic && r.Partition == c.Partition && !r.Partial && (r.TopicID == destination || isInHistory)
 }
 
 // write completes a request that describes the destination, runs it and records the result.

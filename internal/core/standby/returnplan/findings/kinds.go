@@ -18,13 +18,14 @@ var (
 	Renumbered     = note.Before.Of("renumbered") // it must precede the restarts
 	ResumeOperator = note.Later.Of("resume-operator").
 			Asks("If you have paused a topic operator, give it the topics' final settings, and resume it.")
-	Aborted = note.Loss.Of("aborted-transactions")
-	Holes   = note.Loss.Of("holes")
-	Routed  = note.Outcome.Of("route")
-	Routine = note.Detail.Of("routine")
+	Aborted   = note.Loss.Of("aborted-transactions")
+	Holes     = note.Loss.Of("holes")
+	Routed    = note.Outcome.Of("route")
+	Delivered = note.Outcome.Of("delivered")
+	Routine   = note.Detail.Of("routine")
 
 	stored = []note.Note{Restart, RestartStalled, MoveClients, StartAtOnce, Renumbered, ResumeOperator, Aborted, Holes,
-		Routed, Routine}
+		Routed, Delivered, Routine}
 )
 
 // Record stores one of those findings, with the messages that it stands for.

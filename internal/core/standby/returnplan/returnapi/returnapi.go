@@ -18,6 +18,8 @@ const (
 	UseAdmin = "use-admin"
 	// Deletes begins the codes of what a return deletes at Kafka because it was deleted here.
 	Deletes = "deletes-"
+	// Reordered counts the records that a plan's replay puts after newer ones of their key.
+	Reordered = "reordered"
 	// ChangesLeft and TooSlow say what a return lacks without the recommended plan.
 	ChangesLeft = "changes-left"
 	TooSlow     = "too-slow"
@@ -33,6 +35,9 @@ type ReturnRequest struct {
 	Rebuild []string `json:"rebuild,omitempty"`
 	// Renumber names topics whose committed records get new, dense offsets at Kafka; "*" is all.
 	Renumber []string `json:"renumber,omitempty"`
+	// Deliver names topics whose unmirrored records are written here before the copy, if the plan removes them at Kafka
+	// and they need no review; "*" is all.
+	Deliver []string `json:"deliver,omitempty"`
 	// AllowExpiry names topics whose records Kafka may delete although this cluster would keep them; "*" is all.
 	AllowExpiry []string `json:"allowExpiry,omitempty"`
 	// Accept names the harmful differences that do not block the return.
@@ -67,6 +72,8 @@ type ReturnPlan struct {
 	ClusterID string `json:"clusterId"`
 	// Plan is empty while there are blockers, or the topics are still mirrored.
 	Plan string `json:"plan"`
+	// PlanInOrder is the id of the same plan without the deliveries that put records after newer ones of their key.
+	PlanInOrder string `json:"planInOrder,omitempty"`
 	// Resumes is set if this is the plan of the return in progress.
 	Resumes bool              `json:"resumes,omitempty"`
 	Topics  []ReturnTopicPlan `json:"topics"`
@@ -95,7 +102,7 @@ type ReturnPlan struct {
 	Users []MissingUser `json:"users,omitempty"`
 	// Difference is what the return changes at Kafka. It is absent while a topic has no mode.
 	Difference *outcome.Difference `json:"difference,omitempty"`
-	// Recommendation is present if topics need a choice, or there are changes to carry. It is the recommended plan.
+	// Recommendation is the recommended plan, if it chooses modes, carries changes or delivers tails.
 	Recommendation *ReturnPlan `json:"recommendation,omitempty"`
 	// Findings rank what the messages say.
 	Findings []note.Note `json:"findings,omitempty"`
@@ -171,9 +178,11 @@ type ReturnTopicPlan struct {
 	Recommended string `json:"recommended,omitempty"`
 	Why         string `json:"why,omitempty"`
 	// Replay is all, part, none or review: how much of the tail that a rebuild deletes is to be replayed.
-	Replay     string `json:"replay,omitempty"`
-	Partitions int    `json:"partitions"`
-	Compacted  bool   `json:"compacted,omitempty"`
+	Replay string `json:"replay,omitempty"`
+	// Deliver is set if the return does that itself, before the copy.
+	Deliver    bool `json:"deliver,omitempty"`
+	Partitions int  `json:"partitions"`
+	Compacted  bool `json:"compacted,omitempty"`
 	// Records and Bytes are the backlog.
 	Records int64 `json:"records"`
 	Bytes   int64 `json:"bytes"`

@@ -36,6 +36,7 @@ type returnDriver struct {
 	peers    *peer.Router
 	failback Failback
 	routes   Routes
+	tails    Tails
 
 	rehearsed  bool
 	isGuarded  bool         // guardRecords has passed
@@ -115,6 +116,9 @@ func (d *returnDriver) rehearseAndSave(ctx context.Context) error {
 }
 
 func (d *returnDriver) copy(ctx context.Context) error {
+	if d.needsDelivery() {
+		return d.deliver(ctx)
+	}
 	if sparse := d.sparseParts(); len(sparse) > 0 {
 		return d.copySparse(ctx, sparse)
 	}

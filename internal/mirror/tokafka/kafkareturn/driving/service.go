@@ -30,15 +30,19 @@ type Service struct {
 	failback Failback
 	routes   Routes
 	history  localstate.History
+	tails    Tails
 
 	mu       sync.Mutex
 	progress map[string]*progress // by mirror; guarded by mu
 }
 
 // New returns the service.
-func New(env *host.Env, peers *peer.Router, failback Failback, routes Routes, history localstate.History) *Service {
+func New(
+	env *host.Env, peers *peer.Router, failback Failback, routes Routes, history localstate.History, tails Tails,
+) *Service {
 	return &Service{
-		env: env, peers: peers, failback: failback, routes: routes, history: history, progress: map[string]*progress{},
+		env: env, peers: peers, failback: failback, routes: routes, history: history, tails: tails,
+		progress: map[string]*progress{},
 	}
 }
 
@@ -52,7 +56,7 @@ func (svc *Service) Drive(ctx context.Context, e *meta.Mirror) {
 	}
 	if ret.ToSource == nil {
 		shared.kind = returnKind
-		d := &returnDriver{copier: shared, peers: svc.peers, failback: svc.failback, routes: svc.routes}
+		d := &returnDriver{copier: shared, peers: svc.peers, failback: svc.failback, routes: svc.routes, tails: svc.tails}
 		d.drive(ctx)
 		return
 	}

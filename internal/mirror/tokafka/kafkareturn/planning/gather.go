@@ -114,7 +114,8 @@ func (g *gatherer) selectTopics(context.Context) error {
 		f.Skipped = skipped
 	}
 	appended := planrecord.Named(r.Append)
-	for _, name := range slices.Concat(r.Topics, appended, r.Rebuild, planrecord.Named(r.AllowExpiry), planrecord.Named(r.Renumber)) {
+	for _, name := range slices.Concat(r.Topics, appended, r.Rebuild,
+		planrecord.Named(slices.Concat(r.AllowExpiry, r.Renumber, r.Deliver))) {
 		if !planrecord.Has(g.topics, name) {
 			return fmt.Errorf("%w: %q is not a selected topic that is writable here and in the filter of mirror %s",
 				mirrorconfig.ErrSpec, name, g.rec.Name)

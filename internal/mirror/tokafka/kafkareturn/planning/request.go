@@ -89,6 +89,7 @@ func (svc *Service) checkReturn(rec *meta.MirrorRecord, r status.ReturnRequest) 
 		checkLevel(svc.env, slices.Contains(r.Carry, meta.CarryChanges), meta.LevelFaithful, "--carry changes needs"),
 		checkLevel(svc.env, len(r.Carry) > 0, meta.LevelCheckedPlans, "--carry needs"),
 		checkLevel(svc.env, len(r.Renumber) > 0, meta.LevelLongRunning, "--renumber needs"),
+		checkLevel(svc.env, len(r.Deliver) > 0, meta.LevelRecorded, "--deliver needs"),
 		svc.env.CheckProperties(r.AdminConfig), svc.env.CheckProperties(r.SourceConfig),
 	)
 }

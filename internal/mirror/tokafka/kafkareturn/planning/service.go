@@ -47,10 +47,12 @@ func (svc *Service) Preview(
 	if err != nil {
 		return status.ReturnPlan{}, err
 	}
-	first, last := series[0], series[len(series)-1]
-	svc.previews.remember(rec.Name, first.Preview.Plan, first.Request)
+	first := series[0]
+	for _, shown := range []returnplan.Result{first, series[len(series)-1]} {
+		svc.previews.remember(rec.Name, shown.Preview.PlanInOrder, shown.InOrder)
+		svc.previews.remember(rec.Name, shown.Preview.Plan, shown.Request)
+	}
 	if len(series) > 1 {
-		svc.previews.remember(rec.Name, last.Preview.Plan, last.Request)
 		first.Preview.Recommendation = returnplan.Recommend(series)
 	}
 	return first.Preview, nil
@@ -117,7 +119,8 @@ func PlanInProgress(rec *meta.MirrorRecord) status.ReturnPlan {
 		Message: []string{"This return is already in the phase " + string(ret.Phase) + "; no new one would be started."}}
 	for _, t := range ret.Topics {
 		plan.Topics = append(plan.Topics, status.ReturnTopicPlan{
-			Topic: t.Name, Mode: t.Mode, Renumber: t.Renumber, Partitions: len(t.Partitions), Settings: planrecord.LeftToDefaults(t),
+			Topic: t.Name, Mode: t.Mode, Renumber: t.Renumber, Deliver: t.Deliver,
+			Partitions: len(t.Partitions), Settings: planrecord.LeftToDefaults(t),
 		})
 	}
 	return plan

@@ -5,6 +5,8 @@ import (
 	"hash/maphash"
 
 	"tidemark/internal/core/standby/writeback"
+	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
 	"tidemark/internal/mirror/tokafka/logcopy"
 	"tidemark/internal/storage/batch"
 	"tidemark/internal/storage/vault"
@@ -26,7 +28,7 @@ type batches func(visit func(*batch.Header, []byte) error) error
 // errEnough ends a visit early.
 var errEnough = errors.New("enough has been read")
 
-// surveyOvertaken sets Survey.Overtaken for the tail at Kafka, and for those that a truncation has moved to this vault.
+// surveyOvertaken sets Survey.Overtaken for the tail at Kafka, and for those that are only in this vault.
 func (v *visit) surveyOvertaken(s *writeback.Survey, kafka, local logcopy.Log) (err error) {
 	image := v.env.Node.Image()
 	topic, exists := image.Topic(v.ID)
@@ -40,7 +42,7 @@ func (v *visit) surveyOvertaken(s *writeback.Survey, kafka, local logcopy.Log) (
 		tails = append(tails, func(visit func(*batch.Header, []byte) error) error { return logcopy.EachBatch(kafka, s.Tail, visit) })
 	}
 	for _, e := range v.env.VaultWriter.EntriesOf(v.TopicPartition) {
-		if e.Cause == vault.CauseSourceTail && e.Truncated != nil && e.Truncated.FailedOverAt == failover.At {
+		if v.isRemovedTail(e, failover.At) {
 			tails = append(tails, func(visit func(*batch.Header, []byte) error) error { return v.env.VaultWriter.Batches(e.ID, visit) })
 		}
 	}
@@ -48,6 +50,19 @@ func (v *visit) surveyOvertaken(s *writeback.Survey, kafka, local logcopy.Log) (
 		return logcopy.EachBatch(local, failover.LogEnd, visit)
 	})
 	return err
+}
+
+// isRemovedTail reports whether a truncation or an aborted rebuild has left an entry of a failover to be replayed.
+func (v *visit) isRemovedTail(e vault.Entry, failedOverAt types.Millis) bool {
+	switch {
+	case e.Cause != vault.CauseSourceTail, e.IsReplayed():
+		return false
+	case e.Truncated != nil:
+		return e.Truncated.FailedOverAt == failedOverAt
+	}
+	atKafka := v.view.Topics[v.Topic]
+	isOfFailover := e.AtKafka != nil && e.AtKafka.PromotedAt == localstate.PromotedAt(v.env.Node.Image(), v.ID)
+	return isOfFailover && (atKafka == nil || atKafka.ID != e.AtKafka.TopicID)
 }
 
 // countOvertaken returns at most how many records of the tails have a key that the newer batches have too.

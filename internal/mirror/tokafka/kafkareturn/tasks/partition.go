@@ -58,10 +58,12 @@ func (v *visit) perform(kind string, ret *meta.Return, s *session) error {
 	case gone:
 		return errors.New("the topic at Kafka is not the one in the plan; if it was recreated, abort the return")
 	}
-	if kind == Guard {
+	switch kind {
+	case Guard:
 		return v.guard(topic.Partitions[v.Partition])
-	}
-	if kind == Drain {
+	case Deliver:
+		return v.deliver(topic)
+	case Drain:
 		v.result.NextEpoch = v.view.Topics[v.Topic].Partitions[v.Partition].LeaderEpoch + 1
 	}
 	k := newTarget(v, ret, c.Producers)

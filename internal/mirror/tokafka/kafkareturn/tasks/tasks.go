@@ -19,6 +19,7 @@ import (
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/peer"
 	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
+	"tidemark/internal/storage/vault"
 )
 
 // opTask starts or polls a task. One long request would hold up the connection that also carries transaction markers.
@@ -49,6 +50,7 @@ const (
 const (
 	Quiesce = "quiesce"
 	Save    = "save"
+	Deliver = "deliver"
 	Pad     = "pad"
 	Sparse  = "sparse"
 	Clean   = "clean"
@@ -109,6 +111,9 @@ type Part struct {
 	// Positions are local offsets to translate, and FinalEnd is the leader's log end for a follower that drains.
 	Positions []types.Offset `json:",omitempty"`
 	FinalEnd  types.Offset   `json:",omitempty"`
+	// Entries are those that a leader delivers, in order, and Delivered those that a follower marks as replayed.
+	Entries   []string                `json:",omitempty"`
+	Delivered map[string]vault.Replay `json:",omitempty"`
 	// Final is Kafka's retention after the return, if a survey is to include a forecast.
 	Final *writeback.Retention `json:",omitempty"`
 }
@@ -155,6 +160,12 @@ type Result struct {
 	Positions []types.Offset `json:",omitempty"`
 	// NextEpoch follows Kafka's leader epoch at the start of a Drain. It is 0 if Kafka does not report one.
 	NextEpoch types.LeaderEpoch `json:",omitempty"`
+
+	// Delivered has the entries that a Deliver has completed, and Undelivered says why it has left the others.
+	Delivered   map[string]vault.Replay `json:",omitempty"`
+	Undelivered string                  `json:",omitempty"`
+	// NeedsReview is set if no replay should write those by itself either.
+	NeedsReview bool `json:",omitempty"`
 
 	// CopyOf is the deleted topic, if the part was one of its set-aside replicas.
 	CopyOf types.TopicID `json:",omitzero"`

@@ -103,7 +103,7 @@ async function previewReturn(mirror, values, options) {
   const rebuilt = plan.resumes ? [] : plan.topics.filter((t) => t.mode === 'rebuild').map((t) => t.topic);
   return {
     details: [admin.warnings && notice('warn', paragraphs(admin.warnings)),
-      whole.recommendation && notice('info', 'This is the recommended plan. It has the recommended modes, and carries the changes made since the failover; go back to choose other modes.'), planDetails(plan, order.accept)],
+      whole.recommendation && notice('info', 'This is the recommended plan. It has the recommended modes, delivers the unmirrored records and carries the changes made since the failover; go back to choose other modes.'), planDetails(plan, order.accept)],
     blocked: (!plan.plan || Boolean(plan.blockers)) && 'The return is blocked.', harms: harmsOf(plan.difference, order.accept), confirm: mirror,
     warning: [`Plan ${plan.plan} writes to Kafka cluster ${plan.clusterId}.`, rebuilt.length > 0 && `It deletes and recreates ${names(rebuilt)} there.`,
       plan.findings?.some((n) => n.code?.startsWith('deletes-')) && 'It deletes there what was deleted here, as listed above.',

@@ -1,0 +1,96 @@
+package driving
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/phrase"
+	"tidemark/internal/core/standby/note"
+	"tidemark/internal/core/standby/returnplan/findings"
+	"tidemark/internal/mirror/status"
+	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
+)
+
+// Tails reads the ledger's entries of the topics that a return delivers. open are in the order of their replay, and
+// delivered names the topics that have others.
+type Tails func(ctx context.Context, rec *meta.MirrorRecord) (open []status.SavedTail, delivered []string, err error)
+
+var errDelivering = errors.New("the unmirrored records are being delivered here")
+
+func (d *returnDriver) needsDelivery() bool {
+	return !d.ret.Delivered && slices.ContainsFunc(d.ret.Topics, func(t meta.ReturnTopic) bool { return t.Deliver })
+}
+
+// deliver writes Kafka's tails to the local topics. Kafka no longer has them, so no abort can leave them on both clusters.
+func (d *returnDriver) deliver(ctx context.Context) error {
+	open, _, err := d.tails(ctx, d.rec)
+	if err != nil {
+		return err
+	}
+	d.shown.wait(errDelivering, false)
+	written, err := d.run(ctx, tasks.Deliver, d.partsWith(open))
+	if err != nil {
+		return err
+	}
+	// A copy that is not marked only stays protected until its node has read the ledger.
+	_, _ = d.run(ctx, tasks.Deliver, d.followersOf(written))
+	_, delivered, err := d.tails(ctx, d.rec)
+	if err != nil {
+		return err
+	}
+	return d.update(ctx, func(r *meta.Return) {
+		r.Delivered = true
+		recordDelivery(r, written, delivered)
+	})
+}
+
+// partsWith returns a part for each partition of sorted tails.
+func (d *returnDriver) partsWith(tails []status.SavedTail) (parts []tasks.Part) {
+	for _, t := range tails {
+		next := tasks.Part{ID: d.ret.Topic(t.Topic).ID}
+		next.Topic, next.Partition = t.Topic, t.Partition
+		if len(parts) == 0 || parts[len(parts)-1].TopicPartition != next.TopicPartition {
+			parts = append(parts, next)
+		}
+		last := &parts[len(parts)-1]
+		last.Entries = append(last.Entries, t.Entry)
+	}
+	return parts
+}
+
+func (d *returnDriver) followersOf(written tasks.Report) (parts []tasks.Part) {
+	image := d.env.Node.Image()
+	for _, r := range written.Results {
+		if len(r.Delivered) > 0 {
+			live, _ := tasks.Followers(image, tasks.Part{
+				TopicPartition: r.TopicPartition, ID: d.ret.Topic(r.Topic).ID, Delivered: r.Delivered,
+			})
+			parts = append(parts, live...)
+		}
+	}
+	return parts
+}
+
+func recordDelivery(r *meta.Return, written tasks.Report, delivered []string) {
+	var left note.List
+	for _, result := range written.Results {
+		if result.Undelivered == "" {
+			continue
+		}
+		why := note.Plain("The return has left unmirrored records in the vault (%s), of", phrase.Brief(result.Undelivered))
+		left.AddFor(why, result.TopicPartition.String())
+		delivered = slices.DeleteFunc(delivered, func(topic string) bool { return topic == result.Topic })
+		if t := r.Topic(result.Topic); result.NeedsReview {
+			withheld := *t.Replay
+			withheld.Scope = meta.ReplayReview
+			t.Replay = &withheld
+		}
+	}
+	r.Notes = append(r.Notes, findings.FirstLines(left.Messages(), "It has done so for %d more reasons.")...)
+	if len(delivered) > 0 {
+		findings.Record(r, findings.Delivered,
+			"Delivered Kafka's unmirrored records of "+phrase.Names(delivered)+", after the newer ones.")
+	}
+}

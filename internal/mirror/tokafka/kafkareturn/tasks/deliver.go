@@ -1,0 +1,144 @@
+package tasks
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/writeback"
+	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
+	"tidemark/internal/mirror/tokafka/replay"
+	"tidemark/internal/storage/batch"
+	"tidemark/internal/storage/vault"
+)
+
+// deliver writes a partition's tails from the vault to the local log, from where the return copies them. A repetition
+// recognizes their records there, as does a later replay at Kafka, so an entry can be left to that at any point. It fails
+// only if another attempt can do better.
+func (v *visit) deliver(topic *meta.ReturnTopic) error {
+	if v.Follower != nil {
+		return v.noteDelivered(v.Delivered)
+	}
+	if _, err := v.openLocal(); err != nil {
+		return err
+	}
+	epoch, err := v.partition.LeaderEpoch()
+	if err != nil {
+		return err
+	}
+	request, err := v.deliveryTo(topic, epoch)
+	if err != nil {
+		return err
+	}
+	if _, _, end := request.Local.Bounds(); v.Topic == writeback.SchemasTopic && end > v.failoverEnd() {
+		v.result.Undelivered, v.result.NeedsReview = "a registry may have given the same ids to other schemas here", true
+		return nil
+	}
+	held := v.env.VaultWriter.EntriesOf(v.TopicPartition)
+	delivered := map[string]vault.Replay{}
+	for i, id := range v.Entries {
+		request.Earlier = v.Entries[:i]
+		out, err := v.replayEntry(request, held, id)
+		now, lost := v.partition.LeaderEpoch()
+		isInterrupted := now != epoch || lost != nil || v.ctx.Err() != nil || errors.Is(err, replay.ErrUnreplicated)
+		if isInterrupted {
+			return cmp.Or(err, errors.New("the delivery was interrupted"))
+		}
+		if err != nil { // the later entries must not precede this one
+			v.result.Undelivered = err.Error()
+			break
+		}
+		switch {
+		case out.Uncertain > 0:
+			v.result.Undelivered = "some of their keys may have been deleted since"
+		case out.Open > 0:
+			v.result.Undelivered = "some belong to unfinished transactions"
+		default:
+			delivered[id] = vault.Replay{
+				Topic: v.Topic, TopicID: v.ID, Partition: v.Partition, Records: out.Replayed + out.Present,
+				At: v.env.Node.Now(),
+			}
+		}
+	}
+	v.result.Delivered = delivered
+	if err := v.noteDelivered(delivered); err != nil {
+		v.result.Undelivered = "their delivery cannot be recorded: " + err.Error()
+	}
+	return nil
+}
+
+// noteDelivered marks this node's copies of entries as replayed.
+func (v *visit) noteDelivered(delivered map[string]vault.Replay) (err error) {
+	for _, e := range v.env.VaultWriter.EntriesOf(v.TopicPartition) {
+		if done, found := delivered[e.ID]; found {
+			err = errors.Join(err, v.env.VaultWriter.NoteReplay(e.ID, done))
+		}
+	}
+	return err
+}
+
+// deliveryTo returns the part of a replay's request that describes the local partition.
+func (v *visit) deliveryTo(topic *meta.ReturnTopic, epoch types.LeaderEpoch) (r replay.Request, err error) {
+	local, exists := v.env.Node.Image().Topic(v.ID)
+	if !exists {
+		return r, halts.ErrDeletedHere
+	}
+	settings, plan := v.env.Config.Topic(local.Record.Configs), topic.Partitions[v.Partition]
+	r = replay.Request{
+		Topic: v.Topic, TopicID: v.ID, Partition: v.Partition, Rewritten: topic.Replay.Rewritten, Own: topic.Replay.Own,
+		Settings: replay.Settings{
+			Compact: settings.Compact, DeleteRetention: settings.DeleteRetentionMs, LogAppendTime: settings.LogAppendTime,
+			MaxMessageBytes: int(settings.MaxMessageBytes),
+		},
+		ReturnEnd: plan.Goal - plan.Map.Shift(), // Kafka has accepted nothing since the plan
+	}
+	d := meta.Divergence{Offset: min(plan.Tail, v.failoverEnd())}
+	if planned := topic.Replay.Divergences; int(v.Partition) < len(planned) {
+		d = planned[v.Partition]
+		d.Renumbered = d.Renumbered || topic.Renumber && plan.Tail < d.Offset
+	}
+	r.KeepsTombstones = d.Stay != nil
+	// The local log shows its own gaps.
+	r.Divergence = &meta.Divergence{TopicID: v.ID, Offset: d.Offset, At: d.At, Renumbered: d.Renumbered, Trimmed: d.Trimmed}
+	r.Local, err = replay.LogOf(v.partition, epoch)
+	return r, err
+}
+
+// failoverEnd returns the first offset that clients could write here.
+func (v *visit) failoverEnd() types.Offset {
+	rec, _ := v.env.Node.Image().Partition(v.ID, v.Partition)
+	if failover := rec.LastPromotion(); failover != nil {
+		return failover.LogEnd
+	}
+	return 0
+}
+
+// replayEntry completes a request with one of the partition's entries, and runs it.
+func (v *visit) replayEntry(r replay.Request, held []vault.Entry, id string) (replay.Result, error) {
+	at := slices.IndexFunc(held, func(e vault.Entry) bool { return e.ID == id })
+	if at < 0 {
+		return replay.Result{}, fmt.Errorf("the partition's leader has no copy of entry %s", id)
+	}
+	r.Entry = held[at]
+	for _, e := range held {
+		if e.TopicID == r.Entry.TopicID {
+			r.SameLog = append(r.SameLog, e.ID)
+		}
+	}
+	r.Open = func(context.Context) (io.ReadCloser, error) {
+		reader, writer := io.Pipe()
+		go func() { // it ends when the reader is closed
+			writer.CloseWithError(v.env.VaultWriter.Batches(id, func(_ *batch.Header, raw []byte) error {
+				_, err := writer.Write(raw)
+				return err
+			}))
+		}()
+		return reader, nil
+	}
+	return replay.Run(v.ctx, r)
+}

@@ -1,0 +1,235 @@
+package tokafka
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/writeback"
+	"tidemark/internal/mirror/report/situation"
+	"tidemark/internal/mirror/status"
+	"tidemark/internal/storage/vault"
+)
+
+// put writes a batch for each word, such as "k=v" or the tombstone "k=".
+func (b *node) put(topic, words string) {
+	b.t.Helper()
+	for word := range strings.FieldsSeq(words) {
+		record := &kgo.Record{Topic: topic, Key: []byte(word[:strings.IndexByte(word, '=')])}
+		if !strings.HasSuffix(word, "=") {
+			record.Value = []byte(word)
+		}
+		check(b.t, b.client.ProduceSync(b.t.Context(), record).FirstErr())
+	}
+}
+
+// stayWithTails leaves a tail of a plain and of a compacted topic at Kafka, and returns the request that rebuilds both.
+func (p *pair) stayWithTails() status.ReturnRequest {
+	p.kafka.createTopic("orders", 1, week)
+	p.kafka.createTopic("state", 1, compacted)
+	p.kafka.produce("orders", "a")
+	p.kafka.put("state", "a=0 b=0 c=0")
+	p.kafka.commit("readers", "orders", 1)
+	p.startMirror("orders", "state")
+	p.failOver()
+	p.kafka.produce("orders", "tail", "later tail")
+	p.kafka.put("state", "a=tail b=tail c=tail")
+	time.Sleep(time.Second)
+	p.here.produce("orders", "b")
+	p.here.put("state", "a=new b=")
+	p.here.commit("readers", "orders", 2)
+	return status.ReturnRequest{Rebuild: []string{"orders", "state"}}
+}
+
+// startRecommended starts the plan that a preview recommends, by its id alone.
+func (p *pair) startRecommended(r status.ReturnRequest) {
+	p.t.Helper()
+	plan := p.preview(r)
+	if plan.Recommendation != nil {
+		plan = *plan.Recommendation
+	}
+	_, err := p.here.Mirrors().Returns().Start(p.t.Context(), mirror, status.ReturnRequest{Plan: plan.Plan, CopyOnly: r.CopyOnly})
+	check(p.t, err)
+}
+
+// wantDelivered requires the result of a return after stayWithTails.
+func (p *pair) wantDelivered() {
+	p.t.Helper()
+	p.awaitEnd(meta.ReturnDone, "")
+	p.kafka.wantRecords("orders", "a", "b", "tail", "later tail")
+	p.kafka.wantRecords("state", "a=0", "b=0", "c=0", "a=new", "", "c=tail")
+	p.kafka.wantOffset("readers", "orders", 2)
+	p.wantNothingOwed()
+}
+
+func (p *pair) wantNothingOwed() {
+	p.t.Helper()
+	st := p.returnStatus()
+	if left, _ := situation.Recovery(&st); !strings.HasPrefix(left, "No unmirrored") {
+		p.t.Errorf("the status says %q, after %q", left, st.Message)
+	}
+}
+
+func TestTheRecommendedReturnDeliversTheTail(t *testing.T) {
+	inBubble(t, layout{threeNodes: true}, func(t *testing.T, p *pair) {
+		p.startRecommended(p.stayWithTails())
+		p.wantDelivered()
+		wantText(t, p.returnStatus().Message, "Delivered Kafka's unmirrored records of orders, state")
+		for _, n := range append(p.others, p.here) {
+			entries, err := n.Vault().List()
+			check(t, err)
+			for _, e := range entries {
+				if e.Cause == vault.CauseSourceTail && e.IsProtected() {
+					t.Errorf("node %d still protects %s", n.id(), e.ID)
+				}
+			}
+		}
+	})
+}
+
+func TestADeliverySurvivesARestartInEachPhase(t *testing.T) {
+	eachPhase(t, returnPhases, func(_ *testing.T, p *pair, phase meta.ReturnPhase) {
+		request := p.stayWithTails()
+		wait := p.loseKafkaIn(phase)
+		p.startRecommended(request)
+		wait()
+		p.restartStandby()
+		p.wantDelivered()
+	})
+}
+
+func TestATailIsDeliveredOnceAfterAnAbortInEachPhase(t *testing.T) {
+	eachPhase(t, beforeCutover, func(t *testing.T, p *pair, phase meta.ReturnPhase) {
+		request := p.stayWithTails()
+		wait := p.loseKafkaIn(phase)
+		p.startRecommended(request)
+		wait()
+		check(t, p.abortReturn(false))
+		p.endFaults()
+		p.awaitEnd(meta.ReturnAborted, "")
+		if p.operation().Prepared { // Kafka's topics can be continued
+			request = status.ReturnRequest{}
+		}
+		p.startRecommended(request)
+		p.wantDelivered()
+	})
+}
+
+func TestTheTailOfAnAbortedRebuildIsCountedForTheOrder(t *testing.T) {
+	inBubble(t, layout{}, func(t *testing.T, p *pair) {
+		request := p.stayWithTails()
+		request.CopyOnly = true
+		p.startReturn(request)
+		await(t, "the copy has caught up", func() bool { return p.returnStatus().CaughtUp })
+		check(t, p.abortReturn(false))
+		p.awaitEnd(meta.ReturnAborted, "")
+		p.here.produce("orders", "tail")
+		plan := p.preview(status.ReturnRequest{}).Recommendation
+		wantText(t, plan.Message, "orders (1)")
+		_, err := p.here.Mirrors().Returns().Start(t.Context(), mirror, status.ReturnRequest{Plan: plan.PlanInOrder})
+		check(t, err)
+		p.awaitEnd(meta.ReturnDone, "")
+		p.kafka.wantRecords("orders", "a", "b", "tail")
+		p.kafka.wantRecords("state", "a=0", "b=0", "c=0", "a=new", "", "c=tail")
+		p.wantLeft("orders")
+	})
+}
+
+// wantLeft requires that the status offers a replay of one topic's tail.
+func (p *pair) wantLeft(topic string) {
+	p.t.Helper()
+	if left := p.returnStatus().Unrecovered; len(left) != 1 || left[0].Topic != topic {
+		p.t.Errorf("the tails to replay are %+v, want that of %s", left, topic)
+	}
+}
+
+func TestATruncatedTailIsDelivered(t *testing.T) {
+	inBubble(t, layout{}, func(t *testing.T, p *pair) {
+		p.kafka.createTopic("orders", 1, nil)
+		p.startMirror("orders")
+		p.failOver()
+		p.uploadTail("orders")
+		_, err := p.here.Mirrors().Truncations().Report(t.Context(), mirror, status.TruncationReport{
+			ClusterID: p.kafka.ClusterID(), Broker: meta.TruncatedBroker{Broker: p.kafka.NodeID(), Finished: true, Replicas: 1},
+		})
+		check(t, err)
+		p.here.produce("orders", "new")
+		id := p.kafka.topicID("orders")
+		p.startRecommended(status.ReturnRequest{})
+		p.awaitEnd(meta.ReturnDone, "")
+		p.kafka.wantRecords("orders", "new", "tail")
+		p.wantNothingOwed()
+		if p.kafka.topicID("orders") != id {
+			t.Error("the topic was rebuilt")
+		}
+	})
+}
+
+func TestATailThatTheTopicRejectsStaysOwedAndStopsNoReturn(t *testing.T) {
+	inBubble(t, layout{}, func(t *testing.T, p *pair) {
+		p.kafka.createTopic("orders", 1, map[string]string{"max.message.bytes": "2000"})
+		p.startMirror("orders")
+		p.failOver()
+		p.kafka.put("orders", "small=1 large="+strings.Repeat("x", 1900)+" last=1") // its headers make it too large
+		p.startRecommended(status.ReturnRequest{Rebuild: []string{"orders"}})
+		p.awaitEnd(meta.ReturnDone, "")
+		p.kafka.wantRecords("orders", "small=1")
+		p.wantLeft("orders")
+		wantText(t, p.returnStatus().Message, "has left unmirrored records in the vault")
+	})
+}
+
+func TestSchemasAreDeliveredOnlyIfNoRegistryHasWrittenHere(t *testing.T) {
+	t.Parallel()
+	for _, registered := range []string{"", "payments=2"} {
+		t.Run(fmt.Sprint("after the plan: ", registered), func(t *testing.T) {
+			inBubble(t, layout{}, func(t *testing.T, p *pair) {
+				const schemas = writeback.SchemasTopic
+				p.kafka.createTopic(schemas, 1, compacted)
+				p.startMirror(schemas)
+				p.failOver()
+				p.kafka.put(schemas, "orders=2")
+				wait := p.loseKafkaIn(meta.ReturnPreparing)
+				p.startRecommended(status.ReturnRequest{Rebuild: []string{schemas}})
+				wait()
+				p.here.put(schemas, registered)
+				p.endFaults()
+				p.awaitEnd(meta.ReturnDone, "")
+				if registered == "" {
+					p.kafka.wantRecords(schemas, "orders=2")
+					return
+				}
+				p.kafka.wantRecords(schemas, registered)
+				if st := p.returnStatus(); len(st.Withheld) != 1 || len(st.Unrecovered) > 0 {
+					t.Errorf("the status withholds %+v, and offers %+v", st.Withheld, st.Unrecovered)
+				}
+			})
+		})
+	}
+}
+
+func TestADeliveryWaitsForATransactionThatHasWrittenItsKey(t *testing.T) {
+	inBubble(t, layout{}, func(t *testing.T, p *pair) {
+		p.kafka.createTopic("state", 1, compacted)
+		p.startMirror("state")
+		p.failOver()
+		p.kafka.put("state", "aborted=tail")
+		end := p.here.transact("state", "aborted")
+		p.startRecommended(status.ReturnRequest{Rebuild: []string{"state"}, Renumber: []string{"state"}})
+		await(t, "the delivery has begun", func() bool { return strings.Contains(p.returnStatus().Waiting, "being delivered") })
+		time.Sleep(10 * time.Second)
+		if _, written := p.here.bounds("state"); written != 1 {
+			t.Fatalf("the log has %d offsets while the transaction is open", written)
+		}
+		end(false)
+		p.awaitEnd(meta.ReturnDone, "")
+		if got := p.kafka.records("state"); !slices.Equal(got, []string{"aborted=tail"}) {
+			t.Errorf("Kafka has %q", got)
+		}
+	})
+}
