@@ -110,7 +110,7 @@ func planGroupEffects(p *planning) {
 	for _, t := range p.topics {
 		var output int64
 		for n, s := range t.surveys {
-			if s.TailRecords > 0 && t.plan.Mode != meta.ModeRebuild {
+			if s.TailRecords > 0 && t.plan.Mode != meta.ModeRebuild && !t.hasOriginalTail {
 				output += p.count(t.partition(n), writeback.Range{From: s.Tail, To: s.KafkaEnd}).Transactional
 			}
 		}

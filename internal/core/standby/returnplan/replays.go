@@ -37,6 +37,7 @@ func planReplays(p *planning) {
 	advice := writeback.Advise(facts, commits)
 	for i, t := range p.topics {
 		f, a := facts[i], advice[t.Name]
+		t.hasOriginalTail = a.IsOriginal
 		if f.Mode == "" {
 			t.shown.Recommended, t.shown.Why = a.Mode, a.Why
 		}

@@ -30,6 +30,8 @@ type topic struct {
 
 	plan  *meta.ReturnTopic
 	shown *returnapi.ReturnTopicPlan
+	// hasOriginalTail is writeback.Advice.IsOriginal.
+	hasOriginalTail bool
 	// needsRebuild says why only a rebuild gives the right result, if that is so.
 	needsRebuild string
 	// keptDeleted counts the offsets of records that were deleted here, and that the mode leaves at Kafka.

@@ -141,6 +141,8 @@ type Advice struct {
 	Rewritten []types.ProducerID
 	// Own are their transactions that it writes all the same.
 	Own []meta.Transactions
+	// IsOriginal is set if the tail is proven to have no output of an exactly-once application.
+	IsOriginal bool
 	// NeedsPartitions is set if an application must read Kafka's extra partitions again, because its output is removed.
 	NeedsPartitions bool
 }
@@ -173,7 +175,7 @@ func Advise(topics []TopicFacts, commits Commits) map[string]Advice {
 	spoiled, out := a.upstreamOfKeptOutput(), map[string]Advice{}
 	mayHideApplication := commits.Incomplete && slices.ContainsFunc(topics, func(t TopicFacts) bool { return t.Transactional })
 	for _, t := range topics {
-		advice := Advice{Mode: t.Mode, Groups: a.groupsOf(t)}
+		advice := Advice{Mode: t.Mode, Groups: a.groupsOf(t), IsOriginal: a.isOriginal(t)}
 		if t.Mode == "" {
 			advice.Mode, advice.Why = a.recommend(t, spoiled[t.Name], mayHideApplication)
 		}
@@ -248,6 +250,13 @@ func (a applications) inputsOf(t TopicFacts) (inputs []string) {
 		inputs = append(inputs, a.suspects...)
 	}
 	return inputs
+}
+
+func (a applications) isOriginal(t TopicFacts) bool {
+	mayBeDerived := func(w work) bool { return len(w.commits) > 0 || w.unproven }
+	hasOtherInput := func(producer types.ProducerID) bool { return len(a.outside[producer]) > 0 }
+	return !a.incomplete && !a.twoPhase && !slices.ContainsFunc(a.works[t.Name], mayBeDerived) &&
+		!slices.ContainsFunc(t.Writers.Producers, hasOtherInput)
 }
 
 func (a applications) groupsOf(t TopicFacts) []string {
