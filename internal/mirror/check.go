@@ -8,6 +8,7 @@ import (
 	"tidemark/internal/mirror/eventlog"
 	"tidemark/internal/mirror/peer"
 	"tidemark/internal/mirror/report/readiness"
+	"tidemark/internal/mirror/report/situation"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/telemetry"
 )
@@ -31,6 +32,7 @@ func (m *Mirrors) Check(ctx context.Context, name string) (verdict.Check, error)
 		return verdict.Check{}, err
 	}
 	check := verdict.Check{Mirror: name, Verdict: *st.Verdict, Items: st.Readiness, FailedOver: st.State == status.StateStopped}
+	check.Items = append(check.Items, situation.OwedItems(name, m.returns.Owed(ctx, name))...)
 	check.Ready = len(check.Failures()) == 0
 	return check, nil
 }

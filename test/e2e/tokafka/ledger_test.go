@@ -120,6 +120,29 @@ func TestEveryHolderOfATailIsRecorded(t *testing.T) {
 		if st := p.returnStatus(); len(st.Unrecovered) > 0 {
 			t.Errorf("after a replay, the status lists %+v", st.Unrecovered)
 		}
+		await(t, "a node that missed the replay ends the protection", func() bool {
+			return !p.entry(vault.CauseSourceTail).IsProtected()
+		})
+	})
+}
+
+func TestTheCheckWarnsOfAnOpenEntry(t *testing.T) {
+	inBubble(t, layout{}, func(t *testing.T, p *pair) {
+		warns := func() bool {
+			result, err := p.here.Mirrors().Check(t.Context(), mirror)
+			check(t, err)
+			return slices.ContainsFunc(result.Items, func(n verdict.Note) bool {
+				return n.Level == verdict.Warn && strings.Contains(n.Detail, "up to 1 record of orders")
+			})
+		}
+		id := p.rebuildWithTail()
+		if !warns() {
+			t.Error("the check does not name the tail")
+		}
+		check(t, p.here.Vault().NoteReplay(id, vault.Replay{Topic: "orders"}))
+		if warns() {
+			t.Error("the check names a tail that has been replayed")
+		}
 	})
 }
 

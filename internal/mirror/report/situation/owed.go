@@ -66,6 +66,24 @@ func Debts(owed []status.OwedEntry, toPrimary string) (debts []Debt) {
 	return debts
 }
 
+// OwedItems returns the check's warning about a mirror's open vault entries, if it has any.
+func OwedItems(mirror string, owed []status.OwedEntry) []verdict.Note {
+	if len(owed) == 0 {
+		return nil
+	}
+	var records int64
+	var topics []string
+	for _, e := range owed {
+		records += e.Records
+		topics = append(topics, e.Topic)
+	}
+	return []verdict.Note{{
+		Area: verdict.WayBack, Level: verdict.Warn, Fix: "tidemark mirror status " + mirror,
+		Detail: fmt.Sprintf("applications are missing up to %s of %s, which have been neither replayed nor purged",
+			phrase.Count(records, "record"), phrase.Names(topics)),
+	}}
+}
+
 // withOwed amends any situation with the open vault entries that it does not cover. isOffered has the operations whose
 // entries it does.
 func (f Facts) withOwed(s *status.Situation, isOffered map[string]bool) {

@@ -12,7 +12,7 @@ import (
 	"tidemark/internal/storage/vault"
 )
 
-// surveyVault describes this node's vault for the ledger. It also protects the records that Kafka has lost.
+// surveyVault describes this node's vault for the ledger. It also brings the entries' protection in line with that.
 func (svc *Service) surveyVault(image *meta.Image) (contents ledger.Contents, err error) {
 	entries, err := svc.env.Vault.List()
 	if err != nil {
@@ -20,6 +20,9 @@ func (svc *Service) surveyVault(image *meta.Image) (contents ledger.Contents, er
 	}
 	if err := svc.protectLost(image, entries); err != nil { // the status must name them even if the disk is full
 		svc.env.Logger.Warn("cannot protect the vault entries of records that Kafka has lost", "err", err)
+	}
+	if err := svc.markDelivered(image, entries); err != nil {
+		svc.env.Logger.Warn("cannot end the protection of vault entries that have been delivered", "err", err)
 	}
 	described := map[string]*meta.LedgerRecord{}
 	for mirror := range image.Mirrors() {
@@ -35,6 +38,23 @@ func (svc *Service) surveyVault(image *meta.Image) (contents ledger.Contents, er
 		contents.Copies = append(contents.Copies, ledger.Copy{ID: e.ID, Replayed: e.IsReplayed(), Record: record})
 	}
 	return contents, nil
+}
+
+// markDelivered marks the entries as replayed that the ledger knows to be delivered from another copy. It leaves out the
+// kinds that the ledger closes although the replay has left records in the entry, such as those that were excluded.
+func (svc *Service) markDelivered(image *meta.Image, entries []vault.Entry) (err error) {
+	wholeKinds := []string{meta.LedgerTail, meta.LedgerLost, meta.LedgerLeftover}
+	for _, e := range entries {
+		stored, found := image.LedgerEntry(e.ID)
+		if !found || stored.Record == nil || e.Damaged != "" || e.IsReplayed() {
+			continue
+		}
+		if r := stored.Record; r.State == meta.LedgerDelivered && slices.Contains(wholeKinds, r.Kind) {
+			done := vault.Replay{Topic: e.Topic, Partition: e.Partition, Records: e.Records, At: svc.env.Node.Now()}
+			err = errors.Join(err, svc.env.VaultWriter.NoteReplay(e.ID, done))
+		}
+	}
+	return err
 }
 
 // describeReturn adds the entries that a mirror's newest return accounts for.
