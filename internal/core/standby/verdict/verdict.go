@@ -61,6 +61,8 @@ type Sync struct {
 	// Began is when that round began, so it may have missed later changes. Older nodes report 0.
 	Began types.Millis
 	Error string
+	// Retrying is set if the source responds and the error may end by itself, as when one of its brokers restarts.
+	Retrying bool
 }
 
 // Assess returns the verdict and the readiness check that includes it.
@@ -100,12 +102,15 @@ func Assess(e Evidence) Check {
 // sync assesses one area by its worst node, and returns when its oldest successful round began.
 func (e Evidence) sync(area Area) ([]Note, types.Millis) {
 	asOf, why, found := e.At, "", false
+	retrying := ""
 	for _, s := range e.Syncs {
 		if s.Area != area {
 			continue
 		}
 		found, asOf = true, min(asOf, cmp.Or(s.Began, s.LastSuccess))
-		if s.Error != "" {
+		if s.Error != "" && s.Retrying && e.At-cmp.Or(s.Began, s.LastSuccess) <= e.RPO {
+			retrying = "the last sync failed, and is being retried: " + phrase.Brief(s.Error)
+		} else if s.Error != "" {
 			why = "the last sync failed: " + phrase.Brief(s.Error)
 		} else if s.LastSuccess > 0 && e.At-s.LastSuccess > s.MaxAge {
 			why = cmp.Or(why, "the last sync is "+phrase.Span(e.At-s.LastSuccess)+" old")
@@ -114,10 +119,14 @@ func (e Evidence) sync(area Area) ([]Note, types.Millis) {
 	if !found || asOf <= 0 {
 		asOf, why = types.NoTimestamp, cmp.Or(why, "no sync has succeeded since the node started")
 	}
+	fix := "tidemark mirror describe " + e.Mirror
+	if why == "" && retrying != "" {
+		return []Note{{Area: area, Level: Warn, Kind: Unproven, Detail: retrying, Fix: fix}}, asOf
+	}
 	if why == "" {
 		return []Note{{Area: area, Level: Pass, Detail: fmt.Sprintf("synced %s ago", phrase.Span(e.At-asOf))}}, asOf
 	}
-	return []Note{{Area: area, Level: Fail, Kind: Unproven, Detail: why, Fix: "tidemark mirror describe " + e.Mirror}}, asOf
+	return []Note{{Area: area, Level: Fail, Kind: Unproven, Detail: why, Fix: fix}}, asOf
 }
 
 // Blocker returns the first note that keeps a copy from counting as caught up or verified.

@@ -47,6 +47,9 @@ func TestAssess(t *testing.T) {
 		"sync never ran":  {func(e *Evidence) { e.Syncs = e.Syncs[:2] }, Unknown, false, true, "no sync has succeeded"},
 		"sync stale":      {func(e *Evidence) { e.Syncs[1].LastSuccess = 50_000 }, Unknown, false, true, "50 s old"},
 		"one node's sync": {func(e *Evidence) { e.Syncs = append(e.Syncs, Sync{Area: Groups, Error: "a\x1b\nb"}) }, Unknown, false, true, "failed: a b"},
+		"retry in RPO":    {failedSync(80_000, true), Unknown, true, true, "being retried"},
+		"retry past RPO":  {failedSync(60_000, true), Unknown, false, true, "failed: x"},
+		"sync denied":     {failedSync(99_000, false), Unknown, false, true, "failed: x"},
 		"missing topic":   {note(Note{Area: Topics, Level: Fail, Detail: "x"}), Incomplete, false, true, "x"},
 		"hidden topics":   {note(Note{Area: Topics, Level: Warn, Kind: Hidden, Detail: "x"}), Unknown, true, false, "x"},
 		"unread ACLs":     {unread(ACLs), Unknown, true, true, "waiting to read x"},
@@ -61,6 +64,12 @@ func TestAssess(t *testing.T) {
 			(len(v.Notes) > 0) != (c.says != "") || c.says != "" && !strings.Contains(v.Notes[0].Detail, c.says) {
 			t.Errorf("%s: ready %v, %+v", name, got.Ready, v)
 		}
+	}
+}
+
+func failedSync(lastSuccess types.Millis, retrying bool) func(*Evidence) {
+	return func(e *Evidence) {
+		e.Syncs = append(e.Syncs, Sync{Area: Groups, LastSuccess: lastSuccess, Error: "x", Retrying: retrying})
 	}
 }
 

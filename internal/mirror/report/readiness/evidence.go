@@ -20,6 +20,7 @@ import (
 	"tidemark/internal/mirror/peer"
 	"tidemark/internal/mirror/report/inspect"
 	"tidemark/internal/mirror/status"
+	"tidemark/internal/protocol/source"
 )
 
 // Collector gathers what this node knows about one running mirror's readiness.
@@ -82,6 +83,9 @@ func (c *Collector) syncEvidence(name string, area verdict.Area, interval types.
 			s.LastSuccess, s.Began, s.Error = h.LastSuccess, h.Began, h.Error
 		}
 	}
+	_, cause := c.link.Health.Lasting(name)
+	sourceDown, _ := c.link.Health.Last(host.SyncMetadata)
+	s.Retrying = sourceDown == "" && source.IsRetriable(cause)
 	return s
 }
 
