@@ -8,8 +8,12 @@ import (
 	"tidemark/internal/core/types"
 )
 
-// turnoverMs is how long a topic's removal counts, and how old a topic must be to count as lasting.
-const turnoverMs types.Millis = 24 * 3600 * 1000
+const (
+	// turnoverMs is how long any topic's removal counts, and how old a topic must be to count as lasting.
+	turnoverMs types.Millis = 24 * 3600 * 1000
+	// slowTurnoverMs is how long the removal of a proven topic counts. By default its copy lasts as long.
+	slowTurnoverMs = 7 * turnoverMs
+)
 
 // Turnover notices when a source's topics are deleted or recreated one after another until they amount to a loss.
 // The zero value has seen no topic.
@@ -17,6 +21,8 @@ type Turnover struct {
 	live map[string]member
 	// removed is sorted by the time of the removal.
 	removed []member
+	// earlier has the proven topics that have left removed, in the same order.
+	earlier []member
 }
 
 type member struct {
@@ -28,13 +34,14 @@ type member struct {
 }
 
 // Observe takes a listing of the source, of which only the topics in scope count. It returns the topics that were
-// removed in the last day if they are all that there were, or most of the lasting ones.
+// removed if those of the last day are all that there were or most of the lasting ones, or those of the last week leave
+// few.
 func (t *Turnover) Observe(now types.Millis, listed Topics, inScope func(name string) bool) (lost []string) {
 	t.update(now, listed, inScope)
-	if !t.tookAll() && !t.tookMost(now) {
+	if !t.tookAll() && !t.tookMost(now) && !t.tookMostSlowly() {
 		return nil
 	}
-	for _, m := range t.removed {
+	for _, m := range slices.Concat(t.earlier, t.removed) {
 		lost = append(lost, m.name)
 	}
 	slices.Sort(lost)
@@ -43,7 +50,7 @@ func (t *Turnover) Observe(now types.Millis, listed Topics, inScope func(name st
 }
 
 // Forget stops counting the removals so far.
-func (t *Turnover) Forget() { t.removed = nil }
+func (t *Turnover) Forget() { t.removed, t.earlier = nil, nil }
 
 func (t *Turnover) update(now types.Millis, listed Topics, inScope func(string) bool) {
 	if t.live == nil {
@@ -63,7 +70,16 @@ func (t *Turnover) update(now types.Millis, listed Topics, inScope func(string) 
 		if isBack && inScope(m.name) {
 			t.live[m.name] = m
 		}
-		return isBack || now-m.removedAt > turnoverMs || !inScope(m.name)
+		return isBack || !inScope(m.name)
+	})
+	for len(t.removed) > 0 && now-t.removed[0].removedAt > turnoverMs {
+		if t.removed[0].isProven() {
+			t.earlier = append(t.earlier, t.removed[0])
+		}
+		t.removed = t.removed[1:]
+	}
+	t.earlier = slices.DeleteFunc(t.earlier, func(m member) bool {
+		return now-m.removedAt > slowTurnoverMs || listed.Has(m.name, m.id) || !inScope(m.name)
 	})
 	isFirst := len(t.live)+len(t.removed) == 0
 	for name, id := range listed {
@@ -133,6 +149,30 @@ func (t *Turnover) tookMost(now types.Millis) bool {
 		return false
 	}
 	return removed >= bulk && removed > lasting || removed > 3*older
+}
+
+// tookMostSlowly reports whether several proven topics went within a week, and over three times as many as are left. A
+// topic with a new name counts as left, so that topics which are named after their day can replace each other.
+func (t *Turnover) tookMostSlowly() bool {
+	gone, firstAt := map[string]bool{}, types.Millis(math.MaxInt64)
+	for _, m := range slices.Concat(t.earlier, t.removed) {
+		if m.isProven() && m.seenAt < firstAt {
+			gone[m.name] = true
+			firstAt = min(firstAt, m.removedAt)
+		}
+	}
+	left := 0
+	for name := range t.live {
+		if !gone[name] && !txnhistory.IsStreamsInternal(name) {
+			left++
+		}
+	}
+	return len(gone) > 1 && len(gone) > 3*left
+}
+
+// isProven reports whether a removed topic was seen for a whole day, and is none that a reset of Kafka Streams deletes.
+func (m member) isProven() bool {
+	return m.removedAt-m.seenAt >= turnoverMs && !txnhistory.IsStreamsInternal(m.name)
 }
 
 // isLasting is true for a topic of unknown age, so that a restart does not lower the guard.

@@ -62,8 +62,29 @@ func TestTurnover(t *testing.T) {
 		"half of the lasting ones":  {30, func(c *cluster) { c.pass(day); c.recreate(0, 15, minute) }, 0},
 		"most, but fewer than ten":  {10, func(c *cluster) { c.pass(day); c.recreate(0, 9, minute) }, 8},
 		"most, just after a start":  {30, func(c *cluster) { c.recreate(0, 29, minute) }, 16},
-		"all, over several days":    {30, func(c *cluster) { c.pass(day); c.recreate(0, 30, day/5) }, 0},
+		"all, over several days":    {30, func(c *cluster) { c.pass(day); c.recreate(0, 30, day/5) }, 23},
+		"all, over several weeks":   {30, func(c *cluster) { c.pass(day); c.recreate(0, 30, day) }, 0},
 		"the only topic, each hour": {1, func(c *cluster) { c.recreate(0, 1, minute); c.recreate(0, 1, 60*minute) }, 0},
+		"all are deleted over several days": {3, func(c *cluster) {
+			for i := range 3 {
+				c.pass(2 * day)
+				delete(c.topics, fmt.Sprint("t", i))
+			}
+			c.pass(2 * day)
+		}, 3},
+		"each day's topic is kept for three days": {3, func(c *cluster) {
+			for i := range 30 {
+				c.create(fmt.Sprint("t", 3+i))
+				c.pass(day / 2)
+				delete(c.topics, fmt.Sprint("t", i))
+				c.pass(day / 2)
+			}
+		}, 0},
+		"the same two of ten, every other day": {10, func(c *cluster) {
+			for range 30 {
+				c.recreate(0, 2, day)
+			}
+		}, 0},
 		"the oldest ones": {2, func(c *cluster) {
 			c.create("newer")
 			c.pass(minute)
