@@ -82,6 +82,7 @@ func keyGapPolicy() key {
 	return key{name: "gap.policy", def: "continue", rule: words("fail", "continue"),
 		bind: func(b *Broker) any { return &b.Mirror.GapPolicy },
 		doc: "Whether a mirror stops or skips ahead when the source deletes records before they are copied. " +
-			"Skipping moves the older records to the vault. Kafka Streams topics named `*-repartition` always continue, " +
-			"as do the `*-subscription-registration-topic` and `*-subscription-response-topic` of a foreign-key join."}
+			"Skipping moves the older records to the vault. Kafka Streams topics named `*-repartition` always " +
+			"continue. By default, so do the `*-subscription-registration-topic` and `*-subscription-response-topic` " +
+			"of a foreign-key join."}
 }

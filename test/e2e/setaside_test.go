@@ -435,6 +435,27 @@ func TestUpgradedMirrorStopsAtAGapIfTheVaultExpires(t *testing.T) {
 	}
 }
 
+func TestGapPolicyFailAppliesToTheTopicsOfAJoin(t *testing.T) {
+	t.Parallel()
+	const join, repartition = "app-j-subscription-response-topic", "app-repartition"
+	for key, value := range map[string]string{"gap.policy": "fail", "mirror.retention.ms": "-1"} {
+		standby := startStandby(t, fewOffsets, noHistory, harness.WithSetting(key, value))
+		source := mirrorTopics(t, standby, join, repartition)
+		standby.Stop(t)
+		for _, topic := range []string{join, repartition} {
+			source.Produce(t, topic, 0, "missed", "new")
+			deleteRecordsOf(t, source, topic, 4)
+		}
+		standby = standby.Restart(t)
+		awaitEnd(t, standby, repartition, 0, 5)
+		if key == "gap.policy" {
+			awaitReason(t, standby, join, 0, core.SourceGap)
+		} else {
+			awaitEnd(t, standby, join, 0, 5)
+		}
+	}
+}
+
 func TestNewTopicFailsNoCheckWithinTheRPO(t *testing.T) {
 	t.Parallel()
 	k, client := newKfake(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "old"))

@@ -9,7 +9,6 @@ import (
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/replica"
-	"tidemark/internal/core/standby/txnhistory"
 	"tidemark/internal/core/timeline"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
@@ -370,7 +369,7 @@ func (c *Copier) setPolicy(topic config.Topic) {
 	me := c.link.Node.Me()
 	p := core.Policy{
 		ClusterID: c.link.Node.ClusterID(), TopicID: c.id.Topic, Me: me.ID, BrokerEpoch: me.Epoch,
-		EpochHeadroom: s.EpochHeadroom, ContinueOverGaps: c.continuesOverGaps(s) || txnhistory.IsRepartition(c.tp.Topic),
+		EpochHeadroom: s.EpochHeadroom, ContinueOverGaps: c.continuesOverGaps(s),
 		Compacted: topic.Compact, DeleteRetention: topic.DeleteRetentionMs, SeenEvery: seenEvery,
 		KeepHistory: topic.Delete && c.link.ConfigPolicy().KeepsHistory(), Rules: c.rules.Core,
 		LongRunning: c.policy.LongRunning || c.link.Node.Image().FeatureLevel(meta.FeatureMetadata) >= meta.LevelLongRunning,

@@ -3,12 +3,14 @@ package copier
 import (
 	"context"
 	"slices"
+	"strings"
 	"time"
 
 	"tidemark/internal/base/clock"
 	"tidemark/internal/config"
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
+	"tidemark/internal/core/standby/txnhistory"
 	"tidemark/internal/mirror/host"
 )
 
@@ -37,13 +39,17 @@ func (c *Copier) owesGap() bool {
 
 // continuesOverGaps is false by default for a mirror with its own retention, because a gap empties the log. So it is
 // for a mirror from before feature level 10 if the vault would purge those records, which used to stay.
+// Kafka Streams purges its repartition topics all the time, but only those with its suffix override gap.policy=fail.
 func (c *Copier) continuesOverGaps(s *config.Mirror) bool {
 	const key = "gap.policy"
+	if strings.HasSuffix(c.tp.Topic, "-repartition") {
+		return true
+	}
 	rec := c.link.Record() // the simulator's detached links have none, and always set the policy
 	if s.GapPolicy != "continue" || rec == nil || rec.Settings[key] != "" || c.link.Config.Sets(key) {
 		return s.GapPolicy == "continue"
 	}
 	followsRetention := s.RetentionMs == config.SourceRetention && s.RetentionBytes == config.SourceRetention
 	wouldBePurged := rec.DefaultKeptMs == 0 && c.link.Config.Vault.MaxAgeMs >= 0
-	return followsRetention && !wouldBePurged
+	return followsRetention && !wouldBePurged || txnhistory.IsRepartition(c.tp.Topic)
 }
