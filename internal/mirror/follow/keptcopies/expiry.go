@@ -12,6 +12,7 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/sourceloss"
 	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/host"
 	"tidemark/internal/protocol/source"
 	"tidemark/internal/storage/setaside"
 	"tidemark/internal/storage/vault"
@@ -116,11 +117,14 @@ func (e *Expiry) dropExpired(ctx context.Context) error {
 	return nil
 }
 
-// mayExpire is false while an operator may need the copies: after the source has lost its state,
-// during a restore at the source, and unless the mirror is running.
+// mayExpire is false while an operator may need the copies: after the source has lost its state or its topics'
+// settings, which can cause a gap, during a restore at the source, and unless the mirror is running.
 func (e *Expiry) mayExpire(image *meta.Image) bool {
 	mirror, exists := image.Mirror(e.Name)
 	if e.Retention() < 0 || !exists || mirror.Record.Want != meta.WantRunning {
+		return false
+	}
+	if slices.Contains(mirror.Record.HeldRemovals, host.SyncConfigs) {
 		return false
 	}
 	if ended := mirror.Record.HoldEndedAt; ended > 0 && e.Node.Now()-ended < e.Retention() {
@@ -235,6 +239,9 @@ func (e *Expiry) sweep(ctx context.Context) (faults error) {
 
 // removeUnlisted spares the copies of recreated topics, which a mirror from before feature level 10 never let expire.
 func (e *Expiry) removeUnlisted(ctx context.Context, expired setaside.Filter, listing *source.Metadata) error {
+	if !isComplete(e.Node.Image()) { // a successor's copy may be on a node that is down
+		return nil
+	}
 	here, faults := e.Copies.store.List(e.Name, expired, math.MaxInt)
 	listed := e.job(listing).listed()
 	var unused setaside.Filter
@@ -246,7 +253,7 @@ func (e *Expiry) removeUnlisted(ctx context.Context, expired setaside.Filter, li
 	if len(unused.Topics) == 0 {
 		return faults
 	}
-	everywhere, err := e.Copies.List(ctx, e.Name, unused) // a successor's copy may be on other nodes
+	everywhere, err := e.Copies.List(ctx, e.Name, unused)
 	if err != nil {
 		return errors.Join(faults, err)
 	}
@@ -255,6 +262,16 @@ func (e *Expiry) removeUnlisted(ctx context.Context, expired setaside.Filter, li
 		return faults
 	}
 	return errors.Join(faults, e.Copies.RemoveHere(e.Name, expired))
+}
+
+// isComplete reports whether every node is up, except those that have been decommissioned.
+func isComplete(image *meta.Image) bool {
+	for n := range image.Nodes() {
+		if _, isUp := image.Broker(n.Record.ID); !isUp && !n.Record.Decommissioned {
+			return false
+		}
+	}
+	return true
 }
 
 // withoutNewerCopy returns the copies of the topics whose copies were all set aside before a time.

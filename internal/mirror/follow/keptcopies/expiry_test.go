@@ -8,6 +8,7 @@ import (
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/protocol/source"
 	"tidemark/internal/testkit/mirrortest"
@@ -52,6 +53,7 @@ func TestOnlyOldConfirmedCopiesExpire(t *testing.T) {
 		"listed again":          func(s *standby) { s.listing.Topics = []source.Topic{{Name: "old"}} },
 		"the source is away":    func(s *standby) { s.listingErr = errors.New("refused") },
 		"the source lost state": func(s *standby) { s.loss = &meta.SourceLoss{} },
+		"settings are held":     func(s *standby) { s.record.HeldRemovals = []string{host.SyncConfigs} },
 		"paused":                func(s *standby) { s.record.Want = meta.WantPaused },
 	} {
 		s := &standby{Node: mirrortest.NewNode(t, 1), state: core.NewMirrored("m", "s"),

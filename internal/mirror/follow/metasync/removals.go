@@ -82,6 +82,8 @@ func (syncer *Syncer) hold(ctx context.Context, kind removalKind, l sourceloss.L
 			rec.HeldRemovals = slices.DeleteFunc(slices.Clone(rec.HeldRemovals), func(name string) bool { return name == kind.sync })
 			if holds {
 				rec.HeldRemovals = append(rec.HeldRemovals, kind.sync)
+			} else if kind == settingRemovals { // the vault may have the only copy of the records before a gap
+				syncer.noteEndOfHold(rec)
 			}
 			return nil
 		}))

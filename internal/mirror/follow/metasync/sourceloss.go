@@ -200,11 +200,16 @@ func (syncer *Syncer) endLoss(ctx context.Context) error {
 	}
 	return link.Update(ctx, link.Name, func(rec *meta.MirrorRecord) error {
 		rec.SourceLoss = nil
-		if link.Node.Image().FeatureLevel(meta.FeatureMetadata) >= meta.LevelRecorded {
-			rec.HoldEndedAt = link.Node.Now()
-		}
+		syncer.noteEndOfHold(rec)
 		return nil
 	})
+}
+
+// noteEndOfHold gives what has been set aside its whole retention again.
+func (syncer *Syncer) noteEndOfHold(rec *meta.MirrorRecord) {
+	if node := syncer.link.Node; node.Image().FeatureLevel(meta.FeatureMetadata) >= meta.LevelRecorded {
+		rec.HoldEndedAt = node.Now()
+	}
 }
 
 // IsWiped asks the source whether it has lost its topics. Call it after reading what the
