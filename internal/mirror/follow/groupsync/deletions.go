@@ -103,7 +103,7 @@ func (r *groupRound) copyDeletions(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	foreign := r.foreignPartitions(ctx, deleted, topics)
+	foreign := r.foreignPartitions(ctx, r.link.Node.Image(), deleted, topics)
 	isLoss := r.looksLikeLoss(deleted)
 	for _, name := range slices.Sorted(maps.Keys(deleted)) {
 		maps.DeleteFunc(deleted[name], func(tp types.TopicPartition, _ source.CommittedOffset) bool {

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/standby/sourceloss"
 	"tidemark/internal/core/types"
@@ -21,7 +22,8 @@ type groupOffsets = map[types.TopicPartition]source.CommittedOffset
 
 // withholdForeign replaces the offsets that may refer to another log with those of the last round.
 func (r *groupRound) withholdForeign(ctx context.Context, groups map[string]groupOffsets, topics map[string]*source.Topic) {
-	foreign := r.foreignPartitions(ctx, groups, topics)
+	image := r.link.Node.Image() // an old copy can be set aside at any moment
+	foreign := r.foreignPartitions(ctx, image, groups, topics)
 	for name, offsets := range groups {
 		r.note(name, func(s *syncedGroup) {
 			for tp, o := range offsets {
@@ -29,7 +31,7 @@ func (r *groupRound) withholdForeign(ctx context.Context, groups map[string]grou
 				if !foreign[tp] || known && before == o {
 					continue
 				}
-				if !r.isRemoved(tp, topics[tp.Topic]) {
+				if !r.isRemoved(image, tp, topics[tp.Topic]) {
 					r.withheld = append(r.withheld, tp.String())
 				}
 				if offsets[tp] = before; !known {
@@ -42,10 +44,10 @@ func (r *groupRound) withholdForeign(ctx context.Context, groups map[string]grou
 
 // isRemoved reports whether the source has deleted a partition's topic, or given its name to another id. The
 // partition's own status reports that, and a new topic gets its offsets once it is here.
-func (r *groupRound) isRemoved(tp types.TopicPartition, at *source.Topic) bool {
-	id, rec := host.PartitionByName(r.link.Node.Image(), tp)
+func (r *groupRound) isRemoved(image *meta.Image, tp types.TopicPartition, at *source.Topic) bool {
+	id, rec := host.PartitionByName(image, tp)
 	switch loss := r.link.SourceLoss(); {
-	case sourceloss.IsKept(loss, tp.Topic, rec):
+	case sourceloss.IsKept(loss, tp.Topic, rec), loss == nil && sourceloss.IsReplaced(rec):
 		return true
 	case loss != nil || at == nil:
 		return false
@@ -77,7 +79,9 @@ func (r *groupRound) describeTopics(ctx context.Context, groups map[string]group
 }
 
 // foreignPartitions compares topic ids. Without ids, a partition's leader must be fetching it without error.
-func (r *groupRound) foreignPartitions(ctx context.Context, groups map[string]groupOffsets, topics map[string]*source.Topic) map[types.TopicPartition]bool {
+func (r *groupRound) foreignPartitions(
+	ctx context.Context, image *meta.Image, groups map[string]groupOffsets, topics map[string]*source.Topic,
+) map[types.TopicPartition]bool {
 	foreign := map[types.TopicPartition]bool{}
 	for _, offsets := range groups {
 		for tp := range offsets {
@@ -85,7 +89,6 @@ func (r *groupRound) foreignPartitions(ctx context.Context, groups map[string]gr
 		}
 	}
 	var fetching map[types.TopicPartition]bool
-	image := r.link.Node.Image()
 	for tp := range foreign {
 		id, rec := host.PartitionByName(image, tp)
 		switch t := topics[tp.Topic]; {
