@@ -296,8 +296,12 @@ func (syncer *Syncer) takeTopic(ctx context.Context, t *source.Topic, configs to
 		if named, taken := image.NameEntry(t.Name); taken {
 			return false, fmt.Errorf("cannot read the topic's local metadata: %w", named.Fault)
 		}
-		if errors.Is(configs.err, configsDenied(source.CodeUnknownTopicOrPartition)) && syncer.hasJustChanged(t.Name) {
-			return false, nil // it is deleted again, or has not reached all brokers yet
+		if configs.set == nil && configs.err == nil {
+			return false, nil // its old copy was still here when the configs were read
+		}
+		isUnknown := errors.Is(configs.err, configsDenied(source.CodeUnknownTopicOrPartition))
+		if (isUnknown || source.IsRetriable(configs.err)) && syncer.hasJustChanged(t.Name) {
+			return false, nil // it is deleted again, has not reached all brokers yet, or one of them is restarting
 		}
 		if err := syncer.createTopic(ctx, t, configs, starts); err != nil {
 			return false, err

@@ -74,4 +74,7 @@ func TestATopicThatWasDroppedSinceTheListingMakesTheCopyIncomplete(t *testing.T)
 	if notes := r.MissingTopics(n.Image()); len(notes) != 1 || notes[0].Kind != verdict.Lagging {
 		t.Errorf("after the drop: %+v", notes)
 	}
+	if mine, err := r.takeTopic(t.Context(), &recreated, topicConfigs{}, nil); mine || err != nil {
+		t.Errorf("in a round that began before the drop: %t, %v", mine, err)
+	}
 }
