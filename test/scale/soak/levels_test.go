@@ -16,6 +16,7 @@ var series = [...]struct {
 }{
 	{"resident-MiB", 10}, {"heap-MiB", 1}, {"goroutines", 0}, {"descriptors", 0}, {"metric-lines", 0}, {"meta-keys", 0},
 	{"meta-KiB", 0}, {"meta-db-KiB", 256}, {"vault-KiB", 32}, {"history-KiB", 256}, {"logs-KiB", 256}, {"files", 0},
+	{"disk-KiB", 4096},
 }
 
 // periods is the number of equal parts of a run. The first is the warm-up, and the second sets the level.
@@ -73,11 +74,11 @@ func growth(levels [periods]sample) (problems []string) {
 	return problems
 }
 
-// growthSinceHalfTime describes each series that ends more than a fifth and its slack above its middle period.
+// growthSinceHalfTime describes each series that ends more than a fifth above its middle period.
 func growthSinceHalfTime(levels [periods]sample) (problems []string) {
 	half, end := levels[periods/2], levels[periods-1]
 	for i, s := range series {
-		if end.values[i] > half.values[i]*1.2+s.slack {
+		if end.values[i] > half.values[i]*1.2 {
 			problems = append(problems,
 				fmt.Sprintf("%s has grown from %.1f to %.1f", s.name, half.values[i], end.values[i]))
 		}
@@ -86,7 +87,7 @@ func growthSinceHalfTime(levels [periods]sample) (problems []string) {
 }
 
 func TestGrowthSinceHalfTimeIsFound(t *testing.T) {
-	for end, problems := range map[float64]int{11_900: 0, 13_000: len(series)} {
+	for end, problems := range map[float64]int{11_900: 0, 12_100: len(series)} {
 		var levels [periods]sample
 		for i := range series {
 			levels[periods/2].values[i], levels[periods-1].values[i] = 10_000, end

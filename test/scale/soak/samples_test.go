@@ -97,9 +97,11 @@ func (s *site) sample(ctx context.Context, at time.Duration) sample {
 	removed, _ := s.usage("history/segments")
 	setAside, _ := s.usage("history/set-aside")
 	history := removed + setAside
-	_, files := s.usage(".")
+	all, files := s.usage(".")
+	etcd, _ := s.usage("metadata/etcd") // it allocates its files ahead, in large steps
 	return sample{at: at, values: [len(series)]float64{
 		process.ResidentMiB(s.t, s.standby.PID()), metric("go_memstats_heap_alloc_bytes") / (1 << 20), metric("go_goroutines"), metric("process_open_fds"),
 		lines(metrics), lines(backup), float64(len(backup)) / 1024, database, vault, history, metric("kafka_log_log_size") / 1024, files,
+		all - etcd + database,
 	}}
 }

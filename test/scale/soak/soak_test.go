@@ -95,7 +95,7 @@ func runLength(t *testing.T) time.Duration {
 // periods: they renew the mirror's sessions, which would hide what grows within one.
 func TestSoak(t *testing.T) {
 	length, s := runLength(t), startSite(t)
-	stopTraffic := s.startTraffic()
+	stopTraffic := s.startTraffic(250 * time.Millisecond)
 	s.standby.Run("mirror", "wait", mirror, "--for", "mirroring")
 
 	var samples []sample

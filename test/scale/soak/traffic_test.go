@@ -39,7 +39,7 @@ func (s *site) createTopic(ctx context.Context, name string, partitions int32, s
 }
 
 // startTraffic creates the permanent topics, and writes to them until stop is called.
-func (s *site) startTraffic() (stop func()) {
+func (s *site) startTraffic(writeEvery time.Duration) (stop func()) {
 	ctx, cancel := context.WithCancel(s.t.Context())
 	if err := errors.Join(
 		s.createTopic(ctx, events, 6, shortRetention),
@@ -53,12 +53,15 @@ func (s *site) startTraffic() (stop func()) {
 	}
 	stopCopier := copier.Copier{Group: "copier", Input: events, Output: copies, PerTransaction: 500, ValueBytes: 100}.Start(s.t, []string{s.kafka.AdminBootstrap()})
 	var wg sync.WaitGroup
-	wg.Go(func() { s.repeat(ctx, 250*time.Millisecond, s.writeRecords) })
+	wg.Go(func() { s.repeat(ctx, writeEvery, s.writeRecords) })
 	wg.Go(func() { s.repeat(ctx, 2*time.Second, s.transactOnce) })
 	stop = func() { cancel(); wg.Wait(); stopCopier() }
 	s.t.Cleanup(stop)
 	return stop
 }
+
+// stepLimit ends a step that waits for a topic which Kafka has failed to create.
+const stepLimit = 30 * time.Second
 
 // repeat runs a step at an interval. Some steps fail while Kafka restarts, but most must succeed.
 func (s *site) repeat(ctx context.Context, interval time.Duration, step func(ctx context.Context, n int) error) {
@@ -71,12 +74,21 @@ func (s *site) repeat(ctx context.Context, interval time.Duration, step func(ctx
 		case <-ctx.Done():
 			if failed > 20+n/10 {
 				s.t.Errorf("%d of %d writes failed, the last with: %v", failed, n, last)
+			} else if failed > 0 {
+				s.t.Logf("%d of %d writes failed, the last with: %v", failed, n, last)
 			}
 			return
 		case <-tick.C:
 		}
-		if err := step(ctx, n); err != nil && ctx.Err() == nil {
+		began := time.Now()
+		limited, cancel := context.WithTimeout(ctx, stepLimit)
+		err := step(limited, n)
+		cancel()
+		if err != nil && ctx.Err() == nil {
 			failed, last = failed+1, err
+		}
+		if took := time.Since(began); took > 4*stepLimit {
+			s.t.Errorf("a part of the workload stood still for %s: %v", took, err)
 		}
 	}
 }

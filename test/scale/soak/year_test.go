@@ -16,10 +16,12 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/testkit/await"
 	"tidemark/test/fixture/cluster"
+	"tidemark/test/fixture/kclient"
 	"tidemark/test/fixture/must"
 	"tidemark/test/fixture/process"
 )
@@ -47,8 +49,8 @@ type year struct {
 	nodes  []*process.Node
 	length time.Duration
 	start  time.Time
-	// events counts the beginnings and the ends of the events during which data is at risk, so it is odd during one.
-	events atomic.Int64
+	// outages counts the beginnings and the ends of the standby's outages, so it is odd during one.
+	outages atomic.Int64
 }
 
 func startYear(t *testing.T) *year {
@@ -67,7 +69,8 @@ func startYear(t *testing.T) *year {
 		}
 		n := y.newNode(fmt.Sprint("node-", id), "serve", args...).Set("authorizer=acl", "super.users=User:ANONYMOUS",
 			fmt.Sprint("mirror.history.ms=", yearsHistory.Milliseconds()), "transaction.state.log.num.partitions=2",
-			fmt.Sprint("mirror.kept.retention.ms=", yearsKept.Milliseconds()), "offsets.retention.minutes=10080")
+			fmt.Sprint("mirror.kept.retention.ms=", yearsKept.Milliseconds()), "offsets.retention.minutes=10080",
+			"vault.max.age.ms=-1")
 		n.StartReady()
 		y.nodes = append(y.nodes, n)
 	}
@@ -78,7 +81,7 @@ func startYear(t *testing.T) *year {
 // TestYear compresses a year into TIDEMARK_SOAK_TIME.
 func TestYear(t *testing.T) {
 	y := startYear(t)
-	stopTraffic := y.startTraffic()
+	stopTraffic := y.startTraffic(time.Second)
 	shortest := map[string]string{"retention.ms": "4000", "segment.ms": "2000"}
 	must.NoError(t, y.createTopic(t.Context(), clicks, 2, shortest),
 		y.addApplication(t.Context(), "lasting"), y.resetApplication(t.Context(), 0))
@@ -93,11 +96,13 @@ func TestYear(t *testing.T) {
 	samples := make([][]sample, len(y.nodes))
 	work.Go(func() { y.repeat(ctx, churnEvery, y.replaceTopic) })
 	work.Go(func() { y.repeat(ctx, resetEvery, y.resetApplication) })
-	work.Go(func() { y.repeat(ctx, time.Second/2, y.click) })
+	work.Go(func() { y.repeat(ctx, time.Second, y.click) })
 	work.Go(func() { y.watchCheck(ctx) })
 	y.live(samples)
+	y.checkGrowth(samples)
 	stop()
 	work.Wait()
+	y.stopRetention()
 	stopTraffic()
 
 	deleted := y.deleteBeforeTheHistory()
@@ -105,41 +110,38 @@ func TestYear(t *testing.T) {
 	t.Log(y.standby.Run("mirror", "failover", mirror, "--yes"))
 	y.requireRestorable(deleted)
 	y.requireEqualToKafka()
-	y.checkGrowth(samples)
 }
 
 // live runs the year's events, and samples the nodes between them.
 func (y *year) live(samples [][]sample) {
 	events := []struct {
 		percent time.Duration
-		name    string
 		run     func()
-	}{
-		{12, "an outage of the standby", y.outlastRetention},
-		{25, "the upgrade of Kafka", func() { y.kafka.Upgrade(cluster.Latest, nil) }},
-		{35, "the replacement of a broker", y.replaceBroker},
-		{65, "an outage of the standby", y.outlastRetention},
-	}
+	}{{12, y.outlastRetention}, {25, y.upgradeKafka}, {35, y.replaceBroker}, {65, y.outlastRetention}}
 	if y.length < 2*time.Minute { // only enough to try the test itself
 		events = nil
 	}
 	tick := time.NewTicker(max(y.length/samplesPerYear, 10*time.Second))
 	defer tick.Stop()
+	y.t.Log(header())
 	for len(events) > 0 || time.Since(y.start) < y.length {
 		<-tick.C
 		for i, n := range y.nodes {
-			on := *y.site
-			on.standby = n
-			samples[i] = append(samples[i], on.sample(y.t.Context(), time.Since(y.start)))
+			samples[i] = append(samples[i], y.on(n).sample(y.t.Context(), time.Since(y.start)))
 		}
+		y.t.Log(samples[0][len(samples[0])-1])
 		if len(events) > 0 && time.Since(y.start) >= y.length*events[0].percent/100 {
-			y.events.Add(1)
 			events[0].run()
-			y.awaitRecovery(events[0].name)
-			y.events.Add(1)
 			events = events[1:]
 		}
 	}
+}
+
+// on returns the site as seen through one node.
+func (y *year) on(n *process.Node) *site {
+	s := *y.site
+	s.standby = n
+	return &s
 }
 
 func (y *year) replaceTopic(ctx context.Context, n int) error {
@@ -154,7 +156,25 @@ func (y *year) replaceTopic(ctx context.Context, n int) error {
 	_, errGrow := y.admin.CreatePartitions(ctx, 2, changed)
 	retention := []kadm.AlterConfig{{Name: "retention.ms", Value: kadm.StringPtr("7200000")}}
 	_, errAlter := y.admin.AlterTopicConfigs(ctx, retention, changed)
-	return errors.Join(err, errGrow, errAlter)
+	_, errWrite := y.writeAfterChange(ctx, changed)
+	return errors.Join(err, errGrow, errAlter, errWrite)
+}
+
+// writeAfterChange writes to a topic with a new client, and returns one of the records. It tries again, because a
+// broker may still describe the topic as it was.
+func (y *year) writeAfterChange(ctx context.Context, topic string) (record *kgo.Record, err error) {
+	for range 5 {
+		client, errOpen := kclient.Open(y.kafka.AdminBootstrap(), kgo.UnknownTopicRetries(4))
+		if errOpen != nil {
+			return nil, errOpen
+		}
+		written := client.ProduceSync(ctx, records(topic, 100)...)
+		client.Close()
+		if record, err = written[0].Record, written.FirstErr(); err == nil {
+			break
+		}
+	}
+	return record, err
 }
 
 // removeLeftovers removes the short-lived topics up to a number, because a removal can fail while a broker restarts.
@@ -172,15 +192,16 @@ func (y *year) removeLeftovers(ctx context.Context, last int) error {
 func (y *year) resetApplication(ctx context.Context, _ int) error {
 	_, errGroup := y.admin.DeleteGroups(ctx, application)
 	_, errTopics := y.admin.DeleteTopics(ctx, internalTopics...)
-	y.client.PurgeTopicsFromClient(internalTopics...)
 	errs := []error{errGroup, errTopics,
 		y.createTopic(ctx, internalTopics[0], 3, map[string]string{"cleanup.policy": "compact"}),
 		y.createTopic(ctx, internalTopics[1], 3, nil)}
 	var offsets kadm.Offsets
 	for _, topic := range internalTopics {
-		written := y.client.ProduceSync(ctx, records(topic, 100)...)
-		errs = append(errs, written.FirstErr())
-		offsets.AddOffset(topic, written[0].Record.Partition, written[0].Record.Offset, -1)
+		record, err := y.writeAfterChange(ctx, topic)
+		if err != nil {
+			return errors.Join(errors.Join(errs...), err)
+		}
+		offsets.AddOffset(topic, record.Partition, record.Offset+1, -1)
 	}
 	return errors.Join(errors.Join(errs...), y.admin.CommitAllOffsets(ctx, application, offsets))
 }
@@ -191,6 +212,8 @@ func (y *year) click(ctx context.Context, _ int) error {
 
 // outlastRetention stops the standby until Kafka has deleted records that it cannot have copied.
 func (y *year) outlastRetention() {
+	y.outages.Add(1)
+	defer y.outages.Add(1)
 	for _, n := range y.nodes {
 		n.Kill()
 	}
@@ -208,6 +231,22 @@ func (y *year) outlastRetention() {
 	for _, n := range y.nodes {
 		n.AwaitReady()
 	}
+	y.awaitRecovery("an outage of the standby")
+}
+
+// upgradeKafka restarts each broker with the latest release, and then finalizes that.
+func (y *year) upgradeKafka() {
+	y.kafka.Upgrade(cluster.Latest, nil)
+	await.NoErrorEvery(y.t, 10*time.Second, process.Timeout, "the upgrade is finalized", func() error {
+		out, err := y.kafka.Tool(y.t.Context(), "org.apache.kafka.tools.FeatureCommand", "--bootstrap-server",
+			y.kafka.AdminBootstrap(), "upgrade", "--metadata", string(cluster.Latest),
+			"--feature", "transaction.version=2", "--feature", "group.version=1")
+		if err != nil {
+			return fmt.Errorf("%w: %s", err, out)
+		}
+		return nil
+	})
+	y.t.Log("Kafka is upgraded")
 }
 
 // replaceBroker starts a broker again without any partition.
@@ -222,41 +261,49 @@ func (y *year) replaceBroker() {
 		}
 	}
 	y.kafka.Restart(id)
+	y.t.Log("a broker is replaced")
 }
 
-func (y *year) check(ctx context.Context) error {
-	body, err := y.get(ctx, "/api/v1/mirrors/"+mirror+"/check")
+// check returns an error unless the mirror's check passes on a node.
+func (y *year) check(ctx context.Context, n *process.Node) (check verdict.Check, err error) {
+	body, err := y.on(n).get(ctx, "/api/v1/mirrors/"+mirror+"/check")
 	if err != nil {
-		return err
+		return check, err
 	}
-	var check verdict.Check
 	if err := json.Unmarshal(body, &check); err != nil || check.Ready {
-		return err
+		return check, err
 	}
-	return fmt.Errorf("%+v", check.Failures())
+	return check, fmt.Errorf("%+v", check.Failures())
 }
 
+// awaitRecovery waits until the check passes, and no topic is still catching up with a change at the source.
 func (y *year) awaitRecovery(event string) {
 	ended := time.Now()
 	await.NoErrorEvery(y.t, time.Second, recoveryLimit, "the check passes after "+event, func() error {
-		return y.check(y.t.Context())
+		check, err := y.check(y.t.Context(), y.standby)
+		for _, item := range check.Verdict.Notes {
+			if err == nil && item.Area == verdict.Data && item.Kind == verdict.Unproven {
+				err = errors.New(item.Detail)
+			}
+		}
+		return err
 	})
 	y.t.Logf("the check passes %s after %s", time.Since(ended).Round(time.Second), event)
 }
 
-// watchCheck requires every check to pass that does not overlap an event.
+// watchCheck asks the nodes in turn, and requires every check to pass that does not overlap an outage of the standby.
 func (y *year) watchCheck(ctx context.Context) {
 	tick := time.NewTicker(checkEvery)
 	defer tick.Stop()
 	var checks, failures int
 	for ctx.Err() == nil {
 		<-tick.C
-		before := y.events.Load()
+		before := y.outages.Load()
 		if before%2 == 1 {
 			continue
 		}
-		err := y.check(ctx)
-		if ctx.Err() != nil || y.events.Load() != before {
+		_, err := y.check(ctx, y.nodes[checks%len(y.nodes)])
+		if ctx.Err() != nil || y.outages.Load() != before {
 			continue
 		}
 		checks++
@@ -266,14 +313,11 @@ func (y *year) watchCheck(ctx context.Context) {
 				time.Since(y.start).Round(time.Second), err)
 		}
 	}
-	y.t.Logf("%d of %d checks between the events have failed", failures, checks)
+	y.t.Logf("%d of %d checks outside the outages have failed", failures, checks)
 }
 
 // checkGrowth compares the last fifth of the year with the middle one.
 func (y *year) checkGrowth(samples [][]sample) {
-	for i, list := range samples {
-		y.t.Logf("node %d:\n%s\n%s\n%s", i+1, header(), list[len(list)/2], list[len(list)-1])
-	}
 	if y.length < shortestChecked {
 		y.t.Logf("growth is not checked in a run of less than %s", shortestChecked)
 		return
@@ -281,6 +325,7 @@ func (y *year) checkGrowth(samples [][]sample) {
 	for i, list := range samples {
 		levels, err := medians(list, y.length)
 		must.NoError(y.t, err)
+		y.t.Logf("the medians of node %d:\n%s\n%s\n%s", i+1, header(), levels[periods/2], levels[periods-1])
 		for _, problem := range growthSinceHalfTime(levels) {
 			y.t.Errorf("node %d: %s", i+1, problem)
 		}

@@ -30,6 +30,7 @@ type view struct {
 	logs     map[string][]judge.Log
 	settings map[string]map[string]string
 	offsets  map[string]map[string]int64
+	acls     []string
 }
 
 // viewOf reads the topics and groups with a prefix, and leaves that out of their names.
@@ -40,10 +41,10 @@ func (y *year) viewOf(address, prefix string, includes func(topic string) bool) 
 			return err
 		}
 		defer client.Close()
-		v = view{map[string][]judge.Log{}, map[string]map[string]string{}, map[string]map[string]int64{}}
+		v = view{map[string][]judge.Log{}, map[string]map[string]string{}, map[string]map[string]int64{}, nil}
 		c := judge.Client{Client: client, Replicated: true}
 		return errors.Join(v.readTopics(y.t.Context(), c, prefix, includes),
-			v.readGroups(y.t.Context(), c.Admin(), prefix))
+			v.readGroups(y.t.Context(), c.Admin(), prefix), v.readACLs(y.t.Context(), c.Admin()))
 	})
 	return v
 }
@@ -65,13 +66,9 @@ func (v view) readTopics(ctx context.Context, c judge.Client, prefix string, inc
 			}
 			v.logs[name] = append(v.logs[name], log)
 		}
-		settings, err := c.Settings(ctx, t.Topic)
+		v.settings[name], err = c.Settings(ctx, t.Topic)
 		if err != nil {
 			return err
-		}
-		v.settings[name] = map[string]string{}
-		for _, key := range []string{"cleanup.policy", "retention.ms", "retention.bytes", "segment.ms"} {
-			v.settings[name][key] = settings[key]
 		}
 	}
 	return nil
@@ -97,6 +94,31 @@ func (v view) readGroups(ctx context.Context, admin *kadm.Client, prefix string)
 	return err
 }
 
+func (v *view) readACLs(ctx context.Context, admin *kadm.Client) error {
+	all := kadm.NewACLs().AnyResource().ResourcePatternType(kadm.ACLPatternAny).Operations(kadm.OpAny)
+	results, err := admin.DescribeACLs(ctx, all.Allow().AllowHosts().Deny().DenyHosts())
+	for _, result := range results {
+		err = errors.Join(err, result.Err)
+		for _, acl := range result.Described {
+			v.acls = append(v.acls, fmt.Sprint(acl))
+		}
+	}
+	slices.Sort(v.acls)
+	return err
+}
+
+// stopRetention keeps Kafka's records from expiring while the clusters are compared.
+func (y *year) stopRetention() {
+	unlimited := []kadm.AlterConfig{
+		{Name: "retention.ms", Value: kadm.StringPtr("-1")}, {Name: "retention.bytes", Value: kadm.StringPtr("-1")},
+	}
+	altered, err := y.admin.AlterTopicConfigs(y.t.Context(), unlimited, events, copies, payments, clicks)
+	must.NoError(y.t, err)
+	for _, topic := range altered {
+		must.NoError(y.t, topic.Err)
+	}
+}
+
 // visible returns the records from an offset on. Of a compacted log, only each key's last value counts.
 func visible(log judge.Log, from int64, compacted bool) map[string]string {
 	records := map[string]string{}
@@ -114,7 +136,7 @@ func visible(log judge.Log, from int64, compacted bool) map[string]string {
 	return records
 }
 
-// requireEqual allows different log starts only in the topics whose retention runs within the test.
+// requireEqual allows older records only in the input of transactions, whose deletion the standby defers.
 func (y *year) requireEqual(got, want view) {
 	topics, wanted := slices.Sorted(maps.Keys(got.logs)), slices.Sorted(maps.Keys(want.logs))
 	if !slices.Equal(topics, wanted) {
@@ -128,8 +150,8 @@ func (y *year) requireEqual(got, want view) {
 		compacted := want.settings[topic]["cleanup.policy"] == "compact"
 		for n, wanted := range logs {
 			log, from := got.logs[topic][n], int64(0)
-			if slices.Contains([]string{events, copies, payments, clicks}, topic) {
-				from = max(log.Start, wanted.Start)
+			if topic == events {
+				from = wanted.Start
 			}
 			records := visible(wanted, from, compacted)
 			compared += len(records)
@@ -154,6 +176,9 @@ func (y *year) requireEqualToKafka() {
 	y.requireEqual(got, want)
 	if !reflect.DeepEqual(got.settings, want.settings) {
 		y.t.Errorf("the topics have the settings\n%v, want\n%v", got.settings, want.settings)
+	}
+	if !slices.Equal(got.acls, want.acls) || len(want.acls) == 0 {
+		y.t.Errorf("the ACLs are\n%q, want\n%q", got.acls, want.acls)
 	}
 }
 
