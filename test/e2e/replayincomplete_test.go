@@ -1,20 +1,24 @@
 package e2e
 
 import (
+	"encoding/json"
+	"fmt"
+	"net/http"
 	"strings"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"tidemark/internal/mirror/tokafka/replay"
 	"tidemark/test/fixture/harness"
 	"tidemark/test/fixture/must"
 )
 
 var compactedAndDeleted = map[string]string{"cleanup.policy": "compact,delete"}
 
-// trimSource deletes records at the source, so that a replay cannot know whether they had deleted its keys.
-func (o *outage) trimSource(below int64) {
-	deleted, err := o.src.Admin(o.t).DeleteRecords(harness.Context(o.t), kadm.Offsets{"t": {0: {Topic: "t", At: below}}})
+// trim deletes records, so that a replay cannot know whether they had deleted its keys.
+func (o *outage) trim(b *harness.Broker, below int64) {
+	deleted, err := b.Admin(o.t).DeleteRecords(harness.Context(o.t), kadm.Offsets{"t": {0: {Topic: "t", At: below}}})
 	must.NoError(o.t, err)
 	must.NoError(o.t, deleted.Error())
 }
@@ -36,7 +40,7 @@ func TestAnIncompleteReplayOfARestoreFailsUntilItIsCompleted(t *testing.T) {
 	awaitEnd(t, o.standby, "t", 0, int64(writePairs(t, o.src, "t", "b=removed")))
 	o.op.run("mirror", "restore", "m", "--to-source", "--yes", "--at", at, "--replace", "t")
 	o.op.run("mirror", "restore", "m", "--to-source", "--finish", "--yes")
-	o.trimSource(int64(writePairs(t, o.src, "t", "b= c=new")) - 1)
+	o.trim(o.src, int64(writePairs(t, o.src, "t", "b= c=new"))-1)
 	o.op.args = append(o.op.args[:2], "--bootstrap", o.src.Addr)
 	replay := []string{"vault", "replay", "--restore", "m", "--yes"}
 	o.failsEachTime(replay...)
@@ -53,7 +57,7 @@ func TestAnIncompleteReplayOfSkippedRecordsFailsUntilItIsCompleted(t *testing.T)
 	commit(t, o.src.Admin(t), "readers", "t", 1)
 	commit(t, o.standby.Admin(t), "readers", "t", int64(writePairs(t, o.standby, "t", "c=new d=new")))
 	o.op.run("mirror", "return", "m", "--yes", "--append", "t")
-	o.trimSource(3)
+	o.trim(o.src, 3)
 	o.op.args = append(o.op.args[:2], "--bootstrap", o.src.Addr)
 	replay := []string{"vault", "replay", "--return", "m", "--skipped", "--yes"}
 	o.failsEachTime(replay...)
@@ -65,5 +69,25 @@ func TestAnIncompleteReplayOfSkippedRecordsFailsUntilItIsCompleted(t *testing.T)
 	o.op.run(replay...)
 	if said, _ := o.op.run("mirror", "return", "m", "--status"); !strings.Contains(said, "No unmirrored record is left") {
 		t.Error(said)
+	}
+}
+
+func TestTheConsoleDoesNotTakeAnIncompleteReplayForACompleteOne(t *testing.T) {
+	t.Parallel()
+	o := newOutage(t, compactedAndDeleted, "a=0")
+	o.failOver()
+	writePairs(t, o.src, "t", "b=tail")
+	o.op.run("mirror", "save-tail", "m")
+	o.trim(o.standby, int64(writePairs(t, o.standby, "t", "b= c=new"))-1)
+	id, _ := entryOf(t, o.op, "t", "SOURCE_TAIL")
+	o.failsEachTime("vault", "replay", id, "--yes")
+	body := fmt.Sprintf(`{"node":%d,"topic":"t","partition":0}`, o.standby.NodeID())
+	response, err := http.Post(o.op.args[1]+"/api/v1/vault/"+id+"/replay", "application/json", strings.NewReader(body))
+	must.NoError(t, err)
+	defer response.Body.Close()
+	var result replay.Result
+	must.NoError(t, json.NewDecoder(response.Body).Decode(&result))
+	if result.Uncertain != 1 {
+		t.Errorf("%s: %+v", response.Status, result)
 	}
 }
