@@ -8,12 +8,15 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/mirror/report/situation"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/storage/vault"
+	"tidemark/internal/storage/vfs"
+	"tidemark/test/fixture/relay"
 )
 
 // put writes a batch for each word, such as "k=v" or the tombstone "k=".
@@ -231,5 +234,43 @@ func TestADeliveryWaitsForATransactionThatHasWrittenItsKey(t *testing.T) {
 		if got := p.kafka.records("state"); !slices.Equal(got, []string{"aborted=tail"}) {
 			t.Errorf("Kafka has %q", got)
 		}
+	})
+}
+
+func TestADeliveryToARenumberedTopicLeavesOutARetry(t *testing.T) {
+	inBubble(t, layout{}, func(t *testing.T, p *pair) {
+		p.kafka.createTopic("orders", 1, week)
+		p.startMirror("orders")
+		p.failOver()
+		p.kafka.produce("orders", "tail")
+		for _, n := range []*node{p.kafka, p.here} {
+			retried := &kgo.Record{Topic: "orders", Value: []byte("retried"), Timestamp: time.Now().Truncate(time.Hour)}
+			check(t, n.client.ProduceSync(t.Context(), retried).FirstErr())
+		}
+		p.startRecommended(status.ReturnRequest{Rebuild: []string{"orders"}, Renumber: []string{"orders"}})
+		p.awaitEnd(meta.ReturnDone, "")
+		p.kafka.wantRecords("orders", "retried", "tail")
+		p.wantNothingOwed()
+	})
+}
+
+func TestADeliveredTailSurvivesAPowerLossBeforeItIsCopied(t *testing.T) {
+	inBubble(t, layout{here: neverSyncs.kafka}, func(t *testing.T, p *pair) {
+		p.kafka.createTopic("orders", 1, week)
+		p.startMirror("orders")
+		p.failOver()
+		p.kafka.produce("orders", "tail")
+		standby := p.here.Broker
+		p.front.Intercept(func(kmsg.Key, func() (kmsg.Request, error)) relay.Treatment {
+			e, _ := standby.Image().Mirror(mirror)
+			return relay.Treatment{Drop: e.Record.Return != nil && e.Record.Return.Delivered}
+		})
+		p.startRecommended(status.ReturnRequest{Rebuild: []string{"orders"}})
+		await(t, "the tail is delivered", func() bool { return p.operation().Delivered })
+		left := p.here.disk.CrashClone(vfs.CrashConfig{})
+		p.here.options.FS = left
+		p.restartStandby()
+		p.awaitEnd(meta.ReturnDone, "")
+		p.kafka.wantRecords("orders", "tail")
 	})
 }

@@ -34,8 +34,12 @@ func (d *returnDriver) deliver(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	// A copy that is not marked only stays protected until its node has read the ledger.
-	_, _ = d.run(ctx, tasks.Deliver, d.followersOf(written))
+	followers, holders := d.replicasOf(written)
+	if _, err := d.run(ctx, tasks.Deliver, followers); err != nil { // whichever is elected must have the records on its disk
+		return err
+	}
+	// One mark closes an entry, and the other holders follow the ledger. Without any, the status offers its replay.
+	_, _ = d.run(ctx, tasks.Deliver, holders)
 	_, delivered, err := d.tails(ctx, d.rec)
 	if err != nil {
 		return err
@@ -60,17 +64,26 @@ func (d *returnDriver) partsWith(tails []status.SavedTail) (parts []tasks.Part) 
 	return parts
 }
 
-func (d *returnDriver) followersOf(written tasks.Report) (parts []tasks.Part) {
+// replicasOf returns the parts with which the followers of delivered partitions sync their logs, and those with which all
+// their replicas mark the entries.
+func (d *returnDriver) replicasOf(written tasks.Report) (followers, holders []tasks.Part) {
 	image := d.env.Node.Image()
 	for _, r := range written.Results {
-		if len(r.Delivered) > 0 {
-			live, _ := tasks.Followers(image, tasks.Part{
-				TopicPartition: r.TopicPartition, ID: d.ret.Topic(r.Topic).ID, Delivered: r.Delivered,
-			})
-			parts = append(parts, live...)
+		if len(r.Delivered) == 0 {
+			continue
+		}
+		leader := tasks.Part{TopicPartition: r.TopicPartition, ID: d.ret.Topic(r.Topic).ID}
+		rec, _ := image.Partition(leader.ID, leader.Partition)
+		live, _ := tasks.Followers(image, leader)
+		for _, p := range append(live, leader) {
+			if p.Follower != nil && rec.InISR(*p.Follower) {
+				followers = append(followers, p)
+			}
+			p.Delivered = r.Delivered
+			holders = append(holders, p)
 		}
 	}
-	return parts
+	return followers, holders
 }
 
 func recordDelivery(r *meta.Return, written tasks.Report, delivered []string) {

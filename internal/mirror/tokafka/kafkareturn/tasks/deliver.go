@@ -11,6 +11,7 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
 	"tidemark/internal/mirror/tokafka/replay"
 	"tidemark/internal/storage/batch"
@@ -19,13 +20,16 @@ import (
 
 // deliver writes a partition's tails from the vault to the local log, from where the return copies them. A repetition
 // recognizes their records there, as does a later replay at Kafka, so an entry can be left to that at any point. It fails
-// only if another attempt can do better.
+// only if another attempt can do better. A follower only syncs its log, and a part with Delivered only marks those entries.
 func (v *visit) deliver(topic *meta.ReturnTopic) error {
-	if v.Follower != nil {
-		return v.noteDelivered(v.Delivered)
+	if v.Delivered != nil {
+		return v.noteDelivered()
 	}
 	if _, err := v.openLocal(); err != nil {
 		return err
+	}
+	if v.Follower != nil {
+		return v.syncLocal()
 	}
 	epoch, err := v.partition.LeaderEpoch()
 	if err != nil {
@@ -66,16 +70,18 @@ func (v *visit) deliver(topic *meta.ReturnTopic) error {
 		}
 	}
 	v.result.Delivered = delivered
-	if err := v.noteDelivered(delivered); err != nil {
-		v.result.Undelivered = "their delivery cannot be recorded: " + err.Error()
-	}
-	return nil
+	return v.syncLocal()
+}
+
+// syncLocal makes the open local log durable. acks=all alone leaves it in the page cache.
+func (v *visit) syncLocal() error {
+	return v.partition.Do(v.ctx, func(o host.Owned) error { return o.Log().Flush() })
 }
 
 // noteDelivered marks this node's copies of entries as replayed.
-func (v *visit) noteDelivered(delivered map[string]vault.Replay) (err error) {
+func (v *visit) noteDelivered() (err error) {
 	for _, e := range v.env.VaultWriter.EntriesOf(v.TopicPartition) {
-		if done, found := delivered[e.ID]; found {
+		if done, found := v.Delivered[e.ID]; found {
 			err = errors.Join(err, v.env.VaultWriter.NoteReplay(e.ID, done))
 		}
 	}

@@ -111,7 +111,7 @@ type Part struct {
 	// Positions are local offsets to translate, and FinalEnd is the leader's log end for a follower that drains.
 	Positions []types.Offset `json:",omitempty"`
 	FinalEnd  types.Offset   `json:",omitempty"`
-	// Entries are those that a leader delivers, in order, and Delivered those that a follower marks as replayed.
+	// Entries are those that a leader delivers, in order, and Delivered those that a replica marks as replayed.
 	Entries   []string                `json:",omitempty"`
 	Delivered map[string]vault.Replay `json:",omitempty"`
 	// Final is Kafka's retention after the return, if a survey is to include a forecast.
