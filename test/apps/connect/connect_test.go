@@ -38,14 +38,15 @@ type stack struct {
 	logDir string
 }
 
-func startStack(t *testing.T) *stack {
+func startStack(t *testing.T, snapshotMode string, workerSettings ...string) *stack {
 	s := &stack{Site: site.Start(t, site.Options{RouteBrokers: true}), t: t, logDir: t.ArtifactDir()}
-	s.worker = startWorker(t, s.Address, s.logDir)
+	s.worker = startWorker(t, s.Address, s.logDir, workerSettings...)
 	s.db = startPostgres(t, s.logDir)
 	s.worker.repeat(http.MethodPut, "/connectors/capture/config", map[string]string{
 		"connector.class": "io.debezium.connector.postgresql.PostgresConnector", "plugin.name": "pgoutput", "topic.prefix": "shop",
 		"database.hostname": "127.0.0.1", "database.port": s.db.port, "database.user": "test", "database.password": "unused", "database.dbname": "postgres",
 		"status.update.interval.ms": "500", "topic.creation.default.partitions": "1", "topic.creation.default.replication.factor": "1",
+		"snapshot.mode": snapshotMode,
 	})
 	return s
 }
@@ -105,8 +106,8 @@ func (s *stack) expectTopic(address string, want []int) {
 
 // The worker is never restarted.
 func TestWorkerFollowsFailoverAndReturn(t *testing.T) {
-	s := startStack(t)
-	await.Within(t, waitLimit, "Debezium streams", func() bool { return s.db.query("select active from pg_replication_slots") == "t" })
+	s := startStack(t, "initial")
+	await.Within(t, waitLimit, "Debezium streams", s.db.isStreaming)
 	s.db.insert(1, 10)
 	s.addSink("sink")
 	s.awaitSink("sink", rows(1, 10))

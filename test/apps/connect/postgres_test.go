@@ -93,6 +93,8 @@ func (db *postgres) insert(first, last int) (lsn string) {
 	return lsn
 }
 
+func (db *postgres) isStreaming() bool { return db.query("select active from pg_replication_slots") == "t" }
+
 // hasConfirmed reports whether Debezium has released the WAL before lsn.
 func (db *postgres) hasConfirmed(lsn string) bool {
 	return db.query(fmt.Sprintf("select confirmed_flush_lsn >= '%s' from pg_replication_slots", lsn)) == "t"

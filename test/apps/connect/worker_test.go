@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -29,7 +30,7 @@ type worker struct {
 	url string
 }
 
-func startWorker(t *testing.T, bootstrap, logDir string) *worker {
+func startWorker(t *testing.T, bootstrap, logDir string, settings ...string) *worker {
 	plugins := os.Getenv("TIDEMARK_CONNECT_PLUGINS")
 	if plugins == "" {
 		t.Fatal("TIDEMARK_CONNECT_PLUGINS is not set: run make connect")
@@ -56,7 +57,7 @@ status.storage.partitions=2
 offset.flush.interval.ms=1000
 scheduled.rebalance.max.delay.ms=0
 consumer.session.timeout.ms=10000
-`, bootstrap, w.url, plugins)
+`, bootstrap, w.url, plugins) + strings.Join(settings, "\n")
 	java := cluster.Java(t.Context(), t, "org.apache.kafka.connect.cli.ConnectDistributed", authtest.File(t, properties))
 	w.Process = &process.Process{Bin: java.Path, Args: java.Args[1:], LogFile: filepath.Join(logDir, "worker.log")}
 	must.NoError(t, w.Start())
