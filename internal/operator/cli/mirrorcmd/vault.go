@@ -172,7 +172,9 @@ func vaultTable(entries []nodeEntry) cmdenv.Table {
 			protected = "yes"
 		}
 		out.Rows = append(out.Rows, []string{e.ID, e.Topic, fmt.Sprint(e.Partition), string(e.Cause), fmt.Sprint(e.From), fmt.Sprint(e.To), fmt.Sprint(e.Records), cmdenv.BytesText(e.Bytes),
-			cmdenv.MillisText(int64(e.At)), fmt.Sprint(e.Node), cmdenv.OrDash(strings.Join(slices.Compact(to), ",")), cmdenv.OrDash(string(e.OrderedBy)), protected, fmt.Sprint(e.BelowHighWatermark), cmdenv.OrDash(e.Note), cmdenv.OrDash(e.Damaged)})
+			cmdenv.MillisText(int64(e.At)), fmt.Sprint(e.Node), cmdenv.OrDash(strings.Join(slices.Compact(to), ",")),
+			cmdenv.OrDash(string(e.OrderedBy)), protected, fmt.Sprint(e.BelowHighWatermark),
+			cmdenv.OrDash(e.Note), cmdenv.OrDash(e.Damaged)})
 	}
 	return out
 }
