@@ -93,7 +93,9 @@ func (db *postgres) insert(first, last int) (lsn string) {
 	return lsn
 }
 
-func (db *postgres) isStreaming() bool { return db.query("select active from pg_replication_slots") == "t" }
+func (db *postgres) isStreaming() bool {
+	return db.query("select active from pg_replication_slots") == "t"
+}
 
 // hasConfirmed reports whether Debezium has released the WAL before lsn.
 func (db *postgres) hasConfirmed(lsn string) bool {
