@@ -102,6 +102,8 @@ func printHelp(options kong.HelpOptions, ctx *kong.Context) error {
 		node = ctx.Model.Node
 	}
 	hideRare(ctx, node)
+	// Kong would print the title of a section even if all of its commands are hidden.
+	node.Children = slices.DeleteFunc(node.Children, func(child *kong.Node) bool { return child.Hidden })
 	path := commandPath(node)
 	var order []string
 	for _, section := range helpSections[path] {

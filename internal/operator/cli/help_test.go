@@ -44,6 +44,18 @@ func TestEveryCommandIsInASection(t *testing.T) {
 	}
 }
 
+func TestNoSectionOfTheHelpIsEmpty(t *testing.T) {
+	for path, sections := range helpSections {
+		_, help, _ := command(t, "", strings.Fields(path+" --help")...)
+		for _, section := range sections {
+			_, rest, isListed := strings.Cut(help, section.title+"\n")
+			if isListed && !strings.HasPrefix(rest, "  ") {
+				t.Errorf("tidemark %s --help has no command under %q", path, section.title)
+			}
+		}
+	}
+}
+
 func TestVersionIsAFlagAndACommand(t *testing.T) {
 	_, flag, _ := command(t, "", "--version")
 	if code, out, _ := command(t, "", "version"); code != exitDone || out != flag {
