@@ -143,6 +143,9 @@ func TestTheManualHasTheTable(t *testing.T) {
 	const heading = "| Class | What | Settings |\n|---|---|---|\n"
 	var table strings.Builder
 	for _, g := range Groups {
+		if g.Class == Irrelevant {
+			continue
+		}
 		keys := strings.ReplaceAll("`"+strings.Join(g.Keys, "`, `")+"`", ".`", ".*`")
 		fmt.Fprintf(&table, "| %s | %s | %s |\n", g.Class, g.About, keys)
 	}
