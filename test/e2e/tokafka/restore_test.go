@@ -252,3 +252,21 @@ func TestASecondRestoreDoesNotOfferWhatTheFirstHasWritten(t *testing.T) {
 		p.wantRemoved(2, 0)
 	})
 }
+
+func TestARestoreKnowsTheSettingsOfATopicFromItsCreationOn(t *testing.T) {
+	inBubble(t, layout{here: map[string]string{"mirror.config.sync.ms": "600000"}}, func(_ *testing.T, p *pair) {
+		p.mistake(0)
+		settings := map[string]string{"message.timestamp.type": "CreateTime"} // equal to the default
+		p.kafka.createTopic("later", 1, settings)
+		p.kafka.produce("later", "a")
+		time.Sleep(20 * time.Second)
+		at := status.TimeText(types.Millis(time.Now().UnixMilli()))
+		time.Sleep(20 * time.Second)
+		p.kafka.produce("later", "bad")
+		p.startRestore(status.SourceRestoreRequest{At: at, Replace: []string{"later"}})
+		p.awaitEnd(meta.ReturnDone, "")
+		p.startRestore(status.SourceRestoreRequest{Finish: true})
+		p.awaitEnd(meta.ReturnDone, "")
+		p.wantSettings("later", settings)
+	})
+}

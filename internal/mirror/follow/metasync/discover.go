@@ -240,6 +240,9 @@ func (syncer *Syncer) takeTopics(ctx context.Context, m *source.Metadata) []stri
 		}
 	})
 	syncer.unchanged.Store(&unchanged)
+	if before != nil {
+		syncer.recordAdded(ctx, m, *before, unchanged)
+	}
 	syncer.narrowPendingStart(ctx, missing)
 	slices.Sort(names)
 	slices.SortFunc(faults, func(a, b topicFault) int { return strings.Compare(a.topic, b.topic) })

@@ -22,6 +22,26 @@ func (syncer *Syncer) recordOriginal(listed *source.Topic, configs source.TopicC
 	syncer.link.Past.SeeOriginal(local.ID, history.Original{Configs: configs.Set, Replicas: topicconfig.ReplicasOf(listed)})
 }
 
+// recordAdded records the originals of the topics that are mirrored now and were not before. The next config sync may
+// be much later, and a restore to a time before it would not know their settings.
+func (syncer *Syncer) recordAdded(ctx context.Context, m *source.Metadata, before, now map[string]topicState) {
+	var added []string
+	for name, state := range now {
+		if last, known := before[name]; !known || last.sourceID != state.sourceID {
+			added = append(added, name)
+		}
+	}
+	if len(added) == 0 || !syncer.link.Past.IsOn(syncer.link.Name) {
+		return
+	}
+	listed := topicsByName(m)
+	for name, configs := range syncer.sourceConfigs(ctx, added) {
+		if configs.err == nil { // the config sync reports the error, and tries again
+			syncer.recordOriginal(listed[name], configs.at)
+		}
+	}
+}
+
 // rememberOriginal stores what a return needs to create the topic again. Only the controller's node writes it.
 func (syncer *Syncer) rememberOriginal(ctx context.Context, topic string, original *meta.OriginalTopic) error {
 	return syncer.link.CommitAll(ctx, func(image *meta.Image) ([]meta.Plan, error) {
