@@ -159,19 +159,25 @@ func waitForTransactions(p *planning, open Open, topics []string) {
 		p.draft.Notes.Add(warning("transactions-unknown",
 			"Cannot list the open transactions of Kafka's broker %d: %s.", broker, open.Unlisted[broker]))
 	}
-	var ids []string
-	left := abortIntervalMs
-	for _, t := range open.Ongoing {
-		if slices.ContainsFunc(t.Topics, func(name string) bool { return slices.Contains(topics, name) }) {
-			ids = append(ids, t.ID)
-			left = max(left, t.LeftMs+abortIntervalMs)
-		}
-	}
-	if len(ids) == 0 {
-		p.waitFor(what, fmt.Sprintf("Kafka has %s. Stop its producers and wait for their transaction.timeout.ms; "+
+	ongoing := slices.DeleteFunc(slices.Clone(open.Ongoing), func(t Ongoing) bool {
+		return !slices.ContainsFunc(t.Topics, func(name string) bool { return slices.Contains(topics, name) })
+	})
+	p.waitForProducers(what, ongoing)
+}
+
+// waitForProducers blocks on open transactions, and names those of them that a coordinator lists.
+func (p *planning) waitForProducers(what string, ongoing []Ongoing) {
+	if len(ongoing) == 0 {
+		p.waitFor(what, fmt.Sprintf("Kafka has %s. Stop their producers and wait for their transaction.timeout.ms; "+
 			"Describe on their transactional ids would show how long. "+
 			"Transactions that stay open longer are hanging: abort them with the listed commands.", what), 0)
 		return
+	}
+	var ids []string
+	left := abortIntervalMs
+	for _, t := range ongoing {
+		ids = append(ids, t.ID)
+		left = max(left, t.LeftMs+abortIntervalMs)
 	}
 	p.waitFor(what, fmt.Sprintf("Kafka has %s. Stop the producers %s. Kafka aborts their transactions within %s.",
 		what, phrase.Names(ids), clockTime(left)), left)
@@ -194,13 +200,23 @@ func waitForOffsets(p *planning, open Open) {
 			leaves[t.Partition] = true
 		}
 	}
-	groups := slices.DeleteFunc(slices.Collect(maps.Keys(pending)), func(name string) bool {
-		return aborts[pending[name]] && !leaves[pending[name]]
-	})
+	var groups []string
+	var ongoing []Ongoing
+	for name, partition := range pending {
+		if !aborts[partition] || leaves[partition] {
+			groups = append(groups, name)
+		}
+	}
+	for _, t := range open.Ongoing {
+		holdsOffsets := func(item OpenTransaction) bool {
+			isOfGroup := slices.ContainsFunc(groups, func(name string) bool { return pending[name] == item.Partition })
+			return item.TransactionalID == t.ID && item.Topic == txnhistory.OffsetsTopic && isOfGroup
+		}
+		if slices.ContainsFunc(open.Items, holdsOffsets) {
+			ongoing = append(ongoing, t)
+		}
+	}
 	if len(groups) > 0 {
-		what := "open transactions with offsets of " + phrase.Names(groups)
-		p.waitFor(what, fmt.Sprintf("Kafka has %s, whose consumers could not start there. "+
-			"Stop their producers and wait for their transaction.timeout.ms. "+
-			"Transactions that stay open longer are hanging in __consumer_offsets, and must be aborted.", what), 0)
+		p.waitForProducers("open transactions with offsets of "+phrase.Names(groups), ongoing)
 	}
 }

@@ -216,7 +216,7 @@ func (a answerer) findOpen(ctx context.Context, q returnplan.OpenQuestion) (retu
 	open := returnplan.Open{
 		Items: slices.Concat(inTopics, inOffsets), Failure: failureOf(failure), Unlisted: map[types.BrokerID]string{},
 	}
-	if err != nil || len(q.Topics) == 0 {
+	if err != nil || len(q.Topics)+len(inOffsets) == 0 {
 		return open, err
 	}
 	for _, b := range a.view.Brokers {
