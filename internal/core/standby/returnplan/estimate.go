@@ -204,7 +204,11 @@ func planDuration(p *planning) {
 		}
 		chooseFillerRecords(t, tm.link, forecasts)
 		for n, f := range forecasts {
-			tm.add(t.plan, n, f)
+			part, s := tm.add(t.plan, n, f), t.surveys[n]
+			if t.plan.Deliver && (hasTail(s) || len(t.Partitions[n].Tails) > 0) {
+				part.planned.Backlog += writeback.Delivery(s.Backlog.Bytes, t.Compact)
+				part.renumbered.Backlog += writeback.Delivery(s.Backlog.Bytes, t.Compact)
+			}
 		}
 	}
 	if seconds, _ := tm.seconds(tm.parts); seconds > measuredSeconds {

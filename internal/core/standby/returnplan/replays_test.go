@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
 )
 
@@ -17,5 +18,19 @@ func TestAdviceForTwoTailsOfATopic(t *testing.T) {
 		if got := mergeReplays(c.a, c.b); fmt.Sprint(got.Scope, " ", got.Rewritten) != c.want {
 			t.Errorf("%+v and %+v: %+v, want %s", c.a, c.b, got, c.want)
 		}
+	}
+}
+
+func TestTheEstimateIncludesTheDeliverysSearch(t *testing.T) {
+	const written = 100 << 30
+	survey := writeback.Survey{End: 100, Tail: 50, KafkaEnd: 50, Mirrored: 50}
+	survey.Backlog.Bytes = written
+	s := newSite(survey)
+	s.Topics[0].Partitions[0].Tails = []Tail{{ID: "tail", Point: 50, Writers: writeback.TailWriters{Plain: true}}}
+	without := s.plan().Preview.Difference.Cost.Ms
+	s.request.Deliver = []string{"t"}
+	with := s.plan().Preview.Difference.Cost.Ms
+	if want := types.Millis(writeback.Delivery(written, false) * 1000); with-without != want {
+		t.Errorf("the delivery adds %d ms to the estimate, want %d", with-without, want)
 	}
 }

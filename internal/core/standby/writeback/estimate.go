@@ -89,6 +89,16 @@ func (l Link) CopySparse(f Forecast) float64 {
 	return records + transactions + l.Pad(w.GapOffsets+w.Markers) + cleaningTime + l.Copy(f.Dense)
 }
 
+// Delivery returns the seconds in which the standby searches a partition's newer bytes before it appends a tail.
+// It has to decode every record of a compacted topic, and mostly skips batches by their headers otherwise.
+func Delivery(bytes int64, isCompacted bool) float64 {
+	const skippedPerSecond, decodedPerSecond = 200 << 20, 50 << 20
+	if isCompacted {
+		return float64(bytes) / decodedPerSecond
+	}
+	return float64(bytes) / skippedPerSecond
+}
+
 // Setup returns the seconds of an operation's phases around the copy.
 func (l Link) Setup() float64 { return setupRoundTrips * l.request() }
 
