@@ -217,6 +217,15 @@ func (r *run) operate(operation, preview string, chosen []string, start func(str
 			r.abortAsPrinted(out)
 			out = r.runPrinted(preview, chosen...)
 			continue
+		case next == "" && strings.Contains(string(out.stdout), "Stop the producers "+r.name("")):
+			r.cover("operator: waited for a transaction") // a coordinator lists none until it has begun to load
+			r.endOpenTransactions(0)
+			out = r.runPrinted(preview, chosen...)
+			continue
+		case next == "" && strings.Contains(string(out.stderr), "share coordinator may be unavailable"):
+			r.cover("operator: repeated a preview") // Kafka can hold the request while another scenario deletes a topic
+			out = r.runPrinted(preview, chosen...)
+			continue
 		case next == "":
 			r.t.Fatalf("the preview prints no command that leads on")
 		case strings.Contains(next, "--accept") && !slices.Contains(chosen, "--accept"), strings.Contains(next, "--allow-expiry"):

@@ -86,6 +86,9 @@ func (g *generator) createAs(name string, spec topicSpec) {
 		}
 		r.change(func(s *site) error {
 			_, err := s.client.Admin().CreateTopic(r.ctx, int32(asked), -1, configs, r.name(name))
+			if s != r.tidemark && errors.Is(err, kerr.TopicAlreadyExists) {
+				return nil // the client has repeated a slow request; the next comparison would show an older topic
+			}
 			return err
 		})
 		r.awaitPartitions(name, spec.partitions)
