@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 
 	"tidemark/internal/broker/logdir"
+	"tidemark/internal/mirror/tokafka/ledger"
 	"tidemark/internal/storage/vault"
 )
 
@@ -36,6 +37,7 @@ func (b *Broker) openVault(context.Context) error {
 	}
 	v, err := vault.Open(vault.Options{
 		FS: b.fs, Dir: dir, MaxBytes: b.cfg.Vault.MaxBytes, MaxAge: b.cfg.Vault.MaxAgeMs, Now: b.opts.Now, Logger: b.logger,
+		StateOf:   func(e *vault.Entry) vault.State { return ledger.StateOf(b.Image(), !b.session.Lapsed(), e) },
 		OnOffline: func(cause error) { b.dirs.VaultOffline(dir, cause) },
 	})
 	if err != nil {

@@ -17,7 +17,8 @@ type VaultList struct {
 	Usage   vault.Usage   `json:"usage"`
 }
 
-func (s *Server) vaultList(w http.ResponseWriter, _ *http.Request) error {
+func (s *Server) vaultList(w http.ResponseWriter, r *http.Request) error {
+	s.node.Mirrors().Returns().EnterVault(r.Context())
 	entries, err := s.node.Vault().List()
 	if err != nil {
 		return err
@@ -73,6 +74,7 @@ func (s *Server) vaultReplayed(w http.ResponseWriter, r *http.Request) error {
 	if err := s.node.Vault().NoteReplay(r.PathValue("id"), done); err != nil {
 		return vaultError(err)
 	}
+	s.node.Mirrors().Returns().EnterVault(r.Context())
 	return answer(w, struct{}{})
 }
 

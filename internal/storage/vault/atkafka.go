@@ -44,12 +44,6 @@ type Renumbered struct {
 	End   types.Offset `json:"end"`
 }
 
-// IsProtected reports whether the entry comes from a return, a saved tail or a loss at Kafka, and may be the
-// only copy of its records.
-func (e *Entry) IsProtected() bool {
-	return !e.IsReplayed() && !e.IsVerified() && (e.IsImported() || e.AtKafka != nil)
-}
-
 // IsVerified reports whether a return has found all of the entry's records at Kafka.
 func (e *Entry) IsVerified() bool { return e.AtKafka != nil && e.AtKafka.VerifiedBy != "" }
 

@@ -66,6 +66,8 @@ type Entry struct {
 	Truncated *Truncated `json:"truncated,omitempty"`
 	// Damaged says what is wrong with an entry that can't be read; it isn't in the manifest.
 	Damaged string `json:"damaged,omitempty"`
+	// State is set by List and Show. It is not in the manifest.
+	State State `json:"state,omitempty"`
 
 	dir     string // its folder
 	settled bool   // this process has synced it

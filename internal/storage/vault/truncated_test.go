@@ -44,7 +44,7 @@ func TestTheTailsOfAllReplicasShareOneEntry(t *testing.T) {
 	}
 	entries := v.EntriesOf(tp)
 	if len(entries) != 2 || !slices.Equal(entries[0].Truncated.Digests, []string{"ab", "abc", "abcd"}) ||
-		!slices.Equal(entries[1].Truncated.Digests, []string{"ax"}) || !entries[0].IsProtected() {
+		!slices.Equal(entries[1].Truncated.Digests, []string{"ax"}) {
 		t.Errorf("the vault has %+v", entries)
 	}
 }

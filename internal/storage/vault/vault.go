@@ -42,6 +42,8 @@ type Options struct {
 	MaxAge types.Millis
 	Now    func() types.Millis
 	Logger *slog.Logger
+	// StateOf decides whether an entry is still needed. If it is nil, all are protected.
+	StateOf func(*Entry) State
 	// ReadOnly opens a vault that a running node owns: nothing is changed.
 	ReadOnly bool
 	// OnOffline is called once, with the cause, when an open vault goes offline, on
@@ -188,8 +190,12 @@ func (v *Vault) loadEntry(folder, name string) error {
 // List gives all entries, oldest first.
 func (v *Vault) List() ([]Entry, error) {
 	v.mu.Lock()
-	defer v.mu.Unlock()
-	return oldestFirst(v.entries), nil
+	entries := oldestFirst(v.entries)
+	v.mu.Unlock()
+	for i, e := range entries {
+		entries[i] = v.withState(e)
+	}
+	return entries, nil
 }
 
 // of gives a partition's entries, oldest first.
@@ -235,12 +241,14 @@ func (v *Vault) dropLocked(id string) {
 // Show gives one entry.
 func (v *Vault) Show(id string) (Entry, error) {
 	v.mu.Lock()
-	defer v.mu.Unlock()
 	e, ok := v.entries[id]
 	if !ok {
+		v.mu.Unlock()
 		return Entry{}, fmt.Errorf("%q: %w", id, ErrNoEntry)
 	}
-	return *e, nil
+	shown := *e
+	v.mu.Unlock()
+	return v.withState(shown), nil
 }
 
 // Usage tells how full the vault is.
@@ -300,8 +308,7 @@ func (v *Vault) PurgeExpired() ([]Entry, error) {
 	var gone []Entry
 	before := v.opts.Now() - v.opts.MaxAge
 	for _, e := range entries {
-		isOnlyAtKafka := e.IsVerified() && !e.IsReplayed() // which may have lost it since
-		if e.Damaged != "" || e.At >= before || e.IsProtected() || isOnlyAtKafka {
+		if e.Damaged != "" || e.At >= before || !e.CanExpire() {
 			continue
 		}
 		if err := v.Purge(e.ID); err != nil {

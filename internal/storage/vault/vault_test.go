@@ -98,7 +98,8 @@ func open(t testing.TB, fsys vfs.FS, name string) vfs.File {
 }
 
 func options(fsys vfs.FS) Options {
-	return Options{FS: fsys, Dir: dir, MaxBytes: -1, MaxAge: -1, Now: func() types.Millis { return start + 1000 }}
+	return Options{FS: fsys, Dir: dir, MaxBytes: -1, MaxAge: -1, Now: func() types.Millis { return start + 1000 },
+		StateOf: func(*Entry) State { return StateSaved }}
 }
 
 func openVault(t testing.TB, o Options) *Vault {
@@ -156,7 +157,7 @@ func TestKeepsBytesAndTellsWhy(t *testing.T) {
 		Bytes: int64(len(removed(data))), MinTimestamp: start + 18, MaxTimestamp: start + 35, HighWatermark: 20, LeaderHighWatermark: -1, BelowHighWatermark: 2,
 		Epochs: []EpochStart{{2, 18}, {4, 24}}, EpochsBefore: []EpochStart{{0, 0}, {2, 12}, {4, 24}}, At: start + 1000,
 		Files: []FileEntry{{Name: "00000000000000000018.log", From: 18, To: 24, Bytes: r.Ranges[0].Len}, {Name: "00000000000000000024.log", From: 24, To: 36, Bytes: r.Ranges[1].Len, Linked: true}},
-		View:  &EntryView{First: 18},
+		View:  &EntryView{First: 18}, State: StateSaved,
 	}
 	e.TimelinesBefore, e.dir = nil, ""
 	if a, b := asText(t, e), asText(t, want); a != b {

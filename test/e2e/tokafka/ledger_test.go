@@ -235,3 +235,45 @@ func TestTheTailOfAnAbortedReturnIsLeftToTheNextOne(t *testing.T) {
 		}
 	})
 }
+
+// The tail's own files say that it has been replayed, and only the ledger knows that a group still needs it.
+func TestAnOpenEntryDoesNotExpire(t *testing.T) {
+	inBubble(t, layout{here: map[string]string{"vault.max.age.ms": "1000"}}, func(t *testing.T, p *pair) {
+		p.kafka.createTopic("orders", 1, week)
+		p.kafka.produce("orders", "a")
+		p.startMirror("orders")
+		p.failOver()
+		p.kafka.produce("orders", "tail")
+		p.here.produce("orders", "b")
+		p.here.commit("readers", "orders", 2)
+		p.startReturn(status.ReturnRequest{Append: []string{"orders"}})
+		p.awaitEnd(meta.ReturnDone, "")
+		id := p.entry(vault.CauseSourceTail).ID
+		check(t, p.here.Vault().NoteReplay(id, vault.Replay{Topic: "orders"}))
+		time.Sleep(2 * time.Minute)
+		if e := p.entry(vault.CauseSourceTail); e == nil || !e.IsProtected() || len(p.returnStatus().Skipped) != 1 {
+			t.Fatalf("the records that the group has skipped are in %+v", e)
+		}
+		check(t, p.here.Vault().NoteReplay(id, vault.Replay{Topic: "orders", Delivered: true}))
+		await(t, "the delivered entry expires", func() bool { return p.entry(vault.CauseSourceTail) == nil })
+	})
+}
+
+func TestLostRecordsAreProtectedBeforeTheyAreEntered(t *testing.T) {
+	inBubble(t, neverSyncs, func(t *testing.T, p *pair) {
+		p.kafka.createTopic("orders", 1, week)
+		p.kafka.produce("orders", "a", "b")
+		p.startMirror("orders")
+		first := make(chan *vault.Entry, 1)
+		defer p.here.Vault().OnChange(func() {
+			if len(first) == 0 {
+				first <- p.entry(log.CauseDivergence)
+			}
+		})()
+		p.cutKafkasPower()
+		p.kafka.produce("orders", "other")
+		if e := <-first; !e.IsProtected() {
+			t.Errorf("a new entry is %s", e.State)
+		}
+	})
+}

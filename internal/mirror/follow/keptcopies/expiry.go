@@ -304,7 +304,7 @@ func (e *Expiry) expiredGaps(rec *meta.MirrorRecord, before types.Millis) (ids [
 	entries, err := e.Vault.List()
 	for _, entry := range entries {
 		isOwn := entry.GapOf == e.Name && entry.At >= rec.CreatedAt
-		if isOwn && entry.At < before && entry.Damaged == "" && !entry.IsProtected() {
+		if isOwn && entry.At < before && entry.Damaged == "" && entry.CanExpire() {
 			ids = append(ids, entry.ID)
 		}
 	}

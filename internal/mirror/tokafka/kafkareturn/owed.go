@@ -213,3 +213,10 @@ func (svc *Service) Waive(ctx context.Context, id string) (bool, error) {
 	}
 	return changed, nil
 }
+
+// EnterVault updates the ledger, and so the states of this node's vault entries. It waits for at most a second.
+func (svc *Service) EnterVault(ctx context.Context) {
+	if svc.env.VaultWriter != nil {
+		svc.ledger.Enter(ctx)
+	}
+}

@@ -74,10 +74,9 @@ func (svc *Service) makeRoom(ctx context.Context) (changed bool, err error) {
 	byMirror := map[string][]vault.Entry{}
 	for _, e := range entries {
 		switch {
-		case !e.IsVerified():
-		case e.IsReplayed():
+		case e.State == vault.StateReplayed && e.IsVerified():
 			mirrored = append(mirrored, e)
-		default:
+		case e.State == vault.StateVerified:
 			byMirror[e.AtKafka.VerifiedBy] = append(byMirror[e.AtKafka.VerifiedBy], e)
 		}
 	}

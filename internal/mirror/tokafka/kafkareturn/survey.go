@@ -3,7 +3,6 @@ package kafkareturn
 import (
 	"cmp"
 	"errors"
-	"slices"
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/returnplan/planrecord"
@@ -12,17 +11,17 @@ import (
 	"tidemark/internal/storage/vault"
 )
 
-// surveyVault describes this node's vault for the ledger. It also brings the entries' protection in line with that.
+// surveyVault describes this node's vault for the ledger.
 func (svc *Service) surveyVault(image *meta.Image) (contents ledger.Contents, err error) {
 	entries, err := svc.env.Vault.List()
 	if err != nil {
 		return contents, err
 	}
-	if err := svc.protectLost(image, entries); err != nil { // the status must name them even if the disk is full
-		svc.env.Logger.Warn("cannot protect the vault entries of records that Kafka has lost", "err", err)
+	if err := svc.markLost(image, entries); err != nil { // the status must name them even if the disk is full
+		svc.env.Logger.Warn("cannot mark the vault entries of records that Kafka has lost", "err", err)
 	}
 	if err := svc.markDelivered(image, entries); err != nil {
-		svc.env.Logger.Warn("cannot end the protection of vault entries that have been delivered", "err", err)
+		svc.env.Logger.Warn("cannot mark the vault entries that have been delivered", "err", err)
 	}
 	described := map[string]*meta.LedgerRecord{}
 	for mirror := range image.Mirrors() {
@@ -40,16 +39,10 @@ func (svc *Service) surveyVault(image *meta.Image) (contents ledger.Contents, er
 	return contents, nil
 }
 
-// markDelivered marks the entries as replayed that the ledger knows to be delivered from another copy. It leaves out the
-// kinds that the ledger closes although the replay has left records in the entry, such as those that were excluded.
+// markDelivered records a replay for entries that were delivered from another copy, so the ledger can forget them.
 func (svc *Service) markDelivered(image *meta.Image, entries []vault.Entry) (err error) {
-	wholeKinds := []string{meta.LedgerTail, meta.LedgerLost, meta.LedgerLeftover}
 	for _, e := range entries {
-		stored, found := image.LedgerEntry(e.ID)
-		if !found || stored.Record == nil || e.Damaged != "" || e.IsReplayed() {
-			continue
-		}
-		if r := stored.Record; r.State == meta.LedgerDelivered && slices.Contains(wholeKinds, r.Kind) {
+		if stored, found := image.LedgerEntry(e.ID); found && !e.IsReplayed() && ledger.IsWhollyDelivered(stored.Record) {
 			done := vault.Replay{Topic: e.Topic, Partition: e.Partition, Records: e.Records, At: svc.env.Node.Now()}
 			err = errors.Join(err, svc.env.VaultWriter.NoteReplay(e.ID, done))
 		}
@@ -109,30 +102,14 @@ func describeRestore(rec *meta.MirrorRecord, entries []vault.Entry, described ma
 	}
 }
 
-// Kafka can lose acknowledged records in a crash or an unclean election. The mirror then truncates its copy of them.
-
-// followsLoss reports whether a mirror of Kafka has made an entry by following such a loss.
-func followsLoss(image *meta.Image, e vault.Entry) bool {
-	if e.Cause != log.CauseDivergence || e.OrderedBy != log.OrderedBySource || e.Records == 0 || len(e.Epochs) == 0 {
-		return false
-	}
-	rec, _ := image.Partition(e.TopicID, e.Partition)
-	if rec == nil || rec.Mirror == nil || !rec.Timelines.BeginsAtKafka() {
-		return false
-	}
-	// A return has written the records that were here at a failover to Kafka again, or a rollback has given them up.
-	return !slices.ContainsFunc(rec.Promotions, func(p meta.PromotionRecord) bool {
-		return p.At <= e.At && e.To <= p.LogEnd && e.Epochs[len(e.Epochs)-1].Epoch <= p.LastMirroredEpoch
-	})
-}
-
-// isMarkedLost reports whether protectLost has marked an entry.
+// isMarkedLost reports whether markLost has marked an entry.
 func isMarkedLost(e vault.Entry) bool {
 	return e.Cause == log.CauseDivergence && e.AtKafka != nil && e.AtKafka.Lost
 }
 
-// protectLost marks the entries of such a loss, including a follower's copy of one, and updates them in the list.
-func (svc *Service) protectLost(image *meta.Image, entries []vault.Entry) (err error) {
+// markLost records which entries have records that Kafka has lost, including a follower's copy of one, because a replay
+// needs to know that after the partition has changed. It updates them in the list.
+func (svc *Service) markLost(image *meta.Image, entries []vault.Entry) (err error) {
 	if image.FeatureLevel(meta.FeatureMetadata) < meta.LevelFaithful {
 		return nil
 	}
@@ -141,7 +118,7 @@ func (svc *Service) protectLost(image *meta.Image, entries []vault.Entry) (err e
 			continue
 		}
 		_, isInLedger := image.LedgerEntry(e.ID)
-		if !isInLedger && !followsLoss(image, e) {
+		if !isInLedger && !ledger.FollowsLoss(image, &e) {
 			continue
 		}
 		at := vault.AtKafka{TopicID: e.TopicID, MayExpire: true, Lost: true, KeptTo: e.From}
@@ -154,9 +131,9 @@ func (svc *Service) protectLost(image *meta.Image, entries []vault.Entry) (err e
 	return err
 }
 
-// describeLostMirrored returns nil unless an entry has records of such a loss that have not been replayed.
+// describeLostMirrored returns nil unless an entry has records that Kafka has lost, and has not been replayed.
 func describeLostMirrored(image *meta.Image, e vault.Entry) *meta.LedgerRecord {
-	if e.IsReplayed() || !isMarkedLost(e) && !followsLoss(image, e) {
+	if e.IsReplayed() || !isMarkedLost(e) && !ledger.FollowsLoss(image, &e) {
 		return nil
 	}
 	rec, _ := image.Partition(e.TopicID, e.Partition)

@@ -204,11 +204,16 @@ func (l *Ledger) View(ctx context.Context, mirror string) (view View, err error)
 	return view, err
 }
 
-// Stored returns a mirror's entries without waiting for other nodes, which enter their changes within seconds.
-func (l *Ledger) Stored(ctx context.Context, mirror string) []Entry {
+// Enter enters this node's vault now, unless that takes long.
+func (l *Ledger) Enter(ctx context.Context) {
 	ctx, cancel := clock.WithTimeout(ctx, updatePause)
 	defer cancel()
 	_, _ = l.update(ctx) // if it takes long or fails, Run completes it and reports the cause
+}
+
+// Stored returns a mirror's entries without waiting for other nodes, which enter their changes within seconds.
+func (l *Ledger) Stored(ctx context.Context, mirror string) []Entry {
+	l.Enter(ctx)
 	return entriesOf(l.node.Image(), nil, mirror)
 }
 

@@ -10,8 +10,10 @@ import (
 	"strings"
 	"time"
 
+	"tidemark/internal/core/meta"
 	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/tokafka/ledger"
 	"tidemark/internal/operator/cli/cmdenv"
 	"tidemark/internal/operator/console"
 	"tidemark/internal/storage/vault"
@@ -51,9 +53,28 @@ func vaultEntries(ctx context.Context, t cmdenv.Target, s cmdenv.Streams) ([]nod
 		return nil
 	})
 	slices.SortStableFunc(list, func(a, b nodeEntry) int { return cmp.Or(cmp.Compare(a.At, b.At), cmp.Compare(a.ID, b.ID)) })
+	shareStates(list)
 	shareReplays(list)
 	noteSameLog(list)
 	return list, usage, err
+}
+
+// shareStates lets a copy count as owed if any node says so, and otherwise as replayed if any does. A node may have
+// outdated metadata, or have missed a replay below feature level 10.
+func shareStates(list []nodeEntry) {
+	shared := map[string]vault.State{}
+	for i := range list {
+		e := &list[i].Entry
+		if e.State == "" { // the node's release has no ledger
+			e.State = ledger.StateOf(meta.Empty(""), true, e)
+		}
+		if e.State == vault.StateOwed || e.State == vault.StateReplayed && shared[e.ID] == "" {
+			shared[e.ID] = e.State
+		}
+	}
+	for i, e := range list {
+		list[i].State = cmp.Or(shared[e.ID], e.State)
+	}
 }
 
 // shareReplays gives each copy of an entry the other copies and their replays, which a node misses while it is down.
@@ -145,12 +166,10 @@ func briefVaultTable(entries []nodeEntry) cmdenv.Table {
 		case e.Damaged != "":
 			row[state] = "DAMAGED"
 		case row[state] != "-":
-		case slices.ContainsFunc(e.Replays, func(r vault.Replay) bool { return !r.Partial }):
-			row[state] = "replayed"
 		case e.IsProtected():
 			row[state] = "protected"
-		case e.IsVerified():
-			row[state] = "verified"
+		case e.State != vault.StateSaved:
+			row[state] = string(e.State)
 		}
 	}
 	return out
@@ -277,7 +296,7 @@ func (c *vaultPurgeCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 		word = list[0].ID
 	}
 	warning := fmt.Sprintf("This permanently removes %d entries (%s) from the vault.", len(list), cmdenv.BytesText(bytes))
-	if slices.ContainsFunc(list, func(e nodeEntry) bool { return !e.IsReplayed() && !e.IsVerified() }) {
+	if slices.ContainsFunc(list, func(e nodeEntry) bool { return e.IsProtected() || e.State == vault.StateSaved }) {
 		warning += " Records that have not been replayed may exist nowhere else."
 	}
 	if err := cmdenv.Confirm(s, c.Yes, warning, word); err != nil {
@@ -336,7 +355,7 @@ func (c *vaultPurgeCmd) chosen(all []nodeEntry) ([]nodeEntry, error) {
 	before := types.Millis(time.Now().Add(-c.OlderThan).UnixMilli())
 	list := slices.DeleteFunc(all, func(e nodeEntry) bool {
 		return (len(c.ID) > 0 && !slices.Contains(c.ID, e.ID)) || (c.Topic != "" && e.Topic != c.Topic) || (c.OlderThan > 0 && e.At >= before) ||
-			(c.Replayed && !e.IsReplayed())
+			(c.Replayed && e.State != vault.StateReplayed)
 	})
 	return list, errors.Join(missing...)
 }

@@ -6,11 +6,14 @@ import { table } from '../ui/table.js';
 import { badge, card, link, loaded, page, partial } from '../ui/widgets.js';
 /** @import { VaultEntry } from 'api' */
 
-/** @param {VaultEntry} e */
-const isProtected = (e) => !e.atKafka?.verifiedBy && (Boolean(e.atKafka) || ['SOURCE_TAIL', 'SOURCE_ONLY', 'RETURNED'].includes(e.cause));
+/** @type {Record<string, [string, string]>} */
+const states = {
+  owed: ['warn', 'To be replayed'], protected: ['warn', 'May be the only copy'], replayed: ['pass', 'Replayed'],
+  verified: ['plain', 'Saved'], saved: ['plain', 'Saved'],
+};
 
-/** @param {VaultEntry} e @returns {[string, string]} */
-const stateOf = (e) => (e.damaged ? ['fail', 'Damaged'] : e.replays?.some((r) => !r.partial) ? ['pass', 'Replayed'] : isProtected(e) ? ['warn', 'May be the only copy'] : ['plain', 'Saved']);
+/** A node with an earlier release reports no state. @param {VaultEntry} e @returns {[string, string]} */
+const stateOf = (e) => (e.damaged ? ['fail', 'Damaged'] : states[e.state ?? 'protected']);
 
 /** @param {(VaultEntry & { node: number })[]} entries @param {string} empty */
 export const entryTable = (entries, empty) => table('entries', entries, empty, [
@@ -20,9 +23,10 @@ export const entryTable = (entries, empty) => table('entries', entries, empty, [
 ]);
 
 /** A replay is recorded on one node only, but covers every copy of its entry. @param {(VaultEntry & { node: number })[]} entries */
-function withSharedReplays(entries) {
+function withSharedStates(entries) {
   const copies = Map.groupBy(entries, (e) => e.id);
-  return entries.map((e) => ({ ...e, replays: (copies.get(e.id) ?? []).flatMap((copy) => copy.replays ?? []) }));
+  const shared = (/** @type {string} */ id) => ['owed', 'replayed'].find((state) => copies.get(id)?.some((copy) => copy.state === state));
+  return entries.map((e) => ({ ...e, state: shared(e.id) ?? e.state }));
 }
 
 /** @param {import('../route.js').ViewProps} props */
@@ -30,6 +34,6 @@ export function Vault({ session }) {
   /** @type {import('../poll.js').Polled<import('../api.js').Gathered<VaultEntry>>} */
   const polled = usePoll(() => gather(session, 'vault', 'entries'), 5000);
   return page('Vault', 'Records saved before a log was truncated. Each replica saves its own copy.', loaded(polled, ({ items, missing }) => [
-    partial(missing), card('', entryTable(withSharedReplays(items).toSorted((a, b) => b.at - a.at), 'The vault is empty.')),
+    partial(missing), card('', entryTable(withSharedStates(items).toSorted((a, b) => b.at - a.at), 'The vault is empty.')),
   ]));
 }
