@@ -286,6 +286,33 @@ func TestADeletedTopicsTailIsNotReplayedIntoItsSuccessor(t *testing.T) {
 	o.want(o.src, "c=new")
 }
 
+func TestThePrintedReplayDeliversADeletedTopicsTail(t *testing.T) {
+	t.Parallel()
+	o := newOutage(t, nil, "a=0")
+	o.failOver()
+	writePairs(t, o.src, "t", "b=tail")
+	_, err := o.standby.Admin(t).DeleteTopic(harness.Context(t), "t")
+	must.NoError(t, err)
+	o.standby.CreateTopic(t, "other", 1, nil)
+	o.returnAsRecommended()
+	var before, after reports.ReturnStatus
+	o.op.json(&before, "mirror", "return", "m", "--status")
+	if len(before.Owed) != 1 {
+		t.Fatalf("the status lists %+v", before.Owed)
+	}
+	id := before.Owed[0].Entry
+	if _, complaint, _ := o.op.try("vault", "purge", id, "--yes"); !strings.Contains(complaint, "may be the only copy") {
+		t.Errorf("a purge without --force says %q", complaint)
+	}
+	o.op.run("vault", "replay", id, "--create", "--yes")
+	o.want(o.src, "b=tail")
+	o.op.json(&after, "mirror", "return", "m", "--status")
+	purged, _ := o.op.run("vault", "purge", "--replayed", "--yes")
+	if len(after.Owed) > 0 || !strings.Contains(purged, id) {
+		t.Errorf("the status lists %+v, and the purge says %q", after.Owed, purged)
+	}
+}
+
 func TestTheLaterValueWinsAfterASplitBrain(t *testing.T) {
 	t.Parallel()
 	o := newOutage(t, map[string]string{"cleanup.policy": "compact"}, "a=0 b=0 c=0")

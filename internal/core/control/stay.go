@@ -50,10 +50,13 @@ func DeleteTopicOnRequest(image *meta.Image, topic *meta.Topic, me Me) ([]meta.P
 		return []meta.Plan{deletion}, nil
 	}
 	stay := openStay(image, rec)
-	stay.Topics = slices.DeleteFunc(slices.Clone(stay.Topics), func(t meta.DeletedTopic) bool { return t.KafkaID == kafkaID })
-	if len(stay.Topics) < meta.StayEntriesMax {
-		stay.Topics = append(stay.Topics, meta.DeletedTopic{Name: topic.Record.Name, KafkaID: kafkaID})
-	} else {
+	switch {
+	case slices.ContainsFunc(stay.Topics, func(t meta.DeletedTopic) bool { return t.KafkaID == kafkaID }):
+	case len(stay.Topics) < meta.StayEntriesMax:
+		stay.Topics = append(slices.Clip(stay.Topics), meta.DeletedTopic{
+			Name: topic.Record.Name, KafkaID: kafkaID, Failovers: failoverPoints(image, topic, kafkaID),
+		})
+	default:
 		stay.Incomplete = true
 	}
 	plans, err := storeStay(image, *rec, stay, me)
@@ -65,6 +68,24 @@ func DeleteTopicOnRequest(image *meta.Image, topic *meta.Topic, me Me) ([]meta.P
 		Why: deletion.Why, If: slices.Concat(deletion.If, last.If), Then: slices.Concat(deletion.Then, last.Then),
 	})
 	return plans, nil
+}
+
+// failoverPoints returns nil unless a topic was mirrored from the given one at Kafka.
+func failoverPoints(image *meta.Image, topic *meta.Topic, kafkaID types.TopicID) (points []meta.FailoverPoint) {
+	first, _ := image.Partition(topic.ID, 0)
+	isCopy := first.Mirror != nil && cmp.Or(first.Mirror.SourceTopicID, topic.ID) == kafkaID
+	if !isCopy || first.LastPromotion() == nil || image.FeatureLevel(meta.FeatureMetadata) < meta.LevelRecorded {
+		return nil
+	}
+	for n := range topic.Record.Partitions {
+		var point meta.FailoverPoint
+		rec, _ := image.Partition(topic.ID, n)
+		if made := rec.LastPromotion(); made != nil {
+			point = meta.FailoverPoint{End: made.LogEnd, Epoch: made.LastMirroredEpoch, At: made.At}
+		}
+		points = append(points, point)
+	}
+	return points
 }
 
 // RecordDeletion notes a served DeleteRecords request, if Kafka may have records that it is the first to cover. An

@@ -18,6 +18,7 @@ const (
 	LedgerDisplaced = "displaced" // a return had written them, and Kafka has lost them
 	LedgerRemoved   = "removed"   // a restore has removed them at the source
 	LedgerLost      = "lost"      // they had been mirrored, and Kafka has lost them
+	LedgerDeleted   = "deleted"   // they were never mirrored, and a client has deleted their topic here
 	LedgerLeftover  = "leftover"  // they were still owed when another return or restore followed theirs
 )
 

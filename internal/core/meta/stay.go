@@ -36,6 +36,23 @@ type DeletedTopic struct {
 	KafkaID types.TopicID `json:"kafkaId"`
 	// Ends has the log end of each partition at Kafka. Only a plan has them.
 	Ends []types.Offset `json:"ends,omitempty"`
+	// Failovers says for each partition what had been mirrored from that topic. Only a Stay has them.
+	Failovers []FailoverPoint `json:"failovers,omitempty" level:"10"`
+}
+
+// FailoverPoint is the part of a PromotionRecord that outlives its topic. It is zero if nothing was mirrored.
+type FailoverPoint struct {
+	End   types.Offset      `json:"end,omitempty"`
+	Epoch types.LeaderEpoch `json:"epoch,omitempty"`
+	At    types.Millis      `json:"at,omitempty"`
+}
+
+// Failover returns a partition's FailoverPoint. Kafka can have more partitions than the copy had.
+func (t DeletedTopic) Failover(partition int32) FailoverPoint {
+	if int(partition) >= len(t.Failovers) {
+		return FailoverPoint{}
+	}
+	return t.Failovers[partition]
 }
 
 // DeletedOffset is a group's offset that has been deleted here. Without a topic, it stands for the group itself.

@@ -163,6 +163,7 @@ const (
 	OwedNoCopy         = "no-copy"
 	OwedPartlyReplayed = "partly-replayed"
 	OwedSkipped        = "skipped"
+	OwedDeletedTopic   = "deleted-topic"
 )
 
 // The operations whose status can offer the replay of an OwedEntry.
@@ -178,7 +179,7 @@ type OwedEntry struct {
 	Partition int32  `json:"partition"`
 	Records   int64  `json:"records"`
 	// Reason is lost-at-source, left-over (by an earlier return or restore), no-copy (no node can read it),
-	// aborted-return, partly-replayed or skipped (by groups).
+	// aborted-return, partly-replayed, skipped (by groups) or deleted-topic (the tail of a topic that was deleted here).
 	Reason string `json:"reason"`
 	// OfferedBy is set if the status of the newest return or restore has the entry, with better advice than Reason's.
 	OfferedBy string `json:"-"`

@@ -264,3 +264,111 @@ func TestADeletionDoesNotOutliveItsFailover(t *testing.T) {
 		}
 	})
 }
+
+// deleteWithTail fails over, leaves two more records of the topic gone at Kafka, and deletes it here.
+func (p *pair) deleteWithTail() {
+	for _, topic := range []string{"orders", "gone"} {
+		p.kafka.createTopic(topic, 2, week)
+		p.kafka.produce(topic, "a", "b", "c")
+	}
+	p.startMirror("orders", "gone")
+	p.failOver()
+	p.kafka.produce("gone", "tail", "later tail")
+	p.here.deleteTopic("gone")
+}
+
+// wantTailOwed requires that both statuses name one entry, with a number of a deleted topic's records.
+func (p *pair) wantTailOwed(records int64) {
+	p.t.Helper()
+	owed := p.returnStatus().Owed
+	if len(owed) != 1 || owed[0].Reason != status.OwedDeletedTopic || owed[0].Records != records {
+		p.t.Fatalf("the status lists %+v, want %d records", owed, records)
+	}
+	_, advice := p.advice()
+	wantText(p.t, []string{advice}, "tidemark vault replay "+owed[0].Entry+" --create")
+	wantText(p.t, []string{advice}, "tidemark vault purge "+owed[0].Entry+" --force")
+}
+
+func TestADeletedTopicsTailStaysOwed(t *testing.T) {
+	inBubble(t, layout{threeNodes: true}, func(_ *testing.T, p *pair) {
+		p.deleteWithTail()
+		p.startRecommended(status.ReturnRequest{})
+		p.awaitEnd(meta.ReturnDone, "")
+		p.wantTailOwed(2)
+		p.awaitMirrored("orders")
+		p.failOver()
+		p.here.deleteTopic("orders") // it has no tail, and its deletion replaces the first stay's
+		p.here.createTopic("other", 1, nil)
+		p.startRecommended(status.ReturnRequest{})
+		p.awaitEnd(meta.ReturnDone, "")
+		p.wantTailOwed(2)
+	})
+}
+
+func TestARecreatedTopicsTailStaysOwedThroughAnAbortedRebuild(t *testing.T) {
+	inBubble(t, layout{}, func(t *testing.T, p *pair) {
+		p.deleteWithTail()
+		p.here.createTopic("gone", 1, week)
+		p.here.produce("gone", "new")
+		p.startRecommended(status.ReturnRequest{CopyOnly: true})
+		await(t, "the copy has caught up", func() bool { return p.returnStatus().CaughtUp })
+		check(t, p.abortReturn(false))
+		p.awaitEnd(meta.ReturnAborted, "")
+		p.restartStandby()
+		p.startRecommended(status.ReturnRequest{})
+		p.awaitEnd(meta.ReturnDone, "")
+		p.kafka.wantRecords("gone", "new")
+		p.wantTailOwed(2)
+	})
+}
+
+func TestADeletedTopicsTailIsClosedOnceItIsMirroredAfterAll(t *testing.T) {
+	inBubble(t, layout{}, func(t *testing.T, p *pair) {
+		p.deleteWithTail()
+		wait := p.loseKafkaIn(meta.ReturnDraining)
+		p.startReturn(withChanges)
+		wait()
+		check(t, p.abortReturn(false))
+		p.endFaults()
+		p.awaitEnd(meta.ReturnAborted, "")
+		await(t, "the tail is entered", func() bool { return p.here.ledgerSize() == 1 })
+		p.startReturn(status.ReturnRequest{})
+		p.awaitEnd(meta.ReturnDone, "")
+		await(t, "the tail is closed", func() bool { return p.here.ledgerSize() == 0 })
+		p.here.wantRecords("gone", "a", "b", "c", "tail", "later tail")
+	})
+}
+
+func TestADeletedTopicsTailBeginsWhereKafkaHasLostMirroredRecords(t *testing.T) {
+	inBubble(t, neverSyncs, func(_ *testing.T, p *pair) {
+		p.kafka.createTopic("other", 1, week)
+		p.kafka.createTopic("orders", 1, week)
+		p.kafka.produce("orders", "a", "b")
+		p.startMirror("orders", "other")
+		p.failOver()
+		p.cutKafkasPower()
+		p.kafka.produce("orders", "tail")
+		p.here.deleteTopic("orders")
+		p.startReturn(withChanges)
+		p.awaitEnd(meta.ReturnDone, "")
+		p.wantTailOwed(1)
+	})
+}
+
+func TestADeletedTopicsTruncatedTailStaysOwed(t *testing.T) {
+	inBubble(t, layout{}, func(t *testing.T, p *pair) {
+		p.kafka.createTopic("orders", 1, nil)
+		p.kafka.createTopic("gone", 1, nil)
+		p.startMirror("orders", "gone")
+		p.failOver()
+		p.uploadTail("gone")
+		_, err := p.here.Mirrors().Truncations().Report(t.Context(), mirror, status.TruncationReport{
+			ClusterID: p.kafka.ClusterID(), Broker: meta.TruncatedBroker{Broker: p.kafka.NodeID(), Finished: true, Replicas: 1},
+		})
+		check(t, err)
+		p.here.deleteTopic("gone")
+		p.startReturn(withChanges)
+		p.awaitEnd(meta.ReturnDone, "")
+		p.wantTailOwed(1)
+	})
+}

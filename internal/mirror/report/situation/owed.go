@@ -18,7 +18,7 @@ type Debt struct {
 func Debts(owed []status.OwedEntry, toPrimary string) (debts []Debt) {
 	for _, reason := range []string{
 		status.OwedLostAtSource, status.OwedLeftOver, status.OwedAborted, status.OwedPartlyReplayed,
-		status.OwedSkipped, status.OwedNoCopy,
+		status.OwedSkipped, status.OwedDeletedTopic, status.OwedNoCopy,
 	} {
 		var records int64
 		var topics, ids []string
@@ -56,6 +56,10 @@ func Debts(owed []status.OwedEntry, toPrimary string) (debts []Debt) {
 		case status.OwedSkipped:
 			d.Problem = "Groups have skipped " + what + " in the last return."
 			d.Next = review + ", and have the applications process it if they need it. Then purge it with `" + waive + "`."
+		case status.OwedDeletedTopic:
+			d.Problem = "The vault has " + what + " that had not been mirrored when the topic was deleted here."
+			d.Next = fmt.Sprintf("%s. Then write it with `tidemark vault replay %s --create%s`%s",
+				review, first, toPrimary, orWaive)
 		case status.OwedNoCopy:
 			d.Problem = "No node has a readable copy of " + what + " that had been saved for a replay."
 			d.Next = fmt.Sprintf("Unless a vault's disk can be recovered, give up the entries %s.", entries)

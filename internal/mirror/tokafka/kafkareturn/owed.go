@@ -156,6 +156,8 @@ func whyOwed(r *meta.LedgerRecord) (reason, offeredBy string) {
 	switch r.Kind {
 	case meta.LedgerLost:
 		return status.OwedLostAtSource, ""
+	case meta.LedgerDeleted:
+		return status.OwedDeletedTopic, ""
 	case meta.LedgerDisplaced:
 		return status.OwedLostAtSource, status.OfferedByReturn
 	case meta.LedgerTail:

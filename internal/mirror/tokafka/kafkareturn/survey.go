@@ -27,6 +27,7 @@ func (svc *Service) surveyVault(image *meta.Image) (contents ledger.Contents, er
 	for mirror := range image.Mirrors() {
 		svc.describeReturn(mirror.Record, entries, described)
 		describeRestore(mirror.Record, entries, described)
+		describeDeletedTopics(mirror.Record, entries, described)
 	}
 	for _, e := range entries {
 		if e.Damaged != "" {

@@ -85,7 +85,7 @@ func mergeUndescribed(image *meta.Image, self types.BrokerID, next meta.LedgerRe
 		return nil
 	case !next.IsOpen():
 		return withoutHolder(next, self)
-	case next.Kind != meta.LedgerLost && !next.Pending:
+	case next.Kind != meta.LedgerLost && next.Kind != meta.LedgerDeleted && !next.Pending:
 		next.Kind = meta.LedgerLeftover
 	}
 	return withHolder(next, self)

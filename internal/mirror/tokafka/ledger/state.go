@@ -36,7 +36,7 @@ func StateOf(image *meta.Image, isCurrent bool, e *vault.Entry) vault.State {
 // IsWhollyDelivered is false for the kinds that are closed although their replay has left records in the entry, such as
 // those that were excluded.
 func IsWhollyDelivered(r *meta.LedgerRecord) bool {
-	wholeKinds := []string{meta.LedgerTail, meta.LedgerLost, meta.LedgerLeftover}
+	wholeKinds := []string{meta.LedgerTail, meta.LedgerLost, meta.LedgerDeleted, meta.LedgerLeftover}
 	return r != nil && r.State == meta.LedgerDelivered && slices.Contains(wholeKinds, r.Kind)
 }
 

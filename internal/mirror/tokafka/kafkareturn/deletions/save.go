@@ -29,27 +29,71 @@ func Savers(image *meta.Image) (running []types.BrokerID, needed int) {
 	return running, min(nodes, usualReplicas)/2 + 1
 }
 
-// Save puts those records in the vault. The entries have no local topic id, so no return's replay selects them.
-func Save(ctx context.Context, leaders *tasks.Dispatcher, image *meta.Image, mirror string, ret *meta.Return) error {
-	ends := planrecord.ToSave(ret)
-	if len(ends) == 0 {
-		return nil
+// Save puts those records in the vault. The entries have no local topic id, so no return's replay selects them. The
+// tails of deleted topics also get entries of their own, which the ledger keeps open for a review.
+func Save(ctx context.Context, leaders *tasks.Dispatcher, image *meta.Image, rec *meta.MirrorRecord, ret *meta.Return) error {
+	var whole []tasks.Part
+	for _, end := range planrecord.ToSave(ret) {
+		whole = append(whole, tasks.Part{TopicPartition: end.TopicPartition, Ranges: []writeback.Range{{To: end.Offset}}})
 	}
 	running, needed := Savers(image)
-	if len(running) < needed {
-		return fmt.Errorf("%d of this cluster's nodes must save records before they are deleted at Kafka; start them", needed)
+	for _, parts := range [][]tasks.Part{whole, tails(rec, ret)} { // a partition's saves must not overlap
+		if len(parts) == 0 {
+			continue
+		}
+		if len(running) < needed {
+			return fmt.Errorf("%d of this cluster's nodes must save records before they are deleted at Kafka; start them", needed)
+		}
+		task := tasks.Task{Kind: tasks.SaveTail, Kafka: tasks.ConnectionOf(ret)}
+		for i, part := range parts {
+			for n := range needed {
+				part.Follower = &running[(i+n)%len(running)]
+				task.Parts = append(task.Parts, part)
+			}
+		}
+		saved, err := leaders.Dispatch(ctx, rec.Name, task, nil)
+		if err := cmp.Or(err, saved.Failure()); err != nil {
+			return err
+		}
 	}
-	task := tasks.Task{Kind: tasks.SaveTail, Kafka: tasks.ConnectionOf(ret)}
-	for i, end := range ends {
-		for n := range needed {
-			task.Parts = append(task.Parts, tasks.Part{
-				TopicPartition: end.TopicPartition, Follower: &running[(i+n)%len(running)],
-				Ranges: []writeback.Range{{To: end.Offset}},
+	return nil
+}
+
+// tails returns a part for each partition of the mirrored topics that a return deletes because they were deleted here.
+func tails(rec *meta.MirrorRecord, ret *meta.Return) (parts []tasks.Part) {
+	if rec.Stay == nil {
+		return nil
+	}
+	for _, t := range rec.Stay.Topics {
+		if len(t.Failovers) == 0 {
+			continue
+		}
+		for n, end := range deletedEnds(ret, t) {
+			parts = append(parts, tasks.Part{
+				TopicPartition: types.TopicPartition{Topic: t.Name, Partition: int32(n)}, ID: t.KafkaID,
+				Ranges:     []writeback.Range{{To: end}},
+				Unmirrored: &tasks.Unmirrored{FailoverPoint: t.Failover(int32(n)), PromotedAt: t.Failovers[0].At},
 			})
 		}
 	}
-	saved, err := leaders.Dispatch(ctx, mirror, task, nil)
-	return cmp.Or(err, saved.Failure())
+	return parts
+}
+
+// deletedEnds returns the log ends of a topic at Kafka, if a return deletes it or rebuilds it as its successor.
+func deletedEnds(ret *meta.Return, deleted meta.DeletedTopic) (ends []types.Offset) {
+	for _, t := range ret.Deletions.Topics {
+		if t.KafkaID == deleted.KafkaID {
+			return t.Ends
+		}
+	}
+	t := ret.Topic(deleted.Name)
+	if t == nil || t.Mode != meta.ModeRebuild || t.KafkaID != deleted.KafkaID || t.Promotions > 0 {
+		return nil
+	}
+	for _, p := range t.Partitions {
+		ends = append(ends, p.End)
+	}
+	return append(ends, t.Dropped...)
 }
 
 // Tiered returns the topics to save whose logs are partly in tiered storage, for which Kafka reports no size.

@@ -23,7 +23,7 @@ func (d *returnDriver) save(ctx context.Context) error {
 		return err
 	}
 	image := d.env.Node.Image()
-	if err := deletions.Save(ctx, d.leaders, image, d.rec.Name, d.ret); err != nil {
+	if err := deletions.Save(ctx, d.leaders, image, d.rec, d.ret); err != nil {
 		return err
 	}
 	saved, err := d.run(ctx, tasks.Save, d.parts)

@@ -46,16 +46,23 @@ func (v *visit) findDivergence(promotion *meta.PromotionRecord) (types.Offset, e
 	mirrored := replica.Log{LogStart: v.marks.LogStart, LogEnd: promotion.LogEnd, History: *v.marks.History}
 	search := writeback.SearchDivergence(mirrored, promotion.LastMirroredEpoch)
 	for !search.Done {
-		query := source.EpochQuery{TopicPartition: v.TopicPartition, CurrentEpoch: types.NoLeaderEpoch, Epoch: search.Epoch}
-		responses, err := v.client.EpochEnds(v.ctx, v.view.Leader(v.TopicPartition), []source.EpochQuery{query})
+		end, err := v.epochEnd(search.Epoch)
 		if err != nil {
 			return 0, err
 		}
-		response := responses[v.TopicPartition]
-		if err := source.Rejection("OffsetForLeaderEpoch", response.Code, nil); err != nil {
-			return 0, err
-		}
-		search.Apply(replica.EpochEnd{Epoch: response.Epoch, End: response.End})
+		search.Apply(end)
 	}
 	return search.Mirrored.LogEnd, nil
+}
+
+// epochEnd asks Kafka where a leader epoch ends, or the last one before it that Kafka has.
+func (v *visit) epochEnd(epoch types.LeaderEpoch) (replica.EpochEnd, error) {
+	query := source.EpochQuery{TopicPartition: v.TopicPartition, CurrentEpoch: types.NoLeaderEpoch, Epoch: epoch}
+	responses, err := v.client.EpochEnds(v.ctx, v.view.Leader(v.TopicPartition), []source.EpochQuery{query})
+	if err != nil {
+		return replica.EpochEnd{}, err
+	}
+	response := responses[v.TopicPartition]
+	end := replica.EpochEnd{Epoch: response.Epoch, End: response.End}
+	return end, source.Rejection("OffsetForLeaderEpoch", response.Code, nil)
 }

@@ -36,9 +36,38 @@ func (v *visit) save(mode string, plan meta.ReturnPartition, local logcopy.Log, 
 	return v.saveTail(plan.Tail, b.End)
 }
 
-// saveTail saves a range of Kafka's log, with the first records of the transactions that commit in it, which the
-// failover has aborted here. It notes which of Kafka's topics holds them.
+// Unmirrored says where the tail of a deleted topic's partition begins.
+type Unmirrored struct {
+	meta.FailoverPoint
+	// PromotedAt is the time of the topic's failover.
+	PromotedAt types.Millis
+}
+
+// saveUnmirrored saves a deleted topic's tail up to an offset. That begins below the failover point if Kafka has lost
+// mirrored records. If it has lost their whole leader epoch, nothing shows where, so all of its log counts.
+func (v *visit) saveUnmirrored(to types.Offset) error {
+	from := v.Unmirrored.End
+	if from > 0 && v.bounds != nil {
+		end, err := v.epochEnd(v.Unmirrored.Epoch)
+		if err != nil {
+			return err
+		}
+		from = min(from, end.End)
+		if end.Epoch != v.Unmirrored.Epoch {
+			from = 0
+		}
+	}
+	return v.saveTailOf(v.Unmirrored.PromotedAt, from, to)
+}
+
+// saveTail is saveTailOf for the local topic's last failover.
 func (v *visit) saveTail(from, to types.Offset) error {
+	return v.saveTailOf(localstate.PromotedAt(v.env.Node.Image(), v.ID), from, to)
+}
+
+// saveTailOf saves a range of Kafka's log, with the first records of the transactions that commit in it, which the
+// failover has aborted here. It notes which of Kafka's topics holds them.
+func (v *visit) saveTailOf(promotedAt types.Millis, from, to types.Offset) error {
 	if v.bounds == nil || max(from, v.bounds.Start) >= to {
 		return nil
 	}
@@ -51,7 +80,7 @@ func (v *visit) saveTail(from, to types.Offset) error {
 	if id == "" || err != nil || !localstate.StoresSafeguards(v.env.Node.Image()) {
 		return err
 	}
-	at := vault.AtKafka{TopicID: v.view.Topics[v.Topic].ID, PromotedAt: localstate.PromotedAt(v.env.Node.Image(), v.ID)}
+	at := vault.AtKafka{TopicID: v.view.Topics[v.Topic].ID, PromotedAt: promotedAt}
 	return v.env.VaultWriter.NoteAtKafka(id, at)
 }
 

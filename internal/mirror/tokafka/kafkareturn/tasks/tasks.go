@@ -106,6 +106,8 @@ type Part struct {
 	Rebuild bool                  `json:",omitempty"`
 	Earlier *meta.ReturnPartition `json:",omitempty"`
 	Newer   *Newer                `json:",omitempty"`
+	// Unmirrored is set if a follower saves only the tail in its range, of a topic that has been deleted here.
+	Unmirrored *Unmirrored `json:",omitempty"`
 	// Series is set if Earlier is of a renumbered topic.
 	Series string `json:",omitempty"`
 	// Positions are local offsets to translate, and FinalEnd is the leader's log end for a follower that drains.

@@ -204,6 +204,8 @@ func (w *Worker) inspect(ctx context.Context, j *job) error {
 			return v.saveNewerAtSource()
 		case j.Kind == SaveCopy && v.Newer != nil:
 			return v.saveNewerHere()
+		case v.Unmirrored != nil && len(v.Ranges) == 1:
+			return v.saveUnmirrored(v.Ranges[0].To)
 		case v.Follower != nil && len(v.Ranges) == 1:
 			return v.saveTail(v.Ranges[0].From, v.Ranges[0].To)
 		}
