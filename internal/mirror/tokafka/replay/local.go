@@ -44,8 +44,11 @@ type destination interface {
 // openDestination returns the request's destination, which counts what it writes in out.
 func openDestination(ctx context.Context, r *Request, out *Result) (d destination, release func(), err error) {
 	if r.Local != nil {
-		batchBytes := min(localBatchBytes, r.Settings.batchBytes())
-		return &localWriter{log: r.Local, out: out, batchBytes: batchBytes}, func() {}, nil
+		w := &localWriter{log: r.Local, out: out, batchBytes: min(localBatchBytes, r.Settings.batchBytes())}
+		if !r.Settings.Compact {
+			w.newestSaved = r.NewestSaved
+		}
+		return w, func() {}, nil
 	}
 	t, err := openTarget(ctx, r)
 	if err != nil {
@@ -60,6 +63,8 @@ type localWriter struct {
 	log        Log
 	out        *Result
 	batchBytes int
+	// newestSaved is Request.NewestSaved if that applies.
+	newestSaved types.Millis
 	// keys is nil unless the partition is compacted.
 	keys *keyIndex
 
@@ -97,7 +102,13 @@ func (w *localWriter) scan(ctx context.Context, from types.Offset, visit func(st
 	return first, committed - 1, err
 }
 
-// eachBetween visits the log's records from one offset up to another.
+// isTooNew reports whether a batch can be neither a replay nor a retry of the entry's records.
+func (w *localWriter) isTooNew(h *batch.Header) bool {
+	hasOwnTime := !h.IsControl() && !h.IsLogAppendTime() && !h.HasDeleteHorizon()
+	return w.newestSaved > 0 && hasOwnTime && h.BaseTimestamp > w.newestSaved
+}
+
+// eachBetween visits the log's records from one offset up to another, except those that are too new to matter.
 func (w *localWriter) eachBetween(
 	ctx context.Context, from, to types.Offset, visit func(*batch.Header, *batch.Record) error,
 ) error {
@@ -107,7 +118,11 @@ func (w *localWriter) eachBetween(
 			return err
 		}
 		before = at
-		for it := batch.Iterate(raw); it.Next(); at = it.Header.NextOffset() {
+		it := batch.Iterate(raw) // as a variable of the loop, it would be allocated for each batch
+		for ; it.Next(); at = it.Header.NextOffset() {
+			if w.isTooNew(&it.Header) {
+				continue
+			}
 			err := eachRecord(it.Raw, func(rec *batch.Record) error {
 				if rec.Offset < from {
 					return nil

@@ -2,11 +2,14 @@ package replay
 
 import (
 	"context"
+	"errors"
 	"strings"
 	"testing"
 	"testing/synctest"
 
 	"tidemark/internal/core/types"
+	"tidemark/internal/storage/batch"
+	"tidemark/test/fixture/must"
 )
 
 // checkingLog has a producer that gets ahead of each append, and runs the check after it, as a leader does.
@@ -57,6 +60,60 @@ func TestALogThatKeepsItsTombstonesLeavesNoKeyUncertain(t *testing.T) {
 	r, held := keyedTail(t, "a=1 b=1", "_ b=")
 	r.KeepsTombstones = true
 	if got, out := appended(t, r, held); got != "a=1" || out.Uncertain > 0 {
+		t.Errorf("%q: %+v", got, out)
+	}
+}
+
+// stayAfterTail returns the replay of an entry with timestamp 100 into a log that has 1,000 batches with later ones.
+func stayAfterTail(t *testing.T) (Request, *heldLog) {
+	r, held := tailAt(t, 0, 100, "tail"), &heldLog{}
+	for n := range 1000 {
+		appendAt(t, held, types.Millis(101+n))
+	}
+	r.Local, r.NewestSaved = held, 100
+	return r, held
+}
+
+// appendAt appends a batch with tailAt's record for each timestamp.
+func appendAt(t *testing.T, held *heldLog, timestamps ...types.Millis) {
+	b := batch.NewBuilder(batch.BuilderOptions{})
+	for _, ts := range timestamps {
+		b.Append(ts, nil, []byte("tail"), batch.RecordHeader{Key: "own", Value: []byte("header")})
+	}
+	raw, err := b.Build()
+	must.NoError(t, err)
+	_, err = held.Append(t.Context(), raw, nil)
+	must.NoError(t, err)
+}
+
+func TestADeliveryDecodesNoBatchThatIsNewerThanTheTail(t *testing.T) {
+	r, held := stayAfterTail(t)
+	allocations := testing.AllocsPerRun(1, func() {
+		_, err := Run(t.Context(), r)
+		must.NoError(t, err)
+	})
+	if allocations > 500 || len(held.batches) != 1001 {
+		t.Errorf("the second run has made %.0f allocations, and the log ends at %d", allocations, len(held.batches))
+	}
+}
+
+func TestADeliveryFindsALateRetryThatSharesItsBatchWithNewRecords(t *testing.T) {
+	r, held := stayAfterTail(t)
+	appendAt(t, held, 100, 5000)
+	if got, out := appended(t, r, held); got != "" || out.Retried != 1 {
+		t.Errorf("%q: %+v", got, out)
+	}
+}
+
+// unreadLog fails every read.
+type unreadLog struct{ *heldLog }
+
+func (unreadLog) Read(_, _ types.Offset) ([]byte, error) { return nil, errors.New("the log was read") }
+
+func TestATailWithNothingToDeliverNeedsNoRead(t *testing.T) {
+	r, held := keyedTail(t, "+a=1 abort", "a=2")
+	r.Local = unreadLog{held}
+	if got, out := appended(t, r, held); got != "" || out.Aborted != 1 {
 		t.Errorf("%q: %+v", got, out)
 	}
 }

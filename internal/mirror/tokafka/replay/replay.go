@@ -93,6 +93,9 @@ type Request struct {
 	Stay *Request
 	// KeepsTombstones is set if the destination still has every tombstone from the Divergence on.
 	KeepsTombstones bool
+	// NewestSaved, if positive, is the latest timestamp in the entries of SameLog. A replay into a Local log that is not
+	// compacted then decodes no batch that begins later. A replay or a retry keeps the timestamps and the order.
+	NewestSaved types.Millis
 	// SameLog are the ids of the entries from the same topic id and partition, and Earlier of others that precede this one.
 	SameLog, Earlier []string
 	// Insist also writes the records that would count as Result.Uncertain.
@@ -168,6 +171,16 @@ func Run(ctx context.Context, r Request) (Result, error) {
 	fates, err := transactions(ctx, &r)
 	if err != nil {
 		return out, fmt.Errorf("%w: %w", ErrUnreadable, err)
+	}
+	if r.Local != nil {
+		counted, selected := out, false
+		err := eachSelected(ctx, &r, fates, &counted, func(*batch.Header, *batch.Record) error {
+			selected = true
+			return nil
+		})
+		if err != nil || !selected { // nothing in the log can change the result
+			return counted, err
+		}
 	}
 	w, release, err := openDestination(ctx, &r, &out)
 	if err != nil {

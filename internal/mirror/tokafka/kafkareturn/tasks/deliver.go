@@ -134,6 +134,7 @@ func (v *visit) replayEntry(r replay.Request, held []vault.Entry, id string) (re
 	for _, e := range held {
 		if e.TopicID == r.Entry.TopicID {
 			r.SameLog = append(r.SameLog, e.ID)
+			r.NewestSaved = max(r.NewestSaved, e.MaxTimestamp)
 		}
 	}
 	r.Open = func(context.Context) (io.ReadCloser, error) {
