@@ -4,8 +4,10 @@ import (
 	"errors"
 
 	"tidemark/internal/broker/logdir"
+	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/follow/expiry"
+	"tidemark/internal/mirror/mirrorconfig"
 )
 
 // startChores starts what happens by the clock.
@@ -29,8 +31,14 @@ func (b *Broker) startChores() {
 	c.every(prepareEvery, func() { b.partitions.PrepareAgain(c.ctx) })
 	c.every(b.partitions.ISRTickInterval(), b.partitions.TickISRs)
 	if cfg.LogCleanerEnable {
-		b.partitions.StartCompaction(c.ctx, &c.work, expiryRules(b).CompactionTime)
+		b.partitions.StartCompaction(c.ctx, &c.work, expiryRules(b).CompactionTime, topicFilter)
 	}
+}
+
+// topicFilter is a partition.TopicFilter. A mirror with an invalid expression covers no topic.
+func topicFilter(rec *meta.MirrorRecord) func(topic string) bool {
+	filter, err := mirrorconfig.NewFilter(rec)
+	return func(topic string) bool { return err == nil && filter.Topic(topic) }
 }
 
 func expiryRules(b *Broker) expiry.Rules {

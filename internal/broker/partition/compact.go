@@ -16,9 +16,10 @@ import (
 // compactor chooses which partition to compact next: the one with the largest
 // dirty part among those that are due. Its workers share it.
 type compactor struct {
-	set    *Set
-	spawn  func()
-	timeOf CompactionTime
+	set      *Set
+	spawn    func()
+	timeOf   CompactionTime
+	filterOf TopicFilter
 
 	mu sync.Mutex // guards the following
 	// busy are being compacted; resting failed and are left alone until then.
@@ -37,11 +38,14 @@ const keyBytes = 50
 // CompactionTime returns the time at which to judge whether a partition is due for compaction.
 type CompactionTime func(id meta.PartitionID, now types.Millis) types.Millis
 
+// TopicFilter returns the test for the topics that a mirror covers.
+type TopicFilter func(*meta.MirrorRecord) func(topic string) bool
+
 // StartCompaction starts log.cleaner.threads workers, which stop when ctx ends.
-func (set *Set) StartCompaction(ctx context.Context, work *sync.WaitGroup, timeOf CompactionTime) {
+func (set *Set) StartCompaction(ctx context.Context, work *sync.WaitGroup, timeOf CompactionTime, filterOf TopicFilter) {
 	c := &compactor{
 		set: set, timeOf: timeOf, busy: make(map[*Partition]bool), resting: make(map[*Partition]time.Time),
-		changed: make(chan struct{}),
+		changed: make(chan struct{}), filterOf: filterOf,
 	}
 	c.spawn = func() { clock.TryGo(ctx, work, func() { c.run(ctx) }) }
 	set.compactor.Store(c)
@@ -153,19 +157,19 @@ func (c *compactor) choose(ctx context.Context) *candidate {
 // directory.
 func (c *compactor) survey(ctx context.Context) (candidates []*candidate, held map[*logdir.Dir]int64) {
 	held = map[*logdir.Dir]int64{}
-	isFailedOver := sync.OnceValue(c.isFailedOver)
+	filters := sync.OnceValue(c.failedOverFilters)
 	for p := range c.set.All() {
 		if !p.compacts.Load() || !c.free(p) || p.isReturning() {
 			continue
 		}
 		next := &candidate{Partition: p}
 		at := c.timeOf(meta.PartitionID{Topic: p.id, Number: p.tp.Partition}, p.env.now())
-		mayHold := isFailedOver()
+		isWhole := p.isReturnedWhole(filters)
 		err := p.Do(ctx, func(o *Owned) error {
 			if o.Log() != nil {
 				next.logDir = p.dir
 				next.all = o.Log().Cleanable(at, nil)
-				next.hold = p.heldForReturnFrom(mayHold)
+				next.hold = p.heldForReturnFrom(isWhole)
 				next.allowed = o.Log().Cleanable(at, next.hold)
 			}
 			return nil
@@ -237,37 +241,50 @@ func (c *compactor) compactOnce(ctx context.Context, chosen *candidate) error {
 	})
 }
 
-// isFailedOver reports whether any partition is waiting for a return to Kafka.
-func (c *compactor) isFailedOver() bool {
-	env := c.set.env
-	if env.image == nil {
+// failedOverFilters returns the filters of the mirrors that have a partition which is waiting for a return to Kafka.
+func (c *compactor) failedOverFilters() map[string]func(topic string) bool {
+	image, now := c.set.env.image(), c.set.env.now()
+	filters := map[string]func(string) bool{}
+	for p := range image.Partitions() {
+		made := image.TombstoneHold(p.Record, now, meta.TombstoneHoldMs)
+		if made != nil && filters[made.Mirror] == nil {
+			mirror, _ := image.Mirror(made.Mirror)
+			filters[made.Mirror] = c.filterOf(mirror.Record)
+		}
+	}
+	return filters
+}
+
+// isReturnedWhole reports whether a partition was created here, and a return would copy it. Only a production topic's
+// partition that was created here costs a call of filters.
+func (p *Partition) isReturnedWhole(filters func() map[string]func(topic string) bool) bool {
+	if p.env.image == nil {
 		return false
 	}
-	image, now := env.image(), env.now()
-	for p := range image.Partitions() {
-		if image.TombstoneHold(p.Record, now, meta.TombstoneHoldMs) != nil {
+	image := p.env.image()
+	topic, exists := image.Topic(p.id)
+	rec, _ := image.Partition(p.id, p.tp.Partition)
+	if !exists || !topic.Record.IsProduction() || rec == nil || rec.Mirror != nil {
+		return false
+	}
+	for _, covers := range filters() {
+		if covers(p.tp.Topic) {
 			return true
 		}
 	}
 	return false
 }
 
-// heldForReturnFrom returns the offset from which the log is not compacted, or nil. A return also copies the
-// partitions that were created here, from their start. It runs on the shard.
-func (p *Partition) heldForReturnFrom(isFailedOver bool) *types.Offset {
-	if !isFailedOver || p.record == nil {
+// heldForReturnFrom returns the offset from which the log is not compacted, or nil. A return copies the partitions that
+// were created here from their start. It runs on the shard.
+func (p *Partition) heldForReturnFrom(isReturnedWhole bool) *types.Offset {
+	switch {
+	case p.topic.Delete && p.topic.RetentionBytes >= 0: // old values would take the room of live keys
 		return nil
-	}
-	if p.topic.Delete && p.topic.RetentionBytes >= 0 { // old values would take the room of live keys
-		return nil
-	}
-	if p.record.Mirror != nil {
-		return p.keptForReturnFrom()
-	}
-	if topic, exists := p.env.image().Topic(p.id); exists && topic.Record.IsProduction() {
+	case isReturnedWhole:
 		return new(types.Offset(0))
 	}
-	return nil
+	return p.keptForReturnFrom()
 }
 
 // keptForReturnFrom returns the offset from which a failed-over log keeps its tombstones, or nil. It runs on the shard.

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"tidemark/internal/core/meta"
+	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/status"
 )
 
@@ -69,6 +70,22 @@ func TestATopicThatIsCreatedDuringTheStayIsNotCompacted(t *testing.T) {
 		time.Sleep(time.Minute)
 		if got := len(p.here.records("state")); got > written/3 {
 			t.Errorf("%d of %d records are left on a disk that is nearly full", got, written)
+		}
+	})
+}
+
+func TestATopicThatNoReturnCopiesIsCompactedDuringTheStay(t *testing.T) {
+	inBubble(t, layout{}, func(t *testing.T, p *pair) {
+		p.kafka.createTopic("orders", 1, nil)
+		spec := mirrorconfig.Spec{Name: mirror, Bootstrap: []string{kafkaAddress}, Topics: "orders"}
+		check(t, p.here.Mirrors().Create(t.Context(), spec))
+		check(t, p.here.Mirrors().Start(t.Context(), mirror))
+		p.awaitMirrored("orders")
+		p.failOver()
+		p.here.createTopic("own", 1, eagerCleaning())
+		written := p.writeBusyKeys("own")
+		if got := len(p.here.records("own")); got > written/3 {
+			t.Errorf("%d of %d records are left", got, written)
 		}
 	})
 }
