@@ -50,11 +50,17 @@ func TestLinksResolve(t *testing.T) {
 	}
 }
 
-func TestReadmeListsEveryManualPage(t *testing.T) {
-	readme := read(t, "README.md")
+func TestEveryPageIsListed(t *testing.T) {
+	indexes := map[string]string{
+		"docs": "README.md", "docs/reference": "README.md", "docs/internals": "docs/internals/README.md",
+	}
 	for _, page := range pages(t) {
-		if path.Dir(page) == "docs" && !strings.Contains(readme, "("+page+")") {
-			t.Errorf("README.md does not link to %s", page)
+		index := indexes[path.Dir(page)]
+		if index == "" || index == page {
+			continue
+		}
+		if !strings.Contains(read(t, index), "("+strings.TrimPrefix(page, path.Dir(index)+"/")+")") {
+			t.Errorf("%s does not link to %s", index, page)
 		}
 	}
 }

@@ -88,13 +88,13 @@ func TestCitedRulesAreDefined(t *testing.T) {
 	}
 }
 
-// TestHTTPReferenceIsCurrent compares docs/internals/http-api.md with what the OpenAPI document says.
+// TestHTTPReferenceIsCurrent compares docs/reference/http-api.md with what the OpenAPI document says.
 func TestHTTPReferenceIsCurrent(t *testing.T) {
 	var api struct {
 		Paths map[string]map[string]struct{ Summary string }
 	}
 	must.NoError(t, json.Unmarshal([]byte(read(t, "internal/operator/console/openapi.json")), &api))
-	const page, update = "docs/internals/http-api.md", "TIDEMARK_UPDATE_DOCS=1 go test ./test/manual -run HTTPReference"
+	const page, update = "docs/reference/http-api.md", "TIDEMARK_UPDATE_DOCS=1 go test ./test/manual -run HTTPReference"
 	want := "# HTTP routes\n\nGenerated from the [OpenAPI document](../../internal/operator/console/openapi.json) by `" + update + "`; do not edit.\n" +
 		"[CLI and HTTP API](../interfaces.md#http-api) covers tokens and retries.\n\n| Method | Route | Purpose |\n|---|---|---|\n"
 	for _, route := range slices.Sorted(maps.Keys(api.Paths)) {
