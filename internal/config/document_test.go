@@ -32,7 +32,7 @@ func documents() (reference, tuning string) {
 		"Keys marked † are specific to Tidemark.\n\n" + header)
 	b.WriteString("# Configuration\n\n" + generated +
 		"A node reads `--config server.properties` (Java properties, Kafka's names), then the environment, then `--set key=value`, then flags; the later source wins. A standby [inherits](broker-settings.md) some keys that you leave unset.\n" +
-		"`tidemark config keys [WORD]` searches this list and the [tuning keys](reference/tuning.md). [Configuration files](configuration-files.md) covers variables, providers and unknown keys.\n" +
+		"`tidemark config keys [WORD]` searches this list and the [tuning keys](reference/tuning.md). [Configuration files](install.md#configuration-files) covers variables, providers and unknown keys.\n" +
 		"A key that needs an unsupported feature (tiered storage, a custom authorizer) stops startup. Keys marked † are specific to Tidemark.\n")
 	section := func(title string, keys []key) {
 		var rows strings.Builder
