@@ -114,7 +114,35 @@ func (w *twinReturn) toOriginal() {
 		w.cover(followedManual)
 	}
 	w.carryOut(preview, w.assessKafka(w.chosen))
+	if !w.blocked {
+		w.checkOpenEntries()
+	}
 	w.twin.allowed.KafkaIsBack()
+}
+
+// checkOpenEntries requires the return's status to name the acknowledged records that it has left in the vault.
+func (w *twinReturn) checkOpenEntries() {
+	undelivered := w.twin.allowed.Undelivered(w.viewOfKafka())
+	if len(undelivered) == 0 {
+		return
+	}
+	type entry struct {
+		Topic   string
+		Records int
+	}
+	var status struct{ Unrecovered, ToReview, Withheld, Rewritten, Owed []entry }
+	w.must(w.get("/return", &status))
+	named := map[string]int{}
+	for _, e := range slices.Concat(status.Unrecovered, status.ToReview, status.Withheld, status.Rewritten, status.Owed) {
+		named[e.Topic] += e.Records
+	}
+	for topic, records := range undelivered {
+		if named[topic] < records {
+			detail := fmt.Sprintf("it names %d of %d", named[topic], records)
+			w.wrong("after the return", twin.Difference{Kind: twin.Forgotten, Subject: topic, Detail: detail})
+		}
+	}
+	w.cover("return: left records in the vault, and named them")
 }
 
 // carryOut takes the command that previews the return, and what Kafka has before it.

@@ -56,6 +56,8 @@ type tracked struct {
 // and which cluster was lost. No warning of Tidemark's excuses a difference.
 type Allowed struct {
 	records map[ID]*tracked
+	// deletedTails are the unmirrored records of topics that have been deleted since.
+	deletedTails []*tracked
 	// last holds each key's newest record, and lastCompactable the newest for which compaction may drop older ones.
 	last, lastCompactable map[placedKey]ID
 	// compacted holds the topics that have had compaction. Its values say whether they still have it.
@@ -133,6 +135,11 @@ func (a *Allowed) WasCompacted(topic string) bool {
 
 // Deleted notes the deletion of a topic.
 func (a *Allowed) Deleted(topic string) {
+	for _, r := range a.records {
+		if r.Topic == topic && r.unmirrored {
+			a.deletedTails = append(a.deletedTails, r)
+		}
+	}
 	maps.DeleteFunc(a.records, func(_ ID, r *tracked) bool { return r.Topic == topic })
 	delete(a.compacted, topic)
 	a.hasDeleted = true
@@ -183,13 +190,9 @@ func (a *Allowed) Replayed(id ID) { a.records[id].replayed = true }
 // Crashed takes what a Kafka has after it has lost pages. The unmirrored records that it lacks are lost, and the others
 // that it lacks must come back from the standby. That can be late if the standby has followed this Kafka.
 func (a *Allowed) Crashed(kafka View, standbyFollows bool) {
-	survivors := map[ID]bool{}
-	for _, topic := range kafka.Topics {
-		for _, p := range topic.Partitions {
-			for _, r := range p.Records {
-				survivors[r.ID] = true
-			}
-		}
+	survivors := kafka.ids()
+	for _, r := range a.deletedTails {
+		r.lost = r.lost || !survivors[r.ID]
 	}
 	for id, r := range a.records {
 		switch {
@@ -204,6 +207,7 @@ func (a *Allowed) Crashed(kafka View, standbyFollows bool) {
 
 // KafkaIsBack notes that the unmirrored records must have been recovered.
 func (a *Allowed) KafkaIsBack() {
+	a.deletedTails = nil
 	for _, r := range a.records {
 		if r.unmirrored {
 			r.recovered = true

@@ -35,6 +35,7 @@ const (
 	NotContinued Kind = "needless rebuild or append"
 	FallsBehind  Kind = "copy falls behind"
 	NotExact     Kind = "application is not exact"
+	Forgotten    Kind = "records that the status does not name"
 )
 
 // Difference is one way in which a cluster differs from its twin.

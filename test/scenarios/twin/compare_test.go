@@ -63,6 +63,8 @@ func play(history string) *Allowed {
 			a.Trimmed(place, ID(id))
 		case "empty":
 			a.Trimmed(place, End)
+		case "drop":
+			a.Deleted("t")
 		case "purge":
 			a.EmptiedAtStandby(place)
 		case "crashKeeps", "followedCrashKeeps":
@@ -183,6 +185,24 @@ func TestExemptionsAreCounted(t *testing.T) {
 		slices.Sort(c.want)
 		if len(found) > 0 || !slices.Equal(a.Used(), c.want) {
 			t.Errorf("%q after %q: found %v and used %q, want only %q", c.got, c.history, found, a.Used(), c.want)
+		}
+	}
+}
+
+func TestUndeliveredRecordsAreCounted(t *testing.T) {
+	for _, c := range []struct {
+		history, atKafka string
+		want             int
+	}{
+		{"a1 ?b2 ?c3 drop", "", 2},
+		{"a1 ?b2 ?c3 drop crashKeeps:a1,b2", "", 1},
+		{"a1 ?b2 later drop", "", 0},
+		{"?a1 ?b2 trim:2", "", 2},
+		{"?a1 ?b2 trim:2", "b2", 1},
+		{"a1 ?b2", "a1", 0}, // the comparison reports it
+	} {
+		if got := play(c.history).Undelivered(view(c.atKafka))["t"]; got != c.want {
+			t.Errorf("%q with %q at Kafka: %d records, want %d", c.history, c.atKafka, got, c.want)
 		}
 	}
 }
