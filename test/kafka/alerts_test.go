@@ -137,7 +137,7 @@ func TestAlertsThroughARoundTrip(t *testing.T) {
 		0o600))
 	r.grant(kadm.NewACLs().Allow("User:eve").Topics("clicks").ResourcePatternType(kadm.ACLPatternLiteral).Operations(kadm.OpRead))
 	plan, preview := r.followPreviews(kafka, admin)
-	for _, want := range []string{"clicks append", "ledger rebuild", "acl kafka ALLOW User:eve READ",
+	for _, want := range []string{"clicks append", "ledger append", "acl kafka ALLOW User:eve READ",
 		"topics, which were deleted here: scratch"} {
 		if !strings.Contains(strings.Join(strings.Fields(preview), " "), want) || strings.Contains(preview, "ALLOW User:writer") {
 			t.Errorf("the preview lacks %q, or lists the return's own ACLs", want)
