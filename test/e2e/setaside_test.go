@@ -380,6 +380,15 @@ func TestOneBrokersStaleMetadataSetsNothingAside(t *testing.T) {
 	if p := statusOf(t, standby, "t", 0); !p.Kept || len(messagesOf(standby, eventlog.TopicSetAside)) > 0 {
 		t.Errorf("the copy has left: %+v", p)
 	}
+
+	alterSettings(t, standby, "mirror.kept.retention.ms", "0")
+	since := asked.Load()
+	harness.Eventually(t, "the copy is overdue", func() bool {
+		return asked.Load() >= since+12 || len(messagesOf(standby, eventlog.KeptCopyDropped)) > 0
+	})
+	if dropped := messagesOf(standby, eventlog.KeptCopyDropped); len(dropped) > 0 {
+		t.Errorf("the copy has expired: %q", dropped)
+	}
 }
 
 func TestMirrorContinuesAfterAGapAndExpiresTheOlderRecords(t *testing.T) {

@@ -89,10 +89,10 @@ func (e *Expiry) dropExpired(ctx context.Context) error {
 	if !e.isController(image) || !e.mayExpire(image) {
 		return nil
 	}
-	var expired []*meta.Topic
+	var expired []setaside.Key
 	for t := range image.TopicsByName() {
 		if e.isExpired(image, t) {
-			expired = append(expired, t)
+			expired = append(expired, setaside.Key{ID: t.ID})
 		}
 	}
 	if len(expired) == 0 {
@@ -105,10 +105,18 @@ func (e *Expiry) dropExpired(ctx context.Context) error {
 	job := e.job(listing)
 	job.allows = e.isExpired
 	listed := job.listed()
-	for _, t := range expired {
-		if listed[t.Record.Name] != nil {
-			continue
+	expired = slices.DeleteFunc(expired, func(key setaside.Key) bool {
+		t, _ := image.Topic(key.ID)
+		return listed[t.Record.Name] != nil
+	})
+	if e.Brokers != nil && len(expired) > 0 {
+		expired, err = job.confirmed(ctx, e.Brokers, image, expired)
+		if err != nil {
+			return err
 		}
+	}
+	for _, key := range expired {
+		t, _ := image.Topic(key.ID)
 		if err := job.drop(ctx, t.ID, nil); err != nil {
 			return err
 		}
