@@ -1,7 +1,7 @@
 package metasync
 
 import (
-	"maps"
+	"slices"
 
 	"tidemark/internal/core/types"
 	"tidemark/internal/protocol/source"
@@ -12,8 +12,15 @@ type topicChanges struct {
 	shapes map[string]topicShape
 	// listedAt is when the request for shapes was sent, or 0.
 	listedAt types.Millis
-	// after has, for each recently changed topic, the time of the last listing without the change.
-	after map[string]types.Millis
+	// recent has each topic's changes, oldest first.
+	recent map[string][]topicChange
+}
+
+type topicChange struct {
+	// after is the time of the last listing without the change.
+	after types.Millis
+	// from is the first partition that it concerns.
+	from int32
 }
 
 type topicShape struct {
@@ -30,26 +37,42 @@ func (c *topicChanges) see(md *source.Metadata, at, keep types.Millis) {
 	for _, t := range md.Topics {
 		shapes[t.Name] = topicShape{t.ID, len(t.Partitions)}
 	}
-	if c.after == nil {
-		c.after = map[string]types.Millis{}
+	if c.recent == nil {
+		c.recent = map[string][]topicChange{}
 	}
-	for _, names := range []map[string]topicShape{c.shapes, shapes} {
-		for name := range names {
-			old, had := c.shapes[name]
-			if now, has := shapes[name]; had != has || old != now {
-				c.after[name] = c.listedAt
-			}
+	for name := range c.shapes {
+		if _, has := shapes[name]; !has {
+			c.recent[name] = append(c.recent[name], topicChange{after: c.listedAt})
 		}
 	}
-	maps.DeleteFunc(c.after, func(_ string, after types.Millis) bool { return at-after > keep })
+	for name, now := range shapes {
+		old, had := c.shapes[name]
+		if had && old == now {
+			continue
+		}
+		change := topicChange{after: c.listedAt}
+		if old.id == now.id {
+			change.from = int32(min(old.partitions, now.partitions))
+		}
+		c.recent[name] = append(c.recent[name], change)
+	}
+	for name, changes := range c.recent {
+		c.recent[name] = slices.DeleteFunc(changes, func(change topicChange) bool { return at-change.after > keep })
+		if len(c.recent[name]) == 0 {
+			delete(c.recent, name)
+		}
+	}
 	c.shapes = shapes
 	c.listedAt = at
 }
 
 // changedAfter returns a time before the last change that concerns a partition, or 0 if there was no recent one.
+// Partition -1 stands for any of the topic's.
 func (c *topicChanges) changedAfter(tp types.TopicPartition) types.Millis {
-	if after, changed := c.after[tp.Topic]; changed {
-		return after
+	for _, change := range slices.Backward(c.recent[tp.Topic]) {
+		if tp.Partition < 0 || tp.Partition >= change.from {
+			return change.after
+		}
 	}
 	if int(tp.Partition) >= c.shapes[tp.Topic].partitions { // another node has seen it first
 		return c.listedAt
@@ -57,8 +80,8 @@ func (c *topicChanges) changedAfter(tp types.TopicPartition) types.Millis {
 	return 0
 }
 
-// HasJustChanged reports whether the source has created, deleted or extended a partition's topic within
-// mirror.rpo.ms. It is false while the source appears to have lost its state.
+// HasJustChanged reports whether the source has created or deleted a partition within mirror.rpo.ms.
+// It is false while the source appears to have lost its state.
 func (syncer *Syncer) HasJustChanged(tp types.TopicPartition) bool {
 	syncer.topics.mu.Lock()
 	after := syncer.topics.changes.changedAfter(tp)
