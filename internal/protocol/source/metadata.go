@@ -2,6 +2,7 @@ package source
 
 import (
 	"context"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -104,6 +105,23 @@ func (c *Client) learn(m *Metadata) {
 	c.brokers = make(map[types.BrokerID]Broker, len(m.Brokers))
 	for _, b := range m.Brokers {
 		c.brokers[b.ID] = b
+	}
+}
+
+// Avoid makes requests for any broker begin at another one than these, if one is known.
+func (c *Client) Avoid(brokers []Broker) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	var known []string
+	for _, b := range c.brokers {
+		known = append(known, b.Address())
+	}
+	slices.Sort(known) // as in candidates
+	for i, address := range known {
+		if !slices.ContainsFunc(brokers, func(b Broker) bool { return b.Address() == address }) {
+			c.rotation = i
+			return
+		}
 	}
 }
 

@@ -1,6 +1,7 @@
 package metasync
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -32,6 +33,7 @@ func (syncer *Syncer) inspectLoop(client inspect.Client) {
 			wait = securityPatience
 			continue
 		}
+		syncer.avoidCutOffBrokers(syncer.link.Ctx)
 		differences := syncer.inheritBeforeInspection(syncer.link.Ctx)
 		found, err := inspect.Source(syncer.link.Ctx, client, inspect.Scope{Topics: syncer.link.Record().Topics,
 			Includes: syncer.link.Filter().Topic}, syncer.link.Config)
@@ -48,6 +50,28 @@ func (syncer *Syncer) inspectLoop(client inspect.Client) {
 			syncer.link.Health.Note(SyncInspect, slices.Concat(found.Notes, differences, own, syncer.bootstrapNotes(err)))
 			syncer.link.Health.OK(SyncInspect)
 		})
+	}
+}
+
+// avoidCutOffBrokers turns to another broker if the metadata is outdated. The check fails until the next inspection.
+func (syncer *Syncer) avoidCutOffBrokers(ctx context.Context) {
+	client, canAsk := syncer.link.Client.(interface {
+		inspect.Witnesses
+		Avoid([]source.Broker)
+	})
+	if !canAsk {
+		return
+	}
+	brokers, err := inspect.CutOff(ctx, client)
+	if err != nil { // the inspection reports it
+		return
+	}
+	syncer.link.Health.Note(host.SyncMetadata, inspect.CutOffNotes(brokers))
+	if len(brokers) > 0 {
+		syncer.link.Logger.Warn("the source's metadata lists brokers that the others do not; asking another broker",
+			"mirror", syncer.link.Name, "brokers", brokers)
+		client.Avoid(brokers)
+		syncer.Wake()
 	}
 }
 
