@@ -615,3 +615,20 @@ func TestAReturnDoesNotCombineTwoHistoriesOfSchemas(t *testing.T) {
 		t.Errorf("the status does not name the tail:\n%s", out)
 	}
 }
+
+func TestAReplayBringsBackASavedTailThatKafkaHasDeleted(t *testing.T) {
+	t.Parallel()
+	o := newOutage(t, nil, "a=0")
+	o.failOver()
+	writePairs(t, o.src, "t", "b=tail c=tail")
+	writePairs(t, o.standby, "t", "d=new")
+	o.op.run("mirror", "save-tail", "m")
+	_, err := o.src.Admin(t).DeleteRecords(harness.Context(t), kadm.Offsets{"t": {0: {Topic: "t", At: 2}}})
+	must.NoError(t, err)
+	o.returnAsRecommended()
+	o.replay()
+	o.replay()
+	if got := strings.Join(readPairs(t, o.src, "t", 2), " "); got != "c=tail d=new b=tail" {
+		t.Errorf("the topic has %s", got)
+	}
+}

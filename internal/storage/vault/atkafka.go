@@ -31,6 +31,7 @@ type AtKafka struct {
 	// a later one, Kafka has lost them. It is written from feature level 9 on.
 	NextEpoch types.LeaderEpoch `json:"nextEpoch,omitempty"`
 	// Lost is set once NextEpoch has shown that. KeptTo is then Kafka's offset at which the loss begins.
+	// For a saved tail, it is set without KeptTo once a return has found that Kafka's log does not cover its offsets.
 	Lost   bool         `json:"lost,omitempty"`
 	KeptTo types.Offset `json:"keptTo,omitempty"`
 	// Renumbered is set if Map applies only below its From. It is written from feature level 8 on.

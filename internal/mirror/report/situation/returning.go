@@ -205,7 +205,14 @@ func Recovery(r *status.ReturnStatus) (left, command string) {
 	for _, t := range r.Unrecovered {
 		records, partly = records+t.Records, partly || len(t.RewrittenProducers) > 0
 	}
+	isKept := map[string]bool{}
+	for _, p := range r.Partitions {
+		isKept[p.Topic] = p.Mode != meta.ModeRebuild
+	}
 	cause := "the return rebuilt"
+	if slices.ContainsFunc(r.Unrecovered, func(t status.SavedTail) bool { return isKept[t.Topic] }) {
+		cause = "Kafka no longer has the tail of"
+	}
 	if slices.ContainsFunc(r.Unrecovered, func(t status.SavedTail) bool { return t.Truncated }) {
 		cause = "a truncation has cut"
 	}

@@ -37,7 +37,7 @@ func (svc *Service) serveReturned(_ context.Context, r peer.Header, _ peer.None)
 // describeLost lists an entry if Kafka has lost records of it that the newest return wrote. Those of an earlier return
 // are left out, because they may have become a tail that is replayed from another entry.
 func describeLost(ret *meta.Return, e vault.Entry) []savedTail {
-	isLost := e.AtKafka != nil && e.AtKafka.Lost && !isMarkedLost(e)
+	isLost := e.AtKafka != nil && e.AtKafka.Lost && !isMarkedLost(e) && e.Cause != vault.CauseSourceTail
 	if !isLost || e.Records == 0 || ret.Topic(e.Topic) == nil || e.At < ret.StartedAt {
 		return nil
 	}

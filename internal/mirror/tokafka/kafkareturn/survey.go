@@ -71,6 +71,7 @@ func (svc *Service) describeReturn(rec *meta.MirrorRecord, entries []vault.Entry
 	for _, t := range tailsOf(rec, entries) {
 		switch {
 		case t.Damaged:
+		case t.Lost && described[t.Entry] != nil: // the replay for the groups that have skipped it includes what is lost
 		case t.Displaced:
 			add(meta.LedgerDisplaced, t)
 		default:

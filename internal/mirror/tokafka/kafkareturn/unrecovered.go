@@ -34,6 +34,8 @@ type savedTail struct {
 	Partial bool
 	// Displaced marks an entry with returned records that Kafka has lost, or dropped for a truncated tail.
 	Displaced bool `json:",omitempty"`
+	// Lost marks a saved tail that Kafka no longer had whole when the return began.
+	Lost bool `json:",omitempty"`
 	// Damaged marks an entry whose manifest cannot be read, so that only Entry is known.
 	Damaged bool `json:",omitempty"`
 	// KafkaID is the topic at Kafka that had the records, if that is known, and SavedAt when this copy was made.
@@ -114,7 +116,8 @@ func describeDeleted(ret *meta.Return, t *meta.ReturnTopic, e vault.Entry) []sav
 		return nil
 	}
 	rebuiltEarlier := t.Recopy && (e.Cause == vault.CauseSourceOnly || e.AtKafka != nil && e.AtKafka.TopicID != t.KafkaID)
-	if (planrecord.Deletes(t.Mode, p) && e.To <= p.End || rebuiltEarlier) && e.Records > 0 {
+	isLost := e.AtKafka != nil && e.AtKafka.Lost
+	if (planrecord.Deletes(t.Mode, p) && e.To <= p.End || rebuiltEarlier || isLost) && e.Records > 0 {
 		return []savedTail{describeTail(ret, t, e)}
 	}
 	return nil
@@ -123,7 +126,7 @@ func describeDeleted(ret *meta.Return, t *meta.ReturnTopic, e vault.Entry) []sav
 func describeTail(ret *meta.Return, t *meta.ReturnTopic, e vault.Entry) savedTail {
 	tail := savedTail{Older: e.Cause == vault.CauseSourceOnly, SavedAt: e.At}
 	if e.AtKafka != nil {
-		tail.KafkaID = e.AtKafka.TopicID
+		tail.KafkaID, tail.Lost = e.AtKafka.TopicID, e.AtKafka.Lost
 	}
 	tail.SavedTail = status.SavedTail{Topic: e.Topic, Partition: e.Partition, From: e.From, To: e.To, Records: e.Records,
 		Entry: e.ID, Divergence: divergenceOf(ret, t, e), ReturnEnd: t.KafkaEnd(int(e.Partition))}
@@ -207,7 +210,8 @@ func (svc *Service) addUnrecovered(ctx context.Context, st *status.ReturnStatus,
 	}
 	tails, err := svc.tails(ctx, rec, h)
 	st.Displaced = unreplayed(slices.DeleteFunc(slices.Clone(tails), func(t savedTail) bool { return !t.Displaced }))
-	if !mayHaveRemovedTails(rec) {
+	isTail := func(t savedTail) bool { return !t.Displaced && !t.Damaged }
+	if !mayHaveRemovedTails(rec) && !slices.ContainsFunc(tails, isTail) {
 		return nil
 	}
 	if err != nil {

@@ -33,7 +33,35 @@ func (v *visit) save(mode string, plan meta.ReturnPartition, local logcopy.Log, 
 			return err
 		}
 	}
-	return v.saveTail(plan.Tail, b.End)
+	if err := v.saveTail(plan.Tail, b.End); err != nil {
+		return err
+	}
+	if len(plan.Truncated) > 0 { // those entries have what Kafka lacks
+		return nil
+	}
+	return v.markLostTails()
+}
+
+// markLostTails marks the tails of this failover that were saved earlier, and that Kafka no longer has whole, usually
+// because of its retention. The ledger then has them like those that the return removes.
+func (v *visit) markLostTails() error {
+	promotedAt := localstate.PromotedAt(v.env.Node.Image(), v.ID)
+	for _, e := range v.env.VaultWriter.EntriesOf(v.TopicPartition) {
+		at := e.AtKafka
+		isOfFailover := e.Cause == vault.CauseSourceTail && at != nil && promotedAt != 0 && at.PromotedAt == promotedAt
+		if !isOfFailover || at.Lost || at.TopicID != v.view.Topics[v.Topic].ID {
+			continue
+		}
+		if v.bounds.Start <= e.From && e.To <= v.bounds.End {
+			continue
+		}
+		lost := *at
+		lost.Lost = true
+		if err := v.env.VaultWriter.NoteAtKafka(e.ID, lost); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // Unmirrored says where the tail of a deleted topic's partition begins.

@@ -1,0 +1,70 @@
+package tokafka
+
+import (
+	"testing"
+	"time"
+
+	"tidemark/internal/core/meta"
+	"tidemark/internal/mirror/report/situation"
+	"tidemark/internal/mirror/status"
+)
+
+func TestASavedTailIsOwedOnceKafkaNoLongerHasIt(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		layout layout
+		lose   func(*pair)
+		isOwed bool
+	}{
+		"Kafka keeps it":      {layout{}, func(*pair) {}, false},
+		"it is deleted":       {layout{threeNodes: true}, func(p *pair) { p.kafka.deleteRecords("orders", 2) }, true},
+		"its start is gone":   {layout{}, func(p *pair) { p.kafka.deleteRecords("orders", 1) }, true},
+		"a crash has lost it": {neverSyncs, (*pair).cutKafkasPower, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, c.layout, func(t *testing.T, p *pair) {
+				p.kafka.createTopic("orders", 1, week)
+				p.startMirror("orders")
+				p.failOver()
+				p.kafka.produce("orders", "tail", "later tail")
+				p.here.produce("orders", "new")
+				_, err := p.here.Mirrors().Returns().SaveTail(t.Context(), mirror, status.SaveTailRequest{})
+				check(t, err)
+				time.Sleep(time.Second)
+				c.lose(p)
+				p.startRecommended(status.ReturnRequest{})
+				p.awaitEnd(meta.ReturnDone, "")
+				if !c.isOwed {
+					p.wantNothingOwed()
+					return
+				}
+				p.wantLeft("orders")
+				st := p.returnStatus()
+				left, command := situation.Recovery(&st)
+				wantText(t, []string{left}, "2 unmirrored records are only in the vault, because Kafka no longer has")
+				wantText(t, []string{command}, "tidemark vault replay --return")
+			})
+		})
+	}
+}
+
+func TestAGroupIsOwedAllOfASavedTailThatKafkaHasPartlyDeleted(t *testing.T) {
+	inBubble(t, layout{}, func(t *testing.T, p *pair) {
+		p.kafka.createTopic("orders", 1, week)
+		p.kafka.produce("orders", "a")
+		p.kafka.commit("readers", "orders", 1)
+		p.startMirror("orders")
+		p.failOver()
+		p.kafka.produce("orders", "tail", "later tail")
+		p.here.produce("orders", "new")
+		p.here.commit("readers", "orders", 2)
+		_, err := p.here.Mirrors().Returns().SaveTail(t.Context(), mirror, status.SaveTailRequest{})
+		check(t, err)
+		p.kafka.deleteRecords("orders", 2)
+		p.startRecommended(status.ReturnRequest{})
+		p.awaitEnd(meta.ReturnDone, "")
+		if skipped := p.returnStatus().Skipped; len(skipped) != 1 || skipped[0].Records != 2 {
+			t.Errorf("the status names %+v as skipped, want 2 records", skipped)
+		}
+	})
+}
