@@ -525,7 +525,7 @@ func TestAReplayTakesOnlyTheTransactionsThatConsumedNothing(t *testing.T) {
 	o.src.CreateTopic(t, "out", 1, nil)
 	commit(t, o.src.Admin(t), "listener", "t", 1)
 	awaitEnd(t, o.standby, "out", 0, int64(writePairs(t, o.src, "out", "a=0")))
-	o.failOver()
+	o.op.run("mirror", "failover", "m", "--consistent", "--yes")
 	commit(t, o.standby.Admin(t), "listener", "t", 1)
 	o.listenerWithOwnSends()
 	readPairs(t, o.src, "out", 0) // waits for the last marker

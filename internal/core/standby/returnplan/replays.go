@@ -111,7 +111,7 @@ func findCommits(p *planning, facts []writeback.TopicFacts) (commits writeback.C
 	commits = found.Commits
 	commits.List = slices.Clone(commits.List)
 	for i, c := range commits.List {
-		commits.List[i].Moves = p.moves(c.Group)
+		commits.List[i].Moves = p.moves(c.Group) && p.facts.Mirror.OffsetsAreConsistent
 	}
 	areAtOldKafka := isTruncated && !p.facts.IsSource()
 	commits.Incomplete = commits.Incomplete || found.Failure != nil || areAtOldKafka

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/txnhistory"
 	"tidemark/internal/core/types"
 )
 
@@ -22,6 +23,8 @@ type TailWriters struct {
 	Plain bool `json:",omitempty"`
 	// FirstCommitAt is the time of its oldest commit marker, or 0.
 	FirstCommitAt types.Millis `json:",omitempty"`
+	// Expired is set if Kafka has deleted the beginning of the tail, or all of it.
+	Expired bool `json:",omitempty"`
 }
 
 // Any reports whether the tail has records that a consumer of committed data may read.
@@ -52,6 +55,7 @@ func (w *TailWriters) Add(o TailWriters) {
 	}
 	w.Producers = slices.Compact(slices.Sorted(slices.Values(slices.Concat(w.Producers, o.Producers))))
 	w.Plain = w.Plain || o.Plain
+	w.Expired = w.Expired || o.Expired
 	if w.FirstCommitAt == 0 || o.FirstCommitAt != 0 && o.FirstCommitAt < w.FirstCommitAt {
 		w.FirstCommitAt = o.FirstCommitAt
 	}
@@ -107,7 +111,7 @@ func (t TopicFacts) rebuildReason() string {
 type OffsetCommit struct {
 	Producer     types.ProducerID
 	Group, Topic string
-	// Moves is set if the group has offsets here, which replace those at Kafka.
+	// Moves is set if the group has offsets here, which replace those at Kafka and are known to precede the commit.
 	Moves bool
 	// Single has the epochs of the transactions that have done so and have an epoch of their own. In the epochs of Shared,
 	// some transaction has, or may have.
@@ -182,7 +186,8 @@ func Advise(topics []TopicFacts, commits Commits) map[string]Advice {
 		out[t.Name] = advice
 	}
 	for _, t := range topics {
-		a.unrepeated[t.Name] = t.TailDeleted || t.Writers.Any() && !t.losesTail(out[t.Name].Mode)
+		hasExpired := t.Writers.Expired && !txnhistory.IsRepartition(t.Name) // Kafka Streams derives those records again
+		a.unrepeated[t.Name] = t.TailDeleted || hasExpired || t.Writers.Any() && !t.losesTail(out[t.Name].Mode)
 	}
 	for _, t := range topics {
 		if advice := out[t.Name]; (advice.Mode == meta.ModeRebuild || t.Truncated) && t.Writers.Any() {

@@ -58,6 +58,7 @@ func (v *visit) surveyLog(local logcopy.Log, save bool) (err error) {
 				return err
 			}
 		}
+		s.Writers.Expired = v.Earlier == nil && s.Mirrored < s.KafkaStart // an aborted return's plan has that already
 		rec, _ := v.env.Node.Image().Partition(v.ID, v.Partition)
 		if s.Mirrored > 0 && opentxns.HasKept(rec) && !s.CommittedHere && !save {
 			if s.CommittedHere, err = v.isCommittedOnlyHere(rec, kafka, local, s.Mirrored); err != nil {
