@@ -174,6 +174,7 @@ func (g *generator) startKafkaAgain() {
 		r.startBrokers()
 		r.endOpenTransactions(order)
 		if r.crash.losesPages {
+			r.source.client.LostPages = true
 			r.twin.allowed.Crashed(r.viewOfKafka(), false)
 		}
 	}, "Kafka starts, and its open transactions time out")

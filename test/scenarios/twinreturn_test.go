@@ -118,6 +118,7 @@ func (w *twinReturn) toOriginal() {
 		w.checkOpenEntries()
 	}
 	w.twin.allowed.KafkaIsBack()
+	w.source.client.LostPages = false
 }
 
 // checkOpenEntries requires the return's status to name the acknowledged records that it has left in the vault.

@@ -28,6 +28,8 @@ type Client struct {
 	*kgo.Client
 	// Replicated is set if the cluster has other brokers than the client's first seed.
 	Replicated bool
+	// LostPages is set while a log may end in offsets that compaction has emptied, because a crash took what followed.
+	LostPages bool
 }
 
 // Admin returns the client's admin interface.
@@ -164,8 +166,8 @@ func (c Client) Read(ctx context.Context, topic string, partition int32, from in
 		}
 		options := kgo.ProcessFetchPartitionOpts{Offset: at, IsolationLevel: kgo.ReadCommitted(), Topic: topic, Partition: partition}
 		fetched, next := kgo.ProcessFetchPartition(options, &resp.Topics[0].Partitions[0], kgo.DefaultDecompressor(), nil)
-		if fetched.Err == nil && next <= at && log.StableEnd < log.End {
-			break // compaction has emptied the offsets before an open transaction
+		if fetched.Err == nil && next <= at && (log.StableEnd < log.End || c.LostPages) {
+			break // compaction has emptied the offsets before an open transaction, or before the end
 		}
 		if fetched.Err != nil || next <= at {
 			return log, fmt.Errorf("a consumer cannot get past offset %d of %d: %w", at, log.StableEnd, cmp.Or(fetched.Err, errors.New("no records")))
