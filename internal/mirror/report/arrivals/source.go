@@ -124,8 +124,16 @@ func (there *atSource) sample(ctx context.Context, client source.Writer, leader 
 			}
 		}
 		err = cmp.Or(p.Err, source.Rejection("Fetch", p.Code, nil))
-		if response.Release(); err != nil || ask.Offset == at {
-			return cmp.Or(err, errors.New("no records came for "+ask.TopicPartition.String()))
+		response.Release()
+		if err != nil {
+			return err
+		}
+		if ask.Offset == at {
+			isGap, err := client.IsGap(ctx, leader, ask, b.High)
+			if err == nil && !isGap {
+				err = errors.New("no records came for " + ask.TopicPartition.String())
+			}
+			return err
 		}
 	}
 	return nil

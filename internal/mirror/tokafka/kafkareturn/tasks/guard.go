@@ -2,7 +2,6 @@ package tasks
 
 import (
 	"errors"
-	"fmt"
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
@@ -62,7 +61,7 @@ func (v *visit) fetchHere(from types.Offset, maxBytes int) (_ []byte, aborted []
 func (v *visit) fetchAtKafka(from types.Offset, maxBytes int) (_ []byte, aborted []lossguard.Aborted, err error) {
 	got, err := v.client.FetchCommitted(v.ctx, v.view.Leader(v.TopicPartition), v.TopicPartition, from, int32(maxBytes))
 	if err == nil && len(got.Records) == 0 {
-		err = fmt.Errorf("no records came from Kafka for offset %d", from)
+		err = v.requireGap(from, v.bounds.Stable)
 	}
 	for _, t := range got.Aborted {
 		aborted = append(aborted, lossguard.Aborted{

@@ -105,7 +105,7 @@ func (r *readBack) verifyFirst(stored types.Offset) error {
 	if len(r.ahead) > 0 && r.ahead[0] == first {
 		r.discard()
 	}
-	if first.err != nil { // verify may tolerate it, so the next attempt must not follow at once
+	if first.err != nil || first.end == first.from { // verify may tolerate it, so the next attempt must not follow at once
 		r.unverified = 0
 	}
 	return err

@@ -96,25 +96,37 @@ func (v *visit) leading() (err error) {
 func (v *visit) kafkaLog(start, end types.Offset) logcopy.Log {
 	return logcopy.Log{Start: start, End: end, Read: func(from types.Offset) (_ []byte, err error) {
 		v.kafkaBytes, err = v.readBack.read(v.fetch, v.kafkaBytes, from)
+		if err == nil && len(v.kafkaBytes) == 0 {
+			err = v.requireGap(from, end)
+		}
 		return v.kafkaBytes, err
 	}}
 }
 
+// requireGap fails unless Kafka has returned nothing for a range because its log has nothing there.
+func (v *visit) requireGap(from, end types.Offset) error {
+	isGap, err := v.client.IsGap(v.ctx, v.view.Leader(v.TopicPartition), v.fetchFrom(from), end)
+	if err == nil && !isGap {
+		err = fmt.Errorf("no records came from Kafka for offset %d", from)
+	}
+	return err
+}
+
+func (v *visit) fetchFrom(from types.Offset) source.FetchPartition {
+	return source.FetchPartition{
+		TopicPartition: v.TopicPartition, TopicID: v.view.Topics[v.Topic].ID, Offset: from,
+		CurrentEpoch: types.NoLeaderEpoch, LastEpoch: types.NoLeaderEpoch, MaxBytes: max(readBytes, v.fetchBytes),
+	}
+}
+
 // fetch is a fetchFunc, which may run beside the visit's other work.
 func (v *visit) fetch(buffer []byte, from types.Offset) ([]byte, error) {
-	p, response, err := v.client.FetchAt(v.ctx, v.view.Leader(v.TopicPartition),
-		source.FetchPartition{TopicPartition: v.TopicPartition,
-			TopicID: v.view.Topics[v.Topic].ID, Offset: from, CurrentEpoch: types.NoLeaderEpoch,
-			LastEpoch: types.NoLeaderEpoch, MaxBytes: max(readBytes, v.fetchBytes)})
+	p, response, err := v.client.FetchAt(v.ctx, v.view.Leader(v.TopicPartition), v.fetchFrom(from))
 	if err != nil {
 		return nil, err
 	}
 	defer response.Release()
-	err = cmp.Or(p.Err, source.Rejection("Fetch", p.Code, nil))
-	if err == nil && len(p.Records) == 0 {
-		err = fmt.Errorf("no records came from Kafka for offset %d", from)
-	}
-	return append(buffer, p.Records...), err
+	return append(buffer, p.Records...), cmp.Or(p.Err, source.Rejection("Fetch", p.Code, nil))
 }
 
 // settledLog returns all of Kafka's log, unless a write is still being replicated.
