@@ -197,9 +197,6 @@ type Groups struct {
 	// ServesShares is set if share groups move, and Kafka serves them.
 	ServesShares bool
 	Settings     GroupSettings
-	// Pending has the moving groups with offsets in an open transaction at Kafka, with their partitions of its
-	// offsets topic. An unknown partition is -1.
-	Pending map[string]int32
 }
 
 // GroupSettings has the configs that groups need at Kafka, and the reason for each group whose configs Kafka rejects.

@@ -186,7 +186,7 @@ func (p *planning) waitForProducers(what string, ongoing []Ongoing) {
 // waitForOffsets blocks while a transaction that the return does not abort holds offsets of a
 // moving group. The group's consumers could not fetch their offsets at Kafka.
 func waitForOffsets(p *planning, open Open) {
-	d, pending := p.draft, p.facts.Groups.Pending
+	d, pending := p.draft, open.Pending
 	if open.Failure.Is(errcode.TopicAuthorizationFailed) && (len(pending) > 0 || len(p.shown.Hanging) > 0) {
 		d.Notes.Add(warning("hanging-unsearched", "%s", d.Lacks(acl.Read,
 			txnhistory.OffsetsTopic+", so hanging transactions there cannot be named or aborted.")))

@@ -14,8 +14,8 @@ func TestPendingOffsetsNameTheirTransactionAndItsTimeout(t *testing.T) {
 		}}
 	}
 	s := newSite(prefix)
-	s.Groups.Pending = map[string]int32{"billing": 7}
 	s.Known.Open.Set(OpenQuestion{}, Open{
+		Pending: map[string]int32{"billing": 7},
 		Items:   []OpenTransaction{inOffsets(7, "biller"), inOffsets(8, "bystander")},
 		Ongoing: []Ongoing{{ID: "biller", LeftMs: 110_000}, {ID: "bystander", LeftMs: 900_000}},
 	})

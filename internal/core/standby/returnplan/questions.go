@@ -108,6 +108,9 @@ type Open struct {
 	// Ongoing are the transactions that Kafka's coordinators list, and Unlisted has the errors of the brokers that do not.
 	Ongoing  []Ongoing
 	Unlisted map[types.BrokerID]string
+	// Pending has the moving groups with offsets in an open transaction, with their partitions of the offsets topic.
+	// An unknown partition is -1.
+	Pending map[string]int32
 }
 
 // OpenTransaction is open in one partition at Kafka. Its Command would abort it, and it has no Action yet.

@@ -215,6 +215,7 @@ func (a answerer) findOpen(ctx context.Context, q returnplan.OpenQuestion) (retu
 	inOffsets, failure := a.listOpen(ctx, []string{txnhistory.OffsetsTopic})
 	open := returnplan.Open{
 		Items: slices.Concat(inTopics, inOffsets), Failure: failureOf(failure), Unlisted: map[types.BrokerID]string{},
+		Pending: a.findPending(ctx), // last, so that a transaction which ends meanwhile blocks nothing
 	}
 	if err != nil || len(q.Topics)+len(inOffsets) == 0 {
 		return open, err
@@ -230,6 +231,28 @@ func (a answerer) findOpen(ctx context.Context, q returnplan.OpenQuestion) (retu
 		}
 	}
 	return open, nil
+}
+
+// findPending returns the value of returnplan.Open.Pending.
+func (a answerer) findPending(ctx context.Context) map[string]int32 {
+	groups, pending := a.facts.Groups, map[string]int32{}
+	// Asking for a group that Kafka does not have could create its offsets topic.
+	asked := slices.DeleteFunc(slices.Clone(groups.AtKafka), func(name string) bool { return !planrecord.Has(groups.Names, name) })
+	for name, offsets := range a.kafka.GroupOffsets(ctx, asked, true) {
+		if slices.ContainsFunc(offsets.Unstable, func(tp types.TopicPartition) bool { return planrecord.Has(a.topics, tp.Topic) }) {
+			pending[name] = -1
+		}
+	}
+	if len(pending) == 0 {
+		return nil
+	}
+	view, _ := kafkastate.ReadView(ctx, a.kafka, []string{txnhistory.OffsetsTopic}) // the user may not describe it
+	if offsets := view.Topics[txnhistory.OffsetsTopic]; offsets != nil {
+		for name := range pending {
+			pending[name] = tasks.OffsetsPartition(name, offsets).Partition
+		}
+	}
+	return pending
 }
 
 func (a answerer) deniedTransact(ctx context.Context, _ returnplan.TransactQuestion) (bool, error) {

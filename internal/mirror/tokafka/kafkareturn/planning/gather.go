@@ -14,7 +14,6 @@ import (
 	"tidemark/internal/core/standby/clientinfo"
 	"tidemark/internal/core/standby/returnplan"
 	"tidemark/internal/core/standby/returnplan/planrecord"
-	"tidemark/internal/core/standby/txnhistory"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/follow/topicconfig"
@@ -23,7 +22,6 @@ import (
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/mirror/tokafka/kafkareturn/deletions"
 	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
-	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
 	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
 	"tidemark/internal/mirror/tokafka/truncation"
@@ -365,23 +363,6 @@ func (g *gatherer) readGroups(ctx context.Context) (err error) {
 		return err
 	}
 	groups.Settings, err = g.groupSettings(ctx, configs)
-	// Asking for a group that Kafka does not have could create its offsets topic.
-	asked := slices.DeleteFunc(slices.Clone(groups.AtKafka), func(name string) bool { return !planrecord.Has(groups.Names, name) })
-	groups.Pending = map[string]int32{}
-	for name, offsets := range g.kafka.GroupOffsets(ctx, asked, true) {
-		if slices.ContainsFunc(offsets.Unstable, func(tp types.TopicPartition) bool { return planrecord.Has(g.topics, tp.Topic) }) {
-			groups.Pending[name] = -1
-		}
-	}
-	if len(groups.Pending) == 0 {
-		return err
-	}
-	view, _ := kafkastate.ReadView(ctx, g.kafka, []string{txnhistory.OffsetsTopic}) // the user may not describe it
-	if offsets := view.Topics[txnhistory.OffsetsTopic]; offsets != nil {
-		for name := range groups.Pending {
-			groups.Pending[name] = tasks.OffsetsPartition(name, offsets).Partition
-		}
-	}
 	return err
 }
 
