@@ -109,7 +109,7 @@ func (r *run) whyNotContinued(topic string, mirrored mirroredTopic) twin.Exempti
 			return twin.DeletedAtKafka
 		case wasCompacted && standby.Start > kafka.Start:
 			return twin.DeletedInTheStay
-		case lacksRecords(kafka, standby, point, wasCompacted):
+		case lacksRecords(kafka, standby, point, wasCompacted), wasCompacted && lacksDeletion(kafka, standby, point):
 			return twin.LostAtKafka
 		case wasCompacted && r.isTailCleaned(topic, int32(n), point, kafka.End):
 			return twin.TailCompacted
@@ -149,6 +149,26 @@ func lacksRecords(kafka, standby judge.Log, point int64, isCompacted bool) bool 
 		value, has := values[record.Offset]
 		return !has || value != string(record.Value)
 	})
+}
+
+// lacksDeletion reports whether a key had been deleted at a point, and still has a value at Kafka.
+func lacksDeletion(kafka, standby judge.Log, point int64) bool {
+	liveKeys := func(log judge.Log) map[string]bool {
+		keys := map[string]bool{}
+		for _, record := range log.Records {
+			if record.Offset < point {
+				keys[string(record.Key)] = record.Value != nil
+			}
+		}
+		return keys
+	}
+	atStandby := liveKeys(standby)
+	for key, isLive := range liveKeys(kafka) {
+		if isLive && !atStandby[key] {
+			return true
+		}
+	}
+	return false
 }
 
 // checkModes fails for each topic that a finished return should have continued, and tells the judge which offsets its plan
