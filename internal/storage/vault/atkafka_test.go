@@ -25,8 +25,8 @@ func TestAnEntryRemembersThatItBelongsAtKafka(t *testing.T) {
 	if e.KafkaOffset(9) != 9 || e.KafkaOffset(10) != 15 {
 		t.Errorf("after a restart: %+v", e.AtKafka)
 	}
-	if manifest, err := vfs.ReadFile(fsys, e.dir+"/"+manifestFile, manifestLimit); err != nil || bytes.Contains(manifest, []byte("atKafka")) ||
-		bytes.Contains(manifest, []byte("state")) {
+	manifest, err := vfs.ReadFile(fsys, e.dir+"/"+manifestFile, manifestLimit)
+	if err != nil || bytes.Contains(manifest, []byte("atKafka")) || bytes.Contains(manifest, []byte("state")) {
 		t.Errorf("the manifest has changed its format: %s, %v", manifest, err)
 	}
 	must(t, vfs.WriteAtomic(fsys, e.dir+"/"+atKafkaFile, []byte("{")))
