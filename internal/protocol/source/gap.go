@@ -11,7 +11,8 @@ import (
 // IsGap reports whether a log has no batch from a fetch's offset up to an end. Call it after a fetch has returned
 // nothing. A log ends in such a gap if compaction has emptied its last offsets, and a crash has taken what followed.
 //
-// Kafka also returns nothing at its high watermark, and when a read from tiered storage times out.
+// Kafka also returns nothing at its high watermark, when it names a follower to read from, and when a read from tiered
+// storage times out.
 func (c *Client) IsGap(ctx context.Context, leader types.BrokerID, ask FetchPartition, end types.Offset) (bool, error) {
 	query := OffsetQuery{TopicPartition: ask.TopicPartition, CurrentEpoch: types.NoLeaderEpoch, Timestamp: EarliestLocal}
 	p, response, err := c.FetchAt(ctx, leader, ask)
@@ -22,7 +23,9 @@ func (c *Client) IsGap(ctx context.Context, leader types.BrokerID, ask FetchPart
 	starts, err := c.ListOffsets(ctx, leader, []OffsetQuery{query}) // after the fetch, because it can only rise
 	local := starts[ask.TopicPartition]
 	err = cmp.Or(err, p.Err, Rejection("Fetch", p.Code, nil), Rejection("ListOffsets", local.Code, nil))
-	if err != nil || ask.Offset < local.Offset || p.HighWatermark < end {
+	hasReadLocalLog := !p.Redirected && p.Diverging == nil && ask.Offset >= local.Offset
+	coversRange := ask.Offset < end && end <= p.HighWatermark
+	if err != nil || !hasReadLocalLog || !coversRange {
 		return false, err
 	}
 	first := batch.Iterate(p.Records)

@@ -86,6 +86,8 @@ type FetchedPartition struct {
 	Records []byte
 	// Converted are the offsets in Records that the source holds in message format v0 or v1.
 	Converted []batch.Range
+	// Redirected is set if the leader has named a follower to read from, instead of reading its log.
+	Redirected bool
 }
 
 // IsConverted reports whether the source holds the offset in message format v0 or v1.
@@ -644,6 +646,7 @@ func fetchedFrom(broker string, asked FetchPartition, rp *kmsg.FetchResponseTopi
 		return p
 	}
 	p.Records = rp.RecordBatches
+	p.Redirected = rp.PreferredReadReplica >= 0
 	return p
 }
 
