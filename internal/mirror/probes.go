@@ -3,8 +3,10 @@ package mirror
 import (
 	"context"
 	"slices"
+	"sync"
 	"time"
 
+	"tidemark/internal/base/clock"
 	"tidemark/internal/core/acl"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/verdict"
@@ -31,6 +33,9 @@ func registerProbes(m *Mirrors) {
 		if r == nil || m.env.NodeHealth == nil {
 			return nil, nil
 		}
+		var listing sync.WaitGroup
+		defer clock.Join(ctx, &listing)
+		clock.Go(ctx, &listing, func() { r.monitor.RefreshFiles(ctx) })
 		if r.link.IsRunning() {
 			r.groups.SyncNow()
 			r.history.SampleNow()
@@ -58,7 +63,9 @@ func newMonitor(r *run) *readiness.Monitor {
 		uploads.Uploader = link.ObjectArchive.Uploader
 	}
 	objects := &readiness.Objects{Link: link}
+	files := func(ctx context.Context) []verdict.Note { return readiness.FindDeletedFiles(ctx, link.Node, link.Name) }
 	return &readiness.Monitor{
+		Files:      readiness.Probe{Run: files},
 		Objects:    readiness.Probe{Run: objects.Probe},
 		Peers:      readiness.Probe{Run: link.NodeHealth.TryPeers},
 		Uploads:    uploads,

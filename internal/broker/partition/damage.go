@@ -3,6 +3,7 @@ package partition
 import (
 	"context"
 	"errors"
+	"io/fs"
 	"sync/atomic"
 
 	"tidemark/internal/core/control"
@@ -118,6 +119,7 @@ func (p *Partition) inspect(ctx context.Context) {
 const inspectionTries = 3
 
 // inspectSegment records the damaged batches of the segment at an offset, or rebuilds its damaged indexes.
+// If its file has been deleted, all of it is damaged.
 func (p *Partition) inspectSegment(
 	ctx context.Context, l *log.Log, at types.Offset, wrap func(vfs.File) vfs.File,
 ) (found log.Inspection, err error) {
@@ -130,6 +132,12 @@ func (p *Partition) inspectSegment(
 				}
 				defer p.noteDamage()
 				return l.RecordDamage(found)
+			})
+		}
+		if errors.Is(err, fs.ErrNotExist) {
+			err = p.Do(ctx, func(o *Owned) error {
+				_, err := log.FileCheck{Log: o.Log()}.RecordMissing()
+				return err
 			})
 		}
 		if !errors.Is(err, log.ErrCheckOvertaken) {

@@ -124,6 +124,7 @@ func (p *Partition) logOptions(topic config.Topic) log.Options {
 		Config: logConfig(topic, p.tp), Now: p.env.now, Logger: p.env.logger, OnSuspect: p.suspect,
 		CleanShutdown: d.WasClean(), Keeper: p.env.keeper, Checkpoints: d.Checkpoints, Journal: d.Journal, Random: p.env.fresh, Rules: p.env.rules.Log,
 	}
+	o.OnMissing = p.noteDamage
 	m := d.Checkpoints.Get(p.tp)
 	o.RecoveryPoint, o.LogStart, o.HighWatermark, o.Cleaned, o.Evidence = m.RecoveryPoint, m.LogStart, m.HighWatermark, m.Cleaned, m.Evidence
 	// Below this level, a version without background syncs may have written the log.

@@ -15,13 +15,15 @@ func (up Upstream) refillSource() log.RefillSource {
 }
 
 // refill fetches the log's damaged ranges from the upstream and puts them in place. It changes nothing
-// unless the upstream has them all, because the transactions are rebuilt from the new copy.
+// unless the upstream has them all, because the transactions are rebuilt from the new copy. Deleted segments that
+// are still open are copied from their own files.
 func (j *job) refill(ctx context.Context) error {
 	var staged *log.Refill
-	var damage []log.OffsetRange
+	var damage, unreadable []log.OffsetRange
 	var compacted bool
 	err := j.own(func() (err error) {
 		damage, compacted = j.log.Damage(), j.log.Config().Compact
+		unreadable = log.FileCheck{Log: j.log}.Unreadable()
 		staged, err = j.log.StartRefill()
 		return err
 	})
@@ -29,7 +31,7 @@ func (j *job) refill(ctx context.Context) error {
 		return err
 	}
 	defer staged.Discard()
-	for _, r := range damage {
+	for _, r := range unreadable {
 		complete, err := j.fetchRange(ctx, r, compacted, staged)
 		if err != nil {
 			return err

@@ -36,8 +36,9 @@ func (r OffsetRange) contains(other OffsetRange) bool {
 
 // Damage (R) lists the offsets whose records were destroyed on this disk and have not been copied again.
 // The ranges are in order and do not overlap.
-func (l *Log) Damage() []OffsetRange {
-	stored := l.damage.Load()
+func (l *Log) Damage() []OffsetRange { return aboveStart(l, l.damage.Load()) }
+
+func aboveStart(l *Log, stored *[]OffsetRange) []OffsetRange {
 	if stored == nil {
 		return nil
 	}
@@ -65,7 +66,7 @@ var ErrDamaged = errors.New("damaged on this disk; see Damaged records in docs/t
 // UndamagedEnd (R) lowers the end of a read to the next damaged range, for readers that must not take
 // that for a compaction gap. It returns ErrDamaged if the read begins in one.
 func (l *Log) UndamagedEnd(from, end types.Offset) (types.Offset, error) {
-	for _, r := range l.Damage() {
+	for _, r := range aboveStart(l, l.unreadable.Load()) {
 		switch {
 		case from < r.From:
 			return min(end, r.From), nil
@@ -88,29 +89,45 @@ func linkDamage(fsys vfs.FS, from, to string) error {
 }
 
 func (l *Log) isKnownDamage(r OffsetRange) bool {
-	stored := l.damage.Load()
+	stored := l.unreadable.Load()
 	return stored != nil && slices.ContainsFunc(*stored, func(known OffsetRange) bool { return known.contains(r) })
 }
 
 // loadDamage takes the damaged ranges from the sorted names of the log's files.
 func (l *Log) loadDamage(names []string) {
-	var ranges []OffsetRange
+	var all, unreadable, stillOpen []OffsetRange
 	for _, name := range names {
 		r, suffix, ok := parseRangeFile(name)
 		l.hasRangeFiles = l.hasRangeFiles || ok
-		switch last := len(ranges) - 1; {
-		case !ok || suffix != damagedSuffix:
-		case last >= 0 && r.From <= ranges[last].To:
-			ranges[last].To = max(ranges[last].To, r.To)
-		default:
+		if !ok || suffix != damagedSuffix {
+			continue
+		}
+		all = append(all, r)
+		if slices.Contains(l.stillOpen, r) {
+			stillOpen = append(stillOpen, r)
+		} else {
+			unreadable = append(unreadable, r)
+		}
+	}
+	l.stillOpen = stillOpen
+	l.unreadable.Store(merged(unreadable))
+	l.damage.Store(merged(all))
+}
+
+// merged joins the sorted ranges that touch. It returns nil if there are none.
+func merged(sorted []OffsetRange) *[]OffsetRange {
+	if len(sorted) == 0 {
+		return nil
+	}
+	ranges := []OffsetRange{sorted[0]}
+	for _, r := range sorted[1:] {
+		if last := &ranges[len(ranges)-1]; r.From <= last.To {
+			last.To = max(last.To, r.To)
+		} else {
 			ranges = append(ranges, r)
 		}
 	}
-	if ranges == nil {
-		l.damage.Store(nil)
-	} else {
-		l.damage.Store(&ranges)
-	}
+	return &ranges
 }
 
 // reloadDamage makes changes to the range files durable, and loads them.
@@ -155,6 +172,8 @@ func (l *Log) pruneDamage(copied ...OffsetRange) error {
 		case !ok:
 		case r.To <= l.marks.start, suffix == damagedSuffix && isCopied:
 			err = l.fs.Remove(join(l.dir, name))
+		case r.To > l.marks.end && suffix == damagedSuffix && slices.Contains(l.stillOpen, r):
+			err = l.fs.Remove(join(l.dir, name)) // the truncation has written what it kept to a new file
 		case suffix == damagedSuffix && r.From >= l.marks.end:
 			err = l.fs.Rename(join(l.dir, name), join(l.dir, r.fileName(removedSuffix)))
 		case suffix == damagedSuffix && r.To > l.marks.end:

@@ -76,6 +76,9 @@ type Log struct {
 	damage        atomic.Pointer[[]OffsetRange]
 	hasRangeFiles bool
 	refillTried   atomic.Pointer[refillAttempt]
+	// stillOpen has the damaged ranges that are deleted segments with an open file, and unreadable the others.
+	stillOpen  []OffsetRange
+	unreadable atomic.Pointer[[]OffsetRange]
 
 	syncing     sync.Mutex // held by FlushJob.Sync
 	syncFailure error      // guarded by syncing

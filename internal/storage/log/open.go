@@ -118,6 +118,9 @@ func (p *opening) run() error {
 		return err
 	}
 	l.loadDamage(names)
+	if err := p.keepDamagedHead(); err != nil {
+		return err
+	}
 	if err := p.salvageKnown(); err != nil {
 		return err
 	}

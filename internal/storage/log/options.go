@@ -51,6 +51,8 @@ type Options struct {
 	OnOffline func(error)
 	// OnSuspect is called, on any goroutine, with an offset whose segment should be inspected. May be nil.
 	OnSuspect func(types.Offset)
+	// OnMissing is called by the owner when RecordMissing has found something new. May be nil.
+	OnMissing func()
 	// Rules switches rules off; only the simulator sets it.
 	Rules Rules
 	// Random fills b for names that are not to repeat; nil: crypto/rand.

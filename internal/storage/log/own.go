@@ -1,6 +1,9 @@
 package log
 
 import (
+	"errors"
+	"io/fs"
+
 	"tidemark/internal/storage/vfs"
 )
 
@@ -31,7 +34,8 @@ func (l *Log) isShared(s *segment) (bool, error) {
 // where there is no room for it the cut is refused as a whole.
 func (l *Log) keepPart(s *segment, size int64) (*keptPart, error) {
 	shared, err := l.isShared(s)
-	if err != nil || !shared {
+	isDeleted := errors.Is(err, fs.ErrNotExist) // the copy gives it a name again
+	if !isDeleted && (err != nil || !shared) {
 		return nil, err
 	}
 	f, err := s.data.get(s, logSuffix)

@@ -103,7 +103,11 @@ func (r *Refill) Assemble() (err error) {
 }
 
 func (r *Refill) copySegment(p *pin, start types.Offset) error {
-	scan, err := p.intactBatches(r.repair.l.View())
+	l := r.repair.l
+	if l.isKnownDamage(OffsetRange{max(p.seg.base, start), p.next}) && p.seg.isGone() {
+		return nil
+	}
+	scan, err := p.intactBatches(l.View())
 	if err != nil {
 		return err
 	}
@@ -113,7 +117,6 @@ func (r *Refill) copySegment(p *pin, start types.Offset) error {
 		}
 		return r.appendOnce(h, raw)
 	})
-	l := r.repair.l
 	isNew := func(e extent) bool { return e.To > max(e.From, start) && !l.isKnownDamage(e.OffsetRange) }
 	if err == nil && slices.ContainsFunc(scan.damaged, isNew) {
 		err = &CorruptError{File: p.seg.path(logSuffix), Pos: -1, Reason: "more batches are damaged"}

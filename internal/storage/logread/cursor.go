@@ -129,7 +129,7 @@ func (c *Cursor) NextIntact() bool {
 
 // damageEnd returns where a scan that has met damage at an offset can try again. That is always a higher one.
 func damageEnd(l *log.Log, at types.Offset) types.Offset {
-	for _, known := range l.Damage() {
+	for _, known := range (log.FileCheck{Log: l}).Unreadable() {
 		if known.From <= at && at < known.To {
 			return known.To
 		}

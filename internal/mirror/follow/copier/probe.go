@@ -44,7 +44,7 @@ func beforeDamage(l *log.Log, end types.Offset) types.Offset {
 	if l == nil {
 		return end
 	}
-	for _, r := range slices.Backward(l.Damage()) {
+	for _, r := range slices.Backward(log.FileCheck{Log: l}.Unreadable()) {
 		if r.From < end && end <= r.To {
 			end = r.From
 		}

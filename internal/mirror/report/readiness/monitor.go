@@ -28,6 +28,8 @@ type Monitor struct {
 	// Backups asks all nodes itself. The other probes test this node, which passes their notes on.
 	Routing, Access, Peers, Objects, Backups Probe
 	Uploads                                  *Uploads
+	// Files lists a directory for each replica, so only a check repeats it.
+	Files Probe
 	// State changes whenever the clients' addresses should lead elsewhere. It is never empty.
 	State func() string
 	// Evaluate computes the mirror's status, and passes the result to Publish.
@@ -81,17 +83,21 @@ func (m *Monitor) Refresh(ctx context.Context) {
 // RefreshBackups repeats the probe of the history and the archive.
 func (m *Monitor) RefreshBackups(ctx context.Context) { m.Backups.refresh(ctx, m.State()) }
 
+// RefreshFiles repeats the search for deleted segment files.
+func (m *Monitor) RefreshFiles(ctx context.Context) { m.Files.refresh(ctx, m.State()) }
+
 // nodeNotes returns this node's probed notes. routed says that it has route settings.
 func (m *Monitor) nodeNotes(routed bool) []verdict.Note {
 	access, _ := m.Access.last()
 	peers, _ := m.Peers.last()
 	objects, _ := m.Objects.last()
+	files, _ := m.Files.last()
 	routing, state := m.Routing.last()
 	if routed && state != m.State() {
 		routing = []verdict.Note{{Area: verdict.Routing, Level: verdict.Warn,
 			Detail: "not tested yet in the mirror's present state"}}
 	}
-	return slices.Concat(access, routing, peers, objects)
+	return slices.Concat(access, routing, peers, objects, files)
 }
 
 // Publish keeps the result of an evaluation for the metrics.

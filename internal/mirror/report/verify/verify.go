@@ -223,7 +223,10 @@ func (v *verification) partition(ctx context.Context, p *verified) error {
 	defer func() { p.keys = nil }()
 	again := v.background
 	for try := 1; ; try++ {
-		err := v.find(ctx, p)
+		err := p.checkFiles(ctx)
+		if err == nil {
+			err = v.find(ctx, p)
+		}
 		if err == nil {
 			err = v.compare(ctx, p, out, &from)
 			out.Difference = cmp.Or(out.Difference, p.short)
@@ -255,6 +258,15 @@ func (v *verification) partition(ctx context.Context, p *verified) error {
 	v.verifier.prove(p.id, provedTo{startID: p.startID, to: out.VerifiedTo})
 	v.progress()
 	return nil
+}
+
+// checkFiles returns log.ErrDamaged if a segment file has been deleted. A comparison would read it while it is open.
+func (p *verified) checkFiles(ctx context.Context) error {
+	missing, err := host.FindMissing(ctx, p.part)
+	if len(missing) == 0 {
+		return err
+	}
+	return fmt.Errorf("the segment file of offsets %s has been deleted, so they are %w", missing[0], log.ErrDamaged)
 }
 
 // compare goes on with a partition where an earlier try left off.

@@ -1,0 +1,24 @@
+package host
+
+import (
+	"context"
+
+	"tidemark/internal/storage/log"
+)
+
+// FindMissing returns the offsets of a replica's segment files that somebody has deleted, and records them as damage.
+// An intact replica costs one listing of its directory, and no work on its shard.
+func FindMissing(ctx context.Context, part Partition) ([]log.OffsetRange, error) {
+	if l := part.Log(); l == nil || !(log.FileCheck{Log: l}).MayMissFiles() {
+		return nil, nil
+	}
+	var missing []log.OffsetRange
+	err := part.Do(ctx, func(o Owned) (err error) {
+		missing, err = log.FileCheck{Log: o.Log()}.RecordMissing()
+		return err
+	})
+	if err != nil {
+		return nil, err // the shard may still be writing to missing
+	}
+	return missing, nil
+}
