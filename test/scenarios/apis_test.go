@@ -69,4 +69,5 @@ var twinFeatures = []string{
 	"return: recommended", "return: rebuild", "return: renumber", "return: new cluster",
 	"operator: truncated Kafka", awkwardTails, manySmallGaps, deletionUnderProducer,
 	streamsRan, listenerRan, lostPages, supervised, followedManual, abortedReturn, distantReturn, deliveredTail,
+	string(oldTopic), string(overtakenKey), earlyPreview, countedRepeats,
 }

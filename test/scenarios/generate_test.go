@@ -27,6 +27,8 @@ type scenario struct {
 	exclusive bool
 	// crash is what happens to a Kafka of three brokers. It is the zero value if Kafka has one.
 	crash crash
+	// obstacle is why a rebuild cannot remove the second copy of a retried record, or "".
+	obstacle obstacle
 	// avoided are the cases that the generator has left out.
 	avoided []twin.Exemption
 	// fault is what is broken before operation, or nil.

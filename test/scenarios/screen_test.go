@@ -42,10 +42,15 @@ type started struct {
 	out  output
 }
 
-func (r *run) startPrinted(command string, more ...string) *started {
+// argsOf returns the arguments of a printed command.
+func (r *run) argsOf(command string) []string {
 	words, err := exec.Command("sh", "-c", `printf '%s\0' `+command).Output() // the shell removes the quotes
 	r.must(err)
-	args := slices.Concat(strings.Split(strings.TrimSuffix(string(words), "\x00"), "\x00")[1:], more)
+	return strings.Split(strings.TrimSuffix(string(words), "\x00"), "\x00")[1:]
+}
+
+func (r *run) startPrinted(command string, more ...string) *started {
+	args := slices.Concat(r.argsOf(command), more)
 	s := &started{run: r, args: args, done: make(chan struct{})}
 	go func() {
 		defer close(s.done)

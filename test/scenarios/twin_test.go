@@ -25,6 +25,7 @@ import (
 // fixedTwinSeeds run with the known failures unless others are asked for.
 var fixedTwinSeeds = []uint64{
 	1014, 1026, 1030, 1039, 1048, 777, 1174, 2860, 3152, 5375, 11283, 2092, 8906, 11359, 1581, 6057,
+	2210, 2213, 2219, 2243,
 }
 
 // TestTwin runs scenarios beside a Kafka that never fails, and compares what applications see on the two sides.
@@ -78,6 +79,8 @@ func generateTwin(seed uint64) *scenario {
 	g.threeNodes = seed%3 == 0
 	g.exclusive = seed%8 == 4
 	g.hasAwkwardTails = seed%5 == 3
+	g.obstacle = obstacles[seed%20]
+	g.habits.isEarly = seed%7 == 0 && !g.converts() // a migration never loses Kafka
 	g.mayStopKafka = !g.converts()
 	g.chooseApplications(25)
 	g.beginTwin()
@@ -141,6 +144,8 @@ type twinRun struct {
 	// truncated is set once the operator has truncated Kafka, and left says why that left a topic's replicas alone.
 	truncated bool
 	left      map[string]string
+	// preview is the one whose plan the operator has started last.
+	preview output
 	// running are the applications whose topics exist.
 	running []exactlyOnce
 	// converted is the Kafka that Tidemark has become, or nil.

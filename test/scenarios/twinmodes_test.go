@@ -76,7 +76,7 @@ func (r *run) assessKafka(chosen []string) map[string]topicAtKafka {
 		mirrored := r.twin.mirrored[name]
 		switch {
 		case !isReturned:
-		case asksForRebuild(chosen, name):
+		case asksFor(chosen, "--rebuild", name):
 			topics[name] = topicAtKafka{id, twin.OperatorsChoice}
 		case id != mirrored.kafkaID || standbyID != mirrored.standbyID:
 			topics[name] = topicAtKafka{id, twin.TopicRecreated}
@@ -87,9 +87,9 @@ func (r *run) assessKafka(chosen []string) map[string]topicAtKafka {
 	return topics
 }
 
-func asksForRebuild(flags []string, topic string) bool {
+func asksFor(flags []string, flag, topic string) bool {
 	for pair := range slices.Chunk(flags, 2) {
-		if slices.Equal(pair, []string{"--rebuild", topic}) {
+		if slices.Equal(pair, []string{flag, topic}) {
 			return true
 		}
 	}
@@ -171,9 +171,9 @@ func lacksDeletion(kafka, standby judge.Log, point int64) bool {
 	return false
 }
 
-// checkModes fails for each topic that a finished return should have continued, and tells the judge which offsets its plan
-// has not promised to keep.
-func (r *run) checkModes(before map[string]topicAtKafka) {
+// checkModes fails for each topic that a finished return should have continued or should not have renumbered, and
+// tells the judge which offsets its plan has not promised to keep. chosen are the operator's flags.
+func (r *run) checkModes(before map[string]topicAtKafka, chosen []string) {
 	var status struct {
 		Partitions []struct {
 			Topic, Mode string
@@ -193,6 +193,17 @@ func (r *run) checkModes(before map[string]topicAtKafka) {
 		if existed && !isContinued && !r.twin.allowed.Exempts(was.reason, was.reason != "") {
 			detail := fmt.Sprintf("the mode is %s, and the truncation's obstacle %q", p.Mode, r.twin.left[p.Topic])
 			found = append(found, twin.Difference{Kind: twin.NotContinued, Subject: p.Topic, Detail: detail})
+		}
+		if p.Renumber && !asksFor(chosen, "--renumber", p.Topic) {
+			isOld := r.obstacle == oldTopic && p.Topic == r.name(retriedTopic)
+			if !r.twin.allowed.Exempts(twin.TooOldToCopy, isOld && r.sourceRole != original) {
+				detail := "the mode is " + p.Mode
+				found = append(found, twin.Difference{Kind: twin.Renumbered, Subject: p.Topic, Detail: detail})
+			}
+		}
+		if p.Mode == "append" {
+			r.twin.allowed.Appended(p.Topic)
+			found = append(found, r.unannouncedRetries(p.Topic)...)
 		}
 		switch {
 		case p.Renumber && id != was.id:

@@ -22,6 +22,8 @@ type habits struct {
 	aborts bool
 	// isDistant is set if Kafka is far away at the return, during which an application keeps writing.
 	isDistant bool
+	// isEarly is set if the operator previews the return while Kafka is still unreachable.
+	isEarly bool
 }
 
 const followedManual = "operator: followed the manual"
@@ -81,6 +83,7 @@ func (g *generator) failOver(flags ...string) {
 	if g.hasAwkwardTails {
 		g.retryAtTidemark()
 		g.readOnAtTidemark()
+		g.readPastRetries()
 	}
 	g.compareWithTwin("after the failover")
 }
@@ -235,6 +238,7 @@ func (r *run) operate(operation, preview string, chosen []string, start func(str
 			out = r.runPrinted(next)
 			continue
 		}
+		r.twin.preview = out
 		result = r.watchingSegments(func() output { return start(next) })
 		if result.code == 0 {
 			return result, true

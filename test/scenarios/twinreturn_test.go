@@ -101,14 +101,23 @@ func (w *twinReturn) toNewCluster(role kafkaRole) {
 	w.carryOut("tidemark mirror return standby --dry-run --admin-config admin.properties", nil)
 }
 
-func (w *twinReturn) toOriginal() {
+func (w *twinReturn) reconnect() {
 	if w.isDistant {
 		w.connectAt(original, 80*time.Millisecond)
 		w.cover(distantReturn)
 	} else {
 		w.connect(original)
 	}
-	preview := w.awaitAdvice("return")
+}
+
+func (w *twinReturn) toOriginal() {
+	var preview string
+	if w.isEarly {
+		preview = w.previewEarly()
+	} else {
+		w.reconnect()
+		preview = w.awaitAdvice("return")
+	}
 	if w.readsManual {
 		preview = "tidemark mirror return standby --dry-run --wait 1m --admin-config admin.properties"
 		w.cover(followedManual)
@@ -149,13 +158,15 @@ func (w *twinReturn) checkOpenEntries() {
 // carryOut takes the command that previews the return, and what Kafka has before it.
 func (w *twinReturn) carryOut(preview string, before map[string]topicAtKafka) {
 	preview = strings.Replace(preview, "admin.properties", w.properties(admin), 1)
+	read := w.inputsRead()
 	out, started := w.start(preview)
 	if !started {
 		return
 	}
 	w.target = w.source
 	w.followRoute(out)
-	w.checkModes(before)
+	w.checkModes(before, w.chosen)
+	w.checkRepeats(read)
 	w.runPrinted("tidemark vault purge --replayed --yes") // too early, so it must find nothing that a replay needs
 	replays := out.allPrinted("vault replay")
 	delivered := out.hasDelivered()

@@ -2,7 +2,13 @@
 
 package scenarios
 
-import "tidemark/test/scenarios/twin"
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+
+	"tidemark/test/scenarios/twin"
+)
 
 // Unmirrored records that are hard to bring back. Each kind has a topic that no other step touches.
 const (
@@ -21,6 +27,20 @@ var awkwardSettings = map[string]map[string]string{
 	recreatedTopic: {"cleanup.policy": "compact"},
 }
 
+// obstacle makes an append the best plan for retriedTopic.
+type obstacle string
+
+const (
+	oldTopic     obstacle = "tail: in a topic that is too old to rebuild"
+	overtakenKey obstacle = "tail: retried, with a key that is written again"
+)
+
+// obstacles gives one to half of the seeds with awkward tails, by their remainder of 20.
+var obstacles = map[uint64]obstacle{3: oldTopic, 13: overtakenKey}
+
+// overtaken is written to the tail, and again after the failover.
+var overtaken = load{topic: retriedTopic, count: 1, keys: "overtaken", distinct: 1}
+
 var (
 	splitProducer = producerID{franzGo, 9}
 	plainProducer = producerID{library: franzGo}
@@ -32,6 +52,9 @@ func fewRecords(topic string, count int) load {
 
 // beforeAwkwardTails writes what the standby still copies, including the first half of a transaction.
 func (g *generator) beforeAwkwardTails() {
+	if g.obstacle == oldTopic {
+		g.add((*run).ageRetriedTopic, "%s will start at offset %d", retriedTopic, oldLogStart)
+	}
 	for _, topic := range []string{splitTopic, retriedTopic, largeTopic, narrowTopic, recreatedTopic} {
 		g.createAs(topic, topicSpec{partitions: 1, settings: awkwardSettings[topic]})
 		delete(g.topics, topic)
@@ -45,6 +68,16 @@ func (g *generator) beforeAwkwardTails() {
 			r.must(p.send(r.ctx, r.twin.firstHalf))
 		}
 	}, "a transaction begins in %s", splitTopic)
+}
+
+// oldLogStart is what retention has deleted after a year of 160 records a second.
+const oldLogStart int64 = 5_000_000_000
+
+// ageRetriedTopic leaves an empty segment where Kafka will create the log, which then starts at that segment's offset.
+func (r *run) ageRetriedTopic() {
+	dir := filepath.Join(r.kafka[original].Node(1).DataDir(), r.name(retriedTopic)+"-0")
+	r.must(os.Mkdir(dir, 0o700))
+	r.must(os.WriteFile(filepath.Join(dir, fmt.Sprintf("%020d.log", oldLogStart)), nil, 0o600))
 }
 
 // writeAwkwardTails runs while Kafka accepts writes that are never mirrored.
@@ -67,6 +100,9 @@ func (g *generator) writeAwkwardTails() {
 		}
 	}, "%s gets more than fits in one batch", narrowTopic)
 	g.add((*run).recreateOnlyAtKafka, "Kafka loses %s, which is created again and gets newer values", recreatedTopic)
+	if g.obstacle == overtakenKey {
+		g.add((*run).writeOvertaken, "write %v", overtaken)
+	}
 	g.add(func(r *run) {
 		r.writeOnBoth(plainProducer, r.twinRecords(load{topic: retriedTopic, count: 2}), true)
 		r.twin.fate = nil
@@ -103,4 +139,24 @@ func (g *generator) readOnAtTidemark() {
 		r.writeOnBoth(plainProducer, r.twinRecords(load{topic: narrowTopic, count: 2}), true)
 	}, "write to %s", narrowTopic)
 	g.commitAt(plainGroup, narrowTopic, 100)
+}
+
+func (r *run) writeOvertaken() { r.writeOnBoth(plainProducer, r.twinRecords(overtaken), true) }
+
+// readPastRetries makes a group skip the tail of a topic that needs an append, so that a replay must tell the skipped
+// records from the retried ones.
+func (g *generator) readPastRetries() {
+	if g.obstacle == "" {
+		return
+	}
+	if g.obstacle == overtakenKey {
+		g.add((*run).writeOvertaken, "write %v", overtaken)
+	}
+	g.add(func(r *run) {
+		start := r.readLog(r.tidemark, r.name(retriedTopic), 0).Start
+		r.must(errorUnless(r.obstacle != oldTopic || start == oldLogStart, "%s starts at %d", retriedTopic, start))
+		r.twin.allowed.NeedsAppend(r.name(retriedTopic))
+		r.cover(string(r.obstacle))
+	}, "%s", g.obstacle)
+	g.commitAt(plainGroup, retriedTopic, 100)
 }

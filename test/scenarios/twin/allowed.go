@@ -44,6 +44,8 @@ type tracked struct {
 	recovered, replayed bool
 	// skipped is set if a group has committed while it was unmirrored, and deliveredAgain once the operator has repeated it.
 	skipped, deliveredAgain bool
+	// retried is set if both clusters have stored it, and keptTwice if a return may have kept both copies.
+	retried, keptTwice bool
 	// shifted is set if a plan has given it another offset.
 	shifted bool
 	// outlives is set if the twin has deleted it, and says why the primary may still have it.
@@ -62,6 +64,8 @@ type Allowed struct {
 	last, lastCompactable map[placedKey]ID
 	// compacted holds the topics that have had compaction. Its values say whether they still have it.
 	compacted map[string]bool
+	// needsAppend holds the topics for which a rebuild is no better than an append.
+	needsAppend map[string]bool
 	// missed holds the groups that committed while records of their partition were lost, and so have yet to read them.
 	missed map[Reader][]ID
 	// outOfOrder holds the groups that process out of order, and may repeat what they had finished.
@@ -76,6 +80,7 @@ func NewAllowed() *Allowed {
 	return &Allowed{
 		records: map[ID]*tracked{}, last: map[placedKey]ID{}, lastCompactable: map[placedKey]ID{},
 		compacted: map[string]bool{}, missed: map[Reader][]ID{}, outOfOrder: map[string]bool{}, used: map[Exemption]bool{},
+		needsAppend: map[string]bool{},
 	}
 }
 
@@ -87,7 +92,24 @@ func (a *Allowed) Wrote(w Written) {
 }
 
 // Retried notes the offset at which another primary has acknowledged a record again.
-func (a *Allowed) Retried(id ID, offset int64) { a.records[id].Offset = offset }
+func (a *Allowed) Retried(id ID, offset int64) {
+	a.records[id].Offset = offset
+	a.records[id].retried = true
+}
+
+// NeedsAppend notes that a rebuild would renumber a topic, or would break the order of one of its keys.
+func (a *Allowed) NeedsAppend(topic string) { a.needsAppend[topic] = true }
+
+// Appended notes that a return has appended to a topic. That may keep both copies of a retried record, but only if the
+// topic needed the append.
+func (a *Allowed) Appended(topic string) {
+	for _, r := range a.records {
+		if r.Topic == topic && r.retried && a.needsAppend[topic] {
+			r.keptTwice = true
+			r.shifted = true
+		}
+	}
+}
 
 // HasDeleted reports whether retention or a request may have deleted a record.
 func (a *Allowed) HasDeleted() bool { return a.hasDeleted }
@@ -217,7 +239,7 @@ func (a *Allowed) KafkaIsBack() {
 }
 
 // SkippedWereDelivered notes that the operator has replayed the records that groups had skipped. Only the order of
-// keys, a deletion or the operator's choice is a reason to prefer that to a rebuild.
+// keys, a deletion, a topic's age or the operator's choice is a reason to prefer that to a rebuild.
 func (a *Allowed) SkippedWereDelivered(wasChosen bool) {
 	hasKeyedTail := map[string]bool{}
 	for _, r := range a.records {
@@ -225,7 +247,7 @@ func (a *Allowed) SkippedWereDelivered(wasChosen bool) {
 		hasKeyedTail[r.Topic] = hasKeyedTail[r.Topic] || isInTail && r.Key != ""
 	}
 	for _, r := range a.records {
-		r.deliveredAgain = r.skipped && (hasKeyedTail[r.Topic] || a.hasDeleted || wasChosen)
+		r.deliveredAgain = r.skipped && (hasKeyedTail[r.Topic] || a.needsAppend[r.Topic] || a.hasDeleted || wasChosen)
 	}
 }
 

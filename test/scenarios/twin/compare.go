@@ -33,6 +33,8 @@ const (
 // The kinds of wrong results that the steps find, because no view shows them.
 const (
 	NotContinued Kind = "needless rebuild or append"
+	Renumbered   Kind = "needless renumbering"
+	Unannounced  Kind = "effect that the preview does not state"
 	FallsBehind  Kind = "copy falls behind"
 	NotExact     Kind = "application is not exact"
 	Forgotten    Kind = "records that the status does not name"

@@ -57,6 +57,13 @@ func play(history string) *Allowed {
 			a.Committed(Reader{place, "g"}, name == "parallel")
 		case "redeliver":
 			a.SkippedWereDelivered(false)
+		case "retry":
+			a.Retried(ID(id), offset-1)
+		case "needsAppend":
+			a.NeedsAppend("t")
+		case "append":
+			a.Appended("t")
+			a.Shifted("t", ID(id))
 		case "shift":
 			a.Shifted("t", ID(id))
 		case "trim":
@@ -96,6 +103,12 @@ func kindsOf(differences []Difference) (kinds []Kind) {
 const (
 	tail       = "a1 ?b2 ?c3 d4 back"
 	tailAtTwin = "a1 b2 c3 d4"
+)
+
+// retry is a history in which record 3 follows a tail and is sent to both clusters, and retryAtTwin is the twin's log.
+const (
+	retry       = "a1 ?b2 c3 retry:3 d4 commit back"
+	retryAtTwin = "a1 b2 c3 d4"
 )
 
 func TestWrongResultsAreReported(t *testing.T) {
@@ -143,6 +156,18 @@ func TestWrongResultsAreReported(t *testing.T) {
 			"a1 ?b2 ?c3 ?e4 d5 commit back shift:5 redeliver", "a1 b2 c3 e4 d5 e4 c3 b2", "a1 b2 c3 e4 d5", RecordOrder,
 		},
 
+		"a retry doubled by a needless append": {retry + " append:4", "a1 b2 c3 c3 d4", retryAtTwin, DoubledRecords},
+		"a retry doubled without an append":    {retry + " needsAppend", "a1 b2 c3 c3 d4", retryAtTwin, DoubledRecords},
+		"a third copy of a retried record": {
+			retry + " needsAppend append:4 redeliver", "a1 b2 c3 c3 d4 b2 c3", retryAtTwin, DoubledRecords,
+		},
+		"a replayed copy in place of the retry": {
+			retry + " needsAppend append:4 redeliver", "a1 b2 c3 d4 b2 c3", retryAtTwin, RecordOrder,
+		},
+		"another record doubled by an append": {
+			retry + " needsAppend append:4", "a1 b2 c3 c3 d4 d4", retryAtTwin, DoubledRecords,
+		},
+
 		"a group without a position":        {"a1", "a1", "| a1", GroupPosition},
 		"a group that skips":                {"a1", "a1 |", "| a1", GroupSkips},
 		"a group that repeats":              {"a1", "| a1", "a1 |", GroupRepeats},
@@ -178,6 +203,10 @@ func TestExemptionsAreCounted(t *testing.T) {
 		{
 			"a1 ?a2 a3 commit back shift:3 redeliver", "a1 a2 a3 | a2", "a1 a2 a3 |",
 			[]Exemption{DeliveredTwice, PlannedShift, RecoveredLate, RecoveredOffset},
+		},
+		{
+			retry + " needsAppend append:4 redeliver", "a1 b2 c3 c3 d4 b2", retryAtTwin,
+			[]Exemption{DeliveredTwice, RetriedTwice, PlannedShift, RecoveredLate, RecoveredOffset},
 		},
 	} {
 		a := play(c.history)

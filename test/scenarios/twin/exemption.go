@@ -22,6 +22,7 @@ const (
 	RecoveredOffset   Exemption = "a recovered or replayed record has another offset"
 	RecoveredReread   Exemption = "a group reads a recovered or replayed record again"
 	PlannedShift      Exemption = "an append or a renumbering has changed an offset"
+	TooOldToCopy      Exemption = "a plan renumbers a topic that starts at too high an offset for a new cluster"
 	OutOfOrderReread  Exemption = "a group repeats records that it had finished out of order"
 )
 
@@ -49,7 +50,8 @@ const (
 
 // Known defects of Tidemark, which the judge accepts or the scenarios avoid.
 const (
-	DeliveredTwice   Exemption = "known defect: a skipped tail that has keys or has met a deletion is delivered again to all"
+	DeliveredTwice   Exemption = "known defect: a skipped tail is delivered again to all, given keys, a deletion or age"
+	RetriedTwice     Exemption = "known defect: an append that a topic needs keeps both copies of a retried record"
 	RetentionStays   Exemption = "known defect: Kafka keeps a record that a shorter retention has deleted at the standby"
 	FillerSpace      Exemption = "known defect: filler markers take disk space at Kafka"
 	UncertainKeys    Exemption = "known defect: a replay leaves keys out after retention has run in a compacted topic"
@@ -61,11 +63,11 @@ const (
 var Exemptions = []Exemption{
 	NotMirrored, LostWithDisks, Expired, Compacted, RecoveredLate, RecoveredPastTrim,
 	KeptDespiteTrim, HeldForReview,
-	RecoveredOffset, RecoveredReread, PlannedShift, OutOfOrderReread,
+	RecoveredOffset, RecoveredReread, PlannedShift, TooOldToCopy, OutOfOrderReread,
 	OperatorsChoice, TailAtKafka, HangingInTail, LostAtKafka, TopicRecreated, DeletedAtKafka, DeletedInTheStay,
 	BlockedByDeletion,
 	SameSettings, NoVerification, NoReassignment, UnreadOnFinish, NoOutput, OnlyPlainLost,
-	DeliveredTwice, RetentionStays, FillerSpace, UncertainKeys, TailCompacted, NoLateCompaction,
+	DeliveredTwice, RetriedTwice, RetentionStays, FillerSpace, UncertainKeys, TailCompacted, NoLateCompaction,
 }
 
 // Use counts a use of an exemption.

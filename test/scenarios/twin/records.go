@@ -14,6 +14,7 @@ func (c *comparison) records(at Place, got, twin []Record) bool {
 		c.lastValues(at, got, twin)
 	}
 	same := len(c.found) == before
+	got = c.withoutFirstAttempts(got)
 	doubled := c.doubled(got)
 	c.report(DoubledRecords, at, doubled)
 	if len(doubled) > 0 {
@@ -71,6 +72,20 @@ func (c *comparison) valuesOf(at Place, records []Record) map[string]Record {
 	}
 	maps.DeleteFunc(values, func(key string, r Record) bool { return key == "" || r.Tombstone })
 	return values
+}
+
+// withoutFirstAttempts leaves out the first copy of each record that an append may have kept together with its retry.
+func (c *comparison) withoutFirstAttempts(got []Record) (rest []Record) {
+	seen := map[ID]bool{}
+	for i, r := range got {
+		isCopy := func(other Record) bool { return other.ID == r.ID }
+		isFirstAttempt := c.of(r).keptTwice && !seen[r.ID] && slices.ContainsFunc(got[i+1:], isCopy)
+		seen[r.ID] = true
+		if !c.Exempts(RetriedTwice, isFirstAttempt) {
+			rest = append(rest, r)
+		}
+	}
+	return rest
 }
 
 // doubled returns the copies of records beyond those that are allowed.
