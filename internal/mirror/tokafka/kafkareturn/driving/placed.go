@@ -59,10 +59,7 @@ func (d *returnDriver) correctedOffsets(ctx context.Context, notes *note.List) (
 // putBackOffsets is the part of an abort that makes Kafka's group offsets fit the records that stay there.
 // It returns the placedOffsets.
 func (d *returnDriver) putBackOffsets(ctx context.Context, notes *note.List) (map[string][]meta.PlacedOffset, error) {
-	if err := d.undoCutover(ctx, notes); err != nil {
-		return nil, err
-	}
-	err := d.putBackCleared(ctx, notes)
+	err := d.undoCutover(ctx, notes)
 	if err != nil || !d.ret.Prepared || localstate.FeatureLevel(d.env) < meta.LevelLongRunning {
 		return nil, err
 	}
@@ -81,22 +78,6 @@ func (d *returnDriver) putBackOffsets(ctx context.Context, notes *note.List) (ma
 	}
 	notes.Add(note.Notice.Of("").For(skipped...)...)
 	return d.placedOffsets(ctx)
-}
-
-// putBackCleared puts back the offsets over which a cutover has committed -1. Kafka shows those as missing.
-func (d *returnDriver) putBackCleared(ctx context.Context, notes *note.List) error {
-	if len(d.ret.Committing) == 0 {
-		return nil
-	}
-	old, err := d.earlierOffsets(ctx)
-	if err != nil {
-		return err
-	}
-	skipped, err := d.commitMissing(ctx, slices.DeleteFunc(old, func(o meta.RestoredOffset) bool {
-		return !planrecord.Has(d.ret.Committing, o.Group)
-	}))
-	notes.Add(note.Notice.Of("").For(skipped...)...)
-	return err
 }
 
 // placedOffsets returns, by topic, the offsets that this return may have given to Kafka's own groups.

@@ -52,10 +52,19 @@ func (d *copier) oldOffsetsOf(topics []meta.ReturnTopic) []meta.RestoredOffset {
 	})
 }
 
-// undoCutover resets the offsets that an unfinished cutover has committed at Kafka.
+// undoCutover resets the offsets that an unfinished cutover has committed at Kafka. It leaves out the topics that
+// somebody has deleted or recreated there, because Kafka has dropped the cutover's offsets with them.
 func (d *returnDriver) undoCutover(ctx context.Context, notes *note.List) error {
 	if len(d.ret.Committing) == 0 {
 		return nil
+	}
+	view, err := kafkastate.ReadView(ctx, d.kafka, tasks.TopicsOf(d.parts))
+	if err != nil {
+		return err
+	}
+	isGone := func(o meta.RestoredOffset) bool {
+		at := view.Topics[o.Topic]
+		return at == nil || at.ID != d.ret.Topic(o.Topic).KafkaID
 	}
 	present, err := kafkastate.ReadGroups(ctx, d.kafka, tasks.TopicsOf(d.parts), func(group string) bool {
 		return planrecord.Has(d.ret.Committing, group)
@@ -75,10 +84,23 @@ func (d *returnDriver) undoCutover(ctx context.Context, notes *note.List) error 
 	if err != nil {
 		return err
 	}
-	committed, uncertain := cutoverOffsets(present.On(tasks.TopicsOf(d.parts)), moved, old, present.Share)
+	atKafka := slices.DeleteFunc(present.On(tasks.TopicsOf(d.parts)), isGone)
+	committed, uncertain := cutoverOffsets(atKafka, moved, old, present.Share)
 	notes.AddFor(note.Plain("These share groups keep their start offsets at Kafka, "+
 		"because consumers there may have set them. Check them"), uncertain...)
-	return d.undoOffsets(ctx, committed, old, notes)
+	if err := d.undoOffsets(ctx, committed, old, notes); err != nil {
+		return err
+	}
+	return d.putBackCleared(ctx, slices.DeleteFunc(old, isGone), notes)
+}
+
+// putBackCleared puts back the old offsets over which a cutover has committed -1. Kafka shows those as missing.
+func (d *returnDriver) putBackCleared(ctx context.Context, old []meta.RestoredOffset, notes *note.List) error {
+	skipped, err := d.commitMissing(ctx, slices.DeleteFunc(old, func(o meta.RestoredOffset) bool {
+		return !planrecord.Has(d.ret.Committing, o.Group)
+	}))
+	notes.Add(note.Notice.Of("").For(skipped...)...)
+	return err
 }
 
 // cutoverOffsets returns those of Kafka's offsets that a cutover may have committed. A start offset
