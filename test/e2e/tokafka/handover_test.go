@@ -100,3 +100,21 @@ func TestGroupsKeepReadingWhileAHandoverWaitsForAStoppedMember(t *testing.T) {
 		})
 	}
 }
+
+// Each session ends 45 seconds after its member has stopped, so together they outlast the cutover's time limit.
+func TestHandoverOutlastsMembersThatStopOneAfterAnother(t *testing.T) {
+	inBubble(t, layout{}, func(t *testing.T, p *pair) {
+		p.kafka.createTopic("orders", 1, week)
+		p.kafka.produce("orders", "a")
+		p.startMirror("orders")
+		p.failOver()
+		for group, stopsAfter := range map[string]time.Duration{"a": 0, "b": 20 * time.Second, "c": 40 * time.Second} {
+			p.here.commit(group, "orders", 1)
+			running, stop := context.WithTimeout(t.Context(), stopsAfter)
+			defer stop()
+			keepUp(running, p.here.joinClassic(group))
+		}
+		p.startReturn(status.ReturnRequest{MoveClients: true})
+		p.awaitEnd(meta.ReturnDone, "")
+	})
+}

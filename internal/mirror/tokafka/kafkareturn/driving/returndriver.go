@@ -59,8 +59,16 @@ func (d *returnDriver) steps() map[meta.ReturnPhase]step {
 	}
 }
 
-// drive limits the time of the phases that disturb clients.
+// drive carries out the phase. A repeated roll call has to wait for further sessions to end, so it gets more time.
 func (d *returnDriver) drive(ctx context.Context) {
+	for d.driveWithinLimit(ctx) {
+		host.Sleep(ctx, halts.RetryPause) // as between any two attempts
+	}
+}
+
+// driveWithinLimit limits the time of the phases that disturb clients. It halts the return when that time is up, unless
+// the roll call has been repeated meanwhile, which it reports.
+func (d *returnDriver) driveWithinLimit(ctx context.Context) (repeated bool) {
 	phase, limit := ctx, mirrorconfig.Duration(d.ret.TimeoutMs)
 	if IsHandingOver(d.ret) { // writes continue, and a dead member's session must have time to end
 		limit = max(limit, mirrorconfig.Duration(planrecord.DefaultTimeout))
@@ -70,16 +78,22 @@ func (d *returnDriver) drive(ctx context.Context) {
 		phase, cancel = clock.WithTimeout(ctx, limit)
 		defer cancel()
 	}
+	repeats := d.rollCall.repeats
 	var previous error
 	d.repeat(ctx, func() error {
 		err := d.attempt(phase)
 		if err != nil && phase.Err() != nil {
+			repeated = d.rollCall.repeats > repeats
+			if repeated {
+				return nil
+			}
 			err = halts.Errorf(meta.HaltTimeout, "the cutover did not finish within %s: %w", limit,
 				cmp.Or(d.awaited, previous, err))
 		}
 		previous = err
 		return err
 	})
+	return repeated
 }
 
 func (d *returnDriver) attempt(ctx context.Context) error {
