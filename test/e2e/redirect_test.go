@@ -329,16 +329,47 @@ func TestOnlyMisdirectedFranzGoBootstrapsAgain(t *testing.T) {
 		node     int32
 		want     error
 	}{{"kgo", 2, kerr.RebootstrapRequired}, {"kgo", 1, nil}, {"kgo", 9, nil}, {"apache-kafka-java", 2, nil}} {
-		conn, err := net.Dial("tcp", b.nodes[1].Addr)
-		must.NoError(t, err)
-		defer conn.Close()
-		req := &kmsg.ApiVersionsRequest{Version: 5, ClientSoftwareName: c.software, ClientSoftwareVersion: "1", ClusterID: new(a.any().ClusterID()), NodeID: c.node}
-		var head [10]byte // size, correlation id and error code
-		if _, err = conn.Write(kmsg.NewRequestFormatter().AppendRequest(nil, req, 1)); err == nil {
-			_, err = io.ReadFull(conn, head[:])
-		}
-		if got := kerr.ErrorForCode(int16(binary.BigEndian.Uint16(head[8:]))); err != nil || !errors.Is(got, c.want) {
-			t.Errorf("%+v: %v, %v", c, got, err)
+		if got := greet(t, b.nodes[1].Addr, c.software, a.any().ClusterID(), c.node); !errors.Is(got, c.want) {
+			t.Errorf("%+v: %v", c, got)
 		}
 	}
+}
+
+// Java can learn the new primary's cluster id while it is still connecting to the former one.
+func TestFormerPrimaryDisconnectsJavaThatExpectsTheNewOne(t *testing.T) {
+	t.Parallel()
+	b, _ := startSideWith(t, "B", 1, appListener("PLAINTEXT", "127.0.0.1:0")...)
+	a, _ := startSideWith(t, "A", 1, sendsClientsTo(b.appAddresses())...)
+	a.createTopic(t, 1)
+	a.write(t, 1, "first", 2)
+	mirrorOf(t, b.any(), mirrorconfig.Spec{Bootstrap: a.addresses()})
+	awaitCopy(t, a, b, 1)
+	expect := func(when, software string, want error) {
+		t.Helper()
+		if got := greet(t, a.appAddresses()[0], software, b.any().ClusterID(), 1); !errors.Is(got, want) {
+			t.Errorf("%s the switchover, %s gets %v, want %v", when, software, got, want)
+		}
+	}
+	expect("before", "apache-kafka-java", kerr.RebootstrapRequired)
+	_, err := b.any().Mirrors().Switchover(harness.Context(t), "m", mirrorstatus.SwitchoverRequest{})
+	must.NoError(t, err)
+	expect("after", "apache-kafka-java", io.EOF)
+	expect("after", "kgo", kerr.RebootstrapRequired)
+}
+
+// greet sends an ApiVersions request that names the expected cluster and node, and returns its error.
+func greet(t *testing.T, address, software, clusterID string, node int32) error {
+	t.Helper()
+	conn, err := net.Dial("tcp", address)
+	must.NoError(t, err)
+	defer conn.Close()
+	req := &kmsg.ApiVersionsRequest{Version: 5, ClientSoftwareName: software, ClientSoftwareVersion: "1",
+		ClusterID: &clusterID, NodeID: node}
+	_, err = conn.Write(kmsg.NewRequestFormatter().AppendRequest(nil, req, 1))
+	must.NoError(t, err)
+	var head [10]byte // size, correlation id and error code
+	if _, err := io.ReadFull(conn, head[:]); err != nil {
+		return err
+	}
+	return kerr.ErrorForCode(int16(binary.BigEndian.Uint16(head[8:])))
 }

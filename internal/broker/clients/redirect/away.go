@@ -22,6 +22,8 @@ import (
 // id that the new primary uses for another node.
 const firstPlaceholderID = 1_000_000_000
 
+const javaSoftware = "apache-kafka-java"
+
 var errMoved = fmt.Errorf("%w: the primary is changing or has changed", api.ErrClose)
 
 // Wrap returns a server that sends applications to the primary.
@@ -52,8 +54,11 @@ func (f *filter) Handle(ctx context.Context, req *wire.Request) (*wire.Response,
 		return f.Server.Handle(ctx, req)
 	}
 	former, leaving := s.role()
-	if !former && !leaving || isHandshake(req.Key) || !isApplication(req) {
+	if !former && !leaving || isAuthentication(req.Key) || !isApplication(req) {
 		return f.Server.Handle(ctx, req)
+	}
+	if req.Key == wire.KeyApiVersions {
+		return f.apiVersions(ctx, req)
 	}
 	// The fence aborts open transactions. Their producers must not hear of that from this cluster.
 	if leaving && isWrite(req.Key) && !s.hold(ctx, len(req.Body), func() bool { former, leaving = s.role(); return !leaving }) {
@@ -90,8 +95,22 @@ func isApplication(req *wire.Request) bool {
 	return c != nil && !c.IsTidemark() && !strings.HasPrefix(req.ClientID, "tidemark-") && !strings.HasPrefix(req.ClientID, "adminclient-")
 }
 
-func isHandshake(key wire.Key) bool {
-	return key == wire.KeyApiVersions || key == wire.KeySaslHandshake || key == wire.KeySaslAuthenticate
+func isAuthentication(key wire.Key) bool {
+	return key == wire.KeySaslHandshake || key == wire.KeySaslAuthenticate
+}
+
+// apiVersions closes Java's connection instead of responding with REBOOTSTRAP_REQUIRED, at which 4.4 can fail with an
+// IllegalStateException. Java can learn the new primary's id while it is still connecting to this cluster. It then
+// connects to the node's new address.
+func (f *filter) apiVersions(ctx context.Context, req *wire.Request) (*wire.Response, error) {
+	resp, err := f.Server.Handle(ctx, req)
+	if err != nil {
+		return nil, err
+	}
+	if resp.EndsConnection() && clients.Of(req).Client().Software == javaSoftware { // no other response ends it
+		return nil, errMoved
+	}
+	return resp, nil
 }
 
 func isWrite(key wire.Key) bool {
@@ -117,7 +136,7 @@ func (f *filter) sendAway(ctx context.Context, req *wire.Request) (*wire.Respons
 	case *kmsg.FindCoordinatorRequest:
 		// Java would name this cluster's id to the coordinator, and 4.4 hangs if Kafka then responds with
 		// REBOOTSTRAP_REQUIRED. So it gets an error, and keeps the connection to request metadata.
-		if clients.Of(req).Client().Software == "apache-kafka-java" {
+		if clients.Of(req).Client().Software == javaSoftware {
 			return wire.Encode(req, coordinators(in, kmsg.MetadataResponseBroker{NodeID: -1, Port: -1}, wire.ErrCoordinatorNotAvailable)), nil
 		}
 		out = coordinators(in, f.next(), wire.None) // if that is the wrong broker, it tells the client so
