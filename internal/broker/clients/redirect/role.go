@@ -100,15 +100,16 @@ func roleOf(image *meta.Image) *role {
 // isLeftBehind reports whether a return has moved the clients on without a topic that the source had deleted before
 // its failover.
 func isLeftBehind(image *meta.Image, topic string, p *meta.PartitionRecord) bool {
-	if !sourceloss.WasKept(p) || p.Mirror == nil {
+	promotion := p.LastPromotion()
+	if promotion == nil || !p.Writable || p.Mirror == nil {
 		return false
 	}
 	e, ok := image.Mirror(p.Mirror.Name)
-	if !ok || sourceloss.Includes(e.Record.SourceLoss, topic) {
+	if !ok || !sourceloss.WasKeptTopic(image, e.Record, topic) {
 		return false
 	}
 	ret := e.Record.Return
-	return ret != nil && ret.HandoverAt > p.LastPromotion().At && ret.Topic(topic) == nil
+	return ret != nil && ret.HandoverAt > promotion.At && ret.Topic(topic) == nil
 }
 
 func isBeingPromoted(image *meta.Image, p *meta.PartitionRecord) bool {

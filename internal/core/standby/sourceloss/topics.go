@@ -40,6 +40,17 @@ func WasKept(rec *meta.PartitionRecord) bool {
 	return rec != nil && rec.Writable && len(rec.Promotions) > 0 && rec.Promotions[len(rec.Promotions)-1].Coverage.SourceDeleted
 }
 
+// WasKeptTopic reports whether a topic was a kept copy when it was failed over, and not part of a loss of the source's
+// state.
+func WasKeptTopic(image *meta.Image, rec *meta.MirrorRecord, name string) bool {
+	t, exists := image.TopicByName(name)
+	if !exists {
+		return false
+	}
+	first, _ := image.Partition(t.ID, 0)
+	return WasKept(first) && !Includes(rec.SourceLoss, name)
+}
+
 // Includes reports whether a topic still existed when the source lost its state. loss may be nil.
 func Includes(loss *meta.SourceLoss, topic string) bool {
 	if loss == nil {

@@ -18,7 +18,7 @@ func placement(image *meta.Image, rec *meta.MirrorRecord) (atSource, here []stri
 		case returned && rec.Return.Topic(name) != nil: // also one that was created here
 			atSource = append(atSource, name)
 		case p == nil || p.Mirror == nil || p.Mirror.Name != rec.Name:
-		case returned && isKeptCopy(image, rec, name):
+		case returned && sourceloss.WasKeptTopic(image, rec, name):
 		case p.IsMirror() && rec.Want != meta.WantStopped:
 			atSource = append(atSource, name)
 		default:
@@ -28,21 +28,14 @@ func placement(image *meta.Image, rec *meta.MirrorRecord) (atSource, here []stri
 	return atSource, here
 }
 
-// isKeptCopy reports whether the source had deleted a topic before its failover. Such a topic does not hold the
-// addresses here in a return, whose plan is blocked if it leaves one behind that clients have written to.
-func isKeptCopy(image *meta.Image, rec *meta.MirrorRecord, name string) bool {
-	t, _ := image.TopicByName(name)
-	first, _ := image.Partition(t.ID, 0)
-	return sourceloss.WasKept(first) && !sourceloss.Includes(rec.SourceLoss, name)
-}
-
-// staying returns the topics that keep the addresses here if others return to Kafka.
+// staying returns the topics that keep the addresses here if others return to Kafka. A kept copy does not, because the
+// source had deleted its topic. The return's plan checks whether clients have written to it since.
 func staying(image *meta.Image, rec *meta.MirrorRecord, returning []string) []string {
 	sorted := slices.Sorted(slices.Values(returning))
 	_, here := placement(image, rec)
 	return slices.DeleteFunc(here, func(topic string) bool {
 		_, returns := slices.BinarySearch(sorted, topic)
-		return returns || isKeptCopy(image, rec, topic)
+		return returns || sourceloss.WasKeptTopic(image, rec, topic)
 	})
 }
 

@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/sourceloss"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/peer"
@@ -109,7 +110,7 @@ func (svc *Service) isFinished(rec *meta.MirrorRecord, r status.ReturnRequest) b
 	image := svc.env.Node.Image()
 	writable, partly, err := localstate.Returnable(image, rec)
 	writable = slices.DeleteFunc(writable, func(t string) bool { // the return has left these out
-		return localstate.WasKept(image, rec, t) && !planning.Names(r, t)
+		return sourceloss.WasKeptTopic(image, rec, t) && !planning.Names(r, t)
 	})
 	return err == nil && rec.Return != nil && rec.Return.Phase == meta.ReturnDone && rec.Want == meta.WantRunning &&
 		planning.CheckResume(rec, r) == nil &&

@@ -91,16 +91,6 @@ func BelongsTo(image *meta.Image, rec *meta.MirrorRecord, copiedBy string) bool 
 	return copiedBy == "" || copiedBy == rec.Name || !hasMirror(image, copiedBy)
 }
 
-// WasKept reports whether a topic was a kept copy when it was failed over, and not part of a loss of the source's state.
-func WasKept(image *meta.Image, rec *meta.MirrorRecord, name string) bool {
-	t, exists := image.TopicByName(name)
-	if !exists {
-		return false
-	}
-	first, _ := image.Partition(t.ID, 0)
-	return sourceloss.WasKept(first) && !sourceloss.Includes(rec.SourceLoss, name)
-}
-
 // IsOrphaned reports whether the source has deleted a mirrored topic.
 func IsOrphaned(image *meta.Image, id types.TopicID) bool {
 	rec, _ := image.Partition(id, 0)

@@ -14,6 +14,7 @@ import (
 	"tidemark/internal/core/standby/clientinfo"
 	"tidemark/internal/core/standby/returnplan"
 	"tidemark/internal/core/standby/returnplan/planrecord"
+	"tidemark/internal/core/standby/sourceloss"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/follow/topicconfig"
@@ -189,7 +190,7 @@ func (g *gatherer) gather(ctx context.Context) error {
 // nothing else to return, they are what the operator means.
 func (g *gatherer) leaveOutKept(ctx context.Context) error {
 	kept := slices.DeleteFunc(slices.Clone(g.topics), func(name string) bool {
-		return !localstate.WasKept(g.image, g.rec, name) || Names(g.request, name)
+		return !sourceloss.WasKeptTopic(g.image, g.rec, name) || Names(g.request, name)
 	})
 	if len(kept) == 0 {
 		return nil
@@ -247,7 +248,7 @@ func (g *gatherer) findStaying(ctx context.Context) error {
 	for _, name := range slices.Concat(writable, skipped) {
 		switch {
 		case planrecord.Has(returning, name):
-		case localstate.WasKept(g.image, g.rec, name):
+		case sourceloss.WasKeptTopic(g.image, g.rec, name):
 			kept = append(kept, name)
 		default:
 			c.StayWritable = append(c.StayWritable, name)
