@@ -20,6 +20,9 @@ const (
 	controlBytesMax = 64 << 20
 	// pipelineMax bounds the unanswered requests of one connection.
 	pipelineMax = 16
+	// RequestsAtOnce is how many requests a caller can send concurrently, so that they share round trips and leave room
+	// for others.
+	RequestsAtOnce = pipelineMax * 3 / 4
 	// readBytes is the buffer of a connection: a small answer costs one read.
 	readBytes = 8 << 10
 	// outKeptMax is the largest request whose memory the next one uses again, in bytes.

@@ -159,13 +159,12 @@ func (c *Client) atCoordinators(ctx context.Context, groups []string, fetch func
 	return out
 }
 
-// pipelined makes n calls, so many at a time that their requests share round trips and leave room for others.
+// pipelined makes n calls, RequestsAtOnce at a time.
 func pipelined(n int, call func(i int)) {
-	const width = pipelineMax * 3 / 4
 	var work sync.WaitGroup
-	for first := range min(n, width) {
+	for first := range min(n, RequestsAtOnce) {
 		work.Go(func() {
-			for i := first; i < n; i += width {
+			for i := first; i < n; i += RequestsAtOnce {
 				call(i)
 			}
 		})
@@ -229,7 +228,7 @@ func (c *Client) fetchOffsets(ctx context.Context, id types.BrokerID, groups []s
 	}
 	var mu sync.Mutex // guards out
 	var requests errgroup.Group
-	requests.SetLimit(pipelineMax * 3 / 4) // leaves room for other requests
+	requests.SetLimit(RequestsAtOnce)
 	for chunk := range slices.Chunk(groups, step) {
 		req := kmsg.NewPtrOffsetFetchRequest()
 		req.SetVersion(version)

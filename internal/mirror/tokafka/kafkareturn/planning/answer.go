@@ -9,6 +9,8 @@ import (
 	"slices"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"tidemark/internal/core/acl"
 	"tidemark/internal/core/standby/returnplan"
 	"tidemark/internal/core/standby/returnplan/planrecord"
@@ -52,8 +54,8 @@ func (a answerer) decide(ctx context.Context, plan func() (open any)) error {
 			together(ctx, open, a.survey),
 			together(ctx, open, a.searchTimes),
 			together(ctx, open, a.count),
+			together(ctx, open, a.fit),
 			each(ctx, open, &known.Open, a.findOpen),
-			each(ctx, open, &known.Fits, a.fitReturned),
 			each(ctx, open, &known.DeniedTransact, a.deniedTransact),
 			each(ctx, open, &known.Verification, a.verification),
 			each(ctx, open, &known.DeniedGroups, a.deniedGroups),
@@ -98,6 +100,32 @@ func each[Q, A any](
 		known.Set(question, answer)
 	}
 	return nil
+}
+
+// fit has Kafka validate each topic's settings, which takes several requests. Those of the topics that Kafka keeps share
+// their round trips. The others validate a creation, which counts toward Kafka's quota on partition mutations, and
+// requests could time out behind a throttled one.
+func (a answerer) fit(ctx context.Context, open []returnplan.FitQuestion) error {
+	known := &a.facts.Known.Fits
+	kept := slices.DeleteFunc(slices.Clone(open), func(q returnplan.FitQuestion) bool {
+		return planrecord.Recreates(q.Mode)
+	})
+	fits := make([]returnplan.Fit, len(kept))
+	requests, shared := errgroup.WithContext(ctx)
+	requests.SetLimit(source.RequestsAtOnce)
+	for i, q := range kept {
+		requests.Go(func() (err error) {
+			fits[i], err = a.fitReturned(shared, q)
+			return err
+		})
+	}
+	if err := cmp.Or(requests.Wait(), ctx.Err()); err != nil {
+		return err
+	}
+	for i, q := range kept {
+		known.Set(q, fits[i])
+	}
+	return each(ctx, open, known, a.fitReturned)
 }
 
 // survey finds the topics' final settings, and has the leaders compare their partitions with Kafka's.
