@@ -144,6 +144,6 @@ func summarize(st status.TruncationStatus) string {
 		return fmt.Sprintf("%s Their directories lack %s of the mirrored topics. Unless Kafka has deleted those, "+
 			"repeat the command with all of log.dirs, and on every broker.", count, phrase.Count(st.UnseenReplicas, "replica"))
 	}
-	return fmt.Sprintf("%s If Kafka has no other, start it and run `tidemark mirror return %s --dry-run%s`.",
+	return fmt.Sprintf("%s If Kafka has no other, start it and run `tidemark mirror return %s --dry-run --wait 15m%s`.",
 		count, st.Mirror, mirrorconfig.AdminOption(st.Secured))
 }

@@ -12,7 +12,7 @@ func TestACompleteTruncationEndsWithThePreviewOfTheReturn(t *testing.T) {
 	got := summarize(status.TruncationStatus{
 		Mirror: "dr", Secured: true, Brokers: []meta.TruncatedBroker{{Finished: true}},
 	})
-	if want := "`tidemark mirror return dr --dry-run --admin-config admin.properties`"; !strings.Contains(got, want) {
+	if want := "`tidemark mirror return dr --dry-run --wait 15m --admin-config admin.properties`"; !strings.Contains(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
