@@ -61,7 +61,7 @@ func (d *copier) applyFinal(ctx context.Context, view kafkastate.View, values so
 }
 
 // restoreSettings removes the temporary settings. On an abort, topics that Kafka had before get
-// their old values back, also if a rebuild has deleted them.
+// their old values back, also if a rebuild has deleted them. A topic that somebody else has recreated is left alone.
 func (d *copier) restoreSettings(ctx context.Context) error {
 	view, err := kafkastate.ReadView(ctx, d.kafka, tasks.TopicsOf(d.parts))
 	if err != nil {
@@ -70,7 +70,8 @@ func (d *copier) restoreSettings(ctx context.Context) error {
 	values := source.ConfigValues{source.AllBrokers: writeback.Values(d.ret.Settings, writeback.Before)}
 	for _, t := range d.ret.Topics {
 		at, stage := view.Topics[t.Name], writeback.Before
-		if at == nil || d.ret.Prepared && at.ID != t.KafkaID {
+		mayHaveNewID := t.Recreates() && !d.ret.Prepared
+		if at == nil || at.ID != t.KafkaID && !mayHaveNewID {
 			continue
 		}
 		if d.ret.Committed() || t.Mode == meta.ModeCreate {
