@@ -1,19 +1,20 @@
-package host
+package inspect
 
 import (
 	"context"
 
+	"tidemark/internal/mirror/host"
 	"tidemark/internal/storage/log"
 )
 
 // FindMissing returns the offsets of a replica's segment files that somebody has deleted, and records them as damage.
 // An intact replica costs one listing of its directory, and no work on its shard.
-func FindMissing(ctx context.Context, part Partition) ([]log.OffsetRange, error) {
+func FindMissing(ctx context.Context, part host.Partition) ([]log.OffsetRange, error) {
 	if l := part.Log(); l == nil || !(log.FileCheck{Log: l}).MayMissFiles() {
 		return nil, nil
 	}
 	var missing []log.OffsetRange
-	err := part.Do(ctx, func(o Owned) (err error) {
+	err := part.Do(ctx, func(o host.Owned) (err error) {
 		missing, err = log.FileCheck{Log: o.Log()}.RecordMissing()
 		return err
 	})
