@@ -9,7 +9,7 @@ import (
 	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/mirror/host"
-	"tidemark/internal/mirror/report/inspect"
+	"tidemark/internal/mirror/report/logfiles"
 )
 
 // filesTimeout is below the time for which a check waits for a node. Both grow with the cluster.
@@ -34,7 +34,7 @@ func FindDeletedFiles(ctx context.Context, node host.Node, mirror string) (notes
 			skipped++
 			continue
 		}
-		if _, err := inspect.FindMissing(ctx, part); err != nil {
+		if _, err := logfiles.FindMissing(ctx, part); err != nil {
 			failed = append(failed, part.Name().String())
 			cause = err
 		}

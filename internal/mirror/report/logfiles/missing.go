@@ -1,4 +1,5 @@
-package inspect
+// Package logfiles finds the segment files that somebody has deleted under a running node.
+package logfiles
 
 import (
 	"context"
