@@ -12,6 +12,7 @@ import (
 	"tidemark/internal/core/types"
 	"tidemark/internal/storage/batch"
 	"tidemark/internal/storage/vfs"
+	"tidemark/internal/storage/vfs/faultfs"
 )
 
 func filesOf(l *Log) FileCheck { return FileCheck{Log: l} }
@@ -170,4 +171,23 @@ func TestALogsOwnRemovalsAreNotDamage(t *testing.T) {
 	mustDo(t, l.Roll())
 	_, err = l.Cut(4, CutReason{Cause: CauseDivergence, Order: OrderedByLeader})
 	wantIntact("a truncation", err)
+}
+
+func TestADeletionOnAFullDiskIsRecordedOnceThereIsRoom(t *testing.T) {
+	disk := memFS(t)
+	faults := faultfs.New(disk)
+	l, _ := mustOpen(t, options(faults))
+	story(t, l)
+	mustDo(t, l.SetTimelineCheckpoint([]byte("x")))
+	mustDo(t, disk.Remove(l.segs[0].path(logSuffix)))
+	faults.SetSpace(0)
+	if _, err := filesOf(l).RecordMissing(); err == nil {
+		t.Fatal("the full disk has caused no error")
+	}
+	faults.SetSpace(1 << 30)
+	_, err := filesOf(l).RecordMissing()
+	mustDo(t, err)
+	if want := []OffsetRange{{0, l.segs[1].base}}; !slices.Equal(l.Damage(), want) {
+		t.Errorf("the damage is %v, want %v", l.Damage(), want)
+	}
 }

@@ -69,7 +69,10 @@ func (c FileCheck) RecordMissing() (missing []OffsetRange, err error) {
 		if r.To > max(r.From, l.marks.start) && s.size > 0 {
 			missing = append(missing, OffsetRange{max(r.From, l.marks.start), r.To})
 		}
-		if _, isRecorded := slices.BinarySearch(names, r.fileName(damagedSuffix)); isRecorded && s.sealed {
+		_, hasMark := slices.BinarySearch(names, r.fileName(damagedSuffix))
+		known := l.damage.Load() // an attempt that failed may have written the mark without loading it
+		isLoaded := known != nil && slices.ContainsFunc(*known, func(k OffsetRange) bool { return k.contains(r) })
+		if hasMark && isLoaded && s.sealed {
 			continue
 		}
 		unrecorded = append(unrecorded, r)
