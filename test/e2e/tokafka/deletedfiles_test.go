@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"tidemark/internal/broker/partition"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/mirror/status"
@@ -33,8 +34,8 @@ func (p *pair) mirrorThreeSegments() {
 }
 
 func (b *node) ordersLog() *log.Log {
-	partition, _ := b.PartitionByName("orders", 0)
-	return partition.Log()
+	replica, _ := b.PartitionByName("orders", 0)
+	return replica.Log()
 }
 
 // deleteFiles removes the partition's files whose names match a pattern, or its directory if that is empty.
@@ -200,5 +201,23 @@ func TestThreeNodesRepairDeletedFilesWithoutKafka(t *testing.T) {
 			})
 		}
 		p.here.wantRecords("orders", "a", "b", "c")
+	})
+}
+
+func TestTheFilesOfAnOfflineFollowerDoNotFailTheData(t *testing.T) {
+	inBubble(t, layout{threeNodes: true}, func(t *testing.T, p *pair) {
+		p.mirrorThreeSegments()
+		topic, _ := p.here.Image().TopicByName("orders")
+		rec, _ := p.here.Image().Partition(topic.ID, 0)
+		follower := p.others[0]
+		if follower.NodeID() == rec.Leader {
+			follower = p.others[1]
+		}
+		replica, _ := follower.PartitionByName("orders", 0)
+		_ = replica.Do(t.Context(), func(*partition.Owned) error { panic("it is broken") }) // takes it offline
+		follower.deleteFiles("")
+		if failures := p.dataFailures(); failures != nil {
+			t.Errorf("the check: %q", failures)
+		}
 	})
 }

@@ -2,6 +2,7 @@ package readiness
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -10,6 +11,7 @@ import (
 	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/report/logfiles"
+	"tidemark/internal/protocol/wire"
 )
 
 // filesTimeout is below the time for which a check waits for a node. Both grow with the cluster.
@@ -34,7 +36,8 @@ func FindDeletedFiles(ctx context.Context, node host.Node, mirror string) (notes
 			skipped++
 			continue
 		}
-		if _, err := logfiles.FindMissing(ctx, part); err != nil {
+		_, err := logfiles.FindMissing(ctx, part)
+		if err != nil && !errors.Is(err, wire.ErrKafkaStorageError) { // an offline replica is reported as such
 			failed = append(failed, part.Name().String())
 			cause = err
 		}
