@@ -137,7 +137,7 @@ func logFork(dir *logdir.Dir, r hosted.ForkRequest) log.Fork {
 func (p *Partition) forkOnce(ctx context.Context, r hosted.ForkRequest) (hosted.ForkSize, error) {
 	f := logFork(p.dir, r)
 	var job *log.ForkJob
-	err := p.Do(ctx, func(*Owned) error {
+	err := p.Do(context.WithoutCancel(ctx), func(*Owned) error { // a job that has started must be ended
 		if err := p.mayFork(r); err != nil {
 			return err
 		}

@@ -68,7 +68,7 @@ func (g *guards) end(id types.ProducerID) { delete(g.byProducer, id) }
 func (g *guards) clear() { g.byProducer = nil }
 
 // Guard implements api.Partition.
-func (p *Partition) Guard(ctx context.Context, id types.ProducerID, epoch int16) (number api.TxnGuard, open bool, err error) {
+func (p *Partition) Guard(ctx context.Context, id types.ProducerID, epoch int16) (api.TxnGuard, bool, error) {
 	s := p.serving.Load()
 	if s.err != nil {
 		return 0, false, s.err
@@ -82,13 +82,18 @@ func (p *Partition) Guard(ctx context.Context, id types.ProducerID, epoch int16)
 	case s.mirror != "":
 		return 0, false, api.ErrReadOnly(p.tp.Topic, s.mirror)
 	}
-	err = p.Do(ctx, func(*Owned) error {
+	var number api.TxnGuard
+	var open bool
+	err := p.Do(ctx, func(*Owned) error {
 		if open = p.serving.Load().isOpenToWrites(id, epoch); !open {
 			number = p.guards.begin(id, epoch, p.env.ticks())
 		}
 		return nil
 	})
-	return number, open, err
+	if err != nil {
+		return 0, false, err
+	}
+	return number, open, nil
 }
 
 // isOpenToWrites reports whether a producer's transaction is open, and accepts batches without its coordinator.

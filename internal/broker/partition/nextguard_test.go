@@ -1,8 +1,12 @@
 package partition
 
 import (
+	"context"
 	"errors"
+	"sync"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"tidemark/internal/broker/api"
 	"tidemark/internal/core/meta"
@@ -67,4 +71,28 @@ func TestNoBatchJoinsAKeptTransaction(t *testing.T) {
 			t.Errorf("epoch %d, after its marker: %v", next.Epoch, err)
 		}
 	}
+}
+
+// The race detector fails this test if Guard reads what the shard writes later.
+func TestGuardReturnsNothingIfItsRequestEndsFirst(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := newLeader(t)
+		inline := p.shard
+		defer func() { p.shard = inline }()
+		p.shard = newShard(inline.log)
+		defer p.shard.close()
+		const busy = time.Second // of virtual time
+		go func() { _ = p.Do(t.Context(), func(*Owned) error { time.Sleep(busy); return nil }) }()
+		synctest.Wait()
+		ctx, cancel := context.WithTimeout(t.Context(), busy/2)
+		defer cancel()
+		var request sync.WaitGroup
+		request.Go(func() {
+			if number, open, err := p.Guard(ctx, 7, 5); number != 0 || open || !errors.Is(err, ctx.Err()) {
+				t.Errorf("guard %d, open %t: %v", number, open, err)
+			}
+		})
+		time.Sleep(2 * busy)
+		request.Wait()
+	})
 }

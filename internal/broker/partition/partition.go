@@ -256,7 +256,7 @@ var errFailedWhileRunning = errors.New("the partition failed while it ran")
 
 // Do runs f on the shard that owns the partition and waits for it. f must not
 // block on anything but the partition's own disk: every other partition of the shard waits for it.
-// After a context's end f may still run.
+// After a context's end f may still run, so the caller must not use the variables that f writes.
 //
 // When f has returned, whatever it did to the log or to the hold is looked at:
 // the high watermark moves (R14), waiting appends and fetches are told.

@@ -161,8 +161,11 @@ func vouched(ctx context.Context, client host.Source, tp types.TopicPartition, l
 }
 
 // Snapshot is a partition's log and record at one moment, and the base of the batch that holds an offset.
-func Snapshot(ctx context.Context, p host.Partition) (own core.Own, rec *meta.PartitionRecord, rev meta.Revision, err error) {
-	err = p.Do(ctx, func(o host.Owned) error {
+func Snapshot(ctx context.Context, p host.Partition) (core.Own, *meta.PartitionRecord, meta.Revision, error) {
+	var own core.Own
+	var rec *meta.PartitionRecord
+	var rev meta.Revision
+	err := p.Do(ctx, func(o host.Owned) error {
 		rec, rev = o.Record()
 		if rec == nil || o.Log() == nil {
 			return errors.New("the partition can't be read here")
@@ -173,6 +176,9 @@ func Snapshot(ctx context.Context, p host.Partition) (own core.Own, rec *meta.Pa
 		own = (&Copier{}).own(o)
 		return nil
 	})
+	if err != nil && ctx.Err() != nil { // the shard may still be writing
+		return core.Own{}, nil, 0, err
+	}
 	return own, rec, rev, err
 }
 

@@ -20,7 +20,7 @@ func FindMissing(ctx context.Context, part host.Partition) ([]log.OffsetRange, e
 		return err
 	})
 	if err != nil {
-		return nil, err // the shard may still be writing to missing
+		return nil, err
 	}
 	return missing, nil
 }

@@ -163,7 +163,10 @@ func (svc *Service) rehearseOne(ctx context.Context, part host.Partition, a peer
 		}
 		return err
 	})
-	return answer, err
+	if err != nil {
+		return peer.DrillAnswer{}, err
+	}
+	return answer, nil
 }
 
 // rollOne has a replica begin a segment at its log end.
@@ -173,7 +176,10 @@ func (svc *Service) rollOne(ctx context.Context, part host.Partition, _ peer.Dri
 		answer.End = o.Log().View().LogEnd
 		return o.Log().Roll()
 	})
-	return answer, err
+	if err != nil {
+		return peer.DrillAnswer{}, err
+	}
+	return answer, nil
 }
 
 // pointOne says where a partition's fork ends: at the high watermark, once that is
@@ -200,8 +206,11 @@ func (svc *Service) pointOne(ctx context.Context, part host.Partition, a peer.Dr
 			}
 			return nil
 		})
-		if err != nil || answer.To >= a.Rolled || !clock.Now(ctx).Before(until) || !host.Sleep(ctx, 5*time.Millisecond) {
-			return answer, err
+		if err != nil {
+			return peer.DrillAnswer{}, err
+		}
+		if answer.To >= a.Rolled || !clock.Now(ctx).Before(until) || !host.Sleep(ctx, 5*time.Millisecond) {
+			return answer, nil
 		}
 	}
 }

@@ -291,7 +291,7 @@ func (pr *Promoter) preparePromotion(ctx context.Context, p *promoting, chooser 
 		c = pr.copiers.Unstarted(p.id, p.part)
 	}
 	var out *host.Awaited
-	err := p.part.Do(ctx, func(o host.Owned) error {
+	err := p.part.Do(context.WithoutCancel(ctx), func(o host.Owned) error { // the caller must learn of a hold
 		rec, rev := o.Record()
 		if rec != nil && rec.Mirror != nil && rec.Mirror.Name != pr.link.Name {
 			return nil // another mirror has taken it since: that one's start isn't ended (I-261)

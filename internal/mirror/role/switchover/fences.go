@@ -134,6 +134,7 @@ func (svc *Service) changeFence(ctx context.Context, id meta.PartitionID, f *fen
 		if err := host.AwaitServing(ctx, p, next.LeaderEpoch); err != nil {
 			return err
 		}
+		seen := *f
 		err = p.Do(ctx, func(o host.Owned) error {
 			if rec, _ = o.Record(); rec == nil || o.Log() == nil || !o.Leading() {
 				return errors.New("this broker doesn't lead the partition")
@@ -142,13 +143,17 @@ func (svc *Service) changeFence(ctx context.Context, id meta.PartitionID, f *fen
 				return errors.New("its fence has since been lifted")
 			}
 			// Together: where nothing is open, the end is final.
-			f.LeaderEpoch, f.LogEnd, f.Open = rec.LeaderEpoch, o.Log().View().LogEnd, peer.OpenOf(o.Log())
+			seen.LeaderEpoch, seen.LogEnd, seen.Open = rec.LeaderEpoch, o.Log().View().LogEnd, peer.OpenOf(o.Log())
 			return nil
 		})
-		if err == nil && f.LeaderEpoch != next.LeaderEpoch && try < host.CommitTries {
+		if err != nil {
+			return err
+		}
+		*f = seen
+		if f.LeaderEpoch != next.LeaderEpoch && try < host.CommitTries {
 			continue // an election in between: what the fence said holds in that epoch too
 		}
-		return err
+		return nil
 	}
 }
 
