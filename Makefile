@@ -133,6 +133,8 @@ explore: $(BIN) ## every order of every operation on two small clusters, as deep
 	$(BIN) sim --exhaustive --for $(T) -j 2
 
 # The simulator runs one task at a time, and its long searches need more than 20 GiB under the detector.
+# By default, each of the many commands that the tests run would sleep for a second before it exits.
+race: export GORACE = atexit_sleep_ms=0
 race: ## all Go-only tests under the race detector, with the simulator's searches shortened
 	CGO_ENABLED=1 TIDEMARK_LONG= $(GO) test -race -timeout 60m $$($(GO) list ./... | grep -v '/internal/sim$$')
 	CGO_ENABLED=1 $(GO) test -race -timeout 60m -short ./internal/sim
