@@ -146,14 +146,14 @@ type CompactionResult struct {
 var ErrCompactionOvertaken = errors.New("compaction interrupted by a truncation or deletion")
 
 // StartCompaction (W) begins a compaction of what Cleanable names; nil if there
-// is nothing to do. It syncs the log first: only what the recovery point covers
-// is compacted.
+// is nothing to do, or if the topic is no longer compacted. It syncs the log first: only what
+// the recovery point covers is compacted.
 func (l *Log) StartCompaction(now types.Millis, limits CompactionLimits) (*Compaction, error) {
 	if err := l.usable(); err != nil {
 		return nil, err
 	}
 	what := l.Cleanable(now, limits.Hold)
-	if what.DirtyBytes == 0 || l.compacting || l.awaitsCheck() {
+	if !l.cfg.Compact || what.DirtyBytes == 0 || l.compacting || l.awaitsCheck() {
 		return nil, nil
 	}
 	if err := l.syncAll(); err != nil {

@@ -143,6 +143,7 @@ func TestALogStartThatPassesTheCopyVoidsARepair(t *testing.T) {
 func TestAnUncheckedLogIsCompactedOnlyIfItsCheckIsDeferred(t *testing.T) {
 	l, r := missedAbort(t, memFS(t))
 	r.Discard()
+	l.cfg.Compact = true
 	if err := l.Roll(); err != nil {
 		t.Fatal(err)
 	}
@@ -211,6 +212,25 @@ func TestRelaxedSettingsUndoCompaction(t *testing.T) {
 				t.Errorf("%s, finished %v: unchecked %v, %v", name, finished, l.Unchecked(), err)
 			}
 		}
+	}
+}
+
+// The cleaner chooses a log some time before it starts on it.
+func TestNoCompactionStartsAfterItIsTurnedOff(t *testing.T) {
+	l, r := missedAbort(t, memFS(t))
+	r.Discard()
+	next := l.cfg
+	next.Compact = true
+	l.UpdateConfig(next)
+	mustDo(t, errors.Join(l.MarkChecked(l.BeginCheck()), l.Roll()))
+	l.SetHighWatermark(21)
+	if l.Cleanable(0, nil).DirtyBytes == 0 {
+		t.Fatal("the log has nothing to compact")
+	}
+	next.Compact = false
+	l.UpdateConfig(next)
+	if compaction, err := l.StartCompaction(0, CompactionLimits{}); compaction != nil || err != nil {
+		t.Errorf("a compaction has started, or failed to: %v", err)
 	}
 }
 
