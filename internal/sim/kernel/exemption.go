@@ -35,6 +35,9 @@ const (
 	LeaderEpochReused  Exemption = "known defect: a leader epoch is assigned again after a rollback"
 )
 
+// CommittedLate is an exemption for a known defect: a coordinator accepts an offset that a truncation has just removed.
+const CommittedLate Exemption = "known defect: a commit that was under way follows a consistent failover's truncation"
+
 // Probe is the name of the exemption's counter.
 func (e Exemption) Probe() string { return "exemption: " + string(e) }
 
