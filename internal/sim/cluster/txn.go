@@ -241,10 +241,11 @@ func (x *TxnClient) ask(req kmsg.Request, code func(kmsg.Response) int16, said f
 	if x.follow(); x.coordinator == 0 && !x.look() {
 		return nil, wire.ErrCoordinatorNotAvailable
 	}
+	run := x.Run
 	resp, err := x.World.request(sending{from: x.Who(), to: x.World.Cluster.Machine(x.coordinator), req: req, timeout: workload.ClientTimeout, onTime: !x.ID.Bumps}, func(m *Machine, r kmsg.Response) {
 		x.World.ear.Answers(m, x.ID, wire.ErrCode(code(r)))
 		if route := x.World.route; route != nil {
-			route.Responded(m, x, req, r)
+			route.Responded(m, x, run, req, r)
 		}
 		if said != nil {
 			said(m, r)

@@ -13,8 +13,8 @@ import (
 type TxnRoute interface {
 	// Primary returns nil before the first promotion.
 	Primary() *TxnWorld
-	// Responded is called for each response of a coordinator.
-	Responded(m *Machine, x *TxnClient, req kmsg.Request, resp kmsg.Response)
+	// Responded is called for each response of a coordinator. run was the client's transaction when it sent req.
+	Responded(m *Machine, x *TxnClient, run *TransactionRun, req kmsg.Request, resp kmsg.Response)
 }
 
 // RouteTxns lets clients move between the worlds, none of which may have started one.

@@ -122,7 +122,9 @@ func (a *adoption) acknowledged(m *cluster.Machine, t *cluster.TransactionRun) {
 }
 
 // Responded implements cluster.TxnRoute.
-func (a *adoption) Responded(m *cluster.Machine, x *cluster.TxnClient, req kmsg.Request, resp kmsg.Response) {
+func (a *adoption) Responded(
+	m *cluster.Machine, x *cluster.TxnClient, run *cluster.TransactionRun, req kmsg.Request, resp kmsg.Response,
+) {
 	switch in := req.(type) {
 	case *kmsg.InitProducerIDRequest:
 		out := resp.(*kmsg.InitProducerIDResponse)
@@ -133,13 +135,13 @@ func (a *adoption) Responded(m *cluster.Machine, x *cluster.TxnClient, req kmsg.
 		if in.Version >= 5 {
 			a.issued(m, from, out.ProducerID, wire.ErrCode(out.ErrorCode))
 		}
-		// A late copy of a request says nothing about the client's present transaction.
+		// A late response is not judged once the client has another epoch.
 		if !in.Commit || x.Run.In != from {
 			return
 		}
-		a.survives(m, x.Run, wire.ErrCode(out.ErrorCode))
+		a.survives(m, run, wire.ErrCode(out.ErrorCode))
 		if a.issuers[from.ID] != m.Cluster {
-			a.commitAnswered(m, x.Run, wire.ErrCode(out.ErrorCode))
+			a.commitAnswered(m, run, wire.ErrCode(out.ErrorCode))
 		}
 	}
 }
