@@ -12,7 +12,7 @@ import (
 	"tidemark/internal/storage/batch"
 )
 
-// localBatchBytes is the size at which a batch for a local log is complete.
+// localBatchBytes is the uncompressed size at which a batch for a local log is complete.
 const localBatchBytes = 64 << 10
 
 // ErrUnreplicated is the error of a replay into a Log that must wait for the followers.
@@ -44,7 +44,7 @@ type destination interface {
 // openDestination returns the request's destination, which counts what it writes in out.
 func openDestination(ctx context.Context, r *Request, out *Result) (d destination, release func(), err error) {
 	if r.Local != nil {
-		w := &localWriter{log: r.Local, out: out, batchBytes: min(localBatchBytes, r.Settings.batchBytes())}
+		w := &localWriter{log: r.Local, out: out, codec: r.codec, batchBytes: min(localBatchBytes, r.Settings.batchBytes())}
 		if !r.Settings.Compact {
 			w.newestSaved = r.NewestSaved
 		}
@@ -62,6 +62,7 @@ func openDestination(ctx context.Context, r *Request, out *Result) (d destinatio
 type localWriter struct {
 	log        Log
 	out        *Result
+	codec      batch.Codec
 	batchBytes int
 	// newestSaved is Request.NewestSaved if that applies.
 	newestSaved types.Millis
@@ -230,7 +231,7 @@ func (w *localWriter) checkKeys() error {
 }
 
 func (w *localWriter) build() ([]byte, error) {
-	b := batch.NewBuilder(batch.BuilderOptions{LeaderEpoch: types.NoLeaderEpoch})
+	b := batch.NewBuilder(batch.BuilderOptions{Codec: w.codec, LeaderEpoch: types.NoLeaderEpoch})
 	for _, r := range w.pending {
 		headers := make([]batch.RecordHeader, len(r.Headers))
 		for i, h := range r.Headers {

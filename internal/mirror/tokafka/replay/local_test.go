@@ -1,8 +1,12 @@
 package replay
 
 import (
+	"bytes"
 	"context"
 	"errors"
+	"fmt"
+	"io"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -115,5 +119,32 @@ func TestATailWithNothingToDeliverNeedsNoRead(t *testing.T) {
 	r.Local = unreadLog{held}
 	if got, out := appended(t, r, held); got != "" || out.Aborted != 1 {
 		t.Errorf("%q: %+v", got, out)
+	}
+}
+
+func TestAReplayKeepsTheCodecOfItsEntry(t *testing.T) {
+	const records = 10_000
+	for codec := batch.None; codec.Valid(); codec++ {
+		b := batch.NewBuilder(batch.BuilderOptions{Codec: codec})
+		for n := range records {
+			b.Append(100, nil, fmt.Append(nil, "order ", n))
+		}
+		raw, err := b.Build()
+		must.NoError(t, err)
+		r, held := tailAt(t, 0, 100, ""), &heldLog{}
+		r.Entry.To = records
+		r.Local = held
+		r.Open = func(context.Context) (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(raw)), nil }
+		_, err = Run(t.Context(), r)
+		must.NoError(t, err)
+
+		h, err := batch.ParseHeader(held.batches[0])
+		must.NoError(t, err)
+		growth := (len(slices.Concat(held.batches...)) - len(raw)) / records
+		t.Logf("%s: a record grows by %d bytes", codec, growth)
+		_, hasClientCodec := clientCodecs[codec]
+		if h.Compression() != codec || !hasClientCodec || codec != batch.None && growth > 24 {
+			t.Errorf("%s is written as %s; the client has it: %t", codec, h.Compression(), hasClientCodec)
+		}
 	}
 }

@@ -115,6 +115,8 @@ type Request struct {
 
 	// belongs, if set, chooses the records of Partition among those that RunPlaced distributes.
 	belongs func(key []byte) bool
+	// codec compresses what is written. It is one that the entry's producers have used, so its consumers can read it.
+	codec batch.Codec
 }
 
 // Result says what a replay did, or would do.
@@ -396,10 +398,14 @@ const (
 )
 
 // transactions walks the entry once and decides the fate of each transactional batch, by its base offset.
+// It also sets the request's codec.
 func transactions(ctx context.Context, r *Request) (map[types.Offset]fate, error) {
 	fates := map[types.Offset]fate{}
 	open := map[types.ProducerID][]types.Offset{}
 	err := walk(ctx, r, func(h *batch.Header, raw []byte) error {
+		if h.Compression() != batch.None {
+			r.codec = h.Compression()
+		}
 		switch {
 		case !h.IsTransactional():
 		case !h.IsControl():

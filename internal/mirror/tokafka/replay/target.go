@@ -40,6 +40,11 @@ const (
 	progressInterval = 15 * time.Second
 )
 
+var clientCodecs = map[batch.Codec]kgo.CompressionCodec{
+	batch.None: kgo.NoCompression(), batch.Gzip: kgo.GzipCompression(), batch.Snappy: kgo.SnappyCompression(),
+	batch.LZ4: kgo.Lz4Compression(), batch.Zstd: kgo.ZstdCompression(),
+}
+
 func timeOf(ts types.Millis) time.Time { return time.UnixMilli(int64(ts)) }
 
 func (r *Request) newClient(opts ...kgo.Opt) (*kgo.Client, error) {
@@ -51,7 +56,7 @@ func (r *Request) newClient(opts ...kgo.Opt) (*kgo.Client, error) {
 func openTarget(ctx context.Context, r *Request) (*target, error) {
 	client, err := r.newClient(kgo.KeepControlRecords(), kgo.FetchMaxPartitionBytes(scanBytes), kgo.FetchMaxWait(scanWait),
 		kgo.RequestTimeoutOverhead(responseTime),
-		kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.ProducerBatchMaxBytes(int32(r.Settings.batchBytes())),
+		kgo.ProducerBatchCompression(clientCodecs[r.codec]), kgo.ProducerBatchMaxBytes(int32(r.Settings.batchBytes())),
 		kgo.ManualFlushing(), kgo.MaxBufferedRecords(windowBytes))
 	if err != nil {
 		return nil, err

@@ -80,12 +80,17 @@ func (w *writer) write(ctx context.Context, r *kgo.Record) error {
 	return w.flush(ctx)
 }
 
-func (w *writer) writeLarge(ctx context.Context, r *kgo.Record) (err error) {
+func (w *writer) writeLarge(ctx context.Context, r *kgo.Record) error {
 	if err := w.flush(ctx); err != nil {
 		return err
 	}
 	if w.large == nil {
-		w.large, err = w.request.newClient(kgo.WithCompressor(fitter(w.request.Settings.maxBytes())), kgo.ManualFlushing(),
+		usual, err := kgo.DefaultCompressor(clientCodecs[w.request.codec])
+		if err != nil {
+			return err
+		}
+		compressor := fitter{usual: usual, maxBytes: w.request.Settings.maxBytes()}
+		w.large, err = w.request.newClient(kgo.WithCompressor(compressor), kgo.ManualFlushing(),
 			kgo.ProducerBatchMaxBytes(largestBatchBytes), kgo.BrokerMaxWriteBytes(largestBatchBytes))
 		if err != nil {
 			return err
@@ -154,12 +159,23 @@ func (w *writer) explain(err error, records []*kgo.Record) error {
 	return fmt.Errorf("write to %s-%d: %w%s", w.topic, w.partition, err, remedy)
 }
 
-// fitter compresses a batch only if it exceeds this size, as its first producer must have done. It prefers gzip,
-// which every consumer can read.
-type fitter int
+// fitter compresses a batch with the entry's codec. If that exceeds the topic's limit, it compresses harder. It then
+// prefers gzip, which every consumer can read.
+type fitter struct {
+	// usual is nil if the entry is not compressed.
+	usual    kgo.Compressor
+	maxBytes int
+}
 
-func (limit fitter) Compress(dst *bytes.Buffer, src []byte, flags ...kgo.CompressFlag) ([]byte, kgo.CompressionCodecType) {
-	room := int(limit) - batch.HeaderSize
+func (f fitter) Compress(dst *bytes.Buffer, src []byte, flags ...kgo.CompressFlag) ([]byte, kgo.CompressionCodecType) {
+	room := f.maxBytes - batch.HeaderSize
+	if f.usual != nil {
+		packed, codec := f.usual.Compress(dst, src, flags...)
+		if packed != nil && len(packed) <= room {
+			return packed, codec
+		}
+		dst.Reset()
+	}
 	if len(src) <= room {
 		return src, kgo.CodecNone
 	}
