@@ -166,25 +166,59 @@ func unsnappyBlock(dst, src []byte, limit int) ([]byte, error) {
 	return dst[:len(dst)+n], nil
 }
 
-// zstdDecoders holds one decoder per limit, which callers share. Decoding whole
-// inputs needs no window of its own, and room for a stated size is bounded by
-// what the input could decode to.
+// zstdWindowMax is the window of zstd's highest level, and the largest that libzstd decodes by default.
+const zstdWindowMax = 128 << 20
+
+const zstdBlockMax = 128 << 10
+
+// zstdDecoders holds one decoder per limit, which callers share. Decoding whole inputs needs no
+// memory for the window.
 var zstdDecoders sync.Map // limit in bytes → *zstd.Decoder
 
+// zstdDecoder returns a decoder that rejects output and windows above the limit.
 func zstdDecoder(limit int) *zstd.Decoder {
 	if d, ok := zstdDecoders.Load(limit); ok {
 		return d.(*zstd.Decoder)
 	}
-	d, err := zstd.NewReader(nil, zstd.WithDecoderMaxMemory(uint64(limit)), zstd.WithDecoderLowmem(true))
+	shared, _ := zstdDecoders.LoadOrStore(limit, newZstdDecoder(zstd.WithDecoderMaxMemory(uint64(limit))))
+	return shared.(*zstd.Decoder)
+}
+
+// wideZstdDecoder accepts every usual window, and rejects output that exceeds the capacity of its buffer.
+var wideZstdDecoder = sync.OnceValue(func() *zstd.Decoder {
+	return newZstdDecoder(zstd.WithDecoderMaxWindow(zstdWindowMax), zstd.WithDecodeAllCapLimit(true))
+})
+
+func newZstdDecoder(options ...zstd.DOption) *zstd.Decoder {
+	d, err := zstd.NewReader(nil, append(options, zstd.WithDecoderLowmem(true))...)
 	if err != nil {
 		panic(err) // the options are constants, the limit is above 0
 	}
-	shared, _ := zstdDecoders.LoadOrStore(limit, d)
-	return shared.(*zstd.Decoder)
+	return d
+}
+
+// unzstdWide decodes frames whose window exceeds the limit. A streaming compressor declares the
+// window of its level, however little it then writes.
+func unzstdWide(dst, src []byte, limit int) ([]byte, error) {
+	for {
+		out, err := wideZstdDecoder().DecodeAll(src, dst)
+		// A block that overflows the buffer has no error of its own.
+		overflowed := err != nil && len(out)+zstdBlockMax > cap(dst)
+		if !overflowed && !errors.Is(err, zstd.ErrDecoderSizeExceeded) {
+			return out, err
+		}
+		if cap(dst) >= limit+zstdBlockMax {
+			return dst, zstd.ErrDecoderSizeExceeded
+		}
+		dst = grow(dst, min(limit+zstdBlockMax, max(roomyBuffer, 4*cap(dst))))
+	}
 }
 
 func unzstd(dst, src []byte, limit int) ([]byte, error) {
 	out, err := zstdDecoder(limit).DecodeAll(src, dst)
+	if errors.Is(err, zstd.ErrWindowSizeExceeded) {
+		out, err = unzstdWide(dst, src, limit)
+	}
 	if len(out) > limit || errors.Is(err, zstd.ErrDecoderSizeExceeded) || errors.Is(err, zstd.ErrWindowSizeExceeded) {
 		return dst, errDecodedTooLarge(limit)
 	}
