@@ -62,7 +62,8 @@ type produceJob struct {
 	// hint is what the partition knew of its leader that refused the append.
 	hint leaderHint
 	// guard is what was learned of the batch's transaction.
-	guard TxnGuard
+	guard      TxnGuard
+	enlistment enlistment
 }
 
 func produceJobs(in *kmsg.ProduceRequest) []produceJob {
@@ -88,6 +89,9 @@ func (c *Call) appendAll(in *kmsg.ProduceRequest, jobs []produceJob) {
 	if len(jobs) == 1 {
 		c.appendOrWait(in, &jobs[0])
 		return
+	}
+	if in.TransactionID != nil {
+		c.enlistAll(in, jobs)
 	}
 	each(c.Ctx, len(jobs), appendAllMax, func(i int) { c.appendOrWait(in, &jobs[i]) })
 }

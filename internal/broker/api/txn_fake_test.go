@@ -2,6 +2,7 @@ package api
 
 import (
 	"context"
+	"sync"
 
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/group"
@@ -22,7 +23,8 @@ type fakeTxns struct {
 	known  map[string]transaction.Metadata
 	listed []transaction.Listing
 
-	asked []any // all events, and filters
+	adding sync.Mutex // a request's partitions are added concurrently
+	asked  []any      // all events, and filters
 }
 
 func (f *fakeTxns) code() errcode.Code {
@@ -47,6 +49,8 @@ func (f *fakeTxns) Init(_ context.Context, ev transaction.Init) transaction.Init
 }
 
 func (f *fakeTxns) Add(_ context.Context, ev transaction.Add) errcode.Code {
+	f.adding.Lock()
+	defer f.adding.Unlock()
 	f.asked = append(f.asked, ev)
 	return f.code()
 }

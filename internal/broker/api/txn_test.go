@@ -288,3 +288,36 @@ func TestDescribeTransactions(t *testing.T) {
 		t.Errorf("%+v", parts[1])
 	}
 }
+
+// The coordinator gives one result for all partitions, which must not fail those that are not its cause.
+func TestProduceEnlistsItsPartitionsTogether(t *testing.T) {
+	for name, c := range map[string]struct {
+		codes    []errcode.Code
+		requests int
+		want     wire.ErrCode
+	}{
+		"added":               {nil, 1, wire.None},
+		"after the markers":   {[]errcode.Code{errcode.ConcurrentTransactions, errcode.None}, 2, wire.None},
+		"fenced":              {[]errcode.Code{errcode.ProducerFenced}, 1, wire.ErrInvalidProducerEpoch},
+		"no coordinator":      {[]errcode.Code{errcode.NotCoordinator}, 1, wire.ErrNotEnoughReplicas},
+		"one was not added":   {[]errcode.Code{errcode.TransactionAbortable, errcode.None}, 3, wire.None},
+		"one was not allowed": {[]errcode.Code{wire.ErrOperationNotAttempted, errcode.None}, 3, wire.None},
+	} {
+		w, txns, _ := txnWorld(t)
+		txns.codes = c.codes
+		w.part("t", 1).txnOpen = true
+		topic := kmsg.ProduceRequestTopic{Topic: "t"}
+		for p := range int32(4) {
+			topic.Partitions = append(topic.Partitions, kmsg.ProduceRequestTopicPartition{Partition: p, Records: txnBatch(t)})
+		}
+		in := &kmsg.ProduceRequest{Acks: 1, TransactionID: kmsg.StringPtr("id"), Topics: []kmsg.ProduceRequestTopic{topic}}
+		var got []wire.ErrCode
+		for _, p := range ask[*kmsg.ProduceResponse](w, in, 12).Topics[0].Partitions {
+			got = append(got, wire.ErrCode(p.ErrorCode))
+		}
+		want := []wire.ErrCode{c.want, wire.None, c.want, wire.ErrUnknownTopicOrPartition}
+		if !slices.Equal(got, want) || len(txns.asked) != c.requests {
+			t.Errorf("%s: %v after %d requests, want %v after %d", name, got, len(txns.asked), want, c.requests)
+		}
+	}
+}

@@ -9,7 +9,6 @@ import (
 	"tidemark/internal/base/clock"
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/transaction"
-	"tidemark/internal/core/types"
 	"tidemark/internal/protocol/wire"
 	"tidemark/internal/storage/batch"
 )
@@ -39,28 +38,86 @@ func (c *Call) whileConcurrent(ask func() errcode.Code) wire.ErrCode {
 	}
 }
 
-// enlist sees to it that a batch's transaction is open and holds the partition, so
-// that a late batch of a transaction that has ended can't open one that nobody ends
-// (KIP-890). While the transaction is open in the log, nobody is asked.
-func (c *Call) enlist(in *kmsg.ProduceRequest, j *produceJob, h *batch.Header, p Partition) error {
-	add := transaction.Add{
-		ID: strings.Clone(*in.TransactionID), ProducerID: h.ProducerID, Epoch: h.ProducerEpoch,
-		Partitions: []types.TopicPartition{p.Name()}, VerifyOnly: in.Version < produceAddsPartitions,
+// txnMember is a transactional batch of a Produce request, with its partition.
+type txnMember struct {
+	job       *produceJob
+	partition Partition
+}
+
+// enlistment is the coordinator's decision on one batch.
+type enlistment struct {
+	decided bool
+	code    wire.ErrCode
+	// err is set if the partition rejected the batch before the coordinator was asked.
+	err error
+}
+
+// enlistAll asks the coordinator about all partitions of a request at once, which costs it one write.
+// A batch that stays undecided is left to enlist.
+func (c *Call) enlistAll(in *kmsg.ProduceRequest, jobs []produceJob) {
+	var members []txnMember
+	var first batch.Header
+	for i := range jobs {
+		h, p, err := c.checkProduce(in, &jobs[i])
+		if err != nil || !h.IsTransactional() {
+			continue
+		}
+		if len(members) == 0 {
+			first = h
+		}
+		if h.ProducerID == first.ProducerID && h.ProducerEpoch == first.ProducerEpoch {
+			members = append(members, txnMember{&jobs[i], p})
+		}
 	}
-	var open bool
-	var err error
+	c.askCoordinator(in, &first, members)
+	for _, m := range members {
+		switch m.job.enlistment.code {
+		case wire.ErrTransactionAbortable, wire.ErrOperationNotAttempted, wire.ErrUnknownTopicOrPartition,
+			wire.ErrPolicyViolation:
+			m.job.enlistment = enlistment{} // another partition may be the cause
+		}
+	}
+}
+
+// askCoordinator decides the enlistment of one producer's batches. It leaves out the partitions
+// in which the transaction is already open.
+func (c *Call) askCoordinator(in *kmsg.ProduceRequest, h *batch.Header, members []txnMember) {
+	var asked []*produceJob
 	code := c.whileConcurrent(func() errcode.Code {
-		// Each time anew: the marker that was waited for has ended the guard before.
-		if j.guard, open, err = p.Guard(c.Ctx, h.ProducerID, h.ProducerEpoch); err != nil || open {
+		add := transaction.Add{
+			ID: strings.Clone(*in.TransactionID), ProducerID: h.ProducerID, Epoch: h.ProducerEpoch,
+			VerifyOnly: in.Version < produceAddsPartitions,
+		}
+		asked = asked[:0]
+		for _, m := range members {
+			// Each attempt needs a new guard, because the awaited marker has ended the previous one.
+			guard, open, err := m.partition.Guard(c.Ctx, h.ProducerID, h.ProducerEpoch)
+			m.job.guard = guard
+			m.job.enlistment = enlistment{decided: true, err: err}
+			if err == nil && !open {
+				asked = append(asked, m.job)
+				add.Partitions = append(add.Partitions, m.partition.Name())
+			}
+		}
+		if len(asked) == 0 {
 			return errcode.None
 		}
 		return c.Transactions.Enlist(c.Ctx, add)
 	})
-	switch {
-	case err != nil:
-		return err
-	case code == wire.None:
-		return nil
+	for _, j := range asked {
+		j.enlistment.code = code
+	}
+}
+
+// enlist ensures that a batch's transaction is open and includes the partition. A late batch of a
+// finished transaction could otherwise open one that nobody ends (KIP-890).
+func (c *Call) enlist(in *kmsg.ProduceRequest, j *produceJob, h *batch.Header, p Partition) error {
+	if !j.enlistment.decided {
+		c.askCoordinator(in, h, []txnMember{{j, p}})
+	}
+	code := j.enlistment.code
+	if code == wire.None {
+		return j.enlistment.err
 	}
 	switch code {
 	case wire.ErrConcurrentTransactions, wire.ErrCoordinatorLoadInProgress, wire.ErrCoordinatorNotAvailable, wire.ErrNotCoordinator:

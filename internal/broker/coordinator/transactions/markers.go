@@ -65,23 +65,26 @@ func (k *couriers) send(from *loop, m transaction.Markers) {
 	k.assign(errands)
 }
 
-// assign gives each errand to the courier of its partition's leader.
+// assign gives each errand to the courier of its partition's leader. It queues them together, so
+// that a transaction's markers reach each broker in one request.
 func (k *couriers) assign(errands []errand) {
-	for _, e := range errands {
-		if e.isOver() {
-			continue
-		}
-		leader, _ := k.c.route(&e)
-		k.mu.Lock()
-		k.waiting[leader] = append(k.waiting[leader], e)
-		start := !k.running[leader] && k.c.ctx.Err() == nil
-		if start {
+	errands = slices.DeleteFunc(errands, errand.isOver)
+	leaders := make([]types.BrokerID, len(errands))
+	for i := range errands {
+		leaders[i], _ = k.c.route(&errands[i])
+	}
+	var idle []types.BrokerID
+	k.mu.Lock()
+	for i, leader := range leaders {
+		k.waiting[leader] = append(k.waiting[leader], errands[i])
+		if !k.running[leader] && k.c.ctx.Err() == nil {
 			k.running[leader] = true
+			idle = append(idle, leader)
 		}
-		k.mu.Unlock()
-		if start {
-			clock.Go(k.c.o.Context, k.work, func() { k.run(leader) })
-		}
+	}
+	k.mu.Unlock()
+	for _, leader := range idle {
+		clock.Go(k.c.o.Context, k.work, func() { k.run(leader) })
 	}
 }
 
@@ -177,7 +180,7 @@ func (k *couriers) wait(errands []errand) []errand {
 
 // deliverAtOnce is how many markers are appended here at one time, so that they
 // share the wait for their replication.
-const deliverAtOnce = 64
+const deliverAtOnce = 1024
 
 func (e errand) marker() Marker {
 	return Marker{ProducerID: e.m.ProducerID, Epoch: e.m.Epoch, Commit: e.m.Commit, CoordinatorEpoch: int32(e.from.Epoch), Bumped: e.m.Bumped, Partitions: []types.TopicPartition{e.tp}}
