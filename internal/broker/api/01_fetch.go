@@ -19,6 +19,7 @@ import (
 //     error or divergence ends the wait, as do the end of the connection and a
 //     shutdown. The high watermark (or last stable offset) moving is what wakes
 //     it, not the append.
+//   - It does not wait if a partition has more records than the response can hold.
 //   - The first batch of the first partition that has one comes whole even if
 //     it is larger than every limit; after it limits hold.
 //   - Below the log start or beyond the log end is OFFSET_OUT_OF_RANGE, with -1
@@ -81,7 +82,7 @@ type fetchCall struct {
 	// touched are the partitions looked at in this request.
 	touched []*fetchPart
 	bytes   int
-	urgent  bool // an error or a divergence: answer now
+	urgent  bool // an error, a divergence or a backlog: respond now
 	news    bool // a follower's session has something to say beside records: answer soon
 }
 
@@ -148,7 +149,7 @@ func (f *fetchCall) look(p *fetchPart) {
 		p.code = f.failed(wire.KeyFetch, p.err)
 		f.urgent = true
 	}
-	if p.res.HasDiverging || p.preferred != types.NoBroker {
+	if p.res.HasDiverging || p.res.Partial || p.preferred != types.NoBroker {
 		f.urgent = true
 	}
 	f.news = f.news || f.replica != types.NoBroker && f.session != nil && f.changed(p)

@@ -321,6 +321,8 @@ type ReadResult struct {
 	Records []wire.Piece
 	// Bytes is the size of Records.
 	Bytes int
+	// Partial reports that the reader may see more records than this read could return.
+	Partial bool
 	// ReplicaEnd is the log end for a replica, which may read up to it; 0 for consumers.
 	ReplicaEnd types.Offset
 	// Release, if not nil, gives back what Records hold. Called once.

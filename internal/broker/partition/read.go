@@ -150,8 +150,9 @@ func (p *Partition) readRecords(l *log.Log, from, to types.Offset, req api.ReadR
 		out.Records = append(out.Records, wire.Piece{File: s.File, Off: s.Pos, Len: s.Len})
 	}
 	out.Bytes, out.Release = chunk.Bytes, chunk.Release
+	out.Partial = chunk.Partial
 	if req.Committed && chunk.Bytes > 0 {
-		for _, t := range l.AbortedTxns(from, to) {
+		for _, t := range l.AbortedTxns(from, chunk.NextOffset) {
 			out.Aborted = append(out.Aborted, api.AbortedTxn{ProducerID: t.ProducerID, FirstOffset: t.FirstOffset})
 		}
 	}

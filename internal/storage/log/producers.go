@@ -136,7 +136,7 @@ func (l *Log) below(o types.Offset, bytes int64) (types.Offset, error) {
 			bytes -= end
 			continue
 		}
-		pos, err := p.floorByPos(max(0, end-bytes))
+		pos, _, err := p.floorByPos(max(0, end-bytes))
 		if err != nil {
 			return s.base, err
 		}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sort"
 
 	"tidemark/internal/core/types"
 	"tidemark/internal/storage/batch"
@@ -128,15 +129,20 @@ func (p *pin) read(from, to types.Offset, lim ReadLimit) (Chunk, error) {
 		c.stop = true // the batch that holds `from` reaches beyond the limit
 		return c, nil
 	}
+	next := min(to, p.next)
+	available := end
 	if end-begin > int64(lim.MaxBytes) {
-		if end, err = p.boundedEnd(begin, end, lim, int64(first.Size())); err != nil {
+		end, next, err = p.boundedEnd(begin, end, lim, &first)
+		if err != nil {
 			return c, err
 		}
 	}
+	c.Partial = end < available || p.next < to
 	if end == begin {
 		c.stop = true
 		return c, nil
 	}
+	c.NextOffset = next
 	c.FirstOffset, c.Bytes = first.BaseOffset, int(end-begin)
 	c.Slices = []Slice{{File: f, Pos: begin, Len: end - begin}}
 	return c, nil
@@ -170,24 +176,26 @@ func (p *pin) locate(o types.Offset, begin int64) (h batch.Header, at int64, ok 
 	return h, at, ok, err
 }
 
-// boundedEnd cuts [begin, end) to lim.MaxBytes at a batch boundary.
-func (p *pin) boundedEnd(begin, end int64, lim ReadLimit, first int64) (int64, error) {
+// boundedEnd shortens [begin, end) to the whole batches that fit in lim.MaxBytes. It also returns an
+// offset above those batches. first is the batch at begin.
+func (p *pin) boundedEnd(begin, end int64, lim ReadLimit, first *batch.Header) (int64, types.Offset, error) {
 	limit := begin + int64(max(lim.MaxBytes, 0))
-	if begin+first > limit {
+	if firstEnd := begin + int64(first.Size()); firstEnd > limit {
 		if lim.MinOne {
-			return begin + first, nil
+			return firstEnd, first.NextOffset(), nil
 		}
-		return begin, nil
+		return begin, first.BaseOffset, nil
 	}
 	f, err := p.file()
 	if err != nil {
-		return 0, err
+		return 0, 0, err
 	}
-	pos, err := p.floorByPos(limit)
+	pos, indexed, err := p.floorByPos(limit)
 	if err != nil {
-		return 0, err
+		return 0, 0, err
 	}
-	return boundary(f, max(pos, begin), limit, end)
+	end, next, err := boundary(f, max(pos, begin), limit, end)
+	return end, max(next, indexed), err // a base offset has no checksum, so the index confirms it
 }
 
 // Release gives the chunk's files back; it may be called on an empty chunk and
@@ -229,8 +237,9 @@ func (l *Log) AbortedTxns(from, to types.Offset) []AbortedTxn {
 
 func (l *Log) abortedLocked(from, to types.Offset) (out []AbortedTxn) {
 	for _, s := range l.segs[l.segmentAt(from):] {
-		for _, a := range s.aborted {
-			if a.LastOffset >= from && a.FirstOffset < to {
+		first := sort.Search(len(s.aborted), func(i int) bool { return s.aborted[i].LastOffset >= from })
+		for _, a := range s.aborted[first:] {
+			if a.FirstOffset < to {
 				out = append(out, AbortedTxn{a.ProducerID, a.FirstOffset})
 			}
 			if a.LastStable >= to {

@@ -153,18 +153,17 @@ func find(f vfs.File, pos, end int64, o types.Offset) (h batch.Header, at int64,
 	return batch.Header{}, end, false, w.err
 }
 
-// boundary walks from pos to the last batch boundary at or below limit, and
-// gives pos itself if the first batch is larger.
-func boundary(f vfs.File, pos, limit, end int64) (int64, error) {
-	if limit >= end {
-		return end, nil
-	}
+// boundary walks from pos to the last batch boundary at or below limit, which is pos itself if the
+// first batch is larger. It also returns an offset above all batches before that boundary.
+func boundary(f vfs.File, pos, limit, end int64) (int64, types.Offset, error) {
 	w := seek(f, pos, end)
 	defer w.done()
+	var next types.Offset
 	for w.next() {
 		if w.pos > limit {
-			return w.at, nil
+			return w.at, max(next, w.h.BaseOffset), nil
 		}
+		next = max(next, w.h.NextOffset())
 	}
-	return w.pos, w.err
+	return w.pos, next, w.err
 }

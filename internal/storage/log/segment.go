@@ -238,10 +238,10 @@ func (p *pin) floor(o types.Offset) (int64, error) {
 	return int64(e.pos), err
 }
 
-// floorByPos gives the beginning of a batch at or before the position.
-func (p *pin) floorByPos(pos int64) (int64, error) {
+// floorByPos returns the beginning of a batch at or before the position, and its offset in the index.
+func (p *pin) floorByPos(pos int64) (int64, types.Offset, error) {
 	e, _, err := p.entries.search(p.seg, func(_ int64, e indexEntry) bool { return int64(e.pos) <= pos })
-	return int64(e.pos), err
+	return int64(e.pos), p.seg.base + types.Offset(e.rel), err
 }
 
 // floorTime gives an offset at or before the first record at or after ts.

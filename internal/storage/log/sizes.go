@@ -42,7 +42,7 @@ func (l *Log) OffsetAtSize(bytes int64) (types.Offset, error) {
 	p.seg.acquire()
 	l.mu.Unlock()
 	defer p.seg.release()
-	pos, err := p.floorByPos(p.size - bytes)
+	pos, _, err := p.floorByPos(p.size - bytes)
 	base := p.seg.base
 	if err == nil && pos > 0 {
 		base, err = p.baseAt(pos)

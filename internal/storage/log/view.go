@@ -47,8 +47,12 @@ type Chunk struct {
 	Bytes  int
 	// FirstOffset is the base offset of the first batch; the asked offset if empty.
 	FirstOffset types.Offset
-	held        *segment
-	stop        bool // no later segment can add to it
+	// NextOffset lies above the chunk's records, and not beyond the next batch. It is zero if the chunk is empty.
+	NextOffset types.Offset
+	// Partial reports that the byte limit or the end of a segment ended the chunk before ReadLimit.To.
+	Partial bool
+	held    *segment
+	stop    bool // no later segment can add to it
 }
 
 // Appended tells what an append did.
