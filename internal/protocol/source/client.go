@@ -74,8 +74,10 @@ const (
 	purposeUsers
 	purposeShareOffsets
 	purposeSingleFetches
+	purposeMarkers
 	purposePeerVerbs
-	purposeFetches = purposePeerVerbs + peerVerbConnections
+	purposeEnlistments = purposePeerVerbs + peerVerbConnections
+	purposeFetches     = purposeEnlistments + enlistmentConnections
 )
 
 type linkKey struct {

@@ -15,16 +15,6 @@ const shareStateConnections = 4
 
 // ShareState sends a share group's delivery state to its coordinator in this cluster.
 func (c *Client) ShareState(ctx context.Context, broker types.BrokerID, req *wire.ShareStateRequest) (*wire.ShareStateResponse, error) {
-	if c.over != nil {
-		return askBroker[*wire.ShareStateResponse](ctx, c, broker, req)
-	}
-	cn, err := c.brokerConn(ctx, broker, -1-purpose(crc32.ChecksumIEEE([]byte(req.Group))%shareStateConnections))
-	if err != nil {
-		return nil, err
-	}
-	resp, err := cn.ask(ctx, req)
-	if err != nil {
-		return nil, err
-	}
-	return resp.(*wire.ShareStateResponse), nil
+	use := -1 - purpose(crc32.ChecksumIEEE([]byte(req.Group))%shareStateConnections)
+	return askBroker[*wire.ShareStateResponse](ctx, c, broker, use, req)
 }

@@ -2,6 +2,7 @@ package source
 
 import (
 	"context"
+	"hash/crc32"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -34,7 +35,7 @@ func (c *Client) WriteTxnMarkers(ctx context.Context, broker types.BrokerID, mar
 		}
 		req.Markers = append(req.Markers, to)
 	}
-	resp, err := askBroker[*kmsg.WriteTxnMarkersResponse](ctx, c, broker, req)
+	resp, err := askBroker[*kmsg.WriteTxnMarkersResponse](ctx, c, broker, purposeMarkers, req)
 	if err != nil {
 		return nil, err
 	}
@@ -73,7 +74,8 @@ func (c *Client) AddPartitionsToTxn(ctx context.Context, broker types.BrokerID, 
 		txn.Topics = append(txn.Topics, topic)
 	}
 	req.Transactions = append(req.Transactions, txn)
-	resp, err := askBroker[*kmsg.AddPartitionsToTxnResponse](ctx, c, broker, req)
+	use := purposeEnlistments + purpose(crc32.ChecksumIEEE([]byte(m.ID))%enlistmentConnections)
+	resp, err := askBroker[*kmsg.AddPartitionsToTxnResponse](ctx, c, broker, use, req)
 	if err != nil {
 		return 0, err
 	}
@@ -90,7 +92,13 @@ func (c *Client) AddPartitionsToTxn(ctx context.Context, broker types.BrokerID, 
 	return 0, &Error{Kind: ErrAnswer, Op: "AddPartitionsToTxn", Sentence: "the response lists no partition"}
 }
 
-func askBroker[R kmsg.Response](ctx context.Context, c *Client, broker types.BrokerID, req kmsg.Request) (R, error) {
+// enlistmentConnections is how many connections to a broker carry AddPartitionsToTxn. A broker handles
+// a connection's requests in turn, and each of these waits for replication.
+const enlistmentConnections = 8
+
+func askBroker[R kmsg.Response](
+	ctx context.Context, c *Client, broker types.BrokerID, use purpose, req kmsg.Request,
+) (R, error) {
 	var none R
 	if c.over != nil {
 		req.SetVersion(apiOf(req.Key()).max)
@@ -100,7 +108,14 @@ func askBroker[R kmsg.Response](ctx context.Context, c *Client, broker types.Bro
 		}
 		return kr.(R), nil
 	}
-	kr, _, err := c.askAt(ctx, broker, req)
+	cn, err := c.brokerConn(ctx, broker, use)
+	if err != nil { // the broker may be at its connection limit
+		cn, err = c.brokerConn(ctx, broker, purposeRequests)
+	}
+	if err != nil {
+		return none, err
+	}
+	kr, err := cn.ask(ctx, req)
 	if err != nil {
 		return none, err
 	}
