@@ -37,6 +37,7 @@ func newNetCollector(b *Broker) prometheus.Collector {
 			Open: s.Open.Load(), Accepted: s.Accepted.Load(), Refused: s.Refused.Load(),
 			Requests: s.Requests.Load(), BytesIn: s.BytesIn.Load(), BytesOut: s.BytesOut.Load(),
 			Faulty: s.Faulty.Load(), Idle: s.Idle.Load(), Stalled: s.Stalled.Load(), Panics: s.Panics.Load(), Wait: s.MemoryWaits.Load(),
+			ResponsesLimited: s.ResponsesLimited.Load(),
 		}
 	})
 }

@@ -80,7 +80,7 @@ func (b *Broker) startServices(ctx context.Context) error {
 func (b *Broker) newHandler(handovers *handover.Service, waiting func(meta.PartitionID) func()) clients.Server {
 	holdBytes := int64(16 << 20)
 	if limit := b.cfg.QueuedMaxRequestBytes; limit >= 0 {
-		holdBytes = limit / 16 // a waiting request also keeps those that follow it on its connection in memory
+		holdBytes = limit / 16 // the rest is for writes to other partitions
 	}
 	redirects := redirect.New(redirect.Deps{Config: b.cfg.Route, Image: b.Image, Now: b.opts.Now, HoldBytes: holdBytes, Waiting: waiting})
 	deps := b.apiDeps()

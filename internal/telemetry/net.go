@@ -7,6 +7,7 @@ type NetStat struct {
 	Open, Accepted, Refused             int64
 	Requests, BytesIn, BytesOut         int64
 	Faulty, Idle, Stalled, Panics, Wait int64
+	ResponsesLimited                    int64
 }
 
 // netCollector turns a NetStat into metrics at scrape time.
@@ -39,6 +40,9 @@ func NewNetCollector(read func() NetStat) prometheus.Collector {
 	add(prometheus.CounterValue, "malformed_total", "Connections closed for a malformed request.", func(s *NetStat) int64 { return s.Faulty })
 	add(prometheus.CounterValue, "handler_panics_total", "Panics of request handlers, each a bug.", func(s *NetStat) int64 { return s.Panics })
 	add(prometheus.CounterValue, "memorypool_waits_total", "Requests that waited for request memory.", func(s *NetStat) int64 { return s.Wait })
+	add(prometheus.CounterValue, "responses_limited_total",
+		"Responses sent through a small buffer because unread responses had used up their memory.",
+		func(s *NetStat) int64 { return s.ResponsesLimited })
 	return c
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -38,6 +39,11 @@ import (
 //     hints (KIP-951). 11, 12: transactions (KIP-890). 13: topic ids (KIP-516).
 func (c *Call) produce(in *kmsg.ProduceRequest) (kmsg.Response, error) {
 	jobs := produceJobs(in)
+	body := &produceBody{conn: c.Req.Conn}
+	body.users.Store(int32(len(jobs)))
+	for i := range jobs {
+		jobs[i].body = body
+	}
 	c.appendAll(in, jobs)
 	if in.Acks == 0 {
 		for i := range jobs {
@@ -55,6 +61,8 @@ type produceJob struct {
 	ref   topicRef
 	index int32
 	raw   []byte
+	// body holds raw. Both are nil once the batch is appended or rejected.
+	body *produceBody
 
 	id  types.TopicID // zero if the topic isn't known
 	res AppendResult
@@ -64,6 +72,25 @@ type produceJob struct {
 	// guard is what was learned of the batch's transaction.
 	guard      TxnGuard
 	enlistment enlistment
+}
+
+// produceBody counts the jobs that still need a request's bytes, so that a wait for replicas holds no memory.
+type produceBody struct {
+	conn  *wire.Conn
+	users atomic.Int32
+}
+
+// releaseBatch gives up the job's bytes. It may be called more than once.
+func (j *produceJob) releaseBatch() {
+	body := j.body
+	if body == nil {
+		return
+	}
+	j.raw, j.body = nil, nil
+	left := body.users.Add(-1)
+	if left == 0 && body.conn != nil && body.conn.ReleaseBody != nil {
+		body.conn.ReleaseBody()
+	}
 }
 
 func produceJobs(in *kmsg.ProduceRequest) []produceJob {
@@ -77,6 +104,7 @@ func produceJobs(in *kmsg.ProduceRequest) []produceJob {
 		ref := topicRef{name: t.Topic, id: t.TopicID, useID: in.Version >= 13}
 		for j := range t.Partitions {
 			jobs = append(jobs, produceJob{hint: noHint, ref: ref, index: t.Partitions[j].Partition, raw: t.Partitions[j].Records})
+			t.Partitions[j].Records = nil // only the job keeps the body reachable
 		}
 	}
 	return jobs
@@ -147,6 +175,7 @@ func (c *Call) appendOne(in *kmsg.ProduceRequest, j *produceJob) {
 		j.res, err = p.Append(ctx, j.raw, AppendRequest{
 			Acks: in.Acks, Timeout: time.Duration(in.TimeoutMillis) * time.Millisecond,
 			LeaderEpoch: types.NoLeaderEpoch, RequestVersion: in.Version, Guard: j.guard, Connection: c.Req.Remote,
+			Appended: j.releaseBatch,
 		})
 	}
 	if j.err = err; err != nil {
@@ -156,7 +185,7 @@ func (c *Call) appendOne(in *kmsg.ProduceRequest, j *produceJob) {
 		return
 	}
 	if c.Metrics != nil {
-		c.Metrics.Produced(p.Name().Topic, len(j.raw), int(h.RecordsCount))
+		c.Metrics.Produced(p.Name().Topic, h.Size(), int(h.RecordsCount))
 	}
 }
 

@@ -254,6 +254,8 @@ type AppendRequest struct {
 	RequestVersion int16
 	// Connection is the client's address; nil for coordinators.
 	Connection fmt.Stringer
+	// Appended, if set, is called before the wait for replicas. The batch's bytes are not used afterwards.
+	Appended func()
 }
 
 // AppendResult is what a Produce answer says about a partition.

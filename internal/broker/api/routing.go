@@ -29,14 +29,20 @@ func (c *Call) renewed() *Call {
 
 // appendOrWait is appendOne that waits out a short fence or a promotion.
 func (c *Call) appendOrWait(in *kmsg.ProduceRequest, j *produceJob) {
-	if c.appendOne(in, j); j.err != nil && c.Routing != nil && CodeOf(j.err) == wire.ErrPolicyViolation {
+	defer j.releaseBatch()
+	c.appendOne(in, j)
+	if j.err != nil && c.Routing != nil && CodeOf(j.err) == wire.ErrPolicyViolation {
 		c.holdAppend(in, j)
 	}
 }
 
 func (c *Call) holdAppend(in *kmsg.ProduceRequest, j *produceJob) {
 	retry := func() bool {
-		*j = produceJob{hint: noHint, ref: j.ref, index: j.index, raw: j.raw}
+		if j.body == nil { // it failed after its append, so only the client can send it again
+			j.err = errPaused
+			return true
+		}
+		*j = produceJob{hint: noHint, ref: j.ref, index: j.index, raw: j.raw, body: j.body}
 		c.renewed().appendOne(in, j)
 		return CodeOf(j.err) != wire.ErrPolicyViolation
 	}

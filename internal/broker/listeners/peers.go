@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"tidemark/internal/config"
 	"tidemark/internal/protocol/auth"
@@ -44,6 +45,11 @@ func PeerClient(c *config.Broker) (*source.Config, error) {
 		cfg.TLS.AlwaysPresent = true
 	}
 	return cfg, nil
+}
+
+// IsPeer reports whether a client id is one that PeerClient sets.
+func IsPeer(clientID string) bool {
+	return strings.HasPrefix(clientID, "broker-") && strings.HasSuffix(clientID, "-follower")
 }
 
 func peerMechanism(c *config.Broker, listener string) string {

@@ -68,6 +68,9 @@ func (p *Partition) appendChecked(
 	if !op.pending {
 		return p.appendResult(op)
 	}
+	if req.Appended != nil {
+		req.Appended()
+	}
 	settled, err := p.shard.wait(ctx, req.Timeout, op.reply)
 	switch {
 	case err != nil:

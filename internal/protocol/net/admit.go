@@ -25,6 +25,8 @@ type Stats struct {
 	Panics atomic.Int64
 	// MemoryWaits counts requests that waited for room in the memory budget.
 	MemoryWaits atomic.Int64
+	// ResponsesLimited counts responses that found no room in the memory for responses.
+	ResponsesLimited atomic.Int64
 }
 
 // admit counts c in, or says false if a limit is reached or the server stops.

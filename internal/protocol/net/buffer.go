@@ -8,8 +8,8 @@ import (
 )
 
 // frameBuffer is the memory of one frame. Produce frames come from pools by
-// power of two, as their bytes are in the log, or refused, once the answer is
-// written. All others are fresh: group members' metadata outlive their request.
+// power of two, as their bytes are in the log, or refused, once the request is
+// handled. All others are fresh: group members' metadata outlive their request.
 type frameBuffer struct {
 	bytes []byte
 	class int // index into framePools; -1 if not pooled

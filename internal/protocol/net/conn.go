@@ -14,8 +14,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"golang.org/x/sync/semaphore"
-
 	"tidemark/internal/protocol/wire"
 )
 
@@ -30,6 +28,8 @@ type conn struct {
 	ip     string
 	name   string // of the listener
 	tls    *tls.Conn
+	// handshakes has a token for each of the listener's TLS handshakes that is using a processor.
+	handshakes chan struct{}
 	// owner names the owner of a certificate; login is nil without SASL (login.go).
 	owner     func(*x509.Certificate) string
 	principal string
@@ -37,15 +37,28 @@ type conn struct {
 	in        *bufio.Reader
 	out       writer
 
+	// ctx ends with the connection.
 	ctx    context.Context
 	cancel context.CancelFunc
+	// polling also ends as soon as the client has left.
+	polling     context.Context
+	stopPolling context.CancelFunc
+	// reading also ends when the connection drains.
+	reading     context.Context
+	stopReading context.CancelFunc
+
+	// fromPeer belongs to the reader. It is set if the last request came from another broker.
+	fromPeer bool
+	// handling is the request that the handler has.
+	handling *received
 	// queue holds received requests; closed by the reader.
-	queue chan received
+	queue chan *received
 	// busy counts requests that are received and not yet answered.
 	busy atomic.Int32
 	// active is when the last request came or was answered, in ns since the server's clock began.
 	active atomic.Int64
-	mute   mute
+	// released wakes the reader when busy has fallen.
+	released chan struct{}
 	// closing is set before the worker becomes idle after a request that ends the connection.
 	closing atomic.Bool
 	// draining is set once no more requests are read.
@@ -57,8 +70,8 @@ type conn struct {
 type received struct {
 	req    *wire.Request
 	frame  *frameBuffer
-	memory int64
-	budget *semaphore.Weighted // that memory is a part of
+	budget *budget
+	charge charge
 	// isStep: it came before the log-in was done; the reader waits for its answer.
 	isStep bool
 }
@@ -75,9 +88,9 @@ const smallRecordBytes = 1 << 10
 // ends it. Java's (4.4) may forget an end that it meets in the same round as the answer.
 const lastWait = time.Second
 
-func newConn(s *Server, nc net.Conn, l Listener) *conn {
+func newConn(s *Server, nc net.Conn, l Listener, handshakes chan struct{}) *conn {
 	c := &conn{server: s, nc: nc, ip: ipOf(nc.RemoteAddr()), name: l.Name, owner: l.PrincipalOf,
-		principal: anonymous, queue: make(chan received, s.opts.Pipeline)}
+		principal: anonymous, handshakes: handshakes, queue: make(chan *received, s.opts.Pipeline)}
 	c.origin = origin{c.ip, l.Exempt}
 	if l.Login != nil {
 		c.login = newLoginGate(l.Login(l.TLS != nil))
@@ -89,9 +102,12 @@ func newConn(s *Server, nc net.Conn, l Listener) *conn {
 	c.in = bufio.NewReaderSize(c.nc, 8<<10)
 	c.out = newWriter(c.nc, s.opts.StallTimeout)
 	c.ctx, c.cancel = context.WithCancel(s.ctx)
-	c.mute.init(c.ctx)
+	c.polling, c.stopPolling = context.WithCancel(c.ctx)
+	c.reading, c.stopReading = context.WithCancel(c.polling)
+	c.released = make(chan struct{}, 1)
 	c.active.Store(now())
 	c.shared.Retire = c.drain
+	c.shared.ReleaseBody = func() { c.handling.releaseMemory() }
 	return c
 }
 
@@ -103,7 +119,8 @@ func now() int64 { return int64(time.Since(began)) }
 func (c *conn) drain() {
 	c.draining.Store(true)
 	_ = c.nc.SetReadDeadline(time.Unix(1, 0))
-	c.mute.end()
+	_ = c.nc.SetWriteDeadline(time.Now().Add(c.server.opts.StallTimeout))
+	c.stopReading()
 }
 
 func (c *conn) isDraining() bool { return c.draining.Load() || c.server.draining.Load() }
@@ -124,9 +141,8 @@ func (c *conn) serve() {
 	go func() {
 		defer close(ended)
 		err := c.read()
-		// A client that is gone waits for nothing: end its long polls.
 		if err != nil && !c.isDraining() {
-			c.cancel()
+			c.clientLeft()
 		}
 		read <- err
 		close(c.queue)
@@ -149,13 +165,24 @@ func (c *conn) serve() {
 	c.note(errors.Join(err, <-read))
 }
 
+// leftTimeout is how long the requests of a client that has closed its connection may still take.
+const leftTimeout = 5 * time.Second
+
+// clientLeft ends the connection's long polls. Its other requests still take effect, because a client
+// may commit offsets and close without waiting.
+func (c *conn) clientLeft() {
+	c.stopPolling()
+	limit := time.AfterFunc(leftTimeout, c.cancel)
+	context.AfterFunc(c.ctx, func() { limit.Stop() })
+}
+
 func (c *conn) handshake() bool {
 	if c.tls == nil {
 		return true
 	}
 	ctx, cancel := context.WithTimeout(c.ctx, c.server.opts.StallTimeout)
 	defer cancel()
-	if err := c.tls.HandshakeContext(ctx); err != nil {
+	if err := c.pacedHandshake(ctx); err != nil {
 		if ctx.Err() == nil && !c.nc.(batchingTLS).socket.received {
 			return false // a load balancer's health check connects and closes
 		}
@@ -191,7 +218,6 @@ func (c *conn) note(err error) {
 // read receives requests until the connection ends or the server drains.
 func (c *conn) read() error {
 	for !c.isDraining() {
-		c.awaitUnmuted()
 		r, err := c.receive()
 		if err != nil {
 			return err
@@ -224,45 +250,38 @@ func (c *conn) read() error {
 	return nil
 }
 
-// receive reads one frame. Memory for it is taken only after its size was
-// judged and the budget has room.
-func (c *conn) receive() (received, error) {
+// receive reads one request. It takes memory only after it has checked the frame's size.
+func (c *conn) receive() (*received, error) {
 	s := c.server
 	head, err := c.prefix()
 	if err != nil {
-		return received{}, err
+		return nil, err
 	}
 	isStep := c.login.isPending()
 	p, err := wire.ParsePrefix(head, c.login.limits(s.limits, isStep))
 	if err == nil && isStep {
 		err = c.login.admit(p)
 	}
+	if err == nil && p.Cost() > readAheadBytes {
+		err = c.awaitIdle()
+	}
 	if err != nil {
-		return received{}, err
+		return nil, err
 	}
-	r := received{memory: min(p.Cost(), s.opts.MemoryBytes), budget: s.memory, isStep: isStep}
-	if p.IsAwaited() {
-		r.budget = s.awaited
-	}
-	if !r.budget.TryAcquire(r.memory) {
-		s.stats.MemoryWaits.Add(1)
-		if err := r.budget.Acquire(c.ctx, r.memory); err != nil {
-			return received{}, err
-		}
-	}
-	r.frame = newFrameBuffer(p)
-	if err := c.fill(r.frame.bytes); err != nil {
-		c.releaseMemory(r)
-		return received{}, err
+	r := &received{budget: s.budgets.of(p, c.fromPeer), isStep: isStep}
+	if err := c.receiveFrame(p, r); err != nil {
+		r.releaseMemory()
+		return nil, err
 	}
 	r.req, err = wire.ParseRequest(r.frame.bytes)
 	if err != nil && !(errors.Is(err, wire.ErrUnknownVersion) && r.req.Key == wire.KeyApiVersions) {
 		if errors.Is(err, wire.ErrUnknownVersion) {
 			s.opts.Audit.VersionRejected(c.name, c.ip, r.req.ClientID, err)
 		}
-		c.releaseMemory(r)
-		return received{}, err
+		r.releaseMemory()
+		return nil, err
 	}
+	c.fromPeer = s.opts.IsPeer != nil && s.opts.IsPeer(r.req.ClientID)
 	c.describe(r.req)
 	c.active.Store(now())
 	s.stats.Requests.Add(1)
@@ -326,12 +345,9 @@ func (c *conn) readBy(wait time.Duration) error {
 	return nil
 }
 
-// fill skips a frame's size field and reads the frame into b. It fails if nothing arrives
+// fill reads the rest of a frame into b. It fails if nothing arrives
 // within the stall timeout.
 func (c *conn) fill(b []byte) error {
-	if _, err := c.in.Discard(4); err != nil {
-		return err
-	}
 	secure, isTLS := c.nc.(batchingTLS)
 	if isTLS {
 		if c.in.Buffered() < min(len(b), smallRecordBytes) {
@@ -378,13 +394,13 @@ func (c *conn) work() error {
 	return nil
 }
 
-func (c *conn) answer(r received) error {
-	resp, err := c.handle(r.req)
+func (c *conn) answer(r *received) error {
+	resp, err := c.handle(r)
 	if err != nil || resp == nil {
 		return err
 	}
 	defer resp.Done()
-	if err := c.out.write(resp); err != nil {
+	if err := c.respond(r, resp); err != nil {
 		return fmt.Errorf("write %s response: %w", r.req.Key, err)
 	}
 	c.server.stats.BytesOut.Add(resp.Size())
@@ -395,7 +411,8 @@ func (c *conn) answer(r received) error {
 }
 
 // handle calls the handler; its panic costs this connection, not the process.
-func (c *conn) handle(req *wire.Request) (resp *wire.Response, err error) {
+func (c *conn) handle(r *received) (resp *wire.Response, err error) {
+	req := r.req
 	defer func() {
 		if p := recover(); p != nil {
 			c.server.stats.Panics.Add(1)
@@ -407,16 +424,24 @@ func (c *conn) handle(req *wire.Request) (resp *wire.Response, err error) {
 	if err := c.login.mayHandle(req.Key); err != nil {
 		return nil, err
 	}
-	return c.handleWithinBudget(req)
+	c.handling = r
+	if isRebalance(req.Key) {
+		// It can wait for minutes, for other members' requests. Its bytes become the group's state.
+		r.charge.release()
+	}
+	ctx := c.ctx
+	if isFetch(req.Key) || isRebalance(req.Key) {
+		ctx = c.polling
+	}
+	return c.handleWithinBudget(ctx, req, r.budget)
 }
 
-func (c *conn) release(r received) {
-	c.releaseMemory(r)
+func (c *conn) release(r *received) {
+	r.releaseMemory()
 	c.active.Store(now())
 	c.busy.Add(-1)
-}
-
-func (c *conn) releaseMemory(r received) {
-	r.frame.free()
-	r.budget.Release(r.memory)
+	select {
+	case c.released <- struct{}{}:
+	default:
+	}
 }

@@ -11,7 +11,7 @@ import (
 type Handler interface {
 	// Handle answers req. A nil response means that the request gets no
 	// answer; an error closes the connection, and so does an answer that ends it. ctx ends when the connection
-	// does, or the server stops. req and what it refers to are valid until the
-	// answer is written.
+	// does, or the server stops. req and what it refers to are valid until Handle
+	// returns or calls ReleaseBody.
 	Handle(ctx context.Context, req *wire.Request) (*wire.Response, error)
 }

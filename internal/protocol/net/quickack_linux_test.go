@@ -22,7 +22,7 @@ func TestRequestInSmallTLSRecordsIsAcknowledgedAtOnce(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := newConn(s, socket, Listener{TLS: &tls.Config{Certificates: []tls.Certificate{cert}}})
+	c := newConn(s, socket, Listener{TLS: &tls.Config{Certificates: []tls.Certificate{cert}}}, make(chan struct{}, 1))
 	defer c.abort()
 	go client.Handshake()
 	raw, err := socket.SyscallConn()

@@ -23,6 +23,9 @@ func (c *conn) rawLogin() error {
 		if size > loginFrameBytes {
 			return fmt.Errorf("%w: a message of %d bytes", errLogin, size)
 		}
+		if _, err := c.in.Discard(4); err != nil {
+			return err
+		}
 		message := make([]byte, size)
 		if err := c.fill(message); err != nil {
 			return err

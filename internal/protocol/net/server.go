@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -31,10 +32,11 @@ type Options struct {
 	MaxFrameBytes int32
 	// MaxControlBytes is the largest request of any other kind; default 16 MiB.
 	MaxControlBytes int32
-	// MemoryBytes bounds what the requests being received or handled take
-	// together; default 512 MiB. A request larger than the bound takes all of it.
-	// Those that others wait for (wire.Prefix.IsAwaited) have as much of their own.
+	// MemoryBytes is queued.max.request.bytes, the size of each class's budget; default 512 MiB.
+	// A larger request takes all of it. Responses that are being written may take half as much.
 	MemoryBytes int64
+	// IsPeer recognizes the client ids of the cluster's brokers. It only selects a budget, and may be nil.
+	IsPeer func(clientID string) bool
 	// MaxConns is max.connections; default 10,000.
 	MaxConns int
 	// MaxConnsPerIP is max.connections.per.ip; default MaxConns.
@@ -42,10 +44,10 @@ type Options struct {
 	// IdleTimeout is connections.max.idle.ms: a connection without a request
 	// for so long is closed; default 10 minutes.
 	IdleTimeout time.Duration
-	// StallTimeout closes a connection whose begun frame, TLS handshake or
-	// answer makes no progress for so long; default 30 s.
+	// StallTimeout closes a connection whose begun frame or TLS handshake makes no progress
+	// for so long; default 30 s. For responses, see conn.respond.
 	StallTimeout time.Duration
-	// Pipeline is how many requests of one connection are read ahead of the
+	// Pipeline is how many small requests of one connection are read ahead of the
 	// one being handled; default 4.
 	Pipeline int
 	// Bind opens a listener; the default is a TCP socket.
@@ -95,11 +97,12 @@ type Listener struct {
 type Server struct {
 	opts   Options
 	limits wire.Limits
-	memory *semaphore.Weighted
-	// awaited is the memory of requests that others wait for while they hold theirs.
-	awaited *semaphore.Weighted
-	entries *entryBudget
-	stats   Stats
+	stats  Stats
+
+	budgets   budgets
+	responses *semaphore.Weighted
+
+	entriesWarning, responseWarning rarely
 
 	ctx      context.Context // ends when connections must
 	cancel   context.CancelFunc
@@ -124,15 +127,14 @@ func NewServer(o Options) *Server {
 	o.setDefaults()
 	ctx, cancel := context.WithCancel(context.Background())
 	return &Server{
-		opts:    o,
-		limits:  wire.Limits{Frame: o.MaxFrameBytes, Control: o.MaxControlBytes},
-		memory:  semaphore.NewWeighted(o.MemoryBytes),
-		awaited: semaphore.NewWeighted(o.MemoryBytes),
-		entries: newEntryBudget(),
-		ctx:     ctx,
-		cancel:  cancel,
-		conns:   make(map[*conn]struct{}),
-		perIP:   make(map[origin]int),
+		opts:      o,
+		limits:    wire.Limits{Frame: o.MaxFrameBytes, Control: o.MaxControlBytes},
+		budgets:   newBudgets(o.MemoryBytes),
+		responses: semaphore.NewWeighted(o.MemoryBytes / 2),
+		ctx:       ctx,
+		cancel:    cancel,
+		conns:     make(map[*conn]struct{}),
+		perIP:     make(map[origin]int),
 	}
 }
 
@@ -166,6 +168,7 @@ func (s *Server) Stats() *Stats { return &s.stats }
 
 func (s *Server) accept(ln net.Listener, l Listener) {
 	var pause time.Duration
+	handshakes := make(chan struct{}, max(1, runtime.GOMAXPROCS(0)/2))
 	for {
 		nc, err := ln.Accept()
 		if errors.Is(err, net.ErrClosed) {
@@ -184,7 +187,7 @@ func (s *Server) accept(ln net.Listener, l Listener) {
 		if !takeDescriptor(vfs.KafkaSockets, nc, s.opts.Logger) {
 			continue
 		}
-		c := newConn(s, nc, l)
+		c := newConn(s, nc, l, handshakes)
 		if !s.admit(c) {
 			_ = nc.Close() // refused: nothing was sent yet
 			vfs.KafkaSockets.Release()

@@ -316,7 +316,7 @@ func TestMemoryBudget(t *testing.T) {
 	send(t, big, b[100:1<<20])
 	send(t, big, b[1<<20:])
 	await.True(t, "the large request to be received", func() bool { return s.Stats().Requests.Load() == 1 })
-	send(t, small, heartbeat(2))
+	send(t, small, frame(wire.KeyProduce, 3, 2, make([]byte, 100<<10)))
 	await.True(t, "the small request to wait", func() bool { return s.Stats().MemoryWaits.Load() == 1 })
 	close(release)
 	wantAnswer(t, big, 1)
@@ -383,7 +383,7 @@ func TestContextEndsWithTheConnection(t *testing.T) {
 		return nil, ctx.Err()
 	})}, Listener{})
 	c := dial(t, addr)
-	send(t, c, heartbeat(1))
+	send(t, c, frame(wire.KeyFetch, 4, 1, nil))
 	<-entered
 	_ = c.Close()
 	<-ended

@@ -58,7 +58,7 @@ func TestGatheringNeverWaitsBeyondTheRequest(t *testing.T) {
 	defer near.Close()
 	ends := [2]*scriptedSocket{{Conn: near, stream: stream}, {Conn: far, stream: stream, segment: func() int { return 1 + r.IntN(600) }}}
 	client := tls.Client(ends[0], &tls.Config{RootCAs: pool, ServerName: "localhost"})
-	c := newConn(s, ends[1], Listener{TLS: &tls.Config{Certificates: []tls.Certificate{cert}, SessionTicketsDisabled: true}})
+	c := newConn(s, ends[1], Listener{TLS: &tls.Config{Certificates: []tls.Certificate{cert}, SessionTicketsDisabled: true}}, make(chan struct{}, 1))
 	defer c.abort()
 	var handshake sync.WaitGroup
 	handshake.Go(func() { _ = client.Handshake() })
@@ -84,7 +84,7 @@ func TestGatheringNeverWaitsBeyondTheRequest(t *testing.T) {
 		if err != nil || !bytes.Equal(got.frame.bytes, request[4:]) {
 			t.Fatalf("request %d is not what was sent: %v", round, err)
 		}
-		c.releaseMemory(got)
+		got.releaseMemory()
 		if len(request) < gatherFrom && waits > before {
 			t.Errorf("a request of %d bytes waited", len(request))
 		}

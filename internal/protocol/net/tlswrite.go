@@ -16,12 +16,14 @@ type batchingTLS struct {
 	*tls.Conn
 	socket *heldSocket
 	in     *gatheringSocket
+	paced  *pacedSocket
 }
 
 func newBatchingTLS(nc net.Conn, config *tls.Config) batchingTLS {
 	in := newGatheringSocket(nc)
-	socket := &heldSocket{Conn: in}
-	return batchingTLS{tls.Server(socket, config), socket, in}
+	paced := &pacedSocket{Conn: in}
+	socket := &heldSocket{Conn: paced}
+	return batchingTLS{tls.Server(socket, config), socket, in, paced}
 }
 
 func (c batchingTLS) Write(b []byte) (int, error) {

@@ -13,6 +13,8 @@ import (
 // writer puts answers on a socket. One goroutine uses it.
 type writer interface {
 	write(r *wire.Response) error
+	// limit sets how long the next writes may make no progress, and whether they copy through a small buffer.
+	limit(stall time.Duration, small bool)
 }
 
 // newWriter picks the way for nc: sendfile on plain TCP where the system has
@@ -31,12 +33,41 @@ func newWriter(nc net.Conn, stall time.Duration) writer {
 type copyWriter struct {
 	nc    net.Conn
 	stall time.Duration
+	small bool
 }
 
 // copyBufferSize is sixteen TLS records; larger ones gained nothing in BenchmarkWrite.
 const copyBufferSize = 256 << 10
 
-var copyBuffers = sync.Pool{New: func() any { return new([copyBufferSize]byte) }}
+// bufferPool holds buffers of one size.
+type bufferPool struct {
+	sync.Pool
+	size int
+}
+
+func newBufferPool(size int) *bufferPool {
+	return &bufferPool{size: size, Pool: sync.Pool{New: func() any {
+		b := make([]byte, 0, size)
+		return &b
+	}}}
+}
+
+var (
+	copyBuffers      = newBufferPool(copyBufferSize)
+	smallCopyBuffers = newBufferPool(tlsRecordBytes)
+)
+
+func (w *copyWriter) buffers() *bufferPool {
+	if w.small {
+		return smallCopyBuffers
+	}
+	return copyBuffers
+}
+
+func (w *copyWriter) limit(stall time.Duration, small bool) {
+	w.stall = stall
+	w.small = small
+}
 
 func (w *copyWriter) write(r *wire.Response) error { return w.writePieces(r.Pieces()) }
 
@@ -44,9 +75,9 @@ func (w *copyWriter) writePieces(pieces []wire.Piece) error {
 	if len(pieces) == 1 && pieces[0].File == nil {
 		return w.flush(pieces[0].Mem)
 	}
-	pooled := copyBuffers.Get().(*[copyBufferSize]byte)
-	defer copyBuffers.Put(pooled)
-	buf := pooled[:0]
+	pooled := w.buffers().Get().(*[]byte)
+	defer w.buffers().Put(pooled)
+	buf := *pooled
 	for _, p := range pieces {
 		for off := int64(0); off < p.Size(); {
 			if len(buf) == cap(buf) {
@@ -84,7 +115,7 @@ func appendPiece(buf *[]byte, p wire.Piece, off int64) (int64, error) {
 // flush writes b in parts, each within the stall time.
 func (w *copyWriter) flush(b []byte) error {
 	for len(b) > 0 {
-		part := b[:min(len(b), copyBufferSize)]
+		part := b[:min(len(b), w.buffers().size)]
 		if err := w.nc.SetWriteDeadline(time.Now().Add(w.stall)); err != nil {
 			return err
 		}

@@ -1,6 +1,7 @@
 package net
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -27,9 +28,7 @@ type sendfileWriter struct {
 	// The step that RawConn.Write runs; kept here so that a write allocates nothing.
 	mem    []byte
 	flags  int
-	in     int
-	off    int64
-	left   int64
+	rest   wire.Piece
 	err    error
 	send   func(fd uintptr) bool
 	splice func(fd uintptr) bool
@@ -94,18 +93,22 @@ func (w *sendfileWriter) writeMem(b []byte, more bool) error {
 	return nil
 }
 
+func (w *sendfileWriter) limit(stall time.Duration, small bool) {
+	w.stall = stall
+	w.slow.limit(stall, small)
+}
+
+var errNoDescriptor = errors.New("the file has no descriptor")
+
 func (w *sendfileWriter) writeFile(p wire.Piece) error {
-	fd, ok := p.File.Fd()
-	if !ok {
-		return w.slow.writePieces([]wire.Piece{p})
-	}
-	if lender, ok := p.File.(interface{ ReleaseFd() }); ok {
-		defer lender.ReleaseFd()
-	}
-	w.in, w.off, w.left = int(fd), p.Off, p.Len
-	for w.left > 0 {
-		if err := w.step(w.splice); err != nil {
-			return fmt.Errorf("send records at %d: %w", w.off, err)
+	w.rest = p
+	for w.rest.Len > 0 {
+		err := w.step(w.splice)
+		if errors.Is(err, errNoDescriptor) {
+			return w.slow.writePieces([]wire.Piece{w.rest})
+		}
+		if err != nil {
+			return fmt.Errorf("send records at %d: %w", w.rest.Off, err)
 		}
 	}
 	return nil
@@ -141,13 +144,21 @@ func (w *sendfileWriter) sendStep(fd uintptr) bool {
 	}
 }
 
-// fileStep sends part of the file.
+// fileStep sends part of the file. It does not keep the file's descriptor while the socket is full.
 func (w *sendfileWriter) fileStep(fd uintptr) bool {
+	in, ok := w.rest.File.Fd()
+	if !ok {
+		w.err = errNoDescriptor
+		return true
+	}
+	if lender, ok := w.rest.File.(interface{ ReleaseFd() }); ok {
+		defer lender.ReleaseFd()
+	}
 	for {
-		n, err := unix.Sendfile(int(fd), w.in, &w.off, int(min(w.left, sendfileMax)))
+		n, err := unix.Sendfile(int(fd), int(in), &w.rest.Off, int(min(w.rest.Len, sendfileMax)))
 		switch {
-		case n > 0: // sendfile has moved w.off
-			w.left -= int64(n)
+		case n > 0: // sendfile has moved the offset
+			w.rest.Len -= int64(n)
 			return true
 		case err == unix.EINTR:
 			continue

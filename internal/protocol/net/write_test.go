@@ -193,13 +193,17 @@ func TestFileThatEndsEarlyClosesTheConnection(t *testing.T) {
 
 func TestClientThatReadsNothingIsCutOff(t *testing.T) {
 	disk := testFile(t, pattern(32<<20))
-	s, addr := start(t, Options{StallTimeout: 100 * time.Millisecond, Handler: handlerFunc(func(context.Context, *wire.Request) (*wire.Response, error) {
+	s, addr := start(t, Options{StallTimeout: 100 * time.Millisecond, IdleTimeout: time.Second, Handler: handlerFunc(func(context.Context, *wire.Request) (*wire.Response, error) {
 		r, _ := framed(wire.Piece{File: disk, Off: 0, Len: 32 << 20})
 		return r, nil
 	})}, Listener{})
 	c := dial(t, addr)
+	began := time.Now()
 	send(t, c, heartbeat(1))
 	await.True(t, "the stall to be counted", func() bool { return s.Stats().Stalled.Load() == 1 })
+	if took := time.Since(began); took < time.Second {
+		t.Errorf("closed after %v, before the idle timeout", took)
+	}
 }
 
 func TestCertificateIsReloaded(t *testing.T) {

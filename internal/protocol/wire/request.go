@@ -18,7 +18,7 @@ type Request struct {
 	// ClientID is the client's own name; "" also stands for null.
 	ClientID string
 	// Body is what follows the header: a part of the frame's buffer, which is
-	// used again once the request's answer is written. Whoever keeps a part of
+	// used again once the request has been handled. Whoever keeps a part of
 	// it, or of what Decode gives, beyond that copies it.
 	Body []byte
 
@@ -45,6 +45,9 @@ type Request struct {
 type Conn struct {
 	// Retire closes it once the requests that were received have their responses. Any goroutine may call it.
 	Retire func()
+	// ReleaseBody frees the memory of the request that is being handled, before the handler begins a wait.
+	// Body and the byte slices decoded from it must not be used afterwards. It may be nil.
+	ReleaseBody func()
 	// State belongs to the handler.
 	State any
 }
