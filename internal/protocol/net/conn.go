@@ -25,6 +25,7 @@ type conn struct {
 	origin origin
 	server *Server
 	nc     net.Conn
+	socket net.Conn // nc without TLS
 	ip     string
 	name   string // of the listener
 	tls    *tls.Conn
@@ -51,6 +52,8 @@ type conn struct {
 	fromPeer bool
 	// handling is the request that the handler has.
 	handling *received
+	// acknowledged is when the last Produce response was written.
+	acknowledged time.Time
 	// queue holds received requests; closed by the reader.
 	queue chan *received
 	// busy counts requests that are received and not yet answered.
@@ -89,7 +92,7 @@ const smallRecordBytes = 1 << 10
 const lastWait = time.Second
 
 func newConn(s *Server, nc net.Conn, l Listener, handshakes chan struct{}) *conn {
-	c := &conn{server: s, nc: nc, ip: ipOf(nc.RemoteAddr()), name: l.Name, owner: l.PrincipalOf,
+	c := &conn{server: s, nc: nc, socket: nc, ip: ipOf(nc.RemoteAddr()), name: l.Name, owner: l.PrincipalOf,
 		principal: anonymous, handshakes: handshakes, queue: make(chan *received, s.opts.Pipeline)}
 	c.origin = origin{c.ip, l.Exempt}
 	if l.Login != nil {
@@ -156,13 +159,21 @@ func (c *conn) serve() {
 		case <-limit.C:
 		}
 	}
-	if err != nil {
-		c.abort() // ends the reader
-	}
+	drained := c.isDraining()
+	c.cancel()
+	c.drain() // ends the reader
 	for r := range c.queue {
 		c.release(r)
 	}
-	c.note(errors.Join(err, <-read))
+	if readErr := <-read; err == nil {
+		err = readErr
+	}
+	if !drained {
+		c.note(err)
+	}
+	if drained || !errors.Is(err, os.ErrDeadlineExceeded) && !errors.Is(err, errIdle) {
+		c.linger()
+	}
 }
 
 // leftTimeout is how long the requests of a client that has closed its connection may still take.
@@ -202,7 +213,7 @@ func (c *conn) handshake() bool {
 func (c *conn) note(err error) {
 	s := c.server
 	switch {
-	case err == nil, errors.Is(err, io.EOF) && !errors.Is(err, io.ErrUnexpectedEOF), c.isDraining():
+	case err == nil, errors.Is(err, io.EOF) && !errors.Is(err, io.ErrUnexpectedEOF):
 		return
 	case errors.Is(err, errIdle):
 		s.stats.Idle.Add(1)
@@ -404,6 +415,9 @@ func (c *conn) answer(r *received) error {
 		return fmt.Errorf("write %s response: %w", r.req.Key, err)
 	}
 	c.server.stats.BytesOut.Add(resp.Size())
+	if r.req.Key == wire.KeyProduce {
+		c.acknowledged = time.Now()
+	}
 	if resp.EndsConnection() {
 		return errLast
 	}
