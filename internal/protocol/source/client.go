@@ -43,6 +43,9 @@ type Client struct {
 	budget *Budget
 	agent  string
 	sharer fetchSharer
+	// creations and alterations combine a Writer's concurrent validations.
+	creations   batcher[NewTopic, Creation]
+	alterations batcher[alteration, error]
 	// peerVerbs selects the connections of PeerVerb.
 	peerVerbs verbLoad
 	// remembered is Options.Remembered.
@@ -75,9 +78,11 @@ const (
 	purposeShareOffsets
 	purposeSingleFetches
 	purposeMarkers
+	purposeMutations
 	purposePeerVerbs
 	purposeEnlistments = purposePeerVerbs + peerVerbConnections
-	purposeFetches     = purposeEnlistments + enlistmentConnections
+	purposeGroups      = purposeEnlistments + enlistmentConnections
+	purposeFetches     = purposeGroups + groupConnections
 )
 
 type linkKey struct {

@@ -136,6 +136,7 @@ func (c *Client) atCoordinators(ctx context.Context, groups []string, fetch func
 	out := make(map[string]GroupOffsets, len(groups))
 	byBroker := map[types.BrokerID][]string{}
 	coordinators, errs := make([]types.BrokerID, len(groups)), make([]error, len(groups))
+	c.FindCoordinators(ctx, groups)
 	pipelined(len(groups), func(i int) { coordinators[i], errs[i] = c.coordinator(ctx, groups[i]) })
 	for i, g := range groups {
 		if errs[i] != nil {
@@ -170,6 +171,35 @@ func pipelined(n int, call func(i int)) {
 		})
 	}
 	work.Wait()
+}
+
+// FindCoordinators looks up many groups with few requests (KIP-699), and remembers their coordinators. Any group that it
+// does not find is looked up alone when it is used, which also reports the error.
+func (c *Client) FindCoordinators(ctx context.Context, groups []string) {
+	c.mu.Lock()
+	unknown := slices.DeleteFunc(slices.Clone(groups), func(name string) bool {
+		_, isKnown := c.coordinators[name]
+		return isKnown
+	})
+	c.mu.Unlock()
+	if len(unknown) <= RequestsAtOnce { // their own lookups take one round trip too
+		return
+	}
+	chunks := slices.Collect(slices.Chunk(unknown, groupsPerRequest))
+	_ = Overlap(ctx, len(chunks), RequestsAtOnce, func(i int) error {
+		return c.anyBroker(ctx, func(cn *conn) error {
+			resp, err := cn.ask(ctx, &kmsg.FindCoordinatorRequest{CoordinatorKey: chunks[i][0], CoordinatorKeys: chunks[i]})
+			if err != nil {
+				return err
+			}
+			for _, found := range resp.(*kmsg.FindCoordinatorResponse).Coordinators {
+				if found.ErrorCode == 0 {
+					c.setCoordinator(found.Key, types.BrokerID(found.NodeID))
+				}
+			}
+			return nil
+		})
+	})
 }
 
 // coordinator finds a group's coordinator, by memory if it has been seen.

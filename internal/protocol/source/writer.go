@@ -13,37 +13,51 @@ import (
 
 // Writer adds the requests that change a Kafka cluster. Only a return and an ACL fence use one.
 // No call that writes records or markers retries: after an error the outcome is unknown.
-type Writer struct{ *Client }
+type Writer struct {
+	*Client
+	// via selects the connections of its own requests.
+	via purpose
+}
 
 // sendWrite sends a request to a broker, or to any for types.NoBroker, and waits out the throttle time.
 func sendWrite[R kmsg.Response](ctx context.Context, w Writer, broker types.BrokerID, req kmsg.Request) (resp R, err error) {
-	send := func(cn *conn) error {
-		version, err := writerVersion(cn, kmsg.Key(req.Key()))
-		if err != nil {
-			return err
+	err = w.withConn(ctx, broker, func(cn *conn) error {
+		kr, err := w.sendOn(ctx, cn, req)
+		if err == nil {
+			resp = kr.(R)
 		}
-		req.SetVersion(version)
-		kr, err := cn.askAt(ctx, req, w.cfg.RequestTimeout)
-		if err != nil {
-			cn.retire() // an unread response may have announced a throttle
-			return err
-		}
-		resp = kr.(R)
-		w.awaitThrottle(ctx, cn, kr)
-		return nil
-	}
+		return err
+	})
+	return resp, err
+}
+
+func (w Writer) withConn(ctx context.Context, broker types.BrokerID, use func(*conn) error) error {
 	if err := ctx.Err(); err != nil {
-		return resp, err
+		return err
 	}
 	if broker == types.NoBroker {
-		err = w.anyBroker(ctx, send)
-		return resp, err
+		return w.anyBrokerFor(ctx, w.via, use)
 	}
-	cn, err := w.brokerConn(ctx, broker, purposeRequests)
-	if err == nil {
-		err = send(cn)
+	cn, err := w.brokerConn(ctx, broker, w.via)
+	if err != nil {
+		return err
 	}
-	return resp, err
+	return use(cn)
+}
+
+func (w Writer) sendOn(ctx context.Context, cn *conn, req kmsg.Request) (kmsg.Response, error) {
+	version, err := writerVersion(cn, kmsg.Key(req.Key()))
+	if err != nil {
+		return nil, err
+	}
+	req.SetVersion(version)
+	resp, err := cn.askAt(ctx, req, w.cfg.RequestTimeout)
+	if err != nil {
+		cn.retire() // an unread response may have announced a throttle
+		return nil, err
+	}
+	w.awaitThrottle(ctx, cn, resp)
+	return resp, nil
 }
 
 // loggedThrottle is the throttle time from which a wait is logged.
@@ -143,14 +157,15 @@ type Bounds struct {
 	Err                      error
 }
 
-// Bounds asks one leader for the offsets of partitions.
+// Bounds asks one leader for the offsets of partitions, in one round trip.
 func (w Writer) Bounds(ctx context.Context, leader types.BrokerID, partitions []types.TopicPartition) map[types.TopicPartition]*Bounds {
 	const consumer, debugger = -1, -2 // Kafka reports the log end to the latter
 	out := make(map[types.TopicPartition]*Bounds, len(partitions))
 	for _, tp := range partitions {
 		out[tp] = &Bounds{}
 	}
-	for i, q := range []struct {
+	var requests []kmsg.Request
+	for _, q := range []struct {
 		replica   int32
 		isolation int8
 		at        types.Millis
@@ -162,15 +177,15 @@ func (w Writer) Bounds(ctx context.Context, leader types.BrokerID, partitions []
 				t := &req.Topics[len(req.Topics)-1]
 				t.Partitions = append(t.Partitions, kmsg.ListOffsetsRequestTopicPartition{Partition: tp.Partition, CurrentLeaderEpoch: -1, Timestamp: int64(q.at)})
 			})
-		resp, err := sendWrite[*kmsg.ListOffsetsResponse](ctx, w, leader, req)
-		if err == nil {
-			err = takeBound(resp, i, out)
-		}
-		if err != nil {
-			for _, b := range out {
-				b.Err = err
-			}
-			break
+		requests = append(requests, req)
+	}
+	responses, err := w.sendInOrder(ctx, leader, requests...)
+	for i := 0; i < len(responses) && err == nil; i++ {
+		err = takeBound(responses[i].(*kmsg.ListOffsetsResponse), i, out)
+	}
+	if err != nil {
+		for _, b := range out {
+			b.Err = err
 		}
 	}
 	return out

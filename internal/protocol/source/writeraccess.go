@@ -110,25 +110,32 @@ func (w Writer) MayTransact(ctx context.Context, name string) (bool, error) {
 
 // DeniedGroups returns the groups for which the user may not commit, in their order. It tests the permission
 // with a member that cannot exist.
-func (w Writer) DeniedGroups(ctx context.Context, groups []string) (denied []string, err error) {
-	ctx, fail := context.WithCancelCause(ctx)
-	defer fail(nil)
-	codes := make([]Code, len(groups))
-	pipelined(len(groups), func(i int) {
-		req := &kmsg.HeartbeatRequest{Group: groups[i], Generation: -1}
+func (w Writer) DeniedGroups(ctx context.Context, groups []string) ([]string, error) {
+	return w.deniedAmong(ctx, groups, func(w Writer, group string) (Code, error) {
+		req := &kmsg.HeartbeatRequest{Group: group, Generation: -1}
 		resp, err := sendWrite[*kmsg.HeartbeatResponse](ctx, w, types.NoBroker, req)
 		if err != nil {
-			fail(err)
-			return
+			return CodeNone, err
 		}
-		codes[i] = Code(resp.ErrorCode)
+		return Code(resp.ErrorCode), nil
+	})
+}
+
+// deniedAmong returns the groups for which Kafka denies a request, in their order.
+func (w Writer) deniedAmong(
+	ctx context.Context, groups []string, try func(w Writer, group string) (Code, error),
+) (denied []string, err error) {
+	codes := make([]Code, len(groups))
+	err = w.EachGroup(ctx, len(groups), func(w Writer, i int) (err error) {
+		codes[i], err = try(w, groups[i])
+		return err
 	})
 	for i, group := range groups {
 		if codes[i] == CodeGroupAuthorizationFailed {
 			denied = append(denied, group)
 		}
 	}
-	return denied, context.Cause(ctx)
+	return denied, err
 }
 
 // BrokerConfig returns a value in force at a broker, or "" for an unknown key. pinned reports

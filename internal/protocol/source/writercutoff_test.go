@@ -11,7 +11,7 @@ import (
 func TestAWriterAvoidsABrokerWithoutItsController(t *testing.T) {
 	t.Parallel()
 	address, newLeader := faketest.CutOff(t, "t")
-	w := Writer{openTo(t, []string{address}, nil, Options{})}
+	w := Writer{Client: openTo(t, []string{address}, nil, Options{})}
 	md, err := w.Metadata(t.Context(), []string{"t"})
 	if err != nil {
 		t.Fatal(err)

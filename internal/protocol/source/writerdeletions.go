@@ -11,27 +11,6 @@ import (
 	"tidemark/internal/core/types"
 )
 
-// DeleteTopics deletes topics by id. Those that are gone already are no error.
-func (w Writer) DeleteTopics(ctx context.Context, controller types.BrokerID, ids []types.TopicID) error {
-	req := &kmsg.DeleteTopicsRequest{TimeoutMillis: w.brokerTimeout()}
-	for _, id := range ids {
-		req.Topics = append(req.Topics, kmsg.DeleteTopicsRequestTopic{TopicID: id})
-	}
-	resp, err := sendWrite[*kmsg.DeleteTopicsResponse](ctx, w, controller, req)
-	if err != nil {
-		return err
-	}
-	if len(resp.Topics) != len(ids) {
-		return incomplete("DeleteTopics")
-	}
-	for _, t := range resp.Topics {
-		if code := Code(t.ErrorCode); code != errcode.UnknownTopicID {
-			err = cmp.Or(err, Rejection("DeleteTopics", code, t.ErrorMessage))
-		}
-	}
-	return err
-}
-
 // RaiseLogStarts deletes the records below an offset in each of a leader's partitions.
 func (w Writer) RaiseLogStarts(
 	ctx context.Context, leader types.BrokerID, starts map[types.TopicPartition]types.Offset,
@@ -83,23 +62,14 @@ func (w Writer) DeleteGroup(ctx context.Context, name string) error {
 }
 
 // UndeletableGroups returns the groups on which the user lacks Delete. It tests that by deleting no offset.
-func (w Writer) UndeletableGroups(ctx context.Context, groups []string) (denied []string, err error) {
-	codes, failures := make([]Code, len(groups)), make([]error, len(groups))
-	pipelined(len(groups), func(i int) {
-		req := &kmsg.OffsetDeleteRequest{Group: groups[i]}
-		resp, err := sendWrite[*kmsg.OffsetDeleteResponse](ctx, w, types.NoBroker, req)
+func (w Writer) UndeletableGroups(ctx context.Context, groups []string) ([]string, error) {
+	return w.deniedAmong(ctx, groups, func(w Writer, group string) (Code, error) {
+		resp, err := sendWrite[*kmsg.OffsetDeleteResponse](ctx, w, types.NoBroker, &kmsg.OffsetDeleteRequest{Group: group})
 		if err != nil {
-			failures[i] = err
-			return
+			return CodeNone, err
 		}
-		codes[i] = Code(resp.ErrorCode)
+		return Code(resp.ErrorCode), nil
 	})
-	for i, name := range groups {
-		if codes[i] == CodeGroupAuthorizationFailed {
-			denied = append(denied, name)
-		}
-	}
-	return denied, cmp.Or(failures...)
 }
 
 // LogSizes returns the bytes that a broker stores for each of some partitions. It needs Describe on the cluster.

@@ -1,7 +1,9 @@
 package source
 
 import (
+	"cmp"
 	"context"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -102,15 +104,11 @@ func (w Writer) OpenTransactions(ctx context.Context, coordinator types.BrokerID
 		return nil, err
 	}
 	for _, s := range resp.TransactionStates {
-		t := &Transactor{Name: s.TransactionalID, Coordinator: coordinator}
-		if err := w.DescribeTransactor(ctx, t); err != nil {
-			return open, err
-		}
-		if t.IsOngoing() {
-			open = append(open, t)
-		}
+		open = append(open, &Transactor{Name: s.TransactionalID, Coordinator: coordinator})
 	}
-	return open, Rejection("ListTransactions", Code(resp.ErrorCode), nil)
+	err = Overlap(ctx, len(open), RequestsAtOnce, func(i int) error { return w.DescribeTransactor(ctx, open[i]) })
+	open = slices.DeleteFunc(open, func(t *Transactor) bool { return !t.IsOngoing() })
+	return open, cmp.Or(err, Rejection("ListTransactions", Code(resp.ErrorCode), nil))
 }
 
 // InitTransactor gets a producer id or raises its epoch, with the longest of a few timeouts that Kafka accepts.

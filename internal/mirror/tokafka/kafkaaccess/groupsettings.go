@@ -55,15 +55,23 @@ func PlanGroupSettings(ctx context.Context, kafka GroupStore, wanted map[string]
 		if err != nil {
 			return nil, nil, err
 		}
-		for _, group := range chunk {
-			differing := differingSettings(group, wanted[group], described[group], before)
-			err := source.Rejection(fmt.Sprintf("describe configs of group %q", group), described[group].Code, nil)
-			if err == nil {
-				err = SetGroupSettings(ctx, kafka, differing, true)
+		differing, results := make([][]meta.GroupSetting, len(chunk)), make([]error, len(chunk))
+		err = source.Overlap(ctx, len(chunk), source.ValidationsAtOnce, func(i int) error {
+			group := chunk[i]
+			differing[i] = differingSettings(group, wanted[group], described[group], before)
+			results[i] = source.Rejection(fmt.Sprintf("describe configs of group %q", group), described[group].Code, nil)
+			if results[i] == nil {
+				results[i] = SetGroupSettings(ctx, kafka, differing[i], true)
 			}
-			switch {
+			return nil
+		})
+		if err != nil {
+			return nil, nil, err
+		}
+		for i, group := range chunk {
+			switch err := results[i]; {
 			case err == nil:
-				changes = append(changes, differing...)
+				changes = append(changes, differing[i]...)
 			case kafkaadmin.IsRefusal(err):
 				rejected[group] = err
 			default:

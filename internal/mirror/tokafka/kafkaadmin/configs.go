@@ -43,12 +43,9 @@ func Configure(ctx context.Context, kafka source.Writer, brokers []source.Broker
 	if err := alter(ctx, kafka, values, false); err != nil {
 		return err
 	}
-	for _, b := range brokers {
-		if err := Await(ctx, IsRefusal, func() error { return checkApplied(ctx, kafka, b, values) }); err != nil {
-			return err
-		}
-	}
-	return nil
+	return source.Overlap(ctx, len(brokers), source.BrokersAtOnce, func(i int) error {
+		return Await(ctx, IsRefusal, func() error { return checkApplied(ctx, kafka, brokers[i], values) })
+	})
 }
 
 // Validate asks whether Kafka would accept a Configure.
@@ -168,17 +165,22 @@ func ClearStale(ctx context.Context, kafka source.Writer, brokers []source.Broke
 	if err = setAndRemove(ctx, kafka, brokers, present, keys); !IsRefusal(err) {
 		return nil, err
 	}
-	for _, name := range names { // a policy may object to a single key
-		for _, key := range keys[name] {
-			err := setAndRemove(ctx, kafka, brokers, present, map[string][]string{name: {key}})
+	rejected := make([][]string, len(names))
+	err = source.Overlap(ctx, len(names), source.RequestsAtOnce, func(i int) error {
+		for _, key := range keys[names[i]] { // a policy may object to a single key
+			err := setAndRemove(ctx, kafka, brokers, present, map[string][]string{names[i]: {key}})
 			if IsRefusal(err) {
-				refused = append(refused, name)
+				rejected[i] = names[i : i+1]
 			} else if err != nil {
-				return nil, err
+				return err
 			}
 		}
+		return nil
+	})
+	if err != nil {
+		return nil, err
 	}
-	return slices.Compact(refused), nil
+	return slices.Concat(rejected...), nil
 }
 
 // describeExisting waits until the broker that responds knows the topics.
@@ -237,26 +239,44 @@ func ApplyAllowed(
 		return nil, err
 	}
 	changed, err := Changed(ctx, kafka, values)
-	for _, name := range slices.Sorted(maps.Keys(changed)) {
-		keys := changed[name]
-		slices.Reverse(keys) // the minimum compaction lag falls before the maximum
-		if i := slices.Index(keys, writeback.CleanupPolicy); i >= 0 {
-			keys = slices.Insert(slices.Delete(keys, i, i+1), 0, writeback.CleanupPolicy)
-		}
-		keepsPolicy := false
-		for _, key := range keys {
-			if !keepsPolicy {
-				err := Configure(ctx, kafka, brokers, source.ConfigValues{name: {key: values[name][key]}})
-				if err == nil {
-					continue
-				}
-				if !IsForbidden(err) {
-					return nil, err
-				}
-				keepsPolicy = key == writeback.CleanupPolicy
-			}
+	if err != nil {
+		return nil, err
+	}
+	names := slices.Sorted(maps.Keys(changed))
+	forbidden := make([][]string, len(names))
+	err = source.Overlap(ctx, len(names), source.RequestsAtOnce, func(i int) (err error) {
+		forbidden[i], err = applyEach(changed[names[i]], func(key string) error {
+			return Configure(ctx, kafka, brokers, source.ConfigValues{names[i]: {key: values[names[i]][key]}})
+		})
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	for i, name := range names {
+		for _, key := range forbidden[i] {
 			left = append(left, key+" of "+cmp.Or(name, "the brokers"))
 		}
 	}
-	return left, err
+	return left, nil
+}
+
+// applyEach applies the sorted keys of one resource in a safe order, and returns those that keep their values.
+func applyEach(keys []string, apply func(key string) error) (left []string, err error) {
+	slices.Reverse(keys) // the minimum compaction lag falls before the maximum
+	if i := slices.Index(keys, writeback.CleanupPolicy); i >= 0 {
+		keys = slices.Insert(slices.Delete(keys, i, i+1), 0, writeback.CleanupPolicy)
+	}
+	for _, key := range keys {
+		switch err := apply(key); {
+		case err == nil:
+		case !IsForbidden(err):
+			return nil, err
+		case key == writeback.CleanupPolicy:
+			return keys, nil
+		default:
+			left = append(left, key)
+		}
+	}
+	return left, nil
 }

@@ -22,6 +22,8 @@ const (
 	stemMax = 220
 	// partitionsAtOnce bounds what a rehearsal adds to the cluster, unless one topic has more.
 	partitionsAtOnce = 1000
+	// sampleBytesAtOnce bounds the samples in flight, unless one is larger.
+	sampleBytesAtOnce = 4 << 20
 )
 
 // RehearsalRights are the operations that a rehearsal needs on its topics, as kafka-acls.sh takes them.
@@ -52,20 +54,23 @@ func NewTopic(t meta.ReturnTopic, at writeback.Stage) source.NewTopic {
 		Configs: writeback.Values(t.Settings, at)}
 }
 
-func (r Rehearsal) newTopic(t meta.ReturnTopic) source.NewTopic {
-	t.Name = r.name(t.Name)
-	return NewTopic(t, writeback.During)
+func (r Rehearsal) newTopics(topics []meta.ReturnTopic) (list []source.NewTopic) {
+	for _, t := range topics {
+		t.Name = r.name(t.Name)
+		list = append(list, NewTopic(t, writeback.During))
+	}
+	return list
 }
 
 // Validate asks whether Kafka would create a topic under its rehearsal's name.
 func (r Rehearsal) Validate(ctx context.Context, controller types.BrokerID, t source.NewTopic) (source.TopicDefaults, error) {
 	t.Name = r.name(t.Name)
-	return r.Kafka.CreateTopic(ctx, controller, t, true)
+	return r.Kafka.ValidateTopic(ctx, controller, t)
 }
 
 // Defaults returns the settings that a new topic would get, or nil if Kafka does not say.
 func (r Rehearsal) Defaults(ctx context.Context, controller types.BrokerID, topic string, partitions int, replicas int16) map[string]string {
-	d, err := r.Kafka.CreateTopic(ctx, controller, source.NewTopic{Name: r.name(topic), Partitions: int32(partitions), Replicas: replicas}, true)
+	d, err := r.Kafka.ValidateTopic(ctx, controller, source.NewTopic{Name: r.name(topic), Partitions: int32(partitions), Replicas: replicas})
 	if err != nil {
 		return nil
 	}
@@ -88,8 +93,9 @@ func (r Rehearsal) Check(ctx context.Context, controller types.BrokerID, topics 
 	if err != nil {
 		return o, err
 	}
-	for _, t := range topics {
-		_, err := r.Kafka.CreateTopic(ctx, controller, r.newTopic(t), true)
+	results := r.Kafka.CreateTopics(ctx, controller, r.newTopics(topics), true)
+	for i, t := range topics {
+		err := results[i].Err
 		lacks := func(op acl.Operation) bool { return !access[r.name(t.Name)].Allows(int8(op)) }
 		switch code := source.CodeOf(err); {
 		case code == errcode.TopicAuthorizationFailed:
@@ -110,7 +116,7 @@ func (r Rehearsal) Check(ctx context.Context, controller types.BrokerID, topics 
 // CheckDeletion fails if Kafka does not delete topics. It asks for an id that no topic has.
 func (r Rehearsal) CheckDeletion(ctx context.Context, controller types.BrokerID) error {
 	sum := sha256.Sum256([]byte(r.ID))
-	err := r.Kafka.DeleteTopic(ctx, controller, types.TopicID(sum[:16]))
+	err := r.Kafka.DeleteTopics(ctx, controller, []types.TopicID{types.TopicID(sum[:16])})[0]
 	if code := source.CodeOf(err); code == source.CodeNone || code == errcode.TopicDeletionDisabled {
 		return err
 	}
@@ -176,25 +182,31 @@ func (r Rehearsal) try(ctx context.Context, topics []meta.ReturnTopic) (err erro
 		return err
 	}
 	var created []types.TopicID // the brokers may not list them yet
-	defer func() {
-		for _, id := range created {
-			err = cmp.Or(err, r.deleteCreated(ctx, md.Controller, id))
+	defer func() { err = cmp.Or(err, r.deleteCreated(ctx, md.Controller, created)) }()
+	for _, result := range r.Kafka.CreateTopics(ctx, md.Controller, r.newTopics(topics), false) {
+		if result.Err == nil {
+			created = append(created, result.ID)
 		}
-	}()
+		err = cmp.Or(err, result.Err)
+	}
+	if err != nil {
+		return err
+	}
 	final, finished := source.ConfigValues{}, source.ConfigValues{}
+	atOnce := source.RequestsAtOnce
 	for _, t := range topics {
-		d, err := r.Kafka.CreateTopic(ctx, md.Controller, r.newTopic(t), false)
-		if err != nil {
-			return err
-		}
-		created = append(created, d.ID)
 		finished[r.name(t.Name)] = writeback.OwnValues(&t)
 		final[r.name(t.Name)] = writeback.Values(t.Settings, writeback.After)
+		atOnce = min(atOnce, int(sampleBytesAtOnce/max(1, t.LargestBatch)))
 	}
-	for _, t := range topics {
-		if err := Await(ctx, IsRefusal, func() error { return r.write(ctx, t) }); err != nil {
-			return fmt.Errorf("%s: %w", r.name(t.Name), err)
+	err = source.Overlap(ctx, len(topics), max(1, atOnce), func(i int) error {
+		if err := Await(ctx, IsRefusal, func() error { return r.write(ctx, topics[i]) }); err != nil {
+			return fmt.Errorf("%s: %w", r.name(topics[i].Name), err)
 		}
+		return nil
+	})
+	if err != nil {
+		return err
 	}
 	if err := ApplyFinal(ctx, r.Kafka, md.Brokers, final); err != nil {
 		return err
@@ -206,9 +218,9 @@ func (r Rehearsal) try(ctx context.Context, topics []meta.ReturnTopic) (err erro
 }
 
 // deleteCreated waits out the controller's quota, which the creation may just have used up.
-func (r Rehearsal) deleteCreated(ctx context.Context, controller types.BrokerID, id types.TopicID) error {
+func (r Rehearsal) deleteCreated(ctx context.Context, controller types.BrokerID, ids []types.TopicID) error {
 	for {
-		err := r.Kafka.DeleteTopic(ctx, controller, id)
+		err := cmp.Or(r.Kafka.DeleteTopics(ctx, controller, ids)...)
 		if source.CodeOf(err) != errcode.ThrottlingQuotaExceeded || clock.Sleep(ctx, propagationPoll) != nil {
 			return err
 		}
@@ -243,19 +255,21 @@ func (r Rehearsal) Remove(ctx context.Context, topics []meta.ReturnTopic) error 
 			return err
 		}
 		var left error
+		var ids []types.TopicID
 		for _, t := range md.Topics {
 			if t.Code != source.CodeNone {
 				continue
 			}
 			left = fmt.Errorf("topic %s is still at Kafka", t.Name)
-			if deleted[t.ID] {
-				continue
+			if !deleted[t.ID] {
+				ids = append(ids, t.ID)
 			}
-			err := r.Kafka.DeleteTopic(ctx, md.Controller, t.ID)
-			if err != nil && source.CodeOf(err) != errcode.UnknownTopicID {
-				return err
-			}
-			deleted[t.ID] = true
+		}
+		if err := r.deleteCreated(ctx, md.Controller, ids); err != nil {
+			return err
+		}
+		for _, id := range ids {
+			deleted[id] = true
 		}
 		return left
 	})

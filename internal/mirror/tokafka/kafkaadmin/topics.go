@@ -13,8 +13,8 @@ import (
 // AwaitTopicsKnown waits until a broker's metadata agrees with the controller on which of the
 // topics exist. It asks the controller by validating their creation, which changes nothing.
 func AwaitTopicsKnown(ctx context.Context, kafka source.Writer, topics []string) error {
-	for _, name := range topics {
-		if err := Await(ctx, IsRefusal, func() error { return checkKnown(ctx, kafka, name) }); err != nil {
+	for names := range slices.Chunk(topics, TopicsPerRequest) {
+		if err := Await(ctx, IsRefusal, func() error { return checkKnown(ctx, kafka, names) }); err != nil {
 			return err
 		}
 	}
@@ -24,29 +24,31 @@ func AwaitTopicsKnown(ctx context.Context, kafka source.Writer, topics []string)
 // topicCreator is the part of a Kafka client that checkKnown needs.
 type topicCreator interface {
 	Metadata(ctx context.Context, topics []string) (*source.Metadata, error)
-	CreateTopic(ctx context.Context, controller types.BrokerID, t source.NewTopic, validateOnly bool) (source.TopicDefaults, error)
+	CreateTopics(ctx context.Context, controller types.BrokerID, topics []source.NewTopic, validateOnly bool) []source.Creation
 }
 
-func checkKnown(ctx context.Context, kafka topicCreator, topic string) error {
-	md, err := kafka.Metadata(ctx, []string{topic})
+func checkKnown(ctx context.Context, kafka topicCreator, topics []string) error {
+	md, err := kafka.Metadata(ctx, topics)
 	if err != nil {
 		return err
 	}
-	isHidden := func(t source.Topic) bool { return t.Code == source.CodeTopicAuthorizationFailed }
-	if slices.ContainsFunc(md.Topics, isHidden) { // Create does not imply Describe, and such a user's operation leaves the name alone
-		return nil
+	// Create does not imply Describe, and such a user's operation leaves the name alone.
+	visible := slices.DeleteFunc(md.Topics, func(t source.Topic) bool { return t.Code == source.CodeTopicAuthorizationFailed })
+	probes := make([]source.NewTopic, len(visible))
+	for i, t := range visible {
+		probes[i] = source.NewTopic{Name: t.Name, Partitions: 1, Replicas: 1}
 	}
-	_, err = kafka.CreateTopic(ctx, md.Controller, source.NewTopic{Name: topic, Partitions: 1, Replicas: 1}, true)
-	code := source.CodeOf(err)
-	switch {
-	case code == errcode.TopicAuthorizationFailed: // this user has not created it either
-		return nil
-	case err != nil && code != errcode.TopicAlreadyExists && !IsRefusal(err):
-		return err
-	}
-	listed := slices.ContainsFunc(md.Topics, func(t source.Topic) bool { return t.Code != source.CodeUnknownTopicOrPartition })
-	if listed != (code == errcode.TopicAlreadyExists) {
-		return fmt.Errorf("the brokers have not learned of the creation or deletion of topic %s", topic)
+	for i, result := range kafka.CreateTopics(ctx, md.Controller, probes, true) {
+		code := source.CodeOf(result.Err)
+		isListed := visible[i].Code != source.CodeUnknownTopicOrPartition
+		exists := code == errcode.TopicAlreadyExists
+		switch {
+		case code == errcode.TopicAuthorizationFailed: // this user has not created it either
+		case result.Err != nil && !exists && !IsRefusal(result.Err):
+			return result.Err
+		case isListed != exists:
+			return fmt.Errorf("the brokers have not learned of the creation or deletion of topic %s", visible[i].Name)
+		}
 	}
 	return nil
 }

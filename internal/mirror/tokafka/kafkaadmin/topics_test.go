@@ -2,6 +2,7 @@ package kafkaadmin
 
 import (
 	"context"
+	"slices"
 	"testing"
 
 	"tidemark/internal/core/errcode"
@@ -18,8 +19,8 @@ func (k oneTopic) Metadata(_ context.Context, topics []string) (*source.Metadata
 	return &source.Metadata{Topics: []source.Topic{{Name: topics[0], Code: k.broker}}}, nil
 }
 
-func (k oneTopic) CreateTopic(context.Context, types.BrokerID, source.NewTopic, bool) (none source.TopicDefaults, err error) {
-	return none, source.Rejection("CreateTopics", k.controller, nil)
+func (k oneTopic) CreateTopics(_ context.Context, _ types.BrokerID, topics []source.NewTopic, _ bool) []source.Creation {
+	return slices.Repeat([]source.Creation{{Err: source.Rejection("CreateTopics", k.controller, nil)}}, len(topics))
 }
 
 func TestABrokerMustAgreeWithTheControllerOnATopic(t *testing.T) {
@@ -34,7 +35,7 @@ func TestABrokerMustAgreeWithTheControllerOnATopic(t *testing.T) {
 		"may not create it": {oneTopic{controller: errcode.TopicAuthorizationFailed}, true},
 		"may only create":   {oneTopic{broker: errcode.TopicAuthorizationFailed}, true},
 	} {
-		if err := checkKnown(t.Context(), c.kafka, "t"); (err == nil) != c.agrees {
+		if err := checkKnown(t.Context(), c.kafka, []string{"t"}); (err == nil) != c.agrees {
 			t.Errorf("%s: %v", name, err)
 		}
 	}

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"sync"
 
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/meta"
@@ -15,14 +14,10 @@ import (
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/tokafka/kafkaaccess"
-	"tidemark/internal/mirror/tokafka/kafkaadmin"
 	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
 	"tidemark/internal/protocol/source"
 )
-
-// groupsAtOnce bounds the groups whose requests are in flight together.
-const groupsAtOnce = 32
 
 var (
 	noteWritten = note.Plain("These topics were deleted here, but STAY at Kafka and are mirrored again, " +
@@ -116,10 +111,8 @@ func deleteTopics(ctx context.Context, kafka source.Writer, topics []meta.Delete
 			deleted = append(deleted, t)
 		}
 	}
-	for some := range slices.Chunk(ids, kafkaadmin.TopicsPerRequest) {
-		if err := kafka.DeleteTopics(ctx, view.Controller, some); err != nil {
-			return err
-		}
+	if err := cmp.Or(kafka.DeleteTopics(ctx, view.Controller, ids)...); err != nil {
+		return err
 	}
 	return awaitGone(ctx, kafka, deleted)
 }
@@ -156,24 +149,19 @@ func deleteGroups(ctx context.Context, kafka source.Writer, d meta.Deletions, no
 		planned[o.Group] = append(planned[o.Group], o)
 	}
 	left, failures := make([]*note.Note, len(present.All)), make([]error, len(present.All))
-	var work sync.WaitGroup
-	for first := range min(groupsAtOnce, len(present.All)) {
-		work.Go(func() {
-			for i := first; i < len(present.All); i += groupsAtOnce {
-				name := present.All[i]
-				g := groupDeletion{name: name, offsets: planned[name]}
-				g.whole = planrecord.Has(d.Groups, name) && g.leavesNothing(present, d)
-				left[i], failures[i] = g.apply(ctx, kafka, present)
-			}
-		})
-	}
-	work.Wait()
+	err = kafka.EachGroup(ctx, len(present.All), func(kafka source.Writer, i int) error {
+		name := present.All[i]
+		g := groupDeletion{name: name, offsets: planned[name]}
+		g.whole = planrecord.Has(d.Groups, name) && g.leavesNothing(present, d)
+		left[i], failures[i] = g.apply(ctx, kafka, present)
+		return nil // the other groups are still tried
+	})
 	for i, n := range left {
 		if n != nil {
 			notes.AddFor(*n, present.All[i])
 		}
 	}
-	return cmp.Or(failures...)
+	return cmp.Or(err, cmp.Or(failures...))
 }
 
 // groupDeletion is the plan for one group. whole is set if the group itself is to go.

@@ -125,13 +125,9 @@ func BytesPerSaver(ctx context.Context, kafka source.Writer, image *meta.Image, 
 	for _, tp := range partitions {
 		byLeader[view.Leader(tp)] = append(byLeader[view.Leader(tp)], tp)
 	}
-	sizes := map[types.TopicPartition]int64{}
-	for leader, own := range byLeader {
-		found, err := kafka.LogSizes(ctx, leader, own)
-		if err != nil {
-			return 0, err
-		}
-		maps.Copy(sizes, found)
+	sizes, err := source.AskBrokers(ctx, byLeader, kafka.LogSizes)
+	if err != nil {
+		return 0, err
 	}
 	bounds := view.Bounds(ctx, kafka, partitions)
 	running, needed := Savers(image)

@@ -15,9 +15,9 @@ func TestTheCopysSettingsAreWrittenAgain(t *testing.T) {
 		d := carrying(t)
 		md, err := d.kafka.Metadata(t.Context(), []string{})
 		check(t, err)
-		created, err := d.kafka.CreateTopic(t.Context(), md.Controller,
-			source.NewTopic{Name: "t", Partitions: 1, Replicas: 1}, false)
-		check(t, err)
+		created := d.kafka.CreateTopics(t.Context(), md.Controller,
+			[]source.NewTopic{{Name: "t", Partitions: 1, Replicas: 1}}, false)[0]
+		check(t, created.Err)
 		topic := meta.ReturnTopic{Name: "t", KafkaID: created.ID, Partitions: make([]meta.ReturnPartition, 1),
 			Settings: []meta.ReturnSetting{{Key: writeback.RetentionMs, During: "-1"}}}
 		d.ret.Phase, d.ret.Prepared, d.ret.Topics = meta.ReturnCopying, true, []meta.ReturnTopic{topic}

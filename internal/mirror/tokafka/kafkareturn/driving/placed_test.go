@@ -19,7 +19,7 @@ func abortingWithTopic(t *testing.T) *returnDriver {
 		meta.FeaturesRecord{Levels: map[string]int16{meta.FeatureMetadata: meta.LevelLongRunning}}.Encode())
 	md, err := d.kafka.Metadata(t.Context(), []string{})
 	check(t, err)
-	_, err = d.kafka.CreateTopic(t.Context(), md.Controller, source.NewTopic{Name: "t", Partitions: 1, Replicas: 1}, false)
+	err = d.kafka.CreateTopics(t.Context(), md.Controller, []source.NewTopic{{Name: "t", Partitions: 1, Replicas: 1}}, false)[0].Err
 	check(t, err)
 	d.ret.Phase, d.ret.Prepared = meta.ReturnAborting, true
 	return d

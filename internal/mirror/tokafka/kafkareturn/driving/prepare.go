@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"tidemark/internal/core/acl"
-	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/standby/returnplan/planrecord"
@@ -38,11 +37,11 @@ func (d *copier) prepare(ctx context.Context) error {
 	if err = cmp.Or(d.checkTopics(), err); err != nil {
 		return err
 	}
+	if err := d.prepareTopics(ctx, view); err != nil {
+		return err
+	}
 	values := source.ConfigValues{source.AllBrokers: writeback.Values(d.ret.Settings, writeback.During)}
 	for _, t := range d.ret.Topics {
-		if err := d.prepareTopic(ctx, view, t); err != nil {
-			return err
-		}
 		values[t.Name] = writeback.Values(writeback.Applied(t), writeback.During)
 	}
 	view, err = d.awaitPrepared(ctx)
@@ -95,75 +94,63 @@ func (d *copier) awaitPrepared(ctx context.Context) (view kafkastate.View, err e
 	return view, err
 }
 
-func (d *copier) prepareTopic(ctx context.Context, view kafkastate.View, t meta.ReturnTopic) error {
-	switch at := view.Topics[t.Name]; {
-	case !planrecord.Recreates(t.Mode) && (at == nil || at.ID != t.KafkaID):
-		return halts.Outdatedf("topic %s has been deleted at Kafka since the plan was made", t.Name)
-	case at == nil:
-		return d.createTopic(ctx, view, t, writeback.During)
-	case isImpostor(t, at):
-		return d.replaceImpostor(ctx, view, t)
-	case planrecord.Recreates(t.Mode) && len(at.Partitions) > len(t.Partitions)+len(t.Dropped):
-		return halts.Outdatedf("somebody else has given topic %s %d partitions at Kafka", t.Name, len(at.Partitions))
-	case t.Mode == meta.ModeRebuild && at.ID == t.KafkaID:
-		return d.rebuild(ctx, view, t)
-	case len(at.Partitions) < len(t.Partitions):
-		return d.kafka.GrowTopic(ctx, view.Controller, t.Name, int32(len(t.Partitions)))
-	}
-	return nil
-}
-
-// rebuild replaces a Kafka topic if it still ends where it did when it was compared and saved.
-func (d *copier) rebuild(ctx context.Context, view kafkastate.View, t meta.ReturnTopic) error {
-	saved := t
-	saved.Partitions = slices.Clone(t.Partitions)
-	for _, end := range t.Dropped {
-		saved.Partitions = append(saved.Partitions, meta.ReturnPartition{End: end})
-	}
-	for tp, b := range view.Bounds(ctx, d.kafka, tasks.PartitionsIn(tasks.PartsOf(saved))) {
-		if planned := saved.Partitions[tp.Partition].End; b.Err != nil || b.End != planned {
-			return fmt.Errorf("%s: %w", tp, cmp.Or(b.Err, halts.MovedSincePlan(planned, b.End)))
+// prepareTopics creates, grows and replaces topics. It deletes none while another one contradicts the plan.
+func (d *copier) prepareTopics(ctx context.Context, view kafkastate.View) error {
+	var missing, impostors, rebuilt, grown []meta.ReturnTopic
+	for _, t := range d.ret.Topics {
+		switch at := view.Topics[t.Name]; {
+		case !t.Recreates() && (at == nil || at.ID != t.KafkaID):
+			return halts.Outdatedf("topic %s has been deleted at Kafka since the plan was made", t.Name)
+		case at == nil:
+			missing = append(missing, t)
+		case isImpostor(t, at):
+			impostors = append(impostors, t)
+		case t.Recreates() && len(at.Partitions) > len(t.Partitions)+len(t.Dropped):
+			return halts.Outdatedf("somebody else has given topic %s %d partitions at Kafka", t.Name, len(at.Partitions))
+		case t.Mode == meta.ModeRebuild && at.ID == t.KafkaID:
+			rebuilt = append(rebuilt, t)
+		case len(at.Partitions) < len(t.Partitions):
+			grown = append(grown, t)
 		}
 	}
-	if err := d.checkReplicasOnline(ctx, []string{t.Name}); err != nil {
+	if err := cmp.Or(d.createTopics(ctx, view, missing, writeback.During)...); err != nil {
 		return err
 	}
-	return d.replaceTopic(ctx, view, t.KafkaID, t)
-}
-
-// replaceTopic deletes the topic with an id, and creates the planned one in its place.
-func (d *copier) replaceTopic(ctx context.Context, view kafkastate.View, id types.TopicID, t meta.ReturnTopic) error {
-	created, err := d.kafka.ReplaceTopic(ctx, view.Controller, id, kafkaadmin.NewTopic(t, writeback.During))
-	if err != nil || created {
+	if err := d.kafka.GrowTopics(ctx, view.Controller, newTopics(grown, writeback.During)); err != nil {
 		return err
 	}
-	return d.createTopic(ctx, view, t, writeback.During)
+	if err := d.replaceTopics(ctx, view, impostors, d.checkUnwritten); err != nil {
+		return err
+	}
+	for _, t := range impostors {
+		d.impostors[t.Name]++
+	}
+	return d.replaceTopics(ctx, view, rebuilt, d.checkSaved)
 }
 
-func (d *copier) createTopic(ctx context.Context, view kafkastate.View, t meta.ReturnTopic, at writeback.Stage) error {
-	topic := kafkaadmin.NewTopic(t, at)
-	_, err := d.kafka.CreateTopic(ctx, view.Controller, topic, false)
-	// A policy that expects a replication factor fails on a placement. checkCreated reports the other brokers.
-	if topic.Placement != nil && (kafkaadmin.IsRefusal(err) || source.CodeOf(err) == errcode.UnknownServerError) {
-		topic.Placement = nil
-		_, err = d.kafka.CreateTopic(ctx, view.Controller, topic, false)
+// checkSaved fails unless topics can be deleted, and still end where they did when they were compared and saved.
+func (d *copier) checkSaved(ctx context.Context, view kafkastate.View, topics []meta.ReturnTopic) error {
+	if err := d.checkReplicasOnline(ctx, planrecord.NamesOf(topics)); err != nil {
+		return err
 	}
-	if source.CodeOf(err) == errcode.TopicAlreadyExists {
-		return nil
-	}
+	spans, err := view.Spans(ctx, d.kafka, planrecord.NamesOf(topics))
 	if err != nil {
-		return creationError{err, t.Name}
+		return err
+	}
+	for _, t := range topics {
+		var saved []types.Offset
+		for _, p := range t.Partitions {
+			saved = append(saved, p.End)
+		}
+		saved = append(saved, t.Dropped...)
+		for n, end := range spans[t.Name].Ends {
+			if end != saved[n] {
+				return fmt.Errorf("%s-%d: %w", t.Name, n, halts.MovedSincePlan(saved[n], end))
+			}
+		}
 	}
 	return nil
 }
-
-// creationError is Kafka's failure to create a topic.
-type creationError struct {
-	error
-	topic string
-}
-
-func (e creationError) Unwrap() error { return e.error }
 
 // checkCreated makes sure that the created topics have the planned replicas. It returns a note about those on other brokers.
 func (d *copier) checkCreated(ctx context.Context, view kafkastate.View) (notes note.List, err error) {
@@ -194,25 +181,23 @@ func isImpostor(t meta.ReturnTopic, at *source.Topic) bool {
 	return topicconfig.ReplicasOf(at) < t.Replicas || len(at.Partitions) > len(t.Partitions)
 }
 
-// replaceImpostor creates a topic again, provided that nobody has written to the one that a client has created.
-func (d *copier) replaceImpostor(ctx context.Context, view kafkastate.View, t meta.ReturnTopic) error {
-	spans, err := kafkastate.AwaitQuiet(ctx, d.kafka, view, []string{t.Name})
+// checkUnwritten fails if somebody has written to one of the topics that clients have created, or keeps creating it.
+func (d *copier) checkUnwritten(ctx context.Context, view kafkastate.View, topics []meta.ReturnTopic) error {
+	spans, err := kafkastate.AwaitQuiet(ctx, d.kafka, view, planrecord.NamesOf(topics))
 	if _, busy := errors.AsType[kafkastate.BusyError](err); err != nil && !busy {
 		return err
 	}
-	if slices.Max(spans[t.Name].Ends) > 0 {
-		return halts.Errorf(meta.HaltClients, "a client has created topic %s at Kafka and written to it; "+
-			"stop it, abort the return, and return again with --rebuild", t.Name)
+	for _, t := range topics {
+		if slices.Max(spans[t.Name].Ends) > 0 {
+			return halts.Errorf(meta.HaltClients, "a client has created topic %s at Kafka and written to it; "+
+				"stop it, abort the return, and return again with --rebuild", t.Name)
+		}
+		if d.impostors[t.Name] == repeatsMax {
+			return halts.Errorf(meta.HaltClients,
+				"a client keeps creating topic %s at Kafka, without the planned partitions and %d replicas; "+
+					"stop it or turn auto.create.topics.enable off, and repeat the command", t.Name, t.Replicas)
+		}
 	}
-	if d.impostors[t.Name] == repeatsMax {
-		return halts.Errorf(meta.HaltClients,
-			"a client keeps creating topic %s at Kafka, without the planned partitions and %d replicas; "+
-				"stop it or turn auto.create.topics.enable off, and repeat the command", t.Name, t.Replicas)
-	}
-	if err := d.replaceTopic(ctx, view, spans[t.Name].ID, t); err != nil {
-		return err
-	}
-	d.impostors[t.Name]++
 	return nil
 }
 

@@ -4,9 +4,9 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 
-	"tidemark/internal/base/clock"
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/note"
@@ -149,9 +149,18 @@ func (d *copier) undoOffsets(ctx context.Context, committed, old []meta.Restored
 			earlier = append(earlier, old[i])
 		}
 	}
-	for group, partitions := range added {
-		someStay, err := present.DeletePositions(ctx, d.kafka, group, partitions)
-		if someStay {
+	groups := slices.Sorted(maps.Keys(added))
+	someStay, failures := make([]bool, len(groups)), make([]error, len(groups))
+	err = d.kafka.EachGroup(ctx, len(groups), func(kafka source.Writer, i int) error {
+		someStay[i], failures[i] = present.DeletePositions(ctx, kafka, groups[i], added[groups[i]])
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	for i, group := range groups {
+		err := failures[i]
+		if someStay[i] {
 			notes.AddFor(note.Plain("These share groups keep start offsets at Kafka where they had none, "+
 				"because Kafka deletes those only for whole topics"), group)
 		}
@@ -198,24 +207,25 @@ func (d *returnDriver) putBackRebuilt(ctx context.Context, restored bool) ([]str
 		return nil, err
 	}
 	var notes note.List
-	var created []meta.ReturnTopic
+	var missing, created []meta.ReturnTopic
 	for _, t := range d.ret.Topics {
 		at := view.Topics[t.Name]
 		if t.Mode == meta.ModeRebuild && at == nil && !d.ret.Prepared {
-			err := d.createTopic(ctx, view, t, writeback.Before)
-			if kafkaadmin.IsRefusal(err) && source.CodeOf(err) != errcode.SaslAuthenticationFailed {
-				notes.Add(note.Plain("Topic %s is MISSING at Kafka, which refuses to create it: %v. "+
-					"Once it allows that, run the return again.", t.Name, err))
-				continue
-			}
-			if err != nil {
-				return nil, err
-			}
-			return nil, fmt.Errorf("topic %s has been created again, and needs its settings and groups", t.Name)
+			missing = append(missing, t)
 		}
 		if at != nil && t.Recreates() && (at.ID == t.KafkaID) == d.ret.Prepared {
 			created = append(created, t)
 		}
+	}
+	for i, err := range d.createTopics(ctx, view, missing, writeback.Before) {
+		if err == nil {
+			return nil, fmt.Errorf("topic %s has been created again, and needs its settings and groups", missing[i].Name)
+		}
+		if !kafkaadmin.IsRefusal(err) || source.CodeOf(err) == errcode.SaslAuthenticationFailed {
+			return nil, err
+		}
+		notes.Add(note.Plain("Topic %s is MISSING at Kafka, which refuses to create it: %v. "+
+			"Once it allows that, run the return again.", missing[i].Name, err))
 	}
 	if len(created) == 0 || restored {
 		return notes.Messages(), nil
@@ -271,12 +281,14 @@ func commitOffsets(ctx context.Context, kafka source.Writer, offsets []meta.Rest
 		})
 	}
 	errs, shares := make([]error, len(names)), planrecord.ShareGroupsOf(offsets)
-	err := clock.Each(ctx, len(names), tasks.Lanes, func(i int) {
+	kafka.FindCoordinators(ctx, names)
+	err := kafka.EachGroup(ctx, len(names), func(kafka source.Writer, i int) error {
 		commit := kafka.CommitOffsets
 		if planrecord.Has(shares, names[i]) {
 			commit = kafka.AlterShareOffsets
 		}
 		errs[i] = commit(ctx, names[i], byGroup[names[i]])
+		return nil // the other groups still get their offsets
 	})
 	if err = cmp.Or(append(errs, err)...); err != nil {
 		return err

@@ -239,45 +239,86 @@ func (d *restoreDriver) removeAdded(
 	if err != nil && !isBusy {
 		return nil, err
 	}
-	for _, t := range topics {
-		removed := false
-		if isOwn(t, spans[t.Name]) && !slices.Contains(busy, t.Name) {
-			removed, err = d.removeUnused(ctx, view, t, spans[t.Name])
-			if err != nil && !halts.IsPermanent(err) {
-				return nil, err
-			}
-		}
-		if !removed {
-			kept = append(kept, t)
+	own := slices.DeleteFunc(slices.Clone(topics), func(t meta.ReturnTopic) bool {
+		return !isOwn(t, spans[t.Name]) || slices.Contains(busy, t.Name)
+	})
+	unused, err := d.findUnused(ctx, own, spans)
+	if err != nil {
+		return nil, err
+	}
+	removed := map[string]bool{}
+	for some := range slices.Chunk(unused, replacedAtOnce) {
+		if err := d.removeUnused(ctx, view, some, spans, removed); err != nil && !halts.IsPermanent(err) {
+			return nil, err
 		}
 	}
-	return kept, nil
+	return slices.DeleteFunc(slices.Clone(topics), func(t meta.ReturnTopic) bool { return removed[t.Name] }), nil
 }
 
-func (d *restoreDriver) removeUnused(
-	ctx context.Context, view kafkastate.View, t meta.ReturnTopic, span meta.SavedTopic,
-) (removed bool, err error) {
-	parts, err := d.newerAtSource(map[string]meta.SavedTopic{t.Name: span})
+// findUnused saves what other clients have written to topics, and returns the topics that are proven to have nothing.
+func (d *restoreDriver) findUnused(
+	ctx context.Context, topics []meta.ReturnTopic, spans map[string]meta.SavedTopic,
+) (unused []meta.ReturnTopic, err error) {
+	var parts []tasks.Part
+	for _, t := range topics {
+		own, err := d.newerAtSource(map[string]meta.SavedTopic{t.Name: spans[t.Name]})
+		if err != nil && !halts.IsPermanent(err) {
+			return nil, err
+		}
+		parts = append(parts, own...)
+	}
+	reports, err := d.inspectByTopic(ctx, tasks.SaveNewer, parts)
 	if err != nil {
-		return false, err
+		return nil, err
 	}
-	saved, err := d.inspect(ctx, tasks.SaveNewer, parts)
-	if err != nil || slices.ContainsFunc(saved.Results, func(r tasks.Result) bool { return len(r.Entries) > 0 }) {
-		return false, err
+	hasEntries := func(r tasks.Result) bool { return len(r.Entries) > 0 }
+	for _, t := range topics {
+		saved, wasRead := reports[t.Name]
+		err := saved.Failure()
+		if err != nil && !halts.IsPermanent(err) {
+			return nil, err
+		}
+		if wasRead && err == nil && !slices.ContainsFunc(saved.Results, hasEntries) {
+			unused = append(unused, t)
+		}
 	}
-	unset := map[string]*string{} // otherwise they could return to the next topic of this name
-	for _, s := range t.Settings {
-		unset[s.Key] = nil
+	return unused, nil
+}
+
+// removeUnused deletes those of the topics that still have their spans, and adds them to removed.
+func (d *restoreDriver) removeUnused(
+	ctx context.Context, view kafkastate.View, topics []meta.ReturnTopic, spans map[string]meta.SavedTopic,
+	removed map[string]bool,
+) error {
+	unset := source.ConfigValues{} // otherwise they could return to the next topic of that name
+	for _, t := range topics {
+		unset[t.Name] = map[string]*string{}
+		for _, s := range t.Settings {
+			unset[t.Name][s.Key] = nil
+		}
 	}
-	if err := d.configure(ctx, view, source.ConfigValues{t.Name: unset}); err != nil && !kafkaadmin.IsRefusal(err) {
-		return false, err
+	if err := d.configure(ctx, view, unset); err != nil && !kafkaadmin.IsRefusal(err) {
+		return err
 	}
-	now, err := view.Spans(ctx, d.kafka, []string{t.Name})
-	if err != nil || !slices.Equal(now[t.Name].Ends, span.Ends) {
-		return false, err
+	now, err := view.Spans(ctx, d.kafka, planrecord.NamesOf(topics))
+	if err != nil {
+		return err
 	}
-	err = d.kafka.DeleteTopic(ctx, view.Controller, span.ID)
-	return err == nil, err
+	var names []string
+	var ids []types.TopicID
+	for _, t := range topics {
+		if slices.Equal(now[t.Name].Ends, spans[t.Name].Ends) {
+			names = append(names, t.Name)
+			ids = append(ids, spans[t.Name].ID)
+		}
+	}
+	for i, err := range d.kafka.DeleteTopics(ctx, view.Controller, ids) {
+		if err != nil && !halts.IsPermanent(err) {
+			return err
+		}
+		removed[names[i]] = err == nil
+	}
+	return nil
 }
 
 // planUndo plans the copy of the standby's old topics, and returns those that it does not have in full.
@@ -285,12 +326,22 @@ func (d *restoreDriver) planUndo(
 	ctx context.Context, deleted []meta.ReturnTopic, notes *note.List,
 ) (earlier meta.Return, lost []meta.ReturnTopic, err error) {
 	earlier.Direct = d.ret.Direct
+	measured, err := d.measureOldCopies(ctx, deleted)
+	if err != nil {
+		return earlier, nil, err
+	}
+	var unsaved []tasks.Part
+	save := func(t meta.ReturnTopic, end func(partition int) types.Offset) error {
+		parts, err := d.stagedToSave(t, notes, end)
+		unsaved = append(unsaved, parts...)
+		return err
+	}
 	for _, t := range deleted {
-		undo, transactional, err := d.planOldTopic(ctx, t)
+		undo, transactional, err := d.planOldTopic(t, measured[t.Name])
 		if halts.IsPermanent(err) {
 			lost = append(lost, t)
 			notes.AddFor(note.Plain(noteIncomplete, err), t.Name)
-			if err := d.saveStaged(ctx, t, notes, func(n int) types.Offset { return t.Partitions[n].Goal }); err != nil {
+			if err := save(t, func(n int) types.Offset { return t.Partitions[n].Goal }); err != nil {
 				return earlier, nil, err
 			}
 			continue
@@ -301,7 +352,7 @@ func (d *restoreDriver) planUndo(
 		if !slices.EqualFunc(undo.Partitions, t.Past.Old.Span.Starts, func(p meta.ReturnPartition, start types.Offset) bool { return p.Trim == start }) {
 			notes.AddFor(note.Plain("The standby does not have the oldest records of these topics, "+
 				"so they do not come back at the source"), t.Name)
-			if err := d.saveStaged(ctx, t, notes, func(n int) types.Offset { return undo.Partitions[min(n, len(undo.Partitions)-1)].Trim }); err != nil {
+			if err := save(t, func(n int) types.Offset { return undo.Partitions[min(n, len(undo.Partitions)-1)].Trim }); err != nil {
 				return earlier, nil, err
 			}
 		}
@@ -310,19 +361,22 @@ func (d *restoreDriver) planUndo(
 			earlier.Direct = false
 		}
 	}
-	return earlier, lost, nil
+	if len(unsaved) > 0 {
+		_, err = d.inspect(ctx, tasks.SaveCopy, unsaved)
+	}
+	return earlier, lost, err
 }
 
-// saveStaged puts the beginning of a staged topic's partitions in the vault. The save before the
+// stagedToSave returns the parts that put the beginning of a staged topic's partitions in the vault. The save before the
 // deletion has left those records out, and the staged topic is about to be discarded.
-func (d *restoreDriver) saveStaged(
-	ctx context.Context, t meta.ReturnTopic, notes *note.List, end func(partition int) types.Offset,
-) error {
+func (d *restoreDriver) stagedToSave(
+	t meta.ReturnTopic, notes *note.List, end func(partition int) types.Offset,
+) ([]tasks.Part, error) {
 	image := d.env.Node.Image()
 	if _, staged := image.Topic(t.ID); !staged { // an earlier attempt may have saved it first
 		notes.AddFor(note.Plain("The temporary copy of these topics has been deleted. "+
 			"What `tidemark vault list` does not show of them is only in the history"), t.Name)
-		return nil
+		return nil, nil
 	}
 	var parts []tasks.Part
 	for n, p := range tasks.PartsOf(t) {
@@ -332,22 +386,48 @@ func (d *restoreDriver) saveStaged(
 		p.Newer = &tasks.Newer{From: t.Partitions[n].Trim, End: end(n)}
 		replicas, err := savers(image, p, p.Partition)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		parts = append(parts, replicas...)
 	}
-	if _, err := d.inspect(ctx, tasks.SaveCopy, parts); err != nil {
-		return err
-	}
 	notes.AddFor(note.Plain("The records that the source no longer has are in the vault for these topics"), t.Name)
-	return nil
+	return parts, nil
 }
 
-func (d *restoreDriver) planOldTopic(ctx context.Context, t meta.ReturnTopic) (undo meta.ReturnTopic, transactional bool, err error) {
+// oldCopy returns the standby's copy of a topic that the restore has deleted, or nil.
+func (d *restoreDriver) oldCopy(t meta.ReturnTopic) *meta.Topic {
 	image, old := d.env.Node.Image(), t.Past.Old
 	local, ok := image.TopicByName(t.Name)
 	if !ok || !localstate.IsReadOnlyCopy(image, d.rec.Name, t.Name) ||
 		!localstate.IsSameTopic(image, local.ID, old.Span.ID) || int(local.Record.Partitions) != len(old.Span.Ends) {
+		return nil
+	}
+	return local
+}
+
+func (d *restoreDriver) measureOldCopies(ctx context.Context, deleted []meta.ReturnTopic) (map[string]tasks.Report, error) {
+	var parts []tasks.Part
+	for _, t := range deleted {
+		local := d.oldCopy(t)
+		if local == nil {
+			continue
+		}
+		for n, end := range t.Past.Old.Span.Ends {
+			parts = append(parts, tasks.Part{
+				TopicPartition: types.TopicPartition{Topic: t.Name, Partition: int32(n)}, ID: local.ID,
+				Newer: &tasks.Newer{End: end}, Final: keyCheck(t.Past.Old.Settings),
+			})
+		}
+	}
+	return d.inspectByTopic(ctx, tasks.Measure, parts)
+}
+
+// planOldTopic plans the return of a deleted topic, from the measurement of the standby's copy.
+func (d *restoreDriver) planOldTopic(
+	t meta.ReturnTopic, found tasks.Report,
+) (undo meta.ReturnTopic, transactional bool, err error) {
+	local, old := d.oldCopy(t), t.Past.Old
+	if local == nil || len(found.Results) != len(old.Span.Ends) {
 		return undo, false, halts.Outdatedf("the standby has no copy of the deleted topic")
 	}
 	undo = meta.ReturnTopic{Name: t.Name, ID: local.ID, KafkaID: t.KafkaID, Mode: meta.ModeCreate, Replicas: old.Replicas,
@@ -355,12 +435,7 @@ func (d *restoreDriver) planOldTopic(ctx context.Context, t meta.ReturnTopic) (u
 		Partitions: make([]meta.ReturnPartition, len(old.Span.Ends)),
 		Past: &meta.PastTopic{Of: t.Name, OfID: local.ID, Ends: old.Span.Ends, Saved: t.Past.Saved, Mirrored: t.Past.Mirrored,
 			Final: writeback.PendingOf(d.ret.ToSource.Unfinished, t.Name, old.Span.ID)}}
-	parts := tasks.PartsOf(undo)
-	for n := range parts {
-		parts[n].Newer, parts[n].Final = &tasks.Newer{End: old.Span.Ends[n]}, keyCheck(old.Settings)
-	}
-	found, err := d.inspect(ctx, tasks.Measure, parts)
-	if err != nil {
+	if err := found.Failure(); err != nil {
 		return undo, false, err
 	}
 	for _, r := range found.Results {

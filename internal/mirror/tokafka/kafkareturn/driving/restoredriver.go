@@ -5,10 +5,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/standby/returnplan/findings"
 	"tidemark/internal/core/standby/returnplan/planrecord"
@@ -241,6 +241,19 @@ func (d *restoreDriver) inspect(ctx context.Context, kind string, parts []tasks.
 	return r, cmp.Or(err, r.Failure())
 }
 
+// inspectByTopic is inspect for topics that fail separately. It returns each one's report.
+func (d *restoreDriver) inspectByTopic(ctx context.Context, kind string, parts []tasks.Part) (map[string]tasks.Report, error) {
+	if len(parts) == 0 {
+		return nil, nil
+	}
+	all, err := d.leaders.Dispatch(ctx, d.rec.Name, tasks.Task{Kind: kind, Kafka: tasks.ConnectionOf(d.ret), Parts: parts}, nil)
+	reports := map[string]tasks.Report{}
+	for _, r := range all.Results {
+		reports[r.Topic] = tasks.Report{Results: append(reports[r.Topic].Results, r)}
+	}
+	return reports, err
+}
+
 // recreate deletes the saved topics and creates empty ones. The source has no rename and creates
 // topics on demand, so a client can get in between; what it wrote is then saved in turn.
 func (d *restoreDriver) recreate(ctx context.Context) error {
@@ -252,11 +265,11 @@ func (d *restoreDriver) recreate(ctx context.Context) error {
 	if _, later := groups.WithLaterGroups(d.ret); len(later) > 0 || groups.CheckIdle(d.ret.ToSource.Offsets) != nil {
 		return d.saveAgain(ctx, "consumers have started")
 	}
-	written, err := d.replaceSaved(ctx)
-	if err != nil {
+	err = d.replaceSaved(ctx)
+	if written, isWritten := errors.AsType[kafkastate.BusyError](err); isWritten {
+		return d.saveAgain(ctx, "producers write to "+phrase.Names(written))
+	} else if err != nil {
 		return errors.Join(err, d.thaw(ctx))
-	} else if written != "" {
-		return d.saveAgain(ctx, "producers write to "+written)
 	}
 	var spans map[string]meta.SavedTopic
 	var access map[string]source.TopicAccess
@@ -282,46 +295,49 @@ func (d *restoreDriver) recreate(ctx context.Context) error {
 	return d.prepare(ctx)
 }
 
-// replaceSaved stops writes to the saved topics, and replaces them unless one has grown, which it returns.
-func (d *restoreDriver) replaceSaved(ctx context.Context) (written string, err error) {
+// replaceSaved creates the missing topics, stops writes to the saved ones, and replaces them. It ends with a
+// kafkastate.BusyError if one has grown.
+func (d *restoreDriver) replaceSaved(ctx context.Context) error {
 	view, err := kafkastate.ReadView(ctx, d.kafka, tasks.TopicsOf(d.parts))
 	if err != nil {
-		return "", err
+		return err
 	}
+	var missing, saved []meta.ReturnTopic
 	frozen := source.ConfigValues{}
 	for _, t := range d.ret.Topics {
-		if at := view.Topics[t.Name]; at != nil && at.ID == t.Past.Saved.ID {
+		switch at := view.Topics[t.Name]; {
+		case at == nil:
+			missing = append(missing, t)
+		case at.ID == t.Past.Saved.ID:
+			saved = append(saved, t)
 			frozen[t.Name] = map[string]*string{writeback.MaxBytes: new(writeback.FrozenBytes)}
 		}
 	}
-	if len(frozen) > 0 {
-		if err := d.checkReplicasOnline(ctx, slices.Sorted(maps.Keys(frozen))); err != nil {
-			return "", err
-		}
-		if err := d.configure(ctx, view, frozen); err != nil {
-			return "", err
-		}
-		host.Sleep(ctx, applyPause)
+	if err := cmp.Or(d.createTopics(ctx, view, missing, writeback.During)...); err != nil || len(saved) == 0 {
+		return err
 	}
-	for _, t := range d.ret.Topics {
-		if frozen[t.Name] != nil {
-			if spans, err := view.Spans(ctx, d.kafka, []string{t.Name}); err != nil ||
-				!slices.Equal(spans[t.Name].Ends, t.Past.Saved.Ends) {
-				return t.Name, err
-			}
-			if err := d.checkTopics(); err != nil {
-				return "", err
-			}
-			if err := d.replaceTopic(ctx, view, t.Past.Saved.ID, t); err != nil {
-				return "", err
-			}
-		} else if view.Topics[t.Name] == nil {
-			if err := d.createTopic(ctx, view, t, writeback.During); err != nil {
-				return "", err
-			}
+	if err := d.checkReplicasOnline(ctx, planrecord.NamesOf(saved)); err != nil {
+		return err
+	}
+	if err := d.configure(ctx, view, frozen); err != nil {
+		return err
+	}
+	host.Sleep(ctx, applyPause)
+	return d.replaceTopics(ctx, view, saved, d.checkNotGrown)
+}
+
+// checkNotGrown fails unless topics end where they did when they were saved, and their replacements are still here.
+func (d *restoreDriver) checkNotGrown(ctx context.Context, view kafkastate.View, topics []meta.ReturnTopic) error {
+	spans, err := view.Spans(ctx, d.kafka, planrecord.NamesOf(topics))
+	if err != nil {
+		return err
+	}
+	for _, t := range topics {
+		if !slices.Equal(spans[t.Name].Ends, t.Past.Saved.Ends) {
+			return kafkastate.BusyError{t.Name}
 		}
 	}
-	return "", nil
+	return d.checkTopics()
 }
 
 // thaw gives the saved topics that are still frozen their earlier limit back.

@@ -15,6 +15,7 @@ import (
 	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
 	"tidemark/internal/mirror/tokafka/kafkareturn/pace"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
+	"tidemark/internal/protocol/source"
 )
 
 // leastLifeMs is how long restored records must outlive their staging if Kafka does not allow unlimited retention.
@@ -74,8 +75,10 @@ func (d *restoreDriver) chooseFillerRecords(ctx context.Context, topics []meta.R
 		forecasts[r.Topic] = append(forecasts[r.Topic], *r.Survey.Forecast)
 	}
 	link, err := pace.LinkOf(ctx, d.kafka, view, d.ret)
-	for i := 0; i < len(topics) && err == nil; i++ {
-		err = pace.ChooseFillerRecords(ctx, d.kafka, view, link, d.ret.ID, &topics[i], forecasts[topics[i].Name])
+	if err != nil {
+		return err
 	}
-	return err
+	return source.Overlap(ctx, len(topics), source.RequestsAtOnce, func(i int) error {
+		return pace.ChooseFillerRecords(ctx, d.kafka, view, link, d.ret.ID, &topics[i], forecasts[topics[i].Name])
+	})
 }

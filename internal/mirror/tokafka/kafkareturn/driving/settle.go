@@ -54,11 +54,14 @@ func (d *returnDriver) awaitRebuildSeen(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+		var old []tasks.Part
 		for _, t := range rebuilt {
-			if at := view.Topics[t.Name]; at != nil && at.ID == t.KafkaID &&
-				mayBeReplaced(t, view.Bounds(ctx, d.kafka, tasks.PartitionsIn(tasks.PartsOf(t)))) {
-				return errUnsettled
+			if at := view.Topics[t.Name]; at != nil && at.ID == t.KafkaID {
+				old = append(old, tasks.PartsOf(t)...)
 			}
+		}
+		if mayBeReplaced(d.ret, view.Bounds(ctx, d.kafka, tasks.PartitionsIn(old))) {
+			return errUnsettled
 		}
 		return nil
 	})
@@ -71,9 +74,9 @@ func (d *returnDriver) awaitRebuildSeen(ctx context.Context) error {
 var errUnsettled = errors.New("the brokers disagree on a rebuilt topic")
 
 // mayBeReplaced reports whether a leader has fewer records than the plan says, or no longer has the partition.
-func mayBeReplaced(t meta.ReturnTopic, bounds map[types.TopicPartition]*source.Bounds) bool {
+func mayBeReplaced(ret *meta.Return, bounds map[types.TopicPartition]*source.Bounds) bool {
 	for tp, b := range bounds {
-		if b.Err != nil || b.End < t.Partitions[tp.Partition].End {
+		if b.Err != nil || b.End < ret.Topic(tp.Topic).Partitions[tp.Partition].End {
 			return true
 		}
 	}

@@ -86,40 +86,60 @@ func simplified(t meta.ReturnTopic) []meta.ReturnSetting {
 // written. A compacted topic keeps the policy delete if it has records without a key, or if it would be
 // compacted during the copy. So does any topic if Kafka's policy rejects the change.
 func (d *restoreDriver) padExposed(ctx context.Context) error {
-	for _, t := range d.ret.Topics {
-		if !d.ret.IsUndoing() || !isExposed(t.Settings) || !avoidsCompaction(t.Settings) {
-			continue
-		}
-		parts := tasks.PartsOf(t)
-		for i := range parts {
-			parts[i].Newer = &tasks.Newer{From: t.Partitions[i].Trim}
-			parts[i].Final = &writeback.Retention{Compact: !hasEmptyPolicy(t.Settings), Ms: -1, Bytes: -1} // Compact checks the keys
-		}
-		measured, err := d.inspect(ctx, tasks.Measure, parts)
-		if err != nil {
-			return err
-		}
-		if slices.ContainsFunc(measured.Results, func(r tasks.Result) bool { return r.Survey.Forecast.Keyless > 0 }) {
-			continue
-		}
-		if _, err := d.run(ctx, tasks.Pad, tasks.PartsOf(t)); err != nil {
-			return err
-		}
-		_, err = d.applyOwnPolicy(ctx, t)
-		if code := source.CodeOf(err); err != nil && code != errcode.PolicyViolation && code != errcode.InvalidConfig {
-			return err
+	topics := slices.DeleteFunc(d.exposed(), func(t meta.ReturnTopic) bool { return !avoidsCompaction(t.Settings) })
+	var parts []tasks.Part
+	for _, t := range topics {
+		for n, p := range tasks.PartsOf(t) {
+			p.Newer = &tasks.Newer{From: t.Partitions[n].Trim}
+			p.Final = &writeback.Retention{Compact: !hasEmptyPolicy(t.Settings), Ms: -1, Bytes: -1} // Compact checks the keys
+			parts = append(parts, p)
 		}
 	}
-	return ctx.Err()
+	measured, err := d.inspectByTopic(ctx, tasks.Measure, parts)
+	if err != nil {
+		return err
+	}
+	var keyed []meta.ReturnTopic
+	var padded []tasks.Part
+	hasKeyless := func(r tasks.Result) bool { return r.Survey.Forecast.Keyless > 0 }
+	for _, t := range topics {
+		if err := measured[t.Name].Failure(); err != nil {
+			return err
+		}
+		if !slices.ContainsFunc(measured[t.Name].Results, hasKeyless) {
+			keyed = append(keyed, t)
+			padded = append(padded, tasks.PartsOf(t)...)
+		}
+	}
+	if len(keyed) == 0 {
+		return nil
+	}
+	if _, err := d.run(ctx, tasks.Pad, padded); err != nil {
+		return err
+	}
+	return source.Overlap(ctx, len(keyed), source.RequestsAtOnce, func(i int) error {
+		_, err := d.applyOwnPolicy(ctx, keyed[i])
+		if code := source.CodeOf(err); code == errcode.PolicyViolation || code == errcode.InvalidConfig {
+			return nil
+		}
+		return err
+	})
+}
+
+// exposed returns the topics of an undo to which retention applies only during the copy.
+func (d *restoreDriver) exposed() []meta.ReturnTopic {
+	if !d.ret.IsUndoing() {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(d.ret.Topics), func(t meta.ReturnTopic) bool { return !isExposed(t.Settings) })
 }
 
 // protectVerified ends the retention of an undo's exposed topics, and checks that it has deleted nothing.
 // This is the last phase from which the undo can start over.
 func (d *restoreDriver) protectVerified(ctx context.Context) error {
-	for _, t := range d.ret.Topics {
-		if !d.ret.IsUndoing() || !isExposed(t.Settings) {
-			continue
-		}
+	topics := d.exposed()
+	return source.Overlap(ctx, len(topics), source.RequestsAtOnce, func(i int) error {
+		t := topics[i]
 		view, err := d.applyOwnPolicy(ctx, t)
 		if err != nil {
 			return err
@@ -128,11 +148,8 @@ func (d *restoreDriver) protectVerified(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if err := checkStarts(t, spans[t.Name]); err != nil {
-			return err
-		}
-	}
-	return nil
+		return checkStarts(t, spans[t.Name])
+	})
 }
 
 func checkStarts(t meta.ReturnTopic, span meta.SavedTopic) error {

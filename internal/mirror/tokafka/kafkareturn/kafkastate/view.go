@@ -3,6 +3,7 @@ package kafkastate
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -99,6 +100,8 @@ func (view View) Leader(tp types.TopicPartition) types.BrokerID {
 	return view.Topics[tp.Topic].Partitions[tp.Partition].Leader
 }
 
+type boundsByPartition = map[types.TopicPartition]*source.Bounds
+
 // Bounds returns the offsets of the partitions that Kafka has.
 func (view View) Bounds(
 	ctx context.Context, w source.Writer, parts []types.TopicPartition,
@@ -114,11 +117,11 @@ func (view View) Bounds(
 			byLeader[leader] = append(byLeader[leader], p)
 		}
 	}
-	for leader, list := range byLeader {
-		for tp, b := range w.Bounds(ctx, leader, list) {
-			out[tp] = b
-		}
+	read := func(ctx context.Context, leader types.BrokerID, own []types.TopicPartition) (boundsByPartition, error) {
+		return w.Bounds(ctx, leader, own), nil
 	}
+	found, _ := source.AskBrokers(ctx, byLeader, read) // each partition has its own error
+	maps.Copy(out, found)
 	return out
 }
 
@@ -138,12 +141,10 @@ func (view View) EpochEnds(
 		byLeader[p.Leader] = append(byLeader[p.Leader], query)
 	}
 	ends := map[types.TopicPartition]types.Offset{}
-	for leader, queries := range byLeader {
-		responses, err := w.EpochEnds(ctx, leader, queries)
-		for tp, r := range responses {
-			if err == nil && r.Code == source.CodeNone {
-				ends[tp] = r.End
-			}
+	responses, _ := source.AskBrokers(ctx, byLeader, w.EpochEnds)
+	for tp, r := range responses {
+		if r.Code == source.CodeNone {
+			ends[tp] = r.End
 		}
 	}
 	return ends

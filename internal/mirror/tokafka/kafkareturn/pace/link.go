@@ -68,7 +68,7 @@ func ChooseFillerRecords(ctx context.Context, kafka source.Writer, view kafkasta
 		topic := source.NewTopic{Name: t.Name, Partitions: int32(len(t.Partitions)), Replicas: t.Replicas,
 			Configs: writeback.CleaningValues()}
 		topic.Configs[writeback.CleanupPolicy] = new("compact")
-		_, err = kafka.CreateTopic(ctx, view.Controller, topic, true)
+		_, err = kafka.ValidateTopic(ctx, view.Controller, topic)
 	}
 	if kafkaadmin.IsRefusal(err) {
 		return nil

@@ -7,9 +7,8 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sync"
 	"time"
-
-	"golang.org/x/sync/errgroup"
 
 	"tidemark/internal/core/acl"
 	"tidemark/internal/core/standby/returnplan"
@@ -54,7 +53,7 @@ func (a answerer) decide(ctx context.Context, plan func() (open any)) error {
 			together(ctx, open, a.survey),
 			together(ctx, open, a.searchTimes),
 			together(ctx, open, a.count),
-			together(ctx, open, a.fit),
+			overlapped(ctx, open, &known.Fits, source.ValidationsAtOnce, a.fitReturned),
 			each(ctx, open, &known.Open, a.findOpen),
 			each(ctx, open, &known.DeniedTransact, a.deniedTransact),
 			each(ctx, open, &known.Verification, a.verification),
@@ -64,7 +63,7 @@ func (a answerer) decide(ctx context.Context, plan func() (open any)) error {
 			each(ctx, open, &known.DeletedSizes, a.measureDeleted),
 			each(ctx, open, &known.Quotas, a.checkQuotas),
 			each(ctx, open, &known.Links, a.measureLink),
-			each(ctx, open, &known.Fillers, a.chooseFillers),
+			overlapped(ctx, open, &known.Fillers, source.RequestsAtOnce, a.chooseFillers),
 			each(ctx, open, &known.Growth, a.sampleWrites),
 			each(ctx, open, &known.Rehearsals, a.rehearse),
 			each(ctx, open, &known.MissingAPIs, a.missingAPIs),
@@ -102,41 +101,41 @@ func each[Q, A any](
 	return nil
 }
 
-// fit has Kafka validate each topic's settings, which takes several requests. Those of the topics that Kafka keeps share
-// their round trips. The others validate a creation, which counts toward Kafka's quota on partition mutations, and
-// requests could time out behind a throttled one.
-func (a answerer) fit(ctx context.Context, open []returnplan.FitQuestion) error {
-	known := &a.facts.Known.Fits
-	kept := slices.DeleteFunc(slices.Clone(open), func(q returnplan.FitQuestion) bool {
-		return planrecord.Recreates(q.Mode)
-	})
-	fits := make([]returnplan.Fit, len(kept))
-	requests, shared := errgroup.WithContext(ctx)
-	requests.SetLimit(source.RequestsAtOnce)
-	for i, q := range kept {
-		requests.Go(func() (err error) {
-			fits[i], err = a.fitReturned(shared, q)
+// overlapped is each for questions about single topics, whose requests share their round trips.
+func overlapped[Q, A any](
+	ctx context.Context, open any, known *returnplan.Answers[Q, A], atOnce int, find func(context.Context, Q) (A, error),
+) error {
+	questions, _ := open.([]Q)
+	if len(questions) == 0 {
+		return nil
+	}
+	var mu sync.Mutex // guards known
+	return source.Overlap(ctx, len(questions), atOnce, func(i int) error {
+		answer, err := find(ctx, questions[i])
+		if err = cmp.Or(err, ctx.Err()); err != nil {
 			return err
-		})
-	}
-	if err := cmp.Or(requests.Wait(), ctx.Err()); err != nil {
-		return err
-	}
-	for i, q := range kept {
-		known.Set(q, fits[i])
-	}
-	return each(ctx, open, known, a.fitReturned)
+		}
+		mu.Lock()
+		defer mu.Unlock()
+		known.Set(questions[i], answer)
+		return nil
+	})
 }
 
 // survey finds the topics' final settings, and has the leaders compare their partitions with Kafka's.
 func (a answerer) survey(ctx context.Context, open []returnplan.TargetQuestion) error {
 	task, found, before := tasks.Task{Kind: tasks.Survey}, map[string]*returnplan.Target{}, a.env.Node.Now()
-	for _, q := range open {
-		target, err := a.targets.find(ctx, a.topic(q.Topic), q.Rebuild)
-		if err != nil {
-			return err
-		}
-		found[q.Topic] = &target
+	targets := make([]returnplan.Target, len(open))
+	err := source.Overlap(ctx, len(open), source.ValidationsAtOnce, func(i int) (err error) {
+		targets[i], err = a.targets.find(ctx, a.topic(open[i].Topic), open[i].Rebuild)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	for i, q := range open {
+		target := &targets[i]
+		found[q.Topic] = target
 		for _, part := range a.partsOf(q.Topic) {
 			part.Rebuild = q.Rebuild
 			if target.Failure == nil {
@@ -176,20 +175,15 @@ func (a answerer) searchTimes(ctx context.Context, open []returnplan.TimeQuestio
 			byLeader[leader] = append(byLeader[leader], query)
 		}
 	}
-	for leader, queries := range byLeader {
-		found, err := a.kafka.ListOffsets(ctx, leader, queries)
-		for tp, at := range found {
-			err = cmp.Or(err, source.Rejection("ListOffsets of "+tp.String(), at.Code, nil))
-			a.facts.Known.Times.Set(asked[tp], nil)
-			if at.Offset >= 0 {
-				a.facts.Known.Times.Set(asked[tp], &at.Offset)
-			}
-		}
-		if err != nil {
-			return err
+	found, err := source.AskBrokers(ctx, byLeader, a.kafka.ListOffsets)
+	for tp, at := range found {
+		err = cmp.Or(err, source.Rejection("ListOffsets of "+tp.String(), at.Code, nil))
+		a.facts.Known.Times.Set(asked[tp], nil)
+		if at.Offset >= 0 {
+			a.facts.Known.Times.Set(asked[tp], &at.Offset)
 		}
 	}
-	return nil
+	return err
 }
 
 // count counts all ranges with one task.

@@ -58,7 +58,7 @@ func (r *reader) validateCreation(ctx context.Context, t source.NewTopic) (sourc
 	if r.view.Topics[t.Name] != nil {
 		return r.rehearsal().Validate(ctx, r.view.Controller, t)
 	}
-	return r.kafka.CreateTopic(ctx, r.view.Controller, t, true)
+	return r.kafka.ValidateTopic(ctx, r.view.Controller, t)
 }
 
 // validateNew asks whether Kafka would create the topic with some settings.

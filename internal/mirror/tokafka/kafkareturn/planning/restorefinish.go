@@ -41,9 +41,16 @@ func (p *restorePlanner) planFinish(ctx context.Context) (err error) {
 		return err
 	}
 	for _, t := range selected {
-		if err := p.addFinish(ctx, t, before); err != nil {
-			return p.blockIfRejected(err)
+		if err := p.addFinish(t, before); err != nil {
+			return err
 		}
+	}
+	err = source.Overlap(ctx, len(p.to.Finish), source.ValidationsAtOnce, func(i int) error {
+		t := p.to.Finish[i]
+		return p.validateFinish(ctx, t, before.Topics[t.Name])
+	})
+	if err != nil {
+		return p.blockIfRejected(err)
 	}
 	facts, displaced, err := p.findExpiring(ctx, before.State)
 	if err == nil && len(displaced) > 0 {
@@ -75,7 +82,7 @@ func (p *restorePlanner) deferSizeLimit(topics []string) {
 }
 
 // addFinish plans the settings of one topic that nobody has changed since its restore.
-func (p *restorePlanner) addFinish(ctx context.Context, t meta.UnfinishedTopic, before kafkastate.Snapshot) error {
+func (p *restorePlanner) addFinish(t meta.UnfinishedTopic, before kafkastate.Snapshot) error {
 	at, exists := before.Topics[t.Name]
 	switch {
 	case !exists && t.KafkaID.IsZero() && len(p.query.Topics) > 0:
@@ -92,8 +99,13 @@ func (p *restorePlanner) addFinish(ctx context.Context, t meta.UnfinishedTopic, 
 	p.to.Unfinished = writeback.Narrow(p.to.Unfinished, t)
 	p.draft.Notes.AddFor(note.Warning.Of("settings-changed").Says("These settings of %s have been changed since its restore, "+
 		"by hand or by a restart of Kafka, and stay. Check them", t.Name), changed...)
-	maps.Copy(at.Defaults, p.rehearsal().Defaults(ctx, p.view.Controller, t.Name, len(at.Ends), at.Replicas))
 	p.to.Finish = append(p.to.Finish, t)
+	return nil
+}
+
+// validateFinish asks whether the source accepts a topic's final settings, and adds the defaults that its own hide.
+func (p *restorePlanner) validateFinish(ctx context.Context, t meta.UnfinishedTopic, at outcome.Topic) error {
+	maps.Copy(at.Defaults, p.rehearsal().Defaults(ctx, p.view.Controller, t.Name, len(at.Ends), at.Replicas))
 	if len(t.Settings) == 0 {
 		return nil
 	}

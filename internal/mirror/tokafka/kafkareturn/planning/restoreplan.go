@@ -304,11 +304,8 @@ func (p *restorePlanner) planCopy(ctx context.Context, past status.Restore) erro
 		return p.blockIfRejected(err)
 	}
 	settings := restoredSettings{reader: p.reader, draft: p.draft, query: p.query, to: p.to}
-	for i, t := range past.Topics {
-		p.draft.CheckNewPartitions(&p.ret.Topics[i])
-		if err := p.blockIfRejected(settings.plan(ctx, &p.ret.Topics[i], t, before)); err != nil {
-			return err
-		}
+	if err := settings.plan(ctx, past.Topics, before); err != nil {
+		return err
 	}
 	planMarkers := func(d *returnplan.Draft) { d.PlanRestoredMarkers(p.query.KeepBrokerSettings) }
 	err = cmp.Or(p.readClusterAccess(ctx), p.readMarkerAccess(ctx), p.decide(ctx, planMarkers),

@@ -23,6 +23,7 @@ import (
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/follow/topicconfig"
 	"tidemark/internal/mirror/status"
+	"tidemark/internal/mirror/tokafka/kafkaadmin"
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
 	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
 	"tidemark/internal/protocol/source"
@@ -36,25 +37,67 @@ type restoredSettings struct {
 	to    *meta.ToSource
 }
 
-// plan decides a restored topic's settings and replicas, and has the source
-// validate them. It adds the source's defaults to the state before the restore.
-func (p restoredSettings) plan(
-	ctx context.Context, t *meta.ReturnTopic, past status.RestoredTopic, before kafkastate.Snapshot,
-) error {
-	fresh := source.NewTopic{Name: t.Name, Partitions: int32(len(t.Partitions)), Replicas: -1}
-	defaults, err := p.kafka.CreateTopic(ctx, p.view.Controller, fresh, true)
-	at, exists := before.Topics[t.Name]
-	switch code := source.CodeOf(err); {
-	case code == errcode.TopicAuthorizationFailed:
-		p.draft.Deny(acl.Create, returnplan.OnTopic(t.Name), "topics")
-		return nil
-	case err != nil && !(exists && code == errcode.TopicAlreadyExists):
+// restoredTopic is one topic on its way through restoredSettings.plan.
+type restoredTopic struct {
+	*meta.ReturnTopic
+	past status.RestoredTopic
+	// defaults are the settings that the source would give to a new topic.
+	defaults map[string]string
+	// fitter is nil if the topic cannot be created at all.
+	fitter    *fitter
+	rejection *returnplan.Failure
+}
+
+// plan decides the restored topics' settings and replicas, and has the source validate them. It adds the source's
+// defaults to the state before the restore. The steps that send requests run for many topics at once.
+func (p restoredSettings) plan(ctx context.Context, past []status.RestoredTopic, before kafkastate.Snapshot) error {
+	topics, names := make([]restoredTopic, len(past)), make([]string, len(past))
+	for i := range past {
+		topics[i] = restoredTopic{ReturnTopic: &p.ret.Topics[i], past: past[i]}
+		names[i] = past[i].Of
+	}
+	forAll := func(step func(context.Context, *restoredTopic) error) error {
+		return source.Overlap(ctx, len(topics), source.ValidationsAtOnce, func(i int) (err error) {
+			topics[i].rejection, err = rejectionOf(step(ctx, &topics[i]))
+			return err
+		})
+	}
+	originals, err := kafkaadmin.Describe(ctx, p.kafka, names) // each may be deleted or denied
+	if err != nil {
 		return err
 	}
-	t.Replicas = p.restoredReplicas(past, defaults.Replicas)
+	if err := forAll(p.readDefaults); err != nil {
+		return err
+	}
+	for i := range topics {
+		if err := p.planTopic(&topics[i], before, originals[names[i]].Set); err != nil {
+			return err
+		}
+	}
+	topics = slices.DeleteFunc(topics, func(t restoredTopic) bool { return t.fitter == nil })
+	if err := forAll(p.fit); err != nil {
+		return err
+	}
+	for _, t := range topics {
+		if t.rejection == nil && p.to.Replace {
+			p.draft.Notes.AddFor(returnplan.PauseOperator("restore has been finished with --finish"), t.Name)
+		}
+		p.draft.ApplyFit(t.ReturnTopic, t.fitter.fit, true)
+		p.draft.Reject(t.rejection)
+	}
+	return nil
+}
+
+// readDefaults finds a topic's replication factor and default settings.
+func (p restoredSettings) readDefaults(ctx context.Context, t *restoredTopic) error {
+	fresh := source.NewTopic{Name: t.Name, Partitions: int32(len(t.Partitions)), Replicas: -1}
+	defaults, err := p.kafka.ValidateTopic(ctx, p.view.Controller, fresh)
+	exists := p.view.Topics[t.Name] != nil
+	if err != nil && !(exists && source.CodeOf(err) == errcode.TopicAlreadyExists) {
+		return err
+	}
+	t.Replicas = p.restoredReplicas(t.past, defaults.Replicas)
 	if int(t.Replicas) > len(p.view.Brokers) {
-		p.draft.Notes.AddFor(note.Blocker.Of("few-brokers").Says("Too few brokers are running at the source for %d replicas of",
-			t.Replicas), t.Name)
 		return nil
 	}
 	if p.query.ReplicationFactor > 0 { // a provider may put its own in place of it
@@ -63,37 +106,58 @@ func (p restoredSettings) plan(
 			t.Replicas = granted.Replicas
 		}
 	}
+	t.defaults = defaults.Configs
 	if exists {
-		maps.Copy(at.Defaults, p.rehearsal().Defaults(ctx, p.view.Controller, t.Name, len(t.Partitions), t.Replicas))
-		p.planOld(t, at)
+		t.defaults = p.rehearsal().Defaults(ctx, p.view.Controller, t.Name, len(t.Partitions), t.Replicas)
+	}
+	return nil
+}
+
+// planTopic decides a topic's settings, or adds the blocker that prevents its creation.
+func (p restoredSettings) planTopic(t *restoredTopic, before kafkastate.Snapshot, original map[string]string) error {
+	p.draft.CheckNewPartitions(t.ReturnTopic)
+	switch {
+	case t.rejection.Is(errcode.TopicAuthorizationFailed):
+		p.draft.Deny(acl.Create, returnplan.OnTopic(t.Name), "topics")
+		return nil
+	case t.rejection != nil:
+		p.draft.Reject(t.rejection)
+		return nil
+	case int(t.Replicas) > len(p.view.Brokers):
+		p.draft.Notes.AddFor(note.Blocker.Of("few-brokers").Says("Too few brokers are running at the source for %d replicas of",
+			t.Replicas), t.Name)
+		return nil
+	}
+	at, exists := before.Topics[t.Name]
+	if exists {
+		maps.Copy(at.Defaults, t.defaults)
+		t.defaults = at.Defaults
+		p.planOld(t.ReturnTopic, at)
 	} else {
-		at.Defaults = defaults.Configs
+		at.Defaults = t.defaults
 		before.Topics[t.Name] = at
 	}
 	if len(at.Defaults) == 0 {
 		return fmt.Errorf("no default configs came from the source for topic %s", t.Name)
 	}
-	original, err := p.kafka.TopicConfigs(ctx, []string{past.Of}) // it may be deleted or denied
-	if err != nil {
-		return err
-	}
-	p.decideSettings(t, past, at, original[past.Of].Set)
-	final := writeback.Configs{Inherited: at.Defaults, Set: map[string]string{}}
-	for key, value := range writeback.OwnValues(t) {
+	p.decideSettings(t.ReturnTopic, t.past, at, original)
+	t.fitter = newFitter(p.reader, t.ReturnTopic)
+	return nil
+}
+
+// fit has the source validate a topic's settings and brokers.
+func (p restoredSettings) fit(ctx context.Context, t *restoredTopic) error {
+	final := writeback.Configs{Inherited: t.defaults, Set: map[string]string{}}
+	for key, value := range writeback.OwnValues(t.ReturnTopic) {
 		if value != nil {
 			final.Set[key] = *value
 		}
 	}
-	f := newFitter(p.reader, t)
-	err = f.validate(ctx, final.Retention().Ms, at.Defaults, outcome.Accepted(p.query.Accept).Has(outcome.Unrehearsed, t.Name))
-	if err == nil {
-		err = f.place(ctx, past.Of)
+	isUnrehearsed := outcome.Accepted(p.query.Accept).Has(outcome.Unrehearsed, t.Name)
+	if err := t.fitter.validate(ctx, final.Retention().Ms, t.defaults, isUnrehearsed); err != nil {
+		return err
 	}
-	if err == nil && p.to.Replace {
-		p.draft.Notes.AddFor(returnplan.PauseOperator("restore has been finished with --finish"), t.Name)
-	}
-	p.draft.ApplyFit(t, f.fit, true)
-	return err
+	return t.fitter.place(ctx, t.past.Of)
 }
 
 // copyNeeds leaves out what only the staged logs show: larger batches, and records without a key.

@@ -70,7 +70,7 @@ func (tg *targets) find(ctx context.Context, t *returnplan.Topic, rebuild bool) 
 		target.Replicas, at = defaults.Replicas, source.TopicConfigs{Inherited: defaults.Configs}
 	case rebuild:
 		// Kafka checks the permission first, which may be one on the cluster that it does not report.
-		_, err = tg.kafka.CreateTopic(ctx, tg.view.Controller, source.NewTopic{Name: t.Name, Partitions: -1, Replicas: -1}, true)
+		_, err = tg.kafka.ValidateTopic(ctx, tg.view.Controller, source.NewTopic{Name: t.Name, Partitions: 1, Replicas: -1})
 		if source.CodeOf(err) == errcode.TopicAlreadyExists {
 			err = nil
 		}

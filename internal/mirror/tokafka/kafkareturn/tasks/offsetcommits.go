@@ -42,20 +42,26 @@ func ReadCommits(
 			parts = append(parts, tp)
 		}
 	}
-	reader := &lane{client: kafka}
-	for tp, b := range view.Bounds(ctx, kafka, parts) {
-		v := &visit{ctx: ctx, lane: reader, view: view, Part: Part{TopicPartition: tp}}
+	bounds := view.Bounds(ctx, kafka, parts)
+	found := make([]writeback.Commits, len(parts))
+	err = source.Overlap(ctx, len(parts), stateReaders, func(i int) error {
+		b := bounds[parts[i]]
 		if b.Err != nil {
-			return commits, b.Err
+			return b.Err
 		}
-		found, err := collectCommits(v.kafkaLog(b.Start, b.High), since)
+		v := &visit{ctx: ctx, lane: &lane{client: kafka}, view: view, Part: Part{TopicPartition: parts[i]}}
+		own, err := collectCommits(v.kafkaLog(b.Start, b.High), since)
 		if err != nil {
-			return commits, fmt.Errorf("%s: %w", tp, err)
+			return fmt.Errorf("%s: %w", parts[i], err)
 		}
-		commits.List = append(commits.List, found.List...)
-		commits.Incomplete = commits.Incomplete || found.Incomplete
+		found[i] = own
+		return nil
+	})
+	for _, own := range found {
+		commits.List = append(commits.List, own.List...)
+		commits.Incomplete = commits.Incomplete || own.Incomplete
 	}
-	return commits, nil
+	return commits, err
 }
 
 // readBackward visits a log in steps from its end, each in the log's order, until it has passed a time or afterStep

@@ -27,8 +27,8 @@ type pool struct {
 
 // lane has its own client, because Kafka serves a connection's requests one at a time.
 type lane struct {
-	client                                source.Writer
-	localBytes, comparedBytes, kafkaBytes []byte
+	client                                         source.Writer
+	localBytes, comparedBytes, kafkaBytes, fetched []byte
 	// delivering counts records up to deliveredAtOnce. A pool's lanes share it.
 	delivering *semaphore.Weighted
 }
@@ -81,7 +81,7 @@ func (p *pool) visit(ctx context.Context, j *job, f func(*visit) error) error {
 				tp := j.Parts[i].TopicPartition
 				v := &visit{
 					ctx: ctx, env: p.env, lane: &p.lanes[n], Part: j.Parts[i], view: view, bounds: bounds[tp],
-					result: Result{TopicPartition: tp},
+					result: Result{TopicPartition: tp}, onlyReads: j.Revision == 0 || j.Kind == Save,
 				}
 				if j.Revision != 0 {
 					v.fetchBytes = int32(readBackBytes / len(j.Parts))

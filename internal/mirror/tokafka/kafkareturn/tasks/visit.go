@@ -13,6 +13,7 @@ import (
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
 	"tidemark/internal/mirror/tokafka/logcopy"
 	"tidemark/internal/protocol/source"
+	"tidemark/internal/storage/batch"
 	"tidemark/internal/storage/log"
 	"tidemark/internal/storage/logread"
 )
@@ -37,9 +38,12 @@ type visit struct {
 	// fetchBytes is this lane's share of readBackBytes.
 	fetchBytes int32
 	readBack   readBack
-
-	partition host.Partition // nil until openLocal
-	marks     log.View
+	// onlyReads is set if the task leaves Kafka's log as it is. fetchedFrom is then the offset of this visit's last
+	// fetch, or nil. The lane has a copy of its batches, because a reader may change them.
+	onlyReads   bool
+	fetchedFrom *types.Offset
+	partition   host.Partition // nil until openLocal
+	marks       log.View
 }
 
 // openLocal returns the local log up to its end. This broker must lead it, unless the part is a follower's.
@@ -95,12 +99,35 @@ func (v *visit) leading() (err error) {
 // kafkaLog returns a range of Kafka's log below its high watermark.
 func (v *visit) kafkaLog(start, end types.Offset) logcopy.Log {
 	return logcopy.Log{Start: start, End: end, Read: func(from types.Offset) (_ []byte, err error) {
+		if held := v.fetchedEarlier(from); held != nil {
+			v.kafkaBytes = append(v.kafkaBytes[:0], held...)
+			return v.kafkaBytes, v.ctx.Err()
+		}
 		v.kafkaBytes, err = v.readBack.read(v.fetch, v.kafkaBytes, from)
+		if err == nil && v.onlyReads && len(v.kafkaBytes) <= readBytes {
+			v.fetchedFrom = &from
+			v.fetched = append(v.fetched[:0], v.kafkaBytes...)
+		}
 		if err == nil && len(v.kafkaBytes) == 0 {
 			err = v.requireGap(from, end)
 		}
 		return v.kafkaBytes, err
 	}}
+}
+
+// fetchedEarlier returns the batches from an offset on if the last fetch has brought them, or nil. A survey and a save
+// pass over a tail several times.
+func (v *visit) fetchedEarlier(from types.Offset) []byte {
+	if v.fetchedFrom == nil || from < *v.fetchedFrom {
+		return nil
+	}
+	rest := v.fetched
+	for it := batch.Iterate(rest); it.Next(); rest = rest[len(it.Raw):] {
+		if it.Header.NextOffset() > from {
+			return rest
+		}
+	}
+	return nil
 }
 
 // requireGap fails unless Kafka has returned nothing for a range because its log has nothing there.
