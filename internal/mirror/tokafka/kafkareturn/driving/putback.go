@@ -37,12 +37,36 @@ func (d *returnDriver) keepOldOffsets(ctx context.Context) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
+	deleted, err = d.onCopiedTopics(ctx, deleted)
+	if err != nil {
+		return nil, err
+	}
 	moving := groups.Translated(d.ret)
 	skipped, err := commitWherePossible(ctx, d.kafka, slices.DeleteFunc(deleted, func(o meta.RestoredOffset) bool {
 		_, moves := slices.BinarySearchFunc(moving, o, planrecord.CompareOffsets)
 		return moves
 	}))
 	return append(notes.Messages(), skipped...), err
+}
+
+var noteForeignTopics = note.Plain("The groups have got no offsets on these topics, " +
+	"because somebody else has deleted or recreated them at Kafka")
+
+// onCopiedTopics leaves out the offsets on planned topics that are no longer those to which the copy has written.
+func (d *copier) onCopiedTopics(ctx context.Context, offsets []meta.RestoredOffset) ([]meta.RestoredOffset, error) {
+	view, err := kafkastate.ReadView(ctx, d.kafka, planrecord.OffsetTopics(offsets))
+	if err != nil {
+		return nil, err
+	}
+	var foreign []string
+	for _, name := range planrecord.OffsetTopics(offsets) {
+		if t, at := d.ret.Topic(name), view.Topics[name]; t != nil && (at == nil || at.ID != t.KafkaID) {
+			foreign = append(foreign, name)
+		}
+	}
+	d.shown.remarks.add(noteForeignTopics.Naming(foreign...)...)
+	isForeign := func(o meta.RestoredOffset) bool { return slices.Contains(foreign, o.Topic) }
+	return slices.DeleteFunc(slices.Clone(offsets), isForeign), nil
 }
 
 func (d *copier) oldOffsetsOf(topics []meta.ReturnTopic) []meta.RestoredOffset {

@@ -224,10 +224,11 @@ func (d *restoreDriver) sortOut(
 	return earlier, append(inUse, lost...), err
 }
 
-// isOwn reports whether a topic at the source is the one that the restore has created.
-func isOwn(t meta.ReturnTopic, span meta.SavedTopic) bool {
+// isOwn reports whether a topic at the source is the one that the restore has created. Until the preparation has
+// recorded the new ids, that can be any empty topic with the planned partitions.
+func (d *restoreDriver) isOwn(t meta.ReturnTopic, span meta.SavedTopic) bool {
 	isNew := span.ID != t.Past.Saved.ID && len(span.Ends) == len(t.Partitions) && slices.Max(span.Ends) == 0
-	return !span.ID.IsZero() && (span.ID == t.KafkaID || isNew)
+	return !span.ID.IsZero() && (span.ID == t.KafkaID || isNew && !d.ret.Prepared)
 }
 
 // removeAdded deletes the topics that hold nothing but restored records, and returns the others.
@@ -240,7 +241,7 @@ func (d *restoreDriver) removeAdded(
 		return nil, err
 	}
 	own := slices.DeleteFunc(slices.Clone(topics), func(t meta.ReturnTopic) bool {
-		return !isOwn(t, spans[t.Name]) || slices.Contains(busy, t.Name)
+		return !d.isOwn(t, spans[t.Name]) || slices.Contains(busy, t.Name)
 	})
 	unused, err := d.findUnused(ctx, own, spans)
 	if err != nil {
@@ -458,7 +459,7 @@ func (d *restoreDriver) leave(ctx context.Context, view kafkastate.View, topics 
 	if err != nil {
 		return err
 	}
-	topics = slices.DeleteFunc(slices.Clone(topics), func(t meta.ReturnTopic) bool { return !isOwn(t, spans[t.Name]) })
+	topics = slices.DeleteFunc(slices.Clone(topics), func(t meta.ReturnTopic) bool { return !d.isOwn(t, spans[t.Name]) })
 	values := source.ConfigValues{}
 	for _, t := range topics {
 		values[t.Name] = writeback.Values(t.Settings, writeback.After)

@@ -415,11 +415,15 @@ func (d *restoreDriver) openRestored(ctx context.Context) error {
 		if err := kafkaaccess.SetGroupSettings(ctx, d.kafka, d.ret.GroupSettings, false); err != nil {
 			return err
 		}
-		if err := commitOffsets(ctx, d.kafka, to.Offsets); err != nil {
+		offsets, err := d.onCopiedTopics(ctx, to.Offsets) // the final check halts if a topic is missing
+		if err != nil {
+			return err
+		}
+		if err := commitOffsets(ctx, d.kafka, offsets); err != nil {
 			return err
 		}
 		return d.update(ctx, func(r *meta.Return) {
-			r.ToSource.OffsetsSet, r.Groups = true, len(planrecord.GroupsOf(to.Offsets))
+			r.ToSource.OffsetsSet, r.Groups = true, len(planrecord.GroupsOf(offsets))
 		})
 	}
 	if err := cmp.Or(kafkaaccess.ChangeACLs(ctx, d.kafka, to.AddACLs, to.RemoveACLs), aclfence.Remove(ctx, d.kafka, to.Fence)); err != nil {

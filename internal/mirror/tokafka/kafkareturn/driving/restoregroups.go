@@ -52,15 +52,27 @@ func (d *restoreDriver) checkOffsetsFit(ctx context.Context) error {
 }
 
 // giveGroupsBack commits the earlier offsets on topics that an abort cannot complete, where Kafka has the partition.
+// It leaves out a topic that somebody else has created, in which the offsets would mean other records.
 func (d *restoreDriver) giveGroupsBack(ctx context.Context, topics []meta.ReturnTopic, notes *note.List) error {
 	view, err := kafkastate.ReadView(ctx, d.kafka, planrecord.NamesOf(topics))
 	if err != nil {
 		return err
 	}
-	skipped, err := d.commitMissing(ctx, slices.DeleteFunc(d.oldOffsetsOf(topics), func(o meta.RestoredOffset) bool {
-		at := view.Topics[o.Topic]
-		return at == nil || int(o.Partition) >= len(at.Partitions)
-	}))
+	spans, err := view.Spans(ctx, d.kafka, planrecord.NamesOf(topics))
+	if err != nil {
+		return err
+	}
+	var offsets []meta.RestoredOffset
+	for _, o := range d.oldOffsetsOf(topics) {
+		switch span := spans[o.Topic]; {
+		case int(o.Partition) >= len(span.Ends):
+		case d.isOwn(*d.ret.Topic(o.Topic), span):
+			offsets = append(offsets, o)
+		default:
+			notes.AddFor(noteForeignTopics, o.Topic)
+		}
+	}
+	skipped, err := d.commitMissing(ctx, offsets)
 	notes.Add(note.Notice.Of("").For(skipped...)...)
 	return err
 }

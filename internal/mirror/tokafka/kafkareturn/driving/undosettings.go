@@ -172,6 +172,9 @@ func (d *restoreDriver) applyOwnPolicy(ctx context.Context, t meta.ReturnTopic) 
 	if err != nil {
 		return view, err
 	}
+	if at := view.Topics[t.Name]; at != nil && at.ID != t.KafkaID {
+		return view, halts.ErrTopicReplaced
+	}
 	policy := writeback.Values(t.Settings, writeback.After)[writeback.CleanupPolicy]
 	if err := d.configure(ctx, view, source.ConfigValues{t.Name: {writeback.CleanupPolicy: policy}}); err != nil {
 		return view, err
