@@ -3,6 +3,7 @@ package truncate
 import (
 	"crypto/sha256"
 	"encoding/hex"
+	"fmt"
 	"slices"
 
 	"tidemark/internal/core/types"
@@ -73,8 +74,9 @@ func (c *candidate) compareLast() (obstacle string, err error) {
 	}
 	err = c.log.Batches(want.Offset, want.Offset+1, func(h *batch.Header, _ []byte) error {
 		sameBytes := h.CRC == want.CRC || h.IsCompacted() || want.Rewritten
+		sameEpoch := h.PartitionLeaderEpoch == want.Epoch || stoppedkafka.IsConverted(h)
 		obstacle = ""
-		if h.BaseOffset != want.Offset || h.PartitionLeaderEpoch != want.Epoch || !sameBytes {
+		if h.BaseOffset != want.Offset || !sameEpoch || !sameBytes {
 			obstacle = status.ObstacleDifferent
 		}
 		return nil
@@ -97,6 +99,10 @@ type scan struct {
 func scanTail(l *stoppedkafka.Log, point types.Offset) (*scan, error) {
 	s := &scan{next: point, open: map[types.ProducerID]bool{}, firstEnd: map[types.ProducerID]batch.MarkerKind{}}
 	err := l.Batches(point, l.End, func(h *batch.Header, raw []byte) error {
+		if stoppedkafka.IsConverted(h) { // no leader epoch proves where such a tail begins
+			return fmt.Errorf("%w %s: its unmirrored records have a message format from before Kafka 0.11",
+				stoppedkafka.ErrUnreadable, l.TopicPartition)
+		}
 		s.splitsBatch = s.splitsBatch || h.BaseOffset < s.next
 		s.holes = s.holes || h.BaseOffset > s.next || h.IsCompacted()
 		s.next = h.NextOffset()

@@ -91,7 +91,7 @@ func TestReplicasThatCannotBeTruncatedStayAsTheyAre(t *testing.T) {
 			first := d.read(segment(orders, 0, ".log"))
 			d.write(segment(orders, 0, ".log"), first[:len(first)-1]+"\xff")
 		}},
-		"an old message format": {"a b c", status.ObstacleUnreadable,
+		"a damaged old message": {"a b c", status.ObstacleUnreadable,
 			appendBytes("\x00\x00\x00\x00\x00\x00\x00\x03\x00\x00\x00\x16crc4\x01" + strings.Repeat("\x00", 17))},
 		"no epochs": {"a b c", status.ObstacleUnreadable,
 			func(d disk, _ *standby) { d.write(orders+"/leader-epoch-checkpoint", "0\n0\n") }},

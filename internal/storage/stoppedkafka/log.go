@@ -24,7 +24,7 @@ const (
 	epochFile   = "leader-epoch-checkpoint"
 )
 
-// ErrUnreadable means that a log's files are damaged, or have a message format from before Kafka 0.11.
+// ErrUnreadable means that a log's files are damaged, or lack the leader epochs that a truncation needs.
 var ErrUnreadable = errors.New("unreadable log")
 
 // Log is one replica.
@@ -123,7 +123,10 @@ func (l *Log) loadHistory() error {
 	if err != nil || l.Start == l.End {
 		return err
 	}
-	entries, err := epoch.ParseCheckpoint(data)
+	var entries []epoch.Entry
+	if len(data) > 0 {
+		entries, err = epoch.ParseCheckpoint(data)
+	}
 	if err == nil {
 		l.History, err = epoch.FromEntries(entries)
 	}
@@ -131,10 +134,18 @@ func (l *Log) loadHistory() error {
 		return l.unreadable(fmt.Errorf("%s: %w", epochFile, err))
 	}
 	l.History.Reconcile(l.Start, l.End)
-	if l.EpochBefore(l.End) == types.NoLeaderEpoch {
+	if l.EpochBefore(l.End) != types.NoLeaderEpoch {
+		return nil
+	}
+	endsInOldFormat := false
+	err = l.Batches(l.End-1, l.End, func(h *batch.Header, _ []byte) error {
+		endsInOldFormat = IsConverted(h)
+		return nil
+	})
+	if err == nil && !endsInOldFormat {
 		return l.unreadable(fmt.Errorf("%s has no epoch for offset %d", epochFile, l.End-1))
 	}
-	return nil
+	return err
 }
 
 // EpochBefore returns the leader epoch of the record before an offset, or NoLeaderEpoch if there is none.

@@ -18,12 +18,14 @@ import (
 const (
 	indexEntryBytes = 8
 	readAheadBytes  = 64 << 10
+	// lengthAt and magicAt are the same in all message formats.
+	lengthAt, magicAt = 8, 16
 )
 
 var (
 	// errInvalid is for bytes that Kafka's recovery would discard.
 	errInvalid   = errors.New("no valid batch")
-	errOldFormat = errors.New("a message format from before Kafka 0.11")
+	errOldFormat = errors.New("a damaged message in a format from before Kafka 0.11")
 	errStop      = errors.New("the walk has reached its end")
 )
 
@@ -36,6 +38,7 @@ type place struct {
 type visitor func(h *batch.Header, raw []byte, at place) error
 
 // Batches visits the batches that have offsets from one on and below another. raw is valid until the next one.
+// A message in a format from before Kafka 0.11 is converted as a mirror converts it; see IsConverted.
 func (l *Log) Batches(from, to types.Offset, visit func(h *batch.Header, raw []byte) error) error {
 	return l.walk(from, to, func(h *batch.Header, raw []byte, _ place) error { return visit(h, raw) })
 }
@@ -156,7 +159,7 @@ func (r *reader) next() (h batch.Header, raw []byte, err error) {
 		return h, nil, err
 	}
 	if isOldFormat(head) {
-		return h, nil, errOldFormat
+		return r.nextMessage(batch.Overhead + int64(binary.BigEndian.Uint32(head[lengthAt:])))
 	}
 	if h, err = batch.ParseHeader(head); err != nil || int64(h.Size()) > r.left {
 		return h, nil, errInvalid
@@ -172,8 +175,31 @@ func (r *reader) next() (h batch.Header, raw []byte, err error) {
 	return h, r.raw, nil
 }
 
+// nextMessage reads a message of format v0 or v1 as a batch.
+func (r *reader) nextMessage(size int64) (h batch.Header, raw []byte, err error) {
+	if size > r.left {
+		return h, nil, errOldFormat
+	}
+	r.raw = slices.Grow(r.raw[:0], int(size))[:size]
+	if _, err := io.ReadFull(r.in, r.raw); err != nil {
+		return h, nil, err
+	}
+	raw, _, err = batch.ConvertLegacy(r.raw, types.NoLeaderEpoch)
+	if err == nil {
+		h, err = batch.ParseHeader(raw)
+	}
+	if err != nil {
+		return h, nil, errOldFormat
+	}
+	r.left -= size
+	h.PartitionLeaderEpoch = types.NoLeaderEpoch
+	return h, raw, nil
+}
+
+// IsConverted reports whether a visited batch stands for a message of format v0 or v1. Those have no leader epoch.
+func IsConverted(h *batch.Header) bool { return h.PartitionLeaderEpoch == types.NoLeaderEpoch }
+
 // isOldFormat tells a message that Kafka would keep from the zeros that a crash leaves.
 func isOldFormat(head []byte) bool {
-	const lengthAt, magicAt = 8, 16
 	return len(head) > magicAt && head[magicAt] < 2 && binary.BigEndian.Uint32(head[lengthAt:]) > 0
 }
