@@ -28,6 +28,10 @@ var (
 			Says("It REMOVES at Kafka these ACLs, which were removed here")
 	noteRemovesQuotas = note.Outcome.Of(returnapi.Deletes + "quotas").
 				Says("It REMOVES at Kafka these quotas, which were removed here")
+	noteDeletesFirst = warning("collision", "Their names collide with new topics, "+
+		"so these are deleted before the copy, and an abort does not bring them back")
+	noteCollides = blocker("rejected", "Kafka cannot create a topic whose name differs from another only in '.' and '_'. "+
+		"Add --carry changes, which deletes there")
 	noteChangesLeft = warning(returnapi.ChangesLeft, "Without --carry changes, Kafka does NOT get these changes that were made here")
 )
 
@@ -116,8 +120,10 @@ func planDeletedTopics(p *planning) {
 	if cannotCompare(p, found.Topics.Failure) || len(names) == 0 {
 		return
 	}
+	colliding := planrecord.DeletedNames(planrecord.Colliding(found.Topics.Items, d.Return.Topics))
 	if !p.carries(meta.CarryChanges) {
 		p.leave("the deletion of topic %s", names...)
+		d.Notes.AddFor(noteCollides, colliding...)
 		return
 	}
 	for _, name := range names {
@@ -125,6 +131,7 @@ func planDeletedTopics(p *planning) {
 	}
 	d.Return.Deletions.Topics = found.Topics.Items
 	d.Notes.AddFor(noteDeletesTopics, names...)
+	d.Notes.AddFor(noteDeletesFirst, colliding...)
 	d.checkOnline(names, "deleted")
 	d.Reject(ask(d, d.Known.Rehearsals, RehearsalQuestion{}).Rejection)
 }

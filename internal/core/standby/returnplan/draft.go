@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"tidemark/internal/core/acl"
+	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/note"
@@ -41,9 +42,14 @@ func (d *Draft) Ranked() (blockers, others []note.Note) {
 
 // Reject blocks the plan if there is a failure.
 func (d *Draft) Reject(f *Failure) {
-	if f != nil {
-		d.Notes.Add(blocker("rejected", "Kafka rejects the plan: %s", f.Text))
+	if f == nil {
+		return
 	}
+	var remedy string
+	if f.Is(errcode.InvalidTopic) {
+		remedy = ". If the name collides with another topic, delete that one at Kafka, or select the other topics with --topic."
+	}
+	d.Notes.Add(blocker("rejected", "Kafka rejects the plan: %s%s", f.Text, remedy))
 }
 
 // newPartitionsMax is how many partitions one request can create. Kafka's controller accepts 10,000

@@ -10,6 +10,7 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/standby/outcome"
+	"tidemark/internal/core/standby/returnplan/planrecord"
 	"tidemark/internal/core/standby/returnplan/returnapi"
 	"tidemark/internal/core/standby/writeback"
 )
@@ -73,6 +74,11 @@ func (t *topic) checkTarget() {
 	}
 	if !t.target.Failure.Is(errcode.TopicAuthorizationFailed) {
 		d.Reject(t.target.Failure)
+		return
+	}
+	if _, collides := planrecord.NamesakesOf(d.Changes.Topics.Items).Of(t.Name); collides {
+		t.add(blocker("rejected", "A topic whose name collides with a deleted one is validated under a longer name. "+
+			"Grant Create and DescribeConfigs on these topic prefixes"))
 		return
 	}
 	d.Deny(acl.Create, OnTopic(t.Name), "topics")

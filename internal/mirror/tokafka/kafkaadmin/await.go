@@ -35,7 +35,7 @@ func IsRefusal(err error) bool {
 		errcode.TransactionalIDAuthorizationFailed, errcode.SaslAuthenticationFailed, errcode.MessageTooLarge,
 		errcode.RecordListTooLarge, errcode.InvalidRecord, errcode.InvalidTimestamp, errcode.InvalidConfig, errcode.PolicyViolation,
 		errcode.InvalidPartitions, errcode.TopicDeletionDisabled, errcode.OffsetMetadataTooLarge, errcode.UnsupportedVersion,
-		errcode.InvalidRequest, errcode.InvalidReplicaAssignment:
+		errcode.InvalidRequest, errcode.InvalidReplicaAssignment, errcode.InvalidTopic:
 		return true
 	}
 	return false

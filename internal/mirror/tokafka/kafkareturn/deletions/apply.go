@@ -9,6 +9,7 @@ import (
 
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/standby/returnplan/planrecord"
 	"tidemark/internal/core/types"
@@ -39,6 +40,29 @@ func Apply(ctx context.Context, kafka source.Writer, ret *meta.Return) (left []s
 		kafkaaccess.ChangeACLs(ctx, kafka, nil, ret.Deletions.ACLs),
 	)
 	return notes.Messages(), err
+}
+
+// FreeNames deletes the topics that keep Kafka from creating the plan's. They have been saved like all deleted topics.
+func FreeNames(ctx context.Context, kafka source.Writer, ret *meta.Return) error {
+	colliding := planrecord.Colliding(ret.Deletions.Topics, ret.Topics)
+	var written note.List
+	if err := deleteTopics(ctx, kafka, colliding, &written); err != nil || len(written) == 0 {
+		return err
+	}
+	return halts.Outdatedf("somebody has written at Kafka to a topic that must be deleted before the copy (%s); "+
+		"stop that producer, abort the return and preview it again", phrase.Names(planrecord.DeletedNames(colliding)))
+}
+
+// Freed returns a note for an abort about the topics that FreeNames has deleted.
+func Freed(ctx context.Context, kafka source.Writer, ret *meta.Return) ([]string, error) {
+	names := planrecord.DeletedNames(planrecord.Colliding(ret.Deletions.Topics, ret.Topics))
+	if len(names) == 0 {
+		return nil, nil
+	}
+	view, err := kafkastate.ReadView(ctx, kafka, names)
+	gone := slices.DeleteFunc(names, func(name string) bool { return view.Topics[name] != nil })
+	return note.Plain("These topics stay DELETED at Kafka, as they are here, because their names collided with new topics. " +
+		"What the return has deleted is in the vault").Naming(gone...), err
 }
 
 func logStarts(ret *meta.Return) map[types.TopicPartition]types.Offset {

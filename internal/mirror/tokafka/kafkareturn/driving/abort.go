@@ -11,6 +11,7 @@ import (
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/mirror/role/aclfence"
 	"tidemark/internal/mirror/tokafka/kafkaaccess"
+	"tidemark/internal/mirror/tokafka/kafkareturn/deletions"
 	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
 )
@@ -56,6 +57,10 @@ func (d *returnDriver) abortAtKafka(ctx context.Context, restored bool) error {
 	if err != nil {
 		return err
 	}
+	freed, err := deletions.Freed(ctx, d.kafka, d.ret)
+	if err != nil {
+		return err
+	}
 	var kept note.List
 	var placed map[string][]meta.PlacedOffset
 	if !restored {
@@ -79,7 +84,7 @@ func (d *returnDriver) abortAtKafka(ctx context.Context, restored bool) error {
 	}
 	return d.update(ctx, func(r *meta.Return) {
 		writeback.Advance(r, writeback.PhaseDone)
-		r.Notes = slices.Concat(r.Notes, notes, kept.Messages())
+		r.Notes = slices.Concat(r.Notes, notes, freed, kept.Messages())
 		recordResults(r, closed)
 		for i, t := range r.Topics {
 			r.Topics[i].Placed = slices.Concat(t.Placed, placed[t.Name])

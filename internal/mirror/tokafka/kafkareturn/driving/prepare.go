@@ -19,6 +19,7 @@ import (
 	"tidemark/internal/mirror/role/aclfence"
 	"tidemark/internal/mirror/tokafka/kafkaaccess"
 	"tidemark/internal/mirror/tokafka/kafkaadmin"
+	"tidemark/internal/mirror/tokafka/kafkareturn/deletions"
 	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
@@ -112,6 +113,9 @@ func (d *copier) prepareTopics(ctx context.Context, view kafkastate.View) error 
 		case len(at.Partitions) < len(t.Partitions):
 			grown = append(grown, t)
 		}
+	}
+	if err := deletions.FreeNames(ctx, d.kafka, d.ret); err != nil {
+		return err
 	}
 	if err := cmp.Or(d.createTopics(ctx, view, missing, writeback.During)...); err != nil {
 		return err

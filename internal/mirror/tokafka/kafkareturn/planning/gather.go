@@ -455,6 +455,7 @@ func (g *gatherer) findDeletedTopics(ctx context.Context) error {
 	}
 	c.Topics = returnplan.Listing[meta.DeletedTopic]{Items: topics, Failure: failureOf(err)}
 	c.Hidden = hidden
+	g.namesakes = planrecord.NamesakesOf(topics)
 	return ctx.Err()
 }
 

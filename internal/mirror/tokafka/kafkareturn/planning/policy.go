@@ -53,9 +53,10 @@ func (r *reader) fitReturned(ctx context.Context, q returnplan.FitQuestion) (fit
 	return f.fit, err
 }
 
-// validateCreation asks whether Kafka would create a topic, also if it has one of that name now.
+// validateCreation asks whether Kafka would create a topic, also if one that is to be deleted has its name now,
+// or a name that collides with it.
 func (r *reader) validateCreation(ctx context.Context, t source.NewTopic) (source.TopicDefaults, error) {
-	if r.view.Topics[t.Name] != nil {
+	if _, collides := r.namesakes.Of(t.Name); collides || r.view.Topics[t.Name] != nil {
 		return r.rehearsal().Validate(ctx, r.view.Controller, t)
 	}
 	return r.kafka.ValidateTopic(ctx, r.view.Controller, t)

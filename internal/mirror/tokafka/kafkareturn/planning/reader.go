@@ -11,6 +11,7 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/returnplan"
 	"tidemark/internal/core/standby/returnplan/findings"
+	"tidemark/internal/core/standby/returnplan/planrecord"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
@@ -44,6 +45,8 @@ type reader struct {
 	hasAdmin bool
 	view     kafkastate.View
 	topics   []string // sorted
+	// namesakes are the topics that Kafka has and that were deleted here.
+	namesakes planrecord.Namesakes
 	// facts has what has been read so far.
 	facts *returnplan.Facts
 	began types.Millis
