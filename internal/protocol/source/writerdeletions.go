@@ -71,31 +71,3 @@ func (w Writer) UndeletableGroups(ctx context.Context, groups []string) ([]strin
 		return Code(resp.ErrorCode), nil
 	})
 }
-
-// LogSizes returns the bytes that a broker stores for each of some partitions. It needs Describe on the cluster.
-func (w Writer) LogSizes(
-	ctx context.Context, broker types.BrokerID, partitions []types.TopicPartition,
-) (map[types.TopicPartition]int64, error) {
-	byTopic := map[string][]int32{}
-	for _, tp := range partitions {
-		byTopic[tp.Topic] = append(byTopic[tp.Topic], tp.Partition)
-	}
-	req := &kmsg.DescribeLogDirsRequest{}
-	for name, numbers := range byTopic {
-		req.Topics = append(req.Topics, kmsg.DescribeLogDirsRequestTopic{Topic: name, Partitions: numbers})
-	}
-	resp, err := sendWrite[*kmsg.DescribeLogDirsResponse](ctx, w, broker, req)
-	if err != nil {
-		return nil, err
-	}
-	sizes := map[types.TopicPartition]int64{}
-	for _, dir := range resp.Dirs {
-		for _, t := range dir.Topics {
-			for _, p := range t.Partitions {
-				tp := types.TopicPartition{Topic: t.Topic, Partition: p.Partition}
-				sizes[tp] = max(sizes[tp], p.Size) // a replica that is moving lies in two directories
-			}
-		}
-	}
-	return sizes, Rejection("DescribeLogDirs", Code(resp.ErrorCode), nil)
-}

@@ -20,6 +20,11 @@ const (
 	paddingBytesMax = 300_000_000
 )
 
+// DiskBytes returns what the copy adds to one replica at Kafka, after padding a number of offsets.
+func (log Log) DiskBytes(padding int64) int64 {
+	return min(padding, paddingBytesMax) + log.Bytes + log.Fillers*fillerBytes
+}
+
 func costOf(before, after State, facts Facts) (c Cost) {
 	c.Ms, c.Endless = facts.Ms, facts.Endless
 	for name, next := range after.Topics {
@@ -35,7 +40,7 @@ func costOf(before, after State, facts Facts) (c Cost) {
 				padding, log.Fillers = 0, 0
 			}
 			c.Padding += padding
-			c.DiskBytes += (min(padding, paddingBytesMax) + log.Bytes + log.Fillers*fillerBytes) * int64(max(1, next.Replicas))
+			c.DiskBytes += log.DiskBytes(padding) * int64(max(1, next.Replicas))
 		}
 	}
 	return c

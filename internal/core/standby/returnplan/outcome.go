@@ -34,6 +34,7 @@ func planOutcome(p *planning, deleted []meta.RestoredOffset, c carried) {
 		Deletions: deletionChanges(p, deleted), Ms: p.estimate.ms, Endless: p.estimate.endless,
 		ExpireAnyway: true, // checkRetention blocks on any others
 	}
+	checkSpace(p, facts)
 	moved := p.facts.Groups.Translated(d.Return)
 	warnOfMovedMetadata(p, moved)
 	p.shown.Difference = d.Difference(before, append(kept, moved...), facts)
@@ -48,7 +49,10 @@ func relateLogs(p *planning) map[types.TopicPartition]outcome.Log {
 			placed := t.plan.Partitions[n]
 			log := outcome.Log{
 				Shared: s.Tail, Deleted: max(t.deletedBelow(n), placed.Start), Obsolete: t.plan.DropsTail(n),
-				Bytes: s.Backlog.Bytes, Fillers: s.Backlog.Gaps,
+				Bytes: s.Backlog.Bytes + t.deliveredBytes(n), Fillers: s.Backlog.Gaps,
+			}
+			if f := s.Forecast; f != nil { // merged batches can compress worse
+				log.Bytes += max(0, f.Work.Bytes-s.Backlog.Bytes)
 			}
 			if placed.Sparse > 0 { // a filler record takes about a byte
 				log.Bytes, log.Fillers = log.Bytes+log.Fillers, 0

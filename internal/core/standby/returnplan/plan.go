@@ -91,7 +91,7 @@ func newPlanning(f *Facts, r returnapi.ReturnRequest, ret *meta.Return) *plannin
 // decide takes the steps in the order of the return, so that each is checked against what the earlier ones leave.
 func (p *planning) decide() {
 	open, undecided := planHanging(p)
-	room := planTopics(p)
+	planTopics(p)
 	waitForTransactions(p, open, undecided)
 	planTransactions(p)
 	planGroups(p)
@@ -100,6 +100,7 @@ func (p *planning) decide() {
 	if p.draft.Open != nil { // the other steps would spend their time on guesses
 		return
 	}
+	room := checkSizes(p)
 	planGroupEffects(p)
 	planClients(p)
 	changed := planChanges(p, room)

@@ -32,6 +32,7 @@ type Known struct {
 	States         Answers[StateQuestion, State]
 	Counts         Answers[CountQuestion, writeback.Count]
 	DeletedSizes   Answers[DeletedSizeQuestion, DeletedSize]
+	Space          Answers[SpaceQuestion, Space]
 	Quotas         Answers[QuotaQuestion, *Failure]
 	Links          Answers[LinkQuestion, Link]
 	Fillers        Answers[FillerQuestion, []types.Offset]
@@ -228,6 +229,22 @@ type DeletedSize struct {
 	Bytes   int64
 	Tiered  []string
 	Failure *Failure
+}
+
+// SpaceQuestion asks for the log directories of Kafka's running brokers.
+type SpaceQuestion struct{}
+
+// Space has the brokers that report their free space. Failure says why the others do not.
+type Space struct {
+	Brokers map[types.BrokerID][]LogDir
+	Failure *Failure
+}
+
+// LogDir is a log directory at Kafka. Sizes has its replicas of the planned topics, by topic and partition.
+type LogDir struct {
+	Path  string
+	Free  int64
+	Sizes map[string]map[int32]int64
 }
 
 // QuotaQuestion asks whether Kafka would accept changes of quotas.

@@ -77,6 +77,50 @@ func (t *topic) checkRetention() (all writeback.Forecast) {
 	return all
 }
 
+// tailBytes returns the size of a partition's tails once they are written again. An older node knows only their own.
+func (t *topic) tailBytes(n int) int64 {
+	s := t.surveys[n]
+	if s.Forecast == nil || s.Forecast.Delivery == 0 {
+		return s.TailBytes
+	}
+	return s.Forecast.Delivery
+}
+
+// deliveredBytes returns what the plan appends to a partition here, and then copies to Kafka.
+func (t *topic) deliveredBytes(n int) int64 {
+	if !t.plan.Deliver {
+		return 0
+	}
+	return t.tailBytes(n)
+}
+
+// checkTailFits completes checkRetention once the plan says what becomes of the tails. They follow all other records,
+// so a size limit deletes those first.
+func (t *topic) checkTailFits() {
+	if t.plan.Replay == nil || t.target.Failure != nil {
+		return
+	}
+	kafka := t.target.Configs.Retention()
+	var needed, ofTail int64
+	for n, s := range t.surveys {
+		if s.Forecast != nil && t.tailBytes(n) > 0 && s.Forecast.Bytes+t.tailBytes(n) > needed {
+			ofTail = t.tailBytes(n)
+			needed = s.Forecast.Bytes + ofTail
+		}
+	}
+	if kafka.Bytes < 0 || needed <= kafka.Bytes {
+		return
+	}
+	why := fmt.Sprintf("a partition needs %d bytes there, of which %d are unmirrored records with their new headers, "+
+		"and retention.bytes is %d", needed, ofTail, kafka.Bytes)
+	if t.plan.Deliver {
+		t.wouldLose(why, "Raise retention.bytes of the topic here well above that")
+		return
+	}
+	t.p.draft.Notes.Add(warning("expiry", "Raise retention.bytes of topic %s before a replay, which would otherwise "+
+		"make Kafka delete other records: %s.", t.Name, why))
+}
+
 // countOutlived counts the records that only an outage has kept. It leaves out those that every group of the topic has
 // read: Kafka would have deleted them by now if it had never failed, and nobody misses them.
 func countOutlived(t *topic) (records int64) {

@@ -75,11 +75,10 @@ func (f *Facts) WrittenEarlier(name string) *meta.ReturnTopic {
 	return nil
 }
 
-// planTopics decides what becomes of each topic's records and settings. It returns the room that each node has left.
-func planTopics(p *planning) map[types.BrokerID]int64 {
+// planTopics decides what becomes of each topic's records and settings.
+func planTopics(p *planning) {
 	planDefaults(p)
 	truncation := newTruncation(p)
-	need := vaultNeed{vault: map[types.BrokerID]int64{}, disk: map[types.BrokerID]int64{}}
 	for _, t := range p.topics {
 		t.checkTarget()
 		truncation.checkReplicas(t)
@@ -97,8 +96,16 @@ func planTopics(p *planning) map[types.BrokerID]int64 {
 			forecast = t.checkRetention()
 			t.planSettings(forecast)
 		}
-		need.add(t)
 		t.show(forecast)
+	}
+}
+
+// checkSizes follows the decisions about the tails. It returns the room that each node has left.
+func checkSizes(p *planning) map[types.BrokerID]int64 {
+	need := vaultNeed{vault: map[types.BrokerID]int64{}, disk: map[types.BrokerID]int64{}}
+	for _, t := range p.topics {
+		t.checkTailFits()
+		need.add(t)
 	}
 	return need.check(p)
 }
@@ -203,7 +210,7 @@ func (t *topic) show(forecast writeback.Forecast) {
 	}
 }
 
-// vaultNeed has the bytes that each node's vault gets, and the part of them that takes more disk space.
+// vaultNeed has the bytes that each node's vault gets, and those that the return adds to its disk.
 type vaultNeed struct{ vault, disk map[types.BrokerID]int64 }
 
 func (need vaultNeed) add(t *topic) {
@@ -215,12 +222,12 @@ func (need vaultNeed) add(t *topic) {
 			var own int64
 			switch {
 			case !plan.Recopy:
-				own = s.Backlog.Bytes
+				own = s.Backlog.Bytes + t.deliveredBytes(n)
 			case replica == t.Partitions[n].Leader || plan.MayExpire || !plan.Recreates() && s.Start < s.KafkaStart:
-				own = s.LogBytes
+				own = s.LogBytes + t.deliveredBytes(n)
 			}
 			need.vault[replica] += s.TailBytes + own
-			need.disk[replica] += s.TailBytes
+			need.disk[replica] += s.TailBytes + t.deliveredBytes(n)
 			if !movesInPlace {
 				need.disk[replica] += own
 			}

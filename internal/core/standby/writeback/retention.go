@@ -74,6 +74,8 @@ type Forecast struct {
 	// Bytes is the size of Kafka's log from Kept on, of which Fillers fill empty offsets. It is
 	// measured only under a size limit.
 	Bytes, Fillers int64
+	// Delivery is the size that Kafka's tails would have if all of their records were written again.
+	Delivery int64 `json:",omitempty"`
 	// Keyless counts the returned records without a key, if Kafka compacts the topic.
 	Keyless      int64
 	LargestBatch int64

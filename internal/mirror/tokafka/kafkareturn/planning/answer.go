@@ -61,6 +61,7 @@ func (a answerer) decide(ctx context.Context, plan func() (open any)) error {
 			each(ctx, open, &known.Commits, a.findCommits),
 			each(ctx, open, &known.States, a.readState),
 			each(ctx, open, &known.DeletedSizes, a.measureDeleted),
+			each(ctx, open, &known.Space, a.readSpace),
 			each(ctx, open, &known.Quotas, a.checkQuotas),
 			each(ctx, open, &known.Links, a.measureLink),
 			overlapped(ctx, open, &known.Fillers, source.RequestsAtOnce, a.chooseFillers),

@@ -327,6 +327,7 @@ func (p *restorePlanner) planCopy(ctx context.Context, past status.Restore) erro
 	err = p.decide(ctx, func(d *returnplan.Draft) {
 		d.TimeRestore(&facts)
 		d.CheckReplacement()
+		d.CheckRestoredSpace(facts)
 	})
 	p.compared = p.draft.Difference(before.State, p.to.Offsets, facts)
 	p.draft.WarnOfHiddenGroups(stateOf(before, p.topics))

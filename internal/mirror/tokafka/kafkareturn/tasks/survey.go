@@ -112,6 +112,9 @@ func (v *visit) forecast(s *writeback.Survey, kafka, local logcopy.Log, from typ
 	}
 	forecast, err := logcopy.Forecast(kafka, local, o)
 	s.Forecast = &forecast
+	if err == nil {
+		forecast.Delivery, err = v.deliverySize(s, kafka, settings)
+	}
 	if err == nil && renumbered != nil {
 		err = checkRenumberedStart(s, renumbered)
 	}

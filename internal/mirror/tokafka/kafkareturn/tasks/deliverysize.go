@@ -1,0 +1,39 @@
+package tasks
+
+import (
+	"tidemark/internal/config"
+	"tidemark/internal/core/standby/writeback"
+	"tidemark/internal/mirror/tokafka/logcopy"
+	"tidemark/internal/mirror/tokafka/replay"
+	"tidemark/internal/storage/batch"
+	"tidemark/internal/storage/vault"
+)
+
+// deliverySize returns Forecast.Delivery, for the tail at Kafka and for those that are only in this vault.
+func (v *visit) deliverySize(s *writeback.Survey, kafka logcopy.Log, topic config.Topic) (bytes int64, err error) {
+	settings := replay.Settings{LogAppendTime: topic.LogAppendTime, MaxMessageBytes: int(topic.MaxMessageBytes)}
+	if s.TailRecords > 0 {
+		unsaved := vault.Entry{Topic: v.Topic, Partition: v.Partition, Records: s.TailRecords, Bytes: s.TailBytes}
+		bytes, err = replay.Size(unsaved, settings, func(visit func(*batch.Header, []byte) error) error {
+			return logcopy.EachBatch(kafka, s.Tail, visit)
+		})
+	}
+	rec, _ := v.env.Node.Image().Partition(v.ID, v.Partition)
+	failover := rec.LastPromotion()
+	if err != nil || failover == nil {
+		return bytes, err
+	}
+	for _, e := range v.env.VaultWriter.EntriesOf(v.TopicPartition) {
+		if !v.isRemovedTail(e, failover.At) {
+			continue
+		}
+		size, err := replay.Size(e, settings, func(visit func(*batch.Header, []byte) error) error {
+			return v.env.VaultWriter.Batches(e.ID, visit)
+		})
+		if err != nil { // a damaged entry must not prevent the return, and its delivery reports the cause
+			size = e.Bytes
+		}
+		bytes += size
+	}
+	return bytes, nil
+}
