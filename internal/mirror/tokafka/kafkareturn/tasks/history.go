@@ -1,11 +1,14 @@
 package tasks
 
 import (
+	"context"
+
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/replica"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
+	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
 	"tidemark/internal/mirror/tokafka/logcopy"
 	"tidemark/internal/protocol/source"
 )
@@ -41,7 +44,7 @@ func (v *visit) promotionFromKafka() *meta.PromotionRecord {
 	return last
 }
 
-// findDivergence takes one round trip, and one more for each mirrored epoch that Kafka has lost whole.
+// findDivergence takes one round trip for each mirrored epoch that Kafka has lost whole.
 func (v *visit) findDivergence(promotion *meta.PromotionRecord) (types.Offset, error) {
 	mirrored := replica.Log{LogStart: v.marks.LogStart, LogEnd: promotion.LogEnd, History: *v.marks.History}
 	search := writeback.SearchDivergence(mirrored, promotion.LastMirroredEpoch)
@@ -58,6 +61,9 @@ func (v *visit) findDivergence(promotion *meta.PromotionRecord) (types.Offset, e
 // epochEnd asks Kafka where a leader epoch ends, or the last one before it that Kafka has.
 func (v *visit) epochEnd(epoch types.LeaderEpoch) (replica.EpochEnd, error) {
 	query := source.EpochQuery{TopicPartition: v.TopicPartition, CurrentEpoch: types.NoLeaderEpoch, Epoch: epoch}
+	if end, isKnown := v.epochEnds[query]; isKnown {
+		return end, nil
+	}
 	responses, err := v.client.EpochEnds(v.ctx, v.view.Leader(v.TopicPartition), []source.EpochQuery{query})
 	if err != nil {
 		return replica.EpochEnd{}, err
@@ -65,4 +71,35 @@ func (v *visit) epochEnd(epoch types.LeaderEpoch) (replica.EpochEnd, error) {
 	response := responses[v.TopicPartition]
 	end := replica.EpochEnd{Epoch: response.Epoch, End: response.End}
 	return end, source.Rejection("OffsetForLeaderEpoch", response.Code, nil)
+}
+
+// epochEnds has the responses to OffsetForLeaderEpoch requests.
+type epochEnds map[source.EpochQuery]replica.EpochEnd
+
+// readLastEpochs asks where the last mirrored leader epochs of some parts end, with one request for each of Kafka's
+// leaders. A partition that gets no result asks again by itself, and reports the error.
+func (p *pool) readLastEpochs(ctx context.Context, view kafkastate.View, parts []Part) epochEnds {
+	image := p.env.Node.Image()
+	byLeader := map[types.BrokerID][]source.EpochQuery{}
+	for _, part := range parts {
+		rec, _ := image.Partition(part.ID, part.Partition)
+		last, at := rec.LastPromotion(), view.Topics[part.Topic]
+		if last == nil || at == nil || int(part.Partition) >= len(at.Partitions) {
+			continue
+		}
+		leader := view.Leader(part.TopicPartition)
+		byLeader[leader] = append(byLeader[leader], source.EpochQuery{
+			TopicPartition: part.TopicPartition, CurrentEpoch: types.NoLeaderEpoch, Epoch: last.LastMirroredEpoch,
+		})
+	}
+	responses, _ := source.AskBrokers(ctx, byLeader, p.lanes[0].client.EpochEnds)
+	ends := epochEnds{}
+	for _, queries := range byLeader {
+		for _, query := range queries {
+			if r, found := responses[query.TopicPartition]; found && r.Code == source.CodeNone {
+				ends[query] = replica.EpochEnd{Epoch: r.Epoch, End: r.End}
+			}
+		}
+	}
+	return ends
 }

@@ -69,6 +69,10 @@ func (p *pool) visit(ctx context.Context, j *job, f func(*visit) error) error {
 	partitions := PartitionsIn(j.Parts) // set-aside copies repeat names, which one request must not
 	slices.SortFunc(partitions, host.ComparePartitions)
 	bounds := view.Bounds(ctx, p.lanes[0].client, slices.Compact(partitions))
+	var epochs epochEnds
+	if j.Kind == Survey {
+		epochs = p.readLastEpochs(ctx, view, j.Parts)
+	}
 	j.update(func(r *Report) { r.Results = make([]Result, len(j.Parts)) })
 	var next atomic.Int64
 	var work sync.WaitGroup
@@ -81,7 +85,7 @@ func (p *pool) visit(ctx context.Context, j *job, f func(*visit) error) error {
 				tp := j.Parts[i].TopicPartition
 				v := &visit{
 					ctx: ctx, env: p.env, lane: &p.lanes[n], Part: j.Parts[i], view: view, bounds: bounds[tp],
-					result: Result{TopicPartition: tp}, onlyReads: j.Revision == 0 || j.Kind == Save,
+					result: Result{TopicPartition: tp}, onlyReads: j.Revision == 0 || j.Kind == Save, epochEnds: epochs,
 				}
 				if j.Revision != 0 {
 					v.fetchBytes = int32(readBackBytes / len(j.Parts))

@@ -35,6 +35,8 @@ type visit struct {
 	bounds  *source.Bounds // nil if Kafka does not have the partition
 	result  Result
 	publish func()
+	// epochEnds were read for all of the task's partitions together.
+	epochEnds epochEnds
 	// fetchBytes is this lane's share of readBackBytes.
 	fetchBytes int32
 	readBack   readBack
