@@ -19,6 +19,7 @@ func (s *Server) returnRoutes() []route {
 		{"POST", "/api/v1/mirrors/{name}/source-restore", restorerHandler(s, (*kafkareturn.Restorer).Start)},
 		{"GET", "/api/v1/mirrors/{name}/source-restore", restorerHandler(s, sourceRestoreStatus)},
 		{"POST", "/api/v1/mirrors/{name}/source-restore/abort", restorerHandler(s, (*kafkareturn.Restorer).Abort)},
+		{"GET", "/api/v1/mirrors/{name}/planning", returnHandler(s, planningProgress)},
 		{"POST", "/api/v1/client-properties", s.clientProperties},
 		{"POST", "/api/v1/mirrors/{name}/save-tail", returnHandler(s, (*kafkareturn.Service).SaveTail)},
 		{"POST", "/api/v1/mirrors/{name}/translate", returnHandler(s, (*kafkareturn.Service).Translate)},
@@ -104,4 +105,21 @@ func (c *Client) Unfence(ctx context.Context, name string, r status.UnfenceReque
 func (c *Client) TranslateOffsets(ctx context.Context, name string, r status.TranslateRequest) (t status.Translation, err error) {
 	err = c.call(ctx, http.MethodPost, mirrorPath(name, "/translate"), r, &t)
 	return t, err
+}
+
+// PlanningProgress says what a node's planning of a return or a restore is doing.
+type PlanningProgress struct {
+	// Step is empty if none is running.
+	Step string `json:"step"`
+}
+
+func planningProgress(svc *kafkareturn.Service, _ context.Context, name string, _ struct{}) (PlanningProgress, error) {
+	step, err := svc.PlanningStep(name)
+	return PlanningProgress{Step: step}, err
+}
+
+// PlanningProgress asks the node that has served the client's last request.
+func (c *Client) PlanningProgress(ctx context.Context, name string) (p PlanningProgress, err error) {
+	err = c.call(ctx, http.MethodGet, mirrorPath(name, "/planning"), nil, &p)
+	return p, err
 }

@@ -36,7 +36,7 @@ var bodyTypes = []any{
 	status.UnfenceRequest{}, status.VerifyReport{},
 	status.TailHeader{}, status.TruncationPoints{}, status.TruncationQuery{}, status.TruncationReport{},
 	status.TruncationStatus{},
-	status.ReturnPlan{}, verdict.Check{},
+	status.ReturnPlan{}, verdict.Check{}, PlanningProgress{},
 }
 
 // renamedTypes have a schema whose name is not that of the Go type.

@@ -1,6 +1,7 @@
 package tokafka
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"testing"
@@ -204,5 +205,24 @@ func TestARecordThatArrivesBetweenTwoBatchesOfARebuildIsNotDeleted(t *testing.T)
 		p.awaitEnd(meta.ReturnPreparing, meta.HaltInterference)
 		p.wantEach(topics[1:4], 1, "a", "tail")
 		p.wantEach(topics[4:], 1, "a", "tail", "late")
+	})
+}
+
+func TestAPreviewReportsItsProgress(t *testing.T) {
+	inBubble(t, layout{delay: roundTrip}, func(t *testing.T, p *pair) {
+		p.writeOnBothSides(p.mirrorTopics(fewTopics + 1))
+		step := func() string {
+			text, _ := p.here.Mirrors().Returns().PlanningStep(mirror)
+			return text
+		}
+		var steps []string
+		stop := p.every(roundTrip, func(context.Context) { steps = append(steps, step()) })
+		p.preview(status.ReturnRequest{})
+		stop()
+		wantText(t, steps, "comparing the logs, 16 of 17 partitions")
+		wantText(t, steps, "asking Kafka to validate the topics")
+		if step() != "" {
+			t.Errorf("the finished preview is still %s", step())
+		}
 	})
 }

@@ -42,3 +42,9 @@ func (svc *Service) LastPreview(mirror string) *status.LastPreview {
 	}
 	return &p
 }
+
+// PlanningStep describes what this node's planning of a return or a restore is doing. It is empty if none is running.
+func (svc *Service) PlanningStep(mirror string) (string, error) {
+	_, err := svc.mirror(mirror)
+	return svc.plans.Step(mirror), err
+}

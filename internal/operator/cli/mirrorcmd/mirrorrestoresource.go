@@ -82,7 +82,7 @@ func (c *mirrorRestoreCmd) restoreSource(ctx context.Context, s cmdenv.Streams) 
 				return err
 			}
 		}
-		_, err = cl.StartSourceRestore(ctx, c.Name, r)
+		_, err = withPlanningProgress(ctx, s, cl, cl.StartSourceRestore, c.Name, r)
 	}
 	if err != nil {
 		return err
@@ -92,7 +92,7 @@ func (c *mirrorRestoreCmd) restoreSource(ctx context.Context, s cmdenv.Streams) 
 
 // confirmSourcePlan shows the preview, and sets the request to its plan and time.
 func (c *mirrorRestoreCmd) confirmSourcePlan(ctx context.Context, s cmdenv.Streams, cl *console.Client, r *status.SourceRestoreRequest) error {
-	p, err := cl.PreviewSourceRestore(ctx, c.Name, *r)
+	p, err := withPlanningProgress(ctx, s, cl, cl.PreviewSourceRestore, c.Name, *r)
 	if err != nil {
 		return err
 	}

@@ -49,6 +49,7 @@ func (a answerer) decide(ctx context.Context, plan func() (open any)) error {
 		if open == nil {
 			return nil
 		}
+		a.progress.begin(stepOf(open))
 		err := errors.Join( // only one kind is open
 			together(ctx, open, a.survey),
 			together(ctx, open, a.searchTimes),

@@ -50,6 +50,9 @@ type reader struct {
 	// facts has what has been read so far.
 	facts *returnplan.Facts
 	began types.Millis
+	// progress is shown to operators until endProgress is called.
+	progress    *progress
+	endProgress func()
 	// outputs is nil until readCommits has needed it.
 	outputs *outputsRead
 }
@@ -83,10 +86,12 @@ func (svc *Service) connect(rec *meta.MirrorRecord, ret *meta.Return) (r *reader
 			ClusterID: ret.ClusterID, User: userOf(r.kafka.Config()), Access: map[string]returnplan.Access{},
 		},
 	}
+	r.progress, r.endProgress = svc.running.add(rec.Name)
 	return r, nil
 }
 
 func (r *reader) close() {
+	r.endProgress()
 	r.kafka.Close()
 	r.mirror.Close()
 }
@@ -164,7 +169,7 @@ func (r *reader) readMarkerAccess(ctx context.Context) (err error) {
 func (r *reader) dispatch(ctx context.Context, t tasks.Task) (found tasks.Report, err error) {
 	t.Kafka = tasks.ConnectionOf(r.ret)
 	err = halts.Await(ctx, func() (err error) {
-		found, err = r.leaders.Dispatch(ctx, r.rec.Name, t, nil)
+		found, err = r.leaders.Dispatch(ctx, r.rec.Name, t, r.progress.follow(t))
 		return cmp.Or(err, found.Failure())
 	})
 	return found, err

@@ -39,6 +39,7 @@ type applicationFacts struct {
 }
 
 func (p *restorePlanner) readApplicationFacts(ctx context.Context, present kafkastate.Groups) *applicationFacts {
+	p.progress.begin(stepCommits)
 	f := &applicationFacts{plan: p, present: present, since: p.to.At - returnplan.LongestTransactionMs,
 		transactors: kafkastate.Transactors{}, read: map[string]bool{}}
 	f.unlisted = f.transactors.Read(ctx, p.kafka)
@@ -175,9 +176,9 @@ func (p *restorePlanner) surveyNewer(ctx context.Context) (map[string]newerRecor
 	}
 	parts = append(parts, setAsideParts(ctx, p)...)
 	slices.SortStableFunc(parts, func(a, b tasks.Part) int { return cmp.Compare(a.Topic, b.Topic) })
-	report, err := p.leaders.Dispatch(ctx, p.rec.Name, tasks.Task{
-		Kind: tasks.Writers, Kafka: tasks.ConnectionOf(p.ret), Parts: parts,
-	}, nil)
+	task := tasks.Task{Kind: tasks.Writers, Kafka: tasks.ConnectionOf(p.ret), Parts: parts}
+	p.progress.begin(stepComparing)
+	report, err := p.leaders.Dispatch(ctx, p.rec.Name, task, p.progress.follow(task))
 	topics := map[string]newerRecords{}
 	for _, r := range report.Distinct() {
 		t := topics[r.Topic]

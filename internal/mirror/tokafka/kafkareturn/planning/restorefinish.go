@@ -138,7 +138,8 @@ func (p *restorePlanner) findExpiring(ctx context.Context, before outcome.State)
 			}
 		}
 	}
-	found, err := p.leaders.Dispatch(ctx, p.rec.Name, expiry, nil)
+	p.progress.begin("finding the records that would expire")
+	found, err := p.leaders.Dispatch(ctx, p.rec.Name, expiry, p.progress.follow(expiry))
 	for _, r := range found.Results {
 		facts.Logs[r.TopicPartition] = outcome.Log{Expired: r.Expired}
 		if r.Displaced && !outcome.Accepted(p.ret.Accepted).Has(outcome.OlderRecords, r.Topic) {

@@ -303,6 +303,7 @@ func (p *restorePlanner) planCopy(ctx context.Context, past status.Restore) erro
 	if err != nil {
 		return p.blockIfRejected(err)
 	}
+	p.progress.begin(stepValidating)
 	settings := restoredSettings{reader: p.reader, draft: p.draft, query: p.query, to: p.to}
 	if err := settings.plan(ctx, past.Topics, before); err != nil {
 		return err

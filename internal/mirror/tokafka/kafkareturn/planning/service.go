@@ -30,6 +30,7 @@ type Service struct {
 	hook     Hook
 	history  localstate.History
 	previews previews
+	running  plannings
 }
 
 // New returns the service and registers its operation.
