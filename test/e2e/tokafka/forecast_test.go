@@ -44,22 +44,28 @@ func (p *pair) fillKafkasDisk(free int64) {
 }
 
 func TestTheForecastOfRetentionIncludesTheDelivery(t *testing.T) {
-	codecs := map[string]kgo.CompressionCodec{"plain": kgo.NoCompression(), "lz4": kgo.Lz4Compression()}
-	for name, codec := range codecs {
+	for name, c := range map[string]struct {
+		codec    kgo.CompressionCodec
+		renumber []string
+	}{
+		"plain":          {codec: kgo.NoCompression()},
+		"lz4":            {codec: kgo.Lz4Compression()},
+		"lz4 renumbered": {codec: kgo.Lz4Compression(), renumber: []string{"*"}},
+	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, layout{}, func(t *testing.T, p *pair) {
 				topics := p.mirrorTopics(1)
 				topic := topics[0]
 				p.failOver()
 				for range 30 {
-					p.kafka.produceMany(topic, 1000, 20, codec)
+					p.kafka.produceMany(topic, 1000, 20, c.codec)
 				}
 				p.here.produce(topic, "new")
 				limitTo := func(bytes int64) {
 					p.here.alterTopic(topic, kadm.AlterConfig{Name: "retention.bytes", Value: new(fmt.Sprint(bytes))})
 				}
 				limitTo(p.kafka.logBytes(topic) + 1000) // enough for a Kafka that never failed
-				request := status.ReturnRequest{Rebuild: topics}
+				request := status.ReturnRequest{Rebuild: topics, Renumber: c.renumber}
 				wantText(t, p.preview(request).Message, "before a replay")
 				request.Deliver = topics
 				plan := p.preview(request)

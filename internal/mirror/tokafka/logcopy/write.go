@@ -78,7 +78,7 @@ func (w *writer) isWhole(at types.Offset) bool {
 		h.RecordsCount == h.LastOffsetDelta+1 && !h.IsControl() && !h.IsLogAppendTime() && !h.HasDeleteHorizon()
 }
 
-// merge sends consecutive records of one transaction, or of none, as one batch.
+// merge sends consecutive records of one transaction, or of none, as one batch. Compressed records stay compressed.
 func (w *writer) merge(at types.Offset) error {
 	first, b := w.header, &w.builder
 	b.Reset(batch.BuilderOptions{Codec: first.Compression(), BaseOffset: at, Transactional: first.IsTransactional()})
@@ -89,6 +89,9 @@ func (w *writer) merge(at types.Offset) error {
 			break
 		}
 		if h := &w.header; h.IsTransactional() != first.IsTransactional() || h.IsTransactional() && h.ProducerID != first.ProducerID {
+			break
+		}
+		if first.Compression() == batch.None && w.header.Compression() != batch.None {
 			break
 		}
 	}

@@ -24,14 +24,16 @@ func (p *packer) next() (raw []byte, records int) {
 	if r == nil {
 		return nil, 0
 	}
-	b.Reset(batch.BuilderOptions{Codec: p.header.Compression()})
+	codec := p.header.Compression()
+	b.Reset(batch.BuilderOptions{Codec: codec})
 	for {
 		moved := *r
 		moved.Offset = types.Offset(b.Count())
 		b.AppendRecord(&moved)
 		p.pos = r.Offset + 1
 		r = p.peek()
-		if r == nil || p.atFullBatch() || b.Size()+sizeOf(r) > p.limit {
+		wouldDecompress := codec == batch.None && p.header.Compression() != batch.None
+		if r == nil || wouldDecompress || p.atFullBatch() || b.Size()+sizeOf(r) > p.limit {
 			break
 		}
 	}
