@@ -1,19 +1,16 @@
 package api
 
 import (
-	"strings"
-
+	"tidemark/internal/core/standby/clientinfo"
 	"tidemark/internal/protocol/wire"
 )
 
 // The coordinator returns UNKNOWN_PRODUCER_ID to a producer of a mirror's source that must abort
 // its transaction and take a new producer id. Clients differ in the code that makes them do so.
 
-// isStreams reports whether the client is Kafka Streams, which names its producers after its threads.
+// isStreams reports whether the client is Kafka Streams.
 // It stops at an abortable error, but rebuilds its tasks from committed offsets when it is fenced.
-func (c *Call) isStreams() bool {
-	return strings.Contains(c.Req.ClientID, "-StreamThread-") && strings.HasSuffix(c.Req.ClientID, "-producer")
-}
+func (c *Call) isStreams() bool { return clientinfo.IsStreamsProducer(c.Req.ClientID) }
 
 // forAdopted translates a coordinator's code for the client. knowsAbortable is set for request
 // versions whose senders recover from TRANSACTION_ABORTABLE.
