@@ -248,6 +248,8 @@ type AppendRequest struct {
 	// Guard is what a partition's leader has learned of the batch's transaction; none
 	// where the batch is no client's, or its transaction is open in the log.
 	Guard TxnGuard
+	// MayBeRetry is set for an idempotent batch outside a transaction. A fenced partition acknowledges it if it has it.
+	MayBeRetry bool
 	// BumpedMarker is the log's LeaderAppend.BumpedMarker.
 	BumpedMarker bool
 	// RequestVersion is the Produce version: zstd needs 7 (KIP-110). 0 for coordinators.

@@ -104,8 +104,8 @@ func (s *serving) mayAppend(tp types.TopicPartition, req api.AppendRequest) erro
 		return s.err
 	case s.mirror != "":
 		return api.ErrReadOnly(tp.Topic, s.mirror)
-	case s.fenced && req.Origin == api.OriginCoordinator:
-		// A marker, which stopsAtFence judges in the log's own turn.
+	case s.fenced && (req.Origin == api.OriginCoordinator || req.MayBeRetry):
+		// stopsAtFence decides on the shard.
 	case s.fenced:
 		return errFenced(tp)
 	case s.readOnly:

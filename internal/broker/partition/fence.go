@@ -2,20 +2,35 @@ package partition
 
 import (
 	"tidemark/internal/base/assert"
+	"tidemark/internal/broker/api"
+	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/storage/batch"
 )
 
-// stopsAtFence judges what a coordinator brings to a partition that a switchover has
-// closed (docs/internals/adr/0028), and settles what goes no further. Of all appends only
-// markers are let in, and only those that end a transaction which is open in the log: so the
-// log that has none open has its final end, whoever leads it. It runs on the shard.
+// isFenceChange reports whether a leader epoch has begun only to set or lift a fence. No other broker has led in
+// between, so the log is unchanged, and the writes that wait for followers can still be acknowledged. Failing them
+// would make their producers send them again to the next primary, which may not recognize the retry.
+func isFenceChange(old, next *meta.PartitionRecord) bool {
+	if old == nil || next == nil || !old.IsOwn() || !next.IsOwn() {
+		return false
+	}
+	sameLeader := next.LeaderEpoch == old.LeaderEpoch+1 && next.LeaderBrokerEpoch == old.LeaderBrokerEpoch
+	return sameLeader && (old.Fence != nil || next.Fence != nil)
+}
+
+// stopsAtFence completes an append that a fenced partition does not write (docs/internals/adr/0028). It lets only
+// those markers pass that end a transaction which is open in the log. A log with no open transaction therefore has
+// its final end, whoever leads it. It runs on the shard.
 //
-// A marker that would end nothing is answered as written, once what the log holds is
-// committed: its transaction has nothing here, or has ended here before.
+// A marker that would end nothing is acknowledged once the whole log is committed. A retry of a batch that the log
+// has is acknowledged as on any leader.
 func (p *Partition) stopsAtFence(op *appendOp) bool {
 	h, err := batch.ParseHeader(op.raw)
-	if err != nil || !h.IsControl() {
+	if err == nil && !h.IsControl() && p.log.HasBatch(&h) {
+		return false // the log finds the duplicate, and writes nothing
+	}
+	if err != nil || !h.IsControl() || op.req.Origin != api.OriginCoordinator {
 		op.err = errFenced(p.tp)
 		return true
 	}

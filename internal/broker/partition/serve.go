@@ -24,6 +24,7 @@ func (p *Partition) shown(rec *meta.PartitionRecord, rev meta.Revision, topic co
 	}
 	p.endFlush()
 	changed := p.record == nil || rec == nil || p.record.LeaderEpoch != rec.LeaderEpoch || p.leading != leading
+	keepsWaiting := p.leading && leading && isFenceChange(p.record, rec)
 	p.countISR(rec, leading)
 	p.record, p.revision, p.leading = rec, rev, leading && rec != nil
 	if p.topic != topic {
@@ -33,8 +34,10 @@ func (p *Partition) shown(rec *meta.PartitionRecord, rev meta.Revision, topic co
 	}
 	p.noteSourceConfig()
 	p.attachHistory()
-	if changed {
+	if changed && !keepsWaiting {
 		p.abandon(errNotLeader(fmt.Sprintf("%s has a new leader epoch", p.tp)))
+	}
+	if changed {
 		p.assigned = -1
 	}
 	if p.leading {

@@ -34,3 +34,9 @@ func (l *Log) checkSequence(b txn.Batch, a LeaderAppend) (txn.Verdict, error) {
 	}
 	return l.producers.Check(b)
 }
+
+// HasBatch (W) reports whether a batch repeats one of its producer's last ones.
+func (l *Log) HasBatch(h *batch.Header) bool {
+	verdict, err := l.producers.Check(producerBatch(h, l.marks.end))
+	return err == nil && verdict.Duplicate
+}
