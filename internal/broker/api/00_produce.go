@@ -45,6 +45,7 @@ func (c *Call) produce(in *kmsg.ProduceRequest) (kmsg.Response, error) {
 		jobs[i].body = body
 	}
 	c.appendAll(in, jobs)
+	c.holdReadOnly(in, jobs)
 	if in.Acks == 0 {
 		for i := range jobs {
 			if jobs[i].err != nil {
@@ -72,6 +73,7 @@ type produceJob struct {
 	// guard is what was learned of the batch's transaction.
 	guard      TxnGuard
 	enlistment enlistment
+	rejection  Rejection
 }
 
 // produceBody counts the jobs that still need a request's bytes, so that a wait for replicas holds no memory.
@@ -115,13 +117,13 @@ const appendAllMax = 1024
 
 func (c *Call) appendAll(in *kmsg.ProduceRequest, jobs []produceJob) {
 	if len(jobs) == 1 {
-		c.appendOrWait(in, &jobs[0])
+		c.appendOne(in, &jobs[0])
 		return
 	}
 	if in.TransactionID != nil {
 		c.enlistAll(in, jobs)
 	}
-	each(c.Ctx, len(jobs), appendAllMax, func(i int) { c.appendOrWait(in, &jobs[i]) })
+	each(c.Ctx, len(jobs), appendAllMax, func(i int) { c.appendOne(in, &jobs[i]) })
 }
 
 // each runs f for 0 to n-1 on up to width goroutines and waits. A panic of f
@@ -162,6 +164,11 @@ func each(ctx context.Context, n, width int, f func(i int)) {
 const adminClientID = "__admin_client"
 
 func (c *Call) appendOne(in *kmsg.ProduceRequest, j *produceJob) {
+	defer func() {
+		if !j.isReadOnly() { // holdReadOnly may still append it
+			j.releaseBatch()
+		}
+	}()
 	h, p, err := c.checkProduce(in, j)
 	if err == nil && h.IsTransactional() {
 		err = c.enlist(in, j, &h, p)
@@ -175,7 +182,7 @@ func (c *Call) appendOne(in *kmsg.ProduceRequest, j *produceJob) {
 		j.res, err = p.Append(ctx, j.raw, AppendRequest{
 			Acks: in.Acks, Timeout: time.Duration(in.TimeoutMillis) * time.Millisecond,
 			LeaderEpoch: types.NoLeaderEpoch, RequestVersion: in.Version, Guard: j.guard, Connection: c.Req.Remote,
-			Appended: j.releaseBatch,
+			Appended: j.releaseBatch, MayBeRetry: h.HasProducer() && !h.IsTransactional(),
 		})
 	}
 	if j.err = err; err != nil {
@@ -268,6 +275,9 @@ func (c *Call) producePart(p *kmsg.ProduceResponseTopicPartition, j *produceJob,
 	code := c.failed(wire.KeyProduce, j.err)
 	p.ErrorCode = int16(code)
 	p.BaseOffset, p.LogAppendTime, p.LogStartOffset = -1, -1, -1
+	if j.rejection.Code != wire.None {
+		p.LogStartOffset = int64(j.rejection.LogStart)
+	}
 	p.ErrorMessage = MessageOf(j.err)
 	for _, r := range recordErrors(j.res, j.err) {
 		p.ErrorRecords = append(p.ErrorRecords, kmsg.ProduceResponseTopicPartitionErrorRecord{RelativeOffset: r.Index, ErrorMessage: nullable(r.Message)})

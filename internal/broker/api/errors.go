@@ -93,9 +93,6 @@ func recordErrors(res AppendResult, err error) []RecordError {
 // gets it, and logs it if it isn't one that clients are meant to see.
 func (c *Call) failed(key wire.Key, err error) wire.ErrCode {
 	code := CodeOf(err)
-	if errors.Is(err, errPaused) {
-		c.last = true
-	}
 	c.noteCode(code)
 	if c.Metrics != nil && c.Ctx.Err() == nil {
 		c.Metrics.Failed(key, code)

@@ -2,23 +2,43 @@ package api
 
 import (
 	"context"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/transaction"
+	"tidemark/internal/core/types"
 	"tidemark/internal/protocol/wire"
 )
 
 // Routing keeps clients running while the primary changes; see package redirect. It is only
 // called for requests that have failed.
 type Routing interface {
-	HoldWrite(ctx context.Context, id meta.PartitionID, size int, retry func() bool) (later bool)
+	HoldWrite(ctx context.Context, w HeldWrite) Rejection
 	Misdirected(ctx context.Context, req *wire.Request)
 }
 
-// errPaused also ends the connection, so that no later batch on it overtakes the rejected one.
-var errPaused = wire.Errorf(wire.ErrNotLeaderOrFollower, "The partition is read-only while the primary cluster changes; retry.")
+// HeldWrite is a write that a partition has rejected as read-only.
+type HeldWrite struct {
+	Request   *wire.Request
+	Partition meta.PartitionID
+	// Batch is nil unless the request is a Produce.
+	Batch []byte
+	// DelaysAck is set if the response also acknowledges another partition's batch.
+	DelaysAck bool
+	// Retry repeats the write, and reports whether it got another result.
+	Retry func() bool
+}
+
+// Rejection makes a client send a write again. The zero value is none.
+type Rejection struct {
+	Code wire.ErrCode
+	// LogStart is the log start offset to report.
+	LogStart types.Offset
+	// EndsConnection keeps later batches on the connection from overtaking the rejected one.
+	EndsConnection bool
+}
 
 // renewed returns the call with the newest image.
 func (c *Call) renewed() *Call {
@@ -27,27 +47,43 @@ func (c *Call) renewed() *Call {
 	return &again
 }
 
-// appendOrWait is appendOne that waits out a short fence or a promotion.
-func (c *Call) appendOrWait(in *kmsg.ProduceRequest, j *produceJob) {
-	defer j.releaseBatch()
-	c.appendOne(in, j)
-	if j.err != nil && c.Routing != nil && CodeOf(j.err) == wire.ErrPolicyViolation {
-		c.holdAppend(in, j)
+// isReadOnly reports whether a read-only partition has rejected the batch unwritten.
+func (j *produceJob) isReadOnly() bool {
+	return j.body != nil && j.err != nil && CodeOf(j.err) == wire.ErrPolicyViolation
+}
+
+// holdReadOnly makes the batches that read-only partitions have rejected wait out a short fence or a promotion.
+func (c *Call) holdReadOnly(in *kmsg.ProduceRequest, jobs []produceJob) {
+	var held []*produceJob
+	appended := false
+	for i := range jobs {
+		if jobs[i].err == nil {
+			appended = true
+		} else if jobs[i].isReadOnly() {
+			held = append(held, &jobs[i])
+		}
+	}
+	if len(held) == 0 || c.Routing == nil {
+		return
+	}
+	each(c.Ctx, len(held), appendAllMax, func(i int) { c.holdAppend(in, held[i], appended && in.Acks != 0) })
+	if slices.ContainsFunc(held, func(j *produceJob) bool { return j.rejection.EndsConnection }) {
+		c.last = true
 	}
 }
 
-func (c *Call) holdAppend(in *kmsg.ProduceRequest, j *produceJob) {
+func (c *Call) holdAppend(in *kmsg.ProduceRequest, j *produceJob, delaysAck bool) {
 	retry := func() bool {
-		if j.body == nil { // it failed after its append, so only the client can send it again
-			j.err = errPaused
-			return true
-		}
 		*j = produceJob{hint: noHint, ref: j.ref, index: j.index, raw: j.raw, body: j.body}
 		c.renewed().appendOne(in, j)
-		return CodeOf(j.err) != wire.ErrPolicyViolation
+		return !j.isReadOnly()
 	}
-	if c.Routing.HoldWrite(c.Ctx, meta.PartitionID{Topic: j.id, Number: j.index}, len(j.raw), retry) {
-		j.err = errPaused
+	j.rejection = c.Routing.HoldWrite(c.Ctx, HeldWrite{
+		Request: c.Req, Partition: meta.PartitionID{Topic: j.id, Number: j.index}, Batch: j.raw, DelaysAck: delaysAck,
+		Retry: retry,
+	})
+	if j.rejection.Code != wire.None {
+		j.err = wire.Errorf(j.rejection.Code, "The partition is read-only while the primary cluster changes; retry.")
 	}
 }
 
@@ -71,7 +107,9 @@ func (c *Call) addOrWait(add transaction.Add) (wire.ErrCode, refusedPartitions) 
 		return readOnly() < 0
 	}
 	t, _ := c.Image.TopicByName(add.Partitions[i].Topic)
-	if c.Routing.HoldWrite(c.Ctx, meta.PartitionID{Topic: t.ID, Number: add.Partitions[i].Partition}, len(c.Req.Body), retry) {
+	id := meta.PartitionID{Topic: t.ID, Number: add.Partitions[i].Partition}
+	rejection := c.Routing.HoldWrite(c.Ctx, HeldWrite{Request: c.Req, Partition: id, Retry: retry})
+	if rejection.Code != wire.None {
 		return wire.ErrConcurrentTransactions, nil // every client retries it
 	}
 	return code, refused

@@ -22,8 +22,6 @@ import (
 // id that the new primary uses for another node.
 const firstPlaceholderID = 1_000_000_000
 
-const javaSoftware = "apache-kafka-java"
-
 var errMoved = fmt.Errorf("%w: the primary is changing or has changed", api.ErrClose)
 
 // Wrap returns a server that sends applications to the primary.
@@ -61,8 +59,15 @@ func (f *filter) Handle(ctx context.Context, req *wire.Request) (*wire.Response,
 		return f.apiVersions(ctx, req)
 	}
 	// The fence aborts open transactions. Their producers must not hear of that from this cluster.
-	if leaving && isWrite(req.Key) && !s.hold(ctx, len(req.Body), func() bool { former, leaving = s.role(); return !leaving }) {
-		return f.sendAway(ctx, req) // to the same leader or coordinator, for now
+	// Any other batch waits at its partition, which first acknowledges it if it is a retry of one in the log.
+	if leaving && needsCoordinator(req) {
+		decided := s.hold(ctx, len(req.Body), func() bool {
+			former, leaving = s.role()
+			return !leaving
+		})
+		if !decided {
+			return f.sendAway(ctx, req) // to the same leader or coordinator, for now
+		}
 	}
 	if !former {
 		return f.Server.Handle(ctx, req)
@@ -107,15 +112,20 @@ func (f *filter) apiVersions(ctx context.Context, req *wire.Request) (*wire.Resp
 	if err != nil {
 		return nil, err
 	}
-	if resp.EndsConnection() && clients.Of(req).Client().Software == javaSoftware { // no other response ends it
+	if resp.EndsConnection() && clients.Of(req).Client().IsJava() { // no other response ends it
 		return nil, errMoved
 	}
 	return resp, nil
 }
 
-func isWrite(key wire.Key) bool {
-	switch key {
-	case wire.KeyProduce, wire.KeyInitProducerId, wire.KeyAddPartitionsToTxn, wire.KeyAddOffsetsToTxn, wire.KeyTxnOffsetCommit, wire.KeyEndTxn:
+// needsCoordinator reports a request for a producer id, or one that is part of a transaction.
+func needsCoordinator(req *wire.Request) bool {
+	switch req.Key {
+	case wire.KeyProduce:
+		msg, _ := req.Decode() // the handler reports a malformed request
+		in, ok := msg.(*kmsg.ProduceRequest)
+		return ok && in.TransactionID != nil
+	case wire.KeyInitProducerId, wire.KeyAddPartitionsToTxn, wire.KeyAddOffsetsToTxn, wire.KeyTxnOffsetCommit, wire.KeyEndTxn:
 		return true
 	}
 	return false
@@ -135,15 +145,18 @@ func (f *filter) sendAway(ctx context.Context, req *wire.Request) (*wire.Respons
 		}
 	case *kmsg.FindCoordinatorRequest:
 		// Java would name this cluster's id to the coordinator, and 4.4 hangs if Kafka then responds with
-		// REBOOTSTRAP_REQUIRED. So it gets an error, and keeps the connection to request metadata.
-		if clients.Of(req).Client().Software == javaSoftware {
-			return wire.Encode(req, coordinators(in, kmsg.MetadataResponseBroker{NodeID: -1, Port: -1}, wire.ErrCoordinatorNotAvailable)), nil
-		}
-		out = coordinators(in, f.next(), wire.None) // if that is the wrong broker, it tells the client so
-	default:
-		if out = elsewhere(msg); out == nil {
+		// REBOOTSTRAP_REQUIRED. It must request metadata first, which its producer does only after a disconnection.
+		if clients.Of(req).Client().IsJava() {
 			return nil, errMoved
 		}
+		out = coordinators(in, f.next()) // if that is the wrong broker, it tells the client so
+	case *kmsg.ProduceRequest:
+		return f.service.produceElsewhere(req, in)
+	default:
+		out = elsewhere(msg)
+	}
+	if out == nil {
+		return nil, errMoved
 	}
 	resp := wire.Encode(req, out)
 	resp.EndConnection()
@@ -182,10 +195,11 @@ func (f *filter) metadata(ctx context.Context, req *wire.Request, in *kmsg.Metad
 }
 
 // coordinators gives the same response for every key.
-func coordinators(in *kmsg.FindCoordinatorRequest, b kmsg.MetadataResponseBroker, code wire.ErrCode) kmsg.Response {
-	out := &kmsg.FindCoordinatorResponse{ErrorCode: int16(code), NodeID: b.NodeID, Host: b.Host, Port: b.Port}
+func coordinators(in *kmsg.FindCoordinatorRequest, b kmsg.MetadataResponseBroker) kmsg.Response {
+	out := &kmsg.FindCoordinatorResponse{NodeID: b.NodeID, Host: b.Host, Port: b.Port}
 	for _, key := range in.CoordinatorKeys {
-		out.Coordinators = append(out.Coordinators, kmsg.FindCoordinatorResponseCoordinator{Key: key, ErrorCode: int16(code), NodeID: b.NodeID, Host: b.Host, Port: b.Port})
+		out.Coordinators = append(out.Coordinators,
+			kmsg.FindCoordinatorResponseCoordinator{Key: key, NodeID: b.NodeID, Host: b.Host, Port: b.Port})
 	}
 	return out
 }

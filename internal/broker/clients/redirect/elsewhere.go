@@ -6,18 +6,13 @@ import (
 	"tidemark/internal/protocol/wire"
 )
 
-const (
-	notCoordinator = int16(wire.ErrNotCoordinator)
-	notLeader      = int16(wire.ErrNotLeaderOrFollower)
-)
+const notCoordinator = int16(wire.ErrNotCoordinator)
 
-// elsewhere returns a response that makes a client look for another leader or coordinator, or nil
+// elsewhere returns a response that makes a client look for another coordinator, or nil
 // if closing the connection does as well. For these requests it does not: franz-go takes a new
 // connection that closes without a response for a configuration error, and fails the request.
 func elsewhere(msg kmsg.Request) kmsg.Response {
 	switch in := msg.(type) {
-	case *kmsg.ProduceRequest:
-		return produceElsewhere(in)
 	case *kmsg.InitProducerIDRequest:
 		return &kmsg.InitProducerIDResponse{ErrorCode: notCoordinator, ProducerID: -1, ProducerEpoch: -1}
 	case *kmsg.AddOffsetsToTxnRequest:
@@ -62,17 +57,30 @@ func elsewhere(msg kmsg.Request) kmsg.Response {
 	return nil
 }
 
-func produceElsewhere(in *kmsg.ProduceRequest) kmsg.Response {
+// produceElsewhere rejects every batch of a request.
+func (s *Service) produceElsewhere(req *wire.Request, in *kmsg.ProduceRequest) (*wire.Response, error) {
 	if in.Acks == 0 {
-		return nil
+		return nil, errMoved
 	}
-	return &kmsg.ProduceResponse{Topics: each(in.Topics, func(t kmsg.ProduceRequestTopic) kmsg.ProduceResponseTopic {
-		return kmsg.ProduceResponseTopic{Topic: t.Topic, TopicID: t.TopicID, Partitions: each(t.Partitions, func(p kmsg.ProduceRequestTopicPartition) kmsg.ProduceResponseTopicPartition {
-			out := kmsg.NewProduceResponseTopicPartition()
-			out.Partition, out.ErrorCode, out.BaseOffset = p.Partition, notLeader, -1
-			return out
-		})}
-	})}
+	endsConnection := false
+	reject := func(p kmsg.ProduceRequestTopicPartition) kmsg.ProduceResponseTopicPartition {
+		rejection := s.rejection(req, p.Records)
+		endsConnection = endsConnection || rejection.EndsConnection
+		out := kmsg.NewProduceResponseTopicPartition()
+		out.Partition = p.Partition
+		out.ErrorCode = int16(rejection.Code)
+		out.BaseOffset = -1
+		out.LogStartOffset = int64(rejection.LogStart)
+		return out
+	}
+	topics := each(in.Topics, func(t kmsg.ProduceRequestTopic) kmsg.ProduceResponseTopic {
+		return kmsg.ProduceResponseTopic{Topic: t.Topic, TopicID: t.TopicID, Partitions: each(t.Partitions, reject)}
+	})
+	resp := wire.Encode(req, &kmsg.ProduceResponse{Topics: topics})
+	if endsConnection {
+		resp.EndConnection()
+	}
+	return resp, nil
 }
 
 func each[In, Out any](list []In, f func(In) Out) []Out {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"tidemark/internal/base/clock"
+	"tidemark/internal/broker/api"
 	"tidemark/internal/config"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
@@ -66,25 +67,54 @@ func (s *Service) hold(ctx context.Context, size int, done func() bool) bool {
 	return false
 }
 
-// HoldWrite is called when a partition has rejected a write as read-only. During an operation it
-// waits until the partition is writable and calls retry, which reports whether it got another
-// result. It returns true if the client is to send the write again instead of getting that result.
-func (s *Service) HoldWrite(ctx context.Context, id meta.PartitionID, size int, retry func() bool) (later bool) {
-	state := func() (writable, paused bool) {
+// HoldWrite makes a write wait during an operation, and retries it if its partition becomes writable. It returns no
+// rejection if the client is to get the write's own result.
+func (s *Service) HoldWrite(ctx context.Context, w api.HeldWrite) api.Rejection {
+	id := w.Partition
+	state := func() (writable, paused, fenced bool) {
 		image := s.Image()
 		rec, _ := image.Partition(id.Topic, id.Number)
-		return rec != nil && rec.Writable, rec != nil && isPaused(image, id.Topic, rec, s.Now())
+		if rec == nil {
+			return false, false, false
+		}
+		return rec.Writable, isPaused(image, id.Topic, rec, s.Now()), rec.Fence != nil
 	}
 	// A partition learns of a fence before the image shows it, so a writable one waits as well.
-	if writable, paused := state(); !writable && !paused {
-		return false
+	if writable, paused, _ := state(); !writable && !paused && !s.sendsAway(w.Request) {
+		return api.Rejection{}
 	}
 	defer s.Waiting(id)()
+	size := len(w.Batch)
+	if w.Batch == nil {
+		size = len(w.Request.Body)
+	}
 	accepted := false
 	s.hold(ctx, size, func() bool {
-		writable, paused := state()
-		accepted = writable && retry()
-		return accepted || !writable && !paused
+		writable, paused, fenced := state()
+		if writable {
+			accepted = w.Retry()
+			return accepted
+		}
+		return !paused || s.sendsAway(w.Request) || fenced && s.isUrgent(w)
 	})
-	return !accepted
+	if accepted {
+		return api.Rejection{}
+	}
+	return s.rejection(w.Request, w.Batch)
+}
+
+// isUrgent reports whether the client must have the response to a fenced write before a load balancer closes its
+// connection. It would otherwise repeat an appended batch, or keep its sequence numbers.
+func (s *Service) isUrgent(w api.HeldWrite) bool {
+	_, leaving := s.role()
+	return w.DelaysAck || leaving && s.rejection(w.Request, w.Batch) == restartLibrdkafka
+}
+
+// sendsAway reports whether another cluster has become the primary of a request's client.
+func (s *Service) sendsAway(req *wire.Request) bool {
+	if !s.covers(req.Listener) || !isApplication(req) {
+		return false
+	}
+	former, _ := s.role()
+	return former
 }
