@@ -67,7 +67,7 @@ func (c *Call) deleteBefore(ctx context.Context, topic string, index int32, befo
 	if err != nil {
 		return low, err
 	}
-	if before == types.NoOffset { // the high watermark
+	if before == types.NoOffset || low < before { // the high watermark, or a purge that a return postpones
 		before = low
 	}
 	// If this fails, so does the request, and the client repeats it.

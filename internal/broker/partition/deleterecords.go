@@ -8,6 +8,7 @@ import (
 	"tidemark/internal/base/assert"
 	"tidemark/internal/base/clock"
 	"tidemark/internal/broker/api"
+	"tidemark/internal/core/standby/txnhistory"
 	"tidemark/internal/core/types"
 	"tidemark/internal/protocol/wire"
 	"tidemark/internal/storage/log"
@@ -48,7 +49,11 @@ func (p *Partition) deleteBefore(o *Owned, before types.Offset, op *deleteOp) er
 		return wire.Errorf(wire.ErrPolicyViolation, "Records of %s can't be deleted: cleanup.policy does not include delete.", p.tp)
 	}
 	if p.isReturning() {
-		return wire.Errorf(wire.ErrPolicyViolation, "Records of %s can't be deleted while it is being returned to Kafka.", p.tp)
+		if !txnhistory.IsRepartition(p.tp.Topic) {
+			return wire.Errorf(wire.ErrPolicyViolation, "Records of %s can't be deleted while it is being returned to Kafka.", p.tp)
+		}
+		// Streams would log that error every 30 seconds. It gets the unchanged log start, and purges again later.
+		before = o.Log().View().LogStart
 	}
 	if before == types.NoOffset {
 		before = o.Log().View().HighWatermark

@@ -80,13 +80,15 @@ func (t *topic) repeatDeletion(n int, below types.Offset) {
 	safe, complete := s.DeletedAtKafka(below)
 	isAtKafka := complete > s.KafkaStart && !planrecord.Deletes(plan.Mode, *placed) // unless the mode deletes them anyway
 	// Kafka Streams purges the records that it has read, and it has never read a tail.
-	passesTail := !txnhistory.IsRepartition(t.Name) && (safe < complete || s.TailRecords > 0 && below >= s.Shared() ||
+	isPurge := txnhistory.IsRepartition(t.Name)
+	passesTail := !isPurge && (safe < complete || s.TailRecords > 0 && below >= s.Shared() ||
 		slices.ContainsFunc(t.Partitions[n].Tails, func(tail Tail) bool { return below >= tail.Point }))
 	canRaise := strings.Contains(t.target.Configs.Final(writeback.CleanupPolicy), "delete") && !s.Renumbered
 	if isAtKafka && (!canRaise || safe < complete) {
 		t.needsRebuild = "records were deleted here, which Kafka cannot do in this topic"
 	}
-	if !t.p.carries(meta.CarryChanges) {
+	carries := t.p.carries(meta.CarryChanges)
+	if !carries && !isPurge {
 		if isAtKafka || passesTail {
 			t.p.leave("the deletion of records of %s", t.Name)
 		}
@@ -94,6 +96,7 @@ func (t *topic) repeatDeletion(n int, below types.Offset) {
 	}
 	t.tailPrecedesDeletion = t.tailPrecedesDeletion || passesTail
 	switch {
+	case !carries: // Streams repeats its purge at Kafka
 	case isAtKafka && (!canRaise || safe < complete):
 		t.keptDeleted += int64(complete - s.KafkaStart)
 	case isAtKafka:

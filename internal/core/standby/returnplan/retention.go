@@ -7,6 +7,7 @@ import (
 	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/outcome"
 	"tidemark/internal/core/standby/returnplan/planrecord"
+	"tidemark/internal/core/standby/txnhistory"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
 )
@@ -173,7 +174,8 @@ func expireOlderAtKafka(t *topic, n int, log *outcome.Log) {
 	}
 	log.Expired = max(log.Expired, keptThen)
 	log.Irreplaceable = int64(max(0, keptThen-max(s.KafkaStart, log.Deleted, keptNow)))
-	if log.Irreplaceable == 0 || keptThen < end {
+	staysAtKafka := log.Irreplaceable == 0 || keptThen < end
+	if staysAtKafka && !txnhistory.IsRepartition(t.Name) { // Streams purges those itself
 		t.add(noteOlderAtKafka)
 	}
 }
