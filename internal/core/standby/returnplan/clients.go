@@ -11,13 +11,15 @@ import (
 	"tidemark/internal/core/standby/returnplan/findings"
 	"tidemark/internal/core/standby/returnplan/planrecord"
 	"tidemark/internal/core/standby/returnplan/returnapi"
+	"tidemark/internal/core/types"
 )
 
 var restartNotes = map[string]note.Note{
 	planrecord.RestartTransactional: findings.Restart.Explains("Kafka does not know these transactional producers' " +
-		"epochs, and fails them. Restart them after the cutover"),
-	planrecord.RestartSequenceGap: findings.Restart.Explains("librdkafka's idempotent producer can fail at Kafka with " +
-		"OUT_OF_ORDER_SEQUENCE_NUMBER. Restart these after the cutover"),
+		"ids, and fails their next transaction. Spring Kafka then creates a new producer. " +
+		"Restart any other application that does not, after the cutover"),
+	planrecord.RestartSequenceGap: findings.Restart.Explains("An idempotent librdkafka producer that is idle during " +
+		"the cutover can fail at Kafka with OUT_OF_ORDER_SEQUENCE_NUMBER. Restart these after the cutover"),
 	planrecord.RestartNewTopicID: findings.Restart.Explains("franz-go fails with UNKNOWN_TOPIC_ID on a topic that is " +
 		"created or rebuilt. Restart these after the cutover"),
 	planrecord.RestartLowerOffsets: noteStopConsumers.Explains("Kafka's offsets will be lower, " +
@@ -65,8 +67,8 @@ func planClients(p *planning) {
 			p.shown.Restarts = append(p.shown.Restarts, restart)
 			d.Notes.AddFor(restartNotes[reason], c.ClientID)
 			d.Notes.Add(findings.RestartCost(c.ClientID)...)
-		} else if c.Software == "kgo" {
-			explainFranzGo(d, c)
+		} else if c.IsFranzGo() {
+			explainFranzGo(d, c, p.facts.Clients.At)
 		}
 	}
 	p.shown.Restarts = slices.Compact(p.shown.Restarts)
@@ -125,17 +127,17 @@ func whyClientsStay(c Clients) string {
 	return ""
 }
 
-// explainFranzGo names a franz-go client that continues without a restart, but late or with repeats. That library
-// ignores hidden leader epochs, and a cooperative member keeps fetching from its old position until it has rejoined.
-func explainFranzGo(d *Draft, c clientinfo.Client) {
+// explainFranzGo names a franz-go client that continues without a restart, but late or with repeats. A handover
+// cannot prepare an idle producer, and a cooperative member keeps fetching from its old position until it has rejoined.
+func explainFranzGo(d *Draft, c clientinfo.Client, now types.Millis) {
 	var repeats int64
 	for _, t := range d.Return.Topics {
 		if !c.MayUse(func(name string) bool { return name == t.Name }) {
 			continue
 		}
-		if c.ProducedAt > 0 {
-			d.Notes.AddFor(findings.RestartStalled.Explains("franz-go's producer stands still for about 40 "+
-				"seconds after the cutover, until it accepts Kafka's leader epochs. "+
+		if c.ProducedAt > 0 && !planrecord.IsWriting(c, now) {
+			d.Notes.AddFor(findings.RestartStalled.Explains("An idle franz-go producer stands still for about 40 "+
+				"seconds at its next write, until it accepts Kafka's leader epochs. "+
 				"To avoid that, restart these at Kafka"), c.ClientID)
 		}
 		for _, plan := range t.Partitions {

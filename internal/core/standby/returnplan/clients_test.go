@@ -38,7 +38,8 @@ func TestThePreviewNamesFranzGoClientsThatStallOrReread(t *testing.T) {
 		{Name: "orders", Mode: meta.ModeAppend, Partitions: []meta.ReturnPartition{shifted, shifted}},
 		{Name: "same", Mode: meta.ModeContinue},
 	}}
-	facts := &Facts{Clients: Clients{At: 1, AreSentOn: true, Connected: []clientinfo.Client{
+	facts := &Facts{Clients: Clients{At: 10_000, AreSentOn: true, Connected: []clientinfo.Client{
+		{ClientID: "busy", Software: "kgo", ProducedAt: 9000, Topics: []string{"same"}},
 		{ClientID: "shop", Software: "kgo", ProducedAt: 1, Topics: []string{"same"}},
 		{ClientID: "billing", Software: "kgo", Member: true, FetchedAt: 1, Topics: []string{"orders"}},
 		{ClientID: "unshifted", Software: "kgo", Member: true, FetchedAt: 1, Topics: []string{"same"}},
@@ -65,10 +66,10 @@ func TestALongSurveyMakesNoConsumerLookPaused(t *testing.T) {
 }
 
 func TestThePreviewAndTheResultSayWhatARestartOfStreamsCosts(t *testing.T) {
-	for id, pauses := range map[string]bool{"billing-1-StreamThread-1-producer": true, "checkout": false} {
+	for id, pauses := range map[string]bool{"billing-1-StreamThread-1-consumer": true, "checkout": false} {
 		ret := &meta.Return{MoveClients: true, Markers: true, Topics: []meta.ReturnTopic{{Name: "orders"}}}
-		client := clientinfo.Client{ClientID: id, ProducedAt: 1, TransactionalID: id}
-		facts := &Facts{Clients: Clients{At: 1, AreSentOn: true, Connected: []clientinfo.Client{client}}}
+		client := clientinfo.Client{ClientID: id, FetchedAt: 1}
+		facts := &Facts{Clients: Clients{At: 1 + planrecord.SilentMs, AreSentOn: true, Connected: []clientinfo.Client{client}}}
 		preview := finding(Resume(facts, returnapi.ReturnRequest{}, ret, returnapi.ReturnPlan{}), "streams-pause")
 		done := &meta.Return{Phase: meta.ReturnDone}
 		findings.Record(done, findings.Restart.About(id))

@@ -6,7 +6,9 @@ import (
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/phrase"
+	"tidemark/internal/core/standby/clientinfo"
 	"tidemark/internal/core/standby/outcome"
+	"tidemark/internal/core/standby/returnplan/planrecord"
 	"tidemark/internal/core/standby/returnplan/returnapi"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
@@ -215,6 +217,9 @@ func planDuration(p *planning) {
 		tm.addGrowth(ask(p.draft, p.facts.Known.Growth, GrowthQuestion{}))
 	}
 	p.estimate = tm.estimate()
+	if ret := p.draft.Return; ret.MoveClients && planrecord.HasFranzGoWriter(p.facts.Clients.Connected, ret, p.facts.Clients.At) {
+		p.estimate.ms += clientinfo.FranzGoRewindMs
+	}
 	offerTruncation(p, tm, p.estimate)
 }
 

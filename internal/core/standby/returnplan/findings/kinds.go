@@ -10,16 +10,16 @@ import (
 
 // The findings that an operation stores for its result. Their codes must not change.
 var (
-	Restart        = note.After.Of("restart").Asks("After the cutover, restart these clients at Kafka")
+	Restart        = note.After.Of("restart").Asks("Unless they recover after the cutover, restart these clients at Kafka")
 	RestartStalled = note.After.Of("restart-stalled").
-			Asks("To avoid a stall of about 40 seconds, restart these franz-go producers")
+			Asks("To avoid a stall of about 40 seconds, restart these idle franz-go producers")
 	MoveClients = note.After.Of("move-clients").Asks("After the cutover, point the producers at Kafka, " +
 		"and restart every consumer there")
 	StartAtOnce    = note.After.Of("offset-expiry").Asks("Start these groups at once, before Kafka expires their offsets")
 	Renumbered     = note.Before.Of("renumbered") // it must precede the restarts
 	ResumeOperator = note.Later.Of("resume-operator").
 			Asks("If you have paused a topic operator, give it the topics' final settings, and resume it.")
-	Aborted   = note.Loss.Of("aborted-transactions")
+	Aborted   = note.Warning.Of("aborted-transactions")
 	Holes     = note.Loss.Of("holes")
 	Routed    = note.Outcome.Of("route")
 	Delivered = note.Outcome.Of("delivered")

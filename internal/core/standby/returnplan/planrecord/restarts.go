@@ -18,6 +18,14 @@ func IsPaused(c clientinfo.Client, now types.Millis) bool {
 	return c.FetchedAt > 0 && now-c.FetchedAt >= SilentMs && !c.Member && !strings.HasSuffix(c.ClientID, "-restore-consumer")
 }
 
+// writingMs is about as long as a cutover's fence lasts.
+const writingMs = types.Millis(5000)
+
+// IsWriting reports a producer that writes often enough for a handover to prepare it by its responses.
+func IsWriting(c clientinfo.Client, now types.Millis) bool {
+	return c.ProducedAt > 0 && now-c.ProducedAt < writingMs
+}
+
 // Why a client needs a restart.
 const (
 	RestartTransactional = "TRANSACTIONAL"
@@ -44,15 +52,16 @@ func RestartReason(c clientinfo.Client, ret *meta.Return, now types.Millis) stri
 	}
 	switch {
 	case !c.MayUse(func(name string) bool { return ret.Topic(name) != nil }):
+	case clientinfo.IsStreamsProducer(c.ClientID): // Streams replaces it when it leaves its group
 	case c.TransactionalID != "":
 		return RestartTransactional
 	case c.FetchedAt > 0 && uses(lowered):
 		return RestartLowerOffsets
 	case IsPaused(c, now):
 		return RestartNotFetching
-	case c.Software == "kgo" && uses(hasOtherID):
+	case c.IsFranzGo() && uses(hasOtherID):
 		return RestartNewTopicID
-	case c.Idempotent && (strings.Contains(c.Software, "rdkafka") || strings.HasPrefix(c.Software, "confluent-kafka")):
+	case c.Idempotent && c.IsLibrdkafka() && !IsWriting(c, now):
 		return RestartSequenceGap
 	}
 	return ""
@@ -60,3 +69,11 @@ func RestartReason(c clientinfo.Client, ret *meta.Return, now types.Millis) stri
 
 // hasOtherID reports whether Kafka's topic will have another id than the one here. An aborted return may have created it.
 func hasOtherID(t *meta.ReturnTopic) bool { return t.Recreates() || t.KafkaID != t.ID }
+
+// HasFranzGoWriter reports whether a handover has to wait until a franz-go producer has accepted a lower leader epoch.
+func HasFranzGoWriter(connected []clientinfo.Client, ret *meta.Return, now types.Millis) bool {
+	return slices.ContainsFunc(connected, func(c clientinfo.Client) bool {
+		moves := c.MayUse(func(name string) bool { return ret.Topic(name) != nil })
+		return c.IsFranzGo() && IsWriting(c, now) && moves && RestartReason(c, ret, now) == ""
+	})
+}
