@@ -29,6 +29,8 @@ type Connection struct {
 	client    Client
 	sampledAt types.Millis
 	metadata  bool
+	// firstProducedAt is 0 before the first Produce request.
+	firstProducedAt types.Millis
 }
 
 // Client describes the connection's owner.
@@ -48,6 +50,13 @@ func (c *Connection) KnowsLeaders() bool {
 	return c.metadata || c.client.ProducedAt > 0
 }
 
+// FirstProducedAt returns the time of the connection's first Produce request.
+func (c *Connection) FirstProducedAt() types.Millis {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.firstProducedAt
+}
+
 func (c *Connection) observe(req *wire.Request, r *Registry) {
 	now := r.now()
 	c.mu.Lock()
@@ -59,6 +68,9 @@ func (c *Connection) observe(req *wire.Request, r *Registry) {
 	due := now-c.sampledAt >= sampleMs
 	switch req.Key {
 	case wire.KeyProduce:
+		if c.firstProducedAt == 0 {
+			c.firstProducedAt = now
+		}
 		due, c.client.ProducedAt = due || c.client.ProducedAt == 0, now
 	case wire.KeyFetch, wire.KeyShareFetch:
 		due, c.client.FetchedAt = due || c.client.FetchedAt == 0, now

@@ -3,6 +3,7 @@ package handover
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"tidemark/internal/broker/clients"
 	"tidemark/internal/core/types"
 	"tidemark/internal/protocol/wire"
 	"tidemark/internal/storage/batch"
@@ -18,13 +19,14 @@ func hasEpochs(key wire.Key) bool {
 
 // hideEpochs removes the leader epochs of returned topics from a response, and with them the
 // leader hints of KIP-951.
-func (v *view) hideEpochs(msg kmsg.Response) {
+func (v *view) hideEpochs(c *clients.Connection, msg kmsg.Response) {
 	covered := func(name string, id types.TopicID) bool { h, _ := v.topic(name, id); return h != nil }
 	switch out := msg.(type) {
 	case *kmsg.MetadataResponse:
+		epoch := shownEpoch(c)
 		for _, t := range out.Topics {
 			for i := 0; t.Topic != nil && i < len(t.Partitions) && covered(*t.Topic, t.TopicID); i++ {
-				t.Partitions[i].LeaderEpoch = noEpoch
+				t.Partitions[i].LeaderEpoch = epoch
 			}
 		}
 	case *kmsg.ListOffsetsResponse:

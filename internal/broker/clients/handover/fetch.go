@@ -36,9 +36,9 @@ func (f *filter) fetch(ctx context.Context, req *wire.Request, v *view) (*wire.R
 	}
 	in.SessionEpoch, in.Rack, in.MaxBytes = -1, "", min(in.MaxBytes, fetchBytes)
 	positions := map[types.TopicPartition]position{}
-	// franz-go ignores metadata without epochs, so a rejection would only make it wait for two refreshes.
+	// A franz-go consumer finds Kafka's leaders by itself, and a rejection would only make it wait.
 	c := clients.Of(req)
-	forgets := c == nil || c.Client().Software != "kgo"
+	forgets := c == nil || !c.Client().IsFranzGo()
 	for _, t := range in.Topics {
 		h, name := v.topic(t.Topic, t.TopicID)
 		for i := 0; h != nil && i < len(t.Partitions); i++ {
@@ -56,7 +56,7 @@ func (f *filter) fetch(ctx context.Context, req *wire.Request, v *view) (*wire.R
 		return resp, err
 	}
 	return rewrite(req, resp, func(msg kmsg.Response) {
-		v.hideEpochs(msg)
+		v.hideEpochs(c, msg)
 		for _, t := range msg.(*kmsg.FetchResponse).Topics {
 			h, name := v.topic(t.Topic, t.TopicID)
 			for i := 0; h != nil && i < len(t.Partitions); i++ {

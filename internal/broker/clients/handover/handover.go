@@ -10,6 +10,8 @@ import (
 	"slices"
 	"sync/atomic"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"tidemark/internal/broker/api"
 	"tidemark/internal/broker/clients"
 	"tidemark/internal/core/errcode"
@@ -134,12 +136,18 @@ func (f *filter) Handle(ctx context.Context, req *wire.Request) (*wire.Response,
 			return f.shareFetch(ctx, req, v)
 		case wire.KeyHeartbeat, wire.KeyJoinGroup, wire.KeyConsumerGroupHeartbeat, wire.KeyShareGroupHeartbeat:
 			return f.member(ctx, req, v)
+		case wire.KeyListOffsets, wire.KeyOffsetForLeaderEpoch:
+			acceptShownEpoch(req)
+		case wire.KeyProduce:
+			if f.mustRefresh(req, v) {
+				return nil, errRefresh
+			}
 		}
 	}
 	resp, err := f.Server.Handle(ctx, req)
 	// A request that was waiting when the handover began must not reveal an epoch either.
 	if v := f.concerning(req); v != nil && resp != nil && hasEpochs(req.Key) {
-		return rewrite(req, resp, v.hideEpochs)
+		return rewrite(req, resp, func(msg kmsg.Response) { v.hideEpochs(clients.Of(req), msg) })
 	}
 	return resp, err
 }
@@ -163,7 +171,11 @@ func (s *Service) Reconnect(mirror string) {
 		return
 	}
 	for _, c := range s.Clients.Connections() {
-		if client := c.Client(); c.KnowsLeaders() && client.FetchedAt == 0 && client.MayUse(h.covers) {
+		client := c.Client()
+		if client.IsLibrdkafka() && client.TransactionalID != "" {
+			continue // it can hang if it loses all connections, and must be replaced at Kafka anyway
+		}
+		if c.KnowsLeaders() && client.FetchedAt == 0 && client.MayUse(h.covers) {
 			c.Retire()
 		}
 	}

@@ -3,6 +3,8 @@ package handover
 import (
 	"context"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -11,6 +13,7 @@ import (
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/group"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/clientinfo"
 	"tidemark/internal/core/types"
 	"tidemark/internal/protocol/wire"
 	"tidemark/internal/storage/batch"
@@ -93,6 +96,7 @@ func (n *node) Handle(_ context.Context, req *wire.Request) (*wire.Response, err
 	case *kmsg.LeaveGroupResponse:
 		n.left++
 	case *kmsg.ConsumerGroupHeartbeatResponse:
+		out.HeartbeatIntervalMillis = 5000
 		if msg.(*kmsg.ConsumerGroupHeartbeatRequest).MemberEpoch == -1 {
 			n.left++
 		}
@@ -255,4 +259,61 @@ func TestFranzGoIsNotSentForMetadata(t *testing.T) {
 	n.store(meta.Return{})
 	n.connect("kgo").fetch(9, epoch, wire.None, types.NoLeaderEpoch)
 	n.connect("apache-kafka-java").fetch(9, epoch, wire.ErrNotLeaderOrFollower, types.NoLeaderEpoch)
+}
+
+func TestFranzGoRewindsItsEpochWhileItWrites(t *testing.T) {
+	n := newNode(t)
+	write := &kmsg.ProduceRequest{Version: 11, Acks: -1}
+	old, unacknowledged, java := n.connect("kgo"), n.connect("kgo"), n.connect("apache-kafka-java")
+	n.store(meta.Return{})
+	for _, c := range []*conn{old, unacknowledged, java} {
+		if c.send(write) == nil {
+			t.Error("a connection is closed while franz-go would not refresh its metadata")
+		}
+	}
+	n.now += clientinfo.FranzGoRefreshMs
+	if old.send(write) != nil {
+		t.Error("franz-go's connection stays open")
+	}
+	if n.connect("kgo").send(write) == nil || java.send(write) == nil ||
+		unacknowledged.send(&kmsg.ProduceRequest{Version: 11}) == nil {
+		t.Error("a new connection, Java's or a write with acks=0 is dropped")
+	}
+	topics := old.send(&kmsg.MetadataRequest{Version: 12}).(*kmsg.MetadataResponse).Topics
+	if topics[0].Partitions[0].LeaderEpoch != 0 || topics[1].Partitions[0].LeaderEpoch != epoch {
+		t.Errorf("metadata %+v", topics)
+	}
+}
+
+func TestMembersAreMadeToLeaveTogether(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNode(t)
+		c := n.connect("java")
+		interval := func() int32 {
+			beat := &kmsg.ConsumerGroupHeartbeatRequest{Group: "g", MemberID: "m", MemberEpoch: 1}
+			return c.send(beat).(*kmsg.ConsumerGroupHeartbeatResponse).HeartbeatIntervalMillis
+		}
+		n.store(meta.Return{})
+		before := interval()
+		n.store(meta.Return{ReleasedAt: n.now + 1200})
+		if got := interval(); before != clientinfo.LeaveNoticeMs || got != 1200 || n.left > 0 {
+			t.Errorf("the intervals are %d and %d, and %d members have left", before, got, n.left)
+		}
+		began := time.Now()
+		code := c.send(&kmsg.HeartbeatRequest{Version: 4, Group: "g"}).(*kmsg.HeartbeatResponse).ErrorCode
+		if took := time.Since(began); took != 1200*time.Millisecond || errcode.Code(code) != errcode.RebalanceInProgress {
+			t.Errorf("a classic heartbeat gets %d after %s", code, took)
+		}
+	})
+}
+
+func TestLibrdkafkaKeepsTheConnectionsOfItsTransactions(t *testing.T) {
+	n := newNode(t)
+	c := n.connect("librdkafka")
+	c.send(&kmsg.ProduceRequest{Version: 9, TransactionID: new("billing")})
+	n.store(meta.Return{})
+	n.Reconnect("m")
+	if c.retired > 0 {
+		t.Error("its connection is closed")
+	}
 }

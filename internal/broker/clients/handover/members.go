@@ -10,6 +10,9 @@ import (
 	"tidemark/internal/base/clock"
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/group"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/clientinfo"
+	"tidemark/internal/core/types"
 	"tidemark/internal/protocol/wire"
 )
 
@@ -20,13 +23,14 @@ const joinPause = 100 * time.Millisecond
 // been notified. One that went to Kafka unaware would keep its partitions, or fail on a group that
 // Kafka does not know.
 //
-// A classic member is first asked to rejoin, which lets it commit its offsets.
+// A classic member is first asked to rejoin, which lets it commit its offsets. No member can read from its leave until
+// the cutover has ended, so all are made to leave at the same time, which is the return's ReleasedAt.
 func (f *filter) member(ctx context.Context, req *wire.Request, v *view) (*wire.Response, error) {
 	msg, _ := req.Decode() // the handler reports a malformed request
 	switch in := msg.(type) {
 	case *kmsg.HeartbeatRequest:
-		if f.releasing(ctx, v, in.Group) != nil {
-			return f.heartbeat(ctx, req)
+		if h := f.moving(ctx, v, in.Group); h != nil && h.untilRelease(f.Now()) <= clientinfo.LeaveNoticeMs {
+			return f.heartbeat(ctx, req, h)
 		}
 	case *kmsg.JoinGroupRequest:
 		if h := f.releasing(ctx, v, in.Group); h != nil {
@@ -50,11 +54,37 @@ func (f *filter) member(ctx context.Context, req *wire.Request, v *view) (*wire.
 			return wire.Encode(req, &kmsg.ShareGroupHeartbeatResponse{ErrorCode: int16(code)}), err
 		}
 	}
-	return f.Server.Handle(ctx, req)
+	resp, err := f.Server.Handle(ctx, req)
+	if err != nil || req.Key == wire.KeyHeartbeat || req.Key == wire.KeyJoinGroup {
+		return resp, err
+	}
+	return rewrite(req, resp, func(msg kmsg.Response) {
+		switch out := msg.(type) {
+		case *kmsg.ConsumerGroupHeartbeatResponse:
+			out.HeartbeatIntervalMillis = v.heartbeatInterval(out.HeartbeatIntervalMillis, f.Now())
+		case *kmsg.ShareGroupHeartbeatResponse:
+			out.HeartbeatIntervalMillis = v.heartbeatInterval(out.HeartbeatIntervalMillis, f.Now())
+		}
+	})
 }
 
-// releasing returns the handover that moves a group and has begun to end memberships, or nil.
-func (f *filter) releasing(ctx context.Context, v *view, name string) *handover {
+// heartbeatInterval shortens the interval of a member that takes it from its coordinator, so that one of its
+// heartbeats arrives when it is to leave.
+func (v *view) heartbeatInterval(usual int32, now types.Millis) int32 {
+	interval := types.Millis(usual)
+	for _, h := range v.all {
+		releasedAt := h.mirror.Return.ReleasedAt
+		if releasedAt == 0 {
+			interval = min(interval, clientinfo.LeaveNoticeMs)
+		} else if now < releasedAt {
+			interval = min(interval, releasedAt-now)
+		}
+	}
+	return int32(interval)
+}
+
+// moving returns the handover that has set the time at which a group's members leave, or nil.
+func (f *filter) moving(ctx context.Context, v *view, name string) *handover {
 	return v.find(func(h *handover) bool {
 		if h.mirror.Return.ReleasedAt == 0 {
 			return false
@@ -64,11 +94,34 @@ func (f *filter) releasing(ctx context.Context, v *view, name string) *handover 
 	})
 }
 
-func (f *filter) heartbeat(ctx context.Context, req *wire.Request) (*wire.Response, error) {
+// releasing is moving once that time has come.
+func (f *filter) releasing(ctx context.Context, v *view, name string) *handover {
+	h := f.moving(ctx, v, name)
+	if h == nil || h.untilRelease(f.Now()) > 0 {
+		return nil
+	}
+	return h
+}
+
+// untilRelease is 0 once members are to leave. Another node has chosen the time, so a wait longer than any notice
+// comes from the difference between their clocks, and is skipped.
+func (h *handover) untilRelease(now types.Millis) types.Millis {
+	ret := h.mirror.Return
+	left := ret.ReleasedAt - now
+	if left <= 0 || left > 2*clientinfo.LongestLeaveNoticeMs || ret.Phase != meta.ReturnVerifying {
+		return 0
+	}
+	return left
+}
+
+// heartbeat asks a classic member to rejoin. It chooses its own interval, so the response waits for the right time.
+func (f *filter) heartbeat(ctx context.Context, req *wire.Request, h *handover) (*wire.Response, error) {
 	resp, err := f.Server.Handle(ctx, req)
 	if err != nil {
 		return nil, err
 	}
+	wait := time.Duration(h.untilRelease(f.Now())) * time.Millisecond
+	_ = clock.Sleep(ctx, wait) // nobody reads the response if the connection has ended
 	return rewrite(req, resp, func(msg kmsg.Response) {
 		if out := msg.(*kmsg.HeartbeatResponse); out.ErrorCode == 0 {
 			out.ErrorCode = int16(errcode.RebalanceInProgress)

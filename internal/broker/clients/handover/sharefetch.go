@@ -43,7 +43,7 @@ func (f *filter) shareFetch(ctx context.Context, req *wire.Request, v *view) (*w
 		return nil, err
 	}
 	return rewrite(req, resp, func(msg kmsg.Response) {
-		v.hideEpochs(msg)
+		v.hideEpochs(c, msg)
 		if out := msg.(*kmsg.ShareFetchResponse); out.ErrorCode == 0 {
 			v.rejectShared(out, rejected)
 		}

@@ -89,16 +89,6 @@ func (d *copier) quiesce(ctx context.Context) (restored bool, err error) {
 	return d.ret.Restore != host.RestoreOf(d.env.Node.Image()), err
 }
 
-// withKafka runs a step with a connection.
-func (d *copier) withKafka(ctx context.Context, run step) (err error) {
-	d.kafka, err = d.env.DialWriter(d.ret.Bootstrap, d.ret.ClientConfig, d.ret.ClusterID)
-	if err != nil {
-		return err
-	}
-	defer d.kafka.Close()
-	return run(ctx)
-}
-
 // isCurrent reports whether a stored return is the driver's. It compares each version only once.
 func (d *copier) isCurrent(stored *meta.Return) bool {
 	if stored != nil && stored != d.compared && reflect.DeepEqual(stored, d.ret) {

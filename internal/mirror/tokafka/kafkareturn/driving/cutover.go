@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"slices"
 
+	"golang.org/x/sync/errgroup"
+
 	"tidemark/internal/broker/coordinator/transactions"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/phrase"
@@ -23,6 +25,7 @@ import (
 	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
 	"tidemark/internal/mirror/txn/opentxns"
+	"tidemark/internal/protocol/source"
 )
 
 func (d *returnDriver) fencedParts() []tasks.Part {
@@ -41,11 +44,8 @@ func (d *returnDriver) cutOver(ctx context.Context) error {
 	if err := halts.Await(ctx, func() error { return d.endTransactions(ctx) }); err != nil {
 		return err
 	}
-	if _, err := d.run(ctx, tasks.Drain, d.parts); err != nil {
-		return err
-	}
-	groups, err := d.leaders.FindGroups(ctx, d.rec, d.kafka, tasks.TopicsOf(d.parts))
-	if err = cmp.Or(err, groups.Idle()); err != nil {
+	groups, err := d.drain(ctx)
+	if err != nil {
 		return err
 	}
 	offsets, err := d.renumbered(ctx, groups.Translated(d.ret))
@@ -89,6 +89,27 @@ func (d *returnDriver) cutOver(ctx context.Context) error {
 				phrase.Names(d.aborted)+".")
 		}
 	})
+}
+
+// drain copies the rest of the logs, and returns the groups with their final offsets. Clients are waiting, so it checks
+// Kafka's groups during the copy.
+func (d *returnDriver) drain(ctx context.Context) (tasks.GroupSet, error) {
+	var atKafka []source.GroupListing
+	var listing errgroup.Group
+	listing.Go(func() (err error) {
+		atKafka, err = tasks.ListGroups(ctx, d.kafka)
+		return err
+	})
+	_, err := d.run(ctx, tasks.Drain, d.parts)
+	if err := cmp.Or(err, listing.Wait()); err != nil {
+		return tasks.GroupSet{}, err
+	}
+	groups, err := d.leaders.LocalGroups(ctx, d.rec, tasks.TopicsOf(d.parts))
+	if err != nil {
+		return groups, err
+	}
+	groups.AddKafkas(atKafka)
+	return groups, groups.Idle()
 }
 
 func recordResults(r *meta.Return, final tasks.Report) {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"tidemark/internal/broker/clients"
 	"tidemark/internal/core/meta"
@@ -13,6 +14,7 @@ import (
 	"tidemark/internal/core/standby/returnplan/findings"
 	"tidemark/internal/core/standby/returnplan/planrecord"
 	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
 	"tidemark/internal/protocol/source"
@@ -27,6 +29,9 @@ const (
 	refreshMs = types.Millis(3000)
 	// rejoinMs is longer than the default heartbeat interval of both group protocols.
 	rejoinMs = types.Millis(7000)
+	// departureMs is how long the copy rests while the last members leave.
+	departureMs   = types.Millis(2000)
+	departurePoll = 50 * time.Millisecond
 	// HoldMs is the time that an operator has to move the addresses.
 	HoldMs = types.Millis(10 * 60_000)
 )
@@ -51,11 +56,9 @@ func (d *returnDriver) handOver(ctx context.Context, groups tasks.GroupSet) (nex
 	if d.ret.HandoverAt == 0 {
 		return func(r *meta.Return) { r.HandoverAt = now }, nil
 	}
-	if d.ret.ReleasedAt > 0 {
-		if d.awaited = groups.Idle(); len(groups.ActiveHere) > 0 {
-			d.awaited = fmt.Errorf("members of these groups have yet to leave, so stop any that hang: %s", phrase.Names(groups.ActiveHere))
-		}
-		if d.awaited == nil { // again, because the fence is next
+	if d.ret.ReleasedAt > 0 { // the fence is next, and awaitDeparture waits for the members here
+		d.awaited = idleAtKafka(groups)
+		if d.awaited == nil {
 			d.awaited = d.routes.CheckTarget(ctx, d.rec, tasks.TopicsOf(d.parts))
 		}
 		return nil, nil
@@ -70,7 +73,11 @@ func (d *returnDriver) handOver(ctx context.Context, groups tasks.GroupSet) (nex
 	if err != nil {
 		return nil, err
 	}
-	awaited := awaitedConsumers(found.Unprepared, clientinfo.Merge(found.Clients), now)
+	connected := clientinfo.Merge(found.Clients)
+	awaited := awaitedConsumers(withoutSlowMembers(found.Unprepared, connected, d.ret, now), connected, now)
+	if planrecord.HasFranzGoWriter(connected, d.ret, now) {
+		d.hasFranzGo = true // it is not listed while it reconnects
+	}
 	if d.preparedAt == 0 {
 		d.preparedAt = d.env.Node.Now()
 		d.rollCall.since = d.preparedAt
@@ -79,11 +86,13 @@ func (d *returnDriver) handOver(ctx context.Context, groups tasks.GroupSet) (nex
 	case len(awaited) > 0:
 		d.awaited = fmt.Errorf("these consumers must fetch again or be stopped: %s", phrase.Names(awaited))
 	case len(groups.Occupied) > 0:
-		d.awaited = tasks.GroupSet{Groups: planrecord.Groups{ActiveAtKafka: groups.ActiveAtKafka}}.Idle()
+		d.awaited = idleAtKafka(groups)
 	case d.removed.mayRejoin(now):
 		d.awaited = errors.New("members that were removed at Kafka would rejoin now if they were still running")
 	case now-d.preparedAt < refreshMs:
 		d.awaited = errors.New("clients are refreshing their metadata")
+	case d.hasFranzGo && now-d.ret.HandoverAt < clientinfo.FranzGoRewindMs:
+		d.awaited = errors.New("franz-go producers keep writing, and take half a minute to accept Kafka's lower leader epochs")
 	default:
 		if silent := d.rollCall.missing(groups.Moving, now); len(silent) > 0 {
 			d.awaited = fmt.Errorf("consumers keep reading until each member of these groups has sent a heartbeat, "+
@@ -91,11 +100,42 @@ func (d *returnDriver) handOver(ctx context.Context, groups tasks.GroupSet) (nex
 			return nil, nil
 		}
 		return func(r *meta.Return) {
-			r.ReleasedAt = now
-			recordRestarts(r, clientinfo.Merge(found.Clients), now)
+			r.ReleasedAt = d.env.Node.Now()
+			if len(groups.ActiveHere) > 0 {
+				r.ReleasedAt += leaveNotice(r.ReleasedAt - d.roundBegan)
+			}
+			recordRestarts(r, connected, now)
 		}, nil
 	}
 	return nil, nil
+}
+
+// leaveNotice lets members read during the round and the checks that still precede the fence.
+func leaveNotice(lastRound types.Millis) types.Millis {
+	const checksMs = 1000
+	return min(max(lastRound+checksMs, clientinfo.LeaveNoticeMs), clientinfo.LongestLeaveNoticeMs)
+}
+
+func idleAtKafka(groups tasks.GroupSet) error {
+	return tasks.GroupSet{Groups: planrecord.Groups{ActiveAtKafka: groups.ActiveAtKafka}}.Idle()
+}
+
+// awaitDeparture waits briefly for the last member to leave, and sets d.awaited if one stays. Those that have left
+// cannot read meanwhile, so it sends no request to Kafka.
+func (d *returnDriver) awaitDeparture(ctx context.Context) error {
+	giveUpAt := max(d.ret.ReleasedAt, d.env.Node.Now()) + departureMs
+	for {
+		groups, err := d.leaders.LocalGroups(ctx, d.rec, tasks.TopicsOf(d.parts))
+		if err != nil || len(groups.ActiveHere) == 0 {
+			d.awaited = nil
+			return err
+		}
+		d.awaited = fmt.Errorf("members of these groups have yet to leave, so stop any that hang: %s",
+			phrase.Names(groups.ActiveHere))
+		if d.env.Node.Now() >= giveUpAt || !host.Sleep(ctx, departurePoll) {
+			return ctx.Err()
+		}
+	}
 }
 
 // rollCall finds the members that have stopped without leaving their group, as Kafka Streams and a crashed consumer do.
@@ -166,6 +206,19 @@ func awaitedConsumers(unprepared, connected []clients.Client, now types.Millis) 
 		}
 	}
 	return ids
+}
+
+// withoutSlowMembers leaves out the Java group members that have had time to refresh their metadata. One that works
+// through a backlog can take minutes to fetch each partition again. It need not, because it gets new positions when it
+// rejoins. Other libraries give all their clients the same id, so a member could hide a consumer without a group.
+func withoutSlowMembers(unprepared, connected []clients.Client, ret *meta.Return, now types.Millis) []clients.Client {
+	if now-ret.HandoverAt < planrecord.SilentMs {
+		return unprepared
+	}
+	return slices.DeleteFunc(unprepared, func(c clients.Client) bool {
+		i, found := slices.BinarySearchFunc(connected, c, clientinfo.Compare)
+		return found && c.IsJava() && connected[i].Member && planrecord.RestartReason(connected[i], ret, now) == ""
+	})
 }
 
 // departure is how prepared clients get to Kafka.

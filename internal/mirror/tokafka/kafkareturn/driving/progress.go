@@ -23,6 +23,7 @@ type progress struct {
 	remarks  remarks
 	// unwritten is set from the end of a postponement until Kafka has the postponed settings.
 	unwritten atomic.Bool
+	spare     chan spareClient
 
 	mu       sync.Mutex // guards the following
 	results  map[types.TopicPartition]tasks.Result
@@ -41,7 +42,7 @@ func (svc *Service) progressOf(mirror string, ret *meta.Return) *progress {
 	defer svc.mu.Unlock()
 	if p := svc.progress[mirror]; p == nil || p.returnID != ret.ID {
 		svc.progress[mirror] = &progress{returnID: ret.ID, now: svc.env.Node.Now, trend: pace.Trend{},
-			results: map[types.TopicPartition]tasks.Result{}}
+			results: map[types.TopicPartition]tasks.Result{}, spare: make(chan spareClient)}
 	}
 	return svc.progress[mirror]
 }

@@ -43,6 +43,8 @@ type returnDriver struct {
 	aborted    []string     // transactional ids
 	awaited    error        // what a handover is waiting for
 	preparedAt types.Millis // when this driver first had the nodes prepare their clients
+	hasFranzGo bool         // a franz-go producer has written during the handover
+	roundBegan types.Millis
 	removed    removals
 	rollCall   rollCall
 }
@@ -154,6 +156,7 @@ func (d *returnDriver) copy(ctx context.Context) error {
 func (d *returnDriver) follow(ctx context.Context) error {
 	for previous := time.Duration(0); ; {
 		began := clock.Now(ctx)
+		d.roundBegan = d.env.Node.Now()
 		verified, err := d.run(ctx, tasks.Verify, d.parts)
 		if err = cmp.Or(err, checkRoom(d.ret, verified)); err != nil {
 			return err
@@ -192,7 +195,7 @@ func (d *returnDriver) nextStep(ctx context.Context, groups tasks.GroupSet) (nex
 	if !d.isGuarded && !d.ret.CopyOnly && d.ret.HandoverAt == 0 {
 		return nil, d.guardRecords(ctx) // another round copies what has been written meanwhile
 	}
-	now, waiting := d.env.Node.Now(), groups.Idle()
+	waiting := groups.Idle()
 	if d.ret.MoveClients && !d.ret.CopyOnly {
 		if next, err = d.handOver(ctx, groups); next != nil || err != nil {
 			return next, err
@@ -218,9 +221,16 @@ func (d *returnDriver) nextStep(ctx context.Context, groups tasks.GroupSet) (nex
 			return nil, g.Err
 		}
 	}
+	if d.ret.ReleasedAt > 0 {
+		err = d.awaitDeparture(ctx)
+		if err != nil || d.awaited != nil {
+			d.shown.wait(d.awaited, true)
+			return nil, err
+		}
+	}
 	return func(r *meta.Return) {
 		writeback.Advance(r, writeback.PhaseDone)
-		r.FencedAt = now
+		r.FencedAt = d.env.Node.Now()
 		if r.Undo == meta.UndoPossible {
 			r.Committing = slices.Compact(planrecord.Sorted(slices.Concat(r.Committing, groups.Names)))
 		}

@@ -57,10 +57,8 @@ type GroupSet struct {
 	Occupied []source.GroupListing
 }
 
-// FindGroups lists the groups with offsets on sorted topics here, and Kafka's groups.
-func (d *Dispatcher) FindGroups(
-	ctx context.Context, rec *meta.MirrorRecord, kafka source.Writer, topics []string,
-) (set GroupSet, err error) {
+// LocalGroups lists the groups with offsets on sorted topics here.
+func (d *Dispatcher) LocalGroups(ctx context.Context, rec *meta.MirrorRecord, topics []string) (set GroupSet, err error) {
 	filter, err := mirrorconfig.NewFilter(rec)
 	if err != nil {
 		return set, err
@@ -86,10 +84,32 @@ func (d *Dispatcher) FindGroups(
 			set.Shares = append(set.Shares, g.Name)
 		}
 	}
-	if _, err := kafka.Metadata(ctx, []string{}); err != nil {
+	return set, nil
+}
+
+// FindGroups adds Kafka's groups to LocalGroups.
+func (d *Dispatcher) FindGroups(
+	ctx context.Context, rec *meta.MirrorRecord, kafka source.Writer, topics []string,
+) (set GroupSet, err error) {
+	set, err = d.LocalGroups(ctx, rec, topics)
+	if err != nil {
 		return set, err
 	}
-	listed, err := kafka.Groups(ctx)
+	listed, err := ListGroups(ctx, kafka)
+	set.AddKafkas(listed)
+	return set, err
+}
+
+// ListGroups lists the groups of all of Kafka's present brokers.
+func ListGroups(ctx context.Context, kafka source.Writer) ([]source.GroupListing, error) {
+	if _, err := kafka.Metadata(ctx, []string{}); err != nil {
+		return nil, err
+	}
+	return kafka.Groups(ctx)
+}
+
+// AddKafkas adds what Kafka lists to the local groups.
+func (set *GroupSet) AddKafkas(listed []source.GroupListing) {
 	for _, l := range listed {
 		set.AtKafka = append(set.AtKafka, l.ID)
 		if l.IsShare() {
@@ -105,7 +125,6 @@ func (d *Dispatcher) FindGroups(
 			set.Expiring = append(set.Expiring, l.ID)
 		}
 	}
-	return set, err
 }
 
 // Idle fails while a group has members on either side.

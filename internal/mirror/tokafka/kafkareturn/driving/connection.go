@@ -1,0 +1,64 @@
+package driving
+
+import (
+	"context"
+	"reflect"
+	"time"
+
+	"tidemark/internal/core/meta"
+	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
+	"tidemark/internal/protocol/source"
+)
+
+// spareTime is how long a client waits for the next driver to take it over.
+const spareTime = 5 * time.Second
+
+// spareClient is a client of Kafka that one driver passes to the next. Clients wait during the cutover, and connecting
+// to a distant, secured Kafka takes about a second.
+type spareClient struct {
+	to    tasks.Connection
+	kafka source.Writer
+}
+
+// withKafka runs a step with a connection.
+func (d *copier) withKafka(ctx context.Context, run step) (err error) {
+	d.kafka, err = d.connect()
+	if err != nil {
+		return err
+	}
+	err = run(ctx)
+	nearsCutover := d.ret.Phase == meta.ReturnVerifying || d.ret.Phase == meta.ReturnDraining
+	if err == nil && nearsCutover {
+		d.passOn(spareClient{to: tasks.ConnectionOf(d.ret), kafka: d.kafka})
+	} else {
+		d.kafka.Close()
+	}
+	return err
+}
+
+func (d *copier) connect() (source.Writer, error) {
+	select {
+	case spare := <-d.shown.spare:
+		if reflect.DeepEqual(spare.to, tasks.ConnectionOf(d.ret)) {
+			return spare.kafka, nil
+		}
+		spare.kafka.Close()
+	default:
+	}
+	return d.env.DialWriter(d.ret.Bootstrap, d.ret.ClientConfig, d.ret.ClusterID)
+}
+
+func (d *copier) passOn(spare spareClient) {
+	started := d.env.TryStart(func() {
+		ctx, cancel := context.WithTimeout(d.env.Ctx, spareTime)
+		defer cancel()
+		select {
+		case d.shown.spare <- spare:
+		case <-ctx.Done():
+			spare.kafka.Close()
+		}
+	})
+	if !started {
+		spare.kafka.Close()
+	}
+}
