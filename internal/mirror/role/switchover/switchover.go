@@ -140,7 +140,7 @@ func (svc *Service) Switchover(ctx context.Context, name string, r status.Switch
 	st.Add(note.Fix.Of("not-completed").For(s.reportCompleted(ctx, s.list)...),
 		note.Warning.Of("open-transactions").For(slices.Concat(s.abortedWords(), s.strandedWords())...),
 		note.Outcome.Of("fence").Says("The ACL fence stays at Kafka until you return or unfence.").For(s.aclFenceKept()...),
-		note.Warning.Of("stale-offsets").For(s.groupWarnings()...), note.Loss.Of("late-writes").For(s.lookAgain(ctx, ends)...))
+		note.Warning.Of("stale-offsets").For(s.groupWarnings()...), s.lateWrites(ctx, ends))
 	reportNotSwitched(&st, s.notSwitched())
 	if r.Reverse {
 		st.Message = append(st.Message, s.reverse(ctx))
@@ -671,38 +671,6 @@ func (s *sides) reopen() string {
 			return fmt.Sprintf("%s, but the source is still fenced (%v): run `tidemark mirror reopen` there", runsOn, err)
 		}
 	}
-}
-
-// lookAgain tells what the source has taken since it was drained.
-func (s *sides) lookAgain(ctx context.Context, ends map[types.TopicPartition]types.Offset) []string {
-	ctx, cancel := clock.WithTimeout(ctx, peer.QueryTimeout)
-	defer cancel()
-	client, err := s.link.Source()
-	if err != nil {
-		return nil
-	}
-	byLeader := map[types.BrokerID][]source.OffsetQuery{}
-	for _, p := range s.list {
-		byLeader[p.leader] = append(byLeader[p.leader], source.OffsetQuery{TopicPartition: p.tp, CurrentEpoch: types.NoLeaderEpoch, Timestamp: source.Latest})
-	}
-	var words []string
-	for _, broker := range slices.Sorted(maps.Keys(byLeader)) {
-		queries := byLeader[broker]
-		answers, err := client.ListOffsets(ctx, broker, queries)
-		if err != nil {
-			words = append(words, fmt.Sprintf("The final check of the source failed: %v.", err))
-			continue
-		}
-		for tp, a := range answers {
-			if a.Code == 0 && a.Offset > ends[tp] {
-				words = append(words, fmt.Sprintf("SOURCE_MOVED: %s accepted offsets %d to %d at the source after it was drained: a producer was not stopped.", tp, ends[tp], a.Offset-1))
-				s.svc.env.Emit(status.Event{At: s.svc.env.Node.Now(), Mirror: s.name, Kind: "SOURCE_MOVED", Topic: tp.Topic, Partition: tp.Partition,
-					From: ends[tp], To: a.Offset, Records: int64(a.Offset - ends[tp]), Message: words[len(words)-1]})
-			}
-		}
-	}
-	slices.Sort(words)
-	return words
 }
 
 // switchedAlready answers a switchover of a start that has ended in the meantime:
