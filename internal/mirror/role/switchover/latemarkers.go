@@ -10,6 +10,7 @@ import (
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/peer"
+	"tidemark/internal/protocol/source"
 )
 
 // When Kafka aborts a stranded transaction, it writes a marker to every partition that the
@@ -34,12 +35,14 @@ func (s *sides) lateMarkers(ctx context.Context) (list []types.TopicPartition, e
 	if err != nil {
 		return nil, err
 	}
+	described, err := askEach(ctx, md.Brokers, func(b source.Broker) (map[types.ProducerID][]types.TopicPartition, error) {
+		return lister.OngoingPartitions(ctx, b.ID)
+	})
+	if err != nil {
+		return nil, err
+	}
 	copies := s.ends()
-	for _, b := range md.Brokers {
-		added, err := lister.OngoingPartitions(ctx, b.ID)
-		if err != nil {
-			return nil, err
-		}
+	for _, added := range described {
 		for producer, partitions := range added {
 			for _, tp := range partitions {
 				if c, mirrored := copies[tp]; mirrored && !slices.ContainsFunc(c.open, func(t peer.OpenTxn) bool { return t.Producer == producer }) {

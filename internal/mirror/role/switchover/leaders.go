@@ -1,8 +1,10 @@
 package switchover
 
 import (
+	"cmp"
 	"context"
 
+	"tidemark/internal/base/clock"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/follow/copier"
 	"tidemark/internal/mirror/host"
@@ -24,6 +26,13 @@ func (known sourceLeaders) find(ctx context.Context, client host.Source, tp type
 		known[leader] = tidemark
 	}
 	return leader, tidemark, err
+}
+
+// askEach asks the source's brokers concurrently, because its clients are waiting.
+func askEach[B, R any](ctx context.Context, brokers []B, ask func(B) (R, error)) ([]R, error) {
+	responses, failures := make([]R, len(brokers)), make([]error, len(brokers))
+	err := clock.Each(ctx, len(brokers), source.BrokersAtOnce, func(i int) { responses[i], failures[i] = ask(brokers[i]) })
+	return responses, cmp.Or(append(failures, err)...)
 }
 
 // currentMetadata avoids a broker that has lost its controller. The ends of its former partitions would stand still

@@ -106,13 +106,15 @@ func (s *sides) findStranded(ctx context.Context) {
 	if err != nil {
 		return
 	}
+	listed, err := askEach(ctx, md.Brokers, func(b source.Broker) (map[types.ProducerID]string, error) {
+		return lister.Transactions(ctx, b.ID, source.TxnOngoing, source.TxnPrepareCommit)
+	})
+	if err != nil {
+		s.svc.env.Logger.Warn("cannot list the source's transactions; waiting for the open ones", "mirror", s.name, "err", err)
+		return
+	}
 	stranded := map[types.ProducerID]bool{}
-	for _, b := range md.Brokers {
-		states, err := lister.Transactions(ctx, b.ID, source.TxnOngoing, source.TxnPrepareCommit)
-		if err != nil {
-			s.svc.env.Logger.Warn("cannot list the source's transactions; waiting for the open ones", "mirror", s.name, "err", err)
-			return
-		}
+	for _, states := range listed {
 		for id, state := range states {
 			if state != source.TxnOngoing {
 				return

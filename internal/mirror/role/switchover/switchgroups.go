@@ -49,6 +49,9 @@ func (s *sides) syncGroups(ctx context.Context, drained map[types.TopicPartition
 		if err == nil {
 			s.groupsInUse, err = s.groups.CheckFinal(ctx, drained)
 		}
+		if left := s.settledAt.Sub(clock.Now(ctx)); err == nil && left > 0 {
+			err = clock.Sleep(ctx, left)
+		}
 		if err == nil {
 			// In this order: a producer that has begun another transaction has also written markers.
 			err = s.stillStranded(ctx, drained)

@@ -208,6 +208,8 @@ type sides struct {
 	// quietEnds are the final ends of the partitions that were fenced first, which took quietTook.
 	quietEnds map[types.TopicPartition]types.Offset
 	quietTook time.Duration
+	// settledAt is the time until which the drained end offsets of an unfenced source must stay unchanged.
+	settledAt time.Time
 	// kept are the partitions of kept copies, which are promoted without being drained.
 	kept map[meta.PartitionID]bool
 	// unmirrored names the selected partitions that stay at the source.
@@ -487,8 +489,13 @@ type copyState struct {
 	confirmedIn types.LeaderEpoch
 }
 
-// awaitStill waits until the source's ends stand still and are reached here.
+// awaitStill waits until the source's end offsets have stopped moving and are reached here. Clients that a hook has
+// disconnected commit nothing more, so their groups can then be copied during the rest of the settle time.
 func (s *sides) awaitStill(ctx context.Context) (map[types.TopicPartition]types.Offset, error) {
+	least := s.settle
+	if s.isCut() {
+		least /= 3
+	}
 	last, err := s.sourceEnds(ctx)
 	since := clock.Now(ctx)
 	for {
@@ -506,10 +513,11 @@ func (s *sides) awaitStill(ctx context.Context) (map[types.TopicPartition]types.
 			last, since = now, clock.Now(ctx)
 			continue
 		}
-		if clock.Since(ctx, since) < s.settle {
+		if clock.Since(ctx, since) < least {
 			continue
 		}
 		if s.findStranded(ctx); s.behind(now) == "" {
+			s.settledAt = since.Add(s.settle)
 			return now, nil
 		}
 	}
@@ -544,13 +552,15 @@ func (s *sides) sourceEnds(ctx context.Context) (map[types.TopicPartition]types.
 	for _, p := range s.list {
 		byLeader[p.leader] = append(byLeader[p.leader], source.OffsetQuery{TopicPartition: p.tp, CurrentEpoch: types.NoLeaderEpoch, Timestamp: source.Latest})
 	}
+	responses, err := askEach(ctx, slices.Sorted(maps.Keys(byLeader)),
+		func(broker types.BrokerID) (map[types.TopicPartition]source.OffsetAnswer, error) {
+			return client.ListOffsets(ctx, broker, byLeader[broker])
+		})
+	if err != nil {
+		return nil, err
+	}
 	out := map[types.TopicPartition]types.Offset{}
-	for _, broker := range slices.Sorted(maps.Keys(byLeader)) {
-		queries := byLeader[broker]
-		answers, err := client.ListOffsets(ctx, broker, queries)
-		if err != nil {
-			return nil, err
-		}
+	for _, answers := range responses {
 		for tp, a := range answers {
 			if a.Code != 0 {
 				return nil, fmt.Errorf("%s: the source returned %s", tp, a.Code)
