@@ -37,7 +37,7 @@ LONG ?= $(if $(F),1)
 export TIDEMARK_LONG = $(LONG)
 export PATH := $(PATH):$(CURDIR)/.cache/test-tools/bin
 
-.PHONY: fmt-check vet release-binary jars jars-3.9 mirrormaker $(shell grep -hE '^[a-z-]+:.*[#][#] ' $(MAKEFILE_LIST) | cut -d: -f1)
+.PHONY: fmt-check vet release-binary jars jars-3.9 mirrormaker client-drivers $(shell grep -hE '^[a-z-]+:.*[#][#] ' $(MAKEFILE_LIST) | cut -d: -f1)
 all: fmt-check vet lint test ## what a change must pass: formatting, vet, lint and tests
 
 FIRST_TARGETS := build install dist demo all test-quick test ci test-long test-tools lint lint-web bench help-suites
@@ -228,10 +228,18 @@ scenarios-ci: $(FAULTS) jars ## CI's part of scenarios, twin and faults
 	$(JARS) $(WITH_BIN) TIDEMARK_KAFKA_VERSIONS=4.4 \
 	  tools/run-named-tests TestShort $(GO_TEST) -tags kafka -timeout 20m ./test/scenarios/
 
-clients: $(BIN) jars-3.9 ## 27 running clients through each failover, switchover and return, RUNS (default 5) times; F selects runs, LOGS=DIR keeps logs
+CLIENTS = TIDEMARK_CLIENT_DRIVERS=$(CURDIR)/.cache/clients TIDEMARK_SPRING_APP=$(CURDIR)/.cache/spring/app
+client-drivers: jars
 	GO=$(GO) test/apps/clients/build-drivers .cache/clients .cache/kafka
-	TIDEMARK_CLIENT_RUNS=$(or $(RUNS),5) TIDEMARK_CLIENT_DRIVERS=$(CURDIR)/.cache/clients \
-	  $(KAFKA_TEST) 2h -v $(if $(LOGS),-artifacts -outputdir $(LOGS)) -run '/$(F)' ./test/apps/clients/
+	test/apps/build-java test/apps/spring .cache/spring app
+
+clients: $(BIN) jars-3.9 client-drivers ## 27 running clients through each move RUNS (default 5) times, and busy applications through TRIPS (20) round trips; F selects runs, LOGS=DIR keeps logs
+	TIDEMARK_CLIENT_RUNS=$(or $(RUNS),5) TIDEMARK_CLIENT_TRIPS=$(or $(TRIPS),20) $(CLIENTS) \
+	  $(KAFKA_TEST) 4h -v $(if $(LOGS),-artifacts -outputdir $(LOGS)) -run '/$(F)' ./test/apps/clients/
+
+clients-ci: $(BIN) client-drivers ## CI's part of clients: one round trip of the busy applications
+	$(JARS) $(WITH_BIN) $(CLIENTS) \
+	  tools/run-named-tests TestBusy/BusyRoundTrips $(GO_TEST) -tags kafka -timeout 15m ./test/apps/clients/
 
 connect: $(BIN) jars ## a Kafka Connect worker with Debezium through a failover and a return
 	test/apps/connect/fetch-plugins .cache/connect

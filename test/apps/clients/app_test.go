@@ -5,6 +5,7 @@ package clients
 import (
 	"context"
 	"fmt"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -27,13 +28,16 @@ const (
 	kip848        = "consumer"
 	assigned      = "assigned"
 	streams       = "streams"
+	orders        = "orders" // Streams with a repartition, a window and a join
 	share         = "share"
 )
 
 // app is an application with one client, and its record of what the client reported.
 type app struct {
-	// name is the client id, and the topic that a producer writes.
+	// name is the client id.
 	name, library, kind string
+	// topic is what a producer writes, or what any other client reads.
+	topic string
 	// id is the transactional id or group.
 	id      string
 	driver  *driver
@@ -43,6 +47,7 @@ type app struct {
 	writes    []*write
 	sends     map[string]*send
 	reads     map[string]time.Time // the first time for each value
+	progress  progress
 	lastError string
 	dead      bool
 }
@@ -74,6 +79,10 @@ func newApp(d *driver, library, kind, suffix string) *app {
 	name := library + "-" + kind + suffix
 	a := &app{name: name, library: library, kind: kind, id: name, driver: d,
 		replies: make(chan string, 1), sends: map[string]*send{}, reads: map[string]time.Time{}}
+	a.topic = name
+	if a.consumes() || a.isStreams() {
+		a.topic = feedTopic
+	}
 	d.apps.Store(name, a)
 	return a
 }
@@ -81,6 +90,8 @@ func newApp(d *driver, library, kind, suffix string) *app {
 func (a *app) consumes() bool {
 	return a.kind == classic || a.kind == kip848 || a.kind == assigned || a.kind == share
 }
+
+func (a *app) isStreams() bool { return a.kind == streams || a.kind == orders }
 
 func (a *app) receive(event, rest string) {
 	a.mu.Lock()
@@ -95,9 +106,10 @@ func (a *app) receive(event, rest string) {
 	case "read":
 		if _, again := a.reads[value]; !again {
 			a.reads[value] = time.Now()
+			a.progress.note(value, time.Now())
 		}
 	case "error":
-		text, a.dead = rest, a.dead || a.kind == streams
+		text, a.dead = rest, a.dead || a.isStreams()
 	case "acked", "failed":
 		s := a.sends[value]
 		s.acked <- event == "acked"
@@ -105,6 +117,7 @@ func (a *app) receive(event, rest string) {
 			s.write.ended, s.write.outcome = time.Now(), failed
 			if event == "acked" {
 				s.write.outcome = stored
+				a.progress.note(value, time.Now())
 			}
 		}
 	}
@@ -145,11 +158,7 @@ func (a *app) update(change func()) {
 
 // open creates the client, again if a coordinator is not ready yet.
 func (a *app) open(ctx context.Context) {
-	topic := a.name
-	if a.consumes() || a.kind == streams {
-		topic = feedTopic
-	}
-	for a.call(ctx, "open", a.kind, topic, a.id) != "ok" && pause(ctx) {
+	for a.call(ctx, "open", a.kind, a.topic, a.id) != "ok" && pause(ctx) {
 	}
 }
 
@@ -300,7 +309,9 @@ func (f *firstTimes) latest() (at time.Time, complete bool) {
 }
 
 func parseValue(value string) (partition, number int) {
-	_, _ = fmt.Sscanf(value, "%d.%d", &partition, &number)
+	left, right, _ := strings.Cut(value, ".")
+	partition, _ = strconv.Atoi(left)
+	number, _ = strconv.Atoi(right)
 	return partition, number
 }
 

@@ -4,7 +4,8 @@
 // The applications are written once, here. Each library runs in a driver process (see drivers)
 // that takes one request per line on standard input:
 //
-//	NAME open KIND TOPIC ID    KIND is plain, idempotent, transactional, classic, consumer, assigned, share or streams
+//	NAME open KIND TOPIC ID    KIND is plain, idempotent, transactional, classic, consumer, assigned, share,
+//	                           streams or orders
 //	NAME send PARTITION VALUE
 //	NAME begin|commit|abort
 //

@@ -34,8 +34,6 @@ type variant struct {
 // TestClients runs each event TIDEMARK_CLIENT_RUNS times in plain text, once with SASL_SSL, and
 // two of them once with a standby of one node whose id Kafka does not have.
 func TestClients(t *testing.T) {
-	runs, err := strconv.Atoi(cmp.Or(os.Getenv("TIDEMARK_CLIENT_RUNS"), "1"))
-	must.NoError(t, err)
 	run := func(name string, v variant, event func(*run)) {
 		t.Run(name, func(t *testing.T) { event(newRun(t, v)) })
 	}
@@ -46,13 +44,20 @@ func TestClients(t *testing.T) {
 		run(name+"/RoundTrip", v, switchoverAndReturn)
 		run(name+"/Tidemark", v, switchoverBetweenTidemarks)
 	}
-	for i := range runs {
+	for i := range countOf(t, "TIDEMARK_CLIENT_RUNS") {
 		all(fmt.Sprint("Plain", i+1), variant{nodes: 3, firstID: 1})
 	}
 	all("Secured", variant{label: ", SASL_SSL", secured: true, nodes: 3, firstID: 1})
 	small := variant{label: ", one node", nodes: 1, firstID: 7, patient: true}
 	run("Small/Crash", small, crashMovingBrokers)
 	run("Small/RoundTrip", small, switchoverAndReturn)
+}
+
+// countOf returns the number in an environment variable, or 1.
+func countOf(t *testing.T, variable string) int {
+	n, err := strconv.Atoi(cmp.Or(os.Getenv(variable), "1"))
+	must.NoError(t, err)
+	return n
 }
 
 // run is one set of clusters and applications.
@@ -91,6 +96,10 @@ func (r *run) startMirroring(source site.Endpoints, bootstrap string) {
 	r.fleet = startFleet(r.t, source, bootstrap, r.sec, r.logDir)
 	r.note("the applications work")
 	r.standby.Mirror("create", "--source", source.Direct())
+	r.awaitCheck()
+}
+
+func (r *run) awaitCheck() {
 	await.NoErrorEvery(r.t, time.Second, waitLimit, "mirror check passes", func() error {
 		out, err := r.standby.TryMirror("check")
 		if err != nil {
@@ -167,9 +176,7 @@ func switchoverAndReturn(r *run) {
 	r.keep("preview", preview)
 	r.operate("return", "--admin-config", admin, "--copy-only")()
 	back := r.perform(r.t, move{row: "return to Kafka" + r.label, to: r.kafka.Endpoints, command: r.operate("return"),
-		toKafka: true, excused: func(a *app) bool {
-			return a.kind == transactional || a.kind == streams || a.library == librdkafka && a.kind == idempotent
-		}})
+		toKafka: true, excused: func(a *app) bool { return a.kind == transactional }})
 	for _, a := range r.steady {
 		if _, continued := back.resumed[a]; !continued && !strings.Contains(preview, a.name) {
 			r.t.Errorf("%s needs a restart, but the preview did not name it", a.name)

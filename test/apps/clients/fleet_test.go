@@ -69,7 +69,7 @@ func startFleet(t *testing.T, source site.Endpoints, bootstrap string, sec *secu
 		f.stale, f.successor = append(f.stale, stale), append(f.successor, successor)
 	}
 	sec.allow(t, source)
-	f.createTopics(source)
+	createTopics(t, source, f.topics()...)
 	began := time.Now()
 	isNew := f.feed.start(t, source)
 	for _, a := range f.steady {
@@ -88,23 +88,23 @@ func startFleet(t *testing.T, source site.Endpoints, bootstrap string, sec *secu
 		return ctx.Err() == nil
 	})
 	f.mustWork(source, began, isNew)
-	f.awaitCommits(source)
+	awaitCommits(t, source, f.steady)
 	return f
 }
 
 // awaitCommits waits until each group has offsets. One without any starts at the log end after every rebalance.
-func (f *fleet) awaitCommits(at site.Endpoints) {
-	adm := kclient.Admin(f.t, at.Direct())
-	for _, a := range f.steady {
+func awaitCommits(t *testing.T, at site.Endpoints, apps []*app) {
+	adm := kclient.Admin(t, at.Direct())
+	for _, a := range apps {
 		if a.kind == classic || a.kind == kip848 {
-			await.Within(f.t, waitLimit, a.name+" commits", func() bool {
-				offsets, err := adm.FetchOffsets(f.t.Context(), a.id)
-				return err == nil && len(offsets[feedTopic]) == partitions
+			await.Within(t, waitLimit, a.name+" commits", func() bool {
+				offsets, err := adm.FetchOffsets(t.Context(), a.id)
+				return err == nil && len(offsets[a.topic]) == partitions
 			})
 		}
 		if a.kind == share {
-			await.NoError(f.t, waitLimit, a.name+" acknowledges", func() error {
-				_, err := shareLag(f.t.Context(), at, a.id)
+			await.NoError(t, waitLimit, a.name+" acknowledges", func() error {
+				_, err := shareLag(t.Context(), at, a.id)
 				return err
 			})
 		}
@@ -125,10 +125,10 @@ func (f *fleet) topics() []string {
 	return topics
 }
 
-func (f *fleet) createTopics(at site.Endpoints) {
-	adm := kclient.Admin(f.t, at.Direct())
-	await.NoError(f.t, waitLimit, "topics are created", func() error {
-		results, err := adm.CreateTopics(f.t.Context(), partitions, brokers, nil, f.topics()...)
+func createTopics(t *testing.T, at site.Endpoints, topics ...string) {
+	adm := kclient.Admin(t, at.Direct())
+	await.NoError(t, waitLimit, "topics are created", func() error {
+		results, err := adm.CreateTopics(t.Context(), partitions, brokers, nil, topics...)
 		for _, r := range results {
 			if !errors.Is(r.Err, kerr.TopicAlreadyExists) {
 				err = errors.Join(err, r.Err)
@@ -136,8 +136,8 @@ func (f *fleet) createTopics(at site.Endpoints) {
 		}
 		return err
 	})
-	await.NoError(f.t, waitLimit, "topics have leaders", func() error {
-		_, err := readCommitted(f.t.Context(), at, f.topics()...)
+	await.NoError(t, waitLimit, "topics have leaders", func() error {
+		_, err := readCommitted(t.Context(), at, topics...)
 		return err
 	})
 }

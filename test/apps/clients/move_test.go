@@ -164,7 +164,7 @@ func (f *fleet) compare(log committed, m move, r *result, began, readAt time.Tim
 		require(got.skipped == 0 || blind, "skipped %d records", got.skipped)
 		require(got.unread == 0 || !continues, "has not processed %d records", got.unread)
 		require(got.tail == 0 || m.lossy, "lost %d acknowledged writes", got.tail)
-		require(got.duplicates == 0 || a.kind == plain || m.toKafka || a.library == sarama && got.failedSends > 0, "wrote %d duplicates", got.duplicates)
+		require(got.duplicates == 0 || a.kind == plain || a.library == sarama && got.failedSends > 0, "wrote %d duplicates", got.duplicates)
 		require(got.failedSends == 0 || m.lossy || m.excused(a) || a.library == sarama, "had %d failed sends", got.failedSends)
 		if got.skipped > 0 {
 			delete(r.resumed, a)

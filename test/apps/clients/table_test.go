@@ -51,7 +51,9 @@ func nonzero(counts map[string]int) map[string]int {
 func TestMain(m *testing.M) {
 	code := m.Run()
 	w := tabwriter.NewWriter(os.Stdout, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(w, "EVENT\tCONTINUED\tSECONDS, MEDIAN CLIENT\tSECONDS, LAST CLIENT\tCONSUMERS THAT SKIPPED")
+	if len(rows) > 0 {
+		fmt.Fprintln(w, "EVENT\tCONTINUED\tSECONDS, MEDIAN CLIENT\tSECONDS, LAST CLIENT\tCONSUMERS THAT SKIPPED")
+	}
 	for _, row := range rows {
 		var continued, median, last, skipped []string
 		for _, r := range results[row] {

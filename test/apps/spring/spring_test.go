@@ -5,10 +5,6 @@ package spring
 import (
 	"context"
 	"fmt"
-	"io"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -21,7 +17,6 @@ import (
 	"tidemark/internal/testkit/await"
 	"tidemark/test/fixture/kclient"
 	"tidemark/test/fixture/must"
-	"tidemark/test/fixture/process"
 	"tidemark/test/fixture/site"
 )
 
@@ -29,43 +24,15 @@ const waitLimit = 3 * time.Minute
 
 var topics = []string{"in", "out", "own"}
 
-// application is the running Spring Boot application.
+// application drives the Spring Boot application.
 type application struct {
-	*process.Process
+	*Application
 	t       *testing.T
 	address string
-	input   io.Writer
 }
 
 func startApplication(t *testing.T, address string) *application {
-	dir := os.Getenv("TIDEMARK_SPRING_APP")
-	if dir == "" {
-		t.Fatal("TIDEMARK_SPRING_APP is not set: run make spring")
-	}
-	a := &application{t: t, address: address}
-	a.Process = &process.Process{
-		Bin: "java", LogFile: filepath.Join(t.ArtifactDir(), "application.log"),
-		Args: []string{
-			"-Xmx256m", "-XX:TieredStopAtLevel=1", "-cp", dir + "/classes:" + dir + "/libs/*", "app.Application",
-			"--spring.kafka.bootstrap-servers=" + address, "--spring.kafka.producer.transaction-id-prefix=tx-",
-			"--spring.kafka.consumer.isolation-level=read_committed", "--spring.kafka.consumer.auto-offset-reset=earliest",
-		},
-		Launch: func(cmd *exec.Cmd) (err error) {
-			a.input, err = cmd.StdinPipe()
-			if err != nil {
-				return err
-			}
-			return cmd.Start()
-		},
-	}
-	must.NoError(t, a.Start())
-	t.Cleanup(func() {
-		a.End(syscall.SIGKILL)
-		if t.Failed() {
-			t.Logf("the application's log ends:\n%s", a.LogEnd(4000))
-		}
-	})
-	return a
+	return &application{Application: Start(t, address), t: t, address: address}
 }
 
 func numbers(from, to int) (list []int) {
@@ -84,7 +51,7 @@ func (a *application) work(values []int) {
 		record.Topic = "in"
 		must.NoError(a.t, kclient.Produce(a.t.Context(), a.address, []*kgo.Record{record}))
 		a.await("out", n)
-		_, err := fmt.Fprintln(a.input, n)
+		_, err := fmt.Fprintln(a.Input, n)
 		must.NoError(a.t, err)
 		a.await("own", n)
 	}

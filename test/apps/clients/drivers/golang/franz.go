@@ -55,7 +55,8 @@ func (c *franzClient) consume() {
 }
 
 func (c *franzClient) send(partition int32, value string) {
-	c.cl.Produce(context.Background(), &kgo.Record{Partition: partition, Value: []byte(value)}, func(_ *kgo.Record, err error) { c.delivered(value, err) })
+	record := &kgo.Record{Partition: partition, Key: []byte(value), Value: []byte(value)}
+	c.cl.Produce(context.Background(), record, func(_ *kgo.Record, err error) { c.delivered(value, err) })
 }
 
 func (c *franzClient) begin() error { return c.cl.BeginTransaction() }

@@ -11,9 +11,7 @@ import org.apache.kafka.streams.kstream.Produced;
 final class Counter {
     private Counter() {}
 
-    static void start(Properties props, String input, String id, Consumer<Throwable> onError) {
-        props.put("application.id", id);
-        props.put("processing.guarantee", "exactly_once_v2");
+    static StreamsBuilder topology(String input, String id) {
         StreamsBuilder builder = new StreamsBuilder();
         builder.stream(input, Consumed.with(Serdes.String(), Serdes.String()))
             .groupByKey()
@@ -21,6 +19,13 @@ final class Counter {
             .toStream()
             .mapValues((key, count) -> key + "." + count)
             .to(id, Produced.with(Serdes.String(), Serdes.String()));
+        return builder;
+    }
+
+    /** Runs a topology with exactly-once processing. */
+    static void start(StreamsBuilder builder, Properties props, String id, Consumer<Throwable> onError) {
+        props.put("application.id", id);
+        props.put("processing.guarantee", "exactly_once_v2");
         KafkaStreams streams = new KafkaStreams(builder.build(), props);
         streams.setUncaughtExceptionHandler(e -> {
             onError.accept(e);

@@ -79,7 +79,8 @@ public final class Driver {
                 producer = new KafkaProducer<>(props, new StringSerializer(), new StringSerializer());
                 producer.initTransactions();
             }
-            case "streams" -> Counter.start(props, topic, id, e -> report("error", e));
+            case "streams" -> Counter.start(Counter.topology(topic, id), props, id, e -> report("error", e));
+            case "orders" -> Counter.start(Orders.topology(topic), props, id, e -> report("error", e));
             case "share" -> new Thread(() -> Worker.run(props, topic, id, this::report)).start();
             default -> new Thread(() -> consume(kind, id)).start();
         }
@@ -87,7 +88,7 @@ public final class Driver {
 
     private void send(int partition, String value) {
         try {
-            producer.send(new ProducerRecord<>(topic, partition, null, value),
+            producer.send(new ProducerRecord<>(topic, partition, value, value),
                 (metadata, e) -> report((e == null ? "acked " : "failed ") + value, e));
         } catch (RuntimeException e) {
             report("failed " + value, e);

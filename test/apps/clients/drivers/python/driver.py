@@ -70,7 +70,7 @@ class Client:
             self.report(f"{'failed' if error else 'acked'} {value}", error)
 
         try:
-            self.producer.produce(self.topic, value, partition=partition, on_delivery=delivered)
+            self.producer.produce(self.topic, value, key=value, partition=partition, on_delivery=delivered)
         except KafkaException as e:
             delivered(e)
 
