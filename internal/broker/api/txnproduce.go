@@ -1,6 +1,7 @@
 package api
 
 import (
+	"context"
 	"strings"
 	"time"
 
@@ -48,6 +49,8 @@ type txnMember struct {
 type enlistment struct {
 	decided bool
 	code    wire.ErrCode
+	// open is set if the transaction is already open in the partition.
+	open bool
 	// err is set if the partition rejected the batch before the coordinator was asked.
 	err error
 }
@@ -79,6 +82,21 @@ func (c *Call) enlistAll(in *kmsg.ProduceRequest, jobs []produceJob) {
 	}
 }
 
+// takeGuards asks the partitions concurrently, because each may have to wait for its shard.
+func takeGuards(ctx context.Context, h *batch.Header, members []txnMember) {
+	producer, epoch := h.ProducerID, h.ProducerEpoch
+	take := func(i int) {
+		guard, open, err := members[i].partition.Guard(ctx, producer, epoch)
+		members[i].job.guard = guard
+		members[i].job.enlistment = enlistment{decided: true, open: open, err: err}
+	}
+	if len(members) == 1 {
+		take(0)
+		return
+	}
+	each(ctx, len(members), appendAllMax, take)
+}
+
 // askCoordinator decides the enlistment of one producer's batches. It leaves out the partitions
 // in which the transaction is already open.
 func (c *Call) askCoordinator(in *kmsg.ProduceRequest, h *batch.Header, members []txnMember) {
@@ -88,13 +106,11 @@ func (c *Call) askCoordinator(in *kmsg.ProduceRequest, h *batch.Header, members 
 			ID: strings.Clone(*in.TransactionID), ProducerID: h.ProducerID, Epoch: h.ProducerEpoch,
 			VerifyOnly: in.Version < produceAddsPartitions,
 		}
+		// Each attempt needs new guards, because the awaited marker has ended the previous ones.
+		takeGuards(c.Ctx, h, members)
 		asked = asked[:0]
 		for _, m := range members {
-			// Each attempt needs a new guard, because the awaited marker has ended the previous one.
-			guard, open, err := m.partition.Guard(c.Ctx, h.ProducerID, h.ProducerEpoch)
-			m.job.guard = guard
-			m.job.enlistment = enlistment{decided: true, err: err}
-			if err == nil && !open {
+			if e := m.job.enlistment; e.err == nil && !e.open {
 				asked = append(asked, m.job)
 				add.Partitions = append(add.Partitions, m.partition.Name())
 			}
