@@ -12,8 +12,6 @@ type HealthStat struct {
 	Expiries map[string]time.Time
 	Disks    []DiskStat
 	Quorum   QuorumStat
-	// Stalled says of each log directory, and of "metadata", whether it has stopped making progress.
-	Stalled map[string]bool
 }
 
 // DiskStat is the space of one log directory.
@@ -41,8 +39,6 @@ var (
 	diskFree = healthDesc("tidemark_disk_free_bytes", "Free space of a log directory.", "directory")
 	diskLeft = healthDesc("tidemark_disk_full_seconds",
 		"Time until a log directory is full at the last hour's rate; +Inf unless it keeps filling.", "directory")
-	nodeStalled = healthDesc("tidemark_node_stalled",
-		"1 while a log directory, or the node's copy of the metadata, makes no progress.", "resource")
 	nodeRegistered = healthDesc("tidemark_node_registered", "1 while the node holds its registration in the metadata store.")
 	quorumLeader   = healthDesc("tidemark_quorum_has_leader", "1 if this member of the metadata quorum knows a leader.")
 	quorumVoters   = healthDesc("tidemark_quorum_voters", "Voters of the metadata quorum.")
@@ -58,7 +54,7 @@ type HealthCollector func() HealthStat
 func (HealthCollector) Describe(ch chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{
 		certificateExpiry, diskFree, diskLeft, nodeRegistered, quorumLeader, quorumVoters, quorumDown, quorumBytes,
-		quorumMaxBytes, nodeStalled,
+		quorumMaxBytes,
 	} {
 		ch <- d
 	}
@@ -76,9 +72,6 @@ func (read HealthCollector) Collect(ch chan<- prometheus.Metric) {
 	for _, d := range s.Disks {
 		export(diskFree, float64(d.Free), d.Path)
 		export(diskLeft, d.SecondsLeft, d.Path)
-	}
-	for resource, stalled := range s.Stalled {
-		export(nodeStalled, flag[stalled], resource)
 	}
 	export(nodeRegistered, flag[s.Quorum.Registered])
 	if q := s.Quorum; q.Voters > 0 {

@@ -40,7 +40,6 @@ func full(t *testing.T) *Metrics {
 		m.Register(HealthCollector(func() HealthStat {
 			return HealthStat{
 				Expiries: map[string]time.Time{"quorum": {}}, Disks: []DiskStat{{Path: "d"}}, Quorum: QuorumStat{Voters: 3},
-				Stalled: map[string]bool{"metadata": false},
 			}
 		})),
 		m.Register(NewArchiveCollector(func() ArchiveStat { return ArchiveStat{} })),
