@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"tidemark/internal/broker/clients"
@@ -64,7 +65,7 @@ func (d *returnDriver) handOver(ctx context.Context, groups tasks.GroupSet) (nex
 		return nil, nil
 	}
 	// Kafka comes first: consumers here keep working while its groups are not free.
-	if err := d.removed.once(groups.Occupied, now, func(g source.GroupListing) error {
+	if err := d.removed.once(ctx, groups.Occupied, now, func(g source.GroupListing) error {
 		return d.kafka.RemoveMembers(ctx, g)
 	}); err != nil {
 		return nil, err
@@ -170,20 +171,26 @@ type removals map[string]types.Millis
 
 // once removes a group's members only the first time. Members that come back are running, and
 // the handover must wait for the operator to stop them.
-func (r *removals) once(occupied []source.GroupListing, now types.Millis, remove func(source.GroupListing) error) error {
+func (r *removals) once(
+	ctx context.Context, occupied []source.GroupListing, now types.Millis, remove func(source.GroupListing) error,
+) error {
 	if *r == nil {
 		*r = removals{}
 	}
-	for _, g := range occupied {
-		if _, done := (*r)[g.ID]; done {
-			continue
-		}
-		if err := remove(g); err != nil {
+	pending := slices.DeleteFunc(slices.Clone(occupied), func(g source.GroupListing) bool {
+		_, done := (*r)[g.ID]
+		return done
+	})
+	var mu sync.Mutex // guards r
+	return source.Overlap(ctx, len(pending), source.RequestsAtOnce, func(i int) error {
+		if err := remove(pending[i]); err != nil {
 			return err
 		}
-		(*r)[g.ID] = now
-	}
-	return nil
+		mu.Lock()
+		defer mu.Unlock()
+		(*r)[pending[i].ID] = now
+		return nil
+	})
 }
 
 // mayRejoin reports whether a running member may not have noticed its removal yet.

@@ -12,7 +12,8 @@ func TestMembersAtKafkaAreRemovedOnceAndGetTimeToRejoin(t *testing.T) {
 	var r removals
 	calls := 0
 	for _, now := range []types.Millis{1000, 2000} {
-		if err := r.once([]source.GroupListing{{ID: "g"}}, now, func(source.GroupListing) error { calls++; return nil }); err != nil {
+		count := func(source.GroupListing) error { calls++; return nil }
+		if err := r.once(t.Context(), []source.GroupListing{{ID: "g"}}, now, count); err != nil {
 			t.Fatal(err)
 		}
 	}
