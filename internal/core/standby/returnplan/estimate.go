@@ -208,8 +208,9 @@ func planDuration(p *planning) {
 		for n, f := range forecasts {
 			part, s := tm.add(t.plan, n, f), t.surveys[n]
 			if t.plan.Deliver && (hasTail(s) || len(t.Partitions[n].Tails) > 0) {
-				part.planned.Backlog += writeback.Delivery(s.Backlog.Bytes, t.Compact)
-				part.renumbered.Backlog += writeback.Delivery(s.Backlog.Bytes, t.Compact)
+				delivery := writeback.Delivery(s.Backlog.Bytes, t.Compact) + tm.link.Transfer(t.deliveredBytes(n))
+				part.planned.Backlog += delivery
+				part.renumbered.Backlog += delivery
 			}
 		}
 	}
