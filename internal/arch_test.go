@@ -53,7 +53,7 @@ var narrower = map[string]string{
 	"storage/vault":        "storage/batch storage/log storage/vfs",
 	"storage/vfs":          "",
 
-	"mirror/tokafka/replay": "protocol/gap storage/batch storage/log storage/logread storage/vault",
+	"mirror/tokafka/replay": "config mirror/status protocol/gap storage/batch storage/log storage/logread storage/vault",
 
 	// The checkers and the model of Kafka stay independent of the code that they check.
 	"mirror/tokafka/lossguard": "storage/batch",
@@ -73,11 +73,11 @@ var narrower = map[string]string{
 
 // mirrorLayers orders the packages under internal/mirror by name: each may import only those of earlier layers.
 var mirrorLayers = [][]string{
-	{"inherit", "lossguard", "replay"},
+	{"inherit", "lossguard"},
 	{"mirrorconfig", "topicconfig", "inspect", "refetch", "offsetlog"},
 	{"expiry"},
 	{"status", "logcopy", "kafkaadmin", "hanging"},
-	{"renumber", "eventlog", "situation"},
+	{"renumber", "eventlog", "situation", "replay"},
 	{"host", "briefing"},
 	{"logfiles", "readahead", "txnlog"},
 	{"peer", "copier", "aclfence", "route"},

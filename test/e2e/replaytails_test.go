@@ -576,13 +576,7 @@ func (o *outage) listenerWithOwnSends() {
 func TestAReplayTakesOnlyTheTransactionsThatConsumedNothing(t *testing.T) {
 	t.Parallel()
 	o := newOutage(t, nil, "a=0")
-	o.src.CreateTopic(t, "out", 1, nil)
-	commit(t, o.src.Admin(t), "listener", "t", 1)
-	awaitEnd(t, o.standby, "out", 0, int64(writePairs(t, o.src, "out", "a=0")))
-	o.op.run("mirror", "failover", "m", "--consistent", "--yes")
-	commit(t, o.standby.Admin(t), "listener", "t", 1)
-	o.listenerWithOwnSends()
-	readPairs(t, o.src, "out", 0) // waits for the last marker
+	o.mixedTail()
 	preview := o.returnAsRecommended()
 	o.want(o.src, "a=0 b=tail c=tail")
 	o.replay() // it has nothing to add, and neither has a replay by id

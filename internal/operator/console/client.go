@@ -213,12 +213,6 @@ func (c *Client) copyTo(ctx context.Context, path string, w io.Writer) error {
 
 func vaultPath(id, suffix string) string { return "/api/v1/vault/" + url.PathEscape(id) + suffix }
 
-// VaultShow gives one entry's manifest.
-func (c *Client) VaultShow(ctx context.Context, id string) (e vault.Entry, err error) {
-	err = c.call(ctx, http.MethodGet, vaultPath(id, ""), nil, &e)
-	return e, err
-}
-
 // VaultExport writes one entry's records to w.
 func (c *Client) VaultExport(ctx context.Context, id string, format vault.Format, w io.Writer) error {
 	return c.copyTo(ctx, vaultPath(id, "/export?format="+url.QueryEscape(string(format))), w)

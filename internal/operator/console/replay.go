@@ -4,13 +4,16 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"net/url"
 	"time"
 
+	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/status"
 	"tidemark/internal/mirror/tokafka/replay"
 	"tidemark/internal/operator/browse"
 	"tidemark/internal/storage/vault"
@@ -29,7 +32,7 @@ type ReplayRequest struct {
 
 // entrySource is the vault of this node or, through a Client, of another.
 type entrySource interface {
-	VaultShow(ctx context.Context, id string) (vault.Entry, error)
+	Vault(ctx context.Context) (VaultList, error)
 	VaultOpen(ctx context.Context, id string) (io.ReadCloser, error)
 	VaultReplayed(ctx context.Context, id string, r vault.Replay) error
 }
@@ -70,7 +73,7 @@ func (s *Server) vaultReplay(w http.ResponseWriter, r *http.Request) error {
 }
 
 func (s *Server) replayHere(ctx context.Context, from entrySource, id string, req ReplayRequest) (replay.Result, error) {
-	entry, err := from.VaultShow(ctx, id)
+	job, err := s.replayJob(ctx, from, id, req)
 	if err != nil {
 		return replay.Result{}, vaultError(err)
 	}
@@ -78,45 +81,65 @@ func (s *Server) replayHere(ctx context.Context, from entrySource, id string, re
 	if err != nil {
 		return replay.Result{}, err
 	}
-	log, err := replay.LogOf(partition, epoch)
+	job.Local, err = replay.LogOf(partition, epoch)
 	if err != nil {
 		return replay.Result{}, err
-	}
-	for _, done := range entry.Replays { // retention may have removed the evidence from the topic
-		if done.TopicID == partition.TopicID() && done.Partition == req.Partition && !done.Partial {
-			return replay.Result{Entry: id, Topic: req.Topic, Partition: req.Partition, DryRun: req.DryRun, Present: done.Records,
-				FirstOffset: types.NoOffset, LastOffset: types.NoOffset}, nil
-		}
 	}
 	topic, known := s.node.Image().Topic(partition.TopicID())
 	if !known {
 		return replay.Result{}, fmt.Errorf("topic %s is %w, because it has just been deleted", req.Topic, browse.ErrUnavailable)
 	}
-	settings := s.node.Config().Topic(topic.Record.Configs)
-	result, err := replay.Run(ctx, replay.Request{
-		TopicID: topic.ID,
-		Settings: replay.Settings{
-			Compact: settings.Compact, DeleteRetention: settings.DeleteRetentionMs, LogAppendTime: settings.LogAppendTime,
-			MaxMessageBytes: int(settings.MaxMessageBytes),
-		},
-		Entry: entry, Local: log, Topic: req.Topic, Partition: req.Partition, OpenTransactions: req.OpenTransactions, DryRun: req.DryRun,
-		Open: func(ctx context.Context) (io.ReadCloser, error) { return from.VaultOpen(ctx, id) },
-	})
-	if req.DryRun {
-		return result, err
+	job.TopicID = topic.ID
+	job.Settings = replay.SettingsOf(s.node.Config().Topic(topic.Record.Configs))
+	out, err := job.Run(ctx)
+	switch {
+	case errors.Is(err, replay.ErrNeedsClient):
+		return out.Result, fmt.Errorf("%w: %w", errInput, err)
+	case err != nil && !req.DryRun:
+		return out.Result, fmt.Errorf("%w (%d records were written; repeat the replay to resume)", err, out.Replayed)
+	case out.Record == nil:
+		return out.Result, err
 	}
+	out.Record.At = types.Millis(time.Now().UnixMilli())
+	if err := from.VaultReplayed(ctx, id, *out.Record); err != nil {
+		return out.Result, fmt.Errorf("all records were written, but the vault could not record the replay: %w", err)
+	}
+	return out.Result, nil
+}
+
+// replayJob describes an entry, the request, and the return or restore that has made the entry.
+func (s *Server) replayJob(ctx context.Context, from entrySource, id string, req ReplayRequest) (*replay.Job, error) {
+	list, err := from.Vault(ctx)
 	if err != nil {
-		return result, fmt.Errorf("%w (%d records were written; repeat the replay to resume)", err, result.Replayed)
+		return nil, err
 	}
-	if !result.IsLasting() {
-		return result, nil
+	image := s.node.Image()
+	job := &replay.Job{Cluster: replay.ThisCluster, Level: image.FeatureLevel(meta.FeatureMetadata)}
+	for _, e := range list.Entries {
+		open := func(ctx context.Context) (io.ReadCloser, error) { return from.VaultOpen(ctx, e.ID) }
+		job.Vault = append(job.Vault, replay.Held{Entry: e, Open: open})
+		if e.ID == id {
+			job.Request = replay.Request{
+				Entry: e, Open: open, Topic: req.Topic, Partition: req.Partition,
+				OpenTransactions: req.OpenTransactions, DryRun: req.DryRun,
+			}
+		}
 	}
-	done := vault.Replay{Topic: req.Topic, TopicID: partition.TopicID(), Partition: req.Partition,
-		Records: result.Replayed + result.Present, At: types.Millis(time.Now().UnixMilli())}
-	if err := from.VaultReplayed(ctx, id, done); err != nil {
-		return result, fmt.Errorf("all records were written, but the vault could not record the replay: %w", err)
+	if job.Open == nil {
+		return nil, fmt.Errorf("%q: %w", id, vault.ErrNoEntry)
 	}
-	return result, nil
+	job.IsDirected = req.Topic != job.Entry.Topic || req.Partition != job.Entry.Partition
+	for mirror := range image.Mirrors() {
+		returns := s.node.Mirrors().Returns()
+		for _, read := range []func(context.Context, string) (status.ReturnStatus, error){
+			returns.Status, returns.ToSource().Status,
+		} {
+			if st, err := read(ctx, mirror.ID); err == nil { // most mirrors have had neither
+				job.Follow(&st)
+			}
+		}
+	}
+	return job, nil
 }
 
 // TopicSettings returns the settings in force for a topic, which a replay depends on.
@@ -130,17 +153,20 @@ func (c *Client) TopicSettings(ctx context.Context, topic string) (map[string]st
 	return settings, err
 }
 
-type localVault struct{ Vault }
+type localVault struct{ held Vault }
 
-func (v localVault) VaultShow(_ context.Context, id string) (vault.Entry, error) { return v.Show(id) }
+func (v localVault) Vault(context.Context) (VaultList, error) {
+	entries, err := v.held.List()
+	return VaultList{Entries: entries}, err
+}
 
 func (v localVault) VaultReplayed(_ context.Context, id string, r vault.Replay) error {
-	return v.NoteReplay(id, r)
+	return v.held.NoteReplay(id, r)
 }
 
 // VaultOpen exports in a goroutine that ends when the reader is closed.
 func (v localVault) VaultOpen(_ context.Context, id string) (io.ReadCloser, error) {
 	r, w := io.Pipe()
-	go func() { w.CloseWithError(v.Export(id, vault.Segments, w)) }()
+	go func() { w.CloseWithError(v.held.Export(id, vault.Segments, w)) }()
 	return r, nil
 }

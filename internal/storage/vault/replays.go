@@ -33,11 +33,13 @@ type Replay struct {
 	Uncertain bool `json:"uncertain,omitempty"`
 }
 
+// IsFromSource reports whether the records belong in a topic of a mirror's source.
+func (e *Entry) IsFromSource() bool { return e.IsImported() || e.AtKafka != nil }
+
 // IsReplayed reports whether a replay has covered the whole entry. Records from Kafka count only in their own topic,
 // because a copy for review is no recovery.
 func (e *Entry) IsReplayed() bool {
-	isFromKafka := e.IsImported() || e.AtKafka != nil
-	return slices.ContainsFunc(e.Replays, func(r Replay) bool { return !r.Partial && (r.Topic == e.Topic || !isFromKafka) })
+	return slices.ContainsFunc(e.Replays, func(r Replay) bool { return !r.Partial && (r.Topic == e.Topic || !e.IsFromSource()) })
 }
 
 // NoteReplay writes down a replay that is complete. A later one into the same

@@ -141,7 +141,7 @@ func isReplayedInto(e vault.Entry, topic string) bool {
 
 // divergenceOf returns where the records begin at Kafka that are newer than an entry's, or nil if that is unknown.
 func divergenceOf(ret *meta.Return, t *meta.ReturnTopic, e vault.Entry) *meta.Divergence {
-	d := meta.Divergence{Offset: t.Partitions[e.Partition].Tail}
+	d := meta.Divergence{Offset: tailStart(t.Partitions[e.Partition], e)}
 	if t.Replay != nil && int(e.Partition) < len(t.Replay.Divergences) {
 		d = t.Replay.Divergences[e.Partition]
 	}
@@ -157,6 +157,20 @@ func divergenceOf(ret *meta.Return, t *meta.ReturnTopic, e vault.Entry) *meta.Di
 	}
 	d.TopicID = t.KafkaID
 	return &d
+}
+
+// tailStart returns where an entry's tail began. A plan knows that only for the tail that it has found at Kafka. If one
+// was removed before, an aborted return may have written newer records from there on.
+func tailStart(plan meta.ReturnPartition, e vault.Entry) types.Offset {
+	isOfPlan := plan.Tail < plan.End && e.To == plan.End
+	hasExpired := e.AtKafka != nil && e.AtKafka.Lost
+	switch {
+	case e.Truncated != nil:
+		return min(plan.Tail, e.Truncated.Point)
+	case e.Cause != vault.CauseSourceTail, isOfPlan, hasExpired:
+		return plan.Tail
+	}
+	return min(plan.Tail, e.From)
 }
 
 // divergencesOfTopic returns the divergence of each partition to which a tail's keys can belong.

@@ -28,7 +28,7 @@ func TestOnlyLaterCommitsCountAsNewer(t *testing.T) {
 	if got := chosen(t, r); got != "3 8" {
 		t.Errorf("it replays %q", got)
 	}
-	if out, err := Count(t.Context(), *r); err != nil || out.Older != 3 || out.IsLasting() {
+	if out, err := Count(t.Context(), *r); err != nil || out.Older != 3 || isComplete(out) {
 		t.Errorf("%+v, %v", out, err)
 	}
 }

@@ -173,7 +173,7 @@ func TestAReplayKeepsNewerValuesAndDeletions(t *testing.T) {
 			if got != c.want || out.Superseded != c.superseded || out.Uncertain != c.uncertain {
 				t.Errorf("wrote %q, want %q: %+v", got, c.want, out)
 			}
-			if out.IsLasting() != (c.uncertain == 0) {
+			if isComplete(out) != (c.uncertain == 0) {
 				t.Errorf("the entry must stay protected exactly if a record is uncertain: %+v", out)
 			}
 			if again, _ := appended(t, r, held); again != "" {

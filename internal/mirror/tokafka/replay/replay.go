@@ -287,13 +287,6 @@ func (r *Request) outcomeOf(m batch.Marker, at types.Offset) fate {
 	return committed
 }
 
-// IsLasting reports whether the vault should record the replay, which ends the entry's protection.
-// It should not if any record was only found in place, because a rebuild deletes it there, or was
-// left out as undecided, because its transaction may have committed, or was not selected, or is uncertain.
-func (out *Result) IsLasting() bool {
-	return !out.DryRun && out.InPlace == 0 && out.Open == 0 && out.Unselected+out.Excluded+out.Older+out.Uncertain == 0
-}
-
 // passesOver counts a record of the entry that the request does not replay.
 func (out *Result) passesOver(r *Request, h *batch.Header, f fate, at types.Offset) bool {
 	switch {

@@ -80,10 +80,10 @@ func TestTransactions(t *testing.T) {
 		}
 		return out
 	}
-	if got := count(false); got != (Result{Replayed: 2, Control: 3, Aborted: 2, Open: 2}) || got.IsLasting() {
+	if got := count(false); got != (Result{Replayed: 2, Control: 3, Aborted: 2, Open: 2}) || isComplete(got) {
 		t.Errorf("%+v", got)
 	}
-	if got := count(true); got.Replayed != 4 || got.Open != 0 || got.Aborted != 2 || !got.IsLasting() {
+	if got := count(true); got.Replayed != 4 || got.Open != 0 || got.Aborted != 2 || !isComplete(got) {
 		t.Errorf("with open ones: %+v", got)
 	}
 }
@@ -140,7 +140,7 @@ func TestAReplayOfSomeOffsetsLeavesTheEntryProtected(t *testing.T) {
 		r := entry(t, "p", "d2", "d1", "a2", "p", "c1", "p")
 		r.Local, r.Only = &heldLog{}, &c.only
 		got, err := Run(t.Context(), *r)
-		if err != nil || got.Replayed != c.replayed || got.Unselected != c.unselected || got.Aborted != 1 || got.IsLasting() != (c.unselected == 0) {
+		if err != nil || got.Replayed != c.replayed || got.Unselected != c.unselected || got.Aborted != 1 || isComplete(got) != (c.unselected == 0) {
 			t.Errorf("%+v: %+v, %v", c.only, got, err)
 		}
 	}

@@ -18,7 +18,6 @@ import (
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/mirror/tokafka/replay"
 	"tidemark/internal/operator/cli/cmdenv"
-	"tidemark/internal/storage/log"
 	"tidemark/internal/storage/vault"
 )
 
@@ -88,104 +87,46 @@ func noteSameLog(list []nodeEntry) {
 	}
 }
 
-func (e *nodeEntry) sameLogIDs() (ids []string) {
-	for _, other := range e.sameLog {
-		ids = append(ids, other.ID)
+// addOrigin tells a job about the entry's cluster. For an entry that is named by its id, it also finds out what the
+// destination is, and which return or restore has made the entry.
+func (c *vaultReplayCmd) addOrigin(ctx context.Context, adm *kadm.Client, e nodeEntry, job *replay.Job) error {
+	own, err := e.client.Cluster(ctx)
+	if err != nil {
+		return err
 	}
-	return ids
-}
-
-// stayAfter finds the entry to which a return has moved the records that are newer than a tail. d may be nil.
-func stayAfter(tail nodeEntry, d *meta.Divergence) *replay.Request {
-	if d == nil || d.Stay == nil {
+	job.Level = own.Levels[meta.FeatureMetadata]
+	if c.purpose != replay.ByID || !e.IsFromSource() {
 		return nil
 	}
-	for _, e := range slices.Backward(tail.sameLog) {
-		hasFirst := e.Cause == vault.CauseReturned || e.Cause == log.CauseTimeline && e.From <= d.Stay.From
-		isIntact := e.Damaged == "" && e.DamagedBytes == 0
-		if hasFirst && e.To == d.Stay.To && e.At >= d.At && isIntact {
-			return &replay.Request{Entry: e.Entry, Open: e.open}
-		}
+	job.Cluster, err = roleOf(ctx, adm, e, own.ClusterID)
+	if err != nil {
+		return err
 	}
-	return nil
-}
-
-// placeAmong takes what an operation knows about one of its entries. tails are in the order of their replay.
-func (c *vaultReplayCmd) placeAmong(tails []status.SavedTail, id string) {
-	at := slices.IndexFunc(tails, func(t status.SavedTail) bool { return t.Entry == id })
-	if at < 0 {
-		return
-	}
-	c.divergence, c.returnEnd = tails[at].Divergence, tails[at].ReturnEnd
-	c.earlier, c.repartitioned = nil, tails[at].Repartitioned
-	c.tailEnd = 0
-	for i, t := range tails {
-		if c.Skipped && t.Topic == tails[at].Topic && t.Partition == tails[at].Partition { // a tail can span entries
-			c.tailEnd = max(c.tailEnd, t.To)
-		}
-		precedes := i < at && t.Partition == tails[at].Partition
-		if len(c.repartitioned) > 0 { // its records can go to any partition, after those that keep theirs
-			precedes = i < at || len(t.Repartitioned) == 0
-		}
-		if t.Topic == tails[at].Topic && precedes {
-			c.earlier = append(c.earlier, t.Entry)
-		}
-	}
-}
-
-// findOperation looks for the return or restore that has made an entry. Without one, the replay relies on the entry.
-func (c *vaultReplayCmd) findOperation(ctx context.Context, e nodeEntry) error {
 	mirrors, err := e.client.Mirrors(ctx)
 	for _, m := range mirrors {
 		for _, read := range []func(context.Context, string) (status.ReturnStatus, error){
 			e.client.ReturnStatus, e.client.SourceRestoreStatus,
 		} {
 			if st, failed := read(ctx, m.Mirror); failed == nil { // most mirrors have had neither
-				c.followOperation(&st, e.ID)
+				job.Follow(&st)
 			}
 		}
 	}
 	return err
 }
 
-// followOperation takes what a return or a restore knows about an entry that is named by its id. Like the
-// operation's own replay, it leaves out the output that applications write again, unless the operator has chosen another
-// destination, or an entry that has nothing else.
-func (c *vaultReplayCmd) followOperation(st *status.ReturnStatus, id string) {
-	offered := slices.Concat(st.Replayed, st.Unrecovered, st.Withheld)
-	c.placeAmong(slices.Concat(offered, st.Rewritten, st.ToReview), id)
-	at := slices.IndexFunc(offered, func(t status.SavedTail) bool { return t.Entry == id })
-	if at >= 0 && !c.isDirected && c.destination != unrelatedCluster {
-		c.rewritten, c.own = offered[at].RewrittenProducers, offered[at].OwnTransactions
-	}
-}
-
-// clusterRole is what a replay's destination is to the applications of an entry's topic.
-type clusterRole int
-
-const (
-	// sourceCluster is the topic's source, or this cluster while it mirrors the partition from there.
-	sourceCluster clusterRole = iota
-	thisCluster
-	unrelatedCluster
-)
-
 // roleOf accepts the source of any mirror if none has the entry's topic.
-func roleOf(ctx context.Context, destination *kadm.Client, e nodeEntry) (clusterRole, error) {
+func roleOf(ctx context.Context, destination *kadm.Client, e nodeEntry, ownID string) (replay.Cluster, error) {
 	md, err := destination.BrokerMetadata(ctx)
 	if err != nil {
-		return unrelatedCluster, err
-	}
-	own, err := e.client.Cluster(ctx)
-	if err != nil {
-		return unrelatedCluster, err
+		return replay.UnrelatedCluster, err
 	}
 	mirrors, err := e.client.Mirrors(ctx)
-	if md.Cluster == own.ClusterID {
+	if md.Cluster == ownID {
 		if slices.ContainsFunc(mirrors, e.isStillMirroredBy) {
-			return sourceCluster, err
+			return replay.SourceCluster, err
 		}
-		return thisCluster, err
+		return replay.ThisCluster, err
 	}
 	hasTopic := func(m status.Status) bool {
 		return slices.ContainsFunc(m.Partitions, func(p status.PartitionStatus) bool { return p.Topic == e.Topic })
@@ -193,10 +134,10 @@ func roleOf(ctx context.Context, destination *kadm.Client, e nodeEntry) (cluster
 	isMirrored := slices.ContainsFunc(mirrors, hasTopic)
 	for _, m := range mirrors {
 		if m.SourceClusterID == md.Cluster && (hasTopic(m) || !isMirrored) {
-			return sourceCluster, nil
+			return replay.SourceCluster, nil
 		}
 	}
-	return unrelatedCluster, err
+	return replay.UnrelatedCluster, err
 }
 
 // isStillMirroredBy reports whether a mirror has the entry's partition, and has not failed it over.
@@ -204,12 +145,6 @@ func (e nodeEntry) isStillMirroredBy(m status.Status) bool {
 	return slices.ContainsFunc(m.Partitions, func(p status.PartitionStatus) bool {
 		return p.Topic == e.Topic && p.Partition == e.Partition && p.Promotion == nil
 	})
-}
-
-// hasLevel reports whether an entry's cluster is known to have a feature level.
-func hasLevel(ctx context.Context, e nodeEntry, level int16) bool {
-	cluster, err := e.client.Cluster(ctx)
-	return err == nil && cluster.Levels[meta.FeatureMetadata] >= level
 }
 
 // keyNotes explains what a replay has done for the keys of a compacted topic. insist is how to override it.

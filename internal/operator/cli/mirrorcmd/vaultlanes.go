@@ -32,7 +32,7 @@ func (c *vaultReplayCmd) replayPartitions(
 	for _, indexes := range lanesOf(list) {
 		lanes.Go(func() error {
 			for _, i := range indexes {
-				one := c.forEntry(list[i].tail, tails, shared)
+				one := c.forEntry(list[i].purpose, tails, shared)
 				out, err := one.replay(ctx, s, list[i].entry)
 				if err != nil {
 					failures[i] = fmt.Errorf("%s, entry %s: %w", list[i].partition(), list[i].tail.Entry, err)
@@ -74,17 +74,11 @@ func lanesOf(list []removedRecords) map[types.TopicPartition][]int {
 }
 
 // forEntry returns the command that replays one of an operation's entries.
-func (c vaultReplayCmd) forEntry(t status.SavedTail, all []status.SavedTail, progress io.Writer) *vaultReplayCmd {
+func (c vaultReplayCmd) forEntry(purpose replay.Purpose, all []status.SavedTail, progress io.Writer) *vaultReplayCmd {
 	c.Yes = true
-	c.rewritten, c.own = t.RewrittenProducers, t.OwnTransactions
+	c.purpose = purpose
+	c.tails = all
 	c.progress = progress
-	c.placeAmong(all, t.Entry)
-	if c.Restore != "" {
-		c.committedFrom = t.From
-	}
-	if c.Skipped {
-		c.FromOffset = new(int64(t.From))
-	}
 	return &c
 }
 

@@ -49,13 +49,15 @@ func (c *vaultReplayCmd) recover(ctx context.Context, s cmdenv.Streams) error {
 		return err
 	}
 	list, missing := withEntries(tails, entries)
+	for i := range list {
+		list[i].purpose = replay.ForReturn
+		if c.Skipped {
+			list[i].purpose = replay.ForSkipped
+		}
+	}
 	results, err := c.replayPartitions(ctx, s, list, tails)
 	err = errors.Join(missing, err)
 	for _, out := range results {
-		if out.Rewritten > 0 {
-			fmt.Fprintf(s.Err, "%s-%d: %d records were skipped, because exactly-once applications write them again\n",
-				out.Topic, out.Partition, out.Rewritten)
-		}
 		if out.Open > 0 {
 			fmt.Fprintf(s.Err, "%s-%d: %d records of unfinished transactions were skipped; --open-transactions replays them\n",
 				out.Topic, out.Partition, out.Open)

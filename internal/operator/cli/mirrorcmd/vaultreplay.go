@@ -6,15 +6,14 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"tidemark/internal/core/meta"
 	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/status"
 	"tidemark/internal/mirror/tokafka/replay"
 	"tidemark/internal/operator/cli/cmdenv"
 	"tidemark/internal/storage/batch"
@@ -40,22 +39,10 @@ type vaultReplayCmd struct {
 
 	excludeFlags `group:"With --restore:"`
 
-	// These are as in replay.Request.
-	rewritten     []types.ProducerID
-	own           []meta.Transactions
-	committedFrom types.Offset
-	exclude       *replay.Exclusions
-	divergence    *meta.Divergence
-	returnEnd     types.Offset
-	tailEnd       types.Offset
-	earlier       []string
-	// repartitioned is as in status.SavedTail. It does not apply if the operator has chosen the destination.
-	repartitioned []meta.Divergence
-	isDirected    bool
-	// partitions counts the destination's.
-	partitions int32
-	// destination is known only for an entry from Kafka that is named by its id.
-	destination clusterRole
+	// purpose and tails are as in replay.Job.
+	purpose replay.Purpose
+	tails   []status.SavedTail
+	exclude *replay.Exclusions
 	// progress is where a long read of the topic is reported.
 	progress io.Writer
 }
@@ -86,14 +73,6 @@ func (c *vaultReplayCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	if err != nil {
 		return err
 	}
-	if out.Rewritten > 0 {
-		remedy := fmt.Sprintf("to include it, repeat the command with --partition %d --again", out.Partition)
-		if len(c.repartitioned) > 0 { // that would write the records again that have gone to other partitions
-			remedy = "`tidemark vault export` shows it"
-		}
-		fmt.Fprintf(s.Err, "%s-%d: %s skipped, because exactly-once applications write that output again; %s\n",
-			out.Topic, out.Partition, phrase.Count(out.Rewritten, "record"), remedy)
-	}
 	return cmp.Or(c.Print(s.Out, out, func() cmdenv.Table { return replayTable(c.DryRun, out) }), checkCertain(out))
 }
 
@@ -102,14 +81,7 @@ func (c *vaultReplayCmd) replay(ctx context.Context, s cmdenv.Streams, e nodeEnt
 	if e.Damaged != "" {
 		return out, fmt.Errorf("entry %s can't be read: %s", e.ID, e.Damaged)
 	}
-	c.isDirected = c.Partition >= 0 || c.Topic != "" && c.Topic != e.Topic
-	if c.Topic == "" {
-		c.Topic = e.Topic
-	}
-	if c.Partition < 0 {
-		c.Partition = e.Partition
-	}
-	only, err := c.selected(e.Entry)
+	job, err := c.newJob(e)
 	if err != nil {
 		return out, err
 	}
@@ -123,135 +95,125 @@ func (c *vaultReplayCmd) replay(ctx context.Context, s cmdenv.Streams, e nodeEnt
 	}
 	defer client.Close()
 	adm := kadm.NewClient(client)
-	topicID, exists, err := c.target(ctx, adm)
+	job.Connect = opts
+	exists, err := c.target(ctx, adm, job)
 	if err != nil {
 		return out, err
 	}
-	if c.ID != "" && (e.IsImported() || e.AtKafka != nil) {
-		c.destination, err = roleOf(ctx, adm, e)
-		if err != nil {
-			return out, err
-		}
+	if err := c.addOrigin(ctx, adm, e, job); err != nil {
+		return out, err
 	}
-	same := func(r vault.Replay) bool { return c.repeats(r, e.Entry, topicID) }
-	if i := slices.IndexFunc(e.Replays, same); i >= 0 && exists && !c.Again && !c.Skipped {
-		return c.reportEarlier(s, e.ID, e.Replays[i]), nil
+	if done := job.Done(); done != nil && exists {
+		reportEarlier(s, e.ID, *done)
+		return c.write(ctx, s, e, job)
 	}
 	warning := fmt.Sprintf("This appends up to %d records of entry %s to %s-%d. Consumers of the topic will read them.",
-		min(e.Records, int64(only.To-only.From)), e.ID, c.Topic, c.Partition)
-	if !c.DryRun {
-		if err := cmdenv.Confirm(s, c.Yes, warning, c.Topic); err != nil {
-			return out, err
-		}
+		min(e.Records, int64(job.Only.To-job.Only.From)), e.ID, c.Topic, c.Partition)
+	if err := cmdenv.Confirm(s, c.Yes || c.DryRun, warning, c.Topic); err != nil {
+		return out, err
 	}
-	var topicSettings replay.Settings
 	if exists {
-		topicSettings, err = c.settingsOf(ctx, adm, e.Topic)
-		if err != nil {
-			return out, err
-		}
+		job.Settings, err = c.settingsOf(ctx, adm, e.Topic)
 	} else {
-		made, err := adm.CreateTopic(ctx, c.Partition+1, -1, nil, c.Topic)
-		if err != nil {
-			return out, fmt.Errorf("create topic %s: %w", c.Topic, err)
-		}
-		topicID = types.TopicID(made.ID)
-		topicSettings = settingsOfNew(made)
-		fmt.Fprintf(s.Err, "topic %s created with %d partitions\n", c.Topic, c.Partition+1)
+		err = createTarget(ctx, s, adm, job)
 	}
-	return c.write(ctx, s, e, replay.Request{Connect: opts, Only: &only, TopicID: topicID, Settings: topicSettings})
+	if err != nil {
+		return out, err
+	}
+	return c.write(ctx, s, e, job)
 }
 
-// repeats reports whether a complete replay has reached the destination. A tail that was written to the standby's topic is
-// part of that topic's history on both clusters, whatever their ids. So is one that only the ledger knows to be delivered.
-func (c *vaultReplayCmd) repeats(r vault.Replay, e vault.Entry, destination types.TopicID) bool {
-	isInHistory := e.Cause == vault.CauseSourceTail && (r.TopicID == e.TopicID || r.TopicID.IsZero()) &&
-		c.destination != unrelatedCluster
-	return r.Topic == c.Topic && r.Partition == c.Partition && !r.Partial && (r.TopicID == destination || isInHistory)
+// newJob describes an entry and the flags. It completes the destination's name in the command too.
+func (c *vaultReplayCmd) newJob(e nodeEntry) (*replay.Job, error) {
+	job := &replay.Job{Purpose: c.purpose, Tails: c.tails}
+	job.IsDirected = c.Partition >= 0 || c.Topic != "" && c.Topic != e.Topic
+	if c.Topic == "" {
+		c.Topic = e.Topic
+	}
+	if c.Partition < 0 {
+		c.Partition = e.Partition
+	}
+	for _, other := range e.sameLog {
+		job.Vault = append(job.Vault, replay.Held{Entry: other.Entry, Open: other.open})
+	}
+	only, err := c.selected(e.Entry)
+	job.Request = replay.Request{
+		Entry: e.Entry, Open: e.open, Only: &only, Exclude: c.exclude,
+		Bootstrap: strings.Split(c.Bootstrap, ","), Topic: c.Topic, Partition: c.Partition,
+		OpenTransactions: c.OpenTransactions, Insist: c.Again, DryRun: c.DryRun,
+		Progress: func(at, end types.Offset) {
+			fmt.Fprintf(c.progress, "%s-%d: looking for records that are there already, at offset %d of %d\n",
+				c.Topic, c.Partition, at, end)
+		},
+	}
+	return job, err
 }
 
-// write completes a request that describes the destination, runs it and records the result.
-func (c *vaultReplayCmd) write(ctx context.Context, s cmdenv.Streams, e nodeEntry, r replay.Request) (replay.Result, error) {
-	if c.ID != "" && e.IsImported() {
-		if err := c.findOperation(ctx, e); err != nil {
-			return replay.Result{}, err
-		}
+func createTarget(ctx context.Context, s cmdenv.Streams, adm *kadm.Client, job *replay.Job) error {
+	made, err := adm.CreateTopic(ctx, job.Partition+1, -1, nil, job.Topic)
+	if err != nil {
+		return fmt.Errorf("create topic %s: %w", job.Topic, err)
 	}
-	r.Entry, r.Open, r.SameLog = e.Entry, e.open, e.sameLogIDs()
-	r.Bootstrap, r.Topic, r.Partition = strings.Split(c.Bootstrap, ","), c.Topic, c.Partition
-	r.OpenTransactions, r.Insist, r.DryRun = c.OpenTransactions, c.Again, c.DryRun
-	r.Rewritten, r.Own = c.rewritten, c.own
-	r.CommittedFrom, r.Exclude = c.committedFrom, c.exclude
-	r.Divergence, r.ReturnEnd, r.Earlier = c.divergence, c.returnEnd, c.earlier
-	r.Stay = stayAfter(e, c.divergence)
-	r.Deliver = c.Skipped || c.Restore != "" // a restore leaves none in place
-	r.TailEnd = c.tailEnd
-	r.Progress = func(at, end types.Offset) {
-		fmt.Fprintf(c.progress, "%s-%d: looking for records that are there already, at offset %d of %d\n", c.Topic, c.Partition, at, end)
-	}
-	out, err := c.run(ctx, r)
+	job.TopicID = types.TopicID(made.ID)
+	job.Settings = settingsOfNew(made)
+	job.Entry.Replays = nil // none has reached the new topic
+	fmt.Fprintf(s.Err, "topic %s created with %d partitions\n", job.Topic, job.Partition+1)
+	return nil
+}
+
+// write runs a job, explains its result and records it.
+func (c *vaultReplayCmd) write(ctx context.Context, s cmdenv.Streams, e nodeEntry, job *replay.Job) (replay.Result, error) {
+	out, err := job.Run(ctx)
 	for _, other := range e.copies {
 		if other.Node != e.Node && errors.Is(err, replay.ErrUnreadable) {
 			fmt.Fprintf(c.progress, "%s; trying the copy on node %d\n", cmdenv.Escape(err.Error()), other.Node)
-			r.Open = other.open
-			out, err = c.run(ctx, r)
+			job.Open = other.open
+			out, err = job.Run(ctx)
 		}
 	}
 	if err != nil {
-		return out, fmt.Errorf("%w (%d records were written; repeat the command to resume)", err, out.Replayed)
+		return out.Result, fmt.Errorf("%w (%d records were written; repeat the command to resume)", err, out.Replayed)
 	}
+	explainOutcome(s, job, out)
+	if out.Record == nil {
+		return out.Result, nil
+	}
+	return out.Result, e.noteReplay(ctx, *out.Record)
+}
+
+// explainOutcome says what a replay has left out, and why its entry may not count as replayed.
+func explainOutcome(s cmdenv.Streams, job *replay.Job, out replay.Outcome) {
 	insist := "repeat the command with --again"
-	if c.Skipped {
-		insist = "replay entry " + e.ID + " with --again"
+	if job.Purpose == replay.ForSkipped {
+		insist = "replay entry " + out.Entry + " with --again"
 	}
-	for _, line := range keyNotes(out, insist) {
+	for _, line := range keyNotes(out.Result, insist) {
 		fmt.Fprintf(s.Err, "%s-%d: %s\n", out.Topic, out.Partition, line)
 	}
-	return out, c.record(ctx, s, e, r.TopicID, out)
+	if out.Rewritten > 0 {
+		remedy := fmt.Sprintf("to include it, repeat the command with --partition %d --again", out.Partition)
+		if job.Purpose != replay.ByID || job.IsPlaced() { // that would repeat the records in other partitions
+			remedy = "`tidemark vault export` shows it"
+		}
+		fmt.Fprintf(s.Err, "%s-%d: %s skipped as the output of exactly-once applications; %s\n",
+			out.Topic, out.Partition, phrase.Count(out.Rewritten, "record"), remedy)
+	}
+	if job.Cluster == replay.UnrelatedCluster {
+		fmt.Fprintln(s.Err, "the destination is neither this cluster nor the topic's source, "+
+			"so the entry does not count as replayed")
+	}
+	if out.Unsafe > 0 {
+		fmt.Fprintf(s.Err, "%s-%d still has %d of these records at their own offsets; they are not written again\n",
+			out.Topic, out.Partition, out.Unsafe)
+	}
+	if out.Unselected > 0 && job.Purpose == replay.ByID {
+		fmt.Fprintf(s.Err, "the offsets leave out %s, so the entry does not count as replayed\n",
+			phrase.Count(out.Unselected, "record"))
+	}
 }
 
-func (c *vaultReplayCmd) run(ctx context.Context, r replay.Request) (replay.Result, error) {
-	if len(c.repartitioned) > 0 && !c.isDirected && c.partitions > 0 {
-		return replay.RunPlaced(ctx, r, c.partitions, c.repartitioned)
-	}
-	return replay.Run(ctx, r)
-}
-
-// record notes a complete replay in the vault, or says why it is not complete.
-func (c *vaultReplayCmd) record(ctx context.Context, s cmdenv.Streams, e nodeEntry, id types.TopicID, out replay.Result) error {
-	if c.destination == unrelatedCluster {
-		fmt.Fprintln(s.Err, "the destination is neither this cluster nor the topic's source, so the entry does not count as replayed")
-		return nil
-	}
-	if c.Skipped {
-		out.Unselected = 0 // the topic keeps the rest, which the groups have read
-	}
-	if c.Return != "" && !c.Skipped || c.destination == thisCluster {
-		out.InPlace = 0 // no rebuild will delete those
-	}
-	if e.IsLostIn(id) {
-		out.InPlace = 0 // they are the returned records that Kafka has kept
-	}
-	if out.InPlace > 0 {
-		fmt.Fprintf(s.Err, "%s-%d still has %d of these records at their own offsets; they are not written again\n", out.Topic, out.Partition, out.InPlace)
-	}
-	if out.Unselected > 0 {
-		fmt.Fprintf(s.Err, "the offsets leave out %s, so the entry does not count as replayed\n", phrase.Count(out.Unselected, "record"))
-	}
-	partial := !out.IsLasting()
-	undecided := out.Uncertain+out.Open > 0 && hasLevel(ctx, e, meta.LevelRecorded)
-	uncertain := undecided && out.Uncertain > 0
-	if out.Uncertain > 0 && hasLevel(ctx, e, meta.LevelLongRunning) { // the entry stays protected after a partial replay
-		out.Uncertain = 0 // a repeat would not write them either, so the status must stop asking for one
-	}
-	if c.DryRun || !out.IsLasting() && c.Restore == "" {
-		return nil
-	}
-	completesSkipped := slices.ContainsFunc(e.Replays, func(r vault.Replay) bool { return r.Delivered && r.Topic == c.Topic })
-	done := vault.Replay{
-		Topic: c.Topic, TopicID: id, Partition: c.Partition, Records: out.Replayed + out.Present,
-		Delivered: c.Skipped || completesSkipped, Partial: partial, Undecided: undecided, Uncertain: uncertain,
-	}
+// noteReplay records a replay on every node that has the entry. One is enough, because the ledger informs the others.
+func (e *nodeEntry) noteReplay(ctx context.Context, done vault.Replay) error {
 	var failures []error
 	for _, held := range e.copies {
 		if err := held.client.VaultReplayed(ctx, e.ID, done); err != nil {
@@ -264,14 +226,13 @@ func (c *vaultReplayCmd) record(ctx context.Context, s cmdenv.Streams, e nodeEnt
 	return nil
 }
 
-// reportEarlier stands in for a replay that the vault has recorded as complete.
-func (c *vaultReplayCmd) reportEarlier(s cmdenv.Streams, id string, r vault.Replay) replay.Result {
+// reportEarlier names the replay that leaves nothing to write.
+func reportEarlier(s cmdenv.Streams, id string, r vault.Replay) {
 	found := "was found in or was replayed into"
 	if r.Records == 0 {
 		found = "had no record missing from"
 	}
 	fmt.Fprintf(s.Err, "entry %s %s %s-%d at %s: nothing is written (--again writes what the topic no longer has)\n", id, found, r.Topic, r.Partition, cmdenv.MillisText(int64(r.At)))
-	return replay.Result{Entry: id, Topic: r.Topic, Partition: r.Partition, DryRun: c.DryRun, Present: r.Records, FirstOffset: -1, LastOffset: -1}
 }
 
 // selected returns the offsets of an entry that the flags select. An offset outside the entry
@@ -295,20 +256,21 @@ func (c *vaultReplayCmd) selected(e vault.Entry) (batch.Range, error) {
 }
 
 // target finds the topic to write into. One that does not exist is an error, unless the command will create it.
-func (c *vaultReplayCmd) target(ctx context.Context, adm *kadm.Client) (id types.TopicID, exists bool, err error) {
+func (c *vaultReplayCmd) target(ctx context.Context, adm *kadm.Client, job *replay.Job) (exists bool, err error) {
 	topics, err := adm.ListTopics(ctx, c.Topic)
 	switch {
 	case err != nil:
-		return id, false, fmt.Errorf("topic %s: %w", c.Topic, err)
+		return false, fmt.Errorf("topic %s: %w", c.Topic, err)
 	case topics.Has(c.Topic):
-		c.partitions = int32(len(topics[c.Topic].Partitions))
-		return types.TopicID(topics[c.Topic].ID), true, nil
+		job.Partitions = int32(len(topics[c.Topic].Partitions))
+		job.TopicID = types.TopicID(topics[c.Topic].ID)
+		return true, nil
 	case !c.Create:
-		return id, false, fmt.Errorf("there is no topic %s: add --create to create it", c.Topic)
+		return false, fmt.Errorf("there is no topic %s: add --create to create it", c.Topic)
 	case c.DryRun:
-		return id, false, fmt.Errorf("there is no topic %s yet; without --dry-run it would be created with %d partitions", c.Topic, c.Partition+1)
+		return false, fmt.Errorf("there is no topic %s yet; without --dry-run it would be created with %d partitions", c.Topic, c.Partition+1)
 	}
-	return id, false, nil
+	return false, nil
 }
 
 func replayTable(dryRun bool, results ...replay.Result) cmdenv.Table {

@@ -19,17 +19,19 @@ import (
 // replayLanes is how many partitions are replayed at once.
 const replayLanes = 8
 
-// removedRecords are the part of a vault entry that a restore's replay covers.
+// removedRecords are the part of a vault entry that the replay of a return or a restore covers.
 type removedRecords struct {
-	tail  status.SavedTail
-	entry nodeEntry
+	tail    status.SavedTail
+	entry   nodeEntry
+	purpose replay.Purpose
 }
 
 func (r removedRecords) request() replay.Request {
-	return replay.Request{
-		Entry: r.entry.Entry, Open: r.entry.open, CommittedFrom: r.tail.From,
-		Rewritten: r.tail.RewrittenProducers, Own: r.tail.OwnTransactions,
+	job := replay.Job{
+		Request: replay.Request{Entry: r.entry.Entry, Open: r.entry.open, Topic: r.tail.Topic, Partition: r.tail.Partition},
+		Purpose: r.purpose, Tails: []status.SavedTail{r.tail},
 	}
+	return job.Selection()
 }
 
 // removedBy returns the entries of a mirror's newest replacement of topics, in the order of their replay.
@@ -78,7 +80,7 @@ func removedBy(
 		if at < 0 {
 			return st, nil, cmp.Or(err, fmt.Errorf("no vault entry %q on any reachable node", tail.Entry))
 		}
-		list = append(list, removedRecords{tail: tail, entry: entries[at]})
+		list = append(list, removedRecords{tail: tail, entry: entries[at], purpose: replay.ForRestore})
 	}
 	return st, list, err
 }

@@ -13,7 +13,9 @@ import (
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
+	"tidemark/internal/mirror/status"
 	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
+	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
 	"tidemark/internal/mirror/tokafka/logcopy"
 	"tidemark/internal/mirror/tokafka/replay"
 	"tidemark/internal/storage/batch"
@@ -44,19 +46,17 @@ func (v *visit) deliver(topic *meta.ReturnTopic) error {
 	if err != nil {
 		return err
 	}
-	request, err := v.deliveryTo(topic, epoch, local)
+	job, err := v.deliveryTo(topic, epoch, local)
 	if err != nil {
 		return err
 	}
-	if _, _, end := request.Local.Bounds(); v.Topic == writeback.SchemasTopic && end > v.failoverEnd() {
+	if _, _, end := job.Local.Bounds(); v.Topic == writeback.SchemasTopic && end > v.failoverEnd() {
 		v.result.Undelivered, v.result.NeedsReview = "a registry may have given the same ids to other schemas here", true
 		return nil
 	}
-	held := v.env.VaultWriter.EntriesOf(v.TopicPartition)
 	delivered := map[string]vault.Replay{}
-	for i, id := range v.Entries {
-		request.Earlier = v.Entries[:i]
-		out, err := v.replayEntry(request, held, id)
+	for _, id := range v.Entries {
+		out, err := v.replayEntry(job, id)
 		now, lost := v.partition.LeaderEpoch()
 		isInterrupted := now != epoch || lost != nil || v.ctx.Err() != nil || errors.Is(err, replay.ErrUnreplicated)
 		if isInterrupted {
@@ -71,11 +71,10 @@ func (v *visit) deliver(topic *meta.ReturnTopic) error {
 			v.result.Undelivered = "some of their keys may have been deleted since"
 		case out.Open > 0:
 			v.result.Undelivered = "some belong to unfinished transactions"
-		default:
-			delivered[id] = vault.Replay{
-				Topic: v.Topic, TopicID: v.ID, Partition: v.Partition, Records: out.Replayed + out.Present,
-				At: v.env.Node.Now(),
-			}
+		}
+		if out.Record != nil {
+			out.Record.At = v.env.Node.Now()
+			delivered[id] = *out.Record
 		}
 	}
 	v.result.Delivered = delivered
@@ -97,37 +96,43 @@ func (v *visit) noteDelivered() (err error) {
 	return err
 }
 
-// deliveryTo returns the part of a replay's request that describes the local partition.
+// deliveryTo returns the job that writes the part's entries to the local partition, but does not name one yet.
 func (v *visit) deliveryTo(
 	topic *meta.ReturnTopic, epoch types.LeaderEpoch, held logcopy.Log,
-) (r replay.Request, err error) {
+) (job replay.Job, err error) {
 	local, exists := v.env.Node.Image().Topic(v.ID)
 	if !exists {
-		return r, halts.ErrDeletedHere
+		return job, halts.ErrDeletedHere
 	}
 	settings, plan := v.env.Config.Topic(local.Record.Configs), topic.Partitions[v.Partition]
-	r = replay.Request{
-		Topic: v.Topic, TopicID: v.ID, Partition: v.Partition, Rewritten: topic.Replay.Rewritten, Own: topic.Replay.Own,
-		Settings: replay.Settings{
-			Compact: settings.Compact, DeleteRetention: settings.DeleteRetentionMs, LogAppendTime: settings.LogAppendTime,
-			MaxMessageBytes: int(settings.MaxMessageBytes),
-		},
-		ReturnEnd: plan.Goal - plan.Map.Shift(), // Kafka has accepted nothing since the plan
+	job = replay.Job{
+		Request: replay.Request{Topic: v.Topic, TopicID: v.ID, Partition: v.Partition, Settings: replay.SettingsOf(settings)},
+		Purpose: replay.ForReturn, Cluster: replay.ThisCluster, Level: localstate.FeatureLevel(v.env),
+	}
+	for _, e := range v.env.VaultWriter.EntriesOf(v.TopicPartition) {
+		job.Vault = append(job.Vault, replay.Held{Entry: e, Open: v.opener(e.ID)})
 	}
 	d := meta.Divergence{Offset: min(plan.Tail, v.failoverEnd())}
 	if planned := topic.Replay.Divergences; int(v.Partition) < len(planned) {
 		d = planned[v.Partition]
 		d.Renumbered = d.Renumbered || topic.Renumber && plan.Tail < d.Offset
 	}
-	r.KeepsTombstones = d.Stay != nil
+	job.KeepsTombstones = d.Stay != nil
 	// The local log shows its own gaps.
-	r.Divergence = &meta.Divergence{TopicID: v.ID, Offset: d.Offset, At: d.At, Renumbered: d.Renumbered, Trimmed: d.Trimmed}
-	r.ExpiredBefore, err = expiredBefore(held, settings, v.env.Node.Now())
-	if err != nil {
-		return r, err
+	d = meta.Divergence{TopicID: v.ID, Offset: d.Offset, At: d.At, Renumbered: d.Renumbered, Trimmed: d.Trimmed}
+	for _, id := range v.Entries {
+		job.Tails = append(job.Tails, status.SavedTail{
+			Entry: id, Topic: v.Topic, Partition: v.Partition, Divergence: &d,
+			RewrittenProducers: topic.Replay.Rewritten, OwnTransactions: topic.Replay.Own,
+			ReturnEnd: plan.Goal - plan.Map.Shift(), // Kafka has accepted nothing since the plan
+		})
 	}
-	r.Local, err = replay.LogOf(v.partition, epoch)
-	return r, err
+	job.ExpiredBefore, err = expiredBefore(held, settings, v.env.Node.Now())
+	if err != nil {
+		return job, err
+	}
+	job.Local, err = replay.LogOf(v.partition, epoch)
+	return job, err
 }
 
 // expiredBefore returns the timestamp below which Kafka would delete appended records within minutes, or 0.
@@ -153,27 +158,26 @@ func (v *visit) failoverEnd() types.Offset {
 	return 0
 }
 
-// replayEntry completes a request with one of the partition's entries, and runs it.
-func (v *visit) replayEntry(r replay.Request, held []vault.Entry, id string) (replay.Result, error) {
-	at := slices.IndexFunc(held, func(e vault.Entry) bool { return e.ID == id })
+// replayEntry completes a job with one of the partition's entries, and runs it.
+func (v *visit) replayEntry(job replay.Job, id string) (replay.Outcome, error) {
+	at := slices.IndexFunc(job.Vault, func(e replay.Held) bool { return e.ID == id })
 	if at < 0 {
-		return replay.Result{}, fmt.Errorf("the partition's leader has no copy of entry %s", id)
+		return replay.Outcome{}, fmt.Errorf("the partition's leader has no copy of entry %s", id)
 	}
-	r.Entry = held[at]
-	if r.Entry.Records > deliveredAtOnce {
-		return replay.Result{}, errTooMany
+	job.Entry, job.Open = job.Vault[at].Entry, job.Vault[at].Open
+	if job.Entry.Records > deliveredAtOnce {
+		return replay.Outcome{}, errTooMany
 	}
-	if err := v.delivering.Acquire(v.ctx, r.Entry.Records); err != nil {
-		return replay.Result{}, err
+	if err := v.delivering.Acquire(v.ctx, job.Entry.Records); err != nil {
+		return replay.Outcome{}, err
 	}
-	defer v.delivering.Release(r.Entry.Records)
-	for _, e := range held {
-		if e.TopicID == r.Entry.TopicID {
-			r.SameLog = append(r.SameLog, e.ID)
-			r.NewestSaved = max(r.NewestSaved, e.MaxTimestamp)
-		}
-	}
-	r.Open = func(context.Context) (io.ReadCloser, error) {
+	defer v.delivering.Release(job.Entry.Records)
+	return job.Run(v.ctx)
+}
+
+// opener returns a function that reads the batches of an entry in this node's vault.
+func (v *visit) opener(id string) func(context.Context) (io.ReadCloser, error) {
+	return func(context.Context) (io.ReadCloser, error) {
 		reader, writer := io.Pipe()
 		go func() { // it ends when the reader is closed
 			writer.CloseWithError(v.env.VaultWriter.Batches(id, func(_ *batch.Header, raw []byte) error {
@@ -183,5 +187,4 @@ func (v *visit) replayEntry(r replay.Request, held []vault.Entry, id string) (re
 		}()
 		return reader, nil
 	}
-	return replay.Run(v.ctx, r)
 }

@@ -1,0 +1,243 @@
+package replay
+
+import (
+	"context"
+	"errors"
+	"io"
+	"slices"
+
+	"tidemark/internal/config"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/status"
+	"tidemark/internal/storage/batch"
+	"tidemark/internal/storage/log"
+	"tidemark/internal/storage/vault"
+)
+
+// Purpose says on whose behalf an entry is replayed.
+type Purpose int
+
+// The purposes of a Job.
+const (
+	ByID       Purpose = iota // the operator has named the entry
+	ForReturn                 // a return delivers it, or has left it to a replay
+	ForSkipped                // the topic still has the records, and groups have skipped them
+	ForRestore
+)
+
+// Cluster is what a replay's destination is to the applications of the entry's topic.
+type Cluster int
+
+// The destinations of a Job.
+const (
+	// SourceCluster is the topic's source, or this cluster while it mirrors the partition from there.
+	SourceCluster Cluster = iota
+	ThisCluster
+	UnrelatedCluster
+)
+
+// Held is a vault entry, with a function that reads its batches.
+type Held struct {
+	vault.Entry
+	Open func(context.Context) (io.ReadCloser, error)
+}
+
+// Job is the replay of one vault entry. The command, the HTTP route and a return's delivery only state facts in it.
+// It decides whether the entry has been replayed already, what is left out, and what the vault records.
+type Job struct {
+	// Request has the entry, the destination and the operator's options. The job derives the rest.
+	Request
+	Purpose Purpose
+	Cluster Cluster
+	// IsDirected is set if the operator has chosen another destination than the entry's own.
+	IsDirected bool
+	// Partitions counts those of the destination's topic, if a client writes to it.
+	Partitions int32
+	// Tails are the entries of the operation that has made this one, in the order of their replay. They may be unknown.
+	Tails []status.SavedTail
+	// Vault includes the entries of the same partition.
+	Vault []Held
+	// Level is the feature level of the vault's cluster, or 0 if that is unknown.
+	Level int16
+}
+
+// Outcome is the result of a Job.
+type Outcome struct {
+	Result
+	// Record, if set, is what the holders of the entry must note. It has no time yet.
+	Record *vault.Replay
+	// Unsafe counts the records that were only found at their own offsets, where a rebuild would still delete them.
+	Unsafe int64
+}
+
+// SettingsOf returns what a replay needs to know of a local topic.
+func SettingsOf(t config.Topic) Settings {
+	return Settings{
+		Compact: t.Compact, DeleteRetention: t.DeleteRetentionMs, LogAppendTime: t.LogAppendTime,
+		MaxMessageBytes: int(t.MaxMessageBytes),
+	}
+}
+
+// Follow takes what a return or a restore knows of an entry that is named by its id. Like the operation's own replay,
+// the job then leaves out exactly-once output, unless the entry has nothing else or goes to another destination.
+func (j *Job) Follow(st *status.ReturnStatus) {
+	mixed := slices.Concat(st.Replayed, st.Unrecovered, st.Withheld)
+	tails := slices.Concat(mixed, st.Rewritten, st.ToReview)
+	at := slices.IndexFunc(tails, j.isOwnTail)
+	if at < 0 {
+		return
+	}
+	if at >= len(mixed) || j.IsDirected || j.Cluster == UnrelatedCluster {
+		tails[at].RewrittenProducers, tails[at].OwnTransactions = nil, nil
+	}
+	j.Tails = tails
+}
+
+func (j *Job) isOwnTail(t status.SavedTail) bool { return t.Entry == j.Entry.ID }
+
+// tail returns what the operation knows of the entry, which may be nothing.
+func (j *Job) tail() status.SavedTail {
+	if at := slices.IndexFunc(j.Tails, j.isOwnTail); at >= 0 {
+		return j.Tails[at]
+	}
+	return status.SavedTail{}
+}
+
+// IsPlaced reports whether the records' keys choose their partitions.
+func (j *Job) IsPlaced() bool { return len(j.tail().Repartitioned) > 0 && !j.IsDirected }
+
+// Done returns the earlier replay that leaves the job nothing to write, or nil. Retention may have removed its records
+// from the topic since.
+func (j *Job) Done() *vault.Replay {
+	if j.Insist || j.Purpose == ForSkipped {
+		return nil
+	}
+	for _, r := range j.Entry.Replays {
+		if j.hasReached(r) && !r.Partial {
+			return &r
+		}
+	}
+	return nil
+}
+
+// hasReached reports whether a replay went to the destination. A tail that was written to the standby's topic is part of
+// that topic's history on both clusters, whatever their ids. So is one that only the ledger knows to be delivered.
+func (j *Job) hasReached(r vault.Replay) bool {
+	wentHere := r.TopicID == j.Entry.TopicID || r.TopicID.IsZero()
+	isInHistory := j.Entry.Cause == vault.CauseSourceTail && wentHere && j.Cluster != UnrelatedCluster
+	return r.Topic == j.Topic && r.Partition == j.Partition && (r.TopicID == j.TopicID || isInHistory)
+}
+
+// Selection returns the complete request, which Export and Count take too.
+func (j *Job) Selection() Request {
+	r, own := j.Request, j.tail()
+	r.Rewritten, r.Own = own.RewrittenProducers, own.OwnTransactions
+	r.Divergence, r.ReturnEnd = own.Divergence, own.ReturnEnd
+	r.Earlier = j.earlierEntries(own)
+	switch j.Purpose {
+	case ForRestore: // it leaves no record in place
+		r.Deliver = true
+		r.CommittedFrom = own.From
+	case ForSkipped:
+		r.Deliver = true
+		r.Only = &batch.Range{From: own.From, To: r.Entry.To}
+		for _, t := range j.Tails {
+			if t.Topic == own.Topic && t.Partition == own.Partition { // a tail can span entries
+				r.TailEnd = max(r.TailEnd, t.To)
+			}
+		}
+	}
+	for _, e := range j.Vault {
+		if e.TopicID != r.Entry.TopicID || e.Partition != r.Entry.Partition {
+			continue
+		}
+		r.SameLog = append(r.SameLog, e.ID)
+		r.NewestSaved = max(r.NewestSaved, e.MaxTimestamp)
+		if hasStay(e.Entry, own.Divergence) {
+			r.Stay = &Request{Entry: e.Entry, Open: e.Open}
+		}
+	}
+	return r
+}
+
+// earlierEntries returns the operation's entries whose records precede those of one in the destination.
+func (j *Job) earlierEntries(own status.SavedTail) (ids []string) {
+	at := slices.IndexFunc(j.Tails, j.isOwnTail)
+	for i, t := range j.Tails {
+		precedes := i < at && t.Partition == own.Partition
+		if len(own.Repartitioned) > 0 { // its records can go to any partition, after those that keep theirs
+			precedes = i < at || len(t.Repartitioned) == 0
+		}
+		if t.Topic == own.Topic && precedes {
+			ids = append(ids, t.Entry)
+		}
+	}
+	return ids
+}
+
+// hasStay reports whether a return has moved the records that follow a divergence to an entry. d may be nil.
+func hasStay(e vault.Entry, d *meta.Divergence) bool {
+	if d == nil || d.Stay == nil {
+		return false
+	}
+	hasFirst := e.Cause == vault.CauseReturned || e.Cause == log.CauseTimeline && e.From <= d.Stay.From
+	isIntact := e.Damaged == "" && e.DamagedBytes == 0
+	return hasFirst && e.To == d.Stay.To && e.At >= d.At && isIntact
+}
+
+// Run writes the records that are due and that the destination does not have.
+func (j *Job) Run(ctx context.Context) (out Outcome, err error) {
+	switch done := j.Done(); {
+	case done != nil:
+		out.Result = Result{
+			Entry: j.Entry.ID, Topic: j.Topic, Partition: j.Partition, DryRun: j.DryRun, Present: done.Records,
+			FirstOffset: types.NoOffset, LastOffset: types.NoOffset,
+		}
+		return out, nil
+	case j.IsPlaced() && j.Local != nil:
+		return out, ErrNeedsClient
+	case j.IsPlaced() && j.Partitions > 0:
+		out.Result, err = RunPlaced(ctx, j.Selection(), j.Partitions, j.tail().Repartitioned)
+	default:
+		out.Result, err = Run(ctx, j.Selection())
+	}
+	if err != nil || j.Cluster == UnrelatedCluster {
+		return out, err
+	}
+	staysInPlace := j.Purpose == ForReturn || j.Cluster == ThisCluster || j.Entry.IsLostIn(j.TopicID)
+	if !staysInPlace {
+		out.Unsafe = out.InPlace
+	}
+	if !j.DryRun {
+		out.Record = j.recordOf(out)
+	}
+	return out, nil
+}
+
+// ErrNeedsClient is the error of a job on one partition's leader, if its records belong in several partitions.
+var ErrNeedsClient = errors.New("the records were in a topic with another number of partitions; " +
+	"use `tidemark vault replay`, which places them by their keys")
+
+// recordOf returns nil if the replay has to be repeated. It returns a partial record, which keeps the entry protected,
+// if a repetition would leave out the same records.
+func (j *Job) recordOf(out Outcome) *vault.Replay {
+	unfinished := out.Unsafe + out.Open + out.Excluded + out.Older
+	if j.Purpose != ForSkipped { // otherwise the groups have read the rest
+		unfinished += out.Unselected
+	}
+	waiting := out.Uncertain
+	isRecordable := unfinished == 0 && (waiting == 0 || j.Level >= meta.LevelLongRunning)
+	if !isRecordable && j.Purpose != ForRestore {
+		return nil
+	}
+	wasSkipped := func(r vault.Replay) bool { return r.Delivered && r.Topic == j.Topic }
+	hasLedger := j.Level >= meta.LevelRecorded
+	return &vault.Replay{
+		Topic: j.Topic, TopicID: j.TopicID, Partition: j.Partition, Records: out.Replayed + out.Present,
+		Delivered: j.Purpose == ForSkipped || slices.ContainsFunc(j.Entry.Replays, wasSkipped),
+		Partial:   unfinished+waiting > 0,
+		Undecided: hasLedger && waiting+out.Open > 0,
+		Uncertain: hasLedger && out.Uncertain > 0,
+	}
+}
