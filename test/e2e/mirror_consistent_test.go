@@ -122,7 +122,7 @@ func cutEntries(t *testing.T, b *harness.Broker) map[int32][2]types.Offset {
 	}
 	out := map[int32][2]types.Offset{}
 	for _, e := range list {
-		if e.Cause == log.CauseConsistent {
+		if e.Cause == log.CauseConsistent && e.OrderedBy != "" { // the others have aborted records
 			out[e.Partition] = [2]types.Offset{e.From, e.To}
 		}
 	}

@@ -62,7 +62,7 @@ func TestTheCommandAndTheRouteDecideAReplayAlike(t *testing.T) {
 		// end is where the topic ends after the replay.
 		end int64
 	}{
-		"delivered, and deleted since": {topic: "t", end: 2, incident: func(o *outage) {
+		"delivered and deleted since": {topic: "t", end: 2, incident: func(o *outage) {
 			o.failOver()
 			writePairs(o.t, o.src, "t", "b=tail")
 			o.op.run("mirror", "return", "m", "--yes", "--rebuild", "t", "--deliver", "t")
@@ -72,12 +72,12 @@ func TestTheCommandAndTheRouteDecideAReplayAlike(t *testing.T) {
 			o.mixedTail()
 			o.op.run("mirror", "return", "m", "--yes", "--rebuild", "t,out")
 		}},
-		"delivered without its output, and deleted since": {topic: "out", end: 3, incident: func(o *outage) {
+		"delivered without its output and deleted since": {topic: "out", end: 3, incident: func(o *outage) {
 			o.mixedTail()
 			o.returnAsRecommended()
 			o.expire("out", 3)
 		}},
-		"retried, after an aborted return": {topic: "t", end: 4, incident: func(o *outage) {
+		"retried before an aborted return": {topic: "t", end: 4, incident: func(o *outage) {
 			o.failOver()
 			writePairs(o.t, o.src, "t", "b=tail c=tail")
 			at := time.Now()

@@ -510,7 +510,7 @@ func TestARepeatedReplayFindsItsRecordsBelowTheirOldOffsets(t *testing.T) {
 	o.rebuild()
 	var st reports.ReturnStatus
 	o.op.json(&st, "mirror", "return", "m", "--status")
-	o.op.run("vault", "replay", st.Unrecovered[1].Entry, "--to-offset", "9", "--yes")
+	o.op.run("vault", "replay", st.Unrecovered[0].Entry, "--to-offset", "9", "--yes")
 	o.replay()
 	o.want(o.src, "a=0 c=new d=stray e=stray")
 }
@@ -595,10 +595,12 @@ func TestThePreviewCountsTheRecordsThatWouldFollowNewerOnes(t *testing.T) {
 	writePairs(t, o.standby, "t", "a=new c=new d=new")
 	preview, _ := o.op.run("mirror", "return", "m", "--rebuild", "t", "--dry-run")
 	plans := printedPlan.FindAllStringSubmatch(preview, -1)
-	if !strings.Contains(preview, "t (3)") || len(plans) != 2 {
+	if !strings.Contains(preview, "t (3)") || len(plans) != 1 {
 		t.Fatal(preview)
 	}
-	result, _ := o.op.run("mirror", "return", "m", "--yes", "--plan", plans[0][1])
+	_, details := o.op.run("mirror", "return", "m", "--rebuild", "t", "--dry-run", "-o", "wide")
+	plans = printedPlan.FindAllStringSubmatch(details, -1)
+	result, _ := o.op.run("mirror", "return", "m", "--yes", "--plan", plans[1][1])
 	o.want(o.src, "a=0 a=new c=new d=new")
 	if !strings.Contains(result, "vault replay --return m") {
 		t.Errorf("the plan that keeps the order does not name what it leaves:\n%s", result)

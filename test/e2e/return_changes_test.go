@@ -209,7 +209,8 @@ func TestReturnDeletesTheRecordsThatWereDeletedHere(t *testing.T) {
 		[]kadm.AlterConfig{{Name: "cleanup.policy", Value: new("compact")}}, "compacted"))
 
 	text, _ := s.screen("--rebuild", "rebuilt", "--dry-run")
-	s.says(text, "It DELETES at Kafka the records that were deleted here", "It DELETES and rebuilds at Kafka: compacted, rebuilt")
+	s.says(text, "It DELETES at Kafka the records that were deleted here",
+		"It DELETES and rebuilds at Kafka: compacted.", "It DELETES and rebuilds at Kafka: rebuilt.")
 	if text := s.finish("--plan", printedPlan.FindStringSubmatch(text)[1]); strings.Contains(text, "--return m --b") {
 		t.Error("the result advises a replay without a review")
 	}

@@ -44,7 +44,7 @@ func TestAPurgeByStreamsIsNoLossAndDropsNoTail(t *testing.T) {
 		t.Errorf("the replay has written %q", got)
 	}
 	out, said = op.run("mirror", "return", "m", "--status")
-	if strings.Contains(out+said, "LOSS") || strings.Contains(out+said, "vault") {
+	if strings.Contains(out+said, "LOSS") || strings.Contains(out+said, "vault replay") {
 		t.Errorf("the status asks for more:\n%s%s", out, said)
 	}
 }

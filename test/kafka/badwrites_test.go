@@ -132,7 +132,7 @@ func (r *restoreCase) badWrites() {
 	r.t.Log(blocked)
 	requireOneScreen(r.t, blocked)
 	restored := r.runPrinted(r.runPrinted(blocked, "applications whole."), "Start it.*", "--yes")
-	if !strings.Contains(restored, "Do not replay the vault entries of "+output) {
+	if !strings.Contains(restored, "leaves out the exactly-once output in "+output) {
 		r.t.Error("the result does not warn of the output's entries")
 	}
 	bad := regexp.MustCompile(`.*"bad-.*\n`).FindAllString(r.runPrinted(restored, "List those records."), -1)

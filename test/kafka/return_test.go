@@ -210,8 +210,11 @@ func (r returnCase) tail() {
 
 	r.goBack(0, "", r.as("writer"), "--topic", appended, "--append", "*", "--copy-only")
 	r.goBack(0, "aborted", "--abort")
-	r.requireReturned([]string{rebuilt}, r.as("writer"), "--rebuild", rebuilt)     // continues the append
-	st := r.goBack(0, "No other unmirrored record is left to recover", "--status") // it was replayed above
+	r.requireReturned([]string{rebuilt}, r.as("writer"), "--rebuild", rebuilt) // continues the append
+	st := r.goBack(0, "applications may be missing", "--status")
+	if len(st.Unrecovered) > 0 {
+		r.t.Errorf("the tail was replayed above, and the status lists %+v", st.Unrecovered)
+	}
 	if got := st.Partitions[0].OffsetMap; !slices.Equal(got, []meta.OffsetShift{{Above: 10, From: 10, To: 15}}) {
 		r.t.Errorf("offset map %+v", got)
 	}

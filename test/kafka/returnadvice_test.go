@@ -91,12 +91,12 @@ func (r returnCase) exact() {
 	code, out, said := r.nodes[0].tidemark("mirror", "return", "standby", admin, "--yes")
 	requireOneScreen(r.t, out)
 	said += out
-	if code != 0 || strings.Contains(said, "tidemark vault replay") { // the aborted return has delivered the tails
+	if code != 0 || strings.Contains(said, "--return standby --bootstrap") { // the aborted return has delivered the tails
 		r.t.Fatalf("the return: exit %d\n%s", code, said)
 	}
-	r.expect(0, "Do not replay the unmirrored records of "+ledger,
+	r.expect(0, "Records of "+ledger,
 		"vault", "replay", "--return", "standby", "--bootstrap", r.kafka, "--yes")
-	r.expect(0, "No unmirrored record is left to recover", "mirror", "return", "standby", "--status")
+	r.expect(0, "exactly-once output", "mirror", "return", "standby", "--status")
 	if _, out, said := r.nodes[0].tidemark("mirror", "status", "standby"); strings.Contains(out+said, "vault replay") {
 		r.t.Errorf("the status advises another replay:\n%s%s", out, said)
 	}

@@ -62,7 +62,7 @@ func TestReturnedRecordsThatKafkaLoses(t *testing.T) {
 		var replay []string
 		eventually(t, 2*time.Minute, "the status reports the loss", func() error {
 			_, out, said := r.nodes[0].tidemark("mirror", "return", "standby", "--status")
-			if !strings.Contains(out+said, "that the return wrote to lost,") {
+			if !strings.Contains(out+said, "returned, and then lost at Kafka") {
 				return fmt.Errorf("%s%s", out, said)
 			}
 			replay = printed(out+said, "vault replay")

@@ -112,14 +112,16 @@ func (r truncation) returnAndReplay(topics ...string) {
 	r.t.Helper()
 	want := r.read(r.here, topics...)
 	r.goBack(0, "", "--dry-run", "--wait", "1m")
-	for _, p := range r.goBack(0, "a truncation has cut").Partitions {
+	for _, p := range r.goBack(0, "Replay those that need no review").Partitions {
 		if p.Mode != "continue" || len(p.OffsetMap) > 0 {
 			r.t.Errorf("the return has not continued %+v", p)
 		}
 	}
 	r.requireEqual(want, r.read(r.kafka, topics...))
 	r.expect(0, "", "vault", "replay", "--return", "standby", "--bootstrap", r.kafka, "--yes")
-	r.expect(0, "No unmirrored record is left to recover", "mirror", "return", "standby", "--status")
+	if st := r.goBack(0, "", "--status"); len(st.Unrecovered)+len(st.Withheld)+len(st.Owed) > 0 {
+		r.t.Errorf("more than exactly-once output waits: %+v", st.Review)
+	}
 }
 
 // TestTruncation truncates one broker after a clean stop, and the other after a crash.
@@ -248,13 +250,13 @@ func TestTruncationThatMissesABroker(t *testing.T) {
 	var replay []string
 	eventually(t, time.Minute, "the status reports the election", func() error {
 		_, out, said := r.nodes[0].tidemark("mirror", "return", "standby", "--status")
-		if !strings.Contains(out+said, "was not truncated") || strings.Count(out+said, "vault replay") != 1 {
+		if !strings.Contains(out+said, "Kafka has lost records") || strings.Count(out+said, "vault replay") != 1 {
 			return fmt.Errorf("%s%s", out, said)
 		}
 		replay = printed(out+said, "vault replay")
 		return nil
 	})
-	if _, out, said := r.nodes[0].tidemark("mirror", "status", "standby"); !strings.Contains(out+said, "was not truncated") {
+	if _, out, said := r.nodes[0].tidemark("mirror", "status", "standby"); !strings.Contains(out+said, "Kafka has lost records") {
 		t.Errorf("the mirror's status is silent:\n%s%s", out, said)
 	}
 	r.expect(0, "", append(replay, "--yes")...)

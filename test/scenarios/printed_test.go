@@ -204,10 +204,10 @@ func (a *application) returnToKafka() {
 	a.stop() // the manual asks that before the cutover
 	out := a.runPrinted(start, "--yes")
 	a.must(out.err())
-	a.coverIf(out.hasDelivered(), deliveredTail)
+	a.coverIf(a.review().hasDelivered(), deliveredTail)
 	a.target = a.source
 	a.start()
-	if replay := out.printed("vault replay"); replay != "" {
+	for _, replay := range a.review().replays(out) {
 		a.must(a.runPrinted(replay, "--yes").err())
 		a.cover("operator: printed replay")
 	}

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"tidemark/test/scenarios/judge"
 	"tidemark/test/scenarios/twin"
 )
 
@@ -122,29 +123,29 @@ func (w *twinReturn) toOriginal() {
 		preview = "tidemark mirror return standby --dry-run --wait 1m --admin-config admin.properties"
 		w.cover(followedManual)
 	}
+	output := w.outputInTail()
 	w.carryOut(preview, w.assessKafka(w.chosen))
 	if !w.blocked {
-		w.checkOpenEntries()
+		w.checkOpenEntries(output)
+		w.waive()
 	}
 	w.twin.allowed.KafkaIsBack()
 	w.source.client.LostPages = false
 }
 
 // checkOpenEntries requires the return's status to name the acknowledged records that it has left in the vault.
-func (w *twinReturn) checkOpenEntries() {
+// output is what outputInTail has found before the return.
+func (w *twinReturn) checkOpenEntries(output []judge.Record) {
 	undelivered := w.twin.allowed.Undelivered(w.viewOfKafka())
+	if missing := w.countMissing(output); missing > 0 {
+		undelivered[w.name(listenerOutput)] = missing
+	}
 	if len(undelivered) == 0 {
 		return
 	}
-	type entry struct {
-		Topic   string
-		Records int
-	}
-	var status struct{ Unrecovered, ToReview, Withheld, Rewritten, Owed []entry }
-	w.must(w.get("/return", &status))
 	named := map[string]int{}
-	for _, e := range slices.Concat(status.Unrecovered, status.ToReview, status.Withheld, status.Rewritten, status.Owed) {
-		named[e.Topic] += e.Records
+	for _, row := range w.review().Topics {
+		named[row.Topic] = row.Waiting
 	}
 	for topic, records := range undelivered {
 		if named[topic] < records {
@@ -167,9 +168,9 @@ func (w *twinReturn) carryOut(preview string, before map[string]topicAtKafka) {
 	w.followRoute(out)
 	w.checkModes(before, w.chosen)
 	w.checkRepeats(read)
+	delivered := w.review().hasDelivered()
 	w.runPrinted("tidemark vault purge --replayed --yes") // too early, so it must find nothing that a replay needs
-	replays := out.allPrinted("vault replay")
-	delivered := out.hasDelivered()
+	replays := w.review().replays(out)
 	w.coverIf(delivered, deliveredTail)
 	if w.readsManual && (w.twin.truncated || delivered) { // it must double nothing
 		const replay = "tidemark vault replay --return standby --bootstrap %s --command-config %s"
@@ -180,11 +181,6 @@ func (w *twinReturn) carryOut(preview string, before map[string]topicAtKafka) {
 			w.replay(replay)
 		}
 	}
-}
-
-// hasDelivered reports whether a return's result says that it has delivered a tail.
-func (out output) hasDelivered() bool {
-	return strings.Contains(string(out.stdout)+string(out.stderr), "Delivered Kafka's unmirrored records")
 }
 
 func (w *twinReturn) start(preview string) (out output, started bool) {

@@ -17,7 +17,7 @@ const (
 	LedgerSkipped   = "skipped"   // they stay at Kafka, where a return has moved groups past them
 	LedgerDisplaced = "displaced" // a return had written them, and Kafka has lost them
 	LedgerRemoved   = "removed"   // a restore has removed them at the source
-	LedgerLost      = "lost"      // they had been mirrored, and Kafka has lost them
+	LedgerLost      = "lost"      // they had been mirrored, and Kafka has lost them or a failover has truncated them
 	LedgerDeleted   = "deleted"   // they were never mirrored, and a client has deleted their topic here
 	LedgerLeftover  = "leftover"  // they were still owed when another return or restore followed theirs
 )
@@ -25,7 +25,7 @@ const (
 // The states of a LedgerRecord, in the order in which it passes them.
 const (
 	LedgerOwed      = "owed"
-	LedgerPartial   = "partial" // a replay has left out the records whose keys may have been deleted
+	LedgerPartial   = "partial" // a replay has left out records that need a review
 	LedgerDelivered = "delivered"
 )
 
@@ -73,12 +73,12 @@ type LedgerRecord struct {
 // LedgerEntry is an entry of an image. Its id is that of the vault entry.
 type LedgerEntry = Entry[string, LedgerRecord]
 
-// IsOpen reports whether the records have neither been delivered, nor are written again by applications.
-func (r *LedgerRecord) IsOpen() bool {
-	onlyBeginsTransactions := r.Kind == LedgerTail && !r.Replay.Older
-	isRewritten := r.Replay.Scope == ReplayNone && (!r.Older || onlyBeginsTransactions)
-	return r.State != LedgerDelivered && !isRewritten
-}
+// IsOpen reports whether some of the records have not been seen again.
+func (r *LedgerRecord) IsOpen() bool { return r.State != LedgerDelivered }
+
+// IsOfConsistentFailover reports whether a consistent failover has removed the records here. They have no kind of
+// their own, because release 0.7.0 would replace one that it does not know.
+func (r *LedgerRecord) IsOfConsistentFailover() bool { return r.Kind == LedgerLost && r.Truncated }
 
 func (r *LedgerRecord) check() error {
 	if r.Kind == "" || r.Topic == "" || !slices.Contains(LedgerStates, r.State) {

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/storage/history"
 )
@@ -51,4 +53,28 @@ func withoutRepeats(notices []history.Notice) []history.Notice {
 			return n.Last >= late.Before && n.At <= late.At+history.JoinWithin
 		})
 	})
+}
+
+// markRestored marks the changes, which are sorted by time, that restores at the source have undone. ret may be nil.
+func markRestored(changes []status.DestructiveChange, ret *meta.Return) {
+	if ret == nil || ret.Phase != meta.ReturnDone {
+		return
+	}
+	to := ret.ToSource
+	// An earlier restore is known only by the time that it has restored, so it counts only for the next change.
+	earlier := map[string]types.Millis{}
+	for _, t := range to.Replaced {
+		earlier[t.Name] = t.At
+	}
+	for i, c := range changes {
+		hasGroup := slices.ContainsFunc(to.Offsets, func(o meta.RestoredOffset) bool { return o.Group == c.Group })
+		switch at, wasReplaced := earlier[c.Topic]; {
+		case c.At > ret.StartedAt:
+		case (ret.Topic(c.Topic) != nil || hasGroup) && to.At <= c.Before:
+			changes[i].RestoredTo = to.At
+		case wasReplaced && at <= c.Before:
+			changes[i].RestoredTo = at
+			delete(earlier, c.Topic)
+		}
+	}
 }

@@ -40,6 +40,9 @@ func (s *Service) History(ctx context.Context, mirror string) (status.History, e
 	if err == nil {
 		s.addSetAside(ctx, &all.History)
 	}
+	if e, exists := s.d.Node.Image().Mirror(mirror); exists {
+		markRestored(all.Changes, e.Record.SourceRestore)
+	}
 	return all.History, err
 }
 

@@ -64,6 +64,8 @@ type DestructiveChange struct {
 	// Size counts the offsets that are affected, or the ACLs.
 	Size   int64  `json:"size"`
 	Detail string `json:"detail"`
+	// RestoredTo is set if a restore at the source has undone the change, and is the time that it has restored.
+	RestoredTo types.Millis `json:"restoredTo,omitempty"`
 	// Command restores the state at Before.
 	Command string `json:"command"`
 }

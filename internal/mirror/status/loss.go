@@ -178,7 +178,8 @@ func (s *LossSum) words(partitions int) string {
 	say(known > 0 && s.Records == 0, "%s caught up as of %s (%s earlier); a failover can lose later writes.", phrase.Count(known, "mirrored partition"), UTC(s.SeenAt), SpanText(s.Ms))
 	say(s.Omitted > 0, "Up to %d older records are left out by the chosen start position or retention.", s.Omitted)
 	say(s.Unchecked > 0, "%s may hold deleted keys or aborted records: the source compacted offsets before they were mirrored.", phrase.Count(s.Unchecked, "partition"))
-	say(s.SourceDeleted > 0, "The source deleted the topics of %s; their copies are kept.", phrase.Count(s.SourceDeleted, "partition"))
+	say(s.SourceDeleted > 0, "The source deleted the topics of %s; a failover normally sets their copies aside.",
+		phrase.Count(s.SourceDeleted, "partition"))
 	return strings.Join(out, " ")
 }
 

@@ -57,6 +57,8 @@ type ReturnStatus struct {
 	// GroupEffects are those of the plan.
 	GroupEffects []meta.GroupEffect `json:"groupEffects,omitempty"`
 	Message      []string           `json:"message,omitempty"`
+	// Review sums up the lists below for a finished return. It is absent if the vault has nothing of the incident.
+	Review *Review `json:"review,omitempty"`
 	// Unrecovered lists the tails that a finished return deleted at Kafka, and that are only in the vault.
 	Unrecovered []SavedTail `json:"unrecovered,omitempty"`
 	// ToReview lists the entries with other records that it deleted, such as expired ones.
@@ -69,7 +71,7 @@ type ReturnStatus struct {
 	Withheld  []SavedTail `json:"withheld,omitempty"`
 	// Replayed lists the entries of a restore that have been replayed. A restore uses the lists above for the records that it
 	// has removed. From is then the offset from which they count as newer, including transactions that end there or later.
-	// For a return, it lists the tails whose replay has left out records with keys that may have been deleted.
+	// For a return, it lists the tails whose replay has left out exactly-once output, or keys that may have been deleted.
 	Replayed []SavedTail `json:"replayed,omitempty"`
 	// Skipped lists the parts of tails that stay at Kafka, that groups have skipped, and that have not been delivered.
 	Skipped []SavedTail `json:"skipped,omitempty"`
@@ -163,6 +165,7 @@ const (
 	OwedNoCopy         = "no-copy"
 	OwedPartlyReplayed = "partly-replayed"
 	OwedSkipped        = "skipped"
+	OwedConsistent     = returnapi.WaitsConsistent
 	OwedDeletedTopic   = "deleted-topic"
 )
 
@@ -179,7 +182,8 @@ type OwedEntry struct {
 	Partition int32  `json:"partition"`
 	Records   int64  `json:"records"`
 	// Reason is lost-at-source, left-over (by an earlier return or restore), no-copy (no node can read it),
-	// aborted-return, partly-replayed, skipped (by groups) or deleted-topic (the tail of a topic that was deleted here).
+	// aborted-return, partly-replayed, skipped (by groups), consistent-failover (which has truncated them)
+	// or deleted-topic (the tail of a topic that was deleted here).
 	Reason string `json:"reason"`
 	// OfferedBy is set if the status of the newest return or restore has the entry, with better advice than Reason's.
 	OfferedBy string `json:"-"`

@@ -39,6 +39,8 @@ type Entry struct {
 	Records int64        `json:"records"`
 	Batches int64        `json:"batches"`
 	Bytes   int64        `json:"bytes"`
+	// Hidden counts the Records that are transaction markers or aborted. Release 0.7.0 and earlier ones leave it 0.
+	Hidden int64 `json:"hiddenRecords,omitempty"`
 	// MinTimestamp and MaxTimestamp bound the batches' times, -1 without one.
 	MinTimestamp types.Millis `json:"minTimestamp"`
 	MaxTimestamp types.Millis `json:"maxTimestamp"`
@@ -72,6 +74,9 @@ type Entry struct {
 	dir     string // its folder
 	settled bool   // this process has synced it
 }
+
+// DataRecords counts the records that applications may need.
+func (e *Entry) DataRecords() int64 { return e.Records - e.Hidden }
 
 // EpochStart is a leader epoch and the first offset it has.
 type EpochStart struct {

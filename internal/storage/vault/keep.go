@@ -458,7 +458,7 @@ func newEntry(r *log.Removal, s *summary) *Entry {
 	e := &Entry{
 		Version: manifestVersion, ID: entryID(r, s), Topic: r.TopicPartition.Topic, Partition: r.TopicPartition.Partition, TopicID: r.TopicID,
 		Cause: r.Cause, OrderedBy: r.Order, Note: r.Note, GapOf: r.GapOf, From: r.From, To: r.To,
-		Records: s.records, Batches: int64(len(s.batches)), Bytes: s.bytes, DamagedBytes: s.damaged,
+		Records: s.records, Hidden: s.hidden, Batches: int64(len(s.batches)), Bytes: s.bytes, DamagedBytes: s.damaged,
 		MinTimestamp: s.minTimestamp, MaxTimestamp: s.maxTimestamp,
 		HighWatermark: r.HighWatermark, LeaderHighWatermark: r.LeaderHighWatermark, BelowHighWatermark: s.belowHighWatermark,
 		Epochs: s.epochs, EpochsBefore: []EpochStart{},

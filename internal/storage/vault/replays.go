@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"tidemark/internal/core/types"
+	"tidemark/internal/storage/log"
 	"tidemark/internal/storage/vfs"
 )
 
@@ -26,15 +27,17 @@ type Replay struct {
 	// Partial is set if the replay left out records that may exist nowhere else. It is written from
 	// feature level 8 on.
 	Partial bool `json:"partial,omitempty"`
-	// Undecided is set too if the operator has not chosen that: their keys may have been deleted, or their
-	// transactions are unfinished. It is written from feature level 10 on.
+	// Undecided is set too if the operator has not chosen that: their keys may have been deleted, their transactions
+	// are unfinished, or they are exactly-once output. It is written from feature level 10 on.
 	Undecided bool `json:"undecided,omitempty"`
 	// Uncertain is set with Undecided if keys are the reason, or one of them.
 	Uncertain bool `json:"uncertain,omitempty"`
 }
 
 // IsFromSource reports whether the records belong in a topic of a mirror's source.
-func (e *Entry) IsFromSource() bool { return e.IsImported() || e.AtKafka != nil }
+func (e *Entry) IsFromSource() bool {
+	return e.IsImported() || e.AtKafka != nil || e.Cause == log.CauseConsistent
+}
 
 // IsReplayed reports whether a replay has covered the whole entry. Records from Kafka count only in their own topic,
 // because a copy for review is no recovery.

@@ -31,22 +31,29 @@ type summary struct {
 	maxTimestamp       types.Millis
 	epochs             []EpochStart
 	first              types.Offset // base of the first batch that is counted, -1 for none
+	// hidden counts the markers and the aborted records, and open the records of each producer's unfinished transaction.
+	hidden int64
+	open   map[types.ProducerID]int64
 }
 
 // survey reads the headers of what a cut removes. Bytes that are no batches are
 // counted and kept all the same.
 func survey(r log.Removal) (*summary, error) {
 	s := &summary{first: types.NoOffset, minTimestamp: types.NoTimestamp, maxTimestamp: types.NoTimestamp, epochs: []EpochStart{}}
+	s.open = map[types.ProducerID]int64{}
 	for i := range r.Ranges {
 		g := &r.Ranges[i]
+		pos := g.Pos
 		damaged, err := walkHeaders(g.File, g.Pos, g.Len, func(h *batch.Header) {
 			if h.NextOffset() > r.From { // a segment's batches below the log start go with it, uncounted
 				s.count(h, r.HighWatermark)
+				s.countHidden(h, g.File, pos)
 				if s.first < 0 {
 					s.first = h.BaseOffset
 				}
 			}
 			s.batches = append(s.batches, fingerprintOf(h))
+			pos += int64(h.Size())
 		})
 		if err != nil {
 			return nil, err
@@ -71,6 +78,25 @@ func (s *summary) count(h *batch.Header, highWatermark types.Offset) {
 	if n := len(s.epochs); n == 0 || s.epochs[n-1].Epoch != h.PartitionLeaderEpoch {
 		s.epochs = append(s.epochs, EpochStart{Epoch: h.PartitionLeaderEpoch, Start: h.BaseOffset})
 	}
+}
+
+// countHidden follows the transactions. The batch is at a position of a file. If a marker cannot be read, the records
+// before it count as data.
+func (s *summary) countHidden(h *batch.Header, f io.ReaderAt, pos int64) {
+	if !h.IsControl() {
+		if h.IsTransactional() {
+			s.open[h.ProducerID] += int64(h.RecordsCount)
+		}
+		return
+	}
+	raw := make([]byte, h.Size())
+	if n, _ := f.ReadAt(raw, pos); n == len(raw) {
+		if marker, err := batch.ParseMarker(raw); err == nil && marker.Kind == batch.Abort {
+			s.hidden += s.open[h.ProducerID]
+		}
+	}
+	s.hidden += int64(h.RecordsCount)
+	delete(s.open, h.ProducerID)
 }
 
 // digest is a name for the content: 12 hex digits over partition and batches.

@@ -89,10 +89,13 @@ func TestTheRecommendedReturnKeepsTheOrderOfChanges(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	if waiting := s.waiting(topic); waiting != changedRows {
+		t.Errorf("the result names %d waiting changes", waiting)
+	}
 	for id := 1; id <= changedRows; id++ {
-		// PostgreSQL delivers changes again unless it has released them.
-		distinct := slices.Compact(slices.Sorted(slices.Values(versions[id])))
-		if !slices.Equal(distinct, []int{1, 2, 3, 4, 5}) {
+		// The tail waits in the vault, and PostgreSQL delivers its changes again unless it has released them.
+		isComplete := slices.Equal(versions[id], []int{1, 2, 3, 4, 5})
+		if !isComplete && !slices.Equal(versions[id], []int{1, 3, 4, 5}) {
 			t.Errorf("row %d has the versions %v", id, versions[id])
 		}
 	}

@@ -114,7 +114,7 @@ func TestEveryAcknowledgedRecordIsAtKafkaOnceAfterAReturn(t *testing.T) {
 			t.Errorf("%s has %v", topic, got)
 		}
 	}
-	if status := s.Standby.Mirror("return", "--status"); !strings.Contains(status, "No unmirrored record is left") {
+	if status := s.Standby.Mirror("return", "--status"); !strings.Contains(status, "exactly-once output") {
 		t.Errorf("the status is:\n%s", status)
 	}
 }

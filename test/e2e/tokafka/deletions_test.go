@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/mirror/status"
 )
 
@@ -285,8 +286,7 @@ func (p *pair) wantTailOwed(records int64) {
 		p.t.Fatalf("the status lists %+v, want %d records", owed, records)
 	}
 	_, advice := p.advice()
-	wantText(p.t, []string{advice}, "tidemark vault replay "+owed[0].Entry+" --create")
-	wantText(p.t, []string{advice}, "tidemark vault purge "+owed[0].Entry+" --force")
+	wantText(p.t, []string{advice}, phrase.Count(records, "record")+" of "+owed[0].Topic)
 }
 
 func TestADeletedTopicsTailStaysOwed(t *testing.T) {

@@ -198,11 +198,13 @@ func TestSchemasAreDeliveredOnlyIfNoRegistryHasWrittenHere(t *testing.T) {
 			inBubble(t, layout{}, func(t *testing.T, p *pair) {
 				const schemas = writeback.SchemasTopic
 				p.kafka.createTopic(schemas, 1, compacted)
-				p.startMirror(schemas)
+				p.kafka.createTopic("orders", 1, week)
+				p.startMirror(schemas, "orders")
 				p.failOver()
 				p.kafka.put(schemas, "orders=2")
+				p.kafka.produce("orders", "tail")
 				wait := p.loseKafkaIn(meta.ReturnPreparing)
-				p.startRecommended(status.ReturnRequest{Rebuild: []string{schemas}})
+				p.startRecommended(status.ReturnRequest{Rebuild: []string{schemas, "orders"}})
 				wait()
 				p.here.put(schemas, registered)
 				p.endFaults()
@@ -212,9 +214,7 @@ func TestSchemasAreDeliveredOnlyIfNoRegistryHasWrittenHere(t *testing.T) {
 					return
 				}
 				p.kafka.wantRecords(schemas, registered)
-				if st := p.returnStatus(); len(st.Withheld) != 1 || len(st.Unrecovered) > 0 {
-					t.Errorf("the status withholds %+v, and offers %+v", st.Withheld, st.Unrecovered)
-				}
+				p.wantTable("_schemas 0 1 schema-conflict", "orders 0 1 schema-conflict")
 			})
 		})
 	}

@@ -40,12 +40,16 @@ func (p *pair) beginBilling() {
 	p.startMirror("orders", "invoices")
 }
 
-// failOverAndBill fails over consistently, and leaves an order and its invoice at Kafka.
-func (p *pair) failOverAndBill() {
+func (p *pair) failOverConsistently() {
 	await(p.t, "the consistent failover is accepted", func() bool {
 		_, err := p.here.Mirrors().FailoverConsistent(p.t.Context(), mirror, nil, "")
 		return err == nil
 	})
+}
+
+// failOverAndBill fails over consistently, and leaves an order and its invoice at Kafka.
+func (p *pair) failOverAndBill() {
+	p.failOverConsistently()
 	p.kafka.produce("orders", "b")
 	p.kafka.bill()
 }
@@ -63,7 +67,7 @@ func (p *pair) wantInvoicesWithheld() {
 	}
 }
 
-func TestOutputIsClosedIfItsInputIsDeliveredAgain(t *testing.T) {
+func TestOutputWaitsAlthoughItsInputIsDeliveredAgain(t *testing.T) {
 	inBubble(t, layout{}, func(t *testing.T, p *pair) {
 		p.beginBilling()
 		p.failOverAndBill()
@@ -72,7 +76,12 @@ func TestOutputIsClosedIfItsInputIsDeliveredAgain(t *testing.T) {
 		}
 		p.kafka.wantRecords("orders", "a", "b")
 		p.kafka.wantOffset("readers", "orders", 1)
-		p.wantNothingOwed()
+		p.awaitMirrored("orders", "invoices")
+		await(t, "the check passes", func() bool {
+			result, err := p.here.Mirrors().Check(t.Context(), mirror)
+			return err == nil && result.Ready
+		})
+		wantText(t, []string{p.causes()}, "1 record of invoices")
 	})
 }
 

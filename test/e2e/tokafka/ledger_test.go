@@ -74,9 +74,8 @@ func TestALostVaultIsNotTakenForNothingToRecover(t *testing.T) {
 		if left, _ := situation.Recovery(&st); len(st.Owed) != 1 || strings.HasPrefix(left, "No unmirrored") {
 			t.Errorf("the status says %q, and lists %+v", left, st.Owed)
 		}
-		if _, advice := p.advice(); !strings.Contains(advice, "tidemark vault purge "+id+" --force") {
-			t.Errorf("the mirror's status says:\n%s", advice)
-		}
+		p.wantTable("orders 0 1 no-copy")
+		wantText(t, []string{p.causes()}, "1 record of orders")
 		waived, err := p.here.Mirrors().Returns().Waive(t.Context(), id)
 		check(t, err)
 		if st := p.returnStatus(); !waived || len(st.Owed) > 0 || p.here.ledgerSize() > 0 {

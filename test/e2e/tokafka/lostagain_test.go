@@ -50,7 +50,7 @@ func TestOtherRecordsAtTheReturnedOffsetsConfirmNoEntry(t *testing.T) {
 		p.endFaults()
 		p.awaitMirrored("orders")
 		p.wantOnlyCopyProtected()
-		if causes := p.causes(); !strings.Contains(causes, "vault replay "+p.entry(vault.CauseReturned).ID) {
+		if _, causes := p.advice(); !strings.Contains(causes, "Kafka has lost records that the return wrote") {
 			t.Errorf("the status does not name the entry: %s", causes)
 		}
 	})

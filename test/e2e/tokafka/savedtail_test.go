@@ -41,7 +41,7 @@ func TestASavedTailIsOwedOnceKafkaNoLongerHasIt(t *testing.T) {
 				p.wantLeft("orders")
 				st := p.returnStatus()
 				left, command := situation.Recovery(&st)
-				wantText(t, []string{left}, "2 unmirrored records are only in the vault, because Kafka no longer has")
+				wantText(t, []string{left}, "The vault has 2 records of orders")
 				wantText(t, []string{command}, "tidemark vault replay --return")
 			})
 		})

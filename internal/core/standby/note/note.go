@@ -134,7 +134,8 @@ func Arrange(notes []Note) []Note {
 	}
 	for i, n := range notes {
 		c := cause{code: n.Code, severity: n.Severity}
-		if seen[c] && counts[c] > wordingsMax && n.Code != "" && n.Severity != Detail && !n.Severity.IsStep() {
+		isProblem := n.Severity != Outcome && n.Severity != Detail && !n.Severity.IsStep()
+		if seen[c] && counts[c] > wordingsMax && n.Code != "" && isProblem {
 			notes[i].Text, notes[i].Action = fmt.Sprintf("There are %d more of this kind", counts[c]-1), ""
 		}
 		seen[c] = true

@@ -13,8 +13,8 @@ import (
 // afterRebuild says how a group gets the records that a rebuild moves to the vault, by the advice for their replay.
 var afterRebuild = map[string]string{
 	meta.ReplayAll:    "`vault replay --return` delivers them afterwards",
-	meta.ReplayPart:   "`vault replay --return` delivers those that exactly-once applications do not write again",
-	meta.ReplayNone:   "exactly-once applications write them again",
+	meta.ReplayPart:   "`vault replay --return` delivers those that are not exactly-once output",
+	meta.ReplayNone:   "they are exactly-once output, which waits there for a review",
 	meta.ReplayReview: reviewFirst,
 	"":                reviewFirst,
 }

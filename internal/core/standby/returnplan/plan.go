@@ -48,6 +48,8 @@ type planning struct {
 	shown   returnapi.ReturnPlan
 	// topics are in the order of the facts, once they have been surveyed.
 	topics []*topic
+	// tails has an element for each of them, once their replays are planned.
+	tails []*tail
 	// left names the changes that the plan does not carry, and toCarry the kinds with which it would.
 	left, toCarry []string
 	estimate      estimate

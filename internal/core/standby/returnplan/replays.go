@@ -21,22 +21,27 @@ var replayNotes = map[string]note.Note{
 	meta.ReplayPart: NoteReplay.Explains("Afterwards, `vault replay --return` writes these topics' unmirrored records to Kafka again, " +
 		"without the output of exactly-once applications"),
 	meta.ReplayNone: detail("rewritten", "These topics' unmirrored records are output of exactly-once applications, "+
-		"which derive it from their input again. A replay would double records, so `vault replay --return` leaves out"),
-	meta.ReplayReview: loss("withheld",
-		"These topics' unmirrored records may be output of exactly-once applications, or have input or output that stays at Kafka. "+
-			"Review them: a replay might double records, so `vault replay --return` leaves out"),
+		"and wait in the vault until you have checked that those write it again"),
 }
 
 // planReplays recommends modes and replays for whole applications.
 func planReplays(p *planning) {
 	var facts []writeback.TopicFacts
 	for _, t := range p.topics {
-		facts = append(facts, t.applicationFacts())
+		f := t.applicationFacts()
+		f.Compact = t.Compact
+		facts = append(facts, f)
 	}
 	commits := findCommits(p, facts)
 	advice := writeback.Advise(facts, commits)
+	var tails []*tail
 	for i, t := range p.topics {
-		f, a := facts[i], advice[t.Name]
+		tails = append(tails, &tail{topic: t, advice: advice[t.Name], producers: facts[i].Writers.Producers})
+	}
+	withholdDependent(tails)
+	p.tails = tails
+	for i, t := range p.topics {
+		f, a := facts[i], tails[i].advice
 		t.hasOriginalTail = a.IsOriginal
 		t.mustKeepTail = a.MustKeepTail
 		if f.Mode == "" {
@@ -48,14 +53,7 @@ func planReplays(p *planning) {
 		if t.plan.Mode == "" {
 			continue
 		}
-		switch {
-		case t.IsRecreated:
-			a.Replay = ""
-		case a.Replay == "":
-		case t.hasTwoSchemaHistories(), t.tailPrecedesDeletion && a.Replay != meta.ReplayNone:
-			a.Replay = meta.ReplayReview
-		}
-		if a.Replay == meta.ReplayReview && len(f.Writers.Producers) > 0 && commits.StateUnread != "" {
+		if advice[t.Name].Replay == meta.ReplayReview && len(f.Writers.Producers) > 0 && commits.StateUnread != "" {
 			t.add(warning("transactions-unknown", "Cannot read Kafka's __transaction_state (%s), which may show what the "+
 				"transactions have consumed. Grant Read on it to avoid a review of", phrase.Brief(commits.StateUnread)))
 		}
@@ -75,8 +73,9 @@ func planReplays(p *planning) {
 		if commits.TwoPhase && isShifted {
 			t.add(noteShiftsSavepoint)
 		}
-		planReplay(t, a)
+		planReplay(t, a, tails[i].waits)
 	}
+	showWaiting(p, tails)
 }
 
 // findCommits finds out which producers commit offsets at Kafka, if a tail or a choice depends on that.
@@ -124,8 +123,8 @@ func findCommits(p *planning, facts []writeback.TopicFacts) (commits writeback.C
 	return commits
 }
 
-// planReplay decides what becomes of a topic's tails.
-func planReplay(t *topic, a writeback.Advice) {
+// planReplay decides what becomes of a topic's tails. waits is as in tail.
+func planReplay(t *topic, a writeback.Advice, waits string) {
 	d, plan := t.p.draft, t.plan
 	if a.Replay != "" && !t.p.facts.Mirror.OffsetsAreConsistent {
 		d.Notes.AddFor(loss("inconsistent-failover", "No consistent failover covered the offsets of these "+
@@ -141,12 +140,12 @@ func planReplay(t *topic, a writeback.Advice) {
 	case d.Level < meta.LevelCheckedPlans && a.Replay != meta.ReplayAll:
 		t.add(note.Before.Of("upgrade").Asks("Run `tidemark cluster upgrade` first. " +
 			"Otherwise `vault replay --return` can double records, unless its --only leaves out"))
-	case t.hasTwoSchemaHistories():
-		t.add(loss("schemas", "Both clusters have registered schemas, perhaps under the same ids. Review Kafka's unmirrored "+
-			"ones in the vault, because `vault replay --return` leaves out"))
-	case t.tailPrecedesDeletion && a.Replay == meta.ReplayReview:
-		t.add(loss("withheld", "These topics' unmirrored records precede a deletion here. Review them in the vault, "+
-			"because `vault replay --return` leaves out"))
+	case waits == returnapi.WaitsSchemas:
+		t.add(loss("schemas", "Both clusters have registered schemas, perhaps under the same ids, "+
+			"so these topics' unmirrored records wait in the vault for a review"))
+	case a.Replay == meta.ReplayReview:
+		t.add(loss("withheld", "These topics' unmirrored records wait in the vault for a review, because they are %s",
+			returnapi.WaitTexts[cmp.Or(waits, returnapi.WaitsReview)].Why))
 	default:
 		t.add(replayNotes[a.Replay])
 	}
@@ -161,8 +160,7 @@ func storeReplay(t *topic, a writeback.Advice) {
 	if a.Replay != "" {
 		plan.Replay = &meta.TailReplay{Scope: a.Replay, Rewritten: a.Rewritten, Own: a.Own}
 		plan.Replay.Older = slices.ContainsFunc(t.surveys, hasOlderAtKafka)
-		isOtherTopic := t.at != nil && !t.WasMirrored && t.earlier == nil
-		plan.Replay.Repartitioned = isOtherTopic && t.at.Partitions < len(t.surveys) && level >= meta.LevelRecorded
+		plan.Replay.Repartitioned = t.isRepartitioned()
 	}
 	plan.Replay = mergeReplays(abortedReplay(t), plan.Replay)
 	if plan.Replay != nil && t.Compact && level >= meta.LevelFaithful {
@@ -172,6 +170,12 @@ func storeReplay(t *topic, a writeback.Advice) {
 	}
 	plan.Deliver = canDeliver(t) && planrecord.Covers(t.p.request.Deliver, t.Name)
 	t.shown.Deliver = plan.Deliver
+}
+
+// isRepartitioned reports whether Kafka has recreated the topic with fewer partitions.
+func (t *topic) isRepartitioned() bool {
+	isOtherTopic := t.at != nil && !t.WasMirrored && t.earlier == nil
+	return isOtherTopic && t.at.Partitions < len(t.surveys) && t.p.draft.Level >= meta.LevelRecorded
 }
 
 func isReplayed(scope string) bool { return scope == meta.ReplayAll || scope == meta.ReplayPart }
@@ -235,8 +239,12 @@ func warnOfOrder(t *topic) {
 func offerInOrder(p *planning) returnapi.ReturnRequest {
 	r, other := p.request, p.draft.Return.Clone()
 	r.Deliver = nil
+	isLeft := map[*topic]bool{}
+	for _, t := range sharingTransactions(p.tails, func(t *tail) bool { return overtaken(t.topic) > 0 }) {
+		isLeft[t.topic] = true
+	}
 	for i, t := range p.topics {
-		other.Topics[i].Deliver = t.plan.Deliver && overtaken(t) == 0
+		other.Topics[i].Deliver = t.plan.Deliver && overtaken(t) == 0 && !isLeft[t]
 		if other.Topics[i].Deliver {
 			r.Deliver = append(r.Deliver, t.Name)
 		}

@@ -9,10 +9,8 @@ import (
 )
 
 // An exactly-once application commits its input offsets in the transactions that write its output.
-// After a consistent failover it continues from the failover point, so Kafka's tail of its output
-// is either written again already, or will be once the tail of its input is replayed. The result is
-// exact if every tail of the application is removed, and only records from outside it are replayed.
-
+// After a consistent failover it continues from the failover point, so it may write Kafka's tail of its output again
+// once the tail of its input is replayed. Nothing here can know whether it does, so that output waits for a review.
 // TailWriters says who wrote Kafka's tail of a partition or topic.
 type TailWriters struct {
 	// Producers have a committed or unfinished transaction in it.
@@ -69,6 +67,7 @@ type TopicFacts struct {
 	Writers TailWriters
 	// Transactional is set if the tail or the backlog has transactions.
 	Transactional bool
+	Compact       bool
 	// Consumed is set if a group has offsets for the topic here.
 	Consumed bool
 	// ExtraPartitions is set if Kafka has more partitions, and LostTombstones if some may have expired here.
@@ -166,6 +165,8 @@ type applications struct {
 	outside map[types.ProducerID][]OffsetCommit
 	// stateful are the producers that have written the tail of an internal topic of Kafka Streams.
 	stateful map[types.ProducerID]bool
+	// spanning are the producers that have written the tails of a compacted topic and of another one.
+	spanning map[types.ProducerID]bool
 	// works are by topic, in the order of its producers.
 	works map[string][]work
 	// unrepeated are the topics whose tail the return does not give to its readers again.
@@ -230,6 +231,7 @@ func link(topics []TopicFacts, commits Commits) applications {
 			a.stateful[producer] = a.stateful[producer] || isOfStreams(t.Name)
 		}
 	}
+	a.spanning = spanningProducers(topics)
 	for _, c := range commits.List {
 		if a.topics[c.Topic] != nil {
 			a.commits[c.Producer], a.readers[c.Topic] = append(a.commits[c.Producer], c), append(a.readers[c.Topic], c.Group)
@@ -243,6 +245,24 @@ func link(topics []TopicFacts, commits Commits) applications {
 		}
 	}
 	return a
+}
+
+// spanningProducers finds the producers whose transactions a newer record can supersede in part.
+func spanningProducers(topics []TopicFacts) map[types.ProducerID]bool {
+	written, spanning := map[types.ProducerID]int{}, map[types.ProducerID]bool{}
+	for _, t := range topics {
+		for _, producer := range t.Writers.Producers {
+			written[producer]++
+		}
+	}
+	for _, t := range topics {
+		for _, producer := range t.Writers.Producers {
+			if t.Compact && written[producer] > 1 {
+				spanning[producer] = true
+			}
+		}
+	}
+	return spanning
 }
 
 // inputsOf lists the topics from which a topic's tail was, or may have been, derived.
@@ -323,6 +343,8 @@ func (a applications) recommend(t TopicFacts, spoiled, mayHideApplication bool) 
 		return meta.ModeRebuild, "an exactly-once application reads it"
 	case mayHideApplication && t.Consumed:
 		return meta.ModeRebuild, "an exactly-once application may read it"
+	case slices.ContainsFunc(t.Writers.Producers, func(p types.ProducerID) bool { return a.spanning[p] }):
+		return meta.ModeRebuild, "an append could keep one part of a transaction and supersede another"
 	}
 	return meta.ModeAppend, "nothing is deleted at Kafka"
 }

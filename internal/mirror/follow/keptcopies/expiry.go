@@ -126,7 +126,7 @@ func (e *Expiry) dropExpired(ctx context.Context) error {
 }
 
 // mayExpire is false while an operator may need the copies: after the source has lost its state or its topics'
-// settings, which can cause a gap, during a restore at the source, and unless the mirror is running.
+// settings, which can cause a gap, during a restore at the source, just after a return, and unless the mirror is running.
 func (e *Expiry) mayExpire(image *meta.Image) bool {
 	mirror, exists := image.Mirror(e.Name)
 	if e.Retention() < 0 || !exists || mirror.Record.Want != meta.WantRunning {
@@ -138,7 +138,21 @@ func (e *Expiry) mayExpire(image *meta.Image) bool {
 	if ended := mirror.Record.HoldEndedAt; ended > 0 && e.Node.Now()-ended < e.Retention() {
 		return false
 	}
+	if ret := mirror.Record.Return; ret != nil && e.Node.Now()-ret.OpenedAt < min(stayBefore(ret), e.Retention()) {
+		return false
+	}
 	return !mirror.Record.SourceRestore.Active() && mirror.Record.SourceLoss == nil && e.Mirror.SourceLoss() == nil
+}
+
+// stayBefore returns how long this cluster had been the primary at a return's cutover. Nothing could be restored at the
+// source during that time, so the operator gets it back.
+func stayBefore(ret *meta.Return) (stay types.Millis) {
+	for _, t := range ret.Topics {
+		if t.PromotedAt > 0 {
+			stay = max(stay, ret.OpenedAt-t.PromotedAt)
+		}
+	}
+	return stay
 }
 
 func (e *Expiry) isExpired(image *meta.Image, t *meta.Topic) bool {

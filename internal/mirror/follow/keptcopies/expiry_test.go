@@ -43,6 +43,12 @@ func (s *standby) list(context.Context) (*source.Metadata, error) {
 	return &s.listing, s.listingErr
 }
 
+func returnAfter(failover, cutover types.Millis) *meta.Return {
+	return &meta.Return{
+		ID: "r", Phase: meta.ReturnDone, OpenedAt: cutover, Topics: []meta.ReturnTopic{{Name: "t", PromotedAt: failover}},
+	}
+}
+
 func TestOnlyOldConfirmedCopiesExpire(t *testing.T) {
 	for name, change := range map[string]func(*standby){
 		"expired":               func(*standby) {},
@@ -54,6 +60,9 @@ func TestOnlyOldConfirmedCopiesExpire(t *testing.T) {
 		"the source is away":    func(s *standby) { s.listingErr = errors.New("refused") },
 		"the source lost state": func(s *standby) { s.loss = &meta.SourceLoss{} },
 		"settings are held":     func(s *standby) { s.record.HeldRemovals = []string{host.SyncConfigs} },
+		"failed over":           func(s *standby) { s.record.Want = meta.WantStopped },
+		"just returned":         func(s *standby) { s.record.Return = returnAfter(20*day, 30*day) },
+		"returned long ago":     func(s *standby) { s.record.Return = returnAfter(20*day, 22*day) },
 		"paused":                func(s *standby) { s.record.Want = meta.WantPaused },
 	} {
 		s := &standby{Node: mirrortest.NewNode(t, 1), state: core.NewMirrored("m", "s"),
@@ -72,7 +81,7 @@ func TestOnlyOldConfirmedCopiesExpire(t *testing.T) {
 
 		e := &Expiry{Name: "m", Node: s, Mirror: s, ListTopics: s.list, Retention: func() types.Millis { return 30 * day }}
 		err := e.dropExpired(t.Context())
-		if want := map[string]int{"expired": 1}[name]; s.deletes != want {
+		if want := map[string]int{"expired": 1, "returned long ago": 1}[name]; s.deletes != want {
 			t.Errorf("%s: %d topics are deleted (%v)", name, s.deletes, err)
 		}
 	}

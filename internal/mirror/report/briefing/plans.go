@@ -36,17 +36,18 @@ func ReturnPlan(p status.ReturnPlan) []note.Note {
 	var records int64
 	for _, t := range p.Topics {
 		records += t.Records
-		if p.Difference == nil && t.Mode == meta.ModeRebuild && t.TailRecords > 0 { // otherwise the difference counts it
+		if p.Difference == nil && t.Mode == meta.ModeRebuild && t.TailRecords > 0 && !t.Deliver { // or the difference counts it
 			notes = append(notes, note.Loss.Of("tail").Says("Kafka loses its unmirrored records, which go to the vault, in").About(t.Topic))
 		}
-		notes = append(notes, modes(t.Topic, t.Mode, t.Renumber)...)
+		notes = append(notes, modes(t.Topic, t.Mode, fateOf(t), t.Renumber)...)
 	}
 	what := fmt.Sprintf("copies %s of %s to Kafka", phrase.Count(records, "record"), phrase.Count(len(p.Topics), "topic"))
 	if p.Resumes || len(p.Topics) == 0 {
 		what = "returns the topics to Kafka"
 	}
 	notes = slices.Concat(headline(p.Plan, what, p.Difference), notes, groupEffects(p),
-		changes(p.Difference, p.Findings, 1), p.Findings, oneSided(p))
+		tailLosses(p), p.Findings, oneSided(p))
+	notes = withTails(p, notes)
 	for _, t := range p.Hanging {
 		if t.Command != "" {
 			notes = append(notes, note.Fix.Of("abort-hanging").
@@ -66,7 +67,7 @@ func SourceRestorePlan(p status.SourceRestorePlan) []note.Note {
 	var offsets int64
 	for _, t := range p.Topics {
 		offsets += t.Offsets
-		notes = append(notes, modes(t.Topic, t.Mode, t.Renumber)...)
+		notes = append(notes, modes(t.Topic, t.Mode, "", t.Renumber)...)
 	}
 	for _, o := range p.Offsets {
 		notes = append(notes, note.Outcome.Of("offsets").Says("It sets the offsets of these groups").About(o.Group))
@@ -96,9 +97,9 @@ func headline(plan, what string, d *outcome.Difference) []note.Note {
 	return []note.Note{note.Outcome.Of("plan").Says("The plan %s.", what)}
 }
 
-func modes(topic, mode string, renumber bool) (notes []note.Note) {
+func modes(topic, mode, fate string, renumber bool) (notes []note.Note) {
 	if text := modeTexts[mode]; text != "" {
-		notes = append(notes, note.Outcome.Of(mode).Says("%s", text).About(topic))
+		notes = append(notes, note.Outcome.Of(mode).Says("%s", text).About(topic).Asks(fate))
 	}
 	if renumber {
 		notes = append(notes, note.Outcome.Of("renumber").Says("It gives NEW OFFSETS to the records of").About(topic))
@@ -207,7 +208,7 @@ func groupEffects(p status.ReturnPlan) (notes []note.Note) {
 	state(skipped, note.Loss.Of("skipped").Asks("A replay can deliver them afterwards."), "skip")
 	rereads := note.Warning.Of("repeated")
 	isReplayed := func(topic string) bool {
-		return plans[topic].Replay == meta.ReplayAll || plans[topic].Replay == meta.ReplayPart
+		return plans[topic].Waits == returnapi.WaitsUndelivered
 	}
 	if slices.ContainsFunc(repeated.topics, isReplayed) {
 		rereads = rereads.Asks("They also get the replayed records, even those that they have read at Kafka.")

@@ -1,12 +1,15 @@
 package briefing
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/note"
+	"tidemark/internal/core/standby/returnplan/findings"
+	"tidemark/internal/core/standby/returnplan/returnapi"
 	"tidemark/internal/mirror/report/situation"
 	"tidemark/internal/mirror/status"
 )
@@ -73,25 +76,63 @@ func Return(st status.ReturnStatus) []note.Note {
 	if problem, next, command := situation.Stranded(&st); problem != "" {
 		notes = append(notes, note.Warning.Of("stranded").Says("%s", problem), note.Fix.Of("stranded").Asks(next, command))
 	}
-	switch left, command := situation.Recovery(&st); {
-	case command != "":
-		notes = append(notes, note.Loss.Of("in-vault").Says("%s", left),
-			note.After.Of("replay").Asks("Replay the vault's records to Kafka.", command))
-	case st.Unsearched != "":
-		notes = append(notes, note.Warning.Of("unsearched").For(left)...)
-	case !note.Has(notes, Superseded): // a later failover may have left another tail
+	for i, n := range notes {
+		if n.Code == findings.Delivered.Code && st.Review != nil { // its table has those topics
+			notes[i].Severity = note.Detail
+		}
+	}
+	left, write := situation.Recovery(&st)
+	if write == "" && st.Unsearched == "" && !note.Has(notes, Superseded) { // a later failover may have left another tail
 		notes = append(notes, note.Outcome.Of("recovered").For(left)...)
 	}
-	if displaced, command := situation.Displaced(&st); displaced != "" {
-		notes = append(notes, note.Loss.Of("displaced").Says("%s", displaced),
-			note.After.Of("replay-displaced").Asks("Replay them to Kafka.", command))
+	return note.Arrange(slices.Concat(notes, note.Warning.Of("unsearched").For(situation.Unsearched(&st)), review(&st)))
+}
+
+// checkCodes are the codes of the findings that say what to check, where that is not "not-replayed".
+var checkCodes = map[string]string{
+	returnapi.WaitsLost: "displaced", returnapi.WaitsOlder: "review", returnapi.WaitsDeletedTopic: status.OwedDeletedTopic,
+	returnapi.WaitsPartly: status.OwedPartlyReplayed, returnapi.WaitsNoCopy: status.OwedNoCopy,
+}
+
+// review says what to check about the waiting records, and gives the commands. The review's table names the topics.
+func review(st *status.ReturnStatus) (notes []note.Note) {
+	r := situation.ReviewOf(st)
+	if len(r.Entries) == 0 {
+		if len(r.Others) > 0 {
+			notes = append(notes, note.Later.Of("purge").Asks("Remove the incident's entries from the vault.", r.Waive))
+		}
+		return notes
 	}
-	if skipped, command := situation.Skipped(&st); skipped != "" {
-		notes = append(notes, note.Loss.Of("skipped").Says("%s", skipped),
-			note.After.Of("deliver").Asks("Deliver the skipped records, if the other consumers may get them twice.", command))
+	var records int64
+	for _, t := range r.Topics {
+		records += t.Waiting
+		for _, reason := range t.Reasons {
+			if check := returnapi.WaitTexts[reason].Check; check != "" {
+				notes = append(notes, note.Warning.Of(cmp.Or(checkCodes[reason], "not-replayed")).Says("%s", check))
+			}
+		}
 	}
-	return note.Arrange(slices.Concat(notes, note.Warning.Of("not-replayed").For(situation.NotReplayed(&st)),
-		note.Loss.Of("review").For(situation.Review(&st))))
+	skipped, _ := situation.Skipped(st)
+	notes = append(notes, note.Warning.Of("skipped").For(skipped)...)
+	// Scripts may run the command of the code "replay", so that never writes what needs a review.
+	write := note.Later.Of("replay-waiting").Asks("Write those that applications are missing. --only selects topics.", r.Write)
+	switch {
+	case len(st.Unrecovered) > 0:
+		write = note.Later.Of("replay").Asks("Replay those that need no review."+unadvised(st), r.Write)
+	case len(st.Skipped) == len(r.Entries):
+		write.Code = "deliver"
+	}
+	return append(notes,
+		note.Loss.Of("in-vault").Says("The vault has %s that applications may be missing.", phrase.Count(records, "record")),
+		note.Later.Of("export").Asks("Look at the waiting records.", r.Show), write,
+		note.Later.Of("purge").Asks("Waive the rest, which removes the incident's entries from the vault.", r.Waive))
+}
+
+func unadvised(st *status.ReturnStatus) string {
+	if !st.Unadvised {
+		return ""
+	}
+	return " If some are output of exactly-once applications, a replay would double them; select the others with --only."
 }
 
 // Superseded is the outcome of a return that another failover has followed.
@@ -103,7 +144,7 @@ func Operation(st status.ReturnStatus) []note.Note {
 	if len(st.Incomplete) > 0 {
 		notes = append(notes, note.Loss.Of("incomplete").Says("These topics are not as they were before").About(st.Incomplete...))
 	}
-	for _, d := range situation.Debts(st.Owed, situation.ReplayTarget(st.Bootstrap, st.Secured)) {
+	for _, d := range situation.Debts(st.Review.Without(st.Owed), situation.ReplayTarget(st.Bootstrap, st.Secured)) {
 		notes = append(notes, note.Warning.Of(d.Reason).Says("%s %s", d.Problem, d.Next))
 	}
 	for _, p := range st.Partitions {

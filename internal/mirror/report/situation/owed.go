@@ -18,7 +18,7 @@ type Debt struct {
 func Debts(owed []status.OwedEntry, toPrimary string) (debts []Debt) {
 	for _, reason := range []string{
 		status.OwedLostAtSource, status.OwedLeftOver, status.OwedAborted, status.OwedPartlyReplayed,
-		status.OwedSkipped, status.OwedDeletedTopic, status.OwedNoCopy,
+		status.OwedSkipped, status.OwedDeletedTopic, status.OwedConsistent, status.OwedNoCopy,
 	} {
 		var records int64
 		var topics, ids []string
@@ -50,8 +50,8 @@ func Debts(owed []status.OwedEntry, toPrimary string) (debts []Debt) {
 			d.Problem = "An aborted return has saved " + what + " in the vault, and may have deleted them at Kafka."
 			d.Next = "Leave the entries " + entries + " until the next return, whose result says which of them to replay."
 		case status.OwedPartlyReplayed:
-			d.Problem = "A replay has left " + what + " in the vault, whose keys may have been deleted or whose " +
-				"transactions are unfinished."
+			d.Problem = "A replay has left " + what + " in the vault, which are exactly-once output, belong to unfinished " +
+				"transactions, or have keys that may have been deleted."
 			d.Next = review + ". Then repeat its replay with --again" + orWaive
 		case status.OwedSkipped:
 			d.Problem = "Groups may have skipped " + what + " in the last return."
@@ -60,6 +60,10 @@ func Debts(owed []status.OwedEntry, toPrimary string) (debts []Debt) {
 			d.Problem = "The vault has " + what + " that had not been mirrored when the topic was deleted here."
 			d.Next = fmt.Sprintf("%s. Then write it with `tidemark vault replay %s --create%s`%s",
 				review, first, toPrimary, orWaive)
+		case status.OwedConsistent:
+			d.Problem = "A consistent failover has moved " + what + " to the vault."
+			d.Next = "A return looks for them at Kafka. Without one, replay or purge their entries."
+			d.Command = "tidemark vault list"
 		case status.OwedNoCopy:
 			d.Problem = "No node has a readable copy of " + what + " that had been saved for a replay."
 			d.Next = fmt.Sprintf("Unless a vault's disk can be recovered, give up the entries %s.", entries)
@@ -83,7 +87,7 @@ func OwedItems(mirror string, owed []status.OwedEntry) []verdict.Note {
 	}
 	return []verdict.Note{{
 		Area: verdict.WayBack, Level: verdict.Warn, Fix: "tidemark mirror status " + mirror,
-		Detail: fmt.Sprintf("applications are missing up to %s of %s, which have been neither replayed nor purged",
+		Detail: fmt.Sprintf("applications may be missing up to %s of %s, which have been neither replayed nor purged",
 			phrase.Count(records, "record"), phrase.Names(topics)),
 	}}
 }

@@ -39,7 +39,8 @@ func RestoreLeftOut(r *status.ReturnStatus) (lines []string) {
 			lines = append(lines, fmt.Sprintf(format, topicsOf(tails)))
 		}
 	}
-	add(r.Rewritten, "Do not replay the vault entries of %s: exactly-once applications write that output again.")
+	add(r.Rewritten, "The replay leaves out the exactly-once output in %s. Purge its vault entries once you have checked "+
+		"that the applications have written it again.")
 	add(r.Withheld,
 		"The newer records of %s are only in the vault, but a replay might double the output of exactly-once applications. "+
 			"The command vault replay --restore leaves them out, unless --only names their topic.")

@@ -29,10 +29,11 @@ func (f Facts) withRestores(s *status.Situation) {
 		s.Causes = append(s.Causes, status.Cause{Level: verdict.Warn, Subject: "restore", Detail: left + " Replay or purge them.",
 			Fix: f.command("restore", "--to-source", "--status")})
 	}
-	if r != nil && len(r.Withheld) > 0 && s.Primary == nil {
+	if r != nil && len(r.Withheld)+len(r.Rewritten) > 0 && s.Primary == nil {
 		s.Causes = append(s.Causes, status.Cause{Level: verdict.Warn, Subject: "restore",
-			Detail: "The newer records of " + topicsOf(r.Withheld) + " are only in the vault, and need a review.",
-			Fix:    f.command("restore", "--to-source", "--status")})
+			Detail: "The newer records of " + topicsOf(slices.Concat(r.Withheld, r.Rewritten)) +
+				" are only in the vault, and need a review.",
+			Fix: f.command("restore", "--to-source", "--status")})
 	}
 	switch change := f.newestChange(); {
 	case inProgress(r) && s.State == status.SituationSourceDown:
@@ -82,10 +83,15 @@ func (f Facts) restoringAtSource(s *status.Situation) {
 	}
 }
 
-// newestChange returns the newest destructive change, unless it is old or a restore has been made since.
+// newestChange returns the newest destructive change, unless it is old, or a restore or a change of the primary has
+// followed it. The history still lists those.
 func (f Facts) newestChange() (newest *status.DestructiveChange) {
+	since := max(f.Now-changeShown, f.RestoredAt, f.ReturnedAt)
+	if f.Status.State == status.StateStopped {
+		return nil
+	}
 	for _, n := range f.Nodes {
-		if c := n.Change; c != nil && c.At > max(f.Now-changeShown, f.RestoredAt) && (newest == nil || c.At > newest.At) {
+		if c := n.Change; c != nil && c.At > since && (newest == nil || c.At > newest.At) {
 			newest = c
 		}
 	}

@@ -8,7 +8,6 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/verdict"
-	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/status"
@@ -131,32 +130,6 @@ func (f Facts) afterReturn(s *status.Situation) {
 	}
 }
 
-// withRecovery amends a standby's situation with what its finished return has left in the vault.
-func withRecovery(s *status.Situation, r *status.ReturnStatus) {
-	if len(r.ToReview) > 0 {
-		s.Causes = append(s.Causes, status.Cause{Level: verdict.Warn, Subject: "return", Detail: Review(r), Fix: "tidemark vault export " + r.ToReview[0].Entry})
-	}
-	if len(r.Withheld) > 0 {
-		s.Causes = append(s.Causes, status.Cause{Level: verdict.Warn, Subject: "return", Detail: withheld(r), Fix: "tidemark vault export " + r.Withheld[0].Entry})
-	}
-	if skipped, deliver := Skipped(r); skipped != "" {
-		s.Causes = append(s.Causes, status.Cause{Level: verdict.Warn, Subject: "return", Detail: skipped, Fix: deliver})
-	}
-	if displaced, replay := Displaced(r); displaced != "" {
-		s.Causes = append(s.Causes, status.Cause{Level: verdict.Warn, Subject: "return", Detail: displaced, Fix: replay})
-	}
-	if len(r.Unrecovered) == 0 {
-		return
-	}
-	left, command := Recovery(r)
-	if s.State != status.SituationStandbyAgain || s.Level == verdict.Fail {
-		s.Causes = append(s.Causes, status.Cause{Level: verdict.Warn, Subject: "return", Detail: left, Fix: command})
-		return
-	}
-	s.Level, s.Risk, s.Command = verdict.Warn, left, command
-	s.Next = sentences("Replay them to Kafka.", when(r.Secured, "--command-config names the client properties of a Kafka user who may read and write these topics."))
-}
-
 // Stranded describes the clients that a finished return has left here, and the remedy. All are empty if there are none.
 func Stranded(r *status.ReturnStatus) (problem, next, command string) {
 	switch {
@@ -167,17 +140,6 @@ func Stranded(r *status.ReturnStatus) (problem, next, command string) {
 			"Point their broker addresses at Kafka, or restart them there.", ""
 	}
 	return "", "", ""
-}
-
-// Displaced describes the returned records that Kafka no longer has, and gives the command
-// that writes the first entry of them again. Both are empty if there are none.
-func Displaced(r *status.ReturnStatus) (problem, command string) {
-	if len(r.Displaced) == 0 {
-		return "", ""
-	}
-	problem = fmt.Sprintf("Kafka has lost records that the return wrote to %s, and they are only in the vault. "+
-		"A broker has crashed, or one that was behind or was not truncated has won an unclean election.", topicsOf(r.Displaced))
-	return problem, "tidemark vault replay " + r.Displaced[0].Entry + ReplayTarget(r.Bootstrap, r.Secured)
 }
 
 // ReplayTarget returns the options with which a replay reaches Kafka.
@@ -191,72 +153,12 @@ func replayCommand(r *status.ReturnStatus, operation, flags string) string {
 	return fmt.Sprintf("tidemark vault replay %s %s%s", operation, r.Mirror, flags) + ReplayTarget(r.Bootstrap, r.Secured)
 }
 
-// Recovery says what a finished return has left to recover, and gives the command for it.
-// Without anything, the command is empty.
-func Recovery(r *status.ReturnStatus) (left, command string) {
-	switch {
-	case len(r.Unrecovered) > 0:
-	case r.Unsearched != "":
-		return "Not every vault could be searched for records to recover: " + r.Unsearched + ".", ""
-	case len(r.Withheld)+len(r.Skipped)+len(r.Replayed)+len(r.Displaced)+len(r.Owed) > 0:
-		return "No other unmirrored record is left to recover.", ""
-	default:
-		return "No unmirrored record is left to recover.", ""
-	}
-	var records int64
-	partly := false
-	for _, t := range r.Unrecovered {
-		records, partly = records+t.Records, partly || len(t.RewrittenProducers) > 0
-	}
-	isKept := map[string]bool{}
-	for _, p := range r.Partitions {
-		isKept[p.Topic] = p.Mode != meta.ModeRebuild
-	}
-	cause := "the return rebuilt"
-	if slices.ContainsFunc(r.Unrecovered, func(t status.SavedTail) bool { return isKept[t.Topic] }) {
-		cause = "Kafka no longer has the tail of"
-	}
-	if slices.ContainsFunc(r.Unrecovered, func(t status.SavedTail) bool { return t.Truncated }) {
-		cause = "a truncation has cut"
-	}
-	left = fmt.Sprintf("Up to %s only in the vault, because %s %s.",
-		counted(records, "unmirrored record", "is", "are"), cause, topicsOf(r.Unrecovered))
-	left = sentences(left, when(partly, "The replay leaves out those that exactly-once applications write again."),
-		when(r.Unadvised, "If some are output of exactly-once applications, a replay would double them; select the other topics with --only."))
-	return left, replayCommand(r, "--return", "")
-}
-
 func topicsOf(tails []status.SavedTail) string {
 	var topics []string
 	for _, t := range tails {
 		topics = append(topics, t.Topic)
 	}
 	return phrase.Names(topics)
-}
-
-// NotReplayed explains the tails that the recovery's command leaves out, or returns "".
-func NotReplayed(r *status.ReturnStatus) string {
-	return sentences(when(len(r.Rewritten) > 0, "Do not replay the unmirrored records of %s: exactly-once applications "+
-		"derive that output from their input again.", topicsOf(r.Rewritten)), withheld(r))
-}
-
-func withheld(r *status.ReturnStatus) string {
-	output := slices.DeleteFunc(slices.Clone(r.Withheld), func(t status.SavedTail) bool { return t.Topic == writeback.SchemasTopic })
-	return sentences(when(len(output) > 0, "The unmirrored records of %s are only in the vault, but a replay might double the "+
-		"output of exactly-once applications. "+
-		"Review them, and add --only TOPIC to the replay for those that you want.", topicsOf(output)),
-		when(len(output) < len(r.Withheld), "The unmirrored records of %s are only in the vault, because a replay could "+
-			"redefine the ids of newer schemas. Review them, and then purge them or replay them with --only.", writeback.SchemasTopic))
-}
-
-// Review names the vault entries that the recovery's command leaves out, or returns "".
-func Review(r *status.ReturnStatus) string {
-	var ids []string
-	for _, t := range r.ToReview {
-		ids = append(ids, t.Entry+" of "+t.Topic)
-	}
-	return when(len(ids) > 0, "The return also deleted older records at Kafka that were gone here, usually by retention "+
-		"or compaction. Review these vault entries, and then replay or purge them: %s.", phrase.Names(ids))
 }
 
 // Skipped names the groups that a finished return has moved past records which are still in Kafka's
@@ -275,10 +177,9 @@ func Skipped(r *status.ReturnStatus) (problem, command string) {
 	if len(groups) == 0 {
 		return "", ""
 	}
-	return fmt.Sprintf("These groups may have skipped records that only Kafka had: %s. To deliver them, append them to "+
-			"%s again; all other consumers then get them twice, and all get them after newer records of their keys, "+
-			"which is wrong for change capture.", phrase.Names(groups), topicsOf(r.Skipped)), replayCommand(r,
-			"--return", " --skipped")
+	problem = sentences("These groups may have skipped records that only Kafka had: "+phrase.Names(groups)+".",
+		skippedSpan(r), "A replay gives them to all consumers again, after newer records of their keys.")
+	return problem, replayCommand(r, "--return", " --skipped")
 }
 
 // AddNotMirroredAgain tells of the returned records that only a lost Kafka and the vault have.

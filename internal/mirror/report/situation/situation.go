@@ -87,7 +87,8 @@ func Describe(f Facts) *status.Situation {
 		isOffered[status.OfferedByReturn] = f.Return != nil && f.Return.Phase == meta.ReturnDone
 	}
 	if isOffered[status.OfferedByReturn] {
-		withRecovery(&s, f.Return)
+		f.withReview(&s)
+		f.Owed = f.Return.Review.Without(f.Owed)
 	}
 	isOffered[status.OfferedByRestore] = f.SourceRestore != nil && s.Primary == nil
 	f.withRestores(&s)

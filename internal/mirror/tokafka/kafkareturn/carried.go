@@ -32,7 +32,7 @@ func (svc *Service) planWithUnreplayed(ctx context.Context, rec *meta.MirrorReco
 		return nil, err
 	}
 	isLeft := map[string]bool{}
-	for _, t := range slices.Concat(st.Unrecovered, st.Withheld, st.ToReview, st.Replayed) {
+	for _, t := range slices.Concat(st.Unrecovered, st.Withheld, st.Rewritten, st.ToReview, st.Replayed) {
 		isLeft[t.Topic] = true
 	}
 	ret.Unreplayed = slices.DeleteFunc(slices.Concat(last.Unreplayed, last.Topics), func(t meta.ReturnTopic) bool {

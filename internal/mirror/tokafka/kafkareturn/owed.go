@@ -96,7 +96,7 @@ func (svc *Service) tailsToDeliver(
 			continue
 		}
 		tails = append(tails, tailOf(e))
-		if e.State == meta.LedgerDelivered {
+		if e.State != meta.LedgerOwed {
 			delivered = append(delivered, e.Topic)
 		}
 	}
@@ -152,6 +152,8 @@ func whyOwed(r *meta.LedgerRecord) (reason, offeredBy string) {
 		return status.OwedNoCopy, ""
 	case r.State == meta.LedgerPartial:
 		return status.OwedPartlyReplayed, ""
+	case r.IsOfConsistentFailover():
+		return status.OwedConsistent, ""
 	}
 	switch r.Kind {
 	case meta.LedgerLost:

@@ -21,7 +21,7 @@ func TestEntriesAreListedByAdvice(t *testing.T) {
 		}
 		got += "| "
 	}
-	if got != "unknown | doubtful | output output | expired | " || !st.Unadvised {
+	if got != "unknown | doubtful | output | expired output | " || !st.Unadvised {
 		t.Errorf("%s; unadvised: %t", got, st.Unadvised)
 	}
 }

@@ -33,10 +33,13 @@ type Service struct {
 	ledger   *ledger.Ledger
 
 	lastPreviews lastPreviews
+	reads        entryReads
 
-	recording   sync.Once
-	supervising sync.Once
-	wake        chan struct{}
+	recording      sync.Once
+	supervising    sync.Once
+	wake           chan struct{}
+	watching       sync.Once
+	consistentWake chan struct{}
 }
 
 // New returns the service and registers its operations. It is idle until Notice finds work.
@@ -45,7 +48,7 @@ func New(
 ) *Service {
 	svc := &Service{
 		env: env, peers: peers, routes: routes, worker: tasks.NewWorker(env),
-		wake: make(chan struct{}, 1),
+		wake: make(chan struct{}, 1), consistentWake: make(chan struct{}, 1), reads: entryReads{},
 	}
 	svc.plans = planning.New(env, peers, routes, history)
 	svc.drivers = driving.New(env, peers, failback, routes, history, svc.tailsToDeliver)

@@ -20,7 +20,8 @@ func (svc *Service) Status(ctx context.Context, name string) (status.ReturnStatu
 	if err == nil && st.Phase == meta.ReturnDone {
 		h := svc.holdingsOf(ctx, name)
 		st.Owed = h.notOffered()
-		err = cmp.Or(svc.addUnrecovered(ctx, &st, h), svc.addSkipped(ctx, &st, h), svc.addStranded(ctx, &st))
+		err = cmp.Or(svc.addUnrecovered(ctx, &st, h), svc.addSkipped(ctx, &st, h), svc.addReview(&st, h),
+			svc.addStranded(ctx, &st))
 	}
 	if err != nil {
 		return st, err

@@ -20,9 +20,12 @@ func (svc *Service) surveyVault(image *meta.Image) (contents ledger.Contents, er
 	if err := svc.markLost(image, entries); err != nil { // the status must name them even if the disk is full
 		svc.env.Logger.Warn("cannot mark the vault entries of records that Kafka has lost", "err", err)
 	}
-	if err := svc.markDelivered(image, entries); err != nil {
+	svc.reads.keepOnly(entries)
+	svc.noticeConsistent(entries)
+	if err := errors.Join(svc.markFoundAtKafka(image, entries), svc.markDelivered(image, entries)); err != nil {
 		svc.env.Logger.Warn("cannot mark the vault entries that have been delivered", "err", err)
 	}
+	contents.Tallies = map[string]ledger.Tally{}
 	described := map[string]*meta.LedgerRecord{}
 	for mirror := range image.Mirrors() {
 		svc.describeReturn(mirror.Record, entries, described)
@@ -34,7 +37,13 @@ func (svc *Service) surveyVault(image *meta.Image) (contents ledger.Contents, er
 			contents.Damaged = append(contents.Damaged, e.ID)
 			continue
 		}
-		record := cmp.Or(described[e.ID], describeLostMirrored(image, e))
+		record := cmp.Or(described[e.ID], describeLostMirrored(image, e), describeConsistent(image, e))
+		if record != nil && e.Hidden > 0 && e.DataRecords() == 0 && e.DamagedBytes == 0 { // no application misses those
+			record.State = meta.LedgerDelivered
+		}
+		if t, found := svc.tallyOf(image, e, record); found {
+			contents.Tallies[e.ID] = t
+		}
 		contents.Copies = append(contents.Copies, ledger.Copy{ID: e.ID, Replayed: e.IsReplayed(), Record: record})
 	}
 	return contents, nil
@@ -44,7 +53,7 @@ func (svc *Service) surveyVault(image *meta.Image) (contents ledger.Contents, er
 func (svc *Service) markDelivered(image *meta.Image, entries []vault.Entry) (err error) {
 	for _, e := range entries {
 		if stored, found := image.LedgerEntry(e.ID); found && !e.IsReplayed() && ledger.IsWhollyDelivered(stored.Record) {
-			done := vault.Replay{Topic: e.Topic, Partition: e.Partition, Records: e.Records, At: svc.env.Node.Now()}
+			done := vault.Replay{Topic: e.Topic, Partition: e.Partition, Records: e.DataRecords(), At: svc.env.Node.Now()}
 			err = errors.Join(err, svc.env.VaultWriter.NoteReplay(e.ID, done))
 		}
 	}

@@ -306,13 +306,7 @@ func sortByAdvice(st *status.ReturnStatus, byEntry map[string]meta.TailReplay, t
 			st.Unrecovered = append(st.Unrecovered, t)
 		}
 	}
-	for _, t := range older {
-		if advice := byEntry[t.Entry]; advice.Scope == meta.ReplayNone && !advice.Older { // it begins the tail's transactions
-			st.Rewritten = append(st.Rewritten, t)
-		} else {
-			st.ToReview = append(st.ToReview, t)
-		}
-	}
+	st.ToReview = older
 }
 
 // unreplayed returns one entry for each range that no node has replayed, without those inside another. Offsets are

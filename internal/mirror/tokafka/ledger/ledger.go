@@ -43,6 +43,17 @@ type Contents struct {
 	Copies []Copy
 	// Damaged has the ids of the entries that cannot be read.
 	Damaged []string
+	// Tallies are by entry.
+	Tallies map[string]Tally
+}
+
+// Tally is what a holder adds to the result of a mirror's newest return about one of its entries. It is not stored.
+type Tally struct {
+	Mirror string
+	// Records leaves out markers and aborted records. Written is how many of them a replay has written or found.
+	Records, Written int64
+	// FirstAt and LastAt are the times of the first and the last record that a group has skipped.
+	FirstAt, LastAt types.Millis `json:",omitempty"`
 }
 
 // Ledger is one node's access to the ledger.
@@ -70,7 +81,8 @@ type update struct {
 type report struct {
 	// Revision is one at which the ledger agrees with that vault.
 	Revision meta.Revision
-	Damaged  []string `json:",omitempty"`
+	Damaged  []string         `json:",omitempty"`
+	Tallies  map[string]Tally `json:",omitempty"`
 	// Unstored has the entries while the feature level does not allow storing them.
 	Unstored map[string]*meta.LedgerRecord `json:",omitempty"`
 }
@@ -160,7 +172,7 @@ func (l *Ledger) compare(ctx context.Context) (isCurrent bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	now.report = report{Revision: now.image.Revision(), Damaged: contents.Damaged}
+	now.report = report{Revision: now.image.Revision(), Damaged: contents.Damaged, Tallies: contents.Tallies}
 	wanted := enter(now.image, l.node.NodeID(), contents.Copies)
 	if !IsStored(now.image) {
 		now.report.Unstored, wanted = wanted, nil
@@ -183,6 +195,8 @@ type View struct {
 	Entries []Entry
 	// Damaged has the ids of the vault entries that a node cannot read.
 	Damaged []string
+	// Tallies are those of the running nodes, by entry.
+	Tallies map[string]Tally
 }
 
 // Entry is a vault entry's id and its record.
@@ -195,9 +209,15 @@ type Entry struct {
 func (l *Ledger) View(ctx context.Context, mirror string) (view View, err error) {
 	reports, err := opUpdate.Everywhere(ctx, l.peers, mirror, peer.None{})
 	var revision meta.Revision
+	view.Tallies = map[string]Tally{}
 	for _, r := range reports {
 		revision = max(revision, r.Revision)
 		view.Damaged = append(view.Damaged, r.Damaged...)
+		for id, t := range r.Tallies {
+			if t.Mirror == mirror && t.Written >= view.Tallies[id].Written {
+				view.Tallies[id] = t
+			}
+		}
 	}
 	err = errors.Join(err, l.awaitRevision(ctx, revision))
 	view.Entries = entriesOf(l.node.Image(), reports, mirror)

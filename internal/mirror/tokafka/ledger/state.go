@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"tidemark/internal/core/meta"
+	"tidemark/internal/mirror/host"
 	"tidemark/internal/storage/log"
 	"tidemark/internal/storage/vault"
 )
@@ -27,10 +28,19 @@ func StateOf(image *meta.Image, isCurrent bool, e *vault.Entry) vault.State {
 		return vault.StateVerified
 	case e.IsImported(), e.AtKafka != nil, FollowsLoss(image, e):
 		return vault.StateProtected
+	case e.Cause == log.CauseConsistent && e.DataRecords() > 0, isHeldGap(image, e):
+		return vault.StateProtected
 	case !isCurrent && e.Cause == log.CauseDivergence: // only the ledger shows that a follower's copy is of such a loss
 		return vault.StateProtected
 	}
 	return vault.StateSaved
+}
+
+// isHeldGap reports whether an entry has the records before a gap, and its mirror has found that the source has lost
+// its state or its settings. That may be why the source has deleted them.
+func isHeldGap(image *meta.Image, e *vault.Entry) bool {
+	mirror, exists := image.Mirror(e.GapOf)
+	return exists && (mirror.Record.SourceLoss != nil || slices.Contains(mirror.Record.HeldRemovals, host.SyncConfigs))
 }
 
 // IsWhollyDelivered is false for the kinds that are closed although their replay has left records in the entry, such as

@@ -52,6 +52,8 @@ type Job struct {
 	Cluster Cluster
 	// IsDirected is set if the operator has chosen another destination than the entry's own.
 	IsDirected bool
+	// WithOutput is set if the operator has reviewed the exactly-once output, and wants it too.
+	WithOutput bool
 	// Partitions counts those of the destination's topic, if a client writes to it.
 	Partitions int32
 	// Tails are the entries of the operation that has made this one, in the order of their replay. They may be unknown.
@@ -114,11 +116,17 @@ func (j *Job) Done() *vault.Replay {
 		return nil
 	}
 	for _, r := range j.Entry.Replays {
-		if j.hasReached(r) && !r.Partial {
+		if j.hasReached(r) && (!r.Partial || j.hasLeftOnlyOutput(r) && !j.WithOutput) {
 			return &r
 		}
 	}
 	return nil
+}
+
+// hasLeftOnlyOutput reports whether a replay of a return's tail has dealt with all but the exactly-once output.
+func (j *Job) hasLeftOnlyOutput(r vault.Replay) bool {
+	own := j.tail()
+	return r.Undecided && !r.Uncertain && len(own.RewrittenProducers) > 0 && own.ReturnEnd > 0
 }
 
 // hasReached reports whether a replay went to the destination. A tail that was written to the standby's topic is part of
@@ -135,6 +143,14 @@ func (j *Job) Selection() Request {
 	r.Rewritten, r.Own = own.RewrittenProducers, own.OwnTransactions
 	r.Divergence, r.ReturnEnd = own.Divergence, own.ReturnEnd
 	r.Earlier = j.earlierEntries(own)
+	if j.WithOutput {
+		r.onlyOutput = slices.ContainsFunc(r.Entry.Replays, func(done vault.Replay) bool {
+			return done.Topic == r.Topic && j.hasLeftOnlyOutput(done)
+		})
+		if !r.onlyOutput {
+			r.Rewritten, r.Own = nil, nil
+		}
+	}
 	switch j.Purpose {
 	case ForRestore: // it leaves no record in place
 		r.Deliver = true
@@ -226,7 +242,7 @@ func (j *Job) recordOf(out Outcome) *vault.Replay {
 	if j.Purpose != ForSkipped { // otherwise the groups have read the rest
 		unfinished += out.Unselected
 	}
-	waiting := out.Uncertain
+	waiting := out.Uncertain + out.Rewritten
 	isRecordable := unfinished == 0 && (waiting == 0 || j.Level >= meta.LevelLongRunning)
 	if !isRecordable && j.Purpose != ForRestore {
 		return nil

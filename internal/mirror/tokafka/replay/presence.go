@@ -138,7 +138,7 @@ func (p *presence) expect(
 			if keys != nil {
 				keys.addOwn(h, rec)
 			}
-			if r.isRewritten(h, fates[h.BaseOffset]) {
+			if r.isRewritten(h, fates[h.BaseOffset]) && !r.onlyOutput {
 				return nil
 			}
 			if !r.Deliver {
@@ -208,13 +208,14 @@ func (p *presence) identify(id origin, r *kgo.Record) replayedRecord {
 	if last := len(own.Headers) - 1; last >= 0 && own.Headers[last].Key == HeaderTimestamp {
 		own.Headers = own.Headers[:last]
 	}
+	id.timeline = "" // an entry from the local log names it, and one with the same record from Kafka does not
 	return replayedRecord{id, p.hash(&own), r.Timestamp.UnixMilli()}
 }
 
 // wasReplayed reports whether an earlier replay wrote the record that this one would write.
 func (p *presence) wasReplayed(id origin, r *kgo.Record) bool {
 	want := p.identify(id, r)
-	return p.replayed[want] || p.replayed[replayedRecord{id, want.content, brokerTime}]
+	return p.replayed[want] || p.replayed[replayedRecord{want.origin, want.content, brokerTime}]
 }
 
 func (p *presence) confirm(offsets ...types.Offset) {

@@ -73,7 +73,7 @@ type Request struct {
 	Partition int32
 	// OpenTransactions: also records of transactions that the entry neither commits nor aborts.
 	OpenTransactions bool
-	// Rewritten are producers whose records are left out, because applications write them again.
+	// Rewritten are the producers of exactly-once output, which is left out.
 	Rewritten []types.ProducerID
 	// Own are those producers' transactions that are replayed all the same.
 	Own []meta.Transactions
@@ -115,6 +115,8 @@ type Request struct {
 
 	// belongs, if set, chooses the records of Partition among those that RunPlaced distributes.
 	belongs func(key []byte) bool
+	// onlyOutput selects the records of Rewritten instead, because an earlier replay has dealt with the others.
+	onlyOutput bool
 	// codec compresses what is written. It is one that the entry's producers have used, so its consumers can read it.
 	codec batch.Codec
 }
@@ -290,7 +292,9 @@ func (r *Request) outcomeOf(m batch.Marker, at types.Offset) fate {
 // passesOver counts a record of the entry that the request does not replay.
 func (out *Result) passesOver(r *Request, h *batch.Header, f fate, at types.Offset) bool {
 	switch {
-	case f != aborted && r.isRewritten(h, f):
+	case r.onlyOutput && f != aborted && !h.IsControl() && !r.isRewritten(h, f):
+		out.Present++
+	case !r.onlyOutput && f != aborted && r.isRewritten(h, f):
 		out.Rewritten++
 	case f != aborted && !h.IsControl() && r.Only != nil && (at < r.Only.From || at >= r.Only.To):
 		out.Unselected++

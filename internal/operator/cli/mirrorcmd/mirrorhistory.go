@@ -101,7 +101,10 @@ func (c *mirrorHistoryCmd) printChanges(w io.Writer, changes []status.Destructiv
 			subject, unit = "group "+change.Group, "offset"
 		}
 		text.WriteString(cmdenv.Wrap(cmdenv.MillisText(int64(change.At))+"  ", fmt.Sprintf("%s: %s (%s)", subject, change.Detail, phrase.Count(change.Size, unit))))
-		if i < older {
+		if change.RestoredTo > 0 {
+			text.WriteString("  Restored at the source to " + status.TimeText(change.RestoredTo) + ".\n")
+		}
+		if i < older || change.RestoredTo > 0 {
 			continue
 		}
 		if change.Topic == "" {

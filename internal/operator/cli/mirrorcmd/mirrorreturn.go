@@ -132,8 +132,6 @@ func (c *mirrorReturnCmd) confirmPlan(ctx context.Context, s cmdenv.Streams, cl 
 	switch {
 	case err != nil:
 		return "", err
-	case len(p.Blockers) > 0 && c.mayPrecedeTruncation(p):
-		return "", errors.New("nothing was changed; Kafka has unmirrored records, so truncate it or choose a plan")
 	case len(p.Blockers) > 0 && p.Recommendation != nil && p.Recommendation.Plan != "":
 		return "", errors.New("nothing was changed; accept the recommended plan, or remove what blocks the requested one")
 	case len(p.Blockers) > 0:

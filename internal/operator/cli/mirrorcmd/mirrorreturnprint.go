@@ -14,6 +14,7 @@ import (
 	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/mirror/report/briefing"
+	"tidemark/internal/mirror/report/situation"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/operator/cli/cmdenv"
 	"tidemark/internal/operator/console"
@@ -38,8 +39,13 @@ func (c *mirrorReturnCmd) printPlan(s cmdenv.Streams, whole status.ReturnPlan) e
 	}
 	for i, n := range notes {
 		if n.Code == returnapi.Reordered && p.PlanInOrder != "" {
-			notes[i].Commands = []string{start(p.PlanInOrder).String()}
+			notes[i] = n.Asks("A preview with -o wide has a plan that leaves their tails in the vault.")
+			notes = append(notes, note.Detail.Of(n.Code).Asks("This other plan delivers no record after a newer one of its key.",
+				start(p.PlanInOrder).String()))
 		}
+	}
+	if c.IsBrief() {
+		notes = withoutRepeatedTopics(notes)
 	}
 	if r := whole.Recommendation; r != nil && r.Plan != "" && isResult {
 		action := "Accept this recommended plan, and start the return."
@@ -63,6 +69,32 @@ func (c *mirrorReturnCmd) printPlan(s cmdenv.Streams, whole status.ReturnPlan) e
 		printGrants(s, p.Grants, notes)
 	}
 	return err
+}
+
+// withoutRepeatedTopics refers to the rebuilt topics, or to all that the outcome names, where a finding would list them.
+func withoutRepeatedTopics(notes []note.Note) []note.Note {
+	var named, rebuilt []string
+	for _, n := range notes {
+		if n.Severity == note.Outcome {
+			named = append(named, n.Subjects...)
+		}
+		if n.Severity == note.Outcome && n.Code == meta.ModeRebuild {
+			rebuilt = append(rebuilt, n.Subjects...)
+		}
+	}
+	slices.Sort(named)
+	slices.Sort(rebuilt)
+	named = slices.Compact(named)
+	for i, n := range notes {
+		switch {
+		case n.Severity == note.Outcome, n.Severity == note.Blocker, len(n.Subjects) < 2:
+		case slices.Equal(n.Subjects, rebuilt):
+			notes[i].Subjects = []string{"the rebuilt topics"}
+		case slices.Equal(n.Subjects, named):
+			notes[i].Subjects = []string{"the topics above"}
+		}
+	}
+	return notes
 }
 
 // blockedRecommendation explains a preview whose blockers are only those of the recommended plan.
@@ -202,6 +234,23 @@ func situationAround(st status.ReturnStatus, now *status.Situation) []note.Note 
 	return briefing.Situation(now)
 }
 
+// printReview prints a finished return's outcome and its table, if it has one. It returns the findings that are left.
+func (c *mirrorReturnCmd) printReview(s cmdenv.Streams, st status.ReturnStatus, notes []note.Note) ([]note.Note, error) {
+	table := reviewTable(situation.ReviewOf(&st))
+	if len(table.Rows) == 0 || isStructured(c.Target) {
+		return notes, nil
+	}
+	outcomes := slices.DeleteFunc(slices.Clone(notes), func(n note.Note) bool { return n.Severity != note.Outcome })
+	rest := slices.DeleteFunc(notes, func(n note.Note) bool { return n.Severity == note.Outcome })
+	if err := c.Report(s, outcomes, st, nil); err != nil {
+		return nil, err
+	}
+	if c.IsBrief() {
+		return rest, table.Write(s.Out, false)
+	}
+	return rest, table.Write(s.Err, true)
+}
+
 // printReturn prints the situation, what is left to do, and on request each partition's progress.
 func (c *mirrorReturnCmd) printReturn(
 	ctx context.Context, s cmdenv.Streams, cl *console.Client, st status.ReturnStatus,
@@ -217,7 +266,11 @@ func (c *mirrorReturnCmd) printReturn(
 	if c.Status && m.Verdict != nil && m.Verdict.State == verdict.Complete {
 		notes = slices.DeleteFunc(notes, func(n note.Note) bool { return n.Severity == note.Later && n.Code == "wait" })
 	}
-	return c.Report(s, c.withAdminFiles(notes), st, func() cmdenv.Table {
+	notes, err = c.printReview(s, st, c.withAdminFiles(notes))
+	if err != nil {
+		return err
+	}
+	return c.Report(s, notes, st, func() cmdenv.Table {
 		out := cmdenv.Table{Columns: []string{"TOPIC", "PARTITION", "MODE", "BEGIN", "COPIED", "VERIFIED", "END", "OFFSET-MAP", "ERROR"}, Limit: previewRows}
 		for _, p := range slices.SortedStableFunc(slices.Values(st.Partitions), notableFirst) {
 			var shifts []string

@@ -44,7 +44,7 @@ func TestADryRunWaitsForAKafkaThatIsStarting(t *testing.T) {
 		want string
 	}{
 		"it starts":         {previews{down, short, settled}, new(time.Minute), 2 * waitPoll, "The wait is over"},
-		"it has a tail":     {previews{settled}, new(time.Minute), 0, "do not run this plan"},
+		"it has a tail":     {previews{settled}, new(time.Minute), 0, "The wait is over"},
 		"it stays down":     {previews{down}, new(time.Minute), time.Minute, "error: no broker"},
 		"it stays short":    {previews{short}, new(time.Minute), time.Minute, "has yet to end the shortage"},
 		"wrong credentials": {previews{rejected, settled}, new(time.Minute), 0, "error: wrong password"},

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -89,12 +88,6 @@ func (c *mirrorReturnCmd) hasSettled(p status.ReturnPlan) bool {
 	return c.DryRun && c.Wait != nil && wasRead && len(c.awaited(p)) == 0
 }
 
-// mayPrecedeTruncation reports whether the operator may have waited in order to truncate Kafka.
-func (c *mirrorReturnCmd) mayPrecedeTruncation(p status.ReturnPlan) bool {
-	isUndecided := func(t status.ReturnTopicPlan) bool { return t.Mode == "" && t.TailRecords > 0 }
-	return c.hasSettled(p) && slices.ContainsFunc(p.Topics, isUndecided)
-}
-
 // endOfWait says how a dry run's wait has ended.
 func (c *mirrorReturnCmd) endOfWait(p status.ReturnPlan) (lines []string) {
 	if waits := c.awaited(p); c.DryRun && len(waits) > 0 {
@@ -102,10 +95,6 @@ func (c *mirrorReturnCmd) endOfWait(p status.ReturnPlan) (lines []string) {
 	}
 	if c.hasSettled(p) {
 		lines = append(lines, "The wait is over: these topics have no open transaction that Kafka would still end.")
-	}
-	if c.mayPrecedeTruncation(p) {
-		lines = append(lines, "If you are going to truncate Kafka, do not run this plan. "+
-			"Stop all brokers now, and run `tidemark kafka truncate` on each.")
 	}
 	return lines
 }

@@ -221,17 +221,21 @@ type vaultExportCmd struct {
 	cmdenv.Target
 	ID      string   `arg:"" optional:"" help:"The entry's id, as vault list prints it."`
 	Restore string   `help:"Instead of one entry, print the records that vault replay --restore would write for this mirror." placeholder:"MIRROR"`
-	Only    []string `help:"With --restore: only this topic; repeatable." placeholder:"TOPIC"`
+	Return  string   `help:"Instead of one entry, print the records that wait after this mirror's last return." placeholder:"MIRROR"`
+	Only    []string `help:"With --return or --restore: only this topic; repeatable." placeholder:"TOPIC"`
 	Format  string   `help:"json (one record per line) or segments (raw batches)." enum:"json,segments" default:"json"`
 	ToTopic string   `help:"Replay the records to this topic instead, creating it if needed." placeholder:"NAME"`
 }
 
 func (c *vaultExportCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	switch {
+	case c.Return != "":
+		return c.exportWaiting(ctx, s)
 	case c.Restore != "":
 		return c.exportRestore(ctx, s)
 	case c.ID == "" || len(c.Only) > 0:
-		return fmt.Errorf("%w: name an entry, or a mirror with --restore; --only applies only to the latter", cmdenv.ErrUsage)
+		return fmt.Errorf("%w: name an entry, or a mirror with --return or --restore; "+
+			"--only does not apply to an entry", cmdenv.ErrUsage)
 	}
 	e, err := entryArg{Target: c.Target, ID: c.ID}.entry(ctx, s)
 	if err != nil {
@@ -247,6 +251,7 @@ func (c *vaultExportCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 type vaultPurgeCmd struct {
 	cmdenv.Target
 	ID        []string      `arg:"" optional:"" help:"The entries' ids, as vault list prints them."`
+	Return    string        `help:"Waive the records that wait after this mirror's last return, and remove the other entries of its incident." placeholder:"MIRROR"`
 	Topic     string        `help:"All entries of this topic." placeholder:"NAME"`
 	OlderThan time.Duration `help:"Only entries older than this." placeholder:"DURATION"`
 	Replayed  bool          `help:"Only entries that have been replayed or returned."`
@@ -259,9 +264,17 @@ func (c *vaultPurgeCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	if err := cmdenv.Askable(s, c.Yes || c.DryRun); err != nil {
 		return err
 	}
-	if len(c.ID) == 0 && c.Topic == "" && c.OlderThan == 0 && !c.Replayed {
-		return fmt.Errorf("%w: name entries, or choose them with --topic, --older-than or --replayed", cmdenv.ErrUsage)
+	if c.Return != "" {
+		return c.purgeIncident(ctx, s)
 	}
+	if len(c.ID) == 0 && c.Topic == "" && c.OlderThan == 0 && !c.Replayed {
+		return fmt.Errorf("%w: name entries, or choose them with --return, --topic, --older-than or --replayed", cmdenv.ErrUsage)
+	}
+	return c.purge(ctx, s)
+}
+
+// purge confirms and removes the entries that the flags select.
+func (c *vaultPurgeCmd) purge(ctx context.Context, s cmdenv.Streams) error {
 	all, _, err := vaultEntries(ctx, c.Target, s)
 	if err != nil {
 		return err

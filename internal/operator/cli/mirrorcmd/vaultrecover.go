@@ -11,7 +11,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"tidemark/internal/core/meta"
 	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/report/situation"
@@ -27,34 +26,40 @@ func (c *vaultReplayCmd) recover(ctx context.Context, s cmdenv.Streams) error {
 		return fmt.Errorf("%w: --return chooses the entries and their destinations; leave out the id, --topic, "+
 			"--partition and --create, and with --skipped also --again", cmdenv.ErrUsage)
 	}
-	st, err := c.unrecovered(ctx)
+	st, err := finishedReturn(ctx, c.Target, c.Return)
 	if err != nil {
 		return err
 	}
-	tails := c.chooseTails(s, &st)
+	if err := checkTopics(&st, c.Only); err != nil {
+		return err
+	}
+	if err := c.checkCluster(ctx, st); err != nil {
+		return err
+	}
+	chosen := c.chooseRecords(s, &st)
 	entries, _, err := vaultEntries(ctx, c.Target, s)
 	if err != nil {
 		return err
 	}
 	var records int64
 	var topics []string
-	for _, t := range tails {
-		records, topics = records+t.Records, append(topics, t.Topic)
+	var tails []status.SavedTail
+	for _, r := range chosen {
+		records += r.tail.Records
+		topics = append(topics, r.tail.Topic)
+		tails = append(tails, r.tail)
 	}
 	warning := fmt.Sprintf("This appends up to %s to %s at %s. Consumers will read them.",
 		phrase.Count(records, "record"), phrase.Names(topics), c.Bootstrap)
+	if c.Waiting {
+		warning += " Those that applications have written again will be there twice."
+	}
 	if len(tails) == 0 {
 		fmt.Fprintln(s.Err, "no unmirrored record was found to replay")
 	} else if err := cmdenv.Confirm(s, c.Yes || c.DryRun, warning, c.Return); err != nil {
 		return err
 	}
-	list, missing := withEntries(tails, entries)
-	for i := range list {
-		list[i].purpose = replay.ForReturn
-		if c.Skipped {
-			list[i].purpose = replay.ForSkipped
-		}
-	}
+	list, missing := withEntries(chosen, entries)
 	results, err := c.replayPartitions(ctx, s, list, tails)
 	err = errors.Join(missing, err)
 	for _, out := range results {
@@ -67,15 +72,25 @@ func (c *vaultReplayCmd) recover(ctx context.Context, s cmdenv.Streams) error {
 	if len(results) > 0 {
 		printLines(s, "", returnSummary(c.DryRun, results))
 	}
-	if err == nil && st.Unsearched != "" {
-		err = fmt.Errorf("not every vault was searched: %s; repeat the command when all nodes are up and all entries readable",
-			st.Unsearched)
-	}
-	incomplete := st.Replayed
-	if c.Skipped {
+	incomplete := leftUncertain(st.Replayed, entries)
+	switch {
+	case c.Waiting: // the results cover them
+		incomplete = nil
+	case c.Skipped:
 		incomplete = leftIncomplete(&st, entries, func(r vault.Replay) bool { return r.Delivered && r.Partial })
 	}
-	return cmp.Or(err, checkCertain(results...), c.checkEarlierCertain(incomplete), c.checkCopies(&st))
+	return cmp.Or(err, checkSearched(&st), checkCertain(results...), c.checkEarlierCertain(incomplete), c.checkCopies(&st))
+}
+
+// leftUncertain returns the partly replayed tails of which more than exactly-once output is left.
+func leftUncertain(tails []status.SavedTail, entries []nodeEntry) []status.SavedTail {
+	isUncertain := map[string]bool{}
+	for _, e := range entries {
+		isUncertain[e.ID] = slices.ContainsFunc(e.Replays, func(r vault.Replay) bool { return r.Uncertain })
+	}
+	return slices.DeleteFunc(slices.Clone(tails), func(t status.SavedTail) bool {
+		return len(t.RewrittenProducers) > 0 && !isUncertain[t.Entry]
+	})
 }
 
 // returnSummary explains the table's totals in words.
@@ -95,9 +110,10 @@ func returnSummary(dryRun bool, results []replay.Result) string {
 }
 
 // withEntries finds the tails' vault entries. It leaves out a partition from the first entry on that is missing.
-func withEntries(tails []status.SavedTail, entries []nodeEntry) (list []removedRecords, missing error) {
+func withEntries(chosen []removedRecords, entries []nodeEntry) (list []removedRecords, missing error) {
 	incomplete := map[types.TopicPartition]bool{}
-	for _, t := range tails {
+	for _, r := range chosen {
+		t := r.tail
 		tp := types.TopicPartition{Topic: t.Topic, Partition: t.Partition}
 		at := slices.IndexFunc(entries, func(e nodeEntry) bool { return e.ID == t.Entry && e.Topic == t.Topic && e.Partition == t.Partition })
 		switch {
@@ -106,69 +122,58 @@ func withEntries(tails []status.SavedTail, entries []nodeEntry) (list []removedR
 			incomplete[tp] = true
 			missing = fmt.Errorf("%s: no vault entry %q on any reachable node", tp, t.Entry)
 		default:
-			list = append(list, removedRecords{tail: t, entry: entries[at]})
+			r.entry = entries[at]
+			list = append(list, r)
 		}
 	}
 	return list, missing
 }
 
-// chooseTails returns the tails to write, and explains those that it leaves out.
-func (c *vaultReplayCmd) chooseTails(s cmdenv.Streams, st *status.ReturnStatus) (tails []status.SavedTail) {
-	if !c.Skipped {
-		for _, note := range []string{situation.Review(st), situation.NotReplayed(st)} {
-			if note != "" {
-				printLines(s, "", note)
+// chooseRecords returns what the flags select, and names the topics of the records that keep waiting.
+func (c *vaultReplayCmd) chooseRecords(s cmdenv.Streams, st *status.ReturnStatus) (chosen []removedRecords) {
+	add := func(applies bool, purpose replay.Purpose, tails []status.SavedTail) {
+		for _, t := range tails {
+			if applies && c.selects(t.Topic) {
+				chosen = append(chosen, removedRecords{tail: t, purpose: purpose})
 			}
 		}
 	}
-	printDebts(s, st)
-	if !c.Skipped {
-		return st.Unrecovered
+	switch {
+	case c.Waiting:
+		// Consumers have had the older records, and they may have been deleted on purpose.
+		chosen = slices.DeleteFunc(waitingRecords(st, c.Only), func(r removedRecords) bool {
+			return slices.ContainsFunc(st.ToReview, func(t status.SavedTail) bool { return t.Entry == r.tail.Entry })
+		})
+	case c.Skipped:
+		add(true, replay.ForSkipped, st.Skipped)
+	default:
+		add(c.Again, replay.ForReturn, st.Replayed)
+		add(true, replay.ForReturn, st.Unrecovered)
+		add(len(c.Only) > 0, replay.ForReturn, st.Withheld) // naming a topic accepts the doubt about it
 	}
-	for _, t := range st.Skipped {
-		if c.selects(t.Topic) {
-			tails = append(tails, t)
+	isChosen := map[string]bool{}
+	for _, r := range chosen {
+		isChosen[r.tail.Entry] = true
+	}
+	var left []string
+	for _, e := range situation.ReviewOf(st).Entries {
+		if !isChosen[e.Entry] {
+			left = append(left, e.Topic)
 		}
 	}
-	return tails
+	if len(left) > 0 {
+		printLines(s, "", fmt.Sprintf("Records of %s keep waiting in the vault. `%s` says why.",
+			phrase.Names(left), c.Runnable("tidemark mirror return "+c.Return+" --status")))
+	}
+	printDebts(s, st, st.Review.Without(st.Owed))
+	return chosen
 }
 
 // printDebts names the open entries that the command does not write.
-func printDebts(s cmdenv.Streams, st *status.ReturnStatus) {
-	for _, d := range situation.Debts(st.Owed, situation.ReplayTarget(st.Bootstrap, st.Secured)) {
+func printDebts(s cmdenv.Streams, st *status.ReturnStatus, owed []status.OwedEntry) {
+	for _, d := range situation.Debts(owed, situation.ReplayTarget(st.Bootstrap, st.Secured)) {
 		printLines(s, "", d.Problem+" "+d.Next)
 	}
-}
-
-// unrecovered returns the return's status with only the selected tails.
-func (c *vaultReplayCmd) unrecovered(ctx context.Context) (st status.ReturnStatus, err error) {
-	cl, err := c.Client()
-	if err != nil {
-		return st, err
-	}
-	if st, err = cl.ReturnStatus(ctx, c.Return); err != nil {
-		return st, err
-	}
-	if st.Phase != meta.ReturnDone {
-		return st, fmt.Errorf("the last return of mirror %s is %s, not done; replay single entries by their ids", c.Return, st.Phase)
-	}
-	for _, topic := range c.Only {
-		isReturned := slices.ContainsFunc(st.Partitions, func(p status.ReturnProgress) bool { return p.Topic == topic })
-		hasTail := slices.ContainsFunc(slices.Concat(st.Unrecovered, st.Withheld, st.Replayed), func(t status.SavedTail) bool {
-			return t.Topic == topic
-		})
-		if !isReturned && !hasTail {
-			return st, fmt.Errorf("%w: --only: the return did not include a topic %q", cmdenv.ErrUsage, topic)
-		}
-	}
-	if c.Again {
-		st.Unrecovered = append(st.Replayed, st.Unrecovered...)
-	}
-	if len(c.Only) > 0 { // naming a topic accepts the doubt about it
-		unnamed := func(t status.SavedTail) bool { return !slices.Contains(c.Only, t.Topic) }
-		st.Unrecovered, st.Withheld = slices.DeleteFunc(slices.Concat(st.Unrecovered, st.Withheld), unnamed), nil
-	}
-	return st, c.checkCluster(ctx, st)
 }
 
 // checkCluster fails unless --bootstrap leads to the Kafka cluster of the return.

@@ -27,6 +27,7 @@ type vaultReplayCmd struct {
 	Restore          string   `help:"Instead of one entry, replay the records that this mirror's last restore with --replace removed, without the output of exactly-once applications." placeholder:"MIRROR"`
 	Only             []string `help:"With --return or --restore: only this topic, even if the operation advises a review; repeatable." placeholder:"TOPIC"`
 	Skipped          bool     `help:"With --return: append the records that groups skipped in appended topics again, so that they read them."`
+	Waiting          bool     `help:"With --return: write the records that wait, including exactly-once output and others that need a review."`
 	Topic            string   `help:"Destination topic (default: the original)." placeholder:"NAME"`
 	Partition        int32    `help:"Destination partition (default: the original)." default:"-1" placeholder:"N"`
 	FromOffset       *int64   `help:"Start at this offset of the entry, as vault export prints it." placeholder:"OFFSET"`
@@ -52,6 +53,8 @@ func (c *vaultReplayCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 		return err
 	}
 	switch {
+	case c.Waiting && (c.Return == "" || c.Skipped):
+		return fmt.Errorf("%w: --waiting needs --return, and includes what --skipped selects", cmdenv.ErrUsage)
 	case c.Restore != "":
 		return c.replayRestore(ctx, s)
 	case c.excludesAny():
@@ -125,7 +128,7 @@ func (c *vaultReplayCmd) replay(ctx context.Context, s cmdenv.Streams, e nodeEnt
 
 // newJob describes an entry and the flags. It completes the destination's name in the command too.
 func (c *vaultReplayCmd) newJob(e nodeEntry) (*replay.Job, error) {
-	job := &replay.Job{Purpose: c.purpose, Tails: c.tails}
+	job := &replay.Job{Purpose: c.purpose, Tails: c.tails, WithOutput: c.Waiting}
 	job.IsDirected = c.Partition >= 0 || c.Topic != "" && c.Topic != e.Topic
 	if c.Topic == "" {
 		c.Topic = e.Topic

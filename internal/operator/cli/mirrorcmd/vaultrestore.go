@@ -21,15 +21,17 @@ const replayLanes = 8
 
 // removedRecords are the part of a vault entry that the replay of a return or a restore covers.
 type removedRecords struct {
-	tail    status.SavedTail
-	entry   nodeEntry
-	purpose replay.Purpose
+	tail  status.SavedTail
+	entry nodeEntry
+	// purpose and withOutput are as in replay.Job.
+	purpose    replay.Purpose
+	withOutput bool
 }
 
 func (r removedRecords) request() replay.Request {
 	job := replay.Job{
 		Request: replay.Request{Entry: r.entry.Entry, Open: r.entry.open, Topic: r.tail.Topic, Partition: r.tail.Partition},
-		Purpose: r.purpose, Tails: []status.SavedTail{r.tail},
+		Purpose: r.purpose, WithOutput: r.withOutput, Tails: []status.SavedTail{r.tail},
 	}
 	return job.Selection()
 }
@@ -133,7 +135,7 @@ func (c *vaultReplayCmd) replayRestore(ctx context.Context, s cmdenv.Streams) (e
 			fmt.Fprintf(s.Err,
 				"%d of %d entries have been replayed already. With --again, the replay adds what their topics lack, "+
 					"including records that were excluded earlier.\n", before-len(list), before)
-			printDebts(s, &st)
+			printDebts(s, &st, st.Owed)
 		}
 	}
 	if err := c.confirmRestoreReplay(s, list); err != nil {
@@ -211,7 +213,7 @@ func replaySummary(dryRun bool, results []replay.Result) (lines []string) {
 	}
 	add(sum.Excluded, " that you excluded, which the vault keeps.")
 	add(sum.Present, " that had been replayed already.")
-	add(sum.Rewritten, " that exactly-once applications write again.")
+	add(sum.Rewritten, " of exactly-once output, which the vault keeps.")
 	add(sum.Older, " from before the restored time or offsets.")
 	add(sum.Aborted, " of aborted transactions.")
 	add(sum.Open, " of unfinished transactions, which --open-transactions includes, afterwards with --again.")

@@ -179,6 +179,8 @@ type ReturnTopicPlan struct {
 	Why         string `json:"why,omitempty"`
 	// Replay is all, part, none or review: how much of the tail that a rebuild deletes is to be replayed.
 	Replay string `json:"replay,omitempty"`
+	// Waits says why some or all of that tail stays in the vault.
+	Waits string `json:"waits,omitempty"`
 	// Deliver is set if the return does that itself, before the copy.
 	Deliver    bool `json:"deliver,omitempty"`
 	Partitions int  `json:"partitions"`

@@ -9,6 +9,9 @@ import (
 	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/standby/returnplan/findings"
+	"tidemark/internal/core/standby/returnplan/returnapi"
+	"tidemark/internal/core/standby/writeback"
+	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
 )
@@ -30,24 +33,75 @@ func (d *returnDriver) deliver(ctx context.Context) error {
 		return err
 	}
 	d.shown.wait(errDelivering, false)
-	written, err := d.run(ctx, tasks.Deliver, d.partsWith(open))
+	results, err := d.deliverAlone(ctx, d.partsWith(open))
 	if err != nil {
 		return err
 	}
-	followers, holders := d.replicasOf(written)
-	if _, err := d.run(ctx, tasks.Deliver, followers); err != nil { // whichever is elected must have the records on its disk
-		return err
-	}
-	// One mark closes an entry, and the other holders follow the ledger. Without any, the status offers its replay.
-	_, _ = d.run(ctx, tasks.Deliver, holders)
 	_, delivered, err := d.tails(ctx, d.rec)
 	if err != nil {
 		return err
 	}
 	return d.update(ctx, func(r *meta.Return) {
 		r.Delivered = true
-		recordDelivery(r, written, delivered)
+		recordDelivery(r, results, delivered)
 	})
+}
+
+// deliverAlone writes the parts that stand alone. Schemas come first, because any record may refer to one. A transaction
+// can span any partitions, so those with transactions are delivered only if all of them can be.
+func (d *returnDriver) deliverAlone(ctx context.Context, parts []tasks.Part) ([]tasks.Result, error) {
+	var schemas, others []tasks.Part
+	for _, p := range parts {
+		p.Probe = p.Topic != writeback.SchemasTopic
+		if p.Probe {
+			others = append(others, p)
+		} else {
+			schemas = append(schemas, p)
+		}
+	}
+	results, err := d.write(ctx, schemas)
+	if err != nil || slices.ContainsFunc(results, func(r tasks.Result) bool { return r.Undelivered != "" }) {
+		return results, err
+	}
+	probed, err := d.run(ctx, tasks.Deliver, others)
+	if err != nil {
+		return nil, err
+	}
+	maySplit := slices.ContainsFunc(probed.Results, func(r tasks.Result) bool {
+		return r.Probe.HasTransactions && r.Probe.IsAtRisk
+	})
+	isLeft := map[types.TopicPartition]bool{}
+	for _, r := range probed.Results {
+		if maySplit && r.Probe.HasTransactions {
+			r.Undelivered = "a part of their transactions may be unfinished, unreadable, too large or too old"
+			results = append(results, r)
+			isLeft[r.TopicPartition] = true
+		}
+	}
+	others = slices.DeleteFunc(others, func(p tasks.Part) bool { return isLeft[p.TopicPartition] })
+	for i := range others {
+		others[i].Probe = false
+	}
+	written, err := d.write(ctx, others)
+	return append(results, written...), err
+}
+
+// write delivers parts, makes them durable and marks their entries.
+func (d *returnDriver) write(ctx context.Context, parts []tasks.Part) ([]tasks.Result, error) {
+	if len(parts) == 0 {
+		return nil, nil
+	}
+	written, err := d.run(ctx, tasks.Deliver, parts)
+	if err != nil {
+		return nil, err
+	}
+	followers, holders := d.replicasOf(written)
+	if _, err := d.run(ctx, tasks.Deliver, followers); err != nil { // whichever is elected must have the records on its disk
+		return nil, err
+	}
+	// One mark closes an entry, and the other holders follow the ledger. Without any, the status offers its replay.
+	_, _ = d.run(ctx, tasks.Deliver, holders)
+	return written.Results, nil
 }
 
 // partsWith returns a part for each partition of sorted tails.
@@ -86,19 +140,17 @@ func (d *returnDriver) replicasOf(written tasks.Report) (followers, holders []ta
 	return followers, holders
 }
 
-func recordDelivery(r *meta.Return, written tasks.Report, delivered []string) {
+func recordDelivery(r *meta.Return, results []tasks.Result, delivered []string) {
 	var left note.List
-	for _, result := range written.Results {
+	for _, result := range results {
 		if result.Undelivered == "" {
 			continue
 		}
 		why := note.Plain("The return has left unmirrored records in the vault (%s), of", phrase.Brief(result.Undelivered))
 		left.AddFor(why, result.TopicPartition.String())
 		delivered = slices.DeleteFunc(delivered, func(topic string) bool { return topic == result.Topic })
-		if t := r.Topic(result.Topic); result.NeedsReview {
-			withheld := *t.Replay
-			withheld.Scope = meta.ReplayReview
-			t.Replay = &withheld
+		if result.NeedsReview {
+			withholdForSchemas(r)
 		}
 	}
 	r.Notes = append(r.Notes, findings.FirstLines(left.Messages(), "It has done so for %d more reasons.")...)
@@ -106,4 +158,18 @@ func recordDelivery(r *meta.Return, written tasks.Report, delivered []string) {
 		findings.Record(r, findings.Delivered,
 			"Delivered Kafka's unmirrored records of "+phrase.Names(delivered)+", after the newer ones.")
 	}
+}
+
+// withholdForSchemas leaves all tails to a review, because a registry has written here since the plan.
+func withholdForSchemas(r *meta.Return) {
+	var topics []string
+	for i, t := range r.Topics {
+		if t.Replay != nil {
+			withheld := *t.Replay
+			withheld.Scope = meta.ReplayReview
+			r.Topics[i].Replay = &withheld
+			topics = append(topics, t.Name)
+		}
+	}
+	findings.RecordWaiting(r, returnapi.WaitsSchemas, topics...)
 }

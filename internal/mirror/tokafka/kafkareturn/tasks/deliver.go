@@ -54,6 +54,9 @@ func (v *visit) deliver(topic *meta.ReturnTopic) error {
 		v.result.Undelivered, v.result.NeedsReview = "a registry may have given the same ids to other schemas here", true
 		return nil
 	}
+	if v.Probe {
+		return v.probe(job)
+	}
 	delivered := map[string]vault.Replay{}
 	for _, id := range v.Entries {
 		out, err := v.replayEntry(job, id)
@@ -79,6 +82,34 @@ func (v *visit) deliver(topic *meta.ReturnTopic) error {
 	}
 	v.result.Delivered = delivered
 	return v.syncLocal()
+}
+
+// probe finds out whether the entries have transactions, and whether a delivery might leave a part of them.
+func (v *visit) probe(job replay.Job) error {
+	local, exists := v.env.Node.Image().Topic(v.ID)
+	if !exists {
+		return halts.ErrDeletedHere
+	}
+	settings, now := v.env.Config.Topic(local.Record.Configs), v.env.Node.Now()
+	oldest := now - min(settings.TimestampBeforeMaxMs, now)
+	newest := now + min(settings.TimestampAfterMaxMs, now)
+	sum := &v.result.Probe
+	for _, id := range v.Entries {
+		var found replay.Probe
+		err := chooseEntry(&job, id)
+		switch {
+		case err == nil:
+			found, err = job.Probe(v.ctx, oldest, newest)
+			found.HasTransactions = found.HasTransactions || err != nil
+		case errors.Is(err, errTooMany):
+			found.HasTransactions = job.Entry.Hidden > 0
+		default:
+			found.HasTransactions = true
+		}
+		sum.HasTransactions = sum.HasTransactions || found.HasTransactions
+		sum.IsAtRisk = sum.IsAtRisk || found.IsAtRisk || err != nil
+	}
+	return v.ctx.Err()
 }
 
 // syncLocal makes the open local log durable. acks=all alone leaves it in the page cache.
@@ -158,15 +189,22 @@ func (v *visit) failoverEnd() types.Offset {
 	return 0
 }
 
-// replayEntry completes a job with one of the partition's entries, and runs it.
-func (v *visit) replayEntry(job replay.Job, id string) (replay.Outcome, error) {
+// chooseEntry completes a job with one of the partition's entries.
+func chooseEntry(job *replay.Job, id string) error {
 	at := slices.IndexFunc(job.Vault, func(e replay.Held) bool { return e.ID == id })
 	if at < 0 {
-		return replay.Outcome{}, fmt.Errorf("the partition's leader has no copy of entry %s", id)
+		return fmt.Errorf("the partition's leader has no copy of entry %s", id)
 	}
 	job.Entry, job.Open = job.Vault[at].Entry, job.Vault[at].Open
 	if job.Entry.Records > deliveredAtOnce {
-		return replay.Outcome{}, errTooMany
+		return errTooMany
+	}
+	return nil
+}
+
+func (v *visit) replayEntry(job replay.Job, id string) (replay.Outcome, error) {
+	if err := chooseEntry(&job, id); err != nil {
+		return replay.Outcome{}, err
 	}
 	if err := v.delivering.Acquire(v.ctx, job.Entry.Records); err != nil {
 		return replay.Outcome{}, err

@@ -19,6 +19,7 @@ import (
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/peer"
 	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
+	"tidemark/internal/mirror/tokafka/replay"
 	"tidemark/internal/storage/vault"
 )
 
@@ -116,6 +117,8 @@ type Part struct {
 	// Entries are those that a leader delivers, in order, and Delivered those that a replica marks as replayed.
 	Entries   []string                `json:",omitempty"`
 	Delivered map[string]vault.Replay `json:",omitempty"`
+	// Probe is set if the leader only examines the Entries.
+	Probe bool `json:",omitempty"`
 	// Final is Kafka's retention after the return, if a survey is to include a forecast.
 	Final *writeback.Retention `json:",omitempty"`
 }
@@ -168,6 +171,8 @@ type Result struct {
 	Undelivered string                  `json:",omitempty"`
 	// NeedsReview is set if no replay should write those by itself either.
 	NeedsReview bool `json:",omitempty"`
+	// Probe describes the entries that a leader has only examined.
+	Probe replay.Probe `json:",omitzero"`
 
 	// CopyOf is the deleted topic, if the part was one of its set-aside replicas.
 	CopyOf types.TopicID `json:",omitzero"`

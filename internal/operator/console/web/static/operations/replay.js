@@ -9,6 +9,7 @@ const counts = (r) => facts({
   [r.dryRun ? 'To write' : 'Written']: number(r.replayed), 'Replayed earlier': number(r.present - (r.inPlace ?? 0)), 'Never lost': number(r.inPlace ?? 0),
   'Skipped: aborted': number(r.aborted), 'Skipped: open transaction': number(r.open), 'Skipped: markers': number(r.control),
   'Skipped: key has a newer record': number(r.superseded ?? 0), 'Skipped: key may have been deleted': number(r.uncertain ?? 0),
+  'Skipped: exactly-once output': number(r.rewritten ?? 0),
 });
 
 /** @param {VaultEntry} entry @param {number} node @returns {import('./flow.js').Operation} */

@@ -33,6 +33,11 @@ function haltHeadline({ phase, haltCode }, what) {
   return `The ${what} has halted. Fix the cause and start it again, or abort it.`;
 }
 
+/** What has become of the unmirrored records. @param {ReturnStatus} st */
+const reviewTable = ({ review }) => review && review.topics.length > 0 && table('unmirrored records', review.topics, '', [
+  ['Topic', (t) => t.topic], ['Delivered', (t) => t.delivered], ['Waiting', (t) => t.waiting], ['Why', (t) => t.why ?? ''],
+], previewRows);
+
 /** @param {ReturnStatus} st */
 const restoreResult = ({ findings, unfinished }) => [findingList(findings),
   unfinished && el('p', `Retention and compaction are still off for ${names(unfinished)}. `, link('Finish the restore…', 'restore', { how: 'finish' }))];
@@ -197,6 +202,7 @@ export function LatestReturn({ mirror }) {
   const polled = usePoll(() => get(url`mirrors/${mirror}/return`).catch((e) => (e instanceof ApiError && e.status === 404 ? null : Promise.reject(e))), 2000);
   return card('Latest return', loaded(polled, (st) => (!st ? el('p.empty', 'There has been none.') : [
     !ended(st) && paragraphs([progressOf(st)]),
+    reviewTable(st),
     findingList(st.findings, table('partitions', st.partitions, 'No partition has started.', [
       ['Partition', partitionName], ['Mode', (p) => p.mode], ['Copied to', (p) => p.copied], ['Verified to', (p) => p.verified], ['End', (p) => p.end],
       ['Offsets here → in Kafka', (p) => p.offsetMap?.map((s) => `from ${s.from} → ${s.to}`).join(', ') ?? (p.renumber ? 'Renumbered' : 'Equal')], ['Error', (p) => p.error ?? ''],

@@ -1,0 +1,73 @@
+package returnapi
+
+// Why records wait in the vault after a return.
+const (
+	WaitsUndelivered  = "not-delivered"
+	WaitsOutput       = "exactly-once-output"
+	WaitsTransaction  = "transaction-part"
+	WaitsSchemas      = "schema-conflict"
+	WaitsDeletion     = "precedes-deletion"
+	WaitsReview       = "needs-review"
+	WaitsOlder        = "older-records"
+	WaitsSkipped      = "skipped"
+	WaitsConsistent   = "consistent-failover"
+	WaitsLost         = "lost-at-source"
+	WaitsDeletedTopic = "deleted-topic"
+	WaitsPartly       = "partly-replayed"
+	WaitsNoCopy       = "no-copy"
+)
+
+// WaitText explains a reason in a preview and in a result.
+type WaitText struct {
+	// Why completes the sentence "These records are", and Check says how to decide about them.
+	Why, Check string
+}
+
+// WaitTexts are by reason.
+var WaitTexts = map[string]WaitText{
+	WaitsUndelivered: {Why: "not delivered, and need no review"},
+	WaitsOutput: {
+		Why: "exactly-once output",
+		Check: "Check that the applications write their exactly-once output again. Windows and joins drop input that is " +
+			"older than their grace period, and the vault then has the only copy.",
+	},
+	WaitsTransaction: {
+		Why: "in transactions that cannot be delivered whole",
+		Check: "Write all topics of a transaction or none. A producer that keeps its position in a compacted topic, " +
+			"like a Connect source, normally sends those records again.",
+	},
+	WaitsSchemas: {
+		Why: "held by a conflict in _schemas",
+		Check: "Both clusters have registered schemas. A replay could redefine the ids of newer ones, or write records " +
+			"whose id now means another schema, so compare the ids first.",
+	},
+	WaitsDeletion: {Why: "older than a deletion of records here"},
+	WaitsReview: {
+		Why: "possibly input or output of exactly-once applications",
+		Check: "Check what the exactly-once applications have written since the failover. A replay can double it, " +
+			"and without one the vault may have the only copy.",
+	},
+	WaitsOlder: {
+		Why:   "older, and were already gone here",
+		Check: "The replay leaves out the older records. To write them too, replay their SOURCE_ONLY entries by id.",
+	},
+	WaitsSkipped:    {Why: "at Kafka, but skipped by groups"},
+	WaitsConsistent: {Why: "removed by the consistent failover, and not found at Kafka"},
+	WaitsLost: {
+		Why: "returned, and then lost at Kafka",
+		Check: "Kafka has lost records that the return wrote. A broker has crashed, or one that was behind or was not " +
+			"truncated has won an unclean election.",
+	},
+	WaitsDeletedTopic: {
+		Why:   "of a topic that was deleted here",
+		Check: "To write the records of a deleted topic, create it with its partitions and settings first.",
+	},
+	WaitsPartly: {
+		Why:   "of keys that may have been deleted since",
+		Check: "A replay writes keys that may have been deleted only with --again.",
+	},
+	WaitsNoCopy: {
+		Why:   "in no readable vault",
+		Check: "No node has a readable copy of some records. Recover the vault's disk, or waive them.",
+	},
+}

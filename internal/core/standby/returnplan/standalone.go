@@ -1,0 +1,120 @@
+package returnplan
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/returnplan/findings"
+	"tidemark/internal/core/standby/returnplan/returnapi"
+	"tidemark/internal/core/standby/writeback"
+	"tidemark/internal/core/types"
+)
+
+// A return delivers only what stands alone. It does not read the records, so it decides by producer and by topic.
+
+// tail is what that decision needs to know of a topic's unmirrored records.
+type tail struct {
+	topic  *topic
+	advice writeback.Advice
+	// producers have transactions in it.
+	producers []types.ProducerID
+	// waits is set once all of it needs a review, and says why.
+	waits string
+}
+
+// replayedProducers returns the producers of which a replay would write transactions.
+func (t *tail) replayedProducers() []types.ProducerID {
+	producers := slices.DeleteFunc(slices.Clone(t.producers), func(p types.ProducerID) bool {
+		return slices.Contains(t.advice.Rewritten, p)
+	})
+	for _, own := range t.advice.Own {
+		producers = append(producers, own.Producer)
+	}
+	return producers
+}
+
+func (t *tail) withhold(reason string) {
+	t.advice.Replay = meta.ReplayReview
+	t.waits = reason
+}
+
+// withholdDependent leaves the tails to a review that do not stand alone.
+func withholdDependent(tails []*tail) {
+	hasConflict := slices.ContainsFunc(tails, func(t *tail) bool { return t.topic.hasTwoSchemaHistories() })
+	for _, t := range tails {
+		switch {
+		case t.topic.IsRecreated:
+			t.advice.Replay = ""
+		case t.advice.Replay == "":
+		case hasConflict:
+			t.withhold(returnapi.WaitsSchemas)
+		case t.topic.tailPrecedesDeletion && t.advice.Replay != meta.ReplayNone:
+			t.withhold(returnapi.WaitsDeletion)
+		}
+	}
+	// A newer record can supersede one of a compacted topic at any time, also while it is being delivered.
+	mayLosePart := func(t *tail) bool {
+		isLeft := t.advice.Replay == meta.ReplayReview || t.topic.IsRecreated || t.topic.isRepartitioned()
+		return isLeft || t.topic.Compact
+	}
+	for _, t := range sharingTransactions(tails, mayLosePart) {
+		t.withhold(returnapi.WaitsTransaction)
+	}
+}
+
+// sharingTransactions returns the tails to be replayed that may share a transaction with a chosen one, or with each
+// other. That includes a chosen tail with transactions.
+func sharingTransactions(tails []*tail, isChosen func(*tail) bool) (sharing []*tail) {
+	written := map[types.ProducerID][]*tail{}
+	var next []types.ProducerID
+	for _, t := range tails {
+		producers := t.replayedProducers()
+		if isChosen(t) {
+			next = append(next, producers...)
+		}
+		for _, p := range producers {
+			written[p] = append(written[p], t)
+		}
+	}
+	isFound := map[*tail]bool{}
+	for i := 0; i < len(next); i++ {
+		for _, t := range written[next[i]] {
+			if !isFound[t] && isReplayed(t.advice.Replay) {
+				isFound[t] = true
+				sharing = append(sharing, t)
+				next = append(next, t.replayedProducers()...)
+			}
+		}
+		delete(written, next[i])
+	}
+	return sharing
+}
+
+// showWaiting adds to the preview why each tail waits, and stores the reasons that its scope does not show.
+func showWaiting(p *planning, tails []*tail) {
+	var earlier map[string]string
+	if p.facts.followsAbort() {
+		earlier = findings.Waiting(p.facts.Mirror.Last)
+	}
+	byReason := map[string][]string{}
+	for _, t := range tails {
+		plan, shown, scope := t.topic.plan, t.topic.shown, t.topic.shown.Replay
+		if plan.Replay != nil { // it includes a tail that an aborted return has removed
+			scope = plan.Replay.Scope
+		}
+		switch {
+		case scope == meta.ReplayReview:
+			shown.Waits = cmp.Or(t.waits, earlier[plan.Name], returnapi.WaitsReview)
+			byReason[shown.Waits] = append(byReason[shown.Waits], plan.Name)
+		case isReplayed(scope) && !plan.Deliver:
+			shown.Waits = returnapi.WaitsUndelivered
+		case scope == meta.ReplayNone, scope == meta.ReplayPart:
+			shown.Waits = returnapi.WaitsOutput
+		}
+	}
+	for _, reason := range slices.Sorted(maps.Keys(byReason)) {
+		findings.RecordWaiting(p.draft.Return, reason, byReason[reason]...)
+	}
+}

@@ -1,0 +1,150 @@
+package situation
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"tidemark/internal/core/phrase"
+	"tidemark/internal/core/standby/returnplan/returnapi"
+	"tidemark/internal/core/standby/verdict"
+	"tidemark/internal/mirror/status"
+)
+
+// Waiting returns the entries in a finished return's lists, each with the reason that its list stands for.
+func Waiting(r *status.ReturnStatus) (entries []status.ReviewEntry) {
+	add := func(reason string, tails ...status.SavedTail) {
+		for _, t := range tails {
+			entries = append(entries, status.ReviewEntry{SavedTail: t, Reason: reason})
+		}
+	}
+	add(returnapi.WaitsOlder, r.ToReview...)
+	for _, t := range r.Replayed {
+		if len(t.RewrittenProducers) > 0 {
+			add(returnapi.WaitsOutput, t)
+		} else {
+			add(returnapi.WaitsPartly, t)
+		}
+	}
+	add(returnapi.WaitsUndelivered, r.Unrecovered...)
+	add(returnapi.WaitsReview, r.Withheld...)
+	add(returnapi.WaitsOutput, r.Rewritten...)
+	add(returnapi.WaitsSkipped, r.Skipped...)
+	add(returnapi.WaitsLost, r.Displaced...)
+	return entries
+}
+
+// NewReview makes the table and the commands for a return's waiting entries. delivered counts records by topic.
+func NewReview(r *status.ReturnStatus, waiting []status.ReviewEntry, delivered map[string]int64) *status.Review {
+	review := &status.Review{
+		Topics: []status.ReviewTopic{}, Entries: waiting, Waive: "tidemark vault purge --return " + r.Mirror,
+	}
+	rows := map[string]status.ReviewTopic{}
+	for topic, records := range delivered {
+		rows[topic] = status.ReviewTopic{Delivered: records}
+	}
+	for _, e := range waiting {
+		row := rows[e.Topic]
+		row.Waiting += e.Records
+		if !slices.Contains(row.Reasons, e.Reason) {
+			row.Reasons = append(row.Reasons, e.Reason)
+			row.Why += when(row.Why != "", "; ") + returnapi.WaitTexts[e.Reason].Why
+		}
+		rows[e.Topic] = row
+	}
+	for topic, row := range rows {
+		row.Topic = topic
+		review.Topics = append(review.Topics, row)
+	}
+	slices.SortFunc(review.Topics, func(a, b status.ReviewTopic) int { // those that wait come first
+		return cmp.Or(min(len(b.Reasons), 1)-min(len(a.Reasons), 1), cmp.Compare(a.Topic, b.Topic))
+	})
+	if len(waiting) > 0 {
+		review.Show = "tidemark vault export --return " + r.Mirror
+		review.Write = replayCommand(r, "--return", selectorOf(r, waiting))
+	}
+	return review
+}
+
+// selectorOf returns the flag with which a replay selects the waiting records. Those that need no review come first,
+// because what the applications make of them decides about the others.
+func selectorOf(r *status.ReturnStatus, waiting []status.ReviewEntry) string {
+	switch {
+	case len(r.Unrecovered) > 0:
+		return ""
+	case len(r.Skipped) == len(waiting):
+		return " --skipped"
+	}
+	return " --waiting"
+}
+
+// ReviewOf returns a finished return's review, which is never nil. It makes one for the response of an older node.
+func ReviewOf(r *status.ReturnStatus) *status.Review {
+	if r.Review != nil {
+		return r.Review
+	}
+	return NewReview(r, Waiting(r), nil)
+}
+
+// Recovery says what a finished return has left in the vault, and gives the command that writes it. Without anything,
+// the command is empty.
+func Recovery(r *status.ReturnStatus) (left, command string) {
+	review := ReviewOf(r)
+	var records int64
+	var topics []string
+	for _, e := range review.Entries {
+		records += e.Records
+		topics = append(topics, e.Topic)
+	}
+	switch {
+	case len(topics) > 0:
+		return fmt.Sprintf("The vault has %s of %s that applications may be missing.",
+			phrase.Count(records, "record"), phrase.Names(topics)), review.Write
+	case r.Unsearched != "":
+		return Unsearched(r), ""
+	case len(r.Owed) > 0:
+		return "No other unmirrored record is left to recover.", ""
+	}
+	return "No unmirrored record is left to recover.", ""
+}
+
+// Unsearched says why a return's review may be incomplete, or returns "".
+func Unsearched(r *status.ReturnStatus) string {
+	return when(r.Unsearched != "", "Not every vault could be searched for records to recover: %s.", r.Unsearched)
+}
+
+// withReview amends a standby's situation with the records that wait after its return.
+func (f Facts) withReview(s *status.Situation) {
+	r := f.Return
+	left, write := Recovery(r)
+	if write == "" {
+		return
+	}
+	next, command := "Review them, and then write or waive them.", f.command("return", "--status")
+	if len(r.Displaced) > 0 {
+		left = sentences(left, returnapi.WaitTexts[returnapi.WaitsLost].Check)
+	}
+	if len(r.Unrecovered) > 0 {
+		command = write
+		next = sentences("Replay them to Kafka.", when(r.Secured,
+			"--command-config names the client properties of a Kafka user who may read and write these topics."))
+	}
+	if len(r.Unrecovered) == 0 || s.State != status.SituationStandbyAgain || s.Level == verdict.Fail {
+		s.Causes = append(s.Causes, status.Cause{Level: verdict.Warn, Subject: "return", Detail: left + " " + next, Fix: command})
+		return
+	}
+	s.Level, s.Risk, s.Next, s.Command = verdict.Warn, left, next, command
+}
+
+// skippedSpan says how long before the end of Kafka's log the groups' commits stopped, or returns "".
+func skippedSpan(r *status.ReturnStatus) string {
+	var longest status.ReviewEntry
+	for _, e := range ReviewOf(r).Entries {
+		if e.FirstAt > 0 && e.LastAt-e.FirstAt >= longest.LastAt-longest.FirstAt {
+			longest = e
+		}
+	}
+	return when(longest.FirstAt > 0, "Their commits there reach the records of %s, which is %s before the last one. "+
+		"A group that was running, and commits less often than that, has probably read them.",
+		status.UTC(longest.FirstAt), span(longest.LastAt-longest.FirstAt))
+}

@@ -1,0 +1,51 @@
+package status
+
+import (
+	"slices"
+
+	"tidemark/internal/core/types"
+)
+
+// Review says what has become of an incident's records, and how the operator ends it.
+type Review struct {
+	Topics []ReviewTopic `json:"topics"`
+	// Entries have the waiting records, in the order of their replay.
+	Entries []ReviewEntry `json:"entries,omitempty"`
+	// Others are the ids of the incident's other vault entries.
+	Others []string `json:"others,omitempty"`
+	// Show prints the waiting records, and Write replays them. Waive gives them up, and purges the other entries too.
+	Show  string `json:"show,omitempty"`
+	Write string `json:"write,omitempty"`
+	Waive string `json:"waive"`
+}
+
+// ReviewTopic counts a topic's records, without transaction markers and aborted records.
+type ReviewTopic struct {
+	Topic     string `json:"topic"`
+	Delivered int64  `json:"delivered"`
+	Waiting   int64  `json:"waiting"`
+	// Reasons are those of its entries, and Why explains them.
+	Reasons []string `json:"reasons,omitempty"`
+	Why     string   `json:"why,omitempty"`
+}
+
+// ReviewEntry is a vault entry with waiting records, which its Records counts.
+type ReviewEntry struct {
+	SavedTail
+	Reason string `json:"reason"`
+	// FirstAt and LastAt are the times of the first and the last record that a group has skipped.
+	FirstAt types.Millis `json:"firstAt,omitempty"`
+	LastAt  types.Millis `json:"lastAt,omitempty"`
+}
+
+// Without returns the open entries that the review does not list. r may be nil.
+func (r *Review) Without(owed []OwedEntry) []OwedEntry {
+	if r == nil {
+		return owed
+	}
+	isListed := map[string]bool{}
+	for _, e := range r.Entries {
+		isListed[e.Entry] = true
+	}
+	return slices.DeleteFunc(slices.Clone(owed), func(e OwedEntry) bool { return isListed[e.Entry] })
+}

@@ -1,0 +1,86 @@
+package kafkareturn
+
+import (
+	"errors"
+	"maps"
+
+	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/host"
+	"tidemark/internal/storage/batch"
+	"tidemark/internal/storage/vault"
+)
+
+// entryReads remembers what the survey of the vault has read in entries, which never change. Surveys do not overlap.
+type entryReads map[string]*entryRead
+
+type entryRead struct {
+	// times are by offset, and isIn is by the id of another entry.
+	times map[types.Offset]types.Millis
+	isIn  map[string]bool
+}
+
+var errEnoughRead = errors.New("enough has been read")
+
+func (reads entryReads) of(id string) *entryRead {
+	if reads[id] == nil {
+		reads[id] = &entryRead{times: map[types.Offset]types.Millis{}, isIn: map[string]bool{}}
+	}
+	return reads[id]
+}
+
+// keepOnly forgets the entries that have been purged.
+func (reads entryReads) keepOnly(entries []vault.Entry) {
+	isHeld := map[string]bool{}
+	for _, e := range entries {
+		isHeld[e.ID] = true
+	}
+	maps.DeleteFunc(reads, func(id string, _ *entryRead) bool { return !isHeld[id] })
+}
+
+// timeAt returns the time of an entry's batch at an offset, or 0 if that cannot be read.
+func (reads entryReads) timeAt(v host.VaultWriter, id string, at types.Offset) types.Millis {
+	times := reads.of(id).times
+	if _, known := times[at]; !known {
+		times[at] = 0
+		_ = v.Batches(id, func(h *batch.Header, _ []byte) error { // the time is only a hint
+			if h.NextOffset() <= at {
+				return nil
+			}
+			times[at] = max(h.MaxTimestamp, 0)
+			return errEnoughRead
+		})
+	}
+	return times[at]
+}
+
+// isIn reports whether another entry has all batches of one.
+func (reads entryReads) isIn(v host.VaultWriter, id, other string) bool {
+	known := reads.of(id).isIn
+	if _, found := known[other]; !found {
+		known[other] = hasAllBatches(v, id, func(visit func(*batch.Header, []byte) error) error {
+			return v.Batches(other, visit)
+		})
+	}
+	return known[other]
+}
+
+// hasAllBatches reports whether each is known to visit every batch of an entry at its own offset.
+func hasAllBatches(v host.VaultWriter, id string, each func(func(*batch.Header, []byte) error) error) bool {
+	missing := map[types.Offset]uint32{}
+	err := v.Batches(id, func(h *batch.Header, _ []byte) error {
+		missing[h.BaseOffset] = h.CRC
+		return nil
+	})
+	if err != nil {
+		return false
+	}
+	_ = each(func(h *batch.Header, _ []byte) error { // after a failure, some are still missing
+		checksum, isWanted := missing[h.BaseOffset]
+		if len(missing) == 0 || isWanted && checksum != h.CRC {
+			return errEnoughRead
+		}
+		delete(missing, h.BaseOffset)
+		return nil
+	})
+	return len(missing) == 0
+}

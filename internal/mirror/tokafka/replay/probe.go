@@ -1,0 +1,39 @@
+package replay
+
+import (
+	"context"
+
+	"tidemark/internal/core/types"
+	"tidemark/internal/storage/batch"
+)
+
+// Probe is what an entry alone shows about its replay.
+type Probe struct {
+	// HasTransactions is set if the replay would write records of transactions.
+	HasTransactions bool
+	// IsAtRisk is set if it may not write all that it selects, or would leave out an unfinished transaction.
+	IsAtRisk bool
+}
+
+// Probe reads the entry, and not the destination. That accepts only timestamps from oldest to newest.
+func (j *Job) Probe(ctx context.Context, oldest, newest types.Millis) (p Probe, err error) {
+	r := j.Selection()
+	fates, err := transactions(ctx, &r)
+	if err != nil || len(fates) == 0 {
+		return p, err
+	}
+	var out Result
+	last := types.NoTimestamp
+	err = eachSelected(ctx, &r, fates, &out, func(h *batch.Header, rec *batch.Record) error {
+		const originBytes = 128 // at most, for the numbers and the timeline in the headers
+		isTooLarge := sizeAlone(record(&r, origin{topic: r.Topic}, rec))+originBytes > r.Settings.maxBytes()
+		isUntimely := !r.Settings.LogAppendTime && rec.Timestamp >= 0 && (rec.Timestamp < oldest || rec.Timestamp > newest)
+		p.IsAtRisk = p.IsAtRisk || isTooLarge || isUntimely
+		p.HasTransactions = p.HasTransactions || h.IsTransactional()
+		last = max(last, rec.Timestamp)
+		return nil
+	})
+	p.HasTransactions = p.HasTransactions || out.Open > 0
+	p.IsAtRisk = p.IsAtRisk || out.Open > 0 || 0 <= last && last < r.ExpiredBefore
+	return p, err
+}

@@ -1,0 +1,201 @@
+package mirrorcmd
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/phrase"
+	"tidemark/internal/core/standby/returnplan/returnapi"
+	"tidemark/internal/core/standby/verdict"
+	"tidemark/internal/mirror/report/situation"
+	"tidemark/internal/mirror/status"
+	"tidemark/internal/mirror/tokafka/replay"
+	"tidemark/internal/operator/cli/cmdenv"
+	"tidemark/internal/storage/vault"
+)
+
+// finishedReturn reads the status of a mirror's last return, whose review the vault's commands select entries by.
+func finishedReturn(ctx context.Context, t cmdenv.Target, mirror string) (st status.ReturnStatus, err error) {
+	cl, err := t.Client()
+	if err != nil {
+		return st, err
+	}
+	st, err = cl.ReturnStatus(ctx, mirror)
+	if err == nil && st.Phase != meta.ReturnDone {
+		err = fmt.Errorf("the last return of mirror %s is %s, not done; name single entries by their ids", mirror, st.Phase)
+	}
+	return st, err
+}
+
+// checkTopics rejects a selected topic that a return does not know, because it is probably mistyped.
+func checkTopics(st *status.ReturnStatus, only []string) error {
+	rows := situation.ReviewOf(st).Topics
+	for _, topic := range only {
+		isReturned := slices.ContainsFunc(st.Partitions, func(p status.ReturnProgress) bool { return p.Topic == topic })
+		if !isReturned && !slices.ContainsFunc(rows, func(t status.ReviewTopic) bool { return t.Topic == topic }) {
+			return fmt.Errorf("%w: --only: the return did not include a topic %q", cmdenv.ErrUsage, topic)
+		}
+	}
+	return nil
+}
+
+// waitingRecords returns the waiting records of some topics, or of all, that a node has.
+func waitingRecords(st *status.ReturnStatus, only []string) (list []removedRecords) {
+	for _, e := range situation.ReviewOf(st).Entries {
+		if e.Reason == returnapi.WaitsNoCopy || len(only) > 0 && !slices.Contains(only, e.Topic) {
+			continue
+		}
+		r := removedRecords{tail: e.SavedTail, purpose: replay.ForReturn, withOutput: true}
+		if e.Reason == returnapi.WaitsSkipped {
+			r.purpose = replay.ForSkipped
+		}
+		list = append(list, r)
+	}
+	return list
+}
+
+func checkSearched(st *status.ReturnStatus) error {
+	if st.Unsearched == "" {
+		return nil
+	}
+	return fmt.Errorf("not every vault was searched: %s; repeat the command when all nodes are up and all entries readable",
+		st.Unsearched)
+}
+
+// exportWaiting prints the records that wait after a return.
+func (c *vaultExportCmd) exportWaiting(ctx context.Context, s cmdenv.Streams) error {
+	if c.ID != "" || c.Restore != "" || c.ToTopic != "" || c.Format != "json" {
+		return fmt.Errorf("%w: --return prints JSON; leave out the id, --restore, --format and --to-topic", cmdenv.ErrUsage)
+	}
+	st, err := finishedReturn(ctx, c.Target, c.Return)
+	if err != nil {
+		return err
+	}
+	if err := checkTopics(&st, c.Only); err != nil {
+		return err
+	}
+	entries, _, err := vaultEntries(ctx, c.Target, s)
+	if err != nil {
+		return err
+	}
+	list, missing := withEntries(waitingRecords(&st, c.Only), entries)
+	for _, r := range list {
+		request := r.request()
+		request.OpenTransactions = true // they wait too
+		if err := replay.Export(ctx, request, cmdenv.Raw(s.Out)); err != nil {
+			return err
+		}
+	}
+	printDebts(s, &st, slices.DeleteFunc(st.Owed, func(e status.OwedEntry) bool { return e.Reason != status.OwedNoCopy }))
+	return errors.Join(missing, checkSearched(&st))
+}
+
+// confirmationWait is how long the nodes of a complete standby get to notice that they have mirrored an entry again.
+const confirmationWait = 5 * time.Second
+
+// chooseIncident replaces --return by the ids of its entries. It returns how many records that waives, and the entries
+// that have to stay.
+func (c *vaultPurgeCmd) chooseIncident(ctx context.Context, s cmdenv.Streams) (waived int64, kept []string, err error) {
+	if len(c.ID) > 0 || c.OlderThan > 0 || c.Replayed {
+		return 0, nil, fmt.Errorf("%w: --return chooses the entries; only --topic can narrow them", cmdenv.ErrUsage)
+	}
+	st, err := finishedReturn(ctx, c.Target, c.Return)
+	if err != nil {
+		return 0, nil, err
+	}
+	review := situation.ReviewOf(&st)
+	c.ID, kept, err = c.spareEntries(ctx, s, review.Others)
+	for _, e := range review.Entries {
+		if c.Topic == "" || e.Topic == c.Topic {
+			waived += e.Records
+			if e.Reason != returnapi.WaitsNoCopy || !c.DryRun {
+				c.ID = append(c.ID, e.Entry)
+			}
+		}
+	}
+	c.Topic = ""
+	c.Force = true
+	if st.Unsearched != "" {
+		printLines(s, "", situation.Unsearched(&st))
+	}
+	return waived, kept, err
+}
+
+// spareEntries divides an incident's entries without waiting records into those that can go and those that have to stay.
+func (c *vaultPurgeCmd) spareEntries(ctx context.Context, s cmdenv.Streams, ids []string) (spare, kept []string, err error) {
+	cl, err := c.Client()
+	if err != nil {
+		return nil, nil, err
+	}
+	m, err := cl.Status(ctx, c.Return)
+	if err != nil {
+		return nil, nil, err
+	}
+	isPromoted := slices.ContainsFunc(m.Partitions, func(p status.PartitionStatus) bool { return p.IsWritable() })
+	isComplete := m.State == status.StateRunning && !isPromoted && m.Verdict != nil && m.Verdict.State == verdict.Complete
+	deadline := time.Now().Add(confirmationWait)
+	err = cmdenv.Watch(ctx, followPoll, func() (bool, error) {
+		all, _, err := vaultEntries(ctx, c.Target, s)
+		spare, kept = nil, nil
+		for _, e := range all {
+			switch _, isListed := slices.BinarySearch(ids, e.ID); {
+			case !isListed, c.Topic != "" && e.Topic != c.Topic:
+			case isSpare(e.Entry, isComplete):
+				spare = append(spare, e.ID)
+			default:
+				kept = append(kept, e.ID)
+			}
+		}
+		return len(kept) == 0 || !isComplete || time.Now().After(deadline), err
+	})
+	spare = slices.DeleteFunc(spare, func(id string) bool { return slices.Contains(kept, id) })
+	return spare, kept, cmp.Or(err, ctx.Err())
+}
+
+// isSpare reports whether the waiver of an incident removes an entry that its review does not list. Until the standby
+// is complete again, such an entry may be the only copy outside Kafka.
+func isSpare(e vault.Entry, isStandbyComplete bool) bool {
+	switch e.State {
+	case vault.StateReplayed:
+		return true
+	case vault.StateOwed: // the review lists a longer copy of it
+		return e.Cause == vault.CauseSourceTail || e.Cause == vault.CauseSourceOnly
+	case vault.StateVerified: // the mirror has yet to confirm it
+		return false
+	}
+	return isStandbyComplete
+}
+
+// purgeIncident waives the records that wait after a return, and removes the other entries of its incident.
+func (c *vaultPurgeCmd) purgeIncident(ctx context.Context, s cmdenv.Streams) error {
+	waived, kept, err := c.chooseIncident(ctx, s)
+	switch {
+	case err != nil:
+		return err
+	case len(c.ID) > 0:
+		if waived > 0 {
+			fmt.Fprintf(s.Err, "the purge waives %s that applications may be missing\n", phrase.Count(waived, "record"))
+		}
+		err = c.purge(ctx, s)
+	case len(kept) == 0:
+		fmt.Fprintln(s.Err, "there is nothing to purge")
+	}
+	if err == nil && len(kept) > 0 && !c.DryRun {
+		err = fmt.Errorf("these entries are kept until the standby has mirrored their records again: %s; "+
+			"repeat the command after `%s`", phrase.Names(kept), c.Runnable("tidemark mirror wait "+c.Return))
+	}
+	return err
+}
+
+func reviewTable(r *status.Review) cmdenv.Table {
+	t := cmdenv.Table{Columns: []string{"TOPIC", "DELIVERED", "WAITING", "WHY"}, Limit: previewRows}
+	for _, row := range r.Topics {
+		t.Rows = append(t.Rows, []string{row.Topic, fmt.Sprint(row.Delivered), fmt.Sprint(row.Waiting), cmdenv.OrDash(row.Why)})
+	}
+	return t
+}
