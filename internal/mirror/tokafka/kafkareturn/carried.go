@@ -6,10 +6,13 @@ import (
 	"slices"
 
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/adoption"
 	"tidemark/internal/core/standby/note"
+	"tidemark/internal/core/standby/returnplan/findings"
 	"tidemark/internal/mirror/report/situation"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
+	"tidemark/internal/mirror/tokafka/ledger"
 	"tidemark/internal/storage/vault"
 )
 
@@ -18,6 +21,9 @@ import (
 // planWithUnreplayed plans a return that is about to begin.
 func (svc *Service) planWithUnreplayed(ctx context.Context, rec *meta.MirrorRecord, r status.ReturnRequest) (*meta.Return, error) {
 	ret, err := svc.plans.PlanReturn(ctx, rec, r)
+	if err == nil && (&adoption.Promotion{Mirror: rec}).Lossless() && ledger.IsStored(svc.env.Node.Image()) {
+		findings.Record(ret, afterSwitchover)
+	}
 	last := rec.Return
 	if err != nil || last == nil || localstate.FeatureLevel(svc.env) < meta.LevelFaithful {
 		return ret, err

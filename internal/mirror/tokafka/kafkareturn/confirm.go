@@ -69,6 +69,7 @@ const (
 func (svc *Service) confirmEntries() {
 	var seen string
 	var pending []claim
+	var mayCleanUp bool
 	kafkaCheckedAt := clock.Now(svc.env.Ctx)
 	for ctx := svc.env.Ctx; host.Sleep(ctx, superviseInterval); {
 		image := svc.env.Node.Image()
@@ -80,6 +81,7 @@ func (svc *Service) confirmEntries() {
 		if state != seen {
 			if pending, err = svc.claims(image); err == nil {
 				seen = state
+				mayCleanUp = true
 			}
 		}
 		if err == nil {
@@ -87,6 +89,9 @@ func (svc *Service) confirmEntries() {
 		}
 		if err == nil {
 			pending, err = svc.confirm(ctx, image, pending)
+		}
+		if err == nil && mayCleanUp {
+			mayCleanUp, err = svc.cleanUpRoundTrips(image, pending)
 		}
 		if clock.Since(ctx, kafkaCheckedAt) >= kafkaCheckInterval {
 			var failed error

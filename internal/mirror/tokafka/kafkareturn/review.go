@@ -98,7 +98,12 @@ func (h holdings) delivered(ret *meta.Return) map[string]int64 {
 // tallyOf describes an entry of this node if it belongs to the incident of a mirror's newest return. r may be nil.
 func (svc *Service) tallyOf(image *meta.Image, e vault.Entry, r *meta.LedgerRecord) (t ledger.Tally, found bool) {
 	for mirror := range image.Mirrors() {
-		if ret := mirror.Record.Return; ret != nil && (r != nil && r.Return == ret.ID || wasSavedFor(image, ret, e)) {
+		ret := mirror.Record.Return
+		if ret == nil {
+			continue
+		}
+		isInLedger := r != nil && r.Return == ret.ID
+		if isInLedger || wasSavedFor(image, ret, e) && !isOfRoundTrip(image, ret, e) {
 			t.Mirror = mirror.ID
 		}
 	}

@@ -22,18 +22,19 @@ import (
 // Nothing may delete the only copy of a record before the operator could have used it. removers has each file that
 // deletes vault entries or the copies of deleted topics, and the test that shows what it spares.
 var removers = map[string]string{
-	"server/schedule.go":                  "TestCommittedRecordsThatLeaveALogStayOwed",
-	"storage/vault/vault.go":              "TestAnOpenEntryDoesNotExpire",
-	"storage/vault/keep.go":               "TestAGapIsProtectedWhileItsSourceHasLostItsState",
-	"storage/vault/truncated.go":          "TestTheTailsOfAllReplicasShareOneEntry",
-	"mirror/tokafka/kafkareturn/room.go":  "TestVerifiedEntriesStayIfKafkaIsLost",
-	"mirror/follow/keptcopies/expiry.go":  "TestOnlyOldConfirmedCopiesExpire",
-	"operator/cli/mirrorcmd/vault.go":     "TestOneReviewEndsAnIncident",
-	"mirror/follow/keptcopies/drop.go":    onRequest,
-	"mirror/follow/keptcopies/service.go": onRequest,
-	"mirror/restore/remove.go":            onRequest,
-	"operator/console/history.go":         onRequest,
-	"operator/console/vault.go":           onRequest,
+	"server/schedule.go":                      "TestCommittedRecordsThatLeaveALogStayOwed",
+	"storage/vault/vault.go":                  "TestAnOpenEntryDoesNotExpire",
+	"storage/vault/keep.go":                   "TestAGapIsProtectedWhileItsSourceHasLostItsState",
+	"storage/vault/truncated.go":              "TestTheTailsOfAllReplicasShareOneEntry",
+	"mirror/tokafka/kafkareturn/room.go":      "TestVerifiedEntriesStayIfKafkaIsLost",
+	"mirror/tokafka/kafkareturn/roundtrip.go": "TestAPlannedRoundTripLeavesNothingInTheVault",
+	"mirror/follow/keptcopies/expiry.go":      "TestOnlyOldConfirmedCopiesExpire",
+	"operator/cli/mirrorcmd/vault.go":         "TestOneReviewEndsAnIncident",
+	"mirror/follow/keptcopies/drop.go":        onRequest,
+	"mirror/follow/keptcopies/service.go":     onRequest,
+	"mirror/restore/remove.go":                onRequest,
+	"operator/console/history.go":             onRequest,
+	"operator/console/vault.go":               onRequest,
 }
 
 // onRequest marks a file that deletes only what the operator has named.
