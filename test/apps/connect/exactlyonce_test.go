@@ -45,7 +45,7 @@ type fileSource struct {
 
 const linesTopic = "lines"
 
-// write adds ten lines, and waits until a cluster has each line of the file once and in order.
+// write adds ten lines, and waits until a cluster has them.
 func (f *fileSource) write(address string) {
 	f.t.Helper()
 	for range 10 {
@@ -54,12 +54,23 @@ func (f *fileSource) write(address string) {
 		_, err := fmt.Fprintln(f.file, line)
 		must.NoError(f.t, err)
 	}
+	f.awaitLines(address)
+}
+
+// awaitLines waits until a cluster has each line of the file once and in order, and the position after the last.
+func (f *fileSource) awaitLines(address string) {
+	f.t.Helper()
+	position := fmt.Sprintf(`{"position":%d}`, len(strings.Join(f.lines, "\n"))+1)
 	await.NoErrorEvery(f.t, 500*time.Millisecond, waitLimit, "the lines are committed", func() error {
 		ctx, cancel := context.WithTimeout(f.t.Context(), waitLimit)
 		defer cancel()
 		records, err := kclient.Read(ctx, address, kclient.Committed, []string{linesTopic})
 		if got := kclient.Values(records); err == nil && !slices.Equal(got, f.lines) {
 			err = fmt.Errorf("the topic has %v, want %d lines", got, len(f.lines))
+		}
+		offsets, failed := kclient.Read(ctx, address, kclient.Committed, []string{"connect-offsets"})
+		if got := strings.Join(kclient.Values(offsets), " "); !strings.HasSuffix(got, position) {
+			return fmt.Errorf("the positions are %s, want %s last (%v)", got, position, failed)
 		}
 		return err
 	})
@@ -107,8 +118,7 @@ func TestAnExactlyOnceSourceIsNotDoubled(t *testing.T) {
 			}
 			f.Kafka.Restart(1)
 			f.Standby.ReturnAsRecommended()
-			f.startWorker(f.Kafka.Direct())
-			f.write(f.Kafka.Direct())
+			f.awaitLines(f.Kafka.Direct())
 
 			shown := node.Run("vault", "export", "--return", "standby", "--only", linesTopic)
 			if waiting := f.waiting(linesTopic); waiting != 10 || strings.Count(shown, `"offset"`) != 10 {
