@@ -109,7 +109,7 @@ func (c *mirrorReturnCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 			return err
 		}
 	}
-	if _, err := cl.StartReturn(ctx, c.Name, r); err != nil {
+	if _, err := withPlanningProgress(ctx, s, cl, cl.StartReturn, c.Name, r); err != nil {
 		return err
 	}
 	return c.follow(ctx, s, cl)

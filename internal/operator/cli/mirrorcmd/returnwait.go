@@ -50,7 +50,7 @@ func (c *mirrorReturnCmd) previewSettled(
 	var deadline, printedAt time.Time
 	var failure error
 	err = cmdenv.Watch(ctx, waitPoll, func() (done bool, _ error) {
-		whole, failure = cl.PreviewReturn(ctx, c.Name, r)
+		whole, failure = withPlanningProgress(ctx, s, cl, cl.PreviewReturn, c.Name, r)
 		p := c.proposed(whole)
 		waits := c.awaited(p)
 		what := "to end " + describeWaits(waits)
