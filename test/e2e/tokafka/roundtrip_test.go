@@ -4,13 +4,16 @@ import (
 	"testing"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"tidemark/internal/mirror/status"
-	"tidemark/internal/storage/log"
 	"tidemark/internal/storage/vault"
-	"tidemark/test/fixture/relay"
 )
+
+func (p *pair) awaitSwitchover() {
+	await(p.t, "the switchover is accepted", func() bool {
+		_, err := p.switchOver()
+		return err == nil
+	})
+}
 
 func TestAPlannedRoundTripLeavesNothingInTheVault(t *testing.T) {
 	inBubble(t, layout{}, func(t *testing.T, p *pair) {
@@ -20,27 +23,32 @@ func TestAPlannedRoundTripLeavesNothingInTheVault(t *testing.T) {
 			p.kafka.produce(topic, "a")
 		}
 		p.startMirror(topics...)
-		await(t, "the switchover is accepted", func() bool {
-			_, err := p.here.Mirrors().Switchover(t.Context(), mirror, status.SwitchoverRequest{})
-			return err == nil
-		})
+		p.awaitSwitchover()
 		for _, topic := range topics {
 			p.here.produce(topic, "b", "c")
 		}
 		p.here.deleteRecords(topics[1], 2)
-		p.front.Intercept(func(key kmsg.Key, _ func() (kmsg.Request, error)) relay.Treatment {
-			return relay.Treatment{Drop: key == kmsg.Fetch && p.operation().Committed()}
-		})
 		p.returnAsRecommended(status.ReturnRequest{})
-		time.Sleep(time.Minute)
-		if p.entry(log.CauseTimeline) == nil || p.entry(vault.CauseSourceOnly) == nil {
-			t.Error("an entry is gone before the returned records are mirrored again")
-		}
 		if review := p.returnStatus().Review; review != nil {
 			t.Errorf("the result asks for a review: %+v", review)
 		}
 		p.kafka.deleteRecords(topics[1], 3)
-		p.endFaults()
 		await(t, "the vault is empty", func() bool { return p.here.Vault().Usage().Entries == 0 })
+	})
+}
+
+func TestARoundTripKeepsItsEntriesUntilTheyAreMirroredAgain(t *testing.T) {
+	inBubble(t, layout{}, func(t *testing.T, p *pair) {
+		p.kafka.createTopic("orders", 1, week)
+		p.startMirror("orders")
+		p.awaitSwitchover()
+		p.here.produce("orders", "new")
+		p.rebuildWithoutMirroring()
+		time.Sleep(time.Minute)
+		if p.entry(vault.CauseReturned) == nil {
+			t.Fatal("the entry is gone")
+		}
+		p.endFaults()
+		await(t, "the entry is removed", func() bool { return p.entry(vault.CauseReturned) == nil })
 	})
 }

@@ -140,7 +140,7 @@ func TestSituations(t *testing.T) {
 		{[]change{mistake, restoring(""), each(func(p *status.PartitionStatus) { p.Reason = "TOPIC_ID_MISMATCH: new" })}, "restoring", "1 of 4 offsets", "restore dr --to-source --status", verdict.Warn, "restore", 0},
 		{[]change{restoring("denied")}, "halted", "restore at the source has halted", "restore dr --to-source --status", verdict.Fail, "restore", 1},
 		{[]change{restoring(""), outage}, "source-down", "", "failover dr", verdict.Fail, "failover drill", 2},
-		{[]change{returning(status.ReturnStatus{Phase: meta.ReturnDone, Rewritten: rebuilt.Unrecovered})}, "standby-again", "is its standby", "", verdict.Pass, "drill verify failover switchover", 0},
+		{[]change{returning(status.ReturnStatus{Phase: meta.ReturnDone, Rewritten: rebuilt.Unrecovered})}, "standby-again", "is its standby", "", verdict.Pass, "drill verify failover switchover", 1},
 		{[]change{returning(status.ReturnStatus{Phase: meta.ReturnDone, Withheld: rebuilt.Unrecovered})}, "standby-again", "is its standby", "", verdict.Pass, "drill verify failover switchover", 1},
 		{[]change{returning(status.ReturnStatus{Phase: meta.ReturnDone, Unrecovered: rebuilt.Unrecovered, Secured: true})}, "standby-again", "", "--command-config admin.properties", verdict.Warn, "drill verify failover switchover", 0},
 		{[]change{returning(status.ReturnStatus{Phase: meta.ReturnDone, Unrecovered: rebuilt.Unrecovered, Stranded: []string{"app"}})}, "standby-again", "have not left", "", verdict.Fail, "drill verify failover switchover", 1},

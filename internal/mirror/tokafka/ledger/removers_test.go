@@ -27,7 +27,7 @@ var removers = map[string]string{
 	"storage/vault/keep.go":                   "TestAGapIsProtectedWhileItsSourceHasLostItsState",
 	"storage/vault/truncated.go":              "TestTheTailsOfAllReplicasShareOneEntry",
 	"mirror/tokafka/kafkareturn/room.go":      "TestVerifiedEntriesStayIfKafkaIsLost",
-	"mirror/tokafka/kafkareturn/roundtrip.go": "TestAPlannedRoundTripLeavesNothingInTheVault",
+	"mirror/tokafka/kafkareturn/roundtrip.go": "TestARoundTripKeepsItsEntriesUntilTheyAreMirroredAgain",
 	"mirror/follow/keptcopies/expiry.go":      "TestOnlyOldConfirmedCopiesExpire",
 	"operator/cli/mirrorcmd/vault.go":         "TestOneReviewEndsAnIncident",
 	"mirror/follow/keptcopies/drop.go":        onRequest,
