@@ -22,7 +22,7 @@ var (
 // Problem is the body of every answer that isn't a success.
 type Problem struct {
 	Error string `json:"error"`
-	// Retriable is set if a return's preview has failed for a cause that can end by itself.
+	// Retriable is set if a new preview can succeed: Kafka is starting, or the plan is out of date.
 	Retriable bool `json:"retriable,omitempty"`
 }
 

@@ -37,7 +37,8 @@ func (op operation) stale(mirror, plan string) error {
 	if op == restoring {
 		remedy = "preview the restore again, and pass the exact time that it prints"
 	}
-	return fmt.Errorf("mirror %s: %s: plan %q is out of date; %s: %w", mirror, core.PlanStale, plan, remedy, status.ErrPlan)
+	cause := fmt.Errorf("mirror %s: %s: plan %q is out of date; %s: %w", mirror, core.PlanStale, plan, remedy, status.ErrPlan)
+	return status.RetriableError{Cause: cause}
 }
 
 // amendment changes the operation in progress. The record holds a copy of it.

@@ -104,15 +104,40 @@ func (c *mirrorReturnCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 		}
 		return c.printReturn(ctx, s, cl, st)
 	}
-	if r.Plan == "" || c.DryRun || !c.Yes {
-		if r.Plan, err = c.confirmPlan(ctx, s, cl, r); err != nil || c.DryRun {
-			return err
-		}
+	if c.DryRun {
+		_, err := c.confirmPlan(ctx, s, cl, r)
+		return err
 	}
-	if _, err := withPlanningProgress(ctx, s, cl, cl.StartReturn, c.Name, r); err != nil {
+	if err := c.start(ctx, s, cl, r); err != nil {
 		return err
 	}
 	return c.follow(ctx, s, cl)
+}
+
+// start previews and starts a return. Running applications can change the plan between the two, as Streams does when it
+// purges a topic. If nobody has reviewed the plan, it is then previewed again.
+func (c *mirrorReturnCmd) start(ctx context.Context, s cmdenv.Streams, cl *console.Client, r status.ReturnRequest) (err error) {
+	const maxAttempts = 3
+	isUnreviewed := c.Yes && r.Plan == ""
+	for attempt := 1; ; attempt++ {
+		confirmed := r
+		if isUnreviewed || !c.Yes {
+			confirmed.Plan, err = c.confirmPlan(ctx, s, cl, r)
+			if err != nil {
+				return err
+			}
+		}
+		_, err = withPlanningProgress(ctx, s, cl, cl.StartReturn, c.Name, confirmed)
+		if !isUnreviewed || !isRetriable(err) || attempt == maxAttempts {
+			return err
+		}
+		printLines(s, "", "The clusters have changed since the preview, so it is repeated.")
+	}
+}
+
+func isRetriable(err error) bool {
+	problem, ok := errors.AsType[*console.ResponseError](err)
+	return ok && problem.Retriable
 }
 
 // proposed is the plan that the prompt offers. With --yes, a choice is never made for the operator.

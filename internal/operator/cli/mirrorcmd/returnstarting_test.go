@@ -74,3 +74,34 @@ func TestADryRunWaitsForAKafkaThatIsStarting(t *testing.T) {
 		})
 	}
 }
+
+func TestOnlyAnUnreviewedPlanIsPreviewedAgain(t *testing.T) {
+	const (
+		plan    = `{"plan":"abc"}`
+		stale   = `{"error":"out of date","retriable":true}`
+		started = `{}`
+	)
+	for name, c := range map[string]struct {
+		node     previews
+		reviewed string
+		starts   bool
+	}{
+		"it changes once":   {previews{plan, stale, plan, started}, "", true},
+		"it keeps changing": {previews{plan, stale, plan, stale, plan, stale, plan, started}, "", false},
+		"it was reviewed":   {previews{stale, plan, started}, "abc", false},
+		"another error":     {previews{plan, `{"error":"denied"}`, plan, started}, "", false},
+	} {
+		client, err := console.NewClient("http://node.invalid", console.Credentials{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		command := mirrorReturnCmd{Yes: true}
+		command.Name = "standby"
+		command.Output = "table"
+		err = command.start(t.Context(), cmdenv.Streams{Out: io.Discard, Err: io.Discard},
+			client.Over(&http.Client{Transport: &c.node}), status.ReturnRequest{Plan: c.reviewed})
+		if (err == nil) != c.starts {
+			t.Errorf("%s: got %v", name, err)
+		}
+	}
+}

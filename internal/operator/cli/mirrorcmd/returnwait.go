@@ -3,7 +3,6 @@ package mirrorcmd
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -54,10 +53,10 @@ func (c *mirrorReturnCmd) previewSettled(
 		p := c.proposed(whole)
 		waits := c.awaited(p)
 		what := "to end " + describeWaits(waits)
-		if problem, ok := errors.AsType[*console.ResponseError](failure); ok && problem.Retriable && c.Wait != nil {
+		if isRetriable(failure) && c.Wait != nil {
 			what = "to start"
 			if printedAt.IsZero() { // if the wait times out, the error has the last reason
-				what += " (" + phrase.Brief(problem.Message) + ")"
+				what += " (" + phrase.Brief(failure.Error()) + ")"
 			}
 		} else if failure != nil || len(waits) == 0 {
 			return true, nil
