@@ -35,7 +35,7 @@ func TestWhoNeedsARestart(t *testing.T) {
 		{"staying", clientinfo.Client{TransactionalID: "x"}, ""},
 		{"same", clientinfo.Client{Software: "confluent-kafka-python", Idempotent: true}, RestartSequenceGap},
 		{"same", clientinfo.Client{Software: "librdkafka"}, ""},
-		{"same", clientinfo.Client{Software: "librdkafka", Idempotent: true, ProducedAt: now}, ""},
+		{"same", clientinfo.Client{Software: "librdkafka", Idempotent: true, ProducedAt: now}, RestartSequenceGap},
 		{"same", clientinfo.Client{ClientID: "app-StreamThread-1-producer", TransactionalID: "x"}, ""},
 		{"same", clientinfo.Client{Software: "kgo", Idempotent: true}, ""},
 		{"rebuilt", clientinfo.Client{Software: "kgo", FetchedAt: now}, RestartNewTopicID},
