@@ -123,18 +123,18 @@ func idleAtKafka(groups tasks.GroupSet) error {
 
 // awaitDeparture waits briefly for the last member to leave, and sets d.awaited if one stays. Those that have left
 // cannot read meanwhile, so it sends no request to Kafka.
-func (d *returnDriver) awaitDeparture(ctx context.Context) error {
+func (d *returnDriver) awaitDeparture(ctx context.Context) (groupNames []string, err error) {
 	giveUpAt := max(d.ret.ReleasedAt, d.env.Node.Now()) + departureMs
 	for {
 		groups, err := d.leaders.LocalGroups(ctx, d.rec, tasks.TopicsOf(d.parts))
 		if err != nil || len(groups.ActiveHere) == 0 {
 			d.awaited = nil
-			return err
+			return groups.Names, err
 		}
 		d.awaited = fmt.Errorf("members of these groups have yet to leave, so stop any that hang: %s",
 			phrase.Names(groups.ActiveHere))
 		if d.env.Node.Now() >= giveUpAt || !host.Sleep(ctx, departurePoll) {
-			return ctx.Err()
+			return groups.Names, ctx.Err()
 		}
 	}
 }

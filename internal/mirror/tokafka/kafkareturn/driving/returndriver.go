@@ -222,7 +222,7 @@ func (d *returnDriver) nextStep(ctx context.Context, groups tasks.GroupSet) (nex
 		}
 	}
 	if d.ret.ReleasedAt > 0 {
-		err = d.awaitDeparture(ctx)
+		groups.Names, err = d.awaitDeparture(ctx) // a group may make its first commit meanwhile
 		if err != nil || d.awaited != nil {
 			d.shown.wait(d.awaited, true)
 			return nil, err
