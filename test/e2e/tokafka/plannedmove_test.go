@@ -165,3 +165,21 @@ func TestASwitchoverReportsALossOnlyIfKafkaHasMoreThanAborts(t *testing.T) {
 		})
 	}
 }
+
+func TestASwitchoverNamesThePartitionsThatItsFinalCheckHasMissed(t *testing.T) {
+	inBubble(t, withHook(t), func(t *testing.T, p *pair) {
+		p.mirrorSmallTopics("orders")
+		p.front.Intercept(func(key kmsg.Key, decode func() (kmsg.Request, error)) relay.Treatment {
+			request, err := decode()
+			if err != nil || key != kmsg.ListOffsets || !p.here.isWritable("orders") {
+				return relay.Treatment{}
+			}
+			return relay.Treatment{Response: request.ResponseKind()}
+		})
+		st, err := p.here.Mirrors().Switchover(t.Context(), mirror, status.SwitchoverRequest{})
+		check(t, err)
+		if text := strings.Join(st.Message, "\n"); !strings.Contains(text, "has not reported the log end of orders-0") {
+			t.Error(text)
+		}
+	})
+}

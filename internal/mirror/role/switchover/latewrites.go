@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"tidemark/internal/base/clock"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
@@ -32,7 +33,7 @@ func (s *sides) lateWrites(ctx context.Context, ends map[types.TopicPartition]ty
 	defer cancel()
 	client, err := s.link.Source()
 	if err != nil {
-		return nil
+		return note.Warning.Of("late-writes").For(checkFailed(err))
 	}
 	byLeader := map[types.BrokerID][]switched{}
 	for _, p := range s.list {
@@ -42,7 +43,7 @@ func (s *sides) lateWrites(ctx context.Context, ends map[types.TopicPartition]ty
 	for _, broker := range slices.Sorted(maps.Keys(byLeader)) {
 		grown, err := findGrowth(ctx, client, byLeader[broker], ends)
 		if err != nil {
-			failures = append(failures, fmt.Sprintf("The final check of the source failed: %v.", err))
+			failures = append(failures, checkFailed(err))
 		}
 		for _, g := range withoutAborts(ctx, client, broker, grown) {
 			message := fmt.Sprintf("SOURCE_MOVED: %s accepted offsets %d to %d at the source after it was drained: "+
@@ -59,7 +60,11 @@ func (s *sides) lateWrites(ctx context.Context, ends map[types.TopicPartition]ty
 	return note.Loss.Of("late-writes").For(append(losses, failures...)...)
 }
 
-// findGrowth takes partitions that have the same leader.
+func checkFailed(err error) string {
+	return fmt.Sprintf("The final check of the source failed: %v.", err)
+}
+
+// findGrowth takes partitions that have the same leader. Its error names those that it could not check.
 func findGrowth(
 	ctx context.Context, client host.Source, led []switched, ends map[types.TopicPartition]types.Offset,
 ) (grown []growth, err error) {
@@ -68,10 +73,18 @@ func findGrowth(
 		queries[i] = source.OffsetQuery{TopicPartition: p.tp, CurrentEpoch: types.NoLeaderEpoch, Timestamp: source.Latest}
 	}
 	latest, err := client.ListOffsets(ctx, led[0].leader, queries)
+	var unchecked []string
 	for _, p := range led {
-		if now := latest[p.tp]; now.Code == source.CodeNone && now.Offset > ends[p.tp] {
+		now, found := latest[p.tp]
+		switch {
+		case !found || now.Code != source.CodeNone:
+			unchecked = append(unchecked, p.tp.String())
+		case now.Offset > ends[p.tp]:
 			grown = append(grown, growth{switched: p, from: ends[p.tp], to: now.Offset})
 		}
+	}
+	if err == nil && len(unchecked) > 0 {
+		err = fmt.Errorf("broker %d has not reported the log end of %s", led[0].leader, phrase.Names(unchecked))
 	}
 	return grown, err
 }
