@@ -10,7 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"tidemark/internal/testkit/await"
 	"tidemark/test/fixture/must"
 	"tidemark/test/fixture/site"
 )
@@ -60,13 +59,13 @@ func busyRoundTrips(t *testing.T, distance time.Duration, trips int) {
 		// A return this early may have to wait until Kafka has timed out the transactions that the switchover left open.
 		returns = append(returns, r.moveBusy(b, trip, r.kafka.Endpoints, "return", "--wait", "2m"))
 		r.awaitCheck()
+		if err := retry(t.Context(), r.checkVaultIsEmpty); err != nil {
+			t.Errorf("round trip %d leaves something to clean up: %v", trip, err)
+		}
 	}
 	log := b.judge(r.kafka.Endpoints)
 	t.Logf("%d round trips with %d orders\n%s", len(returns), len(log[feedTopic]),
 		pauseTable(b.progressOf(log), switchovers, returns))
-	if !t.Failed() {
-		await.NoErrorEvery(t, time.Second, waitLimit, "nothing is left to clean up", r.checkVaultIsEmpty)
-	}
 }
 
 func (r *run) checkVaultIsEmpty() error {
