@@ -22,13 +22,17 @@ func TestDataBehindAFence(t *testing.T) {
 	}
 	m := api.TxnMarker{ProducerID: 5, CoordinatorEpoch: 1}
 	err = p.Do(t.Context(), func(o *Owned) error {
-		op := &appendOp{raw: m.Batch(1), reply: make(chan struct{}, 2)}
+		op := &appendOp{raw: m.Batch(1), req: api.AppendRequest{Origin: api.OriginCoordinator}, reply: make(chan struct{}, 2)}
 		if p.stopsAtFence(op) || op.err != nil {
 			t.Errorf("a marker of what is open is stopped: %v", op.err)
 		}
 		op = &appendOp{raw: oneRecord(t, batch.BuilderOptions{}), reply: make(chan struct{}, 2)}
 		if !p.stopsAtFence(op) || api.CodeOf(op.err) != wire.ErrPolicyViolation {
 			t.Errorf("records pass the fence: %v", op.err)
+		}
+		op = &appendOp{raw: m.Batch(1), reply: make(chan struct{}, 2)}
+		if !p.stopsAtFence(op) || op.err == nil {
+			t.Error("a client's marker passes the fence")
 		}
 		return nil
 	})
