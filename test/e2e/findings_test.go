@@ -14,7 +14,7 @@ import (
 )
 
 // varying matches ids, times, addresses and durations.
-var varying = regexp.MustCompile(`\b[0-9a-f]{12,}\b|\d{4}-\d\d-\d\dT[\d:.]+Z|127[\d.]+:\d+|(about|paused for) \d[\w.]*( m?s)?`)
+var varying = regexp.MustCompile(`\b[0-9a-f]{12,}\b|\d{4}-\d\d-\d\d[T ][\d:.]+(Z| UTC)|127[\d.]+:\d+|(about|paused for) \d[\w.]*( m?s)?`)
 
 // TestTheFindingsOfRestoresAndReturns compares their JSON and their text with testdata/findings.txt, which
 // TIDEMARK_UPDATE_DOCS=1 rewrites.
