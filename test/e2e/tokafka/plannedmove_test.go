@@ -174,7 +174,10 @@ func TestASwitchoverNamesThePartitionsThatItsFinalCheckHasMissed(t *testing.T) {
 			if err != nil || key != kmsg.ListOffsets || !p.here.isWritable("orders") {
 				return relay.Treatment{}
 			}
-			return relay.Treatment{Response: request.ResponseKind()}
+			response := request.ResponseKind().(*kmsg.ListOffsetsResponse)
+			response.Topics = []kmsg.ListOffsetsResponseTopic{{Topic: "orders",
+				Partitions: []kmsg.ListOffsetsResponseTopicPartition{{ErrorCode: kerr.NotLeaderForPartition.Code}}}}
+			return relay.Treatment{Response: response}
 		})
 		st, err := p.here.Mirrors().Switchover(t.Context(), mirror, status.SwitchoverRequest{})
 		check(t, err)
