@@ -147,7 +147,7 @@ func (l *Log) checkProducer(h *batch.Header, raw []byte, a LeaderAppend) (txn.Ve
 		if a.Origin == OriginCoordinator {
 			return txn.Verdict{}, l.producers.CheckEpoch(producerBatch(h, l.marks.end))
 		}
-		return l.checkSequence(producerBatch(h, l.marks.end), a)
+		return checkSequence(l.producers, producerBatch(h, l.marks.end), a)
 	}
 	m, err := batch.ParseMarker(raw)
 	if err != nil {

@@ -21,18 +21,18 @@ func (l *Log) GapBefore(h *batch.Header, promotedAt types.Offset) (txn.Batch, tx
 }
 
 // checkSequence checks a client's batch against its producer's last one.
-func (l *Log) checkSequence(b txn.Batch, a LeaderAppend) (txn.Verdict, error) {
+func checkSequence(producers *txn.State, b txn.Batch, a LeaderAppend) (txn.Verdict, error) {
 	switch {
 	case a.AcceptGap:
 		return txn.Verdict{}, nil
-	case a.Promoted && b.FirstSequence > 0 && !b.Transactional && !l.producers.Knows(b.ProducerID):
+	case a.Promoted && b.FirstSequence > 0 && !b.Transactional && !producers.Knows(b.ProducerID):
 		return txn.Verdict{}, txn.ErrOutOfOrderSequence
 	case a.RefuseGaps:
-		if err := l.producers.CheckBegin(b); err != nil {
+		if err := producers.CheckBegin(b); err != nil {
 			return txn.Verdict{}, err
 		}
 	}
-	return l.producers.Check(b)
+	return producers.Check(b)
 }
 
 // HasBatch (W) reports whether a batch repeats one of its producer's last ones.
