@@ -58,7 +58,8 @@ func TestGatheringNeverWaitsBeyondTheRequest(t *testing.T) {
 	defer near.Close()
 	ends := [2]*scriptedSocket{{Conn: near, stream: stream}, {Conn: far, stream: stream, segment: func() int { return 1 + r.IntN(600) }}}
 	client := tls.Client(ends[0], &tls.Config{RootCAs: pool, ServerName: "localhost"})
-	c := newConn(s, ends[1], Listener{TLS: &tls.Config{Certificates: []tls.Certificate{cert}, SessionTicketsDisabled: true}}, make(chan struct{}, 1))
+	secured := Listener{TLS: &tls.Config{Certificates: []tls.Certificate{cert}, SessionTicketsDisabled: true}}
+	c := newConn(s, ends[1], secured, make(chan struct{}, 1))
 	defer c.abort()
 	var handshake sync.WaitGroup
 	handshake.Go(func() { _ = client.Handshake() })

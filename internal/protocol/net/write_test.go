@@ -193,10 +193,11 @@ func TestFileThatEndsEarlyClosesTheConnection(t *testing.T) {
 
 func TestClientThatReadsNothingIsCutOff(t *testing.T) {
 	disk := testFile(t, pattern(32<<20))
-	s, addr := start(t, Options{StallTimeout: 100 * time.Millisecond, IdleTimeout: time.Second, Handler: handlerFunc(func(context.Context, *wire.Request) (*wire.Response, error) {
-		r, _ := framed(wire.Piece{File: disk, Off: 0, Len: 32 << 20})
-		return r, nil
-	})}, Listener{})
+	s, addr := start(t, Options{StallTimeout: 100 * time.Millisecond, IdleTimeout: time.Second,
+		Handler: handlerFunc(func(context.Context, *wire.Request) (*wire.Response, error) {
+			r, _ := framed(wire.Piece{File: disk, Off: 0, Len: 32 << 20})
+			return r, nil
+		})}, Listener{})
 	c := dial(t, addr)
 	began := time.Now()
 	send(t, c, heartbeat(1))

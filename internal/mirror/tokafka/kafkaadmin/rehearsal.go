@@ -70,7 +70,8 @@ func (r Rehearsal) Validate(ctx context.Context, controller types.BrokerID, t so
 
 // Defaults returns the settings that a new topic would get, or nil if Kafka does not say.
 func (r Rehearsal) Defaults(ctx context.Context, controller types.BrokerID, topic string, partitions int, replicas int16) map[string]string {
-	d, err := r.Kafka.ValidateTopic(ctx, controller, source.NewTopic{Name: r.name(topic), Partitions: int32(partitions), Replicas: replicas})
+	d, err := r.Kafka.ValidateTopic(ctx, controller,
+		source.NewTopic{Name: r.name(topic), Partitions: int32(partitions), Replicas: replicas})
 	if err != nil {
 		return nil
 	}

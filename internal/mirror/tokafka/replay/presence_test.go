@@ -137,7 +137,8 @@ func TestReplaySkipsRecordsThatTheTopicNeverLost(t *testing.T) {
 		r := entry(t, tail...)
 		r.Local, r.Topic, r.Entry.AtKafka = held, c.topic, &vault.AtKafka{Map: c.shift, Lost: c.keptTo > 0, KeptTo: c.keptTo}
 		got, err := Run(t.Context(), *r)
-		if err != nil || got.Replayed != c.replayed || got.InPlace != c.inPlace || got.Present != c.inPlace || isComplete(got) != (c.inPlace == 0) {
+		if err != nil || got.Replayed != c.replayed || got.InPlace != c.inPlace || got.Present != c.inPlace ||
+			isComplete(got) != (c.inPlace == 0) {
 			t.Errorf("%s: %+v, %v", name, got, err)
 		}
 	}

@@ -140,7 +140,8 @@ func TestAReplayOfSomeOffsetsLeavesTheEntryProtected(t *testing.T) {
 		r := entry(t, "p", "d2", "d1", "a2", "p", "c1", "p")
 		r.Local, r.Only = &heldLog{}, &c.only
 		got, err := Run(t.Context(), *r)
-		if err != nil || got.Replayed != c.replayed || got.Unselected != c.unselected || got.Aborted != 1 || isComplete(got) != (c.unselected == 0) {
+		if err != nil || got.Replayed != c.replayed || got.Unselected != c.unselected || got.Aborted != 1 ||
+			isComplete(got) != (c.unselected == 0) {
 			t.Errorf("%+v: %+v, %v", c.only, got, err)
 		}
 	}

@@ -271,7 +271,8 @@ func (c *vaultReplayCmd) target(ctx context.Context, adm *kadm.Client, job *repl
 	case !c.Create:
 		return false, fmt.Errorf("there is no topic %s: add --create to create it", c.Topic)
 	case c.DryRun:
-		return false, fmt.Errorf("there is no topic %s yet; without --dry-run it would be created with %d partitions", c.Topic, c.Partition+1)
+		return false, fmt.Errorf("there is no topic %s yet; without --dry-run it would be created with %d partitions",
+			c.Topic, c.Partition+1)
 	}
 	return false, nil
 }
