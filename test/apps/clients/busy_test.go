@@ -169,8 +169,10 @@ func commitsAgain(ctx context.Context, adm *kadm.Client, group string) func() er
 }
 
 // retry returns the last error of a check that has not passed within the wait limit.
-func retry(ctx context.Context, check func() error) error {
-	ctx, cancel := context.WithTimeout(ctx, waitLimit)
+func retry(ctx context.Context, check func() error) error { return retryFor(ctx, waitLimit, check) }
+
+func retryFor(ctx context.Context, limit time.Duration, check func() error) error {
+	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	for {
 		err := check()

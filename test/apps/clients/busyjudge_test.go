@@ -42,7 +42,8 @@ func readBusyTopics(ctx context.Context, at site.Endpoints) (topicRecords, error
 func (b *busy) judge(at site.Endpoints) (log topicRecords) {
 	b.t.Helper()
 	b.stopInput()
-	err := retry(b.t.Context(), func() (err error) {
+	const catchUpLimit = 4 * time.Minute // a slow machine leaves Streams and Spring with a backlog
+	err := retryFor(b.t.Context(), catchUpLimit, func() (err error) {
 		log, err = readBusyTopics(b.t.Context(), at)
 		if err != nil {
 			return err
