@@ -37,6 +37,7 @@ func (o *outage) mixedTail() {
 	o.src.CreateTopic(t, "out", 1, nil)
 	commit(t, o.src.Admin(t), "listener", "t", 1)
 	awaitEnd(t, o.standby, "out", 0, int64(writePairs(t, o.src, "out", "a=0")))
+	awaitSyncNote(t, o.standby, "transactions", "covers consumer offsets")
 	o.op.run("mirror", "failover", "m", "--consistent", "--yes")
 	commit(t, o.standby.Admin(t), "listener", "t", 1)
 	o.listenerWithOwnSends()

@@ -29,6 +29,8 @@ func newOutage(t *testing.T, settings map[string]string, mirrored string, here .
 	o.standby = startStandby(t, append(here, harness.WithSetting("mirror.watch.source.ms", "50"))...)
 	o.src.CreateTopic(t, "t", 1, settings)
 	end := writePairs(t, o.src, "t", mirrored)
+	// If the offsets topic appeared later, a failover could come before the standby has read it.
+	must.NoError(t, o.src.Admin(t).FindGroupCoordinators(harness.Context(t), "listener").Error())
 	mirrorOf(t, o.standby, mirrorconfig.Spec{Bootstrap: []string{o.src.Addr}})
 	o.op = operate(t, o.standby)
 	awaitEnd(t, o.standby, "t", 0, int64(end))
