@@ -24,6 +24,8 @@ var (
 func TestBusy(t *testing.T) {
 	t.Run("BusyRoundTrips", func(t *testing.T) { busyRoundTrips(t, 0, countOf(t, "TIDEMARK_CLIENT_TRIPS")) })
 	t.Run("BusyDistant", func(t *testing.T) { busyRoundTrips(t, 80*time.Millisecond, countOf(t, "TIDEMARK_CLIENT_RUNS")) })
+	t.Run("BusyCrashRebuilt", func(t *testing.T) { busyCrash(t, false) })
+	t.Run("BusyCrashTruncated", func(t *testing.T) { busyCrash(t, true) })
 }
 
 // startBusyRun has Kafka a round trip away from the standby. The applications are close to both.
