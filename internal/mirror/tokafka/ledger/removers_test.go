@@ -20,7 +20,7 @@ import (
 )
 
 // Nothing may delete the only copy of a record before the operator could have used it. removers has each file that
-// deletes vault entries or the copies of deleted topics, and the test that shows what it spares.
+// deletes vault entries, copies of deleted topics, history or archived objects, and the test that shows what it spares.
 var removers = map[string]string{
 	"server/schedule.go":                      "TestCommittedRecordsThatLeaveALogStayOwed",
 	"storage/vault/vault.go":                  "TestAnOpenEntryDoesNotExpire",
@@ -30,6 +30,11 @@ var removers = map[string]string{
 	"mirror/tokafka/kafkareturn/roundtrip.go": "TestARoundTripKeepsItsEntriesUntilTheyAreMirroredAgain",
 	"mirror/follow/keptcopies/expiry.go":      "TestOnlyOldConfirmedCopiesExpire",
 	"operator/cli/mirrorcmd/vault.go":         "TestOneReviewEndsAnIncident",
+	"storage/history/expire.go":               "TestHistoryExpiresByTopic",
+	"storage/history/space.go":                "TestHistoryOfAMistakeGivesWayLast",
+	"storage/history/recordreplicas.go":       "TestDeletingTheMirrorLeavesNoFile",
+	"storage/archive/prune.go":                "TestPruneKeepsTheLastStateWhosePacksExist",
+	"storage/history/purge.go":                onRequest,
 	"mirror/follow/keptcopies/drop.go":        onRequest,
 	"mirror/follow/keptcopies/service.go":     onRequest,
 	"mirror/restore/remove.go":                onRequest,
@@ -41,7 +46,7 @@ var removers = map[string]string{
 const onRequest = ""
 
 func TestEveryRemoverHasATest(t *testing.T) {
-	removes := regexp.MustCompile(`\.(Purge|PurgeExpired|VaultPurge|RemoveHere)\(|\bopRemove\.`)
+	removes := regexp.MustCompile(`\.(Purge|PurgeExpired|VaultPurge|RemoveHere|archive\.remove|bucket\.Delete)\(|\bopRemove\.|giveUp\(removal`)
 	untested := maps.Clone(removers)
 	visit := func(path string, _ fs.DirEntry, err error) error {
 		if err != nil || filepath.Ext(path) != ".go" {
