@@ -160,7 +160,15 @@ func (p *Partition) tickISR() {
 	if p.followFault {
 		p.follow()
 	}
-	if !p.leads() || p.leader.Pending() != nil {
+	if !p.leads() {
+		return
+	}
+	p.abandonLapsed()
+	moved := p.leader.EndRejoinWaits(p.env.ticks())
+	if moved {
+		p.refresh()
+	}
+	if p.leader.Pending() != nil {
 		return
 	}
 	if !p.leader.NeedsClock() && p.asks.CompareAndSwap(watching, idle) {

@@ -40,6 +40,7 @@ type Follower struct {
 // Leader disables rules of the high watermark and ISR membership.
 type Leader struct {
 	CountUnproved       bool // R14: who has not fetched in this leader epoch counts as if it held everything
+	ShrinkUncommitted   bool // R10, R14: a removal from the ISR counts before the metadata store has it
 	JoinBelowEpochStart bool // R15: reaching the high watermark is enough
 	JoinInAnyEpoch      bool // R15: a join carries the present registration, whichever the fetch was of
 	JoinBelowLogStart   bool // R15: who joins may hold records that this leader has deleted

@@ -50,6 +50,7 @@ type progress struct {
 	leaderEndAt types.Offset // the leader's log end at that fetch
 	brokerEpoch types.BrokerEpoch
 	rechecked   bool // NeedsRecheck has reported that fetch
+	awaited     bool // the high watermark waits for its next fetch, so that it can join the ISR
 }
 
 // BrokerView is what the metadata says of a follower's broker.
@@ -272,9 +273,15 @@ func (l *Leader) Fetched(f FollowerFetch) (moved bool, propose *ISRChange, denie
 	if f.Diverging {
 		return false, nil, Granted
 	}
+	keepsUp, wasAwaited := l.keepsUp(p, f), p.awaited
 	p.fetched(f, l.logEnd, l.epoch)
 	moved = l.moveHighWatermark()
-	return moved, l.proposeJoin(f.Replica), Granted
+	propose = l.proposeJoin(f.Replica)
+	p.awaited = keepsUp && l.mayJoin(f.Replica)
+	if wasAwaited {
+		moved = l.moveHighWatermark() || moved
+	}
+	return moved, propose, Granted
 }
 
 func (l *Leader) brokerEpoch(id types.BrokerID) types.BrokerEpoch {
@@ -305,6 +312,10 @@ func (l *Leader) moveHighWatermark() bool {
 		return false
 	}
 	to := l.slowest(l.isr, l.logEnd)
+	if l.pending != nil && l.Rules.ShrinkUncommitted {
+		to = l.slowest(l.pending.ISR, l.logEnd)
+	}
+	to = l.awaitedPosition(to)
 	if l.pending != nil {
 		to = l.slowest(l.pending.added, to)
 	}
@@ -365,11 +376,24 @@ func (l *Leader) Join(now types.Millis) *ISRChange {
 	return nil
 }
 
-// proposeJoin is R15: a follower that has reached the high watermark and the
-// epoch's start may join, in the registration that it fetched in. It must have
-// raised its log start too: what was told to be deleted on every in-sync replica
-// would come back if it led next (KIP-107), and who can't raise it, because its
-// vault is full (R29), would join at the high watermark again and again and lag again.
+// mayJoin is R15, except for the follower's position. It joins in the registration in which it fetched, and must
+// have raised its log start: deleted records would otherwise return if it led next (KIP-107), and one whose
+// vault is full (R29) would join and fall behind repeatedly.
+func (l *Leader) mayJoin(id types.BrokerID) bool {
+	p := l.followers[id]
+	view, known := l.brokers[id]
+	switch {
+	case l.pending != nil, l.isCommitted(id), p.provedIn != l.epoch, p.unchecked:
+		return false
+	case p.logStart != types.NoOffset && p.logStart < l.logStart && !l.Rules.JoinBelowLogStart:
+		return false
+	case known: // a fetch that names no registration proves nothing for one
+		return !view.Barred && (view.Epoch == p.brokerEpoch || l.Rules.JoinInAnyEpoch)
+	}
+	return true
+}
+
+// proposeJoin proposes a follower that has reached the high watermark and the epoch's start (R15).
 func (l *Leader) proposeJoin(id types.BrokerID) *ISRChange {
 	p := l.followers[id]
 	view, known := l.brokers[id]
@@ -380,12 +404,7 @@ func (l *Leader) proposeJoin(id types.BrokerID) *ISRChange {
 	if l.Rules.JoinInAnyEpoch && known {
 		in = view.Epoch
 	}
-	switch {
-	case l.pending != nil, l.isCommitted(id), p.provedIn != l.epoch, p.logEnd < reach, p.unchecked:
-		return nil
-	case p.logStart != types.NoOffset && p.logStart < l.logStart && !l.Rules.JoinBelowLogStart:
-		return nil
-	case known && (view.Barred || view.Epoch != in): // a fetch that names no registration proves nothing for one
+	if p.logEnd < reach || !l.mayJoin(id) {
 		return nil
 	}
 	m := meta.ISRMember{ID: id, BrokerEpoch: in}
