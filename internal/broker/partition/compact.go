@@ -213,6 +213,7 @@ func (c *compactor) compact(ctx context.Context, chosen *candidate) {
 
 func (c *compactor) compactOnce(ctx context.Context, chosen *candidate) error {
 	p := chosen.Partition
+	syncLogs(context.WithoutCancel(ctx), p.dir.FS, []*Partition{p}) // which leaves little for the shard to sync
 	var job *log.Compaction
 	err := p.Do(ctx, func(o *Owned) (err error) {
 		limits := c.limits()

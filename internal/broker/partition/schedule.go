@@ -2,6 +2,7 @@ package partition
 
 import (
 	"context"
+	"math"
 	"time"
 
 	"tidemark/internal/base/clock"
@@ -23,20 +24,6 @@ func (set *Set) PrepareAgain(ctx context.Context) {
 	}
 }
 
-// onEach runs f on every partition's shard, one after the other, so that a pass
-// over 10,000 partitions leaves room for clients in between.
-func (set *Set) onEach(ctx context.Context, f func(p *Partition) error) {
-	for p := range set.All() {
-		if ctx.Err() != nil {
-			return
-		}
-		err := p.Do(ctx, func(*Owned) error { return f(p) })
-		if err != nil && ctx.Err() == nil && p.serving.Load().err == nil {
-			set.env.logger.Warn("background work failed", "partition", p.tp.String(), "err", err)
-		}
-	}
-}
-
 // EnforceRetention removes what is older or larger than the topics keep. A
 // mirror's log start follows its source's; its own retention works beside that,
 // as it does on a follower.
@@ -46,23 +33,46 @@ func (set *Set) EnforceRetention(ctx context.Context, limits func(meta.Partition
 	}
 	var partitions, segments int
 	var bytes int64
-	set.onEach(ctx, func(p *Partition) error {
-		if p.log == nil {
-			return nil
+	for p := range set.All() {
+		r, err := p.enforceRetention(ctx, limits)
+		if ctx.Err() != nil {
+			return
 		}
-		r, err := p.log.EnforceLimits(p.env.now(), limits(meta.PartitionID{Topic: p.id, Number: p.tp.Partition}, p.record))
-		if err != nil {
-			return p.storageFault(err)
+		if err != nil && p.serving.Load().err == nil {
+			set.env.logger.Warn("background work failed", "partition", p.tp.String(), "err", err)
 		}
 		if r.Segments > 0 {
-			p.env.metrics.Log.RetentionRemoved.Add(float64(r.Segments))
-			partitions, segments, bytes = partitions+1, segments+r.Segments, bytes+r.Bytes
+			partitions++
+			segments += r.Segments
+			bytes += r.Bytes
 		}
-		return nil
-	})
-	if ctx.Err() == nil && segments > 0 { // after a cancellation, a shard may still be counting
+	}
+	if segments > 0 {
 		set.env.logger.Info("retention removed segments", "partitions", partitions, "segments", segments, "bytes", bytes)
 	}
+}
+
+// enforceRetention removes one segment in each event, because each costs a sync. What expires meanwhile waits for the next pass.
+func (p *Partition) enforceRetention(
+	ctx context.Context, limits func(meta.PartitionID, *meta.PartitionRecord) log.Limits,
+) (total log.RetentionResult, err error) {
+	for left := math.MaxInt; left > 0; {
+		var r log.RetentionResult
+		err := p.Do(ctx, func(*Owned) (err error) {
+			step := limits(meta.PartitionID{Topic: p.id, Number: p.tp.Partition}, p.record)
+			step.OneSegment = true
+			r, err = p.log.EnforceLimits(p.env.now(), step)
+			p.env.metrics.Log.RetentionRemoved.Add(float64(r.Segments))
+			return p.storageFault(err)
+		})
+		if err != nil {
+			return total, err
+		}
+		total.Segments += r.Segments
+		total.Bytes += r.Bytes
+		left = min(left-1, r.Left)
+	}
+	return total, nil
 }
 
 // FlushDue syncs partitions whose oldest unsynced record is older than flush.ms.

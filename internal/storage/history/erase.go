@@ -46,7 +46,7 @@ func (s *Store) FinishPurge(ctx context.Context, mirror, topic string, at types.
 		return nil, fmt.Errorf("%w: the replica of %s has not been opened; see the node's log", ErrPurgePending, unopened[0])
 	}
 	for _, l := range logs {
-		if err := l.Do(ctx, l.RemoveDeletedSegments); err != nil {
+		if err := removeDeletedSegments(ctx, l); err != nil {
 			return nil, fmt.Errorf("cannot remove the deleted segments of %s: %w", l.TopicPartition(), err)
 		}
 		if segments := l.Version().Segments; len(segments) > 0 && segments[0].Base < l.View().LogStart {
@@ -54,6 +54,20 @@ func (s *Store) FinishPurge(ctx context.Context, mirror, topic string, at types.
 		}
 	}
 	return partly, s.eraseDeletedLogs(topic)
+}
+
+// removeDeletedSegments lets the partition's other work run between two segments.
+func removeDeletedSegments(ctx context.Context, l Log) error {
+	for left := 1; left > 0; {
+		err := l.Do(ctx, func() (err error) {
+			left, err = l.RemoveDeletedSegment()
+			return err
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // unopenedReplicas returns this node's mirrored replicas of a topic that are not among the open logs.

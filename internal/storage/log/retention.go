@@ -11,6 +11,7 @@ type RetentionResult struct {
 	Bytes     int64
 	LogStart  types.Offset
 	Producers int // producers expired
+	Left      int // expired segments that OneSegment has left
 }
 
 // EnforceRetention (W) removes whole segments, oldest first, as Kafka does:
@@ -28,6 +29,8 @@ type Limits struct {
 	Age, Size bool
 	// Pause applies to records and idempotent producers, and TxnPause to transactional producers.
 	Pause, TxnPause Pause
+	// OneSegment removes only the oldest of the expired segments.
+	OneSegment bool
 }
 
 // EnforceLimits (W) is EnforceRetention with only some of the limits in force.
@@ -57,6 +60,10 @@ func (l *Log) removeExpired(now types.Millis, limits Limits) (RetentionResult, e
 	}
 	var res RetentionResult
 	n, start := l.expired(now, limits)
+	if limits.OneSegment && n > 1 {
+		res.Left = n - 1
+		n, start = 1, max(l.marks.start, l.segs[1].base)
+	}
 	if n > 0 {
 		bytes := l.size
 		if err := l.removeHead(n, start); err != nil {
@@ -69,16 +76,16 @@ func (l *Log) removeExpired(now types.Millis, limits Limits) (RetentionResult, e
 	return res, nil
 }
 
-// RemoveDeletedSegments (W) removes the segments that lie wholly below the log start, the active
-// one included, without waiting for the next retention check.
-func (l *Log) RemoveDeletedSegments() error {
+// RemoveDeletedSegment (W) removes the oldest segment if it lies wholly below the log start, even if it is
+// the active one. It returns how many such segments are left.
+func (l *Log) RemoveDeletedSegment() (left int, err error) {
 	if l.marks.start == l.marks.end && l.segs[len(l.segs)-1].size > 0 {
 		if err := l.Roll(); err != nil {
-			return err
+			return 0, err
 		}
 	}
-	_, err := l.removeExpired(l.now(), Limits{})
-	return err
+	r, err := l.removeExpired(l.now(), Limits{OneSegment: true})
+	return r.Left, err
 }
 
 // expired counts the segments that go from the front, and gives the log start afterwards.

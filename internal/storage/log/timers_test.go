@@ -20,7 +20,7 @@ func TestFollowingADeletionExpiresNoProducer(t *testing.T) {
 	o.Config.ProducerIDExpirationMs = 1
 	l, _ := mustOpen(t, o)
 	lead(t, l, spec{n: 1, ts: 1, pid: 7})
-	if err := l.RemoveDeletedSegments(); err != nil || len(l.Producers()) != 1 {
+	if _, err := l.RemoveDeletedSegment(); err != nil || len(l.Producers()) != 1 {
 		t.Errorf("producers %+v, %v", l.Producers(), err)
 	}
 }
