@@ -16,7 +16,7 @@ type served Broker
 
 // Get implements api.Partitions.
 func (s *served) Get(id types.TopicID, number int32) (api.Partition, error) {
-	p, err := s.partitions.Leader(id, number)
+	p, err := s.partitions.Serving(id, number)
 	if err != nil {
 		return (*Broker)(s).viewInstead(id, number, err)
 	}

@@ -51,6 +51,9 @@ func fetch(c *Call, m kmsg.Request) (*wire.Response, error) {
 		return wire.NewFetchEncoder(c.Req, code, 0, 0).Response(nil), nil
 	}
 	defer f.close()
+	if f.replica != types.NoBroker && c.FetchedBy != nil {
+		c.FetchedBy(f.replica)
+	}
 	f.poll()
 	if c.fetchLimit != nil {
 		c.charge(*c.fetchLimit, int64(f.bytes))

@@ -64,7 +64,11 @@ func (c *Call) listOffset(in *kmsg.ListOffsetsRequest, topic string, p kmsg.List
 }
 
 func (c *Call) askOffset(in *kmsg.ListOffsetsRequest, topic string, p kmsg.ListOffsetsRequestTopicPartition) (OffsetAnswer, error) {
-	part, err := c.partition(c.Image, topicRef{name: topic}, p.Partition)
+	get := c.Partitions.Get
+	if types.Millis(p.Timestamp) == TimestampEarliest && in.ReplicaID < 0 {
+		get = c.Partitions.GetReplica // a leader that may have been replaced still serves its committed records
+	}
+	part, err := c.partitionBy(get, c.Image, topicRef{name: topic}, p.Partition)
 	if err != nil {
 		return OffsetAnswer{}, err
 	}

@@ -48,6 +48,8 @@ type Deps struct {
 	// Verbs are this broker's parts of mirrors' verbs; nil: it takes none.
 	Verbs    Verbs
 	Operator Operator
+	// FetchedBy, unless nil, is called for each Fetch request of a follower.
+	FetchedBy func(types.BrokerID)
 	// Routing is nil in simulations.
 	Routing Routing
 	// Access decides who may do what; nil: everything is open.

@@ -124,7 +124,7 @@ func (s *Session) registerOnce(ctx context.Context) error {
 	return nil
 }
 
-// KeepLease renews the lease until the broker closes, and registers anew when it was lost.
+// KeepLease renews the lease until the broker closes, and registers again when it was lost. A stalled node does neither.
 func (s *Session) KeepLease() {
 	ttl := s.o.TTL
 	for last := clock.Now(s.o.Context); ; {
@@ -133,14 +133,19 @@ func (s *Session) KeepLease() {
 		}
 		from := clock.Now(s.o.Context)
 		last = from
+		if s.standsDown() {
+			continue
+		}
 		ctx, cancel := clock.WithTimeout(s.o.Context, ttl/2)
 		left, err := s.o.Store.KeepAlive(ctx, s.lease.id())
 		if err == nil {
 			s.lease.extend(from, left)
 		} else if errors.Is(err, metastore.ErrLeaseNotFound) {
 			s.lease.serves.Store(0)
-			s.o.Logger.Warn("the registration has expired; registering again")
-			err = s.registerOnce(s.o.Context)
+			if !s.standsDown() {
+				s.o.Logger.Warn("the registration has expired; registering again")
+				err = s.registerOnce(s.o.Context)
+			}
 		}
 		cancel()
 		if err != nil && s.o.Context.Err() == nil {
@@ -149,12 +154,17 @@ func (s *Session) KeepLease() {
 	}
 }
 
+func (s *Session) standsDown() bool {
+	return s.o.StandsDown != nil && s.o.StandsDown(s.lease.serves.Load() != 0)
+}
+
 // Unregister ends the registration of a broker that closes.
 func (s *Session) Unregister(ctx context.Context) error {
 	if s.lease.id() == 0 {
 		return nil
 	}
 	s.lease.until.Store(0)
+	s.lease.serves.Store(0)
 	err := s.o.Store.Revoke(ctx, s.lease.id())
 	switch {
 	case errors.Is(err, metastore.ErrLeaseNotFound):
@@ -172,6 +182,9 @@ func (s *Session) HasRegistered() bool { return s.registered.Load() }
 
 // Lapsed reports whether the lease may have ended, by this node's own clock.
 func (s *Session) Lapsed() bool { return s.lease.over() }
+
+// Expired reports whether a registration has certainly ended.
+func (s *Session) Expired(of types.BrokerEpoch) bool { return s.lease.serves.Load() != int64(of) }
 
 // Ended reports whether the leaderships of a registration may have ended.
 func (s *Session) Ended(of types.BrokerEpoch) bool {

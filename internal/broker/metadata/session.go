@@ -26,6 +26,8 @@ type Options struct {
 	// Describe returns the record for a new registration; the session sets its ID, Incarnation and Draining.
 	// previous is the last registration of this process, or 0 before the first.
 	Describe func(previous types.BrokerEpoch) meta.BrokerRecord
+	// StandsDown, unless nil, reports whether the node should not renew its lease, or not register again after losing it.
+	StandsDown func(registered bool) bool
 	// Failed is called if the store is closed or rolled back while it is watched.
 	Failed  func(error)
 	IDs     ids.Source

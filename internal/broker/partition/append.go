@@ -81,10 +81,10 @@ func (p *Partition) appendChecked(
 	return p.appendResult(op)
 }
 
-// appendResult checks the lease once more for acks=all, because the request's goroutine
+// appendResult checks the leadership once more for acks=all, because the request's goroutine
 // may resume long after the shard committed the write (R10). The batch stays in the log.
 func (p *Partition) appendResult(op *appendOp) (api.AppendResult, error) {
-	if op.err == nil && op.req.Acks == -1 && p.env.ended != nil && p.env.ended(op.registration) {
+	if op.err == nil && op.req.Acks == -1 && p.mayBeReplaced(op.registration) {
 		return api.AppendResult{}, errLapsed
 	}
 	return op.res, op.err
@@ -150,10 +150,13 @@ func (p *Partition) runAppend(op *appendOp) {
 	}()
 	s := p.serving.Load()
 	op.registration = s.registration
+	if op.req.Acks == 1 && p.lacksLease(s.registration) {
+		op.req.Acks = -1 // only the followers can show that no other broker leads
+	}
 	if op.err = s.mayAppend(p.tp, op.req); op.err != nil {
 		return
 	}
-	if p.env.ended != nil && p.env.ended(s.registration) {
+	if p.mayBeReplaced(s.registration) {
 		// It was queued before, and what ended the leadership is queued behind it (R10).
 		op.err = errLapsed
 		return

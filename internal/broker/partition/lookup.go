@@ -55,8 +55,17 @@ func (set *Set) Len() int {
 	return n
 }
 
-// Leader finds a partition that this node may serve now, for api.Partitions.
+// Leader finds a partition that this node leads under its lease.
 func (set *Set) Leader(id types.TopicID, number int32) (*Partition, error) {
+	return set.find(id, number, (*Partition).LeaderEpoch)
+}
+
+// Serving finds a partition that this node serves as its leader, for api.Partitions.
+func (set *Set) Serving(id types.TopicID, number int32) (*Partition, error) {
+	return set.find(id, number, (*Partition).ServingEpoch)
+}
+
+func (set *Set) find(id types.TopicID, number int32, epoch func(*Partition) (types.LeaderEpoch, error)) (*Partition, error) {
 	p, ok := set.Lookup(id, number)
 	if !ok {
 		if _, exists := set.session.Image().PartitionEntry(id, number); exists {
@@ -64,13 +73,9 @@ func (set *Set) Leader(id types.TopicID, number int32) (*Partition, error) {
 		}
 		return nil, wire.ErrUnknownTopicOrPartition
 	}
-	s := p.serving.Load()
-	if s.err != nil {
+	if _, err := epoch(p); err != nil {
 		set.backlog.request(p)
-		return nil, s.err
-	}
-	if set.env.ended(s.registration) {
-		return nil, errLapsed
+		return nil, err
 	}
 	return p, nil
 }
@@ -81,11 +86,12 @@ func (set *Set) Replica(id types.TopicID, number int32) (*Partition, error) {
 	if !ok {
 		return set.Leader(id, number) // says why not
 	}
-	if s := p.serving.Load(); s.readErr != nil {
+	s := p.serving.Load()
+	if s.readErr != nil {
 		set.backlog.request(p)
 		return nil, s.readErr
 	}
-	if set.session.Lapsed() {
+	if s.err != nil && set.session.Lapsed() {
 		return nil, errLapsed
 	}
 	return p, nil

@@ -46,6 +46,9 @@ type environment struct {
 	// the one that a leadership belongs to (R10); nil: never.
 	lapsed func() bool
 	ended  func(types.BrokerEpoch) bool
+	// expired reports that a registration has certainly ended.
+	expired  func(types.BrokerEpoch) bool
+	contacts *followerContacts
 	// sequenceGap reports an accepted gap, on the shard; it may be nil.
 	sequenceGap  func(SequenceGap)
 	attended     sync.Map // *Partition → itself
@@ -187,6 +190,7 @@ type serving struct {
 	// reached it, latest offsets aren't told (KIP-207).
 	epochStart types.Offset
 	deletes    bool // cleanup.policy allows DeleteRecords
+	unclean    bool // unclean.leader.election.enable
 	// keptBelow is the offset of a promotion that kept transactions open (R37), or 0.
 	keptBelow types.Offset
 }
@@ -228,16 +232,6 @@ func (p *Partition) agreedHighWatermark() (types.Offset, bool) {
 		return 0, false
 	}
 	return s.log.View().HighWatermark, true
-}
-
-// LeaderEpoch gives the epoch in which this node serves the partition, and why
-// it doesn't if it doesn't.
-func (p *Partition) LeaderEpoch() (types.LeaderEpoch, error) {
-	s := p.serving.Load()
-	if s.err == nil && p.env.ended != nil && p.env.ended(s.registration) {
-		return s.epoch, errLapsed
-	}
-	return s.epoch, s.err
 }
 
 // Leader implements api.Partition.

@@ -41,6 +41,9 @@ func (p *Partition) Read(from types.Offset, req api.ReadRequest, out *api.ReadRe
 	out.HighWatermark, out.LastStable, out.LogStart = v.HighWatermark, v.LastStable, v.LogStart
 	r := replicaLog(v)
 	a := replica.AnswerRequest(&r, s.epoch, replica.Request{Offset: from, LastEpoch: req.LastFetchedEpoch, LeaderEpoch: types.NoLeaderEpoch})
+	if s.err == nil && p.lacksLease(s.registration) && !p.readsWithoutLease(s, v, a.Kind == replica.AnswerData, from, req) {
+		return errLapsed
+	}
 	switch a.Kind {
 	case replica.AnswerDiverging:
 		if s.err != nil {
@@ -113,8 +116,8 @@ func (p *Partition) tailDiffers(s *serving, own *replica.Log, from types.Offset,
 	return d, differs
 }
 
-// mayRead judges a read before it looks at the log. Handlers hold a partition for
-// as long as a fetch session lasts, so that the registration is asked for each time (R10).
+// mayRead checks this node's role at each read, because a fetch session keeps its partitions. A follower serves
+// consumers only under its lease (R10).
 func (p *Partition) mayRead(s *serving, req api.ReadRequest) error {
 	err := s.err
 	if req.AnyReplica {
@@ -127,15 +130,32 @@ func (p *Partition) mayRead(s *serving, req api.ReadRequest) error {
 		if p.env.lapsed != nil && p.env.lapsed() {
 			return errLapsed
 		}
-	case p.env.ended != nil && p.env.ended(s.registration):
-		return errLapsed
 	}
 	return s.fence(req.CurrentLeaderEpoch)
 }
 
+// readsWithoutLease reports whether a leader without its lease responds to a fetch. Committed records are always
+// served. But a consumer that is beyond them may come from a successor, and must not reset its position or wait here.
+func (p *Partition) readsWithoutLease(s *serving, v log.View, inLog bool, from types.Offset, req api.ReadRequest) bool {
+	if req.Replica == types.NoBroker {
+		if !inLog && from >= v.LogStart {
+			return false
+		}
+		end := v.HighWatermark
+		if req.Committed {
+			end = v.LastStable
+		}
+		if inLog && from < end {
+			return true
+		}
+	}
+	return !p.mayBeReplaced(s.registration)
+}
+
 // Readers implements api.Partition.
 func (p *Partition) Readers() []replica.Reader {
-	if list := p.readers.Load(); list != nil {
+	// Without a quorum, the followers serve no consumers.
+	if list := p.readers.Load(); list != nil && !p.lacksLease(p.serving.Load().registration) {
 		return *list
 	}
 	return nil

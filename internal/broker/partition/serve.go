@@ -223,10 +223,9 @@ func (p *Partition) refresh() {
 	}
 }
 
-// abandonLapsed refuses what waits at a leader whose registration may be over: what
-// would have acknowledged it came late to the shard (R10).
+// abandonLapsed rejects the waiting requests of a leader that may have been replaced (R10).
 func (p *Partition) abandonLapsed() {
-	if len(p.waiting)+len(p.deletes) > 0 && p.env.ended != nil && p.env.ended(p.serving.Load().registration) {
+	if len(p.waiting)+len(p.deletes) > 0 && p.mayBeReplaced(p.serving.Load().registration) {
 		p.abandon(errLapsed)
 	}
 }
@@ -290,6 +289,7 @@ func (p *Partition) computeServing() serving {
 		}
 	}
 	s.deletes = p.topic.Delete || !p.topic.Compact
+	s.unclean = p.topic.UncleanLeaderElection
 	s.epochStart = p.leader.EpochStart()
 	s.err = p.refusal()
 	s.readErr = s.err

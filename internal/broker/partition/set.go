@@ -90,6 +90,10 @@ func (set *Set) Start(session *metadata.Session, vault log.Keeper, past *history
 	env := set.env
 	env.lapsed, env.ended, env.peer, env.changeISR = session.Lapsed, session.Ended, session.PeerView, session.ChangeISR
 	env.image = session.Image
+	env.expired = session.Expired
+	env.contacts = &followerContacts{
+		timeout: types.Millis(set.cfg.Replica.FetchWaitMaxMs) + fetchSlackMs, last: map[types.BrokerID]types.Millis{},
+	}
 	syncMs := int64(set.cfg.LogFlushBackgroundMs)
 	env.syncsOften = syncMs > 0 && syncMs < log.WriteBackAge.Milliseconds()
 	env.keeper, env.history, env.fetching = vault, past, fetching

@@ -124,7 +124,7 @@ func (l *ledger) batchOf(b *workload.Batch) *writtenBatch {
 // mayBeTwin reports whether a batch that differs from the one written at its place may
 // be new: in an epoch that is given out again, at its leader, once.
 func (l *ledger) mayBeTwin(h *Held, w *writtenBatch) bool {
-	e, err := h.Part.LeaderEpoch()
+	e, err := h.Part.ServingEpoch()
 	return err == nil && e == w.Epoch && l.again.from >= 0 && e >= l.again.from && w.times < l.again.times
 }
 

@@ -175,7 +175,7 @@ func (j *Judge) Look(m *Machine, h *Held) {
 			j.isrHolds(j.ledger(h.ID), fmt.Sprintf("%s cuts its log from %d to %d", m.Name, end, v.LogEnd))
 		}
 	}
-	e, err := h.Part.LeaderEpoch()
+	e, err := h.Part.ServingEpoch()
 	if err != nil {
 		s.serving = -1
 		s.hw = v.HighWatermark
@@ -332,7 +332,7 @@ func (j *Judge) below(s *shadowLog, _ *ledger, _ *writtenBatch) string {
 
 // wrote judges a batch that nobody held before: the leader of its epoch wrote it (OneWriter).
 func (j *Judge) wrote(m *Machine, h *Held, l *ledger, w *writtenBatch) {
-	e, err := h.Part.LeaderEpoch()
+	e, err := h.Part.ServingEpoch()
 	if j.wroteBeforeCrash(m, l, w.Epoch) {
 		return
 	}
@@ -432,15 +432,13 @@ func keysOf(raw []byte) []string {
 func (j *Judge) exposed(m *Machine, h *Held, v log.View) {
 	l := j.ledger(h.ID)
 	s := h.shadowLog
-	if !m.Node.LeaseIsOver() {
-		for i := s.Index(0); i < len(s.Batches); i++ {
-			if b := &s.Batches[i]; b.Next <= v.HighWatermark {
-				w := l.batchOf(b)
-				if w != nil && l.compacted && l.committed[w.Base] != w {
-					w.shown = b.Raw // an unclean election may have lost the records that replaced the others
-				}
-				j.promise(l, w, "readable", s.serving)
+	for i := s.Index(0); i < len(s.Batches); i++ {
+		if b := &s.Batches[i]; b.Next <= v.HighWatermark {
+			w := l.batchOf(b)
+			if w != nil && l.compacted && l.committed[w.Base] != w {
+				w.shown = b.Raw // an unclean election may have lost the records that replaced the others
 			}
+			j.promise(l, w, "readable", s.serving)
 		}
 	}
 	if j.c.txns != nil {
@@ -492,11 +490,31 @@ func (j *Judge) Acked(m *Machine, id meta.PartitionID, base types.Offset, raw []
 	}
 	b := &h.Batches[i]
 	j.promise(l, l.batchOf(b), "acknowledged", h.serving)
-	j.leased(m, "acknowledges a write")
+	j.leased(m, id, "acknowledges a write")
 }
 
-// leased demands that a broker which answers as a leader has a lease that isn't over (R10).
-func (j *Judge) leased(m *Machine, what string) {
+// isFollowed reports whether a partition has one replica, or in-sync followers that have all just reached its leader.
+func (m *Machine) isFollowed(id meta.PartitionID) bool {
+	const recently = 5 * time.Second
+	r, _ := m.Node.Image().Partition(id.Topic, id.Number)
+	if r == nil {
+		return false
+	}
+	followers := 0
+	for _, member := range r.ISR {
+		if at, ok := m.reachedBy[member.ID]; ok && member.ID != m.ID && m.Kernel.Now-at < recently {
+			followers++
+		}
+	}
+	return len(r.Replicas) == 1 || followers == max(len(r.ISR)-1, 1)
+}
+
+// leased requires a broker that responds as a partition's leader to have its lease or its followers (R10).
+func (j *Judge) leased(m *Machine, id meta.PartitionID, what string) {
+	if m.Node.LeaseIsOver() && m.isFollowed(id) {
+		m.Kernel.Probe("broker: serves without its lease")
+		return
+	}
 	epoch, ok := m.Node.Broker().BrokerEpoch()
 	seen := j.LeaseOf[m.ID]
 	if !ok || seen == nil || seen.epoch != epoch {

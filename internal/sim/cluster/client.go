@@ -208,7 +208,9 @@ func (m *Machine) consume(topic types.TopicID, number int32, at types.Offset, la
 		return out, nil, err
 	}
 	raw, err := BytesOf(&out)
-	m.Cluster.Check.leased(m, "answers a consumer")
+	if at >= out.HighWatermark { // committed records are always served
+		m.Cluster.Check.leased(m, meta.PartitionID{Topic: topic, Number: number}, "answers a consumer")
+	}
 	return out, raw, err
 }
 

@@ -196,20 +196,20 @@ func (j *Judge) notAhead(m *Machine, groupID string, c *groupCommit) {
 }
 
 // coordinates demands that who answers for a group serves its partition as its
-// leader, under a lease that isn't over (CoordinatorFence). It gives the leader epoch.
+// leader, with its lease or its followers (CoordinatorFence). It gives the leader epoch.
 func (j *Judge) coordinates(m *Machine, groupID, what string) (types.LeaderEpoch, bool) {
 	return j.coordinatesIn(m, j.c.offsetsPartition(groupID), groupID, what)
 }
 
 // coordinatesIn is coordinates for whatever a coordinator keeps in a partition.
 func (j *Judge) coordinatesIn(m *Machine, id meta.PartitionID, who, what string) (types.LeaderEpoch, bool) {
-	j.leased(m, what)
+	j.leased(m, id, what)
 	h := m.Held(id)
 	if h == nil {
 		j.fail("CoordinatorFence", "%s %s for %s and doesn't hold partition %d", m.Name, what, who, id.Number)
 		return 0, false
 	}
-	e, err := h.Part.LeaderEpoch()
+	e, err := h.Part.ServingEpoch()
 	if err != nil { // it serves it until its shard has heard of the image
 		j.fail("CoordinatorFence", "%s %s for %s, and it doesn't serve partition %d: %v (R10)", m.Name, what, who, id.Number, err)
 	}

@@ -67,6 +67,8 @@ func (m *Mutation) Mixture() kernel.Change {
 }
 
 // clusterMutations are those of the system of brokers.
+//
+//tidy:long a table with an entry for each rule
 func clusterMutations() []*kernel.Mutation {
 	harm := []string{"AckedIsKept", "LogMatching", "ISRHoldsHW", "ConsumerSeesStable", "VaultComplete", "CommitKept", "LogStartLegal", "DeletedIsGone"}
 	list := []*kernel.Mutation{
@@ -90,8 +92,13 @@ func clusterMutations() []*kernel.Mutation {
 			Change: &Mutation{Rules: partition.Rules{Follower: replica.Rules{TakeLate: true}}, lateAnswers: true, adjust: backToBack}},
 		{Name: "join-any-epoch", Rule: "R15: a join counts in another registration than it was proved in", Finds: harm,
 			Change: &Mutation{Rules: partition.Rules{Leader: replica.LeaderRules{JoinInAnyEpoch: true}}, adjust: quickRestarts}},
-		{Name: "no-lease-fence", Rule: "R10: a broker serves on after its lease", Finds: append([]string{"LeaseFence"}, harm...),
+		{Name: "no-lease-fence", Rule: "R10: a broker serves on without its lease and its followers", Finds: append([]string{"LeaseFence"}, harm...),
 			Change: &Mutation{Rules: partition.Rules{NoLeaseFence: true}, adjust: more(map[string]float64{"cut-store": 8, "read": 60})}},
+		{Name: "shrink-without-quorum", Rule: "R10, R14: a leader drops a follower without the metadata store", Finds: harm,
+			Change: &Mutation{Rules: partition.Rules{Leader: replica.LeaderRules{ShrinkUncommitted: true}}, adjust: func(o *Options) {
+				o.Lease, o.LagMax = 3*time.Second, 2*time.Second
+				o.Rates = map[string]float64{"write": 200, "read": 40, "store-down": 4, "cut-store": 6, "cut-link": 8, "crash": 2}
+			}}},
 		{Name: "cut-keeps-history", Rule: "R1: the history is not cut with the log", Finds: []string{"EpochHistory", "PANIC"},
 			Change: &Mutation{Rules: partition.Rules{Log: log.Rules{CutKeepsHistory: true}}, adjust: backToBack}},
 		{Name: "stale-isr", Rule: "R7: an election doesn't compare the record it was decided on", Finds: append([]string{"UncleanNotAllowed", "EpochRises", "OneLeader", "PANIC"}, harm...),

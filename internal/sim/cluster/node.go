@@ -30,6 +30,9 @@ type Machine struct {
 	Wall    kernel.WallClock
 	rate    float64 // of the monotonic clock
 
+	// reachedBy is when each broker's last request arrived.
+	reachedBy map[types.BrokerID]time.Duration
+
 	// The rest is the present process's.
 
 	Life    int

@@ -58,6 +58,10 @@ func (m *Machine) askWithin(ctx context.Context, p *kernel.Process, to types.Bro
 		if !leader.Serves() {
 			return
 		}
+		if leader.reachedBy == nil {
+			leader.reachedBy = map[types.BrokerID]time.Duration{}
+		}
+		leader.reachedBy[m.ID] = m.Kernel.Now
 		leader.Process.Do(func() { serve(leader, func(f func()) { reply(func() { once(f) }) }) })
 	}, func() { once(func() { lost = true }) })
 	if err := p.Until(ctx, func() bool { return settled }); err != nil {

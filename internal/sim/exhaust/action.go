@@ -36,12 +36,15 @@ const (
 	doAbandon  // the start is taken back
 	doTrim     // the leader's log start rises by one record
 	doCompact  // the leader's log loses a record from its middle
+	doExpire   // a running node is cut off from the store, and its registration ends
+	doRegister // it reaches the store again
 	kinds
 )
 
 var kindNames = [kinds]string{
 	"write", "replicate", "fetch", "answer", "copy", "copy on", "source answers", "elect", "elect uncleanly", "kill", "power loss", "stop", "start", "settle ISR", "shrink ISR",
 	"show record", "late transaction", "preview", "begin start", "finish start", "fail over", "fail over again", "abandon", "trim", "compact",
+	"expire", "register",
 }
 
 // action is one step: what, where, which variant.
@@ -72,7 +75,8 @@ func (a action) cutBefore(part int) action { return a | action(part)<<11 }
 func (a action) String() string {
 	where := clusterIDs[a.cluster()]
 	switch a.kind() {
-	case doReplicate, doFetch, doReceive, doCopy, doCopyOnce, doAnswer, doElect, doUnclean, doCrash, doPowerLoss, doStop, doRestart, doShow, doProduce:
+	case doReplicate, doFetch, doReceive, doCopy, doCopyOnce, doAnswer, doElect, doUnclean, doCrash, doPowerLoss, doStop, doRestart, doShow, doProduce,
+		doExpire, doRegister:
 		where = name(a.cluster(), a.node())
 	}
 	s := kindNames[a.kind()] + " " + where
@@ -142,6 +146,8 @@ func (a action) cost() budget {
 		return forTrims
 	case doCompact:
 		return forCompactions
+	case doExpire:
+		return forExpiries
 	}
 	return free
 }
@@ -167,6 +173,7 @@ const (
 	forCompactions
 	forLate // transactions of unknown outcome
 	forLags // images that lag
+	forExpiries
 	kindsOfBudget
 )
 
@@ -214,7 +221,12 @@ func (s *state) nodeActions(list []action, c, i int, n *node) []action {
 		return append(list, act(doRestart, c, i))
 	}
 	list = append(list, act(doCrash, c, i), act(doPowerLoss, c, i), act(doPowerLoss, c, i).with(1), act(doStop, c, i), act(doElect, c, i), act(doUnclean, c, i), act(doProduce, c, i))
-	if n.rev != s.c[c].rev {
+	if n.expired {
+		list = append(list, act(doRegister, c, i))
+	} else {
+		list = append(list, act(doExpire, c, i))
+	}
+	if n.rev != s.c[c].rev && !n.expired {
 		list = append(list, act(doShow, c, i))
 	}
 	if n.answer != nil {
@@ -303,6 +315,10 @@ func (x *step) carryOutAction(a action) bool {
 		x.stop(c, i)
 	case doRestart:
 		x.start(c, i)
+	case doExpire:
+		x.expire(c, i)
+	case doRegister:
+		x.registerAgain(c, i)
 	case doSettle:
 		return x.settle(c)
 	case doShrink:

@@ -57,6 +57,8 @@ func (x *step) round(c int) {
 		switch {
 		case !n.up:
 			x.start(c, i)
+		case n.expired:
+			x.registerAgain(c, i)
 		case n.rev != k.rev:
 			x.shown(c, i)
 		}

@@ -19,28 +19,29 @@ type rules struct {
 	follower replica.Rules
 	leader   replica.LeaderRules
 
-	keepHistory  bool // R1: the history is not cut with the log
-	vaultLate    bool // R1: the vault is written after the cut
-	noVault      bool // R1: nothing is kept
-	pointEarly   bool // R1: the timeline checkpoint is written before the cut
-	keepTrailing bool // R3: a follower keeps its own election's entry
-	noElection   bool // R3: an election makes no entry
-	epochAtBatch bool // R4
-	kafkaAnswer  bool // R5: an epoch above the last one is out of range
-	endIsLogEnd  bool // R5: every epoch is said to end at the log end
-	noCompare    bool // R7: a transaction doesn't compare the record
-	noEntry      bool // R16: a promotion appends nothing to the list
-	staleList    bool // R18: once adopted, the source's list isn't looked at again
-	noFences     bool // R13, R22: no fetch is fenced by the leader epoch
-	noCutAtAll   bool // R19: nobody makes the first cut
-	pointStays   bool // R19: records are read back under the checkpoint of the adopted list
-	cutInSync    bool // R19: only in-sync replicas make the first cut
-	leadUncut    bool // R19: who leads what clients write to makes no first cut
-	sameEpoch    bool // R18, R22: an adoption doesn't raise the leader epoch
-	lowEpoch     bool // R23: the promoted epoch is not above what was seen of the source
-	inTwo        bool // R23: a promotion is two transactions
-	again        bool // R23: a late retry promotes once more
-	noFence      bool // R25: a start doesn't close the partition first
+	keepHistory       bool // R1: the history is not cut with the log
+	vaultLate         bool // R1: the vault is written after the cut
+	noVault           bool // R1: nothing is kept
+	pointEarly        bool // R1: the timeline checkpoint is written before the cut
+	keepTrailing      bool // R3: a follower keeps its own election's entry
+	noElection        bool // R3: an election makes no entry
+	epochAtBatch      bool // R4
+	kafkaAnswer       bool // R5: an epoch above the last one is out of range
+	endIsLogEnd       bool // R5: every epoch is said to end at the log end
+	noCompare         bool // R7: a transaction doesn't compare the record
+	aloneWithoutLease bool // R10: the only in-sync replica serves without its lease
+	noEntry           bool // R16: a promotion appends nothing to the list
+	staleList         bool // R18: once adopted, the source's list isn't looked at again
+	noFences          bool // R13, R22: no fetch is fenced by the leader epoch
+	noCutAtAll        bool // R19: nobody makes the first cut
+	pointStays        bool // R19: records are read back under the checkpoint of the adopted list
+	cutInSync         bool // R19: only in-sync replicas make the first cut
+	leadUncut         bool // R19: who leads what clients write to makes no first cut
+	sameEpoch         bool // R18, R22: an adoption doesn't raise the leader epoch
+	lowEpoch          bool // R23: the promoted epoch is not above what was seen of the source
+	inTwo             bool // R23: a promotion is two transactions
+	again             bool // R23: a late retry promotes once more
+	noFence           bool // R25: a start doesn't close the partition first
 }
 
 // mutation is one rule switched off.
@@ -196,6 +197,9 @@ func mutations() []mutation {
 			left: budgets{forWritesA: 2, forElections: 1}},
 		{name: "no-compare", rule: "R7: a transaction doesn't compare the record", finds: with("Record", "EpochCovers"), world: "cluster", depth: 4, rules: rules{noCompare: true},
 			left: budgets{forWritesA: 1, forElections: 2, forCrashes: 1, forLate: 1, forShrinks: 1}},
+		{name: "alone-without-lease", rule: "R10: the only in-sync replica serves without its lease", finds: wrong, world: "cluster",
+			depth: 3, rules: rules{aloneWithoutLease: true}, then: steps("kill a2", "settle ISR A", "start a2"),
+			left: budgets{forWritesA: 1, forUnclean: 1, forExpiries: 1}},
 		{name: "no-divergence", rule: "R13: a follower compares no epochs", finds: history, world: "cluster", depth: 3, rules: rules{follower: replica.Rules{IgnoreDivergence: true}},
 			left: budgets{forWritesA: 2, forElections: 1}},
 		{name: "cut-to-hw", rule: "R13: a follower cuts to its high watermark", finds: history, world: "cluster", depth: 3, rules: rules{follower: replica.Rules{CutToHighWatermark: true}},

@@ -15,6 +15,9 @@ import (
 func (x *step) shown(c, i int) {
 	k := &x.s.c[c]
 	n := x.node(c, i)
+	if n.expired {
+		return
+	}
 	rec := k.rec
 	leading := rec.Leader == n.id && rec.LeaderBrokerEpoch == n.epoch
 	if n.rec == nil || n.rec.LeaderEpoch != rec.LeaderEpoch || n.leading != leading {
@@ -133,8 +136,8 @@ func (x *step) setBrokers(c, i int) {
 		if j == i {
 			continue
 		}
-		view := replica.BrokerView{Barred: !n.up, Epoch: types.NoBrokerEpoch}
-		if n.up {
+		view := replica.BrokerView{Barred: !n.registered(), Epoch: types.NoBrokerEpoch}
+		if n.registered() {
 			view.Epoch = n.epoch
 		}
 		l.SetBroker(n.id, view)

@@ -65,6 +65,10 @@ type node struct {
 	up    bool
 	epoch types.BrokerEpoch // its registration
 	clean types.BrokerEpoch // what its registration says of the one before
+	// expired is set once the store has ended that registration, which the process cannot learn.
+	expired bool
+	// leaseless is set if it serves nevertheless.
+	leaseless bool
 
 	rec      *meta.PartitionRecord // as its image shows it
 	rev      meta.Revision
@@ -183,8 +187,13 @@ func (n *node) lacksCut() bool {
 
 // serves reports whether clients and followers are answered (broker/partition/serve.go, refusal).
 func (n *node) serves() bool {
+	if n.expired && !n.leaseless {
+		return false
+	}
 	return n.up && n.rec != nil && n.leading && n.assigned == n.rec.LeaderEpoch && !n.held && (n.rec.Writable || !n.lacksCut())
 }
+
+func (n *node) registered() bool { return n.up && !n.expired }
 
 // holds reports whether the log has exactly this record.
 func (n *node) holds(r modellog.Record) bool {
@@ -211,7 +220,7 @@ func (k *cluster) server() int {
 // leaderIndex is the node that the record names, -1 if it isn't there in that registration.
 func (k *cluster) leaderIndex() int {
 	for i, n := range k.nodes {
-		if n.up && k.rec.Leader == n.id && k.rec.LeaderBrokerEpoch == n.epoch {
+		if n.registered() && k.rec.Leader == n.id && k.rec.LeaderBrokerEpoch == n.epoch {
 			return i
 		}
 	}

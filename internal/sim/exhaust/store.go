@@ -50,7 +50,7 @@ func (k *cluster) image(c int) *meta.Image {
 	p := &meta.Partition{ID: partitionID, Record: k.rec, CreateRevision: 1, ModRevision: k.rev}
 	var list []*meta.Broker
 	for _, n := range k.nodes {
-		if n.up {
+		if n.registered() {
 			rec := &meta.BrokerRecord{ID: n.id, CleanShutdownEpoch: n.clean}
 			list = append(list, &meta.Broker{ID: n.id, Record: rec, CreateRevision: meta.Revision(n.epoch), ModRevision: meta.Revision(n.epoch)})
 		}
@@ -69,7 +69,7 @@ func (k *cluster) holds(c int, list []meta.Compare) bool {
 			create, mod = 1, k.rev
 		default:
 			for i, key := range brokerKeys[c] {
-				if cmp.Key == key && k.nodes[i].up {
+				if cmp.Key == key && k.nodes[i].registered() {
 					create, mod = meta.Revision(k.nodes[i].epoch), meta.Revision(k.nodes[i].epoch)
 				}
 			}
@@ -108,7 +108,7 @@ func (x *step) commit(c int, t *txn, lag lagging) bool {
 	k.revision++
 	k.rec, k.rev = t.record, k.revision
 	for i := range k.nodes {
-		if k.nodes[i].up && lag != lagging(i) {
+		if k.nodes[i].registered() && lag != lagging(i) {
 			x.shown(c, i)
 		}
 	}

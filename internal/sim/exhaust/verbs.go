@@ -295,10 +295,10 @@ func (x *step) elect(c, i int, unclean bool) bool {
 	k := &x.s.c[c]
 	n := k.nodes[i]
 	other := k.nodes[1-i]
-	if !n.up || k.leaderIndex() == i {
+	if !n.registered() || k.leaderIndex() == i {
 		return false
 	}
-	if unclean && (k.leaderIndex() >= 0 || other.up && x.better(c, 1-i, i)) {
+	if unclean && (k.leaderIndex() >= 0 || other.registered() && x.better(c, 1-i, i)) {
 		return false
 	}
 	boss := n

@@ -50,7 +50,8 @@ func worlds() []*world {
 			forWritesA: 2, forWritesB: 2, forParts: 1, forElections: 2, forUnclean: 2, forCrashes: 2, forStops: 1, forShrinks: 1, forStarts: 4,
 			forFailovers: 2, forRetries: 1, forAbandons: 1, forTrims: 1, forLate: 1, forLags: 1}},
 		{name: "cluster", about: "one cluster with a record", only: true, prefix: written, left: budgets{
-			forWritesA: 3, forParts: 2, forElections: 2, forUnclean: 1, forCrashes: 2, forStops: 1, forShrinks: 1, forLate: 1, forLags: 1}},
+			forWritesA: 3, forParts: 2, forElections: 2, forUnclean: 1, forCrashes: 2, forStops: 1, forShrinks: 1, forLate: 1, forLags: 1,
+			forExpiries: 2}},
 		{name: "mirrored", about: "B mirrors A, both hold a record", prefix: mirrored, left: budgets{
 			forWritesA: 2, forWritesB: 1, forParts: 1, forElections: 2, forUnclean: 1, forCrashes: 1, forFailovers: 1, forRetries: 1, forTrims: 2, forStarts: 2, forLate: 1}},
 		{name: "promoted", about: "B was failed over and wrote a record", prefix: promoted, left: budgets{

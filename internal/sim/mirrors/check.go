@@ -239,7 +239,7 @@ func (s *siteJudge) Look(m *cluster.Machine, h *cluster.Held) {
 	}
 	l.synced = v.RecoveryPoint
 	s.owned(m, h, l)
-	e, err := h.Part.LeaderEpoch()
+	e, err := h.Part.ServingEpoch()
 	s.marks(m, h, l, v)
 	if err != nil {
 		l.serving = -1
@@ -358,7 +358,7 @@ func (s *siteJudge) reread(m *cluster.Machine, h *cluster.Held, l *siteLog, v lo
 	case !first && v.LogEnd > oldEnd && v.LogStart <= oldEnd:
 		l.grewAt, l.grewFrom = s.a.w.k.Now, oldEnd
 	}
-	if _, err := h.Part.LeaderEpoch(); err == nil && v.LogStart > oldStart {
+	if _, err := h.Part.ServingEpoch(); err == nil && v.LogStart > oldStart {
 		// What a leader has deleted is nobody's promise any more, also where the log begins anew below it.
 		maps.DeleteFunc(s.promised[h.ID], func(g *grain, _ bool) bool { return g.next <= v.LogStart })
 	}
@@ -415,7 +415,7 @@ func (s *siteJudge) wrote(m *cluster.Machine, h *cluster.Held, b *workload.Batch
 		return nil
 	}
 	g := &grain{part: h.ID, base: b.Base, next: b.Next, epoch: b.Epoch, raw: b.Raw, parent: prev, site: s.c.Number}
-	e, err := h.Part.LeaderEpoch()
+	e, err := h.Part.ServingEpoch()
 	rec, _ := m.Node.Image().Partition(h.ID.Topic, h.ID.Number)
 	// The shard and the image learn of a new role at different times, and a promotion writes before it serves.
 	changesRole := rec == nil || rec.LeaderEpoch != b.Epoch || err != nil

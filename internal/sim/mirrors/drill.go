@@ -203,7 +203,7 @@ func (s *siteJudge) lookFork(m *cluster.Machine, h *cluster.Held) {
 			s.untouched(m, other, l)
 		}
 	}
-	if _, err := h.Part.LeaderEpoch(); err == nil && f.end < f.to {
+	if _, err := h.Part.ServingEpoch(); err == nil && f.end < f.to {
 		s.a.fail("DrillPrefix", "%s %s: it leads the fork with the log [%d, %d), and the mirror's records end at %d", m.Name, h.Part.Name(), f.start, f.end, f.to)
 	}
 }

@@ -380,7 +380,7 @@ func (a *arbiter) mirroredEnd(c *site, id meta.PartitionID) (types.Offset, bool)
 	if !held {
 		return 0, false
 	}
-	if e, err := part.LeaderEpoch(); err != nil || e != r.LeaderEpoch {
+	if e, err := part.ServingEpoch(); err != nil || e != r.LeaderEpoch {
 		return 0, false
 	}
 	v, open := part.View()

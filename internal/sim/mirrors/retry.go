@@ -17,7 +17,7 @@ func (s *siteJudge) isRetryOnNewTimeline(m *cluster.Machine, h *cluster.Held, b 
 	if found != nil {
 		equal = []*grain{found}
 	}
-	epoch, err := h.Part.LeaderEpoch()
+	epoch, err := h.Part.ServingEpoch()
 	rec, _ := m.Node.Image().Partition(h.ID.Topic, h.ID.Number)
 	if len(equal) == 0 || err != nil || epoch != b.Epoch || rec == nil || !rec.Writable {
 		return false

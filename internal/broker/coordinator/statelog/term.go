@@ -114,10 +114,8 @@ func (t *Term) BecomeReady() {
 	}
 }
 
-// Leads reports whether this node serves the partition right now: a node that is
-// cut off from the metadata hears of no other leader, and its lease must tell it
-// that there may be one (R10). What it knows was true at that moment only if it
-// is asked after the answer was made.
+// Leads reports whether this node serves the partition now. A node that is cut off from the metadata learns of a
+// successor only from its lease and its followers (R10). Call it again after computing a response.
 func (t *Term) Leads() bool {
 	topic, ok := t.o.Image().TopicByName(t.o.Topic)
 	if !ok {
