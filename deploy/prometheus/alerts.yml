@@ -48,6 +48,12 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot load its {{ $labels.setting }}, and would not restart. Its log has the cause."
           runbook: docs/security.md#rotate-credentials
+      - alert: TidemarkDiskStalled
+        expr: tidemark_disk_stalled_directories > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "A disk of node {{ $labels.instance }} has stalled."
+          runbook: docs/cluster.md#a-stalled-disk
       - alert: TidemarkQuorumLost
         expr: tidemark_node_registered == 0 or tidemark_quorum_has_leader == 0
         for: 1m

@@ -192,6 +192,12 @@ tests:
       - {eval_time: 75m, expr: 'count(ALERTS{alertname="TidemarkCertificateExpires",alertstate="firing"})', exp_samples: [{labels: '{}', value: 1}]}
   - interval: 1m
     input_series:
+      - {series: 'tidemark_disk_stalled_directories{job="tidemark",instance="a"}', values: 0x9 1x30}
+    promql_expr_test:
+      - {eval_time: 9m, expr: 'ALERTS{alertname="TidemarkDiskStalled"}'}
+      - {eval_time: 11m, expr: 'count(ALERTS{alertname="TidemarkDiskStalled",alertstate="firing"})', exp_samples: [{labels: '{}', value: 1}]}
+  - interval: 1m
+    input_series:
       - {series: 'tidemark_node_registered{job="tidemark",instance="a"}', values: 1x9 0x30}
       - {series: 'tidemark_quorum_has_leader{job="tidemark",instance="a"}', values: 1x9 0x30}
     promql_expr_test:

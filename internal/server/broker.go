@@ -21,6 +21,7 @@ import (
 	"tidemark/internal/broker/coordinator"
 	"tidemark/internal/broker/coordinator/transactions"
 	"tidemark/internal/broker/follow"
+	"tidemark/internal/broker/health/stall"
 	"tidemark/internal/broker/ids"
 	"tidemark/internal/broker/listeners"
 	"tidemark/internal/broker/logdir"
@@ -95,6 +96,7 @@ type Broker struct {
 	controller *controller.Controller
 	elected    monitor.Elections
 	leaderless monitor.Leaderless
+	stalls     stall.Watch
 
 	// fetchers fetch for partitions that follow other brokers, over the listener interBroker.
 	fetchers    *follow.Fetchers
@@ -308,7 +310,7 @@ func (b *Broker) Health() error {
 	return nil
 }
 
-// Serving returns nil if the node responds to clients, and otherwise the reason. A full disk does not count.
+// Serving returns nil if the node is registered and makes progress, and otherwise the reason. A full disk does not count.
 func (b *Broker) Serving() error {
 	if !b.ready.Load() {
 		return errors.New("starting, or shutting down")
@@ -316,10 +318,7 @@ func (b *Broker) Serving() error {
 	if err := b.Health(); err != nil {
 		return err
 	}
-	if b.session.Lapsed() {
-		return errors.New("the registration has expired: the metadata store can't be reached")
-	}
-	return nil
+	return progress(b)
 }
 
 // Ready returns nil if the node is serving and has room for writes, and otherwise the reason.

@@ -11,8 +11,8 @@ import (
 )
 
 // Close ends the node cleanly: no new requests, requests under way answered
-// until ctx ends, mirrors and coordinators stopped, logs synced and closed, the
-// registration ended, the clean-shutdown mark written. It may be called more than once.
+// until ctx ends, mirrors and coordinators stopped, the registration ended, logs
+// synced and closed, the clean-shutdown mark written. It may be called more than once.
 func (b *Broker) Close(ctx context.Context) error {
 	b.closed.Do(func() { b.closeErr = b.shutDown(ctx) })
 	return b.closeErr
@@ -86,6 +86,10 @@ func (b *Broker) shutDown(ctx context.Context) error {
 	if running != nil && !quiesced {
 		advanceNodeRecord(b.ctx, b)
 	}
+	b.cancel()
+	if b.session != nil && !quiesced { // another node can be the controller while the logs are synced
+		note("end the registration", b.session.Unregister(context.WithoutCancel(ctx)))
+	}
 	clock.Stop(b.ctx, b.cancel, &b.work)
 	clean := b.partitions.Close()
 	var image *meta.Image
@@ -93,9 +97,6 @@ func (b *Broker) shutDown(ctx context.Context) error {
 		image = b.Image()
 		if errors.Is(b.Health(), meta.ErrWentBack) {
 			b.dirs.RecordRollback(image)
-		}
-		if !quiesced {
-			note("end the registration", b.session.Unregister(context.WithoutCancel(ctx)))
 		}
 	}
 	note("write the checkpoints", b.dirs.Close(clean, epoch, image))

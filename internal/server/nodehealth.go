@@ -13,6 +13,7 @@ func newHealth(b *Broker) *health.Node {
 		return quorumOf(b)
 	}}
 	n.Peers = func() health.Peers { return peersOf(b) }
+	n.Stalled = func() []string { return b.stalls.State().Dirs }
 	for _, l := range b.cfg.Listeners {
 		if stores := b.credentials.Stores(l.Name); stores != nil {
 			n.Interfaces = append(n.Interfaces, health.Listener(l.Name, stores, b.cfg.ClientAuth(l.Name)))

@@ -58,6 +58,9 @@ func (b *Broker) startServices(ctx context.Context) error {
 	s.mirrors.LookAgain() // an image may have come before the mirrors were told of images
 	b.showAllCoordinators(s)
 	b.startChores()
+	if b.opts.Store == nil { // a test with its own store may run for days of virtual time
+		b.work.Go(func() { watchStalls(b) })
+	}
 	handler := quiesce.Wrap(b.newHandler(handovers, s.mirrors.Demand().Add))
 	s.requests.Store(handler)
 	if b.partitions.HasBacklog() {

@@ -121,6 +121,7 @@ func (b *Broker) readImage(ctx context.Context) error {
 		Describe: b.describe, Failed: func(err error) { b.fail(explainRollback(err)) },
 		IDs: b.fresh, Logger: b.logger, Metrics: b.metrics,
 		Context: b.ctx, Work: &b.work, NoLeaseFence: b.rules.NoLeaseFence,
+		StandsDown: func(registered bool) bool { return standsDown(b, registered) },
 	})
 	if err != nil {
 		return err

@@ -12,6 +12,8 @@ type HealthStat struct {
 	Expiries map[string]time.Time
 	Disks    []DiskStat
 	Quorum   QuorumStat
+	// StalledDirs counts the directories whose disks have stalled.
+	StalledDirs int
 }
 
 // DiskStat is the space of one log directory.
@@ -39,6 +41,7 @@ var (
 	diskFree = healthDesc("tidemark_disk_free_bytes", "Free space of a log directory.", "directory")
 	diskLeft = healthDesc("tidemark_disk_full_seconds",
 		"Time until a log directory is full at the last hour's rate; +Inf unless it keeps filling.", "directory")
+	diskStalled    = healthDesc("tidemark_disk_stalled_directories", "Log and metadata directories whose disks have stalled.")
 	nodeRegistered = healthDesc("tidemark_node_registered", "1 while the node holds its registration in the metadata store.")
 	quorumLeader   = healthDesc("tidemark_quorum_has_leader", "1 if this member of the metadata quorum knows a leader.")
 	quorumVoters   = healthDesc("tidemark_quorum_voters", "Voters of the metadata quorum.")
@@ -54,7 +57,7 @@ type HealthCollector func() HealthStat
 func (HealthCollector) Describe(ch chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{
 		certificateExpiry, diskFree, diskLeft, nodeRegistered, quorumLeader, quorumVoters, quorumDown, quorumBytes,
-		quorumMaxBytes,
+		quorumMaxBytes, diskStalled,
 	} {
 		ch <- d
 	}
@@ -73,6 +76,7 @@ func (read HealthCollector) Collect(ch chan<- prometheus.Metric) {
 		export(diskFree, float64(d.Free), d.Path)
 		export(diskLeft, d.SecondsLeft, d.Path)
 	}
+	export(diskStalled, float64(s.StalledDirs))
 	export(nodeRegistered, flag[s.Quorum.Registered])
 	if q := s.Quorum; q.Voters > 0 {
 		export(quorumLeader, flag[q.HasLeader])

@@ -3,6 +3,7 @@
 package health
 
 import (
+	"fmt"
 	"slices"
 	"time"
 
@@ -19,6 +20,8 @@ type Node struct {
 	Disks      []*Disk
 	Quorum     func() Quorum
 	Peers      func() Peers
+	// Stalled returns the directories whose disks have stalled. It may be nil.
+	Stalled func() []string
 }
 
 // Notes returns the node's findings.
@@ -30,7 +33,19 @@ func (n *Node) Notes(now time.Time) []verdict.Note {
 	for _, d := range n.Disks {
 		notes = append(notes, d.notes(n.ID)...)
 	}
+	for _, dir := range n.stalled() {
+		notes = append(notes, verdict.Note{Area: verdict.Disk, Level: verdict.Fail, ID: "disk-stalled",
+			Detail: fmt.Sprintf("the disk of %s on node %d has stalled", dir, n.ID),
+			Fix:    "see A stalled disk in docs/cluster.md"})
+	}
 	return notes
+}
+
+func (n *Node) stalled() []string {
+	if n.Stalled == nil {
+		return nil
+	}
+	return n.Stalled()
 }
 
 // Covers reports whether a TLS listener's certificate is valid for a host.
@@ -62,7 +77,12 @@ func (n *Node) Stat() telemetry.HealthStat {
 			s.Expiries[i.Name] = first.NotAfter
 		}
 	}
+	stalled := n.stalled()
+	s.StalledDirs = len(stalled)
 	for _, d := range n.Disks {
+		if slices.Contains(stalled, d.Path) {
+			continue
+		}
 		if free, err := d.Free(d.Path); err == nil { // a failed directory has its own metric
 			s.Disks = append(s.Disks, telemetry.DiskStat{Path: d.Path, Free: free, SecondsLeft: d.secondsLeft()})
 		}

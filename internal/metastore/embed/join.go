@@ -576,26 +576,6 @@ func (s *Server) admit(ctx context.Context, r member.JoinRequest) (member.JoinAn
 
 func memberID(id uint64) string { return strconv.FormatUint(id, 16) }
 
-// Members lists the members and whether each answers; a lone member is one.
-func (s *Server) Members(ctx context.Context) ([]member.Info, error) {
-	now, all, err := s.members(ctx)
-	if err != nil {
-		return nil, err
-	}
-	out := make([]member.Info, len(all))
-	for i, m := range all {
-		out[i] = member.Info{ID: memberID(m.ID), Name: m.Name, Learner: m.Learner, Started: m.Name != "", Healthy: len(all) == 1}
-		if len(m.Peers) > 0 {
-			out[i].Peer = m.Peers[0]
-		}
-		if len(m.Clients) > 0 {
-			out[i].Client = m.Clients[0]
-			out[i].Healthy = out[i].Healthy || now.Answers(ctx, m.Clients[0])
-		}
-	}
-	return out, nil
-}
-
 // RemoveMember takes a member out by its id. The last one can't go.
 func (s *Server) RemoveMember(ctx context.Context, id string) error {
 	n, err := strconv.ParseUint(id, 16, 64)

@@ -133,6 +133,25 @@ func (s *Store) Answers(ctx context.Context, endpoint string) bool {
 	return err == nil
 }
 
+// ServesReads reports whether one member completes a linearizable read, for which it must apply its log.
+func (s *Store) ServesReads(ctx context.Context, endpoint string) bool {
+	one, err := s.connectTo(endpoint)
+	if err != nil {
+		return false
+	}
+	defer func() { _ = one.Close() }() // it has written nothing
+	return s.attempt(ctx, func(ctx context.Context) error {
+		_, err := one.MemberList(ctx)
+		return err
+	}) == nil
+}
+
+func (s *Store) connectTo(endpoint string) (*clientv3.Client, error) {
+	return clientv3.New(clientv3.Config{
+		Endpoints: []string{endpoint}, DialTimeout: s.o.AttemptTimeout, TLS: s.o.TLS, Logger: zap.NewNop(),
+	})
+}
+
 // Progress is how far a member has got.
 type Progress struct {
 	// Leader is the member that leads as this one knows, 0 if none.
@@ -146,7 +165,7 @@ type Progress struct {
 func (s *Store) Progress(ctx context.Context, endpoint string) (Progress, error) {
 	cli := s.cli
 	if s.cli.ActiveConnection() == nil {
-		one, err := clientv3.New(clientv3.Config{Endpoints: []string{endpoint}, DialTimeout: s.o.AttemptTimeout, TLS: s.o.TLS, Logger: zap.NewNop()})
+		one, err := s.connectTo(endpoint)
 		if err != nil {
 			return Progress{}, err
 		}

@@ -51,8 +51,22 @@ type Info struct {
 	Learner bool   `json:"learner,omitempty"`
 	// Started: it has told its name since it was added.
 	Started bool `json:"started"`
-	// Healthy: it answers now.
+	// A member that responds is Stalled if it completes no linearizable read, and otherwise Healthy.
 	Healthy bool `json:"healthy"`
+	Stalled bool `json:"stalled,omitempty"`
+}
+
+// Health describes the member's state.
+func (m Info) Health() string {
+	switch {
+	case !m.Started:
+		return "never started"
+	case m.Healthy:
+		return "ok"
+	case m.Stalled:
+		return "stalled"
+	}
+	return "no response"
 }
 
 // Votes is the metadata quorum as one node knows it. It is zero on a node that is not a member.

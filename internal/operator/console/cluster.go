@@ -66,6 +66,8 @@ type Cluster struct {
 	Leaderless []control.Outage `json:"leaderless"`
 	// SingleReplica counts the partitions that depend on one node.
 	SingleReplica int `json:"singleReplica"`
+	// NotReady says why the responding node does not serve.
+	NotReady string `json:"notReady,omitempty"`
 }
 
 func (s *Server) cluster(w http.ResponseWriter, r *http.Request) error {
@@ -89,10 +91,16 @@ func (s *Server) cluster(w http.ResponseWriter, r *http.Request) error {
 			c.SingleReplica++
 		}
 	}
-	var err error
-	if c.Members, err = s.node.Membership().Members(r.Context()); err != nil {
+	members, err := s.node.Membership().Members(r.Context())
+	if why := s.node.Serving(); why != nil {
+		c.NotReady = why.Error()
+	}
+	if err != nil && c.NotReady != "" {
+		return fmt.Errorf("node %d is not ready (%s), and %w", c.NodeID, c.NotReady, err)
+	} else if err != nil {
 		return err
 	}
+	c.Members = members
 	return answer(w, c)
 }
 

@@ -25,5 +25,5 @@ func (s *Server) canStop(w http.ResponseWriter, r *http.Request) error {
 	ctx, cancel := context.WithTimeout(r.Context(), wait)
 	defer cancel()
 	defer context.AfterFunc(s.closing, cancel)()
-	return answerHealth(w, rollout.AwaitCanStop(ctx, s.node, s.access.MaintenanceFile))
+	return answerHealth(w, rollout.AwaitCanStop(ctx, s.node, s.node.Membership().Members, s.access.MaintenanceFile))
 }

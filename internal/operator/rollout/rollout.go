@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"tidemark/internal/broker/health/stall"
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
@@ -19,7 +20,7 @@ import (
 
 // Node is the broker that is probed.
 type Node interface {
-	// Serving returns nil if the node responds to clients, even with a full disk.
+	// Serving returns nil if the node is registered and makes progress, even with a full disk.
 	Serving() error
 	NodeID() types.BrokerID
 	BrokerEpoch() (types.BrokerEpoch, bool)
@@ -75,10 +76,16 @@ func (p *Probe) Rejoined(n Node) error {
 // votersMax is the size of the largest embedded metadata quorum.
 const votersMax = 5
 
+// isIdle reports whether the node serves nothing that could be missed.
+func isIdle(n Node) bool {
+	err := n.Serving()
+	return err != nil && !errors.Is(err, stall.ErrStillLeads)
+}
+
 // CanStop returns an error if stopping the node now would stop writes, and waiting for other
 // nodes would avoid that.
 func CanStop(n Node) error {
-	if n.Serving() != nil {
+	if isIdle(n) {
 		return nil
 	}
 	image, needed := n.Image(), 0
@@ -106,13 +113,42 @@ func CanStop(n Node) error {
 	return nil
 }
 
-// AwaitCanStop waits until CanStop returns nil or ctx ends, and returns its last result. It also returns nil
+// Members asks the members of the metadata quorum for their state.
+type Members func(context.Context) ([]member.Info, error)
+
+// membersTimeout lets each member's two probes time out.
+const membersTimeout = 5 * time.Second
+
+// quorumCanSpare notices a voter that has failed while its node is still registered.
+func quorumCanSpare(ctx context.Context, n Node, members Members) error {
+	if v := n.Votes(); v.Voters < 3 || v.Learning || n.Serving() != nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), membersTimeout)
+	defer cancel()
+	all, err := members(ctx)
+	if err != nil {
+		return errors.New("the metadata quorum may need this node: it does not respond")
+	}
+	voters := slices.DeleteFunc(all, func(m member.Info) bool { return m.Learner })
+	total := len(voters)
+	failed := len(slices.DeleteFunc(voters, func(m member.Info) bool { return m.Healthy }))
+	if failed > 0 && failed >= (total-1)/2 {
+		return fmt.Errorf("the metadata quorum may need this node: %d of %d voters have stalled or do not respond", failed, total)
+	}
+	return nil
+}
+
+// AwaitCanStop waits until the partitions and the quorum can spare the node, or ctx ends. It also returns nil
 // once maintenanceFile exists, because the nodes that it waits for will not start then.
-func AwaitCanStop(ctx context.Context, n Node, maintenanceFile string) error {
+func AwaitCanStop(ctx context.Context, n Node, members Members, maintenanceFile string) error {
 	poll := time.NewTicker(250 * time.Millisecond)
 	defer poll.Stop()
 	for {
 		err := CanStop(n)
+		if err == nil {
+			err = quorumCanSpare(ctx, n, members)
+		}
 		_, absent := os.Stat(maintenanceFile)
 		if err == nil || absent == nil {
 			return nil

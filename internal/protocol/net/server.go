@@ -115,6 +115,7 @@ type Server struct {
 	perIP     map[origin]int
 	listeners []net.Listener
 	closed    bool
+	turnsAway bool
 
 	connLimits   Limits // see LimitConnections
 	limited      int    // connections of listeners that are not exempt

@@ -49,6 +49,9 @@ func (c *clusterStatusCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 		return c.Print(s.Out, st, nil)
 	}
 	fmt.Fprintf(s.Out, "cluster %s, controller %d, %s\n\n", st.ClusterID, st.Controller, levelsText(st))
+	if st.NotReady != "" {
+		fmt.Fprintf(s.Out, "WARNING: node %d is not ready: %s.\n\n", st.NodeID, st.NotReady)
+	}
 	if len(st.Leaderless) > 0 {
 		fmt.Fprintf(s.Out, "OFFLINE: %s.\nList the leaderless partitions with `tidemark cluster elect --dry-run`.\n\n", control.SummarizeOutages(st.Leaderless))
 	}
@@ -114,17 +117,11 @@ func brokerTable(st console.Cluster) cmdenv.Table {
 func memberTable(st console.Cluster) cmdenv.Table {
 	out := cmdenv.Table{Columns: []string{"MEMBER", "NAME", "ROLE", "HEALTH", "PEER", "CLIENT"}, WideFrom: 4}
 	for _, m := range st.Members {
-		role, health := "voter", "no response"
+		role := "voter"
 		if m.Learner {
 			role = "learner"
 		}
-		switch {
-		case !m.Started:
-			health = "never started"
-		case m.Healthy:
-			health = "ok"
-		}
-		out.Rows = append(out.Rows, []string{m.ID, cmdenv.OrDash(m.Name), role, health, cmdenv.OrDash(m.Peer), cmdenv.OrDash(m.Client)})
+		out.Rows = append(out.Rows, []string{m.ID, cmdenv.OrDash(m.Name), role, m.Health(), cmdenv.OrDash(m.Peer), cmdenv.OrDash(m.Client)})
 	}
 	return out
 }

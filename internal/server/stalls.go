@@ -1,0 +1,73 @@
+package server
+
+import (
+	"errors"
+	"fmt"
+
+	"tidemark/internal/broker/health/stall"
+	"tidemark/internal/core/control"
+)
+
+// A stalled node cannot write to the metadata store to hand over. It lets its lease expire instead, and the others
+// then take over as after a crash.
+
+// watchStalls runs until the node closes.
+func watchStalls(b *Broker) {
+	var dirs []string
+	for _, d := range b.dirs.Opened() {
+		dirs = append(dirs, d.Path)
+	}
+	var probes []stall.Probe
+	if b.quorum != nil {
+		dirs = append(dirs, MetadataDir(b.cfg))
+		probes = append(probes, stall.Probe{Run: b.quorum.AwaitOwnMember})
+	}
+	for _, dir := range dirs {
+		disk := &stall.Disk{Dir: dir}
+		defer disk.Close()
+		probes = append(probes, stall.Probe{Dir: dir, Run: disk.Write})
+	}
+	b.stalls.Run(b.ctx, probes, func(s stall.State) {
+		// Its clients would wait for their stuck requests, and be told that it still leads.
+		isReplaced := s.DiskHangs && b.session.Lapsed() && !b.partitions.IsFollowed()
+		b.server.TurnAway(isReplaced && isDispensable(b))
+	}, b.logger)
+}
+
+// standsDown is metadata.Options.StandsDown. A node keeps a registration that has outlasted a stall. For a new one it
+// waits until its disks are steady, unless a partition needs it.
+func standsDown(b *Broker, registered bool) bool {
+	s := b.stalls.State()
+	if s.DiskHangs || s.MetadataHangs {
+		return isDispensable(b)
+	}
+	return !registered && len(s.Dirs) > 0 && isDispensable(b) && !isMissed(b)
+}
+
+// isMissed reports whether a partition with a replica here takes no writes.
+func isMissed(b *Broker) bool {
+	image := b.Image()
+	for p := range image.Partitions() {
+		if r := p.Record; r != nil && b.self.IsReplica(r) && (control.NeedsLeader(image, r) || !r.HasMinISR()) {
+			return true
+		}
+	}
+	return false
+}
+
+// progress returns why a running node is not ready, or nil.
+func progress(b *Broker) error {
+	stalled := b.stalls.State()
+	err := stalled.Err()
+	if b.session.Lapsed() && err == nil {
+		err = errors.New("the registration has expired: the metadata store can't be reached")
+	}
+	if err != nil && b.partitions.IsFollowed() {
+		return fmt.Errorf("%w; %w", err, stall.ErrStillLeads)
+	}
+	return err
+}
+
+func isDispensable(b *Broker) bool {
+	return control.CanDoWithout(b.Image(), b.cfg.NodeID, officeNode{b}.Unclean)
+}
