@@ -177,8 +177,8 @@ stored-data: $(FROM:%=.cache/tidemark-%) ## have the last release, or those in F
 	for old in $(FROM); do TIDEMARK_STORE_RELEASE=$$old TIDEMARK_OLD_BIN=$(CURDIR)/.cache/tidemark-$$old \
 	  tools/run-named-tests TestWriteStoredData $(GO_TEST) -tags upgrade ./test/release/upgrade/ || exit 1; done
 
-limits: $(BIN) ## a node with 2 GiB, few descriptors and a full disk; ARGS='-segments 50000 -descriptors 4096' for full size
-	$(TEST) -tags limits -v ./test/scale/limits/ $(ARGS)
+limits: $(BIN) jars ## nodes with 2 GiB, few descriptors, full and hung disks, and thousands of clients; F selects tests; ARGS='-segments 50000 -descriptors 4096' for full size
+	$(JARS) $(TEST) -tags limits,kafka -v -timeout 1h -parallel 4 -run '$(F)' ./test/scale/limits/ $(ARGS)
 
 large: $(BIN) ## three nodes with many partitions: F=ConsistentFailover, BusyPartitions or NodeLoss; ARGS sets the sizes
 	$(TEST) -tags limits -v -timeout 3h -run '$(F)' ./test/scale/large/ $(ARGS)
