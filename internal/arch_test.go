@@ -68,7 +68,7 @@ var narrower = map[string]string{
 	"operator/declared":  "config mirror storage/vfs",
 	"operator/rebalance": "",
 	"operator/truncate":  "mirror/status mirror/tokafka/logcopy storage/batch storage/stoppedkafka",
-	"operator/rollout":   "metastore/member",
+	"operator/rollout":   "broker/health/stall metastore/member",
 }
 
 // mirrorLayers orders the packages under internal/mirror by name: each may import only those of earlier layers.
