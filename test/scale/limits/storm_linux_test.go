@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"os/exec"
 	"regexp"
 	"slices"
 	"sync"
@@ -109,9 +110,15 @@ func (c *trio) readBacklog(topic string, records int) time.Duration {
 	return time.Since(began).Round(time.Millisecond)
 }
 
+func securedClient(ca string) []kgo.Opt {
+	roots := x509.NewCertPool()
+	roots.AppendCertsFromPEM([]byte(ca))
+	dialer := &tls.Dialer{Config: &tls.Config{RootCAs: roots, CurvePreferences: []tls.CurveID{tls.X25519}}}
+	return []kgo.Opt{kgo.Dialer(dialer.DialContext), kgo.SASL(plain.Auth{User: "app", Pass: "secret"}.AsMechanism())}
+}
+
 // startSecuredNodes gives the clients TLS, SASL and ACLs, and each node 2 GiB.
-func startSecuredNodes(t *testing.T) *trio {
-	ca := authtest.NewCA(t)
+func startSecuredNodes(t *testing.T, ca *authtest.Identity) *trio {
 	certificate := ca.Issue("broker", time.Hour, "localhost")
 	nodes := site.NewTidemark(t, site.TidemarkOptions{Nodes: 3, ClientHost: "localhost"}).Set(
 		"listener.security.protocol.map=CLIENT:SASL_SSL,INTERNAL:PLAINTEXT", "sasl.enabled.mechanisms=PLAIN",
@@ -124,18 +131,33 @@ func startSecuredNodes(t *testing.T) *trio {
 		n.Args = slices.Concat([]string{"-ec", `ulimit -d 2097152; exec "$@"`, "sh", n.Bin}, n.Args)
 		n.Bin = "sh"
 	}
-	roots := x509.NewCertPool()
-	roots.AppendCertsFromPEM([]byte(ca.CertPEM()))
-	dialer := &tls.Dialer{Config: &tls.Config{RootCAs: roots, CurvePreferences: []tls.CurveID{tls.X25519}}}
 	c := newTrio(t, slowdisk.Syncs)
-	c.opts = []kgo.Opt{kgo.Dialer(dialer.DialContext), kgo.SASL(plain.Auth{User: "app", Pass: "secret"}.AsMechanism())}
+	c.opts = securedClient(ca.CertPEM())
 	c.start(nodes)
 	return c
 }
 
+const (
+	backlog = 500
+	// These variables make the test run only the crowd. In one process, the quiet application would wait for its goroutines.
+	crowdBootstrap, crowdCA = "TIDEMARK_CROWD_BOOTSTRAP", "TIDEMARK_CROWD_CA"
+)
+
+func runCrowd(c *trio) {
+	var crowd sync.WaitGroup
+	crowd.Go(func() { c.reconnect(5000) })
+	crowd.Go(func() { c.produceSlowly("bulk", 1000) })
+	c.t.Logf("the backlog took %v", c.readBacklog("bulk", backlog))
+	crowd.Wait()
+}
+
 func TestTheFirstMinutesAfterAFailover(t *testing.T) {
-	const backlog = 500
-	c, kafka := startSecuredNodes(t), cluster.Start(t, cluster.Options{})
+	if bootstrap := os.Getenv(crowdBootstrap); bootstrap != "" {
+		runCrowd(&trio{t: t, addrs: []string{bootstrap}, opts: securedClient(os.Getenv(crowdCA))})
+		return
+	}
+	ca := authtest.NewCA(t)
+	c, kafka := startSecuredNodes(t, ca), cluster.Start(t, cluster.Options{})
 	_, err := kclient.Admin(t, kafka.Bootstrap()).CreateTopics(t.Context(), 3, 1, nil, "quiet", "bulk")
 	must.NoError(t, err)
 	(&trio{t: t, addrs: []string{kafka.Bootstrap()}}).fill("bulk", backlog)
@@ -145,11 +167,11 @@ func TestTheFirstMinutesAfterAFailover(t *testing.T) {
 	c.tidemark.Mirror("failover", "--yes")
 
 	app := c.startQuietApp("quiet")
-	var storm sync.WaitGroup
-	storm.Go(func() { c.reconnect(5000) })
-	storm.Go(func() { c.produceSlowly("bulk", 1000) })
-	t.Logf("the backlog took %v", c.readBacklog("bulk", backlog))
-	storm.Wait()
+	crowd := exec.CommandContext(t.Context(), os.Args[0], "-test.v", "-test.run", t.Name())
+	crowd.Env = append(os.Environ(), crowdBootstrap+"="+c.bootstrap(), crowdCA+"="+ca.CertPEM())
+	output, err := crowd.CombinedOutput()
+	t.Logf("the crowd:\n%s", output)
+	must.NoError(t, err)
 	c.expectWithin(2*time.Second, "the longest write and commit", app.longestRound())
 	c.expectNoExpiry()
 	for _, n := range c.tidemark.Nodes {
