@@ -86,7 +86,8 @@ type fetchCall struct {
 	touched []*fetchPart
 	bytes   int
 	urgent  bool // an error, a divergence or a backlog: respond now
-	news    bool // a follower's session has something to say beside records: answer soon
+	// newsWait, if not 0, limits the wait because a follower's session has something to say besides records.
+	newsWait time.Duration
 }
 
 func (c *Call) newFetch(in *kmsg.FetchRequest) *fetchCall {
@@ -155,7 +156,9 @@ func (f *fetchCall) look(p *fetchPart) {
 	if p.res.HasDiverging || p.res.Partial || p.preferred != types.NoBroker {
 		f.urgent = true
 	}
-	f.news = f.news || f.replica != types.NoBroker && f.session != nil && f.changed(p)
+	if f.replica != types.NoBroker && f.session != nil && f.changed(p) {
+		f.noteNews(p)
+	}
 	f.bytes += p.res.Bytes
 }
 

@@ -22,8 +22,9 @@ func (f *fetchCall) poll() {
 			f.watch()
 			continue
 		}
-		if f.news {
-			f.deadline, f.news = earlier(f.deadline, clock.Now(f.Ctx).Add(newsPatience)), false
+		if f.newsWait > 0 {
+			f.deadline = earlier(f.deadline, clock.Now(f.Ctx).Add(f.newsWait))
+			f.newsWait = 0
 		}
 		if !f.wait() {
 			return
@@ -33,10 +34,28 @@ func (f *fetchCall) poll() {
 	}
 }
 
-// newsPatience is how long a follower's fetch that has no records, but news of a
-// high watermark, a log start or a partition new in the session, waits for records to
-// go with it. Without the wait each write of a lone producer would cost a second answer.
-const newsPatience = 5 * time.Millisecond
+// News for a follower waits for records to go with it, because each write would otherwise cost a second response.
+const (
+	// newsPatience applies if somebody may be waiting: for a new partition, a log start,
+	// consumers at followers, or a mirror, which limits group offsets to a follower's high watermark.
+	newsPatience = 5 * time.Millisecond
+	// highWatermarkWait applies otherwise.
+	highWatermarkWait = 100 * time.Millisecond
+)
+
+func (f *fetchCall) noteNews(p *fetchPart) {
+	isOnlyHighWatermark := p.isNews() && p.sent.valid && p.sent.logStart == p.res.LogStart
+	if !isOnlyHighWatermark || f.Settings().ReadFromRack || !f.isWritable(p) {
+		f.newsWait = newsPatience
+	} else if f.newsWait == 0 {
+		f.newsWait = highWatermarkWait
+	}
+}
+
+func (f *fetchCall) isWritable(p *fetchPart) bool {
+	r, _ := f.Image.Partition(p.part.TopicID(), p.index)
+	return r != nil && r.Writable
+}
 
 func earlier(a, b time.Time) time.Time {
 	if b.Before(a) {
