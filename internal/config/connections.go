@@ -20,3 +20,12 @@ func ParseConnectionOverrides(text string) (byHost map[string]int, ok bool) {
 	}
 	return byHost, true
 }
+
+// MaxIdleMs is connections.max.idle.ms, with a century for no limit.
+func (b *Broker) MaxIdleMs() int64 {
+	const century = 100 * 365 * 24 * 3_600_000
+	if b.ConnectionsMaxIdleMs < 0 {
+		return century
+	}
+	return min(max(int64(b.ConnectionsMaxIdleMs), 1), century)
+}

@@ -109,7 +109,7 @@ func (b *Broker) listen(ctx context.Context) error {
 	b.server = net.NewServer(net.Options{
 		Handler: b.gate, Logger: b.logger, Audit: b.audit, MaxFrameBytes: c.SocketRequestMaxBytes, MemoryBytes: memory,
 		MaxConns: int(c.MaxConnections), MaxConnsPerIP: int(c.MaxConnectionsPerIP), IsPeer: listeners.IsPeer,
-		IdleTimeout: time.Duration(c.ConnectionsMaxIdleMs) * time.Millisecond, Bind: b.opts.Listen,
+		IdleTimeout: time.Duration(c.MaxIdleMs()) * time.Millisecond, Bind: b.opts.Listen,
 	})
 	b.server.LimitConnections(listeners.Limits(ctx, c, b.logger))
 	bound := make(map[string]int32)

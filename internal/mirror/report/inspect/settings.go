@@ -50,7 +50,9 @@ func brokerSettings(inForce map[string]string, node *config.Broker) (notes []ver
 		"commits with more metadata are rejected")
 	atLeast(verdict.Warn, "group.max.size", int64(node.Group.MaxSize), "larger groups reject members")
 	atLeast(verdict.Warn, "socket.request.max.bytes", int64(node.SocketRequestMaxBytes), "larger requests are rejected")
-	atLeast(verdict.Warn, "connections.max.idle.ms", int64(node.ConnectionsMaxIdleMs), "idle connections are closed sooner")
+	if node.ConnectionsMaxIdleMs >= 0 {
+		atLeast(verdict.Warn, "connections.max.idle.ms", int64(node.ConnectionsMaxIdleMs), "idle connections are closed sooner")
+	}
 	atLeast(verdict.Warn, "offsets.retention.minutes", int64(node.Offsets.RetentionMinutes),
 		"idle groups lose their offsets sooner")
 	atLeast(verdict.Warn, "transactional.id.expiration.ms", int64(node.Transactions.IDExpirationMs),

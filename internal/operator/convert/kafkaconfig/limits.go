@@ -74,7 +74,7 @@ func rejectedTogether(c *config.Broker) (faults []string) {
 		{c.LogCleanerMinLagMs <= c.LogCleanerMaxLagMs,
 			"log.cleaner.min.compaction.lag.ms to be at most log.cleaner.max.compaction.lag.ms"},
 		{c.MaxConnectionsPerIP > 0 || c.MaxConnectionsOverrides != "", "max.connections.per.ip to be positive"},
-		{int64(c.ConnectionsMaxIdleMs) > c.Security.FailureDelayMs,
+		{c.MaxIdleMs() > c.Security.FailureDelayMs,
 			"connections.max.idle.ms to be above connection.failed.authentication.delay.ms"},
 		{c.Share.MaxSessions >= c.Share.MaxSize, "group.share.max.share.sessions to be at least group.share.max.size"},
 	} {
