@@ -1,6 +1,8 @@
 package api
 
 import (
+	"slices"
+
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tidemark/internal/core/errcode"
@@ -47,6 +49,11 @@ func offsetCommit(c *Call, req *kmsg.OffsetCommitRequest) (kmsg.Response, error)
 		return resp, nil
 	}
 	answer := c.Groups.Commit(c.Ctx, ev)
+	if answer.Code == errcode.GroupIDNotFound && ev.Generation >= 0 && c.wereMirrored(ev.Offsets) {
+		// The member comes from the source, before any of its commits was mirrored. Java's KIP-848 consumer
+		// rejoins after this error, and throws an unexpected exception for the other.
+		answer.Code = errcode.UnknownMemberID
+	}
 	for i, place := range places {
 		if answer.Code != errcode.None {
 			*place = wireCode(answer.Code)
@@ -55,6 +62,13 @@ func offsetCommit(c *Call, req *kmsg.OffsetCommitRequest) (kmsg.Response, error)
 		}
 	}
 	return resp, nil
+}
+
+func (c *Call) wereMirrored(offsets []group.CommitOffset) bool {
+	return slices.ContainsFunc(offsets, func(o group.CommitOffset) bool {
+		r, _ := c.Image.Partition(o.TopicID, o.Partition)
+		return r != nil && (r.IsMirror() || len(r.Promotions) > 0)
+	})
 }
 
 // commitTopic finds the topic that is committed for.
