@@ -63,19 +63,25 @@ func (c *Call) listOffset(in *kmsg.ListOffsetsRequest, topic string, p kmsg.List
 	return to
 }
 
+// debuggingReplica is the replica id with which a tool may ask any replica.
+const debuggingReplica = -2
+
 func (c *Call) askOffset(in *kmsg.ListOffsetsRequest, topic string, p kmsg.ListOffsetsRequestTopicPartition) (OffsetAnswer, error) {
 	get := c.Partitions.Get
-	if types.Millis(p.Timestamp) == TimestampEarliest && in.ReplicaID < 0 {
-		get = c.Partitions.GetReplica // a leader that may have been replaced still serves its committed records
+	isDebugging := in.ReplicaID == debuggingReplica
+	// A leader that may have been replaced still serves its committed records, so it says where they begin.
+	isConsumersStart := types.Millis(p.Timestamp) == TimestampEarliest && in.ReplicaID < 0
+	if isDebugging || isConsumersStart {
+		get = c.Partitions.GetReplica
 	}
 	part, err := c.partitionBy(get, c.Image, topicRef{name: topic}, p.Partition)
 	if err != nil {
 		return OffsetAnswer{}, err
 	}
-	q := OffsetQuery{Timestamp: types.Millis(p.Timestamp), Committed: in.IsolationLevel == 1,
+	q := OffsetQuery{Timestamp: types.Millis(p.Timestamp), Committed: in.IsolationLevel == 1, Debugging: isDebugging,
 		CurrentLeaderEpoch: types.LeaderEpoch(p.CurrentLeaderEpoch), Replica: types.BrokerID(in.ReplicaID)}
 	if q.Replica < 0 {
-		q.Replica = types.NoBroker // -2 is a debugging consumer
+		q.Replica = types.NoBroker
 	}
 	return part.ListOffset(q)
 }

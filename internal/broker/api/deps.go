@@ -363,6 +363,8 @@ type OffsetQuery struct {
 	Committed bool
 	// CurrentLeaderEpoch is fenced as in Read.
 	CurrentLeaderEpoch types.LeaderEpoch
+	// Debugging lets a follower respond too, and makes the log end the latest offset.
+	Debugging bool
 	// Replica is the follower that asks (latest is then the log end); NoBroker
 	// for a consumer.
 	Replica types.BrokerID

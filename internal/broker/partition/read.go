@@ -199,7 +199,8 @@ func readFault(err error) error {
 func (p *Partition) ListOffset(q api.OffsetQuery) (api.OffsetAnswer, error) {
 	none := api.OffsetAnswer{Offset: types.NoOffset, Timestamp: types.NoTimestamp, LeaderEpoch: types.NoLeaderEpoch}
 	s := p.serving.Load()
-	if s.err != nil {
+	isDebuggedFollower := q.Debugging && s.readErr == nil
+	if s.err != nil && !isDebuggedFollower {
 		return none, s.err
 	}
 	if err := s.fence(q.CurrentLeaderEpoch); err != nil {
@@ -208,13 +209,13 @@ func (p *Partition) ListOffset(q api.OffsetQuery) (api.OffsetAnswer, error) {
 	v := s.log.View()
 	end := v.HighWatermark
 	switch {
-	case q.Replica != types.NoBroker:
+	case q.Replica != types.NoBroker, q.Debugging:
 		end = v.LogEnd
 	case q.Committed:
 		end = v.LastStable
 	}
 	// A new leader may know less of the mark than what its predecessor showed (KIP-207).
-	behind := q.Replica == types.NoBroker && v.HighWatermark < s.epochStart
+	behind := q.Replica == types.NoBroker && !q.Debugging && v.HighWatermark < s.epochStart
 	switch q.Timestamp {
 	case api.TimestampLatest:
 		if behind {
