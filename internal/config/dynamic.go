@@ -71,6 +71,9 @@ func DescribeDynamic(own, all map[string]string) []Entry {
 		if v, ok := all[name]; ok {
 			e.Synonyms = append(e.Synonyms, Synonym{name, v, EntryDynamicDefault})
 		}
+		if len(e.Synonyms) == 0 {
+			continue // tools wait for a deleted throttle to disappear, as it does at Kafka
+		}
 		e.Synonyms = append(e.Synonyms, Synonym{name, strconv.FormatInt(Unthrottled, 10), EntryDefault})
 		e.Value, e.Source = e.Synonyms[0].Value, e.Synonyms[0].Source
 		out = append(out, e)

@@ -27,7 +27,7 @@ func keysSecurity() []key {
 			doc: "off allows every request; acl enforces ACLs like Kafka's StandardAuthorizer."},
 		{name: "authorizer.class.name", def: "", rule: words(append([]string{""}, kafkaAuthorizers...)...), bind: func(b *Broker) any { return &b.Security.AuthorizerClass },
 			doc: "Any of Kafka's built-in classes means authorizer=acl. Custom classes are not supported."},
-		{name: "super.users", def: "", rule: text(), bind: func(b *Broker) any { return &b.Security.SuperUsersText },
+		{name: "super.users", def: "", rule: text(), sensitive: true, bind: func(b *Broker) any { return &b.Security.SuperUsersText },
 			doc: "Principals that bypass ACLs, separated by semicolons: User:CN=broker1;User:admin. Brokers must be listed or have CLUSTER_ACTION."},
 		{name: "allow.everyone.if.no.acl.found", def: "false", rule: boolean(), bind: func(b *Broker) any { return &b.Security.AllowIfNoACL },
 			doc: "Allow everyone to access resources that have no ACLs."},

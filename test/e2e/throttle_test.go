@@ -132,13 +132,10 @@ func TestDynamicBrokerConfigs(t *testing.T) {
 				t.Errorf("%+v", c)
 			}
 		case config.FollowerThrottleRate:
-			seen++
-			if c.MaybeValue() != fmt.Sprint(config.Unthrottled) || c.Source != kmsg.ConfigSourceDefaultConfig {
-				t.Errorf("%+v", c)
-			}
+			t.Errorf("a throttle that is not set is listed: %+v", c)
 		}
 	}
-	if seen != 2 {
+	if seen != 1 {
 		t.Errorf("%d throttles described", seen)
 	}
 }

@@ -55,9 +55,10 @@ func (t *Topics) Create(ctx context.Context, r api.CreateTopic) (api.CreatedTopi
 	r = t.withCoordinators(r)
 	configs := make(map[string]string, len(r.Configs))
 	for k, v := range r.Configs {
-		if v != nil {
-			configs[k] = *v
+		if v == nil {
+			return api.CreatedTopic{}, wire.Errorf(wire.ErrInvalidConfig, "Config %s has no value.", k)
 		}
+		configs[k] = *v
 	}
 	if err := config.ValidateTopic(configs); err != nil {
 		return api.CreatedTopic{}, wire.Errorf(wire.ErrInvalidConfig, "%s", plainText(err))

@@ -94,6 +94,8 @@ func createAsked(in *kmsg.CreateTopicsRequest, t *kmsg.CreateTopicsRequestTopic)
 	switch {
 	case !validTopicName(t.Topic):
 		return ask, wire.Errorf(wire.ErrInvalidTopic, "Topic name %q is invalid: it must have 1 to 249 characters of a-z, A-Z, 0-9, '.', '_' and '-', and not be '.' or '..'.", t.Topic)
+	case t.Topic == "__cluster_metadata":
+		return ask, wire.Errorf(wire.ErrInvalidRequest, "The name %s is reserved for Kafka's metadata log.", t.Topic)
 	case len(t.ReplicaAssignment) > 0 && (t.NumPartitions != -1 || t.ReplicationFactor != -1):
 		return ask, wire.Errorf(wire.ErrInvalidRequest, "Topic %s: with an assignment, partition count and replication factor must be -1.", t.Topic)
 	}

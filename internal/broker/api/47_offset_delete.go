@@ -20,11 +20,11 @@ func offsetDelete(c *Call, req *kmsg.OffsetDeleteRequest) (kmsg.Response, error)
 	for i, in := range req.Topics {
 		topics[i].Topic = in.Topic
 		topics[i].Partitions = make([]kmsg.OffsetDeleteResponseTopicPartition, len(in.Partitions))
-		_, known := c.Image.TopicByName(in.Topic)
+		topic, known := c.Image.TopicByName(in.Topic)
 		for j, p := range in.Partitions {
 			out := &topics[i].Partitions[j]
 			out.Partition = p.Partition
-			if !known {
+			if !known || p.Partition < 0 || p.Partition >= topic.Record.Partitions {
 				out.ErrorCode = int16(wire.ErrUnknownTopicOrPartition)
 				continue
 			}

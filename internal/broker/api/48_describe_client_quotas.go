@@ -50,6 +50,9 @@ func checkQuotaFilter(in *kmsg.DescribeClientQuotasRequest) error {
 		}
 		seen[f.EntityType] = true
 	}
+	if seen["ip"] && len(seen) > 1 {
+		return wire.Errorf(wire.ErrInvalidRequest, "An IP address cannot be combined with a user or a client id.")
+	}
 	return nil
 }
 

@@ -506,7 +506,7 @@ func TestDeleteGroupsVersions(t *testing.T) {
 
 func TestOffsetDelete(t *testing.T) {
 	w, f := newGroupWorld(t)
-	w.topic("t", topicOptions{})
+	w.topic("t", topicOptions{partitions: 2})
 	in := kmsg.NewPtrOffsetDeleteRequest()
 	in.Group = "g"
 	in.Topics = []kmsg.OffsetDeleteRequestTopic{

@@ -185,6 +185,17 @@ func guardCreateTopics(c *Call, m kmsg.Request) verdict {
 	return v
 }
 
+// deletionCode tells a client that may only describe a topic that it does not exist, as Kafka does.
+func (c *Call) deletionCode(ref topicRef) wire.ErrCode {
+	if c.mayRef(acl.Delete, ref) {
+		return wire.None
+	}
+	if _, err := ref.find(c.Image); err != nil && c.quietly().mayRef(acl.Describe, ref) {
+		return wire.ErrUnknownTopicOrPartition
+	}
+	return wire.ErrTopicAuthorizationFailed
+}
+
 // guardDeleteTopics asks for DELETE. Who names a topic by its id learns its name
 // only with DESCRIBE.
 func guardDeleteTopics(c *Call, m kmsg.Request) verdict {
@@ -192,7 +203,7 @@ func guardDeleteTopics(c *Call, m kmsg.Request) verdict {
 	if in.Version < 6 {
 		return eachOf(func(in *kmsg.DeleteTopicsRequest) *[]string { return &in.TopicNames },
 			func(c *Call, _ *kmsg.DeleteTopicsRequest, name *string) wire.ErrCode {
-				return codeUnless(c.mayTopic(acl.Delete, *name), acl.Topic)
+				return c.deletionCode(topicRef{name: *name})
 			},
 			func(_ *kmsg.DeleteTopicsRequest, out *kmsg.DeleteTopicsResponse, name *string, code wire.ErrCode) {
 				to := kmsg.NewDeleteTopicsResponseTopic()
@@ -202,7 +213,7 @@ func guardDeleteTopics(c *Call, m kmsg.Request) verdict {
 	}
 	return eachOf(func(in *kmsg.DeleteTopicsRequest) *[]kmsg.DeleteTopicsRequestTopic { return &in.Topics },
 		func(c *Call, _ *kmsg.DeleteTopicsRequest, t *kmsg.DeleteTopicsRequestTopic) wire.ErrCode {
-			return codeUnless(c.mayRef(acl.Delete, deleteRef(*t)), acl.Topic)
+			return c.deletionCode(deleteRef(*t))
 		},
 		func(_ *kmsg.DeleteTopicsRequest, out *kmsg.DeleteTopicsResponse, t *kmsg.DeleteTopicsRequestTopic, code wire.ErrCode) {
 			to := kmsg.NewDeleteTopicsResponseTopic()
