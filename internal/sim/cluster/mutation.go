@@ -92,7 +92,8 @@ func clusterMutations() []*kernel.Mutation {
 			Change: &Mutation{Rules: partition.Rules{Follower: replica.Rules{TakeLate: true}}, lateAnswers: true, adjust: backToBack}},
 		{Name: "join-any-epoch", Rule: "R15: a join counts in another registration than it was proved in", Finds: harm,
 			Change: &Mutation{Rules: partition.Rules{Leader: replica.LeaderRules{JoinInAnyEpoch: true}}, adjust: quickRestarts}},
-		{Name: "no-lease-fence", Rule: "R10: a broker serves on without its lease and its followers", Finds: append([]string{"LeaseFence"}, harm...),
+		{Name: "no-lease-fence", Rule: "R10: a broker serves on without its lease and its followers",
+			Finds:  append([]string{"LeaseFence"}, harm...),
 			Change: &Mutation{Rules: partition.Rules{NoLeaseFence: true}, adjust: more(map[string]float64{"cut-store": 8, "read": 60})}},
 		{Name: "shrink-without-quorum", Rule: "R10, R14: a leader drops a follower without the metadata store", Finds: harm,
 			Change: &Mutation{Rules: partition.Rules{Leader: replica.LeaderRules{ShrinkUncommitted: true}}, adjust: func(o *Options) {

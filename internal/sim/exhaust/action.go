@@ -75,8 +75,8 @@ func (a action) cutBefore(part int) action { return a | action(part)<<11 }
 func (a action) String() string {
 	where := clusterIDs[a.cluster()]
 	switch a.kind() {
-	case doReplicate, doFetch, doReceive, doCopy, doCopyOnce, doAnswer, doElect, doUnclean, doCrash, doPowerLoss, doStop, doRestart, doShow, doProduce,
-		doExpire, doRegister:
+	case doReplicate, doFetch, doReceive, doCopy, doCopyOnce, doAnswer, doElect, doUnclean, doCrash, doPowerLoss, doStop,
+		doRestart, doShow, doProduce, doExpire, doRegister:
 		where = name(a.cluster(), a.node())
 	}
 	s := kindNames[a.kind()] + " " + where
