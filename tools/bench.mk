@@ -11,7 +11,7 @@ bench.truncate = -v -bench Truncation
 bench.stay = -v -bench 'Stay$(F)'
 bench.recovery = -v -run '^TestRecovery(Start|Takeover)?$$/($(or $(F),Busy-5000$$))/$(BUILD)'
 KAFKA_BENCHMARKS := $(patsubst bench.%,%,$(filter bench.%,$(.VARIABLES)))
-BENCHMARKS := $(sort $(KAFKA_BENCHMARKS) parts size readiness archive)
+BENCHMARKS := $(sort $(KAFKA_BENCHMARKS) parts primary size readiness archive)
 
 .PHONY: bench $(BENCHMARKS:%=bench-%)
 bench: bench-$(or $(B),parts) ## the benchmark B; docs/performance.md has the results
@@ -26,6 +26,9 @@ bench-parts:
 
 bench-size: $(BIN) jars
 	$(JARS) $(TEST) -tags kafka,bench -timeout 60m -v -run '^TestSize$$' ./test/production/
+
+bench-primary: $(BIN) jars
+	$(JARS) $(TEST) -tags kafka,bench -timeout 60m -v -run '^$$' -bench 'Primary/$(F)' -benchtime 1x ./test/scale/primary/
 
 bench-readiness:
 	$(TEST) -timeout 30m -run '^$$' -bench . -benchtime 10x ./test/readiness/
