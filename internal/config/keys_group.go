@@ -24,8 +24,8 @@ func keysGroup() []key {
 
 func keysGroups() []key {
 	return []key{
-		{name: "group.min.session.timeout.ms", def: "6000", rule: longs(0), bind: func(b *Broker) any { return &b.Group.MinSessionTimeoutMs },
-			doc: "Minimum session timeout in classic groups."},
+		{name: "group.min.session.timeout.ms", def: "6000", rule: longs(0),
+			bind: func(b *Broker) any { return &b.Group.MinSessionTimeoutMs }, doc: "Minimum session timeout in classic groups."},
 		{name: "group.max.session.timeout.ms", def: "1800000", rule: longs(1), bind: func(b *Broker) any { return &b.Group.MaxSessionTimeoutMs }, doc: "Maximum session timeout in classic groups."},
 		{name: "group.initial.rebalance.delay.ms", def: "3000", rule: longs(0), bind: func(b *Broker) any { return &b.Group.InitialRebalanceDelayMs }, doc: "How long the first member of a group waits for more."},
 		{name: "group.max.size", def: "2147483647", rule: int32s(1), bind: func(b *Broker) any { return &b.Group.MaxSize }, doc: "Maximum members of a classic group."},
