@@ -1,7 +1,6 @@
 package server
 
 import (
-	"errors"
 	"fmt"
 
 	"tidemark/internal/broker/health/stall"
@@ -29,7 +28,8 @@ func watchStalls(b *Broker) {
 	}
 	b.stalls.Run(b.ctx, probes, func(s stall.State) {
 		// Its clients would wait for their stuck requests, and be told that it still leads.
-		isReplaced := s.DiskHangs && b.session.Lapsed() && !b.partitions.IsFollowed()
+		// MetadataHangs implies that the other voters have a quorum, and so have newer metadata.
+		isReplaced := (s.DiskHangs || s.MetadataHangs) && b.session.Lapsed() && !b.partitions.IsFollowed()
 		b.server.TurnAway(isReplaced && isDispensable(b))
 	}, b.logger)
 }
@@ -60,7 +60,7 @@ func progress(b *Broker) error {
 	stalled := b.stalls.State()
 	err := stalled.Err()
 	if b.session.Lapsed() && err == nil {
-		err = errors.New("the registration has expired: the metadata store can't be reached")
+		err = stall.ErrLeaseLapsed
 	}
 	if err != nil && b.partitions.IsFollowed() {
 		return fmt.Errorf("%w; %w", err, stall.ErrStillLeads)

@@ -21,6 +21,7 @@ import (
 // Node is the broker that is probed.
 type Node interface {
 	// Serving returns nil if the node is registered and makes progress, even with a full disk.
+	// An error does not mean that it serves nothing; see isIdle.
 	Serving() error
 	NodeID() types.BrokerID
 	BrokerEpoch() (types.BrokerEpoch, bool)
@@ -79,7 +80,7 @@ const votersMax = 5
 // isIdle reports whether the node serves nothing that could be missed.
 func isIdle(n Node) bool {
 	err := n.Serving()
-	return err != nil && !errors.Is(err, stall.ErrStillLeads)
+	return err != nil && !errors.Is(err, stall.ErrStillLeads) && !errors.Is(err, stall.ErrLeaseLapsed)
 }
 
 // CanStop returns an error if stopping the node now would stop writes, and waiting for other
@@ -110,6 +111,9 @@ func CanStop(n Node) error {
 	if v := n.Votes(); v.Learners > 0 && !v.Learning && v.Voters > 1 && down >= (v.Voters-1)/2 {
 		return errors.New("the metadata quorum may need this node until another node has become a voter")
 	}
+	if nodes > 1 && errors.Is(n.Serving(), stall.ErrLeaseLapsed) {
+		return errors.New("the node reaches no metadata quorum, without which it can neither hand over nor leave an ISR")
+	}
 	return nil
 }
 
@@ -121,7 +125,7 @@ const membersTimeout = 5 * time.Second
 
 // quorumCanSpare notices a voter that has failed while its node is still registered.
 func quorumCanSpare(ctx context.Context, n Node, members Members) error {
-	if v := n.Votes(); v.Voters < 3 || v.Learning || n.Serving() != nil {
+	if v := n.Votes(); v.Voters < 3 || v.Learning || isIdle(n) {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), membersTimeout)

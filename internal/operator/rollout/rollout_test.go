@@ -1,12 +1,14 @@
 package rollout
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"testing"
 
+	"tidemark/internal/broker/health/stall"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/metastore/member"
@@ -90,8 +92,21 @@ func TestCanStop(t *testing.T) {
 	expect(t, "no replica to wait for", CanStop(n), "")
 	n.up = []types.BrokerID{1, 2}
 	expect(t, "another node is down", CanStop(n), "quorum")
-	n.serving = errors.New("the registration has expired")
+	n.serving = errors.New("shutting down")
 	expect(t, "not serving", CanStop(n), "")
+}
+
+func TestANodeThatIsNotReadyCanStillBeNeeded(t *testing.T) {
+	n := newNode(t)
+	noQuorum := func(context.Context) ([]member.Info, error) { return nil, context.DeadlineExceeded }
+	once, cancel := context.WithCancel(t.Context())
+	cancel()
+	n.serving = stall.ErrLeaseLapsed
+	expect(t, "a follower without a vote or a lease", AwaitCanStop(once, n, noQuorum, ""), "leave an ISR")
+	n.serving, n.votes.Voters = stall.ErrStillLeads, 3
+	expect(t, "a stalled voter that still leads", AwaitCanStop(once, n, noQuorum, ""), "may need this node")
+	n.serving = stall.State{DiskHangs: true}.Err()
+	expect(t, "a stalled voter that has been replaced", AwaitCanStop(once, n, noQuorum, ""), "")
 }
 
 // Three registered nodes can be two voters and a learner, and then neither voter may stop.

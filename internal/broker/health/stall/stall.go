@@ -25,6 +25,9 @@ const (
 // ErrStillLeads is part of the reason why a node is not ready, if stopping it would still disturb clients.
 var ErrStillLeads = errors.New("the node still leads partitions")
 
+// ErrLeaseLapsed is the reason if a node makes progress, but cannot renew its registration. It still votes, follows and serves.
+var ErrLeaseLapsed = errors.New("the registration has expired: the metadata store can't be reached")
+
 // Probe is a small operation that returns once its subject has made progress, or its context has ended.
 type Probe struct {
 	// Dir is the directory that it writes to, and is empty for the metadata store.
