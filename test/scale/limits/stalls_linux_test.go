@@ -28,6 +28,9 @@ const handoverLimit = 30 * time.Second
 
 func isMetadata(path string) bool { return strings.Contains(path, "/data/metadata/") }
 
+// isEtcd leaves out the file with which a node probes its metadata directory.
+func isEtcd(path string) bool { return isMetadata(path) && !strings.Contains(path, "stall-probe") }
+
 func page(n *process.Node, path string) string {
 	resp, err := (&http.Client{Timeout: 15 * time.Second}).Get("http://" + n.HTTP + path)
 	if err != nil {
@@ -93,7 +96,7 @@ func TestAHungDiskCostsOneNode(t *testing.T) {
 func hangDisk(c *trio, id int, affects func(string) bool) {
 	hung, other := c.tidemark.Nodes[id-1], c.tidemark.Nodes[1]
 	c.createTopic("quiet")
-	app := c.startQuietApp("quiet")
+	app := c.startApps("quiet")
 	c.disks[id-1].Delay(slowdisk.Hang, affects)
 	c.awaitText("a disk has stalled", func() string { return page(hung, "/readyz") })
 	c.awaitText("a disk has stalled", func() string { return printed(hung, "cluster", "status") })
@@ -124,11 +127,62 @@ func TestStopzNoticesAStalledVoterThatIsStillRegistered(t *testing.T) {
 	t.Log(asked.Run("cluster", "status"))
 }
 
+// ping sends a request to one node, on a new connection.
+func (c *trio) ping(id int) error {
+	cl := kclient.New(c.t, c.addrs[id-1])
+	defer cl.Close()
+	return cl.Ping(c.t.Context())
+}
+
+func TestANodeWhoseMemberAloneStallsDisconnectsItsClients(t *testing.T) {
+	t.Parallel()
+	c := startNodes(t, slowdisk.Syncs)
+	c.createTopic("quiet")
+	app := c.startApps("quiet")
+	c.disks[2].Delay(slowdisk.Hang, isEtcd)
+	c.tidemark.Nodes[0].Run("topic", "create", "write")
+	c.awaitText("member of the metadata quorum has stalled", func() string { return page(c.tidemark.Nodes[2], "/readyz") })
+	c.await("the node rejects clients", func() error {
+		if c.ping(3) == nil {
+			return errors.New("it responds")
+		}
+		return nil
+	})
+	c.expectWithin(handoverLimit, "the longest write and commit", app.longestRound())
+	c.disks[2].Release()
+	c.awaitWhole()
+	c.await("the node accepts clients", func() error { return c.ping(3) })
+	app.finish()
+}
+
+func TestTwoStalledVotersAllowNoStopAndDisconnectNoClient(t *testing.T) {
+	for _, followed := range []bool{false, true} {
+		t.Run(fmt.Sprint("followed=", followed), func(t *testing.T) {
+			t.Parallel()
+			c := startNodes(t, slowdisk.Syncs)
+			if followed {
+				c.createTopic("quiet")
+			}
+			healthy := c.tidemark.Nodes[2]
+			c.disks[0].Delay(slowdisk.Hang, isEtcd)
+			c.disks[1].Delay(slowdisk.Hang, isEtcd)
+			t.Log(printed(healthy, "topic", "create", "write"))
+			c.awaitText("\ntidemark_node_registered 0", func() string { return page(healthy, "/metrics") })
+			if said := page(healthy, "/stopz"); !strings.Contains(said, "metadata quorum") {
+				t.Errorf("/stopz says %s", said)
+			}
+			for began, pace := time.Now(), time.Tick(time.Second); time.Since(began) < handoverLimit/2; <-pace {
+				must.NoError(t, c.ping(1), c.ping(2), c.ping(3))
+			}
+		})
+	}
+}
+
 func TestAShutdownHandsOverWithAHungDisk(t *testing.T) {
 	t.Parallel()
 	c := startNodes(t, slowdisk.All)
 	c.createTopic("quiet")
-	app := c.startQuietApp("quiet")
+	app := c.startApps("quiet")
 	c.disks[0].Delay(slowdisk.Hang, func(path string) bool { return !isMetadata(path) })
 	c.tidemark.Nodes[0].Signal(syscall.SIGTERM)
 	c.awaitNewController()
@@ -173,7 +227,7 @@ func TestASlowFollowerRejoinsABusyPartition(t *testing.T) {
 	t.Parallel()
 	c := startNodes(t, slowdisk.All)
 	c.createTopic("quiet")
-	app := c.startQuietApp("quiet")
+	app := c.startApps("quiet")
 	must.NoError(t, c.tidemark.Nodes[2].Stop())
 	c.disks[2].Delay(600*time.Millisecond, func(path string) bool {
 		return strings.Contains(path, "/quiet-0/") && strings.HasSuffix(path, ".log")
@@ -195,7 +249,7 @@ func TestBesideKafka(t *testing.T) {
 			c.fill("quiet", 60)
 			c.fill("bulk", 80)
 			c.expectWithin(5*time.Second, "a backlog of 44 MB with fetch.min.bytes", c.readBacklog("bulk", 80))
-			app := c.startQuietApp("quiet")
+			app := c.startApps("quiet")
 
 			c.produceSlowly("bulk", 300)
 			c.expectWithin(2*time.Second, "the longest write and commit beside slow producers", app.longestRound())
@@ -230,7 +284,7 @@ func (c *trio) deleteOnSlowDisks(topic string, below int64) {
 }
 
 // stallQuorum stops one broker, as a rolling restart does, and hangs the syncs of a second.
-func (c *trio) stallQuorum(app *quietApp) {
+func (c *trio) stallQuorum(app apps) {
 	if c.kafka != nil {
 		c.kafka.Stop(3)
 	} else {

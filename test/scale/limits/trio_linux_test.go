@@ -3,13 +3,9 @@
 package limits
 
 import (
-	"context"
-	"errors"
-	"fmt"
 	"net"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -42,7 +38,7 @@ func newTrio(t *testing.T, calls slowdisk.Calls) *trio {
 func startNodes(t *testing.T, calls slowdisk.Calls) *trio {
 	c := newTrio(t, calls)
 	c.start(site.NewTidemark(t, site.TidemarkOptions{Nodes: 3}).
-		Set("offsets.topic.num.partitions=5", "log.retention.check.interval.ms=500"))
+		Set("offsets.topic.num.partitions=5", "transaction.state.log.num.partitions=5", "log.retention.check.interval.ms=500"))
 	return c
 }
 
@@ -114,105 +110,11 @@ func (c *trio) fill(topic string, records int) {
 	}
 }
 
-// quietApp writes a record to each of three partitions and commits an offset, ten times a second.
-type quietApp struct {
-	*trio
-	topic string
-	stop  func()
-
-	mu           sync.Mutex
-	acknowledged []string
-	rounds       int
-	longest      time.Duration
-	failure      error
-}
-
-func (c *trio) startQuietApp(topic string) *quietApp {
-	a, cl := &quietApp{trio: c, topic: topic}, c.client()
-	ctx, cancel := context.WithCancel(c.t.Context())
-	var running sync.WaitGroup
-	running.Go(func() {
-		for pace := time.Tick(100 * time.Millisecond); ctx.Err() == nil; <-pace {
-			a.round(ctx, cl)
-		}
-	})
-	a.stop = func() {
-		cancel()
-		cl.Close()
-		running.Wait()
-	}
-	c.t.Cleanup(a.stop)
-	a.longestRound()
-	return a
-}
-
-func (a *quietApp) round(ctx context.Context, cl *kgo.Client) {
-	began := time.Now()
-	var records []*kgo.Record
-	for p := range int32(3) {
-		records = append(records, &kgo.Record{Topic: a.topic, Partition: p, Value: fmt.Append(nil, p, began.UnixNano())})
-	}
-	err := cl.ProduceSync(ctx, records...).FirstErr()
-	offsets := kadm.OffsetsFromRecords(*records[0])
-	for pace := time.Tick(100 * time.Millisecond); err == nil && ctx.Err() == nil; <-pace {
-		if kadm.NewClient(cl).CommitAllOffsets(ctx, a.topic, offsets) == nil {
-			break
-		}
-	}
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if err != nil {
-		a.failure = err
-		return
-	}
-	a.acknowledged = append(a.acknowledged, kclient.Values(records)...)
-	a.rounds++
-	a.longest = max(a.longest, time.Since(began))
-}
-
-// longestRound waits for a new round, and returns the longest since the last call.
-func (a *quietApp) longestRound() (longest time.Duration) {
-	a.t.Helper()
-	a.mu.Lock()
-	a.rounds = 0
-	a.mu.Unlock()
-	a.await("the quiet application works", func() error {
-		a.mu.Lock()
-		defer a.mu.Unlock()
-		if a.rounds < 2 || a.failure != nil {
-			return errors.Join(errors.New("it stands still"), a.failure)
-		}
-		longest = a.longest.Round(time.Millisecond)
-		a.longest = 0
-		return nil
-	})
-	return longest
-}
-
 // expectWithin applies a limit to Tidemark. Kafka's time is only shown.
 func (c *trio) expectWithin(limit time.Duration, what string, took time.Duration) {
 	c.t.Helper()
 	c.t.Logf("%s: %v", what, took)
 	if took > limit && c.tidemark != nil {
 		c.t.Errorf("that is over %v", limit)
-	}
-}
-
-// finish requires a new consumer to get each acknowledged record once.
-func (a *quietApp) finish() {
-	a.t.Helper()
-	a.stop()
-	ctx, cancel := context.WithTimeout(a.t.Context(), time.Minute)
-	defer cancel()
-	records, err := kclient.Read(ctx, a.bootstrap(), kclient.Written, []string{a.topic}, a.opts...)
-	must.NoError(a.t, err)
-	copies := map[string]int{}
-	for _, value := range kclient.Values(records) {
-		copies[value]++
-	}
-	for _, value := range a.acknowledged {
-		if copies[value] != 1 {
-			a.t.Fatalf("the acknowledged record %q is there %d times", value, copies[value])
-		}
 	}
 }
