@@ -32,7 +32,11 @@ type midStart struct {
 
 // startHalfway writes one record to each partition, ends the node by a crash or cleanly, and starts it again.
 func startHalfway(t *testing.T, crash bool) *midStart {
-	w := newWorld(t, "num.shards=1024", "num.recovery.threads.per.data.dir=64")
+	return startHolding(t, newWorld(t, "num.shards=1024", "num.recovery.threads.per.data.dir=64"), crash, "quiet-*")
+}
+
+// startHolding is startHalfway for a disk that holds up only the partitions that match a pattern.
+func startHolding(t *testing.T, w *world, crash bool, held string) *midStart {
 	w.fs.(*vfs.Mem).SetClock(time.Now)
 	b := w.open()
 	m := &midStart{w: w, quiet: createTopic(t, b, "quiet", backlogSize), gate: faultfs.NewGate(), done: make(chan error, 1)}
@@ -48,7 +52,7 @@ func startHalfway(t *testing.T, crash bool) *midStart {
 		closeNode(t, b)
 	}
 	m.disk, m.faulty = w.fs.(*vfs.Mem), faultfs.New(w.fs)
-	m.faulty.Inject(faultfs.Rule{Kinds: faultfs.Open, Pattern: "/data/quiet-*/*.log", Gate: m.gate})
+	m.faulty.Inject(faultfs.Rule{Kinds: faultfs.Open, Pattern: "/data/" + held + "/*.log", Gate: m.gate})
 	cfg, _, err := config.Resolve(w.set)
 	if err != nil {
 		t.Fatal(err)

@@ -210,10 +210,7 @@ func (p *Partition) appended(op *appendOp) {
 		assert.That(i == len(p.waiting)-1 || p.waiting[i+1].next >= op.next, "I-122: %s waits for %d before %d", p.tp, op.next, p.waiting[min(i+1, len(p.waiting)-1)].next)
 	}
 	if p.env.flushAcks {
-		if !p.commitDue {
-			p.commitDue = true
-			p.shard.dirty = append(p.shard.dirty, p)
-		}
+		p.commitDue = true
 		return
 	}
 	p.refresh()

@@ -132,9 +132,11 @@ func (p *Partition) followThrottle() follow.ThrottleKind {
 
 // Take implements follow.Taker. The only partition of an answer is looked at on the
 // fetcher's goroutine, unless a second disk would have to wait with it for the first.
+// A response that may truncate the log is queued, because the fetcher has other partitions to serve.
 func (p *Partition) Take(a follow.Answer, done func()) {
 	give := p.shard.send
-	if a.Alone && p.env.oneDisk {
+	onlyAppends := a.Reply.Kind == replica.AnswerData && p.serving.Load().readErr == nil
+	if a.Alone && p.env.oneDisk && onlyAppends {
 		give = p.shard.sendOrRun
 	}
 	err := give(p.env.ctx, event{p: p, f: func() {

@@ -103,11 +103,12 @@ func forkFault(err error) error {
 
 // passed returns once what was queued for a name's partition has run.
 func (set *Set) passed(ctx context.Context, tp types.TopicPartition) error {
-	s, done := set.shardOf(tp), make(chan struct{})
-	if err := s.send(ctx, event{f: func() { close(done) }}); err != nil {
+	s := set.shardOf(tp)
+	done, err := s.afterQueued(ctx)
+	if err != nil {
 		return err
 	}
-	_, err := s.wait(ctx, clock.Forever, done)
+	_, err = s.wait(ctx, clock.Forever, done)
 	return err
 }
 

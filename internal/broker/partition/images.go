@@ -100,7 +100,7 @@ func (set *Set) topicConfig(t *meta.Topic) config.Topic {
 
 // tell queues work for a partition's owner; a broker that closes drops it.
 func (set *Set) tell(p *Partition, f func()) {
-	if err := p.shard.send(context.WithoutCancel(set.env.ctx), event{p: p, f: f}); err != nil {
+	if err := p.shard.send(context.WithoutCancel(set.env.ctx), event{p: p, f: f, fromNode: true}); err != nil {
 		set.env.logger.Debug("event dropped", "partition", p.tp.String(), "err", err)
 	}
 }

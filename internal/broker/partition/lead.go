@@ -274,6 +274,9 @@ const (
 func (set *Set) TickISRs() {
 	set.isrTicks++
 	for p := range set.attended() {
+		if len(p.slots.node) > 0 {
+			continue // ticks would fill the queue of a slow partition
+		}
 		if a := p.asks.Load(); a == pressing || a == watching && set.isrTicks%watchEvery == 0 {
 			set.tell(p, p.tickISR)
 		}

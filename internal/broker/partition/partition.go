@@ -88,6 +88,7 @@ type environment struct {
 type Partition struct {
 	env   *environment
 	shard *shard
+	slots queueSlots
 	id    types.TopicID
 	tp    types.TopicPartition
 
@@ -134,7 +135,7 @@ type Partition struct {
 	deleted    bool
 	waiting    []*appendOp // acks=all appends that wait for the high watermark, by offset
 	deletes    []*deleteOp // deletions that wait for the in-sync replicas
-	commitDue  bool        // in the shard's dirty list
+	commitDue  bool        // the round ends with a group commit
 	flush      *flushing   // the sync under way
 	flushAgain bool        // records came that need another one
 	view       log.View    // as last published
@@ -201,6 +202,7 @@ func errNotLeader(why string) error {
 
 func newPartition(env *environment, s *shard, id types.TopicID, tp types.TopicPartition, dir *logdir.Dir) *Partition {
 	p := &Partition{env: env, shard: s, id: id, tp: tp, dir: dir, assigned: -1, entered: -1, followed: types.NoBroker}
+	p.slots = newQueueSlots()
 	p.follower.Rules, p.leader.Rules = env.rules.Follower, env.rules.Leader
 	opening := errNotLeader("the partition is being opened")
 	p.serving.Store(&serving{err: opening, readErr: opening, epoch: types.NoLeaderEpoch, leader: types.NoBroker})
@@ -249,7 +251,7 @@ var errNoOutcome = errors.Join(errStopped, errors.New("the event may or may not 
 var errFailedWhileRunning = errors.New("the partition failed while it ran")
 
 // Do runs f on the shard that owns the partition and waits for it. f must not
-// block on anything but the partition's own disk: every other partition of the shard waits for it.
+// block on anything but the partition's own disk: the partition's later events wait for it.
 // After a context's end f may still run, so the caller must not use the variables that f writes.
 //
 // When f has returned, whatever it did to the log or to the hold is looked at:

@@ -142,15 +142,19 @@ func (set *Set) Settle(ctx context.Context) error {
 	})
 }
 
-// SettleIfCrowded is Settle if a shard's queue could fill up during the start. Registration and
-// elections queue more events for each partition, and their commits time out while a queue is full.
+// crowdedShard is how many logs one shard may still have to open when the node registers.
+const crowdedShard = 64
+
+// SettleIfCrowded is Settle if a shard has many logs to open. The events of the registration and the elections
+// would wait behind them, and could time out.
 func (set *Set) SettleIfCrowded(ctx context.Context) error {
 	held := map[*shard]int{}
 	for p := range set.All() {
 		if p.isDeferred() {
 			continue
 		}
-		if held[p.shard]++; held[p.shard] > shardQueueEvents/4 {
+		held[p.shard]++
+		if held[p.shard] > crowdedShard {
 			return set.Settle(ctx)
 		}
 	}
@@ -160,8 +164,8 @@ func (set *Set) SettleIfCrowded(ctx context.Context) error {
 // awaitShards waits for the events queued so far, and calls progress during a long wait.
 func (set *Set) awaitShards(ctx context.Context, progress func()) error {
 	for _, s := range set.shards {
-		done := make(chan struct{})
-		if err := s.send(ctx, event{f: func() { close(done) }}); err != nil {
+		done, err := s.afterQueued(ctx)
+		if err != nil {
 			return err
 		}
 		for {

@@ -12,61 +12,75 @@ import (
 
 	"tidemark/internal/base/assert"
 	"tidemark/internal/base/clock"
+	"tidemark/internal/core/types"
 )
 
 // errStopped is what events get that come after their shard was stopped.
 var errStopped = errors.New("the broker is shutting down")
 
-// shardQueueEvents bounds the events waiting for a shard. A full queue makes the sender wait:
-// appends are the bulk of them, and a client that waits is the right answer to a slow disk.
-const shardQueueEvents = 256
-
-// shardRoundEvents bounds how many events one round takes before its group commit.
-const shardRoundEvents = 256
+const (
+	// queueEvents bounds each kind of a partition's queued events. At the limit, the sender waits.
+	queueEvents = 256
+	// slowRound is how long one partition may keep the others of its shard waiting.
+	slowRound = 50 * time.Millisecond
+	// slowRoundsMax bounds the rounds that a shard has stopped waiting for, each of which may block a thread.
+	slowRoundsMax = 3
+)
 
 // event is work for the owner of one partition: an append, or a function.
 type event struct {
-	p  *Partition
+	p  *Partition // nil for the marker of afterQueued
 	op *appendOp
 	f  func()
+	// fromNode is set by tasks that serve all partitions, such as the one that applies metadata.
+	fromNode bool
+	// slot is the semaphore that the event holds while it is queued.
+	slot chan struct{}
 }
 
-// shard is one goroutine that owns many partitions. Its events run one at a
-// time in the order of arrival; events of one partition therefore never run at once.
-// Who sends by sendOrRun runs the event itself when nothing is before it: at a low
-// rate that spares two changes of goroutine, and often the waking of a thread, an event.
+// queueSlots are the semaphores of one partition's queue. There are two, so that the clients of a slow partition
+// cannot make the whole node wait.
+type queueSlots struct{ node, others chan struct{} }
+
+func newQueueSlots() queueSlots {
+	return queueSlots{make(chan struct{}, queueEvents), make(chan struct{}, queueEvents)}
+}
+
+// shard is an event loop for many partitions. The events of one partition run one at a time, in the order of arrival.
+// Queues are by name, so that also holds for a deleted partition and its successor.
 //
-// A round takes what is waiting, runs it, and then syncs each partition whose
-// acks=all answers wait for the disk (log.flush.acks): one sync pays for all
-// appends of the round.
+// The partitions take turns. A round runs what one of them has queued, and then starts one sync for all its appends
+// (log.flush.acks). A slow round, such as a truncation, a recovery or a repair, keeps its goroutine, and
+// the shard continues with the other partitions on a new one.
 type shard struct {
 	index int
-	queue chan event
 	stop  chan struct{} // closed: take no new events
-	done  chan struct{} // closed: the goroutine has ended
+	done  chan struct{} // closed: all events have run, and the goroutines have ended
 	once  sync.Once
 	log   *slog.Logger
 
-	// ahead counts the events that are queued, running or about to be queued.
-	ahead atomic.Int32
-	// owner is held by whoever runs events, however long they take: the shard's goroutine,
-	// which alone ever waits for it for long, or a sender that found nothing ahead.
-	owner sync.Mutex
-	ended bool // no event runs any more; guarded by owner
+	mu   sync.Mutex // guards the following, and the closing of stop
+	wake sync.Cond
+	// queues has an entry for each partition that is in ready or in a round.
+	queues map[types.TopicPartition][]event
+	ready  []types.TopicPartition
+	// Rounds are numbered from 1. ready waits for the current one, and timer runs for the timed one. 0 is none.
+	rounds, current, timed uint64
+	timer                  *time.Timer
+	slow                   int // rounds that still run, but are no longer current
+	loops                  int // goroutines in run
 
 	inline bool // no goroutine: what is sent runs at once (Inline), or when it is its turn:
 	// turns, if not nil, has f run soon (Options.Turns); queued waits for it.
 	turns  func(f func())
 	queued []event
-	dirty  []*Partition // partitions to sync at the end of this round
 }
 
 func newShard(l *slog.Logger) *shard {
-	return newShardSized(l, shardQueueEvents)
-}
-
-func newShardSized(l *slog.Logger, events int) *shard {
-	s := &shard{queue: make(chan event, events), stop: make(chan struct{}), done: make(chan struct{}), log: l}
+	s := &shard{stop: make(chan struct{}), done: make(chan struct{}), log: l, queues: map[types.TopicPartition][]event{}, loops: 1}
+	s.wake.L = &s.mu
+	s.timer = time.AfterFunc(slowRound, s.bypassSlowRound)
+	s.timer.Stop()
 	go s.run()
 	return s
 }
@@ -76,14 +90,20 @@ func newInlineShard(l *slog.Logger) *shard {
 	return &shard{inline: true, stop: make(chan struct{}), done: make(chan struct{}), log: l}
 }
 
-// send queues an event, waiting for room. After an error the event will never run.
-func (s *shard) send(ctx context.Context, e event) error {
+func (s *shard) isStopped() bool {
 	select {
 	case <-s.stop:
-		return errStopped
+		return true
 	default:
+		return false
 	}
+}
+
+// send queues an event, waiting for room. After an error the event will never run.
+func (s *shard) send(ctx context.Context, e event) error {
 	switch {
+	case s.isStopped():
+		return errStopped
 	case s.turns != nil:
 		s.queued = append(s.queued, e)
 		if len(s.queued) == 1 {
@@ -94,35 +114,76 @@ func (s *shard) send(ctx context.Context, e event) error {
 		s.round(e)
 		return nil
 	}
-	s.ahead.Add(1)
+	e.slot = e.p.slots.others
+	if e.fromNode {
+		e.slot = e.p.slots.node
+	}
 	select {
-	case s.queue <- e:
-		return nil
+	case e.slot <- struct{}{}:
+		return s.enqueue(e)
 	case <-s.stop:
-		s.ahead.Add(-1)
 		return errStopped
 	case <-ctx.Done():
-		s.ahead.Add(-1)
 		return ctx.Err()
 	}
 }
 
-// sendOrRun is send for those who may run the event, and its group commit, on their own
-// goroutine: they hold no lock that an event takes, and have nothing to do that must
-// not wait for a disk. After nil the event has run, or will.
-func (s *shard) sendOrRun(ctx context.Context, e event) error {
-	if s.inline || !s.ahead.CompareAndSwap(0, 1) {
-		return s.send(ctx, e)
-	}
-	defer s.ahead.Add(-1)
-	s.owner.Lock()
-	defer s.owner.Unlock()
-	if s.ended {
+func (s *shard) enqueue(e event) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.isStopped() {
 		return errStopped
 	}
-	s.handle(e)
-	s.commit()
+	queue, isActive := s.queues[e.p.tp]
+	s.queues[e.p.tp] = append(queue, e)
+	if !isActive {
+		s.ready = append(s.ready, e.p.tp)
+		s.schedule()
+	}
 	return nil
+}
+
+// sendOrRun is send, but runs the event on the caller's goroutine if nothing is ahead of it, which saves two
+// changes of goroutine. The caller holds no lock that an event takes, and can afford to wait for the disk.
+func (s *shard) sendOrRun(ctx context.Context, e event) error {
+	if s.inline {
+		return s.send(ctx, e)
+	}
+	s.mu.Lock()
+	if _, isActive := s.queues[e.p.tp]; isActive || s.current != 0 || len(s.ready) > 0 || s.isStopped() {
+		s.mu.Unlock()
+		return s.send(ctx, e)
+	}
+	s.runRound(e.p.tp, e)
+	s.mu.Unlock()
+	return nil
+}
+
+// afterQueued returns a channel that is closed when all events that have been sent so far have run.
+func (s *shard) afterQueued(ctx context.Context) (<-chan struct{}, error) {
+	done := make(chan struct{})
+	var left atomic.Int64
+	left.Store(1)
+	marker := event{f: func() {
+		n := left.Add(-1)
+		if n == 0 {
+			close(done)
+		}
+	}}
+	if s.inline {
+		return done, s.send(ctx, marker)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.isStopped() {
+		return nil, errStopped
+	}
+	for tp, queue := range s.queues {
+		left.Add(1)
+		s.queues[tp] = append(queue, marker)
+	}
+	marker.f()
+	return done, nil
 }
 
 // turn runs the first of what was queued, as a round of its own.
@@ -141,7 +202,10 @@ func (s *shard) turn() {
 // close stops the shard once what is queued has run, and waits for it.
 func (s *shard) close() {
 	s.once.Do(func() {
+		s.mu.Lock()
 		close(s.stop)
+		s.mu.Unlock()
+		s.wake.Broadcast()
 		if s.inline {
 			for len(s.queued) > 0 {
 				s.turn()
@@ -152,27 +216,79 @@ func (s *shard) close() {
 	<-s.done
 }
 
+// run starts rounds until the shard has stopped and is empty, or has a goroutine too many after a slow round.
 func (s *shard) run() {
-	defer close(s.done)
-	for {
-		select {
-		case e := <-s.queue:
-			s.ownRound(e)
-		case <-s.stop:
-			s.drain()
-			s.owner.Lock()
-			s.ended = true
-			s.owner.Unlock()
-			return
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for s.loops <= 1+s.slow && (len(s.queues) > 0 || !s.isStopped()) {
+		if s.current != 0 || len(s.ready) == 0 {
+			s.wake.Wait()
+			continue
 		}
+		tp := s.ready[0]
+		s.ready = s.ready[1:]
+		s.runRound(tp, s.queues[tp]...)
+	}
+	s.loops--
+	if s.loops == 0 {
+		close(s.done)
 	}
 }
 
-// ownRound is a round of the shard's goroutine.
-func (s *shard) ownRound(e event) {
-	s.owner.Lock()
-	defer s.owner.Unlock()
-	s.ahead.Add(-s.round(e))
+// runRound is called with mu held, and releases it while the events run.
+func (s *shard) runRound(tp types.TopicPartition, events ...event) {
+	s.rounds++
+	number := s.rounds
+	s.current = number
+	s.queues[tp] = nil
+	s.schedule()
+
+	s.mu.Unlock()
+	s.round(events...)
+	s.mu.Lock()
+
+	if s.timed == number {
+		s.timer.Stop()
+		s.timed = 0
+	}
+	if s.current == number {
+		s.current = 0
+	} else {
+		s.slow--
+	}
+	if len(s.queues[tp]) > 0 {
+		s.ready = append(s.ready, tp)
+	} else {
+		delete(s.queues, tp)
+	}
+	s.schedule()
+}
+
+// schedule wakes the goroutines if they have work, or starts the timer if that work has to wait. The caller holds mu.
+func (s *shard) schedule() {
+	switch {
+	case s.current == 0 && (len(s.ready) > 0 || s.isStopped()):
+		s.wake.Broadcast()
+	case len(s.ready) > 0 && s.timed == 0 && s.slow < slowRoundsMax:
+		s.timed = s.current
+		s.timer.Reset(slowRound)
+	}
+}
+
+// bypassSlowRound lets the next round start while the current one still runs.
+func (s *shard) bypassSlowRound() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.timed == 0 {
+		return
+	}
+	s.current, s.timed = 0, 0
+	s.slow++
+	if s.loops <= s.slow {
+		s.loops++
+		go s.run()
+	}
+	s.schedule()
 }
 
 // wait waits until ch can be received from (true), d has passed (false), ctx has
@@ -197,46 +313,19 @@ func (s *shard) wait(ctx context.Context, d time.Duration, ch <-chan struct{}) (
 	}
 }
 
-// drain runs what is still queued. A sender that raced with stop may add one
-// more event right after; send's waiters look at done as well (see Partition.Do).
-func (s *shard) drain() {
-	for {
-		select {
-		case e := <-s.queue:
-			s.ownRound(e)
-		default:
-			return
+// round runs events, and then their group commit.
+func (s *shard) round(events ...event) {
+	for _, e := range events {
+		if e.slot != nil {
+			<-e.slot
 		}
-	}
-}
-
-// round runs a first event and what waits behind it, then the group commit. It gives
-// the number of events.
-func (s *shard) round(e event) int32 {
-	n := int32(1)
-	for ; ; n++ {
 		s.handle(e)
-		if n == shardRoundEvents {
-			break
-		}
-		select {
-		case e = <-s.queue:
-			continue
-		default:
-		}
-		break
 	}
-	s.commit()
-	return n
-}
-
-// commit is the group commit of what has run.
-func (s *shard) commit() {
-	for _, p := range s.dirty {
-		s.guard(p, p.groupCommit)
+	for _, e := range events {
+		if e.p != nil && e.p.commitDue {
+			s.guard(e.p, e.p.groupCommit)
+		}
 	}
-	clear(s.dirty)
-	s.dirty = s.dirty[:0]
 }
 
 func (s *shard) handle(e event) {

@@ -15,7 +15,11 @@ func testShard(t *testing.T) (*shard, *Partition) {
 	t.Helper()
 	s := newShard(slog.New(slog.DiscardHandler))
 	t.Cleanup(s.close)
-	return s, &Partition{shard: s, tp: types.TopicPartition{Topic: "t"}}
+	return s, barePartition(s, 0)
+}
+
+func barePartition(s *shard, number int32) *Partition {
+	return &Partition{shard: s, slots: newQueueSlots(), tp: types.TopicPartition{Topic: "t", Partition: number}}
 }
 
 // Events run one at a time, and those of one sender in its order, whoever runs them.
@@ -50,7 +54,11 @@ func TestShardOrder(t *testing.T) {
 		})
 	}
 	all.Wait()
-	await.True(t, "nothing is ahead any more", func() bool { return s.ahead.Load() == 0 })
+	await.True(t, "nothing is ahead any more", func() bool {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		return len(s.queues) == 0
+	})
 }
 
 // A sender runs its event itself if nothing is ahead; else it goes on.
@@ -118,7 +126,7 @@ func TestShardGuardsSenders(t *testing.T) {
 func BenchmarkShard(b *testing.B) {
 	s := newShard(slog.New(slog.DiscardHandler))
 	defer s.close()
-	p := &Partition{shard: s}
+	p := barePartition(s, 0)
 	for name, give := range map[string]func(event) error{
 		"queued": func(e event) error { return s.send(b.Context(), e) },
 		"run":    func(e event) error { return s.sendOrRun(b.Context(), e) },
