@@ -103,7 +103,7 @@ func TestResolveFailure(t *testing.T) {
 		}
 	}
 	f("ssl.client.aut", "required", "did you mean ssl.client.auth? tidemark config keys lists them all")
-	f("num.partitions", "0", "an integer from 1 to 100000", `"0"`)
+	f("num.partitions", "0", "an integer from 1 to 2147483647", `"0"`)
 	f("num.partitions", "many", "an integer")
 	f("socket.request.max.bytes", "3000000000", "2147483647")
 	f("log.cleaner.min.cleanable.ratio", "1.5", "a number from 0 to 1")
@@ -128,7 +128,6 @@ func TestResolveFailure(t *testing.T) {
 	f("security.inter.broker.protocol", "TLS", "SASL_SSL")
 	f("http.read.token.file", "/t", "http.token.file")
 	f("log.dirs", " , ", "at least one")
-	f("log.dirs", "/a,/b,/a", "twice")
 	f("queued.max.request.bytes", "1000", "socket.request.max.bytes")
 }
 

@@ -3,6 +3,7 @@ package config
 import (
 	"fmt"
 	"slices"
+	"strings"
 )
 
 // EntrySource is where a described value comes from, with DescribeConfigs' numbers (KIP-226).
@@ -56,6 +57,9 @@ func (b *Broker) DescribeTopic(configs map[string]string) []Entry {
 			e.Synonyms = append(e.Synonyms, Synonym{Name: k.name, Value: k.def, Source: EntryDefault})
 		}
 		e.Value, e.Source = k.rule.canonical(e.Synonyms[0].Value), e.Synonyms[0].Source
+		if strings.HasSuffix(k.name, ".throttled.replicas") {
+			e.Value = strings.Join(strings.Fields(e.Value), "")
+		}
 		out = append(out, e)
 	}
 	slices.SortFunc(out, byName)
@@ -76,7 +80,7 @@ func (b *Broker) DescribeBroker() []Entry {
 			}
 		}
 		e := Entry{Name: k.name, Kind: k.rule.kind, Doc: k.doc, ReadOnly: !isLive(k.name), Sensitive: k.sensitive, Synonyms: b.synonyms(k)}
-		e.Value, e.Source = e.Synonyms[0].Value, e.Synonyms[0].Source
+		e.Value, e.Source = k.rule.canonical(e.Synonyms[0].Value), e.Synonyms[0].Source
 		if k.sensitive {
 			e.Value, e.Synonyms = "", nil
 		}

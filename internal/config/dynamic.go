@@ -81,7 +81,7 @@ func DescribeDynamic(own, all map[string]string) []Entry {
 	return append(out, describeStored(own, all)...)
 }
 
-var throttledReplicas = regexp.MustCompile(`^(\*|(\s*[0-9]+:[0-9]+\s*(,\s*[0-9]+:[0-9]+\s*)*)?)$`)
+var throttledReplicas = regexp.MustCompile(`^(\*|([0-9]+:[0-9]+)?(\s*,\s*([0-9]+:[0-9]+)?)*)$`)
 
 // IsThrottled reports whether a list of throttled replicas, "*" or
 // partition:broker pairs, names a replica.

@@ -3,7 +3,7 @@ package config
 // keysTopic lists the defaults of topics that are not about segments.
 func keysTopic() []key {
 	return []key{
-		{name: "num.partitions", def: "1", rule: ints(1, 100000), bind: func(b *Broker) any { return &b.NumPartitions },
+		{name: "num.partitions", def: "1", rule: int32s(1), bind: func(b *Broker) any { return &b.NumPartitions },
 			doc: "Default partition count for new topics."},
 		{name: "default.replication.factor", def: "1", rule: int16s(1), bind: func(b *Broker) any { return &b.DefaultReplicationFactor },
 			doc: "Default replication factor for new topics."},

@@ -67,7 +67,8 @@ func keysNet() []key {
 			doc: "Largest request in bytes; a larger one closes its connection."},
 		{name: "queued.max.request.bytes", def: "268435456", rule: longs(-1), bind: func(b *Broker) any { return &b.QueuedMaxRequestBytes },
 			doc: "Memory limit for each class of requests across all connections; -1 (Kafka's default) for none. " +
-				"The classes are writes, fetches, inter-broker requests and all others."},
+				"The classes are writes, fetches, inter-broker requests and all others. " +
+				"The default rises to socket.request.max.bytes."},
 		{name: "max.connections", def: "2147483647", rule: int32s(0), bind: func(b *Broker) any { return &b.MaxConnections },
 			doc: "Maximum connections to this node. With several listeners, the inter-broker listener is exempt."},
 		{name: "max.connections.per.ip", def: "2147483647", rule: int32s(0), bind: func(b *Broker) any { return &b.MaxConnectionsPerIP },

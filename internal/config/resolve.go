@@ -48,7 +48,7 @@ func Resolve(settings []Setting) (*Broker, []Warning, error) {
 	var warnings []Warning
 	var faults []error
 	for _, s := range settings {
-		s = normalize(s)
+		s, adjusted := usableSetting(normalize(s))
 		w, err := classify(index, s)
 		if err != nil {
 			faults = append(faults, err)
@@ -58,6 +58,7 @@ func Resolve(settings []Setting) (*Broker, []Warning, error) {
 			warnings = append(warnings, *w)
 			continue
 		}
+		warnings = append(warnings, adjusted...)
 		if old, ok := chosen[s.Key]; !ok || old.Source <= s.Source {
 			chosen[s.Key] = s
 		}

@@ -99,11 +99,11 @@ func (b *Broker) relations(fault func(name, allowed string)) []error {
 	if b.Group.ConsumerHeartbeatIntervalMs >= b.Group.ConsumerSessionTimeoutMs {
 		fault("group.consumer.heartbeat.interval.ms", "less than group.consumer.session.timeout.ms")
 	}
+	if _, set := b.settings["queued.max.request.bytes"]; !set {
+		b.QueuedMaxRequestBytes = max(b.QueuedMaxRequestBytes, int64(b.SocketRequestMaxBytes))
+	}
 	if b.QueuedMaxRequestBytes >= 0 && b.QueuedMaxRequestBytes < int64(b.SocketRequestMaxBytes) {
 		fault("queued.max.request.bytes", "-1, or at least socket.request.max.bytes")
-	}
-	if seen := slices.Clone(b.LogDirs); len(slices.Compact(sorted(seen))) != len(b.LogDirs) {
-		fault("log.dirs", "a list in which no directory appears twice")
 	}
 	if b.Mirror.RetryBackoffMs > b.Mirror.RetryBackoffMaxMs {
 		fault("mirror.retry.backoff.ms", "at most mirror.retry.backoff.max.ms")
@@ -120,11 +120,6 @@ func (b *Broker) relations(fault func(name, allowed string)) []error {
 		fault("mirror.history.topics", "a list of TOPIC=MILLISECONDS")
 	}
 	return nil
-}
-
-func sorted(s []string) []string {
-	slices.Sort(s)
-	return s
 }
 
 // advertised gives the advertised listeners: as set, else as the listeners.

@@ -106,8 +106,8 @@ var topicKeys = sync.OnceValue(func() []topicKey {
 		{name: "errors.deadletterqueue.group.enable", def: "false", rule: boolean(), bind: unusedBool, doc: "Accepted but ignored: share groups have no dead-letter queues."},
 		{name: "remote.copy.lag.bytes", def: "-1", rule: longs(-1), bind: unused, doc: "Accepted but ignored: tiered storage is not supported."},
 		{name: "remote.copy.lag.ms", def: "0", rule: longs(-1), bind: unused, doc: "Accepted but ignored: tiered storage is not supported."},
-		{name: internalSegmentBytes, rule: int32s(14), bind: func(t *topicText) any { return &t.segmentOverride },
-			doc: "Replaces segment.bytes if set. Kafka has it for tests."},
+		{name: internalSegmentBytes, rule: int32s(math.MinInt32), bind: func(t *topicText) any { return &t.segmentOverride },
+			doc: "Replaces segment.bytes if it is at least 14. Kafka has it for tests."},
 		{name: "compression.gzip.level", def: "-1", rule: ints(-1, 9), bind: unused, doc: "Accepted but ignored: the default level is used."},
 		{name: "compression.lz4.level", def: "9", rule: ints(1, 17), bind: unused, doc: "Accepted but ignored: the default level is used."},
 		{name: "compression.zstd.level", def: "3", rule: ints(-131072, 22), bind: unused, doc: "Accepted but ignored: the default level is used."},
@@ -115,6 +115,9 @@ var topicKeys = sync.OnceValue(func() []topicKey {
 })
 
 const internalSegmentBytes = "internal.segment.bytes"
+
+// segmentBytesMin is the lower bound of segment.bytes.
+const segmentBytesMin = 14
 
 func unusedBool(*topicText) any { return new(bool) }
 
@@ -176,7 +179,7 @@ func (b *Broker) Topic(configs map[string]string) Topic {
 		store(k.bind(&t), text)
 	}
 	t.RetentionBytes = max(t.RetentionBytes, -1)
-	if t.segmentOverride > 0 {
+	if t.segmentOverride >= segmentBytesMin {
 		t.SegmentBytes = t.segmentOverride
 	}
 	t.Compact = slices.Contains(t.cleanupPolicy, "compact")

@@ -96,7 +96,7 @@ func (r rule) check(s string) bool {
 		_, ok := parseBool(s)
 		return ok
 	case KindDouble:
-		f, err := strconv.ParseFloat(strings.TrimSpace(s), 64)
+		f, err := parseDouble(s)
 		return err == nil && !math.IsNaN(f) && f >= r.min && f <= r.max
 	case KindInt, KindShort, KindLong:
 		n, err := strconv.ParseInt(strings.TrimSpace(s), 10, 64)
@@ -116,7 +116,7 @@ func (r rule) check(s string) bool {
 	}
 }
 
-// canonical returns a value as Kafka describes it: true for True, and lists without spaces.
+// canonical returns a value as Kafka describes it: true for True, 1.0 for 1, and lists without spaces or repeats.
 func (r rule) canonical(s string) string {
 	if !r.check(s) {
 		return s
@@ -125,7 +125,10 @@ func (r rule) canonical(s string) string {
 	case KindBoolean:
 		return strings.ToLower(strings.TrimSpace(s))
 	case KindList:
-		return strings.Join(splitList(s), ",")
+		return strings.Join(distinctMembers(s), ",")
+	case KindDouble:
+		f, _ := parseDouble(s)
+		return formatRatio(f)
 	case KindInt, KindShort, KindLong:
 		return strconv.FormatInt(parseInt(strings.TrimSpace(s)), 10)
 	default:
@@ -144,7 +147,7 @@ func store(dst any, s string) {
 	case *[]string:
 		*p = splitList(s)
 	case *float64:
-		*p, _ = strconv.ParseFloat(t, 64)
+		*p, _ = parseDouble(t)
 	case *int16:
 		*p = int16(parseInt(t))
 	case *int32:
@@ -163,6 +166,37 @@ func store(dst any, s string) {
 func parseInt(s string) int64 {
 	n, _ := strconv.ParseInt(s, 10, 64)
 	return n
+}
+
+// parseDouble also takes Java's type suffixes.
+func parseDouble(s string) (float64, error) {
+	s = strings.TrimSpace(s)
+	if last := len(s) - 1; last > 0 && strings.Contains("dDfF", s[last:]) {
+		s = s[:last]
+	}
+	return strconv.ParseFloat(s, 64)
+}
+
+// formatRatio writes a number from 0 to 1 as Java does.
+func formatRatio(f float64) string {
+	digits, exponent := strconv.FormatFloat(f, 'f', -1, 64), ""
+	if f > 0 && f < 0.001 {
+		digits, exponent, _ = strings.Cut(strconv.FormatFloat(f, 'E', -1, 64), "E")
+		exponent = fmt.Sprint("E", parseInt(exponent))
+	}
+	if !strings.Contains(digits, ".") {
+		digits += ".0"
+	}
+	return digits + exponent
+}
+
+func distinctMembers(list string) (members []string) {
+	for _, m := range splitList(list) {
+		if !slices.Contains(members, m) {
+			members = append(members, m)
+		}
+	}
+	return members
 }
 
 func parseBool(s string) (value, ok bool) {
