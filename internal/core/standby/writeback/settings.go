@@ -233,8 +233,20 @@ func IsApplied(have, want *string) bool {
 
 // SameValue compares config values, which Kafka reports in its own notation.
 func SameValue(a, b string) bool {
-	a, b = strings.ReplaceAll(a, " ", ""), strings.ReplaceAll(b, " ", "")
-	x, errA := strconv.ParseFloat(a, 64)
-	y, errB := strconv.ParseFloat(b, 64)
+	const javaSuffixes = "dDfF"
+	a, b = withoutRepeats(a), withoutRepeats(b)
+	x, errA := strconv.ParseFloat(strings.TrimRight(a, javaSuffixes), 64)
+	y, errB := strconv.ParseFloat(strings.TrimRight(b, javaSuffixes), 64)
 	return strings.EqualFold(a, b) || errA == nil && errB == nil && x == y
+}
+
+// withoutRepeats removes a value's spaces, and the repeated members of a list.
+func withoutRepeats(value string) string {
+	var members []string
+	for m := range strings.SplitSeq(strings.ReplaceAll(value, " ", ""), ",") {
+		if !slices.Contains(members, m) {
+			members = append(members, m)
+		}
+	}
+	return strings.Join(members, ",")
 }
