@@ -43,11 +43,13 @@ type Reading struct {
 
 // ReadAll is Read, and asks the other brokers for the settings that delete. While one does not respond, or the
 // caller knows of one that is down, those settings keep at least as much as they did before.
+// It also asks a separate controller for the defaults of new topics.
 func ReadAll(ctx context.Context, client Brokers, brokers []types.BrokerID, oneIsDown bool, before Values) (Reading, error) {
-	values, err := Read(ctx, client, brokers)
+	first, err := describeFirst(ctx, client, brokers)
 	if err != nil {
 		return Reading{Values: before, partial: true}, err
 	}
+	values := ValuesOf(first)
 	brokers = slices.Sorted(slices.Values(brokers))
 	each := make([]Values, len(brokers))
 	each[0] = values
@@ -79,6 +81,9 @@ func ReadAll(ctx context.Context, client Brokers, brokers []types.BrokerID, oneI
 			r.Values[key] = keepsMost(key, before[key], r.Values[key])
 		}
 	}
+	if controller, ok := client.(Controller); ok && hasSeparateController(first) {
+		r.Values.addControllerDefaults(ctx, controller, before)
+	}
 	return r, nil
 }
 
@@ -96,14 +101,15 @@ func keepsMost(key, a, b string) string {
 	return a
 }
 
-// Stored returns the settings that delete as the cluster has inherited them from a source, or nil if it has not.
+// Stored returns the settings that delete and the controller's defaults, as the cluster has inherited them from a source.
+// It returns nil if it has not.
 func Stored(image *meta.Image, clusterID string) Values {
 	inherited := image.Inherited()
 	if inherited.ClusterID != clusterID {
 		return nil
 	}
 	values := Values{}
-	for _, key := range deletingKeys {
+	for _, key := range slices.Concat(deletingKeys, controllerKeys) {
 		values[key] = inheritedValue(inherited, key)
 	}
 	return values

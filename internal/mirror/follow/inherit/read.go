@@ -8,7 +8,6 @@ import (
 	"math"
 	"slices"
 	"strconv"
-	"strings"
 
 	"tidemark/internal/config"
 	"tidemark/internal/core/types"
@@ -31,14 +30,19 @@ func (v Values) has(key string) bool {
 
 // Read asks the broker with the lowest id, so that all nodes get the same values from brokers that disagree.
 func Read(ctx context.Context, source Describer, brokers []types.BrokerID) (Values, error) {
-	if len(brokers) == 0 {
-		return nil, errors.New("the source lists no broker")
-	}
-	_, inForce, err := source.DescribeBroker(ctx, slices.Min(brokers))
+	inForce, err := describeFirst(ctx, source, brokers)
 	if err != nil {
 		return nil, err
 	}
 	return ValuesOf(inForce), nil
+}
+
+func describeFirst(ctx context.Context, source Describer, brokers []types.BrokerID) (map[string]string, error) {
+	if len(brokers) == 0 {
+		return nil, errors.New("the source lists no broker")
+	}
+	_, inForce, err := source.DescribeBroker(ctx, slices.Min(brokers))
+	return inForce, err
 }
 
 const (
@@ -73,10 +77,8 @@ func ValuesOf(inForce map[string]string) Values {
 			values[key] = cmp.Or(inForce["log.message.timestamp.difference.max.ms"], values[key])
 		}
 	}
-	for _, key := range []string{"log.retention.ms", "log.retention.bytes"} {
-		if strings.HasPrefix(values[key], "-") {
-			values[key] = "-1" // Kafka treats every negative limit as none
-		}
+	for key, value := range values {
+		values[key] = config.Usable(key, value)
 	}
 	if values["group.min.session.timeout.ms"] == "0" {
 		values["group.min.session.timeout.ms"] = "1" // the least that a node of release 0.7.0 accepts
