@@ -19,7 +19,7 @@ const acquireRecordLimit = 1
 //
 // Behaviour
 //   - The response waits until the acknowledgements are durable.
-//   - It waits for records up to max wait, and ends with the first: min bytes and batch size are ignored.
+//   - It waits for records up to max wait, and ends with the first: min bytes is ignored.
 //   - Whole batches go from file to socket, and the response lists the offsets that were acquired.
 //
 // Versions
@@ -38,7 +38,7 @@ func shareFetchRequest(in *kmsg.ShareFetchRequest) *ShareRequest {
 	req := &ShareRequest{
 		Group: text(in.GroupID), Member: text(in.MemberID), Epoch: in.ShareSessionEpoch, IsFetch: true, Renews: in.IsRenewAck,
 		MaxRecords: max(int(in.MaxRecords), 0), MaxBytes: int(in.MaxBytes), StrictLimit: in.ShareAcquireMode == acquireRecordLimit,
-		MaxWait: time.Duration(in.MaxWaitMillis) * time.Millisecond,
+		MaxWait: time.Duration(in.MaxWaitMillis) * time.Millisecond, BatchSize: int(in.BatchSize),
 	}
 	for _, t := range in.Topics {
 		for _, p := range t.Partitions {

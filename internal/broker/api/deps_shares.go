@@ -50,6 +50,7 @@ type ShareRequest struct {
 
 	// Nothing is acquired if MaxRecords is 0.
 	MaxRecords, MaxBytes int
+	BatchSize            int
 	StrictLimit          bool
 	MaxWait              time.Duration
 

@@ -123,6 +123,7 @@ func TestShareMembersSharePartitionsAndSurviveALoad(t *testing.T) {
 	r.expect(r.table.Groups(), 0)
 	a := r.beat("a", 0)
 	r.expect(r.assignments(), "[[0 1]]")
+	r.expect(a.Epoch, 2)
 	r.expect(r.beat("a", a.Epoch).HasAssignment, false)
 	r.expect(r.beat("a", a.Epoch+1).Code, errcode.FencedMemberEpoch)
 	r.beat("b", 0)

@@ -151,7 +151,8 @@ func (f *fetch) acquire(c *claim, from types.Offset) error {
 
 		settings := f.settings.delivery
 		c.state.AdvanceTo(chunk.LogStart)
-		acquired = c.state.Acquire(f.uptime(), settings, delivery.Request{Member: f.Member, MaxRecords: wanted, Strict: f.StrictLimit}, from, chunk.batches)
+		request := delivery.Request{Member: f.Member, MaxRecords: wanted, Strict: f.StrictLimit, RangeSize: f.BatchSize}
+		acquired = c.state.Acquire(f.uptime(), settings, request, from, chunk.batches)
 		if c.isUnsaved() {
 			f.enqueue(c)
 		}

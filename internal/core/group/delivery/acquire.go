@@ -20,6 +20,8 @@ type Request struct {
 	MaxRecords int
 	// Strict forbids exceeding MaxRecords in order to complete a batch (KIP-1206).
 	Strict bool
+	// RangeSize, if positive, ends a range at the next batch once it has this many records. Strict overrides it.
+	RangeSize int
 }
 
 // Range is a run of acquired records, both ends included.
@@ -145,10 +147,16 @@ func (a *acquisition) lock(first, last types.Offset, count int16) (complete bool
 	a.extend(last)
 	a.within(first, last)[0].status = status{state: acquired, count: count + 1, member: a.Member, until: a.now + a.settings.LockDuration}
 	a.taken += int(last - first + 1)
-	if n := len(a.ranges); n > 0 && a.ranges[n-1].Last+1 == first && a.ranges[n-1].DeliveryCount == count+1 {
+	if n := len(a.ranges); n > 0 && a.continues(a.ranges[n-1], first, count+1) {
 		a.ranges[n-1].Last = last
 	} else {
 		a.ranges = append(a.ranges, Range{First: first, Last: last, DeliveryCount: count + 1})
 	}
 	return last == wanted
+}
+
+// continues reports whether the records from first on belong to the range.
+func (a *acquisition) continues(r Range, first types.Offset, count int16) bool {
+	isFull := !a.Strict && a.RangeSize > 0 && int(first-r.First) >= a.RangeSize
+	return r.Last+1 == first && r.DeliveryCount == count && !isFull
 }

@@ -53,6 +53,13 @@ func TestBatchesAreAcquiredWholeUnlessTheLimitIsStrict(t *testing.T) {
 	expect(t, fetch(p, 0, defaults, Request{Member: "c", MaxRecords: 500}, log), "[{110 119 1}]")
 }
 
+func TestARangeEndsAtTheBatchThatFillsIt(t *testing.T) {
+	request := Request{Member: "a", MaxRecords: 30, RangeSize: 15}
+	expect(t, fetch(&Partition{}, 0, defaults, request, tens(3)), "[{0 19 1} {20 29 1}]")
+	request.Strict = true
+	expect(t, fetch(&Partition{}, 0, defaults, request, tens(3)), "[{0 29 1}]")
+}
+
 func TestAHugeBatchIsAcquiredInParts(t *testing.T) {
 	got := fetch(Load(0, ""), 0, defaults, Request{Member: "a", MaxRecords: 1}, []Batch{{First: 0, Last: 1 << 30}})
 	expect(t, got, "[{0 65535 1}]")

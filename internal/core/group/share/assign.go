@@ -41,7 +41,7 @@ func (g *Group) subscriptions(topics consumer.Topics) (existing []consumer.Topic
 // subscriber and every subscriber has a partition. A topic starts where the previous one ended.
 func (g *Group) assign(topics consumer.Topics) {
 	existing, subscribers := g.subscriptions(topics)
-	g.epoch++
+	g.epoch = max(g.epoch, emptyEpoch) + 1
 	g.topics, g.topicsVersion = existing, topics.Version()
 	for _, m := range g.members {
 		m.Assignment = nil

@@ -20,6 +20,9 @@ const (
 	LeaveEpoch int32 = -1
 )
 
+// emptyEpoch is the epoch of a group that no member has joined yet.
+const emptyEpoch int32 = 1
+
 // The longest ids. A group's id must fit into a record's key.
 const (
 	MaxGroupIDBytes  = 1<<15 - 1

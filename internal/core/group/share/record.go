@@ -34,7 +34,7 @@ func (g *Group) Unstored(members ...string) (records []Record) {
 		}
 	}
 	if !g.IsStored() || g.storedEpoch != g.epoch {
-		g.epoch = max(g.epoch, 1)
+		g.epoch = max(g.epoch, emptyEpoch)
 		records = append(records, EpochRecord{Epoch: g.epoch})
 	}
 	return records
