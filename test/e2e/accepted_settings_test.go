@@ -34,7 +34,7 @@ func TestSettingsThatKafkaAcceptsAreAccepted(t *testing.T) {
 	const throttle = "replica.alter.log.dirs.io.max.bytes.per.second"
 	alterConfig(t, cl, kmsg.ConfigResourceTypeBroker, "1", throttle, "1000", nil)
 	alterConfig(t, cl, kmsg.ConfigResourceTypeBroker, "", "num.replica.fetchers", "4", nil)
-	alterConfig(t, cl, kmsg.ConfigResourceTypeBroker, "", "num.io.threads", "many", kerr.InvalidConfig)
+	alterConfig(t, cl, kmsg.ConfigResourceTypeBroker, "", "num.io.threads", "many", kerr.InvalidRequest)
 	described, err := admin.DescribeBrokerConfigs(ctx, 1)
 	wantDescribed(t, described, err, map[string]string{
 		throttle: "1000", "num.replica.fetchers": "4", "broker.id": "1", "log.retention.hours": "168",

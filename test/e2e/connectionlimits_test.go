@@ -43,7 +43,7 @@ func TestConnectionOverrides(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	alterConfig(t, cl, kmsg.ConfigResourceTypeBroker, "", key, "127.0.0.1", kerr.InvalidConfig)
+	alterConfig(t, cl, kmsg.ConfigResourceTypeBroker, "", key, "127.0.0.1", kerr.InvalidRequest)
 	alterConfig(t, cl, kmsg.ConfigResourceTypeBroker, "", key, "127.0.0.1:2", nil)
 	if b.Client(t).Ping(harness.Context(t)) == nil {
 		t.Error("a connection over the lowered limit was accepted")

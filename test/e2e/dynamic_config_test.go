@@ -67,10 +67,9 @@ func TestDynamicBrokerConfigsTakeEffect(t *testing.T) {
 
 	set("", "min.insync.replicas", "2", nil)
 	harness.Eventually(t, "the minimum applies", func() bool { return b.RecordOf("t", 0).MinISR == 2 })
-	for _, name := range []string{
-		"min.insync.replicas", "log.retention.hours", "ssl.keystore.location", "queued.max.requests", "compression.type",
-	} {
-		set("1", name, "2", kerr.InvalidConfig)
+	set("1", "min.insync.replicas", "2", kerr.InvalidConfig)
+	for _, name := range []string{"log.retention.hours", "ssl.keystore.location", "queued.max.requests", "compression.type"} {
+		set("1", name, "2", kerr.InvalidRequest)
 	}
 	set("", "max.connections.per.ip", "1", nil)
 	if err := b.Client(t).Ping(harness.Context(t)); err == nil {

@@ -116,9 +116,9 @@ func TestDynamicBrokerConfigs(t *testing.T) {
 		}
 	}
 	f(config.LeaderThrottleRate, "1000", nil)
-	f(config.LeaderThrottleRate, "-1", kerr.InvalidConfig)
-	f(config.FollowerThrottleRate, "fast", kerr.InvalidConfig)
-	f("num.shards", "3", kerr.InvalidConfig)
+	f(config.LeaderThrottleRate, "-1", kerr.InvalidRequest)
+	f(config.FollowerThrottleRate, "fast", kerr.InvalidRequest)
+	f("num.shards", "3", kerr.InvalidRequest)
 	configs, err := admin.DescribeBrokerConfigs(harness.Context(t), int32(b.NodeID()))
 	if err != nil {
 		t.Fatal(err)

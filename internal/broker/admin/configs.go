@@ -71,7 +71,7 @@ func (t *Topics) edit(configs map[string]string, changes []api.ConfigChange, rep
 		case c.Op == api.ConfigDelete || c.Value == nil:
 			delete(next, c.Name)
 		case c.Op == api.ConfigSet:
-			next[c.Name] = *c.Value
+			next[c.Name] = config.Usable(c.Name, *c.Value)
 		case isList:
 			next[c.Name] = config.EditList(cmp.Or(next[c.Name], inherited), *c.Value, c.Op == api.ConfigAppend)
 		default:
@@ -125,7 +125,7 @@ func changedDefaults(old, next map[string]string) (keys []string) {
 
 func checkBroker(image *meta.Image, id types.BrokerID, next map[string]string) error {
 	if err := config.ValidateDynamic(next); err != nil {
-		return wire.Errorf(wire.ErrInvalidConfig, "%s", strings.ReplaceAll(err.Error(), config.ErrDynamicConfig.Error()+": ", ""))
+		return wire.Errorf(wire.ErrInvalidRequest, "%s", strings.ReplaceAll(err.Error(), config.ErrDynamicConfig.Error()+": ", ""))
 	}
 	if err := checkNewConfigs(image, next); err != nil {
 		return err

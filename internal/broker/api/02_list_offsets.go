@@ -56,6 +56,7 @@ func (c *Call) listOffset(in *kmsg.ListOffsetsRequest, topic string, p kmsg.List
 		a, err = c.askOffset(in, topic, p)
 	}
 	if err != nil {
+		err = c.epochErrorFirst(err, topic, p.Partition, p.CurrentLeaderEpoch)
 		to.ErrorCode = int16(c.failed(wire.KeyListOffsets, err))
 		return to
 	}

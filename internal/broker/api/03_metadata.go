@@ -8,6 +8,7 @@ import (
 
 	"tidemark/internal/core/acl"
 	"tidemark/internal/core/control"
+	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/protocol/wire"
@@ -130,6 +131,9 @@ func (c *Call) askedTopic(in *kmsg.MetadataRequest, t kmsg.MetadataRequestTopic)
 	to := kmsg.NewMetadataResponseTopic()
 	to.ErrorCode = int16(CodeOf(err)) // of what is hidden, neither name nor id is told that wasn't asked by
 	to.Topic, to.TopicID = t.Topic, t.TopicID
+	if in.IncludeTopicAuthorizedOperations && t.Topic != nil && CodeOf(err) != wire.ErrTopicAuthorizationFailed {
+		to.AuthorizedOperations = c.operations(acl.Topic, ref.name, opsTopic)
+	}
 	if in.Version < 12 && to.Topic == nil {
 		to.Topic = new(string) // null isn't to be had before version 12
 	}
@@ -161,6 +165,9 @@ func (c *Call) metadataTopic(in *kmsg.MetadataRequest, t *meta.TopicRecord) kmsg
 	to.Partitions = make([]kmsg.MetadataResponseTopicPartition, 0, t.Partitions)
 	for p := range c.Image.PartitionsOf(shownID(c.Image, t)) {
 		v := c.viewPartition(p, in.Version < 6)
+		if in.Version == 0 {
+			v.omitOffline()
+		}
 		to.Partitions = append(to.Partitions, kmsg.MetadataResponseTopicPartition{
 			ErrorCode: int16(v.code), Partition: p.ID.Number, Leader: int32(v.leader), LeaderEpoch: int32(v.epoch),
 			Replicas: v.replicas, ISR: v.isr, OfflineReplicas: v.offline,
@@ -177,6 +184,15 @@ type partitionView struct {
 	replicas, isr, offline []int32
 	// lastInSync are the stopped members that the stored ISR of a leaderless partition keeps.
 	lastInSync []int32
+}
+
+// omitOffline removes the replicas on stopped brokers, because a client of version 0 expects an address for each.
+func (v *partitionView) omitOffline() {
+	isOffline := func(id int32) bool { return slices.Contains(v.offline, id) }
+	v.replicas, v.isr = slices.DeleteFunc(v.replicas, isOffline), slices.DeleteFunc(v.isr, isOffline)
+	if v.code == wire.None && len(v.offline) > 0 {
+		v.code = errcode.ReplicaNotAvailable
+	}
 }
 
 // viewPartition shows a partition. Old clients don't know LISTENER_NOT_FOUND.

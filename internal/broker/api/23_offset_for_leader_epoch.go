@@ -27,6 +27,7 @@ func (c *Call) offsetForLeaderEpoch(in *kmsg.OffsetForLeaderEpochRequest) (kmsg.
 			epoch, end, err := c.epochEnd(t.Topic, p)
 			if err != nil {
 				epoch, end = types.NoLeaderEpoch, types.NoOffset
+				err = c.epochErrorFirst(err, t.Topic, p.Partition, p.CurrentLeaderEpoch)
 				a.ErrorCode = int16(c.failed(wire.KeyOffsetForLeaderEpoch, err))
 			}
 			a.LeaderEpoch, a.EndOffset = int32(epoch), int64(end)

@@ -11,7 +11,7 @@ import (
 // Behaviour
 //   - What isn't named goes back to its default: the older way, kept for older
 //     clients. All or nothing per resource; a resource named twice is INVALID_REQUEST.
-//   - Unknown names and bad values are INVALID_CONFIG with a sentence.
+//   - Unknown names and bad values are INVALID_CONFIG, or for a broker INVALID_REQUEST, as in Kafka.
 //
 // Versions
 //   - 0-1 alike; 2: flexible.
@@ -52,6 +52,9 @@ type alteration struct {
 func (c *Call) alter(a alteration, twice map[ConfigResource]bool) error {
 	if twice[ConfigResource{ConfigResourceKind(a.kind), a.name}] {
 		return wire.Errorf(wire.ErrInvalidRequest, "The resource is named more than once.")
+	}
+	if ConfigResourceKind(a.kind) == ConfigTopic && a.name == "" {
+		return wire.Errorf(wire.ErrInvalidRequest, "A topic name is required: the defaults of topics are broker configs.")
 	}
 	r, err := c.configResource(a.kind, a.name)
 	if err != nil {

@@ -13,7 +13,7 @@ import (
 //
 // Behaviour
 //   - Count is the new total and must be larger (INVALID_PARTITIONS). Given
-//     assignments are one per new partition.
+//     assignments are one per new partition, with as many replicas as partition 0.
 //   - A topic that is named twice is INVALID_REQUEST. A mirrored topic is refused
 //     with a sentence: its partition count is its source's.
 //
@@ -62,6 +62,13 @@ func (c *Call) addPartitions(ctx context.Context, in *kmsg.CreatePartitionsReque
 	case ask.Assignments != nil && len(ask.Assignments) != int(t.Count-rec.Partitions):
 		return wire.Errorf(wire.ErrInvalidReplicaAssignment, "Topic %s gets %d new partitions, but %d are assigned.",
 			t.Topic, t.Count-rec.Partitions, len(ask.Assignments))
+	}
+	first, _ := c.Image.Partition(rec.ID, 0)
+	for _, replicas := range ask.Assignments {
+		if first != nil && len(replicas) != len(first.Replicas) {
+			return wire.Errorf(wire.ErrInvalidReplicaAssignment, "Topic %s has %d replicas per partition, but a new one is assigned %d.",
+				t.Topic, len(first.Replicas), len(replicas))
+		}
 	}
 	return c.Topics.AddPartitions(ctx, ask)
 }

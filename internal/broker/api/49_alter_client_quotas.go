@@ -62,6 +62,8 @@ func quotaChanges(entry kmsg.AlterClientQuotasRequestEntry) (e meta.Entity, chan
 			return e, nil, fmt.Errorf("quota %q is named more than once", op.Key)
 		case op.Remove:
 			changes = append(changes, ConfigChange{Name: op.Key, Op: ConfigDelete})
+		case e.User == meta.Named("") || e.Client == meta.Named(""): // earlier releases stored these, so removing one is allowed
+			return e, nil, errors.New("the user or client id of a quota must not be empty")
 		case err != nil:
 			return e, nil, err
 		default:

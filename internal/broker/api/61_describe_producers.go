@@ -28,6 +28,9 @@ func (c *Call) describeProducers(in *kmsg.DescribeProducersRequest) (kmsg.Respon
 }
 
 func (c *Call) producersOf(out *kmsg.DescribeProducersResponseTopicPartition, topic string) error {
+	if !validTopicName(topic) {
+		return wire.ErrInvalidTopic
+	}
 	t, ok := c.Image.TopicByName(topic)
 	if !ok || out.Partition < 0 || out.Partition >= t.Record.Partitions {
 		return wire.ErrUnknownTopicOrPartition

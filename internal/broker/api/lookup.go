@@ -54,6 +54,25 @@ func (c *Call) partitionBy(get func(types.TopicID, int32) (Partition, error), im
 	return get(t.ID, index)
 }
 
+// epochErrorFirst replaces a follower's NOT_LEADER_OR_FOLLOWER if the request has another leader epoch than the
+// metadata. The client then knows whether it or this broker is behind (KIP-320).
+func (c *Call) epochErrorFirst(err error, topic string, index, requested int32) error {
+	t, ok := c.Image.TopicByName(topic)
+	if !ok || requested < 0 || CodeOf(err) != wire.ErrNotLeaderOrFollower {
+		return err
+	}
+	record, _ := c.Image.Partition(t.ID, index)
+	switch {
+	case record == nil || record.Leader == c.NodeID || !slices.Contains(record.Replicas, c.NodeID):
+		return err
+	case types.LeaderEpoch(requested) < record.LeaderEpoch:
+		return wire.ErrFencedLeaderEpoch
+	case types.LeaderEpoch(requested) > record.LeaderEpoch:
+		return wire.ErrUnknownLeaderEpoch
+	}
+	return err
+}
+
 // mirrorOf names the mirror that the topic belongs to, if clients may not write to it.
 func mirrorOf(image *meta.Image, id types.TopicID) (string, bool) {
 	for p := range image.PartitionsOf(id) {

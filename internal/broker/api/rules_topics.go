@@ -41,6 +41,9 @@ func topicRules() []rule {
 			})},
 		{wire.KeyDescribeProducers, eachOf(func(in *kmsg.DescribeProducersRequest) *[]kmsg.DescribeProducersRequestTopic { return &in.Topics },
 			func(c *Call, _ *kmsg.DescribeProducersRequest, t *kmsg.DescribeProducersRequestTopic) wire.ErrCode {
+				if !validTopicName(t.Topic) {
+					return wire.ErrInvalidTopic
+				}
 				return codeUnless(c.mayTopic(acl.Read, t.Topic), acl.Topic)
 			}, refuseDescribeProducers)},
 		{wire.KeyDescribeLineage, eachOf(func(in *wire.LineageRequest) *[]wire.LineageRequestTopic { return &in.Topics },

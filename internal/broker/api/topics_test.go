@@ -136,12 +136,15 @@ func TestCreatePartitions(t *testing.T) {
 		codes  []wire.ErrCode
 		says   string
 	}{
-		"more":                 {[]topic{{Topic: "t", Count: 4}}, []wire.ErrCode{wire.None}, ""},
-		"the same":             {[]topic{{Topic: "t", Count: 2}}, []wire.ErrCode{wire.ErrInvalidPartitions}, "has 2 partitions"},
-		"unknown":              {[]topic{{Topic: "x", Count: 2}}, []wire.ErrCode{wire.ErrUnknownTopicOrPartition}, ""},
-		"twice":                {[]topic{{Topic: "t", Count: 3}, {Topic: "t", Count: 4}}, []wire.ErrCode{wire.ErrInvalidRequest, wire.ErrInvalidRequest}, "more than once"},
-		"mirror":               {[]topic{{Topic: "m", Count: 4}}, []wire.ErrCode{wire.ErrPolicyViolation}, "when its source does"},
-		"assigned":             {[]topic{{Topic: "t", Count: 3, Assignment: []kmsg.CreatePartitionsRequestTopicAssignment{{Replicas: []int32{1}}}}}, []wire.ErrCode{wire.None}, ""},
+		"more":     {[]topic{{Topic: "t", Count: 4}}, []wire.ErrCode{wire.None}, ""},
+		"the same": {[]topic{{Topic: "t", Count: 2}}, []wire.ErrCode{wire.ErrInvalidPartitions}, "has 2 partitions"},
+		"unknown":  {[]topic{{Topic: "x", Count: 2}}, []wire.ErrCode{wire.ErrUnknownTopicOrPartition}, ""},
+		"twice":    {[]topic{{Topic: "t", Count: 3}, {Topic: "t", Count: 4}}, []wire.ErrCode{wire.ErrInvalidRequest, wire.ErrInvalidRequest}, "more than once"},
+		"mirror":   {[]topic{{Topic: "m", Count: 4}}, []wire.ErrCode{wire.ErrPolicyViolation}, "when its source does"},
+		"assigned": {
+			[]topic{{Topic: "t", Count: 3, Assignment: []kmsg.CreatePartitionsRequestTopicAssignment{{Replicas: []int32{1, 2}}}}},
+			[]wire.ErrCode{wire.None}, "",
+		},
 		"too few are assigned": {[]topic{{Topic: "t", Count: 4, Assignment: []kmsg.CreatePartitionsRequestTopicAssignment{{Replicas: []int32{1}}}}}, []wire.ErrCode{wire.ErrInvalidReplicaAssignment}, "1 are assigned"},
 	} {
 		t.Run(name, func(t *testing.T) {
