@@ -122,7 +122,7 @@ test: ## unit, end-to-end and documentation tests, which need only Go
 	  echo "$$program is not installed, so the tests that use it were skipped. make ci requires them."; done
 
 SUITES ?= test-slow race fuzz explore sim-night test-deploy test-browser guest kubernetes upgrade limits large chaos chaos-mirror \
-  kafka kafka-versions production sweep scenarios twin faults clients connect spring flink archive soak
+  kafka kafka-tests kafka-versions production sweep scenarios twin faults clients connect spring flink archive soak
 test-long: ## every suite in its long form, or those in SUITES
 	TIDEMARK_STRICT=1 TIDEMARK_INSTALL_DEB=$${TIDEMARK_INSTALL_DEB-1} $(MAKE) -k -j1 LONG=1 $(SUITES)
 
@@ -202,6 +202,9 @@ KAFKA_CI_TESTS := TestUncleanElectionAtSource TestFailoverGroupsGoOn TestExactly
 kafka-ci: $(BIN) jars ## CI's part of kafka: a mirror, failovers, a truncation, returns, a restore and a conversion
 	$(JARS) $(WITH_BIN) TIDEMARK_KAFKA_VERSIONS=4.4 \
 	  tools/run-named-tests '$(KAFKA_CI_TESTS)' $(GO_TEST) -tags kafka -timeout 20m ./test/kafka/
+
+kafka-tests: $(BIN) ## a sample of Apache Kafka's own tests, or all with LONG=1; ON=kafka or ON=tidemark runs only that side
+	ON=$(ON) test/kafka/upstream/run .cache/kafka-tests $(BIN) '$(value F)'
 
 production: $(BIN) jars ## a crash of both sites, and the way back, with an old, distant and secured Kafka; FORM=full makes it large
 	TIDEMARK_PRODUCTION=$(FORM) $(KAFKA_TEST) 2h -v -run '$(F)' ./test/production/

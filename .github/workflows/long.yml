@@ -16,6 +16,7 @@ jobs:
           - explore sim-night chaos chaos-mirror
           - test-deploy test-browser guest kubernetes upgrade limits large archive
           - kafka
+          - kafka-tests
           - kafka-versions production
           - sweep scenarios
           - twin
