@@ -26,7 +26,7 @@ var dynamicDocs = map[string]string{
 	FollowerThrottleRate: "Maximum bytes per second that this broker fetches for replicas listed in follower.replication.throttled.replicas. In-sync replicas are not throttled.",
 }
 
-// ErrDynamicConfig marks a broker config that can't be changed at run time, or a value out of range (Kafka: INVALID_CONFIG).
+// ErrDynamicConfig marks a broker config that can't be changed at run time, or a value out of range (Kafka: INVALID_REQUEST).
 var ErrDynamicConfig = errors.New("invalid dynamic broker config")
 
 // ValidateDynamic checks the dynamic configs of a broker, or of all; the error names every fault.

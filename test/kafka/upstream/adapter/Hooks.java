@@ -8,6 +8,9 @@ import java.util.Properties;
 import java.util.Set;
 import kafka.server.KafkaConfig;
 import kafka.server.SharedServer;
+import org.apache.kafka.common.message.ApiVersionsRequestData;
+import org.apache.kafka.common.message.MetadataRequestData;
+import org.apache.kafka.common.protocol.ApiMessage;
 import org.apache.kafka.common.utils.Utils;
 import org.apache.kafka.server.common.ApiMessageAndVersion;
 
@@ -23,8 +26,17 @@ public final class Hooks {
         return "kafka".equals(System.getProperty("adapter.broker"));
     }
 
+    /** Records traffic, unless it is the adapter's or that of an admin client, for which {@link #clientSends} decides. */
     public static void reachedBroker() {
-        if (!Wire.inUse()) {
+        if (!Wire.inUse() && !Thread.currentThread().getName().startsWith("kafka-admin-client-thread")) {
+            Invocations.reachedBroker = true;
+        }
+    }
+
+    /** Records a request, unless an admin client sends it merely because it was created. */
+    public static void clientSends(ApiMessage request) {
+        boolean findsBrokers = request instanceof MetadataRequestData metadata && List.of().equals(metadata.topics());
+        if (!findsBrokers && !(request instanceof ApiVersionsRequestData)) {
             Invocations.reachedBroker = true;
         }
     }

@@ -51,6 +51,7 @@ public final class Patch {
 
     private void clients() throws Exception {
         prepend(KAFKA + "common.requests.ResponseHeader", "parse", "Hooks.reachedBroker();");
+        prepend(KAFKA + "common.requests.AbstractRequest", "toSend", "Hooks.clientSends(data());");
         // SASL providers are global to the JVM, and the control has to register the servers of its own class loader.
         replace(KAFKA + "common.security.plain.internals.PlainSaslServerProvider", "initialize", "{}");
         replace(KAFKA + "common.security.scram.internals.ScramSaslServerProvider", "initialize", "{}");
