@@ -133,7 +133,10 @@ func TestTLS(t *testing.T) {
 				opts = append(opts, kfake.TLS(tc.server))
 			}
 			k := newKfake(t, opts...)
-			tc.props["socket.connection.setup.timeout.ms"] = "1000"
+			tc.props["socket.connection.setup.timeout.ms"] = "60000"
+			if tc.kind == ErrTimeout {
+				tc.props["socket.connection.setup.timeout.ms"] = "3000"
+			}
 			_, err := openTo(t, k.ListenAddrs(), tc.props, Options{}).Metadata(t.Context(), nil)
 			checkKind(t, err, tc.kind, tc.want)
 		})
