@@ -43,13 +43,7 @@ func (g *Group) Adopt(env Env, generation int32, members []Member) {
 }
 
 // Rewrite has the whole group written with its next changes.
-func (g *Group) Rewrite() {
-	all := g.Tombstones()
-	g.doubt = make(map[recordKey]bool, len(all))
-	for _, r := range all {
-		g.doubt[r.key()] = true
-	}
-}
+func (g *Group) Rewrite() { g.Doubt(g.Tombstones()) }
 
 // ClassicMember finds the classic member that a request comes from.
 func (g *Group) ClassicMember(id, instance string) (*Member, errcode.Code) {

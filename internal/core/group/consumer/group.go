@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"tidemark/internal/base/assert"
+	"tidemark/internal/core/group/membership"
 	"tidemark/internal/core/mutation"
 	"tidemark/internal/core/types"
 )
@@ -40,21 +41,15 @@ type Group struct {
 	targets     map[string][]Partition
 	regexes     map[string]*Resolved
 	members     map[string]*Member
-	static      map[string]string // instance id -> member id
+	static      membership.Instances
 	owners      map[Partition]string
 
-	// changes are records that aren't kept yet, undo what they set before.
-	changes []Record
-	undo    []Record
-	// doubt are keys that the log may have other values of.
-	doubt map[recordKey]bool
+	membership.Journal[Record]
 
 	// What nobody but this group's owner knows.
-	sessions map[string]types.Millis // when a member that is silent is out
-	revokes  map[string]revoke
-	wake     types.Millis // at or before the first of these; 0: there are none
-	seen     int64        // version of the topics that hash and expressions were last compared with
-	patterns patterns
+	deadlines membership.Deadlines
+	seen      int64 // version of the topics that hash and expressions were last compared with
+	patterns  patterns
 	// rebalances are the deadlines of classic members that must rejoin or sync.
 	rebalances map[string]types.Millis
 	// unacked are members that gained partitions within an epoch and have not reported owning them.
@@ -63,22 +58,19 @@ type Group struct {
 	resolvedAt types.Millis
 }
 
-// revoke is the time that a member has to let go of partitions, in the epoch that it is in.
-type revoke struct {
-	epoch int32
-	by    types.Millis
-}
-
 // neverSeen is no version of topics: the group looks at them with the next heartbeat.
 const neverSeen int64 = -1
 
 // NewGroup makes a group of which nothing is known yet.
 func NewGroup(id string, cfg *Config) *Group {
-	return &Group{
+	g := &Group{
 		id: id, cfg: cfg, targets: map[string][]Partition{}, regexes: map[string]*Resolved{}, members: map[string]*Member{},
-		static: map[string]string{}, owners: map[Partition]string{}, sessions: map[string]types.Millis{}, revokes: map[string]revoke{}, seen: neverSeen,
+		static: map[string]string{}, owners: map[Partition]string{}, seen: neverSeen,
 		unacked: map[string]bool{}, rebalances: map[string]types.Millis{},
 	}
+	g.Journal = membership.NewJournal(Record.key, g.now, g.Replay)
+	g.deadlines = membership.NewDeadlines(g.revoking)
+	return g
 }
 
 // IsEmpty reports whether the group has no members.
@@ -89,7 +81,7 @@ func (g *Group) Size() int { return len(g.members) }
 
 // Exists reports whether the log may hold anything of the group.
 func (g *Group) Exists() bool {
-	return g.exists || len(g.members) > 0 || len(g.changes) > 0 || len(g.doubt) > 0
+	return g.exists || len(g.members) > 0 || !g.IsDurable()
 }
 
 // Since is when the group's epoch was written, by the wall clock: with the last change
@@ -184,13 +176,7 @@ func (g *Group) ownPart(id string, all Partitions) Partitions {
 }
 
 // Deadline gives a time at or before which nothing is due; false if nothing will be.
-func (g *Group) Deadline() (types.Millis, bool) { return g.wake, g.wake != 0 }
-
-func (g *Group) wakeAt(at types.Millis) {
-	if g.wake == 0 || at < g.wake {
-		g.wake = at
-	}
-}
+func (g *Group) Deadline() (types.Millis, bool) { return g.deadlines.Next() }
 
 func (g *Group) times() (session, heartbeat types.Millis) {
 	if g.cfg.Overrides != nil {
@@ -207,14 +193,13 @@ func (g *Group) keepAlive(id string, now types.Millis) {
 			session = min(session, by-now)
 		}
 	}
-	g.sessions[id] = now + session
-	g.wakeAt(g.sessions[id])
+	g.deadlines.Renew(id, now+session)
 }
 
 // Renewals returns when each member has last renewed its session, in no order.
 func (g *Group) Renewals() (times []types.Millis) {
 	session, _ := g.times()
-	for id, ends := range g.sessions {
+	for id, ends := range g.deadlines.Sessions() {
 		if m := g.members[id]; m != nil && m.Classic != nil {
 			times = append(times, ends-m.Classic.SessionTimeout)
 		} else {
@@ -225,67 +210,35 @@ func (g *Group) Renewals() (times []types.Millis) {
 }
 
 func (g *Group) giveTime(m *Member, now types.Millis) {
-	g.revokes[m.ID] = revoke{epoch: m.Epoch, by: now + m.RebalanceTimeout}
-	g.wakeAt(g.revokes[m.ID].by)
+	g.deadlines.AwaitRevocation(m.ID, now+m.RebalanceTimeout)
 }
 
-// rest computes wake anew: heartbeats only ever push it out, so it is enough to do so when it has come.
-func (g *Group) rest() {
-	g.wake = 0
-	for _, at := range g.sessions {
-		g.wakeAt(at)
+func (g *Group) revoking(id string) (epoch int32, isRevoking bool) {
+	m := g.members[id]
+	if m == nil {
+		return 0, false
 	}
-	for _, r := range g.revokes {
-		g.wakeAt(r.by)
-	}
+	return m.Epoch, m.State == UnrevokedPartitions && m.Epoch != StaticLeaveEpoch
 }
 
 // Postpone follows a failed write. It moves the deadlines that have passed to a later time, and shortens none.
 func (g *Group) Postpone(now, until types.Millis) {
-	for _, m := range g.members {
-		if at, waits := g.sessions[m.ID]; !waits || at <= now {
-			g.sessions[m.ID] = until
-		}
-		if r, waits := g.revokes[m.ID]; m.State == UnrevokedPartitions && (!waits || r.epoch != m.Epoch || r.by <= now) {
-			g.revokes[m.ID] = revoke{epoch: m.Epoch, by: max(r.by, until)}
-		}
-	}
-	g.rest()
+	g.deadlines.Postpone(maps.Keys(g.members), now, until)
 }
 
 // Expired is a member that is taken out, and why.
-type Expired struct{ MemberID, Why string }
+type Expired = membership.Expired
 
 // Expire takes out members whose session is over, or who haven't let go of partitions
 // in their rebalance timeout (KIP-848).
-func (g *Group) Expire(env Env) []Expired {
-	if g.wake == 0 || env.Now < g.wake {
-		return nil
-	}
-	defer g.rest()
-	var out []Expired
-	for _, id := range sortedKeys(g.sessions) {
-		if g.sessions[id] > env.Now || g.cfg.Rules.KeepsSilent {
-			continue
-		}
-		delete(g.sessions, id)
-		if m := g.members[id]; m != nil {
+func (g *Group) Expire(env Env) (removed []Expired) {
+	for _, e := range g.deadlines.Expire(env.Now) {
+		if m := g.members[e.MemberID]; m != nil && !g.cfg.Rules.KeepsSilent {
 			g.remove(m, env)
-			out = append(out, Expired{id, "its session expired"})
+			removed = append(removed, e)
 		}
 	}
-	for _, id := range sortedKeys(g.revokes) {
-		r := g.revokes[id]
-		if r.by > env.Now {
-			continue
-		}
-		delete(g.revokes, id)
-		if m := g.members[id]; m != nil && m.Epoch == r.epoch && m.State == UnrevokedPartitions {
-			g.remove(m, env)
-			out = append(out, Expired{id, "it did not revoke its partitions within its rebalance timeout"})
-		}
-	}
-	return out
+	return removed
 }
 
 // remove takes a member out and raises the group's epoch; the others get what it had
@@ -294,8 +247,7 @@ func (g *Group) remove(m *Member, env Env) {
 	g.write(PositionRecord{Member: m.ID})
 	g.write(TargetRecord{Member: m.ID, Gone: true})
 	g.write(ProfileRecord{Member: m.ID})
-	delete(g.sessions, m.ID)
-	delete(g.revokes, m.ID)
+	g.deadlines.Forget(m.ID)
 	delete(g.unacked, m.ID)
 	delete(g.rebalances, m.ID)
 	g.dropRegexes()
@@ -307,7 +259,7 @@ func (g *Group) remove(m *Member, env Env) {
 
 // raise begins a new epoch of the group. Kafka parity: the first one is 2.
 func (g *Group) raise(env Env) {
-	g.write(EpochRecord{Epoch: max(g.epoch, 1) + 1, Hash: hashOf(g.subscribed(env.Topics)), Time: env.Wall})
+	g.write(EpochRecord{Epoch: max(g.epoch, 1) + 1, Hash: HashOf(g.subscribed(env.Topics)), Time: env.Wall})
 }
 
 // checkFree asserts that what a member is given is nobody else's.

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"tidemark/internal/core/errcode"
+	"tidemark/internal/core/group/membership"
 	"tidemark/internal/core/types"
 )
 
@@ -52,20 +53,13 @@ type Answer struct {
 // Validate refuses a heartbeat that makes no sense by itself.
 func (h *Heartbeat) Validate(cfg *Config, groupID string) *Refusal {
 	bad := func(message string) *Refusal { return refuse(errcode.InvalidRequest, "%s", message) }
-	isBlank := func(s *string) bool { return s != nil && strings.TrimSpace(*s) == "" }
-	switch {
-	case strings.TrimSpace(h.MemberID) == "" && (h.OwnMemberID || h.Epoch != JoinEpoch):
+	if strings.TrimSpace(h.MemberID) == "" && (h.OwnMemberID || h.Epoch != JoinEpoch) {
 		return bad("MemberId can't be empty.")
-	case strings.TrimSpace(groupID) == "":
-		return bad("GroupId can't be empty.")
-	case isBlank(h.InstanceID):
-		return bad("InstanceId can't be empty.")
-	case isBlank(h.RackID):
-		return bad("RackId can't be empty.")
-	case h.Epoch < StaticLeaveEpoch:
-		return bad("MemberEpoch is invalid.")
-	case h.Epoch == StaticLeaveEpoch && h.InstanceID == nil:
-		return bad("InstanceId can't be null.")
+	}
+	if refused := membership.CheckFields(groupID, h.InstanceID, h.RackID, h.Epoch); refused != nil {
+		return refused
+	}
+	switch {
 	case h.Epoch != JoinEpoch:
 	case h.RebalanceTimeout < 0:
 		return bad("RebalanceTimeoutMs must be provided in first request.")
@@ -131,7 +125,7 @@ func (g *Group) Answer(env Env, f Filed) (Answer, *Refusal) {
 		g.retarget(env.Topics)
 	}
 	m = g.reconcile(env, m, f.h)
-	if len(g.changes) > 0 {
+	if g.HasChanged() {
 		g.Check()
 	}
 	a := Answer{MemberID: m.ID, Epoch: m.Epoch}
@@ -211,31 +205,19 @@ func (g *Group) admitStatic(h Heartbeat) *Refusal {
 	switch {
 	case h.Epoch == JoinEpoch && (holder == nil || holder.Classic != nil || h.Classic != nil): // classic members do not leave first
 		return nil
-	// Kafka refuses also a member that comes back under its own id after it was fenced; it owns nothing any more.
-	case h.Epoch == JoinEpoch && holder.ID != h.MemberID && !holder.hasLeft():
-		return refuse(errcode.UnreleasedInstanceID, "Static member %s with instance id %s cannot join the group because the instance id is owned by %s member.", h.MemberID, *h.InstanceID, holder.ID)
 	case h.Epoch == JoinEpoch:
-		return nil
-	case holder == nil:
-		return refuse(errcode.UnknownMemberID, "Instance id %s is unknown.", *h.InstanceID)
-	case holder.ID != h.MemberID:
-		return refuse(errcode.FencedInstanceID, "Static member %s with instance id %s was fenced by member %s.", h.MemberID, *h.InstanceID, holder.ID)
+		return g.static.CheckTakeOver(*h.InstanceID, h.MemberID, holder.Epoch)
+	}
+	if refused := g.static.CheckHolder(*h.InstanceID, h.MemberID); refused != nil {
+		return refused
 	}
 	return h.checkEpoch(holder)
 }
 
-// checkEpoch fences a member that isn't in its epoch. One that comes with the epoch
-// before, and has no more than it was given, has missed an answer.
 func (h *Heartbeat) checkEpoch(m *Member) *Refusal {
-	switch {
-	case h.Epoch == JoinEpoch || h.Epoch == m.Epoch:
-		return nil
-	case h.Epoch > m.Epoch:
-		return refuse(errcode.FencedMemberEpoch, "The consumer group member has a greater member epoch (%d) than the one known by the group coordinator (%d). The member must abandon all its partitions and rejoin.", h.Epoch, m.Epoch)
-	case h.Epoch == m.Previous && h.HasOwned && !slices.ContainsFunc(h.Owned, func(p Partition) bool { _, ok := m.Assigned[p]; return !ok }):
-		return nil
-	}
-	return refuse(errcode.FencedMemberEpoch, "The consumer group member has a smaller member epoch (%d) than the one known by the group coordinator (%d). The member must abandon all its partitions and rejoin.", h.Epoch, m.Epoch)
+	return membership.CheckEpoch(h.Epoch, m.Epoch, m.Previous, func() bool {
+		return h.HasOwned && !slices.ContainsFunc(h.Owned, func(p Partition) bool { _, ok := m.Assigned[p]; return !ok })
+	})
 }
 
 // takeOver gives a static member's place to the member that comes in its stead, and gives
@@ -254,8 +236,7 @@ func (g *Group) takeOver(env Env, h Heartbeat, before *Member) *Member {
 	g.write(PositionRecord{Member: old.ID})
 	g.write(TargetRecord{Member: old.ID, Gone: true})
 	g.write(ProfileRecord{Member: old.ID})
-	delete(g.sessions, old.ID)
-	delete(g.revokes, old.ID)
+	g.deadlines.Forget(old.ID)
 	delete(g.unacked, old.ID)
 	delete(g.rebalances, old.ID)
 	profile, position := old.Profile, old.Position
@@ -317,7 +298,7 @@ func (g *Group) subscribe(env Env, h Heartbeat, before *Member) {
 			g.resolve(env, h.Sees)
 		}
 		g.dropRegexes()
-		moved = moved || hashOf(g.subscribed(env.Topics)) != g.hash
+		moved = moved || HashOf(g.subscribed(env.Topics)) != g.hash
 		if h.Classic == nil || len(g.regexes) == 0 {
 			g.seen = env.Topics.Version()
 		}
@@ -331,12 +312,8 @@ func (g *Group) subscribe(env Env, h Heartbeat, before *Member) {
 func (g *Group) leave(env Env, h Heartbeat) (Answer, *Refusal) {
 	m := g.members[h.MemberID]
 	if h.InstanceID != nil {
-		m = g.members[g.static[*h.InstanceID]]
-		switch {
-		case m == nil:
-			return Answer{}, refuse(errcode.UnknownMemberID, "Instance id %s is unknown.", *h.InstanceID)
-		case m.ID != h.MemberID:
-			return Answer{}, refuse(errcode.FencedInstanceID, "Static member %s with instance id %s was fenced by member %s.", h.MemberID, *h.InstanceID, m.ID)
+		if refused := g.static.CheckHolder(*h.InstanceID, h.MemberID); refused != nil {
+			return Answer{}, refused
 		}
 	}
 	if m == nil {
@@ -355,6 +332,5 @@ func (g *Group) leave(env Env, h Heartbeat) (Answer, *Refusal) {
 	if !m.Position.equal(&away) {
 		g.write(PositionRecord{Member: m.ID, Value: &away})
 	}
-	delete(g.revokes, m.ID)
 	return Answer{MemberID: m.ID, Epoch: StaticLeaveEpoch}, nil
 }

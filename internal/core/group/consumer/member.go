@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 
+	"tidemark/internal/core/group/membership"
 	"tidemark/internal/core/types"
 )
 
@@ -34,9 +35,9 @@ func (s State) String() string {
 
 // Epochs that a heartbeat asks for something by (KIP-848).
 const (
-	JoinEpoch        int32 = 0  // the member joins, or joins anew
-	LeaveEpoch       int32 = -1 // the member leaves
-	StaticLeaveEpoch int32 = -2 // a static member leaves and will be back
+	JoinEpoch        = membership.JoinEpoch        // the member joins, or joins anew
+	LeaveEpoch       = membership.LeaveEpoch       // the member leaves
+	StaticLeaveEpoch = membership.StaticLeaveEpoch // a static member leaves and will be back
 )
 
 // Profile is what a member says of itself.
@@ -84,6 +85,3 @@ type Member struct {
 	// profiled: the log has told of the member's profile. Without it, it is no member yet.
 	profiled bool
 }
-
-// hasLeft reports whether a static member is away and its place is kept.
-func (m *Member) hasLeft() bool { return m.Epoch == StaticLeaveEpoch }

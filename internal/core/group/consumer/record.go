@@ -1,10 +1,7 @@
 package consumer
 
 import (
-	"cmp"
-	"maps"
-	"slices"
-
+	"tidemark/internal/core/group/membership"
 	"tidemark/internal/core/types"
 )
 
@@ -15,14 +12,7 @@ type Record interface {
 	key() recordKey
 }
 
-type recordKey struct {
-	kind int8
-	name string // of a member, or a regular expression
-}
-
-func (k recordKey) compare(l recordKey) int {
-	return cmp.Or(cmp.Compare(k.kind, l.kind), cmp.Compare(k.name, l.name))
-}
+type recordKey = membership.Key
 
 // IsTombstone reports whether a record takes something away.
 func IsTombstone(r Record) bool {
@@ -90,12 +80,12 @@ type Resolved struct {
 	At      types.Millis
 }
 
-func (EpochRecord) key() recordKey       { return recordKey{kind: 3} }
-func (r ProfileRecord) key() recordKey   { return recordKey{5, r.Member} }
-func (TargetEpochRecord) key() recordKey { return recordKey{kind: 6} }
-func (r TargetRecord) key() recordKey    { return recordKey{7, r.Member} }
-func (r PositionRecord) key() recordKey  { return recordKey{8, r.Member} }
-func (r RegexRecord) key() recordKey     { return recordKey{16, r.Regex} }
+func (EpochRecord) key() recordKey       { return recordKey{Kind: 3} }
+func (r ProfileRecord) key() recordKey   { return recordKey{Kind: 5, Name: r.Member} }
+func (TargetEpochRecord) key() recordKey { return recordKey{Kind: 6} }
+func (r TargetRecord) key() recordKey    { return recordKey{Kind: 7, Name: r.Member} }
+func (r PositionRecord) key() recordKey  { return recordKey{Kind: 8, Name: r.Member} }
+func (r RegexRecord) key() recordKey     { return recordKey{Kind: 16, Name: r.Regex} }
 
 // Replay takes a record in the order of the log, or one of the group's own changes.
 func (g *Group) Replay(r Record) {
@@ -123,16 +113,12 @@ func (g *Group) Replay(r Record) {
 
 func (g *Group) replayProfile(r ProfileRecord) {
 	m := g.copyOf(r.Member)
-	if was := m.InstanceID; was != "" && g.static[was] == m.ID {
-		delete(g.static, was)
-	}
+	instance := m.InstanceID
 	m.Profile, m.profiled = Profile{}, r.Value != nil
 	if r.Value != nil {
 		m.Profile = *r.Value
-		if m.InstanceID != "" {
-			g.static[m.InstanceID] = m.ID
-		}
 	}
+	g.static.Move(m.ID, instance, m.InstanceID)
 	g.put(m)
 }
 
@@ -177,36 +163,33 @@ func (g *Group) put(m *Member) {
 
 // now gives the record that would set a key to what it is.
 func (g *Group) now(k recordKey) Record {
-	switch k.kind {
+	switch k.Kind {
 	case 3:
 		return EpochRecord{Gone: !g.exists, Epoch: g.epoch, Hash: g.hash, Time: g.since}
 	case 6:
 		return TargetEpochRecord{Gone: !g.exists, Epoch: g.targetEpoch}
 	case 7:
-		target, ok := g.targets[k.name]
-		return TargetRecord{Member: k.name, Gone: !ok, Partitions: target}
+		target, ok := g.targets[k.Name]
+		return TargetRecord{Member: k.Name, Gone: !ok, Partitions: target}
 	case 16:
-		return RegexRecord{Regex: k.name, Value: g.regexes[k.name]}
+		return RegexRecord{Regex: k.Name, Value: g.regexes[k.Name]}
 	}
-	m := g.members[k.name]
-	if k.kind == 5 {
+	m := g.members[k.Name]
+	if k.Kind == 5 {
 		if m == nil || !m.profiled {
-			return ProfileRecord{Member: k.name}
+			return ProfileRecord{Member: k.Name}
 		}
-		return ProfileRecord{Member: k.name, Value: &m.Profile}
+		return ProfileRecord{Member: k.Name, Value: &m.Profile}
 	}
 	if m == nil || m.State == 0 {
-		return PositionRecord{Member: k.name}
+		return PositionRecord{Member: k.Name}
 	}
-	return PositionRecord{Member: k.name, Value: &m.Position}
+	return PositionRecord{Member: k.Name, Value: &m.Position}
 }
 
 // Tombstones are the records that take the group out of the log.
 func (g *Group) Tombstones() []Record {
-	var records []Record
-	for _, k := range slices.SortedFunc(maps.Keys(g.doubt), recordKey.compare) {
-		records = append(records, g.now(k)) // also what only a failed write may have brought there
-	}
+	records := g.Repairs() // also what only a failed write may have brought there
 	for _, m := range g.inOrder() {
 		records = append(records, PositionRecord{Member: m.ID}, TargetRecord{Member: m.ID, Gone: true}, ProfileRecord{Member: m.ID})
 	}
@@ -218,54 +201,14 @@ func (g *Group) Tombstones() []Record {
 
 // write changes the group, and has the log told of it.
 func (g *Group) write(r Record) {
-	before := g.now(r.key())
 	if p, ok := r.(PositionRecord); ok && p.Value != nil {
 		g.checkFree(p.Member, p.Value)
 	}
-	g.undo = append(g.undo, before)
-	g.Replay(r)
-	g.changes = append(g.changes, r)
+	g.Write(r)
 }
 
-// Changes are the records that the log is to be told next: what has changed since the
-// last Keep or Drop, in order. Before them comes what a failed write may have set to something else.
-func (g *Group) Changes() []Record {
-	if len(g.doubt) == 0 {
-		return g.changes
-	}
-	var all []Record
-	for _, k := range slices.SortedFunc(maps.Keys(g.doubt), recordKey.compare) {
-		all = append(all, g.now(k))
-	}
-	return append(all, g.changes...)
-}
-
-// HasChanged reports whether anything has changed since the last Keep or Drop.
-func (g *Group) HasChanged() bool { return len(g.changes) > 0 }
-
-// Keep is called once the log has the changes.
-func (g *Group) Keep() { g.changes, g.undo, g.doubt = nil, nil, nil }
-
-// Drop takes the changes back. The log may have them nonetheless, as nobody knows what
-// became of the write: it is told again what was before with whatever is written next.
+// Drop undoes the changes after a failed write.
 func (g *Group) Drop() {
-	if g.doubt == nil {
-		g.doubt = map[recordKey]bool{}
-	}
-	for _, r := range slices.Backward(g.undo) {
-		g.Replay(r)
-		g.doubt[r.key()] = true
-	}
-	g.changes, g.undo, g.seen = nil, nil, neverSeen
-}
-
-// AsKept calls f with the group as it was before the changes that aren't kept yet.
-func (g *Group) AsKept(f func()) {
-	for _, r := range slices.Backward(g.undo) {
-		g.Replay(r)
-	}
-	f()
-	for _, r := range g.changes {
-		g.Replay(r)
-	}
+	g.Journal.Drop()
+	g.seen = neverSeen
 }

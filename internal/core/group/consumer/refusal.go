@@ -1,22 +1,11 @@
 package consumer
 
-import (
-	"fmt"
+import "tidemark/internal/core/group/membership"
 
-	"tidemark/internal/core/errcode"
-)
-
-// Refusal is why a request isn't carried out: Kafka's code, and a sentence for people.
-type Refusal struct {
-	Code    errcode.Code
-	Message string
-}
+// Refusal is the error code and the message of a rejected request.
+type Refusal = membership.Refusal
 
 // noMember refuses who is no member of the group.
-func (g *Group) noMember(id string) *Refusal {
-	return refuse(errcode.UnknownMemberID, "Member %s is not a member of group %s.", id, g.id)
-}
+func (g *Group) noMember(id string) *Refusal { return membership.UnknownMember(g.id, id) }
 
-func refuse(code errcode.Code, format string, args ...any) *Refusal {
-	return &Refusal{Code: code, Message: fmt.Sprintf(format, args...)}
-}
+var refuse = membership.Refuse

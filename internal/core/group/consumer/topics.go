@@ -60,9 +60,9 @@ func samePartitions(a, b Partitions) bool {
 	return true
 }
 
-// hashOf stands for names, ids and sizes of topics: another value means that members
+// HashOf stands for names, ids and sizes of topics: another value means that members
 // may have to be given others. 0 stands for no topics.
-func hashOf(topics []Topic) int64 {
+func HashOf(topics []Topic) int64 {
 	if len(topics) == 0 {
 		return 0
 	}

@@ -332,14 +332,14 @@ func (w *walker) failedWrite(c *client) {
 	w.g.Drop()
 	w.g.Postpone(w.now, w.now+500)
 	if w.broken == noRepair {
-		w.g.doubt = nil
+		w.g.Keep()
 	}
 }
 
 // die has another coordinator go on from the log. What the old one knew and the log
 // doesn't say is lost.
 func (w *walker) die() {
-	if len(w.g.doubt) > 0 {
+	if len(w.g.Repairs()) > 0 {
 		w.g = w.reload() // the log may be ahead of what it knew
 		return
 	}
