@@ -44,7 +44,11 @@ func (w *walker) walk(l *layout) {
 	case layoutFixed:
 		w.take(l.size)
 	case layoutBytes:
-		w.take(w.length(l.size))
+		value := w.take(w.length(l.size))
+		isString := l.size == 2
+		if isString && len(value) > math.MaxInt16 { // as in Kafka: coordinators store strings with a 16-bit length
+			w.fail(ErrMalformed)
+		}
 	case layoutNullable:
 		if b := w.take(1); b != nil && int8(b[0]) != -1 {
 			w.walk(&l.parts[0])
