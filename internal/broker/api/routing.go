@@ -122,10 +122,17 @@ func (c *Call) noteCode(code wire.ErrCode) {
 	}
 }
 
-// noteCoordinator does so for the responses of coordinators to a producer. Consumers reconnect by themselves.
+// noteCoordinator does so for the responses of coordinators to a producer, and to a member of the newer group
+// protocols. Only a classic consumer reconnects by itself.
 func (c *Call) noteCoordinator(out kmsg.Response) {
 	switch r := out.(type) {
 	case *kmsg.InitProducerIDResponse:
+		c.noteCode(wire.ErrCode(r.ErrorCode))
+	case *kmsg.ConsumerGroupHeartbeatResponse:
+		c.noteCode(wire.ErrCode(r.ErrorCode))
+	case *kmsg.ShareGroupHeartbeatResponse:
+		c.noteCode(wire.ErrCode(r.ErrorCode))
+	case *kmsg.StreamsGroupHeartbeatResponse:
 		c.noteCode(wire.ErrCode(r.ErrorCode))
 	case *kmsg.AddOffsetsToTxnResponse:
 		c.noteCode(wire.ErrCode(r.ErrorCode))
