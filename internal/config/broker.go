@@ -116,6 +116,7 @@ type Broker struct {
 
 	Group   Group
 	Share   Share
+	Streams Streams
 	Offsets Offsets
 	Mirror  Mirror
 	Route   Route

@@ -57,7 +57,8 @@ func TestEveryFieldIsFilledByAKey(t *testing.T) {
 		bound[p] = k.name
 	}
 	v := reflect.ValueOf(&b).Elem()
-	special := []string{"Listeners", "AdvertisedListeners", "ProtocolMap", "Group", "Share", "Offsets", "Mirror", "Route", "Archive", "Vault", "Replica", "Security", "Transactions", "jaasSections", "settings", "live"}
+	special := []string{"Listeners", "AdvertisedListeners", "ProtocolMap", "Group", "Share", "Streams", "Offsets",
+		"Mirror", "Route", "Archive", "Vault", "Replica", "Security", "Transactions", "jaasSections", "settings", "live"}
 	for _, s := range []reflect.Value{v, v.FieldByName("Group"), v.FieldByName("Offsets"), v.FieldByName("Mirror"), v.FieldByName("Route"), v.FieldByName("Archive"), v.FieldByName("Vault"), v.FieldByName("Replica"), v.FieldByName("Security"), v.FieldByName("Transactions")} {
 		for i := range s.NumField() {
 			name := s.Type().Field(i).Name

@@ -28,11 +28,15 @@ func GroupTimes(configs map[string]string) (session, heartbeat types.Millis) {
 func (b *Broker) ValidateGroup(configs map[string]string) error {
 	for _, name := range slices.Sorted(maps.Keys(configs)) {
 		r, known := shareGroupRule(name)
+		if !known {
+			r, known = streamsGroupRule(name)
+		}
 		if name == groupSession || name == groupHeartbeat {
 			r, known = int32s(1), true
 		}
 		if !known {
-			return fmt.Errorf("unsupported group config %q: use %s, %s, %s", name, groupSession, groupHeartbeat, strings.Join(ShareGroupKeys(), ", "))
+			return fmt.Errorf("unsupported group config %q: use %s, %s, %s", name, groupSession, groupHeartbeat,
+				strings.Join(MirroredGroupKeys(), ", "))
 		}
 		if !r.check(configs[name]) {
 			return fmt.Errorf("invalid value %q for configuration %s: must be %s", configs[name], name, r.allowed())
@@ -43,6 +47,9 @@ func (b *Broker) ValidateGroup(configs map[string]string) error {
 	if session+heartbeat > 0 && cmp.Or(heartbeat, defaults.ConsumerHeartbeatIntervalMs) >= cmp.Or(session,
 		defaults.ConsumerSessionTimeoutMs) {
 		return fmt.Errorf("%s must be less than %s", groupHeartbeat, groupSession)
+	}
+	if err := b.validateStreamsGroup(configs); err != nil {
+		return err
 	}
 	return b.validateShareGroup(configs)
 }
@@ -57,5 +64,5 @@ func (b *Broker) DescribeGroup(configs map[string]string) (entries []Entry) {
 		}
 		entries = append(entries, Entry{Name: name, Kind: KindInt, Doc: k.doc, Value: synonyms[0].Value, Source: synonyms[0].Source, Synonyms: synonyms})
 	}
-	return append(entries, b.describeShareGroup(configs)...)
+	return slices.Concat(entries, b.describeShareGroup(configs), b.describeStreamsGroup(configs))
 }

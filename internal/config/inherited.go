@@ -13,6 +13,7 @@ var orderedKeys = []struct {
 	{"group.min.session.timeout.ms", "group.max.session.timeout.ms", true},
 	{"group.consumer.heartbeat.interval.ms", "group.consumer.session.timeout.ms", false},
 	{"group.share.heartbeat.interval.ms", "group.share.session.timeout.ms", false},
+	{"group.streams.heartbeat.interval.ms", "group.streams.session.timeout.ms", false},
 }
 
 // inheritable returns those of a source's values that apply here: valid ones, for keys that are

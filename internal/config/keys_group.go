@@ -19,7 +19,7 @@ func keysTxn() []key {
 
 // keysGroup lists group coordinators and committed offsets.
 func keysGroup() []key {
-	return slices.Concat(keysGroups(), keysShare(), keysOffsets())
+	return slices.Concat(keysGroups(), keysShare(), keysStreams(), keysOffsets())
 }
 
 func keysGroups() []key {

@@ -130,7 +130,7 @@ func (b *Broker) apiDeps() api.Deps {
 		Partitions: (*served)(b), Topics: b.topics, Quotas: b.topics, Groups: groups, ProducerIDs: b.ids,
 		Transactions: b.services.Load().txns, Markers: b.markers(), Cluster: admin.NewElections(b.session),
 		Operator: operator{b}, Metrics: b.counts, Verbs: verbs{b},
-		Shares: newShareNode(b), ShareGroups: groups, FetchedBy: b.partitions.FetchedBy,
+		Shares: newShareNode(b), ShareGroups: groups, StreamsGroups: b.Groups(), FetchedBy: b.partitions.FetchedBy,
 		HasVault: b.vault.Viewed, Access: b.access(), Audit: b.audit, Security: admin.NewSecurity(b.session), ClusterMirrors: b.cfg.Mirror.KIP1279,
 	}
 }

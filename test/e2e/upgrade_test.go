@@ -308,7 +308,24 @@ func gates() []gate {
 		{level: meta.LevelRecorded, below: func(u *upgrade) {
 			u.checkForms(u.nodes[0], meta.LevelRecorded-1)
 		}, within: func(*upgrade) {}},
+		{level: meta.LevelStreams,
+			below: func(u *upgrade) { u.awaitStreamsGroups(false) }, within: func(u *upgrade) { u.awaitStreamsGroups(true) }},
 	}
+}
+
+func (u *upgrade) awaitStreamsGroups(areServed bool) {
+	adm := u.nodes[0].Admin()
+	defer adm.Close()
+	harness.Eventually(u.t, fmt.Sprint("streams groups are served: ", areServed), func() bool {
+		const streamsGroupHeartbeat = 88
+		brokers, err := adm.ApiVersions(harness.Context(u.t))
+		for _, b := range brokers {
+			if _, _, has := b.KeyVersions(streamsGroupHeartbeat); b.Err != nil || has != areServed {
+				return false
+			}
+		}
+		return err == nil
+	})
 }
 
 // openedGates are those of the levels that the upgrade brings; each level has one.

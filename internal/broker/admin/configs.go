@@ -25,9 +25,17 @@ func requireLevel(image *meta.Image, what string) error {
 }
 
 func checkGroupLevel(image *meta.Image, configs map[string]string) error {
-	for _, name := range config.ShareGroupKeys() {
-		if _, set := configs[name]; set && image.FeatureLevel(meta.FeatureMetadata) < meta.LevelCheckedPlans {
-			return wire.Errorf(wire.ErrInvalidConfig, "Setting %s requires level %d of %s: run tidemark cluster upgrade once every node runs this version.", name, meta.LevelCheckedPlans, meta.FeatureMetadata)
+	for _, name := range slices.Sorted(maps.Keys(configs)) {
+		var level int16
+		if config.IsStreamsGroupKey(name) {
+			level = meta.LevelStreams
+		} else if slices.Contains(config.ShareGroupKeys(), name) {
+			level = meta.LevelCheckedPlans
+		}
+		if image.FeatureLevel(meta.FeatureMetadata) < level {
+			return wire.Errorf(wire.ErrInvalidConfig,
+				"Setting %s requires level %d of %s: run tidemark cluster upgrade once every node runs this version.",
+				name, level, meta.FeatureMetadata)
 		}
 	}
 	return nil
@@ -178,12 +186,12 @@ func (t *Topics) alterEntity(ctx context.Context, e meta.Entity, changes []api.C
 	})
 }
 
-// changedGroupConfigs returns the configs of a share group that a request names or removes.
+// changedGroupConfigs returns the mirrored group configs that a request names or removes.
 func changedGroupConfigs(e meta.Entity, changes []api.ConfigChange, old, next map[string]string) (keys []meta.GroupKey) {
 	if e.Group == "" {
 		return nil
 	}
-	for _, key := range config.ShareGroupKeys() {
+	for _, key := range config.MirroredGroupKeys() {
 		isNamed := slices.ContainsFunc(changes, func(c api.ConfigChange) bool { return c.Name == key })
 		if isNamed || old[key] != next[key] {
 			keys = append(keys, meta.GroupKey{Group: e.Group, Key: key})

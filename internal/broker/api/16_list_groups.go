@@ -5,7 +5,7 @@ import (
 )
 
 // ListGroups, versions 0 to 5: the groups that this broker coordinates. v4
-// filters by state, v5 by type ("classic", "consumer" or "share");
+// filters by state, v5 by type ("classic", "consumer", "share" or "streams");
 // letter case doesn't matter, and a filter that names nothing known matches nothing.
 func listGroups(c *Call, req *kmsg.ListGroupsRequest) (kmsg.Response, error) {
 	resp := req.ResponseKind().(*kmsg.ListGroupsResponse)

@@ -69,6 +69,8 @@ func (c *Call) isFinalized(key wire.Key) bool {
 	case wire.KeyShareGroupHeartbeat, wire.KeyShareGroupDescribe, wire.KeyShareFetch, wire.KeyShareAcknowledge,
 		wire.KeyDescribeShareGroupOffsets, wire.KeyAlterShareGroupOffsets, wire.KeyDeleteShareGroupOffsets:
 		return c.servesShares()
+	case wire.KeyStreamsGroupHeartbeat, wire.KeyStreamsGroupDescribe:
+		return c.servesStreams()
 	}
 	return true
 }

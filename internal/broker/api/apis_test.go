@@ -250,7 +250,7 @@ func TestApiVersions(t *testing.T) {
 		in := kmsg.NewPtrApiVersionsRequest()
 		in.ClientSoftwareName, in.ClientSoftwareVersion = "kgo", "v1.2-3"
 		out := ask[*kmsg.ApiVersionsResponse](w, in, v)
-		if out.ErrorCode != 0 || len(out.ApiKeys) != len(w.server.keys)-len(shareAPIs()) { // this node has no share groups
+		if out.ErrorCode != 0 || len(out.ApiKeys) != len(w.server.keys)-len(shareAPIs())-2 { // this node has no share or streams groups
 			t.Errorf("version %d: %v with %d keys", v, wire.ErrCode(out.ErrorCode), len(out.ApiKeys))
 		}
 		for _, k := range out.ApiKeys {
@@ -273,7 +273,9 @@ func TestAdvertisedAPIs(t *testing.T) {
 	for _, e := range w.server.keys {
 		keys = append(keys, int16(e.key))
 	}
-	want := []int16{0, 1, 2, 3, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 36, 37, 42, 43, 44, 45, 46, 47, 48, 49, 50, 51, 55, 57, 60, 61, 64, 65, 66, 68, 69, 74, 75, 76, 77, 78, 79, 90, 91, 92}
+	want := []int16{0, 1, 2, 3, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30,
+		31, 32, 33, 34, 35, 36, 37, 42, 43, 44, 45, 46, 47, 48, 49, 50, 51, 55, 57, 60,
+		61, 64, 65, 66, 68, 69, 74, 75, 76, 77, 78, 79, 88, 89, 90, 91, 92}
 	if diff := cmp.Diff(want, keys); diff != "" {
 		t.Error(diff)
 	}

@@ -45,6 +45,8 @@ type Deps struct {
 	// Shares and ShareGroups serve share groups; both are nil on a node without them.
 	Shares      Shares
 	ShareGroups ShareGroups
+	// StreamsGroups is nil on a node without them.
+	StreamsGroups StreamsGroups
 	// Verbs are this broker's parts of mirrors' verbs; nil: it takes none.
 	Verbs    Verbs
 	Operator Operator

@@ -64,6 +64,8 @@ func limitRepeats(msg kmsg.Request) error {
 		r.names(m.Groups)
 	case *kmsg.ConsumerGroupDescribeRequest:
 		r.names(m.Groups)
+	case *kmsg.StreamsGroupDescribeRequest:
+		r.names(m.Groups)
 	case *kmsg.ShareGroupDescribeRequest:
 		r.names(m.GroupIDs)
 	case *kmsg.DescribeShareGroupOffsetsRequest:

@@ -51,6 +51,8 @@ func groupRules() []rule {
 				out.Groups = append(out.Groups, g)
 			})},
 		{wire.KeyOffsetDelete, guardOffsetDelete},
+		{key: wire.KeyStreamsGroupHeartbeat}, // these two handlers call admitStreams
+		{key: wire.KeyStreamsGroupDescribe},
 		{wire.KeyConsumerGroupHeartbeat, guardConsumerHeartbeat},
 		{wire.KeyConsumerGroupDescribe, eachOf(func(in *kmsg.ConsumerGroupDescribeRequest) *[]string { return &in.Groups },
 			func(c *Call, _ *kmsg.ConsumerGroupDescribeRequest, id *string) wire.ErrCode {

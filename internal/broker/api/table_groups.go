@@ -18,5 +18,7 @@ func groupAPIs() []entry {
 		on(wire.KeyOffsetDelete, offsetDelete),
 		on(wire.KeyConsumerGroupHeartbeat, consumerGroupHeartbeat),
 		on(wire.KeyConsumerGroupDescribe, consumerGroupDescribe),
+		on(wire.KeyStreamsGroupHeartbeat, streamsGroupHeartbeat),
+		on(wire.KeyStreamsGroupDescribe, streamsGroupDescribe),
 	}
 }

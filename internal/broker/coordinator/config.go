@@ -21,6 +21,8 @@ type Config struct {
 	Group group.Config
 	// ShareGroup returns the settings of a share group with the given group configs.
 	ShareGroup func(configs map[string]string) config.Share
+	// StreamsGroup does the same for a streams group.
+	StreamsGroup func(configs map[string]string) config.Streams
 
 	TopicPartitions    int32 // offsets.topic.num.partitions, at creation
 	TopicReplication   int16 // offsets.topic.replication.factor, at creation
@@ -54,6 +56,7 @@ func ConfigOf(b *config.Broker) Config {
 			},
 		},
 		ShareGroup:        b.ShareGroup,
+		StreamsGroup:      b.StreamsGroup,
 		TopicPartitions:   b.Offsets.TopicPartitions,
 		TopicReplication:  b.Offsets.TopicReplicationFactor,
 		TopicSegmentBytes: b.Offsets.TopicSegmentBytes,
@@ -79,6 +82,7 @@ func (c *Coordinator) tableConfig(current *config.Broker) group.Config {
 		}
 		return 0, 0
 	}
+	cfg.Streams = c.streamsSettings
 	cfg.Share = func(id string) share.Settings {
 		s := c.o.Config.ShareGroup(mirror.GroupConfigs(c.o.Image(), id))
 		return share.Settings{SessionTimeout: s.SessionTimeoutMs, HeartbeatInterval: s.HeartbeatIntervalMs, MaxSize: int(s.MaxSize)}

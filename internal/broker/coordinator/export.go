@@ -6,6 +6,7 @@ import (
 
 	"tidemark/internal/core/group"
 	"tidemark/internal/core/group/share"
+	"tidemark/internal/core/group/streams"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/storage/logread"
@@ -17,6 +18,7 @@ func ReadContents(c *logread.Cursor, image *meta.Image) (group.Contents, map[typ
 	table := group.NewTable(group.Config{
 		MaxSize: math.MaxInt,
 		Share:   func(string) share.Settings { return share.Settings{} },
+		Streams: func(string) streams.Settings { return streams.Settings{} },
 		Ageing: func(_ string, tp types.TopicPartition) group.Ageing {
 			return group.Ageing{PromotedAt: promotedAt(image, tp)}
 		},

@@ -25,8 +25,7 @@ const (
 	newestGroupValueVersion  = 4
 )
 
-// errOtherRecord is a record of a kind that isn't ours to read (streams
-// groups): it is passed over.
+// errOtherRecord is a record of a kind or version that is unknown. A load skips it.
 var errOtherRecord = errors.New("record of another kind")
 
 // encodeRecord gives the key and value of a record as Kafka writes them; a nil
@@ -49,6 +48,8 @@ func encodeRecord(r group.Record) (key, value []byte) {
 		}
 	case group.ConsumerRecord:
 		return encodeConsumer(r.Group, r.Record)
+	case group.StreamsRecord:
+		return encodeStreams(r)
 	case group.ShareRecord:
 		return encodeShare(r.Group, r.Record)
 	}
@@ -129,6 +130,9 @@ func decodeRecord(key, value []byte, at types.Millis) (group.Record, error) {
 	case privateKeyBase + shareMemberKey, privateKeyBase + shareEpochKey:
 		return decodeShare(version-privateKeyBase, key, value)
 	default:
+		if _, isStreams := streamsKeyHasMember[version]; isStreams {
+			return decodeStreams(version, key, value, at)
+		}
 		return nil, fmt.Errorf("%w: key version %d", errOtherRecord, version)
 	}
 }

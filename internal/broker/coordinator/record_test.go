@@ -138,7 +138,7 @@ func TestRecordRefused(t *testing.T) {
 	offsetKey, groupKey := []byte{0, 1, 0, 1, 'g', 0, 1, 't', 0, 0, 0, 0}, []byte{0, 2, 0, 1, 'g'}
 	f(nil, nil, false)
 	f([]byte{0}, nil, false)
-	f([]byte{0, 17, 0, 1, 'g'}, nil, true) // a streams group's
+	f([]byte{0, 99, 0, 1, 'g'}, nil, true)
 	f([]byte{0, 1, 0, 9, 'g'}, nil, false)
 	f(offsetKey, []byte{0}, false)
 	f(offsetKey, []byte{0, 3, 1}, false)

@@ -5,6 +5,7 @@ import (
 
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/group/consumer"
+	"tidemark/internal/core/group/streams"
 	"tidemark/internal/core/types"
 )
 
@@ -59,6 +60,8 @@ func stateOf(s consumer.GroupState) State {
 		return Assigning
 	case consumer.GroupReconciling:
 		return Reconciling
+	case streams.NotReady:
+		return NotReady
 	case consumer.GroupStable:
 		return Stable
 	}
@@ -69,6 +72,9 @@ func stateOf(s consumer.GroupState) State {
 func (g *group) isEmpty() bool {
 	if g.share != nil {
 		return g.share.Size() == 0
+	}
+	if g.streams != nil {
+		return g.streams.Size() == 0 && !g.streams.writing
 	}
 	c := g.consumer
 	return g.state == Empty && (c == nil || c.IsEmpty() && !c.writing && len(c.waiting)+len(c.classic) == 0)
@@ -87,7 +93,7 @@ func (t *Table) consumerHeartbeat(now types.Millis, ev ConsumerHeartbeat, out *E
 	switch {
 	case g != nil && g.deleting:
 		fail(errcode.CoordinatorNotAvailable, "The group is being deleted.")
-	case g != nil && g.share != nil:
+	case g != nil && (g.share != nil || g.streams != nil):
 		fail(errcode.GroupIDNotFound, "Group "+ev.Group+" is not a consumer group.")
 	case !isConsumer && ev.Epoch < consumer.JoinEpoch:
 		fail(errcode.GroupIDNotFound, "Group "+ev.Group+" not found.")
@@ -276,7 +282,7 @@ func (t *Table) consumerWritten(g *group, answers []heartbeatAnswer, now types.M
 
 // validateMemberCommit decides whether a member of a group of the new protocol may commit.
 func (t *Table) validateMemberCommit(g *group, ev Commit) errcode.Code {
-	if m, _ := g.consumer.ClassicMember(ev.MemberID, ev.InstanceID); m != nil {
+	if g.isClassicMember(ev) {
 		if g.checkMemberCommit(t.topics, ev) != errcode.None {
 			return errcode.IllegalGeneration
 		}
@@ -288,8 +294,20 @@ func (t *Table) validateMemberCommit(g *group, ev Commit) errcode.Code {
 	return errcode.UnsupportedVersion // older versions know of no member epochs
 }
 
+// isClassicMember reports whether a commit comes from a classic member of a consumer group.
+func (g *group) isClassicMember(ev Commit) bool {
+	if g.consumer == nil {
+		return false
+	}
+	m, _ := g.consumer.ClassicMember(ev.MemberID, ev.InstanceID)
+	return m != nil
+}
+
 // checkMemberCommit judges by what the group is about to be: who is being taken out commits nothing any more.
 func (g *group) checkMemberCommit(topics consumer.Topics, ev Commit) errcode.Code {
+	if g.streams != nil {
+		return g.streams.checkCommit(ev)
+	}
 	partitions := make([]consumer.Partition, 0, len(ev.Offsets))
 	for _, o := range ev.Offsets {
 		id := o.TopicID
@@ -308,6 +326,9 @@ func (g *group) checkMemberCommit(topics consumer.Topics, ev Commit) errcode.Cod
 // (KIP-848). Of a classic group, or none, such a member is told what there is.
 func (t *Table) CheckFetch(groupID, memberID string, epoch int32) errcode.Code {
 	g := t.group(groupID)
+	if g != nil && g.streams != nil {
+		return g.streams.CheckFetch(memberID, epoch)
+	}
 	if g == nil || g.consumer == nil {
 		return errcode.None
 	}

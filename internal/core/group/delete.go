@@ -68,6 +68,9 @@ func (g *group) subscribes(topic string) bool {
 	if g.consumer != nil {
 		return g.consumer.Subscribes(topic)
 	}
+	if g.streams != nil {
+		return g.streams.Subscribes(topic)
+	}
 	if g.state == Empty {
 		return false
 	}
@@ -113,6 +116,7 @@ func (t *Table) removeGroup(g *group, out *Effects, done func(errcode.Code, *Eff
 	}
 	records = append(records, g.consumerTombstones()...)
 	records = append(records, g.shareTombstones()...)
+	records = append(records, g.streamsTombstones()...)
 	records = append(records, GroupRecord{Group: g.id})
 	t.append(records, out, func(_ types.Millis, code errcode.Code, out *Effects) {
 		g.deleting = false
@@ -223,6 +227,10 @@ func (t *Table) isExpired(g *group, tp types.TopicPartition, now types.Millis) b
 	switch {
 	case g.share != nil && !ageing.Mirrored:
 		return false
+	case g.streams != nil && g.subscribes(tp.Topic):
+		return false
+	case g.streams != nil:
+		since = max(since, g.streams.ChangedAt())
 	case g.consumer != nil && g.subscribes(tp.Topic):
 		return false
 	case g.consumer != nil && g.isEmpty():

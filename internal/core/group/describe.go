@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"tidemark/internal/core/group/streams"
 	"tidemark/internal/core/types"
 )
 
@@ -13,6 +14,7 @@ const (
 	TypeClassic  = "classic"
 	TypeConsumer = "consumer"
 	TypeShare    = "share"
+	TypeStreams  = "streams"
 )
 
 // Listing is one group of ListGroups.
@@ -21,6 +23,8 @@ type Listing struct {
 	State                     State
 	// HeardAt is the wall clock time since which every member has renewed its session, or 0 if no session is running.
 	HeardAt types.Millis
+	// Topology is set for a streams group.
+	Topology *streams.Topology `json:"-"`
 }
 
 // List gives the groups in the states and of the types that are asked for
@@ -36,7 +40,13 @@ func (t *Table) List(states, groupTypes []string) []Listing {
 		if g.share != nil {
 			l.ProtocolType, l.Type = TypeShare, TypeShare
 		}
-		if heard := g.renewals(); len(heard) > 0 {
+		heard := g.renewals()
+		if g.streams != nil {
+			l.ProtocolType, l.Type = TypeStreams, TypeStreams
+			l.Topology = g.streams.Topology()
+			heard = g.streams.Renewals(t.cfg.Streams(id).SessionTimeout)
+		}
+		if len(heard) > 0 {
 			l.HeardAt = t.wall(slices.Min(heard))
 		}
 		if matches(states, l.State.String()) && matches(groupTypes, l.Type) {
@@ -74,6 +84,8 @@ func Kinds() []Kind {
 		{TypeClassic, Empty}, {TypeClassic, PreparingRebalance}, {TypeClassic, CompletingRebalance}, {TypeClassic, Stable}, {TypeClassic, Dead},
 		{TypeConsumer, Empty}, {TypeConsumer, Assigning}, {TypeConsumer, Reconciling}, {TypeConsumer, Stable}, {TypeConsumer, Dead},
 		{TypeShare, Empty}, {TypeShare, Stable}, {TypeShare, Dead},
+		{TypeStreams, Empty}, {TypeStreams, NotReady}, {TypeStreams, Assigning}, {TypeStreams, Reconciling},
+		{TypeStreams, Stable}, {TypeStreams, Dead},
 	}
 }
 
@@ -87,6 +99,9 @@ func (t *Table) Count() map[Kind]int {
 		}
 		if g.share != nil {
 			k.Type = TypeShare
+		}
+		if g.streams != nil {
+			k.Type = TypeStreams
 		}
 		n[k]++
 	}
@@ -103,6 +118,11 @@ func (g *group) stateNow() State {
 	}
 	if g.consumer != nil {
 		return g.consumer.stateNow()
+	}
+	if g.streams != nil {
+		var state State
+		g.streams.AsKept(func() { state = stateOf(g.streams.State()) })
+		return state
 	}
 	if g.share != nil && !g.isEmpty() {
 		return Stable
@@ -132,7 +152,7 @@ func (t *Table) Describe(id string) Description {
 	if g == nil || g.deleting {
 		return Description{State: Dead}
 	}
-	if g.consumer != nil || g.share != nil {
+	if g.consumer != nil || g.share != nil || g.streams != nil {
 		return Description{State: Dead, OtherType: true}
 	}
 	d := Description{State: g.state, ProtocolType: g.protocolType}

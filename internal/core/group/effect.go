@@ -68,7 +68,7 @@ type Reply struct {
 	Response Response
 }
 
-// Record is an entry of __consumer_offsets: an OffsetRecord, a GroupRecord, a ConsumerRecord or a ShareRecord.
+// Record is an entry of __consumer_offsets: an OffsetRecord, GroupRecord, ConsumerRecord, ShareRecord or StreamsRecord.
 type Record interface{ record() }
 
 // OffsetRecord sets a committed offset, or removes it when Value is nil.

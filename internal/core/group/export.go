@@ -56,6 +56,9 @@ func (t *Table) Contents() (c Contents) {
 			if g.consumer.IsEmpty() {
 				emptiedAt = g.consumer.ChangedAt()
 			}
+		case g.streams != nil:
+			c.Records = append(c.Records, inStreamsGroup(id, g.streams.Records())...)
+			emptiedAt = g.streams.ChangedAt()
 		case g.protocolType != "":
 			classic = g.snapshot(nil)
 			c.Records = append(c.Records, GroupRecord{Group: id, Value: classic})

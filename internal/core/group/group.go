@@ -30,11 +30,13 @@ const (
 	Assigning
 	// Reconciling: a group of the new protocol with members on their way to the target.
 	Reconciling
+	// NotReady is a streams group whose topics do not fit its topology.
+	NotReady
 )
 
 // String gives the name that ListGroups and DescribeGroups use.
 func (s State) String() string {
-	return [...]string{"Empty", "PreparingRebalance", "CompletingRebalance", "Stable", "Dead", "Assigning", "Reconciling"}[s]
+	return [...]string{"Empty", "PreparingRebalance", "CompletingRebalance", "Stable", "Dead", "Assigning", "Reconciling", "NotReady"}[s]
 }
 
 const noGeneration int32 = -1
@@ -72,6 +74,8 @@ type group struct {
 	consumer *consumerGroup
 	// share is set if this is a share group (KIP-932). It is then Empty as a classic group.
 	share *share.Group
+	// streams is set if this is a streams group (KIP-1071). It is then Empty as a classic group.
+	streams *streamsGroup
 
 	// topics are what the members subscribe to; nil if unknown (not consumers, or unreadable).
 	topics  map[string]struct{}
@@ -137,6 +141,7 @@ func (g *group) rest() {
 		soonest(m.deadline)
 	}
 	soonest(g.consumer.deadline())
+	soonest(g.streams.deadline())
 	if g.share != nil {
 		soonest(g.share.Deadline())
 	}

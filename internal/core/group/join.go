@@ -37,7 +37,8 @@ func (t *Table) join(now types.Millis, ev Join, out *Effects) {
 		t.queueClassic(g, now, ev, out)
 		return
 	}
-	if g.share != nil {
+	t.endStreams(g, out)
+	if g.share != nil || g.streams != nil {
 		fail(errcode.InconsistentGroupProtocol)
 		return
 	}

@@ -16,6 +16,8 @@ func (t *Table) Replay(r Record) {
 		t.replayGroup(r)
 	case ConsumerRecord:
 		t.replayConsumer(r)
+	case StreamsRecord:
+		t.replayStreams(r)
 	case ShareRecord:
 		t.replayShare(r)
 	}
@@ -25,7 +27,7 @@ func (t *Table) replayOffset(r OffsetRecord) {
 	if r.Value == nil {
 		if g := t.group(r.Group); g != nil {
 			delete(g.offsets, r.TopicPartition)
-			if g.isVacant() && g.protocolType == "" && g.consumer == nil && g.share == nil {
+			if g.isVacant() && g.protocolType == "" && g.consumer == nil && g.share == nil && g.streams == nil {
 				t.drop(g)
 			}
 		}
@@ -43,7 +45,7 @@ func (t *Table) replayOffset(r OffsetRecord) {
 
 func (t *Table) replayGroup(r GroupRecord) {
 	if r.Value == nil {
-		if g := t.group(r.Group); g != nil {
+		if g := t.group(r.Group); g != nil && g.streams == nil {
 			offsets, pending, members := g.offsets, g.pending, g.consumer
 			t.drop(g)
 			// Kafka writes their tombstones first; what is left is a simple group's, or one of the new protocol.
@@ -87,6 +89,7 @@ func (t *Table) Loaded(now types.Millis, out *Effects) {
 		}
 		t.loadedConsumer(g, now)
 		t.loadedShare(g, now)
+		t.loadedStreams(g, now)
 		if len(g.members) > t.cfg.MaxSize {
 			t.prepareRebalance(g, now, out)
 		}

@@ -53,6 +53,7 @@ func (t *Table) mirrorOffsets(now types.Millis, ev MirrorOffsets, out *Effects) 
 		return
 	}
 	g = t.open(ev.Group)
+	t.endStreams(g, out) // the application runs at the source, where its topology may change
 	g.noteReplaced(writes, now)
 	writes = t.followMirroredType(g, writes, out)
 	t.writeMirrored(g, writes, out, func(_ types.Millis, code errcode.Code, out *Effects) {

@@ -126,7 +126,7 @@ func (t *Table) validateCommit(now types.Millis, ev Commit) errcode.Code {
 	if ev.Generation < 0 && g.isEmpty() {
 		return errcode.None // the group only keeps offsets
 	}
-	if g.consumer != nil {
+	if g.consumer != nil || g.streams != nil {
 		return t.validateMemberCommit(g, ev)
 	}
 	if ev.Generation < 0 && ev.MemberID == "" && ev.InstanceID == "" {

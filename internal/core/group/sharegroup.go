@@ -40,9 +40,9 @@ func (t *Table) stepShare(now types.Millis, ev Event, out *Effects) {
 	}
 }
 
-// isOtherType reports whether the group exists as a classic or consumer group.
+// isOtherType reports whether the group exists as a classic, consumer or streams group.
 func (g *group) isOtherType() bool {
-	return g != nil && g.share == nil && (!g.isVacant() || g.protocolType != "" || g.consumer != nil)
+	return g != nil && g.share == nil && (!g.isVacant() || g.protocolType != "" || g.consumer != nil || g.streams != nil)
 }
 
 // openShare returns a share group, which it creates if necessary.

@@ -9,6 +9,7 @@ import (
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/group/consumer"
 	"tidemark/internal/core/group/share"
+	"tidemark/internal/core/group/streams"
 	"tidemark/internal/core/types"
 )
 
@@ -26,6 +27,8 @@ type Config struct {
 	Migration Migration
 	// Share returns the settings of a share group (KIP-932).
 	Share func(group string) share.Settings
+	// Streams returns the settings of a streams group (KIP-1071).
+	Streams func(group string) streams.Settings
 	// Ageing returns how mirroring affects the retention of an offset. If it is nil, nothing is mirrored.
 	Ageing func(group string, tp types.TopicPartition) Ageing
 }
@@ -50,6 +53,7 @@ type Table struct {
 	// resigned, if not None, is what everything is answered with.
 	resigned errcode.Code
 	topics   consumer.Topics
+	arrivals streams.Arrivals
 }
 
 // write is an append whose completion is awaited. done gets None or the failure.
@@ -94,6 +98,8 @@ func (t *Table) Step(now types.Millis, ev Event, out *Effects) {
 	case ConsumerHeartbeat:
 		t.consumerHeartbeat(now, ev, out)
 		t.settle(ev.Group)
+	case StreamsHeartbeat:
+		t.streamsHeartbeat(now, ev, out)
 	case Leave:
 		t.leave(now, ev, out)
 		t.settle(ev.Group)
@@ -207,6 +213,7 @@ func (t *Table) tick(now types.Millis, out *Effects) {
 	for _, g := range due {
 		t.expire(g, now, out)
 		t.expireShare(g, now, out)
+		t.pumpStreams(g, now, out)
 		g.rest()
 		t.settle(g.id)
 	}

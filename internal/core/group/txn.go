@@ -104,11 +104,13 @@ func (t *Table) validateTxnCommit(now types.Millis, ev TxnCommit) errcode.Code {
 		return errcode.None // the group only keeps offsets
 	case ev.Generation < 0 && ev.MemberID == "" && ev.InstanceID == "":
 		return errcode.None
-	case g.consumer != nil:
-		if code := g.checkMemberCommit(t.topics, ev.Commit); code != errcode.StaleMemberEpoch {
-			return code
+	case g.consumer != nil, g.streams != nil:
+		code := g.checkMemberCommit(t.topics, ev.Commit)
+		knowsMemberEpochs := ev.UnknownGroupIsNotFound && !g.isClassicMember(ev.Commit) // from version 6 on
+		if code == errcode.StaleMemberEpoch && !knowsMemberEpochs {
+			return errcode.IllegalGeneration
 		}
-		return errcode.IllegalGeneration // producers know no other word for it
+		return code
 	}
 	m, code := g.validate(ev.MemberID, ev.InstanceID)
 	if code != errcode.None {

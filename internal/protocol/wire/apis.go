@@ -178,6 +178,8 @@ const (
 	KeyShareGroupDescribe           Key = 77
 	KeyShareFetch                   Key = 78
 	KeyShareAcknowledge             Key = 79
+	KeyStreamsGroupHeartbeat        Key = 88
+	KeyStreamsGroupDescribe         Key = 89
 	KeyDescribeShareGroupOffsets    Key = 90
 	KeyAlterShareGroupOffsets       Key = 91
 	KeyDeleteShareGroupOffsets      Key = 92
@@ -246,6 +248,8 @@ var apiByKey = [...]API{
 	KeyShareGroupDescribe:           {Key: KeyShareGroupDescribe, Name: "ShareGroupDescribe", Min: 1, Max: 1, FlexibleFrom: 0},
 	KeyShareFetch:                   {Key: KeyShareFetch, Name: "ShareFetch", Min: 1, Max: 2, FlexibleFrom: 0},
 	KeyShareAcknowledge:             {Key: KeyShareAcknowledge, Name: "ShareAcknowledge", Min: 1, Max: 2, FlexibleFrom: 0},
+	KeyStreamsGroupHeartbeat:        {Key: KeyStreamsGroupHeartbeat, Name: "StreamsGroupHeartbeat", Min: 0, Max: 1, FlexibleFrom: 0},
+	KeyStreamsGroupDescribe:         {Key: KeyStreamsGroupDescribe, Name: "StreamsGroupDescribe", Min: 0, Max: 1, FlexibleFrom: 0},
 	KeyDescribeShareGroupOffsets:    {Key: KeyDescribeShareGroupOffsets, Name: "DescribeShareGroupOffsets", Min: 0, Max: 1, FlexibleFrom: 0},
 	KeyAlterShareGroupOffsets:       {Key: KeyAlterShareGroupOffsets, Name: "AlterShareGroupOffsets", Min: 0, Max: 0, FlexibleFrom: 0},
 	KeyDeleteShareGroupOffsets:      {Key: KeyDeleteShareGroupOffsets, Name: "DeleteShareGroupOffsets", Min: 0, Max: 0, FlexibleFrom: 0},

@@ -51,6 +51,10 @@ var Groups = []Group{
 	group(Inherited, "Share groups", `group.share.record.lock.duration.ms group.share.delivery.count.limit
 		group.share.partition.max.record.locks group.share.session.timeout.ms group.share.heartbeat.interval.ms
 		group.share.max.size group.share.max.share.sessions`),
+	group(Inherited, "Streams groups", `group.streams.session.timeout.ms group.streams.heartbeat.interval.ms
+		group.streams.max.size group.streams.num.standby.replicas group.streams.initial.rebalance.delay.ms
+		group.streams.assignment.interval.ms group.streams.task.offset.interval.ms group.streams.acceptable.recovery.lag
+		group.streams.rack.aware.assignment.tags`),
 
 	group(Compared, "Ways to connect and to get access", `listeners listener.security.protocol.map ssl.client.auth
 		sasl.enabled.mechanisms delegation.token.secret.key authorizer.class.name principal.builder.class`),
@@ -84,15 +88,19 @@ var Groups = []Group{
 		offsets.commit.timeout.ms transaction.state.log. transaction.partition.verification.enable group.coordinator.
 		share.coordinator. group.consumer.assignment.interval.ms group.consumer.assignor.offload.enable
 		group.consumer.regex.refresh.interval.ms group.share.assignment.interval.ms group.share.assignor.offload.enable
-		group.share.assignors group.share.initialize.retry.interval.ms group.share.persister.class.name`),
+		group.share.assignors group.share.initialize.retry.interval.ms group.share.persister.class.name
+		group.streams.assignors group.streams.assignor.offload.enable`),
 	group(Irrelevant, "Bounds on the configs of single groups, which are wider here", `group.consumer.min.
 		group.consumer.max.assignment.interval.ms group.consumer.max.heartbeat.interval.ms
 		group.consumer.max.session.timeout.ms group.share.min. group.share.max.assignment.interval.ms
 		group.share.max.delivery.count.limit group.share.max.heartbeat.interval.ms
 		group.share.max.partition.max.record.locks group.share.max.record.lock.duration.ms
-		group.share.max.session.timeout.ms`),
+		group.share.max.session.timeout.ms group.streams.min. group.streams.max.session.timeout.ms
+		group.streams.max.heartbeat.interval.ms group.streams.max.assignment.interval.ms
+		group.streams.max.standby.replicas group.streams.max.warmup.replicas`),
 	group(Irrelevant, "Features that Tidemark does not serve", `remote. follower.fetch.last.tiered.offset.enable
-		group.streams. errors.deadletterqueue. group.share.dlq. transaction.two.phase.commit.enable unstable.
+		group.streams.topology. group.streams.num.warmup.replicas
+		errors.deadletterqueue. group.share.dlq. transaction.two.phase.commit.enable unstable.
 		create.topic.policy.class.name alter.config.policy.class.name client.quota.callback.class`),
 	group(Irrelevant, "Metrics", `metric.reporters metrics. kafka.metrics. telemetry.max.bytes`),
 }
