@@ -22,7 +22,7 @@ func TestAStandbyWithTheSourcesClusterIDNamesTheSetting(t *testing.T) {
 	})
 }
 
-func TestAFailoverNamesTheStreamsGroups(t *testing.T) {
+func TestAFailoverNamesTheStreamsGroupsAtAnOldFeatureLevel(t *testing.T) {
 	t.Parallel()
 	source, client := newKfake(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"))
 	source.ControlKey(kmsg.ListGroups.Int16(), func(request kmsg.Request) (kmsg.Response, error, bool) {
@@ -32,9 +32,9 @@ func TestAFailoverNamesTheStreamsGroups(t *testing.T) {
 		return response, nil, true
 	})
 	produceTo(t, client, "t", 0, "a")
-	standby := startStandby(t)
+	standby := startStandby(t, belowLevel10())
 	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: source.ListenAddrs()})
 	awaitEnd(t, standby, "t", 0, 1)
-	awaitNote(t, standby, verdict.Warn, "the streams group protocol is not served")
-	commandAt(t, serveAPI(t, standby).Addr())("mirror failover m --yes", 0, "with group.protocol=classic: counter")
+	awaitNote(t, standby, verdict.Warn, "streams groups are not served")
+	commandAt(t, serveAPI(t, standby).Addr())("mirror failover m --yes", 0, "groups: counter")
 }

@@ -32,7 +32,7 @@ func TestApplicationsKeepTheirSettings(t *testing.T) {
 	n := startStandby(t, kafka.Bootstrap(), "--set", "offsets.topic.num.partitions=1", "--set", "mirror.scram.sync.ms=3600000")
 	n.awaitSyncNote("quotas", "2 client quotas copied")
 	_, check, _ := n.tidemark("mirror", "check", "standby")
-	mustSay(t, "mirror check", strings.Join(strings.Fields(check), " "), `not enforced here: \S*controller_mutation_rate`, "enables delegation tokens", "streams group protocol.*counter")
+	mustSay(t, "mirror check", strings.Join(strings.Fields(check), " "), `not enforced here: \S*controller_mutation_rate`, "enables delegation tokens")
 	addUserAndCheck(t, n, kafka.Bootstrap(), "FAIL users")
 	addUserAndCheck(t, n, n.kafka, "PASS users")
 	want, got := topicConfigValues(t, from), topicConfigValues(t, client(t, n.kafka))

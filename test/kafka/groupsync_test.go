@@ -102,7 +102,6 @@ func TestStreamsGroupOffsetsAreCopied(t *testing.T) {
 	kill()
 	must.NoError(t, kclient.AbortTransactions(ctx, kafka.Bootstrap())) // the kill may have interrupted a commit
 	standby := startStandby(t, kafka.Bootstrap())
-	standby.awaitDescribed("though its offsets are copied: count")
 	standby.awaitGroup(ctx, t, "count", 50)
 	if code, _, said := standby.tidemark("mirror", "switchover", "standby", "--yes", "--settle", "500ms"); code != 0 {
 		t.Fatalf("switchover: exit %d\n%s", code, said)

@@ -164,20 +164,8 @@ func (r *groupRound) report() []verdict.Note {
 		r.link.Client.Config().GrantCommand("Describe", source.Denied("group", r.denied)))
 	add(r.withheld, verdict.Groups, verdict.Fail, "offsets are not copied where the source's log may no longer be the mirrored one", "tidemark mirror describe "+r.link.Name)
 	r.reportShareGroups(add)
-	add(r.streams, verdict.Features, verdict.Warn, "the streams group protocol is not served, though its offsets are copied", "start these applications with group.protocol=classic after a failover")
+	r.reportStreamsGroups(add)
 	return notes
-}
-
-// StreamsGroups lists the groups that used the streams protocol at the last poll.
-func (g *Syncer) StreamsGroups() (names []string) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	for name, s := range g.groups {
-		if s.kind == "streams" {
-			names = append(names, name)
-		}
-	}
-	return names
 }
 
 // WithOffsets lists the groups that had offsets on mirrored topics at the last poll.

@@ -12,7 +12,7 @@ import (
 	"tidemark/internal/protocol/source"
 )
 
-// shareBounds are the source's group.share.min.* and group.share.max.* settings. Kafka describes a group's setting
+// shareBounds are the source's bounds for the configs of share and streams groups. Kafka describes a group's setting
 // as it was stored, but uses the nearest value within the bounds, which may have been narrowed since.
 type shareBounds map[string]string
 
@@ -21,14 +21,15 @@ type brokerValues interface {
 }
 
 func boundKeys(groupKey string) (low, high string) {
-	name := strings.TrimPrefix(groupKey, "share.")
-	return "group.share.min." + name, "group.share.max." + name
+	kind, name, _ := strings.Cut(groupKey, ".")
+	name = strings.TrimPrefix(name, "num.")
+	return "group." + kind + ".min." + name, "group." + kind + ".max." + name
 }
 
 // readShareBounds asks only if a group has a number of its own. A source that hides its settings has no bounds.
 func (r *groupRound) readShareBounds(ctx context.Context, groups map[string]source.TopicConfigs) (shareBounds, error) {
 	var keys []string
-	for _, key := range config.ShareGroupKeys() {
+	for _, key := range config.MirroredGroupKeys() {
 		for _, at := range groups {
 			if _, err := strconv.ParseInt(at.Set[key], 10, 64); err == nil {
 				low, high := boundKeys(key)

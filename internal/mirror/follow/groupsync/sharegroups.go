@@ -40,7 +40,7 @@ type configuredGroups struct {
 	readAt time.Time
 }
 
-// shareSettings are a share group's configs at the source. They are immutable.
+// shareSettings are a share or streams group's configs at the source. They are immutable.
 type shareSettings struct {
 	readAt  time.Time
 	configs map[string]string
@@ -107,7 +107,7 @@ func (r *groupRound) copyShareSettings(ctx context.Context, listed []source.Grou
 		r.fail(r.readShareSettings(ctx, chunk))
 	}
 	wanted := map[meta.Entity]map[string]string{}
-	for _, name := range slices.Concat(r.share, r.configuredOnly) {
+	for _, name := range r.withSettings() {
 		if s := r.shareSettingsOf(name); s != nil && !s.denied && !s.invalid {
 			wanted[meta.Entity{Group: name}] = s.configs
 		}
@@ -167,7 +167,19 @@ func (r *groupRound) selectConfigured(listed []source.GroupListing) {
 	}
 	filter := r.link.Filter()
 	r.configuredOnly = slices.DeleteFunc(slices.Sorted(maps.Keys(selected)), func(name string) bool { return !filter.Group(name) })
+	for _, name := range r.streams {
+		selected[name] = true
+	}
 	maps.DeleteFunc(r.shares, func(name string, _ *shareSettings) bool { return !selected[name] && !r.isShare(name) })
+}
+
+// withSettings returns the groups whose settings are copied.
+func (r *groupRound) withSettings() []string {
+	names := slices.Concat(r.share, r.configuredOnly)
+	if r.copiesShareGroups() && r.servesStreamsGroups() {
+		names = append(names, r.streams...)
+	}
+	return names
 }
 
 // shareSettingsOf returns nil until a group's settings have been read.
@@ -178,7 +190,7 @@ func (r *groupRound) shareSettingsOf(name string) *shareSettings {
 }
 
 func (r *groupRound) dueShareSettings(now time.Time, all bool) []string {
-	return slices.DeleteFunc(slices.Concat(r.share, r.configuredOnly), func(name string) bool {
+	return slices.DeleteFunc(r.withSettings(), func(name string) bool {
 		s, interval := r.shareSettingsOf(name), mirrorconfig.Duration(r.link.Settings().ConfigSyncMs)
 		switch {
 		case all || s == nil:
@@ -214,6 +226,11 @@ func (r *groupRound) readShareSettings(ctx context.Context, names []string) erro
 		}
 		if !r.isShare(name) {
 			maps.DeleteFunc(next.configs, func(key, _ string) bool { return at.Set[key] == "" })
+		}
+		for _, key := range config.MirroredGroupKeys() {
+			if value, own := at.Set[key]; own && config.IsStreamsGroupKey(key) && r.servesStreamsGroups() {
+				next.configs[key] = value
+			}
 		}
 		bounds.clamp(next.configs)
 		next.invalid = r.link.Config.ValidateGroup(next.configs) != nil
