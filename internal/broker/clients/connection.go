@@ -76,7 +76,8 @@ func (c *Connection) observe(req *wire.Request, r *Registry) {
 		due, c.client.FetchedAt = due || c.client.FetchedAt == 0, now
 	case wire.KeyApiVersions, wire.KeyInitProducerId:
 		due = true
-	case wire.KeyHeartbeat, wire.KeyConsumerGroupHeartbeat, wire.KeyShareGroupHeartbeat:
+	case wire.KeyHeartbeat, wire.KeyConsumerGroupHeartbeat, wire.KeyShareGroupHeartbeat,
+		wire.KeyStreamsGroupHeartbeat:
 		due, c.client.Member = false, true
 	default:
 		due, c.metadata = false, c.metadata || req.Key == wire.KeyMetadata

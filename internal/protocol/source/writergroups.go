@@ -24,6 +24,8 @@ func (w Writer) RemoveMembers(ctx context.Context, g GroupListing) error {
 		remove = w.removeConsumerMembers
 	} else if g.IsShare() {
 		remove = w.removeShareMembers
+	} else if g.IsStreams() {
+		remove = w.removeStreamsMembers
 	}
 	code, err := remove(ctx, coordinator, g.ID)
 	if err != nil || code == errcode.UnknownMemberID || code == errcode.GroupIDNotFound {

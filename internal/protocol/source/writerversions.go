@@ -29,6 +29,7 @@ var writerVersions = map[kmsg.Key]versionRange{
 
 	kmsg.Heartbeat: {2, 4}, kmsg.OffsetDelete: {0, 0}, kmsg.DescribeGroups: {4, 5}, kmsg.LeaveGroup: {3, 4},
 	kmsg.ConsumerGroupDescribe: {0, 0}, kmsg.ConsumerGroupHeartbeat: {0, 0},
+	kmsg.StreamsGroupDescribe: {0, 0}, kmsg.StreamsGroupHeartbeat: {0, 0},
 	kmsg.ShareGroupDescribe: {1, 1}, kmsg.ShareGroupHeartbeat: {1, 1}, kmsg.DescribeShareGroupOffsets: {0, 0},
 	kmsg.AlterShareGroupOffsets: {0, 0}, kmsg.DeleteShareGroupOffsets: {0, 0}, kmsg.DeleteGroups: {1, 2},
 }

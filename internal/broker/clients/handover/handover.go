@@ -134,7 +134,8 @@ func (f *filter) Handle(ctx context.Context, req *wire.Request) (*wire.Response,
 			return f.fetch(ctx, req, v)
 		case wire.KeyShareFetch:
 			return f.shareFetch(ctx, req, v)
-		case wire.KeyHeartbeat, wire.KeyJoinGroup, wire.KeyConsumerGroupHeartbeat, wire.KeyShareGroupHeartbeat:
+		case wire.KeyHeartbeat, wire.KeyJoinGroup, wire.KeyConsumerGroupHeartbeat, wire.KeyShareGroupHeartbeat,
+			wire.KeyStreamsGroupHeartbeat:
 			return f.member(ctx, req, v)
 		case wire.KeyListOffsets, wire.KeyOffsetForLeaderEpoch:
 			acceptShownEpoch(req)

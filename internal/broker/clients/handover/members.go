@@ -16,7 +16,7 @@ import (
 	"tidemark/internal/protocol/wire"
 )
 
-// joinPause slows down Java's share consumer, which repeats a rejected join at once.
+// joinPause slows down Java's share consumer and Kafka Streams, which repeat a rejected join at once.
 const joinPause = 100 * time.Millisecond
 
 // member ends a membership when the member itself asks, so a group is empty only after all have
@@ -44,6 +44,15 @@ func (f *filter) member(ctx context.Context, req *wire.Request, v *view) (*wire.
 			code, err := f.leave(ctx, req, h, leave, in.MemberEpoch > 0)
 			return wire.Encode(req, &kmsg.ConsumerGroupHeartbeatResponse{ErrorCode: int16(code)}), err
 		}
+	case *kmsg.StreamsGroupHeartbeatRequest:
+		if h := f.releasing(ctx, v, in.Group); h != nil && in.MemberEpoch >= 0 {
+			leave := &kmsg.StreamsGroupHeartbeatRequest{Version: in.Version, Group: in.Group, MemberID: in.MemberID, MemberEpoch: -1}
+			code, err := f.leave(ctx, req, h, leave, in.MemberEpoch > 0)
+			if code == wire.ErrCoordinatorLoadInProgress {
+				_ = clock.Sleep(ctx, joinPause) // nobody reads the response if the connection has ended
+			}
+			return wire.Encode(req, &kmsg.StreamsGroupHeartbeatResponse{ErrorCode: int16(code)}), err
+		}
 	case *kmsg.ShareGroupHeartbeatRequest:
 		if h := f.releasing(ctx, v, in.GroupID); h != nil && in.MemberEpoch >= 0 {
 			leave := &kmsg.ShareGroupHeartbeatRequest{Version: in.Version, GroupID: in.GroupID, MemberID: in.MemberID, MemberEpoch: -1}
@@ -61,6 +70,8 @@ func (f *filter) member(ctx context.Context, req *wire.Request, v *view) (*wire.
 	return rewrite(req, resp, func(msg kmsg.Response) {
 		switch out := msg.(type) {
 		case *kmsg.ConsumerGroupHeartbeatResponse:
+			out.HeartbeatIntervalMillis = v.heartbeatInterval(out.HeartbeatIntervalMillis, f.Now())
+		case *kmsg.StreamsGroupHeartbeatResponse:
 			out.HeartbeatIntervalMillis = v.heartbeatInterval(out.HeartbeatIntervalMillis, f.Now())
 		case *kmsg.ShareGroupHeartbeatResponse:
 			out.HeartbeatIntervalMillis = v.heartbeatInterval(out.HeartbeatIntervalMillis, f.Now())
@@ -140,6 +151,8 @@ func (f *filter) leave(ctx context.Context, from *wire.Request, h *handover, msg
 	left, err := wire.DecodeResponse(&req, resp)
 	var code wire.ErrCode
 	switch out := left.(type) {
+	case *kmsg.StreamsGroupHeartbeatResponse:
+		code = wire.ErrCode(out.ErrorCode)
 	case *kmsg.LeaveGroupResponse:
 		code = wire.ErrCode(out.ErrorCode)
 	case *kmsg.ShareGroupHeartbeatResponse:

@@ -27,6 +27,8 @@ func elsewhere(msg kmsg.Request) kmsg.Response {
 		return &kmsg.HeartbeatResponse{ErrorCode: notCoordinator}
 	case *kmsg.ConsumerGroupHeartbeatRequest:
 		return &kmsg.ConsumerGroupHeartbeatResponse{ErrorCode: notCoordinator}
+	case *kmsg.StreamsGroupHeartbeatRequest:
+		return &kmsg.StreamsGroupHeartbeatResponse{ErrorCode: notCoordinator}
 	case *kmsg.ShareGroupHeartbeatRequest:
 		return &kmsg.ShareGroupHeartbeatResponse{ErrorCode: notCoordinator}
 	case *kmsg.OffsetFetchRequest:

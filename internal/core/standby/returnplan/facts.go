@@ -196,7 +196,10 @@ type Groups struct {
 	planrecord.Groups
 	// ServesShares is set if share groups move, and Kafka serves them.
 	ServesShares bool
-	Settings     GroupSettings
+	// UnservedStreams are the moving streams groups if Kafka lacks that protocol, and ChangedStreams those for which it
+	// has another topology.
+	UnservedStreams, ChangedStreams []string `json:",omitempty"`
+	Settings                        GroupSettings
 }
 
 // GroupSettings has the configs that groups need at Kafka, and the reason for each group whose configs Kafka rejects.

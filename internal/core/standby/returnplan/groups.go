@@ -24,6 +24,10 @@ func planGroups(p *planning) {
 	p.draft.RequireGroups(acl.Read, groups.Names)
 	p.shown.Groups = groups.Names
 	d.CheckGroupTypes(groups.Groups, groups.ServesShares)
+	d.Notes.AddFor(blocker("group-type", "Kafka does not serve streams groups. Use Kafka 4.2 or later with the feature "+
+		"streams.version, or first start these applications here with group.protocol=classic"), groups.UnservedStreams...)
+	d.Notes.AddFor(blocker("group-type", "Kafka would reject these Streams applications, because their topology has changed. "+
+		"Delete their groups there with kafka-streams-groups.sh, but not their internal topics"), groups.ChangedStreams...)
 	d.SetGroupSettings(groups.Settings, groups.Shares)
 	if d.Return.MoveClients {
 		explainMemberships(p)

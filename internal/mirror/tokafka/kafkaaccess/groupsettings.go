@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/mirror/tokafka/kafkaadmin"
@@ -143,8 +144,11 @@ func RevertGroupSettings(ctx context.Context, kafka GroupStore, changes []meta.G
 	var back []meta.GroupSetting
 	applied := false
 	for _, c := range changes {
-		if now := present[c.GroupKey]; now == c.After || now == c.Before {
-			back, applied = append(back, meta.GroupSetting{GroupKey: c.GroupKey, After: c.Before}), applied || now == c.After
+		now := present[c.GroupKey]
+		isApplied := strings.ReplaceAll(now, " ", "") == strings.ReplaceAll(c.After, " ", "") // Kafka describes lists without spaces
+		if isApplied || now == c.Before {
+			back = append(back, meta.GroupSetting{GroupKey: c.GroupKey, After: c.Before})
+			applied = applied || isApplied
 		}
 	}
 	if err := SetGroupSettings(ctx, kafka, back, false); applied || !kafkaadmin.IsRefusal(err) {

@@ -17,8 +17,8 @@ var (
 	OffsetExpiry = note.Detail.Of("offset-expiry").Says("Kafka counts offsets.retention.minutes (7 days by " +
 		"default) from when a group last had members there, and the return does not reset that. " +
 		"The offsets can expire right after the cutover, so start these groups at once")
-	SettingsStay = note.Warning.Of("share-settings").Says("Kafka rejects or denies the share.* configs of these " +
-		"groups, which have no start offsets on the returned topics. Set them there before they read")
+	SettingsStay = note.Warning.Of("share-settings").Says("Kafka rejects or denies the share.* or streams.* configs " +
+		"of these groups. Set them there before they read")
 	LaterGroups = note.Warning.Of("later-groups").Says("These groups start at the first restored record of the " +
 		"partitions for which the history has no offset of theirs")
 )

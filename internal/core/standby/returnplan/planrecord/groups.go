@@ -23,6 +23,8 @@ type LocalGroup struct {
 	Offsets []Position
 	// SilentMs is the longest time for which one of its members has sent no heartbeat.
 	SilentMs types.Millis `json:",omitempty"`
+	// Topology is the fingerprint of a streams group's topology.
+	Topology string `json:",omitempty"`
 }
 
 // Groups are the cluster's groups with offsets on returned topics.

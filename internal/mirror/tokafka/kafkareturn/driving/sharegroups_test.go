@@ -23,6 +23,8 @@ const lockDuration, isolation = "share.record.lock.duration.ms", "share.isolatio
 // groupConfigs is a Kafka that rejects the value "rejected".
 type groupConfigs map[meta.GroupKey]string
 
+func (groupConfigs) ServesStreamsGroups(context.Context, string) (bool, error) { return true, nil }
+
 func (groupConfigs) ServesShareGroups(context.Context, string) (bool, error) { return true, nil }
 
 func (k groupConfigs) GroupConfigs(_ context.Context, groups []string) (map[string]source.TopicConfigs, error) {

@@ -411,6 +411,9 @@ func (g *gatherer) readGroups(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
+	if err := g.compareStreamsGroups(ctx); err != nil {
+		return err
+	}
 	configs, err := tasks.ReturnedShareConfigs(ctx, g.kafka, g.image, g.rec, tasks.GroupSet{Groups: groups.Groups}, nil)
 	if err != nil {
 		return err

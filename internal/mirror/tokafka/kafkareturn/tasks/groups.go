@@ -29,6 +29,7 @@ func groupsHere(ctx context.Context, env *host.Env, t *Task) (groups []planrecor
 		entries, failed := env.GroupTable.Offsets(ctx, l.Group)
 		code = cmp.Or(code, failed)
 		g := planrecord.LocalGroup{Name: l.Group, Active: l.State != group.Empty && l.State != group.Dead}
+		g.Topology = l.Topology.Fingerprint()
 		if l.HeardAt > 0 {
 			g.SilentMs = env.Node.Now() - l.HeardAt
 		}

@@ -14,11 +14,11 @@ import (
 	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
 )
 
-// ShareConfigs holds the share.* configs of groups, by name. An empty value stands for a removal.
+// ShareConfigs holds the share.* and streams.* configs of groups, by name. An empty value stands for a removal.
 type ShareConfigs map[string]map[string]string
 
 func (c ShareConfigs) add(name string, configs map[string]string) {
-	for _, key := range config.ShareGroupKeys() {
+	for _, key := range config.MirroredGroupKeys() {
 		if configs[key] != "" {
 			c.set(meta.GroupKey{Group: name, Key: key}, configs[key])
 		}
@@ -75,15 +75,48 @@ func ReturnedShareConfigs(
 	if len(configs) == 0 {
 		return nil, nil
 	}
-	served, err := kafka.ServesShareGroups(ctx, slices.Min(slices.Collect(maps.Keys(configs))))
-	if !served {
-		return nil, err
-	}
-	return configs, nil
+	return configs.servedBy(ctx, kafka)
 }
 
-// ShareStore reads and changes the configs of share groups.
+// servedBy leaves out the configs for a type of group that Kafka does not serve.
+func (c ShareConfigs) servedBy(ctx context.Context, kafka ShareStore) (ShareConfigs, error) {
+	served := ShareConfigs{}
+	for _, kind := range []struct {
+		prefix   string
+		isServed func(context.Context, string) (bool, error)
+	}{{"share.", kafka.ServesShareGroups}, {"streams.", kafka.ServesStreamsGroups}} {
+		keys := c.withPrefix(kind.prefix)
+		if len(keys) == 0 {
+			continue
+		}
+		isServed, err := kind.isServed(ctx, keys[0].Group)
+		if err != nil {
+			return nil, err
+		}
+		if !isServed {
+			continue
+		}
+		for _, k := range keys {
+			served.set(k, c[k.Group][k.Key])
+		}
+	}
+	return served, nil
+}
+
+func (c ShareConfigs) withPrefix(prefix string) (keys []meta.GroupKey) {
+	for _, group := range slices.Sorted(maps.Keys(c)) {
+		for key := range c[group] {
+			if strings.HasPrefix(key, prefix) {
+				keys = append(keys, meta.GroupKey{Group: group, Key: key})
+			}
+		}
+	}
+	return keys
+}
+
+// ShareStore reads and changes the configs of share and streams groups.
 type ShareStore interface {
 	kafkaaccess.GroupStore
 	ServesShareGroups(ctx context.Context, name string) (bool, error)
+	ServesStreamsGroups(ctx context.Context, name string) (bool, error)
 }

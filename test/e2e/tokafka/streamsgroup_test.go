@@ -1,0 +1,97 @@
+package tokafka
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"tidemark/internal/core/group/streams"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/testkit/await"
+)
+
+// joinStreams joins the group "app" with a topology that reads "orders", and leaves again.
+func (b *node) joinStreams(changelog string) *kmsg.StreamsGroupHeartbeatResponse {
+	none := []kmsg.TaskIDs{}
+	join := &kmsg.StreamsGroupHeartbeatRequest{
+		Group: "app", MemberID: "member", RebalanceTimeoutMillis: 60_000, ActiveTasks: none, StandbyTasks: none, WarmupTasks: none,
+		Topology: &kmsg.StreamsGroupHeartbeatRequestTopology{Subtopologies: []kmsg.StreamsGroupHeartbeatRequestTopologySubtopology{{
+			SubtopologyID: "0", SourceTopics: []string{"orders"}, StateChangelogTopics: []kmsg.TopicInfo{{Topic: changelog}},
+		}}},
+	}
+	joined, err := join.RequestWith(b.t.Context(), b.client)
+	check(b.t, err)
+	_, err = (&kmsg.StreamsGroupHeartbeatRequest{Group: "app", MemberID: "member", MemberEpoch: -1}).RequestWith(b.t.Context(), b.client)
+	check(b.t, err)
+	return joined
+}
+
+func TestAStandbyCreatesNoChangelogAndForgetsAnOldTopology(t *testing.T) {
+	inBubble(t, layout{}, func(t *testing.T, p *pair) {
+		p.kafka.createTopic("orders", 1, week)
+		p.kafka.produce("orders", "a")
+		p.kafka.commit("app", "orders", 0)
+		p.startMirror("orders")
+		await.True(t, "the member waits for its changelog", func() bool {
+			statuses := p.here.joinStreams("old").Status
+			return len(statuses) > 0 && statuses[len(statuses)-1].StatusCode == int8(streams.MissingInternalTopics)
+		})
+		if _, exists := p.here.Image().TopicByName("old"); exists {
+			t.Error("the changelog was created before the failover")
+		}
+		p.kafka.commit("app", "orders", 1)
+		await.True(t, "another topology is accepted", func() bool { return p.here.joinStreams("new").ErrorCode == 0 })
+		p.failOver()
+		p.here.joinStreams("new")
+		if _, exists := p.here.Image().TopicByName("new"); !exists {
+			t.Error("the changelog was not created after the failover")
+		}
+		if code := p.here.joinStreams("old").ErrorCode; code != kerr.InvalidRequest.Code {
+			t.Errorf("a changed topology gets %v", kerr.ErrorForCode(code))
+		}
+	})
+}
+
+func TestSettingsOfAStreamsGroupAreMirroredAndCarriedBack(t *testing.T) {
+	const standbys = "streams.num.standby.replicas"
+	app := meta.Entity{Group: "app"}
+	inBubble(t, layout{}, func(t *testing.T, p *pair) {
+		p.kafka.createTopic("orders", 1, week)
+		p.kafka.commit("app", "orders", 0)
+		p.kafka.setGroupConfig("app", standbys, "1")
+		check(t, kerr.ErrorForCode(p.kafka.joinStreams("store").ErrorCode))
+		p.startMirror("orders", "store")
+		await.True(t, "the setting is mirrored", func() bool { return p.here.Image().ConfigsOf(app)[standbys] == "1" })
+		p.failOver()
+		p.here.setGroupConfig("app", standbys, "2")
+		p.startReturn(withChanges)
+		p.awaitEnd(meta.ReturnDone, "")
+		if got := p.kafka.Image().ConfigsOf(app); got[standbys] != "2" {
+			t.Errorf("the group has %v at Kafka", got)
+		}
+	})
+}
+
+func TestAReturnWaitsUntilKafkaWouldAcceptAChangedTopology(t *testing.T) {
+	inBubble(t, layout{}, func(t *testing.T, p *pair) {
+		p.kafka.createTopic("orders", 1, week)
+		p.kafka.commit("app", "orders", 0)
+		p.kafka.joinStreams("old")
+		p.startMirror("orders", "old")
+		p.failOver()
+		p.here.commit("app", "orders", 0)
+		p.here.joinStreams("new")
+		if plan := fmt.Sprintf("%+v", p.preview(withChanges)); !strings.Contains(plan, "their topology has changed") {
+			t.Fatalf("the plan is %s", plan)
+		}
+		_, err := kadm.NewClient(p.kafka.client).DeleteGroup(t.Context(), "app")
+		check(t, err)
+		p.startReturn(withChanges)
+		p.awaitEnd(meta.ReturnDone, "")
+		check(t, kerr.ErrorForCode(p.kafka.joinStreams("new").ErrorCode))
+	})
+}
