@@ -51,6 +51,8 @@ func Rejected(configs map[string]string) (faults []string) {
 		n, err := strconv.ParseInt(strings.TrimSpace(configs[key]), 10, 64)
 		allowed, limited := narrower[key]
 		switch {
+		case key == "group.streams.rack.aware.assignment.tags" && !config.IsDistinctList(configs[key]):
+			faults = append(faults, "Kafka accepts no empty or duplicate tag in "+key)
 		case err != nil:
 		case limited && (n < allowed.low || n > allowed.high):
 			faults = append(faults, fmt.Sprintf("Kafka needs %s to be from %d to %d", key, allowed.low, allowed.high))
@@ -76,6 +78,8 @@ func rejectedTogether(c *config.Broker) (faults []string) {
 		{c.MaxConnectionsPerIP > 0 || c.MaxConnectionsOverrides != "", "max.connections.per.ip to be positive"},
 		{c.MaxIdleMs() > c.Security.FailureDelayMs,
 			"connections.max.idle.ms to be above connection.failed.authentication.delay.ms"},
+		{c.Streams.HeartbeatIntervalMs < c.Streams.SessionTimeoutMs,
+			"group.streams.heartbeat.interval.ms to be below group.streams.session.timeout.ms"},
 		{c.Share.MaxSessions >= c.Share.MaxSize, "group.share.max.share.sessions to be at least group.share.max.size"},
 	} {
 		if !rule.holds {
@@ -94,6 +98,12 @@ var groupBounds = map[string]span{
 	"share.record.lock.duration.ms":    {15_000, 60_000},
 	"share.delivery.count.limit":       {2, 10},
 	"share.partition.max.record.locks": {100, 4000},
+	"streams.session.timeout.ms":       {45_000, 60_000},
+	"streams.heartbeat.interval.ms":    {5000, 15_000},
+	"streams.assignment.interval.ms":   {0, 15_000},
+	"streams.task.offset.interval.ms":  {15_000, math.MaxInt32},
+	"streams.num.standby.replicas":     {0, 2},
+	"streams.num.warmup.replicas":      {0, 20},
 }
 
 // widenGroupBounds makes Kafka's bounds include the broker's value and those of all groups.
@@ -104,6 +114,7 @@ func widenGroupBounds(props map[string]string, groups []map[string]string) {
 			values = append(values, configs[key])
 		}
 		kind, name, _ := strings.Cut(key, ".")
+		name = strings.TrimPrefix(name, "num.")
 		for _, text := range values {
 			n, err := strconv.ParseInt(strings.TrimSpace(text), 10, 32)
 			switch {
