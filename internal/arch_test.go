@@ -118,6 +118,7 @@ var reserved = map[string][]string{
 		"internal/protocol/wire", "internal/protocol/source", "internal/broker/api",
 		"internal/broker/clients/redirect", "internal/broker/clients", "internal/broker/clients/handover",
 		"internal/broker/coordinator", "internal/broker/coordinator/transactions",
+		"internal/operator/cli/admincmd", // kadm cannot describe streams groups
 		"internal/operator/compare", "internal/mirror/tokafka/replay", "internal/sim/cluster",
 		"internal/sim/mirrors", "internal/protocol/gap", "internal/testkit/faketest",
 	},

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tidemark/internal/operator/cli/cmdenv"
 )
@@ -80,12 +81,12 @@ type groupDescribeCmd struct {
 }
 
 func (c *groupDescribeCmd) Run(ctx context.Context, s cmdenv.Streams) error {
-	adm, closeClient, err := c.Admin()
+	cl, err := c.AdminConnection()
 	if err != nil {
 		return err
 	}
-	defer closeClient()
-	d, err := describeOffsets(ctx, adm, c.Group)
+	defer cl.Close()
+	d, err := describeOffsets(ctx, cl, c.Group)
 	if err != nil {
 		return c.Reach(fmt.Errorf("group %s: %w", c.Group, err))
 	}
@@ -251,18 +252,18 @@ func (c *groupDeleteCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	if err := cmdenv.Askable(s, c.Yes); err != nil {
 		return err
 	}
-	adm, closeClient, err := c.Admin()
+	cl, err := c.AdminConnection()
 	if err != nil {
 		return err
 	}
-	defer closeClient()
-	if err := c.find(ctx, adm); err != nil {
+	defer cl.Close()
+	if err := c.find(ctx, cl); err != nil {
 		return c.Reach(err)
 	}
 	if err := cmdenv.Confirm(s, c.Yes, "This deletes the group "+c.Group+" and its committed offsets.", c.Group); err != nil {
 		return err
 	}
-	if _, err := adm.DeleteGroup(ctx, c.Group); err != nil {
+	if _, err := kadm.NewClient(cl).DeleteGroup(ctx, c.Group); err != nil {
 		return c.Reach(fmt.Errorf("group %s: %w", c.Group, err))
 	}
 	fmt.Fprintf(s.Out, "deleted %s\n", c.Group)
@@ -270,14 +271,14 @@ func (c *groupDeleteCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 }
 
 // find refuses a group that isn't there, or that members use.
-func (c *groupDeleteCmd) find(ctx context.Context, adm *kadm.Client) error {
-	groups, err := adm.DescribeGroups(ctx, c.Group)
+func (c *groupDeleteCmd) find(ctx context.Context, cl *kgo.Client) error {
+	groups, err := kadm.NewClient(cl).DescribeGroups(ctx, c.Group)
 	if err != nil {
 		return err
 	}
 	g := groups[c.Group]
 	if isUnknownAsClassic(g.State, g.Err) {
-		if newer, found := describeConsumerGroup(ctx, adm, c.Group); found {
+		if newer, found := describeConsumerGroup(ctx, cl, c.Group); found {
 			g = kadm.DescribedGroup{State: newer.State, Members: make([]kadm.DescribedGroupMember, len(newer.Members))}
 		}
 	}

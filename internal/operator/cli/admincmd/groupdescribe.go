@@ -7,30 +7,35 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 )
 
 // isUnknownAsClassic reads a DescribeGroups result, which is the same for a missing group and for one that has
-// group.protocol=consumer.
+// group.protocol=consumer or streams.
 func isUnknownAsClassic(state string, err error) bool {
 	return state == "Dead" || errors.Is(err, kerr.GroupIDNotFound)
 }
 
-// describeConsumerGroup finds nothing at a broker without that protocol.
-func describeConsumerGroup(ctx context.Context, adm *kadm.Client, group string) (g kadm.DescribedConsumerGroup, found bool) {
-	groups, err := adm.DescribeConsumerGroups(ctx, group)
+// describeConsumerGroup also finds streams groups. It finds nothing at a broker without those protocols.
+func describeConsumerGroup(ctx context.Context, cl *kgo.Client, group string) (g kadm.DescribedConsumerGroup, found bool) {
+	groups, err := kadm.NewClient(cl).DescribeConsumerGroups(ctx, group)
 	g, found = groups[group]
-	return g, found && err == nil && g.Err == nil
+	if found && err == nil && g.Err == nil {
+		return g, true
+	}
+	return describeStreamsGroup(ctx, cl, group)
 }
 
-// describeOffsets describes a group of either protocol.
-func describeOffsets(ctx context.Context, adm *kadm.Client, group string) (groupDescription, error) {
+// describeOffsets describes a classic, consumer or streams group.
+func describeOffsets(ctx context.Context, cl *kgo.Client, group string) (groupDescription, error) {
+	adm := kadm.NewClient(cl)
 	lags, err := adm.Lag(ctx, group)
 	if err != nil {
 		return groupDescription{}, err
 	}
 	classic := lags[group]
 	if isUnknownAsClassic(classic.State, classic.DescribeErr) {
-		if g, found := describeConsumerGroup(ctx, adm, group); found {
+		if g, found := describeConsumerGroup(ctx, cl, group); found {
 			return describeAssigned(ctx, adm, g)
 		}
 	}

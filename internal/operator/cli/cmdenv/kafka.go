@@ -52,15 +52,24 @@ func (t Target) Reach(err error) error {
 
 // Admin connects to the target's Kafka address.
 func (t Target) Admin(extra ...kgo.Opt) (*kadm.Client, func(), error) {
-	opts, err := t.ClientOptions()
+	cl, err := t.AdminConnection(extra...)
 	if err != nil {
 		return nil, nil, err
 	}
+	return kadm.NewClient(cl), cl.Close, nil
+}
+
+// AdminConnection returns the client behind Admin, for the requests that kadm lacks.
+func (t Target) AdminConnection(extra ...kgo.Opt) (*kgo.Client, error) {
+	opts, err := t.ClientOptions()
+	if err != nil {
+		return nil, err
+	}
 	cl, err := kgo.NewClient(slices.Concat(opts, []kgo.Opt{kgo.RetryTimeout(requestWait)}, extra)...)
 	if err != nil {
-		return nil, nil, fmt.Errorf("%w: --bootstrap %s: %w", ErrUsage, t.Bootstrap, err)
+		return nil, fmt.Errorf("%w: --bootstrap %s: %w", ErrUsage, t.Bootstrap, err)
 	}
-	return kadm.NewClient(cl), cl.Close, nil
+	return cl, nil
 }
 
 // The mechanisms that a user's password can be kept for. PLAIN has none of its own:
