@@ -28,7 +28,8 @@ const (
 	kip848        = "consumer"
 	assigned      = "assigned"
 	streams       = "streams"
-	orders        = "orders" // Streams with a repartition, a window and a join
+	orders        = "orders"       // Streams with a repartition, a window and a join
+	ordersGroup   = "orders-group" // the same with group.protocol=streams
 	share         = "share"
 )
 
@@ -91,7 +92,7 @@ func (a *app) consumes() bool {
 	return a.kind == classic || a.kind == kip848 || a.kind == assigned || a.kind == share
 }
 
-func (a *app) isStreams() bool { return a.kind == streams || a.kind == orders }
+func (a *app) isStreams() bool { return a.kind == streams || a.kind == orders || a.kind == ordersGroup }
 
 func (a *app) receive(event, rest string) {
 	a.mu.Lock()

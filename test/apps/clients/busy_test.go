@@ -46,7 +46,7 @@ type busy struct {
 }
 
 // startBusy creates the topics at the source, and returns when every application works.
-func startBusy(t *testing.T, source site.Endpoints, bootstrap, logDir string) *busy {
+func startBusy(t *testing.T, source site.Endpoints, bootstrap, logDir, streamsKind string) *busy {
 	createTopics(t, source, busyTopics...)
 	spring.Start(t, bootstrap)
 	drivers := map[string]*driver{}
@@ -63,7 +63,7 @@ func startBusy(t *testing.T, source site.Endpoints, bootstrap, logDir string) *b
 		a.topic = eventsTopic
 		return a
 	}
-	b := &busy{t: t, streams: newApp(drivers[java44], java44, orders, "")}
+	b := &busy{t: t, streams: newApp(drivers[java44], java44, streamsKind, "")}
 	b.producers = []*app{producer(java44, "", feedTopic), producer(franz, "", paymentsTopic),
 		producer(librdkafka, "", clicksTopic), producer(java44, "-spring", springInput),
 		producer(librdkafka, "-slow", eventsTopic)}
@@ -84,7 +84,7 @@ func awaitGroups(t *testing.T, at site.Endpoints, groups ...string) {
 	adm := kclient.Admin(t, at.Direct())
 	defer adm.Close()
 	await.NoErrorEvery(t, time.Second, 2*waitLimit, "the applications have started", func() error {
-		described, err := adm.DescribeGroups(t.Context(), groups...)
+		described, err := adm.ListGroups(t.Context())
 		for _, group := range groups {
 			if state := described[group].State; state != "Stable" {
 				err = errors.Join(err, fmt.Errorf("group %s is in the state %q", group, state))

@@ -27,8 +27,8 @@ func identify(r *kgo.Record) committedRecord {
 }
 
 // busyCrash kills Kafka while every topic has an unmirrored tail, fails over, and returns as recommended.
-func busyCrash(t *testing.T, truncates bool) {
-	r, b := startBusyRun(t, 0)
+func busyCrash(t *testing.T, truncates bool, streamsKind string) {
+	r, b := startBusyRun(t, 0, streamsKind)
 	r.standby.Mirror("pause")
 	committed := b.awaitTails(r.kafka.Endpoints)
 	r.kafka.Crash()

@@ -5,7 +5,7 @@
 // that takes one request per line on standard input:
 //
 //	NAME open KIND TOPIC ID    KIND is plain, idempotent, transactional, classic, consumer, assigned, share,
-//	                           streams or orders
+//	                           streams, orders or orders-group
 //	NAME send PARTITION VALUE
 //	NAME begin|commit|abort
 //

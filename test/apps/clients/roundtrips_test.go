@@ -24,12 +24,15 @@ var (
 func TestBusy(t *testing.T) {
 	t.Run("BusyRoundTrips", func(t *testing.T) { busyRoundTrips(t, 0, countOf(t, "TIDEMARK_CLIENT_TRIPS")) })
 	t.Run("BusyDistant", func(t *testing.T) { busyRoundTrips(t, 80*time.Millisecond, countOf(t, "TIDEMARK_CLIENT_RUNS")) })
-	t.Run("BusyCrashRebuilt", func(t *testing.T) { busyCrash(t, false) })
-	t.Run("BusyCrashTruncated", func(t *testing.T) { busyCrash(t, true) })
+	t.Run("BusyCrashRebuilt", func(t *testing.T) { busyCrash(t, false, orders) })
+	t.Run("BusyCrashTruncated", func(t *testing.T) { busyCrash(t, true, orders) })
+	t.Run("BusyCrashStreamsGroup", func(t *testing.T) { busyCrash(t, false, ordersGroup) })
+	t.Run("BusyCoordinatorClassic", func(t *testing.T) { busyCoordinatorLoss(t, orders) })
+	t.Run("BusyCoordinatorStreamsGroup", func(t *testing.T) { busyCoordinatorLoss(t, ordersGroup) })
 }
 
 // startBusyRun has Kafka a round trip away from the standby. The applications are close to both.
-func startBusyRun(t *testing.T, distance time.Duration) (*run, *busy) {
+func startBusyRun(t *testing.T, distance time.Duration, streamsKind string) (*run, *busy) {
 	r := newRun(t, variant{nodes: 3, firstID: 1})
 	// A write then waits for its followers about as long as its producer takes for the next one.
 	r.standby.Set("replica.fetch.min.bytes=100000", fmt.Sprint("replica.fetch.wait.max.ms=", busyPace.Milliseconds()))
@@ -41,7 +44,7 @@ func startBusyRun(t *testing.T, distance time.Duration) (*run, *busy) {
 	s := site.Start(t, site.Options{Kafka: options, Standby: r.standby, RouteBootstrap: true, RouteBrokers: true})
 	r.kafka = s.Kafka
 	r.note("the clusters are up")
-	b := startBusy(t, r.kafka.Endpoints, s.Address, r.logDir)
+	b := startBusy(t, r.kafka.Endpoints, s.Address, r.logDir, streamsKind)
 	r.note("the applications work")
 	source := r.kafka.Direct()
 	if distance > 0 {
@@ -54,7 +57,7 @@ func startBusyRun(t *testing.T, distance time.Duration) (*run, *busy) {
 
 // busyRoundTrips switches over and returns repeatedly, with the same clusters and processes.
 func busyRoundTrips(t *testing.T, distance time.Duration, trips int) {
-	r, b := startBusyRun(t, distance)
+	r, b := startBusyRun(t, distance, orders)
 	var switchovers, returns []period
 	for trip := 1; trip <= trips && !t.Failed(); trip++ {
 		switchovers = append(switchovers, r.moveBusy(b, trip, r.standby.Endpoints, "switchover"))

@@ -81,6 +81,10 @@ public final class Driver {
             }
             case "streams" -> Counter.start(Counter.topology(topic, id), props, id, e -> report("error", e));
             case "orders" -> Counter.start(Orders.topology(topic), props, id, e -> report("error", e));
+            case "orders-group" -> {
+                props.put("group.protocol", "streams");
+                open("orders", topic, id);
+            }
             case "share" -> new Thread(() -> Worker.run(props, topic, id, this::report)).start();
             default -> new Thread(() -> consume(kind, id)).start();
         }
