@@ -220,7 +220,7 @@ func TestMirroredOffsetsDetermineTheGroupsType(t *testing.T) {
 	r.beat("a", share.LeaveEpoch)
 	r.mirror(1, 12, "")
 	r.reload()
-	r.expect(r.table.List(nil, nil), "[{g  classic Empty 0}]")
+	r.expect(r.table.List(nil, nil), "[{g  classic Empty 0 <nil>}]")
 	r.expect([]any{r.table.Offset("g", jobs0).Offset, r.table.Offset("g", jobs0).Metadata}, "[10 ]")
 }
 
