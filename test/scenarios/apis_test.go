@@ -22,6 +22,8 @@ const (
 var notGenerated = []kmsg.Key{
 	// They change nothing that lasts.
 	kmsg.OffsetForLeaderEpoch, kmsg.Heartbeat, kmsg.ShareGroupHeartbeat,
+	// The client suite covers it with a real Kafka Streams application.
+	kmsg.StreamsGroupHeartbeat,
 	// Only brokers and the abort of a hanging transaction send it.
 	kmsg.WriteTxnMarkers,
 	// They change the cluster's members and features, which are documented differences from Kafka.
