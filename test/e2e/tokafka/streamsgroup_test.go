@@ -11,7 +11,6 @@ import (
 
 	"tidemark/internal/core/group/streams"
 	"tidemark/internal/core/meta"
-	"tidemark/internal/testkit/await"
 )
 
 // joinStreams joins the group "app" with a topology that reads "orders", and leaves again.
@@ -23,9 +22,10 @@ func (b *node) joinStreams(changelog string) *kmsg.StreamsGroupHeartbeatResponse
 			SubtopologyID: "0", SourceTopics: []string{"orders"}, StateChangelogTopics: []kmsg.TopicInfo{{Topic: changelog}},
 		}}},
 	}
-	joined, err := join.RequestWith(b.t.Context(), b.client)
+	broker := b.client.SeedBrokers()[0]
+	joined, err := join.RequestWith(b.t.Context(), broker)
 	check(b.t, err)
-	_, err = (&kmsg.StreamsGroupHeartbeatRequest{Group: "app", MemberID: "member", MemberEpoch: -1}).RequestWith(b.t.Context(), b.client)
+	_, err = (&kmsg.StreamsGroupHeartbeatRequest{Group: "app", MemberID: "member", MemberEpoch: -1}).RequestWith(b.t.Context(), broker)
 	check(b.t, err)
 	return joined
 }
@@ -36,7 +36,7 @@ func TestAStandbyCreatesNoChangelogAndForgetsAnOldTopology(t *testing.T) {
 		p.kafka.produce("orders", "a")
 		p.kafka.commit("app", "orders", 0)
 		p.startMirror("orders")
-		await.True(t, "the member waits for its changelog", func() bool {
+		await(t, "the member waits for its changelog", func() bool {
 			statuses := p.here.joinStreams("old").Status
 			return len(statuses) > 0 && statuses[len(statuses)-1].StatusCode == int8(streams.MissingInternalTopics)
 		})
@@ -44,7 +44,7 @@ func TestAStandbyCreatesNoChangelogAndForgetsAnOldTopology(t *testing.T) {
 			t.Error("the changelog was created before the failover")
 		}
 		p.kafka.commit("app", "orders", 1)
-		await.True(t, "another topology is accepted", func() bool { return p.here.joinStreams("new").ErrorCode == 0 })
+		await(t, "another topology is accepted", func() bool { return p.here.joinStreams("new").ErrorCode == 0 })
 		p.failOver()
 		p.here.joinStreams("new")
 		if _, exists := p.here.Image().TopicByName("new"); !exists {
@@ -65,7 +65,7 @@ func TestSettingsOfAStreamsGroupAreMirroredAndCarriedBack(t *testing.T) {
 		p.kafka.setGroupConfig("app", standbys, "1")
 		check(t, kerr.ErrorForCode(p.kafka.joinStreams("store").ErrorCode))
 		p.startMirror("orders", "store")
-		await.True(t, "the setting is mirrored", func() bool { return p.here.Image().ConfigsOf(app)[standbys] == "1" })
+		await(t, "the setting is mirrored", func() bool { return p.here.Image().ConfigsOf(app)[standbys] == "1" })
 		p.failOver()
 		p.here.setGroupConfig("app", standbys, "2")
 		p.startReturn(withChanges)
