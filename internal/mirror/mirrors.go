@@ -114,8 +114,10 @@ func (m *Mirrors) poke() {
 
 // follow brings runs and copiers in line with the image, again and again.
 func (m *Mirrors) follow() {
-	if err := m.awaitLogs(); err != nil {
-		return
+	if m.env.LogsOpened != nil {
+		if _, err := clock.Wait(m.env.Ctx, clock.Forever, m.env.LogsOpened); err != nil {
+			return
+		}
 	}
 	for {
 		if _, err := clock.Wait(m.env.Ctx, clock.Forever, m.wake); err == nil {
@@ -131,30 +133,6 @@ func (m *Mirrors) follow() {
 		}
 		return
 	}
-}
-
-// awaitLogs returns once all logs are open, or a failover needs the mirrors before that.
-func (m *Mirrors) awaitLogs() error {
-	env := m.env
-	if env.LogsOpened == nil {
-		return nil
-	}
-	awaitAll := func() error {
-		_, err := clock.Wait(env.Ctx, clock.Forever, env.LogsOpened)
-		return err
-	}
-	if env.Backlog == nil {
-		return awaitAll()
-	}
-	first, err := clock.WaitAny(env.Ctx, clock.Forever, env.LogsOpened, env.Backlog.Suspended())
-	if suspended := first == 1; suspended {
-		env.TryStart(func() {
-			if awaitAll() == nil {
-				m.LookAgain() // for the logs that showPartition has passed over
-			}
-		})
-	}
-	return err
 }
 
 // reconcile looks at what has changed since the last time.
@@ -222,9 +200,6 @@ func wantsRun(r *meta.MirrorRecord) bool {
 
 // showPartition has a copier for each mirrored partition held here, and shows it the record.
 func (m *Mirrors) showPartition(image *meta.Image, id meta.PartitionID) {
-	if _, unopened := m.env.Unopened(id); unopened {
-		return // a copier would open the log
-	}
 	e, ok := image.PartitionEntry(id.Topic, id.Number)
 	mirror := ""
 	if ok && e.Record != nil && e.Record.Mirror != nil {

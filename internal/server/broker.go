@@ -66,9 +66,6 @@ type Options struct {
 	OpenFirst int
 	// Progress, if not nil, follows the start.
 	Progress *StartProgress
-	// AcceptFailovers, if not nil, is called if the node can fail over while its quiet logs are unopened.
-	// Until Open returns, the node may be used for Mirrors().FailoverOf only.
-	AcceptFailovers func(*Broker)
 
 	virtual *VirtualOptions // the simulator's
 }
@@ -176,8 +173,8 @@ func newBroker(cfg *config.Broker, opts Options) *Broker {
 	})
 	b.partitions = partition.NewSet(partition.Options{
 		Config: cfg, Dirs: b.dirs, IDs: fresh, Logger: b.logger, Metrics: b.metrics, Context: ctx, Work: &b.work, Turns: turns, Rules: rules, SequenceGap: producerSources{b}.sequenceGap,
-		OpenFirst: opts.OpenFirst, FailsOverEarly: opts.AcceptFailovers != nil,
-		Now: opts.Now, Ticks: func() types.Millis { return types.Millis(clock.Since(ctx, b.started).Milliseconds()) },
+		OpenFirst: opts.OpenFirst, Now: opts.Now,
+		Ticks: func() types.Millis { return types.Millis(clock.Since(ctx, b.started).Milliseconds()) },
 	})
 	return b
 }

@@ -108,10 +108,6 @@ func (b *Broker) startMirrors(groups *coordinator.Coordinator, txns *transaction
 	}
 	b.events = events
 	nodeHealth := newHealth(b)
-	var backlog host.Backlog
-	if summarized := b.partitions.Summarized(); summarized != nil {
-		backlog = summarized
-	}
 	m := mirror.New(host.Options{
 		Node: mirrorNode{b}, Groups: groups, Transactions: txns, Config: b.cfg, Logger: b.logger, Metrics: b.metrics, Version: b.opts.Version,
 		FS: b.dirs.First().ForNotes(), ReportDir: filepath.Join(b.dirs.First().Path, reportsFolder), TransactionsDir: filepath.Join(b.dirs.First().Path, "transactions"),
@@ -121,7 +117,6 @@ func (b *Broker) startMirrors(groups *coordinator.Coordinator, txns *transaction
 		Clients: handovers, IDs: b.fresh, DialSource: b.opts.DialSource,
 		WriteAbortMarker: b.writeAbortMarker, Storage: mirrorStorage{b}, CredentialProblems: b.credentials.Problems, Secured: b.cfg.Protocol(b.interBroker) != "PLAINTEXT",
 		Past: b.history, ForkPast: b.partitions.ForkPast, ObjectArchive: objects, OpenTransactionLogs: b.partitions.OpenTransactionLogs, LogsOpened: b.partitions.BacklogOpened(),
-		Backlog: backlog,
 	})
 	vaultStat := func() telemetry.VaultStat {
 		u := b.vault.Usage()

@@ -64,10 +64,9 @@ func (b *Broker) openBacklog(ctx context.Context) error {
 }
 
 // electAndOpen does one after the other if clients are writing meanwhile, which leaves them a share of the CPU.
-// A standby does both at once, because its mirrors need every leader and every log.
+// A standby does both at once, because a failover needs every leader and every log.
 func (b *Broker) electAndOpen(ctx context.Context) error {
-	summarized := b.partitions.Summarized()
-	if summarized == nil && b.partitions.TakesWritesEarly() {
+	if b.partitions.TakesWritesEarly() {
 		b.logger.Info("serving the most recently written partitions while the others are opened", "partitions", len(b.partitions.OpenedFirst()),
 			"of", b.partitions.Len(), "took", clock.Since(b.ctx, b.started).Round(time.Millisecond))
 		if err := b.startController(ctx); err != nil {
@@ -78,14 +77,7 @@ func (b *Broker) electAndOpen(ctx context.Context) error {
 	var opening sync.WaitGroup
 	var openErr error
 	clock.Go(ctx, &opening, func() { openErr = b.partitions.OpenBacklog(ctx) })
-	var err error
-	if summarized != nil {
-		b.logger.Info("quiet logs match their summaries, so a failover does not wait for them", "partitions", summarized.Len())
-		b.opts.AcceptFailovers(b)
-		err = summarized.Elect(ctx, b.controller.ElectFirst, b.startController)
-	} else {
-		err = b.startController(ctx)
-	}
+	err := b.startController(ctx)
 	clock.Join(ctx, &opening)
 	return cmp.Or(err, openErr)
 }

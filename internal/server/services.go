@@ -71,7 +71,6 @@ func (b *Broker) startServices(ctx context.Context) error {
 	}
 	b.startMonitors()
 	b.startScrub()
-	b.chores.every(b.cfg.LogFlushCheckpointMs, func() { b.partitions.SummarizeQuiet(b.chores.ctx) })
 	b.startHistory(s.mirrors)
 	b.startArchive(archive, s.mirrors.Restores().Points())
 	b.registerMetrics()

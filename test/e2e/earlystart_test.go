@@ -34,6 +34,10 @@ func TestClientsAreServedWhileLogsAreOpened(t *testing.T) {
 	if err := os.Chtimes(filepath.Join(b.Dir, "busy-0", "00000000000000000000.log"), time.Time{}, time.Now().Add(time.Hour)); err != nil {
 		t.Fatal(err)
 	}
+	// Release 0.7.0 leaves this file behind.
+	if err := os.WriteFile(filepath.Join(b.Dir, "quiet-log-checkpoint"), []byte("0\n1\nmirrored 0 42\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
 
 	disk, slow, addr := faultfs.New(vfs.OS()), faultfs.NewGate(), ports.Address(t)
 	disk.Inject(faultfs.Rule{Kinds: faultfs.Open, Pattern: filepath.Join(b.Dir, "quiet-0", "*.log"), Gate: slow})

@@ -38,8 +38,6 @@ type Dir struct {
 	Checkpoints *log.DirCheckpoints
 	Journal     *dirfiles.Journal
 
-	Summaries Summaries
-
 	fresh      ids.Source
 	id         string // directory.id
 	clusterID  string // as found; empty in a new folder
@@ -141,7 +139,7 @@ func openDir(fsys vfs.FS, path string, cfg *config.Broker, fresh ids.Source, l *
 	}
 	d.noteUnrecovered()
 	d.distrustLosses(l)
-	d.beginSurvey(l)
+	d.beginSurvey()
 	return d, nil
 }
 

@@ -1,7 +1,6 @@
 package logdir
 
 import (
-	"log/slog"
 	"maps"
 	"path/filepath"
 	"slices"
@@ -25,16 +24,13 @@ type survey struct {
 	lastEpochs  func() map[string]types.LeaderEpoch
 	lastWritten func() map[string]int64
 	ahead       sync.WaitGroup
-	// digests are the last process's, and fingerprints those of the logs that have one.
-	digests      map[string]int64
-	fingerprints func() map[string]*log.Fingerprint
 	// names are the partition directories, sorted. preread keeps for their logs what has been read of each.
 	names   []string
 	preread map[string]*log.Preread
 	stopped atomic.Bool
 }
 
-func (d *Dir) beginSurvey(l *slog.Logger) {
+func (d *Dir) beginSurvey() {
 	d.survey.preread = make(map[string]*log.Preread, len(d.found))
 	for name := range d.found {
 		if _, ok := ParsePartitionDir(name); ok {
@@ -43,13 +39,6 @@ func (d *Dir) beginSurvey(l *slog.Logger) {
 	}
 	d.survey.names = slices.Sorted(maps.Keys(d.survey.preread))
 	d.survey.lastEpochs = sync.OnceValue(func() map[string]types.LeaderEpoch { return readEach(d, d.readLastEpoch) })
-	d.survey.digests = d.readSummaries(l)
-	d.survey.fingerprints = sync.OnceValue(func() map[string]*log.Fingerprint {
-		if len(d.survey.digests) == 0 {
-			return nil
-		}
-		return readEach(d, d.readFingerprint)
-	})
 	d.survey.lastWritten = sync.OnceValue(func() map[string]int64 { return readEach(d, d.readLastWritten) })
 	checked := d.Checkpoints.TakeModified()
 	if checked != nil { // the check after a clean shutdown has listed every directory already
@@ -58,7 +47,6 @@ func (d *Dir) beginSurvey(l *slog.Logger) {
 	if len(d.found) > surveyAhead { // concurrently with the start of the metadata store
 		d.survey.ahead.Go(func() {
 			d.survey.lastEpochs()
-			d.survey.fingerprints()
 			d.survey.lastWritten()
 			readEach(d, d.readSmallFiles)
 		})
@@ -95,9 +83,6 @@ func (d *Dir) readLastEpoch(path string, keep *log.Preread) types.LeaderEpoch {
 }
 
 func (d *Dir) readLastWritten(path string, keep *log.Preread) int64 {
-	if f := d.survey.fingerprints()[filepath.Base(path)]; f != nil {
-		return f.Modified.UnixNano()
-	}
 	names, _ := d.FS.List(path) // opening the log reports an error
 	if !slices.ContainsFunc(names, func(name string) bool { return strings.HasSuffix(name, vfs.TempSuffix) }) {
 		keep.Names = names // the journal's write-back could rename a temporary file
@@ -115,8 +100,7 @@ func (d *Dir) readLastWritten(path string, keep *log.Preread) int64 {
 
 // readSmallFiles uses the time until the metadata has been read. Opening the log reports an error.
 func (d *Dir) readSmallFiles(path string, keep *log.Preread) (nothing struct{}) {
-	hasFingerprint := keep.Timelines != nil // a failover does not wait for that log
-	if !d.survey.stopped.Load() && !hasFingerprint {
+	if !d.survey.stopped.Load() {
 		keep.Metadata, _ = vfs.ReadFile(d.FS, filepath.Join(path, log.PartitionMetadataFile), 512)
 		keep.Timelines, _ = d.Journal.Read(d.FS, path, log.TimelineFile)
 	}
@@ -151,5 +135,4 @@ func (d *Dir) endSurvey() {
 	d.survey.stopped.Store(true)
 	d.survey.ahead.Wait()
 	d.survey.lastEpochs, d.survey.lastWritten, d.survey.names, d.survey.preread = nil, nil, nil, nil
-	d.survey.digests, d.survey.fingerprints = nil, nil
 }

@@ -26,8 +26,6 @@ type backlog struct {
 	active atomic.Bool
 	// writable is set if clients can write before the backlog is open. Otherwise only mirrors wait for the node.
 	writable bool
-	// summarized is nil unless a failover may begin before the backlog is open.
-	summarized *Summarized
 
 	mu        sync.Mutex // guards the following
 	requested []*Partition
@@ -62,13 +60,9 @@ func (set *Set) deferQuiet(image *meta.Image) {
 	}
 	slices.SortFunc(list, func(a, b candidate) int { return cmp.Or(cmp.Compare(b.written, a.written), a.place-b.place) })
 	b, nothing := &set.backlog, func() {}
-	var quiet []*Partition
 	for _, c := range list[set.openFirst:] {
-		quiet = append(quiet, c.p)
-	}
-	b.summarized, b.rest = set.chooseSummarized(image, quiet, writable)
-	for _, p := range b.rest {
-		p.deferred.Store(&nothing)
+		c.p.deferred.Store(&nothing)
+		b.rest = append(b.rest, c.p)
 	}
 	for p := range set.All() {
 		if !p.isDeferred() {
@@ -108,9 +102,6 @@ func (set *Set) HasBacklog() bool { return set.backlog.active.Load() }
 // TakesWritesEarly reports whether a node with a backlog has partitions that clients can write to meanwhile.
 func (set *Set) TakesWritesEarly() bool { return set.backlog.writable }
 
-// Summarized returns nil unless a failover may begin before the backlog is open.
-func (set *Set) Summarized() *Summarized { return set.backlog.summarized }
-
 // OpenedFirst lists the partitions that were not deferred, while there is a backlog.
 func (set *Set) OpenedFirst() []meta.PartitionID { return set.backlog.first }
 
@@ -126,7 +117,6 @@ func (set *Set) OpenBacklog(ctx context.Context) error {
 		defer close(done)
 		err = clock.Each(ctx, backgroundOpens, backgroundOpens, func(int) {
 			for p := b.next(); p != nil && ctx.Err() == nil; p = b.next() {
-				b.summarized.awaitTurn(ctx, p)
 				_ = p.Do(ctx, func(*Owned) error { return nil }) // a log that cannot be opened reports that itself
 			}
 		})
@@ -147,9 +137,6 @@ func (set *Set) EndBacklog(ctx context.Context) error {
 	}
 	b := &set.backlog
 	b.first = nil
-	if b.summarized != nil {
-		b.summarized.logs.Store(nil)
-	}
 	b.active.Store(false)
 	close(b.opened)
 	return nil

@@ -163,7 +163,6 @@ func (p *Partition) delete() string {
 		return ""
 	}
 	p.dir.Checkpoints.Detach(p.tp)
-	p.dropSummary()
 	folder, err := p.log.Delete()
 	if p.history != nil {
 		p.history.Detach()

@@ -50,11 +50,10 @@ type environment struct {
 	expired  func(types.BrokerEpoch) bool
 	contacts *followerContacts
 	// sequenceGap reports an accepted gap, on the shard; it may be nil.
-	sequenceGap  func(SequenceGap)
-	attended     sync.Map // *Partition → itself
-	unsynced     sync.Map // likewise, for SyncWritten
-	damaged      sync.Map // likewise, for MindDamage
-	unsummarized sync.Map // likewise, for SummarizeQuiet
+	sequenceGap func(SequenceGap)
+	attended    sync.Map // *Partition → itself
+	unsynced    sync.Map // likewise, for SyncWritten
+	damaged     sync.Map // likewise, for MindDamage
 	// openTransactionLogs counts the partitions whose inTransaction is set.
 	openTransactionLogs atomic.Int64
 	// syncsOften is set if background syncs are less than log.WriteBackAge apart.
@@ -162,8 +161,6 @@ type Partition struct {
 	leaderHighWatermark types.Offset // in the last accepted response
 	attended            bool
 	awaitsSync          bool   // it is in unsynced, or its background sync is under way
-	extent              extent // at the last refresh
-	awaitsSummary       bool   // it is in unsummarized
 	inTransaction       bool   // it is mirrored and has an open transaction
 	storingStart        bool   // a checkpoint of the log start is being written
 	allFetched          func() // see Owned.WhenAllFetched

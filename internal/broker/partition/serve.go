@@ -211,7 +211,6 @@ func (p *Partition) refresh() {
 	p.storeLogStart(v)
 	p.queueCheck()
 	p.noteUnsynced()
-	p.noteExtent(v)
 	p.settleDeletes()
 	if f := p.allFetched; f != nil && p.leads() && p.leader.HasFetchedAll() {
 		p.allFetched = nil

@@ -41,8 +41,6 @@ type Options struct {
 	SequenceGap func(SequenceGap)
 	// OpenFirst is how many of the most recently written logs are never deferred; 0 means the default.
 	OpenFirst int
-	// FailsOverEarly allows a backlog that is Summarized.
-	FailsOverEarly bool
 }
 
 // Set is the partitions that a node holds, and the shards that run them.
@@ -59,8 +57,6 @@ type Set struct {
 	backlog    backlog
 	isrTicks   int // calls of TickISRs
 
-	failsOverEarly bool
-
 	// lastConfig caches the configuration of lastTopic: a topic's partitions are applied consecutively.
 	lastTopic  *meta.Topic
 	lastConfig config.Topic
@@ -72,8 +68,7 @@ type Set struct {
 // NewSet returns an empty set, which may be listed and closed without being started.
 func NewSet(o Options) *Set {
 	cfg := o.Config
-	openFirst := cmp.Or(o.OpenFirst, defaultOpenFirst)
-	return &Set{cfg: cfg, dirs: o.Dirs, turns: o.Turns, openFirst: openFirst, failsOverEarly: o.FailsOverEarly, env: &environment{
+	return &Set{cfg: cfg, dirs: o.Dirs, turns: o.Turns, openFirst: cmp.Or(o.OpenFirst, defaultOpenFirst), env: &environment{
 		nodeID: cfg.NodeID, flushAcks: cfg.LogFlushAcks, oneDisk: len(cfg.LogDirs) == 1, lagMax: cfg.ReplicaLagTimeMaxMs,
 		readFromRack: cfg.Replica.Selector == config.RackAwareSelector,
 		now:          o.Now, ticks: o.Ticks, fresh: o.IDs, logger: o.Logger, metrics: o.Metrics, background: o.Work, ctx: o.Context, rules: o.Rules,

@@ -9,5 +9,4 @@ type (
 	ForkRequest = hosted.ForkRequest
 	ForkSize    = hosted.ForkSize
 	Past        = hosted.Past
-	LogSummary  = hosted.LogSummary
 )

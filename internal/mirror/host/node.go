@@ -98,10 +98,8 @@ type Options struct {
 	ObjectArchive *archive.Service
 	// OpenTransactionLogs counts the node's mirrored replicas that have an open transaction. It may be nil.
 	OpenTransactionLogs func() int64
-	// LogsOpened, unless nil, is closed once all of the node's logs are open. No mirror runs before that,
-	// unless a failover suspends Backlog, which may be nil.
+	// LogsOpened, unless nil, is closed once all of the node's logs are open. No mirror runs before that.
 	LogsOpened <-chan struct{}
-	Backlog    Backlog
 	// WriteAbortMarker appends to a partition that this node leads.
 	WriteAbortMarker func(ctx context.Context, producer types.ProducerID, tp types.TopicPartition) error
 	// Version is told to sources as the client's software version.

@@ -33,10 +33,6 @@ type Starting struct {
 	served   chan struct{} // closed when it accepts no more connections
 	released chan struct{}
 	next     http.Handler // gets the held requests once released is closed; may be nil
-	closing  context.Context
-	// failovers gets the requests of a failover once admitted is closed.
-	admitted  chan struct{}
-	failovers http.Handler
 }
 
 // ServeStarting responds on a listener from Listen: /healthz and /stopz succeed, and /readyz and /insyncz
@@ -59,7 +55,6 @@ func ServeStarting(ln net.Listener, access Access, startup Startup, log *slog.Lo
 	}
 	s := &Starting{
 		Startup: startup, listener: secured, cancel: cancel, served: make(chan struct{}), released: make(chan struct{}),
-		closing: ctx, admitted: make(chan struct{}),
 	}
 	s.server = &http.Server{
 		Handler: http.HandlerFunc(s.respond), ReadHeaderTimeout: readHeaderTimeout,
@@ -73,48 +68,7 @@ func ServeStarting(ln net.Listener, access Access, startup Startup, log *slog.Lo
 	return s, nil
 }
 
-// AcceptFailovers lets the requests of a failover through to a node that is still starting. Call it at most once.
-func (s *Starting) AcceptFailovers(node Node, access Access, log *slog.Logger) {
-	server := &Server{node: node, access: access, log: log, ln: s.listener, http: s.server, closing: s.closing}
-	s.failovers = server.guardHosts(server.handler())
-	close(s.admitted)
-}
-
-// isOfFailover matches a failover, and the request for the mirror's generation that precedes it.
-func isOfFailover(r *http.Request) bool {
-	rest, ofMirror := strings.CutPrefix(r.URL.Path, "/api/v1/mirrors/")
-	if !ofMirror {
-		return false
-	}
-	_, verb, _ := strings.Cut(rest, "/")
-	if r.Method == http.MethodGet {
-		return verb == "" && r.URL.Query().Get("only") == "startId"
-	}
-	return r.Method == http.MethodPost && verb == "failover"
-}
-
-// awaitAdmission reports whether failovers are accepted. With Hold, it waits for that or the end of the start.
-func (s *Starting) awaitAdmission(ctx context.Context) bool {
-	if s.Hold {
-		select {
-		case <-s.admitted:
-		case <-s.released:
-		case <-ctx.Done():
-		}
-	}
-	select {
-	case <-s.admitted:
-		return true
-	default:
-		return false
-	}
-}
-
 func (s *Starting) respond(w http.ResponseWriter, r *http.Request) {
-	if isOfFailover(r) && s.awaitAdmission(r.Context()) {
-		s.failovers.ServeHTTP(w, r)
-		return
-	}
 	// A node that waits for others which a conversion has stopped must say so.
 	if s.Hold && !open[r.URL.Path] && !strings.HasPrefix(r.URL.Path, conversionPath) {
 		select {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"io"
 	"net/http"
-	"net/http/httptest"
 	"net/http/httptrace"
 	"strings"
 	"testing"
@@ -53,22 +52,5 @@ func TestAStartingNodeReportsProgressAndHoldsOtherRequests(t *testing.T) {
 	}
 	if err := server.Close(t.Context()); err != nil {
 		t.Error(err)
-	}
-}
-
-func TestOnlyAFailoverOvertakesTheStart(t *testing.T) {
-	for request, want := range map[string]bool{
-		"POST /api/v1/mirrors/m/failover?notify=usable": true,
-		"GET /api/v1/mirrors/m?only=startId":            true,
-		"GET /api/v1/mirrors/m":                         false,
-		"GET /api/v1/mirrors/m/describe?only=startId":   false,
-		"DELETE /api/v1/mirrors/m?only=startId":         false,
-		"POST /api/v1/mirrors/failover":                 false,
-		"POST /api/v1/mirrors/m/switchover":             false,
-	} {
-		method, target, _ := strings.Cut(request, " ")
-		if got := isOfFailover(httptest.NewRequest(method, target, nil)); got != want {
-			t.Errorf("%s: %v", request, got)
-		}
 	}
 }

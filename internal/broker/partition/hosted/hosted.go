@@ -82,9 +82,3 @@ type Past interface {
 
 // ForkSize is how many bytes of records a fork shares with its mirror, and how many it copied.
 type ForkSize struct{ Linked, Copied int64 }
-
-// LogSummary stands for an unopened log of a mirror generation.
-type LogSummary struct {
-	log.Summary
-	StartID string
-}

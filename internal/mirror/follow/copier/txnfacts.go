@@ -5,7 +5,6 @@ import (
 	"errors"
 	"sync"
 
-	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/txn"
 	"tidemark/internal/core/types"
@@ -79,9 +78,6 @@ func (set *Set) TxnFacts(
 		}
 	}
 	state, known := c.restingState(startID)
-	if !known {
-		state, known = set.summarizedState(l.ID, startID)
-	}
 	if !known {
 		var err error
 		state, err = c.stateOnShard(ctx, l.Partition, startID)
@@ -237,25 +233,23 @@ func (c *Copier) restingState(startID string) (state logState, known bool) {
 	return state, undisturbed && state.view.Offline == nil && state.view.LogEnd == last.end && !l.Unchecked()
 }
 
-// summarizedState is stateOnShard for a log that a starting node has not opened yet. The set may be nil.
-func (set *Set) summarizedState(id meta.PartitionID, startID string) (state logState, known bool) {
-	if set == nil {
-		return state, false
-	}
-	s, unopened := set.link.Unopened(id)
-	state = logState{view: log.View{LogStart: s.Start, LogEnd: s.End}, cleaned: s.Cleaned}
-	return state, unopened && s.StartID == startID
-}
-
 // Earliest selects the partitions that determine how far back a consistent point can lie: the one that has gone
 // longest without being seen complete, and all that may have an open transaction. It does not wait for any shard.
 func (set *Set) Earliest(list []host.LedPartition, ignore func(host.LedPartition) bool) (selected []host.LedPartition) {
 	oldest, oldestAt := -1, core.Never
 	for i, l := range list {
-		at, isFinal := set.seenCompleteAt(l.ID)
-		if !isFinal {
+		c := set.Copier(l.ID)
+		if c == nil {
 			selected = append(selected, l)
-		} else if at < oldestAt && !ignore(l) {
+			continue
+		}
+		s := c.status.Load()
+		if s == nil || !s.isFinal {
+			selected = append(selected, l)
+			continue
+		}
+		c.noteStill()
+		if at := c.sights.absentAt(s.end); at < oldestAt && !ignore(l) {
 			oldest, oldestAt = i, at
 		}
 	}
@@ -263,21 +257,6 @@ func (set *Set) Earliest(list []host.LedPartition, ignore func(host.LedPartition
 		selected = append(selected, list[max(oldest, 0)])
 	}
 	return selected
-}
-
-// seenCompleteAt returns when a partition was last seen complete, if it certainly has no open transaction.
-func (set *Set) seenCompleteAt(id meta.PartitionID) (at types.Millis, isFinal bool) {
-	c := set.Copier(id)
-	if c == nil {
-		_, unopened := set.link.Unopened(id)
-		return types.NoTimestamp, unopened
-	}
-	s := c.status.Load()
-	if s == nil || !s.isFinal {
-		return types.NoTimestamp, false
-	}
-	c.noteStill()
-	return c.sights.absentAt(s.end), true
 }
 
 // txnScan reads a log's tail for its transactions.

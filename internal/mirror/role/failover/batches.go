@@ -57,8 +57,6 @@ func (pr *Promoter) freeze(ctx context.Context, todo []promoting) []frozen {
 		c := pr.copiers.Halt(p.id)
 		if c != nil {
 			list[i].end = c.FinalEnd()
-		} else if s, unopened := pr.link.Unopened(p.id); unopened {
-			list[i].end = s.End
 		}
 		if list[i].end == types.NoOffset {
 			unknown = append(unknown, &list[i])

@@ -84,7 +84,7 @@ func (svc *Service) txnsHere(ctx context.Context, p peer.Request) ([]peer.Outcom
 	if r != nil {
 		copiers = r.copiers
 	}
-	list := svc.answeredHere(p.IsOf)
+	list := svc.env.LedHere(svc.env.Node.Image(), p.IsOf)
 	if p.Earliest && copiers != nil {
 		isKept := r.ignoredByLookBack()
 		list = copiers.Earliest(list, func(l host.LedPartition) bool { return isKept(l.Name) })

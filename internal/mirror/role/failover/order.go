@@ -23,11 +23,6 @@ import (
 // FailoverOf carries out a failover. The same order once more finishes what is left and
 // gives the same outcome, until the mirror is started anew: then it is refused.
 func (svc *Service) FailoverOf(ctx context.Context, name string, o status.FailoverOrder) (status.Status, error) {
-	resume, err := svc.overtakeStart(ctx, name, o)
-	if err != nil {
-		return status.Status{}, err
-	}
-	defer resume()
 	if err := svc.mayFailOver(name, o); errors.Is(err, mirrorconfig.ErrSpec) {
 		return status.Status{}, fmt.Errorf("%w%s", err, svc.deleted.Advice(ctx, name, o.Topics))
 	} else if err == nil && len(o.Topics) == 0 {

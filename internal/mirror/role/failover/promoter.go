@@ -152,9 +152,6 @@ func (pr *Promoter) promote(ctx context.Context, topics []string, start, topicSt
 
 // promoteAll promotes partitions together, and retries those whose metadata has changed meanwhile.
 func (pr *Promoter) promoteAll(ctx context.Context, todo []promoting, faults map[types.TopicPartition]string) error {
-	if err := pr.awaitLeaders(ctx, todo); err != nil {
-		return err
-	}
 	starts := pr.history.DeferredStarts(pr.link.PresentCut(pr.link.Name))
 	for i := range todo {
 		todo[i].deferredStart = starts[todo[i].tp]

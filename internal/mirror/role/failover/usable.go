@@ -21,7 +21,6 @@ const usablePoll = 10 * time.Millisecond
 // promoteAndAnnounce is promoteEverywhere. It calls usable, which may be nil, if a mirror is large
 // enough to be promoted in batches and every broker gets ready for applications before the end.
 func (svc *Service) promoteAndAnnounce(ctx context.Context, p peer.Request, usable func()) (faults map[types.TopicPartition]string, err error) {
-	starting := svc.env.HasBacklog()
 	r, before := host.AwaitRun(ctx, svc.promoterOf, p.Mirror), svc.env.Node.Image()
 	if usable == nil || r == nil || len(p.Topics) > 0 || len(svc.env.UnpromotedOf(p.Mirror, nil)) <= int(r.link.Settings().PromotionBatch) {
 		return svc.promoteEverywhere(ctx, p)
@@ -34,7 +33,7 @@ func (svc *Service) promoteAndAnnounce(ctx context.Context, p peer.Request, usab
 		faults, err = svc.promoteEverywhere(ctx, p)
 	})
 	_, notReady := svc.peers.Everywhere(running, opAwaitUsable, peer.Request{Mirror: p.Mirror, StartID: p.StartID}, peer.OperationTimeout)
-	if notReady == nil && sameLeaders(before, svc.env.Node.Image(), p.Mirror, starting) {
+	if notReady == nil && sameLeaders(before, svc.env.Node.Image(), p.Mirror) {
 		usable()
 	}
 	clock.Join(ctx, &work)
@@ -42,18 +41,15 @@ func (svc *Service) promoteAndAnnounce(ctx context.Context, p peer.Request, usab
 }
 
 // sameLeaders reports whether each partition that is still mirrored has the leader that it had
-// before. Another one has not lowered the groups' offsets to its own log end yet. The elections of a
-// starting node change no leader, because it holds the only replicas.
-func sameLeaders(before, now *meta.Image, mirror string, starting bool) bool {
+// before. Another one has not lowered the groups' offsets to its own log end yet.
+func sameLeaders(before, now *meta.Image, mirror string) bool {
 	for p := range now.Partitions() {
 		if p.Record == nil || !p.Record.IsMirror() || p.Record.Mirror.Name != mirror {
 			continue
 		}
 		old, _ := before.Partition(p.ID.Topic, p.ID.Number)
-		if old == nil || old.Leader == types.NoBroker || old.Leader != p.Record.Leader {
-			return false
-		}
-		if !starting && old.LeaderBrokerEpoch != p.Record.LeaderBrokerEpoch {
+		if old == nil || old.Leader == types.NoBroker || old.Leader != p.Record.Leader ||
+			old.LeaderBrokerEpoch != p.Record.LeaderBrokerEpoch {
 			return false
 		}
 	}

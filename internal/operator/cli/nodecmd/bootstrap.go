@@ -56,13 +56,6 @@ func (b *bootstrap) serveStarting(ln net.Listener, hold bool) (err error) {
 	return err
 }
 
-func (b *bootstrap) acceptFailovers(node *server.Broker) {
-	access := b.access
-	access.Audit = node.Audit()
-	b.starting.AcceptFailovers(console.NodeOf(node), access, b.opts.Logger)
-	b.opts.Logger.Info("HTTP API accepts failovers while quiet logs are opened", "addr", b.opts.HTTPAddr)
-}
-
 // open returns the broker and the listener for its HTTP API, which is nil if it has none.
 func (b *bootstrap) open(ctx context.Context) (node *server.Broker, ln net.Listener, err error) {
 	b.instance, b.opts.Progress = ids.Fresh(), new(server.StartProgress)
@@ -74,7 +67,6 @@ func (b *bootstrap) open(ctx context.Context) (node *server.Broker, ln net.Liste
 			return nil, nil, err
 		}
 		b.opts.HTTPAddr = advertisedHTTP(b.cfg, ln)
-		b.opts.AcceptFailovers = b.acceptFailovers
 		if b.access.Tokens == nil && !console.IsLoopback(ln) {
 			b.opts.Logger.Warn("the HTTP API has no token: anyone who can reach it can fail over and read the source's credentials; set http.token.file", "addr", ln.Addr().String())
 		}
