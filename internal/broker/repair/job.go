@@ -17,15 +17,11 @@ import (
 	"tidemark/internal/base/clock"
 	"tidemark/internal/core/types"
 	"tidemark/internal/protocol/source"
-	"tidemark/internal/storage/batch"
 	"tidemark/internal/storage/log"
 )
 
 // Client reads from upstream brokers.
-type Client interface {
-	ListOffsets(ctx context.Context, broker types.BrokerID, queries []source.OffsetQuery) (map[types.TopicPartition]source.OffsetAnswer, error)
-	FetchAt(ctx context.Context, broker types.BrokerID, p source.FetchPartition) (*source.FetchedPartition, *source.FetchAnswer, error)
-}
+type Client = source.LogReader
 
 // Upstream is a leader whose epoch history the log is known to share.
 type Upstream struct {
@@ -207,54 +203,23 @@ func (j *job) fetchOnce(ctx context.Context, at, end types.Offset) (batches []by
 		TopicPartition: tp, TopicID: j.up.TopicID, Offset: at, CurrentEpoch: j.up.Epoch, LastEpoch: epoch, OmitLastEpoch: true,
 		LogStart: types.NoOffset, MaxBytes: fetchBytes, Check: types.CheckRead, Compaction: j.up.Compaction,
 	}
-	p, response, err := j.Client.FetchAt(ctx, j.up.Broker, ask)
-	if err != nil {
-		return nil, at, err
+	gapEnd := end
+	if j.up.Local { // fetch confirms a gap, which may reach beyond this leader's high watermark
+		gapEnd = types.NoOffset
 	}
-	next, err, code, size := at, p.Err, p.Code, len(p.Records)
-	for it := batch.Iterate(p.Records); it.Next(); {
-		if it.Header.NextOffset() > at && it.Header.BaseOffset < end {
-			batches = append(batches, it.Raw...)
-		}
-		next = max(next, it.Header.NextOffset())
-	}
-	j.high, j.stable, j.Bytes = max(j.high, p.HighWatermark), max(j.stable, p.LastStable), j.Bytes+int64(size)
-	mayBeGap := p.SuggestsGap(at, end)
-	response.Release()
-	j.Pace(ctx, size)
+	read, err := source.ReadRange(ctx, j.Client, j.up.Broker, ask, gapEnd, nil)
+	j.high, j.stable = max(j.high, read.HighWatermark), max(j.stable, read.LastStable)
+	j.Bytes += int64(read.Received)
+	j.Pace(ctx, read.Received)
 	switch {
-	case err != nil:
-		return nil, at, err
-	case code == source.CodeOffsetOutOfRange:
-		err = j.skipDeleted(ctx, at)
-		return nil, j.From, err
-	case code != source.CodeNone:
-		return nil, at, fmt.Errorf("broker %d rejected the fetch at offset %d: %s", j.up.Broker, at, code)
-	case next > at:
-		return batches, next, nil
-	case j.up.Local && size == 0:
+	case read.StartMoved:
+		j.From = read.Next
+	case j.up.Local && read.Received == 0 && errors.Is(err, source.ErrNoBatch):
 		return nil, at, errEmpty
-	case mayBeGap:
-		isGap, err := source.IsGap(ctx, j.Client, j.up.Broker, ask, end)
-		if isGap || err != nil {
-			return nil, end, err
-		}
+	case err != nil:
+		return nil, at, fmt.Errorf("cannot read offset %d from broker %d: %w", at, j.up.Broker, err)
 	}
-	return nil, at, fmt.Errorf("broker %d returned no complete batch at offset %d", j.up.Broker, at)
-}
-
-// skipDeleted raises From to the upstream's log start, which must be above the offset.
-func (j *job) skipDeleted(ctx context.Context, at types.Offset) error {
-	tp := j.log.TopicPartition()
-	offsets, err := j.Client.ListOffsets(ctx, j.up.Broker, []source.OffsetQuery{{TopicPartition: tp, CurrentEpoch: j.up.Epoch, Timestamp: source.Earliest}})
-	if err != nil {
-		return err
-	}
-	if start := offsets[tp]; start.Code == source.CodeNone && start.Offset > at {
-		j.From = start.Offset
-		return nil
-	}
-	return fmt.Errorf("offset %d is out of range at broker %d", at, j.up.Broker)
+	return read.Below(end), read.Next, nil
 }
 
 // awaitHighWatermark waits until the log has the records that replaced those which the download lacks.

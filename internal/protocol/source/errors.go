@@ -36,6 +36,8 @@ var (
 	ErrAnswer = errors.New("source rejected the request")
 	// ErrThrottled is a fetch that a quota at the source keeps withholding.
 	ErrThrottled = errors.New("source throttled")
+	// ErrNoBatch is a fetch that has returned no new batch, although the log may have one.
+	ErrNoBatch = errors.New("source returned no batch")
 	// ErrClosed is a call on a closed Client.
 	ErrClosed = errors.New("source client closed")
 )

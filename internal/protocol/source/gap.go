@@ -8,7 +8,7 @@ import (
 	"tidemark/internal/protocol/gap"
 )
 
-// LogReader is the part of a Client that IsGap needs.
+// LogReader is the part of a Client that ReadRange and IsGap need.
 type LogReader interface {
 	FetchAt(ctx context.Context, broker types.BrokerID, p FetchPartition) (*FetchedPartition, *FetchAnswer, error)
 	ListOffsets(
@@ -17,7 +17,7 @@ type LogReader interface {
 }
 
 // IsGap reports whether a log has no batch from a fetch's offset up to an end. Call it after a fetch has returned
-// nothing, for which package gap lists the other reasons.
+// nothing, for which package gap lists the other reasons. A reader without a fetch session uses ReadRange instead.
 func IsGap(
 	ctx context.Context, c LogReader, leader types.BrokerID, ask FetchPartition, end types.Offset,
 ) (bool, error) {

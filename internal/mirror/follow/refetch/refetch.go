@@ -11,7 +11,6 @@ import (
 	"tidemark/internal/base/clock"
 	"tidemark/internal/core/types"
 	"tidemark/internal/protocol/source"
-	"tidemark/internal/storage/batch"
 	"tidemark/internal/storage/log"
 )
 
@@ -40,8 +39,7 @@ type Result struct {
 // Client reads from the source.
 type Client interface {
 	Metadata(ctx context.Context, topics []string) (*source.Metadata, error)
-	ListOffsets(ctx context.Context, broker types.BrokerID, queries []source.OffsetQuery) (map[types.TopicPartition]source.OffsetAnswer, error)
-	FetchAt(ctx context.Context, broker types.BrokerID, p source.FetchPartition) (*source.FetchedPartition, *source.FetchAnswer, error)
+	source.LogReader
 }
 
 // Replica is one local log to restore.
@@ -144,41 +142,19 @@ func (j Job) locate(ctx context.Context, r Replica) (types.BrokerID, source.Fetc
 
 // copyNext appends one fetch response to the copy and advances ask.
 func (j Job) copyNext(ctx context.Context, leader types.BrokerID, ask *source.FetchPartition, staged *log.Refetch, res *Result) error {
-	p, response, err := j.Source.FetchAt(ctx, leader, *ask)
+	read, err := source.ReadRange(ctx, j.Source, leader, *ask, staged.End, nil)
+	if errors.Is(err, source.ErrAnswer) || errors.Is(err, source.ErrNoBatch) {
+		return fmt.Errorf("%w: %w", errMoved, err)
+	}
 	if err != nil {
 		return err
 	}
-	defer response.Release()
-	if p.Err != nil {
-		return p.Err
-	}
-	if p.SuggestsGap(ask.Offset, staged.End) {
-		isGap, err := source.IsGap(ctx, j.Source, leader, *ask, staged.End)
-		if err != nil {
-			return fmt.Errorf("%w: %w", errMoved, err)
-		}
-		if isGap {
-			ask.Offset = staged.End
-			return nil
-		}
-	}
-	began, from, to := ask.Offset, 0, 0
-	for it := batch.Iterate(p.Records); ask.Offset < staged.End && it.Next(); {
-		if it.Header.BaseOffset < staged.End {
-			to += len(it.Raw)
-		}
-		if it.Header.NextOffset() <= began {
-			from = to
-		}
-		ask.Offset = max(ask.Offset, it.Header.NextOffset())
-	}
-	if p.Code != 0 || ask.Offset == began {
-		return fmt.Errorf("%w: no records at offset %d (%s)", errMoved, began, p.Code)
-	}
-	res.Bytes += int64(to - from)
-	j.Pace(ctx, int64(len(p.Records)))
-	if from == to {
+	ask.Offset = read.Next
+	batches := read.Below(staged.End)
+	res.Bytes += int64(len(batches))
+	j.Pace(ctx, int64(read.Received))
+	if len(batches) == 0 {
 		return nil
 	}
-	return staged.Append(p.Records[from:to])
+	return staged.Append(batches)
 }

@@ -1,7 +1,6 @@
 package arrivals
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -110,12 +109,11 @@ func (there *atSource) sample(ctx context.Context, client source.Writer, leader 
 	from := max(promotion.LogEnd, returnedUpTo(sc.mirror.Return, ask.TopicPartition))
 	ask.CurrentEpoch, ask.LastEpoch, ask.MaxBytes = types.NoLeaderEpoch, types.NoLeaderEpoch, sampleBytes
 	for ask.Offset = max(from, b.Start, b.High-sampleOffsets); ask.Offset < b.High; {
-		p, response, err := client.FetchAt(ctx, leader, ask)
+		read, err := source.ReadRange(ctx, client, leader, ask, b.High, nil)
 		if err != nil {
 			return err
 		}
-		at := ask.Offset
-		for it := batch.Iterate(p.Records); it.Next(); ask.Offset = max(ask.Offset, it.Header.NextOffset()) {
+		for it := batch.Iterate(read.Batches); it.Next(); {
 			if h := &it.Header; !h.IsControl() && h.MaxTimestamp > promotion.At && !sc.isReturn(h.ProducerID) {
 				there.Writes = append(there.Writes, write{Producer: h.ProducerID, Topic: ask.Topic, After: h.MaxTimestamp})
 				if !found {
@@ -123,18 +121,7 @@ func (there *atSource) sample(ctx context.Context, client source.Writer, leader 
 				}
 			}
 		}
-		err = cmp.Or(p.Err, source.Rejection("Fetch", p.Code, nil))
-		response.Release()
-		if err != nil {
-			return err
-		}
-		if ask.Offset == at {
-			isGap, err := source.IsGap(ctx, client, leader, ask, b.High)
-			if err == nil && !isGap {
-				err = errors.New("no records came for " + ask.TopicPartition.String())
-			}
-			return err
-		}
+		ask.Offset = read.Next
 	}
 	return nil
 }

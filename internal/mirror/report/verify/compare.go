@@ -61,9 +61,12 @@ const emptyFetchesMax = 20
 
 func (r *sourceReader) next(ctx context.Context, to types.Offset) ([]byte, error) {
 	for r.at < to {
-		if raw, h, ok := takeBatch(&r.buf, r.at); ok {
-			r.at, r.empty = h.NextOffset(), 0
-			return raw, nil
+		it := batch.Iterate(r.buf)
+		if it.Next() {
+			r.buf = it.Rest()
+			r.at = max(r.at, it.Header.NextOffset())
+			r.empty = 0
+			return it.Raw, nil
 		}
 		if r.empty++; r.empty > emptyFetchesMax {
 			return nil, fmt.Errorf("the source returned no complete batch at offset %d, below its end offset %d", r.at, to)
@@ -83,56 +86,23 @@ func (r *sourceReader) fetch(ctx context.Context, to types.Offset) error {
 		TopicPartition: r.p.tp, TopicID: r.p.topic, Offset: r.at, CurrentEpoch: r.p.leader.LeaderEpoch,
 		LastEpoch: types.NoLeaderEpoch, MaxBytes: verifyBytes,
 	}
-	p, a, err := r.v.client.FetchAt(ctx, r.p.leader.Leader, ask)
-	if err != nil {
-		return err
-	}
-	defer a.Release()
+	read, err := source.ReadRange(ctx, r.v.client, r.p.leader.Leader, ask, to, nil)
+	r.v.charge(int64(read.Received))
 	switch {
-	case p.Err != nil:
-		return p.Err
-	case p.Code == source.CodeOffsetOutOfRange:
-		start, err := r.v.bound(ctx, r.p, source.Earliest)
-		if err != nil {
-			return err
-		}
-		if start <= r.at {
-			return fmt.Errorf("offset %d is out of range at the source, whose log starts at %d", r.at, start)
-		}
-		r.at = start // retention went on meanwhile
-		return nil
-	case p.Code != 0:
-		return fmt.Errorf("%w: %s", errLookAgain, p.Code)
-	case p.SuggestsGap(r.at, to):
-		isGap, err := source.IsGap(ctx, r.v.client, r.p.leader.Leader, ask, to)
-		if isGap {
-			r.at = to
-		}
+	case len(read.Batches) > 0:
+		r.buf, r.p.converted = read.Batches, read.Converted
+	case err == nil, read.StartMoved:
+		r.at = read.Next
+	case errors.Is(err, source.ErrNoBatch): // next limits the retries
+	case errors.Is(err, source.ErrAnswer) && source.CodeOf(err) != source.CodeOffsetOutOfRange:
+		return fmt.Errorf("%w: %s", errLookAgain, source.CodeOf(err))
+	default:
 		return err
 	}
-	r.buf, r.p.converted = bytes.Clone(p.Records), p.Converted
-	r.v.charge(int64(len(r.buf)))
 	return nil
 }
 
-// takeBatch takes the first whole batch from buf that doesn't end below at.
-func takeBatch(buf *[]byte, at types.Offset) ([]byte, batch.Header, bool) {
-	for len(*buf) >= batch.HeaderSize {
-		h, err := batch.ParseHeader(*buf)
-		if err != nil || h.Size() > len(*buf) {
-			break
-		}
-		raw := (*buf)[:h.Size()]
-		*buf = (*buf)[h.Size():]
-		if h.LastOffset() >= at {
-			return raw, h, true
-		}
-	}
-	*buf = nil
-	return nil, batch.Header{}, false
-}
-
-// mustHeader reads the header of a batch that takeBatch gave.
+// mustHeader reads the header of a batch from a batchReader.
 func mustHeader(raw []byte) batch.Header {
 	h, err := batch.ParseHeader(raw)
 	if err != nil {

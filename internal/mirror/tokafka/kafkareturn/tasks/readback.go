@@ -14,7 +14,7 @@ const (
 	unverifiedBytes = 64 << 20
 )
 
-// fetchFunc appends Kafka's batches from an offset on to a buffer.
+// fetchFunc reads Kafka's whole batches from an offset on into an empty buffer.
 type fetchFunc func(buffer []byte, from types.Offset) ([]byte, error)
 
 // backgroundFetch has its other fields once done is closed. end follows its last whole batch.
@@ -58,9 +58,7 @@ func (r *readBack) read(fetch fetchFunc, buffer []byte, from types.Offset) (reco
 		r.discard()
 		records, err = fetch(buffer[:0], from)
 	}
-	for it := batch.Iterate(records); it.Next(); { // a partial batch at the end is fetched again
-		r.unverified = max(0, r.unverified-len(it.Raw))
-	}
+	r.unverified = max(0, r.unverified-len(records))
 	return records, err
 }
 

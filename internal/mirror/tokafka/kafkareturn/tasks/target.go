@@ -68,7 +68,7 @@ func (t *target) Send(raw []byte, at types.Offset) error {
 		name = s.Name
 	}
 	if !t.markersInFlight {
-		if err := t.readBack.advance(t.fetch, t.stream.Stored); err != nil {
+		if err := t.readBack.advance(t.fetchToward(types.NoOffset), t.stream.Stored); err != nil {
 			return err
 		}
 	}

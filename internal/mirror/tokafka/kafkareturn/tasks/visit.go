@@ -105,13 +105,10 @@ func (v *visit) kafkaLog(start, end types.Offset) logcopy.Log {
 			v.kafkaBytes = append(v.kafkaBytes[:0], held...)
 			return v.kafkaBytes, v.ctx.Err()
 		}
-		v.kafkaBytes, err = v.readBack.read(v.fetch, v.kafkaBytes, from)
+		v.kafkaBytes, err = v.readBack.read(v.fetchToward(end), v.kafkaBytes, from)
 		if err == nil && v.onlyReads && len(v.kafkaBytes) <= readBytes {
 			v.fetchedFrom = &from
 			v.fetched = append(v.fetched[:0], v.kafkaBytes...)
-		}
-		if err == nil && len(v.kafkaBytes) == 0 {
-			err = v.requireGap(from, end)
 		}
 		return v.kafkaBytes, err
 	}}
@@ -132,30 +129,30 @@ func (v *visit) fetchedEarlier(from types.Offset) []byte {
 	return nil
 }
 
+// fetchToward returns a fetchFunc, which may run concurrently with the visit's other work. Its result is empty only if
+// Kafka's log has a gap up to the end, and so never if that is types.NoOffset.
+func (v *visit) fetchToward(end types.Offset) fetchFunc {
+	return func(buffer []byte, from types.Offset) ([]byte, error) {
+		read, err := v.readRange(from, end, buffer)
+		return read.Batches, err
+	}
+}
+
 // requireGap fails unless Kafka has returned nothing for a range because its log has nothing there.
 func (v *visit) requireGap(from, end types.Offset) error {
-	isGap, err := source.IsGap(v.ctx, v.client, v.view.Leader(v.TopicPartition), v.fetchFrom(from), end)
-	if err == nil && !isGap {
-		err = fmt.Errorf("no records came from Kafka for offset %d", from)
+	read, err := v.readRange(from, end, nil)
+	if len(read.Below(end)) > 0 {
+		return fmt.Errorf("no records came from Kafka for offset %d", from)
 	}
 	return err
 }
 
-func (v *visit) fetchFrom(from types.Offset) source.FetchPartition {
-	return source.FetchPartition{
+func (v *visit) readRange(from, end types.Offset, buffer []byte) (source.RangeRead, error) {
+	ask := source.FetchPartition{
 		TopicPartition: v.TopicPartition, TopicID: v.view.Topics[v.Topic].ID, Offset: from,
 		CurrentEpoch: types.NoLeaderEpoch, LastEpoch: types.NoLeaderEpoch, MaxBytes: max(readBytes, v.fetchBytes),
 	}
-}
-
-// fetch is a fetchFunc, which may run beside the visit's other work.
-func (v *visit) fetch(buffer []byte, from types.Offset) ([]byte, error) {
-	p, response, err := v.client.FetchAt(v.ctx, v.view.Leader(v.TopicPartition), v.fetchFrom(from))
-	if err != nil {
-		return nil, err
-	}
-	defer response.Release()
-	return append(buffer, p.Records...), cmp.Or(p.Err, source.Rejection("Fetch", p.Code, nil))
+	return source.ReadRange(v.ctx, v.client, v.view.Leader(v.TopicPartition), ask, end, buffer)
 }
 
 // settledLog returns all of Kafka's log, unless a write is still being replicated.
