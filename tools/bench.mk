@@ -35,9 +35,3 @@ bench-readiness:
 
 bench-archive: $(BIN)
 	$(TEST) -tags s3,bench -p 1 -timeout 30m -run '^$$' -bench '$(or $(F),.)' -benchtime 1x ./test/archive/ ./internal/storage/archive/
-
-# These released targets run the benchmark code of 0.6.0, the last release that has it, against this build.
-RETIRED_BENCHMARKS := clients cluster console large release share source
-.PHONY: $(RETIRED_BENCHMARKS:%=bench-%)
-$(RETIRED_BENCHMARKS:%=bench-%): bench-%: $(BIN) $(OLD) .cache/source-643afacc
-	$(MAKE) -C .cache/source-643afacc -o $(abspath $(BIN)) -o $(abspath $(OLD)) BIN=$(abspath $(BIN)) OLD=$(abspath $(OLD)) $@
