@@ -79,7 +79,7 @@ var mirrorLayers = [][]string{
 	{"status", "logcopy", "kafkaadmin", "hanging"},
 	{"renumber", "eventlog", "situation", "replay"},
 	{"host", "briefing"},
-	{"logfiles", "readahead", "txnlog"},
+	{"readahead", "txnlog"},
 	{"peer", "copier", "aclfence", "route"},
 	{"keptcopies", "kafkaaccess", "metasync", "groupsync", "verify", "preview", "rateshare"},
 	{"adopter", "exactlyonce", "readiness"},

@@ -10,7 +10,7 @@ import (
 	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/mirror/host"
-	"tidemark/internal/mirror/report/logfiles"
+	"tidemark/internal/mirror/report/verify"
 	"tidemark/internal/protocol/wire"
 )
 
@@ -36,7 +36,7 @@ func FindDeletedFiles(ctx context.Context, node host.Node, mirror string) (notes
 			skipped++
 			continue
 		}
-		_, err := logfiles.FindMissing(ctx, part)
+		_, err := verify.FindMissingFiles(ctx, part)
 		if err != nil && !errors.Is(err, wire.ErrKafkaStorageError) { // an offline replica is reported as such
 			failed = append(failed, part.Name().String())
 			cause = err

@@ -17,7 +17,6 @@ import (
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/mirrorconfig"
-	"tidemark/internal/mirror/report/logfiles"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/protocol/source"
 	"tidemark/internal/storage/batch"
@@ -263,7 +262,7 @@ func (v *verification) partition(ctx context.Context, p *verified) error {
 
 // checkFiles returns log.ErrDamaged if a segment file has been deleted. A comparison would read it while it is open.
 func (p *verified) checkFiles(ctx context.Context) error {
-	missing, err := logfiles.FindMissing(ctx, p.part)
+	missing, err := FindMissingFiles(ctx, p.part)
 	if len(missing) == 0 {
 		return err
 	}

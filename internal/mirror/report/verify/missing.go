@@ -1,5 +1,4 @@
-// Package logfiles finds the segment files that somebody has deleted under a running node.
-package logfiles
+package verify
 
 import (
 	"context"
@@ -8,9 +7,9 @@ import (
 	"tidemark/internal/storage/log"
 )
 
-// FindMissing returns the offsets of a replica's segment files that somebody has deleted, and records them as damage.
+// FindMissingFiles returns the offsets of a replica's deleted segment files, and records them as damage.
 // An intact replica costs one listing of its directory, and no work on its shard.
-func FindMissing(ctx context.Context, part host.Partition) ([]log.OffsetRange, error) {
+func FindMissingFiles(ctx context.Context, part host.Partition) ([]log.OffsetRange, error) {
 	if l := part.Log(); l == nil || !(log.FileCheck{Log: l}).MayMissFiles() {
 		return nil, nil
 	}
