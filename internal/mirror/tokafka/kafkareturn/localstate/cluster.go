@@ -33,11 +33,6 @@ func StoresSafeguards(image *meta.Image) bool {
 	return image.FeatureLevel(meta.FeatureMetadata) >= meta.LevelSafeReturns
 }
 
-// StoresAdvice reports whether the fields of feature level 7 may be written.
-func StoresAdvice(image *meta.Image) bool {
-	return image.FeatureLevel(meta.FeatureMetadata) >= meta.LevelCheckedPlans
-}
-
 // FeatureLevel returns the cluster's present level of the metadata.
 func FeatureLevel(env *host.Env) int16 { return env.Node.Image().FeatureLevel(meta.FeatureMetadata) }
 
