@@ -213,7 +213,7 @@ sweep: jars ## a crash, a lost response and a refusal at steps of returns and re
 	TIDEMARK_SWEEP=$(or $(SWEEP),$(if $(F),,$(if $(LONG),full))) $(KAFKA_TEST) 3h -v -run '^TestSweep$$/$(F)' ./test/sweep/
 
 # scenarios_of runs the tests that match $(1), with $(2) fresh seeds. Without a number they run the fixed set.
-scenarios_of = TIDEMARK_SCENARIOS=$(2) TIDEMARK_SCENARIO_SEEDS="$(SEED)" TIDEMARK_KAFKA_VERSIONS="$(or $(KAFKA),3.9 4.4)" \
+scenarios_of = TIDEMARK_SCENARIO_COUNT=$(2) TIDEMARK_SCENARIO_SEEDS="$(SEED)" TIDEMARK_KAFKA_VERSIONS="$(or $(KAFKA),3.9 4.4)" \
   $(KAFKA_TEST) 6h -v ./test/scenarios/ $(1)
 # The long form runs the fixed set, and then 200 fresh seeds.
 scenarios = $(call scenarios_of,$(1),$(N))$(if $(N)$(SEED),,$(if $(LONG), && $(call scenarios_of,$(1),200)))

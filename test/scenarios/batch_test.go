@@ -62,7 +62,7 @@ var ledgerSuite = suite{
 	target: "scenarios", generate: generate, fixedSeeds: fixedSeeds, features: features, fixedCoverAll: true, blockedOneIn: 4,
 }
 
-// runSuite runs the seeds in TIDEMARK_SCENARIO_SEEDS, or TIDEMARK_SCENARIOS fresh ones, or the fixed set.
+// runSuite runs the seeds in TIDEMARK_SCENARIO_SEEDS, or TIDEMARK_SCENARIO_COUNT fresh ones, or the fixed set.
 func runSuite(t *testing.T, s suite) {
 	cluster.EachVersion(t, func(t *testing.T, v cluster.Version) {
 		seeds, complete := s.chooseSeeds(t)
@@ -115,10 +115,10 @@ func (s suite) chooseSeeds(t *testing.T) (seeds []uint64, complete bool) {
 		}
 		seeds = append(seeds, seed)
 	}
-	fresh, err := strconv.Atoi(cmp.Or(os.Getenv("TIDEMARK_SCENARIOS"), "0"))
+	fresh, err := strconv.Atoi(cmp.Or(os.Getenv("TIDEMARK_SCENARIO_COUNT"), "0"))
 	switch {
 	case err != nil:
-		t.Fatalf("TIDEMARK_SCENARIOS: %v", err)
+		t.Fatalf("TIDEMARK_SCENARIO_COUNT: %v", err)
 	case len(seeds) > 0:
 		return slices.Compact(slices.Sorted(slices.Values(seeds))), false
 	case fresh == 0:

@@ -117,7 +117,7 @@ func (c *coverage) report(t *testing.T, v cluster.Version, complete bool) {
 
 // mostBlocked rounds down for fixed seeds, which are chosen to end right, and up for others.
 func (c *coverage) mostBlocked() int {
-	if os.Getenv("TIDEMARK_SCENARIO_SEEDS")+os.Getenv("TIDEMARK_SCENARIOS") == "" {
+	if os.Getenv("TIDEMARK_SCENARIO_SEEDS")+os.Getenv("TIDEMARK_SCENARIO_COUNT") == "" {
 		return c.scenarios / c.blockedOneIn
 	}
 	return (c.scenarios + c.blockedOneIn - 1) / c.blockedOneIn
