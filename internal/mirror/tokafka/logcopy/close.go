@@ -29,7 +29,7 @@ func (c *Copy) Close(k Kafka, kafka, local Log, stable types.Offset) error {
 	if c.FillerRecords { // no later return continues this log, or takes any of it for Kafka's own
 		err := c.AbortOpen(k)
 		if err == nil {
-			c.Verified = writeback.NewLedger(min(kafka.End, c.Plan.Sparse+1))
+			c.Verified = writeback.NewLogState(min(kafka.End, c.Plan.Sparse+1))
 		}
 		return err
 	}

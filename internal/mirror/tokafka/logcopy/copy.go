@@ -38,11 +38,11 @@ type Appender interface {
 	Stream
 	// Begin starts a transaction at the log end, with an idle producer and an epoch that no
 	// earlier transaction had.
-	Begin(*writeback.Ledger) (types.ProducerID, int16, error)
+	Begin(*writeback.LogState) (types.ProducerID, int16, error)
 	// End returns when a transaction's marker is in the log.
 	End(batch.Marker) error
 	// Fill uses up between one and n offsets at the log end, invisibly to consumers.
-	Fill(l *writeback.Ledger, n types.Offset) (types.Offset, error)
+	Fill(l *writeback.LogState, n types.Offset) (types.Offset, error)
 }
 
 // Copy is the progress of one partition. Call Resume before Write, and again after any error.
@@ -64,7 +64,7 @@ type Copy struct {
 	// Progress is called after each step.
 	Progress func()
 
-	Written, Verified writeback.Ledger
+	Written, Verified writeback.LogState
 	// Records counts the records that were found equal.
 	Records int64
 	// BacklogGaps rises while gaps below the plan's goal are being filled.
@@ -101,7 +101,7 @@ func (c *Copy) Resume(k Kafka, kafka, local Log) error {
 		}
 	}
 	if c.Verified.Open == nil || kafka.End < c.Verified.Next {
-		c.Verified, c.Records, c.Added = writeback.NewLedger(first), 0, 0
+		c.Verified, c.Records, c.Added = writeback.NewLogState(first), 0, 0
 	}
 	if c.Plan.Trim > c.Plan.Begin && kafka.Start < c.Plan.Trim {
 		c.padding = true

@@ -190,7 +190,7 @@ func (k fakeKafka) check(raw []byte) (duplicate, valid bool) {
 	return duplicate, whole && (!known || h.BaseSequence == sequence) && (!open || h.IsTransactional())
 }
 
-func (k fakeKafka) Begin(l *writeback.Ledger) (types.ProducerID, int16, error) {
+func (k fakeKafka) Begin(l *writeback.LogState) (types.ProducerID, int16, error) {
 	id, epoch := l.NextProducer(k.producers)
 	return id, epoch, nil
 }
@@ -215,6 +215,6 @@ func (m *memoryLog) accept(marker batch.Marker) bool {
 	return true
 }
 
-func (k fakeKafka) Fill(l *writeback.Ledger, _ types.Offset) (types.Offset, error) {
+func (k fakeKafka) Fill(l *writeback.LogState, _ types.Offset) (types.Offset, error) {
 	return 1, k.End(FillerMarker(l, k.producers, l.Next))
 }

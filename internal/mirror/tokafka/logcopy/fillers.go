@@ -94,8 +94,8 @@ func (c *Copy) WriteSparse(k Kafka, kafka, local Log) error {
 func (c *Copy) Clean(k Kafka, kafka Log) (bool, error) {
 	sparse := c.Plan.Sparse
 	if kafka.End == sparse {
-		ledger := writeback.NewLedger(sparse)
-		_, err := k.Fill(&ledger, 1)
+		state := writeback.NewLogState(sparse)
+		_, err := k.Fill(&state, 1)
 		return false, err
 	}
 	last := scan(kafka, sparse)

@@ -44,7 +44,7 @@ func TestResentMarkerFencesItsOriginal(t *testing.T) {
 }
 
 func TestProducerWithoutEpochsLeftIsReplaced(t *testing.T) {
-	l := writeback.NewLedger(0)
+	l := writeback.NewLogState(0)
 	l.Producers[producers.StandIn(0)] = writeback.ProducerState{Epoch: writeback.LastEpoch}
 	l.Open[producers.StandIn(1)] = types.ProducerID(7)
 	l.Producers[producers.StandIn(2)] = writeback.ProducerState{Epoch: 4}

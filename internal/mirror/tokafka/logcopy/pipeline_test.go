@@ -104,7 +104,7 @@ func TestMisplacedBatchIsNeverCommitted(t *testing.T) {
 
 func TestNewLeaderHasCompactedTheRestOfARun(t *testing.T) {
 	k, c, steps := newFake(t, nil), newCopy(meta.ReturnPartition{}), 0
-	c.Pipelined, c.Written = true, writeback.NewLedger(0)
+	c.Pipelined, c.Written = true, writeback.NewLogState(0)
 	if err := c.writeWhile(k, commits(10).log(), func() bool { steps++; return steps <= 4 }); err != nil {
 		t.Fatal(err)
 	}

@@ -16,7 +16,7 @@ func MeasureWork(local Log, from types.Offset, batchBytes int) (writeback.Work, 
 // rehearse runs the writer against a Kafka that only measures.
 func rehearse(local Log, o Outlook, f *writeback.Forecast) error {
 	k := &rehearsal{Forecast: f, keys: o.Kafka.Compact}
-	c := Copy{BatchBytes: o.BatchBytes, Pipelined: true, Written: writeback.NewLedger(o.From), Progress: func() {}}
+	c := Copy{BatchBytes: o.BatchBytes, Pipelined: true, Written: writeback.NewLogState(o.From), Progress: func() {}}
 	if err := c.Write(k, local.below(f.Kept)); err != nil {
 		return err
 	}
@@ -71,7 +71,7 @@ func (k *rehearsal) Wait() error {
 	return nil
 }
 
-func (k *rehearsal) Begin(l *writeback.Ledger) (types.ProducerID, int16, error) {
+func (k *rehearsal) Begin(l *writeback.LogState) (types.ProducerID, int16, error) {
 	id, epoch := l.NextProducer(0)
 	return id, epoch, nil
 }
@@ -82,7 +82,7 @@ func (k *rehearsal) End(batch.Marker) error {
 	return nil
 }
 
-func (k *rehearsal) Fill(_ *writeback.Ledger, n types.Offset) (types.Offset, error) {
+func (k *rehearsal) Fill(_ *writeback.LogState, n types.Offset) (types.Offset, error) {
 	k.Work.Gaps++
 	k.Work.GapOffsets += int64(n)
 	k.addFillers(int64(n))

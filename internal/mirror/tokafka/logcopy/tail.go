@@ -131,15 +131,15 @@ func (t Straddling) hasOthersThan(other Straddling) bool {
 // matchFrom returns how far the entries after a divergence mean the same in both logs, with no transaction left open.
 func matchFrom(kafka, local Log, divergence types.Offset, h History) (types.Offset, error) {
 	shift := h.Shift
-	ledger := writeback.NewLedger(divergence)
+	state := writeback.NewLogState(divergence)
 	k, l := scan(kafka, divergence), scan(local, divergence-shift)
-	for ; k.next() && k.offset() == ledger.Next && k.offset()-shift < local.End; k.consume() {
+	for ; k.next() && k.offset() == state.Next && k.offset()-shift < local.End; k.consume() {
 		own := l.at(k.offset() - shift)
 		mayHaveBeenTombstone := own.Kind == writeback.Gap && k.offset() < h.Mirrored // only later ones are kept for the return
-		if mayHaveBeenTombstone || !sameContent(k, l, own) || !ledger.Match(k.entry(), own, false) {
+		if mayHaveBeenTombstone || !sameContent(k, l, own) || !state.Match(k.entry(), own, false) {
 			break
 		}
-		ledger.Advance(k.offset() + 1)
+		state.Advance(k.offset() + 1)
 	}
-	return ledger.Clean, cmp.Or(k.err, l.err)
+	return state.Clean, cmp.Or(k.err, l.err)
 }

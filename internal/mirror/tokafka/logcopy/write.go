@@ -245,7 +245,7 @@ func (w *writer) fillWithMarkers(n types.Offset) error {
 }
 
 // FillerMarker returns the marker that fills an offset.
-func FillerMarker(l *writeback.Ledger, p writeback.Producers, at types.Offset) batch.Marker {
+func FillerMarker(l *writeback.LogState, p writeback.Producers, at types.Offset) batch.Marker {
 	id, stamp := p.Filler(at)
 	return batch.Marker{Kind: batch.Abort, ProducerID: id, ProducerEpoch: l.Producers[id].Epoch, CoordinatorEpoch: stamp}
 }

@@ -67,7 +67,7 @@ func (t *target) expectEnd(at types.Offset) error {
 
 // beginCoordinated gives an idle stand-in a new epoch, which fences a late EndTxn or marker of
 // its previous transaction, and adds the partition.
-func (t *target) beginCoordinated(l *writeback.Ledger) (types.ProducerID, int16, error) {
+func (t *target) beginCoordinated(l *writeback.LogState) (types.ProducerID, int16, error) {
 	if err := t.loadStandIns(); err != nil {
 		return 0, 0, err
 	}

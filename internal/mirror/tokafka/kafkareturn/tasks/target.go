@@ -120,7 +120,7 @@ func (t *target) Owns(id types.ProducerID) (bool, error) {
 	return s != nil, err
 }
 
-func (t *target) Begin(l *writeback.Ledger) (types.ProducerID, int16, error) {
+func (t *target) Begin(l *writeback.LogState) (types.ProducerID, int16, error) {
 	if !t.ret.Direct {
 		return t.beginCoordinated(l)
 	}
@@ -135,7 +135,7 @@ func (t *target) End(m batch.Marker) error {
 	return t.appendMarkers([]batch.Marker{m})
 }
 
-func (t *target) Fill(l *writeback.Ledger, n types.Offset) (types.Offset, error) {
+func (t *target) Fill(l *writeback.LogState, n types.Offset) (types.Offset, error) {
 	if !t.ret.Markers { // an empty transaction leaves one marker
 		id, _, err := t.beginCoordinated(l)
 		if err != nil {

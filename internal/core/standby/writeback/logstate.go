@@ -43,16 +43,16 @@ type ProducerState struct {
 	Merged, Complete bool
 }
 
-// FillerRecords is the local producer in Ledger.Open for a transaction of filler records.
+// FillerRecords is the local producer in LogState.Open for a transaction of filler records.
 const FillerRecords types.ProducerID = -2
 
 // LastEpoch is the highest epoch that a return gives a producer. Near the int16 limit, a
 // coordinator would replace the producer id.
 const LastEpoch = 32_000
 
-// Ledger is the state of a Kafka partition at an offset. It follows from the two logs alone,
+// LogState is the state of a Kafka partition at an offset. It follows from the two logs alone,
 // so a copy resumes by reading them.
-type Ledger struct {
+type LogState struct {
 	// Next is the next offset, and Clean the last one at which no transaction was open.
 	Next, Clean types.Offset
 	// Producers holds what Kafka has seen of each producer.
@@ -62,19 +62,19 @@ type Ledger struct {
 	Open map[types.ProducerID]types.ProducerID
 }
 
-// NewLedger returns the state before anything is written at an offset.
-func NewLedger(at types.Offset) Ledger {
-	return Ledger{Next: at, Clean: at, Producers: map[types.ProducerID]ProducerState{}, Open: map[types.ProducerID]types.ProducerID{}}
+// NewLogState returns the state before anything is written at an offset.
+func NewLogState(at types.Offset) LogState {
+	return LogState{Next: at, Clean: at, Producers: map[types.ProducerID]ProducerState{}, Open: map[types.ProducerID]types.ProducerID{}}
 }
 
 // Clone returns an independent copy.
-func (l Ledger) Clone() Ledger {
+func (l LogState) Clone() LogState {
 	l.Producers, l.Open = maps.Clone(l.Producers), maps.Clone(l.Open)
 	return l
 }
 
 // Advance moves to an offset.
-func (l *Ledger) Advance(to types.Offset) {
+func (l *LogState) Advance(to types.Offset) {
 	if l.Next = to; len(l.Open) == 0 {
 		l.Clean = to
 	}
@@ -82,7 +82,7 @@ func (l *Ledger) Advance(to types.Offset) {
 
 // NextProducer returns a producer id and epoch for a new transaction. No two transactions share
 // both, so Kafka rejects a late marker instead of applying it to a later transaction.
-func (l *Ledger) NextProducer(p Producers) (types.ProducerID, int16) {
+func (l *LogState) NextProducer(p Producers) (types.ProducerID, int16) {
 	for n := 0; ; n++ {
 		id := p.StandIn(n)
 		state, used := l.Producers[id]
@@ -97,7 +97,7 @@ func (l *Ledger) NextProducer(p Producers) (types.ProducerID, int16) {
 }
 
 // StandIn returns the lowest Kafka producer whose open transaction stands in for a local producer's.
-func (l *Ledger) StandIn(local types.ProducerID) (id types.ProducerID, found bool) {
+func (l *LogState) StandIn(local types.ProducerID) (id types.ProducerID, found bool) {
 	for kafka, p := range l.Open {
 		if p == local && (!found || kafka < id) {
 			id, found = kafka, true
@@ -107,7 +107,7 @@ func (l *Ledger) StandIn(local types.ProducerID) (id types.ProducerID, found boo
 }
 
 // IsBlank reports whether a local entry has no effect on readers: a gap, or a marker that ends nothing.
-func (l *Ledger) IsBlank(local Entry) bool {
+func (l *LogState) IsBlank(local Entry) bool {
 	if local.Kind == Gap || local.Kind == Data {
 		return local.Kind == Gap
 	}
@@ -117,7 +117,7 @@ func (l *Ledger) IsBlank(local Entry) bool {
 
 // Skip reports whether a filler may stand for a local entry. For a commit marker it may, and the transaction
 // at Kafka must then be committed later.
-func (l *Ledger) Skip(local Entry) bool {
+func (l *LogState) Skip(local Entry) bool {
 	if id, open := l.StandIn(local.Producer); open && local.Kind == Commit {
 		l.setMerged(id, true, true)
 		return true
@@ -126,21 +126,21 @@ func (l *Ledger) Skip(local Entry) bool {
 }
 
 // End records the end of a producer's transaction at Kafka.
-func (l *Ledger) End(id types.ProducerID) {
+func (l *LogState) End(id types.ProducerID) {
 	delete(l.Open, id)
 	if l.Producers[id].Merged {
 		l.setMerged(id, false, false)
 	}
 }
 
-func (l *Ledger) setMerged(id types.ProducerID, merged, complete bool) {
+func (l *LogState) setMerged(id types.ProducerID, merged, complete bool) {
 	state := l.Producers[id]
 	state.Merged, state.Complete = merged, complete
 	l.Producers[id] = state
 }
 
 // FenceFillers raises the epoch of the next filler markers, so that Kafka rejects the late ones of an earlier writer.
-func (l *Ledger) FenceFillers(p Producers) {
+func (l *LogState) FenceFillers(p Producers) {
 	id, _ := p.Filler(l.Next)
 	if state, used := l.Producers[id]; used && state.Epoch < LastEpoch {
 		state.Epoch++
@@ -150,7 +150,7 @@ func (l *Ledger) FenceFillers(p Producers) {
 
 // Match reports whether two entries at one offset mean the same to a reader, given equal
 // content, and tracks their transactions. removed accepts a local gap in place of a record.
-func (l *Ledger) Match(kafka, local Entry, removed bool) bool {
+func (l *LogState) Match(kafka, local Entry, removed bool) bool {
 	removed = removed && local.Kind == Gap
 	owner, open := l.Open[kafka.Producer]
 	known := open && owner != types.NoProducer
