@@ -97,7 +97,7 @@ func (s *Store) clockWentBack(last, wall types.Millis) Gap {
 func (s *Store) rewind(known, now types.Millis) {
 	s.recorded.Store(int64(now - 1))
 	s.journal.rewind()
-	s.archive.redate(now)
+	s.removals.redate(now)
 	s.nextExpiry = 0
 	clear(s.polled)
 	for _, r := range s.allReplicas() {

@@ -37,7 +37,7 @@ func (s *Store) FinishPurge(ctx context.Context, mirror, topic string, at types.
 	switch {
 	case types.Millis(applied) < at:
 		return nil, ErrPurgePending
-	case !written || !s.archive.deleteLeftovers():
+	case !written || !s.removals.deleteLeftovers():
 		return nil, errors.New("cannot erase the history; see the node's log")
 	case behind:
 		return nil, fmt.Errorf("%w: a replica has not yet deleted or compacted as far as the others", ErrPurgePending)

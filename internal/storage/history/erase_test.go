@@ -31,7 +31,7 @@ func TestAPurgeRemovesDeletedSegmentsFromTheLog(t *testing.T) {
 	}
 	must(l.RaiseLogStart(200, true, log.CutReason{}))
 	l.replica.Observe(l.View())
-	if partly, err := n.purge("orders"); err != nil || len(partly) > 0 || l.View().Size > 0 || n.archive.usage("/d").any() {
+	if partly, err := n.purge("orders"); err != nil || len(partly) > 0 || l.View().Size > 0 || n.removals.usage("/d").any() {
 		t.Errorf("with no record left: partitions %v, %d bytes, %v", partly, l.View().Size, err)
 	}
 }

@@ -21,7 +21,7 @@ func (s *Store) expire(image *meta.Image, now types.Millis) {
 		s.nextExpiry = now + min(expiryEvery, longest/10)
 	}
 	s.expireReplicas(image, now)
-	for _, removal := range s.archive.all() {
+	for _, removal := range s.removals.all() {
 		r := s.replica(removal.partition)
 		// The mark that needs a removal is replaced at the next Record.
 		if window := s.window(r.info.Mirror, r.info.Topic); removal.dated+2*s.Interval() < s.cutoff(now, window) {
@@ -37,7 +37,7 @@ func (s *Store) expire(image *meta.Image, now types.Millis) {
 	for len(s.journal.files) > 1 && s.journal.files[1].start < cutoff {
 		s.dropJournalFile()
 	}
-	if s.archive.deleteLeftovers(); longest == 0 {
+	if s.removals.deleteLeftovers(); longest == 0 {
 		if err := s.journal.clear(); err != nil {
 			s.o.Logger.Error("cannot delete a file of the history", "err", err)
 		}
@@ -69,7 +69,7 @@ func (s *Store) expireReplicas(image *meta.Image, now types.Millis) {
 // giveUp deletes a removal, and with it the times before it.
 func (s *Store) giveUp(removal *removal, limit string) {
 	s.shorten(s.replica(removal.partition), removal.dated, limit)
-	s.archive.remove(removal)
+	s.removals.remove(removal)
 }
 
 // shorten gives up the times of a replica that need a removal.
@@ -89,7 +89,7 @@ func (s *Store) dropJournalFile() {
 
 // recordLosses shortens the history of the replicas whose removed segments could not be kept.
 func (s *Store) recordLosses(now types.Millis) {
-	for id, at := range s.archive.takeLosses() {
+	for id, at := range s.removals.takeLosses() {
 		s.shorten(s.replica(id), min(at, now), LimitError)
 	}
 }

@@ -30,7 +30,7 @@ func TestHistoryExpiresByTopic(t *testing.T) {
 	secret, long, usual := n.newLog("secrets", nil), n.newLog("long", nil), n.newLog("usual", nil)
 	n.tick()
 	wantRestorable(t, long, fillAndEmpty(long), true)
-	if fillAndEmpty(secret); len(n.archive.of(secret.id)) > 0 {
+	if fillAndEmpty(secret); len(n.removals.of(secret.id)) > 0 {
 		t.Error("a topic without history keeps segments")
 	}
 	atLong, atUsual := fillAndEmpty(long), fillAndEmpty(usual)
@@ -44,8 +44,8 @@ func TestHistoryExpiresByTopic(t *testing.T) {
 	wantRestorable(t, usual, atUsual, false)
 	wantRestorable(t, usual, recent, true)
 	n.clock += 60 * hour
-	if n.tick(); n.archive.usage("/d").bytes != 0 || len(n.journal.files) > 2 || len(n.notices) > 0 {
-		t.Errorf("left: %d bytes, %d journal files, %d notices", n.archive.usage("/d").bytes, len(n.journal.files), len(n.notices))
+	if n.tick(); n.removals.usage("/d").bytes != 0 || len(n.journal.files) > 2 || len(n.notices) > 0 {
+		t.Errorf("left: %d bytes, %d journal files, %d notices", n.removals.usage("/d").bytes, len(n.journal.files), len(n.notices))
 	}
 }
 
@@ -54,7 +54,7 @@ func TestHistoryOfAMistakeGivesWayLast(t *testing.T) {
 	mistake, routine := n.newLog("orders", nil), n.newLog("app-repartition", nil)
 	n.tick()
 	atMistake, older, newer := fillAndEmpty(mistake), fillAndEmpty(routine), fillAndEmpty(routine)
-	n.disk.free = n.archive.usage("/d").bytes - 1000
+	n.disk.free = n.removals.usage("/d").bytes - 1000
 	n.tick()
 	n.disk.free = 1 << 40
 	wantRestorable(t, routine, older, false)
@@ -69,8 +69,8 @@ func TestHistoryOfAMistakeGivesWayLast(t *testing.T) {
 	}
 
 	n.disk.free = 999
-	if n.tick(); n.archive.usage("/d").bytes != 0 {
-		t.Errorf("%d bytes are kept on a full disk", n.archive.usage("/d").bytes)
+	if n.tick(); n.removals.usage("/d").bytes != 0 {
+		t.Errorf("%d bytes are kept on a full disk", n.removals.usage("/d").bytes)
 	}
 	wantRestorable(t, mistake, atMistake, false)
 }
@@ -83,7 +83,7 @@ func TestHistoryObeysItsSizeLimit(t *testing.T) {
 	for range 4 {
 		last = fillAndEmpty(l)
 	}
-	if size := n.archive.usage("/d").bytes + n.journal.size(); size > 40000 {
+	if size := n.removals.usage("/d").bytes + n.journal.size(); size > 40000 {
 		t.Errorf("the history has %d bytes", size)
 	}
 	wantRestorable(t, l, first, false)
@@ -99,7 +99,7 @@ func TestPurgeErasesOnceAndKeepsRecording(t *testing.T) {
 	rec := *e.Record
 	rec.Purges = map[string]meta.Purge{"orders": {At: n.clock}}
 	n.put(n.image.Keys().Mirror("m"), meta.MirrorRecord.Encode(rec))
-	if _, err := n.FinishPurge(t.Context(), "m", "orders", n.clock); err != nil || len(n.archive.of(l.id)) > 0 {
+	if _, err := n.FinishPurge(t.Context(), "m", "orders", n.clock); err != nil || len(n.removals.of(l.id)) > 0 {
 		t.Fatal("the purge left segments")
 	}
 	after := fillAndEmpty(l)
@@ -133,7 +133,7 @@ func TestAReplicaBehindAPurgeKeepsNoHistoryUntilItHasCaughtUp(t *testing.T) {
 		n.resume()
 		c.catchUp(l)
 		caughtUp := n.tick()
-		if size := n.archive.usage("/d").bytes; size > 0 {
+		if size := n.removals.usage("/d").bytes; size > 0 {
 			t.Errorf("%s: %d erased bytes are kept", name, size)
 		}
 		wantRestorable(t, l, behind, false)

@@ -135,7 +135,7 @@ func TestAClockThatWasAheadLeavesNoStaleStateAndExpiresNothing(t *testing.T) {
 				}
 			}
 			n.clock += 25 * hour
-			if n.tick(); n.archive.usage("/d").any() {
+			if n.tick(); n.removals.usage("/d").any() {
 				t.Errorf("a jump of %d keeps segments for longer than the window", jump)
 			}
 		}

@@ -54,7 +54,7 @@ func (o *Originals) list() {
 	if open.Log != nil {
 		present = open.Version() // first, so that a concurrent removal is seen twice instead of never
 	}
-	for _, removal := range s.archive.of(o.id) {
+	for _, removal := range s.removals.of(o.id) {
 		if removal.at < r.info.Since { // the truncations of its time are forgotten
 			continue
 		}

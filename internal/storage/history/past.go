@@ -112,7 +112,7 @@ type pastReplica struct {
 	// truncated is the lowest offset whose record has been replaced.
 	truncated types.Offset
 	open      Log
-	archive   *archive
+	removals  *removalStore
 	id        meta.PartitionID
 }
 
@@ -132,7 +132,7 @@ func (p *Past) replica(id meta.PartitionID) (*pastReplica, error) {
 	if r.info.Since == 0 || p.at < r.info.Since || r.info.Purging {
 		return nil, ErrNoHistory
 	}
-	past := &pastReplica{mark: m, epochs: then.Epochs, outOfSync: then.OutOfSync, truncated: 1<<63 - 1, archive: s.archive, id: id}
+	past := &pastReplica{mark: m, epochs: then.Epochs, outOfSync: then.OutOfSync, truncated: 1<<63 - 1, removals: s.removals, id: id}
 	for _, t := range r.info.Truncations {
 		if !slices.Contains(then.Truncations, t) {
 			past.truncated = min(past.truncated, t.Offset)
@@ -150,7 +150,7 @@ func (r *pastReplica) versions() (list []log.Version) {
 	if r.open.Log != nil {
 		present = append(present, r.open.Version()) // first, so that a concurrent removal is seen twice instead of never
 	}
-	for _, removal := range r.archive.of(r.id) {
+	for _, removal := range r.removals.of(r.id) {
 		if removal.at > r.Removal {
 			list = append(list, removal.Version)
 		}
@@ -219,7 +219,7 @@ func (p *Past) Fork(ctx context.Context, id meta.PartitionID, start, end types.O
 		return "", nil, err
 	}
 	logDir = p.store.o.LogDirs[0]
-	if removals := r.archive.of(id); r.open.Log != nil {
+	if removals := r.removals.of(id); r.open.Log != nil {
 		logDir = filepath.Dir(r.open.Dir())
 	} else if len(removals) > 0 {
 		logDir = removals[len(removals)-1].logDir

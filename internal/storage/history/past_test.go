@@ -81,8 +81,8 @@ func TestALostRemovalNeverYieldsOtherRecords(t *testing.T) {
 		l := n.newLog("orders", nil)
 		n.tick()
 		states := play(n, l, rnd)
-		if removals := n.archive.all(); len(removals) > 0 {
-			n.archive.remove(removals[rnd.IntN(len(removals))])
+		if removals := n.removals.all(); len(removals) > 0 {
+			n.removals.remove(removals[rnd.IntN(len(removals))])
 		}
 		for _, s := range states {
 			got, e, err := l.restore(s.at)

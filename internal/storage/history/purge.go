@@ -60,8 +60,8 @@ func (s *Store) purge(mirror, topic string, purge meta.Purge, now types.Millis) 
 
 // erase removes a replica's history up to now. It is repeated while the log still has purged records.
 func (s *Store) erase(r *Replica, now types.Millis) {
-	for _, removal := range s.archive.of(r.id) {
-		s.archive.remove(removal)
+	for _, removal := range s.removals.of(r.id) {
+		s.removals.remove(removal)
 	}
 	m, point := r.recorded, r.info.Purged
 	r.info.Purging = m.Start < point.Start || max(m.Start, m.Cleaned) < point.Cleaned

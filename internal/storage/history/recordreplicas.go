@@ -130,8 +130,8 @@ func (s *Store) saveInfo(r *Replica) { s.journal.setJSON(replicaKeys+partitionKe
 
 // forget removes a replica's history.
 func (s *Store) forget(r *Replica) {
-	for _, removal := range s.archive.of(r.id) {
-		s.archive.remove(removal)
+	for _, removal := range s.removals.of(r.id) {
+		s.removals.remove(removal)
 	}
 	if r.info.Since > 0 {
 		r.info, r.recordedEpochs = replicaInfo{}, nil

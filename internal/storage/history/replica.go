@@ -165,7 +165,7 @@ func (s *Store) replica(id meta.PartitionID) *Replica {
 func (s *Store) replicaLocked(id meta.PartitionID) *Replica {
 	r := s.replicas[id]
 	if r == nil {
-		r = &Replica{store: s, id: id, removal: s.archive.newest(id)}
+		r = &Replica{store: s, id: id, removal: s.removals.newest(id)}
 		s.replicas[id] = r
 	}
 	return r
@@ -268,7 +268,7 @@ func (r *Replica) Removing(v log.Version) {
 	r.removal = max(now, r.removal+1)
 	at := r.removal
 	r.mu.Unlock()
-	r.store.archive.add(r.id, at, now, v)
+	r.store.removals.add(r.id, at, now, v)
 }
 
 // maxDeletions bounds the deletions that one replica keeps for the next Record.

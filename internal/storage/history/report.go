@@ -56,7 +56,7 @@ func (s *Store) Report(mirror string) Report {
 		if r.info.Purging {
 			reach.From, reach.Limit = now, LimitPurge
 		}
-		for _, removal := range s.archive.of(r.id) {
+		for _, removal := range s.removals.of(r.id) {
 			reach.Bytes += removal.bytes
 		}
 		out.Replicas = append(out.Replicas, reach)

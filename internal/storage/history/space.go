@@ -24,7 +24,7 @@ const (
 // undoes a destructive change goes last, and only for the fixed limit or a nearly full disk.
 func (s *Store) makeRoom() {
 	for i, dir := range s.o.LogDirs {
-		used := s.archive.usage(dir)
+		used := s.removals.usage(dir)
 		if !used.any() && (i > 0 || len(s.journal.files) < 2) {
 			continue
 		}
@@ -76,7 +76,7 @@ func (s *Store) free(dir string, hasJournal bool, wanted usage, protectedToo boo
 			s.dropJournalFile()
 		}
 	}
-	for _, removal := range s.archive.all() {
+	for _, removal := range s.removals.all() {
 		dropJournal(removal.dated)
 		if !lacking() {
 			break

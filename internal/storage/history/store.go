@@ -79,15 +79,15 @@ type Store struct {
 	// recorded is when Record last ended. Every change seen since is later.
 	recorded atomic.Int64
 	// skips are the periods that do not age the history, newest first.
-	skips   atomic.Pointer[[]Gap]
-	archive *archive
-	inbox   inbox
+	skips    atomic.Pointer[[]Gap]
+	removals *removalStore
+	inbox    inbox
 
 	settingsMu      sync.Mutex                    // guards the following
 	settings        map[string]*meta.MirrorRecord // the records that windows was last checked against
 	settingsChanged bool
 
-	// The partitions' owners take only this lock and the archive's, neither of which is held during I/O.
+	// The partitions' owners take only this lock and that of removals, neither of which is held during I/O.
 	replicasMu sync.Mutex
 	replicas   map[meta.PartitionID]*Replica
 	dirty      []*Replica
@@ -132,7 +132,7 @@ func Open(o Options) (*Store, error) {
 	}
 	s.recorded.Store(int64(s.journal.last))
 	s.loadSkips()
-	s.archive = openArchive(o, s.now())
+	s.removals = openRemovalStore(o, s.now())
 	s.loadReplicas()
 	s.loadSource()
 	s.loadGroups()
@@ -233,7 +233,7 @@ func (s *Store) commit(at types.Millis) {
 	}
 	heartbeat := s.extended && len(*s.windows.Load()) > 0 && at-s.journal.last >= s.Interval()/2
 	err := s.journal.commit(at, heartbeat)
-	if removed := s.archive.sync(); err == nil && (removed || s.mustSync) {
+	if removed := s.removals.sync(); err == nil && (removed || s.mustSync) {
 		err, s.mustSync = s.journal.sync(), false
 	}
 	switch {
