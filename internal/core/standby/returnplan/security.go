@@ -97,8 +97,9 @@ func planACLs(p *planning) map[acl.Binding]bool {
 	}
 	if outcome.MayLockOutBrokers(present, d.Return.ACLs, security.MayAllowEveryone) {
 		d.Notes.Add(blocker("broker-lockout", "The ACLs on the cluster could lock out Kafka's own brokers, "+
-			"which no abort can undo: one denies everyone, or they are its first and %s may be true. Create them at "+
-			"Kafka yourself, together with the brokers' grants, or add CLUSTER to mirror.acl.exclude.", AllowEveryone))
+			"which no abort can undo. Either one of them denies ClusterAction to every user, or Kafka has no ACL on the "+
+			"cluster yet and its brokers may rely on %s. Create these ACLs at Kafka yourself, "+
+			"together with the brokers' grants, or add CLUSTER to mirror.acl.exclude.", AllowEveryone))
 	}
 	if outcome.RemovesBrokerGrant(d.Return.Deletions.ACLs) {
 		d.Notes.Add(blocker("broker-lockout", "Removing an ACL that allows ClusterAction could lock out Kafka's own "+

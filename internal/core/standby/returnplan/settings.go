@@ -189,7 +189,8 @@ func lacksSetting(key, value string) note.Note {
 	return warning("setting-lost", "These topics will LACK %s=%s, because Kafka rejects it or has the topic without it", key, value)
 }
 
-// explainLacking compares a topic that is not the one that was mirrored with that one.
+// explainLacking is for a topic at Kafka that takes the place of the source's original topic. It warns where the
+// replication factor or a setting will differ from the original's.
 func explainLacking(t *topic, fit Fit) {
 	if t.Original.Replicas == 0 {
 		if t.Promotions > 0 || t.p.facts.Early {

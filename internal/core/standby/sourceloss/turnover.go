@@ -19,9 +19,9 @@ const (
 // The zero value has seen no topic.
 type Turnover struct {
 	live map[string]member
-	// removed is sorted by the time of the removal.
+	// removed has the topics that were removed within the last day, oldest removal first.
 	removed []member
-	// earlier has the proven topics that have left removed, in the same order.
+	// earlier has those that were removed between a day and a week ago, in the same order, if isProven holds for them.
 	earlier []member
 }
 
