@@ -195,13 +195,13 @@ kafka: $(BIN) $(RELEASE_BINS) $(WEB_TOOLS) jars-3.9 ## tests against Apache Kafk
 	TIDEMARK_OLD_BIN=$(abspath $(RELEASE_BIN)) TIDEMARK_FREEZING_BIN=$(abspath .cache/tidemark-ccd05f5f) \
 	  TIDEMARK_KAFKA_VERSIONS="$(or $(KAFKA),$(if $(LONG),3.9 4.4))" TIDEMARK_SOURCE_KILLS=$(KILLS) TIDEMARK_SUITES=$(ON) \
 	  TIDEMARK_MIGRATION_START=$(or $(START),$(if $(LONG),50000000)) TIDEMARK_RETURN_TOPICS=$(TOPICS) \
-	  $(KAFKA_TEST) $(if $(LONG),6h,45m) -v -run '$(F)' ./test/kafka/...
+	  $(KAFKA_TEST) $(if $(LONG),6h,45m) -v -run '$(F)' ./test/kafka/... ./test/manual/
 
 KAFKA_CI_TESTS := TestUncleanElectionAtSource TestFailoverGroupsGoOn TestExactlyOnceAcrossFailover TestTruncation \
-  TestReturn/4.4/prefix TestReturn/4.4/tail TestRestore/4.4/clients TestConvert
+  TestReturn/4.4/prefix TestReturn/4.4/tail TestRestore/4.4/clients TestConvert TestWayBack
 kafka-ci: $(BIN) jars ## CI's part of kafka: a mirror, failovers, a truncation, returns, a restore and a conversion
 	$(JARS) $(WITH_BIN) TIDEMARK_KAFKA_VERSIONS=4.4 \
-	  tools/run-named-tests '$(KAFKA_CI_TESTS)' $(GO_TEST) -tags kafka -timeout 20m ./test/kafka/
+	  tools/run-named-tests '$(KAFKA_CI_TESTS)' $(GO_TEST) -tags kafka -timeout 20m ./test/kafka/ ./test/manual/
 
 kafka-tests: $(BIN) ## a sample of Apache Kafka's own tests, or all with LONG=1; ON=kafka or ON=tidemark runs only that side
 	ON=$(ON) test/kafka/upstream/run .cache/kafka-tests $(BIN) '$(value F)'

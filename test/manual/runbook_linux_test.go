@@ -18,13 +18,16 @@ import (
 
 const timeout = time.Minute
 
+// wayBackPage is left to TestWayBack, because only Apache Kafka accepts the transactions that its return copies.
+const wayBackPage = "docs/way-back.md"
+
 // TestRunbooks runs each page's commands from top to bottom. With -v it prints their full output.
 func TestRunbooks(t *testing.T) {
 	required := []string{"tutorial.md", "install.md", "standby.md", "failover.md", "failback.md", "return.md", "vault.md",
-		"cluster.md", "production.md", "archive.md", "way-back.md"}
+		"cluster.md", "production.md", "archive.md"}
 	for _, page := range files(t, "docs", ".md") {
 		steps := parseSteps(read(t, page))
-		if len(steps) == 0 {
+		if len(steps) == 0 || page == wayBackPage {
 			continue
 		}
 		required = slices.DeleteFunc(required, func(name string) bool { return page == "docs/"+name })

@@ -1,0 +1,33 @@
+//go:build kafka
+
+package manual
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"tidemark/test/fixture/cluster"
+)
+
+// TestWayBack runs a page like TestRunbooks, but its host kafka is a broker of Apache Kafka.
+func TestWayBack(t *testing.T) {
+	steps := parseSteps(read(t, wayBackPage))
+	if !slices.ContainsFunc(steps, func(s *step) bool { return strings.Contains(s.command, " --plan ") }) {
+		t.Fatalf("%s does not run the recommended plan", wayBackPage)
+	}
+	kafka := cluster.Start(t, cluster.Options{})
+	site := newSite(t)
+	site.addresses["kafka.example:9092"] = kafka.Bootstrap()
+	for _, s := range steps {
+		t.Logf("%s:%d: %s", wayBackPage, s.line, s.command)
+		switch {
+		case s.host == "kafka" && s.command == "crash":
+			kafka.KillAll()
+		case s.host == "kafka" && s.command == "start-again":
+			kafka.RestartAll()
+		default:
+			site.host(s.host).run(s)
+		}
+	}
+}
