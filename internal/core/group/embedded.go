@@ -76,8 +76,17 @@ func readAssignment(data []byte, topics consumer.Topics) ([]consumer.Partition, 
 	return assigned, len(r.userData()) == 0 && !r.bad
 }
 
-// writeAssignment writes version 0, which has the same fields as later ones.
-func writeAssignment(assigned consumer.Partitions, topics consumer.Topics) []byte {
+// newestEmbeddedVersion is the highest version of Kafka's subscriptions and assignments.
+const newestEmbeddedVersion = 3
+
+// classicAssignment returns a classic member's assignment, in the version of its subscription.
+func classicAssignment(m *consumer.Member, topics consumer.Topics) []byte {
+	subscription := embeddedReader{rest: m.Classic.Protocols[0].Metadata}
+	return writeAssignment(min(subscription.int16(), newestEmbeddedVersion), m.Assigned, topics)
+}
+
+// writeAssignment encodes an assignment. All versions have the same fields.
+func writeAssignment(version int, assigned consumer.Partitions, topics consumer.Topics) []byte {
 	byName := map[string][]int32{}
 	for _, p := range assigned.Sorted() {
 		if topic, exists := topics.ByID(p.Topic); exists {
@@ -85,7 +94,8 @@ func writeAssignment(assigned consumer.Partitions, topics consumer.Topics) []byt
 		}
 	}
 	order := binary.BigEndian
-	b := order.AppendUint32([]byte{0, 0}, uint32(len(byName)))
+	b := order.AppendUint16(nil, uint16(version))
+	b = order.AppendUint32(b, uint32(len(byName)))
 	for _, name := range slices.Sorted(maps.Keys(byName)) {
 		b = append(order.AppendUint16(b, uint16(len(name))), name...)
 		b = order.AppendUint32(b, uint32(len(byName[name])))

@@ -98,7 +98,7 @@ func (t *Table) downgrade(g *group, handled []Event, now types.Millis, out *Effe
 	}
 	for _, m := range members {
 		next.add(&member{id: m.ID, instance: m.InstanceID, clientID: m.ClientID, clientHost: m.ClientHost, session: m.Classic.SessionTimeout,
-			rebalance: m.RebalanceTimeout, protocols: m.Classic.Protocols, assignment: writeAssignment(m.Assigned, t.topics)})
+			rebalance: m.RebalanceTimeout, protocols: m.Classic.Protocols, assignment: classicAssignment(m, t.topics)})
 	}
 	next.protocolType, next.protocol, next.generation, next.stateSince = consumerProtocolType, next.selectProtocol(), c.Epoch(), t.wall(now)
 	c.writing = true

@@ -53,7 +53,7 @@ func (g *migration) act(m *migrant) {
 		for _, p := range m.owned {
 			owned[p] = 0
 		}
-		data := append([]byte{0, 1, 0, 0, 0, 1, 0, 1, 't', 0, 0, 0, 0}, writeAssignment(owned, fourPartitions{})[2:]...)
+		data := append([]byte{0, 1, 0, 0, 0, 1, 0, 1, 't', 0, 0, 0, 0}, writeAssignment(0, owned, fourPartitions{})[2:]...)
 		g.send(m, func(id RequestID) Event {
 			return Join{Request: id, Group: "g", MemberID: m.id, InstanceID: m.instance, FreshMemberID: fmt.Sprint("c", id), RequireKnownMember: true,
 				SessionTimeout: 5000, ProtocolType: "consumer", Protocols: []Protocol{{Name: "p", Metadata: data}}}
@@ -108,7 +108,7 @@ func assignInTurn(members []JoinMember) (all []Assignment) {
 			s, _ := readSubscription(other.Metadata, fourPartitions{})
 			maps.DeleteFunc(set, func(p consumer.Partition, _ int32) bool { return i != j && slices.Contains(s.owned, p) })
 		}
-		all = append(all, Assignment{m.MemberID, writeAssignment(set, fourPartitions{})})
+		all = append(all, Assignment{m.MemberID, writeAssignment(0, set, fourPartitions{})})
 	}
 	return all
 }
@@ -192,5 +192,28 @@ func TestUnreadableSubscriptionPreventsAnUpgrade(t *testing.T) {
 	g.want("join", g.join(""), errcode.None)
 	if r := g.beat("m", consumer.JoinEpoch); !strings.Contains(r.Message, "custom assignor") || g.table.group("g").consumer != nil {
 		t.Errorf("%+v", r)
+	}
+}
+
+func TestClassicMemberGetsItsAssignmentInTheVersionOfItsSubscription(t *testing.T) {
+	for version, want := range map[byte]byte{0: 0, 2: 2, 9: 3} {
+		g := &migration{rig: newRig(t)}
+		g.enable()
+		g.want("the first member", g.beat("m", consumer.JoinEpoch).Code, errcode.None)
+		join := func(member string, metadata ...byte) JoinResponse {
+			return g.ask(func(id RequestID) Event {
+				return Join{Request: id, Group: "g", MemberID: member, FreshMemberID: "c", RequireKnownMember: true,
+					SessionTimeout: 5000, ProtocolType: "consumer", Protocols: []Protocol{{Name: "p", Metadata: metadata}}}
+			}).(JoinResponse)
+		}
+		g.want("a request for an id, without a subscription", join("").Code, errcode.MemberIDRequired)
+		joined := join("c", 0, version, 0, 0, 0, 1, 0, 1, 't', 0, 0, 0, 0)
+		synced := g.ask(func(id RequestID) Event {
+			return Sync{Request: id, Group: "g", MemberID: "c", Generation: joined.Generation}
+		}).(SyncResponse)
+		if synced.Code != errcode.None || synced.Assignment[1] != want {
+			t.Errorf("version %d: %+v", version, synced)
+		}
+		g.want("a join without a subscription", join("c").Code, errcode.InconsistentGroupProtocol)
 	}
 }

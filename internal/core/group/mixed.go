@@ -116,16 +116,18 @@ func (g *group) identify(now types.Millis, ev Join) (string, errcode.Code) {
 }
 
 func (g *group) joinMixed(env consumer.Env, ev Join) JoinResponse {
-	r := JoinResponse{Code: errcode.InconsistentGroupProtocol, MemberID: ev.MemberID, Generation: noGeneration}
+	inconsistent := JoinResponse{Code: errcode.InconsistentGroupProtocol, Generation: noGeneration}
 	if ev.ProtocolType != consumerProtocolType || !g.consumer.SharesProtocol(ev.Protocols) {
+		return inconsistent
+	}
+	r := JoinResponse{Generation: noGeneration}
+	r.MemberID, r.Code = g.identify(env.Now, ev)
+	if r.Code != errcode.None {
 		return r
 	}
 	s, ok := readSubscription(ev.Protocols[0].Metadata, env.Topics)
 	if !ok {
-		return r
-	}
-	if r.MemberID, r.Code = g.identify(env.Now, ev); r.Code != errcode.None {
-		return r
+		return inconsistent
 	}
 	h := consumer.Heartbeat{
 		MemberID: r.MemberID, ClientID: ev.ClientID, ClientHost: ev.ClientHost, RebalanceTimeout: ev.RebalanceTimeout,
@@ -159,7 +161,8 @@ func (g *group) syncMixed(env consumer.Env, ev Sync) SyncResponse {
 		return SyncResponse{Code: errcode.RebalanceInProgress}
 	}
 	g.consumer.Synced(m.ID, env.Now)
-	return SyncResponse{ProtocolType: consumerProtocolType, Protocol: m.Classic.Protocols[0].Name, Assignment: writeAssignment(m.Assigned, env.Topics)}
+	return SyncResponse{ProtocolType: consumerProtocolType, Protocol: m.Classic.Protocols[0].Name,
+		Assignment: classicAssignment(m, env.Topics)}
 }
 
 // leaveMixed removes members of either protocol, since admin clients also use LeaveGroup.
