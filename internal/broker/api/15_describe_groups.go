@@ -44,7 +44,7 @@ func (c *Call) describeGroup(id string, req *kmsg.DescribeGroupsRequest) kmsg.De
 		out.ErrorCode, out.ErrorMessage = wireCode(errcode.GroupIDNotFound), &message
 	}
 	out.State, out.ProtocolType, out.Protocol = d.State.String(), d.ProtocolType, d.Protocol
-	if req.IncludeAuthorizedOperations {
+	if req.IncludeAuthorizedOperations && out.ErrorCode == 0 {
 		out.AuthorizedOperations = c.operations(acl.Group, id, allGroupOperations)
 	}
 	for _, m := range d.Members {

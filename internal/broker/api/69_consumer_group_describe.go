@@ -48,6 +48,10 @@ func (c *Call) describeConsumerGroup(id string) kmsg.ConsumerGroupDescribeRespon
 		out.ErrorCode = int16(wire.ErrUnsupportedVersion)
 		return out
 	}
+	if id == "" {
+		out.ErrorCode = wireCode(errcode.InvalidGroupID)
+		return out
+	}
 	d, code := c.Groups.DescribeConsumer(c.Ctx, id)
 	switch {
 	case code != errcode.None:

@@ -35,6 +35,9 @@ func (c *Call) describeShareGroup(id string) (d group.ShareDescription, err erro
 	if err := c.admitShare(acl.Describe, id); err != nil {
 		return d, err
 	}
+	if id == "" {
+		return d, errcode.InvalidGroupID
+	}
 	d = c.ShareGroups.DescribeShare(c.Ctx, id)
 	if d.Code != errcode.None {
 		return d, groupError(d.Code, d.Message)

@@ -166,3 +166,9 @@ func TestOffsetFetchOfAMember(t *testing.T) {
 		t.Errorf("who is no member: %+v", out.Groups[0])
 	}
 }
+
+func TestConsumerGroupDescribeRejectsAnEmptyID(t *testing.T) {
+	w, _ := newGroupWorld(t)
+	got := ask[*kmsg.ConsumerGroupDescribeResponse](w, &kmsg.ConsumerGroupDescribeRequest{Groups: []string{""}}, 1).Groups[0]
+	wantEqual(t, "the code", got.ErrorCode, int16(errcode.InvalidGroupID))
+}

@@ -456,6 +456,9 @@ func TestDescribeGroupsVersions(t *testing.T) {
 		if g.State != "Dead" || (version >= 6) != (g.ErrorCode == 69) || (version >= 6) != (g.ErrorMessage != nil) {
 			t.Errorf("version %d, unknown group: %+v", version, g)
 		}
+		if g.ErrorCode != 0 && g.AuthorizedOperations != opsNotAsked {
+			t.Errorf("version %d reports operations beside an error: %+v", version, g)
+		}
 		f.describe = group.Description{State: group.Stable, ProtocolType: "consumer", Protocol: "range", Members: []group.MemberDescription{
 			{MemberID: "m1", InstanceID: "i1", ClientID: "c", ClientHost: "/h", Metadata: []byte("meta"), Assignment: []byte("mine")},
 		}}
@@ -497,7 +500,7 @@ func TestDeleteGroupsVersions(t *testing.T) {
 		for _, code := range []errcode.Code{errcode.None, errcode.NonEmptyGroup, errcode.GroupIDNotFound} {
 			f.code = code
 			g := ask[*kmsg.DeleteGroupsResponse](w, in, version).Groups[0]
-			if g.Group != "g" || g.ErrorCode != int16(code) || (g.ErrorMessage != nil) != (version >= 3 && code != errcode.None) {
+			if g.Group != "g" || g.ErrorCode != int16(code) || g.ErrorMessage != nil {
 				t.Errorf("version %d, %v: %+v", version, code, g)
 			}
 		}
