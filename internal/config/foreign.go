@@ -85,7 +85,7 @@ var ignoredReasons = map[string]string{
 	"group.coordinator.rebalance.protocols":                      "all group protocols are served",
 	"group.coordinator.background.threads":                       "group coordinators run on the partitions' event loops",
 	"group.consumer.":                                            "groups of the consumer protocol (KIP-848) have the keys group.consumer.session.timeout.ms, .heartbeat.interval.ms, .max.size and .assignors",
-	"group.consumer.regex.refresh.interval.ms":                   "expressions are reevaluated when topics change",
+	"group.consumer.regex.refresh.interval.ms":                   "expressions are reevaluated on topic changes and every ten minutes",
 	"mirror.source.unsafe":                                       "a source older than Kafka 2.1 is always rejected",
 	"mirror.groups.never.overwrite":                              "offsets of groups with members here are never overwritten",
 }
