@@ -300,7 +300,23 @@ func TestMisdirectedConnectionIsClosed(t *testing.T) {
 		found = types.BrokerID(r.NodeID)
 		return r.Err == nil
 	})
+	var ofGroup types.BrokerID
+	admin := b.any().Admin(t)
+	harness.Eventually(t, "there is a group coordinator", func() bool {
+		r := admin.FindGroupCoordinators(harness.Context(t), "g")["g"]
+		ofGroup = types.BrokerID(r.NodeID)
+		return r.Err == nil
+	})
 	for address, req := range map[[2]string]kmsg.Request{
+		{"coordinator of a consumer group", wrong(ofGroup)}: &kmsg.ConsumerGroupHeartbeatRequest{
+			Version: 1, Group: "g", MemberID: "m", MemberEpoch: 1,
+		},
+		{"coordinator of a share group", wrong(ofGroup)}: &kmsg.ShareGroupHeartbeatRequest{
+			Version: 1, GroupID: "g", MemberID: "m", MemberEpoch: 1,
+		},
+		{"coordinator of a streams group", wrong(ofGroup)}: &kmsg.StreamsGroupHeartbeatRequest{
+			Group: "g", MemberID: "m", MemberEpoch: 1,
+		},
 		{"leader", wrong(b.record(0).Leader)}: &kmsg.ListOffsetsRequest{Version: 1, ReplicaID: -1, Topics: []kmsg.ListOffsetsRequestTopic{{Topic: backTopic, Partitions: []kmsg.ListOffsetsRequestTopicPartition{{Timestamp: -1}}}}},
 		{"coordinator", wrong(found)}:         &kmsg.InitProducerIDRequest{Version: 1, TransactionalID: new("id"), TransactionTimeoutMillis: 1000},
 	} {

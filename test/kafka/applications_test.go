@@ -28,7 +28,7 @@ func TestApplicationsKeepTheirSettings(t *testing.T) {
 	createTopic(ctx, t, from, "orders", 4, 1, "max.decompressed.message.bytes", "500000")
 	kafka.SetFetchQuota("user", "billing", 12345)
 	kafkaConfigs(t, kafka.Bootstrap(), "--alter --client slow --add-config producer_byte_rate=10000,controller_mutation_rate=5")
-	joinUnservedGroups(t, from)
+	joinShareAndStreamsGroups(t, from)
 	n := startStandby(t, kafka.Bootstrap(), "--set", "offsets.topic.num.partitions=1", "--set", "mirror.scram.sync.ms=3600000")
 	n.awaitSyncNote("quotas", "2 client quotas copied")
 	_, check, _ := n.tidemark("mirror", "check", "standby")
@@ -97,8 +97,8 @@ func topicConfigValues(t *testing.T, cl *kgo.Client) map[string]string {
 	return values
 }
 
-// joinUnservedGroups creates the share group "queue" and the streams group "counter".
-func joinUnservedGroups(t *testing.T, cl *kgo.Client) {
+// joinShareAndStreamsGroups creates the share group "queue" and the streams group "counter".
+func joinShareAndStreamsGroups(t *testing.T, cl *kgo.Client) {
 	const member = "AAAAAAAAAAAAAAAAAAAAAg"
 	share := kmsg.NewPtrShareGroupHeartbeatRequest()
 	share.GroupID, share.MemberID, share.SubscribedTopicNames = "queue", member, []string{"absent"}

@@ -95,3 +95,19 @@ func TestAReturnWaitsUntilKafkaWouldAcceptAChangedTopology(t *testing.T) {
 		check(t, kerr.ErrorForCode(p.kafka.joinStreams("new").ErrorCode))
 	})
 }
+
+func TestAKafkaWithoutStreamsGroupsBlocksTheReturnOfOne(t *testing.T) {
+	inBubble(t, layout{}, func(t *testing.T, p *pair) {
+		p.kafka.createTopic("orders", 1, week)
+		p.startMirror("orders")
+		p.failOver()
+		p.here.commit("app", "orders", 0)
+		p.here.joinStreams("store")
+		respondTo(p, kmsg.StreamsGroupDescribe, func(req *kmsg.StreamsGroupDescribeRequest) kmsg.Response {
+			resp := req.ResponseKind().(*kmsg.StreamsGroupDescribeResponse)
+			resp.Groups = []kmsg.StreamsGroupDescribeResponseGroup{{Group: req.Groups[0], ErrorCode: kerr.UnsupportedVersion.Code}}
+			return resp
+		})
+		wantText(t, p.preview(withChanges).Blockers, "group.protocol=classic")
+	})
+}

@@ -105,3 +105,12 @@ func TestARejectedConfigOfAMovingGroupHaltsTheReturn(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 }
+
+func TestAnAbortRevertsAListThatKafkaHasNormalized(t *testing.T) {
+	tags := meta.GroupKey{Group: "app", Key: "streams.rack.aware.assignment.tags"}
+	kafka := groupConfigs{tags: "zone,rack"}
+	err := kafkaaccess.RevertGroupSettings(t.Context(), kafka, []meta.GroupSetting{{GroupKey: tags, Before: "zone", After: "zone, rack"}})
+	if err != nil || kafka[tags] != "zone" {
+		t.Errorf("Kafka has %q after the abort: %v", kafka[tags], err)
+	}
+}
