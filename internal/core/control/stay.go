@@ -2,6 +2,7 @@ package control
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 
 	"tidemark/internal/core/meta"
@@ -32,6 +33,31 @@ func RecordChanges(image *meta.Image, changes meta.Stay, me Me) (plans []meta.Pl
 		plans = append(plans, update...)
 	}
 	return plans, nil
+}
+
+// FirstStay lists the ACLs and quotas of a cluster that has been the primary since before it had a mirror, so that
+// they follow the source after a failback. It is nil at a feature level without stays.
+func FirstStay(image *meta.Image) *meta.Stay {
+	if !recordsStays(image) {
+		return nil
+	}
+	var own, stay meta.Stay
+	for e := range image.ACLs().All() {
+		if e.Record.Mirror == "" {
+			own.ACLs = append(own.ACLs, e.Record.Binding())
+		}
+	}
+	for e := range image.EntityConfigs() {
+		if e.Record.Mirror != "" || e.ID.Group != "" {
+			continue
+		}
+		for _, key := range slices.Sorted(maps.Keys(e.Record.Configs)) {
+			own.Quotas = append(own.Quotas, meta.QuotaKey{User: e.ID.User, Client: e.ID.Client, Key: key})
+		}
+	}
+	stay.ACLs = addBounded(nil, own.ACLs, &stay.Incomplete)
+	stay.Quotas = addBounded(nil, own.Quotas, &stay.Incomplete)
+	return &stay
 }
 
 func countChanges(s meta.Stay) int {

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/standby/note"
@@ -120,6 +121,9 @@ func (svc *Service) orderStart(ctx context.Context, name string) (start string, 
 	err = svc.env.Update(ctx, name, func(rec *meta.MirrorRecord) error {
 		if rec.Want == meta.WantPaused {
 			return fmt.Errorf("mirror %s is paused: %w; resume it", name, status.ErrState)
+		}
+		if rec.StartID == "" {
+			rec.Stay = control.FirstStay(svc.env.Node.Image())
 		}
 		if rec.Want != meta.WantRunning {
 			rec.Want, rec.StartID = meta.WantRunning, svc.env.IDs.Fresh()
