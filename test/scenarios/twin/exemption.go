@@ -48,15 +48,15 @@ const (
 	OnlyPlainLost  Exemption = "avoided: a Kafka that the standby follows loses only records outside transactions"
 )
 
-// Known defects of Tidemark, which the judge accepts or the scenarios avoid.
+// The limits and defects of docs/limits.md that the judge accepts or the scenarios avoid.
 const (
-	DeliveredTwice   Exemption = "known defect: a skipped tail is delivered again to all, given keys, a deletion or age"
-	RetriedTwice     Exemption = "known defect: an append that a topic needs keeps both copies of a retried record"
+	DeliveredTwice   Exemption = "known limit: a skipped tail is delivered again to all, given keys, a deletion or age"
+	RetriedTwice     Exemption = "known limit: an append that a topic needs keeps both copies of a retried record"
 	RetentionStays   Exemption = "known defect: Kafka keeps a record that a shorter retention has deleted at the standby"
-	FillerSpace      Exemption = "known defect: filler markers take disk space at Kafka"
+	FillerSpace      Exemption = "known limit: filler markers take disk space at Kafka"
 	UncertainKeys    Exemption = "known defect: a replay leaves keys out after retention has run in a compacted topic"
-	TailCompacted    Exemption = "known defect: a replica is not truncated if Kafka's cleaner has rewritten its tail"
-	NoLateCompaction Exemption = "known defect, avoided: no topic becomes compacted after its records were recovered out of order"
+	TailCompacted    Exemption = "known limit: a replica is not truncated if Kafka's cleaner has rewritten its tail"
+	NoLateCompaction Exemption = "known limit, avoided: no topic becomes compacted after its records were recovered out of order"
 )
 
 // Exemptions lists them all.
