@@ -162,6 +162,7 @@ kubernetes: $(BIN) $(RELEASE_BIN) jars ## the Helm chart on a one-node Kubernete
 
 FROM ?= $(if $(LONG),$(RELEASES),$(lastword $(RELEASES)))
 UPGRADE_TESTS := TestReleasedDataOpens TestReleasedDataOfARestore TestReleasedDataOfAReturn TestReleasedDataOfAnArchive \
+  TestReleasedDataOfALedger TestReleasedDataOfARunningReturn TestReleasedDataOfASetAsideCopy \
   TestReleasedDataOfShareGroups TestReleasedDataOfTransactionalIDs TestRollingUpgradeOfThreeNodes
 UPGRADE = $(GO_TEST) -tags upgrade -parallel 4 ./test/release/upgrade/ ./test/e2e/
 # Earlier releases skip the tests of features that they do not have.

@@ -20,15 +20,15 @@ import (
 	"tidemark/test/fixture/relay"
 )
 
-// startLevel7 starts the release, and skips the test if that is older than 0.4.0.
-func startLevel7(t *testing.T, settings ...string) *node {
+// startAtLevel starts the release, and skips the test if that lacks a feature level.
+func startAtLevel(t *testing.T, level int16, settings ...string) *node {
 	t.Parallel()
 	n := startNode(t, os.Getenv("TIDEMARK_OLD_BIN"))
 	versions, err := kmsg.NewPtrApiVersionsRequest().RequestWith(harness.Context(t), n.Client())
 	must.NoError(t, err)
 	for _, f := range versions.SupportedFeatures {
-		if f.Name == meta.FeatureMetadata && f.MaxVersion < meta.LevelCheckedPlans {
-			t.Skip("this release is below feature level 7")
+		if f.Name == meta.FeatureMetadata && f.MaxVersion < level {
+			t.Skipf("this release is below feature level %d", level)
 		}
 	}
 	if len(settings) > 0 { // which older releases may reject
@@ -74,7 +74,7 @@ func expectValues(t *testing.T, got, want []string) {
 // TestReleasedDataOfAnArchive rebuilds a cluster from an archive that both versions have written.
 func TestReleasedDataOfAnArchive(t *testing.T) {
 	url := "file://" + t.TempDir()
-	n := startLevel7(t, "archive.url="+url, "archive.interval.ms=200")
+	n := startAtLevel(t, meta.LevelCheckedPlans, "archive.url="+url, "archive.interval.ms=200")
 	source := startNode(t, n.Bin)
 	n.follow(source, source.Addr)
 	n.awaitOutput("archive verify "+url, fmt.Sprint(mirroredRecords, " records"))
@@ -91,7 +91,7 @@ func TestReleasedDataOfAnArchive(t *testing.T) {
 // TestReleasedDataOfShareGroups upgrades a primary with a delivery state, and its standby with a mirrored start offset.
 func TestReleasedDataOfShareGroups(t *testing.T) {
 	const start = 30
-	n := startLevel7(t)
+	n := startAtLevel(t, meta.LevelCheckedPlans)
 	source := startNode(t, n.Bin)
 	n.follow(source, source.Addr)
 	reset := kmsg.AlterShareGroupOffsetsRequest{GroupID: "workers", Topics: []kmsg.AlterShareGroupOffsetsRequestTopic{
@@ -137,7 +137,7 @@ func (n *node) acceptShared(next, end int64) {
 
 // TestReleasedDataOfTransactionalIDs takes the list of ids through a rollback and its conversion while the source is away.
 func TestReleasedDataOfTransactionalIDs(t *testing.T) {
-	n := startLevel7(t)
+	n := startAtLevel(t, meta.LevelCheckedPlans)
 	released, current := n.Bin, os.Getenv("TIDEMARK_BIN")
 	source := startNode(t, released)
 	n.follow(source, source.Addr)
@@ -164,7 +164,7 @@ func TestReleasedDataOfTransactionalIDs(t *testing.T) {
 
 // TestReleasedDataOfAReturn finishes a return that another writer has halted under the release.
 func TestReleasedDataOfAReturn(t *testing.T) {
-	n, via := startLevel7(t), relay.Start(t)
+	n, via := startAtLevel(t, meta.LevelCheckedPlans), relay.Start(t)
 	via.RenameClients() // so that the source passes for Kafka
 	source := startNode(t, n.Bin, "advertised.listeners=PLAINTEXT://"+via.Addr())
 	via.Point(source.Addr)
