@@ -10,6 +10,9 @@ import (
 // A stalled node cannot write to the metadata store to hand over. It lets its lease expire instead, and the others
 // then take over as after a crash.
 
+// bindRetries is the number of seconds for which a node tries to get its ports back after a stall.
+const bindRetries = 10
+
 // watchStalls runs until the node closes.
 func watchStalls(b *Broker) {
 	var dirs []string
@@ -26,11 +29,24 @@ func watchStalls(b *Broker) {
 		defer disk.Close()
 		probes = append(probes, stall.Probe{Dir: dir, Run: disk.Write})
 	}
+	failedBinds := 0
 	b.stalls.Run(b.ctx, probes, func(s stall.State) {
 		// Its clients would wait for their stuck requests, and be told that it still leads.
 		// MetadataHangs implies that the other voters have a quorum, and so have newer metadata.
 		isReplaced := (s.DiskHangs || s.MetadataHangs) && b.session.Lapsed() && !b.partitions.IsFollowed()
-		b.server.TurnAway(isReplaced && isDispensable(b))
+		if isReplaced && isDispensable(b) {
+			b.server.TurnAway()
+			return
+		}
+		err := b.server.Resume()
+		switch {
+		case err == nil:
+			failedBinds = 0
+		case failedBinds < bindRetries:
+			failedBinds++
+		default:
+			b.fail(err)
+		}
 	}, b.logger)
 }
 

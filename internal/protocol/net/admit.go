@@ -93,23 +93,6 @@ func (s *Server) LimitConnections(limits Limits) {
 	s.connLimits = limits
 }
 
-// TurnAway starts or stops ending all connections, so that clients look for another broker.
-func (s *Server) TurnAway(on bool) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.turnsAway = on
-	if !on {
-		return
-	}
-	for c := range s.conns {
-		// Close would wait for a sendfile that hangs.
-		if socket, ok := c.socket.(interface{ CloseWrite() error }); ok {
-			_ = socket.CloseWrite() // it may have ended already
-		}
-		c.cancel()
-	}
-}
-
 func (s *Server) leave(c *conn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

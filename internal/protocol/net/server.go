@@ -5,7 +5,6 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
-	"fmt"
 	"log/slog"
 	"net"
 	"runtime"
@@ -113,7 +112,7 @@ type Server struct {
 	// Invariant I-60: len(conns) is the sum of perIP's counts.
 	conns     map[*conn]struct{}
 	perIP     map[origin]int
-	listeners []net.Listener
+	ports     []*port
 	closed    bool
 	turnsAway bool
 
@@ -145,23 +144,19 @@ var ErrServerClosed = errors.New("the server is shut down")
 // Listen binds l's address and accepts connections there until Shutdown. It
 // returns the bound address. The error of a busy port names the address.
 func (s *Server) Listen(l Listener) (net.Addr, error) {
-	bind := s.opts.Bind
-	if bind == nil {
-		bind = func(address string) (net.Listener, error) { return Bind(address, "--listen (key listeners)") }
-	}
-	ln, err := bind(l.Address)
-	if err != nil {
-		return nil, fmt.Errorf("listener %s: %w", l.Name, err)
-	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closed {
-		return nil, errors.Join(ErrServerClosed, ln.Close())
+		return nil, ErrServerClosed
 	}
-	s.listeners = append(s.listeners, ln)
+	p := &port{Listener: l}
+	err := s.open(p)
+	if err != nil {
+		return nil, err
+	}
+	s.ports = append(s.ports, p)
 	s.hasExempt = s.hasExempt || l.Exempt
-	s.work.Go(func() { s.accept(ln, l) })
-	return ln.Addr(), nil
+	return p.socket.Addr(), nil
 }
 
 // Stats gives the server's counters.
@@ -224,10 +219,8 @@ func (s *Server) Shutdown(ctx context.Context) error {
 	s.mu.Lock()
 	s.closed = true
 	s.draining.Store(true)
-	for _, ln := range s.listeners {
-		_ = ln.Close() // can fail only if it is closed already
-	}
-	s.listeners = nil
+	s.closePorts()
+	s.ports = nil
 	for c := range s.conns {
 		c.drain()
 	}
