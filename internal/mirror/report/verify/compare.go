@@ -64,7 +64,10 @@ func (r *sourceReader) next(ctx context.Context, to types.Offset) ([]byte, error
 		it := batch.Iterate(r.buf)
 		if it.Next() {
 			r.buf = it.Rest()
-			r.at = max(r.at, it.Header.NextOffset())
+			if it.Header.NextOffset() <= r.at { // a log start has moved since it was prefetched
+				continue
+			}
+			r.at = it.Header.NextOffset()
 			r.empty = 0
 			return it.Raw, nil
 		}
@@ -94,7 +97,9 @@ func (r *sourceReader) fetch(ctx context.Context, to types.Offset) error {
 	case err == nil, read.StartMoved:
 		r.at = read.Next
 	case errors.Is(err, source.ErrNoBatch): // next limits the retries
-	case errors.Is(err, source.ErrAnswer) && source.CodeOf(err) != source.CodeOffsetOutOfRange:
+	case source.CodeOf(err) == source.CodeOffsetOutOfRange:
+		return errors.New(err.Error()) // a source.Error would end the verification of the other partitions too
+	case errors.Is(err, source.ErrAnswer):
 		return fmt.Errorf("%w: %s", errLookAgain, source.CodeOf(err))
 	default:
 		return err
