@@ -102,6 +102,9 @@ func (tr truncation) place(t *topic) {
 	}
 	var missed []string // of every partition, because only a missed broker may have had a tail
 	for n := range tr.kafka.Access[t.Name].Placement {
+		if int(n) < len(t.surveys) && hasTail(t.surveys[n]) { // the leader has that tail too
+			continue
+		}
 		for _, broker := range tr.missed(t.partition(int(n))) {
 			missed = append(missed, fmt.Sprint(broker))
 		}

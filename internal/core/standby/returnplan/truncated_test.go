@@ -33,3 +33,15 @@ func TestATailThatPrecedesADeletionIsKeptForAReview(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyATailThatTheLeaderLacksCanComeBack(t *testing.T) {
+	for kafkaEnd, warns := range map[types.Offset]bool{50: true, 60: false} {
+		s := newSite(writeback.Survey{End: 100, Tail: 50, KafkaEnd: kafkaEnd, Mirrored: 50})
+		s.Kafka.Access = map[string]Access{"t": {Replicas: 1, Placement: map[int32][]types.BrokerID{0: {1}}}}
+		s.Mirror.Truncated = []meta.TruncatedBroker{{Broker: 1, Finished: true, Replicas: 1, LeftCount: 1}}
+		s.request.Append = []string{"t"}
+		if got := finding(s.plan(), "missed-brokers"); (got != "") != warns {
+			t.Errorf("Kafka ends at %d, and the warning is %q", kafkaEnd, got)
+		}
+	}
+}
