@@ -60,11 +60,22 @@ func Promotion(st status.Status, lossless bool) []note.Note {
 	}
 	if !lossless {
 		notes = append(notes, lostSchemas(st)...)
+		notes = append(notes, staleStores(st)...)
 		notes = append(notes, note.After.Of("positions").
 			Asks("If consumers store their own offsets (Flink, Spark), check that they skip no new records.",
 				"tidemark mirror positions "+st.Mirror))
 	}
 	return note.Arrange(note.Cover(append(notes, st.Findings...), note.Notice, st.Message...))
+}
+
+// staleStores warns of local state that may be ahead of its changelog. Kafka Streams, Quix Streams, Faust and Samza all
+// have that word in the names of such topics.
+func staleStores(st status.Status) []note.Note {
+	if !slices.ContainsFunc(st.Partitions, func(p status.PartitionStatus) bool { return strings.Contains(p.Topic, "changelog") }) {
+		return nil
+	}
+	return []note.Note{note.After.Of("").
+		Asks("If a stream processor has stopped or exits, delete its local state, which may be ahead of its changelog.")}
 }
 
 // Return returns the findings of a return in progress, or of its result.
@@ -115,7 +126,8 @@ func review(st *status.ReturnStatus) (notes []note.Note) {
 	skipped, _ := situation.Skipped(st)
 	notes = append(notes, note.Warning.Of("skipped").For(skipped)...)
 	// Scripts may run the command of the code "replay", so that never writes what needs a review.
-	write := note.Later.Of("replay-waiting").Asks("Write those that applications are missing. --only selects topics.", r.Write)
+	write := note.Later.Of("replay-waiting").
+		Asks("If applications are missing some, write those topics by adding --only. The others would be doubled.", r.Write)
 	switch {
 	case len(st.Unrecovered) > 0:
 		write = note.Later.Of("replay").Asks("Replay those that need no review."+unadvised(st), r.Write)
