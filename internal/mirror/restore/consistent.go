@@ -168,7 +168,7 @@ func (p *plan) endAt(choice restorepoint.Choice, topics []restorepoint.Stored) b
 	}
 	if leftOut > 0 {
 		p.addWarning(note.Loss.Of("consistent-point"),
-			fmt.Sprintf("Transactional topics end at the last consistent point, which leaves out up to %s written after %s. "+
+			fmt.Sprintf("Some topics end at the last consistent point, which leaves out up to %s written after %s. "+
 				"A restore here or a rebuild keeps them with --no-consistent.",
 				phrase.Count(leftOut, "record"), status.TimeText(choice.GroupsAt)))
 	}
