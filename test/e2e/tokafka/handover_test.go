@@ -118,3 +118,27 @@ func TestHandoverOutlastsMembersThatStopOneAfterAnother(t *testing.T) {
 		p.awaitEnd(meta.ReturnDone, "")
 	})
 }
+
+// A Streams thread can be committing when its consumer's background thread learns of the release.
+func TestAReleasedMembersTransactionalCommitDoesNotFollowItToKafka(t *testing.T) {
+	onThreeSlowNodes(t, kafkaAddress, func(p *pair) {
+		p.here.commit("app", "orders", 1)
+		keepUp(p.t.Context(), p.here.joinConsumer("app"))
+		commit := func(when string) {
+			req := &kmsg.TxnOffsetCommitRequest{
+				TransactionalID: "app-1", Group: "app", MemberID: "member", Generation: 1,
+				Topics: []kmsg.TxnOffsetCommitRequestTopic{{Topic: "orders", Partitions: []kmsg.TxnOffsetCommitRequestTopicPartition{{}}}},
+			}
+			resp, err := req.RequestWith(p.t.Context(), p.here.client.SeedBrokers()[0])
+			check(p.t, err)
+			if code := resp.Topics[0].Partitions[0].ErrorCode; code != kerr.UnknownMemberID.Code {
+				p.t.Errorf("%s, the commit gets %v", when, kerr.ErrorForCode(code))
+			}
+		}
+		p.startReturn(status.ReturnRequest{MoveClients: true})
+		p.awaitFence()
+		commit("at the fence")
+		p.awaitEnd(meta.ReturnDone, "")
+		commit("after the cutover")
+	})
+}

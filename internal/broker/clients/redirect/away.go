@@ -11,6 +11,7 @@ import (
 	"tidemark/internal/broker/api"
 	"tidemark/internal/broker/clients"
 	"tidemark/internal/config"
+	"tidemark/internal/core/errcode"
 	"tidemark/internal/protocol/wire"
 )
 
@@ -58,6 +59,9 @@ func (f *filter) Handle(ctx context.Context, req *wire.Request) (*wire.Response,
 	if req.Key == wire.KeyApiVersions {
 		return f.apiVersions(ctx, req)
 	}
+	if in := s.commitOfReleasedMember(req); in != nil {
+		return wire.Encode(req, rejectOffsets(in, errcode.UnknownMemberID)), nil
+	}
 	// The fence aborts open transactions. Their producers must not hear of that from this cluster.
 	// Any other batch waits at its partition, which first acknowledges it if it is a retry of one in the log.
 	if leaving && needsCoordinator(req) {
@@ -82,9 +86,25 @@ func (s *Service) covers(listener string) bool {
 	if s.Config.Listener != "" {
 		return listener == s.Config.Listener
 	}
-	if !s.Config.SendsClientsOn() {
-		return false
+	return s.Config.SendsClientsOn() && s.isHandingOver()
+}
+
+// commitOfReleasedMember returns a member's TxnOffsetCommit after the fence of a handover, which has ended all memberships,
+// and otherwise nil. The client must not repeat it at Kafka, whose INVALID_PRODUCER_ID_MAPPING to this one request
+// stops Kafka Streams.
+func (s *Service) commitOfReleasedMember(req *wire.Request) *kmsg.TxnOffsetCommitRequest {
+	if req.Key != wire.KeyTxnOffsetCommit || !s.isHandingOver() {
+		return nil
 	}
+	msg, _ := req.Decode() // the handler reports a malformed request
+	in, ok := msg.(*kmsg.TxnOffsetCommitRequest)
+	if !ok || in.MemberID == "" {
+		return nil
+	}
+	return in
+}
+
+func (s *Service) isHandingOver() bool {
 	for e := range s.Image().Mirrors() {
 		if e.Record.IsHandingOver(s.Now()) {
 			return true

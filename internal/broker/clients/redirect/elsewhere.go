@@ -50,13 +50,19 @@ func elsewhere(msg kmsg.Request) kmsg.Response {
 			})}
 		})}
 	case *kmsg.TxnOffsetCommitRequest:
-		return &kmsg.TxnOffsetCommitResponse{Topics: each(in.Topics, func(t kmsg.TxnOffsetCommitRequestTopic) kmsg.TxnOffsetCommitResponseTopic {
-			return kmsg.TxnOffsetCommitResponseTopic{Topic: t.Topic, TopicID: t.TopicID, Partitions: each(t.Partitions, func(p kmsg.TxnOffsetCommitRequestTopicPartition) kmsg.TxnOffsetCommitResponseTopicPartition {
-				return kmsg.TxnOffsetCommitResponseTopicPartition{Partition: p.Partition, ErrorCode: notCoordinator}
-			})}
-		})}
+		return rejectOffsets(in, wire.ErrNotCoordinator)
 	}
 	return nil
+}
+
+func rejectOffsets(in *kmsg.TxnOffsetCommitRequest, code wire.ErrCode) kmsg.Response {
+	partition := func(p kmsg.TxnOffsetCommitRequestTopicPartition) kmsg.TxnOffsetCommitResponseTopicPartition {
+		return kmsg.TxnOffsetCommitResponseTopicPartition{Partition: p.Partition, ErrorCode: int16(code)}
+	}
+	topic := func(t kmsg.TxnOffsetCommitRequestTopic) kmsg.TxnOffsetCommitResponseTopic {
+		return kmsg.TxnOffsetCommitResponseTopic{Topic: t.Topic, TopicID: t.TopicID, Partitions: each(t.Partitions, partition)}
+	}
+	return &kmsg.TxnOffsetCommitResponse{Topics: each(in.Topics, topic)}
 }
 
 // produceElsewhere rejects every batch of a request.
