@@ -62,7 +62,8 @@ func StateOf(rec *meta.MirrorRecord) string {
 }
 
 func (s *Service) checkHook(ctx context.Context, rec *meta.MirrorRecord, canReturn bool) verdict.Note {
-	if isMoving(rec) {
+	isCut := rec.Route != nil && rec.Route.Target == meta.RouteCut
+	if isMoving(rec) || isCut && !s.isAbandoned(s.Node.Image(), rec) {
 		return note(verdict.Warn, "", "the route hook is not tested while the addresses are being moved")
 	}
 	id, cfg := s.Node.Me().ID, s.Config

@@ -54,3 +54,17 @@ func TestTheAddressesAreNotMovedToASideThatIsDown(t *testing.T) {
 		})
 	}
 }
+
+func TestTheCutOfARunningOperationIsNoFailure(t *testing.T) {
+	s, rec := serviceWithStatus(t, "cut source=up standby=up")
+	release := s.Reserve("m")
+	s.assign(rec, meta.RouteCut)
+	rec.Route.State = meta.RouteDone
+	if n := s.checkHook(t.Context(), rec, false); n.Level != verdict.Warn {
+		t.Errorf("during the operation: %+v", n)
+	}
+	release()
+	if n := s.checkHook(t.Context(), rec, false); n.Level != verdict.Fail {
+		t.Errorf("after it: %+v", n)
+	}
+}
