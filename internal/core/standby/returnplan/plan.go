@@ -127,6 +127,7 @@ func (p *planning) finish() {
 				"Run `tidemark cluster upgrade`, or return fewer topics at a time with --topic."))
 		}
 	}
+	warnOfRestoredState(p)
 	if p.facts.Early {
 		d.Notes.Add(noteEarly)
 	}
