@@ -46,7 +46,7 @@ var removers = map[string]string{
 const onRequest = ""
 
 func TestEveryRemoverHasATest(t *testing.T) {
-	removes := regexp.MustCompile(`\.(Purge|PurgeExpired|VaultPurge|RemoveHere|archive\.remove|bucket\.Delete)\(|\bopRemove\.|giveUp\(removal`)
+	removes := regexp.MustCompile(`\.(Purge|PurgeExpired|VaultPurge|RemoveHere|removals\.remove|bucket\.Delete)\(|\bopRemove\.|giveUp\(removal`)
 	untested := maps.Clone(removers)
 	visit := func(path string, _ fs.DirEntry, err error) error {
 		if err != nil || filepath.Ext(path) != ".go" {
