@@ -318,9 +318,9 @@ func (b *Broker) Serving() error {
 	return progress(b)
 }
 
-// Ready returns nil if the node is serving and has room for writes, and otherwise the reason.
+// Ready returns nil if the node should get new clients and has room for writes, and otherwise the reason.
 func (b *Broker) Ready() error {
-	if err := b.Serving(); err != nil {
+	if err := b.Serving(); !stall.TakesClients(err) {
 		return err
 	}
 	for _, d := range b.dirs.Opened() {

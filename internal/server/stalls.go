@@ -71,7 +71,7 @@ func isMissed(b *Broker) bool {
 	return false
 }
 
-// progress returns why a running node is not ready, or nil.
+// progress returns why a running node is not serving, or nil.
 func progress(b *Broker) error {
 	stalled := b.stalls.State()
 	err := stalled.Err()

@@ -39,9 +39,9 @@ type Probe struct {
 
 // Rejoined returns nil once a serving node has been in the ISR of all its partitions since it
 // registered, and is not a learner in the metadata quorum. Later lag does not count: it could
-// take every node out of a Service at once.
+// take every node out of a Service at once. Nor does the loss of the quorum, for a node that still leads.
 func (p *Probe) Rejoined(n Node) error {
-	if err := n.Serving(); err != nil {
+	if err := n.Serving(); !stall.TakesClients(err) {
 		return err
 	}
 	epoch, registered := n.BrokerEpoch()

@@ -81,6 +81,17 @@ func TestRejoined(t *testing.T) {
 	expect(t, "in the ISR under an earlier registration", p.Rejoined(n), "not rejoined")
 }
 
+func TestALeaderWithoutAQuorumStaysInItsService(t *testing.T) {
+	n, p := newNode(t), new(Probe)
+	expect(t, "with a quorum", p.Rejoined(n), "")
+	n.serving = errors.Join(stall.ErrLeaseLapsed, stall.ErrStillLeads)
+	expect(t, "its followers still fetch", p.Rejoined(n), "")
+	n.serving = stall.ErrLeaseLapsed
+	expect(t, "it may have been replaced", p.Rejoined(n), "expired")
+	n.serving = errors.Join(stall.State{DiskHangs: true}.Err(), stall.ErrStillLeads)
+	expect(t, "its own disk hangs", p.Rejoined(n), "stalled")
+}
+
 func TestCanStop(t *testing.T) {
 	n := newNode(t)
 	expect(t, "all in sync", CanStop(n), "")

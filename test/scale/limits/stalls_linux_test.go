@@ -299,6 +299,10 @@ func (c *trio) stallQuorum(app apps) {
 		c.awaitText("\ntidemark_node_registered 0", func() string { return page(n, "/metrics") })
 		c.awaitText("min.insync.replicas", func() string { return page(n, "/stopz") })
 		c.awaitText(": no response", func() string { return printed(n, "cluster", "status") })
+		for _, probe := range []string{"/readyz", "/insyncz"} {
+			c.awaitText(`"ok"`, func() string { return page(n, probe) })
+			c.awaitText("a disk has stalled", func() string { return page(c.tidemark.Nodes[1], probe) })
+		}
 	}
 	c.expectWithin(5*time.Second, "the same without a quorum", app.longestRound())
 	app.finish()

@@ -22,11 +22,17 @@ const (
 	slowTicks   = hungTicks / 2
 )
 
-// ErrStillLeads is part of the reason why a node is not ready, if stopping it would still disturb clients.
+// ErrStillLeads is part of the reason why a node is not serving, if stopping it would still disturb clients.
 var ErrStillLeads = errors.New("the node still leads partitions")
 
 // ErrLeaseLapsed is the reason if a node makes progress, but cannot renew its registration. It still votes, follows and serves.
 var ErrLeaseLapsed = errors.New("the registration has expired: the metadata store can't be reached")
+
+// TakesClients reports whether a node should get new clients, given the reason why it is not serving, or nil.
+// A leader that only lacks a metadata quorum should: its followers still fetch, so nobody has replaced it.
+func TakesClients(reason error) bool {
+	return reason == nil || errors.Is(reason, ErrLeaseLapsed) && errors.Is(reason, ErrStillLeads)
+}
 
 // Probe is a small operation that returns once its subject has made progress, or its context has ended.
 type Probe struct {
