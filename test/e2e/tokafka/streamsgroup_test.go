@@ -15,17 +15,21 @@ import (
 
 // joinStreams joins the group "app" with a topology that reads "orders", and leaves again.
 func (b *node) joinStreams(changelog string) *kmsg.StreamsGroupHeartbeatResponse {
+	return b.joinStreamsGroup("app", "orders", changelog)
+}
+
+func (b *node) joinStreamsGroup(group, input, changelog string) *kmsg.StreamsGroupHeartbeatResponse {
 	none := []kmsg.TaskIDs{}
 	join := &kmsg.StreamsGroupHeartbeatRequest{
-		Group: "app", MemberID: "member", RebalanceTimeoutMillis: 60_000, ActiveTasks: none, StandbyTasks: none, WarmupTasks: none,
+		Group: group, MemberID: "member", RebalanceTimeoutMillis: 60_000, ActiveTasks: none, StandbyTasks: none, WarmupTasks: none,
 		Topology: &kmsg.StreamsGroupHeartbeatRequestTopology{Subtopologies: []kmsg.StreamsGroupHeartbeatRequestTopologySubtopology{{
-			SubtopologyID: "0", SourceTopics: []string{"orders"}, StateChangelogTopics: []kmsg.TopicInfo{{Topic: changelog}},
+			SubtopologyID: "0", SourceTopics: []string{input}, StateChangelogTopics: []kmsg.TopicInfo{{Topic: changelog}},
 		}}},
 	}
 	broker := b.client.SeedBrokers()[0]
 	joined, err := join.RequestWith(b.t.Context(), broker)
 	check(b.t, err)
-	_, err = (&kmsg.StreamsGroupHeartbeatRequest{Group: "app", MemberID: "member", MemberEpoch: -1}).RequestWith(b.t.Context(), broker)
+	_, err = (&kmsg.StreamsGroupHeartbeatRequest{Group: group, MemberID: "member", MemberEpoch: -1}).RequestWith(b.t.Context(), broker)
 	check(b.t, err)
 	return joined
 }
@@ -109,5 +113,19 @@ func TestAKafkaWithoutStreamsGroupsBlocksTheReturnOfOne(t *testing.T) {
 			return resp
 		})
 		wantText(t, p.preview(withChanges).Blockers, "group.protocol=classic")
+	})
+}
+
+func TestAReturnOfManyStreamsGroupsSharesItsRoundTrips(t *testing.T) {
+	wantSharedRoundTrips(t, func(p *pair, topics []string, watch stopwatch) {
+		p.failOver()
+		for _, name := range topics {
+			check(p.t, kerr.ErrorForCode(p.kafka.joinStreamsGroup(name, name, topics[0]).ErrorCode))
+			check(p.t, kerr.ErrorForCode(p.here.joinStreamsGroup(name, name, topics[0]).ErrorCode))
+			p.here.setGroupConfig(name, "streams.num.standby.replicas", "1")
+		}
+		watch.time("planning", func() { p.startReturn(withChanges) })
+		watch.time("return", func() { p.awaitEnd(meta.ReturnDone, "") })
+		p.wantEach(topics, 1, "a")
 	})
 }

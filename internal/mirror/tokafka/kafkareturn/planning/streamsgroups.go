@@ -2,6 +2,7 @@ package planning
 
 import (
 	"context"
+	"slices"
 
 	"tidemark/internal/core/group/streams"
 	"tidemark/internal/core/standby/returnplan/planrecord"
@@ -11,32 +12,39 @@ import (
 
 // compareStreamsGroups finds the moving streams groups whose members Kafka would reject.
 func (g *gatherer) compareStreamsGroups(ctx context.Context) error {
-	for _, local := range g.facts.Groups.Moving {
-		if local.Topology == "" {
-			continue
-		}
-		if err := halts.Await(ctx, func() error { return g.compareStreamsGroup(ctx, local) }); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func (g *gatherer) compareStreamsGroup(ctx context.Context, local planrecord.LocalGroup) error {
 	groups := &g.facts.Groups
-	isServed, err := g.kafka.ServesStreamsGroups(ctx, local.Name)
-	switch {
-	case err != nil:
-		return err
-	case !isServed:
-		groups.UnservedStreams = append(groups.UnservedStreams, local.Name)
-		return nil
-	case !planrecord.Has(groups.AtKafka, local.Name):
+	moving := slices.DeleteFunc(slices.Clone(groups.Moving), func(l planrecord.LocalGroup) bool { return l.Topology == "" })
+	if len(moving) == 0 {
 		return nil
 	}
-	topology, err := g.kafka.StreamsTopology(ctx, local.Name)
-	if topology != nil && fingerprintOf(topology) != local.Topology {
-		groups.ChangedStreams = append(groups.ChangedStreams, local.Name)
+	var isServed bool
+	err := halts.Await(ctx, func() (err error) {
+		isServed, err = g.kafka.ServesStreamsGroups(ctx, moving[0].Name)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	if !isServed {
+		for _, local := range moving {
+			groups.UnservedStreams = append(groups.UnservedStreams, local.Name)
+		}
+		return nil
+	}
+	atKafka := make([]*source.Topology, len(moving))
+	err = source.Overlap(ctx, len(moving), source.RequestsAtOnce, func(i int) error {
+		if !planrecord.Has(groups.AtKafka, moving[i].Name) {
+			return nil
+		}
+		return halts.Await(ctx, func() (err error) {
+			atKafka[i], err = g.kafka.StreamsTopology(ctx, moving[i].Name)
+			return err
+		})
+	})
+	for i, local := range moving {
+		if atKafka[i] != nil && fingerprintOf(atKafka[i]) != local.Topology {
+			groups.ChangedStreams = append(groups.ChangedStreams, local.Name)
+		}
 	}
 	return err
 }
