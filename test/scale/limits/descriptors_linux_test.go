@@ -27,6 +27,7 @@ func TestFewDescriptors(t *testing.T) {
 	n.Run("topic", "create", "t", "-p", fmt.Sprint(partitions), "-c", "segment.bytes=100")
 	c := n.client()
 	n.produce(c, partitions, 0, 20)
+	must.NoError(t, c.Ping(n.ctx)) // opens the connection for metadata, which the node would reject later
 
 	var idle []net.Conn
 	for range *descriptors {
