@@ -287,7 +287,7 @@ func TestWritesWaitForAPromotion(t *testing.T) {
 	}
 }
 
-// Java keeps using a connection that leads to the wrong node until the node closes it.
+// Java and aiokafka keep using a connection that leads to the wrong node until the node closes it.
 func TestMisdirectedConnectionIsClosed(t *testing.T) {
 	t.Parallel()
 	_, b, _ := startRouted(t, 3)
@@ -308,6 +308,20 @@ func TestMisdirectedConnectionIsClosed(t *testing.T) {
 		return r.Err == nil
 	})
 	for address, req := range map[[2]string]kmsg.Request{
+		{"coordinator of a heartbeat", wrong(ofGroup)}: &kmsg.HeartbeatRequest{Group: "g", MemberID: "m"},
+		{"coordinator of a join", wrong(ofGroup)}: &kmsg.JoinGroupRequest{
+			Group: "g", SessionTimeoutMillis: 10_000, ProtocolType: "consumer",
+			Protocols: []kmsg.JoinGroupRequestProtocol{{Name: "range"}},
+		},
+		{"coordinator of a commit", wrong(ofGroup)}: &kmsg.OffsetCommitRequest{
+			Version: 2, Group: "g", Generation: -1, Topics: []kmsg.OffsetCommitRequestTopic{
+				{Topic: backTopic, Partitions: []kmsg.OffsetCommitRequestTopicPartition{{}}},
+			},
+		},
+		{"coordinator of an offset fetch", wrong(ofGroup)}: &kmsg.OffsetFetchRequest{Version: 3, Group: "g"},
+		{"coordinator of a batched offset fetch", wrong(ofGroup)}: &kmsg.OffsetFetchRequest{
+			Version: 8, Groups: []kmsg.OffsetFetchRequestGroup{{Group: "g"}},
+		},
 		{"coordinator of a consumer group", wrong(ofGroup)}: &kmsg.ConsumerGroupHeartbeatRequest{
 			Version: 1, Group: "g", MemberID: "m", MemberEpoch: 1,
 		},

@@ -122,10 +122,22 @@ func (c *Call) noteCode(code wire.ErrCode) {
 	}
 }
 
-// noteCoordinator does so for the responses of coordinators to a producer, and to a member of the newer group
-// protocols. Only a classic consumer reconnects by itself.
+// noteCoordinator does so for the responses of coordinators to producers and consumers.
 func (c *Call) noteCoordinator(out kmsg.Response) {
 	switch r := out.(type) {
+	case *kmsg.JoinGroupResponse:
+		c.noteCode(wire.ErrCode(r.ErrorCode))
+	case *kmsg.HeartbeatResponse:
+		c.noteCode(wire.ErrCode(r.ErrorCode))
+	case *kmsg.OffsetCommitResponse:
+		if len(r.Topics) > 0 && len(r.Topics[0].Partitions) > 0 {
+			c.noteCode(wire.ErrCode(r.Topics[0].Partitions[0].ErrorCode))
+		}
+	case *kmsg.OffsetFetchResponse:
+		c.noteCode(wire.ErrCode(r.ErrorCode))
+		if len(r.Groups) > 0 {
+			c.noteCode(wire.ErrCode(r.Groups[0].ErrorCode))
+		}
 	case *kmsg.InitProducerIDResponse:
 		c.noteCode(wire.ErrCode(r.ErrorCode))
 	case *kmsg.ConsumerGroupHeartbeatResponse:

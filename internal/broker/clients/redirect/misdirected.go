@@ -9,8 +9,8 @@ import (
 	"tidemark/internal/protocol/wire"
 )
 
-// After a move, an old broker address may lead to a node with another id. Java keeps such a
-// connection under the old id, and uses it for this cluster's node of that id until it is closed.
+// After a move, an old broker address may lead to a node with another id. Java and aiokafka keep such a
+// connection under the old id, and use it for this cluster's node of that id until it is closed.
 // After an election, in contrast, a client finds the right node within a few requests.
 const (
 	misdirectedFor = types.Millis(1000)
