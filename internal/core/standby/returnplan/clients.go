@@ -18,8 +18,9 @@ var restartNotes = map[string]note.Note{
 	planrecord.RestartTransactional: findings.Restart.Explains("Kafka does not know these transactional producers' " +
 		"ids, and fails their next transaction. Spring Kafka then creates a new producer. " +
 		"Restart any other application that does not, after the cutover"),
-	planrecord.RestartSequenceGap: findings.Restart.Explains("An idempotent librdkafka producer that is idle during " +
-		"the cutover can fail at Kafka with OUT_OF_ORDER_SEQUENCE_NUMBER. Restart these after the cutover"),
+	planrecord.RestartSequenceGap: findings.Restart.Explains("An idempotent producer can fail at Kafka with " +
+		"OUT_OF_ORDER_SEQUENCE_NUMBER, as aiokafka does, and librdkafka if it is idle during the cutover. " +
+		"Restart these after the cutover"),
 	planrecord.RestartNewTopicID: findings.Restart.Explains("franz-go fails with UNKNOWN_TOPIC_ID on a topic that is " +
 		"created or rebuilt. Restart these after the cutover"),
 	planrecord.RestartLowerOffsets: noteStopConsumers.Explains("Kafka's offsets will be lower, " +

@@ -61,7 +61,7 @@ func RestartReason(c clientinfo.Client, ret *meta.Return, now types.Millis) stri
 		return RestartNotFetching
 	case c.IsFranzGo() && uses(hasOtherID):
 		return RestartNewTopicID
-	case c.Idempotent && c.IsLibrdkafka(): // only a write during the fence prepares it
+	case c.Idempotent && !c.IsJava() && !c.IsFranzGo(): // only those always restart their sequence numbers
 		return RestartSequenceGap
 	}
 	return ""
