@@ -57,7 +57,7 @@ func planClients(p *planning) {
 	d.Notes.Add(noteHandover)
 	checkWayToKafka(p)
 	for _, t := range ret.Topics {
-		if !t.Renumber && slices.ContainsFunc(t.Partitions, func(p meta.ReturnPartition) bool { return p.Map.Shift() > 0 }) {
+		if isShifted(t) {
 			d.Notes.AddFor(noteRereads, t.Name)
 		}
 	}
@@ -154,6 +154,34 @@ func explainFranzGo(d *Draft, c clientinfo.Client, now types.Millis) {
 	}
 }
 
+// mayKeepOffsets reports a consumer of one of the sorted topics. Streams' restore consumer gets new positions with each task.
+func mayKeepOffsets(c clientinfo.Client, topics []string) bool {
+	reads := c.FetchedAt > 0 && c.MayUse(func(name string) bool { return planrecord.Has(topics, name) })
+	return reads && !strings.HasSuffix(c.ClientID, "-restore-consumer")
+}
+
+// planShiftedClients names the consumers whose positions an append shifts, and the return cannot translate.
+func planShiftedClients(p *planning) {
+	var topics, ids []string
+	for _, t := range p.topics {
+		if !isShifted(*t.plan) {
+			continue
+		}
+		for _, c := range p.facts.Clients.Connected {
+			if mayKeepOffsets(c, []string{t.Name}) && (!c.Member || len(t.readers) == 0) {
+				topics, ids = append(topics, t.Name), append(ids, c.ClientID)
+			}
+		}
+	}
+	p.draft.Notes.AddFor(warning("own-offsets", "The offsets of %s shift, so a consumer that keeps its own will repeat "+
+		"records. --rebuild avoids that. These may read there without committing", phrase.Names(slices.Compact(topics))), ids...)
+}
+
+// isShifted reports whether an append gives records of the topic higher offsets.
+func isShifted(t meta.ReturnTopic) bool {
+	return !t.Renumber && slices.ContainsFunc(t.Partitions, func(p meta.ReturnPartition) bool { return p.Map.Shift() > 0 })
+}
+
 // planRenumberedClients names the applications that a return's renumbering affects.
 func planRenumberedClients(p *planning) {
 	d, topics := p.draft, planrecord.Renumbered(p.draft.Return)
@@ -162,8 +190,7 @@ func planRenumberedClients(p *planning) {
 	}
 	var ungrouped []string
 	for _, c := range p.facts.Clients.Connected {
-		reads := c.FetchedAt > 0 && c.MayUse(func(name string) bool { return planrecord.Has(topics, name) })
-		if reads && !c.Member && !strings.HasSuffix(c.ClientID, "-restore-consumer") {
+		if mayKeepOffsets(c, topics) && !c.Member {
 			ungrouped = append(ungrouped, c.ClientID+" at "+c.Host)
 		}
 	}

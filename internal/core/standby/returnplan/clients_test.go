@@ -78,3 +78,33 @@ func TestThePreviewAndTheResultSayWhatARestartOfStreamsCosts(t *testing.T) {
 		}
 	}
 }
+
+func TestAnAppendWarnsOfConsumersThatKeepTheirOwnOffsets(t *testing.T) {
+	for name, c := range map[string]struct {
+		client            clientinfo.Client
+		commits, rebuilds bool
+		warns             bool
+	}{
+		"a member that never commits": {client: clientinfo.Client{FetchedAt: 1, Member: true}, warns: true},
+		"a consumer without a group":  {client: clientinfo.Client{FetchedAt: 1}, commits: true, warns: true},
+		"a member that commits":       {client: clientinfo.Client{FetchedAt: 1, Member: true}, commits: true},
+		"a rebuild keeps the offsets": {client: clientinfo.Client{FetchedAt: 1}, rebuilds: true},
+		"a producer":                  {client: clientinfo.Client{ProducedAt: 1}},
+		"a consumer of another topic": {client: clientinfo.Client{FetchedAt: 1, Topics: []string{"other"}}},
+	} {
+		s := newReadSite(50)
+		if !c.commits {
+			s.Groups = Groups{}
+		}
+		if c.rebuilds {
+			s.request.Rebuild = []string{"t"}
+		}
+		c.client.ClientID = "ledger"
+		s.Clients.Connected = []clientinfo.Client{c.client}
+		series := s.series()
+		got := finding(series[len(series)-1], "own-offsets")
+		if warns := strings.Contains(got, "--rebuild") && strings.HasSuffix(got, ": ledger."); warns != c.warns {
+			t.Errorf("%s: %q", name, got)
+		}
+	}
+}

@@ -105,6 +105,7 @@ func (p *planning) decide() {
 	room := checkSizes(p)
 	planGroupEffects(p)
 	planClients(p)
+	planShiftedClients(p)
 	changed := planChanges(p, room)
 	carried := planSecurity(p, changed)
 	checkMirror(p, carried)
