@@ -89,8 +89,11 @@ func (t *topic) repeatDeletion(n int, below types.Offset) {
 	}
 	carries := t.p.carries(meta.CarryChanges)
 	if !carries && !isPurge {
-		if isAtKafka || passesTail {
+		switch {
+		case isAtKafka || passesTail:
 			t.p.leave("the deletion of records of %s", t.Name)
+		case complete > s.KafkaStart: // Kafka loses them anyway, but only a carried deletion needs no review
+			t.p.toCarry = append(t.p.toCarry, meta.CarryChanges)
 		}
 		return
 	}
