@@ -283,5 +283,8 @@ func FailoverPlan(st status.Status) []note.Note {
 			notes = append(notes, problem(severity, string(n.Area), n.Detail, n.Fix))
 		}
 	}
+	// The result asks for this too, but a route hook has moved those consumers by then.
+	notes = append(notes, note.Before.Of("positions").
+		Asks("Stop consumers that store their own offsets, until you have lowered those after the failover."))
 	return note.Arrange(append(notes, Causes(causes)...))
 }
