@@ -45,6 +45,23 @@ func (c *Call) metadata(in *kmsg.MetadataRequest) (kmsg.Response, error) {
 	return c.metadataAnswer(in), nil
 }
 
+// normalizeMetadata leaves one entry for each topic, with either its id or its name. As in Kafka, the id decides from
+// version 12 on, because Java sends an empty name with it.
+func normalizeMetadata(in *kmsg.MetadataRequest) {
+	for i, t := range in.Topics {
+		if in.Version >= 12 && !types.TopicID(t.TopicID).IsZero() {
+			in.Topics[i].Topic = nil
+		}
+	}
+	var seen repeats
+	in.Topics = slices.DeleteFunc(in.Topics, func(t kmsg.MetadataRequestTopic) bool {
+		if t.Topic != nil {
+			return seen.add(resourceKey{name: *t.Topic})
+		}
+		return seen.add(resourceKey{id: t.TopicID, number: -1})
+	})
+}
+
 // autoCreateMax bounds the topics that one request creates. Clients retry the others.
 const autoCreateMax = 1000
 

@@ -177,6 +177,28 @@ func TestMetadataByID(t *testing.T) {
 	f(10, id, wire.ErrInvalidRequest)
 }
 
+// Java sends an empty name with each id, for example from a consumer that has subscribed to a regular expression.
+func TestMetadataIgnoresTheNameNextToAnID(t *testing.T) {
+	w := newWorld(t)
+	a, b := w.topic("a", topicOptions{}), w.topic("b", topicOptions{})
+	in := metadataOf()
+	in.Topics = []kmsg.MetadataRequestTopic{
+		{TopicID: a, Topic: new("")}, {TopicID: b, Topic: new("")}, {TopicID: a}, {TopicID: types.TopicID{1}, Topic: new("a")},
+	}
+	type entry struct {
+		Name *string
+		Code wire.ErrCode
+	}
+	var got []entry
+	for _, topic := range ask[*kmsg.MetadataResponse](w, in, 12).Topics {
+		got = append(got, entry{topic.Topic, wire.ErrCode(topic.ErrorCode)})
+	}
+	want := []entry{{Name: new("a")}, {Name: new("b")}, {Code: wire.ErrUnknownTopicID}}
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Error(diff)
+	}
+}
+
 func TestMetadataOfAbsentLeaders(t *testing.T) {
 	w := newWorld(t)
 	w.topic("leaderless", topicOptions{leader: types.NoBroker, noLog: true})

@@ -2,8 +2,6 @@ package api
 
 import (
 	"fmt"
-	"slices"
-
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -53,12 +51,7 @@ func limitRepeats(msg kmsg.Request) error {
 	var r repeats
 	switch m := msg.(type) {
 	case *kmsg.MetadataRequest:
-		m.Topics = slices.DeleteFunc(m.Topics, func(t kmsg.MetadataRequestTopic) bool {
-			if t.Topic != nil {
-				return r.add(resourceKey{name: *t.Topic})
-			}
-			return r.add(resourceKey{id: t.TopicID, number: -1})
-		})
+		normalizeMetadata(m)
 		return nil
 	case *kmsg.DescribeGroupsRequest:
 		r.names(m.Groups)
