@@ -42,7 +42,7 @@ func returnMutations() []*kernel.Mutation {
 				o.Rates = map[string]float64{"write": 400, "cut-link": 12, "crash-leader": 6, "crash": 4, "elect-unclean": 4}
 			}}},
 		{Name: "join-below-log-start", Rule: "R15: who joins may hold records that were deleted on all in-sync " +
-			"replicas (ADR 24)", Profile: "cluster-deletes", Finds: []string{"DeletedIsGone", "ISRHoldsHW"}, FirstSeed: 1729,
+			"replicas (ADR 24)", Profile: "cluster-deletes", Finds: []string{"DeletedIsGone", "ISRHoldsHW"}, FirstSeed: 1954,
 			Change: &Mutation{Rules: partition.Rules{Leader: replica.LeaderRules{JoinBelowLogStart: true}}, adjust: func(o *Options) {
 				o.Compacted, o.Unclean, o.LagMax, o.MinISR, o.SlowMessage = false, false, 2*time.Second, 1, 0.3
 				o.VaultBytes, o.RetentionBytes = 2500, 0
