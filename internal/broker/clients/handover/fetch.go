@@ -22,7 +22,13 @@ type position struct {
 	// hasEpoch is set if the consumer's metadata has a leader epoch that it can be made to forget.
 	// librdkafka sends 0 for none.
 	hasEpoch bool
+	// isUnvalidated is set if the consumer never checks its position against a leader epoch, and so needs no marker.
+	isUnvalidated bool
 }
+
+// validatingVersion is the version of Fetch from which a consumer may validate its position (KIP-320) although its
+// metadata has no epoch.
+const validatingVersion = 11
 
 // fetch serves a consumer without a fetch session, so that each request shows all its positions.
 func (f *filter) fetch(ctx context.Context, req *wire.Request, v *view) (*wire.Response, error) {
@@ -43,7 +49,11 @@ func (f *filter) fetch(ctx context.Context, req *wire.Request, v *view) (*wire.R
 		h, name := v.topic(t.Topic, t.TopicID)
 		for i := 0; h != nil && i < len(t.Partitions); i++ {
 			p := &t.Partitions[i]
-			positions[types.TopicPartition{Topic: name, Partition: p.Partition}] = position{types.Offset(p.FetchOffset), forgets && p.CurrentLeaderEpoch > 0}
+			positions[types.TopicPartition{Topic: name, Partition: p.Partition}] = position{
+				offset:        types.Offset(p.FetchOffset),
+				hasEpoch:      forgets && p.CurrentLeaderEpoch > 0,
+				isUnvalidated: req.Version < validatingVersion && p.CurrentLeaderEpoch == noEpoch,
+			}
 			p.CurrentLeaderEpoch = noEpoch
 		}
 	}

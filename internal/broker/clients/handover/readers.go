@@ -72,7 +72,7 @@ func (r *readers) observe(c *clients.Connection, tp types.TopicPartition, at pos
 		e.served = at.offset
 	}
 	marker, marked := r.markers[tp]
-	e.prepared = !e.stuck && (at.offset > e.served || marked && at.offset > marker)
+	e.prepared = !e.stuck && (at.isUnvalidated || at.offset > e.served || marked && at.offset > marker)
 	return true
 }
 

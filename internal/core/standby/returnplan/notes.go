@@ -109,5 +109,6 @@ var (
 		"so retention.ms and message.timestamp.after.max.ms are lifted only if the return takes more than a day, for")
 	noteHandover = routine("handover", "Running clients move with the cutover; "+
 		"keep them away from Kafka until then. This cluster first hides its leader epochs, "+
-		"and appends one transaction marker, which applications do not see, to each idle partition that is being read.")
+		"and appends one transaction marker to each idle partition that is being read. Only segmentio/kafka-go is "+
+		"known to give a marker to its application.")
 )
