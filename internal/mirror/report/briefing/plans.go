@@ -285,6 +285,6 @@ func FailoverPlan(st status.Status) []note.Note {
 	}
 	// The result asks for this too, but a route hook has moved those consumers by then.
 	notes = append(notes, note.Before.Of("positions").
-		Asks("Stop consumers that store their own offsets, until you have lowered those after the failover."))
+		Asks("Stop consumers that keep their own offsets (Flink, Spark, Faust), or they can skip new records."))
 	return note.Arrange(append(notes, Causes(causes)...))
 }
