@@ -45,8 +45,8 @@ func (b *Broker) openPartitions(ctx context.Context) error {
 func (b *Broker) startServices(ctx context.Context) error {
 	s := &services{groups: b.newGroups(), txns: b.newTransactions()}
 	handovers := handover.New(handover.Deps{NodeID: b.cfg.NodeID, Image: b.Image, Now: b.opts.Now, Clients: clients.New(b.Image, b.opts.Now),
-		MirrorsGroup: mirrorconfig.MirrorsGroup,
-		Offsets:      s.groups.Offsets, WriteMarker: api.MarkerWriter{Image: b.Image, Partitions: (*served)(b), Groups: s.groups, Now: b.opts.Now}.Write})
+		MirrorsGroup: mirrorconfig.MirrorsGroup, DescribeConsumer: s.groups.DescribeConsumer,
+		Offsets: s.groups.Offsets, WriteMarker: api.MarkerWriter{Image: b.Image, Partitions: (*served)(b), Groups: s.groups, Now: b.opts.Now}.Write})
 	archive, err := b.newArchive(s.groups)
 	if err != nil {
 		return err

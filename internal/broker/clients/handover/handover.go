@@ -30,6 +30,8 @@ type Deps struct {
 	Clients *clients.Registry
 	// Offsets returns the committed offsets of a group that this node coordinates.
 	Offsets func(ctx context.Context, group string) ([]group.OffsetEntry, errcode.Code)
+	// DescribeConsumer describes a KIP-848 group that this node coordinates.
+	DescribeConsumer func(ctx context.Context, group string) (group.ConsumerDescription, errcode.Code)
 	// MirrorsGroup reports whether a mirror copies a group.
 	MirrorsGroup func(m *meta.MirrorRecord, group string) bool
 	// WriteMarker appends a transaction marker to a partition that this node leads.
@@ -59,8 +61,9 @@ type view struct {
 
 // handover is that of one return.
 type handover struct {
-	mirror  *meta.MirrorRecord
-	readers *readers
+	mirror       *meta.MirrorRecord
+	readers      *readers
+	regexMembers *regexMembers
 }
 
 // current returns the handovers in progress, or nil.
@@ -87,9 +90,9 @@ func (s *Service) viewOf(image *meta.Image, old *view) *view {
 		if ret == nil || !e.Record.IsHandingOver(s.Now()) {
 			continue
 		}
-		h := &handover{mirror: e.Record, readers: newReaders()}
+		h := &handover{mirror: e.Record, readers: newReaders(), regexMembers: newRegexMembers()}
 		if before := old.of(e.ID); before != nil && before.mirror.Return.HandoverAt == ret.HandoverAt {
-			h.readers = before.readers
+			h.readers, h.regexMembers = before.readers, before.regexMembers
 		}
 		if v.all = append(v.all, h); !ret.Active() && (v.until == 0 || ret.HeldUntil < v.until) {
 			v.until = ret.HeldUntil

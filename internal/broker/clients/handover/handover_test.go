@@ -31,6 +31,7 @@ type node struct {
 	now      types.Millis
 	end      int64
 	left     int
+	kafkaID  types.TopicID
 	// during runs while a request is being handled.
 	during func()
 }
@@ -55,6 +56,7 @@ func (n *node) store(ret meta.Return, shifts ...meta.OffsetShift) {
 		ret.Phase = meta.ReturnVerifying
 	}
 	ret.ID, ret.HandoverAt, ret.Topics = "r", 1, []meta.ReturnTopic{{Name: "t", ID: mirrortest.TopicID, Partitions: []meta.ReturnPartition{{Map: shifts}}}}
+	ret.Topics[0].KafkaID = n.kafkaID
 	rec := meta.MirrorRecord{Name: "m", Want: meta.WantRunning, StartID: "s", Bootstrap: []string{"h:1"}, Return: &ret}
 	if _, err := n.metadata.Apply(meta.Plan{Why: "test", Then: []meta.Op{meta.Put(n.Image().Keys().Mirror("m"), rec.Encode())}}); err != nil {
 		n.t.Fatal(err)

@@ -40,6 +40,9 @@ func (f *filter) member(ctx context.Context, req *wire.Request, v *view) (*wire.
 		}
 	case *kmsg.ConsumerGroupHeartbeatRequest:
 		if h := f.releasing(ctx, v, in.Group); h != nil && in.MemberEpoch >= 0 {
+			if f.mustForgetTopicIDs(ctx, req, h, in) {
+				return f.assignNothing(ctx, req)
+			}
 			leave := &kmsg.ConsumerGroupHeartbeatRequest{Version: in.Version, Group: in.Group, MemberID: in.MemberID, MemberEpoch: -1, RebalanceTimeoutMillis: -1}
 			code, err := f.leave(ctx, req, h, leave, in.MemberEpoch > 0)
 			return wire.Encode(req, &kmsg.ConsumerGroupHeartbeatResponse{ErrorCode: int16(code)}), err
