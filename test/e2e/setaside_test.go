@@ -22,6 +22,8 @@ import (
 	"tidemark/internal/mirror/mirrorconfig"
 	mirrorstatus "tidemark/internal/mirror/status"
 	"tidemark/internal/server"
+	"tidemark/internal/storage/vfs"
+	"tidemark/internal/storage/vfs/faultfs"
 	"tidemark/internal/testkit/tier"
 	"tidemark/test/fixture/harness"
 	"tidemark/test/fixture/must"
@@ -193,6 +195,39 @@ func TestFailoverLeavesDeletedTopicsOut(t *testing.T) {
 		}
 	}
 	t.Errorf("the result does not name the topic: %+v", st.Findings)
+}
+
+// Elections and ISR changes are frequent after a crash, and each outdates what has been saved so far.
+func TestFailoverLeavesADeletedTopicOutDespiteAnElection(t *testing.T) {
+	t.Parallel()
+	disk, saving := faultfs.New(vfs.OS()), faultfs.NewGate()
+	defer saving.Release()
+	c := harness.StartCluster(t, 1, append(slices.Clone(quick), fewOffsets, harness.WithOptions(server.Options{FS: disk}))...)
+	standby := c.Nodes[1]
+	source := mirrorTopics(t, standby, "live", "gone")
+	removeAtSource(t, source, "gone")
+	harness.Eventually(t, "the copy is kept", func() bool { return statusOf(t, standby, "gone", 0).Kept })
+	awaitReady(t, standby)
+	source.Stop(t)
+
+	disk.Inject(faultfs.Rule{Kinds: faultfs.SyncDir, Pattern: "set-aside", Gate: saving})
+	done := make(chan error, 1)
+	go func() {
+		_, err := standby.Mirrors().Failover(harness.Context(t), "m", nil)
+		done <- err
+	}()
+	select {
+	case <-saving.Arrived():
+	case err := <-done:
+		t.Fatalf("the failover has saved nothing: %v", err)
+	}
+	c.Elect(t, "gone", 1, nil)
+	saving.Release()
+	must.NoError(t, <-done)
+	if _, exists := standby.Image().TopicByName("gone"); exists {
+		t.Fatal("the failover has promoted the deleted topic")
+	}
+	requireRestorable(t, standby, "gone", deletionsIn(t, standby)[0].Command)
 }
 
 func TestSetAsideCopiesEnd(t *testing.T) {

@@ -87,9 +87,27 @@ func keptSince(image *meta.Image, mirror string, t *meta.Topic) (since types.Mil
 }
 
 // LeaveOut sets the kept copies aside before a whole mirror is promoted, without asking the source. isListed reports
-// whether the last listing had a topic. It leaves them if the mirror has nothing else.
+// whether the last listing had a topic. An attempt that an election or an ISR change has outdated is repeated until ctx
+// ends, because there is no other chance before the promotion.
 func (j Job) LeaveOut(ctx context.Context, isListed func(topic string) bool) error {
-	image := j.Node.Image()
+	j.Source = &source.Metadata{}
+	for {
+		image := j.Node.Image()
+		keys := j.toLeaveOut(image, isListed)
+		err := j.setAside(ctx, image, keys)
+		now := j.Node.Image()
+		hasChanged := func(key setaside.Key) bool {
+			t, exists := now.Topic(key.ID)
+			return exists && !isUnchanged(image, now, t)
+		}
+		if err == nil || ctx.Err() != nil || !slices.ContainsFunc(keys, hasChanged) {
+			return err
+		}
+	}
+}
+
+// toLeaveOut returns the kept copies that may be set aside, or none if the mirror has nothing else.
+func (j Job) toLeaveOut(image *meta.Image, isListed func(topic string) bool) []setaside.Key {
 	mirror, exists := image.Mirror(j.Name)
 	if !j.Copies.IsOn() || !exists || mirror.Record.Want == meta.WantStopped {
 		return nil
@@ -110,8 +128,7 @@ func (j Job) LeaveOut(ctx context.Context, isListed func(topic string) bool) err
 	if !hasOthers {
 		return nil
 	}
-	j.Source = &source.Metadata{}
-	return j.setAside(ctx, image, keys)
+	return keys
 }
 
 // Brokers asks single brokers of the source.
