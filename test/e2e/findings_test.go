@@ -60,6 +60,7 @@ func TestTheFindingsOfRestoresAndReturns(t *testing.T) {
 		}
 		if strings.HasSuffix(command, "--dry-run") { // a result's text includes the mirror's situation, which moves on
 			stdout, stderr, code := op.try(args...)
+			stderr = regexp.MustCompile(`(?m)^planning for .*$`).ReplaceAllString(stderr, "") // only on a slow machine
 			fmt.Fprintf(&got, "exit %d: %s\n", code, strings.Join(strings.Fields(stdout+stderr), " "))
 		}
 	}
