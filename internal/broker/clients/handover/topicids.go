@@ -9,6 +9,7 @@ import (
 
 	"tidemark/internal/broker/clients"
 	"tidemark/internal/core/errcode"
+	"tidemark/internal/core/group"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/protocol/wire"
 )
@@ -25,6 +26,34 @@ type regexMembers struct {
 
 func newRegexMembers() *regexMembers { return &regexMembers{byGroup: map[string]map[string]bool{}} }
 
+func (r *regexMembers) knows(name string) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.byGroup[name] != nil
+}
+
+// add does nothing if a concurrent heartbeat has added the group.
+func (r *regexMembers) add(name string, described group.ConsumerDescription) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.byGroup[name] != nil {
+		return
+	}
+	r.byGroup[name] = map[string]bool{}
+	for _, m := range described.Members {
+		r.byGroup[name][m.ID] = m.Regex != ""
+	}
+}
+
+// take removes a member, and reports whether it was waiting.
+func (r *regexMembers) take(name, memberID string) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	wasWaiting := r.byGroup[name][memberID]
+	delete(r.byGroup[name], memberID)
+	return wasWaiting
+}
+
 // mustForgetTopicIDs is true once for each such member.
 func (f *filter) mustForgetTopicIDs(
 	ctx context.Context, req *wire.Request, h *handover, in *kmsg.ConsumerGroupHeartbeatRequest,
@@ -34,22 +63,14 @@ func (f *filter) mustForgetTopicIDs(
 	if !isJavaMember || !slices.ContainsFunc(h.mirror.Return.Topics, getsOtherID) {
 		return false
 	}
-	r := h.regexMembers
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.byGroup[in.Group] == nil {
-		described, code := f.DescribeConsumer(ctx, in.Group)
+	if !h.regexMembers.knows(in.Group) {
+		described, code := f.DescribeConsumer(ctx, in.Group) // this can wait, so it must not hold up other groups
 		if code != errcode.None {
 			return false
 		}
-		r.byGroup[in.Group] = map[string]bool{}
-		for _, m := range described.Members {
-			r.byGroup[in.Group][m.ID] = m.Regex != ""
-		}
+		h.regexMembers.add(in.Group, described)
 	}
-	must := r.byGroup[in.Group][in.MemberID]
-	delete(r.byGroup[in.Group], in.MemberID)
-	return must
+	return h.regexMembers.take(in.Group, in.MemberID)
 }
 
 // assignNothing serves a heartbeat with an empty assignment, and asks for the next one at once.
