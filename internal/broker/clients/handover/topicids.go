@@ -11,6 +11,7 @@ import (
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/group"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
 	"tidemark/internal/protocol/wire"
 )
 
@@ -18,13 +19,24 @@ import (
 // assignment, even after it has lost its membership. If Kafka does not know one of them, Java 4.4 fails on the response
 // and never requests metadata again. Such a member therefore gets an empty assignment before it is released.
 
-// regexMembers has, for each group that is being released, the members that have yet to get that assignment.
+const (
+	// revocationMs is how long such a member may take to give up its partitions. Its application can commit meanwhile,
+	// which would fail after the release.
+	revocationMs = types.Millis(3000)
+	// revocationHeartbeatMs is its heartbeat interval during that time.
+	revocationHeartbeatMs = 100
+)
+
+// regexMembers has, for each group that is being released, the members that need that assignment. Each has the time
+// at which it first got it, or 0.
 type regexMembers struct {
 	mu      sync.Mutex
-	byGroup map[string]map[string]bool
+	byGroup map[string]map[string]types.Millis
 }
 
-func newRegexMembers() *regexMembers { return &regexMembers{byGroup: map[string]map[string]bool{}} }
+func newRegexMembers() *regexMembers {
+	return &regexMembers{byGroup: map[string]map[string]types.Millis{}}
+}
 
 func (r *regexMembers) knows(name string) bool {
 	r.mu.Lock()
@@ -39,22 +51,31 @@ func (r *regexMembers) add(name string, described group.ConsumerDescription) {
 	if r.byGroup[name] != nil {
 		return
 	}
-	r.byGroup[name] = map[string]bool{}
+	r.byGroup[name] = map[string]types.Millis{}
 	for _, m := range described.Members {
-		r.byGroup[name][m.ID] = m.Regex != ""
+		if m.Regex != "" && len(m.Owned) > 0 {
+			r.byGroup[name][m.ID] = 0
+		}
 	}
 }
 
-// take removes a member, and reports whether it was waiting.
-func (r *regexMembers) take(name, memberID string) bool {
+// isRevoking notes a heartbeat, and reports whether its member still has to give up its partitions.
+func (r *regexMembers) isRevoking(in *kmsg.ConsumerGroupHeartbeatRequest, now types.Millis) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	wasWaiting := r.byGroup[name][memberID]
-	delete(r.byGroup[name], memberID)
-	return wasWaiting
+	since, isListed := r.byGroup[in.Group][in.MemberID]
+	if !isListed {
+		return false
+	}
+	if since == 0 {
+		r.byGroup[in.Group][in.MemberID] = now
+		return true
+	}
+	ownsNothing := in.Topics != nil && len(in.Topics) == 0 // nil means that nothing has changed
+	return !ownsNothing && now-since < revocationMs
 }
 
-// mustForgetTopicIDs is true once for each such member.
+// mustForgetTopicIDs is true for such a member until it has acknowledged the empty assignment, or its time is up.
 func (f *filter) mustForgetTopicIDs(
 	ctx context.Context, req *wire.Request, h *handover, in *kmsg.ConsumerGroupHeartbeatRequest,
 ) bool {
@@ -70,10 +91,10 @@ func (f *filter) mustForgetTopicIDs(
 		}
 		h.regexMembers.add(in.Group, described)
 	}
-	return h.regexMembers.take(in.Group, in.MemberID)
+	return h.regexMembers.isRevoking(in, f.Now())
 }
 
-// assignNothing serves a heartbeat with an empty assignment, and asks for the next one at once.
+// assignNothing serves a heartbeat with an empty assignment, and asks for the next one soon.
 func (f *filter) assignNothing(ctx context.Context, req *wire.Request) (*wire.Response, error) {
 	resp, err := f.Server.Handle(ctx, req)
 	if err != nil {
@@ -82,7 +103,7 @@ func (f *filter) assignNothing(ctx context.Context, req *wire.Request) (*wire.Re
 	return rewrite(req, resp, func(msg kmsg.Response) {
 		if out := msg.(*kmsg.ConsumerGroupHeartbeatResponse); out.ErrorCode == 0 {
 			out.Assignment = &kmsg.ConsumerGroupHeartbeatResponseAssignment{}
-			out.HeartbeatIntervalMillis = 1
+			out.HeartbeatIntervalMillis = revocationHeartbeatMs
 		}
 	})
 }
