@@ -77,6 +77,9 @@ func progress(b *Broker) error {
 	err := stalled.Err()
 	if b.session.Lapsed() && err == nil {
 		err = stall.ErrLeaseLapsed
+		if b.partitions.IsFollowedByAll() {
+			return fmt.Errorf("%w; %w", err, stall.ErrNotReplaced)
+		}
 	}
 	if err != nil && b.partitions.IsFollowed() {
 		return fmt.Errorf("%w; %w", err, stall.ErrStillLeads)

@@ -48,6 +48,23 @@ func (set *Set) IsFollowed() bool {
 	return false
 }
 
+// IsFollowedByAll reports whether this broker has in-sync followers, all of which still fetch from it.
+// One that has been elected in its place would have stopped.
+func (set *Set) IsFollowedByAll() bool {
+	hasFollower := false
+	for p := range set.env.image().Partitions() {
+		r := p.Record
+		if r == nil || r.Leader != set.env.nodeID || len(r.ISR) < 2 {
+			continue
+		}
+		if !replica.ServesWithoutLease(r, set.env.isFetchedBy) {
+			return false
+		}
+		hasFollower = true
+	}
+	return hasFollower
+}
+
 // lacksLease reports whether the lease of a registration may have ended.
 func (p *Partition) lacksLease(of types.BrokerEpoch) bool {
 	return p.env.ended != nil && p.env.ended(of)

@@ -84,9 +84,9 @@ func TestRejoined(t *testing.T) {
 func TestALeaderWithoutAQuorumStaysInItsService(t *testing.T) {
 	n, p := newNode(t), new(Probe)
 	expect(t, "with a quorum", p.Rejoined(n), "")
-	n.serving = errors.Join(stall.ErrLeaseLapsed, stall.ErrStillLeads)
+	n.serving = errors.Join(stall.ErrLeaseLapsed, stall.ErrNotReplaced)
 	expect(t, "its followers still fetch", p.Rejoined(n), "")
-	n.serving = stall.ErrLeaseLapsed
+	n.serving = errors.Join(stall.ErrLeaseLapsed, stall.ErrStillLeads)
 	expect(t, "it may have been replaced", p.Rejoined(n), "expired")
 	n.serving = errors.Join(stall.State{DiskHangs: true}.Err(), stall.ErrStillLeads)
 	expect(t, "its own disk hangs", p.Rejoined(n), "stalled")

@@ -28,11 +28,12 @@ var ErrStillLeads = errors.New("the node still leads partitions")
 // ErrLeaseLapsed is the reason if a node makes progress, but cannot renew its registration. It still votes, follows and serves.
 var ErrLeaseLapsed = errors.New("the registration has expired: the metadata store can't be reached")
 
+// ErrNotReplaced is part of that reason if all the node's in-sync followers still fetch from it.
+var ErrNotReplaced = errors.New("its in-sync followers still fetch from it")
+
 // TakesClients reports whether a node should get new clients, given the reason why it is not serving, or nil.
-// A leader that only lacks a metadata quorum should: its followers still fetch, so nobody has replaced it.
-func TakesClients(reason error) bool {
-	return reason == nil || errors.Is(reason, ErrLeaseLapsed) && errors.Is(reason, ErrStillLeads)
-}
+// A leader that only lacks a metadata quorum should.
+func TakesClients(reason error) bool { return reason == nil || errors.Is(reason, ErrNotReplaced) }
 
 // Probe is a small operation that returns once its subject has made progress, or its context has ended.
 type Probe struct {
