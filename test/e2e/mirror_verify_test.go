@@ -85,19 +85,7 @@ func TestVerifyTellsADifference(t *testing.T) {
 	awaitEnd(t, standby, "a", 0, 3)
 	awaitEnd(t, standby, "z", 0, 1)
 	standby.Stop(t)
-	name := filepath.Join(standby.Dir, "a-0", "00000000000000000000.log")
-	data, err := os.ReadFile(name)
-	if err != nil {
-		t.Fatal(err)
-	}
-	i := strings.Index(string(data), "DIFFERS")
-	if i < 0 {
-		t.Fatal("the record isn't in the log")
-	}
-	data[i] = 'd'
-	if err := os.WriteFile(name, data, 0o644); err != nil {
-		t.Fatal(err)
-	}
+	rewriteFolder(t, standby, "a-0", "DIFFERS", "differs") // with a valid checksum, or the scrub could repair it first
 	standby = standby.Restart(t)
 	op := operate(t, standby)
 	file := filepath.Join(t.TempDir(), "report")
