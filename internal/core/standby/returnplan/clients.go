@@ -16,7 +16,8 @@ import (
 
 var restartNotes = map[string]note.Note{
 	planrecord.RestartTransactional: findings.Restart.Explains("Kafka does not know these transactional producers' " +
-		"ids, and fails their next transaction. Spring Kafka then creates a new producer. " +
+		"ids, and fails their next transaction. Until they start again there, it does not fence an older instance. " +
+		"Spring Kafka creates a new producer by itself. " +
 		"Restart any other application that does not, after the cutover"),
 	planrecord.RestartSequenceGap: findings.Restart.Explains("An idempotent producer can fail at Kafka with " +
 		"OUT_OF_ORDER_SEQUENCE_NUMBER, as aiokafka does, and librdkafka if it is idle during the cutover. " +
