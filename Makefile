@@ -192,7 +192,7 @@ chaos-mirror: $(FAULTS) ## mirrored clusters that change sides again and again w
 	$(if $(JAVA)$(KAFKA),$(JARS),TIDEMARK_KAFKA_LIBS=) TIDEMARK_CHAOS_JAVA=$(JAVA) TIDEMARK_CHAOS_KAFKA=$(KAFKA) \
 	  $(CHAOS) -tags 'chaos$(if $(KAFKA), kafka)' ./test/chaosmirror/
 
-kafka: $(BIN) $(RELEASE_BINS) $(WEB_TOOLS) jars-3.9 ## tests against Apache Kafka; KAFKA (default 4.4, and 3.9 too with LONG=1) selects versions
+kafka: $(BIN) $(RELEASE_BIN) .cache/tidemark-ccd05f5f $(WEB_TOOLS) jars-3.9 ## tests against Apache Kafka; KAFKA (default 4.4, and 3.9 too with LONG=1) selects versions
 	TIDEMARK_OLD_BIN=$(abspath $(RELEASE_BIN)) TIDEMARK_FREEZING_BIN=$(abspath .cache/tidemark-ccd05f5f) \
 	  TIDEMARK_KAFKA_VERSIONS="$(or $(KAFKA),$(if $(LONG),3.9 4.4))" TIDEMARK_SOURCE_KILLS=$(KILLS) TIDEMARK_SUITES=$(ON) \
 	  TIDEMARK_MIGRATION_START=$(or $(START),$(if $(LONG),50000000)) TIDEMARK_RETURN_TOPICS=$(TOPICS) \
