@@ -31,17 +31,6 @@ type Connection struct {
 	metadata  bool
 	// firstProducedAt is 0 before the first Produce request.
 	firstProducedAt types.Millis
-	// isUnvalidated is what IsUnvalidated said of the last sampled Fetch.
-	isUnvalidated bool
-}
-
-// validatingVersion is the version of Fetch from which a consumer may validate its position (KIP-320) although its
-// metadata has no epoch.
-const validatingVersion = 11
-
-// IsUnvalidated reports a fetch whose consumer never checks its position against a leader epoch.
-func IsUnvalidated(version int16, p kmsg.FetchRequestTopicPartition) bool {
-	return version < validatingVersion && p.CurrentLeaderEpoch == -1
 }
 
 // Client describes the connection's owner.
@@ -97,14 +86,8 @@ func (c *Connection) observe(req *wire.Request, r *Registry) {
 		return
 	}
 	c.sampledAt = now
-	msg, err := req.Decode()
-	if err != nil { // the handler reports a malformed request
-		return
-	}
-	learn(&c.client, msg, r.image())
-	fetch, ok := msg.(*kmsg.FetchRequest)
-	if ok && len(fetch.Topics) > 0 && len(fetch.Topics[0].Partitions) > 0 {
-		c.isUnvalidated = IsUnvalidated(req.Version, fetch.Topics[0].Partitions[0])
+	if msg, err := req.Decode(); err == nil { // the handler reports a malformed request
+		learn(&c.client, msg, r.image())
 	}
 }
 

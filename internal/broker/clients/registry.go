@@ -95,16 +95,3 @@ func (r *Registry) Clients() []Client {
 	}
 	return clientinfo.Merge(list)
 }
-
-// UnvalidatedConsumers lists the connected consumers that never check their positions against a leader epoch.
-func (r *Registry) UnvalidatedConsumers() []Client {
-	var list []Client
-	for _, c := range r.Connections() {
-		c.mu.Lock()
-		if c.isUnvalidated {
-			list = append(list, c.client)
-		}
-		c.mu.Unlock()
-	}
-	return clientinfo.Merge(list)
-}

@@ -2,7 +2,6 @@ package handover
 
 import (
 	"context"
-	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -27,9 +26,9 @@ type position struct {
 	isUnvalidated bool
 }
 
-// markerDelayMs covers the 30 seconds for which a return waits for a Java group member, and the heartbeats before the
-// release. It leaves a third of the handover's time limit to a consumer that does need the marker.
-const markerDelayMs = 40_000
+// validatingVersion is the version of Fetch from which a consumer may validate its position (KIP-320) although its
+// metadata has no epoch.
+const validatingVersion = 11
 
 // fetch serves a consumer without a fetch session, so that each request shows all its positions.
 func (f *filter) fetch(ctx context.Context, req *wire.Request, v *view) (*wire.Response, error) {
@@ -53,7 +52,7 @@ func (f *filter) fetch(ctx context.Context, req *wire.Request, v *view) (*wire.R
 			positions[types.TopicPartition{Topic: name, Partition: p.Partition}] = position{
 				offset:        types.Offset(p.FetchOffset),
 				hasEpoch:      forgets && p.CurrentLeaderEpoch > 0,
-				isUnvalidated: clients.IsUnvalidated(req.Version, *p),
+				isUnvalidated: req.Version < validatingVersion && p.CurrentLeaderEpoch == noEpoch,
 			}
 			p.CurrentLeaderEpoch = noEpoch
 		}
@@ -90,28 +89,13 @@ func (f *filter) fetched(ctx context.Context, c *clients.Connection, h *handover
 		redirect(out)
 	case !h.readers.observe(c, tp, at, ret.Topic(tp.Topic).Lowers(tp.Partition), f.Now()):
 		redirect(out)
-	case at.offset < types.Offset(out.HighWatermark) || ret.Phase != meta.ReturnVerifying:
-	case f.putsOffMarker(c, h, tp.Topic):
-	case h.readers.claimMarker(c, tp, at.offset):
+	case at.offset >= types.Offset(out.HighWatermark) && ret.Phase == meta.ReturnVerifying && h.readers.claimMarker(c, tp, at.offset):
 		// A consumer keeps the epoch of the last batch that it has read, so it needs another one.
 		id, _ := writeback.ProducersOf(ret.ID).Filler(0)
 		if f.WriteMarker(ctx, api.TxnMarker{ProducerID: id}, tp) != wire.None {
 			h.readers.dropMarker(tp)
 		}
 	}
-}
-
-// putsOffMarker reports whether a Java consumer gets no marker for now, because segmentio/kafka-go may be reading the
-// topic, and would take the marker for a message. A Java group member is released without one.
-func (f *filter) putsOffMarker(c *clients.Connection, h *handover, topic string) bool {
-	ret := h.mirror.Return
-	isOverdue := ret.ReleasedAt == 0 && f.Now()-ret.HandoverAt >= markerDelayMs
-	if isOverdue || !c.Client().IsJava() {
-		return false
-	}
-	return slices.ContainsFunc(h.unvalidated(), func(reader clients.Client) bool {
-		return reader.MayUse(func(name string) bool { return name == topic })
-	})
 }
 
 func (f *filter) leads(t *meta.ReturnTopic, partition int32) bool {

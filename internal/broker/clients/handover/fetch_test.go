@@ -7,10 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/standby/returnplan/planrecord"
-	"tidemark/internal/core/types"
 	"tidemark/internal/protocol/wire"
-	"tidemark/internal/testkit/mirrortest"
 )
 
 // idleByName responds to the versions of Fetch that name their topics, and has no records.
@@ -46,38 +43,6 @@ func TestOnlyAConsumerThatCanValidateItsPositionGetsAMarker(t *testing.T) {
 				{Topic: "t", Partitions: []kmsg.FetchRequestTopicPartition{{FetchOffset: 10, CurrentLeaderEpoch: c.epoch}}},
 			}})
 			n.expect(c.unprepared, c.end)
-		})
-	}
-}
-
-func TestAMarkerIsPutOffWhileKafkaGoReadsTheTopic(t *testing.T) {
-	const java = "apache-kafka-java"
-	for name, c := range map[string]struct {
-		kafkaGoReads, software string
-		now, releasedAt        types.Millis
-		end                    int64
-	}{
-		"Java may be a group member":      {kafkaGoReads: "t", software: java, now: planrecord.SilentMs + 1, end: 10},
-		"it was one, and is released":     {kafkaGoReads: "t", software: java, now: markerDelayMs + 1, releasedAt: 2, end: 10},
-		"it is still awaited":             {kafkaGoReads: "t", software: java, now: markerDelayMs + 1, end: 11},
-		"another library always needs it": {kafkaGoReads: "t", software: "librdkafka", now: 1, end: 11},
-		"kafka-go reads another topic":    {kafkaGoReads: "other", software: java, now: 1, end: 11},
-	} {
-		t.Run(name, func(t *testing.T) {
-			n := newNode(t)
-			keys, other := meta.KeysOf(mirrortest.ClusterID), types.TopicID{15: 99}
-			n.metadata.Put(t, keys.Topic(other), meta.TopicRecord{ID: other, Name: "other", Partitions: 1}.Encode())
-			n.metadata.Put(t, keys.Name("other"), meta.NameRecord{ID: other}.Encode())
-			// Its fetch can wait for ten seconds, so the handover has not seen one yet.
-			n.connect("").send(&kmsg.FetchRequest{Version: 10, ReplicaID: -1, Topics: []kmsg.FetchRequestTopic{
-				{Topic: c.kafkaGoReads, Partitions: []kmsg.FetchRequestTopicPartition{{FetchOffset: 10, CurrentLeaderEpoch: -1}}},
-			}})
-			n.store(meta.Return{ReleasedAt: c.releasedAt})
-			n.now = c.now
-			n.connect(c.software).fetch(10, -1, wire.None, -1)
-			if n.end != c.end {
-				t.Errorf("the log ends at %d, want %d", n.end, c.end)
-			}
 		})
 	}
 }

@@ -8,7 +8,6 @@ package handover
 import (
 	"context"
 	"slices"
-	"sync"
 	"sync/atomic"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -65,8 +64,6 @@ type handover struct {
 	mirror       *meta.MirrorRecord
 	readers      *readers
 	regexMembers *regexMembers
-	// unvalidated lists the consumers that knew no leader epochs when it was first called.
-	unvalidated func() []clients.Client
 }
 
 // current returns the handovers in progress, or nil.
@@ -94,9 +91,8 @@ func (s *Service) viewOf(image *meta.Image, old *view) *view {
 			continue
 		}
 		h := &handover{mirror: e.Record, readers: newReaders(), regexMembers: newRegexMembers()}
-		h.unvalidated = sync.OnceValue(s.Clients.UnvalidatedConsumers)
 		if before := old.of(e.ID); before != nil && before.mirror.Return.HandoverAt == ret.HandoverAt {
-			h.readers, h.regexMembers, h.unvalidated = before.readers, before.regexMembers, before.unvalidated
+			h.readers, h.regexMembers = before.readers, before.regexMembers
 		}
 		if v.all = append(v.all, h); !ret.Active() && (v.until == 0 || ret.HeldUntil < v.until) {
 			v.until = ret.HeldUntil
