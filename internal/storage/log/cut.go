@@ -221,7 +221,9 @@ func (l *Log) carryOut(plan cutPlan, history *epoch.History, o types.Offset, c C
 		if err != nil {
 			return l.fail("cut", err)
 		}
-		onDisk = func() error { return l.removeTail(plan, &gone) }
+		onDisk = func() error {
+			return l.truncating(func() error { return l.removeTail(plan, &gone) })
+		}
 	}
 	l.mu.Lock()
 	l.history = history

@@ -225,6 +225,9 @@ func (p *opening) folder() ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := l.syncInterruptedTruncation(names); err != nil {
+		return nil, err
+	}
 	return slices.DeleteFunc(names, func(name string) bool {
 		if !strings.HasSuffix(name, vfs.TempSuffix) && !strings.HasSuffix(name, deletedSuffix) {
 			return false

@@ -97,12 +97,18 @@ func (p *opening) check(i int) error {
 		return err
 	}
 	p.cutBecause(s, reason, size-s.size)
+	if err := l.beginTruncation(); err != nil {
+		return err
+	}
 	if err := p.dropFrom(i + 1); err != nil {
 		return err
 	}
 	f, err = l.shorten(s, f, s.size)
 	s.data.set(f)
-	return err
+	if err != nil {
+		return err
+	}
+	return l.endTruncation()
 }
 
 // checkBorder returns the reason why the next segment does not continue segment i, if there is one.

@@ -149,6 +149,10 @@ func (l *Log) empty(at types.Offset, history *epoch.History, producers *txn.Stat
 // steps 2 and 3 of R1. Where there is no room it can be repeated; gone is what it
 // has not removed yet.
 func (l *Log) replaceAll(s *segment, gone *[]*segment) error {
+	return l.truncating(func() error { return l.replaceFiles(s, gone) })
+}
+
+func (l *Log) replaceFiles(s *segment, gone *[]*segment) error {
 	if err := l.removeGone(gone); err != nil {
 		return err
 	}

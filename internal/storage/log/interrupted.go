@@ -1,0 +1,55 @@
+package log
+
+import (
+	"slices"
+
+	"tidemark/internal/storage/vfs"
+)
+
+// truncatingFile exists while a truncation may not be durable. If the process is killed meanwhile, the next one sees
+// a shorter log than the disk has. It would append to that log, and a power loss could then put the removed batches
+// back in front of the new ones. The file needs no sync, because it matters only while the page cache survives.
+const truncatingFile = "truncating" + vfs.TempSuffix
+
+// truncating runs a step that removes bytes from the end of an open log, and syncs what it has changed.
+func (l *Log) truncating(step func() error) error {
+	if err := l.beginTruncation(); err != nil {
+		return l.fail("begin a truncation", err)
+	}
+	if err := step(); err != nil {
+		return err
+	}
+	if err := l.endTruncation(); err != nil && !vfs.IsNoSpace(err) { // the next open removes the file
+		return l.fail("end a truncation", err)
+	}
+	return nil
+}
+
+func (l *Log) beginTruncation() error {
+	f, err := l.fs.Create(join(l.dir, truncatingFile))
+	if vfs.IsNoSpace(err) { // the truncation makes room, so it must not wait for any
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	return f.Close()
+}
+
+func (l *Log) endTruncation() error { return vfs.RemoveIfThere(l.fs, join(l.dir, truncatingFile)) }
+
+// syncInterruptedTruncation makes durable what a killed process has removed. names is the sorted directory listing.
+func (l *Log) syncInterruptedTruncation(names []string) error {
+	if !slices.Contains(names, truncatingFile) {
+		return nil
+	}
+	for _, name := range slices.Backward(names) {
+		if _, suffix, ok := parseFileName(name); ok && suffix == logSuffix {
+			if err := vfs.SyncFile(l.fs, join(l.dir, name)); err != nil {
+				return err
+			}
+			break // the later segments were removed before this one was shortened
+		}
+	}
+	return l.fs.SyncDir(l.dir)
+}
