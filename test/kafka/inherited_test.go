@@ -19,6 +19,8 @@ func TestBrokerSettingsAreInherited(t *testing.T) {
 	set := map[string]string{
 		"log.retention.hours": "-1", "message.max.bytes": "2097152", "num.partitions": "2", "log.roll.ms": "3600000",
 		"group.share.delivery.count.limit": "10", "broker.session.timeout.ms": "60000",
+		// Kafka describes these internal settings only if they are set.
+		"group.streams.task.offset.interval.ms": "30000", "group.streams.acceptable.recovery.lag": "500",
 	}
 	kafka := startRealSource(t, cluster.Options{Props: set})
 	checkEverySettingIsClassified(kafka)
@@ -77,8 +79,9 @@ func checkEverySettingIsClassified(s *realSource) {
 	maps.DeleteFunc(differing, func(key, value string) bool { return value == config.BuiltIn(key) })
 	want := inherit.Values{
 		"log.retention.ms": "-1", "message.max.bytes": "2097152", "num.partitions": "2", "log.roll.ms": "3600000",
-		"group.share.delivery.count.limit": "10",
-		"auto.create.topics.enable":        "false", "group.initial.rebalance.delay.ms": "0", // the fixture's
+		"group.share.delivery.count.limit":      "10",
+		"group.streams.task.offset.interval.ms": "30000", "group.streams.acceptable.recovery.lag": "500",
+		"auto.create.topics.enable": "false", "group.initial.rebalance.delay.ms": "0", // the fixture's
 	}
 	if !maps.Equal(differing, want) {
 		s.t.Errorf("a standby would inherit %v, want %v", differing, want)
