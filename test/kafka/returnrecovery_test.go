@@ -75,7 +75,10 @@ func (r returnCase) tails() {
 	replay(rebuilt, "still has 9 of these records") // must not count as replayed
 	r.expect(0, "", "vault", "purge", "--topic", rebuilt, "--force", "--yes")
 
-	st := r.goBack(0, "because the return rebuilt tails.rebuilt", args...)
+	st := r.goBack(0, "", args...)
+	if len(st.Unrecovered) != 1 || st.Unrecovered[0].Topic != rebuilt || st.Unrecovered[0].Records != 9 {
+		r.t.Errorf("the result does not name the rebuilt topic's tail: %+v", st.Unrecovered)
+	}
 	if want := (meta.GroupEffect{Group: "billing", Topic: appended, KafkaOffset: 12, Skips: 7}); !slices.Contains(st.GroupEffects, want) {
 		r.t.Errorf("Kafka's old offsets are not kept: %+v", st.GroupEffects)
 	}
