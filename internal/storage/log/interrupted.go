@@ -1,6 +1,8 @@
 package log
 
 import (
+	"errors"
+	"io/fs"
 	"slices"
 
 	"tidemark/internal/storage/vfs"
@@ -27,7 +29,7 @@ func (l *Log) truncating(step func() error) error {
 
 func (l *Log) beginTruncation() error {
 	f, err := l.fs.Create(join(l.dir, truncatingFile))
-	if vfs.IsNoSpace(err) { // the truncation makes room, so it must not wait for any
+	if vfs.IsNoSpace(err) || errors.Is(err, fs.ErrPermission) { // the truncation matters more than its mark
 		return nil
 	}
 	if err != nil {

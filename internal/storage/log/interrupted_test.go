@@ -2,6 +2,7 @@ package log
 
 import (
 	"errors"
+	"syscall"
 	"testing"
 
 	"tidemark/internal/core/types"
@@ -94,5 +95,18 @@ func TestOpenMakesTheTruncationOfAKilledRecoveryDurable(t *testing.T) {
 			}
 		})
 		requireDurableAfterOpen(t, mem, op)
+	}
+}
+
+func TestATruncationNeedsNoNewFile(t *testing.T) {
+	for _, cause := range []error{syscall.ENOSPC, syscall.EACCES} {
+		disk := faultfs.New(memFS(t))
+		l, _ := mustOpen(t, options(disk))
+		story(t, l)
+		disk.Inject(faultfs.Rule{Kinds: faultfs.Create, Err: cause})
+		result, err := l.Cut(39, CutReason{Cause: CauseTimeline})
+		if err != nil || result.LogEnd != 39 {
+			t.Errorf("with %v: the log ends at %d, %v", cause, result.LogEnd, err)
+		}
 	}
 }
