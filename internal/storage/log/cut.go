@@ -222,7 +222,7 @@ func (l *Log) carryOut(plan cutPlan, history *epoch.History, o types.Offset, c C
 			return l.fail("cut", err)
 		}
 		onDisk = func() error {
-			return l.truncating(func() error { return l.removeTail(plan, &gone) })
+			return truncating(l, func() error { return l.removeTail(plan, &gone) })
 		}
 	}
 	l.mu.Lock()

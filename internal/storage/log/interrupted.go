@@ -14,21 +14,21 @@ import (
 const truncatingFile = "truncating" + vfs.TempSuffix
 
 // truncating runs a step that removes bytes from the end of an open log, and syncs what it has changed.
-func (l *Log) truncating(step func() error) error {
-	if err := l.beginTruncation(); err != nil {
+func truncating(l *Log, step func() error) error {
+	if err := beginTruncation(l.fs, l.dir); err != nil {
 		return l.fail("begin a truncation", err)
 	}
 	if err := step(); err != nil {
 		return err
 	}
-	if err := l.endTruncation(); err != nil && !vfs.IsNoSpace(err) { // the next open removes the file
+	if err := endTruncation(l.fs, l.dir); err != nil && !vfs.IsNoSpace(err) { // the next open removes the file
 		return l.fail("end a truncation", err)
 	}
 	return nil
 }
 
-func (l *Log) beginTruncation() error {
-	f, err := l.fs.Create(join(l.dir, truncatingFile))
+func beginTruncation(fsys vfs.FS, dir string) error {
+	f, err := fsys.Create(join(dir, truncatingFile))
 	if vfs.IsNoSpace(err) || errors.Is(err, fs.ErrPermission) { // the truncation matters more than its mark
 		return nil
 	}
@@ -38,20 +38,22 @@ func (l *Log) beginTruncation() error {
 	return f.Close()
 }
 
-func (l *Log) endTruncation() error { return vfs.RemoveIfThere(l.fs, join(l.dir, truncatingFile)) }
+func endTruncation(fsys vfs.FS, dir string) error {
+	return vfs.RemoveIfThere(fsys, join(dir, truncatingFile))
+}
 
 // syncInterruptedTruncation makes durable what a killed process has removed. names is the sorted directory listing.
-func (l *Log) syncInterruptedTruncation(names []string) error {
+func syncInterruptedTruncation(fsys vfs.FS, dir string, names []string) error {
 	if !slices.Contains(names, truncatingFile) {
 		return nil
 	}
 	for _, name := range slices.Backward(names) {
 		if _, suffix, ok := parseFileName(name); ok && suffix == logSuffix {
-			if err := vfs.SyncFile(l.fs, join(l.dir, name)); err != nil {
+			if err := vfs.SyncFile(fsys, join(dir, name)); err != nil {
 				return err
 			}
 			break // the later segments were removed before this one was shortened
 		}
 	}
-	return l.fs.SyncDir(l.dir)
+	return fsys.SyncDir(dir)
 }

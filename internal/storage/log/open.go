@@ -225,7 +225,7 @@ func (p *opening) folder() ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := l.syncInterruptedTruncation(names); err != nil {
+	if err := syncInterruptedTruncation(l.fs, l.dir, names); err != nil {
 		return nil, err
 	}
 	return slices.DeleteFunc(names, func(name string) bool {

@@ -97,7 +97,7 @@ func (p *opening) check(i int) error {
 		return err
 	}
 	p.cutBecause(s, reason, size-s.size)
-	if err := l.beginTruncation(); err != nil {
+	if err := beginTruncation(l.fs, l.dir); err != nil {
 		return err
 	}
 	if err := p.dropFrom(i + 1); err != nil {
@@ -108,7 +108,7 @@ func (p *opening) check(i int) error {
 	if err != nil {
 		return err
 	}
-	return l.endTruncation()
+	return endTruncation(l.fs, l.dir)
 }
 
 // checkBorder returns the reason why the next segment does not continue segment i, if there is one.
