@@ -153,6 +153,7 @@ var recordTypes = map[string]any{
 	"acls": meta.ACLRecord{}, "brokers": meta.BrokerRecord{}, "cluster": meta.ClusterRecord{}, "configs": meta.BrokerConfigRecord{}, "controller": meta.ControllerRecord{},
 	"features": meta.FeaturesRecord{}, "mirrors": meta.MirrorRecord{}, "names": meta.NameRecord{}, "nodes": meta.NodeRecord{}, "partitions": meta.PartitionRecord{},
 	"producer-ids": meta.ProducerIDsRecord{}, "drills": meta.DrillRecord{}, "reports": meta.ReportRecord{}, "scram": meta.ScramRecord{}, "topics": meta.TopicRecord{},
+	"source-offsets": meta.SourceOffsetsRecord{}, // a run that lasts 45 seconds has these too
 }
 
 // checkForms demands that no record has a form that programs at this level can't read.
