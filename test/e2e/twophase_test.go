@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -270,7 +271,8 @@ func TestAbortedPartOfACommittedTransactionIsNamed(t *testing.T) {
 	a, b, _ := adoptionPair(t, 1)
 	o, ctx := operate(t, b.any()), harness.Context(t)
 	a.any().CreateTopic(t, "other", 1, nil)
-	client := a.client(t, kgo.TransactionalID("sink-0-0"), kgo.RecordPartitioner(kgo.ManualPartitioner()))
+	client := a.client(t, kgo.TransactionalID("sink-0-0"), kgo.RecordPartitioner(kgo.ManualPartitioner()),
+		kgo.TransactionTimeout(10*time.Minute))
 	must.NoError(t, client.BeginTransaction())
 	value := []byte("sink")
 	if err := client.ProduceSync(ctx, &kgo.Record{Topic: backTopic, Value: value}, &kgo.Record{Topic: backTopic, Partition: 1, Value: value}, &kgo.Record{Topic: "other", Value: value}).FirstErr(); err != nil {
