@@ -215,15 +215,13 @@ func (l *Log) reopened(state *txn.State) []types.ProducerID {
 // first: from then on no reader sees what is going.
 func (l *Log) carryOut(plan cutPlan, history *epoch.History, o types.Offset, c CutReason) error {
 	epochsChanged := history.Len() != l.history.Len()
-	onDisk := func() error { return nil } // (2), (3)
+	var onDisk func() error // (2), (3)
 	if plan.state != nil {
 		gone, err := l.dropTail(plan, history)
 		if err != nil {
 			return l.fail("cut", err)
 		}
-		onDisk = func() error {
-			return truncating(l, func() error { return l.removeTail(plan, &gone) })
-		}
+		onDisk = func() error { return l.removeTail(plan, &gone) }
 	}
 	l.mu.Lock()
 	l.history = history
@@ -235,12 +233,14 @@ func (l *Log) carryOut(plan cutPlan, history *epoch.History, o types.Offset, c C
 }
 
 // settleCut does what follows a change in memory: steps 2 and 3 of R1, which can
-// be repeated, then 4 to 6. On a full disk they are owed.
+// be repeated, then 4 to 6. On a full disk they are owed. onDisk is nil if no record is removed.
 func (l *Log) settleCut(onDisk func() error, history *epoch.History, epochsChanged bool, c CutReason) error {
 	timelines := slices.Clone(c.Timelines)
 	return l.owe(func() error {
-		if err := onDisk(); err != nil { // (2), (3)
-			return err
+		if onDisk != nil { // (2), (3)
+			if err := (truncationMark{l.fs, l.dir}).around(onDisk, l.fail); err != nil {
+				return err
+			}
 		}
 		if err := l.pruneDamage(); err != nil {
 			return l.refuse("rename damaged batches", err)

@@ -225,7 +225,7 @@ func (p *opening) folder() ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := syncInterruptedTruncation(l.fs, l.dir, names); err != nil {
+	if err := (truncationMark{l.fs, l.dir}).syncIfSet(names); err != nil {
 		return nil, err
 	}
 	return slices.DeleteFunc(names, func(name string) bool {

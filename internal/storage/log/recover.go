@@ -97,7 +97,8 @@ func (p *opening) check(i int) error {
 		return err
 	}
 	p.cutBecause(s, reason, size-s.size)
-	if err := beginTruncation(l.fs, l.dir); err != nil {
+	mark := truncationMark{l.fs, l.dir}
+	if err := mark.set(); err != nil {
 		return err
 	}
 	if err := p.dropFrom(i + 1); err != nil {
@@ -108,7 +109,7 @@ func (p *opening) check(i int) error {
 	if err != nil {
 		return err
 	}
-	return endTruncation(l.fs, l.dir)
+	return mark.clear()
 }
 
 // checkBorder returns the reason why the next segment does not continue segment i, if there is one.

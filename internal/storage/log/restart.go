@@ -149,10 +149,6 @@ func (l *Log) empty(at types.Offset, history *epoch.History, producers *txn.Stat
 // steps 2 and 3 of R1. Where there is no room it can be repeated; gone is what it
 // has not removed yet.
 func (l *Log) replaceAll(s *segment, gone *[]*segment) error {
-	return truncating(l, func() error { return replaceFiles(l, s, gone) })
-}
-
-func replaceFiles(l *Log, s *segment, gone *[]*segment) error {
 	if err := l.removeGone(gone); err != nil {
 		return err
 	}
