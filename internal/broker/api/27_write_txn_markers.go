@@ -4,7 +4,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tidemark/internal/core/types"
-	"tidemark/internal/protocol/wire"
 )
 
 // WriteTxnMarkers (key 27): a transaction coordinator, or an operator who ends a
@@ -15,23 +14,17 @@ import (
 // the marker's epoch is above that of its batches, and ends none of its own (KIP-890).
 func (c *Call) writeTxnMarkers(in *kmsg.WriteTxnMarkersRequest) (kmsg.Response, error) {
 	out := kmsg.NewPtrWriteTxnMarkersResponse()
-	type job struct {
-		marker int
-		tp     types.TopicPartition
-	}
-	var jobs []job
-	for i, m := range in.Markers {
+	var jobs []markerJob
+	for _, m := range in.Markers {
+		marker := TxnMarker{ProducerID: types.ProducerID(m.ProducerID), Epoch: m.ProducerEpoch, Commit: m.Committed,
+			CoordinatorEpoch: m.CoordinatorEpoch, Bumped: m.TransactionVersion >= 2}
 		for _, t := range m.Topics {
 			for _, n := range t.Partitions {
-				jobs = append(jobs, job{i, types.TopicPartition{Topic: t.Topic, Partition: n}})
+				jobs = append(jobs, markerJob{marker, types.TopicPartition{Topic: t.Topic, Partition: n}})
 			}
 		}
 	}
-	codes := make([]wire.ErrCode, len(jobs))
-	each(c.Ctx, len(jobs), appendAllMax, func(i int) {
-		m := &in.Markers[jobs[i].marker]
-		codes[i] = c.Markers.Write(c.Ctx, TxnMarker{ProducerID: types.ProducerID(m.ProducerID), Epoch: m.ProducerEpoch, Commit: m.Committed, CoordinatorEpoch: m.CoordinatorEpoch, Bumped: m.TransactionVersion >= 2}, jobs[i].tp)
-	})
+	codes := c.Markers.writeAll(c.Ctx, jobs)
 	next := 0
 	for _, m := range in.Markers {
 		to := kmsg.NewWriteTxnMarkersResponseMarker()

@@ -270,8 +270,9 @@ type fakePartition struct {
 	nextID    int
 	reads     int
 	appended  []AppendRequest
-	hold      chan struct{} // if set, Append waits for it
-	release   *counter      // chunks handed out and not released
+	hold      chan struct{}       // if set, Append waits for it
+	replicate func(AppendRequest) // if set, it stands for the wait for followers
+	release   *counter            // chunks handed out and not released
 	readers   []replica.Reader
 	leader    types.BrokerID // as the partition knows it
 	follows   bool           // another broker leads: only GetReplica finds it
@@ -294,8 +295,12 @@ func (p *fakePartition) Append(_ context.Context, raw []byte, req AppendRequest)
 	}
 	p.appended = append(p.appended, req)
 	base := p.add(raw)
+	end := p.end
 	p.mu.Unlock()
-	p.advance(p.end)
+	if p.replicate != nil {
+		p.replicate(req)
+	}
+	p.advance(end)
 	return AppendResult{BaseOffset: base, LogStart: p.logStart, LogAppendTime: types.NoTimestamp}, nil
 }
 

@@ -3,6 +3,7 @@ package api
 import (
 	"fmt"
 	"slices"
+	"sync"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -243,6 +244,42 @@ func TestWriteTxnMarkers(t *testing.T) {
 	ask[*kmsg.WriteTxnMarkersResponse](w, in, 1)
 	if m, ok := groups.asked.(TxnMarker); !ok || m.ProducerID != 5 || !m.Commit {
 		t.Errorf("the groups' coordinator was asked %+v", groups.asked)
+	}
+}
+
+// A restore fills a gap with many markers of one producer, whose coordinator epochs rise.
+func TestAProducersMarkersAreAppendedInOrder(t *testing.T) {
+	const markers = 1000
+	for _, hasFollowers := range []bool{false, true} {
+		w, _, groups := txnWorld(t)
+		w.server.Markers = MarkerWriter{Image: w.server.Image, Partitions: w.server.Partitions, Groups: groups, Now: w.server.Now}
+		p := w.part("t", 1)
+		if hasFollowers { // they fetch only when all markers are in the log
+			var missing sync.WaitGroup
+			missing.Add(markers)
+			p.replicate = func(req AppendRequest) {
+				if req.Appended != nil {
+					req.Appended()
+				}
+				missing.Done()
+				missing.Wait()
+			}
+		}
+		in := kmsg.NewPtrWriteTxnMarkersRequest()
+		for epoch := range int32(markers) {
+			in.Markers = append(in.Markers, kmsg.WriteTxnMarkersRequestMarker{ProducerID: 5, CoordinatorEpoch: epoch,
+				Topics: []kmsg.WriteTxnMarkersRequestMarkerTopic{{Topic: "t", Partitions: []int32{1}}}})
+		}
+		ask[*kmsg.WriteTxnMarkersResponse](w, in, 1)
+		if len(p.batches) != markers {
+			t.Fatalf("followers %t: %d markers in the log, want %d", hasFollowers, len(p.batches), markers)
+		}
+		for offset, raw := range p.batches {
+			m, err := batch.ParseMarker(raw)
+			if err != nil || int(m.CoordinatorEpoch) != offset {
+				t.Fatalf("followers %t: offset %d has marker %d, %v", hasFollowers, offset, m.CoordinatorEpoch, err)
+			}
+		}
 	}
 }
 

@@ -2,8 +2,10 @@ package api
 
 import (
 	"context"
+	"sync"
 	"time"
 
+	"tidemark/internal/base/clock"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/protocol/wire"
@@ -30,6 +32,55 @@ type MarkerWriter struct {
 // Partition.Append; INVALID_PRODUCER_EPOCH and TRANSACTION_COORDINATOR_FENCED if
 // later ones are there already.
 func (w MarkerWriter) Write(ctx context.Context, m TxnMarker, tp types.TopicPartition) wire.ErrCode {
+	return w.write(ctx, m, tp, nil)
+}
+
+// markerJob is a marker for one partition.
+type markerJob struct {
+	marker TxnMarker
+	tp     types.TopicPartition
+}
+
+// writeAll writes markers, and waits for their replication together. As in Kafka, a producer's markers
+// reach a partition in the given order. Otherwise a later one could fence an earlier one.
+func (w MarkerWriter) writeAll(ctx context.Context, jobs []markerJob) []wire.ErrCode {
+	type producerLog struct {
+		producer types.ProducerID
+		tp       types.TopicPartition
+	}
+	// Job i waits for before[i], and closes after[i]. Both are nil for a producer's only marker in a partition.
+	before := make([]chan struct{}, len(jobs))
+	after := make([]chan struct{}, len(jobs))
+	latest := make(map[producerLog]int, len(jobs))
+	for i, job := range jobs {
+		key := producerLog{job.marker.ProducerID, job.tp}
+		if previous, found := latest[key]; found {
+			before[i] = make(chan struct{})
+			after[previous] = before[i]
+		}
+		latest[key] = i
+	}
+	codes := make([]wire.ErrCode, len(jobs))
+	each(ctx, len(jobs), appendAllMax, func(i int) {
+		var release func()
+		if after[i] != nil {
+			release = sync.OnceFunc(func() { close(after[i]) })
+			defer release()
+		}
+		if before[i] != nil {
+			_, _ = clock.Wait(ctx, clock.Forever, before[i])
+			if ctx.Err() != nil {
+				codes[i] = wire.ErrRequestTimedOut
+				return
+			}
+		}
+		codes[i] = w.write(ctx, jobs[i].marker, jobs[i].tp, release)
+	})
+	return codes
+}
+
+// write is Write with AppendRequest.Appended.
+func (w MarkerWriter) write(ctx context.Context, m TxnMarker, tp types.TopicPartition, appended func()) wire.ErrCode {
 	t, ok := w.Image().TopicByName(tp.Topic)
 	if !ok {
 		return wire.ErrUnknownTopicOrPartition
@@ -41,7 +92,8 @@ func (w MarkerWriter) Write(ctx context.Context, m TxnMarker, tp types.TopicPart
 	if err != nil {
 		return CodeOf(err)
 	}
-	_, err = p.Append(ctx, m.Batch(w.Now()), AppendRequest{Acks: -1, Timeout: MarkerTimeout, LeaderEpoch: types.NoLeaderEpoch, Origin: OriginCoordinator, BumpedMarker: m.Bumped})
+	_, err = p.Append(ctx, m.Batch(w.Now()), AppendRequest{Acks: -1, Timeout: MarkerTimeout, LeaderEpoch: types.NoLeaderEpoch,
+		Origin: OriginCoordinator, BumpedMarker: m.Bumped, Appended: appended})
 	return CodeOf(err)
 }
 
