@@ -102,6 +102,25 @@ func TestMisplacedBatchIsNeverCommitted(t *testing.T) {
 	}
 }
 
+func TestCopyContinuesAfterAFillerInTheMiddleWasRejected(t *testing.T) {
+	run := new(memoryLog).data(1, "a").marker(2, batch.Abort).marker(2, batch.Abort).marker(1, batch.Commit).marker(2, batch.Abort)
+	for range 2 * shortestRun {
+		run.data(1, "b").marker(1, batch.Commit)
+	}
+	for name, local := range map[string]*memoryLog{"a gap": logOf("a", "", "", "", "", "b"), "a run of commits": run} {
+		k := newFake(t, nil)
+		if err := copyTo(newCopy(meta.ReturnPartition{}), k, local, 1); err != nil {
+			t.Fatal(err)
+		}
+		k.accept(FillerMarker(&writeback.LogState{}, producers, 4)) // those for offsets 1 to 3 were rejected
+		c := newCopy(meta.ReturnPartition{})
+		c.Pipelined = true
+		if err := copyTo(c, k, local, local.end); err != nil || !slices.Equal(k.visible(0), local.visible(0)) {
+			t.Errorf("%s: got %q, %v", name, k.visible(0), err)
+		}
+	}
+}
+
 func TestNewLeaderHasCompactedTheRestOfARun(t *testing.T) {
 	k, c, steps := newFake(t, nil), newCopy(meta.ReturnPartition{}), 0
 	c.Pipelined, c.Written = true, writeback.NewLogState(0)

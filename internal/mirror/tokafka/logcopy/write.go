@@ -164,7 +164,7 @@ func (w *writer) writeMarker(at types.Offset) error {
 		needed = 1
 	}
 	withRecord := w.FillerRecords && w.isGapAhead()
-	mayMerge := w.marker.Kind == batch.Commit && (withRecord || w.Pipelined)
+	mayMerge := w.marker.Kind == batch.Commit && (withRecord || w.Pipelined && w.fillerIsRecognized())
 	if !mayMerge || !w.commitsAhead(w.header.ProducerID, needed, w.transactionLimit(at)) {
 		return w.end(id, w.marker.Kind)
 	}
@@ -174,6 +174,12 @@ func (w *writer) writeMarker(at types.Offset) error {
 		return w.sendFillerRecords(1)
 	}
 	return w.fillWithMarkers(1)
+}
+
+// fillerIsRecognized reports whether the next filler marker can encode its offset, as one that stands for a commit must.
+func (w *writer) fillerIsRecognized() bool {
+	id, stamp := w.Producers.Filler(w.Written.Next)
+	return stamp >= w.Written.Producers[id].CoordinatorEpoch
 }
 
 // transactionLimit returns the local offset below which a transaction should end, so that it lasts seconds
@@ -244,8 +250,10 @@ func (w *writer) fillWithMarkers(n types.Offset) error {
 	return err
 }
 
-// FillerMarker returns the marker that fills an offset.
+// FillerMarker returns the marker that fills an offset. If Kafka has rejected some fillers and stored a later one,
+// that one's coordinator epoch is repeated until the offsets reach it, because Kafka fences lower ones.
 func FillerMarker(l *writeback.LogState, p writeback.Producers, at types.Offset) batch.Marker {
 	id, stamp := p.Filler(at)
-	return batch.Marker{Kind: batch.Abort, ProducerID: id, ProducerEpoch: l.Producers[id].Epoch, CoordinatorEpoch: stamp}
+	state := l.Producers[id]
+	return batch.Marker{Kind: batch.Abort, ProducerID: id, ProducerEpoch: state.Epoch, CoordinatorEpoch: max(stamp, state.CoordinatorEpoch)}
 }
