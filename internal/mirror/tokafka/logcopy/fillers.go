@@ -119,7 +119,7 @@ func (c *Copy) Clean(k Kafka, kafka Log) (bool, error) {
 
 // fillWithRecords uses up some of the n blank offsets from a local one. The fillers' transaction stays open for the next gap,
 // if that is near. Otherwise its abort marker takes the last of the offsets.
-func (w *writer) fillWithRecords(at, n types.Offset) error {
+func (w *writer) fillWithRecords(at, n types.Offset, hasGap bool) error {
 	limit := w.transactionLimit(at)
 	n = min(n, limit-at)
 	if at+n < limit && w.isGapAhead() {
@@ -131,7 +131,7 @@ func (w *writer) fillWithRecords(at, n types.Offset) error {
 	if id, open := w.Written.StandIn(writeback.FillerRecords); open {
 		return w.end(id, batch.Abort)
 	}
-	return w.fillWithMarkers(1)
+	return w.fillWithMarkers(1, hasGap)
 }
 
 func (w *writer) sendFillerRecords(offsets types.Offset) error {

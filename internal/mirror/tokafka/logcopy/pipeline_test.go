@@ -102,6 +102,35 @@ func TestMisplacedBatchIsNeverCommitted(t *testing.T) {
 	}
 }
 
+func TestNoBatchLandsInAGapWhoseFillersWereRejected(t *testing.T) {
+	begun := func() *memoryLog { return new(memoryLog).data(1, "a", "", "") }
+	for name, local := range map[string]*memoryLog{
+		"the record follows the gap": begun().data(1, "b").marker(1, batch.Commit),
+		"a marker is between them":   begun().marker(2, batch.Abort).data(1, "b").marker(1, batch.Commit),
+	} {
+		k, c := newFake(t, nil), newCopy(meta.ReturnPartition{})
+		c.Pipelined, k.deniesMarkers = true, true
+		if err := copyTo(c, k, local, local.end); !errors.Is(err, errLost) {
+			t.Fatalf("%s: the first attempt ends with %v", name, err)
+		}
+		k.deniesMarkers = false
+		if err := copyTo(c, k, local, local.end); err != nil || !slices.Equal(k.visible(0), local.visible(0)) {
+			t.Errorf("%s: got %q, %v", name, k.visible(0), err)
+		}
+	}
+}
+
+func TestFillersOfAnEarlierReturnTakeNoRoundTrips(t *testing.T) {
+	local := new(memoryLog)
+	for range 20 {
+		local.data(1, "a").marker(2, batch.Abort)
+	}
+	w, err := MeasureWork(local.marker(1, batch.Commit).log(), 0, 1000)
+	if err != nil || w.Waits != 2 || w.Markers != 20 {
+		t.Errorf("%+v: %v", w, err)
+	}
+}
+
 func TestCopyContinuesAfterAFillerInTheMiddleWasRejected(t *testing.T) {
 	run := new(memoryLog).data(1, "a").marker(2, batch.Abort).marker(2, batch.Abort).marker(1, batch.Commit).marker(2, batch.Abort)
 	for range 2 * shortestRun {

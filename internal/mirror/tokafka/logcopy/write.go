@@ -14,7 +14,7 @@ const (
 	wholeBytes = 64 << 10
 	// shortestRun is how many more commits of a producer must follow for its transactions to be merged.
 	shortestRun = 4
-	// pipelinedFillers is the largest gap whose markers are sent one by one, without waiting.
+	// pipelinedFillers is the largest gap whose markers are sent one by one in the pipeline.
 	pipelinedFillers = 16
 )
 
@@ -52,8 +52,10 @@ func (w *writer) step(at types.Offset) error {
 		w.pos = w.header.NextOffset()
 		return w.send(w.raw, w.header, w.header.RecordsCount)
 	}
+	var blankMarkers types.Offset
 	for w.next() && w.Written.IsBlank(w.entry()) {
 		w.consume()
+		blankMarkers++
 	}
 	next := w.log.End
 	if w.next() {
@@ -63,7 +65,7 @@ func (w *writer) step(at types.Offset) error {
 	case w.err != nil:
 		return w.err
 	case next > at:
-		return w.fill(at, next-at)
+		return w.fill(at, next-at, next-at > blankMarkers)
 	case w.header.IsControl():
 		w.consume()
 		return w.writeMarker(at)
@@ -173,7 +175,7 @@ func (w *writer) writeMarker(at types.Offset) error {
 	if withRecord {
 		return w.sendFillerRecords(1)
 	}
-	return w.fillWithMarkers(1)
+	return w.fillWithMarkers(1, false)
 }
 
 // fillerIsRecognized reports whether the next filler marker can encode its offset, as one that stands for a commit must.
@@ -214,8 +216,8 @@ func (w *writer) end(id types.ProducerID, kind batch.MarkerKind) error {
 }
 
 // fill uses up some of the n blank offsets from a local one. It first ends the transactions of earlier writers
-// whose records or marker this replica may have compacted away.
-func (w *writer) fill(at, n types.Offset) error {
+// whose records or marker this replica may have compacted away. hasGap is false if the local log has a marker at each offset.
+func (w *writer) fill(at, n types.Offset, hasGap bool) error {
 	if id, ok := w.Written.StandIn(types.NoProducer); ok {
 		return w.end(id, batch.Abort)
 	}
@@ -228,17 +230,27 @@ func (w *writer) fill(at, n types.Offset) error {
 		w.BacklogGaps++
 	}
 	if w.FillerRecords {
-		return w.fillWithRecords(at, n)
+		return w.fillWithRecords(at, n, hasGap)
 	}
-	return w.fillWithMarkers(n)
+	return w.fillWithMarkers(n, hasGap)
 }
 
-func (w *writer) fillWithMarkers(n types.Offset) error {
+// fillWithMarkers uses up some of the next n offsets. Nothing follows the fillers of a gap until they are confirmed.
+// A batch that took their offsets would pass for records that have been compacted away here, and be written again.
+func (w *writer) fillWithMarkers(n types.Offset, hasGap bool) error {
 	l := &w.Written
 	if w.Pipelined && n <= pipelinedFillers {
-		m := FillerMarker(l, w.Producers, l.Next)
-		l.Advance(l.Next + 1)
-		return w.pipe.marker(m)
+		for range n {
+			m := FillerMarker(l, w.Producers, l.Next)
+			l.Advance(l.Next + 1)
+			if err := w.pipe.marker(m); err != nil {
+				return err
+			}
+		}
+		if hasGap {
+			return w.pipe.wait()
+		}
+		return nil
 	}
 	if err := w.pipe.wait(); err != nil {
 		return err
