@@ -92,12 +92,15 @@ type fakeKafka struct {
 	faults        *rand.Rand
 	producers     writeback.Producers
 	deniesMarkers bool
+	// flapping lets a lack of replicas end at a marker, so that the following writes take that marker's offset.
+	flapping bool
 }
 
 // connection is the state of a Stream. Only Wait reports its error, as if the pipeline were endless.
 type connection struct {
 	err              error
 	inFlight, closed bool
+	unacknowledged   bool
 	// tooFewReplicas rejects acknowledged writes, up to and including a batch.
 	tooFewReplicas bool
 }
@@ -136,14 +139,19 @@ func (k fakeKafka) arrives() bool {
 }
 
 func (k fakeKafka) Wait() error {
+	if k.err == nil && k.unacknowledged {
+		k.t.Fatal("the last batch has no acknowledgement, so a real stream would not notice its rejection")
+	}
 	err := k.err
 	*k.connection = connection{}
 	return err
 }
 
 func (k fakeKafka) SendMarker(m batch.Marker) error {
+	k.unacknowledged = false
 	if !k.arrives() || k.tooFewReplicas || k.deniesMarkers {
 		k.err = errLost
+		k.tooFewReplicas = k.tooFewReplicas && !k.flapping
 	} else if !k.accept(m) {
 		k.t.Fatalf("Kafka would fence %+v", m)
 	}
@@ -155,6 +163,7 @@ func (k fakeKafka) Send(raw []byte, at types.Offset) error {
 		return nil
 	}
 	acknowledged := at != types.NoOffset
+	k.unacknowledged = !acknowledged
 	switch duplicate, valid := k.check(raw); {
 	case !duplicate && !valid && k.err == nil:
 		k.t.Fatalf("Kafka would reject %+v", headerOf(raw))

@@ -37,7 +37,9 @@ type pipeline struct {
 	// sequences, and is that producer's transaction certainly open.
 	known map[types.ProducerID]int16
 	// afterMarker is set if the write before the held batch is a marker in flight.
-	afterMarker    bool
+	afterMarker bool
+	// anyMarker is set while any marker is in flight. If Kafka rejects it, all later batches are misplaced.
+	anyMarker      bool
 	unacknowledged int
 	guard          batch.Builder
 }
@@ -47,17 +49,20 @@ func newPipeline(s Stream) *pipeline {
 }
 
 // produce writes a batch at an offset, as a producer.
-func (p *pipeline) produce(at types.Offset, raw []byte, producer batch.Producer) (err error) {
-	if err := p.release(producer.ID); err != nil {
+func (p *pipeline) produce(at types.Offset, raw []byte, producer batch.Producer) error {
+	header, err := batch.ParseHeader(raw)
+	if err != nil {
 		return err
 	}
-	p.header, err = batch.ParseHeader(raw)
-	if err == nil && p.afterMarker && !p.header.IsTransactional() { // it could not be aborted if it were misplaced
+	if p.anyMarker && !header.IsTransactional() { // it could not be aborted if it were misplaced
 		err = p.wait()
+	} else {
+		err = p.release(producer.ID)
 	}
 	if err != nil {
 		return err
 	}
+	p.header = header
 	p.held, p.heldAt = append(p.held, raw...), at
 	batch.Stamp(p.held, 0, types.NoLeaderEpoch)
 	batch.SetProducer(p.held, producer)
@@ -74,7 +79,7 @@ func (p *pipeline) marker(m batch.Marker) error {
 	if err := p.release(types.NoProducer); err != nil {
 		return err
 	}
-	p.afterMarker = true
+	p.afterMarker, p.anyMarker = true, true
 	return p.stream.SendMarker(m)
 }
 
@@ -83,7 +88,7 @@ func (p *pipeline) wait() (err error) {
 	if len(p.held) > 0 {
 		err = p.sendHeld(p.heldAt)
 	}
-	p.afterMarker = false
+	p.afterMarker, p.anyMarker = false, false
 	return cmp.Or(p.stream.Wait(), err)
 }
 

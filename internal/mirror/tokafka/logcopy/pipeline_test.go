@@ -131,6 +131,40 @@ func TestFillersOfAnEarlierReturnTakeNoRoundTrips(t *testing.T) {
 	}
 }
 
+func TestConsumersSeeNoMisplacedRecordWhenSingleMarkersAreRejected(t *testing.T) {
+	const seeds = 150
+	stopped := 0
+	for seed := range uint64(seeds) {
+		r := rand.New(rand.NewPCG(seed, 4))
+		local, k := busyLog(r, int(seed%8)), newFake(t, r)
+		k.flapping = true
+		c, err := newCopy(meta.ReturnPartition{}), errLost
+		c.Pipelined = true
+		for errors.Is(err, errLost) {
+			err = copyTo(c, k, local, local.end)
+		}
+		want := local.visible(0)
+		if err == nil && !slices.Equal(k.visible(0), want) {
+			t.Fatalf("seed %d:\n got %q\nwant %q", seed, k.visible(0), want)
+		}
+		if err != nil {
+			stopped++
+		}
+		k.faults = nil
+		if err := c.Close(k, k.log(), local.log(), local.end); err != nil {
+			t.Fatalf("seed %d: %v", seed, err)
+		}
+		for _, record := range k.visible(0) {
+			if !strings.HasSuffix(record, batch.Abort.String()) && !slices.Contains(want, record) {
+				t.Fatalf("seed %d: only Kafka has %q: %v", seed, record, err)
+			}
+		}
+	}
+	if stopped == 0 || stopped == seeds {
+		t.Errorf("%d of %d copies have stopped, so only one outcome was tested", stopped, seeds)
+	}
+}
+
 func TestCopyContinuesAfterAFillerInTheMiddleWasRejected(t *testing.T) {
 	run := new(memoryLog).data(1, "a").marker(2, batch.Abort).marker(2, batch.Abort).marker(1, batch.Commit).marker(2, batch.Abort)
 	for range 2 * shortestRun {
