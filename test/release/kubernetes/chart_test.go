@@ -5,10 +5,13 @@ package kubernetes_test
 import (
 	"fmt"
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"tidemark/internal/testkit/authtest"
+	"tidemark/internal/testkit/await"
 	"tidemark/test/fixture/kclient"
 	"tidemark/test/fixture/process"
 )
@@ -132,7 +135,16 @@ func (s *site) restoreMetadata() {
 	backup := s.tidemark(0, "cluster backup -", "")
 	s.tidemark(0, "topic create after-the-backup", "")
 	s.helm("upgrade dr " + chart + " --reuse-values --set maintenance=true")
-	s.kubectl("delete pod -l app.kubernetes.io/name=tidemark,app.kubernetes.io/instance=dr")
+	s.kubectl("annotate pod -l app.kubernetes.io/name=tidemark,app.kubernetes.io/instance=dr --overwrite refreshed=1")
+	await.NoErrorEvery(s.t, time.Second, patience, "the kubelet refreshes the ConfigMap", func() error {
+		files, err := filepath.Glob("/var/lib/kubelet/pods/*/volumes/kubernetes.io~configmap/config/maintenance")
+		if err == nil && len(files) < 3 {
+			return fmt.Errorf("only %d pods have the maintenance file", len(files))
+		}
+		return err
+	})
+	// The timeout is below stopWaitSeconds, for which a pod without the file would wait.
+	s.kubectl("delete pod --timeout=2m -l app.kubernetes.io/name=tidemark,app.kubernetes.io/instance=dr")
 	for pod := range 3 {
 		s.await(inNamespace(fmt.Sprint("logs dr-", pod)), "maintenance mode")
 	}
