@@ -168,3 +168,21 @@ func TestReturnOverADistance(t *testing.T) {
 		r.requireEqual(want, r.read(r.kafka, r.topic))
 	})
 }
+
+// Each gap takes a round trip, so that all of them together take longer than Kafka allows for one transaction.
+func TestReturnOfManyGapsOutlastsTheTransactionTimeout(t *testing.T) {
+	tier.Long(t)
+	kafka := startDistantKafka(t, cluster.Options{RoundTrip: 80 * time.Millisecond, Props: map[string]string{
+		"transaction.max.timeout.ms":                                  "60000",
+		"transaction.abort.timed.out.transaction.cleanup.interval.ms": "1000",
+	}})
+	r := newDistantReturn(t, kafka, 1, "admin", quickCompaction...)
+	r.writeChangelog(900, 3)
+	r.request.Rebuild = nil
+	r.request.CopyOnly = true
+	r.request.KeepBrokerSettings = true
+	r.start(r.request)
+	r.watch(nil, isCaughtUp)
+	r.requireEqual(r.read(r.here, r.topic), r.read(r.kafka, r.topic))
+	r.goBack(0, "")
+}

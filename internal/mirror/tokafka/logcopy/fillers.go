@@ -118,17 +118,19 @@ func (c *Copy) Clean(k Kafka, kafka Log) (bool, error) {
 }
 
 // fillWithRecords uses up some of the n blank offsets from a local one. The fillers' transaction stays open for the next gap,
-// if that is near. Otherwise its abort marker takes the last of the offsets.
+// if that is near and the transaction is not overdue. Otherwise its abort marker takes the last of the offsets.
 func (w *writer) fillWithRecords(at, n types.Offset, hasGap bool) error {
 	limit := w.transactionLimit(at)
 	n = min(n, limit-at)
-	if at+n < limit && w.isGapAhead() {
+	id, open := w.Written.StandIn(writeback.FillerRecords)
+	overdue := open && w.isOverdue(id)
+	if !overdue && at+n < limit && w.isGapAhead() {
 		return w.sendFillerRecords(n)
 	}
 	if n > 1 {
 		return w.sendFillerRecords(n - 1)
 	}
-	if id, open := w.Written.StandIn(writeback.FillerRecords); open {
+	if open {
 		return w.end(id, batch.Abort)
 	}
 	return w.fillWithMarkers(1, hasGap)

@@ -42,6 +42,8 @@ type pipeline struct {
 	anyMarker      bool
 	unacknowledged int
 	guard          batch.Builder
+	// waits counts the calls of wait. One precedes each write outside the stream, so they measure the time taken.
+	waits int
 }
 
 func newPipeline(s Stream) *pipeline {
@@ -89,6 +91,7 @@ func (p *pipeline) wait() (err error) {
 		err = p.sendHeld(p.heldAt)
 	}
 	p.afterMarker, p.anyMarker = false, false
+	p.waits++
 	return cmp.Or(p.stream.Wait(), err)
 }
 

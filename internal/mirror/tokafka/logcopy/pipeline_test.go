@@ -83,6 +83,90 @@ func TestRunOfTransactionsTakesThreeRoundTrips(t *testing.T) {
 	}
 }
 
+// timedKafka measures each transaction in the writer's round trips.
+type timedKafka struct {
+	*rehearsal
+	begun   map[types.ProducerID]int64
+	longest int64
+}
+
+func (k *timedKafka) roundTrips() int64 { return k.Work.Waits + k.Work.Gaps + k.Work.Transactions }
+
+func (k *timedKafka) Begin(l *writeback.LogState) (types.ProducerID, int16, error) {
+	id, epoch, err := k.rehearsal.Begin(l)
+	k.begun[id] = k.roundTrips()
+	return id, epoch, err
+}
+
+func (k *timedKafka) End(m batch.Marker) error {
+	k.longest = max(k.longest, k.roundTrips()-k.begun[m.ProducerID])
+	return k.rehearsal.End(m)
+}
+
+// bulkKafka fills a long gap at once, because checking each marker would take too long.
+type bulkKafka struct{ fakeKafka }
+
+func (k bulkKafka) Fill(l *writeback.LogState, n types.Offset) (types.Offset, error) {
+	for range n {
+		m := FillerMarker(l, k.producers, k.end)
+		k.add(batch.NewMarker(m.Kind, m.ProducerID, m.ProducerEpoch, m.CoordinatorEpoch, 0))
+	}
+	return n, nil
+}
+
+func TestMergedTransactionEndsBeforeItTimesOut(t *testing.T) {
+	for name, addDelay := range map[string]func(*memoryLog){
+		"short gaps":                func(m *memoryLog) { m.end++ },
+		"long gaps":                 func(m *memoryLog) { m.end += pipelinedFillers + 1 },
+		"plain records":             func(m *memoryLog) { m.data(0, "plain") },
+		"another producer's aborts": func(m *memoryLog) { m.data(2, "b").marker(2, batch.Abort) },
+	} {
+		local := new(memoryLog)
+		for range 800 {
+			addDelay(local.data(1, "a").marker(1, batch.Commit))
+		}
+		t.Run(name, func(t *testing.T) { requireTimelyCopy(t, local.data(0, "last"), false) })
+	}
+}
+
+func TestTransactionOfFillerRecordsEndsBeforeItTimesOut(t *testing.T) {
+	local := new(memoryLog)
+	for id := range types.ProducerID(400) { // as with Flink, no two transactions can be merged
+		local.data(1+id, "a").marker(1+id, batch.Commit)
+		local.end += types.Offset(1 + id%3)
+	}
+	requireTimelyCopy(t, local.data(0, "last"), true)
+}
+
+// requireTimelyCopy requires an exact copy, whose transactions span many round trips but end within a minute at 80 ms.
+func requireTimelyCopy(t *testing.T, local *memoryLog, fillerRecords bool) {
+	whole := local.log()
+	whole.Read = func(types.Offset) ([]byte, error) { return slices.Concat(local.batches...), nil }
+	write := func(k Appender) *Copy {
+		c := newCopy(meta.ReturnPartition{})
+		c.Pipelined = true
+		c.FillerRecords = fillerRecords
+		c.Written, c.Verified = writeback.NewLogState(0), writeback.NewLogState(0)
+		if err := c.Write(k, whole); err != nil {
+			t.Fatal(err)
+		}
+		return c
+	}
+	timed := &timedKafka{rehearsal: &rehearsal{Forecast: new(writeback.Forecast)}, begun: map[types.ProducerID]int64{}}
+	write(timed)
+	if timed.longest < 50 || timed.longest > 750 {
+		t.Errorf("the longest transaction takes %d round trips", timed.longest)
+	}
+	k := bulkKafka{newFake(t, nil)}
+	if err := write(k).Verify(k, k.log(), whole); err != nil {
+		t.Fatal(err)
+	}
+	k.compact(t)
+	if !slices.Equal(k.visible(0), local.visible(0)) {
+		t.Error("the copy differs")
+	}
+}
+
 func TestMisplacedBatchIsNeverCommitted(t *testing.T) {
 	local, k, c := commits(10), newFake(t, nil), newCopy(meta.ReturnPartition{})
 	c.Pipelined, k.deniesMarkers = true, true

@@ -14,6 +14,8 @@ const (
 	wholeBytes = 64 << 10
 	// shortestRun is how many more commits of a producer must follow for its transactions to be merged.
 	shortestRun = 4
+	// waitsPerTransaction is the number of waits for Kafka after which the writer stops prolonging a transaction.
+	waitsPerTransaction = 256
 	// pipelinedFillers is the largest gap whose markers are sent one by one in the pipeline.
 	pipelinedFillers = 16
 )
@@ -26,7 +28,7 @@ func (c *Copy) Write(k Appender, local Log) error {
 func (c *Copy) writeWhile(k Appender, local Log, more func() bool) (err error) {
 	shift := c.Plan.Map.Shift()
 	w := writer{Copy: c, kafka: k, pipe: newPipeline(k), scanner: scan(local, c.Written.Next-shift),
-		inRun: map[types.ProducerID]bool{}}
+		inRun: map[types.ProducerID]bool{}, begunAt: map[types.ProducerID]int{}}
 	for err == nil && c.Written.Next-shift < local.End && more() {
 		err = w.step(c.Written.Next - shift)
 		c.Progress()
@@ -44,6 +46,8 @@ type writer struct {
 	builder batch.Builder
 	// inRun has the stand-ins for which this writer has seen a later commit.
 	inRun map[types.ProducerID]bool
+	// begunAt has the value of pipe.waits at which this writer began each stand-in's transaction.
+	begunAt map[types.ProducerID]int
 }
 
 // step writes what belongs at a local offset: a batch, a marker or fillers.
@@ -154,6 +158,7 @@ func (w *writer) standIn(local types.ProducerID) (types.ProducerID, error) {
 		state.Epoch, state.Sequence = epoch, 0
 	}
 	l.Open[id], l.Producers[id] = local, state
+	w.begunAt[id] = w.pipe.waits
 	return id, nil
 }
 
@@ -161,13 +166,10 @@ func (w *writer) standIn(local types.ProducerID) (types.ProducerID, error) {
 // marker's offset, and one transaction at Kafka holds both. Only a real marker has to wait for the batches before it.
 func (w *writer) writeMarker(at types.Offset) error {
 	id, _ := w.Written.StandIn(w.header.ProducerID)
-	needed := shortestRun
-	if w.inRun[id] {
-		needed = 1
-	}
 	withRecord := w.FillerRecords && w.isGapAhead()
-	mayMerge := w.marker.Kind == batch.Commit && (withRecord || w.Pipelined && w.fillerIsRecognized())
-	if !mayMerge || !w.commitsAhead(w.header.ProducerID, needed, w.transactionLimit(at)) {
+	withMarker := w.Pipelined && w.fillerIsRecognized()
+	hasFiller := withRecord || withMarker
+	if !hasFiller || !w.mayMerge(id, at) {
 		return w.end(id, w.marker.Kind)
 	}
 	w.inRun[id] = true
@@ -176,6 +178,23 @@ func (w *writer) writeMarker(at types.Offset) error {
 		return w.sendFillerRecords(1)
 	}
 	return w.fillWithMarkers(1, false)
+}
+
+// mayMerge reports whether a stand-in's transaction may stay open past the scanner's marker.
+func (w *writer) mayMerge(id types.ProducerID, at types.Offset) bool {
+	if w.marker.Kind != batch.Commit || w.isOverdue(id) {
+		return false
+	}
+	needed := shortestRun
+	if w.inRun[id] {
+		needed = 1
+	}
+	return w.commitsAhead(w.header.ProducerID, needed, w.transactionLimit(at))
+}
+
+// isOverdue reports whether a stand-in's open transaction should end as soon as it can, before it times out at Kafka.
+func (w *writer) isOverdue(id types.ProducerID) bool {
+	return w.pipe.waits-w.begunAt[id] >= waitsPerTransaction
 }
 
 // fillerIsRecognized reports whether the next filler marker can encode its offset, as one that stands for a commit must.
