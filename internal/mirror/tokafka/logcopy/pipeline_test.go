@@ -83,14 +83,16 @@ func TestRunOfTransactionsTakesThreeRoundTrips(t *testing.T) {
 	}
 }
 
-// timedKafka measures each transaction in the writer's round trips.
+// timedKafka measures each transaction in round trips of 80 ms. A batch takes 1 ms, and a round trip carries 100 KiB.
 type timedKafka struct {
 	*rehearsal
 	begun   map[types.ProducerID]int64
 	longest int64
 }
 
-func (k *timedKafka) roundTrips() int64 { return k.Work.Waits + k.Work.Gaps + k.Work.Transactions }
+func (k *timedKafka) roundTrips() int64 {
+	return k.Work.Waits + 2*k.Work.Gaps + k.Work.Transactions + k.Work.Batches/80 + k.Work.Bytes/(100<<10)
+}
 
 func (k *timedKafka) Begin(l *writeback.LogState) (types.ProducerID, int16, error) {
 	id, epoch, err := k.rehearsal.Begin(l)
@@ -122,43 +124,88 @@ func TestMergedTransactionEndsBeforeItTimesOut(t *testing.T) {
 		"another producer's aborts": func(m *memoryLog) { m.data(2, "b").marker(2, batch.Abort) },
 	} {
 		local := new(memoryLog)
-		for range 800 {
+		for range 600 {
 			addDelay(local.data(1, "a").marker(1, batch.Commit))
 		}
 		t.Run(name, func(t *testing.T) { requireTimelyCopy(t, local.data(0, "last"), false) })
 	}
 }
 
-func TestTransactionOfFillerRecordsEndsBeforeItTimesOut(t *testing.T) {
-	local := new(memoryLog)
-	for id := range types.ProducerID(400) { // as with Flink, no two transactions can be merged
-		local.data(1+id, "a").marker(1+id, batch.Commit)
-		local.end += types.Offset(1 + id%3)
+func TestMergedTransactionEndsAmongOtherProducersGaps(t *testing.T) {
+	local := commits(10)
+	for range 500 {
+		local.data(0, "plain").end++
 	}
-	requireTimelyCopy(t, local.data(0, "last"), true)
+	requireTimelyCopy(t, local.data(1, "a").marker(1, batch.Commit), false)
 }
 
-// requireTimelyCopy requires an exact copy, whose transactions span many round trips but end within a minute at 80 ms.
-func requireTimelyCopy(t *testing.T, local *memoryLog, fillerRecords bool) {
-	whole := local.log()
-	whole.Read = func(types.Offset) ([]byte, error) { return slices.Concat(local.batches...), nil }
-	write := func(k Appender) *Copy {
-		c := newCopy(meta.ReturnPartition{})
-		c.Pipelined = true
-		c.FillerRecords = fillerRecords
-		c.Written, c.Verified = writeback.NewLogState(0), writeback.NewLogState(0)
-		if err := c.Write(k, whole); err != nil {
+func TestTransactionOfFillerRecordsEndsBeforeItTimesOut(t *testing.T) {
+	t.Run("transactions that cannot be merged", func(t *testing.T) {
+		local := new(memoryLog)
+		for id := range types.ProducerID(400) {
+			local.data(1+id, "a").marker(1+id, batch.Commit)
+			local.end += types.Offset(1 + id%3)
+		}
+		requireTimelyCopy(t, local.data(0, "last"), true)
+	})
+	t.Run("plain records", func(t *testing.T) {
+		local := new(memoryLog).data(0, "plain")
+		plain := local.batches[0]
+		for range 20_000 {
+			local.add(plain)
+			local.end++
+		}
+		requireTimely(t, local.data(0, "last"), true)
+	})
+}
+
+// Kafka's clock has run for an unknown time.
+func TestResumedWriterDoesNotProlongATransaction(t *testing.T) {
+	local, k, c := commits(10), newFake(t, nil), newPipelinedCopy(false)
+	for _, end := range []types.Offset{1, 2} {
+		if err := c.writeWhile(k, local.logInOneRead(), func() bool { return c.Written.Next < end }); err != nil {
 			t.Fatal(err)
 		}
-		return c
 	}
+	if len(c.Written.Open) > 0 {
+		t.Error("the transaction is still open after its commit's offset")
+	}
+}
+
+// logInOneRead lets the writer look as far ahead as it can.
+func (m *memoryLog) logInOneRead() Log {
+	l := m.log()
+	l.Read = func(types.Offset) ([]byte, error) { return slices.Concat(m.batches...), nil }
+	return l
+}
+
+func newPipelinedCopy(fillerRecords bool) *Copy {
+	c := newCopy(meta.ReturnPartition{})
+	c.Pipelined = true
+	c.FillerRecords = fillerRecords
+	c.Written, c.Verified = writeback.NewLogState(0), writeback.NewLogState(0)
+	return c
+}
+
+// requireTimely requires transactions that span many round trips, but end within 40 seconds at 80 ms.
+func requireTimely(t *testing.T, local *memoryLog, fillerRecords bool) {
 	timed := &timedKafka{rehearsal: &rehearsal{Forecast: new(writeback.Forecast)}, begun: map[types.ProducerID]int64{}}
-	write(timed)
-	if timed.longest < 50 || timed.longest > 750 {
+	if err := newPipelinedCopy(fillerRecords).Write(timed, local.logInOneRead()); err != nil {
+		t.Fatal(err)
+	}
+	if timed.longest < 30 || timed.longest > 500 {
 		t.Errorf("the longest transaction takes %d round trips", timed.longest)
 	}
-	k := bulkKafka{newFake(t, nil)}
-	if err := write(k).Verify(k, k.log(), whole); err != nil {
+}
+
+// requireTimelyCopy also requires that the copy is exact.
+func requireTimelyCopy(t *testing.T, local *memoryLog, fillerRecords bool) {
+	requireTimely(t, local, fillerRecords)
+	k, c := bulkKafka{newFake(t, nil)}, newPipelinedCopy(fillerRecords)
+	if err := c.Write(k, local.logInOneRead()); err != nil {
+		t.Fatal(err)
+	}
+	if err := c.Verify(k, k.log(), local.logInOneRead()); err != nil {
 		t.Fatal(err)
 	}
 	k.compact(t)

@@ -14,8 +14,8 @@ const (
 	wholeBytes = 64 << 10
 	// shortestRun is how many more commits of a producer must follow for its transactions to be merged.
 	shortestRun = 4
-	// waitsPerTransaction is the number of waits for Kafka after which the writer stops prolonging a transaction.
-	waitsPerTransaction = 256
+	// transactionTime is the pipeline's elapsed time after which the writer stops prolonging a transaction.
+	transactionTime = 128 * roundTripBytes
 	// pipelinedFillers is the largest gap whose markers are sent one by one in the pipeline.
 	pipelinedFillers = 16
 )
@@ -28,7 +28,7 @@ func (c *Copy) Write(k Appender, local Log) error {
 func (c *Copy) writeWhile(k Appender, local Log, more func() bool) (err error) {
 	shift := c.Plan.Map.Shift()
 	w := writer{Copy: c, kafka: k, pipe: newPipeline(k), scanner: scan(local, c.Written.Next-shift),
-		inRun: map[types.ProducerID]bool{}, begunAt: map[types.ProducerID]int{}}
+		inRun: map[types.ProducerID]bool{}, begunAt: map[types.ProducerID]int64{}}
 	for err == nil && c.Written.Next-shift < local.End && more() {
 		err = w.step(c.Written.Next - shift)
 		c.Progress()
@@ -46,8 +46,8 @@ type writer struct {
 	builder batch.Builder
 	// inRun has the stand-ins for which this writer has seen a later commit.
 	inRun map[types.ProducerID]bool
-	// begunAt has the value of pipe.waits at which this writer began each stand-in's transaction.
-	begunAt map[types.ProducerID]int
+	// begunAt has the value of pipe.elapsed at which this writer began each stand-in's transaction.
+	begunAt map[types.ProducerID]int64
 }
 
 // step writes what belongs at a local offset: a batch, a marker or fillers.
@@ -158,7 +158,7 @@ func (w *writer) standIn(local types.ProducerID) (types.ProducerID, error) {
 		state.Epoch, state.Sequence = epoch, 0
 	}
 	l.Open[id], l.Producers[id] = local, state
-	w.begunAt[id] = w.pipe.waits
+	w.begunAt[id] = w.pipe.elapsed
 	return id, nil
 }
 
@@ -193,8 +193,10 @@ func (w *writer) mayMerge(id types.ProducerID, at types.Offset) bool {
 }
 
 // isOverdue reports whether a stand-in's open transaction should end as soon as it can, before it times out at Kafka.
+// One that an earlier writer began always should, because its age is unknown.
 func (w *writer) isOverdue(id types.ProducerID) bool {
-	return w.pipe.waits-w.begunAt[id] >= waitsPerTransaction
+	begun, known := w.begunAt[id]
+	return !known || w.pipe.elapsed-begun >= transactionTime
 }
 
 // fillerIsRecognized reports whether the next filler marker can encode its offset, as one that stands for a commit must.
@@ -235,13 +237,15 @@ func (w *writer) end(id types.ProducerID, kind batch.MarkerKind) error {
 }
 
 // fill uses up some of the n blank offsets from a local one. It first ends the transactions of earlier writers
-// whose records or marker this replica may have compacted away. hasGap is false if the local log has a marker at each offset.
+// whose records or marker this replica may have compacted away, and merged ones that are overdue.
+// hasGap is false if the local log has a marker at each offset.
 func (w *writer) fill(at, n types.Offset, hasGap bool) error {
 	if id, ok := w.Written.StandIn(types.NoProducer); ok {
 		return w.end(id, batch.Abort)
 	}
 	for id := range w.Written.Open {
-		if w.Written.Producers[id].Complete && !w.inRun[id] {
+		staysOpen := w.inRun[id] && !w.isOverdue(id)
+		if w.Written.Producers[id].Complete && !staysOpen {
 			return w.end(id, batch.Commit)
 		}
 	}
