@@ -131,12 +131,22 @@ func TestMergedTransactionEndsBeforeItTimesOut(t *testing.T) {
 	}
 }
 
-func TestMergedTransactionEndsAmongOtherProducersGaps(t *testing.T) {
-	local := commits(10)
-	for range 500 {
-		local.data(0, "plain").end++
+func TestOverdueTransactionIsNotCommittedWhereAnotherReplicaHasARecord(t *testing.T) {
+	leader, follower := commits(10), commits(10)
+	for range 100 {
+		leader.data(0, "plain").end++
+		follower.data(0, "plain").data(0, "compacted")
 	}
-	requireTimelyCopy(t, local.data(1, "a").marker(1, batch.Commit), false)
+	leader.data(1, "a").marker(1, batch.Commit)
+	follower.data(1, "a").marker(1, batch.Commit)
+	k, c := newFake(t, nil), newPipelinedCopy(false)
+	c.Compacted = true
+	if err := c.Write(k, leader.logInOneRead()); err != nil {
+		t.Fatal(err)
+	}
+	if err := c.Verify(k, k.log(), follower.log()); err != nil {
+		t.Error(err)
+	}
 }
 
 func TestTransactionOfFillerRecordsEndsBeforeItTimesOut(t *testing.T) {

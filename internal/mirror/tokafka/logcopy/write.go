@@ -237,15 +237,15 @@ func (w *writer) end(id types.ProducerID, kind batch.MarkerKind) error {
 }
 
 // fill uses up some of the n blank offsets from a local one. It first ends the transactions of earlier writers
-// whose records or marker this replica may have compacted away, and merged ones that are overdue.
+// whose records or marker this replica may have compacted away. Its own merged ones stay open even if they are overdue,
+// because another replica may have a record at this offset, where it could not accept a commit marker.
 // hasGap is false if the local log has a marker at each offset.
 func (w *writer) fill(at, n types.Offset, hasGap bool) error {
 	if id, ok := w.Written.StandIn(types.NoProducer); ok {
 		return w.end(id, batch.Abort)
 	}
 	for id := range w.Written.Open {
-		staysOpen := w.inRun[id] && !w.isOverdue(id)
-		if w.Written.Producers[id].Complete && !staysOpen {
+		if w.Written.Producers[id].Complete && !w.inRun[id] {
 			return w.end(id, batch.Commit)
 		}
 	}
