@@ -47,4 +47,4 @@ func (b *Broker) openVault(context.Context) error {
 	return nil
 }
 
-func (b *Broker) openDirs(context.Context) error { return b.dirs.Open(b.sharesStore()) }
+func (b *Broker) openDirs(context.Context) error { return b.dirs.Open(sharesStore(b.cfg, b.opts)) }

@@ -14,6 +14,7 @@ import (
 	"tidemark/internal/config"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/metastore"
+	"tidemark/internal/metastore/embed"
 	"tidemark/internal/metastore/etcd"
 )
 
@@ -54,9 +55,14 @@ func DialStore(ctx context.Context, cfg *config.Broker, l *slog.Logger) (*etcd.S
 	return etcd.Dial(ctx, o)
 }
 
-// sharesStore reports whether other nodes may use the metadata store too.
-func (b *Broker) sharesStore() bool {
-	return b.opts.Store != nil || strings.HasPrefix(b.cfg.Metadata, etcdScheme) || b.cfg.MetadataJoin != ""
+// sharesStore reports whether other nodes may use the metadata store too. A node that has joined a quorum
+// no longer needs metadata.join, even if its log directories have no cluster id yet.
+func sharesStore(cfg *config.Broker, opts Options) bool {
+	if opts.Store != nil || strings.HasPrefix(cfg.Metadata, etcdScheme) || cfg.MetadataJoin != "" {
+		return true
+	}
+	_, inQuorum, err := embed.NeedsCluster(MetadataDir(cfg))
+	return inQuorum || err != nil // opening the store reports the error
 }
 
 // adoptCluster gives a node without a cluster id the store's, or makes the

@@ -17,6 +17,8 @@ import (
 	"testing"
 	"time"
 
+	"tidemark/internal/broker/api"
+	"tidemark/internal/core/control"
 	"tidemark/internal/metastore/member"
 	"tidemark/internal/operator/cli/cmdenv"
 	"tidemark/internal/testkit/await"
@@ -254,4 +256,63 @@ func TestJoinWaitsForItsNode(t *testing.T) {
 			t.Errorf("Host %s: %d, want %d", host, got, want)
 		}
 	}
+}
+
+// The second start has no node to join through, because the quorum has already admitted it.
+func TestFirstStartThatFailsAfterJoining(t *testing.T) {
+	if testing.Short() {
+		t.Skip("forms a quorum")
+	}
+	t.Parallel()
+	founder, joiner := newMachine(t, "founder", 1), newMachine(t, "joiner", 2)
+	defer stopAll(founder, joiner)
+	for i, m := range []*machine{founder, joiner} {
+		m.moveTo(byte(31 + i))
+		m.flags.Seeds = founder.flags.HTTP + "," + joiner.flags.HTTP
+	}
+	obstacle := filepath.Join(joiner.flags.DataDir, "meta.properties.tmp")
+	if err := os.Mkdir(obstacle, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	founder.start()
+	joiner.start()
+	joiner.awaitStart()
+	if joiner.err == nil || !strings.Contains(joiner.err.Error(), "find the cluster") {
+		t.Fatalf("the first start: %v", joiner.err)
+	}
+	if err := os.Remove(obstacle); err != nil {
+		t.Fatal(err)
+	}
+	joiner.start()
+	awaitCluster(t, founder, joiner)
+}
+
+func TestEmptyLogDirBesideTheMetadataOfAMember(t *testing.T) {
+	if testing.Short() {
+		t.Skip("forms a quorum")
+	}
+	t.Parallel()
+	a, b := newMachine(t, "kept", 1), newMachine(t, "emptied", 2)
+	defer stopAll(a, b)
+	b.flags.Set = append(b.flags.Set, "metadata.dir="+t.TempDir())
+	for i, m := range []*machine{a, b} {
+		m.moveTo(byte(41 + i))
+		m.flags.Seeds = a.flags.HTTP + "," + b.flags.HTTP
+		m.start()
+	}
+	awaitCluster(t, a, b)
+	if _, err := b.node.Broker.Topics().Create(t.Context(), api.CreateTopic{Name: "orders", Partitions: 1, ReplicationFactor: 2}); err != nil {
+		t.Fatal(err)
+	}
+	b.stop()
+	own := b.flags.DataDir
+	b.flags.DataDir = t.TempDir()
+	b.start()
+	b.awaitStart()
+	if !errors.Is(b.err, control.ErrOtherFolder) {
+		t.Fatalf("the start with an empty log directory: %v", b.err)
+	}
+	b.flags.DataDir = own
+	b.start()
+	awaitCluster(t, a, b)
 }
