@@ -114,7 +114,8 @@ type shadowLog struct {
 	hw        types.Offset
 	history   *epoch.History
 	following bool
-	serving   types.LeaderEpoch // -1: it doesn't
+	serving   types.LeaderEpoch  // -1: it doesn't
+	servedIn  *types.LeaderEpoch // the last epoch in which it did, if any
 	toldHW    map[types.BrokerID]types.Offset
 	looks     int
 }
@@ -178,17 +179,19 @@ func (j *Judge) Look(m *Machine, h *Held) {
 	e, err := h.Part.ServingEpoch()
 	if err != nil {
 		s.serving = -1
-		s.hw = v.HighWatermark
-		return
-	}
-	if e != s.serving {
+	} else if e != s.serving {
 		j.serves(m, h, e)
 		s.serving = e
+		s.servedIn = &e
 		s.hw = -1
 	}
-	if v.HighWatermark != s.hw {
-		s.hw = v.HighWatermark
-		j.exposed(m, h, v)
+	// A leader that has lost its lease still serves the records below its high watermark.
+	_, leads := h.Part.Leading()
+	lacksLease := leads && s.servedIn != nil && *s.servedIn == e
+	moved := v.HighWatermark != s.hw
+	s.hw = v.HighWatermark
+	if moved && (err == nil || lacksLease) {
+		j.exposed(m, h, v, e)
 	}
 }
 
@@ -429,7 +432,7 @@ func keysOf(raw []byte) []string {
 }
 
 // exposed judges how far consumers may read now, and takes note of it.
-func (j *Judge) exposed(m *Machine, h *Held, v log.View) {
+func (j *Judge) exposed(m *Machine, h *Held, v log.View, e types.LeaderEpoch) {
 	l := j.ledger(h.ID)
 	s := h.shadowLog
 	for i := s.Index(0); i < len(s.Batches); i++ {
@@ -438,7 +441,7 @@ func (j *Judge) exposed(m *Machine, h *Held, v log.View) {
 			if w != nil && l.compacted && l.committed[w.Base] != w {
 				w.shown = b.Raw // an unclean election may have lost the records that replaced the others
 			}
-			j.promise(l, w, "readable", s.serving)
+			j.promise(l, w, "readable", e)
 		}
 	}
 	if j.c.txns != nil {
