@@ -24,6 +24,8 @@ run_small_compose() {
   export ADMIN_TOKEN=0123456789abcdef0123456789abcdef
   podman tag tidemark docker.io/library/small-n{1,2,3}
   "${compose[@]}" up -d --no-build --pull never
+  # Each exec takes many seconds of the emulated processor, which the joining nodes need.
+  eventually prints 'n2:9644.*n3:9644' curl -fsS -H "Authorization: Bearer $ADMIN_TOKEN" http://127.0.0.1:9644/api/v1/cluster
   eventually curl -fsS http://127.0.0.1:9644/insyncz
   eventually "${compose[@]}" exec -T n1 tidemark topic create orders --replication 3
   "${compose[@]}" exec -T n3 tidemark mirror list
