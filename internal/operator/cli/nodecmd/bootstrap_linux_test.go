@@ -301,7 +301,8 @@ func TestEmptyLogDirBesideTheMetadataOfAMember(t *testing.T) {
 		m.start()
 	}
 	awaitCluster(t, a, b)
-	if _, err := b.node.Broker.Topics().Create(t.Context(), api.CreateTopic{Name: "orders", Partitions: 1, ReplicationFactor: 2}); err != nil {
+	topic := api.CreateTopic{Name: "orders", Partitions: 1, ReplicationFactor: 2}
+	if _, err := b.node.Broker.Topics().Create(t.Context(), topic); err != nil {
 		t.Fatal(err)
 	}
 	b.stop()
