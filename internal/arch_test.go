@@ -77,7 +77,7 @@ var mirrorLayers = [][]string{
 	{"mirrorconfig", "topicconfig", "inspect", "refetch", "offsetlog"},
 	{"expiry"},
 	{"status", "logcopy", "kafkaadmin", "hanging"},
-	{"renumber", "eventlog", "situation", "replay"},
+	{"renumber", "eventlog", "situation", "sourcehealth", "replay"},
 	{"host", "briefing"},
 	{"readahead", "txnlog"},
 	{"peer", "copier", "aclfence", "route"},

@@ -25,6 +25,13 @@ groups:
         annotations:
           summary: "Readiness item {{ $labels.item }} fails. Run tidemark mirror check {{ $labels.mirror }}."
           runbook: docs/checklist.md
+      - alert: TidemarkSourceOutage
+        # An election or a broker's restart ends sooner. After a failover, no application depends on the old source.
+        expr: max by (job, mirror) (tidemark_mirror_source_outage_seconds) > 60 and on (job, mirror) tidemark_mirror_situation{state=~"source-down|source-degraded"}
+        labels: {severity: critical}
+        annotations:
+          summary: "The source of {{ $labels.mirror }} has been down or partly down for {{ $value | humanizeDuration }}. Run tidemark mirror status {{ $labels.mirror }}."
+          runbook: docs/outage.md#wait-or-fail-over
       - alert: TidemarkCheckWarns
         # Topics that are left out were chosen. Certificates and the quorum have their own alerts.
         expr: max by (job, mirror, item) (tidemark_mirror_check{item!~"topics|certificates|quorum"}) == 1 and on (job, mirror) tidemark_mirror_state{state!="STOPPED"}
@@ -105,7 +112,8 @@ groups:
           summary: "Partitions have stopped mirroring. Run tidemark mirror status {{ $labels.mirror }}."
           runbook: docs/troubleshooting.md#failures-that-need-a-decision
       - alert: TidemarkSplitBrain
-        expr: max by (job, mirror) (tidemark_mirror_split_brain_partitions) > 0
+        # The metric stays until a return. The situation ends with the writes.
+        expr: max by (job, mirror) (tidemark_mirror_split_brain_partitions) > 0 and on (job, mirror) tidemark_mirror_situation{state=~"split-brain|failing-over"}
         labels: {severity: critical}
         annotations:
           summary: "The old source of {{ $labels.mirror }} has accepted writes since the failover. Stop its producers."

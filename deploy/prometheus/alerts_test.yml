@@ -50,8 +50,10 @@ tests:
   - interval: 1m
     input_series:
       - {series: 'tidemark_mirror_split_brain_partitions{job="tidemark",instance="a",mirror="m"}', values: 0x9 1x30}
+      - {series: 'tidemark_mirror_situation{job="tidemark",instance="a",mirror="m",state="split-brain"}', values: _x10 1x9 stale}
     promql_expr_test:
       - {eval_time: 9m, expr: 'ALERTS{alertname="TidemarkSplitBrain"}'}
+      - {eval_time: 22m, expr: 'ALERTS{alertname="TidemarkSplitBrain"}'}
       - {eval_time: 18m, expr: 'count(ALERTS{alertname="TidemarkSplitBrain",alertstate="firing"})', exp_samples: [{labels: '{}', value: 1}]}
   - interval: 1m
     input_series:
@@ -229,3 +231,12 @@ tests:
     promql_expr_test:
       - {eval_time: 9m, expr: 'ALERTS{alertname="TidemarkTokenFileInvalid"}'}
       - {eval_time: 18m, expr: 'count(ALERTS{alertname="TidemarkTokenFileInvalid",alertstate="firing"})', exp_samples: [{labels: '{}', value: 1}]}
+  - interval: 1m
+    input_series:
+      - {series: 'tidemark_mirror_source_outage_seconds{job="tidemark",instance="a",mirror="m",kind="no-leader"}', values: 20x9 80+60x30}
+      - {series: 'tidemark_mirror_situation{job="tidemark",instance="a",mirror="m",state="source-degraded"}', values: 1x40}
+      - {series: 'tidemark_mirror_source_outage_seconds{job="tidemark",instance="a",mirror="old",kind="no-leader"}', values: 900x40}
+      - {series: 'tidemark_mirror_situation{job="tidemark",instance="a",mirror="old",state="source-back"}', values: 1x40}
+    promql_expr_test:
+      - {eval_time: 9m, expr: 'ALERTS{alertname="TidemarkSourceOutage"}'}
+      - {eval_time: 18m, expr: 'count(ALERTS{alertname="TidemarkSourceOutage",alertstate="firing"})', exp_samples: [{labels: '{}', value: 1}]}

@@ -5,6 +5,7 @@ import (
 
 	"tidemark/internal/base/clock"
 	"tidemark/internal/core/standby/verdict"
+	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/eventlog"
 	"tidemark/internal/mirror/peer"
 	"tidemark/internal/mirror/report/readiness"
@@ -63,12 +64,15 @@ func currentStat(m *Mirrors, name string) (telemetry.ReadinessStat, error) {
 	if err != nil {
 		return telemetry.ReadinessStat{}, err
 	}
-	return statOf(&st), nil
+	return statOf(&st, m.env.Node.Now()), nil
 }
 
-func statOf(st *status.Status) telemetry.ReadinessStat {
+func statOf(st *status.Status, now types.Millis) telemetry.ReadinessStat {
 	stat := telemetry.ReadinessStat{Mirror: st.Mirror, Verdict: string(st.Verdict.State), Items: map[string]int{},
 		Situation: st.Situation.State, OnlyAtSource: st.Situation.OnlyAtSource, ReturnStartedAt: st.Situation.ReturnStartedAt}
+	for _, o := range st.Situation.Outages {
+		stat.Outages = append(stat.Outages, telemetry.OutageStat{Kind: o.Kind, Lasted: now - o.Since, Partitions: o.Partitions})
+	}
 	for _, n := range st.Readiness {
 		stat.Items[string(n.Area)] = max(stat.Items[string(n.Area)], n.Level.Severity())
 	}

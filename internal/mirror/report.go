@@ -81,6 +81,9 @@ func (m *Mirrors) partitionStatus(topic string, e *meta.Partition) status.Partit
 		SrcStart: seen.Start, SrcEnd: seen.End, Start: types.NoOffset, End: types.NoOffset, Bytes: -1, LagRecords: -1, LagBytes: -1, LagMs: -1,
 		VerifiedTo: m.verifier.ProvedTo(e.ID, mi.StartID), ChosenStart: mi.ChosenStart,
 	}
+	if r := m.run(mi.Name); r != nil {
+		p.SourceOutage = r.health.Partition(topic, e.ID.Number)
+	}
 	var damaged int64
 	if part, held := m.env.Node.Partition(e.ID.Topic, e.ID.Number); held {
 		if l := part.Log(); l != nil {
@@ -110,7 +113,7 @@ func (m *Mirrors) partitionStatus(topic string, e *meta.Partition) status.Partit
 				p.SrcEnd = p.OldSource.End
 			}
 			if p.SplitBrain != nil {
-				p.Reason = "SPLIT_BRAIN: " + p.SplitBrain.Words()
+				p.Reason = p.SplitBrain.Reason(p.OldSource.SeenAt)
 			}
 		}
 		return p

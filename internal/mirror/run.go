@@ -9,6 +9,7 @@ import (
 	"tidemark/internal/mirror/follow/metasync"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/report/readiness"
+	"tidemark/internal/mirror/report/sourcehealth"
 	"tidemark/internal/mirror/role/failover"
 	"tidemark/internal/mirror/txn/adopter"
 	"tidemark/internal/mirror/txn/exactlyonce"
@@ -29,6 +30,8 @@ type run struct {
 	promoter  *failover.Promoter
 	watch     *failover.Watcher
 	limits    *limits
+	// health is nil in the simulator, and if the client properties are invalid.
+	health *sourcehealth.Watcher
 
 	// finishing, starting, turning and returning end failovers, starts, pauses or resumptions,
 	// and the ways back of switchovers that were begun.
@@ -50,6 +53,7 @@ func newRun(m *Mirrors, rec *meta.MirrorRecord) *run {
 	r.producers = adopter.NewFollower(link, r.copiers)
 	r.history = exactlyonce.New(link, r.copiers, r.groups, r.metadata.IsWiped, r.producers.TxnTopics)
 	r.monitor = newMonitor(r)
+	r.health = newSourceHealth(link)
 	r.evidence = readiness.NewCollector(link, r.metadata, r.monitor, r.groups.WaitingNotes)
 	r.promoter = m.failovers.NewPromoter(link, r.copiers, m.promotions, r.groups, r.history)
 	r.metadata.Wake()
@@ -77,6 +81,9 @@ func (r *run) start() {
 	r.link.Spawn(r.watch.Loop)
 	if r.link.NodeHealth != nil {
 		r.link.Spawn(func() { r.monitor.Loop(r.link.Ctx) })
+	}
+	if r.health != nil {
+		r.link.Spawn(func() { r.health.Loop(r.link.Ctx) })
 	}
 	r.limits.apply()
 	if r.link.Record().Want == meta.WantStopped {

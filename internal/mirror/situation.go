@@ -10,6 +10,7 @@ import (
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/peer"
 	"tidemark/internal/mirror/report/situation"
+	"tidemark/internal/mirror/report/sourcehealth"
 	"tidemark/internal/mirror/restore"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/mirror/tokafka/truncation"
@@ -69,7 +70,8 @@ func (m *Mirrors) situationOf(ctx context.Context, image *meta.Image, st *status
 		f.IgnoresACLs = image.ACLs().Len() > 0 && !m.env.Config.Security.Authorizes()
 	}
 	s := situation.Describe(f)
-	if s.State == status.SituationSourceDown || s.State == status.SituationFailedOver {
+	switch s.State {
+	case status.SituationSourceDown, status.SituationSourceDegraded, status.SituationFailedOver:
 		situation.AddNotMirroredAgain(s, m.returns.NotMirroredAgain(ctx, st))
 	}
 	return s
@@ -78,6 +80,7 @@ func (m *Mirrors) situationOf(ctx context.Context, image *meta.Image, st *status
 // activity is this node's part of the facts.
 func (r *run) activity() (a status.Activity) {
 	a.Source, a.SourceError = r.watch.Source()
+	a.Health = r.health.Health(r.link.Node.NodeID())
 	a.FenceFault = r.watch.FenceFault()
 	a.NeverMirrored = r.watch.NeverMirrored()
 	a.Change, a.Preview = r.m.restores.NewestChange(r.link.Name), r.m.returns.LastPreview(r.link.Name)
@@ -85,4 +88,19 @@ func (r *run) activity() (a status.Activity) {
 		a.Producers, a.Consumers = situation.ActiveClients(env.Clients.Connected(), r.link.Filter().Topic, env.Node.Now())
 	}
 	return a
+}
+
+// newSourceHealth returns the watcher of a mirror's source, or nil if its client cannot probe one.
+func newSourceHealth(link *host.Link) *sourcehealth.Watcher {
+	client, canProbe := link.Client.(sourcehealth.Client)
+	if !canProbe || link.NodeHealth == nil {
+		return nil
+	}
+	return sourcehealth.New(sourcehealth.Deps{
+		Client: client, Now: link.Node.Now,
+		IsMirrored: func(topic string) bool { return link.Filter().Topic(topic) },
+		IsWanted: func() bool {
+			return link.IsRunning() || link.Record().Want == meta.WantStopped && link.Settings().WatchSourceMs >= 0
+		},
+	})
 }

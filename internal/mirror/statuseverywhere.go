@@ -70,7 +70,7 @@ func (m *Mirrors) statusOf(ctx context.Context, name string, topics []string) (s
 	if len(topics) == 0 {
 		st.Situation = m.situationOf(ctx, image, &st, nodes)
 		if r != nil && ctx.Err() == nil {
-			r.monitor.Publish(statOf(&st))
+			r.monitor.Publish(statOf(&st, m.env.Node.Now()))
 		}
 	}
 	return st, nil

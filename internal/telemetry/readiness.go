@@ -13,10 +13,18 @@ type ReadinessStat struct {
 	Items        map[string]int
 	Situation    string
 	OnlyAtSource int64
+	Outages      []OutageStat
 	// ReturnStartedAt is 0 unless a return is in progress.
 	ReturnStartedAt types.Millis
 	// DrilledAt and VerifiedAt are 0 if this node has no record of one.
 	DrilledAt, VerifiedAt types.Millis
+}
+
+// OutageStat is one kind of outage at a mirror's source.
+type OutageStat struct {
+	Kind       string
+	Lasted     types.Millis
+	Partitions int
 }
 
 type readinessCollector struct {
@@ -24,6 +32,7 @@ type readinessCollector struct {
 	verdict, ready, check                *prometheus.Desc
 	situation, onlyAtSource, returnStart *prometheus.Desc
 	lastRun                              *prometheus.Desc
+	outageAge, outagePartitions          *prometheus.Desc
 }
 
 // NewReadinessCollector exports what assess returns at each scrape.
@@ -37,6 +46,11 @@ func NewReadinessCollector(assess func() []ReadinessStat) prometheus.Collector {
 		situation:    prometheus.NewDesc("tidemark_mirror_situation", "1 for the mirror's present situation, such as healthy, source-down or halted.", []string{"mirror", "state"}, nil),
 		onlyAtSource: prometheus.NewDesc("tidemark_mirror_only_at_source_records", "After a failover, an upper bound on the records that only the old source has.", []string{"mirror"}, nil),
 		returnStart:  prometheus.NewDesc("tidemark_mirror_return_start_timestamp_seconds", "When the return to Kafka that is in progress began; 0 if there is none.", []string{"mirror"}, nil),
+		outageAge: prometheus.NewDesc("tidemark_mirror_source_outage_seconds",
+			"Duration of a present outage at the source: unreachable, no-leader, unresponsive, under-min-isr or no-controller.",
+			[]string{"mirror", "kind"}, nil),
+		outagePartitions: prometheus.NewDesc("tidemark_mirror_source_outage_partitions",
+			"Mirrored partitions that a present outage at the source affects.", []string{"mirror", "kind"}, nil),
 		lastRun: prometheus.NewDesc("tidemark_mirror_last_run_timestamp_seconds",
 			"When this node last completed a drill or a verify; 0 if its event log has none.",
 			[]string{"mirror", "operation"}, nil),
@@ -52,6 +66,8 @@ func (c *readinessCollector) Describe(ch chan<- *prometheus.Desc) {
 	ch <- c.onlyAtSource
 	ch <- c.returnStart
 	ch <- c.lastRun
+	ch <- c.outageAge
+	ch <- c.outagePartitions
 }
 
 // Collect implements prometheus.Collector.
@@ -60,6 +76,10 @@ func (c *readinessCollector) Collect(ch chan<- prometheus.Metric) {
 	for _, s := range c.assess() {
 		for _, state := range []string{"complete", "incomplete", "unknown"} {
 			ch <- prometheus.MustNewConstMetric(c.verdict, prometheus.GaugeValue, flag[state == s.Verdict], s.Mirror, state)
+		}
+		for _, o := range s.Outages {
+			ch <- prometheus.MustNewConstMetric(c.outageAge, prometheus.GaugeValue, float64(o.Lasted)/1000, s.Mirror, o.Kind)
+			ch <- prometheus.MustNewConstMetric(c.outagePartitions, prometheus.GaugeValue, float64(o.Partitions), s.Mirror, o.Kind)
 		}
 		worst := 0
 		for item, result := range s.Items {

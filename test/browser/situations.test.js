@@ -94,7 +94,7 @@ test('the console and the CLI lead with the same situation through a round trip'
 
   // The return has delivered the stray record, and the 70 that the aborted return had saved.
   assert.equal(await finish('kcat', ['-b', kafka.kafka, '-C', '-e', '-q', '-t', 'orders', '-p', '0']), `${records(190)}stray\n`);
-  await page.see('Start any clients that are still stopped');
+  await page.see('Nothing, if all clients are running there');
   await page.see('of orders that applications may be missing');
   assert.deepEqual(page.faults, []);
 });

@@ -4,6 +4,7 @@ package kafka_test
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -15,10 +16,11 @@ import (
 
 // loseFence removes the fence of a split brain as Strimzi's User Operator does, and sets it again.
 func (r returnCase) loseFence(topic string) {
-	awaitSituation := func(want string) {
-		eventually(r.t, time.Minute, want, func() error {
+	awaitFault := func(want bool) {
+		eventually(r.t, time.Minute, "the status shows the state of the fence", func() error {
 			st, err := r.api.Status(r.ctx, "standby")
-			if err != nil || st.Situation.State != want {
+			isFault := func(c status.Cause) bool { return c.Subject == "fence" }
+			if err != nil || slices.ContainsFunc(st.Situation.Causes, isFault) != want {
 				return fmt.Errorf("%+v, %v", st.Situation, err)
 			}
 			return nil
@@ -28,9 +30,9 @@ func (r returnCase) loseFence(topic string) {
 		Operations(kadm.OpWrite)
 	_, err := r.admin(r.kafka).DeleteACLs(r.ctx, fence)
 	must.NoError(r.t, err)
-	awaitSituation(status.SituationSplitBrain)
+	awaitFault(true)
 	r.mirror("fence", "--yes", r.as("admin"))
-	awaitSituation(status.SituationSourceBack)
+	awaitFault(false)
 }
 
 // checkFindsWhatOnlyKafkaAllows relies on a setting whose value Kafka hides, and on one that it leaves at its default.

@@ -14,6 +14,7 @@ const (
 	SituationLagging           = "lagging"
 	SituationNotReady          = "not-ready"
 	SituationSourceDown        = "source-down"
+	SituationSourceDegraded    = "source-degraded"
 	SituationSwitchingOver     = "switching-over"
 	SituationFailingOver       = "failing-over"
 	SituationFailedOver        = "failed-over"
@@ -44,6 +45,8 @@ type Situation struct {
 	WaysBack []WayBack `json:"waysBack,omitempty"`
 	// Causes lists each problem once, worst first.
 	Causes []Cause `json:"causes,omitempty"`
+	// Outages list what is down at the source.
+	Outages []Outage `json:"outages,omitempty"`
 	// Primary is present while the mirror's topics are writable here.
 	Primary *Primary `json:"primary,omitempty"`
 	// OnlyAtSource bounds the records that the old source has and this cluster does not.
@@ -108,6 +111,8 @@ type Activity struct {
 	// Source is "kafka" or "tidemark" if the last check of the old source succeeded. SourceError is why it failed.
 	Source      string `json:"source,omitempty"`
 	SourceError string `json:"sourceError,omitempty"`
+	// Health is nil from an older node.
+	Health *SourceHealth `json:"health,omitempty"`
 	// FenceFault says why the ACL fence at the old source does not hold.
 	FenceFault string `json:"fenceFault,omitempty"`
 	// NeverMirrored are the topics that the old source has created, recreated or grown without this cluster following.

@@ -100,6 +100,9 @@ type PartitionStatus struct {
 	NotWritable string `json:"notWritable,omitempty"`
 	// OldSource is set once the source has been seen after the failover.
 	OldSource *OldSource `json:"oldSource,omitempty"`
+	// SourceOutage is set if the source lists the partition without a leader or with too few in-sync replicas, or if
+	// its leader there does not respond.
+	SourceOutage *Outage `json:"sourceOutage,omitempty"`
 	// SplitBrain is set if the old source accepted writes after the failover.
 	SplitBrain *SplitBrainAlarm `json:"splitBrain,omitempty"`
 

@@ -54,6 +54,8 @@ type Client struct {
 	over func(types.BrokerID) Exchange
 	// witnessedAt is when CurrentMetadata last found no broker to be cut off, or nil.
 	witnessedAt atomic.Pointer[time.Time]
+	// observer is what Observe has set, or nil.
+	observer atomic.Pointer[func(*Metadata, bool)]
 
 	mu sync.Mutex
 	// guards the following
@@ -79,6 +81,8 @@ const (
 	purposeSingleFetches
 	purposeMarkers
 	purposeMutations
+	purposePings
+	purposeController
 	purposePeerVerbs
 	purposeEnlistments = purposePeerVerbs + peerVerbConnections
 	purposeGroups      = purposeEnlistments + enlistmentConnections

@@ -39,8 +39,8 @@ type Partition struct {
 	// LeaderEpoch is types.NoLeaderEpoch if the source doesn't say.
 	LeaderEpoch types.LeaderEpoch
 	Code        Code
-	// Replicas counts the assigned replicas.
-	Replicas int16
+	// Replicas counts the assigned replicas, and InSync those that are in sync.
+	Replicas, InSync int16
 	// HasOffline is set if one of them is known to be down.
 	HasOffline bool
 	// ISR and Offline are, without a leader only, the in-sync replicas and those known
@@ -61,6 +61,9 @@ func (c *Client) Metadata(ctx context.Context, topics []string) (*Metadata, erro
 		return nil, err
 	}
 	c.learn(m)
+	if see := c.observer.Load(); see != nil {
+		(*see)(m, topics == nil)
+	}
 	return m, nil
 }
 
@@ -173,7 +176,7 @@ func topicFrom(broker string, rt *kmsg.MetadataResponseTopic) (Topic, error) {
 		}
 		seen[n] = true
 		p := Partition{Partition: rp.Partition, Leader: types.BrokerID(rp.Leader), LeaderEpoch: types.LeaderEpoch(rp.LeaderEpoch), Code: Code(rp.ErrorCode)}
-		p.Replicas = int16(len(rp.Replicas))
+		p.Replicas, p.InSync = int16(len(rp.Replicas)), int16(len(rp.ISR))
 		p.HasOffline = len(rp.OfflineReplicas) > 0
 		if p.Leader < 0 {
 			p.Leader = types.NoBroker

@@ -30,6 +30,7 @@ var apis = []apiRange{
 	{18, "ApiVersions", 0, 3, false},
 	{23, "OffsetForLeaderEpoch", 2, 4, true},
 	{32, "DescribeConfigs", 0, 4, false},
+	{int16(wire.KeyDescribeQuorum), "DescribeQuorum", 0, 2, false},
 	{48, "DescribeClientQuotas", 0, 1, false},
 	{int16(kmsg.DescribeShareGroupOffsets), "DescribeShareGroupOffsets", 0, 0, false},
 	{int16(kmsg.ListConfigResources), "ListConfigResources", 1, 1, false},

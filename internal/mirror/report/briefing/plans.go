@@ -261,12 +261,12 @@ func Preview(p status.Preview) []note.Note {
 func FailoverPlan(st status.Status) []note.Note {
 	s := cmp.Or(st.Situation, &status.Situation{Happening: "The mirror is " + st.State})
 	loss := s.Risk
-	if st.Loss != nil {
+	if st.Loss != nil && s.State != status.SituationSourceDegraded { // its risk has the partitions that are down apart
 		loss = st.Loss.Statement
 	}
 	notes := slices.Concat(note.Outcome.Of("situation").For(s.Happening+"."), note.Loss.Of("unmirrored").For(loss),
 		note.Loss.Of("only-at-source").For(st.OnlyAtSourceWarning()...), lostSchemas(st))
-	if s.Level == verdict.Fail { // its advice may be against a failover
+	if s.Level == verdict.Fail || s.State == status.SituationSourceDegraded { // its advice may be against a failover
 		notes = append(notes, note.Notice.Of("advice").For(s.Next)...)
 	}
 	causes := slices.Clone(s.Causes)

@@ -47,12 +47,12 @@ func (f Facts) partitionCauses(sourceAway bool) []status.Cause {
 	unproven := slices.ContainsFunc(f.Status.Readiness, func(n verdict.Note) bool {
 		return n.Area == verdict.Data && n.Level == verdict.Fail && n.Kind != verdict.Lagging
 	})
-	index, fenced := map[core.Reason]int{}, f.isFenceIntact()
+	index, isDiverging := map[core.Reason]int{}, f.isDiverging()
 	for i := range f.Status.Partitions {
 		p := &f.Status.Partitions[i]
 		text := cmp.Or(p.NotWritable, p.Reason)
 		code, _ := core.ReasonOf(text)
-		if text == "" || sourceAway && code == core.SourceUnreachable || p.SplitBrain != nil && fenced {
+		if text == "" || sourceAway && code == core.SourceUnreachable || p.SplitBrain != nil && !isDiverging {
 			continue
 		}
 		at, seen := index[code]
@@ -64,7 +64,8 @@ func (f Facts) partitionCauses(sourceAway bool) []status.Cause {
 		}
 		c := &list[at]
 		c.Partitions++
-		routine := p.Kept || p.Changing || code == core.SourceThrottled || code == core.SourceLeaderMoved && !unproven
+		isMoving := code == core.SourceLeaderMoved && !unproven || isLeaderChange(code) && f.isInContact(p)
+		routine := p.Kept || p.Changing || code == core.SourceThrottled || isMoving
 		if !routine {
 			c.Level = verdict.Fail
 		}
@@ -75,6 +76,11 @@ func (f Facts) partitionCauses(sourceAway bool) []status.Cause {
 		}
 	}
 	return list
+}
+
+// isLeaderChange reports whether a partition can have this reason for a moment when a broker of the source is restarted.
+func isLeaderChange(code core.Reason) bool {
+	return code == core.SourceLeaderMoved || code == core.SourceUnreachable
 }
 
 // wayOut completes the commands in the advice for a reason, so that they run as printed.

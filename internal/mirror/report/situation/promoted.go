@@ -9,6 +9,7 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/verdict"
+	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/status"
 )
 
@@ -29,19 +30,21 @@ func (f Facts) promoted() status.Situation {
 	case st.State == status.StateStopping || st.State == status.StateStopped && writable < all:
 		s.State, s.Level = status.SituationFailingOver, verdict.Fail
 		s.Happening, s.Risk = fmt.Sprintf("Only %d of %s are writable", writable, phrase.Count(all, "partition")), "Clients cannot write to the others."
-		s.Next, s.Command = "Fix the causes below, then repeat the failover.", f.command("failover")
+		s.Next, s.Command = "Fix the causes that are listed, then repeat the failover.", f.command("failover")
 		if f.Consistent {
 			s.Next += " Without --consistent it would give up the consistent point, and transactions may then not be whole."
 			s.Command = f.command("failover", "--consistent")
 		}
 		s.Operations, s.Suggested = []string{opFailover}, opFailover
-	case source.Source == "" && f.count(hasSplitBrain) == 0:
+	case source.Source == "" && !f.isDiverging():
 		f.sourceAway(&s, source.SourceError)
 	default:
 		f.sourceBack(&s, source.Source)
 	}
 	if r := st.Route; r != nil && r.State == meta.RouteFailed && r.Target != meta.RouteCut {
-		s.Level, s.Next, s.Command, s.Suggested = verdict.Fail, "The route hook has not moved the clients. Fix the cause below, then run it again.", f.command("route"), ""
+		s.Level, s.Command, s.Suggested = verdict.Fail, f.command("route"), ""
+		s.Next = "The route hook has failed, so some or all clients may not have moved. Fix the cause, " +
+			"or take a balancer that is lost out of the hook. Then run it again."
 	}
 	return s
 }
@@ -110,11 +113,14 @@ func (f Facts) sourceAway(s *status.Situation, why string) {
 	if l := f.Status.Loss; s.OnlyAtSource > 0 && f.isTruncated() {
 		s.Risk = "The truncation has moved Kafka's unmirrored records to the vault. A return can deliver them."
 	} else if s.OnlyAtSource > 0 {
-		s.Risk = fmt.Sprintf("The old source had up to %s that are not here, and is unavailable again.", phrase.Count(s.OnlyAtSource, "record"))
+		s.Risk = sentences(
+			fmt.Sprintf("The old source had up to %s not here, and is unavailable again.",
+				counted(s.OnlyAtSource, "record", "that is", "that are")),
+			when(f.count(hasSplitBrain) > 0, "It has accepted writes since the failover, and may still do so."))
 	} else if f.SwitchedOver {
 		s.Risk = "The switchover has copied every record of these partitions. Writes since then exist only here."
 	} else if l != nil {
-		s.Risk = sentences(when(l.SeenAt > 0, "Anything that the source accepted after %s may be missing.", status.UTC(l.SeenAt)),
+		s.Risk = sentences(f.missingSince(l.SeenAt),
 			when(l.Records > 0, "The mirror had also seen about %s there that are not here. The total is unknown.",
 				phrase.Count(l.Records, "record")),
 			when(l.Unknown > 0, "The loss is not known for %s.", phrase.Count(l.Unknown, "partition")),
@@ -129,10 +135,34 @@ func (f Facts) sourceAway(s *status.Situation, why string) {
 		s.Next = status.NextAfterRoute
 	}
 	if s.Primary.Producers+s.Primary.Consumers > 0 {
-		s.Next = "Check that all clients have arrived. Keep the mirror: it reports what the source has when that is back. " +
+		s.Next = "Nothing for now, if all clients have arrived. Keep the mirror: it reports what the source has when that is back. " +
 			"If it is lost, preview a return to a new Kafka with `" +
 			f.adminCommand("return", "--to", "HOST:PORT", "--dry-run") + "`."
 	}
+}
+
+// missingSince says from when on writes may be missing. oldest is the last contact of the stalest partition. If the
+// source was partly down, the partitions that were copied until the failover get their own time.
+func (f Facts) missingSince(oldest types.Millis) string {
+	if oldest <= 0 {
+		return ""
+	}
+	var newest types.Millis
+	for i := range f.Status.Partitions {
+		newest = max(newest, lastContact(&f.Status.Partitions[i]))
+	}
+	stale, othersAt := 0, newest
+	for i := range f.Status.Partitions {
+		switch at := lastContact(&f.Status.Partitions[i]); {
+		case at <= 0:
+		case newest-at > 2*contactFresh:
+			stale++
+		default:
+			othersAt = min(othersAt, at)
+		}
+	}
+	text := fmt.Sprintf("Anything that the source accepted after %s may be missing", status.UTC(oldest))
+	return text + when(stale > 0, " in %s, and after %s in the others", phrase.Count(stale, "partition"), status.UTC(othersAt)) + "."
 }
 
 // sourceBack describes a complete failover whose source responds. kind is empty if it no longer does.
@@ -149,7 +179,7 @@ func (f Facts) sourceBack(s *status.Situation, kind string) {
 		s.Happening = fmt.Sprintf("%s: up to %s only at %s", f.takeover(), records, name)
 		s.Risk = "Applications here do not see those records, and retention there will delete them. Writes since the failover exist only here."
 	}
-	s.Risk = sentences(uncounted, s.Risk)
+	s.Risk = sentences(uncounted, s.Risk, f.endedSplitBrain())
 	if kind == status.SourceKafka {
 		s.Next, s.Command = "Preview the return to Kafka, which saves any records that only Kafka has. "+
 			"To move to another Kafka instead, add --to HOST:PORT.", f.adminCommand("return", "--dry-run")
@@ -164,22 +194,42 @@ func (f Facts) sourceBack(s *status.Situation, kind string) {
 		s.Command = fmt.Sprintf("tidemark mirror create %s --source %s --no-start && tidemark mirror failback %s", back, f.bootstrap(), back)
 	}
 	following := f.count(func(p *status.PartitionStatus) bool { return p.OldSource != nil && p.OldSource.Mirror })
-	switch n := f.count(hasSplitBrain); {
-	case n > 0 && !f.isFenceIntact():
+	seen := f.count(func(p *status.PartitionStatus) bool { return p.OldSource != nil })
+	switch outages := f.outages(); {
+	case f.isDiverging():
 		s.State, s.Level = status.SituationSplitBrain, verdict.Fail
-		s.Happening = fmt.Sprintf("Split brain: %s has accepted writes to %s since the failover", name, phrase.Count(n, "partition"))
+		s.Happening = fmt.Sprintf("Split brain: %s has accepted writes to %s since the failover", name,
+			phrase.Count(f.count(hasSplitBrain), "partition"))
 		s.Risk = fmt.Sprintf("Up to %s only there, and the logs diverge further with each write.", records)
 		if kind == status.SourceKafka {
 			s.Next, s.Command, s.Suggested = "Stop the producers that still use Kafka, or block their access to it. "+
+				fmt.Sprintf("This ends %s after the last write. ", span(status.SplitBrainQuiet))+
 				"If Kafka has an authorizer, you can fence it instead.",
 				f.adminCommand("fence"), opFence
 		} else {
 			s.Next = "Stop the producers that still use the old source. " + s.Next
 		}
-	case following > 0 && following == len(f.Status.Partitions):
+	case len(outages) > 0:
+		f.oldSourceDegraded(s, name, outages)
+	case following > 0 && following == seen: // the others are not at the old source any more
 		s.State, s.Level, s.Happening = status.SituationFailedOver, verdict.Pass, "This cluster is the primary, and the old source mirrors it"
 		s.Risk, s.Next, s.Command, s.Operations = "The old source's own mirror reports its lag.", "Nothing. To move back, run a switchover on the old source.", "", nil
 	}
+}
+
+// oldSourceDegraded amends the situation after a failover, if the old source responds but is partly down.
+func (f Facts) oldSourceDegraded(s *status.Situation, name string, outages []status.Outage) {
+	s.Outages = outages
+	s.Happening = f.takeover() + ", and " + name + " is partly down: " + f.outagesText(outages)
+	unchecked := f.count(func(p *status.PartitionStatus) bool { return !isCopyable(f.partitionOutage(p)) })
+	if unchecked > 0 || s.OnlyAtSource > 0 {
+		s.Risk = sentences(status.NeverMirroredText(f.oldSource().NeverMirrored),
+			when(s.OnlyAtSource > 0, "Up to %s only there.", counted(s.OnlyAtSource, "record", "exists", "exist")),
+			when(unchecked > 0, "The %s that cannot be read there may have records that are not here.", phrase.Count(unchecked, "partition")),
+			"Writes since the failover exist only here.", f.endedSplitBrain())
+	}
+	s.Next = "Keep all clients on this cluster, and repair " + name + ". Then: " + s.Next
+	s.Causes = append(s.Causes, f.outageCauses(outages, verdict.Warn)...)
 }
 
 // bootstrap returns an address of this cluster for use in a command.

@@ -50,6 +50,9 @@ func (f Facts) rebuilt() status.Situation {
 			s.Causes = []status.Cause{{Level: verdict.Warn, Subject: "retention", Detail: stepRetention, Fix: retentionCommand}}
 		}
 	case s.Primary.Producers+s.Primary.Consumers > 0:
+		if len(f.WithoutRetention) == 0 {
+			s.Suggested = opReturn
+		}
 	case f.Status.Route != nil: // the hook has moved the addresses
 		s.Next = sentences(stepUsers, stepRestart, s.Next)
 	default:

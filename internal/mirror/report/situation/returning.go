@@ -105,7 +105,7 @@ func (f Facts) afterReturn(s *status.Situation) {
 	switch {
 	case s.State == status.SituationHealthy && (recent || len(r.Unrecovered) > 0):
 		s.State, s.Happening = status.SituationStandbyAgain, primary+", and this cluster is its standby"
-		s.Next = "Start any clients that are still stopped there." + when(s.Command != "", " Then review the warnings of the readiness check.")
+		s.Next = "Nothing, if all clients are running there." + when(s.Command != "", " Fix or accept the warnings of the readiness check.")
 		if f.count(func(p *status.PartitionStatus) bool { return p.Kept }) > 0 {
 			s.Next = "Review the warnings below, because Kafka has deleted topics. " + s.Next
 		}
@@ -117,7 +117,7 @@ func (f Facts) afterReturn(s *status.Situation) {
 		}
 	case recent: // the heading must not depend on whether the first syncs have found the problem yet
 		s.Happening = primary + ", and this standby is not ready for a failover"
-		s.Next = "Fix the causes below."
+		s.Next = "Fix the causes that are listed."
 		f.excuseFirstSyncs(s.Causes)
 	}
 	if recent && f.Status.Loss == nil {

@@ -80,7 +80,7 @@ func Describe(f Facts) *status.Situation {
 		s = f.returning()
 	case f.Rebuilt > 0:
 		s = f.rebuilt()
-	case st.State == status.StateStopped, st.State == status.StateStopping, f.count(hasSplitBrain) > 0:
+	case st.State == status.StateStopped, st.State == status.StateStopping, f.isDiverging():
 		s = f.promoted()
 	default:
 		s = f.standby()
@@ -92,7 +92,7 @@ func Describe(f Facts) *status.Situation {
 	}
 	isOffered[status.OfferedByRestore] = f.SourceRestore != nil && s.Primary == nil
 	f.withRestores(&s)
-	f.withBlockedPreview(&s)
+	f.withPreview(&s)
 	f.withOwed(&s, isOffered)
 	if s.Operations == nil {
 		s.Operations = []string{}

@@ -256,7 +256,7 @@ func TestAReturnLeadsWithThePrimaryWhateverTheSyncsHaveFound(t *testing.T) {
 }
 
 func TestALeaderChangeAtTheSourceIsNoProblemUntilItLasts(t *testing.T) {
-	moved := each(func(p *status.PartitionStatus) { p.Reason = "SOURCE_LEADER_MOVED: fenced" })
+	moved := each(func(p *status.PartitionStatus) { p.Reason, p.Loss.SeenAt = "SOURCE_LEADER_MOVED: fenced", now-8000 })
 	for level, want := range map[verdict.Level]string{verdict.Warn: status.SituationHealthy,
 		verdict.Fail: status.SituationNotReady} {
 		if s := describe(moved,

@@ -19,8 +19,9 @@ func (f Facts) standby() status.Situation {
 	st := f.Status
 	s := status.Situation{Level: verdict.Fail, Risk: f.failoverRisk(), Operations: []string{opDrill, opVerify, opFailover, opSwitchover}}
 	active := f.count(func(p *status.PartitionStatus) bool { return p.Promotion == nil && !p.Kept })
-	outdated := f.justReturned() && types.Millis(st.FailingMs) > f.Now-f.ReturnedAt
-	switch down := st.FailingMs > 0 && !outdated || active > 0 && f.count(isUnreachable) == active; {
+	down, outages := f.isSourceDown(active), f.outages()
+	responds, cutOff, _ := f.contact()
+	switch {
 	case st.State == status.StateCreated:
 		return status.Situation{State: status.SituationNotStarted, Level: verdict.Warn, Happening: "The mirror has not been started", Risk: "Nothing is copied.",
 			Next: "Start it. If its topics already exist here, fail back instead.", Command: f.command("start"), Operations: []string{opFailback}}
@@ -30,7 +31,7 @@ func (f Facts) standby() status.Situation {
 		s.Causes = f.causes(true)
 	case len(st.Partitions) == 0 && st.State != status.StateRunning && !f.justReturned():
 		s.State, s.Happening, s.Operations = status.SituationConnecting, "The source has not been reached yet", nil
-		if s.Next = "Fix the cause below. The mirror keeps retrying."; st.Reason == "" {
+		if s.Next = "Fix the cause that is listed. The mirror keeps retrying."; st.Reason == "" {
 			s.Level, s.Next = verdict.Warn, "Wait for the first copy."
 			s.Command = f.command("wait")
 		}
@@ -40,12 +41,16 @@ func (f Facts) standby() status.Situation {
 		s.Next = "Correct the credentials or certificates. Do not fail over for this: applications may still write to the source."
 		s.Command, s.Operations = f.command("alter", "--source-config", "FILE"), []string{opDrill, opFailover}
 		s.Causes = append(f.sourceCause(), f.causes(true)...)
+	case responds && len(cutOff) > 0:
+		f.nodesCutOff(&s, cutOff)
 	case down:
 		f.sourceDown(&s)
 	case st.Switchover != nil && st.Switchover.State == meta.SwitchWorking:
 		s.State, s.Level, s.Happening = status.SituationSwitchingOver, verdict.Warn, "A switchover is in progress"
 		s.Risk, s.Next, s.Operations = "Writes wait until everything is copied. Nothing is lost.", "Wait for it to finish.", nil
 		s.Causes = f.causes(false)
+	case len(outages) > 0:
+		f.sourceDegraded(&s, outages)
 	default:
 		f.mirroring(&s, active)
 	}
@@ -69,23 +74,61 @@ func (f Facts) failoverRisk() string {
 	return f.Status.Loss.Statement
 }
 
-func (f Facts) sourceDown(s *status.Situation) {
+// isSourceDown reports whether the source as a whole is out of reach. active counts the partitions that follow it.
+func (f Facts) isSourceDown(active int) bool {
 	st := f.Status
-	since := types.Millis(st.FailingMs)
-	if l := st.Loss; since == 0 && l != nil && l.SeenAt > 0 { // the fetchers notice before the metadata sync does
-		since = f.Now - l.SeenAt
+	outdated := f.justReturned() && types.Millis(st.FailingMs) > f.Now-f.ReturnedAt
+	if st.FailingMs > 0 && !outdated {
+		return true
 	}
+	responds, cutOff, _ := f.contact()
+	if len(cutOff) > 0 && !responds && f.count(f.isInContact) == 0 {
+		return true
+	}
+	isOnlyPartly := responds && len(f.outages()) > 0
+	return active > 0 && f.count(isUnreachable) == active && !isOnlyPartly
+}
+
+// downSince returns the earliest time from which anything shows that the source is down.
+func (f Facts) downSince() types.Millis {
+	st := f.Status
+	since := f.Now - types.Millis(st.FailingMs)
+	_, cutOff, lostAt := f.contact()
+	switch {
+	case len(cutOff) > 0:
+		return min(since, lostAt)
+	case st.FailingMs == 0 && st.Loss != nil && st.Loss.SeenAt > 0: // the fetchers notice before the metadata sync does
+		return st.Loss.SeenAt
+	}
+	return since
+}
+
+func (f Facts) sourceDown(s *status.Situation) {
+	since := f.downSince()
 	s.State, s.Happening = status.SituationSourceDown, "The source is unavailable"
-	if since >= 1000 {
-		s.Happening = "The source has been unavailable for " + span(since)
+	if f.Now-since >= 1000 {
+		s.Happening = "The source has been unavailable for " + span(f.Now-since)
 	}
-	s.Next, s.Command = "If it is lost, fail over. Otherwise mirroring resumes when it is back.", f.command("failover")
-	if groups := status.GroupsOn(st.TransactionalGroups, nil); len(groups) > 0 {
-		s.Risk += " Only a consistent failover keeps these groups exactly-once: " + phrase.Names(groups) + "."
-		s.Command += " --consistent"
+	active := f.count(func(p *status.PartitionStatus) bool { return p.Promotion == nil && !p.Kept })
+	s.Outages = []status.Outage{{Kind: status.OutageUnreachable, Since: since, Partitions: active}}
+	s.Next = "If it is lost, fail over. If only the link to it has failed, its clients keep writing there: " +
+		"wait, or stop them before you fail over. Mirroring resumes when it is back."
+	s.Risk = sentences(s.Risk, exactlyOnceRisk(status.GroupsOn(f.Status.TransactionalGroups, nil)))
+	s.Command, s.Operations, s.Suggested = f.failoverCommand(), []string{opFailover, opDrill}, opFailover
+	s.Causes = f.sourceCause()
+	if len(s.Causes) == 0 { // no request has timed out yet
+		s.Causes = []status.Cause{{Level: verdict.Fail, Subject: "source",
+			Detail: "no broker responds, so either the source or the link to it is down"}}
 	}
-	s.Operations, s.Suggested = []string{opFailover, opDrill}, opFailover
-	s.Causes = append(f.sourceCause(), f.causes(true)...)
+	s.Causes = append(s.Causes, f.causes(true)...)
+}
+
+// nodesCutOff describes a source that responds to some of this cluster's nodes only.
+func (f Facts) nodesCutOff(s *status.Situation, nodes []types.BrokerID) {
+	s.State = status.SituationNotReady
+	s.Happening = "The source is running, but " + brokersText(nodes) + " of this cluster cannot reach it"
+	s.Next = "Repair the network from there to the source. Do not fail over for this: applications may still write to the source."
+	s.Causes = f.causes(false)
 }
 
 // mirroring describes a mirror whose source responds.
@@ -102,7 +145,7 @@ func (f Facts) mirroring(s *status.Situation, active int) {
 	switch {
 	case len(failing) > 0:
 		s.State, s.Happening = status.SituationNotReady, "Not ready for a failover: "+phrase.Count(len(failing), "problem")
-		s.Next = "Fix the causes below. A failover is still possible in an emergency."
+		s.Next = "Fix the causes that are listed. A failover is still possible in an emergency."
 	case lagging:
 		s.State, s.Happening = status.SituationLagging, "Mirroring is "+span(types.Millis(f.Status.Loss.Ms))+" behind the source"
 		if f.Status.Loss.Ms == status.UnknownMs {
@@ -112,7 +155,7 @@ func (f Facts) mirroring(s *status.Situation, active int) {
 	default:
 		s.State, s.Level, s.Happening = status.SituationHealthy, verdict.Pass, "Ready for a failover: mirroring "+phrase.Count(active, "partition")
 		if s.Next = "Nothing. A drill rehearses the failover."; warnings > 0 {
-			s.Next, s.Command = fmt.Sprintf("Nothing urgent. Review %s of the readiness check.", phrase.Count(warnings, "warning")), f.command("check")
+			s.Next, s.Command = fmt.Sprintf("Nothing urgent. Fix or accept %s of the readiness check.", phrase.Count(warnings, "warning")), f.command("check")
 		}
 	}
 	f.afterReturn(s)
