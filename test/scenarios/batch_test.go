@@ -99,6 +99,9 @@ func canJoin(batch []*scenario, next *scenario) bool {
 	if needsUnused(next) && slices.ContainsFunc(batch, needsUnused) {
 		return false
 	}
+	if next.crash.outage != "" {
+		return false
+	}
 	size := batchSize
 	if next.crash.happens { // all must be running when it does
 		size = concurrency
@@ -232,6 +235,9 @@ func (b *batch) startKafka(t *testing.T, scenarios []*scenario, relayed []string
 		case original:
 			if scenarios[0].crash.happens {
 				useThreeBrokers(&options)
+			}
+			if kind := scenarios[0].crash.outage; kind != "" {
+				kind.Configure(&options)
 			}
 			if scenarios[0].crash.happens && len(scenarios) <= serialReturnsMax {
 				k.verifying = &sync.Mutex{}

@@ -70,6 +70,8 @@ type run struct {
 	board        *switchboard.Board
 	balancer     *haproxy.Proxy
 	balancerAddr string
+	// links are the distance between Tidemark and each broker, if there is one.
+	links []*relay.Link
 	// kafkaSites are all Kafka clusters that the scenario has used.
 	kafkaSites []*site
 	// source is the Kafka that Tidemark mirrors or last mirrored, and sourceRole says which that is.
@@ -207,11 +209,13 @@ func (r *run) connect(role kafkaRole) { r.connectAt(role, 0) }
 
 // connectAt is connect over a distance.
 func (r *run) connectAt(role kafkaRole, roundTrip time.Duration) {
+	r.links = nil
 	for i, entrance := range r.relays {
 		target := r.kafka[role].Node(i + 1).Relayed[r.index]
 		if roundTrip > 0 {
 			link := relay.StartLink(r.t, target)
 			link.SetRoundTrip(roundTrip)
+			r.links = append(r.links, link)
 			target = link.Addr().String()
 		}
 		entrance.Point(target)

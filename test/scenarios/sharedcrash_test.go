@@ -10,6 +10,7 @@ import (
 	"sync"
 
 	"tidemark/test/fixture/cluster"
+	"tidemark/test/fixture/outage"
 )
 
 // crash is what happens when Kafka's brokers die together. Scenarios with an equal one can share it.
@@ -19,6 +20,8 @@ type crash struct {
 	losesPages, losesTransactions, losesOffsets bool
 	// isSupervised is set if the brokers start again before a failover, and isTruncated if they are truncated after one.
 	isSupervised, isTruncated bool
+	// outage is set if only a part of Kafka fails. Such a scenario has Kafka to itself.
+	outage outage.Kind
 }
 
 func (c crash) brokers() int {

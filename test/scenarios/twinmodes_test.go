@@ -40,16 +40,19 @@ func (r *run) topicIDs(s *site) map[string][16]byte {
 }
 
 // noteMirrored must be called while the standby has everything.
-func (r *run) noteMirrored() {
+func (r *run) noteMirrored() { r.noteMirroredAt(r.source) }
+
+// noteMirroredAt takes the ends of the copied logs from one of the two clusters.
+func (r *run) noteMirroredAt(s *site) {
 	r.twin.mirrored = map[string]mirroredTopic{}
 	atStandby := r.topicIDs(r.tidemark)
 	for name, id := range r.topicIDs(r.source) {
 		topic := mirroredTopic{kafkaID: id, standbyID: atStandby[name]}
 		r.await("the ends of "+name, func() error {
 			topic.ends = nil
-			partitions, err := r.source.client.Partitions(r.ctx, name)
+			partitions, err := s.client.Partitions(r.ctx, name)
 			for n := range int32(partitions) {
-				stable, end, failed := r.source.client.Ends(r.ctx, name, n)
+				stable, end, failed := s.client.Ends(r.ctx, name, n)
 				topic.ends = append(topic.ends, end)
 				topic.hadOpenTransaction = topic.hadOpenTransaction || stable < end
 				err = errors.Join(err, failed)

@@ -103,10 +103,12 @@ func (w *twinReturn) toNewCluster(role kafkaRole) {
 }
 
 func (w *twinReturn) reconnect() {
-	if w.isDistant {
+	switch {
+	case w.crash.outage != "": // the standby keeps the connections that it had
+	case w.isDistant:
 		w.connectAt(original, 80*time.Millisecond)
 		w.cover(distantReturn)
-	} else {
+	default:
 		w.connect(original)
 	}
 }
