@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -41,14 +42,18 @@ type busy struct {
 	t                    *testing.T
 	producers, consumers []*app
 	streams              *app
+	spring               *spring.Application
+	drivers              map[string]*driver
+	// pace is the time between a producer's records.
+	pace time.Duration
 	// stopInput returns once the producers have been given their last records.
 	stopInput func()
 }
 
 // startBusy creates the topics at the source, and returns when every application works.
-func startBusy(t *testing.T, source site.Endpoints, bootstrap, logDir, streamsKind string) *busy {
+func startBusy(t *testing.T, source site.Endpoints, bootstrap, logDir, streamsKind string, pace time.Duration) *busy {
 	createTopics(t, source, busyTopics...)
-	spring.Start(t, bootstrap)
+	copier := spring.Start(t, bootstrap)
 	drivers := map[string]*driver{}
 	for _, library := range []string{java44, librdkafka, franz} {
 		drivers[library] = startDriver(t, library, logDir, bootstrap)
@@ -63,7 +68,8 @@ func startBusy(t *testing.T, source site.Endpoints, bootstrap, logDir, streamsKi
 		a.topic = eventsTopic
 		return a
 	}
-	b := &busy{t: t, streams: newApp(drivers[java44], java44, streamsKind, "")}
+	b := &busy{t: t, spring: copier, drivers: drivers, pace: pace}
+	b.streams = newApp(drivers[java44], java44, streamsKind, "")
 	b.producers = []*app{producer(java44, "", feedTopic), producer(franz, "", paymentsTopic),
 		producer(librdkafka, "", clicksTopic), producer(java44, "-spring", springInput),
 		producer(librdkafka, "-slow", eventsTopic)}
@@ -101,7 +107,7 @@ func (b *busy) startInput() {
 	ctx, cancel := context.WithCancel(b.t.Context())
 	var writing sync.WaitGroup
 	writing.Go(func() {
-		ticks := time.Tick(busyPace)
+		ticks := time.Tick(b.pace)
 		for n := 0; ctx.Err() == nil; n++ {
 			for _, a := range b.producers {
 				if n%max(slower[a.topic], 1) == 0 {
@@ -116,6 +122,15 @@ func (b *busy) startInput() {
 		writing.Wait()
 	}
 	b.t.Cleanup(b.stopInput)
+}
+
+// kill ends every application.
+func (b *busy) kill() {
+	b.stopInput()
+	b.spring.End(syscall.SIGKILL)
+	for _, d := range b.drivers {
+		d.kill()
+	}
 }
 
 // awaitWork waits until every application has handled new records at a cluster, and reports whether all have.

@@ -47,7 +47,7 @@ func busyCrash(t *testing.T, truncates bool, streamsKind string) {
 	b.without(franz).awaitWork(r.kafka.Endpoints) // it needs a restart if its topic was rebuilt
 	b.stopInput()
 
-	waiting := r.waitingRecords()
+	waiting := r.waitingRecords(busyTopics)
 	err := retryFor(t.Context(), 2*time.Minute, func() error {
 		log, err := readBusyTopics(t.Context(), r.kafka.Endpoints)
 		if err != nil {
@@ -109,14 +109,14 @@ func (b *busy) awaitTails(at site.Endpoints) (records []*kgo.Record) {
 }
 
 // waitingRecords returns what the review shows of the applications' topics. The status must count the same.
-func (r *run) waitingRecords() (waiting []committedRecord) {
+func (r *run) waitingRecords(topics []string) (waiting []committedRecord) {
 	var st status.ReturnStatus
 	must.NoError(r.t, json.NewDecoder(strings.NewReader(r.standby.Mirror("return", "--status", "-o", "json"))).Decode(&st))
 	if st.Review == nil {
 		r.t.Fatal("the return has no review")
 	}
 	for _, row := range st.Review.Topics {
-		if row.Waiting == 0 || !slices.Contains(busyTopics, row.Topic) {
+		if row.Waiting == 0 || !slices.Contains(topics, row.Topic) {
 			continue
 		}
 		_, shown, stderr := r.standby.Nodes[0].Command("vault", "export", "--return", "standby", "--only", row.Topic)

@@ -28,9 +28,13 @@ const (
 type topicRecords map[string][]*kgo.Record
 
 func readBusyTopics(ctx context.Context, at site.Endpoints) (topicRecords, error) {
+	return readTopics(ctx, at, busyTopics)
+}
+
+func readTopics(ctx context.Context, at site.Endpoints, topics []string) (topicRecords, error) {
 	ctx, cancel := context.WithTimeout(ctx, waitLimit)
 	defer cancel()
-	records, err := kclient.Read(ctx, at.Direct(), kclient.Stable, busyTopics)
+	records, err := kclient.Read(ctx, at.Direct(), kclient.Stable, topics)
 	log := topicRecords{}
 	for _, r := range records {
 		log[r.Topic] = append(log[r.Topic], r)

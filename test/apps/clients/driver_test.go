@@ -32,6 +32,7 @@ var libraries = []string{java44, java39, librdkafka, franz, sarama}
 type driver struct {
 	requests io.Writer
 	apps     sync.Map // *app by name
+	kill     func()
 }
 
 func driverCommand(t *testing.T, library string) []string {
@@ -70,11 +71,12 @@ func startDriver(t *testing.T, library, logDir string, args ...string) *driver {
 	d := &driver{requests: requests}
 	var reading sync.WaitGroup
 	reading.Go(func() { d.dispatch(events) })
-	t.Cleanup(func() {
+	d.kill = sync.OnceFunc(func() {
 		_ = cmd.Process.Kill()
 		reading.Wait()
 		_ = cmd.Wait()
 	})
+	t.Cleanup(d.kill)
 	return d
 }
 

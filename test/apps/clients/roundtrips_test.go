@@ -44,7 +44,7 @@ func startBusyRun(t *testing.T, distance time.Duration, streamsKind string) (*ru
 	s := site.Start(t, site.Options{Kafka: options, Standby: r.standby, RouteBootstrap: true, RouteBrokers: true})
 	r.kafka = s.Kafka
 	r.note("the clusters are up")
-	b := startBusy(t, r.kafka.Endpoints, s.Address, r.logDir, streamsKind)
+	b := startBusy(t, r.kafka.Endpoints, s.Address, r.logDir, streamsKind, busyPace)
 	r.note("the applications work")
 	source := r.kafka.Direct()
 	if distance > 0 {
