@@ -122,7 +122,7 @@ test: ## unit, end-to-end and documentation tests, which need only Go
 	  echo "$$program is not installed, so the tests that use it were skipped. make ci requires them."; done
 
 SUITES ?= test-slow race fuzz explore sim-night test-deploy test-browser guest kubernetes upgrade limits large chaos chaos-mirror \
-  kafka kafka-tests kafka-versions production sweep scenarios twin faults clients connect spring flink archive soak
+  kafka kafka-tests kafka-versions production sweep scenarios twin faults outages clients connect spring flink archive soak
 test-long: ## every suite in its long form, or those in SUITES
 	TIDEMARK_STRICT=1 TIDEMARK_INSTALL_DEB=$${TIDEMARK_INSTALL_DEB-1} $(MAKE) -k -j1 LONG=1 $(SUITES)
 
@@ -219,7 +219,7 @@ scenarios_of = TIDEMARK_SCENARIO_COUNT=$(2) TIDEMARK_SCENARIO_SEEDS="$(SEED)" TI
 # The long form runs the fixed set, and then 200 fresh seeds.
 scenarios = $(call scenarios_of,$(1),$(N))$(if $(N)$(SEED),,$(if $(LONG), && $(call scenarios_of,$(1),200)))
 scenarios: $(BIN) jars-3.9 ## generated scenarios against Apache Kafka: the fixed set, N fresh ones, or those in SEED; KAFKA (default "3.9 4.4") selects versions
-	$(call scenarios,-skip '^TestTwin|^TestOneFault|^TestShort$$')
+	$(call scenarios,-skip '^TestTwin|^TestOneFault|^TestPartialOutage|^TestShort$$')
 
 twin: $(BIN) jars-3.9 ## generated scenarios beside a Kafka that never fails, with the options of scenarios
 	$(call scenarios,-run '^TestTwin')
@@ -239,11 +239,18 @@ client-drivers: jars
 
 clients: $(BIN) jars-3.9 client-drivers ## 27 running clients through each move RUNS (default 5) times, and busy applications through TRIPS (20) round trips; F selects runs, LOGS=DIR keeps logs
 	TIDEMARK_CLIENT_RUNS=$(or $(RUNS),5) TIDEMARK_CLIENT_TRIPS=$(or $(TRIPS),20) $(CLIENTS) \
-	  $(KAFKA_TEST) 4h -v $(if $(LOGS),-artifacts -outputdir $(LOGS)) -run '/$(F)' ./test/apps/clients/
+	  $(KAFKA_TEST) 4h -v $(if $(LOGS),-artifacts -outputdir $(LOGS)) -run '/$(F)' -skip '^TestBusyOutage' ./test/apps/clients/
 
 clients-ci: $(BIN) client-drivers ## CI's part of clients: one round trip of the busy applications
 	$(JARS) $(WITH_BIN) $(CLIENTS) \
 	  tools/run-named-tests TestBusy/BusyRoundTrips $(GO_TEST) -tags kafka -timeout 15m ./test/apps/clients/
+
+OUTAGE_TEST = TIDEMARK_OUTAGE_TIME=$(if $(filter file,$(origin T)),5m,$(T)) $(KAFKA_TEST) 6h -v
+outages: $(BIN) client-drivers ## scenarios and busy applications through partial outages of Kafka that last T (default 5m); N or SEED runs only scenarios, and F only the applications
+	$(if $(F),,TIDEMARK_SCENARIO_COUNT=$(N) TIDEMARK_SCENARIO_SEEDS="$(SEED)" TIDEMARK_KAFKA_VERSIONS="$(or $(KAFKA),4.4)" \
+	  $(OUTAGE_TEST) -run '^TestPartialOutage' ./test/scenarios/)
+	$(if $(N)$(SEED),,$(CLIENTS) \
+	  $(OUTAGE_TEST) $(if $(LOGS),-artifacts -outputdir $(LOGS)) -run '^TestBusyOutage/$(F)' ./test/apps/clients/)
 
 connect: $(BIN) jars ## a Kafka Connect worker with Debezium through a failover and a return
 	test/apps/connect/fetch-plugins .cache/connect

@@ -21,6 +21,7 @@ jobs:
           - sweep scenarios
           - twin
           - faults
+          - outages
           - clients connect spring flink soak
     uses: ./.github/workflows/make.yml
     with:
