@@ -179,6 +179,9 @@ var errClosed = &Error{Kind: ErrClosed, Sentence: "the source client is closed"}
 
 // connection gives a usable connection to address, making one if there is none.
 func (c *Client) connection(ctx context.Context, address string, p purpose) (*conn, error) {
+	if err := skipped(ctx, address); err != nil {
+		return nil, err
+	}
 	for {
 		l, err := c.link(address, p)
 		if err != nil {

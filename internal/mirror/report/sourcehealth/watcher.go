@@ -1,5 +1,6 @@
 // Package sourcehealth observes what is down at a mirror's source: the link, single brokers, the controller, and
-// partitions that have no leader or too few in-sync replicas. It only reports, and mirroring does not depend on it.
+// partitions that have no leader or too few in-sync replicas. Mirroring does not depend on it, but a failover
+// and the readers of the source's transactions use it to skip silent brokers.
 package sourcehealth
 
 import (
