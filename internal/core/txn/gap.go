@@ -19,16 +19,29 @@ func distance(from, to int32) int64 { return (int64(to) - int64(from) + sequence
 // Knows reports whether the state has the producer.
 func (s *State) Knows(id types.ProducerID) bool { return s.producers[id] != nil }
 
-// Producer returns what is known of one producer, and the offset of its last record in its epoch or NoOffset.
-func (s *State) Producer(id types.ProducerID) (x Producer, lastOffset types.Offset, known bool) {
+// LastOffsets says where a producer last wrote. Either is NoOffset if it has written no such batch.
+type LastOffsets struct {
+	// Record is the last record of its present epoch.
+	Record types.Offset
+	// Marker is an offset that none of its markers exceeds. A snapshot does not have it, so the snapshot's own offset
+	// stands in for the markers below.
+	Marker types.Offset
+}
+
+// Producer returns what is known of one producer.
+func (s *State) Producer(id types.ProducerID) (x Producer, last LastOffsets, known bool) {
+	last = LastOffsets{Record: types.NoOffset, Marker: types.NoOffset}
 	p := s.producers[id]
 	if p == nil {
-		return x, types.NoOffset, false
+		return x, last, false
 	}
-	if lastOffset = types.NoOffset; p.n > 0 {
-		lastOffset = p.batches[p.n-1].lastOffset
+	if p.n > 0 {
+		last.Record = p.batches[p.n-1].lastOffset
 	}
-	return p.describe(id), lastOffset, true
+	if p.coordinatorEpoch >= 0 {
+		last.Marker = max(p.lastMarker, s.began-1)
+	}
+	return p.describe(id), last, true
 }
 
 // GapBefore returns the gap that an out-of-order batch would leave, if a tail that was lost at a

@@ -65,6 +65,7 @@ type producer struct {
 	coordinatorEpoch int32 // of the last marker, -1 before one
 	lastTimestamp    types.Millis
 	txnFirst         types.Offset // first offset of the open transaction
+	lastMarker       types.Offset // 0 if none was appended to this state
 	txnOpen          bool
 	n                int8 // remembered batches, oldest first in batches[:n]
 	batches          [RetainedBatches]batchMeta
@@ -139,6 +140,7 @@ type State struct {
 	// high watermark yet: they hold the last stable offset until it passes.
 	ended []Txn
 	end   types.Offset
+	began types.Offset // the end at which the state was created or loaded
 	// whole says that every producer that ever wrote to the log is known: the state
 	// was built from offset 0 on, and forgot nobody.
 	whole bool
@@ -146,7 +148,7 @@ type State struct {
 
 // New gives an empty state at the offset.
 func New(end types.Offset) *State {
-	return &State{producers: make(map[types.ProducerID]*producer), end: end, whole: end == 0}
+	return &State{producers: make(map[types.ProducerID]*producer), end: end, began: end, whole: end == 0}
 }
 
 // End is the log end up to which the state has been told of batches.
@@ -319,6 +321,7 @@ func (s *State) AppendMarker(m Marker) (Aborted, bool) {
 	p.setEpoch(m.ProducerEpoch)
 	p.coordinatorEpoch = m.CoordinatorEpoch
 	p.lastTimestamp = m.Timestamp
+	p.lastMarker = m.Offset
 	if !p.txnOpen {
 		return Aborted{}, false // an empty transaction moves nothing (PS-031)
 	}
@@ -465,7 +468,7 @@ func (s *State) Len() int { return len(s.producers) }
 
 // Clone copies the state.
 func (s *State) Clone() *State {
-	c := &State{producers: make(map[types.ProducerID]*producer, len(s.producers)), open: slices.Clone(s.open), ended: slices.Clone(s.ended), end: s.end, whole: s.whole}
+	c := &State{producers: make(map[types.ProducerID]*producer, len(s.producers)), open: slices.Clone(s.open), ended: slices.Clone(s.ended), end: s.end, began: s.began, whole: s.whole}
 	for id, p := range s.producers {
 		q := *p
 		c.producers[id] = &q

@@ -7,7 +7,7 @@ import (
 )
 
 // Producer (R) is txn.State.Producer.
-func (l *Log) Producer(id types.ProducerID) (x txn.Producer, lastOffset types.Offset, known bool) {
+func (l *Log) Producer(id types.ProducerID) (x txn.Producer, last txn.LastOffsets, known bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.producers.Producer(id)

@@ -107,11 +107,11 @@ func (s *Service) addWrites(image *meta.Image, sc scope, since types.Millis, her
 		}
 		for _, producer := range l.Producers() {
 			_, last, _ := l.Producer(producer.ID)
-			isHere := !mirrored || wroteHere(producer, last, promotion) // a partition that was added here has no source
+			isHere := !mirrored || wroteHere(producer, last.Record, promotion) // a partition that was added here has no source
 			if sc.isReturn(producer.ID) || !isHere && producer.LastTimestamp < since {
 				continue
 			}
-			if !isHere && replayers.has(producer.ID, l, p.Name.Topic, last) {
+			if !isHere && replayers.has(producer.ID, l, p.Name.Topic, last.Record) {
 				continue
 			}
 			key := write{Producer: producer.ID, Topic: p.Name.Topic}

@@ -21,10 +21,10 @@ func examine(p adoption.Producer, l host.LedPartition, rec *meta.PartitionRecord
 	if epoch, err := l.Partition.LeaderEpoch(); lg == nil || made != nil && (err != nil || epoch < rec.LeaderEpoch) {
 		return
 	}
-	if state, lastOffset, known := lg.Producer(p.ProducerID); known && state.Epoch >= p.Epoch {
+	if state, last, known := lg.Producer(p.ProducerID); known && state.Epoch >= p.Epoch {
 		t := adoption.Trace{TopicPartition: l.Name, Epoch: state.Epoch, HasRecords: state.LastSequence != txn.NoSequence, Ending: adoption.Unreadable}
 		if made != nil {
-			ending, at, err := lastEnding(lg, state, lastOffset, made.LogEnd, rec.KeptTransactions[p.ProducerID] == p.TransactionalID)
+			ending, at, err := lastEnding(lg, state, last.Record, made.LogEnd, rec.KeptTransactions[p.ProducerID] == p.TransactionalID)
 			if err != nil {
 				return
 			}
