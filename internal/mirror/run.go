@@ -50,10 +50,12 @@ func newRun(m *Mirrors, rec *meta.MirrorRecord) *run {
 	})
 	r.metadata = metasync.New(link, r.copiers)
 	r.limits = newLimits(link, m.peers, r.metadata, m.setAside)
-	r.producers = adopter.NewFollower(link, r.copiers)
-	r.history = exactlyonce.New(link, r.copiers, r.groups, r.metadata.IsWiped, r.producers.TxnTopics)
-	r.monitor = newMonitor(r)
 	r.health = newSourceHealth(link)
+	r.producers = adopter.NewFollower(link, r.copiers, r.health.IsSilent)
+	r.history = exactlyonce.New(link, r.copiers, r.groups, exactlyonce.Source{
+		IsWiped: r.metadata.IsWiped, IsSilent: r.health.IsSilent, TxnTopics: r.producers.TxnTopics, Commits: r.producers.Commits,
+	})
+	r.monitor = newMonitor(r)
 	r.evidence = readiness.NewCollector(link, r.metadata, r.monitor, r.groups.WaitingNotes)
 	r.promoter = m.failovers.NewPromoter(link, r.copiers, m.promotions, r.groups, r.history)
 	r.metadata.Wake()

@@ -38,7 +38,7 @@ func assemble(env *host.Env) *Mirrors {
 	m.setAside = keptcopies.NewService(env.Node, peers, env.Past, func() string { return env.IDs.Fresh() })
 	m.failovers = failover.New(failover.Deps{
 		Env: env, Peers: peers, Promoter: m.promoterOf, Status: m.statusOf, Routes: m.routes,
-		OpenTransactions: m.openTxns, Deleted: deletedTopics{m},
+		OpenTransactions: m.openTxns, Deleted: deletedTopics{m}, TransactionalIDs: m.producers.TransactionalIDs,
 	})
 	m.failbacks = failback.New(failback.Deps{Env: env, Peers: peers, Promotions: m.promotions, Copiers: m.copiersOf, Preview: m.Preview})
 	m.switchovers = switchover.New(switchover.Deps{

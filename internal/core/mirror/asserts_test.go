@@ -13,7 +13,7 @@ import (
 func TestResultsThatMayNotBe(t *testing.T) {
 	for _, at := range []types.Offset{4, 11} { // below the log's start, and raised above its end
 		c := &cutter{parts: []TxnFacts{{From: 5, End: 10}}, cuts: []types.Offset{12}}
-		asserttest.Breaks(t, "I-340", func() { c.lower(0, at) })
+		asserttest.Breaks(t, "I-340", func() { c.lower(0, at, cause{}) })
 	}
 
 	checkPromotedAt(7, &meta.PromotionRecord{LogEnd: 7, HighWatermark: 6})

@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
+	"maps"
 	"slices"
 
 	"tidemark/internal/base/assert"
@@ -72,8 +73,12 @@ type TxnFacts struct {
 	// Older are, of producers that may have ended transactions below From, the
 	// highest epoch that such a one can have.
 	Older map[types.ProducerID]int16 `json:"older,omitempty"`
+	// LastMarkers has those of the Older producers whose markers end well below From.
+	LastMarkers []LastMarker `json:"lastMarkers,omitempty"`
 	// OlderInputs are the consumer offsets that transactions committed below From.
 	OlderInputs []Input `json:"-"`
+	// Group is set if the facts have only one group's transactions in a partition of OffsetsTopic.
+	Group string `json:"-"`
 }
 
 // HasTransactions reports whether the partition is known to hold a part of a transaction.
@@ -109,28 +114,40 @@ func BelowCompaction(cut, end, cleaned types.Offset) *Refusal {
 		"this log was compacted up to offset %d, above the consistent point at %d: keys written in between would lose the values they had at that point", cleaned, cut)}
 }
 
-// ConsistentCuts gives for each partition the offset up to which it may be kept
-// so that no transaction is half committed: the highest such cut that is
-// certain. A transaction is kept if all of its COMMIT markers are, and given up
-// if none is: what is left of it is then open, and aborted by the promotion (R23).
-//
-// Three things are asked of a marker that stays. Every other partition was seen
-// complete after it, so that whatever part its transaction has there is here as
-// well. No partition holds a part of the same transaction whose own marker isn't kept. And
-// where it can't be told whether two parts are of one transaction, because the
-// producer uses one epoch for many (before KIP-890), they are taken for one.
-// A transaction that commits consumer offsets also needs all the input that it consumed.
-//
-// Each cut is at a marker, and cutting takes other markers along, so it goes on until nothing changes.
-// The result doesn't depend on the order: cuts only fall, and the highest consistent one is unique.
-func ConsistentCuts(parts []TxnFacts, ongoing ...Ongoing) ([]types.Offset, *Refusal) {
-	return consistentCuts(parts, mutation.ConsistentFailover{}, ongoing...)
+// Evidence is what the source's transaction coordinators have shown. The zero value has none.
+type Evidence struct {
+	Ongoing []Ongoing
+	// Commits may be nil.
+	Commits CommitLookup
+	Rules   mutation.ConsistentFailover
 }
 
-func consistentCuts(parts []TxnFacts, rules mutation.ConsistentFailover, ongoing ...Ongoing) ([]types.Offset, *Refusal) {
+// Cuts is a consistent point.
+type Cuts struct {
+	// Ends has an offset for each partition.
+	Ends      []types.Offset
+	Rollbacks []Rollback
+}
+
+// ConsistentCuts returns the highest offsets at which provably no transaction is partly committed. A transaction
+// is kept if all of its commit markers are, and dropped if none is. What is left of it is then open, and the
+// promotion aborts it (R23).
+//
+// A commit marker is kept under three conditions:
+//
+//   - All records of its transaction are mirrored. Either every other partition was seen complete after the marker,
+//     or the coordinator's list of the transaction's partitions names none that may lack them.
+//   - It belongs to no transaction that has an open or a dropped part, and follows no dropped commit of its producer.
+//     Before KIP-890, two parts count as one transaction unless the evidence separates them.
+//   - Its transaction has consumed nothing that is missing or dropped.
+//
+// Each cut is at a marker and drops the later markers of its partition, so the search continues until nothing changes.
+// Cuts only fall, so the result does not depend on the order.
+func ConsistentCuts(parts []TxnFacts, evidence Evidence) (Cuts, *Refusal) {
 	c := cutter{
-		rules: rules, parts: parts, cuts: make([]types.Offset, len(parts)), older: map[types.ProducerID][]int{},
-		commits: commitsByProducer(parts), readers: readersByInput(parts), ongoing: ongoingByProducer(ongoing),
+		rules: evidence.Rules, parts: parts, cuts: make([]types.Offset, len(parts)), causes: make([]cause, len(parts)),
+		commits: commitsByProducer(parts), readers: readersByInput(parts), ongoing: ongoingByProducer(evidence.Ongoing),
+		older: map[types.ProducerID][]int{},
 	}
 	for i := range parts {
 		c.cuts[i] = parts[i].End
@@ -139,26 +156,48 @@ func consistentCuts(parts []TxnFacts, rules mutation.ConsistentFailover, ongoing
 		}
 	}
 	if len(parts) < 2 {
-		return c.cuts, nil // a transaction has one part at most
+		return Cuts{Ends: c.cuts}, nil // a transaction has one part at most
 	}
-	if !rules.NoHorizon {
-		if r := c.horizon(); r != nil {
-			return nil, r
+	var commits Commits
+	if evidence.Commits != nil {
+		commits = evidence.Commits(doubtfulProducers(parts))
+	}
+	c.dependencies = newDependencies(parts, commits)
+	if refusal := c.search(); refusal != nil {
+		return Cuts{}, refusal
+	}
+	return Cuts{Ends: c.cuts, Rollbacks: c.rollbacks()}, nil
+}
+
+func (c *cutter) search() *Refusal {
+	if !c.rules.NoHorizon {
+		if r := c.dropIncomplete(); r != nil {
+			return r
 		}
 	}
-	for i := range parts {
-		for _, o := range parts[i].Open {
-			c.giveUp(part{at: i, producer: o.Producer, epoch: o.Epoch, absent: max(o.FirstAbsent, o.LastAbsent), unmarked: parts[i].CompleteAt, open: &o})
+	for i := range c.parts {
+		f := &c.parts[i]
+		if r := c.dropReadersOfMissing(i); r != nil {
+			return r
+		}
+		for _, o := range f.Open {
+			c.giveUp(part{
+				at: i, producer: o.Producer, epoch: o.Epoch, absent: max(o.FirstAbsent, o.LastAbsent), unmarked: f.CompleteAt,
+				open: &o, cause: cause{part: i},
+			})
 		}
 	}
 	for len(c.work) > 0 {
 		p := c.work[len(c.work)-1]
 		c.work = c.work[:len(c.work)-1]
-		if r := cmp.Or(c.follow(p), c.dropReaders(p)); r != nil {
-			return nil, r
+		if r := c.follow(p); r != nil {
+			return r
+		}
+		if r := c.dropReaders(p); r != nil {
+			return r
 		}
 	}
-	return c.cuts, nil
+	return nil
 }
 
 // cutter looks for the highest consistent cut.
@@ -171,6 +210,10 @@ type cutter struct {
 	ongoing map[types.ProducerID][]Ongoing
 	older   map[types.ProducerID][]int // places in parts
 	work    []part                     // given up, and not followed yet
+
+	dependencies *dependencies
+	// causes has the reason for the present cut of each partition.
+	causes []cause
 }
 
 type endAt struct {
@@ -189,17 +232,18 @@ type part struct {
 	unmarked types.Millis // when its marker certainly was not
 	end      *TxnEnd      // the marker that is truncated; nil if the part is open
 	open     *TxnOpen
+	cause    cause
 }
 
-// lower cuts a partition at a marker; the parts whose markers go are given up.
-func (c *cutter) lower(i int, at types.Offset) {
+// lower truncates a partition at a marker, and gives up the parts whose commit markers that removes.
+func (c *cutter) lower(i int, at types.Offset, why cause) {
 	if at >= c.cuts[i] {
 		return
 	}
 	old := c.cuts[i]
 	// Invariant I-340: a consistent cut lies within its partition's log and only falls.
 	assert.That(at >= c.parts[i].From && old <= c.parts[i].End, "I-340: %s is cut at %d, between %d and %d", c.parts[i].TopicPartition, at, c.parts[i].From, old)
-	c.cuts[i] = at
+	c.cuts[i], c.causes[i] = at, why
 	ends := c.parts[i].Ends
 	n, _ := slices.BinarySearchFunc(ends, at, func(e TxnEnd, o types.Offset) int { return int(max(min(e.At-o, 1), -1)) })
 	dropped := map[types.ProducerID]bool{}
@@ -216,46 +260,86 @@ func (c *cutter) lower(i int, at types.Offset) {
 		if least == UnknownEpoch {
 			least = e.Epoch - 1 // KIP-890: the marker's epoch is its data's, or one more
 		}
-		c.giveUp(part{at: i, producer: e.Producer, epoch: least, absent: max(e.FirstAbsent, e.LastAbsent), unmarked: e.Absent, end: e})
+		c.giveUp(part{at: i, producer: e.Producer, epoch: least, absent: max(e.FirstAbsent, e.LastAbsent), unmarked: e.Absent, end: e, cause: why})
 	}
 }
 
 func (c *cutter) giveUp(p part) { c.work = append(c.work, p) }
 
-// horizon cuts each partition before the first marker after which not every
-// other partition was seen complete.
-func (c *cutter) horizon() *Refusal {
-	earliest, earliestAt := c.earliestComplete(-1)
+// dropIncomplete truncates each partition at the first commit whose transaction may lack records in another partition.
+func (c *cutter) dropIncomplete() *Refusal {
+	stalest := c.stalestExcept(types.TopicPartition{Partition: -1})
+	runnerUp := c.stalestExcept(c.parts[stalest].TopicPartition)
 	for i := range c.parts {
-		by, holder := earliest, earliestAt
-		if i == earliestAt {
-			by, holder = c.earliestComplete(i)
+		f, other := &c.parts[i], stalest
+		if f.TopicPartition == c.parts[stalest].TopicPartition {
+			other = runnerUp
 		}
-		p := &c.parts[i]
-		at := slices.IndexFunc(p.Ends, func(e TxnEnd) bool { return e.Commit && !c.before(e.KnownBy, by) })
-		switch {
-		case by < 0 && at >= 0, len(p.Older) > 0 && !c.before(p.FromKnown, by):
-			// Nothing is known of the other partition, or nothing old enough: not
-			// every transaction ever committed is given up for that.
-			return &Refusal{UnknownTransactions, fmt.Sprintf(
-				"cannot determine whether the transactions in %s are complete, because %s was %s: leave its topic out, or fail over without --consistent",
-				p.TopicPartition, c.parts[holder].TopicPartition, sinceWhen(c.parts[holder].CompleteAt))}
-		case at >= 0:
-			c.lower(i, p.Ends[at].At)
+		if other < 0 {
+			continue
+		}
+		if r := c.requireOlderWhole(i, other); r != nil {
+			return r
+		}
+		for j := range f.Ends {
+			if !f.Ends[j].Commit {
+				continue
+			}
+			why, isMissing := c.missingPart(f.markerOf(&f.Ends[j]), other)
+			if !isMissing {
+				continue
+			}
+			if c.parts[why.part].CompleteAt < 0 { // every transaction that was ever committed would be dropped
+				return c.cannotDetermine(i, why)
+			}
+			c.lower(i, f.Ends[j].At, why)
+			break
 		}
 	}
 	return nil
 }
 
-// earliestComplete returns the earliest CompleteAt of all partitions but one, and whose it is.
-func (c *cutter) earliestComplete(except int) (at types.Millis, holder int) {
-	at = Never
-	for j := range c.parts {
-		if j != except && c.parts[j].CompleteAt < at {
-			at, holder = c.parts[j].CompleteAt, j
+// requireOlderWhole fails if a marker below a partition's facts would have to be dropped.
+func (c *cutter) requireOlderWhole(i, stalest int) *Refusal {
+	f := &c.parts[i]
+	if c.before(f.FromKnown, c.parts[stalest].CompleteAt) {
+		return nil
+	}
+	for _, id := range slices.Sorted(maps.Keys(f.Older)) {
+		if why, isMissing := c.missingPart(f.olderMarkersOf(id), stalest); isMissing {
+			return c.cannotDetermine(i, why)
 		}
 	}
-	return at, holder
+	return nil
+}
+
+func (c *cutter) missingPart(m marker, stalest int) (cause, bool) {
+	if c.before(m.known, c.parts[stalest].CompleteAt) {
+		return cause{}, false
+	}
+	why, isMissing := c.dependencies.missingPart(m, stalest)
+	if c.rules.IgnoresListedPartitions {
+		isMissing = why.isUnlisted
+	}
+	return why, isMissing
+}
+
+func (c *cutter) cannotDetermine(i int, why cause) *Refusal {
+	stale := &c.parts[why.part]
+	return &Refusal{UnknownTransactions, fmt.Sprintf(
+		"cannot determine whether the transactions in %s are complete, because %s was %s: leave its topic out, or fail over without --consistent",
+		c.parts[i].TopicPartition, stale.TopicPartition, sinceWhen(stale.CompleteAt))}
+}
+
+// stalestExcept returns the part of another partition that was seen complete longest ago, or -1 if there is none.
+func (c *cutter) stalestExcept(except types.TopicPartition) int {
+	stalest := -1
+	for j := range c.parts {
+		if c.parts[j].TopicPartition != except && (stalest < 0 || c.parts[j].CompleteAt < c.parts[stalest].CompleteAt) {
+			stalest = j
+		}
+	}
+	return stalest
 }
 
 // before reports whether what was known by the one time had happened at the
@@ -271,12 +355,12 @@ func sinceWhen(at types.Millis) string {
 	return "last seen caught up before the retained transaction history begins"
 }
 
-// follow gives up the other parts of a part's transaction.
+// follow drops the other parts of a part's transaction, and the producer's commits after a dropped one.
 func (c *cutter) follow(p part) *Refusal {
 	if c.rules.NoFollow {
 		return nil
 	}
-	ordered := map[int]bool{p.at: true} // partitions whose remaining markers are all earlier
+	ordered := map[types.TopicPartition]bool{c.parts[p.at].TopicPartition: true} // their older markers are all earlier
 	for _, list := range c.commits[p.producer] {
 		i := list[0].part
 		if i == p.at {
@@ -286,14 +370,23 @@ func (c *cutter) follow(p part) *Refusal {
 		for n > 0 && !c.isEarlier(list[n-1], p) {
 			n--
 		}
-		if ordered[i] = n > 0; n < len(list) {
-			c.lower(i, list[n].end.At)
+		if n > 0 {
+			ordered[c.parts[i].TopicPartition] = true
+		}
+		for n < len(list) && c.isApart(c.parts[i].markerOf(list[n].end), p) {
+			n++
+		}
+		if n < len(list) {
+			c.lower(i, list[n].end.At, p.cause)
 		}
 	}
 	for _, i := range c.older[p.producer] {
 		q := &c.parts[i]
+		older := q.olderMarkersOf(p.producer)
 		switch {
-		case ordered[i], c.ongoingBetween(q.FromKnown, p), c.rules.OneEpochOne, q.Older[p.producer] < p.epoch, c.before(q.FromKnown, p.absent), c.sameOpen(i, p):
+		case ordered[q.TopicPartition], c.ongoingBetween(older.known, p), c.rules.OneEpochOne, q.Older[p.producer] < p.epoch:
+			continue
+		case c.before(older.known, p.absent), c.sameOpen(i, p), c.isApart(older, p):
 			continue
 		}
 		return &Refusal{UnknownTransactions, fmt.Sprintf(
@@ -301,6 +394,11 @@ func (c *cutter) follow(p part) *Refusal {
 			p.producer, p.epoch, c.parts[p.at].TopicPartition, q.TopicPartition, q.From)}
 	}
 	return nil
+}
+
+// isApart reports whether a part is open, and provably belongs to another transaction than a marker does.
+func (c *cutter) isApart(m marker, p part) bool {
+	return p.open != nil && c.dependencies.areApart(m, p)
 }
 
 // isEarlier reports whether a marker certainly ended an earlier transaction of
@@ -344,6 +442,9 @@ func (f *TxnFacts) Shift(least, most types.Millis) {
 		return max(t-most, -1)
 	}
 	f.CompleteAt, f.FromKnown = absent(f.CompleteAt), known(f.FromKnown)
+	for i := range f.LastMarkers {
+		f.LastMarkers[i].KnownBy = known(f.LastMarkers[i].KnownBy)
+	}
 	for i := range f.Ends {
 		f.Ends[i].KnownBy, f.Ends[i].FirstAbsent = known(f.Ends[i].KnownBy), absent(f.Ends[i].FirstAbsent)
 		e := &f.Ends[i]
@@ -355,13 +456,21 @@ func (f *TxnFacts) Shift(least, most types.Millis) {
 	}
 }
 
-// CutsID names a consistent cut and the facts that it stands on: 12 hexadecimal digits.
+// CutsID names a consistent point and the log ends that it was found for, in 12 hexadecimal digits. A point below
+// compaction cannot be had without its id, so that id covers only the truncations which need consent. It then holds
+// while other applications keep writing.
 func CutsID(parts []TxnFacts, cuts []types.Offset) string {
 	h := sha256.New()
+	needsConsent := false
 	for i := range parts {
-		fmt.Fprintln(h, parts[i].TopicPartition, parts[i].End, cuts[i])
 		if r := BelowCompaction(cuts[i], parts[i].End, parts[i].Cleaned); r != nil {
-			fmt.Fprintln(h, r.Reason) // a plan that didn't say so is another
+			needsConsent = true
+			fmt.Fprintln(h, parts[i].TopicPartition, cuts[i], r.Reason)
+		}
+	}
+	if !needsConsent {
+		for i := range parts {
+			fmt.Fprintln(h, parts[i].TopicPartition, parts[i].End, cuts[i])
 		}
 	}
 	return hex.EncodeToString(h.Sum(nil)[:6])

@@ -296,7 +296,7 @@ func TestConsistentCutsRandom(t *testing.T) {
 	cut, refused, whole := 0, 0, 0
 	for seed := range uint64(4000) {
 		m := play(seed, bothKinds)
-		cuts, r := ConsistentCuts(m.allFacts())
+		cuts, r := cutsOf(m.allFacts())
 		switch {
 		case r != nil:
 			refused++
@@ -348,7 +348,7 @@ func TestConsistentCutsAreTheHighest(t *testing.T) {
 		for p := range m.logs {
 			facts = append(facts, m.facts(p, 0))
 		}
-		cuts, r := ConsistentCuts(facts)
+		cuts, r := cutsOf(facts)
 		if r != nil {
 			t.Fatalf("seed %d: %v", seed, r)
 		}
@@ -375,7 +375,7 @@ func TestConsistentCutsMutations(t *testing.T) {
 		found := false
 		for seed := uint64(0); seed < 20000 && !found; seed++ {
 			m := play(seed, bothKinds)
-			cuts, r := consistentCuts(m.allFacts(), rules)
+			cuts, r := cutsWith(m.allFacts(), Evidence{Rules: rules})
 			found = r == nil && m.half(cuts) != ""
 		}
 		if !found {
@@ -396,7 +396,7 @@ func TestConsistentCutsOfClocksThatDiffer(t *testing.T) {
 				facts[i].Shift(ahead-types.Millis(seed%4), ahead+types.Millis(seed%5))
 			}
 		}
-		cuts, r := ConsistentCuts(facts)
+		cuts, r := cutsOf(facts)
 		if bad := ""; r == nil {
 			if bad = m.half(cuts); bad != "" {
 				t.Fatalf("seed %d: %s", seed, bad)
@@ -412,7 +412,7 @@ func TestConsistentCutsByHand(t *testing.T) {
 	}
 	f := func(name, want string, parts ...TxnFacts) {
 		t.Helper()
-		cuts, r := ConsistentCuts(parts)
+		cuts, r := cutsOf(parts)
 		got := fmt.Sprint(cuts)
 		if r != nil {
 			got = string(r.Reason)

@@ -19,7 +19,7 @@ func TestResponseAfterAPauseDoesNotLowerTheConsistentPoint(t *testing.T) {
 			}
 			parts[i].Refine(&seen[i])
 		}
-		cuts, refusal := ConsistentCuts(parts)
+		cuts, refusal := cutsOf(parts)
 		if refusal != nil {
 			t.Fatal(refusal)
 		}

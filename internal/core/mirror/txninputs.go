@@ -36,25 +36,41 @@ func readersByInput(parts []TxnFacts) map[types.TopicPartition][]reader {
 	return out
 }
 
-// dropReaders drops the transactions that consumed a dropped part, or the records truncated
-// with its marker. Input that was never mirrored needs no rule here: a marker is only kept
-// if every other partition was complete after it.
+// dropReaders drops the transactions that consumed a dropped part, or the records truncated with its marker.
 func (c *cutter) dropReaders(p part) *Refusal {
 	input := &c.parts[p.at]
-	readers := c.readers[input.TopicPartition]
-	if p.end == nil || len(readers) == 0 {
+	if p.end == nil || len(c.readers[input.TopicPartition]) == 0 {
 		return nil
 	}
-	lost := input.firstOf(p.end)
-	for _, r := range readers {
+	return c.dropReadersFrom(p.at, input.firstOf(p.end), p.unmarked, p.cause)
+}
+
+// dropReadersOfMissing drops the transactions that consumed records that are not mirrored, or whose marker is not.
+func (c *cutter) dropReadersOfMissing(i int) *Refusal {
+	if c.rules.IgnoresMissingInput {
+		return nil
+	}
+	input := &c.parts[i]
+	lost := input.End
+	for _, o := range input.Open {
+		lost = min(lost, o.First)
+	}
+	return c.dropReadersFrom(i, lost, input.CompleteAt, cause{part: i})
+}
+
+// dropReadersFrom drops the transactions that consumed a partition beyond an offset, which no read_committed consumer
+// could pass yet at a time.
+func (c *cutter) dropReadersFrom(i int, lost types.Offset, unreadable types.Millis, why cause) *Refusal {
+	input := &c.parts[i]
+	for _, r := range c.readers[input.TopicPartition] {
 		switch {
-		case r.consumed <= lost, c.before(r.known, p.unmarked): // read_committed cannot pass an open transaction
+		case r.consumed <= lost, c.before(r.known, unreadable):
 		case r.marker >= 0:
-			c.lower(r.part, r.marker)
+			c.lower(r.part, r.marker, why)
 		default:
 			return &Refusal{UnknownTransactions, fmt.Sprintf(
-				"%s would be truncated at offset %d, and the transactions that consumed it are older than the retained history: fail over without --consistent",
-				input.TopicPartition, p.end.At)}
+				"%s would lack records from offset %d on, and the transactions that consumed them are older than the retained "+
+					"history: fail over without --consistent", input.TopicPartition, lost)}
 		}
 	}
 	return nil

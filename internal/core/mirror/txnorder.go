@@ -27,6 +27,9 @@ func (f *TxnFacts) Refine(w Watermarks) {
 	absent := func(t *types.Millis, o types.Offset) { *t = max(*t, w.AbsentAt(o)) }
 	absent(&f.CompleteAt, f.End)
 	known(&f.FromKnown, f.From-1)
+	for i := range f.LastMarkers {
+		known(&f.LastMarkers[i].KnownBy, f.LastMarkers[i].At)
+	}
 	for i := range f.Ends {
 		e := &f.Ends[i]
 		known(&e.KnownBy, e.At)

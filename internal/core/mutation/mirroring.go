@@ -36,11 +36,15 @@ type ConsistentFailover struct {
 	NoFollow    bool // a part that is given up takes no other along
 	OneEpochOne bool // parts of one epoch are taken apart by their order alone
 	LooseTimes  bool // two times of one millisecond are in order
+
+	IgnoresListedPartitions bool // a commit is kept although its transaction lists a stale partition
+	IgnoresMissingInput     bool // a commit is kept although its transaction consumed records that are not mirrored
 }
 
 // MirrorDriver disables rules of mirror operations.
 type MirrorDriver struct {
 	Core                MirrorCore
+	Point               ConsistentFailover
 	CheckpointBeforeCut bool // R1: the timeline checkpoint is written before the cut
 	PromoteAnyStart     bool // R23: a late failover promotes a later start
 	NoStartFence        bool // R25: a start doesn't close the partition before its second look

@@ -104,6 +104,8 @@ type Point struct {
 	Facts  []core.TxnFacts `json:"facts"`
 	Ends   []types.Offset  `json:"ends"`
 	Groups meta.CutGroups  `json:"groups"`
+	// Rollbacks is not sent by release 0.8.0 and earlier ones.
+	Rollbacks []core.Rollback `json:"rollbacks,omitempty"`
 }
 
 // RestoredGroup is a coordinator's confirmation. InUse: the group has members and was left alone.

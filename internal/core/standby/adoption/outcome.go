@@ -56,7 +56,7 @@ var rules = []rule{
 	{lossless | final, marked | hasOffsets, transaction.Aborted},
 
 	{0, lossless | marked, transaction.Aborted},
-	{consistent | unfinished, lossless, transaction.Aborted},
+	{consistent | unfinished, lossless | complete, transaction.Aborted},
 }
 
 // decide returns the outcome and the index of the rule that gave it, which is len(rules) for none.

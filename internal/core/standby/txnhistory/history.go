@@ -13,7 +13,7 @@ import (
 )
 
 // OffsetsTopic is where Kafka stores committed offsets.
-const OffsetsTopic = "__consumer_offsets"
+const OffsetsTopic = mirror.OffsetsTopic
 
 // OffsetsPartition names a partition of OffsetsTopic.
 func OffsetsPartition(n int) types.TopicPartition {
@@ -26,6 +26,10 @@ const (
 	Margin types.Millis = 5 * 60_000
 	// maxSize bounds the entries and commits of all logs; each takes about 100 bytes.
 	maxSize = 500_000
+	// shrunkSize leaves room, because shrinking visits every entry.
+	shrunkSize = maxSize * 31 / 32
+	// maxSpared is kept besides, of the groups that have committed little lately.
+	maxSpared = maxSize / 4
 )
 
 // History is what one standby node knows of one source. The zero value knows nothing.
@@ -83,6 +87,7 @@ func (h *History) ReadUntil() types.Millis {
 func (h *History) Trim(ends map[types.TopicPartition]types.Offset) {
 	at := h.CompleteAt(ends)
 	h.CaughtUp = at
+	h.Samples.focus = at
 	for n, l := range h.Logs {
 		w := h.Samples.of(OffsetsPartition(n))
 		l.fold(func(o types.Offset) bool { return w.KnownBy(o) < at-Margin })
@@ -95,14 +100,13 @@ func (h *History) Trim(ends map[types.TopicPartition]types.Offset) {
 func (h *History) Bound() {
 	total := 0
 	for _, l := range h.Logs {
-		total += l.Size
+		total += l.Size - l.spared
 	}
 	if total <= maxSize {
 		return
 	}
 	for _, l := range h.Logs {
-		keep := (l.Size*maxSize + total - 1) / total
-		l.fold(func(types.Offset) bool { return l.Size > keep })
+		l.shrink((l.Size-l.spared)*shrunkSize/total, maxSpared/len(h.Logs))
 	}
 }
 
@@ -129,8 +133,8 @@ func (h *History) Keys() []Key {
 
 // Point is a consistent failover point.
 type Point struct {
-	// Ends are the offsets to promote the partitions at.
-	Ends []types.Offset
+	// Cuts has the offsets to promote the partitions at, and the transactions that this drops.
+	mirror.Cuts
 	// Offsets are the transactional offsets on those partitions, by group, topic and partition.
 	Offsets []Commit
 	// Deleted has the last values of the offsets that were recently deleted.
@@ -139,29 +143,42 @@ type Point struct {
 
 // Point finds the newest provably consistent point of the partitions, whose times must be
 // on the history's clock and are refined in place. It has offsets only if Covered.
-func (h *History) Point(parts []mirror.TxnFacts, written TxnTopics) (Point, *mirror.Refusal) {
+func (h *History) Point(parts []mirror.TxnFacts, written TxnTopics, evidence mirror.Evidence) (Point, *mirror.Refusal) {
 	all := append(make([]mirror.TxnFacts, 0, len(parts)+len(h.Logs)), parts...)
 	index := make(map[types.TopicPartition]int, len(parts))
 	for i := range parts {
 		index[parts[i].TopicPartition] = i
 	}
+	var covered []*Log
 	if h.Covered() {
-		for n, l := range h.Logs {
-			l.addSkippedProducers(all, index)
-			all = append(all, l.facts(OffsetsPartition(n), index))
-		}
+		covered = h.Logs
 	}
+	for n, l := range covered {
+		l.addSkippedProducers(all, index)
+		all = append(all, l.facts(OffsetsPartition(n), index)...)
+	}
+	var sampled watermarks
 	for i := range all {
-		all[i].Refine(h.Samples.of(all[i].TopicPartition))
+		if all[i].Group == "" { // a group's facts follow those of its partition
+			sampled = h.Samples.of(all[i].TopicPartition)
+		}
+		all[i].Refine(sampled)
 	}
 	h.participants(written).release(all[:len(parts)])
-	cuts, refusal := mirror.ConsistentCuts(all, h.Samples.ongoing()...)
+	evidence.Ongoing = h.Samples.ongoing()
+	found, refusal := mirror.ConsistentCuts(all, evidence)
 	if refusal != nil {
 		return Point{}, refusal
 	}
-	p := Point{Ends: cuts[:len(parts)], Deleted: map[Key]Value{}}
-	for n, cut := range cuts[len(parts):] {
-		for key, v := range h.Logs[n].offsetsAt(cut, p.Deleted) {
+	cuts, groupEnds := found.Ends, map[string]types.Offset{}
+	for i := len(parts); i < len(all); i++ {
+		if cuts[i] < all[i].End {
+			groupEnds[all[i].Group] = cuts[i]
+		}
+	}
+	p := Point{Cuts: mirror.Cuts{Ends: cuts[:len(parts)], Rollbacks: found.Rollbacks}, Deleted: map[Key]Value{}}
+	for _, l := range covered {
+		for key, v := range l.offsetsAt(groupEnds, p.Deleted) {
 			i, mirrored := index[key.TopicPartition]
 			if !mirrored {
 				continue

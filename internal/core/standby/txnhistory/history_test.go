@@ -35,7 +35,7 @@ func TestOffsetsFollowKafkasRules(t *testing.T) {
 	for folded := range steps {
 		l.fold(func(at types.Offset) bool { return int(at) < folded })
 		for i := folded; i < len(steps); i++ {
-			if got := l.offsetsAt(types.Offset(i+1), map[Key]Value{})[testKey].Offset; got != steps[i].want {
+			if got := l.offsetsAt(map[string]types.Offset{testKey.Group: types.Offset(i + 1)}, map[Key]Value{})[testKey].Offset; got != steps[i].want {
 				t.Errorf("after batch %d with %d folded: offset %d, want %d", i, folded, got, steps[i].want)
 			}
 		}
@@ -55,11 +55,11 @@ func TestNoPointInsideCompactedHistory(t *testing.T) {
 	write(l, CommitMarker, 0)
 	observe(&h, 200, 10)
 	observe(&h, 300, 10)
-	if p, refusal := h.Point([]mirror.TxnFacts{{TopicPartition: partition(0), End: 5}}, TxnTopics{}); refusal == nil {
+	if p, refusal := h.Point([]mirror.TxnFacts{{TopicPartition: partition(0), End: 5}}, TxnTopics{}, mirror.Evidence{}); refusal == nil {
 		t.Errorf("a mirror that lags into the compacted range got %v", p)
 	}
 	parts := []mirror.TxnFacts{{TopicPartition: partition(0), End: 10}}
-	if p, refusal := h.Point(parts, TxnTopics{}); refusal != nil || p.Offsets[0].Offset != 10 {
+	if p, refusal := h.Point(parts, TxnTopics{}, mirror.Evidence{}); refusal != nil || p.Offsets[0].Offset != 10 {
 		t.Errorf("a current mirror got %v, %v", p, refusal)
 	}
 }
@@ -83,7 +83,7 @@ func TestHistoryAndLogStartWaitForTheMirror(t *testing.T) {
 		entries    int
 	}{{10, 0, 24}, {29, 20, 5}} {
 		h.Trim(map[types.TopicPartition]types.Offset{partition(0): c.end})
-		p, refusal := h.Point([]mirror.TxnFacts{{TopicPartition: partition(0), End: c.end}}, TxnTopics{})
+		p, refusal := h.Point([]mirror.TxnFacts{{TopicPartition: partition(0), End: c.end}}, TxnTopics{}, mirror.Evidence{})
 		if refusal != nil || p.Offsets[0].Offset != c.end || len(h.Logs[0].Entries) != c.entries || !h.Reaches() {
 			t.Errorf("mirrored to %d: %v, %v, %d entries", c.end, p, refusal, len(h.Logs[0].Entries))
 		}
@@ -106,7 +106,7 @@ func TestHistoryIsBounded(t *testing.T) {
 		write(h.Logs[0], Transactional, n)
 		write(h.Logs[0], CommitMarker, 0)
 	}
-	if h.Bound(); h.Logs[0].Size != maxSize || h.Logs[0].Snapshot[testKey].Offset != 9 || h.Reaches() {
+	if h.Bound(); h.Logs[0].Size != shrunkSize/2*2 || h.Logs[0].Snapshot[testKey].Offset != maxSize/2+9-shrunkSize/2 || h.Reaches() {
 		t.Errorf("size %d, snapshot %v", h.Logs[0].Size, h.Logs[0].Snapshot)
 	}
 }
@@ -134,7 +134,7 @@ func TestNoPointBeforeASkippedPurge(t *testing.T) {
 	}
 	for output, usable := range map[types.Offset]bool{10: false, 20: true} {
 		p, refusal := h.Point([]mirror.TxnFacts{{TopicPartition: shuffle, Start: 20, From: 20, End: 30},
-			{TopicPartition: partition(0), End: output}}, TxnTopics{})
+			{TopicPartition: partition(0), End: output}}, TxnTopics{}, mirror.Evidence{})
 		if usable != (refusal == nil) || usable && p.Offsets[0].Offset != output {
 			t.Errorf("output mirrored to %d: %v, %v", output, p, refusal)
 		}

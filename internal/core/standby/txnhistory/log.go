@@ -5,7 +5,6 @@ import (
 	"maps"
 	"slices"
 
-	"tidemark/internal/core/mirror"
 	"tidemark/internal/core/types"
 )
 
@@ -55,7 +54,7 @@ const (
 )
 
 // Log is one partition of the source's offsets topic: a snapshot at From, and the
-// changes to transactional offsets since.
+// changes to transactional offsets since. Entries may also have a group's last changes below From.
 type Log struct {
 	From, End types.Offset
 	LastEpoch types.LeaderEpoch
@@ -71,6 +70,7 @@ type Log struct {
 	LastTxn map[Key]types.Offset
 	Entries []entry
 	Size    int // entries and their commits
+	spared  int // the part of Size that shrink has kept below From
 	Open    map[types.ProducerID]entry
 	Older   map[types.ProducerID]olderTxn
 }
@@ -158,7 +158,7 @@ func (l *Log) apply(b Batch) {
 func (l *Log) add(e entry) {
 	if len(e.Commits) > 0 {
 		l.Entries = append(l.Entries, e)
-		l.Size += 1 + len(e.Commits)
+		l.Size += e.size()
 	}
 }
 
@@ -178,25 +178,75 @@ func (l *Log) store(c Commit) {
 // fold moves the oldest entries into the snapshot for as long as old holds.
 func (l *Log) fold(old func(at types.Offset) bool) {
 	for len(l.Entries) > 0 && old(l.Entries[0].At) {
-		e := l.Entries[0]
-		for _, c := range e.Commits {
-			l.store(c)
-		}
-		if e.Transactional {
-			l.Older[e.Producer] = olderTxn{e.Epoch, e.At}
-		}
+		l.spared = max(l.spared-l.Entries[0].size(), 0)
+		l.retire(l.Entries[0])
 		l.Entries[0] = entry{}
-		l.From, l.Entries, l.Size = e.At+1, l.Entries[1:], l.Size-1-len(e.Commits)
+		l.Entries = l.Entries[1:]
 	}
+	l.boundOlder()
+}
+
+func (e entry) size() int { return 1 + len(e.Commits) }
+
+// retire applies an entry to the snapshot. The caller removes it from Entries.
+func (l *Log) retire(e entry) {
+	for _, c := range e.Commits {
+		l.store(c)
+	}
+	if e.Transactional && e.At >= l.Older[e.Producer].At {
+		l.Older[e.Producer] = olderTxn{e.Epoch, e.At}
+	}
+	l.From = max(l.From, e.At+1)
+	l.Size -= e.size()
+}
+
+// shrink keeps the newest entries up to a size. A group that an outage has stopped may have to go back by its last
+// commits, however long others have continued. So up to spare more is kept of the groups that have less than that.
+func (l *Log) shrink(size, spare int) {
+	isKept := make([]bool, len(l.Entries))
+	sizeOf := map[string]int{}
+	newest := 0
+	l.spared = 0
+	for i, e := range slices.Backward(l.Entries) {
+		newest += e.size()
+		group := e.Commits[0].Group
+		sizeOf[group] += e.size()
+		isOfOneGroup := !slices.ContainsFunc(e.Commits, func(c Commit) bool { return c.Group != group })
+		switch {
+		case newest <= size:
+			isKept[i] = true
+		case isOfOneGroup && sizeOf[group] <= spare && l.spared+e.size() <= spare:
+			isKept[i] = true
+			l.spared += e.size()
+		default:
+			for _, c := range e.Commits {
+				sizeOf[c.Group] = spare // its older entries must go too
+			}
+		}
+	}
+	kept := l.Entries[:0]
+	for i, e := range l.Entries {
+		if isKept[i] {
+			kept = append(kept, e)
+		} else {
+			l.retire(e)
+		}
+	}
+	clear(l.Entries[len(kept):])
+	l.Entries = kept
+	l.boundOlder()
+}
+
+func (l *Log) boundOlder() {
 	if len(l.Older) > 2*maxOlder {
 		newest := slices.SortedFunc(maps.Values(l.Older), func(a, b olderTxn) int { return cmp.Compare(b.At, a.At) })
 		maps.DeleteFunc(l.Older, func(_ types.ProducerID, o olderTxn) bool { return o.At <= newest[maxOlder].At })
 	}
 }
 
-// offsetsAt returns the transactional offsets as they would be if the log ended at end. It adds to deleted
-// what each tombstone has replaced.
-func (l *Log) offsetsAt(end types.Offset, deleted map[Key]Value) map[Key]Value {
+// offsetsAt returns the transactional offsets without the commits of some groups from an offset on. It adds to
+// deleted what each tombstone has replaced.
+func (l *Log) offsetsAt(groupEnds map[string]types.Offset, deleted map[Key]Value) map[Key]Value {
 	out := make(map[Key]Value, len(l.LastTxn))
 	for key := range l.LastTxn {
 		v, ok := l.Snapshot[key]
@@ -206,10 +256,10 @@ func (l *Log) offsetsAt(end types.Offset, deleted map[Key]Value) map[Key]Value {
 		out[key] = v
 	}
 	for _, e := range l.Entries {
-		if e.At >= end {
-			break
-		}
 		for _, c := range e.Commits {
+			if end, goesBack := groupEnds[c.Group]; goesBack && e.At >= end {
+				continue
+			}
 			if v, managed := out[c.Key]; managed && c.Position >= v.Position {
 				out[c.Key] = c.Value
 				if c.Offset < 0 && v.Offset >= 0 {
@@ -219,37 +269,4 @@ func (l *Log) offsetsAt(end types.Offset, deleted map[Key]Value) map[Key]Value {
 		}
 	}
 	return out
-}
-
-// facts describes the log like a mirrored partition, with all times unknown. Its transactions
-// are left out if none of them consumes one of the partitions.
-func (l *Log) facts(tp types.TopicPartition, partitions map[types.TopicPartition]int) mirror.TxnFacts {
-	f := mirror.TxnFacts{TopicPartition: tp, From: l.From, End: l.End, CompleteAt: -1, FromKnown: mirror.Never, Older: map[types.ProducerID]int16{}}
-	consumes := func(key Key) bool { _, ok := partitions[key.TopicPartition]; return ok }
-	if !slices.ContainsFunc(slices.Collect(maps.Keys(l.LastTxn)), consumes) {
-		return f
-	}
-	for id, o := range l.Older {
-		f.Older[id] = o.Epoch
-	}
-	for key := range l.LastTxn {
-		if v, ok := l.Snapshot[key]; ok && len(l.Older) > 0 {
-			f.OlderInputs = append(f.OlderInputs, mirror.Input{TopicPartition: key.TopicPartition, Offset: v.Offset})
-		}
-	}
-	for _, e := range l.Entries {
-		if !e.Transactional {
-			continue
-		}
-		end := mirror.TxnEnd{Producer: e.Producer, Epoch: e.Epoch, DataEpoch: e.Epoch, First: e.First, Last: e.Last, At: e.At, Commit: true}
-		for _, c := range e.Commits {
-			end.Inputs = append(end.Inputs, mirror.Input{TopicPartition: c.TopicPartition, Offset: c.Offset})
-		}
-		f.Ends = append(f.Ends, end)
-	}
-	for _, id := range slices.Sorted(maps.Keys(l.Open)) {
-		e := l.Open[id]
-		f.Open = append(f.Open, mirror.TxnOpen{Producer: id, Epoch: e.Epoch, First: e.First, Last: e.Last})
-	}
-	return f
 }

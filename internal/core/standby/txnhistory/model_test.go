@@ -193,7 +193,7 @@ func TestPointOfBusyPipeline(t *testing.T) {
 					m.sample()
 					m.pass(10 + int(seed%3)*20)
 				}
-				point, refusal := m.history.Point(m.mirrored(), TxnTopics{})
+				point, refusal := m.history.Point(m.mirrored(), TxnTopics{}, mirror.Evidence{})
 				if refusal != nil {
 					t.Fatalf("seed %d: %v", seed, refusal)
 				}

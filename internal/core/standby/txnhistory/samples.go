@@ -20,6 +20,8 @@ type Round struct {
 type Samples struct {
 	Columns map[types.TopicPartition]*column
 	List    []sample // oldest first
+	// focus is when the stalest partition was last complete. A failover orders transactions around that time.
+	focus types.Millis
 }
 
 // column is a partition's position in each row.
@@ -125,13 +127,15 @@ func (s *Samples) eachRow(tp types.TopicPartition, visit func(*row, *types.Offse
 	}
 }
 
-// thin removes the sample that leaves the smallest gap, sparing the newest quarter. The rest
-// stay evenly spread, because a lagging mirror needs the old ones most.
+// thin removes the sample that leaves the smallest gap, sparing the newest quarter and the quarter around the
+// focus. The rest stay evenly spread, because a lagging mirror needs the old ones most.
 func (s *Samples) thin() {
 	gap := func(i int) types.Millis { return s.List[i+1].Rows[0].Sent - s.List[i-1].Rows[0].Sent }
-	best := 1
-	for i := 2; i < len(s.List)*3/4; i++ {
-		if gap(i) < gap(best) {
+	focus := sort.Search(len(s.List), func(i int) bool { return s.List[i].Rows[0].Sent >= s.focus })
+	best := 0
+	for i := 1; i < len(s.List)*3/4; i++ {
+		isNearFocus := s.focus > 0 && max(i-focus, focus-i) < len(s.List)/8
+		if !isNearFocus && (best == 0 || gap(i) < gap(best)) {
 			best = i
 		}
 	}

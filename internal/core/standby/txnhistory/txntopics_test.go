@@ -35,7 +35,7 @@ func TestStuckPartitionHoldsThePointBackUnlessProvenOutsideTransactions(t *testi
 		commit := mirror.TxnEnd{Producer: 1, At: 1, Commit: true}
 		p, refusal := h.Point([]mirror.TxnFacts{
 			{TopicPartition: output, End: 2, Ends: []mirror.TxnEnd{commit}}, {TopicPartition: stuck},
-		}, c.written)
+		}, c.written, mirror.Evidence{})
 		if refusal != nil || p.Ends[0] != c.want {
 			t.Errorf("%s: the point is %v (%v), want %d", name, p.Ends, refusal, c.want)
 		}

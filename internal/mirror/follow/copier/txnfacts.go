@@ -159,6 +159,10 @@ func (state logState) addMarkers(ctx context.Context, l *log.Log, f *core.TxnFac
 		return state.addMarkers(ctx, l, f, seen)
 	}
 	s.sumUp(state.producers)
+	f.SetLastMarkers(func(id types.ProducerID) types.Offset {
+		_, last, _ := l.Producer(id)
+		return last.Marker
+	})
 	for i := range f.Open {
 		f.Open[i].Last = s.begun[f.Open[i].Producer].last
 	}

@@ -42,6 +42,8 @@ type consistent struct {
 	facts  []core.TxnFacts
 	cuts   []types.Offset
 	groups meta.CutGroups
+	// rollbacks is empty for a cut that was read from the mirror's record.
+	rollbacks []core.Rollback
 }
 
 // PreviewConsistent finds the cut of a consistent failover of the topics, all if none are
@@ -85,6 +87,7 @@ func (svc *Service) failoverConsistent(ctx context.Context, name string, order s
 		return status.Status{}, fmt.Errorf("mirror %s has no partitions to find a consistent point for: wait until its topics are created, or fail over without --consistent: %w", name, status.ErrState)
 	}
 	var groups meta.CutGroups
+	var rollbacks []note.Note
 	if len(left) > 0 {
 		var c *consistent
 		err := afterElections(ctx, func() (err error) {
@@ -95,6 +98,7 @@ func (svc *Service) failoverConsistent(ctx context.Context, name string, order s
 			return status.Status{}, err
 		}
 		plan, groups = c.id, c.groups
+		rollbacks = svc.rollbackFindings(name, c.rollbacks)
 	}
 	p := peer.OrderRequest(order, name, start)
 	if len(left) > 0 {
@@ -104,7 +108,7 @@ func (svc *Service) failoverConsistent(ctx context.Context, name string, order s
 	if cut := svc.env.PresentCut(name); cut != nil && (cut.Groups.Covered || len(cut.Groups.Warnings) > 0) {
 		groups = cut.Groups
 	}
-	st.Add(groupsMessage(groups))
+	st.Add(rollbacks, groupsMessage(groups))
 	return st, err
 }
 
@@ -224,9 +228,11 @@ func (svc *Service) findCutWithin(ctx context.Context, name string, topics []str
 		return nil, fmt.Errorf("mirror %s: a consistent failover is limited to %d partitions and %d are selected: run `tidemark cluster upgrade`, or select fewer with --topic: %w",
 			name, cutsMax, len(c.facts), mirrorconfig.ErrSpec)
 	}
-	if c.cuts, c.groups, err = r.history.Decide(c.facts); err != nil {
+	found, groups, err := r.history.Decide(c.facts)
+	if err != nil {
 		return nil, fmt.Errorf("mirror %s: %w: %w", name, err, status.ErrState)
 	}
+	c.cuts, c.rollbacks, c.groups = found.Ends, found.Rollbacks, groups
 	if len(topics) > 0 || svc.env.Node.Image().FeatureLevel(meta.FeatureMetadata) < meta.LevelRecorded {
 		isKept = func(types.TopicPartition) bool { return false }
 	}
@@ -427,7 +433,7 @@ func (svc *Service) previewCut(ctx context.Context, name string, topics []string
 			"partly mirrored: %s would move to their brokers' vaults.",
 			len(list), cut, out.Amount())
 	}
-	out.Findings = slices.Concat(severity.Of("truncation").For(head),
+	out.Findings = slices.Concat(severity.Of("truncation").For(head), svc.rollbackFindings(name, c.rollbacks),
 		svc.openTxns.Preview(ctx, opentxns.Scope{Mirror: name, Topics: topics, Point: at}, opentxns.Failover),
 		groupsMessage(c.groups))
 	if i := slices.IndexFunc(out.Partitions, func(pp status.PartitionPlan) bool { return pp.PlanWhy != "" }); i >= 0 {

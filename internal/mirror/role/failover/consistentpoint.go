@@ -43,6 +43,7 @@ func (svc *Service) findCut(ctx context.Context, name string, topics []string) (
 			continue
 		}
 		c := &consistent{id: core.CutsID(o.Point.Facts, o.Point.Ends), facts: o.Point.Facts, cuts: o.Point.Ends, groups: o.Point.Groups}
+		c.rollbacks = o.Point.Rollbacks
 		if err != nil || c.betterThan(best) {
 			best, err = c, nil
 		}
@@ -71,9 +72,9 @@ func (svc *Service) pointHere(ctx context.Context, p peer.Request) ([]peer.Outco
 		return nil, err
 	}
 	for i := range c.facts {
-		c.facts[i].Ends, c.facts[i].Open, c.facts[i].Older = nil, nil, nil
+		c.facts[i].Ends, c.facts[i].Open, c.facts[i].Older, c.facts[i].LastMarkers = nil, nil, nil, nil
 	}
-	return []peer.Outcome{{Point: &peer.Point{Facts: c.facts, Ends: c.cuts, Groups: c.groups}}}, nil
+	return []peer.Outcome{{Point: &peer.Point{Facts: c.facts, Ends: c.cuts, Groups: c.groups, Rollbacks: c.rollbacks}}}, nil
 }
 
 // txnsHere gives the facts of the mirror's partitions that are led here: of the

@@ -26,11 +26,11 @@ func newTestFailover(t *testing.T, o host.Options) *Service {
 	promotions := copier.NewPromotions(func(string) *copier.Set { return nil }, func(meta.PartitionID) {})
 	copiers, groups := copier.NewSet(link, promotions, copier.NoHooks()), groupsync.New(link, peers)
 	copiers.Close() // only promotions touch the partitions
-	follower := adopter.NewFollower(link, nil)
+	follower := adopter.NewFollower(link, nil, nil)
 	follower.Start()
 	producers := adopter.New(adopter.Deps{Node: env.Node, Peers: peers, Follower: func(string) *adopter.Follower { return follower }})
 	openTxns := opentxns.New(opentxns.Deps{Node: env.Node, Peers: peers, Producers: producers, LedHere: env.LedHere, Emit: env.Emit, Logger: env.Logger})
-	history := exactlyonce.New(link, copiers, groups, nil, nil)
+	history := exactlyonce.New(link, copiers, groups, exactlyonce.Source{})
 	promoter := (&Service{openTxns: openTxns}).NewPromoter(link, copiers, promotions, groups, history)
 	return New(Deps{
 		Env: env, Peers: peers, OpenTransactions: openTxns, Routes: route.New(route.Deps{Node: env.Node}),

@@ -5,6 +5,7 @@ import (
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/note"
+	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/peer"
 	"tidemark/internal/mirror/status"
@@ -22,6 +23,8 @@ type Deps struct {
 	Routes           Routes
 	OpenTransactions *opentxns.Service
 	Deleted          Deleted
+	// TransactionalIDs returns a lookup of those of a mirror's source, which yields "" for an unknown producer.
+	TransactionalIDs func(mirror string) func(types.ProducerID) string
 }
 
 // Deleted handles the topics that the source has deleted.
@@ -52,6 +55,7 @@ type Service struct {
 	routes     Routes
 	deleted    Deleted
 	openTxns   *opentxns.Service
+	idsOf      func(mirror string) func(types.ProducerID) string
 	promoterOf func(mirror string) *Promoter
 	statusOf   func(ctx context.Context, mirror string, topics []string) (status.Status, error)
 }
@@ -60,6 +64,7 @@ type Service struct {
 func New(d Deps) *Service {
 	svc := &Service{env: d.Env, peers: d.Peers, routes: d.Routes, openTxns: d.OpenTransactions, promoterOf: d.Promoter, statusOf: d.Status}
 	svc.deleted = d.Deleted
+	svc.idsOf = d.TransactionalIDs
 	d.Peers.Handle(peer.OpPromote, svc.promoteHere)
 	d.Peers.Handle(opAwaitUsable, svc.awaitUsableHere)
 	d.Peers.Handle(peer.OpTxns, svc.txnsHere)

@@ -57,7 +57,10 @@ var (
 type Follower struct {
 	link   *host.Link
 	copies Copies
-	loaded chan struct{} // closed once the checkpoint has been tried
+	// isSilent reports a broker of the source that does not respond.
+	isSilent func(address string) bool
+	loaded   chan struct{} // closed once the checkpoint has been tried
+	due      chan struct{} // asks for a poll before the interval is over
 
 	mu sync.Mutex
 	// guards the following, which only the loop changes
@@ -65,6 +68,8 @@ type Follower struct {
 	reading    bool // the source will be read once more after a switchover
 	// polledAt is when the last poll began that reached the end of the source's transactional ids.
 	polledAt types.Millis
+	// triedAt is when the last poll began after which no responding leader had more to read.
+	triedAt types.Millis
 }
 
 // Copies is what this node's mirrored logs show of the source's transactions.
@@ -89,8 +94,8 @@ type generation struct {
 }
 
 // NewFollower returns a follower that reads nothing until it is started.
-func NewFollower(link *host.Link, copies Copies) *Follower {
-	return &Follower{link: link, copies: copies, loaded: make(chan struct{})}
+func NewFollower(link *host.Link, copies Copies, isSilent func(address string) bool) *Follower {
+	return &Follower{link: link, copies: copies, isSilent: isSilent, loaded: make(chan struct{}), due: make(chan struct{}, 1)}
 }
 
 // Start follows the source until the link closes, if the node has a directory for checkpoints.
@@ -172,14 +177,17 @@ func (f *Follower) loop() {
 
 func (f *Follower) isStopped() bool { return f.link.Record().Want == meta.WantStopped }
 
-// sleep ends early if the last read is due, because producers wait for it. It is false once the link closes.
+// sleep ends early if a failover asks for a poll, or if the last read is due, because producers wait for it.
+// It is false once the link closes.
 func (f *Follower) sleep(d time.Duration) bool {
 	for ; d > idlePoll && !(f.reading && f.isStopped()); d -= idlePoll {
-		if !host.Sleep(f.link.Ctx, idlePoll) {
-			return false
+		isAsked, err := clock.Wait(f.link.Ctx, idlePoll, f.due)
+		if isAsked || err != nil {
+			return err == nil
 		}
 	}
-	return host.Sleep(f.link.Ctx, min(d, idlePoll))
+	_, err := clock.Wait(f.link.Ctx, min(d, idlePoll), f.due)
+	return err == nil
 }
 
 // disabled returns why the source is not read, or nil.
@@ -213,7 +221,7 @@ func (f *Follower) open() {
 		if f.link.Throttle.Take(bytes); bytes >= bulkBytes {
 			f.link.Throttle.Wait(ctx)
 		}
-	})
+	}, f.link.Node.Now)
 	if g.checkpointErr = g.reader.Load(g.checkpoint); g.checkpointErr != nil {
 		f.link.Logger.Warn("cannot load the source's transactional ids", "mirror", f.link.Name, "err", g.checkpointErr)
 	}
@@ -255,16 +263,24 @@ func (f *Follower) step() time.Duration {
 
 // read polls the source, and returns the time until the next poll.
 func (f *Follower) read(g *generation) time.Duration {
-	ctx := f.link.Ctx
+	ctx := source.Skipping(f.link.Ctx, f.isSilent)
 	// Before the poll, because a source creates the topic ahead of its first transaction.
 	g.transactional = g.transactional || !g.reader.HasTopic() && f.copies.HasOpenTransactions()
 	began := f.link.Node.Now()
 	atEnd, err := g.reader.Poll(ctx)
+	if !g.reader.HasMore() {
+		f.mu.Lock()
+		f.triedAt = began
+		f.mu.Unlock()
+	}
 	if err != nil {
 		g.readErr = err
 		if errors.Is(err, txnlog.ErrDenied) {
 			f.set(g, false)
 			return deniedRetry
+		}
+		if g.reader.HasMore() {
+			return time.Millisecond
 		}
 		return failureRetry
 	}
@@ -289,7 +305,7 @@ func (f *Follower) read(g *generation) time.Duration {
 	return min(interval, staleAfter/2)
 }
 
-// finish reads a source that has been switched over once more. A failover contacts it no further.
+// finish reads a source that has been switched over once more. A failover has had its last read before the promotion.
 func (f *Follower) finish(g *generation) {
 	if p := (adoption.Promotion{Mirror: f.link.Record()}); p.Lossless() {
 		ctx, cancel := clock.WithTimeout(f.link.Ctx, finishTimeout)

@@ -22,7 +22,8 @@ const maxRestoreBytes = control.DefaultBytes * 3 / 4
 // Decide finds the consistent point in this node's history: an end offset for each of facts,
 // and the consumer offsets that match them. The copy of a deleted topic is promoted whole and
 // takes no part, because it would hold the point back at the time of the deletion.
-func (h *History) Decide(facts []core.TxnFacts) (ends []types.Offset, groups meta.CutGroups, err error) {
+func (h *History) Decide(facts []core.TxnFacts) (cuts core.Cuts, groups meta.CutGroups, err error) {
+	var ends []types.Offset
 	isKept := h.KeptCopies()
 	live, places := make([]core.TxnFacts, 0, len(facts)), make([]int, 0, len(facts))
 	for i := range facts {
@@ -31,11 +32,12 @@ func (h *History) Decide(facts []core.TxnFacts) (ends []types.Offset, groups met
 			live, places = append(live, facts[i]), append(places, i)
 		}
 	}
-	liveEnds, groups, err := h.decide(live)
-	for i, end := range liveEnds {
+	cuts, groups, err = h.decide(live)
+	for i, end := range cuts.Ends {
 		ends[places[i]] = end
 	}
-	return ends, groups, err
+	cuts.Ends = ends
+	return cuts, groups, err
 }
 
 // DeferredStarts returns the source's log starts that were held back for a failover, and that its point does not need.
@@ -74,32 +76,32 @@ func isRewritten(rec *meta.PartitionRecord) bool {
 	return reason != core.OtherCluster
 }
 
-func (h *History) decide(facts []core.TxnFacts) (ends []types.Offset, groups meta.CutGroups, err error) {
+func (h *History) decide(facts []core.TxnFacts) (cuts core.Cuts, groups meta.CutGroups, err error) {
 	var point txnhistory.Point
 	var refusal *core.Refusal
 	state := h.withoutReader()
 	if reader := h.current(); reader != nil {
 		point, state, refusal = reader.Point(facts)
 	} else {
-		point.Ends, refusal = core.ConsistentCuts(facts)
+		point.Cuts, refusal = core.ConsistentCuts(facts, core.Evidence{Commits: h.commits, Rules: h.link.Rules.Point})
 	}
 	if refusal != nil {
-		return nil, groups, refusal
+		return cuts, groups, refusal
 	}
 	if why := h.uncovered(state); why != nil {
 		groups.Warnings = []string{h.uncoveredWarning(why)}
-		return point.Ends, groups, nil
+		return point.Cuts, groups, nil
 	}
 	groups = h.groupsAt(facts, point)
 	groups.Warnings = append(groups.Warnings, h.unrestored(facts, groups)...)
 	if h.link.Node.Image().FeatureLevel(meta.FeatureMetadata) >= meta.LevelLargeRecords {
-		return point.Ends, groups, nil
+		return point.Cuts, groups, nil
 	}
 	raw, err := json.Marshal(groups)
 	if len(raw) > maxRestoreBytes {
-		return nil, groups, fmt.Errorf("%d transactional offsets are too many for one consistent failover: run `tidemark cluster upgrade`, or fail over each application's topics separately with --topic", len(point.Offsets))
+		return cuts, groups, fmt.Errorf("%d transactional offsets are too many for one consistent failover: run `tidemark cluster upgrade`, or fail over each application's topics separately with --topic", len(point.Offsets))
 	}
-	return point.Ends, groups, err
+	return point.Cuts, groups, err
 }
 
 // unrestored warns of transactional groups for which the point has no offsets, because the

@@ -1,6 +1,8 @@
 package exactlyonce
 
 import (
+	"context"
+
 	"tidemark/internal/core/standby/txnhistory"
 	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/core/types"
@@ -11,6 +13,15 @@ func (h *History) SampleNow() {
 	if reader := h.current(); reader != nil {
 		reader.SampleNow()
 	}
+}
+
+// CatchUp brings the history up to date, as far as the source responds.
+func (h *History) CatchUp(ctx context.Context) error {
+	reader := h.current()
+	if reader == nil || h.Interval() <= 0 {
+		return nil
+	}
+	return reader.CatchUp(ctx)
 }
 
 // Readings dates the consistent point that this node's history allows. Its arguments are the results of copier.Set.FetchedAt.

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/standby/txnhistory"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/follow/copier"
@@ -29,10 +30,7 @@ type History struct {
 	link    *host.Link
 	copiers *copier.Set
 	groups  *groupsync.Syncer
-	// isWiped asks whether the source has lost its state.
-	isWiped func(context.Context) (bool, error)
-	// written returns the topics of the source's transactions.
-	written func() txnhistory.TxnTopics
+	source  Source
 	reader  atomic.Pointer[offsetlog.Reader]
 	named   atomic.Pointer[namedGroups]
 
@@ -42,10 +40,20 @@ type History struct {
 	stop       func()
 }
 
+// Source is what other parts of the mirror know about the source.
+type Source struct {
+	// IsWiped asks whether the source has lost its state.
+	IsWiped func(context.Context) (bool, error)
+	// IsSilent reports a broker that does not respond.
+	IsSilent func(address string) bool
+	// TxnTopics and Commits return what the source's __transaction_state has shown.
+	TxnTopics func() txnhistory.TxnTopics
+	Commits   core.CommitLookup
+}
+
 // New returns a history that reads nothing until it is started.
-func New(link *host.Link, copiers *copier.Set, groups *groupsync.Syncer, isWiped func(context.Context) (bool, error),
-	written func() txnhistory.TxnTopics) *History {
-	return &History{link: link, copiers: copiers, groups: groups, isWiped: isWiped, written: written}
+func New(link *host.Link, copiers *copier.Set, groups *groupsync.Syncer, source Source) *History {
+	return &History{link: link, copiers: copiers, groups: groups, source: source}
 }
 
 // Start begins to read the source's offsets topic, if the node keeps histories.
@@ -102,6 +110,7 @@ func (h *History) current() *offsetlog.Reader {
 	client := r.Open(r.Client.Config(), rec.SourceClusterID)
 	reader := offsetlog.Open(offsetlog.Options{
 		Mirror: h, Client: client, FS: r.FS, File: h.file(), Generation: generation, TxnTopics: h.txnTopics,
+		Commits: h.commits, IsSilent: h.source.IsSilent,
 	})
 	h.stop = reader.Start(r.Ctx)
 	h.reader.Store(reader)
@@ -112,7 +121,14 @@ func (h *History) txnTopics() txnhistory.TxnTopics {
 	if h.copiers.SourceIsMirror() { // its transactions have their coordinators elsewhere
 		return txnhistory.TxnTopics{}
 	}
-	return h.written()
+	return h.source.TxnTopics()
+}
+
+func (h *History) commits(producers []types.ProducerID) core.Commits {
+	if h.source.Commits == nil || h.copiers.SourceIsMirror() {
+		return core.Commits{}
+	}
+	return h.source.Commits(producers)
 }
 
 // Reader returns the reader of the mirror's present generation, or nil.
@@ -171,7 +187,7 @@ func (h *History) Interval() time.Duration {
 
 // SourceIntact implements offsetlog.Mirror.
 func (h *History) SourceIntact(ctx context.Context) bool {
-	wiped, err := h.isWiped(ctx)
+	wiped, err := h.source.IsWiped(ctx)
 	return err == nil && !wiped
 }
 

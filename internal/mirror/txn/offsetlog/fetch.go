@@ -39,7 +39,7 @@ func (r *Reader) fetchLoop(ctx context.Context) {
 				return
 			}
 		}
-		unread := r.unread()
+		unread, sampledAt := r.unread()
 		brokers := slices.Sorted(maps.Keys(unread))
 		for _, id := range brokers {
 			if sessions[id] == nil {
@@ -55,16 +55,19 @@ func (r *Reader) fetchLoop(ctx context.Context) {
 		if r.fetchErr = cmp.Or(errs...); r.fetchErr != nil {
 			r.fetchErr = fmt.Errorf("cannot read the source's %s: %w", txnhistory.OffsetsTopic, r.fetchErr)
 		}
+		if !progress {
+			r.fetchedFor = max(r.fetchedFor, sampledAt)
+		}
 		r.history.Bound()
 		r.mu.Unlock()
 	}
 }
 
 // unread lists, by leader, the partitions that differ from the last sample or were never fetched.
-func (r *Reader) unread() map[types.BrokerID][]source.FetchPartition {
+func (r *Reader) unread() (out map[types.BrokerID][]source.FetchPartition, sampledAt types.Millis) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	out := map[types.BrokerID][]source.FetchPartition{}
+	out = map[types.BrokerID][]source.FetchPartition{}
 	for n, p := range r.topic.Partitions {
 		tp, l := txnhistory.OffsetsPartition(n), r.history.Logs[n]
 		if end, sampled := r.sourceEnds[tp]; sampled && (end != l.End || !l.Loaded) {
@@ -73,7 +76,7 @@ func (r *Reader) unread() map[types.BrokerID][]source.FetchPartition {
 			})
 		}
 	}
-	return out
+	return out, r.sampledAt
 }
 
 // fetch sends one request and reports whether another should follow at once.

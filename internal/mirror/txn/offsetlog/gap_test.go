@@ -33,7 +33,8 @@ func TestAPartitionThatEndsInAGapIsLoaded(t *testing.T) {
 	r.sourceEnds = map[types.TopicPartition]types.Offset{txnhistory.OffsetsPartition(0): 5}
 	r.history.SetPartitions(1)
 	session := &leaderSession{client.NewSession(0, source.SessionOptions{}), fetchBytes}
-	_, err = r.fetch(t.Context(), session, r.unread()[0])
+	unread, _ := r.unread()
+	_, err = r.fetch(t.Context(), session, unread[0])
 	if l := r.history.Logs[0]; err != nil || !l.Loaded || l.End != 5 || l.ExactFrom != 5 {
 		t.Errorf("%+v, %v", l, err)
 	}

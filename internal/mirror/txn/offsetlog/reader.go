@@ -50,6 +50,10 @@ type Options struct {
 	Generation string
 	// TxnTopics may be nil, and every partition then holds the point back.
 	TxnTopics func() txnhistory.TxnTopics
+	// Commits may be nil, and a stale partition then holds all transactions back.
+	Commits mirror.CommitLookup
+	// IsSilent, which may be nil, reports a broker that is not worth waiting for.
+	IsSilent func(address string) bool
 }
 
 // The reasons why offsets are not covered, other than a failed request.
@@ -64,6 +68,8 @@ const maintainEvery = 10 * time.Second
 
 // earlyCheckpointPause spaces the checkpoints that new transactional groups cause.
 const earlyCheckpointPause = time.Second
+
+const catchUpPoll = 5 * time.Millisecond
 
 // loadingStall is how long loading may make no progress and still be waited for.
 const loadingStall types.Millis = 30_000
@@ -91,6 +97,8 @@ type Reader struct {
 	// tried is set once a sample has been attempted. advancedAt is when loading last made progress.
 	tried      bool
 	advancedAt types.Millis
+	// sampledAt is when the last finished sample began. fetchedFor is the sampledAt up to which the fetches have got.
+	sampledAt, fetchedFor types.Millis
 }
 
 // Open returns a reader with the history of its checkpoint, if there is a valid one.
@@ -105,7 +113,7 @@ func Open(o Options) *Reader {
 
 // Start follows the source. stop waits for a last checkpoint and closes the client.
 func (r *Reader) Start(ctx context.Context) (stop func()) {
-	ctx, cancel := context.WithCancel(ctx)
+	ctx, cancel := context.WithCancel(source.Skipping(ctx, r.o.IsSilent))
 	var work sync.WaitGroup
 	clock.Go(ctx, &work, func() { r.run(ctx) })
 	return func() {
@@ -220,7 +228,7 @@ func (r *Reader) Point(parts []mirror.TxnFacts) (txnhistory.Point, State, *mirro
 	written := r.txnTopics()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	p, refusal := r.history.Point(parts, written)
+	p, refusal := r.history.Point(parts, written, mirror.Evidence{Commits: r.o.Commits})
 	return p, r.state(), refusal
 }
 
@@ -248,6 +256,25 @@ func (r *Reader) SampleNow() {
 	select {
 	case r.due <- struct{}{}:
 	default:
+	}
+}
+
+// CatchUp takes a new sample, and reads the offsets topic up to it at the leaders that respond.
+func (r *Reader) CatchUp(ctx context.Context) error {
+	asked := r.o.Mirror.Now()
+	for {
+		r.mu.Lock()
+		isSampled, isFetched := r.sampledAt > asked, r.fetchedFor > asked
+		r.mu.Unlock()
+		if isFetched {
+			return nil
+		}
+		if err := clock.Sleep(ctx, catchUpPoll); err != nil {
+			return err
+		}
+		if !isSampled {
+			r.SampleNow()
+		}
 	}
 }
 

@@ -44,11 +44,17 @@ func (s *sampler) loop(ctx context.Context) {
 			wait = suspendedPoll
 			continue
 		}
-		partitions := s.partitions()
-		s.sample(ctx, partitions)
+		began, partitions := s.o.Mirror.Now(), s.partitions()
+		isAdded := s.sample(ctx, partitions)
 		s.mu.Lock()
-		s.tried = true
+		s.tried, s.sampledAt = true, began
+		if !isAdded {
+			s.fetchedFor = began
+		}
 		s.mu.Unlock()
+		if isAdded {
+			s.wakeFetches()
+		}
 		wait = max(interval, time.Duration(len(partitions))*perPartition)
 	}
 }
@@ -68,7 +74,8 @@ func (s *sampler) partitions() []types.TopicPartition {
 }
 
 // sample reads all high watermarks, then the undecided transactions, then the watermarks again.
-func (s *sampler) sample(ctx context.Context, mirrored []types.TopicPartition) {
+// It reports whether the history has a new sample.
+func (s *sampler) sample(ctx context.Context, mirrored []types.TopicPartition) bool {
 	age := clock.Since(ctx, s.lookedUp)
 	refresh := age > metadataMaxAge || s.stale && age > metadataMinAge
 	if refresh || len(s.leaders) == 0 && len(mirrored) > 0 {
@@ -91,18 +98,22 @@ func (s *sampler) sample(ctx context.Context, mirrored []types.TopicPartition) {
 	}
 	s.stale = len(last.Ends) < len(mirrored)+len(topic.Partitions)
 	if len(rounds) == 0 && len(last.Ends) == 0 {
-		return // an outage must not displace the samples from before it
+		return false // an outage must not displace the samples from before it
 	}
 	s.mu.Lock()
 	falls := s.history.Samples.Falls(last)
 	s.mu.Unlock()
 	if falls && !s.o.Mirror.SourceIntact(ctx) {
-		return // nor must a source that has lost its state
+		return false // nor must a source that has lost its state
 	}
 	s.mu.Lock()
 	s.history.Samples.Add(ongoing, append(rounds, last)...)
 	s.sourceEnds = last.Ends
 	s.mu.Unlock()
+	return true
+}
+
+func (s *sampler) wakeFetches() {
 	select {
 	case s.sampled <- struct{}{}:
 	default:

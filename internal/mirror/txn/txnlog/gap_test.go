@@ -19,7 +19,7 @@ func TestReaderReachesTheEndOfAGap(t *testing.T) {
 	}
 	client := source.Open(cfg, source.Options{})
 	defer client.Close()
-	r := NewReader(host.KafkaSource{Client: client}, func(context.Context, int64) {})
+	r := NewReader(host.KafkaSource{Client: client}, func(context.Context, int64) {}, ticking())
 	if atEnd, err := r.Poll(t.Context()); !atEnd || err != nil || r.Topics.Unbroken {
 		t.Errorf("at the end: %t, unbroken: %t, %v", atEnd, r.Topics.Unbroken, err)
 	}

@@ -15,6 +15,7 @@ import (
 	"tidemark/internal/base/clock"
 	"tidemark/internal/broker/coordinator/transactions"
 	"tidemark/internal/core/standby/adoption"
+	"tidemark/internal/core/standby/txnhistory"
 	"tidemark/internal/core/transaction"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
@@ -37,6 +38,8 @@ const (
 	// requestTimeout bounds how long one silent broker delays the others.
 	requestTimeout = 10 * time.Second
 	maxThrottle    = time.Minute
+	// leadersMaxAge bounds how long a leader is read that has been replaced without knowing it.
+	leadersMaxAge = types.Millis(30_000)
 	// maxIDs and maxLiveBytes bound the memory of a reader.
 	maxIDs       = 1_000_000
 	maxLiveBytes = 256 << 20
@@ -71,7 +74,10 @@ type Reader struct {
 	source Source
 	// charge pays for fetched bytes.
 	charge   func(ctx context.Context, bytes int64)
+	now      func() types.Millis
 	topic    source.Topic // no partitions while the leaders are unknown
+	foundAt  types.Millis // when the leaders were looked up
+	hasMore  bool         // the last poll left records unread at a leader that responded
 	sessions map[types.BrokerID]*session
 	limit    int // of ids
 
@@ -82,6 +88,10 @@ type Reader struct {
 	file savedFile
 	// changed and started say whether any record, or that of a new instance, is not saved yet.
 	changed, started bool
+	// commits, completing and confirmed are not saved; see commits.go.
+	commits    txnhistory.CommitLog
+	completing map[string]types.Millis
+	confirmed  map[int32]leadership
 }
 
 type session struct {
@@ -90,9 +100,10 @@ type session struct {
 }
 
 // NewReader returns a reader that knows nothing yet.
-func NewReader(from Source, charge func(ctx context.Context, bytes int64)) *Reader {
+func NewReader(from Source, charge func(ctx context.Context, bytes int64), now func() types.Millis) *Reader {
 	return &Reader{
-		source: from, charge: charge, limit: maxIDs, ids: newTable(0),
+		source: from, charge: charge, now: now, limit: maxIDs, ids: newTable(0),
+		completing: map[string]types.Millis{}, confirmed: map[int32]leadership{},
 		progress: progress{Positions: map[int32]position{}, Topics: topicLog{Unbroken: true}},
 	}
 }
@@ -124,10 +135,16 @@ func (r *Reader) Counts() Counts {
 // HasTopic reports whether the last Poll found the state topic.
 func (r *Reader) HasTopic() bool { return len(r.topic.Partitions) > 0 }
 
-// Poll fetches once from each leader, and reports whether that reached the end of the topic.
+// HasMore reports whether the last Poll left records unread at a leader that responded.
+func (r *Reader) HasMore() bool { return r.hasMore }
+
+// Poll fetches once from each leader, and reports whether that reached the end of the topic. A partition that fails
+// does not keep the others from being read.
 func (r *Reader) Poll(ctx context.Context) (atEnd bool, err error) {
-	if len(r.topic.Partitions) == 0 {
-		if err := r.findLeaders(ctx); err != nil {
+	r.hasMore = false
+	if !r.HasTopic() || r.now()-r.foundAt > leadersMaxAge {
+		err := r.findLeaders(ctx)
+		if err != nil && !r.HasTopic() {
 			return false, err
 		}
 	}
@@ -147,7 +164,8 @@ func (r *Reader) Poll(ctx context.Context) (atEnd bool, err error) {
 	if err = cmp.Or(ended, cmp.Or(errs...), err); err != nil {
 		r.topic = source.Topic{}
 	}
-	return err == nil && !slices.Contains(behind, true), err
+	r.hasMore = slices.Contains(behind, true)
+	return err == nil && !r.hasMore, err
 }
 
 // Finish reads the topic to its end and marks the state as final.
@@ -168,6 +186,7 @@ func (r *Reader) Finish(ctx context.Context) error {
 func (r *Reader) findLeaders(ctx context.Context) error {
 	ctx, cancel := clock.WithTimeout(ctx, requestTimeout)
 	defer cancel()
+	r.foundAt = r.now()
 	md, err := r.source.Metadata(ctx, []string{transactions.StateTopic})
 	if err != nil || len(md.Topics) == 0 {
 		return err
@@ -180,10 +199,13 @@ func (r *Reader) findLeaders(ctx context.Context) error {
 	case source.CodeNone:
 		r.mu.Lock()
 		defer r.mu.Unlock()
+		isFirstRead := len(r.Positions) == 0
 		if t.ID != r.TopicID {
-			r.Topics.Unbroken = r.Topics.Unbroken && len(r.Positions) == 0
+			r.Topics.Unbroken = r.Topics.Unbroken && isFirstRead
 			clear(r.Positions)
+			r.commits = txnhistory.CommitLog{}
 		}
+		r.commits.SetPartitions(len(t.Partitions), isFirstRead)
 		if r.topic, r.TopicID = t, t.ID; r.sessions == nil {
 			r.sessions = map[types.BrokerID]*session{}
 		}
@@ -193,7 +215,13 @@ func (r *Reader) findLeaders(ctx context.Context) error {
 	}
 }
 
+// fetch sends one request to a leader, and reports whether the leader has more to read.
 func (r *Reader) fetch(ctx context.Context, broker types.BrokerID, partitions []source.Partition) (behind bool, err error) {
+	limited, cancel := clock.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	if err := r.confirmLeader(limited, broker, partitions); err != nil {
+		return false, err
+	}
 	s := r.sessions[broker]
 	for _, p := range partitions {
 		tp := types.TopicPartition{Topic: transactions.StateTopic, Partition: p.Partition}
@@ -206,8 +234,7 @@ func (r *Reader) fetch(ctx context.Context, broker types.BrokerID, partitions []
 		s.Set(source.FetchPartition{TopicPartition: tp, TopicID: r.topic.ID, Offset: at.Offset, CurrentEpoch: p.LeaderEpoch, LastEpoch: at.LastEpoch, MaxBytes: fetchBytes})
 		defer s.Remove(tp)
 	}
-	limited, cancel := clock.WithTimeout(ctx, requestTimeout)
-	defer cancel()
+	sent := r.now()
 	a, err := s.Fetch(limited, source.FetchLimits{MaxBytes: s.maxBytes})
 	if behind = err != nil || a.Withheld; behind {
 		s.maxBytes = source.ShrinkFetch(s.maxBytes)
@@ -215,7 +242,7 @@ func (r *Reader) fetch(ctx context.Context, broker types.BrokerID, partitions []
 		s.maxBytes = min(2*s.maxBytes, fetchBytes)
 	}
 	if err != nil {
-		return true, err
+		return false, err
 	}
 	for i := range a.Partitions {
 		p, take := &a.Partitions[i], r.take
@@ -223,8 +250,14 @@ func (r *Reader) fetch(ctx context.Context, broker types.BrokerID, partitions []
 			take = r.passGap
 		}
 		more, failure := take(limited, broker, p)
-		if behind = behind || more; failure != nil && err == nil {
-			err = fmt.Errorf("partition %d: %w", a.Partitions[i].Partition, failure)
+		switch {
+		case failure != nil && err == nil:
+			err = fmt.Errorf("partition %d: %w", p.Partition, failure)
+		case failure != nil:
+		case more:
+			behind = true
+		case !a.Withheld:
+			r.reachedEnd(p.Partition, broker, p.Asked.CurrentEpoch, sent)
 		}
 	}
 	a.Release()
@@ -261,10 +294,10 @@ func (r *Reader) take(ctx context.Context, leader types.BrokerID, p *source.Fetc
 		}
 		offsets := it.Header.NextOffset() - it.Header.BaseOffset
 		if it.Header.BaseOffset > next || types.Offset(it.Header.RecordsCount) < offsets {
-			r.Topics.Unbroken = false // compaction has removed records
+			r.miss(p.Partition) // compaction has removed records
 		}
 		if !it.Header.IsControl() {
-			r.applyBatch(it.Raw, next, &scratch)
+			r.applyBatch(p.Partition, it.Raw, next, &scratch)
 			r.ageSkipped(it.Header.MaxTimestamp)
 		}
 		next = max(next, it.Header.NextOffset())
@@ -282,13 +315,13 @@ func (r *Reader) passGap(ctx context.Context, leader types.BrokerID, p *source.F
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.Positions[p.Partition] = position{p.HighWatermark, types.NoLeaderEpoch}
-	r.Topics.Unbroken = false
+	r.miss(p.Partition)
 	r.changed = true
 	return false, nil
 }
 
 // applyBatch applies a batch's records from an offset on. The caller holds mu.
-func (r *Reader) applyBatch(raw []byte, from types.Offset, scratch *batch.Scratch) {
+func (r *Reader) applyBatch(partition int32, raw []byte, from types.Offset, scratch *batch.Scratch) {
 	it := batch.Records(raw, scratch)
 	for it.Next() {
 		if it.Record.Offset < from {
@@ -297,12 +330,15 @@ func (r *Reader) applyBatch(raw []byte, from types.Offset, scratch *batch.Scratc
 		record, err := transactions.DecodeRecord(it.Record.Key, it.Record.Value)
 		if err != nil {
 			r.skip()
+			r.miss(partition)
 			record.Value = nil // what is known of the id is out of date
 		}
+		r.noteDecision(partition, record.ID, record.Value)
 		r.apply(record.ID, it.Record.Offset, record.Value)
 	}
 	if it.Err() != nil {
 		r.skip()
+		r.miss(partition)
 	}
 }
 
@@ -361,6 +397,6 @@ func (r *Reader) rewind(ctx context.Context, leader types.BrokerID, p *source.Fe
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.Positions[p.Partition] = position{start.Offset, types.NoLeaderEpoch}
-	r.Topics.Unbroken = false
+	r.miss(p.Partition)
 	return nil
 }

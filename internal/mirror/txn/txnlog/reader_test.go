@@ -3,6 +3,7 @@ package txnlog
 import (
 	"context"
 	"errors"
+	"sync/atomic"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -61,7 +62,15 @@ func (s *stateTopic) Fetch(context.Context, source.FetchLimits) (*source.FetchAn
 	return &source.FetchAnswer{Partitions: []source.FetchedPartition{p}}, nil
 }
 
-func newReader(s *stateTopic) *Reader { return NewReader(s, func(context.Context, int64) {}) }
+func newReader(s *stateTopic) *Reader {
+	return NewReader(s, func(context.Context, int64) {}, ticking())
+}
+
+// ticking returns a clock that advances whenever it is read.
+func ticking() func() types.Millis {
+	var now atomic.Int64
+	return func() types.Millis { return types.Millis(now.Add(1)) }
+}
 
 func TestReaderFollowsAndResumes(t *testing.T) {
 	s := &stateTopic{start: 10}
