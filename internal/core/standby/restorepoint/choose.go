@@ -46,7 +46,7 @@ type Choice struct {
 	Topics map[types.TopicID]*Topic
 	// GroupsAt is the latest time whose group offsets cannot be ahead of the restored records.
 	GroupsAt types.Millis
-	// GroupsAhead is set if LimitRewind has raised GroupsAt.
+	// GroupsAhead is set if MaxRewind keeps GroupsAt ahead of a partition that lagged.
 	GroupsAhead bool
 	Flaw        Flaw
 }
@@ -79,6 +79,7 @@ func Choose(points []Point, topics []Stored, asOf types.Millis, mirrored bool) C
 	switch {
 	case c.Topics != nil:
 		c.GroupsAt = best.Complete
+		c.GroupsAhead = best.Copied > 0 && best.Complete-best.Copied > MaxRewind
 	case mirrored && copied > 0:
 		c.GroupsAt = copied
 	case mirrored:
@@ -114,6 +115,9 @@ type Chooser func(points []Point, topics []Stored, asOf types.Millis, mirrored b
 func (p Point) isBetterThan(other Point) bool {
 	if other.FoundAt > 0 && p.OffsetsUnknown != other.OffsetsUnknown {
 		return other.OffsetsUnknown
+	}
+	if p.Complete == other.Complete { // a stale partition holds it back
+		return p.FoundAt > other.FoundAt
 	}
 	return p.Complete > other.Complete
 }

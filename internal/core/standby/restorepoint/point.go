@@ -20,7 +20,7 @@ type Times struct {
 	Copied   types.Millis `json:"copied,omitempty"`
 	CopiedAt types.Millis `json:"copiedAt,omitempty"`
 	// FoundAt is when Topics was last known to be the newest consistent point. It has all records up to Complete,
-	// except in partitions outside transactions that lag by more than MaxRewind.
+	// except in partitions that lag by more than MaxRewind, and in those that depend on such a partition.
 	FoundAt  types.Millis `json:"foundAt,omitempty"`
 	Complete types.Millis `json:"complete,omitempty"`
 	// OffsetsUnknown means that __consumer_offsets could not be read, so the topics have no Offsets.

@@ -18,6 +18,13 @@ import (
 // lookBacks are how long before the slowest partition's time a search begins to read. Any gives a safe point or none.
 var lookBacks = []types.Millis{1000, 60_000}
 
+const (
+	// recentLookBack is the lag from which a partition counts as stale, and how far back the other logs are then read.
+	recentLookBack types.Millis = 5000
+	// stalledGrowth is by how many offsets a log may have grown, and still be read from before a partition went stale.
+	stalledGrowth types.Offset = 10_000
+)
+
 // search is one attempt to find the consistent point of a mirror, or of the cluster's own topics.
 type search struct {
 	*Finder
@@ -58,20 +65,12 @@ func (s search) update(ctx context.Context, at *progress) error {
 	}
 	reach := s.reader.Reach(ends)
 	at.reach = reach
-	if reach.Transactions <= 0 || reach.Sampled-reach.Transactions > restorepoint.MaxAge {
-		return fmt.Errorf("%s is too far behind the source", reach.Slowest)
-	}
-	if reach.Transactions == at.searched.Transactions {
+	err = s.searchAt(ctx, at, ends, reach)
+	if errors.Is(err, errUnchanged) {
 		if maps.Equal(ends, at.ends) { // the point does not age while the source is away
 			p.FoundAt = max(p.FoundAt, s.d.Node.Now()-(reach.Sampled-at.searched.Sampled))
 		}
 		return nil
-	}
-	for _, back := range lookBacks {
-		err = s.cut(ctx, p, ends, reach, back)
-		if _, undecided := errors.AsType[*core.Refusal](err); !undecided {
-			break
-		}
 	}
 	if err == nil {
 		at.searched, at.ends = reach, ends
@@ -79,14 +78,53 @@ func (s search) update(ctx context.Context, at *progress) error {
 	return err
 }
 
-// cut applies the rule of a consistent failover to the transactions since shortly before a time.
+// errUnchanged means that a search could not find a newer point than the last one did.
+var errUnchanged = errors.New("the mirror has got no further")
+
+// searchAt first looks for a point that a stale partition does not hold back, and then for one at that partition's time.
+func (s search) searchAt(ctx context.Context, at *progress, ends map[types.TopicPartition]types.Offset, reach txnhistory.Reach) error {
+	behind := reach.Sampled - reach.Transactions
+	hasNews := reach.Sampled != at.searched.Sampled || !maps.Equal(ends, at.ends)
+	if reach.Sampled > 0 && behind > recentLookBack && hasNews {
+		err := s.cut(ctx, &at.point, ends, reach, s.aroundStalePartitions(ends, reach))
+		if err == nil {
+			return nil
+		}
+	}
+	if reach.Transactions <= 0 || behind > restorepoint.MaxAge && hasNews {
+		return fmt.Errorf("%s is too far behind the source", reach.Slowest)
+	}
+	if reach.Transactions == at.searched.Transactions {
+		return errUnchanged
+	}
+	var err error
+	for _, back := range lookBacks {
+		err = s.cut(ctx, &at.point, ends, reach, s.reader.EndsAt(s.partitions, reach.Transactions-back))
+		if _, undecided := errors.AsType[*core.Refusal](err); !undecided {
+			break
+		}
+	}
+	return err
+}
+
+// aroundStalePartitions returns where to begin reading while a partition is stale. An application that depends on
+// that partition has usually stopped, so a log that has hardly grown is read from before that time.
+func (s search) aroundStalePartitions(ends map[types.TopicPartition]types.Offset, reach txnhistory.Reach) []types.Offset {
+	starts := s.reader.EndsAt(s.partitions, reach.Sampled-recentLookBack)
+	for i, old := range s.reader.EndsAt(s.partitions, reach.Transactions-recentLookBack) {
+		if ends[s.partitions[i]]-old <= stalledGrowth {
+			starts[i] = old
+		}
+	}
+	return starts
+}
+
+// cut applies the rule of a consistent failover to the transactions from an offset of each partition on.
 func (s search) cut(ctx context.Context, p *restorepoint.Point, ends map[types.TopicPartition]types.Offset,
-	reach txnhistory.Reach, back types.Millis) error {
-	complete := reach.Transactions
+	reach txnhistory.Reach, starts []types.Offset) error {
 	from := map[string][]types.Offset{}
-	for i, end := range s.reader.EndsAt(s.partitions, complete-back) {
-		tp := s.partitions[i]
-		from[tp.Topic] = setAt(from[tp.Topic], tp.Partition, end)
+	for i, tp := range s.partitions {
+		from[tp.Topic] = setAt(from[tp.Topic], tp.Partition, starts[i])
 	}
 	leaders, err := s.ask(ctx, s.mirror, len(s.partitions), question{From: from})
 	if err != nil {
@@ -100,19 +138,30 @@ func (s search) cut(ctx context.Context, p *restorepoint.Point, ends map[types.T
 	if refusal != nil {
 		return refusal
 	}
-	for i, end := range found.Ends {
-		markers := leaders.Facts[i].Ends
-		if n := slices.IndexFunc(markers, func(e core.TxnEnd) bool { return e.At == end }); n >= 0 {
-			complete = min(complete, markers[n].Absent)
-		}
-	}
+	complete := completeAt(leaders.Facts, found.Ends, reach)
 	if complete <= 0 {
 		return errors.New("the point is older than the first sample")
 	}
 	p.Topics, p.OffsetsUnknown = s.topicsOf(leaders.Facts, found), state.Uncovered != nil
-	p.FoundAt = s.d.Node.Now()
-	p.Complete = min(complete, max(reach.Records, reach.Transactions-restorepoint.MaxRewind))
+	p.FoundAt, p.Complete = s.d.Node.Now(), complete
 	return nil
+}
+
+// completeAt returns restorepoint.Times.Complete for a point, or a time that is not positive if it is unknown.
+func completeAt(facts []core.TxnFacts, ends []types.Offset, reach txnhistory.Reach) types.Millis {
+	complete := min(reach.Transactions, max(reach.Records, reach.Transactions-restorepoint.MaxRewind))
+	var newestCommit types.Millis
+	for i, end := range ends {
+		for _, e := range facts[i].Ends {
+			switch {
+			case e.At == end:
+				complete = min(complete, e.Absent)
+			case e.At < end && e.Commit:
+				newestCommit = max(newestCommit, e.Absent)
+			}
+		}
+	}
+	return max(complete, newestCommit-restorepoint.MaxRewind)
 }
 
 // standIns describes the partitions that no leader has reported, if none of them takes part in transactions.
