@@ -267,6 +267,7 @@ func (s *linkSession) Fetch(ctx context.Context, lim src.FetchLimits) (*src.Fetc
 		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
 	})
 	a, err := s.l.fetch(ctx, s.broker, asked, lim.MaxWait)
+	s.l.w.stale.hide(s.l.m, a.Partitions)
 	if err == nil && s.l.w.mutation.acceptLate {
 		s.l.w.late.substitute(a.Partitions)
 	}

@@ -52,6 +52,8 @@ type Options struct {
 	GroupSync time.Duration
 	// ExpiryCheckMs, unless 0, is the interval of the retention checks of logs and offsets.
 	ExpiryCheckMs types.Millis
+	// JudgesCuts is set if the producers with coordinators see no failover other than a consistent one.
+	JudgesCuts bool
 	// PlainFailovers makes a failover at a consistent cut one at the log ends: a mutation.
 	PlainFailovers bool
 	// Batches has nodes promote one partition at a time. A switchover then first fences the partitions
@@ -94,6 +96,7 @@ var mirrorsProfiles = map[string]func(*Options){
 	},
 	"mirrors-relax": relaxes,
 	outageProfile:   outages,
+	staleProfile:    stalePartitions,
 	// mirrors-by-name has a Kafka whose fetches carry no topic id, and which recreates and refills its topic.
 	"mirrors-by-name": byName,
 	// mirrors-drills has drills of mirrors made, written to and deleted, beside everything else.

@@ -86,6 +86,7 @@ func init() {
 		{Name: "kafka-contradict", Rate: 0, Do: kafka((*kafkamodel.Source).Contradict)},
 		{Name: "kafka-refill", Rate: 0, Do: kafka((*kafkamodel.Source).RecreateAndRefill)},
 		{Name: "outage", Rate: 0, Do: (*world).beginOutage},
+		{Name: "stale", Rate: 0, Do: (*world).beginStale},
 	}
 }
 

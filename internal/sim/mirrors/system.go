@@ -19,7 +19,7 @@ func (System) Profiles() []string {
 // Mutations lists the rules that the system can disable.
 func (System) Mutations() []*kernel.Mutation {
 	return slices.Concat(mirrorsMutations(), []*kernel.Mutation{rangeMutation(), relaxMutation(), byNameMutation(),
-		outageMutation()}, drillMutations(), adoptionMutations(), twoPhaseMutations(), standbyMutations())
+		outageMutation(), staleMutation()}, drillMutations(), adoptionMutations(), twoPhaseMutations(), standbyMutations())
 }
 
 // Build draws a run's options and plan and creates its world.
@@ -56,6 +56,8 @@ func (System) Probes(profile string) []string {
 		return []string{probeRestored}
 	case outageProfile:
 		return []string{probeOffsetsKept, "promotion: judged for its transactions"}
+	case staleProfile:
+		return []string{probeLaterIsKept, "promotion: judged for its transactions"}
 	case "mirrors-txn":
 		return knownCutProbes
 	case "mirrors-switch-txn":

@@ -251,7 +251,7 @@ func (s *siteJudge) cutConsistently(id meta.PartitionID, old, rec *meta.Partitio
 		s.a.w.k.Probe("promotion: at a consistent cut below the log end")
 		maps.DeleteFunc(s.promised[id], func(g *grain, _ bool) bool { return g.next > made.LogEnd })
 	}
-	if s.a.w.authors != nil {
+	if s.a.w.authors != nil || s.a.w.o.JudgesCuts {
 		s.a.w.k.After(0, "look at the promotion", func() { s.wholeAt(id.Topic, made.StartID) })
 	}
 }
@@ -293,9 +293,12 @@ func (s *siteJudge) wholeAt(topic types.TopicID, start string) {
 	s.a.w.k.Probe("promotion: judged for its transactions")
 	for _, number := range slices.Sorted(maps.Keys(fates)) {
 		of := fates[number]
-		if !s.isWhole(topic, cluster.SortedKeys(s.a.w.authors.parts[number]), of) {
-			s.a.fail("TxnWhole", "%s: at the promotion of start %s transaction %d is %v; it had records in %v", s.c.ID, start, number, of, cluster.SortedKeys(s.a.w.authors.parts[number]))
+		if !s.isWhole(topic, s.a.w.writtenBy(number), of) {
+			s.a.fail("TxnWhole", "%s: at the promotion of start %s transaction %d is %v; it had records in %v", s.c.ID, start, number, of, s.a.w.writtenBy(number))
 			return
+		}
+		if slices.Contains(slices.Collect(maps.Values(of)), cluster.Committed) {
+			s.a.w.noteKept(number)
 		}
 	}
 }

@@ -34,6 +34,7 @@ type world struct {
 	// adoption is nil unless running producers follow promotions.
 	adoption *adoption
 	outage   *outage // nil until one begins
+	stale    *stale
 
 	pids     types.ProducerID
 	relaxed  bool // Kafka has turned compaction off
