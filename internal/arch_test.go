@@ -83,7 +83,7 @@ var mirrorLayers = [][]string{
 	{"peer", "copier", "aclfence", "route"},
 	{"keptcopies", "kafkaaccess", "metasync", "groupsync", "verify", "preview", "rateshare"},
 	{"adopter", "exactlyonce", "readiness"},
-	{"opentxns", "pointfinder"},
+	{"opentxns", "pointfinder", "drain"},
 	{"halts", "applications"},
 	{"localstate"},
 	{"kafkastate"},

@@ -2,6 +2,7 @@ package mirror
 
 import (
 	"tidemark/internal/core/meta"
+	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/follow/copier"
 	"tidemark/internal/mirror/follow/expiry"
@@ -10,6 +11,7 @@ import (
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/report/readiness"
 	"tidemark/internal/mirror/report/sourcehealth"
+	"tidemark/internal/mirror/role/drain"
 	"tidemark/internal/mirror/role/failover"
 	"tidemark/internal/mirror/txn/adopter"
 	"tidemark/internal/mirror/txn/exactlyonce"
@@ -60,6 +62,21 @@ func newRun(m *Mirrors, rec *meta.MirrorRecord) *run {
 	r.promoter = m.failovers.NewPromoter(link, r.copiers, m.promotions, r.groups, r.history)
 	r.metadata.Wake()
 	return r
+}
+
+// drainable returns what a failover needs to drain the source. It is nil unless the mirror is copying from an intact one.
+func (r *run) drainable() *drain.Mirror {
+	if r == nil || r.health == nil || !r.link.IsRunning() || r.link.SourceLoss() != nil {
+		return nil
+	}
+	return &drain.Mirror{
+		Source: r.link.Client, Brokers: r.health, Groups: r.groups, Transactions: r.producers, History: r.history,
+		Retry: func(id meta.PartitionID) {
+			if c := r.copiers.Copier(id); c != nil {
+				c.Send(core.RetryNow{})
+			}
+		},
+	}
 }
 
 // limitLogStart returns how far a partition's log start may follow the source's, or false if that

@@ -13,6 +13,7 @@ import (
 	"tidemark/internal/mirror/report/arrivals"
 	"tidemark/internal/mirror/report/verify"
 	"tidemark/internal/mirror/restore"
+	"tidemark/internal/mirror/role/drain"
 	"tidemark/internal/mirror/role/drill"
 	"tidemark/internal/mirror/role/failback"
 	"tidemark/internal/mirror/role/failover"
@@ -39,6 +40,9 @@ func assemble(env *host.Env) *Mirrors {
 	m.failovers = failover.New(failover.Deps{
 		Env: env, Peers: peers, Promoter: m.promoterOf, Status: m.statusOf, Routes: m.routes,
 		OpenTransactions: m.openTxns, Deleted: deletedTopics{m}, TransactionalIDs: m.producers.TransactionalIDs,
+		Drains: drain.New(drain.Deps{
+			Node: env.Node, Peers: peers, LedHere: env.LedHere, Mirror: func(name string) *drain.Mirror { return m.run(name).drainable() },
+		}),
 	})
 	m.failbacks = failback.New(failback.Deps{Env: env, Peers: peers, Promotions: m.promotions, Copiers: m.copiersOf, Preview: m.Preview})
 	m.switchovers = switchover.New(switchover.Deps{

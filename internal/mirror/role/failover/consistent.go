@@ -86,6 +86,10 @@ func (svc *Service) failoverConsistent(ctx context.Context, name string, order s
 		// What it makes while it is being ordered to end would be promoted at its log ends.
 		return status.Status{}, fmt.Errorf("mirror %s has no partitions to find a consistent point for: wait until its topics are created, or fail over without --consistent: %w", name, status.ErrState)
 	}
+	drained, err := svc.drainSource(ctx, name, order)
+	if err != nil {
+		return status.Status{}, err
+	}
 	var groups meta.CutGroups
 	var rollbacks []note.Note
 	if len(left) > 0 {
@@ -108,7 +112,7 @@ func (svc *Service) failoverConsistent(ctx context.Context, name string, order s
 	if cut := svc.env.PresentCut(name); cut != nil && (cut.Groups.Covered || len(cut.Groups.Warnings) > 0) {
 		groups = cut.Groups
 	}
-	st.Add(rollbacks, groupsMessage(groups))
+	st.Add(drained, rollbacks, groupsMessage(groups))
 	return st, err
 }
 

@@ -21,8 +21,8 @@ import (
 )
 
 // Failover makes the partitions of the topics, or of the whole mirror if none are
-// named, writable here (R23). It asks the source nothing. The same call again
-// finishes what an earlier one could not, and changes nothing else.
+// named, writable here (R23). It does not need the source, but first drains the part that responds.
+// Repeating the call finishes what an earlier one could not, and changes nothing else.
 func (svc *Service) Failover(ctx context.Context, name string, topics []string) (status.Status, error) {
 	return svc.FailoverOf(ctx, name, status.FailoverOrder{Topics: topics})
 }
@@ -196,7 +196,7 @@ const (
 func awaitsReplicas(p status.PartitionStatus) bool { return p.NotWritable != "" && !p.Unreported() }
 
 // returningWords says, of a failover, that the source may be on its way to be opened: a
-// failover asks the source nothing, and so counts on no fence there.
+// failover sets no fence there, and counts on none.
 func (svc *Service) returningWords(name, start string) []string {
 	e, ok := svc.env.Node.Image().Mirror(name)
 	if !ok || e.Record.Switch == nil || e.Record.Switch.StartID != start || e.Record.Switch.State != meta.SwitchReturning {

@@ -9,6 +9,7 @@ import (
 	"tidemark/internal/mirror/follow/groupsync"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/peer"
+	"tidemark/internal/mirror/role/drain"
 	"tidemark/internal/mirror/role/route"
 	"tidemark/internal/mirror/txn/adopter"
 	"tidemark/internal/mirror/txn/exactlyonce"
@@ -35,6 +36,7 @@ func newTestFailover(t *testing.T, o host.Options) *Service {
 	return New(Deps{
 		Env: env, Peers: peers, OpenTransactions: openTxns, Routes: route.New(route.Deps{Node: env.Node}),
 		Promoter: func(string) *Promoter { return promoter }, Deleted: noneDeleted{},
+		Drains: drain.New(drain.Deps{Peers: peers, Mirror: func(string) *drain.Mirror { return nil }}),
 	})
 }
 

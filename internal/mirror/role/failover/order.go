@@ -79,6 +79,10 @@ func (svc *Service) failOver(ctx context.Context, name string, o status.Failover
 	if err := svc.mayFailOver(name, o); err != nil {
 		return status.Status{}, err
 	}
+	drained, err := svc.drainSource(ctx, name, o)
+	if err != nil {
+		return status.Status{}, err
+	}
 	start, consistent := svc.env.StartOf(name), svc.env.PresentCut(name) != nil
 	if e, _ := svc.env.Node.Image().Mirror(name); len(o.Topics) == 0 || e != nil && e.Record.Cut != nil {
 		err := svc.env.Update(ctx, name, func(rec *meta.MirrorRecord) error {
@@ -103,6 +107,7 @@ func (svc *Service) failOver(ctx context.Context, name string, o status.Failover
 		warnings = r.history.PlainFailoverWarnings(o.Topics)
 	}
 	st, err := svc.Promote(ctx, peer.OrderRequest(o, name, start), o.Usable)
+	st.Add(drained)
 	st.Message = append(st.Message, warnings...)
 	return st, err
 }

@@ -8,6 +8,7 @@ import (
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/peer"
+	"tidemark/internal/mirror/role/drain"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/mirror/txn/opentxns"
 )
@@ -23,6 +24,7 @@ type Deps struct {
 	Routes           Routes
 	OpenTransactions *opentxns.Service
 	Deleted          Deleted
+	Drains           *drain.Service
 	// TransactionalIDs returns a lookup of those of a mirror's source, which yields "" for an unknown producer.
 	TransactionalIDs func(mirror string) func(types.ProducerID) string
 }
@@ -40,6 +42,8 @@ type Deleted interface {
 // Routes moves the source's broker addresses; see package route.
 type Routes interface {
 	Reserve(mirror string) (release func())
+	CutsAtFailover(rec *meta.MirrorRecord) bool
+	CutForFailover(ctx context.Context, mirror string) bool
 	CutWith(rec *meta.MirrorRecord)
 	Promoted(ctx context.Context, mirror string, topics []string) *status.Route
 }
@@ -54,6 +58,7 @@ type Service struct {
 	peers      *peer.Router
 	routes     Routes
 	deleted    Deleted
+	drains     *drain.Service
 	openTxns   *opentxns.Service
 	idsOf      func(mirror string) func(types.ProducerID) string
 	promoterOf func(mirror string) *Promoter
@@ -64,6 +69,7 @@ type Service struct {
 func New(d Deps) *Service {
 	svc := &Service{env: d.Env, peers: d.Peers, routes: d.Routes, openTxns: d.OpenTransactions, promoterOf: d.Promoter, statusOf: d.Status}
 	svc.deleted = d.Deleted
+	svc.drains = d.Drains
 	svc.idsOf = d.TransactionalIDs
 	d.Peers.Handle(peer.OpPromote, svc.promoteHere)
 	d.Peers.Handle(opAwaitUsable, svc.awaitUsableHere)

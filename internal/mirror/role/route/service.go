@@ -88,13 +88,6 @@ func (s *Service) ReturnObstacle(rec *meta.MirrorRecord, returning []string) str
 	return obstacle(s.Node.Image(), rec, returning)
 }
 
-// CutWith adds a cut to the update that decides a failover. The hook then runs in the background.
-func (s *Service) CutWith(rec *meta.MirrorRecord) {
-	if s.Enabled() && obstacle(s.Node.Image(), rec, nil) == "" {
-		s.assign(rec, meta.RouteCut)
-	}
-}
-
 // Cut cuts the addresses for a return of topics to Kafka, and waits for the hook. It does nothing
 // if other topics stay here.
 func (s *Service) Cut(ctx context.Context, mirror string, returning []string) error {
