@@ -111,7 +111,7 @@ func (s *Service) addWrites(image *meta.Image, sc scope, since types.Millis, her
 			if sc.isReturn(producer.ID) || !isHere && producer.LastTimestamp < since {
 				continue
 			}
-			if !isHere && replayers.has(producer.ID, l, p.Name.Topic, last.Record) {
+			if !isHere && (sc.isEarlierReturn(producer) || replayers.has(producer.ID, l, p.Name.Topic, last.Record)) {
 				continue
 			}
 			key := write{Producer: producer.ID, Topic: p.Name.Topic}

@@ -8,8 +8,11 @@ import (
 	"tidemark/internal/broker/coordinator"
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/adoption"
 	"tidemark/internal/core/standby/writeback"
+	"tidemark/internal/core/txn"
 	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/status"
 )
 
 // scope is a mirror's partitions.
@@ -21,10 +24,15 @@ type scope struct {
 	// failoverAt and lastContact are the latest of all promotions, or 0.
 	failoverAt, lastContact types.Millis
 	leaderless              int
+	// ownProducers is the range of the producer ids that this cluster assigns.
+	ownProducers writeback.Producers
 }
 
 func scopeOf(image *meta.Image, rec *meta.MirrorRecord) scope {
 	sc := scope{mirror: rec, topics: map[string]bool{}, promotions: map[types.TopicPartition]*meta.PromotionRecord{}}
+	if ids, ok := image.ProducerIDs(); ok && ids.Record != nil {
+		sc.ownProducers = writeback.Producers(ids.Record.High) << 32
+	}
 	for t := range image.TopicsByName() {
 		for p := range image.PartitionsOf(t.ID) {
 			r := p.Record
@@ -70,4 +78,31 @@ func (sc scope) unreachable() []string {
 func (sc scope) isReturn(id types.ProducerID) bool {
 	owns := func(r *meta.Return) bool { return r != nil && writeback.ProducersOf(r.ID).Owns(id) }
 	return owns(sc.mirror.Return) || owns(sc.mirror.SourceRestore)
+}
+
+// isEarlierReturn reports a producer of a return or a restore that the mirror's record no longer names. Kafka assigns
+// no id as high as theirs, but Tidemark may. So the source must be one that a return has gone to, the id must not be
+// this cluster's, and the producer must have been silent since the newest such operation began.
+func (sc scope) isEarlierReturn(p txn.Producer) bool {
+	if sc.mirror.Return == nil || !writeback.IsStandIn(p.ID) || writeback.RangeOf(p.ID) == sc.ownProducers {
+		return false
+	}
+	newest := sc.mirror.Return.StartedAt
+	if restore := sc.mirror.SourceRestore; restore != nil {
+		newest = max(newest, restore.StartedAt)
+	}
+	return p.LastTimestamp <= newest
+}
+
+// sessionGrace covers the default session.timeout.ms of 45 seconds, for which a source lists a member that has vanished.
+const sessionGrace = types.Millis(60_000)
+
+// mayListFormerMembers reports whether the members that the source lists for a group probably no longer exist: a
+// switchover or the route hook has only just moved the clients.
+func (sc scope) mayListFormerMembers(g status.GroupArrival, now types.Millis) bool {
+	if r := sc.mirror.Route; r != nil && r.Target == meta.RouteStandby && r.State == meta.RouteDone {
+		return now-r.At < sessionGrace // the hook has closed their connections
+	}
+	isSwitchedOver := (&adoption.Promotion{Mirror: sc.mirror}).Lossless()
+	return isSwitchedOver && g.MembersHere && now-sc.failoverAt < sessionGrace
 }

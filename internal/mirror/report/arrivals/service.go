@@ -74,6 +74,12 @@ func (s *Service) Report(ctx context.Context, name string, window time.Duration)
 		all.add(part)
 	}
 	there := s.askSource(ctx, sc)
+	for _, g := range all.Groups {
+		if there.occupied[g.Group] && sc.mayListFormerMembers(g, s.d.Node.Now()) {
+			delete(there.occupied, g.Group)
+			there.departing = append(there.departing, g.Group)
+		}
+	}
 	all.add(there.seen)
 	return summarize(sc, since, all, there, s.d.TransactionalIDs(name)), nil
 }

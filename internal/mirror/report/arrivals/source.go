@@ -29,6 +29,8 @@ type atSource struct {
 	seen
 	// occupied are the groups that have members there.
 	occupied map[string]bool
+	// departing are those whose members there have probably left. They are not in occupied.
+	departing []string
 	// offsets counts, by topic, those past the failover point in partitions with newer writes.
 	offsets map[string]int64
 	// checked is set if every promoted partition was.

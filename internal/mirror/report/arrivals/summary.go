@@ -125,6 +125,10 @@ func advise(r status.Arrivals, there atSource) []string {
 			"A restarted Kafka lists former members until their session.timeout.ms has passed. "+
 			"Stop any that it still lists after that, because both clusters deliver records to the group.")
 	}
+	if len(there.departing) > 0 {
+		lines = append(lines, "The source lists the former members of these groups until their sessions time out: "+
+			phrase.Names(there.departing)+". Check again in a minute that none of them has stayed there.")
+	}
 	if writers[status.ArrivalMissing] > 0 {
 		lines = append(lines, "A restarted producer has a new id, so its old one stays missing. Check the connected clients for it.")
 	}

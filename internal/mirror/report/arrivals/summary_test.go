@@ -79,3 +79,24 @@ func TestAPromotionsMarkerIsNoWriteAtTheSource(t *testing.T) {
 		}
 	}
 }
+
+func TestAHookHasClosedTheMembersConnections(t *testing.T) {
+	sc := scope{mirror: &meta.MirrorRecord{Route: &meta.Route{Target: meta.RouteStandby, State: meta.RouteDone, At: 1000}}}
+	if g := (status.GroupArrival{}); !sc.mayListFormerMembers(g, 2000) || sc.mayListFormerMembers(g, 1000+sessionGrace) {
+		t.Error("the source's members must not count for a session's time, and only for that")
+	}
+}
+
+func TestOnlyASilentProducerWithAForeignHighIDIsAnEarlierReturn(t *testing.T) {
+	const own, foreign = 1<<62 + 1<<32, 1<<62 + 2<<32
+	sc := scope{mirror: &meta.MirrorRecord{Return: &meta.Return{StartedAt: 100}}, ownProducers: own}
+	for _, c := range []struct {
+		id   types.ProducerID
+		at   types.Millis
+		want bool
+	}{{foreign, 90, true}, {foreign, 110, false}, {own + 5, 90, false}, {5, 90, false}} {
+		if got := sc.isEarlierReturn(txn.Producer{ID: c.id, LastTimestamp: c.at}); got != c.want {
+			t.Errorf("%+v", c)
+		}
+	}
+}
