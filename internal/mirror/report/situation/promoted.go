@@ -24,7 +24,11 @@ func (f Facts) promoted() status.Situation {
 	s := status.Situation{State: status.SituationFailedOver, Level: verdict.Warn, Causes: f.causes(true), Primary: f.primary(), OnlyAtSource: f.onlyAtSource()}
 	all, writable := len(st.Partitions), f.count(isWritable)
 	switch {
-	case all > 0 && f.count(isFenced) == all:
+	case all == 0:
+		s.Happening, s.Risk = "The mirror has ended, and has no partitions", "Nothing is copied."
+		s.Next = "If another mirror has its topics now, use that one and delete this one. Otherwise a failback starts it again."
+		s.Command, s.Operations = "tidemark mirror list", []string{opFailback, opReturn}
+	case f.count(isFenced) == all:
 		return status.Situation{State: status.SituationFenced, Level: verdict.Warn, Causes: s.Causes, Happening: "A switchover has fenced this cluster", Risk: "Clients cannot write here.",
 			Next: "If the other cluster has taken over, become its mirror.", Command: f.command("failback"), Operations: []string{opFailback}, Suggested: opFailback}
 	case st.State == status.StateStopping || st.State == status.StateStopped && writable < all:

@@ -694,6 +694,10 @@ func (svc *Service) switchedAlready(ctx context.Context, name string, r status.S
 	if err != nil {
 		return st, true, err
 	}
+	if !slices.ContainsFunc(st.Partitions, status.PartitionStatus.IsWritable) && st.OmittedPartitions == 0 {
+		return status.Status{}, true, fmt.Errorf("mirror %s has ended, and none of its partitions is writable here: %w; "+
+			"`tidemark mirror list` shows whether another mirror has its topics now", name, status.ErrState)
+	}
 	st.Message = append(st.Message, fmt.Sprintf("This mirror has already failed over (generation %s). No switchover was performed by this request.", r.StartID))
 	st.AddRoute(svc.deps.Routes.Promoted(ctx, name, nil))
 	st.Message = append(st.Message, svc.repeatCompleted(ctx, e.Record)...)
