@@ -25,6 +25,10 @@ type Preview struct {
 	Partitions []PartitionPlan `json:"partitions"`
 	// NewTopics are the source's that aren't here: they would be made and copied whole.
 	NewTopics []string `json:"newTopics,omitempty"`
+	// Leaderless names the partitions that the failback would leave out, because they have no leader here.
+	Leaderless []string `json:"leaderless,omitempty"`
+	// LeaderlessTopics are the topics of those partitions.
+	LeaderlessTopics []string `json:"-"`
 	// Message says it in words, line by line.
 	Message []string `json:"message,omitempty"`
 	// Findings rank what the messages say.

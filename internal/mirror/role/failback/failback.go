@@ -36,7 +36,7 @@ func (svc *Service) Failback(ctx context.Context, name string, r status.Failback
 			plans[types.TopicPartition{Topic: pp.Topic, Partition: pp.Partition}.String()] = pp.PlanID
 		}
 	}
-	message, err := svc.start(ctx, peer.Request{Mirror: name, Topics: r.Topics, Plans: plans, Rollback: r.Rollback})
+	message, err := svc.start(ctx, peer.Request{Mirror: name, Topics: r.Topics, Plans: plans, Rollback: r.Rollback}, topicsOf(&p))
 	if message != nil {
 		p.Message, p.Findings = message, note.Outcome.Of("mirroring").For(message...)
 	}
@@ -46,12 +46,21 @@ func (svc *Service) Failback(ctx context.Context, name string, r status.Failback
 // Reverse makes the topics that a switchover has fenced a mirror of the new primary. It needs
 // no preview: without a plan, a partition that would be truncated is rejected and stays fenced (R24).
 func (svc *Service) Reverse(ctx context.Context, name string, topics []string) error {
-	_, err := svc.start(ctx, peer.Request{Mirror: name, Topics: topics})
+	_, err := svc.start(ctx, peer.Request{Mirror: name, Topics: topics}, topics)
 	return err
 }
 
-// start runs the mirror, and has each leader make its partitions follow the source.
-func (svc *Service) start(ctx context.Context, p peer.Request) (message []string, err error) {
+// topicsOf lists the existing topics that a failback is to turn into mirrors.
+func topicsOf(p *status.Preview) (topics []string) {
+	for _, pp := range p.Partitions {
+		topics = append(topics, pp.Topic)
+	}
+	return append(topics, p.LeaderlessTopics...)
+}
+
+// start runs the mirror, and has each leader make its partitions follow the source. It fails if a partition of the
+// expected topics is left out.
+func (svc *Service) start(ctx context.Context, p peer.Request, expected []string) (message []string, err error) {
 	name := p.Mirror
 	if p.StartID, err = svc.orderStart(ctx, name); err != nil {
 		return nil, err
@@ -67,7 +76,7 @@ func (svc *Service) start(ctx context.Context, p peer.Request) (message []string
 			refused = append(refused, o.Sentence())
 		}
 	}
-	left := svc.unstarted(name, list)
+	left := svc.unstarted(name, list, expected)
 	for _, tp := range left {
 		refused = append(refused, fmt.Sprintf("%s: %s: not started because no leader responded; run the command again once it has a leader", tp, status.NoLeader))
 	}
@@ -78,10 +87,13 @@ func (svc *Service) start(ctx context.Context, p peer.Request) (message []string
 	return message, nil
 }
 
-// unstarted lists the partitions that a failback has left out, of topics of which it has begun
-// others: nobody led them. Clients that write to those when they are led again write to half a mirror.
-func (svc *Service) unstarted(name string, spoken []peer.Outcome) (left []types.TopicPartition) {
+// unstarted lists the partitions that no leader has responded for, in the expected topics and in those that the
+// failback has begun. They stay writable.
+func (svc *Service) unstarted(name string, spoken []peer.Outcome, expected []string) (left []types.TopicPartition) {
 	topics, told := map[string]bool{}, map[types.TopicPartition]bool{}
+	for _, topic := range expected {
+		topics[topic] = true
+	}
 	for _, o := range spoken {
 		topics[o.Topic], told[o.TopicPartition] = true, true
 	}

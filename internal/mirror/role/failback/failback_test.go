@@ -95,10 +95,10 @@ func TestAFailbackTellsWhatNobodyLed(t *testing.T) {
 	}
 	m := newTestFailback(t, host.Options{Node: n})
 	begun := peer.Outcome{TopicPartition: types.TopicPartition{Topic: "t"}}
-	if left := m.unstarted("m", []peer.Outcome{begun}); len(left) != 1 || left[0].Partition != 2 {
+	if left := m.unstarted("m", []peer.Outcome{begun}, nil); len(left) != 1 || left[0].Partition != 2 {
 		t.Errorf("left out: %v", left)
 	}
-	if left := m.unstarted("m", nil); len(left) != 0 {
+	if left := m.unstarted("m", nil, nil); len(left) != 0 {
 		t.Errorf("of topics that the mirror doesn't fit: %v", left)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/phrase"
@@ -63,37 +64,55 @@ func (planner *Planner) Preview(ctx context.Context, name string, r status.Previ
 	if err := AddPast(ctx, planner.peers, &out); err != nil {
 		return out, err
 	}
-	out.NewTopics, err = planner.newTopics(ctx, e.Record, r.Topics)
+	err = planner.addUnplanned(ctx, &out, e.Record, r.Topics)
 	out.Findings = previewMessage(&out)
 	out.Message = note.Messages(out.Findings)
 	return out, planner.env.NeedsSource(name, "a preview or failback", err)
 }
 
-// newTopics lists the source's topics that the mirror fits and that aren't here.
-func (planner *Planner) newTopics(ctx context.Context, rec *meta.MirrorRecord, only []string) ([]string, error) {
+// addUnplanned adds what the mirror selects at the source, but no leader here has planned: new topics, and
+// partitions without a leader.
+func (planner *Planner) addUnplanned(ctx context.Context, p *status.Preview, rec *meta.MirrorRecord, only []string) error {
 	f, err := mirrorconfig.NewFilter(rec)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	client, done, err := planner.env.ClientOf(rec)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	defer done()
 	md, err := client.Metadata(ctx, nil)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	var fresh []string
+	planned := make(map[types.TopicPartition]bool, len(p.Partitions))
+	for _, pp := range p.Partitions {
+		planned[types.TopicPartition{Topic: pp.Topic, Partition: pp.Partition}] = true
+	}
 	image := planner.env.Node.Image()
 	for i := range md.Topics {
 		t := &md.Topics[i]
-		if _, here := image.TopicByName(t.Name); !here && fits(f, md, t) && (len(only) == 0 || slices.Contains(only, t.Name)) {
-			fresh = append(fresh, t.Name)
+		if !fits(f, md, t) || !host.Selects(only, t.Name) {
+			continue
+		}
+		here, exists := image.TopicByName(t.Name)
+		if !exists {
+			p.NewTopics = append(p.NewTopics, t.Name)
+			continue
+		}
+		for e := range image.PartitionsOf(here.ID) {
+			tp := types.TopicPartition{Topic: t.Name, Partition: e.ID.Number}
+			isMirroring := e.Record != nil && host.IsRunningMirror(image, e.Record, rec.Name)
+			if !planned[tp] && !isMirroring && control.IsLeaderless(image, e) {
+				p.Leaderless = append(p.Leaderless, tp.String())
+				p.LeaderlessTopics = append(p.LeaderlessTopics, t.Name)
+			}
 		}
 	}
-	slices.Sort(fresh)
-	return fresh, nil
+	slices.Sort(p.NewTopics)
+	slices.Sort(p.Leaderless)
+	return nil
 }
 
 // previewHere plays the start at every partition that this node leads.
@@ -172,6 +191,10 @@ func previewMessage(p *status.Preview) []note.Note {
 	if refused > 0 {
 		notes = append(notes,
 			note.Detail.Of("rejected").For(fmt.Sprintf("%d partitions would be rejected; see the REJECTED column.", refused))...)
+	}
+	if len(p.Leaderless) > 0 {
+		notes = append(notes, note.Warning.Of("no-leader").For("These partitions have no leader here, so the failback "+
+			"would leave them out and fail: "+phrase.Names(p.Leaderless)+". A node that is cut off may still accept writes to them.")...)
 	}
 	if len(p.NewTopics) > 0 {
 		notes = append(notes,
