@@ -47,9 +47,10 @@ func RouteOf(mirror string, r *meta.Route) *Route {
 	case r.State == meta.RoutePending:
 		out.Message = fmt.Sprintf("Broker %d is running the route hook to %s.", r.Broker, action)
 	case r.Target == meta.RouteCut:
-		out.Message = fmt.Sprintf("ROUTE_FAILED: the route hook did not %s: %s.", action, r.Error)
+		out.Message = fmt.Sprintf("ROUTE_FAILED: the route hook did not %s, or not all of them: %s.", action, r.Error)
 	default:
-		out.Message = fmt.Sprintf("ROUTE_FAILED: the route hook did not %s: %s. Fix the cause, then run `tidemark mirror route %s`.", action, r.Error, mirror)
+		out.Message = fmt.Sprintf("ROUTE_FAILED: the route hook failed to %s, so some or all may not lead there: %s. "+
+			"Fix the cause, then run `tidemark mirror route %s`.", action, r.Error, mirror)
 	}
 	return out
 }

@@ -134,7 +134,8 @@ func (f Facts) afterReturn(s *status.Situation) {
 func Stranded(r *status.ReturnStatus) (problem, next, command string) {
 	switch {
 	case r.RouteError != "":
-		return "The route hook has failed, so clients cannot reach Kafka: " + phrase.Brief(r.RouteError) + ".", "Fix the cause, and run the hook again.", "tidemark mirror route " + r.Mirror
+		return "The route hook has failed, so some or all clients cannot reach Kafka: " + phrase.Brief(r.RouteError) + ".",
+			"Fix the cause, or take a balancer that is lost out of the hook. Then run it again.", "tidemark mirror route " + r.Mirror
 	case len(r.Stranded) > 0:
 		return "These clients still use this cluster, which rejects their writes: " + phrase.Names(r.Stranded) + ".",
 			"Point their broker addresses at Kafka, or restart them there.", ""

@@ -73,7 +73,7 @@ func (s *Service) checkHook(ctx context.Context, rec *meta.MirrorRecord, canRetu
 	}
 	words, err := s.probe(ctx, rec.Name, needed...)
 	if err != nil {
-		return note(verdict.Fail, fmt.Sprintf("run %s status %s 0 on that node, as Tidemark's user", cfg.Hook, rec.Name), "the route hook of node %d failed: %v", id, err)
+		return note(verdict.Fail, fmt.Sprintf("run %s status %s 0 on that node, as Tidemark's user", cfg.Hook, rec.Name), hookFailure+"%d failed: %v", id, err)
 	}
 	want := primary(s.Node.Image(), rec)
 	for _, side := range words {
@@ -209,13 +209,37 @@ func checkAddresses(ctx context.Context, addresses []string) []verdict.Note {
 	return notes
 }
 
+// hookFailure begins the finding about a node whose hook has failed.
+const hookFailure = "the route hook of node "
+
+// mergeHookFailures states once what the hooks of several nodes have in common, such as a balancer that is down.
+func mergeHookFailures(notes []verdict.Note) (merged []verdict.Note) {
+	place, nodes := map[string]int{}, map[string][]string{}
+	for _, n := range notes {
+		rest, isHookFailure := strings.CutPrefix(n.Detail, hookFailure)
+		node, cause, _ := strings.Cut(rest, " ")
+		if !isHookFailure {
+			merged = append(merged, n)
+			continue
+		}
+		nodes[cause] = append(nodes[cause], node)
+		if at, seen := place[cause]; seen {
+			merged[at].Detail = "the route hook of nodes " + phrase.Names(nodes[cause]) + " " + cause
+			continue
+		}
+		place[cause] = len(merged)
+		merged = append(merged, n)
+	}
+	return merged
+}
+
 // Summarize returns the distinct failures and warnings, or else one note for all that passed.
 func Summarize(notes []verdict.Note) []verdict.Note {
 	slices.SortFunc(notes, func(a, b verdict.Note) int {
 		return cmp.Or(b.Level.Severity()-a.Level.Severity(), strings.Compare(a.Detail, b.Detail))
 	})
 	if notes = slices.Compact(notes); len(notes) == 0 || notes[0].Level != verdict.Pass {
-		return slices.DeleteFunc(notes, func(n verdict.Note) bool { return n.Level == verdict.Pass })
+		return mergeHookFailures(slices.DeleteFunc(notes, func(n verdict.Note) bool { return n.Level == verdict.Pass }))
 	}
 	for _, n := range notes[1:] {
 		notes[0].Detail += "; " + n.Detail

@@ -68,3 +68,15 @@ func TestTheCutOfARunningOperationIsNoFailure(t *testing.T) {
 		t.Errorf("after it: %+v", n)
 	}
 }
+
+func TestABalancerThatIsDownIsOneFinding(t *testing.T) {
+	s, rec := serviceWithStatus(t, "source")
+	s.Config = script(t, `echo "lb2: no route to host" >&2; exit 1`)
+	first := s.checkHook(t.Context(), rec, false)
+	second := first
+	second.Detail = strings.Replace(first.Detail, "node 1", "node 2", 1)
+	got := Summarize([]verdict.Note{second, first, MissingHook(3)})
+	if len(got) != 2 || !strings.HasPrefix(got[1].Detail, "the route hook of nodes 1, 2 failed") || !strings.Contains(got[1].Detail, "lb2") {
+		t.Errorf("%+v", got)
+	}
+}

@@ -51,7 +51,7 @@ export async function follow(mirror, report, reached, headline, what = 'return')
     /** @type {ReturnStatus} */
     const st = await get(url`mirrors/${mirror}/${what === 'return' ? what : 'source-restore'}`);
     if (st.halted) return { ok: false, headline: haltHeadline(st, what), details: paragraphs([st.halted]) };
-    if (st.routeError) return { ok: false, headline: 'Kafka is now the primary, but the route hook has not moved the clients.', details: paragraphs([st.routeError]) };
+    if (st.routeError) return { ok: false, headline: 'Kafka is now the primary, but the route hook has failed, so some or all clients have not moved.', details: paragraphs([st.routeError]) };
     if (reached(st) && st.stranded) return { ok: false, headline: 'Kafka is now the primary, but clients have not left this cluster yet.', details: link('See which ones remain', 'overview') };
     if (reached(st) && st.incomplete) return { ok: false, headline: `The restore is aborted, but these topics are not as they were before: ${visible(names(st.incomplete))}.`, details: restoreResult(st) };
     if (reached(st)) return { ok: true, headline, details: what === 'return' ? link('See what to do next', 'overview') : restoreResult(st) };
