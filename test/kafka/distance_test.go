@@ -104,7 +104,7 @@ func createSmallTopics(t testing.TB, cl *kgo.Client, n int) (topics []string) {
 // Record sizes change abruptly, so estimated ranges both overlap and leave gaps.
 func TestVersionsAtADistance(t *testing.T) {
 	cluster.EachVersion(t, func(t *testing.T, v cluster.Version) {
-		const records, connectionLimit, otherConnections = 20_000, 12, 6
+		const records, connectionLimit, otherConnections = 20_000, 12, 8
 		kafka, delay := startBehindRelay(t, cluster.Options{Version: v})
 		delay.SetRoundTrip(20 * time.Millisecond)
 		cl := client(t, kafka.AdminBootstrap(), kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.ProducerBatchMaxBytes(64<<10))
