@@ -53,6 +53,7 @@ func newRun(m *Mirrors, rec *meta.MirrorRecord) *run {
 	r.metadata = metasync.New(link, r.copiers)
 	r.limits = newLimits(link, m.peers, r.metadata, m.setAside)
 	r.health = newSourceHealth(link)
+	r.watch.IsSilent = r.health.IsSilent
 	r.producers = adopter.NewFollower(link, r.copiers, r.health.IsSilent)
 	r.history = exactlyonce.New(link, r.copiers, r.groups, exactlyonce.Source{
 		IsWiped: r.metadata.IsWiped, IsSilent: r.health.IsSilent, TxnTopics: r.producers.TxnTopics, Commits: r.producers.Commits,

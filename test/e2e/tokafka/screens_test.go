@@ -13,6 +13,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tidemark/internal/core/meta"
@@ -333,4 +334,23 @@ func TestASplitBrainEndsWhenKafkaIsStopped(t *testing.T) {
 		wantWords(t, awaitScreen(p.here, status.SituationFailedOver, "").Risk, "may still do so")
 		p.kafka.start()
 	})
+}
+
+func TestAFrozenBrokerDoesNotHideASplitBrain(t *testing.T) {
+	for broker := range 3 {
+		t.Run(fmt.Sprint(broker+1), func(t *testing.T) {
+			withScreens(t, 3, func(t *testing.T, s *screens) {
+				defer withhold(t, s.fronts[broker])()
+				awaitScreen(s.here, status.SituationSourceDegraded, "no response from the leader")
+				_, err := s.here.Mirrors().Failover(t.Context(), mirror, nil)
+				check(t, err)
+				awaitScreen(s.here, status.SituationSourceBack, "Kafka is partly down")
+				for partition := range int32(6) {
+					stray := &kgo.Record{Topic: "orders", Partition: partition, Value: []byte("stray")}
+					check(t, s.brokers[0].client.ProduceSync(t.Context(), stray).FirstErr())
+				}
+				awaitScreen(s.here, status.SituationSplitBrain, "writes to 4 partitions")
+			})
+		})
+	}
 }

@@ -21,6 +21,9 @@ import (
 
 // Watcher watches the old source after a failover: nobody may write there any more.
 type Watcher struct {
+	// IsSilent, which may be nil, reports a broker that does not respond. Its partitions are not checked.
+	IsSilent func(address string) bool
+
 	link  *host.Link
 	fence aclfence.Watch
 	// written is set once a partition has grown between two checks, until the fence's watch knows. Only Loop uses it.
@@ -107,7 +110,7 @@ func (w *Watcher) Loop() {
 		}
 		promotedBefore = len(list)
 		began := clock.Now(w.link.Ctx)
-		kind, err := w.look(w.link.Ctx, list)
+		kind, err := w.look(source.Skipping(w.link.Ctx, w.IsSilent), list)
 		if w.setSource(kind, err); err != nil {
 			w.link.Health.Failed(syncWatch, err) // a source that is gone is what a failover is for
 			continue
@@ -203,6 +206,11 @@ func (w *Watcher) look(ctx context.Context, list []*target) (kind string, err er
 		}
 		if t.source = at.Partitions[t.tp.Partition]; t.source.Leader != types.NoBroker {
 			byLeader[t.source.Leader] = append(byLeader[t.source.Leader], t)
+		}
+	}
+	for _, b := range md.Brokers {
+		if w.IsSilent != nil && w.IsSilent(b.Address()) {
+			delete(byLeader, b.ID)
 		}
 	}
 	for _, leader := range slices.Sorted(maps.Keys(byLeader)) {
