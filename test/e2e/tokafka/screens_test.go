@@ -354,3 +354,17 @@ func TestAFrozenBrokerDoesNotHideASplitBrain(t *testing.T) {
 		})
 	}
 }
+
+func TestTheRemovalOfAFrozenBrokerIsNoProblemOfTheStandby(t *testing.T) {
+	withScreens(t, 3, func(t *testing.T, s *screens) {
+		defer withhold(t, s.fronts[2])()
+		time.Sleep(45 * time.Second) // the groups' offsets are now older than the RPO
+		s.brokers[2].stop()
+		for began := time.Now(); time.Since(began) < time.Minute; time.Sleep(250 * time.Millisecond) {
+			if got := screenOf(s.here).Situation; got.State == status.SituationNotReady {
+				t.Fatalf("after %s: %+v", time.Since(began), *got)
+			}
+		}
+		awaitScreen(s.here, status.SituationHealthy, "")
+	})
+}

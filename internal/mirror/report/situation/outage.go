@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/verdict"
@@ -52,7 +53,7 @@ func (f Facts) partitionOutage(p *status.PartitionStatus) status.Outage {
 	case kind == status.OutageNoLeader:
 	case lastContact(p) <= 0: // the mirror may never have been able to reach that broker
 		kind = ""
-	case code == core.SourceUnreachable:
+	case code == core.SourceUnreachable, f.awaitsSilentBroker(p):
 		kind = status.OutageUnresponsive
 	}
 	switch {
@@ -62,6 +63,19 @@ func (f Facts) partitionOutage(p *status.PartitionStatus) status.Outage {
 		return status.Outage{Kind: kind, Since: lastContact(p)}
 	}
 	return status.Outage{Kind: kind, Since: f.Now}
+}
+
+// awaitsSilentBroker reports a partition that has long had no response, and no reason of its own, while a broker is
+// silent. Its fetch may still wait for that broker, although the source has elected another leader.
+func (f Facts) awaitsSilentBroker(p *status.PartitionStatus) bool {
+	code, _ := core.ReasonOf(p.Reason)
+	isWaiting := p.State == meta.MirrorMirroring && (p.Reason == "" || code == core.SourceLeaderMoved)
+	if !isWaiting || f.Now-lastContact(p) < 2*contactFresh {
+		return false
+	}
+	return slices.ContainsFunc(f.Nodes, func(n status.Activity) bool {
+		return n.Health != nil && slices.ContainsFunc(n.Health.Outages, func(o status.Outage) bool { return len(o.Brokers) > 0 })
+	})
 }
 
 // isCopyable reports whether a partition with this outage can be fetched.

@@ -32,6 +32,7 @@ func TestTheSourcesTroubleIsToldFromTheStandbys(t *testing.T) {
 	gap := func(f *Facts) {
 		f.Status.Partitions[1].State, f.Status.Partitions[1].Reason = meta.MirrorFailed, "SOURCE_GAP: offsets 1 to 5"
 	}
+	waiting := func(f *Facts) { f.Status.Partitions[0].Loss.SeenAt = now - 14_000 }
 	moving := func(f *Facts) { f.Status.Partitions[0].Reason = "SOURCE_UNREACHABLE: connection refused" }
 	neverReached := func(f *Facts) { f.Status.Partitions[0].Loss = &status.Loss{SeenAt: types.NoTimestamp} }
 	for name, c := range map[string]struct {
@@ -49,6 +50,7 @@ func TestTheSourcesTroubleIsToldFromTheStandbys(t *testing.T) {
 		"soon after a return":              {[]change{leaderless, returning(status.ReturnStatus{Phase: meta.ReturnDone})}, "source-degraded", ""},
 		"a broker that leads nothing":      {[]change{stopped}, "healthy", ""},
 		"a broker that groups need":        {[]change{stopped, syncsFail}, "source-degraded", "no response from broker 3 for 60 s"},
+		"a fetch that waits for it":        {[]change{stopped, waiting}, "source-degraded", "1 of 3 partitions has had no response"},
 		"a leader that is moving":          {[]change{moving}, "healthy", ""},
 		"a leader that was never reached":  {[]change{moving, neverReached}, "not-ready", ""},
 		"one node is cut off": {

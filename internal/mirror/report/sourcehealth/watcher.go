@@ -25,6 +25,9 @@ const (
 	pingTimeout = 12 * time.Second
 	// deniedPause follows a request that the source has denied, because it logs each of those.
 	deniedPause = types.Millis(60_000)
+	// unlistedFor is how long a silent broker is still reported after the source has removed it. Requests that wait
+	// for it need that time to time out, and to succeed elsewhere.
+	unlistedFor = types.Millis(45_000)
 )
 
 // Client is what the watcher asks of the source, as source.Client describes it.
@@ -66,6 +69,8 @@ type broker struct {
 	waitingSince types.Millis
 	isPinging    bool
 	nextPingAt   types.Millis
+	// unlistedAt is when a listing first left it out, or 0.
+	unlistedAt types.Millis
 }
 
 func (b *broker) isSilent(now types.Millis) bool {
@@ -121,6 +126,18 @@ func (w *Watcher) see(m *source.Metadata, isComplete bool) {
 		listed[b.ID] = w.brokers[b.ID]
 		if old := listed[b.ID]; old == nil || old.Broker != b {
 			listed[b.ID] = &broker{Broker: b}
+		}
+		listed[b.ID].unlistedAt = 0
+	}
+	for id, b := range w.brokers {
+		if listed[id] != nil || !b.isSilent(now) {
+			continue
+		}
+		if b.unlistedAt == 0 {
+			b.unlistedAt = now
+		}
+		if now-b.unlistedAt < unlistedFor {
+			listed[id] = b
 		}
 	}
 	w.brokers = listed
