@@ -77,6 +77,7 @@ var mirrorLayers = [][]string{
 	{"mirrorconfig", "topicconfig", "inspect", "refetch", "offsetlog"},
 	{"expiry"},
 	{"status", "logcopy", "kafkaadmin", "hanging"},
+	{"catchup"},
 	{"renumber", "eventlog", "situation", "sourcehealth", "replay"},
 	{"host", "briefing"},
 	{"readahead", "txnlog"},

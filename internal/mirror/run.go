@@ -9,6 +9,7 @@ import (
 	"tidemark/internal/mirror/follow/groupsync"
 	"tidemark/internal/mirror/follow/metasync"
 	"tidemark/internal/mirror/host"
+	"tidemark/internal/mirror/report/catchup"
 	"tidemark/internal/mirror/report/readiness"
 	"tidemark/internal/mirror/report/sourcehealth"
 	"tidemark/internal/mirror/role/drain"
@@ -34,6 +35,7 @@ type run struct {
 	limits    *limits
 	// health is nil in the simulator, and if the client properties are invalid.
 	health *sourcehealth.Watcher
+	lag    catchup.Meter
 
 	// finishing, starting, turning and returning end failovers, starts, pauses or resumptions,
 	// and the ways back of switchovers that were begun.

@@ -32,6 +32,9 @@ func (m *Mirrors) situationOf(ctx context.Context, image *meta.Image, st *status
 		_, err := link.Health.Lasting(host.SyncMetadata)
 		f.SourceRejects = source.IsRejection(err)
 	}
+	if r := m.run(st.Mirror); r != nil {
+		f.Earlier = r.lag.Record(f.Now, st.Partitions)
+	}
 	if e, ok := image.Mirror(st.Mirror); ok {
 		f.AwaitsRoute = m.awaitsRoute(e.Record)
 		f.Secured = mirrorconfig.IsSecured(e.Record)

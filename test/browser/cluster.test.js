@@ -64,7 +64,7 @@ test('three nodes with tokens, through one of them', async (t) => {
 
   await t.test('history shows where the logs diverge', async () => {
     await page.view('operations?op=failover');
-    await perform(page, { preview: 'caught up as of', result: /3 of 3 partitions writable/, shot: 'failover' });
+    await perform(page, { preview: 'a failover loses nothing', result: /3 of 3 partitions writable/, shot: 'failover' });
     write(source, 'late', 5);
     write(nodes[0], markup, 60);
     for (const partition of [0, 1, 2]) {

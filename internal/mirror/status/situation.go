@@ -47,6 +47,8 @@ type Situation struct {
 	Causes []Cause `json:"causes,omitempty"`
 	// Outages list what is down at the source.
 	Outages []Outage `json:"outages,omitempty"`
+	// FailoverPrice is present while the source responds, so that a failover would first copy from it.
+	FailoverPrice *FailoverPrice `json:"failoverPrice,omitempty"`
 	// Primary is present while the mirror's topics are writable here.
 	Primary *Primary `json:"primary,omitempty"`
 	// OnlyAtSource bounds the records that the old source has and this cluster does not.
@@ -54,6 +56,18 @@ type Situation struct {
 	// ReturnStartedAt is present while a return is in progress.
 	ReturnStartedAt types.Millis `json:"returnStartedAt,omitempty"`
 }
+
+// FailoverPrice is what a failover now would lose.
+type FailoverPrice struct {
+	Statement string `json:"statement"`
+	// Lossless is set if the failover is expected to copy all that the source has committed.
+	Lossless bool `json:"lossless,omitempty"`
+	// Measuring is set if the mirror is behind, and its progress will be known in a few seconds.
+	Measuring bool `json:"measuring,omitempty"`
+}
+
+// FindingDrained is the code of a failover's finding that it has copied every partition up to the source's end.
+const FindingDrained = "drained"
 
 // WayBack is one way to make Apache Kafka the primary again.
 type WayBack struct {

@@ -257,14 +257,24 @@ func Preview(p status.Preview) []note.Note {
 	return note.Arrange(notes)
 }
 
+// failoverLoss prefers the price that allows for what the failover would still copy.
+func failoverLoss(loss *status.LossSum, s *status.Situation) []note.Note {
+	const code = "unmirrored"
+	switch price := s.FailoverPrice; {
+	case price != nil && price.Lossless:
+		return note.Notice.Of(code).For(price.Statement)
+	case price != nil:
+		return note.Loss.Of(code).For(price.Statement)
+	case loss != nil:
+		return note.Loss.Of(code).For(loss.Statement)
+	}
+	return note.Loss.Of(code).For(s.Risk)
+}
+
 // FailoverPlan returns what a mirror's status says about a failover now.
 func FailoverPlan(st status.Status) []note.Note {
 	s := cmp.Or(st.Situation, &status.Situation{Happening: "The mirror is " + st.State})
-	loss := s.Risk
-	if st.Loss != nil && s.State != status.SituationSourceDegraded { // its risk has the partitions that are down apart
-		loss = st.Loss.Statement
-	}
-	notes := slices.Concat(note.Outcome.Of("situation").For(s.Happening+"."), note.Loss.Of("unmirrored").For(loss),
+	notes := slices.Concat(note.Outcome.Of("situation").For(s.Happening+"."), failoverLoss(st.Loss, s),
 		note.Loss.Of("only-at-source").For(st.OnlyAtSourceWarning()...), lostSchemas(st))
 	if s.Level == verdict.Fail || s.State == status.SituationSourceDegraded { // its advice may be against a failover
 		notes = append(notes, note.Notice.Of("advice").For(s.Next)...)

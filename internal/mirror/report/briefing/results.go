@@ -46,9 +46,15 @@ func problem(severity note.Severity, subject, detail, fix string) note.Note {
 
 // Promotion returns the findings of a failover or a switchover.
 func Promotion(st status.Status, lossless bool) []note.Note {
+	isComplete := isDrained(st)
+	if isComplete && st.Situation.State == status.SituationFailedOver { // the source has not been checked since
+		s := *st.Situation
+		s.Risk = "These partitions have all that the source had committed when the failover began. Later writes to it are not copied."
+		st.Situation = &s
+	}
 	notes := Situation(st.Situation)
 	for i, n := range notes {
-		if n.Code == "risk" && !lossless {
+		if n.Code == "risk" && !lossless && !isComplete {
 			notes[i].Severity = note.Loss
 		}
 	}
@@ -66,6 +72,16 @@ func Promotion(st status.Status, lossless bool) []note.Note {
 				"tidemark mirror positions "+st.Mirror))
 	}
 	return note.Arrange(note.Cover(append(notes, st.Findings...), note.Notice, st.Message...))
+}
+
+// isDrained reports whether a failover has copied every partition to its end, and nothing is known to be missing.
+func isDrained(st status.Status) bool {
+	s, loss := st.Situation, st.Loss
+	if s == nil || loss == nil || !note.Has(st.Findings, status.FindingDrained) {
+		return false
+	}
+	hasFailedOver := s.State == status.SituationFailedOver || s.State == status.SituationSourceBack
+	return hasFailedOver && s.OnlyAtSource+loss.Records+loss.Damaged == 0 && loss.Unknown+loss.Unchecked == 0
 }
 
 // staleStores warns of local state that may be ahead of its changelog. Kafka Streams, Quix Streams, Faust and Samza all

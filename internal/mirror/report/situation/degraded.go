@@ -18,7 +18,12 @@ const selfHealing = types.Millis(45_000)
 func (f Facts) sourceDegraded(s *status.Situation, outages []status.Outage) {
 	s.State, s.Outages = status.SituationSourceDegraded, outages
 	s.Happening = "The source is partly down: " + f.outagesText(outages)
-	s.Risk = f.degradedRisk(outages)
+	s.FailoverPrice = f.failoverPrice()
+	if risks := f.outageRisks(outages); risks != "" {
+		s.FailoverPrice.Statement = sentences(s.FailoverPrice.Statement, risks)
+		s.FailoverPrice.Lossless = false
+	}
+	s.Risk = s.FailoverPrice.Statement
 	s.Operations = []string{opFailover, opDrill}
 
 	own := f.causesBesideOutage()
@@ -78,69 +83,22 @@ func (f Facts) failoverCommand() string {
 	return f.command("failover")
 }
 
-// degradedRisk gives the price of a failover now, separately for the partitions that cannot be copied and the others.
-func (f Facts) degradedRisk(outages []status.Outage) string {
-	var dead, live, doubtful []status.PartitionStatus
-	for _, p := range f.Status.Partitions {
-		switch {
-		case p.Promotion != nil, p.Kept:
-		case !isCopyable(f.partitionOutage(&p)):
-			dead = append(dead, p)
-		case p.Loss != nil && p.Loss.Known && p.State != status.StateFailed && p.Loss.BelowStart+p.Loss.Damaged == 0:
-			live = append(live, p)
-		default:
-			doubtful = append(doubtful, p)
-		}
-	}
-	risk := sentences(deadRisk(dead), liveRisk(live, len(dead)+len(doubtful) > 0))
-	if sum := status.SumLoss(doubtful); sum != nil {
-		risk = sentences(risk, fmt.Sprintf("For %s with other problems:", phrase.Count(len(doubtful), "partition")), sum.Statement)
-	}
+// outageRisks says what a failover costs during these outages, beyond the records that have not been copied.
+func (f Facts) outageRisks(outages []status.Outage) string {
+	hasDead := slices.ContainsFunc(outages, func(o status.Outage) bool { return o.Partitions+o.Internal > 0 && !isCopyable(o) })
 	hasDeadInternal := slices.ContainsFunc(outages, func(o status.Outage) bool { return o.Internal > 0 && !isCopyable(o) })
 	rejectsWrites := slices.ContainsFunc(outages, func(o status.Outage) bool {
 		return o.Kind == status.OutageUnderMinISR && o.Partitions > 0
 	})
 	groups := status.GroupsOn(f.Status.TransactionalGroups, nil)
-	return sentences(risk,
+	return sentences(
 		when(rejectsWrites, "Records written with acks=1 are not committed without enough in-sync replicas, and would be lost."),
 		when(hasDeadInternal, "Groups whose coordinator is down would resume at their last mirrored offsets."),
 		exactlyOnceRisk(groups),
-		when(len(groups) > 0 && (len(dead) > 0 || hasDeadInternal),
+		when(len(groups) > 0 && hasDead,
 			"It drops the transactions that depend on a partition that is down, and its preview names their applications."))
 }
 
 func exactlyOnceRisk(groups []string) string {
 	return when(len(groups) > 0, "Only a consistent failover keeps these groups exactly-once: %s.", phrase.Names(groups))
-}
-
-func deadRisk(dead []status.PartitionStatus) string {
-	sum := status.SumLoss(dead)
-	if sum == nil {
-		return ""
-	}
-	subject := "In the " + phrase.Count(len(dead), "partition") + " that cannot be copied, a failover now "
-	if sum.Unknown == len(dead) {
-		return subject + "loses an unknown number of records."
-	}
-	return sentences(subject+"loses"+when(sum.Records > 0, " up to %s that the mirror has seen, and", phrase.Count(sum.Records, "record")),
-		fmt.Sprintf("anything that the source accepted after %s.", status.UTC(sum.SeenAt)),
-		when(sum.Unknown > 0, "The loss is not known for %d of them.", sum.Unknown))
-}
-
-// largeLag is the lag from which a failover's last copy may not reach the source's ends.
-const largeLag = 5000
-
-func liveRisk(live []status.PartitionStatus, hasOthers bool) string {
-	sum := status.SumLoss(live)
-	if sum == nil {
-		return ""
-	}
-	subject := "the " + when(hasOthers, "other ") + phrase.Count(len(live), "partition")
-	unchecked := when(sum.Unchecked > 0, "%d of them may hold deleted keys or aborted records.", sum.Unchecked)
-	if sum.Records == 0 || sum.Ms != status.UnknownMs && sum.Ms < largeLag {
-		return sentences(fmt.Sprintf("In %s, a failover loses nothing that the source has committed, "+
-			"because it first copies the rest.", subject), unchecked)
-	}
-	return sentences(fmt.Sprintf("In %s, the mirror is up to %s behind. A failover first copies for five seconds, "+
-		"and loses what remains.", subject, phrase.Count(sum.Records, "record")), unchecked)
 }

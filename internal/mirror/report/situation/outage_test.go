@@ -33,6 +33,7 @@ func TestTheSourcesTroubleIsToldFromTheStandbys(t *testing.T) {
 		f.Status.Partitions[1].State, f.Status.Partitions[1].Reason = meta.MirrorFailed, "SOURCE_GAP: offsets 1 to 5"
 	}
 	waiting := func(f *Facts) { f.Status.Partitions[0].Loss.SeenAt = now - 14_000 }
+	paused := func(f *Facts) { f.Status.Partitions[1].State = meta.MirrorPaused }
 	moving := func(f *Facts) { f.Status.Partitions[0].Reason = "SOURCE_UNREACHABLE: connection refused" }
 	neverReached := func(f *Facts) { f.Status.Partitions[0].Loss = &status.Loss{SeenAt: types.NoTimestamp} }
 	for name, c := range map[string]struct {
@@ -46,6 +47,7 @@ func TestTheSourcesTroubleIsToldFromTheStandbys(t *testing.T) {
 		"the standby has a problem too":    {[]change{leaderless, gap}, "source-degraded", "also has 1 problem of its own"},
 		"a failed partition is not safe":   {[]change{leaderless, gap}, "source-degraded", "In the other 1 partition, a failover loses nothing"},
 		"a large lag is not safe":          {[]change{leaderless, behind}, "source-degraded", "up to 200 records behind"},
+		"a paused partition is not safe":   {[]change{leaderless, paused}, "source-degraded", "In the other 1 partition, a failover loses nothing"},
 		"transactions":                     {[]change{leaderless, transactional}, "source-degraded", "failover dr --consistent"},
 		"soon after a return":              {[]change{leaderless, returning(status.ReturnStatus{Phase: meta.ReturnDone})}, "source-degraded", ""},
 		"a broker that leads nothing":      {[]change{stopped}, "healthy", ""},
@@ -88,6 +90,14 @@ func TestDoingTheNextStepChangesIt(t *testing.T) {
 		back(status.SourceTidemark, status.OldSource{Mirror: true})(f)
 		f.Status.Partitions[2].OldSource = nil
 	}
+	justNow := func(f *Facts) { f.Status.Partitions[0].Loss.SeenAt = now - 6000 }
+	cutOff := health(status.SourceHealth{Node: 2, Outages: []status.Outage{{Kind: status.OutageUnreachable}}})
+	reconnected := func(f *Facts) {
+		f.Status.FailingMs, f.Nodes = 0, nil
+		heal(f)
+	}
+	fenced := each(func(p *status.PartitionStatus) { p.Reason = fencedReason })
+	mirrorsAgain := func(f *Facts) { f.Status = &status.Status{Mirror: "dr", State: status.StateRunning} }
 	rebuilt := func(f *Facts) { f.Rebuilt = 1 }
 	tail := []status.SavedTail{{Topic: "t", Records: 1}}
 	copying := func(r status.ReturnStatus) change {
@@ -106,6 +116,12 @@ func TestDoingTheNextStepChangesIt(t *testing.T) {
 		"repair the source":       {[]change{leaderless}, heal},
 		"fail over from a part":   {[]change{leaderless}, failedOver},
 		"fail over":               {[]change{outage}, failedOver},
+		"repair the old source":   {[]change{kafka, observed(status.Outage{Kind: status.OutageNoController})}, kafka},
+		"wait for an election":    {[]change{leaderless, justNow}, leaderless},
+		"repair the network":      {[]change{outage, cutOff, health(status.SourceHealth{Responds: true})}, reconnected},
+		"correct the credentials": {[]change{outage, func(f *Facts) { f.SourceRejects = true }}, reconnected},
+		"take over after a fence": {[]change{failedOver, fenced}, mirrorsAgain},
+		"restart an ended mirror": {[]change{failedOver, func(f *Facts) { f.Status.Partitions = nil }}, mirrorsAgain},
 		"repeat the failover":     {[]change{failedOver, func(f *Facts) { f.Status.Partitions[0].NotWritable = "DISK_FULL" }}, heal},
 		"move the clients":        {[]change{failedOver, noClients}, failedOver},
 		"run the hook":            {[]change{failedOver, route(meta.RouteFailed)}, route(meta.RouteDone)},

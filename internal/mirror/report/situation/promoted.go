@@ -146,7 +146,7 @@ func (f Facts) sourceAway(s *status.Situation, why string) {
 }
 
 // missingSince says from when on writes may be missing. oldest is the last contact of the stalest partition. If the
-// source was partly down, the partitions that were copied until the failover get their own time.
+// source was partly down, the partitions that were complete at the failover are dated apart.
 func (f Facts) missingSince(oldest types.Millis) string {
 	if oldest <= 0 {
 		return ""
@@ -155,18 +155,22 @@ func (f Facts) missingSince(oldest types.Millis) string {
 	for i := range f.Status.Partitions {
 		newest = max(newest, lastContact(&f.Status.Partitions[i]))
 	}
-	stale, othersAt := 0, newest
+	isStale := func(p *status.PartitionStatus) bool {
+		return lastContact(p) > 0 && newest-lastContact(p) > contactFresh
+	}
+	complete, completeAt := 0, newest
 	for i := range f.Status.Partitions {
-		switch at := lastContact(&f.Status.Partitions[i]); {
-		case at <= 0:
-		case newest-at > 2*contactFresh:
-			stale++
-		default:
-			othersAt = min(othersAt, at)
+		if p := &f.Status.Partitions[i]; lastContact(p) > 0 && !isStale(p) && p.Loss.Known && p.Loss.Records+p.Loss.Damaged == 0 {
+			complete++
+			completeAt = min(completeAt, lastContact(p))
 		}
 	}
 	text := fmt.Sprintf("Anything that the source accepted after %s may be missing", status.UTC(oldest))
-	return text + when(stale > 0, " in %s, and after %s in the others", phrase.Count(stale, "partition"), status.UTC(othersAt)) + "."
+	if complete == 0 || f.count(isStale) == 0 {
+		return text + "."
+	}
+	return fmt.Sprintf("%s in %s. The other %s all that it had committed by %s.", text,
+		phrase.Count(len(f.Status.Partitions)-complete, "partition"), counted(complete, "partition", "has", "have"), status.UTC(completeAt))
 }
 
 // sourceBack describes a complete failover whose source responds. kind is empty if it no longer does.
@@ -225,15 +229,28 @@ func (f Facts) sourceBack(s *status.Situation, kind string) {
 func (f Facts) oldSourceDegraded(s *status.Situation, name string, outages []status.Outage) {
 	s.Outages = outages
 	s.Happening = f.takeover() + ", and " + name + " is partly down: " + f.outagesText(outages)
-	unchecked := f.count(func(p *status.PartitionStatus) bool { return !isCopyable(f.partitionOutage(p)) })
-	if unchecked > 0 || s.OnlyAtSource > 0 {
+	unchecked := slices.DeleteFunc(slices.Clone(f.Status.Partitions), func(p status.PartitionStatus) bool {
+		return isCopyable(f.partitionOutage(&p))
+	})
+	if len(unchecked) > 0 || s.OnlyAtSource > 0 {
 		s.Risk = sentences(status.NeverMirroredText(f.oldSource().NeverMirrored),
 			when(s.OnlyAtSource > 0, "Up to %s only there.", counted(s.OnlyAtSource, "record", "exists", "exist")),
-			when(unchecked > 0, "The %s that cannot be read there may have records that are not here.", phrase.Count(unchecked, "partition")),
-			"Writes since the failover exist only here.", f.endedSplitBrain())
+			uncheckedRisk(unchecked), "Writes since the failover exist only here.", f.endedSplitBrain())
 	}
 	s.Next = "Keep all clients on this cluster, and repair " + name + ". Then: " + s.Next
 	s.Causes = append(s.Causes, f.outageCauses(outages, verdict.Warn)...)
+}
+
+// uncheckedRisk describes the promoted partitions that the old source cannot be asked about.
+func uncheckedRisk(partitions []status.PartitionStatus) string {
+	if len(partitions) == 0 {
+		return ""
+	}
+	text := "The " + phrase.Count(len(partitions), "partition") + " that cannot be read there may have records that are not here"
+	if sum := status.SumLoss(partitions); sum != nil && sum.Unknown == 0 && sum.Records == 0 && sum.SeenAt > 0 {
+		text += ", written after " + status.UTC(sum.SeenAt)
+	}
+	return text + "."
 }
 
 // bootstrap returns an address of this cluster for use in a command.

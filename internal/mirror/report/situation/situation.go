@@ -11,6 +11,7 @@ import (
 	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/mirrorconfig"
+	"tidemark/internal/mirror/report/catchup"
 	"tidemark/internal/mirror/status"
 )
 
@@ -68,7 +69,9 @@ type Facts struct {
 	AwaitsRoute bool
 	// IgnoresACLs is set if a rebuilt cluster has ACLs and no authorizer.
 	IgnoresACLs bool
-	Now         types.Millis
+	// Earlier has the partitions' lag of a few seconds ago. It is nil if that is not known, or if none is behind.
+	Earlier *catchup.Sample
+	Now     types.Millis
 }
 
 // Describe returns the situation.

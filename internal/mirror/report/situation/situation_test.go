@@ -80,7 +80,7 @@ func splitBrain(f *Facts) {
 }
 
 func behind(f *Facts) {
-	each(func(p *status.PartitionStatus) { p.Loss.Records, p.Loss.Ms = 100, 95_000 })(f)
+	each(func(p *status.PartitionStatus) { p.LagRecords, p.Loss.Records, p.Loss.Ms = 100, 100, 95_000 })(f)
 	notes(verdict.Note{Area: verdict.Data, Level: verdict.Fail, Kind: verdict.Lagging, Detail: "behind"})(f)
 }
 

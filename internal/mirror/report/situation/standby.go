@@ -133,7 +133,7 @@ func (f Facts) nodesCutOff(s *status.Situation, nodes []types.BrokerID) {
 
 // mirroring describes a mirror whose source responds.
 func (f Facts) mirroring(s *status.Situation, active int) {
-	s.Causes = f.causes(false)
+	s.Causes, s.FailoverPrice = f.causes(false), f.failoverPrice()
 	failing := slices.DeleteFunc(slices.Clone(s.Causes), func(c status.Cause) bool { return c.Level != verdict.Fail })
 	lagging := slices.ContainsFunc(f.Status.Readiness, func(n verdict.Note) bool { return n.Kind == verdict.Lagging && n.Level == verdict.Fail })
 	warnings := 0

@@ -16,6 +16,7 @@ import (
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/peer"
+	"tidemark/internal/mirror/status"
 )
 
 // Limit is the most that a drain adds to a failover.
@@ -218,7 +219,11 @@ func findings(c copied, partitions int, isRead bool) (notes []note.Note) {
 		if others := partitions - c.Partitions; others > 0 {
 			text += fmt.Sprintf(" For %d more, no leader responded in time.", others)
 		}
-		notes = note.Notice.Of("drained").For(text)
+		code := status.FindingDrained
+		if reached < partitions {
+			code = "partly-drained"
+		}
+		notes = note.Notice.Of(code).For(text)
 	}
 	if len(c.Behind) > 0 {
 		notes = append(notes, note.Loss.Of("not-drained").For(fmt.Sprintf(

@@ -6,10 +6,13 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
+	"tidemark/internal/base/clock"
 	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/note"
 	"tidemark/internal/mirror/report/briefing"
+	"tidemark/internal/mirror/report/catchup"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/operator/cli/cmdenv"
 	"tidemark/internal/operator/console"
@@ -112,8 +115,24 @@ func sayUsable(s cmdenv.Streams) func() {
 	}
 }
 
+// withProgress reads the status again if the node needs a second one to tell how fast the lag closes.
+func (c *mirrorFailoverCmd) withProgress(ctx context.Context, s cmdenv.Streams, cl *console.Client, st status.Status) (status.Status, error) {
+	if st.Situation == nil || st.Situation.FailoverPrice == nil || !st.Situation.FailoverPrice.Measuring {
+		return st, nil
+	}
+	fmt.Fprintln(s.Err, "The mirror is behind. Measuring its progress for a few seconds.")
+	if err := clock.Sleep(ctx, time.Duration(catchup.MinPeriod)*time.Millisecond); err != nil {
+		return st, err
+	}
+	return cl.Status(ctx, c.Name)
+}
+
 // explain shows what the failover would lose, and proposes a consistent one where groups need it.
 func (c *mirrorFailoverCmd) explain(ctx context.Context, s cmdenv.Streams, cl *console.Client, st status.Status) error {
+	st, err := c.withProgress(ctx, s, cl, st)
+	if err != nil {
+		return err
+	}
 	notes := briefing.FailoverPlan(st)
 	propose := len(c.groupsAtRisk(st)) > 0 && !c.Consistent && !c.NoConsistent && st.State != status.StateStopping
 	if propose {
