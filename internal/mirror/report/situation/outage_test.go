@@ -41,20 +41,30 @@ func TestTheSourcesTroubleIsToldFromTheStandbys(t *testing.T) {
 		state, text string
 	}{
 		"an older node reports no outages": {[]change{leaderless}, "source-degraded", "1 of 3 partitions has had no leader for 300 s"},
-		"each node counts the same":        {[]change{leaderless, internal, internal}, "source-degraded", "and 12 internal partitions have"},
-		"only coordinators are down":       {[]change{internal}, "source-degraded", "last mirrored offsets"},
-		"failed syncs follow from it":      {[]change{leaderless, syncsFail}, "source-degraded", "unless a route hook moves them. tidemark"},
-		"the standby has a problem too":    {[]change{leaderless, gap}, "source-degraded", "also has 1 problem of its own"},
-		"a failed partition is not safe":   {[]change{leaderless, gap}, "source-degraded", "In the other 1 partition, a failover loses nothing"},
-		"a large lag is not safe":          {[]change{leaderless, behind}, "source-degraded", "up to 200 records behind"},
-		"a paused partition is not safe":   {[]change{leaderless, paused}, "source-degraded", "In the other 1 partition, a failover loses nothing"},
-		"transactions":                     {[]change{leaderless, transactional}, "source-degraded", "failover dr --consistent"},
-		"soon after a return":              {[]change{leaderless, returning(status.ReturnStatus{Phase: meta.ReturnDone})}, "source-degraded", ""},
-		"a broker that leads nothing":      {[]change{stopped}, "healthy", ""},
-		"a broker that groups need":        {[]change{stopped, syncsFail}, "source-degraded", "no response from broker 3 for 60 s"},
-		"a fetch that waits for it":        {[]change{stopped, waiting}, "source-degraded", "1 of 3 partitions has had no response"},
-		"a leader that is moving":          {[]change{moving}, "healthy", ""},
-		"a leader that was never reached":  {[]change{moving, neverReached}, "not-ready", ""},
+		"each node counts the same": {
+			[]change{leaderless, internal, internal}, "source-degraded", "and 12 internal partitions have",
+		},
+		"only coordinators are down": {[]change{internal}, "source-degraded", "last mirrored offsets"},
+		"failed syncs follow from it": {
+			[]change{leaderless, syncsFail}, "source-degraded", "unless a route hook moves them. tidemark",
+		},
+		"the standby has a problem too": {[]change{leaderless, gap}, "source-degraded", "also has 1 problem of its own"},
+		"a failed partition is not safe": {
+			[]change{leaderless, gap}, "source-degraded", "In the other 1 partition, a failover loses nothing",
+		},
+		"a large lag is not safe": {[]change{leaderless, behind}, "source-degraded", "up to 200 records behind"},
+		"a paused partition is not safe": {
+			[]change{leaderless, paused}, "source-degraded", "In the other 1 partition, a failover loses nothing",
+		},
+		"transactions": {[]change{leaderless, transactional}, "source-degraded", "failover dr --consistent"},
+		"soon after a return": {
+			[]change{leaderless, returning(status.ReturnStatus{Phase: meta.ReturnDone})}, "source-degraded", "",
+		},
+		"a broker that leads nothing":     {[]change{stopped}, "healthy", ""},
+		"a broker that groups need":       {[]change{stopped, syncsFail}, "source-degraded", "no response from broker 3 for 60 s"},
+		"a fetch that waits for it":       {[]change{stopped, waiting}, "source-degraded", "1 of 3 partitions has had no response"},
+		"a leader that is moving":         {[]change{moving}, "healthy", ""},
+		"a leader that was never reached": {[]change{moving, neverReached}, "not-ready", ""},
 		"one node is cut off": {
 			[]change{outage, cutOff, health(status.SourceHealth{Responds: true})}, "not-ready", "broker 2 of this cluster cannot reach it",
 		},
@@ -127,7 +137,9 @@ func TestDoingTheNextStepChangesIt(t *testing.T) {
 		"run the hook":            {[]change{failedOver, route(meta.RouteFailed)}, route(meta.RouteDone)},
 		"stop Kafka's producers":  {[]change{kafka, writes}, quiet},
 		"stop the old source's":   {[]change{tidemark, writes}, quiet},
-		"stop them without fence": {[]change{kafka, writes, func(f *Facts) { f.SourceFenced, f.Nodes[0].FenceFault = true, "removed" }}, quiet},
+		"stop them without fence": {
+			[]change{kafka, writes, func(f *Facts) { f.SourceFenced, f.Nodes[0].FenceFault = true, "removed" }}, quiet,
+		},
 		"stop them for one topic": {[]change{kafka, state(status.StateRunning), writes}, quiet},
 		"fence":                   {[]change{kafka, writes}, func(f *Facts) { f.SourceFenced = true }},
 		"preview":                 {[]change{kafka}, previewed(0)},
@@ -136,12 +148,14 @@ func TestDoingTheNextStepChangesIt(t *testing.T) {
 		"preview after a rebuild": {[]change{failedOver, rebuilt}, previewed(0)},
 		"return":                  {[]change{kafka, previewed(0)}, copying(status.ReturnStatus{})},
 		"resume the return":       {[]change{kafka, copying(status.ReturnStatus{Halted: "denied"})}, copying(status.ReturnStatus{})},
-		"cut over":                {[]change{copying(status.ReturnStatus{CopyOnly: true, CaughtUp: true})}, returned(status.ReturnStatus{})},
-		"fail back":               {[]change{tidemark}, followed},
-		"move stranded clients":   {[]change{returned(status.ReturnStatus{Stranded: []string{"app"}})}, returned(status.ReturnStatus{})},
-		"replay":                  {[]change{returned(status.ReturnStatus{Unrecovered: tail})}, returned(status.ReturnStatus{})},
-		"restore":                 {[]change{mistake}, func(f *Facts) { f.RestoredAt = now }},
-		"resume the restore":      {[]change{restoring("denied")}, restoring("")},
+		"cut over": {
+			[]change{copying(status.ReturnStatus{CopyOnly: true, CaughtUp: true})}, returned(status.ReturnStatus{}),
+		},
+		"fail back":             {[]change{tidemark}, followed},
+		"move stranded clients": {[]change{returned(status.ReturnStatus{Stranded: []string{"app"}})}, returned(status.ReturnStatus{})},
+		"replay":                {[]change{returned(status.ReturnStatus{Unrecovered: tail})}, returned(status.ReturnStatus{})},
+		"restore":               {[]change{mistake}, func(f *Facts) { f.RestoredAt = now }},
+		"resume the restore":    {[]change{restoring("denied")}, restoring("")},
 	} {
 		before, after := describe(c.before...), describe(append(c.before, c.step)...)
 		if before.Next == after.Next {

@@ -86,7 +86,8 @@ func (f Facts) livePrice(live []status.PartitionStatus, hasOthers bool) (price s
 			"and loses what remains. %s", subject, phrase.Count(sum.Records, "record"), wait)
 	}
 	price.Statement = sentences(price.Statement,
-		when(sum.Omitted > 0, "Up to %s left out by the chosen start position or retention.", counted(sum.Omitted, "older record", "is", "are")),
+		when(sum.Omitted > 0, "Up to %s left out by the chosen start position or retention.",
+			counted(sum.Omitted, "older record", "is", "are")),
 		when(sum.Unchecked > 0, "%s may hold deleted keys or aborted records.", phrase.Count(sum.Unchecked, "partition")))
 	return price
 }

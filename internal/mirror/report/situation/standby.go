@@ -155,7 +155,8 @@ func (f Facts) mirroring(s *status.Situation, active int) {
 	default:
 		s.State, s.Level, s.Happening = status.SituationHealthy, verdict.Pass, "Ready for a failover: mirroring "+phrase.Count(active, "partition")
 		if s.Next = "Nothing. A drill rehearses the failover."; warnings > 0 {
-			s.Next, s.Command = fmt.Sprintf("Nothing urgent. Fix or accept %s of the readiness check.", phrase.Count(warnings, "warning")), f.command("check")
+			s.Next = fmt.Sprintf("Nothing urgent. Fix or accept %s of the readiness check.", phrase.Count(warnings, "warning"))
+			s.Command = f.command("check")
 		}
 	}
 	f.afterReturn(s)

@@ -73,7 +73,8 @@ func (s *Service) checkHook(ctx context.Context, rec *meta.MirrorRecord, canRetu
 	}
 	words, err := s.probe(ctx, rec.Name, needed...)
 	if err != nil {
-		return note(verdict.Fail, fmt.Sprintf("run %s status %s 0 on that node, as Tidemark's user", cfg.Hook, rec.Name), hookFailure+"%d failed: %v", id, err)
+		return note(verdict.Fail, fmt.Sprintf("run %s status %s 0 on that node, as Tidemark's user", cfg.Hook, rec.Name),
+			hookFailure+"%d failed: %v", id, err)
 	}
 	want := primary(s.Node.Image(), rec)
 	for _, side := range words {

@@ -76,7 +76,8 @@ func TestABalancerThatIsDownIsOneFinding(t *testing.T) {
 	second := first
 	second.Detail = strings.Replace(first.Detail, "node 1", "node 2", 1)
 	got := Summarize([]verdict.Note{second, first, MissingHook(3)})
-	if len(got) != 2 || !strings.HasPrefix(got[1].Detail, "the route hook of nodes 1, 2 failed") || !strings.Contains(got[1].Detail, "lb2") {
+	if len(got) != 2 || !strings.HasPrefix(got[1].Detail, "the route hook of nodes 1, 2 failed") ||
+		!strings.Contains(got[1].Detail, "lb2") {
 		t.Errorf("%+v", got)
 	}
 }

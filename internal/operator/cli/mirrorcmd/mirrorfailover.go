@@ -116,7 +116,8 @@ func sayUsable(s cmdenv.Streams) func() {
 }
 
 // withProgress reads the status again if the node needs a second one to tell how fast the lag closes.
-func (c *mirrorFailoverCmd) withProgress(ctx context.Context, s cmdenv.Streams, cl *console.Client, st status.Status) (status.Status, error) {
+func (c *mirrorFailoverCmd) withProgress(ctx context.Context, s cmdenv.Streams, cl *console.Client,
+	st status.Status) (status.Status, error) {
 	if st.Situation == nil || st.Situation.FailoverPrice == nil || !st.Situation.FailoverPrice.Measuring {
 		return st, nil
 	}
