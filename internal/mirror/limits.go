@@ -30,7 +30,7 @@ func newLimits(link *host.Link, peers *peer.Router, metadata *metasync.Syncer, c
 		},
 		kept: &keptcopies.Expiry{
 			Name: link.Name, Node: link.Node, Mirror: link, ListTopics: metadata.ListTopics,
-			Copies: copies, Settings: link.Settings, Removed: metadata.Wake,
+			Copies: copies, Settings: link.Settings, Removed: metadata.Wake, Lapsed: link.Lapsed,
 			Retention: func() types.Millis { return mirrorconfig.KeptRetention(link.Record(), link.Settings()) },
 			Report: func(err error) {
 				if err != nil {

@@ -38,6 +38,7 @@ import (
 	"tidemark/internal/protocol/source"
 	"tidemark/internal/storage/history"
 	"tidemark/internal/storage/journal"
+	"tidemark/internal/storage/log"
 	"tidemark/internal/storage/vault"
 	"tidemark/internal/storage/vfs"
 	"tidemark/internal/telemetry"
@@ -174,7 +175,8 @@ func newBroker(cfg *config.Broker, opts Options) *Broker {
 	b.partitions = partition.NewSet(partition.Options{
 		Config: cfg, Dirs: b.dirs, IDs: fresh, Logger: b.logger, Metrics: b.metrics, Context: ctx, Work: &b.work, Turns: turns, Rules: rules, SequenceGap: producerSources{b}.sequenceGap,
 		OpenFirst: opts.OpenFirst, Now: opts.Now,
-		Ticks: func() types.Millis { return types.Millis(clock.Since(ctx, b.started).Milliseconds()) },
+		Retention: func() func(meta.PartitionID, *meta.PartitionRecord) log.Limits { return expiryRules(b).Retention() },
+		Ticks:     func() types.Millis { return types.Millis(clock.Since(ctx, b.started).Milliseconds()) },
 	})
 	return b
 }

@@ -21,6 +21,7 @@ func (b *Broker) openHistory(context.Context) (err error) {
 	}
 	o := history.Options{FS: b.fs, Config: b.cfg, Image: b.Image, Now: b.opts.Now, Logger: b.logger, Inodes: vfs.Inodes}
 	o.Elapsed = func() types.Millis { return types.Millis(clock.Since(b.ctx, b.started).Milliseconds()) }
+	o.MayBeStale = b.session.Lapsed
 	for _, d := range b.dirs.Opened() {
 		o.LogDirs = append(o.LogDirs, d.Path)
 	}

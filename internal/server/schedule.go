@@ -13,7 +13,7 @@ import (
 // startChores starts what happens by the clock.
 func (b *Broker) startChores() {
 	c, cfg := b.chores, b.cfg
-	c.every(cfg.LogRetentionCheckIntervalMs, func() { b.partitions.EnforceRetention(c.ctx, expiryRules(b).Retention()) })
+	c.every(cfg.LogRetentionCheckIntervalMs, func() { b.partitions.EnforceRetention(c.ctx) })
 	c.every(flushEvery(cfg.LogFlushSchedulerMs), func() { b.partitions.FlushDue(c.ctx) })
 	c.every(cfg.LogFlushCheckpointMs, func() { b.dirs.WriteCheckpoints(b.Image()) })
 	c.every(cfg.LogFlushBackgroundMs, func() {
@@ -65,8 +65,11 @@ const prepareEvery types.Millis = 1000
 // of "never" would leave a topic's own flush.ms without effect, so a second is the most.
 func flushEvery(configured types.Millis) types.Millis { return min(configured, 1000) }
 
-// purgeVault drops vault entries beyond their age.
+// purgeVault drops vault entries beyond their age. A node without its lease may have missed a return that needs them.
 func (b *Broker) purgeVault() {
+	if b.session.Lapsed() {
+		return
+	}
 	gone, err := b.vault.PurgeExpired()
 	if err != nil {
 		b.logger.Warn("vault can't be purged", "err", err)

@@ -166,7 +166,7 @@ func (c *compactor) survey(ctx context.Context) (candidates []*candidate, held m
 		at := c.timeOf(meta.PartitionID{Topic: p.id, Number: p.tp.Partition}, p.env.now())
 		isWhole := p.isReturnedWhole(filters)
 		err := p.Do(ctx, func(o *Owned) error {
-			if o.Log() != nil {
+			if o.Log() != nil && p.mayDelete() {
 				next.logDir = p.dir
 				next.all = o.Log().Cleanable(at, nil)
 				next.hold = p.heldForReturnFrom(isWhole)
@@ -231,6 +231,9 @@ func (c *compactor) compactOnce(ctx context.Context, chosen *candidate) error {
 	// The end must be told to the log also when the node is closing.
 	return p.Do(context.WithoutCancel(ctx), func(o *Owned) error {
 		if runErr == nil && p.isReturning() { // the return may have copied records that the job has removed
+			runErr = log.ErrCompactionOvertaken
+		}
+		if runErr == nil && !p.mayDelete() {
 			runErr = log.ErrCompactionOvertaken
 		}
 		r, err := o.Log().FinishCompaction(job, runErr)

@@ -45,6 +45,9 @@ func (p *Partition) deleteBefore(o *Owned, before types.Offset, op *deleteOp) er
 	if err := s.mayAppend(p.tp, api.AppendRequest{Acks: 1, LeaderEpoch: types.NoLeaderEpoch}); err != nil {
 		return err
 	}
+	if p.mayBeReplaced(s.registration) {
+		return errLapsed
+	}
 	if !s.deletes {
 		return wire.Errorf(wire.ErrPolicyViolation, "Records of %s can't be deleted: cleanup.policy does not include delete.", p.tp)
 	}

@@ -64,6 +64,7 @@ func (p *Partition) countFetches() {
 	}
 	for _, f := range list {
 		p.leader.SetBroker(f.Replica, p.env.peer(f.Replica))
+		f.LacksOldest = p.lacksOldest(f)
 		_, change, denied := p.leader.Fetched(f)
 		if denied != replica.Granted {
 			p.env.logger.Debug("ignoring a follower's fetch position", "partition", p.tp.String(), "follower", f.Replica, "brokerEpoch", f.BrokerEpoch, "leaderEpoch", f.LeaderEpoch)

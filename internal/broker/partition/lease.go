@@ -70,6 +70,18 @@ func (p *Partition) lacksLease(of types.BrokerEpoch) bool {
 	return p.env.ended != nil && p.env.ended(of)
 }
 
+// mayDelete reports whether this node may remove records other than on a request of its leader or a client. Without
+// its lease it may have missed a failover, a return or a longer retention (R10). It runs on the shard.
+func (p *Partition) mayDelete() bool {
+	switch {
+	case p.env.rules.DeletesWithoutLease:
+		return true
+	case p.leading:
+		return !p.lacksLease(p.record.LeaderBrokerEpoch)
+	}
+	return p.env.lapsed == nil || !p.env.lapsed()
+}
+
 // mayBeReplaced reports whether neither the lease nor the followers show that this node still leads (R10).
 func (p *Partition) mayBeReplaced(of types.BrokerEpoch) bool {
 	if !p.lacksLease(of) {

@@ -60,6 +60,8 @@ type environment struct {
 	syncsOften bool
 	// image returns the newest metadata.
 	image func() *meta.Image
+	// retention returns the limits that are in force now.
+	retention func() func(meta.PartitionID, *meta.PartitionRecord) log.Limits
 	// leaderThrottle and followerThrottle hold replicas back that are being moved (KIP-73).
 	leaderThrottle, followerThrottle *throttle
 	// readFromRack is set by replica.selector.class (KIP-392).
@@ -110,6 +112,8 @@ type Partition struct {
 	damage    damageWatch
 	down      atomic.Bool // offline, for the clock
 	lost      atomic.Bool // offline, and its records are gone
+	// lateStarts is replaced as a whole, by the shard.
+	lateStarts atomic.Pointer[map[types.BrokerID]lateStart]
 	// deferred is set while the partition is in the backlog: it shows the partition the newest image.
 	deferred  atomic.Pointer[func()]
 	requested bool // guarded by backlog.mu
@@ -306,6 +310,9 @@ func (o *Owned) Record() (*meta.PartitionRecord, meta.Revision) { return o.p.rec
 // Leading reports R10 without R19: the record names this node, in its present
 // registration, as the leader.
 func (o *Owned) Leading() bool { return o.p.leading }
+
+// MayDelete reports whether this node may remove records permanently (R10).
+func (o *Owned) MayDelete() bool { return o.p.mayDelete() }
 
 // Serving reports whether clients are answered (R10 and R19, no hold).
 func (o *Owned) Serving() bool { return o.p.serving.Load().err == nil }

@@ -72,6 +72,8 @@ func (p *Partition) Read(from types.Offset, req api.ReadRequest, out *api.ReadRe
 			return errUnchecked
 		}
 		to = undamaged
+	case req.Replica != types.NoBroker && p.mustRecopy(s, req.Replica, req.ReplicaStart, v.LogStart):
+		return wire.ErrOffsetOutOfRange
 	case req.Replica != types.NoBroker:
 		to = v.LogEnd
 		out.ReplicaEnd = v.LogEnd

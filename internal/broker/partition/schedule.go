@@ -24,13 +24,13 @@ func (set *Set) PrepareAgain(ctx context.Context) {
 	}
 }
 
-// EnforceRetention removes what is older or larger than the topics keep. A
-// mirror's log start follows its source's; its own retention works beside that,
-// as it does on a follower.
-func (set *Set) EnforceRetention(ctx context.Context, limits func(meta.PartitionID, *meta.PartitionRecord) log.Limits) {
+// EnforceRetention removes what is older or larger than the topics keep, and the segments below a log start.
+// A node without its lease removes nothing.
+func (set *Set) EnforceRetention(ctx context.Context) {
 	if set.HasBacklog() {
 		return // the history and the archive have not started
 	}
+	limits := set.env.retention()
 	var partitions, segments int
 	var bytes int64
 	for p := range set.All() {
@@ -59,8 +59,15 @@ func (p *Partition) enforceRetention(
 	for left := math.MaxInt; left > 0; {
 		var r log.RetentionResult
 		err := p.Do(ctx, func(*Owned) (err error) {
+			if !p.mayDelete() {
+				return nil
+			}
 			step := limits(meta.PartitionID{Topic: p.id, Number: p.tp.Partition}, p.record)
 			step.OneSegment = true
+			if p.agreesWithLeader() {
+				// The leader's log start decides. A follower that deleted more might have to copy the log again (R15).
+				step.Age, step.Size = false, false
+			}
 			r, err = p.log.EnforceLimits(p.env.now(), step)
 			p.env.metrics.Log.RetentionRemoved.Add(float64(r.Segments))
 			return p.storageFault(err)

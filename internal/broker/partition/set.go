@@ -39,6 +39,8 @@ type Options struct {
 	Rules Rules
 	// SequenceGap is called for each gap that a producer continues across. It must not block.
 	SequenceGap func(SequenceGap)
+	// Retention returns the limits that are in force now.
+	Retention func() func(meta.PartitionID, *meta.PartitionRecord) log.Limits
 	// OpenFirst is how many of the most recently written logs are never deferred; 0 means the default.
 	OpenFirst int
 }
@@ -73,6 +75,7 @@ func NewSet(o Options) *Set {
 		readFromRack: cfg.Replica.Selector == config.RackAwareSelector,
 		now:          o.Now, ticks: o.Ticks, fresh: o.IDs, logger: o.Logger, metrics: o.Metrics, background: o.Work, ctx: o.Context, rules: o.Rules,
 		leaderThrottle: &throttle{ticks: o.Ticks}, followerThrottle: &throttle{ticks: o.Ticks}, sequenceGap: o.SequenceGap,
+		retention: o.Retention,
 	}}
 }
 

@@ -7,6 +7,8 @@ type Node[K any] struct {
 	Leader   Leader
 	// NoLeaseFence (R10): a broker serves on although its lease may be over.
 	NoLeaseFence bool
+	// DeletesWithoutLease (R10): a node whose lease may be over still removes records.
+	DeletesWithoutLease bool
 	// KeepsEpoch (R10): who led before it was restarted goes on leading in that epoch.
 	KeepsEpoch bool
 	// UnknownIsRefused (R8): a write of unknown outcome is taken for one that didn't happen.

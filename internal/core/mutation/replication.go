@@ -44,6 +44,7 @@ type Leader struct {
 	JoinBelowEpochStart bool // R15: reaching the high watermark is enough
 	JoinInAnyEpoch      bool // R15: a join carries the present registration, whichever the fetch was of
 	JoinBelowLogStart   bool // R15: who joins may hold records that this leader has deleted
+	JoinAboveLogStart   bool // R15: a follower may join although it lacks the leader's oldest records
 }
 
 // FetchSessions disables rules of incremental fetch sessions.

@@ -44,6 +44,7 @@ type progress struct {
 	logEnd      types.Offset      // last fetch offset, -1 if none yet
 	logStart    types.Offset      // as that fetch said, -1 if it didn't
 	unchecked   bool              // as that fetch said
+	lacksOldest bool              // likewise
 	provedIn    types.LeaderEpoch // leader epoch of that fetch
 	caughtUpAt  types.Millis
 	fetchedAt   types.Millis
@@ -250,7 +251,9 @@ type FollowerFetch struct {
 	Diverging bool
 	// Unchecked: its log may have missed a tombstone or a marker, so it must not join the ISR (R31).
 	Unchecked bool
-	Now       types.Millis
+	// LacksOldest: its log starts after records that the leader must keep, so it must not join the ISR (R15).
+	LacksOldest bool
+	Now         types.Millis
 }
 
 // Fetched counts a follower's fetch: its position is proved, the high watermark
@@ -303,6 +306,7 @@ func (p *progress) fetched(f FollowerFetch, leaderEnd types.Offset, epoch types.
 	}
 	p.logEnd, p.logStart, p.provedIn, p.brokerEpoch = f.Offset, f.LogStart, epoch, f.BrokerEpoch
 	p.fetchedAt, p.leaderEndAt, p.rechecked, p.unchecked = f.Now, leaderEnd, false, f.Unchecked
+	p.lacksOldest = f.LacksOldest
 }
 
 // moveHighWatermark is R14: the smallest position proved in this leader epoch
@@ -383,7 +387,7 @@ func (l *Leader) mayJoin(id types.BrokerID) bool {
 	p := l.followers[id]
 	view, known := l.brokers[id]
 	switch {
-	case l.pending != nil, l.isCommitted(id), p.provedIn != l.epoch, p.unchecked:
+	case l.pending != nil, l.isCommitted(id), p.provedIn != l.epoch, p.unchecked, p.lacksOldest:
 		return false
 	case p.logStart != types.NoOffset && p.logStart < l.logStart && !l.Rules.JoinBelowLogStart:
 		return false
@@ -495,7 +499,7 @@ func (l *Leader) Latest(replica bool, said types.LeaderEpoch) (types.Offset, Den
 }
 
 func (l *Leader) isBehind(p *progress) bool {
-	return p.logEnd < l.logEnd || p.unchecked || p.logStart != types.NoOffset && p.logStart < l.logStart
+	return p.logEnd < l.logEnd || p.unchecked || p.lacksOldest || p.logStart != types.NoOffset && p.logStart < l.logStart
 }
 
 // NeedsClock reports whether time alone can change the result of Shrink or NeedsRecheck.

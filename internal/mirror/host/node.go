@@ -100,6 +100,8 @@ type Options struct {
 	OpenTransactionLogs func() int64
 	// LogsOpened, unless nil, is closed once all of the node's logs are open. No mirror runs before that.
 	LogsOpened <-chan struct{}
+	// Lapsed reports that the node's lease may be over. It may be nil.
+	Lapsed func() bool
 	// WriteAbortMarker appends to a partition that this node leads.
 	WriteAbortMarker func(ctx context.Context, producer types.ProducerID, tp types.TopicPartition) error
 	// Version is told to sources as the client's software version.

@@ -95,6 +95,11 @@ func clusterMutations() []*kernel.Mutation {
 		{Name: "no-lease-fence", Rule: "R10: a broker serves on without its lease and its followers",
 			Finds:  append([]string{"LeaseFence"}, harm...),
 			Change: &Mutation{Rules: partition.Rules{NoLeaseFence: true}, adjust: more(map[string]float64{"cut-store": 8, "read": 60})}},
+		{Name: "retention-without-lease", Rule: "R10: a broker applies retention without its lease", Finds: []string{"DeletesWithLease"},
+			Change: &Mutation{Rules: partition.Rules{DeletesWithoutLease: true}, adjust: func(o *Options) {
+				o.Lease, o.RetentionBytes, o.SegmentBytes, o.Compacted = 3*time.Second, 2000, 600, false
+				o.Rates = map[string]float64{"write": 300, "store-down": 4, "cut-store": 8}
+			}}},
 		{Name: "shrink-without-quorum", Rule: "R10, R14: a leader drops a follower without the metadata store", Finds: harm,
 			Change: &Mutation{Rules: partition.Rules{Leader: replica.LeaderRules{ShrinkUncommitted: true}}, adjust: func(o *Options) {
 				o.Lease, o.LagMax = 3*time.Second, 2*time.Second

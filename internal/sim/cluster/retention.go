@@ -55,6 +55,9 @@ func (j *Judge) startMoved(m *Machine, h *Held, v log.View, start, end types.Off
 		bad("above what is committed")
 	case h.Part.IsFollowing() && l.compacted && v.LogStart == v.LogEnd:
 		// A cut in a gap that compaction left, with no record below: the empty log begins there.
+	case v.LogStart > l.starts.asked && m.Node.LeaseIsOver():
+		j.fail("DeletesWithLease", "%s %s: retention moves the log start from %d to %d without a lease (R10)",
+			m.Name, h.Part.Name(), start, v.LogStart)
 	case v.LogStart <= l.starts.asked, j.c.Options.RetentionBytes > 0 && !l.compacted && v.Size >= j.c.Options.RetentionBytes:
 		l.starts.legal = max(l.starts.legal, v.LogStart)
 	default:

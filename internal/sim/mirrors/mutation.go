@@ -22,6 +22,8 @@ type mutation struct {
 	rules partition.MirrorRules
 	log   log.Rules
 	txns  transactions.Rules
+	// node has the rules that the other fields do not set.
+	node partition.Rules
 	// gapsAtOnce is the node's rule GapsAtOnce.
 	gapsAtOnce bool
 	// noVault and vaultLate (R1): nothing is kept, or after the cut.
@@ -35,6 +37,12 @@ type mutation struct {
 	retriesAreOld bool
 	// mute are invariants that aren't judged: they notice at once, and the harm is to be seen.
 	mute []string
+}
+
+func (m *mutation) nodeRules() partition.Rules {
+	rules := m.node
+	rules.Mirrors, rules.Log, rules.Txns, rules.GapsAtOnce = m.rules, m.log, m.txns, m.gapsAtOnce
+	return rules
 }
 
 // HasMixture implements kernel.Change.

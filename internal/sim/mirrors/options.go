@@ -97,6 +97,8 @@ var mirrorsProfiles = map[string]func(*Options){
 	"mirrors-relax": relaxes,
 	outageProfile:   outages,
 	staleProfile:    stalePartitions,
+	// mirrors-replaced has leaders that are cut off and replaced while records are deleted.
+	"mirrors-replaced": replacedLeaders,
 	// mirrors-by-name has a Kafka whose fetches carry no topic id, and which recreates and refills its topic.
 	"mirrors-by-name": byName,
 	// mirrors-drills has drills of mirrors made, written to and deleted, beside everything else.

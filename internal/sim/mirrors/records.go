@@ -114,6 +114,7 @@ func (s *siteJudge) written(kv meta.KV, id meta.PartitionID) {
 	}
 	s.epochRises(id, old, rec)
 	s.elected(id, old, rec)
+	s.joined(id, old, rec)
 	s.promotedOnce(id, old, rec)
 	s.returned(id, old, rec)
 	s.opened(id, old, rec)

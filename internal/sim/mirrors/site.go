@@ -1,7 +1,6 @@
 package mirrors
 
 import (
-	"tidemark/internal/broker/partition"
 	"tidemark/internal/config"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
@@ -25,7 +24,7 @@ func (w *world) addSite(number int) {
 	name, m := siteNames[number:number+1], w.mutation
 	c := &site{w: w}
 	c.Cluster = cluster.New(w.k, w.net, w.o.clusterOptions(),
-		&cluster.Mutation{Rules: partition.Rules{Mirrors: m.rules, Log: m.log, Txns: m.txns, GapsAtOnce: m.gapsAtOnce}, Change: m.change, NoVault: m.noVault, VaultLate: m.vaultLate},
+		&cluster.Mutation{Rules: m.nodeRules(), Change: m.change, NoVault: m.noVault, VaultLate: m.vaultLate},
 		cluster.Site{ID: "cluster-" + name, Prefix: name + " ", Number: number, Host: c})
 	c.judge = newSiteJudge(w.check, c)
 	w.sites = append(w.sites, c)

@@ -61,6 +61,8 @@ type Options struct {
 	LogDirs []string
 	Config  *config.Broker
 	Image   func() *meta.Image
+	// MayBeStale, unless nil, reports that the image may lack a longer window. Nothing expires meanwhile.
+	MayBeStale func() bool
 	// Window returns a mirror's history settings.
 	Window func(*meta.MirrorRecord) config.HistoryWindow
 	// SettingsDelay returns how long a mirror's polls can take to find a changed topic config.
@@ -202,7 +204,10 @@ func (s *Store) Record() types.Millis {
 	if settingsChanged {
 		s.applyPurges(image, began)
 	}
-	if settingsChanged || began >= s.nextExpiry {
+	switch {
+	case s.o.MayBeStale != nil && s.o.MayBeStale():
+		s.nextExpiry = 0
+	case settingsChanged || began >= s.nextExpiry:
 		s.expire(image, began)
 	}
 	s.makeRoom()

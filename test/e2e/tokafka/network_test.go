@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"sync"
 	"syscall"
+	"testing"
 	"time"
 )
 
@@ -14,6 +15,20 @@ import (
 type network struct {
 	mu        sync.Mutex
 	listeners map[string]*listener
+	silent    sync.Map // from an address to the context during which its data is held back
+}
+
+// silence holds back the data of an address's connections until end is called or the test ends.
+func (n *network) silence(t *testing.T, address string) (end func()) {
+	ctx, end := context.WithCancel(t.Context())
+	n.silent.Store(address, ctx)
+	return end
+}
+
+func (n *network) awaitSound(address string) {
+	if ctx, found := n.silent.Load(address); found {
+		<-ctx.(context.Context).Done()
+	}
 }
 
 type listener struct {
@@ -74,13 +89,13 @@ func (n *network) dial(ctx context.Context, address string, delay time.Duration)
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
-	go carry(far, near, delay)
-	go carry(near, far, delay)
+	go carry(far, near, delay, func() { n.awaitSound(address) })
+	go carry(near, far, delay, func() { n.awaitSound(address) })
 	return client, nil
 }
 
 // carry moves one direction's data. Like a socket, it lets the sender get ahead of the receiver.
-func carry(to, from net.Conn, delay time.Duration) {
+func carry(to, from net.Conn, delay time.Duration, awaitSound func()) {
 	type packet struct {
 		data []byte
 		due  time.Time
@@ -91,6 +106,7 @@ func carry(to, from net.Conn, delay time.Duration) {
 		defer to.Close()
 		for p := range inFlight {
 			time.Sleep(time.Until(p.due))
+			awaitSound()
 			_, _ = to.Write(p.data) // the other direction passes a close on
 		}
 	}()

@@ -2,6 +2,7 @@ package tokafka
 
 import (
 	"context"
+	"maps"
 	"net"
 	"slices"
 	"testing"
@@ -12,6 +13,7 @@ import (
 
 	"tidemark/internal/config"
 	"tidemark/internal/metastore/mem"
+	"tidemark/internal/metastore/storetest"
 	"tidemark/internal/server"
 	"tidemark/internal/storage/vfs"
 	"tidemark/test/fixture/harness"
@@ -24,6 +26,7 @@ type node struct {
 	settings []config.Setting
 	options  server.Options
 	disk     *vfs.Mem
+	store    *storetest.Severed
 	client   *kgo.Client
 	admin    *kadm.Client
 }
@@ -35,11 +38,12 @@ func startNode(t *testing.T, n *network, address string, delay time.Duration, se
 }
 
 // startThreeNodes starts a cluster in which every topic has three replicas.
-func startThreeNodes(t *testing.T, n *network) (nodes []*node) {
+func startThreeNodes(t *testing.T, n *network, more map[string]string) (nodes []*node) {
 	store := newStore(t)
 	dial := func(ctx context.Context, to string) (net.Conn, error) { return n.dial(ctx, to, 0) }
 	for _, id := range []string{"1", "2", "3"} {
 		settings := map[string]string{"node.id": id, "mirror.replication.factor": "3", "default.replication.factor": "3"}
+		maps.Copy(settings, more)
 		nodes = append(nodes, startMember(t, n, "127.0.0.1:910"+id, 0, settings, store, dial))
 	}
 	await(t, "all nodes have registered", func() bool {
@@ -58,13 +62,13 @@ func newStore(t *testing.T) *mem.Store {
 func startMember(t *testing.T, n *network, address string, delay time.Duration, settings map[string]string, store *mem.Store,
 	direct func(context.Context, string) (net.Conn, error),
 ) *node {
-	b := &node{t: t, disk: vfs.NewMem()}
+	b := &node{t: t, disk: vfs.NewMem(), store: &storetest.Severed{Store: store}}
 	b.settings = []config.Setting{config.Flag("test", "listeners", "PLAINTEXT://"+address)}
 	for key, value := range settings {
 		b.settings = append(b.settings, config.Flag("test", key, value))
 	}
 	b.options = server.Options{
-		FS: b.disk, Store: store, Logger: harness.Logger(t), Listen: n.listen, DialPeer: direct,
+		FS: b.disk, Store: b.store, Logger: harness.Logger(t), Listen: n.listen, DialPeer: direct,
 		DialSource: func(ctx context.Context, to string) (net.Conn, error) { return n.dial(ctx, to, delay) },
 	}
 	b.start()
@@ -101,6 +105,18 @@ func (b *node) start() {
 	var err error
 	b.Broker, err = server.Open(b.t.Context(), harness.Config(b.t, "/data", b.settings...), b.options)
 	check(b.t, err)
+}
+
+// cutOff separates the node from its metadata store, in which its lease then expires.
+func (b *node) cutOff() {
+	b.store.Cut(true)
+	lease := b.LeaseID()
+	time.AfterFunc(sessionTimeout, func() { b.store.Store.(*mem.Store).ExpireLease(lease) })
+}
+
+// set changes a setting for the next start.
+func (b *node) set(key, value string) {
+	b.settings = append(b.settings, config.Flag("test", key, value))
 }
 
 func (b *node) stop() { check(b.t, b.Close(context.Background())) }

@@ -52,7 +52,7 @@ func inBubble(t *testing.T, l layout, test func(*testing.T, *pair)) {
 		p := &pair{t: t, network: &network{listeners: map[string]*listener{}}}
 		p.startKafka(kafkaAddress, behindRelay, l.kafka)
 		if l.threeNodes {
-			nodes := startThreeNodes(t, p.network)
+			nodes := startThreeNodes(t, p.network, l.here)
 			p.here, p.others = nodes[0], nodes[1:]
 		} else {
 			p.here = startNode(t, p.network, standbyAddress, l.delay, l.here)

@@ -36,6 +36,8 @@ type Owned interface {
 	Record() (*meta.PartitionRecord, meta.Revision)
 	// Leading reports R10 without R19.
 	Leading() bool
+	// MayDelete reports whether this node may remove records permanently, for which it needs its lease (R10).
+	MayDelete() bool
 	Topic() config.Topic
 	// Hold stops or allows answering clients, beside R10 and R19.
 	Hold(held bool)

@@ -119,6 +119,9 @@ func (c *Copier) onLog(o host.Owned, e core.Effect, checkpoint, data []byte) err
 		c.tellCut(o, before, r, reason.Cause, err)
 		return err
 	case core.RaiseLogStart:
+		if e.Vouched && !o.MayDelete() {
+			return nil // a later fetch response asks again
+		}
 		if e.Vouched {
 			e.At = c.limitLogStart(e.At)
 			if e.At <= before.LogStart {

@@ -83,6 +83,9 @@ func (c *Copier) refetchable(state *meta.MirrorState, start types.Offset) refetc
 				if c.halted.Load() || rec == nil || !rec.IsMirror() || rec.Mirror.State != meta.MirrorMirroring || rec.Mirror.StartID != state.StartID {
 					return f(o.Log(), errors.New("the partition is not in state MIRRORING"))
 				}
+				if !o.MayDelete() {
+					return f(o.Log(), errors.New("the node cannot reach the metadata store"))
+				}
 				return f(o.Log(), nil)
 			})
 		},

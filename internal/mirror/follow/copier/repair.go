@@ -42,7 +42,7 @@ func (c *Copier) upstream(o host.Owned) (repair.Upstream, bool) {
 func (c *Copier) ownAsMirror(f func(*log.Log, repair.Upstream) error) error {
 	return c.part.Do(c.link.Detached(), func(o host.Owned) error {
 		up, copying := c.upstream(o)
-		if !copying {
+		if !copying || !o.MayDelete() {
 			return repair.ErrNoUpstream
 		}
 		return f(o.Log(), up)

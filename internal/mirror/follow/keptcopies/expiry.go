@@ -48,6 +48,8 @@ type Expiry struct {
 	Settings  func() *config.Mirror
 	// ListTopics asks the source, so nothing expires while that is away.
 	ListTopics func(context.Context) (*source.Metadata, error)
+	// Lapsed, unless nil, reports that the node's lease may be over. It may then have missed a failover.
+	Lapsed func() bool
 	// Removed is called after topics may have been deleted here.
 	Removed func()
 	// Report receives the result of each check.
@@ -132,7 +134,7 @@ func (e *Expiry) mayExpire(image *meta.Image) bool {
 	if e.Retention() < 0 || !exists || mirror.Record.Want != meta.WantRunning {
 		return false
 	}
-	if slices.Contains(mirror.Record.HeldRemovals, host.SyncConfigs) {
+	if e.Lapsed != nil && e.Lapsed() || slices.Contains(mirror.Record.HeldRemovals, host.SyncConfigs) {
 		return false
 	}
 	if ended := mirror.Record.HoldEndedAt; ended > 0 && e.Node.Now()-ended < e.Retention() {
