@@ -356,6 +356,11 @@ func TestProducerIDsCanWait(t *testing.T) {
 	w := newWorld(t)
 	b := w.open()
 	w.store.SetDown(true)
+	for i := range admin.ProducerIDBlock {
+		if _, err := b.ids.Next(testContext(t)); err != nil {
+			t.Fatalf("id %d of the spare block: %v", i, err)
+		}
+	}
 	_, err := b.ids.Next(testContext(t))
 	wantCode(t, "without the metadata store", err, wire.ErrCoordinatorLoadInProgress)
 	w.store.SetDown(false)

@@ -57,6 +57,9 @@ func (b *Broker) registerMetrics() {
 // vaultPurgeEvery is how often entries older than vault.max.age.ms are looked for, in milliseconds.
 const vaultPurgeEvery types.Millis = 60_000
 
+// spareIDsEvery is how often a node makes sure that it has a spare block of producer ids, in milliseconds.
+const spareIDsEvery types.Millis = 5000
+
 // prepareEvery is how often partitions are tried again that could not be made
 // ready to lead, in milliseconds.
 const prepareEvery types.Millis = 1000

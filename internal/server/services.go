@@ -58,6 +58,8 @@ func (b *Broker) startServices(ctx context.Context) error {
 	s.mirrors.LookAgain() // an image may have come before the mirrors were told of images
 	b.showAllCoordinators(s)
 	b.startChores()
+	b.ids.KeepSpare(b.chores.ctx)
+	b.chores.every(spareIDsEvery, func() { b.ids.KeepSpare(b.chores.ctx) })
 	if b.opts.Store == nil { // a test with its own store may run for days of virtual time
 		b.work.Go(func() { watchStalls(b) })
 	}

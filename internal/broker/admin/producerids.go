@@ -4,6 +4,8 @@ import (
 	"context"
 	"encoding/binary"
 	"log/slog"
+	"sync/atomic"
+	"time"
 
 	"tidemark/internal/base/assert"
 	"tidemark/internal/base/clock"
@@ -28,6 +30,8 @@ type ProducerIDs struct {
 	turn  chan struct{} // holds one token: who has it owns the following; kept across the transaction: all callers need its outcome
 	block control.ProducerIDBlock
 	used  int
+
+	spare atomic.Pointer[control.ProducerIDBlock]
 }
 
 // NewProducerIDs returns an allocator that takes its first block on first use.
@@ -44,12 +48,7 @@ func (s *ProducerIDs) Next(ctx context.Context) (types.ProducerID, error) {
 	}
 	defer func() { s.turn <- struct{}{} }()
 	if s.used == s.block.Size {
-		var block control.ProducerIDBlock
-		err := s.session.Plan(ctx, func(i *meta.Image) ([]meta.Plan, error) {
-			plan, next, err := control.AllocateProducerIDs(i, s.random31(), ProducerIDBlock, s.session.Me())
-			block = next
-			return []meta.Plan{plan}, err
-		})
+		block, err := s.nextBlock(ctx)
 		if err != nil {
 			// Whatever it is, it passes: the store is away, or the registration has lapsed. Any
 			// other code than this one (Kafka parity) has Java's producer give up for good.
@@ -63,6 +62,41 @@ func (s *ProducerIDs) Next(ctx context.Context) (types.ProducerID, error) {
 	assert.That(id >= 0, "I-123: producer id %d", id)
 	s.used++
 	return id, nil
+}
+
+func (s *ProducerIDs) nextBlock(ctx context.Context) (control.ProducerIDBlock, error) {
+	if spare := s.spare.Swap(nil); spare != nil {
+		return *spare, nil
+	}
+	return s.allocate(ctx)
+}
+
+func (s *ProducerIDs) allocate(ctx context.Context) (block control.ProducerIDBlock, err error) {
+	err = s.session.Plan(ctx, func(i *meta.Image) ([]meta.Plan, error) {
+		plan, next, err := control.AllocateProducerIDs(i, s.random31(), ProducerIDBlock, s.session.Me())
+		block = next
+		return []meta.Plan{plan}, err
+	})
+	return block, err
+}
+
+// spareTimeout keeps a slow store from delaying a start.
+const spareTimeout = 2 * time.Second
+
+// KeepSpare allocates a block ahead of its use, so that new producers need no metadata write. Call it regularly, from
+// one goroutine.
+func (s *ProducerIDs) KeepSpare(ctx context.Context) {
+	if s.spare.Load() != nil || s.session.Lapsed() {
+		return
+	}
+	ctx, cancel := clock.WithTimeout(ctx, spareTimeout)
+	defer cancel()
+	block, err := s.allocate(ctx)
+	if err != nil {
+		s.logger.Debug("cannot allocate spare producer ids now", "err", err)
+		return
+	}
+	s.spare.Store(&block)
 }
 
 // random31 is 31 random bits.

@@ -152,11 +152,10 @@ func (p *Partition) appended(now types.Millis, own *Own, out *Effects) {
 	p.next(now, own, out)
 }
 
-// next writes changed facts if that is due, or fetches on.
+// next fetches, and writes changed facts meanwhile if that is due.
 func (p *Partition) next(now types.Millis, own *Own, out *Effects) {
 	if p.seenDue(now) {
-		p.propose(ForSeen, withFacts(p.rec, p.facts), out)
-		return
+		p.writeFacts(out)
 	}
 	p.fetch(own, out)
 }
@@ -182,13 +181,13 @@ func (p *Partition) see(now types.Millis, own *Own, epoch types.LeaderEpoch, sta
 // Facts are what was last seen of the source, for a promotion.
 func (p *Partition) Facts() Facts { return p.facts }
 
-// tick writes the facts of a partition that gets no responses because nothing happens. That interrupts its fetch,
-// and only the response to the next one renews their time. So unchanged facts are not written again at once.
-func (p *Partition) tick(now types.Millis, out *Effects) {
+// tick writes the facts of a partition that gets no responses because nothing happens. It also repeats the fetch,
+// because only a response renews their time. So unchanged facts are not written again at once.
+func (p *Partition) tick(now types.Millis, own *Own, out *Effects) {
 	justWritten := p.facts == p.persisted && now-p.tickWroteAt < p.policy.SeenEvery
 	if p.phase == fetching && p.seenDue(now) && !justWritten {
 		p.tickWroteAt = now
-		p.propose(ForSeen, withFacts(p.rec, p.facts), out)
+		p.next(now, own, out)
 	}
 }
 

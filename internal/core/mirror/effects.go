@@ -94,6 +94,8 @@ type Propose struct {
 	Ticket  Ticket
 	Purpose Purpose
 	Record  meta.PartitionRecord
+	// Background is the exception: the partition continues meanwhile, and may propose again.
+	Background bool
 }
 
 // The log effects. A Step appends at most one group of them, all with one ticket.

@@ -78,6 +78,7 @@ type Partition struct {
 	throttledUntil types.Millis
 	unsavedSince   types.Millis // no later than when facts began to differ from persisted
 	tickWroteAt    types.Millis // when a tick last wrote the facts
+	save           factsWrite
 
 	failedAt types.Millis // of the last SourceFailed
 	attempt  int
@@ -147,6 +148,7 @@ func (p *Partition) Step(now types.Millis, own *Own, ev Event, out *Effects) {
 		if p.isDue(ev.Ticket, proposing) {
 			p.proposalDone(now, own, ev.Applied, out)
 		}
+		p.factsWritten(ev)
 	case LogDone:
 		if p.isDue(ev.Ticket, firstCutting, cutting, appending) {
 			p.logDone(now, own, out)
@@ -165,7 +167,7 @@ func (p *Partition) Step(now types.Millis, own *Own, ev Event, out *Effects) {
 			p.begin(own, out)
 		}
 	case Tick:
-		p.tick(now, out)
+		p.tick(now, own, out)
 	case FactsSaved:
 		p.factsSaved(ev.Offsets)
 	case Refreshed:
@@ -264,6 +266,7 @@ func (p *Partition) stop(out *Effects) {
 	p.endSession(out)
 	p.ticket++
 	p.phase, p.attempt, p.trouble = idle, 0, trouble{}
+	p.save.pending = false
 }
 
 // endSession forgets the source's leader and list.

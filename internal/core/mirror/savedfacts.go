@@ -13,6 +13,32 @@ var probeFenceUnsaved = probe.New("mirror: the leader epoch of the source's fenc
 // machine may save offsets together with those of other partitions and report that with
 // FactsSaved. Whatever it does not save in time is written to the partition's record.
 
+// factsWrite is the latest write of facts to the record. No decision depends on it, so copying does not wait for it.
+type factsWrite struct {
+	pending bool
+	count   Ticket
+	facts   Facts
+}
+
+// ticket differs from the tickets that the phases wait for.
+func (w factsWrite) ticket() Ticket { return 1<<63 | w.count }
+
+func (p *Partition) writeFacts(out *Effects) {
+	p.save = factsWrite{pending: true, count: p.save.count + 1, facts: p.facts}
+	out.add(Propose{Ticket: p.save.ticket(), Purpose: ForSeen, Record: withFacts(p.rec, p.facts), Background: true})
+}
+
+func (p *Partition) factsWritten(ev Proposed) {
+	if !p.save.pending || ev.Ticket != p.save.ticket() {
+		return
+	}
+	p.save.pending = false
+	written := p.save.facts
+	if ev.Applied && p.rec.Mirror.SourceSeenAt == written.SeenAt && p.persisted.SeenAt <= written.SeenAt {
+		p.persisted, p.unsavedSince = written, written.SeenAt
+	}
+}
+
 // UnsavedOffsets returns the source's offsets if they have changed and may be saved outside the
 // partition's record. The caller fills in the partition's id.
 func (p *Partition) UnsavedOffsets() (s meta.SavedOffsets, ok bool) {
@@ -47,7 +73,7 @@ func (p *Partition) factsSaved(s meta.SavedOffsets) {
 func (p *Partition) seenDue(now types.Millis) bool {
 	age := now - p.persisted.SeenAt
 	switch {
-	case p.policy.SeenEvery <= 0 || age < p.policy.SeenEvery:
+	case p.save.pending || p.policy.SeenEvery <= 0 || age < p.policy.SeenEvery:
 		return false
 	case p.policy.Compacted && p.policy.DeleteRetention > 0 && age >= p.policy.DeleteRetention/4:
 		return true

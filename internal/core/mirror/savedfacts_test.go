@@ -180,15 +180,16 @@ func TestTicksLetAnIdleCompactedPartitionFinishItsFetch(t *testing.T) {
 	w.produceAfter(0, 1)
 	w.now += policy.SeenEvery + 1000
 	w.step(Tick{})
-	if w.machine.phase != proposing {
-		t.Fatal("the time of the last contact is not written")
+	if !w.machine.save.pending || w.machine.phase != fetching {
+		t.Fatal("the time of the last contact is not written while the partition fetches")
 	}
-	for i := 0; i < 10 && w.machine.phase == proposing; i++ {
+	for i := 0; i < 10 && w.machine.save.pending; i++ {
 		w.settle(1, false)
 	}
+	fetch := w.machine.ticket
 	w.now += 100
 	w.step(Tick{})
-	if w.machine.phase != fetching {
+	if w.machine.ticket != fetch {
 		t.Error("another write has interrupted the fetch that would renew that time")
 	}
 }

@@ -23,6 +23,8 @@ type Status struct {
 	Quiet bool
 	// Waiting is set while the machine ignores every Tick and Refreshed: it is idle, or waits for another event.
 	Waiting bool
+	// AwaitsMetadata is set while nothing is copied until a metadata write has ended.
+	AwaitsMetadata bool
 }
 
 // Status gives the present status.
@@ -35,6 +37,7 @@ func (p *Partition) Status(now types.Millis, own *Own) Status {
 	s.State = p.rec.Mirror.State
 	s.Quiet = p.phase == fetching && s.Reason == "" && s.Lag.Records == 0 && (!p.hasUnsavedFacts() || p.onlyFenceIsUnsaved()) && !p.policy.Compacted
 	s.Waiting = p.phase == idle || p.phase == lookingUp || p.phase == proposing || p.phase == backingOff
+	s.AwaitsMetadata = p.phase == proposing
 	if p.phase == proposing && p.proposed == ForRaise {
 		s.State = meta.MirrorEpochFencing // the moment of R21
 	}

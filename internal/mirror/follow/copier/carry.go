@@ -36,6 +36,9 @@ func (c *Copier) carry(o host.Owned, list []core.Effect, data []byte) core.Event
 				c.realigning, c.realignTicket = true, e.Ticket
 				c.hold(o)
 			}
+			if !e.Background {
+				c.proposedAt = c.now()
+			}
 			c.deferred = append(c.deferred, proposal{e, c.revision})
 		case core.Fetch:
 			if !e.Peek { // the logs agree: no cut is owed

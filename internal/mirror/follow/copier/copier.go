@@ -80,7 +80,8 @@ type Copier struct {
 	// What clients may not read at the moment: from the proposal of R20's
 	// transaction to the end of the cut, also if the first tries fail (owing).
 	holding, realigning, owing bool
-	realignTicket              core.Ticket // of R20's transaction proposed last
+	realignTicket              core.Ticket  // of R20's transaction proposed last
+	proposedAt                 types.Millis // of the last proposal that the machine waits for
 
 	asked uint64     // the cut that committed offsets were last asked to follow
 	rules host.Rules // switched off by the simulator alone
@@ -164,6 +165,8 @@ type shown struct {
 	revision meta.Revision
 	// confirmedIn is the source's leader epoch that has confirmed the log and is being fetched from, or 0.
 	confirmedIn types.LeaderEpoch
+	// proposedAt is when the write began for which AwaitsMetadata is set.
+	proposedAt types.Millis
 }
 
 // parsedCheckpoint remembers the parsed timeline checkpoint beside its text.
@@ -354,6 +357,7 @@ func (c *Copier) onShard(o host.Owned, ev core.Event, data []byte) []core.Effect
 	c.set.saver.notice(c)
 	own := c.own(o)
 	now := &shown{Status: c.machine.Status(c.now(), &own), at: c.now(), end: own.LogEnd, isFinal: c.isFinal(o, rec, &own), revision: rev}
+	now.proposedAt = c.proposedAt
 	if !now.Waiting && c.machine.IsCopying(now.Facts.LeaderEpoch) {
 		now.confirmedIn = now.Facts.LeaderEpoch
 	}

@@ -45,6 +45,10 @@ func (c *Copier) Describe(p *status.PartitionStatus) {
 			p.Reason += ": " + s.Detail
 		}
 	}
+	if c.isHeldByMetadata(s) && p.State != meta.MirrorPaused && p.State != meta.MirrorFailed {
+		p.State = meta.MirrorFailed
+		p.Reason = string(core.LocalError) + ": copying waits for a write to the metadata store; see tidemark cluster status"
+	}
 	if p.Reason == "" && c.isUnchecked() {
 		p.Reason = c.uncheckedReason()
 	}
@@ -67,6 +71,13 @@ func (c *Copier) Describe(p *status.PartitionStatus) {
 			p.LagMs += int64(c.now() - s.at) // nothing has come since
 		}
 	}
+}
+
+// metadataTimeout is how long a partition may wait for a metadata write before it counts as not copying.
+const metadataTimeout types.Millis = 15_000
+
+func (c *Copier) isHeldByMetadata(s *shown) bool {
+	return s.AwaitsMetadata && c.now()-s.proposedAt > metadataTimeout
 }
 
 // Coverage compares the log start with the source's. It needs a fetch response, because the
@@ -92,7 +103,7 @@ func (set *Set) IsStalled(id meta.PartitionID) bool {
 }
 
 func (c *Copier) isStalled(s *shown) bool {
-	if s == nil || c.seen.Load() == nil {
+	if s == nil || c.seen.Load() == nil || c.isHeldByMetadata(s) {
 		return true
 	}
 	return s.Reason != "" && s.Reason != core.SourceThrottled
