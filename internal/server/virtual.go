@@ -49,6 +49,8 @@ type VirtualOptions struct {
 	Rules   partition.Rules
 	// OpenFirst is Options.OpenFirst.
 	OpenFirst int
+	// DiskProbe, unless nil, starts the stall watch. It returns once the disk would have completed a write, synced or not.
+	DiskProbe func(ctx context.Context, unsynced bool)
 }
 
 func (o *VirtualOptions) context(ctx context.Context) context.Context {
@@ -95,6 +97,9 @@ func (v *Virtual) Start() error {
 	b.showAllCoordinators(s) // what an image shows again meanwhile is known already
 	v.server = api.NewServer(b.apiDeps())
 	b.startChores()
+	if probe := b.opts.virtual.DiskProbe; probe != nil {
+		clock.Go(b.ctx, &b.work, func() { watchVirtualStalls(b, probe) })
+	}
 	if err := b.openBacklog(ctx); err != nil {
 		return err
 	}

@@ -5,7 +5,9 @@ import (
 	"testing"
 
 	"tidemark/internal/broker/api"
+	"tidemark/internal/broker/health/stall"
 	"tidemark/internal/broker/partition"
+	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/protocol/wire"
@@ -103,11 +105,15 @@ func TestAStalledNodeKeepsTheLastReplica(t *testing.T) {
 }
 
 func TestANodeIsMissedOnceItsPartitionTakesNoWrites(t *testing.T) {
-	f := newFleet(t, 2)
-	f.create("a", oneOf(1, 2), "min.insync.replicas", "2")
-	if isMissed(f.nodes[1].Broker) {
-		t.Error("the node is missed although the ISR is complete")
+	f := newFleet(t, 3)
+	f.create("a", oneOf(1, 2, 3), "min.insync.replicas", "2")
+	expect := func(state string, want control.Withdrawal) {
+		t.Helper()
+		eventually(t, state, func() bool { return weighWithdrawal(f.nodes[1].Broker, stall.State{}) == want })
 	}
+	expect("the others suffice", control.Withdrawal{})
 	f.kill(2)
-	eventually(t, "the node is missed", func() bool { return isMissed(f.nodes[1].Broker) })
+	expect("the node completes the minimum", control.Withdrawal{Needed: 1, Missed: 1})
+	f.kill(3)
+	expect("the node is not enough", control.Withdrawal{Missed: 1})
 }

@@ -112,6 +112,8 @@ type Partition struct {
 	damage    damageWatch
 	down      atomic.Bool // offline, for the clock
 	lost      atomic.Bool // offline, and its records are gone
+	// pingedAt is when Ping queued an event that has not run yet, by ticks, or 0.
+	pingedAt atomic.Int64
 	// lateStarts is replaced as a whole, by the shard.
 	lateStarts atomic.Pointer[map[types.BrokerID]lateStart]
 	// deferred is set while the partition is in the backlog: it shows the partition the newest image.

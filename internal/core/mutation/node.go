@@ -9,6 +9,8 @@ type Node[K any] struct {
 	NoLeaseFence bool
 	// DeletesWithoutLease (R10): a node whose lease may be over still removes records.
 	DeletesWithoutLease bool
+	// WithdrawsForSyncs (R10): slow syncs make a broker give up its registration.
+	WithdrawsForSyncs bool
 	// KeepsEpoch (R10): who led before it was restarted goes on leading in that epoch.
 	KeepsEpoch bool
 	// UnknownIsRefused (R8): a write of unknown outcome is taken for one that didn't happen.

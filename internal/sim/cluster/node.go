@@ -30,6 +30,8 @@ type Machine struct {
 	Wall    kernel.WallClock
 	rate    float64 // of the monotonic clock
 
+	stalled stalledDisk
+
 	// reachedBy is when each broker's last request arrived.
 	reachedBy map[types.BrokerID]time.Duration
 
@@ -132,7 +134,7 @@ func (m *Machine) boot() {
 		Logger: slog.New(&storyHandler{m: m}), FS: disk, Store: m.link, Clock: p, Wall: m.Wall.Now, Metrics: kernel.SharedMetrics,
 		Turns: m.turns(p), Random: m.random("ids"), IDs: m.random("node ids"), SessionIdle: sessionIdle,
 		Peers: &peerLinks{m: m}, Frames: m.framesOf(), Rules: m.Cluster.mutation.rulesOf(m), Mirrors: m.Cluster.mirrorsOf(m),
-		OpenFirst: m.Cluster.Options.OpenFirst,
+		OpenFirst: m.Cluster.Options.OpenFirst, DiskProbe: m.diskProbe(),
 	})
 	m.note("starts, life %d", m.Life)
 	life := m.Life
@@ -325,6 +327,7 @@ func (m *Machine) look() {
 	}
 	m.lookLeaving()
 	m.Cluster.Check.started(m)
+	m.checkStall()
 	if !m.Node.IsReady() || m.waiting {
 		return
 	}

@@ -64,6 +64,9 @@ type Options struct {
 	// OpenFirst is how many logs a broker opens before it serves; 0: all that a run has.
 	OpenFirst int
 
+	// Stalls starts the stall watch.
+	Stalls bool
+
 	Rates map[string]float64 // actions of each kind per virtual minute
 }
 
@@ -127,6 +130,8 @@ var clusterProfiles = map[string]func(*Options){
 	"cluster-txn-deletes": besideDeletes, "cluster-txn-compacted": besideCompaction, "cluster-txn-restores": besideRestores,
 	// cluster-returns puts it back while nodes are down that know nothing newer (ADR 29).
 	"cluster-returns": returnsOften,
+	// cluster-stalls has slow and hung disks.
+	"cluster-stalls": disksStall,
 	// cluster-cuts separates brokers from each other and from the store.
 	"cluster-cuts": func(o *Options) {
 		o.Rates = map[string]float64{"write": 120, "read": 60, "cut-link": 12, "cut-store": 6, "crash": 2}

@@ -54,6 +54,8 @@ func init() {
 		{Name: "consumer-leave", Rate: 0, Do: (*Cluster).consumerLeave},
 		{Name: "consumer-pause", Rate: 0, Do: (*Cluster).consumerPause},
 		{Name: "consumer-die", Rate: 0, Do: (*Cluster).consumerDie},
+		{Name: "slow-syncs", Rate: 0, Do: (*Cluster).slowSyncs},
+		{Name: "hang-disk", Rate: 0, Do: (*Cluster).hangDisk},
 	}
 }
 

@@ -15,7 +15,7 @@ type System struct{}
 func (System) Profiles() []string { return slices.Sorted(maps.Keys(clusterProfiles)) }
 
 // Mutations lists the rules that the system can disable.
-func (System) Mutations() []*kernel.Mutation { return clusterMutations() }
+func (System) Mutations() []*kernel.Mutation { return append(clusterMutations(), stallMutation()) }
 
 // Build draws a run's options and plan and creates its world.
 func (System) Build(s kernel.Spec) (*kernel.Simulation, error) {
@@ -43,6 +43,8 @@ func (System) Probes(profile string) []string {
 		out = append(out, knownTxnProbes...)
 	case "cluster-starts":
 		out = append(out, "broker says: serving the most recently written partitions while the others are opened")
+	case "cluster-stalls":
+		return []string{"stall: a node has withdrawn", "broker says: the node makes progress again"}
 	case "cluster-share":
 		out = append(out, "share: the last delivery of a record")
 	case "cluster-txn-deletes":

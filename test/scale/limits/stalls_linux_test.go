@@ -28,6 +28,8 @@ const handoverLimit = 30 * time.Second
 
 func isMetadata(path string) bool { return strings.Contains(path, "/data/metadata/") }
 
+func isLog(path string) bool { return !isMetadata(path) }
+
 // isEtcd leaves out the file with which a node probes its metadata directory.
 func isEtcd(path string) bool { return isMetadata(path) && !strings.Contains(path, "stall-probe") }
 
@@ -112,6 +114,43 @@ func hangDisk(c *trio, id int, affects func(string) bool) {
 	c.disks[id-1].Release()
 	c.awaitWhole()
 	c.expectWithin(5*time.Second, "the same while the node rejoins", app.longestRound())
+	app.finish()
+}
+
+// Appends still complete, so no node may give up its registration.
+func TestSlowSyncsStopNoWrites(t *testing.T) {
+	for name, fault := range map[string]func(*trio){
+		"on two nodes":          func(c *trio) { c.disks[1].Delay(slowdisk.Hang, isLog) },
+		"beside a stopped node": func(c *trio) { must.NoError(c.t, c.tidemark.Nodes[1].Stop()) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c := startNodes(t, slowdisk.Syncs)
+			c.createTopic("quiet")
+			app := c.startApps("quiet")
+			fault(c)
+			app.longestRound()
+			c.disks[2].Delay(slowdisk.Hang, isLog)
+			time.Sleep(handoverLimit) // the length of the fault
+			c.awaitText("\ntidemark_node_registered 1", func() string { return page(c.tidemark.Nodes[2], "/metrics") })
+			c.expectWithin(5*time.Second, "the longest write and commit", app.longestRound())
+			app.finish()
+		})
+	}
+}
+
+// A new partition needs a sync before its first append.
+func TestANodeWithdrawsOnceItsAppendsWaitForSyncs(t *testing.T) {
+	t.Parallel()
+	c := startNodes(t, slowdisk.Syncs)
+	c.createTopic("quiet")
+	app := c.startApps("quiet")
+	c.disks[2].Delay(slowdisk.Hang, isLog)
+	c.tidemark.Nodes[0].Run("topic", "create", "new", "-p", "3", "-r", "3")
+	c.awaitText("\ntidemark_node_registered 0", func() string { return page(c.tidemark.Nodes[2], "/metrics") })
+	c.expectWithin(handoverLimit, "the longest write and commit", app.longestRound())
+	c.disks[2].Release()
+	c.awaitWhole()
 	app.finish()
 }
 

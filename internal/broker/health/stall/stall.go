@@ -9,6 +9,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"tidemark/internal/base/clock"
 )
 
 // The watch counts its own ticks, so that a process which was suspended does not blame its disks.
@@ -39,7 +41,9 @@ func TakesClients(reason error) bool { return reason == nil || errors.Is(reason,
 type Probe struct {
 	// Dir is the directory that it writes to, and is empty for the metadata store.
 	Dir string
-	Run func(context.Context)
+	// Unsynced is set if it does not wait for the disk, like an append.
+	Unsynced bool
+	Run      func(context.Context)
 }
 
 // State is what the probes have found.
@@ -48,13 +52,15 @@ type State struct {
 	DiskHangs, MetadataHangs bool
 	// Dirs hang, or have not been steady since.
 	Dirs []string
+	// NoWrites are those of them in which even an unsynced write hangs.
+	NoWrites []string
 }
 
 // Err says why the node is not ready. It names no path, because probes need no authentication.
 func (s State) Err() error {
 	switch {
 	case s.DiskHangs:
-		return errors.New("a disk has stalled: it completes no write")
+		return errors.New("a disk has stalled: it completes no sync")
 	case len(s.Dirs) > 0:
 		return errors.New("a disk has stalled, and is not steady yet")
 	case s.MetadataHangs:
@@ -103,7 +109,12 @@ func stateOf(all []watched) (s State) {
 			s.MetadataHangs = hangs
 		} else if p.distrust > 0 {
 			s.DiskHangs = s.DiskHangs || hangs
-			s.Dirs = append(s.Dirs, p.Dir)
+			if !slices.Contains(s.Dirs, p.Dir) {
+				s.Dirs = append(s.Dirs, p.Dir)
+			}
+		}
+		if hangs && p.Unsynced {
+			s.NoWrites = append(s.NoWrites, p.Dir)
 		}
 	}
 	return s
@@ -112,25 +123,17 @@ func stateOf(all []watched) (s State) {
 // Run probes until ctx ends, and calls react at each tick. react must not use a disk.
 func (w *Watch) Run(ctx context.Context, probes []Probe, react func(State), logger *slog.Logger) {
 	var work sync.WaitGroup
-	defer work.Wait()
 	all := make([]watched, len(probes))
 	for i, p := range probes {
 		all[i].Probe = p
 	}
-	ticker := time.NewTicker(tick)
-	defer ticker.Stop()
-	for n := 0; ; n++ {
-		select {
-		case <-ticker.C:
-		case <-ctx.Done():
-			return
-		}
+	for n := 0; clock.Sleep(ctx, tick) == nil; n++ {
 		for i := range all {
 			p := &all[i]
 			p.count()
 			if n%probeTicks == 0 && p.waited == 0 {
 				p.running.Store(true)
-				work.Go(func() {
+				clock.Go(ctx, &work, func() {
 					defer p.running.Store(false)
 					p.Run(ctx)
 				})
@@ -140,9 +143,10 @@ func (w *Watch) Run(ctx context.Context, probes []Probe, react func(State), logg
 		w.state.Store(&now)
 		react(now)
 		if before.MetadataHangs != now.MetadataHangs || !slices.Equal(before.Dirs, now.Dirs) {
-			work.Go(func() { now.log(logger) }) // the log may be on that disk
+			clock.Go(ctx, &work, func() { now.log(logger) }) // the log may be on that disk
 		}
 	}
+	clock.Join(ctx, &work)
 }
 
 func (s State) log(logger *slog.Logger) {
