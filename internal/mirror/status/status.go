@@ -173,7 +173,7 @@ type Verify struct {
 	Bytes      int64             `json:"bytes"`
 	TotalBytes int64             `json:"totalBytes"` // estimate; 0: unknown
 	Partitions []VerifyPartition `json:"partitions"`
-	// NotHere are the mirror's partitions of which this node has no replica: ask another node for them.
+	// NotHere are the mirror's partitions of which this node has no in-sync replica: ask another node for them.
 	NotHere int    `json:"notHere"`
 	Error   string `json:"error,omitempty"`
 	// Kept are the topics that were not compared because the source has deleted them.

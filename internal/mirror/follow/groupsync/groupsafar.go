@@ -32,7 +32,7 @@ type toldEnds struct {
 }
 
 // offer has this broker's coordinator write a group's offsets. Those of partitions
-// that this node doesn't hold wait until their leaders have said that they have the data.
+// without an in-sync replica here wait until their leaders have said that they have the data.
 // A final sync has no later round, so it asks leaders about local replicas too.
 func (g *Syncer) offer(ctx context.Context, name string, list []coordinator.OffsetAndMeta) (coordinator.SyncResult, error) {
 	groups := g.link.Groups
@@ -68,14 +68,16 @@ func (g *Syncer) offer(ctx context.Context, name string, list []coordinator.Offs
 	return res, nil
 }
 
-// isHere reports whether this node holds a replica of a partition.
+// isHere reports whether this node holds an in-sync replica of a partition. Another replica may lag for hours.
 func (g *Syncer) isHere(tp types.TopicPartition) bool {
-	t, ok := g.link.Node.Image().TopicByName(tp.Topic)
+	image := g.link.Node.Image()
+	t, ok := image.TopicByName(tp.Topic)
 	if !ok {
 		return false
 	}
+	rec, _ := image.Partition(t.ID, tp.Partition)
 	_, held := g.link.Node.Partition(t.ID, tp.Partition)
-	return held
+	return held && rec != nil && rec.InISR(g.link.Node.NodeID())
 }
 
 // endsTold gives the ends of partitions that aren't held here, as their leaders say in this round.

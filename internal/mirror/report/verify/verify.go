@@ -138,7 +138,7 @@ func (v *verification) partitions(image *meta.Image, name string) []*verified {
 			continue
 		}
 		part, held := v.verifier.env.Node.Partition(p.ID.Topic, p.ID.Number)
-		if !ok || !held {
+		if !ok || !held || !p.Record.InISR(v.verifier.env.Node.NodeID()) {
 			v.result.NotHere++
 			continue
 		}
