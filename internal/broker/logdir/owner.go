@@ -103,6 +103,6 @@ func hasAny(fsys vfs.FS, dir string, names ...string) bool {
 }
 
 func (d *Dir) otherCluster(others string) error {
-	reason := fmt.Sprintf("it belongs to cluster %s, the other log dirs to %s", d.clusterID, others)
+	reason := fmt.Sprintf("it belongs to cluster %s, the other log dirs to %s; take it out of log.dirs", d.clusterID, others)
 	return &RefusedError{Dir: d.Path, Reason: reason}
 }

@@ -15,7 +15,9 @@ import (
 
 // RollbackRemedy is what an operator does whose metadata went back.
 const RollbackRemedy = "Its in-sync replica sets may be out of date. If it is the right store, " +
-	"stop all nodes and run tidemark cluster restore --in-place with this node's settings: each partition then elects its most complete replica"
+	"stop all nodes and run tidemark cluster restore --in-place with this node's settings. For an embedded quorum of several nodes, " +
+	"run tidemark cluster reset on one instead, and tidemark cluster rejoin on the others. " +
+	"Each partition then elects its most complete replica"
 
 // CheckMetadata compares the metadata with what this node's log dirs have
 // followed. Metadata that came from a backup says so by its restore id: folders

@@ -231,7 +231,7 @@ func (s *Server) awaitReady(ctx context.Context, e *embed.Etcd) error {
 		case <-e.Server.StopNotify():
 			return s.errRemoved()
 		case <-s.ended.done:
-			return endedFault(s.o.Dir, freeBytes(s.o.Dir), s.ended.err)
+			return s.endedFault()
 		case <-tell.C:
 			s.o.Logger.Warn("metadata: waiting for a quorum of its members; start the others, or, if they are permanently lost, "+
 				"make this one the only member (tidemark cluster reset)", "members", s.otherPeers(e))
@@ -262,7 +262,7 @@ func (s *Server) otherPeers(e *embed.Etcd) []string {
 
 func (s *Server) errRemoved() error {
 	return fmt.Errorf("metadata directory %s: this member was removed from the cluster, or ended by itself; "+
-		"to take part again, move the directory away and start with --join", s.o.Dir)
+		"to take part again, %s", s.o.Dir, rejoinSteps)
 }
 
 // errEnded is why a member ended that reported err. A member that stops by

@@ -42,19 +42,42 @@ func isNoSpace(err error) bool {
 	return errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT)
 }
 
-// endedFault says why the member of a folder has ended while it ran, and the way out.
-func endedFault(dir string, free int64, err error) error {
+// endedFault says why the member has ended while it ran, and the way out.
+func (s *Server) endedFault() error {
+	id := unknownMember
+	if e := s.launched.Load(); e != nil {
+		id = memberID(uint64(e.Server.MemberID()))
+	}
+	return endedFault(s.o.Dir, id, freeBytes(s.o.Dir), s.ended.err)
+}
+
+// replaceMember is the way out for one member of several whose data cannot be used. It keeps the node's records.
+func replaceMember(id string) string {
+	where := " against another node"
+	if id == unknownMember {
+		where += ", with the id from tidemark cluster status"
+	}
+	return "run tidemark cluster remove " + id + where + "; then " + rejoinSteps
+}
+
+const unknownMember = "MEMBER"
+
+const rejoinSteps = "run tidemark cluster rejoin here with this node's settings, and start it with metadata.seeds or --join"
+
+func endedFault(dir, id string, free int64, err error) error {
 	if isNoSpace(err) {
 		return fmt.Errorf("metadata directory %s: its disk is full (%d MiB left) and the metadata store has stopped: free space and start the node again (%w)", dir, free>>20, err)
 	}
-	return fmt.Errorf("metadata directory %s: the metadata store has stopped (%w): check the disk and start the node again", dir, err)
+	return fmt.Errorf("metadata directory %s: the metadata store has stopped (%w): check the disk and start the node again. "+
+		"If it stops again, as it does after the directory was restored from a snapshot, and the other members are running, %s",
+		dir, err, replaceMember(id))
 }
 
 // watchEnding tells of an etcd that ended by itself.
 func (s *Server) watchEnding() {
 	select {
 	case <-s.ended.done:
-		s.fail(endedFault(s.o.Dir, freeBytes(s.o.Dir), s.ended.err))
+		s.fail(s.endedFault())
 	case <-s.ctx.Done():
 	}
 }

@@ -230,7 +230,7 @@ func TestRemovedMember(t *testing.T) {
 	g.put("a", "/alone", "1")
 	short, cancel := context.WithTimeout(context.Background(), 60*time.Second)
 	defer cancel()
-	if _, err := g.try(short, "b", "a"); err == nil || !strings.Contains(err.Error(), "move the directory away") {
+	if _, err := g.try(short, "b", "a"); err == nil || !strings.Contains(err.Error(), "tidemark cluster rejoin") {
 		t.Errorf("a removed member that comes back: %v", err)
 	}
 	if err := g.nodes["a"].RemoveMember(within(t), g.voters("a", 1)[0].ID); err == nil || !strings.Contains(err.Error(), "last member") {

@@ -41,8 +41,8 @@ func (s *Server) hasRun(ctx context.Context) (bool, error) {
 func (s *Server) errNotKept(id string) error {
 	folder := filepath.Join(s.o.Dir, etcdFolder)
 	if id == "" {
-		id = "ID"
+		id = unknownMember
 	}
 	return fmt.Errorf("metadata directory %s holds nothing, and this node's member had its data there: is the disk mounted? If it is permanently lost, "+
-		"remove the member through another node (tidemark cluster remove %s), move %s away and start with --join", folder, id, s.o.Dir)
+		"%s", folder, replaceMember(id))
 }

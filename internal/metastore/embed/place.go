@@ -54,7 +54,7 @@ func readPlace(dir string) (*place, error) {
 	}
 	var p place
 	if err := json.Unmarshal(data, &p); err != nil {
-		return nil, fmt.Errorf("%s can't be read: %w; restore it from a backup of the directory", path, err)
+		return nil, fmt.Errorf("%s can't be read: %w; restore the file from a backup, or %s", path, err, replaceMember(unknownMember))
 	}
 	if p.V != placeVersion {
 		return nil, fmt.Errorf("%s has version %d and this tidemark reads %d; start the version that wrote it", path, p.V, placeVersion)

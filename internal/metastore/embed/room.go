@@ -28,6 +28,9 @@ func openFault(dir string, free int64, err error) error {
 	if errors.Is(err, unix.EADDRINUSE) {
 		return fmt.Errorf("the metadata member cannot listen: %w; free the port and start again, because other members know this address", err)
 	}
+	if errors.Is(err, unix.EADDRNOTAVAIL) {
+		return fmt.Errorf("the metadata member cannot listen: %w; set metadata.host to this machine's present name or address", err)
+	}
 	if free < roomBytes {
 		return fmt.Errorf("metadata directory %s can't be opened: its disk has %d MiB left and the metadata store needs %d MiB to begin: make room and start again (%w)",
 			dir, free>>20, roomBytes>>20, err)
@@ -39,7 +42,7 @@ func openFault(dir string, free int64, err error) error {
 }
 
 // waysOut of a damaged folder, the one that keeps the most first. None touches a record in the log dirs.
-const waysOut = "If it is one of several members: remove it (tidemark cluster remove), move the directory away and start with --join. " +
+var waysOut = "If it is one of several members: " + replaceMember(unknownMember) + ". " +
 	"If it is the only member: restore it from a backup (tidemark cluster restore FILE); without one, from its own database (tidemark cluster restore --from-database), " +
 	"which lags the log slightly; if that is unreadable too, from the partitions in the log dirs (tidemark cluster restore --from-folders), " +
 	"which keeps all records and forgets settings, ACLs and users. Each of them leaves the log dirs' records where they are, and keeps the damaged directory aside"

@@ -81,7 +81,7 @@ func (o Options) sameScheme(p *place) error {
 		have, want = want, have
 	}
 	return fmt.Errorf("metadata directory %s: its member has run %s and the settings (metadata.ssl.*) say %s; to change a cluster, stop all nodes, "+
-		"make one of them the only member (tidemark cluster reset), start it with the new settings, and join the others with empty metadata directories", o.Dir, have, want)
+		"and give them the new settings; run tidemark cluster reset on one and start it, then tidemark cluster rejoin on each other one", o.Dir, have, want)
 }
 
 // probe looks at the members as this node will speak to them, before it asks to be one.

@@ -143,7 +143,7 @@ func (c *clusterRemoveCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	if !slices.ContainsFunc(st.Members, func(m member.Info) bool { return m.ID == c.Member }) {
 		return fmt.Errorf("the metadata quorum has no member %s: tidemark cluster status lists them", c.Member)
 	}
-	warning := "This takes member " + c.Member + " out of the metadata quorum. Its node can come back only with an empty metadata directory and --join."
+	warning := "This takes member " + c.Member + " out of the metadata quorum. Its node can come back only after tidemark cluster rejoin."
 	if err := cmdenv.Confirm(s, c.Yes, warning, c.Member); err != nil {
 		return err
 	}

@@ -31,7 +31,8 @@ func (c *clusterRejoinCmd) Run(s cmdenv.Streams) error {
 	if !logdir.WasUsed(vfs.OS(), cfg.LogDirs[0]) {
 		return fmt.Errorf("no node has used %s: check --config or --data-dir; a new node joins without this command", cfg.LogDirs[0])
 	}
-	warning := "This sets aside the metadata in " + server.MetadataDir(cfg) + " and keeps the records. Use it only after a restore or reset on another node."
+	warning := "This sets aside the metadata in " + server.MetadataDir(cfg) + " and keeps the records. " +
+		"Use it only after a restore or reset on another node, or after tidemark cluster remove of this node's member."
 	if err := cmdenv.Confirm(s, c.Yes, warning, fmt.Sprint(cfg.NodeID)); err != nil {
 		return err
 	}
