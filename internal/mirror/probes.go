@@ -67,7 +67,7 @@ func newMonitor(r *run) *readiness.Monitor {
 	return &readiness.Monitor{
 		Files:      readiness.Probe{Run: files},
 		Objects:    readiness.Probe{Run: objects.Probe},
-		Peers:      readiness.Probe{Run: link.NodeHealth.TryPeers},
+		Peers:      readiness.Probe{Run: link.NodeHealth.TryConnections},
 		Uploads:    uploads,
 		Routing:    readiness.Probe{Run: r.probeRouting},
 		Access:     readiness.Probe{Run: r.probeAccess},

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"context"
 	"time"
 
 	"tidemark/internal/broker/health"
@@ -13,6 +14,7 @@ func newHealth(b *Broker) *health.Node {
 		return quorumOf(b)
 	}}
 	n.Peers = func() health.Peers { return peersOf(b) }
+	n.TryStore = func(ctx context.Context) health.StoreTrial { return tryStore(ctx, b) }
 	n.Stalled = func() []string { return b.stalls.State().Dirs }
 	for _, l := range b.cfg.Listeners {
 		if stores := b.credentials.Stores(l.Name); stores != nil {

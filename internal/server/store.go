@@ -42,11 +42,8 @@ const etcdScheme = "etcd://"
 func DialStore(ctx context.Context, cfg *config.Broker, l *slog.Logger) (*etcd.Store, error) {
 	o := etcd.DialOptions{Logger: l, Username: cfg.MetadataUsername, Password: cfg.MetadataPassword}
 	scheme := "http://"
-	if files := MetadataTLS(cfg); files != nil {
-		var err error
-		if o.TLS, err = files.Config(); err != nil {
-			return nil, err
-		}
+	o.Files = MetadataTLS(cfg)
+	if o.Files != nil {
 		scheme = "https://"
 	}
 	for _, host := range strings.Split(strings.TrimPrefix(cfg.Metadata, etcdScheme), ",") {

@@ -16,11 +16,18 @@ import (
 	"tidemark/internal/metastore/etcd"
 	"tidemark/internal/metastore/storetest"
 	"tidemark/test/fixture/harness"
+	"tidemark/test/fixture/must"
 )
 
 // startUsersEtcd runs an etcd of the user's own, with TLS and a user for Tidemark,
 // and gives the settings that a node needs for it.
 func startUsersEtcd(t *testing.T) []harness.Option {
+	settings, _, _ := startUsersEtcdWithRoot(t)
+	return settings
+}
+
+// startUsersEtcdWithRoot also returns a client of its administrator, and the nodes' files.
+func startUsersEtcdWithRoot(t *testing.T) ([]harness.Option, *clientv3.Client, *etcd.TLSFiles) {
 	t.Helper()
 	authority := storetest.NewAuthority(t)
 	cert := authority.Certificate("127.0.0.1")
@@ -41,11 +48,19 @@ func startUsersEtcd(t *testing.T) []harness.Option {
 	t.Cleanup(e.Close)
 	harness.Receive(t, "etcd is ready", e.Server.ReadyNotify())
 	addr := e.Clients[0].Addr().String()
-	makeUser(t, addr, &etcd.TLSFiles{Cert: cert, CA: authority.File})
+	files := &etcd.TLSFiles{Cert: cert, CA: authority.File}
+	makeUser(t, addr, files)
+	tls, err := files.Config()
+	must.NoError(t, err)
+	root, err := clientv3.New(clientv3.Config{
+		Endpoints: []string{"https://" + addr}, TLS: tls, Username: "root", Password: "r", Logger: zap.NewNop(),
+	})
+	must.NoError(t, err)
+	t.Cleanup(func() { _ = root.Close() })
 	return []harness.Option{
 		harness.WithSetting("metadata", "etcd://"+addr), harness.WithSetting("metadata.username", "tidemark"), harness.WithSetting("metadata.password", "secret"),
 		harness.WithSetting("metadata.ssl.keystore.location", cert), harness.WithSetting("metadata.ssl.truststore.location", authority.File),
-	}
+	}, root, files
 }
 
 // makeUser makes a user who may touch Tidemark's keys alone, and turns authentication on.

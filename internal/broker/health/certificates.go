@@ -49,7 +49,7 @@ func PEMInterfaces(c *config.Broker) (list []Interface) {
 		})
 		if err == nil && certificate != "" {
 			list = append(list, Interface{Name: name, Stores: stores,
-				Fix: "renew it in the files of " + prefix + ".ssl.*; for a new CA, also restart the nodes one at a time"})
+				Fix: "renew it in the files of " + prefix + ".ssl.*, which the node reloads"})
 		}
 	}
 	add("admin-api", "http", c.HTTPSSLKeystoreLocation, c.HTTPSSLKeyLocation, c.HTTPSSLTruststoreLocation)

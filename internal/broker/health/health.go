@@ -1,8 +1,9 @@
 // Package health watches what a node needs in order to keep serving: its certificates, the metadata quorum and
-// free space. The readiness check and the metrics show the same readings, and only TryPeers sends a request.
+// free space. The readiness check and the metrics show the same readings, and only TryConnections sends requests.
 package health
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"time"
@@ -20,6 +21,8 @@ type Node struct {
 	Disks      []*Disk
 	Quorum     func() Quorum
 	Peers      func() Peers
+	// TryStore may be nil.
+	TryStore func(context.Context) StoreTrial
 	// Stalled returns the directories whose disks have stalled. It may be nil.
 	Stalled func() []string
 }

@@ -21,9 +21,9 @@ type Peers struct {
 	Brokers []source.Broker
 }
 
-// TryPeers opens a new connection to each other node, because the open ones outlive a change of credentials.
+// tryPeers opens a new connection to each other node, because the open ones outlive a change of credentials.
 // It reports only rejections: a node that is down shows in the replicas.
-func (n *Node) TryPeers(ctx context.Context) []verdict.Note {
+func (n *Node) tryPeers(ctx context.Context) []verdict.Note {
 	p := n.Peers()
 	if p.Config == nil || p.Config.SASL == nil && p.Config.TLS == nil {
 		return nil

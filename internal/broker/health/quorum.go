@@ -41,13 +41,17 @@ func (q Quorum) notes(node types.BrokerID) (notes []verdict.Note) {
 	default:
 		say(verdict.Pass, "", "%s running", phrase.Count(q.Voters, "voter"))
 	}
-	if q.MaxBytes > 0 && q.Bytes*100 >= q.MaxBytes*databaseWarnPercent {
-		level := verdict.Warn
-		if q.Bytes >= q.MaxBytes {
-			level = verdict.Fail
-		}
-		say(level, "see Metadata store size in docs/cluster.md",
-			"the metadata database of node %d takes %d of %d MiB", node, q.Bytes>>20, q.MaxBytes>>20)
+	return append(notes, sizeNotes(fmt.Sprint("node ", node), q.Bytes, q.MaxBytes)...)
+}
+
+func sizeNotes(owner string, size, quota int64) []verdict.Note {
+	if quota == 0 || size*100 < quota*databaseWarnPercent {
+		return nil
 	}
-	return notes
+	level := verdict.Warn
+	if size >= quota {
+		level = verdict.Fail
+	}
+	return []verdict.Note{{Area: verdict.Quorum, Level: level, Fix: "see Metadata store size in docs/cluster.md",
+		Detail: fmt.Sprintf("the metadata database of %s takes %d of %d MiB", owner, size>>20, quota>>20)}}
 }

@@ -1,6 +1,7 @@
 package metadata
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -42,6 +43,28 @@ func (s *Session) Commit(ctx context.Context, plan meta.Plan) (meta.Revision, er
 		return 0, errors.Join(err, readErr)
 	}
 	return 0, errors.Join(err, s.view.await(ctx, now))
+}
+
+// tryWritePause lets an election end before TryWrite's next attempt.
+const tryWritePause = 500 * time.Millisecond
+
+// TryWrite returns nil once the store has accepted a transaction and the image has caught up. The comparison never
+// holds, so nothing changes, but etcd checks its quota and the permissions and replicates the transaction.
+func (s *Session) TryWrite(ctx context.Context) error {
+	key := s.Image().Keys().Cluster()
+	txn := metastore.Txn{If: []meta.Compare{meta.Absent(key), meta.Exists(key)}, Then: []meta.Op{meta.Put(key, []byte("{}"))}}
+	var first error
+	for range 4 {
+		result, err := s.o.Store.Txn(ctx, txn)
+		if err == nil {
+			return s.view.await(ctx, result.Revision)
+		}
+		first = cmp.Or(first, err)
+		if clock.Sleep(ctx, tryWritePause) != nil {
+			break
+		}
+	}
+	return first
 }
 
 // Me is this node as the writer of plans.

@@ -116,6 +116,8 @@ type Server struct {
 	once   sync.Once
 	// launched is the etcd that was started last, for readers that must not wait for mu.
 	launched atomic.Pointer[embed.Etcd]
+	// trusted is the trust store with which it was started, and nil if it uses none.
+	trusted atomic.Pointer[[]byte]
 
 	mu    sync.Mutex  // guards the following; held while the member opens its ports or takes another in
 	etcd  *embed.Etcd // nil on a client, and for the moment of a restart
@@ -199,6 +201,9 @@ func (s *Server) startLone(ctx context.Context) error {
 
 // launch starts the etcd and watches for its end.
 func (s *Server) launch(cfg *embed.Config) error {
+	if len(cfg.ListenPeerUrls) > 0 {
+		s.noteTrustStore()
+	}
 	e, err := startEtcd(cfg, s.ended)
 	if err != nil {
 		return openFault(s.o.Dir, freeBytes(s.o.Dir), err)
@@ -210,11 +215,7 @@ func (s *Server) launch(cfg *embed.Config) error {
 
 // own is a store on the member in this process.
 func (s *Server) own() *etcd.Store {
-	cfg, err := s.o.clientTLS()
-	if err != nil {
-		s.o.Logger.Error("metadata: cannot check the health of other members", "err", err) // it could be read when the ports were opened
-	}
-	return etcd.New(v3client.New(s.etcd.Server), etcd.Options{MaxTxnOps: MaxTxnOps, AskProgress: true, TLS: cfg})
+	return etcd.New(v3client.New(s.etcd.Server), etcd.Options{MaxTxnOps: MaxTxnOps, AskProgress: true, Files: s.o.TLS})
 }
 
 // awaitReady waits until the member takes part in the quorum.

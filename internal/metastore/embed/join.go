@@ -27,6 +27,8 @@ const (
 	promotePause = 200 * time.Millisecond
 	// syncEvery is how often the list of members is looked at.
 	syncEvery = 30 * time.Second
+	// pollEvery is how often a voter looks at its leader and its trust store.
+	pollEvery = time.Second
 	// callsEnd is longer than any attempt of a call to the store.
 	callsEnd = 5 * time.Second
 	// learnerPatience is how long a node waits for another one that is joining:
@@ -86,11 +88,8 @@ func (s *Server) clientURL() string {
 
 // dial makes a store on the members.
 func (s *Server) dial(ctx context.Context) (*etcd.Store, error) {
-	cfg, err := s.o.clientTLS()
-	if err != nil {
-		return nil, err
-	}
-	return etcd.Dial(ctx, etcd.DialOptions{Endpoints: s.place.Endpoints, TLS: cfg, Options: etcd.Options{MaxTxnOps: MaxTxnOps}, Logger: s.o.Logger})
+	o := etcd.Options{MaxTxnOps: MaxTxnOps, Files: s.o.TLS}
+	return etcd.Dial(ctx, etcd.DialOptions{Endpoints: s.place.Endpoints, Options: o, Logger: s.o.Logger})
 }
 
 // startMember starts one member of several. A voter waits for the quorum and
@@ -233,9 +232,12 @@ func (s *Server) becomeVoter(remote *etcd.Store) {
 	s.watchMember()
 }
 
-// watchMember sees the member end by itself, and notes where the others are.
+// watchMember notices the member's end, a silent network and a new trust store, and notes where the others are.
 func (s *Server) watchMember() {
-	e := s.etcd
+	e := s.launched.Load()
+	var trust trustWatch
+	poll := time.NewTicker(pollEvery)
+	defer poll.Stop()
 	look := time.NewTicker(s.o.Look)
 	defer look.Stop()
 	for {
@@ -253,7 +255,18 @@ func (s *Server) watchMember() {
 			}
 			return
 		case <-look.C:
-			s.noteEndpoints()
+			if e.Server.Leader() != 0 { // the request would otherwise wait for its timeout
+				s.noteEndpoints()
+			}
+		case <-poll.C:
+			if !trust.isDue(s, e) {
+				continue
+			}
+			var err error
+			if e, err = s.restartMember(); err != nil {
+				s.fail(err)
+				return
+			}
 		}
 	}
 }

@@ -41,11 +41,21 @@ func (o Options) tlsInfo() transport.TLSInfo {
 }
 
 // clientTLS is the configuration of connections to members, nil for plain ones.
-func (o Options) clientTLS() (*tls.Config, error) {
-	if o.TLS == nil {
-		return nil, nil
+func (o Options) clientTLS() (*tls.Config, error) { return o.TLS.ConfigOrNil() }
+
+// TryMembers opens a new TLS connection to each member, which shows what both sides trust now.
+func (s *Server) TryMembers(ctx context.Context) etcd.Reach {
+	if s.o.TLS == nil {
+		return etcd.Reach{}
 	}
-	return o.TLS.Config()
+	if members := s.knownMembers(); len(members) > 1 {
+		return etcd.TryEndpoints(ctx, endpointsOf(members), s.o.TLS)
+	}
+	store, err := s.store.get(ctx)
+	if err != nil {
+		return etcd.Reach{}
+	}
+	return etcd.TryEndpoints(ctx, store.Endpoints(), s.o.TLS) // none for a lone member
 }
 
 // mayListen refuses to open ports without TLS on an address that other machines

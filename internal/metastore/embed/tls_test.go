@@ -3,13 +3,16 @@ package embed_test
 import (
 	"context"
 	"errors"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"tidemark/internal/metastore/embed"
 	"tidemark/internal/metastore/etcd"
 	"tidemark/internal/metastore/storetest"
+	"tidemark/internal/testkit/await"
 )
 
 // secured gives every node of a cluster a certificate of one authority.
@@ -119,4 +122,37 @@ func TestPlaintextStaysAtHome(t *testing.T) {
 	if _, err := s.Admit(within(t), joinOf("y", "http://127.0.0.1:1")); errors.Is(err, embed.ErrPlaintext) || err == nil {
 		t.Errorf("with metadata.plaintext it must fail for want of the address alone: %v", err)
 	}
+}
+
+// The members that keep running must trust the new authority, or a restarted one cannot rejoin.
+func TestMembersLoadANewTrustStore(t *testing.T) {
+	t.Parallel()
+	before, after := storetest.NewAuthority(t), storetest.NewAuthority(t)
+	files := &etcd.TLSFiles{Cert: before.Certificate("127.0.0.1"), CA: before.File}
+	replace := func(name, with string) {
+		if err := os.Rename(with, name); err != nil {
+			t.Fatal(err)
+		}
+	}
+	g := newGrown(t)
+	g.options = func(_ string, o *embed.Options) { o.TLS = files }
+	a := g.start("a", "")
+	g.start("b", "a")
+	g.voters("a", 2)
+
+	renewed := after.Certificate("127.0.0.1")
+	replace(files.CA, after.File)
+	if err := a.TrustStoreFault(); err == nil || !strings.Contains(err.Error(), "this node's own certificate") {
+		t.Errorf("a trust store without the authority in use: %v", err)
+	}
+	g.put("b", "/old", "1")
+	replace(files.Cert, renewed)
+	await.Within(t, time.Minute, "both members use the new trust store", func() bool {
+		reach := a.TryMembers(within(t))
+		return len(reach.Rejected)+len(reach.Down) == 0
+	})
+	g.stop("b")
+	g.start("b", "")
+	g.put("b", "/new", "2")
+	g.want("a", "/new", "2")
 }

@@ -26,7 +26,6 @@ import (
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
-	"google.golang.org/grpc"
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/metastore"
@@ -56,9 +55,8 @@ type Options struct {
 	// AskProgress lets idle watches ask for progress. Servers before 3.5.8 may
 	// answer with a revision whose events they have not sent (etcd issue 15220); Dial looks.
 	AskProgress bool
-	// TLS is for questions to single members through a client that has no
-	// connections of its own (an in-process one).
-	TLS *tls.Config
+	// Files, unless nil, are read for each new connection.
+	Files *TLSFiles
 }
 
 func (o Options) withDefaults() Options {
@@ -96,7 +94,7 @@ type DialOptions struct {
 	Options
 	// Endpoints are HOST:PORT or http(s)://HOST:PORT, one or more members.
 	Endpoints []string
-	// TLS is nil for plain connections.
+	// TLS is nil for plain connections. Files take its place.
 	TLS *tls.Config
 	// Username and Password, if etcd asks for them.
 	Username, Password string
@@ -107,6 +105,12 @@ type DialOptions struct {
 // MaxTxnOps is 0. It fails with ErrUnavailable if no member answers in time, and
 // says what is in the way at each endpoint.
 func Dial(ctx context.Context, o DialOptions) (*Store, error) {
+	if o.Files != nil {
+		var err error
+		if o.TLS, err = o.Files.Config(); err != nil {
+			return nil, err
+		}
+	}
 	cli, err := clientv3.New(clientv3.Config{
 		Endpoints:            o.Endpoints,
 		DialTimeout:          5 * time.Second,
@@ -118,7 +122,7 @@ func Dial(ctx context.Context, o DialOptions) (*Store, error) {
 		Username:             o.Username,
 		Password:             o.Password,
 		Logger:               Logger(o.Logger),
-		DialOptions:          []grpc.DialOption{grpc.WithUserAgent("tidemark")},
+		DialOptions:          o.grpcOptions(),
 	})
 	if err != nil {
 		return nil, explain(ctx, o, fmt.Errorf("etcd %v: %w: %w", o.Endpoints, metastore.ErrUnavailable, err))

@@ -147,8 +147,12 @@ func (s *Store) ServesReads(ctx context.Context, endpoint string) bool {
 }
 
 func (s *Store) connectTo(endpoint string) (*clientv3.Client, error) {
+	cfg, err := s.o.Files.ConfigOrNil()
+	if err != nil {
+		return nil, err
+	}
 	return clientv3.New(clientv3.Config{
-		Endpoints: []string{endpoint}, DialTimeout: s.o.AttemptTimeout, TLS: s.o.TLS, Logger: zap.NewNop(),
+		Endpoints: []string{endpoint}, DialTimeout: s.o.AttemptTimeout, TLS: cfg, Logger: zap.NewNop(),
 	})
 }
 
