@@ -6,6 +6,7 @@ import (
 	"net"
 	"time"
 
+	"tidemark/internal/base/keepalive"
 	"tidemark/internal/broker/follow"
 	"tidemark/internal/broker/listeners"
 	"tidemark/internal/core/types"
@@ -52,6 +53,9 @@ func (b *Broker) startFollowing() error {
 		return err
 	default:
 		cfg.Dial = b.opts.DialPeer
+		if cfg.Dial == nil {
+			cfg.Dial = keepalive.Dial
+		}
 		b.noteOwnLogIn(cfg.SASL)
 	}
 	cfg.RequestTimeout = time.Duration(c.Replica.SocketTimeoutMs) * time.Millisecond

@@ -259,6 +259,9 @@ func (s *Server) watchMember() {
 				s.noteEndpoints()
 			}
 		case <-poll.C:
+			if e.Server.Leader() == 0 {
+				s.limitSilence(e)
+			}
 			if !trust.isDue(s, e) {
 				continue
 			}
