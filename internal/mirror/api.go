@@ -7,6 +7,7 @@ import (
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/report/arrivals"
+	"tidemark/internal/mirror/report/holdings"
 	"tidemark/internal/mirror/restore"
 	"tidemark/internal/mirror/role/failover"
 	"tidemark/internal/mirror/role/switchover"
@@ -138,6 +139,9 @@ func (m *Mirrors) Truncations() *truncation.Service { return m.truncations }
 
 // Arrivals reports which clients have moved here.
 func (m *Mirrors) Arrivals() *arrivals.Service { return m.arrivals }
+
+// Holdings finds what only one node has.
+func (m *Mirrors) Holdings() *holdings.Service { return m.holdings }
 
 // Restores reads the history and restores from it.
 func (m *Mirrors) Restores() *restore.Service { return m.restores }

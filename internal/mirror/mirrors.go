@@ -12,6 +12,7 @@ import (
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/peer"
 	"tidemark/internal/mirror/report/arrivals"
+	"tidemark/internal/mirror/report/holdings"
 	"tidemark/internal/mirror/report/verify"
 	"tidemark/internal/mirror/restore"
 	"tidemark/internal/mirror/role/drill"
@@ -38,6 +39,7 @@ type Mirrors struct {
 	switchovers *switchover.Service
 	drills      *drill.Service
 	arrivals    *arrivals.Service
+	holdings    *holdings.Service
 	restores    *restore.Service
 	setAside    *keptcopies.Service
 	returns     *kafkareturn.Service

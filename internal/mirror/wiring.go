@@ -11,6 +11,7 @@ import (
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/peer"
 	"tidemark/internal/mirror/report/arrivals"
+	"tidemark/internal/mirror/report/holdings"
 	"tidemark/internal/mirror/report/verify"
 	"tidemark/internal/mirror/restore"
 	"tidemark/internal/mirror/role/drain"
@@ -37,6 +38,9 @@ func assemble(env *host.Env) *Mirrors {
 	m.producers = m.newProducers()
 	m.openTxns = m.newOpenTransactions()
 	m.setAside = keptcopies.NewService(env.Node, peers, env.Past, func() string { return env.IDs.Fresh() })
+	m.holdings = holdings.New(holdings.Deps{
+		Config: env.Config, Image: env.Node.Image, Now: env.Node.Now, Peers: peers, History: env.Past, Vault: env.Vault,
+	})
 	m.failovers = failover.New(failover.Deps{
 		Env: env, Peers: peers, Promoter: m.promoterOf, Status: m.statusOf, Routes: m.routes,
 		OpenTransactions: m.openTxns, Deleted: deletedTopics{m}, TransactionalIDs: m.producers.TransactionalIDs,

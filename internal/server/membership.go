@@ -20,6 +20,7 @@ import (
 	"tidemark/internal/metastore/embed"
 	"tidemark/internal/metastore/etcd"
 	"tidemark/internal/metastore/member"
+	"tidemark/internal/mirror/report/holdings"
 	"tidemark/internal/protocol/net"
 )
 
@@ -214,4 +215,9 @@ func (b *Broker) Decommission(ctx context.Context, id types.BrokerID, dryRun boo
 		changes[i] = api.Reassignment{Partition: m.Partition, Replicas: m.Target}
 	}
 	return left, errors.Join(admin.NewElections(b.session).Reassign(ctx, changes)...)
+}
+
+// OnlyOn lists what a broker has outside its replicas, and no remaining node has too.
+func (b *Broker) OnlyOn(ctx context.Context, id types.BrokerID) ([]holdings.Item, error) {
+	return b.Mirrors().Holdings().OnlyOn(ctx, id)
 }

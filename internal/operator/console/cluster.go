@@ -2,6 +2,7 @@ package console
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -13,6 +14,7 @@ import (
 	"tidemark/internal/core/types"
 	"tidemark/internal/metastore/backup"
 	"tidemark/internal/metastore/member"
+	"tidemark/internal/mirror/report/holdings"
 	"tidemark/internal/mirror/role/switchover"
 )
 
@@ -26,6 +28,8 @@ type Membership interface {
 	// Decommission moves every replica off a broker and gives how many partitions it still
 	// holds; with dryRun it only says whether that can be done.
 	Decommission(ctx context.Context, id types.BrokerID, dryRun bool) (left int, err error)
+	// OnlyOn lists what would be lost with a broker that has no replicas.
+	OnlyOn(ctx context.Context, id types.BrokerID) ([]holdings.Item, error)
 	// ReplaceNode lets a new machine take the id of a node that is lost for good.
 	ReplaceNode(ctx context.Context, id types.BrokerID, dryRun bool) (member.Replaced, error)
 	// Forget ends what is remembered of a node that is gone and holds nothing.
@@ -136,6 +140,11 @@ func isHex(id string) bool {
 type Decommissioned struct {
 	// Left is the number of partitions that it still holds.
 	Left int `json:"left"`
+	// The others are set only once Left is 0. OnlyHere would be lost with the broker.
+	OnlyHere []holdings.Item `json:"onlyHere,omitempty"`
+	// OnlyHere is unknown if the broker is down, or for the reason in Unexamined.
+	Down       bool   `json:"down,omitempty"`
+	Unexamined string `json:"unexamined,omitempty"`
 }
 
 func (s *Server) decommission(w http.ResponseWriter, r *http.Request) error {
@@ -147,7 +156,15 @@ func (s *Server) decommission(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	return answer(w, Decommissioned{Left: left})
+	out := Decommissioned{Left: left}
+	if left == 0 {
+		out.OnlyHere, err = s.node.Membership().OnlyOn(r.Context(), id)
+		out.Down = errors.Is(err, holdings.ErrNotRunning)
+		if err != nil && !out.Down {
+			out.Unexamined = err.Error()
+		}
+	}
+	return answer(w, out)
 }
 
 // Cluster tells of the brokers and the metadata quorum.

@@ -27,6 +27,7 @@ import (
 	"tidemark/internal/mirror"
 	"tidemark/internal/mirror/follow/refetch"
 	"tidemark/internal/mirror/mirrorconfig"
+	"tidemark/internal/mirror/report/holdings"
 	"tidemark/internal/mirror/role/preview"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/operator/browse"
@@ -85,6 +86,10 @@ func (fakeMembership) RemoveMember(_ context.Context, id string) error {
 
 func (fakeMembership) Decommission(_ context.Context, id types.BrokerID, _ bool) (int, error) {
 	return int(id), nil
+}
+
+func (fakeMembership) OnlyOn(context.Context, types.BrokerID) ([]holdings.Item, error) {
+	return nil, nil
 }
 
 func (fakeMembership) ReplaceNode(_ context.Context, id types.BrokerID, dryRun bool) (member.Replaced, error) {

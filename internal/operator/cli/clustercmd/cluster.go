@@ -187,8 +187,7 @@ func (c *clusterDecommissionCmd) Run(ctx context.Context, s cmdenv.Streams) erro
 			return err
 		}
 		if d.Left == 0 {
-			fmt.Fprintf(s.Out, "broker %d holds no more partitions: stop it, remove it from the metadata quorum if it is a member (tidemark cluster remove), and run tidemark cluster forget %d\n", c.Node, c.Node)
-			return nil
+			return reportEmptied(s, c.Node, d)
 		}
 		if d.Left != last {
 			last = d.Left

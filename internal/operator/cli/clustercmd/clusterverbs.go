@@ -139,7 +139,8 @@ func (c *clusterReplaceCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 		return err
 	}
 	warning := fmt.Sprintf("This releases the id of node %d for a new machine. The old data directories must never be started again. "+
-		"%d partitions have a replica on it: the new node copies them from the others.", c.Node, r.Replicas)
+		"%d partitions have a replica on it: the new node copies them from the others. "+
+		"Its vault, its set-aside copies of deleted topics and its history are not copied.", c.Node, r.Replicas)
 	if r.Only > 0 {
 		warning += fmt.Sprintf(" %d of them have no other replica: THEIR RECORDS ARE LOST, and they restart empty.", r.Only)
 	}
@@ -155,6 +156,8 @@ func (c *clusterReplaceCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	fmt.Fprintf(s.Out, "node %d may be replaced; %d partitions will be copied to the new one\n", c.Node, r.Replicas)
 	fmt.Fprintln(s.Out, "The history of mirrored topics is not copied. To keep it, "+
 		"wait for mirror.history.ms before you replace a partition's last old replica.")
+	fmt.Fprintln(s.Out, "Nor are vault entries and the copies of deleted topics. "+
+		"To retire a node that still runs, use tidemark cluster decommission, which names what only that node has.")
 	st, err := cl.Cluster(ctx)
 	if err != nil {
 		return err
@@ -190,6 +193,7 @@ func (c *clusterForgetCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 		return err
 	}
 	fmt.Fprintf(s.Out, "forgot node %d: its id can be reused\n", c.Node)
+	fmt.Fprintln(s.Err, "Its disks may still have vault entries, copies of deleted topics and history, unless cluster decommission found none.")
 	return nil
 }
 
