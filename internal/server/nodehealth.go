@@ -15,6 +15,10 @@ func newHealth(b *Broker) *health.Node {
 	}}
 	n.Peers = func() health.Peers { return peersOf(b) }
 	n.TryStore = func(ctx context.Context) health.StoreTrial { return tryStore(ctx, b) }
+	n.Vault = func() (size, limit int64) {
+		u := b.vault.Usage()
+		return u.Bytes, u.MaxBytes
+	}
 	n.Stalled = func() []string { return b.stalls.State().Dirs }
 	for _, l := range b.cfg.Listeners {
 		if stores := b.credentials.Stores(l.Name); stores != nil {

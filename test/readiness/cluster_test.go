@@ -68,3 +68,29 @@ func TestAWrongClockIsNamed(t *testing.T) {
 	must.NoError(t, err)
 	try(-2 * time.Minute)
 }
+
+func TestAVaultWithoutRoomWarns(t *testing.T) {
+	t.Parallel()
+	standby := harness.StartBroker(t, harness.WithSetting("vault.max.bytes", "0"))
+	mirrorInto(t, standby)
+	check, err := standby.Mirrors().Check(t.Context(), "m")
+	must.NoError(t, err)
+	if !slices.ContainsFunc(check.Items, func(n verdict.Note) bool { return n.ID == "vault-limit" }) {
+		t.Errorf("the check has %+v", check.Items)
+	}
+}
+
+func TestReplicasInOneRackWarn(t *testing.T) {
+	for racks, want := range map[string]bool{"a a a": true, "a a b": false} {
+		t.Run(racks, func(t *testing.T) {
+			t.Parallel()
+			standby := harness.StartCluster(t, 3, harness.WithRacks(strings.Fields(racks)...)).Nodes[1]
+			mirrorInto(t, standby)
+			check, err := standby.Mirrors().Check(t.Context(), "m")
+			must.NoError(t, err)
+			if slices.ContainsFunc(check.Items, func(n verdict.Note) bool { return n.ID == "one-rack" }) != want {
+				t.Errorf("the check has %+v", check.Items)
+			}
+		})
+	}
+}

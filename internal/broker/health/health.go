@@ -23,6 +23,8 @@ type Node struct {
 	Peers      func() Peers
 	// TryStore may be nil.
 	TryStore func(context.Context) StoreTrial
+	// Vault returns the vault's size and its limit, which is negative if it has none. It may be nil.
+	Vault func() (size, limit int64)
 	// Stalled returns the directories whose disks have stalled. It may be nil.
 	Stalled func() []string
 }
@@ -41,7 +43,23 @@ func (n *Node) Notes(now time.Time) []verdict.Note {
 			Detail: fmt.Sprintf("the disk of %s on node %d has stalled", dir, n.ID),
 			Fix:    "see A stalled disk in docs/cluster.md"})
 	}
-	return notes
+	return append(notes, n.vaultNotes()...)
+}
+
+// vaultWarnPercent is also the threshold of the shipped alert.
+const vaultWarnPercent = 80
+
+func (n *Node) vaultNotes() []verdict.Note {
+	if n.Vault == nil {
+		return nil
+	}
+	size, limit := n.Vault()
+	if limit < 0 || size < limit/100*vaultWarnPercent {
+		return nil
+	}
+	return []verdict.Note{{Area: verdict.Disk, Level: verdict.Warn, ID: "vault-limit", Fix: "tidemark vault purge, or raise vault.max.bytes",
+		Detail: fmt.Sprintf("the vault of node %d has %d of %d bytes, and a consistent failover needs room for what it truncates",
+			n.ID, size, limit)}}
 }
 
 func (n *Node) stalled() []string {

@@ -206,7 +206,7 @@ func Assess(st *status.Status, scoped bool, r *Collector, image *meta.Image, nod
 		e.Notes = append(e.Notes, verdict.Note{Area: verdict.Data, Level: verdict.Fail, Fix: "tidemark mirror verify " + st.Mirror,
 			Detail: fmt.Sprintf("the verification of %s found differences in %s", status.UTC(v.Ended), phrase.Count(v.Different, "partition"))})
 	}
-	e.Notes = slices.Concat(e.Notes, changingNotes(changing), keptNotes(deleted), obstacles,
+	e.Notes = slices.Concat(e.Notes, changingNotes(changing), keptNotes(deleted), obstacles, rackNotes(image, st.Partitions),
 		replicationNotes(image, st.Partitions), internalReplicaNotes(image), restoreNotes(image, st), clockNotes(nodes))
 	e.Notes = withRoutingSummary(e.Notes, nodes)
 	check := verdict.Assess(e)

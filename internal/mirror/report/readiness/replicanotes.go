@@ -2,6 +2,7 @@ package readiness
 
 import (
 	"fmt"
+	"slices"
 
 	"tidemark/internal/broker/coordinator"
 	"tidemark/internal/broker/coordinator/transactions"
@@ -9,6 +10,7 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/verdict"
+	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/status"
 )
@@ -53,6 +55,34 @@ func replicationNotes(image *meta.Image, partitions []status.PartitionStatus) (n
 		notes = append(notes, verdict.Note{Area: verdict.Replication, Level: verdict.Pass, Detail: fmt.Sprintf("every partition has at least %d in-sync replicas", least)})
 	}
 	return notes
+}
+
+// rackNotes warns of mirrored topics with several replicas that all name the same rack.
+func rackNotes(image *meta.Image, partitions []status.PartitionStatus) []verdict.Note {
+	racks, named := map[types.BrokerID]string{}, map[string]bool{}
+	for b := range image.Brokers() {
+		racks[b.ID], named[b.Record.Rack] = b.Record.Rack, true
+	}
+	var topics []string
+	for _, p := range partitions {
+		_, rec := host.PartitionByName(image, types.TopicPartition{Topic: p.Topic, Partition: p.Partition})
+		if rec == nil || len(rec.Replicas) < 2 {
+			continue
+		}
+		rack := racks[rec.Replicas[0]]
+		if rack != "" && !slices.ContainsFunc(rec.Replicas, func(id types.BrokerID) bool { return racks[id] != rack }) {
+			topics = append(topics, p.Topic)
+		}
+	}
+	if len(topics) == 0 {
+		return nil
+	}
+	fix := "tidemark cluster rebalance"
+	if len(named) == 1 {
+		fix = "add nodes with another broker.rack, then run tidemark cluster rebalance"
+	}
+	return []verdict.Note{{Area: verdict.Replication, Level: verdict.Warn, ID: "one-rack", Fix: fix,
+		Detail: phrase.Names(topics) + ": all replicas are in one rack"}}
 }
 
 // internalReplicaNotes warns of coordinators that would be lost with a node.
