@@ -84,6 +84,7 @@ func (p *Plan) Advance(ctx context.Context) (left []Move, copied int64, err erro
 		return nil, 0, err
 	}
 	var pending, elect kadm.TopicsSet
+	p.down = nil
 	for _, m := range p.Moves {
 		d, exists := cluster.Topics[m.Topic].Partitions[m.Partition]
 		inSync := slices.Equal(d.Replicas, m.To) && len(d.ISR) == len(m.To)
@@ -97,6 +98,7 @@ func (p *Plan) Advance(ctx context.Context) (left []Move, copied int64, err erro
 			elect.Add(m.Topic, m.Partition)
 		}
 		left = append(left, m)
+		p.down = append(p.down, without(without(m.To, cluster.Brokers.NodeIDs()), p.down)...)
 		pending.Add(m.Topic, m.Partition)
 	}
 	if len(left) == 0 {
@@ -115,3 +117,6 @@ func (p *Plan) Advance(ctx context.Context) (left []Move, copied int64, err erro
 	}
 	return left, copied, err
 }
+
+// Down returns the brokers that unfinished moves need, and that were not running at the last Advance.
+func (p *Plan) Down() []int32 { return slices.Sorted(slices.Values(p.down)) }

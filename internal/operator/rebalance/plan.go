@@ -48,6 +48,7 @@ type Plan struct {
 
 	adm     *kadm.Client
 	brokers []int32
+	down    []int32
 }
 
 // New plans a rebalance and changes nothing.

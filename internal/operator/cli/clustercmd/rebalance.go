@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 	"time"
 
@@ -102,12 +103,22 @@ func (c *clusterRebalanceCmd) apply(ctx context.Context, s cmdenv.Streams, plan 
 	}
 	progress, deadline := cmdenv.NewProgress(s, fmt.Sprintf("rebalancing %d partitions", len(plan.Moves))), time.Now().Add(c.Wait)
 	defer progress.End()
+	var waitedFor []int32
 	err := cmdenv.Watch(ctx, rebalancePoll, func() (bool, error) {
 		left, copied, err := plan.Advance(ctx)
 		if err != nil {
 			return false, err
 		}
-		progress.At(copied, plan.Bytes)
+		switch down := plan.Down(); {
+		case len(down) == 0:
+			waitedFor = nil
+			progress.At(copied, plan.Bytes)
+		case !slices.Equal(down, waitedFor):
+			waitedFor = down
+			progress.End()
+			fmt.Fprintf(s.Err, "the rebalance cannot finish while these brokers are down: %v; "+
+				"start them, or cancel it as docs/cluster.md describes\n", down)
+		}
 		if len(left) > 0 && time.Now().After(deadline) {
 			return false, fmt.Errorf("%w: %d partitions are still moving, including %s-%d", cmdenv.ErrUnmet, len(left), left[0].Topic, left[0].Partition)
 		}
