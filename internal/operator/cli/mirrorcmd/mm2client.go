@@ -78,7 +78,7 @@ func (f *mm2File) startPosition(p *mm2Line) (fate, why string) {
 		return mm2Needless, "MirrorMaker reads it only with the consumer. prefix"
 	case p.value == "earliest":
 		fate, why = f.setting(config.StartPositionKey, p.value)
-		return fate, why + "; unlike MirrorMaker, a mirror stops where records were deleted before it copied them, unless gap.policy=continue"
+		return fate, why + "; like MirrorMaker, a mirror skips records that were deleted before it copied them, unless gap.policy=fail"
 	case p.value == "latest":
 		fate, why = f.setting(config.StartPositionKey, p.value)
 		return fate, why + ": records that the source has now are not copied, and topics that appear later are copied whole; --start-from overrides it"
