@@ -48,6 +48,10 @@ var faults = []fault{
 	{name: "cut between two clusters, Kafka's connections alone", least: 500 * ms, most: 5000 * ms, do: between(links.Way{CutKafka: true})},
 	{name: "cut of one way between two clusters", least: 500 * ms, most: 5000 * ms, do: oneWay},
 	{name: "cut of one node from all", least: 500 * ms, most: 2 * leaseTime, do: isolate},
+	{name: "cut of one way between two nodes", least: 500 * ms, most: 3 * leaseTime, do: oneWayInside},
+	{name: "cut of one node from its cluster, but not from its source", least: leaseTime, most: 3 * leaseTime, do: apart(1, links.Cut)},
+	{name: "cut of one node from its quorum", least: 500 * ms, most: 3 * leaseTime, do: apart(1, links.Way{CutOther: true})},
+	{name: "cut of a whole quorum", least: 500 * ms, most: 3 * leaseTime, do: apart(3, links.Way{CutOther: true})},
 	{name: "delay between two clusters", least: 1000 * ms, most: 5000 * ms, do: slow},
 	{name: "power loss of a node of A and of B", least: 0, most: 1500 * ms, do: powerLoss, alone: true},
 	{name: "failing syncs of one, nothing is lost", least: 1000 * ms, most: 3000 * ms, do: failingSyncs},
@@ -175,6 +179,28 @@ func oneWay(n *nemesis, ctx context.Context, s step) {
 	n.join(s.on, s.other, links.Cut)
 	harm.Pause(ctx, s.hold)
 	n.join(s.on, s.other, links.Way{})
+}
+
+func oneWayInside(n *nemesis, ctx context.Context, s step) {
+	if pair := s.victims(2); len(pair) == 2 {
+		n.Net.Set(pair[0].ID, pair[1].ID, links.Cut)
+		harm.Pause(ctx, s.hold)
+		n.Net.Set(pair[0].ID, pair[1].ID, links.Way{})
+	}
+}
+
+// apart drops packets between some nodes and the others of their cluster. Clients and other clusters still reach them.
+func apart(most int, way links.Way) func(*nemesis, context.Context, step) {
+	return func(n *nemesis, ctx context.Context, s step) {
+		victims := s.victims(most)
+		for _, b := range victims {
+			n.Around(b.ID, s.on.places(), way)
+		}
+		harm.Pause(ctx, s.hold)
+		for _, b := range victims {
+			n.Around(b.ID, s.on.places(), links.Way{})
+		}
+	}
 }
 
 func slow(n *nemesis, ctx context.Context, s step) {
