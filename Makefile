@@ -121,7 +121,7 @@ test: ## unit, end-to-end and documentation tests, which need only Go
 	@for program in kcat haproxy socat promtool; do command -v $$program >/dev/null || \
 	  echo "$$program is not installed, so the tests that use it were skipped. make ci requires them."; done
 
-SUITES ?= test-slow race fuzz explore sim-night test-deploy test-browser guest kubernetes upgrade limits large chaos chaos-mirror \
+SUITES ?= test-slow race fuzz explore sim-night test-deploy test-browser guest kubernetes upgrade limits large chaos chaos-mirror chaos-recovery life \
   kafka kafka-tests kafka-versions production sweep scenarios twin faults outages clients connect spring flink archive soak
 test-long: ## every suite in its long form, or those in SUITES
 	TIDEMARK_STRICT=1 TIDEMARK_INSTALL_DEB=$${TIDEMARK_INSTALL_DEB-1} $(MAKE) -k -j1 LONG=1 $(SUITES)
@@ -191,6 +191,12 @@ chaos: $(FAULTS) $(if $(JAVA),jars) ## a cluster killed, cut off and robbed of i
 chaos-mirror: $(FAULTS) ## mirrored clusters that change sides again and again while they are harmed, for T; SEED repeats rounds and faults, JAVA=1 adds Java's producers, KAFKA=1 has Apache Kafka as the first source (both after make kafka)
 	$(if $(JAVA)$(KAFKA),$(JARS),TIDEMARK_KAFKA_LIBS=) TIDEMARK_CHAOS_JAVA=$(JAVA) TIDEMARK_CHAOS_KAFKA=$(KAFKA) \
 	  $(CHAOS) -tags 'chaos$(if $(KAFKA), kafka)' ./test/chaosmirror/
+
+chaos-recovery: $(BIN) ## a mirroring cluster is whole within ten seconds of a minute without packets; F selects faults
+	$(TEST) -tags chaos -v -timeout 30m -parallel 4 -run '/$(F)' ./test/chaos/recovery/
+
+life: $(BIN) jars ## a secured standby through growth, a new CA, a snapshot and moves, and the advice of startup errors; F selects tests
+	$(KAFKA_TEST) 30m -v -parallel 4 -run '$(F)' ./test/production/life/
 
 kafka: $(BIN) $(RELEASE_BIN) .cache/tidemark-ccd05f5f $(WEB_TOOLS) jars-3.9 ## tests against Apache Kafka; KAFKA (default 4.4, and 3.9 too with LONG=1) selects versions
 	TIDEMARK_OLD_BIN=$(abspath $(RELEASE_BIN)) TIDEMARK_FREEZING_BIN=$(abspath .cache/tidemark-ccd05f5f) \

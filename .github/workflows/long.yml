@@ -13,7 +13,7 @@ jobs:
         # Together these are the Makefile's SUITES. A job may take six hours.
         suites:
           - test-slow race fuzz
-          - explore sim-night chaos chaos-mirror
+          - explore sim-night chaos chaos-mirror chaos-recovery life
           - test-deploy test-browser guest kubernetes upgrade limits large archive
           - kafka
           - kafka-tests
