@@ -76,7 +76,7 @@ var mirrorLayers = [][]string{
 	{"inherit", "lossguard"},
 	{"mirrorconfig", "topicconfig", "inspect", "refetch", "offsetlog"},
 	{"expiry"},
-	{"status", "logcopy", "kafkaadmin", "hanging"},
+	{"status", "logcopy", "kafkaadmin", "hanging", "elections"},
 	{"catchup"},
 	{"renumber", "eventlog", "situation", "sourcehealth", "replay"},
 	{"host", "briefing"},

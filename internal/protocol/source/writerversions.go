@@ -22,6 +22,7 @@ var writerVersions = map[kmsg.Key]versionRange{
 	kmsg.DeleteRecords: {1, 2}, kmsg.CreatePartitions: {1, 3}, kmsg.DescribeCluster: {0, 0},
 	kmsg.DescribeConfigs: {2, 4}, kmsg.IncrementalAlterConfigs: {0, 1}, kmsg.AlterClientQuotas: {0, 1},
 	kmsg.DescribeACLs: {1, 2}, kmsg.CreateACLs: {1, 2}, kmsg.DeleteACLs: {1, 2},
+	kmsg.AlterPartitionAssignments: {0, 1}, kmsg.ListPartitionReassignments: {0, 0}, kmsg.ElectLeaders: {1, 2},
 
 	kmsg.FindCoordinator: {2, 3}, kmsg.InitProducerID: {1, 4}, kmsg.AddPartitionsToTxn: {1, 3}, kmsg.EndTxn: {1, 3},
 	kmsg.WriteTxnMarkers: {0, 1}, kmsg.DescribeTransactions: {0, 0}, kmsg.ListTransactions: {0, 0},
@@ -69,6 +70,7 @@ const (
 	RemovesMembers     Capability = "remove group members"
 	ChangesACLs        Capability = "change ACLs"
 	ChangesQuotas      Capability = "change quotas"
+	ElectsLeaders      Capability = "elect leaders"
 	EnforcesACLRanges  Capability = "enforce ACLs for address ranges"
 )
 
@@ -106,6 +108,7 @@ var capabilityAPIs = map[Capability][]kmsg.Key{
 	RemovesMembers:  {kmsg.DescribeGroups, kmsg.LeaveGroup},
 	ChangesACLs:     {kmsg.DescribeACLs, kmsg.CreateACLs, kmsg.DeleteACLs},
 	ChangesQuotas:   {kmsg.AlterClientQuotas},
+	ElectsLeaders:   {kmsg.AlterPartitionAssignments, kmsg.ListPartitionReassignments, kmsg.ElectLeaders},
 }
 
 // MissingAPIs names, for each capability, the APIs that some broker does not offer in a usable version.

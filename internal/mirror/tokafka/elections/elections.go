@@ -1,0 +1,153 @@
+// Package elections raises the leader epochs of Kafka's partitions. Kafka has no request for that, so each round puts
+// another in-sync replica first in a partition's assignment, which moves no data, and runs a preferred election.
+//
+// It keeps no state. Every round follows from Kafka's metadata and from the order that the replicas had before, which
+// the caller must have stored. See docs/internals/adr/0044-a-return-raises-kafkas-epochs.md.
+package elections
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"tidemark/internal/base/clock"
+	"tidemark/internal/core/types"
+	"tidemark/internal/protocol/source"
+)
+
+const (
+	// changesPerRequest is well below the 10,000 metadata records that Kafka's controller accepts for one request.
+	changesPerRequest = 2500
+	// showTimeout is how long a broker may take to show a round.
+	showTimeout = 30 * time.Second
+	showPoll    = 10 * time.Millisecond
+)
+
+// Kafka is the cluster whose leaders are elected.
+type Kafka interface {
+	Leaderships(ctx context.Context, topics []string) (map[types.TopicPartition]source.Leadership, types.BrokerID, error)
+	Reassigning(ctx context.Context, controller types.BrokerID) (map[types.TopicPartition]bool, error)
+	ChangeLeaders(ctx context.Context, controller types.BrokerID, changes []source.LeaderChange) error
+}
+
+// Goal is the leader epoch that a partition is to reach.
+type Goal struct {
+	types.TopicPartition
+	TopicID types.TopicID
+	Epoch   types.LeaderEpoch
+	// Order is the stored order of the replicas, or nil. The partition is left alone unless it has exactly those.
+	Order []types.BrokerID
+}
+
+// Outcome says where the partitions stand. All goals are reached if it has neither Unstored, Obstacles nor IsUnfinished.
+type Outcome struct {
+	// Epochs are Kafka's, as last read.
+	Epochs map[types.TopicPartition]types.LeaderEpoch
+	// Unstored has the present order of the partitions whose goals lack it. The caller must store it and call again.
+	Unstored map[types.TopicPartition][]types.BrokerID
+	// Obstacles lists the partitions that cannot have an election now.
+	Obstacles map[Obstacle][]types.TopicPartition
+	// IsUnfinished is set if the time has run out.
+	IsUnfinished bool
+	Rounds       int
+}
+
+// Approach raises epochs up to their goals and no further, and starts no round after the time limit. It leaves the
+// leaders first in their assignments, so that Kafka's own leader balancing adds no election. Finish must follow.
+func Approach(ctx context.Context, kafka Kafka, goals []Goal, limit time.Duration) (Outcome, error) {
+	began := clock.Now(ctx)
+	return run(ctx, kafka, goals, approach, func() bool { return clock.Since(ctx, began) >= limit })
+}
+
+// Finish raises epochs to at least their goals, and gives the partitions their stored orders and preferred leaders back.
+// With an epoch of 0 it does only the latter.
+func Finish(ctx context.Context, kafka Kafka, goals []Goal) (Outcome, error) {
+	return run(ctx, kafka, goals, finish, func() bool { return false })
+}
+
+type leaderships = map[types.TopicPartition]source.Leadership
+
+func run(ctx context.Context, kafka Kafka, goals []Goal, next rule, isLate func() bool) (Outcome, error) {
+	if len(goals) == 0 {
+		return Outcome{}, nil
+	}
+	var topics []string
+	for _, g := range goals {
+		topics = append(topics, g.Topic)
+	}
+	slices.Sort(topics)
+	topics = slices.Compact(topics)
+	present, controller, err := kafka.Leaderships(ctx, topics)
+	if err != nil {
+		return Outcome{}, err
+	}
+	for rounds := 0; ; rounds++ {
+		changes, outcome := planRound(goals, present, nil, next)
+		if len(changes) > 0 || outcome.needsCaller() {
+			// Our request would replace somebody else's reassignment, so this comes right before it.
+			reassigning, err := kafka.Reassigning(ctx, controller)
+			if err != nil {
+				return outcome, err
+			}
+			changes, outcome = planRound(goals, present, reassigning, next)
+		}
+		outcome.Rounds = rounds
+		outcome.IsUnfinished = len(changes) > 0
+		if len(changes) == 0 || len(outcome.Unstored) > 0 || isLate() {
+			return outcome, nil
+		}
+		for some := range slices.Chunk(changes, changesPerRequest) {
+			if err := kafka.ChangeLeaders(ctx, controller, some); err != nil {
+				return outcome, err
+			}
+		}
+		present, err = awaitShown(ctx, kafka, topics, present, changes)
+		if err != nil {
+			return outcome, err
+		}
+	}
+}
+
+func (o Outcome) needsCaller() bool { return len(o.Unstored)+len(o.Obstacles) > 0 }
+
+// awaitShown returns the metadata once it has the changes. A round that was planned on older metadata could pass a goal.
+func awaitShown(
+	ctx context.Context, kafka Kafka, topics []string, before leaderships, changes []source.LeaderChange,
+) (leaderships, error) {
+	for began := clock.Now(ctx); ; {
+		present, _, err := kafka.Leaderships(ctx, topics)
+		if err != nil {
+			return nil, err
+		}
+		isMissing := func(c source.LeaderChange) bool {
+			return !shows(before[c.TopicPartition], present[c.TopicPartition], c)
+		}
+		i := slices.IndexFunc(changes, isMissing)
+		if i < 0 {
+			return present, nil
+		}
+		waited := clock.Since(ctx, began)
+		if waited > showTimeout {
+			return nil, fmt.Errorf("the metadata at Kafka does not show the election of %s", changes[i].TopicPartition)
+		}
+		if err := clock.Sleep(ctx, showPoll+waited/10); err != nil {
+			return nil, err
+		}
+	}
+}
+
+// shows also accepts what somebody else has done since, which the next round then takes into account.
+func shows(before, now source.Leadership, c source.LeaderChange) bool {
+	order := before.Replicas
+	if c.Order != nil {
+		order = c.Order
+	}
+	switch {
+	case now.TopicID != before.TopicID || !haveSameBrokers(now.Replicas, order):
+		return true
+	case !slices.Equal(now.Replicas, order):
+		return false
+	}
+	return !c.Elect || now.Leader == order[0] || !slices.Contains(now.InSync, order[0])
+}
