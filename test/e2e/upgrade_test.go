@@ -311,6 +311,9 @@ func gates() []gate {
 		}, within: func(*upgrade) {}},
 		{level: meta.LevelStreams,
 			below: func(u *upgrade) { u.awaitStreamsGroups(false) }, within: func(u *upgrade) { u.awaitStreamsGroups(true) }},
+		{level: meta.LevelRealEpochs, below: func(u *upgrade) {
+			u.checkForms(u.nodes[0], meta.LevelRealEpochs-1)
+		}, within: func(*upgrade) {}},
 	}
 }
 
