@@ -103,6 +103,7 @@ func learn(c *Client, msg kmsg.Request, image *meta.Image) {
 	switch in := msg.(type) {
 	case *kmsg.ApiVersionsRequest:
 		c.Software = shorten(in.ClientSoftwareName)
+		c.Version = shorten(in.ClientSoftwareVersion)
 	case *kmsg.InitProducerIDRequest:
 		transactionalID = in.TransactionalID
 	case *kmsg.FetchRequest:
@@ -115,6 +116,7 @@ func learn(c *Client, msg kmsg.Request, image *meta.Image) {
 		}
 	case *kmsg.ProduceRequest:
 		transactionalID = in.TransactionID
+		c.Unacknowledged = in.Acks == 0
 		for _, t := range in.Topics {
 			if use(t.Topic, t.TopicID); len(t.Partitions) > 0 {
 				h, err := batch.ParseHeader(t.Partitions[0].Records)

@@ -137,9 +137,8 @@ type Return struct {
 	// GroupSettings are the settings that share groups get at Kafka, sorted.
 	GroupSettings []GroupSetting `json:"groupSettings,omitempty" level:"7"`
 
-	// MoveClients is set if the cutover takes running clients along. Leader epochs are hidden from
-	// them from HandoverAt on, and their group memberships end from ReleasedAt on. After the
-	// return, this cluster turns them away until HeldUntil.
+	// MoveClients is set if the cutover takes running clients along. They are prepared from HandoverAt on, and
+	// their group memberships end from ReleasedAt on. After the return, this cluster turns them away until HeldUntil.
 	MoveClients bool         `json:"moveClients,omitempty" level:"6"`
 	HandoverAt  types.Millis `json:"handoverAt,omitempty" level:"6"`
 	ReleasedAt  types.Millis `json:"releasedAt,omitempty" level:"6"`
@@ -217,6 +216,9 @@ type ReturnTopic struct {
 	Dropped []types.Offset `json:"dropped,omitempty" level:"9"`
 	// Defaulted are the keys whose final values only stand in for the return's Defaults, until Kafka has those.
 	Defaulted []string `json:"defaulted,omitempty" level:"9"`
+	// RaisesEpochs is set if elections take Kafka's leader epochs above those that clients know. Otherwise a handover
+	// hides the topic's epochs from them.
+	RaisesEpochs bool `json:"raisesEpochs,omitempty" level:"12"`
 	// Recopy is set if the local topic cannot continue as a mirror of Kafka's.
 	Recopy     bool              `json:"recopy,omitempty"`
 	Settings   []ReturnSetting   `json:"settings,omitempty"`
@@ -264,6 +266,10 @@ type ReturnPartition struct {
 	DenseEnd types.Offset `json:"denseEnd,omitempty" level:"8"`
 	// NextEpoch, if positive, follows Kafka's leader epoch at the cutover. The return has written no batch in it or later.
 	NextEpoch types.LeaderEpoch `json:"nextEpoch,omitempty" level:"9"`
+	// Order has Kafka's replicas in the order that they get back after the elections. It is stored before the first one.
+	Order []types.BrokerID `json:"order,omitempty" level:"12"`
+	// KnownEpoch is the highest leader epoch of the partition that a restore replaces.
+	KnownEpoch types.LeaderEpoch `json:"knownEpoch,omitempty" level:"12"`
 	// Verified is recorded when the copy ends; no transaction is open there.
 	Verified types.Offset `json:"verified,omitempty"`
 	Map      OffsetMap    `json:"map,omitempty"`

@@ -37,5 +37,5 @@ type GroupTable interface {
 type Clients interface {
 	Connected() []clients.Client
 	Reconnect(mirror string)
-	Unprepared(mirror string) []clients.Client
+	Unprepared(mirror string) (pending, failed []clients.Client)
 }

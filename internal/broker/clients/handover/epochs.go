@@ -17,16 +17,18 @@ func hasEpochs(key wire.Key) bool {
 		key == wire.KeyShareFetch || key == wire.KeyShareAcknowledge
 }
 
-// hideEpochs removes the leader epochs of returned topics from a response, and with them the
+// hideEpochs removes the leader epochs of hidden topics from a response, and with them the
 // leader hints of KIP-951.
 func (v *view) hideEpochs(c *clients.Connection, msg kmsg.Response) {
-	covered := func(name string, id types.TopicID) bool { h, _ := v.topic(name, id); return h != nil }
+	covered := func(name string, id types.TopicID) bool {
+		h, name := v.topic(name, id)
+		return h != nil && h.hides(name)
+	}
 	switch out := msg.(type) {
 	case *kmsg.MetadataResponse:
-		epoch := shownEpoch(c)
 		for _, t := range out.Topics {
 			for i := 0; t.Topic != nil && i < len(t.Partitions) && covered(*t.Topic, t.TopicID); i++ {
-				t.Partitions[i].LeaderEpoch = epoch
+				t.Partitions[i].LeaderEpoch = v.shownEpoch(c, *t.Topic)
 			}
 		}
 	case *kmsg.ListOffsetsResponse:

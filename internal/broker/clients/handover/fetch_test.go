@@ -10,16 +10,15 @@ import (
 	"tidemark/internal/protocol/wire"
 )
 
-// idleByName responds to the versions of Fetch that name their topics, and has no records.
-type idleByName struct{ *node }
+// byName responds to the versions of Fetch that name their topics.
+type byName struct{ *node }
 
-func (n idleByName) Handle(ctx context.Context, req *wire.Request) (*wire.Response, error) {
-	if req.Key != wire.KeyFetch {
-		return n.node.Handle(ctx, req)
+func (n byName) Handle(ctx context.Context, req *wire.Request) (*wire.Response, error) {
+	resp, err := n.node.Handle(ctx, req)
+	if err != nil || req.Key != wire.KeyFetch {
+		return resp, err
 	}
-	return wire.Encode(req, &kmsg.FetchResponse{Topics: []kmsg.FetchResponseTopic{
-		{Topic: "t", Partitions: []kmsg.FetchResponseTopicPartition{{HighWatermark: n.end}}},
-	}}), nil
+	return rewrite(req, resp, func(msg kmsg.Response) { msg.(*kmsg.FetchResponse).Topics[0].Topic = "t" })
 }
 
 // segmentio/kafka-go sends version 10 without an epoch, and gives a transaction marker to its application as a message.
@@ -37,7 +36,7 @@ func TestOnlyAConsumerThatCanValidateItsPositionGetsAMarker(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			n := newNode(t)
-			n.server = n.Clients.Wrap(n.Wrap(idleByName{n}))
+			n.server = n.Clients.Wrap(n.Wrap(byName{n}))
 			n.store(meta.Return{})
 			n.connect("").send(&kmsg.FetchRequest{Version: c.version, ReplicaID: -1, Topics: []kmsg.FetchRequestTopic{
 				{Topic: "t", Partitions: []kmsg.FetchRequestTopicPartition{{FetchOffset: 10, CurrentLeaderEpoch: c.epoch}}},

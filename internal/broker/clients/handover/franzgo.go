@@ -8,6 +8,8 @@ import (
 	"tidemark/internal/broker/api"
 	"tidemark/internal/broker/clients"
 	"tidemark/internal/core/standby/clientinfo"
+	"tidemark/internal/core/standby/returnplan/planrecord"
+	"tidemark/internal/core/types"
 	"tidemark/internal/protocol/wire"
 )
 
@@ -18,8 +20,9 @@ import (
 var errRefresh = fmt.Errorf("%w: the producer must request metadata before the return's cutover", api.ErrClose)
 
 // shownEpoch is the leader epoch that a client gets in Metadata.
-func shownEpoch(c *clients.Connection) int32 {
-	if c.Client().IsFranzGo() {
+func (v *view) shownEpoch(c *clients.Connection, topic string) int32 {
+	h, _ := v.topic(topic, types.TopicID{})
+	if h != nil && c.Client().IsFranzGo() && planrecord.HidesEpochs(h.mirror.Return.Topic(topic)) {
 		return 0
 	}
 	return noEpoch
@@ -37,7 +40,7 @@ func (f *filter) mustRefresh(req *wire.Request, v *view) bool {
 	due := v.find(func(h *handover) bool {
 		ret := h.mirror.Return
 		at := ret.HandoverAt + clientinfo.FranzGoRefreshMs
-		return ret.ReleasedAt == 0 && c.FirstProducedAt() < at && at <= f.Now() && client.MayUse(h.covers)
+		return ret.ReleasedAt == 0 && c.FirstProducedAt() < at && at <= f.Now() && client.MayUse(h.hides)
 	})
 	if due == nil {
 		return false

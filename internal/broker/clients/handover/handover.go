@@ -1,5 +1,5 @@
-// Package handover prepares running clients for a return to Kafka, whose leader epochs are lower
-// than this cluster's. It makes them forget their epochs, and ends their group memberships.
+// Package handover prepares running clients for a return to Kafka. It ends their group memberships, and makes them
+// forget the leader epochs of those topics for which Kafka's cannot be raised.
 //
 // It stands in front of the request handlers and follows the return's record, so every node acts
 // alike and a restart loses nothing. See docs/internals/return.md.
@@ -18,6 +18,7 @@ import (
 	"tidemark/internal/core/group"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/clientinfo"
+	"tidemark/internal/core/standby/returnplan/planrecord"
 	"tidemark/internal/core/types"
 	"tidemark/internal/protocol/wire"
 )
@@ -61,7 +62,9 @@ type view struct {
 
 // handover is that of one return.
 type handover struct {
-	mirror       *meta.MirrorRecord
+	mirror *meta.MirrorRecord
+	// watchesAny is not set while clients only have to leave their groups.
+	watchesAny   bool
 	readers      *readers
 	regexMembers *regexMembers
 }
@@ -91,6 +94,7 @@ func (s *Service) viewOf(image *meta.Image, old *view) *view {
 			continue
 		}
 		h := &handover{mirror: e.Record, readers: newReaders(), regexMembers: newRegexMembers()}
+		h.watchesAny = slices.ContainsFunc(ret.Topics, func(t meta.ReturnTopic) bool { return h.watches(t.Name) })
 		if before := old.of(e.ID); before != nil && before.mirror.Return.HandoverAt == ret.HandoverAt {
 			h.readers, h.regexMembers = before.readers, before.regexMembers
 		}
@@ -112,15 +116,27 @@ func (v *view) of(mirror string) *handover {
 	return v.find(func(h *handover) bool { return h.mirror.Name == mirror })
 }
 
-// topic returns the handover of a topic that a message names in either way, or nil.
+// topic returns the handover that watches a topic, which a message names in either way, or nil.
 func (v *view) topic(name string, id types.TopicID) (*handover, string) {
 	if t, ok := v.image.Topic(id); ok {
 		name = t.Record.Name
 	}
-	return v.find(func(h *handover) bool { return h.covers(name) }), name
+	return v.find(func(h *handover) bool { return h.watches(name) }), name
 }
 
 func (h *handover) covers(topic string) bool { return h.mirror.Return.Topic(topic) != nil }
+
+// hides reports whether clients must not learn a topic's epochs. Once Kafka is the primary that holds for all returned
+// topics, because the epochs here keep rising while this cluster becomes the standby.
+func (h *handover) hides(topic string) bool {
+	t := h.mirror.Return.Topic(topic)
+	return t != nil && (planrecord.HidesEpochs(t) || h.mirror.Return.Committed())
+}
+
+// watches reports whether the handover has to see each consumer's position in a topic.
+func (h *handover) watches(topic string) bool {
+	return h.hides(topic) || h.covers(topic) && planrecord.LowersOffsets(h.mirror.Return.Topic(topic))
+}
 
 // Wrap returns a server that applies the handovers to next's clients.
 func (s *Service) Wrap(next clients.Server) clients.Server { return &filter{next, s} }
@@ -131,15 +147,15 @@ type filter struct {
 }
 
 func (f *filter) Handle(ctx context.Context, req *wire.Request) (*wire.Response, error) {
-	if v := f.concerning(req); v != nil {
+	if v := f.concerning(req); v != nil && isHeartbeatOrJoin(req.Key) {
+		return f.member(ctx, req, v)
+	}
+	if v := f.watching(req); v != nil {
 		switch req.Key {
 		case wire.KeyFetch:
 			return f.fetch(ctx, req, v)
 		case wire.KeyShareFetch:
 			return f.shareFetch(ctx, req, v)
-		case wire.KeyHeartbeat, wire.KeyJoinGroup, wire.KeyConsumerGroupHeartbeat, wire.KeyShareGroupHeartbeat,
-			wire.KeyStreamsGroupHeartbeat:
-			return f.member(ctx, req, v)
 		case wire.KeyListOffsets, wire.KeyOffsetForLeaderEpoch:
 			acceptShownEpoch(req)
 		case wire.KeyProduce:
@@ -150,7 +166,7 @@ func (f *filter) Handle(ctx context.Context, req *wire.Request) (*wire.Response,
 	}
 	resp, err := f.Server.Handle(ctx, req)
 	// A request that was waiting when the handover began must not reveal an epoch either.
-	if v := f.concerning(req); v != nil && resp != nil && hasEpochs(req.Key) {
+	if v := f.watching(req); v != nil && resp != nil && hasEpochs(req.Key) {
 		return rewrite(req, resp, func(msg kmsg.Response) { v.hideEpochs(clients.Of(req), msg) })
 	}
 	return resp, err
@@ -164,6 +180,15 @@ func (f *filter) concerning(req *wire.Request) *view {
 	return nil
 }
 
+// watching is concerning if one of those handovers watches a topic.
+func (f *filter) watching(req *wire.Request) *view {
+	v := f.concerning(req)
+	if v == nil || v.find(func(h *handover) bool { return h.watchesAny }) == nil {
+		return nil
+	}
+	return v
+}
+
 // Connected lists the applications that produce or fetch at this node.
 func (s *Service) Connected() []clients.Client { return s.Clients.Clients() }
 
@@ -171,7 +196,7 @@ func (s *Service) Connected() []clients.Client { return s.Clients.Clients() }
 // then request metadata, which has no leader epochs.
 func (s *Service) Reconnect(mirror string) {
 	h := s.ofMirror(mirror)
-	if h == nil || h.readers.reconnected.Swap(true) {
+	if h == nil || !h.watchesAny || h.readers.reconnected.Swap(true) {
 		return
 	}
 	for _, c := range s.Clients.Connections() {
@@ -179,30 +204,36 @@ func (s *Service) Reconnect(mirror string) {
 		if client.IsLibrdkafka() && client.TransactionalID != "" {
 			continue // it can hang if it loses all connections, and must be replaced at Kafka anyway
 		}
-		if c.KnowsLeaders() && client.FetchedAt == 0 && client.MayUse(h.covers) {
+		// A producer with acks=0 would not notice that a write was lost with its connection.
+		if c.KnowsLeaders() && client.FetchedAt == 0 && !client.Unacknowledged && client.MayUse(h.hides) {
 			c.Retire()
 		}
 	}
 }
 
-// Unprepared lists the connected consumers that may still know one of this cluster's leader epochs.
-func (s *Service) Unprepared(mirror string) (list []clients.Client) {
+// Unprepared lists the connected consumers that have not shown that they would continue at Kafka. The pending ones can
+// still do so, and nothing more can be done for the others.
+func (s *Service) Unprepared(mirror string) (pending, failed []clients.Client) {
 	h := s.ofMirror(mirror)
-	if h == nil {
-		return nil
+	if h == nil || !h.watchesAny {
+		return nil, nil
 	}
 	for _, c := range s.Clients.Connections() {
 		client := c.Client()
-		if at, seen := h.readers.unpreparedAt(c); seen {
-			client.FetchedAt = at
-		} else if !client.MayUse(h.covers) {
+		state, seen := h.readers.stateOf(c)
+		if state.hasFailed {
+			failed = append(failed, client)
+		}
+		if seen {
+			client.FetchedAt = state.pendingAt
+		} else if !client.MayUse(h.watches) {
 			continue
 		}
 		if client.FetchedAt > 0 {
-			list = append(list, client)
+			pending = append(pending, client)
 		}
 	}
-	return clientinfo.Merge(list)
+	return clientinfo.Merge(pending), clientinfo.Merge(failed)
 }
 
 func (s *Service) ofMirror(name string) *handover {

@@ -2,6 +2,7 @@ package handover
 
 import (
 	"context"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -32,6 +33,8 @@ type node struct {
 	end      int64
 	left     int
 	kafkaID  types.TopicID
+	// raisesEpochs is that of the plan for t, and isPlain is set if its log has no markers.
+	raisesEpochs, isPlain bool
 	// during runs while a request is being handled.
 	during func()
 }
@@ -57,6 +60,7 @@ func (n *node) store(ret meta.Return, shifts ...meta.OffsetShift) {
 	}
 	ret.ID, ret.HandoverAt, ret.Topics = "r", 1, []meta.ReturnTopic{{Name: "t", ID: mirrortest.TopicID, Partitions: []meta.ReturnPartition{{Map: shifts}}}}
 	ret.Topics[0].KafkaID = n.kafkaID
+	ret.Topics[0].RaisesEpochs = n.raisesEpochs
 	rec := meta.MirrorRecord{Name: "m", Want: meta.WantRunning, StartID: "s", Bootstrap: []string{"h:1"}, Return: &ret}
 	if _, err := n.metadata.Apply(meta.Plan{Why: "test", Then: []meta.Op{meta.Put(n.Image().Keys().Mirror("m"), rec.Encode())}}); err != nil {
 		n.t.Fatal(err)
@@ -85,6 +89,11 @@ func (n *node) Handle(_ context.Context, req *wire.Request) (*wire.Response, err
 		p.HighWatermark = n.end
 		for at := msg.(*kmsg.FetchRequest).Topics[0].Partitions[0].FetchOffset; at < n.end; at++ {
 			raw := batch.NewMarker(batch.Abort, 1, 0, 0, 1)
+			if n.isPlain {
+				b := batch.NewBuilder(batch.BuilderOptions{})
+				b.Append(1, nil, nil)
+				raw, err = b.Build()
+			}
 			batch.Stamp(raw, types.Offset(at), epoch)
 			p.RecordBatches = append(p.RecordBatches, raw...)
 		}
@@ -150,7 +159,7 @@ func (c *conn) fetch(offset int64, current int32, code wire.ErrCode, want types.
 
 func (n *node) expect(unprepared int, end int64) {
 	n.t.Helper()
-	if got := n.Unprepared("m"); len(got) != unprepared || n.end != end {
+	if got, _ := n.Unprepared("m"); len(got) != unprepared || n.end != end {
 		n.t.Errorf("unprepared %+v and log end %d, want %d and %d", got, n.end, unprepared, end)
 	}
 }
@@ -196,15 +205,85 @@ func TestAConsumerIsPreparedByReadingOneBatch(t *testing.T) {
 	n.now += refreshMs
 	insisting.fetch(11, epoch, wire.None, -1)
 	n.expect(0, 11)
+	n.expectFailed("c")
+	insisting.fetch(11, -1, wire.None, -1)
+	n.expectFailed()
+}
+
+func (n *node) expectFailed(software ...string) {
+	n.t.Helper()
+	var got []string
+	_, failed := n.Unprepared("m")
+	for _, c := range failed {
+		got = append(got, c.Software)
+	}
+	if !slices.Equal(got, software) {
+		n.t.Errorf("the handover has failed for %q, want %q", got, software)
+	}
+}
+
+func TestAPlainTopicGetsNoMarker(t *testing.T) {
+	n := newNode(t)
+	n.isPlain = true
+	n.store(meta.Return{})
+	idle, behind := n.connect("idle"), n.connect("behind")
+	behind.fetch(9, -1, wire.None, -1)
+	idle.fetch(10, -1, wire.None, -1)
+	n.expect(1, 10)
+	behind.fetch(10, -1, wire.None, -1)
+	n.expect(0, 10)
+	n.expectFailed("idle")
+	n.end++
+	idle.fetch(11, -1, wire.None, -1)
+	n.expectFailed()
+}
+
+func TestRaisedEpochsAreShownUntilKafkaIsThePrimary(t *testing.T) {
+	n := newNode(t)
+	n.raisesEpochs = true
+	shown := func(c *conn) int32 {
+		return c.send(&kmsg.MetadataRequest{Version: 12}).(*kmsg.MetadataResponse).Topics[0].Partitions[0].LeaderEpoch
+	}
+	for _, software := range []string{"apache-kafka-java", "kgo"} {
+		producer, consumer := n.connect(software), n.connect(software)
+		for _, phase := range []meta.ReturnPhase{meta.ReturnVerifying, meta.ReturnDraining} {
+			n.store(meta.Return{Phase: phase})
+			if got := shown(producer); got != epoch {
+				t.Errorf("%s gets epoch %d in the phase %s", software, got, phase)
+			}
+			n.Reconnect("m")
+			consumer.fetch(9, epoch, wire.None, epoch)
+			consumer.fetch(10, epoch, wire.None, epoch)
+			n.expect(0, 10)
+		}
+		n.store(meta.Return{Phase: meta.ReturnRestoring})
+		if got := shown(producer); got != noEpoch || producer.retired > 0 {
+			t.Errorf("%s gets epoch %d from a former primary, and %d disconnections", software, got, producer.retired)
+		}
+	}
+}
+
+func TestAProducerWithoutAcknowledgementsKeepsItsConnection(t *testing.T) {
+	n := newNode(t)
+	c := n.connect("apache-kafka-java")
+	c.send(&kmsg.ProduceRequest{Version: 9, Acks: 0})
+	n.store(meta.Return{})
+	n.Reconnect("m")
+	if c.retired > 0 {
+		t.Error("its connection is closed")
+	}
 }
 
 func TestNoConsumerIsPreparedForLowerOffsets(t *testing.T) {
-	n := newNode(t)
-	n.store(meta.Return{}, meta.OffsetShift{Above: 2, From: 8, To: 5})
-	c := n.connect("java")
-	c.fetch(9, -1, wire.None, -1)
-	c.fetch(10, -1, wire.None, -1)
-	n.expect(1, 10)
+	for raisesEpochs, shown := range map[bool]types.LeaderEpoch{false: -1, true: epoch} {
+		n := newNode(t)
+		n.raisesEpochs = raisesEpochs
+		n.store(meta.Return{}, meta.OffsetShift{Above: 2, From: 8, To: 5})
+		c := n.connect("java")
+		c.fetch(9, -1, wire.None, shown)
+		c.fetch(10, -1, wire.None, shown)
+		n.expect(1, 10)
+	}
 }
 
 func TestProducersReconnectOnce(t *testing.T) {
@@ -312,7 +391,7 @@ func TestMembersAreMadeToLeaveTogether(t *testing.T) {
 func TestLibrdkafkaKeepsTheConnectionsOfItsTransactions(t *testing.T) {
 	n := newNode(t)
 	c := n.connect("librdkafka")
-	c.send(&kmsg.ProduceRequest{Version: 9, TransactionID: new("billing")})
+	c.send(&kmsg.ProduceRequest{Version: 9, Acks: -1, TransactionID: new("billing")})
 	n.store(meta.Return{})
 	n.Reconnect("m")
 	if c.retired > 0 {

@@ -19,6 +19,11 @@ import (
 // joinPause slows down Java's share consumer and Kafka Streams, which repeat a rejected join at once.
 const joinPause = 100 * time.Millisecond
 
+func isHeartbeatOrJoin(key wire.Key) bool {
+	return key == wire.KeyHeartbeat || key == wire.KeyJoinGroup || key == wire.KeyConsumerGroupHeartbeat ||
+		key == wire.KeyShareGroupHeartbeat || key == wire.KeyStreamsGroupHeartbeat
+}
+
 // member ends a membership when the member itself asks, so a group is empty only after all have
 // been notified. One that went to Kafka unaware would keep its partitions, or fail on a group that
 // Kafka does not know.

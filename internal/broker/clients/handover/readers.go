@@ -21,6 +21,8 @@ type readers struct {
 	conns map[*clients.Connection]map[types.TopicPartition]*reader
 	// markers holds the high watermark below which a partition's marker cannot be.
 	markers map[types.TopicPartition]types.Offset
+	// withheld has those of the partitions that get none after all.
+	withheld map[types.TopicPartition]bool
 }
 
 // reader is one connection's use of one partition.
@@ -31,10 +33,17 @@ type reader struct {
 	prepared bool
 	// stuck is set if no marker can prepare it.
 	stuck bool
+	// keepsEpoch is set if its last fetch still had a leader epoch, although it has had time to request metadata.
+	keepsEpoch bool
+	// at is the position of that fetch.
+	at types.Offset
 }
 
 func newReaders() *readers {
-	return &readers{conns: map[*clients.Connection]map[types.TopicPartition]*reader{}, markers: map[types.TopicPartition]types.Offset{}}
+	return &readers{
+		conns: map[*clients.Connection]map[types.TopicPartition]*reader{}, markers: map[types.TopicPartition]types.Offset{},
+		withheld: map[types.TopicPartition]bool{},
+	}
 }
 
 // add tracks a connection until ctx ends.
@@ -52,8 +61,8 @@ func (r *readers) add(ctx context.Context, c *clients.Connection) {
 	})
 }
 
-// observe records a fetch and reports whether to serve it. A consumer is prepared once its position
-// has passed an offset that was served without an epoch. None is if Kafka's offsets are lower.
+// observe records a fetch and reports whether to serve it. A consumer is prepared once it sends no epoch, and its
+// position has passed an offset that was served without one. None is if Kafka's offsets are lower.
 func (r *readers) observe(c *clients.Connection, tp types.TopicPartition, at position, lowered bool, now types.Millis) (serve bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -72,7 +81,10 @@ func (r *readers) observe(c *clients.Connection, tp types.TopicPartition, at pos
 		e.served = at.offset
 	}
 	marker, marked := r.markers[tp]
-	e.prepared = !e.stuck && (at.isUnvalidated || at.offset > e.served || marked && at.offset > marker)
+	hasAdvanced := at.offset > e.served || marked && !r.withheld[tp] && at.offset > marker
+	e.at = at.offset
+	e.keepsEpoch = at.hasEpoch
+	e.prepared = !e.stuck && !e.keepsEpoch && (at.isUnvalidated || hasAdvanced || at.offset == 0)
 	return true
 }
 
@@ -81,7 +93,7 @@ func (r *readers) claimMarker(c *clients.Connection, tp types.TopicPartition, hi
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	_, marked := r.markers[tp]
-	if e := r.conns[c][tp]; marked || e == nil || e.prepared || e.stuck {
+	if e := r.conns[c][tp]; marked || e == nil || e.prepared || e.stuck || e.keepsEpoch {
 		return false
 	}
 	r.markers[tp] = high
@@ -94,15 +106,33 @@ func (r *readers) dropMarker(tp types.TopicPartition) {
 	delete(r.markers, tp)
 }
 
-// unpreparedAt returns the time of a connection's latest fetch of a partition for which it is not
-// prepared, or 0. seen is false if it has not fetched during the handover.
-func (r *readers) unpreparedAt(c *clients.Connection) (at types.Millis, seen bool) {
+func (r *readers) withholdMarker(tp types.TopicPartition) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for _, e := range r.conns[c] {
-		if !e.prepared {
-			at = max(at, e.lastAt)
+	r.withheld[tp] = true
+}
+
+// readerState sums up a connection's partitions for which it is not prepared.
+type readerState struct {
+	// pendingAt is the time of its latest fetch of one for which the handover waits, or 0.
+	pendingAt types.Millis
+	// hasFailed is set if waiting would not help with another.
+	hasFailed bool
+}
+
+// stateOf reports false if a connection has not fetched during the handover.
+func (r *readers) stateOf(c *clients.Connection) (state readerState, seen bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for tp, e := range r.conns[c] {
+		hasNothingToRead := r.withheld[tp] && e.served != types.NoOffset && e.at >= r.markers[tp]
+		switch {
+		case e.prepared:
+		case !e.stuck && (e.keepsEpoch || hasNothingToRead):
+			state.hasFailed = true
+		default:
+			state.pendingAt = max(state.pendingAt, e.lastAt)
 		}
 	}
-	return at, r.conns[c] != nil
+	return state, r.conns[c] != nil
 }

@@ -117,7 +117,7 @@ func (r *readers) observeShared(c *clients.Connection, named []types.TopicPartit
 	defer r.mu.Unlock()
 	for _, tp := range named {
 		if r.conns[c] != nil && r.conns[c][tp] == nil {
-			r.conns[c][tp] = &reader{firstAt: now}
+			r.conns[c][tp] = &reader{firstAt: now, served: types.NoOffset}
 		}
 	}
 	for tp, e := range r.conns[c] {

@@ -12,10 +12,13 @@ import (
 type Client struct {
 	ClientID string `json:"clientId"`
 	Host     string `json:"host"`
-	// Software is the library's name, if it has sent one (KIP-511).
+	// Software and Version describe the library, if it has sent them (KIP-511).
 	Software        string `json:"software,omitempty"`
+	Version         string `json:"version,omitempty"`
 	TransactionalID string `json:"transactionalId,omitempty"`
 	Idempotent      bool   `json:"idempotent,omitempty"`
+	// Unacknowledged is set if it writes with acks=0.
+	Unacknowledged bool `json:"unacknowledged,omitempty"`
 	// Member is set if it sends a group's heartbeats.
 	Member bool `json:"member,omitempty"`
 	// ProducedAt and FetchedAt are the times of the latest such requests.
@@ -32,7 +35,8 @@ func (c Client) MayUse(selected func(topic string) bool) bool {
 
 // Compare orders clients by their names and hosts, and is 0 for entries of one client.
 func Compare(a, b Client) int {
-	return cmp.Or(cmp.Compare(a.ClientID, b.ClientID), cmp.Compare(a.Host, b.Host), cmp.Compare(a.Software, b.Software), cmp.Compare(a.TransactionalID, b.TransactionalID))
+	return cmp.Or(cmp.Compare(a.ClientID, b.ClientID), cmp.Compare(a.Host, b.Host), cmp.Compare(a.Software, b.Software),
+		cmp.Compare(a.Version, b.Version), cmp.Compare(a.TransactionalID, b.TransactionalID))
 }
 
 // Merge sorts a list and combines the entries of each client.
@@ -44,6 +48,7 @@ func Merge(list []Client) (merged []Client) {
 		}
 		m := &merged[len(merged)-1]
 		m.Idempotent, m.Member = m.Idempotent || c.Idempotent, m.Member || c.Member
+		m.Unacknowledged = m.Unacknowledged || c.Unacknowledged
 		m.ProducedAt, m.FetchedAt = max(m.ProducedAt, c.ProducedAt), max(m.FetchedAt, c.FetchedAt)
 		for _, topic := range c.Topics {
 			m.AddTopic(topic)

@@ -2,7 +2,6 @@ package returnplan
 
 import (
 	"slices"
-	"strings"
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/phrase"
@@ -23,7 +22,10 @@ var restartNotes = map[string]note.Note{
 		"OUT_OF_ORDER_SEQUENCE_NUMBER, as aiokafka does, and librdkafka if it is idle during the cutover. " +
 		"Restart these after the cutover"),
 	planrecord.RestartNewTopicID: findings.Restart.Explains("franz-go fails with UNKNOWN_TOPIC_ID on a topic that is " +
-		"created or rebuilt. Restart these after the cutover"),
+		"created or rebuilt, and an unknown library may do so too. Restart these after the cutover"),
+	planrecord.RestartLeaderEpoch: findings.Restart.Explains("librdkafka 2.1 to 2.7 never accepts Kafka's lower leader " +
+		"epochs, and stops without an error. So may an unknown library's producer, and one with acks=0. " +
+		"Restart these after the cutover"),
 	planrecord.RestartLowerOffsets: noteStopConsumers.Explains("Kafka's offsets will be lower, " +
 		"so a running consumer could skip records. The cutover waits until you stop these"),
 	planrecord.RestartNotFetching: noteStopConsumers.Explains("A consumer that does not fetch cannot be prepared, " +
@@ -74,7 +76,7 @@ func planClients(p *planning) {
 		}
 	}
 	p.shown.Restarts = slices.Compact(p.shown.Restarts)
-	if !ret.Markers && ret.KeepsOffsets() { // the markers of the handover are copied as transactions
+	if !ret.Markers && ret.KeepsOffsets() && planrecord.HidesAnyEpochs(ret) { // the markers of the handover are copied as transactions
 		d.requireTransactionalIDs()
 	}
 }
@@ -137,7 +139,7 @@ func explainFranzGo(d *Draft, c clientinfo.Client, now types.Millis) {
 		if !c.MayUse(func(name string) bool { return name == t.Name }) {
 			continue
 		}
-		if c.ProducedAt > 0 && !planrecord.IsWriting(c, now) {
+		if c.ProducedAt > 0 && !planrecord.IsWriting(c, now) && planrecord.HidesEpochs(&t) {
 			d.Notes.AddFor(findings.RestartStalled.Explains("An idle franz-go producer stands still for about 40 "+
 				"seconds at its next write, until it accepts Kafka's leader epochs. "+
 				"To avoid that, restart these at Kafka"), c.ClientID)
@@ -158,7 +160,7 @@ func explainFranzGo(d *Draft, c clientinfo.Client, now types.Millis) {
 // mayKeepOffsets reports a consumer of one of the sorted topics. Streams' restore consumer gets new positions with each task.
 func mayKeepOffsets(c clientinfo.Client, topics []string) bool {
 	reads := c.FetchedAt > 0 && c.MayUse(func(name string) bool { return planrecord.Has(topics, name) })
-	return reads && !strings.HasSuffix(c.ClientID, "-restore-consumer")
+	return reads && !clientinfo.IsRestoreConsumer(c.ClientID)
 }
 
 // planShiftedClients names the consumers whose positions an append shifts, and the return cannot translate.

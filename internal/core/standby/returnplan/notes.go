@@ -107,8 +107,5 @@ var (
 	noteUncompared = routine("passwords", "Passwords are neither compared nor copied to Kafka.")
 	notePostponed  = routine("postponed", "The records are recent, "+
 		"so retention.ms and message.timestamp.after.max.ms are lifted only if the return takes more than a day, for")
-	noteHandover = routine("handover", "Running clients move with the cutover; "+
-		"keep them away from Kafka until then. This cluster first hides its leader epochs, "+
-		"and appends one transaction marker to each idle partition that is being read. Only segmentio/kafka-go is "+
-		"known to give a marker to its application.")
+	noteHandover = routine("handover", "Running clients move with the cutover; keep them away from Kafka until then.")
 )

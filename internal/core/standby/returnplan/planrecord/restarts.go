@@ -2,7 +2,6 @@ package planrecord
 
 import (
 	"slices"
-	"strings"
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/clientinfo"
@@ -15,7 +14,7 @@ const SilentMs = types.Millis(30_000)
 // IsPaused reports a consumer that has stopped fetching and may resume where it was. A group
 // member gets new positions when it rejoins, and Streams' restore consumer with each task.
 func IsPaused(c clientinfo.Client, now types.Millis) bool {
-	return c.FetchedAt > 0 && now-c.FetchedAt >= SilentMs && !c.Member && !strings.HasSuffix(c.ClientID, "-restore-consumer")
+	return c.FetchedAt > 0 && now-c.FetchedAt >= SilentMs && !c.Member && !clientinfo.IsRestoreConsumer(c.ClientID)
 }
 
 // writingMs is about as long as a cutover's fence lasts.
@@ -33,6 +32,7 @@ const (
 	RestartNewTopicID    = "NEW_TOPIC_ID"
 	RestartLowerOffsets  = "LOWER_OFFSETS"
 	RestartNotFetching   = "NOT_FETCHING"
+	RestartLeaderEpoch   = "LEADER_EPOCH"
 )
 
 // RestartReason says why a client will not continue at Kafka, or returns "".
@@ -42,29 +42,42 @@ func RestartReason(c clientinfo.Client, ret *meta.Return, now types.Millis) stri
 			return match(&t) && c.MayUse(func(name string) bool { return name == t.Name })
 		})
 	}
-	lowered := func(t *meta.ReturnTopic) bool {
-		for n := range t.Partitions {
-			if t.Lowers(int32(n)) {
-				return true
-			}
-		}
-		return false
-	}
+	keepsEpochs := c.KeepsHigherEpoch() || c.ProducedAt > 0 && !c.ForgetsEpochs()
 	switch {
 	case !c.MayUse(func(name string) bool { return ret.Topic(name) != nil }):
 	case clientinfo.IsStreamsProducer(c.ClientID): // Streams replaces it when it leaves its group
 	case c.TransactionalID != "":
 		return RestartTransactional
-	case c.FetchedAt > 0 && uses(lowered):
+	case c.FetchedAt > 0 && uses(LowersOffsets):
 		return RestartLowerOffsets
-	case IsPaused(c, now):
+	case IsPaused(c, now) && uses(HidesEpochs):
 		return RestartNotFetching
-	case c.IsFranzGo() && uses(hasOtherID):
+	case c.MayKeepTopicID() && uses(hasOtherID):
 		return RestartNewTopicID
+	case keepsEpochs && uses(HidesEpochs):
+		return RestartLeaderEpoch
 	case c.Idempotent && !c.IsJava() && !c.IsFranzGo(): // only those always restart their sequence numbers
 		return RestartSequenceGap
 	}
 	return ""
+}
+
+// LowersOffsets reports whether some of a topic's records get lower offsets at Kafka.
+func LowersOffsets(t *meta.ReturnTopic) bool {
+	for n := range t.Partitions {
+		if t.Lowers(int32(n)) {
+			return true
+		}
+	}
+	return false
+}
+
+// HidesEpochs reports whether a handover has to make clients forget a topic's leader epochs, because Kafka's stay lower.
+func HidesEpochs(t *meta.ReturnTopic) bool { return !t.RaisesEpochs }
+
+// HidesAnyEpochs is HidesEpochs for a whole return.
+func HidesAnyEpochs(ret *meta.Return) bool {
+	return slices.ContainsFunc(ret.Topics, func(t meta.ReturnTopic) bool { return HidesEpochs(&t) })
 }
 
 // hasOtherID reports whether Kafka's topic will have another id than the one here. An aborted return may have created it.
@@ -73,7 +86,7 @@ func hasOtherID(t *meta.ReturnTopic) bool { return t.Recreates() || t.KafkaID !=
 // HasFranzGoWriter reports whether a handover has to wait until a franz-go producer has accepted a lower leader epoch.
 func HasFranzGoWriter(connected []clientinfo.Client, ret *meta.Return, now types.Millis) bool {
 	return slices.ContainsFunc(connected, func(c clientinfo.Client) bool {
-		moves := c.MayUse(func(name string) bool { return ret.Topic(name) != nil })
-		return c.IsFranzGo() && IsWriting(c, now) && moves && RestartReason(c, ret, now) == ""
+		isHidden := func(name string) bool { return ret.Topic(name) != nil && HidesEpochs(ret.Topic(name)) }
+		return c.IsFranzGo() && IsWriting(c, now) && HidesAnyEpochs(ret) && c.MayUse(isHidden) && RestartReason(c, ret, now) == ""
 	})
 }

@@ -22,8 +22,8 @@ import (
 )
 
 // A handover takes running clients along. It has two steps, both before the fence, and package
-// broker/clients/handover carries them out on each node: consumers forget their leader epochs, and then
-// group memberships end.
+// broker/clients/handover carries them out on each node: clients forget the leader epochs that Kafka's
+// cannot pass, if there are any, and then group memberships end.
 
 const (
 	// refreshMs is the least time that clients get to request metadata again.
@@ -90,7 +90,7 @@ func (d *returnDriver) handOver(ctx context.Context, groups tasks.GroupSet) (nex
 		d.awaited = idleAtKafka(groups)
 	case d.removed.mayRejoin(now):
 		d.awaited = errors.New("members that were removed at Kafka would rejoin now if they were still running")
-	case now-d.preparedAt < refreshMs:
+	case now-d.preparedAt < refreshMs && planrecord.HidesAnyEpochs(d.ret):
 		d.awaited = errors.New("clients are refreshing their metadata")
 	case d.hasFranzGo && now-d.ret.HandoverAt < clientinfo.FranzGoRewindMs:
 		d.awaited = errors.New("franz-go producers keep writing, and take half a minute to accept Kafka's lower leader epochs")
@@ -105,7 +105,7 @@ func (d *returnDriver) handOver(ctx context.Context, groups tasks.GroupSet) (nex
 			if len(groups.ActiveHere) > 0 {
 				r.ReleasedAt += leaveNotice(r.ReleasedAt - d.roundBegan)
 			}
-			recordRestarts(r, connected, now)
+			recordRestarts(r, connected, found.Unpreparable, now)
 		}, nil
 	}
 	return nil, nil
@@ -263,10 +263,14 @@ func noteMove(r *meta.Return, moved departure) {
 }
 
 // recordRestarts names the clients that will not continue at Kafka. Some may have connected since the preview.
-func recordRestarts(r *meta.Return, connected []clients.Client, now types.Millis) {
+// A Java group member gets new positions when it rejoins, and Streams' restore consumer with each task.
+func recordRestarts(r *meta.Return, connected, unpreparable []clients.Client, now types.Millis) {
 	var ids []string
+	unpreparable = clientinfo.Merge(unpreparable)
 	for _, c := range connected {
-		if planrecord.RestartReason(c, r, now) != "" {
+		_, isUnprepared := slices.BinarySearchFunc(unpreparable, c, clientinfo.Compare)
+		getsNewPositions := c.IsJava() && (c.Member || clientinfo.IsRestoreConsumer(c.ClientID))
+		if planrecord.RestartReason(c, r, now) != "" || isUnprepared && !getsNewPositions {
 			ids = append(ids, c.ClientID)
 		}
 	}

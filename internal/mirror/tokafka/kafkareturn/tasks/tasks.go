@@ -137,6 +137,8 @@ type Report struct {
 	Groups  []planrecord.LocalGroup
 	// Clients are connected, and Unprepared are those that a handover has not reached.
 	Clients, Unprepared []clients.Client
+	// Unpreparable are the consumers for which it can do nothing more.
+	Unpreparable []clients.Client `json:",omitempty"`
 	// VaultRoom is by broker, for vaults with a limit.
 	VaultRoom map[types.BrokerID]int64
 	// DiskFree is by broker, in a survey. It is the free space of its fullest log directory.
@@ -165,6 +167,8 @@ type Result struct {
 	Positions []types.Offset `json:",omitempty"`
 	// NextEpoch follows Kafka's leader epoch at the start of a Drain. It is 0 if Kafka does not report one.
 	NextEpoch types.LeaderEpoch `json:",omitempty"`
+	// UncopiedEpoch is the lowest local leader epoch that a record can have which a Verify has left to copy.
+	UncopiedEpoch types.LeaderEpoch `json:",omitempty"`
 
 	// Delivered has the entries that a Deliver has completed, and Undelivered says why it has left the others.
 	Delivered   map[string]vault.Replay `json:",omitempty"`
@@ -248,6 +252,7 @@ func (d *Dispatcher) Dispatch(ctx context.Context, mirror string, t Task, observ
 			defer mu.Unlock()
 			failed, all.Results, all.Groups = cmp.Or(failed, err), append(all.Results, r.Results...), append(all.Groups, r.Groups...)
 			all.Clients, all.Unprepared = append(all.Clients, r.Clients...), append(all.Unprepared, r.Unprepared...)
+			all.Unpreparable = append(all.Unpreparable, r.Unpreparable...)
 			maps.Copy(all.DiskFree, r.DiskFree)
 			if room, limited := r.VaultRoom[b.ID]; limited {
 				all.VaultRoom[b.ID] = room

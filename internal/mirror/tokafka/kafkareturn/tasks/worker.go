@@ -247,7 +247,10 @@ func (w *Worker) perform(ctx context.Context, mirror string, s *session, j *job)
 		return nil
 	case Prepare:
 		w.env.Clients.Reconnect(mirror)
-		j.update(func(r *Report) { r.Clients, r.Unprepared = w.env.Clients.Connected(), w.env.Clients.Unprepared(mirror) })
+		j.update(func(r *Report) {
+			r.Clients = w.env.Clients.Connected()
+			r.Unprepared, r.Unpreparable = w.env.Clients.Unprepared(mirror)
+		})
 		return nil
 	case Fence, Unfence:
 		return setFences(ctx, w.env, e, j.Parts, j.Kind == Fence)
