@@ -67,6 +67,24 @@ type PartitionRecord struct {
 	// DeletedBelow is the offset of a DeleteRecords request that was served since the last promotion, and that a return
 	// repeats at Kafka. See control.RecordDeletion.
 	DeletedBelow types.Offset `json:"deletedBelow,omitempty" level:"10"`
+	// SourceEpochs are leader epochs above the last promotion's that only the source has used. See control.PassClientEpoch.
+	SourceEpochs []EpochRange `json:"sourceEpochs,omitempty" level:"12"`
+}
+
+// EpochRange is a range of leader epochs that includes both ends.
+type EpochRange struct {
+	First types.LeaderEpoch `json:"first"`
+	Last  types.LeaderEpoch `json:"last"`
+}
+
+// LastSharedEpoch returns the epoch whose end tells a consumer how much of what it has read is in this log. That is its
+// own, unless it has read that from the source after the mirror had lost contact.
+func (r *PartitionRecord) LastSharedEpoch(read types.LeaderEpoch) types.LeaderEpoch {
+	promotion := r.LastPromotion()
+	if promotion != nil && slices.ContainsFunc(r.SourceEpochs, func(e EpochRange) bool { return e.First <= read && read <= e.Last }) {
+		return promotion.PromotedEpoch - 1
+	}
+	return read
 }
 
 // Fence says who closed a partition for a switchover (DESIGN §6.4).
@@ -273,6 +291,7 @@ func (r PartitionRecord) Clone() PartitionRecord {
 	r.Promotions = slices.Clone(r.Promotions)
 	r.KeptTransactions = maps.Clone(r.KeptTransactions)
 	r.OwnTimelines = slices.Clone(r.OwnTimelines)
+	r.SourceEpochs = slices.Clone(r.SourceEpochs)
 	if r.Mirror != nil {
 		m := *r.Mirror
 		m.SourcePath = slices.Clone(m.SourcePath)

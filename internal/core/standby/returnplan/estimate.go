@@ -218,6 +218,7 @@ func planDuration(p *planning) {
 		tm.addGrowth(ask(p.draft, p.facts.Known.Growth, GrowthQuestion{}))
 	}
 	p.estimate = tm.estimate()
+	p.estimate.ms += electionTime(p, tm.link)
 	if ret := p.draft.Return; ret.MoveClients && planrecord.HasFranzGoWriter(p.facts.Clients.Connected, ret, p.facts.Clients.At) {
 		p.estimate.ms += clientinfo.FranzGoRewindMs
 	}

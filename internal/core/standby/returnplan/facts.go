@@ -138,6 +138,8 @@ type ReplicaCount struct {
 type KafkaTopic struct {
 	ID         types.TopicID
 	Partitions int
+	// Epochs has each partition's leader epoch.
+	Epochs []types.LeaderEpoch `json:",omitempty"`
 }
 
 // Topic describes a topic of this cluster.
@@ -175,6 +177,7 @@ type Partition struct {
 	WasMirrored bool
 	Replicas    []types.BrokerID
 	Leader      types.BrokerID
+	Epoch       types.LeaderEpoch `json:",omitempty"`
 	// Lagging are the followers that are down or out of sync, and Down counts the replicas that are down.
 	Lagging []types.BrokerID
 	Down    int

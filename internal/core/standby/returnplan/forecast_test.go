@@ -109,8 +109,8 @@ var weightless = map[reflect.Type]string{
 		Accepted OldOffsets Committing Undo Checked Hanging Carry ACLs Quotas Defaults Probed GroupSettings MoveClients
 		HandoverAt ReleasedAt HeldUntil ToSource StartedAt FencedAt OpenedAt Records Groups Notes Findings`,
 	reflect.TypeFor[meta.ReturnTopic](): `Name ID KafkaID PromotedAt Promotions MayExpire LargestBatch Rejected
-		UnderRetention Past Series Placed Defaulted Recopy Settings`,
-	reflect.TypeFor[meta.ReturnPartition](): "ObsoleteTail Room DenseEnd NextEpoch Verified",
+		UnderRetention Past Series Placed Defaulted Recopy Settings RaisesEpochs`,
+	reflect.TypeFor[meta.ReturnPartition](): "ObsoleteTail Room DenseEnd NextEpoch Verified Order KnownEpoch",
 	reflect.TypeFor[meta.Deletions]():       "Offsets Groups ACLs",
 }
 

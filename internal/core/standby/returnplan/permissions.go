@@ -149,7 +149,7 @@ func anticipateGrants(p *planning) {
 			missing.Needed.Add(OnTopic(t.Name), acl.AlterConfigs)
 		}
 	}
-	for _, op := range []acl.Operation{acl.ClusterAction, acl.DescribeConfigs, acl.AlterConfigs} {
+	for _, op := range []acl.Operation{acl.ClusterAction, acl.DescribeConfigs, acl.AlterConfigs, acl.Alter} {
 		if kafka.Denied.Has(op) {
 			missing.Helpful.Add(OnCluster, op)
 		}

@@ -104,6 +104,7 @@ func (p *planning) decide() {
 	}
 	room := checkSizes(p)
 	planGroupEffects(p)
+	planElections(p)
 	planClients(p)
 	planShiftedClients(p)
 	changed := planChanges(p, room)

@@ -147,6 +147,9 @@ func PlanID(r *meta.Return) string {
 		if t.Renumber {
 			fmt.Fprintln(h, "renumber")
 		}
+		if t.RaisesEpochs {
+			fmt.Fprintln(h, "elections")
+		}
 		if t.Replay != nil {
 			fmt.Fprintln(h, t.Replay.Scope)
 		}

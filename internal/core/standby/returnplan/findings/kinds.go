@@ -19,14 +19,15 @@ var (
 	Renumbered     = note.Before.Of("renumbered") // it must precede the restarts
 	ResumeOperator = note.Later.Of("resume-operator").
 			Asks("If you have paused a topic operator, give it the topics' final settings, and resume it.")
-	Aborted   = note.Warning.Of("aborted-transactions")
-	Holes     = note.Loss.Of("holes")
-	Routed    = note.Outcome.Of("route")
-	Delivered = note.Outcome.Of("delivered")
-	Routine   = note.Detail.Of("routine")
+	Aborted      = note.Warning.Of("aborted-transactions")
+	HiddenEpochs = note.Warning.Of("hidden-epochs")
+	Holes        = note.Loss.Of("holes")
+	Routed       = note.Outcome.Of("route")
+	Delivered    = note.Outcome.Of("delivered")
+	Routine      = note.Detail.Of("routine")
 
 	stored = []note.Note{Restart, RestartStalled, MoveClients, StartAtOnce, Renumbered, ResumeOperator, Aborted, Holes,
-		Routed, Delivered, Routine}
+		Routed, Delivered, Routine, HiddenEpochs}
 )
 
 // RestartCost says what the restart of these clients costs, if one has the client id of a Kafka Streams thread.

@@ -27,6 +27,18 @@ func (d *returnDriver) abort(ctx context.Context, restored bool) error {
 	return d.withKafka(ctx, func(ctx context.Context) error { return d.abortAtKafka(ctx, restored) })
 }
 
+// endElections restores Kafka's assignments. That can take its epochs above those here, which a later return must not find.
+func (d *returnDriver) endElections(ctx context.Context, restored bool) (notes []string, err error) {
+	if restored { // Kafka may have been the primary since, and have other preferred leaders
+		return nil, nil
+	}
+	outcome, notes, err := d.restoreOrders(ctx)
+	if err == nil {
+		_, err = d.passKafka(ctx, outcome)
+	}
+	return notes, err
+}
+
 func (d *returnDriver) abortAtKafka(ctx context.Context, restored bool) error {
 	if err := d.settle(ctx, d.awaitRebuildSeen); err != nil {
 		return err
@@ -44,6 +56,10 @@ func (d *returnDriver) abortAtKafka(ctx context.Context, restored bool) error {
 	}
 	if unclosed != nil && !halts.IsPermanent(unclosed) {
 		return unclosed
+	}
+	unordered, err := d.endElections(ctx, restored)
+	if err != nil {
+		return err
 	}
 	if err := d.removeRehearsal(ctx); err != nil {
 		return err
@@ -84,7 +100,10 @@ func (d *returnDriver) abortAtKafka(ctx context.Context, restored bool) error {
 	}
 	return d.update(ctx, func(r *meta.Return) {
 		writeback.Advance(r, writeback.PhaseDone)
-		r.Notes = slices.Concat(r.Notes, notes, freed, kept.Messages())
+		r.Notes = slices.Concat(r.Notes, notes, freed, kept.Messages(), unordered)
+		if len(unordered) == 0 {
+			forgetOrders(r)
+		}
 		recordResults(r, closed)
 		for i, t := range r.Topics {
 			r.Topics[i].Placed = slices.Concat(t.Placed, placed[t.Name])

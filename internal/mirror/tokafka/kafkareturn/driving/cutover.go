@@ -66,8 +66,16 @@ func (d *returnDriver) cutOver(ctx context.Context) error {
 	if err = cmp.Or(err, d.checkTopics()); err != nil {
 		return err
 	}
+	first, err := d.finishEpochs(ctx)
+	if err != nil {
+		return err
+	}
+	if first != nil {
+		return d.update(ctx, first)
+	}
 	return d.update(ctx, func(r *meta.Return) {
 		writeback.Advance(r, writeback.PhaseDone)
+		forgetOrders(r)
 		r.Groups = len(groups.Moving)
 		recordResults(r, final)
 		if localstate.FeatureLevel(d.env) >= meta.LevelFaithful {

@@ -59,6 +59,13 @@ func (d *restoreDriver) abort(ctx context.Context, restored bool) error {
 			return err
 		}
 		var notes note.List
+		if !restored {
+			_, unordered, err := d.restoreOrders(ctx)
+			if err != nil {
+				return err
+			}
+			d.shown.remarks.add(unordered...)
+		}
 		earlier, err := d.takeBack(ctx, restored, &notes)
 		if err != nil {
 			return err

@@ -397,6 +397,13 @@ func (d *restoreDriver) verifyRestored(ctx context.Context) error {
 // openRestored sets the offsets, the final settings and the ACLs, and lifts the fence.
 func (d *restoreDriver) openRestored(ctx context.Context) error {
 	to := d.ret.ToSource
+	first, err := d.passKnownEpochs(ctx)
+	if err != nil {
+		return err
+	}
+	if first != nil {
+		return d.update(ctx, first)
+	}
 	notes, err := d.applyFinalSettings(ctx)
 	if err != nil {
 		return err
@@ -432,6 +439,7 @@ func (d *restoreDriver) openRestored(ctx context.Context) error {
 	return d.update(ctx, func(r *meta.Return) {
 		writeback.Advance(r, writeback.PhaseDone)
 		r.ToSource.Fence, r.Notes = nil, append(r.Notes, notes...)
+		forgetOrders(r)
 		r.ToSource.Unfinished = writeback.UnfinishedAfter(r)
 		d.noteReplaced(r)
 	})

@@ -72,6 +72,7 @@ func (d *restoreDriver) saveReplaced(ctx context.Context) error {
 		r.ID, r.Prepared, r.Notes = d.env.IDs.Fresh(), false, append(r.Notes, notes...)
 		writeback.Advance(r, writeback.PhaseDone)
 		recordOld(r, spans, groups)
+		d.recordKnownEpochs(r, view)
 		d.noteEntries(r, saved)
 		r.ToSource.Changed, r.ToSource.Offsets = true, offsets
 		for _, p := range setAside {

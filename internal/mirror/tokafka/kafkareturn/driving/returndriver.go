@@ -173,7 +173,7 @@ func (d *returnDriver) follow(ctx context.Context) error {
 		if err = cmp.Or(d.checkTopics(), err); err != nil {
 			return err
 		}
-		next, err := d.nextStep(ctx, groups)
+		next, err := d.nextStep(ctx, verified, groups)
 		if err != nil {
 			return err
 		}
@@ -187,10 +187,19 @@ func (d *returnDriver) follow(ctx context.Context) error {
 }
 
 // nextStep returns the change that takes a caught-up return toward its cutover, or nil to wait.
-func (d *returnDriver) nextStep(ctx context.Context, groups tasks.GroupSet) (next func(*meta.Return), err error) {
+func (d *returnDriver) nextStep(
+	ctx context.Context, round tasks.Report, groups tasks.GroupSet,
+) (next func(*meta.Return), err error) {
 	if open := d.openTwoPhase(ctx); open != nil {
 		d.shown.wait(open, true)
 		return nil, nil
+	}
+	if !d.ret.CopyOnly && d.ret.ReleasedAt == 0 { // members that have left must not wait for this
+		next, d.awaited, err = d.approachEpochs(ctx, round)
+		if next != nil || d.awaited != nil || err != nil {
+			d.shown.wait(d.awaited, false)
+			return next, err
+		}
 	}
 	if !d.isGuarded && !d.ret.CopyOnly && d.ret.HandoverAt == 0 {
 		return nil, d.guardRecords(ctx) // another round copies what has been written meanwhile

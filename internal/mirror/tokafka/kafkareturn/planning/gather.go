@@ -338,6 +338,7 @@ func (g *gatherer) describeTopic(name string) returnplan.Topic {
 		}
 		p := returnplan.Partition{
 			Failover: rec.LastPromotion(), StartAtFailover: writeback.StartAtFailover(rec), Replicas: rec.Replicas, Leader: rec.Leader,
+			Epoch:           rec.LeaderEpoch,
 			KeepsTombstones: g.image.TombstoneHold(rec, g.env.Node.Now(), meta.LongestStayMs) != nil,
 			WasMirrored:     isAtSource && host.IsSourceTopic(g.image, meta.PartitionID{Topic: local.ID, Number: n}, at.ID),
 		}

@@ -153,7 +153,11 @@ func (r *reader) readView(ctx context.Context, topics []string) (err error) {
 	r.facts.Kafka.IsTidemark = r.view.Tidemark
 	r.facts.Kafka.Topics = map[string]*returnplan.KafkaTopic{}
 	for name, t := range r.view.Topics {
-		r.facts.Kafka.Topics[name] = &returnplan.KafkaTopic{ID: t.ID, Partitions: len(t.Partitions)}
+		at := &returnplan.KafkaTopic{ID: t.ID, Partitions: len(t.Partitions)}
+		for _, p := range t.Partitions {
+			at.Epochs = append(at.Epochs, p.LeaderEpoch)
+		}
+		r.facts.Kafka.Topics[name] = at
 	}
 	return nil
 }

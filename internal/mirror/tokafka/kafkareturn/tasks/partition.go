@@ -63,6 +63,8 @@ func (v *visit) perform(kind string, ret *meta.Return, s *session) error {
 		return v.guard(topic.Partitions[v.Partition])
 	case Deliver:
 		return v.deliver(topic)
+	case Verify:
+		defer v.noteUncopiedEpoch()
 	case Drain:
 		v.result.NextEpoch = v.view.Topics[v.Topic].Partitions[v.Partition].LeaderEpoch + 1
 	}
@@ -106,6 +108,13 @@ func (v *visit) perform(kind string, ret *meta.Return, s *session) error {
 	}
 	defer c.Progress()
 	return v.copy(kind, k, c, local)
+}
+
+// noteUncopiedEpoch follows a round, which copies up to the last stable offset that it has found at its start.
+func (v *visit) noteUncopiedEpoch() {
+	if v.marks.History != nil {
+		v.result.UncopiedEpoch, _ = v.marks.History.EpochForOffset(v.marks.LastStable)
+	}
 }
 
 // presentEnd returns how far the local log is to be copied. A return's grows during the task.

@@ -1,0 +1,17 @@
+package writeback
+
+import "tidemark/internal/core/types"
+
+const (
+	// MaxElections is the most elections that an operation holds for one of Kafka's partitions.
+	MaxElections = 1000
+	// CutoverElections are those that follow the fence. One matches the fence's epoch, and the other makes Kafka's leader
+	// newer than any that a client knows.
+	CutoverElections = 2
+)
+
+// Elections returns the seconds that Kafka takes for rounds of elections, with a total number of them in all partitions.
+func (l Link) Elections(rounds types.LeaderEpoch, total int64) float64 {
+	const roundTrips, roundTime, electionsPerSecond = 4, 0.05, 1000
+	return float64(rounds)*(roundTrips*l.request()+roundTime) + float64(total)/electionsPerSecond
+}

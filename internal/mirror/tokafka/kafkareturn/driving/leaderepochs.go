@@ -1,0 +1,247 @@
+package driving
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"tidemark/internal/core/control"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/phrase"
+	"tidemark/internal/core/standby/returnplan/findings"
+	"tidemark/internal/core/standby/writeback"
+	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/tokafka/elections"
+	"tidemark/internal/mirror/tokafka/kafkaadmin"
+	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
+	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
+	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
+	"tidemark/internal/protocol/source"
+)
+
+// Clients ignore a leader whose epoch is lower than one they know, so Kafka's epochs must pass this cluster's. A consumer
+// sees a truncation if a record that it has read gets a higher epoch at Kafka, so the elections must follow the copy.
+
+// electionTime is how long elections may interrupt the copy, whose open transactions could otherwise time out.
+const electionTime = 20 * time.Second
+
+// goals lists the partitions whose epochs the operation raises.
+func (d *copier) goals(epochOf func(tasks.Part) types.LeaderEpoch) (goals []elections.Goal) {
+	for _, p := range d.parts {
+		if t := d.ret.Topic(p.Topic); t.RaisesEpochs {
+			goals = append(goals, elections.Goal{
+				TopicPartition: p.TopicPartition, TopicID: t.KafkaID, Epoch: epochOf(p), Order: t.Partitions[p.Partition].Order,
+			})
+		}
+	}
+	return goals
+}
+
+// storeOrders returns the change that lets the elections touch some partitions. A return that was aborted by force
+// may have left its own order at Kafka, and still has the earlier one.
+func storeOrders(present map[types.TopicPartition][]types.BrokerID) func(*meta.Return) {
+	return func(r *meta.Return) {
+		aborted := meta.Return{Topics: r.Earlier}
+		for tp, order := range present {
+			t, earlier := r.Topic(tp.Topic), aborted.Topic(tp.Topic)
+			if earlier != nil && earlier.KafkaID == t.KafkaID && int(tp.Partition) < len(earlier.Partitions) {
+				stored := earlier.Partitions[tp.Partition].Order
+				if slices.Equal(slices.Sorted(slices.Values(stored)), slices.Sorted(slices.Values(order))) {
+					order = stored
+				}
+			}
+			t.Partitions[tp.Partition].Order = order
+		}
+	}
+}
+
+// forgetOrders records that Kafka has the stored orders again.
+func forgetOrders(r *meta.Return) {
+	for _, t := range r.Topics {
+		for n := range t.Partitions {
+			t.Partitions[n].Order = nil
+		}
+	}
+}
+
+func describeObstacles(o elections.Outcome) error {
+	var all []error
+	for _, obstacle := range slices.Sorted(maps.Keys(o.Obstacles)) {
+		var names []string
+		for _, tp := range o.Obstacles[obstacle] {
+			names = append(names, tp.String())
+		}
+		all = append(all, fmt.Errorf("%s %s", obstacle, phrase.Names(names)))
+	}
+	return errors.Join(all...)
+}
+
+func forbidsElections(err error) bool {
+	return kafkaadmin.IsRefusal(err) || errors.Is(err, source.ErrTooOld)
+}
+
+// restoreOrders undoes the elections' changes of assignments. It returns a note if it cannot.
+func (d *copier) restoreOrders(ctx context.Context) (o elections.Outcome, notes []string, err error) {
+	goals := slices.DeleteFunc(d.goals(func(tasks.Part) types.LeaderEpoch { return 0 }),
+		func(g elections.Goal) bool { return g.Order == nil })
+	o, err = elections.Finish(ctx, d.kafka, goals)
+	if err == nil && len(o.Unstored) > 0 { // somebody has moved those, and their assignments stay
+		goals = slices.DeleteFunc(goals, func(g elections.Goal) bool { return o.Unstored[g.TopicPartition] != nil })
+		o, err = elections.Finish(ctx, d.kafka, goals)
+	}
+	delete(o.Obstacles, elections.Missing)
+	failure := describeObstacles(o)
+	if forbidsElections(err) {
+		failure = err
+	} else if err != nil {
+		return o, nil, err
+	}
+	if failure != nil {
+		notes = []string{fmt.Sprintf("Check the preferred leaders at Kafka, which could not all be put back: %v.", failure)}
+	}
+	return o, notes, nil
+}
+
+// giveUpElections returns the change with which the operation continues without them.
+func (d *copier) giveUpElections(ctx context.Context, cause error) (func(*meta.Return), error) {
+	_, notes, err := d.restoreOrders(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return func(r *meta.Return) {
+		forgetOrders(r)
+		for i := range r.Topics {
+			r.Topics[i].RaisesEpochs = false
+		}
+		CancelHandover(r) // it must begin again, and hide the epochs
+		message := fmt.Sprintf("Kafka's leader epochs could not be raised, so running clients may need a restart: %v.", cause)
+		findings.Record(r, findings.HiddenEpochs, slices.Insert(notes, 0, message)...)
+	}, nil
+}
+
+// approachEpochs raises Kafka's epochs to those of the first records that a round has left to copy. Unless they were
+// there already, it returns a change to store or a reason to wait.
+func (d *returnDriver) approachEpochs(ctx context.Context, round tasks.Report) (next func(*meta.Return), waiting, err error) {
+	uncopied := map[types.TopicPartition]types.LeaderEpoch{}
+	for _, r := range round.Results {
+		uncopied[r.TopicPartition] = r.UncopiedEpoch
+	}
+	goals := d.goals(func(p tasks.Part) types.LeaderEpoch { return uncopied[p.TopicPartition] })
+	o, err := elections.Approach(ctx, d.kafka, goals, electionTime)
+	if forbidsElections(err) {
+		next, err = d.giveUpElections(ctx, err)
+		return next, nil, err
+	}
+	if err != nil {
+		return nil, nil, err
+	}
+	hasPassed, err := d.passKafka(ctx, o)
+	switch {
+	case err != nil:
+		return nil, nil, err
+	case len(o.Unstored) > 0:
+		return storeOrders(o.Unstored), nil, nil
+	case o.Rounds > 0 || hasPassed:
+		return nil, errors.New("elections are raising Kafka's leader epochs"), nil
+	case len(o.Obstacles) > 0:
+		return nil, fmt.Errorf("the leader epochs at Kafka cannot be raised yet: %w", describeObstacles(o)), nil
+	}
+	return nil, nil, nil
+}
+
+// passKafka raises the epochs here that Kafka's have passed, so that new records do not get a higher one there.
+func (d *returnDriver) passKafka(ctx context.Context, o elections.Outcome) (changed bool, err error) {
+	err = d.env.CommitAll(ctx, func(image *meta.Image) (plans []meta.Plan, _ error) {
+		for _, p := range d.parts {
+			atKafka := o.Epochs[p.TopicPartition]
+			if rec, _ := image.Partition(p.ID, p.Partition); rec != nil && atKafka > rec.LeaderEpoch {
+				id := meta.PartitionID{Topic: p.ID, Number: p.Partition}
+				plans = append(plans, control.RaiseEpoch(image, id, atKafka+1, d.env.Node.Me())...)
+			}
+		}
+		changed = changed || len(plans) > 0
+		return plans, nil
+	})
+	return changed, err
+}
+
+// finishEpochs follows the last write. It takes Kafka's epochs above those of the fence, and restores the assignments.
+// It returns a change if that must be stored first.
+func (d *returnDriver) finishEpochs(ctx context.Context) (func(*meta.Return), error) {
+	for {
+		goals := d.goals(d.epochAfterFence)
+		o, err := elections.Finish(ctx, d.kafka, goals)
+		switch {
+		case err != nil:
+			return nil, err
+		case len(o.Unstored) > 0:
+			return storeOrders(o.Unstored), nil
+		case len(o.Obstacles) > 0:
+			return nil, describeObstacles(o)
+		}
+		hasSameEpoch := func(a, b elections.Goal) bool { return a.Epoch == b.Epoch }
+		if slices.EqualFunc(goals, d.goals(d.epochAfterFence), hasSameEpoch) { // there was no election here meanwhile
+			return nil, nil
+		}
+	}
+}
+
+func (d *returnDriver) epochAfterFence(p tasks.Part) types.LeaderEpoch {
+	rec, _ := d.env.Node.Image().Partition(p.ID, p.Partition)
+	if rec == nil {
+		return 0
+	}
+	if !tasks.IsFenced(rec, d.ret) { // this node's metadata is behind the leader's
+		return rec.LeaderEpoch + writeback.CutoverElections
+	}
+	return rec.LeaderEpoch + 1
+}
+
+// recordKnownEpochs notes the leader epochs of the topics that a restore is about to replace, and whether it can pass them.
+func (d *restoreDriver) recordKnownEpochs(r *meta.Return, view kafkastate.View) {
+	if localstate.FeatureLevel(d.env) < meta.LevelRealEpochs || view.Tidemark {
+		return
+	}
+	forgetOrders(r)
+	image := d.env.Node.Image()
+	for i := range r.Topics {
+		t := &r.Topics[i]
+		var highest types.LeaderEpoch
+		for n := range t.Partitions {
+			known := &t.Partitions[n].KnownEpoch
+			if at := view.Topics[t.Name]; at != nil && n < len(at.Partitions) {
+				*known = max(*known, at.Partitions[n].LeaderEpoch)
+			}
+			if local, isMirrored := image.TopicByName(t.Name); isMirrored { // Kafka's topic may have been deleted
+				if rec, _ := image.Partition(local.ID, int32(n)); rec != nil && rec.Mirror != nil {
+					*known = max(*known, rec.Mirror.SourceEpochMax)
+				}
+			}
+			highest = max(highest, *known)
+		}
+		t.RaisesEpochs = t.Replicas != 1 && highest > 0 && highest < writeback.MaxElections
+	}
+}
+
+// passKnownEpochs raises the epochs of restored topics above those of their predecessors. A restore does not depend on
+// that, so it never waits for a replica. It returns a change if that must be stored first.
+func (d *restoreDriver) passKnownEpochs(ctx context.Context) (func(*meta.Return), error) {
+	goals := d.goals(func(p tasks.Part) types.LeaderEpoch {
+		return d.ret.Topic(p.Topic).Partitions[p.Partition].KnownEpoch + 1
+	})
+	o, err := elections.Finish(ctx, d.kafka, goals)
+	switch {
+	case forbidsElections(err):
+		return d.giveUpElections(ctx, err)
+	case err != nil:
+		return nil, err
+	case len(o.Unstored) > 0:
+		return storeOrders(o.Unstored), nil
+	case len(o.Obstacles) > 0:
+		return d.giveUpElections(ctx, describeObstacles(o))
+	}
+	return nil, nil
+}
