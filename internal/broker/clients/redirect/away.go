@@ -49,6 +49,9 @@ func (f *filter) Drain() {
 
 func (f *filter) Handle(ctx context.Context, req *wire.Request) (*wire.Response, error) {
 	s := f.service
+	if req.Key == wire.KeyMetadata {
+		s.dropUnknownTopicIDs(req)
+	}
 	if !s.covers(req.Listener) {
 		return f.Server.Handle(ctx, req)
 	}
