@@ -86,7 +86,8 @@ func (b *Broker) newHandler(handovers *handover.Service, waiting func(meta.Parti
 	if limit := b.cfg.QueuedMaxRequestBytes; limit >= 0 {
 		holdBytes = limit / 16 // the rest is for writes to other partitions
 	}
-	redirects := redirect.New(redirect.Deps{Config: b.cfg.Route, Image: b.Image, Now: b.opts.Now, HoldBytes: holdBytes, Waiting: waiting})
+	redirects := redirect.New(redirect.Deps{Config: b.cfg.Route, Image: b.Image, Now: b.opts.Now, HoldBytes: holdBytes, Waiting: waiting,
+		PassClientEpoch: b.topics.PassClientEpoch})
 	deps := b.apiDeps()
 	deps.Routing = redirects
 	return handovers.Clients.Wrap(redirects.Wrap(handovers.Wrap(api.NewServer(deps))))

@@ -273,6 +273,7 @@ func (c *Call) producePart(p *kmsg.ProduceResponseTopicPartition, j *produceJob,
 		return
 	}
 	code := c.failed(wire.KeyProduce, j.err)
+	c.notePartition(code, j.ref, j.index, types.NoLeaderEpoch)
 	p.ErrorCode = int16(code)
 	p.BaseOffset, p.LogAppendTime, p.LogStartOffset = -1, -1, -1
 	if j.rejection.Code != wire.None {

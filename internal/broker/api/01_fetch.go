@@ -151,6 +151,7 @@ func (f *fetchCall) look(p *fetchPart) {
 	if p.err != nil {
 		p.res = ReadResult{Records: p.res.Records[:0], Aborted: p.res.Aborted[:0]}
 		p.code = f.failed(wire.KeyFetch, p.err)
+		f.notePartition(p.code, p.ref, p.index, p.currentEpoch)
 		f.urgent = true
 	}
 	if p.res.HasDiverging || p.res.Partial || p.preferred != types.NoBroker {

@@ -58,6 +58,7 @@ func (c *Call) listOffset(in *kmsg.ListOffsetsRequest, topic string, p kmsg.List
 	if err != nil {
 		err = c.epochErrorFirst(err, topic, p.Partition, p.CurrentLeaderEpoch)
 		to.ErrorCode = int16(c.failed(wire.KeyListOffsets, err))
+		c.notePartition(CodeOf(err), topicRef{name: topic}, p.Partition, types.LeaderEpoch(p.CurrentLeaderEpoch))
 		return to
 	}
 	to.Offset, to.Timestamp, to.LeaderEpoch = int64(a.Offset), int64(a.Timestamp), int32(a.LeaderEpoch)

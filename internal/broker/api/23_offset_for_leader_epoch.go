@@ -29,6 +29,7 @@ func (c *Call) offsetForLeaderEpoch(in *kmsg.OffsetForLeaderEpochRequest) (kmsg.
 				epoch, end = types.NoLeaderEpoch, types.NoOffset
 				err = c.epochErrorFirst(err, t.Topic, p.Partition, p.CurrentLeaderEpoch)
 				a.ErrorCode = int16(c.failed(wire.KeyOffsetForLeaderEpoch, err))
+				c.notePartition(CodeOf(err), topicRef{name: t.Topic}, p.Partition, types.LeaderEpoch(p.CurrentLeaderEpoch))
 			}
 			a.LeaderEpoch, a.EndOffset = int32(epoch), int64(end)
 			to.Partitions = append(to.Partitions, a)
@@ -43,5 +44,10 @@ func (c *Call) epochEnd(topic string, p kmsg.OffsetForLeaderEpochRequestTopicPar
 	if err != nil {
 		return types.NoLeaderEpoch, types.NoOffset, err
 	}
-	return part.EpochEnd(types.LeaderEpoch(p.CurrentLeaderEpoch), types.LeaderEpoch(p.LeaderEpoch))
+	asked := types.LeaderEpoch(p.LeaderEpoch)
+	if t, exists := c.Image.TopicByName(topic); exists {
+		rec, _ := c.Image.Partition(t.ID, p.Partition)
+		asked = rec.LastSharedEpoch(asked)
+	}
+	return part.EpochEnd(types.LeaderEpoch(p.CurrentLeaderEpoch), asked)
 }

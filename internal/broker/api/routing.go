@@ -16,7 +16,8 @@ import (
 // called for requests that have failed.
 type Routing interface {
 	HoldWrite(ctx context.Context, w HeldWrite) Rejection
-	Misdirected(ctx context.Context, req *wire.Request)
+	Misdirected(ctx context.Context, req *wire.Request, id meta.PartitionID)
+	PassEpoch(ctx context.Context, req *wire.Request, id meta.PartitionID, known types.LeaderEpoch)
 }
 
 // HeldWrite is a write that a partition has rejected as read-only.
@@ -115,10 +116,25 @@ func (c *Call) addOrWait(add transaction.Add) (wire.ErrCode, refusedPartitions) 
 	return code, refused
 }
 
-// noteCode reports a request that belongs to another node.
+// noteCode reports a request that belongs to another coordinator.
 func (c *Call) noteCode(code wire.ErrCode) {
-	if (code == wire.ErrNotLeaderOrFollower || code == wire.ErrNotCoordinator) && c.Routing != nil {
-		c.Routing.Misdirected(c.Ctx, c.Req)
+	if code == wire.ErrNotCoordinator && c.Routing != nil {
+		c.Routing.Misdirected(c.Ctx, c.Req, meta.PartitionID{})
+	}
+}
+
+// notePartition does so for one of a request's partitions, and reports the leader epoch that the client has sent for it.
+func (c *Call) notePartition(code wire.ErrCode, ref topicRef, index int32, known types.LeaderEpoch) {
+	if code != wire.ErrNotLeaderOrFollower && code != wire.ErrUnknownLeaderEpoch || c.Routing == nil {
+		return
+	}
+	id := meta.PartitionID{Topic: ref.id, Number: index}
+	if t, exists := c.Image.TopicByName(ref.name); exists && !ref.useID {
+		id.Topic = t.ID
+	}
+	c.Routing.PassEpoch(c.Ctx, c.Req, id, known)
+	if code == wire.ErrNotLeaderOrFollower {
+		c.Routing.Misdirected(c.Ctx, c.Req, id)
 	}
 }
 

@@ -73,7 +73,7 @@ func (c *Call) serveShare(req *ShareRequest) ShareResult {
 
 // shareLeader returns the leader that a client should ask after the error.
 func (h *hints) shareLeader(id meta.PartitionID, err error) (leader, epoch int32) {
-	h.call.noteCode(CodeOf(err))
+	h.call.notePartition(CodeOf(err), topicRef{id: id.Topic, useID: true}, id.Number, types.NoLeaderEpoch)
 	broker, leaderEpoch := h.leader(id.Topic, id.Number, CodeOf(err), noHint)
 	return int32(broker), int32(leaderEpoch)
 }

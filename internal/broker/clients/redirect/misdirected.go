@@ -18,26 +18,30 @@ const (
 	misdirectedAgain = types.Millis(10_000)
 )
 
-// Misdirected is told that a request belongs to another leader or coordinator. It closes an
-// application's connection on which that continues. ctx ends with the connection.
-func (s *Service) Misdirected(ctx context.Context, req *wire.Request) {
+// misdirections has the time since which a connection's requests for each partition have reached the wrong node.
+type misdirections map[meta.PartitionID]types.Millis
+
+// Misdirected is told that a request belongs to another leader of a partition or, for the zero id, to another coordinator.
+// It closes an application's connection on which that continues. ctx ends with the connection.
+func (s *Service) Misdirected(ctx context.Context, req *wire.Request, id meta.PartitionID) {
 	if c := clients.Of(req); c == nil || c.IsTidemark() || !s.hasMovedAddresses() {
 		return
 	}
 	conn, now := req.Conn, s.Now()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	since, known := s.misdirected[conn]
-	switch {
-	case !known:
-		s.misdirected[conn] = now
+	if s.misdirected[conn] == nil {
+		s.misdirected[conn] = misdirections{}
 		context.AfterFunc(ctx, func() {
 			s.mu.Lock()
 			defer s.mu.Unlock()
 			delete(s.misdirected, conn)
 		})
-	case now-since > misdirectedAgain:
-		s.misdirected[conn] = now
+	}
+	since, known := s.misdirected[conn][id]
+	switch {
+	case !known, now-since > misdirectedAgain:
+		s.misdirected[conn][id] = now
 	case now-since >= misdirectedFor:
 		conn.Retire()
 	}

@@ -28,6 +28,8 @@ type Deps struct {
 	HoldBytes int64
 	// Waiting reports that a write waits for a partition, until done is called.
 	Waiting func(id meta.PartitionID) (done func())
+	// PassClientEpoch commits the plan of control.PassClientEpoch.
+	PassClientEpoch func(ctx context.Context, id meta.PartitionID, known types.LeaderEpoch)
 }
 
 // Service is one node's part. It starts no goroutine.
@@ -38,11 +40,11 @@ type Service struct {
 	latest   atomic.Pointer[role]
 
 	mu          sync.Mutex
-	misdirected map[*wire.Conn]types.Millis // when each began to reach the wrong node; guarded by mu
+	misdirected map[*wire.Conn]misdirections // guarded by mu
 }
 
 // New returns a service.
-func New(d Deps) *Service { return &Service{Deps: d, misdirected: map[*wire.Conn]types.Millis{}} }
+func New(d Deps) *Service { return &Service{Deps: d, misdirected: map[*wire.Conn]misdirections{}} }
 
 const (
 	// holdLimit is below every client's default request timeout.
