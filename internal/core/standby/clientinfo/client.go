@@ -17,6 +17,8 @@ type Client struct {
 	Version         string `json:"version,omitempty"`
 	TransactionalID string `json:"transactionalId,omitempty"`
 	Idempotent      bool   `json:"idempotent,omitempty"`
+	// HasKafkaProducerID is set if it writes outside transactions with a producer id that a Kafka cluster has issued.
+	HasKafkaProducerID bool `json:"hasKafkaProducerId,omitempty"`
 	// Unacknowledged is set if it writes with acks=0.
 	Unacknowledged bool `json:"unacknowledged,omitempty"`
 	// Member is set if it sends a group's heartbeats.
@@ -48,6 +50,7 @@ func Merge(list []Client) (merged []Client) {
 		}
 		m := &merged[len(merged)-1]
 		m.Idempotent, m.Member = m.Idempotent || c.Idempotent, m.Member || c.Member
+		m.HasKafkaProducerID = m.HasKafkaProducerID || c.HasKafkaProducerID
 		m.Unacknowledged = m.Unacknowledged || c.Unacknowledged
 		m.ProducedAt, m.FetchedAt = max(m.ProducedAt, c.ProducedAt), max(m.FetchedAt, c.FetchedAt)
 		for _, topic := range c.Topics {

@@ -15,8 +15,7 @@ import (
 
 var restartNotes = map[string]note.Note{
 	planrecord.RestartTransactional: findings.Restart.Explains("Kafka does not know these transactional producers' " +
-		"ids, and fails their next transaction. Until they start again there, it does not fence an older instance. " +
-		"Spring Kafka creates a new producer by itself. " +
+		"ids, and fails their next transaction. Spring Kafka creates a new producer by itself. " +
 		"Restart any other application that does not, after the cutover"),
 	planrecord.RestartSequenceGap: findings.Restart.Explains("An idempotent producer can fail at Kafka with " +
 		"OUT_OF_ORDER_SEQUENCE_NUMBER, as aiokafka does, and librdkafka if it is idle during the cutover. " +
@@ -26,11 +25,21 @@ var restartNotes = map[string]note.Note{
 	planrecord.RestartLeaderEpoch: findings.Restart.Explains("librdkafka 2.1 to 2.7 never accepts Kafka's lower leader " +
 		"epochs, and stops without an error. So may an unknown library's producer, and one with acks=0. " +
 		"Restart these after the cutover"),
+	planrecord.RestartProducerID: noteOldProducerIDs,
 	planrecord.RestartLowerOffsets: noteStopConsumers.Explains("Kafka's offsets will be lower, " +
 		"so a running consumer could skip records. The cutover waits until you stop these"),
 	planrecord.RestartNotFetching: noteStopConsumers.Explains("A consumer that does not fetch cannot be prepared, " +
 		"and could skip records. The cutover waits until these fetch again or are stopped"),
 }
+
+var (
+	noteOldProducerIDs = note.Before.Of("restart-producers").
+				Asks("Restart these producers here, because the cutover waits until they have new producer ids").
+				Explains("The new Kafka would issue the ids of these idempotent producers again, and then drop acknowledged " +
+			"records as duplicates. The cutover waits until you restart or stop them")
+	noteIdleProducers = warning("old-producer-ids", "No producer that has been running since before the failover may write "+
+		"to the new Kafka, which would issue its producer id again and drop records. Restart the idle ones too.")
+)
 
 // Resume previews taking running clients along in a return that is in progress. shown describes that return.
 // Only the facts about groups and clients are needed.
@@ -53,6 +62,9 @@ func explainMemberships(p *planning) {
 func planClients(p *planning) {
 	d, ret := p.draft, p.draft.Return
 	p.shown.MoveClients = ret.MoveClients
+	if !p.facts.IsSource() {
+		d.Notes.Add(noteIdleProducers)
+	}
 	if !ret.MoveClients {
 		d.Notes.Add(noteClients.About(p.facts.Groups.ActiveHere...))
 		return
@@ -66,6 +78,9 @@ func planClients(p *planning) {
 	}
 	for _, c := range p.facts.Clients.Connected {
 		reason := planrecord.RestartReason(c, ret, p.facts.Clients.At)
+		if !p.facts.IsSource() && planrecord.HasOldProducerID(c, ret) {
+			reason = planrecord.RestartProducerID
+		}
 		if reason != "" {
 			restart := returnapi.ClientRestart{ClientID: c.ClientID, Host: c.Host, Software: c.Software, Reason: reason}
 			p.shown.Restarts = append(p.shown.Restarts, restart)

@@ -20,6 +20,7 @@ var (
 	ResumeOperator = note.Later.Of("resume-operator").
 			Asks("If you have paused a topic operator, give it the topics' final settings, and resume it.")
 	Aborted      = note.Warning.Of("aborted-transactions")
+	Unfenced     = note.Warning.Of("unfenced-producers")
 	HiddenEpochs = note.Warning.Of("hidden-epochs")
 	Holes        = note.Loss.Of("holes")
 	Routed       = note.Outcome.Of("route")
@@ -27,7 +28,7 @@ var (
 	Routine      = note.Detail.Of("routine")
 
 	stored = []note.Note{Restart, RestartStalled, MoveClients, StartAtOnce, Renumbered, ResumeOperator, Aborted, Holes,
-		Routed, Delivered, Routine, HiddenEpochs}
+		Routed, Delivered, Routine, HiddenEpochs, Unfenced}
 )
 
 // RestartCost says what the restart of these clients costs, if one has the client id of a Kafka Streams thread.

@@ -33,6 +33,7 @@ const (
 	RestartLowerOffsets  = "LOWER_OFFSETS"
 	RestartNotFetching   = "NOT_FETCHING"
 	RestartLeaderEpoch   = "LEADER_EPOCH"
+	RestartProducerID    = "PRODUCER_ID"
 )
 
 // RestartReason says why a client will not continue at Kafka, or returns "".
@@ -60,6 +61,12 @@ func RestartReason(c clientinfo.Client, ret *meta.Return, now types.Millis) stri
 		return RestartSequenceGap
 	}
 	return ""
+}
+
+// HasOldProducerID reports a producer of the returned topics whose id a new Kafka can issue again. That cluster would then
+// take the batches of one for the retries of the other, and acknowledge them unwritten.
+func HasOldProducerID(c clientinfo.Client, ret *meta.Return) bool {
+	return c.HasKafkaProducerID && c.MayUse(func(name string) bool { return ret.Topic(name) != nil })
 }
 
 // LowersOffsets reports whether some of a topic's records get lower offsets at Kafka.

@@ -76,6 +76,7 @@ func (d *returnDriver) cutOver(ctx context.Context) error {
 	return d.update(ctx, func(r *meta.Return) {
 		writeback.Advance(r, writeback.PhaseDone)
 		forgetOrders(r)
+		d.recordUnfenced(r)
 		r.Groups = len(groups.Moving)
 		recordResults(r, final)
 		if localstate.FeatureLevel(d.env) >= meta.LevelFaithful {
@@ -100,7 +101,7 @@ func (d *returnDriver) cutOver(ctx context.Context) error {
 }
 
 // drain copies the rest of the logs, and returns the groups with their final offsets. Clients are waiting, so it checks
-// Kafka's groups during the copy.
+// Kafka's groups and fences its replaced producers during the copy.
 func (d *returnDriver) drain(ctx context.Context) (tasks.GroupSet, error) {
 	var atKafka []source.GroupListing
 	var listing errgroup.Group
@@ -108,6 +109,7 @@ func (d *returnDriver) drain(ctx context.Context) (tasks.GroupSet, error) {
 		atKafka, err = tasks.ListGroups(ctx, d.kafka)
 		return err
 	})
+	listing.Go(func() error { return d.fenceReplaced(ctx) })
 	_, err := d.run(ctx, tasks.Drain, d.parts)
 	if err := cmp.Or(err, listing.Wait()); err != nil {
 		return tasks.GroupSet{}, err

@@ -48,6 +48,12 @@ func CancelHandover(r *meta.Return) { r.HandoverAt, r.ReleasedAt = 0, 0 }
 func (d *returnDriver) handOver(ctx context.Context, groups tasks.GroupSet) (next func(*meta.Return), err error) {
 	now := d.env.Node.Now()
 	d.awaited = checkReadersStopped(d.ret, groups)
+	if d.awaited == nil && d.ret.ReleasedAt == 0 && d.ret.ClusterID != d.rec.SourceClusterID {
+		d.awaited, err = d.checkProducerIDs(ctx)
+		if err != nil {
+			return nil, err
+		}
+	}
 	if d.awaited == nil && d.ret.HandoverAt == 0 {
 		d.awaited = d.routes.CheckTarget(ctx, d.rec, tasks.TopicsOf(d.parts))
 	}

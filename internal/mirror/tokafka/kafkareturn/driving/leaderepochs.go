@@ -79,7 +79,8 @@ func describeObstacles(o elections.Outcome) error {
 	return errors.Join(all...)
 }
 
-func forbidsElections(err error) bool {
+// isForbidden reports whether Kafka does not offer a request, or does not allow it.
+func isForbidden(err error) bool {
 	return kafkaadmin.IsRefusal(err) || errors.Is(err, source.ErrTooOld)
 }
 
@@ -94,7 +95,7 @@ func (d *copier) restoreOrders(ctx context.Context) (o elections.Outcome, notes 
 	}
 	delete(o.Obstacles, elections.Missing)
 	failure := describeObstacles(o)
-	if forbidsElections(err) {
+	if isForbidden(err) {
 		failure = err
 	} else if err != nil {
 		return o, nil, err
@@ -131,7 +132,7 @@ func (d *returnDriver) approachEpochs(ctx context.Context, round tasks.Report) (
 	}
 	goals := d.goals(func(p tasks.Part) types.LeaderEpoch { return uncopied[p.TopicPartition] })
 	o, err := elections.Approach(ctx, d.kafka, goals, electionTime)
-	if forbidsElections(err) {
+	if isForbidden(err) {
 		next, err = d.giveUpElections(ctx, err)
 		return next, nil, err
 	}
@@ -234,7 +235,7 @@ func (d *restoreDriver) passKnownEpochs(ctx context.Context) (func(*meta.Return)
 	})
 	o, err := elections.Finish(ctx, d.kafka, goals)
 	switch {
-	case forbidsElections(err):
+	case isForbidden(err):
 		return d.giveUpElections(ctx, err)
 	case err != nil:
 		return nil, err

@@ -24,6 +24,8 @@ type progress struct {
 	// unwritten is set from the end of a postponement until Kafka has the postponed settings.
 	unwritten atomic.Bool
 	spare     chan spareClient
+	// fencings has the outcome for each transactional id that fenceReplaced has handled.
+	fencings sync.Map
 
 	mu       sync.Mutex // guards the following
 	results  map[types.TopicPartition]tasks.Result

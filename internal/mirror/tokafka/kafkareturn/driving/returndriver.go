@@ -202,6 +202,9 @@ func (d *returnDriver) nextStep(
 		}
 	}
 	if !d.isGuarded && !d.ret.CopyOnly && d.ret.HandoverAt == 0 {
+		if err := d.fenceReplaced(ctx); err != nil { // the cutover then has only the newest ids left
+			return nil, err
+		}
 		return nil, d.guardRecords(ctx) // another round copies what has been written meanwhile
 	}
 	waiting := groups.Idle()

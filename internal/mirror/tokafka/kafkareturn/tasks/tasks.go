@@ -13,6 +13,7 @@ import (
 	"tidemark/internal/broker/clients"
 	"tidemark/internal/broker/coordinator"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/adoption"
 	"tidemark/internal/core/standby/returnplan/planrecord"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
@@ -43,6 +44,8 @@ const (
 	Expiry = "expiry"
 	// Growth measures the work to copy what follows Newer.From.
 	Growth = "growth"
+	// Transactors lists the transactional ids that have been used here since a time, apart from two-phase ones.
+	Transactors = "transactors"
 	// Writers finds out who wrote the local log from the first of Positions on, and Kafka's from the second.
 	Writers = "writers"
 )
@@ -93,6 +96,9 @@ type Task struct {
 	Parts    []Part
 	Topics   []string
 	Offices  []coordinator.Office
+	// Since and TwoPhase select the Transactors.
+	Since    types.Millis   `json:",omitempty"`
+	TwoPhase adoption.Names `json:",omitzero"`
 }
 
 // Part is a partition given to its leader, or to the follower that it names.
@@ -138,7 +144,8 @@ type Report struct {
 	// Clients are connected, and Unprepared are those that a handover has not reached.
 	Clients, Unprepared []clients.Client
 	// Unpreparable are the consumers for which it can do nothing more.
-	Unpreparable []clients.Client `json:",omitempty"`
+	Unpreparable     []clients.Client `json:",omitempty"`
+	TransactionalIDs []string         `json:",omitempty"`
 	// VaultRoom is by broker, for vaults with a limit.
 	VaultRoom map[types.BrokerID]int64
 	// DiskFree is by broker, in a survey. It is the free space of its fullest log directory.
@@ -253,6 +260,7 @@ func (d *Dispatcher) Dispatch(ctx context.Context, mirror string, t Task, observ
 			failed, all.Results, all.Groups = cmp.Or(failed, err), append(all.Results, r.Results...), append(all.Groups, r.Groups...)
 			all.Clients, all.Unprepared = append(all.Clients, r.Clients...), append(all.Unprepared, r.Unprepared...)
 			all.Unpreparable = append(all.Unpreparable, r.Unpreparable...)
+			all.TransactionalIDs = append(all.TransactionalIDs, r.TransactionalIDs...)
 			maps.Copy(all.DiskFree, r.DiskFree)
 			if room, limited := r.VaultRoom[b.ID]; limited {
 				all.VaultRoom[b.ID] = room

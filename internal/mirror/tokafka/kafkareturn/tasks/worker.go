@@ -170,6 +170,11 @@ func (w *Worker) inspect(ctx context.Context, j *job) error {
 		j.update(func(r *Report) { r.Clients = w.env.Clients.Connected() })
 		return nil
 	}
+	if j.Kind == Transactors {
+		ids, err := transactorsHere(ctx, w.env.Transactions, j.Task)
+		j.update(func(r *Report) { r.TransactionalIDs = ids })
+		return err
+	}
 	if j.Kind == Groups {
 		groups, err := groupsHere(ctx, w.env, j.Task)
 		j.update(func(r *Report) { r.Groups = groups })

@@ -1,0 +1,149 @@
+package driving
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"tidemark/internal/core/errcode"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/phrase"
+	"tidemark/internal/core/standby/returnplan/findings"
+	"tidemark/internal/core/standby/returnplan/planrecord"
+	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
+	"tidemark/internal/protocol/source"
+)
+
+// checkProducerIDs names the producers that must not follow a return to a new Kafka.
+func (d *returnDriver) checkProducerIDs(ctx context.Context) (waiting, err error) {
+	found, err := d.leaders.Dispatch(ctx, d.rec.Name, tasks.Task{Kind: tasks.Clients}, nil)
+	var ids []string
+	for _, c := range found.Clients {
+		if planrecord.HasOldProducerID(c, d.ret) {
+			ids = append(ids, c.ClientID)
+		}
+	}
+	if len(ids) > 0 {
+		waiting = fmt.Errorf("restart or stop these producers, whose ids the new Kafka would issue again: %s",
+			phrase.Names(slices.Compact(planrecord.Sorted(ids))))
+	}
+	return waiting, err
+}
+
+// fencing is what has become of a transactional id at Kafka.
+type fencing int8
+
+const (
+	fenced     fencing = iota // or unknown there
+	stillInUse                // an instance may work there, on topics that are not returned
+	denied
+)
+
+// fenceReplaced raises the producer epochs at Kafka of the transactional ids that have been used here. Kafka would
+// otherwise still accept the instance that it knew before the failover. It must precede the first client at Kafka,
+// whose new instance it would fence too. Each call handles only the ids that this node has not handled yet.
+func (d *returnDriver) fenceReplaced(ctx context.Context) error {
+	promotedAt, wasPromoted := d.firstPromotion()
+	if !wasPromoted || d.ret.ClusterID != d.rec.SourceClusterID {
+		return nil
+	}
+	task := tasks.Task{Kind: tasks.Transactors, Since: promotedAt, TwoPhase: *d.twoPhaseNames()}
+	found, err := d.leaders.Dispatch(ctx, d.rec.Name, task, nil)
+	ids := slices.DeleteFunc(found.TransactionalIDs, func(id string) bool {
+		_, isHandled := d.shown.fencings.Load(id)
+		return isHandled
+	})
+	if err != nil || len(ids) == 0 {
+		return err
+	}
+	known, hasOtherTopics, err := d.kafkasTransactors(ctx)
+	if err != nil {
+		return err
+	}
+	return source.Overlap(ctx, len(ids), source.RequestsAtOnce, func(i int) error {
+		outcome, err := d.fence(ctx, ids[i], known, func(t *source.Transactor) bool {
+			return t.IsOngoing() || hasOtherTopics && t.StartedAt > promotedAt
+		})
+		if err == nil {
+			d.shown.fencings.Store(ids[i], outcome)
+		}
+		return err
+	})
+}
+
+// firstPromotion returns the time of the earliest failover that the return ends.
+func (d *returnDriver) firstPromotion() (at types.Millis, found bool) {
+	image := d.env.Node.Image()
+	for _, p := range d.parts {
+		rec, _ := image.Partition(p.ID, p.Partition)
+		if promotion := rec.LastPromotion(); promotion != nil && (!found || promotion.At < at) {
+			at, found = promotion.At, true
+		}
+	}
+	return at, found
+}
+
+// kafkasTransactors lists those that the user may describe, and reports whether Kafka has topics that are not returned.
+func (d *returnDriver) kafkasTransactors(ctx context.Context) (known map[string]source.Transactor, hasOtherTopics bool, err error) {
+	md, err := d.kafka.Metadata(ctx, nil)
+	if err != nil {
+		return nil, false, err
+	}
+	lists := make([][]source.Transactor, len(md.Brokers))
+	err = source.Overlap(ctx, len(lists), source.RequestsAtOnce, func(i int) (err error) {
+		lists[i], err = d.kafka.Transactors(ctx, md.Brokers[i].ID, nil)
+		return err
+	})
+	if isForbidden(err) { // a Kafka before 3.0 cannot list them
+		return nil, false, nil
+	}
+	known = map[string]source.Transactor{}
+	for _, t := range slices.Concat(lists...) {
+		known[t.Name] = t
+	}
+	isOther := func(t source.Topic) bool { return !t.Internal && d.ret.Topic(t.Name) == nil }
+	return known, slices.ContainsFunc(md.Topics, isOther), err
+}
+
+// fence handles one id. known is nil if Kafka has not listed its own.
+func (d *returnDriver) fence(
+	ctx context.Context, id string, known map[string]source.Transactor, isInUse func(*source.Transactor) bool,
+) (fencing, error) {
+	t, isKnown := known[id]
+	if !isKnown {
+		isAllowed, err := d.kafka.MayTransact(ctx, id)
+		if !isAllowed || known == nil {
+			return denied, err
+		}
+		return fenced, err
+	}
+	if err := d.kafka.DescribeTransactor(ctx, &t); err != nil {
+		return fenced, err
+	}
+	if isInUse(&t) {
+		return stillInUse, nil
+	}
+	t.TimeoutMs = 60_000 // every Kafka allows that, and the next instance sets its own
+	err := d.kafka.InitTransactor(ctx, &t)
+	if source.CodeOf(err) == errcode.TransactionalIDAuthorizationFailed {
+		return denied, nil
+	}
+	return fenced, err
+}
+
+// recordUnfenced names the transactional ids whose older instances Kafka still accepts.
+func (d *returnDriver) recordUnfenced(r *meta.Return) {
+	ids := map[fencing][]string{}
+	for id, outcome := range d.shown.fencings.Range {
+		ids[outcome.(fencing)] = append(ids[outcome.(fencing)], id.(string))
+	}
+	record := func(outcome fencing, why string) {
+		if len(ids[outcome]) > 0 {
+			findings.Record(r, findings.Unfenced, fmt.Sprintf("Stop any instance from before the failover of these transactional "+
+				"producers. They were not fenced at Kafka, because %s: %s.", why, phrase.Names(planrecord.Sorted(ids[outcome]))))
+		}
+	}
+	record(stillInUse, "they have worked there since")
+	record(denied, "that needs Kafka 3.0, and Write on their transactional ids")
+}

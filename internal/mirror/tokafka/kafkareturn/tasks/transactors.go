@@ -1,0 +1,35 @@
+package tasks
+
+import (
+	"context"
+
+	"tidemark/internal/broker/coordinator/transactions"
+	"tidemark/internal/core/errcode"
+	"tidemark/internal/core/transaction"
+)
+
+// transactorsHere is the task Transactors, for the ids that this node coordinates.
+func transactorsHere(ctx context.Context, coordinator *transactions.Coordinator, t *Task) (ids []string, err error) {
+	policy, err := t.TwoPhase.Compile()
+	if err != nil {
+		return nil, err
+	}
+	all, code := coordinator.List(ctx, transaction.Filter{OpenFor: -1})
+	if code != errcode.None {
+		return nil, code
+	}
+	for _, l := range all {
+		if policy.ByName(l.ID).Keeps() {
+			continue
+		}
+		described, code := coordinator.Describe(ctx, l.ID)
+		switch {
+		case code == errcode.TransactionalIDNotFound: // it has just expired
+		case code != errcode.None:
+			return nil, code
+		case described.UpdatedAt >= t.Since:
+			ids = append(ids, l.ID)
+		}
+	}
+	return ids, nil
+}

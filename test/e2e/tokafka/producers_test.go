@@ -1,0 +1,102 @@
+package tokafka
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/returnplan/planrecord"
+	"tidemark/internal/mirror/status"
+	"tidemark/internal/storage/batch"
+)
+
+// connect returns another client of the node.
+func (b *node) connect(options ...kgo.Opt) *kgo.Client {
+	client, err := kgo.NewClient(append(b.client.Opts(), options...)...)
+	check(b.t, err)
+	b.t.Cleanup(client.Close)
+	return client
+}
+
+func TestTheCutoverToANewKafkaWaitsForProducersWithOldIDs(t *testing.T) {
+	inBubble(t, layout{}, func(t *testing.T, p *pair) {
+		p.loseKafka(nil)
+		producer := p.here.connect(kgo.ClientID("checkout"), kgo.RequiredAcks(kgo.AllISRAcks()), kgo.ConnIdleTimeout(10*time.Minute))
+		builder := batch.NewBuilder(batch.BuilderOptions{Producer: &batch.Producer{ID: 7}}) // as Kafka would have issued it
+		builder.Append(1, nil, []byte("a"))
+		raw, err := builder.Build()
+		check(t, err)
+		write := &kmsg.ProduceRequest{Acks: -1, TimeoutMillis: 1000, Topics: []kmsg.ProduceRequestTopic{{
+			Topic: "orders", TopicID: p.orderID(), Partitions: []kmsg.ProduceRequestTopicPartition{{Records: raw}},
+		}}}
+		_, err = write.RequestWith(t.Context(), producer.SeedBrokers()[0])
+		check(t, err)
+		request := status.ReturnRequest{To: toNewCluster.To, MoveClients: true}
+		if restarts := p.preview(request).Restarts; len(restarts) != 1 || restarts[0].Reason != planrecord.RestartProducerID {
+			t.Errorf("the preview names %+v", restarts)
+		}
+		p.startReturn(request)
+		await(t, "the return waits for the producer", func() bool {
+			st, _ := p.here.Mirrors().Returns().Status(t.Context(), mirror)
+			return strings.Contains(st.Waiting, "would issue again: checkout")
+		})
+		producer.Close()
+		p.awaitEnd(meta.ReturnDone, "")
+	})
+}
+
+func (p *pair) orderID() [16]byte {
+	topic, _ := p.here.Image().TopicByName("orders")
+	return topic.ID
+}
+
+// initProducer starts an instance, and returns a function with which it begins a transaction.
+func (b *node) initProducer(id string) (begin func() error) {
+	b.t.Helper()
+	init := &kmsg.InitProducerIDRequest{TransactionalID: &id, TransactionTimeoutMillis: 600_000, ProducerID: -1, ProducerEpoch: -1}
+	instance, err := init.RequestWith(b.t.Context(), b.client)
+	check(b.t, err)
+	check(b.t, kerr.ErrorForCode(instance.ErrorCode))
+	return func() error {
+		add := &kmsg.AddOffsetsToTxnRequest{TransactionalID: id, ProducerID: instance.ProducerID, ProducerEpoch: instance.ProducerEpoch, Group: "g"}
+		resp, err := add.RequestWith(b.t.Context(), b.client)
+		check(b.t, err)
+		return kerr.ErrorForCode(resp.ErrorCode)
+	}
+}
+
+func TestAnInstanceThatWasReplacedHereIsFencedAtKafka(t *testing.T) {
+	inBubble(t, layout{here: map[string]string{"mirror.transaction.keep.ids": "two-phase"}}, func(t *testing.T, p *pair) {
+		p.kafka.createTopic("orders", 1, week)
+		atKafka := map[string]func() error{}
+		for _, id := range []string{"replaced", "idle", "two-phase", "elsewhere"} {
+			atKafka[id] = p.kafka.initProducer(id)
+		}
+		p.startMirror("orders")
+		p.failOver()
+		for _, id := range []string{"replaced", "two-phase", "elsewhere", "new"} {
+			p.here.initProducer(id)
+		}
+		p.kafka.createTopic("other", 1, week)
+		time.Sleep(time.Second)
+		p.kafka.transact("other", "elsewhere")(true)
+		before, err := p.kafka.admin.DescribeTransactions(t.Context(), "elsewhere")
+		check(t, err)
+		p.startReturn(status.ReturnRequest{})
+		wantText(t, p.awaitEnd(meta.ReturnDone, "").Notes, "because they have worked there since: elsewhere.")
+		for id, want := range map[string]error{"replaced": kerr.ProducerFenced, "idle": nil, "two-phase": nil} {
+			if got := atKafka[id](); got != want {
+				t.Errorf("the first instance of %s gets %v, want %v", id, got, want)
+			}
+		}
+		after, err := p.kafka.admin.DescribeTransactions(t.Context(), "elsewhere")
+		if err != nil || after["elsewhere"].ProducerEpoch != before["elsewhere"].ProducerEpoch {
+			t.Errorf("a producer that works at Kafka went from %+v to %+v: %v", before, after, err)
+		}
+	})
+}
