@@ -2,6 +2,7 @@ package inspect
 
 import (
 	"context"
+	"slices"
 	"strings"
 
 	"tidemark/internal/core/standby/verdict"
@@ -27,9 +28,23 @@ func wayBack(ctx context.Context, c Client, md *source.Metadata, inForce map[str
 		n.Detail = "the source does not delete topics, so a return cannot rebuild one and a restore cannot replace one"
 	default:
 		n.Detail = "the source offers the requests that a return needs. Unproven, because the mirror only reads: " +
-			"an administrator's permissions, topic policies, and whether the copy would keep up"
+			"an administrator's permissions, including Alter on the cluster for leader elections, topic policies, " +
+			"and whether the copy would keep up" + describeElections(ctx, c, md)
 	}
 	return []verdict.Note{n}, err
+}
+
+// describeElections says what is known to keep a return from raising the source's leader epochs, or returns "".
+func describeElections(ctx context.Context, c Client, md *source.Metadata) string {
+	const consequence = ". Some running clients would need a restart after a return, because the source "
+	if missing, _ := c.MissingCapabilities(ctx, source.ElectsLeaders); len(missing) > 0 {
+		return consequence + "does not offer leader elections"
+	}
+	hasOneReplica := func(p source.Partition) bool { return p.Replicas == 1 }
+	if slices.ContainsFunc(md.Topics, func(t source.Topic) bool { return !t.Internal && slices.ContainsFunc(t.Partitions, hasOneReplica) }) {
+		return consequence + "cannot hold elections for its topics with one replica"
+	}
+	return ""
 }
 
 // guarantees names what does not hold on a source that only speaks Kafka's protocol.
