@@ -110,7 +110,7 @@ func mustBePromoted(t *testing.T, st mirrorStatus, ends map[types.TopicPartition
 			t.Errorf("%s-%d has no promotion: %s %s", p.Topic, p.Partition, p.State, p.Reason)
 			continue
 		}
-		if p.Promotion.LastMirroredOffset != end || p.Promotion.SrcEndLastSeen != end || p.Promotion.PromotedEpoch < 65536 {
+		if p.Promotion.LastMirroredOffset != end || p.Promotion.SrcEndLastSeen != end || p.Promotion.PromotedEpoch < 16 {
 			t.Errorf("%s-%d: promotion %+v, source ended at %d", p.Topic, p.Partition, *p.Promotion, end)
 		}
 	}

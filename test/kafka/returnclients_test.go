@@ -74,7 +74,7 @@ func (r returnCase) moved() {
 	must.NoError(r.t, err)
 	eventually(r.t, time.Minute, "the consumers have caught up", func() error {
 		groups, err := r.admin(r.here).Lag(r.ctx, "classic")
-		if rec := alone.Load(); err == nil && (rec == nil || rec.Offset < 14 || rec.LeaderEpoch < 65536 || groups["classic"].Lag.Total() > 0) {
+		if rec := alone.Load(); err == nil && (rec == nil || rec.Offset < 14 || rec.LeaderEpoch < 16 || groups["classic"].Lag.Total() > 0) {
 			err = fmt.Errorf("%+v, %+v", rec, groups)
 		}
 		return err
@@ -89,7 +89,7 @@ func (r returnCase) moved() {
 		r.t.Errorf("restarts: %+v", plan.Restarts)
 	}
 	r.goBack(0, "caught up", append(args, "--copy-only")...)
-	if end, _ := r.ends(r.here, topic).Lookup(topic, 0); end.Offset != 15 || end.LeaderEpoch < 65536 {
+	if end, _ := r.ends(r.here, topic).Lookup(topic, 0); end.Offset != 15 || end.LeaderEpoch < 16 {
 		r.t.Errorf("--copy-only has affected clients: %+v", end)
 	}
 	r.goBack(1, "its clients have not left this cluster", r.as("admin")) // nothing moves the addresses
@@ -98,8 +98,8 @@ func (r returnCase) moved() {
 		r.t.Errorf("the overview shows %+v, %v", st.Situation, err)
 	}
 
-	if rec := alone.Load(); rec.Offset != 15 || !rec.Attrs.IsControl() || rec.LeaderEpoch != -1 {
-		r.t.Errorf("the consumer without a group has not read a marker without an epoch: %+v", rec)
+	if end, _ := r.ends(r.kafka, topic).Lookup(topic, 0); end.Offset != 15 {
+		r.t.Errorf("a topic without transactions has got a marker: %+v", end)
 	}
 	if got := r.read(r.kafka, topic)[topic+"-0 committed"]; len(got) != 15 {
 		r.t.Errorf("Kafka has %d records", len(got))
@@ -115,7 +115,7 @@ func (r returnCase) moved() {
 	r.write(r.kafka, topic, 0, 1, "afterwards")
 	r.awaitStandby(r.kafka, topic)
 	r.mirror("verify")
-	if rec := alone.Load(); rec.Offset != 15 {
+	if rec := alone.Load(); rec.Offset != 14 {
 		r.t.Errorf("the standby has served a consumer that is on its way to Kafka: %+v", rec)
 	}
 }

@@ -41,7 +41,7 @@ type Policy struct {
 const DefaultEpochHeadroom = 8
 
 // DefaultPromotionStep is mirror.promotion.step's default (R23).
-const DefaultPromotionStep = 65_536
+const DefaultPromotionStep = 16
 
 // Rules are the rules that the simulator and tests can disable.
 type Rules = mutation.MirrorCore

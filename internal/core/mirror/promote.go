@@ -108,6 +108,7 @@ func Promote(rec *meta.PartitionRecord, r PromoteRequest) (Promotion, error) {
 	forgetStart(out.Mirror)
 	out.Promotions, out.KeptTransactions = append(out.Promotions, made), nil
 	out.DeletedBelow = 0
+	out.SourceEpochs = nil
 	checkChange(rec, &out)
 	return Promotion{Record: out, Made: made, OnLeaderOnlyFrom: min(made.HighWatermark, made.LogEnd), OnLeaderOnlyTo: made.LogEnd}, nil
 }
@@ -194,7 +195,7 @@ func promotionRecord(rec *meta.PartitionRecord, r PromoteRequest, f Facts) (meta
 	if e, ok := rec.Timelines.Last(); ok {
 		lastStart = e.FirstEpoch
 	}
-	epoch, err := timeline.PromotedEpoch(step, rec.LeaderEpoch, lastStart, lastEntry, f.LeaderEpoch, rec.Mirror.SourceEpochMax)
+	epoch, err := timeline.PromotedEpoch(step+unseenElections(f, r.Now), rec.LeaderEpoch, lastStart, lastEntry, f.LeaderEpoch, rec.Mirror.SourceEpochMax)
 	if err != nil {
 		return meta.PromotionRecord{}, fmt.Errorf("promotion: %w", err)
 	}
@@ -205,6 +206,16 @@ func promotionRecord(rec *meta.PartitionRecord, r PromoteRequest, f Facts) (meta
 		SourceMadeAgain: r.TellsMadeAgain && MadeAgain(rec.Mirror),
 		NeverFetched:    !f.Copied, MissingMs: max(r.MissingMs, 0), At: r.Now, PromotedEpoch: epoch,
 	}, nil
+}
+
+// unseenElections allows for the elections that the source may have held since it was last seen, and of which its clients
+// would know. A broker that keeps failing causes two for each of Kafka's leader balancing intervals.
+func unseenElections(f Facts, now types.Millis) int32 {
+	const msPerElection, most = 150_000, 96
+	if f.SeenAt < 0 {
+		return 0
+	}
+	return int32(min(max(0, now-f.SeenAt)/msPerElection, most))
 }
 
 // LastMirroredOffset is what clusters that speak KIP-1279 are served (R23).

@@ -104,9 +104,8 @@ var (
 	ErrNoEpochLeft = errors.New("no leader epoch is left")
 )
 
-// PromotedEpoch is R23's epoch: above everything the cluster has seen, by a step
-// that keeps it out of the reach of elections elsewhere. ErrNoEpochLeft if
-// 31 bits don't hold it.
+// PromotedEpoch is R23's epoch, which is a step above every epoch that the cluster has seen.
+// It returns ErrNoEpochLeft if 31 bits don't hold it.
 func PromotedEpoch(step int32, seen ...types.LeaderEpoch) (types.LeaderEpoch, error) {
 	assert.That(step > 0, "I-81: promotion step %d", step)
 	highest := types.NoLeaderEpoch

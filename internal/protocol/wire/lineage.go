@@ -16,8 +16,7 @@ const SoftwareName = "tidemark"
 const (
 	// LineagePartitionsMax is the most partitions in one request, or one answer.
 	LineagePartitionsMax = 2000
-	// LineageTimelinesMax is the most entries in one list: each promotion takes
-	// 65,536 of 2³¹ leader epochs (R23).
+	// LineageTimelinesMax is the most entries in one list. Each promotion adds one (R23).
 	LineageTimelinesMax = 1 << 15
 	// LineagePathMax is the most clusters in one mirror path.
 	LineagePathMax = 64

@@ -49,7 +49,7 @@ func onThreeBrokers(t *testing.T, replicas int16, test func(*testing.T, *replica
 			}, store, dial)
 		}
 		p.front = p.fronts[0]
-		p.here = startNode(t, p.network, standbyAddress, 40*time.Millisecond, map[string]string{"mirror.promotion.step": "16"})
+		p.here = startNode(t, p.network, standbyAddress, 40*time.Millisecond, nil)
 		_, err := p.kafka.admin.CreateTopic(t.Context(), 1, 1, nil, "orders")
 		check(t, err)
 		p.order = []types.BrokerID{3, 1, 2}[:replicas] // the tests read the log of the last broker
