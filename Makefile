@@ -245,7 +245,13 @@ client-drivers: jars
 
 clients: $(BIN) jars-3.9 client-drivers ## 27 running clients through each move RUNS (default 5) times, and busy applications through TRIPS (20) round trips; F selects runs, LOGS=DIR keeps logs
 	TIDEMARK_CLIENT_RUNS=$(or $(RUNS),5) TIDEMARK_CLIENT_TRIPS=$(or $(TRIPS),20) $(CLIENTS) \
-	  $(KAFKA_TEST) 4h -v $(if $(LOGS),-artifacts -outputdir $(LOGS)) -run '/$(F)' -skip '^TestBusyOutage' ./test/apps/clients/
+	  $(KAFKA_TEST) 4h -v $(if $(LOGS),-artifacts -outputdir $(LOGS)) -run '/$(F)' -skip '^TestBusyOutage|^TestReleases' ./test/apps/clients/
+
+client-releases: $(BIN) client-drivers ## old and new releases of each client library through TRIPS (10) round trips; F selects runs, LOGS=DIR keeps logs
+	test/kafka/fetch-kafka .cache/kafka 2.8 3.9
+	test/apps/clients/fetch-releases .cache/clients
+	TIDEMARK_CLIENT_RELEASE_TRIPS=$(or $(TRIPS),10) $(CLIENTS) \
+	  $(KAFKA_TEST) 1h -v $(if $(LOGS),-artifacts -outputdir $(LOGS)) -run '^TestReleases/$(F)' ./test/apps/clients/
 
 clients-ci: $(BIN) client-drivers ## CI's part of clients: one round trip of the busy applications
 	$(JARS) $(WITH_BIN) $(CLIENTS) \

@@ -48,6 +48,7 @@ type app struct {
 	writes    []*write
 	sends     map[string]*send
 	reads     map[string]time.Time // the first time for each value
+	rereads   int
 	progress  progress
 	lastError string
 	dead      bool
@@ -105,7 +106,9 @@ func (a *app) receive(event, rest string) {
 		default: // the application has stopped waiting
 		}
 	case "read":
-		if _, again := a.reads[value]; !again {
+		if _, again := a.reads[value]; again {
+			a.rereads++
+		} else {
 			a.reads[value] = time.Now()
 			a.progress.note(value, time.Now())
 		}

@@ -1,4 +1,4 @@
-// Package clients keeps applications of five client libraries running through a failover, a
+// Package clients keeps applications of several client libraries running through a failover, a
 // switchover and a return, and checks what they wrote and read. See docs/reference/clients.md.
 //
 // The applications are written once, here. Each library runs in a driver process (see drivers)

@@ -24,6 +24,16 @@ const (
 	librdkafka = "librdkafka"
 	franz      = "franz"
 	sarama     = "sarama"
+
+	// Only TestReleases runs these.
+	java28        = "java28"
+	librdkafka19  = "librdkafka19"
+	librdkafka23  = "librdkafka23"
+	librdkafka26  = "librdkafka26"
+	kafkaPython20 = "kafkapython20"
+	kafkaPython   = "kafkapython"
+	aiokafka      = "aiokafka"
+	kafkaGo       = "kafkago"
 )
 
 var libraries = []string{java44, java39, librdkafka, franz, sarama}
@@ -41,11 +51,21 @@ func driverCommand(t *testing.T, library string) []string {
 		t.Fatal("TIDEMARK_CLIENT_DRIVERS is not set: run `make clients`")
 	}
 	jars := cluster.Libs(t)
+	python := filepath.Join(dir, "venv/bin/python")
+	withRelease := []string{"env", "PYTHONPATH=" + filepath.Join(dir, library), python}
 	switch library {
 	case librdkafka:
-		return []string{filepath.Join(dir, "venv/bin/python"), "drivers/python/driver.py"}
-	case franz, sarama:
+		return []string{python, "drivers/python/driver.py"}
+	case librdkafka19:
+		return []string{filepath.Join(dir, library, "bin/python"), "drivers/python/driver.py"}
+	case librdkafka23, librdkafka26:
+		return append(withRelease, "drivers/python/driver.py")
+	case kafkaPython20, kafkaPython, aiokafka:
+		return append(withRelease, "drivers/python/pure.py", library)
+	case franz, sarama, kafkaGo:
 		return []string{filepath.Join(dir, "golang"), library}
+	case java28:
+		jars = filepath.Join(jars, "../2.8")
 	case java39:
 		jars = filepath.Join(jars, "../3.9")
 	}

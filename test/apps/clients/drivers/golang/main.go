@@ -1,6 +1,6 @@
 //go:build kafka
 
-// Command golang runs franz-go or sarama clients on request. Its first argument names the library,
+// Command golang runs franz-go, sarama or kafka-go clients on request. Its first argument names the library,
 // and the package clients describes the rest.
 package main
 
@@ -70,8 +70,11 @@ func main() {
 		if s.name = request[0]; queues[s.name] == nil {
 			queues[s.name] = make(chan []string, 10000)
 			var c client = &franzClient{settings: s}
-			if os.Args[1] == "sarama" {
+			switch os.Args[1] {
+			case "sarama":
 				c = &saramaClient{settings: s}
+			case "kafkago":
+				c = &kafkaGoClient{settings: s}
 			}
 			go serve(c, s, queues[s.name])
 		}

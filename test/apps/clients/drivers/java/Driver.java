@@ -73,7 +73,10 @@ public final class Driver {
     private void open(String kind, String topic, String id) {
         this.topic = topic;
         switch (kind) {
-            case "idempotent" -> producer = new KafkaProducer<>(props, new StringSerializer(), new StringSerializer());
+            case "idempotent" -> {
+                props.put("enable.idempotence", "true"); // the default since 3.0
+                producer = new KafkaProducer<>(props, new StringSerializer(), new StringSerializer());
+            }
             case "transactional" -> {
                 props.put("transactional.id", id);
                 producer = new KafkaProducer<>(props, new StringSerializer(), new StringSerializer());

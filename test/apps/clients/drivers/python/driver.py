@@ -78,7 +78,7 @@ class Client:
         self.config["group.id"] = group  # the binding demands one even for assign
         if kind == "assigned":
             self.config["enable.auto.commit"] = False
-        else:
+        elif kind == "consumer":  # older releases do not know the setting
             self.config["group.protocol"] = kind
         consumer = Consumer(self.config)
         if kind == "assigned":
