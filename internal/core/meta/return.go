@@ -260,6 +260,8 @@ type ReturnPartition struct {
 	Goal types.Offset `json:"goal,omitempty"`
 	// Sparse, if positive, is the offset below which empty offsets get filler records.
 	Sparse types.Offset `json:"sparse,omitempty" level:"8"`
+	// PlainFillers is set if those are outside transactions, and the offset Sparse has a record instead of a marker.
+	PlainFillers bool `json:"plainFillers,omitempty" level:"12"`
 	// Room, if positive, is how many bytes may follow Goal before retention.bytes deletes live keys.
 	Room int64 `json:"room,omitempty" level:"6"`
 	// DenseEnd is recorded with Verified if the topic is renumbered. It is where Kafka's log then ends.

@@ -35,10 +35,20 @@ type estimate struct {
 	endless bool
 	// renumber are the topics that are too slow with equal offsets, and not when they are renumbered.
 	renumber []string
+	// marked are the topics without transactions whose equal offsets take transaction markers.
+	marked []string
+}
+
+// toRenumber returns the topics for which that is recommended.
+func (e estimate) toRenumber() []string {
+	return slices.Compact(planrecord.Sorted(slices.Concat(e.renumber, e.marked)))
 }
 
 // why gives the reason to renumber.
 func (e estimate) why() string {
+	if len(e.renumber) == 0 {
+		return "Equal offsets would take transaction markers in topics that have never had one: " + writeback.MarkerEffects + "."
+	}
 	if e.endless {
 		return "With equal offsets, the copy would never catch up with the applications."
 	}
@@ -222,20 +232,39 @@ func planDuration(p *planning) {
 	if ret := p.draft.Return; ret.MoveClients && planrecord.HasFranzGoWriter(p.facts.Clients.Connected, ret, p.facts.Clients.At) {
 		p.estimate.ms += clientinfo.FranzGoRewindMs
 	}
+	p.estimate.marked = findFirstMarkers(p)
 	offerTruncation(p, tm, p.estimate)
 }
 
+// findFirstMarkers warns of the topics that would get their first transaction markers, and returns those that can be
+// renumbered instead.
+func findFirstMarkers(p *planning) (topics []string) {
+	for _, t := range p.topics {
+		if writeback.GetsFirstMarkers(t.plan, t.surveys) {
+			topics = append(topics, t.Name)
+		}
+	}
+	p.draft.Notes.AddFor(warning("first-markers", "Transaction markers fill the gaps of topics that have never had one: %s. "+
+		"--renumber avoids that for", writeback.MarkerEffects), topics...)
+	if p.facts.Level < meta.LevelLongRunning {
+		return nil
+	}
+	return topics
+}
+
 func chooseFillerRecords(t *topic, link writeback.Link, forecasts []writeback.Forecast) {
-	isSparse := slices.ContainsFunc(forecasts, func(f writeback.Forecast) bool { return f.Sparse > 0 })
+	isSparse := slices.ContainsFunc(forecasts, func(f writeback.Forecast) bool { return f.Sparse > 0 || f.PlainSparse > 0 })
 	if !isSparse || !t.plan.Recreates() || t.p.facts.Level < meta.LevelLongRunning {
 		return
 	}
 	question := FillerQuestion{Topic: *t.plan, Link: link, Forecasts: forecasts}
+	question.IsPlain = t.p.facts.Level >= meta.LevelRealEpochs && writeback.IsPlain(t.surveys)
 	for n, end := range ask(t.p.draft, t.p.facts.Known.Fillers, question) {
 		t.plan.Partitions[n].Sparse = end
+		t.plan.Partitions[n].PlainFillers = question.IsPlain && end > 0 && end == forecasts[n].PlainSparse
 	}
 	if writeback.HasFillerRecords(*t.plan) {
-		t.add(detail("fillers", "Compacted offsets get aborted records, "+
+		t.add(detail("fillers", "Compacted offsets get placeholder records, "+
 			"and the return changes both compaction lags until Kafka's cleaner has removed them, in"))
 	}
 }

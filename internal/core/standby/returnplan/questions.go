@@ -264,6 +264,7 @@ type FillerQuestion struct {
 	Topic     meta.ReturnTopic
 	Link      writeback.Link
 	Forecasts []writeback.Forecast
+	IsPlain   bool `json:",omitempty"`
 }
 
 // GrowthQuestion asks what the applications write here during a few seconds.

@@ -39,7 +39,8 @@ func complete(series []Result, plan Planner) ([]Result, error) {
 }
 
 // improved returns a request with the modes that the plan leaves open, and the changes and tails that it leaves out. If
-// there are none, it renumbers the topics that are too slow. It reports false if the plan needs nothing. Each improvement
+// there are none, it renumbers the topics that are too slow or would get their first markers.
+// It reports false if the plan needs nothing. Each improvement
 // adds options, so a series of them ends.
 func (result Result) improved() (returnapi.ReturnRequest, bool) {
 	r := result.Request
@@ -60,7 +61,7 @@ func (result Result) improved() (returnapi.ReturnRequest, bool) {
 		return len(r.Carry) + len(r.Rebuild) + len(r.Append) + len(r.Renumber) + len(r.Deliver)
 	}
 	if options(r) == options(result.Request) {
-		r.Renumber = slices.Concat(r.Renumber, result.estimate.renumber)
+		r.Renumber = slices.Concat(r.Renumber, result.estimate.toRenumber())
 	}
 	return r, options(r) > options(result.Request)
 }
@@ -83,7 +84,7 @@ func Recommend(series []Result) *returnapi.ReturnPlan {
 		}
 		if len(series[step+1].Request.Renumber) > len(earlier.Request.Renumber) {
 			why := fmt.Sprintf("%s This plan therefore RENUMBERS %s. To keep their offsets, give the plan's other flags "+
-				"without --renumber, with --yes.", earlier.estimate.why(), phrase.Names(earlier.estimate.renumber))
+				"without --renumber, with --yes.", earlier.estimate.why(), phrase.Names(earlier.estimate.toRenumber()))
 			chosen.Message = slices.Concat([]string{why}, chosen.Message)
 			chosen.Findings = slices.Concat(chosen.Findings, note.Warning.Of(returnapi.TooSlow).For(why))
 		}

@@ -214,6 +214,9 @@ const sparseBit = 1 << 30
 // compaction removes the evidence of their epochs and sequences.
 func (p Producers) Sparse() Producers { return p | sparseBit }
 
+// Closing returns the ids for the one record that follows that part.
+func (p Producers) Closing() Producers { return p.Sparse() + sparseBit/2 }
+
 // Plain writes the records outside transactions.
 func (p Producers) Plain() types.ProducerID { return types.ProducerID(p) }
 

@@ -82,6 +82,8 @@ type Forecast struct {
 	// Work is that of the whole copy. If filler records can be used below Sparse, Dense is the work above it.
 	Work, Dense Work
 	Sparse      types.Offset
+	// PlainSparse takes the place of Sparse for filler records outside transactions.
+	PlainSparse types.Offset `json:",omitempty"`
 }
 
 // Outgrows reports whether retention.bytes would delete records that must be kept.

@@ -139,6 +139,8 @@ func (c *Copy) Verify(k Kafka, kafka, local Log) error {
 		next, equal := v.Next+1, false
 		if c.FillerRecords && theirs.atFillerRecords() {
 			next, equal = theirs.header.NextOffset(), c.matchFillerRecords(&theirs.header, ours)
+		} else if c.FillerRecords && c.Plan.PlainFillers && theirs.atPlainFillers() {
+			next, equal = theirs.header.NextOffset(), c.matchPlainFillers(&theirs.header, ours)
 		} else if ours.err == nil {
 			equal = v.Next-shift < local.End && c.matches(theirs, ours, own)
 		}

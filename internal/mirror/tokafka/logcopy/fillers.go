@@ -23,13 +23,13 @@ const (
 	compressedFrom = 100
 )
 
-func buildFillers(b *batch.Builder, o batch.BuilderOptions, n int, timestamp types.Millis) ([]byte, error) {
+func buildFillers(b *batch.Builder, o batch.BuilderOptions, key []byte, n int, timestamp types.Millis) ([]byte, error) {
 	if n >= compressedFrom {
 		o.Codec = batch.Zstd
 	}
 	b.Reset(o)
 	for range n {
-		b.Append(timestamp, fillerKey, nil)
+		b.Append(timestamp, key, nil)
 	}
 	return b.Build()
 }
@@ -89,9 +89,39 @@ func (c *Copy) WriteSparse(k Kafka, kafka, local Log) error {
 	return &Stop{Mismatch, fmt.Sprintf("offset %d is in a transaction on this replica, and was empty in the plan", c.Plan.Sparse)}
 }
 
-// Clean follows WriteSparse. It writes a marker at Plan.Sparse, before which Kafka rolls a segment that is older than
+// Clean follows WriteSparse. It writes the offset Plan.Sparse, before which Kafka rolls a segment that is older than
 // max.compaction.lag.ms. It reports whether the cleaner has removed all filler records since.
-func (c *Copy) Clean(k Kafka, kafka Log) (bool, error) {
+func (c *Copy) Clean(k Kafka, kafka, local Log) (isClean bool, err error) {
+	var isClosed bool
+	if c.Plan.PlainFillers {
+		isClosed, err = c.closeWithRecord(k, kafka, local)
+	} else {
+		isClosed, err = c.closeWithMarker(k, kafka)
+	}
+	if !isClosed {
+		return false, err
+	}
+	next, err := c.FindFillers(kafka, c.cleaned)
+	if err != nil {
+		return false, err
+	}
+	c.cleaned = next
+	return next == c.Plan.Sparse, nil
+}
+
+// FindFillers returns the first offset from a given one that has a filler record in one of Kafka's replicas, or Plan.Sparse.
+func (c *Copy) FindFillers(kafka Log, from types.Offset) (types.Offset, error) {
+	s := scan(kafka.below(c.Plan.Sparse), from)
+	for ; s.batch(); s.pos = s.header.NextOffset() {
+		if s.atFillerRecords() || c.Plan.PlainFillers && s.atPlainFillers() {
+			return s.pos, nil
+		}
+	}
+	return c.Plan.Sparse, s.err
+}
+
+// closeWithMarker writes the marker at Plan.Sparse, and reports whether Kafka had it already.
+func (c *Copy) closeWithMarker(k Kafka, kafka Log) (bool, error) {
 	sparse := c.Plan.Sparse
 	if kafka.End == sparse {
 		state := writeback.NewLogState(sparse)
@@ -103,17 +133,6 @@ func (c *Copy) Clean(k Kafka, kafka Log) (bool, error) {
 		detail := fmt.Sprintf("Kafka's log, which ends at offset %d, was to end with a marker at %d", kafka.End, sparse)
 		return false, cmp.Or(last.err, error(&Stop{Interference, detail}))
 	}
-	s := scan(kafka.below(sparse), c.cleaned)
-	for ; s.batch(); s.pos = s.header.NextOffset() {
-		if s.atFillerRecords() {
-			c.cleaned = s.pos
-			return false, nil
-		}
-	}
-	if s.err != nil {
-		return false, s.err
-	}
-	c.cleaned = sparse
 	return true, nil
 }
 
@@ -138,7 +157,7 @@ func (w *writer) fillWithRecords(at, n types.Offset, hasGap bool) error {
 
 func (w *writer) sendFillerRecords(offsets types.Offset) error {
 	n := min(int(offsets), max(1, w.BatchBytes/fillerRecordBytes))
-	raw, err := buildFillers(&w.builder, batch.BuilderOptions{Transactional: true}, n, fillerTimestamp(w.Written.Next))
+	raw, err := buildFillers(&w.builder, batch.BuilderOptions{Transactional: true}, fillerKey, n, fillerTimestamp(w.Written.Next))
 	if err != nil {
 		return err
 	}

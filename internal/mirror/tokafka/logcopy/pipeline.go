@@ -143,7 +143,7 @@ func (p *pipeline) sendHeld(at types.Offset) error {
 func (p *pipeline) sendGuard() error {
 	h := &p.header
 	producer := batch.Producer{ID: h.ProducerID, Epoch: h.ProducerEpoch, BaseSequence: h.BaseSequence}
-	raw, err := buildFillers(&p.guard, batch.BuilderOptions{Producer: &producer}, int(h.RecordsCount), h.MaxTimestamp)
+	raw, err := buildFillers(&p.guard, batch.BuilderOptions{Producer: &producer}, fillerKey, int(h.RecordsCount), h.MaxTimestamp)
 	if err != nil {
 		return err
 	}

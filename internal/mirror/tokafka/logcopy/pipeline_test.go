@@ -366,7 +366,7 @@ func TestFillerRecordsLeaveTheLiveRecordsAtTheirOffsets(t *testing.T) {
 			if round == 2 {
 				k.compact(t)
 			}
-			if cleaned, err := c.Clean(k, k.log()); err != nil || cleaned != (round == 2) {
+			if cleaned, err := c.Clean(k, k.log(), local.log()); err != nil || cleaned != (round == 2) {
 				t.Fatalf("seed %d, round %d: cleaned %t: %v", seed, round, cleaned, err)
 			}
 		}

@@ -252,6 +252,9 @@ func (w *writer) fill(at, n types.Offset, hasGap bool) error {
 	if w.Written.Next < w.Plan.Goal {
 		w.BacklogGaps++
 	}
+	if w.FillerRecords && w.Plan.PlainFillers {
+		return w.fillWithSuperseded(n)
+	}
 	if w.FillerRecords {
 		return w.fillWithRecords(at, n, hasGap)
 	}

@@ -73,7 +73,14 @@ func (d *copier) removeFillers(ctx context.Context, parts []tasks.Part) error {
 	}
 	host.Sleep(ctx, applyPause)
 	d.env.Logger.Info("placeholder records are removed at Kafka", "mirror", d.rec.Name, "partitions", len(parts))
-	return d.update(ctx, func(r *meta.Return) { r.Fillers = writeback.FillersRemoved })
+	return d.update(ctx, func(r *meta.Return) {
+		r.Fillers = writeback.FillersRemoved
+		for _, p := range parts {
+			if r.Topic(p.Topic).Partitions[p.Partition].PlainFillers {
+				r.Records++ // the one that has closed the segment
+			}
+		}
+	})
 }
 
 func (d *copier) awaitCleaner(ctx context.Context, parts []tasks.Part) error {

@@ -231,7 +231,15 @@ func (d *restoreDriver) measureStaged(
 	if d.ret.Phase == meta.RestoreStaging { // an undo does without settings that Kafka might refuse
 		err = d.chooseFillerRecords(ctx, topics, found)
 	}
-	all.Transactional = all.Transactional || slices.ContainsFunc(topics, writeback.HasFillerRecords)
+	d.warnOfFirstMarkers(topics, found)
+	for _, r := range found.Results {
+		switch p := plan.Topic(r.Topic).Partitions[r.Partition]; {
+		case p.PlainFillers:
+			all.Gaps -= r.Survey.Backlog.Gaps // they need no marker
+		case p.Sparse > 0:
+			all.Transactional = true
+		}
+	}
 	return all, err
 }
 

@@ -2,11 +2,13 @@ package driving
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strconv"
 
 	"tidemark/internal/config"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/returnplan/planrecord"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
@@ -62,7 +64,7 @@ func checkLifetime(t *meta.ReturnTopic, firstAt, now types.Millis) error {
 
 // chooseFillerRecords completes a restore's plan once its staged logs have been measured.
 func (d *restoreDriver) chooseFillerRecords(ctx context.Context, topics []meta.ReturnTopic, measured tasks.Report) error {
-	isSparse := func(r tasks.Result) bool { return r.Survey.Forecast.Sparse > 0 }
+	isSparse := func(r tasks.Result) bool { return r.Survey.Forecast.Sparse > 0 || r.Survey.Forecast.PlainSparse > 0 }
 	if localstate.FeatureLevel(d.env) < meta.LevelLongRunning || !slices.ContainsFunc(measured.Results, isSparse) {
 		return nil
 	}
@@ -74,11 +76,36 @@ func (d *restoreDriver) chooseFillerRecords(ctx context.Context, topics []meta.R
 	for _, r := range measured.Results {
 		forecasts[r.Topic] = append(forecasts[r.Topic], *r.Survey.Forecast)
 	}
+	surveys := surveysByTopic(measured)
 	link, err := pace.LinkOf(ctx, d.kafka, view, d.ret)
 	if err != nil {
 		return err
 	}
 	return source.Overlap(ctx, len(topics), source.RequestsAtOnce, func(i int) error {
-		return pace.ChooseFillerRecords(ctx, d.kafka, view, link, d.ret.ID, &topics[i], forecasts[topics[i].Name])
+		isPlain := localstate.FeatureLevel(d.env) >= meta.LevelRealEpochs && writeback.IsPlain(surveys[topics[i].Name])
+		return pace.ChooseFillerRecords(ctx, d.kafka, view, link, d.ret.ID, &topics[i], forecasts[topics[i].Name], isPlain)
 	})
+}
+
+func surveysByTopic(measured tasks.Report) map[string][]writeback.Survey {
+	surveys := map[string][]writeback.Survey{}
+	for _, r := range measured.Results {
+		surveys[r.Topic] = append(surveys[r.Topic], *r.Survey)
+	}
+	return surveys
+}
+
+// warnOfFirstMarkers names the plain topics that get transaction markers, which the preview could not know.
+func (d *restoreDriver) warnOfFirstMarkers(topics []meta.ReturnTopic, measured tasks.Report) {
+	var names []string
+	surveys := surveysByTopic(measured)
+	for _, t := range topics {
+		if writeback.GetsFirstMarkers(&t, surveys[t.Name]) {
+			names = append(names, t.Name)
+		}
+	}
+	if len(names) > 0 {
+		d.shown.remarks.add(fmt.Sprintf("The gaps of %s get transaction markers, although these topics have had none: %s. "+
+			"A restore with --renumber writes none.", phrase.Names(names), writeback.MarkerEffects))
+	}
 }

@@ -50,16 +50,18 @@ func MeasureSpeed(ctx context.Context, kafka source.Writer, view kafkastate.View
 }
 
 // ChooseFillerRecords sets Sparse for those of a topic's partitions that filler records make faster, if Kafka
-// allows what they need. forecasts are by partition.
+// allows what they need. A plain topic gets them wherever it can. forecasts are by partition.
 func ChooseFillerRecords(ctx context.Context, kafka source.Writer, view kafkastate.View, link writeback.Link,
-	id string, t *meta.ReturnTopic, forecasts []writeback.Forecast) error {
-	gains := func(f writeback.Forecast) bool { return f.Sparse > 0 && link.CopySparse(f) < link.Copy(f.Work) }
+	id string, t *meta.ReturnTopic, forecasts []writeback.Forecast, isPlain bool) error {
+	canBePlain := func(f writeback.Forecast) bool { return isPlain && f.PlainSparse > 0 }
+	isFaster := func(f writeback.Forecast) bool { return f.Sparse > 0 && link.CopySparse(f) < link.Copy(f.Work) }
+	gains := func(f writeback.Forecast) bool { return canBePlain(f) || isFaster(f) }
 	possible := t.Recreates() && !t.Renumber && !view.Tidemark && writeback.WithCleaning(t.Settings) != nil
 	if !possible || !slices.ContainsFunc(forecasts, gains) {
 		return nil
 	}
-	allowed, err := kafka.MayTransact(ctx, tasks.TransactionalPrefix+id)
-	if err != nil || !allowed {
+	mayTransact, err := kafka.MayTransact(ctx, tasks.TransactionalPrefix+id)
+	if err != nil {
 		return err
 	}
 	if view.Topics[t.Name] != nil {
@@ -76,8 +78,12 @@ func ChooseFillerRecords(ctx context.Context, kafka source.Writer, view kafkasta
 		return err
 	}
 	for n, f := range forecasts {
-		if gains(f) && f.Sparse > t.Partitions[n].Trim {
-			t.Partitions[n].Sparse = f.Sparse
+		switch p := &t.Partitions[n]; {
+		case canBePlain(f) && f.PlainSparse > p.Trim:
+			p.Sparse = f.PlainSparse
+			p.PlainFillers = true
+		case mayTransact && isFaster(f) && f.Sparse > p.Trim:
+			p.Sparse = f.Sparse
 		}
 	}
 	return nil

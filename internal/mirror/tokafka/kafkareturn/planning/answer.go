@@ -319,7 +319,7 @@ func (a answerer) checkQuotas(ctx context.Context, q returnplan.QuotaQuestion) (
 func (a answerer) chooseFillers(ctx context.Context, q returnplan.FillerQuestion) (ends []types.Offset, err error) {
 	t := q.Topic
 	t.Partitions = slices.Clone(t.Partitions)
-	err = pace.ChooseFillerRecords(ctx, a.kafka, a.view, q.Link, a.ret.ID, &t, q.Forecasts)
+	err = pace.ChooseFillerRecords(ctx, a.kafka, a.view, q.Link, a.ret.ID, &t, q.Forecasts, q.IsPlain)
 	for _, p := range t.Partitions {
 		ends = append(ends, p.Sparse)
 	}

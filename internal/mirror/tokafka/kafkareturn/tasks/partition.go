@@ -153,7 +153,10 @@ func (v *visit) copy(kind string, k *target, c *logcopy.Copy, local logcopy.Log)
 	case Sparse:
 		return c.WriteSparse(k, kafka, local)
 	case Clean:
-		v.result.Cleaned, err = c.Clean(k, kafka)
+		v.result.Cleaned, err = c.Clean(k, kafka, local)
+		if v.result.Cleaned && c.Plan.PlainFillers {
+			v.result.Cleaned, err = v.areFollowersClean(c, kafka)
+		}
 		return err
 	}
 	if err := c.Resume(k, kafka, local); err != nil || kind == Pad {
@@ -185,6 +188,28 @@ func (v *visit) copy(kind string, k *target, c *logcopy.Copy, local logcopy.Log)
 		return &logcopy.Stop{Reason: logcopy.Mismatch, Detail: fmt.Sprintf("Kafka's log is complete up to offset %d instead of %d", c.Verified.Clean, want)}
 	}
 	return nil
+}
+
+// areFollowersClean reports whether Kafka's in-sync followers have removed the filler records too. Each replica compacts
+// by itself, and consumers would get fillers outside transactions.
+func (v *visit) areFollowersClean(c *logcopy.Copy, kafka logcopy.Log) (bool, error) {
+	all, _, err := v.client.Leaderships(v.ctx, []string{v.Topic})
+	if err != nil {
+		return false, err
+	}
+	for _, follower := range all[v.TopicPartition].InSync {
+		if follower == v.view.Leader(v.TopicPartition) {
+			continue
+		}
+		kafka.Read = func(from types.Offset) ([]byte, error) {
+			read, err := v.readReplica(follower, from, c.Plan.Sparse, nil)
+			return read.Batches, err
+		}
+		if next, err := c.FindFillers(kafka, kafka.Start); err != nil || next < c.Plan.Sparse {
+			return false, err
+		}
+	}
+	return true, nil
 }
 
 // awaitFinal waits briefly until the local log is fenced, replicated and free of open transactions.

@@ -121,8 +121,11 @@ func (v *visit) forecast(s *writeback.Survey, kafka, local logcopy.Log, from typ
 	if err == nil && s.Backlog.Gaps > 0 && from == local.Start {
 		forecast.Sparse, err = logcopy.FindSparse(local, o.Now)
 	}
-	if err == nil && forecast.Sparse > 0 {
-		forecast.Dense, err = logcopy.MeasureWork(local, forecast.Sparse+1, o.BatchBytes)
+	if err == nil && s.Backlog.Gaps > 0 && from == local.Start && !s.Backlog.Transactional {
+		forecast.PlainSparse, err = logcopy.FindPlainSparse(local)
+	}
+	if sparse := max(forecast.Sparse, forecast.PlainSparse); err == nil && sparse > 0 {
+		forecast.Dense, err = logcopy.MeasureWork(local, sparse+1, o.BatchBytes)
 	}
 	return err
 }

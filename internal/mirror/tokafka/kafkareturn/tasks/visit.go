@@ -148,11 +148,15 @@ func (v *visit) requireGap(from, end types.Offset) error {
 }
 
 func (v *visit) readRange(from, end types.Offset, buffer []byte) (source.RangeRead, error) {
+	return v.readReplica(v.view.Leader(v.TopicPartition), from, end, buffer)
+}
+
+func (v *visit) readReplica(broker types.BrokerID, from, end types.Offset, buffer []byte) (source.RangeRead, error) {
 	ask := source.FetchPartition{
 		TopicPartition: v.TopicPartition, TopicID: v.view.Topics[v.Topic].ID, Offset: from,
 		CurrentEpoch: types.NoLeaderEpoch, LastEpoch: types.NoLeaderEpoch, MaxBytes: max(readBytes, v.fetchBytes),
 	}
-	return source.ReadRange(v.ctx, v.client, v.view.Leader(v.TopicPartition), ask, end, buffer)
+	return source.ReadRange(v.ctx, v.client, broker, ask, end, buffer)
 }
 
 // settledLog returns all of Kafka's log, unless a write is still being replicated.
