@@ -84,7 +84,7 @@ func (r *readers) observe(c *clients.Connection, tp types.TopicPartition, at pos
 	hasAdvanced := at.offset > e.served || marked && !r.withheld[tp] && at.offset > marker
 	e.at = at.offset
 	e.keepsEpoch = at.hasEpoch
-	e.prepared = !e.stuck && !e.keepsEpoch && (at.isUnvalidated || hasAdvanced || at.offset == 0)
+	e.prepared = !e.stuck && !e.keepsEpoch && (at.isUnvalidated || hasAdvanced)
 	return true
 }
 
