@@ -295,6 +295,6 @@ func FailoverPlan(st status.Status) []note.Note {
 	}
 	// The result asks for this too, but a route hook has moved those consumers by then.
 	notes = append(notes, note.Before.Of("positions").
-		Asks("Stop consumers that keep their own offsets (Flink, Spark, Faust), or they can skip new records."))
+		Asks("Stop consumers that keep their own offsets (Flink, Spark), or they can skip new records."))
 	return note.Arrange(append(notes, Causes(causes)...))
 }
