@@ -6,9 +6,10 @@ import (
 	"testing"
 
 	"tidemark/test/fixture/cluster"
+	"tidemark/test/fixture/outage"
 )
 
-// TestShort is the part of the three suites that every change must pass. Each of its scenarios must end right, and
+// TestShort is the part of the four suites that every change must pass. Each of its scenarios must end right, and
 // together they must cover the listed features.
 func TestShort(t *testing.T) {
 	for _, short := range []struct {
@@ -21,6 +22,7 @@ func TestShort(t *testing.T) {
 			"operator: truncated Kafka", "operator: converted", "undo: bad records", lostPages,
 		}},
 		{faultSuite(), []uint64{2, 39}, nil},
+		{outageSuite(0, 0), []uint64{2}, []string{outageFeature(outage.NoQuorum)}},
 	} {
 		t.Run(short.target, func(t *testing.T) {
 			short.suite.features = short.features
