@@ -53,7 +53,7 @@ type Outcome struct {
 	Rounds       int
 }
 
-// Approach raises epochs up to their goals and no further, and starts no round after the time limit. It leaves the
+// Approach raises epochs to their goals or to one below, and starts no round after the time limit. It leaves the
 // leaders first in their assignments, so that Kafka's own leader balancing adds no election. Finish must follow.
 func Approach(ctx context.Context, kafka Kafka, goals []Goal, limit time.Duration) (Outcome, error) {
 	began := clock.Now(ctx)
@@ -82,15 +82,16 @@ func run(ctx context.Context, kafka Kafka, goals []Goal, next rule, isLate func(
 	if err != nil {
 		return Outcome{}, err
 	}
+	step := types.LeaderEpoch(2) // with ZooKeeper, the new order raises the epoch too
 	for rounds := 0; ; rounds++ {
-		changes, outcome := planRound(goals, present, nil, next)
+		changes, outcome := planRound(goals, present, nil, next, step)
 		if len(changes) > 0 || outcome.needsCaller() {
 			// Our request would replace somebody else's reassignment, so this comes right before it.
 			reassigning, err := kafka.Reassigning(ctx, controller)
 			if err != nil {
 				return outcome, err
 			}
-			changes, outcome = planRound(goals, present, reassigning, next)
+			changes, outcome = planRound(goals, present, reassigning, next, step)
 		}
 		outcome.Rounds = rounds
 		outcome.IsUnfinished = len(changes) > 0
@@ -102,11 +103,23 @@ func run(ctx context.Context, kafka Kafka, goals []Goal, next rule, isLate func(
 				return outcome, err
 			}
 		}
-		present, err = awaitShown(ctx, kafka, topics, present, changes)
+		before := present
+		present, err = awaitShown(ctx, kafka, topics, before, changes)
 		if err != nil {
 			return outcome, err
 		}
+		if addedOnlyOne(before, present, changes) {
+			step = 1
+		}
 	}
+}
+
+// addedOnlyOne reports whether a new order and an election together have raised some epoch by one, as with KRaft.
+func addedOnlyOne(before, after leaderships, changes []source.LeaderChange) bool {
+	return slices.ContainsFunc(changes, func(c source.LeaderChange) bool {
+		was, is := before[c.TopicPartition], after[c.TopicPartition]
+		return c.Order != nil && slices.Equal(is.Replicas, c.Order) && is.Leader != was.Leader && is.Epoch == was.Epoch+1
+	})
 }
 
 func (o Outcome) needsCaller() bool { return len(o.Unstored)+len(o.Obstacles) > 0 }

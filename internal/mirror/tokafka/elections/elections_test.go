@@ -101,8 +101,11 @@ func TestEpochsReachTheirGoalsThroughInterruptions(t *testing.T) {
 			c.Leader = c.InSync[random.IntN(len(c.InSync))]
 			goals := []Goal{{TopicPartition: orders, Epoch: types.LeaderEpoch(random.IntN(20)), Order: stored}}
 			untilDone(t, func() (Outcome, error) { return Approach(t.Context(), c, goals, time.Hour) })
-			if c.Epoch != goals[0].Epoch {
+			if missing := goals[0].Epoch - c.Epoch; missing < 0 || missing > 1 {
 				t.Fatalf("seed %d: the approach of epoch %d ends at %+v", seed, goals[0].Epoch, c.Leadership)
+			}
+			if c.requests > 0 && c.Leader != c.Replicas[0] {
+				t.Fatalf("seed %d: Kafka's leader balancing would raise the epoch of %+v", seed, c.Leadership)
 			}
 			goals[0].Epoch = []types.LeaderEpoch{0, c.Epoch + 2}[random.IntN(2)]
 			untilDone(t, func() (Outcome, error) { return Finish(t.Context(), c, goals) })
@@ -115,7 +118,7 @@ func TestEpochsReachTheirGoalsThroughInterruptions(t *testing.T) {
 }
 
 func TestThreeReplicasFinishInTwoRounds(t *testing.T) {
-	for epoch := range types.LeaderEpoch(4) {
+	for _, epoch := range []types.LeaderEpoch{0, 2, 3, 16} {
 		c := newController(t, 1, 2, 3)
 		goals := []Goal{{TopicPartition: orders, Epoch: epoch, Order: c.Replicas}}
 		untilDone(t, func() (Outcome, error) { return Approach(t.Context(), c, goals, time.Hour) })

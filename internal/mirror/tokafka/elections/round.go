@@ -18,12 +18,12 @@ const (
 )
 
 // rule returns the order that a partition's replicas get in the next round, and whether the first is then elected.
-// It reports false if that takes an election which is not possible.
-type rule func(g Goal, at source.Leadership) (order []types.BrokerID, elect, possible bool)
+// It reports false if that takes an election which is not possible. step is the most that a round adds to an epoch.
+type rule func(g Goal, at source.Leadership, step types.LeaderEpoch) (order []types.BrokerID, elect, possible bool)
 
 // planRound returns the changes of the next round, and what keeps other partitions out of it.
 func planRound(
-	goals []Goal, present leaderships, reassigning map[types.TopicPartition]bool, next rule,
+	goals []Goal, present leaderships, reassigning map[types.TopicPartition]bool, next rule, step types.LeaderEpoch,
 ) (changes []source.LeaderChange, o Outcome) {
 	o = Outcome{
 		Epochs: map[types.TopicPartition]types.LeaderEpoch{}, Unstored: map[types.TopicPartition][]types.BrokerID{},
@@ -45,7 +45,7 @@ func planRound(
 			o.Unstored[tp] = at.Replicas
 			continue
 		}
-		order, elect, possible := next(g, at)
+		order, elect, possible := next(g, at, step)
 		switch {
 		case !possible:
 			o.Obstacles[OneInSync] = append(o.Obstacles[OneInSync], tp)
@@ -59,18 +59,18 @@ func planRound(
 }
 
 // approach also requires that an election is possible at the goal, because Finish will need one.
-func approach(g Goal, at source.Leadership) (order []types.BrokerID, elect, possible bool) {
+func approach(g Goal, at source.Leadership, step types.LeaderEpoch) (order []types.BrokerID, elect, possible bool) {
 	order, possible = withOtherLeader(g.Order, at)
-	switch missing := g.Epoch - at.Epoch; {
-	case missing <= 0:
+	if slices.Equal(order, at.Replicas) {
+		step = 1 // an interrupted round lacks only its election
+	}
+	if g.Epoch-at.Epoch < step {
 		return at.Replicas, false, possible
-	case missing == 1 && !slices.Equal(order, at.Replicas):
-		return order, false, possible // with ZooKeeper, the new order alone raises the epoch
 	}
 	return order, true, possible
 }
 
-func finish(g Goal, at source.Leadership) (order []types.BrokerID, elect, possible bool) {
+func finish(g Goal, at source.Leadership, _ types.LeaderEpoch) (order []types.BrokerID, elect, possible bool) {
 	preferred := g.Order[0]
 	electsPreferred := at.Leader != preferred && slices.Contains(at.InSync, preferred)
 	missing := g.Epoch - at.Epoch
