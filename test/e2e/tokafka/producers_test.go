@@ -55,42 +55,51 @@ func (p *pair) orderID() [16]byte {
 	return topic.ID
 }
 
-// initProducer starts an instance, and returns a function with which it begins a transaction.
-func (b *node) initProducer(id string) (begin func() error) {
+// initProducer starts an instance, and returns a function with which it begins a transaction, and may commit it.
+func (b *node) initProducer(id string) (begin func(commit bool) error) {
 	b.t.Helper()
 	init := &kmsg.InitProducerIDRequest{TransactionalID: &id, TransactionTimeoutMillis: 600_000, ProducerID: -1, ProducerEpoch: -1}
 	instance, err := init.RequestWith(b.t.Context(), b.client)
 	check(b.t, err)
 	check(b.t, kerr.ErrorForCode(instance.ErrorCode))
-	return func() error {
+	return func(commit bool) error {
 		add := &kmsg.AddOffsetsToTxnRequest{TransactionalID: id, ProducerID: instance.ProducerID, ProducerEpoch: instance.ProducerEpoch, Group: "g"}
 		resp, err := add.RequestWith(b.t.Context(), b.client)
 		check(b.t, err)
-		return kerr.ErrorForCode(resp.ErrorCode)
+		if resp.ErrorCode != 0 || !commit {
+			return kerr.ErrorForCode(resp.ErrorCode)
+		}
+		end := &kmsg.EndTxnRequest{TransactionalID: id, ProducerID: instance.ProducerID, ProducerEpoch: instance.ProducerEpoch, Commit: true}
+		ended, err := end.RequestWith(b.t.Context(), b.client)
+		check(b.t, err)
+		return kerr.ErrorForCode(ended.ErrorCode)
 	}
 }
 
 func TestAnInstanceThatWasReplacedHereIsFencedAtKafka(t *testing.T) {
 	inBubble(t, layout{here: map[string]string{"mirror.transaction.keep.ids": "two-phase"}}, func(t *testing.T, p *pair) {
 		p.kafka.createTopic("orders", 1, week)
-		atKafka := map[string]func() error{}
+		atKafka := map[string]func(commit bool) error{}
 		for _, id := range []string{"replaced", "idle", "two-phase", "elsewhere"} {
 			atKafka[id] = p.kafka.initProducer(id)
 		}
+		check(t, atKafka["replaced"](true))
+		time.Sleep(time.Second)
 		p.startMirror("orders")
 		p.failOver()
-		for _, id := range []string{"replaced", "two-phase", "elsewhere", "new"} {
+		for _, id := range []string{"replaced", "two-phase", "elsewhere", "restarted", "new"} {
 			p.here.initProducer(id)
 		}
 		p.kafka.createTopic("other", 1, week)
 		time.Sleep(time.Second)
 		p.kafka.transact("other", "elsewhere")(true)
+		atKafka["restarted"] = p.kafka.initProducer("restarted")
 		before, err := p.kafka.admin.DescribeTransactions(t.Context(), "elsewhere")
 		check(t, err)
 		p.startReturn(status.ReturnRequest{})
-		wantText(t, p.awaitEnd(meta.ReturnDone, "").Notes, "because they have worked there since: elsewhere.")
-		for id, want := range map[string]error{"replaced": kerr.ProducerFenced, "idle": nil, "two-phase": nil} {
-			if got := atKafka[id](); got != want {
+		wantText(t, p.awaitEnd(meta.ReturnDone, "").Notes, "because they may have worked there since: elsewhere, restarted.")
+		for id, want := range map[string]error{"replaced": kerr.ProducerFenced, "idle": nil, "two-phase": nil, "restarted": nil} {
+			if got := atKafka[id](false); got != want {
 				t.Errorf("the first instance of %s gets %v, want %v", id, got, want)
 			}
 		}

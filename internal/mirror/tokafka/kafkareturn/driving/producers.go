@@ -63,7 +63,8 @@ func (d *returnDriver) fenceReplaced(ctx context.Context) error {
 	}
 	return source.Overlap(ctx, len(ids), source.RequestsAtOnce, func(i int) error {
 		outcome, err := d.fence(ctx, ids[i], known, func(t *source.Transactor) bool {
-			return t.IsOngoing() || hasOtherTopics && t.StartedAt > promotedAt
+			isUnused := t.StartedAt < 0 // Kafka does not say when such an instance was initialized
+			return t.IsOngoing() || hasOtherTopics && (isUnused || t.StartedAt > promotedAt)
 		})
 		if err == nil {
 			d.shown.fencings.Store(ids[i], outcome)
@@ -144,6 +145,6 @@ func (d *returnDriver) recordUnfenced(r *meta.Return) {
 				"producers. They were not fenced at Kafka, because %s: %s.", why, phrase.Names(planrecord.Sorted(ids[outcome]))))
 		}
 	}
-	record(stillInUse, "they have worked there since")
+	record(stillInUse, "they may have worked there since")
 	record(denied, "that needs Kafka 3.0, and Write on their transactional ids")
 }
