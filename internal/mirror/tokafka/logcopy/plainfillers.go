@@ -84,8 +84,8 @@ func (c *Copy) matchPlainFillers(h *batch.Header, ours *scanner) bool {
 func (c *Copy) closeWithRecord(k Kafka, kafka, local Log) (isClosed bool, err error) {
 	sparse := c.Plan.Sparse
 	closing := Copy{
-		Plan: c.Plan, Producers: c.Producers.Closing(), BatchBytes: c.BatchBytes, FillerRecords: true, Progress: func() {},
-		Written: writeback.NewLogState(sparse), Verified: writeback.NewLogState(sparse),
+		Plan: c.Plan, Producers: c.Producers.Closing(), BatchBytes: c.BatchBytes, FillerRecords: true, Compacted: c.Compacted,
+		Progress: func() {}, Written: writeback.NewLogState(sparse), Verified: writeback.NewLogState(sparse),
 	}
 	switch kafka.End {
 	case sparse:

@@ -190,14 +190,18 @@ func (v *visit) copy(kind string, k *target, c *logcopy.Copy, local logcopy.Log)
 	return nil
 }
 
-// areFollowersClean reports whether Kafka's in-sync followers have removed the filler records too. Each replica compacts
-// by itself, and consumers would get fillers outside transactions.
+// areFollowersClean reports whether Kafka's followers have removed the filler records too. Each replica compacts by
+// itself, and consumers would get fillers outside transactions.
 func (v *visit) areFollowersClean(c *logcopy.Copy, kafka logcopy.Log) (bool, error) {
 	all, _, err := v.client.Leaderships(v.ctx, []string{v.Topic})
 	if err != nil {
 		return false, err
 	}
-	for _, follower := range all[v.TopicPartition].InSync {
+	at := all[v.TopicPartition]
+	if len(at.InSync) < len(at.Replicas) {
+		return false, errors.New("every replica at Kafka must be in sync, so that it removes the placeholder records")
+	}
+	for _, follower := range at.InSync {
 		if follower == v.view.Leader(v.TopicPartition) {
 			continue
 		}
