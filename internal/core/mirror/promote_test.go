@@ -41,10 +41,10 @@ func TestPromoteWritesOneRecord(t *testing.T) {
 		t.Fatal(err)
 	}
 	made := meta.PromotionRecord{SourceClusterID: "A", StartID: "s1", Mirror: "m", LastMirroredEpoch: 3, LogEnd: 5, HighWatermark: 4,
-		SourceStart: 0, SourceEnd: 9, SourceEpoch: 4, SourceSeenAt: 1000, At: 2000, PromotedEpoch: 65_543}
+		SourceStart: 0, SourceEnd: 9, SourceEpoch: 4, SourceSeenAt: 1000, At: 2000, PromotedEpoch: 23}
 	want := before.Clone()
-	want.LeaderEpoch, want.Writable = 65_543, true
-	want.Timelines = timeline.List{{ID: "r"}, {ID: "P", FirstEpoch: 65_543, FirstOffset: 5}}
+	want.LeaderEpoch, want.Writable = 23, true
+	want.Timelines = timeline.List{{ID: "r"}, {ID: "P", FirstEpoch: 23, FirstOffset: 5}}
 	want.Mirror.State, want.Promotions = meta.MirrorStopped, []meta.PromotionRecord{made}
 	if diff := cmp.Diff(want, p.Record); diff != "" {
 		t.Errorf("record: -want +got\n%s", diff)

@@ -37,7 +37,7 @@ func TestAConsumerFollowsAFailoverAfterElectionsThatTheMirrorMissed(t *testing.T
 
 func TestAPromotionAllowsForElectionsDuringAnOutage(t *testing.T) {
 	t.Parallel()
-	for outage, want := range map[time.Duration]types.LeaderEpoch{0: 16, time.Hour: 40} {
+	for outage, want := range map[time.Duration]types.LeaderEpoch{0: 16, 61 * time.Minute: 40} {
 		t.Run(outage.String(), func(t *testing.T) {
 			inBubble(t, layout{}, func(t *testing.T, p *pair) {
 				p.kafka.createTopic("orders", 1, week)
