@@ -47,18 +47,9 @@ func CancelHandover(r *meta.Return) { r.HandoverAt, r.ReleasedAt = 0, 0 }
 // says what it waits for, and is nil once the clients are ready.
 func (d *returnDriver) handOver(ctx context.Context, groups tasks.GroupSet) (next func(*meta.Return), err error) {
 	now := d.env.Node.Now()
-	d.awaited = checkReadersStopped(d.ret, groups)
-	if d.awaited == nil && d.ret.ReleasedAt == 0 && d.ret.ClusterID != d.rec.SourceClusterID {
-		d.awaited, err = d.checkProducerIDs(ctx)
-		if err != nil {
-			return nil, err
-		}
-	}
-	if d.awaited == nil && d.ret.HandoverAt == 0 {
-		d.awaited = d.routes.CheckTarget(ctx, d.rec, tasks.TopicsOf(d.parts))
-	}
-	if d.awaited != nil {
-		return nil, nil
+	d.awaited, err = d.checkHandover(ctx, groups)
+	if d.awaited != nil || err != nil {
+		return nil, err
 	}
 	if d.ret.HandoverAt == 0 {
 		return func(r *meta.Return) { r.HandoverAt = now }, nil
@@ -115,6 +106,18 @@ func (d *returnDriver) handOver(ctx context.Context, groups tasks.GroupSet) (nex
 		}, nil
 	}
 	return nil, nil
+}
+
+// checkHandover returns what the operator must change before the handover can continue.
+func (d *returnDriver) checkHandover(ctx context.Context, groups tasks.GroupSet) (waiting, err error) {
+	waiting = checkReadersStopped(d.ret, groups)
+	if waiting == nil && d.ret.ReleasedAt == 0 && d.ret.ClusterID != d.rec.SourceClusterID {
+		waiting, err = d.checkProducerIDs(ctx)
+	}
+	if waiting == nil && err == nil && d.ret.HandoverAt == 0 {
+		waiting = d.routes.CheckTarget(ctx, d.rec, tasks.TopicsOf(d.parts))
+	}
+	return waiting, err
 }
 
 // leaveNotice lets members read during the round and the checks that still precede the fence.
