@@ -224,7 +224,10 @@ func TestAnAbortRestoresKafkasAssignments(t *testing.T) {
 				check(t, p.abortReturn(force))
 				p.intercept(nil)
 				p.awaitEnd(meta.ReturnAborted, "")
-				if !force {
+				if force {
+					st, _ := p.here.Mirrors().Returns().Status(t.Context(), mirror)
+					wantText(t, st.Message, "topic orders: the replicas of partition 0 to [3 1 2]")
+				} else {
 					p.wantOrder(p.order)
 				}
 				consumer := p.write("1")
@@ -235,6 +238,36 @@ func TestAnAbortRestoresKafkasAssignments(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestAFailedCutoverLeavesTheEpochsHereAboveKafkas(t *testing.T) {
+	onThreeBrokers(t, 3, func(t *testing.T, p *replicated) {
+		p.failOver()
+		p.intercept(func(key kmsg.Key, _ func() (kmsg.Request, error)) relay.Treatment {
+			return relay.Treatment{Drop: key == kmsg.ListGroups && p.operation().FencedAt > 0}
+		})
+		p.startReturn(status.ReturnRequest{})
+		await(t, "the cutover has begun", func() bool { return p.operation().FencedAt > 0 })
+		p.holdElections(3)
+		await(t, "the cutover has failed", func() bool { return p.operation().FencedAt == 0 })
+		if here, atKafka := p.write("1").epoch, p.kafka.partitionOf("orders").LeaderEpoch; here < atKafka {
+			t.Errorf("a new record has the epoch %d here, and would get %d at Kafka", here, atKafka)
+		}
+	})
+}
+
+func TestAReturnGivesUpElectionsForAnEpochThatAClientHasRaisedFar(t *testing.T) {
+	onThreeBrokers(t, 3, func(t *testing.T, p *replicated) {
+		p.failOver()
+		wait := p.loseKafkaInElections()
+		p.startReturn(status.ReturnRequest{})
+		wait()
+		p.here.epochEnd(50_000, 0)
+		await(t, "the epoch has passed the client's", func() bool { return p.here.partitionOf("orders").LeaderEpoch > 50_000 })
+		p.intercept(nil)
+		wantText(t, p.awaitEnd(meta.ReturnDone, "").Notes, "more than 1000 above Kafka's")
+		p.wantOrder(p.order)
+	})
 }
 
 func TestElectionsKeepSomebodyElsesAssignment(t *testing.T) {

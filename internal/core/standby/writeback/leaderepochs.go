@@ -1,6 +1,12 @@
 package writeback
 
-import "tidemark/internal/core/types"
+import (
+	"fmt"
+	"strings"
+
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
+)
 
 const (
 	// MaxElections is the most elections that an operation holds for one of Kafka's partitions.
@@ -9,6 +15,22 @@ const (
 	// newer than any that a client knows.
 	CutoverElections = 2
 )
+
+// StoredOrders describes, for each topic, the order that its replicas had at Kafka before an operation's elections.
+func StoredOrders(r *meta.Return) (lines []string) {
+	for _, t := range r.Topics {
+		var orders []string
+		for n, p := range t.Partitions {
+			if p.Order != nil {
+				orders = append(orders, fmt.Sprintf("partition %d to %v", n, p.Order))
+			}
+		}
+		if len(orders) > 0 {
+			lines = append(lines, fmt.Sprintf("topic %s: the replicas of %s", t.Name, strings.Join(orders, ", ")))
+		}
+	}
+	return lines
+}
 
 // Elections returns the seconds that Kafka takes for rounds of elections, with a total number of them in all partitions.
 func (l Link) Elections(rounds types.LeaderEpoch, total int64) float64 {

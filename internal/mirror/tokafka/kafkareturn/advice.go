@@ -174,6 +174,7 @@ func leftovers(ret *meta.Return) []string {
 	for _, t := range ret.Topics {
 		add("topic "+t.Name, t.Settings, t.Mode == meta.ModeCreate)
 	}
+	lines = append(lines, writeback.StoredOrders(ret)...)
 	if ret.LiftFence {
 		lines = append(lines, "the ACL fence: DENY Write for User:* on the returned topics")
 	}

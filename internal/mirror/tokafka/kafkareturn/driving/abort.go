@@ -1,8 +1,8 @@
 package driving
 
 import (
-	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -34,18 +34,40 @@ func (d *returnDriver) endElections(ctx context.Context, restored bool) (notes [
 	}
 	outcome, notes, err := d.restoreOrders(ctx)
 	if err == nil {
-		_, err = d.passKafka(ctx, outcome)
+		_, err = d.passKafka(ctx, outcome.Epochs)
 	}
 	return notes, err
+}
+
+// revertAccess comes first in an abort, because carried ACLs and quotas may deny or throttle the other steps.
+func (d *returnDriver) revertAccess(ctx context.Context) error {
+	return errors.Join(
+		kafkaaccess.RevertACLs(ctx, d.kafka, d.ret.ACLs),
+		kafkaaccess.RevertQuotas(ctx, d.kafka, d.ret.Quotas),
+		kafkaaccess.RevertGroupSettings(ctx, d.kafka, d.ret.GroupSettings),
+	)
+}
+
+// refenceKafka puts back the ACL fence that the return has lifted, if there was one.
+func (d *returnDriver) refenceKafka(ctx context.Context) error {
+	fence := d.sourceFence()
+	if fence == nil || !d.ret.LiftFence {
+		return nil
+	}
+	reader, err := d.env.DialWriter(d.rec.Bootstrap, d.rec.ClientConfig, d.ret.ClusterID)
+	if err != nil {
+		return err
+	}
+	defer reader.Close()
+	return aclfence.Apply(ctx, d.kafka, reader, fence)
 }
 
 func (d *returnDriver) abortAtKafka(ctx context.Context, restored bool) error {
 	if err := d.settle(ctx, d.awaitRebuildSeen); err != nil {
 		return err
 	}
-	if !restored { // first, because they may deny or throttle the other steps
-		if err := cmp.Or(kafkaaccess.RevertACLs(ctx, d.kafka, d.ret.ACLs), kafkaaccess.RevertQuotas(ctx, d.kafka, d.ret.Quotas),
-			kafkaaccess.RevertGroupSettings(ctx, d.kafka, d.ret.GroupSettings)); err != nil {
+	if !restored {
+		if err := d.revertAccess(ctx); err != nil {
 			return err
 		}
 	}
@@ -88,13 +110,8 @@ func (d *returnDriver) abortAtKafka(ctx context.Context, restored bool) error {
 	if err := d.restoreSettings(ctx); err != nil {
 		return err
 	}
-	if f := d.sourceFence(); f != nil && d.ret.LiftFence && !restored {
-		reader, err := d.env.DialWriter(d.rec.Bootstrap, d.rec.ClientConfig, d.ret.ClusterID)
-		if err != nil {
-			return err
-		}
-		defer reader.Close()
-		if err := aclfence.Apply(ctx, d.kafka, reader, f); err != nil {
+	if !restored {
+		if err := d.refenceKafka(ctx); err != nil {
 			return err
 		}
 	}

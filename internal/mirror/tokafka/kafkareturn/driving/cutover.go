@@ -175,6 +175,9 @@ func (d *returnDriver) reopen(ctx context.Context) error {
 	if _, err := d.run(ctx, tasks.Unfence, d.fencedParts()); err != nil {
 		return err
 	}
+	if err := d.passAfterFailedCutover(ctx); err != nil {
+		d.env.Logger.Warn("cannot compare the leader epochs with Kafka's", "mirror", d.rec.Name, "err", err)
+	}
 	d.liftQuotas(ctx)
 	return d.update(ctx, func(r *meta.Return) {
 		writeback.Advance(r, writeback.CutoverFailed)

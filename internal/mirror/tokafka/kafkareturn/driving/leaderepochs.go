@@ -28,6 +28,8 @@ import (
 // electionTime is how long elections may interrupt the copy, whose open transactions could otherwise time out.
 const electionTime = 20 * time.Second
 
+var errTooManyElections = fmt.Errorf("an epoch here has risen to more than %d above Kafka's", writeback.MaxElections)
+
 // goals lists the partitions whose epochs the operation raises.
 func (d *copier) goals(epochOf func(tasks.Part) types.LeaderEpoch) (goals []elections.Goal) {
 	for _, p := range d.parts {
@@ -101,7 +103,8 @@ func (d *copier) restoreOrders(ctx context.Context) (o elections.Outcome, notes 
 		return o, nil, err
 	}
 	if failure != nil {
-		notes = []string{fmt.Sprintf("Check the preferred leaders at Kafka, which could not all be put back: %v.", failure)}
+		notes = []string{fmt.Sprintf("The replicas at Kafka could not all get their order back: %v. Restore the following.", failure)}
+		notes = append(notes, writeback.StoredOrders(d.ret)...)
 	}
 	return o, notes, nil
 }
@@ -132,14 +135,21 @@ func (d *returnDriver) approachEpochs(ctx context.Context, round tasks.Report) (
 	}
 	goals := d.goals(func(p tasks.Part) types.LeaderEpoch { return uncopied[p.TopicPartition] })
 	o, err := elections.Approach(ctx, d.kafka, goals, electionTime)
-	if isForbidden(err) {
+	isTooFar := func(g elections.Goal) bool {
+		atKafka, isKnown := o.Epochs[g.TopicPartition]
+		return isKnown && g.Epoch-atKafka > writeback.MaxElections
+	}
+	if err == nil && slices.ContainsFunc(goals, isTooFar) {
+		err = errTooManyElections
+	}
+	if isForbidden(err) || errors.Is(err, errTooManyElections) {
 		next, err = d.giveUpElections(ctx, err)
 		return next, nil, err
 	}
 	if err != nil {
 		return nil, nil, err
 	}
-	hasPassed, err := d.passKafka(ctx, o)
+	hasPassed, err := d.passKafka(ctx, o.Epochs)
 	switch {
 	case err != nil:
 		return nil, nil, err
@@ -154,10 +164,12 @@ func (d *returnDriver) approachEpochs(ctx context.Context, round tasks.Report) (
 }
 
 // passKafka raises the epochs here that Kafka's have passed, so that new records do not get a higher one there.
-func (d *returnDriver) passKafka(ctx context.Context, o elections.Outcome) (changed bool, err error) {
+func (d *returnDriver) passKafka(
+	ctx context.Context, epochs map[types.TopicPartition]types.LeaderEpoch,
+) (changed bool, err error) {
 	err = d.env.CommitAll(ctx, func(image *meta.Image) (plans []meta.Plan, _ error) {
 		for _, p := range d.parts {
-			atKafka := o.Epochs[p.TopicPartition]
+			atKafka := epochs[p.TopicPartition]
 			if rec, _ := image.Partition(p.ID, p.Partition); rec != nil && atKafka > rec.LeaderEpoch {
 				id := meta.PartitionID{Topic: p.ID, Number: p.Partition}
 				plans = append(plans, control.RaiseEpoch(image, id, atKafka+1, d.env.Node.Me())...)
@@ -167,6 +179,29 @@ func (d *returnDriver) passKafka(ctx context.Context, o elections.Outcome) (chan
 		return plans, nil
 	})
 	return changed, err
+}
+
+// passAfterFailedCutover passes the epochs that the cutover has given Kafka, before many records are written here.
+// It may fail, because Kafka may be why the cutover did.
+func (d *returnDriver) passAfterFailedCutover(ctx context.Context) error {
+	if !slices.ContainsFunc(d.ret.Topics, func(t meta.ReturnTopic) bool { return t.RaisesEpochs }) {
+		return nil
+	}
+	kafka, err := d.env.DialWriter(d.ret.Bootstrap, d.ret.ClientConfig, d.ret.ClusterID)
+	if err != nil {
+		return err
+	}
+	defer kafka.Close()
+	present, _, err := kafka.Leaderships(ctx, tasks.TopicsOf(d.parts))
+	if err != nil {
+		return err
+	}
+	epochs := map[types.TopicPartition]types.LeaderEpoch{}
+	for tp, at := range present {
+		epochs[tp] = at.Epoch
+	}
+	_, err = d.passKafka(ctx, epochs)
+	return err
 }
 
 // finishEpochs follows the last write. It takes Kafka's epochs above those of the fence, and restores the assignments.
