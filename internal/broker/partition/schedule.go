@@ -64,7 +64,7 @@ func (p *Partition) enforceRetention(
 			}
 			step := limits(meta.PartitionID{Topic: p.id, Number: p.tp.Partition}, p.record)
 			step.OneSegment = true
-			if p.agreesWithLeader() {
+			if !p.leading {
 				// The leader's log start decides. A follower that deleted more might have to copy the log again (R15).
 				step.Age, step.Size = false, false
 			}
