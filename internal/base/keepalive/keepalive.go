@@ -16,14 +16,11 @@ const (
 	Silence = 5 * time.Second
 	// probeAfter is the idle time before the first probe, and probeEvery the pause between two.
 	probeAfter, probeEvery = 2 * time.Second, time.Second
-	// dialTimeout ends an attempt before the pauses between its packets have grown long.
-	dialTimeout = 3500 * time.Millisecond
 )
 
-// Dial opens such a connection.
+// Dial opens such a connection. The limit applies to the attempt too, but not to the lookup of a name.
 func Dial(ctx context.Context, address string) (net.Conn, error) {
 	dialer := net.Dialer{
-		Timeout: dialTimeout,
 		KeepAliveConfig: net.KeepAliveConfig{
 			Enable: true, Idle: probeAfter, Interval: probeEvery, Count: int((Silence - probeAfter) / probeEvery),
 		},
