@@ -79,15 +79,24 @@ func standsDown(b *Broker, registered bool) bool {
 		return false
 	case withdrawalHelps(b, s):
 		return true
+	case registered:
+		return false
+	case weighWithdrawal(b, s).Missed == 0:
+		return true
 	}
-	return !registered && weighWithdrawal(b, s).Missed == 0
+	b.stalls.NoteReturn()
+	return false
 }
 
 func withdrawalHelps(b *Broker, s stall.State) bool {
 	if !s.DiskHangs && !s.MetadataHangs {
 		return false
 	}
-	return b.rules.WithdrawsForSyncs || weighWithdrawal(b, s).Helps(s.MetadataHangs || len(s.NoWrites) > 0)
+	isHalted := s.MetadataHangs || len(s.NoWrites) > 0
+	if s.HasReturned && !isHalted { // two nodes with slow syncs would otherwise keep leaving together
+		return false
+	}
+	return b.rules.WithdrawsForSyncs || weighWithdrawal(b, s).Helps(isHalted)
 }
 
 func weighWithdrawal(b *Broker, s stall.State) control.Withdrawal {

@@ -29,9 +29,7 @@ func CanDoWithout(image *meta.Image, id types.BrokerID, allowsUnclean func(*meta
 
 // Withdrawal compares the partitions that take writes with acks=all with and without a stalled broker.
 type Withdrawal struct {
-	// Stuck counts the broker's replicas that complete no appends.
-	Stuck int
-	// Freed counts the partitions of those replicas that have enough other in-sync replicas.
+	// Freed counts the broker's replicas that complete no appends, and whose partitions have enough other in-sync replicas.
 	Freed int
 	// Needed counts the partitions of its working replicas that reach their minimum ISR only with it.
 	Needed int
@@ -55,10 +53,8 @@ func WeighWithdrawal(image *meta.Image, id types.BrokerID, isStuck func(meta.Par
 		}
 		switch stuck, missing := isStuck(p.ID), r.MinISRNow()-others; {
 		case stuck && missing <= 0:
-			w.Stuck++
 			w.Freed++
 		case stuck:
-			w.Stuck++
 		case missing == 1:
 			w.Needed++
 			w.Missed++
@@ -75,5 +71,5 @@ func (w Withdrawal) Helps(halted bool) bool {
 	if w.Needed > 0 {
 		return w.Freed > w.Needed
 	}
-	return halted || w.Stuck > 0
+	return halted || w.Freed > 0
 }
