@@ -17,7 +17,7 @@ import (
 const RollbackRemedy = "Its in-sync replica sets may be out of date. If it is the right store, " +
 	"stop all nodes and run tidemark cluster restore --in-place with this node's settings. For an embedded quorum of several nodes, " +
 	"run tidemark cluster reset on one instead, and tidemark cluster rejoin on the others. " +
-	"Each partition then elects its most complete replica"
+	"Each partition then elects its most complete replica, and the mirrors wait for tidemark mirror resume"
 
 // CheckMetadata compares the metadata with what this node's log dirs have
 // followed. Metadata that came from a backup says so by its restore id: folders

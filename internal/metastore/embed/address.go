@@ -38,7 +38,7 @@ func (s *Server) warnOfIgnoredPorts() {
 	check := func(key string, want int, addr string) {
 		if _, port, _ := net.SplitHostPort(addr); want != 0 && port != strconv.Itoa(want) {
 			s.o.Logger.Warn("metadata: a member's port cannot change, so this setting is ignored; "+
-				"to apply it, stop the node and "+replaceMember(unknownMember), "setting", key, "configured", want, "inUse", port)
+				"to apply it, "+replaceMember(unknownMember), "setting", key, "configured", want, "inUse", port)
 		}
 	}
 	check("metadata.peer.port", s.o.PeerPort, s.place.Peer)

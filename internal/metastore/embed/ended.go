@@ -69,7 +69,8 @@ func endedFault(dir, id string, free int64, err error) error {
 		return fmt.Errorf("metadata directory %s: its disk is full (%d MiB left) and the metadata store has stopped: free space and start the node again (%w)", dir, free>>20, err)
 	}
 	return fmt.Errorf("metadata directory %s: the metadata store has stopped (%w): check the disk and start the node again. "+
-		"If it stops again, as it does after the directory was restored from a snapshot, and the other members are running, %s",
+		"If it stops again, as it does after the directory was restored from a snapshot, and the other members have a quorum, %s. "+
+		"If they have none, run tidemark cluster reset on one of them first. A single node needs tidemark cluster restore",
 		dir, err, replaceMember(id))
 }
 

@@ -90,8 +90,10 @@ func (o Options) sameScheme(p *place) error {
 	if p.TLS {
 		have, want = want, have
 	}
-	return fmt.Errorf("metadata directory %s: its member has run %s and the settings (metadata.ssl.*) say %s; to change a cluster, stop all nodes, "+
-		"and give them the new settings; run tidemark cluster reset on one and start it, then tidemark cluster rejoin on each other one", o.Dir, have, want)
+	return fmt.Errorf("metadata directory %s: its member has run %s and the settings (metadata.ssl.*) say %s; correct them. "+
+		"To change the whole cluster instead, stop all nodes and give them the new settings; run tidemark cluster reset on the node "+
+		"that stopped last and start it, then tidemark cluster rejoin on each other one, and tidemark mirror resume for each mirror",
+		o.Dir, have, want)
 }
 
 // probe looks at the members as this node will speak to them, before it asks to be one.
