@@ -11,7 +11,7 @@ import (
 // applyDeferredStart repeats a deletion of the source before a promotion at a consistent point. The start may date from
 // an earlier topic of that name, so it counts only up to where the source's present log was seen to start.
 func applyDeferredStart(o host.Owned, c *copier.Copier, req core.PromoteRequest, start types.Offset) error {
-	if start <= 0 || req.At == nil || o.Log() == nil {
+	if start <= 0 || req.At == nil || o.Log() == nil || !o.MayDelete() {
 		return nil
 	}
 	planned, err := c.Rehearse(o, req)
