@@ -255,7 +255,9 @@ func (l *life) remove(n *node) {
 
 // retireFirstNode restores the old topic, which then moves like any other, instead of waiting a week for its expiry.
 func (l *life) retireFirstNode() {
-	l.t.Log(l.run("mirror", "restore", mirror, "--at", l.beforeDeletion, "--topic", recreated, "--prefix", "old."))
+	_, _, tooOld := l.operator().Command("mirror", "restore", mirror, "--at", l.beforeDeletion, "--topic", recreated, "--prefix", "old.")
+	command := advised(l.t, tooOld, "comes back with `tidemark ([^`]+)`")[0]
+	l.t.Log(l.run(strings.Fields(command)...))
 	l.run("mirror", "drop-kept", mirror, "--topic", recreated, "--yes")
 	l.remove(l.nodes[0])
 }
