@@ -195,7 +195,7 @@ func promotionRecord(rec *meta.PartitionRecord, r PromoteRequest, f Facts) (meta
 	if e, ok := rec.Timelines.Last(); ok {
 		lastStart = e.FirstEpoch
 	}
-	epoch, err := timeline.PromotedEpoch(step+unseenElections(f, r.Now), rec.LeaderEpoch, lastStart, lastEntry, f.LeaderEpoch, rec.Mirror.SourceEpochMax)
+	epoch, err := timeline.PromotedEpoch(withUnseenElections(step, f, r.Now), rec.LeaderEpoch, lastStart, lastEntry, f.LeaderEpoch, rec.Mirror.SourceEpochMax)
 	if err != nil {
 		return meta.PromotionRecord{}, fmt.Errorf("promotion: %w", err)
 	}
@@ -208,14 +208,15 @@ func promotionRecord(rec *meta.PartitionRecord, r PromoteRequest, f Facts) (meta
 	}, nil
 }
 
-// unseenElections allows for the elections that the source may have held since it was last seen, and of which its clients
-// would know. A broker that keeps failing causes two for each of Kafka's leader balancing intervals.
-func unseenElections(f Facts, now types.Millis) int32 {
-	const msPerElection, most = 150_000, 96
-	if f.SeenAt < 0 {
-		return 0
+// withUnseenElections lengthens a small step by the elections that the source may have held since it was last seen, and of
+// which its clients would know. A broker that keeps failing causes two for each of Kafka's leader balancing intervals.
+func withUnseenElections(step int32, f Facts, now types.Millis) int32 {
+	const msPerElection, longest = 150_000, 112
+	if f.SeenAt < 0 || step >= longest {
+		return step
 	}
-	return int32(min(max(0, now-f.SeenAt)/msPerElection, most))
+	unseen := max(0, now-f.SeenAt) / msPerElection
+	return int32(min(types.Millis(step)+unseen, longest))
 }
 
 // LastMirroredOffset is what clusters that speak KIP-1279 are served (R23).
