@@ -43,7 +43,7 @@ func TestThePreviewSaysHowLongAWaitWouldCloseTheLag(t *testing.T) {
 		time.Sleep(20 * time.Second)
 		p.writeLarge(400)
 		time.Sleep(2 * time.Second)
-		wantWords(t, p.previewedLoss(), "In the 1 partition that cannot be copied", "Look again in a few seconds")
+		wantWords(t, p.previewedLoss(), "In the partition that cannot be copied", "Look again in a few seconds")
 		time.Sleep(3 * time.Second)
 		text := p.previewedLoss()
 		found := regexp.MustCompile(`a wait of about (\d+) s would close the lag`).FindStringSubmatch(text)

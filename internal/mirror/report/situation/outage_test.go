@@ -50,11 +50,11 @@ func TestTheSourcesTroubleIsToldFromTheStandbys(t *testing.T) {
 		},
 		"the standby has a problem too": {[]change{leaderless, gap}, "source-degraded", "also has 1 problem of its own"},
 		"a failed partition is not safe": {
-			[]change{leaderless, gap}, "source-degraded", "In the other 1 partition, a failover loses nothing",
+			[]change{leaderless, gap}, "source-degraded", "In the other partition, a failover loses nothing",
 		},
 		"a large lag is not safe": {[]change{leaderless, behind}, "source-degraded", "up to 200 records behind"},
 		"a paused partition is not safe": {
-			[]change{leaderless, paused}, "source-degraded", "In the other 1 partition, a failover loses nothing",
+			[]change{leaderless, paused}, "source-degraded", "In the other partition, a failover loses nothing",
 		},
 		"transactions": {[]change{leaderless, transactional}, "source-degraded", "failover dr --consistent"},
 		"soon after a return": {

@@ -53,7 +53,7 @@ func deadRisk(dead []status.PartitionStatus) string {
 	if sum == nil {
 		return ""
 	}
-	subject := "In the " + phrase.Count(len(dead), "partition") + " that cannot be copied, a failover now "
+	subject := "In the " + partitionsText(len(dead)) + " that cannot be copied, a failover now "
 	if sum.Unknown == len(dead) {
 		return subject + "loses an unknown number of records."
 	}
@@ -67,7 +67,7 @@ func (f Facts) livePrice(live []status.PartitionStatus, hasOthers bool) (price s
 	if sum == nil {
 		return price
 	}
-	subject := "the " + when(hasOthers, "other ") + phrase.Count(len(live), "partition")
+	subject := "the " + when(hasOthers, "other ") + partitionsText(len(live))
 	var wait string
 	switch {
 	case !slices.ContainsFunc(live, catchup.IsBehind):
@@ -90,6 +90,14 @@ func (f Facts) livePrice(live []status.PartitionStatus, hasOthers bool) (price s
 			counted(sum.Omitted, "older record", "is", "are")),
 		when(sum.Unchecked > 0, "%s may hold deleted keys or aborted records.", phrase.Count(sum.Unchecked, "partition")))
 	return price
+}
+
+// partitionsText can follow an article.
+func partitionsText(n int) string {
+	if n == 1 {
+		return "partition"
+	}
+	return phrase.Count(n, "partition")
 }
 
 // waitText says what a wait would do for a lag, or returns "" if a failover can copy all of it.
