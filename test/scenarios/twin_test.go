@@ -18,6 +18,7 @@ import (
 
 	"tidemark/internal/testkit/await"
 	"tidemark/test/fixture/cluster"
+	"tidemark/test/fixture/outage"
 	"tidemark/test/scenarios/judge"
 	"tidemark/test/scenarios/twin"
 )
@@ -247,6 +248,9 @@ func (r *run) compareWithTwin(when string) {
 		if err := errors.Join(err, failed); err != nil {
 			return err
 		}
+		if r.crash.outage == outage.FewReplicas && r.target != r.tidemark {
+			inheritMinISR(want, "2")
+		}
 		if since.IsZero() {
 			since = time.Now()
 		}
@@ -257,6 +261,15 @@ func (r *run) compareWithTwin(when string) {
 	})
 	r.wrong(when, found...)
 	r.checkApplications(when)
+}
+
+// inheritMinISR gives the twin's topics a default of Kafka's brokers that its single broker cannot have.
+func inheritMinISR(v twin.View, value string) {
+	for _, topic := range v.Topics {
+		if !topic.Settings["min.insync.replicas"].Own {
+			topic.Settings["min.insync.replicas"] = twin.Setting{Value: value}
+		}
+	}
 }
 
 func (r *run) hasShareGroups() bool { return r.version > cluster.V39 }
