@@ -103,6 +103,7 @@ func TestANodeStopsWhenItsEtcdIsRestored(t *testing.T) {
 			harness.Eventually(t, "the node reaches etcd again", func() bool { return createOn(t, b, "t", b.NodeID()) == nil })
 			b.Produce(t, "t", 0, harness.Values("v", 100)...)
 			want := len(b.LogBytes(t, "t", 0))
+			recordChanges(t, b)
 
 			store.server.Close()
 			store.start(snapshot)

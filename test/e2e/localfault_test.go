@@ -55,13 +55,13 @@ func startStuckMirror(t *testing.T, stuckIsTransactional bool) stuckMirror {
 		_, err := src.Admin(t).CreateACLs(ctx, b)
 		must.NoError(t, err)
 	}
-	if stuckIsTransactional {
-		transact(t, producer, "stuck", kgo.TryCommit, "unread")
-	} else {
-		src.Produce(t, "stuck", 0, "unread")
-	}
+	src.Produce(t, "stuck", 0, "unread")
 	harness.Eventually(t, "the topic is denied", func() bool { return statusOf(t, m.standby, "stuck", 0).Reason != "" })
-	transact(t, producer, "tx", kgo.TryCommit, "c", "d")
+	records := []*kgo.Record{{Topic: "tx", Value: []byte("c")}, {Topic: "tx", Partition: 1, Value: []byte("d")}}
+	if stuckIsTransactional {
+		records = append(records, &kgo.Record{Topic: "stuck"})
+	}
+	must.NoError(t, producer.BeginTransaction(), producer.ProduceSync(ctx, records...).FirstErr(), producer.EndTransaction(ctx, kgo.TryCommit))
 	awaitEnd(t, m.standby, "tx", 0, 4)
 	awaitEnd(t, m.standby, "tx", 1, 4)
 	return m

@@ -52,6 +52,10 @@ func onThreeBrokers(t *testing.T, replicas int16, test func(*testing.T, *replica
 		p.here = startNode(t, p.network, standbyAddress, 40*time.Millisecond, nil)
 		_, err := p.kafka.admin.CreateTopic(t.Context(), 1, 1, nil, "orders")
 		check(t, err)
+		await(t, "the last broker knows the topic", func() bool {
+			_, exists := p.kafka.Image().TopicByName("orders")
+			return exists
+		})
 		p.order = []types.BrokerID{3, 1, 2}[:replicas] // the tests read the log of the last broker
 		p.reassign(p.order...)
 		p.kafka.produce("orders", "0")
