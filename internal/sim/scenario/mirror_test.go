@@ -28,14 +28,24 @@ func (n *node) feed(ev core.Event, data []byte) {
 		n.c.groupCut(n, out.CutAt)
 		n.step.CutFollowed()
 	}
+	var background []copier.Proposal
 	for _, e := range out.Effects {
 		switch e := e.(type) {
 		case core.Tell:
 			n.tellOf(e)
 		case core.StopFetching:
+		case copier.Proposal:
+			if e.Background {
+				background = append(background, e)
+			} else {
+				n.asked = e
+			}
 		default:
 			n.asked = e
 		}
+	}
+	for _, p := range background {
+		n.propose(p)
 	}
 }
 
@@ -313,7 +323,9 @@ func (n *node) propose(p copier.Proposal) {
 	if applied {
 		applied = c.update(n, rec) == nil
 	}
-	n.asked = nil
+	if !p.Background {
+		n.asked = nil
+	}
 	n.see()
 	n.feed(core.Proposed{Ticket: p.Ticket, Applied: applied}, nil)
 }
