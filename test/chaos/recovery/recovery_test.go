@@ -47,13 +47,13 @@ func TestRecoveryAfterAMinuteOfSilence(t *testing.T) {
 		ways []way
 		drop links.Way
 	}{
-		"one node":                        {third, links.Cut},
-		"one node, incoming packets":      {[]way{{1, 3}, {2, 3}}, links.Cut},
-		"one node, outgoing packets":      {[]way{{3, 1}, {3, 2}}, links.Cut},
-		"one node, the quorum's traffic":  {third, quorum},
-		"all nodes":                       {all, links.Cut},
-		"all nodes, the quorum's traffic": {all, quorum},
-		"the source":                      {append(append(both(1, source), both(2, source)...), both(3, source)...), links.Cut},
+		"one node":                         {third, links.Cut},
+		"one node - incoming packets":      {[]way{{1, 3}, {2, 3}}, links.Cut},
+		"one node - outgoing packets":      {[]way{{3, 1}, {3, 2}}, links.Cut},
+		"one node - the quorum's traffic":  {third, quorum},
+		"all nodes":                        {all, links.Cut},
+		"all nodes - the quorum's traffic": {all, quorum},
+		"the source":                       {append(append(both(1, source), both(2, source)...), both(3, source)...), links.Cut},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -119,6 +119,8 @@ func start(t *testing.T) *site {
 	must.NoError(t, err)
 	s.write(s.source)
 	_, err = s.api().Create(t.Context(), mirrorconfig.Spec{Name: "m", Bootstrap: []string{s.nodes[source-1].Addr}})
+	must.NoError(t, err)
+	_, err = s.api().Verb(t.Context(), "m", "start")
 	must.NoError(t, err)
 	await.NoErrorEvery(t, 200*time.Millisecond, setUpLimit, "the standby is ready", func() error { return errors.Join(s.whole(), s.caughtUp()) })
 	return s
