@@ -74,18 +74,17 @@ func pingWhileStalled(b *Broker, s stall.State) {
 // waits until its disks are steady, unless a partition needs it.
 func standsDown(b *Broker, registered bool) bool {
 	s := b.stalls.State()
+	if s.DiskHangs && !s.MetadataHangs && b.Image().FeatureLevel(meta.FeatureMetadata) >= meta.LevelRealEpochs {
+		isShared, err := b.session.AnnounceStall()
+		b.stalls.IsShared.Store(isShared || err != nil)
+	}
 	switch {
 	case len(s.Dirs) == 0 && !s.MetadataHangs, !isDispensable(b):
 		return false
 	case withdrawalHelps(b, s):
 		return true
-	case registered:
-		return false
-	case weighWithdrawal(b, s).Missed == 0:
-		return true
 	}
-	b.stalls.NoteReturn()
-	return false
+	return !registered && weighWithdrawal(b, s).Missed == 0
 }
 
 func withdrawalHelps(b *Broker, s stall.State) bool {
@@ -93,7 +92,7 @@ func withdrawalHelps(b *Broker, s stall.State) bool {
 		return false
 	}
 	isHalted := s.MetadataHangs || len(s.NoWrites) > 0
-	if s.HasReturned && !isHalted { // two nodes with slow syncs would otherwise keep leaving together
+	if !isHalted && b.stalls.IsShared.Load() { // a new leader epoch would make the other node's appends wait for a sync too
 		return false
 	}
 	return b.rules.WithdrawsForSyncs || weighWithdrawal(b, s).Helps(isHalted)

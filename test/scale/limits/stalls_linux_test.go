@@ -154,7 +154,7 @@ func TestANodeWithdrawsOnceItsAppendsWaitForSyncs(t *testing.T) {
 	app.finish()
 }
 
-func TestTwoNodesWithAStuckPartitionDoNotKeepLeaving(t *testing.T) {
+func TestTwoNodesWithSlowSyncsStayDespiteAStuckPartition(t *testing.T) {
 	t.Parallel()
 	c := startNodes(t, slowdisk.Syncs)
 	c.createTopic("quiet")
@@ -162,9 +162,7 @@ func TestTwoNodesWithAStuckPartitionDoNotKeepLeaving(t *testing.T) {
 	c.disks[1].Delay(slowdisk.Hang, isLog)
 	c.disks[2].Delay(slowdisk.Hang, isLog)
 	c.tidemark.Nodes[0].Run("topic", "create", "new", "-p", "3", "-r", "3")
-	time.Sleep(2 * handoverLimit) // the first part of the fault, in which both may leave once
-	t.Log("the longest write and commit of the first part took", app.longestRound())
-	time.Sleep(2 * handoverLimit)
+	time.Sleep(2 * handoverLimit) // the length of the fault
 	c.expectWithin(5*time.Second, "the longest write and commit", app.longestRound())
 	app.finish()
 }

@@ -54,8 +54,6 @@ type State struct {
 	Dirs []string
 	// NoWrites are those of them in which even an unsynced write hangs.
 	NoWrites []string
-	// HasReturned is set from NoteReturn until the disks are steady.
-	HasReturned bool
 }
 
 // Err says why the node is not ready. It names no path, because probes need no authentication.
@@ -73,12 +71,10 @@ func (s State) Err() error {
 
 // Watch holds the present State. Its zero value reports no stall.
 type Watch struct {
-	state       atomic.Pointer[State]
-	hasReturned atomic.Bool
+	state atomic.Pointer[State]
+	// IsShared is set by the watch's owner if another node's disk may have stalled too.
+	IsShared atomic.Bool
 }
-
-// NoteReturn records that the node has registered again during a stall, because a partition needs it.
-func (w *Watch) NoteReturn() { w.hasReturned.Store(true) }
 
 // State never waits.
 func (w *Watch) State() State {
@@ -148,10 +144,6 @@ func (w *Watch) Run(ctx context.Context, probes []Probe, react func(State), logg
 			}
 		}
 		before, now := w.State(), stateOf(all)
-		if len(now.Dirs) == 0 {
-			w.hasReturned.Store(false)
-		}
-		now.HasReturned = w.hasReturned.Load()
 		w.state.Store(&now)
 		react(now)
 		if before.MetadataHangs != now.MetadataHangs || !slices.Equal(before.Dirs, now.Dirs) {
