@@ -361,7 +361,7 @@ func (s *siteJudge) reread(m *cluster.Machine, h *cluster.Held, l *siteLog, v lo
 	if !first && v.LogStart > oldStart && v.LogStart < oldEnd {
 		s.followedDeletion(m, h, oldStart, v.LogStart)
 	}
-	if _, err := h.Part.ServingEpoch(); err == nil && v.LogStart > oldStart {
+	if _, leads := h.Part.Leading(); leads && v.LogStart > oldStart {
 		// What a leader has deleted is nobody's promise any more, also where the log begins anew below it.
 		maps.DeleteFunc(s.promised[h.ID], func(g *grain, _ bool) bool { return g.next <= v.LogStart })
 	}
