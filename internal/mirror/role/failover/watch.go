@@ -51,6 +51,8 @@ type watched struct {
 	aborts   int64 // the abort markers found after the promotion
 	alarm    *status.SplitBrainAlarm
 	told     time.Time // of the last event
+	// isShort is set if replicas were out of sync, which can hold the high watermark below records from before the promotion.
+	isShort bool
 }
 
 // retellEvery bounds how often a source that goes on moving is told again.
@@ -137,7 +139,9 @@ type target struct {
 	made   *meta.PromotionRecord
 	source source.Partition
 	end    types.Offset // of the source
-	after  types.Offset // first record at the source with a time stamp after the promotion, -1: none; set for the first check
+	after  types.Offset // first record at the source with a time stamp after the promotion, -1: none; set if isDated
+	// isDated is set if the records' timestamps decide what was written after the promotion.
+	isDated bool
 }
 
 // promoted lists what is to be watched, and forgets what no longer is.
@@ -241,10 +245,11 @@ func (w *Watcher) lookAt(ctx context.Context, leader types.BrokerID, list []*tar
 	if err != nil {
 		return err
 	}
-	// A search by time reads the source's log, and only a partition's first check needs it.
+	// A search by time reads the source's log, so most checks leave it out.
 	queries = nil
 	for _, t := range list {
-		if l, ok := told[t.tp]; (!ok || !l.IsMirror && l.Writable) && !w.isKnown(t) {
+		t.isDated = !w.isKnown(t) || w.mayHaveCommittedTail(t, ends[t.tp].Offset)
+		if l, ok := told[t.tp]; (!ok || !l.IsMirror && l.Writable) && t.isDated {
 			queries = append(queries, source.OffsetQuery{TopicPartition: t.tp, CurrentEpoch: types.NoLeaderEpoch, Timestamp: t.made.At + 1})
 		}
 	}
@@ -285,6 +290,14 @@ func (w *Watcher) isKnown(t *target) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.seen[t.id] != nil && w.seen[t.id].promoted == t.made.PromotedEpoch
+}
+
+// mayHaveCommittedTail reports whether a known partition's end may have risen only because its replicas have caught up.
+func (w *Watcher) mayHaveCommittedTail(t *target, end types.Offset) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	s := w.seen[t.id]
+	return s.isShort && s.alarm == nil && end > s.shown.End
 }
 
 // exempt records a partition whose growth at the source is no alarm.
@@ -328,7 +341,7 @@ func tailAfterAbort(ret *meta.Return, tp types.TopicPartition) int64 {
 }
 
 // judge reports whether clients have written to a partition at the source since the last check.
-// At the first check, records with older timestamps than the promotion are the unmirrored tail.
+// At the first check, and while replicas are out of sync, records with older timestamps than the promotion are the unmirrored tail.
 // Transaction markers and elections are no writes.
 func (w *Watcher) judge(ctx context.Context, leader types.BrokerID, t *target, events func() map[types.TopicPartition][]status.Event) (written bool, err error) {
 	var s watched
@@ -347,7 +360,10 @@ func (w *Watcher) judge(ctx context.Context, leader types.BrokerID, t *target, e
 		if t.after >= 0 {
 			from = min(from, t.after)
 		}
+	} else if t.isDated && t.after < 0 {
+		from = t.end
 	}
+	s.isShort = t.source.InSync < t.source.Replicas
 	if first && w.link.Record().Route != nil && t.made.LogEnd < from { // a cut lets transactions time out before the promotion
 		if next, _, err := w.skipMarkers(ctx, leader, t, t.made.LogEnd); err != nil {
 			return false, err
