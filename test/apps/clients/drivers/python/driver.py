@@ -51,6 +51,8 @@ class Client:
             return
         if kind == "idempotent":
             self.config["enable.idempotence"] = True
+            # librdkafka gets a fatal error if part of a batch times out while Kafka has too few in-sync replicas.
+            self.config["message.timeout.ms"] = "900000"
         if kind == "transactional":
             self.config["transactional.id"] = identity
         self.producer = Producer(self.config)
