@@ -7,7 +7,8 @@ func keysMirror() []key {
 		{name: "mirror.promotion.batch.partitions", def: "1000", rule: ints(1, 1<<30), bind: func(b *Broker) any { return &b.Mirror.PromotionBatch }, doc: "Partitions that a node promotes at a time. With more than these, a failover lets applications in after the busiest ones and promotes the others in the background."},
 		{name: "mirror.switchover.quiet.ms", def: "60000", rule: longs(1), bind: func(b *Broker) any { return &b.Mirror.SwitchoverQuietMs }, doc: "A switchover of more partitions than one batch first fences those that have had no write for this long, while producers still write to the others."},
 		{name: "mirror.promotion.step", def: "16", rule: ints(1, 16777216), bind: func(b *Broker) any { return &b.Mirror.PromotionStep },
-			doc: "Amount that a failover adds to the highest known leader epoch. A step below 112 grows toward that while the source is out of reach. " +
+			doc: "Amount that a failover adds to the highest known leader epoch. " +
+				"A step below 112 grows toward that while the source is out of reach. " +
 				"A return must hold as many elections at Kafka, and holds none if that takes more than 1,000."},
 		{name: "mirror.metadata.refresh.ms", def: "5000", rule: longs(100), bind: func(b *Broker) any { return &b.Mirror.MetadataRefreshMs }, doc: "Interval between refreshes of the source's topics, leaders and cluster id."},
 		{name: "mirror.group.sync.ms", def: "1000", rule: longs(100), bind: func(b *Broker) any { return &b.Mirror.GroupSyncMs }, doc: "Interval between group offset syncs."},

@@ -116,7 +116,8 @@ func (b *Broker) startMirrors(groups *coordinator.Coordinator, txns *transaction
 		Events:        events, EventHistory: history, Vault: b.vault, VaultWriter: b.vault, GroupTable: groups,
 		Clients: handovers, IDs: b.fresh, DialSource: b.opts.DialSource,
 		WriteAbortMarker: b.writeAbortMarker, Storage: mirrorStorage{b}, CredentialProblems: b.credentials.Problems, Secured: b.cfg.Protocol(b.interBroker) != "PLAINTEXT",
-		Past: b.history, ForkPast: b.partitions.ForkPast, ObjectArchive: objects, OpenTransactionLogs: b.partitions.OpenTransactionLogs, LogsOpened: b.partitions.BacklogOpened(), Lapsed: b.session.Lapsed,
+		Past: b.history, ForkPast: b.partitions.ForkPast, ObjectArchive: objects,
+		OpenTransactionLogs: b.partitions.OpenTransactionLogs, LogsOpened: b.partitions.BacklogOpened(), Lapsed: b.session.Lapsed,
 	})
 	vaultStat := func() telemetry.VaultStat {
 		u := b.vault.Usage()

@@ -92,7 +92,8 @@ func (b *Broker) adoptCluster(ctx context.Context) error {
 	own, _, err := b.store.Get(ctx, meta.KeysOf(b.ClusterID()).Cluster())
 	if err == nil && own.ModRevision == 0 {
 		err = &logdir.RefusedError{Dir: b.dirs.First().Path, Reason: fmt.Sprintf(
-			"it belongs to cluster %s and the metadata store holds cluster %s; give the directory of a node of that cluster, or an empty one, "+
+			"it belongs to cluster %s and the metadata store holds cluster %s; "+
+				"give the directory of a node of that cluster, or an empty one, "+
 				"or correct metadata.dir or metadata", b.ClusterID(), first)}
 	}
 	return err

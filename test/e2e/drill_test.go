@@ -241,7 +241,8 @@ func TestDrillOnThreeNodes(t *testing.T) {
 			}
 		}
 		rec := c.Nodes[2].RecordOf("drill.d.t", int32(p))
-		if rec == nil || !rec.Writable || rec.Mirror != nil || len(rec.ISR) != 3 || rec.Leader != c.Record("t", int32(p)).Leader || rec.LeaderEpoch < 16 {
+		if rec == nil || !rec.Writable || rec.Mirror != nil || len(rec.ISR) != 3 ||
+			rec.Leader != c.Record("t", int32(p)).Leader || rec.LeaderEpoch < 16 {
 			t.Errorf("the fork's record: %+v", rec)
 		}
 	}

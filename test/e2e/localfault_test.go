@@ -61,7 +61,8 @@ func startStuckMirror(t *testing.T, stuckIsTransactional bool) stuckMirror {
 	if stuckIsTransactional {
 		records = append(records, &kgo.Record{Topic: "stuck"})
 	}
-	must.NoError(t, producer.BeginTransaction(), producer.ProduceSync(ctx, records...).FirstErr(), producer.EndTransaction(ctx, kgo.TryCommit))
+	must.NoError(t, producer.BeginTransaction(), producer.ProduceSync(ctx, records...).FirstErr(),
+		producer.EndTransaction(ctx, kgo.TryCommit))
 	awaitEnd(t, m.standby, "tx", 0, 4)
 	awaitEnd(t, m.standby, "tx", 1, 4)
 	return m

@@ -83,7 +83,8 @@ func TestFailoverWithProducerAndGroup(t *testing.T) {
 	}
 	for _, p := range st.Partitions {
 		pr := p.Promotion
-		if pr.LastMirroredOffset != 20 || pr.SrcEndLastSeen != 20 || pr.SrcEndSeenAt <= 0 || pr.PromotedEpoch < 16 || pr.LastMirroredEpoch < 0 {
+		if pr.LastMirroredOffset != 20 || pr.SrcEndLastSeen != 20 || pr.SrcEndSeenAt <= 0 ||
+			pr.PromotedEpoch < 16 || pr.LastMirroredEpoch < 0 {
 			t.Errorf("%s-%d: promotion %+v", p.Topic, p.Partition, pr)
 		}
 	}

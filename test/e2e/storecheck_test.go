@@ -106,7 +106,8 @@ func TestTheCheckTriesTheQuorumsCertificates(t *testing.T) {
 	source, first, second := harness.StartBroker(t), startStandby(t, trust, key(own.Certificate("127.0.0.1"))), own.Certificate("127.0.0.1")
 	mirrorOf(t, first, mirrorconfig.Spec{Bootstrap: []string{source.Addr}})
 	awaitQuorumItem(t, first, "")
-	startStandby(t, trust, key(second), harness.WithSetting("metadata.join", serveAPI(t, first).Addr()), harness.WithSetting("node.id", "2"))
+	startStandby(t, trust, key(second),
+		harness.WithSetting("metadata.join", serveAPI(t, first).Addr()), harness.WithSetting("node.id", "2"))
 	harness.Eventually(t, "both nodes vote", func() bool { return first.Votes().Voters == 2 })
 	awaitQuorumItem(t, first, "")
 

@@ -57,7 +57,8 @@ func (n *Node) vaultNotes() []verdict.Note {
 	if limit < 0 || size < limit/100*vaultWarnPercent {
 		return nil
 	}
-	return []verdict.Note{{Area: verdict.Disk, Level: verdict.Warn, ID: "vault-limit", Fix: "tidemark vault purge, or raise vault.max.bytes",
+	return []verdict.Note{{Area: verdict.Disk, Level: verdict.Warn, ID: "vault-limit",
+		Fix: "tidemark vault purge, or raise vault.max.bytes",
 		Detail: fmt.Sprintf("the vault of node %d has %d of %d bytes, and a consistent failover needs room for what it truncates",
 			n.ID, size, limit)}}
 }

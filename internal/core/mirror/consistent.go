@@ -260,7 +260,9 @@ func (c *cutter) lower(i int, at types.Offset, why cause) {
 		if least == UnknownEpoch {
 			least = e.Epoch - 1 // KIP-890: the marker's epoch is its data's, or one more
 		}
-		c.giveUp(part{at: i, producer: e.Producer, epoch: least, absent: max(e.FirstAbsent, e.LastAbsent), unmarked: e.Absent, end: e, cause: why})
+		c.giveUp(part{
+			at: i, producer: e.Producer, epoch: least, absent: max(e.FirstAbsent, e.LastAbsent), unmarked: e.Absent, end: e, cause: why,
+		})
 	}
 }
 

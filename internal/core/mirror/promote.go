@@ -195,7 +195,8 @@ func promotionRecord(rec *meta.PartitionRecord, r PromoteRequest, f Facts) (meta
 	if e, ok := rec.Timelines.Last(); ok {
 		lastStart = e.FirstEpoch
 	}
-	epoch, err := timeline.PromotedEpoch(withUnseenElections(step, f, r.Now), rec.LeaderEpoch, lastStart, lastEntry, f.LeaderEpoch, rec.Mirror.SourceEpochMax)
+	step = withUnseenElections(step, f, r.Now)
+	epoch, err := timeline.PromotedEpoch(step, rec.LeaderEpoch, lastStart, lastEntry, f.LeaderEpoch, rec.Mirror.SourceEpochMax)
 	if err != nil {
 		return meta.PromotionRecord{}, fmt.Errorf("promotion: %w", err)
 	}

@@ -468,7 +468,10 @@ func (s *State) Len() int { return len(s.producers) }
 
 // Clone copies the state.
 func (s *State) Clone() *State {
-	c := &State{producers: make(map[types.ProducerID]*producer, len(s.producers)), open: slices.Clone(s.open), ended: slices.Clone(s.ended), end: s.end, began: s.began, whole: s.whole}
+	c := &State{
+		producers: make(map[types.ProducerID]*producer, len(s.producers)), open: slices.Clone(s.open), ended: slices.Clone(s.ended),
+		end: s.end, began: s.began, whole: s.whole,
+	}
 	for id, p := range s.producers {
 		q := *p
 		c.producers[id] = &q

@@ -174,7 +174,8 @@ func Swarm(seed uint64, profile string) (Options, error) {
 		RestartMost: kernel.Pick(d, 500*time.Millisecond, 4*time.Second, 12*time.Second), SlowReplica: d.Some(0.6, 0.5), Zombie: d.Some(0.5, 1),
 		FlushEvery: kernel.Pick(d, 100*time.Millisecond, 2*time.Second, time.Hour), Unclean: d.Chance(0.3), Compacted: d.Chance(0.15),
 		SegmentBytes: kernel.Pick(d, 900, 4000, 100_000), FetchBytes: kernel.Pick(d, 1, 600, 100_000), Headroom: kernel.Pick(d, int32(0), 1, 8),
-		ContinueOverGap: d.Chance(0.4), PromotionStep: kernel.Pick(d, int32(65_536), 1, 2, 16), VaultBytes: kernel.Pick(d, int64(-1), -1, -1, -1, 8000), Loyal: d.Float64(), LateVerbs: d.Some(0.5, 0.4),
+		ContinueOverGap: d.Chance(0.4), PromotionStep: kernel.Pick(d, int32(65_536), 1, 2, 16),
+		VaultBytes: kernel.Pick(d, int64(-1), -1, -1, -1, 8000), Loyal: d.Float64(), LateVerbs: d.Some(0.5, 0.4),
 		PowerLoss: d.Float64(), KeepBlock: kernel.Pick(d, 0, 0.5, 1), KeepEntry: kernel.Pick(d, 0, 0.5, 1), Buggify: d.Chance(0.6),
 		Rates: map[string]float64{"write": kernel.Pick(d, 20.0, 60, 150), "commit": 10, "mirror": 4},
 	}

@@ -294,7 +294,8 @@ func (s *siteJudge) wholeAt(topic types.TopicID, start string) {
 	for _, number := range slices.Sorted(maps.Keys(fates)) {
 		of := fates[number]
 		if !s.isWhole(topic, s.a.w.writtenBy(number), of) {
-			s.a.fail("TxnWhole", "%s: at the promotion of start %s transaction %d is %v; it had records in %v", s.c.ID, start, number, of, s.a.w.writtenBy(number))
+			s.a.fail("TxnWhole", "%s: at the promotion of start %s transaction %d is %v; it had records in %v",
+				s.c.ID, start, number, of, s.a.w.writtenBy(number))
 			return
 		}
 		if slices.Contains(slices.Collect(maps.Values(of)), cluster.Committed) {

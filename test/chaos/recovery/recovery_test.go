@@ -122,7 +122,9 @@ func start(t *testing.T) *site {
 	must.NoError(t, err)
 	_, err = s.api().Verb(t.Context(), "m", "start")
 	must.NoError(t, err)
-	await.NoErrorEvery(t, 200*time.Millisecond, setUpLimit, "the standby is ready", func() error { return errors.Join(s.whole(), s.caughtUp()) })
+	await.NoErrorEvery(t, 200*time.Millisecond, setUpLimit, "the standby is ready", func() error {
+		return errors.Join(s.whole(), s.caughtUp())
+	})
 	return s
 }
 

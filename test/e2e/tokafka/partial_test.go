@@ -122,7 +122,8 @@ func (p *partial) startApplication(name string, coordinatorAt types.BrokerID, op
 	}
 	id := p.nameAt(name, transactions.StateTopic, coordinatorAt)
 	dial := func(ctx context.Context, _, to string) (net.Conn, error) { return p.network.dial(ctx, to, 0) }
-	producer, err := kgo.NewClient(append([]kgo.Opt{kgo.SeedBrokers("127.0.0.1:9101"), kgo.Dialer(dial), kgo.TransactionalID(id)}, opts...)...)
+	usual := []kgo.Opt{kgo.SeedBrokers("127.0.0.1:9101"), kgo.Dialer(dial), kgo.TransactionalID(id)}
+	producer, err := kgo.NewClient(append(usual, opts...)...)
 	check(p.t, err)
 	stopped, commits := make(chan struct{}), 0
 	var work sync.WaitGroup
@@ -286,7 +287,8 @@ func TestALostPartitionHoldsBackOnlyItsOwnTransactions(t *testing.T) {
 	for name, opts := range transactionVersions {
 		t.Run(name, func(t *testing.T) {
 			inPartialOutage(t, nil, func(t *testing.T, p *partial) {
-				payments, auditor := p.startApplication("payments", 1, opts, "pay"), p.startApplication("auditor", 1, opts, "audit", "input")
+				payments := p.startApplication("payments", 1, opts, "pay")
+				auditor := p.startApplication("auditor", 1, opts, "audit", "input")
 				time.Sleep(3 * time.Second)
 				losses["frozen"](p, lostBroker)
 				time.Sleep(15 * time.Second)

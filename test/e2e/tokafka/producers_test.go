@@ -63,13 +63,17 @@ func (b *node) initProducer(id string) (begin func(commit bool) error) {
 	check(b.t, err)
 	check(b.t, kerr.ErrorForCode(instance.ErrorCode))
 	return func(commit bool) error {
-		add := &kmsg.AddOffsetsToTxnRequest{TransactionalID: id, ProducerID: instance.ProducerID, ProducerEpoch: instance.ProducerEpoch, Group: "g"}
+		add := &kmsg.AddOffsetsToTxnRequest{
+			TransactionalID: id, ProducerID: instance.ProducerID, ProducerEpoch: instance.ProducerEpoch, Group: "g",
+		}
 		resp, err := add.RequestWith(b.t.Context(), b.client)
 		check(b.t, err)
 		if resp.ErrorCode != 0 || !commit {
 			return kerr.ErrorForCode(resp.ErrorCode)
 		}
-		end := &kmsg.EndTxnRequest{TransactionalID: id, ProducerID: instance.ProducerID, ProducerEpoch: instance.ProducerEpoch, Commit: true}
+		end := &kmsg.EndTxnRequest{
+			TransactionalID: id, ProducerID: instance.ProducerID, ProducerEpoch: instance.ProducerEpoch, Commit: true,
+		}
 		ended, err := end.RequestWith(b.t.Context(), b.client)
 		check(b.t, err)
 		return kerr.ErrorForCode(ended.ErrorCode)

@@ -199,7 +199,8 @@ var startFaults = []struct {
 	{"directory in use", func(c *trio) {
 		c.last.start()
 		c.last.awaitInSync()
-		code, _, message := c.last.Command("serve", "--node-id", "3", "--data-dir", c.last.Dir, "--listen", "127.0.0.1:0", "--http", "127.0.0.1:0")
+		code, _, message := c.last.Command("serve", "--node-id", "3", "--data-dir", c.last.Dir,
+			"--listen", "127.0.0.1:0", "--http", "127.0.0.1:0")
 		advised(c.t, fmt.Sprint(code, message), "(?s)^1.*stop that one")
 		c.last.stop()
 	}},

@@ -227,7 +227,8 @@ func (l *life) changeMachines() {
 	}
 	await.NoErrorEvery(l.t, 2*time.Second, timeout, "only the copy keeps the first node", func() error {
 		code, stdout, stderr := l.operator().Command("cluster", "decommission", fmt.Sprint(first.id), "--yes")
-		if code != exitUnmet || !strings.Contains(stdout, "deleted topic "+recreated) || !strings.Contains(stderr, "keep broker 1 running until") {
+		if code != exitUnmet || !strings.Contains(stdout, "deleted topic "+recreated) ||
+			!strings.Contains(stderr, "keep broker 1 running until") {
 			l.t.Fatalf("decommission exits with %d:\n%s%s", code, stdout, stderr)
 		}
 		l.t.Log(stdout, stderr)

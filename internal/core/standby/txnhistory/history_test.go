@@ -35,7 +35,8 @@ func TestOffsetsFollowKafkasRules(t *testing.T) {
 	for folded := range steps {
 		l.fold(func(at types.Offset) bool { return int(at) < folded })
 		for i := folded; i < len(steps); i++ {
-			if got := l.offsetsAt(map[string]types.Offset{testKey.Group: types.Offset(i + 1)}, map[Key]Value{})[testKey].Offset; got != steps[i].want {
+			ends := map[string]types.Offset{testKey.Group: types.Offset(i + 1)}
+			if got := l.offsetsAt(ends, map[Key]Value{})[testKey].Offset; got != steps[i].want {
 				t.Errorf("after batch %d with %d folded: offset %d, want %d", i, folded, got, steps[i].want)
 			}
 		}

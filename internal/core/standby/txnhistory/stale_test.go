@@ -222,7 +222,9 @@ func (e *estate) facts(log, depth int) mirror.TxnFacts {
 		case isMarked && at == o && o < f.From:
 			f.Older[t.app.id] = t.markerEpoch()
 		case isMarked && at == o:
-			marker := mirror.TxnEnd{Producer: t.app.id, Epoch: t.markerEpoch(), DataEpoch: mirror.UnknownEpoch, First: -1, At: o, Commit: t.commit}
+			marker := mirror.TxnEnd{
+				Producer: t.app.id, Epoch: t.markerEpoch(), DataEpoch: mirror.UnknownEpoch, First: -1, At: o, Commit: t.commit,
+			}
 			if t.last[log] >= f.From {
 				marker.DataEpoch, marker.First, marker.Last = t.epoch, max(t.first[log], f.From), t.last[log]
 			}
@@ -446,7 +448,8 @@ func TestCommitsOfEvictedProducersAreNotForgottenSilently(t *testing.T) {
 	point := func(staleSince types.Millis) types.Offset {
 		marker := mirror.TxnEnd{Producer: 1, At: 1, Commit: true, KnownBy: 101, FirstAbsent: -1}
 		cuts, refusal := mirror.ConsistentCuts([]mirror.TxnFacts{
-			{TopicPartition: stale, CompleteAt: staleSince}, {TopicPartition: healthy, End: 2, CompleteAt: 500, Ends: []mirror.TxnEnd{marker}},
+			{TopicPartition: stale, CompleteAt: staleSince},
+			{TopicPartition: healthy, End: 2, CompleteAt: 500, Ends: []mirror.TxnEnd{marker}},
 		}, mirror.Evidence{Commits: func(ids []types.ProducerID) mirror.Commits {
 			return l.Lookup(ids, func(types.ProducerID) (int32, bool) { return 0, false })
 		}})

@@ -41,7 +41,8 @@ func describeElections(ctx context.Context, c Client, md *source.Metadata) strin
 		return consequence + "does not offer leader elections"
 	}
 	hasOneReplica := func(p source.Partition) bool { return p.Replicas == 1 }
-	if slices.ContainsFunc(md.Topics, func(t source.Topic) bool { return !t.Internal && slices.ContainsFunc(t.Partitions, hasOneReplica) }) {
+	isUnreplicated := func(t source.Topic) bool { return !t.Internal && slices.ContainsFunc(t.Partitions, hasOneReplica) }
+	if slices.ContainsFunc(md.Topics, isUnreplicated) {
 		return consequence + "cannot hold elections for its topics with one replica"
 	}
 	return ""

@@ -232,7 +232,8 @@ func findings(c copied, partitions int, isRead bool) (notes []note.Note) {
 	}
 	if !isRead {
 		notes = append(notes, note.Warning.Of("not-drained").For(
-			"The source's newest group offsets and transaction states were not read in time, so applications may repeat their last work.")...)
+			"The source's newest group offsets and transaction states were not read in time, "+
+				"so applications may repeat their last work.")...)
 	}
 	return notes
 }

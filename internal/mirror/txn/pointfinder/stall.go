@@ -24,7 +24,8 @@ func (f *Finder) noteStall(mirror string, at *progress, err error) {
 		return
 	}
 	if err == nil && at.reach.Sampled-at.searched.Sampled <= stallAfter && at.searched.Transactions > 0 {
-		f.stalls.Store(mirror, fmt.Sprintf("the consistent points lack the source's last %s of %s, and of the transactions that depend on it",
+		f.stalls.Store(mirror, fmt.Sprintf(
+			"the consistent points lack the source's last %s of %s, and of the transactions that depend on it",
 			phrase.Span(behind), at.reach.Slowest))
 		return
 	}

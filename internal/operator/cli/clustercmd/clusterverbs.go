@@ -193,7 +193,8 @@ func (c *clusterForgetCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 		return err
 	}
 	fmt.Fprintf(s.Out, "forgot node %d: its id can be reused\n", c.Node)
-	fmt.Fprintln(s.Err, "Its disks may still have vault entries, copies of deleted topics and history, unless cluster decommission found none.")
+	fmt.Fprintln(s.Err, "Its disks may still have vault entries, copies of deleted topics and history, "+
+		"unless cluster decommission found none.")
 	return nil
 }
 

@@ -21,7 +21,8 @@ func reportEmptied(s cmdenv.Streams, id int32, d console.Decommissioned) error {
 			"before you erase its disks, start it and repeat this command\n", id)
 	}
 	if d.Unexamined != "" {
-		return fmt.Errorf("%w: broker %d holds no more partitions, but its set-aside copies, vault and history could not be examined (%s); "+
+		return fmt.Errorf("%w: broker %d holds no more partitions, "+
+			"but its set-aside copies, vault and history could not be examined (%s); "+
 			"repeat this command before you stop it", cmdenv.ErrUnmet, id, d.Unexamined)
 	}
 	if len(d.OnlyHere) == 0 {

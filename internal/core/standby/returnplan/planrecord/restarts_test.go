@@ -34,7 +34,8 @@ func TestWhoNeedsARestart(t *testing.T) {
 	}{
 		{"same", clientinfo.Client{TransactionalID: "x"}, RestartTransactional},
 		{"staying", clientinfo.Client{TransactionalID: "x"}, ""},
-		{"same", clientinfo.Client{Software: "confluent-kafka-python", Version: "2.8.0-rdkafka-2.8.0", Idempotent: true}, RestartSequenceGap},
+		{"same", clientinfo.Client{Software: "confluent-kafka-python", Version: "2.8.0-rdkafka-2.8.0", Idempotent: true},
+			RestartSequenceGap},
 		{"same", clientinfo.Client{Software: "librdkafka", Version: "2.0.2"}, ""},
 		{"same", clientinfo.Client{Software: "librdkafka", Version: "2.1.0"}, RestartLeaderEpoch},
 		{"same", clientinfo.Client{Software: "librdkafka", Version: "mine"}, RestartLeaderEpoch},
