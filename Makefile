@@ -122,7 +122,7 @@ test: ## unit, end-to-end and documentation tests, which need only Go
 	  echo "$$program is not installed, so the tests that use it were skipped. make ci requires them."; done
 
 SUITES ?= test-slow race fuzz explore sim-night test-deploy test-browser guest kubernetes upgrade limits large chaos chaos-mirror chaos-recovery life \
-  kafka kafka-tests kafka-versions production sweep scenarios twin faults outages clients connect spring flink archive soak
+  kafka kafka-tests kafka-versions production sweep scenarios twin faults outages clients client-releases connect spring flink archive soak
 test-long: ## every suite in its long form, or those in SUITES
 	TIDEMARK_STRICT=1 TIDEMARK_INSTALL_DEB=$${TIDEMARK_INSTALL_DEB-1} $(MAKE) -k -j1 LONG=1 $(SUITES)
 
