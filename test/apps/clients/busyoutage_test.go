@@ -155,7 +155,9 @@ func (o *outageRun) targets() (targets outage.Targets) {
 
 // keepWorking requires that the applications which the outage spares still commit at its end.
 func (o *outageRun) keepWorking(length time.Duration) {
-	time.Sleep(length)
+	for end := time.Now().Add(length); time.Now().Before(end) && pause(o.t.Context()); {
+		o.restartStoppedStreams()
+	}
 	since := time.Now()
 	adm := kclient.Admin(o.t, o.survivor().Direct())
 	defer adm.Close()
@@ -167,6 +169,16 @@ func (o *outageRun) keepWorking(length time.Duration) {
 		}
 		return err
 	}))
+}
+
+// restartStoppedStreams acts as its supervisor. Kafka aborts a transaction that has waited too long for a frozen broker.
+func (o *outageRun) restartStoppedStreams() {
+	streams := o.busy.streams
+	if dead, lastError := streams.state(); dead {
+		o.t.Logf("%s has stopped at Kafka, and is restarted: %s", streams.name, lastError)
+		streams.open(o.t.Context())
+		streams.update(func() { streams.dead = false })
+	}
 }
 
 // survivor is the broker that no outage hits.
