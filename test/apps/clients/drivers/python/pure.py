@@ -30,11 +30,14 @@ class KafkaPython:
         threading.Thread(target=self.consume, args=(consumer,)).start()
 
     def consume(self, consumer: object) -> None:
-        try:
-            for message in consumer:
-                report(self.name, f"read {(message.value or b'').decode()}")
-        except Exception as e:
-            report(self.name, "error", e)
+        while True:
+            try:
+                for message in consumer:
+                    report(self.name, f"read {(message.value or b'').decode()}")
+            except Exception as e:
+                report(self.name, "error", e)
+                if not getattr(e, "retriable", False):  # release 3.0 can raise one when a connection closes
+                    return
 
 
 class AioKafka:
