@@ -96,6 +96,8 @@ type Return struct {
 	Prepared bool `json:"prepared,omitempty"`
 	// Delivered is set once the tails of the topics with Deliver have been written here, or left in the vault.
 	Delivered bool `json:"delivered,omitempty" level:"10"`
+	// AfterSwitchover is set if a switchover had made this cluster the primary. Read it with FollowsSwitchover.
+	AfterSwitchover bool `json:"afterSwitchover,omitempty" level:"12"`
 	// Settings are cluster-wide broker settings.
 	Settings []ReturnSetting `json:"settings,omitempty"`
 	// Topics are sorted by name. Earlier are the topics that aborted returns wrote to.
@@ -103,7 +105,7 @@ type Return struct {
 	Earlier []ReturnTopic `json:"earlier,omitempty"`
 	// Unreplayed are the topics of finished returns whose tails were still only in the vault when this one began.
 	Unreplayed []ReturnTopic `json:"unreplayed,omitempty" level:"9"`
-	// GroupEffects are those of the preview, up to a limit.
+	// GroupEffects are those of the preview, up to a limit. The cutover corrects the skips in appended topics.
 	GroupEffects []GroupEffect `json:"groupEffects,omitempty" level:"6"`
 	// Accepted names the harmful differences that the operator has accepted.
 	Accepted []string `json:"accepted,omitempty" level:"7"`
@@ -196,6 +198,8 @@ type ReturnTopic struct {
 	Replay *TailReplay `json:"replay,omitempty" level:"7"`
 	// Deliver is set if that tail is written to the local topic before the copy.
 	Deliver bool `json:"deliver,omitempty" level:"10"`
+	// Waits says why records of that tail wait, if Replay does not show it. Read it with Return.WhyWaits.
+	Waits string `json:"waits,omitempty" level:"12"`
 	// LargestBatch is the size of the largest batch that the plan has to write.
 	LargestBatch int64 `json:"largestBatch,omitempty" level:"7"`
 	// Rejected holds an undo's planned settings while it does with simpler ones, because Kafka's policy rejected them.
@@ -284,7 +288,7 @@ type GroupEffect struct {
 	Partition int32  `json:"partition"`
 	// KafkaOffset is the offset that the group had at Kafka before the return, or -1.
 	KafkaOffset types.Offset `json:"kafkaOffset"`
-	// Skips counts the committed records that it never reads, and Repeats those it reads again.
+	// Skips counts the committed records that the return moves it past, and Repeats those it reads again.
 	Skips   int64 `json:"skips"`
 	Repeats int64 `json:"repeats"`
 }
@@ -340,6 +344,9 @@ func (r *Return) Clone() *Return {
 
 // FitLevel removes the fields that a cluster at a feature level cannot store yet.
 func (r *Return) FitLevel(level int16) {
+	if level < LevelRealEpochs {
+		r.moveToFindings()
+	}
 	if level < LevelLongRunning {
 		r.Findings = nil
 	}

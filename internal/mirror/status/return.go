@@ -2,6 +2,7 @@ package status
 
 import (
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/fate"
 	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/standby/returnplan/returnapi"
 	"tidemark/internal/core/types"
@@ -159,20 +160,20 @@ type SavedTail struct {
 
 // Why the records of an OwedEntry are missing.
 const (
-	OwedLostAtSource   = "lost-at-source"
-	OwedLeftOver       = "left-over"
+	OwedLostAtSource   = returnapi.WaitsLost
+	OwedLeftOver       = fate.LeftOver
 	OwedAborted        = "aborted-return"
-	OwedNoCopy         = "no-copy"
-	OwedPartlyReplayed = "partly-replayed"
-	OwedSkipped        = "skipped"
+	OwedNoCopy         = returnapi.WaitsNoCopy
+	OwedPartlyReplayed = returnapi.WaitsPartly
+	OwedSkipped        = returnapi.WaitsSkipped
 	OwedConsistent     = returnapi.WaitsConsistent
-	OwedDeletedTopic   = "deleted-topic"
+	OwedDeletedTopic   = returnapi.WaitsDeletedTopic
 )
 
 // The operations whose status can offer the replay of an OwedEntry.
 const (
-	OfferedByReturn  = "return"
-	OfferedByRestore = "restore"
+	OfferedByReturn  = fate.ByReturn
+	OfferedByRestore = fate.ByRestore
 )
 
 // OwedEntry is a vault entry with records that applications are missing.

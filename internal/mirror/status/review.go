@@ -13,6 +13,8 @@ type Review struct {
 	Entries []ReviewEntry `json:"entries,omitempty"`
 	// Others are the ids of the incident's other vault entries.
 	Others []string `json:"others,omitempty"`
+	// Removable are those of Others that the purge removes now. The rest stay until their partitions are mirrored again.
+	Removable []string `json:"removable,omitempty"`
 	// Show prints the waiting records, and Write replays them. Waive gives them up, and purges the other entries too.
 	Show  string `json:"show,omitempty"`
 	Write string `json:"write,omitempty"`

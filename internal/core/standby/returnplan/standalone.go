@@ -2,11 +2,9 @@ package returnplan
 
 import (
 	"cmp"
-	"maps"
 	"slices"
 
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/standby/returnplan/findings"
 	"tidemark/internal/core/standby/returnplan/returnapi"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
@@ -94,27 +92,22 @@ func sharingTransactions(tails []*tail, isChosen func(*tail) bool) (sharing []*t
 
 // showWaiting adds to the preview why each tail waits, and stores the reasons that its scope does not show.
 func showWaiting(p *planning, tails []*tail) {
-	var earlier map[string]string
-	if p.facts.followsAbort() {
-		earlier = findings.Waiting(p.facts.Mirror.Last)
-	}
-	byReason := map[string][]string{}
 	for _, t := range tails {
 		plan, shown, scope := t.topic.plan, t.topic.shown, t.topic.shown.Replay
 		if plan.Replay != nil { // it includes a tail that an aborted return has removed
 			scope = plan.Replay.Scope
 		}
+		plan.Waits = t.waits
+		if plan.Waits == "" && abortedReplay(t.topic) != nil && p.facts.followsAbort() {
+			plan.Waits = p.facts.Mirror.Last.WhyWaits(plan.Name)
+		}
 		switch {
 		case scope == meta.ReplayReview:
-			shown.Waits = cmp.Or(t.waits, earlier[plan.Name], returnapi.WaitsReview)
-			byReason[shown.Waits] = append(byReason[shown.Waits], plan.Name)
+			shown.Waits = cmp.Or(plan.Waits, returnapi.WaitsReview)
 		case isReplayed(scope) && !plan.Deliver:
 			shown.Waits = returnapi.WaitsUndelivered
 		case scope == meta.ReplayNone, scope == meta.ReplayPart:
-			shown.Waits = returnapi.WaitsOutput
+			shown.Waits = cmp.Or(plan.Waits, returnapi.WaitsOutput)
 		}
-	}
-	for _, reason := range slices.Sorted(maps.Keys(byReason)) {
-		findings.RecordWaiting(p.draft.Return, reason, byReason[reason]...)
 	}
 }

@@ -8,7 +8,6 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/adoption"
 	"tidemark/internal/core/standby/note"
-	"tidemark/internal/core/standby/returnplan/findings"
 	"tidemark/internal/mirror/report/situation"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
@@ -22,7 +21,7 @@ import (
 func (svc *Service) planWithUnreplayed(ctx context.Context, rec *meta.MirrorRecord, r status.ReturnRequest) (*meta.Return, error) {
 	ret, err := svc.plans.PlanReturn(ctx, rec, r)
 	if err == nil && (&adoption.Promotion{Mirror: rec}).Lossless() && ledger.IsStored(svc.env.Node.Image()) {
-		findings.Record(ret, afterSwitchover)
+		ret.AfterSwitchover = true
 	}
 	last := rec.Return
 	if err != nil || last == nil || localstate.FeatureLevel(svc.env) < meta.LevelFaithful {

@@ -9,10 +9,12 @@ import (
 	"tidemark/internal/base/clock"
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/fate"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/peer"
 	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
+	"tidemark/internal/mirror/tokafka/ledger"
 	"tidemark/internal/storage/log"
 	"tidemark/internal/storage/vault"
 )
@@ -174,25 +176,22 @@ func mayHaveTruncated(ret *meta.Return) bool { return ret.Committed() || ret.For
 
 // returnedTo returns where a mirror's newest return has copied an entry's records, or nil.
 func returnedTo(image *meta.Image, e vault.Entry) *vault.AtKafka {
+	entry := ledger.FactsOf(image, &e).Entry
 	for mirror := range image.Mirrors() {
 		ret := mirror.Record.Return
+		if !fate.WasCopiedBy(ret, entry) || !mayHaveTruncated(ret) {
+			continue
+		}
 		t := ret.Topic(e.Topic)
-		if t == nil || !mayHaveTruncated(ret) {
-			continue
+		p := t.Partitions[e.Partition]
+		at := &vault.AtKafka{TopicID: t.KafkaID, Map: p.Map, MayExpire: t.MayExpire, NextEpoch: p.NextEpoch}
+		if t.Renumber {
+			at.Renumbered = &vault.Renumbered{From: p.From(), Begin: p.Begin, End: p.DenseEnd}
 		}
-		if e.TopicID != t.ID || e.At < ret.StartedAt || e.Partition < 0 || int(e.Partition) >= len(t.Partitions) {
-			continue
+		if ret.Committed() && isWholeAtKafka(ret, t, e) && p.NextEpoch > 0 {
+			at.VerifiedBy = mirror.ID
 		}
-		if p := t.Partitions[e.Partition]; (e.Cause == log.CauseTimeline || e.Cause == vault.CauseReturned) && e.To == p.Verified-p.Map.Shift() {
-			at := &vault.AtKafka{TopicID: t.KafkaID, Map: p.Map, MayExpire: t.MayExpire, NextEpoch: p.NextEpoch}
-			if t.Renumber {
-				at.Renumbered = &vault.Renumbered{From: p.From(), Begin: p.Begin, End: p.DenseEnd}
-			}
-			if ret.Committed() && isWholeAtKafka(ret, t, e) && p.NextEpoch > 0 {
-				at.VerifiedBy = mirror.ID
-			}
-			return at
-		}
+		return at
 	}
 	return nil
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/fate"
 	"tidemark/internal/mirror/peer"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/mirror/tokafka/ledger"
@@ -140,36 +141,11 @@ func (h holdings) owed() (owed []status.OwedEntry) {
 			continue
 		}
 		o := status.OwedEntry{Entry: e.ID, Topic: e.Topic, Partition: e.Partition, Records: e.Records}
-		o.Reason, o.OfferedBy = whyOwed(&e.LedgerRecord)
+		d := fate.Decide(fate.Facts{Record: &e.LedgerRecord})
+		o.Reason, o.OfferedBy = d.Owed, d.OfferedBy
 		owed = append(owed, o)
 	}
 	return owed
-}
-
-func whyOwed(r *meta.LedgerRecord) (reason, offeredBy string) {
-	switch {
-	case len(r.Holders) == 0:
-		return status.OwedNoCopy, ""
-	case r.State == meta.LedgerPartial:
-		return status.OwedPartlyReplayed, ""
-	case r.IsOfConsistentFailover():
-		return status.OwedConsistent, ""
-	}
-	switch r.Kind {
-	case meta.LedgerLost:
-		return status.OwedLostAtSource, ""
-	case meta.LedgerDeleted:
-		return status.OwedDeletedTopic, ""
-	case meta.LedgerDisplaced:
-		return status.OwedLostAtSource, status.OfferedByReturn
-	case meta.LedgerTail:
-		return status.OwedLeftOver, status.OfferedByReturn
-	case meta.LedgerSkipped:
-		return status.OwedSkipped, status.OfferedByReturn
-	case meta.LedgerRemoved:
-		return status.OwedLeftOver, status.OfferedByRestore
-	}
-	return status.OwedLeftOver, ""
 }
 
 // notOffered returns the open entries that the replay of no return or restore covers.

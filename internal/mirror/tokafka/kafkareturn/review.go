@@ -2,40 +2,58 @@ package kafkareturn
 
 import (
 	"cmp"
+	"context"
 	"maps"
 	"math"
 	"slices"
 
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/standby/returnplan/findings"
+	"tidemark/internal/core/standby/fate"
 	"tidemark/internal/core/standby/returnplan/returnapi"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/report/situation"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/mirror/tokafka/ledger"
-	"tidemark/internal/storage/log"
 	"tidemark/internal/storage/vault"
 )
 
 // addReview sums up the lists of a finished return, with the other entries that its incident has left open.
-func (svc *Service) addReview(st *status.ReturnStatus, h holdings) error {
+func (svc *Service) addReview(ctx context.Context, st *status.ReturnStatus, h holdings) error {
 	rec, err := svc.mirror(st.Mirror)
 	if err != nil || rec.Return == nil {
 		return err
 	}
-	waiting, reasons := situation.Waiting(st), findings.Waiting(rec.Return)
-	isWaiting := map[string]bool{}
+	waiting := waitingEntries(st, rec.Return, h)
+	if len(waiting)+len(h.Tallies) == 0 {
+		return nil
+	}
+	st.Review = situation.NewReview(st, waiting, h.delivered(rec.Return))
+	others := maps.Clone(h.Tallies)
+	for _, e := range waiting {
+		delete(others, e.Entry)
+	}
+	st.Review.Others = slices.Sorted(maps.Keys(others))
+	st.Review.Removable = svc.removable(ctx, rec.Return, others)
+	return nil
+}
+
+// waitingEntries returns the entries of a review in the order of their replay. The status's lists have one entry for
+// all copies of a tail.
+func waitingEntries(st *status.ReturnStatus, ret *meta.Return, h holdings) []status.ReviewEntry {
+	waiting := situation.Waiting(st)
+	index := map[string]int{}
 	for i, e := range waiting {
-		isWaiting[e.Entry] = true
-		if e.Reason == returnapi.WaitsReview {
-			waiting[i].Reason = cmp.Or(reasons[e.Topic], e.Reason)
-		}
+		index[e.Entry] = i
 	}
 	for _, e := range h.Entries {
-		reason, offeredBy := whyOwed(&e.LedgerRecord)
-		if e.IsOpen() && offeredBy == "" && !isWaiting[e.ID] && isOfIncident(rec.Return, &e.LedgerRecord) {
-			isWaiting[e.ID] = true
-			waiting = append(waiting, status.ReviewEntry{SavedTail: tailOf(e).SavedTail, Reason: reason})
+		d := fate.Decide(fate.Facts{Record: &e.LedgerRecord, Return: ret})
+		i, isListed := index[e.ID]
+		switch {
+		case d.Waits == "":
+		case isListed:
+			waiting[i].Reason = d.Waits
+		case d.IsOfIncident && d.OfferedBy == "":
+			waiting = append(waiting, status.ReviewEntry{SavedTail: tailOf(e).SavedTail, Reason: d.Waits})
 		}
 	}
 	sortConsistentFirst(waiting)
@@ -45,12 +63,7 @@ func (svc *Service) addReview(st *status.ReturnStatus, h holdings) error {
 			waiting[i].FirstAt, waiting[i].LastAt = t.FirstAt, t.LastAt
 		}
 	}
-	if len(waiting)+len(h.Tallies) == 0 {
-		return nil
-	}
-	st.Review = situation.NewReview(st, waiting, h.delivered(rec.Return))
-	st.Review.Others = slices.DeleteFunc(slices.Sorted(maps.Keys(h.Tallies)), func(id string) bool { return isWaiting[id] })
-	return nil
+	return waiting
 }
 
 // sortConsistentFirst puts the records that a consistent failover has removed before the tails, which are newer.
@@ -65,17 +78,6 @@ func sortConsistentFirst(waiting []status.ReviewEntry) {
 		return math.MaxInt64
 	}
 	slices.SortStableFunc(waiting, func(a, b status.ReviewEntry) int { return cmp.Compare(rank(a), rank(b)) })
-}
-
-// isOfIncident reports whether the review of a finished return covers an entry of the ledger.
-func isOfIncident(ret *meta.Return, r *meta.LedgerRecord) bool {
-	switch {
-	case r.Kind == meta.LedgerDeleted:
-		return r.SavedAt <= ret.OpenedAt
-	case r.IsOfConsistentFailover():
-		return r.SavedAt <= ret.OpenedAt && (ret.Topic(r.Topic) != nil || ret.Deletions.HasTopic(r.Topic))
-	}
-	return r.Return == ret.ID && r.Kind != meta.LedgerLeftover
 }
 
 // delivered counts what a return's delivery and the replays after it have written, by topic.
@@ -97,16 +99,20 @@ func (h holdings) delivered(ret *meta.Return) map[string]int64 {
 
 // tallyOf describes an entry of this node if it belongs to the incident of a mirror's newest return. r may be nil.
 func (svc *Service) tallyOf(image *meta.Image, e vault.Entry, r *meta.LedgerRecord) (t ledger.Tally, found bool) {
+	f := ledger.FactsOf(image, &e)
+	if !f.IsEntered {
+		f.Record = r
+	}
 	for mirror := range image.Mirrors() {
-		ret := mirror.Record.Return
-		if ret == nil {
+		if f.Record != nil && f.Record.Mirror != mirror.ID {
 			continue
 		}
-		isInLedger := r != nil && r.Return == ret.ID
-		if isInLedger || wasSavedFor(image, ret, e) && !isOfRoundTrip(image, ret, e) {
-			t.Mirror = mirror.ID
+		f.Return = mirror.Record.Return
+		if d := fate.Decide(f); d.IsOfIncident {
+			t.Mirror, t.Purge = mirror.ID, d.Purge
 		}
 	}
+	t.Partition = partitionOf(e)
 	t.Records = e.DataRecords()
 	isSkipped := r != nil && r.Kind == meta.LedgerSkipped
 	for _, done := range e.Replays {
@@ -118,23 +124,4 @@ func (svc *Service) tallyOf(image *meta.Image, e vault.Entry, r *meta.LedgerReco
 		t.FirstAt, t.LastAt = svc.reads.timeAt(svc.env.VaultWriter, e.ID, r.From), e.MaxTimestamp
 	}
 	return t, t.Mirror != ""
-}
-
-// wasSavedFor reports whether a finished return, or the failover before it, has made an entry.
-func wasSavedFor(image *meta.Image, ret *meta.Return, e vault.Entry) bool {
-	t := ret.Topic(e.Topic)
-	if ret.Phase != meta.ReturnDone || t == nil && !ret.Deletions.HasTopic(e.Topic) {
-		return false
-	}
-	since := ret.StartedAt
-	if t != nil && t.PromotedAt > 0 {
-		since = t.PromotedAt
-	}
-	switch e.Cause {
-	case vault.CauseSourceTail, vault.CauseSourceOnly:
-		return since <= e.At && e.At <= ret.OpenedAt
-	case log.CauseConsistent: // it can precede the promotion of the topic's other partitions
-		return e.At <= ret.OpenedAt
-	}
-	return t != nil && returnedTo(image, e) != nil
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/fate"
 	"tidemark/internal/core/standby/returnplan/planrecord"
 	"tidemark/internal/mirror/tokafka/ledger"
 	"tidemark/internal/storage/log"
@@ -52,7 +53,7 @@ func (svc *Service) surveyVault(image *meta.Image) (contents ledger.Contents, er
 // markDelivered records a replay for entries that were delivered from another copy, so the ledger can forget them.
 func (svc *Service) markDelivered(image *meta.Image, entries []vault.Entry) (err error) {
 	for _, e := range entries {
-		if stored, found := image.LedgerEntry(e.ID); found && !e.IsReplayed() && ledger.IsWhollyDelivered(stored.Record) {
+		if stored, found := image.LedgerEntry(e.ID); found && !e.IsReplayed() && fate.IsWhollyReplayed(stored.Record) {
 			done := vault.Replay{Topic: e.Topic, Partition: e.Partition, Records: e.DataRecords(), At: svc.env.Node.Now()}
 			err = errors.Join(err, svc.env.VaultWriter.NoteReplay(e.ID, done))
 		}

@@ -10,7 +10,9 @@ import (
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/phrase"
+	"tidemark/internal/core/standby/fate"
 	"tidemark/internal/core/standby/returnplan/planrecord"
+	"tidemark/internal/core/standby/returnplan/returnapi"
 	"tidemark/internal/core/standby/txnhistory"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/peer"
@@ -291,16 +293,16 @@ func adviceFor(ret *meta.Return, t savedTail) meta.TailReplay {
 	return meta.TailReplay{}
 }
 
-// sortByAdvice lists each entry by what the plan advises for its topic.
+// sortByAdvice lists each entry by the reason for which it waits.
 func sortByAdvice(st *status.ReturnStatus, byEntry map[string]meta.TailReplay, tails, older []status.SavedTail) {
 	for _, t := range tails {
 		advice := byEntry[t.Entry]
 		t.RewrittenProducers, t.OwnTransactions = advice.Rewritten, advice.Own
 		st.Unadvised = st.Unadvised || advice.Scope == ""
-		switch advice.Scope {
-		case meta.ReplayNone:
+		switch fate.WhyTailWaits(advice) {
+		case returnapi.WaitsOutput:
 			st.Rewritten = append(st.Rewritten, t)
-		case meta.ReplayReview:
+		case returnapi.WaitsReview:
 			st.Withheld = append(st.Withheld, t)
 		default:
 			st.Unrecovered = append(st.Unrecovered, t)

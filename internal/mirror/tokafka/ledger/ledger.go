@@ -16,6 +16,7 @@ import (
 	"tidemark/internal/base/clock"
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/fate"
 	"tidemark/internal/core/types"
 	"tidemark/internal/metastore"
 	"tidemark/internal/mirror/peer"
@@ -54,6 +55,19 @@ type Tally struct {
 	Records, Written int64
 	// FirstAt and LastAt are the times of the first and the last record that a group has skipped.
 	FirstAt, LastAt types.Millis `json:",omitempty"`
+	// Purge says when the end of the review may remove the entry, which is of Partition.
+	Purge     fate.Removal         `json:",omitempty"`
+	Partition types.TopicPartition `json:",omitzero"`
+}
+
+// with combines two holders' tallies. It has the counts of the later replay, and keeps the entry as long as either would.
+func (t Tally) with(other Tally) Tally {
+	purge := min(t.Purge, other.Purge)
+	if other.Written > t.Written {
+		t = other
+	}
+	t.Purge = purge
+	return t
 }
 
 // Ledger is one node's access to the ledger.
@@ -214,9 +228,13 @@ func (l *Ledger) View(ctx context.Context, mirror string) (view View, err error)
 		revision = max(revision, r.Revision)
 		view.Damaged = append(view.Damaged, r.Damaged...)
 		for id, t := range r.Tallies {
-			if t.Mirror == mirror && t.Written >= view.Tallies[id].Written {
-				view.Tallies[id] = t
+			if t.Mirror != mirror {
+				continue
 			}
+			if other, found := view.Tallies[id]; found {
+				t = t.with(other)
+			}
+			view.Tallies[id] = t
 		}
 	}
 	err = errors.Join(err, l.awaitRevision(ctx, revision))

@@ -5,35 +5,42 @@ import (
 	"slices"
 
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/fate"
+	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/storage/log"
 	"tidemark/internal/storage/vault"
 )
 
-// StateOf decides whether a vault entry is still needed. Purging, expiry, the removal for disk space and the conversion
-// all follow it. isCurrent is false if the image may be outdated.
-//
-// The ledger's record decides if there is one. An entry without a record may not have been entered yet, so only
-// its own files can release it.
+// StateOf returns the state that the vault reports for an entry. isCurrent is false if the image may be outdated.
 func StateOf(image *meta.Image, isCurrent bool, e *vault.Entry) vault.State {
+	f := FactsOf(image, e)
+	f.IsOutdated = !isCurrent
+	return vault.State(fate.Decide(f).State)
+}
+
+// FactsOf gathers what the fate of a vault entry depends on, apart from a return.
+func FactsOf(image *meta.Image, e *vault.Entry) fate.Facts {
+	f := fate.Facts{Entry: &fate.Entry{
+		TopicPartition: types.TopicPartition{Topic: e.Topic, Partition: e.Partition},
+		TopicID:        e.TopicID, Cause: causes[e.Cause], To: e.To, At: e.At,
+		IsDamaged: e.Damaged != "", IsReplayed: e.IsReplayed(), IsVerified: e.IsVerified(), MayBeOnlyCopy: mayBeOnlyCopy(image, e),
+		HasPlaceAtKafka: e.AtKafka != nil, IsUnprovable: e.AtKafka != nil && (e.AtKafka.Lost || e.AtKafka.MayExpire),
+	}}
 	stored, isEntered := image.LedgerEntry(path.Base(e.ID)) // a damaged entry's id includes its directory
-	switch {
-	case isEntered && (stored.Record == nil || stored.Record.IsOpen()):
-		return vault.StateOwed
-	case e.IsReplayed(), isEntered && e.Damaged == "" && IsWhollyDelivered(stored.Record):
-		return vault.StateReplayed
-	case isEntered:
-		return vault.StateProtected
-	case e.IsVerified():
-		return vault.StateVerified
-	case e.IsImported(), e.AtKafka != nil, FollowsLoss(image, e):
-		return vault.StateProtected
-	case e.Cause == log.CauseConsistent && e.DataRecords() > 0, isHeldGap(image, e):
-		return vault.StateProtected
-	case !isCurrent && e.Cause == log.CauseDivergence: // only the ledger shows that a follower's copy is of such a loss
-		return vault.StateProtected
+	if isEntered {
+		f.Record, f.IsEntered = stored.Record, true
 	}
-	return vault.StateSaved
+	return f
+}
+
+var causes = map[log.Cause]fate.Cause{
+	log.CauseDivergence: fate.Divergence, log.CauseConsistent: fate.Consistent, log.CauseTimeline: fate.Returned,
+	vault.CauseReturned: fate.Returned, vault.CauseSourceTail: fate.Tail, vault.CauseSourceOnly: fate.Older,
+}
+
+func mayBeOnlyCopy(image *meta.Image, e *vault.Entry) bool {
+	return e.IsImported() || e.Cause == log.CauseConsistent && e.DataRecords() > 0 || FollowsLoss(image, e) || isHeldGap(image, e)
 }
 
 // isHeldGap reports whether an entry has the records before a gap, and its mirror has found that the source has lost
@@ -41,13 +48,6 @@ func StateOf(image *meta.Image, isCurrent bool, e *vault.Entry) vault.State {
 func isHeldGap(image *meta.Image, e *vault.Entry) bool {
 	mirror, exists := image.Mirror(e.GapOf)
 	return exists && (mirror.Record.SourceLoss != nil || slices.Contains(mirror.Record.HeldRemovals, host.SyncConfigs))
-}
-
-// IsWhollyDelivered is false for the kinds that are closed although their replay has left records in the entry, such as
-// those that were excluded.
-func IsWhollyDelivered(r *meta.LedgerRecord) bool {
-	wholeKinds := []string{meta.LedgerTail, meta.LedgerLost, meta.LedgerDeleted, meta.LedgerLeftover}
-	return r != nil && r.State == meta.LedgerDelivered && slices.Contains(wholeKinds, r.Kind)
 }
 
 // FollowsLoss reports whether a mirror has made an entry because Kafka had lost its records in a crash or an unclean

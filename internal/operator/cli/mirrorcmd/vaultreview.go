@@ -10,8 +10,8 @@ import (
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/phrase"
+	"tidemark/internal/core/standby/returnplan/planrecord"
 	"tidemark/internal/core/standby/returnplan/returnapi"
-	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/mirror/report/situation"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/mirror/tokafka/replay"
@@ -95,7 +95,7 @@ func (c *vaultExportCmd) exportWaiting(ctx context.Context, s cmdenv.Streams) er
 	return errors.Join(missing, checkSearched(&st))
 }
 
-// confirmationWait is how long the nodes of a complete standby get to notice that they have mirrored an entry again.
+// confirmationWait is how long the nodes get to notice that they have mirrored an entry again.
 const confirmationWait = 5 * time.Second
 
 // chooseIncident replaces --return by the ids of its entries. It returns how many records that waives, and the entries
@@ -104,13 +104,21 @@ func (c *vaultPurgeCmd) chooseIncident(ctx context.Context, s cmdenv.Streams) (w
 	if len(c.ID) > 0 || c.OlderThan > 0 || c.Replayed {
 		return 0, nil, fmt.Errorf("%w: --return chooses the entries; only --topic can narrow them", cmdenv.ErrUsage)
 	}
-	st, err := finishedReturn(ctx, c.Target, c.Return)
-	if err != nil {
-		return 0, nil, err
+	var st status.ReturnStatus
+	deadline := time.Now().Add(confirmationWait)
+	err = cmdenv.Watch(ctx, followPoll, func() (done bool, err error) {
+		st, err = finishedReturn(ctx, c.Target, c.Return)
+		if err != nil {
+			return false, err
+		}
+		all, _, err := vaultEntries(ctx, c.Target, s)
+		c.ID, kept = c.sortOthers(situation.ReviewOf(&st), all)
+		return len(kept) == 0 || time.Now().After(deadline), err
+	})
+	if err != nil || ctx.Err() != nil {
+		return 0, nil, cmp.Or(err, ctx.Err())
 	}
-	review := situation.ReviewOf(&st)
-	c.ID, kept, err = c.spareEntries(ctx, s, review.Others)
-	for _, e := range review.Entries {
+	for _, e := range situation.ReviewOf(&st).Entries {
 		if c.Topic == "" || e.Topic == c.Topic {
 			waived += e.Records
 			if e.Reason != returnapi.WaitsNoCopy || !c.DryRun {
@@ -123,52 +131,21 @@ func (c *vaultPurgeCmd) chooseIncident(ctx context.Context, s cmdenv.Streams) (w
 	if st.Unsearched != "" {
 		printLines(s, "", situation.Unsearched(&st))
 	}
-	return waived, kept, err
+	return waived, kept, nil
 }
 
-// spareEntries divides an incident's entries without waiting records into those that can go and those that have to stay.
-func (c *vaultPurgeCmd) spareEntries(ctx context.Context, s cmdenv.Streams, ids []string) (spare, kept []string, err error) {
-	cl, err := c.Client()
-	if err != nil {
-		return nil, nil, err
-	}
-	m, err := cl.Status(ctx, c.Return)
-	if err != nil {
-		return nil, nil, err
-	}
-	isPromoted := slices.ContainsFunc(m.Partitions, func(p status.PartitionStatus) bool { return p.IsWritable() })
-	isComplete := m.State == status.StateRunning && !isPromoted && m.Verdict != nil && m.Verdict.State == verdict.Complete
-	deadline := time.Now().Add(confirmationWait)
-	err = cmdenv.Watch(ctx, followPoll, func() (bool, error) {
-		all, _, err := vaultEntries(ctx, c.Target, s)
-		spare, kept = nil, nil
-		for _, e := range all {
-			switch _, isListed := slices.BinarySearch(ids, e.ID); {
-			case !isListed, c.Topic != "" && e.Topic != c.Topic:
-			case isSpare(e.Entry, isComplete):
-				spare = append(spare, e.ID)
-			default:
-				kept = append(kept, e.ID)
-			}
+// sortOthers divides an incident's entries without waiting records into those that the nodes let go, and the others.
+func (c *vaultPurgeCmd) sortOthers(review *status.Review, all []nodeEntry) (removable, kept []string) {
+	for _, e := range all {
+		switch {
+		case !planrecord.Has(review.Others, e.ID), c.Topic != "" && e.Topic != c.Topic:
+		case planrecord.Has(review.Removable, e.ID), e.State == vault.StateReplayed: // an older node reports only the state
+			removable = append(removable, e.ID)
+		default:
+			kept = append(kept, e.ID)
 		}
-		return len(kept) == 0 || !isComplete || time.Now().After(deadline), err
-	})
-	spare = slices.DeleteFunc(spare, func(id string) bool { return slices.Contains(kept, id) })
-	return spare, kept, cmp.Or(err, ctx.Err())
-}
-
-// isSpare reports whether the waiver of an incident removes an entry that its review does not list. Until the standby
-// is complete again, such an entry may be the only copy outside Kafka.
-func isSpare(e vault.Entry, isStandbyComplete bool) bool {
-	switch e.State {
-	case vault.StateReplayed:
-		return true
-	case vault.StateOwed: // the review lists a longer copy of it
-		return e.Cause == vault.CauseSourceTail || e.Cause == vault.CauseSourceOnly
-	case vault.StateVerified: // the mirror has yet to confirm it
-		return false
 	}
-	return isStandbyComplete
+	return removable, kept
 }
 
 // purgeIncident waives the records that wait after a return, and removes the other entries of its incident.
@@ -187,7 +164,7 @@ func (c *vaultPurgeCmd) purgeIncident(ctx context.Context, s cmdenv.Streams) err
 	}
 	if err == nil && len(kept) > 0 && !c.DryRun {
 		err = fmt.Errorf("these entries are kept until the standby has mirrored their records again: %s; "+
-			"repeat the command after `%s`", phrase.Names(kept), c.Runnable("tidemark mirror wait "+c.Return))
+			"repeat the command after `%s`, or purge them by id with --force", phrase.Names(kept), c.Runnable("tidemark mirror wait "+c.Return))
 	}
 	return err
 }

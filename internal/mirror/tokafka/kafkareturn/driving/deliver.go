@@ -162,14 +162,17 @@ func recordDelivery(r *meta.Return, results []tasks.Result, delivered []string) 
 
 // withholdForSchemas leaves all tails to a review, because a registry has written here since the plan.
 func withholdForSchemas(r *meta.Return) {
-	var topics []string
-	for i, t := range r.Topics {
-		if t.Replay != nil {
-			withheld := *t.Replay
-			withheld.Scope = meta.ReplayReview
-			r.Topics[i].Replay = &withheld
-			topics = append(topics, t.Name)
-		}
+	for i := range r.Topics {
+		withhold(&r.Topics[i], returnapi.WaitsSchemas)
 	}
-	findings.RecordWaiting(r, returnapi.WaitsSchemas, topics...)
+}
+
+// withhold leaves a topic's tail to a review, if it has one.
+func withhold(t *meta.ReturnTopic, reason string) {
+	if t.Replay != nil {
+		withheld := *t.Replay
+		withheld.Scope = meta.ReplayReview
+		t.Replay = &withheld
+		t.Waits = reason
+	}
 }

@@ -1,0 +1,117 @@
+// Package fate decides what becomes of a vault entry: whether it belongs to the incident that a return has ended, why
+// its records wait, and when it may be removed. The statuses, the review, the purge and the background cleanup all follow
+// Decide. See docs/internals/ledger.md.
+package fate
+
+import (
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
+)
+
+// Cause is why records were saved, as far as a decision depends on that.
+type Cause int8
+
+// The causes of an Entry.
+const (
+	Truncation Cause = iota // any that has no constant of its own
+	Divergence              // a follower or a mirror has followed another leader's log
+	Consistent              // a consistent failover has truncated or aborted the records
+	Tail                    // only Kafka had the records, which follow the failover point
+	Older                   // only Kafka had the records, which precede the failover point
+	Returned                // the records were written here, and a return or a failback has replaced the log
+)
+
+// Entry is what a node's files say about its copy of a vault entry.
+type Entry struct {
+	types.TopicPartition
+	TopicID types.TopicID
+	Cause   Cause
+	// To is the offset after the last record, and At is when the records were saved.
+	To types.Offset
+	At types.Millis
+
+	IsDamaged, IsReplayed bool
+	// IsVerified is set if a return has read all of the records back from Kafka.
+	IsVerified bool
+	// MayBeOnlyCopy is set if no retention and no deletion has asked for the removal of the records.
+	MayBeOnlyCopy bool
+	// HasPlaceAtKafka is set once the node has noted where Kafka should have the records. IsUnprovable is set if Kafka
+	// has lost some of them, or is expected to delete them.
+	HasPlaceAtKafka, IsUnprovable bool
+}
+
+// Facts is all that a decision depends on.
+type Facts struct {
+	// Entry is nil on a node that has no copy. The decision then has no State, and removes nothing.
+	Entry *Entry
+	// Record is nil if the ledger needs none for the entry, or cannot read it.
+	Record *meta.LedgerRecord
+	// IsEntered is set if the metadata has a key for the entry. Otherwise Record is what a node would store.
+	IsEntered bool
+	// Return is the newest return of the entry's mirror, or nil.
+	Return *meta.Return
+	// IsOutdated is set if the node may have missed changes of the metadata.
+	IsOutdated bool
+}
+
+// State says whether an entry's records are still needed. Expiry, a plain purge and the removal for disk space follow it.
+type State string
+
+// The states, as the vault reports them.
+const (
+	Owed      State = "owed"
+	Protected State = "protected"
+	Verified  State = "verified"
+	Replayed  State = "replayed"
+	Saved     State = "saved"
+)
+
+// Removal says when an entry may be removed. A lower value keeps it longer.
+type Removal int8
+
+// The times of a removal.
+const (
+	NotYet Removal = iota
+	// OnceMirrored is when the standby has mirrored the entry's partition again, up to the end of the return's copy.
+	OnceMirrored
+	Now
+)
+
+// Decision is the fate of an entry.
+type Decision struct {
+	State State
+	// IsOfIncident is set if the return's review covers the entry.
+	IsOfIncident bool
+	// Waits is the reason that the review gives for the entry. It is empty unless the records wait.
+	Waits string
+	// Owed is the reason that a status gives outside a review. OfferedBy names the operation whose status has better advice.
+	Owed, OfferedBy string
+	// Purge applies to the purge that ends the review, unless the review lists the entry and so lets the operator waive it.
+	Purge Removal
+	// IsOfRoundTrip is set if the node removes the entry by itself, because a switchover has lost nothing. Cleanup says when.
+	IsOfRoundTrip bool
+	Cleanup       Removal
+}
+
+// Decide returns an entry's fate.
+func Decide(f Facts) (d Decision) {
+	if f.Record != nil && f.Record.IsOpen() {
+		d.Waits = f.whyWaits()
+		d.Owed, d.OfferedBy = whyOwed(f.Record)
+	}
+	d.IsOfIncident = f.isRecordOfIncident()
+	if f.Entry == nil {
+		return d
+	}
+	d.State = f.state()
+	d.IsOfRoundTrip = f.isOfRoundTrip(d.State)
+	if d.IsOfRoundTrip {
+		d.Cleanup = f.cleanup(d.State)
+	} else if f.wasSavedForIncident() {
+		d.IsOfIncident = true
+	}
+	if d.IsOfIncident {
+		d.Purge = f.purge(d.State)
+	}
+	return d
+}

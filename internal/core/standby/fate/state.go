@@ -1,0 +1,77 @@
+package fate
+
+import (
+	"slices"
+
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/txnhistory"
+)
+
+// state follows the ledger's record if there is one. An entry without a record may not have been entered yet, so only
+// its own files can release it.
+func (f Facts) state() State {
+	e := f.Entry
+	switch {
+	case f.IsEntered && (f.Record == nil || f.Record.IsOpen()):
+		return Owed
+	case e.IsReplayed, f.IsEntered && !e.IsDamaged && IsWhollyReplayed(f.Record):
+		return Replayed
+	case f.IsEntered:
+		return Protected
+	case e.IsVerified:
+		return Verified
+	case e.MayBeOnlyCopy, e.HasPlaceAtKafka:
+		return Protected
+	case f.IsOutdated && e.Cause == Divergence: // only the ledger shows that a follower's copy has records that Kafka has lost
+		return Protected
+	}
+	return Saved
+}
+
+// IsWhollyReplayed is false for the kinds that are closed although their replay has left records in the entry, such as
+// excluded records. r may be nil.
+func IsWhollyReplayed(r *meta.LedgerRecord) bool {
+	wholeKinds := []string{meta.LedgerTail, meta.LedgerLost, meta.LedgerDeleted, meta.LedgerLeftover}
+	return r != nil && r.State == meta.LedgerDelivered && slices.Contains(wholeKinds, r.Kind)
+}
+
+// purge depends on the entry's own partition alone. Until that is mirrored again, the entry may be the only copy outside Kafka.
+func (f Facts) purge(state State) Removal {
+	isFromKafka := f.Entry.Cause == Tail || f.Entry.Cause == Older
+	switch {
+	case state == Replayed:
+		return Now
+	case state == Owed && isFromKafka: // the review lists a longer copy of the same records
+		return Now
+	case state == Owed, state == Verified: // the mirror has yet to confirm a verified entry
+		return NotYet
+	case f.Return.Topic(f.Entry.Topic) == nil: // the topic was deleted on request, so nothing will be mirrored
+		return Now
+	}
+	return OnceMirrored
+}
+
+// isOfRoundTrip reports whether a finished return after a switchover has made an entry that no operator needs to see.
+func (f Facts) isOfRoundTrip(state State) bool {
+	e := f.Entry
+	t := f.Return.Topic(e.Topic)
+	if t == nil || state == Owed || !f.Return.FollowsSwitchover() || !f.wasSavedForIncident() {
+		return false
+	}
+	isPurged := txnhistory.IsRepartition(t.Name) // Kafka Streams deletes what it has processed
+	switch e.Cause {
+	case Older:
+		return isPurged && int(e.Partition) < len(t.Partitions) && !t.Partitions[e.Partition].ObsoleteTail.IsZero()
+	case Returned:
+		return !t.MayExpire && !e.IsUnprovable && (isPurged || state != Protected)
+	}
+	return false
+}
+
+// cleanup keeps a new entry, which is saved or verified until the node has compared it with the mirrored log.
+func (f Facts) cleanup(state State) Removal {
+	if state == Replayed || f.Entry.Cause == Older || state == Protected && f.Entry.HasPlaceAtKafka {
+		return OnceMirrored
+	}
+	return NotYet
+}
