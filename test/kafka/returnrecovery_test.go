@@ -57,7 +57,7 @@ func (r returnCase) tails() {
 	r.commit(r.here, "audit", appended, 8)
 	r.commit(r.kafka, "forgotten", rebuilt, 3)
 	args := []string{r.as("admin"), "--append", appended, "--rebuild", rebuilt}
-	for _, text := range []string{`Group "billing" skips 7 records of tails.appended`,
+	for _, text := range []string{`Group "billing" skips 9 records of tails.appended`,
 		`Group "billing" skips 7 records of tails.rebuilt`,
 		`Group "audit" will read 6 records of tails.appended again`, "start these groups at once: billing."} {
 		r.goBack(0, text, append(args, "--dry-run")...)

@@ -55,7 +55,7 @@ type ReturnStatus struct {
 	Records    int64            `json:"records"`
 	Groups     int              `json:"groups"`
 	Partitions []ReturnProgress `json:"partitions"`
-	// GroupEffects are those of the plan.
+	// GroupEffects are those of the plan. After the cutover, they have the skips that it has caused in appended topics.
 	GroupEffects []meta.GroupEffect `json:"groupEffects,omitempty"`
 	Message      []string           `json:"message,omitempty"`
 	// Review sums up the lists below for a finished return. It is absent if the vault has nothing of the incident.

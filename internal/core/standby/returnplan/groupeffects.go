@@ -7,7 +7,6 @@ import (
 	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/returnplan/findings"
 	"tidemark/internal/core/standby/returnplan/returnapi"
-	"tidemark/internal/core/types"
 )
 
 // afterRebuild says how a group gets the records that a rebuild moves to the vault, by the advice for their replay.
@@ -83,22 +82,4 @@ func skipCaveats(plan returnapi.ReturnPlan) map[string]string {
 		}
 	}
 	return caveats
-}
-
-// effectsToStore returns the effects up to a limit. Beyond it, it keeps the group that skips most in each appended
-// partition, because the delivery of skipped records begins at its offset.
-func effectsToStore(ret *meta.Return, effects []meta.GroupEffect, limit int) (stored []meta.GroupEffect) {
-	most := map[types.TopicPartition]meta.GroupEffect{}
-	for _, e := range effects {
-		t, tp := ret.Topic(e.Topic), types.TopicPartition{Topic: e.Topic, Partition: e.Partition}
-		if t != nil && t.Mode == meta.ModeAppend && e.Skips > most[tp].Skips {
-			most[tp] = e
-		}
-	}
-	for i, e := range effects {
-		if i < limit || e == most[types.TopicPartition{Topic: e.Topic, Partition: e.Partition}] {
-			stored = append(stored, e)
-		}
-	}
-	return stored
 }

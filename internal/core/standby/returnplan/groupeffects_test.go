@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/returnplan/planrecord"
 	"tidemark/internal/core/standby/returnplan/returnapi"
 )
 
@@ -49,7 +50,7 @@ func TestTheLongestSkipOfAnAppendedPartitionIsAlwaysStored(t *testing.T) {
 	ret := &meta.Return{Topics: []meta.ReturnTopic{{Name: "t", Mode: meta.ModeAppend}}}
 	effects := []meta.GroupEffect{{Group: "a", Topic: "t", Repeats: 1}, {Group: "b", Topic: "t", Skips: 5},
 		{Group: "c", Topic: "t", Skips: 2}}
-	if got := effectsToStore(ret, effects, 1); !slices.Equal(got, effects[:2]) {
+	if got := planrecord.EffectsToStore(ret, effects, 1); !slices.Equal(got, effects[:2]) {
 		t.Errorf("%+v", got)
 	}
 }

@@ -1,7 +1,6 @@
 package returnplan
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -79,9 +78,6 @@ func (d *Draft) SetGroupSettings(settings GroupSettings, required []string) {
 	}
 }
 
-// effectsStored bounds the group effects in the return's record.
-const effectsStored = 500
-
 // count counts the committed records in ranges of a partition.
 func (p *planning) count(tp types.TopicPartition, ranges ...writeback.Range) (sum writeback.Count) {
 	for _, r := range ranges {
@@ -98,13 +94,11 @@ func planGroupEffects(p *planning) {
 		return
 	}
 	d, effects := p.draft, findEffects(p)
-	slices.SortFunc(effects, func(a, b meta.GroupEffect) int {
-		return cmp.Or(cmp.Compare(a.Group, b.Group), cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
-	})
+	slices.SortFunc(effects, planrecord.CompareEffects)
 	p.shown.GroupEffects = effects
 	d.Notes.Add(note.Detail.Of("group-effects").For(effectLines(effects, p.shown.Topics)...)...)
 	if d.Level >= meta.LevelSafeReturns {
-		d.Return.GroupEffects = effectsToStore(d.Return, effects, effectsStored)
+		d.Return.GroupEffects = planrecord.EffectsToStore(d.Return, effects, planrecord.EffectsStored)
 	}
 	if len(d.Return.GroupEffects) < len(effects) {
 		d.Notes.Add(detail("effects-unstored", "The return cannot store all of the groups' present offsets at Kafka. "+

@@ -179,7 +179,7 @@ func Skipped(r *status.ReturnStatus) (problem, command string) {
 		return "", ""
 	}
 	problem = sentences("These groups may have skipped records that only Kafka had: "+phrase.Names(groups)+".",
-		skippedSpan(r), "A replay gives them to all consumers again, after newer records of their keys.")
+		"A replay gives them to every consumer again.")
 	return problem, replayCommand(r, "--return", " --skipped")
 }
 

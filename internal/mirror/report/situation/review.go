@@ -135,16 +135,3 @@ func (f Facts) withReview(s *status.Situation) {
 	}
 	s.Level, s.Risk, s.Next, s.Command = verdict.Warn, left, next, command
 }
-
-// skippedSpan says how long before the end of Kafka's log the groups' commits stopped, or returns "".
-func skippedSpan(r *status.ReturnStatus) string {
-	var longest status.ReviewEntry
-	for _, e := range ReviewOf(r).Entries {
-		if e.FirstAt > 0 && e.LastAt-e.FirstAt >= longest.LastAt-longest.FirstAt {
-			longest = e
-		}
-	}
-	return when(longest.FirstAt > 0, "Their commits there reach the records of %s, which is %s before the last one. "+
-		"A group that was running, and commits less often than that, has probably read them.",
-		status.UTC(longest.FirstAt), span(longest.LastAt-longest.FirstAt))
-}

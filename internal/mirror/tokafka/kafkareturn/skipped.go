@@ -7,33 +7,20 @@ import (
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/phrase"
-	"tidemark/internal/core/types"
+	"tidemark/internal/core/standby/returnplan/planrecord"
 	"tidemark/internal/mirror/peer"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/storage/vault"
 )
 
-// firstSkipped returns, for each appended partition in which groups have skipped records, the lowest
-// offset that one of them had at Kafka.
-func firstSkipped(ret *meta.Return) map[types.TopicPartition]types.Offset {
-	first := map[types.TopicPartition]types.Offset{}
-	for _, e := range ret.GroupEffects {
-		t, tp := ret.Topic(e.Topic), types.TopicPartition{Topic: e.Topic, Partition: e.Partition}
-		if e.Skips == 0 || t == nil || t.Mode != meta.ModeAppend {
-			continue
-		}
-		if lowest, found := first[tp]; !found || e.KafkaOffset < lowest {
-			first[tp] = e.KafkaOffset
-		}
-	}
-	return first
-}
-
-// skippedTails returns the parts of this node's saved tails that groups have skipped.
+// skippedTails returns this node's saved tails that the cutover has moved groups past.
 func (svc *Service) skippedTails(ret *meta.Return, entries []vault.Entry) (tails []savedTail) {
-	first, image := firstSkipped(ret), svc.env.Node.Image()
+	if !ret.Committed() {
+		return nil
+	}
+	passed, image := planrecord.MostSkipped(ret, ret.GroupEffects), svc.env.Node.Image()
 	for _, e := range entries {
-		from, skipped := first[types.TopicPartition{Topic: e.Topic, Partition: e.Partition}]
+		_, skipped := passed[partitionOf(e)]
 		t := ret.Topic(e.Topic)
 		if !skipped || e.Cause != vault.CauseSourceTail || e.TopicID != t.ID {
 			continue
@@ -46,7 +33,7 @@ func (svc *Service) skippedTails(ret *meta.Return, entries []vault.Entry) (tails
 		if e.From < unmirrored && unmirrored < e.To { // its first records begin transactions that commit in the tail
 			unmirrored = e.From
 		}
-		from = max(from, unmirrored, e.From)
+		from := max(unmirrored, e.From)
 		if from >= e.To || e.To > plan.End {
 			continue
 		}
@@ -79,7 +66,7 @@ func (svc *Service) serveSkipped(_ context.Context, r peer.Header, _ peer.None) 
 // addSkipped adds the skipped records that no node has delivered or purged.
 func (svc *Service) addSkipped(ctx context.Context, st *status.ReturnStatus, h holdings) error {
 	rec, err := svc.mirror(st.Mirror)
-	if err != nil || rec.Return == nil || len(firstSkipped(rec.Return)) == 0 {
+	if err != nil || rec.Return == nil || len(planrecord.MostSkipped(rec.Return, rec.Return.GroupEffects)) == 0 {
 		return err
 	}
 	tails, err := svc.skipped(ctx, rec, h)

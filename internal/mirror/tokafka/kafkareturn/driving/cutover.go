@@ -79,6 +79,9 @@ func (d *returnDriver) cutOver(ctx context.Context) error {
 		d.recordUnfenced(r)
 		r.Groups = len(groups.Moving)
 		recordResults(r, final)
+		if localstate.FeatureLevel(d.env) >= meta.LevelSafeReturns {
+			r.GroupEffects = groups.FinalEffects(r)
+		}
 		if localstate.FeatureLevel(d.env) >= meta.LevelFaithful {
 			recordEpochs(r, final)
 		}
