@@ -34,6 +34,25 @@ type Origin struct {
 	Outcome Outcome
 }
 
+// FailedCommit identifies a transaction whose commit this cluster has rejected, although the source may have committed it.
+// The zero value is none.
+type FailedCommit struct {
+	IsSet      bool
+	ProducerID types.ProducerID
+	// MarkerEpoch is the epoch that its commit markers would have. Before transaction version 2, others share it.
+	MarkerEpoch int16
+}
+
+// Failed returns the transaction of the source that an adopted producer was told to have failed. Without a FailedCommit,
+// the origin identifies one of transaction version 2, until another instance starts.
+func (m *Metadata) Failed() FailedCommit {
+	o := m.Origin
+	if m.FailedCommit.IsSet || o.Generation == "" || o.Outcome != Aborted || o.ProducerID == types.NoProducer {
+		return m.FailedCommit
+	}
+	return FailedCommit{IsSet: true, ProducerID: o.ProducerID, MarkerEpoch: o.Epoch + 1}
+}
+
 // Claim is what a promoted mirror knows about a producer of its source.
 type Claim struct {
 	Generation string
@@ -76,6 +95,8 @@ type Adopt struct {
 	Epoch      int16
 	Intent     Intent
 	Bumps      bool
+	// RecordsFailure is set if the feature level allows a FailedCommit.
+	RecordsFailure bool
 	Claim
 	FreshProducerID types.ProducerID
 }
@@ -205,6 +226,9 @@ func (t *Table) takeOver(now types.Millis, x *entry, ev Adopt, repeated bool, ou
 		next.Timeout = min(ev.Timeout, t.cfg.MaxTimeout)
 	}
 	next.Origin = Origin{ev.Generation, ev.ProducerID, ev.Epoch, outcome}
+	if ev.RecordsFailure && ev.Intent == ToCommit && outcome == Aborted {
+		next.FailedCommit = ev.failedCommit()
+	}
 	respond := func(_ types.Millis, code errcode.Code, out *Effects) {
 		switch {
 		case code != errcode.None:
@@ -215,7 +239,7 @@ func (t *Table) takeOver(now types.Millis, x *entry, ev Adopt, repeated bool, ou
 			out.reply(ev.Request, EndResponse{ProducerID: next.ProducerID, Epoch: next.Epoch})
 		}
 	}
-	if repeated && next.Origin == x.meta.Origin && next.Timeout == x.meta.Timeout {
+	if repeated && next.Origin == x.meta.Origin && next.FailedCommit == x.meta.FailedCommit && next.Timeout == x.meta.Timeout {
 		respond(now, errcode.None, out)
 		return
 	}
@@ -223,4 +247,12 @@ func (t *Table) takeOver(now types.Millis, x *entry, ev Adopt, repeated bool, ou
 		out.Notes = append(out.Notes, Note{ID: ev.ID, What: "adopting a transactional producer of a mirror's source", Metadata: next})
 	}
 	t.change(x, next, out, respond)
+}
+
+func (ev Adopt) failedCommit() FailedCommit {
+	failed := FailedCommit{IsSet: true, ProducerID: ev.ProducerID, MarkerEpoch: ev.Epoch}
+	if ev.Bumps {
+		failed.MarkerEpoch++
+	}
+	return failed
 }

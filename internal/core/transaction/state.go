@@ -75,6 +75,8 @@ type Metadata struct {
 	Bumps bool
 	// Origin is set if the producer came from a mirror's source (feature level 6).
 	Origin Origin
+	// FailedCommit is set if that producer's retried commit was rejected (feature level 12). Later instances keep it.
+	FailedCommit FailedCommit
 }
 
 func fresh(id types.ProducerID) Metadata {

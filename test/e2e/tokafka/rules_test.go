@@ -253,6 +253,7 @@ var dependencies = map[string]struct {
 // independentReasons say why the other reasons need no case.
 var independentReasons = map[string]string{
 	returnapi.WaitsOutput:     "a replay leaves out whole transactions, in every topic",
+	returnapi.WaitsFailed:     "the same",
 	returnapi.WaitsReview:     "the planner treats it like precedes-deletion",
 	returnapi.WaitsPartly:     "no transaction of a compacted topic is delivered",
 	returnapi.WaitsNoCopy:     "the delivery treats an entry that it cannot read like one that is rejected",

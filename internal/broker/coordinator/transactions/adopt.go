@@ -71,6 +71,7 @@ func (c *Coordinator) adopt(ctx context.Context, ev transaction.Adopt, bumps boo
 		claim.Timeout = ev.Timeout
 	}
 	ev.Claim, ev.Bumps = claim, bumps
+	ev.RecordsFailure = image.FeatureLevel(meta.FeatureMetadata) >= meta.LevelRealEpochs
 	if ev.FreshProducerID, err = c.o.ProducerIDs.Next(ctx); err != nil {
 		return failed(errcode.CoordinatorNotAvailable)
 	}

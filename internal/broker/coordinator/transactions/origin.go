@@ -40,3 +40,30 @@ func decodeOrigin(tags *kmsg.Tags) (o transaction.Origin, err error) {
 	})
 	return o, err
 }
+
+// failedCommitTag is the tagged field that holds a FailedCommit: the producer id (8 bytes) and the markers' epoch (2).
+const failedCommitTag = 32001
+
+const failedCommitBytes = 10
+
+func encodeFailedCommit(c transaction.FailedCommit, tags *kmsg.Tags) {
+	if c.IsSet {
+		b := binary.BigEndian.AppendUint64(nil, uint64(c.ProducerID))
+		tags.Set(failedCommitTag, binary.BigEndian.AppendUint16(b, uint16(c.MarkerEpoch)))
+	}
+}
+
+func decodeFailedCommit(tags *kmsg.Tags) (c transaction.FailedCommit, err error) {
+	tags.Each(func(tag uint32, b []byte) {
+		switch {
+		case tag != failedCommitTag:
+		case len(b) < failedCommitBytes:
+			err = fmt.Errorf("failed commit of %d bytes", len(b))
+		default:
+			c = transaction.FailedCommit{
+				IsSet: true, ProducerID: types.ProducerID(binary.BigEndian.Uint64(b)), MarkerEpoch: int16(binary.BigEndian.Uint16(b[8:])),
+			}
+		}
+	})
+	return c, err
+}

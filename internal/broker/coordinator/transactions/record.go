@@ -36,6 +36,7 @@ func encodeRecord(r transaction.Record) (key, value []byte) {
 		v.ClientTransactionVersion = 2
 	}
 	encodeOrigin(m.Origin, &v.UnknownTags)
+	encodeFailedCommit(m.FailedCommit, &v.UnknownTags)
 	if m.State != transaction.Empty {
 		v.Topics = []kmsg.TxnMetadataValueTopic{} // Kafka cannot load a null list in any other state
 	}
@@ -88,6 +89,10 @@ func decodeRecord(key, value []byte) (transaction.Record, error) {
 	}
 	var err error
 	if m.Origin, err = decodeOrigin(&v.UnknownTags); err != nil {
+		return r, fmt.Errorf("transactional id %q: %w", r.ID, err)
+	}
+	m.FailedCommit, err = decodeFailedCommit(&v.UnknownTags)
+	if err != nil {
 		return r, fmt.Errorf("transactional id %q: %w", r.ID, err)
 	}
 	r.Value = &m

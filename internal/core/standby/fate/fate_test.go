@@ -77,7 +77,7 @@ func describe(d Decision) string {
 	return strings.Join(strings.Fields(text), " ")
 }
 
-// The cases are the decisions of release 0.8.0, whose purge waited for the whole mirror instead of one partition.
+// The cases began as the decisions of release 0.8.0, whose purge waited for the whole mirror instead of one partition.
 var cases = []struct {
 	name    string
 	cause   Cause
@@ -95,6 +95,8 @@ var cases = []struct {
 	{"output", Tail, []change{owedTail, advised(meta.ReplayNone, "", 7)}, "owed exactly-once-output purge:now"},
 	{"output that a replay has left", Tail, []change{partialTail, advised(meta.ReplayPart, "", 7)},
 		"owed exactly-once-output purge:now"},
+	{"a failed transaction", Tail, []change{partialTail, advised(meta.ReplayPart, "failed-transaction", 7)},
+		"owed failed-transaction purge:now"},
 	{"keys that a replay has left", Tail, []change{partialTail}, "owed partly-replayed purge:now"},
 	{"a doubtful tail", Tail, []change{owedTail, advised(meta.ReplayReview, "")}, "owed needs-review purge:now"},
 	{"a stored reason", Tail, []change{owedTail, advised(meta.ReplayReview, "schema-conflict")},

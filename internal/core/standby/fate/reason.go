@@ -59,6 +59,8 @@ func (f Facts) whyWaits() string {
 		return returnapi.WaitsPartly
 	case r.Older:
 		return returnapi.WaitsOlder
+	case isPartial && stored == returnapi.WaitsFailed:
+		return stored
 	case isPartial:
 		return returnapi.WaitsOutput
 	case advice.Scope == meta.ReplayReview && stored != "":

@@ -10,6 +10,7 @@ import (
 	"tidemark/internal/core/standby/returnplan/planrecord"
 	"tidemark/internal/core/standby/returnplan/returnapi"
 	"tidemark/internal/core/standby/writeback"
+	"tidemark/internal/core/transaction"
 	"tidemark/internal/core/types"
 )
 
@@ -216,6 +217,8 @@ type Clients struct {
 	// Connected were listed at the time At.
 	Connected []clientinfo.Client
 	At        types.Millis
+	// FailedCommits are Kafka's transactions that this cluster has reported to their producers as failed.
+	FailedCommits Listing[transaction.FailedCommit]
 	// Move is set if the return takes running clients along.
 	Move bool
 	// HasHook is set if there is a route hook, and HookFailure if it cannot move the addresses to Kafka.

@@ -126,6 +126,8 @@ func (t *topic) whyAppendMisplaces() string {
 	switch {
 	case replayed:
 		return "Kafka's unmirrored records were replayed here, and an append would double them"
+	case t.keepsFailedCommit():
+		return "Kafka has committed a transaction that its producer was told had failed, and an append would keep it"
 	case t.hasTwoSchemaHistories():
 		return "both clusters have registered schemas, and an append could define an id twice"
 	case bothWrote:

@@ -37,6 +37,7 @@ func planReplays(p *planning) {
 	var tails []*tail
 	for i, t := range p.topics {
 		tails = append(tails, &tail{topic: t, advice: advice[t.Name], producers: facts[i].Writers.Producers})
+		tails[i].withholdFailed(facts[i].Writers)
 	}
 	withholdDependent(tails)
 	p.tails = tails

@@ -18,7 +18,7 @@ type tail struct {
 	advice writeback.Advice
 	// producers have transactions in it.
 	producers []types.ProducerID
-	// waits is set once all of it needs a review, and says why.
+	// waits says why it needs a review, or why the part does that the advice leaves out. It is empty for exactly-once output.
 	waits string
 }
 

@@ -39,6 +39,18 @@ func (w TailWriters) committedBy(producer types.ProducerID) Epochs {
 	return EpochsOf(unknownEpoch)
 }
 
+// MayHaveCommitted returns those of some epochs in which the tail may have a commit marker of a producer.
+func (w TailWriters) MayHaveCommitted(producer types.ProducerID, epochs Epochs) Epochs {
+	if !slices.Contains(w.Producers, producer) {
+		return nil
+	}
+	committed := w.committedBy(producer)
+	if len(committed.Within(EpochsOf(unknownEpoch))) > 0 {
+		return epochs
+	}
+	return epochs.Within(committed)
+}
+
 // Add includes the writers of another partition. Copies of w are not affected.
 func (w *TailWriters) Add(o TailWriters) {
 	if len(o.Producers) > 0 {

@@ -52,7 +52,8 @@ func withTails(p status.ReturnPlan, notes []note.Note) []note.Note {
 func fateOf(t status.ReturnTopicPlan) string {
 	switch {
 	case t.Deliver && t.Waits != "":
-		return "The unmirrored records are delivered after the newer ones, but exactly-once output waits in the vault."
+		return "The unmirrored records are delivered after the newer ones, except those that are " +
+			returnapi.WaitTexts[t.Waits].Why + "."
 	case t.Deliver:
 		return "The unmirrored records are delivered after the newer ones."
 	case t.Waits == returnapi.WaitsUndelivered:

@@ -198,7 +198,7 @@ func explainOutcome(s cmdenv.Streams, job *replay.Job, out replay.Outcome) {
 		if job.Purpose != replay.ByID || job.IsPlaced() { // that would repeat the records in other partitions
 			remedy = "`tidemark vault export` shows it"
 		}
-		fmt.Fprintf(s.Err, "%s-%d: %s skipped as the output of exactly-once applications; %s\n",
+		fmt.Fprintf(s.Err, "%s-%d: %s skipped as the output of exactly-once applications, or as failed transactions; %s\n",
 			out.Topic, out.Partition, phrase.Count(out.Rewritten, "record"), remedy)
 	}
 	if job.Cluster == replay.UnrelatedCluster {

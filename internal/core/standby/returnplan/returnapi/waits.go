@@ -4,6 +4,7 @@ package returnapi
 const (
 	WaitsUndelivered  = "not-delivered"
 	WaitsOutput       = "exactly-once-output"
+	WaitsFailed       = "failed-transaction"
 	WaitsTransaction  = "transaction-part"
 	WaitsSchemas      = "schema-conflict"
 	WaitsDeletion     = "precedes-deletion"
@@ -30,6 +31,11 @@ var WaitTexts = map[string]WaitText{
 		Why: "exactly-once output",
 		Check: "Check that the applications write their exactly-once output again. Windows and joins drop input that is " +
 			"older than their grace period, and the vault then has the only copy.",
+	},
+	WaitsFailed: {
+		Why: "in a transaction that was reported as failed",
+		Check: "A producer was told that a transaction had failed, although Kafka had committed it. " +
+			"Replay it only if the application has neither repeated nor canceled it.",
 	},
 	WaitsTransaction: {
 		Why: "in transactions that cannot be delivered whole",

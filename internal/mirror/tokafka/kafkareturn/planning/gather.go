@@ -441,6 +441,7 @@ func (g *gatherer) readClients(ctx context.Context) error {
 	if c.UseTransactions {
 		ids, err := opentxns.TwoPhaseIDs(ctx, g.peers, g.rec.Name)
 		c.TwoPhase = returnplan.Listing[string]{Items: ids, Failure: failureOf(err)}
+		c.FailedCommits = g.readFailedCommits(ctx)
 	}
 	return err
 }

@@ -33,10 +33,11 @@ type Service struct {
 	running  plannings
 }
 
-// New returns the service and registers its operation.
+// New returns the service and registers its operations.
 func New(env *host.Env, peers *peer.Router, hook Hook, history localstate.History) *Service {
 	svc := &Service{env: env, peers: peers, hook: hook, history: history}
 	opRecall.Handle(peers, svc.previews.serve)
+	opFailedCommits.Handle(peers, svc.serveFailedCommits)
 	return svc
 }
 

@@ -1,0 +1,63 @@
+package planning
+
+import (
+	"context"
+	"slices"
+
+	"tidemark/internal/core/errcode"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/returnplan"
+	"tidemark/internal/core/transaction"
+	"tidemark/internal/mirror/peer"
+	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
+)
+
+var opFailedCommits = peer.Operation[peer.None, []transaction.FailedCommit]{
+	Name: "return-failed-commits", Timeout: peer.QueryTimeout,
+}
+
+// serveFailedCommits lists the source's transactions that this node's coordinators have reported as failed.
+func (svc *Service) serveFailedCommits(
+	ctx context.Context, h peer.Header, _ peer.None,
+) (failed []transaction.FailedCommit, err error) {
+	otherSources := generationsOfOtherSources(svc.env.Node.Image(), h.Mirror)
+	all, code := svc.env.Transactions.List(ctx, transaction.Filter{OpenFor: -1})
+	if code != errcode.None {
+		return nil, code
+	}
+	for _, l := range all {
+		described, code := svc.env.Transactions.Describe(ctx, l.ID)
+		switch {
+		case code == errcode.TransactionalIDNotFound: // it has just expired
+		case code != errcode.None:
+			return nil, code
+		case described.Failed().IsSet && !otherSources[described.Origin.Generation]:
+			failed = append(failed, described.Failed())
+		}
+	}
+	return failed, nil
+}
+
+// generationsOfOtherSources finds the mirrors whose producer ids mean something else, because each Kafka counts from zero.
+func generationsOfOtherSources(image *meta.Image, mirror string) map[string]bool {
+	generations := map[string]bool{}
+	own, exists := image.Mirror(mirror)
+	for other := range image.Mirrors() {
+		generations[other.Record.StartID] = exists && other.Record.SourceClusterID != own.Record.SourceClusterID
+	}
+	return generations
+}
+
+// readFailedCommits asks all coordinators. Below feature level 12, a node may run a release that cannot respond.
+func (g *gatherer) readFailedCommits(ctx context.Context) (failed returnplan.Listing[transaction.FailedCommit]) {
+	allRespond := g.image.FeatureLevel(meta.FeatureMetadata) >= meta.LevelRealEpochs
+	failed.Failure = failureOf(halts.Await(ctx, func() error {
+		found, err := opFailedCommits.Everywhere(ctx, g.peers, g.rec.Name, peer.None{})
+		failed.Items = slices.Concat(found...)
+		if !allRespond {
+			return nil
+		}
+		return err
+	}))
+	return failed
+}
