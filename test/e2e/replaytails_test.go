@@ -595,13 +595,11 @@ func TestThePreviewCountsTheRecordsThatWouldFollowNewerOnes(t *testing.T) {
 	o.failOver()
 	writePairs(t, o.src, "t", "a=tail b=tail a=tail c=tail")
 	writePairs(t, o.standby, "t", "a=new c=new d=new")
-	preview, _ := o.op.run("mirror", "return", "m", "--rebuild", "t", "--dry-run")
-	plans := printedPlan.FindAllStringSubmatch(preview, -1)
-	if !strings.Contains(preview, "t (3)") || len(plans) != 1 {
-		t.Fatal(preview)
+	preview, details := o.op.run("mirror", "return", "m", "--rebuild", "t", "--deliver", "t", "--dry-run", "-o", "wide")
+	plans := printedPlan.FindAllStringSubmatch(details, -1)
+	if !strings.Contains(preview+details, "t (3)") || len(plans) != 2 {
+		t.Fatal(preview, details)
 	}
-	_, details := o.op.run("mirror", "return", "m", "--rebuild", "t", "--dry-run", "-o", "wide")
-	plans = printedPlan.FindAllStringSubmatch(details, -1)
 	result, _ := o.op.run("mirror", "return", "m", "--yes", "--plan", plans[1][1])
 	o.want(o.src, "a=0 a=new c=new d=new")
 	if !strings.Contains(result, "vault replay --return m") {

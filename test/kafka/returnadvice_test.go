@@ -34,6 +34,7 @@ func TestReturnAdviceIsRight(t *testing.T) {
 // printed returns the arguments of the last tidemark command in an output that begins with some words, or nil.
 func printed(output, words string) []string {
 	all := regexp.MustCompile(`(?m)tidemark (`+words+` [^`+"`"+`\n]*)$`).FindAllStringSubmatch(output, -1)
+	all = slices.DeleteFunc(all, func(match []string) bool { return strings.Contains(match[1], "--only TOPIC") })
 	if len(all) == 0 {
 		return nil
 	}

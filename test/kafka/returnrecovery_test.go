@@ -79,13 +79,13 @@ func (r returnCase) tails() {
 	if len(st.Unrecovered) != 1 || st.Unrecovered[0].Topic != rebuilt || st.Unrecovered[0].Records != 9 {
 		r.t.Errorf("the result does not name the rebuilt topic's tail: %+v", st.Unrecovered)
 	}
-	if want := (meta.GroupEffect{Group: "billing", Topic: appended, KafkaOffset: 12, Skips: 7}); !slices.Contains(st.GroupEffects, want) {
+	if want := (meta.GroupEffect{Group: "billing", Topic: appended, KafkaOffset: 12, Skips: 9}); !slices.Contains(st.GroupEffects, want) {
 		r.t.Errorf("Kafka's old offsets are not kept: %+v", st.GroupEffects)
 	}
 	r.awaitCommitted(r.kafka, "forgotten", rebuilt, 3)
 	replay(appended, "tails.appended 0 0 9")
 	r.expect(1, "may be the only copy", "vault", "purge", "--topic", rebuilt, "--yes")
-	// Kafka has the appended tail, but billing has skipped a part of it.
+	// Kafka has the appended tail, but billing has skipped it.
 	isNeeded := func(unreplayed []string) bool {
 		want := slices.Repeat([]string{appended + " SOURCE_TAIL", rebuilt + " SOURCE_TAIL"}, 3)
 		return slices.Equal(slices.Sorted(slices.Values(unreplayed)), slices.Sorted(slices.Values(want)))
@@ -109,7 +109,7 @@ func (r returnCase) tails() {
 	}
 }
 
-// skipped delivers the part of an appended tail that a group had not read at Kafka.
+// skipped replays all of an appended tail that a group has passed, whatever it had committed at Kafka.
 func (r returnCase) skipped() {
 	topic := r.seed(r.kafka, ".orders")
 	r.failOver(topic)
@@ -119,8 +119,8 @@ func (r returnCase) skipped() {
 	r.commit(r.here, "shipping", topic, 15)
 	r.goBack(0, "vault replay --return standby --skipped", r.as("admin"), "--append", topic)
 	deliver := []string{"vault", "replay", "--return", "standby", "--skipped", "--bootstrap", r.kafka, "--yes"}
-	r.expect(0, topic+" 0 7 0", append(deliver, "--dry-run")...)
-	r.expect(0, topic+" 0 7 0 0 0 0 24 30", deliver...)
+	r.expect(0, topic+" 0 9 0", append(deliver, "--dry-run")...)
+	r.expect(0, topic+" 0 9 0", deliver...)
 	r.expect(0, "no unmirrored record was found", deliver...)
 	r.awaitCommitted(r.kafka, "shipping", topic, 24)
 }

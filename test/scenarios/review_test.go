@@ -45,9 +45,10 @@ func (v review) waitingFor(reasons ...string) (topics []string) {
 
 // replays returns the commands that the operator makes of a result's replay. The scenarios' applications write their
 // exactly-once output again, and no producer repeats any other transaction. Whatever else waits is not written, so the
-// judge misses it.
+// judge misses it. All topics have events, so the order of their keys does not matter.
 func (v review) replays(result output) (commands []string) {
-	replay := strings.NewReplacer(" --waiting", "", " --skipped", "").Replace(result.printed("vault replay"))
+	replay := strings.NewReplacer(" --waiting", "", " --skipped", "", " --in-order", "", " --only TOPIC", "").
+		Replace(result.printed("vault replay"))
 	if v.waitingFor("not-delivered", "partly-replayed") != nil {
 		commands = append(commands, replay)
 	}

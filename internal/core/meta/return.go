@@ -96,6 +96,8 @@ type Return struct {
 	Prepared bool `json:"prepared,omitempty"`
 	// Delivered is set once the tails of the topics with Deliver have been written here, or left in the vault.
 	Delivered bool `json:"delivered,omitempty" level:"10"`
+	// InOrder is set if the delivery leaves out the records whose keys have newer ones. Read it with DeliversInOrder.
+	InOrder bool `json:"inOrder,omitempty" level:"12"`
 	// AfterSwitchover is set if a switchover had made this cluster the primary. Read it with FollowsSwitchover.
 	AfterSwitchover bool `json:"afterSwitchover,omitempty" level:"12"`
 	// Settings are cluster-wide broker settings.

@@ -6,16 +6,23 @@ import (
 	"strings"
 )
 
-// Below feature level 12, Return.AfterSwitchover and ReturnTopic.Waits are stored as findings with these codes.
+// Below feature level 12, Return.AfterSwitchover, Return.InOrder and ReturnTopic.Waits are stored as findings with these codes.
 const (
 	afterSwitchoverCode = "after-switchover"
+	inOrderCode         = "in-order"
 	waitsCodePrefix     = "waits-"
 )
 
 // FollowsSwitchover reports whether a switchover had made this cluster the primary, so that Kafka had no tail.
 func (r *Return) FollowsSwitchover() bool {
-	isMark := func(f ReturnFinding) bool { return f.Code == afterSwitchoverCode }
-	return r.AfterSwitchover || slices.ContainsFunc(r.Findings, isMark)
+	return r.AfterSwitchover || r.hasFinding(afterSwitchoverCode)
+}
+
+// DeliversInOrder reports whether the delivery must put no record after a newer one with the same key.
+func (r *Return) DeliversInOrder() bool { return r.InOrder || r.hasFinding(inOrderCode) }
+
+func (r *Return) hasFinding(code string) bool {
+	return slices.ContainsFunc(r.Findings, func(f ReturnFinding) bool { return f.Code == code })
 }
 
 // WhyWaits returns the stored reason for which a topic's tail waits, or "".
@@ -32,11 +39,15 @@ func (r *Return) WhyWaits(topic string) string {
 	return ""
 }
 
-// moveToFindings stores both fields in the form that older releases read.
+// moveToFindings stores those fields in a form that older releases can read.
 func (r *Return) moveToFindings() {
 	if r.AfterSwitchover {
 		r.AfterSwitchover = false
 		r.Findings = append(r.Findings, ReturnFinding{Code: afterSwitchoverCode})
+	}
+	if r.InOrder {
+		r.InOrder = false
+		r.Findings = append(r.Findings, ReturnFinding{Code: inOrderCode})
 	}
 	byReason := map[string][]string{}
 	for i, t := range r.Topics {

@@ -15,10 +15,13 @@ type Review struct {
 	Others []string `json:"others,omitempty"`
 	// Removable are those of Others that the purge removes now. The rest stay until their partitions are mirrored again.
 	Removable []string `json:"removable,omitempty"`
-	// Show prints the waiting records, and Write replays them. Waive gives them up, and purges the other entries too.
+	// Show prints the waiting records, and Write replays them in order, unless all are overtaken.
+	// Waive gives them up, and purges the other entries too.
 	Show  string `json:"show,omitempty"`
 	Write string `json:"write,omitempty"`
 	Waive string `json:"waive"`
+	// WriteTopic also replays overtaken records. The operator has to replace the word TOPIC in it.
+	WriteTopic string `json:"writeTopic,omitempty"`
 }
 
 // ReviewTopic counts a topic's records, without transaction markers and aborted records.
@@ -26,6 +29,9 @@ type ReviewTopic struct {
 	Topic     string `json:"topic"`
 	Delivered int64  `json:"delivered"`
 	Waiting   int64  `json:"waiting"`
+	// Overtaken counts the waiting records that are known to have a newer one with the same key. No printed command
+	// replays them.
+	Overtaken int64 `json:"overtaken,omitempty"`
 	// Reasons are those of its entries, and Why explains them.
 	Reasons []string `json:"reasons,omitempty"`
 	Why     string   `json:"why,omitempty"`
@@ -35,6 +41,8 @@ type ReviewTopic struct {
 type ReviewEntry struct {
 	SavedTail
 	Reason string `json:"reason"`
+	// Overtaken is as in ReviewTopic.
+	Overtaken int64 `json:"overtaken,omitempty"`
 	// FirstAt and LastAt are the times of the first and the last record that a group has skipped.
 	FirstAt types.Millis `json:"firstAt,omitempty"`
 	LastAt  types.Millis `json:"lastAt,omitempty"`

@@ -32,7 +32,16 @@ type Replay struct {
 	Undecided bool `json:"undecided,omitempty"`
 	// Uncertain is set with Undecided if keys are the reason, or one of them.
 	Uncertain bool `json:"uncertain,omitempty"`
+	// Overtaken counts the records that a replay in order has left out, because their keys have newer ones. Such a replay
+	// is Partial, and only records its progress. It is written from feature level 12 on.
+	Overtaken int64 `json:"overtaken,omitempty"`
+	// Settled then has a bit for each offset from the entry's first on, which is set if the record was written or found.
+	// It is absent for a very large entry.
+	Settled []byte `json:"settled,omitempty"`
 }
+
+// HasEnded is false for a replay that leaves its entry waiting for the same reason as before.
+func (r Replay) HasEnded() bool { return r.Overtaken == 0 }
 
 // IsFromSource reports whether the records belong in a topic of a mirror's source.
 func (e *Entry) IsFromSource() bool {

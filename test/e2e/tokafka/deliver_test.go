@@ -138,10 +138,10 @@ func TestTheTailOfAnAbortedRebuildIsCountedForTheOrder(t *testing.T) {
 		p.here.produce("orders", "tail")
 		plan := p.preview(status.ReturnRequest{}).Recommendation
 		wantText(t, plan.Message, "orders (1)")
-		_, err := p.here.Mirrors().Returns().Start(t.Context(), mirror, status.ReturnRequest{Plan: plan.PlanInOrder})
+		_, err := p.here.Mirrors().Returns().Start(t.Context(), mirror, status.ReturnRequest{Plan: plan.Plan})
 		check(t, err)
 		p.awaitEnd(meta.ReturnDone, "")
-		p.kafka.wantRecords("orders", "a", "b", "tail")
+		p.kafka.wantRecords("orders", "a", "b", "tail", "later tail")
 		p.kafka.wantRecords("state", "a=0", "b=0", "c=0", "a=new", "", "c=tail")
 		p.wantLeft("orders")
 	})

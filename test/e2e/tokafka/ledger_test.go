@@ -149,7 +149,7 @@ func TestAnotherFailoverDoesNotHideATail(t *testing.T) {
 	inBubble(t, layout{}, func(t *testing.T, p *pair) {
 		id := p.rebuildWithTail()
 		p.failOver()
-		if _, advice := p.advice(); !strings.Contains(advice, "tidemark vault replay "+id+"`") {
+		if _, advice := p.advice(); !strings.Contains(advice, "tidemark vault replay "+id+" --in-order`") {
 			t.Errorf("the status says:\n%s", advice)
 		}
 	})

@@ -35,6 +35,9 @@ func declared(t *testing.T, pattern string, dirs ...string) (values []string) {
 		files, err := filepath.Glob(repo.Path("internal", dir, "*.go"))
 		check(t, err)
 		for _, file := range files {
+			if strings.HasSuffix(file, "_test.go") {
+				continue
+			}
 			text, err := os.ReadFile(file)
 			check(t, err)
 			for _, match := range regexp.MustCompile(pattern).FindAllSubmatch(text, -1) {
@@ -289,4 +292,63 @@ func TestTheRecommendedPlanDeliversOnlyWhatStandsAlone(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestATransactionWaitsWholeIfOneOfItsKeysHasChanged(t *testing.T) {
+	inBubble(t, layout{}, func(_ *testing.T, p *pair) {
+		topics := []string{"a", "b", "plain"}
+		for _, topic := range topics {
+			p.kafka.createTopic(topic, 1, week)
+		}
+		p.startMirror(topics...)
+		p.failOver()
+		p.kafka.put("plain", "k=tail other=tail")
+		p.kafka.commitAll("a=1 b=1")
+		p.here.put("a", "k=later")
+		p.here.put("plain", "k=later")
+		p.returnAsRecommended(status.ReturnRequest{Rebuild: topics})
+		p.kafka.wantRecords("plain", "k=later", "other=tail")
+		p.wantTable("a 0 1 transaction-part", "b 0 1 transaction-part", "plain 1 1 not-delivered")
+	})
+}
+
+// Whatever prints a replay must use situation.ReplayCommand, which keeps the order, or be listed here.
+func TestEachPrintedReplayKeepsTheOrder(t *testing.T) {
+	got := declared(t, `"[^"\n]*(tidemark vault replay [^"\n]*".*)`, "mirror/*", "mirror/*/*", "mirror/*/*/*", "core/standby/*",
+		"operator/*", "operator/cli/*")
+	for _, line := range got {
+		needsATopic := strings.Contains(line, "--only TOPIC")
+		if !needsATopic && !strings.Contains(line, "--in-order") {
+			t.Errorf("this can write a record after a newer one: %s", line)
+		}
+	}
+}
+
+func TestAnEntryCanGoWhileAnotherPartitionIsNotMirrored(t *testing.T) {
+	inBubble(t, layout{}, func(t *testing.T, p *pair) {
+		p.kafka.createTopic("orders", 1, week)
+		p.kafka.createTopic("busy", 1, week)
+		p.startMirror("orders", "busy")
+		p.failOver()
+		p.kafka.produce("orders", "tail")
+		p.here.produce("orders", "new")
+		p.front.Intercept(func(key kmsg.Key, _ func() (kmsg.Request, error)) relay.Treatment {
+			return relay.Treatment{Drop: key == kmsg.Fetch && p.operation().Committed()}
+		})
+		p.returnAsRecommended(status.ReturnRequest{Rebuild: []string{"orders"}})
+		if review := p.returnStatus().Review; len(review.Others) == 0 || len(review.Removable) == len(review.Others) {
+			t.Errorf("before the records are mirrored again, the review is %+v", review)
+		}
+		p.endFaults()
+		p.awaitMirrored("orders")
+		p.front.Intercept(func(key kmsg.Key, _ func() (kmsg.Request, error)) relay.Treatment {
+			return relay.Treatment{Drop: key == kmsg.Fetch}
+		})
+		p.kafka.produce("busy", "a", "b")
+		time.Sleep(10 * time.Second)
+		p.kafka.produce("busy", "c")
+		if review := p.returnStatus().Review; !slices.Equal(review.Removable, review.Others) {
+			t.Errorf("the review is %+v", review)
+		}
+	})
 }

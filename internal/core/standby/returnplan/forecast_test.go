@@ -107,7 +107,7 @@ var weightless = map[reflect.Type]string{
 	reflect.TypeFor[meta.Return](): `ID Plan Phase Halted HaltCode Restore ClusterID Bootstrap ClientConfig MirrorConfig
 		CopyOnly TimeoutMs Force Direct Pipelined LiftFence Prepared Delivered Settings Earlier Unreplayed GroupEffects
 		Accepted OldOffsets Committing Undo Checked Hanging Carry ACLs Quotas Defaults Probed GroupSettings MoveClients
-		HandoverAt ReleasedAt HeldUntil ToSource StartedAt FencedAt OpenedAt Records Groups Notes Findings AfterSwitchover`,
+		HandoverAt ReleasedAt HeldUntil ToSource StartedAt FencedAt OpenedAt Records Groups Notes Findings AfterSwitchover InOrder`,
 	reflect.TypeFor[meta.ReturnTopic](): `Name ID KafkaID PromotedAt Promotions MayExpire LargestBatch Rejected
 		UnderRetention Past Series Placed Defaulted Recopy Settings RaisesEpochs Waits`,
 	reflect.TypeFor[meta.ReturnPartition](): "ObsoleteTail Room DenseEnd NextEpoch Verified Order KnownEpoch PlainFillers",

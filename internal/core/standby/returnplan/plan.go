@@ -61,6 +61,7 @@ func Plan(f *Facts, r returnapi.ReturnRequest) Result {
 	p := newPlanning(f, r, &meta.Return{
 		Phase: meta.ReturnSaving, ClusterID: f.Kafka.ClusterID, Accepted: r.Accept, Carry: r.Carry, Undo: meta.UndoPossible,
 		CopyOnly: r.CopyOnly, TimeoutMs: cmp.Or(r.TimeoutMs, planrecord.DefaultTimeout), MoveClients: f.Clients.Move,
+		InOrder: r.InOrder && len(r.Deliver) > 0,
 	})
 	p.draft.Notes.AddFor(noteSkippedTopics, f.Skipped...)
 	p.draft.Notes.AddFor(noteKeptStays, f.Kept...)

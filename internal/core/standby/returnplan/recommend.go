@@ -46,7 +46,7 @@ func (result Result) improved() (returnapi.ReturnRequest, bool) {
 	r := result.Request
 	r.Carry = slices.Concat(r.Carry, result.toCarry)
 	if result.shouldDeliver && len(r.Deliver) == 0 {
-		r.Deliver = []string{planrecord.AllTopics}
+		r.Deliver, r.InOrder = []string{planrecord.AllTopics}, true
 	}
 	for _, t := range result.Preview.Topics {
 		switch t.Recommended {

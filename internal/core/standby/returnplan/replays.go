@@ -206,9 +206,8 @@ func (t *topic) hasTwoSchemaHistories() bool {
 var (
 	noteDelivered = note.Outcome.Of("deliver").Says("Before the copy, it appends Kafka's unmirrored records here, " +
 		"except any output of exactly-once applications, to")
-	noteReordered = warning(returnapi.Reordered, "The replay puts some records after newer ones of their key, "+
-		"which is wrong for change capture. To leave those topics in the vault, name only the others with its "+
-		"--only. The topics, with at most how many")
+	noteOvertaken = note.Notice.Of(returnapi.Reordered).Says("Records whose keys have changed since wait for your review, " +
+		"with their transactions. The topics, with at most how many")
 	noteDeliveredLate = warning(returnapi.Reordered, "Some of those records follow newer ones of their key, "+
 		"which is wrong for change capture. The topics, with at most how many").
 		Asks("This other plan leaves their tails in the vault.")
@@ -227,8 +226,8 @@ func hasRetries(t *topic) bool {
 }
 
 func warnOfOrder(t *topic) {
-	n := noteReordered
-	if t.plan.Deliver {
+	n := noteOvertaken
+	if t.plan.Deliver && !t.p.draft.Return.InOrder {
 		n = noteDeliveredLate
 	}
 	if overtaken(t) > 0 {

@@ -154,7 +154,7 @@ func PlanID(r *meta.Return) string {
 			fmt.Fprintln(h, t.Replay.Scope)
 		}
 		if t.Deliver {
-			fmt.Fprintln(h, "deliver")
+			fmt.Fprintln(h, "deliver", r.DeliversInOrder())
 		}
 		if len(t.Dropped) > 0 {
 			fmt.Fprintln(h, t.Dropped)

@@ -108,8 +108,8 @@ func Return(st status.ReturnStatus) []note.Note {
 			notes[i].Severity = note.Detail
 		}
 	}
-	left, write := situation.Recovery(&st)
-	if write == "" && st.Unsearched == "" && !note.Has(notes, Superseded) { // a later failover may have left another tail
+	left, _ := situation.Recovery(&st)
+	if len(situation.ReviewOf(&st).Entries) == 0 && st.Unsearched == "" && !note.Has(notes, Superseded) { // a later failover may have left another tail
 		notes = append(notes, note.Outcome.Of("recovered").For(left)...)
 	}
 	return note.Arrange(slices.Concat(notes, note.Warning.Of("unsearched").For(situation.Unsearched(&st)), review(&st)))
@@ -145,15 +145,22 @@ func review(st *status.ReturnStatus) (notes []note.Note) {
 	write := note.Later.Of("replay-waiting").
 		Asks("If applications are missing some, write those topics by adding --only. The others would be doubled.", r.Write)
 	switch {
-	case len(st.Unrecovered) > 0:
+	case situation.NeedsNoReview(r.Entries):
 		write = note.Later.Of("replay").Asks("Replay those that need no review."+unadvised(st), r.Write)
-	case len(st.Skipped) == len(r.Entries):
+	case situation.AreSkipped(r.Entries):
 		write.Code = "deliver"
 	}
-	return append(notes,
+	notes = append(notes,
 		note.Loss.Of("in-vault").Says("The vault has %s that applications may be missing.", phrase.Count(records, "record")),
-		note.Later.Of("export").Asks("Look at the waiting records.", r.Show), write,
-		note.Later.Of("purge").Asks("Waive the rest, which removes the incident's entries from the vault.", r.Waive))
+		note.Later.Of("export").Asks("Look at the waiting records.", r.Show))
+	if r.Write != "" {
+		notes = append(notes, write)
+	}
+	if overtaken := situation.Overtaken(r); overtaken != "" {
+		notes = append(notes, note.Warning.Of("overtaken").Says("%s", overtaken), note.Later.Of("replay-overtaken").
+			Asks("For a table, take a new snapshot at its source. For events, name the topic in this command.", r.WriteTopic))
+	}
+	return append(notes, note.Later.Of("purge").Asks("Waive the rest, which removes the incident's entries from the vault.", r.Waive))
 }
 
 func unadvised(st *status.ReturnStatus) string {

@@ -36,13 +36,13 @@ func Debts(owed []status.OwedEntry, toPrimary string) (debts []Debt) {
 		waive := "tidemark vault purge " + first + " --force"
 		review := "Review each of the entries " + entries
 		orWaive := fmt.Sprintf(", or give it up with `%s`.", waive)
-		replay := fmt.Sprintf(". Then write it with `tidemark vault replay %s%s`", first, toPrimary) + orWaive
+		replay := ". Then replay it with `" + ReplayCommand(first, toPrimary) + "`" + orWaive
 		d := Debt{Reason: reason, Command: "tidemark vault export " + first}
 		switch reason {
 		case status.OwedLostAtSource:
 			d.Problem = "Kafka has lost " + what + " in a crash or an unclean election. They are only in the vault."
 			d.Next = review + ", because an application that has lost its offsets too has written them again" + replay
-			d.Command = "tidemark vault replay " + first + toPrimary
+			d.Command = ReplayCommand(first, toPrimary)
 		case status.OwedLeftOver:
 			d.Problem = "An earlier return or restore has left " + what + " in the vault."
 			d.Next = review + replay
@@ -58,8 +58,7 @@ func Debts(owed []status.OwedEntry, toPrimary string) (debts []Debt) {
 			d.Next = review + ", and have the applications process it if they need it. Then purge it with `" + waive + "`."
 		case status.OwedDeletedTopic:
 			d.Problem = "The vault has " + what + " that had not been mirrored when the topic was deleted here."
-			d.Next = fmt.Sprintf("%s. Then write it with `tidemark vault replay %s --create%s`%s",
-				review, first, toPrimary, orWaive)
+			d.Next = review + ". Then replay it with `" + ReplayCommand(first+" --create", toPrimary) + "`" + orWaive
 		case status.OwedConsistent:
 			d.Problem = "A consistent failover has moved " + what + " to the vault."
 			d.Next = "A return looks for them at Kafka. Without one, replay or purge their entries."

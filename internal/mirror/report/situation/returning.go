@@ -149,9 +149,15 @@ func ReplayTarget(bootstrap []string, secured bool) string {
 		when(secured, " --command-config %s", mirrorconfig.AdminFile)
 }
 
+// ReplayCommand makes every replay that is printed, so that none writes a record after a newer one with the same key.
+// target is empty for this cluster.
+func ReplayCommand(selection, target string) string {
+	return "tidemark vault replay " + selection + target + " --in-order"
+}
+
 // replayCommand returns the command that writes the saved tails of a return or a restore to Kafka.
 func replayCommand(r *status.ReturnStatus, operation, flags string) string {
-	return fmt.Sprintf("tidemark vault replay %s %s%s", operation, r.Mirror, flags) + ReplayTarget(r.Bootstrap, r.Secured)
+	return ReplayCommand(operation+" "+r.Mirror+flags, ReplayTarget(r.Bootstrap, r.Secured))
 }
 
 func topicsOf(tails []status.SavedTail) string {
@@ -195,6 +201,6 @@ func AddNotMirroredAgain(s *status.Situation, entries []status.SavedTail) {
 	detail := fmt.Sprintf("the mirror has not copied back all that the last return wrote to %s. Kafka has it, so wait for "+
 		"Kafka if you can. Otherwise replay these vault entries after the failover and before clients start, and check "+
 		"the groups' offsets: %s", topicsOf(entries), phrase.Names(ids))
-	cause := status.Cause{Level: verdict.Fail, Subject: "return", Detail: detail, Fix: "tidemark vault replay " + ids[0] + " --create"}
+	cause := status.Cause{Level: verdict.Fail, Subject: "return", Detail: detail, Fix: ReplayCommand(ids[0]+" --create", "")}
 	s.Causes = slices.Insert(s.Causes, 0, cause)
 }

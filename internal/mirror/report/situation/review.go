@@ -46,6 +46,7 @@ func NewReview(r *status.ReturnStatus, waiting []status.ReviewEntry, delivered m
 	for _, e := range waiting {
 		row := rows[e.Topic]
 		row.Waiting += e.Records
+		row.Overtaken += e.Overtaken
 		if !slices.Contains(row.Reasons, e.Reason) {
 			row.Reasons = append(row.Reasons, e.Reason)
 			row.Why += when(row.Why != "", "; ") + returnapi.WaitTexts[e.Reason].Why
@@ -54,6 +55,9 @@ func NewReview(r *status.ReturnStatus, waiting []status.ReviewEntry, delivered m
 	}
 	for topic, row := range rows {
 		row.Topic = topic
+		if row.Overtaken > 0 && row.Overtaken == row.Waiting {
+			row.Why = "their keys have changed since"
+		}
 		review.Topics = append(review.Topics, row)
 	}
 	slices.SortFunc(review.Topics, func(a, b status.ReviewTopic) int { // those that wait come first
@@ -61,21 +65,56 @@ func NewReview(r *status.ReturnStatus, waiting []status.ReviewEntry, delivered m
 	})
 	if len(waiting) > 0 {
 		review.Show = "tidemark vault export --return " + r.Mirror
-		review.Write = replayCommand(r, "--return", selectorOf(r, waiting))
+		review.WriteTopic = "tidemark vault replay --return " + r.Mirror + " --waiting --only TOPIC" +
+			ReplayTarget(r.Bootstrap, r.Secured)
+	}
+	if replayable := slices.DeleteFunc(slices.Clone(waiting), isOvertaken); len(replayable) > 0 {
+		review.Write = replayCommand(r, "--return", selectorOf(replayable))
 	}
 	return review
 }
 
+// isOvertaken reports whether a replay in order has nothing left to write of an entry.
+func isOvertaken(e status.ReviewEntry) bool { return e.Overtaken > 0 && e.Overtaken == e.Records }
+
+// NeedsNoReview reports whether a replay in order can write records that no application can have written again.
+func NeedsNoReview(waiting []status.ReviewEntry) bool {
+	return slices.ContainsFunc(waiting, func(e status.ReviewEntry) bool {
+		return e.Reason == returnapi.WaitsUndelivered && !isOvertaken(e)
+	})
+}
+
+// AreSkipped reports whether groups have skipped all records that a replay in order can write.
+func AreSkipped(waiting []status.ReviewEntry) bool {
+	return !slices.ContainsFunc(waiting, func(e status.ReviewEntry) bool {
+		return e.Reason != returnapi.WaitsSkipped && !isOvertaken(e)
+	})
+}
+
 // selectorOf returns the flag with which a replay selects the waiting records. Those that need no review come first,
 // because what the applications make of them decides about the others.
-func selectorOf(r *status.ReturnStatus, waiting []status.ReviewEntry) string {
+func selectorOf(waiting []status.ReviewEntry) string {
 	switch {
-	case len(r.Unrecovered) > 0:
+	case NeedsNoReview(waiting):
 		return ""
-	case len(r.Skipped) == len(waiting):
+	case AreSkipped(waiting):
 		return " --skipped"
 	}
 	return " --waiting"
+}
+
+// Overtaken says why some waiting records need a decision by topic, or returns "" if none is known to.
+func Overtaken(r *status.Review) string {
+	var records int64
+	var topics []string
+	for _, t := range r.Topics {
+		if t.Overtaken > 0 {
+			records += t.Overtaken
+			topics = append(topics, t.Topic)
+		}
+	}
+	return when(records > 0, "The keys of %s of %s have changed since, so a replay is right for events, but sets a "+
+		"table's rows back.", phrase.Count(records, "waiting record"), phrase.Names(topics))
 }
 
 // ReviewOf returns a finished return's review, which is never nil. It makes one for the response of an older node.
@@ -86,8 +125,8 @@ func ReviewOf(r *status.ReturnStatus) *status.Review {
 	return NewReview(r, Waiting(r), nil)
 }
 
-// Recovery says what a finished return has left in the vault, and gives the command that writes it. Without anything,
-// the command is empty.
+// Recovery says what a finished return has left in the vault, and gives the command that replays it in order. The
+// command is empty if no waiting record can be replayed in order.
 func Recovery(r *status.ReturnStatus) (left, command string) {
 	review := ReviewOf(r)
 	var records int64
@@ -117,19 +156,20 @@ func Unsearched(r *status.ReturnStatus) string {
 func (f Facts) withReview(s *status.Situation) {
 	r := f.Return
 	left, write := Recovery(r)
-	if write == "" {
+	waiting := ReviewOf(r).Entries
+	if len(waiting) == 0 {
 		return
 	}
 	next, command := "Review them, and then write or waive them.", f.command("return", "--status")
 	if len(r.Displaced) > 0 {
 		left = sentences(left, returnapi.WaitTexts[returnapi.WaitsLost].Check)
 	}
-	if len(r.Unrecovered) > 0 {
+	if NeedsNoReview(waiting) {
 		command = write
 		next = sentences("Replay them to Kafka.", when(r.Secured,
 			"--command-config names the client properties of a Kafka user who may read and write these topics."))
 	}
-	if len(r.Unrecovered) == 0 || s.State != status.SituationStandbyAgain || s.Level == verdict.Fail {
+	if !NeedsNoReview(waiting) || s.State != status.SituationStandbyAgain || s.Level == verdict.Fail {
 		s.Causes = append(s.Causes, status.Cause{Level: verdict.Warn, Subject: "return", Detail: left + " " + next, Fix: command})
 		return
 	}

@@ -97,7 +97,7 @@ func (svc *Service) tailsToDeliver(
 			continue
 		}
 		tails = append(tails, tailOf(e))
-		if e.State != meta.LedgerOwed {
+		if e.State != meta.LedgerOwed || h.Tallies[e.ID].Written > 0 {
 			delivered = append(delivered, e.Topic)
 		}
 	}

@@ -52,7 +52,7 @@ func describeRemoved(t meta.ReplacedTopic, e vault.Entry) removedEntry {
 	out := removedEntry{Successor: e.TopicID != t.OfID, Start: e.From}
 	out.SavedTail = status.SavedTail{Topic: e.Topic, Partition: e.Partition, From: e.From, To: e.To, Records: e.Records,
 		Entry: e.ID, RewrittenProducers: t.Replay.Rewritten}
-	out.Replayed = slices.ContainsFunc(e.Replays, func(r vault.Replay) bool { return r.Topic == e.Topic })
+	out.Replayed = isReplayedInto(e, e.Topic)
 	isUndecided := func(r vault.Replay) bool { return r.Topic == e.Topic && r.Undecided }
 	out.Partial = !e.IsReplayed() && slices.ContainsFunc(e.Replays, isUndecided)
 	out.Divergence = restoredEnd(t, int(e.Partition), e.At, out.Successor)

@@ -60,6 +60,7 @@ func waitingEntries(st *status.ReturnStatus, ret *meta.Return, h holdings) []sta
 	for i, e := range waiting {
 		if t, counted := h.Tallies[e.Entry]; counted {
 			waiting[i].Records = min(e.Records, t.Records-t.Written)
+			waiting[i].Overtaken = min(t.Overtaken, waiting[i].Records)
 			waiting[i].FirstAt, waiting[i].LastAt = t.FirstAt, t.LastAt
 		}
 	}
@@ -116,8 +117,9 @@ func (svc *Service) tallyOf(image *meta.Image, e vault.Entry, r *meta.LedgerReco
 	t.Records = e.DataRecords()
 	isSkipped := r != nil && r.Kind == meta.LedgerSkipped
 	for _, done := range e.Replays {
-		if done.Topic == e.Topic && (done.Delivered || !isSkipped) {
-			t.Written = max(t.Written, min(done.Records, t.Records))
+		written := min(done.Records, t.Records)
+		if done.Topic == e.Topic && (done.Delivered || !isSkipped) && written >= t.Written {
+			t.Written, t.Overtaken = written, done.Overtaken
 		}
 	}
 	if isSkipped && r.IsOpen() {

@@ -42,7 +42,7 @@ func (svc *Service) skippedTails(ret *meta.Return, entries []vault.Entry) (tails
 		tail.Divergence = &meta.Divergence{TopicID: t.KafkaID, Offset: from}
 		local, known := image.TopicByName(e.Topic)
 		tail.Compacted = !known || svc.env.Config.Topic(local.Record.Configs).Compact
-		delivered := slices.ContainsFunc(e.Replays, func(r vault.Replay) bool { return r.Delivered })
+		delivered := slices.ContainsFunc(e.Replays, func(r vault.Replay) bool { return r.Delivered && r.HasEnded() })
 		tails = append(tails, savedTail{SavedTail: tail, Replayed: delivered, Partial: delivered && !e.IsReplayed()})
 	}
 	return tails

@@ -138,7 +138,7 @@ func describeTail(ret *meta.Return, t *meta.ReturnTopic, e vault.Entry) savedTai
 }
 
 func isReplayedInto(e vault.Entry, topic string) bool {
-	return slices.ContainsFunc(e.Replays, func(r vault.Replay) bool { return r.Topic == topic })
+	return slices.ContainsFunc(e.Replays, func(r vault.Replay) bool { return r.Topic == topic && r.HasEnded() })
 }
 
 // divergenceOf returns where the records begin at Kafka that are newer than an entry's, or nil if that is unknown.

@@ -53,6 +53,8 @@ type Tally struct {
 	Mirror string
 	// Records leaves out markers and aborted records. Written is how many of them a replay has written or found.
 	Records, Written int64
+	// Overtaken is how many others that replay has left out, because their keys have newer records.
+	Overtaken int64 `json:",omitempty"`
 	// FirstAt and LastAt are the times of the first and the last record that a group has skipped.
 	FirstAt, LastAt types.Millis `json:",omitempty"`
 	// Purge says when the end of the review may remove the entry, which is of Partition.
@@ -63,7 +65,7 @@ type Tally struct {
 // with combines two holders' tallies. It has the counts of the later replay, and keeps the entry as long as either would.
 func (t Tally) with(other Tally) Tally {
 	purge := min(t.Purge, other.Purge)
-	if other.Written > t.Written {
+	if other.Written > t.Written || other.Written == t.Written && other.Overtaken > t.Overtaken {
 		t = other
 	}
 	t.Purge = purge

@@ -87,9 +87,15 @@ func (k *keyIndex) openBelow(end types.Offset) (producer int64, found bool) {
 	return 0, false
 }
 
-// repeatOverwritten appends again the newest record of each key that this replay or an earlier one has overwritten.
+// repeatOverwritten appends again the newest record of each key that this replay has overwritten. In a compacted topic,
+// it does so for earlier replays too. In another topic, the operator may have asked for their order.
 func (k *keyIndex) repeatOverwritten(ctx context.Context, d destination, out *Result) error {
-	replayed := out.Replayed
+	replayed, since := out.Replayed, out.FirstOffset
+	if k.request.Settings.Compact {
+		since = 0
+	} else if replayed == 0 {
+		return nil
+	}
 	defer func() { out.Replayed, out.Repeated = replayed, out.Replayed-replayed }() // the destination counts both
 	for range maxRepeatRounds {
 		if err := k.catchUp(ctx, d); err != nil {
@@ -97,7 +103,7 @@ func (k *keyIndex) repeatOverwritten(ctx context.Context, d destination, out *Re
 		}
 		originals := map[types.Offset]types.Offset{} // by the offset to read them from
 		for _, state := range k.keys {
-			if state.isOverwritten() {
+			if state.isOverwritten() && state.replayedAt >= since {
 				originals[state.newestAt] = state.newest
 			}
 		}

@@ -57,6 +57,10 @@ func (r *Request) divergence(firstByTime types.Offset) meta.Divergence {
 
 // deliversInPlace reports whether the records to deliver were saved from the destination, and not removed from it.
 func (r *Request) deliversInPlace() bool {
+	return r.Deliver && r.isSavedFromDestination()
+}
+
+func (r *Request) isSavedFromDestination() bool {
 	e := &r.Entry
-	return r.Deliver && e.Cause == vault.CauseSourceTail && e.AtKafka != nil && e.AtKafka.TopicID == r.TopicID
+	return e.Cause == vault.CauseSourceTail && e.AtKafka != nil && e.AtKafka.TopicID == r.TopicID
 }

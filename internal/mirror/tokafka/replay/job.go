@@ -143,6 +143,9 @@ func (j *Job) Selection() Request {
 	r.Rewritten, r.Own = own.RewrittenProducers, own.OwnTransactions
 	r.Divergence, r.ReturnEnd = own.Divergence, own.ReturnEnd
 	r.Earlier = j.earlierEntries(own)
+	if earlier := j.progressSoFar(); len(earlier) > 0 {
+		r.settledEarlier = newOffsetSet(&r.Entry, earlier)
+	}
 	if j.WithOutput {
 		r.onlyOutput = slices.ContainsFunc(r.Entry.Replays, func(done vault.Replay) bool {
 			return done.Topic == r.Topic && j.hasLeftOnlyOutput(done)
@@ -204,6 +207,10 @@ func hasStay(e vault.Entry, d *meta.Divergence) bool {
 
 // Run writes the records that are due and that the destination does not have.
 func (j *Job) Run(ctx context.Context) (out Outcome, err error) {
+	r := j.Selection()
+	if r.InOrder {
+		r.settled = newOffsetSet(&r.Entry, j.progressSoFar())
+	}
 	switch done := j.Done(); {
 	case done != nil:
 		out.Result = Result{
@@ -214,9 +221,9 @@ func (j *Job) Run(ctx context.Context) (out Outcome, err error) {
 	case j.IsPlaced() && j.Local != nil:
 		return out, ErrNeedsClient
 	case j.IsPlaced() && j.Partitions > 0:
-		out.Result, err = RunPlaced(ctx, j.Selection(), j.Partitions, j.tail().Repartitioned)
+		out.Result, err = RunPlaced(ctx, r, j.Partitions, j.tail().Repartitioned)
 	default:
-		out.Result, err = Run(ctx, j.Selection())
+		out.Result, err = Run(ctx, r)
 	}
 	if err != nil || j.Cluster == UnrelatedCluster {
 		return out, err
@@ -227,6 +234,9 @@ func (j *Job) Run(ctx context.Context) (out Outcome, err error) {
 	}
 	if !j.DryRun {
 		out.Record = j.recordOf(out)
+	}
+	if out.Record != nil && !out.Record.HasEnded() && r.settled != nil {
+		out.Record.Settled = r.settled.bits
 	}
 	return out, nil
 }
@@ -247,7 +257,10 @@ func (j *Job) recordOf(out Outcome) *vault.Replay {
 	if !isRecordable && j.Purpose != ForRestore {
 		return nil
 	}
-	wasSkipped := func(r vault.Replay) bool { return r.Delivered && r.Topic == j.Topic }
+	if out.Overtaken > 0 {
+		return j.progressOf(out)
+	}
+	wasSkipped := func(r vault.Replay) bool { return r.Delivered && r.HasEnded() && r.Topic == j.Topic }
 	hasLedger := j.Level >= meta.LevelRecorded
 	return &vault.Replay{
 		Topic: j.Topic, TopicID: j.TopicID, Partition: j.Partition, Records: out.Replayed + out.Present,
@@ -255,5 +268,16 @@ func (j *Job) recordOf(out Outcome) *vault.Replay {
 		Partial:   unfinished+waiting > 0,
 		Undecided: hasLedger && waiting+out.Open > 0,
 		Uncertain: hasLedger && out.Uncertain > 0,
+	}
+}
+
+// progressOf returns the record of a replay that has left overtaken records, or nil if the cluster cannot store that.
+func (j *Job) progressOf(out Outcome) *vault.Replay {
+	if j.Level < meta.LevelRealEpochs {
+		return nil
+	}
+	return &vault.Replay{
+		Topic: j.Topic, TopicID: j.TopicID, Partition: j.Partition, Records: out.Replayed + out.Present,
+		Delivered: j.Purpose == ForSkipped, Partial: true, Overtaken: out.Overtaken,
 	}
 }

@@ -77,7 +77,7 @@ type uncommitted struct {
 	apply func()
 }
 
-// keyIndex follows the entry's keys in a compacted destination. Its size depends on the entry, and not on the topic.
+// keyIndex follows the entry's keys in the destination. Its size depends on the entry, and not on the topic.
 type keyIndex struct {
 	request    *Request
 	present    *presence
@@ -138,7 +138,7 @@ func (k *keyIndex) addSelected(_ *batch.Header, rec *batch.Record) error {
 			newest: types.NoOffset, newestAt: types.NoOffset, replayedAt: types.NoOffset, copied: beforeAll,
 			endsDeleted: rec.Value == nil,
 		}
-		if k.request.isLate(rec.Timestamp) {
+		if k.request.Settings.Compact && k.request.isLate(rec.Timestamp) {
 			k.keys[string(rec.Key)].lateAt = rec.Timestamp
 		}
 	}
@@ -252,6 +252,13 @@ func (k *keyIndex) versionOf(s stored) (v version, related bool) {
 func (k *keyIndex) leavesOut(h *batch.Header, rec *batch.Record, out *Result) bool {
 	if k == nil || rec.Key == nil && !k.request.isOwnPartition() {
 		return false
+	}
+	if !k.request.Settings.Compact {
+		isOvertaken := k.isOvertaken(h, rec)
+		if isOvertaken {
+			k.request.noteOvertaken(rec.Offset, out)
+		}
+		return isOvertaken
 	}
 	if rec.Key == nil { // the topic has become compacted since, so the cleaner would have discarded it
 		out.Superseded++

@@ -45,7 +45,7 @@ type destination interface {
 func openDestination(ctx context.Context, r *Request, out *Result) (d destination, release func(), err error) {
 	if r.Local != nil {
 		w := &localWriter{log: r.Local, out: out, codec: r.codec, batchBytes: min(localBatchBytes, r.Settings.batchBytes())}
-		if !r.Settings.Compact {
+		if !r.followsKeys() {
 			w.newestSaved = r.NewestSaved
 		}
 		return w, func() {}, nil
@@ -66,7 +66,7 @@ type localWriter struct {
 	batchBytes int
 	// newestSaved is Request.NewestSaved if that applies.
 	newestSaved types.Millis
-	// keys is nil unless the partition is compacted.
+	// keys is nil unless the replay follows keys.
 	keys *keyIndex
 
 	pending      []pendingRecord
@@ -202,8 +202,12 @@ func (w *localWriter) tryFlush(ctx context.Context) error {
 func (w *localWriter) dropSuperseded() {
 	w.pending = slices.DeleteFunc(w.pending, func(r pendingRecord) bool {
 		isSuperseded := r.state != nil && r.state.newest != r.newest
-		if _, isRepeat := repeatedOffset(w.keys.request, r.Record); isSuperseded && !isRepeat {
+		switch _, isRepeat := repeatedOffset(w.keys.request, r.Record); {
+		case !isSuperseded, isRepeat:
+		case w.keys.request.Settings.Compact:
 			w.out.Superseded++
+		default:
+			w.keys.request.noteOvertaken(originalOffset(r.Record), w.out)
 		}
 		return isSuperseded
 	})

@@ -229,6 +229,7 @@ func (out *Result) addWrites(part Result) {
 	out.InPlace += part.InPlace
 	out.Retried += part.Retried
 	out.Superseded += part.Superseded
+	out.Overtaken += part.Overtaken
 	out.Uncertain += part.Uncertain
 	out.Repeated += part.Repeated
 	out.Restamped = out.Restamped || part.Restamped

@@ -56,12 +56,12 @@ type presence struct {
 }
 
 // findPresent reads the destination from the first offset that can hold the entry's records, or newer ones with their
-// keys. The index is nil unless the destination is compacted.
+// keys. The index is nil unless the replay follows keys.
 func findPresent(ctx context.Context, r *Request, d destination, fates map[types.Offset]fate) (*presence, *keyIndex, error) {
 	p := &presence{replayed: map[replayedRecord]bool{}, seed: maphash.MakeSeed(), expected: map[types.Offset]uint64{}, found: map[types.Offset]bool{},
 		undecided: map[int64][]types.Offset{}, renumbered: map[types.Offset]types.Offset{}}
 	var keys *keyIndex
-	if r.Settings.Compact {
+	if r.followsKeys() {
 		keys = newKeyIndex(r, p)
 	}
 	from, err := p.expect(ctx, r, d, fates, keys)
@@ -69,21 +69,17 @@ func findPresent(ctx context.Context, r *Request, d destination, fates map[types
 		return nil, nil, err
 	}
 	if keys == nil {
-		return p, nil, p.scanUncompacted(ctx, r, d, from)
+		return p, nil, p.scan(ctx, r, d, from, func(stored) {})
 	}
 	if err := eachSelected(ctx, r, fates, new(Result), keys.addSelected); err != nil {
 		return nil, nil, err
 	}
 	keys.divergence = r.divergence(from)
-	if r.knownDivergence() != nil {
-		from = keys.newerFrom(keys.lowest)
+	if newer := keys.newerFrom(keys.lowest); r.knownDivergence() != nil && (r.Settings.Compact || newer < from) {
+		from = newer
 	}
 	keys.next = from
-	p.first, p.last, err = d.scan(ctx, from, func(s stored) {
-		p.observe(s)
-		keys.observe(s)
-	})
-	if err != nil {
+	if err := p.scan(ctx, r, d, from, keys.observe); err != nil {
 		return nil, nil, err
 	}
 	keys.start = p.first
@@ -99,7 +95,8 @@ func findPresent(ctx context.Context, r *Request, d destination, fates map[types
 	return p, keys, nil
 }
 
-func (p *presence) scanUncompacted(ctx context.Context, r *Request, d destination, from types.Offset) error {
+// scan reads the destination once, also for another observer.
+func (p *presence) scan(ctx context.Context, r *Request, d destination, from types.Offset, observe func(stored)) error {
 	retries, err := newRetries(ctx, r, p)
 	if err != nil {
 		return err
@@ -107,6 +104,7 @@ func (p *presence) scanUncompacted(ctx context.Context, r *Request, d destinatio
 	p.first, p.last, err = d.scan(ctx, from, func(s stored) {
 		p.observe(s)
 		retries.observe(s)
+		observe(s)
 	})
 	if err != nil {
 		return err

@@ -13,6 +13,8 @@ type Probe struct {
 	HasTransactions bool
 	// IsAtRisk is set if it may not write all that it selects, or would leave out an unfinished transaction.
 	IsAtRisk bool
+	// IsOvertaken is set if a delivery in order would leave out a record of such an entry. Job.Probe does not set it.
+	IsOvertaken bool `json:",omitempty"`
 }
 
 // Probe reads the entry, and not the destination. That accepts only timestamps from oldest to newest.

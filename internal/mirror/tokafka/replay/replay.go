@@ -10,7 +10,7 @@
 //
 // In a compacted topic, a record is also left out if its key has been written or deleted since, or may have been.
 // Positions in the log decide what is newer, because producers choose the timestamps. Those decide only between
-// records that two clusters accepted after a failover.
+// records that two clusters accepted after a failover. Request.InOrder applies the first rule to any topic.
 //
 // It doesn't read vault files and decides nothing about logs. Tested in test/e2e
 // against running nodes.
@@ -108,6 +108,8 @@ type Request struct {
 	SameLog, Earlier []string
 	// Insist also writes the records that would count as Result.Uncertain.
 	Insist bool
+	// InOrder leaves out the records that would follow a newer one with the same key, also if the topic is not compacted.
+	InOrder bool
 	// DryRun: only count.
 	DryRun bool
 	// Progress, if set, is called now and then during a long read of the destination.
@@ -117,6 +119,9 @@ type Request struct {
 	belongs func(key []byte) bool
 	// onlyOutput selects the records of Rewritten instead, because an earlier replay has dealt with the others.
 	onlyOutput bool
+	// settledEarlier are the records that earlier replays in order have written or found. This replay adds its own to
+	// settled. Either may be nil.
+	settledEarlier, settled *offsetSet
 	// codec compresses what is written. It is one that the entry's producers have used, so its consumers can read it.
 	codec batch.Codec
 }
@@ -147,6 +152,9 @@ type Result struct {
 	Older    int64 `json:"older,omitempty"`
 	// Superseded records were left out of a compacted topic because their key has a newer record, or they have no key.
 	Superseded int64 `json:"superseded,omitempty"`
+	// Overtaken records were left out of another topic for the first of those reasons, or because newer records have expired.
+	// The vault keeps them.
+	Overtaken int64 `json:"overtaken,omitempty"`
 	// Uncertain records were left out because their key may have had a newer record that is gone.
 	Uncertain int64 `json:"uncertain,omitempty"`
 	// Repeated counts other producers' records that were appended again, because a replayed one had overwritten them.
@@ -191,6 +199,9 @@ func Run(ctx context.Context, r Request) (Result, error) {
 			return counted, err
 		}
 	}
+	if err := r.ignoreOrderWithoutKeys(ctx, fates); err != nil {
+		return out, fmt.Errorf("%w: %w", ErrUnreadable, err)
+	}
 	w, release, err := openDestination(ctx, &r, &out)
 	if err != nil {
 		return out, err
@@ -206,6 +217,7 @@ func Run(ctx context.Context, r Request) (Result, error) {
 	err = eachSelected(ctx, &r, fates, &out, func(h *batch.Header, rec *batch.Record) error {
 		id := origin{r.Entry.Topic, strconv.Itoa(int(r.Entry.Partition)), strconv.FormatInt(int64(rec.Offset), 10), strconv.Itoa(int(h.PartitionLeaderEpoch)), lists.nameOf(h.PartitionLeaderEpoch)}
 		written := record(&r, id, rec)
+		r.settled.set(rec.Offset, true)
 		switch {
 		case present.wasReplayed(id, written):
 			out.Present++
@@ -255,6 +267,10 @@ func eachSelected(
 		return eachRecord(raw, func(rec *batch.Record) error {
 			switch {
 			case rec.Offset < r.Entry.From || rec.Offset >= r.Entry.To: // a segment's batches below the log start went with it
+			case r.settledEarlier.has(rec.Offset):
+				if r.belongs == nil { // RunPlaced counts them once
+					out.Present++
+				}
 			case out.passesOver(r, h, fate, rec.Offset):
 			case fate == committedEarlier, fate == plain && rec.Offset < r.CommittedFrom:
 				out.Older++
@@ -294,6 +310,7 @@ func (out *Result) passesOver(r *Request, h *batch.Header, f fate, at types.Offs
 	switch {
 	case r.onlyOutput && f != aborted && !h.IsControl() && !r.isRewritten(h, f):
 		out.Present++
+		r.settled.set(at, true)
 	case !r.onlyOutput && f != aborted && r.isRewritten(h, f):
 		out.Rewritten++
 	case f != aborted && !h.IsControl() && r.Only != nil && (at < r.Only.From || at >= r.Only.To):

@@ -28,7 +28,7 @@ func (k *keyIndex) mayHaveLostTombstone(from types.Offset) bool {
 // readStay marks the keys that were written during the stay, unless the destination must still show all of them.
 func (k *keyIndex) readStay(ctx context.Context) error {
 	stay, entry := k.divergence.Stay, k.request.Stay
-	if stay == nil || !k.mayHaveLostTombstone(k.divergence.Offset) {
+	if stay == nil || !k.request.Settings.Compact || !k.mayHaveLostTombstone(k.divergence.Offset) {
 		return nil
 	}
 	if entry == nil {

@@ -147,7 +147,7 @@ func (e nodeEntry) isStillMirroredBy(m status.Status) bool {
 	})
 }
 
-// keyNotes explains what a replay has done for the keys of a compacted topic. insist is how to override it.
+// keyNotes explains what a replay has done for the keys of a topic. insist is how to override it.
 func keyNotes(out replay.Result, insist string) (lines []string) {
 	left := "Left out "
 	if out.DryRun {
@@ -156,6 +156,9 @@ func keyNotes(out replay.Result, insist string) (lines []string) {
 	if out.Superseded > 0 {
 		lines = append(lines, left+phrase.Count(out.Superseded, "record")+" that compaction would have removed, "+
 			"because the topic has newer ones or they have no key.")
+	}
+	if out.Overtaken > 0 {
+		lines = append(lines, left+phrase.Count(out.Overtaken, "record")+" whose keys may have changed since. They keep waiting.")
 	}
 	if out.Uncertain > 0 {
 		lines = append(lines, left+phrase.Count(out.Uncertain, "record")+" whose keys may have been deleted since: "+

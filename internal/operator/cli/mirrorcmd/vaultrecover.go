@@ -54,6 +54,9 @@ func (c *vaultReplayCmd) recover(ctx context.Context, s cmdenv.Streams) error {
 	if c.Waiting {
 		warning += " Those that applications have written again will be there twice."
 	}
+	if !c.InOrder {
+		warning += " Unless a topic is compacted, they can follow newer records with the same key, which --in-order prevents."
+	}
 	if len(tails) == 0 {
 		fmt.Fprintln(s.Err, "no unmirrored record was found to replay")
 	} else if err := cmdenv.Confirm(s, c.Yes || c.DryRun, warning, c.Return); err != nil {
@@ -77,7 +80,7 @@ func (c *vaultReplayCmd) recover(ctx context.Context, s cmdenv.Streams) error {
 	case c.Waiting: // the results cover them
 		incomplete = nil
 	case c.Skipped:
-		incomplete = leftIncomplete(&st, entries, func(r vault.Replay) bool { return r.Delivered && r.Partial })
+		incomplete = leftIncomplete(&st, entries, func(r vault.Replay) bool { return r.Delivered && r.Partial && r.HasEnded() })
 	}
 	return cmp.Or(err, checkSearched(&st), checkCertain(results...), c.checkEarlierCertain(incomplete), c.checkCopies(&st))
 }

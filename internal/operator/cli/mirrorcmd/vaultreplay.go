@@ -28,6 +28,7 @@ type vaultReplayCmd struct {
 	Only             []string `help:"With --return or --restore: only this topic, even if the operation advises a review; repeatable." placeholder:"TOPIC"`
 	Skipped          bool     `help:"With --return: append the records that groups skipped in appended topics again, so that they read them."`
 	Waiting          bool     `help:"With --return: write the records that wait, including exactly-once output and others that need a review."`
+	InOrder          bool     `help:"Write no record after a newer one with the same key. Such records keep waiting in the vault."`
 	Topic            string   `help:"Destination topic (default: the original)." placeholder:"NAME"`
 	Partition        int32    `help:"Destination partition (default: the original)." default:"-1" placeholder:"N"`
 	FromOffset       *int64   `help:"Start at this offset of the entry, as vault export prints it." placeholder:"OFFSET"`
@@ -143,7 +144,7 @@ func (c *vaultReplayCmd) newJob(e nodeEntry) (*replay.Job, error) {
 	job.Request = replay.Request{
 		Entry: e.Entry, Open: e.open, Only: &only, Exclude: c.exclude,
 		Bootstrap: strings.Split(c.Bootstrap, ","), Topic: c.Topic, Partition: c.Partition,
-		OpenTransactions: c.OpenTransactions, Insist: c.Again, DryRun: c.DryRun,
+		OpenTransactions: c.OpenTransactions, Insist: c.Again, InOrder: c.InOrder, DryRun: c.DryRun,
 		Progress: func(at, end types.Offset) {
 			fmt.Fprintf(c.progress, "%s-%d: looking for records that are there already, at offset %d of %d\n",
 				c.Topic, c.Partition, at, end)

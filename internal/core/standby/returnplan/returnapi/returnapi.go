@@ -18,7 +18,7 @@ const (
 	UseAdmin = "use-admin"
 	// Deletes begins the codes of what a return deletes at Kafka because it was deleted here.
 	Deletes = "deletes-"
-	// Reordered counts the records that a plan's replay puts after newer ones of their key.
+	// Reordered counts the records of a tail that are older than another with the same key.
 	Reordered = "reordered"
 	// ChangesLeft and TooSlow say what a return lacks without the recommended plan.
 	ChangesLeft = "changes-left"
@@ -38,6 +38,8 @@ type ReturnRequest struct {
 	// Deliver names topics whose unmirrored records are written here before the copy, if the plan removes them at Kafka
 	// and they need no review; "*" is all.
 	Deliver []string `json:"deliver,omitempty"`
+	// InOrder limits that to the records whose keys have no newer one. The recommended plan sets it.
+	InOrder bool `json:"inOrder,omitempty"`
 	// AllowExpiry names topics whose records Kafka may delete although this cluster would keep them; "*" is all.
 	AllowExpiry []string `json:"allowExpiry,omitempty"`
 	// Accept names the harmful differences that do not block the return.

@@ -70,13 +70,21 @@ func (d *returnDriver) deliverAlone(ctx context.Context, parts []tasks.Part) ([]
 	maySplit := slices.ContainsFunc(probed.Results, func(r tasks.Result) bool {
 		return r.Probe.HasTransactions && r.Probe.IsAtRisk
 	})
+	isOvertaken := slices.ContainsFunc(probed.Results, func(r tasks.Result) bool { return r.Probe.IsOvertaken })
 	isLeft := map[types.TopicPartition]bool{}
 	for _, r := range probed.Results {
-		if maySplit && r.Probe.HasTransactions {
+		switch {
+		case !r.Probe.HasTransactions:
+			continue
+		case isOvertaken:
+			r.Undelivered, r.Probe.IsOvertaken = "a part of their transactions may be older than a record with the same key", true
+		case maySplit:
 			r.Undelivered = "a part of their transactions may be unfinished, unreadable, too large or too old"
-			results = append(results, r)
-			isLeft[r.TopicPartition] = true
+		default:
+			continue
 		}
+		results = append(results, r)
+		isLeft[r.TopicPartition] = true
 	}
 	others = slices.DeleteFunc(others, func(p tasks.Part) bool { return isLeft[p.TopicPartition] })
 	for i := range others {
@@ -151,6 +159,9 @@ func recordDelivery(r *meta.Return, results []tasks.Result, delivered []string) 
 		delivered = slices.DeleteFunc(delivered, func(topic string) bool { return topic == result.Topic })
 		if result.NeedsReview {
 			withholdForSchemas(r)
+		}
+		if result.Probe.IsOvertaken {
+			withhold(r.Topic(result.Topic), returnapi.WaitsTransaction)
 		}
 	}
 	r.Notes = append(r.Notes, findings.FirstLines(left.Messages(), "It has done so for %d more reasons.")...)

@@ -89,6 +89,7 @@ func withOptions(r, earlier status.ReturnRequest) status.ReturnRequest {
 	}
 	r.Topics, r.AllowExpiry, r.To = or(r.Topics, earlier.Topics), or(r.AllowExpiry, earlier.AllowExpiry), or(r.To, earlier.To)
 	r.Accept, r.Carry = slices.Concat(r.Accept, earlier.Accept), slices.Concat(r.Carry, earlier.Carry)
+	r.InOrder = r.InOrder || len(r.Deliver) == 0 && earlier.InOrder
 	r.Renumber, r.Deliver = slices.Concat(r.Renumber, earlier.Renumber), or(r.Deliver, earlier.Deliver)
 	r.ReplicationFactor = cmp.Or(r.ReplicationFactor, earlier.ReplicationFactor)
 	r.KeepBrokerSettings, r.MoveClients = r.KeepBrokerSettings || earlier.KeepBrokerSettings, r.MoveClients || earlier.MoveClients

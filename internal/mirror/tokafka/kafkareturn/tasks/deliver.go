@@ -23,7 +23,7 @@ import (
 )
 
 // deliveredAtOnce bounds the records of the entries that a node is delivering. A replay needs about 100 bytes of memory
-// for each, or 300 and the key in a compacted topic, and this node still serves the clients.
+// for each, or 300 and the key if it follows keys, and this node still serves the clients.
 const deliveredAtOnce = 2_000_000
 
 var errTooMany = errors.New("they are too many for the memory of a node that serves clients")
@@ -31,7 +31,7 @@ var errTooMany = errors.New("they are too many for the memory of a node that ser
 // deliver writes a partition's tails from the vault to the local log, from where the return copies them. A repetition
 // recognizes their records there, as does a later replay at Kafka, so an entry can be left to that at any point. It fails
 // only if another attempt can do better. A follower only syncs its log, and a part with Delivered only marks those entries.
-func (v *visit) deliver(topic *meta.ReturnTopic) error {
+func (v *visit) deliver(topic *meta.ReturnTopic, inOrder bool) error {
 	if v.Delivered != nil {
 		return v.noteDelivered()
 	}
@@ -50,6 +50,7 @@ func (v *visit) deliver(topic *meta.ReturnTopic) error {
 	if err != nil {
 		return err
 	}
+	job.InOrder = inOrder
 	if _, _, end := job.Local.Bounds(); v.Topic == writeback.SchemasTopic && end > v.failoverEnd() {
 		v.result.Undelivered, v.result.NeedsReview = "a registry may have given the same ids to other schemas here", true
 		return nil
@@ -105,6 +106,13 @@ func (v *visit) probe(job replay.Job) error {
 			found.HasTransactions = job.Entry.Hidden > 0
 		default:
 			found.HasTransactions = true
+		}
+		if err == nil && found.HasTransactions && job.InOrder && !settings.Compact {
+			trial := job
+			trial.DryRun = true
+			var out replay.Outcome
+			out, err = v.replayEntry(trial, id)
+			sum.IsOvertaken = sum.IsOvertaken || out.Overtaken > 0
 		}
 		sum.HasTransactions = sum.HasTransactions || found.HasTransactions
 		sum.IsAtRisk = sum.IsAtRisk || found.IsAtRisk || err != nil

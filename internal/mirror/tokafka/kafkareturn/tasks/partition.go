@@ -62,7 +62,7 @@ func (v *visit) perform(kind string, ret *meta.Return, s *session) error {
 	case Guard:
 		return v.guard(topic.Partitions[v.Partition])
 	case Deliver:
-		return v.deliver(topic)
+		return v.deliver(topic, ret.DeliversInOrder())
 	case Verify:
 		defer v.noteUncopiedEpoch()
 	case Drain:

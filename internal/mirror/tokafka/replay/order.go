@@ -1,0 +1,130 @@
+package replay
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strconv"
+	"sync"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"tidemark/internal/core/types"
+	"tidemark/internal/storage/batch"
+	"tidemark/internal/storage/vault"
+)
+
+// A record that follows a newer one with the same key is right for a topic of events, and sets a row back in a topic of
+// changes to a table. A broker cannot tell the two apart, so a replay in order leaves such records in the vault.
+
+// followsKeys reports whether the replay depends on the destination's newer records of the entry's keys.
+func (r *Request) followsKeys() bool { return r.Settings.Compact || r.InOrder }
+
+var errHasKey = errors.New("a record has a key")
+
+// ignoreOrderWithoutKeys spares a replay of records without keys the decoding of all newer ones.
+func (r *Request) ignoreOrderWithoutKeys(ctx context.Context, fates map[types.Offset]fate) error {
+	if !r.InOrder {
+		return nil
+	}
+	err := eachSelected(ctx, r, fates, new(Result), func(_ *batch.Header, rec *batch.Record) error {
+		if rec.Key != nil {
+			return errHasKey
+		}
+		return nil
+	})
+	if errors.Is(err, errHasKey) {
+		return nil
+	}
+	r.InOrder = false
+	return err
+}
+
+// isOvertaken reports whether a destination that is not compacted has a newer record with the same key, or may have had one.
+func (k *keyIndex) isOvertaken(h *batch.Header, rec *batch.Record) bool {
+	if rec.Key == nil {
+		return false
+	}
+	r, state, from := k.request, k.keys[string(rec.Key)], k.newerFrom(rec.Offset)
+	if state.newest >= from || state.copied.isAfter(version{h.PartitionLeaderEpoch, rec.Offset}) {
+		return true
+	}
+	if r.isSavedFromDestination() { // the entry has the offsets up to its end
+		from = max(from, r.Entry.To)
+	}
+	return r.isOwnPartition() && (k.divergence.Trimmed || k.start > from)
+}
+
+// noteOvertaken counts the entry's record at an offset as left out.
+func (r *Request) noteOvertaken(at types.Offset, out *Result) {
+	out.Overtaken++
+	r.settled.set(at, false)
+}
+
+// originalOffset returns the offset in its entry of a record that is about to be written.
+func originalOffset(written *kgo.Record) types.Offset {
+	at, _ := strconv.ParseInt(lastHeader(written, HeaderOffset), 10, 64) // the replay has formatted it
+	return types.Offset(at)
+}
+
+// settledMax bounds the offsets of an entry whose progress is stored. They take a third of a megabyte.
+const settledMax = 2_000_000
+
+// offsetSet has a bit for each offset of an entry. A nil set is empty, and stays so.
+type offsetSet struct {
+	from types.Offset
+	mu   sync.Mutex // RunPlaced writes to several partitions at once
+	bits []byte
+}
+
+// newOffsetSet returns the union of some replays' settled records, or nil if the entry is too large.
+func newOffsetSet(e *vault.Entry, replays []vault.Replay) *offsetSet {
+	if e.To-e.From > settledMax {
+		return nil
+	}
+	s := &offsetSet{from: e.From, bits: make([]byte, max(e.To-e.From+7, 0)/8)}
+	for _, r := range replays {
+		for i := range min(len(r.Settled), len(s.bits)) {
+			s.bits[i] |= r.Settled[i]
+		}
+	}
+	return s
+}
+
+func (s *offsetSet) covers(at types.Offset) bool {
+	return s != nil && at >= s.from && (at-s.from)/8 < types.Offset(len(s.bits))
+}
+
+func (s *offsetSet) has(at types.Offset) bool {
+	if !s.covers(at) {
+		return false
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.bits[(at-s.from)/8]&(1<<((at-s.from)%8)) != 0
+}
+
+func (s *offsetSet) set(at types.Offset, isMember bool) {
+	if !s.covers(at) {
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	i, bit := (at-s.from)/8, byte(1)<<((at-s.from)%8)
+	s.bits[i] &^= bit
+	if isMember {
+		s.bits[i] |= bit
+	}
+}
+
+// progressSoFar returns the replays in order that the job continues. A replay by id finds a skipped tail in place, which
+// does not help the groups.
+func (j *Job) progressSoFar() []vault.Replay {
+	if j.Insist || j.Cluster == UnrelatedCluster {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(j.Entry.Replays), func(r vault.Replay) bool {
+		isSameWay := r.Topic == j.Topic && r.Partition == j.Partition && (r.Delivered || j.Purpose != ForSkipped)
+		return r.HasEnded() || !isSameWay
+	})
+}

@@ -1,0 +1,93 @@
+package e2e
+
+import (
+	"regexp"
+	"strings"
+	"testing"
+
+	"tidemark/internal/core/meta"
+	reports "tidemark/internal/mirror/status"
+	"tidemark/internal/server"
+	"tidemark/test/fixture/harness"
+)
+
+var printedReplay = regexp.MustCompile(`(?m)tidemark (vault replay .*)$`)
+
+// pasteReplays runs each replay that a return's review prints, exactly as it is printed.
+func (o *outage) pasteReplays() {
+	out, said := o.op.run("mirror", "return", "m", "--status")
+	for _, command := range printedReplay.FindAllStringSubmatch(out+said, -1) {
+		o.op.try(append(strings.Fields(command[1]), "--yes")...) // one has a placeholder
+	}
+}
+
+func (o *outage) wantWaiting(waiting, overtaken int64) {
+	o.t.Helper()
+	var st reports.ReturnStatus
+	o.op.json(&st, "mirror", "return", "m", "--status")
+	if rows := st.Review.Topics; len(rows) != 1 || rows[0].Waiting != waiting || rows[0].Overtaken != overtaken {
+		o.t.Errorf("the review has %+v, want %d waiting and %d overtaken", rows, waiting, overtaken)
+	}
+	if exported, _ := o.op.run("vault", "export", "--return", "m"); int64(strings.Count(exported, "\n")) != waiting {
+		o.t.Errorf("the export has:\n%s", exported)
+	}
+}
+
+// In each case, a and c change again after the failover, and d after the return.
+func TestNoPrintedCommandWritesARecordAfterANewerOneWithItsKey(t *testing.T) {
+	t.Parallel()
+	const tail, newer = "a=tail b=tail c=tail d=tail", "a=new c="
+	for name, c := range map[string]struct {
+		flags          string
+		overtaken      int64
+		pasted, events string
+	}{
+		"the replay of a skipped tail": {"--append t", 3, tail + " " + newer + " d=after b=tail", "a=tail c=tail d=tail"},
+		"the replay after a rebuild":   {"--rebuild t", 3, newer + " d=after b=tail", "a=tail c=tail d=tail"},
+		"the recommended delivery":     {"--rebuild t --dry-run", 2, newer + " b=tail d=tail d=after", "a=tail c=tail"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			o := newOutage(t, nil, "a=0")
+			commit(t, o.src.Admin(t), "readers", "t", 1)
+			o.failOver()
+			writePairs(t, o.src, "t", tail)
+			commit(t, o.standby.Admin(t), "readers", "t", int64(writePairs(t, o.standby, "t", newer)))
+			out, _ := o.op.run(strings.Fields("mirror return m --yes " + c.flags)...)
+			if strings.Contains(c.flags, "--dry-run") {
+				o.op.run("mirror", "return", "m", "--yes", "--plan", printedPlan.FindStringSubmatch(out)[1])
+			}
+			o.op.args = append(o.op.args[:2], "--bootstrap", o.src.Addr)
+			writePairs(t, o.src, "t", "d=after")
+			for range 2 {
+				o.pasteReplays()
+				o.want(o.src, "a=0 "+c.pasted)
+				o.wantWaiting(c.overtaken, c.overtaken)
+			}
+			o.op.run("vault", "replay", "--return", "m", "--waiting", "--only", "t", "--yes")
+			o.want(o.src, "a=0 "+c.pasted+" "+c.events)
+			o.wantWaiting(0, 0)
+		})
+	}
+}
+
+func TestAReplayByIDKeepsTheOrderOnRequest(t *testing.T) {
+	t.Parallel()
+	for _, level := range []int16{meta.LevelStreams, meta.LevelRealEpochs} {
+		features := meta.SupportedFeatures()
+		features[meta.FeatureMetadata] = meta.LevelRange{Min: 1, Max: level}
+		o := newOutage(t, nil, "a=0", harness.WithOptions(server.Options{Features: features}))
+		o.failOver()
+		writePairs(t, o.src, "t", "a=tail b=1 b=2")
+		writePairs(t, o.standby, "t", "a=new")
+		o.op.run("mirror", "save-tail", "m")
+		id, _ := entryOf(t, o.op, "t", "SOURCE_TAIL")
+		for range 2 {
+			o.op.run("vault", "replay", id, "--in-order", "--yes")
+			o.want(o.standby, "a=0 a=new b=1 b=2")
+		}
+		if _, state := entryOf(t, o.op, "t", "SOURCE_TAIL"); state != "protected" {
+			t.Errorf("at level %d, the entry is %s", level, state)
+		}
+	}
+}
