@@ -90,11 +90,10 @@ test('the console and the CLI lead with the same situation through a round trip'
   await page.follow('Cut over…');
   await perform(page, { preview: 'become read-only', result: /Kafka is now the primary/, shot: 'night-cutover' });
   await mirror('wait');
-  await shows('standby-again', /Kafka at \S+ is the primary, and this cluster is its standby/, standbyButtons);
+  await shows('standby-again', /Kafka at \S+ is the primary, and this cluster is its standby/, ['Review the waiting records', ...standbyButtons]);
 
   // The return has delivered the stray record, and the 70 that the aborted return had saved.
   assert.equal(await finish('kcat', ['-b', kafka.kafka, '-C', '-e', '-q', '-t', 'orders', '-p', '0']), `${records(190)}stray\n`);
-  await page.see('Nothing, if all clients are running there');
-  await page.see('of orders that applications may be missing');
+  await page.see('of orders waiting for your review');
   assert.deepEqual(page.faults, []);
 });

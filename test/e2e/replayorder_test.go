@@ -91,3 +91,42 @@ func TestAReplayByIDKeepsTheOrderOnRequest(t *testing.T) {
 		}
 	}
 }
+
+func TestTheReviewComparesWaitingRecordsWithNewerOnes(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		settings   map[string]string
+		mode, want string
+	}{
+		"appended":  {nil, "--append", "The keys of 2 have changed since."},
+		"rebuilt":   {nil, "--rebuild", "The keys of 2 have changed since."},
+		"compacted": {map[string]string{"cleanup.policy": "compact"}, "--append", "Compaction would remove 2 in favor of newer values"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			o := newOutage(t, c.settings, "a=0")
+			commit(t, o.src.Admin(t), "readers", "t", 1)
+			o.failOver()
+			writePairs(t, o.src, "t", "a=paris b=berlin c=oslo")
+			commit(t, o.standby.Admin(t), "readers", "t", int64(writePairs(t, o.standby, "t", "a=rome c=")))
+			result, _ := o.op.run("mirror", "return", "m", "--yes", c.mode, "t")
+			if strings.Count(result, "\n") > 20 || !strings.Contains(result, "mirror return m --status") {
+				t.Errorf("the result is:\n%s", result)
+			}
+			o.op.run("mirror", "wait", "m")
+			review, _ := o.op.run("mirror", "return", "m", "--status")
+			t.Log(result, review)
+			words := strings.Join(strings.Fields(review), " ")
+			for _, want := range []string{
+				"t: 3 records from 20", c.want, "may miss them: readers.", "key a waits paris newer rome key c waits oslo newer (null)",
+			} {
+				if !strings.Contains(words, want) {
+					t.Errorf("the review lacks %q", want)
+				}
+			}
+			if namesTopic := strings.Contains(review, "--only TOPIC"); namesTopic != (c.settings == nil) {
+				t.Errorf("it asks for a decision by topic: %t", namesTopic)
+			}
+		})
+	}
+}

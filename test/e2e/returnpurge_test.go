@@ -35,7 +35,7 @@ func TestAPurgeByStreamsIsNoLossAndDropsNoTail(t *testing.T) {
 	}
 
 	out, said := op.run("mirror", "return", "m", "--yes", "--carry", "changes", "--rebuild", withTail)
-	if strings.Count(out, "LOSS") != 1 || strings.Count(said, "LOSS") != 1 {
+	if strings.Count(out+said, "LOSS") != 1 || !strings.Contains(out, "1 record waiting") {
 		t.Errorf("the preview and the result must each report only the tail:\n%s%s", said, out)
 	}
 	op.args = append(op.args[:2], "--bootstrap", src.Addr)

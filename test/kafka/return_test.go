@@ -211,7 +211,7 @@ func (r returnCase) tail() {
 	r.goBack(0, "", r.as("writer"), "--topic", appended, "--append", "*", "--copy-only")
 	r.goBack(0, "aborted", "--abort")
 	r.requireReturned([]string{rebuilt}, r.as("writer"), "--rebuild", rebuilt) // continues the append
-	st := r.goBack(0, "applications may be missing", "--status")
+	st := r.goBack(0, "waiting for your review", "--status")
 	if len(st.Unrecovered) > 0 {
 		r.t.Errorf("the tail was replayed above, and the status lists %+v", st.Unrecovered)
 	}

@@ -131,7 +131,8 @@ func TestEachScreenLeadsToTheNext(t *testing.T) {
 	if !strings.Contains(result, "DELIVERED") {
 		t.Error("the result does not name the delivered tail")
 	}
-	skipped := printed(strings.Replace(result, "--waiting", "--skipped", 1), "vault replay")
+	review := s.paste(0, printed(result, "mirror return"))
+	skipped := printed(strings.Replace(review, "--waiting", "--skipped", 1), "vault replay")
 	s.paste(0, skipped, "--yes")
 	s.paste(0, printed(result, "mirror wait"))
 

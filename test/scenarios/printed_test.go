@@ -207,7 +207,7 @@ func (a *application) returnToKafka() {
 	a.coverIf(a.review().hasDelivered(), deliveredTail)
 	a.target = a.source
 	a.start()
-	for _, replay := range a.review().replays(out) {
+	for _, replay := range a.review().replays(a.properties(admin)) {
 		a.must(a.runPrinted(replay, "--yes").err())
 		a.cover("operator: printed replay")
 	}

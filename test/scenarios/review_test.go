@@ -13,8 +13,8 @@ import (
 
 // review is the table of a return's result.
 type review struct {
-	Topics []reviewRow
-	Waive  string
+	Topics            []reviewRow
+	Waive, WriteTopic string
 }
 
 type reviewRow struct {
@@ -43,12 +43,12 @@ func (v review) waitingFor(reasons ...string) (topics []string) {
 	return topics
 }
 
-// replays returns the commands that the operator makes of a result's replay. The scenarios' applications write their
+// replays returns the commands that the operator makes of the review's replay. The scenarios' applications write their
 // exactly-once output again, and no producer repeats any other transaction. Whatever else waits is not written, so the
 // judge misses it. All topics have events, so the order of their keys does not matter.
-func (v review) replays(result output) (commands []string) {
-	replay := strings.NewReplacer(" --waiting", "", " --skipped", "", " --in-order", "", " --only TOPIC", "").
-		Replace(result.printed("vault replay"))
+func (v review) replays(adminFile string) (commands []string) {
+	replay := strings.Replace(v.WriteTopic, " --waiting --only TOPIC", "", 1)
+	replay = strings.Replace(replay, "admin.properties", adminFile, 1)
 	if v.waitingFor("not-delivered", "partly-replayed") != nil {
 		commands = append(commands, replay)
 	}

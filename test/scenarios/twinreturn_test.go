@@ -172,7 +172,7 @@ func (w *twinReturn) carryOut(preview string, before map[string]topicAtKafka) {
 	w.checkRepeats(read)
 	delivered := w.review().hasDelivered()
 	w.runPrinted("tidemark vault purge --replayed --yes") // too early, so it must find nothing that a replay needs
-	replays := w.review().replays(out)
+	replays := w.review().replays(w.properties(admin))
 	w.coverIf(delivered, deliveredTail)
 	if w.readsManual && (w.twin.truncated || delivered) { // it must double nothing
 		const replay = "tidemark vault replay --return standby --bootstrap %s --command-config %s"

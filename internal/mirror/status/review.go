@@ -35,6 +35,52 @@ type ReviewTopic struct {
 	// Reasons are those of its entries, and Why explains them.
 	Reasons []string `json:"reasons,omitempty"`
 	Why     string   `json:"why,omitempty"`
+	// Comparison is present only in the response that reads the records. Summary then puts it into words.
+	Comparison *Comparison `json:"comparison,omitempty"`
+	Summary    string      `json:"summary,omitempty"`
+}
+
+// Comparison relates waiting records to those that Kafka has got since.
+type Comparison struct {
+	// FirstAt and LastAt bound the records' timestamps.
+	FirstAt types.Millis `json:"firstAt,omitempty"`
+	LastAt  types.Millis `json:"lastAt,omitempty"`
+	// Compared counts the records whose partitions could be read here. The next three are among those.
+	Compared int64 `json:"compared"`
+	// Present records have been written again. Changed ones have a newer record with the same key, and so do Superseded
+	// ones, whose topic is compacted.
+	Present    int64 `json:"present"`
+	Changed    int64 `json:"changed"`
+	Superseded int64 `json:"superseded"`
+	// Groups consume the topic, and do not get the records without a replay.
+	Groups  []string `json:"groups,omitempty"`
+	Samples []Sample `json:"samples,omitempty"`
+}
+
+// SamplesShown bounds the samples of a Comparison.
+const SamplesShown = 3
+
+// Add takes in the comparison of other records. It prefers the samples that have a newer record.
+func (c *Comparison) Add(other Comparison) {
+	if other.FirstAt > 0 && (c.FirstAt == 0 || other.FirstAt < c.FirstAt) {
+		c.FirstAt = other.FirstAt
+	}
+	c.LastAt = max(c.LastAt, other.LastAt)
+	c.Compared += other.Compared
+	c.Present += other.Present
+	c.Changed += other.Changed
+	c.Superseded += other.Superseded
+	c.Samples = append(c.Samples, other.Samples...)
+	slices.SortStableFunc(c.Samples, func(a, b Sample) int { return min(len(b.Newer), 1) - min(len(a.Newer), 1) })
+	c.Samples = c.Samples[:min(len(c.Samples), SamplesShown)]
+}
+
+// Sample has printable excerpts of a waiting record, and of the newest record with its key if there is one.
+type Sample struct {
+	Partition int32  `json:"partition"`
+	Key       string `json:"key"`
+	Value     string `json:"value"`
+	Newer     string `json:"newer,omitempty"`
 }
 
 // ReviewEntry is a vault entry with waiting records, which its Records counts.

@@ -69,7 +69,10 @@ var open = map[string]bool{"/healthz": true, "/readyz": true, "/insyncz": true, 
 
 // closed are the routes that only read and that the token for reading doesn't cover: they give away records, whose readers
 // ACLs choose, or passwords and keys (ADR 22).
-var closed = map[string]bool{"GET /api/v1/vault/{id}/export": true, "GET /api/v1/cluster/backup": true, "GET /api/v1/pprof/{profile}": true}
+var closed = map[string]bool{
+	"GET /api/v1/vault/{id}/export": true, "GET /api/v1/mirrors/{name}/return/review": true,
+	"GET /api/v1/cluster/backup": true, "GET /api/v1/pprof/{profile}": true,
+}
 
 // guard lets requests through that may be answered: those with a token that covers them, where one is asked for, and none that another
 // site's page had a browser send.

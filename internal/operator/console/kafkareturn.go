@@ -14,6 +14,7 @@ func (s *Server) returnRoutes() []route {
 		{"POST", "/api/v1/mirrors/{name}/return/preview", returnHandler(s, previewReturn)},
 		{"POST", "/api/v1/mirrors/{name}/return", returnHandler(s, (*kafkareturn.Service).Start)},
 		{"GET", "/api/v1/mirrors/{name}/return", returnHandler(s, returnStatus)},
+		{"GET", "/api/v1/mirrors/{name}/return/review", returnHandler(s, returnReview)},
 		{"POST", "/api/v1/mirrors/{name}/return/abort", returnHandler(s, (*kafkareturn.Service).Abort)},
 		{"POST", "/api/v1/mirrors/{name}/source-restore/preview", restorerHandler(s, previewSourceRestore)},
 		{"POST", "/api/v1/mirrors/{name}/source-restore", restorerHandler(s, (*kafkareturn.Restorer).Start)},
@@ -50,6 +51,12 @@ func returnStatus(svc *kafkareturn.Service, ctx context.Context, name string, _ 
 	return st, err
 }
 
+func returnReview(svc *kafkareturn.Service, ctx context.Context, name string, _ struct{}) (status.ReturnStatus, error) {
+	st, err := svc.Review(ctx, name)
+	st.Findings = briefing.Return(st)
+	return st, err
+}
+
 func previewReturn(
 	svc *kafkareturn.Service, ctx context.Context, name string, r status.ReturnRequest,
 ) (status.ReturnPlan, error) {
@@ -80,6 +87,12 @@ func (c *Client) StartReturn(ctx context.Context, name string, r status.ReturnRe
 // ReturnStatus reports a mirror's newest return.
 func (c *Client) ReturnStatus(ctx context.Context, name string) (st status.ReturnStatus, err error) {
 	err = c.call(ctx, http.MethodGet, mirrorPath(name, "/return"), nil, &st)
+	return st, err
+}
+
+// ReturnReview is ReturnStatus with a comparison of the waiting records.
+func (c *Client) ReturnReview(ctx context.Context, name string) (st status.ReturnStatus, err error) {
+	err = c.call(ctx, http.MethodGet, mirrorPath(name, "/return/review"), nil, &st)
 	return st, err
 }
 

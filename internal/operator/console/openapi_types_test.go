@@ -66,6 +66,7 @@ var renamedTypes = map[string]any{
 	"RefetchRequest":      refetch.Request{},
 	"RefetchResult":       refetch.Result{},
 	"ReplayResult":        replay.Result{},
+	"ReviewSample":        status.Sample{},
 	"SampleList":          Items[browse.Sample]{},
 	"SourceOutage":        status.Outage{},
 	"TopicList":           Items[browse.Topic]{},

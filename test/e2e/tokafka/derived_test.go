@@ -81,7 +81,8 @@ func TestOutputWaitsAlthoughItsInputIsDeliveredAgain(t *testing.T) {
 			result, err := p.here.Mirrors().Check(t.Context(), mirror)
 			return err == nil && result.Ready
 		})
-		wantText(t, []string{p.causes()}, "1 record of invoices")
+		_, advice := p.advice()
+		wantText(t, []string{advice}, "1 record of invoices")
 	})
 }
 

@@ -1,6 +1,7 @@
 package tokafka
 
 import (
+	"slices"
 	"testing"
 
 	"tidemark/internal/core/meta"
@@ -42,4 +43,24 @@ func TestTheCutoverDecidesWhichTailsGroupsHaveSkipped(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestEachNodeShowsTheComparisonOfThePartitionsLeader(t *testing.T) {
+	inBubble(t, layout{threeNodes: true}, func(t *testing.T, p *pair) {
+		p.kafka.createTopic("orders", 1, week)
+		p.startMirror("orders")
+		p.failOver()
+		p.kafka.put("orders", "a=tail b=tail")
+		p.here.put("orders", "a=new")
+		p.returnAsRecommended(status.ReturnRequest{Rebuild: []string{"orders"}})
+		p.awaitMirrored("orders")
+		for _, n := range append(p.others, p.here) {
+			await(t, "the waiting record is compared", func() bool {
+				st, err := n.Mirrors().Returns().Review(t.Context(), mirror)
+				check(t, err)
+				c := st.Review.Topics[0].Comparison
+				return c.Changed == 1 && slices.Equal(c.Samples, []status.Sample{{Key: "a", Value: "a=tail", Newer: "a=new"}})
+			})
+		}
+	})
 }

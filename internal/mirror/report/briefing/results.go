@@ -109,7 +109,8 @@ func Return(st status.ReturnStatus) []note.Note {
 		}
 	}
 	left, _ := situation.Recovery(&st)
-	if len(situation.ReviewOf(&st).Entries) == 0 && st.Unsearched == "" && !note.Has(notes, Superseded) { // a later failover may have left another tail
+	isEmpty := len(situation.ReviewOf(&st).Entries) == 0 && st.Unsearched == ""
+	if isEmpty && !note.Has(notes, Superseded) { // a later failover may have left another tail
 		notes = append(notes, note.Outcome.Of("recovered").For(left)...)
 	}
 	return note.Arrange(slices.Concat(notes, note.Warning.Of("unsearched").For(situation.Unsearched(&st)), review(&st)))
@@ -143,22 +144,23 @@ func review(st *status.ReturnStatus) (notes []note.Note) {
 	notes = append(notes, note.Warning.Of("skipped").For(skipped)...)
 	// Scripts may run the command of the code "replay", so that never writes what needs a review.
 	write := note.Later.Of("replay-waiting").
-		Asks("If applications are missing some, write those topics by adding --only. The others would be doubled.", r.Write)
+		Asks("Replay the topics that applications miss, by adding --only. The others would be doubled.", r.Write)
 	switch {
 	case situation.NeedsNoReview(r.Entries):
 		write = note.Later.Of("replay").Asks("Replay those that need no review."+unadvised(st), r.Write)
 	case situation.AreSkipped(r.Entries):
-		write.Code = "deliver"
+		write = note.Later.Of("deliver").Asks("If the groups need them, replay those whose keys have not changed.", r.Write)
 	}
 	notes = append(notes,
-		note.Loss.Of("in-vault").Says("The vault has %s that applications may be missing.", phrase.Count(records, "record")),
-		note.Later.Of("export").Asks("Look at the waiting records.", r.Show))
+		note.Warning.Of("in-vault").Says("The vault has %s waiting for your review.", phrase.Count(records, "record")),
+		note.Later.Of("export").Asks("To see all waiting records, export them.", r.Show))
 	if r.Write != "" {
 		notes = append(notes, write)
 	}
 	if overtaken := situation.Overtaken(r); overtaken != "" {
 		notes = append(notes, note.Warning.Of("overtaken").Says("%s", overtaken), note.Later.Of("replay-overtaken").
-			Asks("For a table, take a new snapshot at its source. For events, name the topic in this command.", r.WriteTopic))
+			Asks("For a table that lacks changes, take a new snapshot. For events, replay the rest by naming the topic.",
+				r.WriteTopic))
 	}
 	return append(notes, note.Later.Of("purge").Asks("Waive the rest, which removes the incident's entries from the vault.", r.Waive))
 }

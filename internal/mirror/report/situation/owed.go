@@ -86,7 +86,7 @@ func OwedItems(mirror string, owed []status.OwedEntry) []verdict.Note {
 	}
 	return []verdict.Note{{
 		Area: verdict.WayBack, Level: verdict.Warn, Fix: "tidemark mirror status " + mirror,
-		Detail: fmt.Sprintf("applications may be missing up to %s of %s, which have been neither replayed nor purged",
+		Detail: fmt.Sprintf("the vault has up to %s of %s waiting for your review",
 			phrase.Count(records, "record"), phrase.Names(topics)),
 	}}
 }

@@ -184,8 +184,8 @@ func Skipped(r *status.ReturnStatus) (problem, command string) {
 	if len(groups) == 0 {
 		return "", ""
 	}
-	problem = sentences("These groups may have skipped records that only Kafka had: "+phrase.Names(groups)+".",
-		"A replay gives them to every consumer again.")
+	problem = sentences("These groups have skipped Kafka's unmirrored records: "+phrase.Names(groups)+".",
+		"A replay gives them to every group.")
 	return problem, replayCommand(r, "--return", " --skipped")
 }
 

@@ -137,7 +137,7 @@ func Recovery(r *status.ReturnStatus) (left, command string) {
 	}
 	switch {
 	case len(topics) > 0:
-		return fmt.Sprintf("The vault has %s of %s that applications may be missing.",
+		return fmt.Sprintf("The vault has %s of %s waiting for your review.",
 			phrase.Count(records, "record"), phrase.Names(topics)), review.Write
 	case r.Unsearched != "":
 		return Unsearched(r), ""
@@ -160,16 +160,21 @@ func (f Facts) withReview(s *status.Situation) {
 	if len(waiting) == 0 {
 		return
 	}
-	next, command := "Review them, and then write or waive them.", f.command("return", "--status")
+	for _, e := range waiting {
+		s.Waiting += e.Records
+	}
+	next, command := "Review them, and then replay or waive them.", f.command("return", "--status")
 	if len(r.Displaced) > 0 {
 		left = sentences(left, returnapi.WaitTexts[returnapi.WaitsLost].Check)
 	}
+	isNext := s.Level == verdict.Pass
 	if NeedsNoReview(waiting) {
 		command = write
 		next = sentences("Replay them to Kafka.", when(r.Secured,
 			"--command-config names the client properties of a Kafka user who may read and write these topics."))
+		isNext = s.State == status.SituationStandbyAgain && s.Level != verdict.Fail
 	}
-	if !NeedsNoReview(waiting) || s.State != status.SituationStandbyAgain || s.Level == verdict.Fail {
+	if !isNext {
 		s.Causes = append(s.Causes, status.Cause{Level: verdict.Warn, Subject: "return", Detail: left + " " + next, Fix: command})
 		return
 	}

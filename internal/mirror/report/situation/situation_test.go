@@ -141,8 +141,8 @@ func TestSituations(t *testing.T) {
 		{[]change{restoring("denied")}, "halted", "restore at the source has halted", "restore dr --to-source --status", verdict.Fail, "restore", 1},
 		{[]change{restoring(""), outage}, "source-down", "", "failover dr", verdict.Fail, "failover drill", 2},
 		{[]change{returning(status.ReturnStatus{Phase: meta.ReturnDone, Rewritten: rebuilt.Unrecovered})},
-			"standby-again", "is its standby", "", verdict.Pass, "drill verify failover switchover", 1},
-		{[]change{returning(status.ReturnStatus{Phase: meta.ReturnDone, Withheld: rebuilt.Unrecovered})}, "standby-again", "is its standby", "", verdict.Pass, "drill verify failover switchover", 1},
+			"standby-again", "is its standby", "return dr --status", verdict.Warn, "drill verify failover switchover", 0},
+		{[]change{returning(status.ReturnStatus{Phase: meta.ReturnDone, Withheld: rebuilt.Unrecovered})}, "standby-again", "is its standby", "return dr --status", verdict.Warn, "drill verify failover switchover", 0},
 		{[]change{returning(status.ReturnStatus{Phase: meta.ReturnDone, Unrecovered: rebuilt.Unrecovered, Secured: true})}, "standby-again", "", "--command-config admin.properties --in-order", verdict.Warn, "drill verify failover switchover", 0},
 		{[]change{returning(status.ReturnStatus{Phase: meta.ReturnDone, Unrecovered: rebuilt.Unrecovered, Stranded: []string{"app"}})}, "standby-again", "have not left", "", verdict.Fail, "drill verify failover switchover", 1},
 		{[]change{returning(status.ReturnStatus{Phase: meta.ReturnDone, RouteError: "exit 1"})}, "standby-again", "have not left", "route dr", verdict.Fail, "drill verify failover switchover", 0},
@@ -214,7 +214,7 @@ func TestSkippedNamesOnlyRecordsThatKafkaStillHas(t *testing.T) {
 	}
 	r.GroupEffects = append(r.GroupEffects, meta.GroupEffect{Group: "billing", Topic: "kept", Skips: 7})
 	r.Skipped = []status.SavedTail{{Topic: "kept"}}
-	if got, command := Skipped(r); !strings.Contains(got, "had: billing.") || !strings.Contains(command, "--skipped") {
+	if got, command := Skipped(r); !strings.Contains(got, "records: billing.") || !strings.Contains(command, "--skipped") {
 		t.Errorf("with one: %s", got)
 	}
 }

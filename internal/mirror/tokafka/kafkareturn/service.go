@@ -59,6 +59,7 @@ func New(
 	}
 	svc.worker.Register(peers)
 	opConfirm.Handle(peers, svc.serveConfirm)
+	opCompare.Handle(peers, svc.serveCompare)
 	opTranslate.Handle(peers, svc.serveTranslate)
 	opTails.Handle(peers, svc.serveTails)
 	opSkipped.Handle(peers, svc.serveSkipped)

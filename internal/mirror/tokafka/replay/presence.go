@@ -210,6 +210,21 @@ func (p *presence) identify(id origin, r *kgo.Record) replayedRecord {
 	return replayedRecord{id, p.hash(&own), r.Timestamp.UnixMilli()}
 }
 
+// countsAsPresent counts a record that the destination has in any form.
+func (p *presence) countsAsPresent(r *Request, h *batch.Header, id origin, written *kgo.Record, out *Result) bool {
+	switch {
+	case p.wasReplayed(id, written):
+	case p.retried[h.BaseOffset]:
+		out.Retried++
+	case !r.Deliver && p.isInPlace(r, p.offsetOf(r, originalOffset(written))):
+		out.InPlace++
+	default:
+		return false
+	}
+	out.Present++
+	return true
+}
+
 // wasReplayed reports whether an earlier replay wrote the record that this one would write.
 func (p *presence) wasReplayed(id origin, r *kgo.Record) bool {
 	want := p.identify(id, r)

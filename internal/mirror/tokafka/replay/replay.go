@@ -215,17 +215,11 @@ func Run(ctx context.Context, r Request) (Result, error) {
 		local.keys = keys
 	}
 	err = eachSelected(ctx, &r, fates, &out, func(h *batch.Header, rec *batch.Record) error {
-		id := origin{r.Entry.Topic, strconv.Itoa(int(r.Entry.Partition)), strconv.FormatInt(int64(rec.Offset), 10), strconv.Itoa(int(h.PartitionLeaderEpoch)), lists.nameOf(h.PartitionLeaderEpoch)}
+		id := lists.originOf(&r, h, rec)
 		written := record(&r, id, rec)
 		r.settled.set(rec.Offset, true)
 		switch {
-		case present.wasReplayed(id, written):
-			out.Present++
-		case present.retried[h.BaseOffset]:
-			out.Present++
-			out.Retried++
-		case !r.Deliver && present.isInPlace(&r, present.offsetOf(&r, rec.Offset)):
-			out.Present, out.InPlace = out.Present+1, out.InPlace+1
+		case present.countsAsPresent(&r, h, id, written, &out):
 		case keys.leavesOut(h, rec, &out):
 		case r.DryRun:
 			out.Replayed++
@@ -363,6 +357,14 @@ func (n names) nameOf(epoch types.LeaderEpoch) string {
 		}
 	}
 	return name
+}
+
+// originOf returns where one of the entry's records was.
+func (n names) originOf(r *Request, h *batch.Header, rec *batch.Record) origin {
+	return origin{
+		topic: r.Entry.Topic, partition: strconv.Itoa(int(r.Entry.Partition)), offset: strconv.FormatInt(int64(rec.Offset), 10),
+		epoch: strconv.Itoa(int(h.PartitionLeaderEpoch)), timeline: n.nameOf(h.PartitionLeaderEpoch),
+	}
 }
 
 // record is what is written for a kept record.

@@ -102,7 +102,7 @@ func (c *mirrorReturnCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 		} else if c.Abort {
 			return c.abort(ctx, s, cl, st, r)
 		}
-		return c.printReturn(ctx, s, cl, st)
+		return c.printReturn(ctx, s, cl, c.withComparisons(ctx, cl, st))
 	}
 	if c.DryRun {
 		_, err := c.confirmPlan(ctx, s, cl, r)

@@ -3,6 +3,7 @@ package mirrorcmd
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -245,10 +246,11 @@ func (c *mirrorReturnCmd) printReview(s cmdenv.Streams, st status.ReturnStatus, 
 	if err := c.Report(s, outcomes, st, nil); err != nil {
 		return nil, err
 	}
+	w := s.Err
 	if c.IsBrief() {
-		return rest, table.Write(s.Out, false)
+		w = s.Out
 	}
-	return rest, table.Write(s.Err, true)
+	return rest, errors.Join(table.Write(w, !c.IsBrief()), writeComparisons(w, situation.ReviewOf(&st), c.IsBrief()))
 }
 
 // printReturn prints the situation, what is left to do, and on request each partition's progress.
@@ -265,6 +267,9 @@ func (c *mirrorReturnCmd) printReturn(
 	notes := append(situationAround(st, m.Situation), cmdenv.Findings(st.Findings, st, briefing.Return)...)
 	if c.Status && m.Verdict != nil && m.Verdict.State == verdict.Complete {
 		notes = slices.DeleteFunc(notes, func(n note.Note) bool { return n.Severity == note.Later && n.Code == "wait" })
+	}
+	if !c.Status && c.IsBrief() {
+		notes = withOneLaterStep(notes, &st)
 	}
 	notes, err = c.printReview(s, st, c.withAdminFiles(notes))
 	if err != nil {

@@ -141,7 +141,7 @@ func TestRestoresAndResultsFitOneScreen(t *testing.T) {
 		report(briefing.SourceRestorePlan(atSource)).requireScreen(t, "DELETES", fmt.Sprintf("LOSS: Kafka loses up to %d records", n))
 		report(briefing.Restore(here)).requireScreen(t, topicName(0))
 		report(briefing.Rebuild(rebuild)).requireScreen(t, "LOSS:", fmt.Sprintf("up to %d records", n))
-		report(briefing.Return(done)).requireScreen(t, fmt.Sprintf("LOSS: The vault has %d records", n), "Step 1:", "client-0",
+		report(briefing.Return(done)).requireScreen(t, fmt.Sprintf("WARNING: The vault has %d records", n), "Step 1:", "client-0",
 			"Step 2:", "tidemark vault replay")
 	}
 }

@@ -27,7 +27,7 @@ type vaultReplayCmd struct {
 	Restore          string   `help:"Instead of one entry, replay the records that this mirror's last restore with --replace removed, without the output of exactly-once applications." placeholder:"MIRROR"`
 	Only             []string `help:"With --return or --restore: only this topic, even if the operation advises a review; repeatable." placeholder:"TOPIC"`
 	Skipped          bool     `help:"With --return: append the records that groups skipped in appended topics again, so that they read them."`
-	Waiting          bool     `help:"With --return: write the records that wait, including exactly-once output and others that need a review."`
+	Waiting          bool     `help:"With --return: replay the records that wait, including exactly-once output and others that need a review."`
 	InOrder          bool     `help:"Write no record after a newer one with the same key. Such records keep waiting in the vault."`
 	Topic            string   `help:"Destination topic (default: the original)." placeholder:"NAME"`
 	Partition        int32    `help:"Destination partition (default: the original)." default:"-1" placeholder:"N"`

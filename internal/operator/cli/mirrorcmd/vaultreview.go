@@ -156,7 +156,7 @@ func (c *vaultPurgeCmd) purgeIncident(ctx context.Context, s cmdenv.Streams) err
 		return err
 	case len(c.ID) > 0:
 		if waived > 0 {
-			fmt.Fprintf(s.Err, "the purge waives %s that applications may be missing\n", phrase.Count(waived, "record"))
+			fmt.Fprintf(s.Err, "the purge waives %s\n", phrase.Count(waived, "waiting record"))
 		}
 		err = c.purge(ctx, s)
 	case len(kept) == 0:
@@ -164,7 +164,8 @@ func (c *vaultPurgeCmd) purgeIncident(ctx context.Context, s cmdenv.Streams) err
 	}
 	if err == nil && len(kept) > 0 && !c.DryRun {
 		err = fmt.Errorf("these entries are kept until the standby has mirrored their records again: %s; "+
-			"repeat the command after `%s`, or purge them by id with --force", phrase.Names(kept), c.Runnable("tidemark mirror wait "+c.Return))
+			"repeat the command after `%s`, or purge them by id with --force",
+			phrase.Names(kept), c.Runnable("tidemark mirror wait "+c.Return))
 	}
 	return err
 }

@@ -26,7 +26,7 @@ type WaitText struct {
 
 // WaitTexts are by reason.
 var WaitTexts = map[string]WaitText{
-	WaitsUndelivered: {Why: "not delivered, and need no review"},
+	WaitsUndelivered: {Why: "not delivered"},
 	WaitsOutput: {
 		Why: "exactly-once output",
 		Check: "Check that the applications write their exactly-once output again. Windows and joins drop input that is " +
@@ -39,7 +39,7 @@ var WaitTexts = map[string]WaitText{
 	},
 	WaitsTransaction: {
 		Why: "in transactions that cannot be delivered whole",
-		Check: "Write all topics of a transaction or none. A producer that keeps its position in a compacted topic, " +
+		Check: "Replay all topics of a transaction or none. A producer that keeps its position in a compacted topic, " +
 			"like a Connect source, normally sends those records again.",
 	},
 	WaitsSchemas: {
@@ -55,7 +55,7 @@ var WaitTexts = map[string]WaitText{
 	},
 	WaitsOlder: {
 		Why:   "older, and were already gone here",
-		Check: "The replay leaves out the older records. To write them too, replay their SOURCE_ONLY entries by id.",
+		Check: "The replay leaves out the older records. To bring them back, replay their SOURCE_ONLY entries by id.",
 	},
 	WaitsSkipped:    {Why: "at Kafka, but skipped by groups"},
 	WaitsConsistent: {Why: "removed by the consistent failover, and not found at Kafka"},
@@ -66,7 +66,7 @@ var WaitTexts = map[string]WaitText{
 	},
 	WaitsDeletedTopic: {
 		Why:   "of a topic that was deleted here",
-		Check: "To write the records of a deleted topic, create it with its partitions and settings first.",
+		Check: "To replay the records of a deleted topic, create it with its partitions and settings first.",
 	},
 	WaitsPartly: {
 		Why:   "of keys that may have been deleted since",

@@ -149,7 +149,7 @@ func (v *visit) deliveryTo(
 		Purpose: replay.ForReturn, Cluster: replay.ThisCluster, Level: localstate.FeatureLevel(v.env),
 	}
 	for _, e := range v.env.VaultWriter.EntriesOf(v.TopicPartition) {
-		job.Vault = append(job.Vault, replay.Held{Entry: e, Open: v.opener(e.ID)})
+		job.Vault = append(job.Vault, replay.Held{Entry: e, Open: Opener(v.env.VaultWriter, e.ID)})
 	}
 	d := meta.Divergence{Offset: min(plan.Tail, v.failoverEnd())}
 	if planned := topic.Replay.Divergences; int(v.Partition) < len(planned) {
@@ -221,12 +221,12 @@ func (v *visit) replayEntry(job replay.Job, id string) (replay.Outcome, error) {
 	return job.Run(v.ctx)
 }
 
-// opener returns a function that reads the batches of an entry in this node's vault.
-func (v *visit) opener(id string) func(context.Context) (io.ReadCloser, error) {
+// Opener returns a function that reads the batches of an entry in this node's vault.
+func Opener(held host.VaultWriter, id string) func(context.Context) (io.ReadCloser, error) {
 	return func(context.Context) (io.ReadCloser, error) {
 		reader, writer := io.Pipe()
 		go func() { // it ends when the reader is closed
-			writer.CloseWithError(v.env.VaultWriter.Batches(id, func(_ *batch.Header, raw []byte) error {
+			writer.CloseWithError(held.Batches(id, func(_ *batch.Header, raw []byte) error {
 				_, err := writer.Write(raw)
 				return err
 			}))

@@ -15,6 +15,7 @@ import { History, Partitions } from './views/history.js';
 import { Operations } from './views/operations.js';
 import { Overview } from './views/overview.js';
 import { Restore } from './views/restore.js';
+import { Review } from './views/review.js';
 import { Topic, Topics } from './views/topics.js';
 import { Vault } from './views/vault.js';
 /** @import { Session } from 'api' */
@@ -24,7 +25,7 @@ import { Vault } from './views/vault.js';
  * @type {{ title: string, key: string, ofMirror?: boolean, views: Record<string, import('preact').FunctionComponent<import('./route.js').ViewProps>> }[]}
  */
 const sections = [
-  { title: 'Overview', key: 'o', ofMirror: true, views: { overview: Overview } },
+  { title: 'Overview', key: 'o', ofMirror: true, views: { overview: Overview, review: Review } },
   { title: 'Partitions', key: 'p', ofMirror: true, views: { partitions: Partitions, history: History } },
   { title: 'Clients', key: 'a', ofMirror: true, views: { clients: Clients } },
   { title: 'History', key: 'h', ofMirror: true, views: { restore: Restore } },

@@ -34,7 +34,7 @@ function haltHeadline({ phase, haltCode }, what) {
 }
 
 /** What has become of the unmirrored records. @param {ReturnStatus} st */
-const reviewTable = ({ review }) => review && review.topics.length > 0 && table('unmirrored records', review.topics, '', [
+export const reviewTable = ({ review }) => review && review.topics.length > 0 && table('unmirrored records', review.topics, '', [
   ['Topic', (t) => t.topic], ['Delivered', (t) => t.delivered], ['Waiting', (t) => t.waiting], ['Why', (t) => t.why ?? ''],
 ], previewRows);
 

@@ -27,6 +27,7 @@ export const situationBanner = (situation, mayOperate) => el(`section.hero.${sit
       el('dt', i === 0 ? 'Way back' : 'Or'),
       el('dd', visible(summary), el('ol', steps.map((s) => el('li', visible(s.text), el('code.command', visible(s.command)))))),
     ])),
+  Boolean(situation.waiting) && el('.row', el('span.suggested', linkButton('Review the waiting records', 'review'))),
   mayOperate && situation.operations.length > 0 && el('.row', situation.operations.map((op) => operationButton(op, situation))));
 
 /** @param {Cause[]} causes */

@@ -1,0 +1,61 @@
+package situation
+
+import (
+	"fmt"
+	"time"
+
+	"tidemark/internal/core/phrase"
+	"tidemark/internal/mirror/status"
+)
+
+// AddComparisons completes a return's review with what the nodes have read in its entries. groups are by topic.
+func AddComparisons(r *status.ReturnStatus, byEntry map[string]status.Comparison, groups map[string][]string) {
+	plain := r.Review
+	byTopic, delivered := map[string]*status.Comparison{}, map[string]int64{}
+	for _, t := range plain.Topics {
+		byTopic[t.Topic] = &status.Comparison{Groups: groups[t.Topic]}
+		delivered[t.Topic] = t.Delivered
+	}
+	for i, e := range plain.Entries {
+		c := byEntry[e.Entry]
+		byTopic[e.Topic].Add(c)
+		plain.Entries[i].Overtaken = max(e.Overtaken, min(c.Changed, e.Records))
+	}
+	r.Review = NewReview(r, plain.Entries, delivered)
+	r.Review.Others, r.Review.Removable = plain.Others, plain.Removable
+	for i, t := range r.Review.Topics {
+		if len(t.Reasons) > 0 {
+			t.Comparison = byTopic[t.Topic]
+			t.Summary = summaryOf(t)
+			r.Review.Topics[i] = t
+		}
+	}
+}
+
+func summaryOf(t status.ReviewTopic) string {
+	c := t.Comparison
+	isMissed := c.Present+c.Superseded < t.Waiting
+	isUnchanged := c.Compared >= t.Waiting && t.Overtaken+c.Superseded+c.Present == 0
+	return sentences(
+		phrase.Count(t.Waiting, "record")+periodOf(c)+".",
+		when(t.Overtaken > 0, "The keys of %d have changed since.", t.Overtaken),
+		when(isUnchanged, "No key has changed since."),
+		when(c.Superseded > 0, "Compaction would remove %d in favor of newer values, so they are no loss.", c.Superseded),
+		when(c.Present > 0, "Kafka has got %d again.", c.Present),
+		when(c.Compared < t.Waiting, "%d could not be compared, which needs a complete standby and at most ten seconds.",
+			t.Waiting-c.Compared),
+		when(isMissed && len(c.Groups) > 0, "These groups may miss them: %s.", phrase.Names(c.Groups)),
+	)
+}
+
+func periodOf(c *status.Comparison) string {
+	if c.FirstAt <= 0 {
+		return ""
+	}
+	first, last := time.UnixMilli(int64(c.FirstAt)).UTC(), time.UnixMilli(int64(c.LastAt)).UTC()
+	end := time.DateTime
+	if first.Format(time.DateOnly) == last.Format(time.DateOnly) {
+		end = time.TimeOnly
+	}
+	return fmt.Sprintf(" from %s to %s UTC", first.Format(time.DateTime), last.Format(end))
+}
