@@ -2,6 +2,7 @@ package mirror
 
 import (
 	"context"
+	"slices"
 
 	"tidemark/internal/base/clock"
 	"tidemark/internal/core/standby/verdict"
@@ -33,7 +34,10 @@ func (m *Mirrors) Check(ctx context.Context, name string) (verdict.Check, error)
 		return verdict.Check{}, err
 	}
 	check := verdict.Check{Mirror: name, Verdict: *st.Verdict, Items: st.Readiness, FailedOver: st.State == status.StateStopped}
-	check.Items = append(check.Items, situation.OwedItems(name, m.returns.Owed(ctx, name))...)
+	if owed := situation.OwedItems(name, m.returns.Owed(ctx, name)); len(owed) > 0 {
+		isPassed := func(n verdict.Note) bool { return n.Area == verdict.WayBack && n.Level == verdict.Pass }
+		check.Items = append(slices.DeleteFunc(slices.Clone(check.Items), isPassed), owed...)
+	}
 	check.Ready = len(check.Failures()) == 0
 	return check, nil
 }

@@ -74,6 +74,8 @@ const FindingDrained = "drained"
 // WayBack is one way to make Apache Kafka the primary again.
 type WayBack struct {
 	Summary string `json:"summary"`
+	// Recommended is set on one of them.
+	Recommended bool `json:"recommended,omitempty"`
 	// Steps are in order.
 	Steps []WayBackStep `json:"steps"`
 }

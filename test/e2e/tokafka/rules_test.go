@@ -18,6 +18,7 @@ import (
 
 	"tidemark/internal/broker/partition"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/standby/returnplan/returnapi"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/report/situation"
@@ -349,6 +350,22 @@ func TestAnEntryCanGoWhileAnotherPartitionIsNotMirrored(t *testing.T) {
 		p.kafka.produce("busy", "c")
 		if review := p.returnStatus().Review; !slices.Equal(review.Removable, review.Others) {
 			t.Errorf("the review is %+v", review)
+		}
+	})
+}
+
+func TestThePreviewAsksToPauseOnlyAnOperatorThatKafkaShows(t *testing.T) {
+	inBubble(t, layout{}, func(t *testing.T, p *pair) {
+		request := p.stayWithTails()
+		asks := func() bool {
+			return slices.ContainsFunc(p.preview(request).Findings, func(n note.Note) bool {
+				return n.Code == "pause-operator" && n.Severity.IsStep()
+			})
+		}
+		before := asks()
+		p.kafka.createTopic("strimzi.cruisecontrol.metrics", 1, nil)
+		if after := asks(); before || !after {
+			t.Errorf("it asks without Strimzi: %t, and with it: %t", before, after)
 		}
 	})
 }

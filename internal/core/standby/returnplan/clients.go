@@ -178,6 +178,8 @@ func mayKeepOffsets(c clientinfo.Client, topics []string) bool {
 	return reads && !clientinfo.IsRestoreConsumer(c.ClientID)
 }
 
+const ownOffsets = "own-offsets"
+
 // planShiftedClients names the consumers whose positions an append shifts, and the return cannot translate.
 func planShiftedClients(p *planning) {
 	var topics, ids []string
@@ -191,8 +193,9 @@ func planShiftedClients(p *planning) {
 			}
 		}
 	}
-	p.draft.Notes.AddFor(warning("own-offsets", "The offsets of %s shift, so a consumer that keeps its own will repeat "+
-		"records. --rebuild avoids that. These may read there without committing", phrase.Names(slices.Compact(topics))), ids...)
+	p.draft.Notes.AddFor(warning(ownOffsets, "The offsets of %s shift, so a consumer that keeps its own will repeat "+
+		"records. These may read there without committing", phrase.Names(slices.Compact(topics))).
+		Asks("--rebuild avoids that."), ids...)
 }
 
 // isShifted reports whether an append gives records of the topic higher offsets.

@@ -103,7 +103,7 @@ func TestAnAppendWarnsOfConsumersThatKeepTheirOwnOffsets(t *testing.T) {
 		s.Clients.Connected = []clientinfo.Client{c.client}
 		series := s.series()
 		got := finding(series[len(series)-1], "own-offsets")
-		if warns := strings.Contains(got, "--rebuild") && strings.HasSuffix(got, ": ledger."); warns != c.warns {
+		if warns := strings.Contains(got, "will repeat") && strings.HasSuffix(got, ": ledger."); warns != c.warns {
 			t.Errorf("%s: %q", name, got)
 		}
 	}

@@ -11,14 +11,14 @@ import (
 
 // afterRebuild says how a group gets the records that a rebuild moves to the vault, by the advice for their replay.
 var afterRebuild = map[string]string{
-	meta.ReplayAll:    "`vault replay --return` delivers them afterwards",
-	meta.ReplayPart:   "`vault replay --return` delivers those that are not exactly-once output",
+	meta.ReplayAll:    "the printed replay brings them back",
+	meta.ReplayPart:   "the printed replay brings back those that are not exactly-once output",
 	meta.ReplayNone:   "they are exactly-once output, which waits there for a review",
 	meta.ReplayReview: reviewFirst,
 	"":                reviewFirst,
 }
 
-const reviewFirst = "they are delivered only if you review and replay them"
+const reviewFirst = "they come back only if you review and replay them"
 
 // effectLines sums up sorted effects by group and topic.
 func effectLines(effects []meta.GroupEffect, topics []returnapi.ReturnTopicPlan) (lines []string) {
@@ -53,10 +53,9 @@ func skipLine(group string, skips int64, t returnapi.ReturnTopicPlan) string {
 		return fmt.Sprintf("Group %q skips %s, which the rebuild moves to the vault; %s.", group, records, afterRebuild[t.Replay])
 	}
 	if t.IsDeliverable() {
-		return fmt.Sprintf("Group %q skips %s; `vault replay --return --skipped` delivers them afterwards, "+
-			"to every group.", group, records)
+		return fmt.Sprintf("Group %q skips %s; the printed replay gives them to every group.", group, records)
 	}
-	line := fmt.Sprintf("Group %q will never read %s. To deliver them, pass --rebuild %s", group, records, t.Topic)
+	line := fmt.Sprintf("Group %q will never read %s. To bring them back, pass --rebuild %s", group, records, t.Topic)
 	if t.TailRecords > 0 {
 		line += ", and replay its unmirrored records afterwards"
 	}

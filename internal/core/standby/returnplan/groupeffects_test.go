@@ -26,10 +26,10 @@ var skippingPlan = returnapi.ReturnPlan{
 
 func TestTheWarningOfSkippedRecordsFitsTheMode(t *testing.T) {
 	want := []string{
-		"Group \"g\" skips 7 records of appended; `vault replay --return --skipped` delivers them afterwards, to every group.",
-		`Group "g" will never read 2 records of continued. To deliver them, pass --rebuild continued.`,
+		"Group \"g\" skips 7 records of appended; the printed replay gives them to every group.",
+		`Group "g" will never read 2 records of continued. To bring them back, pass --rebuild continued.`,
 		`Group "g" skips 5 records of output, which the rebuild moves to the vault; they are exactly-once output, which waits there for a review.`,
-		"Group \"g\" skips 6 records of rebuilt, which the rebuild moves to the vault; `vault replay --return` delivers them afterwards.",
+		"Group \"g\" skips 6 records of rebuilt, which the rebuild moves to the vault; the printed replay brings them back.",
 		`Group "g" will read 1 record of reread again.`,
 	}
 	if got := effectLines(skippingPlan.GroupEffects, skippingPlan.Topics); !slices.Equal(got, want) {

@@ -49,6 +49,8 @@ var (
 	noteCommittedHere = loss("committed-here",
 		"Transactions are or can be committed here, and stay ABORTED at Kafka, "+
 			"whose consumers will not get their records. Only --rebuild avoids that for")
+	noteRetried = loss("retried", "Records that a producer has sent again after the failover will be there twice, in").
+			Asks("A truncation or --rebuild avoids that.")
 	noteAppendCompacted = warning("append-compacted",
 		"Keys can keep Kafka's unmirrored values, and deleted ones can come back, in").
 		Explains("With append, a compacted key keeps its unmirrored value unless it was written here later, " +

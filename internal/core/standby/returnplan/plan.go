@@ -164,7 +164,9 @@ func recordSteps(d *Draft) {
 		case noteStopConsumers.Code:
 			findings.Record(d.Return, findings.Restart.About(n.Subjects...))
 		case notePauseOperator.Code:
-			findings.Record(d.Return, findings.ResumeOperator)
+			if n.Severity.IsStep() {
+				findings.Record(d.Return, findings.ResumeOperator)
+			}
 		}
 	}
 }

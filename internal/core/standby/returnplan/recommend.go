@@ -89,5 +89,23 @@ func Recommend(series []Result) *returnapi.ReturnPlan {
 			chosen.Findings = slices.Concat(chosen.Findings, note.Warning.Of(returnapi.TooSlow).For(why))
 		}
 	}
+	chosen.Findings = withoutSecondThoughts(chosen.Findings, series[0].Request)
 	return &chosen
+}
+
+// withoutSecondThoughts keeps the consequences of the appends that a recommendation has chosen, but not the advice against them.
+func withoutSecondThoughts(notes []note.Note, requested returnapi.ReturnRequest) []note.Note {
+	if len(requested.Append) > 0 {
+		return notes
+	}
+	notes = slices.Clone(notes)
+	for i, n := range notes {
+		switch n.Code {
+		case ownOffsets, noteRetried.Code:
+			notes[i].Action = ""
+		case noteAppendCompacted.Code:
+			notes[i].Severity = note.Detail
+		}
+	}
+	return notes
 }

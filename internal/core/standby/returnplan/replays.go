@@ -17,8 +17,8 @@ import (
 )
 
 var replayNotes = map[string]note.Note{
-	meta.ReplayAll: NoteReplay.Explains("Afterwards, `vault replay --return` writes these topics' unmirrored records to Kafka again"),
-	meta.ReplayPart: NoteReplay.Explains("Afterwards, `vault replay --return` writes these topics' unmirrored records to Kafka again, " +
+	meta.ReplayAll: NoteReplay.Explains("Afterwards, the printed replay writes these topics' unmirrored records to Kafka again"),
+	meta.ReplayPart: NoteReplay.Explains("Afterwards, the printed replay writes these topics' unmirrored records to Kafka again, " +
 		"without the output of exactly-once applications"),
 	meta.ReplayNone: detail("rewritten", "These topics' unmirrored records are output of exactly-once applications, "+
 		"and wait in the vault until you have checked that those write it again"),
@@ -67,8 +67,7 @@ func planReplays(p *planning) {
 			t.add(loss("append-misplaces", "Only --rebuild gives the right records, because %s, in", f.Misplaces))
 		}
 		if f.Mode == meta.ModeAppend && hasRetries(t) {
-			t.add(loss("retried", "Records that a producer has sent again after the failover will be there twice. "+
-				"A truncation or --rebuild avoids that for"))
+			t.add(noteRetried)
 		}
 		isShifted := slices.ContainsFunc(t.plan.Partitions, func(p meta.ReturnPartition) bool { return p.Map.Shift() != 0 })
 		if commits.TwoPhase && isShifted {
@@ -140,7 +139,7 @@ func planReplay(t *topic, a writeback.Advice, waits string) {
 	case a.Replay == "":
 	case d.Level < meta.LevelCheckedPlans && a.Replay != meta.ReplayAll:
 		t.add(note.Before.Of("upgrade").Asks("Run `tidemark cluster upgrade` first. " +
-			"Otherwise `vault replay --return` can double records, unless its --only leaves out"))
+			"Otherwise a replay can double records, unless its --only leaves out"))
 	case waits == returnapi.WaitsSchemas:
 		t.add(loss("schemas", "Both clusters have registered schemas, perhaps under the same ids, "+
 			"so these topics' unmirrored records wait in the vault for a review"))

@@ -144,7 +144,11 @@ func (t *topic) planSettings(f writeback.Forecast) {
 		plan.UnderRetention = writeback.CanPostpone(plan, final, t.surveys, t.p.facts.Now)
 	}
 	if plan.Recreates() || len(writeback.Applied(*plan)) > 0 {
-		t.add(PauseOperator("return has ended"))
+		pause := PauseOperator("return has ended")
+		if t.p.facts.Kafka.ShowsNoOperator { // the return still halts if somebody reverts its settings
+			pause.Severity = note.Detail
+		}
+		t.add(pause)
 	}
 	if plan.UnderRetention {
 		t.add(notePostponed)

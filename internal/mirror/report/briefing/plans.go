@@ -17,6 +17,7 @@ import (
 	"tidemark/internal/core/standby/returnplan/returnapi"
 	"tidemark/internal/core/standby/txnhistory"
 	"tidemark/internal/core/standby/verdict"
+	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/status"
 )
 
@@ -170,21 +171,24 @@ func changes(d *outcome.Difference, known []note.Note, shown int) (notes []note.
 	return append(notes, note.Outcome.Of("").For(lines...)...)
 }
 
-// groupEffects adds up what groups skip and repeat. What they skip in a rebuilt topic is the rebuild's loss.
+// groupEffects counts the records that groups skip and repeat, each once. What they skip in a rebuilt topic is the rebuild's loss.
 func groupEffects(p status.ReturnPlan) (notes []note.Note) {
 	plans := map[string]status.ReturnTopicPlan{}
 	for _, t := range p.Topics {
 		plans[t.Topic] = t
 	}
 	type sum struct {
-		records        int64
+		most           map[types.TopicPartition]int64
 		groups, topics []string
 	}
-	var never, skipped, repeated sum
+	newSum := func() sum { return sum{most: map[types.TopicPartition]int64{}} }
+	never, skipped, repeated := newSum(), newSum(), newSum()
 	for _, e := range p.GroupEffects {
 		add := func(s *sum, records int64) {
 			if records > 0 {
-				s.records, s.groups, s.topics = s.records+records, append(s.groups, e.Group), append(s.topics, e.Topic)
+				tp := types.TopicPartition{Topic: e.Topic, Partition: e.Partition}
+				s.most[tp] = max(s.most[tp], records)
+				s.groups, s.topics = append(s.groups, e.Group), append(s.topics, e.Topic)
 			}
 		}
 		add(&repeated, e.Repeats)
@@ -199,13 +203,17 @@ func groupEffects(p status.ReturnPlan) (notes []note.Note) {
 		if len(topics) > 2 {
 			topics = []string{phrase.Count(len(topics), "topic")}
 		}
-		if s.records > 0 {
-			notes = append(notes, n.Says("These groups %s %s of %s", verb, phrase.Count(s.records, "record"),
+		var records int64
+		for _, most := range s.most {
+			records += most
+		}
+		if records > 0 {
+			notes = append(notes, n.Says("These groups %s %s of %s", verb, phrase.Count(records, "record"),
 				phrase.Names(topics)).About(s.groups...))
 		}
 	}
-	state(never, note.Loss.Of("never-read").Asks("--rebuild and a replay deliver them."), "will never read")
-	state(skipped, note.Loss.Of("skipped").Asks("A replay can deliver them afterwards."), "skip")
+	state(never, note.Loss.Of("never-read").Asks("--rebuild and a replay bring them back."), "will never read")
+	state(skipped, note.Loss.Of("skipped").Asks("They wait for your review."), "skip")
 	rereads := note.Warning.Of("repeated")
 	isReplayed := func(topic string) bool {
 		return plans[topic].Waits == returnapi.WaitsUndelivered
@@ -293,8 +301,5 @@ func FailoverPlan(st status.Status) []note.Note {
 			notes = append(notes, problem(severity, string(n.Area), n.Detail, n.Fix))
 		}
 	}
-	// The result asks for this too, but a route hook has moved those consumers by then.
-	notes = append(notes, note.Before.Of("positions").
-		Asks("Stop consumers that keep their own offsets (Flink, Spark), or they can skip new records."))
-	return note.Arrange(append(notes, Causes(causes)...))
+	return note.Arrange(slices.Concat(notes, toStop(st), Causes(causes)))
 }

@@ -68,7 +68,7 @@ func Promotion(st status.Status, lossless bool) []note.Note {
 		notes = append(notes, lostSchemas(st)...)
 		notes = append(notes, staleStores(st)...)
 		notes = append(notes, note.After.Of("positions").
-			Asks("If consumers store their own offsets (Flink, Spark), check that they skip no new records.",
+			Asks("If consumers store their own offsets, check that they skip no new records.",
 				"tidemark mirror positions "+st.Mirror))
 	}
 	return note.Arrange(note.Cover(append(notes, st.Findings...), note.Notice, st.Message...))

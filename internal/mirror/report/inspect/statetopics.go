@@ -8,13 +8,16 @@ import (
 	"tidemark/internal/core/standby/verdict"
 )
 
+// ConnectTopic matches the customary names of the topics in which Kafka Connect keeps its state.
+var ConnectTopic = regexp.MustCompile(`(?i)(^|[._-])connect([._-].*)?[._-](configs?|offsets?|status(es)?)($|[._-])`)
+
 // stateTopics recognizes, by their customary names, the topics in which other systems keep their state.
 var stateTopics = []struct {
 	name *regexp.Regexp
 	loss string
 }{
 	{regexp.MustCompile(`^_{1,2}schemas(_encoders)?$|^kafkasql-journal$`), "a schema registry would have no schemas"},
-	{regexp.MustCompile(`(?i)(^|[._-])connect([._-].*)?[._-](configs?|offsets?|status(es)?)($|[._-])`), "Kafka Connect would lose its connectors or their positions"},
+	{ConnectTopic, "Kafka Connect would lose its connectors or their positions"},
 	{regexp.MustCompile(`(?i)(^|[._-])(schema[._-]?(history|changes)|db[._-]?history)($|[._-])`), "Debezium could not resume without its schema history"},
 }
 

@@ -48,9 +48,14 @@ func (f Facts) waysBack() []status.WayBack {
 	}}
 	if len(steps) > 0 {
 		ways = append(ways, status.WayBack{
-			Summary: "Return without a truncation, which needs no access to the disks but may copy whole topics.",
+			Summary: "Return without a truncation, which may copy whole topics.",
 			Steps:   []status.WayBackStep{{Text: "Start Kafka without clients, and preview the return.", Command: preview}},
 		})
+	}
+	if len(brokers) == 0 && f.mirroredBytes() < smallMirror {
+		ways[1].Recommended = true
+	} else {
+		ways[0].Recommended = true
 	}
 	return append(ways, status.WayBack{
 		Summary: "This cluster can become Apache Kafka itself.",
@@ -58,6 +63,16 @@ func (f Facts) waysBack() []status.WayBack {
 			Text: "Preview the conversion.", Command: "tidemark kafka convert --kafka-version 4.4 --dry-run",
 		}},
 	})
+}
+
+// smallMirror is the size up to which a return is quicker than a truncation even if it copies every topic in full.
+const smallMirror = 1 << 30
+
+func (f Facts) mirroredBytes() (bytes int64) {
+	for _, p := range f.Status.Partitions {
+		bytes += p.Bytes
+	}
+	return bytes
 }
 
 // apiOptions are those with which a command reaches this cluster from another machine.

@@ -57,3 +57,19 @@ func TestTheTruncationHasTheOptionsThatASecuredAPINeeds(t *testing.T) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
+
+func TestATruncationIsRecommendedOnlyForLargeTopicsOrOnceItHasBegun(t *testing.T) {
+	for _, c := range []struct {
+		bytes     int64
+		brokers   []meta.TruncatedBroker
+		truncates bool
+	}{{1 << 20, nil, false}, {1 << 30, nil, true}, {1 << 20, []meta.TruncatedBroker{{Finished: true}}, true}} {
+		ways := describe(failedOver, func(f *Facts) {
+			f.Truncation = &status.TruncationStatus{KnownBrokers: 2, Brokers: c.brokers}
+			f.Status.Partitions[0].Bytes = c.bytes
+		}).WaysBack
+		if ways[0].Recommended != c.truncates || ways[1].Recommended == c.truncates {
+			t.Errorf("with %+v, the ways are %+v", c, ways)
+		}
+	}
+}

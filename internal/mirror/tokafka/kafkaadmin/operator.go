@@ -28,7 +28,12 @@ func IsStrimzi(ctx context.Context, kafka source.Writer, broker types.BrokerID) 
 	if source.CodeOf(err) != source.CodeNone {
 		return false, nil
 	}
-	return strings.EqualFold(settings["inter.broker.listener.name"], strimziListener), err
+	return HasStrimzisListener(settings), err
+}
+
+// HasStrimzisListener takes a broker's settings.
+func HasStrimzisListener(settings map[string]string) bool {
+	return strings.EqualFold(settings["inter.broker.listener.name"], strimziListener)
 }
 
 // Probe finds out whether somebody reverts the settings that a copy needs. An operator does not manage a rehearsal's

@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	// reportLines leaves room for an error or a prompt on a screen of 25 lines.
-	reportLines   = 23
+	// reportLines leaves room for an error or a prompt within 20 lines.
+	reportLines   = 19
 	commandsShown = 5
 	// deletedShown is how many topics that a plan deletes are named in full, even if the screen overflows.
 	deletedShown = 20

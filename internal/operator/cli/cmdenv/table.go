@@ -20,6 +20,8 @@ type Table struct {
 	Limit    int // rows beyond it are shown with -o wide only; 0: no limit
 	Omitted  int // rows that only -o wide would have fetched
 	Rows     [][]string
+	// Usual are the values that are left out below a row, besides "" and "-".
+	Usual []string
 }
 
 // Write prints the table. With wide, each row is one line of all its columns. Otherwise the
@@ -55,7 +57,7 @@ func (t Table) Write(w io.Writer, wide bool) error {
 				fmt.Fprintf(&out, "%-*s", widths[i]+2, cell)
 			case i == inline-1:
 				out.WriteString(cell + "\n")
-			case r > 0 && cell != "" && cell != "-":
+			case r > 0 && cell != "" && cell != "-" && !slices.Contains(t.Usual, cell):
 				out.WriteString(Wrap("    "+t.Columns[i]+": ", cell))
 			}
 		}

@@ -158,7 +158,7 @@ func (c *mirrorReturnCmd) confirmPlan(ctx context.Context, s cmdenv.Streams, cl 
 	case err != nil:
 		return "", err
 	case len(p.Blockers) > 0 && p.Recommendation != nil && p.Recommendation.Plan != "":
-		return "", errors.New("nothing was changed; accept the recommended plan, or remove what blocks the requested one")
+		return "", errors.New("nothing has been changed yet; the command above starts this plan")
 	case len(p.Blockers) > 0:
 		return "", errors.New("the return is blocked; nothing was changed, and -o wide shows all details")
 	case p.Plan == "" && c.DryRun:

@@ -60,7 +60,7 @@ func (c *mirrorReturnCmd) printPlan(s cmdenv.Streams, whole status.ReturnPlan) e
 	if whole.Plan != "" && p.Plan == "" {
 		notes = append(notes, c.blockedRecommendation(whole)...)
 	}
-	notes = note.Cover(notes, note.Detail, whole.Blockers...) // the recommendation removes them
+	notes = note.Cover(notes, note.Detail, removedBlockers(whole)...)
 	err := c.Report(s, notes, resultIf(isResult, whole), func() cmdenv.Table { return returnTopicsTable(p) })
 	if !c.IsBrief() {
 		err = cmp.Or(err, printTables(s, c.Target, returnTables(p)...))
@@ -70,6 +70,14 @@ func (c *mirrorReturnCmd) printPlan(s cmdenv.Streams, whole status.ReturnPlan) e
 		printGrants(s, p.Grants, notes)
 	}
 	return err
+}
+
+// removedBlockers returns what blocks the requested plan, except the choice of modes, which the recommendation has made.
+func removedBlockers(requested status.ReturnPlan) []string {
+	choices := slices.DeleteFunc(slices.Clone(requested.Findings), func(n note.Note) bool { return n.Code != "choose-mode" })
+	return slices.DeleteFunc(slices.Clone(requested.Blockers), func(blocker string) bool {
+		return slices.Contains(note.Messages(choices), blocker)
+	})
 }
 
 // withoutRepeatedTopics refers to the rebuilt topics, or to all that the outcome names, where a finding would list them.

@@ -3,6 +3,7 @@ package mirrorcmd
 import (
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"tidemark/internal/core/phrase"
@@ -26,7 +27,11 @@ func printSituation(w io.Writer, t cmdenv.Target, s *status.Situation) {
 	}
 }
 
+// printWaysBack shows only the recommended one unless all details are asked for. An older node recommends none.
 func printWaysBack(w io.Writer, t cmdenv.Target, ways []status.WayBack) {
+	if at := slices.IndexFunc(ways, func(way status.WayBack) bool { return way.Recommended }); at >= 0 && t.IsBrief() {
+		ways = []status.WayBack{{Summary: ways[at].Summary + " -o wide shows other ways.", Steps: ways[at].Steps}}
+	}
 	for i, way := range ways {
 		label := "Back:"
 		if i > 0 {

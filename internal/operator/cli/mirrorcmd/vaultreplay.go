@@ -285,6 +285,7 @@ func replayTable(dryRun bool, results ...replay.Result) cmdenv.Table {
 	}
 	out := cmdenv.Table{Columns: []string{"ENTRY", "TOPIC", "PARTITION", written, "PRESENT", "ABORTED", "OPEN", "CONTROL", "FIRST-OFFSET", "LAST-OFFSET"}}
 	out.Columns = append(out.Columns, "SUPERSEDED", "UNCERTAIN")
+	out.Usual = []string{"0", "-1"}
 	for _, r := range results {
 		out.Rows = append(out.Rows, []string{r.Entry, r.Topic, fmt.Sprint(r.Partition), fmt.Sprint(r.Replayed), fmt.Sprint(r.Present), fmt.Sprint(r.Aborted), fmt.Sprint(r.Open),
 			fmt.Sprint(r.Control), fmt.Sprint(r.FirstOffset), fmt.Sprint(r.LastOffset), fmt.Sprint(r.Superseded), fmt.Sprint(r.Uncertain)})

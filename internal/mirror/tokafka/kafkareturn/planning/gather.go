@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"tidemark/internal/broker/coordinator/transactions"
 	"tidemark/internal/core/acl"
@@ -21,6 +22,7 @@ import (
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/status"
+	"tidemark/internal/mirror/tokafka/kafkaadmin"
 	"tidemark/internal/mirror/tokafka/kafkareturn/deletions"
 	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
 	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
@@ -495,6 +497,7 @@ func (g *gatherer) readAsMirror(ctx context.Context) error {
 			m.Denied[name] = deniedOf(a.Operations)
 		}
 	}
+	g.facts.Kafka.ShowsNoOperator = g.showsNoOperator(ctx)
 	g.facts.OnlyAtKafka = listed(g.mirror, g.kafka, func(kafka source.Writer) (names []string, err error) {
 		md, err := kafka.Metadata(ctx, nil)
 		if err != nil {
@@ -508,4 +511,14 @@ func (g *gatherer) readAsMirror(ctx context.Context) error {
 		return names, nil
 	})
 	return ctx.Err()
+}
+
+// showsNoOperator reports whether neither Kafka's listeners nor its topics have the names that Strimzi gives them.
+func (g *gatherer) showsNoOperator(ctx context.Context) bool {
+	md, err := g.kafka.Metadata(ctx, nil)
+	if err != nil || slices.ContainsFunc(md.Topics, func(t source.Topic) bool { return strings.Contains(t.Name, "strimzi") }) {
+		return false
+	}
+	settings, err := g.kafka.BrokerSettings(ctx, md.Controller)
+	return err == nil && !kafkaadmin.HasStrimzisListener(settings)
 }

@@ -1,7 +1,7 @@
 // What is happening, what is at risk and what to do next, as the node has worked it out.
 import { count, visible } from '../format.js';
-import { badge, el, facts, linkButton, prose, remedy } from './widgets.js';
-/** @import { Cause, Primary, Situation } from 'api' */
+import { badge, el, facts, folded, linkButton, prose, remedy } from './widgets.js';
+/** @import { Cause, Primary, Situation, WayBack } from 'api' */
 
 /** The buttons of the operations that a situation offers. @type {Record<string, string>} */
 const labels = {
@@ -17,16 +17,20 @@ function operationButton(op, { state, suggested, operations }) {
   return label && el(op === suggested ? 'span.suggested' : 'span', op === 'restore' ? linkButton(label, 'restore') : linkButton(label, 'operations', { op }));
 }
 
+/** @param {WayBack} way */
+const wayBack = ({ summary, steps }) => el('', visible(summary), el('ol', steps.map((s) => el('li', visible(s.text), el('code.command', visible(s.command))))));
+
+/** @param {WayBack[]} ways */
+const waysBack = (ways) => ways.length > 0 && [el('dt', 'Way back'),
+  el('dd', ways.filter((w) => w.recommended).map(wayBack), folded('Other ways', ways.filter((w) => !w.recommended).map(wayBack)))];
+
 /** @param {Situation} situation @param {boolean} mayOperate */
 export const situationBanner = (situation, mayOperate) => el(`section.hero.${situation.level}`,
   el('p.headline', visible(situation.happening)),
   el('dl.advice',
     el('dt', 'At risk'), el('dd', visible(situation.risk)),
     el('dt', 'Next'), el('dd', visible(situation.next), situation.command && el('code.command', visible(situation.command))),
-    (situation.waysBack ?? []).flatMap(({ summary, steps }, i) => [
-      el('dt', i === 0 ? 'Way back' : 'Or'),
-      el('dd', visible(summary), el('ol', steps.map((s) => el('li', visible(s.text), el('code.command', visible(s.command)))))),
-    ])),
+    waysBack(situation.waysBack ?? [])),
   Boolean(situation.waiting) && el('.row', el('span.suggested', linkButton('Review the waiting records', 'review'))),
   mayOperate && situation.operations.length > 0 && el('.row', situation.operations.map((op) => operationButton(op, situation))));
 
