@@ -264,9 +264,9 @@ outages: $(BIN) client-drivers ## scenarios and busy applications through partia
 	$(if $(N)$(SEED),,$(CLIENTS) \
 	  $(OUTAGE_TEST) $(if $(LOGS),-artifacts -outputdir $(LOGS)) -run '^TestBusyOutage/$(F)' ./test/apps/clients/)
 
-connect: $(BIN) jars ## a Kafka Connect worker with Debezium through a failover and a return
+connect: $(BIN) jars ## a Kafka Connect worker with Debezium and its JDBC sink through failovers and returns
 	test/apps/connect/fetch-plugins .cache/connect
-	TIDEMARK_CONNECT_PLUGINS=$(CURDIR)/.cache/connect $(KAFKA_TEST) 15m ./test/apps/connect/
+	TIDEMARK_CONNECT_PLUGINS=$(CURDIR)/.cache/connect $(KAFKA_TEST) 30m -run '$(F)' ./test/apps/connect/
 
 spring: $(BIN) jars ## a Spring Kafka application with transactions through a failover and a return
 	test/apps/build-java test/apps/spring .cache/spring app

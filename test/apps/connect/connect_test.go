@@ -42,13 +42,17 @@ func startStack(t *testing.T, snapshotMode string, workerSettings ...string) *st
 	s := &stack{Site: site.Start(t, site.Options{RouteBrokers: true}), t: t, logDir: t.ArtifactDir()}
 	s.worker = startWorker(t, s.Address, s.logDir, workerSettings...)
 	s.db = startPostgres(t, s.logDir)
-	s.worker.repeat(http.MethodPut, "/connectors/capture/config", map[string]string{
+	s.worker.repeat(http.MethodPut, "/connectors/capture/config", s.sourceConfig(snapshotMode))
+	return s
+}
+
+func (s *stack) sourceConfig(snapshotMode string) map[string]string {
+	return map[string]string{
 		"connector.class": "io.debezium.connector.postgresql.PostgresConnector", "plugin.name": "pgoutput", "topic.prefix": "shop",
 		"database.hostname": "127.0.0.1", "database.port": s.db.port, "database.user": "test", "database.password": "unused", "database.dbname": "postgres",
 		"status.update.interval.ms": "500", "topic.creation.default.partitions": "1", "topic.creation.default.replication.factor": "1",
 		"snapshot.mode": snapshotMode,
-	})
-	return s
+	}
 }
 
 func (s *stack) addSink(name string) {
