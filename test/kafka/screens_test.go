@@ -43,7 +43,9 @@ func (s screens) paste(code int, args []string, more ...string) string {
 	if got != code {
 		s.t.Fatalf("it exits with %d", got)
 	}
-	requireOneScreen(s.t, out)
+	if !strings.Contains(line, " --status") { // a review grows with its topics
+		requireOneScreen(s.t, out)
+	}
 	return out + said
 }
 
@@ -131,10 +133,10 @@ func TestEachScreenLeadsToTheNext(t *testing.T) {
 	if !strings.Contains(result, "DELIVERED") {
 		t.Error("the result does not name the delivered tail")
 	}
+	s.paste(0, printed(result, "mirror wait"))
 	review := s.paste(0, printed(result, "mirror return"))
 	skipped := printed(strings.Replace(review, "--waiting", "--skipped", 1), "vault replay")
 	s.paste(0, skipped, "--yes")
-	s.paste(0, printed(result, "mirror wait"))
 
 	s.await("mirror restore standby --at 5s --to-source --replace orders --dry-run", "mirror restore")
 	at := time.Now().UTC().Format(time.RFC3339Nano)

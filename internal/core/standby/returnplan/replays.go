@@ -206,7 +206,7 @@ var (
 	noteDelivered = note.Outcome.Of("deliver").Says("Before the copy, it appends Kafka's unmirrored records here, " +
 		"except any output of exactly-once applications, to")
 	noteOvertaken = note.Notice.Of(returnapi.Reordered).Says("Records whose keys have changed since wait for your review, " +
-		"with their transactions. The topics, with at most how many")
+		"at most")
 	noteDeliveredLate = warning(returnapi.Reordered, "Some of those records follow newer ones of their key, "+
 		"which is wrong for change capture. The topics, with at most how many").
 		Asks("This other plan leaves their tails in the vault.")

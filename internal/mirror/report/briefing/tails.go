@@ -42,6 +42,9 @@ func withTails(p status.ReturnPlan, notes []note.Note) []note.Note {
 				Says("Consumers that had read the unmirrored records at Kafka get the delivered ones again."))
 		}
 		if check := returnapi.WaitTexts[t.Waits].Check; check != "" {
+			if t.Waits == returnapi.WaitsOutput { // the review says what to check
+				check = "Windows and joins do not write their output again if its input is older than their grace period."
+			}
 			notes = append(notes, note.Warning.Of(t.Waits).Says("%s", check))
 		}
 	}
@@ -59,7 +62,7 @@ func fateOf(t status.ReturnTopicPlan) string {
 	case t.Waits == returnapi.WaitsUndelivered:
 		return "The unmirrored records wait in the vault for a replay."
 	case t.Waits != "":
-		return "The unmirrored records wait in the vault, because they are " + returnapi.WaitTexts[t.Waits].Why + "."
+		return "The unmirrored records wait, because they are " + returnapi.WaitTexts[t.Waits].Why + "."
 	}
 	return ""
 }

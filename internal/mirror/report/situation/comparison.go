@@ -42,7 +42,7 @@ func summaryOf(t status.ReviewTopic) string {
 		when(isUnchanged, "No key has changed since."),
 		when(c.Superseded > 0, "Compaction would remove %d in favor of newer values, so they are no loss.", c.Superseded),
 		when(c.Present > 0, "Kafka has got %d again.", c.Present),
-		when(c.Compared < t.Waiting, "%d could not be compared, which needs a complete standby and at most ten seconds.",
+		when(max(c.Compared, t.Overtaken) < t.Waiting, "%d could not be compared yet, or are too many for that.",
 			t.Waiting-c.Compared),
 		when(isMissed && len(c.Groups) > 0, "These groups may miss them: %s.", phrase.Names(c.Groups)),
 	)

@@ -12,8 +12,8 @@ import (
 
 // The findings that a preview and a driver both make. Each is followed by names.
 var (
-	Unrehearsed = note.Warning.Of("not-rehearsed").Says("The replacement of these topics is not rehearsed, " +
-		"because the user lacks the rights. It is unproven that Kafka's policies let them be created again")
+	Unrehearsed = note.Warning.Of("not-rehearsed").Says(
+		"The user may not rehearse the replacement, so Kafka's policies could still reject")
 	OffsetExpiry = note.Detail.Of("offset-expiry").Says("Kafka counts offsets.retention.minutes (7 days by " +
 		"default) from when a group last had members there, and the return does not reset that. " +
 		"The offsets can expire right after the cutover, so start these groups at once")
