@@ -60,6 +60,10 @@ func ChooseFillerRecords(ctx context.Context, kafka source.Writer, view kafkasta
 	if !possible || !slices.ContainsFunc(forecasts, gains) {
 		return nil
 	}
+	cleans, _, err := kafka.BrokerConfig(ctx, view.Controller, "log.cleaner.enable")
+	if err == nil && cleans == "false" { // a user who may not read that gets the default
+		return nil
+	}
 	mayTransact, err := kafka.MayTransact(ctx, tasks.TransactionalPrefix+id)
 	if err != nil {
 		return err
