@@ -199,7 +199,10 @@ func (r *run) checkModes(before map[string]topicAtKafka, chosen []string) {
 		}
 		if p.Renumber && !asksFor(chosen, "--renumber", p.Topic) {
 			isOld := r.obstacle == oldTopic && p.Topic == r.name(retriedTopic)
-			if !r.twin.allowed.Exempts(twin.TooOldToCopy, isOld && r.sourceRole != original) {
+			hasPlainGaps := r.twin.allowed.HasHadCompaction(p.Topic) && !r.history[hasMarkers+short(p.Topic)]
+			isExempt := r.twin.allowed.Exempts(twin.TooOldToCopy, isOld && r.sourceRole != original) ||
+				r.twin.allowed.Exempts(twin.PlainGaps, hasPlainGaps)
+			if !isExempt {
 				detail := "the mode is " + p.Mode
 				found = append(found, twin.Difference{Kind: twin.Renumbered, Subject: p.Topic, Detail: detail})
 			}

@@ -23,6 +23,7 @@ const (
 	RecoveredReread   Exemption = "a group reads a recovered or replayed record again"
 	PlannedShift      Exemption = "an append or a renumbering has changed an offset"
 	TooOldToCopy      Exemption = "a plan renumbers a topic that starts at too high an offset for a new cluster"
+	PlainGaps         Exemption = "a plan renumbers a topic without transactions, whose gaps only markers could fill"
 	OutOfOrderReread  Exemption = "a group repeats records that it had finished out of order"
 )
 
@@ -63,7 +64,7 @@ const (
 var Exemptions = []Exemption{
 	NotMirrored, LostWithDisks, Expired, Compacted, RecoveredLate, RecoveredPastTrim,
 	KeptDespiteTrim, HeldForReview,
-	RecoveredOffset, RecoveredReread, PlannedShift, TooOldToCopy, OutOfOrderReread,
+	RecoveredOffset, RecoveredReread, PlannedShift, TooOldToCopy, PlainGaps, OutOfOrderReread,
 	OperatorsChoice, TailAtKafka, HangingInTail, LostAtKafka, TopicRecreated, DeletedAtKafka, DeletedInTheStay,
 	BlockedByDeletion,
 	SameSettings, NoVerification, NoReassignment, UnreadOnFinish, NoOutput, OnlyPlainLost,
