@@ -81,23 +81,36 @@ func (svc *Service) serveCompare(
 	}
 	ctx, cancel := context.WithTimeout(ctx, comparisonTime)
 	defer cancel()
+	deadline, _ := ctx.Deadline()
 	var tails []status.SavedTail
 	for _, e := range waiting {
 		tails = append(tails, e.SavedTail)
 	}
 	byEntry := map[string]status.Comparison{}
+	compare := func(ctx context.Context, job replay.Job) {
+		if c, err := replay.Compare(ctx, job.Selection()); err == nil {
+			byEntry[job.Entry.ID] = c
+		}
+	}
+	// Every entry gets its times and samples first, because the newer records of one partition can take all the time.
+	var aimed []replay.Job
 	for _, e := range waiting {
 		job, isHeld := svc.replayOf(e, tails)
 		if !isHeld || ctx.Err() != nil {
 			continue
 		}
+		compare(ctx, job)
 		if job.Entry.Records <= comparedAtOnce && !job.IsPlaced() {
 			svc.aimAtMirrored(&job, rec.Return)
 		}
-		c, err := replay.Compare(ctx, job.Selection())
-		if err == nil {
-			byEntry[e.Entry] = c
+		if job.Local != nil {
+			aimed = append(aimed, job)
 		}
+	}
+	for i, job := range aimed {
+		share, cancel := context.WithTimeout(ctx, time.Until(deadline)/time.Duration(len(aimed)-i))
+		compare(share, job)
+		cancel()
 	}
 	return byEntry, nil
 }
