@@ -270,6 +270,7 @@ func eachSelected(
 				out.Older++
 			case r.Exclude.excludes(r, h, rec):
 				out.Excluded++
+				r.settled.set(rec.Offset, true) // the next replay may lack the exclusion
 			case r.belongs != nil && !r.belongs(rec.Key):
 			default:
 				return visit(h, rec)
