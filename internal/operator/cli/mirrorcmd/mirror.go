@@ -134,7 +134,7 @@ func statusTable(st status.Status, output string) cmdenv.Table {
 // stateText explains STOPPED, which alone reads like a failure after a successful failover.
 func stateText(p status.PartitionStatus) string {
 	if p.State == meta.MirrorStopped && p.IsWritable() {
-		return "WRITABLE (mirroring " + p.State + ")"
+		return p.State + " (failed over, writable)"
 	}
 	return p.ShownState()
 }
