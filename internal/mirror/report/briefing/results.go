@@ -159,7 +159,7 @@ func review(st *status.ReturnStatus) (notes []note.Note) {
 	}
 	if overtaken := situation.Overtaken(r); overtaken != "" {
 		notes = append(notes, note.Warning.Of("overtaken").Says("%s", overtaken), note.Later.Of("replay-overtaken").
-			Asks("For a table that lacks changes, take a new snapshot. For events, replay the rest by naming the topic.",
+			Asks("For a table that lacks changes, empty it and take a new snapshot. For events, replay the rest by naming the topic.",
 				r.WriteTopic))
 	}
 	return append(notes, note.Later.Of("purge").Asks("Waive the rest, which removes the incident's entries from the vault.", r.Waive))
