@@ -83,3 +83,25 @@ func TestATransactionThatWasReportedAsFailedWaits(t *testing.T) {
 		})
 	}
 }
+
+func TestAFailedTransactionStaysVisibleBesideChangedKeys(t *testing.T) {
+	t.Parallel()
+	for _, changed := range []string{"plain", "paid"} {
+		t.Run(changed, func(t *testing.T) {
+			inBubble(t, layout{}, func(t *testing.T, p *pair) {
+				p.kafka.createTopic("orders", 1, week)
+				p.startMirror("orders")
+				p.failOver()
+				p.kafka.put("orders", "plain=tail")
+				p.commitAtKafka("paid", 0, 0, 1)
+				p.commitAtKafka("failed", 0, 1, 2)
+				p.retryCommit(1, 5)
+				p.here.put("orders", changed+"=later")
+				p.returnAsRecommended(status.ReturnRequest{})
+				if entries := p.returnStatus().Review.Entries; len(entries) != 1 || entries[0].Reason != "failed-transaction" {
+					t.Errorf("the review has %+v", entries)
+				}
+			})
+		})
+	}
+}

@@ -50,6 +50,8 @@ type Facts struct {
 	IsEntered bool
 	// Return is the newest return of the entry's mirror, or nil.
 	Return *meta.Return
+	// HasProgress is set if a replay in order has left only overtaken records, and those that no replay writes by default.
+	HasProgress bool
 	// IsOutdated is set if the node may have missed changes of the metadata.
 	IsOutdated bool
 }

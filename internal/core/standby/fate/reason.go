@@ -53,7 +53,7 @@ func (f Facts) whyWaits() string {
 		advice = *t.Replay
 		stored = f.Return.WhyWaits(r.Topic)
 	}
-	isPartial := r.State == meta.LedgerPartial
+	isPartial := r.State == meta.LedgerPartial || f.HasProgress && len(advice.Rewritten) > 0
 	switch {
 	case isPartial && (r.Older || len(advice.Rewritten) == 0):
 		return returnapi.WaitsPartly

@@ -35,7 +35,7 @@ func (t *tail) replayedProducers() []types.ProducerID {
 
 func (t *tail) withhold(reason string) {
 	t.advice.Replay = meta.ReplayReview
-	t.waits = reason
+	t.waits = returnapi.FurtherReason(t.waits, reason)
 }
 
 // withholdDependent leaves the tails to a review that do not stand alone.

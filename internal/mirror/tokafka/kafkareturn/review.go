@@ -28,6 +28,9 @@ func (svc *Service) addReview(ctx context.Context, st *status.ReturnStatus, h ho
 		return nil
 	}
 	st.Review = situation.NewReview(st, waiting, h.delivered(rec.Return))
+	if wouldSplitTransaction(rec.Return, waiting) {
+		st.Review.Write = ""
+	}
 	others := maps.Clone(h.Tallies)
 	for _, e := range waiting {
 		delete(others, e.Entry)
@@ -35,6 +38,15 @@ func (svc *Service) addReview(ctx context.Context, st *status.ReturnStatus, h ho
 	st.Review.Others = slices.Sorted(maps.Keys(others))
 	st.Review.Removable = svc.removable(ctx, rec.Return, others)
 	return nil
+}
+
+// wouldSplitTransaction reports whether the review's replay would write a part of a transaction that the delivery has
+// left whole, because some of its keys have changed.
+func wouldSplitTransaction(ret *meta.Return, waiting []status.ReviewEntry) bool {
+	return !situation.NeedsNoReview(waiting) && slices.ContainsFunc(waiting, func(e status.ReviewEntry) bool {
+		t := ret.Topic(e.Topic)
+		return e.Reason == returnapi.WaitsTransaction && t != nil && t.Deliver
+	})
 }
 
 // waitingEntries returns the entries of a review in the order of their replay. The status's lists have one entry for
@@ -46,7 +58,7 @@ func waitingEntries(st *status.ReturnStatus, ret *meta.Return, h holdings) []sta
 		index[e.Entry] = i
 	}
 	for _, e := range h.Entries {
-		d := fate.Decide(fate.Facts{Record: &e.LedgerRecord, Return: ret})
+		d := fate.Decide(fate.Facts{Record: &e.LedgerRecord, Return: ret, HasProgress: h.Tallies[e.ID].Overtaken > 0})
 		i, isListed := index[e.ID]
 		switch {
 		case d.Waits == "":

@@ -34,8 +34,8 @@ var WaitTexts = map[string]WaitText{
 	},
 	WaitsFailed: {
 		Why: "in a transaction that was reported as failed",
-		Check: "A producer was told that a transaction had failed, although Kafka had committed it. " +
-			"Replay it only if the application has neither repeated nor canceled it.",
+		Check: "A producer was told that its last transaction had failed. Replay that one only if the application has " +
+			"neither repeated nor canceled it. Any earlier transactions that wait with it were acknowledged.",
 	},
 	WaitsTransaction: {
 		Why: "in transactions that cannot be delivered whole",
@@ -76,4 +76,12 @@ var WaitTexts = map[string]WaitText{
 		Why:   "in no readable vault",
 		Check: "No node has a readable copy of some records. Recover the vault's disk, or waive them.",
 	},
+}
+
+// FurtherReason returns why a tail waits once it has another reason. The review must never lose sight of a failed transaction.
+func FurtherReason(present, further string) string {
+	if present == WaitsFailed {
+		return present
+	}
+	return further
 }

@@ -184,6 +184,6 @@ func withhold(t *meta.ReturnTopic, reason string) {
 		withheld := *t.Replay
 		withheld.Scope = meta.ReplayReview
 		t.Replay = &withheld
-		t.Waits = reason
+		t.Waits = returnapi.FurtherReason(t.Waits, reason)
 	}
 }
