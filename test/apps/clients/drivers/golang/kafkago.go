@@ -27,14 +27,21 @@ func (c *kafkaGoClient) open(kind, topic, id string) error {
 	return err
 }
 
+// consume avoids ReadMessage, which drops a record if its commit fails.
 func (c *kafkaGoClient) consume(reader *kafka.Reader) {
 	for {
-		message, err := reader.ReadMessage(context.Background())
+		message, err := reader.FetchMessage(context.Background())
 		if err != nil {
 			c.report("error", err)
 			continue
 		}
 		c.report("read "+string(message.Value), nil)
+		if reader.Config().GroupID == "" {
+			continue
+		}
+		if err := reader.CommitMessages(context.Background(), message); err != nil {
+			c.report("error", err)
+		}
 	}
 }
 
