@@ -362,6 +362,8 @@ func (w *Watcher) judge(ctx context.Context, leader types.BrokerID, t *target, e
 		}
 	} else if t.isDated && t.after < 0 {
 		from = t.end
+	} else if t.isDated { // the newer ones may be only markers
+		from = max(from, min(t.after, t.end))
 	}
 	s.isShort = t.source.InSync < t.source.Replicas
 	if first && w.link.Record().Route != nil && t.made.LogEnd < from { // a cut lets transactions time out before the promotion
