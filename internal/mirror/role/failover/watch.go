@@ -51,9 +51,13 @@ type watched struct {
 	aborts   int64 // the abort markers found after the promotion
 	alarm    *status.SplitBrainAlarm
 	told     time.Time // of the last event
-	// isShort is set if replicas were out of sync, which can hold the high watermark below records from before the promotion.
-	isShort bool
+	// heldAt is when a replica was last out of sync or a broker silent. Either can hold the high watermark below records
+	// from before the promotion.
+	heldAt types.Millis
 }
+
+// catchUpMs is the time that a broker gets from its first response until it has caught up or left the ISRs.
+const catchUpMs types.Millis = 120_000
 
 // retellEvery bounds how often a source that goes on moving is told again.
 const retellEvery = time.Minute
@@ -142,6 +146,8 @@ type target struct {
 	after  types.Offset // first record at the source with a time stamp after the promotion, -1: none; set if isDated
 	// isDated is set if the records' timestamps decide what was written after the promotion.
 	isDated bool
+	// mayBeHeld is set if this check renews watched.heldAt.
+	mayBeHeld bool
 }
 
 // promoted lists what is to be watched, and forgets what no longer is.
@@ -215,6 +221,9 @@ func (w *Watcher) look(ctx context.Context, list []*target) (kind string, err er
 	for _, b := range md.Brokers {
 		if w.IsSilent != nil && w.IsSilent(b.Address()) {
 			delete(byLeader, b.ID)
+			for _, t := range list {
+				t.mayBeHeld = true
+			}
 		}
 	}
 	for _, leader := range slices.Sorted(maps.Keys(byLeader)) {
@@ -297,7 +306,8 @@ func (w *Watcher) mayHaveCommittedTail(t *target, end types.Offset) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	s := w.seen[t.id]
-	return s.isShort && s.alarm == nil && end > s.shown.End
+	wasHeld := s.heldAt > 0 && s.shown.SeenAt-s.heldAt < catchUpMs
+	return wasHeld && s.alarm == nil && end > s.shown.End
 }
 
 // exempt records a partition whose growth at the source is no alarm.
@@ -341,7 +351,7 @@ func tailAfterAbort(ret *meta.Return, tp types.TopicPartition) int64 {
 }
 
 // judge reports whether clients have written to a partition at the source since the last check.
-// At the first check, and while replicas are out of sync, records with older timestamps than the promotion are the unmirrored tail.
+// At the first check, and while replicas are catching up, records with older timestamps than the promotion are the unmirrored tail.
 // Transaction markers and elections are no writes.
 func (w *Watcher) judge(ctx context.Context, leader types.BrokerID, t *target, events func() map[types.TopicPartition][]status.Event) (written bool, err error) {
 	var s watched
@@ -365,7 +375,9 @@ func (w *Watcher) judge(ctx context.Context, leader types.BrokerID, t *target, e
 	} else if t.isDated { // the newer ones may be only markers
 		from = max(from, min(t.after, t.end))
 	}
-	s.isShort = t.source.InSync < t.source.Replicas
+	if t.mayBeHeld || t.source.InSync < t.source.Replicas {
+		s.heldAt = w.link.Node.Now()
+	}
 	if first && w.link.Record().Route != nil && t.made.LogEnd < from { // a cut lets transactions time out before the promotion
 		if next, _, err := w.skipMarkers(ctx, leader, t, t.made.LogEnd); err != nil {
 			return false, err
