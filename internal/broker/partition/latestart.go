@@ -11,7 +11,8 @@ import (
 
 // A replica whose log starts later than its leader's would have all replicas delete the difference once it leads.
 // Unless retention allows that, it stays out of the ISR, and the leader has it copy the log again (R15). A member of
-// the ISR or ELR is exempt: it can be elected at any time, so it must never empty its log.
+// the ISR or ELR is exempt: it can be elected at any time, so it must never empty its log. So is a replica that the
+// leader has proposed for the ISR, because that change can be committed at any time.
 
 const (
 	// clockSkewMs is how much earlier than its leader a follower may find a record expired.
@@ -61,8 +62,10 @@ func (p *Partition) lacksOldest(f replica.FollowerFetch) bool {
 }
 
 func (p *Partition) startsTooLate(f replica.FollowerFetch) bool {
-	isElectable := p.record.InISR(f.Replica) || slices.Contains(p.record.ELRIDs(), f.Replica)
-	if f.LogStart <= p.log.View().LogStart || isElectable || p.env.rules.Leader.JoinAboveLogStart {
+	if f.LogStart <= p.log.View().LogStart || p.env.rules.Leader.JoinAboveLogStart {
+		return false
+	}
+	if slices.Contains(p.leader.MaximalISR(), f.Replica) || slices.Contains(p.record.ELRIDs(), f.Replica) {
 		return false
 	}
 	limits := p.env.retention()(meta.PartitionID{Topic: p.id, Number: p.tp.Partition}, p.record)

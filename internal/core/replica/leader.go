@@ -361,16 +361,18 @@ func (l *Leader) StillCaughtUp(now types.Millis) {
 	}
 }
 
-// Join proposes the first follower outside the ISR that may join, after
-// something other than its fetch has changed; nil if none may, or a change is under
-// way. Who would leave again for being late is not among them: below min ISR the
-// high watermark stands, and one who fetches no more stays at it.
+// Join proposes the first follower outside the ISR that may join, after something other than its fetch has changed.
+// It returns nil if no follower may, or if a change is pending.
+//
+// It skips a late follower: below min ISR the high watermark stands still, so a follower that has stopped stays at it.
+// It also skips a follower whose log starts after the leader's, until its next fetch. The last fetch may have been
+// exempt from the test for LacksOldest, because the follower was still in the ISR or the ELR.
 func (l *Leader) Join(now types.Millis) *ISRChange {
 	if !l.leads {
 		return nil
 	}
 	for _, id := range l.replicas {
-		if p := l.followers[id]; p == nil || l.isLate(p, now) {
+		if p := l.followers[id]; p == nil || l.isLate(p, now) || p.logStart > l.logStart {
 			continue
 		}
 		if change := l.proposeJoin(id); change != nil {
@@ -441,8 +443,8 @@ func (l *Leader) Shrink(now types.Millis) *ISRChange {
 // caller then makes the waiting fetches read again, which restores the true position.
 func (l *Leader) NeedsRecheck(now types.Millis) bool {
 	needed := false
-	for _, p := range l.followers {
-		if l.isBehind(p) && p.provedIn == l.epoch && !p.rechecked && now-p.fetchedAt > l.lagMax/4 {
+	for id, p := range l.followers {
+		if l.isBehind(id, p) && p.provedIn == l.epoch && !p.rechecked && now-p.fetchedAt > l.lagMax/4 {
 			p.rechecked, needed = true, true
 		}
 	}
@@ -498,14 +500,18 @@ func (l *Leader) Latest(replica bool, said types.LeaderEpoch) (types.Offset, Den
 	return l.hw, Granted
 }
 
-func (l *Leader) isBehind(p *progress) bool {
+// isBehind reports whether the leader needs another fetch from a follower.
+func (l *Leader) isBehind(id types.BrokerID, p *progress) bool {
+	if p.logStart > l.logStart && !l.isCommitted(id) {
+		return true
+	}
 	return p.logEnd < l.logEnd || p.unchecked || p.lacksOldest || p.logStart != types.NoOffset && p.logStart < l.logStart
 }
 
 // NeedsClock reports whether time alone can change the result of Shrink or NeedsRecheck.
 func (l *Leader) NeedsClock() bool {
 	for id, p := range l.followers {
-		if p.logEnd != l.logEnd && l.isCommitted(id) || p.provedIn == l.epoch && l.isBehind(p) {
+		if p.logEnd != l.logEnd && l.isCommitted(id) || p.provedIn == l.epoch && l.isBehind(id, p) {
 			return true
 		}
 	}
