@@ -162,7 +162,7 @@ func TestSwitchoverFromAnotherSource(t *testing.T) {
 	_, err := b.any().Mirrors().Switchover(harness.Context(t), "m", mirrorstatus.SwitchoverRequest{TimeoutMs: 3000, SettleMs: 2000}) // a stall that the writer shares is shorter
 	close(stop)
 	harness.Receive(t, "the writer ends", done)
-	if err == nil || !strings.Contains(err.Error(), "still advancing") {
+	if err == nil || !strings.Contains(err.Error(), "still advancing") || !strings.Contains(err.Error(), backTopic+"-0") {
 		t.Fatalf("a source that moves: %v", err)
 	}
 	st, err := b.any().Mirrors().Switchover(harness.Context(t), "m", mirrorstatus.SwitchoverRequest{TimeoutMs: types.Millis(harness.Patience / time.Millisecond), SettleMs: 200, Reverse: true})

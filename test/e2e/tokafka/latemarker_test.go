@@ -13,10 +13,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"tidemark/internal/broker/coordinator"
 	"tidemark/internal/broker/coordinator/transactions"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/metastore"
 	"tidemark/internal/mirror/status"
+	"tidemark/internal/storage/vault"
 	"tidemark/test/fixture/relay"
 )
 
@@ -163,14 +165,65 @@ func TestALateMarkerLeavesNoTail(t *testing.T) {
 }
 
 func TestASavedTailLacksACompletedCommit(t *testing.T) {
+	for name, isDeleted := range map[string]bool{"the marker is here": false, "the marker is deleted here": true} {
+		t.Run(name, func(t *testing.T) {
+			inPartialOutage(t, nil, func(t *testing.T, p *partial) {
+				p.failOverBeforeMarker("tail")
+				if isDeleted {
+					_, end := p.here.bounds("audit")
+					p.here.deleteRecords("audit", end)
+				}
+				_, err := p.here.Mirrors().Returns().SaveTail(t.Context(), mirror, status.SaveTailRequest{})
+				check(t, err)
+				entries, err := p.here.Vault().List()
+				check(t, err)
+				if len(entries) != 1 || entries[0].DataRecords() != 1 {
+					t.Errorf("the vault has %+v", entries)
+				}
+			})
+		})
+	}
+}
+
+func TestARebuiltTopicHasACompletedCommitOnce(t *testing.T) {
 	inPartialOutage(t, nil, func(t *testing.T, p *partial) {
-		p.failOverBeforeMarker("tail")
-		_, err := p.here.Mirrors().Returns().SaveTail(t.Context(), mirror, status.SaveTailRequest{})
+		sides := p.failOverBeforeMarker("tail")
+		// The node that stands in for Kafka rejects transactions that no coordinator knows, and a renumbered topic has none.
+		sides.startReturn(status.ReturnRequest{Rebuild: []string{"audit"}, Renumber: []string{"audit"}})
+		sides.awaitEnd(meta.ReturnDone, "")
+		sides.kafka.wantRecords("audit", "earlier", "last", "new")
+		if saved := sides.entry(vault.CauseSourceTail).DataRecords(); saved != 1 {
+			t.Errorf("the saved tail has %d records", saved)
+		}
+	})
+}
+
+// An application reads its input again from the last visible offset, so its output must not be visible without that offset.
+func TestAFailoverCompletesNoCommitWithoutItsOffsets(t *testing.T) {
+	inPartialOutage(t, nil, func(t *testing.T, p *partial) {
+		p.kafka[0].transact("pay", "first")(true)
+		group := p.nameAt("billing", coordinator.OffsetsTopic, lostBroker)
+		id := p.nameAt("billing", transactions.StateTopic, 1)
+		dial := func(ctx context.Context, _, to string) (net.Conn, error) { return p.network.dial(ctx, to, 0) }
+		session, err := kgo.NewGroupTransactSession(kgo.SeedBrokers("127.0.0.1:9101"), kgo.Dialer(dial),
+			kgo.TransactionalID(id), kgo.ConsumerGroup(group), kgo.ConsumeTopics("input"))
 		check(t, err)
-		entries, err := p.here.Vault().List()
-		check(t, err)
-		if len(entries) != 1 || entries[0].DataRecords() != 1 {
-			t.Errorf("the vault has %+v", entries)
+		defer session.Close()
+		processOne := func() {
+			check(t, session.PollRecords(t.Context(), 1).Err())
+			check(t, session.Begin())
+			check(t, session.ProduceSync(t.Context(), &kgo.Record{Topic: "audit", Value: []byte("processed")}).FirstErr())
+			_, err := session.End(t.Context(), kgo.TryCommit)
+			check(t, err)
+		}
+		processOne()
+		time.Sleep(5 * time.Second)
+		p.holdMarkers()
+		processOne()
+		time.Sleep(5 * time.Second)
+		p.failOver(false)
+		if output, offset := p.committedHere("audit"), p.here.committed(group, "input"); int64(output) != offset || offset < 1 {
+			t.Errorf("the output has %d records, and the group's offset is %d", output, offset)
 		}
 	})
 }
