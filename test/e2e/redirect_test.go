@@ -415,7 +415,8 @@ func greet(t *testing.T, address, software, clusterID string, node int32) error 
 }
 
 // KafkaJS discards a Metadata response in which a partition has an error, and would keep the former primary's brokers.
-func TestAClientWithoutLeaderEpochsIsSentOnWithoutErrors(t *testing.T) {
+// kafka-python 2.0 would fail a write that it has sent to a placeholder leader.
+func TestOnlyKafkaJSIsSentOnWithAPlaceholderLeader(t *testing.T) {
 	t.Parallel()
 	b, _ := startSideWith(t, "B", 1, appListener("PLAINTEXT", "127.0.0.1:0")...)
 	a, _ := startSideWith(t, "A", 1, sendsClientsTo(b.appAddresses())...)
@@ -425,15 +426,22 @@ func TestAClientWithoutLeaderEpochsIsSentOnWithoutErrors(t *testing.T) {
 	awaitCopy(t, a, b, 1)
 	_, err := b.any().Mirrors().Switchover(harness.Context(t), "m", mirrorstatus.SwitchoverRequest{})
 	must.NoError(t, err)
-	harness.Eventually(t, "the partition's leader is at the new primary's address", func() bool {
-		client := harness.Connect(t, kgo.SeedBrokers(a.appAddresses()...), kgo.MaxVersions(kversion.V2_0_0()))
+	metadataAt := func(versions *kversion.Versions) (*kmsg.MetadataResponse, error) {
+		client := harness.Connect(t, kgo.SeedBrokers(a.appAddresses()...), kgo.MaxVersions(versions))
 		defer client.Close()
 		req := &kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{{Topic: new(backTopic)}}}
-		md, err := req.RequestWith(harness.Context(t), client.SeedBrokers()[0])
+		return req.RequestWith(harness.Context(t), client.SeedBrokers()[0])
+	}
+	harness.Eventually(t, "with version 6, the partition's leader is at the new primary's address", func() bool {
+		md, err := metadataAt(kversion.V2_0_0())
 		if err != nil || md.ClusterID != nil {
 			return false
 		}
 		partition := md.Topics[0].Partitions[0]
 		return partition.ErrorCode == 0 && partition.Leader == md.Brokers[0].NodeID
+	})
+	harness.Eventually(t, "with version 1, the partition has no leader", func() bool {
+		md, err := metadataAt(kversion.V0_10_0())
+		return err == nil && md.Topics[0].Partitions[0].Leader == -1
 	})
 }

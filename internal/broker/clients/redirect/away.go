@@ -219,10 +219,11 @@ func (f *filter) metadata(ctx context.Context, req *wire.Request, in *kmsg.Metad
 }
 
 // mayDiscardPartitionErrors reports a client that can be KafkaJS, which discards a whole Metadata response if a partition has an
-// error. Such a client does not name its software, and knows no leader epochs that a placeholder leader could disturb.
+// error. KafkaJS does not name its software, and knows no leader epochs that a placeholder leader could disturb. Older
+// versions must get no leader, because kafka-python 2.0 would send to the wrong broker, and by default does not retry.
 func mayDiscardPartitionErrors(req *wire.Request) bool {
-	const firstWithLeaderEpochs = 7
-	return req.Version < firstWithLeaderEpochs && clients.Of(req).Client().Software == ""
+	const versionOfKafkaJS = 6
+	return req.Version == versionOfKafkaJS && clients.Of(req).Client().Software == ""
 }
 
 // partition has no leader, or else one of the new primary's addresses. If that is the wrong broker, it tells the client so.
