@@ -190,7 +190,7 @@ func TestSwitchoverAbortsWhatIsOpen(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if text := strings.Join(st.Message, "\n"); !strings.Contains(text, "1 producers have an open transaction") {
+	if text := strings.Join(st.Message, "\n"); !strings.Contains(text, "have 1 open transaction:") {
 		t.Errorf("the dry run says %s", text)
 	}
 	if st, err = b.any().Mirrors().Switchover(ctx, "m", mirrorstatus.SwitchoverRequest{}); err != nil {

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"tidemark/internal/broker/coordinator/transactions"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/adoption"
 	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/transaction"
@@ -162,7 +163,7 @@ func (s *sides) openAsKnown(ctx context.Context) []note.Note {
 			producers[t.Producer] = true
 		}
 	}
-	head := fmt.Sprintf("%d producers have an open transaction in the records mirrored so far: ", len(producers))
+	head := "The mirrored records have " + phrase.Count(len(producers), "open transaction") + ": "
 	switch {
 	case len(producers) == 0:
 		return nil
