@@ -153,7 +153,7 @@ fuzz: ## every fuzz target for T (default 60s) each
 	  echo "== $$p $$f"; $(GO) test -run '^$$' -fuzz "^$$f$$" -fuzztime $(T) $$p; done; done
 
 sim-night: $(BIN) ## the simulator on fresh seeds for T (60s; 2h with LONG=1); failures are kept in .cache/sim-night
-	$(BIN) sim --search --profile all --fresh --for $(T) -j 2 --all --out .cache/sim-night --probes require
+	$(BIN) sim --search --profile all --fresh --for $(T) -j 2 --all --out .cache/sim-night $(if $(LONG),--probes require)
 
 test-deploy: $(BIN) ## packages, chart, Compose file, alerts and dashboard
 	$(TEST) -tags deploy -v -timeout 20m ./test/release/deploy/
