@@ -15,8 +15,8 @@ import (
 
 // handshakeTLS turns a TCP connection into a TLS one.
 func handshakeTLS(ctx context.Context, nc net.Conn, t *tlsconfig.Config, address string) (net.Conn, error) {
-	host, _, _ := net.SplitHostPort(address)
-	tc := tls.Client(nc, t.Client(host))
+	host, port, _ := net.SplitHostPort(address)
+	tc := tls.Client(nc, t.ClientAt(host, port))
 	if err := tc.HandshakeContext(ctx); err != nil {
 		return nil, tlsError(ctx, address, host, err)
 	}

@@ -20,7 +20,7 @@ type serverExpiry struct {
 func byExpiry(a, b *x509.Certificate) int { return a.NotAfter.Compare(b.NotAfter) }
 
 // noteServer remembers the certificate with which the longest-lived of a server's chains ends.
-func (c *Config) noteServer(host string, chains [][]*x509.Certificate) {
+func (c *Config) noteServer(address string, chains [][]*x509.Certificate) {
 	var ends []*x509.Certificate
 	for _, chain := range chains {
 		ends = append(ends, slices.MinFunc(chain, byExpiry))
@@ -31,7 +31,7 @@ func (c *Config) noteServer(host string, chains [][]*x509.Certificate) {
 		c.servers = map[string]serverExpiry{}
 	}
 	maps.DeleteFunc(c.servers, func(_ string, s serverExpiry) bool { return time.Since(s.seenAt) > serverMemory })
-	c.servers[host] = serverExpiry{first: slices.MaxFunc(ends, byExpiry), seenAt: time.Now()}
+	c.servers[address] = serverExpiry{first: slices.MaxFunc(ends, byExpiry), seenAt: time.Now()}
 }
 
 // FirstToExpire returns the certificate whose end is the first to break connections, or nil if there is none. It covers
@@ -53,8 +53,8 @@ func (c *Config) FirstToExpire(verifiesClients bool) *x509.Certificate {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, host := range slices.Sorted(maps.Keys(c.servers)) {
-		needed = append(needed, c.servers[host].first)
+	for _, address := range slices.Sorted(maps.Keys(c.servers)) {
+		needed = append(needed, c.servers[address].first)
 	}
 	if len(needed) == 0 {
 		return nil

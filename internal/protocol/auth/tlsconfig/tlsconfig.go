@@ -115,7 +115,10 @@ func (c *Config) Expired() error {
 }
 
 // Client returns the configuration for one connection to host.
-func (c *Config) Client(host string) *tls.Config {
+func (c *Config) Client(host string) *tls.Config { return c.ClientAt(host, "") }
+
+// ClientAt is Client for a host that can have a server with its own certificate on each port.
+func (c *Config) ClientAt(host, port string) *tls.Config {
 	m := c.current()
 	t := c.config(func(s tls.ConnectionState) error {
 		options := x509.VerifyOptions{Roots: m.trusted, Intermediates: x509.NewCertPool()}
@@ -126,7 +129,7 @@ func (c *Config) Client(host string) *tls.Config {
 		if err != nil {
 			return err
 		}
-		c.noteServer(host, chains)
+		c.noteServer(host+":"+port, chains)
 		if c.anyHost {
 			return nil
 		}
