@@ -37,6 +37,8 @@ func tlsError(ctx context.Context, address, host string, err error) error {
 		e.Cause = nil
 	case errors.As(err, &unknown):
 		e.Sentence = "the broker's certificate is signed by an untrusted authority; add it to ssl.truststore.location"
+	case errors.As(err, &invalid) && invalid.Reason == x509.Expired:
+		e.Sentence = "the broker's certificate or its authority has expired, or is not valid yet; renew it at that broker"
 	case errors.As(err, &invalid):
 		e.Sentence = "the broker's certificate is not valid"
 	case errors.As(err, &record):
