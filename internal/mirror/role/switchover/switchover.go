@@ -106,10 +106,13 @@ func (svc *Service) Switchover(ctx context.Context, name string, r status.Switch
 	if r.DryRun {
 		st, err := svc.deps.Status(ctx, name)
 		st.Add(note.Outcome.Of("plan").For(slices.Concat(s.routePlan(), s.plan())...),
-			note.Warning.Of("kept-copies").For(s.keptPlan()...),
+			note.Warning.Of("kept-copies").For(s.keptPlan()...), note.Warning.Of("stale-offsets").For(s.coordinatorsPlan(ctx)...),
 			s.openAsKnown(ctx), note.Loss.Of("only-at-source").For(st.OnlyAtSourceWarning()...))
 		reportNotSwitched(&st, s.notSwitched())
 		return st, err
+	}
+	if err := s.awaitCoordinators(ctx); err != nil {
+		return status.Status{}, err
 	}
 	defer s.end()
 	defer svc.deps.Routes.Reserve(name)()
