@@ -34,7 +34,8 @@ func TestAlertRules(t *testing.T) {
 	}
 }
 
-// monitor scrapes three healthy nodes: every query of the dashboard must return data, and no alert may be pending.
+// monitor scrapes three healthy nodes: every query of the dashboard must return data unless its panel lists failures,
+// and no alert may be pending.
 func monitor(t *testing.T, nodes []*process.Node, readToken string) {
 	run(t, nodes[0].Bin, "topic", "create", "local", "--bootstrap", nodes[0].Addr)
 	produce(t, nodes[0], "local", "one")
@@ -68,7 +69,10 @@ scrape_configs: [{job_name: tidemark, authorization: {credentials: %q}, static_c
 	awaitSeries("etcd_server_leader_changes_seen_total > 0 and etcd_disk_wal_fsync_duration_seconds_count > 0", true)
 	produce(t, nodes[0], "local", "two")
 	var dashboard struct {
-		Panels []struct{ Targets []struct{ Expr string } }
+		Panels []struct {
+			Targets     []struct{ Expr string }
+			FieldConfig struct{ Defaults struct{ NoValue string } }
+		}
 	}
 	must.NoError(t, json.Unmarshal([]byte(read(t, root+"/deploy/grafana/dashboard.json")), &dashboard))
 	if len(dashboard.Panels) == 0 {
@@ -77,7 +81,12 @@ scrape_configs: [{job_name: tidemark, authorization: {credentials: %q}, static_c
 	variables := strings.NewReplacer("$job", "tidemark", "$mirror", ".*", "$__rate_interval", "10m")
 	for _, panel := range dashboard.Panels {
 		for _, target := range panel.Targets {
-			awaitSeries("("+variables.Replace(target.Expr)+") >= 0", true)
+			listsFailures := panel.FieldConfig.Defaults.NoValue == "nothing"
+			awaitSeries("("+variables.Replace(target.Expr)+") >= 0", !listsFailures)
+			name := regexp.MustCompile(`tidemark_\w+`).FindString(target.Expr)
+			if listsFailures && !strings.Contains(read(t, root+"/docs/metrics.md"), "`"+name+"`") {
+				t.Errorf("there is no metric %s", name)
+			}
 		}
 	}
 	awaitSeries(`ALERTS{alertname!="TidemarkCheckWarns"}`, false) // warnings depend on the machine's free space
