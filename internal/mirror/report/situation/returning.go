@@ -64,7 +64,7 @@ func (f Facts) returning() status.Situation {
 	case r.Behind != "":
 		s.Level, s.Next = verdict.Fail, "The return is falling behind: "+r.Behind+"."
 	case r.Waiting != "":
-		s.Next = "The return is waiting for the cause below, and then continues by itself."
+		s.Next = "The return is waiting, and continues by itself once the cause has gone."
 		s.Causes = append(s.Causes, status.Cause{Level: verdict.Warn, Subject: "return", Detail: phrase.Brief(r.Waiting)})
 	}
 	return s

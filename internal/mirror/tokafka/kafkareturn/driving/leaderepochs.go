@@ -76,7 +76,11 @@ func describeObstacles(o elections.Outcome) error {
 		for _, tp := range o.Obstacles[obstacle] {
 			names = append(names, tp.String())
 		}
-		all = append(all, fmt.Errorf("%s %s", obstacle, phrase.Names(names)))
+		cause := fmt.Sprintf("%s %s", obstacle, phrase.Names(names))
+		if obstacle == elections.Reassigning {
+			cause += " (let that end, or cancel it with `kafka-reassign-partitions.sh --cancel`)"
+		}
+		all = append(all, errors.New(cause))
 	}
 	return errors.Join(all...)
 }
