@@ -315,7 +315,7 @@ func (r *harmCase) rights() {
 
 	replace := []string{"--to-source", "--keep-broker-settings", "--replace", topic, r.as("writer")}
 	var plan status.SourceRestorePlan
-	must.NoError(r.t, json.Unmarshal([]byte(r.restore(0, "is not rehearsed",
+	must.NoError(r.t, json.Unmarshal([]byte(r.restore(0, "may not rehearse",
 		append(replace, "--dry-run", "-o", "json")...)), &plan))
 	if len(plan.Grants) != 1 || !strings.Contains(plan.Grants[0], "--topic "+topic+".tidemark-rehearsal- --resource-pattern-type prefixed") {
 		r.t.Errorf("the grants are %q", plan.Grants)
