@@ -139,7 +139,7 @@ func (f Facts) sourceAway(s *status.Situation, why string) {
 		s.Next = status.NextAfterRoute
 	}
 	if s.Primary.Producers+s.Primary.Consumers > 0 {
-		s.Next = "Nothing for now, if all clients have arrived. Keep the mirror: it reports what the source has when that is back. " +
+		s.Next = "Nothing for now, if all clients have arrived. Keep the mirror: it watches the source, and a return needs it. " +
 			"If it is lost, preview a return to a new Kafka with `" +
 			f.adminCommand("return", "--to", "HOST:PORT", "--dry-run") + "`."
 	}

@@ -49,7 +49,7 @@ func (f Facts) waysBack() []status.WayBack {
 	if len(steps) > 0 {
 		ways = append(ways, status.WayBack{
 			Summary: "Return without a truncation, which may copy whole topics.",
-			Steps:   []status.WayBackStep{{Text: "Start Kafka without clients, and preview the return.", Command: preview}},
+			Steps:   []status.WayBackStep{{Text: "With Kafka running and no clients on it, preview the return.", Command: preview}},
 		})
 	}
 	if len(brokers) == 0 && f.mirroredBytes() < smallMirror {
