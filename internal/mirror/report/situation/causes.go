@@ -91,7 +91,17 @@ func (f Facts) wayOut(p *status.PartitionStatus, code core.Reason) string {
 	if p.Changing || code == core.SourceTopicGone && !p.Kept { // in the latter case, a note explains the source's loss
 		return ""
 	}
+	if code == core.SourceAuth && f.isServedElsewhere() {
+		return "the source still serves other partitions to this mirror. If one broker rejects the connection, repair that broker's " +
+			"users or certificate. Otherwise grant the missing ACL, or give the mirror new credentials with `" +
+			f.command("alter", "--source-config", "FILE") + "`"
+	}
 	return strings.NewReplacer("topic delete T", "topic delete "+p.Topic, "NAME", f.Status.Mirror, "--topic T", "--topic="+p.Topic).Replace(code.WayOut())
+}
+
+// isServedElsewhere reports whether the source is responding for a partition that has no fault.
+func (f Facts) isServedElsewhere() bool {
+	return slices.ContainsFunc(f.Status.Partitions, func(p status.PartitionStatus) bool { return p.Reason == "" && f.isInContact(&p) })
 }
 
 // noteCauses turns the readiness items that fail, or that limit the copy or its replication, into causes.

@@ -270,3 +270,16 @@ func TestALeaderChangeAtTheSourceIsNoProblemUntilItLasts(t *testing.T) {
 		}
 	}
 }
+
+func TestTheAdviceForARejectedLoginDependsOnTheOtherPartitions(t *testing.T) {
+	const rejected = "SOURCE_AUTHENTICATION: kafka-3:9093: SASL: refused"
+	inContact := each(func(p *status.PartitionStatus) { p.Loss.SeenAt = now })
+	one := describe(inContact, func(f *Facts) { f.Status.Partitions[0].Reason = rejected })
+	all := describe(inContact, each(func(p *status.PartitionStatus) { p.Reason = rejected }))
+	if fix := one.Causes[0].Fix; !strings.Contains(fix, "repair that broker") {
+		t.Errorf("with one rejected partition: %s", fix)
+	}
+	if fix := all.Causes[0].Fix; strings.Contains(fix, "repair that broker") || !strings.Contains(fix, "mirror alter") {
+		t.Errorf("with all partitions rejected: %s", fix)
+	}
+}
