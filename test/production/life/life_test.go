@@ -240,6 +240,8 @@ func (l *life) changeMachines() {
 }
 
 func (l *life) remove(n *node) {
+	// A leader that stops can have records that no follower has. It saves them when it returns, and they do not expire.
+	n.eventually("vault", "purge", "--older-than", "1ms", "--yes")
 	l.operator().eventually("cluster", "decommission", fmt.Sprint(n.id), "--yes")
 	member := l.operator().memberOf(n)
 	n.stop()
