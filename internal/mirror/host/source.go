@@ -102,10 +102,11 @@ func OtherCluster(known, answers string) error {
 		Sentence: fmt.Sprintf("this address belongs to cluster %q; the mirror's source is cluster %q", answers, known)}
 }
 
-// ReasonOf says which of the machine's reasons an error of the source client is.
+// ReasonOf returns the reason code for an error of the source client. A TLS handshake that ends without a response counts as
+// unreachable, because a proxy in front of a dead broker accepts connections and closes them.
 func ReasonOf(err error) core.Reason {
 	switch {
-	case errors.Is(err, source.ErrAuth), errors.Is(err, source.ErrTLS):
+	case errors.Is(err, source.ErrAuth), source.IsRejection(err):
 		return core.SourceAuth
 	case errors.Is(err, source.ErrThrottled):
 		return core.SourceThrottled

@@ -17,11 +17,11 @@ func SourceWayOut(rec *meta.MirrorRecord, err error) string {
 	switch {
 	case errors.Is(err, source.ErrOtherCluster):
 		way = core.OtherCluster.WayOut()
-	case errors.Is(err, source.ErrAuth), errors.Is(err, source.ErrTLS), errors.Is(err, source.ErrConfig):
+	case errors.Is(err, source.ErrAuth), source.IsRejection(err), errors.Is(err, source.ErrConfig):
 		way = core.SourceAuth.WayOut()
 	case errors.Is(err, source.ErrTooOld):
 		way = core.SourceTooOld.WayOut()
-	case errors.Is(err, source.ErrUnreachable), errors.Is(err, source.ErrTimeout):
+	case errors.Is(err, source.ErrUnreachable), errors.Is(err, source.ErrTimeout), errors.Is(err, source.ErrTLS):
 		way = fmt.Sprintf("check that it is running at %s, or change the address with `tidemark mirror alter NAME --source HOST:PORT`", strings.Join(rec.Bootstrap, ","))
 	}
 	return strings.ReplaceAll(way, "NAME", rec.Name)

@@ -3,10 +3,12 @@ package host_test
 import (
 	"errors"
 	"fmt"
+	"net"
 	"strings"
 	"testing"
 
 	"tidemark/internal/core/meta"
+	core "tidemark/internal/core/mirror"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/protocol/source"
 	"tidemark/internal/testkit/mirrortest"
@@ -34,5 +36,30 @@ func TestVerbsThatNeedTheSource(t *testing.T) {
 	other := errors.New("broker 2 can't be asked")
 	if got := m.NeedsSource("m", "a preview", other); got != other {
 		t.Errorf("of another error it makes %q", got)
+	}
+}
+
+func TestAProxyInFrontOfADeadBrokerIsNoAuthenticationFailure(t *testing.T) {
+	proxy, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer proxy.Close()
+	go func() {
+		for conn, err := proxy.Accept(); err == nil; conn, err = proxy.Accept() {
+			_, _ = conn.Read(make([]byte, 1<<16)) // unread bytes would turn the close into a reset
+			conn.Close()
+		}
+	}()
+	cfg, err := source.NewConfig([]string{proxy.Addr().String()}, map[string]string{"security.protocol": "SSL"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	client := source.Open(cfg, source.Options{})
+	defer client.Close()
+	_, err = client.Metadata(t.Context(), nil)
+	advice := host.SourceWayOut(&meta.MirrorRecord{Name: "m"}, err)
+	if reason := host.ReasonOf(err); reason != core.SourceUnreachable || !strings.Contains(advice, "check that it is running") {
+		t.Errorf("%v has the reason %s, and the advice %q", err, reason, advice)
 	}
 }
