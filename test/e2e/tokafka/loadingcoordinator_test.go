@@ -2,6 +2,7 @@ package tokafka
 
 import (
 	"errors"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -36,5 +37,40 @@ func TestASwitchoverStopsNoClientWhileACoordinatorLoads(t *testing.T) {
 		load.Wait()
 		check(t, err)
 		p.wantRoute(meta.RouteStandby)
+	})
+}
+
+func TestAReturnStopsNoConsumerWhileAGroupHasNoCoordinatorAtKafka(t *testing.T) {
+	inBubble(t, layout{}, func(t *testing.T, p *pair) {
+		p.kafka.createTopic("orders", 1, week)
+		p.kafka.produce("orders", "a")
+		p.startMirror("orders")
+		p.failOver()
+		p.here.commit("billing", "orders", 1)
+		beat := p.here.joinClassic("billing")
+		respondTo(p, kmsg.FindCoordinator, func(request *kmsg.FindCoordinatorRequest) kmsg.Response {
+			unavailable := kerr.CoordinatorNotAvailable.Code
+			response := &kmsg.FindCoordinatorResponse{Version: request.Version, ErrorCode: unavailable}
+			for _, key := range request.CoordinatorKeys {
+				response.Coordinators = append(response.Coordinators, kmsg.FindCoordinatorResponseCoordinator{Key: key, ErrorCode: unavailable})
+			}
+			return response
+		})
+		var start sync.WaitGroup
+		start.Go(func() { p.startReturn(status.ReturnRequest{MoveClients: true}) })
+		defer start.Wait()
+		for range 180 {
+			if !beat(t.Context()) {
+				t.Fatal("the member has lost its group")
+			}
+			time.Sleep(time.Second)
+		}
+		if waiting := p.returnStatus().Waiting; !strings.Contains(waiting, "COORDINATOR_NOT_AVAILABLE") {
+			t.Errorf("the return waits for %q", waiting)
+		}
+		p.endFaults()
+		keepUp(t.Context(), beat)
+		p.awaitEnd(meta.ReturnDone, "")
+		p.kafka.wantOffset("billing", "orders", 1)
 	})
 }

@@ -209,8 +209,15 @@ func (d *returnDriver) nextStep(
 	}
 	waiting := groups.Idle()
 	if d.ret.MoveClients && !d.ret.CopyOnly {
-		if next, err = d.handOver(ctx, groups); next != nil || err != nil {
-			return next, err
+		next, err = d.handOver(ctx, groups)
+		if next != nil && d.ret.HandoverAt == 0 { // members that have left their groups would wait for whatever fails later
+			err = d.checkKafkaForCutover(ctx, groups)
+		}
+		if err != nil {
+			return nil, err
+		}
+		if next != nil {
+			return next, nil
 		}
 		waiting = d.awaited
 	} else if d.ret.MoveClients {
@@ -224,14 +231,8 @@ func (d *returnDriver) nextStep(
 	if next != nil || err != nil {
 		return next, err
 	}
-	if err := d.checkFinalSettings(ctx); err != nil {
+	if err := d.checkKafkaForCutover(ctx, groups); err != nil {
 		return nil, err
-	}
-	// A new Kafka creates its offsets topic now, instead of during the pause.
-	for _, g := range kafkastate.FetchPositions(ctx, d.kafka, groups.Names, groups.Shares, tasks.TopicsOf(d.parts)) {
-		if g.Err != nil {
-			return nil, g.Err
-		}
 	}
 	if d.ret.ReleasedAt > 0 {
 		groups.Names, err = d.awaitDeparture(ctx) // a group may make its first commit meanwhile
@@ -247,6 +248,20 @@ func (d *returnDriver) nextStep(
 			r.Committing = slices.Compact(planrecord.Sorted(slices.Concat(r.Committing, groups.Names)))
 		}
 	}, nil
+}
+
+// checkKafkaForCutover fails if Kafka would reject the final settings, or has no coordinator for a group.
+// A new Kafka creates its offsets topic now, instead of during the pause.
+func (d *returnDriver) checkKafkaForCutover(ctx context.Context, groups tasks.GroupSet) error {
+	if err := d.checkFinalSettings(ctx); err != nil {
+		return err
+	}
+	for _, g := range kafkastate.FetchPositions(ctx, d.kafka, groups.Names, groups.Shares, tasks.TopicsOf(d.parts)) {
+		if g.Err != nil {
+			return g.Err
+		}
+	}
+	return nil
 }
 
 // guardRecords fails if this cluster would lose a committed record by following Kafka. It leaves out the topics whose
