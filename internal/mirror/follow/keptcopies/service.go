@@ -247,13 +247,14 @@ func (s *Service) listHere(_ context.Context, h peer.Header, f setaside.Filter) 
 type Copy struct {
 	// Topic is that of the node that saw the source's topic last. Its Before is never 0.
 	setaside.Topic
-	// From is the earliest time that the history may have suggested for undoing the deletion.
-	From     types.Millis
+	// times are those that the history may have suggested for undoing the deletion.
+	times    []types.Millis
 	Replicas map[types.BrokerID][]setaside.Replica
 }
 
-// Undoes reports whether a restore to a time means this copy.
-func (c *Copy) Undoes(at types.Millis) bool { return c.From <= at && at <= c.Before }
+// Undoes reports whether a restore to a time means this copy. A restore to any other time, however close, must not get
+// the records that were written after it.
+func (c *Copy) Undoes(at types.Millis) bool { return slices.Contains(c.times, at) }
 
 // Records counts the copy's offsets.
 func (c *Copy) Records() (sum int64) {
@@ -285,7 +286,7 @@ func (s *Service) List(ctx context.Context, mirror string, f setaside.Filter) ([
 }
 
 func combine(nodes []listed) (copies []*Copy) {
-	byKey, times := map[setaside.Key]*Copy{}, map[*Copy][]types.Millis{}
+	byKey := map[setaside.Key]*Copy{}
 	for _, n := range nodes {
 		for _, part := range n.Copies {
 			c := byKey[part.Key()]
@@ -298,19 +299,16 @@ func combine(nodes []listed) (copies []*Copy) {
 				c.Topic = part.Topic
 			}
 			c.Replicas[n.Node] = append(c.Replicas[n.Node], part.Replicas...)
-			times[c] = append(times[c], part.Before)
+			c.times = append(c.times, part.Before)
 		}
 	}
 	for _, c := range copies {
 		if c.Before == 0 {
 			c.Before = c.DeletedAt
+			c.times = append(c.times, c.Before)
 		}
-		c.From = c.Before
-		for _, at := range times[c] {
-			if at >= c.Before-history.JoinWithin { // an earlier one is from a node that was down
-				c.From = min(c.From, at)
-			}
-		}
+		isOfAbsentNode := func(at types.Millis) bool { return at < c.Before-history.JoinWithin }
+		c.times = slices.DeleteFunc(c.times, isOfAbsentNode)
 	}
 	slices.SortFunc(copies, func(a, b *Copy) int {
 		return cmp.Or(cmp.Compare(a.DeletedAt, b.DeletedAt), cmp.Compare(a.Name, b.Name))
