@@ -73,7 +73,7 @@ sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule require
 func (r *release) remove() {
 	if r.t.Failed() {
 		for _, command := range []string{"get pods,pvc,jobs -o wide", "events",
-			"logs --prefix --tail=15 -l app.kubernetes.io/instance=dr"} {
+			"logs --prefix --tail=15 -l app.kubernetes.io/instance=dr", "logs --prefix -l batch.kubernetes.io/job-name"} {
 			out, err := try("", "kubectl", inNamespace(command)...)
 			r.t.Logf("kubectl %s: %v\n%s", command, err, out)
 		}
