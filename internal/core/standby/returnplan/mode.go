@@ -91,6 +91,7 @@ func (t *topic) chooseNumbering() {
 		t.add(blocker("renumber-spoiled",
 			"The records that an aborted return has renumbered no longer fit those here. Choose --rebuild for"))
 	case !plan.Renumber:
+		t.p.halfRenumbered = append(t.p.halfRenumbered, t.Name)
 		t.add(blocker("renumber-begun", "An aborted return has renumbered records at Kafka. "+
 			"Continue with --renumber, or choose --rebuild, for"))
 	}

@@ -35,7 +35,9 @@ type Result struct {
 	// toCarry has the kinds of changes that the plan leaves out.
 	toCarry       []string
 	shouldDeliver bool
-	estimate      estimate
+	// halfRenumbered are the topics whose renumbering by an aborted return the plan does not continue.
+	halfRenumbered []string
+	estimate       estimate
 	// curable are the appends that a rebuild would improve on.
 	curable []curableAppend
 }
@@ -51,8 +53,9 @@ type planning struct {
 	// tails has an element for each of them, once their replays are planned.
 	tails []*tail
 	// left names the changes that the plan does not carry, and toCarry the kinds with which it would.
-	left, toCarry []string
-	estimate      estimate
+	left, toCarry  []string
+	halfRenumbered []string
+	estimate       estimate
 }
 
 // Plan plans a return. It does not change the facts.
@@ -152,6 +155,7 @@ func (p *planning) result() Result {
 	return Result{
 		Draft: p.draft, Request: p.request, InOrder: inOrder, Preview: p.shown,
 		toCarry: p.toCarry, shouldDeliver: shouldDeliver(p), estimate: p.estimate, curable: findCurableAppends(p),
+		halfRenumbered: p.halfRenumbered,
 	}
 }
 

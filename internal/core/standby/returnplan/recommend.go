@@ -38,13 +38,13 @@ func complete(series []Result, plan Planner) ([]Result, error) {
 	}
 }
 
-// improved returns a request with the modes that the plan leaves open, and the changes and tails that it leaves out. If
-// there are none, it renumbers the topics that are too slow or would get their first markers.
-// It reports false if the plan needs nothing. Each improvement
-// adds options, so a series of them ends.
+// improved returns a request with the modes that the plan leaves open, the changes and tails that it leaves out, and the
+// renumbering that an aborted return has begun. If there are none, it renumbers the topics that are too slow or would get
+// their first markers. It reports false if the plan needs nothing. Each improvement adds options, so a series of them ends.
 func (result Result) improved() (returnapi.ReturnRequest, bool) {
 	r := result.Request
 	r.Carry = slices.Concat(r.Carry, result.toCarry)
+	r.Renumber = slices.Concat(r.Renumber, result.halfRenumbered)
 	if result.shouldDeliver && len(r.Deliver) == 0 {
 		r.Deliver, r.InOrder = []string{planrecord.AllTopics}, true
 	}
@@ -82,7 +82,7 @@ func Recommend(series []Result) *returnapi.ReturnPlan {
 				t.Recommended, t.Why = meta.ModeRebuild, c.why
 			}
 		}
-		if len(series[step+1].Request.Renumber) > len(earlier.Request.Renumber) {
+		if len(series[step+1].Request.Renumber) > len(earlier.Request.Renumber)+len(earlier.halfRenumbered) {
 			why := fmt.Sprintf("%s This plan therefore RENUMBERS %s. To keep their offsets, give the plan's other flags "+
 				"without --renumber, with --yes.", earlier.estimate.why(), phrase.Names(earlier.estimate.toRenumber()))
 			chosen.Message = slices.Concat([]string{why}, chosen.Message)
