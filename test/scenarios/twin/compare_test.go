@@ -194,6 +194,7 @@ func TestExemptionsAreCounted(t *testing.T) {
 		{tail, "a1 d4 b2 c3", tailAtTwin, []Exemption{RecoveredLate, RecoveredOffset}},
 		{"a1 b2 followedCrashKeeps:a1 c3", "a1 _ c3 b2", "a1 b2 c3", []Exemption{RecoveredLate, RecoveredOffset}},
 		{tail + " trim:4", "_ d4 b2 c3", "@3 d4", []Exemption{RecoveredLate, RecoveredOffset, RecoveredPastTrim}},
+		{"?a1 ?b2 a3 back", "a3 b2 a1", "a1 b2 a3", []Exemption{ChangedKeyLate, RecoveredLate, RecoveredOffset}},
 		{"a1 !b2", "a1 | _ b2", "a1 b2 |", []Exemption{RecoveredOffset, RecoveredReread}},
 		{"a1 ?b2 c3 back shift:3", "a1 b2 c3", "a1 b2 c3", []Exemption{PlannedShift}},
 		{"a1 parallel", "| a1", "a1 |", []Exemption{OutOfOrderReread}},

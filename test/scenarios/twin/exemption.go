@@ -52,6 +52,7 @@ const (
 // The limits and defects of docs/limits.md that the judge accepts or the scenarios avoid.
 const (
 	DeliveredTwice   Exemption = "known limit: a skipped tail is delivered again to all, given keys, a deletion or age"
+	ChangedKeyLate   Exemption = "known limit: a record whose key has changed is replayed after the delivered rest of its tail"
 	RetriedTwice     Exemption = "known limit: an append that a topic needs keeps both copies of a retried record"
 	RetentionStays   Exemption = "known defect: Kafka keeps a record that a shorter retention has deleted at the standby"
 	FillerSpace      Exemption = "known limit: filler markers take disk space at Kafka"
@@ -68,7 +69,7 @@ var Exemptions = []Exemption{
 	OperatorsChoice, TailAtKafka, HangingInTail, LostAtKafka, TopicRecreated, DeletedAtKafka, DeletedInTheStay,
 	BlockedByDeletion,
 	SameSettings, NoVerification, NoReassignment, UnreadOnFinish, NoOutput, OnlyPlainLost,
-	DeliveredTwice, RetriedTwice, RetentionStays, FillerSpace, UncertainKeys, TailCompacted, NoLateCompaction,
+	DeliveredTwice, ChangedKeyLate, RetriedTwice, RetentionStays, FillerSpace, UncertainKeys, TailCompacted, NoLateCompaction,
 }
 
 // Use counts a use of an exemption.

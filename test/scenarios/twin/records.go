@@ -102,10 +102,10 @@ func (c *comparison) doubled(got []Record) (wrong []Record) {
 }
 
 // misplaced returns the records that follow a newer one. A recovered record may, but not another recovered one,
-// unless it begins the second delivery of a tail.
+// unless it begins the second delivery of a tail, or the replay of the records whose keys have changed.
 func (c *comparison) misplaced(got []Record) (wrong []Record) {
 	var newest, newestRecovered ID
-	hasRestarted := false
+	hasRestarted, isInReplay := false, false
 	for _, r := range got {
 		known := c.of(r)
 		if !known.recovered {
@@ -120,12 +120,20 @@ func (c *comparison) misplaced(got []Record) (wrong []Record) {
 		case r.ID > newestRecovered:
 		case known.deliveredAgain && !hasRestarted:
 			hasRestarted = true
+		case !isInReplay && c.Exempts(ChangedKeyLate, c.hasKeyChanged(known)):
+			isInReplay = true
 		default:
 			wrong = append(wrong, r)
 		}
 		newestRecovered = r.ID
 	}
 	return wrong
+}
+
+// hasKeyChanged reports whether the newest record of a recovered record's key was written after the failover.
+func (c *comparison) hasKeyChanged(r *tracked) bool {
+	newest := c.Allowed.records[c.last[placedKey{r.Place, r.Key}]]
+	return r.Key != "" && newest != nil && !newest.recovered
 }
 
 // moved returns the records that are not at the offset at which they were acknowledged.
