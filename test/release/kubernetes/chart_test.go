@@ -160,6 +160,7 @@ func (s *site) restoreMetadata() {
 }
 
 func (s *site) runArchiveJobs() {
+	s.await(inPod(0, "archive verify file:///archive"), "Restorable to") // the nodes have just started, and a job has one attempt
 	for _, job := range []string{"verify", "prune"} {
 		s.kubectl("create job " + job + " --from=cronjob/dr-archive-" + job)
 		s.kubectl("wait --for=condition=Complete --timeout=3m job/" + job)
