@@ -28,6 +28,9 @@ type deletion struct {
 	low types.Offset
 	at  time.Duration
 	by  []types.BrokerID
+	// elr is the ELR at that time. isUndone is set once one of its members has led with the deleted records.
+	elr      []types.BrokerID
+	isUndone bool
 }
 
 // startMoved judges a log start that isn't where it was (LogStartLegal): it rises, up to the
@@ -70,8 +73,16 @@ func (j *Judge) startMoved(m *Machine, h *Held, v log.View, start, end types.Off
 // crashes. Each answer is judged by its own moment: one that comes
 // after an unclean election, and promises less, doesn't renew what that one took.
 func (j *Judge) staysDeleted(m *Machine, h *Held, l *ledger) {
-	for _, d := range l.starts.deleted {
-		if h.Start < d.low && slices.Contains(d.by, m.ID) && !j.c.Kernel.Exempts(kernel.LogStartLowered, l.unclean >= d.at) {
+	for i := range l.starts.deleted {
+		d := &l.starts.deleted[i]
+		if h.Start >= d.low {
+			continue
+		}
+		d.isUndone = d.isUndone || slices.Contains(d.elr, m.ID)
+		if !slices.Contains(d.by, m.ID) || j.c.Kernel.Exempts(kernel.LogStartLowered, l.unclean >= d.at) {
+			continue
+		}
+		if !j.c.Kernel.Exempts(kernel.DeletionMissedByELR, d.isUndone) {
 			j.fail("DeletedIsGone", "%s %s: leads with log start %d; records below %d were deleted on every in-sync replica", m.Name, h.Part.Name(), h.Start, d.low)
 			return
 		}
@@ -109,7 +120,8 @@ func (c *Cluster) deleteRecords(d kernel.Dice) string {
 			var low types.Offset
 			if low, err = part.DeleteRecords(ctx, before); err == nil {
 				if l.record != nil {
-					l.starts.deleted = append(l.starts.deleted, deletion{low, c.Kernel.Now, l.record.ISRIDs()})
+					done := deletion{low: low, at: c.Kernel.Now, by: l.record.ISRIDs(), elr: l.record.ELRIDs()}
+					l.starts.deleted = append(l.starts.deleted, done)
 				}
 				c.Kernel.Probe("operator: records deleted on every in-sync replica")
 			}

@@ -38,6 +38,9 @@ const (
 // CommittedLate is an exemption for a known defect: a coordinator accepts an offset that a truncation has just removed.
 const CommittedLate Exemption = "known defect: a commit that was under way follows a consistent failover's truncation"
 
+// DeletionMissedByELR is an exemption for a known defect: DeleteRecords does not wait for the ELR, whose members can be elected.
+const DeletionMissedByELR Exemption = "known defect: a member of the ELR is elected without a deletion of records"
+
 // Probe is the name of the exemption's counter.
 func (e Exemption) Probe() string { return "exemption: " + string(e) }
 
