@@ -65,10 +65,10 @@ func (h *History) coverage(s offsetlog.State, now types.Millis) verdict.Note {
 			}
 		}
 	case s.ReadUntil >= 0 && lag > offsetsLogLag:
-		// Every node reports this, and only equal texts are merged.
-		n.Detail = fmt.Sprintf("the source's %s has not been read to its end for over %s; "+
-			"a consistent failover keeps only the transactions and offsets that were committed before the last such read",
-			txnhistory.OffsetsTopic, mirrorconfig.Duration(offsetsLogLag))
+		// Every node reports this, and only equal texts are merged, so the age has whole minutes.
+		n.Detail = fmt.Sprintf("the source's %s was last read to its end over %s ago; "+
+			"a consistent failover keeps the transactions and offsets committed until then",
+			txnhistory.OffsetsTopic, mirrorconfig.Duration(max(lag-lag%60_000, offsetsLogLag)))
 		if down, _ := h.link.Health.Last(host.SyncMetadata); down == "" && h.link.SourceLoss() == nil {
 			n.Fix = "check that the mirror runs, that the topic's leaders are reachable, and the mirror user's fetch quota"
 		}
