@@ -104,12 +104,7 @@ func (svc *Service) Switchover(ctx context.Context, name string, r status.Switch
 		return status.Status{}, err
 	}
 	if r.DryRun {
-		st, err := svc.deps.Status(ctx, name)
-		st.Add(note.Outcome.Of("plan").For(slices.Concat(s.routePlan(), s.plan())...),
-			note.Warning.Of("kept-copies").For(s.keptPlan()...), note.Warning.Of("stale-offsets").For(s.coordinatorsPlan(ctx)...),
-			s.openAsKnown(ctx), note.Loss.Of("only-at-source").For(st.OnlyAtSourceWarning()...))
-		reportNotSwitched(&st, s.notSwitched())
-		return st, err
+		return s.preview(ctx)
 	}
 	if err := s.awaitCoordinators(ctx); err != nil {
 		return status.Status{}, err
@@ -149,6 +144,16 @@ func (svc *Service) Switchover(ctx context.Context, name string, r status.Switch
 		st.Message = append(st.Message, s.reverse(ctx))
 	}
 	return st, nil
+}
+
+// preview returns the result of a dry run.
+func (s *sides) preview(ctx context.Context) (status.Status, error) {
+	st, err := s.svc.deps.Status(ctx, s.name)
+	st.Add(note.Outcome.Of("plan").For(slices.Concat(s.routePlan(), s.plan())...),
+		note.Warning.Of("kept-copies").For(s.keptPlan()...), note.Warning.Of("stale-offsets").For(s.coordinatorsPlan(ctx)...),
+		s.openAsKnown(ctx), note.Loss.Of("only-at-source").For(st.OnlyAtSourceWarning()...))
+	reportNotSwitched(&st, s.notSwitched())
+	return st, err
 }
 
 // decide stops the source's writers, drains it and commits the promotion, or else lifts the fences.
