@@ -29,7 +29,8 @@ func TestFollowerWithALaterLogStartJoinsOnlyByAFetch(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			var l Leader
-			state := LeaderState{Revision: 1, LeaderEpoch: 5, Replicas: ids, ISR: members(change.before), MinISR: 1, LogEnd: 30, LagMax: 2000}
+			state := LeaderState{Revision: 1, LeaderEpoch: 5, Replicas: ids, MinISR: 1, LogEnd: 30, LagMax: 2000}
+			state.ISR = members(change.before)
 			l.Lead(1, state)
 			fetch := FollowerFetch{Replica: 2, BrokerEpoch: 70, Offset: 30, LogStart: 2, LeaderEpoch: 5}
 			l.Fetched(fetch)

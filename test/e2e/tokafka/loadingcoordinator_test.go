@@ -52,7 +52,8 @@ func TestAReturnStopsNoConsumerWhileAGroupHasNoCoordinatorAtKafka(t *testing.T) 
 			unavailable := kerr.CoordinatorNotAvailable.Code
 			response := &kmsg.FindCoordinatorResponse{Version: request.Version, ErrorCode: unavailable}
 			for _, key := range request.CoordinatorKeys {
-				response.Coordinators = append(response.Coordinators, kmsg.FindCoordinatorResponseCoordinator{Key: key, ErrorCode: unavailable})
+				none := kmsg.FindCoordinatorResponseCoordinator{Key: key, ErrorCode: unavailable}
+				response.Coordinators = append(response.Coordinators, none)
 			}
 			return response
 		})
