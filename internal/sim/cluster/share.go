@@ -181,7 +181,7 @@ func (m *shareMember) fetch(d kernel.Dice, broker types.BrokerID, number int32) 
 	req := m.fetchRequest(d, s, number)
 	m.ledger.acknowledging(acknowledged)
 	sentAt := m.w.k.Now
-	raw, err := m.send(broker, req, func(_ *Machine, r kmsg.Response) { m.ledger.delivered(deliveriesOf(r), sentAt) })
+	raw, err := m.send(broker, req, func(from *Machine, r kmsg.Response) { m.ledger.delivered(from, deliveriesOf(r), sentAt) })
 	if err != nil || raw.(*kmsg.ShareFetchResponse).ErrorCode != 0 {
 		delete(m.sessions, broker) // clients drop their acknowledgements with the session
 		return

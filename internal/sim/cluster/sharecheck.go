@@ -78,7 +78,7 @@ func deliveriesOf(r kmsg.Response) (all []shareDelivery) {
 }
 
 // delivered checks the records of a response to a request that was sent at the given time.
-func (l *shareLedger) delivered(all []shareDelivery, sentAt time.Duration) {
+func (l *shareLedger) delivered(from *Machine, all []shareDelivery, sentAt time.Duration) {
 	for _, d := range all {
 		r := l.records[d.sharePlace]
 		if r == nil {
@@ -88,13 +88,19 @@ func (l *shareLedger) delivered(all []shareDelivery, sentAt time.Duration) {
 		switch {
 		case !d.sent || d.count > shareDeliveryLimit:
 			l.c.Check.fail("ShareDelivery", "%s acquires offset %d of partition %d with count %d; its batch was sent: %v", l.group, d.offset, d.partition, d.count, d.sent)
-		case d.count <= r.floor && r.floorAt < sentAt && !l.mayHaveLost(d.partition):
+		case d.count <= r.floor && r.floorAt < sentAt && !l.mayHaveLost(d.partition) && !l.isFormerLeader(from, d.partition):
 			l.c.Check.fail("ShareAckKept", "%s receives offset %d of partition %d with count %d, although it was acknowledged at %v", l.group, d.offset, d.partition, d.count, r.floorAt)
 		case d.count == shareDeliveryLimit:
 			l.c.Kernel.Probe("share: the last delivery of a record")
 			r.mayBeDone = true
 		}
 	}
+}
+
+// isFormerLeader reports a broker that is cut off from the metadata, and so delivers records that its successor has finished.
+func (l *shareLedger) isFormerLeader(m *Machine, number int32) bool {
+	record := l.c.Check.ledger(meta.PartitionID{Topic: l.c.Topic, Number: number}).record
+	return l.c.Kernel.Exempts(kernel.DeposedLeader, record != nil && record.Leader != m.ID && m.Node.LeaseIsOver())
 }
 
 // mayHaveLost reports an unclean election, which the operator may order after the faults.
