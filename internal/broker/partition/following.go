@@ -156,10 +156,6 @@ func (p *Partition) received(a follow.Answer) {
 	if !following || late || p.offline != nil || p.deleted {
 		return // a newer session has its own wish
 	}
-	if p.agreed == s.Generation {
-		// This leader has confirmed the log's epochs, so it has deleted what its log start passes (R28).
-		a.Reply.Vouch = replica.VouchYes
-	}
 	own := p.followerLog(p.log.View())
 	v := p.follower.Receive(&own, a.Reply)
 	later := false

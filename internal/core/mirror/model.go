@@ -48,7 +48,7 @@ func (p *Partition) AppendState(b []byte) []byte {
 		b = AppendList(b, p.list)
 	}
 	if s, following := p.follower.Session(); following {
-		b = appendNumbers(b, 1, int64(s.LeaderEpoch), int64(s.LocalEpoch), int64(bits(p.follower.HasAccepted())))
+		b = appendNumbers(b, 1, int64(s.LeaderEpoch), int64(s.LocalEpoch), int64(bits(p.follower.HasAccepted(), p.follower.IsConfirmed())))
 	}
 	switch p.phase {
 	case comparing, probing, cutting, proposing:

@@ -55,6 +55,7 @@ type Follower struct {
 	following bool
 	realigned bool // the metadata transaction of R20 has been made for this session
 	accepted  bool // an answer with data (or none, but agreeing) was accepted in this session
+	confirmed bool // the leader has confirmed the log's epochs in this session
 }
 
 // Begin starts a session: every answer to an earlier one is stale from now on.
@@ -62,7 +63,7 @@ type Follower struct {
 // Invariant I-85: generations rise strictly.
 func (f *Follower) Begin(s Session) {
 	assert.That(s.Generation > f.session.Generation, "I-85: session generation %d after %d", s.Generation, f.session.Generation)
-	f.session, f.following, f.realigned, f.accepted = s, true, false, false
+	*f = Follower{Rules: f.Rules, session: s, following: true}
 }
 
 // End stops following; every answer still on its way is stale.
@@ -79,6 +80,10 @@ func (f *Follower) SetRealigned() { f.realigned = true }
 
 // HasAccepted reports whether the session has had an accepted fetch.
 func (f *Follower) HasAccepted() bool { return f.accepted }
+
+// IsConfirmed reports whether the leader has confirmed the log's epochs in this session. It has then deleted
+// whatever its log start passes, even if it has forgotten those epochs by now (R28).
+func (f *Follower) IsConfirmed() bool { return f.confirmed }
 
 // Next is the request to send for a log in this state.
 func (f *Follower) Next(own *Log) Request {
@@ -196,6 +201,19 @@ func (f *Follower) Receive(own *Log, r Reply) Verdict {
 	if f.Rules.IgnoreDivergence && r.Kind == AnswerDiverging {
 		r.Kind = AnswerData
 	}
+	if f.confirmed {
+		r.Vouch = VouchYes
+	}
+	v := f.judge(own, r)
+	f.accepted = f.accepted || v.Kind == VerdictAccept
+	if v.Kind != VerdictRaise { // the same response is judged again after the raise
+		f.confirmed = v.Kind == VerdictAccept && v.Vouched
+	}
+	return v
+}
+
+// judge decides what to do with a current reply.
+func (f *Follower) judge(own *Log, r Reply) Verdict {
 	switch r.Kind {
 	case AnswerFenced, AnswerUnknownEpoch:
 		return Verdict{Kind: VerdictEnd, Why: r.Kind.String()}
@@ -214,9 +232,7 @@ func (f *Follower) Receive(own *Log, r Reply) Verdict {
 		probeRestartWithin.Reached()
 		return f.restart(r.LogStart)
 	}
-	v := f.acceptData(own, r)
-	f.accepted = f.accepted || v.Kind == VerdictAccept
-	return v
+	return f.acceptData(own, r)
 }
 
 func (f *Follower) restart(at types.Offset) Verdict {

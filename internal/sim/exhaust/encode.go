@@ -225,7 +225,7 @@ func (e *encoder) process(b []byte, k *cluster, n *node) []byte {
 	}
 	if s, following := n.follower.Session(); following {
 		b = num(b, int64(s.LeaderEpoch))
-		b = append(b, flags(n.follower.HasAccepted()))
+		b = append(b, flags(n.follower.HasAccepted(), n.follower.IsConfirmed()))
 		if a := n.answer; a != nil {
 			b = append(b, 1, flags(a.reply.To.Generation == s.Generation))
 			b = appendReply(b, &a.reply, a.sent)

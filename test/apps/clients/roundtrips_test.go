@@ -78,12 +78,6 @@ func (r *run) checkVaultIsEmpty() error {
 	_, listed, _ := r.standby.Nodes[0].Command("vault", "list", "-o", "json")
 	var entries []struct{ Topic, Cause, State string }
 	err := json.Unmarshal([]byte(listed), &entries)
-	for i := len(entries) - 1; i >= 0; i-- {
-		// A known defect: Streams can purge the topic at Kafka before the standby has confirmed its new copy.
-		if entries[i].Cause == "LOG_START" && strings.HasSuffix(entries[i].Topic, "-repartition") {
-			entries = append(entries[:i], entries[i+1:]...)
-		}
-	}
 	if err == nil && len(entries) > 0 {
 		r.keep("vault", listed)
 		return fmt.Errorf("the vault has %d entries, such as %+v", len(entries), entries[0])
