@@ -123,6 +123,19 @@ type GroupOffsets struct {
 	Unstarted []types.TopicPartition
 }
 
+// FirstUnserved returns the error of the first group that its coordinator has not served, or nil. A listing cannot
+// show that, because Kafka omits the groups of an offsets partition without a leader, and reports no error.
+func FirstUnserved(fetched map[string]GroupOffsets) error {
+	for _, name := range slices.Sorted(maps.Keys(fetched)) {
+		err := fetched[name].Err
+		code := CodeOf(err)
+		if err != nil && code != errcode.GroupIDNotFound && code != CodeGroupAuthorizationFailed {
+			return fmt.Errorf("cannot read the offsets of group %q: %w", name, err)
+		}
+	}
+	return nil
+}
+
 // GroupOffsets asks the groups' coordinators for all committed offsets. Every
 // named group has an entry in the result. stable sets RequireStable (Kafka 2.5 and later).
 func (c *Client) GroupOffsets(ctx context.Context, groups []string, stable bool) map[string]GroupOffsets {

@@ -12,6 +12,7 @@ import (
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/mirror/status"
+	"tidemark/test/fixture/relay"
 )
 
 func TestASwitchoverStopsNoClientWhileACoordinatorLoads(t *testing.T) {
@@ -74,4 +75,47 @@ func TestAReturnStopsNoConsumerWhileAGroupHasNoCoordinatorAtKafka(t *testing.T) 
 		p.awaitEnd(meta.ReturnDone, "")
 		p.kafka.wantOffset("billing", "orders", 1)
 	})
+}
+
+// loseCoordinators imitates offsets partitions without a leader: Kafka lists none of their groups, and reports no error for that.
+func (p *pair) loseCoordinators() {
+	p.front.Intercept(func(key kmsg.Key, decode func() (kmsg.Request, error)) relay.Treatment {
+		if key != kmsg.ListGroups && key != kmsg.OffsetFetch {
+			return relay.Treatment{}
+		}
+		request, err := decode()
+		if err != nil {
+			return relay.Treatment{Drop: true}
+		}
+		response := request.ResponseKind()
+		if fetch, isFetch := request.(*kmsg.OffsetFetchRequest); isFetch {
+			failed := response.(*kmsg.OffsetFetchResponse)
+			for _, g := range fetch.Groups {
+				failed.Groups = append(failed.Groups, kmsg.OffsetFetchResponseGroup{Group: g.Group, ErrorCode: kerr.CoordinatorNotAvailable.Code})
+			}
+		}
+		return relay.Treatment{Response: response}
+	})
+}
+
+func TestASwitchoverStopsNoClientWhileAGroupHasNoCoordinator(t *testing.T) {
+	for name, outage := range map[string]time.Duration{"just lost": 0, "lost for a minute": time.Minute} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, withHook(t), func(t *testing.T, p *pair) {
+				p.mistake(0)
+				p.loseCoordinators()
+				time.Sleep(outage)
+				preview, err := p.here.Mirrors().Switchover(t.Context(), mirror, status.SwitchoverRequest{DryRun: true})
+				check(t, err)
+				wantText(t, preview.Message, "would wait")
+				if _, err := p.switchOver(); !errors.Is(err, status.ErrState) || p.record().Route != nil {
+					t.Fatalf("the switchover ends with %v, and the route is %+v", err, p.record().Route)
+				}
+				p.endFaults()
+				_, err = p.switchOver()
+				check(t, err)
+				p.here.wantOffset("readers", "orders", 4)
+			})
+		})
+	}
 }

@@ -3,6 +3,8 @@ package groupsync
 import (
 	"context"
 	"fmt"
+	"maps"
+	"slices"
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/mirror/host"
@@ -14,6 +16,31 @@ const (
 	partGroupsFinal     = "groups-final"
 	partGroupsCommitted = "groups-committed"
 )
+
+// CheckCoordinators fails if SyncFinal would find a group without a coordinator at the source.
+func (g *Syncer) CheckCoordinators(ctx context.Context) error {
+	client, err := g.link.Source()
+	if err != nil {
+		return err
+	}
+	listed, err := client.Groups(ctx)
+	if err != nil {
+		return err
+	}
+	unlisted := map[string]bool{}
+	g.mu.Lock()
+	for name := range g.groups {
+		unlisted[name] = true
+	}
+	for name := range g.missing {
+		unlisted[name] = true
+	}
+	g.mu.Unlock()
+	for _, l := range listed {
+		delete(unlisted, l.ID)
+	}
+	return source.FirstUnserved(client.GroupOffsets(ctx, slices.Sorted(maps.Keys(unlisted)), false))
+}
 
 // SyncFinal has every coordinator of this cluster copy the source's stable offsets once. If
 // stable is not set, it ignores the offsets in open transactions instead of failing on them.

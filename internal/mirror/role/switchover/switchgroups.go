@@ -22,36 +22,25 @@ const finalSyncRetry = 200 * time.Millisecond
 
 var errSourceGrew = errors.New("was written at the source while group offsets were copied: stop its producers first")
 
-// unlistedGroups says why the last sync would fail at its first request, or returns nil.
-func (s *sides) unlistedGroups(ctx context.Context) error {
-	client, err := s.link.Source()
-	if err == nil {
-		_, err = client.Groups(ctx)
-	}
-	if err != nil {
-		return fmt.Errorf("the source does not list all its groups: %w", err)
-	}
-	return nil
-}
-
 // awaitCoordinators runs before any client is stopped. A coordinator can load for minutes, and every client would wait for it.
 func (s *sides) awaitCoordinators(ctx context.Context) error {
 	until := clock.Now(ctx).Add(s.timeout)
 	for {
-		err := s.unlistedGroups(ctx)
+		err := s.groups.CheckCoordinators(ctx)
 		if err == nil {
 			return nil
 		}
 		if errors.Is(err, source.ErrAuth) || clock.Now(ctx).After(until) || !host.Sleep(ctx, time.Second) {
-			return fmt.Errorf("mirror %s: nothing was changed: %w: %w", s.name, status.ErrState, err)
+			return fmt.Errorf("mirror %s: nothing was changed: %w: the source does not serve all its groups: %w", s.name, status.ErrState, err)
 		}
 	}
 }
 
 // coordinatorsPlan warns in a dry run of what awaitCoordinators would wait for.
 func (s *sides) coordinatorsPlan(ctx context.Context) []string {
-	if err := s.unlistedGroups(ctx); err != nil {
-		return []string{fmt.Sprintf("The switchover would wait up to %s before it stops any client, because %v.", s.timeout, err)}
+	if err := s.groups.CheckCoordinators(ctx); err != nil {
+		return []string{fmt.Sprintf("The switchover would wait up to %s before it stops any client, "+
+			"because the source does not serve all its groups: %v.", s.timeout, err)}
 	}
 	return nil
 }
