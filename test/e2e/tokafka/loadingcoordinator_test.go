@@ -119,3 +119,15 @@ func TestASwitchoverStopsNoClientWhileAGroupHasNoCoordinator(t *testing.T) {
 		})
 	}
 }
+
+func TestARestoreDeletesNothingWhileAGroupHasNoCoordinator(t *testing.T) {
+	inBubble(t, layout{}, func(t *testing.T, p *pair) {
+		request := p.mistake(0)
+		p.loseCoordinators()
+		p.startRestore(request)
+		time.Sleep(3 * time.Minute)
+		p.kafka.wantRecords("orders", "a", "b", "c", "bad")
+		p.endFaults()
+		p.wantRestored()
+	})
+}

@@ -14,14 +14,20 @@ import (
 	"tidemark/internal/protocol/source"
 )
 
-// affectedGroups reads the groups whose offsets a restore sets or deletes.
+// affectedGroups reads the groups whose offsets a restore sets or deletes. It fails if one of them has no coordinator,
+// except in an abort, which must give the records back nevertheless.
 func affectedGroups(ctx context.Context, kafka source.Writer, ret *meta.Return) (kafkastate.Groups, error) {
 	names := planrecord.GroupsOf(ret.ToSource.Offsets)
 	topics := planrecord.Sorted(slices.Concat(planrecord.NamesOf(ret.Topics), planrecord.OffsetTopics(ret.ToSource.Offsets)))
-	return kafkastate.ReadGroups(ctx, kafka, topics, func(group string) bool {
-		_, planned := slices.BinarySearch(names, group)
-		return planned || ret.ToSource.Replace
+	groups, err := kafkastate.ReadGroups(ctx, kafka, topics, func(group string) bool {
+		return planrecord.Has(names, group) || ret.ToSource.Replace
 	})
+	if err != nil || ret.IsUndoing() {
+		return groups, err
+	}
+	known := slices.Compact(planrecord.Sorted(slices.Concat(names, planrecord.GroupsOf(ret.OldOffsets))))
+	unlisted := slices.DeleteFunc(known, func(group string) bool { return planrecord.Has(groups.All, group) })
+	return groups, halts.Await(ctx, func() error { return source.FirstUnserved(kafka.GroupOffsets(ctx, unlisted, false)) })
 }
 
 // checkOffsetsFit fails if a restore of offsets alone has been overtaken since its plan.
