@@ -131,3 +131,28 @@ func TestARestoreDeletesNothingWhileAGroupHasNoCoordinator(t *testing.T) {
 		p.wantRestored()
 	})
 }
+
+func TestAReturnStopsNoConsumerIfACoordinatorIsLostDuringTheHandover(t *testing.T) {
+	inBubble(t, layout{}, func(t *testing.T, p *pair) {
+		p.kafka.createTopic("orders", 1, week)
+		p.kafka.produce("orders", "a")
+		p.startMirror("orders")
+		p.failOver()
+		p.here.commit("billing", "orders", 1)
+		beat := p.here.joinClassic("billing")
+		p.startReturn(status.ReturnRequest{MoveClients: true})
+		for p.record().Return.HandoverAt == 0 { // the handover then waits for the member's next heartbeat
+			time.Sleep(10 * time.Millisecond)
+		}
+		p.loseCoordinators()
+		for range 60 {
+			if !beat(t.Context()) {
+				t.Fatal("the member has lost its group")
+			}
+			time.Sleep(time.Second)
+		}
+		p.endFaults()
+		keepUp(t.Context(), beat)
+		p.awaitEnd(meta.ReturnDone, "")
+	})
+}

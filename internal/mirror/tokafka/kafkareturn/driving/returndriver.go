@@ -210,7 +210,7 @@ func (d *returnDriver) nextStep(
 	waiting := groups.Idle()
 	if d.ret.MoveClients && !d.ret.CopyOnly {
 		next, err = d.handOver(ctx, groups)
-		if next != nil && d.ret.HandoverAt == 0 { // members that have left their groups would wait for whatever fails later
+		if next != nil && d.ret.ReleasedAt == 0 { // members that have left their groups would wait for whatever fails later
 			err = d.checkKafkaForCutover(ctx, groups)
 		}
 		if err != nil {
