@@ -24,9 +24,10 @@ func TestDeletingAllRecordsAfterAnElectionLeavesNoVaultEntry(t *testing.T) {
 	if err := cl.ProduceSync(ctx, kgo.StringRecord("a"), kgo.StringRecord("b")).FirstErr(); err != nil {
 		t.Fatal(err)
 	}
+	written := ends(ctx, t, cl, "purged")
 	moveLeader(ctx, t, cl, "purged", 3-describe(ctx, t, cl, "purged").Leader)
 	standby := startStandby(t, kafka.Bootstrap())
-	standby.waitCaughtUp(time.Minute, ends(ctx, t, cl, "purged"))
+	standby.waitCaughtUp(time.Minute, written)
 
 	var below kadm.Offsets
 	below.AddOffset("purged", 0, 2, -1)
