@@ -147,6 +147,7 @@ func (p *Partition) open(own *Own, out *Effects) {
 		LeaderEpoch:      p.source.LeaderEpoch,
 		LocalEpoch:       p.localEpoch(),
 		RealignBeforeCut: !p.policy.Rules.NoRealign,
+		LeaderIsMirror:   p.source.IsMirror,
 	})
 	restart = restart || own.IsEmpty() && own.LogEnd < p.firstWanted()
 	p.look, p.restart, p.probed, p.matched = own.Log, restart, false, false

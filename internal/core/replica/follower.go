@@ -34,6 +34,9 @@ type Session struct {
 	// Mirror leaders set it; one transaction covers a session until its first
 	// accepted fetch.
 	RealignBeforeCut bool
+	// LeaderIsMirror is set for a source that mirrors another cluster. Its log start can pass records that it has saved
+	// in its own vault, so an earlier confirmation does not show that it has deleted them (R28).
+	LeaderIsMirror bool
 }
 
 // epochMax is the highest epoch that a batch of the session may have.
@@ -207,7 +210,7 @@ func (f *Follower) Receive(own *Log, r Reply) Verdict {
 	v := f.judge(own, r)
 	f.accepted = f.accepted || v.Kind == VerdictAccept
 	if v.Kind != VerdictRaise { // the same response is judged again after the raise
-		f.confirmed = v.Kind == VerdictAccept && v.Vouched
+		f.confirmed = v.Kind == VerdictAccept && v.Vouched && !f.session.LeaderIsMirror
 	}
 	return v
 }
