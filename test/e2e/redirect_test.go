@@ -444,4 +444,21 @@ func TestOnlyKafkaJSIsSentOnWithAPlaceholderLeader(t *testing.T) {
 		md, err := metadataAt(kversion.V0_10_0())
 		return err == nil && md.Topics[0].Partitions[0].Leader == -1
 	})
+
+	// KafkaJS would react to an error by requesting metadata on the same connection, which is being closed.
+	produceAt := func(versions *kversion.Versions) (*kmsg.ProduceResponse, error) {
+		client := harness.Connect(t, kgo.SeedBrokers(a.appAddresses()...), kgo.MaxVersions(versions))
+		defer client.Close()
+		topic := kmsg.ProduceRequestTopic{Topic: backTopic, Partitions: []kmsg.ProduceRequestTopicPartition{{}}}
+		req := &kmsg.ProduceRequest{Topics: []kmsg.ProduceRequestTopic{topic}}
+		return req.RequestWith(harness.Context(t), client.SeedBrokers()[0])
+	}
+	if resp, err := produceAt(kversion.V2_1_0()); err == nil {
+		t.Errorf("a write with version 7 gets the response %+v", resp)
+	}
+	resp, err := produceAt(kversion.V2_0_0())
+	must.NoError(t, err)
+	if code := resp.Topics[0].Partitions[0].ErrorCode; code != kerr.NotLeaderForPartition.Code {
+		t.Errorf("a write with version 6 gets error %d", code)
+	}
 }

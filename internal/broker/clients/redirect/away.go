@@ -188,7 +188,9 @@ func (f *filter) sendAway(ctx context.Context, req *wire.Request) (*wire.Respons
 
 // metadata keeps the topics and partitions, so that no client takes them for deleted.
 func (f *filter) metadata(ctx context.Context, req *wire.Request, in *kmsg.MetadataRequest) (kmsg.Response, error) {
-	namesLeaders := mayDiscardPartitionErrors(req)
+	// KafkaJS discards the whole response if a partition has an error, and knows no leader epochs that a placeholder leader
+	// could disturb. Others must get no leader, because kafka-python 2.0 would send to the wrong broker, and does not retry.
+	namesLeaders := canBeKafkaJS(req)
 	if in.Version == 0 && len(in.Topics) == 0 {
 		in.Topics = nil
 	}
@@ -218,12 +220,10 @@ func (f *filter) metadata(ctx context.Context, req *wire.Request, in *kmsg.Metad
 	return out, nil
 }
 
-// mayDiscardPartitionErrors reports a client that can be KafkaJS, which discards a whole Metadata response if a partition has an
-// error. KafkaJS does not name its software, and knows no leader epochs that a placeholder leader could disturb. Older
-// versions must get no leader, because kafka-python 2.0 would send to the wrong broker, and by default does not retry.
-func mayDiscardPartitionErrors(req *wire.Request) bool {
-	const versionOfKafkaJS = 6
-	return req.Version == versionOfKafkaJS && clients.Of(req).Client().Software == ""
+// canBeKafkaJS reports a Metadata or Produce request in the version of KafkaJS, from a client that does not name its software.
+func canBeKafkaJS(req *wire.Request) bool {
+	hasItsVersion := req.Key == wire.KeyMetadata && req.Version == 6 || req.Key == wire.KeyProduce && req.Version == 7
+	return hasItsVersion && clients.Of(req).Client().Software == ""
 }
 
 // partition has no leader, or else one of the new primary's addresses. If that is the wrong broker, it tells the client so.

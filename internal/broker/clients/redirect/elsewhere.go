@@ -65,9 +65,10 @@ func rejectOffsets(in *kmsg.TxnOffsetCommitRequest, code wire.ErrCode) kmsg.Resp
 	return &kmsg.TxnOffsetCommitResponse{Topics: each(in.Topics, topic)}
 }
 
-// produceElsewhere rejects every batch of a request.
+// produceElsewhere rejects every batch of a request, or closes the connection without a response.
+// After an error, KafkaJS would request metadata on the closing connection, fail, and repeat its write here.
 func (s *Service) produceElsewhere(req *wire.Request, in *kmsg.ProduceRequest) (*wire.Response, error) {
-	if in.Acks == 0 {
+	if in.Acks == 0 || canBeKafkaJS(req) {
 		return nil, errMoved
 	}
 	endsConnection := false
