@@ -128,6 +128,12 @@ func TestARestoreDeletesNothingWhileAGroupHasNoCoordinator(t *testing.T) {
 		time.Sleep(3 * time.Minute)
 		p.kafka.wantRecords("orders", "a", "b", "c", "bad")
 		p.endFaults()
+		for !p.operation().Prepared {
+			time.Sleep(time.Millisecond)
+		}
+		if old := p.operation().OldOffsets; len(old) != 1 || old[0].Offset != 4 {
+			t.Errorf("an abort would give the groups these offsets back: %+v", old)
+		}
 		p.wantRestored()
 	})
 }

@@ -19,15 +19,32 @@ import (
 func affectedGroups(ctx context.Context, kafka source.Writer, ret *meta.Return) (kafkastate.Groups, error) {
 	names := planrecord.GroupsOf(ret.ToSource.Offsets)
 	topics := planrecord.Sorted(slices.Concat(planrecord.NamesOf(ret.Topics), planrecord.OffsetTopics(ret.ToSource.Offsets)))
-	groups, err := kafkastate.ReadGroups(ctx, kafka, topics, func(group string) bool {
-		return planrecord.Has(names, group) || ret.ToSource.Replace
-	})
+	isAffected := func(group string) bool { return planrecord.Has(names, group) || ret.ToSource.Replace }
+	groups, err := kafkastate.ReadGroups(ctx, kafka, topics, isAffected)
 	if err != nil || ret.IsUndoing() {
 		return groups, err
 	}
 	known := slices.Compact(planrecord.Sorted(slices.Concat(names, planrecord.GroupsOf(ret.OldOffsets))))
-	unlisted := slices.DeleteFunc(known, func(group string) bool { return planrecord.Has(groups.All, group) })
-	return groups, halts.Await(ctx, func() error { return source.FirstUnserved(kafka.GroupOffsets(ctx, unlisted, false)) })
+	unlisted := slices.DeleteFunc(known, func(group string) bool { return !isAffected(group) || planrecord.Has(groups.All, group) })
+	return groups, checkAbsent(ctx, kafka, unlisted)
+}
+
+// checkAbsent fails unless the coordinators confirm that groups which Kafka has not listed have no offsets.
+func checkAbsent(ctx context.Context, kafka source.Writer, unlisted []string) error {
+	var found map[string]source.GroupOffsets
+	err := halts.Await(ctx, func() error {
+		found = kafka.GroupOffsets(ctx, unlisted, false)
+		return source.FirstUnserved(found)
+	})
+	if err != nil {
+		return err
+	}
+	for _, name := range unlisted {
+		if len(found[name].Offsets) > 0 { // its coordinator has come back since the listing
+			return fmt.Errorf("the source has not listed group %q, although the group has offsets", name)
+		}
+	}
+	return nil
 }
 
 // checkOffsetsFit fails if a restore of offsets alone has been overtaken since its plan.
