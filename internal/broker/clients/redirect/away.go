@@ -55,9 +55,12 @@ func (f *filter) Handle(ctx context.Context, req *wire.Request) (*wire.Response,
 	if !s.covers(req.Listener) {
 		return f.Server.Handle(ctx, req)
 	}
-	former, leaving := s.role()
-	if !former && !leaving || isAuthentication(req.Key) || !isApplication(req) {
+	if isAuthentication(req.Key) || !isApplication(req) {
 		return f.Server.Handle(ctx, req)
+	}
+	former, leaving := s.role()
+	if !former && !leaving {
+		return f.serve(ctx, req)
 	}
 	if req.Key == wire.KeyApiVersions {
 		return f.apiVersions(ctx, req)
@@ -77,9 +80,23 @@ func (f *filter) Handle(ctx context.Context, req *wire.Request) (*wire.Response,
 		}
 	}
 	if !former {
-		return f.Server.Handle(ctx, req)
+		return f.serve(ctx, req)
 	}
 	return f.sendAway(ctx, req)
+}
+
+// serve passes a request on. If the primary changes while a fetch of KafkaJS waits, that fetch is sent away like a new one.
+// KafkaJS would join its group once for each rejected fetch, and each surplus member would delay it by a session timeout.
+func (f *filter) serve(ctx context.Context, req *wire.Request) (*wire.Response, error) {
+	resp, err := f.Server.Handle(ctx, req)
+	if resp == nil || req.Key != wire.KeyFetch || !canBeKafkaJS(req) {
+		return resp, err
+	}
+	if former, _ := f.service.role(); former {
+		resp.Done()
+		return nil, errMoved
+	}
+	return resp, err
 }
 
 // covers reports whether a listener's applications follow the primary. A hook does not reach the
@@ -220,10 +237,12 @@ func (f *filter) metadata(ctx context.Context, req *wire.Request, in *kmsg.Metad
 	return out, nil
 }
 
-// canBeKafkaJS reports a Metadata or Produce request in the version of KafkaJS, from a client that does not name its software.
+var versionsOfKafkaJS = map[wire.Key]int16{wire.KeyMetadata: 6, wire.KeyProduce: 7, wire.KeyFetch: 11}
+
+// canBeKafkaJS reports a request in the version that KafkaJS sends, from a client that does not name its software.
 func canBeKafkaJS(req *wire.Request) bool {
-	hasItsVersion := req.Key == wire.KeyMetadata && req.Version == 6 || req.Key == wire.KeyProduce && req.Version == 7
-	return hasItsVersion && clients.Of(req).Client().Software == ""
+	version, isKnown := versionsOfKafkaJS[req.Key]
+	return isKnown && req.Version == version && clients.Of(req).Client().Software == ""
 }
 
 // partition has no leader, or else one of the new primary's addresses. If that is the wrong broker, it tells the client so.
