@@ -130,8 +130,8 @@ func TestStuckTopicWithAnUnreadTransactionHoldsThePointBack(t *testing.T) {
 	if testing.Short() {
 		return
 	}
-	await.NoErrorEvery(t, time.Second, 2*time.Minute, "the check says that points have stopped", func() error {
-		if item := archiveItem(m.op); item.Level != verdict.Warn || !strings.Contains(item.Detail, "because stuck is behind") {
+	await.NoErrorEvery(t, time.Second, 2*time.Minute, "the check names the topic that the points lack", func() error {
+		if item := archiveItem(m.op); item.Level != verdict.Warn || !strings.Contains(item.Detail, "of stuck, and of the transactions") {
 			return fmt.Errorf("%+v", item)
 		}
 		return nil
