@@ -267,9 +267,13 @@ func TestAMirrorCopiesWithoutAQuorum(t *testing.T) {
 		disk.Delay(slowdisk.Hang, isMetadata)
 	}
 	source.Run("topic", "create", "write") // which the standby tries to store
-	for _, n := range c.tidemark.Nodes {
-		c.awaitText("\ntidemark_node_registered 0", func() string { return page(n, "/metrics") })
-	}
+	// Not every node loses its registration, because etcd's stalled leader can still renew the leases of its followers.
+	c.awaitText("\ntidemark_node_registered 0", func() (pages string) {
+		for _, n := range c.tidemark.Nodes {
+			pages += page(n, "/metrics")
+		}
+		return pages
+	})
 	source.produce(source.client(), 3, 1, 1)
 	kclient.Poll(source.ctx, t, c.client(kgo.ConsumeTopics("t")), 6)
 	c.awaitText("disk-stalled", func() string { return printed(c.tidemark.Nodes[0], "mirror", "check", site.Mirror) })
