@@ -93,7 +93,9 @@ func (s *site) drill(ctx context.Context, name string) error {
 }
 
 func (s *site) restore(ctx context.Context, prefix string) error {
-	if err := s.run("mirror", "restore", mirror, "--at", "10s", "--topic", events, "--topic", profiles, "--prefix", prefix); err != nil {
+	// Soon after a crash of Kafka, that time lies in a gap of the history.
+	err := s.eventually(ctx, "mirror", "restore", mirror, "--at", "10s", "--topic", events, "--topic", profiles, "--prefix", prefix)
+	if err != nil {
 		return err
 	}
 	return errors.Join(s.useCopy(ctx, prefix+profiles), s.run("mirror", "restore", mirror, "--prefix", prefix, "--discard", "--yes"))
