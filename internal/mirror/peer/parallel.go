@@ -35,6 +35,9 @@ func Guard(logger *slog.Logger, tp types.TopicPartition, out *Outcome) {
 	if p == nil {
 		return
 	}
+	if _, ended := p.(clock.Ended); ended {
+		panic(p)
+	}
 	logger.Error("a partition operation panicked", "partition", tp.String(), "err", p, "stack", string(debug.Stack()))
 	if out != nil {
 		*out = Outcome{TopicPartition: tp, Reason: InvariantBroken, Detail: fmt.Sprintf("%v; see the broker's log for details", p)}

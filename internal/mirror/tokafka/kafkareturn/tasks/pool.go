@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
+	"tidemark/internal/base/clock"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
@@ -115,6 +116,9 @@ func guarded(v *visit, f func(*visit) error) (err error) {
 // haltOnPanic must be deferred.
 func haltOnPanic(err *error) {
 	p := recover()
+	if _, ended := p.(clock.Ended); ended {
+		panic(p)
+	}
 	if p != nil {
 		*err = halts.Outdatedf("internal error: %v", p)
 	}
