@@ -112,6 +112,7 @@ type shadowLog struct {
 	tailPath  uint64 // path up to tail, where batches were forgotten
 	size      int64  // of the log, in bytes
 	hw        types.Offset
+	synced    types.Offset // the recovery point
 	history   *epoch.History
 	following bool
 	serving   types.LeaderEpoch  // -1: it doesn't
@@ -153,6 +154,7 @@ func (j *Judge) Look(m *Machine, h *Held) {
 		return
 	}
 	s := h.shadowLog
+	s.synced = v.RecoveryPoint
 	following := h.Part.IsFollowing()
 	if !s.Known || v.LogEnd != s.End || v.LogStart != s.Start || v.History != s.history || following != s.following || v.Size != s.size {
 		start, end, wasKnown := s.Start, s.End, s.Known

@@ -26,16 +26,16 @@ type remembered struct {
 }
 
 // Lost takes note of the end of a machine's process, and of what it had made durable.
+// It goes by the last look at each log, because a crash in a disk operation can find the log's lock held.
 func (j *Judge) Lost(m *Machine, power bool) {
 	for _, h := range m.Parts {
-		v, ok := h.Part.View()
-		if !ok || !h.Known {
+		if h.Part.Log() == nil || !h.Known {
 			continue
 		}
 		if r := j.ledger(h.ID).record; r != nil && !isReplica(r, m.ID) {
 			continue // reassigned, which the node has not seen yet: its next start deletes the log
 		}
-		m.kept[h.ID] = &remembered{batches: h.Batches, start: h.Start, end: h.End, synced: v.RecoveryPoint}
+		m.kept[h.ID] = &remembered{batches: h.Batches, start: h.Start, end: h.End, synced: h.synced}
 	}
 	for _, r := range m.kept {
 		r.lostPower = r.lostPower || power
