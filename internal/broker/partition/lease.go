@@ -110,6 +110,9 @@ func (p *Partition) LeaderEpoch() (types.LeaderEpoch, error) {
 	return s.epoch, s.err
 }
 
+// ServesReads reports whether consumers can read committed records here, for which a leader needs no lease.
+func (p *Partition) ServesReads() bool { return p.serving.Load().err == nil }
+
 // ServingEpoch is LeaderEpoch for clients and coordinators, which may do without the lease.
 func (p *Partition) ServingEpoch() (types.LeaderEpoch, error) {
 	s := p.serving.Load()

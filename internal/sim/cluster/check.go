@@ -112,11 +112,11 @@ type shadowLog struct {
 	tailPath  uint64 // path up to tail, where batches were forgotten
 	size      int64  // of the log, in bytes
 	hw        types.Offset
+	readable  types.Offset // the high watermark that was last judged as a leader's, or -1
 	synced    types.Offset // the recovery point
 	history   *epoch.History
 	following bool
-	serving   types.LeaderEpoch  // -1: it doesn't
-	servedIn  *types.LeaderEpoch // the last epoch in which it did, if any
+	serving   types.LeaderEpoch // -1: it doesn't
 	toldHW    map[types.BrokerID]types.Offset
 	looks     int
 }
@@ -184,15 +184,14 @@ func (j *Judge) Look(m *Machine, h *Held) {
 	} else if e != s.serving {
 		j.serves(m, h, e)
 		s.serving = e
-		s.servedIn = &e
-		s.hw = -1
+		s.readable = -1
 	}
-	// A leader that has lost its lease still serves the records below its high watermark.
-	_, leads := h.Part.Leading()
-	lacksLease := leads && s.servedIn != nil && *s.servedIn == e
-	moved := v.HighWatermark != s.hw
 	s.hw = v.HighWatermark
-	if moved && (err == nil || lacksLease) {
+	// A leader without its lease serves the records below its high watermark too, even if it was elected in that state.
+	if !h.Part.ServesReads() {
+		s.readable = -1
+	} else if v.HighWatermark != s.readable {
+		s.readable = v.HighWatermark
 		j.exposed(m, h, v, e)
 	}
 }
