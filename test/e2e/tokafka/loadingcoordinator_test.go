@@ -91,7 +91,8 @@ func (p *pair) loseCoordinators() {
 		if fetch, isFetch := request.(*kmsg.OffsetFetchRequest); isFetch {
 			failed := response.(*kmsg.OffsetFetchResponse)
 			for _, g := range fetch.Groups {
-				failed.Groups = append(failed.Groups, kmsg.OffsetFetchResponseGroup{Group: g.Group, ErrorCode: kerr.CoordinatorNotAvailable.Code})
+				unavailable := kmsg.OffsetFetchResponseGroup{Group: g.Group, ErrorCode: kerr.CoordinatorNotAvailable.Code}
+				failed.Groups = append(failed.Groups, unavailable)
 			}
 		}
 		return relay.Treatment{Response: response}

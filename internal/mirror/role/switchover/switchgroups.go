@@ -31,7 +31,8 @@ func (s *sides) awaitCoordinators(ctx context.Context) error {
 			return nil
 		}
 		if errors.Is(err, source.ErrAuth) || clock.Now(ctx).After(until) || !host.Sleep(ctx, time.Second) {
-			return fmt.Errorf("mirror %s: nothing was changed: %w: the source does not serve all its groups: %w", s.name, status.ErrState, err)
+			return fmt.Errorf("mirror %s: nothing was changed: %w: the source does not serve all its groups: %w",
+				s.name, status.ErrState, err)
 		}
 	}
 }
