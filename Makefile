@@ -145,7 +145,7 @@ explore: $(BIN) ## every order of every operation on two small clusters, as deep
 # By default, each of the many commands that the tests run would sleep for a second before it exits.
 race: export GORACE = atexit_sleep_ms=0
 race: ## all Go-only tests under the race detector, with the simulator's searches shortened
-	CGO_ENABLED=1 TIDEMARK_LONG= $(GO) test -race -timeout 60m $$($(GO) list ./... | grep -v '/internal/sim$$')
+	CGO_ENABLED=1 TIDEMARK_LONG= $(GO) test -race -parallel 6 -timeout 60m $$($(GO) list ./... | grep -v '/internal/sim$$')
 	CGO_ENABLED=1 $(GO) test -race -timeout 60m -short ./internal/sim
 
 fuzz: ## every fuzz target for T (default 60s) each
