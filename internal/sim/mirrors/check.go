@@ -138,7 +138,9 @@ type siteJudge struct {
 	copies map[meta.PartitionID]time.Duration
 	// closed are the fences of switchovers, until the partition is written again.
 	closed map[meta.PartitionID]meta.Fence
-	shrunk time.Duration // when an unclean election or a cut last took records of a leader, -1: never
+	// takenOver has the switchovers during whose fence a partition began to follow a third cluster.
+	takenOver map[attemptAt]bool
+	shrunk    time.Duration // when an unclean election or a cut last took records of a leader, -1: never
 }
 
 // writtenIn is a leader epoch of a partition in which clients may write.
@@ -179,6 +181,8 @@ func newSiteJudge(a *arbiter, c *site) *siteJudge {
 	return &siteJudge{
 		a: a, c: c, revs: map[string]meta.Revision{}, records: map[meta.PartitionID]*meta.PartitionRecord{}, clean: map[types.BrokerEpoch]types.BrokerEpoch{},
 		logs: map[*cluster.Held]*siteLog{}, before: map[string]*siteLog{}, promised: map[meta.PartitionID]map[*grain]bool{}, kept: map[string]map[string]bool{},
+		takenOver: map[attemptAt]bool{},
+
 		closed: map[meta.PartitionID]meta.Fence{}, uncleanly: map[meta.PartitionID]bool{}, timelines: map[writtenIn]string{}, adoptedAt: map[meta.PartitionID]time.Duration{}, copies: map[meta.PartitionID]time.Duration{}, wants: map[string]string{}, consent: map[consentTo]string{}, shrunk: -1,
 		givenUp: map[*grain]types.LeaderEpoch{}, leaders: map[writtenIn]types.BrokerID{},
 		promisedIn: map[*grain]types.LeaderEpoch{}, sources: map[writtenIn]string{},

@@ -118,6 +118,7 @@ func (s *siteJudge) written(kv meta.KV, id meta.PartitionID) {
 	s.promotedOnce(id, old, rec)
 	s.returned(id, old, rec)
 	s.opened(id, old, rec)
+	s.noteTakeOver(id, rec)
 	s.cutConsistently(id, old, rec)
 	s.crossed(id, old, rec)
 	if !old.Timelines.Equal(rec.Timelines) {

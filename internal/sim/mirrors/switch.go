@@ -141,9 +141,29 @@ func (w *world) switching(f *meta.Fence) *meta.MirrorRecord {
 	return nil
 }
 
+// attemptAt is a switchover's attempt at one partition.
+type attemptAt struct {
+	partition meta.PartitionID
+	start     string
+	attempt   meta.Attempt
+}
+
+// noteTakeOver records that a partition follows a third cluster while its source is fenced for a switchover.
+func (s *siteJudge) noteTakeOver(id meta.PartitionID, now *meta.PartitionRecord) {
+	if !now.IsMirror() || now.Mirror.SourceClusterID == "" {
+		return
+	}
+	for _, c := range s.a.w.sites {
+		there := c.judge.records[id]
+		if c.ID != now.Mirror.SourceClusterID && there != nil && there.Fence != nil && there.Fence.ClusterID == s.c.ID {
+			s.takenOver[attemptAt{id, there.Fence.StartID, there.Fence.Attempt}] = true
+		}
+	}
+}
+
 // leftClosed judges a fence that stands long after all faults: its mirror's side takes back
 // what wasn't ordered, without an operator. A partition that a failover has promoted there stays fenced,
-// even if a failback has made it a mirror again since.
+// even if a failback has made it a mirror again since. So does one that followed a third cluster, which may be a primary.
 func (w *world) leftClosed(c *site, id meta.PartitionID, f *meta.Fence) {
 	w.k.Probe("operator: opens what a switchover has closed")
 	r := w.switching(f)
@@ -153,6 +173,9 @@ func (w *world) leftClosed(c *site, id meta.PartitionID, f *meta.Fence) {
 	if far, ok := w.farOf(f.ClusterID).(tideFar); ok && far.c.record(id) != nil {
 		rec := far.c.record(id)
 		if n := len(rec.Promotions); rec.IsOwn() || n > 0 && rec.Promotions[n-1].At > r.Switch.At {
+			return
+		}
+		if far.c.judge.takenOver[attemptAt{id, f.StartID, f.Attempt}] {
 			return
 		}
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"tidemark/internal/base/assert"
@@ -221,7 +220,7 @@ func (svc *Service) FinishRollback(ctx context.Context, link *host.Link) {
 // takeBack takes the fences of an attempt back that was given up, wherever they stand,
 // and tells it. began is the broker whose switchover it was, as far as that is known.
 func (svc *Service) takeBack(ctx context.Context, link *host.Link, given *meta.Switchover, began types.BrokerID) error {
-	s := &sides{svc: svc, link: link, name: link.Name, start: given.StartID, attempt: given.Attempt, beganAt: given.At, tidemark: true}
+	s := &sides{svc: svc, link: link, name: link.Name, start: given.StartID, attempt: given.Attempt, tidemark: true}
 	left, err := s.findClosed(ctx)
 	if err != nil {
 		return err
@@ -278,8 +277,10 @@ func (s *sides) returned(ctx context.Context) error {
 	return err
 }
 
-// findClosed lists the source's partitions whose fences a rollback must lift, with their leaders. It includes those that
-// another mirror has taken over here meanwhile. left names the partitions that have no leader at the moment.
+// findClosed learns who leads the partitions at the source that a switchover may have
+// closed: those that still follow this mirror, or another one of the same source that has taken
+// them over meanwhile. What the source no longer has isn't closed; left names what
+// can't be asked at the moment.
 func (s *sides) findClosed(ctx context.Context) (left error, err error) {
 	client, err := s.link.Source()
 	if err != nil {
@@ -299,10 +300,7 @@ func (s *sides) findClosed(ctx context.Context) (left error, err error) {
 		at := topics[t.Record.Name]
 		for p := range image.PartitionsOf(t.ID) {
 			n := p.ID.Number
-			if at == nil || !at.ID.IsZero() && at.ID != t.ID || int(n) >= len(at.Partitions) {
-				continue
-			}
-			if !mayBeClosed(p.Record, s.name, cluster) && !s.hasStayedAMirror(p.Record) {
+			if at == nil || !at.ID.IsZero() && at.ID != t.ID || int(n) >= len(at.Partitions) || !mayBeClosed(p.Record, s.name, cluster) {
 				continue
 			}
 			tp := types.TopicPartition{Topic: t.Record.Name, Partition: n}
@@ -321,13 +319,6 @@ func (s *sides) findClosed(ctx context.Context) (left error, err error) {
 // alone, so that asking for too many does no harm.
 func mayBeClosed(rec *meta.PartitionRecord, mirror, source string) bool {
 	return rec != nil && rec.IsMirror() && (rec.Mirror.Name == mirror || source != "" && rec.Mirror.SourceClusterID == source)
-}
-
-// hasStayedAMirror reports whether a partition has not been promoted here since the switchover began.
-// Its source can then accept writes again, whichever cluster the partition now follows.
-func (s *sides) hasStayedAMirror(rec *meta.PartitionRecord) bool {
-	isSince := func(p meta.PromotionRecord) bool { return p.StartID == s.start || p.At >= s.beganAt }
-	return rec != nil && rec.IsMirror() && !slices.ContainsFunc(rec.Promotions, isSince)
 }
 
 // isUnknownVerb reports whether a source refused the verb because it is of a program that
