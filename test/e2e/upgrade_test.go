@@ -314,6 +314,9 @@ func gates() []gate {
 		{level: meta.LevelRealEpochs, below: func(u *upgrade) {
 			u.checkForms(u.nodes[0], meta.LevelRealEpochs-1)
 		}, within: func(*upgrade) {}},
+		{level: meta.LevelSafeDefaults, below: func(u *upgrade) {
+			u.checkForms(u.nodes[0], meta.LevelSafeDefaults-1)
+		}, within: func(*upgrade) {}},
 	}
 }
 

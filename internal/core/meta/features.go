@@ -89,6 +89,9 @@ const LevelStreams = 11
 // LevelRealEpochs is the level of FeatureMetadata from which records may hold the fields tagged level:"12".
 const LevelRealEpochs = 12
 
+// LevelSafeDefaults is the level of FeatureMetadata from which records may hold the fields tagged level:"13".
+const LevelSafeDefaults = 13
+
 // FeatureTransactions is Kafka's level of the transactions' protocol (KIP-890): with 2
 // producers leave it to the brokers to add partitions, and get a new epoch with every end.
 const FeatureTransactions = "transaction.version"
@@ -102,7 +105,7 @@ func KnownFeatures() []Feature {
 	return []Feature{
 		{Name: FeatureGroups, Levels: LevelRange{Min: 0, Max: 1}, Absent: 0, Fresh: 1,
 			Tells: []string{"groups of the consumer protocol (KIP-848)"}},
-		{Name: FeatureMetadata, Levels: LevelRange{Min: 1, Max: LevelRealEpochs}, Absent: 1, Fresh: LevelRealEpochs,
+		{Name: FeatureMetadata, Levels: LevelRange{Min: 1, Max: LevelSafeDefaults}, Absent: 1, Fresh: LevelSafeDefaults,
 			Tells: []string{"topics, partitions, mirrors, nodes", "ACLs, SCRAM credentials, consistent failovers", "drills of any size",
 				"automatic rollback of a switchover whose node has died", "mirrors that record more of their source's state",
 				"repair of compacted topics, kept copies of deleted topics, safer returns to Kafka",
@@ -110,7 +113,7 @@ func KnownFeatures() []Feature {
 				"incremental storage of transactional ids, more mirror state that survives a restart",
 				"broker settings inherited from the source, returns that carry deletions back",
 				"a record of what was set aside", "streams groups (KIP-1071)",
-				"returns that raise Kafka's leader epochs"}},
+				"returns that raise Kafka's leader epochs", "more of the source's state for safe failovers and returns"}},
 		{Name: FeatureTransactions, Levels: LevelRange{Min: 0, Max: 2}, Absent: 0, Fresh: 2,
 			Tells: []string{"flexible fields in the state of transactions", "an epoch for each transaction, partitions added by the brokers (KIP-890)"}},
 	}
