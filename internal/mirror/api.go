@@ -28,6 +28,9 @@ func (m *Mirrors) Verb(ctx context.Context, what string, body []byte) ([]byte, e
 
 // Preview reports what a failback or a consistent failover would truncate.
 func (m *Mirrors) Preview(ctx context.Context, name string, r status.PreviewRequest) (status.Preview, error) {
+	if r.Failover && r.IfDefault {
+		return m.failovers.PreviewDefault(ctx, name, r.Topics)
+	}
 	if r.Failover {
 		return m.PreviewConsistent(ctx, name, r.Topics)
 	}
@@ -39,7 +42,7 @@ func (m *Mirrors) PreviewConsistent(ctx context.Context, name string, topics []s
 	return m.failovers.PreviewConsistent(ctx, name, topics)
 }
 
-// Failover makes the topics, or the whole mirror, writable here.
+// Failover makes the topics, or the whole mirror, writable here, at a consistent point if they have transactions.
 func (m *Mirrors) Failover(ctx context.Context, name string, topics []string) (status.Status, error) {
 	return m.failovers.Failover(ctx, name, topics)
 }

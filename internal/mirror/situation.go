@@ -40,7 +40,6 @@ func (m *Mirrors) situationOf(ctx context.Context, image *meta.Image, st *status
 		f.Secured = mirrorconfig.IsSecured(e.Record)
 		f.SourceFenced = e.Record.SourceFence != nil && e.Record.SourceFence.Kept
 		f.Owed, f.SourceBootstrap = m.returns.Owed(ctx, st.Mirror), e.Record.Bootstrap
-		f.Consistent = m.env.PresentCut(st.Mirror) != nil
 		f.SwitchedOver = (&adoption.Promotion{Mirror: e.Record}).Lossless()
 		f.Truncation = truncation.Offered(image, e.Record)
 		if ret := e.Record.Return; ret != nil {

@@ -96,16 +96,15 @@ test('a newcomer clicks through the demo', async (t) => {
     await page.setViewportSize({ width: 1360, height: 860 });
   });
 
-  await t.test('transactional groups preset the consistent failover', async () => {
+  await t.test('a failover at the log ends names the groups at risk', async () => {
     await page.route('**/summary', async (route) => {
       const json = await (await route.fetch()).json();
       json.status.transactionalGroups = [{ group: '<b>ledger</b>', topics: ['orders'] }];
       await route.fulfill({ json });
     });
     await page.view('operations?op=failover');
-    await page.see('need a consistent failover: <b>ledger</b>');
-    assert.ok(await page.getByLabel('Consistent').isChecked());
-    await page.getByLabel('Consistent').uncheck();
+    assert.ok(!await page.getByLabel('at the log ends').isChecked());
+    await page.getByLabel('at the log ends').check();
     await page.push('Preview');
     await page.see('may repeat or skip records: <b>ledger</b>');
     await page.unrouteAll({ behavior: 'wait' });
@@ -116,7 +115,6 @@ test('a newcomer clicks through the demo', async (t) => {
     await page.view('overview');
     await page.see('The source has been unavailable');
     await page.follow('Fail over…');
-    await page.getByLabel('Consistent').check();
     await perform(page, { preview: 'makes 17 partitions writable', result: /17 of 17 partitions writable/, shot: 'consistent' });
     await demo.printed(/Failed over: the same client writes and reads/);
     await page.view('overview');

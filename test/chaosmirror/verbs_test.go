@@ -65,7 +65,7 @@ func (w *world) failOver(s *cluster, mirrorName string, consistent bool) {
 		}
 		var st status.Status
 		err := w.order(s, func(ctx context.Context, cl *console.Client) (err error) {
-			st, err = cl.FailoverOf(ctx, mirrorName, console.FailoverRequest{Consistent: consistent})
+			st, err = cl.FailoverOf(ctx, mirrorName, console.FailoverRequest{Consistent: consistent, NoConsistent: !consistent})
 			return err
 		})
 		if err != nil {

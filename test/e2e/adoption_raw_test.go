@@ -255,7 +255,8 @@ func pauseMirror(t *testing.T, standby *side) {
 
 func failOver(t *testing.T, standby *side, consistent bool) {
 	t.Helper()
-	if _, err := standby.any().Mirrors().FailoverOf(harness.Context(t), "m", mirrorstatus.FailoverOrder{Consistent: consistent}); err != nil {
+	order := mirrorstatus.FailoverOrder{Consistent: consistent, NoConsistent: !consistent}
+	if _, err := standby.any().Mirrors().FailoverOf(harness.Context(t), "m", order); err != nil {
 		t.Fatal(err)
 	}
 }

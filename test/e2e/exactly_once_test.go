@@ -64,7 +64,7 @@ func laggingOutput(t *testing.T, standby *harness.Broker, opts ...kgo.Opt) *harn
 	src.Produce(t, "in", 0, harness.Values("a", 20)...)
 	stop := testCopier.Start(t, []string{src.Addr}, opts...)
 	awaitGroupAt(t, standby, "copier", "in", 20)
-	awaitSyncNote(t, standby, "transactions", "need --consistent: copier")
+	awaitSyncNote(t, standby, "transactions", "commit in transactions: copier")
 	stop()
 	src.Produce(t, "in", 0, harness.Values("b", 80)...)
 	awaitEnd(t, standby, "in", 0, 100)
@@ -83,7 +83,7 @@ func requireOffsetsMatchOutput(t *testing.T, standby *harness.Broker) {
 	t.Helper()
 	var st mirrorstatus.Status
 	await.NoError(t, harness.Patience, "a consistent failover", func() (err error) {
-		st, err = standby.Mirrors().FailoverConsistent(harness.Context(t), "m", nil, "")
+		st, err = standby.Mirrors().Failover(harness.Context(t), "m", nil)
 		return err
 	})
 	requireMessage(t, st, "were set to the consistent point: copier")
@@ -266,7 +266,9 @@ func TestExactlyOnceGroupsAreNamedByPlainFailover(t *testing.T) {
 	commit(t, src.Admin(t), "bystander", "in", 3)
 	awaitGroupAt(t, standby, "bystander", "in", 3)
 	src.Stop(t)
-	requireMessage(t, failover(t, standby), "Groups at risk: copier.")
+	st, err := standby.Mirrors().FailoverOf(harness.Context(t), "m", mirrorstatus.FailoverOrder{NoConsistent: true})
+	must.NoError(t, err)
+	requireMessage(t, st, "Groups at risk: copier.")
 }
 
 func TestExactlyOnceWithoutPermission(t *testing.T) {

@@ -49,7 +49,7 @@ func requireText(t *testing.T, output string, texts ...string) {
 	}
 }
 
-func TestPromptProposesConsistentFailoverAfterRestart(t *testing.T) {
+func TestFailoverIsConsistentByDefaultAfterRestart(t *testing.T) {
 	t.Parallel()
 	standby := startStandby(t, fewOffsets)
 	laggingOutput(t, standby).Stop(t)
@@ -58,14 +58,42 @@ func TestPromptProposesConsistentFailoverAfterRestart(t *testing.T) {
 		return bytes.Contains(saved, []byte("copier"))
 	})
 	standby = standby.Restart(t)
-	awaitSyncNote(t, standby, "transactions", "need --consistent: copier")
+	awaitSyncNote(t, standby, "transactions", "commit in transactions: copier")
 	run := terminal(t, standby)
-	requireText(t, run(3, "", "mirror", "check", "m"), "need --consistent: copier")
-	requireText(t, run(0, "", "mirror", "failover", "m", "--dry-run"), "need a consistent failover: copier", "Add --consistent")
-	requireText(t, run(1, "no", "mirror", "failover", "m", "--no-consistent"), "This is a plain failover", "skip records: copier")
-	requireText(t, run(0, "m", "mirror", "failover", "m"), "This is a consistent failover", "were set to the consistent point: copier")
-	run(0, "", "mirror", "failover", "m", "--yes")
+	requireText(t, run(3, "", "mirror", "check", "m"), "commit in transactions: copier")
+	requireText(t, run(0, "", "mirror", "failover", "m", "--dry-run"), "will be set to the consistent point: copier")
+	requireText(t, run(1, "no", "mirror", "failover", "m", "--no-consistent"), "partly committed", "skip records: copier")
+	requireText(t, run(1, "no", "mirror", "failover", "m"), "This is a consistent failover")
+	requireText(t, run(0, "", "mirror", "failover", "m", "--yes"), "were set to the consistent point: copier")
 	requireOffsetsMatchOutput(t, standby)
+}
+
+// No group shows these transactions, and no node has copied one since it started.
+func TestDefaultFailoverFindsTransactionsOnRestartedNodes(t *testing.T) {
+	t.Parallel()
+	source := newTxnSource(t, 3)
+	source.CreateTopic(t, "plain", 1, nil)
+	source.halfMirrored(t)
+	c := harness.StartCluster(t, 3, append(slices.Clone(quick), fewOffsets)...)
+	mirrorOf(t, c.Nodes[1], mirrorconfig.Spec{Bootstrap: []string{source.Addr}, Settings: quickSamples})
+	awaitPlannedCuts(t, c.Nodes[1], 0, 5, 5, 5)
+	for id := range c.Nodes {
+		c.Nodes[id].Stop(t)
+		c.Restart(t, id)
+	}
+	awaitPlannedCuts(t, c.Nodes[1], 0, 5, 5, 5)
+	node, ctx := c.Nodes[2], harness.Context(t)
+	for _, topic := range []string{"plain", "tx"} {
+		_, err := node.Mirrors().Failover(ctx, "m", []string{topic})
+		must.NoError(t, err)
+		made := node.RecordOf(topic, 0).Promotions
+		if len(made) != 1 || made[0].Consistent != (topic == "tx") {
+			t.Errorf("the promotions of %s are %+v", topic, made)
+		}
+	}
+	if end := node.RecordOf("tx", 0).Promotions[0].LogEnd; end != 5 {
+		t.Errorf("the partly committed transaction was kept: tx-0 ends at %d", end)
+	}
 }
 
 func TestConsistentIsRejectedAfterPlainFailover(t *testing.T) {
@@ -73,9 +101,10 @@ func TestConsistentIsRejectedAfterPlainFailover(t *testing.T) {
 	standby := startStandby(t, fewOffsets)
 	laggingOutput(t, standby).Stop(t)
 	run := terminal(t, standby)
-	requireText(t, run(0, "", "mirror", "failover", "m", "--yes"), "Groups at risk: copier")
+	requireText(t, run(0, "", "mirror", "failover", "m", "--no-consistent", "--yes"), "Groups at risk: copier")
+	run(0, "", "mirror", "failover", "m", "--yes") // a repetition continues the failover as it began
 	for _, flags := range [][]string{{"--yes"}, {"--dry-run"}, {"--yes", "--topic", "in"}} {
-		requireText(t, run(1, "", append([]string{"mirror", "failover", "m", "--consistent"}, flags...)...), "already been failed over without --consistent")
+		requireText(t, run(1, "", append([]string{"mirror", "failover", "m", "--consistent"}, flags...)...), "already been failed over without a consistent point")
 	}
 	if at := committed(t, standby.Admin(t), "copier", "in", 0); at != 100 {
 		t.Errorf("the plain failover moved the group to %d", at)

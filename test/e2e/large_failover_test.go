@@ -26,7 +26,7 @@ func TestConsistentFailoverOfLargeOffsets(t *testing.T) {
 	}
 	must.NoError(t, copier.CommitInTransaction(harness.Context(t), src.Addr, "id", commits))
 	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{src.Addr}, Settings: quickSamples})
-	awaitSyncNote(t, standby, "transactions", "need --consistent: wide")
+	awaitSyncNote(t, standby, "transactions", "commit in transactions: wide")
 	ends := make([]types.Offset, topics*partitions)
 	ends[0] = 2 // the transaction's record and marker
 	awaitPlannedCuts(t, standby, ends...)

@@ -261,14 +261,20 @@ func TestConsistentFailoverIsRefused(t *testing.T) {
 	src.Stop(t)
 	standby = standby.Restart(t)
 	harness.Eventually(t, "the mirror is at work again", func() bool { return len(status(t, standby).Partitions) == 2 })
-	_, err := standby.Mirrors().FailoverConsistent(harness.Context(t), "m", nil, "")
+	_, err := standby.Mirrors().Failover(harness.Context(t), "m", nil)
 	if !errors.Is(err, mirrorstatus.ErrState) {
 		t.Errorf("a node that never saw the source: %v", err)
 	}
+	run := terminal(t, standby)
+	const offered = "`tidemark mirror failover m --no-consistent --api"
+	requireText(t, run(1, "", "mirror", "failover", "m", "--yes"), offered)
+	requireText(t, run(1, "", "mirror", "failover", "m", "--dry-run"), offered)
+	requireText(t, run(1, "m", "mirror", "failover", "m"), offered)
+	requireText(t, run(1, "", "mirror", "failover", "m", "--yes", "--topic", "tx"), "--no-consistent --topic=tx --api")
 	for _, p := range status(t, standby).Partitions {
 		if p.Promotion != nil {
 			t.Errorf("a refused failover has promoted %s-%d", p.Topic, p.Partition)
 		}
 	}
-	failover(t, standby)
+	run(0, "", "mirror", "failover", "m", "--no-consistent", "--yes")
 }

@@ -99,7 +99,7 @@ func (k sourceKill) run(t *testing.T) {
 
 	standby := nodes[0].kafka
 	mirrored := totalEnd(ctx, t, standby, "copies")
-	code, out, said := nodes[0].tidemark("mirror", "failover", "standby", "--consistent", "--yes")
+	code, out, said := nodes[0].tidemark("mirror", "failover", "standby", "--yes")
 	if code != 0 || !strings.Contains(out, "were set to the consistent point: copier, count.") {
 		t.Fatalf("failover: exit %d\n%s\n%s", code, out, said)
 	}

@@ -46,14 +46,14 @@ func TestVersionsExactlyOnceFromCompactedOffsets(t *testing.T) {
 			return errors.New("no record is missing")
 		})
 		standby := startStandby(t, kafka.Bootstrap())
-		standby.awaitDescribed("need --consistent: copier")
+		standby.awaitDescribed("commit in transactions: copier")
 		covered := committedTotal(ctx, t, kafka.Bootstrap(), copies.Group)
 		awaitMirrored(t, standby, totalEnd(ctx, t, kafka.Bootstrap(), "copies")+10*wordsPerSecond, "copies")
 		atSource := committedTotal(ctx, t, kafka.Bootstrap(), copies.Group)
 		kafka.KillAll()
 		stopCopier()
 		stopFeed()
-		if code, _, said := standby.tidemark("mirror", "failover", "standby", "--consistent", "--yes"); code != 0 {
+		if code, _, said := standby.tidemark("mirror", "failover", "standby", "--yes"); code != 0 {
 			t.Fatalf("failover: exit %d\n%s", code, said)
 		}
 		resumed := committedTotal(ctx, t, standby.kafka, copies.Group)

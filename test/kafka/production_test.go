@@ -57,7 +57,7 @@ func TestVersionsReportsAreTrue(t *testing.T) {
 		if hasStreams {
 			// A consistent failover is rejected while a mirror lags behind a purge.
 			const noPurge = "repartition.purge.interval.ms=9000000000000"
-			stopApp, failover = app.Start(t, p.kafka.AdminBootstrap(), noPurge), failover+" --consistent"
+			stopApp = app.Start(t, p.kafka.AdminBootstrap(), noPurge)
 			p.await("the counts are mirrored", func(s status.PartitionStatus) bool { return s.Topic == "counts" && s.End > 300 })
 		}
 		for range 40 { // more than the quota lets through before the kill

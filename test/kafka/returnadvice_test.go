@@ -64,12 +64,12 @@ func (r returnCase) exact() {
 	process(r.kafka)
 	r.follow(orders, ledger, totals)
 	eventually(r.t, time.Minute, "a consistent point with both applications", func() error {
-		if code, out, said := r.nodes[0].tidemark("mirror", "check", "standby"); !strings.Contains(strings.Join(strings.Fields(out+said), " "), "need --consistent: adder, bookkeeper") {
+		if code, out, said := r.nodes[0].tidemark("mirror", "check", "standby"); !strings.Contains(strings.Join(strings.Fields(out+said), " "), "commit in transactions: adder, bookkeeper") {
 			return fmt.Errorf("exit %d: %s%s", code, out, said)
 		}
 		return nil
 	})
-	r.mirror("failover", "--consistent", "--yes")
+	r.mirror("failover", "--yes")
 	r.write(r.kafka, orders, 0, 7, "unmirrored")
 	r.write(r.kafka, totals, 0, 1, "correction")
 	process(r.kafka)

@@ -110,7 +110,7 @@ func TestEachScreenLeadsToTheNext(t *testing.T) {
 	s.commit(s.kafka, "billing", "orders", 31)
 	s.follow(topics...)
 	s.restartWith("http.token.file=" + s.token)
-	s.await("mirror failover standby --dry-run", "mirror failover standby --consistent")
+	s.await("mirror failover standby --dry-run", "This is plan")
 	s.paste(0, s.typed("mirror wait standby"))
 	kafka.Kill(1)
 	failover := s.await("mirror status standby", "mirror failover")

@@ -83,7 +83,7 @@ func TestStreamsGroupKeepsItsTasksThroughAFailover(t *testing.T) {
 	wordCount.RequireExact(ctx, t, standby.Direct())
 
 	s.Kafka.Crash()
-	standby.Mirror("failover", "--consistent", "--yes")
+	standby.Mirror("failover", "--yes")
 	if after := awaitStreamsTasks(ctx, t, standby.Direct(), 2, true); !maps.Equal(before, after) {
 		t.Errorf("the members had %v, and now have %v", before, after)
 	}

@@ -31,7 +31,7 @@ func TestBothSitesCrash(t *testing.T) {
 	began := time.Now()
 	s.StartNodes()
 	ready := time.Since(began)
-	code, stdout, stderr := s.Nodes[0].Command("mirror", "failover", production.Mirror, "--consistent", "--yes")
+	code, stdout, stderr := s.Nodes[0].Command("mirror", "failover", production.Mirror, "--yes")
 	t.Logf("ready after %s, failed over after %s\n%s%s", ready, time.Since(began), stderr, stdout)
 	if code != 0 || !strings.Contains(stdout, "were set to the consistent point: count.") {
 		t.Fatalf("the failover exited with %d, or has not set the offsets of Streams", code)

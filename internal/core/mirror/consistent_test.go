@@ -416,7 +416,7 @@ func TestConsistentCutsByHand(t *testing.T) {
 		got := fmt.Sprint(cuts)
 		if r != nil {
 			got = string(r.Reason)
-			if !strings.Contains(r.Detail, "--consistent") {
+			if !strings.Contains(r.Detail, "--no-consistent") {
 				t.Errorf("%s: %q names no way out", name, r.Detail)
 			}
 		}

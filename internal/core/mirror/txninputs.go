@@ -79,7 +79,7 @@ func (c *cutter) dropReadersFrom(i int, lost types.Offset, unreadable types.Mill
 		default:
 			return &Refusal{UnknownTransactions, fmt.Sprintf(
 				"%s would lack records from offset %d on, and the transactions that consumed them are older than the retained "+
-					"history: fail over without --consistent", input.TopicPartition, lost)}
+					"history: fail over with --no-consistent", input.TopicPartition, lost)}
 		}
 	}
 	return nil

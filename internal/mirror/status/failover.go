@@ -17,9 +17,12 @@ type FailoverOrder struct {
 	// StartID names the start that it ends: the mirror's, or, of an order for topics, theirs
 	// (core.TopicStart). Empty: the present one.
 	StartID string
-	// Consistent promotes at a consistent cut; Plan, if given, must be that of its preview.
+	// Consistent promotes at a consistent point even if the topics have no transactions. So does a Plan,
+	// which must be that of the point's preview.
 	Consistent bool
 	Plan       string
+	// NoConsistent promotes at the log ends even if the topics have transactions.
+	NoConsistent bool
 	// Usable, if set, is called when applications can work before the failover is complete.
 	Usable func()
 }

@@ -90,6 +90,9 @@ type PreviewRequest struct {
 	Rollback bool `json:"rollback,omitempty"`
 	// Failover previews a consistent failover instead.
 	Failover bool `json:"failover,omitempty"`
+	// IfDefault, with Failover, gives a preview without a plan if a failover would not be consistent by default.
+	// It is a query parameter, which older nodes ignore.
+	IfDefault bool `json:"-"`
 }
 
 // FailbackRequest makes topics that exist here mirrors of another cluster.

@@ -73,7 +73,7 @@ var helpExamples = map[string][]string{
 	"mirror status":       {"standby --watch", "standby -o json"},
 	"mirror wait":         {"standby --max-lag 1000 --timeout 1h"},
 	"mirror verify":       {"standby --report audit.json"},
-	"mirror failover":     {"standby --dry-run", "standby --consistent", "standby --topic orders --yes"},
+	"mirror failover":     {"standby --dry-run", "standby", "standby --topic orders --yes"},
 	"mirror failback":     {"standby-back --plan 3f09ce0f0b0b", "standby --rollback"},
 	"mirror switchover":   {"standby --reverse --timeout 5m"},
 	"mirror translate":    {"standby orders:0:1200 orders:1:980"},

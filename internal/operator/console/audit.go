@@ -26,15 +26,16 @@ type callerKey struct{}
 
 // auditedFields are the fields of a request's body that say what it does. Others can hold credentials.
 type auditedFields struct {
-	DryRun     any `json:"dryRun,omitempty"`
-	Name       any `json:"name,omitempty"`
-	At         any `json:"at,omitempty"`
-	Prefix     any `json:"prefix,omitempty"`
-	Consistent any `json:"consistent,omitempty"`
-	Topic      any `json:"topic,omitempty"`
-	Topics     any `json:"topics,omitempty"`
-	Replace    any `json:"replace,omitempty"`
-	Groups     any `json:"groups,omitempty"`
+	DryRun       any `json:"dryRun,omitempty"`
+	Name         any `json:"name,omitempty"`
+	At           any `json:"at,omitempty"`
+	Prefix       any `json:"prefix,omitempty"`
+	Consistent   any `json:"consistent,omitempty"`
+	NoConsistent any `json:"noConsistent,omitempty"`
+	Topic        any `json:"topic,omitempty"`
+	Topics       any `json:"topics,omitempty"`
+	Replace      any `json:"replace,omitempty"`
+	Groups       any `json:"groups,omitempty"`
 }
 
 // lastEvent is the newest request that was recorded as an event.

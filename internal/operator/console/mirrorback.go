@@ -54,6 +54,7 @@ func (s *Server) mirrorPreview(w http.ResponseWriter, r *http.Request) error {
 	if err := readJSON(r, &req); err != nil {
 		return err
 	}
+	req.IfDefault = r.URL.Query().Get("consistent") == "default"
 	p, err := s.node.Mirrors().Preview(r.Context(), r.PathValue("name"), req)
 	if err != nil {
 		return err
@@ -144,7 +145,11 @@ func startless(req TopicsRequest) error {
 
 // Preview plays a failback.
 func (c *Client) Preview(ctx context.Context, name string, r status.PreviewRequest) (p status.Preview, err error) {
-	err = c.call(ctx, http.MethodPost, mirrorPath(name, "/preview"), r, &p)
+	path := "/preview"
+	if r.IfDefault {
+		path += "?consistent=default"
+	}
+	err = c.call(ctx, http.MethodPost, mirrorPath(name, path), r, &p)
 	return p, err
 }
 

@@ -108,10 +108,10 @@ func (s *Server) wouldVerb(w http.ResponseWriter, r *http.Request, name, verb st
 // FailoverRequest is the body of a failover; empty means the whole mirror.
 type FailoverRequest struct {
 	Topics []string `json:"topics,omitempty"`
-	// Consistent promotes at a cut at which no transaction is half mirrored; Plan,
-	// if given, must be that of the preview.
-	Consistent bool   `json:"consistent,omitempty"`
-	Plan       string `json:"plan,omitempty"`
+	// Consistent, Plan and NoConsistent are those of status.FailoverOrder.
+	Consistent   bool   `json:"consistent,omitempty"`
+	Plan         string `json:"plan,omitempty"`
+	NoConsistent bool   `json:"noConsistent,omitempty"`
 	// StartID names the mirror's start that is ended, as its status tells it; empty:
 	// the present one. With it, what is sent twice is one order.
 	StartID string `json:"startId,omitempty"`
@@ -130,6 +130,7 @@ func (s *Server) mirrorFailover(w http.ResponseWriter, r *http.Request) error {
 	// The operator's decision stands once it has been sent: it doesn't end with the connection.
 	st, err := s.node.Mirrors().FailoverOf(context.WithoutCancel(r.Context()), r.PathValue("name"), status.FailoverOrder{
 		Topics: req.Topics, StartID: req.StartID, Consistent: req.Consistent, Plan: req.Plan, Usable: usableNotice(w, r),
+		NoConsistent: req.NoConsistent,
 	})
 	if err != nil {
 		return err

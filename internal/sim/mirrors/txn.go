@@ -14,6 +14,7 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror"
+	"tidemark/internal/mirror/status"
 	"tidemark/internal/protocol/wire"
 	"tidemark/internal/sim/cluster"
 	"tidemark/internal/sim/kernel"
@@ -229,7 +230,7 @@ func (w *world) failoverConsistent(d kernel.Dice) string {
 func (w *world) failoverConsistentAt(d kernel.Dice, c *site, name string) string {
 	if !w.verb(d, c, "failover "+name+" --consistent", func(ctx context.Context, m *mirror.Mirrors) error {
 		if w.o.PlainFailovers {
-			_, err := m.Failover(ctx, name, nil)
+			_, err := m.FailoverOf(ctx, name, status.FailoverOrder{NoConsistent: true})
 			return err
 		}
 		_, err := m.FailoverConsistent(ctx, name, nil, "")

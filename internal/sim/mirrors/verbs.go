@@ -125,7 +125,7 @@ func (w *world) ask(c *site, kind, name string) bool {
 		case "resume":
 			return m.Resume(ctx, name)
 		case "failover":
-			_, err = m.Failover(ctx, name, nil)
+			_, err = m.FailoverOf(ctx, name, status.FailoverOrder{NoConsistent: true})
 		case "abandon":
 			_, err = m.Abandon(ctx, name, nil)
 		case "accept-gap":

@@ -108,7 +108,7 @@ func TestAnExactlyOnceSourceIsNotDoubled(t *testing.T) {
 			f.write(f.Kafka.Direct())
 			f.worker.End(syscall.SIGKILL)
 			f.Kafka.Kill(1)
-			f.Standby.Mirror("failover", "--consistent", "--yes")
+			f.Standby.Mirror("failover", "--yes")
 			f.startWorker(f.Standby.Direct())
 			f.write(f.Standby.Direct()) // it sends the lines of the tail again
 			f.worker.End(syscall.SIGTERM)

@@ -74,7 +74,7 @@ func TestTheRecommendedReturnKeepsTheOrderOfChanges(t *testing.T) {
 	s.update(s.Kafka.Direct(), 2)
 	s.Kafka.Kill(1)
 	s.worker.End(syscall.SIGKILL)
-	s.Standby.Mirror("failover", "--consistent", "--yes")
+	s.Standby.Mirror("failover", "--yes")
 	s.worker = startWorker(t, s.Address, s.logDir, exactlyOnce)
 	s.update(s.Standby.Direct(), 3)
 	s.update(s.Standby.Direct(), 4)

@@ -205,8 +205,8 @@ func (f *fleet) returnToKafka(kafka string) {
 func TestCrashAndReturn(t *testing.T) {
 	f := startFleet(t, false)
 	f.crash()
-	expectText(t, f.mirror("failover", "--consistent", "--dry-run"), "stay open", "may be incomplete")
-	f.mirror("failover", "--consistent", "--yes")
+	expectText(t, f.mirror("failover", "--dry-run"), "stay open", "may be incomplete")
+	f.mirror("failover", "--yes")
 	f.recover(f.node.Addr)
 	expectText(t, f.node.Run("events", "--kind", "TRANSACTION_MAY_BE_PARTIAL", "-o", "json"), "completed-out", "pooling-out", "unmirrored-out")
 	f.kafka.Restart(1)

@@ -93,14 +93,14 @@ func TestEveryAcknowledgedRecordIsAtKafkaOnceAfterAReturn(t *testing.T) {
 	s.Standby.Mirror("wait")
 	await.Within(t, waitLimit, "the check names the group", func() bool {
 		report, _ := s.Standby.TryMirror("check") // it fails until the groups are copied
-		return strings.Contains(report, "--consistent: copier")
+		return strings.Contains(report, "in transactions: copier")
 	})
 
 	s.Standby.Mirror("pause")
 	app.work(numbers(5, 10))
 	s.Kafka.Kill(1)
 	app.End(syscall.SIGKILL)
-	s.Standby.Mirror("failover", "--consistent", "--yes")
+	s.Standby.Mirror("failover", "--yes")
 	app = startApplication(t, s.Standby.Direct())
 	app.work(numbers(10, 15))
 	s.Kafka.Restart(1)

@@ -99,12 +99,14 @@ func TestOutputStaysOwedIfKafkaHasDeletedItsInput(t *testing.T) {
 func TestOutputStaysOwedAfterAPlainFailover(t *testing.T) {
 	inBubble(t, layout{}, func(t *testing.T, p *pair) {
 		p.beginBilling()
-		_, err := p.here.Mirrors().Failover(t.Context(), mirror, []string{"invoices"}) // as if it lagged from here on
+		order := status.FailoverOrder{Topics: []string{"invoices"}, NoConsistent: true} // as if it lagged from here on
+		_, err := p.here.Mirrors().FailoverOf(t.Context(), mirror, order)
 		check(t, err)
 		p.kafka.produce("orders", "b")
 		p.kafka.bill()
 		p.awaitMirrored("orders")
-		p.failOver()
+		_, err = p.here.Mirrors().FailoverOf(t.Context(), mirror, status.FailoverOrder{NoConsistent: true})
+		check(t, err)
 		p.wantInvoicesWithheld()
 		p.kafka.wantOffset("readers", "orders", 2)
 	})

@@ -177,7 +177,8 @@ func (p *partial) startApplication(name string, coordinatorAt types.BrokerID, op
 func (p *partial) failOver(consistent bool) ([]string, time.Duration) {
 	p.t.Helper()
 	began := time.Now()
-	st, err := p.here.Mirrors().FailoverOf(p.t.Context(), mirror, status.FailoverOrder{Consistent: consistent})
+	order := status.FailoverOrder{Consistent: consistent, NoConsistent: !consistent}
+	st, err := p.here.Mirrors().FailoverOf(p.t.Context(), mirror, order)
 	check(p.t, err)
 	return st.Message, time.Since(began)
 }

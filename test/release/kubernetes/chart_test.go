@@ -61,7 +61,7 @@ func (s *site) whilePrimary(action func()) {
 
 func (s *site) failOver() {
 	s.source.KillAll()
-	s.t.Log(s.tidemark(2, "mirror failover standby --consistent --yes", ""))
+	s.t.Log(s.tidemark(2, "mirror failover standby --yes", ""))
 	s.written.expectAt(s.t, outside, s.application()...)
 }
 

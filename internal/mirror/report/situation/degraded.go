@@ -31,7 +31,7 @@ func (f Facts) sourceDegraded(s *status.Situation, outages []status.Outage) {
 	if isLasting {
 		s.Next = "Repair the source and wait, or fail over if applications cannot wait. A failover moves all applications, " +
 			"so first stop those that still use the source, unless a route hook moves them."
-		s.Command, s.Suggested = f.failoverCommand(), opFailover
+		s.Command, s.Suggested = f.command("failover"), opFailover
 	} else {
 		s.Level = verdict.Warn
 		s.Next = "Wait, because an election or a restart at the source may end this by itself."
@@ -75,14 +75,6 @@ func (f Facts) causesBesideOutage() []status.Cause {
 	return f.causes(false)
 }
 
-// failoverCommand returns the command that previews a failover and asks for confirmation.
-func (f Facts) failoverCommand() string {
-	if len(status.GroupsOn(f.Status.TransactionalGroups, nil)) > 0 {
-		return f.command("failover", "--consistent")
-	}
-	return f.command("failover")
-}
-
 // outageRisks says what a failover costs during these outages, beyond the records that have not been copied.
 func (f Facts) outageRisks(outages []status.Outage) string {
 	hasDead := slices.ContainsFunc(outages, func(o status.Outage) bool { return o.Partitions+o.Internal > 0 && !isCopyable(o) })
@@ -100,5 +92,5 @@ func (f Facts) outageRisks(outages []status.Outage) string {
 }
 
 func exactlyOnceRisk(groups []string) string {
-	return when(len(groups) > 0, "Only a consistent failover keeps these groups exactly-once: %s.", phrase.Names(groups))
+	return when(len(groups) > 0, "A failover goes back to a consistent point to keep these groups exactly-once: %s.", phrase.Names(groups))
 }

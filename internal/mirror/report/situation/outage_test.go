@@ -60,7 +60,7 @@ func TestTheSourcesTroubleIsToldFromTheStandbys(t *testing.T) {
 			[]change{leaderless, paused}, "source-degraded", "In 1 partition, a failover loses nothing",
 		},
 		"records that Kafka has lost": {[]change{internal, lost}, "source-degraded", "They stay in the vault"},
-		"transactions":                {[]change{leaderless, transactional}, "source-degraded", "failover dr --consistent"},
+		"transactions":                {[]change{leaderless, transactional}, "source-degraded", "failover dr"},
 		"soon after a return": {
 			[]change{leaderless, returning(status.ReturnStatus{Phase: meta.ReturnDone})}, "source-degraded", "",
 		},

@@ -35,10 +35,6 @@ func (f Facts) promoted() status.Situation {
 		s.State, s.Level = status.SituationFailingOver, verdict.Fail
 		s.Happening, s.Risk = fmt.Sprintf("Only %d of %s are writable", writable, phrase.Count(all, "partition")), "Clients cannot write to the others."
 		s.Next, s.Command = "Fix the causes that are listed, then repeat the failover.", f.command("failover")
-		if f.Consistent {
-			s.Next += " Without --consistent it would give up the consistent point, and transactions may then not be whole."
-			s.Command = f.command("failover", "--consistent")
-		}
 		s.Operations, s.Suggested = []string{opFailover}, opFailover
 	case source.Source == "" && !f.isDiverging():
 		f.sourceAway(&s, source.SourceError)

@@ -56,8 +56,6 @@ type Facts struct {
 	SourceRejects bool
 	// SourceFenced is set if ACLs were created to stop the writers of a Kafka source. See isFenceIntact.
 	SourceFenced bool
-	// Consistent is set if the failover has a consistent point.
-	Consistent bool
 	// SwitchedOver is set if a switchover, rather than a failover, has promoted the mirror.
 	SwitchedOver bool
 	// Truncation is present after a failover from Apache Kafka, if the feature level lets its brokers be truncated.

@@ -114,7 +114,7 @@ func (f Facts) sourceDown(s *status.Situation) {
 	s.Next = "If it is lost, fail over. If only the link to it has failed, its clients keep writing there: " +
 		"wait, or stop them before you fail over. Mirroring resumes when it is back."
 	s.Risk = sentences(s.Risk, exactlyOnceRisk(status.GroupsOn(f.Status.TransactionalGroups, nil)))
-	s.Command, s.Operations, s.Suggested = f.failoverCommand(), []string{opFailover, opDrill}, opFailover
+	s.Command, s.Operations, s.Suggested = f.command("failover"), []string{opFailover, opDrill}, opFailover
 	s.Causes = f.sourceCause()
 	if len(s.Causes) == 0 { // no request has timed out yet
 		s.Causes = []status.Cause{{Level: verdict.Fail, Subject: "source",

@@ -1,7 +1,6 @@
 package failover
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -63,7 +62,18 @@ func (svc *Service) PreviewConsistent(ctx context.Context, name string, topics [
 		}
 		return err
 	})
-	return p, err
+	return p, withPlainCommand(err, name, topics)
+}
+
+// PreviewDefault is PreviewConsistent if a failover would be consistent by default. Otherwise its result has no plan.
+func (svc *Service) PreviewDefault(ctx context.Context, name string, topics []string) (status.Preview, error) {
+	if _, exists := svc.env.Node.Image().Mirror(name); !exists {
+		return status.Preview{}, fmt.Errorf("%w: %s", status.ErrUnknownMirror, name)
+	}
+	if len(svc.env.UnpromotedOf(name, topics)) == 0 || !svc.isConsistentByDefault(ctx, name, topics) {
+		return status.Preview{Mirror: name, Partitions: []status.PartitionPlan{}}, nil
+	}
+	return svc.PreviewConsistent(ctx, name, topics)
 }
 
 // FailoverConsistent is Failover at a consistent cut. A plan that is quoted must
@@ -73,19 +83,20 @@ func (svc *Service) FailoverConsistent(ctx context.Context, name string, topics 
 }
 
 func (svc *Service) failoverConsistent(ctx context.Context, name string, order status.FailoverOrder) (status.Status, error) {
+	order.Consistent = true
 	topics, plan := order.Topics, order.Plan
-	if err := cmp.Or(svc.mayFailOver(name, order), svc.rejectLate(name, topics)); err != nil {
+	if err := svc.rejectLate(name, topics); err != nil {
 		return status.Status{}, err
 	}
 	start := svc.env.StartOf(name)
 	if level := svc.env.Node.Image().FeatureLevel(meta.FeatureMetadata); level < meta.LevelCuts {
-		return status.Status{}, fmt.Errorf("a consistent failover needs %s %d, the cluster is at %d: tidemark cluster upgrade, or fail over without --consistent: %w",
+		return status.Status{}, fmt.Errorf("a consistent failover needs %s %d, the cluster is at %d: tidemark cluster upgrade, or fail over with --no-consistent: %w",
 			meta.FeatureMetadata, meta.LevelCuts, level, status.ErrState)
 	}
 	left := svc.env.UnpromotedOf(name, topics)
 	if e, ok := svc.env.Node.Image().Mirror(name); ok && len(left) == 0 && len(topics) == 0 && e.Record.Want == meta.WantRunning {
 		// What it makes while it is being ordered to end would be promoted at its log ends.
-		return status.Status{}, fmt.Errorf("mirror %s has no partitions to find a consistent point for: wait until its topics are created, or fail over without --consistent: %w", name, status.ErrState)
+		return status.Status{}, fmt.Errorf("mirror %s has no partitions to find a consistent point for: wait until its topics are created, or fail over with --no-consistent: %w", name, status.ErrState)
 	}
 	drained, err := svc.drainSource(ctx, name, order)
 	if err != nil {
@@ -139,12 +150,13 @@ func (svc *Service) orderCut(ctx context.Context, name string, topics []string, 
 // mayBegin judges a cut by the plan that was quoted; one below compaction needs it.
 func (c *consistent) mayBegin(mirror, plan string) error {
 	if plan != "" && plan != c.id {
-		return fmt.Errorf("%s: plan %s is out of date, the current plan is %s; run `tidemark mirror failover %s --consistent --dry-run` again: %w", core.PlanStale, plan, c.id, mirror, status.ErrPlan)
+		return fmt.Errorf("%s: plan %s is out of date, the current plan is %s; run `tidemark mirror failover %s --dry-run` again: %w", core.PlanStale, plan, c.id, mirror, status.ErrPlan)
 	}
 	for i := range c.facts {
 		if below := c.below(i); below != nil && plan == "" {
-			return fmt.Errorf("%s: %s: %w; leave its topic out, fail over without --consistent, or pass the plan from `tidemark mirror failover %s --consistent --dry-run` with --plan: %w",
-				core.PlanRequired, c.facts[i].TopicPartition, below, mirror, status.ErrPlan)
+			return noPoint{fmt.Errorf("%s: %s: %w; leave its topic out, or pass the plan from "+
+				"`tidemark mirror failover %s --dry-run` with --plan: %w",
+				core.PlanRequired, c.facts[i].TopicPartition, below, mirror, status.ErrPlan)}
 		}
 	}
 	return nil
@@ -185,7 +197,7 @@ func (svc *Service) underWay(name string, topics []string) (*consistent, error) 
 	case !pending && !whole:
 		return nil, nil // it has ended
 	case len(late) > 0:
-		return nil, fmt.Errorf("mirror %s: the consistent failover at point %s is in progress and does not include %s: repeat that command to finish it and then fail this partition over without --consistent, or fail over both without --consistent: %w",
+		return nil, fmt.Errorf("mirror %s: the consistent failover at point %s is in progress and does not include %s: repeat that command to finish it and then fail this partition over with --no-consistent, or fail over both with --no-consistent: %w",
 			name, e.Record.Cut.ID, late[0], status.ErrState)
 	}
 	return c, nil
@@ -447,7 +459,7 @@ func (svc *Service) previewCut(ctx context.Context, name string, topics []string
 	if i := slices.IndexFunc(out.Partitions, func(pp status.PartitionPlan) bool { return pp.PlanWhy != "" }); i >= 0 {
 		out.Findings = append(out.Findings,
 			note.Warning.Of("plan-needed").For(fmt.Sprintf("A plan is needed for %d partitions, starting with %s-%d: %s. "+
-				"Confirm with --plan, leave the topic out, or fail over without --consistent.",
+				"Confirm with --plan, leave the topic out, or fail over with --no-consistent.",
 				len(why), out.Partitions[i].Topic, out.Partitions[i].Partition, out.Partitions[i].PlanWhy))...)
 	}
 	out.Message = note.Messages(out.Findings)
@@ -492,7 +504,7 @@ func (pr *Promoter) atCut(req *core.PromoteRequest, rec *meta.PartitionRecord, i
 		return nil
 	}
 	if cut := e.Record.Cut; e.Record.Want == meta.WantStopped && cut != nil && cut.StartID == e.Record.StartID {
-		return &core.Refusal{Reason: core.NotInCut, Detail: fmt.Sprintf("it was created after consistent point %s was chosen: fail it over without --consistent", cut.ID)}
+		return &core.Refusal{Reason: core.NotInCut, Detail: fmt.Sprintf("it was created after consistent point %s was chosen: fail it over with --no-consistent", cut.ID)}
 	}
 	return nil
 }
@@ -519,7 +531,7 @@ func (pr *Promoter) followCut(ctx context.Context, todo []promoting) error {
 	}
 	if err := pr.groups.LowerToPoint(ctx, e.Record.Cut.ID, cuts); err != nil {
 		return fmt.Errorf("cannot yet lower committed offsets to the consistent point "+
-			"(a failover without --consistent does not wait for that): %w", err)
+			"(a failover with --no-consistent does not wait for that): %w", err)
 	}
 	return nil
 }

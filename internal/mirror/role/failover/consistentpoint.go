@@ -22,8 +22,16 @@ import (
 
 const partPoint = "consistent-point"
 
-// findCut returns the best consistent point that any node can prove.
+// findCut returns the best consistent point that any node can prove, or a noPoint error.
 func (svc *Service) findCut(ctx context.Context, name string, topics []string) (*consistent, error) {
+	c, err := svc.findBestCut(ctx, name, topics)
+	if err != nil {
+		return nil, noPoint{err}
+	}
+	return c, nil
+}
+
+func (svc *Service) findBestCut(ctx context.Context, name string, topics []string) (*consistent, error) {
 	if err := requireConsistent(svc.env.Node.Image(), name, topics); err != nil {
 		return nil, fmt.Errorf("mirror %s: %w", name, err)
 	}
@@ -31,13 +39,7 @@ func (svc *Service) findCut(ctx context.Context, name string, topics []string) (
 	if r := svc.promoterOf(name); err == nil && best.groups.Covered && best.truncated() == 0 || r == nil || !r.history.Enabled() {
 		return best, err
 	}
-	var others []types.BrokerID
-	for b := range svc.env.Node.Image().Brokers() {
-		if b.ID != svc.env.Node.NodeID() {
-			others = append(others, b.ID)
-		}
-	}
-	list, _ := svc.peers.Ask(ctx, others, partPoint, peer.Request{Mirror: name, Topics: topics}, peer.QueryTimeout) // a node that fails has no better point
+	list, _ := svc.peers.Ask(ctx, svc.otherBrokers(), partPoint, peer.Request{Mirror: name, Topics: topics}, peer.QueryTimeout) // a node that fails has no better point
 	for _, o := range list {
 		if o.Point == nil || len(o.Point.Ends) != len(o.Point.Facts) {
 			continue

@@ -22,6 +22,7 @@ import (
 
 // Failover makes the partitions of the topics, or of the whole mirror if none are
 // named, writable here (R23). It does not need the source, but first drains the part that responds.
+// It uses a consistent point if the topics have transactions.
 // Repeating the call finishes what an earlier one could not, and changes nothing else.
 func (svc *Service) Failover(ctx context.Context, name string, topics []string) (status.Status, error) {
 	return svc.FailoverOf(ctx, name, status.FailoverOrder{Topics: topics})

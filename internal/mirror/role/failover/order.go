@@ -43,7 +43,7 @@ func (svc *Service) FailoverOf(ctx context.Context, name string, o status.Failov
 	if err == nil && len(o.Topics) == 0 {
 		st.Add(svc.deleted.Findings(ctx, name), PromotedCopies(st.Partitions))
 	}
-	return st, err
+	return st, withPlainCommand(err, name, o.Topics)
 }
 
 // PromotedCopies names the deleted topics that could not be left out.
@@ -70,19 +70,28 @@ func (svc *Service) stop(rec *meta.MirrorRecord) {
 }
 
 func (svc *Service) failOver(ctx context.Context, name string, o status.FailoverOrder) (status.Status, error) {
-	switch {
-	case !o.Consistent && o.Plan != "":
-		return status.Status{}, fmt.Errorf("a plan applies only to a consistent failover: %w", mirrorconfig.ErrSpec)
-	case o.Consistent:
-		return svc.failoverConsistent(ctx, name, o)
+	if o.NoConsistent && (o.Consistent || o.Plan != "") {
+		return status.Status{}, fmt.Errorf("noConsistent cannot be combined with consistent or a plan: %w", mirrorconfig.ErrSpec)
 	}
 	if err := svc.mayFailOver(name, o); err != nil {
 		return status.Status{}, err
+	}
+	isConsistent := func() bool { return !o.NoConsistent && svc.isConsistentByDefault(ctx, name, o.Topics) }
+	if o.Consistent || o.Plan != "" || isConsistent() {
+		return svc.failoverConsistent(ctx, name, o)
 	}
 	drained, err := svc.drainSource(ctx, name, o)
 	if err != nil {
 		return status.Status{}, err
 	}
+	if len(drained) > 0 && isConsistent() { // the drain has copied the first transaction
+		return svc.failoverConsistent(ctx, name, o)
+	}
+	return svc.failoverAtLogEnds(ctx, name, o, drained)
+}
+
+func (svc *Service) failoverAtLogEnds(ctx context.Context, name string, o status.FailoverOrder,
+	drained []note.Note) (status.Status, error) {
 	start, consistent := svc.env.StartOf(name), svc.env.PresentCut(name) != nil
 	if e, _ := svc.env.Node.Image().Mirror(name); len(o.Topics) == 0 || e != nil && e.Record.Cut != nil {
 		err := svc.env.Update(ctx, name, func(rec *meta.MirrorRecord) error {

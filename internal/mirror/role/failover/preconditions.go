@@ -33,11 +33,11 @@ func Obstacles(image *meta.Image, mirror string) (notes []verdict.Note) {
 // requireConsistent fails if a consistent failover could not keep its promise, before that changes anything.
 func requireConsistent(image *meta.Image, mirror string, topics []string) error {
 	if list := partlyFailedBack(image, mirror, topics); len(list) > 0 {
-		return fmt.Errorf("%s; nothing was changed: finish the failback with `%s`, or fail over without --consistent: %w",
+		return fmt.Errorf("%s; nothing was changed: finish the failback with `%s`, or fail over with --no-consistent: %w",
 			list[0].detail, list[0].fix, status.ErrState)
 	}
 	if list := withoutLeader(image, coordinator.OffsetsTopic, groupClients); len(list) > 0 {
-		return electionPending{fmt.Errorf("%s; nothing was changed. A failover without --consistent makes the topics writable, "+
+		return electionPending{fmt.Errorf("%s; nothing was changed. A failover with --no-consistent makes the topics writable, "+
 			"but those groups stay unavailable and transactions may not be whole: %w", list[0].detail, status.ErrState)}
 	}
 	return nil

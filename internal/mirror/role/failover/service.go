@@ -76,6 +76,9 @@ func New(d Deps) *Service {
 	d.Peers.Handle(peer.OpTxns, svc.txnsHere)
 	d.Peers.Handle(partPoint, svc.pointHere)
 	d.Peers.Handle(peer.OpCutSurvey, svc.surveyHere)
+	opTxnEvidence.Handle(d.Peers, func(ctx context.Context, h peer.Header, topics []string) (txnEvidence, error) {
+		return svc.txnEvidenceHere(ctx, h.Mirror, topics), nil
+	})
 	d.Peers.Handle(opSuspendFetches, svc.suspendHere(longestSuspension))
 	d.Peers.Handle(opResumeFetches, svc.suspendHere(0))
 	return svc

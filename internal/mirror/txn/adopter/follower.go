@@ -70,6 +70,8 @@ type Follower struct {
 	polledAt types.Millis
 	// triedAt is when the last poll began after which no responding leader had more to read.
 	triedAt types.Millis
+	// isUnused is set if the last complete poll found no state topic, and no transaction had been copied.
+	isUnused bool
 }
 
 // Copies is what this node's mirrored logs show of the source's transactions.
@@ -137,6 +139,13 @@ func (f *Follower) TxnTopics() txnhistory.TxnTopics {
 		return g.reader.TxnTopics()
 	}
 	return txnhistory.TxnTopics{}
+}
+
+// IsUnused reports whether the source had never had a transaction when this node last read it.
+func (f *Follower) IsUnused() bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.isUnused
 }
 
 // Readings dates what this node knows about the source's transactional ids. It has none if the source has no such ids,
@@ -294,6 +303,10 @@ func (f *Follower) read(g *generation) time.Duration {
 		f.polledAt = began
 		f.mu.Unlock()
 	}
+	isUnused := !g.reader.HasTopic() && !g.transactional
+	f.mu.Lock()
+	f.isUnused = isUnused
+	f.mu.Unlock()
 	interval := mirrorconfig.Duration(f.link.Settings().TransactionSampleMs)
 	if g.reader.HasTopic() {
 		g.reader.MarkRead(began, f.link.Node.Now())

@@ -2,6 +2,7 @@ package exactlyonce
 
 import (
 	"context"
+	"slices"
 
 	"tidemark/internal/core/standby/txnhistory"
 	"tidemark/internal/core/standby/verdict"
@@ -22,6 +23,22 @@ func (h *History) CatchUp(ctx context.Context) error {
 		return nil
 	}
 	return reader.CatchUp(ctx)
+}
+
+// MayBeTransactional is false if the source's coordinators have shown that no transaction wrote to the partitions.
+func (h *History) MayBeTransactional(partitions []types.TopicPartition) bool {
+	if len(partitions) == 0 {
+		return false
+	}
+	if h.source.TxnTopics == nil || h.copiers.SourceIsMirror() {
+		return true
+	}
+	if h.source.HasNoTransactions() {
+		return false
+	}
+	written := h.source.TxnTopics()
+	isWritten := func(tp types.TopicPartition) bool { return written.Names[tp.Topic] }
+	return written.Until == 0 || slices.ContainsFunc(partitions, isWritten)
 }
 
 // Readings dates the consistent point that this node's history allows. Its arguments are the results of copier.Set.FetchedAt.

@@ -49,6 +49,8 @@ type Source struct {
 	// TxnTopics and Commits return what the source's __transaction_state has shown.
 	TxnTopics func() txnhistory.TxnTopics
 	Commits   core.CommitLookup
+	// HasNoTransactions reports that the source has not created that topic yet.
+	HasNoTransactions func() bool
 }
 
 // New returns a history that reads nothing until it is started.

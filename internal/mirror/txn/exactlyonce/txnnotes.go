@@ -79,7 +79,7 @@ func (h *History) coverage(s offsetlog.State, now types.Millis) verdict.Note {
 		n.Level, n.Detail = verdict.Pass, "a consistent failover covers consumer offsets"
 	}
 	if groups := h.groupNames(now); groups != "" {
-		n.Detail += "; these groups commit in transactions and need --consistent: " + groups
+		n.Detail += "; these groups commit in transactions: " + groups
 	}
 	return n
 }
@@ -158,7 +158,7 @@ func (h *History) PlainFailoverWarnings(topics []string) []string {
 		lines = []string{h.uncoveredWarning(why)}
 	}
 	for groups := range slices.Chunk(status.GroupsOn(h.TransactionalGroups(), topics), groupsPerLine) {
-		lines = append(lines, "Groups at risk: "+phrase.Names(groups)+". They commit offsets in transactions, and without --consistent they may repeat or skip records.")
+		lines = append(lines, "Groups at risk: "+phrase.Names(groups)+". They commit offsets in transactions, and without a consistent point they may repeat or skip records.")
 	}
 	return lines
 }

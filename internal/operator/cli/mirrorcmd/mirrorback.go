@@ -24,7 +24,7 @@ type mirrorPreviewCmd struct {
 	named
 	Topic    []string `help:"Only this topic; repeatable. Default: all that match the mirror's filters."`
 	Rollback bool     `help:"Undo this cluster's failover. Records written here since then move to the vault."`
-	Failover bool     `help:"Preview failover --consistent instead of failback."`
+	Failover bool     `help:"Preview a consistent failover instead of a failback."`
 }
 
 func (c *mirrorPreviewCmd) Run(ctx context.Context, s cmdenv.Streams) error {

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"tidemark/internal/base/clock"
@@ -24,9 +23,9 @@ type mirrorFailoverCmd struct {
 	Yes    bool     `short:"y" help:"Do not ask for confirmation."`
 	DryRun bool     `help:"Report potential data loss without failing over."`
 
-	Consistent   bool   `xor:"point" help:"Fail over at a point where every transaction is whole. Later records move to the vault. The prompt proposes this if any group commits offsets in transactions."`
-	NoConsistent bool   `xor:"point" help:"Fail over at the log ends without proposing a consistent failover. --yes alone does the same."`
-	Plan         string `help:"With --consistent: require this plan id from a preview."`
+	Consistent   bool   `xor:"point" help:"Fail over at a point where every transaction is whole, and move later records to the vault. This is the default if the topics have transactions."`
+	NoConsistent bool   `xor:"point,plan" help:"Fail over at the log ends, even if that leaves transactions partly committed."`
+	Plan         string `xor:"plan" help:"Require the consistent point with this plan id, from --dry-run."`
 }
 
 func (c *mirrorFailoverCmd) Run(ctx context.Context, s cmdenv.Streams) error {
@@ -34,9 +33,7 @@ func (c *mirrorFailoverCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	if err != nil {
 		return err
 	}
-	if c.Plan != "" && !c.Consistent {
-		return fmt.Errorf("%w: --plan applies only to a consistent failover: add --consistent", cmdenv.ErrUsage)
-	}
+	c.Consistent = c.Consistent || c.Plan != ""
 	if err := cmdenv.Askable(s, c.Yes || c.DryRun); err != nil {
 		return err
 	}
@@ -59,7 +56,7 @@ func (c *mirrorFailoverCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 			return nil
 		}
 	}
-	if err := cmdenv.Confirm(s, c.Yes, c.warning(st), c.Name); err != nil {
+	if err := cmdenv.Confirm(s, c.Yes, c.warning(), c.Name); err != nil {
 		return err
 	}
 	st, err = c.order(ctx, s, cl, st.StartsOf(c.Topic))
@@ -87,12 +84,16 @@ func (c *mirrorFailoverCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 
 // order sends a failover, one order for each start that its topics are in.
 func (c *mirrorFailoverCmd) order(ctx context.Context, s cmdenv.Streams, cl *console.Client, orders []status.FailoverOrder) (all status.Status, err error) {
-	if c.Consistent && len(orders) > 1 {
-		return all, fmt.Errorf("%w: the topics are in different mirror generations (startId in mirror status -o json): for a consistent failover, select topics of one generation or the whole mirror", cmdenv.ErrUsage)
+	if len(orders) > 1 {
+		if p, err := c.point(ctx, cl); err != nil || p.Plan != "" {
+			return all, errors.Join(err, fmt.Errorf("%w: the topics are in different mirror generations (startId in mirror "+
+				"status -o json): for a consistent failover, select topics of one generation or the whole mirror", cmdenv.ErrUsage))
+		}
 	}
 	for i, o := range orders {
 		st, err := cl.FailoverOf(ctx, c.Name, console.FailoverRequest{
 			Topics: o.Topics, Consistent: c.Consistent, Plan: c.Plan, StartID: o.StartID, Abridged: c.Output == "table", Usable: sayUsable(s),
+			NoConsistent: c.NoConsistent,
 		})
 		if err != nil {
 			return all, err
@@ -128,43 +129,49 @@ func (c *mirrorFailoverCmd) withProgress(ctx context.Context, s cmdenv.Streams, 
 	return cl.Status(ctx, c.Name)
 }
 
-// explain shows what the failover would lose, and proposes a consistent one where groups need it.
+// point previews the consistent point that the failover would use. The result has no plan if it would use none.
+func (c *mirrorFailoverCmd) point(ctx context.Context, cl *console.Client) (status.Preview, error) {
+	if c.NoConsistent {
+		return status.Preview{}, nil
+	}
+	return cl.Preview(ctx, c.Name, status.PreviewRequest{Topics: c.Topic, Failover: true, IfDefault: !c.Consistent})
+}
+
+// explain shows what the failover would lose. It fails if the failover would be rejected.
 func (c *mirrorFailoverCmd) explain(ctx context.Context, s cmdenv.Streams, cl *console.Client, st status.Status) error {
 	st, err := c.withProgress(ctx, s, cl, st)
 	if err != nil {
 		return err
 	}
 	notes := briefing.FailoverPlan(st)
-	propose := len(c.groupsAtRisk(st)) > 0 && !c.Consistent && !c.NoConsistent && st.State != status.StateStopping
-	if propose {
-		notes = append(notes, note.Warning.Of("consistent").
-			Says("These groups commit offsets in transactions and need a consistent failover").About(c.groupsAtRisk(st)...))
-	}
 	if len(c.Topic) > 0 {
 		notes = append(notes, note.Notice.Of("").Says("Except for the table, these counts cover the whole mirror."))
 	}
-	start := commandLine("mirror", "failover", c.Name).flag("--topic", c.Topic...).toggle("--consistent",
-		c.Consistent || propose).toggle("--no-consistent", c.NoConsistent)
-	if c.Consistent || propose && !c.DryRun {
-		p, err := cl.Preview(ctx, c.Name, status.PreviewRequest{Topics: c.Topic, Failover: true})
-		if err == nil {
-			if p.PlanNeeded && (propose || c.DryRun) {
-				// a live source moves the point, so the plan is quoted only where it is required
-				c.Plan = p.Plan
-			}
-			c.Consistent = true
-			return c.printPreview(s, p, c.withStart(notes, start.flag("--plan", c.Plan))...)
-		}
-		if !propose || ctx.Err() != nil {
-			return err
-		}
-		notes = append(notes, note.Warning.Of("no-point").Says("A consistent failover is not possible now: %v", err))
-	} else if propose {
-		notes = append(notes, note.Notice.Of("plain").Says("Add --consistent to preview it. The prompt proposes it, "+
-			"but --yes without --consistent is a plain failover."))
+	start := commandLine("mirror", "failover", c.Name).flag("--topic", c.Topic...).toggle("--consistent", c.Consistent).
+		toggle("--no-consistent", c.NoConsistent)
+	losses := func() cmdenv.Table { return lossTable(st, c.Topic, c.Output) }
+	p, err := c.point(ctx, cl)
+	if err != nil { // whoever considers --no-consistent needs the losses too
+		return errors.Join(c.Report(s, notes, nil, losses), err)
 	}
-	notes = append(c.withStart(notes, start), openTransactions(ctx, cl, c.Name, c.Topic)...)
-	return c.Report(s, notes, resultIf(c.DryRun, st), func() cmdenv.Table { return lossTable(st, c.Topic, c.Output) })
+	if p.Plan == "" {
+		if groups := c.groupsAtRisk(st); len(groups) > 0 {
+			notes = append(notes, note.Loss.Of("consistent").
+				Says("Without a consistent point, these groups may repeat or skip records").About(groups...))
+		}
+		notes = append(c.withStart(notes, start), openTransactions(ctx, cl, c.Name, c.Topic)...)
+		return c.Report(s, notes, resultIf(c.DryRun, st), losses)
+	}
+	c.Consistent = true
+	plan := c.Plan
+	if p.PlanNeeded { // a live source moves the point, so the plan is quoted only where it is required
+		plan = p.Plan
+	}
+	start = start.flag("--plan", plan)
+	if err := c.printPreview(s, p, c.withStart(notes, start)...); err != nil || c.DryRun || plan == c.Plan {
+		return err
+	}
+	return fmt.Errorf("this consistent point needs its plan id, and nothing was changed: to accept it, run `%s`", start)
 }
 
 func (c *mirrorFailoverCmd) withStart(notes []note.Note, start command) []note.Note {
@@ -188,13 +195,13 @@ func (c *mirrorFailoverCmd) groupsAtRisk(st status.Status) (names []string) {
 }
 
 // warning says which kind of failover is being confirmed.
-func (c *mirrorFailoverCmd) warning(st status.Status) string {
+func (c *mirrorFailoverCmd) warning() string {
 	text := fmt.Sprintf("This makes the topics of mirror %s writable here and stops mirroring them. Make sure that nobody writes to the source any more.", c.Name)
-	switch groups := c.groupsAtRisk(st); {
+	switch {
 	case c.Consistent:
-		return "This is a consistent failover; for a plain one, cancel and use --no-consistent.\n" + text
-	case len(groups) > 0:
-		return "This is a plain failover, and --consistent cannot be added afterwards. These groups may repeat or skip records: " + strings.Join(groups, ", ") + "\n" + text
+		return "This is a consistent failover, which keeps every transaction whole.\n" + text
+	case c.NoConsistent:
+		return "This failover can leave transactions partly committed, and cannot be made consistent afterwards.\n" + text
 	}
 	return text
 }

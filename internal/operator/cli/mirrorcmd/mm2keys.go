@@ -87,7 +87,7 @@ var mm2Prefixes = []struct{ prefix, fate, why string }{
 	{"replication.policy.internal", mm2Needless, "names stay as they are"},
 	{"tasks.max", mm2Needless, "every node copies the partitions that it leads; the closest setting is mirror.fetchers.per.source.broker"},
 	{"dedicated.mode", mm2Needless, "Kafka Connect is not used"},
-	{"exactly.once", mm2Needless, "batches are copied as they are, once; fail over with --consistent to keep transactions whole"},
+	{"exactly.once", mm2Needless, "batches are copied as they are, once; a failover keeps transactions whole"},
 	{"header.converter", mm2Needless, "records aren't converted"},
 	{"key.converter", mm2Needless, "records aren't converted"},
 	{"value.converter", mm2Needless, "records aren't converted"},

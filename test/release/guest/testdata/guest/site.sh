@@ -97,7 +97,7 @@ commit_at_source() {
 }
 
 fail_over() {
-  tidemark mirror failover standby --consistent --yes
+  tidemark mirror failover standby --yes
   prints '^standby$' tidemark-route status standby
 }
 

@@ -40,26 +40,24 @@ async function promotion(mirror, work, report) {
   };
 }
 
-/** The groups that need a consistent failover, until one has begun. @param {Status} status */
+/** The groups that commit offsets in transactions, until a failover has begun. @param {Status} status */
 const transactionalGroups = (status) => (status.state.startsWith('STOP') ? '' : visible((status.transactionalGroups ?? []).map((g) => g.group).join(', ')));
 
 /** @param {string} mirror @returns {Operation} */
 export const failover = (mirror) => ({
   title: 'Failover', action: 'Fail over', about: 'The source is lost. Make the mirrored topics writable here; writes that were not copied stay behind.',
-  fields: [{ name: 'consistent', kind: 'checkbox', label: 'Consistent: keep only whole transactions, with their consumer offsets (for exactly-once applications)' }],
-  async propose() {
-    const groups = transactionalGroups((await summaryOf(mirror)).status);
-    return groups ? { values: { consistent: 'on' }, reason: `These groups commit offsets in transactions and need a consistent failover: ${groups}` } : undefined;
-  },
-  async preview({ consistent }) {
+  fields: [{ name: 'noConsistent', kind: 'checkbox', label: 'Fail over at the log ends, even if that leaves transactions partly committed (--no-consistent)' }],
+  async preview({ noConsistent }) {
     const { status, partitions, writable } = await summaryOf(mirror);
     /** @type {Preview | undefined} */
-    const point = consistent ? await send(url`mirrors/${mirror}/preview`, { failover: true }) : undefined;
+    const planned = noConsistent ? undefined : await send(url`mirrors/${mirror}/preview?consistent=default`, { failover: true });
+    const point = planned?.plan ? planned : undefined;
     // A live source moves the point, so the plan is quoted only where the node requires it.
-    const order = { startId: status.startId, consistent: Boolean(point), plan: point?.planNeeded ? point.plan : undefined };
-    const atRisk = !point && transactionalGroups(status);
+    const order = { startId: status.startId, consistent: Boolean(point), noConsistent: Boolean(noConsistent), plan: point?.planNeeded ? point.plan : undefined };
+    const groups = transactionalGroups(status);
+    const atRisk = groups && ` These groups may repeat or skip records: ${groups}`;
     return {
-      details: [atRisk && notice('fail', `This is a plain failover, and it cannot be made consistent afterwards. These groups may repeat or skip records: ${atRisk}`),
+      details: [noConsistent && notice('fail', `This failover can leave transactions partly committed, and cannot be made consistent afterwards.${atRisk}`),
         failoverDetails(status, point)],
       blocked: status.state === 'STOPPED' && writable === partitions && 'This mirror has already failed over.',
       confirm: mirror, warning: `This stops mirroring and makes ${count(partitions - writable, 'partition')} writable here. Make sure that nobody writes to the source any more.`,
