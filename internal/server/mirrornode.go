@@ -3,7 +3,6 @@ package server
 import (
 	"context"
 	"errors"
-	"fmt"
 	"path/filepath"
 	"time"
 
@@ -15,6 +14,7 @@ import (
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror"
 	"tidemark/internal/mirror/host"
+	"tidemark/internal/protocol/source"
 	"tidemark/internal/protocol/wire"
 	"tidemark/internal/storage/archive"
 	"tidemark/internal/storage/journal"
@@ -41,14 +41,13 @@ func (n mirrorNode) Partition(id types.TopicID, number int32) (host.Partition, b
 // AskPeer implements host.Node.
 func (n mirrorNode) AskPeer(ctx context.Context, id types.BrokerID, verb string, body []byte, patience time.Duration) ([]byte, error) {
 	if v := n.opts.virtual; v != nil {
-		return v.Mirrors.Ask(ctx, id, verb, body, patience)
+		return awaitPeer(ctx, n.Broker, id, func(ctx context.Context) ([]byte, error) {
+			return v.Mirrors.Ask(ctx, id, verb, body, patience)
+		})
 	}
-	peer, ok := peers{n.Broker}.Peer(id)
-	if !ok || n.peerClient == nil {
-		return nil, fmt.Errorf("broker %d is not registered on the inter-broker listener", id)
-	}
-	n.peerClient.SetBroker(peer)
-	return n.peerClient.PeerVerb(ctx, id, verb, body, patience)
+	return askPeer(ctx, n.Broker, id, func(ctx context.Context, c *source.Client) ([]byte, error) {
+		return c.PeerVerb(ctx, id, verb, body, patience)
+	})
 }
 
 // EndWithin implements host.Node.

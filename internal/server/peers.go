@@ -3,12 +3,14 @@ package server
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net"
 	"time"
 
 	"tidemark/internal/base/keepalive"
 	"tidemark/internal/broker/follow"
 	"tidemark/internal/broker/listeners"
+	"tidemark/internal/broker/metadata"
 	"tidemark/internal/core/types"
 	"tidemark/internal/protocol/source"
 )
@@ -39,6 +41,34 @@ func (n peers) Peer(id types.BrokerID) (source.Broker, bool) {
 		}
 	}
 	return source.Broker{}, false
+}
+
+// WhileRegistered implements follow.Node and console.Node.
+func (b *Broker) WhileRegistered(ctx context.Context, id types.BrokerID) (_ context.Context, release func()) {
+	return b.session.WhileRegistered(ctx, id)
+}
+
+// askPeer sends a request over the inter-broker listener, and waits only while the other broker is registered.
+func askPeer[T any](
+	ctx context.Context, b *Broker, id types.BrokerID, send func(context.Context, *source.Client) (T, error),
+) (none T, _ error) {
+	peer, ok := peers{b}.Peer(id)
+	if !ok || b.peerClient == nil {
+		return none, fmt.Errorf("broker %d is not registered on the inter-broker listener", id)
+	}
+	b.peerClient.SetBroker(peer)
+	return awaitPeer(ctx, b, id, func(ctx context.Context) (T, error) { return send(ctx, b.peerClient) })
+}
+
+// awaitPeer cancels a request when the other broker's registration ends.
+func awaitPeer[T any](ctx context.Context, b *Broker, id types.BrokerID, send func(context.Context) (T, error)) (T, error) {
+	ctx, release := b.WhileRegistered(ctx, id)
+	defer release()
+	response, err := send(ctx)
+	if err != nil && errors.Is(context.Cause(ctx), metadata.ErrRegistrationEnded) {
+		err = metadata.ErrRegistrationEnded
+	}
+	return response, err
 }
 
 // startFollowing makes the fetchers; nothing is fetched before this node has registered.

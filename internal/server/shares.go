@@ -10,6 +10,7 @@ import (
 	"tidemark/internal/broker/api"
 	"tidemark/internal/broker/coordinator/shares"
 	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/host"
 	"tidemark/internal/protocol/source"
 	"tidemark/internal/protocol/wire"
 )
@@ -39,13 +40,11 @@ func (n *shareNode) store(ctx context.Context, req *wire.ShareStateRequest) (*wi
 	if coordinator == n.b.cfg.NodeID {
 		return n.b.Groups().ShareState(ctx, req), nil
 	}
-	client, err := txnPeers{n.b}.client(coordinator)
-	if err != nil {
-		return nil, err
-	}
 	ctx, cancel := clock.WithTimeout(ctx, sharePeerTimeout)
 	defer cancel()
-	resp, err := client.ShareState(ctx, coordinator, req)
+	resp, err := askPeer(ctx, n.b, coordinator, func(ctx context.Context, c *source.Client) (*wire.ShareStateResponse, error) {
+		return c.ShareState(ctx, coordinator, req)
+	})
 	if err == nil && resp.ErrorCode == wire.ErrClusterAuthorizationFailed {
 		n.b.logger.Warn("cannot store the state of a share group: this broker needs CLUSTER_ACTION on the cluster", "group", req.Group, "coordinator", coordinator)
 	}
@@ -70,12 +69,14 @@ func (n *shareNode) HighWatermarks(ctx context.Context, partitions []types.Topic
 	}
 	ctx, cancel := clock.WithTimeout(ctx, sharePeerTimeout)
 	defer cancel()
-	for _, leader := range slices.Sorted(maps.Keys(remote)) {
-		client, err := txnPeers{n.b}.client(leader)
-		if err != nil {
-			continue
-		}
-		answers, _ := client.ListOffsets(ctx, leader, remote[leader]) // the caller reports an unknown lag
+	leaders := slices.Sorted(maps.Keys(remote))
+	responses := make([]host.SourceOffsets, len(leaders))
+	_ = clock.Each(ctx, len(leaders), len(leaders), func(i int) { // after any error, the caller reports an unknown lag
+		responses[i], _ = askPeer(ctx, n.b, leaders[i], func(ctx context.Context, c *source.Client) (host.SourceOffsets, error) {
+			return c.ListOffsets(ctx, leaders[i], remote[leaders[i]])
+		})
+	})
+	for _, answers := range responses {
 		for tp, a := range answers {
 			if a.Code == 0 {
 				found[tp] = a.Offset

@@ -31,21 +31,8 @@ func (b *Broker) newTransactions() *transactions.Coordinator {
 // txnPeers reaches the coordinators and leaders of other nodes over the listener between brokers.
 type txnPeers struct{ *Broker }
 
-func (n txnPeers) client(id types.BrokerID) (*source.Client, error) {
-	peer, ok := peers{n.Broker}.Peer(id)
-	if !ok || n.peerClient == nil {
-		return nil, fmt.Errorf("broker %d is not registered on the inter-broker listener", id)
-	}
-	n.peerClient.SetBroker(peer)
-	return n.peerClient, nil
-}
-
 // WriteTxnMarkers implements transactions.Peers.
 func (n txnPeers) WriteTxnMarkers(ctx context.Context, id types.BrokerID, markers []transactions.Marker) ([][]wire.ErrCode, error) {
-	c, err := n.client(id)
-	if err != nil {
-		return nil, err
-	}
 	ctx, cancel := clock.WithTimeout(ctx, 2*transactions.MarkerPatience)
 	defer cancel()
 	list := make([]source.TxnMarker, 0, len(markers))
@@ -56,17 +43,17 @@ func (n txnPeers) WriteTxnMarkers(ctx context.Context, id types.BrokerID, marker
 		}
 		list = append(list, to)
 	}
-	return c.WriteTxnMarkers(ctx, id, list)
+	return askPeer(ctx, n.Broker, id, func(ctx context.Context, c *source.Client) ([][]wire.ErrCode, error) {
+		return c.WriteTxnMarkers(ctx, id, list)
+	})
 }
 
 // AddPartitionsToTxn implements transactions.Peers.
 func (n txnPeers) AddPartitionsToTxn(ctx context.Context, id types.BrokerID, add transaction.Add) (errcode.Code, error) {
-	c, err := n.client(id)
-	if err != nil {
-		return 0, err
-	}
-	return c.AddPartitionsToTxn(ctx, id, source.TxnMember{
-		ID: add.ID, ProducerID: add.ProducerID, Epoch: add.Epoch, VerifyOnly: add.VerifyOnly, Partitions: add.Partitions,
+	return askPeer(ctx, n.Broker, id, func(ctx context.Context, c *source.Client) (errcode.Code, error) {
+		return c.AddPartitionsToTxn(ctx, id, source.TxnMember{
+			ID: add.ID, ProducerID: add.ProducerID, Epoch: add.Epoch, VerifyOnly: add.VerifyOnly, Partitions: add.Partitions,
+		})
 	})
 }
 

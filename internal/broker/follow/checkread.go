@@ -14,6 +14,8 @@ const checkLane = 1
 // FetchAt reads one partition from its leader without waiting for records, for a comparison of
 // the logs. One goroutine at a time may call it. The caller releases the response.
 func (f *Fetchers) FetchAt(ctx context.Context, leader types.BrokerID, p source.FetchPartition) (*source.FetchedPartition, *source.FetchAnswer, error) {
+	ctx, release := f.o.Node.WhileRegistered(ctx, leader)
+	defer release()
 	session := f.checkSessions[leader]
 	if session == nil {
 		session = f.o.Client.NewSession(leader, source.SessionOptions{Lane: checkLane, Replica: &source.Replica{ID: f.o.Node.NodeID(), Epoch: f.brokerEpoch}})
@@ -37,5 +39,7 @@ func (f *Fetchers) FetchAt(ctx context.Context, leader types.BrokerID, p source.
 
 // ListOffsets asks a leader for offsets.
 func (f *Fetchers) ListOffsets(ctx context.Context, leader types.BrokerID, queries []source.OffsetQuery) (map[types.TopicPartition]source.OffsetAnswer, error) {
+	ctx, release := f.o.Node.WhileRegistered(ctx, leader)
+	defer release()
 	return f.o.Client.ListOffsets(ctx, leader, queries)
 }

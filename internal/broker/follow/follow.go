@@ -89,6 +89,8 @@ type Node interface {
 	BrokerEpoch() (types.BrokerEpoch, bool)
 	// Peer gives a live broker's address on the listener between brokers.
 	Peer(id types.BrokerID) (source.Broker, bool)
+	// WhileRegistered returns a context that ends with a broker's present registration.
+	WhileRegistered(ctx context.Context, id types.BrokerID) (_ context.Context, release func())
 }
 
 // Options are what New needs.

@@ -34,6 +34,7 @@ type viewer struct {
 	image atomic.Pointer[meta.Image]
 	// replicationChanged is the last revision seen to change partitions or producer ids.
 	replicationChanged atomic.Int64
+	waits              peerWaits
 
 	mu    sync.Mutex // guards the following
 	tick  chan struct{}
@@ -159,6 +160,9 @@ func (v *viewer) take(old, image *meta.Image, d meta.Delta) {
 		v.before(old, image, d)
 	}
 	v.image.Store(image)
+	if len(d.Brokers) > 0 {
+		v.waits.cancelEnded(image)
+	}
 	if len(d.Partitions) > 0 || d.ProducerIDs {
 		v.replicationChanged.Store(int64(image.Revision()))
 	}

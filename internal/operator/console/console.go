@@ -24,6 +24,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/operator/browse"
@@ -53,6 +54,8 @@ type Node interface {
 	Mirrors() Mirrors
 	Vault() Vault
 	Membership() Membership
+	// WhileRegistered returns a context that ends with another node's present registration.
+	WhileRegistered(ctx context.Context, id types.BrokerID) (_ context.Context, release func())
 	// SetCredentials stores SCRAM credentials in one transaction.
 	SetCredentials(ctx context.Context, set []meta.ScramRecord) error
 }

@@ -49,6 +49,9 @@ type fakeNode struct {
 func (n *fakeNode) Partitions() iter.Seq[*partition.Partition] {
 	return slices.Values([]*partition.Partition{})
 }
+func (n *fakeNode) WhileRegistered(ctx context.Context, _ types.BrokerID) (context.Context, func()) {
+	return context.WithCancel(ctx)
+}
 func (n *fakeNode) Groups() *coordinator.Coordinator       { return coordinator.New(coordinator.Options{}) }
 func (n *fakeNode) Votes() member.Votes                    { return member.Votes{} }
 func (n *fakeNode) Serving() error                         { return n.ready }

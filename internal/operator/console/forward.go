@@ -1,6 +1,7 @@
 package console
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net"
@@ -48,7 +49,7 @@ func (s *Server) forward(w http.ResponseWriter, r *http.Request, id types.Broker
 	if r.Header.Get(forwardedHeader) != "" {
 		return fmt.Errorf("node %d %w while leadership changes: try again", id, errPeer)
 	}
-	address, transport, err := s.peer(id)
+	address, transport, err := s.peer(r.Context(), id)
 	if err != nil {
 		return err
 	}
@@ -70,8 +71,9 @@ func (s *Server) forward(w http.ResponseWriter, r *http.Request, id types.Broker
 	return err
 }
 
-// peer returns the way to another node's API. Its connections end with their requests.
-func (s *Server) peer(id types.BrokerID) (*url.URL, *http.Transport, error) {
+// peer returns the way to another node's API. Its connections end with their requests, and with that node's registration.
+// ctx is that of the request that this node serves.
+func (s *Server) peer(ctx context.Context, id types.BrokerID) (*url.URL, *http.Transport, error) {
 	b, up := s.node.Image().Broker(id)
 	if !up {
 		return nil, nil, fmt.Errorf("node %d %w: it is down", id, errPeer)
@@ -80,7 +82,16 @@ func (s *Server) peer(id types.BrokerID) (*url.URL, *http.Transport, error) {
 		return nil, nil, fmt.Errorf("node %d %w: it has no http.listener", id, errPeer)
 	}
 	address := &url.URL{Scheme: "http", Host: b.Record.HTTP}
-	transport := &http.Transport{DisableKeepAlives: true, TLSHandshakeTimeout: peerDialTimeout, DialContext: (&net.Dialer{Timeout: peerDialTimeout}).DialContext}
+	registered, release := s.node.WhileRegistered(ctx, id)
+	context.AfterFunc(registered, release)
+	dial := func(ctx context.Context, network, address string) (net.Conn, error) {
+		conn, err := (&net.Dialer{Timeout: peerDialTimeout}).DialContext(ctx, network, address)
+		if err == nil {
+			context.AfterFunc(registered, func() { _ = conn.Close() }) // the transport may have closed it already
+		}
+		return conn, err
+	}
+	transport := &http.Transport{DisableKeepAlives: true, TLSHandshakeTimeout: peerDialTimeout, DialContext: dial}
 	var err error
 	if s.access.CertFile != "" {
 		address.Scheme = "https"
@@ -91,7 +102,7 @@ func (s *Server) peer(id types.BrokerID) (*url.URL, *http.Transport, error) {
 
 // clientOf calls a node with the token of the request r.
 func (s *Server) clientOf(id types.BrokerID, r *http.Request) (*Client, error) {
-	address, transport, err := s.peer(id)
+	address, transport, err := s.peer(r.Context(), id)
 	if err != nil {
 		return nil, err
 	}
