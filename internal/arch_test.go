@@ -75,7 +75,7 @@ var narrower = map[string]string{
 var mirrorLayers = [][]string{
 	{"inherit", "lossguard"},
 	{"mirrorconfig", "topicconfig", "inspect", "refetch", "offsetlog"},
-	{"expiry"},
+	{"expiry", "reserved"},
 	{"status", "logcopy", "kafkaadmin", "hanging", "elections"},
 	{"catchup"},
 	{"renumber", "eventlog", "situation", "sourcehealth", "replay"},

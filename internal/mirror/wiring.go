@@ -2,12 +2,14 @@ package mirror
 
 import (
 	"context"
+	"errors"
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/mirror/follow/copier"
 	"tidemark/internal/mirror/follow/groupsync"
 	"tidemark/internal/mirror/follow/keptcopies"
 	"tidemark/internal/mirror/follow/rateshare"
+	"tidemark/internal/mirror/follow/reserved"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/peer"
 	"tidemark/internal/mirror/report/arrivals"
@@ -25,6 +27,7 @@ import (
 	"tidemark/internal/mirror/tokafka/truncation"
 	"tidemark/internal/mirror/txn/offsetlog"
 	"tidemark/internal/mirror/txn/pointfinder"
+	"tidemark/internal/protocol/source"
 )
 
 // assemble connects the services of a node. It starts no mirror.
@@ -61,7 +64,7 @@ func assemble(env *host.Env) *Mirrors {
 	m.restores = restore.New(restore.Deps{
 		Node: env.Node, Peers: peers, Forks: m.drills, History: env.Past, ForkPast: env.ForkPast, Config: env.Config, IDs: env.IDs, Update: env.Update, Emit: env.Emit,
 		Archive: env.ObjectArchive, Commit: env.CommitAll, LedHere: env.LedHere, Groups: env.GroupTable, Points: points,
-		SetAside: m.setAside,
+		SetAside: m.setAside, IsSourceTopic: m.ReservedTopics().IsKnownAtSource,
 	})
 	m.returns = kafkareturn.New(env, peers, m.failbacks.Failback, m.routes, m.restores)
 	m.truncations = truncation.New(env, peers)
@@ -76,6 +79,28 @@ func assemble(env *host.Env) *Mirrors {
 	peers.Handle(peer.OpEnds, func(_ context.Context, p peer.Request) ([]peer.Outcome, error) { return m.endsHere(p), nil })
 	peers.Handle(peer.OpStatus, func(_ context.Context, p peer.Request) ([]peer.Outcome, error) { return m.statusHere(p), nil })
 	return m
+}
+
+// ReservedTopics decides which topics may be created while a mirror's source is the primary.
+func (m *Mirrors) ReservedTopics() reserved.Topics {
+	return reserved.Topics{
+		Image: m.env.Node.Image,
+		WasListed: func(name, topic string) bool {
+			r := m.run(name)
+			return r != nil && r.metadata.IsListed(topic)
+		},
+		Lookup: func(ctx context.Context, name, topic string) (*source.Metadata, error) {
+			link := m.linkOf(name)
+			if link == nil {
+				return nil, errors.New("the mirror is still starting on this node")
+			}
+			client, err := link.Source()
+			if err != nil {
+				return nil, err
+			}
+			return client.Metadata(ctx, []string{topic})
+		},
+	}
 }
 
 // The lookups below give a service the part of a running mirror that it needs, or nil.

@@ -31,6 +31,13 @@ func (b *Broker) openPartitions(ctx context.Context) error {
 	b.chores = newChores(b.ctx)
 	b.topics = admin.NewTopics(b.session, admin.TopicOptions{
 		Config: b.cfg, LogLevel: telemetry.LevelOf(b.logger), IDs: b.fresh, NewTopicID: b.freshTopicID, AwaitServed: b.partitions.AwaitServed, CoordinatorTopic: b.coordinatorTopic,
+		CheckCreation: func(ctx context.Context, topic string, isAutomatic bool) error {
+			s := b.services.Load()
+			if s == nil || s.mirrors == nil {
+				return nil // no client is served yet, so this is a coordinator's topic
+			}
+			return s.mirrors.ReservedTopics().CheckCreation(ctx, topic, isAutomatic)
+		},
 	})
 	b.ids = admin.NewProducerIDs(b.session, b.fresh, b.logger)
 	b.partitions.Start(b.session, b.vault, b.history, b.fetchers)

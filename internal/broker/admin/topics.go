@@ -37,6 +37,8 @@ type TopicOptions struct {
 	AwaitServed func(context.Context, types.TopicID)
 	// CoordinatorTopic returns the request with which a coordinator creates the named topic; false for other topics.
 	CoordinatorTopic func(name string) (api.CreateTopic, bool)
+	// CheckCreation returns the error for a topic whose name is reserved for a mirror.
+	CheckCreation func(ctx context.Context, topic string, isAutomatic bool) error
 }
 
 // NewTopics returns a Topics that commits through session.
@@ -68,6 +70,9 @@ func (t *Topics) Create(ctx context.Context, r api.CreateTopic) (api.CreatedTopi
 	}
 	req, err := t.createRequest(r, configs)
 	if err != nil {
+		return api.CreatedTopic{}, err
+	}
+	if err := t.o.CheckCreation(ctx, r.Name, r.IsAutomatic); err != nil {
 		return api.CreatedTopic{}, err
 	}
 	made := api.CreatedTopic{Partitions: req.Partitions, ReplicationFactor: int16(req.ReplicationFactor), Configs: t.entries(configs, nil)}
@@ -178,6 +183,16 @@ func (t *Topics) refuseMirrored(i *meta.Image, topic *meta.Topic, what string) e
 	return nil
 }
 
+// isFenced reports whether a switchover or a return has stopped a topic's writes. A new partition would accept them.
+func isFenced(i *meta.Image, topic *meta.Topic) bool {
+	for p := range i.PartitionsOf(topic.ID) {
+		if p.Record != nil && p.Record.Fence != nil {
+			return true
+		}
+	}
+	return false
+}
+
 // AddPartitions implements api.Topics.
 func (t *Topics) AddPartitions(ctx context.Context, r api.AddPartitions) error {
 	var id types.TopicID
@@ -188,6 +203,10 @@ func (t *Topics) AddPartitions(ctx context.Context, r api.AddPartitions) error {
 		}
 		if err := t.refuseMirrored(i, topic, "expanded"); err != nil {
 			return nil, err
+		}
+		if isFenced(i, topic) {
+			return nil, wire.Errorf(wire.ErrPolicyViolation,
+				"Topic %s can't be expanded here, because another cluster is becoming its primary, or already is.", r.Topic)
 		}
 		if r.Count <= topic.Record.Partitions {
 			return nil, wire.Errorf(wire.ErrInvalidPartitions, "Topic %s has %d partitions already; the new count %d must be higher.", r.Topic, topic.Record.Partitions, r.Count)

@@ -84,11 +84,15 @@ func (c *Call) createMissing(in *kmsg.MetadataRequest) bool {
 		if tried++; tried > autoCreateMax {
 			break
 		}
-		ask := CreateTopic{Name: *t.Topic, Partitions: set.DefaultPartitions, ReplicationFactor: set.DefaultReplicationFactor}
+		ask := CreateTopic{Name: *t.Topic, Partitions: set.DefaultPartitions, ReplicationFactor: set.DefaultReplicationFactor, IsAutomatic: true}
 		if IsInternalTopic(ask.Name) {
 			ask.Partitions, ask.ReplicationFactor = -1, -1 // its coordinator's
 		}
 		_, err := c.Topics.Create(c.Ctx, ask)
+		if CodeOf(err) == wire.ErrPolicyViolation { // clients repeat the request many times a second
+			c.Logger.Debug("not creating a topic automatically", "topic", *t.Topic, "client", c.Req.ClientID, "reason", err)
+			continue
+		}
 		if err != nil && CodeOf(err) != wire.ErrTopicAlreadyExists {
 			c.Logger.Warn("automatic topic creation failed", "topic", *t.Topic, "client", c.Req.ClientID, "error", err)
 			continue

@@ -427,6 +427,8 @@ type CreateTopic struct {
 	Configs map[string]*string
 	// ValidateOnly changes nothing.
 	ValidateOnly bool
+	// IsAutomatic is set if a client has only used the topic, and has not asked to create it.
+	IsAutomatic bool
 }
 
 // CreatedTopic is a topic as it was made, or would be.

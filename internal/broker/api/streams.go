@@ -62,6 +62,7 @@ func (c *Call) createInternalTopics(topology *streams.Topology, missing []stream
 	defer cancel()
 	for _, t := range missing {
 		ask := CreateTopic{Name: t.Name, Partitions: t.Partitions, ReplicationFactor: t.ReplicationFactor, Configs: map[string]*string{}}
+		ask.IsAutomatic = true
 		if t.ReplicationFactor == 0 {
 			ask.ReplicationFactor = -1
 		}

@@ -250,6 +250,9 @@ func (s *Service) checkName(name, prefix string) error {
 	if _, taken := image.NameEntry(name); taken {
 		return fmt.Errorf("topic %s exists: %w; choose another prefix, or delete an earlier restore with --prefix %s --discard", name, status.ErrState, source.ShellWord(prefix))
 	}
+	if s.d.IsSourceTopic(name) {
+		return fmt.Errorf("topic %s exists at a mirror's source: %w; choose another prefix", name, status.ErrState)
+	}
 	return nil
 }
 

@@ -159,6 +159,10 @@ func (r *rebuild) sortTopics() error {
 			continue
 		}
 		here, exists := image.TopicByName(t.Name)
+		if !exists && r.d.IsSourceTopic(t.Name) {
+			return fmt.Errorf("topic %s exists at a mirror's source: %w; use an empty cluster, or leave the topic out with --exclude",
+				t.Name, status.ErrState)
+		}
 		if !exists {
 			r.fresh = append(r.fresh, t)
 			continue

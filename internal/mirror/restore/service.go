@@ -57,6 +57,8 @@ type Deps struct {
 	Emit    func(status.Event)
 	LedHere func(*meta.Image, func(*meta.Topic, *meta.Partition) bool) []host.LedPartition
 	Groups  host.GroupTable
+	// IsSourceTopic reports whether a name is that of a topic which a mirror has yet to copy from its primary.
+	IsSourceTopic func(topic string) bool
 }
 
 // Service lists, restores and purges history.
