@@ -85,7 +85,7 @@ func (s *Set) clearFolder(image *meta.Image, d *Dir, name string) {
 // setAside renames a partition's folder out of the way, <name>.<id><suffix> as
 // Kafka names them, and gives its new path.
 func (d *Dir) setAside(name, suffix string) (string, error) {
-	to := filepath.Join(d.Path, name+"."+d.fresh.Fresh()+suffix)
+	to := log.SiblingDir(filepath.Join(d.Path, name), d.fresh.Fresh()+suffix)
 	var err error
 	if suffix == straySuffix {
 		err = d.Journal.Release(filepath.Join(d.Path, name))

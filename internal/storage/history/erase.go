@@ -100,7 +100,7 @@ func (s *Store) eraseDeletedLogs(topic string) error {
 			dir := filepath.Join(logDir, name)
 			of, setAside := topicOfDirectory(name)
 			switch {
-			case of != topic:
+			case of != topic && of != log.SiblingTopic(topic):
 			case log.IsDeletedFolder(name):
 				faults = errors.Join(faults, log.RemoveDeleted(s.o.FS, dir))
 			case setAside:

@@ -55,3 +55,19 @@ func TestAPurgeRemovesOnlyItsTopicsDeletedDirectories(t *testing.T) {
 		t.Errorf("left: %v, %v", left, err)
 	}
 }
+
+func TestAPurgeTellsTheDeletedDirectoriesOfLongNamesApart(t *testing.T) {
+	n := newNode(t)
+	purged, other := strings.Repeat("a", 248)+"1", strings.Repeat("a", 248)+"2"
+	kept := log.SiblingDir(other+"-0", "ff-delete")
+	for _, name := range []string{kept, log.SiblingDir(purged+"-0", "ff-delete")} {
+		if err := n.disk.MkdirAll("/d/" + name); err != nil {
+			t.Fatal(err)
+		}
+	}
+	_, err := n.purge(purged)
+	left := slices.Sorted(slices.Values(must(n.disk.List("/d"))))
+	if err != nil || !slices.Equal(left, []string{kept, DirName}) {
+		t.Errorf("left: %v, %v", left, err)
+	}
+}

@@ -89,7 +89,7 @@ func (l *Log) Delete() (renamed string, err error) {
 	} else {
 		rand.Read(id[:]) // never fails
 	}
-	renamed = l.dir + "." + hex.EncodeToString(id[:]) + deletedFolderSuffix
+	renamed = SiblingDir(l.dir, hex.EncodeToString(id[:])+deletedFolderSuffix)
 	if err := l.fs.Rename(l.dir, renamed); err != nil {
 		return "", err
 	}

@@ -51,7 +51,7 @@ func (l *Log) StartRefetch(from types.Offset) (*Refetch, error) {
 	}
 	l.compacting = true
 	o := Options{
-		FS: l.fs, Dir: l.dir + ".refetch" + deletedFolderSuffix, TopicPartition: l.o.TopicPartition,
+		FS: l.fs, Dir: SiblingDir(l.dir, "refetch"+deletedFolderSuffix), TopicPartition: l.o.TopicPartition,
 		Config: l.cfg, Now: l.o.Now, LogStart: min(from, l.segs[0].base),
 	}
 	return &Refetch{From: from, End: l.active().base, options: o, start: l.marks.start, cuts: l.cuts}, nil

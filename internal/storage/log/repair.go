@@ -51,7 +51,7 @@ func (l *Log) StartRepair(c Check) (*Repair, error) {
 
 func (l *Log) newRepair(c Check) *Repair {
 	o := Options{
-		FS: l.fs, Dir: l.dir + ".repair" + deletedFolderSuffix, TopicPartition: l.o.TopicPartition,
+		FS: l.fs, Dir: SiblingDir(l.dir, "repair"+deletedFolderSuffix), TopicPartition: l.o.TopicPartition,
 		Config: l.cfg, Now: l.o.Now, LogStart: l.segs[0].base,
 	}
 	return &Repair{Check: c, l: l, staged: Refetch{options: o}}

@@ -125,8 +125,15 @@ func (m *Mem) findParent(op, name string) (dir *memNode, base string, err error)
 	if !dir.isDir() {
 		return nil, "", pathError(op, name, syscall.ENOTDIR)
 	}
-	return dir, words[len(words)-1], nil
+	base = words[len(words)-1]
+	if len(base) > nameBytesMax {
+		return nil, "", pathError(op, name, syscall.ENAMETOOLONG)
+	}
+	return dir, base, nil
 }
+
+// nameBytesMax is the limit of ext4, XFS and APFS.
+const nameBytesMax = 255
 
 func unwrapPath(err error) error {
 	if p, ok := err.(*fs.PathError); ok {
@@ -322,6 +329,9 @@ func (m *Mem) MkdirAll(dir string) error {
 	defer m.mu.Unlock()
 	n := m.root
 	for _, word := range split(dir) {
+		if len(word) > nameBytesMax {
+			return pathError("mkdir", dir, syscall.ENAMETOOLONG)
+		}
 		next, ok := n.entries[word]
 		if !ok {
 			next = m.newNode(true)

@@ -129,12 +129,12 @@ func IsNoLink(err error) bool {
 
 // IsDiskFault reports whether an operation that changes the disk failed so that
 // nobody knows what is on it now. No room, no permission, no file handle or link
-// left, and a name that is there or isn't, leave everything as it was.
+// left, and a name that is there, isn't, or is too long, leave everything as it was.
 func IsDiskFault(err error) bool {
 	if isFailedSync(err) {
 		return true
 	}
-	for _, known := range []error{fs.ErrNotExist, fs.ErrExist, fs.ErrPermission} {
+	for _, known := range []error{fs.ErrNotExist, fs.ErrExist, fs.ErrPermission, syscall.ENAMETOOLONG} {
 		if errors.Is(err, known) {
 			return false
 		}
