@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"tidemark/internal/core/acl"
+	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/mirror"
 	"tidemark/internal/protocol/wire"
@@ -81,6 +82,9 @@ func (a *Access) decide(acls meta.ACLs, q question) bool {
 	who := acl.Who{Principal: q.principal, Hosts: hostForms(q.host)}
 	if q.any {
 		return a.rules.MayOnAny(acls, who, q.op, q.resource)
+	}
+	if q.original != "" && control.IsShortenedCopy(q.name) { // the original, whose ACLs may deny anything, is unknown
+		return a.rules.SuperUsers[q.principal]
 	}
 	if q.original != "" {
 		return a.rules.MayOnCopy(acls, who, q.op, q.resource, q.name, q.original, q.namespace)

@@ -236,7 +236,7 @@ func (s *Service) open(ctx context.Context, p *plan, topics []control.ForkedTopi
 	offsets := map[string][]peer.DrillOffset{}
 	for _, g := range p.Groups {
 		for _, o := range g.Offsets {
-			tp := types.TopicPartition{Topic: p.Prefix + o.Topic, Partition: o.Partition}
+			tp := types.TopicPartition{Topic: control.CopyName(p.Prefix, o.Topic), Partition: o.Partition}
 			offsets[g.Group] = append(offsets[g.Group], peer.DrillOffset{TopicPartition: tp, Offset: o.Offset, Metadata: o.Metadata})
 		}
 	}

@@ -202,7 +202,8 @@ func (p *plan) selectTopics(all survey, then []history.Topic, names []string) (t
 var errIncomplete = fmt.Errorf("%w", status.ErrState)
 
 func (s *Service) addTopic(p *plan, t history.Topic, original *history.Original, offers map[meta.PartitionID][]offer) error {
-	shown := status.RestoredTopic{Topic: p.Prefix + t.Name, Of: t.Name, TopicID: t.ID, Configs: map[string]string{}, Overrides: map[string]string{"retention.ms": "-1", "retention.bytes": "-1"}}
+	shown := status.RestoredTopic{Topic: control.CopyName(p.Prefix, t.Name), Of: t.Name, TopicID: t.ID,
+		Configs: map[string]string{}, Overrides: map[string]string{"retention.ms": "-1", "retention.bytes": "-1"}}
 	if err := s.checkName(shown.Topic, p.Prefix); err != nil {
 		return err
 	}

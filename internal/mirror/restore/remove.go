@@ -145,8 +145,8 @@ func (s *Service) Purge(ctx context.Context, mirror string, r status.PurgeReques
 	}
 	var copies []string
 	for _, c := range all.Restores {
-		if slices.Contains(c.Topics, c.Prefix+r.Topic) {
-			copies = append(copies, c.Prefix+r.Topic)
+		if name := control.CopyName(c.Prefix, r.Topic); slices.Contains(c.Topics, name) {
+			copies = append(copies, name)
 		}
 	}
 	if len(copies) > 0 {

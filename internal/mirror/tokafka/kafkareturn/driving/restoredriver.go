@@ -116,7 +116,7 @@ func (d *restoreDriver) hasStaged() bool {
 
 // stage takes the topics from the history, and adapts the plan to their batches.
 func (d *restoreDriver) stage(ctx context.Context) error {
-	to, topics := d.ret.ToSource, slices.Clone(d.ret.Topics)
+	topics := slices.Clone(d.ret.Topics)
 	if err := d.discardStaged(ctx); err != nil { // what an earlier attempt staged may be incomplete
 		return err
 	}
@@ -135,7 +135,7 @@ func (d *restoreDriver) stage(ctx context.Context) error {
 	for i := range topics {
 		t, planned := &topics[i], d.ret.Topics[i]
 		past, found := byName[t.Past.Of]
-		local, ok := d.env.Node.Image().TopicByName(to.Staging + t.Past.Of)
+		local, ok := d.env.Node.Image().TopicByName(past.Topic)
 		if !found || !ok || int(local.Record.Partitions) != len(t.Partitions) {
 			return halts.Outdatedf("the history no longer has topic %s as the plan describes it", t.Past.Of)
 		}

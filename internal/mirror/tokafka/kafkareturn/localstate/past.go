@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/returnplan/planrecord"
 	"tidemark/internal/core/types"
@@ -33,7 +34,7 @@ func SourceStart(past status.RestoredTopic, partition int) types.Offset {
 func PastOffsets(ret *meta.Return, prefix string, groups []status.RestoredGroup) (offsets []meta.RestoredOffset) {
 	for _, g := range groups {
 		for _, o := range g.Offsets {
-			if t := ret.Topic(prefix + o.Topic); t != nil && int(o.Partition) < len(t.Partitions) {
+			if t := ret.Topic(control.CopyName(prefix, o.Topic)); t != nil && int(o.Partition) < len(t.Partitions) {
 				past := meta.RestoredOffset{Group: prefix + g.Of, Topic: t.Name, Partition: o.Partition, Before: types.NoOffset,
 					Offset: o.Offset, Metadata: o.Metadata}
 				within := max(t.Partitions[o.Partition].Trim, min(o.Offset, t.Past.Ends[o.Partition]))

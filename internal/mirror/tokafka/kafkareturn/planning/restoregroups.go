@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"tidemark/internal/core/acl"
+	"tidemark/internal/core/control"
 	"tidemark/internal/core/group"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/phrase"
@@ -179,7 +180,8 @@ func (p *restorePlanner) fitOffsets(ctx context.Context, spans map[string]outcom
 func (p *restorePlanner) warnOfRestoredMetadata(groups []status.RestoredGroup) {
 	for _, g := range groups {
 		for _, o := range g.Offsets {
-			key := meta.RestoredOffset{Group: p.query.Prefix + g.Of, Topic: p.query.Prefix + o.Topic, Partition: o.Partition}
+			key := meta.RestoredOffset{Group: p.query.Prefix + g.Of, Topic: control.CopyName(p.query.Prefix, o.Topic),
+				Partition: o.Partition}
 			i, found := slices.BinarySearchFunc(p.to.Offsets, key, planrecord.CompareOffsets)
 			if !found || group.PortableMetadata(o.Metadata) == o.Metadata {
 				continue

@@ -230,7 +230,9 @@ func (p *restorePlanner) pastTopics(ctx context.Context, at string, topics []str
 	past, err := p.history.Restore(ctx, p.rec.Name, status.RestoreRequest{
 		At: at, Topics: topics, Prefix: staging, DryRun: true, Archive: p.query.Archive,
 	})
-	slices.SortFunc(past.Topics, func(a, b status.RestoredTopic) int { return strings.Compare(a.Of, b.Of) })
+	slices.SortFunc(past.Topics, func(a, b status.RestoredTopic) int { // as a plan's topics are
+		return strings.Compare(control.CopyName(p.query.Prefix, a.Of), control.CopyName(p.query.Prefix, b.Of))
+	})
 	return past, staging, err
 }
 
@@ -251,7 +253,7 @@ func (p *restorePlanner) planRestoredTopics(ctx context.Context) error {
 	p.draft.Notes.Add(note.Cover(past.Findings, note.Warning, past.Warnings...)...)
 	var originals []string
 	for _, t := range past.Topics {
-		planned := meta.ReturnTopic{Name: p.query.Prefix + t.Of, Mode: meta.ModeCreate}
+		planned := meta.ReturnTopic{Name: control.CopyName(p.query.Prefix, t.Of), Mode: meta.ModeCreate}
 		if err := control.ValidTopicName(planned.Name); err != nil {
 			return fmt.Errorf("%w: %w", mirrorconfig.ErrSpec, err)
 		}
@@ -475,7 +477,7 @@ func RestoreMode(ret *meta.Return) string {
 // selectRenumbered marks the topics of a restore, which the request may name as they were or as they will be.
 func (p *restorePlanner) selectRenumbered() error {
 	for _, name := range planrecord.Named(p.query.Renumber) {
-		if p.ret.Topic(name) == nil && p.ret.Topic(p.query.Prefix+name) == nil {
+		if p.ret.Topic(name) == nil && p.ret.Topic(control.CopyName(p.query.Prefix, name)) == nil {
 			return fmt.Errorf("%w: --renumber names %q, which is not one of the restored topics", mirrorconfig.ErrSpec, name)
 		}
 	}
