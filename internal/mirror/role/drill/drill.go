@@ -133,9 +133,17 @@ func (svc *Service) planDrill(name string, r status.DrillRequest) (*drill, error
 			d.report.Message = append(d.report.Message, "Topic "+t.Record.Name+" is not forked: the source deleted it.")
 			continue
 		}
+		if fault := d.lastingFault(image, t); fault != "" {
+			d.leaveOut(t, fault)
+			continue
+		}
 		if err := d.addTopic(image, t); err != nil {
 			return nil, err
 		}
+	}
+	if len(d.list) == 0 && len(d.report.Partitions) > 0 {
+		first := d.report.Partitions[0]
+		return nil, fmt.Errorf("no topic can be forked: %s is %s: %w", first.Of, first.Fault, status.ErrState)
 	}
 	if len(d.list) == 0 {
 		return nil, fmt.Errorf("mirror %s has no topic that matches %q: %w", name, r.Topics, mirrorconfig.ErrSpec)
@@ -151,13 +159,34 @@ func (svc *Service) isLeftOut(image *meta.Image, mirror string, t *meta.Topic) b
 		svc.env.Past != nil && image.FeatureLevel(meta.FeatureMetadata) >= meta.LevelRecorded
 }
 
+// lastingFault says why a topic cannot be forked, if another attempt would not help.
+func (d *drill) lastingFault(image *meta.Image, t *meta.Topic) string {
+	if control.ValidTopicName(d.report.Prefix+t.Record.Name) != nil {
+		return "its name is too long for the prefix " + d.report.Prefix
+	}
+	for p := range image.PartitionsOf(t.ID) {
+		if p.Record != nil && p.Record.IsMirror() && p.Record.Mirror.State == meta.MirrorFailed && !sourceloss.IsOrphan(p.Record) {
+			return fmt.Sprintf("the mirroring of partition %d has failed", p.ID.Number)
+		}
+	}
+	return ""
+}
+
+// leaveOut reports each partition of a topic as having failed the drill.
+func (d *drill) leaveOut(t *meta.Topic, fault string) {
+	for n := range t.Record.Partitions {
+		d.report.Partitions = append(d.report.Partitions, status.DrillPartition{
+			Topic: d.report.Prefix + t.Record.Name, Of: t.Record.Name, Partition: n, Start: types.NoOffset, End: types.NoOffset,
+			Leader: types.NoBroker, InSync: []types.BrokerID{}, Fault: "not forked, because " + fault,
+		})
+	}
+	d.report.Message = append(d.report.Message, "Topic "+t.Record.Name+" is not forked: "+fault+".")
+}
+
 // addTopic adds one topic of the mirror. Its partitions must be mirroring, unless the source has
 // deleted or recreated it: a failover promotes the copies that it does not set aside.
 func (d *drill) addTopic(image *meta.Image, t *meta.Topic) error {
 	out := &drilledTopic{name: d.report.Prefix + t.Record.Name, id: d.svc.env.IDs.FreshTopic(), configs: maps.Clone(t.Record.Configs)}
-	if err := control.ValidTopicName(out.name); err != nil {
-		return fmt.Errorf("%w: %w", mirrorconfig.ErrSpec, err)
-	}
 	for n := range t.Record.Partitions {
 		rec, _ := image.Partition(t.ID, n)
 		tp := types.TopicPartition{Topic: t.Record.Name, Partition: n}

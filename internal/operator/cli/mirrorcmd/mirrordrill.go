@@ -61,7 +61,7 @@ func (c *mirrorDrillRunCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 func unproved(r status.DrillReport) int {
 	n := 0
 	for _, p := range r.Partitions {
-		if !p.Proved && !r.DryRun {
+		if p.Fault != "" || !p.Proved && !r.DryRun {
 			n++
 		}
 	}
