@@ -121,6 +121,7 @@ func (syncer *Syncer) syncConfigs(ctx context.Context, md *source.Metadata, topi
 			}
 		}
 	}
+	syncer.warnUnsaved(syncer.raiseMinISR(ctx, results))
 	syncer.link.TopicConfigs.Store(&results)
 	syncer.link.Health.Note(host.SyncConfigs, topicconfig.Notes(results))
 	return errors.Join(faults...)

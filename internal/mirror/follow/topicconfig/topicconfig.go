@@ -50,6 +50,11 @@ type Result struct {
 	Shorter bool
 }
 
+// HasLowerMinISR reports whether an acks=all write needs fewer replicas here than at the source.
+func (r Result) HasLowerMinISR() bool {
+	return slices.ContainsFunc(r.Differences, func(d Difference) bool { return d.Key == inherit.MinISR && !d.Harmless })
+}
+
 // Difference is one setting that is not copied.
 type Difference struct {
 	Key string
@@ -61,7 +66,7 @@ type Difference struct {
 
 func isHarmless(key, here, atSource string) bool {
 	switch key {
-	case "min.insync.replicas":
+	case inherit.MinISR:
 		return limit(here) > limit(atSource)
 	case "leader.replication.throttled.replicas", "follower.replication.throttled.replicas": // set by each reassignment
 		return true
