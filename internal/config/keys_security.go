@@ -12,7 +12,12 @@ type Security struct {
 	SuperUsersText  string // principals, separated by semicolons
 	AllowIfNoACL    bool
 	FailureDelayMs  int64
+
+	AllowOpenStandby bool
 }
+
+// AllowOpenStandbyKey lets a node be more open than the source of a mirror.
+const AllowOpenStandbyKey = "allow.open.standby"
 
 // Authorizes reports whether access control entries decide anything on this node.
 func (s *Security) Authorizes() bool { return s.Authorizer == "acl" || s.AuthorizerClass != "" }
@@ -31,6 +36,11 @@ func keysSecurity() []key {
 			doc: "Principals that bypass ACLs, separated by semicolons: User:CN=broker1;User:admin. Brokers must be listed or have CLUSTER_ACTION."},
 		{name: "allow.everyone.if.no.acl.found", def: "false", rule: boolean(), bind: func(b *Broker) any { return &b.Security.AllowIfNoACL },
 			doc: "Allow everyone to access resources that have no ACLs."},
+		{name: AllowOpenStandbyKey, def: "false", rule: boolean(), own: true,
+			bind: func(b *Broker) any { return &b.Security.AllowOpenStandby },
+			doc: "For trials: run although a mirror's source requires credentials and a port of this node does not, " +
+				"or although its ACLs are not enforced here. " +
+				"Anyone who reaches the node can then read the records and the mirror's password."},
 		{name: jaasFileKey, rule: text(), own: true, doc: "JAAS file with KafkaServer sections, which Kafka gets from -Djava.security.auth.login.config."},
 		{name: "mirror.credential.allowlist", rule: listOf(), bind: func(b *Broker) any { return &b.Mirror.CredentialAllowlist }, own: true,
 			doc: "Absolute files and directories with keytabs, tokens and keys that mirrors created through the API may use. The word aws allows the node's AWS credentials."},

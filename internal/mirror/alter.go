@@ -12,6 +12,7 @@ import (
 	"tidemark/internal/config"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/sourceloss"
+	"tidemark/internal/mirror/exposure"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/protocol/source"
@@ -77,7 +78,8 @@ func (m *Mirrors) Alter(ctx context.Context, name string, a Alteration) (Altered
 // credentialsTimeout allows for TLS and SASL with a distant broker.
 const credentialsTimeout = 10 * time.Second
 
-// tryCredentials fails if the source rejects new client properties. They can still be changed while it is down.
+// tryCredentials fails if the source rejects new client properties, or a node is too open for them.
+// They can still be changed while the source is down.
 func (a *Alteration) tryCredentials(ctx context.Context, m *Mirrors, name string) error {
 	e, ok := m.env.Node.Image().Mirror(name)
 	if !ok || a.ClientConfig == nil {
@@ -85,6 +87,9 @@ func (a *Alteration) tryCredentials(ctx context.Context, m *Mirrors, name string
 	}
 	next, err := a.apply(m, e.Record)
 	if err != nil {
+		return err
+	}
+	if err := exposure.CheckChange(ctx, m.env, m.peers, e.Record, &next); err != nil {
 		return err
 	}
 	client, done, err := m.env.ClientOf(&next)

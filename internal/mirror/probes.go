@@ -10,6 +10,7 @@ import (
 	"tidemark/internal/core/acl"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/verdict"
+	"tidemark/internal/mirror/exposure"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/peer"
 	"tidemark/internal/mirror/report/inspect"
@@ -28,6 +29,7 @@ const (
 )
 
 func registerProbes(m *Mirrors) {
+	exposure.Register(m.env, m.peers)
 	m.peers.Handle(opProbe, func(ctx context.Context, p peer.Request) ([]peer.Outcome, error) {
 		r := m.run(p.Mirror)
 		if r == nil || m.env.NodeHealth == nil {

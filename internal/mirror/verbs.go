@@ -11,6 +11,7 @@ import (
 	"tidemark/internal/config"
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/mirror/exposure"
 	"tidemark/internal/mirror/follow/refetch"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/mirrorconfig"
@@ -29,6 +30,9 @@ func (m *Mirrors) Create(ctx context.Context, spec mirrorconfig.Spec) error {
 		return err
 	}
 	if err := mirrorconfig.CheckSettingsLevel(rec.Settings, m.env.Node.Image()); err != nil {
+		return err
+	}
+	if err := exposure.CheckChange(ctx, m.env, m.peers, nil, &rec); err != nil {
 		return err
 	}
 	rec.CreatedAt = m.env.Node.Now()
@@ -68,6 +72,11 @@ func (m *Mirrors) Reconnect(ctx context.Context, s mirrorconfig.Spec) (words []s
 	want, err := s.Record(m.env.Config.Mirror)
 	if err != nil {
 		return nil, err
+	}
+	if e, ok := m.env.Node.Image().Mirror(s.Name); ok {
+		if err := exposure.CheckChange(ctx, m.env, m.peers, e.Record, &want); err != nil {
+			return nil, err
+		}
 	}
 	err = m.env.Update(ctx, s.Name, func(rec *meta.MirrorRecord) error {
 		words = nil

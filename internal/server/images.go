@@ -61,6 +61,7 @@ func (b *Broker) imageChanged(_, image *meta.Image, d meta.Delta) {
 			b.fail(err) // it registered before the level rose, and wasn't seen
 		}
 	}
+	stopIfExposed(b, d)
 	s := b.services.Load()
 	if s == nil {
 		return // they take the image when they start

@@ -20,6 +20,7 @@ import (
 	"tidemark/internal/metastore/embed"
 	"tidemark/internal/metastore/etcd"
 	"tidemark/internal/metastore/member"
+	"tidemark/internal/mirror/exposure"
 	"tidemark/internal/mirror/report/holdings"
 	"tidemark/internal/protocol/net"
 )
@@ -143,7 +144,7 @@ func (b *Broker) askToJoin(ctx context.Context, r member.JoinRequest) (member.Jo
 	if err := json.Unmarshal(data, &answer); err != nil {
 		return answer, fmt.Errorf("--join %s: invalid response: %w", b.cfg.MetadataJoin, err)
 	}
-	return answer, nil
+	return answer, checkMember(b.cfg, exposure.Need{Mirror: answer.SecuredMirror, ACLs: answer.SourceACLs})
 }
 
 // Admit takes another node into this cluster's metadata quorum.
@@ -165,8 +166,12 @@ func (b *Broker) Admit(ctx context.Context, r member.JoinRequest) (member.JoinAn
 	if why := r.Features.Refuses(levels); r.Features != nil && why != "" {
 		return member.JoinAnswer{}, errors.New(why)
 	}
+	need := exposure.NeedOf(b.Image())
+	if err := checkMember(b.cfg, exposure.Need{Mirror: need.Mirror}); err != nil {
+		return member.JoinAnswer{}, err // even a probe opens a lone member's ports
+	}
 	answer, err := b.quorum.Admit(ctx, r)
-	answer.ClusterID = b.ClusterID()
+	answer.ClusterID, answer.SecuredMirror, answer.SourceACLs = b.ClusterID(), need.Mirror, need.ACLs
 	if err == nil && !r.Probe {
 		b.logger.Info("a node is joining", "node", r.NodeID, "voter", answer.Voter, "peer", r.PeerURL)
 	}

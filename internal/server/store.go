@@ -16,6 +16,7 @@ import (
 	"tidemark/internal/metastore"
 	"tidemark/internal/metastore/embed"
 	"tidemark/internal/metastore/etcd"
+	"tidemark/internal/mirror/exposure"
 )
 
 // openStore starts or reaches the metadata store.
@@ -40,6 +41,10 @@ const etcdScheme = "etcd://"
 
 // DialStore connects to the etcd that the setting metadata names.
 func DialStore(ctx context.Context, cfg *config.Broker, l *slog.Logger) (*etcd.Store, error) {
+	return etcd.Dial(ctx, dialOptions(cfg, l))
+}
+
+func dialOptions(cfg *config.Broker, l *slog.Logger) etcd.DialOptions {
 	o := etcd.DialOptions{Logger: l, Username: cfg.MetadataUsername, Password: cfg.MetadataPassword}
 	scheme := "http://"
 	o.Files = MetadataTLS(cfg)
@@ -49,7 +54,7 @@ func DialStore(ctx context.Context, cfg *config.Broker, l *slog.Logger) (*etcd.S
 	for _, host := range strings.Split(strings.TrimPrefix(cfg.Metadata, etcdScheme), ",") {
 		o.Endpoints = append(o.Endpoints, scheme+strings.TrimSpace(host))
 	}
-	return etcd.Dial(ctx, o)
+	return o
 }
 
 // sharesStore reports whether other nodes may use the metadata store too. A node that has joined a quorum
@@ -132,6 +137,9 @@ func (b *Broker) readImage(ctx context.Context) error {
 		return err
 	}
 	if err := b.checkFeatures(session.Image()); err != nil {
+		return err
+	}
+	if err := checkExposure(ctx, b, exposure.NeedOf(session.Image())); err != nil {
 		return err
 	}
 	if err := b.dirs.CheckMetadata(ctx, b.store, session.Image()); err != nil {

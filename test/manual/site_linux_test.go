@@ -62,7 +62,7 @@ func (s *site) host(name string) *host {
 	ip := fmt.Sprintf("127.77.%d.%d", os.Getpid()%256, 1+hostCount.Add(1)%254)
 	h := &host{site: s, name: name, ip: ip, dir: s.t.TempDir()}
 	s.hosts[name] = h
-	h.node = process.NewNode(s.t, s.bin)
+	h.node = process.NewNode(s.t, s.bin).WithoutTrial()
 	h.node.Addr, h.node.HTTP = h.address("9092"), h.address("9644")
 	h.env = []string{
 		"PATH=" + filepath.Dir(s.bin) + ":" + os.Getenv("PATH"),

@@ -40,6 +40,10 @@ type JoinAnswer struct {
 	Members []string `json:"members,omitempty"`
 	// Endpoints are the client addresses of the members that can be asked now.
 	Endpoints []string `json:"endpoints"`
+	// SecuredMirror names a mirror whose source requires credentials, and SourceACLs is set if it has ACLs too.
+	// A node that is too open for them does not go on from its probe, so it never becomes a voter.
+	SecuredMirror string `json:"securedMirror,omitempty"`
+	SourceACLs    bool   `json:"sourceAcls,omitempty"`
 }
 
 // Info is one member of the metadata quorum.

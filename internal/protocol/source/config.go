@@ -95,6 +95,14 @@ func Redact(props map[string]string) map[string]string {
 	return m
 }
 
+// HasCredentials reports whether client properties authenticate with SASL or a certificate. It reads no file.
+func HasCredentials(props map[string]string) bool {
+	props = trimmed(props)
+	protocol := strings.ToUpper(props["security.protocol"])
+	hasCertificate := props["ssl.keystore.location"] != "" || props["ssl.keystore.certificate.chain"] != ""
+	return strings.HasPrefix(protocol, "SASL_") || protocol == "SSL" && hasCertificate
+}
+
 // NewConfig checks client properties. bootstrap, if not empty, goes before bootstrap.servers.
 func NewConfig(bootstrap []string, props map[string]string) (*Config, error) {
 	c := &Config{

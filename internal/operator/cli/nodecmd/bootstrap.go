@@ -16,6 +16,7 @@ import (
 	"tidemark/internal/config"
 	"tidemark/internal/metastore/embed"
 	"tidemark/internal/metastore/seeds"
+	"tidemark/internal/mirror/exposure"
 	"tidemark/internal/operator/cli/cmdenv"
 	"tidemark/internal/operator/console"
 	tidenet "tidemark/internal/protocol/net"
@@ -130,7 +131,7 @@ func (b *bootstrap) openWithSeeds(ctx context.Context, ln net.Listener) (node *s
 			attempts++
 		}
 		node, err = server.Open(ctx, b.cfg, b.opts)
-		return errors.As(err, new(embed.JoinError)), err
+		return errors.As(err, new(embed.JoinError)) && !errors.Is(err, exposure.ErrOpen), err
 	})
 	return node, err
 }

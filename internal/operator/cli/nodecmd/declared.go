@@ -5,9 +5,12 @@ import (
 	"fmt"
 
 	"tidemark/internal/config"
+	"tidemark/internal/mirror/exposure"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/operator/cli/cmdenv"
 	"tidemark/internal/operator/declared"
+	"tidemark/internal/protocol/source"
+	"tidemark/internal/server"
 )
 
 // declaredSpecs reads and validates the mirrors that the configuration declares.
@@ -30,6 +33,21 @@ func declaredSpecs(cfg *config.Broker) (specs []mirrorconfig.Spec, err error) {
 		specs = append(specs, spec)
 	}
 	return specs, nil
+}
+
+// checkExposure rejects settings that are too open for the mirrors that a node is about to create.
+// The node has not opened a port yet.
+func checkExposure(ctx context.Context, cfg *config.Broker, specs []mirrorconfig.Spec) error {
+	for _, spec := range specs {
+		if !source.HasCredentials(spec.ClientConfig) {
+			continue
+		}
+		self := exposure.Of(cfg, server.HasOpenMetadata(ctx, cfg))
+		if err := exposure.Check(exposure.Need{Mirror: spec.Name}, self); err != nil {
+			return fmt.Errorf("%w: %w", cmdenv.ErrUsage, err)
+		}
+	}
+	return nil
 }
 
 // applyDeclared applies the declared mirrors, and retries those that fail until ctx ends.

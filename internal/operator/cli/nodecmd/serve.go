@@ -44,7 +44,8 @@ type Flags struct {
 	KafkaEnv  bool     `help:"Also read settings from KAFKA_* and KAFKA_CFG_* variables. TIDEMARK_* variables are always read."`
 	Set       []string `help:"A setting, as in server.properties; repeatable." placeholder:"KEY=VALUE" sep:"none"`
 
-	maintenanceFile string // only serve has this flag
+	maintenanceFile string              // only serve has this flag
+	mirrors         []mirrorconfig.Spec // the one that standby creates
 }
 
 // Resolve lays flags over --set over the environment over the file over the defaults.
@@ -126,6 +127,9 @@ func Start(ctx context.Context, f *Flags, s cmdenv.Streams) (*node, error) {
 	}
 	declared, err := declaredSpecs(cfg)
 	if err != nil {
+		return nil, err
+	}
+	if err := checkExposure(ctx, cfg, slices.Concat(declared, f.mirrors)); err != nil {
 		return nil, err
 	}
 	opts := server.Options{Logger: logger, Version: s.Version, Features: s.Features}
@@ -245,6 +249,7 @@ func (c *StandbyCmd) run(ctx context.Context, s cmdenv.Streams) error {
 	if err != nil {
 		return err
 	}
+	c.mirrors = []mirrorconfig.Spec{spec}
 	var live *liveLine
 	if s.OutTerminal {
 		live = &liveLine{w: s.Err}
@@ -264,7 +269,7 @@ func (c *StandbyCmd) run(ctx context.Context, s cmdenv.Streams) error {
 	return n.runStandby(ctx, live)
 }
 
-// warnOfOpenListeners reports listeners that would republish a secured source's data.
+// warnOfOpenListeners reports listeners that would republish in clear text what a source encrypts or protects.
 func (n *node) warnOfOpenListeners(spec mirrorconfig.Spec) {
 	protocol := strings.ToUpper(spec.ClientConfig["security.protocol"])
 	for _, l := range n.cfg.Listeners {

@@ -18,6 +18,7 @@ import (
 	"tidemark/internal/core/standby/sourceloss"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/exposure"
 	"tidemark/internal/mirror/follow/topicconfig"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/mirrorconfig"
@@ -65,6 +66,10 @@ func (svc *Service) newGatherer(ctx context.Context, rec *meta.MirrorRecord, r s
 	}
 	if len(r.To) > 0 {
 		ret.ClusterID, ret.Bootstrap = "", r.To
+	}
+	afterwards := &meta.MirrorRecord{Name: rec.Name, Bootstrap: ret.Bootstrap, ClientConfig: ret.MirrorConfig}
+	if err := exposure.CheckChange(ctx, env, svc.peers, rec, afterwards); err != nil {
+		return nil, err
 	}
 	reader, err := svc.connect(rec, ret)
 	if err != nil {
