@@ -1,6 +1,9 @@
 # Three nodes, with the console at http://localhost:9644/. Kafka clients join the Compose network.
+# Their listener requires no credentials, so the source must be unsecured. For a secured one, use deploy/production.
 #
 #   export ADMIN_TOKEN=$(openssl rand -hex 32)
+#   openssl req -x509 -newkey rsa:3072 -noenc -days 3650 -subj /CN=quorum -addext subjectAltName=DNS:n1,DNS:n2,DNS:n3 -keyout quorum.key -out quorum.crt
+#   export QUORUM_KEY="$(cat quorum.key)" QUORUM_CERTIFICATE="$(cat quorum.crt)"
 #   docker compose -f deploy/compose.yaml up -d
 #   docker compose -f deploy/compose.yaml exec n1 tidemark mirror create standby --source kafka1:9092
 name: tidemark
@@ -10,7 +13,10 @@ x-node: &node
   restart: unless-stopped
   stop_grace_period: 60s
   cap_drop: [ALL]
-  secrets: [{source: admin.token, uid: "65532", mode: 0400}]
+  secrets:
+    - {source: admin.token, uid: "65532", mode: 0400}
+    - {source: quorum.key, uid: "65532", mode: 0400}
+    - {source: quorum.crt, uid: "65532", mode: 0400}
   entrypoint:
     - /usr/bin/tidemark
     - serve
@@ -21,7 +27,9 @@ x-node: &node
     - --set=http.token.file=/run/secrets/admin.token
     - --set=metadata.client.port=2379
     - --set=metadata.peer.port=2380
-    - --set=metadata.plaintext=true # every container on this network can change the metadata
+    - --set=metadata.ssl.key.location=/run/secrets/quorum.key
+    - --set=metadata.ssl.keystore.location=/run/secrets/quorum.crt
+    - --set=metadata.ssl.truststore.location=/run/secrets/quorum.crt
     - --set=default.replication.factor=3
     - --set=min.insync.replicas=2
 
@@ -44,3 +52,5 @@ volumes: {n1: {}, n2: {}, n3: {}}
 
 secrets:
   admin.token: {environment: ADMIN_TOKEN}
+  quorum.key: {environment: QUORUM_KEY}
+  quorum.crt: {environment: QUORUM_CERTIFICATE}

@@ -10,10 +10,14 @@ ports: {kafka: 9092, external: 9094, http: 9644, metadataClient: 2379, metadataP
 # A Secret with the keys admin.token and read.token. If empty, the chart generates one; tools
 # that only render the chart would generate new tokens each time, so they need this.
 tokenSecret: ""
+# A Secret with tls.crt, tls.key and ca.crt for the metadata quorum, unless tls.secret is set. If empty, the chart
+# generates one; tools that only render the chart need this too.
+quorumSecret: ""
 # A Secret to mount at /etc/tidemark/secrets, for key stores and passwords.
 extraSecret: ""
 
 # Set tls and sasl when you install: nodes with different protocols cannot replicate.
+# A mirror of a source that requires credentials needs sasl.
 tls:
   # A Secret with tls.crt, tls.key and ca.crt. It secures the Kafka listeners, the admin API and
   # the metadata quorum. docs/kubernetes.md lists the names that the certificate needs.
@@ -52,8 +56,6 @@ mirrors: {}
 config:
   default.replication.factor: "3"
   min.insync.replicas: "2"
-  # Without tls.secret or metadata.ssl.*, only the chart's NetworkPolicy protects the metadata.
-  metadata.plaintext: "true"
   log.format: json
 
 # While true, a pod that starts does not start its node, so that offline commands can run in it.

@@ -104,6 +104,16 @@ func TestKubernetesAcceptsTheChart(t *testing.T) {
 	if helm("upgrade", "dr", chart, "--reuse-values"); before == "" || token() != before {
 		t.Error("the upgrade replaced the admin token")
 	}
+	withDefaults := []string{"upgrade", "dr", chart, "--set", "image=tidemark", "--kubeconfig", s.kubeconfig, "-n", "default"}
+	if out, _ := exec.Command("helm", withDefaults...).CombinedOutput(); !strings.Contains(string(out), "quorum has no TLS") {
+		t.Errorf("a rolling update would mix members with and without TLS: %s", out)
+	}
+	key := func() string { return parse(t, helm("get", "manifest", "dr"))["Secret/dr-quorum"].Data["tls.key"] }
+	run(t, "helm", append(withDefaults, "--set", "maintenance=true")...)
+	before = key()
+	if run(t, "helm", withDefaults...); before == "" || key() != before {
+		t.Error("the upgrade replaced the quorum's key")
+	}
 	helm("upgrade", "dr", chart, "-f", valuesFile(t, everything))
 	helm("upgrade", "dr", chart, "-f", root+"/deploy/helm/production.yaml", "-f", valuesFile(t, "serviceAccountName: role\n"+
 		"monitoring: {enabled: false}\n"+ // this server lacks the Prometheus operator's resources

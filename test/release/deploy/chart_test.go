@@ -29,8 +29,32 @@ func TestHelmChart(t *testing.T) {
 	r.apply("")
 	r.startAll()
 	awaitProtected(t, r.pods[0])
+	requireClosedQuorum(t, podIP(0)+":"+r.ports["2379"], podIP(0)+":"+r.ports["2380"])
 	source := mirrorSource(t, r.pods[2])
 	t.Run("monitoring", func(t *testing.T) { monitor(t, r.pods, r.secrets["dr-tokens"]["read.token"]) })
+	failOver(t, r.pods[1], source)
+}
+
+// TestChartTurnsOnQuorumTLS follows the procedure in docs/kubernetes.md.
+func TestChartTurnsOnQuorumTLS(t *testing.T) {
+	r := newRelease(t)
+	r.apply("config: {metadata.plaintext: true}\n")
+	r.startAll()
+	source := mirrorSource(t, r.pods[2])
+	r.apply("maintenance: true\n")
+	var stopping sync.WaitGroup
+	for _, n := range r.pods {
+		stopping.Go(func() { _ = n.Stop() }) // the last ones have no quorum to deregister from
+	}
+	stopping.Wait()
+	for i, command := range []string{"reset", "rejoin", "rejoin"} {
+		r.pods[i].Run("cluster", command, r.localizer(i)("--config=/etc/tidemark/config/server-$(POD_INDEX).properties"), "--yes")
+	}
+	r.apply("")
+	r.startAll()
+	requireClosedQuorum(t, podIP(0)+":"+r.ports["2379"], podIP(0)+":"+r.ports["2380"])
+	r.pods[0].Run("mirror", "resume", "standby")
+	r.pods[0].Run("mirror", "wait", "standby")
 	failOver(t, r.pods[1], source)
 }
 

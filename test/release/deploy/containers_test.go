@@ -28,7 +28,8 @@ type container struct {
 func startContainers(t *testing.T, containers []container) (nodes []*process.Node) {
 	kafka, http := fmt.Sprint(ports.Free(t)), fmt.Sprint(ports.Free(t))
 	address := func(i int) string { return fmt.Sprint("127.0.0.", 11+i) }
-	pairs := []string{"9092", kafka, "9644", http, "2379", fmt.Sprint(ports.Free(t)), "2380", fmt.Sprint(ports.Free(t))}
+	client, peer := fmt.Sprint(ports.Free(t)), fmt.Sprint(ports.Free(t))
+	pairs := []string{"9092", kafka, "9644", http, "2379", client, "2380", peer}
 	for i, c := range containers {
 		pairs = append(pairs, c.host+":", address(i)+":")
 	}
@@ -36,9 +37,9 @@ func startContainers(t *testing.T, containers []container) (nodes []*process.Nod
 		dir := t.TempDir()
 		local := strings.NewReplacer(append(pairs, "0.0.0.0", address(i), "=/", "="+dir+"/")...)
 		for path, text := range c.files {
-			write(t, dir+path, local.Replace(text))
+			write(t, dir+path, text)
 		}
-		p := process.NewNode(t, process.Binary(t, "test-deploy"))
+		p := process.NewNode(t, process.Binary(t, "test-deploy")).WithoutTrial()
 		p.Addr, p.HTTP, p.Env = address(i)+":"+kafka, address(i)+":"+http, []string{"TIDEMARK_TOKEN_FILE=" + dir + c.tokenFile}
 		for _, arg := range c.args {
 			p.Args = append(p.Args, local.Replace(arg))
@@ -48,6 +49,9 @@ func startContainers(t *testing.T, containers []container) (nodes []*process.Nod
 	}
 	for _, n := range nodes {
 		awaitProtected(t, n)
+	}
+	if len(nodes) > 1 {
+		requireClosedQuorum(t, address(0)+":"+client, address(0)+":"+peer)
 	}
 	status := nodes[0].Run("cluster", "status")
 	for _, n := range nodes {
@@ -67,7 +71,12 @@ func TestCompose(t *testing.T) {
 	must.NoError(t, json.Unmarshal([]byte(run(t, "docker-compose", "-f", root+"/deploy/compose.yaml", "config",
 		"--format", "json")), &project))
 	var services []container
-	files := map[string]string{secretPath: rand.Text()}
+	dir := t.TempDir()
+	command := regexp.MustCompile(`#\s+(openssl req .*)`).FindStringSubmatch(read(t, root+"/deploy/compose.yaml"))[1]
+	run(t, "sh", "-c", `cd "$0" && `+command, dir)
+	key := read(t, dir+"/quorum.key")
+	files := map[string]string{secretPath: rand.Text(), "/run/secrets/quorum.key": key,
+		"/run/secrets/quorum.crt": forLoopback(t, read(t, dir+"/quorum.crt"), key, "n1", "n2", "n3")}
 	for name, s := range project.Services {
 		services = append(services, container{name, append(s.Entrypoint[1:], s.Command...), files, secretPath})
 	}

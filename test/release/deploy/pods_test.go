@@ -105,7 +105,7 @@ func newRelease(t *testing.T) *release {
 		r.ports[port] = fmt.Sprint(ports.Free(t))
 	}
 	for i := range 3 {
-		n := process.NewNode(t, process.Binary(t, "test-deploy"))
+		n := process.NewNode(t, process.Binary(t, "test-deploy")).WithoutTrial()
 		n.Addr, n.HTTP = podIP(i)+":"+r.ports["9092"], podIP(i)+":"+r.ports["9644"]
 		r.pods = append(r.pods, n)
 	}
@@ -118,14 +118,7 @@ func podIP(i int) string { return fmt.Sprint("127.0.0.", 11+i) }
 func (r *release) apply(values string) {
 	objects := render(r.t, values)
 	r.set = objects["StatefulSet/dr"]
-	if r.secrets["dr-tokens"] == nil {
-		r.secrets["dr-tokens"] = map[string]string{}
-		for name, encoded := range objects["Secret/dr-tokens"].Data {
-			token, err := base64.StdEncoding.DecodeString(encoded)
-			must.NoError(r.t, err)
-			r.secrets["dr-tokens"][name] = string(token)
-		}
-	}
+	r.keepGenerated(objects)
 	spec := r.set.Spec.Template.Spec
 	for i, n := range r.pods {
 		local, mounts := r.localizer(i), map[string]string{}
@@ -148,6 +141,26 @@ func (r *release) apply(values string) {
 		for _, e := range spec.Containers[0].Env {
 			n.Env = append(n.Env, e.Name+"="+local(e.Value))
 		}
+	}
+}
+
+// keepGenerated stores the Secrets that the chart has generated for the first time.
+func (r *release) keepGenerated(objects map[string]manifest) {
+	for _, m := range objects {
+		if m.Kind != "Secret" || r.secrets[m.Metadata.Name] != nil {
+			continue
+		}
+		files := map[string]string{}
+		for name, encoded := range m.Data {
+			text, err := base64.StdEncoding.DecodeString(encoded)
+			must.NoError(r.t, err)
+			files[name] = string(text)
+		}
+		if files["ca.crt"] != "" && files["ca.crt"] == files["tls.crt"] {
+			files["tls.crt"] = forLoopback(r.t, files["tls.crt"], files["tls.key"], "dr-2.dr-nodes.default.svc.cluster.local")
+			files["ca.crt"] = files["tls.crt"]
+		}
+		r.secrets[m.Metadata.Name] = files
 	}
 }
 

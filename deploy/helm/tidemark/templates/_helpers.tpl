@@ -10,6 +10,17 @@
 {{ .Values.tokenSecret | default (printf "%s-tokens" .Release.Name) }}
 {{- end }}
 
+{{- /* Not empty if the metadata quorum has a certificate that serves nothing else. */}}
+{{- define "tidemark.ownQuorumCertificate" -}}
+{{- $plaintext := eq (toString (get .Values.config "metadata.plaintext")) "true" }}
+{{- $external := hasPrefix "etcd://" (toString (get .Values.config "metadata")) }}
+{{- if not (or (.Values.tls).secret (hasKey .Values.config "metadata.ssl.truststore.location") $plaintext $external) }}true{{ end }}
+{{- end }}
+
+{{- define "tidemark.quorumSecret" -}}
+{{ if include "tidemark.ownQuorumCertificate" . }}{{ .Values.quorumSecret | default (printf "%s-quorum" .Release.Name) }}{{ end }}
+{{- end }}
+
 {{- define "tidemark.protocol" -}}
 {{- if (.Values.sasl).secret }}SASL_{{ if (.Values.tls).secret }}SSL{{ else }}PLAINTEXT{{ end }}
 {{- else if (.Values.tls).secret }}SSL

@@ -39,6 +39,10 @@ metadata.peer.port={{ .Values.ports.metadataPeer }}
 {{ . }}.ssl.key.location=/etc/tidemark/tls/tls.key
 {{ . }}.ssl.truststore.location=/etc/tidemark/tls/ca.crt
 {{- end }}
+{{- else if include "tidemark.ownQuorumCertificate" . }}
+metadata.ssl.keystore.location=/etc/tidemark/quorum/tls.crt
+metadata.ssl.key.location=/etc/tidemark/quorum/tls.key
+metadata.ssl.truststore.location=/etc/tidemark/quorum/ca.crt
 {{- end }}
 {{- if (.Values.sasl).secret }}
 {{- $_ := set $config "config.providers" (list "chart" (get $config "config.providers") | compact | join ",") }}

@@ -4,7 +4,7 @@
 {{- $stopWait := int (dig "stopWaitSeconds" 300 .Values.AsMap) }}
 {{- if or (lt $stopWait 0) (gt $stopWait 3600) }}{{ fail "stopWaitSeconds must be from 0 to 3600" }}{{ end }}
 {{- /* Secrets by their directory under /etc/tidemark. */}}
-{{- $secrets := dict "tokens" (include "tidemark.tokenSecret" .) "secrets" .Values.extraSecret "tls" (.Values.tls).secret "sasl" (.Values.sasl).secret }}
+{{- $secrets := dict "tokens" (include "tidemark.tokenSecret" .) "quorum" (include "tidemark.quorumSecret" .) "secrets" .Values.extraSecret "tls" (.Values.tls).secret "sasl" (.Values.sasl).secret }}
 {{- range $name, $mirror := .Values.mirrors }}{{ $_ := set $secrets (print "mirrors/" $name) $mirror.secret }}{{ end }}
 apiVersion: apps/v1
 kind: StatefulSet

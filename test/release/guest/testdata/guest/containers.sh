@@ -22,6 +22,9 @@ run_default_command() {
 run_small_compose() {
   local compose=(docker-compose -p small -f deploy/compose.yaml)
   export ADMIN_TOKEN=0123456789abcdef0123456789abcdef
+  sed -n 's/^# *\(openssl req .*\)/\1/p' deploy/compose.yaml | (cd /root && sh -e)
+  QUORUM_KEY=$(cat /root/quorum.key) QUORUM_CERTIFICATE=$(cat /root/quorum.crt)
+  export QUORUM_KEY QUORUM_CERTIFICATE
   podman tag tidemark docker.io/library/small-n{1,2,3}
   "${compose[@]}" up -d --no-build --pull never
   # Each exec takes many seconds of the emulated processor, which the joining nodes need.
