@@ -82,7 +82,7 @@ var mirrorLayers = [][]string{
 	{"host", "briefing"},
 	{"readahead", "txnlog"},
 	{"peer", "copier", "aclfence", "route"},
-	{"keptcopies", "kafkaaccess", "metasync", "groupsync", "verify", "preview", "rateshare", "holdings"},
+	{"keptcopies", "kafkaaccess", "metasync", "groupsync", "verify", "preview", "rateshare", "holdings", "exposure"},
 	{"adopter", "exactlyonce", "readiness"},
 	{"opentxns", "pointfinder", "drain"},
 	{"halts", "applications"},
