@@ -30,7 +30,7 @@ func TestASourceThatEndsInAGapIsComparedToItsEnd(t *testing.T) {
 			Replica: Replica{Client: client, Pace: func(context.Context, int) {}}, Result: Result{To: 5},
 			log: l, up: Upstream{TopicID: md.Topics[0].ID},
 		}
-		if _, equal, err := j.compare(t.Context()); equal != isGap || (err == nil) != isGap {
+		if _, equal, err := j.compare(t.Context(), &ownBatches{log: j.log}); equal != isGap || (err == nil) != isGap {
 			t.Errorf("local log from %d: equal is %t, %v", localStart, equal, err)
 		}
 	}

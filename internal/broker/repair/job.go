@@ -41,7 +41,7 @@ type Upstream struct {
 var ErrNoUpstream = errors.New("the replica is not copying from a leader")
 
 // ErrKept ends the work on a log that differs from its upstream and whose Replica.Keeps is true.
-var ErrKept = errors.New("the log differs, and a repair would remove records that are kept on purpose")
+var ErrKept = errors.New("the log differs, and a repair would remove records that must be kept")
 
 // Replica is one local log.
 type Replica struct {
@@ -50,8 +50,9 @@ type Replica struct {
 	Own func(f func(l *log.Log, up Upstream) error) error
 	// Pace waits until a throttle allows more, after bytes were fetched.
 	Pace func(ctx context.Context, bytes int)
-	// Keeps, if not nil, reports whether the log must not be replaced.
-	Keeps func() bool
+	// Keeps, if not nil, reports whether the log must not be replaced. hasMore says that it has batches which the
+	// upstream lacks.
+	Keeps func(hasMore bool) bool
 	// Report receives the outcome of each attempt.
 	Report func(Result, error)
 }
@@ -96,7 +97,8 @@ func (j *job) own(f func() error) error {
 
 func (j *job) run(ctx context.Context) error {
 	j.From, j.To = j.log.View().LogStart, j.check.End
-	starts, equal, err := j.compare(ctx)
+	own := &ownBatches{log: j.log}
+	starts, equal, err := j.compare(ctx, own)
 	if err != nil {
 		return err
 	}
@@ -104,7 +106,7 @@ func (j *job) run(ctx context.Context) error {
 	if open := j.log.OpenTransactions(); equal && (len(open) == 0 || open[0].FirstOffset >= j.From) {
 		return j.own(func() error { return j.log.MarkChecked(j.check) })
 	}
-	if j.Keeps != nil && j.Keeps() {
+	if j.Keeps != nil && j.Keeps(own.hasMore) {
 		return ErrKept
 	}
 	var staged *log.Repair
@@ -134,8 +136,7 @@ func (j *job) run(ctx context.Context) error {
 }
 
 // compare reads the upstream in ascending order, and returns the offset of each fetch.
-func (j *job) compare(ctx context.Context) (starts []types.Offset, equal bool, err error) {
-	own := ownBatches{log: j.log}
+func (j *job) compare(ctx context.Context, own *ownBatches) (starts []types.Offset, equal bool, err error) {
 	equal = true
 	for at := j.From; at < j.To; {
 		batches, next, err := j.fetch(ctx, at, j.To)

@@ -16,10 +16,14 @@ import (
 var ErrOtherRecords = errors.New("the logs hold different records")
 
 // ownBatches compares ranges of the local log with the upstream's.
-type ownBatches struct{ log *log.Log }
+type ownBatches struct {
+	log *log.Log
+	// hasMore is set once a whole batch has been found that the upstream lacks.
+	hasMore bool
+}
 
 // match reports whether the log's batches in [from, to) are exactly theirs.
-func (o ownBatches) match(theirs []byte, from, to types.Offset) (bool, error) {
+func (o *ownBatches) match(theirs []byte, from, to types.Offset) (bool, error) {
 	same, their := true, batch.Iterate(theirs)
 	more := their.Next()
 	own := logread.Scan(o.log, from, o.log.View().LogEnd)
@@ -28,7 +32,7 @@ func (o ownBatches) match(theirs []byte, from, to types.Offset) (bool, error) {
 			same, more = false, their.Next()
 		}
 		if !more || their.Header.BaseOffset >= own.Header.NextOffset() {
-			same = false
+			same, o.hasMore = false, true
 			continue
 		}
 		if !bytes.Equal(own.Raw, their.Raw) {

@@ -1,9 +1,15 @@
 package mirrors
 
 import (
+	"context"
 	"fmt"
+	"slices"
+	"strings"
 
 	"tidemark/internal/core/meta"
+	"tidemark/internal/mirror"
+	"tidemark/internal/mirror/follow/refetch"
+	"tidemark/internal/mirror/status"
 	"tidemark/internal/sim/cluster"
 	"tidemark/internal/sim/kernel"
 	"tidemark/internal/sim/workload"
@@ -39,6 +45,22 @@ func (w *world) kafkaTopicConfigs() map[string]string {
 		configs["cleanup.policy"] = "delete"
 	}
 	return configs
+}
+
+// allowRepairs is the operator who runs the command that the status prints for a log with records that Kafka lacks.
+// Kafka has compacted those before it turned compaction off, which a log that was never compacted cannot know.
+func (w *world) allowRepairs(c *site, name string) {
+	if !w.relaxed {
+		return
+	}
+	w.verb(w.k.Dice("operators"), c, "repair "+name, func(ctx context.Context, m *mirror.Mirrors) error {
+		st, err := m.Status(ctx, name)
+		asks := func(p status.PartitionStatus) bool { return strings.Contains(p.Reason, "--compacted") }
+		if err == nil && slices.ContainsFunc(st.Partitions, asks) {
+			_, err = m.Refetch(ctx, name, refetch.Request{Compacted: true})
+		}
+		return err
+	})
 }
 
 // awaitsComparison names a replica that is still compacted or unchecked after Kafka turned compaction off.

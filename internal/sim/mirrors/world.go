@@ -174,6 +174,7 @@ func (w *world) tidyUp(c *site) {
 		if e.Record.Want == meta.WantPaused {
 			w.ask(c, "resume", e.ID)
 		}
+		w.allowRepairs(c, e.ID)
 	}
 	for p := range image.PartitionsOf(c.TopicID()) {
 		c.restartUnopened(p)

@@ -25,7 +25,7 @@ func (c *Copier) queueCheck(o host.Owned) {
 	}
 	if up, copying := c.upstream(o); copying && repair.IsNeeded(l, up) {
 		c.set.repairs.Add(c, func() repair.Replica {
-			return repair.Replica{Client: confirmingSource{c.link.Client, c}, Own: c.ownAsMirror, Pace: c.paceCheck, Keeps: c.keepsVersions, Report: c.reportCheck}
+			return repair.Replica{Client: confirmingSource{c.link.Client, c}, Own: c.ownAsMirror, Pace: c.paceCheck, Keeps: c.keepsRecords, Report: c.reportCheck}
 		})
 	}
 }
@@ -54,16 +54,25 @@ func (c *Copier) paceCheck(ctx context.Context, bytes int) {
 	c.link.Throttle.Wait(ctx)
 }
 
-// keepsVersions reports whether the operator has chosen not to compact what the source compacts,
-// and has not asked for a repair.
-func (c *Copier) keepsVersions() bool {
-	return slices.Contains(c.link.Settings().ConfigExclude, "cleanup.policy") && !c.set.isCompacted(c) && !c.repairRequested.Load()
+// keepsRecords reports whether a repair needs the operator's request. A topic that is compacted here needs none.
+// Any other does if the operator has chosen not to compact it, or if it would lose batches although its log has
+// never been compacted: the source may have lost those in a power loss.
+func (c *Copier) keepsRecords(hasMore bool) bool {
+	if c.set.isCompacted(c) || c.repairRequested.Load() {
+		return false
+	}
+	l := c.part.Log()
+	return c.excludesCompaction() || hasMore && l != nil && l.Cleaned() == 0
 }
 
-// awaitsConsent reports whether a comparison has found a difference that keepsVersions leaves in place.
+func (c *Copier) excludesCompaction() bool {
+	return slices.Contains(c.link.Settings().ConfigExclude, "cleanup.policy")
+}
+
+// awaitsConsent reports whether a comparison has found a difference that keepsRecords leaves in place.
 func (c *Copier) awaitsConsent() bool {
 	err := c.checkFailure.Load()
-	return err != nil && errors.Is(*err, repair.ErrKept) && c.keepsVersions()
+	return err != nil && errors.Is(*err, repair.ErrKept) && c.keepsRecords(true)
 }
 
 func (c *Copier) reportCheck(r repair.Result, err error) {
@@ -98,8 +107,12 @@ func (c *Copier) awaitsRepair() bool {
 // uncheckedReason is the status reason of an unchecked log.
 func (c *Copier) uncheckedReason() string {
 	if c.awaitsConsent() {
-		return fmt.Sprintf("%s: cleanup.policy is excluded from mirroring, and a repair would remove what the source has compacted; to repair it anyway, run tidemark mirror refetch %s --compacted --topic %s",
-			core.UncheckedGaps, c.link.Name, c.tp.Topic)
+		why := "the source lacks records that this log has, although the topic is not compacted, so it may have lost them"
+		if c.excludesCompaction() {
+			why = "cleanup.policy is excluded from mirroring, and a repair would remove records that the source has compacted"
+		}
+		return fmt.Sprintf("%s: %s; to remove them here too, run tidemark mirror refetch %s --compacted --topic %s",
+			core.UncheckedGaps, why, c.link.Name, c.tp.Topic)
 	}
 	if err := c.checkFailure.Load(); err != nil && !errors.Is(*err, repair.ErrKept) {
 		return fmt.Sprintf("%s: the comparison with the source failed and will be retried: %v", core.UncheckedGaps, *err)
