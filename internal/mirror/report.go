@@ -67,6 +67,9 @@ func (m *Mirrors) statuses(image *meta.Image, mirrors []*meta.Mirror, describe f
 		m.summarize(&out[i], e.Record)
 		out[i].Switchover = m.switchovers.Status(image, e.Record)
 		out[i].Route, out[i].OnlyAtSource = status.RouteOf(e.ID, e.Record.Route), image.OnlyAtSource(e.Record)
+		if r := m.run(e.ID); r != nil {
+			out[i].LeftBehind = r.evidence.LeftBehind(image)
+		}
 	}
 	return out
 }

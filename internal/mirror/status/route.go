@@ -76,3 +76,6 @@ func (s *Status) AddRoute(r *Route) {
 
 // LetsClientsIn reports whether clients need nothing more from the route hook. r is nil if there is no hook.
 func (r *Route) LetsClientsIn() bool { return r == nil || r.State == meta.RouteDone }
+
+// HasFailed reports whether an operation has run the hook without seeing it succeed. r is nil if there is no hook.
+func (r *Route) HasFailed() bool { return !r.LetsClientsIn() && r.State != RouteSkipped }

@@ -43,6 +43,8 @@ type Status struct {
 	Switchover *SwitchoverStatus `json:"switchover,omitempty"`
 	// OnlyAtSource are the source's topics that the filter leaves out and that this cluster does not have.
 	OnlyAtSource []string `json:"onlyAtSource,omitempty"`
+	// LeftBehind are the source's topics, groups and rights that a failover or a switchover does not take along.
+	LeftBehind []verdict.Note `json:"leftBehind,omitempty"`
 	// NotSwitched is set in the result of a switchover that leaves something at the source.
 	NotSwitched *NotSwitched `json:"notSwitched,omitempty"`
 	// Route is the newest run of the route hook; nil for none.
@@ -251,6 +253,13 @@ type Replication struct {
 
 // FindingUnfinished is the code of a failover's finding that some applications cannot work yet.
 const FindingUnfinished = "unfinished"
+
+// These are the codes of a switchover's findings about its final check of the source, and about a route hook
+// that has not disconnected the clients.
+const (
+	FindingLateWrites = "late-writes"
+	FindingCutFailed  = "cut"
+)
 
 // IsWritable reports whether the partition has failed over and accepts writes.
 func (p PartitionStatus) IsWritable() bool { return p.Promotion != nil && p.NotWritable == "" }

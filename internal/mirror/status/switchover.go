@@ -4,7 +4,6 @@ import (
 	"fmt"
 
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/types"
 )
 
@@ -16,7 +15,7 @@ type SwitchoverRequest struct {
 	SettleMs types.Millis `json:"settleMs,omitempty"`
 	// Reverse has the source, if it is Tidemark, become a mirror of this cluster afterwards.
 	Reverse bool `json:"reverse,omitempty"`
-	// FenceACL stops the writers of an Apache Kafka source with a DENY ACL.
+	// FenceACL stops the writers of an Apache Kafka source with a DENY ACL, even if a route hook disconnects them.
 	FenceACL bool `json:"fenceAcl,omitempty"`
 	// AdminConfig holds client properties that may alter ACLs. Empty: the mirror's.
 	AdminConfig map[string]string `json:"adminConfig,omitempty"`
@@ -81,11 +80,3 @@ func (s *SwitchoverStatus) Words(stays string, now types.Millis) string {
 
 // overShown is for how long a switchover that went back is told of.
 const overShown = types.Millis(24 * 60 * 60 * 1000)
-
-// OnlyAtSourceWarning returns the line with which a preview of a promotion names the topics that stay behind, if there are any.
-func (st *Status) OnlyAtSourceWarning() []string {
-	if len(st.OnlyAtSource) == 0 {
-		return nil
-	}
-	return []string{"These topics are outside the mirror's filter and stay at the source. Clients that move here lose them, and do not create them automatically: " + phrase.Names(st.OnlyAtSource) + "."}
-}

@@ -14,9 +14,9 @@ func IDAbout(finding string, subjects ...string) string {
 	return fmt.Sprintf("%s-%x", finding, sum[:3])
 }
 
-// accept passes the accepted items. A warning without an id of its own gets the name of its area. A failure
+// Accept passes the accepted items. A warning without an id of its own gets the name of its area. A failure
 // without one cannot be accepted.
-func accept(items []Note, ids []string) {
+func Accept(items []Note, ids []string) {
 	for i := range items {
 		n := &items[i]
 		if n.ID == "" && n.Level == Warn {

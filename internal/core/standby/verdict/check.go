@@ -47,7 +47,7 @@ func newCheck(e Evidence, v Verdict, notes []Note) Check {
 		}
 		c.Items = append(c.Items, of...)
 	}
-	accept(c.Items, e.Accepted)
+	Accept(c.Items, e.Accepted)
 	c.Ready = len(c.Failures()) == 0
 	return c
 }

@@ -10,6 +10,7 @@ import (
 	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/mirror/host"
+	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/protocol/source"
 )
 
@@ -159,13 +160,30 @@ func (r *groupRound) report() []verdict.Note {
 			notes = append(notes, verdict.Note{Area: area, Level: level, Detail: detail + ": " + phrase.Names(names), Fix: fix})
 		}
 	}
-	add(r.filtered, verdict.Groups, verdict.Warn, "the mirror's group filter leaves out", "tidemark mirror alter "+r.link.Name+" --groups '.*'")
+	if names := r.withoutOtherMirrors(r.filtered); len(names) > 0 {
+		notes = append(notes, verdict.Note{Area: verdict.Groups, Level: verdict.Warn, Kind: verdict.Chosen,
+			Detail: "the mirror's group filter leaves out: " + phrase.Names(names),
+			Fix:    "tidemark mirror alter " + r.link.Name + " --groups '.*'"})
+	}
 	add(r.denied, verdict.Groups, verdict.Fail, "the mirror's user may not read the offsets of",
 		r.link.Client.Config().GrantCommand("Describe", source.Denied("group", r.denied)))
 	add(r.withheld, verdict.Groups, verdict.Fail, "offsets are not copied where the source's log may no longer be the mirrored one", "tidemark mirror describe "+r.link.Name)
 	r.reportShareGroups(add)
 	r.reportStreamsGroups(add)
 	return notes
+}
+
+// withoutOtherMirrors drops the groups that another mirror of the same source selects.
+func (r *groupRound) withoutOtherMirrors(groups []string) []string {
+	for m := range r.link.Node.Image().Mirrors() {
+		if m.ID == r.link.Name || m.Record.SourceClusterID != r.link.Record().SourceClusterID {
+			continue
+		}
+		if filter, err := mirrorconfig.NewFilter(m.Record); err == nil {
+			groups = slices.DeleteFunc(slices.Clone(groups), filter.Group)
+		}
+	}
+	return groups
 }
 
 // WithOffsets lists the groups that had offsets on mirrored topics at the last poll.

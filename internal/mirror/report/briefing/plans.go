@@ -283,14 +283,15 @@ func failoverLoss(loss *status.LossSum, s *status.Situation) []note.Note {
 func FailoverPlan(st status.Status) []note.Note {
 	s := cmp.Or(st.Situation, &status.Situation{Happening: "The mirror is " + st.State})
 	notes := slices.Concat(note.Outcome.Of("situation").For(s.Happening+"."), failoverLoss(st.Loss, s),
-		note.Loss.Of("only-at-source").For(st.OnlyAtSourceWarning()...), lostSchemas(st))
+		st.LeftBehindFindings(), lostSchemas(st))
 	if s.Level == verdict.Fail || s.State == status.SituationSourceDegraded { // its advice may be against a failover
 		notes = append(notes, note.Notice.Of("advice").For(s.Next)...)
 	}
 	causes := slices.Clone(s.Causes)
 	for _, n := range st.Readiness {
 		isSame := func(c status.Cause) bool { return c.Detail == n.Detail }
-		if n.Area == verdict.Topics && n.Kind == verdict.Chosen && len(st.OnlyAtSource) > 0 { // it is a loss above
+		isLoss := func(left verdict.Note) bool { return left.Area == n.Area && left.Kind == verdict.Chosen }
+		if n.Kind == verdict.Chosen && slices.ContainsFunc(st.LeftBehind, isLoss) { // it is stated above
 			causes = slices.DeleteFunc(causes, isSame)
 		}
 		severity := note.Detail

@@ -29,6 +29,7 @@ type Access struct {
 	mayBeOpen bool
 	// isOpen is set if that is certain.
 	isOpen     bool
+	isKnown    bool
 	mirrorUser string
 }
 
@@ -37,9 +38,10 @@ func accessOf(cfg *source.Config, entries []source.ACL, listErr error, broker br
 	if listErr != nil {
 		e, ok := errors.AsType[*source.Error](listErr)
 		a.isOpen = ok && e.Code == errcode.SecurityDisabled
-		a.mayBeOpen = a.isOpen
+		a.mayBeOpen, a.isKnown = a.isOpen, a.isOpen
 		return a
 	}
+	a.isKnown = true
 	value, isSet := broker.set[allowEveryone]
 	a.isOpen = strings.EqualFold(value, "true")
 	a.mayBeOpen = isSet && !strings.EqualFold(value, "false") || isDenied(broker.err)
@@ -52,6 +54,20 @@ func accessOf(cfg *source.Config, entries []source.ACL, listErr error, broker br
 	}
 	slices.SortFunc(a.bindings, acl.Compare)
 	return a
+}
+
+// IsKnown reports whether the source has listed its ACLs, or has no authorizer.
+func (a Access) IsKnown() bool { return a.isKnown }
+
+// Uncopied returns the principals of the source's ACLs that this cluster neither has nor is going to copy.
+// ClusterAction is for the source's own brokers, so it does not count.
+func (a Access) Uncopied(image *meta.Image, copies func(acl.Binding) bool) (principals []string) {
+	for _, b := range a.bindings {
+		if b.Operation != acl.ClusterAction && !copies(b) && !image.ACLs().Has(b) {
+			principals = append(principals, b.Principal)
+		}
+	}
+	return slices.Compact(slices.Sorted(slices.Values(principals)))
 }
 
 // bindings is a sorted acl.Index.

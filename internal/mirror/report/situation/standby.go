@@ -158,8 +158,28 @@ func (f Facts) mirroring(s *status.Situation, active int) {
 			s.Next = fmt.Sprintf("Nothing urgent. Fix or accept %s of the readiness check.", phrase.Count(warnings, "warning"))
 			s.Command = f.command("check")
 		}
+		f.leftBehind(s, active)
 	}
 	f.afterReturn(s)
+}
+
+// leftBehind keeps a healthy mirror from being called ready while it does not copy all that applications may need.
+func (f Facts) leftBehind(s *status.Situation, active int) {
+	var details, ids []string
+	for _, n := range f.Status.LeftBehind {
+		isBeingCreated := n.Area == verdict.Topics && n.Kind == verdict.Missing // a failure would be a cause
+		if !n.Accepted && !isBeingCreated {
+			details, ids = append(details, n.Detail), append(ids, n.ID)
+		}
+	}
+	if len(details) == 0 {
+		return
+	}
+	s.Level = verdict.Warn
+	s.Happening = "Mirroring " + phrase.Count(active, "partition") + ", but a failover would leave a part of the source behind"
+	s.Risk = sentences(s.Risk, "LEFT_BEHIND: "+strings.Join(details, "; ")+".")
+	s.Next = "Mirror that too. If no application needs it, add " + strings.Join(slices.Compact(ids), ",") + " to mirror.check.accept."
+	s.Command = f.command("check")
 }
 
 // sourceCause states once why the source cannot be used.

@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/note"
+	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/peer"
@@ -39,11 +41,20 @@ func (svc *Service) FailoverOf(ctx context.Context, name string, o status.Failov
 	st, err := svc.failOver(ctx, name, o)
 	if err == nil {
 		st.AddRoute(moveAddresses())
+		reportLeftBehind(&st, o.Topics)
 	}
 	if err == nil && len(o.Topics) == 0 {
 		st.Add(svc.deleted.Findings(ctx, name), PromotedCopies(st.Partitions))
 	}
 	return st, withPlainCommand(err, name, o.Topics)
+}
+
+// reportLeftBehind adds the losses of a failover. The mirror keeps running for the topics that were not selected.
+func reportLeftBehind(st *status.Status, selected []string) {
+	if len(selected) > 0 {
+		st.LeftBehind = slices.DeleteFunc(st.LeftBehind, func(n verdict.Note) bool { return n.Area == verdict.Topics })
+	}
+	st.Add(st.LeftBehindFindings())
 }
 
 // PromotedCopies names the deleted topics that could not be left out.

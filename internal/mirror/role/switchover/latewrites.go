@@ -33,7 +33,7 @@ func (s *sides) lateWrites(ctx context.Context, ends map[types.TopicPartition]ty
 	defer cancel()
 	client, err := s.link.Source()
 	if err != nil {
-		return note.Warning.Of("late-writes").For(checkFailed(err))
+		return note.Warning.Of(status.FindingLateWrites).For(checkFailed(err))
 	}
 	byLeader := map[types.BrokerID][]switched{}
 	for _, p := range s.list {
@@ -55,9 +55,9 @@ func (s *sides) lateWrites(ctx context.Context, ends map[types.TopicPartition]ty
 	}
 	slices.Sort(losses)
 	if len(losses) == 0 {
-		return note.Warning.Of("late-writes").For(failures...)
+		return note.Warning.Of(status.FindingLateWrites).For(failures...)
 	}
-	return note.Loss.Of("late-writes").For(append(losses, failures...)...)
+	return note.Loss.Of(status.FindingLateWrites).For(append(losses, failures...)...)
 }
 
 func checkFailed(err error) string {

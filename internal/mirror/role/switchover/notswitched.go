@@ -2,11 +2,13 @@ package switchover
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/note"
+	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/mirror/status"
 )
 
@@ -27,6 +29,10 @@ func (s *sides) notSwitched() *meta.NotSwitched {
 
 // reportNotSwitched adds what a switchover leaves at the source to its result. left may be nil.
 func reportNotSwitched(st *status.Status, left *meta.NotSwitched) {
+	st.LeftBehind = slices.DeleteFunc(st.LeftBehind, func(n verdict.Note) bool {
+		return n.Area == verdict.Topics && n.Kind == verdict.Missing // left comes from a newer listing
+	})
+	st.Add(st.LeftBehindFindings())
 	if left == nil {
 		return
 	}

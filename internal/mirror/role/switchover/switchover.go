@@ -76,8 +76,8 @@ type fenced struct {
 // written again and the mirror runs on (DESIGN §6.4). Where this node dies in between, another
 // one takes it back (switchback.go).
 //
-// A source that is no Tidemark can't be fenced from here: its writers are the
-// operator's to stop, and its ends must stand still for a while. What it takes afterwards is told.
+// The writers of any other source are stopped by the route hook or by ACLs, as far as it allows that, and its
+// end offsets must stay unchanged for a while. What it accepts afterwards is reported.
 func (svc *Service) Switchover(ctx context.Context, name string, r status.SwitchoverRequest) (status.Status, error) {
 	if err := svc.env.PresentStart(name, r.StartID); err != nil {
 		return status.Status{}, err
@@ -133,7 +133,7 @@ func (svc *Service) Switchover(ctx context.Context, name string, r status.Switch
 	if err != nil {
 		return st, err
 	}
-	st.Add(note.Warning.Of("cut").For(s.cutWarnings()...), note.Warning.Of("late-markers").For(s.writeLateMarkers(ctx)...))
+	st.Add(note.Warning.Of(status.FindingCutFailed).For(s.cutWarnings()...), note.Warning.Of("late-markers").For(s.writeLateMarkers(ctx)...))
 	st.AddRoute(moveAddresses())
 	st.Add(note.Fix.Of("not-completed").For(s.reportCompleted(ctx, s.list)...),
 		note.Warning.Of("open-transactions").For(slices.Concat(s.abortedWords(), s.strandedWords())...),
@@ -151,7 +151,7 @@ func (s *sides) preview(ctx context.Context) (status.Status, error) {
 	st, err := s.svc.deps.Status(ctx, s.name)
 	st.Add(note.Outcome.Of("plan").For(slices.Concat(s.routePlan(), s.plan())...),
 		note.Warning.Of("kept-copies").For(s.keptPlan()...), note.Warning.Of("stale-offsets").For(s.coordinatorsPlan(ctx)...),
-		s.openAsKnown(ctx), note.Loss.Of("only-at-source").For(st.OnlyAtSourceWarning()...))
+		s.openAsKnown(ctx))
 	reportNotSwitched(&st, s.notSwitched())
 	return st, err
 }
@@ -348,9 +348,8 @@ func (s *sides) plan() []string {
 		return []string{fmt.Sprintf("%d partitions would become writable here once their end offsets are unchanged for %s, "+
 			"within %s. Stop any producer that reaches the source by other addresses.", len(s.list), s.settle, s.timeout)}
 	}
-	return []string{fmt.Sprintf("The source is not a Tidemark cluster: stop its producers first, or add --fence-acl. %d "+
-		"partitions would become writable here once their end offsets are unchanged for %s, within %s.", len(s.list),
-		s.settle, s.timeout)}
+	return []string{fmt.Sprintf("%d partitions would become writable here once their end offsets are unchanged for %s, "+
+		"within %s.", len(s.list), s.settle, s.timeout)}
 }
 
 // fenceAndDrain closes the source to writes and waits until all of it is here; it gives the ends that were reached.
@@ -721,9 +720,11 @@ func (svc *Service) switchedAlready(ctx context.Context, name string, r status.S
 	st.Message = append(st.Message, fmt.Sprintf("This mirror has already failed over (generation %s). No switchover was performed by this request.", r.StartID))
 	st.AddRoute(svc.deps.Routes.Promoted(ctx, name, nil))
 	st.Message = append(st.Message, svc.repeatCompleted(ctx, e.Record)...)
-	if left := e.Record.NotSwitched; left != nil && left.StartID == r.StartID {
-		reportNotSwitched(&st, left)
+	left := e.Record.NotSwitched
+	if left != nil && left.StartID != r.StartID {
+		left = nil
 	}
+	reportNotSwitched(&st, left)
 	if r.Reverse {
 		st.Message = append(st.Message, fmt.Sprintf("To go back to Apache Kafka, use `tidemark mirror return %s`. To see whether a Tidemark source mirrors this cluster, run `tidemark mirror status %s-back` there.", name, name))
 	}

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	core "tidemark/internal/core/mirror"
-	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/report/briefing"
@@ -145,7 +144,7 @@ func (c *mirrorFailbackCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 type mirrorSwitchoverCmd struct {
 	named
 	adminFlag
-	FenceACL bool          `name:"fence-acl" help:"Stop the producers of an Apache Kafka source with a DENY ACL."`
+	FenceACL bool          `name:"fence-acl" xor:"fence" help:"Stop Kafka's producers with a DENY ACL. This is the default if Kafka has an authorizer and no route hook disconnects them."`
 	Timeout  time.Duration `help:"Roll back if the mirror has not caught up within this time." default:"1m"`
 	Settle   time.Duration `help:"How long an Apache Kafka source's end offsets must stay unchanged." default:"3s"`
 	Reverse  bool          `help:"Make the source a mirror of this cluster afterwards (Tidemark sources only)."`
@@ -158,7 +157,7 @@ func (c *mirrorSwitchoverCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	if err != nil {
 		return err
 	}
-	req := status.SwitchoverRequest{TimeoutMs: types.Millis(c.Timeout.Milliseconds()), SettleMs: types.Millis(c.Settle.Milliseconds()), Reverse: c.Reverse, DryRun: c.DryRun}
+	req := status.SwitchoverRequest{TimeoutMs: types.Millis(c.Timeout.Milliseconds()), SettleMs: types.Millis(c.Settle.Milliseconds()), Reverse: c.Reverse}
 	if err := cmdenv.Askable(s, c.Yes || c.DryRun); err != nil {
 		return err
 	}
@@ -170,27 +169,37 @@ func (c *mirrorSwitchoverCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	if req.AdminConfig, err = c.adminProperties(); err != nil {
 		return err
 	}
-	if !c.DryRun {
-		warning := fmt.Sprintf("This fences the source of mirror %s and makes its topics writable here once everything is copied. Ctrl-C before then cancels the switchover.", c.Name)
-		if err := cmdenv.Confirm(s, c.Yes, warning, c.Name); err != nil {
+	if c.DryRun || !c.Yes {
+		if err := c.preview(ctx, s, cl, req); err != nil || c.DryRun {
 			return err
 		}
+	}
+	warning := fmt.Sprintf("This makes the topics of mirror %s writable here once everything is copied. "+
+		"Ctrl-C before then cancels the switchover.", c.Name)
+	if err := cmdenv.Confirm(s, c.Yes, warning, c.Name); err != nil {
+		return err
 	}
 	st, err := cl.Switchover(ctx, c.Name, req)
 	if err != nil {
 		return err
 	}
-	notes := c.withAdminFiles(cmdenv.Findings(st.Findings, st, func(st status.Status) []note.Note {
-		return briefing.Switchover(st, c.DryRun)
-	}))
-	if c.DryRun {
-		return c.Report(s, notes, st, nil)
-	}
-	if err := c.Report(s, notes, st, func() cmdenv.Table { return promotionTable(st) }); err != nil || st.NotSwitched == nil {
+	return cmp.Or(c.Report(s, c.findings(st, false), st, func() cmdenv.Table { return promotionTable(st) }), undone(st))
+}
+
+func (c *mirrorSwitchoverCmd) preview(ctx context.Context, s cmdenv.Streams, cl *console.Client,
+	req status.SwitchoverRequest) error {
+	req.DryRun, req.Usable = true, nil
+	st, err := cl.Switchover(ctx, c.Name, req)
+	if err != nil {
 		return err
 	}
-	return fmt.Errorf("%w: the mirrored partitions are writable here, but %s and the offsets of %s were not switched over",
-		cmdenv.ErrUnmet, phrase.Count(st.NotSwitched.Partitions, "partition"), phrase.Count(st.NotSwitched.Groups, "group"))
+	return c.Report(s, c.findings(st, true), resultIf(c.DryRun, st), nil)
+}
+
+func (c *mirrorSwitchoverCmd) findings(st status.Status, isPreview bool) []note.Note {
+	return c.withAdminFiles(cmdenv.Findings(st.Findings, st, func(st status.Status) []note.Note {
+		return briefing.Switchover(st, isPreview)
+	}))
 }
 
 // onTopics is a verb that says in words what it did.

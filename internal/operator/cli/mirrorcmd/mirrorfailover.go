@@ -79,7 +79,7 @@ func (c *mirrorFailoverCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 		return errors.New("the partitions are writable, but some applications cannot work yet: " +
 			"fix the causes named above, then run the command again")
 	}
-	return nil
+	return undone(st)
 }
 
 // order sends a failover, one order for each start that its topics are in.

@@ -160,6 +160,10 @@ func TestImportMM2Settings(t *testing.T) {
 	f("sync.topic.acls.interval.seconds = 60", "sync.topic.acls.interval.seconds", mm2Needless, acls, "")
 	f("sync.topic.acls.enabled = false\nsync.topic.acls.interval.seconds = 60", "sync.topic.acls.interval.seconds", mm2Needless, acls, "-1")
 	f(`config.properties.exclude = retention\\..*`, "config.properties.exclude", mm2Carried, "mirror.config.exclude", "retention.bytes,retention.ms,follower")
+	const offsets = "sync.group.offsets.enabled"
+	if groups := f(offsets+" = false\ngroups = billing", offsets, mm2Needless, start, "").Spec.Groups; groups != "billing" {
+		t.Errorf("with MirrorMaker's default spelled out, the group filter is %q", groups)
+	}
 	f("use.defaults.from = source", "use.defaults.from", mm2Carried, start, "")
 	f("refresh.topics.enabled = true", "refresh.topics.enabled", mm2Carried, start, "")
 	for _, lines := range []string{"", "topics.exclude = tmp", "topics.exclude ="} {

@@ -118,9 +118,6 @@ func (f *mm2File) flowKey(p *mm2Line, key string) (fate, why string) {
 	case "topics.exclude", "topics.blacklist":
 		return f.expressionKey(p, &f.spec.Exclude)
 	case "groups":
-		if f.spec.Groups != "" {
-			return mm2Needless, "no group's offsets are copied"
-		}
 		return f.expressionKey(p, &f.spec.Groups)
 	case "groups.exclude", "groups.blacklist":
 		return mm2Lost, "a mirror has no group exclude list: narrow --groups instead"
@@ -170,8 +167,7 @@ func (f *mm2File) syncKey(p *mm2Line, key string) (fate, why string) {
 		return mm2Carried, "new topics and partitions are discovered"
 	case "sync.group.offsets.enabled":
 		if off {
-			f.spec.Groups = `[^\s\S]`
-			return mm2Carried, "no group's offsets are copied"
+			return mm2Needless, "group offsets are copied nevertheless, because consumers would skip records after a failover"
 		}
 		return mm2Carried, "group offsets are copied into groups without members here"
 	case "sync.topic.configs.enabled":

@@ -4,8 +4,9 @@ import { count, number, visible } from '../format.js';
 import { findingList } from '../ui/findings.js';
 import { checkList, historyLink, partitionName } from '../ui/mirrorparts.js';
 import { previewRows, table } from '../ui/table.js';
-import { link, notice } from '../ui/widgets.js';
+import { link, notice, paragraphs } from '../ui/widgets.js';
 import { watching } from './flow.js';
+import { adminField, properties } from './return.js';
 /** @import { Preview, Status, Summary } from 'api' */
 /** @import { Operation, Report, Result } from './flow.js' */
 
@@ -23,6 +24,15 @@ const truncations = (preview) =>
 const failoverDetails = (status, point) => findingList([...status.findings ?? [], ...point?.findings?.filter((f) => f.code !== 'plan-needed') ?? []],
   point && truncations(point), checkList(status.readiness?.filter((n) => n.area === 'exactly-once' || n.level === 'warn') ?? []));
 
+/** Says what a promotion has not moved, if anything. @param {Status} st */
+function undone(st) {
+  const findings = st.findings ?? [];
+  if (st.route && !['done', 'skipped'].includes(st.route.state) || findings.some((f) => f.code === 'cut')) return 'The route hook has failed: see below.';
+  const hasLateWrites = findings.some((f) => f.code === 'late-writes' && f.severity === 'loss');
+  if (st.notSwitched || st.leftBehind?.some((n) => !n.accepted) || hasLateWrites) return 'A part of the source was left behind: see below before you move clients.';
+  return undefined;
+}
+
 /** @param {string} mirror @param {Promise<Status>} work @param {Report} report @returns {Promise<Result>} */
 async function promotion(mirror, work, report) {
   const st = await watching(work, report, async () => {
@@ -33,9 +43,9 @@ async function promotion(mirror, work, report) {
   const ok = writable > 0 && writable === st.partitions.length;
   const moved = st.route?.state === 'done' && st.route.target === 'standby';
   const move = moved ? 'The route hook has moved the broker addresses here.' : 'Point your clients at this cluster.';
-  const next = st.notSwitched ? 'Some partitions or group offsets were not switched over: see below before you move clients.' : move;
+  const problem = undone(st);
   return {
-    ok: ok && !st.notSwitched, headline: `${number(writable)} of ${count(st.partitions.length, 'partition')} writable. ${ok ? next : 'Fix the causes below and fail over again.'}`,
+    ok: ok && !problem, headline: `${number(writable)} of ${count(st.partitions.length, 'partition')} writable. ${ok ? problem ?? move : 'Fix the causes below and fail over again.'}`,
     details: [findingList(st.findings), link('See what to do next', 'overview')],
   };
 }
@@ -68,18 +78,23 @@ export const failover = (mirror) => ({
 
 /** @param {string} mirror @returns {Operation} */
 export const switchover = (mirror) => ({
-  title: 'Switchover', action: 'Switch over', about: 'The source is healthy. Wait until everything is copied, then make the topics writable here. Nothing is lost.',
+  title: 'Switchover', action: 'Switch over', about: 'The source is healthy. Wait until everything is copied, then make the topics writable here.',
   fields: [
     { name: 'reverse', kind: 'checkbox', label: 'Make the source a mirror of this cluster afterwards (Tidemark sources only)' },
     { name: 'seconds', kind: 'number', label: 'Roll back if not caught up within (seconds)', initial: '60' },
+    adminField('of a user that may fence Kafka with ACLs (empty for the mirror’s)'),
   ],
-  async preview({ reverse, seconds }) {
+  async preview({ reverse, seconds, admin: file }) {
     const { status } = await summaryOf(mirror);
-    const order = { startId: status.startId, reverse: Boolean(reverse), timeoutMs: Number(seconds) * 1000 };
+    const admin = await properties(file);
+    const order = {
+      startId: status.startId, reverse: Boolean(reverse), timeoutMs: Number(seconds) * 1000, adminConfig: admin.properties,
+    };
     /** @type {Status} */
     const planned = await send(url`mirrors/${mirror}/switchover`, { ...order, dryRun: true });
     return {
-      details: [findingList(planned.findings), checkList(status.readiness?.filter((n) => n.level === 'fail') ?? [])],
+      details: [admin.warnings && notice('warn', paragraphs(admin.warnings)), findingList(planned.findings),
+        checkList(status.readiness?.filter((n) => n.level === 'fail') ?? [])],
       blocked: status.state === 'STOPPED' && 'This mirror has already failed over.',
       confirm: mirror, warning: 'Writes move to this cluster. Closing this page before that cancels the switchover.',
       run: (report) => promotion(mirror, send(url`mirrors/${mirror}/switchover`, order), report),

@@ -1,0 +1,39 @@
+package metasync
+
+import (
+	"slices"
+
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/adoption"
+)
+
+// Uncopied lists the topics of the last listing that the mirror selects, and of which this cluster lacks a partition.
+// That includes those whose name is taken by an unrelated topic.
+func (syncer *Syncer) Uncopied(image *meta.Image) (names []string) {
+	listed := syncer.inScope.Load()
+	if listed == nil {
+		return nil
+	}
+	for name, partitions := range *listed {
+		here, exists := image.TopicByName(name)
+		if !exists || int(here.Record.Partitions) < partitions || syncer.isUnrelated(image, here) {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+// isUnrelated reports whether a topic here has never been a copy of the source's.
+func (syncer *Syncer) isUnrelated(image *meta.Image, here *meta.Topic) bool {
+	first, _ := image.Partition(here.ID, 0)
+	if first == nil || first.Mirror != nil && first.Mirror.Name == syncer.link.Name || image.IsReturning(here.Record.Name) {
+		return false
+	}
+	for m := range image.Mirrors() {
+		if m.Record.SourceClusterID == syncer.link.Record().SourceClusterID && adoption.IsCopy(m.Record, first) {
+			return false
+		}
+	}
+	return true
+}
