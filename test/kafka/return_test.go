@@ -388,8 +388,8 @@ func (r returnCase) awaitWritable(want bool, topics ...string) {
 func (r returnCase) fence() {
 	topics := []string{r.seed(r.kafka, ".orders"), r.seed(r.kafka, "-without-acl")}
 	r.follow(topics...)
-	switchover := []string{"mirror", "switchover", "standby", "--yes", "--fence-acl", r.as("admin"), "--settle"}
-	r.expect(1, "lacks Alter on the cluster", switchover[:5]...)
+	switchover := []string{"mirror", "switchover", "standby", "--yes", r.as("admin"), "--settle"}
+	r.expect(1, "lacks Alter on the cluster", switchover[:4]...)
 	r.expect(1, "the ACL fence was removed", append(switchover, "1h", "--timeout", "1s")...)
 	r.awaitWritable(true, topics...)
 

@@ -204,7 +204,7 @@ func (r *shareCase) restores() {
 
 func (r *shareCase) returns() {
 	r.moveStart(r.kafka, r.group, 5) // the switchover must not miss it
-	r.mirror("switchover", "--yes", "--settle", "500ms")
+	r.mirror("switchover", "--yes", "--no-fence", "--settle", "500ms")
 	r.accept(r.here, r.group, r.topic, 5, 9)
 	r.write(r.here, r.topic, 0, 5, "here")
 	r.configure(r.here, r.group, "share.record.lock.duration.ms", "20000")
@@ -268,7 +268,7 @@ func TestShareGroupOutages(t *testing.T) {
 	kafka.Stop(2)
 	r.moveStart(r.kafka, r.group, 6)
 	r.awaitStart(r.here, r.group, r.topic, 6)
-	r.mirror("switchover", "--yes", "--settle", "500ms")
+	r.mirror("switchover", "--yes", "--no-fence", "--settle", "500ms")
 	r.moveStart(r.kafka, "only-at-kafka", 2)
 	admin := filepath.Join(t.TempDir(), "admin.properties")
 	must.NoError(r.t, os.WriteFile(admin, []byte("client.id=admin\nrequest.timeout.ms=60000\n"), 0o600))

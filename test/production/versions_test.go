@@ -29,7 +29,7 @@ func TestReturnWithOlderAPIs(t *testing.T) {
 	s.CreateTopic("orders", 1, nil)
 	o, ctx := operator{t, s}, t.Context()
 	o.mustRun("tidemark mirror wait standby") // AwaitCopy would miss a topic that Kafka does not list yet
-	o.mustRun("tidemark mirror switchover standby --yes")
+	o.mustRun("tidemark mirror switchover standby --no-fence --yes")
 
 	o.mustRun("tidemark topic create trimmed")
 	here := s.Client(s.Standby())

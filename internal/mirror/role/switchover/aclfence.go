@@ -2,35 +2,71 @@ package switchover
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
 
+	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/phrase"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/role/aclfence"
 	"tidemark/internal/mirror/status"
+	"tidemark/internal/protocol/source"
 )
 
-// planACLFence checks the ACL fence that a request asks for.
+// planACLFence checks that the source can be fenced with ACLs. That is the default for a source that has an
+// authorizer, unless it fences itself or the route hook disconnects its clients.
 func (s *sides) planACLFence(ctx context.Context, r status.SwitchoverRequest) (err error) {
+	s.noFence = r.NoFence
 	switch {
-	case !r.FenceACL && len(r.AdminConfig) > 0:
-		return fmt.Errorf("%w: --admin-config applies only with --fence-acl", mirrorconfig.ErrSpec)
-	case !r.FenceACL:
+	case r.NoFence && (r.FenceACL || len(r.AdminConfig) > 0):
+		return fmt.Errorf("%w: --no-fence cannot be combined with --fence-acl or --admin-config", mirrorconfig.ErrSpec)
+	case s.tidemark && (r.FenceACL || r.NoFence):
+		return fmt.Errorf("%w: --fence-acl and --no-fence are for Apache Kafka; a Tidemark source is always fenced",
+			mirrorconfig.ErrSpec)
+	case r.FenceACL:
+	case r.NoFence || s.tidemark || s.willCut() || !s.mayHaveAuthorizer(ctx):
 		return nil
-	case s.tidemark:
-		return fmt.Errorf("%w: --fence-acl is for Apache Kafka; a Tidemark source is always fenced", mirrorconfig.ErrSpec)
 	}
 	var topics []string
 	for _, p := range s.list {
 		topics = append(topics, p.tp.Topic)
 	}
 	if s.aclFence, err = aclfence.Plan(ctx, s.svc.env, s.link.Record(), r.AdminConfig, slices.Compact(topics)); err != nil {
-		return fmt.Errorf("mirror %s: cannot set an ACL fence: %w: %w", s.name, err, status.ErrState)
+		return fmt.Errorf("mirror %s: nothing was changed: %w: cannot stop Kafka's producers with an ACL fence: %w. "+
+			"If you have stopped them all yourself, switch over with --no-fence", s.name, status.ErrState, err)
 	}
 	return nil
+}
+
+// aclLister is a source that may have ACLs.
+type aclLister interface {
+	ACLs(ctx context.Context) ([]source.ACL, error)
+}
+
+// mayHaveAuthorizer is false only if the source says that it has no ACLs.
+func (s *sides) mayHaveAuthorizer(ctx context.Context) bool {
+	lister, canList := s.link.Client.(aclLister)
+	if !canList {
+		return false
+	}
+	_, err := lister.ACLs(ctx)
+	return source.CodeOf(err) != errcode.SecurityDisabled && !errors.Is(err, source.ErrTooOld)
+}
+
+// unfencedWarning returns "" unless the source's producers are left to the operator.
+func (s *sides) unfencedWarning() string {
+	if s.tidemark || s.aclFence != nil || s.isCut() || s.cut == nil && s.willCut() {
+		return ""
+	}
+	why := "Kafka has no authorizer and no route hook disconnects its clients"
+	if s.noFence {
+		why = "you have chosen --no-fence"
+	}
+	return "Nothing stops writes at the source, because " + why + ". Stop its producers and keep them stopped: " +
+		"what they write there after the switchover is not copied."
 }
 
 func (s *sides) aclFencePlan() []string {

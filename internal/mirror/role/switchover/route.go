@@ -48,10 +48,14 @@ func (s *sides) routePlan() []string {
 	return nil
 }
 
-// cutAddresses disconnects the source's clients. If the hook fails, the switchover continues as it does without one.
+// cutAddresses disconnects the source's clients. It fails with the hook, if nothing else stops their writes.
 func (s *sides) cutAddresses(ctx context.Context) (err error) {
 	if s.cut, err = s.svc.deps.Routes.CutForSwitchover(ctx, s.name); err != nil {
 		return fmt.Errorf("cannot cut the clients' broker addresses: %w", err)
+	}
+	if isStopped := s.tidemark || s.aclFence != nil || s.noFence; s.cut != nil && !s.isCut() && !isStopped {
+		return errors.New("the route hook has not disconnected Kafka's clients: repair it, add --fence-acl, " +
+			"or stop the producers yourself and add --no-fence")
 	}
 	return nil
 }

@@ -133,7 +133,8 @@ func (svc *Service) Switchover(ctx context.Context, name string, r status.Switch
 	if err != nil {
 		return st, err
 	}
-	st.Add(note.Warning.Of(status.FindingCutFailed).For(s.cutWarnings()...), note.Warning.Of("late-markers").For(s.writeLateMarkers(ctx)...))
+	st.Add(note.Warning.Of(status.FindingCutFailed).For(s.cutWarnings()...),
+		note.Warning.Of("unfenced").For(s.unfencedWarning()), note.Warning.Of("late-markers").For(s.writeLateMarkers(ctx)...))
 	st.AddRoute(moveAddresses())
 	st.Add(note.Fix.Of("not-completed").For(s.reportCompleted(ctx, s.list)...),
 		note.Warning.Of("open-transactions").For(slices.Concat(s.abortedWords(), s.strandedWords())...),
@@ -150,6 +151,7 @@ func (svc *Service) Switchover(ctx context.Context, name string, r status.Switch
 func (s *sides) preview(ctx context.Context) (status.Status, error) {
 	st, err := s.svc.deps.Status(ctx, s.name)
 	st.Add(note.Outcome.Of("plan").For(slices.Concat(s.routePlan(), s.plan())...),
+		note.Warning.Of("unfenced").For(s.unfencedWarning()),
 		note.Warning.Of("kept-copies").For(s.keptPlan()...), note.Warning.Of("stale-offsets").For(s.coordinatorsPlan(ctx)...),
 		s.openAsKnown(ctx))
 	reportNotSwitched(&st, s.notSwitched())
@@ -228,6 +230,8 @@ type sides struct {
 	aborted []string
 	// aclFence is nil unless the source is to be fenced with ACLs.
 	aclFence *meta.SourceFence
+	// noFence is set if the operator has stopped the source's producers.
+	noFence bool
 	// cut is nil unless the route hook was asked to cut the source's addresses. stranded are the
 	// producers whose transactions that has left undecided at the source.
 	cut      *meta.Route

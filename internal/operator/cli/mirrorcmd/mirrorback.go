@@ -145,6 +145,7 @@ type mirrorSwitchoverCmd struct {
 	named
 	adminFlag
 	FenceACL bool          `name:"fence-acl" xor:"fence" help:"Stop Kafka's producers with a DENY ACL. This is the default if Kafka has an authorizer and no route hook disconnects them."`
+	NoFence  bool          `xor:"fence" help:"Set no ACL, and continue if the route hook fails. You must have stopped Kafka's producers."`
 	Timeout  time.Duration `help:"Roll back if the mirror has not caught up within this time." default:"1m"`
 	Settle   time.Duration `help:"How long an Apache Kafka source's end offsets must stay unchanged." default:"3s"`
 	Reverse  bool          `help:"Make the source a mirror of this cluster afterwards (Tidemark sources only)."`
@@ -165,7 +166,7 @@ func (c *mirrorSwitchoverCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	if err != nil {
 		return err
 	}
-	req.StartID, req.FenceACL, req.Usable = start, c.FenceACL, sayUsable(s)
+	req.StartID, req.FenceACL, req.NoFence, req.Usable = start, c.FenceACL, c.NoFence, sayUsable(s)
 	if req.AdminConfig, err = c.adminProperties(); err != nil {
 		return err
 	}

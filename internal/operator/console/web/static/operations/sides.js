@@ -83,12 +83,13 @@ export const switchover = (mirror) => ({
     { name: 'reverse', kind: 'checkbox', label: 'Make the source a mirror of this cluster afterwards (Tidemark sources only)' },
     { name: 'seconds', kind: 'number', label: 'Roll back if not caught up within (seconds)', initial: '60' },
     adminField('of a user that may fence Kafka with ACLs (empty for the mirror’s)'),
+    { name: 'noFence', kind: 'checkbox', label: 'Set no fence, because I have stopped all of Kafka’s producers' },
   ],
-  async preview({ reverse, seconds, admin: file }) {
+  async preview({ reverse, seconds, admin: file, noFence }) {
     const { status } = await summaryOf(mirror);
     const admin = await properties(file);
     const order = {
-      startId: status.startId, reverse: Boolean(reverse), timeoutMs: Number(seconds) * 1000, adminConfig: admin.properties,
+      startId: status.startId, reverse: Boolean(reverse), timeoutMs: Number(seconds) * 1000, adminConfig: admin.properties, noFence: Boolean(noFence),
     };
     /** @type {Status} */
     const planned = await send(url`mirrors/${mirror}/switchover`, { ...order, dryRun: true });

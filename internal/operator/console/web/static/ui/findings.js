@@ -13,6 +13,7 @@ const options = {
   '--admin-config': 'Client properties', '--move-clients': 'Take running clients along', '--keep-broker-settings': 'Change no broker setting',
   '--carry acls': 'Give Kafka this cluster’s ACLs', '--carry quotas': 'Give Kafka this cluster’s client quotas', '--prefix': 'Prefix',
   '--fence-acl': 'Stop the producers with a DENY ACL', '--keep-new-acls': 'Remove nothing', '--to-source --finish': 'Finish', '--rollback': 'Roll back',
+  '--no-fence': 'Set no fence',
 };
 const commandOrFlag = new RegExp(`\`[^\`]*\`|(?<![^ (])(${Object.keys(options).join('|')})(?![\\w-])`, 'g');
 

@@ -1,0 +1,100 @@
+package tokafka
+
+import (
+	"errors"
+	"os/exec"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"tidemark/internal/core/standby/note"
+	"tidemark/internal/mirror/status"
+)
+
+var withAuthorizer = map[string]string{"authorizer": "acl", "allow.everyone.if.no.acl.found": "true"}
+
+func (p *pair) switchOverWith(r status.SwitchoverRequest) (status.Status, error) {
+	return p.here.Mirrors().Switchover(p.t.Context(), mirror, r)
+}
+
+// wantUnfencedWarning requires it of the preview and of the result.
+func (p *pair) wantUnfencedWarning(r status.SwitchoverRequest, want bool) {
+	p.t.Helper()
+	for _, r.DryRun = range []bool{true, false} {
+		st, err := p.switchOverWith(r)
+		check(p.t, err)
+		if note.Has(st.Findings, "unfenced") != want {
+			p.t.Errorf("with DryRun %v, the messages are %q", r.DryRun, st.Message)
+		}
+	}
+}
+
+func TestASwitchoverFencesAKafkaWithAnAuthorizer(t *testing.T) {
+	inBubble(t, layout{kafka: withAuthorizer}, func(t *testing.T, p *pair) {
+		p.mirrorSmallTopics("orders")
+		p.wantUnfencedWarning(status.SwitchoverRequest{}, false)
+		err := p.kafka.client.ProduceSync(t.Context(), &kgo.Record{Topic: "orders"}).FirstErr()
+		if !errors.Is(err, kerr.TopicAuthorizationFailed) {
+			t.Errorf("a write at Kafka after the switchover: %v", err)
+		}
+	})
+}
+
+func TestASwitchoverThatMayNotFenceNeedsNoFence(t *testing.T) {
+	inBubble(t, layout{kafka: withAuthorizer}, func(t *testing.T, p *pair) {
+		everyone := kmsg.CreateACLsRequestCreation{
+			ResourceType: kmsg.ACLResourceTypeCluster, ResourceName: "kafka-cluster", Principal: "User:*", Host: "*",
+			ResourcePatternType: kmsg.ACLResourcePatternTypeLiteral, PermissionType: kmsg.ACLPermissionTypeAllow,
+			Operation: kmsg.ACLOperationDescribe,
+		}
+		_, err := (&kmsg.CreateACLsRequest{Creations: []kmsg.CreateACLsRequestCreation{everyone}}).RequestWith(t.Context(), p.kafka.client)
+		check(t, err)
+		p.mirrorSmallTopics("orders")
+		_, err = p.switchOverWith(status.SwitchoverRequest{})
+		if !errors.Is(err, status.ErrState) || !strings.Contains(err.Error(), "--no-fence") || p.here.isWritable("orders") {
+			t.Fatalf("a switchover without Alter on the cluster: %v", err)
+		}
+		p.wantUnfencedWarning(status.SwitchoverRequest{NoFence: true}, true)
+		p.kafka.produce("orders", "unfenced")
+	})
+}
+
+func TestASwitchoverSaysThatItCannotFenceAnOpenKafka(t *testing.T) {
+	inBubble(t, layout{}, func(_ *testing.T, p *pair) {
+		p.mirrorSmallTopics("orders")
+		p.wantUnfencedWarning(status.SwitchoverRequest{}, true)
+	})
+}
+
+func TestAHookReplacesTheACLFence(t *testing.T) {
+	l := withHook(t)
+	l.kafka = withAuthorizer
+	inBubble(t, l, func(t *testing.T, p *pair) {
+		p.mirrorSmallTopics("orders")
+		p.wantUnfencedWarning(status.SwitchoverRequest{}, false)
+		if n := p.kafka.Image().ACLs().Len(); n > 0 {
+			t.Errorf("Kafka has got %d ACLs", n)
+		}
+	})
+}
+
+func TestAFailedCutCancelsASwitchoverFromKafka(t *testing.T) {
+	l := withHook(t)
+	hook, err := exec.LookPath("false")
+	check(t, err)
+	l.here["mirror.route.hook"] = hook
+	inBubble(t, l, func(t *testing.T, p *pair) {
+		p.mirrorSmallTopics("orders")
+		_, err := p.switchOverWith(status.SwitchoverRequest{})
+		if err == nil || !strings.Contains(err.Error(), "has not disconnected") || p.here.isWritable("orders") {
+			t.Fatalf("a switchover whose hook fails: %v", err)
+		}
+		st, err := p.switchOverWith(status.SwitchoverRequest{NoFence: true})
+		if check(t, err); !note.Has(st.Findings, "unfenced") || !st.Route.HasFailed() {
+			t.Errorf("the messages are %q", st.Message)
+		}
+	})
+}
