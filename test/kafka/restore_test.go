@@ -15,10 +15,12 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/mirror/status"
 	"tidemark/test/fixture/cluster"
 	"tidemark/test/fixture/must"
@@ -43,6 +45,7 @@ func TestRestore(t *testing.T) {
 			run   func(*restoreCase)
 		}{
 			{"clients", 1, (*restoreCase).clients}, {"stray", 1, (*restoreCase).stray},
+			{"freeze", 1, (*restoreCase).freeze},
 			{"badwrites", 1, (*restoreCase).badWrites}, {"crashes", 3, (*restoreCase).mistakes},
 		} {
 			t.Run(c.name, func(t *testing.T) {
@@ -418,6 +421,38 @@ func (r *restoreCase) abortFenced(topic string) {
 	r.restore(1, "unfinished restore", "--to-source", "--acls", r.as("admin"))
 	r.expect(0, "No topic was changed", abort...)
 	must.NoError(r.t, open.EndTransaction(r.ctx, kgo.TryAbort))
+}
+
+// freeze checks that the settings of a frozen topic reject the smallest batches, and let a transaction end.
+func (r *restoreCase) freeze() {
+	topic := r.seed(r.kafka, ".orders")
+	open := client(r.t, r.kafka, partitioned(), kgo.TransactionalID(r.name))
+	must.NoError(r.t, open.BeginTransaction(),
+		open.ProduceSync(r.ctx, &kgo.Record{Topic: topic, Value: []byte("committed-while-frozen")}).FirstErr())
+	altered, err := r.admin(r.kafka).AlterTopicConfigs(r.ctx, []kadm.AlterConfig{
+		{Name: writeback.MaxBytes, Value: new(writeback.FrozenBytes)},
+		{Name: writeback.Compression, Value: new(writeback.FrozenCompression)},
+	}, topic)
+	must.NoError(r.t, err, altered[0].Err)
+	for _, codec := range []kgo.CompressionCodec{kgo.NoCompression(), kgo.SnappyCompression(), kgo.GzipCompression()} {
+		eventually(r.t, time.Minute, "an empty record is rejected", func() error {
+			producer := client(r.t, r.kafka, partitioned(), kgo.ProducerBatchCompression(codec))
+			defer producer.Close()
+			if err := producer.ProduceSync(r.ctx, &kgo.Record{Topic: topic}).FirstErr(); !errors.Is(err, kerr.MessageTooLarge) {
+				return fmt.Errorf("the outcome is %v", err)
+			}
+			return nil
+		})
+	}
+	must.NoError(r.t, open.EndTransaction(r.ctx, kgo.TryCommit))
+	eventually(r.t, time.Minute, "the marker is written", func() error {
+		stable, err := r.admin(r.kafka).ListCommittedOffsets(r.ctx, topic)
+		at, _ := stable.Lookup(topic, 0)
+		if end, _ := r.ends(r.kafka, topic).Lookup(topic, 0); err == nil && at.Offset != end.Offset {
+			err = fmt.Errorf("the last stable offset is %d of %d", at.Offset, end.Offset)
+		}
+		return err
+	})
 }
 
 // lateWrite writes to a topic after it has been saved. The record must be rejected or kept.

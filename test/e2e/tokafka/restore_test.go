@@ -1,6 +1,8 @@
 package tokafka
 
 import (
+	"errors"
+	"strings"
 	"testing"
 	"time"
 
@@ -12,6 +14,7 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/status"
+	"tidemark/test/fixture/relay"
 )
 
 var restorePhases = []meta.ReturnPhase{
@@ -268,5 +271,59 @@ func TestARestoreKnowsTheSettingsOfATopicFromItsCreationOn(t *testing.T) {
 		p.startRestore(status.SourceRestoreRequest{Finish: true})
 		p.awaitEnd(meta.ReturnDone, "")
 		p.wantSettings("later", settings)
+	})
+}
+
+// writeBeforeDeletion sends the smallest possible batch just before Kafka deletes orders. It returns the outcome.
+func (p *pair) writeBeforeDeletion(request status.SourceRestoreRequest) error {
+	outcome, old := make(chan error, 1), p.kafka.topicID("orders")
+	p.front.Intercept(func(key kmsg.Key, _ func() (kmsg.Request, error)) relay.Treatment {
+		if key == kmsg.DeleteTopics && p.operation().Phase == meta.ReturnPreparing && p.kafka.topicID("orders") == old {
+			outcome <- p.kafka.client.ProduceSync(p.t.Context(), &kgo.Record{Topic: "orders"}).FirstErr()
+		}
+		return relay.Treatment{}
+	})
+	p.startRestore(request)
+	p.awaitEnd(meta.ReturnDone, "")
+	return <-outcome
+}
+
+func TestARestoreRejectsTheSmallestBatchBeforeTheDeletion(t *testing.T) {
+	inBubble(t, layout{}, func(t *testing.T, p *pair) {
+		if err := p.writeBeforeDeletion(p.mistake(0)); !errors.Is(err, kerr.MessageTooLarge) {
+			t.Errorf("the write just before the deletion: %v", err)
+		}
+		p.wantRestored()
+	})
+}
+
+func TestAnAbortGivesAFrozenTopicItsCompressionBack(t *testing.T) {
+	inBubble(t, layout{}, func(t *testing.T, p *pair) {
+		request := p.mistake(0)
+		_, err := p.kafka.admin.AlterTopicConfigs(t.Context(), []kadm.AlterConfig{{Name: "compression.type", Value: new("lz4")}}, "orders")
+		check(t, err)
+		before := p.kafka.settingsOf("orders")
+		isFrozen := func() bool { return p.kafka.settingsOf("orders")["compression.type"] == "gzip" }
+		p.front.Intercept(func(kmsg.Key, func() (kmsg.Request, error)) relay.Treatment { return relay.Treatment{Drop: isFrozen()} })
+		p.startRestore(request)
+		await(t, "the topic is frozen", isFrozen)
+		p.abortRestore(false)
+		p.endFaults()
+		p.awaitEnd(meta.ReturnAborted, "")
+		p.wantSettings("orders", before)
+		p.kafka.wantRecords("orders", "a", "b", "c", "bad")
+	})
+}
+
+func TestARestoreReportsThatAPolicyHasWeakenedItsFreeze(t *testing.T) {
+	inBubble(t, layout{}, func(t *testing.T, p *pair) {
+		request := p.mistake(0)
+		p.rejectSettings(kerr.PolicyViolation, func(_ alteredResource, c alteredConfig) bool { return c.Value != nil && *c.Value == "gzip" })
+		p.startRestore(request)
+		p.awaitEnd(meta.ReturnDone, "")
+		if notes := strings.Join(p.operation().Notes, "\n"); !strings.Contains(notes, "does not allow compression.type=gzip on orders") {
+			t.Errorf("the notes are %s", notes)
+		}
+		p.wantRestored()
 	})
 }

@@ -21,6 +21,7 @@ const (
 	TimestampAfter   = "message.timestamp.after.max.ms"
 	TimestampType    = "message.timestamp.type"
 	MaxBytes         = "max.message.bytes"
+	Compression      = "compression.type"
 	SegmentBytes     = "segment.bytes"
 	SegmentMs        = "segment.ms"
 	MinISR           = "min.insync.replicas"
@@ -30,6 +31,23 @@ const (
 // FrozenBytes, as max.message.bytes, makes Kafka reject any batch with more than about ten bytes
 // of data. It is the size of a transaction marker, whose coordinator would fail on less.
 const FrozenBytes = "78"
+
+// FrozenCompression, as compression.type, makes Kafka reject the smaller batches too. It checks their size again
+// once it has compressed them, and gzip's framing alone exceeds the limit. It never compresses a marker.
+const FrozenCompression = "gzip"
+
+// WithoutFreeze returns a copy of a topic's own settings, without those that have frozen it.
+func WithoutFreeze(own map[string]string) map[string]string {
+	own = maps.Clone(own)
+	if own[MaxBytes] != FrozenBytes {
+		return own
+	}
+	delete(own, MaxBytes)
+	if own[Compression] == FrozenCompression {
+		delete(own, Compression)
+	}
+	return own
+}
 
 const unlimited = "9223372036854775807"
 
@@ -98,7 +116,7 @@ func (c Configs) during(n Needs) map[string]string {
 	values := map[string]string{
 		TimestampType: "CreateTime", "message.timestamp.before.max.ms": unlimited,
 		TimestampAfter: unlimited, "message.timestamp.difference.max.ms": unlimited,
-		"compression.type": "producer", "max.decompressed.message.bytes": strconv.Itoa(math.MaxInt32 - 8),
+		Compression: "producer", "max.decompressed.message.bytes": strconv.Itoa(math.MaxInt32 - 8),
 		MaxBytes: atLeast(MaxBytes), SegmentBytes: atLeast(SegmentBytes),
 	}
 	policy := c.Final(CleanupPolicy)

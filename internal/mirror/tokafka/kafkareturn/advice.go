@@ -55,7 +55,8 @@ func restoreAdvice(ret *meta.Return) []string {
 		lines := []string{"The restore was aborted."}
 		if to.Changed {
 			lines = append(lines, leftovers(ret)...)
-			lines = append(lines, "any of the topics that has max.message.bytes="+writeback.FrozenBytes+": its earlier value")
+			lines = append(lines, "any of the topics that has max.message.bytes="+writeback.FrozenBytes+
+				": its earlier value, and its earlier compression.type")
 		}
 		if to.Fence != nil {
 			lines = append(lines, "The ACL fence may still deny writes at the source. When the source is back, repeat --abort without --force to remove it.")

@@ -311,14 +311,12 @@ func (d *restoreDriver) replaceSaved(ctx context.Context) error {
 		return err
 	}
 	var missing, saved []meta.ReturnTopic
-	frozen := source.ConfigValues{}
 	for _, t := range d.ret.Topics {
 		switch at := view.Topics[t.Name]; {
 		case at == nil:
 			missing = append(missing, t)
 		case at.ID == t.Past.Saved.ID:
 			saved = append(saved, t)
-			frozen[t.Name] = map[string]*string{writeback.MaxBytes: new(writeback.FrozenBytes)}
 		}
 	}
 	if err := cmp.Or(d.createTopics(ctx, view, missing, writeback.During)...); err != nil || len(saved) == 0 {
@@ -327,7 +325,7 @@ func (d *restoreDriver) replaceSaved(ctx context.Context) error {
 	if err := d.checkReplicasOnline(ctx, planrecord.NamesOf(saved)); err != nil {
 		return err
 	}
-	if err := d.configure(ctx, view, frozen); err != nil {
+	if err := d.freeze(ctx, view, saved); err != nil {
 		return err
 	}
 	host.Sleep(ctx, applyPause)
@@ -346,22 +344,6 @@ func (d *restoreDriver) checkNotGrown(ctx context.Context, view kafkastate.View,
 		}
 	}
 	return d.checkTopics()
-}
-
-// thaw gives the saved topics that are still frozen their earlier limit back.
-func (d *restoreDriver) thaw(ctx context.Context) error {
-	view, err := kafkastate.ReadView(ctx, d.kafka, tasks.TopicsOf(d.parts))
-	if err != nil {
-		return err
-	}
-	configs, err := kafkaadmin.Describe(ctx, d.kafka, view.Existing(tasks.TopicsOf(d.parts)))
-	values := source.ConfigValues{}
-	for _, t := range d.ret.Topics {
-		if configs[t.Name].Set[writeback.MaxBytes] == writeback.FrozenBytes {
-			values[t.Name] = map[string]*string{writeback.MaxBytes: earlierLimit(t)}
-		}
-	}
-	return cmp.Or(err, d.configure(ctx, view, values))
 }
 
 func (d *restoreDriver) saveAgain(ctx context.Context, why string) error {
@@ -488,11 +470,9 @@ func (d *restoreDriver) clearStaleOfOldPlan(ctx context.Context) (notes []string
 // keepingPresent returns settings in which the values that a topic has are final, apart from a freeze.
 func keepingPresent(planned []meta.ReturnSetting, present map[string]string) []meta.ReturnSetting {
 	settings := slices.Clone(planned)
-	for key, value := range present {
-		if key != writeback.MaxBytes || value != writeback.FrozenBytes {
-			settings = slices.DeleteFunc(settings, func(s meta.ReturnSetting) bool { return s.Key == key })
-			settings = append(settings, writeback.NewSetting(key, &value, &value, &value))
-		}
+	for key, value := range writeback.WithoutFreeze(present) {
+		settings = slices.DeleteFunc(settings, func(s meta.ReturnSetting) bool { return s.Key == key })
+		settings = append(settings, writeback.NewSetting(key, &value, &value, &value))
 	}
 	return settings
 }

@@ -412,8 +412,7 @@ func (p *restorePlanner) planReplacement(ctx context.Context) error {
 			"or a transaction is open.", phrase.Names(busy)))
 		return nil
 	}
-	p.draft.Notes.Add(p.stopClients().Explains("Keep the producers stopped. A stray record halts the restore, " +
-		"but a record of ten bytes or less can be lost if it arrives just before the deletion."))
+	p.draft.Notes.Add(p.stopClients().Explains("Keep the producers stopped. A stray record is rejected, or halts the restore."))
 	return err
 }
 

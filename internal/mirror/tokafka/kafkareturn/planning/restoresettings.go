@@ -229,7 +229,7 @@ func (p restoredSettings) decideSettings(
 	c.Pinned = slices.Collect(maps.Keys(c.Wanted))
 	c.Removed = slices.DeleteFunc(slices.Collect(maps.Keys(at.Own)), func(key string) bool { return slices.Contains(c.Pinned, key) })
 	if p.to.Replace {
-		c.Stale = slices.AppendSeq([]string{writeback.MaxBytes}, maps.Keys(p.presentCopy(t.Name)))
+		c.Stale = slices.AppendSeq([]string{writeback.MaxBytes, writeback.Compression}, maps.Keys(p.presentCopy(t.Name)))
 	}
 	var unsupported []string
 	t.Settings, unsupported = writeback.Settings(c, p.copyNeeds(past.Configs, t.Replicas, t.Pads()))
@@ -301,10 +301,8 @@ func (p restoredSettings) sourceSettings(
 			own[key] = earlier
 		}
 	}
-	maps.DeleteFunc(own, func(key, value string) bool {
-		return strings.HasSuffix(key, ".throttled.replicas") || key == writeback.MaxBytes && value == writeback.FrozenBytes
-	})
-	return own, unknown
+	maps.DeleteFunc(own, func(key, _ string) bool { return strings.HasSuffix(key, ".throttled.replicas") })
+	return writeback.WithoutFreeze(own), unknown
 }
 
 // isOriginal reports whether the source still has the topic of the chosen time.
