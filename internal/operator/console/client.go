@@ -228,9 +228,9 @@ func (c *Client) VaultReplayed(ctx context.Context, id string, r vault.Replay) e
 	return c.call(ctx, http.MethodPost, vaultPath(id, "/replays"), r, &struct{}{})
 }
 
-// VaultPurge removes one entry for good.
-func (c *Client) VaultPurge(ctx context.Context, id string) error {
-	return c.call(ctx, http.MethodDelete, vaultPath(id, ""), nil, &struct{}{})
+// VaultPurge removes one entry permanently. One that may be the only copy of its records needs force.
+func (c *Client) VaultPurge(ctx context.Context, id string, force bool) error {
+	return c.call(ctx, http.MethodDelete, vaultPath(id, fmt.Sprintf("?force=%t", force)), nil, &struct{}{})
 }
 
 // Vault lists what cuts removed.

@@ -1,10 +1,12 @@
 package console
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
 	"net/http"
+	"slices"
 	"time"
 
 	"tidemark/internal/core/types"
@@ -47,6 +49,11 @@ func (s *Server) vaultShow(w http.ResponseWriter, r *http.Request) error {
 
 func (s *Server) vaultPurge(w http.ResponseWriter, r *http.Request) error {
 	id := r.PathValue("id")
+	if r.URL.Query().Get("force") != "true" {
+		if err := s.checkUnprotected(r.Context(), id); err != nil {
+			return err
+		}
+	}
 	failure := s.node.Vault().Purge(id) // first, because a full disk can keep the metadata from changing
 	if failure != nil && !errors.Is(failure, vault.ErrNoEntry) {
 		return vaultError(failure)
@@ -59,6 +66,23 @@ func (s *Server) vaultPurge(w http.ResponseWriter, r *http.Request) error {
 		return vaultError(failure)
 	}
 	return answer(w, struct{}{})
+}
+
+// checkUnprotected fails unless this node has an entry, and its records are safe without it.
+func (s *Server) checkUnprotected(ctx context.Context, id string) error {
+	s.node.Mirrors().Returns().EnterVault(ctx)
+	entries, err := s.node.Vault().List() // unlike Show, it has the damaged ones
+	at := slices.IndexFunc(entries, func(e vault.Entry) bool { return e.ID == id })
+	switch {
+	case err != nil:
+		return err
+	case at < 0:
+		return vaultError(fmt.Errorf("%q: %w", id, vault.ErrNoEntry))
+	case entries[at].IsProtected():
+		return fmt.Errorf("%w: entry %s may be the only copy of its records; replay it, or delete it with force=true",
+			errRefused, id)
+	}
+	return nil
 }
 
 // vaultReplayed notes a replay that whoever made it has found complete.

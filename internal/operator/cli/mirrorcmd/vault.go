@@ -316,7 +316,8 @@ func (c *vaultPurgeCmd) purge(ctx context.Context, s cmdenv.Streams) error {
 		return err
 	}
 	for _, e := range list {
-		err := e.client.VaultPurge(ctx, e.ID)
+		// A node may not know yet that another has recorded the entry's replay.
+		err := e.client.VaultPurge(ctx, e.ID, c.Force || e.State == vault.StateReplayed)
 		if err != nil && e.Node == types.NoBroker {
 			return fmt.Errorf("no vault entry %q on any reachable node: %w", e.ID, err)
 		}
