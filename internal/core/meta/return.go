@@ -202,6 +202,8 @@ type ReturnTopic struct {
 	Deliver bool `json:"deliver,omitempty" level:"10"`
 	// Waits says why records of that tail wait, if Replay does not show it. Read it with Return.WhyWaits.
 	Waits string `json:"waits,omitempty" level:"12"`
+	// FailedOver counts the partitions that the topic had at its failover. It is 0 if that is unknown.
+	FailedOver int32 `json:"failedOver,omitempty" level:"13"`
 	// Unpurged is set if the topic is named like a repartition topic of Kafka Streams, but no client has purged it here.
 	Unpurged bool `json:"unpurged,omitempty" level:"12"`
 	// LargestBatch is the size of the largest batch that the plan has to write.

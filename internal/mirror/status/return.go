@@ -150,6 +150,11 @@ type SavedTail struct {
 	// Repartitioned is set if the records were in a topic with another number of partitions than the present one, so that
 	// a replay places them by their keys. It has the Divergence of each present partition.
 	Repartitioned []meta.Divergence `json:"repartitioned,omitempty"`
+	// KeyPartitions is the topic's partition count at the failover or at the restored time, or 0 if that is unknown. With
+	// any other count, newer records with the same keys can be in other partitions.
+	KeyPartitions int32 `json:"keyPartitions,omitempty"`
+	// Siblings has the Divergence of each partition, if the topic had another count at the return.
+	Siblings []meta.Divergence `json:"siblings,omitempty"`
 	// ReturnEnd is the offset up to which the return has written the partition at Kafka.
 	ReturnEnd types.Offset `json:"returnEnd,omitempty"`
 	// RewrittenProducers are the ids of the producers whose records a return's replay leaves out.

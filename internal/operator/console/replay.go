@@ -27,7 +27,11 @@ type ReplayRequest struct {
 	Partition int32          `json:"partition"`
 	// OpenTransactions includes records that the entry neither commits nor aborts.
 	OpenTransactions bool `json:"openTransactions,omitempty"`
-	DryRun           bool `json:"dryRun,omitempty"`
+	// AnyOrder includes records whose keys have newer ones, unless the topic is compacted.
+	AnyOrder bool `json:"anyOrder,omitempty"`
+	// WithOutput includes transactions that are, or may be, the output of exactly-once applications.
+	WithOutput bool `json:"withOutput,omitempty"`
+	DryRun     bool `json:"dryRun,omitempty"`
 }
 
 // entrySource is the vault of this node or, through a Client, of another.
@@ -89,11 +93,12 @@ func (s *Server) replayHere(ctx context.Context, from entrySource, id string, re
 	if !known {
 		return replay.Result{}, fmt.Errorf("topic %s is %w, because it has just been deleted", req.Topic, browse.ErrUnavailable)
 	}
-	job.TopicID = topic.ID
+	job.TopicID, job.Partitions = topic.ID, topic.Record.Partitions
+	job.LocalSibling = s.node.Mirrors().Returns().InSyncReplicas(topic.ID)
 	job.Settings = replay.SettingsOf(s.node.Config().Topic(topic.Record.Configs))
 	out, err := job.Run(ctx)
 	switch {
-	case errors.Is(err, replay.ErrNeedsClient):
+	case errors.Is(err, replay.ErrNeedsClient), errors.Is(err, replay.ErrKeysElsewhere), errors.Is(err, replay.ErrExpired):
 		return out.Result, fmt.Errorf("%w: %w", errInput, err)
 	case err != nil && !req.DryRun:
 		return out.Result, fmt.Errorf("%w (%d records were written; repeat the replay to resume)", err, out.Replayed)
@@ -114,14 +119,14 @@ func (s *Server) replayJob(ctx context.Context, from entrySource, id string, req
 		return nil, err
 	}
 	image := s.node.Image()
-	job := &replay.Job{Cluster: replay.ThisCluster, Level: image.FeatureLevel(meta.FeatureMetadata)}
+	job := &replay.Job{Cluster: replay.ThisCluster, Level: image.FeatureLevel(meta.FeatureMetadata), WithOutput: req.WithOutput}
 	for _, e := range list.Entries {
 		open := func(ctx context.Context) (io.ReadCloser, error) { return from.VaultOpen(ctx, e.ID) }
 		job.Vault = append(job.Vault, replay.Held{Entry: e, Open: open})
 		if e.ID == id {
 			job.Request = replay.Request{
 				Entry: e, Open: open, Topic: req.Topic, Partition: req.Partition,
-				OpenTransactions: req.OpenTransactions, DryRun: req.DryRun,
+				OpenTransactions: req.OpenTransactions, InOrder: !req.AnyOrder, DryRun: req.DryRun,
 			}
 		}
 	}

@@ -51,7 +51,7 @@ type Facts struct {
 	IsEntered bool
 	// Return is the newest return of the entry's mirror, or nil.
 	Return *meta.Return
-	// HasProgress is set if a replay with --in-order has written all that it may. The remaining records have keys with newer
+	// HasProgress is set if a replay in order has written all that it may. The remaining records have keys with newer
 	// values, or are records that no replay writes by default.
 	HasProgress bool
 	// IsOutdated is set if the node may have missed changes of the metadata.

@@ -144,7 +144,7 @@ func review(st *status.ReturnStatus) (notes []note.Note) {
 	notes = append(notes, note.Warning.Of("skipped").For(skipped)...)
 	// Scripts may run the command of the code "replay", so that never writes what needs a review.
 	write := note.Later.Of("replay-waiting").
-		Asks("Replay the topics that applications miss, by adding --only. The others would be doubled.", r.Write)
+		Asks("Replay the topics that applications miss, by adding --only. Exactly-once output also needs --with-output.", r.Write)
 	switch {
 	case situation.NeedsNoReview(r.Entries):
 		write = note.Later.Of("replay").Asks("Replay those that need no review."+unadvised(st), r.Write)

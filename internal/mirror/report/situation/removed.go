@@ -43,7 +43,8 @@ func RestoreLeftOut(r *status.ReturnStatus) (lines []string) {
 		"that the applications have written it again.")
 	add(r.Withheld,
 		"The newer records of %s are only in the vault, but a replay might double the output of exactly-once applications. "+
-			"The command vault replay --restore leaves them out, unless --only names their topic.")
+			"The command vault replay --restore leaves them out, unless --only names their topic. "+
+			"Their transactions also need --with-output.")
 	add(r.ToReview, "The vault also has records of %s from before the restored time or offsets, which the replay leaves out. "+
 		"`tidemark vault list` shows their entries.")
 	return lines

@@ -149,10 +149,9 @@ func ReplayTarget(bootstrap []string, secured bool) string {
 		when(secured, " --command-config %s", mirrorconfig.AdminFile)
 }
 
-// ReplayCommand makes every replay that is printed, so that none writes a record after a newer one with the same key.
-// target is empty for this cluster.
+// ReplayCommand makes every replay that is printed. target is empty for this cluster.
 func ReplayCommand(selection, target string) string {
-	return "tidemark vault replay " + selection + target + " --in-order"
+	return "tidemark vault replay " + selection + target
 }
 
 // replayCommand returns the command that writes the saved tails of a return or a restore to Kafka.

@@ -66,7 +66,7 @@ func NewReview(r *status.ReturnStatus, waiting []status.ReviewEntry, delivered m
 	if len(waiting) > 0 {
 		review.Show = "tidemark vault export --return " + r.Mirror
 		review.WriteTopic = "tidemark vault replay --return " + r.Mirror + " --waiting --only TOPIC" +
-			ReplayTarget(r.Bootstrap, r.Secured)
+			ReplayTarget(r.Bootstrap, r.Secured) + " --any-order"
 	}
 	if replayable := slices.DeleteFunc(slices.Clone(waiting), isOvertaken); len(replayable) > 0 {
 		review.Write = replayCommand(r, "--return", selectorOf(replayable))
@@ -74,12 +74,12 @@ func NewReview(r *status.ReturnStatus, waiting []status.ReviewEntry, delivered m
 	return review
 }
 
-// isOvertaken reports whether all waiting records of an entry have keys with newer values, so that a replay with --in-order
+// isOvertaken reports whether all waiting records of an entry have keys with newer values, so that a replay in order
 // would write nothing.
 func isOvertaken(e status.ReviewEntry) bool { return e.Overtaken > 0 && e.Overtaken == e.Records }
 
-// NeedsNoReview reports whether some entry waits only because it was not delivered, and has records that a replay with
-// --in-order can write. No application can have written such records again.
+// NeedsNoReview reports whether some entry waits only because it was not delivered, and has records that a replay in
+// order can write. No application can have written such records again.
 func NeedsNoReview(waiting []status.ReviewEntry) bool {
 	return slices.ContainsFunc(waiting, func(e status.ReviewEntry) bool {
 		return e.Reason == returnapi.WaitsUndelivered && !isOvertaken(e)

@@ -156,5 +156,18 @@ func (svc *Service) aimAtMirrored(job *replay.Job, ret *meta.Return) {
 	}
 	topic, _ := image.Topic(id)
 	job.Local, job.TopicID = local, returned.KafkaID
+	job.Partitions, job.LocalSibling = topic.Record.Partitions, svc.InSyncReplicas(id)
 	job.Settings = replay.SettingsOf(svc.env.Config.Topic(topic.Record.Configs))
+}
+
+// InSyncReplicas returns a replay.Request.LocalSibling for one of this cluster's topics.
+func (svc *Service) InSyncReplicas(topic types.TopicID) func(partition int32) replay.Log {
+	return func(n int32) replay.Log {
+		rec, _ := svc.env.Node.Image().Partition(topic, n)
+		partition, isHosted := svc.env.Node.Partition(topic, n)
+		if rec == nil || !isHosted || !rec.InISR(svc.env.Node.NodeID()) {
+			return nil
+		}
+		return replay.ReplicaOf(partition)
+	}
 }

@@ -133,6 +133,7 @@ func (r *Restorer) addRemoved(ctx context.Context, st *status.ReturnStatus, repl
 		advice := topics[e.Topic].Replay
 		e.RewrittenProducers, e.OwnTransactions = advice.Rewritten, advice.Own
 		e.Repartitioned = repartitionedEnds(topics[e.Topic], e.savedTail)
+		e.KeyPartitions = int32(len(topics[e.Topic].Ends))
 		list := &st.Unrecovered
 		switch scope := advice.Scope; {
 		case e.Older && e.Replayed:

@@ -73,6 +73,7 @@ func (svc *Service) addSkipped(ctx context.Context, st *status.ReturnStatus, h h
 	if err != nil {
 		st.Unsearched = cmp.Or(st.Unsearched, phrase.Brief(err.Error()))
 	}
+	locateKeys(rec.Return, tails)
 	st.Skipped = unreplayed(tails)
 	return nil
 }

@@ -176,17 +176,36 @@ func tailStart(plan meta.ReturnPartition, e vault.Entry) types.Offset {
 
 // divergencesOfTopic returns the divergence of each partition to which a tail's keys can belong.
 func divergencesOfTopic(ret *meta.Return, tail savedTail) (all []meta.Divergence) {
-	t := ret.Topic(tail.Topic)
-	at := slices.IndexFunc(ret.Unreplayed, func(earlier meta.ReturnTopic) bool { return earlier.Name == tail.Topic })
-	if tail.Carried != nil && at >= 0 {
-		t = &ret.Unreplayed[at]
-	}
+	t := topicOf(ret, tail)
 	for n := 0; t != nil && n < len(t.Partitions); n++ {
 		d := *cmp.Or(divergenceOf(ret, t, vault.Entry{Partition: int32(n)}), &meta.Divergence{TopicID: t.KafkaID})
 		d.Renumbered, d.Stay = true, nil
 		all = append(all, d)
 	}
 	return all
+}
+
+// topicOf returns the plan that has removed or skipped a tail, or nil.
+func topicOf(ret *meta.Return, tail savedTail) *meta.ReturnTopic {
+	at := slices.IndexFunc(ret.Unreplayed, func(earlier meta.ReturnTopic) bool { return earlier.Name == tail.Topic })
+	if tail.Carried != nil && at >= 0 {
+		return &ret.Unreplayed[at]
+	}
+	return ret.Topic(tail.Topic)
+}
+
+// locateKeys adds to tails where newer records with their keys can be.
+func locateKeys(ret *meta.Return, tails []savedTail) {
+	for i, tail := range tails {
+		t := topicOf(ret, tail)
+		if t == nil {
+			continue
+		}
+		tails[i].KeyPartitions = t.FailedOver
+		if t.FailedOver > 0 && int(t.FailedOver) != len(t.Partitions) {
+			tails[i].Siblings = divergencesOfTopic(ret, tail)
+		}
+	}
 }
 
 // locateStay completes a plan's StayRecords. It returns nil before the cutover.
@@ -234,6 +253,7 @@ func (svc *Service) addUnrecovered(ctx context.Context, st *status.ReturnStatus,
 	}
 	readable, damage := withoutDamaged(tails)
 	st.Unsearched = cmp.Or(st.Unsearched, unsearchedBrokers(svc.env.Node.Image(), rec.Return), damage)
+	locateKeys(rec.Return, readable)
 	byAge := map[bool][]savedTail{}
 	advice := map[string]meta.TailReplay{} // by entry
 	for _, t := range readable {

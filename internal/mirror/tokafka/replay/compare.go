@@ -45,6 +45,9 @@ func Compare(ctx context.Context, r Request) (status.Comparison, error) {
 	}
 	reader := &localWriter{log: r.Local}
 	if r.Local != nil {
+		if err := r.searchSiblings(ctx); err != nil {
+			return c.sum, err
+		}
 		c.present, c.keys, err = findPresent(ctx, &r, reader, fates)
 		if err != nil {
 			return c.sum, err

@@ -11,6 +11,8 @@ type Settings struct {
 	Compact         bool
 	DeleteRetention types.Millis
 	LogAppendTime   bool
+	// Retention is retention.ms if the topic deletes records by their age. It is not positive otherwise, or if it is unknown.
+	Retention types.Millis
 	// MaxMessageBytes is 0 if it is not known.
 	MaxMessageBytes int
 }

@@ -54,8 +54,12 @@ type Job struct {
 	IsDirected bool
 	// WithOutput is set if the operator has reviewed the exactly-once output, and wants it too.
 	WithOutput bool
-	// Partitions is the partition count of the destination's topic, if the replay writes as a Kafka client.
+	// IsUndecided is set if the operation could not determine which of the entry's transactions are such output.
+	IsUndecided bool
+	// Partitions is the partition count of the destination's topic, or 0 if the replay has just created that.
 	Partitions int32
+	// Search, if set, is shared with the jobs of the topic's other entries.
+	Search *KeySearch
 	// Tails are all entries of the return or restore that has made this entry, in the order of their replay. It is empty if
 	// they are unknown.
 	Tails []status.SavedTail
@@ -63,6 +67,9 @@ type Job struct {
 	Vault []Held
 	// Level is the feature level of the vault's cluster, or 0 if that is unknown.
 	Level int16
+
+	// isAdvised is set once Follow has found out which of the entry's transactions are exactly-once output.
+	isAdvised bool
 }
 
 // Outcome is the result of a Job.
@@ -76,26 +83,38 @@ type Outcome struct {
 
 // SettingsOf returns what a replay needs to know of a local topic.
 func SettingsOf(t config.Topic) Settings {
-	return Settings{
+	s := Settings{
 		Compact: t.Compact, DeleteRetention: t.DeleteRetentionMs, LogAppendTime: t.LogAppendTime,
 		MaxMessageBytes: int(t.MaxMessageBytes),
 	}
+	if t.Delete {
+		s.Retention = t.RetentionMs
+	}
+	return s
 }
 
 // Follow copies into the job what the status of a return or a restore says about an entry that the operator has named by its
-// id. Like the operation's own replay, the job then leaves out exactly-once output, unless the entry has nothing else or goes
-// to another destination.
+// id. Like the operation's own replay, the job then leaves out exactly-once output, unless it only makes a copy.
 func (j *Job) Follow(st *status.ReturnStatus) {
-	mixed := slices.Concat(st.Replayed, st.Unrecovered, st.Withheld)
-	tails := slices.Concat(mixed, st.Rewritten, st.ToReview)
+	advised := slices.Concat(st.Replayed, st.Unrecovered)
+	tails := slices.Concat(advised, st.Withheld, st.Rewritten, st.ToReview)
 	at := slices.IndexFunc(tails, j.isOwnTail)
 	if at < 0 {
 		return
 	}
-	if at >= len(mixed) || j.IsDirected || j.Cluster == UnrelatedCluster {
+	if j.isCopy() {
 		tails[at].RewrittenProducers, tails[at].OwnTransactions = nil, nil
 	}
 	j.Tails = tails
+	j.isAdvised = at < len(advised) && !st.Unadvised
+}
+
+// isCopy reports whether the records go to another topic than the one that applications read them from.
+func (j *Job) isCopy() bool { return j.Topic != j.Entry.Topic || j.Cluster == UnrelatedCluster }
+
+// mayHaveUnknownOutput reports whether any of the entry's transactions may be output that an application writes again.
+func (j *Job) mayHaveUnknownOutput() bool {
+	return j.IsUndecided || j.Purpose == ByID && !j.isAdvised && !j.isCopy()
 }
 
 func (j *Job) isOwnTail(t status.SavedTail) bool { return t.Entry == j.Entry.ID }
@@ -146,6 +165,8 @@ func (j *Job) Selection() Request {
 	r.Rewritten, r.Own = own.RewrittenProducers, own.OwnTransactions
 	r.Divergence, r.ReturnEnd = own.Divergence, own.ReturnEnd
 	r.Earlier = j.earlierEntries(own)
+	r.siblings = j.siblingsOf()
+	r.holdsTransactions = !j.WithOutput && j.mayHaveUnknownOutput()
 	if earlier := j.progressSoFar(); len(earlier) > 0 {
 		r.settledEarlier = newOffsetSet(&r.Entry, earlier)
 	}
@@ -251,6 +272,9 @@ var ErrNeedsClient = errors.New("the records were in a topic with another number
 // recordOf returns what the vault records about a replay, or nil if the replay has to be repeated. If a repetition would leave
 // out the same records, the result is marked as partial, which keeps the entry protected.
 func (j *Job) recordOf(out Outcome) *vault.Replay {
+	if out.Transactional > 0 {
+		return nil
+	}
 	unfinished := out.Unsafe + out.Open + out.Excluded + out.Older
 	if j.Purpose != ForSkipped { // otherwise the groups have read the rest
 		unfinished += out.Unselected

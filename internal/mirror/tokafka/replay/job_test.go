@@ -11,20 +11,27 @@ func TestAReplayByIDLeavesOutWhatItsOperationsReplayWould(t *testing.T) {
 	tail := func(id string) []status.SavedTail {
 		return []status.SavedTail{{Entry: id, RewrittenProducers: []types.ProducerID{7}}}
 	}
-	st := &status.ReturnStatus{Unrecovered: tail("mixed"), Rewritten: tail("output")}
+	st := &status.ReturnStatus{Unrecovered: tail("mixed"), Rewritten: tail("output"), Withheld: tail("undecided")}
 	for _, c := range []struct {
-		id                    string
-		destination           Cluster
-		isDirected, leavesOut bool
+		id  string
+		job Job
+		// leavesOut is about the known output, and holds about the other transactions.
+		leavesOut, holds bool
 	}{
-		{"mixed", SourceCluster, false, true}, {"mixed", SourceCluster, true, false}, {"output", SourceCluster, false, false},
-		{"mixed", UnrelatedCluster, false, false},
+		{"mixed", Job{}, true, false},
+		{"mixed", Job{IsDirected: true}, true, false},
+		{"output", Job{}, true, true},
+		{"undecided", Job{}, true, true},
+		{"of no operation", Job{}, false, true},
+		{"undecided", Job{WithOutput: true}, false, false},
+		{"undecided", Job{Cluster: UnrelatedCluster}, false, false},
+		{"undecided", Job{Request: Request{Topic: "copy"}}, false, false},
 	} {
-		job := Job{IsDirected: c.isDirected, Cluster: c.destination}
-		job.Entry.ID = c.id
-		job.Follow(st)
-		if leavesOut := len(job.Selection().Rewritten) > 0; leavesOut != c.leavesOut {
-			t.Errorf("%+v: the replay leaves out %v", c, job.Selection().Rewritten)
+		c.job.Entry.ID = c.id
+		c.job.Follow(st)
+		if r := c.job.Selection(); len(r.Rewritten) > 0 != c.leavesOut || r.holdsTransactions != c.holds {
+			t.Errorf("%s, %+v: the replay leaves out %v, and holds other transactions: %t", c.id, c.job, r.Rewritten,
+				r.holdsTransactions)
 		}
 	}
 }

@@ -250,9 +250,19 @@ func (k *keyIndex) versionOf(s stored) (v version, related bool) {
 
 // leavesOut counts a record that could replace a newer value or revive a deleted key. k may be nil.
 func (k *keyIndex) leavesOut(h *batch.Header, rec *batch.Record, out *Result) bool {
-	if k == nil || rec.Key == nil && !k.request.isOwnPartition() {
+	switch {
+	case k == nil, rec.Key == nil && !k.request.isOwnPartition():
 		return false
+	case k.leavesOutForOwnPartition(h, rec, out):
+		return true
+	case k.request.mayBeNewerElsewhere(rec.Key):
+		k.request.noteOvertaken(rec.Offset, out)
+		return true
 	}
+	return false
+}
+
+func (k *keyIndex) leavesOutForOwnPartition(h *batch.Header, rec *batch.Record, out *Result) bool {
 	if !k.request.Settings.Compact {
 		isOvertaken := k.isOvertaken(h, rec)
 		if isOvertaken {

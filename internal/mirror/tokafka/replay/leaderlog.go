@@ -30,6 +30,24 @@ func LogOf(p Partition, epoch types.LeaderEpoch) (Log, error) {
 	return leaderLog{partition: p, log: l, epoch: epoch}, nil
 }
 
+// replicaLog is a Log that is only read, on any in-sync replica. A follower learns late what has been committed, so all
+// of its records count.
+type replicaLog struct{ leaderLog }
+
+// ReplicaOf returns a Log for Request.LocalSibling, or nil if the partition's log is closed.
+func ReplicaOf(p Partition) Log {
+	l := p.Log()
+	if l == nil {
+		return nil
+	}
+	return replicaLog{leaderLog{partition: p, log: l, epoch: types.NoLeaderEpoch}}
+}
+
+func (l replicaLog) Bounds() (start, committed, end types.Offset) {
+	start, _, end = l.leaderLog.Bounds()
+	return start, end, end
+}
+
 func (l leaderLog) Bounds() (start, committed, end types.Offset) {
 	view := l.log.View()
 	return view.LogStart, view.HighWatermark, view.LogEnd

@@ -230,6 +230,7 @@ func (out *Result) addWrites(part Result) {
 	out.Retried += part.Retried
 	out.Superseded += part.Superseded
 	out.Overtaken += part.Overtaken
+	out.Transactional += part.Transactional
 	out.Uncertain += part.Uncertain
 	out.Repeated += part.Repeated
 	out.Restamped = out.Restamped || part.Restamped

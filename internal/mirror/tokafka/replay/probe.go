@@ -18,7 +18,7 @@ type Probe struct {
 	IsOvertaken bool `json:",omitempty"`
 }
 
-// Probe reads only the entry, and not the destination. oldest and newest bound the timestamps that the destination accepts.
+// Probe reads only the entry, and not the records of the Local log. oldest and newest bound the timestamps that the log accepts.
 func (j *Job) Probe(ctx context.Context, oldest, newest types.Millis) (p Probe, err error) {
 	r := j.Selection()
 	fates, err := transactions(ctx, &r)
@@ -31,12 +31,18 @@ func (j *Job) Probe(ctx context.Context, oldest, newest types.Millis) (p Probe, 
 		const originBytes = 128 // at most, for the numbers and the timeline in the headers
 		isTooLarge := sizeAlone(record(&r, origin{topic: r.Topic}, rec))+originBytes > r.Settings.maxBytes()
 		isUntimely := !r.Settings.LogAppendTime && rec.Timestamp >= 0 && (rec.Timestamp < oldest || rec.Timestamp > newest)
-		p.IsAtRisk = p.IsAtRisk || isTooLarge || isUntimely
+		mayBeElsewhere := r.InOrder && r.siblings != nil && rec.Key != nil
+		p.IsAtRisk = p.IsAtRisk || isTooLarge || isUntimely || mayBeElsewhere
 		p.HasTransactions = p.HasTransactions || h.IsTransactional()
 		last = max(last, rec.Timestamp)
 		return nil
 	})
 	p.HasTransactions = p.HasTransactions || out.Open > 0
-	p.IsAtRisk = p.IsAtRisk || out.Open > 0 || 0 <= last && last < r.ExpiredBefore
+	if err != nil {
+		return p, err
+	}
+	_, committed, _ := r.Local.Bounds()
+	wouldExpire, err := r.wouldExpire(ctx, &localWriter{log: r.Local}, committed, last)
+	p.IsAtRisk = p.IsAtRisk || out.Open > 0 || wouldExpire
 	return p, err
 }

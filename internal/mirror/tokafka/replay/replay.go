@@ -10,7 +10,8 @@
 //
 // In a compacted topic, a record is also left out if its key has been written or deleted since, or may have been.
 // Positions in the log decide what is newer, because producers choose the timestamps. Those decide only between
-// records that two clusters accepted after a failover. Request.InOrder applies the first rule to any topic.
+// records that two clusters accepted after a failover. Request.InOrder applies the first rule to any topic, and to the
+// topic's other partitions if their number has changed.
 //
 // It doesn't read vault files and decides nothing about logs. Tested in test/e2e
 // against running nodes.
@@ -53,7 +54,7 @@ const (
 // ErrUnreadable is matched by the error of a replay that could not read its entry, and has written nothing.
 var ErrUnreadable = errors.New("cannot read the records to replay")
 
-// ErrExpired is the error of a replay whose records are all older than Request.ExpiredBefore. It has written nothing.
+// ErrExpired is the error of a replay whose records retention would delete at once. It has written nothing.
 var ErrExpired = errors.New("they are so old that Kafka would delete them at once, " +
 	"so raise retention.ms there before you replay them")
 
@@ -68,6 +69,8 @@ type Request struct {
 	Connect []kgo.Opt
 	// Local, if set, is the target partition, and no client is used.
 	Local Log
+	// LocalSibling, if set, returns another partition of Local's topic for reading, or nil if this node has no complete copy.
+	LocalSibling func(partition int32) Log
 	// Topic and Partition are the target; an empty topic means the entry's own.
 	Topic     string
 	Partition int32
@@ -102,8 +105,6 @@ type Request struct {
 	// NewestSaved, if positive, is the latest timestamp in the entries of SameLog. A replay into a Local log that is not
 	// compacted then decodes no batch that begins later. A replay or a retry keeps the timestamps and the order.
 	NewestSaved types.Millis
-	// ExpiredBefore, if positive, is the timestamp below which retention has passed everything in a Local log.
-	ExpiredBefore types.Millis
 	// SameLog are the ids of the entries from the same topic id and partition, and Earlier of others that precede this one.
 	SameLog, Earlier []string
 	// Insist also writes the records that would count as Result.Uncertain.
@@ -117,6 +118,10 @@ type Request struct {
 
 	// belongs, if set, chooses the records of Partition among those that RunPlaced distributes.
 	belongs func(key []byte) bool
+	// siblings is nil unless newer records with the entry's keys can be in other partitions.
+	siblings *siblings
+	// holdsTransactions leaves out all committed transactions, because any of them may be exactly-once output.
+	holdsTransactions bool
 	// onlyOutput selects the records of Rewritten instead, because an earlier replay has dealt with the others.
 	onlyOutput bool
 	// settledEarlier are the records that earlier replays in order have written or found. This replay adds its own to
@@ -145,6 +150,8 @@ type Result struct {
 	Open    int64 `json:"open"`
 	// Rewritten counts the records of Request.Rewritten that were left out.
 	Rewritten int64 `json:"rewritten,omitempty"`
+	// Transactional counts the records that were left out because their transactions may be exactly-once output.
+	Transactional int64 `json:"transactional,omitempty"`
 	// Unselected counts the records outside Request.Only, without markers and aborted records.
 	Unselected int64 `json:"unselected,omitempty"`
 	// Excluded and Older count the records that Request.Exclude and Request.CommittedFrom left out.
@@ -153,7 +160,7 @@ type Result struct {
 	// Superseded records were left out of a compacted topic because their key has a newer record, or they have no key.
 	Superseded int64 `json:"superseded,omitempty"`
 	// Overtaken records were left out of another topic for the first of those reasons, or because newer records have expired.
-	// The vault keeps them.
+	// In any topic, it includes those whose key may have a newer record in another partition. The vault keeps them.
 	Overtaken int64 `json:"overtaken,omitempty"`
 	// Uncertain records were left out because their key may have had a newer record that is gone.
 	Uncertain int64 `json:"uncertain,omitempty"`
@@ -192,35 +199,54 @@ func Run(ctx context.Context, r Request) (Result, error) {
 	if err != nil {
 		return out, fmt.Errorf("%w: %w", ErrUnreadable, err)
 	}
-	if r.Local != nil {
-		counted := out
-		selected, err := selectsAny(ctx, &r, fates, &counted)
-		if err != nil || !selected { // nothing in the log can change the result
-			return counted, err
-		}
+	counted := out
+	selected, err := selectionOf(ctx, &r, fates, &counted)
+	if err != nil {
+		return out, fmt.Errorf("%w: %w", ErrUnreadable, err)
+	}
+	if r.Local != nil && selected.records == 0 { // nothing in the log can change the result
+		return counted, nil
 	}
 	if err := r.ignoreOrderWithoutKeys(ctx, fates); err != nil {
 		return out, fmt.Errorf("%w: %w", ErrUnreadable, err)
 	}
-	w, release, err := openDestination(ctx, &r, &out)
+	if err := r.searchSiblings(ctx); err != nil {
+		return out, err
+	}
+	return r.write(ctx, lists, fates, selected, out)
+}
+
+// write compares the selected records with the destination, and appends those that are due. It continues the counts of out.
+func (r *Request) write(
+	ctx context.Context, lists names, fates map[types.Offset]fate, selected selection, out Result,
+) (Result, error) {
+	w, release, err := openDestination(ctx, r, &out)
 	if err != nil {
 		return out, err
 	}
 	defer release()
-	present, keys, err := findPresent(ctx, &r, w, fates)
+	present, keys, err := findPresent(ctx, r, w, fates)
 	if err != nil {
 		return out, fmt.Errorf("find the records that the topic already has: %w", err)
 	}
 	if local, isLocal := w.(*localWriter); isLocal {
 		local.keys = keys
 	}
-	err = eachSelected(ctx, &r, fates, &out, func(h *batch.Header, rec *batch.Record) error {
-		id := lists.originOf(&r, h, rec)
-		written := record(&r, id, rec)
+	wouldExpire, err := r.wouldExpire(ctx, w, present.last+1, selected.newest)
+	if err != nil {
+		return out, err
+	}
+	err = eachSelected(ctx, r, fates, &out, func(h *batch.Header, rec *batch.Record) error {
+		id := lists.originOf(r, h, rec)
+		written := record(r, id, rec)
 		r.settled.set(rec.Offset, true)
 		switch {
-		case present.countsAsPresent(&r, h, id, written, &out):
+		case present.countsAsPresent(r, h, id, written, &out):
+		case r.holdsTransactions && fates[h.BaseOffset].isCommitted():
+			out.Transactional++
 		case keys.leavesOut(h, rec, &out):
+		case wouldExpire:
+			return ErrExpired
 		case r.DryRun:
 			out.Replayed++
 		default:
@@ -238,18 +264,21 @@ func Run(ctx context.Context, r Request) (Result, error) {
 	return out, err
 }
 
-// selectsAny reports whether the request replays a record, and counts the others in out. It fails if all are expired.
-func selectsAny(ctx context.Context, r *Request, fates map[types.Offset]fate, out *Result) (selected bool, err error) {
-	newest := types.NoTimestamp
-	err = eachSelected(ctx, r, fates, out, func(_ *batch.Header, rec *batch.Record) error {
-		selected = true
-		newest = max(newest, rec.Timestamp)
+// selection is what a request replays, before any comparison with the destination.
+type selection struct {
+	records int64
+	newest  types.Millis
+}
+
+// selectionOf counts the other records in out.
+func selectionOf(ctx context.Context, r *Request, fates map[types.Offset]fate, out *Result) (selection, error) {
+	s := selection{newest: types.NoTimestamp}
+	err := eachSelected(ctx, r, fates, out, func(_ *batch.Header, rec *batch.Record) error {
+		s.records++
+		s.newest = max(s.newest, rec.Timestamp)
 		return nil
 	})
-	if err == nil && 0 <= newest && newest < r.ExpiredBefore {
-		err = ErrExpired
-	}
-	return selected, err
+	return s, err
 }
 
 // eachSelected visits the records that the request replays, and counts the others in out.
@@ -413,6 +442,8 @@ const (
 	committedEarlier // below Request.CommittedFrom
 	committedOwn     // one of Request.Own
 )
+
+func (f fate) isCommitted() bool { return f == committed || f == committedOwn }
 
 // transactions walks the entry once and decides the fate of each transactional batch, by its base offset.
 // It also sets the request's codec.

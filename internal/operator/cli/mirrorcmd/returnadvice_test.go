@@ -15,7 +15,7 @@ func TestTheAdvisedReplayHasTheReturnsFiles(t *testing.T) {
 	c.API, c.TokenFile, c.CAFile, c.AdminConfig = "https://west:9644", "/etc/token", "/etc/ca.pem", "/my files/kafka.properties"
 	_, command := situation.Recovery(&status.ReturnStatus{Mirror: "dr", Bootstrap: []string{"kafka:9092"}, Secured: true, Unrecovered: []status.SavedTail{{Topic: "t"}}})
 	const want = "tidemark vault replay --return dr --bootstrap kafka:9092 --command-config '/my files/kafka.properties' " +
-		"--in-order --api https://west:9644 --token-file /etc/token"
+		"--api https://west:9644 --token-file /etc/token"
 	if got := c.runnable(command); got != want {
 		t.Errorf("got %s", got)
 	}

@@ -243,6 +243,7 @@ func (c *vaultExportCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	}
 	if c.ToTopic != "" {
 		r := vaultReplayCmd{Target: c.Target, ID: c.ID, Topic: c.ToTopic, Partition: -1, Create: true, Yes: true}
+		r.AnyOrder = c.ToTopic != e.Topic // an export has every record
 		return r.Run(ctx, s)
 	}
 	return e.client.VaultExport(ctx, c.ID, vault.Format(c.Format), cmdenv.Raw(s.Out))

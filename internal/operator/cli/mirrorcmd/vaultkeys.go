@@ -62,17 +62,23 @@ func settingsOfNew(created kadm.CreateTopicResponse) replay.Settings {
 	for key, setting := range created.Configs {
 		settings[key] = setting.MaybeValue()
 	}
-	delete(settings, "cleanup.policy")
-	return parseSettings(settings)
+	parsed := parseSettings(settings)
+	parsed.Compact = false
+	return parsed
 }
 
 func parseSettings(settings map[string]string) replay.Settings {
 	retention, _ := strconv.ParseInt(settings["delete.retention.ms"], 10, 64) // if it is hidden, 0 is the cautious value
 	maxBytes, _ := strconv.Atoi(settings["max.message.bytes"])
-	return replay.Settings{
+	parsed := replay.Settings{
 		Compact: strings.Contains(settings["cleanup.policy"], "compact"), DeleteRetention: types.Millis(retention),
 		LogAppendTime: settings["message.timestamp.type"] == "LogAppendTime", MaxMessageBytes: maxBytes,
 	}
+	if strings.Contains(settings["cleanup.policy"], "delete") {
+		age, _ := strconv.ParseInt(settings["retention.ms"], 10, 64) // 0 if it is hidden
+		parsed.Retention = types.Millis(age)
+	}
+	return parsed
 }
 
 // noteSameLog gives each entry those from the same partition of the same topic id.
@@ -158,7 +164,8 @@ func keyNotes(out replay.Result, insist string) (lines []string) {
 			"because the topic has newer ones or they have no key.")
 	}
 	if out.Overtaken > 0 {
-		lines = append(lines, left+phrase.Count(out.Overtaken, "record")+" whose keys may have changed since. They keep waiting.")
+		lines = append(lines, left+phrase.Count(out.Overtaken, "record")+" whose keys may have changed since. They keep waiting. "+
+			"If they are events, and not changes to a table, --any-order writes them.")
 	}
 	if out.Uncertain > 0 {
 		lines = append(lines, left+phrase.Count(out.Uncertain, "record")+" whose keys may have been deleted since: "+
@@ -188,6 +195,24 @@ func checkCertain(results ...replay.Result) error {
 		}
 	}
 	return errUncertain(partitions)
+}
+
+// checkTransactions fails if a replay has left out transactions of which it cannot know whether applications miss them.
+func checkTransactions(results ...replay.Result) error {
+	var records int64
+	var topics []string
+	for _, r := range results {
+		if r.Transactional > 0 {
+			records += r.Transactional
+			topics = append(topics, r.Topic)
+		}
+	}
+	if records == 0 {
+		return nil
+	}
+	return fmt.Errorf("%w: the replay leaves out %s of %s, because an exactly-once application may write their transactions "+
+		"again; if none does, repeat the command with --with-output",
+		cmdenv.ErrUnmet, phrase.Count(records, "record"), phrase.Names(slices.Compact(topics)))
 }
 
 // checkEarlierCertain is checkCertain for the entries that earlier commands have replayed in part.

@@ -27,12 +27,14 @@ func (c *vaultReplayCmd) replayPartitions(
 	if c.Restore != "" {
 		s.Err = io.Discard // the summary replaces the notes about single entries
 	}
+	searches := keySearches(list)
 	var lanes errgroup.Group
 	lanes.SetLimit(replayLanes)
 	for _, indexes := range lanesOf(list) {
 		lanes.Go(func() error {
 			for _, i := range indexes {
 				one := c.forEntry(list[i].purpose, tails, shared)
+				one.search = searches[list[i].tail.Topic]
 				out, err := one.replay(ctx, s, list[i].entry)
 				if err != nil {
 					failures[i] = fmt.Errorf("%s, entry %s: %w", list[i].partition(), list[i].tail.Entry, err)
@@ -45,6 +47,19 @@ func (c *vaultReplayCmd) replayPartitions(
 	}
 	_ = lanes.Wait() // the lanes report through failures
 	return slices.DeleteFunc(results, func(r replay.Result) bool { return r.Entry == "" }), incompleteError(list, failures)
+}
+
+// keySearches returns a search for each topic, which covers all of its entries.
+func keySearches(list []removedRecords) map[string]*replay.KeySearch {
+	entries := map[string][]replay.Held{}
+	for _, r := range list {
+		entries[r.tail.Topic] = append(entries[r.tail.Topic], replay.Held{Entry: r.entry.Entry, Open: r.entry.open})
+	}
+	searches := map[string]*replay.KeySearch{}
+	for topic, held := range entries {
+		searches[topic] = replay.NewKeySearch(held...)
+	}
+	return searches
 }
 
 // lanesOf returns the indexes of the entries that must be replayed in order. Those are a partition's, or a whole topic's

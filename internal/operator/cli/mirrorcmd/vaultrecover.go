@@ -51,11 +51,11 @@ func (c *vaultReplayCmd) recover(ctx context.Context, s cmdenv.Streams) error {
 	}
 	warning := fmt.Sprintf("This appends up to %s to %s at %s. Consumers will read them.",
 		phrase.Count(records, "record"), phrase.Names(topics), c.Bootstrap)
-	if c.Waiting {
+	if c.WithOutput {
 		warning += " Those that applications have written again will be there twice."
 	}
-	if !c.InOrder {
-		warning += " Unless a topic is compacted, they can follow newer records with the same key, which --in-order prevents."
+	if c.AnyOrder {
+		warning += " Unless a topic is compacted, they can follow newer records with the same key."
 	}
 	if len(tails) == 0 {
 		fmt.Fprintln(s.Err, "no unmirrored record was found to replay")
@@ -63,6 +63,7 @@ func (c *vaultReplayCmd) recover(ctx context.Context, s cmdenv.Streams) error {
 		return err
 	}
 	list, missing := withEntries(chosen, entries)
+	c.undecided = undecidedEntries(&st)
 	results, err := c.replayPartitions(ctx, s, list, tails)
 	err = errors.Join(missing, err)
 	for _, out := range results {
@@ -82,7 +83,8 @@ func (c *vaultReplayCmd) recover(ctx context.Context, s cmdenv.Streams) error {
 	case c.Skipped:
 		incomplete = leftIncomplete(&st, entries, func(r vault.Replay) bool { return r.Delivered && r.Partial && r.HasEnded() })
 	}
-	return cmp.Or(err, checkSearched(&st), checkCertain(results...), c.checkEarlierCertain(incomplete), c.checkCopies(&st))
+	return cmp.Or(err, checkSearched(&st), checkCertain(results...), c.checkEarlierCertain(incomplete), c.checkCopies(&st),
+		checkTransactions(results...))
 }
 
 // leftUncertain returns the partly replayed tails of which more than exactly-once output is left.
@@ -152,7 +154,7 @@ func (c *vaultReplayCmd) chooseRecords(s cmdenv.Streams, st *status.ReturnStatus
 	default:
 		add(c.Again, replay.ForReturn, st.Replayed)
 		add(true, replay.ForReturn, st.Unrecovered)
-		add(len(c.Only) > 0, replay.ForReturn, st.Withheld) // naming a topic accepts the doubt about it
+		add(len(c.Only) > 0, replay.ForReturn, st.Withheld) // except for its transactions
 	}
 	isChosen := map[string]bool{}
 	for _, r := range chosen {

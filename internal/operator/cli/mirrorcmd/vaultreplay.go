@@ -27,8 +27,10 @@ type vaultReplayCmd struct {
 	Restore          string   `help:"Instead of one entry, replay the records that this mirror's last restore with --replace removed, without the output of exactly-once applications." placeholder:"MIRROR"`
 	Only             []string `help:"With --return or --restore: only this topic, even if the operation advises a review; repeatable." placeholder:"TOPIC"`
 	Skipped          bool     `help:"With --return: append the records that groups skipped in appended topics again, so that they read them."`
-	Waiting          bool     `help:"With --return: replay the records that wait, including exactly-once output and others that need a review."`
-	InOrder          bool     `help:"Write no record after a newer one with the same key. Such records keep waiting in the vault."`
+	Waiting          bool     `help:"With --return: replay the records that wait, including those that need a review."`
+	WithOutput       bool     `help:"With an id, --only or --waiting: also write transactions that are, or may be, the output of exactly-once applications. Those that an application writes again are then there twice."`
+	InOrder          bool     `help:"Write no record after a newer one with the same key, which is the default." xor:"order"`
+	AnyOrder         bool     `help:"Also write records whose keys have newer ones. That is right for events, but sets a table's rows back." xor:"order"`
 	Topic            string   `help:"Destination topic (default: the original)." placeholder:"NAME"`
 	Partition        int32    `help:"Destination partition (default: the original)." default:"-1" placeholder:"N"`
 	FromOffset       *int64   `help:"Start at this offset of the entry, as vault export prints it." placeholder:"OFFSET"`
@@ -45,6 +47,9 @@ type vaultReplayCmd struct {
 	purpose replay.Purpose
 	tails   []status.SavedTail
 	exclude *replay.Exclusions
+	search  *replay.KeySearch
+	// undecided has the entries for which replay.Job.IsUndecided is set.
+	undecided map[string]bool
 	// progress is where a long read of the topic is reported.
 	progress io.Writer
 }
@@ -56,6 +61,8 @@ func (c *vaultReplayCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	switch {
 	case c.Waiting && (c.Return == "" || c.Skipped):
 		return fmt.Errorf("%w: --waiting needs --return, and includes what --skipped selects", cmdenv.ErrUsage)
+	case c.WithOutput && c.ID == "" && !c.Waiting && len(c.Only) == 0:
+		return fmt.Errorf("%w: --with-output needs an entry's id, --only or --waiting", cmdenv.ErrUsage)
 	case c.Restore != "":
 		return c.replayRestore(ctx, s)
 	case c.excludesAny():
@@ -77,7 +84,8 @@ func (c *vaultReplayCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	if err != nil {
 		return err
 	}
-	return cmp.Or(c.Print(s.Out, out, func() cmdenv.Table { return replayTable(c.DryRun, out) }), checkCertain(out))
+	return cmp.Or(c.Print(s.Out, out, func() cmdenv.Table { return replayTable(c.DryRun, out) }), checkCertain(out),
+		checkTransactions(out))
 }
 
 // replay confirms and carries out the replay of one entry.
@@ -109,6 +117,9 @@ func (c *vaultReplayCmd) replay(ctx context.Context, s cmdenv.Streams, e nodeEnt
 	}
 	if done := job.Done(); done != nil && exists {
 		reportEarlier(s, e.ID, *done)
+		if done.Partial {
+			fmt.Fprintln(s.Err, "its exactly-once output keeps waiting, and --with-output writes that")
+		}
 		return c.write(ctx, s, e, job)
 	}
 	warning := fmt.Sprintf("This appends up to %d records of entry %s to %s-%d. Consumers of the topic will read them.",
@@ -129,7 +140,9 @@ func (c *vaultReplayCmd) replay(ctx context.Context, s cmdenv.Streams, e nodeEnt
 
 // newJob describes an entry and the flags. It completes the destination's name in the command too.
 func (c *vaultReplayCmd) newJob(e nodeEntry) (*replay.Job, error) {
-	job := &replay.Job{Purpose: c.purpose, Tails: c.tails, WithOutput: c.Waiting}
+	job := &replay.Job{
+		Purpose: c.purpose, Tails: c.tails, WithOutput: c.WithOutput, IsUndecided: c.undecided[e.ID], Search: c.search,
+	}
 	job.IsDirected = c.Partition >= 0 || c.Topic != "" && c.Topic != e.Topic
 	if c.Topic == "" {
 		c.Topic = e.Topic
@@ -144,7 +157,7 @@ func (c *vaultReplayCmd) newJob(e nodeEntry) (*replay.Job, error) {
 	job.Request = replay.Request{
 		Entry: e.Entry, Open: e.open, Only: &only, Exclude: c.exclude,
 		Bootstrap: strings.Split(c.Bootstrap, ","), Topic: c.Topic, Partition: c.Partition,
-		OpenTransactions: c.OpenTransactions, Insist: c.Again, InOrder: c.InOrder, DryRun: c.DryRun,
+		OpenTransactions: c.OpenTransactions, Insist: c.Again, InOrder: !c.AnyOrder, DryRun: c.DryRun,
 		Progress: func(at, end types.Offset) {
 			fmt.Fprintf(c.progress, "%s-%d: looking for records that are there already, at offset %d of %d\n",
 				c.Topic, c.Partition, at, end)
@@ -195,12 +208,9 @@ func explainOutcome(s cmdenv.Streams, job *replay.Job, out replay.Outcome) {
 		fmt.Fprintf(s.Err, "%s-%d: %s\n", out.Topic, out.Partition, line)
 	}
 	if out.Rewritten > 0 {
-		remedy := fmt.Sprintf("to include it, repeat the command with --partition %d --again", out.Partition)
-		if job.Purpose != replay.ByID || job.IsPlaced() { // that would repeat the records in other partitions
-			remedy = "`tidemark vault export` shows it"
-		}
-		fmt.Fprintf(s.Err, "%s-%d: %s skipped as the output of exactly-once applications, or as failed transactions; %s\n",
-			out.Topic, out.Partition, phrase.Count(out.Rewritten, "record"), remedy)
+		fmt.Fprintf(s.Err, "%s-%d: %s skipped as the output of exactly-once applications, or as failed transactions; "+
+			"`tidemark vault export` shows it, and --with-output writes it\n",
+			out.Topic, out.Partition, phrase.Count(out.Rewritten, "record"))
 	}
 	if job.Cluster == replay.UnrelatedCluster {
 		fmt.Fprintln(s.Err, "the destination is neither this cluster nor the topic's source, "+

@@ -59,13 +59,14 @@ func removedBy(
 			errors.New("no vault entry is known to belong to the last restore: it removed no record, was aborted or ran " +
 				"below feature level 8, or its entries have been purged (see tidemark vault list)")
 	}
-	if len(only) > 0 { // naming a topic accepts the doubt about it
+	shown := st
+	if len(only) > 0 { // a named topic's records are replayed, except its transactions
 		tails = slices.DeleteFunc(append(tails, st.Withheld...), func(t status.SavedTail) bool {
 			return !slices.Contains(only, t.Topic)
 		})
-		st.Withheld = nil
+		shown.Withheld = nil
 	}
-	printLines(s, "", situation.RestoreLeftOut(&st)...)
+	printLines(s, "", situation.RestoreLeftOut(&shown)...)
 	for _, topic := range only {
 		if !slices.ContainsFunc(tails, func(t status.SavedTail) bool { return t.Topic == topic }) {
 			return st, nil, fmt.Errorf("%w: --only: the restore has left nothing to replay of a topic %q", cmdenv.ErrUsage, topic)
@@ -141,10 +142,12 @@ func (c *vaultReplayCmd) replayRestore(ctx context.Context, s cmdenv.Streams) (e
 	if err := c.confirmRestoreReplay(s, list); err != nil {
 		return err
 	}
+	c.undecided = undecidedEntries(&st)
 	results, err := c.replayPartitions(ctx, s, list, tails)
 	err = cmp.Or(err, c.Print(s.Out, results, func() cmdenv.Table { return restoreReplayTable(c.DryRun, results) }))
 	printLines(s, "", replaySummary(c.DryRun, results)...)
-	return cmp.Or(err, checkCertain(results...), c.checkEarlierCertain(incomplete), c.checkCopies(&st))
+	return cmp.Or(err, checkCertain(results...), c.checkEarlierCertain(incomplete), c.checkCopies(&st),
+		checkTransactions(results...))
 }
 
 // checkExclusions rejects a rule that matches nothing. It is probably mistyped, and bad records would be written.

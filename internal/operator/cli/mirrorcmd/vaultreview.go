@@ -59,6 +59,23 @@ func waitingRecords(st *status.ReturnStatus, only []string) (list []removedRecor
 	return list
 }
 
+// undecidedEntries returns the entries of a return or a restore in which any transaction may be exactly-once output.
+func undecidedEntries(st *status.ReturnStatus) map[string]bool {
+	isUndecided := map[string]bool{}
+	for _, t := range st.Withheld {
+		isUndecided[t.Entry] = true
+	}
+	for _, e := range situation.ReviewOf(st).Entries {
+		switch e.Reason {
+		case returnapi.WaitsConsistent:
+			isUndecided[e.Entry] = true
+		case returnapi.WaitsTransaction: // its transactions are known to be no output
+			isUndecided[e.Entry] = false
+		}
+	}
+	return isUndecided
+}
+
 func checkSearched(st *status.ReturnStatus) error {
 	if st.Unsearched == "" {
 		return nil

@@ -61,7 +61,7 @@ func (d *restoreDriver) adviceByEntry(t meta.ReturnTopic) string {
 		target += " --command-config " + mirrorconfig.AdminFile
 	}
 	return fmt.Sprintf("Once the restore has ended, and before the producers start, replay those that you want back with "+
-		"`tidemark vault replay ID --bootstrap %s --in-order`.", target)
+		"`tidemark vault replay ID --bootstrap %s`.", target)
 }
 
 // noteReplaced makes a restore's topics the ones that `vault replay --restore` covers.

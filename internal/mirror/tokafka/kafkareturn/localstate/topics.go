@@ -63,6 +63,30 @@ func Returnable(image *meta.Image, rec *meta.MirrorRecord) (topics, skipped []st
 	return topics, skipped, nil
 }
 
+// SplitForeign divides topics into those that belong to no other mirror, and the rest.
+func SplitForeign(image *meta.Image, rec *meta.MirrorRecord, topics []string) (own, foreign []string) {
+	for _, name := range topics {
+		t, _ := image.TopicByName(name)
+		first, _ := image.Partition(t.ID, 0)
+		if first != nil && first.Mirror != nil && !BelongsTo(image, rec, first.Mirror.Name) {
+			foreign = append(foreign, name)
+		} else {
+			own = append(own, name)
+		}
+	}
+	return own, foreign
+}
+
+// FailedOverPartitions counts the partitions that a topic had at its failover. Those that were added since have had none.
+func FailedOverPartitions(image *meta.Image, topic types.TopicID) (count int32) {
+	for p := range image.PartitionsOf(topic) {
+		if p.Record != nil && p.Record.LastPromotion() != nil {
+			count++
+		}
+	}
+	return count
+}
+
 func hasMirror(image *meta.Image, name string) bool {
 	_, ok := image.Mirror(name)
 	return ok

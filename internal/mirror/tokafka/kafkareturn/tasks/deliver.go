@@ -7,8 +7,8 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strconv"
 
-	"tidemark/internal/config"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
@@ -16,7 +16,6 @@ import (
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
 	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
-	"tidemark/internal/mirror/tokafka/logcopy"
 	"tidemark/internal/mirror/tokafka/replay"
 	"tidemark/internal/storage/batch"
 	"tidemark/internal/storage/vault"
@@ -35,7 +34,7 @@ func (v *visit) deliver(topic *meta.ReturnTopic, inOrder bool) error {
 	if v.Delivered != nil {
 		return v.noteDelivered()
 	}
-	local, err := v.openLocal()
+	_, err := v.openLocal()
 	if err != nil {
 		return err
 	}
@@ -46,7 +45,7 @@ func (v *visit) deliver(topic *meta.ReturnTopic, inOrder bool) error {
 	if err != nil {
 		return err
 	}
-	job, err := v.deliveryTo(topic, epoch, local)
+	job, err := v.deliveryTo(topic, epoch)
 	if err != nil {
 		return err
 	}
@@ -136,9 +135,7 @@ func (v *visit) noteDelivered() (err error) {
 }
 
 // deliveryTo returns the job that writes the part's entries to the local partition, but does not name one yet.
-func (v *visit) deliveryTo(
-	topic *meta.ReturnTopic, epoch types.LeaderEpoch, held logcopy.Log,
-) (job replay.Job, err error) {
+func (v *visit) deliveryTo(topic *meta.ReturnTopic, epoch types.LeaderEpoch) (job replay.Job, err error) {
 	local, exists := v.env.Node.Image().Topic(v.ID)
 	if !exists {
 		return job, halts.ErrDeletedHere
@@ -147,7 +144,9 @@ func (v *visit) deliveryTo(
 	job = replay.Job{
 		Request: replay.Request{Topic: v.Topic, TopicID: v.ID, Partition: v.Partition, Settings: replay.SettingsOf(settings)},
 		Purpose: replay.ForReturn, Cluster: replay.ThisCluster, Level: localstate.FeatureLevel(v.env),
+		Partitions: local.Record.Partitions,
 	}
+	job.Settings.Retention = shortestRetention(job.Settings.Retention, topic)
 	for _, e := range v.env.VaultWriter.EntriesOf(v.TopicPartition) {
 		job.Vault = append(job.Vault, replay.Held{Entry: e, Open: Opener(v.env.VaultWriter, e.ID)})
 	}
@@ -162,30 +161,24 @@ func (v *visit) deliveryTo(
 	for _, id := range v.Entries {
 		job.Tails = append(job.Tails, status.SavedTail{
 			Entry: id, Topic: v.Topic, Partition: v.Partition, Divergence: &d,
+			KeyPartitions:      localstate.FailedOverPartitions(v.env.Node.Image(), v.ID),
 			RewrittenProducers: topic.Replay.Rewritten, OwnTransactions: topic.Replay.Own,
 			ReturnEnd: plan.Goal - plan.Map.Shift(), // Kafka has accepted nothing since the plan
 		})
-	}
-	job.ExpiredBefore, err = expiredBefore(held, settings, v.env.Node.Now())
-	if err != nil {
-		return job, err
 	}
 	job.Local, err = replay.LogOf(v.partition, epoch)
 	return job, err
 }
 
-// expiredBefore returns the timestamp below which Kafka would delete appended records within minutes, or 0.
-// Retention stops at the first segment with a recent record, so one such record keeps all that follow it.
-func expiredBefore(held logcopy.Log, settings config.Topic, now types.Millis) (types.Millis, error) {
-	byAge := writeback.Retention{Ms: retentionOf(settings).Ms, Bytes: -1}
-	if byAge.Ms < 0 || settings.LogAppendTime {
-		return 0, nil
+// shortestRetention returns the local retention.ms, or the one that the plan gives Kafka's topic if that is shorter.
+func shortestRetention(local types.Millis, topic *meta.ReturnTopic) types.Millis {
+	for _, s := range topic.Settings {
+		final, _ := strconv.ParseInt(s.After, 10, 64) // 0 for a default, which the plan does not have
+		if s.Key == writeback.RetentionMs && final > 0 && (local < 0 || types.Millis(final) < local) {
+			return types.Millis(final)
+		}
 	}
-	kept, err := logcopy.ExpiredBelow(held, byAge, now)
-	if err != nil || kept < held.End {
-		return 0, err
-	}
-	return now - byAge.Ms, nil
+	return local
 }
 
 // failoverEnd returns the first offset that clients could write here.

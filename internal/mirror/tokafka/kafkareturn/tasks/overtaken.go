@@ -4,6 +4,7 @@ import (
 	"errors"
 	"hash/maphash"
 
+	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
@@ -35,7 +36,15 @@ func (v *visit) surveyOvertaken(s *writeback.Survey, kafka, local logcopy.Log) (
 	topic, exists := image.Topic(v.ID)
 	rec, _ := image.Partition(v.ID, v.Partition)
 	failover := rec.LastPromotion()
-	if !exists || failover == nil || failover.LogEnd >= local.End || v.env.Config.Topic(topic.Record.Configs).Compact {
+	if !exists {
+		return nil
+	}
+	failedOver := localstate.FailedOverPartitions(image, v.ID)
+	keysHaveMoved := failedOver > 0 && failedOver != topic.Record.Partitions
+	if failover == nil {
+		failover = &meta.PromotionRecord{LogEnd: local.End}
+	}
+	if !keysHaveMoved && (failover.LogEnd >= local.End || v.env.Config.Topic(topic.Record.Configs).Compact) {
 		return nil
 	}
 	var tails []batches
@@ -48,7 +57,11 @@ func (v *visit) surveyOvertaken(s *writeback.Survey, kafka, local logcopy.Log) (
 		}
 	}
 	s.Overtaken, s.Retried, err = countOvertaken(tails, func(visit func(*batch.Header, []byte) error) error {
-		return logcopy.EachBatch(local, failover.LogEnd, visit)
+		err := logcopy.EachBatch(local, failover.LogEnd, visit)
+		if err == nil && keysHaveMoved { // the other partitions are not searched, so any key may be there
+			return errEnough
+		}
+		return err
 	})
 	return err
 }
