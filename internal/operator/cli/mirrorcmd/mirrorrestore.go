@@ -61,7 +61,10 @@ func (c *mirrorRestoreCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 			err = fmt.Errorf("the topics were restored, but not the offsets of group %q: %s", g.Group, g.Fault)
 		}
 	}
-	return err
+	if err != nil || c.DryRun {
+		return err
+	}
+	return checkComplete("restore", done.Findings)
 }
 
 func restoreTable(r status.Restore) cmdenv.Table {

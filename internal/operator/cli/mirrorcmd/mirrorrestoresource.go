@@ -214,7 +214,7 @@ func (c *mirrorRestoreCmd) followSourceRestore(ctx context.Context, s cmdenv.Str
 	case st.Phase == meta.ReturnAborted && !c.Abort:
 		return errors.New("the restore was aborted")
 	}
-	return nil
+	return checkComplete("restore", st.Findings)
 }
 
 // command returns another action on the restore, with this command's addresses and credentials.

@@ -11,6 +11,7 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/note"
+	"tidemark/internal/core/standby/returnplan/findings"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/report/situation"
 	"tidemark/internal/mirror/status"
@@ -67,10 +68,18 @@ func (c *mirrorReturnCmd) awaitDeparture(ctx context.Context, s cmdenv.Streams, 
 	return st, cmp.Or(ctx.Err(), err)
 }
 
-// leftBehind fails if a return that took clients along has not moved them.
+// leftBehind fails if a return that took clients along has not moved them, or if Kafka lacks a topic, a group or a right.
 func leftBehind(st *status.ReturnStatus) error {
 	if problem, _, _ := situation.Stranded(st); problem != "" && st.MovedClients {
 		return errors.New("the return is complete, but its clients have not left this cluster; repeat the command to check again")
+	}
+	return checkComplete("return", st.Findings)
+}
+
+// checkComplete fails if the result of a return or a restore names something that it has left behind.
+func checkComplete(operation string, result []note.Note) error {
+	if findings.HasLeftBehind(result) {
+		return fmt.Errorf("%w: the %s has ended, but has left behind what is listed as LOSS", cmdenv.ErrUnmet, operation)
 	}
 	return nil
 }

@@ -23,12 +23,14 @@ var (
 	Unfenced     = note.Warning.Of("unfenced-producers")
 	HiddenEpochs = note.Warning.Of("hidden-epochs")
 	Holes        = note.Loss.Of("holes")
+	LeftBehind   = note.Loss.Of("left-behind")
+	Unselected   = note.Detail.Of("unselected")
 	Routed       = note.Outcome.Of("route")
 	Delivered    = note.Outcome.Of("delivered")
 	Routine      = note.Detail.Of("routine")
 
 	stored = []note.Note{Restart, RestartStalled, MoveClients, StartAtOnce, Renumbered, ResumeOperator, Aborted, Holes,
-		Routed, Delivered, Routine, HiddenEpochs, Unfenced}
+		Routed, Delivered, Routine, HiddenEpochs, Unfenced, LeftBehind, Unselected}
 )
 
 // RestartCost says what the restart of these clients costs, if one has the client id of a Kafka Streams thread.
@@ -49,7 +51,7 @@ func Record(r *meta.Return, n note.Note, messages ...string) {
 	})
 }
 
-// Recorded returns an operation's findings. Steps apply only once the clients belong at Kafka.
+// Recorded returns an operation's findings. Steps, and what is left behind, apply only once the clients belong at Kafka.
 func Recorded(r *meta.Return) (notes []note.Note) {
 	for _, f := range r.Findings {
 		i := slices.IndexFunc(stored, func(n note.Note) bool { return n.Code == f.Code })
@@ -57,7 +59,8 @@ func Recorded(r *meta.Return) (notes []note.Note) {
 			continue
 		}
 		n := stored[i].About(f.Subjects...)
-		if n.Severity.IsStep() && r.Phase != meta.ReturnMirroring && r.Phase != meta.ReturnDone {
+		followsCutover := n.Severity.IsStep() || n.Code == LeftBehind.Code
+		if followsCutover && r.Phase != meta.ReturnMirroring && r.Phase != meta.ReturnDone {
 			n.Severity = note.Detail
 		}
 		notes = append(notes, n.For(f.Notes...)...)

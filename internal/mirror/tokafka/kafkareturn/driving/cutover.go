@@ -89,7 +89,7 @@ func (d *returnDriver) cutOver(ctx context.Context) error {
 			r.Topic(name).Replay = replay
 		}
 		r.Deletions = deletions.StillDeleted(r.Deletions, d.env.Node.Image(), offsets)
-		r.Notes = append(r.Notes, d.revokedACLs()...)
+		d.recordLeftBehind(r, groups.Filtered)
 		if r.HandoverAt == 0 {
 			findings.Record(r, findings.MoveClients.About(groups.Names...))
 		}

@@ -44,8 +44,8 @@ const copyHere = (mirror, query) => ({
       async run() {
         /** @type {Restore} */
         const done = await send(url`mirrors/${mirror}/restores`, { at: exactTime(plan.at), topics: list(topics), prefix });
-        const ok = !done.groups.some((g) => g.fault);
-        return { ok, headline: `Restored ${count(done.topics.length, 'topic')} as of ${time(done.at)}${ok ? '' : ', but not every group'}.`, details: copyDetails(done) };
+        const ok = !done.groups.some((g) => g.fault) && !done.findings?.some((n) => n.code === 'left-out' || n.code === 'local-groups');
+        return { ok, headline: `Restored ${count(done.topics.length, 'topic')} as of ${time(done.at)}${ok ? '' : ', but not every topic or group'}.`, details: copyDetails(done) };
       },
     };
   },
