@@ -13,16 +13,19 @@ import (
 // An append leaves Kafka's tail behind the groups that have read on here, and keeps both copies of a retried write.
 // A rebuild that delivers the tail has neither fault, so it is recommended where it is possible and affordable.
 
-// curedBytesMax bounds what a recommendation rebuilds for that reason alone. It is about a quarter of an hour's copy
-// of one partition to a Kafka that is 80 ms away and has the default socket buffers.
+// curedBytesMax bounds what a recommendation rebuilds for skipped records, which a replay can still deliver. It is about
+// a quarter of an hour's copy of one partition to a Kafka that is 80 ms away and has the default socket buffers. Nothing
+// removes a doubled record, so topics with retries have no bound.
 const curedBytesMax = 1 << 30
 
-// curableAppend is an appended topic of which a rebuild would give every group each record once, in its key's order.
+// curableAppend is an appended topic of which a rebuild would give every group each record once.
 type curableAppend struct {
 	// index is the topic's place in the plan.
 	index int
 	bytes int64
 	why   string
+	// doubles is set if the append would keep both copies of a retried write.
+	doubles bool
 }
 
 // findCurableAppends returns the smallest topic first.
@@ -33,14 +36,14 @@ func findCurableAppends(p *planning) (found []curableAppend) {
 	}
 	for i, t := range p.topics {
 		keepsTail := t.plan.Mode == meta.ModeAppend && t.shown.TailRecords > 0
-		if !keepsTail || t.mustKeepTail || overtaken(t) > 0 {
+		if !keepsTail || t.mustKeepTail {
 			continue
 		}
-		c := curableAppend{index: i}
+		c := curableAppend{index: i, doubles: hasRetries(t)}
 		switch {
-		case skipped[t.Name]:
+		case skipped[t.Name] && overtaken(t) == 0:
 			c.why = "after an append, groups would skip Kafka's unmirrored records"
-		case hasRetries(t):
+		case c.doubles:
 			c.why = "an append would double records that a producer has sent again"
 		default:
 			continue
@@ -62,7 +65,18 @@ func cureAppends(series []Result, plan Planner) []Result {
 	if last.IsBlocked() || last.Level < meta.LevelRecorded {
 		return series
 	}
-	for topics := chooseCured(series[0].Request, last); len(topics) > 0; {
+	small, large := chooseCured(series[0].Request, last)
+	longer := cure(series, slices.Concat(small, large), plan)
+	if len(longer) == len(series) && len(large) > 0 { // the large topics may be the only obstacle
+		return cure(series, small, plan)
+	}
+	return longer
+}
+
+// cure is cureAppends for some of the topics.
+func cure(series []Result, topics []string, plan Planner) []Result {
+	last := series[len(series)-1]
+	for len(topics) > 0 {
 		longer, err := withRebuilds(series, topics, plan)
 		if err != nil { // a rebuild needs more of Kafka and of the local log, and the append is still possible
 			break
@@ -84,17 +98,21 @@ func cureAppends(series []Result, plan Planner) []Result {
 	return series
 }
 
-// chooseCured returns the curable topics up to curedBytesMax, except those that the operator has chosen to append to.
-func chooseCured(requested returnapi.ReturnRequest, last Result) (topics []string) {
+// chooseCured returns the curable topics up to curedBytesMax, and the others with retries. It leaves out those that the
+// operator has chosen to append to.
+func chooseCured(requested returnapi.ReturnRequest, last Result) (small, large []string) {
 	var bytes int64
 	for _, c := range last.curable {
-		name := last.Return.Topics[c.index].Name
-		if !planrecord.Covers(requested.Append, name) && bytes+c.bytes <= curedBytesMax {
-			topics = append(topics, name)
+		switch name := last.Return.Topics[c.index].Name; {
+		case planrecord.Covers(requested.Append, name):
+		case bytes+c.bytes <= curedBytesMax:
+			small = append(small, name)
 			bytes += c.bytes
+		case c.doubles:
+			large = append(large, name)
 		}
 	}
-	return topics
+	return small, large
 }
 
 // withRebuilds extends a series by the plans that rebuild topics instead of appending to them.

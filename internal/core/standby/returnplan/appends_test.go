@@ -51,6 +51,12 @@ func TestAnAppendIsNotRecommendedWhereARebuildIsExact(t *testing.T) {
 		"a key is overtaken":   {60, func(_ *site, s *writeback.Survey) { s.Overtaken = 1 }, meta.ModeAppend},
 		"the topic is large":   {60, func(_ *site, s *writeback.Survey) { s.LogBytes = 2 << 30 }, meta.ModeAppend},
 		"the operator appends": {60, func(s *site, _ *writeback.Survey) { s.request.Append = []string{"t"} }, meta.ModeAppend},
+		"a write to a large topic was retried": {50, func(_ *site, s *writeback.Survey) {
+			s.Retried, s.LogBytes = 1, 2<<30
+		}, meta.ModeRebuild},
+		"a write was retried, and a key is overtaken": {60, func(_ *site, s *writeback.Survey) {
+			s.Retried, s.Overtaken = 1, 1
+		}, meta.ModeRebuild},
 		"a rebuild is blocked": {60, func(s *site, _ *writeback.Survey) {
 			s.VaultRoom = map[types.BrokerID]int64{1: 1 << 10}
 		}, meta.ModeAppend},

@@ -9,13 +9,14 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/note"
+	"tidemark/internal/core/standby/returnplan/findings"
 	"tidemark/internal/core/standby/returnplan/planrecord"
 	"tidemark/internal/core/standby/returnplan/returnapi"
 	"tidemark/internal/core/types"
 )
 
 // People's changes since the failover that a copy of the records does not give Kafka. A plan carries them only with
-// meta.CarryChanges, which a preview recommends.
+// meta.CarryChanges, which is the default.
 
 var (
 	noteDeletesTopics = note.Outcome.Of(returnapi.Deletes + "topics").
@@ -31,8 +32,7 @@ var (
 	noteDeletesFirst = warning("collision", "Their names collide with new topics, "+
 		"so these are deleted before the copy, and an abort does not bring them back")
 	noteCollides = blocker("rejected", "Kafka cannot create a topic whose name differs from another only in '.' and '_'. "+
-		"Add --carry changes, which deletes there")
-	noteChangesLeft = warning(returnapi.ChangesLeft, "Without --carry changes, Kafka does NOT get these changes that were made here")
+		"Leave out --no-carry, so that the return deletes there")
 )
 
 // changes are those that a plan carries, and that later steps depend on.
@@ -68,9 +68,8 @@ func planChanges(p *planning, room map[types.BrokerID]int64) changes {
 		}
 	}
 	d.Notes.AddFor(noteTailPrecedes, withTails...)
-	d.Notes.AddFor(noteChangesLeft, p.left...)
+	d.Notes.AddFor(findings.ChangesStay, p.left...)
 	d.Return.Notes = append(d.Return.Notes, noteTailPrecedes.Naming(withTails...)...)
-	d.Return.Notes = append(d.Return.Notes, noteChangesLeft.Naming(p.left...)...)
 	return planned
 }
 

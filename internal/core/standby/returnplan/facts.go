@@ -28,9 +28,9 @@ type Facts struct {
 	Kafka  Kafka
 	// Topics are the selected ones, sorted.
 	Topics []Topic
-	// Skipped topics cannot be returned by this mirror, Kept ones are unused copies of topics that Kafka had deleted,
-	// and Unselected ones are not in the request.
-	Skipped, Kept, Unselected []string
+	// Skipped topics cannot be returned by this mirror, and Foreign ones belong to another. Kept ones are unused copies of
+	// topics that Kafka had deleted, and Unselected ones are not in the request.
+	Skipped, Foreign, Kept, Unselected []string
 	// VaultRoom has the bytes that each node's vault can take, if it has a limit, and DiskFree those of its disk.
 	VaultRoom, DiskFree map[types.BrokerID]int64
 
@@ -278,6 +278,8 @@ type Security struct {
 	// Users has those that only one cluster has, and MissingUsers those to create at Kafka.
 	Users        Listing[returnapi.Difference]
 	MissingUsers []returnapi.MissingUser
+	// UsesScram is set if Kafka has a SCRAM credential, or accepts such a mechanism.
+	UsesScram bool
 }
 
 // ACL is an ACL of either cluster.

@@ -35,8 +35,7 @@ func planGroups(p *planning) {
 		d.Notes.AddFor(noteStopGroups.Explains("The copy starts now, "+
 			"but without --move-clients the cutover waits until you stop the consumers of"), groups.ActiveHere...)
 	}
-	d.Notes.AddFor(warning("groups-stay",
-		"These groups are outside the mirror's filter, so their offsets stay here"), groups.Filtered...)
+	d.Notes.AddFor(findings.GroupsStay, groups.Filtered...)
 	d.Notes.AddFor(findings.OffsetExpiry, groups.Expiring...)
 }
 

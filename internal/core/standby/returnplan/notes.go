@@ -62,9 +62,8 @@ var (
 			"--keep-broker-settings avoids this.")
 	noteCoordinated = warning("coordinated",
 		"Transactions go through Kafka's coordinators, where an election can halt the copy. The details say why.")
-	noteSkippedTopics = warning("topics-stay", "These topics stay here, "+
-		"because they are outside the mirror's filter, belong to another mirror or are not fully writable")
-	noteOlderAtKafka = warning("older-at-kafka",
+	noteForeignTopics = warning("topics-stay", "These topics stay here, because they belong to another mirror")
+	noteOlderAtKafka  = warning("older-at-kafka",
 		"Kafka keeps records below this cluster's log start, and consumers can read them there. "+
 			"Delete them at Kafka afterwards, or copy them to the standby with `mirror refetch`")
 	noteUnstarted = warning("unstarted", "Kafka reports no start offset of these share groups in some partitions "+

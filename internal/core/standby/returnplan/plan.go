@@ -64,9 +64,10 @@ func Plan(f *Facts, r returnapi.ReturnRequest) Result {
 	p := newPlanning(f, r, &meta.Return{
 		Phase: meta.ReturnSaving, ClusterID: f.Kafka.ClusterID, Accepted: r.Accept, Carry: r.Carry, Undo: meta.UndoPossible,
 		CopyOnly: r.CopyOnly, TimeoutMs: cmp.Or(r.TimeoutMs, planrecord.DefaultTimeout), MoveClients: f.Clients.Move,
-		InOrder: r.InOrder && len(r.Deliver) > 0,
+		InOrder: !r.AnyOrder && len(r.Deliver) > 0,
 	})
-	p.draft.Notes.AddFor(noteSkippedTopics, f.Skipped...)
+	p.draft.Notes.AddFor(findings.TopicsStay, f.Skipped...)
+	p.draft.Notes.AddFor(noteForeignTopics, f.Foreign...)
 	p.draft.Notes.AddFor(noteKeptStays, f.Kept...)
 	checkAccess(p)
 	switch {
@@ -140,6 +141,10 @@ func (p *planning) finish() {
 	p.shown.Routine = d.Notes.MoveRoutineLast()
 	p.shown.Settings = ret.Settings
 	recordSteps(d)
+	findings.RecordLeftBehind(ret, d.Notes.Gathered())
+	if len(p.facts.Unselected) > 0 {
+		findings.Record(ret, findings.Unselected)
+	}
 	if !d.IsBlocked() && !p.facts.Early {
 		ret.Plan = withHanging(writeback.PlanID(ret), ret.Hanging)
 		p.shown.Plan = ret.Plan

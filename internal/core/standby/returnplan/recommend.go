@@ -14,6 +14,34 @@ import (
 // Planner plans a request on the same facts each time.
 type Planner func(returnapi.ReturnRequest) (Result, error)
 
+// WithDefaults returns a planner that carries the changes and delivers the tails which a request does not rule out.
+// Each round adds options, so they end.
+func WithDefaults(plan Planner) Planner {
+	return func(r returnapi.ReturnRequest) (Result, error) {
+		for {
+			result, err := plan(r)
+			if err != nil {
+				return result, err
+			}
+			r = result.Request
+			if !r.NoCarry {
+				r.Carry = slices.Concat(r.Carry, result.toCarry)
+			}
+			if result.shouldDeliver && !r.NoDeliver && len(r.Deliver) == 0 {
+				r.Deliver = []string{planrecord.AllTopics}
+			}
+			if countOptions(r) == countOptions(result.Request) {
+				return result, nil
+			}
+		}
+	}
+}
+
+func countOptions(r returnapi.ReturnRequest) int {
+	r = Normalized(r)
+	return len(r.Carry) + len(r.Rebuild) + len(r.Append) + len(r.Renumber) + len(r.Deliver)
+}
+
 // Improve returns a series of plans from the requested one to the recommended one.
 func Improve(requested Result, plan Planner) ([]Result, error) {
 	series, err := complete([]Result{requested}, plan)
@@ -38,16 +66,12 @@ func complete(series []Result, plan Planner) ([]Result, error) {
 	}
 }
 
-// improved returns a request with the modes that the plan leaves open, the changes and tails that it leaves out, and the
-// renumbering that an aborted return has begun. If there are none, it renumbers the topics that are too slow or would get
-// their first markers. It reports false if the plan needs nothing. Each improvement adds options, so a series of them ends.
+// improved returns a request with the modes that the plan leaves open, and the renumbering that an aborted return has
+// begun. If there are none, it renumbers the topics that are too slow or would get their first markers. It reports
+// false if the plan needs nothing. Each improvement adds options, so a series of them ends.
 func (result Result) improved() (returnapi.ReturnRequest, bool) {
 	r := result.Request
-	r.Carry = slices.Concat(r.Carry, result.toCarry)
 	r.Renumber = slices.Concat(r.Renumber, result.halfRenumbered)
-	if result.shouldDeliver && len(r.Deliver) == 0 {
-		r.Deliver, r.InOrder = []string{planrecord.AllTopics}, true
-	}
 	for _, t := range result.Preview.Topics {
 		switch t.Recommended {
 		case meta.ModeRebuild:
@@ -56,14 +80,10 @@ func (result Result) improved() (returnapi.ReturnRequest, bool) {
 			r.Append = append(slices.Clip(r.Append), t.Topic)
 		}
 	}
-	options := func(r returnapi.ReturnRequest) int {
-		r = Normalized(r)
-		return len(r.Carry) + len(r.Rebuild) + len(r.Append) + len(r.Renumber) + len(r.Deliver)
-	}
-	if options(r) == options(result.Request) {
+	if countOptions(r) == countOptions(result.Request) {
 		r.Renumber = slices.Concat(r.Renumber, result.estimate.toRenumber())
 	}
-	return r, options(r) > options(result.Request)
+	return r, countOptions(r) > countOptions(result.Request)
 }
 
 // Recommend returns the preview of the last of a series of improved plans, with the reasons for its choices.

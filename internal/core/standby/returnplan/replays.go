@@ -48,6 +48,9 @@ func planReplays(p *planning) {
 		if f.Mode == "" {
 			t.shown.Recommended, t.shown.Why = a.Mode, a.Why
 		}
+		if f.Mode == "" && t.plan.Mode != "" && f.NeedsRebuild == "" { // the difference blocks the other wrong results
+			t.add(blocker("choose-mode", "Choose --append or --rebuild for each topic whose deleted keys could come back"))
+		}
 		if a.NeedsPartitions && f.Mode != meta.ModeRebuild { // a rebuild has asked for them
 			t.requirePartitions()
 		}
@@ -178,16 +181,22 @@ func (t *topic) isRepartitioned() bool {
 	return isOtherTopic && t.at.Partitions < len(t.surveys) && t.p.draft.Level >= meta.LevelRecorded
 }
 
+// mayHaveKeysElsewhere reports whether the tail has keys, and partitions were added since the failover. Only a replay
+// compares those keys, because a delivery reads one partition.
+func (t *topic) mayHaveKeysElsewhere() bool {
+	return t.failedOver() > 0 && int(t.failedOver()) != len(t.Partitions) && overtaken(t) > 0
+}
+
 func isReplayed(scope string) bool { return scope == meta.ReplayAll || scope == meta.ReplayPart }
 
 // canDeliver reports whether a topic's tail can be written here before the copy. After an append, Kafka may still have it.
 func canDeliver(t *topic) bool {
 	replay := t.plan.Replay
 	return replay != nil && isReplayed(replay.Scope) && !replay.Repartitioned && t.plan.Mode != meta.ModeAppend &&
-		t.p.draft.Level >= meta.LevelRecorded
+		t.p.draft.Level >= meta.LevelRecorded && (t.p.request.AnyOrder || !t.mayHaveKeysElsewhere())
 }
 
-// shouldDeliver reports whether to recommend a delivery. The state of a job like Flink's may already include the tail.
+// shouldDeliver reports whether a return delivers by default. The state of a job like Flink's may already include the tail.
 func shouldDeliver(p *planning) bool {
 	return slices.ContainsFunc(p.topics, canDeliver) && len(p.facts.Clients.TwoPhase.Items) == 0
 }
@@ -248,6 +257,7 @@ func offerInOrder(p *planning) returnapi.ReturnRequest {
 			r.Deliver = append(r.Deliver, t.Name)
 		}
 	}
+	r.NoDeliver = len(r.Deliver) == 0
 	for i, n := range p.shown.Findings {
 		if n.Code == returnapi.Reordered && p.shown.Plan == "" { // a blocked preview has no other plan either
 			p.shown.Findings[i].Action = ""

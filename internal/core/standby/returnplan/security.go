@@ -9,8 +9,8 @@ import (
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/phrase"
-	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/standby/outcome"
+	"tidemark/internal/core/standby/returnplan/findings"
 	"tidemark/internal/core/standby/returnplan/planrecord"
 	"tidemark/internal/core/standby/returnplan/returnapi"
 )
@@ -67,7 +67,7 @@ func planACLs(p *planning) map[acl.Binding]bool {
 	switch failure := security.KafkaACLs.Failure; {
 	case failure.Is(errcode.SecurityDisabled):
 		d.Notes.Add(blocker("no-authorizer", "Kafka has no authorizer, so it cannot take ACLs. "+
-			"Set authorizer.class.name there, or leave acls out of --carry."))
+			"Set authorizer.class.name there, or add --no-carry and leave acls out of --carry."))
 		return nil
 	case failure.Is(errcode.ClusterAuthorizationFailed), d.Kafka.Denied.Has(acl.Alter):
 		d.Deny(acl.Alter, OnCluster, "the cluster, to add ACLs.")
@@ -82,8 +82,9 @@ func planACLs(p *planning) map[acl.Binding]bool {
 		switch {
 		case present[a.Binding], !isChanged && !p.carries(meta.CarryACLs):
 		case a.IsOfFence:
-			d.Notes.AddFor(note.After.Of("fence-acls").Asks("These ACLs are not carried, "+
-				"because they are removed with the switchover's fence. Add them at Kafka afterwards"), a.String())
+			d.Notes.AddFor(findings.FenceACLs, a.String())
+		case isChanged && (a.IsExcluded || a.IsForeign):
+			d.Notes.AddFor(findings.ACLsStay, a.String())
 		case a.IsExcluded || a.IsForeign:
 			left++
 		default:
@@ -161,7 +162,8 @@ func planQuotas(p *planning, wanted map[meta.QuotaKey]string) (present map[meta.
 	} else if listed.Failure != nil {
 		d.Notes.Add(blocker("quotas", "Cannot read Kafka's quotas: %s.", failure.Text))
 	} else if failure != nil {
-		d.Notes.Add(blocker("quotas", "Kafka rejects the quotas: %s. Change them here, or leave quotas out of --carry.", failure.Text))
+		d.Notes.Add(blocker("quotas", "Kafka rejects the quotas: %s. Change them here, "+
+			"or add --no-carry and leave quotas out of --carry.", failure.Text))
 	}
 	return present
 }
@@ -186,6 +188,11 @@ func listDifferences(p *planning) {
 	})
 	list("topics", f.OnlyAtKafka.Unread, f.OnlyAtKafka.Failure, differentTopics)
 	p.shown.Users = f.Security.MissingUsers
+	for _, u := range p.shown.Users {
+		if f.Security.UsesScram && len(u.Mechanisms) > 0 {
+			p.draft.Notes.AddFor(findings.UsersStay, u.Name)
+		}
+	}
 	p.draft.Notes.Add(noteUncompared)
 }
 
@@ -203,9 +210,9 @@ func Differences(kind string, here, atKafka map[string]bool, onlyHere, onlyAtKaf
 	return all
 }
 
-// recommendForNewCluster recommends carrying all ACLs or quotas to a cluster that replaces the source.
+// recommendForNewCluster makes it the default to carry all ACLs or quotas to a cluster that replaces the source.
 func (p *planning) recommendForNewCluster(kind string) {
-	if !p.facts.IsSource() && !p.facts.Early && p.facts.Level >= meta.LevelCheckedPlans {
+	if !p.facts.IsSource() && p.facts.Level >= meta.LevelCheckedPlans {
 		p.toCarry = append(p.toCarry, kind)
 	}
 }

@@ -64,7 +64,9 @@ func (s *site) series() []Result {
 }
 
 func seriesOf(f *Facts, r returnapi.ReturnRequest) []Result {
-	series, _ := Improve(settle(f, r), func(r returnapi.ReturnRequest) (Result, error) { return settle(f, r), nil })
+	plan := WithDefaults(func(r returnapi.ReturnRequest) (Result, error) { return settle(f, r), nil })
+	requested, _ := plan(r)
+	series, _ := Improve(requested, plan)
 	return series
 }
 

@@ -57,7 +57,8 @@ func withholdDependent(tails []*tail) {
 	// A delivery leaves out a compacted topic's record if its key has a newer value. A client can write that value at any time,
 	// even during the delivery, so any transaction in such a topic may lose a part.
 	mayLosePart := func(t *tail) bool {
-		isLeft := t.advice.Replay == meta.ReplayReview || t.topic.IsRecreated || t.topic.isRepartitioned()
+		isLeft := t.advice.Replay == meta.ReplayReview || t.topic.IsRecreated || t.topic.isRepartitioned() ||
+			t.topic.mayHaveKeysElsewhere()
 		return isLeft || t.topic.Compact
 	}
 	for _, t := range sharingTransactions(tails, mayLosePart) {

@@ -51,6 +51,9 @@ func (p *planning) findTargets() bool {
 		question := TargetQuestion{Topic: local.Name, Rebuild: planrecord.Has(p.request.Rebuild, local.Name)}
 		target := ask(p.draft, p.facts.Known.Targets, question)
 		ret.Topics[i] = meta.ReturnTopic{Name: local.Name, ID: local.ID, Promotions: local.Promotions, PromotedAt: local.PromotedAt}
+		if f.Level >= meta.LevelSafeDefaults {
+			ret.Topics[i].FailedOver = local.failedOver()
+		}
 		p.topics = append(p.topics, &topic{
 			Topic: local, p: p, target: target, surveys: slices.Clone(target.Surveys),
 			at: f.Kafka.Topics[local.Name], earlier: f.WrittenEarlier(local.Name),
@@ -64,6 +67,16 @@ func (p *planning) findTargets() bool {
 		}
 	}
 	return p.draft.Open == nil
+}
+
+// failedOver counts the partitions that the topic had at its failover.
+func (t *Topic) failedOver() (count int32) {
+	for _, p := range t.Partitions {
+		if p.Failover != nil {
+			count++
+		}
+	}
+	return count
 }
 
 // WrittenEarlier returns what aborted returns have written to one of Kafka's present topics, or nil.

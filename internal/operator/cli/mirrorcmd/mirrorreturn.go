@@ -51,10 +51,13 @@ type mirrorReturnCmd struct {
 	Append             []string       `help:"Keep Kafka's unmirrored records of this topic and write after them; repeatable, or '*'." placeholder:"TOPIC"`
 	Rebuild            []string       `help:"Delete this topic at Kafka and recreate it with exact offsets; repeatable." placeholder:"TOPIC"`
 	Renumber           []string       `help:"Write only the committed records of this topic, at new offsets, and translate its groups; repeatable, or '*'." placeholder:"TOPIC"`
-	Deliver            []string       `help:"Before the copy, write this topic's unmirrored records from the vault to this cluster, if a rebuild or a truncation removes them at Kafka; repeatable, or '*'." placeholder:"TOPIC"`
+	Deliver            []string       `help:"Deliver only this topic's unmirrored records, if a rebuild or a truncation removes them at Kafka; repeatable, or '*'. Default: all, unless a Flink job has run here." placeholder:"TOPIC"`
+	NoDeliver          bool           `help:"Leave all unmirrored records in the vault, for a later replay."`
+	AnyOrder           bool           `help:"Also deliver records whose keys have newer ones. That is right for events, but sets a table's rows back."`
 	AllowExpiry        []string       `help:"Proceed although Kafka would delete records of this topic that this cluster keeps; repeatable, or '*'." placeholder:"TOPIC"`
 	To                 []string       `help:"Return to this new Kafka cluster, which becomes the mirror's source." placeholder:"HOST:PORT"`
-	Carry              []string       `help:"Also give Kafka all of this cluster's ACLs (acls), all client quotas (quotas), or the deletions and the changes of ACLs, quotas and broker defaults since the failover (changes)." enum:"acls,quotas,changes" placeholder:"WHAT"`
+	Carry              []string       `help:"Also give Kafka all of this cluster's ACLs (acls) or client quotas (quotas), as a new cluster gets by default. The changes since the failover (changes) are carried by default." enum:"acls,quotas,changes" placeholder:"WHAT"`
+	NoCarry            bool           `help:"Carry only what --carry names. Kafka then keeps the topics, records, groups and ACLs that were deleted here."`
 	SourceConfig       string         `help:"Client properties for mirroring afterwards. Default: unchanged." type:"existingfile" placeholder:"FILE"`
 	ReplicationFactor  int16          `help:"Replicas of topics that are new to Kafka." placeholder:"N"`
 	KeepBrokerSettings bool           `help:"Change no broker setting. Transactions are then slower, and a Kafka election can halt them."`
@@ -67,13 +70,14 @@ type mirrorReturnCmd struct {
 	Status             bool           `help:"Show the progress or result of the last return, with its offset map." xor:"action"`
 	Abort              bool           `help:"Stay on this cluster and restore Kafka's settings." xor:"action"`
 	Force              bool           `help:"With --abort: do not contact Kafka, and list what is left to restore."`
-	Yes                bool           `short:"y" help:"Do not ask for confirmation. Without --plan, this runs only what the flags ask for, and not the recommended plan, so it carries no deletions to Kafka and delivers no tail."`
+	Yes                bool           `short:"y" help:"Do not ask for confirmation. A plan that rebuilds a topic or changes offsets still needs --plan or the flag for that."`
 }
 
 func (c *mirrorReturnCmd) request() (r status.ReturnRequest, err error) {
 	r = status.ReturnRequest{Topics: c.Topic, Append: c.Append, Rebuild: c.Rebuild, AllowExpiry: c.AllowExpiry, Accept: c.Accept, To: c.To, Carry: c.Carry, ReplicationFactor: c.ReplicationFactor,
 		Renumber: c.Renumber, KeepBrokerSettings: c.KeepBrokerSettings, CopyOnly: c.CopyOnly, MoveClients: c.MoveClients,
-		Deliver: c.Deliver, TimeoutMs: types.Millis(c.Timeout.Milliseconds()), Plan: c.Plan}
+		Deliver: c.Deliver, NoDeliver: c.NoDeliver, AnyOrder: c.AnyOrder, NoCarry: c.NoCarry,
+		TimeoutMs: types.Millis(c.Timeout.Milliseconds()), Plan: c.Plan}
 	if r.SourceConfig, err = optionalProperties("--source-config", c.SourceConfig); err != nil {
 		return r, err
 	}
@@ -140,7 +144,7 @@ func isRetriable(err error) bool {
 	return ok && problem.Retriable
 }
 
-// proposed is the plan that the prompt offers. With --yes, a choice is never made for the operator.
+// proposed is the plan that the prompt offers. A recommendation rebuilds topics or changes offsets, so --yes does not accept it.
 func (c *mirrorReturnCmd) proposed(p status.ReturnPlan) status.ReturnPlan {
 	if p.Recommendation != nil && !c.Yes && !c.DryRun {
 		return *p.Recommendation

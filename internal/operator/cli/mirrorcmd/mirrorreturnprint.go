@@ -49,11 +49,7 @@ func (c *mirrorReturnCmd) printPlan(s cmdenv.Streams, whole status.ReturnPlan) e
 		notes = withoutRepeatedTopics(notes)
 	}
 	if r := whole.Recommendation; r != nil && r.Plan != "" && isResult {
-		action := "Accept this recommended plan, and start the return."
-		if len(whole.Blockers) == 0 && whole.Plan != "" && !slices.ContainsFunc(r.Topics, isRenumbered) {
-			action = "Accept this recommended plan, and start the return. --yes alone would leave part of it out."
-		}
-		notes = append(notes, startStep(action, start(r.Plan)))
+		notes = append(notes, startStep("Accept this recommended plan, and start the return.", start(r.Plan)))
 	} else if c.DryRun && p.Plan != "" {
 		notes = append(notes, startStep("Start the return.", start(p.Plan)))
 	}
@@ -109,9 +105,9 @@ func withoutRepeatedTopics(notes []note.Note) []note.Note {
 // blockedRecommendation explains a preview whose blockers are only those of the recommended plan.
 func (c *mirrorReturnCmd) blockedRecommendation(asked status.ReturnPlan) []note.Note {
 	notes := []note.Note{note.Outcome.Of("recommendation-blocked").Says("The recommended plan is BLOCKED for the " +
-		"reasons below, so it has no plan id. The return that you asked for is not blocked, but does less.")}
+		"reasons below, so it has no plan id. The return that you asked for is not blocked.")}
 	for _, n := range asked.Findings {
-		if n.Code == returnapi.ChangesLeft || n.Code == returnapi.TooSlow {
+		if n.Code == returnapi.TooSlow {
 			notes = append(notes, n)
 		}
 	}
@@ -120,14 +116,12 @@ func (c *mirrorReturnCmd) blockedRecommendation(asked status.ReturnPlan) []note.
 		c.options().flag("--admin-config", c.AdminConfig).toggle("--dry-run", true).String()))
 }
 
-func isRenumbered(t status.ReturnTopicPlan) bool { return t.Renumber }
-
 // options returns this command without its action and its --admin-config.
 func (c *mirrorReturnCmd) options() command {
 	line := commandLine("mirror", "return", c.Name).flag("--topic", c.Topic...).flag("--append", c.Append...).
 		flag("--rebuild", c.Rebuild...).flag("--deliver", c.Deliver...).
 		flag("--renumber", c.Renumber...).flag("--allow-expiry", c.AllowExpiry...).flag("--accept", c.Accept...).
-		flag("--to", c.To...).
+		flag("--to", c.To...).toggle("--no-deliver", c.NoDeliver).toggle("--any-order", c.AnyOrder).toggle("--no-carry", c.NoCarry).
 		flag("--carry", c.Carry...).toggle("--keep-broker-settings", c.KeepBrokerSettings).toggle("--move-clients",
 		c.MoveClients).flag("--plan", c.Plan)
 	if c.ReplicationFactor != 0 {

@@ -20,9 +20,10 @@ const (
 	Deletes = "deletes-"
 	// Reordered counts the records of a tail that are older than another with the same key.
 	Reordered = "reordered"
-	// ChangesLeft and TooSlow say what a return lacks without the recommended plan.
+	// ChangesLeft names the changes that a return with NoCarry leaves out.
 	ChangesLeft = "changes-left"
-	TooSlow     = "too-slow"
+	// TooSlow says why the recommended plan renumbers topics.
+	TooSlow = "too-slow"
 )
 
 // ReturnRequest previews, starts or resumes a return to Apache Kafka.
@@ -36,10 +37,14 @@ type ReturnRequest struct {
 	// Renumber names topics whose committed records get new, dense offsets at Kafka; "*" is all.
 	Renumber []string `json:"renumber,omitempty"`
 	// Deliver names topics whose unmirrored records are written here before the copy, if the plan removes them at Kafka
-	// and they need no review; "*" is all.
+	// and they need no review; "*" is all. Empty: all, unless a job like Flink's has run here.
 	Deliver []string `json:"deliver,omitempty"`
-	// InOrder limits that to the records whose keys have no newer one. The recommended plan sets it.
+	// NoDeliver leaves all of those records in the vault.
+	NoDeliver bool `json:"noDeliver,omitempty"`
+	// InOrder limits the delivery to the records whose keys have no newer one, which is the default.
 	InOrder bool `json:"inOrder,omitempty"`
+	// AnyOrder delivers the others too.
+	AnyOrder bool `json:"anyOrder,omitempty"`
 	// AllowExpiry names topics whose records Kafka may delete although this cluster would keep them; "*" is all.
 	AllowExpiry []string `json:"allowExpiry,omitempty"`
 	// Accept names the harmful differences that do not block the return.
@@ -47,8 +52,11 @@ type ReturnRequest struct {
 	// To holds the bootstrap addresses of a Kafka cluster that replaces the mirror's source.
 	To []string `json:"to,omitempty"`
 	// Carry has "acls" to give Kafka this cluster's ACLs, "quotas" for its client quotas, and "changes" for the
-	// deletions and the changes of ACLs and quotas since the failover.
+	// deletions and the changes of ACLs and quotas since the failover. The changes are carried by default, and so is
+	// everything to a new cluster.
 	Carry []string `json:"carry,omitempty"`
+	// NoCarry turns those defaults off, so that Kafka keeps what was deleted or revoked here.
+	NoCarry bool `json:"noCarry,omitempty"`
 	// AdminConfig holds client properties for writing. Empty: the mirror's.
 	AdminConfig map[string]string `json:"adminConfig,omitempty"`
 	// SourceConfig holds the mirror's client properties afterwards. Empty: unchanged.
@@ -74,7 +82,7 @@ type ReturnPlan struct {
 	ClusterID string `json:"clusterId"`
 	// Plan is empty while there are blockers, or the topics are still mirrored.
 	Plan string `json:"plan"`
-	// PlanInOrder is the id of the same plan without the deliveries that put records after newer ones of their key.
+	// PlanInOrder is the id of the same plan without the deliveries that AnyOrder puts after newer records of their key.
 	PlanInOrder string `json:"planInOrder,omitempty"`
 	// Resumes is set if this is the plan of the return in progress.
 	Resumes bool              `json:"resumes,omitempty"`
@@ -104,7 +112,7 @@ type ReturnPlan struct {
 	Users []MissingUser `json:"users,omitempty"`
 	// Difference is what the return changes at Kafka. It is absent while a topic has no mode.
 	Difference *outcome.Difference `json:"difference,omitempty"`
-	// Recommendation is the recommended plan, if it chooses modes, carries changes or delivers tails.
+	// Recommendation is the recommended plan, if it chooses modes or renumbers topics.
 	Recommendation *ReturnPlan `json:"recommendation,omitempty"`
 	// Findings rank what the messages say.
 	Findings []note.Note `json:"findings,omitempty"`

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 
+	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/returnplan/planrecord"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/peer"
@@ -88,9 +89,15 @@ func withOptions(r, earlier status.ReturnRequest) status.ReturnRequest {
 		r.Append, r.Rebuild = slices.Concat(r.Append, unnamed(earlier.Append)), slices.Concat(r.Rebuild, unnamed(earlier.Rebuild))
 	}
 	r.Topics, r.AllowExpiry, r.To = or(r.Topics, earlier.Topics), or(r.AllowExpiry, earlier.AllowExpiry), or(r.To, earlier.To)
-	r.Accept, r.Carry = slices.Concat(r.Accept, earlier.Accept), slices.Concat(r.Carry, earlier.Carry)
-	r.InOrder = r.InOrder || len(r.Deliver) == 0 && earlier.InOrder
-	r.Renumber, r.Deliver = slices.Concat(r.Renumber, earlier.Renumber), or(r.Deliver, earlier.Deliver)
+	r.Accept, r.Renumber = slices.Concat(r.Accept, earlier.Accept), slices.Concat(r.Renumber, earlier.Renumber)
+	if !r.NoCarry {
+		r.NoCarry = earlier.NoCarry && !slices.Contains(r.Carry, meta.CarryChanges)
+		r.Carry = slices.Concat(r.Carry, earlier.Carry)
+	}
+	if !r.NoDeliver && len(r.Deliver) == 0 {
+		r.NoDeliver, r.Deliver = earlier.NoDeliver, earlier.Deliver
+	}
+	r.AnyOrder = r.AnyOrder || earlier.AnyOrder && !r.InOrder
 	r.ReplicationFactor = cmp.Or(r.ReplicationFactor, earlier.ReplicationFactor)
 	r.KeepBrokerSettings, r.MoveClients = r.KeepBrokerSettings || earlier.KeepBrokerSettings, r.MoveClients || earlier.MoveClients
 	return r

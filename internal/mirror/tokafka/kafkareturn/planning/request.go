@@ -28,12 +28,31 @@ func CheckResume(rec *meta.MirrorRecord, r status.ReturnRequest) error {
 	case ret.Phase == meta.ReturnAborting:
 		return fmt.Errorf("mirror %s: the previous return is still being aborted: %w", rec.Name, status.ErrState)
 	case differs(r.Topics, "") || differs(r.AllowExpiry, "") || differs(r.Append, meta.ModeAppend) || differs(r.Rebuild, meta.ModeRebuild),
-		!renumbersAll(ret, r.Renumber),
+		!renumbersAll(ret, r.Renumber), rulesOutPartOf(ret, r),
 		len(r.Topics) > 0 && len(r.Topics) < len(ret.Topics), len(r.To) > 0 && !slices.Equal(r.To, ret.Bootstrap),
 		r.KeepBrokerSettings && len(ret.Settings) > 0, slices.ContainsFunc(r.Carry, func(kind string) bool { return !slices.Contains(ret.Carry, kind) }):
 		return fmt.Errorf("mirror %s: the options differ from those of plan %s: %w; leave them out to resume that return, or end it with --abort", rec.Name, ret.Plan, status.ErrState)
 	}
 	return checkNumbers(r)
+}
+
+// rulesOutPartOf reports whether a request turns off a default that a return applies.
+func rulesOutPartOf(ret *meta.Return, r status.ReturnRequest) bool {
+	delivers := slices.ContainsFunc(ret.Topics, func(t meta.ReturnTopic) bool { return t.Deliver })
+	return r.NoCarry && slices.Contains(ret.Carry, meta.CarryChanges) || r.NoDeliver && delivers
+}
+
+// checkOpposites rejects a request that both asks for something and rules it out.
+func checkOpposites(r status.ReturnRequest) error {
+	switch {
+	case r.NoCarry && slices.Contains(r.Carry, meta.CarryChanges):
+		return fmt.Errorf("%w: --no-carry and --carry changes exclude each other", mirrorconfig.ErrSpec)
+	case r.NoDeliver && len(r.Deliver) > 0:
+		return fmt.Errorf("%w: --no-deliver and --deliver exclude each other", mirrorconfig.ErrSpec)
+	case r.InOrder && r.AnyOrder:
+		return fmt.Errorf("%w: inOrder and anyOrder exclude each other", mirrorconfig.ErrSpec)
+	}
+	return nil
 }
 
 func checkNumbers(r status.ReturnRequest) error {
@@ -85,7 +104,7 @@ func (svc *Service) checkReturn(rec *meta.MirrorRecord, r status.ReturnRequest) 
 	}
 	return cmp.Or(
 		checkLevel(svc.env, true, meta.LevelSourceState, "mirror "+rec.Name+": this needs"),
-		host.NotReturning(rec), checkNumbers(r), svc.CheckAccepted(r.Accept),
+		host.NotReturning(rec), checkNumbers(r), checkOpposites(r), svc.CheckAccepted(r.Accept),
 		checkLevel(svc.env, slices.Contains(r.Carry, meta.CarryChanges), meta.LevelFaithful, "--carry changes needs"),
 		checkLevel(svc.env, len(r.Carry) > 0, meta.LevelCheckedPlans, "--carry needs"),
 		checkLevel(svc.env, len(r.Renumber) > 0, meta.LevelLongRunning, "--renumber needs"),

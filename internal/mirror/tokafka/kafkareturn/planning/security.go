@@ -111,6 +111,7 @@ func (g *gatherer) compareUsers(ctx context.Context, kafka source.Writer) ([]sta
 		atKafka[u.User], credentials[meta.ScramID{User: u.User, Mechanism: scramMechanisms[u.Mechanism]}] = true, true
 	}
 	enabled := enabledMechanisms(ctx, kafka)
+	g.facts.Security.UsesScram = len(users)+len(enabled) > 0
 	missing := map[string][]string{}
 	for e := range g.image.Scrams() {
 		if !atKafka[e.ID.User] && isNodesOwn(g.env.Config, e.ID) {

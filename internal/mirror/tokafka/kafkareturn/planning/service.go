@@ -8,6 +8,7 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/standby/returnplan"
+	"tidemark/internal/core/standby/returnplan/findings"
 	"tidemark/internal/core/standby/returnplan/planrecord"
 	"tidemark/internal/core/standby/returnplan/returnapi"
 	"tidemark/internal/mirror/host"
@@ -42,7 +43,7 @@ func New(env *host.Env, peers *peer.Router, hook Hook, history localstate.Histor
 }
 
 // Preview plans a return. It also plans the recommended one if topics need a choice or are too slow with equal
-// offsets, or if there are changes to carry.
+// offsets.
 func (svc *Service) Preview(
 	ctx context.Context, rec *meta.MirrorRecord, r status.ReturnRequest,
 ) (status.ReturnPlan, error) {
@@ -112,9 +113,9 @@ func (g *gatherer) planSeries(ctx context.Context, r status.ReturnRequest, impro
 	if err := g.gather(ctx); err != nil {
 		return nil, err
 	}
-	plan := func(r status.ReturnRequest) (returnplan.Result, error) {
+	plan := returnplan.WithDefaults(func(r status.ReturnRequest) (returnplan.Result, error) {
 		return g.plan(ctx, func() returnplan.Result { return returnplan.Plan(g.facts, r) })
-	}
+	})
 	requested, err := plan(r)
 	isChosen := r.Plan != "" && r.Plan == requested.Preview.Plan
 	if err != nil || isChosen || !improve {
@@ -189,6 +190,7 @@ func (svc *Service) PlanRestore(
 	if err != nil {
 		return nil, err
 	}
+	findings.RecordLeftBehind(p.ret, p.preview.Findings)
 	return p.ret, firstBlocker(rec.Name, p.preview.Blockers)
 }
 

@@ -54,6 +54,8 @@ export async function follow(mirror, report, reached, headline, what = 'return')
     if (st.routeError) return { ok: false, headline: 'Kafka is now the primary, but the route hook has failed, so some or all clients have not moved.', details: paragraphs([st.routeError]) };
     if (reached(st) && st.stranded) return { ok: false, headline: 'Kafka is now the primary, but clients have not left this cluster yet.', details: link('See which ones remain', 'overview') };
     if (reached(st) && st.incomplete) return { ok: false, headline: `The restore is aborted, but these topics are not as they were before: ${visible(names(st.incomplete))}.`, details: restoreResult(st) };
+    const left = st.findings?.filter((n) => n.code === 'left-behind' && n.severity === 'loss') ?? [];
+    if (reached(st) && left.length > 0) return { ok: false, headline: `${headline} It has left something behind.`, details: what === 'return' ? [findingList(left), link('See what to do next', 'overview')] : restoreResult(st) };
     if (reached(st)) return { ok: true, headline, details: what === 'return' ? link('See what to do next', 'overview') : restoreResult(st) };
     if (ended(st)) return { ok: false, headline: `The ${what} is ${st.phase}.` };
     report(progressOf(st), (st.copied + st.verified) / 2 / st.total);
@@ -108,7 +110,7 @@ async function previewReturn(mirror, values, options) {
   const rebuilt = plan.resumes ? [] : plan.topics.filter((t) => t.mode === 'rebuild').map((t) => t.topic);
   return {
     details: [admin.warnings && notice('warn', paragraphs(admin.warnings)),
-      whole.recommendation && notice('info', 'This is the recommended plan. It has the recommended modes, delivers the unmirrored records and carries the changes made since the failover; go back to choose other modes.'), planDetails(plan, order.accept)],
+      whole.recommendation && notice('info', 'This is the recommended plan. It has the recommended modes; go back to choose other modes.'), planDetails(plan, order.accept)],
     blocked: (!plan.plan || Boolean(plan.blockers)) && 'The return is blocked.', harms: harmsOf(plan.difference, order.accept), confirm: mirror,
     warning: [`Plan ${plan.plan} writes to Kafka cluster ${plan.clusterId}.`, rebuilt.length > 0 && `It deletes and recreates ${names(rebuilt)} there.`,
       plan.findings?.some((n) => n.code?.startsWith('deletes-')) && 'It deletes there what was deleted here, as listed above.',
@@ -146,12 +148,15 @@ export const returnToKafka = (mirror) => ({
     { name: 'to', more: true, label: 'Bootstrap addresses of a new, empty Kafka (empty for the source)' },
     { name: 'acls', more: true, kind: 'checkbox', label: 'Give Kafka this cluster’s ACLs' },
     { name: 'quotas', more: true, kind: 'checkbox', label: 'Give Kafka this cluster’s client quotas' },
+    { name: 'noCarry', more: true, kind: 'checkbox', label: 'Do not carry the changes since the failover (Kafka keeps what was deleted or revoked here)' },
+    { name: 'noDeliver', more: true, kind: 'checkbox', label: 'Leave the unmirrored records in the vault, for a later replay' },
     { name: 'keep', more: true, kind: 'checkbox', label: 'Change no broker setting (transactions are then slower, and a Kafka election can halt them)' },
     acceptField,
   ],
   preview: (values) => previewReturn(mirror, values, {
     topics: list(values.topics), append: list(values.append), rebuild: list(values.rebuild), allowExpiry: list(values.expiry), to: list(values.to), keepBrokerSettings: Boolean(values.keep),
     renumber: list(values.renumber), carry: ['acls', 'quotas'].filter((kind) => values[kind]),
+    noCarry: Boolean(values.noCarry), noDeliver: Boolean(values.noDeliver),
   }),
 });
 
