@@ -63,7 +63,7 @@ func (c *continuation) run(v cluster.Version) {
 		c.start("--node-id", "3", "--join", standby.HTTP)}
 	standby.Run("mirror", "create", "standby", "--source", c.apps.Seeds[0])
 	mirrored := c.work(func() {})
-	standby.Run("mirror", "failover", "standby", "--consistent", "--yes")
+	standby.Run("mirror", "failover", "standby", "--yes")
 	c.apps.Seeds = []string{standby.Addr}
 	c.restore(mirrored())
 	c.restore(mirrored())

@@ -101,10 +101,10 @@ func (r *run) failOver(d disaster, check checkResult) {
 	if len(unchecked) > 0 && !d.racing {
 		r.t.Fatalf("%v may have missed tombstones, although check passed and nothing was written since", unchecked)
 	}
-	args := []string{"--yes"}
+	args := []string{"--yes", "--no-consistent"}
 	if d.consistent {
 		if point := r.previewConsistent(d, check); point != nil {
-			ends, args = point, append(args, "--consistent")
+			ends, args = point, []string{"--yes", "--consistent"}
 		} else {
 			d.consistent = false
 		}
@@ -131,7 +131,7 @@ func (r *run) failOver(d disaster, check checkResult) {
 // promoteKept names the deleted topics, which the ledger goes on using. The twin's scenarios have them left out.
 func (r *run) promoteKept() {
 	for _, topic := range slices.Sorted(maps.Keys(r.kept)) {
-		r.must(r.mirror(nil, "failover", "--topic", topic, "--yes").err())
+		r.must(r.mirror(nil, "failover", "--topic", topic, "--no-consistent", "--yes").err())
 	}
 }
 
@@ -153,7 +153,7 @@ func (r *run) previewFailover(l judge.Ledger) (ends judge.Ends, unchecked []stri
 	r.poll("the standby notices that the source is lost", func() error {
 		var status mirrorStatus
 		asked := time.Now().UnixMilli()
-		err := r.mirror(&status, "failover", "--dry-run").err()
+		err := r.mirror(&status, "failover", "--no-consistent", "--dry-run").err()
 		ends, unchecked = judge.Ends{}, nil
 		for _, p := range status.Partitions {
 			r.checkRecoveryPoint(l, p, p.End, asked)

@@ -89,8 +89,8 @@ func generateWithFault(seed uint64) *scenario {
 		g.loseBothClusters()
 	case switchover:
 		g.switchOverAsPrinted()
-	case consistentFailover:
-		g.loseKafka("--consistent")
+	case plainFailover:
+		g.loseKafka("--no-consistent")
 	default:
 		g.loseKafka()
 	}

@@ -149,14 +149,14 @@ func (g *partialOutage) failOverAtOnce() {
 		r.twin.fate = nil
 		r.twin.firstOfStay = twin.ID(r.serial + 1)
 		began := time.Now()
-		result := r.runPrinted("tidemark mirror failover standby --consistent --yes")
+		result := r.runPrinted("tidemark mirror failover standby --yes")
 		r.t.Logf("%s: the failover took %.1f s", g.kind, time.Since(began).Seconds())
 		r.takeOver(result)
 		if g.kind != outage.FailedLink {
 			r.source.closeProducers()
 			r.noteMirroredAt(r.tidemark)
 		}
-	}, "fail over --consistent")
+	}, "fail over")
 	g.compareWithTwin("after the failover")
 }
 

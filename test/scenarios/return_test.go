@@ -141,7 +141,8 @@ func (g *generator) returnToKafka() (viaRelay bool) {
 }
 
 func (r *returning) prepare() {
-	r.args = r.renumberFlags("return", r.tidemark.ledger.Names()...)
+	// The ledger expects an exact copy. The twin judges what a return carries and delivers by default.
+	r.args = append(r.renumberFlags("return", r.tidemark.ledger.Names()...), "--no-carry", "--no-deliver")
 	if r.keepBrokerSettings {
 		r.args = append(r.args, "--keep-broker-settings")
 	}
@@ -322,6 +323,9 @@ func (r *returning) start(status any, more ...string) bool {
 // completed requires a successful return, unless it halts because later writes would make Kafka
 // delete live keys. It is then aborted, and the scenario ends.
 func (r *returning) completed(out output) bool {
+	if out.code == 3 && bytes.Contains(out.stdout, []byte("With --no-carry, Kafka does NOT get")) {
+		return true
+	}
 	if out.code == 0 || !bytes.Contains(out.stdout, []byte("outgrew retention.bytes")) {
 		r.requireSuccess(out)
 		return true

@@ -58,7 +58,7 @@ func (v review) replays(adminFile string) (commands []string) {
 	if topics := v.waitingFor("consistent-failover", "lost-at-source"); topics != nil {
 		isOutput := regexp.MustCompile(`b\d+(-[a-z]+)?$`).MatchString
 		for _, topic := range slices.DeleteFunc(topics, isOutput) {
-			commands = append(commands, replay+" --waiting --only "+topic)
+			commands = append(commands, replay+" --waiting --with-output --only "+topic)
 		}
 	}
 	if v.waitingFor("skipped") != nil {

@@ -277,7 +277,7 @@ func (r *run) advisedReplay() string {
 	}
 	for _, command := range advice {
 		if strings.HasPrefix(command, "tidemark vault replay ") {
-			return strings.Replace(command, " --in-order", "", 1) // the topics have events
+			return command + " --any-order" // the topics have events
 		}
 	}
 	return ""

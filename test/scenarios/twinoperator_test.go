@@ -72,11 +72,8 @@ func (g *generator) failOver(flags ...string) {
 		r.twin.firstOfStay = twin.ID(r.serial + 1)
 		r.source.closeProducers()
 		command := r.awaitAdvice("failover")
-		switch {
-		case readsManual:
-			command = "tidemark mirror failover standby --consistent"
-		case r.operation == plainFailover:
-			command = strings.Replace(command, " --consistent", "", 1)
+		if readsManual {
+			command = "tidemark mirror failover standby"
 		}
 		r.takeOver(r.runPrinted(command, append(flags, "--yes")...))
 	}, "fail over %s; by the manual=%t", strings.Join(flags, " "), readsManual)

@@ -22,6 +22,8 @@ const (
 	abortedReturn = "return: aborted and started again"
 	distantReturn = "return: to a distant Kafka, under writes"
 	deliveredTail = "return: delivered a tail"
+
+	returnedWithoutPlan = "return: with --yes and no plan id"
 )
 
 // goBack returns to Kafka by the recommended plan, or in a mode that the operator has a reason to choose.
@@ -199,7 +201,23 @@ func (w *twinReturn) start(preview string) (out output, started bool) {
 		w.writeOnBoth(plainProducer, w.twinRecords(fewRecords(w.busy, 3)), true)
 		w.cover(abortedReturn)
 	}
-	return w.operate("mirror return", preview, w.chosen, w.finish)
+	return w.operate("mirror return", preview, w.chosen, func(printed string) output {
+		return w.finish(w.withoutPlan(printed, preview))
+	})
+}
+
+// withoutPlan returns the preview's own command in place of the printed one, if the plan needs no id. It must do the same.
+func (w *twinReturn) withoutPlan(printed, preview string) string {
+	shown := w.twin.preview
+	if shown.code != 0 || strings.Contains(string(shown.stdout), "recommended plan") {
+		return printed
+	}
+	w.cover(returnedWithoutPlan)
+	command := strings.Replace(preview, " --dry-run", "", 1)
+	for _, word := range w.chosen {
+		command += " '" + word + "'"
+	}
+	return command
 }
 
 // finish runs a return to its end.
