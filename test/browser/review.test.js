@@ -14,7 +14,7 @@ test('the overview leads to the review, and is not green until that has ended', 
   await operate('mirror', 'failover', 'standby', '--yes');
   await write(kafka, 'ada={"city":"Paris"}\nbob=<b>Berlin</b>\n');
   await write(standby, 'ada={"city":"Rome"}\n');
-  await operate('mirror', 'return', 'standby', '--rebuild', 'customers', '--yes');
+  await operate('mirror', 'return', 'standby', '--rebuild', 'customers', '--no-deliver', '--yes');
   await operate('mirror', 'wait', 'standby');
 
   const page = await openConsole(t, standby.url);
@@ -26,7 +26,7 @@ test('the overview leads to the review, and is not green until that has ended', 
   const cells = (key) => page.getByRole('row', { name: key }).getByRole('cell').allInnerTexts();
   assert.deepEqual(await cells('ada'), ['ada', '{"city":"Paris"}', '{"city":"Rome"}']);
   assert.deepEqual(await cells('bob'), ['bob', '<b>Berlin</b>', 'None']);
-  await page.see('--in-order');
+  await page.see('--any-order');
   await page.see('--only TOPIC');
   await page.shot('review');
 

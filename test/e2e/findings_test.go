@@ -79,7 +79,7 @@ func TestTheFindingsOfRestoresAndReturns(t *testing.T) {
 	}
 	record("return m --dry-run")
 	record("return m --append orders --rebuild prices --renumber prices --dry-run")
-	op.run("mirror", "return", "m", "--append", "orders", "--rebuild", "prices", "--yes")
+	op.run("mirror", "return", "m", "--append", "orders", "--rebuild", "prices", "--no-deliver", "--yes")
 	record("return m --status")
 
 	const file = "testdata/findings.txt"

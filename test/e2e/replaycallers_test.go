@@ -66,12 +66,12 @@ func TestTheCommandAndTheRouteDecideAReplayAlike(t *testing.T) {
 		"delivered and deleted since": {topic: "t", end: 2, incident: func(o *outage) {
 			o.failOver()
 			writePairs(o.t, o.src, "t", "b=tail")
-			o.op.run("mirror", "return", "m", "--yes", "--rebuild", "t", "--deliver", "t")
+			o.op.run("mirror", "return", "m", "--yes", "--rebuild", "t")
 			o.expire("t", 2)
 		}},
 		"with exactly-once output": {topic: "out", end: 3, incident: func(o *outage) {
 			o.mixedTail()
-			o.op.run("mirror", "return", "m", "--yes", "--rebuild", "t,out")
+			o.op.run("mirror", "return", "m", "--yes", "--rebuild", "t,out", "--no-deliver")
 		}},
 		"delivered without its output and deleted since": {topic: "out", end: 3, incident: func(o *outage) {
 			o.mixedTail()
@@ -86,9 +86,9 @@ func TestTheCommandAndTheRouteDecideAReplayAlike(t *testing.T) {
 				r := &kgo.Record{Topic: "t", Key: []byte("r"), Value: []byte("1"), Timestamp: at}
 				must.NoError(o.t, b.Client(o.t).ProduceSync(harness.Context(o.t), r).FirstErr())
 			}
-			o.op.run("mirror", "return", "m", "--yes", "--rebuild", "t", "--copy-only")
+			o.op.run("mirror", "return", "m", "--yes", "--rebuild", "t", "--no-deliver", "--copy-only")
 			o.op.run("mirror", "return", "m", "--yes", "--abort")
-			o.op.run("mirror", "return", "m", "--yes")
+			o.op.run("mirror", "return", "m", "--yes", "--no-deliver")
 		}},
 	} {
 		for caller, replay := range replayCallers {

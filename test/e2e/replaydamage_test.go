@@ -73,7 +73,7 @@ func TestAReplayUsesAnotherCopyOfADamagedEntry(t *testing.T) {
 	awaitISRSize(t, first, "t", 3)
 	run("mirror failover m --yes")
 	writePairs(t, src, "t", "b=tail")
-	run("mirror return m --yes --rebuild t")
+	run("mirror return m --yes --rebuild t --no-deliver")
 	var entries []struct {
 		Cause string
 		Node  int

@@ -129,7 +129,7 @@ func TestTheReplayOfAReturnKeepsNewerKeys(t *testing.T) {
 	commit(t, src.Admin(t), "readers", "appended", 7)
 	commit(t, standby.Admin(t), "readers", "appended", 9)
 	op.run("mirror", "return", "m", "--yes", "--append", "appended", "--rebuild", "by-id",
-		"--rebuild", "rebuilt", "--rebuild", "renumbered", "--renumber", "by-id,renumbered")
+		"--rebuild", "rebuilt", "--rebuild", "renumbered", "--renumber", "by-id,renumbered", "--no-deliver")
 
 	op.args = append(op.args[:2], "--bootstrap", src.Addr)
 	id, _ := entryOf(t, op, "by-id", "SOURCE_TAIL")
@@ -201,7 +201,7 @@ func TestTheReplayOfAReturnAfterAStayLongerThanTombstonesLive(t *testing.T) {
 	commit(t, src.Admin(t), "readers", "appended", 4)
 	commit(t, standby.Admin(t), "readers", "appended", 6)
 	op.run("mirror", "return", "m", "--yes", "--append", "appended", "--rebuild", "deleted-later", "--rebuild", "purged",
-		"--rebuild", "rebuilt", "--rebuild", "renumbered", "--renumber", "renumbered")
+		"--rebuild", "rebuilt", "--rebuild", "renumbered", "--renumber", "renumbered", "--no-deliver")
 	for _, topic := range topics {
 		writePairs(t, src, topic, "d=later")
 		awaitExpiry(t, src, topic, "b=")

@@ -43,8 +43,8 @@ func TestNoPrintedCommandWritesARecordAfterANewerOneWithItsKey(t *testing.T) {
 		pasted, events string
 	}{
 		"the replay of a skipped tail": {"--append t", 3, tail + " " + newer + " d=after b=tail", "a=tail c=tail d=tail"},
-		"the replay after a rebuild":   {"--rebuild t", 3, newer + " d=after b=tail", "a=tail c=tail d=tail"},
-		"the recommended delivery":     {"--rebuild t --dry-run", 2, newer + " b=tail d=tail d=after", "a=tail c=tail"},
+		"the replay after a rebuild":   {"--rebuild t --no-deliver", 3, newer + " d=after b=tail", "a=tail c=tail d=tail"},
+		"the delivery":                 {"--rebuild t", 2, newer + " b=tail d=tail d=after", "a=tail c=tail"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -53,10 +53,7 @@ func TestNoPrintedCommandWritesARecordAfterANewerOneWithItsKey(t *testing.T) {
 			o.failOver()
 			writePairs(t, o.src, "t", tail)
 			commit(t, o.standby.Admin(t), "readers", "t", int64(writePairs(t, o.standby, "t", newer)))
-			out, _ := o.op.run(strings.Fields("mirror return m --yes " + c.flags)...)
-			if strings.Contains(c.flags, "--dry-run") {
-				o.op.run("mirror", "return", "m", "--yes", "--plan", printedPlan.FindStringSubmatch(out)[1])
-			}
+			o.op.run(strings.Fields("mirror return m --yes " + c.flags)...)
 			o.op.args = append(o.op.args[:2], "--bootstrap", o.src.Addr)
 			writePairs(t, o.src, "t", "d=after")
 			for range 2 {
@@ -64,7 +61,7 @@ func TestNoPrintedCommandWritesARecordAfterANewerOneWithItsKey(t *testing.T) {
 				o.want(o.src, "a=0 "+c.pasted)
 				o.wantWaiting(c.overtaken, c.overtaken)
 			}
-			o.op.run("vault", "replay", "--return", "m", "--waiting", "--only", "t", "--yes")
+			o.op.run("vault", "replay", "--return", "m", "--waiting", "--only", "t", "--any-order", "--yes")
 			o.want(o.src, "a=0 "+c.pasted+" "+c.events)
 			o.wantWaiting(0, 0)
 		})
@@ -82,8 +79,8 @@ func TestAReplayByIDKeepsTheOrderOnRequest(t *testing.T) {
 		writePairs(t, o.standby, "t", "a=new")
 		o.op.run("mirror", "save-tail", "m")
 		id, _ := entryOf(t, o.op, "t", "SOURCE_TAIL")
-		for range 2 {
-			o.op.run("vault", "replay", id, "--in-order", "--yes")
+		for _, flags := range []string{"--yes", "--yes --in-order"} {
+			o.op.run(strings.Fields("vault replay " + id + " " + flags)...)
 			o.want(o.standby, "a=0 a=new b=1 b=2")
 		}
 		if _, state := entryOf(t, o.op, "t", "SOURCE_TAIL"); state != "protected" {
@@ -109,7 +106,7 @@ func TestTheReviewComparesWaitingRecordsWithNewerOnes(t *testing.T) {
 			o.failOver()
 			writePairs(t, o.src, "t", "a=paris b=berlin c=oslo")
 			commit(t, o.standby.Admin(t), "readers", "t", int64(writePairs(t, o.standby, "t", "a=rome c=")))
-			result, _ := o.op.run("mirror", "return", "m", "--yes", c.mode, "t")
+			result, _ := o.op.run("mirror", "return", "m", "--yes", "--no-deliver", c.mode, "t")
 			if strings.Count(result, "\n") > 20 || !strings.Contains(result, "mirror return m --status") {
 				t.Errorf("the result is:\n%s", result)
 			}

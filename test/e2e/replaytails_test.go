@@ -51,12 +51,15 @@ func (o *outage) returnAsRecommended() string {
 	return preview
 }
 
+// rebuild returns t, and leaves its tail to a replay.
 func (o *outage) rebuild() {
-	o.op.run("mirror", "return", "m", "--yes", "--rebuild", "t")
+	o.op.run("mirror", "return", "m", "--yes", "--rebuild", "t", "--no-deliver")
 	o.op.args = append(o.op.args[:2], "--bootstrap", o.src.Addr)
 }
 
-func (o *outage) replay() { o.op.run("vault", "replay", "--return", "m", "--yes") }
+func (o *outage) replay(flags ...string) {
+	o.op.run(append([]string{"vault", "replay", "--return", "m", "--yes"}, flags...)...)
+}
 
 func (o *outage) want(b *harness.Broker, want string) {
 	o.t.Helper()
@@ -65,10 +68,10 @@ func (o *outage) want(b *harness.Broker, want string) {
 	}
 }
 
-func (o *outage) saveAndReplayHere() {
+func (o *outage) saveAndReplayHere(flags ...string) {
 	o.op.run("mirror", "save-tail", "m")
 	id, _ := entryOf(o.t, o.op, "t", "SOURCE_TAIL")
-	o.op.run("vault", "replay", id, "--yes")
+	o.op.run(append([]string{"vault", "replay", id, "--yes"}, flags...)...)
 }
 
 func TestAReplayKeepsATransactionWholeThatTheFailoverSplit(t *testing.T) {
@@ -85,7 +88,7 @@ func TestAReplayKeepsATransactionWholeThatTheFailoverSplit(t *testing.T) {
 	write("credit")
 	must.NoError(t, producer.EndTransaction(ctx, kgo.TryCommit))
 	readPairs(t, o.src, "t", 0) // waits for the marker
-	o.saveAndReplayHere()
+	o.saveAndReplayHere("--with-output")
 	o.want(o.standby, "a=0 debit=1 credit=1")
 }
 
@@ -134,7 +137,7 @@ func TestAReplayLeavesOutWhatAProducerRetriedAfterTheFailover(t *testing.T) {
 			write(o.src) // an equal record that was not
 			write(o.standby)
 			o.rebuild()
-			o.replay()
+			o.replay("--any-order")
 			o.want(o.src, c.want)
 			if _, state := entryOf(t, o.op, "t", "SOURCE_TAIL"); state != "replayed" {
 				t.Errorf("the entry is %s", state)
@@ -188,7 +191,7 @@ func TestALaterReturnKeepsWhatAnEarlierOneLeftToReplay(t *testing.T) {
 	awaitEnd(t, o.standby, "u", 0, int64(writePairs(t, o.src, "u", "a=0")))
 	o.failOver()
 	writePairs(t, o.src, "t", "b=tail")
-	o.op.run("mirror", "return", "m", "--yes", "--topic", "t", "--rebuild", "t")
+	o.op.run("mirror", "return", "m", "--yes", "--topic", "t", "--rebuild", "t", "--no-deliver")
 	o.op.run("mirror", "return", "m", "--yes")
 	o.op.args = append(o.op.args[:2], "--bootstrap", o.src.Addr)
 	o.replay()
@@ -253,7 +256,7 @@ func TestAReplayOfSkippedRecordsLeavesOutWhatAProducerRetried(t *testing.T) {
 			o.op.run("mirror", "return", "m", "--yes", "--append", "t")
 			o.op.args = append(o.op.args[:2], "--bootstrap", o.src.Addr)
 			for range 2 {
-				o.op.run("vault", "replay", "--return", "m", "--skipped", "--yes")
+				o.op.run("vault", "replay", "--return", "m", "--skipped", "--any-order", "--yes")
 				o.want(o.src, c.want)
 			}
 		})
@@ -303,7 +306,7 @@ func TestTheTailsOfTwoRebuildsAreBothReplayed(t *testing.T) {
 	o := newOutage(t, nil, "a=0")
 	o.failOver()
 	writePairs(t, o.src, "t", "b=tail")
-	o.op.run("mirror", "return", "m", "--yes", "--rebuild", "t", "--copy-only")
+	o.op.run("mirror", "return", "m", "--yes", "--rebuild", "t", "--no-deliver", "--copy-only")
 	o.op.run("mirror", "return", "m", "--yes", "--abort")
 	writePairs(t, o.src, "t", "c=stray d=stray")
 	o.rebuild()
@@ -330,7 +333,7 @@ func TestADeletedTopicsTailIsNotReplayedIntoItsSuccessor(t *testing.T) {
 	o := newOutage(t, nil, "a=0")
 	o.failOver()
 	writePairs(t, o.src, "t", "b=tail")
-	o.op.run("mirror", "return", "m", "--yes", "--rebuild", "t")
+	o.op.run("mirror", "return", "m", "--yes", "--rebuild", "t", "--no-deliver")
 	o.op.run("mirror", "wait", "m")
 	o.failOver()
 	_, err := o.standby.Admin(t).DeleteTopic(harness.Context(t), "t")
@@ -522,7 +525,7 @@ func TestADeletedTopicsTailIsNotCarriedPastAnAbortedReturn(t *testing.T) {
 	o := newOutage(t, nil, "a=0")
 	o.failOver()
 	writePairs(t, o.src, "t", "b=tail")
-	o.op.run("mirror", "return", "m", "--yes", "--rebuild", "t")
+	o.op.run("mirror", "return", "m", "--yes", "--rebuild", "t", "--no-deliver")
 	o.op.run("mirror", "wait", "m")
 	o.failOver()
 	o.op.run("mirror", "return", "m", "--yes", "--copy-only")
@@ -595,7 +598,7 @@ func TestThePreviewCountsTheRecordsThatWouldFollowNewerOnes(t *testing.T) {
 	o.failOver()
 	writePairs(t, o.src, "t", "a=tail b=tail a=tail c=tail")
 	writePairs(t, o.standby, "t", "a=new c=new d=new")
-	preview, details := o.op.run("mirror", "return", "m", "--rebuild", "t", "--deliver", "t", "--dry-run", "-o", "wide")
+	preview, details := o.op.run("mirror", "return", "m", "--rebuild", "t", "--any-order", "--dry-run", "-o", "wide")
 	plans := printedPlan.FindAllStringSubmatch(details, -1)
 	if !strings.Contains(preview+details, "t (3)") || len(plans) != 2 {
 		t.Fatal(preview, details)

@@ -294,11 +294,14 @@ func TestReturnCarriesDeletionsWithItsPlan(t *testing.T) {
 	s.wantInVault("scratch")
 }
 
-func TestReturnWithABareYesDeletesNothing(t *testing.T) {
+func TestReturnWithNoCarryDeletesNothing(t *testing.T) {
 	t.Parallel()
 	s := deleteAndChange(t)
-	text, _ := s.screen("--yes")
-	s.says(text, "is the primary", "Kafka does NOT get these changes", "the deletion of group others")
+	text, code := s.screen("--no-carry", "--yes")
+	s.says(text, "is the primary", "LOSS: With --no-carry, Kafka does NOT get these changes", "the deletion of group others")
+	if code != 3 {
+		t.Errorf("the return exits %d", code)
+	}
 	s.wantAtKafka("scratch", harness.Values("old", 10)...)
 	s.wantAtKafka("prices", harness.Values("old", 10)...)
 	s.wantOffset("others", "orders", 7)
@@ -483,9 +486,8 @@ func TestReturnIsBlockedIfADeletedTopicDoesNotFitInTheVault(t *testing.T) {
 	s.failOver()
 	s.deleteTopic(s.here, "scratch")
 	preview, _ := s.screen("--dry-run")
-	s.says(preview, "The recommended plan is BLOCKED", "BLOCKED: Saving the records", "the deletion of topic scratch",
-		"tidemark mirror return m --dry-run")
-	text, code := s.screen("--carry", "changes", "--yes")
+	s.says(preview, "BLOCKED: Saving the records", "which were deleted here: scratch")
+	text, code := s.screen("--yes")
 	s.says(text, "Saving the records to delete at Kafka takes up to 1.4 MiB")
 	if code == 0 || !s.kafkaHas("scratch") {
 		t.Errorf("the return exits %d, and Kafka has the topic: %t", code, s.kafkaHas("scratch"))

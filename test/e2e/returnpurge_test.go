@@ -34,12 +34,12 @@ func TestAPurgeByStreamsIsNoLossAndDropsNoTail(t *testing.T) {
 		must.NoError(t, err, purged.Error())
 	}
 
-	out, said := op.run("mirror", "return", "m", "--yes", "--carry", "changes", "--rebuild", withTail)
+	out, said := op.run("mirror", "return", "m", "--yes", "--no-deliver", "--rebuild", withTail)
 	if strings.Count(out+said, "LOSS") != 1 || !strings.Contains(out, "1 record waiting") {
 		t.Errorf("the preview and the result must each report only the tail:\n%s%s", said, out)
 	}
 	op.args = append(op.args[:2], "--bootstrap", src.Addr)
-	op.run("vault", "replay", "--return", "m", "--yes")
+	op.run("vault", "replay", "--return", "m", "--any-order", "--yes") // the purge has hidden which keys have changed
 	if got := strings.Join(readPairs(t, src, withTail, 4), " "); got != "c=tail" {
 		t.Errorf("the replay has written %q", got)
 	}

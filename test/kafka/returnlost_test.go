@@ -44,8 +44,8 @@ func TestReturnedRecordsThatKafkaLoses(t *testing.T) {
 			r.write(r.here, topic, 0, 1, large, kgo.ProducerBatchCompression(kgo.NoCompression()))
 		}
 		via.Intercept(r.dropFetchesAfterReturn)
-		tails := r.goBack(0, "", "--rebuild", strings.Join(topics, ",")).Unrecovered
-		r.expect(0, "", "vault", "replay", "--return", "standby", "--bootstrap", r.kafka, "--yes")
+		tails := r.goBack(0, "", "--rebuild", strings.Join(topics, ","), "--no-deliver").Unrecovered
+		r.expect(0, "", "vault", "replay", "--return", "standby", "--bootstrap", r.kafka, "--any-order", "--yes")
 
 		kafka.Kill(1)
 		segment := filepath.Join(kafka.Node(1).DataDir(), "lost-0", "00000000000000000000.log")
@@ -72,8 +72,8 @@ func TestReturnedRecordsThatKafkaLoses(t *testing.T) {
 		expired.AddOffset("lost", 0, 1, -1)
 		deleted, err := r.admin(r.kafka).DeleteRecords(r.ctx, expired)
 		must.NoError(t, err, deleted.Error())
-		r.expect(0, "", append(replay, "--yes")...)
-		r.expect(0, "", "vault", "replay", tails[1].Entry, "--bootstrap", r.kafka, "--again", "--yes")
+		r.expect(0, "", append(replay, "--any-order", "--yes")...)
+		r.expect(0, "", "vault", "replay", tails[1].Entry, "--bootstrap", r.kafka, "--again", "--any-order", "--yes")
 		r.requireValues("lost", want+" tail")
 		r.requireValues("intact", "first first "+large+" tail later later later")
 		st, err := r.api.ReturnStatus(r.ctx, "standby")

@@ -56,7 +56,7 @@ func (r returnCase) tails() {
 	r.commit(r.kafka, "audit", appended, 14)
 	r.commit(r.here, "audit", appended, 8)
 	r.commit(r.kafka, "forgotten", rebuilt, 3)
-	args := []string{r.as("admin"), "--append", appended, "--rebuild", rebuilt}
+	args := []string{r.as("admin"), "--append", appended, "--rebuild", rebuilt, "--no-deliver"}
 	for _, text := range []string{`Group "billing" skips 9 records of tails.appended`,
 		`Group "billing" skips 7 records of tails.rebuilt`,
 		`Group "audit" will read 6 records of tails.appended again`, "start these groups at once: billing."} {
@@ -69,7 +69,7 @@ func (r returnCase) tails() {
 	}
 	replay := func(entry, text string) {
 		r.t.Helper()
-		r.expect(0, text, "vault", "replay", ids[entry+" SOURCE_TAIL"], "--bootstrap", r.kafka, "--yes")
+		r.expect(0, text, "vault", "replay", ids[entry+" SOURCE_TAIL"], "--bootstrap", r.kafka, "--any-order", "--yes")
 	}
 	replay(appended, "still has 9 of these records")
 	replay(rebuilt, "still has 9 of these records") // must not count as replayed
@@ -118,7 +118,7 @@ func (r returnCase) skipped() {
 	r.commit(r.kafka, "shipping", topic, 12)
 	r.commit(r.here, "shipping", topic, 15)
 	r.goBack(0, "vault replay --return standby --skipped", r.as("admin"), "--append", topic)
-	deliver := []string{"vault", "replay", "--return", "standby", "--skipped", "--bootstrap", r.kafka, "--yes"}
+	deliver := []string{"vault", "replay", "--return", "standby", "--skipped", "--bootstrap", r.kafka, "--any-order", "--yes"}
 	r.expect(0, topic+" 0 9 0", append(deliver, "--dry-run")...)
 	r.expect(0, topic+" 0 9 0", deliver...)
 	r.expect(0, "no unmirrored record was found", deliver...)

@@ -112,13 +112,13 @@ func (r truncation) returnAndReplay(topics ...string) {
 	r.t.Helper()
 	want := r.read(r.here, topics...)
 	r.goBack(0, "", "--dry-run", "--wait", "1m")
-	for _, p := range r.goBack(0, "Replay those that need no review").Partitions {
+	for _, p := range r.goBack(0, "Replay those that need no review", "--no-deliver").Partitions {
 		if p.Mode != "continue" || len(p.OffsetMap) > 0 {
 			r.t.Errorf("the return has not continued %+v", p)
 		}
 	}
 	r.requireEqual(want, r.read(r.kafka, topics...))
-	r.expect(0, "", "vault", "replay", "--return", "standby", "--bootstrap", r.kafka, "--yes")
+	r.expect(0, "", "vault", "replay", "--return", "standby", "--bootstrap", r.kafka, "--any-order", "--yes")
 	if st := r.goBack(0, "", "--status"); len(st.Unrecovered)+len(st.Withheld)+len(st.Owed) > 0 {
 		r.t.Errorf("more than exactly-once output waits: %+v", st.Review)
 	}
@@ -242,7 +242,7 @@ func TestTruncationThatMissesABroker(t *testing.T) {
 	r.brokers.Restart(1)
 	r.awaitISR("orders", 1)
 	r.goBack(0, "are truncated or in sync again: 2", "--dry-run")
-	r.goBack(0, "a truncation has cut")
+	r.goBack(0, "a truncation has cut", "--no-deliver")
 	r.awaitStandby(r.kafka, "orders")
 
 	r.brokers.Stop(1)

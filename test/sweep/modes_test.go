@@ -157,7 +157,7 @@ func prepareRebuild(r *run) operation {
 	must.NoError(r.t, err)
 	must.NoError(r.t, results[0].Err)
 	r.saved = "tail"
-	return r.returning(status.ReturnRequest{Rebuild: r.seeded, KeepBrokerSettings: true})
+	return r.returning(status.ReturnRequest{Rebuild: r.seeded, KeepBrokerSettings: true, NoDeliver: true})
 }
 
 func prepareCreate(r *run) operation {

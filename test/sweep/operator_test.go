@@ -41,11 +41,11 @@ func (r *run) returning(q status.ReturnRequest) operation {
 
 // returningAgain is the return that follows an aborted one. It rebuilds the topic if Kafka has one that it cannot continue.
 func (r *run) returningAgain() operation {
-	op := r.returning(status.ReturnRequest{KeepBrokerSettings: true})
+	op := r.returning(status.ReturnRequest{KeepBrokerSettings: true, NoDeliver: true})
 	if _, blockers, err := op.preview(); err == nil && len(blockers) == 0 {
 		return op
 	}
-	return r.returning(status.ReturnRequest{Rebuild: r.seeded, KeepBrokerSettings: true})
+	return r.returning(status.ReturnRequest{Rebuild: r.seeded, KeepBrokerSettings: true, NoDeliver: true})
 }
 
 func (r *run) restoring(q status.SourceRestoreRequest) operation {

@@ -85,7 +85,7 @@ func TestARebuildCommitsNothingOnATopicThatIsRecreatedDuringItsCopy(t *testing.T
 		p.writeOnBothSides(topics)
 		p.kafka.commit("only-at-kafka", topics[0], 1)
 		old := p.kafka.topicID(topics[0])
-		p.startReturn(status.ReturnRequest{Rebuild: topics})
+		p.startReturn(status.ReturnRequest{Rebuild: topics, NoDeliver: true})
 		await(t, "the records are copied", func() bool {
 			_, end := p.kafka.bounds(topics[0])
 			return end == 2 && p.kafka.topicID(topics[0]) != old

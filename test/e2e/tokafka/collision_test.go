@@ -21,10 +21,9 @@ func (p *pair) stayWithANamesake() {
 func TestAReturnDeletesACollidingTopicFirst(t *testing.T) {
 	inBubble(t, layout{}, func(t *testing.T, p *pair) {
 		p.stayWithANamesake()
-		plan := p.preview(status.ReturnRequest{})
-		wantText(t, plan.Blockers, "Add --carry changes")
-		wantText(t, plan.Recommendation.Message, "deleted before the copy")
-		p.startReturn(status.ReturnRequest{Plan: plan.Recommendation.Plan})
+		wantText(t, p.preview(status.ReturnRequest{NoCarry: true}).Blockers, "Leave out --no-carry")
+		wantText(t, p.preview(status.ReturnRequest{}).Message, "deleted before the copy")
+		p.startReturn(status.ReturnRequest{})
 		p.awaitEnd(meta.ReturnDone, "")
 		p.kafka.wantRecords("shop_orders", "new")
 		p.awaitMirrored("shop_orders")

@@ -59,13 +59,9 @@ func isForBrokers(r alteredResource, c alteredConfig) bool {
 func TestAChangedDefaultBecomesKafkas(t *testing.T) {
 	inBubble(t, layout{}, func(t *testing.T, p *pair) {
 		p.stayWithADefault(year)
-		recommended := p.preview(status.ReturnRequest{}).Recommendation
-		if recommended == nil {
-			t.Fatal("the preview does not recommend carrying the default")
-		}
-		wantText(t, recommended.Message, "log.retention.ms="+year)
+		wantText(t, p.preview(status.ReturnRequest{}).Message, "log.retention.ms="+year)
 		wait := p.loseKafkaAfter(kmsg.IncrementalAlterConfigs)
-		p.startReturn(status.ReturnRequest{Plan: recommended.Plan})
+		p.startReturn(status.ReturnRequest{})
 		wait()
 		p.restartStandby()
 		p.wantRetention(year, "")
@@ -75,7 +71,7 @@ func TestAChangedDefaultBecomesKafkas(t *testing.T) {
 func TestAChangedDefaultGoesToTheTopicsOtherwise(t *testing.T) {
 	t.Parallel()
 	for name, start := range map[string]func(*pair){
-		"not confirmed": func(p *pair) { p.startReturn(status.ReturnRequest{}) },
+		"not carried": func(p *pair) { p.startReturn(status.ReturnRequest{NoCarry: true}) },
 		"denied": func(p *pair) {
 			p.rejectSettings(kerr.ClusterAuthorizationFailed, isForBrokers)
 			p.startReturn(withChanges)

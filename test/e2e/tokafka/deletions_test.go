@@ -332,7 +332,7 @@ func TestADeletedTopicsTailIsClosedOnceItIsMirroredAfterAll(t *testing.T) {
 		p.endFaults()
 		p.awaitEnd(meta.ReturnAborted, "")
 		await(t, "the tail is entered", func() bool { return p.here.ledgerSize() == 1 })
-		p.startReturn(status.ReturnRequest{})
+		p.startReturn(status.ReturnRequest{NoCarry: true})
 		p.awaitEnd(meta.ReturnDone, "")
 		await(t, "the tail is closed", func() bool { return p.here.ledgerSize() == 0 })
 		p.here.wantRecords("gone", "a", "b", "c", "tail", "later tail")

@@ -131,13 +131,13 @@ func TestATailIsDeliveredOnceAfterAnAbortInEachPhase(t *testing.T) {
 func TestTheTailOfAnAbortedRebuildIsCountedForTheOrder(t *testing.T) {
 	inBubble(t, layout{}, func(t *testing.T, p *pair) {
 		request := p.stayWithTails()
-		request.CopyOnly = true
+		request.CopyOnly, request.NoDeliver = true, true
 		p.startReturn(request)
 		await(t, "the copy has caught up", func() bool { return p.returnStatus().CaughtUp })
 		check(t, p.abortReturn(false))
 		p.awaitEnd(meta.ReturnAborted, "")
 		p.here.produce("orders", "tail")
-		plan := p.preview(status.ReturnRequest{}).Recommendation
+		plan := p.preview(status.ReturnRequest{})
 		wantText(t, plan.Message, "orders (1)")
 		_, err := p.here.Mirrors().Returns().Start(t.Context(), mirror, status.ReturnRequest{Plan: plan.Plan})
 		check(t, err)

@@ -65,9 +65,9 @@ func TestTheForecastOfRetentionIncludesTheDelivery(t *testing.T) {
 					p.here.alterTopic(topic, kadm.AlterConfig{Name: "retention.bytes", Value: new(fmt.Sprint(bytes))})
 				}
 				limitTo(p.kafka.logBytes(topic) + 1000) // enough for a Kafka that never failed
-				request := status.ReturnRequest{Rebuild: topics, Renumber: c.renumber}
+				request := status.ReturnRequest{Rebuild: topics, Renumber: c.renumber, NoDeliver: true}
 				wantText(t, p.preview(request).Message, "before a replay")
-				request.Deliver = topics
+				request.NoDeliver = false
 				plan := p.preview(request)
 				wantText(t, plan.Blockers, "Raise retention.bytes")
 

@@ -68,7 +68,7 @@ func (in incident) run(step meta.ReturnPhase) {
 	time.Sleep(time.Second)
 	in.writeAll(in.here, topics)
 
-	request := status.ReturnRequest{Rebuild: topics, Deliver: []string{"events", "state"}}
+	request := status.ReturnRequest{Rebuild: topics, Deliver: []string{"events", "state"}, AnyOrder: true}
 	victim := in.leaderOf("events")
 	if step != delivering && in.random.IntN(2) == 0 {
 		victim = in.nodeWithID(localstate.ControllerOf(in.here.Image()))

@@ -189,7 +189,7 @@ func TestARebuiltTopicHasACompletedCommitOnce(t *testing.T) {
 	inPartialOutage(t, nil, func(t *testing.T, p *partial) {
 		sides := p.failOverBeforeMarker("tail")
 		// The node that stands in for Kafka rejects transactions that no coordinator knows, and a renumbered topic has none.
-		sides.startReturn(status.ReturnRequest{Rebuild: []string{"audit"}, Renumber: []string{"audit"}})
+		sides.startReturn(status.ReturnRequest{Rebuild: []string{"audit"}, Renumber: []string{"audit"}, NoDeliver: true})
 		sides.awaitEnd(meta.ReturnDone, "")
 		sides.kafka.wantRecords("audit", "earlier", "last", "new")
 		if saved := sides.entry(vault.CauseSourceTail).DataRecords(); saved != 1 {

@@ -58,7 +58,7 @@ func (p *pair) rebuildWithTail() string {
 	p.startMirror("orders")
 	p.failOver()
 	p.kafka.produce("orders", "tail")
-	p.startReturn(status.ReturnRequest{Rebuild: []string{"orders"}})
+	p.startReturn(status.ReturnRequest{Rebuild: []string{"orders"}, NoDeliver: true})
 	p.awaitEnd(meta.ReturnDone, "")
 	p.awaitMirrored("orders")
 	return p.entry(vault.CauseSourceTail).ID
@@ -149,7 +149,7 @@ func TestAnotherFailoverDoesNotHideATail(t *testing.T) {
 	inBubble(t, layout{}, func(t *testing.T, p *pair) {
 		id := p.rebuildWithTail()
 		p.failOver()
-		if _, advice := p.advice(); !strings.Contains(advice, "tidemark vault replay "+id+" --in-order`") {
+		if _, advice := p.advice(); !strings.Contains(advice, "tidemark vault replay "+id+"`") {
 			t.Errorf("the status says:\n%s", advice)
 		}
 	})

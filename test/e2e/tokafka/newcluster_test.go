@@ -77,11 +77,7 @@ func TestANewKafkaGetsTheSourcesDefaultsUnlessItHasOtherTopics(t *testing.T) {
 				if c.otherTopic == "before" {
 					p.kafka.createTopic("other", 1, nil)
 				}
-				request := toNewCluster
-				if recommended := p.preview(request).Recommendation; recommended != nil {
-					request.Plan = recommended.Plan
-				}
-				p.startReturn(request)
+				p.startReturn(toNewCluster)
 				if c.otherTopic == "during" {
 					p.kafka.createTopic("other", 1, nil)
 				}

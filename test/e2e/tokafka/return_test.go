@@ -21,7 +21,7 @@ var (
 	// compacted topics get temporary settings even for a short copy.
 	compacted = map[string]string{"cleanup.policy": "compact", "segment.ms": "3600000"}
 
-	allModes = status.ReturnRequest{Append: []string{"appended"}, Rebuild: []string{"rebuilt"}}
+	allModes = status.ReturnRequest{Append: []string{"appended"}, Rebuild: []string{"rebuilt"}, NoDeliver: true}
 )
 
 // stayWithAllModes fails over, and leaves a topic for each mode of a return.

@@ -49,7 +49,7 @@ func (p *pair) rebuildWithoutMirroring() {
 	p.front.Intercept(func(key kmsg.Key, _ func() (kmsg.Request, error)) relay.Treatment {
 		return relay.Treatment{Drop: key == kmsg.Fetch && p.operation().Committed()}
 	})
-	p.startReturn(status.ReturnRequest{Rebuild: []string{"orders"}})
+	p.startReturn(status.ReturnRequest{Rebuild: []string{"orders"}, NoDeliver: true})
 	p.awaitEnd(meta.ReturnDone, "")
 	time.Sleep(5 * time.Second)
 }
@@ -143,7 +143,7 @@ func TestAForcedAbortDoesNotNameTheCopyOfATopicThatIsStillHere(t *testing.T) {
 		p.here.createTopic("spacious", 1, nil)
 		p.here.produce("spacious", slices.Repeat([]string{strings.Repeat("x", 50_000)}, 20)...)
 		wait := p.loseKafkaIn(meta.ReturnMirroring)
-		p.startReturn(status.ReturnRequest{Rebuild: []string{"orders"}})
+		p.startReturn(status.ReturnRequest{Rebuild: []string{"orders"}, NoDeliver: true})
 		wait()
 		p.fillDisk(500_000) // only the small topics fit into the vault
 		p.endFaults()

@@ -146,7 +146,7 @@ var leavings = map[log.Cause]func(*pair){
 		p.startMirror("orders")
 		p.failOver()
 		p.here.deleteRecords("orders", 1)
-		p.startReturn(status.ReturnRequest{Rebuild: []string{"orders"}, Accept: []string{"older-records"}})
+		p.startReturn(status.ReturnRequest{Rebuild: []string{"orders"}, Accept: []string{"older-records"}, NoCarry: true})
 		p.awaitEnd(meta.ReturnDone, "")
 		p.wantTable("orders 0 1 older-records")
 	},
@@ -316,14 +316,14 @@ func TestATransactionWaitsWholeIfOneOfItsKeysHasChanged(t *testing.T) {
 	})
 }
 
-// Whatever prints a replay must use situation.ReplayCommand, which keeps the order, or be listed here.
+// A printed replay can double or reorder records only if the operator first has to name a topic in it.
 func TestEachPrintedReplayKeepsTheOrder(t *testing.T) {
-	got := declared(t, `"[^"\n]*(tidemark vault replay [^"\n]*".*)`, "mirror/*", "mirror/*/*", "mirror/*/*/*", "core/standby/*",
-		"operator/*", "operator/cli/*")
+	got := declared(t, `"[^"\n]*(tidemark vault replay [^"\n]*"(?:.*\+\n)*.*)`, "mirror/*", "mirror/*/*", "mirror/*/*/*",
+		"core/standby/*", "operator/*", "operator/cli/*")
 	for _, line := range got {
-		needsATopic := strings.Contains(line, "--only TOPIC")
-		if !needsATopic && !strings.Contains(line, "--in-order") {
-			t.Errorf("this can write a record after a newer one: %s", line)
+		isUnsafe := strings.Contains(line, "--any-order") || strings.Contains(line, "--with-output")
+		if isUnsafe && !strings.Contains(line, "--only TOPIC") {
+			t.Errorf("this can double a record, or write it after a newer one: %s", line)
 		}
 	}
 }

@@ -52,7 +52,7 @@ func TestReleasedDataOfALedger(t *testing.T) {
 		t.Errorf("the waiting records are %s", waiting)
 	}
 	for range 2 {
-		n.run("vault replay --return dr --yes --bootstrap", via.Addr())
+		n.run("vault replay --return dr --any-order --yes --bootstrap", via.Addr())
 		must.NoError(t, source.hasRecords("mirrored", mirroredRecords+vaultedRecords+tailRecords))
 	}
 	n.awaitOutput("mirror return dr --status", "No unmirrored record is left to recover")

@@ -180,7 +180,7 @@ func TestReleasedDataOfAReturn(t *testing.T) {
 	n.crashAndUpgrade()
 	n.awaitOutput("mirror return dr --status -o json", "RETURN_INTERFERENCE")
 	n.run("mirror return dr --abort --yes")
-	n.run("mirror return dr --rebuild mirrored --yes")
+	n.run("mirror return dr --rebuild mirrored --no-deliver --yes")
 	expectValues(t, source.values("mirrored"), want)
 	entries, err := n.vault()
 	must.NoError(t, err)

@@ -135,7 +135,7 @@ func checkStillWorks(source, n *node, before state) {
 	n.run("mirror verify dr")
 	n.run("mirror failover dr --yes")
 	for id := range before.Vault {
-		n.run("vault replay --yes", id)
+		n.run("vault replay --any-order --yes", id)
 	}
 	must.NoError(n.t, n.hasRecords("mirrored", mirroredRecords+10+vaultedRecords))
 	n.transact(kgo.TryCommit)
