@@ -1,6 +1,11 @@
 package source
 
-import "context"
+import (
+	"context"
+	"slices"
+
+	"tidemark/internal/core/types"
+)
 
 type skippingKey struct{}
 
@@ -11,6 +16,14 @@ func Skipping(ctx context.Context, isSilent func(address string) bool) context.C
 		return ctx
 	}
 	return context.WithValue(ctx, skippingKey{}, isSilent)
+}
+
+// SkippingAlso returns a context that skips those of the brokers that have one of the ids, besides what ctx skips.
+func SkippingAlso(ctx context.Context, brokers []Broker, ids []types.BrokerID) context.Context {
+	return Skipping(ctx, func(address string) bool {
+		isListed := func(b Broker) bool { return b.Address() == address && slices.Contains(ids, b.ID) }
+		return slices.ContainsFunc(brokers, isListed) || skipped(ctx, address) != nil
+	})
 }
 
 func skipped(ctx context.Context, address string) error {

@@ -239,6 +239,7 @@ func (f *Follower) open() {
 
 func (f *Follower) close() {
 	if g := f.generation; g != nil {
+		g.reader.Close(f.link.Ctx)
 		f.save(g, true)
 		g.client.Close()
 		f.set(nil, false)
@@ -277,7 +278,7 @@ func (f *Follower) read(g *generation) time.Duration {
 	g.transactional = g.transactional || !g.reader.HasTopic() && f.copies.HasOpenTransactions()
 	began := f.link.Node.Now()
 	atEnd, err := g.reader.Poll(ctx)
-	if !g.reader.HasMore() {
+	if !g.reader.HasMore() && !g.reader.IsPending() {
 		f.mu.Lock()
 		f.triedAt = began
 		f.mu.Unlock()
@@ -290,6 +291,9 @@ func (f *Follower) read(g *generation) time.Duration {
 		}
 		if g.reader.HasMore() {
 			return time.Millisecond
+		}
+		if errors.Is(err, txnlog.ErrSilent) {
+			return min(mirrorconfig.Duration(f.link.Settings().TransactionSampleMs), failureRetry)
 		}
 		return failureRetry
 	}
@@ -327,6 +331,7 @@ func (f *Follower) finish(g *generation) {
 			f.link.Logger.Warn("cannot read the source's last transaction states; some retried commits may be rejected", "mirror", f.link.Name, "err", err)
 		}
 	}
+	g.reader.Close(f.link.Ctx)
 	f.save(g, true)
 	f.set(g, false)
 }

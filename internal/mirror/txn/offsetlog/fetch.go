@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"tidemark/internal/base/clock"
+	"tidemark/internal/base/fanout"
 	"tidemark/internal/core/standby/txnhistory"
 	"tidemark/internal/core/types"
 	"tidemark/internal/protocol/source"
@@ -33,6 +34,8 @@ type leaderSession struct {
 // fetchLoop reads the offsets topic up to each sample.
 func (r *Reader) fetchLoop(ctx context.Context) {
 	sessions := map[types.BrokerID]*leaderSession{}
+	var fetches fanout.Group[types.BrokerID, bool]
+	defer fetches.Stop(ctx)
 	for progress := false; ctx.Err() == nil; {
 		if !progress || r.o.Mirror.Interval() <= 0 {
 			if _, err := clock.Wait(ctx, clock.Forever, r.sampled); err != nil {
@@ -46,16 +49,16 @@ func (r *Reader) fetchLoop(ctx context.Context) {
 				sessions[id] = &leaderSession{r.o.Client.NewSession(id, source.SessionOptions{}), fetchBytes}
 			}
 		}
-		read, errs := make([]bool, len(brokers)), make([]error, len(brokers))
-		_ = clock.Each(ctx, len(brokers), len(brokers), func(i int) { // fails only if ctx ends
-			read[i], errs[i] = r.fetch(ctx, sessions[brokers[i]], unread[brokers[i]])
+		opened := maps.Clone(sessions) // a fetch can outlast this round
+		round := fetches.Do(ctx, brokers, func(ctx context.Context, id types.BrokerID) (bool, error) {
+			return r.fetch(ctx, opened[id], unread[id])
 		})
-		progress = slices.Contains(read, true)
+		progress = slices.Contains(slices.Collect(maps.Values(round.Values)), true)
 		r.mu.Lock()
-		if r.fetchErr = cmp.Or(errs...); r.fetchErr != nil {
+		if r.fetchErr = round.Err; r.fetchErr != nil {
 			r.fetchErr = fmt.Errorf("cannot read the source's %s: %w", txnhistory.OffsetsTopic, r.fetchErr)
 		}
-		if !progress {
+		if !progress && !round.IsPending {
 			r.fetchedFor = max(r.fetchedFor, sampledAt)
 		}
 		r.history.Bound()
@@ -170,7 +173,7 @@ func (r *Reader) reload(ctx context.Context, leader types.BrokerID, p *source.Fe
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if int(p.Partition) < len(r.history.Logs) {
+	if int(p.Partition) < len(r.history.Logs) && r.history.Logs[p.Partition].End == p.Asked.Offset {
 		r.keepKeys(r.history.Logs[p.Partition])
 		r.history.Logs[p.Partition] = txnhistory.NewLog(start.Offset)
 		r.history.Samples.Forget(p.TopicPartition)

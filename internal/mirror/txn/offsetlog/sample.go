@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"tidemark/internal/base/clock"
+	"tidemark/internal/base/fanout"
 	"tidemark/internal/core/mirror"
 	"tidemark/internal/core/standby/txnhistory"
 	"tidemark/internal/core/types"
@@ -14,7 +15,7 @@ import (
 )
 
 const (
-	// requestTimeout keeps one unresponsive broker from stopping the samples of the others.
+	// requestTimeout is when a silent broker is asked again.
 	requestTimeout = 5 * time.Second
 	// Leaders are looked up every metadataMaxAge, and after a failure every metadataMinAge.
 	metadataMinAge = time.Second
@@ -32,9 +33,16 @@ type sampler struct {
 	leaders  map[types.TopicPartition]source.Partition
 	lookedUp time.Time
 	stale    bool // a partition gave no high watermark
+
+	ends      fanout.Group[types.BrokerID, map[types.TopicPartition]source.OffsetAnswer]
+	producers fanout.Group[types.BrokerID, []types.ProducerID]
+	// isPending is set if the last round has left out a leader that does not count as silent yet.
+	isPending bool
 }
 
 func (s *sampler) loop(ctx context.Context) {
+	defer s.ends.Stop(ctx)
+	defer s.producers.Stop(ctx)
 	for wait := time.Duration(0); ; {
 		if _, err := clock.Wait(ctx, wait, s.due); err != nil {
 			return
@@ -47,9 +55,12 @@ func (s *sampler) loop(ctx context.Context) {
 		began, partitions := s.o.Mirror.Now(), s.partitions()
 		isAdded := s.sample(ctx, partitions)
 		s.mu.Lock()
-		s.tried, s.sampledAt = true, began
+		s.tried = true
+		if !s.isPending {
+			s.sampledAt = began
+		}
 		if !isAdded {
-			s.fetchedFor = began
+			s.fetchedFor = s.sampledAt
 		}
 		s.mu.Unlock()
 		if isAdded {
@@ -76,14 +87,14 @@ func (s *sampler) partitions() []types.TopicPartition {
 // sample reads all high watermarks, then the undecided transactions, then the watermarks again.
 // It reports whether the history has a new sample.
 func (s *sampler) sample(ctx context.Context, mirrored []types.TopicPartition) bool {
-	age := clock.Since(ctx, s.lookedUp)
+	lookUp, age := source.SkippingAlso(ctx, s.brokers, s.ends.Busy()), clock.Since(ctx, s.lookedUp)
 	refresh := age > metadataMaxAge || s.stale && age > metadataMinAge
 	if refresh || len(s.leaders) == 0 && len(mirrored) > 0 {
-		s.findLeaders(ctx, mirrored)
+		s.findLeaders(lookUp, mirrored)
 	}
 	var rounds []txnhistory.Round
 	sent := s.tick(ctx)
-	topic, absent := s.findOffsetsTopic(ctx, refresh)
+	topic, absent := s.findOffsetsTopic(lookUp, refresh)
 	if absent { // no group has ever committed, which is the same as one empty partition
 		rounds = append(rounds, txnhistory.Round{Sent: sent, Received: s.o.Mirror.Now(), Ends: map[types.TopicPartition]types.Offset{txnhistory.OffsetsPartition(0): 0}})
 	}
@@ -103,7 +114,7 @@ func (s *sampler) sample(ctx context.Context, mirrored []types.TopicPartition) b
 	s.mu.Lock()
 	falls := s.history.Samples.Falls(last)
 	s.mu.Unlock()
-	if falls && !s.o.Mirror.SourceIntact(ctx) {
+	if falls && !s.o.Mirror.SourceIntact(lookUp) {
 		return false // nor must a source that has lost its state
 	}
 	s.mu.Lock()
@@ -207,24 +218,20 @@ func (s *sampler) queries(mirrored []types.TopicPartition, offsets source.Topic)
 	return out
 }
 
-// round asks all leaders at once. A partition that fails is missing from the result.
+// round asks all leaders at once. A partition that fails, or whose leader is late, is missing from the result.
 func (s *sampler) round(ctx context.Context, queries map[types.BrokerID][]source.OffsetQuery) txnhistory.Round {
-	most := 0
-	for _, list := range queries {
-		most = max(most, len(list))
-	}
-	ctx, cancel := clock.WithTimeout(ctx, timeoutFor(most))
-	defer cancel()
 	brokers := slices.Sorted(maps.Keys(queries))
-	responses := make([]map[types.TopicPartition]source.OffsetAnswer, len(brokers))
 	r := txnhistory.Round{Sent: s.tick(ctx), Ends: map[types.TopicPartition]types.Offset{}}
-	_ = clock.Each(ctx, len(brokers), len(brokers), func(i int) {
-		responses[i], _ = s.o.Client.ListOffsets(ctx, brokers[i], queries[brokers[i]])
-	})
-	r.Received = s.o.Mirror.Now()
-	for i, broker := range brokers {
+	list := func(ctx context.Context, id types.BrokerID) (map[types.TopicPartition]source.OffsetAnswer, error) {
+		ctx, cancel := clock.WithTimeout(ctx, timeoutFor(len(queries[id])))
+		defer cancel()
+		return s.o.Client.ListOffsets(ctx, id, queries[id])
+	}
+	responses := s.ends.Do(ctx, brokers, list)
+	r.Received, s.isPending = s.o.Mirror.Now(), responses.IsPending
+	for _, broker := range brokers {
 		for _, q := range queries[broker] {
-			if a, ok := responses[i][q.TopicPartition]; ok && a.Code == 0 {
+			if a, ok := responses.Values[broker][q.TopicPartition]; ok && a.Code == 0 {
 				r.Ends[q.TopicPartition] = a.Offset
 			}
 		}
@@ -234,12 +241,21 @@ func (s *sampler) round(ctx context.Context, queries map[types.BrokerID][]source
 
 // ongoing asks all transaction coordinators at once. A failure only means less evidence.
 func (s *sampler) ongoing(ctx context.Context) mirror.Ongoing {
-	ctx, cancel := clock.WithTimeout(ctx, requestTimeout)
-	defer cancel()
-	responses := make([][]types.ProducerID, len(s.brokers))
-	sent := s.tick(ctx)
-	_ = clock.Each(ctx, len(s.brokers), len(s.brokers), func(i int) {
-		responses[i], _ = s.o.Client.OngoingProducers(ctx, s.brokers[i].ID)
+	var brokers []types.BrokerID
+	for _, b := range s.brokers {
+		if !slices.Contains(s.ends.Busy(), b.ID) {
+			brokers = append(brokers, b.ID)
+		}
+	}
+	o := mirror.Ongoing{Sent: s.tick(ctx)}
+	responses := s.producers.Do(ctx, brokers, func(ctx context.Context, id types.BrokerID) ([]types.ProducerID, error) {
+		ctx, cancel := clock.WithTimeout(ctx, requestTimeout)
+		defer cancel()
+		return s.o.Client.OngoingProducers(ctx, id)
 	})
-	return mirror.Ongoing{Sent: sent, Received: s.o.Mirror.Now(), Producers: slices.Concat(responses...)}
+	o.Received = s.o.Mirror.Now()
+	for _, id := range brokers {
+		o.Producers = append(o.Producers, responses.Values[id]...)
+	}
+	return o
 }

@@ -128,6 +128,8 @@ func (r *Reader) Unsaved(c Checkpoint) (changed, started bool) {
 
 // Save makes the state durable. It does not block lookups, and must not run concurrently with Poll.
 func (r *Reader) Save(c Checkpoint) error {
+	r.saving.Lock()
+	defer r.saving.Unlock()
 	size, err := r.write(c)
 	r.mu.Lock()
 	defer r.mu.Unlock()

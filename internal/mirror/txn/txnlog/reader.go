@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"tidemark/internal/base/clock"
+	"tidemark/internal/base/fanout"
 	"tidemark/internal/broker/coordinator/transactions"
 	"tidemark/internal/core/standby/adoption"
 	"tidemark/internal/core/standby/txnhistory"
@@ -33,11 +34,15 @@ type Source interface {
 // ErrDenied means that the mirror's user lacks Read on the topic.
 var ErrDenied = errors.New("the mirror's user may not read " + transactions.StateTopic)
 
+// ErrSilent means that a poll has left out a leader whose last request is still in progress.
+var ErrSilent = errors.New("a leader of " + transactions.StateTopic + " does not respond")
+
 const (
 	fetchBytes = 1 << 20
-	// requestTimeout bounds how long one silent broker delays the others.
+	// requestTimeout is when a silent broker is asked again.
 	requestTimeout = 10 * time.Second
 	maxThrottle    = time.Minute
+	finishPause    = 50 * time.Millisecond
 	// leadersMaxAge bounds how long a leader is read that has been replaced without knowing it.
 	leadersMaxAge = types.Millis(30_000)
 	// maxIDs and maxLiveBytes bound the memory of a reader.
@@ -80,8 +85,14 @@ type Reader struct {
 	hasMore  bool         // the last poll left records unread at a leader that responded
 	sessions map[types.BrokerID]*session
 	limit    int // of ids
+	brokers  []source.Broker
+	// fetches can outlast their poll. isPending is set if the last poll has left out a leader that may only be slow.
+	fetches   fanout.Group[types.BrokerID, bool]
+	isPending bool
 
-	mu sync.Mutex
+	// saving keeps such a fetch from changing what Save reads without mu.
+	saving sync.Mutex
+	mu     sync.Mutex
 	// guards the following
 	progress
 	ids  *table
@@ -138,10 +149,16 @@ func (r *Reader) HasTopic() bool { return len(r.topic.Partitions) > 0 }
 // HasMore reports whether the last Poll left records unread at a leader that responded.
 func (r *Reader) HasMore() bool { return r.hasMore }
 
-// Poll fetches once from each leader, and reports whether that reached the end of the topic. A partition that fails
-// does not keep the others from being read.
+// IsPending reports whether the last Poll has left out a leader that does not count as silent yet.
+func (r *Reader) IsPending() bool { return r.isPending }
+
+// Close ends the fetches that have outlasted their polls.
+func (r *Reader) Close(ctx context.Context) { r.fetches.Stop(ctx) }
+
+// Poll fetches once from each leader, and reports whether that reached the end of the topic. Neither a partition that
+// fails nor a silent leader keeps the others from being read.
 func (r *Reader) Poll(ctx context.Context) (atEnd bool, err error) {
-	r.hasMore = false
+	r.hasMore, r.isPending = false, false
 	if !r.HasTopic() || r.now()-r.foundAt > leadersMaxAge {
 		err := r.findLeaders(ctx)
 		if err != nil && !r.HasTopic() {
@@ -158,13 +175,17 @@ func (r *Reader) Poll(ctx context.Context) (atEnd bool, err error) {
 			r.sessions[p.Leader] = &session{r.source.NewSession(p.Leader, source.SessionOptions{}), fetchBytes}
 		}
 	}
-	brokers := slices.Sorted(maps.Keys(led))
-	behind, errs := make([]bool, len(brokers)), make([]error, len(brokers))
-	ended := clock.Each(ctx, len(brokers), len(brokers), func(i int) { behind[i], errs[i] = r.fetch(ctx, brokers[i], led[brokers[i]]) })
-	if err = cmp.Or(ended, cmp.Or(errs...), err); err != nil {
+	sessions, topicID := maps.Clone(r.sessions), r.topic.ID
+	round := r.fetches.Do(ctx, slices.Sorted(maps.Keys(led)), func(ctx context.Context, id types.BrokerID) (bool, error) {
+		return r.fetch(ctx, id, sessions[id], topicID, led[id])
+	})
+	err = cmp.Or(round.Err, err)
+	if err != nil {
 		r.topic = source.Topic{}
+	} else if round.IsPartial {
+		err = ErrSilent
 	}
-	r.hasMore = slices.Contains(behind, true)
+	r.hasMore, r.isPending = slices.Contains(slices.Collect(maps.Values(round.Values)), true), round.IsPending
 	return err == nil && !r.hasMore, err
 }
 
@@ -172,7 +193,11 @@ func (r *Reader) Poll(ctx context.Context) (atEnd bool, err error) {
 func (r *Reader) Finish(ctx context.Context) error {
 	for atEnd := false; !atEnd; {
 		var err error
-		if atEnd, err = r.Poll(ctx); err != nil {
+		atEnd, err = r.Poll(ctx)
+		if errors.Is(err, ErrSilent) {
+			err = clock.Sleep(ctx, finishPause)
+		}
+		if err != nil {
 			return err
 		}
 	}
@@ -187,10 +212,11 @@ func (r *Reader) findLeaders(ctx context.Context) error {
 	ctx, cancel := clock.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	r.foundAt = r.now()
-	md, err := r.source.Metadata(ctx, []string{transactions.StateTopic})
+	md, err := r.source.Metadata(source.SkippingAlso(ctx, r.brokers, r.fetches.Busy()), []string{transactions.StateTopic})
 	if err != nil || len(md.Topics) == 0 {
 		return err
 	}
+	r.brokers = md.Brokers
 	switch t := md.Topics[0]; t.Code {
 	case source.CodeTopicAuthorizationFailed:
 		return ErrDenied
@@ -216,13 +242,14 @@ func (r *Reader) findLeaders(ctx context.Context) error {
 }
 
 // fetch sends one request to a leader, and reports whether the leader has more to read.
-func (r *Reader) fetch(ctx context.Context, broker types.BrokerID, partitions []source.Partition) (behind bool, err error) {
+func (r *Reader) fetch(
+	ctx context.Context, broker types.BrokerID, s *session, topicID types.TopicID, partitions []source.Partition,
+) (behind bool, err error) {
 	limited, cancel := clock.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	if err := r.confirmLeader(limited, broker, partitions); err != nil {
 		return false, err
 	}
-	s := r.sessions[broker]
 	for _, p := range partitions {
 		tp := types.TopicPartition{Topic: transactions.StateTopic, Partition: p.Partition}
 		r.mu.Lock()
@@ -231,7 +258,8 @@ func (r *Reader) fetch(ctx context.Context, broker types.BrokerID, partitions []
 		if !known {
 			at.LastEpoch = types.NoLeaderEpoch
 		}
-		s.Set(source.FetchPartition{TopicPartition: tp, TopicID: r.topic.ID, Offset: at.Offset, CurrentEpoch: p.LeaderEpoch, LastEpoch: at.LastEpoch, MaxBytes: fetchBytes})
+		s.Set(source.FetchPartition{TopicPartition: tp, TopicID: topicID, Offset: at.Offset,
+			CurrentEpoch: p.LeaderEpoch, LastEpoch: at.LastEpoch, MaxBytes: fetchBytes})
 		defer s.Remove(tp)
 	}
 	sent := r.now()
@@ -268,6 +296,17 @@ func (r *Reader) fetch(ctx context.Context, broker types.BrokerID, partitions []
 	return behind, err
 }
 
+// lockFor locks the reader for a response. That is not current if a new leader has been read while it was under way.
+func (r *Reader) lockFor(p *source.FetchedPartition) (unlock func(), isCurrent bool) {
+	r.saving.Lock()
+	r.mu.Lock()
+	unlock = func() {
+		r.mu.Unlock()
+		r.saving.Unlock()
+	}
+	return unlock, r.Positions[p.Partition].Offset == p.Asked.Offset
+}
+
 // take applies one partition of a response, and reports whether it has more to read.
 func (r *Reader) take(ctx context.Context, leader types.BrokerID, p *source.FetchedPartition) (behind bool, err error) {
 	switch {
@@ -284,8 +323,11 @@ func (r *Reader) take(ctx context.Context, leader types.BrokerID, p *source.Fetc
 	if err != nil {
 		return true, err
 	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
+	unlock, isCurrent := r.lockFor(p)
+	defer unlock()
+	if !isCurrent {
+		return true, nil
+	}
 	next := p.Asked.Offset
 	var scratch batch.Scratch
 	for it := batch.Iterate(whole); it.Next(); {
@@ -312,8 +354,11 @@ func (r *Reader) passGap(ctx context.Context, leader types.BrokerID, p *source.F
 	if !isGap {
 		return true, err
 	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
+	unlock, isCurrent := r.lockFor(p)
+	defer unlock()
+	if !isCurrent {
+		return true, nil
+	}
 	r.Positions[p.Partition] = position{p.HighWatermark, types.NoLeaderEpoch}
 	r.miss(p.Partition)
 	r.changed = true
@@ -394,8 +439,11 @@ func (r *Reader) rewind(ctx context.Context, leader types.BrokerID, p *source.Fe
 	if start.Code != source.CodeNone {
 		return start.Code
 	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
+	unlock, isCurrent := r.lockFor(p)
+	defer unlock()
+	if !isCurrent {
+		return nil
+	}
 	r.Positions[p.Partition] = position{start.Offset, types.NoLeaderEpoch}
 	r.miss(p.Partition)
 	return nil
