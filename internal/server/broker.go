@@ -34,6 +34,7 @@ import (
 	"tidemark/internal/metastore"
 	"tidemark/internal/metastore/embed"
 	"tidemark/internal/mirror"
+	"tidemark/internal/mirror/follow/reserved"
 	"tidemark/internal/protocol/net"
 	"tidemark/internal/protocol/source"
 	"tidemark/internal/storage/history"
@@ -67,6 +68,8 @@ type Options struct {
 	OpenFirst int
 	// Progress, if not nil, follows the start.
 	Progress *StartProgress
+	// Upcoming, if not nil, reserves the topic names of mirrors that the caller creates after Open.
+	Upcoming *reserved.Upcoming
 
 	virtual *VirtualOptions // the simulator's
 }

@@ -36,6 +36,9 @@ func (b *Broker) openPartitions(ctx context.Context) error {
 			if s == nil || s.mirrors == nil {
 				return nil // no client is served yet, so this is a coordinator's topic
 			}
+			if err := b.opts.Upcoming.CheckCreation(b.Image(), topic); err != nil {
+				return err
+			}
 			return s.mirrors.ReservedTopics().CheckCreation(ctx, topic, isAutomatic)
 		},
 	})

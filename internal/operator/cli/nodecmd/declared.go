@@ -63,7 +63,9 @@ func (n *node) applyDeclared(ctx context.Context) {
 		for _, spec := range pending {
 			if err := applier.Apply(ctx, spec); err != nil {
 				failed, failure = append(failed, spec), fmt.Errorf("mirror %s: %w", spec.Name, err)
+				continue
 			}
+			n.upcoming.Release(spec.Name)
 		}
 		pending = failed
 		return len(failed) > 0 && ctx.Err() == nil, failure

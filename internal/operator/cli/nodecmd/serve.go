@@ -15,6 +15,7 @@ import (
 	"tidemark/internal/base/garbage"
 	"tidemark/internal/broker/logdir"
 	"tidemark/internal/config"
+	"tidemark/internal/mirror/follow/reserved"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/operator/cli/cmdenv"
@@ -108,6 +109,7 @@ type node struct {
 	log      *slog.Logger
 	cfg      *config.Broker
 	declared []mirrorconfig.Spec
+	upcoming *reserved.Upcoming
 
 	conversion *convert.Node
 }
@@ -129,10 +131,15 @@ func Start(ctx context.Context, f *Flags, s cmdenv.Streams) (*node, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := checkExposure(ctx, cfg, slices.Concat(declared, f.mirrors)); err != nil {
+	specs := slices.Concat(declared, f.mirrors)
+	if err := checkExposure(ctx, cfg, specs); err != nil {
 		return nil, err
 	}
-	opts := server.Options{Logger: logger, Version: s.Version, Features: s.Features}
+	upcoming, err := reserved.NewUpcoming(specs)
+	if err != nil {
+		return nil, err
+	}
+	opts := server.Options{Logger: logger, Version: s.Version, Features: s.Features, Upcoming: upcoming}
 	if err := harm(&opts); err != nil {
 		return nil, err
 	}
@@ -162,7 +169,7 @@ func Start(ctx context.Context, f *Flags, s cmdenv.Streams) (*node, error) {
 	if err != nil {
 		return nil, err
 	}
-	n := &node{Broker: opened, cfg: cfg, log: logger, declared: declared, conversion: conversion}
+	n := &node{Broker: opened, cfg: cfg, log: logger, declared: declared, upcoming: upcoming, conversion: conversion}
 	conversion.Attach(opened)
 	access.Audit = n.Broker.Audit()
 	if access.Tokens != nil {
@@ -266,6 +273,7 @@ func (c *StandbyCmd) run(ctx context.Context, s cmdenv.Streams) error {
 	if err := n.ensureMirror(ctx, spec); err != nil {
 		return errors.Join(err, n.Close())
 	}
+	n.upcoming.Release(spec.Name)
 	return n.runStandby(ctx, live)
 }
 
