@@ -30,7 +30,9 @@ func (b *Broker) credential(user, mechanism string) (auth.Credential, bool) {
 	if !ok || e.Fault != nil {
 		return auth.Credential{}, false // an old password must not outlive its change
 	}
-	return credentialOf(e.Record), true
+	c := credentialOf(e.Record)
+	c.Generation, c.IsCopy = int64(e.CreateRevision), e.Record.Mirror != ""
+	return c, true
 }
 
 // SetCredentials stores SCRAM credentials in one transaction.

@@ -1,6 +1,7 @@
 package auth
 
 import (
+	"bytes"
 	"crypto/pbkdf2"
 	"crypto/rand"
 	"fmt"
@@ -37,4 +38,20 @@ func NewCredential(mechanism, password string) (Credential, error) {
 // takes some milliseconds.
 func (c Credential) IsPassword(mechanism, password string) bool {
 	return isPassword(mechanism, c, password)
+}
+
+// usedCredential is the stored credential with which a session has authenticated. The zero value is none.
+type usedCredential struct {
+	user, mechanism string
+	Credential
+}
+
+// isRevoked reports whether a session's credential has been removed, or replaced by a mirror. As in Kafka, a session
+// outlasts a password that is changed here, so that its application has time to get the new one.
+func (v *Verifier) isRevoked(used *usedCredential) bool {
+	if used == nil || used.user == "" {
+		return false
+	}
+	now, exists := v.opts.Lookup(used.user, used.mechanism)
+	return !exists || now.Generation != used.Generation || now.IsCopy && !bytes.Equal(now.StoredKey, used.StoredKey)
 }

@@ -34,7 +34,7 @@ func TestRepeatedNonce(t *testing.T) {
 func TestPlainUsersReplaceStoredOnes(t *testing.T) {
 	v := newTestVerifier(t, Options{PlainUsers: map[string]string{"app": "é"}})
 	for login, want := range map[[2]string]bool{{"app", "é"}: true, {"app", "Ã©"}: true, {"app", "e"}: false, {"alice", "secret"}: false, {"nobody", ""}: false} {
-		if v.plainPassword(t.Context(), login[0], login[1]) != want {
+		if v.plainPassword(t.Context(), login[0], login[1], new(usedCredential)) != want {
 			t.Errorf("%q: want %v", login, want)
 		}
 	}

@@ -28,6 +28,10 @@ type Login struct {
 
 	clientFirst, serverFirst string // of SCRAM
 
+	// tried is the stored credential of the attempt, and used that of the last success. Not every mechanism has one.
+	tried usedCredential
+	used  atomic.Pointer[usedCredential]
+
 	// principal is set once, with the first success, and never changes.
 	principal atomic.Pointer[string]
 	// until is when the log-in ends, in ns of the Unix clock; 0: it doesn't.
@@ -61,7 +65,7 @@ func (l *Login) Failed() bool { return l.failed.Load() }
 // Expired implements wire.Login.
 func (l *Login) Expired() bool {
 	until := l.until.Load()
-	return until > 0 && time.Now().UnixNano() >= until
+	return until > 0 && time.Now().UnixNano() >= until || l.v.isRevoked(l.used.Load())
 }
 
 // Lifetime implements wire.Login.
@@ -76,7 +80,7 @@ func (l *Login) Begin(mechanism string) error {
 		// The connection may not go on: the client learns what there is and connects anew.
 		return l.fail(wire.Errorf(wire.ErrUnsupportedSaslMechanism, "Mechanism %q is not enabled; enabled mechanisms: %s.", mechanism, strings.Join(l.offered, ", ")))
 	}
-	l.mechanism, l.first = mechanism, true
+	l.mechanism, l.first, l.tried = mechanism, true, usedCredential{}
 	l.attempt.mechanism, l.attempt.user = mechanism, ""
 	if start := l.v.opts.Exchanges[mechanism]; start != nil {
 		l.exchange = start()
@@ -85,7 +89,7 @@ func (l *Login) Begin(mechanism string) error {
 	if mechanism == Plain {
 		return nil
 	}
-	talk, err := l.v.scramConversation(mechanism)
+	talk, err := l.v.scramConversation(mechanism, &l.tried)
 	if err != nil {
 		return l.fail(err)
 	}
@@ -130,7 +134,7 @@ func (l *Login) plain(ctx context.Context, message []byte) ([]byte, error) {
 	}
 	authorized, user := string(parts[0]), string(parts[1])
 	l.attempt.user = user
-	if authorized != "" && authorized != user || !l.v.plainPassword(ctx, user, string(parts[2])) {
+	if authorized != "" && authorized != user || !l.v.plainPassword(ctx, user, string(parts[2]), &l.tried) {
 		return nil, l.refuse(ctx)
 	}
 	return nil, l.succeed(ctx, Identity{User: user})
@@ -164,6 +168,7 @@ func (l *Login) succeed(ctx context.Context, id Identity) error {
 	if before := l.principal.Load(); before != nil && *before != principal {
 		return l.refuse(ctx)
 	}
+	l.used.Store(new(l.tried))
 	l.principal.Store(&principal)
 	if l.lifetime = l.v.sessionLifetime(l.mechanism, id); l.lifetime > 0 {
 		l.until.Store(time.Now().Add(l.lifetime).UnixNano())

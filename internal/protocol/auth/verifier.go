@@ -31,6 +31,10 @@ func Mechanisms() []string { return []string{ScramSHA512, ScramSHA256, Plain} }
 type Credential struct {
 	Salt, StoredKey, ServerKey []byte
 	Iterations                 int
+	// Generation differs once the credential has been removed and created again.
+	Generation int64
+	// IsCopy is set if a mirror has copied it from its source.
+	IsCopy bool
 }
 
 // Options say how a Verifier works.
@@ -80,12 +84,13 @@ func algorithmOf(mechanism string) func() hash.Hash {
 }
 
 // scramConversation begins a SCRAM log-in.
-func (v *Verifier) scramConversation(mechanism string) (*scram.ServerConversation, error) {
+func (v *Verifier) scramConversation(mechanism string, used *usedCredential) (*scram.ServerConversation, error) {
 	server, err := scram.HashGeneratorFcn(algorithmOf(mechanism)).NewServer(func(user string) (scram.StoredCredentials, error) {
 		c, ok := v.opts.Lookup(user, mechanism)
 		if !ok {
 			c = v.madeUp(user, mechanism)
 		}
+		*used = usedCredential{user, mechanism, c}
 		return scram.StoredCredentials{
 			KeyFactors: scram.KeyFactors{Salt: string(c.Salt), Iters: c.Iterations}, StoredKey: c.StoredKey, ServerKey: c.ServerKey,
 		}, nil
@@ -106,7 +111,7 @@ func (v *Verifier) madeUp(user, mechanism string) Credential {
 }
 
 // plainPassword checks a password against PlainUsers, or else the user's SCRAM credentials.
-func (v *Verifier) plainPassword(ctx context.Context, user, password string) bool {
+func (v *Verifier) plainPassword(ctx context.Context, user, password string, used *usedCredential) bool {
 	if !utf8.ValidString(user) || len(password) > passwordBytesMax {
 		return false
 	}
@@ -121,8 +126,10 @@ func (v *Verifier) plainPassword(ctx context.Context, user, password string) boo
 	}
 	found, equal := false, false
 	for _, mechanism := range []string{ScramSHA512, ScramSHA256} {
-		if c, ok := v.opts.Lookup(user, mechanism); ok {
-			found, equal = true, equal || isPassword(mechanism, c, password)
+		c, ok := v.opts.Lookup(user, mechanism)
+		found = found || ok
+		if ok && !equal && isPassword(mechanism, c, password) {
+			equal, *used = true, usedCredential{user, mechanism, c}
 		}
 	}
 	if !found {

@@ -123,7 +123,7 @@ func (g *loginGate) mayHandle(k wire.Key) error {
 	// Invariant I-327: nothing but the log-in is answered to who isn't logged in.
 	assert.That(!g.isPending() || isLoginKey(k) || k == wire.KeyApiVersions, "I-327: %s without a log-in", k)
 	if g.login.Expired() && !isLoginKey(k) {
-		return fmt.Errorf("%w: the session expired without reauthentication", errLogin)
+		return fmt.Errorf("%w: the session expired without reauthentication, or its credential was revoked", errLogin)
 	}
 	return nil
 }

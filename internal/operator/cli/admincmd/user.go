@@ -20,7 +20,7 @@ type UserCmd struct {
 	Add    userAddCmd    `cmd:"" help:"Create a user."`
 	Import userImportCmd `cmd:"" help:"Import users from a Kafka cluster's files, through the HTTP API."`
 	Passwd userPasswdCmd `cmd:"" help:"Change a user's password. Existing connections stay open."`
-	Remove userRemoveCmd `cmd:"" help:"Remove a user, or some of its mechanisms. Existing connections stay open."`
+	Remove userRemoveCmd `cmd:"" help:"Remove a user, or some of its mechanisms. Its connections close at their next request."`
 }
 
 // userRow is one credential as `user list` prints it.
