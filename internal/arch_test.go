@@ -73,7 +73,7 @@ var narrower = map[string]string{
 
 // mirrorLayers orders the packages under internal/mirror by name: each may import only those of earlier layers.
 var mirrorLayers = [][]string{
-	{"inherit", "lossguard"},
+	{"inherit", "salts", "lossguard"},
 	{"mirrorconfig", "topicconfig", "inspect", "refetch", "offsetlog"},
 	{"expiry", "reserved"},
 	{"status", "logcopy", "kafkaadmin", "hanging", "elections"},

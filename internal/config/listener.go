@@ -66,6 +66,19 @@ func (b *Broker) Login(listener, mechanism string) (jaas.Entry, bool) {
 	return section[i], true
 }
 
+// AuthenticatesAs reports whether the node's JAAS entries, with which it connects to other nodes, name a user.
+func (b *Broker) AuthenticatesAs(user string) bool {
+	shared, _ := jaas.Parse(b.settings[jaasKey].Value) // the start reports a syntax error
+	logins := []jaas.Entry{shared}
+	for _, l := range b.Listeners {
+		for _, mechanism := range b.Mechanisms(l.Name) {
+			login, _ := b.Login(l.Name, mechanism)
+			logins = append(logins, login)
+		}
+	}
+	return slices.ContainsFunc(logins, func(e jaas.Entry) bool { return e.Options["username"] == user })
+}
+
 // Mechanisms returns the SASL mechanisms that a listener offers. Without TLS it offers PLAIN
 // only when that is clearly meant: PLAIN is the only mechanism, or has a JAAS entry there.
 func (b *Broker) Mechanisms(listener string) []string {

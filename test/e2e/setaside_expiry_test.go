@@ -166,7 +166,7 @@ func TestRecordsBeforeAGapOutlastAHeldRetention(t *testing.T) {
 	awaitNote(t, standby, verdict.Fail, "topic setting")
 	harness.Eventually(t, "the holds are recorded", func() bool {
 		e, _ := standby.Image().Mirror("m")
-		return len(e.Record.HeldRemovals) == 3
+		return len(e.Record.HeldRemovals) == 2
 	})
 	_, err = standby.Mirrors().AcceptRemovals(harness.Context(t), "m", mirrorstatus.RemovalRequest{})
 	must.NoError(t, err)

@@ -211,7 +211,7 @@ func mirrorGoverned(t *testing.T, names ...string) (g governed, c *kgo.Client, s
 	return g, c, standby, front, k
 }
 
-func TestLostSettingsAndAccessAreHeld(t *testing.T) {
+func TestLostSettingsAndQuotasAreHeld(t *testing.T) {
 	t.Parallel()
 	g, c, standby, _, _ := mirrorGoverned(t, governedNames...)
 	g.set(false, "a")
@@ -219,12 +219,12 @@ func TestLostSettingsAndAccessAreHeld(t *testing.T) {
 	harness.Eventually(t, "each removal is an event", func() bool { return len(messagesOf(standby, "SYNC_REMOVED")) == 3 })
 
 	g.set(false, "b", "c")
-	for _, what := range []string{"2 ACLs", "2 quotas", "2 topic settings"} {
+	for _, what := range []string{"2 quotas", "2 topic settings"} {
 		awaitNote(t, standby, verdict.Fail, "appears to have lost "+what)
 	}
 	harness.Eventually(t, "the holds are recorded", func() bool {
 		e, _ := standby.Image().Mirror("m")
-		return len(e.Record.HeldRemovals) == 3
+		return len(e.Record.HeldRemovals) == 2 && governedCounts(standby) == [3]int{2, 0, 2} // the ACLs are revoked
 	})
 	standby.Stop(t)
 	g.set(true, "c") // what is left looks like a single deletion
@@ -235,21 +235,22 @@ func TestLostSettingsAndAccessAreHeld(t *testing.T) {
 	}
 	produceTo(t, c, "b", 0, "2")
 	standby = standby.Restart(t)
-	for _, what := range []string{"1 ACL;", "1 quota;", "1 topic setting;"} {
+	for _, what := range []string{"1 quota;", "1 topic setting;"} {
 		awaitNote(t, standby, verdict.Fail, "appears to have lost "+what)
 	}
 	awaitEnd(t, standby, "b", 0, 3)
-	if got, p := governedCounts(standby), statusOf(t, standby, "b", 0); got != [3]int{2, 2, 2} || p.Start != 0 {
+	harness.Eventually(t, "the restored ACL is copied", func() bool { return standby.Image().ACLs().Len() == 1 })
+	if got, p := governedCounts(standby), statusOf(t, standby, "b", 0); got != [3]int{2, 1, 2} || p.Start != 0 {
 		t.Fatalf("the standby has %v, and its log starts at %d", got, p.Start)
 	}
 
-	if r, err := standby.Mirrors().AcceptRemovals(harness.Context(t), "m", mirrorstatus.RemovalRequest{}); err != nil || len(r.Items) != 3 {
+	if r, err := standby.Mirrors().AcceptRemovals(harness.Context(t), "m", mirrorstatus.RemovalRequest{}); err != nil || len(r.Items) != 2 {
 		t.Fatalf("accept: %+v, %v", r, err)
 	}
 	if got := governedCounts(standby); got != [3]int{1, 1, 1} {
 		t.Errorf("after accepting, the standby has %v", got)
 	}
-	harness.Eventually(t, "the accepted removals are events", func() bool { return len(messagesOf(standby, "SYNC_REMOVED")) >= 6 })
+	harness.Eventually(t, "the accepted removals are events", func() bool { return len(messagesOf(standby, "SYNC_REMOVED")) >= 7 })
 	if check, err := standby.Mirrors().Check(harness.Context(t), "m"); err != nil || slices.ContainsFunc(check.Items, func(n verdict.Note) bool { return n.Kind == verdict.Held }) {
 		t.Errorf("after accepting: %+v, %v", check, err)
 	}
@@ -340,7 +341,7 @@ func TestRetiredBootstrapAddress(t *testing.T) {
 	awaitEnd(t, standby, "t", 0, 2)
 }
 
-func TestLostUsersAreHeld(t *testing.T) {
+func TestDeletedUsersAreRemoved(t *testing.T) {
 	t.Parallel()
 	cert, key := filepath.Join(t.TempDir(), "cert.pem"), filepath.Join(t.TempDir(), "key.pem")
 	writeCertificate(t, cert, key)
@@ -370,11 +371,5 @@ func TestLostUsersAreHeld(t *testing.T) {
 	remove(kadm.ScramSha256, "b", "c")
 	remove(kadm.ScramSha512, "b", "c")
 	standby = standby.Restart(t)
-	awaitNote(t, standby, verdict.Fail, "appears to have lost 4 SCRAM credentials")
-	if copied() != 6 {
-		t.Errorf("%d credentials are left", copied())
-	}
-	if _, err := standby.Mirrors().AcceptRemovals(harness.Context(t), "m", mirrorstatus.RemovalRequest{}); err != nil || copied() != 2 {
-		t.Errorf("after accepting, %d credentials are left: %v", copied(), err)
-	}
+	harness.Eventually(t, "all users but the mirror's are removed", func() bool { return copied() == 2 })
 }

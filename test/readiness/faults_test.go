@@ -137,7 +137,13 @@ var faults = []fault{
 		cure: func(s *site) { s.standby.setPassword(s.user, "secret") }},
 	{name: "the mirror's password has changed", area: verdict.Permissions, fix: "--source-config", indirect: true,
 		cause: func(s *site) { s.source.setPassword("mirror", "new") },
-		cure:  func(s *site) { s.alter(mirror.Alteration{ClientConfig: s.mirrorProperties("new")}) }},
+		cure: func(s *site) {
+			s.alter(mirror.Alteration{ClientConfig: s.mirrorProperties("new")})
+			s.standby.setPassword("mirror", "new")
+		}},
+	{name: "a password has changed at the source", area: verdict.Users, fix: "tidemark user add",
+		cause: func(s *site) { s.source.setPassword(s.user, "secret") }, // it gets a new salt
+		cure:  func(s *site) { s.standby.setPassword(s.user, "secret") }},
 	revoked("the mirror may not read", verdict.Data, "mirror status", allow("mirror").Topics("*").Operations(kadm.OpRead)),
 	revoked("the mirror may not list ACLs", verdict.Permissions, "Describe --cluster",
 		allow("mirror").Clusters().Operations(kadm.OpDescribe)),

@@ -10,7 +10,8 @@ import (
 // DescribeUserScramCredentials (key 50): who has a SCRAM credential (KIP-554).
 //
 // Behaviour
-//   - A null or empty list means all users. Mechanism and iterations are told, salts and keys never.
+//   - A null or empty list means all users. Mechanism and iterations are told, keys never.
+//   - A credential that stands for one of a mirror's source has that one's salt in a tagged field.
 //   - A user without a credential is RESOURCE_NOT_FOUND; one that is named twice DUPLICATE_RESOURCE.
 //
 // Versions
@@ -53,7 +54,11 @@ func (c *Call) describeUserScramCredentials(in *kmsg.DescribeUserSCRAMCredential
 }
 
 func credentialInfo(r *meta.ScramRecord) kmsg.DescribeUserSCRAMCredentialsResponseResultCredentialInfo {
-	return kmsg.DescribeUserSCRAMCredentialsResponseResultCredentialInfo{Mechanism: mechanismCode(r.Mechanism), Iterations: r.Iterations}
+	info := kmsg.DescribeUserSCRAMCredentialsResponseResultCredentialInfo{Mechanism: mechanismCode(r.Mechanism), Iterations: r.Iterations}
+	if r.Origin != nil && len(r.Origin.Salts[r.Mechanism]) > 0 {
+		info.UnknownTags.Set(wire.ScramOriginTag, r.Origin.Salts[r.Mechanism])
+	}
+	return info
 }
 
 // The mechanisms of KIP-554 by code.

@@ -143,8 +143,8 @@ func isForeign(mirror string, old *meta.Scram) bool {
 	return mirror != "" && (old.Record == nil || old.Record.Mirror != mirror)
 }
 
-// credentialsPerPlan bounds the credentials of one of Disown's plans: each takes a comparison and a write.
-const credentialsPerPlan = 50
+// CredentialsPerPlan bounds the credentials of one plan: each takes a comparison and a write.
+const CredentialsPerPlan = 50
 
 // Disown makes what a mirror has copied the cluster's own: its entries and credentials stay,
 // and nobody takes them away but who may here. It is due before another mirror takes the name
@@ -169,7 +169,7 @@ func Disown(image *meta.Image, mirror string, me Me, limits Limits) ([]meta.Plan
 		return quotas, nil // below their level, too
 	}
 	plans, err := ChangeACLs(image, entries, me, limits)
-	for some := range slices.Chunk(credentials, credentialsPerPlan) {
+	for some := range slices.Chunk(credentials, CredentialsPerPlan) {
 		if err == nil {
 			var plan meta.Plan
 			plan, err = ChangeCredentials(image, CredentialChange{Set: some}, me)

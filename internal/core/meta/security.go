@@ -96,6 +96,15 @@ type ScramRecord struct {
 	Iterations int32  `json:"iterations"`
 	// Mirror names the mirror that copied the credential; empty: it was made here.
 	Mirror string `json:"mirror,omitempty"`
+	// Origin is set once a mirror has found the user of a credential that was made here at its source.
+	Origin *ScramOrigin `json:"origin,omitempty" level:"13"`
+}
+
+// ScramOrigin names the credentials of a source that one here stands for. It is revoked with them.
+type ScramOrigin struct {
+	ClusterID string `json:"clusterId"`
+	// Salts has their salts by mechanism. One that could not be read is empty.
+	Salts map[string][]byte `json:"salts"`
 }
 
 // ID names the credential.

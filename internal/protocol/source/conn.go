@@ -44,6 +44,8 @@ type conn struct {
 	aclRanges aclRanges
 	slots     chan struct{} // bounds the pipeline
 	fastest   minDuration   // response time
+	// mechanisms are the SASL mechanisms that the broker's listener offers.
+	mechanisms []string
 
 	ctx    context.Context // done when the connection has failed or is closed
 	cancel context.CancelFunc

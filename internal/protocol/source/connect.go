@@ -142,6 +142,7 @@ func (c *conn) logIn(ctx context.Context) error {
 		sentence := fmt.Sprintf("the broker doesn't offer %s; it offers %s (%s)", s.Mechanism, strings.Join(resp.SupportedMechanisms, ", "), s.OtherAdvice)
 		return &Error{Kind: ErrAuth, Broker: c.address, Op: "SASL handshake", Sentence: sentence, Code: Code(resp.ErrorCode)}
 	}
+	c.mechanisms = kr.(*kmsg.SASLHandshakeResponse).SupportedMechanisms
 	session, message, err := s.Client.Authenticate(ctx, c.address)
 	for done := false; err == nil && (!done || len(message) > 0); {
 		reply, stepErr := c.saslStep(ctx, message)

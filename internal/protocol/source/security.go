@@ -1,6 +1,7 @@
 package source
 
 import (
+	"bytes"
 	"context"
 	"errors"
 
@@ -57,6 +58,8 @@ type ScramUser struct {
 	User       string
 	Mechanism  int8 // 1: SCRAM-SHA-256, 2: SCRAM-SHA-512
 	Iterations int32
+	// StandsFor is the salt that the password had at the cluster which a Tidemark source has mirrored, if it knows it.
+	StandsFor []byte
 }
 
 // ScramUsers asks who has a SCRAM credential at the source.
@@ -79,7 +82,13 @@ func (c *Client) ScramUsers(ctx context.Context) ([]ScramUser, error) {
 		out = nil
 		for _, r := range resp.Results {
 			for _, info := range r.CredentialInfos {
-				out = append(out, ScramUser{User: r.User, Mechanism: info.Mechanism, Iterations: info.Iterations})
+				user := ScramUser{User: r.User, Mechanism: info.Mechanism, Iterations: info.Iterations}
+				info.UnknownTags.Each(func(tag uint32, value []byte) {
+					if tag == wire.ScramOriginTag {
+						user.StandsFor = bytes.Clone(value)
+					}
+				})
+				out = append(out, user)
 			}
 		}
 		return nil

@@ -9,6 +9,10 @@ import (
 // KeyDescribeScramKeys gives a mirror the credentials of its source's users.
 const KeyDescribeScramKeys Key = 32002
 
+// ScramOriginTag is a tagged field of each credential in a DescribeUserScramCredentials response. It has the salt of
+// the former source's credential that this one stands for.
+const ScramOriginTag = 32_000
+
 // Bounds of DescribeScramKeys (docs/internals/format/scram-keys-api.md).
 const (
 	// ScramUserBytesMax bounds a user's name, ScramKeyBytesMax a salt or a key.

@@ -25,6 +25,9 @@ type Listing struct {
 	Wiped bool
 	// Recorded is set if the cluster's metadata says that removals of this kind are held.
 	Recorded bool
+	// AreRights is set for ACLs and credentials. However many of them disappear, that is a revocation, unless
+	// the source has lost its topics too.
+	AreRights bool
 }
 
 // Add counts one copied item. subject may be empty; own is set if the item belongs to the mirror's user.
@@ -49,6 +52,10 @@ type Guard struct {
 // Decide returns the missing items to keep. An item stays held until the source lists it again
 // or the operator accepts its removal. Later removals are assessed on their own.
 func (g *Guard) Decide(l Listing) (keep map[string]bool) {
+	if l.AreRights && !l.Wiped {
+		g.held = nil
+		return nil
+	}
 	resumed := l.Recorded && len(g.held) == 0 // after a restart, or on another node
 	held := map[string]bool{}
 	var fresh []string
@@ -59,7 +66,7 @@ func (g *Guard) Decide(l Listing) (keep map[string]bool) {
 			fresh = append(fresh, item)
 		}
 	}
-	if l.Wiped || l.isLoss(fresh) {
+	if l.isLoss(fresh) {
 		for _, item := range fresh {
 			held[item] = false
 		}
@@ -73,6 +80,9 @@ func (g *Guard) Decide(l Listing) (keep map[string]bool) {
 
 // isLoss reports whether removals look like a loss: several that leave nothing, or most of many.
 func (l Listing) isLoss(removed []string) bool {
+	if l.Wiped {
+		return !l.AreRights || len(removed) > l.Remaining-l.OwnRemaining
+	}
 	all, others := map[string]bool{}, map[string]bool{}
 	for _, item := range removed {
 		subject := cmp.Or(l.Subjects[item], item)

@@ -27,6 +27,11 @@ func TestWhichRemovalsAreHeld(t *testing.T) {
 		"half of many":                 {"a b c d e f g h i j", Listing{Remaining: 10}, false},
 		"one, with every topic":        {"a", Listing{Wiped: true}, true},
 		"one that was held on restart": {"a", Listing{Remaining: 5, Recorded: true}, true},
+
+		"all rights":                      {"a b c d e f g h i j", Listing{AreRights: true}, false},
+		"rights held by an older release": {"a b", Listing{AreRights: true, Recorded: true}, false},
+		"most rights, with every topic":   {"a b", Listing{AreRights: true, Wiped: true, Remaining: 4, OwnRemaining: 3}, true},
+		"one right while topics are lost": {"a", Listing{AreRights: true, Wiped: true, Remaining: 1}, false},
 	} {
 		c.listing.Missing = strings.Fields(c.missing)
 		keep := new(Guard).Decide(c.listing)

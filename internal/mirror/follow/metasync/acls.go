@@ -25,6 +25,7 @@ type securitySource interface {
 	ACLs(ctx context.Context) ([]source.ACL, error)
 	ScramUsers(ctx context.Context) ([]source.ScramUser, error)
 	ScramKeys(ctx context.Context) ([]wire.ScramCredential, error)
+	SaltBroker(ctx context.Context) (source.SaltBroker, error)
 }
 
 var _ securitySource = (*source.Client)(nil)
@@ -98,6 +99,8 @@ type aclDifference struct {
 	add, remove []acl.Binding
 	// Of the source's entries: copied, here by somebody else's hand, left out by the filters, unknown.
 	copied, foreign, leftOut, unknown int
+	// leftOver are the grants from this cluster's time as the primary that its successor does not have.
+	leftOver []string
 	// unenforced: this node has no authorizer, so that the entries decide nothing.
 	unenforced bool
 }
@@ -133,7 +136,25 @@ func (syncer *Syncer) compareACLs(image *meta.Image, f mirrorconfig.ACLFilter, l
 		}
 	}
 	slices.SortFunc(d.add, acl.Compare)
+	d.leftOver = syncer.leftOverGrants(image, f, want)
 	return d
+}
+
+// leftOverGrants lists the grants that a former primary has kept because it still serves topics of its own, or
+// because it has been switched over. The source has either revoked them or never copied them.
+func (syncer *Syncer) leftOverGrants(image *meta.Image, f mirrorconfig.ACLFilter, atSource map[acl.Binding]bool) (names []string) {
+	rec := syncer.link.Record()
+	if rec.Stay == nil || !rec.FailedBack || rec.Return != nil {
+		return nil
+	}
+	for _, b := range rec.Stay.ACLs {
+		e, exists := image.ACLs().Entry(b)
+		isOwn := exists && e.Record != nil && e.Record.Mirror == ""
+		if isOwn && b.Permission == acl.Allow && f.Copies(b) && !atSource[b] {
+			names = append(names, aclName(b))
+		}
+	}
+	return names
 }
 
 // fences returns the ACL fences at the source, which are not copied.
@@ -166,7 +187,7 @@ func (syncer *Syncer) aclListing(image *meta.Image, listed []source.ACL) sourcel
 	for _, a := range listed {
 		atSource[aclfence.BindingOf(a)] = true
 	}
-	var l sourceloss.Listing
+	l := sourceloss.Listing{AreRights: true}
 	for e := range image.ACLs().All() {
 		if b := e.Record.Binding(); e.Record.Mirror == syncer.link.Name {
 			l.Add(aclName(b), "", atSource[b], b.Principal == syncer.link.Client.Config().Principal())

@@ -62,7 +62,7 @@ func (syncer *Syncer) isRecorded(kind removalKind) bool {
 func (syncer *Syncer) hold(ctx context.Context, kind removalKind, l sourceloss.Listing) (keep map[string]bool, err error) {
 	before := syncer.guards.held(kind)
 	isFresh := func(item string) bool { _, held := slices.BinarySearch(before, item); return !held }
-	if slices.ContainsFunc(l.Missing, isFresh) {
+	if l.AreRights && len(l.Missing) > 0 || slices.ContainsFunc(l.Missing, isFresh) {
 		if l.Wiped, err = syncer.IsWiped(ctx); err != nil {
 			return nil, err
 		}
@@ -206,6 +206,9 @@ func (syncer *Syncer) syncOnce(ctx context.Context, kind removalKind) (err error
 		_, err = syncer.syncACLs(ctx, src)
 	case kind == userRemovals:
 		_, err = syncer.syncScram(ctx, src)
+		if errors.Is(err, errNoExport) {
+			return nil
+		}
 	case kind == quotaRemovals:
 		listed, listErr := src.Quotas(ctx)
 		_, err = syncer.syncQuotas(ctx, listed, listErr)

@@ -10,23 +10,24 @@ import (
 	"tidemark/internal/config"
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/standby/sourceloss"
 	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/protocol/source"
 	"tidemark/internal/protocol/wire"
 )
 
-// credentialsPerPlan bounds the credentials of one transaction.
-const credentialsPerPlan = 50
-
 // namesTold bounds the users that a sentence names.
 const namesTold = 20
+
+// errNoExport ends a round that has done all but copy credentials.
+var errNoExport = errors.New("the source does not export its SCRAM credentials")
 
 // SyncScram copies the credentials of the source's users, where the source gives
 // them: a Tidemark source does, to whom its ACLs allow it. Kafka tells names alone
 // (KIP-554): then it is said who could not log in here after a failover.
+// In both cases it removes the credentials that the source has revoked.
 func (syncer *Syncer) syncScram(ctx context.Context, src securitySource) (string, error) {
+	image := syncer.link.Node.Image()
 	users, err := src.ScramUsers(ctx)
 	if errors.Is(err, source.ErrTooOld) {
 		note := noUserListing(syncer.link.Client.Config())
@@ -38,14 +39,20 @@ func (syncer *Syncer) syncScram(ctx context.Context, src securitySource) (string
 		return "", err
 	}
 	keys, refused := src.ScramKeys(ctx)
-	if refused == nil && keys != nil {
+	if refused != nil {
+		keys = nil
+	}
+	if err := syncer.revokeCredentials(ctx, src, userListing{image: image, users: users, keys: keys}); err != nil {
+		return syncer.compareUsers(users), err
+	}
+	if keys != nil {
 		if err := syncer.copyCredentials(ctx, keys); err != nil {
 			return "", err
 		}
 	}
 	detail := syncer.compareUsers(users)
 	if refused != nil {
-		return detail, fmt.Errorf("the source does not export its SCRAM credentials: %w", refused)
+		return detail, fmt.Errorf("%w: %w", errNoExport, refused)
 	}
 	return detail, nil
 }
@@ -66,14 +73,13 @@ func (syncer *Syncer) RecheckUsers(ctx context.Context) {
 // compareUsers updates the readiness notes about the source's users, and returns a summary.
 func (syncer *Syncer) compareUsers(users []source.ScramUser) string {
 	image := syncer.link.Node.Image()
-	mechanisms := map[int8]string{1: meta.ScramSHA256, 2: meta.ScramSHA512}
 	var missing []string
 	copied, own := 0, 0
 	for _, u := range users {
-		e, ok := image.Scram(meta.ScramID{User: u.User, Mechanism: mechanisms[u.Mechanism]})
+		e, ok := image.Scram(meta.ScramID{User: u.User, Mechanism: scramMechanisms[u.Mechanism]})
 		switch {
 		case !ok:
-			missing = append(missing, fmt.Sprintf("%s (%s)", u.User, mechanisms[u.Mechanism]))
+			missing = append(missing, fmt.Sprintf("%s (%s)", u.User, scramMechanisms[u.Mechanism]))
 		case e.Record.Mirror == syncer.link.Name:
 			copied++
 		default:
@@ -81,7 +87,11 @@ func (syncer *Syncer) compareUsers(users []source.ScramUser) string {
 		}
 	}
 	onlyHere := usersOnlyHere(image, users, config.Principals(syncer.link.Config.Security.SuperUsersText))
-	syncer.link.Health.Note(host.SyncScram, userNotes(syncer.link.Client.Config(), len(users), missing, onlyHere))
+	notes := userNotes(syncer.link.Client.Config(), len(users), missing, onlyHere)
+	if more := syncer.revocations.notes.Load(); more != nil {
+		notes = append(notes, *more...)
+	}
+	syncer.link.Health.Note(host.SyncScram, notes)
 	detail := fmt.Sprintf("%d copied, %d set here", copied, own)
 	if len(missing) > 0 {
 		slices.Sort(missing)
@@ -95,16 +105,14 @@ func (syncer *Syncer) compareUsers(users []source.ScramUser) string {
 	return detail
 }
 
-// copyCredentials writes the source's credentials, and removes the copied ones that it has deleted.
+// copyCredentials writes the source's new and changed credentials.
 func (syncer *Syncer) copyCredentials(ctx context.Context, keys []wire.ScramCredential) error {
 	image := syncer.link.Node.Image()
-	wanted := make(map[meta.ScramID]bool, len(keys))
 	var set []meta.ScramRecord
 	var faults []error
 	for _, k := range keys {
 		rec := meta.ScramRecord{User: k.User, Mechanism: k.Mechanism, Salt: k.Salt, StoredKey: k.StoredKey, ServerKey: k.ServerKey,
 			Iterations: k.Iterations, Mirror: syncer.link.Name}
-		wanted[rec.ID()] = true
 		if err := rec.Check(); err != nil {
 			faults = append(faults, fmt.Errorf("the source's credential of user %q: %w", k.User, err))
 			continue
@@ -113,57 +121,28 @@ func (syncer *Syncer) copyCredentials(ctx context.Context, keys []wire.ScramCred
 			set = append(set, rec)
 		}
 	}
-	var gone []meta.ScramID
-	var listing sourceloss.Listing
-	for e := range image.Scrams() {
-		if e.Record.Mirror != syncer.link.Name {
-			continue
-		}
-		listing.Add(credentialName(e.ID), e.ID.User, wanted[e.ID], "User:"+e.ID.User == syncer.link.Client.Config().Principal())
-		if !wanted[e.ID] {
-			gone = append(gone, e.ID)
-		}
-	}
-	keep, err := syncer.hold(ctx, userRemovals, listing)
-	if err != nil {
-		return err
-	}
-	gone = slices.DeleteFunc(gone, func(id meta.ScramID) bool { return keep[credentialName(id)] })
-	if len(set)+len(gone) > 0 {
+	if len(set) > 0 {
 		if !syncer.writesSecurity(image) {
 			return errElsewhere
 		}
-		if err := syncer.writeCredentials(ctx, set, gone); err != nil {
+		if err := syncer.writeCredentials(ctx, set); err != nil {
 			return err
 		}
-		syncer.link.Logger.Info("SCRAM credentials copied from the source", "mirror", syncer.link.Name, "set", len(set), "deleted", len(gone))
+		syncer.link.Logger.Info("SCRAM credentials copied from the source", "mirror", syncer.link.Name, "set", len(set))
 	}
 	return errors.Join(faults...)
 }
 
 func credentialName(id meta.ScramID) string { return id.User + " (" + id.Mechanism + ")" }
 
-func (syncer *Syncer) writeCredentials(ctx context.Context, set []meta.ScramRecord, gone []meta.ScramID) error {
-	write := func(c control.CredentialChange) error {
-		return syncer.link.CommitAll(ctx, func(image *meta.Image) ([]meta.Plan, error) {
-			plan, err := control.ChangeCredentials(image, c, syncer.link.Node.Me())
+func (syncer *Syncer) writeCredentials(ctx context.Context, set []meta.ScramRecord) error {
+	for chunk := range slices.Chunk(set, control.CredentialsPerPlan) {
+		err := syncer.link.CommitAll(ctx, func(image *meta.Image) ([]meta.Plan, error) {
+			change := control.CredentialChange{Set: chunk, Mirror: syncer.link.Name}
+			plan, err := control.ChangeCredentials(image, change, syncer.link.Node.Me())
 			return []meta.Plan{plan}, err
 		})
-	}
-	for chunk := range slices.Chunk(gone, credentialsPerPlan) {
-		err := write(control.CredentialChange{Delete: chunk, Mirror: syncer.link.Name})
-		if errors.Is(err, control.ErrUnknownCredential) {
-			continue // one was deleted here meanwhile; the next round removes the others
-		}
 		if err != nil {
-			return err
-		}
-		for _, id := range chunk {
-			syncer.removed(userRemovals, "", credentialName(id))
-		}
-	}
-	for chunk := range slices.Chunk(set, credentialsPerPlan) {
-		if err := write(control.CredentialChange{Set: chunk, Mirror: syncer.link.Name}); err != nil {
 			return err
 		}
 	}

@@ -43,18 +43,24 @@ func (d aclDifference) notes() []verdict.Note {
 		note.Level, note.Fix = verdict.Warn, "compare the output of kafka-acls.sh --list on both clusters"
 		note.Detail = phrase.Count(d.unknown, "ACL") + " of an unknown kind not copied"
 	}
+	if len(d.leftOver) > 0 {
+		return []verdict.Note{note, {Area: verdict.ACLs, Level: verdict.Fail, ID: verdict.IDAbout("extra-acls", d.leftOver...),
+			Detail: "revoked at the source before the failback, or never there, but in force here: " + phrase.Names(d.leftOver),
+			Fix:    "tidemark acl remove"}}
+	}
 	return []verdict.Note{note}
 }
 
 // usersOnlyHere lists the users that were added or imported here and that the source does not have.
-// It leaves out the super users, among which is the nodes' own.
+// It leaves out the super users, among which is the nodes' own, and those that a mirror revokes by itself.
 func usersOnlyHere(image *meta.Image, atSource []source.ScramUser, superUsers []string) (names []string) {
 	seen := map[string]bool{}
 	for _, u := range atSource {
 		seen[u.User] = true
 	}
 	for e := range image.Scrams() {
-		if !seen[e.ID.User] && e.Record.Mirror == "" && !slices.Contains(superUsers, "User:"+e.ID.User) {
+		isLocal := e.Record.Mirror == "" && e.Record.Origin == nil
+		if !seen[e.ID.User] && isLocal && !slices.Contains(superUsers, "User:"+e.ID.User) {
 			seen[e.ID.User], names = true, append(names, e.ID.User)
 		}
 	}
@@ -68,7 +74,7 @@ func userNotes(cfg *source.Config, credentials int, missing, onlyHere []string) 
 	switch {
 	case len(missing) > 0:
 		note.Level, note.Detail = verdict.Fail, "no credential here for "+phrase.Names(missing)
-		note.Fix = "tidemark user add USER, with the password it has at the source, or tidemark user import"
+		note.Fix = "tidemark user add USER, with the password it now has at the source, or tidemark user import"
 		note.ID = verdict.IDAbout("missing-users", missing...)
 	case credentials == 0 && usesScram(cfg):
 		note.Level, note.ID, note.Fix = verdict.Warn, "users-unknown",

@@ -28,6 +28,8 @@ type Syncer struct {
 	// unchanged holds a topicState by name for the topics that needed nothing in the last discovery.
 	unchanged atomic.Pointer[map[string]topicState]
 	guards    guards
+	// revocations belongs to the SCRAM sync.
+	revocations revocations
 	// accepting counts the AcceptRemovals calls that are writing.
 	accepting atomic.Int32
 	// settings is the outcome of the last config sync; nil before the first.
