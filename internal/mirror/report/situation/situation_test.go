@@ -145,12 +145,12 @@ func TestSituations(t *testing.T) {
 		{[]change{returning(status.ReturnStatus{Phase: meta.ReturnDone, Withheld: rebuilt.Unrecovered})},
 			"standby-again", "is its standby", "return dr --status", verdict.Warn, "drill verify failover switchover", 0},
 		{[]change{returning(status.ReturnStatus{Phase: meta.ReturnDone, Unrecovered: rebuilt.Unrecovered, Secured: true})},
-			"standby-again", "", "--command-config admin.properties --in-order",
+			"standby-again", "", "--command-config admin.properties",
 			verdict.Warn, "drill verify failover switchover", 0},
 		{[]change{returning(status.ReturnStatus{Phase: meta.ReturnDone, Unrecovered: rebuilt.Unrecovered, Stranded: []string{"app"}})}, "standby-again", "have not left", "", verdict.Fail, "drill verify failover switchover", 1},
 		{[]change{returning(status.ReturnStatus{Phase: meta.ReturnDone, RouteError: "exit 1"})}, "standby-again", "have not left", "route dr", verdict.Fail, "drill verify failover switchover", 0},
 		{[]change{returning(rebuilt)},
-			"standby-again", "is its standby", "vault replay --return dr --bootstrap kafka:9092 --in-order",
+			"standby-again", "is its standby", "vault replay --return dr --bootstrap kafka:9092",
 			verdict.Warn, "drill verify failover switchover", 0},
 	} {
 		s := describe(c.changes...)
