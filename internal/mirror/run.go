@@ -55,6 +55,7 @@ func newRun(m *Mirrors, rec *meta.MirrorRecord) *run {
 	r.metadata = metasync.New(link, r.copiers)
 	r.limits = newLimits(link, m.peers, r.metadata, m.setAside)
 	r.health = newSourceHealth(link)
+	link.IsSilent = r.health.IsSilent
 	r.watch.IsSilent = r.health.IsSilent
 	r.producers = adopter.NewFollower(link, r.copiers, r.health.IsSilent)
 	r.history = exactlyonce.New(link, r.copiers, r.groups, exactlyonce.Source{

@@ -30,6 +30,8 @@ type Link struct {
 	Client   Source
 	Throttle *Throttle
 	Health   *Health
+	// IsSilent, which may be nil, reports a broker of the source that periodic syncs should not wait for.
+	IsSilent func(address string) bool
 	// TopicConfigs holds the result of the last config sync, by topic.
 	TopicConfigs atomic.Pointer[map[string]topicconfig.Result]
 	// UnsavedLoss holds a loss of the source's state that is not in the mirror's record.

@@ -65,6 +65,7 @@ type Client struct {
 	coordinators map[string]types.BrokerID         // by group
 	listed       map[types.BrokerID][]GroupListing // each broker's last complete list
 	rotation     int                               // where the next search for any broker begins
+	silent       []string                          // see SetSilent
 	closed       bool
 }
 
@@ -296,7 +297,7 @@ func (c *Client) brokerConn(ctx context.Context, id types.BrokerID, p purpose) (
 	return cn, asMoved(err)
 }
 
-// candidates lists the known brokers from a moving start, then the bootstrap addresses.
+// candidates lists the known brokers from a moving start, then the bootstrap addresses. Silent ones come last.
 func (c *Client) candidates() []string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -315,7 +316,9 @@ func (c *Client) candidates() []string {
 	}
 	add(known)
 	add(c.cfg.Bootstrap)
-	return out
+	isSilent := func(address string) bool { return slices.Contains(c.silent, address) }
+	last := slices.DeleteFunc(slices.Clone(out), func(address string) bool { return !isSilent(address) })
+	return append(slices.DeleteFunc(out, isSilent), last...)
 }
 
 // Broker is one broker of the source as its metadata names it.

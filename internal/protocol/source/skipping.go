@@ -29,7 +29,37 @@ func SkippingAlso(ctx context.Context, brokers []Broker, ids []types.BrokerID) c
 func skipped(ctx context.Context, address string) error {
 	isSilent, isSet := ctx.Value(skippingKey{}).(func(string) bool)
 	if isSet && isSilent(address) {
-		return &Error{Kind: ErrUnreachable, Broker: address, Sentence: "the broker does not respond"}
+		return silenceOf(address)
 	}
 	return nil
+}
+
+func silenceOf(address string) error {
+	return &Error{Kind: ErrUnreachable, Broker: address, Sentence: "the broker does not respond"}
+}
+
+// SetSilent names the brokers that have stopped responding. A request that any broker can serve tries them last.
+// Those that wait for a newly silent one fail, as at a timeout, and continue elsewhere. Fetches are left alone.
+func (c *Client) SetSilent(addresses []string) {
+	waiting := map[linkKey]*link{}
+	c.mu.Lock()
+	for _, address := range addresses {
+		for _, p := range []purpose{purposeRequests, purposeACLs, purposeUsers, purposeShareOffsets} {
+			if key := (linkKey{address, p}); c.links[key] != nil && !slices.Contains(c.silent, address) {
+				waiting[key] = c.links[key]
+			}
+		}
+	}
+	c.silent = addresses
+	c.mu.Unlock()
+	for key, l := range waiting {
+		select {
+		case l.turn <- struct{}{}:
+			if l.c != nil {
+				l.c.fail(silenceOf(key.address))
+			}
+			<-l.turn
+		default: // it is being connected, which has a timeout of its own
+		}
+	}
 }

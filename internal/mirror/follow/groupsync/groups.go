@@ -132,7 +132,7 @@ func (g *Syncer) Loop() {
 		}
 		began := clock.Now(g.link.Ctx)
 		g.link.Health.Begin(host.SyncGroups)
-		if reached, err := g.sync(g.link.Ctx, false); err != nil {
+		if reached, err := g.sync(source.Skipping(g.link.Ctx, g.link.IsSilent), false); err != nil {
 			g.link.NoteFault(host.SyncGroups, err)
 			if !reached {
 				fails++

@@ -23,7 +23,7 @@ import (
 // makes topics and partitions that are new there, shows the copiers whom they
 // follow, and copies topic configs.
 func (syncer *Syncer) discover() {
-	fails := 0
+	ctx, fails := source.Skipping(syncer.link.Ctx, syncer.link.IsSilent), 0
 	var configsAt time.Time
 	for syncer.link.Ctx.Err() == nil {
 		s := syncer.link.Settings()
@@ -33,7 +33,7 @@ func (syncer *Syncer) discover() {
 		}
 		asked := syncer.configsDue.Swap(false)
 		syncer.link.Health.Begin(host.SyncMetadata, host.SyncTopics, host.SyncConfigs)
-		m, err := syncer.ListTopics(syncer.link.Ctx)
+		m, err := syncer.ListTopics(ctx)
 		if syncer.link.Ctx.Err() == nil {
 			syncer.link.Past.SeeContact(syncer.link.Name, s.MetadataRefreshMs, err == nil)
 		}
@@ -49,13 +49,13 @@ func (syncer *Syncer) discover() {
 		syncer.replicaOffline.Store(slices.ContainsFunc(m.Topics, hasOfflineReplica))
 		due := asked || clock.Since(syncer.link.Ctx, configsAt) >= mirrorconfig.Duration(s.ConfigSyncMs)
 		if due {
-			syncer.brokers.Store(syncer.inheritSettings(syncer.link.Ctx, m))
+			syncer.brokers.Store(syncer.inheritSettings(ctx, m))
 		}
-		topics := syncer.takeTopics(syncer.link.Ctx, m)
+		topics := syncer.takeTopics(ctx, m)
 		syncer.refreshed(m)
 		if due {
 			configsAt = clock.Now(syncer.link.Ctx)
-			if err := syncer.syncConfigs(syncer.link.Ctx, m, topics); err != nil {
+			if err := syncer.syncConfigs(ctx, m, topics); err != nil {
 				syncer.link.NoteFault(host.SyncConfigs, err)
 			} else {
 				syncer.link.Health.OK(host.SyncConfigs)

@@ -14,18 +14,25 @@ const overdueAfter = types.Millis(2000)
 
 // IsSilent reports whether the broker at an address has stopped responding, while another one responds.
 func (w *Watcher) IsSilent(address string) bool {
-	if w == nil {
-		return false
-	}
+	return w != nil && slices.Contains(w.silent(), address)
+}
+
+// silent returns the addresses of all such brokers.
+func (w *Watcher) silent() (addresses []string) {
 	now := w.Now()
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	isSilent, otherResponds := false, false
+	otherResponds := false
 	for _, b := range w.brokers {
-		isSilent = isSilent || b.isSilent(now) && b.Address() == address
+		if b.isSilent(now) {
+			addresses = append(addresses, b.Address())
+		}
 		otherResponds = otherResponds || b.responds(now)
 	}
-	return isSilent && otherResponds
+	if !otherResponds {
+		return nil
+	}
+	return addresses
 }
 
 // AreAllSilent reports whether no broker is worth a request.

@@ -34,6 +34,7 @@ const (
 type Client interface {
 	Observe(see func(m *source.Metadata, isComplete bool))
 	Ping(ctx context.Context, broker source.Broker) error
+	SetSilent(addresses []string)
 	ProbeController(ctx context.Context, broker source.Broker, timeout time.Duration) error
 	MinInSync(ctx context.Context, broker types.BrokerID, topics []string) (map[string]int, error)
 }
@@ -101,6 +102,7 @@ func (w *Watcher) Loop(ctx context.Context) {
 		if !w.IsWanted() {
 			w.forget()
 		}
+		w.Client.SetSilent(w.silent())
 		for _, b := range w.beginPings() {
 			clock.Go(ctx, &work, func() { w.ping(ctx, b) })
 		}
