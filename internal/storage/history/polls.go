@@ -47,6 +47,7 @@ type polls struct {
 	acls      map[string][]acl.Binding
 	originals map[types.TopicID]Original
 	points    map[string]restorepoint.Point
+	progress  map[string]progressTimes
 }
 
 // take empties the inbox and returns what it had.
@@ -57,6 +58,7 @@ func (in *inbox) take() polls {
 	in.polls = polls{groups: map[groupID]seenGroup{}, listed: map[string][]string{}, acls: map[string][]acl.Binding{}, originals: map[types.TopicID]Original{}}
 	in.deleted = map[groupID][]types.TopicPartition{}
 	in.points = map[string]restorepoint.Point{}
+	in.progress = map[string]progressTimes{}
 	return taken
 }
 
@@ -106,6 +108,9 @@ func (s *Store) recordPolls(now types.Millis) {
 	s.recordOriginals(taken.originals)
 	for mirror, p := range taken.points {
 		s.recordPoint(mirror, p)
+	}
+	for mirror, p := range taken.progress {
+		s.recordProgress(mirror, p)
 	}
 	for id, partitions := range taken.deleted {
 		s.dropOffsets(id, partitions)

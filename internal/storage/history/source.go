@@ -151,6 +151,7 @@ func (s *Store) expireSource() {
 			s.dropPoint(mirror)
 		}
 	}
+	s.expireProgress()
 	for mirror := range withPrefix(s.journal.state, aclKeys) {
 		if !s.isOn(mirror) {
 			s.journal.set(aclKeys+mirror, "")

@@ -47,6 +47,10 @@ const (
 	pointKeys      = "c/" // mirror
 	pointTopicKeys = "d/" // mirror, topic id
 
+	// The following are written from feature level 13 on.
+	progressKeys = "e/" // mirror
+	behindKeys   = "f/" // mirror
+
 	sep = "\x00"
 )
 
