@@ -10,6 +10,7 @@ import (
 	"tidemark/internal/mirror/report/holdings"
 	"tidemark/internal/mirror/restore"
 	"tidemark/internal/mirror/role/failover"
+	"tidemark/internal/mirror/role/rewind"
 	"tidemark/internal/mirror/role/switchover"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/mirror/tokafka/kafkareturn"
@@ -26,9 +27,12 @@ func (m *Mirrors) Verb(ctx context.Context, what string, body []byte) ([]byte, e
 	return m.peers.Serve(ctx, what, body)
 }
 
-// Preview reports what a failback or a consistent failover would truncate.
+// Preview reports what a failback or a failover would truncate, and how it would move groups.
 func (m *Mirrors) Preview(ctx context.Context, name string, r status.PreviewRequest) (status.Preview, error) {
-	if r.Failover && r.IfDefault {
+	if r.Failover && r.Point == status.PointNone {
+		return m.failovers.PreviewAtLogEnds(ctx, name, r.Topics)
+	}
+	if r.Failover && r.Point == status.PointIfDefault {
 		return m.failovers.PreviewDefault(ctx, name, r.Topics)
 	}
 	if r.Failover {
@@ -148,6 +152,9 @@ func (m *Mirrors) Holdings() *holdings.Service { return m.holdings }
 
 // Restores reads the history and restores from it.
 func (m *Mirrors) Restores() *restore.Service { return m.restores }
+
+// Rewinds knows how far each partition has been copied.
+func (m *Mirrors) Rewinds() *rewind.Service { return m.rewinds }
 
 // Demand counts the writes that wait for a promotion on this node.
 func (m *Mirrors) Demand() *failover.Demand { return &m.failovers.Demand }

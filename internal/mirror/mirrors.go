@@ -19,6 +19,7 @@ import (
 	"tidemark/internal/mirror/role/failback"
 	"tidemark/internal/mirror/role/failover"
 	"tidemark/internal/mirror/role/preview"
+	"tidemark/internal/mirror/role/rewind"
 	"tidemark/internal/mirror/role/route"
 	"tidemark/internal/mirror/role/switchover"
 	"tidemark/internal/mirror/tokafka/kafkareturn"
@@ -35,6 +36,7 @@ type Mirrors struct {
 	verifier    *verify.Verifier
 	planner     *preview.Planner
 	failovers   *failover.Service
+	rewinds     *rewind.Service
 	failbacks   *failback.Service
 	switchovers *switchover.Service
 	drills      *drill.Service

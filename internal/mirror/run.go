@@ -109,6 +109,9 @@ func (r *run) start() {
 	if r.health != nil {
 		r.link.Spawn(func() { r.health.Loop(r.link.Ctx) })
 	}
+	if r.link.Past != nil {
+		r.link.Spawn(func() { r.m.rewinds.Track(r.link) })
+	}
 	r.limits.apply()
 	if r.link.Record().Want == meta.WantStopped {
 		// A failover that a restart interrupted goes on: it was decided.

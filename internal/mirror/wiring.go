@@ -21,6 +21,7 @@ import (
 	"tidemark/internal/mirror/role/failback"
 	"tidemark/internal/mirror/role/failover"
 	"tidemark/internal/mirror/role/preview"
+	"tidemark/internal/mirror/role/rewind"
 	"tidemark/internal/mirror/role/route"
 	"tidemark/internal/mirror/role/switchover"
 	"tidemark/internal/mirror/tokafka/kafkareturn"
@@ -44,9 +45,11 @@ func assemble(env *host.Env) *Mirrors {
 	m.holdings = holdings.New(holdings.Deps{
 		Config: env.Config, Image: env.Node.Image, Now: env.Node.Now, Peers: peers, History: env.Past, Vault: env.Vault,
 	})
+	m.rewinds = rewind.New(env, peers, m.rewindableOf)
 	m.failovers = failover.New(failover.Deps{
 		Env: env, Peers: peers, Promoter: m.promoterOf, Status: m.statusOf, Routes: m.routes,
 		OpenTransactions: m.openTxns, Deleted: deletedTopics{m}, TransactionalIDs: m.producers.TransactionalIDs,
+		Rewinds: m.rewinds,
 		Drains: drain.New(drain.Deps{
 			Node: env.Node, Peers: peers, LedHere: env.LedHere, Mirror: func(name string) *drain.Mirror { return m.run(name).drainable() },
 		}),
@@ -136,6 +139,13 @@ func (m *Mirrors) groupsOf(name string) *groupsync.Syncer {
 func (m *Mirrors) promoterOf(name string) *failover.Promoter {
 	if r := m.run(name); r != nil {
 		return r.promoter
+	}
+	return nil
+}
+
+func (m *Mirrors) rewindableOf(name string) *rewind.Mirror {
+	if r := m.run(name); r != nil {
+		return &rewind.Mirror{Copiers: r.copiers, Groups: r.groups, Transactional: r.history.TransactionalGroups}
 	}
 	return nil
 }

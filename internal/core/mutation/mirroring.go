@@ -56,5 +56,6 @@ type MirrorDriver struct {
 	ForksToLogEnd       bool // R14: a drill's fork ends at the log end, and not at the high watermark
 	RangesUnchecked     bool // R13: a parallel range is appended without checking that it continues the log
 	TrustsTopicNames    bool // R36: a response to a fetch by name is applied without confirming the topic
+	TrustsOffsets       bool // R38: a failover keeps offsets that are ahead of what their groups have written
 	CutsAnywhere        bool // I-250: cuts are done once whoever is called a coordinator was asked, groups loaded or not
 }

@@ -81,7 +81,7 @@ const (
 	// partitions of this one for a switchover, or opened them again.
 	ClosedToWrites = "CLOSED_FOR_SWITCHOVER"
 	OpenedToWrites = "OPENED_AGAIN"
-	// GroupClamped: at a failover a group's offset was beyond the promoted log.
+	// GroupClamped: at a failover a group's offset was beyond the promoted log, or ahead of its output.
 	GroupClamped = "GROUP_CLAMPED"
 	// SyncRemoved: a sync removed an ACL, credential, quota or topic setting here.
 	SyncRemoved = "SYNC_REMOVED"

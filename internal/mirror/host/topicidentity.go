@@ -22,6 +22,11 @@ func IsSourceOfAll(image *meta.Image, topic, sourceID types.TopicID) bool {
 	return true
 }
 
+// FollowsSource reports whether a mirror copies a partition whose log the source still has. rec may be nil.
+func FollowsSource(rec *meta.PartitionRecord, mirror string) bool {
+	return rec != nil && rec.IsMirror() && rec.Mirror.Name == mirror && !IsOtherLog(rec)
+}
+
 // IsOtherLog reports whether a partition has failed because the source's log is not the mirrored one.
 func IsOtherLog(rec *meta.PartitionRecord) bool {
 	if rec == nil || rec.Mirror == nil || rec.Mirror.State != meta.MirrorFailed {

@@ -90,10 +90,19 @@ type PreviewRequest struct {
 	Rollback bool `json:"rollback,omitempty"`
 	// Failover previews a consistent failover instead.
 	Failover bool `json:"failover,omitempty"`
-	// IfDefault, with Failover, gives a preview without a plan if a failover would not be consistent by default.
-	// It is a query parameter, which older nodes ignore.
-	IfDefault bool `json:"-"`
+	// Point, with Failover, is the query parameter "consistent", which older nodes ignore.
+	Point PointChoice `json:"-"`
 }
+
+// PointChoice says whether a previewed failover uses a consistent point. The zero value means that it does.
+// The preview of a failover without a point has no plan.
+type PointChoice string
+
+// The other choices.
+const (
+	PointIfDefault PointChoice = "default"
+	PointNone      PointChoice = "false"
+)
 
 // FailbackRequest makes topics that exist here mirrors of another cluster.
 type FailbackRequest struct {

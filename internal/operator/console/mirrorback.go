@@ -54,7 +54,7 @@ func (s *Server) mirrorPreview(w http.ResponseWriter, r *http.Request) error {
 	if err := readJSON(r, &req); err != nil {
 		return err
 	}
-	req.IfDefault = r.URL.Query().Get("consistent") == "default"
+	req.Point = status.PointChoice(r.URL.Query().Get("consistent"))
 	p, err := s.node.Mirrors().Preview(r.Context(), r.PathValue("name"), req)
 	if err != nil {
 		return err
@@ -146,8 +146,8 @@ func startless(req TopicsRequest) error {
 // Preview plays a failback.
 func (c *Client) Preview(ctx context.Context, name string, r status.PreviewRequest) (p status.Preview, err error) {
 	path := "/preview"
-	if r.IfDefault {
-		path += "?consistent=default"
+	if r.Point != "" {
+		path += "?consistent=" + string(r.Point)
 	}
 	err = c.call(ctx, http.MethodPost, mirrorPath(name, path), r, &p)
 	return p, err

@@ -3,6 +3,7 @@ package copier
 import (
 	"maps"
 	"slices"
+	"time"
 
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
@@ -162,6 +163,24 @@ func (c *Copier) CompleteAt(end types.Offset, stored meta.SourceOffsets) types.M
 	}
 	c.noteStill()
 	return max(at, c.sights.absentAt(end))
+}
+
+// Lags reports whether the source's last response showed records beyond a log end. c may be nil.
+func (c *Copier) Lags(end types.Offset) bool {
+	return c.HasSeenSource() && c.seen.Load().end > end
+}
+
+// LongestWait returns how long a fetch of this node may wait at the source.
+func (set *Set) LongestWait() time.Duration {
+	set.mu.Lock()
+	partitions := len(set.copiers)
+	set.mu.Unlock()
+	s := set.link.Settings()
+	wait, limit := time.Duration(s.FetchMaxWaitMs)*time.Millisecond, time.Duration(s.FetchIdleWaitMs)*time.Millisecond
+	if client := set.link.Client; client != nil { // its properties take precedence
+		wait = client.Config().FetchMaxWait
+	}
+	return idleWait(wait, partitions, limit)
 }
 
 // noteTransactions looks for the mirror's first transactional batch. A short transaction arrives

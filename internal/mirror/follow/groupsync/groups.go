@@ -34,6 +34,7 @@ type Syncer struct {
 	finalSyncs atomic.Int32  // how many are running
 	writing    chan struct{} // one token; see lockWrites
 	due        chan struct{} // asks for a round before the interval is over
+	holds      []hold        // guarded by writing
 
 	mu sync.Mutex
 	// guards the following
@@ -55,6 +56,8 @@ type Syncer struct {
 	// askedAt is when SyncNow was last called, and readAt is the time of Readings.
 	askedAt time.Time
 	readAt  types.Millis
+	// changedAt is the time of ReadAt.
+	changedAt types.Millis
 
 	owed owedCuts
 }
@@ -70,7 +73,7 @@ type syncedGroup struct {
 	readIn     map[types.TopicPartition]types.LeaderEpoch // the local leader epoch in which a pending offset was read
 	written    bool                                       // everything but pending is here
 	targets    map[types.TopicPartition]meta.Revision     // see targetsOf; as of when source was offered
-	lowerings  uint64                                     // counts the offsets that awaitAgain has seen
+	lowerings  uint64                                     // counts the lowerings that awaitAgain and SetBack have seen
 	hasMembers bool
 	emptied    bool   // the source has since deleted all of the offsets in source
 	round      uint64 // the newest that read source
@@ -172,6 +175,9 @@ func (g *Syncer) hasNews(name string, offsets groupOffsets, round uint64) (news 
 			s.err = ""
 		}
 		s.seenAt = g.link.Node.Now()
+		if !s.emptied && !maps.Equal(s.source, offsets) {
+			g.changedAt = s.seenAt
+		}
 		if news = !s.isCurrent(offsets, now) || !maps.Equal(s.targets, targets); !news {
 			s.at, s.err, s.round = now, "", max(s.round, round)
 		}
@@ -220,7 +226,7 @@ func (g *Syncer) write(ctx context.Context, name string, offsets groupOffsets, r
 	var stale bool
 	var lowerings uint64
 	g.note(name, func(s *syncedGroup) { stale, lowerings = s.round > round, s.lowerings })
-	if stale {
+	if stale || g.isHeld(ctx, offsets) {
 		return nil
 	}
 	list := make([]coordinator.OffsetAndMeta, 0, len(offsets))

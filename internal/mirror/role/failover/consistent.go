@@ -44,6 +44,8 @@ type consistent struct {
 	// Both of these are empty for a cut that was read from the mirror's record.
 	rollbacks   []core.Rollback
 	completions []core.Completion
+	// setBack says what was done about the groups that do not commit in transactions.
+	setBack []note.Note
 }
 
 // PreviewConsistent finds the cut of a consistent failover of the topics, all if none are
@@ -65,13 +67,10 @@ func (svc *Service) PreviewConsistent(ctx context.Context, name string, topics [
 	return p, withPlainCommand(err, name, topics)
 }
 
-// PreviewDefault is PreviewConsistent if a failover would be consistent by default. Otherwise its result has no plan.
+// PreviewDefault is PreviewConsistent if a failover would be consistent by default, and otherwise PreviewAtLogEnds.
 func (svc *Service) PreviewDefault(ctx context.Context, name string, topics []string) (status.Preview, error) {
-	if _, exists := svc.env.Node.Image().Mirror(name); !exists {
-		return status.Preview{}, fmt.Errorf("%w: %s", status.ErrUnknownMirror, name)
-	}
 	if len(svc.env.UnpromotedOf(name, topics)) == 0 || !svc.isConsistentByDefault(ctx, name, topics) {
-		return status.Preview{Mirror: name, Partitions: []status.PartitionPlan{}}, nil
+		return svc.PreviewAtLogEnds(ctx, name, topics)
 	}
 	return svc.PreviewConsistent(ctx, name, topics)
 }
@@ -103,7 +102,7 @@ func (svc *Service) failoverConsistent(ctx context.Context, name string, order s
 		return status.Status{}, err
 	}
 	var groups meta.CutGroups
-	var transactions []note.Note
+	var transactions, setBack []note.Note
 	if len(left) > 0 {
 		var c *consistent
 		err := afterElections(ctx, func() (err error) {
@@ -113,7 +112,7 @@ func (svc *Service) failoverConsistent(ctx context.Context, name string, order s
 		if err != nil {
 			return status.Status{}, err
 		}
-		plan, groups = c.id, c.groups
+		plan, groups, setBack = c.id, c.groups, c.setBack
 		transactions = slices.Concat(svc.rollbackFindings(name, c.rollbacks), svc.completionFindings(name, c.completions))
 	}
 	p := peer.OrderRequest(order, name, start)
@@ -124,7 +123,7 @@ func (svc *Service) failoverConsistent(ctx context.Context, name string, order s
 	if cut := svc.env.PresentCut(name); cut != nil && (cut.Groups.Covered || len(cut.Groups.Warnings) > 0) {
 		groups = cut.Groups
 	}
-	st.Add(drained, transactions, groupsMessage(groups))
+	st.Add(drained, transactions, groupsMessage(groups), setBack)
 	return st, err
 }
 
@@ -144,6 +143,7 @@ func (svc *Service) orderCut(ctx context.Context, name string, topics []string, 
 	if err := c.mayBegin(name, plan); err != nil || begun {
 		return c, err
 	}
+	c.setBack = svc.rewinds.Apply(ctx, c.rewindScope(name, topics))
 	return c, svc.writeCut(ctx, name, topics, start, c)
 }
 
@@ -455,7 +455,7 @@ func (svc *Service) previewCut(ctx context.Context, name string, topics []string
 	scope := opentxns.Scope{Mirror: name, Topics: topics, Point: at, Completed: c.completions}
 	out.Findings = slices.Concat(severity.Of("truncation").For(head), svc.rollbackFindings(name, c.rollbacks),
 		svc.completionFindings(name, c.completions), svc.openTxns.Preview(ctx, scope, opentxns.Failover),
-		groupsMessage(c.groups))
+		groupsMessage(c.groups), svc.rewinds.Preview(ctx, c.rewindScope(name, topics)))
 	if i := slices.IndexFunc(out.Partitions, func(pp status.PartitionPlan) bool { return pp.PlanWhy != "" }); i >= 0 {
 		out.Findings = append(out.Findings,
 			note.Warning.Of("plan-needed").For(fmt.Sprintf("A plan is needed for %d partitions, starting with %s-%d: %s. "+

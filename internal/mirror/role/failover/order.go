@@ -14,6 +14,7 @@ import (
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/peer"
+	"tidemark/internal/mirror/role/rewind"
 	"tidemark/internal/mirror/status"
 )
 
@@ -104,6 +105,7 @@ func (svc *Service) failOver(ctx context.Context, name string, o status.Failover
 func (svc *Service) failoverAtLogEnds(ctx context.Context, name string, o status.FailoverOrder,
 	drained []note.Note) (status.Status, error) {
 	start, consistent := svc.env.StartOf(name), svc.env.PresentCut(name) != nil
+	setBack := svc.rewinds.Apply(ctx, rewind.Scope{Mirror: name, Topics: o.Topics})
 	if e, _ := svc.env.Node.Image().Mirror(name); len(o.Topics) == 0 || e != nil && e.Record.Cut != nil {
 		err := svc.env.Update(ctx, name, func(rec *meta.MirrorRecord) error {
 			if err := host.IsPresent(rec, o.StartID, o.Topics...); err != nil {
@@ -127,7 +129,7 @@ func (svc *Service) failoverAtLogEnds(ctx context.Context, name string, o status
 		warnings = r.history.PlainFailoverWarnings(o.Topics)
 	}
 	st, err := svc.Promote(ctx, peer.OrderRequest(o, name, start), o.Usable)
-	st.Add(drained)
+	st.Add(drained, setBack)
 	st.Message = append(st.Message, warnings...)
 	return st, err
 }

@@ -9,6 +9,7 @@ import (
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/peer"
 	"tidemark/internal/mirror/role/drain"
+	"tidemark/internal/mirror/role/rewind"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/mirror/txn/opentxns"
 )
@@ -25,6 +26,7 @@ type Deps struct {
 	OpenTransactions *opentxns.Service
 	Deleted          Deleted
 	Drains           *drain.Service
+	Rewinds          *rewind.Service
 	// TransactionalIDs returns a lookup of those of a mirror's source, which yields "" for an unknown producer.
 	TransactionalIDs func(mirror string) func(types.ProducerID) string
 }
@@ -59,6 +61,7 @@ type Service struct {
 	routes     Routes
 	deleted    Deleted
 	drains     *drain.Service
+	rewinds    *rewind.Service
 	openTxns   *opentxns.Service
 	idsOf      func(mirror string) func(types.ProducerID) string
 	promoterOf func(mirror string) *Promoter
@@ -69,7 +72,7 @@ type Service struct {
 func New(d Deps) *Service {
 	svc := &Service{env: d.Env, peers: d.Peers, routes: d.Routes, openTxns: d.OpenTransactions, promoterOf: d.Promoter, statusOf: d.Status}
 	svc.deleted = d.Deleted
-	svc.drains = d.Drains
+	svc.drains, svc.rewinds = d.Drains, d.Rewinds
 	svc.idsOf = d.TransactionalIDs
 	d.Peers.Handle(peer.OpPromote, svc.promoteHere)
 	d.Peers.Handle(opAwaitUsable, svc.awaitUsableHere)

@@ -47,7 +47,7 @@ func includes(mirror string, t *meta.Topic, rec *meta.PartitionRecord) bool {
 	case mirror == restorepoint.Own:
 		return t.Record.IsProduction() && !rec.IsMirror()
 	}
-	return rec.IsMirror() && rec.Mirror.Name == mirror && !host.IsOtherLog(rec)
+	return host.FollowsSource(rec, mirror)
 }
 
 func partitionsOf(image *meta.Image, mirror string) (list []types.TopicPartition) {

@@ -84,8 +84,8 @@ func (c *mirrorFailoverCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 
 // order sends a failover, one order for each start that its topics are in.
 func (c *mirrorFailoverCmd) order(ctx context.Context, s cmdenv.Streams, cl *console.Client, orders []status.FailoverOrder) (all status.Status, err error) {
-	if len(orders) > 1 {
-		if p, err := c.point(ctx, cl); err != nil || p.Plan != "" {
+	if len(orders) > 1 && !c.NoConsistent {
+		if p, err := c.preview(ctx, cl); err != nil || p.Plan != "" {
 			return all, errors.Join(err, fmt.Errorf("%w: the topics are in different mirror generations (startId in mirror "+
 				"status -o json): for a consistent failover, select topics of one generation or the whole mirror", cmdenv.ErrUsage))
 		}
@@ -129,12 +129,22 @@ func (c *mirrorFailoverCmd) withProgress(ctx context.Context, s cmdenv.Streams, 
 	return cl.Status(ctx, c.Name)
 }
 
-// point previews the consistent point that the failover would use. The result has no plan if it would use none.
-func (c *mirrorFailoverCmd) point(ctx context.Context, cl *console.Client) (status.Preview, error) {
-	if c.NoConsistent {
-		return status.Preview{}, nil
+// preview has a plan only if the failover would use a consistent point.
+func (c *mirrorFailoverCmd) preview(ctx context.Context, cl *console.Client) (status.Preview, error) {
+	request := status.PreviewRequest{Topics: c.Topic, Failover: true}
+	if c.Consistent {
+		return cl.Preview(ctx, c.Name, request)
 	}
-	return cl.Preview(ctx, c.Name, status.PreviewRequest{Topics: c.Topic, Failover: true, IfDefault: !c.Consistent})
+	if !c.NoConsistent {
+		request.Point = status.PointIfDefault
+		return cl.Preview(ctx, c.Name, request)
+	}
+	request.Point = status.PointNone
+	p, err := cl.Preview(ctx, c.Name, request)
+	if err != nil || p.Plan != "" { // an older node looks for a point, and sets no group back
+		return status.Preview{Findings: note.Warning.Of("").For("The node cannot preview which groups would be set back.")}, nil
+	}
+	return p, nil
 }
 
 // explain shows what the failover would lose. It fails if the failover would be rejected.
@@ -150,7 +160,7 @@ func (c *mirrorFailoverCmd) explain(ctx context.Context, s cmdenv.Streams, cl *c
 	start := commandLine("mirror", "failover", c.Name).flag("--topic", c.Topic...).toggle("--consistent", c.Consistent).
 		toggle("--no-consistent", c.NoConsistent)
 	losses := func() cmdenv.Table { return lossTable(st, c.Topic, c.Output) }
-	p, err := c.point(ctx, cl)
+	p, err := c.preview(ctx, cl)
 	if err != nil { // whoever considers --no-consistent needs the losses too
 		return errors.Join(c.Report(s, notes, nil, losses), err)
 	}
@@ -159,7 +169,8 @@ func (c *mirrorFailoverCmd) explain(ctx context.Context, s cmdenv.Streams, cl *c
 			notes = append(notes, note.Loss.Of("consistent").
 				Says("Without a consistent point, these groups may repeat or skip records").About(groups...))
 		}
-		notes = append(c.withStart(notes, start), openTransactions(ctx, cl, c.Name, c.Topic)...)
+		notes = slices.Concat(c.withStart(notes, start), p.Findings, openTransactions(ctx, cl, c.Name, c.Topic))
+		st.Add(p.Findings)
 		return c.Report(s, notes, resultIf(c.DryRun, st), losses)
 	}
 	c.Consistent = true

@@ -20,9 +20,9 @@ const truncations = (preview) =>
     ['Groups moved back', (p) => p.groups?.map((g) => g.group).join(', ') ?? ''],
   ], previewRows);
 
-/** The confirmation quotes the plan, so it is not asked for. @param {Status} status @param {Preview | undefined} point */
-const failoverDetails = (status, point) => findingList([...status.findings ?? [], ...point?.findings?.filter((f) => f.code !== 'plan-needed') ?? []],
-  point && truncations(point), checkList(status.readiness?.filter((n) => n.area === 'exactly-once' || n.level === 'warn') ?? []));
+/** The confirmation quotes the plan, so it is not asked for. @param {Status} status @param {Preview} planned */
+const failoverDetails = (status, planned) => findingList([...status.findings ?? [], ...planned.findings?.filter((f) => f.code !== 'plan-needed') ?? []],
+  Boolean(planned.plan) && truncations(planned), checkList(status.readiness?.filter((n) => n.area === 'exactly-once' || n.level === 'warn') ?? []));
 
 /** Says what a promotion has not moved, if anything. @param {Status} st */
 function undone(st) {
@@ -59,16 +59,16 @@ export const failover = (mirror) => ({
   fields: [{ name: 'noConsistent', kind: 'checkbox', label: 'Fail over at the log ends, even if that leaves transactions partly committed (--no-consistent)' }],
   async preview({ noConsistent }) {
     const { status, partitions, writable } = await summaryOf(mirror);
-    /** @type {Preview | undefined} */
-    const planned = noConsistent ? undefined : await send(url`mirrors/${mirror}/preview?consistent=default`, { failover: true });
-    const point = planned?.plan ? planned : undefined;
+    /** @type {Preview} */
+    const planned = await send(url`mirrors/${mirror}/preview?consistent=${noConsistent ? 'false' : 'default'}`, { failover: true });
+    const point = planned.plan ? planned : undefined;
     // A live source moves the point, so the plan is quoted only where the node requires it.
     const order = { startId: status.startId, consistent: Boolean(point), noConsistent: Boolean(noConsistent), plan: point?.planNeeded ? point.plan : undefined };
     const groups = transactionalGroups(status);
     const atRisk = groups && ` These groups may repeat or skip records: ${groups}`;
     return {
       details: [noConsistent && notice('fail', `This failover can leave transactions partly committed, and cannot be made consistent afterwards.${atRisk}`),
-        failoverDetails(status, point)],
+        failoverDetails(status, planned)],
       blocked: status.state === 'STOPPED' && writable === partitions && 'This mirror has already failed over.',
       confirm: mirror, warning: `This stops mirroring and makes ${count(partitions - writable, 'partition')} writable here. Make sure that nobody writes to the source any more.`,
       run: (report) => promotion(mirror, send(url`mirrors/${mirror}/failover`, order), report),

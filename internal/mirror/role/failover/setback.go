@@ -1,0 +1,42 @@
+package failover
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"tidemark/internal/core/standby/note"
+	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/role/rewind"
+	"tidemark/internal/mirror/status"
+)
+
+// Groups are set back before a failover is written to the mirror's record, because any leader may promote from then
+// on. Lower offsets do no harm if the failover is rejected afterwards, so there is no state to recover.
+
+// PreviewAtLogEnds reports what a failover without a consistent point would do to groups. Its result has no plan.
+func (svc *Service) PreviewAtLogEnds(ctx context.Context, name string, topics []string) (status.Preview, error) {
+	if _, exists := svc.env.Node.Image().Mirror(name); !exists {
+		return status.Preview{}, fmt.Errorf("%w: %s", status.ErrUnknownMirror, name)
+	}
+	findings := svc.rewinds.Preview(ctx, rewind.Scope{Mirror: name, Topics: topics})
+	return status.Preview{
+		Mirror: name, Partitions: []status.PartitionPlan{}, Findings: findings, Message: note.Messages(findings),
+	}, nil
+}
+
+// rewindScope describes a failover at the point.
+func (c *consistent) rewindScope(name string, topics []string) rewind.Scope {
+	scope := rewind.Scope{Mirror: name, Topics: topics, Ends: map[string]map[int32]types.Offset{}}
+	scope.Transactional = slices.Sorted(maps.Keys(c.groups.Offsets))
+	for i := range c.facts {
+		if tp := c.facts[i].TopicPartition; c.cuts[i] < c.facts[i].End {
+			if scope.Ends[tp.Topic] == nil {
+				scope.Ends[tp.Topic] = map[int32]types.Offset{}
+			}
+			scope.Ends[tp.Topic][tp.Partition] = c.cuts[i]
+		}
+	}
+	return scope
+}

@@ -1,0 +1,260 @@
+package e2e
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"tidemark/internal/broker/coordinator"
+	"tidemark/internal/core/standby/note"
+	"tidemark/internal/core/standby/restorepoint"
+	"tidemark/internal/core/standby/setback"
+	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/mirrorconfig"
+	"tidemark/internal/mirror/role/rewind"
+	mirrorstatus "tidemark/internal/mirror/status"
+	"tidemark/internal/server"
+	"tidemark/test/fixture/harness"
+	"tidemark/test/fixture/must"
+)
+
+const countsChangelog = "counter-counts-changelog"
+
+// splitSource has the groups and their input on one broker, and a changelog and an output on another.
+type splitSource struct {
+	source, standby *harness.Cluster
+	near, far       *harness.Broker
+	// ahead moves the standby's clocks.
+	ahead atomic.Int64
+
+	mu       sync.Mutex
+	isBroken bool
+	toFar    []net.Conn
+}
+
+func startSplitSource(t *testing.T, nodes int) *splitSource {
+	s := &splitSource{source: harness.StartCluster(t, 2, harness.WithSetting("offsets.topic.num.partitions", "1"))}
+	var near types.BrokerID
+	harness.Eventually(t, "the groups have a coordinator", func() bool {
+		var err error
+		near, err = s.source.Nodes[1].Groups().FindCoordinator(harness.Context(t), "counter")
+		return err == nil
+	})
+	s.near, s.far = s.source.Nodes[near], s.source.Nodes[3-near]
+	s.source.CreateTopic(t, "in", []types.BrokerID{near}, nil)
+	s.source.CreateTopic(t, countsChangelog, []types.BrokerID{3 - near}, nil)
+	s.source.CreateTopic(t, "out", []types.BrokerID{3 - near}, nil)
+	s.standby = harness.StartCluster(t, nodes, append(slices.Clone(quick), fewOffsets,
+		harness.WithSetting("mirror.fetch.max.wait.ms", "500"), harness.WithSetting("mirror.history.interval.ms", "200"),
+		harness.WithOptions(server.Options{DialSource: s.dial, Now: s.now}))...)
+	mirrorOf(t, s.standby.Nodes[1], mirrorconfig.Spec{Bootstrap: []string{s.near.Addr}})
+	s.process(t, 0, 20)
+	awaitFarEnd(t, s.standby, countsChangelog, 0, 20)
+	awaitFarEnd(t, s.standby, "out", 0, 20)
+	polled := s.now()
+	s.awaitProgress(t, "the offsets count", func(p setback.Progress) bool { return p.Copied > polled+1000 && len(p.Behind) == 0 })
+	return s
+}
+
+func (s *splitSource) now() types.Millis {
+	return types.Millis(time.Now().UnixMilli() + s.ahead.Load())
+}
+
+func (s *splitSource) dial(ctx context.Context, address string) (net.Conn, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if address == s.far.Addr && s.isBroken {
+		return nil, errors.New("the link is down")
+	}
+	conn, err := new(net.Dialer).DialContext(ctx, "tcp", address)
+	if err == nil && address == s.far.Addr {
+		s.toFar = append(s.toFar, conn)
+	}
+	return conn, err
+}
+
+// process is the work of two at-least-once applications, which commit after they have written.
+func (s *splitSource) process(t *testing.T, from, to int) {
+	for _, topic := range []string{"in", countsChangelog, "out"} {
+		s.near.Produce(t, topic, 0, harness.Values("v", to-from)...)
+	}
+	for _, group := range []string{"counter", "copier"} {
+		commit(t, s.near.Admin(t), group, "in", int64(to))
+		awaitGroupAt(t, s.standby.Any(), group, "in", int64(to))
+	}
+	awaitFarEnd(t, s.standby, "in", 0, types.Offset(to))
+}
+
+// awaitProgress waits for a survey on every node.
+func (s *splitSource) awaitProgress(t *testing.T, what string, holds func(setback.Progress) bool) {
+	for id, node := range s.standby.Nodes {
+		harness.Eventually(t, fmt.Sprintf("%s on node %d", what, id), func() bool {
+			return holds(node.Mirrors().Rewinds().Progress("m"))
+		})
+	}
+}
+
+func (s *splitSource) loseLinkThenSource(t *testing.T, outage types.Millis) {
+	s.loseLink(t, outage)
+	s.source.Stop(t)
+}
+
+// loseLink lets the applications continue from 20 to 50 while the mirror cannot reach their output.
+func (s *splitSource) loseLink(t *testing.T, outage types.Millis) {
+	s.mu.Lock()
+	s.isBroken = true
+	for _, conn := range s.toFar {
+		_ = conn.Close()
+	}
+	s.mu.Unlock()
+	s.awaitProgress(t, "the changelog is behind", func(p setback.Progress) bool { return p.Behind[countsChangelog] != nil })
+	s.ahead.Add(int64(outage))
+	s.process(t, 20, 50)
+	s.awaitProgress(t, "the offsets are ahead", func(p setback.Progress) bool { return !p.Plan().IsEmpty() })
+}
+
+func (s *splitSource) restartStandby(t *testing.T) {
+	for id := range s.standby.Nodes {
+		s.standby.Nodes[id].Stop(t)
+		s.standby.Restart(t, id)
+	}
+}
+
+func (s *splitSource) requireOffsets(t *testing.T, counter, copier int64) {
+	t.Helper()
+	for group, want := range map[string]int64{"counter": counter, "copier": copier} {
+		if at := committed(t, s.standby.Any().Admin(t), group, "in", 0); at != want {
+			t.Errorf("group %s is at %d, want %d", group, at, want)
+		}
+	}
+}
+
+func TestAFailoverSetsGroupsBackToWhatWasCopied(t *testing.T) {
+	t.Parallel()
+	for _, flag := range []string{"", "--consistent", "--no-consistent"} {
+		t.Run("flag"+flag, func(t *testing.T) {
+			t.Parallel()
+			s := startSplitSource(t, 1)
+			s.loseLinkThenSource(t, 0)
+			run, command := terminal(t, s.standby.Nodes[1]), []string{"mirror", "failover", "m"}
+			if flag != "" {
+				command = append(command, flag)
+			}
+			requireText(t, run(0, "", append(command, "--dry-run")...),
+				"missing in "+countsChangelog+"-0, out-0", "will be set back by up to 60 records", "copier, counter")
+			s.requireOffsets(t, 50, 50)
+			requireText(t, run(0, "", append(command, "--yes")...), "were set back by up to 60 records", "copier, counter")
+			s.requireOffsets(t, 20, 20)
+
+			commit(t, s.standby.Nodes[1].Admin(t), "counter", "in", 45)
+			run(0, "", append(command, "--yes")...)
+			s.restartStandby(t)
+			s.requireOffsets(t, 45, 20)
+		})
+	}
+}
+
+func TestGroupsAreSetBackOnThreeRestartedNodes(t *testing.T) {
+	t.Parallel()
+	s := startSplitSource(t, 3)
+	s.loseLinkThenSource(t, 0)
+	s.restartStandby(t)
+	s.ahead.Add(int64(time.Hour / time.Millisecond)) // the limit counts from the last offset, and not from the failover
+	mirrors := s.standby.Nodes[2].Mirrors()
+	p, err := mirrors.Preview(harness.Context(t), "m", mirrorstatus.PreviewRequest{Failover: true, Point: mirrorstatus.PointIfDefault})
+	must.NoError(t, err)
+	st := failover(t, s.standby.Nodes[2])
+	for _, findings := range [][]note.Note{p.Findings, st.Findings} {
+		if !note.Has(findings, rewind.FindingSetBack) || note.Has(findings, rewind.FindingAhead) {
+			t.Errorf("the findings are %+v", findings)
+		}
+	}
+	s.requireOffsets(t, 20, 20)
+}
+
+func TestGroupsAreSetBackAfterTheirCoordinatorHasFrozen(t *testing.T) {
+	t.Parallel()
+	s := startSplitSource(t, 3)
+	s.standby.AwaitISR(t, coordinator.OffsetsTopic, 1, 2, 3)
+	s.loseLinkThenSource(t, 0)
+	frozen, err := s.standby.Nodes[1].Groups().FindCoordinator(harness.Context(t), "counter")
+	must.NoError(t, err)
+	freeze(t, s.standby, frozen)
+	other, done := s.standby.Nodes[frozen%3+1], make(chan error, 1)
+	go func() {
+		_, err := other.Mirrors().FailoverOf(harness.Context(t), "m", mirrorstatus.FailoverOrder{NoConsistent: true})
+		done <- err
+	}()
+	s.standby.Lapse(t, frozen)
+	err, _ = harness.Receive(t, "the failover ends", done)
+	must.NoError(t, err)
+	if at := committed(t, other.Admin(t), "counter", "in", 0); at != 20 {
+		t.Errorf("the group is at %d", at)
+	}
+}
+
+func TestADeadPartitionSetsBackOnlyTheGroupOfItsChangelog(t *testing.T) {
+	t.Parallel()
+	s := startSplitSource(t, 1)
+	s.loseLinkThenSource(t, 2*restorepoint.MaxRewind)
+	s.restartStandby(t)
+	requireText(t, terminal(t, s.standby.Nodes[1])(0, "", "mirror", "failover", "m", "--yes"),
+		"were set back by up to 30 records, to write them again: counter", "write their missing records again: out-0")
+	s.requireOffsets(t, 20, 50)
+}
+
+func TestTopicsThatFailOverSeparatelySetGroupsBack(t *testing.T) {
+	t.Parallel()
+	for _, topics := range [][]string{{"in", countsChangelog, "out"}, {"out", countsChangelog, "in"}} {
+		t.Run(topics[0]+" first", func(t *testing.T) {
+			t.Parallel()
+			s := startSplitSource(t, 1)
+			s.loseLinkThenSource(t, 0)
+			run := terminal(t, s.standby.Nodes[1])
+			for i, topic := range topics {
+				if said := run(0, "", "mirror", "failover", "m", "--topic", topic, "--yes"); i == 0 {
+					requireText(t, said, "were set back", "copier, counter")
+				}
+				s.requireOffsets(t, 20, 20)
+			}
+		})
+	}
+}
+
+func TestOffsetsAreMirroredAgainAfterARollback(t *testing.T) {
+	t.Parallel()
+	s := startSplitSource(t, 1)
+	s.loseLink(t, 0)
+	run := terminal(t, s.standby.Nodes[1])
+	requireText(t, run(0, "", "mirror", "failover", "m", "--yes"), "were set back")
+	s.requireOffsets(t, 20, 20)
+	s.mu.Lock()
+	s.isBroken = false
+	s.mu.Unlock()
+	run(0, "", "mirror", "failback", "m", "--rollback", "--yes")
+	awaitGroupAt(t, s.standby.Any(), "counter", "in", 50)
+}
+
+func TestAMirrorThatIsCaughtUpSetsNothingBack(t *testing.T) {
+	t.Parallel()
+	for _, restarts := range []bool{false, true} {
+		s := startSplitSource(t, 1)
+		s.process(t, 20, 50)
+		awaitFarEnd(t, s.standby, countsChangelog, 0, 50)
+		awaitFarEnd(t, s.standby, "out", 0, 50)
+		s.source.Stop(t)
+		if restarts {
+			s.restartStandby(t)
+		}
+		if st := failover(t, s.standby.Nodes[1]); note.Has(st.Findings, rewind.FindingSetBack) || note.Has(st.Findings, rewind.FindingAhead) {
+			t.Errorf("the findings are %+v", st.Findings)
+		}
+		s.requireOffsets(t, 50, 50)
+	}
+}
