@@ -15,11 +15,14 @@ import (
 	"tidemark/internal/telemetry"
 )
 
-func (b *Broker) openHistory(context.Context) (err error) {
-	if b.opts.virtual != nil {
-		return nil
-	}
-	o := history.Options{FS: b.fs, Config: b.cfg, Image: b.Image, Now: b.opts.Now, Logger: b.logger, Inodes: vfs.Inodes}
+func (b *Broker) openHistory(context.Context) error {
+	b.history = newHistory(b, vfs.Inodes)
+	return nil
+}
+
+// newHistory returns nil if the history cannot be read.
+func newHistory(b *Broker, inodes func(dir string) (free, total int64)) *history.Store {
+	o := history.Options{FS: b.fs, Config: b.cfg, Image: b.Image, Now: b.opts.Now, Logger: b.logger, Inodes: inodes}
 	o.Elapsed = func() types.Millis { return types.Millis(clock.Since(b.ctx, b.started).Milliseconds()) }
 	o.MayBeStale = b.session.Lapsed
 	for _, d := range b.dirs.Opened() {
@@ -36,10 +39,11 @@ func (b *Broker) openHistory(context.Context) (err error) {
 		settings, _ := mirrorconfig.SettingsOf(b.cfg.Mirror, rec.Settings) // the node's, if they are invalid
 		return settings.ConfigSyncMs + settings.MetadataRefreshMs
 	}
-	if b.history, err = history.Open(o); err != nil {
+	store, err := history.Open(o)
+	if err != nil {
 		b.logger.Error("cannot read the history; this node records none until it is restarted", "err", err)
 	}
-	return nil
+	return store
 }
 
 // startHistory records until the background tasks stop.

@@ -10,6 +10,7 @@ import (
 	"tidemark/internal/mirror"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/protocol/source"
+	"tidemark/internal/storage/history"
 )
 
 // VirtualMirrors are what the mirrors of a virtual node have in place of connections.
@@ -24,6 +25,8 @@ type VirtualMirrors struct {
 	Jitter func(n int64) int64
 	// TransactionsDir, if set, has mirrors read their source's transaction state and keep it there.
 	TransactionsDir string
+	// History has the node record what its mirrors read of their sources. It records no replicas.
+	History bool
 }
 
 // virtualMirrors makes the mirrors of a virtual node; nil for one that has none.
@@ -36,10 +39,17 @@ func (b *Broker) virtualMirrors(groups *coordinator.Coordinator, txns *transacti
 	if b.rules.Mirrors.GroupsStay {
 		of = unlowered{groups}
 	}
+	var past *history.Store
+	if v.Mirrors.History {
+		past = newHistory(b, func(string) (free, total int64) { return 0, 0 })
+	}
+	if past != nil {
+		b.chores.every(past.Interval(), func() { past.Record() })
+	}
 	return mirror.New(host.Options{
 		Node: mirrorNode{b}, Groups: of, Transactions: txns, Config: b.cfg, Logger: b.logger, Metrics: b.metrics, Version: b.opts.Version, FS: b.fs, Vault: b.vault, TransactionsDir: v.Mirrors.TransactionsDir,
 		Context: v.context(context.Background()), Connect: v.Mirrors.Connect, Jitter: v.Mirrors.Jitter, IDs: b.fresh, Rules: b.rules.Mirrors.Mirror,
-		LogsOpened: b.partitions.BacklogOpened(), Lapsed: b.session.Lapsed,
+		LogsOpened: b.partitions.BacklogOpened(), Lapsed: b.session.Lapsed, Past: past,
 	})
 }
 

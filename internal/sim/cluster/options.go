@@ -10,6 +10,8 @@ import (
 
 // Options are one run's features and fault rates in the system of brokers.
 type Options struct {
+	// History has nodes record what their mirrors read.
+	History bool
 	// TxnsMove has mirrors read their source's transaction state, for producers that follow promotions.
 	TxnsMove                              bool
 	Brokers, Partitions, Replicas, MinISR int

@@ -73,6 +73,7 @@ func (c *Cluster) mirrorsOf(m *Machine) *server.VirtualMirrors {
 	}
 	return &server.VirtualMirrors{
 		TransactionsDir: transactionsDir,
+		History:         c.Options.History,
 		Connect:         func(cfg *src.Config, _ string) host.Source { return c.Host.Connect(m, p, cfg) },
 		Ask:             m.askPeer,
 		Addresses:       addresses,

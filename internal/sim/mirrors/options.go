@@ -48,6 +48,8 @@ type Options struct {
 	Adoption bool
 	// TwoPhaseIDs of the transactional ids are named and used like Flink's.
 	TwoPhaseIDs int
+	// History has nodes record the source's offsets, so that failovers set groups back.
+	History bool
 	// GroupSync is mirror.group.sync.ms; 0: a second.
 	GroupSync time.Duration
 	// ExpiryCheckMs, unless 0, is the interval of the retention checks of logs and offsets.
@@ -97,6 +99,7 @@ var mirrorsProfiles = map[string]func(*Options){
 	"mirrors-relax": relaxes,
 	outageProfile:   outages,
 	staleProfile:    stalePartitions,
+	rewindProfile:   rewinds,
 	// mirrors-replaced has leaders that are cut off and replaced while records are deleted.
 	"mirrors-replaced": replacedLeaders,
 	// mirrors-by-name has a Kafka whose fetches carry no topic id, and which recreates and refills its topic.
@@ -200,6 +203,7 @@ func (o *Options) clusterOptions() *cluster.Options {
 		FlushEvery: o.FlushEvery, Unclean: o.Unclean, Compacted: o.Compacted, SegmentBytes: int32(o.SegmentBytes), FetchBytes: max(o.FetchBytes, 1),
 		PowerLoss: o.PowerLoss, KeepBlock: o.KeepBlock, KeepEntry: o.KeepEntry, Buggify: o.Buggify, Rates: map[string]float64{},
 		Txns: o.TxnIDs, TxnTimeout: o.TxnTimeout, TxnThinks: o.TxnThinks, TxnTries: 3, TxnsMove: o.Adoption,
+		History: o.History,
 	}
 }
 

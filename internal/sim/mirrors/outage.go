@@ -45,12 +45,7 @@ func (w *world) beginOutage(d kernel.Dice) string {
 		return ""
 	}
 	w.outage = &outage{site: c, offsets: map[string][]group.OffsetEntry{}}
-	for _, here := range c.Machines {
-		for _, there := range w.sites[1-c.Number].Machines {
-			w.net.Cut[kernel.Direction{From: here.Name, To: there.Name}]++
-			w.net.Cut[kernel.Direction{From: there.Name, To: here.Name}]++
-		}
-	}
+	w.separate(c)
 	during := func(after time.Duration, what string, do func()) {
 		w.k.After(after, what, func() {
 			if !w.healed {
@@ -69,6 +64,16 @@ func (w *world) beginOutage(d kernel.Dice) string {
 	})
 	during(d.Between(11*time.Second, 20*time.Second), "the late failover", func() { w.failoverConsistentAt(d, c, name) })
 	return c.Prefix + "loses its source for a month"
+}
+
+// separate partitions the network between two clusters until the faults end.
+func (w *world) separate(c *site) {
+	for _, here := range c.Machines {
+		for _, there := range w.sites[1-c.Number].Machines {
+			w.net.Cut[kernel.Direction{From: here.Name, To: there.Name}]++
+			w.net.Cut[kernel.Direction{From: there.Name, To: here.Name}]++
+		}
+	}
 }
 
 func (c *site) mirrorsEverything() bool {

@@ -87,6 +87,7 @@ func init() {
 		{Name: "kafka-refill", Rate: 0, Do: kafka((*kafkamodel.Source).RecreateAndRefill)},
 		{Name: "outage", Rate: 0, Do: (*world).beginOutage},
 		{Name: "stale", Rate: 0, Do: (*world).beginStale},
+		{Name: "rewind", Rate: 0, Do: (*world).beginRewind},
 	}
 }
 

@@ -19,7 +19,7 @@ func (System) Profiles() []string {
 // Mutations lists the rules that the system can disable.
 func (System) Mutations() []*kernel.Mutation {
 	return slices.Concat(mirrorsMutations(), []*kernel.Mutation{rangeMutation(), relaxMutation(), byNameMutation(),
-		outageMutation(), staleMutation(), completionMutation()},
+		outageMutation(), staleMutation(), completionMutation(), rewindMutation()},
 		drillMutations(), adoptionMutations(), twoPhaseMutations(), standbyMutations(),
 		replacedMutations())
 }
@@ -60,6 +60,8 @@ func (System) Probes(profile string) []string {
 		return []string{probeOffsetsKept, "promotion: judged for its transactions"}
 	case staleProfile:
 		return []string{probeLaterIsKept, probeCompleted, "promotion: judged for its transactions"}
+	case rewindProfile:
+		return []string{probeSetBack, probeRestart}
 	case "mirrors-txn":
 		return knownCutProbes
 	case "mirrors-switch-txn":
