@@ -84,7 +84,7 @@ var mirrorLayers = [][]string{
 	{"peer", "copier", "aclfence", "route"},
 	{"keptcopies", "kafkaaccess", "metasync", "groupsync", "verify", "preview", "rateshare", "holdings", "exposure"},
 	{"adopter", "exactlyonce", "readiness"},
-	{"opentxns", "pointfinder", "drain"},
+	{"opentxns", "pointfinder", "drain", "rewind"},
 	{"halts", "applications"},
 	{"localstate"},
 	{"kafkastate"},

@@ -167,7 +167,8 @@ func TestGroupsAreSetBackOnThreeRestartedNodes(t *testing.T) {
 	s.restartStandby(t)
 	s.ahead.Add(int64(time.Hour / time.Millisecond)) // the limit counts from the last offset, and not from the failover
 	mirrors := s.standby.Nodes[2].Mirrors()
-	p, err := mirrors.Preview(harness.Context(t), "m", mirrorstatus.PreviewRequest{Failover: true, Point: mirrorstatus.PointIfDefault})
+	request := mirrorstatus.PreviewRequest{Failover: true, Point: mirrorstatus.PointIfDefault}
+	p, err := mirrors.Preview(harness.Context(t), "m", request)
 	must.NoError(t, err)
 	st := failover(t, s.standby.Nodes[2])
 	for _, findings := range [][]note.Note{p.Findings, st.Findings} {
@@ -252,7 +253,8 @@ func TestAMirrorThatIsCaughtUpSetsNothingBack(t *testing.T) {
 		if restarts {
 			s.restartStandby(t)
 		}
-		if st := failover(t, s.standby.Nodes[1]); note.Has(st.Findings, rewind.FindingSetBack) || note.Has(st.Findings, rewind.FindingAhead) {
+		st := failover(t, s.standby.Nodes[1])
+		if note.Has(st.Findings, rewind.FindingSetBack) || note.Has(st.Findings, rewind.FindingAhead) {
 			t.Errorf("the findings are %+v", st.Findings)
 		}
 		s.requireOffsets(t, 50, 50)

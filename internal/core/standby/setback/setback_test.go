@@ -114,7 +114,8 @@ func describe(d Decision) string {
 func TestDecide(t *testing.T) {
 	groups := []string{"app", "app-v2", "exact", "other"}
 	all := func(to types.Offset) Reading {
-		return Reading{Known: groups, Changes: []Change{change("app", to), change("app-v2", to), change("exact", to), change("other", to)}}
+		changes := []Change{change("app", to), change("app-v2", to), change("exact", to), change("other", to)}
+		return Reading{Known: groups, Changes: changes}
 	}
 	only := func(c Change) Reading { return Reading{Known: groups, Changes: []Change{c}} }
 	recent, wasDown := Plan{Recent: []Stale{{output, now - 5000}}}, all(20)
@@ -126,13 +127,15 @@ func TestDecide(t *testing.T) {
 		want     string
 	}{
 		"all but transactional groups go back": {recent, [][]Reading{{all(200)}}, "app=200 app-v2=200 other=200"},
-		"the newest reading counts":            {recent, [][]Reading{{only(change("app", 190)), only(change("app", 200))}}, "app=200"},
-		"a node that was down is ignored":      {recent, [][]Reading{{wasDown, only(change("app", 200))}}, "app=200"},
-		"a gap in all histories":               {recent, [][]Reading{{wasDown}}, "skips:out"},
-		"no history":                           {recent, [][]Reading{nil}, "skips:out"},
-		"only the owner of a dead changelog":   {dead, [][]Reading{{all(20)}}, "app-v2=20 skips:out"},
-		"a dead changelog without history":     {dead, [][]Reading{nil}, "skips:app-v2-counts-changelog skips:out"},
-		"a dead output":                        {Plan{Old: dead.Old[1:]}, nil, "skips:out"},
+		"the newest reading counts": {
+			recent, [][]Reading{{only(change("app", 190)), only(change("app", 200))}}, "app=200",
+		},
+		"a node that was down is ignored":    {recent, [][]Reading{{wasDown, only(change("app", 200))}}, "app=200"},
+		"a gap in all histories":             {recent, [][]Reading{{wasDown}}, "skips:out"},
+		"no history":                         {recent, [][]Reading{nil}, "skips:out"},
+		"only the owner of a dead changelog": {dead, [][]Reading{{all(20)}}, "app-v2=20 skips:out"},
+		"a dead changelog without history":   {dead, [][]Reading{nil}, "skips:app-v2-counts-changelog skips:out"},
+		"a dead output":                      {Plan{Old: dead.Old[1:]}, nil, "skips:out"},
 		"both": {
 			Plan{Recent: recent.Recent, Old: dead.Old[:1]}, [][]Reading{{all(20)}, {all(200)}}, "app-v2=20 app=200 other=200",
 		},

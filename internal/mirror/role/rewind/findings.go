@@ -49,8 +49,8 @@ func findings(scope Scope, d setback.Decision, o outcome, isDone bool) (notes []
 	ahead := note.Loss.Of(FindingAhead)
 	staysMirrored := func(p setback.Stale) bool { return !host.Selects(scope.Topics, p.Topic) }
 	skipped := slices.DeleteFunc(slices.Clone(d.Skipped), staysMirrored)
-	notes = appendAbout(notes, ahead, namesOf(skipped), "These partitions may be behind the groups' offsets by more than a failover can undo, "+
-		"so applications will not write their missing records again")
+	notes = appendAbout(notes, ahead, namesOf(skipped), "These partitions may be behind the groups' offsets by more "+
+		"than a failover can undo, so applications will not write their missing records again")
 	const skips = "These groups may be ahead of their output, because "
 	notes = appendAbout(notes, ahead, d.Unknown, skips+"the history lacks their earlier offsets")
 	notes = appendAbout(notes, ahead, o.InUse, skips+"they have members here and were not set back")
