@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/revocation"
 )
 
 // UserCredential is a SCRAM credential as Kafka stores it. Kafka's own API cannot carry one:
@@ -25,6 +26,9 @@ type UserImport struct {
 	Credentials []UserCredential `json:"credentials"`
 	Replace     bool             `json:"replace,omitempty"`
 	DryRun      bool             `json:"dryRun,omitempty"`
+	// FromPasswords is set if the credentials were made from passwords. Otherwise they are the source's own,
+	// and a standby removes those that its source no longer has.
+	FromPasswords bool `json:"fromPasswords,omitempty"`
 }
 
 // ImportedUser is the outcome for one credential.
@@ -63,6 +67,9 @@ func (s *Server) userImport(w http.ResponseWriter, r *http.Request) error {
 			return fmt.Errorf("%w: user %q has two %s credentials", errInput, c.User, c.Mechanism)
 		}
 		seen[rec.ID()] = true
+		if !req.FromPasswords {
+			rec.Origin = revocation.OriginOfImport(image, &rec)
+		}
 		result := "kept"
 		switch old, exists := image.Scram(rec.ID()); {
 		case !exists:
@@ -92,7 +99,7 @@ func (s *Server) userImport(w http.ResponseWriter, r *http.Request) error {
 func (c *Client) ImportUsers(ctx context.Context, req UserImport) (all ImportedUsers, err error) {
 	for chunk := range slices.Chunk(req.Credentials, credentialsPerRequest) {
 		var part ImportedUsers
-		if err := c.call(ctx, http.MethodPost, "/api/v1/users/import", UserImport{chunk, req.Replace, req.DryRun}, &part); err != nil {
+		if err := c.call(ctx, http.MethodPost, "/api/v1/users/import", UserImport{chunk, req.Replace, req.DryRun, req.FromPasswords}, &part); err != nil {
 			return all, err
 		}
 		all.Users = append(all.Users, part.Users...)

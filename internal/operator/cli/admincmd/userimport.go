@@ -24,7 +24,7 @@ func (c *userImportCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	if err != nil {
 		return fmt.Errorf("%w: %w", cmdenv.ErrUsage, err)
 	}
-	req := console.UserImport{Replace: c.Replace, DryRun: true}
+	req := console.UserImport{Replace: c.Replace, DryRun: true, FromPasswords: found.FromPasswords}
 	for _, id := range found.IDs() {
 		k := found.Credentials[id]
 		req.Credentials = append(req.Credentials, console.UserCredential{User: id.User, Mechanism: id.Mechanism,

@@ -21,6 +21,8 @@ type ID struct{ User, Mechanism string }
 // Result is what an input contains.
 type Result struct {
 	Credentials map[ID]auth.Credential
+	// FromPasswords is set if the input has passwords, so that the credentials have salts of their own.
+	FromPasswords bool
 	// Warnings describe parts of the input that were skipped.
 	Warnings []string
 }
@@ -61,5 +63,6 @@ func (r *Result) readText(path string) error {
 	case strings.Contains(text, "=iterations="):
 		return fmt.Errorf("%s: has no keys, which brokers do not disclose; run kafka-configs.sh with --zookeeper, or import the KRaft metadata log", path)
 	}
+	r.FromPasswords = true
 	return r.readJAAS(path, text)
 }
