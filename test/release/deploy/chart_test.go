@@ -105,7 +105,10 @@ mirrors: {standby: {source: [%q], secret: m, topics: 'shop\..*', config: {mirror
 		t.Fatalf("the filter was not applied as written:\n%s", status)
 	}
 	r.pods[1].Run("user", "add", "app", "--password-file", authtest.File(t, "app-secret"))
-	r.pods[1].Run("mirror", "failover", "standby", "--yes")
+	code, out, said := r.pods[1].Command("mirror", "failover", "standby", "--yes")
+	if code != 3 || !strings.Contains(out+said, "LEFT_BEHIND") {
+		t.Fatalf("a failover that leaves shop-other behind exits with %d: %s%s", code, out, said)
+	}
 	writeFromOutside := func(offset int64) {
 		t.Helper()
 		client := newClient(t, podIP(2)+":"+r.ports["9094"], kgo.DialTLSConfig(&tls.Config{RootCAs: poolOf(ca)}), kgo.SASL(scram.Auth{User: "app", Pass: "app-secret"}.AsSha512Mechanism()))
