@@ -73,7 +73,7 @@ func planReplays(p *planning) {
 			t.add(noteRetried)
 		}
 		isShifted := slices.ContainsFunc(t.plan.Partitions, func(p meta.ReturnPartition) bool { return p.Map.Shift() != 0 })
-		if commits.TwoPhase && isShifted {
+		if len(p.facts.Clients.TwoPhase.Items) > 0 && isShifted {
 			t.add(noteShiftsSavepoint)
 		}
 		planReplay(t, a, tails[i].waits)
@@ -122,7 +122,7 @@ func findCommits(p *planning, facts []writeback.TopicFacts) (commits writeback.C
 	}
 	areAtOldKafka := isTruncated && !p.facts.IsSource()
 	commits.Incomplete = commits.Incomplete || found.Failure != nil || areAtOldKafka
-	commits.TwoPhase = len(p.facts.Clients.TwoPhase.Items) > 0
+	commits.TwoPhase = p.facts.Clients.mayHaveTwoPhase()
 	return commits
 }
 
@@ -198,7 +198,12 @@ func canDeliver(t *topic) bool {
 
 // shouldDeliver reports whether a return delivers by default. The state of a job like Flink's may already include the tail.
 func shouldDeliver(p *planning) bool {
-	return slices.ContainsFunc(p.topics, canDeliver) && len(p.facts.Clients.TwoPhase.Items) == 0
+	return slices.ContainsFunc(p.topics, canDeliver) && !p.facts.Clients.mayHaveTwoPhase()
+}
+
+// mayHaveTwoPhase is false only if every node has shown that no such job has run.
+func (c *Clients) mayHaveTwoPhase() bool {
+	return len(c.TwoPhase.Items) > 0 || c.TwoPhase.Failure != nil
 }
 
 // hasTwoSchemaHistories reports whether a schema registry has written here, where it did not see Kafka's tail.

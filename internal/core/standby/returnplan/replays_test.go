@@ -34,3 +34,24 @@ func TestTheEstimateIncludesTheDeliverysSearch(t *testing.T) {
 		t.Errorf("the delivery adds %d ms to the estimate, want %d", with-without, want)
 	}
 }
+
+func TestNoTailIsDeliveredByDefaultWhileAFlinkJobMayHaveRun(t *testing.T) {
+	for name, c := range map[string]struct {
+		jobs Listing[string]
+		want bool
+	}{
+		"no job has run":       {want: true},
+		"one has":              {jobs: Listing[string]{Items: []string{"sink-*"}}},
+		"a node has not shown": {jobs: Listing[string]{Failure: &Failure{Text: "broker 2 does not respond"}}},
+	} {
+		s := newReadSite(60)
+		s.Clients.TwoPhase, s.request.Rebuild = c.jobs, []string{"t"}
+		if got := s.series()[0].Preview.Topics[0]; got.Deliver != c.want {
+			t.Errorf("%s: %+v", name, got)
+		}
+		s.target.Surveys[0].Writers = writeback.TailWriters{Producers: []types.ProducerID{7}}
+		if got := s.series()[0].Preview.Topics[0]; (got.Replay == meta.ReplayAll) != c.want {
+			t.Errorf("%s, with transactions in the tail: %+v", name, got)
+		}
+	}
+}

@@ -28,7 +28,8 @@ func planTransactions(p *planning) {
 	}
 	if failure := clients.TwoPhase.Failure; failure != nil {
 		d.Notes.Add(warning("flink-unknown",
-			"Cannot list this cluster's transactional ids, so Flink jobs may be overlooked: %s.", failure.Text))
+			"Cannot list this cluster's transactional ids, so Flink jobs may be overlooked: %s. "+
+				"The plan therefore delivers no unmirrored records by default.", failure.Text))
 	}
 	d.Notes.AddFor(noteTwoPhase, clients.TwoPhase.Items...)
 	// Transactional producers may start here after the preview, which must not outdate the plan.
