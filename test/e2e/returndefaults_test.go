@@ -62,7 +62,12 @@ func TestAReturnReportsWhatItLeavesBehind(t *testing.T) {
 		},
 		"a group": {
 			[]string{"--groups", "billing"}, func(s *stay) { commit(s.t, s.here.Admin(s.t), "audit", "orders", 3) },
-			"outside the mirror's filter: audit.",
+			"outside the mirror's filter: audit, others, readers.",
+		},
+		"an ACL": {
+			[]string{"--config", "mirror.acl.include=GROUP"},
+			func(s *stay) { s.must(s.here.Admin(s.t).CreateACLs(harness.Context(s.t), readGrant("audit"))) },
+			"outside this mirror's ACL filter:",
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

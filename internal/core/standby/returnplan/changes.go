@@ -55,6 +55,7 @@ func planChanges(p *planning, room map[types.BrokerID]int64) changes {
 	if p.facts.Changes.IsIncomplete && !p.carries(meta.CarryChanges) {
 		p.leave("%s", "more changes than could be recorded")
 	}
+	reportExcludedACLs(p)
 	checkSaving(p, room)
 	if p.facts.Mirror.Want == meta.WantStopped { // the return ends the recording of changes
 		d.Notes.AddFor(warning("staged", "Afterwards, ACLs, quotas, groups and topics that you change or delete here are not "+
@@ -197,6 +198,20 @@ func planChangedACLs(p *planning) (isCarried bool) {
 		isCarried = carries
 	}
 	return isCarried
+}
+
+// reportExcludedACLs names the ACLs that were added here outside the mirror's filter, which no plan carries.
+func reportExcludedACLs(p *planning) {
+	security := p.facts.Security
+	if security.KafkaACLs.Failure.Is(errcode.SecurityDisabled) {
+		return
+	}
+	here, atKafka := bindings(security.ACLs), bindings(security.KafkaACLs.Items)
+	for _, b := range p.facts.Changes.ExcludedACLs {
+		if here[b] && !atKafka[b] {
+			p.draft.Notes.AddFor(findings.ACLsStay, b.String())
+		}
+	}
 }
 
 // planChangedQuotas returns the changed quotas if the plan carries one that meta.CarryQuotas would not.

@@ -245,8 +245,8 @@ type Changes struct {
 	Topics Listing[meta.DeletedTopic]
 	Hidden []string
 	Groups DeletedGroups
-	// ACLs are the added or removed ones within the mirror's filter, sorted.
-	ACLs []acl.Binding
+	// ACLs are the added or removed ones within the mirror's filter, and ExcludedACLs the others. Both are sorted.
+	ACLs, ExcludedACLs []acl.Binding
 	// Quotas have their present values, sorted. A removed one is empty.
 	Quotas []Quota
 	// IsIncomplete is set if there were more changes than could be recorded.

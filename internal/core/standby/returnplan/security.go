@@ -83,7 +83,7 @@ func planACLs(p *planning) map[acl.Binding]bool {
 		case present[a.Binding], !isChanged && !p.carries(meta.CarryACLs):
 		case a.IsOfFence:
 			d.Notes.AddFor(findings.FenceACLs, a.String())
-		case isChanged && (a.IsExcluded || a.IsForeign):
+		case isChanged && a.IsForeign:
 			d.Notes.AddFor(findings.ACLsStay, a.String())
 		case a.IsExcluded || a.IsForeign:
 			left++

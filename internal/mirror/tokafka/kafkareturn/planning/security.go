@@ -44,8 +44,9 @@ func (g *gatherer) readSecurity(ctx context.Context) error {
 			IsOfFence: len(aclfence.Without([]source.ACL{aclfence.SourceACL(b)}, fence)) == 0,
 		})
 	}
-	changes.ACLs = slices.DeleteFunc(slices.SortedFunc(slices.Values(g.rec.CurrentStay().ACLs), acl.Compare),
-		func(b acl.Binding) bool { return !g.aclFilter.Copies(b) })
+	changed := slices.SortedFunc(slices.Values(g.rec.CurrentStay().ACLs), acl.Compare)
+	changes.ExcludedACLs = slices.DeleteFunc(slices.Clone(changed), g.aclFilter.Copies)
+	changes.ACLs = slices.DeleteFunc(changed, func(b acl.Binding) bool { return !g.aclFilter.Copies(b) })
 	security.KafkaACLs = listed(g.kafka, g.mirror, func(kafka source.Writer) (list []returnplan.ACL, err error) {
 		present, err := kafkaaccess.ACLs(ctx, kafka, fence)
 		for _, b := range slices.SortedFunc(maps.Keys(present), acl.Compare) {
