@@ -315,7 +315,11 @@ func TestReturnLeavesWhatWasUsedSinceThePreview(t *testing.T) {
 	s.screen("--plan", s.preview(), "--copy-only", "--yes")
 	s.kafka.Produce(t, "scratch", 1, "late")
 	commit(t, s.here.Admin(t), "readers", "orders", 5)
-	s.says(s.finish(), "STAY at Kafka")
+	text, code := s.screen("--yes")
+	s.says(text, "LOSS: These topics were deleted here, but STAY at Kafka")
+	if code != 3 {
+		t.Errorf("the return exits %d", code)
+	}
 	s.wantAtKafka("scratch", harness.Values("old", 10)...)
 	s.wantOffset("readers", "orders", 5)
 	s.wantOffset("others", "orders", -1)

@@ -9,6 +9,7 @@ import (
 
 	"tidemark/internal/config"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/returnplan/findings"
 	"tidemark/internal/core/standby/returnplan/planrecord"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/mirror/mirrorconfig"
@@ -24,7 +25,8 @@ func (d *returnDriver) reopenKafka(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := d.applyDeletions(ctx); err != nil {
+	undeleted, err := d.applyDeletions(ctx)
+	if err != nil {
 		return err
 	}
 	if err := aclfence.Remove(ctx, d.kafka, d.sourceFence()); err != nil {
@@ -35,6 +37,9 @@ func (d *returnDriver) reopenKafka(ctx context.Context) error {
 		writeback.Advance(rec.Return, writeback.PhaseDone)
 		rec.Return.OpenedAt = d.env.Node.Now()
 		noteMove(rec.Return, moved)
+		if len(undeleted) > 0 {
+			findings.Record(rec.Return, findings.LeftBehind, undeleted...)
+		}
 		if carried {
 			for i, t := range rec.Return.Topics {
 				rec.Return.Topics[i].Settings = planrecord.LeftToDefaults(t)
