@@ -2,6 +2,7 @@ package tokafka
 
 import (
 	"errors"
+	"fmt"
 	"os/exec"
 	"strings"
 	"testing"
@@ -40,6 +41,33 @@ func TestASwitchoverFencesAKafkaWithAnAuthorizer(t *testing.T) {
 		if !errors.Is(err, kerr.TopicAuthorizationFailed) {
 			t.Errorf("a write at Kafka after the switchover: %v", err)
 		}
+	})
+}
+
+func TestARollbackReportsTheFenceThatItLeaves(t *testing.T) {
+	inBubble(t, layout{kafka: withAuthorizer}, func(t *testing.T, p *pair) {
+		p.mirrorSmallTopics("orders")
+		m, rollback := p.here.Mirrors(), status.PreviewRequest{Rollback: true}
+		asksToUnfence := func() bool {
+			found, err := m.Check(t.Context(), mirror)
+			check(t, err)
+			return strings.Contains(fmt.Sprintf("%+v", found), "tidemark mirror unfence "+mirror)
+		}
+		_, err := p.switchOverWith(status.SwitchoverRequest{})
+		if check(t, err); asksToUnfence() {
+			t.Error("the check objects to the fence of a standby that is the primary")
+		}
+		plan, err := m.Preview(t.Context(), mirror, rollback)
+		check(t, err)
+		result, err := m.Failback(t.Context(), mirror, status.FailbackRequest{PreviewRequest: rollback, Plan: plan.Plan})
+		if check(t, err); !note.Has(result.Findings, "unfence") || !asksToUnfence() {
+			t.Fatalf("Kafka rejects writes, which the result or the check does not say: %q", result.Message)
+		}
+		_, err = m.Returns().Unfence(t.Context(), mirror, status.UnfenceRequest{})
+		if check(t, err); asksToUnfence() {
+			t.Error("the check still asks to remove the fence")
+		}
+		p.kafka.produce("orders", "unfenced")
 	})
 }
 

@@ -13,6 +13,7 @@ import (
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/follow/copier"
 	"tidemark/internal/mirror/host"
+	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/peer"
 	"tidemark/internal/mirror/role/preview"
 	"tidemark/internal/mirror/status"
@@ -39,6 +40,11 @@ func (svc *Service) Failback(ctx context.Context, name string, r status.Failback
 	message, err := svc.start(ctx, peer.Request{Mirror: name, Topics: r.Topics, Plans: plans, Rollback: r.Rollback}, topicsOf(&p))
 	if message != nil {
 		p.Message, p.Findings = message, note.Outcome.Of("mirroring").For(message...)
+	}
+	if problem, command := mirrorconfig.FenceOnPrimary(svc.env.Node.Image(), name); problem != "" {
+		action := "Remove the fence before the producers go back: " + problem + "."
+		p.Message = append(p.Message, action)
+		p.Findings = append(p.Findings, note.After.Of("unfence").Asks(action, command).For(action)...)
 	}
 	return p, err
 }
