@@ -74,7 +74,9 @@ func (s *sides) aclFencePlan() []string {
 		"%d partitions would become writable here once their end offsets are unchanged for %s, within %s.",
 		phrase.Names(s.aclFence.Denied), len(s.list), s.settle, s.timeout)}
 	if len(s.aclFence.Open) > 0 {
-		lines = append(lines, "These topics have no ACL. If Kafka allows everyone on such topics, they also get ALLOW All for User:*, so that they stay readable: "+phrase.Names(s.aclFence.Open)+".")
+		lines = append(lines, "These topics have no ACL. If Kafka allows everyone on such topics, "+
+			"they also get ALLOW All for User:*, so that they stay readable: "+phrase.Names(s.aclFence.Open)+".",
+			"That cannot be detected if the mirror's user is a super user. The fence then stops their consumers too.")
 	}
 	return lines
 }
