@@ -62,7 +62,7 @@ func (v review) replays(adminFile string) (commands []string) {
 		}
 	}
 	if v.waitingFor("skipped") != nil {
-		commands = append(commands, replay+" --skipped")
+		commands = append(commands, replay+" --skipped --with-output") // an append has kept that output at Kafka
 	}
 	return commands
 }

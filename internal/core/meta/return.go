@@ -204,6 +204,8 @@ type ReturnTopic struct {
 	Waits string `json:"waits,omitempty" level:"12"`
 	// FailedOver counts the partitions that the topic had at its failover. It is 0 if that is unknown.
 	FailedOver int32 `json:"failedOver,omitempty" level:"13"`
+	// OriginalTail is set if an appended topic's tail is known to have no output of an exactly-once application.
+	OriginalTail bool `json:"originalTail,omitempty" level:"13"`
 	// Unpurged is set if the topic is named like a repartition topic of Kafka Streams, but no client has purged it here.
 	Unpurged bool `json:"unpurged,omitempty" level:"12"`
 	// LargestBatch is the size of the largest batch that the plan has to write.

@@ -155,6 +155,8 @@ type SavedTail struct {
 	KeyPartitions int32 `json:"keyPartitions,omitempty"`
 	// Siblings has the Divergence of each partition, if the topic had another count at the return.
 	Siblings []meta.Divergence `json:"siblings,omitempty"`
+	// IsOriginal is set if records that groups have skipped are known to be no output of an exactly-once application.
+	IsOriginal bool `json:"isOriginal,omitempty"`
 	// ReturnEnd is the offset up to which the return has written the partition at Kafka.
 	ReturnEnd types.Offset `json:"returnEnd,omitempty"`
 	// RewrittenProducers are the ids of the producers whose records a return's replay leaves out.

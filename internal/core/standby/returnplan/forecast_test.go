@@ -109,7 +109,8 @@ var weightless = map[reflect.Type]string{
 		Accepted OldOffsets Committing Undo Checked Hanging Carry ACLs Quotas Defaults Probed GroupSettings MoveClients
 		HandoverAt ReleasedAt HeldUntil ToSource StartedAt FencedAt OpenedAt Records Groups Notes Findings AfterSwitchover InOrder`,
 	reflect.TypeFor[meta.ReturnTopic](): `Name ID KafkaID PromotedAt Promotions MayExpire LargestBatch Rejected
-		UnderRetention Past Series Placed Defaulted Recopy Settings RaisesEpochs Waits Unpurged FailedOver`,
+		UnderRetention Past Series Placed Defaulted Recopy Settings RaisesEpochs Waits Unpurged FailedOver
+		OriginalTail`,
 	reflect.TypeFor[meta.ReturnPartition](): "ObsoleteTail Room DenseEnd NextEpoch Verified Order KnownEpoch PlainFillers",
 	reflect.TypeFor[meta.Deletions]():       "Offsets Groups ACLs",
 }

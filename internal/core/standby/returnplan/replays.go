@@ -62,6 +62,9 @@ func planReplays(p *planning) {
 				"transactions have consumed. Grant Read on it to avoid a review of", phrase.Brief(commits.StateUnread)))
 		}
 		t.shown.Replay = a.Replay
+		// The advice does not cover a tail that an aborted return has written after.
+		t.plan.OriginalTail = a.IsOriginal && f.Mode == meta.ModeAppend && t.earlier == nil &&
+			p.draft.Level >= meta.LevelSafeDefaults
 		if f.Mode == meta.ModeAppend && t.shown.TailRecords > 0 {
 			p.draft.Notes.AddFor(loss("not-exactly-once", "These exactly-once applications may miss or repeat records, "+
 				"because a topic of theirs is appended to and not rebuilt"), a.Groups...)

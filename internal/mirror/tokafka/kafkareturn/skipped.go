@@ -74,6 +74,10 @@ func (svc *Service) addSkipped(ctx context.Context, st *status.ReturnStatus, h h
 		st.Unsearched = cmp.Or(st.Unsearched, phrase.Brief(err.Error()))
 	}
 	locateKeys(rec.Return, tails)
+	for i, tail := range tails {
+		t := rec.Return.Topic(tail.Topic)
+		tails[i].IsOriginal = t != nil && t.OriginalTail
+	}
 	st.Skipped = unreplayed(tails)
 	return nil
 }

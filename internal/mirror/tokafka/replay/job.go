@@ -114,7 +114,13 @@ func (j *Job) isCopy() bool { return j.Topic != j.Entry.Topic || j.Cluster == Un
 
 // mayHaveUnknownOutput reports whether any of the entry's transactions may be output that an application writes again.
 func (j *Job) mayHaveUnknownOutput() bool {
-	return j.IsUndecided || j.Purpose == ByID && !j.isAdvised && !j.isCopy()
+	switch j.Purpose {
+	case ByID:
+		return j.IsUndecided || !j.isAdvised && !j.isCopy()
+	case ForSkipped:
+		return j.IsUndecided || !j.tail().IsOriginal
+	}
+	return j.IsUndecided
 }
 
 func (j *Job) isOwnTail(t status.SavedTail) bool { return t.Entry == j.Entry.ID }

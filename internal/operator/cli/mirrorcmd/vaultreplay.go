@@ -28,7 +28,7 @@ type vaultReplayCmd struct {
 	Only             []string `help:"With --return or --restore: only this topic, even if the operation advises a review; repeatable." placeholder:"TOPIC"`
 	Skipped          bool     `help:"With --return: append the records that groups skipped in appended topics again, so that they read them."`
 	Waiting          bool     `help:"With --return: replay the records that wait, including those that need a review."`
-	WithOutput       bool     `help:"With an id, --only or --waiting: also write transactions that are, or may be, the output of exactly-once applications. Those that an application writes again are then there twice."`
+	WithOutput       bool     `help:"With an id, --only, --skipped or --waiting: also write transactions that are, or may be, the output of exactly-once applications. Those that an application writes again are then there twice."`
 	InOrder          bool     `help:"Write no record after a newer one with the same key, which is the default." xor:"order"`
 	AnyOrder         bool     `help:"Also write records whose keys have newer ones. That is right for events, but sets a table's rows back." xor:"order"`
 	Topic            string   `help:"Destination topic (default: the original)." placeholder:"NAME"`
@@ -61,8 +61,8 @@ func (c *vaultReplayCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	switch {
 	case c.Waiting && (c.Return == "" || c.Skipped):
 		return fmt.Errorf("%w: --waiting needs --return, and includes what --skipped selects", cmdenv.ErrUsage)
-	case c.WithOutput && c.ID == "" && !c.Waiting && len(c.Only) == 0:
-		return fmt.Errorf("%w: --with-output needs an entry's id, --only or --waiting", cmdenv.ErrUsage)
+	case c.WithOutput && c.ID == "" && !c.Waiting && !c.Skipped && len(c.Only) == 0:
+		return fmt.Errorf("%w: --with-output needs an entry's id, --only, --skipped or --waiting", cmdenv.ErrUsage)
 	case c.Restore != "":
 		return c.replayRestore(ctx, s)
 	case c.excludesAny():

@@ -67,7 +67,7 @@ func undecidedEntries(st *status.ReturnStatus) map[string]bool {
 	}
 	for _, e := range situation.ReviewOf(st).Entries {
 		switch e.Reason {
-		case returnapi.WaitsConsistent:
+		case returnapi.WaitsConsistent, returnapi.WaitsDeletedTopic:
 			isUndecided[e.Entry] = true
 		case returnapi.WaitsTransaction: // its transactions are known to be no output
 			isUndecided[e.Entry] = false
