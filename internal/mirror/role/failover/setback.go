@@ -31,12 +31,11 @@ func (c *consistent) rewindScope(name string, topics []string) rewind.Scope {
 	scope := rewind.Scope{Mirror: name, Topics: topics, Ends: map[string]map[int32]types.Offset{}}
 	scope.Transactional = slices.Sorted(maps.Keys(c.groups.Offsets))
 	for i := range c.facts {
-		if tp := c.facts[i].TopicPartition; c.cuts[i] < c.facts[i].End {
-			if scope.Ends[tp.Topic] == nil {
-				scope.Ends[tp.Topic] = map[int32]types.Offset{}
-			}
-			scope.Ends[tp.Topic][tp.Partition] = c.cuts[i]
+		tp := c.facts[i].TopicPartition
+		if scope.Ends[tp.Topic] == nil {
+			scope.Ends[tp.Topic] = map[int32]types.Offset{}
 		}
+		scope.Ends[tp.Topic][tp.Partition] = c.cuts[i]
 	}
 	return scope
 }

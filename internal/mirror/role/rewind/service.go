@@ -108,7 +108,7 @@ type Scope struct {
 	// Topics is empty for the whole mirror. All mirrored partitions and offsets count nevertheless, because an
 	// application's input and output can fail over separately.
 	Topics []string
-	// Ends has the partitions that a consistent point truncates, by topic and number.
+	// Ends has a consistent point, by topic and number. It also truncates what is copied after it was found.
 	Ends map[string]map[int32]types.Offset
 	// Transactional are the groups whose offsets the point sets.
 	Transactional []string
