@@ -130,7 +130,8 @@ func (p *processor) failOver(d kernel.Dice, name string) {
 		st, err := m.Failover(ctx, name, nil)
 		p.stopped = true
 		isClaimed := !note.Has(st.Findings, rewind.FindingAhead) && !note.Has(st.Findings, status.FindingUnfinished)
-		if err != nil || !isClaimed {
+		isMirrored := func(p status.PartitionStatus) bool { return !p.IsWritable() } // a failback has overtaken it
+		if err != nil || !isClaimed || slices.ContainsFunc(st.Partitions, isMirrored) {
 			return err
 		}
 		for _, m := range p.standby.Machines {

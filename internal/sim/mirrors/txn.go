@@ -244,7 +244,9 @@ func (w *world) failoverConsistentAt(d kernel.Dice, c *site, name string) string
 // cutConsistently takes back what a cluster promised of records above a consistent cut,
 // and has the promotion judged once all of its mirror's partitions are promoted.
 func (s *siteJudge) cutConsistently(id meta.PartitionID, old, rec *meta.PartitionRecord) {
-	if s.a.w.authors == nil && s.a.w.adoption == nil || len(rec.Promotions) <= len(old.Promotions) {
+	// The default failovers of the profile with a history are consistent while a partition has no running replica.
+	mayBeConsistent := s.a.w.authors != nil || s.a.w.adoption != nil || s.a.w.o.History
+	if !mayBeConsistent || len(rec.Promotions) <= len(old.Promotions) {
 		return
 	}
 	made := rec.Promotions[len(rec.Promotions)-1]
