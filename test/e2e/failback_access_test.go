@@ -2,11 +2,15 @@ package e2e
 
 import (
 	"slices"
+	"strings"
 	"testing"
 
 	"tidemark/internal/core/acl"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/verdict"
+	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/test/fixture/harness"
+	"tidemark/test/fixture/must"
 )
 
 func TestAFormerPrimaryFollowsTheACLsAndQuotasThatItOnceSet(t *testing.T) {
@@ -33,11 +37,12 @@ func TestAFormerPrimaryFollowsTheACLsAndQuotasThatItOnceSet(t *testing.T) {
 	await(b, "1000", "kept", "revoked")
 	b.failOver(t, 1)
 
-	grant(t, a.any(), allowed("local", acl.Read, acl.Topic, backTopic))
+	grant(t, a.any(), allowed("unmirrored", acl.Read, acl.Topic, backTopic))
 	grant(t, b.any(), allowed("new", acl.Read, acl.Topic, backTopic))
 	setClientQuota(t, b.any(), "new", rate, 1)
 	a.failBack(t, 0)
-	await(a, "1000", "kept", "local", "new", "node", "revoked")
+	await(a, "1000", "kept", "new", "node", "revoked")
+	grant(t, a.any(), allowed("local", acl.Read, acl.Topic, backTopic))
 	harness.Eventually(t, "A has copied the quotas", func() bool {
 		return a.any().Image().ConfigsOf(meta.Entity{Client: meta.Named("new")})[rate] == "1"
 	})
@@ -45,4 +50,78 @@ func TestAFormerPrimaryFollowsTheACLsAndQuotasThatItOnceSet(t *testing.T) {
 	deleteACLs(t, b.any(), revoked)
 	setClientQuota(t, b.any(), "app", rate, 2000)
 	await(a, "2000", "kept", "local", "new", "node")
+}
+
+func TestFormerPrimaryFollowsWhatWasRevokedMeanwhile(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct{ exportsKeys, isPartial bool }{
+		"copied": {true, false}, "added by hand": {false, false}, "with a topic of its own": {false, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			cert, key := newCertificate(t)
+			a, b := lockedSideWithTLS(t, cert, key), lockedSideWithTLS(t, cert, key)
+			specOf := func(src *harness.Broker) mirrorconfig.Spec {
+				spec := mirrorconfig.Spec{Name: "m", Bootstrap: []string{at(t, src, "SASL_SSL")}, ClientConfig: overTLSLogIn(cert)}
+				if !c.exportsKeys {
+					spec.Bootstrap, spec.ClientConfig = []string{at(t, src, "SASL_PLAINTEXT")}, mirrorLogIn("between")
+				}
+				spec.Topics = "orders"
+				return spec
+			}
+			a.CreateTopic(t, "orders", 1, nil)
+			if c.isPartial {
+				a.CreateTopic(t, "own", 1, nil)
+			}
+			users := []string{"changed", "deleted", "kept"}
+			for _, user := range users {
+				setPassword(t, a, user, "old")
+				if !c.exportsKeys {
+					setPassword(t, b, user, "old")
+				}
+			}
+			revoked, kept := allowed("kept", acl.Write, acl.Topic, "orders"), allowed("kept", acl.Read, acl.Topic, "orders")
+			grant(t, a, revoked, kept)
+			mirrorOf(t, b, specOf(a))
+			awaitOrigins(t, b, append(users, "mirror")...)
+			harness.Eventually(t, "the ACLs are copied", func() bool { return b.Image().ACLs().Len() == 2 })
+			awaitEnd(t, b, "orders", 0, 0)
+			failover(t, b)
+			setPassword(t, b, "changed", "new")
+			removeUser(t, b, "deleted")
+			deleteACLs(t, b, revoked)
+
+			sessions := map[string]func() error{}
+			for _, user := range users {
+				sessions[user] = openSession(t, a, user, "old")
+			}
+			must.NoError(t, a.Mirrors().Create(t.Context(), specOf(b)))
+			preview, _ := operate(t, a).run("mirror", "failback", "m", "--dry-run")
+			if strings.Contains(preview, "are removed here") == c.isPartial {
+				t.Errorf("the preview: %s", preview)
+			}
+			operate(t, a).run("mirror", "failback", "m", "--yes")
+			if c.isPartial {
+				awaitNote(t, a, verdict.Fail, "revoked at the source before the failback")
+				awaitNote(t, a, verdict.Warn, "able to authenticate here: deleted")
+				must.NoError(t, sessions["deleted"]())
+				return
+			}
+			harness.Eventually(t, "the revoked rights are gone", func() bool {
+				return !a.Image().ACLs().Has(revoked) && credentialsOf(a, "deleted") == 0 && sessions["changed"]() != nil
+			})
+			if c.exportsKeys {
+				harness.Eventually(t, "the new password is copied", func() bool { return credentialsOf(a, "changed") == 2 })
+				openSession(t, a, "changed", "new")
+			} else {
+				awaitNote(t, a, verdict.Fail, "no credential here for changed")
+			}
+			must.NoError(t, sessions["kept"]())
+			openSession(t, a, "mirror", "between")
+			openSession(t, a, "broker", "inner")
+			if !a.Image().ACLs().Has(kept) {
+				t.Error("a grant that the source has is gone")
+			}
+		})
+	}
 }

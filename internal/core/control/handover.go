@@ -8,12 +8,12 @@ import (
 )
 
 // HandOver gives a mirror those of the named ACLs, quotas and group configs that were set on this cluster, so that they
-// follow its source from then on.
+// follow its source from then on. An ACL may also be one that a stopped or deleted mirror has copied.
 func HandOver(image *meta.Image, mirror string, acls []acl.Binding, entities []meta.Entity, me Me, limits Limits) []meta.Plan {
 	var plans []meta.Plan
 	for _, b := range acls {
 		old, exists := image.ACLs().Entry(b)
-		if !exists || old.Record == nil || old.Record.Mirror != "" {
+		if !exists || old.Record == nil || !IsUnfollowed(image, old.Record.Mirror, mirror) {
 			continue
 		}
 		key := image.Keys().ACL(b)
@@ -29,4 +29,11 @@ func HandOver(image *meta.Image, mirror string, acls []acl.Binding, entities []m
 		}
 	}
 	return Split(plans, limits)
+}
+
+// IsUnfollowed reports whether an item was made here, or was copied by a mirror that is not the given one and no
+// longer runs. owner is the item's mirror.
+func IsUnfollowed(image *meta.Image, owner, mirror string) bool {
+	e, exists := image.Mirror(owner)
+	return owner != mirror && (!exists || e.Record.Want == meta.WantStopped)
 }

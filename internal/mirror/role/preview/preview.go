@@ -1,6 +1,7 @@
 package preview
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -65,7 +66,7 @@ func (planner *Planner) Preview(ctx context.Context, name string, r status.Previ
 		return out, err
 	}
 	err = planner.addUnplanned(ctx, &out, e.Record, r.Topics)
-	out.Findings = previewMessage(&out)
+	out.Findings = append(previewMessage(&out), rightsNotes(planner.env, e.Record, &out, r.Topics)...)
 	out.Message = note.Messages(out.Findings)
 	return out, planner.env.NeedsSource(name, "a preview or failback", err)
 }
@@ -86,6 +87,7 @@ func (planner *Planner) addUnplanned(ctx context.Context, p *status.Preview, rec
 	if err != nil {
 		return err
 	}
+	p.SourceClusterID = cmp.Or(p.SourceClusterID, md.ClusterID)
 	planned := make(map[types.TopicPartition]bool, len(p.Partitions))
 	for _, pp := range p.Partitions {
 		planned[types.TopicPartition{Topic: pp.Topic, Partition: pp.Partition}] = true
