@@ -143,14 +143,10 @@ func Start(ctx context.Context, f *Flags, s cmdenv.Streams) (*node, error) {
 	if err := harm(&opts); err != nil {
 		return nil, err
 	}
-	access := console.Access{CertFile: cfg.HTTPSSLKeystoreLocation, KeyFile: cfg.HTTPSSLKeyLocation, Profiling: cfg.HTTPProfiling}
-	if cfg.HTTPTokenFile != "" {
-		access.Tokens, err = console.LoadTokens(cfg.HTTPTokenFile, cfg.HTTPReadTokenFile, logger)
-		if err != nil {
-			return nil, err
-		}
+	access, err := apiAccess(cfg, f.maintenanceFile, logger)
+	if err != nil {
+		return nil, err
 	}
-	access.Hosts, access.MaintenanceFile = allowedHosts(cfg), f.maintenanceFile
 	if err := logdir.CheckOwner(vfs.OS(), cfg); err != nil {
 		return nil, err
 	}
@@ -185,6 +181,16 @@ func Start(ctx context.Context, f *Flags, s cmdenv.Streams) (*node, error) {
 		logger.Info("HTTP API is up", "addr", n.API.Addr())
 	}
 	return n, nil
+}
+
+// apiAccess returns the admin API's certificate, tokens and allowed hosts.
+func apiAccess(cfg *config.Broker, maintenanceFile string, logger *slog.Logger) (access console.Access, err error) {
+	access = console.Access{CertFile: cfg.HTTPSSLKeystoreLocation, KeyFile: cfg.HTTPSSLKeyLocation, Profiling: cfg.HTTPProfiling,
+		Hosts: allowedHosts(cfg), MaintenanceFile: maintenanceFile}
+	if cfg.HTTPTokenFile != "" {
+		access.Tokens, err = console.LoadTokens(cfg.HTTPTokenFile, cfg.HTTPReadTokenFile, logger)
+	}
+	return access, err
 }
 
 // Close ends the node in order: no new requests, then the broker.
