@@ -147,7 +147,8 @@ func TestRevokedRightsStayRevoked(t *testing.T) {
 		awaitMissing := func(users string) {
 			t.Helper()
 			eventually(t, time.Minute, "the check fails for "+users, func() error {
-				if code, out, _ := n.Command("mirror", "check", "standby"); code == 0 || !strings.Contains(out, "no credential here for "+users) {
+				code, out, _ := n.Command("mirror", "check", "standby")
+				if code == 0 || !strings.Contains(out, "no credential here for "+users) {
 					return fmt.Errorf("exit code %d: %s", code, out)
 				}
 				return nil

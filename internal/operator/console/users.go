@@ -99,7 +99,9 @@ func (s *Server) userImport(w http.ResponseWriter, r *http.Request) error {
 func (c *Client) ImportUsers(ctx context.Context, req UserImport) (all ImportedUsers, err error) {
 	for chunk := range slices.Chunk(req.Credentials, credentialsPerRequest) {
 		var part ImportedUsers
-		if err := c.call(ctx, http.MethodPost, "/api/v1/users/import", UserImport{chunk, req.Replace, req.DryRun, req.FromPasswords}, &part); err != nil {
+		some := req
+		some.Credentials = chunk
+		if err := c.call(ctx, http.MethodPost, "/api/v1/users/import", some, &part); err != nil {
 			return all, err
 		}
 		all.Users = append(all.Users, part.Users...)

@@ -38,8 +38,9 @@ func revocationNotes(
 	}
 	if users := slices.Sorted(maps.Keys(unchecked)); len(users) > 0 {
 		notes = append(notes, verdict.Note{Area: verdict.Users, Level: verdict.Fail, ID: "passwords-unchecked",
-			Detail: fmt.Sprintf("cannot tell whether the source has changed the password of %s: %s", phrase.Names(users), unchecked[users[0]]),
-			Fix:    "if that cause lasts, run `tidemark user passwd` here after each change there, and accept this finding"})
+			Detail: fmt.Sprintf("cannot tell whether the source has changed the password of %s: %s",
+				phrase.Names(users), unchecked[users[0]]),
+			Fix: "if that cause lasts, run `tidemark user passwd` here after each change there, and accept this finding"})
 	}
 	if needsUpgrade { // no failure, so that a rolling upgrade raises no alert
 		notes = append(notes, verdict.Note{Area: verdict.Users, Level: verdict.Warn, Fix: "tidemark cluster upgrade",
