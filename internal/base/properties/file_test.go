@@ -21,8 +21,8 @@ func write(t *testing.T, content string) string {
 func TestReadFile(t *testing.T) {
 	const wide = "a\x00=\x00\xe9\x00\n\x00b\x00=\x001"
 	for name, content := range map[string]string{
-		"UTF-8 with marks": "\uFEFFa=é\r\n\uFEFFb=1", "Latin-1": "a=\xe9\rb=1",
-		"UTF-16LE": "\xff\xfe" + wide + "\x00", "UTF-16BE": "\xfe\xff\x00" + wide, "UTF-16 without a mark": wide + "\x00",
+		"UTF-8 with marks": "\uFEFFa=é\r\n\uFEFFb=1", "Latin-1 in a comment": "a=é\rb=1\r# M\xe4rz",
+		"UTF-16LE": "\xff\xfe" + wide + "\x00", "UTF-16BE": "\xfe\xff\x00" + wide,
 		"flat JSON": "{\"a\":\"é\",\n\"b\":1,\"c\":null}", "connector JSON": "{\"tasks\":[],\"config\": {\"a\":\"\\u00e9\",\n\"b\":1}}",
 	} {
 		if got, err := ReadFile(write(t, content)); err != nil || !slices.Equal(got, []Property{{"a", "é", 1}, {"b", "1", 2}}) {
@@ -30,6 +30,7 @@ func TestReadFile(t *testing.T) {
 		}
 	}
 	for content, want := range map[string]string{"\xfe\xed\xfe\xed\x00": "key store", "{\n\"a\":": "f:2: invalid JSON",
+		wide + "\x00": "byte-order mark", "a=1\nb=\xe9": "f:2: a character is not UTF-8", "{\"a\":\"\xe9\"}": "f:1: a character",
 		`// x {"connector.class":1}`: "invalid JSON", `[{"connector.class":1}]`: "one connector", `{"a":[]}`: "must be a string", "a=\\u1\nb=\\u2": "f:2:"} {
 		if _, err := ReadFile(write(t, content)); !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("%q: %v", content, err)

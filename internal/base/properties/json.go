@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"unicode/utf8"
 )
 
 // parseJSON reads a Kafka Connect connector: a flat object, or one with a "config" object.
@@ -32,6 +33,8 @@ func parseJSON(file, text string) ([]Property, error) {
 				return object(dec.InputOffset() - int64(len(raw)))
 			case raw[0] == '{', raw[0] == '[':
 				err = errors.Join(err, &SyntaxError{File: file, Line: p.Line, Problem: fmt.Sprintf("%q must be a string, number or boolean", p.Key)})
+			case !utf8.Valid(raw):
+				err = errors.Join(err, &SyntaxError{File: file, Line: p.Line, Problem: ErrEncoding.Error()})
 			case raw[0] == 'n':
 				continue
 			case raw[0] == '"':

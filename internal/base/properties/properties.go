@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 	"unicode/utf16"
+	"unicode/utf8"
 )
 
 // A Property is one entry of a Java properties text.
@@ -16,7 +17,7 @@ type Property struct {
 	Line       int // line where the entry begins, from 1
 }
 
-// A SyntaxError is a text that java.util.Properties would refuse too.
+// A SyntaxError is a line that cannot be read.
 type SyntaxError struct {
 	File    string
 	Line    int
@@ -145,6 +146,9 @@ func splitEntry(s string) (k, v string) {
 var errUnicodeEscape = errors.New(`malformed \uXXXX escape`)
 
 func unescape(s string) (string, error) {
+	if !utf8.ValidString(s) {
+		return "", ErrEncoding
+	}
 	if !strings.Contains(s, `\`) {
 		return s, nil
 	}

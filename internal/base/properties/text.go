@@ -1,16 +1,15 @@
 package properties
 
 import (
-	"bytes"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
 	"os"
 	"strings"
-	"unicode/utf16"
-	"unicode/utf8"
+
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
 )
 
 // maxFileBytes limits configuration files, key stores and keytabs.
@@ -33,7 +32,7 @@ func ReadBytes(file string) ([]byte, error) {
 	return data, err
 }
 
-// ReadText reads a small text file in any encoding that Decode recognizes.
+// ReadText reads and decodes a small text file.
 func ReadText(file string) (string, error) {
 	data, err := ReadBytes(file)
 	if err != nil {
@@ -49,41 +48,15 @@ func ReadText(file string) (string, error) {
 // Concatenated files have byte-order marks at the start of later lines too.
 var lineEnds = strings.NewReplacer("\r\n\uFEFF", "\n", "\n\uFEFF", "\n", "\r\n", "\n", "\r", "\n")
 
-// Decode converts UTF-8, UTF-16 or Latin-1 to UTF-8 with \n line endings and no byte-order mark.
+// Decode returns a file's text with \n line endings. It converts UTF-16, which needs a byte-order mark. Other bytes stay as
+// they are, so that a comment can be in any encoding.
 func Decode(data []byte) (string, error) {
-	var text string
-	if order := utf16Order(data); order != nil {
-		units := make([]uint16, len(data)/2)
-		for i := range units {
-			units[i] = order.Uint16(data[2*i:])
-		}
-		text = string(utf16.Decode(units))
-	} else if text = strings.TrimPrefix(string(data), "\uFEFF"); !utf8.ValidString(text) {
-		text = FromLatin1(text)
-	}
-	if strings.ContainsRune(text, 0) || bytes.HasPrefix(data, []byte("\xfe\xed\xfe\xed")) {
-		return "", errors.New("not UTF-8, UTF-16 or Latin-1 text; is it a key store?")
+	text, _, err := transform.String(unicode.BOMOverride(transform.Nop), string(data))
+	if err != nil || strings.ContainsRune(text, 0) {
+		return "", errors.New("neither UTF-8 text nor UTF-16 with a byte-order mark; is it a key store?")
 	}
 	return lineEnds.Replace(strings.TrimLeft(text, "\uFEFF")), nil
 }
 
-func utf16Order(b []byte) binary.ByteOrder {
-	switch {
-	case len(b) < 2 || len(b)%2 != 0:
-		return nil
-	case b[0] == 0xff && b[1] == 0xfe, b[0] != 0 && b[1] == 0:
-		return binary.LittleEndian
-	case b[0] == 0xfe && b[1] == 0xff, b[0] == 0 && b[1] != 0:
-		return binary.BigEndian
-	}
-	return nil
-}
-
-// FromLatin1 reads each byte as one character, as Kafka reads every properties file.
-func FromLatin1(raw string) string {
-	runes := make([]rune, len(raw))
-	for i := range len(raw) {
-		runes[i] = rune(raw[i])
-	}
-	return string(runes)
-}
+// ErrEncoding is the error for a name or a value that Decode has left as it was.
+var ErrEncoding = errors.New("a character is not UTF-8; save the file as UTF-8")

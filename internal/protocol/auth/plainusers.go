@@ -4,14 +4,15 @@ import (
 	"crypto/sha256"
 	"crypto/subtle"
 
-	"tidemark/internal/base/properties"
+	"golang.org/x/text/encoding/charmap"
 )
 
 // isListedUser checks a password against the user_NAME options of a listener's JAAS entry.
 func (v *Verifier) isListedUser(user, password string) bool {
 	want, listed := v.opts.PlainUsers[user]
 	// A Java client that read a UTF-8 properties file sends each byte as a character.
-	return (sameSecret(password, want) || sameSecret(password, properties.FromLatin1(want))) && listed
+	asJavaReads, _ := charmap.ISO8859_1.NewDecoder().String(want) // every byte is valid
+	return (sameSecret(password, want) || sameSecret(password, asJavaReads)) && listed
 }
 
 func sameSecret(a, b string) bool {

@@ -8,6 +8,9 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"unicode/utf8"
+
+	"tidemark/internal/base/properties"
 )
 
 // The login modules of Kafka's mechanisms, without their Java packages.
@@ -108,6 +111,9 @@ func (s *scanner) entry() (Entry, error) {
 		name := s.text
 		if !s.accept(word) || !s.accept('=') || s.kind != word {
 			return Entry{}, fmt.Errorf(`option %d is not name="value"; check its quotes`, len(e.Options)+1)
+		}
+		if !utf8.ValidString(name) || !utf8.ValidString(s.text) {
+			return Entry{}, properties.ErrEncoding
 		}
 		e.Options[name] = s.text
 	}

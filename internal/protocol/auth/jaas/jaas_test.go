@@ -27,6 +27,10 @@ func TestParseFile(t *testing.T) {
 	if fmt.Sprint(got) != "map[Client:[{C map[]}] KafkaServer:[{A map[user_a:}]} {B map[]}]]" {
 		t.Errorf("%v, %v", got, err)
 	}
+	_, err = ParseFile("f", "// M\xe4rz\nS { A required a=\"\xe9\"; };")
+	if !strings.HasPrefix(fmt.Sprint(err), "f:2: a character is not UTF-8") {
+		t.Error(err)
+	}
 	if _, err := ParseFile("f", "S {\nA required\n};"); fmt.Sprint(err) != "f:3: the closing semicolon is missing" {
 		t.Error(err)
 	}
