@@ -184,7 +184,7 @@ type Offsets struct {
 	LoadBufferBytes        int32
 }
 
-// Mirror holds the defaults of mirrors on this node (DESIGN §6). A mirror's own
+// Mirror holds the defaults of mirrors on this node. A mirror's own
 // record may say otherwise where it has such a field.
 type Mirror struct {
 	EpochHeadroom       int32 // R21
@@ -234,7 +234,7 @@ type Mirror struct {
 	HistoryMaxBytes     int64 // -1: only the free space limits it
 }
 
-// Vault bounds what cuts leave behind (DESIGN §7, R29).
+// Vault bounds what cuts leave behind (R29).
 type Vault struct {
 	Dir      string // empty: <first log dir>/vault
 	MaxBytes int64  // -1: no bound

@@ -73,7 +73,7 @@ func startOnTwoDirs(t *testing.T, settings ...string) (faults *faultfs.FS, b *Br
 	return faults, b
 }
 
-// TestAFailedWriteWhileOpening takes the whole log dir offline, not the partition alone (DESIGN §3).
+// TestAFailedWriteWhileOpening takes the whole log dir offline, not the partition alone.
 func TestAFailedWriteWhileOpening(t *testing.T) {
 	for _, kind := range []faultfs.Kind{faultfs.Write, faultfs.Sync, faultfs.Rename, faultfs.SyncDir} {
 		faults, b := startOnTwoDirs(t)

@@ -108,7 +108,7 @@ func retryFranz(ctx context.Context, t *testing.T, addr, topic string) (func(str
 // TestProducersRetryAcrossTheFailover: idempotent producers of three libraries
 // know one address. Batches of theirs are written and mirrored, but no producer
 // hears of it; the source dies, the standby is promoted, the address points at it. What the
-// producers send again is found to be there already (DESIGN §8, R30): every
+// producers send again is found to be there already (R30): every
 // record is there once, in order, and no producer sees an error or is restarted.
 func TestProducersRetryAcrossTheFailover(t *testing.T) {
 	ctx := testContext(t, 4*time.Minute)

@@ -81,11 +81,6 @@ func TestCitedRulesAreDefined(t *testing.T) {
 			t.Errorf("docs/internals/rules.md does not define %s", rule)
 		}
 	}
-	for _, section := range captures(`DESIGN (§\d+(?:\.\d)?)`, source) {
-		if !strings.Contains(rules, "| "+section+" |") {
-			t.Errorf("docs/internals/rules.md does not map DESIGN %s to a page", section)
-		}
-	}
 }
 
 // TestHTTPReferenceIsCurrent compares docs/reference/http-api.md with what the OpenAPI document says.

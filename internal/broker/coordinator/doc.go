@@ -13,7 +13,7 @@
 // with COORDINATOR_NOT_AVAILABLE and loads its groups anew; the others go on.
 //
 // For mirrors it brings in offsets of the source's groups (SyncOffsets) and
-// takes back those above a cut (ClampAll), see DESIGN §6.3.
+// takes back those above a cut (ClampAll).
 //
 // Tested by goldens of the record bytes against kmsg, and over an in-memory
 // partition: loading, restarts, failed and slow appends, mirrored offsets.

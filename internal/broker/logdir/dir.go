@@ -30,7 +30,7 @@ const (
 const ConversionFile = "kafka-conversion.json"
 
 // Dir is one folder of log.dirs. The first failed write or sync anywhere in
-// it takes all of it offline (DESIGN §3).
+// it takes all of it offline.
 type Dir struct {
 	// These are set when the directory is opened and never change.
 	FS          vfs.FS

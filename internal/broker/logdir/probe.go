@@ -45,7 +45,7 @@ func (d *Dir) holds(name string) bool {
 }
 
 // VaultOffline follows a write or sync that failed in the vault: the log dir that holds
-// it is offline as well (DESIGN §3). A vault elsewhere stops the cuts alone.
+// it is offline as well. A vault elsewhere stops the cuts alone.
 func (s *Set) VaultOffline(dir string, cause error) {
 	for _, d := range s.dirs {
 		if d.holds(dir) {

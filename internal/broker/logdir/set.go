@@ -220,7 +220,7 @@ func (s *Set) WriteOffsets() {
 }
 
 // wroteIn takes the outcome of a write of a log dir's own files. A full disk is told, in
-// these words, and the next write waited for; anything else takes the dir offline (DESIGN §3).
+// these words, and the next write waited for; anything else takes the dir offline.
 func (s *Set) wroteIn(d *Dir, err error, full string) {
 	switch {
 	case err == nil:

@@ -3,8 +3,8 @@ package partition
 import "tidemark/internal/core/types"
 
 // cutTrail says whether committed offsets of groups may lie beyond a log, and where
-// it was cut: of a mirror's leader no client reads before they have followed (DESIGN
-// §6.3). The zero value owes nothing. The shard owns it.
+// it was cut: of a mirror's leader no client reads before they have followed.
+// The zero value owes nothing. The shard owns it.
 //
 // It belongs to the partition and not to whoever makes the cut: it outlives a mirror's
 // run, and a log that a process finds when it starts owes as well, since the process

@@ -15,8 +15,8 @@ import (
 	"tidemark/internal/storage/vfs"
 )
 
-// What follows when a partition can't be used here: another replica in sync leads it
-// (DESIGN §3), and where it was a file that could not be read, it is opened again later (ADR 0018).
+// What follows when a partition can't be used here: another replica in sync leads it,
+// and where it was a file that could not be read, it is opened again later (ADR 0018).
 
 // How long a partition waits that could not be opened, in milliseconds: twice as long each time.
 const (
@@ -58,8 +58,8 @@ func (p *Partition) couldNotOpen(err error) {
 		"partition", p.tp.String(), "inMs", int64(wait), "file", file.Path)
 }
 
-// blame follows a failure that has ended an open log: a write or sync is final for the log dir
-// (DESIGN §3). What could not be read, for a cut or by the compaction, is this log's trouble
+// blame follows a failure that has ended an open log: a write or sync is final for the log dir.
+// What could not be read, for a cut or by the compaction, is this log's trouble
 // alone as long as the disk takes writes (ADR 35): one bad sector takes no other replica
 // away. The log isn't opened again in this process: it would have to end where it did, with its high watermark, to be in sync.
 func (p *Partition) blame(cause error) {

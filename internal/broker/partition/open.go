@@ -36,7 +36,7 @@ func (p *Partition) show(rec *meta.PartitionRecord, rev meta.Revision, topic con
 
 // open opens the partition's log if it isn't open yet. It runs on the shard, so
 // that as many logs open at a time as there are shards. A write or sync that
-// fails takes the log dir offline (DESIGN §3), anything else this partition alone, and
+// fails takes the log dir offline, anything else this partition alone, and
 // what can't be read is tried again (couldNotOpen); a disk without room is waited for, and is the only error that it gives.
 func (p *Partition) open(topic config.Topic, record *meta.PartitionRecord) error {
 	if p.log != nil || p.offline != nil || p.deleted {

@@ -328,7 +328,7 @@ func (o *Owned) Topic() config.Topic { return o.p.topic }
 func (o *Owned) Hold(held bool) { o.p.held = held }
 
 // AllFetched reports whether every in-sync replica has fetched in the record's
-// leader epoch, so that each has made its first cut (DESIGN §6.2).
+// leader epoch, so that each has made its first cut.
 func (o *Owned) AllFetched() bool { return o.p.leads() && o.p.leader.HasFetchedAll() }
 
 // WhenAllFetched has f called once, on the shard, when AllFetched holds. It replaces an earlier f.
@@ -353,7 +353,7 @@ func (o *Owned) ReachedPointAt() types.Millis { return o.p.reachedPointAt }
 // Refresh does at once what Do does after f has returned.
 func (o *Owned) Refresh() { o.p.refresh() }
 
-// goOffline ends the partition's service on this node (DESIGN §3); it comes back with
+// goOffline ends the partition's service on this node; it comes back with
 // a restart, or where a file could not be read, by reopen.
 func (p *Partition) goOffline(cause error) {
 	if p.offline != nil || p.deleted {

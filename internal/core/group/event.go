@@ -131,7 +131,7 @@ type DeleteGroup struct {
 }
 
 // MirrorOffsets brings committed offsets from a mirrored cluster into a group
-// without local members (R §6.3). It is answered with a MirrorOffsetsResponse.
+// without local members. It is answered with a MirrorOffsetsResponse.
 type MirrorOffsets struct {
 	Request RequestID
 	Group   string
@@ -157,7 +157,7 @@ type MirrorOffset struct {
 }
 
 // Clamp lowers committed offsets of every group to where a partition was cut
-// (R §6.3, GROUP_CUT). It is answered with a ClampResponse.
+// (GROUP_CUT). It is answered with a ClampResponse.
 type Clamp struct {
 	Request RequestID
 	Cuts    []Cut

@@ -159,8 +159,8 @@ func (t *Table) cutsWithOffsets(cuts []Cut) (selected []Cut) {
 	return selected
 }
 
-// clamp sets every committed offset above a cut to the cut, members or not
-// (R §6.3): the records that it stood for are gone from this log. The leader
+// clamp sets every committed offset above a cut to the cut, members or not:
+// the records that it stood for are gone from this log. The leader
 // epoch goes with them: left in place, it would name the removed history.
 func (t *Table) clamp(now types.Millis, ev Clamp, out *Effects) {
 	ends := map[types.TopicPartition]types.Offset{}

@@ -98,7 +98,7 @@ func (r *PartitionRecord) LastSharedEpoch(read types.LeaderEpoch) types.LeaderEp
 	return read
 }
 
-// Fence says who closed a partition for a switchover (DESIGN §6.4).
+// Fence says who closed a partition for a switchover.
 type Fence struct {
 	// ClusterID and StartID are the mirror's that drains the partition: it alone
 	// may take the fence back, beside an operator here.
@@ -156,7 +156,7 @@ func (m *ISRMember) UnmarshalJSON(b []byte) error {
 	return nil
 }
 
-// States of a mirrored partition (DESIGN §6.2).
+// States of a mirrored partition.
 const (
 	// MirrorStarting: closed for a start whose second look at the source is still to come (R25).
 	MirrorStarting     = "STARTING"
@@ -174,7 +174,7 @@ var mirrorStates = []string{
 }
 
 // MirrorState is what a mirror partition knows of its source. There is no
-// second store that could disagree with it (DESIGN §6.2).
+// second store that could disagree with it.
 type MirrorState struct {
 	// Name is the mirror's, the key of a MirrorRecord.
 	Name string `json:"name"`

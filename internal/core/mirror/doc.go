@@ -2,7 +2,7 @@
 // does to keep it equal to a partition of another cluster, and how that copy
 // becomes writable.
 //
-// It owns the states (DESIGN §6.2), identity (R26), the adoption of the source's
+// It owns the states, identity (R26), the adoption of the source's
 // timelines (R18), the two cuts (R19, R20), the raise of the leader epoch (R21),
 // gaps (R28), the promotion (R23) and the lag. What it does with the answer to
 // a fetch is core/replica's follower, which follows leaders of this cluster, too.

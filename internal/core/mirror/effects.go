@@ -184,7 +184,7 @@ func (Tell) isEffect()          {}
 // Cause is a cut's cause in the vault's manifest.
 type Cause string
 
-// The causes of a cut (DESIGN §7).
+// The causes of a cut.
 const (
 	CauseDivergence Cause = "DIVERGENCE"
 	CauseTimeline   Cause = "TIMELINE"

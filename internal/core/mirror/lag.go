@@ -2,7 +2,7 @@ package mirror
 
 import "tidemark/internal/core/types"
 
-// LagNow is how far the copy is behind, as known here (DESIGN §6.5).
+// LagNow is how far the copy is behind, as known here.
 type LagNow struct {
 	// Records is the source's end minus ours, 0 if not known yet.
 	Records int64

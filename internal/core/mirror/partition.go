@@ -16,7 +16,7 @@ type phase int8
 const (
 	idle         phase = iota // nothing to do: not leading, paused, stopped, not a mirror
 	firstCutting              // LogDone of the first cut (R19)
-	aligning                  // a record that shows ISR and fetches complete (§6.2)
+	aligning                  // a record that shows ISR and fetches complete
 	lookingUp                 // SourceShown
 	proposing                 // Proposed
 	comparing                 // Fetched of a Peek: where do the logs agree?
@@ -316,7 +316,7 @@ func (p *Partition) mustAlign() bool {
 }
 
 // aligned reports whether LOG_ALIGNMENT may end: the ISR is large enough and
-// every member has fetched in this leader epoch, and so has made its first cut (§6.2).
+// every member has fetched in this leader epoch, and so has made its first cut.
 func (p *Partition) aligned(out *Effects) bool {
 	ok, why := MayMirror(p.rec, p.allFetched)
 	if ok {
@@ -330,7 +330,7 @@ func (p *Partition) aligned(out *Effects) bool {
 	return false
 }
 
-// MayMirror reports whether LOG_ALIGNMENT may end, or why not (§6.2). fetched: every ISR
+// MayMirror reports whether LOG_ALIGNMENT may end, or why not. fetched: every ISR
 // member has fetched in the record's leader epoch.
 func MayMirror(rec *meta.PartitionRecord, fetched bool) (bool, string) {
 	if need := rec.MinISRNow(); len(rec.ISR) < need {

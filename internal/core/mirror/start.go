@@ -152,8 +152,8 @@ func MayGoBack(rec *meta.PartitionRecord) bool {
 // Abandoned is the reason of a partition whose start was taken back.
 const Abandoned = "abandoned"
 
-// Abandon takes a started failback back before its first accepted fetch (DESIGN
-// §6.4): one transaction with the list before the adoption and an own entry at the log
+// Abandon takes a started failback back before its first accepted fetch:
+// one transaction with the list before the adoption and an own entry at the log
 // end. It writes no promotion record. A leader that has made its first cut reads
 // the tail back from its vault before; Own is the log after that.
 func Abandon(rec *meta.PartitionRecord, r AbandonRequest) (meta.PartitionRecord, error) {

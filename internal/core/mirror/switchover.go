@@ -125,7 +125,7 @@ func withState(s *meta.Switchover, state string, by Holder) *meta.Switchover {
 }
 
 // CloseForSwitchover fences the writers of a partition that another cluster is
-// about to take over (DESIGN §6.4): read-only in a new leader epoch, the list unchanged. Closed
+// about to take over: read-only in a new leader epoch, the list unchanged. Closed
 // already by the same attempt of the same mirror, it stays as it is; a later attempt's
 // fence takes the place of an earlier one's, in a leader epoch of its own. A fence
 // that comes late, of an attempt that is over, is refused.

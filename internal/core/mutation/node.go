@@ -44,9 +44,9 @@ type Mirroring[K any] struct {
 	FirstCutInSync bool
 	// NoCutBeforeLeading (R19): a leader that clients write to serves without its first cut.
 	NoCutBeforeLeading bool
-	// GroupsStay (DESIGN §6.3): a cut lowers no group's committed offset.
+	// GroupsStay: a cut lowers no group's committed offset.
 	GroupsStay bool
-	// CutsUnawaited (DESIGN §6.3): clients are answered before committed offsets have followed a cut.
+	// CutsUnawaited: clients are answered before committed offsets have followed a cut.
 	CutsUnawaited bool
 	// Keeper, if not nil, takes the vault's place at the logs.
 	Keeper func(vault K) K

@@ -460,7 +460,7 @@ func (l *Leader) isLate(p *progress, now types.Millis) bool {
 // unknown outcome stays pending instead until the image shows a later record (R8).
 func (l *Leader) ISRRefused() { l.pending = nil }
 
-// HasFetchedAll reports whether every ISR member has fetched in this leader epoch (§6.2).
+// HasFetchedAll reports whether every ISR member has fetched in this leader epoch.
 func (l *Leader) HasFetchedAll() bool {
 	for _, m := range l.isr {
 		if p := l.followers[m.ID]; m.ID != l.local && (p == nil || p.provedIn != l.epoch) {

@@ -67,7 +67,7 @@ type PartitionStatus struct {
 	// StartID is the start that the partition follows or has ended last: what an order
 	// for its topic alone quotes.
 	StartID string `json:"startId,omitempty"`
-	// State is one of DESIGN §6.2's.
+	// State is one of the partition states in docs/concepts.md.
 	State string `json:"state"`
 	// SrcEpoch and Epoch are the leader epochs at the source and here.
 	SrcEpoch types.LeaderEpoch `json:"srcEpoch"`
@@ -80,7 +80,7 @@ type PartitionStatus struct {
 	ChosenStart types.Offset `json:"chosenStart,omitempty"`
 	// Bytes is the size of the log here, -1 where it isn't held or open.
 	Bytes int64 `json:"bytes"`
-	// LagRecords, LagBytes (an estimate) and LagMs: what we lack, and for how long the oldest of it has been missing (DESIGN §6.5).
+	// LagRecords, LagBytes (an estimate) and LagMs: what we lack, and for how long the oldest of it has been missing.
 	LagRecords int64 `json:"lagRecords"`
 	LagBytes   int64 `json:"lagBytes"`
 	LagMs      int64 `json:"lagMs"`

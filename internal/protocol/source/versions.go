@@ -79,7 +79,7 @@ func (t versionTable) choose(broker string, key int16) (int16, error) {
 	return v, nil
 }
 
-// checkRequired refuses a broker that is too old to be mirrored (DESIGN §6: Apache Kafka 2.1 and up).
+// checkRequired refuses a broker that is too old to be mirrored (older than Apache Kafka 2.1).
 func (t versionTable) checkRequired(broker string) error {
 	var lacks []string
 	for _, a := range apis {

@@ -58,7 +58,7 @@ func LookupAPI(k Key) (API, bool) {
 }
 
 // OwnAPIs lists the APIs that Kafka doesn't have: keys from 32,000 up, shown only
-// to clients that call themselves SoftwareName (DESIGN §6). Their messages
+// to clients that call themselves SoftwareName. Their messages
 // are this package's own (docs/internals/format/lineage-api.md).
 func OwnAPIs() []API { return ownAPIs[:] }
 

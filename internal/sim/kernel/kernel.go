@@ -128,7 +128,7 @@ func (k *Kernel) Fail(invariant, format string, args ...any) {
 
 // Failure is what a run found.
 type Failure struct {
-	Invariant string        // its name in DESIGN §9, or PANIC
+	Invariant string        // its name in docs/internals/invariants.md, or PANIC
 	Text      string        // with the numbers
 	At        time.Duration // virtual
 	Step      int

@@ -191,7 +191,7 @@ func mirrorsMutations() []*kernel.Mutation {
 				forks(o)
 				o.KIP1279 = true
 			}}),
-		of("cuts-unawaited", "DESIGN §6.3: clients are answered before committed offsets have followed a cut", []string{"GroupNotAhead"},
+		of("cuts-unawaited", "Group offsets: clients are answered before committed offsets have followed a cut", []string{"GroupNotAhead"},
 			&mutation{rules: partition.MirrorRules{CutsUnawaited: true}, adjust: func(o *Options) {
 				losses(o) // and the leader that truncates often cannot reach the group's coordinator
 				o.Brokers, o.Replicas, o.MinISR, o.Partitions, o.Messages = 2, 1, 1, 2, kernel.Messages{}
@@ -199,7 +199,7 @@ func mirrorsMutations() []*kernel.Mutation {
 			}}),
 		of("cuts-anywhere", "I-250: a cut counts as followed though a coordinator has not loaded its groups", []string{"GroupNotAhead"},
 			&mutation{rules: partition.MirrorRules{Mirror: host.Rules{CutsAnywhere: true}}, adjust: coordinatorsMove}),
-		startingAt(18, of("groups-stay", "DESIGN §6.3: a cut lowers no group's offset", []string{"GroupNotAhead"},
+		startingAt(18, of("groups-stay", "Group offsets: a cut lowers no group's offset", []string{"GroupNotAhead"},
 			&mutation{rules: partition.MirrorRules{GroupsStay: true}, adjust: func(o *Options) {
 				forks(o)
 				o.Rates["commit"] = 40

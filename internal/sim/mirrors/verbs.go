@@ -14,7 +14,7 @@ import (
 	"tidemark/internal/sim/kernel"
 )
 
-// The verbs of DESIGN §6.4, as an operator orders them at any broker of a cluster.
+// Failovers, failbacks and switchovers, as an operator orders them at any broker of a cluster.
 // Each is the node's own method, called as the admin API calls it.
 
 // mirrorOf names the mirror of one cluster at another.

@@ -416,7 +416,7 @@ func (w *world) toldNow(c *cluster, codes ...string) bool {
 	})
 }
 
-// align has leader and followers make the first cut, and ends LOG_ALIGNMENT (§6.2).
+// align has leader and followers make the first cut, and ends LOG_ALIGNMENT.
 func (c *cluster) align() {
 	n := c.leader()
 	rec := c.record()

@@ -321,7 +321,7 @@ func (c *cluster) abandon() {
 	c.replicate(replicateAll())
 }
 
-// switchOver is the planned change of sides (DESIGN §6.4).
+// switchOver is the planned change of sides.
 func (c *cluster) switchOver(s *step) {
 	src := c.source
 	l := src.leader()

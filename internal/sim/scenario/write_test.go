@@ -247,7 +247,7 @@ func (c *cluster) groupsPromoted(end types.Offset) {
 	clear(c.waiting)
 }
 
-// groupCut lowers committed offsets to a cut (DESIGN §6.3), as ClampAll does.
+// groupCut lowers committed offsets to a cut, as ClampAll does.
 func (c *cluster) groupCut(n *node, end types.Offset) {
 	for g, o := range c.groups {
 		if o > end && c.w.mutation != "GROUP_CUT" && (c.w.mutation != "GROUP_CUT.first" || len(n.keeper.made) > 0) {

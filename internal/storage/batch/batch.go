@@ -224,8 +224,8 @@ func VerifyCRC(raw []byte) error {
 }
 
 // Stamp writes base offset and partition leader epoch into a batch. Both lie
-// outside the checksum, so the rest of the bytes stay as received (§3 of the
-// design: an append never recomputes a checksum). raw has at least HeaderSize bytes.
+// outside the checksum, so the rest of the bytes stay as received (an
+// append never recomputes a checksum). raw has at least HeaderSize bytes.
 func Stamp(raw []byte, base types.Offset, epoch types.LeaderEpoch) {
 	_ = raw[HeaderSize-1]
 	binary.BigEndian.PutUint64(raw[posBaseOffset:], uint64(base))

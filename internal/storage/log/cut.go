@@ -196,7 +196,7 @@ func (l *Log) producersAt(o types.Offset) (*txn.State, error) {
 }
 
 // reopened lists the producers whose transaction is open in the new state but
-// had its marker before: the marker is cut away (DESIGN §8).
+// had its marker before: the marker is cut away.
 func (l *Log) reopened(state *txn.State) []types.ProducerID {
 	if state == nil {
 		return nil

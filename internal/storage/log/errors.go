@@ -13,7 +13,7 @@ var (
 	ErrOutOfRange = errors.New("offset out of range")
 	// ErrOffline says that a write, truncation or sync failed before: what the
 	// disk holds is no longer known, so the log takes no more writes until it
-	// is opened again (DESIGN §3). The first cause is wrapped.
+	// is opened again. The first cause is wrapped.
 	ErrOffline = dirfiles.ErrOffline
 	// ErrNoSpace says that the disk is full. Nothing of the refused append is
 	// left in the log; a later append succeeds when there is room.

@@ -26,8 +26,8 @@ var probeBehindStart = probe.New("log: what an open finds ends below the log sta
 //
 // Recovery tells what was wrong. An error means that the folder can't be used:
 // an I/O error, another topic's folder (ErrTopicID), or a *CorruptError by name.
-// It is ErrOffline if a write or a sync failed: that is final for the log dir
-// (DESIGN §3), not for this log alone. A full disk, a folder that may not be
+// It is ErrOffline if a write or a sync failed: that is final for the log dir,
+// not for this log alone. A full disk, a folder that may not be
 // written, and whatever can't be read are this log's trouble.
 func Open(o Options) (*Log, Recovery, error) { return OpenPreread(o, Preread{}) }
 

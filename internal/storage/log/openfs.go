@@ -8,7 +8,7 @@ import (
 
 // openFS is the file system while a log opens: it keeps the first failure of an
 // operation that changes the disk. A folder whose content can't be used is one
-// log's trouble; a write or sync that fails is the log dir's (DESIGN §3).
+// log's trouble; a write or sync that fails is the log dir's.
 type openFS struct {
 	vfs.Watched
 	fault error

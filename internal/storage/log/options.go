@@ -47,7 +47,7 @@ type Options struct {
 	// Journal is the log directory's journal. nil: checkpoints go directly to their files.
 	Journal *dirfiles.Journal
 	// OnOffline is called once, with the cause, when the log goes offline
-	// (DESIGN §3: the whole log directory goes with it). May be nil.
+	// (the whole log directory goes with it). May be nil.
 	OnOffline func(error)
 	// OnSuspect is called, on any goroutine, with an offset whose segment should be inspected. May be nil.
 	OnSuspect func(types.Offset)
@@ -103,7 +103,7 @@ func DefaultConfig() Config {
 	}
 }
 
-// Cause says why records leave the log (DESIGN §7).
+// Cause says why records leave the log.
 type Cause string
 
 // Causes of a removal. Retention and DeleteRecords are not among them: what

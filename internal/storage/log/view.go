@@ -114,7 +114,7 @@ type CutResult struct {
 	KeptID        string       // the vault's id of what went; empty if nothing went or there is no keeper
 	EpochsRemoved int          // history entries removed
 	// LostTransactions are producers whose open transaction begins below the
-	// cut although its marker was cut away (DESIGN §8).
+	// cut although its marker was cut away.
 	LostTransactions []types.ProducerID
 }
 

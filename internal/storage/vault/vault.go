@@ -1,5 +1,5 @@
 // Package vault keeps what cuts remove from a log: nothing is thrown away
-// unseen (DESIGN §7, R1 step 1).
+// unseen (R1 step 1).
 //
 // Each cut leaves one entry, a folder <topic>-<partition>/<id>/ with the raw
 // bytes as segment files (hard links where a whole segment goes, copies
@@ -57,7 +57,7 @@ var (
 	// ErrReadOnly refuses changes to a vault opened for reading.
 	ErrReadOnly = errors.New("vault is open for reading only")
 	// ErrOffline refuses removals after a write or sync in the vault has failed: that
-	// is final until the next Open (DESIGN §3).
+	// is final until the next Open.
 	ErrOffline = errors.New("vault is offline after an I/O error")
 )
 

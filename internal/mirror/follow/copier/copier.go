@@ -297,7 +297,7 @@ func (c *Copier) stepOnShard(ev core.Event, data []byte) (stepped, error) {
 }
 
 // CutFollowed lets clients read again after a cut that the committed offsets have
-// followed (DESIGN §6.3).
+// followed.
 func (c *Copier) CutFollowed(made uint64) {
 	_ = c.part.Do(c.link.Detached(), func(o host.Owned) error { // a partition that is gone needs no release
 		o.CutFollowed(made)

@@ -25,7 +25,7 @@ import (
 	"tidemark/internal/storage/history"
 )
 
-// Syncer copies the offsets that groups commit at the source (DESIGN §6.3): only into
+// Syncer copies the offsets that groups commit at the source: only into
 // groups without members here, and never beyond our log end.
 type Syncer struct {
 	link       *host.Link

@@ -14,7 +14,7 @@ import (
 	"tidemark/internal/mirror/peer"
 )
 
-// A cut takes committed offsets back (DESIGN §6.3). Until every coordinator has done
+// A cut takes committed offsets back. Until every coordinator has done
 // so, the partition answers nobody (Owned.CutOwed): who was given an offset by one of
 // them can't use it before.
 

@@ -13,7 +13,7 @@ import (
 )
 
 // Abandon takes a failback that was started back, for partitions that have
-// accepted nothing of the new source yet (DESIGN §6.4): the list before the start with an own
+// accepted nothing of the new source yet: the list before the start with an own
 // entry, writable. Leaders that have made their first cut read the tail back from their vault first.
 func (svc *Service) Abandon(ctx context.Context, name string, topics []string) ([]string, error) {
 	return svc.AbandonOf(ctx, name, topics, "")

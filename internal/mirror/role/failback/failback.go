@@ -20,7 +20,7 @@ import (
 )
 
 // Failback starts a mirror on topics of its source that exist here and were
-// written here: the old primary becomes a mirror of the new one (DESIGN §6.4). It is judged
+// written here: the old primary becomes a mirror of the new one. It is judged
 // by a preview; a plan that is quoted must be that preview's, else nothing
 // changes (R24). Topics that aren't here are made and copied as by a start.
 func (svc *Service) Failback(ctx context.Context, name string, r status.FailbackRequest) (status.Preview, error) {

@@ -73,7 +73,7 @@ type fenced struct {
 // Switchover makes this cluster's copies the primaries, without loss: the
 // source's writers are fenced, what is left is copied, the groups' offsets follow,
 // then everything is promoted. What can't be done in time is taken back: the source is
-// written again and the mirror runs on (DESIGN §6.4). Where this node dies in between, another
+// written again and the mirror runs on. Where this node dies in between, another
 // one takes it back (switchback.go).
 //
 // The writers of any other source are stopped by the route hook or by ACLs, as far as it allows that, and its
