@@ -17,8 +17,8 @@ type SwitchoverRequest struct {
 	Reverse bool `json:"reverse,omitempty"`
 	// FenceACL stops the writers of an Apache Kafka source with a DENY ACL, even if a route hook disconnects them.
 	FenceACL bool `json:"fenceAcl,omitempty"`
-	// NoFence leaves it to the operator to stop them.
-	NoFence bool `json:"noFence,omitempty"`
+	// SkipFence leaves it to the operator to stop them.
+	SkipFence bool `json:"noFence,omitempty"`
 	// AdminConfig holds client properties that may alter ACLs. Empty: the mirror's.
 	AdminConfig map[string]string `json:"adminConfig,omitempty"`
 	// DryRun says what would be waited for and changes nothing.

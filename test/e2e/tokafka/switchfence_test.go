@@ -85,7 +85,7 @@ func TestASwitchoverThatMayNotFenceNeedsNoFence(t *testing.T) {
 		if !errors.Is(err, status.ErrState) || !strings.Contains(err.Error(), "--no-fence") || p.here.isWritable("orders") {
 			t.Fatalf("a switchover without Alter on the cluster: %v", err)
 		}
-		p.wantUnfencedWarning(status.SwitchoverRequest{NoFence: true}, true)
+		p.wantUnfencedWarning(status.SwitchoverRequest{SkipFence: true}, true)
 		p.kafka.produce("orders", "unfenced")
 	})
 }
@@ -120,7 +120,7 @@ func TestAFailedCutCancelsASwitchoverFromKafka(t *testing.T) {
 		if err == nil || !strings.Contains(err.Error(), "has not disconnected") || p.here.isWritable("orders") {
 			t.Fatalf("a switchover whose hook fails: %v", err)
 		}
-		st, err := p.switchOverWith(status.SwitchoverRequest{NoFence: true})
+		st, err := p.switchOverWith(status.SwitchoverRequest{SkipFence: true})
 		if check(t, err); !note.Has(st.Findings, "unfenced") || !st.Route.HasFailed() {
 			t.Errorf("the messages are %q", st.Message)
 		}

@@ -19,15 +19,15 @@ import (
 // planACLFence checks that the source can be fenced with ACLs. That is the default for a source that has an
 // authorizer, unless it fences itself or the route hook disconnects its clients.
 func (s *sides) planACLFence(ctx context.Context, r status.SwitchoverRequest) (err error) {
-	s.noFence = r.NoFence
+	s.noFence = r.SkipFence
 	switch {
-	case r.NoFence && (r.FenceACL || len(r.AdminConfig) > 0):
+	case r.SkipFence && (r.FenceACL || len(r.AdminConfig) > 0):
 		return fmt.Errorf("%w: --no-fence cannot be combined with --fence-acl or --admin-config", mirrorconfig.ErrSpec)
-	case s.tidemark && (r.FenceACL || r.NoFence):
+	case s.tidemark && (r.FenceACL || r.SkipFence):
 		return fmt.Errorf("%w: --fence-acl and --no-fence are for Apache Kafka; a Tidemark source is always fenced",
 			mirrorconfig.ErrSpec)
 	case r.FenceACL:
-	case r.NoFence || s.tidemark || s.willCut() || !s.mayHaveAuthorizer(ctx):
+	case r.SkipFence || s.tidemark || s.willCut() || !s.mayHaveAuthorizer(ctx):
 		return nil
 	}
 	var topics []string

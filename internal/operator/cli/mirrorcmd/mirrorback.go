@@ -144,13 +144,13 @@ func (c *mirrorFailbackCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 type mirrorSwitchoverCmd struct {
 	named
 	adminFlag
-	FenceACL bool          `name:"fence-acl" xor:"fence" help:"Stop Kafka's producers with a DENY ACL. This is the default if Kafka has an authorizer and no route hook disconnects them."`
-	NoFence  bool          `xor:"fence" help:"Set no ACL, and continue if the route hook fails. You must have stopped Kafka's producers."`
-	Timeout  time.Duration `help:"Roll back if the mirror has not caught up within this time." default:"1m"`
-	Settle   time.Duration `help:"How long an Apache Kafka source's end offsets must stay unchanged." default:"3s"`
-	Reverse  bool          `help:"Make the source a mirror of this cluster afterwards (Tidemark sources only)."`
-	DryRun   bool          `help:"Describe the switchover without performing it."`
-	Yes      bool          `short:"y" help:"Do not ask for confirmation."`
+	FenceACL  bool          `name:"fence-acl" xor:"fence" help:"Stop Kafka's producers with a DENY ACL. This is the default if Kafka has an authorizer and no route hook disconnects them."`
+	SkipFence bool          `name:"no-fence" xor:"fence" help:"Set no ACL, and continue if the route hook fails. You must have stopped Kafka's producers."`
+	Timeout   time.Duration `help:"Roll back if the mirror has not caught up within this time." default:"1m"`
+	Settle    time.Duration `help:"How long an Apache Kafka source's end offsets must stay unchanged." default:"3s"`
+	Reverse   bool          `help:"Make the source a mirror of this cluster afterwards (Tidemark sources only)."`
+	DryRun    bool          `help:"Describe the switchover without performing it."`
+	Yes       bool          `short:"y" help:"Do not ask for confirmation."`
 }
 
 func (c *mirrorSwitchoverCmd) Run(ctx context.Context, s cmdenv.Streams) error {
@@ -166,7 +166,7 @@ func (c *mirrorSwitchoverCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	if err != nil {
 		return err
 	}
-	req.StartID, req.FenceACL, req.NoFence, req.Usable = start, c.FenceACL, c.NoFence, sayUsable(s)
+	req.StartID, req.FenceACL, req.SkipFence, req.Usable = start, c.FenceACL, c.SkipFence, sayUsable(s)
 	if req.AdminConfig, err = c.adminProperties(); err != nil {
 		return err
 	}
