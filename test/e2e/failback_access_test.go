@@ -70,6 +70,7 @@ func TestFormerPrimaryFollowsWhatWasRevokedMeanwhile(t *testing.T) {
 				return spec
 			}
 			a.CreateTopic(t, "orders", 1, nil)
+			a.Produce(t, "orders", 0, "a")
 			if c.isPartial {
 				a.CreateTopic(t, "own", 1, nil)
 			}
@@ -85,7 +86,7 @@ func TestFormerPrimaryFollowsWhatWasRevokedMeanwhile(t *testing.T) {
 			mirrorOf(t, b, specOf(a))
 			awaitOrigins(t, b, append(users, "mirror")...)
 			harness.Eventually(t, "the ACLs are copied", func() bool { return b.Image().ACLs().Len() == 2 })
-			awaitEnd(t, b, "orders", 0, 0)
+			awaitEnd(t, b, "orders", 0, 1)
 			failover(t, b)
 			setPassword(t, b, "changed", "new")
 			removeUser(t, b, "deleted")
@@ -123,5 +124,37 @@ func TestFormerPrimaryFollowsWhatWasRevokedMeanwhile(t *testing.T) {
 				t.Error("a grant that the source has is gone")
 			}
 		})
+	}
+}
+
+// A standby's passwords have other salts than the source's, and it has users and grants of its own.
+func TestAStandbyKeepsItsRightsInARollback(t *testing.T) {
+	t.Parallel()
+	src, standby := lockedSide(t), lockedSide(t)
+	src.CreateTopic(t, "orders", 1, nil)
+	src.Produce(t, "orders", 0, "a")
+	for _, user := range []string{"alice", "bob"} {
+		setPassword(t, src, user, "same")
+		setPassword(t, standby, user, "same")
+	}
+	setPassword(t, standby, "local", "own")
+	own := allowed("local", acl.Read, acl.Topic, "orders")
+	grant(t, standby, own)
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{at(t, src, "SASL_PLAINTEXT")}, ClientConfig: mirrorLogIn("between")})
+	awaitOrigins(t, standby, "alice", "bob")
+	awaitEnd(t, standby, "orders", 0, 1)
+	failover(t, standby)
+	operate(t, standby).run("mirror", "failback", "m", "--rollback", "--yes")
+
+	removeUser(t, src, "bob")
+	later := allowed("alice", acl.Read, acl.Topic, "orders")
+	grant(t, src, later)
+	harness.Eventually(t, "both syncs have run", func() bool {
+		return credentialsOf(standby, "bob") == 0 && standby.Image().ACLs().Has(later)
+	})
+	openSession(t, standby, "alice", "same")
+	openSession(t, standby, "local", "own")
+	if !standby.Image().ACLs().Has(own) {
+		t.Error("the standby's own grant is gone")
 	}
 }

@@ -197,3 +197,70 @@ func TestRevokedRightsStayRevoked(t *testing.T) {
 		}
 	})
 }
+
+// Nothing here needs a safety flag, and the standby must be ready again afterwards.
+func TestRightsSurviveARoundTrip(t *testing.T) {
+	cluster.EachVersion(t, func(t *testing.T, v cluster.Version) {
+		k := startScramKafka(t, v)
+		users := []string{"mirror", "admin", "app", "revoked"}
+		for _, user := range users {
+			k.setPassword(user, "old")
+		}
+		_, err := k.admin.CreateTopic(t.Context(), 1, 1, nil, "orders")
+		must.NoError(t, err)
+		allow := func(user string, operations ...kadm.ACLOperation) *kadm.ACLBuilder {
+			return kadm.NewACLs().Allow("User:" + user).Operations(operations...).ResourcePatternType(kadm.ACLPatternLiteral)
+		}
+		for _, b := range []*kadm.ACLBuilder{
+			allow("mirror", kadm.OpRead, kadm.OpDescribe, kadm.OpDescribeConfigs).Topics("*").Groups("*").Clusters(),
+			allow("admin", kadm.OpAll).Topics("*").Groups("*").TransactionalIDs("*").Clusters(),
+			allow("revoked", kadm.OpWrite).Topics("orders"), allow("app", kadm.OpWrite).Topics("orders"),
+		} {
+			_, err = k.admin.CreateACLs(t.Context(), b)
+			must.NoError(t, err)
+		}
+		write := func(address, user string) error {
+			producer := client(t, address, kgo.SASL(scram.Auth{User: user, Pass: "old"}.AsSha512Mechanism()),
+				kgo.RecordRetries(3), kgo.RecordDeliveryTimeout(10*time.Second))
+			defer producer.Close()
+			return producer.ProduceSync(t.Context(), &kgo.Record{Topic: "orders"}).FirstErr()
+		}
+		eventually(t, time.Minute, "Kafka accepts a write", func() error { return write(k.Bootstrap(), "app") })
+		n := startClosedStandby(t, k)
+		for _, user := range users {
+			n.Run("user", "add", user, "--password-file", authtest.File(t, "old"))
+		}
+		isReady := func() error { _, err := n.Try("mirror", "check", "standby"); return err }
+		eventually(t, time.Minute, "the check passes", isReady)
+
+		admin := scramFile(t, "admin", "old")
+		if code, _, said := n.Command("mirror", "switchover", "standby", "--yes"); code != 1 || !strings.Contains(said, "--admin-config") {
+			t.Fatalf("a switchover that cannot fence Kafka exits %d: %s", code, said)
+		}
+		n.Run("mirror", "switchover", "standby", "--admin-config", admin, "--yes")
+		if write(k.Bootstrap(), "app") == nil {
+			t.Error("Kafka accepts a write after the switchover")
+		}
+		must.NoError(t, write(n.Addr, "app"), write(n.Addr, "revoked"))
+		n.Run("acl", "remove", "--allow-principal", "User:revoked", "--topic", "orders", "--operation", "write", "--yes")
+		n.Run("mirror", "return", "standby", "--admin-config", admin, "--yes")
+		eventually(t, time.Minute, "Kafka accepts writes again", func() error { return write(k.Bootstrap(), "app") })
+		if write(k.Bootstrap(), "revoked") == nil {
+			t.Error("Kafka accepts a write of the revoked user")
+		}
+
+		k.setPassword("revoked", "new")
+		eventually(t, time.Minute, "the standby has compared the passwords again", func() error {
+			if connectWith(t, scramFile(t, "revoked", "old"), n.Addr) == nil {
+				return os.ErrExist
+			}
+			return nil
+		})
+		n.Run("user", "add", "revoked", "--password-file", authtest.File(t, "new"))
+		n.Run("mirror", "wait", "standby")
+		eventually(t, time.Minute, "the check passes again", isReady)
+		k.KillAll()
+		n.Run("mirror", "failover", "standby", "--yes")
+		must.NoError(t, write(n.Addr, "app"))
+	})
+}

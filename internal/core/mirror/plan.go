@@ -52,6 +52,9 @@ type Plan struct {
 // Takes reports whether a record would go to the vault.
 func (p *Plan) Takes() bool { return len(p.Cuts) > 0 }
 
+// RelationEmpty is the relation of a log without records.
+const RelationEmpty = "empty"
+
 // DryRun plays a start at the leader without changing anything: the first cut
 // (R19), then the comparison with the source until the logs agree (R13), then
 // what the source's log start would pass (R28). The cut of a batch's inside is the whole batch's:
@@ -64,7 +67,7 @@ func DryRun(rec *meta.PartitionRecord, pol Policy, s Source, own *Own, align fun
 	c := timeline.Compare(rec.Timelines, list)
 	p := Plan{Relation: c.Relation.String(), Ours: rec.Timelines, Theirs: list, LogEnd: own.LogEnd, CutAt: own.LogEnd, FirstUnshared: types.NoLeaderEpoch}
 	if own.IsEmpty() {
-		p.Relation = "empty"
+		p.Relation = RelationEmpty
 	}
 	if c.Shared < len(rec.Timelines) {
 		p.FirstUnshared = rec.Timelines[c.Shared].FirstEpoch

@@ -63,7 +63,7 @@ func Adopt(rec *meta.PartitionRecord, pol Policy, s Source, own *Own, now types.
 	checkChange(rec, &out)
 	relation := c.Relation.String()
 	if own.IsEmpty() {
-		relation = "empty"
+		relation = RelationEmpty
 	}
 	return out, Adoption{Relation: relation}
 }

@@ -31,7 +31,7 @@ func (svc *Service) Failback(ctx context.Context, name string, r status.Failback
 	if err := mayFailBack(&p, r); err != nil {
 		return p, fmt.Errorf("mirror %s: %w", name, err)
 	}
-	if err := svc.handOverRights(ctx, &p, r.Topics); err != nil {
+	if err := svc.handOverRights(ctx, &p, r.PreviewRequest); err != nil {
 		return p, fmt.Errorf("mirror %s: cannot make this cluster's ACLs and users follow the source: %w", name, err)
 	}
 	plans := make(map[string]string, len(p.Partitions))

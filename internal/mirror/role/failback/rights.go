@@ -15,10 +15,10 @@ import (
 
 // handOverRights treats the old primary's grants and credentials as if they had come from the source. The syncs then
 // remove those that were revoked there while it was the only primary.
-func (svc *Service) handOverRights(ctx context.Context, p *status.Preview, only []string) error {
+func (svc *Service) handOverRights(ctx context.Context, p *status.Preview, r status.PreviewRequest) error {
 	image := svc.env.Node.Image()
 	e, exists := image.Mirror(p.Mirror)
-	if !exists || !preview.EndsPrimary(image, e.Record, p, only) {
+	if !exists || !preview.IsOfFormerPrimary(p, r) || !preview.EndsPrimary(image, e.Record, r.Topics) {
 		return nil
 	}
 	if err := svc.handOverGrants(ctx, e.Record); err != nil {

@@ -4,17 +4,28 @@ import (
 	"slices"
 
 	"tidemark/internal/core/meta"
+	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/standby/note"
+	"tidemark/internal/core/timeline"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/status"
 )
 
+// IsOfFormerPrimary reports whether a failback makes a former primary the standby of its successor. A rollback, a return
+// and the takeover of an unrelated topic happen on a standby, whose own users and grants the source never had.
+func IsOfFormerPrimary(p *status.Preview, r status.PreviewRequest) bool {
+	sharesRecords := func(pp status.PartitionPlan) bool {
+		return pp.Refused == "" && pp.Relation != timeline.NoCommon.String() && pp.Relation != core.RelationEmpty
+	}
+	return !r.Rollback && slices.ContainsFunc(p.Partitions, sharesRecords)
+}
+
 // EndsPrimary reports whether a failback selects every topic that is writable here. The cluster then has no
 // applications of its own, which could need rights that the source lacks.
-func EndsPrimary(image *meta.Image, rec *meta.MirrorRecord, p *status.Preview, only []string) bool {
+func EndsPrimary(image *meta.Image, rec *meta.MirrorRecord, only []string) bool {
 	f, err := mirrorconfig.NewFilter(rec)
-	if err != nil || len(p.Partitions) == 0 {
+	if err != nil {
 		return false
 	}
 	for t := range image.TopicsByName() {
@@ -29,14 +40,14 @@ func EndsPrimary(image *meta.Image, rec *meta.MirrorRecord, p *status.Preview, o
 }
 
 // rightsNotes says what a failback does to this cluster's grants and users, if it has any.
-func rightsNotes(env *host.Env, rec *meta.MirrorRecord, p *status.Preview, only []string) []note.Note {
+func rightsNotes(env *host.Env, rec *meta.MirrorRecord, p *status.Preview, r status.PreviewRequest) []note.Note {
 	image := env.Node.Image()
 	isClients := func(e *meta.Scram) bool { return !env.Config.AuthenticatesAs(e.ID.User) }
 	hasRights := image.ACLs().Len() > 0 || slices.ContainsFunc(slices.Collect(image.Scrams()), isClients)
 	switch {
-	case !hasRights || len(p.Partitions) == 0:
+	case !hasRights || !IsOfFormerPrimary(p, r):
 		return nil
-	case EndsPrimary(image, rec, p, only):
+	case EndsPrimary(image, rec, r.Topics):
 		return note.Warning.Of("rights").For("Grants and SCRAM users that the source does not have are removed here, " +
 			"and so are passwords that it has changed.")
 	}
