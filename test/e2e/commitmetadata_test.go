@@ -85,6 +85,7 @@ func TestDistancesInACommitDoNotOutliveTheirNumbering(t *testing.T) {
 	awaitEnd(t, standby, "restored", 0, 10)
 	harness.Eventually(t, "the restored groups are here", func() bool { return committed(t, here, "streams", "restored", 0) == 3 })
 
+	op.run("mirror", "alter", "m", "-c", "mirror.check.accept=groups", "--yes")
 	op.run("mirror", "failover", "m", "--yes")
 	wantMetadata(t, standby, "ahead", "unchanged", "")
 	src.Produce(t, "appended", 0, "tail")

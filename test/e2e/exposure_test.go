@@ -92,7 +92,7 @@ func TestOpenNodeGetsNoCredentials(t *testing.T) {
 	n.Run("mirror", "create", "m", "--source", source.Addr)
 	rejects("mirror", "alter", "m", "--source", spec.Bootstrap[0], "--source-config", clientFile, "--yes")
 	n.Run("mirror", "wait", "m")
-	n.Run("mirror", "failover", "m", "--yes")
+	failOverWithoutUsers(t, n, "m")
 	rejects("mirror", "return", "m", "--to", spec.Bootstrap[0], "--source-config", clientFile, "--dry-run")
 	if strings.Contains(n.Run("mirror", "describe", "m", "-o", "json"), "SASL_PLAINTEXT") {
 		t.Error("the rejected credentials were stored")
@@ -202,7 +202,7 @@ func TestRestoredBackupNeedsASecuredNode(t *testing.T) {
 	n.Run("mirror", "wait", "standby")
 	backup := filepath.Join(t.TempDir(), "backup")
 	n.Run("cluster", "backup", backup)
-	n.Run("mirror", "failover", "standby", "--yes")
+	failOverWithoutUsers(t, n, "standby")
 	n.Run("mirror", "delete", "standby", "--yes")
 	must.NoError(t, n.Stop())
 	n.WithoutTrial().SetCommand("serve").StartReady()
@@ -233,4 +233,12 @@ func TestExternalEtcdMustRequireCredentials(t *testing.T) {
 	open := harness.StartBroker(t, append(node, harness.WithSetting("metadata", "etcd://"+store.Clients[0].Addr().String()),
 		harness.WithSetting("metadata.username", "tidemark"), harness.WithSetting("metadata.password", "secret"))...)
 	requireTooOpen(t, open.Mirrors().Create(t.Context(), spec), "the external etcd requires no credentials")
+}
+
+// failOverWithoutUsers expects the exit code for the source's users, which the node does not have.
+func failOverWithoutUsers(t *testing.T, n *process.Node, name string) {
+	t.Helper()
+	if code, stdout, stderr := n.Command("mirror", "failover", name, "--yes"); code != 3 {
+		t.Fatalf("the failover exits %d: %s%s", code, stdout, stderr)
+	}
 }

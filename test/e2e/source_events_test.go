@@ -262,8 +262,8 @@ func TestEmptySourceRemovesNothing(t *testing.T) {
 		t.Run(id, func(t *testing.T) {
 			_, _, standby, front, k := mirrorGoverned(t, "a")
 			empty, _ := newKfake(t, kfake.NumBrokers(1), kfake.ClusterID(id), kfake.SeedTopics(1, "a", "new"))
+			k.Close() // first, so that one sync cannot read from both clusters
 			front.SetTarget(empty.ListenAddrs()[0])
-			k.Close()
 			standby = standby.Restart(t)
 			awaitNote(t, standby, verdict.Fail, report)
 			if id == "source" {

@@ -214,7 +214,7 @@ func TestAFailoverCopiesWhatTheReachableBrokersHave(t *testing.T) {
 			inPartialOutage(t, nil, func(t *testing.T, p *partial) {
 				group := p.nameAt("readers", coordinator.OffsetsTopic, 1)
 				lose(p, lostBroker)
-				time.Sleep(20 * time.Second)
+				time.Sleep(90 * time.Second) // after a shorter outage, the failover would set the group back
 				p.kafka[0].produce("pay", "a", "b")
 				p.kafka[0].commit(group, "pay", 2)
 				messages, took := p.failOver(false)
