@@ -15,7 +15,7 @@ import (
 func undone(st status.Status) error {
 	var problems []string
 	if areas := st.LeftBehindAreas(); len(areas) > 0 {
-		problems = append(problems, "some of the source's "+strings.Join(areas, " and ")+" were left behind")
+		problems = append(problems, "some of the source's data was left behind ("+strings.Join(areas, ", ")+")")
 	}
 	if left := st.NotSwitched; left != nil {
 		problems = append(problems, fmt.Sprintf("%s and the offsets of %s were not switched over",
