@@ -204,7 +204,7 @@ func (r returnCase) tail() {
 	if len(saved.Tails) != 2 || saved.Tails[1].From != 10 || saved.Tails[1].Records != 5 {
 		r.t.Fatalf("saved %+v", saved)
 	}
-	r.expect(0, "tail.rebuilt 0 5", "vault", "replay", saved.Tails[1].Entry, "--yes")
+	r.expect(0, "tail.rebuilt 0 5", "vault", "replay", saved.Tails[1].Entry, "--any-order", "--yes")
 	r.goBack(1, "Choose --append or --rebuild", r.as("writer"))
 	r.goBack(1, "is not a selected topic", r.as("writer"), "--rebuild", "*")
 

@@ -33,7 +33,8 @@ type node struct {
 
 var nodeSettings = []string{
 	"listener.security.protocol.map=PLAINTEXT:SASL_PLAINTEXT", "sasl.enabled.mechanisms=PLAIN", "sasl.mechanism.inter.broker.protocol=PLAIN",
-	"mirror.check.accept=denied-here-*", // only the application's ACLs are copied
+	// The scenarios share a Kafka, so each copies only its own topics and groups, and its application's ACLs.
+	"mirror.check.accept=denied-here-*,topics,groups,acls",
 	"authorizer=acl", "super.users=User:" + admin,
 	"offsets.topic.num.partitions=1", "transaction.state.log.num.partitions=1",
 	"log.retention.check.interval.ms=300", "log.cleaner.backoff.ms=200", "log.cleaner.dedupe.buffer.size=2097152",
