@@ -84,7 +84,8 @@ func TestOpenNodeGetsNoCredentials(t *testing.T) {
 
 	n.SetCommand("serve").StartReady()
 	rejects("mirror", "create", "m", "--source", spec.Bootstrap[0], "--source-config", clientFile)
-	mm2 := map[string]string{"clusters": "a,b", "a->b.enabled": "true", "a.bootstrap.servers": spec.Bootstrap[0], "b.bootstrap.servers": n.Addr}
+	mm2 := map[string]string{"clusters": "a,b", "a->b.enabled": "true",
+		"a.bootstrap.servers": spec.Bootstrap[0], "b.bootstrap.servers": n.Addr}
 	for key, value := range spec.ClientConfig {
 		mm2["a."+key] = value
 	}

@@ -104,7 +104,8 @@ func TestConsistentIsRejectedAfterPlainFailover(t *testing.T) {
 	requireText(t, run(0, "", "mirror", "failover", "m", "--no-consistent", "--yes"), "Groups at risk: copier")
 	run(0, "", "mirror", "failover", "m", "--yes") // a repetition continues the failover as it began
 	for _, flags := range [][]string{{"--yes"}, {"--dry-run"}, {"--yes", "--topic", "in"}} {
-		requireText(t, run(1, "", append([]string{"mirror", "failover", "m", "--consistent"}, flags...)...), "already been failed over without a consistent point")
+		requireText(t, run(1, "", append([]string{"mirror", "failover", "m", "--consistent"}, flags...)...),
+			"already been failed over without a consistent point")
 	}
 	if at := committed(t, standby.Admin(t), "copier", "in", 0); at != 100 {
 		t.Errorf("the plain failover moved the group to %d", at)

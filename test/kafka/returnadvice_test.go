@@ -64,7 +64,8 @@ func (r returnCase) exact() {
 	process(r.kafka)
 	r.follow(orders, ledger, totals)
 	eventually(r.t, time.Minute, "a consistent point with both applications", func() error {
-		if code, out, said := r.nodes[0].tidemark("mirror", "check", "standby"); !strings.Contains(strings.Join(strings.Fields(out+said), " "), "commit in transactions: adder, bookkeeper") {
+		code, out, said := r.nodes[0].tidemark("mirror", "check", "standby")
+		if !strings.Contains(strings.Join(strings.Fields(out+said), " "), "commit in transactions: adder, bookkeeper") {
 			return fmt.Errorf("exit %d: %s%s", code, out, said)
 		}
 		return nil

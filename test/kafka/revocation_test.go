@@ -173,7 +173,8 @@ func TestRevokedRightsStayRevoked(t *testing.T) {
 		_, err = k.admin.DeleteACLs(t.Context(), writers(many...))
 		must.NoError(t, err)
 		eventually(t, time.Minute, "the user and the ACLs are gone", func() error {
-			if left := n.Run("user", "list") + n.Run("acl", "list"); strings.Contains(left, "other-") || strings.Count(left, "deleted") > 1 {
+			left := n.Run("user", "list") + n.Run("acl", "list")
+			if strings.Contains(left, "other-") || strings.Count(left, "deleted") > 1 {
 				return fmt.Errorf("%s", left)
 			}
 			return nil

@@ -84,7 +84,8 @@ func (c *Call) createMissing(in *kmsg.MetadataRequest) bool {
 		if tried++; tried > autoCreateMax {
 			break
 		}
-		ask := CreateTopic{Name: *t.Topic, Partitions: set.DefaultPartitions, ReplicationFactor: set.DefaultReplicationFactor, IsAutomatic: true}
+		ask := CreateTopic{Name: *t.Topic, Partitions: set.DefaultPartitions, ReplicationFactor: set.DefaultReplicationFactor,
+			IsAutomatic: true}
 		if IsInternalTopic(ask.Name) {
 			ask.Partitions, ask.ReplicationFactor = -1, -1 // its coordinator's
 		}

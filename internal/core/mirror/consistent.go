@@ -340,7 +340,8 @@ func (c *cutter) missingPart(m marker, stalest int) (cause, bool) {
 func (c *cutter) cannotDetermine(i int, why cause) *Refusal {
 	stale := &c.parts[why.part]
 	return &Refusal{UnknownTransactions, fmt.Sprintf(
-		"cannot determine whether the transactions in %s are complete, because %s was %s: leave its topic out, or fail over with --no-consistent",
+		"cannot determine whether the transactions in %s are complete, because %s was %s: "+
+			"leave its topic out, or fail over with --no-consistent",
 		c.parts[i].TopicPartition, stale.TopicPartition, sinceWhen(stale.CompleteAt))}
 }
 
@@ -403,7 +404,9 @@ func (c *cutter) follow(p part) *Refusal {
 			continue
 		}
 		return &Refusal{UnknownTransactions, fmt.Sprintf(
-			"producer %d (epoch %d) has a transaction in %s that may have ended in %s below offset %d; determining that needs transaction.version=2 at the source; leave these topics out, or fail over with --no-consistent",
+			"producer %d (epoch %d) has a transaction in %s that may have ended in %s below offset %d; "+
+				"determining that needs transaction.version=2 at the source; "+
+				"leave these topics out, or fail over with --no-consistent",
 			p.producer, p.epoch, c.parts[p.at].TopicPartition, q.TopicPartition, q.From)}
 	}
 	return nil

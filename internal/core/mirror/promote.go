@@ -164,7 +164,8 @@ func promotable(rec *meta.PartitionRecord, r PromoteRequest) error {
 		return &Refusal{FirstCutOwed, "this replica has not truncated to the current timeline yet; try again"}
 	}
 	if r.At != nil && (*r.At > r.Own.LogEnd || *r.At < r.Own.LogStart) {
-		return &Refusal{CutOutOfReach, fmt.Sprintf("the consistent point is at offset %d and this replica holds %d to %d: move leadership back to the replica on which the point was chosen, or fail over with --no-consistent",
+		return &Refusal{CutOutOfReach, fmt.Sprintf("the consistent point is at offset %d and this replica holds %d to %d: "+
+			"move leadership back to the replica on which the point was chosen, or fail over with --no-consistent",
 			*r.At, r.Own.LogStart, r.Own.LogEnd-1)}
 	}
 	if r.At != nil && !r.Compacted {

@@ -67,8 +67,9 @@ func hideRare(ctx *kong.Context, node *kong.Node) {
 
 // helpExamples holds example arguments for a command, by its path.
 var helpExamples = map[string][]string{
-	"serve":               {"--data-dir ./data", "--config server.properties --node-id 2 --join n1:9644"},
-	"standby":             {"--source kafka1:9092 --data-dir ./data", "--config server.properties --source kafka1:9093 --source-config client.properties"},
+	"serve": {"--data-dir ./data", "--config server.properties --node-id 2 --join n1:9644"},
+	"standby": {"--source kafka1:9092 --data-dir ./data",
+		"--config server.properties --source kafka1:9093 --source-config client.properties"},
 	"mirror create":       {"dr --source kafka1:9092 --topics 'orders.*'"},
 	"mirror status":       {"standby --watch", "standby -o json"},
 	"mirror wait":         {"standby --max-lag 1000 --timeout 1h"},

@@ -318,7 +318,9 @@ func TestAnAbortGivesAFrozenTopicItsCompressionBack(t *testing.T) {
 func TestARestoreReportsThatAPolicyHasWeakenedItsFreeze(t *testing.T) {
 	inBubble(t, layout{}, func(t *testing.T, p *pair) {
 		request := p.mistake(0)
-		p.rejectSettings(kerr.PolicyViolation, func(_ alteredResource, c alteredConfig) bool { return c.Value != nil && *c.Value == "gzip" })
+		p.rejectSettings(kerr.PolicyViolation, func(_ alteredResource, c alteredConfig) bool {
+			return c.Value != nil && *c.Value == "gzip"
+		})
 		p.startRestore(request)
 		p.awaitEnd(meta.ReturnDone, "")
 		if notes := strings.Join(p.operation().Notes, "\n"); !strings.Contains(notes, "does not allow compression.type=gzip on orders") {

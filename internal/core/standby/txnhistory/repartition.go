@@ -60,6 +60,7 @@ func checkPurged(c Commit, logStart types.Offset) *mirror.Refusal {
 		return nil
 	}
 	return &mirror.Refusal{Reason: mirror.UnknownTransactions, Detail: fmt.Sprintf(
-		"group %q would resume %s at offset %d, but the source has purged it up to %d: let the mirror catch up, or fail over with --no-consistent",
+		"group %q would resume %s at offset %d, but the source has purged it up to %d: "+
+			"let the mirror catch up, or fail over with --no-consistent",
 		c.Group, c.TopicPartition, max(c.Offset, 0), logStart)}
 }

@@ -25,7 +25,8 @@ func (c *Copier) queueCheck(o host.Owned) {
 	}
 	if up, copying := c.upstream(o); copying && repair.IsNeeded(l, up) {
 		c.set.repairs.Add(c, func() repair.Replica {
-			return repair.Replica{Client: confirmingSource{c.link.Client, c}, Own: c.ownAsMirror, Pace: c.paceCheck, Keeps: c.keepsRecords, Report: c.reportCheck}
+			return repair.Replica{Client: confirmingSource{c.link.Client, c}, Own: c.ownAsMirror,
+				Pace: c.paceCheck, Keeps: c.keepsRecords, Report: c.reportCheck}
 		})
 	}
 }

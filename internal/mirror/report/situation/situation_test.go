@@ -109,7 +109,8 @@ func TestSituations(t *testing.T) {
 		{[]change{syncsFail}, "not-ready", "1 problem", "", verdict.Fail, "drill verify failover switchover", 1},
 		{[]change{func(f *Facts) { f.Status.State = status.StatePaused }, syncsFail}, "paused", "paused", "resume dr", verdict.Warn, "drill failover", 0},
 		{[]change{outage}, "source-down", "unavailable for 47 s", "failover dr", verdict.Fail, "failover drill", 1},
-		{[]change{outage, func(f *Facts) { f.Status.TransactionalGroups = []status.TransactionalGroup{{Group: "eos"}} }}, "source-down", "", "failover dr", verdict.Fail, "failover drill", 1},
+		{[]change{outage, func(f *Facts) { f.Status.TransactionalGroups = []status.TransactionalGroup{{Group: "eos"}} }},
+			"source-down", "", "failover dr", verdict.Fail, "failover drill", 1},
 		{[]change{failedOver}, "failed-over", "3 partitions are writable", "clients dr", verdict.Warn, "return", 0},
 		{[]change{failedOver, func(f *Facts) { f.Status.Partitions[1].NotWritable = "DISK_FULL: a" }}, "failing-over", "Only 2 of 3", "failover dr", verdict.Fail, "failover", 1},
 		{[]change{tail, func(f *Facts) {

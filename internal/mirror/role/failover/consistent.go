@@ -89,13 +89,15 @@ func (svc *Service) failoverConsistent(ctx context.Context, name string, order s
 	}
 	start := svc.env.StartOf(name)
 	if level := svc.env.Node.Image().FeatureLevel(meta.FeatureMetadata); level < meta.LevelCuts {
-		return status.Status{}, fmt.Errorf("a consistent failover needs %s %d, the cluster is at %d: tidemark cluster upgrade, or fail over with --no-consistent: %w",
+		return status.Status{}, fmt.Errorf("a consistent failover needs %s %d, the cluster is at %d: "+
+			"tidemark cluster upgrade, or fail over with --no-consistent: %w",
 			meta.FeatureMetadata, meta.LevelCuts, level, status.ErrState)
 	}
 	left := svc.env.UnpromotedOf(name, topics)
 	if e, ok := svc.env.Node.Image().Mirror(name); ok && len(left) == 0 && len(topics) == 0 && e.Record.Want == meta.WantRunning {
 		// What it makes while it is being ordered to end would be promoted at its log ends.
-		return status.Status{}, fmt.Errorf("mirror %s has no partitions to find a consistent point for: wait until its topics are created, or fail over with --no-consistent: %w", name, status.ErrState)
+		return status.Status{}, fmt.Errorf("mirror %s has no partitions to find a consistent point for: "+
+			"wait until its topics are created, or fail over with --no-consistent: %w", name, status.ErrState)
 	}
 	drained, err := svc.drainSource(ctx, name, order)
 	if err != nil {
@@ -197,7 +199,9 @@ func (svc *Service) underWay(name string, topics []string) (*consistent, error) 
 	case !pending && !whole:
 		return nil, nil // it has ended
 	case len(late) > 0:
-		return nil, fmt.Errorf("mirror %s: the consistent failover at point %s is in progress and does not include %s: repeat that command to finish it and then fail this partition over with --no-consistent, or fail over both with --no-consistent: %w",
+		return nil, fmt.Errorf("mirror %s: the consistent failover at point %s is in progress and does not include %s: "+
+			"repeat that command to finish it and then fail this partition over with --no-consistent, "+
+			"or fail over both with --no-consistent: %w",
 			name, e.Record.Cut.ID, late[0], status.ErrState)
 	}
 	return c, nil
@@ -504,7 +508,8 @@ func (pr *Promoter) atCut(req *core.PromoteRequest, rec *meta.PartitionRecord, i
 		return nil
 	}
 	if cut := e.Record.Cut; e.Record.Want == meta.WantStopped && cut != nil && cut.StartID == e.Record.StartID {
-		return &core.Refusal{Reason: core.NotInCut, Detail: fmt.Sprintf("it was created after consistent point %s was chosen: fail it over with --no-consistent", cut.ID)}
+		return &core.Refusal{Reason: core.NotInCut,
+			Detail: fmt.Sprintf("it was created after consistent point %s was chosen: fail it over with --no-consistent", cut.ID)}
 	}
 	return nil
 }

@@ -39,7 +39,8 @@ func (svc *Service) findBestCut(ctx context.Context, name string, topics []strin
 	if r := svc.promoterOf(name); err == nil && best.groups.Covered && best.truncated() == 0 || r == nil || !r.history.Enabled() {
 		return best, err
 	}
-	list, _ := svc.peers.Ask(ctx, svc.otherBrokers(), partPoint, peer.Request{Mirror: name, Topics: topics}, peer.QueryTimeout) // a node that fails has no better point
+	// A node that fails has no better point.
+	list, _ := svc.peers.Ask(ctx, svc.otherBrokers(), partPoint, peer.Request{Mirror: name, Topics: topics}, peer.QueryTimeout)
 	for _, o := range list {
 		if o.Point == nil || len(o.Point.Ends) != len(o.Point.Facts) {
 			continue

@@ -29,8 +29,10 @@ func (svc *Service) rejectLate(name string, topics []string) error {
 	} else if e.Record.Want != meta.WantStopped || svc.env.PresentCut(name) != nil || len(topics) > 0 && len(svc.env.UnpromotedOf(name, topics)) == 0 {
 		return nil
 	}
-	return fmt.Errorf("mirror %s: %s has already been failed over without a consistent point, which cannot be added afterwards; nothing was changed: "+
-		"check the offsets of groups that commit in transactions against their output, and finish its remaining partitions with --no-consistent: %w", name, what, status.ErrState)
+	return fmt.Errorf("mirror %s: %s has already been failed over without a consistent point, "+
+		"which cannot be added afterwards; nothing was changed: "+
+		"check the offsets of groups that commit in transactions against their output, "+
+		"and finish its remaining partitions with --no-consistent: %w", name, what, status.ErrState)
 }
 
 func isPromotedPlainly(image *meta.Image, mirror *meta.MirrorRecord, t *meta.Topic) bool {

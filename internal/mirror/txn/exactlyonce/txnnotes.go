@@ -158,7 +158,8 @@ func (h *History) PlainFailoverWarnings(topics []string) []string {
 		lines = []string{h.uncoveredWarning(why)}
 	}
 	for groups := range slices.Chunk(status.GroupsOn(h.TransactionalGroups(), topics), groupsPerLine) {
-		lines = append(lines, "Groups at risk: "+phrase.Names(groups)+". They commit offsets in transactions, and without a consistent point they may repeat or skip records.")
+		lines = append(lines, "Groups at risk: "+phrase.Names(groups)+
+			". They commit offsets in transactions, and without a consistent point they may repeat or skip records.")
 	}
 	return lines
 }

@@ -36,7 +36,8 @@ func TestGroupsAreNamedInEveryState(t *testing.T) {
 			t.Errorf("%s: %+v", name, n)
 		}
 	}
-	if n := h.coverage(offsetlog.State{}, 3_600_000); !strings.Contains(n.Detail, "1h0m0s ago") || !strings.HasSuffix(n.Detail, "commit in transactions: ledger") || n.Fix != "" {
+	if n := h.coverage(offsetlog.State{}, 3_600_000); !strings.Contains(n.Detail, "1h0m0s ago") ||
+		!strings.HasSuffix(n.Detail, "commit in transactions: ledger") || n.Fix != "" {
 		t.Errorf("an hour into an outage: %+v", n)
 	}
 	facts, restored := []core.TxnFacts{{TopicPartition: types.TopicPartition{Topic: "t"}}}, meta.CutGroups{}

@@ -158,7 +158,8 @@ func (c *mirrorSwitchoverCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	if err != nil {
 		return err
 	}
-	req := status.SwitchoverRequest{TimeoutMs: types.Millis(c.Timeout.Milliseconds()), SettleMs: types.Millis(c.Settle.Milliseconds()), Reverse: c.Reverse}
+	req := status.SwitchoverRequest{TimeoutMs: types.Millis(c.Timeout.Milliseconds()), SettleMs: types.Millis(c.Settle.Milliseconds()),
+		Reverse: c.Reverse}
 	if err := cmdenv.Askable(s, c.Yes || c.DryRun); err != nil {
 		return err
 	}
