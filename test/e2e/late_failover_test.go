@@ -91,7 +91,7 @@ func TestAFailoverGivesTheSameResultAtOnceAfterARestartAndAMonthLater(t *testing
 			src, s := newTxnSource(t, 2), newAgingStandby(t, harness.WithSetting("mirror.transaction.sample.ms", "100"))
 			src.transact(t, 0, "whole", 0, 1)
 			src.transact(t, 1, "half", 0)
-			mirrorOf(t, s.Broker, mirrorconfig.Spec{Bootstrap: []string{src.Addr}})
+			mirrorOf(t, s.Broker, mirrorconfig.Spec{Bootstrap: []string{src.Addr}, Exclude: "canary-.*"})
 			commit(t, src.Admin(t), "readers", "tx", 1, 100)
 			awaitEnd(t, s.Broker, "tx", 0, 6)
 			adm := s.Admin(t)
@@ -147,7 +147,7 @@ func TestOnlyGroupsThatTheSourceHasDeletedExpire(t *testing.T) {
 	source.Produce(t, "orders", 0, "1")
 	commit(t, source.Admin(t), "idle", "orders", 1)
 	commit(t, source.Admin(t), "removed", "orders", 1)
-	mirrorOf(t, s.Broker, mirrorconfig.Spec{Bootstrap: []string{source.Addr}})
+	mirrorOf(t, s.Broker, mirrorconfig.Spec{Bootstrap: []string{source.Addr}, Exclude: "canary-.*"})
 	adm := s.Admin(t)
 	has := func(group string) bool { return committed(t, adm, group, "orders", 0) == 1 }
 	harness.Eventually(t, "the offsets are mirrored", func() bool { return has("idle") && has("removed") })
@@ -167,7 +167,7 @@ func TestTheRecoveryPointIncludesAnOutageOfTheStandby(t *testing.T) {
 	source.CreateTopic(t, "big", 1, nil)
 	source.Produce(t, "big", 0, "first")
 	throttled := map[string]string{"mirror.throttle.bytes.per.second": "1000"}
-	mirrorOf(t, s.Broker, mirrorconfig.Spec{Bootstrap: []string{source.Addr}, Settings: throttled})
+	mirrorOf(t, s.Broker, mirrorconfig.Spec{Bootstrap: []string{source.Addr}, Exclude: "canary-.*", Settings: throttled})
 	awaitEnd(t, s.Broker, "big", 0, 1)
 	s.Stop(t)
 	produceBig(t, source, "big")

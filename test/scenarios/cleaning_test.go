@@ -159,6 +159,11 @@ func (r *run) awaitRetention(s *site) {
 		r.must(err)
 		r.awaitStart(s, canary, 0, record.Offset+1)
 	}
+	if s == r.tidemark { // a return would report it as left behind
+		_, err = s.client.Admin().DeleteTopic(r.ctx, canary)
+		r.must(err)
+		s.client.PurgeTopicsFromClient(canary)
+	}
 	for name, t := range s.ledger {
 		start, _ := s.client.Start(r.ctx, name, 0)
 		r.coverIf(start > t.Partitions[0].Deleted(), "event: retention removed records")

@@ -133,8 +133,6 @@ type twinRun struct {
 	reported map[twin.Difference]bool
 	// fate is told the ID of each record that is written, or is nil.
 	fate func(twin.ID)
-	// barrier is set while both clusters have the ACL that awaitApplied adds and removes.
-	barrier map[*site]bool
 	// firstHalf begins a transaction that a failover splits, and retried is sent to both clusters.
 	firstHalf, retried []outgoing
 	// mirrored is what the standby had copied when it took over, and firstOfStay the ID of the next record.
@@ -156,7 +154,7 @@ type twinRun struct {
 func (r *run) startTwin() {
 	r.twin = &twinRun{
 		site: r.useKafka(neverFails), allowed: twin.NewAllowed(),
-		reported: map[twin.Difference]bool{}, barrier: map[*site]bool{}, left: map[string]string{},
+		reported: map[twin.Difference]bool{}, left: map[string]string{},
 		firstUnsynced: twin.End,
 	}
 	r.twin.name = "the twin"
@@ -208,16 +206,12 @@ func (r *run) change(request func(*site) error) bool {
 	return succeeded
 }
 
-// awaitApplied adds or removes an ACL that nothing else uses. A broker applies it after all earlier metadata.
+// awaitApplied adds and removes an ACL that nothing else uses. A broker applies it after all earlier metadata.
 func (r *run) awaitApplied(s *site) {
 	user := "User:" + r.name(writerUser)
 	acl := kadm.NewACLs().Allow(user).AllowHosts("*").Groups(r.name("barrier")).
 		Operations(kadm.OpDescribe).ResourcePatternType(kadm.ACLPatternLiteral)
-	r.twin.barrier[s] = !r.twin.barrier[s]
-	if r.twin.barrier[s] {
-		r.createACLs(s, acl)
-		return
-	}
+	r.createACLs(s, acl)
 	_, err := s.client.Admin().DeleteACLs(r.ctx, acl)
 	r.must(err)
 	r.awaitACLs(s, acl, 0)
