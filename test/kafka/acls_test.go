@@ -235,8 +235,8 @@ func TestPermissionsCarryOver(t *testing.T) {
 	standby.waitCaughtUp(30*time.Second, ends(ctx, t, admin, "orders", "orders-audit", "bills"))
 
 	asKafka := askAsAlice(ctx, t, kafka.Bootstrap())
-	if code, _, errOut := standby.tidemark("mirror", "failover", "standby", "--yes"); code != 0 {
-		t.Fatal(errOut)
+	if code, _, errOut := standby.tidemark("mirror", "failover", "standby", "--yes"); code != 3 { // alice has no password here yet
+		t.Fatal(code, errOut)
 	}
 	out, err := kadm.NewClient(operator).AlterUserSCRAMs(ctx, nil, []kadm.UpsertSCRAM{{User: "alice", Mechanism: kadm.ScramSha256, Iterations: 4096, Password: "alices"}})
 	if err == nil {
