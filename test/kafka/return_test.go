@@ -438,7 +438,7 @@ func (r returnCase) kills() {
 	r.transact(r.here, rebuilt, 10)
 	r.commit(r.here, "kills", orders, 50)
 	want, killed := r.read(r.here, orders, rebuilt), map[meta.ReturnPhase]bool{}
-	r.start(status.ReturnRequest{Rebuild: []string{rebuilt}})
+	r.start(status.ReturnRequest{Rebuild: []string{rebuilt}, NoDeliver: true})
 	r.watch(killed, isDone)
 	r.t.Log("killed in", killed)
 	r.awaitCommitted(r.kafka, "kills", orders, 50)

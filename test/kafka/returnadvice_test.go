@@ -97,7 +97,7 @@ func (r returnCase) exact() {
 		r.t.Fatalf("the return: exit %d\n%s", code, said)
 	}
 	r.expect(0, "Records of "+ledger,
-		"vault", "replay", "--return", "standby", "--bootstrap", r.kafka, "--yes")
+		"vault", "replay", "--return", "standby", "--bootstrap", r.kafka, "--any-order", "--yes")
 	r.expect(0, "exactly-once output", "mirror", "return", "standby", "--status")
 	if _, out, said := r.nodes[0].tidemark("mirror", "status", "standby"); strings.Contains(out+said, "vault replay") {
 		r.t.Errorf("the status advises another replay:\n%s%s", out, said)

@@ -71,7 +71,7 @@ func (r returnCase) renumbered() {
 	r.goBack(1, "Choose --rebuild for: "+strayed, writer, all, "--append=*")
 	table := r.seed(r.here, ".app-counts-changelog", eagerCompaction...)
 	r.compact(table, 200)
-	r.goBack(0, "before they start at Kafka: "+app, writer, all, "--rebuild", strayed, "--copy-only")
+	r.goBack(0, "before they start at Kafka: "+app, writer, all, "--rebuild", strayed, "--no-deliver", "--copy-only")
 	r.nodes[0].kill()
 	r.nodes[0].start()
 	r.nodes[0].waitReady()
