@@ -39,7 +39,7 @@ func TestOneReviewEndsAnIncident(t *testing.T) {
 			}
 			o.op.run("mirror", "wait", "m")
 			o.op.run("vault", "purge", "--replayed", "--yes") // it must spare what waits
-			run(review.Write, "--yes") // as it is printed, it writes no output
+			run(review.Write, "--yes")                        // as it is printed, it writes no output
 			if decision == "write" {
 				run(review.Write, "--with-output", "--yes")
 				run(review.Write, "--with-output", "--yes")
