@@ -219,7 +219,7 @@ func TestReturnAcrossUpgrade(t *testing.T) {
 			if r.goBack(0, "", c.end); c.end == "--abort" {
 				r.awaitStable(r.kafka, topic)
 				r.requireSettings(topic)
-				r.goBack(0, "restart every consumer") // a new return, still at feature level 5
+				r.goBack(0, "restart every consumer", "--no-deliver") // a new return, still at the old feature level
 			}
 			r.requireEqual(want, r.read(r.kafka, topic, forever))
 			r.requireSettings(forever, "cleanup.policy=")
