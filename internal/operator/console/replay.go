@@ -11,7 +11,6 @@ import (
 	"net/url"
 	"time"
 
-	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/mirror/tokafka/replay"
@@ -119,7 +118,7 @@ func (s *Server) replayJob(ctx context.Context, from entrySource, id string, req
 		return nil, err
 	}
 	image := s.node.Image()
-	job := &replay.Job{Cluster: replay.ThisCluster, Level: image.FeatureLevel(meta.FeatureMetadata), WithOutput: req.WithOutput}
+	job := &replay.Job{Cluster: replay.ThisCluster, WithOutput: req.WithOutput}
 	for _, e := range list.Entries {
 		open := func(ctx context.Context) (io.ReadCloser, error) { return from.VaultOpen(ctx, e.ID) }
 		job.Vault = append(job.Vault, replay.Held{Entry: e, Open: open})

@@ -9,7 +9,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
-	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/storage/batch"
@@ -46,19 +45,17 @@ func TestATransactionThatWasReportedAsFailedWaits(t *testing.T) {
 	t.Parallel()
 	const bumping, older = 5, 4 // versions of EndTxn
 	for name, c := range map[string]struct {
-		level, version int16
-		isRestarted    bool
-		table          string
-		atKafka        []string
+		version     int16
+		isRestarted bool
+		table       string
+		atKafka     []string
 	}{
-		"the producer keeps running": {meta.LevelRealEpochs, bumping, false, "orders 2 1", []string{"failed", "plain", "paid"}},
-		"the producer is restarted":  {meta.LevelRealEpochs, bumping, true, "orders 2 1", []string{"failed", "plain", "paid"}},
-		"before the upgrade":         {meta.LevelStreams, bumping, false, "orders 2 1", []string{"failed", "plain", "paid"}},
-		"its epoch has several":      {meta.LevelRealEpochs, older, false, "orders 1 2", []string{"failed", "plain"}},
+		"the producer keeps running": {bumping, false, "orders 2 1", []string{"failed", "plain", "paid"}},
+		"the producer is restarted":  {bumping, true, "orders 2 1", []string{"failed", "plain", "paid"}},
+		"its epoch has several":      {older, false, "orders 1 2", []string{"failed", "plain"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, layout{}, func(_ *testing.T, p *pair) {
-				p.here.setLevel(c.level)
 				p.kafka.createTopic("orders", 1, week)
 				p.startMirror("orders")
 				p.failOver()

@@ -1,7 +1,6 @@
 package tokafka
 
 import (
-	"fmt"
 	"reflect"
 	"slices"
 	"strings"
@@ -31,17 +30,6 @@ func (p *pair) advice() (verdict.Level, string) {
 	check(p.t, err)
 	s := st.Situation
 	return s.Level, strings.Join([]string{s.Risk, s.Next, s.Command, p.causes()}, "\n")
-}
-
-// setLevel gives a cluster another feature level, which an operator can only raise.
-func (b *node) setLevel(level int16) {
-	b.t.Helper()
-	image := b.Image()
-	levels, _ := image.FinalizedFeatures()
-	levels[meta.FeatureMetadata] = level
-	write := meta.Put(image.Keys().Features(), meta.FeaturesRecord{Levels: levels}.Encode())
-	_, err := b.Commit(b.t.Context(), meta.Plan{Then: []meta.Op{write}})
-	check(b.t, err)
 }
 
 func (b *node) ledgerSize() (n int) {
@@ -84,20 +72,18 @@ func TestALostVaultIsNotTakenForNothingToRecover(t *testing.T) {
 	})
 }
 
-func TestTheLedgerIsBuiltFromWhatAnEarlierLevelHasStored(t *testing.T) {
+// Releases before the ledger have left vault entries, but no keys in the metadata.
+func TestTheLedgerIsBuiltFromTheVault(t *testing.T) {
 	inBubble(t, layout{}, func(t *testing.T, p *pair) {
-		p.here.setLevel(meta.LevelFaithful)
 		id := p.rebuildWithTail()
 		before := p.returnStatus()
-		if len(before.Unrecovered) != 1 || p.here.ledgerSize() > 0 {
-			t.Fatalf("at level 9, the status lists %+v and the ledger has %d entries", before.Unrecovered, p.here.ledgerSize())
+		_, err := p.here.Commit(t.Context(), meta.Plan{Then: []meta.Op{meta.Delete(p.here.Image().Keys().Ledger(id))}})
+		check(t, err)
+		if e := p.entry(vault.CauseSourceTail); !e.IsProtected() {
+			t.Errorf("the entry is %s", e.State)
 		}
-		p.here.setLevel(meta.LevelRecorded)
-		await(t, "the entry is in the ledger", func() bool {
-			_, found := p.here.Image().LedgerEntry(id)
-			return found
-		})
-		if after := p.returnStatus(); !reflect.DeepEqual(after.Unrecovered, before.Unrecovered) {
+		await(t, "the entry is in the ledger", func() bool { return p.here.ledgerSize() == 1 })
+		if after := p.returnStatus(); len(after.Unrecovered) != 1 || !reflect.DeepEqual(after.Unrecovered, before.Unrecovered) {
 			t.Errorf("the status lists %+v, and listed %+v", after.Unrecovered, before.Unrecovered)
 		}
 	})
@@ -175,30 +161,24 @@ func TestASecondRestoreDoesNotHideWhatTheFirstHasRemoved(t *testing.T) {
 }
 
 func TestTheStatusNamesMirroredRecordsThatKafkaHasLost(t *testing.T) {
-	t.Parallel()
-	for _, level := range []int16{meta.LevelFaithful, meta.LevelRecorded} {
-		t.Run(fmt.Sprint("level ", level), func(t *testing.T) {
-			inBubble(t, neverSyncs, func(t *testing.T, p *pair) {
-				p.here.setLevel(level)
-				p.kafka.createTopic("orders", 1, week)
-				p.kafka.produce("orders", "a", "b")
-				p.startMirror("orders")
-				p.cutKafkasPower()
-				p.kafka.produce("orders", "other")
-				p.awaitMirrored("orders")
-				time.Sleep(time.Minute)
-				e := p.entry(log.CauseDivergence)
-				replay := "tidemark vault replay " + e.ID + " --bootstrap " + kafkaAddress
-				if level, advice := p.advice(); level == verdict.Pass || !strings.Contains(advice, replay) || !e.IsProtected() {
-					t.Errorf("protected: %t; the status has the level %s:\n%s", e.IsProtected(), level, advice)
-				}
-				check(t, p.here.Vault().NoteReplay(e.ID, vault.Replay{Topic: "orders"}))
-				if _, advice := p.advice(); strings.Contains(advice, e.ID) || p.here.ledgerSize() > 0 {
-					t.Errorf("after the replay, the status says:\n%s", advice)
-				}
-			})
-		})
-	}
+	inBubble(t, neverSyncs, func(t *testing.T, p *pair) {
+		p.kafka.createTopic("orders", 1, week)
+		p.kafka.produce("orders", "a", "b")
+		p.startMirror("orders")
+		p.cutKafkasPower()
+		p.kafka.produce("orders", "other")
+		p.awaitMirrored("orders")
+		time.Sleep(time.Minute)
+		e := p.entry(log.CauseDivergence)
+		replay := "tidemark vault replay " + e.ID + " --bootstrap " + kafkaAddress
+		if level, advice := p.advice(); level == verdict.Pass || !strings.Contains(advice, replay) || !e.IsProtected() {
+			t.Errorf("protected: %t; the status has the level %s:\n%s", e.IsProtected(), level, advice)
+		}
+		check(t, p.here.Vault().NoteReplay(e.ID, vault.Replay{Topic: "orders"}))
+		if _, advice := p.advice(); strings.Contains(advice, e.ID) || p.here.ledgerSize() > 0 {
+			t.Errorf("after the replay, the status says:\n%s", advice)
+		}
+	})
 }
 
 func TestAReturnThatRewritesLostRecordsOwesNone(t *testing.T) {

@@ -122,7 +122,7 @@ func clientAdvice(rec *meta.MirrorRecord, routes driving.Routes) []note.Note {
 		kind = step
 		text += fmt.Sprintf(" %s Run `%s`.", step.Action, step.Commands[0])
 	}
-	if len(ret.Findings) == 0 { // below feature level 8, only the preview names the clients
+	if len(ret.Findings) == 0 { // only the preview has named the clients
 		kind = note.After.Of("clients")
 	}
 	return kind.For(text)

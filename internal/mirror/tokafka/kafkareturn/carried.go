@@ -10,8 +10,6 @@ import (
 	"tidemark/internal/core/standby/note"
 	"tidemark/internal/mirror/report/situation"
 	"tidemark/internal/mirror/status"
-	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
-	"tidemark/internal/mirror/tokafka/ledger"
 	"tidemark/internal/storage/vault"
 )
 
@@ -20,11 +18,11 @@ import (
 // planWithUnreplayed plans a return that is about to begin.
 func (svc *Service) planWithUnreplayed(ctx context.Context, rec *meta.MirrorRecord, r status.ReturnRequest) (*meta.Return, error) {
 	ret, err := svc.plans.PlanReturn(ctx, rec, r)
-	if err == nil && (&adoption.Promotion{Mirror: rec}).Lossless() && ledger.IsStored(svc.env.Node.Image()) {
+	if err == nil && (&adoption.Promotion{Mirror: rec}).Lossless() {
 		ret.AfterSwitchover = true
 	}
 	last := rec.Return
-	if err != nil || last == nil || localstate.FeatureLevel(svc.env) < meta.LevelFaithful {
+	if err != nil || last == nil {
 		return ret, err
 	}
 	isDeleted := func(t meta.ReturnTopic) bool { return rec.HasDeleted(t.KafkaID) }
@@ -33,7 +31,7 @@ func (svc *Service) planWithUnreplayed(ctx context.Context, rec *meta.MirrorReco
 		return ret, nil
 	}
 	st := status.ReturnStatus{Mirror: rec.Name}
-	if err := svc.addUnrecovered(ctx, &st, svc.holdingsOf(ctx, rec.Name)); err != nil {
+	if err := svc.addUnrecovered(&st, svc.holdingsOf(ctx, rec.Name)); err != nil {
 		return nil, err
 	}
 	isLeft := map[string]bool{}

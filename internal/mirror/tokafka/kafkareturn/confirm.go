@@ -13,7 +13,6 @@ import (
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/peer"
-	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
 	"tidemark/internal/mirror/tokafka/ledger"
 	"tidemark/internal/storage/log"
 	"tidemark/internal/storage/vault"
@@ -75,7 +74,7 @@ func (svc *Service) confirmEntries() {
 	kafkaCheckedAt := clock.Now(svc.env.Ctx)
 	for ctx := svc.env.Ctx; host.Sleep(ctx, superviseInterval); {
 		image := svc.env.Node.Image()
-		state := fmt.Sprint(svc.env.VaultWriter.Usage(), localstate.StoresSafeguards(image))
+		state := fmt.Sprint(svc.env.VaultWriter.Usage())
 		for e := range image.Mirrors() {
 			state += fmt.Sprint(" ", e.ModRevision)
 		}
@@ -133,7 +132,7 @@ func (svc *Service) claims(image *meta.Image) (list []claim, err error) {
 			continue
 		}
 		if at := returnedTo(image, e); e.AtKafka == nil && at != nil {
-			if e.AtKafka = at; localstate.StoresSafeguards(image) && err == nil {
+			if e.AtKafka = at; err == nil {
 				err = svc.env.VaultWriter.NoteAtKafka(e.ID, *at)
 			}
 		}

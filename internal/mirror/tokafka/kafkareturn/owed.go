@@ -7,7 +7,6 @@ import (
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/fate"
-	"tidemark/internal/mirror/peer"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/mirror/tokafka/ledger"
 	"tidemark/internal/storage/vault"
@@ -51,13 +50,9 @@ type holdings struct {
 	ledger.View
 	// err says why entries may be missing.
 	err error
-	// isStored is false below feature level 10. Nodes may then run a release without a ledger, so a return's and a
-	// restore's entries are taken from the requests that it serves.
-	isStored bool
 }
 
-func (svc *Service) holdingsOf(ctx context.Context, mirror string) holdings {
-	h := holdings{isStored: ledger.IsStored(svc.env.Node.Image())}
+func (svc *Service) holdingsOf(ctx context.Context, mirror string) (h holdings) {
 	if svc.env.VaultWriter != nil {
 		h.View, h.err = svc.ledger.View(ctx, mirror)
 	}
@@ -71,19 +66,14 @@ func (h holdings) held(kinds ...string) []ledger.Entry {
 	})
 }
 
-// tails returns the entries of opTails.
-func (svc *Service) tails(ctx context.Context, rec *meta.MirrorRecord, h holdings) (tails []savedTail, err error) {
-	if !h.isStored {
-		found, err := opTails.Everywhere(ctx, svc.peers, rec.Name, peer.None{})
-		return slices.Concat(found...), err
-	}
+func (h holdings) tails(rec *meta.MirrorRecord) (tails []savedTail) {
 	for _, e := range h.held(meta.LedgerTail, meta.LedgerDisplaced) {
 		tails = append(tails, tailOf(e))
 	}
 	for _, id := range h.Damaged {
 		tails = append(tails, describeDamaged(rec.Return, vault.Entry{ID: id, Damaged: "unreadable"})...)
 	}
-	return tails, h.err
+	return tails
 }
 
 // tailsToDeliver is a driving.Tails. Tails that an earlier return has left stay the operator's decision.
@@ -104,34 +94,22 @@ func (svc *Service) tailsToDeliver(
 	return unreplayed(tails), delivered, h.err
 }
 
-// skipped returns the entries of opSkipped.
-func (svc *Service) skipped(ctx context.Context, rec *meta.MirrorRecord, h holdings) (tails []savedTail, err error) {
-	if !h.isStored {
-		found, err := opSkipped.Everywhere(ctx, svc.peers, rec.Name, peer.None{})
-		return slices.Concat(found...), err
-	}
+func (h holdings) skipped(rec *meta.MirrorRecord) (tails []savedTail) {
 	for _, e := range h.held(meta.LedgerSkipped) {
 		if e.Return == rec.Return.ID {
 			tails = append(tails, tailOf(e))
 		}
 	}
-	return tails, h.err
+	return tails
 }
 
-// removed returns the entries of opRemoved.
-func (svc *Service) removed(
-	ctx context.Context, mirror string, topics map[string]meta.ReplacedTopic, h holdings,
-) (removed []removedEntry, err error) {
-	if !h.isStored {
-		found, err := opRemoved.Everywhere(ctx, svc.peers, mirror, topics)
-		return slices.Concat(found...), err
-	}
+func (h holdings) removed(topics map[string]meta.ReplacedTopic) (removed []removedEntry) {
 	for _, e := range h.held(meta.LedgerRemoved) {
 		if _, isListed := slices.BinarySearch(topics[e.Topic].Entries, e.ID); isListed {
 			removed = append(removed, removedEntry{savedTail: tailOf(e), Successor: e.Successor, Start: e.Start})
 		}
 	}
-	return removed, h.err
+	return removed
 }
 
 // owed returns the open entries, except those of a return in progress.
@@ -160,11 +138,7 @@ func (svc *Service) Owed(ctx context.Context, name string) []status.OwedEntry {
 		return nil
 	}
 	var h holdings
-	if ledger.IsStored(svc.env.Node.Image()) {
-		h.Entries = svc.ledger.Stored(ctx, name)
-	} else {
-		h = svc.holdingsOf(ctx, name)
-	}
+	h.Entries = svc.ledger.Stored(ctx, name)
 	if rec.Return == nil || rec.Return.Phase != meta.ReturnAborted {
 		return h.owed()
 	}

@@ -9,17 +9,11 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/note"
-	"tidemark/internal/core/standby/returnplan/planrecord"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/mirrorconfig"
-	"tidemark/internal/mirror/peer"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/storage/vault"
 )
-
-var opRemoved = peer.Operation[map[string]meta.ReplacedTopic, []removedEntry]{
-	Name: "source-restore-entries", Timeout: peer.StatusTimeout, Field: peer.FieldReturn,
-}
 
 // removedEntry is one node's copy of records that a restore has removed from the source.
 type removedEntry struct {
@@ -27,23 +21,6 @@ type removedEntry struct {
 	// Successor is set unless they are of the topic that was restored. Start is the entry's first offset.
 	Successor bool
 	Start     types.Offset
-}
-
-// serveRemoved lists this node's vault entries of the topics in the request.
-func (r *Restorer) serveRemoved(
-	_ context.Context, _ peer.Header, topics map[string]meta.ReplacedTopic,
-) ([]removedEntry, error) {
-	entries, err := r.svc.env.Vault.List()
-	if err != nil {
-		return nil, err
-	}
-	var found []removedEntry
-	for _, e := range entries {
-		if t := topics[e.Topic]; planrecord.Has(t.Entries, e.ID) {
-			found = append(found, describeRemoved(t, e))
-		}
-	}
-	return found, nil
 }
 
 // describeRemoved finds the part of an entry that was committed after the restored time. Below the restored end, an entry
@@ -104,7 +81,7 @@ func (r *Restorer) addSteps(ctx context.Context, st *status.ReturnStatus) error 
 	st.Secured = mirrorconfig.IsSecured(rec)
 	h := r.svc.holdingsOf(ctx, st.Mirror)
 	st.Owed = h.notOffered()
-	r.addRemoved(ctx, st, rec.SourceRestore.ToSource.Replaced, h)
+	r.addRemoved(st, rec.SourceRestore.ToSource.Replaced, h)
 	steps := stepsAfterRestore(rec.SourceRestore, st)
 	st.Message, st.Findings = append(st.Message, note.Messages(steps)...), append(st.Findings, steps...)
 	return nil
@@ -119,7 +96,7 @@ func replacedByName(replaced []meta.ReplacedTopic) map[string]meta.ReplacedTopic
 }
 
 // addRemoved lists the entries of the newest restore that has replaced topics, in the order of their replay.
-func (r *Restorer) addRemoved(ctx context.Context, st *status.ReturnStatus, replaced []meta.ReplacedTopic, h holdings) {
+func (r *Restorer) addRemoved(st *status.ReturnStatus, replaced []meta.ReplacedTopic, h holdings) {
 	topics, expected := replacedByName(replaced), 0
 	for _, t := range replaced {
 		expected += len(t.Entries)
@@ -127,7 +104,7 @@ func (r *Restorer) addRemoved(ctx context.Context, st *status.ReturnStatus, repl
 	if expected == 0 {
 		return
 	}
-	found, silent := r.svc.removed(ctx, st.Mirror, topics, h)
+	found, silent := h.removed(topics), h.err
 	all := inReplayOrder(found)
 	for _, e := range all {
 		advice := topics[e.Topic].Replay

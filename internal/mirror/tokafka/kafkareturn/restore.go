@@ -29,7 +29,6 @@ func (svc *Service) ToSource() *Restorer { return svc.restorer }
 
 func newRestorer(svc *Service) *Restorer {
 	r := &Restorer{svc: svc}
-	opRemoved.Handle(svc.peers, r.serveRemoved)
 	opRestoreStatus.Handle(svc.peers, func(_ context.Context, h peer.Header, _ *peer.None) (status.ReturnStatus, error) {
 		return r.statusHere(h.Mirror)
 	})

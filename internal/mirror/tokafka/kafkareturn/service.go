@@ -61,8 +61,6 @@ func New(
 	opConfirm.Handle(peers, svc.serveConfirm)
 	opCompare.Handle(peers, svc.serveCompare)
 	opTranslate.Handle(peers, svc.serveTranslate)
-	opTails.Handle(peers, svc.serveTails)
-	opSkipped.Handle(peers, svc.serveSkipped)
 	opReturned.Handle(peers, svc.serveReturned)
 	opStranded.Handle(peers, svc.serveStranded)
 	opStatus.Handle(peers, func(_ context.Context, h peer.Header, _ *peer.None) (status.ReturnStatus, error) {

@@ -2,13 +2,11 @@ package kafkareturn
 
 import (
 	"cmp"
-	"context"
 	"slices"
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/returnplan/planrecord"
-	"tidemark/internal/mirror/peer"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/storage/vault"
 )
@@ -48,28 +46,13 @@ func (svc *Service) skippedTails(ret *meta.Return, entries []vault.Entry) (tails
 	return tails
 }
 
-func (svc *Service) serveSkipped(_ context.Context, r peer.Header, _ peer.None) ([]savedTail, error) {
-	rec, err := svc.mirror(r.Mirror)
-	if err != nil {
-		return nil, err
-	}
-	if rec.Return == nil {
-		return nil, peer.ErrNoResult
-	}
-	entries, err := svc.env.Vault.List()
-	if err != nil {
-		return nil, err
-	}
-	return svc.skippedTails(rec.Return, entries), nil
-}
-
 // addSkipped adds the skipped records that no node has delivered or purged.
-func (svc *Service) addSkipped(ctx context.Context, st *status.ReturnStatus, h holdings) error {
+func (svc *Service) addSkipped(st *status.ReturnStatus, h holdings) error {
 	rec, err := svc.mirror(st.Mirror)
 	if err != nil || rec.Return == nil || len(planrecord.MostSkipped(rec.Return, rec.Return.GroupEffects)) == 0 {
 		return err
 	}
-	tails, err := svc.skipped(ctx, rec, h)
+	tails, err := h.skipped(rec), h.err
 	if err != nil {
 		st.Unsearched = cmp.Or(st.Unsearched, phrase.Brief(err.Error()))
 	}

@@ -20,7 +20,7 @@ func (svc *Service) Status(ctx context.Context, name string) (status.ReturnStatu
 	if err == nil && st.Phase == meta.ReturnDone {
 		h := svc.holdingsOf(ctx, name)
 		st.Owed = h.notOffered()
-		err = cmp.Or(svc.addUnrecovered(ctx, &st, h), svc.addSkipped(ctx, &st, h), svc.addReview(ctx, &st, h),
+		err = cmp.Or(svc.addUnrecovered(&st, h), svc.addSkipped(&st, h), svc.addReview(ctx, &st, h),
 			svc.addStranded(ctx, &st))
 	}
 	if err != nil {

@@ -10,7 +10,6 @@ import (
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/role/aclfence"
 	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
-	"tidemark/internal/mirror/tokafka/ledger"
 )
 
 const (
@@ -108,7 +107,7 @@ func (svc *Service) due(image *meta.Image) map[string]routine {
 	for e := range image.Mirrors() {
 		if ret := e.Record.Writing(); ret != nil {
 			due["return/"+e.ID] = routine{version: ret, revision: e.ModRevision, run: func(ctx context.Context) {
-				if ret == e.Record.Return && ret.Phase == meta.ReturnPreparing && ledger.IsStored(image) {
+				if ret == e.Record.Return && ret.Phase == meta.ReturnPreparing {
 					svc.holdingsOf(ctx, e.ID) // the nodes enter the saved tails before Kafka's are deleted
 				}
 				svc.drivers.Drive(ctx, e)

@@ -122,9 +122,6 @@ func isMarkedLost(e vault.Entry) bool {
 // markLost records which entries have records that Kafka has lost, including a follower's copy of one, because a replay
 // needs to know that after the partition has changed. It updates them in the list.
 func (svc *Service) markLost(image *meta.Image, entries []vault.Entry) (err error) {
-	if image.FeatureLevel(meta.FeatureMetadata) < meta.LevelFaithful {
-		return nil
-	}
 	for i, e := range entries {
 		if e.Cause != log.CauseDivergence || e.AtKafka != nil || e.IsReplayed() {
 			continue

@@ -2,7 +2,6 @@ package kafkareturn
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"path"
 	"slices"
@@ -14,14 +13,8 @@ import (
 	"tidemark/internal/core/standby/returnplan/planrecord"
 	"tidemark/internal/core/standby/returnplan/returnapi"
 	"tidemark/internal/core/types"
-	"tidemark/internal/mirror/peer"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/storage/vault"
-)
-
-var (
-	opTails   = peer.Operation[peer.None, []savedTail]{Name: "return-tails", Timeout: peer.StatusTimeout, Field: peer.FieldReturn}
-	opSkipped = peer.Operation[peer.None, []savedTail]{Name: "return-skipped", Timeout: peer.StatusTimeout, Field: peer.FieldReturn}
 )
 
 // savedTail is one node's copy of a tail that a return deleted at Kafka.
@@ -46,20 +39,8 @@ type savedTail struct {
 	Carried *meta.TailReplay `json:",omitempty"`
 }
 
-// serveTails lists this node's vault entries with the tails that the newest return deleted. An
-// aborted return before it may have saved them, or also have rebuilt their topic.
-func (svc *Service) serveTails(_ context.Context, r peer.Header, _ peer.None) ([]savedTail, error) {
-	rec, err := svc.mirror(r.Mirror)
-	if err != nil {
-		return nil, err
-	}
-	entries, err := svc.env.Vault.List()
-	if err != nil {
-		return nil, err
-	}
-	return tailsOf(rec, entries), nil
-}
-
+// tailsOf lists the vault entries with the tails that the newest return deleted. An aborted return before it may have saved
+// them, or also have rebuilt their topic.
 func tailsOf(rec *meta.MirrorRecord, entries []vault.Entry) (tails []savedTail) {
 	for _, e := range entries {
 		tails = append(tails, describeDamaged(rec.Return, e)...)
@@ -237,12 +218,12 @@ func mayHaveRemovedTails(rec *meta.MirrorRecord) bool {
 }
 
 // addUnrecovered adds the deleted tails, and the returned records that Kafka has lost, which no node has replayed or purged.
-func (svc *Service) addUnrecovered(ctx context.Context, st *status.ReturnStatus, h holdings) error {
+func (svc *Service) addUnrecovered(st *status.ReturnStatus, h holdings) error {
 	rec, err := svc.mirror(st.Mirror)
 	if err != nil || rec.Return == nil {
 		return err
 	}
-	tails, err := svc.tails(ctx, rec, h)
+	tails, err := h.tails(rec), h.err
 	st.Displaced = unreplayed(slices.DeleteFunc(slices.Clone(tails), func(t savedTail) bool { return !t.Displaced }))
 	isTail := func(t savedTail) bool { return !t.Displaced && !t.Damaged }
 	if !mayHaveRemovedTails(rec) && !slices.ContainsFunc(tails, isTail) {

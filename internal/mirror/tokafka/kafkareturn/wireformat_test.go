@@ -9,7 +9,7 @@ import (
 	"tidemark/internal/testkit/mirrortest"
 )
 
-// TestReleasedRequestsAreServed pins the bytes that nodes of earlier releases send and expect.
+// TestReleasedRequestsAreServed pins the bytes that nodes of the previous release send and expect.
 func TestReleasedRequestsAreServed(t *testing.T) {
 	env := mirrortest.NewEnv(t, mirrortest.WithCut(t, 1, meta.WantRunning, nil))
 	router := peer.NewRouter(env)
@@ -17,7 +17,6 @@ func TestReleasedRequestsAreServed(t *testing.T) {
 	for _, c := range []struct{ operation, body, want string }{
 		{"return-confirm", `,"return":[{"Topic":"t"}]`, `[{"Topic":"","Partition":0,"return":[0]}]`},
 		{"return-recall", `,"return":"a plan"`, `null`},
-		{"return-skipped", ``, `null`},
 		{"return-stranded", ``, `null`},
 		{"return-status", `,"return":null`, `INVALID_REQUEST: return of mirror m: none yet`},
 		{"source-restore-status", `,"return":null`, `INVALID_REQUEST: restore at the source of mirror m: none yet`},

@@ -1,8 +1,8 @@
 // Package ledger records in the metadata which vault entries have records that applications are missing.
 //
 // Each node enters the entries of its own vault, so an entry stays known when its holders are down or have lost their
-// disks. Only evidence or the operator closes one: a replay, or a purge of every copy. Below feature level 10 nothing
-// is stored, and the running nodes are asked instead. See docs/internals/ledger.md.
+// disks. Only evidence or the operator closes one: a replay, or a purge of every copy.
+// See docs/internals/ledger.md.
 package ledger
 
 import (
@@ -99,8 +99,6 @@ type report struct {
 	Revision meta.Revision
 	Damaged  []string         `json:",omitempty"`
 	Tallies  map[string]Tally `json:",omitempty"`
-	// Unstored has the entries while the feature level does not allow storing them.
-	Unstored map[string]*meta.LedgerRecord `json:",omitempty"`
 }
 
 var opUpdate = peer.Operation[peer.None, report]{Name: "ledger-update", Timeout: peer.StatusTimeout, Field: peer.FieldReturn}
@@ -110,11 +108,6 @@ func New(node Node, peers *peer.Router, survey func(*meta.Image) (Contents, erro
 	l := &Ledger{node: node, peers: peers, survey: survey, wake: make(chan struct{}, 1), turn: make(chan struct{}, 1)}
 	opUpdate.Handle(peers, func(ctx context.Context, _ peer.Header, _ peer.None) (report, error) { return l.update(ctx) })
 	return l
-}
-
-// IsStored reports whether a cluster keeps the ledger in its metadata.
-func IsStored(image *meta.Image) bool {
-	return image.FeatureLevel(meta.FeatureMetadata) >= meta.LevelRecorded
 }
 
 // Changed must be called after each change of the vault. It does not block.
@@ -190,9 +183,6 @@ func (l *Ledger) compare(ctx context.Context) (isCurrent bool, err error) {
 	}
 	now.report = report{Revision: now.image.Revision(), Damaged: contents.Damaged, Tallies: contents.Tallies}
 	wanted := enter(now.image, l.node.NodeID(), contents.Copies)
-	if !IsStored(now.image) {
-		now.report.Unstored, wanted = wanted, nil
-	}
 	if len(wanted) == 0 {
 		l.last = now
 		return true, nil
@@ -240,7 +230,7 @@ func (l *Ledger) View(ctx context.Context, mirror string) (view View, err error)
 		}
 	}
 	err = errors.Join(err, l.awaitRevision(ctx, revision))
-	view.Entries = entriesOf(l.node.Image(), reports, mirror)
+	view.Entries = entriesOf(l.node.Image(), mirror)
 	return view, err
 }
 
@@ -254,7 +244,7 @@ func (l *Ledger) Enter(ctx context.Context) {
 // Stored returns a mirror's entries without waiting for other nodes, which enter their changes within seconds.
 func (l *Ledger) Stored(ctx context.Context, mirror string) []Entry {
 	l.Enter(ctx)
-	return entriesOf(l.node.Image(), nil, mirror)
+	return entriesOf(l.node.Image(), mirror)
 }
 
 func (l *Ledger) awaitRevision(ctx context.Context, revision meta.Revision) error {

@@ -198,27 +198,10 @@ func plansFor(image *meta.Image, wanted changes) (plans []meta.Plan) {
 	return plans
 }
 
-// entriesOf returns a mirror's stored entries together with those that nodes could not store, sorted by id.
-func entriesOf(image *meta.Image, reports []report, mirror string) (entries []Entry) {
-	all := map[string]meta.LedgerRecord{}
-	for e := range image.Ledger() {
-		all[e.ID] = *e.Record
-	}
-	for _, r := range reports {
-		for id, unstored := range r.Unstored {
-			merged, found := all[id]
-			if found {
-				merged.State = laterState(merged.State, unstored.State)
-				merged.Holders = slices.Concat(merged.Holders, unstored.Holders)
-			} else {
-				merged = *unstored
-			}
-			all[id] = merged
-		}
-	}
-	for _, id := range slices.Sorted(maps.Keys(all)) {
-		e := Entry{ID: id, LedgerRecord: all[id]}
-		if e.Mirror == mirror {
+// entriesOf returns a mirror's entries, sorted by id.
+func entriesOf(image *meta.Image, mirror string) (entries []Entry) {
+	for stored := range image.Ledger() {
+		if e := (Entry{ID: stored.ID, LedgerRecord: *stored.Record}); e.Mirror == mirror {
 			e.Holders = members(image, e.Holders)
 			entries = append(entries, e)
 		}

@@ -65,7 +65,7 @@ func (c *cluster) enter(vaults map[types.BrokerID][]Copy) {
 func (c *cluster) want(want string) {
 	c.t.Helper()
 	got := ""
-	for _, e := range entriesOf(c.image, nil, "m") {
+	for _, e := range entriesOf(c.image, "m") {
 		got += fmt.Sprint(e.ID, ": ", e.Kind, " ", e.State, " ", e.Holders, ";")
 	}
 	if got != want {

@@ -65,8 +65,6 @@ type Job struct {
 	Tails []status.SavedTail
 	// Vault lists vault entries, and includes the entries of the same partition.
 	Vault []Held
-	// Level is the feature level of the vault's cluster, or 0 if that is unknown.
-	Level int16
 
 	// isAdvised is set once Follow has found out which of the entry's transactions are exactly-once output.
 	isAdvised bool
@@ -286,30 +284,24 @@ func (j *Job) recordOf(out Outcome) *vault.Replay {
 		unfinished += out.Unselected
 	}
 	waiting := out.Uncertain + out.Rewritten
-	isRecordable := unfinished == 0 && (waiting == 0 || j.Level >= meta.LevelLongRunning)
-	if !isRecordable && j.Purpose != ForRestore {
+	if unfinished > 0 && j.Purpose != ForRestore {
 		return nil
 	}
 	if out.Overtaken > 0 {
 		return j.progressOf(out)
 	}
 	wasSkipped := func(r vault.Replay) bool { return r.Delivered && r.HasEnded() && r.Topic == j.Topic }
-	hasLedger := j.Level >= meta.LevelRecorded
 	return &vault.Replay{
 		Topic: j.Topic, TopicID: j.TopicID, Partition: j.Partition, Records: out.Replayed + out.Present,
 		Delivered: j.Purpose == ForSkipped || slices.ContainsFunc(j.Entry.Replays, wasSkipped),
 		Partial:   unfinished+waiting > 0,
-		Undecided: hasLedger && waiting+out.Open > 0,
-		Uncertain: hasLedger && out.Uncertain > 0,
+		Undecided: waiting+out.Open > 0,
+		Uncertain: out.Uncertain > 0,
 	}
 }
 
-// progressOf returns what the vault records about a replay that has left out records whose keys have newer values. It returns
-// nil if the cluster's feature level cannot store that.
+// progressOf returns what the vault records about a replay that has left out records whose keys have newer values.
 func (j *Job) progressOf(out Outcome) *vault.Replay {
-	if j.Level < meta.LevelRealEpochs {
-		return nil
-	}
 	return &vault.Replay{
 		Topic: j.Topic, TopicID: j.TopicID, Partition: j.Partition, Records: out.Replayed + out.Present,
 		Delivered: j.Purpose == ForSkipped, Partial: true, Overtaken: out.Overtaken,

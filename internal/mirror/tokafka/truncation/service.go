@@ -46,9 +46,6 @@ func admit(image *meta.Image, name, clusterID string) (*meta.MirrorRecord, error
 	switch {
 	case err != nil:
 		return nil, err
-	case image.FeatureLevel(meta.FeatureMetadata) < meta.LevelFaithful:
-		return nil, fmt.Errorf("mirror %s: this needs feature level %d: %w; run `tidemark cluster upgrade`",
-			name, meta.LevelFaithful, status.ErrState)
 	case clusterID != rec.SourceClusterID:
 		return nil, fmt.Errorf("the log directories belong to cluster %q, and the source of mirror %s is %q: %w",
 			clusterID, name, rec.SourceClusterID, status.ErrState)
@@ -130,9 +127,6 @@ func (svc *Service) Report(ctx context.Context, name string, r status.Truncation
 	count := broker.LeftCount
 	broker.SetLeft(broker.AllLeft())
 	broker.LeftCount = max(broker.LeftCount, count)
-	if image.FeatureLevel(meta.FeatureMetadata) < meta.LevelRecorded {
-		broker.MoreLeft = nil
-	}
 	err = svc.env.Update(ctx, name, func(rec *meta.MirrorRecord) error {
 		others := slices.DeleteFunc(slices.Clone(rec.Truncated), func(b meta.TruncatedBroker) bool {
 			return b.Broker == broker.Broker
@@ -185,7 +179,7 @@ func (svc *Service) Status(name string) (status.TruncationStatus, error) {
 // Offered returns the status of a mirror's truncation, or nil unless it has failed over from Apache Kafka and may have
 // one.
 func Offered(image *meta.Image, rec *meta.MirrorRecord) *status.TruncationStatus {
-	if rec.Want != meta.WantStopped || image.FeatureLevel(meta.FeatureMetadata) < meta.LevelFaithful {
+	if rec.Want != meta.WantStopped {
 		return nil
 	}
 	for t := range image.TopicsByName() {

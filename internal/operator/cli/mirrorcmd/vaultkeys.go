@@ -93,16 +93,14 @@ func noteSameLog(list []nodeEntry) {
 	}
 }
 
-// addOrigin tells a job about the entry's cluster. For an entry that is named by its id, it also finds out what the
-// destination is, and which return or restore has made the entry.
+// addOrigin finds out what the destination of an entry is that is named by its id, and which return or restore has made it.
 func (c *vaultReplayCmd) addOrigin(ctx context.Context, adm *kadm.Client, e nodeEntry, job *replay.Job) error {
+	if c.purpose != replay.ByID || !e.IsFromSource() {
+		return nil
+	}
 	own, err := e.client.Cluster(ctx)
 	if err != nil {
 		return err
-	}
-	job.Level = own.Levels[meta.FeatureMetadata]
-	if c.purpose != replay.ByID || !e.IsFromSource() {
-		return nil
 	}
 	job.Cluster, err = roleOf(ctx, adm, e, own.ClusterID)
 	if err != nil {

@@ -143,7 +143,7 @@ func (v *visit) deliveryTo(topic *meta.ReturnTopic, epoch types.LeaderEpoch) (jo
 	settings, plan := v.env.Config.Topic(local.Record.Configs), topic.Partitions[v.Partition]
 	job = replay.Job{
 		Request: replay.Request{Topic: v.Topic, TopicID: v.ID, Partition: v.Partition, Settings: replay.SettingsOf(settings)},
-		Purpose: replay.ForReturn, Cluster: replay.ThisCluster, Level: localstate.FeatureLevel(v.env),
+		Purpose: replay.ForReturn, Cluster: replay.ThisCluster,
 		Partitions: local.Record.Partitions,
 	}
 	job.Settings.Retention = shortestRetention(job.Settings.Retention, topic)
