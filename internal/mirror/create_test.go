@@ -16,7 +16,6 @@ import (
 func TestAMirrorTakesNothingOfAnEarlierOne(t *testing.T) {
 	n := mirrortest.NewNode(t, 0)
 	keys := meta.KeysOf(mirrortest.ClusterID)
-	n.Put(t, keys.Features(), meta.FeaturesRecord{Levels: map[string]int16{meta.FeatureMetadata: meta.LevelSecurity}}.Encode())
 	guard := mirrortest.ACL("orders", "User:a", acl.Write, acl.Deny)
 	n.Put(t, keys.ACL(guard), meta.NewACLRecord(guard, "m").Encode())
 	m := newTestMirrors(t, host.Options{Node: n, Config: config.Default()})

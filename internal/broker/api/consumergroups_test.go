@@ -130,7 +130,7 @@ func TestConsumerGroupsNeedTheirLevel(t *testing.T) {
 	if !shown() {
 		t.Error("not shown at level 1")
 	}
-	w.apply(map[string][]byte{meta.KeysOf(testCluster).Features(): meta.FeaturesRecord{Levels: map[string]int16{meta.FeatureMetadata: 1}}.Encode()})
+	w.apply(map[string][]byte{meta.KeysOf(testCluster).Features(): meta.FeaturesRecord{Levels: map[string]int16{meta.FeatureMetadata: meta.LevelSafeDefaults}}.Encode()})
 	if shown() {
 		t.Error("shown at level 0")
 	}

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"tidemark/internal/broker/ids"
-	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/testkit/mirrortest"
@@ -30,9 +29,8 @@ func (l *loopback) AskPeer(ctx context.Context, _ types.BrokerID, verb string, b
 	return response, err
 }
 
-func newLoopback(t *testing.T, level int16) *loopback {
+func newLoopback(t *testing.T) *loopback {
 	l := &loopback{Node: mirrortest.NewNode(t, 0), before: func(string) {}}
-	l.Put(t, l.Image().Keys().Features(), meta.FeaturesRecord{Levels: map[string]int16{meta.FeatureMetadata: level}}.Encode())
 	l.router = NewRouter(mirrortest.NewEnv(t, host.Options{Node: l, IDs: ids.System}))
 	l.router.Handle("echo", func(_ context.Context, p Request) ([]Outcome, error) { return []Outcome{{Detail: p.Mirror}}, nil })
 	return l
@@ -48,7 +46,7 @@ func (l *loopback) echo(t *testing.T, size int) error {
 }
 
 func TestLargeBodiesTravelInPages(t *testing.T) {
-	l := newLoopback(t, meta.LevelLargeRecords)
+	l := newLoopback(t)
 	for _, size := range []int{100, 2*pageBytes + 100} {
 		if err := l.echo(t, size); err != nil || len(l.router.held.bodies) > 0 {
 			t.Errorf("%d bytes: %v, %d bodies are still held", size, err, len(l.router.held.bodies))
@@ -58,7 +56,7 @@ func TestLargeBodiesTravelInPages(t *testing.T) {
 
 func TestLostBodyIsAnError(t *testing.T) {
 	for _, lostAt := range []string{opPutPage, "echo", opGetPage} {
-		l := newLoopback(t, meta.LevelLargeRecords)
+		l := newLoopback(t)
 		l.before = func(verb string) {
 			if verb == lostAt {
 				clear(l.router.held.bodies)
@@ -67,17 +65,5 @@ func TestLostBodyIsAnError(t *testing.T) {
 		if err := l.echo(t, pageBytes+100); err == nil || !strings.Contains(err.Error(), "does not hold") {
 			t.Errorf("lost before %s: %v", lostAt, err)
 		}
-	}
-}
-
-func TestOlderBrokersGetNoPages(t *testing.T) {
-	l := newLoopback(t, meta.LevelSourceState)
-	l.before = func(verb string) {
-		if verb != "echo" {
-			t.Errorf("sent %s", verb)
-		}
-	}
-	if err := l.echo(t, pageBytes+100); err != nil {
-		t.Error(err)
 	}
 }

@@ -78,7 +78,10 @@ func newCluster(w *world, name string, spec clusterSpec) *cluster {
 			c.minISR = 2
 		}
 	}
-	c.load()
+	levels := meta.Put(meta.KeysOf(c.id).Features(), meta.FreshFeatures(meta.SupportedFeatures()).Encode())
+	if err := c.commit(meta.Plan{Why: "new cluster", Then: []meta.Op{levels}}); err != nil {
+		panic(err)
+	}
 	for i, r := range spec.Replicas {
 		n := &node{c: c, name: r, id: types.BrokerID(i + 1), mem: vfs.NewMem(), room: -1, cleanEpoch: types.NoBrokerEpoch}
 		n.mem.SetClock(func() time.Time { return time.UnixMilli(int64(w.now)) })

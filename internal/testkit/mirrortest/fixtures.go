@@ -60,7 +60,6 @@ func WithCut(t *testing.T, partitions int32, want string, cut *meta.ConsistentCu
 	keys := meta.KeysOf(ClusterID)
 	n.Put(t, keys.Mirror("m"), meta.MirrorRecord{Name: "m", Want: want, StartID: "s", Bootstrap: []string{"h:1"}, Cut: cut}.Encode())
 	n.Put(t, keys.Name("t"), meta.NameRecord{ID: TopicID}.Encode())
-	n.Put(t, keys.Features(), meta.FeaturesRecord{Levels: map[string]int16{meta.FeatureMetadata: meta.LevelCuts}}.Encode())
 	return host.Options{Node: n}
 }
 

@@ -5,9 +5,11 @@ import (
 	"sync"
 	"testing"
 
+	"tidemark/internal/broker/coordinator"
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
+	"tidemark/internal/core/timeline"
 	"tidemark/internal/core/types"
 	"tidemark/internal/metastore"
 	"tidemark/internal/metastore/mem"
@@ -34,11 +36,12 @@ type Node struct {
 	After  func(meta.Plan) error
 }
 
-// NewNode has one topic with mirrored partitions, led by broker 1.
+// NewNode has one topic with mirrored partitions, led by broker 1, and the feature levels of a new cluster.
 func NewNode(t *testing.T, partitions int32) *Node {
 	t.Helper()
 	n := &Node{store: mem.New(), image: meta.Empty(ClusterID)}
 	keys := meta.KeysOf(ClusterID)
+	n.Put(t, keys.Features(), meta.FreshFeatures(meta.SupportedFeatures()).Encode())
 	n.Put(t, keys.Broker(1), meta.BrokerRecord{ID: 1, DirectoryID: "d", Incarnation: "i"}.Encode())
 	epoch, _ := n.Image().BrokerEpoch(1)
 	n.Put(t, keys.Topic(TopicID), meta.TopicRecord{ID: TopicID, Name: "t", Partitions: partitions}.Encode())
@@ -56,6 +59,26 @@ func (n *Node) Put(t *testing.T, key string, value []byte) {
 	t.Helper()
 	if _, err := n.Apply(meta.Plan{Why: "test", If: []meta.Compare{meta.Absent(key)}, Then: []meta.Op{meta.Put(key, value)}}); err != nil {
 		t.Fatal(err)
+	}
+}
+
+// PutOffsetsTopic creates the groups' topic, with a partition for each leader, which may be types.NoBroker.
+func (n *Node) PutOffsetsTopic(t *testing.T, leaders ...types.BrokerID) {
+	t.Helper()
+	keys, id := meta.KeysOf(ClusterID), types.TopicID{8}
+	topic := meta.TopicRecord{ID: id, Name: coordinator.OffsetsTopic, Internal: true, Partitions: int32(len(leaders))}
+	n.Put(t, keys.Topic(id), topic.Encode())
+	n.Put(t, keys.Name(coordinator.OffsetsTopic), meta.NameRecord{ID: id}.Encode())
+	for p, leader := range leaders {
+		epoch, _ := n.Image().BrokerEpoch(leader)
+		if leader == types.NoBroker {
+			epoch = types.NoBrokerEpoch
+		}
+		n.Put(t, keys.Partition(id, int32(p)), meta.PartitionRecord{
+			Replicas: []types.BrokerID{1, 2}, ISR: []meta.ISRMember{{ID: 1, BrokerEpoch: 1}},
+			Leader: leader, LeaderEpoch: types.LeaderEpoch(4 + p), LeaderBrokerEpoch: epoch,
+			MinISR: 1, Writable: true, Timelines: timeline.List{timeline.Root(ClusterID, id)},
+		}.Encode())
 	}
 }
 

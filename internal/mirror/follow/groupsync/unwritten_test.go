@@ -38,8 +38,10 @@ func (usedGroups) ListCommitted(_ context.Context, name string) ([]coordinator.O
 func syncerWithLeader(t *testing.T, end func() (types.Offset, error)) *Syncer {
 	n := mirrortest.NewNode(t, 1)
 	n.Put(t, meta.KeysOf(mirrortest.ClusterID).Name("t"), meta.NameRecord{ID: mirrortest.TopicID}.Encode())
+	n.PutOffsetsTopic(t, 1)
 	env := mirrortest.NewEnv(t, host.Options{Node: n, Groups: usedGroups{}})
 	g := New(mirrortest.NewLink(t, env, "m", &listingSource{}), peer.NewRouter(env))
+	g.peers.Handle(partGroupsUnwritten, (&handlers{syncerOf: func(string) *Syncer { return g }}).unwrittenHere)
 	g.peers.Handle(peer.OpEnds, func(context.Context, peer.Request) ([]peer.Outcome, error) {
 		offset, err := end()
 		if err != nil {

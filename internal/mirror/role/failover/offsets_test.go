@@ -57,6 +57,7 @@ func promoterWith(t *testing.T, n host.Node, groups host.Groups) *Promoter {
 // nodeAtPoint leads t-0, which a consistent failover is about to promote at offset 3.
 func nodeAtPoint(t *testing.T) *mirrortest.Node {
 	n, keys := mirrortest.NewNode(t, 1), meta.KeysOf(mirrortest.ClusterID)
+	n.PutOffsetsTopic(t, 1)
 	cut := &meta.ConsistentCut{ID: "c", StartID: "s", Offsets: map[string][]types.Offset{mirrortest.TopicID.String(): {3}}}
 	n.Put(t, keys.Name("t"), meta.NameRecord{ID: mirrortest.TopicID}.Encode())
 	n.Put(t, keys.Mirror("m"), meta.MirrorRecord{Name: "m", Want: meta.WantStopped, StartID: "s", Cut: cut}.Encode())

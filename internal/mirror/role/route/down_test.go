@@ -19,7 +19,6 @@ func serviceWithStatus(t *testing.T, words string) (*Service, *meta.MirrorRecord
 	env := mirrortest.NewEnv(t, host.Options{Node: node})
 	rec := &meta.MirrorRecord{Name: "m", Bootstrap: []string{"a:1"}, Want: meta.WantRunning}
 	node.Put(t, node.Image().Keys().Mirror("m"), rec.Encode())
-	node.Put(t, node.Image().Keys().Features(), meta.FreshFeatures(meta.SupportedFeatures()).Encode())
 	cfg := script(t, `if [ "$1" = status ]; then echo `+words+`; else echo "$1" > "$0.log"; fi`)
 	return New(Deps{Config: cfg, Node: node, Emit: func(status.Event) {}, Ctx: env.Ctx, Start: env.Start,
 		Update: env.Update}), rec

@@ -65,7 +65,7 @@ func TestFencesAreTold(t *testing.T) {
 // TestAWayBackNamesWhatStaysClosed: a topic that was failed over alone during a switchover
 // that went back has its copy written here; its source stays as it is.
 func TestAWayBackNamesWhatStaysClosed(t *testing.T) {
-	_, n, s := newAttempt(t, meta.LevelAttempts)
+	_, n, s := newAttempt(t)
 	if got := s.svc.stayClosedWords("m", "s", 1); got != "" {
 		t.Errorf("nothing was failed over, and it says %q", got)
 	}

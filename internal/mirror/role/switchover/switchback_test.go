@@ -19,14 +19,13 @@ import (
 	"tidemark/internal/testkit/mirrortest"
 )
 
-// newAttempt is a switchover of a running mirror, in a cluster of the given level, that has begun.
-func newAttempt(t *testing.T, level int16) (*scriptedSource, *mirrortest.Node, *sides) {
+// newAttempt is a switchover of a running mirror that has begun.
+func newAttempt(t *testing.T) (*scriptedSource, *mirrortest.Node, *sides) {
 	t.Helper()
 	n := mirrortest.NewNode(t, 1)
 	keys := meta.KeysOf(mirrortest.ClusterID)
 	n.Put(t, keys.Name("t"), meta.NameRecord{ID: mirrortest.TopicID}.Encode())
 	n.Put(t, keys.Mirror("m"), meta.MirrorRecord{Name: "m", Want: meta.WantRunning, StartID: "s", Bootstrap: []string{"h:1"}}.Encode())
-	n.Put(t, keys.Features(), meta.FeaturesRecord{Levels: map[string]int16{meta.FeatureMetadata: level}}.Encode())
 	src := &scriptedSource{answers: map[string][]any{}}
 	src.topic = source.Topic{Name: "t", ID: mirrortest.TopicID, Partitions: []source.Partition{{Leader: 7, LeaderEpoch: 3}}}
 	m := newTestSwitchover(t, host.Options{Node: n})
@@ -53,7 +52,7 @@ func (s *sides) state(t *testing.T) string {
 // TestAnOrderWhoseAnswerIsLost: the order was committed, and its node doesn't know: it asks
 // its source for nothing, and finds out. The operator was told that it went back.
 func TestAnOrderWhoseAnswerIsLost(t *testing.T) {
-	src, n, s := newAttempt(t, meta.LevelAttempts)
+	src, n, s := newAttempt(t)
 	n.After = func(meta.Plan) error { n.After = nil; return errors.New("the answer is lost") }
 	if err := s.order(t.Context()); err == nil {
 		t.Fatal("the answer came")
@@ -78,7 +77,7 @@ func (s *sides) presentRecord() *meta.MirrorRecord {
 // TestASwitchoverThatWasGivenUpOrdersNothing: another node was quicker; and what this one
 // gives up by itself it takes back, with the attempt's number.
 func TestASwitchoverThatWasGivenUpOrdersNothing(t *testing.T) {
-	src, _, s := newAttempt(t, meta.LevelAttempts)
+	src, _, s := newAttempt(t)
 	src.answers[askReopen] = []any{[]fenced{{TopicPartition: s.list[0].tp, Opened: true}}}
 	if words := s.reopen(); words != "the source accepts writes as before, and mirroring continues" {
 		t.Errorf("it says %q", words)
@@ -107,7 +106,7 @@ func TestASourceThatKnowsNoAttempts(t *testing.T) {
 		"an older program": &source.Error{Kind: source.ErrAnswer, Code: source.Code(wire.ErrClusterAuthorizationFailed)},
 		"an older level":   []fenced{{TopicPartition: types.TopicPartition{Topic: "t"}, Fault: "FENCE_UNNAMED: it names no attempt"}},
 	} {
-		src, _, s := newAttempt(t, meta.LevelAttempts)
+		src, _, s := newAttempt(t)
 		src.answers[askTakeBack] = []any{answer}
 		s.end() // nobody works at it any more
 		s.svc.FinishRollback(t.Context(), s.link)
@@ -118,25 +117,6 @@ func TestASourceThatKnowsNoAttempts(t *testing.T) {
 		if len(list) != 1 || list[0].Kind != eventlog.SourceLeftClosed || !strings.Contains(list[0].Message, "tidemark mirror reopen") {
 			t.Errorf("%s: it tells %+v", name, list)
 		}
-	}
-}
-
-// TestBelowTheLevel: a switchover goes as it did, and no record says what older programs can't read.
-func TestBelowTheLevel(t *testing.T) {
-	_, n, s := newAttempt(t, meta.LevelDrills)
-	if !s.attempt.IsZero() || s.state(t) != "" {
-		t.Fatalf("attempt %+v", s.attempt)
-	}
-	s.began.Epoch--
-	if err := s.order(t.Context()); !errors.Is(err, status.ErrState) || !strings.Contains(err.Error(), "registration") {
-		t.Errorf("an order in another registration: %v", err)
-	}
-	s.began.Epoch++
-	if err := s.order(t.Context()); err != nil {
-		t.Error(err)
-	}
-	if e, _ := n.Image().Mirror("m"); e.Record.Want != meta.WantStopped || e.Record.Switch != nil {
-		t.Errorf("the mirror is %+v", e.Record)
 	}
 }
 

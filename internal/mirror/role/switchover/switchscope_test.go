@@ -12,7 +12,7 @@ import (
 )
 
 func TestSwitchoverRejectsUndrainedPartition(t *testing.T) {
-	_, _, s := newAttempt(t, meta.LevelAttempts)
+	_, _, s := newAttempt(t)
 	s.list = nil
 	if err := s.order(t.Context()); !errors.Is(err, status.ErrState) || !strings.Contains(err.Error(), "t-0 joined the mirror") || s.isOrdered() {
 		t.Errorf("error %v, promotion committed: %v", err, s.isOrdered())
@@ -20,7 +20,7 @@ func TestSwitchoverRejectsUndrainedPartition(t *testing.T) {
 }
 
 func TestRollbackKeepsFailedOverTopicFenced(t *testing.T) {
-	src, n, s := newAttempt(t, meta.LevelAttempts)
+	src, n, s := newAttempt(t)
 	src.answers[askReopen] = []any{[]fenced{}}
 	rec, rev := n.Image().Partition(mirrortest.TopicID, 0)
 	next := rec.Clone()

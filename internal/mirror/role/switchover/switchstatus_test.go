@@ -27,7 +27,7 @@ func (s *sides) switchStatusOf(t *testing.T) status.SwitchoverStatus {
 // TestStatusShowsASwitchover: from its begin to the end of its way back, who works at it, since
 // when, what is in the way, and what can be done.
 func TestStatusShowsASwitchover(t *testing.T) {
-	src, n, s := newAttempt(t, meta.LevelAttempts)
+	src, n, s := newAttempt(t)
 	says := func(st status.SwitchoverStatus, state, words string, atWork bool) {
 		t.Helper()
 		if st.Attempt != 1 || st.State != state || st.Broker != 1 || st.AtWork != atWork || st.Since != 1 || !strings.Contains(st.Message, words) {
@@ -63,7 +63,7 @@ func TestStatusShowsASwitchover(t *testing.T) {
 
 // TestStatusOfASwitchoverThatNobodyTakesBack names the command at the source.
 func TestStatusOfASwitchoverThatNobodyTakesBack(t *testing.T) {
-	_, n, s := newAttempt(t, meta.LevelAttempts)
+	_, n, s := newAttempt(t)
 	rec := *s.presentRecord()
 	lost := *rec.Switch
 	lost.Broker, lost.BrokerEpoch = 9, 99

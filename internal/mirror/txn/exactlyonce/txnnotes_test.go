@@ -22,7 +22,6 @@ import (
 func TestGroupsAreNamedInEveryState(t *testing.T) {
 	node, keys := mirrortest.NewNode(t, 1), meta.KeysOf(mirrortest.ClusterID)
 	node.Put(t, keys.Name("t"), meta.NameRecord{ID: mirrortest.TopicID}.Encode())
-	node.Put(t, keys.Features(), meta.FreshFeatures(meta.SupportedFeatures()).Encode())
 	link := mirrortest.NewLink(t, mirrortest.NewEnv(t, host.Options{Node: node}), "m", nil)
 	h := New(link, copier.NewSet(link, copier.NewPromotions(nil, nil), copier.NoHooks()), nil, Source{})
 	h.reader.Store(readerWith(t, txnhistory.Key{Group: "ledger", TopicPartition: types.TopicPartition{Topic: "t"}}))

@@ -9,14 +9,11 @@ import (
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
 	"tidemark/internal/protocol/source"
-	"tidemark/internal/testkit/mirrortest"
 )
 
 // abortingWithTopic returns the driver of a prepared return's abort, whose Kafka has topic "t".
 func abortingWithTopic(t *testing.T) *returnDriver {
 	d := carrying(t)
-	d.env.Node.(*mirrortest.Node).Put(t, meta.KeysOf(mirrortest.ClusterID).Features(),
-		meta.FeaturesRecord{Levels: map[string]int16{meta.FeatureMetadata: meta.LevelLongRunning}}.Encode())
 	md, err := d.kafka.Metadata(t.Context(), []string{})
 	check(t, err)
 	err = d.kafka.CreateTopics(t.Context(), md.Controller, []source.NewTopic{{Name: "t", Partitions: 1, Replicas: 1}}, false)[0].Err
