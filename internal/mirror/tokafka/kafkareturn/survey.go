@@ -45,7 +45,7 @@ func (svc *Service) surveyVault(image *meta.Image) (contents ledger.Contents, er
 		if t, found := svc.tallyOf(image, e, record); found {
 			contents.Tallies[e.ID] = t
 		}
-		contents.Copies = append(contents.Copies, ledger.Copy{ID: e.ID, Replayed: e.IsReplayed(), Record: record})
+		contents.Copies = append(contents.Copies, fate.Copy{ID: e.ID, Replayed: e.IsReplayed(), Record: record})
 	}
 	return contents, nil
 }

@@ -10,6 +10,8 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -30,18 +32,9 @@ type Node interface {
 	Commit(ctx context.Context, plan meta.Plan) (meta.Revision, error)
 }
 
-// Copy is a readable entry of a node's vault.
-type Copy struct {
-	ID string
-	// Replayed is set if the vault has recorded a complete replay of it.
-	Replayed bool
-	// Record is what the mirrors' newest operations say of it, or nil. It has no holders.
-	Record *meta.LedgerRecord
-}
-
 // Contents are those of a node's vault.
 type Contents struct {
-	Copies []Copy
+	Copies []fate.Copy
 	// Damaged has the ids of the entries that cannot be read.
 	Damaged []string
 	// Tallies are by entry.
@@ -182,7 +175,7 @@ func (l *Ledger) compare(ctx context.Context) (isCurrent bool, err error) {
 		return false, err
 	}
 	now.report = report{Revision: now.image.Revision(), Damaged: contents.Damaged, Tallies: contents.Tallies}
-	wanted := enter(now.image, l.node.NodeID(), contents.Copies)
+	wanted := fate.Enter(now.image, l.node.NodeID(), contents.Copies)
 	if len(wanted) == 0 {
 		l.last = now
 		return true, nil
@@ -264,7 +257,7 @@ func (l *Ledger) Waive(ctx context.Context, id string) (changed bool, err error)
 	err = l.inTurn(ctx, func() error {
 		for range updateRounds {
 			image := l.node.Image()
-			wanted := waive(image, l.node.NodeID(), id)
+			wanted := fate.Waive(image, l.node.NodeID(), id)
 			changed = len(wanted) > 0
 			if !changed {
 				return nil
@@ -276,4 +269,31 @@ func (l *Ledger) Waive(ctx context.Context, id string) (changed bool, err error)
 		return errors.New("other nodes keep changing the entry")
 	})
 	return changed, err
+}
+
+// plansFor returns a plan for each change, which applies only if nobody has changed that entry since the image.
+func plansFor(image *meta.Image, wanted fate.Changes) (plans []meta.Plan) {
+	for _, id := range slices.Sorted(maps.Keys(wanted)) {
+		key := image.Keys().Ledger(id)
+		unchanged, write := meta.Absent(key), meta.Delete(key)
+		if e, found := image.LedgerEntry(id); found {
+			unchanged = meta.ModRevisionIs(key, e.ModRevision)
+		}
+		if r := wanted[id]; r != nil {
+			write = meta.Put(key, r.Encode())
+		}
+		plans = append(plans, meta.Plan{Why: "update the ledger", If: []meta.Compare{unchanged}, Then: []meta.Op{write}})
+	}
+	return plans
+}
+
+// entriesOf returns a mirror's entries, sorted by id.
+func entriesOf(image *meta.Image, mirror string) (entries []Entry) {
+	for stored := range image.Ledger() {
+		if e := (Entry{ID: stored.ID, LedgerRecord: *stored.Record}); e.Mirror == mirror {
+			e.Holders = fate.Members(image, e.Holders)
+			entries = append(entries, e)
+		}
+	}
+	return entries
 }

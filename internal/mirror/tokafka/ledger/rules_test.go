@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/fate"
 	"tidemark/internal/core/types"
 )
 
@@ -41,19 +42,19 @@ func (c *cluster) beginReturn(id string) {
 	c.apply(meta.Put(c.image.Keys().Mirror("m"), record.Encode()))
 }
 
-func (c *cluster) commit(wanted changes) {
+func (c *cluster) commit(wanted fate.Changes) {
 	for _, plan := range plansFor(c.image, wanted) {
 		c.apply(plan.Then[0])
 	}
 }
 
 // enter lets each node enter its vault, until none has anything to change.
-func (c *cluster) enter(vaults map[types.BrokerID][]Copy) {
+func (c *cluster) enter(vaults map[types.BrokerID][]fate.Copy) {
 	c.t.Helper()
 	for range 4 {
 		before := c.image
 		for node, copies := range vaults {
-			c.commit(enter(c.image, node, copies))
+			c.commit(fate.Enter(c.image, node, copies))
 		}
 		if c.image == before {
 			return
@@ -73,40 +74,40 @@ func (c *cluster) want(want string) {
 	}
 }
 
-func tail(id string, changes ...func(*meta.LedgerRecord)) Copy {
+func tail(id string, changes ...func(*meta.LedgerRecord)) fate.Copy {
 	r := &meta.LedgerRecord{Mirror: "m", Kind: meta.LedgerTail, State: meta.LedgerOwed, Topic: "t", From: 1, To: 5, Return: "first"}
 	for _, change := range changes {
 		change(r)
 	}
-	return Copy{ID: id, Record: r, Replayed: r.State == meta.LedgerDelivered}
+	return fate.Copy{ID: id, Record: r, Replayed: r.State == meta.LedgerDelivered}
 }
 
 func delivered(r *meta.LedgerRecord) { r.State = meta.LedgerDelivered }
 func pending(r *meta.LedgerRecord)   { r.Pending = true }
 
-type vaults = map[types.BrokerID][]Copy
+type vaults = map[types.BrokerID][]fate.Copy
 
 func TestAnEntryOutlivesItsCopiesUntilItIsWaived(t *testing.T) {
 	c := newCluster(t)
 	c.enter(vaults{1: {tail("e")}, 2: {tail("e", func(r *meta.LedgerRecord) { r.SavedAt = 7 })}, 3: nil})
 	c.want("e: tail owed [1 2];")
 	c.enter(vaults{1: nil})
-	if len(waive(c.image, 3, "e")) > 0 {
+	if len(fate.Waive(c.image, 3, "e")) > 0 {
 		t.Error("a node without a copy gives up another node's")
 	}
 	c.enter(vaults{2: nil})
 	c.want("e: tail owed [];")
-	c.commit(waive(c.image, 3, "e"))
+	c.commit(fate.Waive(c.image, 3, "e"))
 	c.want("")
 }
 
 func TestAPurgeWaivesAnEntryWithItsLastCopy(t *testing.T) {
 	c := newCluster(t)
 	c.enter(vaults{1: {tail("e")}, 2: {tail("e")}, 3: {tail("e")}})
-	c.commit(waive(c.image, 1, "e"))
+	c.commit(fate.Waive(c.image, 1, "e"))
 	c.want("e: tail owed [2 3];")
 	c.apply(meta.Delete(c.image.Keys().Node(3)))
-	c.commit(waive(c.image, 2, "e"))
+	c.commit(fate.Waive(c.image, 2, "e"))
 	c.want("")
 }
 
@@ -115,7 +116,7 @@ func TestAReplayCountsForAHolderThatMissedIt(t *testing.T) {
 	shorter := tail("short", func(r *meta.LedgerRecord) { r.To = 3 })
 	c.enter(vaults{1: {tail("e")}, 2: {tail("e"), shorter}})
 	c.enter(vaults{1: {tail("e", delivered)}})
-	c.commit(waive(c.image, 1, "e"))
+	c.commit(fate.Waive(c.image, 1, "e"))
 	c.enter(vaults{2: {tail("e"), shorter}})
 	c.want("e: tail delivered [2];short: tail delivered [2];")
 	c.beginReturn("second")

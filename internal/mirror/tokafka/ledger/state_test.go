@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/fate"
 	"tidemark/internal/storage/log"
 	"tidemark/internal/storage/vault"
 )
@@ -40,7 +41,7 @@ func TestTheLedgerDecidesBeforeAnEntrysOwnFiles(t *testing.T) {
 	} {
 		cluster := newCluster(t)
 		if c.record != nil {
-			cluster.commit(changes{"e": c.record})
+			cluster.commit(fate.Changes{"e": c.record})
 		}
 		if got := StateOf(cluster.image, !c.isOutdated, &c.entry); got != c.want {
 			t.Errorf("%s: got %s, want %s", name, got, c.want)

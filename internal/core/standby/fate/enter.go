@@ -1,20 +1,28 @@
-package ledger
+package fate
 
 import (
 	"bytes"
-	"maps"
 	"slices"
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 )
 
-// changes are the new records by entry id. A nil one is deleted.
-type changes = map[string]*meta.LedgerRecord
+// Copy is a readable entry of a node's vault.
+type Copy struct {
+	ID string
+	// Replayed is set if the vault has recorded a complete replay of it.
+	Replayed bool
+	// Record is what the mirrors' newest operations say of it, or nil. It has no holders.
+	Record *meta.LedgerRecord
+}
 
-// enter returns the changes that make the ledger agree with one node's vault.
-func enter(image *meta.Image, self types.BrokerID, copies []Copy) changes {
-	wanted, isHeld := changes{}, map[string]bool{}
+// Changes are the new records by entry id. A nil one is deleted.
+type Changes = map[string]*meta.LedgerRecord
+
+// Enter returns the changes that make the ledger agree with one node's vault.
+func Enter(image *meta.Image, self types.BrokerID, copies []Copy) Changes {
+	wanted, isHeld := Changes{}, map[string]bool{}
 	delivered := deliveredRanges(image)
 	for _, c := range copies {
 		isHeld[c.ID] = true
@@ -120,24 +128,24 @@ func withoutHolder(r meta.LedgerRecord, node types.BrokerID) *meta.LedgerRecord 
 	return &r
 }
 
-// waive returns the change for a purge on one node, if there is any.
-func waive(image *meta.Image, self types.BrokerID, id string) changes {
+// Waive returns the change for a purge on one node, if there is any.
+func Waive(image *meta.Image, self types.BrokerID, id string) Changes {
 	stored := recordOf(image, id)
 	if stored == nil {
 		return nil
 	}
 	next := withoutHolder(*stored, self)
 	switch {
-	case next == nil || len(members(image, next.Holders)) == 0:
-		return changes{id: nil}
+	case next == nil || len(Members(image, next.Holders)) == 0:
+		return Changes{id: nil}
 	case isSame(stored, next):
 		return nil
 	}
-	return changes{id: next}
+	return Changes{id: next}
 }
 
-// members leaves out the nodes that the cluster has forgotten.
-func members(image *meta.Image, nodes []types.BrokerID) []types.BrokerID {
+// Members leaves out the nodes that the cluster has forgotten.
+func Members(image *meta.Image, nodes []types.BrokerID) []types.BrokerID {
 	return slices.DeleteFunc(slices.Clone(nodes), func(id types.BrokerID) bool {
 		_, isKnown := image.NodeEntry(id)
 		_, isRunning := image.Broker(id)
@@ -180,31 +188,4 @@ func (delivered ranges) covers(r *meta.LedgerRecord) bool {
 	return ok && slices.ContainsFunc(delivered[space], func(d *meta.LedgerRecord) bool {
 		return d.From <= r.From && r.To <= d.To
 	})
-}
-
-// plansFor returns a plan for each change, which applies only if nobody has changed that entry since the image.
-func plansFor(image *meta.Image, wanted changes) (plans []meta.Plan) {
-	for _, id := range slices.Sorted(maps.Keys(wanted)) {
-		key := image.Keys().Ledger(id)
-		unchanged, write := meta.Absent(key), meta.Delete(key)
-		if e, found := image.LedgerEntry(id); found {
-			unchanged = meta.ModRevisionIs(key, e.ModRevision)
-		}
-		if r := wanted[id]; r != nil {
-			write = meta.Put(key, r.Encode())
-		}
-		plans = append(plans, meta.Plan{Why: "update the ledger", If: []meta.Compare{unchanged}, Then: []meta.Op{write}})
-	}
-	return plans
-}
-
-// entriesOf returns a mirror's entries, sorted by id.
-func entriesOf(image *meta.Image, mirror string) (entries []Entry) {
-	for stored := range image.Ledger() {
-		if e := (Entry{ID: stored.ID, LedgerRecord: *stored.Record}); e.Mirror == mirror {
-			e.Holders = members(image, e.Holders)
-			entries = append(entries, e)
-		}
-	}
-	return entries
 }
