@@ -60,11 +60,3 @@ func (a Accepted) Validate() error {
 	}
 	return nil
 }
-
-// AffectsRun reports whether one of the harms matters after the plan has been confirmed.
-func (a Accepted) AffectsRun() bool {
-	return slices.ContainsFunc(a, func(name string) bool {
-		harm, _, _ := strings.Cut(name, ":")
-		return Harm(harm) == Unrehearsed || Harm(harm) == StandbyRecords || Harm(harm) == Mismatch
-	})
-}

@@ -62,7 +62,7 @@ func findCurableAppends(p *planning) (found []curableAppend) {
 // stored offset. It leaves the series as it is unless the last of those plans is an improvement.
 func cureAppends(series []Result, plan Planner) []Result {
 	last := series[len(series)-1]
-	if last.IsBlocked() || last.Level < meta.LevelRecorded {
+	if last.IsBlocked() {
 		return series
 	}
 	small, large := chooseCured(series[0].Request, last)

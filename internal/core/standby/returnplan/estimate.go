@@ -93,7 +93,7 @@ func newTimer(d *Draft, logs map[types.TopicPartition]outcome.Log) *timer {
 		question.Connections = min(writeback.Lanes, int(bytes/largest))
 	}
 	ret, link := d.Return, ask(d, d.Known.Links, question)
-	ret.Pipelined = ret.Markers && d.Level >= meta.LevelLongRunning
+	ret.Pipelined = ret.Markers
 	if link.Failure != nil {
 		d.Notes.Add(warning("estimate",
 			"The estimated time assumes a fast network, because its speed could not be measured: %s.", link.Failure.Text))
@@ -188,7 +188,7 @@ func (tm *timer) estimate() estimate {
 		}
 	}
 	faster, ends := tm.seconds(parts)
-	if ends && d.Level >= meta.LevelLongRunning && (!finishes || faster < seconds/2) {
+	if ends && (!finishes || faster < seconds/2) {
 		e.renumber = slices.Compact(topics)
 		d.Notes.AddFor(warning(returnapi.TooSlow, "%s Use --renumber for", e.why()), e.renumber...)
 	} else if !finishes {
@@ -246,19 +246,15 @@ func findFirstMarkers(p *planning) (topics []string) {
 	}
 	p.draft.Notes.AddFor(warning("first-markers", "Transaction markers fill the gaps of topics that have never had one: %s. "+
 		"--renumber avoids that for", writeback.MarkerEffects), topics...)
-	if p.facts.Level < meta.LevelLongRunning {
-		return nil
-	}
 	return topics
 }
 
 func chooseFillerRecords(t *topic, link writeback.Link, forecasts []writeback.Forecast) {
 	isSparse := slices.ContainsFunc(forecasts, func(f writeback.Forecast) bool { return f.Sparse > 0 || f.PlainSparse > 0 })
-	if !isSparse || !t.plan.Recreates() || t.p.facts.Level < meta.LevelLongRunning {
+	if !isSparse || !t.plan.Recreates() {
 		return
 	}
-	question := FillerQuestion{Topic: *t.plan, Link: link, Forecasts: forecasts}
-	question.IsPlain = t.p.facts.Level >= meta.LevelRealEpochs && writeback.IsPlain(t.surveys)
+	question := FillerQuestion{Topic: *t.plan, Link: link, Forecasts: forecasts, IsPlain: writeback.IsPlain(t.surveys)}
 	for n, end := range ask(t.p.draft, t.p.facts.Known.Fillers, question) {
 		t.plan.Partitions[n].Sparse = end
 		t.plan.Partitions[n].PlainFillers = question.IsPlain && end > 0 && end == forecasts[n].PlainSparse
@@ -271,7 +267,7 @@ func chooseFillerRecords(t *topic, link writeback.Link, forecasts []writeback.Fo
 
 // offerTruncation offers to truncate Kafka's files instead of a slow rebuild, if that would at least halve the time.
 func offerTruncation(p *planning, tm *timer, e estimate) {
-	if e.ms < slowRebuildMs || p.facts.Level < meta.LevelFaithful {
+	if e.ms < slowRebuildMs {
 		return
 	}
 	avoided := map[string]bool{}

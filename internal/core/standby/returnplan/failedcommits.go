@@ -46,10 +46,6 @@ func (t *tail) withholdFailed(w writeback.TailWriters) {
 		if a.Replay == "" || len(replayed.Within(failed[producer])) == 0 {
 			continue
 		}
-		if p.facts.Level < meta.LevelRecorded { // the plan cannot store single transactions
-			t.withhold(returnapi.WaitsFailed)
-			return
-		}
 		t.replayOnly(producer, replayed.Without(failed[producer]))
 		if a.Replay == meta.ReplayAll {
 			a.Replay = meta.ReplayPart

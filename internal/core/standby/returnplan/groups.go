@@ -96,9 +96,7 @@ func planGroupEffects(p *planning) {
 	slices.SortFunc(effects, planrecord.CompareEffects)
 	p.shown.GroupEffects = effects
 	d.Notes.Add(note.Detail.Of("group-effects").For(effectLines(effects, p.shown.Topics)...)...)
-	if d.Level >= meta.LevelSafeReturns {
-		d.Return.GroupEffects = planrecord.EffectsToStore(d.Return, effects, planrecord.EffectsStored)
-	}
+	d.Return.GroupEffects = planrecord.EffectsToStore(d.Return, effects, planrecord.EffectsStored)
 	if len(d.Return.GroupEffects) < len(effects) {
 		d.Notes.Add(detail("effects-unstored", "The return cannot store all of the groups' present offsets at Kafka. "+
 			"Keep the output of --dry-run -o json."))

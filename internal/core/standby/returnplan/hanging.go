@@ -69,8 +69,6 @@ func planOpen(p *planning, t OpenTransaction) (mayEnd bool) {
 	obstacle := ""
 	if !d.Kafka.TakesMarkers {
 		obstacle = d.Lacks(acl.ClusterAction, "the cluster")
-	} else if d.Level < meta.LevelCheckedPlans {
-		obstacle = fmt.Sprintf("that needs feature level %d (`tidemark cluster upgrade`)", meta.LevelCheckedPlans)
 	}
 	switch {
 	case t.IsAlive:

@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"tidemark/internal/core/acl"
-	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
 )
@@ -49,8 +48,6 @@ func (t *topic) whyNotRaised() string {
 	case slices.Max(t.elections()) > writeback.MaxElections:
 		return fmt.Sprintf("this cluster's are more than %d higher, as after a failover with a large mirror.promotion.step",
 			writeback.MaxElections)
-	case d.Level < meta.LevelRealEpochs:
-		return "that needs `tidemark cluster upgrade`"
 	case d.Kafka.Denied.Has(acl.Alter):
 		d.Permissions.Helpful.Add(OnCluster, acl.Alter)
 		return d.Lacks(acl.Alter, "the cluster")

@@ -147,7 +147,7 @@ func (t *topic) applicationFacts() writeback.TopicFacts {
 		NeedsRebuild:  t.needsRebuild, Misplaces: t.whyAppendMisplaces(),
 		ExtraPartitions: t.at != nil && t.at.Partitions > len(t.surveys),
 		// In a changelog, a transaction without offsets can store state that was derived from input.
-		Divisible: !t.Compact && t.p.facts.Level >= meta.LevelRecorded,
+		Divisible: !t.Compact,
 	}
 	retention := t.DeleteRetentionMs
 	atFailover := presentConfigs(t.target.Configs).Number("delete.retention.ms") // Kafka still has that value

@@ -4,7 +4,6 @@ package returnplan
 
 import (
 	"cmp"
-	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -16,10 +15,6 @@ import (
 	"tidemark/internal/core/standby/returnplan/returnapi"
 	"tidemark/internal/core/standby/writeback"
 )
-
-// planBytesMax applies below feature level 6, where the mirror's record is one value. It
-// leaves room for what a return adds later.
-const planBytesMax = 900 << 10
 
 // Result is a plan with its preview.
 type Result struct {
@@ -127,13 +122,6 @@ func (p *planning) decide() {
 // finish completes the preview, and gives a plan without blockers its id.
 func (p *planning) finish() {
 	d, ret := p.draft, p.draft.Return
-	if d.Level < meta.LevelSafeReturns {
-		encoded, _ := json.Marshal(ret)
-		if len(encoded) > planBytesMax {
-			d.Notes.Add(blocker("plan-size", "The plan is too large to store. "+
-				"Run `tidemark cluster upgrade`, or return fewer topics at a time with --topic."))
-		}
-	}
 	warnOfRestoredState(p)
 	if p.facts.Early {
 		d.Notes.Add(noteEarly)

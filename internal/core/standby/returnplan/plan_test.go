@@ -90,15 +90,6 @@ func TestThePreviewComparesEachBrokersDiskSpace(t *testing.T) {
 	}
 }
 
-func TestALargePlanNeedsLevel6(t *testing.T) {
-	large := writeback.Survey{End: 1e9, Tail: 1e9, KafkaEnd: 1e9}
-	s := newSite(slices.Repeat([]writeback.Survey{large}, 20_000)...)
-	for level, want := range map[int16]string{meta.LevelSourceState: "tidemark cluster upgrade", meta.LevelLargeRecords: ""} {
-		s.Level = level
-		expectBlocker(t, "a large plan", s.plan().Preview.Blockers, want)
-	}
-}
-
 func TestATopicThatKafkaCannotCreateBlocks(t *testing.T) {
 	for name, c := range map[string]struct {
 		mode          string

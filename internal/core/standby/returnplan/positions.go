@@ -87,9 +87,6 @@ func (all *positions) drops(o meta.RestoredOffset) bool {
 // with rebuilt topics. It returns those of the latter that the return can give back.
 func (all *positions) plan() (kept []meta.RestoredOffset) {
 	p := all.p
-	if p.facts.Level < meta.LevelCheckedPlans {
-		return nil
-	}
 	all.warnOfLost()
 	var rebuilt, overwritten, corrected []meta.RestoredOffset
 	for _, o := range all.state.Offsets {
@@ -157,7 +154,7 @@ func (all *positions) keepInRebuilt(offsets []meta.RestoredOffset) (kept []meta.
 func (all *positions) keepPlacement(o meta.RestoredOffset) bool {
 	t := all.p.topic(o.Topic)
 	isKept := !t.plan.Recreates() && int(o.Partition) < len(t.surveys) && !all.drops(o)
-	if !isKept || all.p.facts.Level < meta.LevelLongRunning {
+	if !isKept {
 		return false
 	}
 	s := t.surveys[o.Partition]

@@ -136,16 +136,11 @@ func planReplay(t *topic, a writeback.Advice, waits string) {
 		d.Notes.AddFor(loss("inconsistent-failover", "No consistent failover covered the offsets of these "+
 			"applications, so they may have missed or repeated records at the failover point"), a.Groups...)
 	}
-	if d.Level >= meta.LevelCheckedPlans {
-		storeReplay(t, a)
-	}
+	storeReplay(t, a)
 	switch {
 	case plan.Deliver:
 		t.add(noteDelivered)
 	case a.Replay == "":
-	case d.Level < meta.LevelCheckedPlans && a.Replay != meta.ReplayAll:
-		t.add(note.Before.Of("upgrade").Asks("Run `tidemark cluster upgrade` first. " +
-			"Otherwise a replay can double records, unless its --only leaves out"))
 	case waits == returnapi.WaitsSchemas:
 		t.add(loss("schemas", "Both clusters have registered schemas, perhaps under the same ids, "+
 			"so these topics' unmirrored records wait in the vault for a review"))
@@ -162,14 +157,14 @@ func planReplay(t *topic, a writeback.Advice, waits string) {
 
 // storeReplay adds the advice for a topic's present tail to that for an earlier one.
 func storeReplay(t *topic, a writeback.Advice) {
-	level, plan := t.p.draft.Level, t.plan
+	plan := t.plan
 	if a.Replay != "" {
 		plan.Replay = &meta.TailReplay{Scope: a.Replay, Rewritten: a.Rewritten, Own: a.Own}
 		plan.Replay.Older = slices.ContainsFunc(t.surveys, hasOlderAtKafka)
 		plan.Replay.Repartitioned = t.isRepartitioned()
 	}
 	plan.Replay = mergeReplays(abortedReplay(t), plan.Replay)
-	if plan.Replay != nil && t.Compact && level >= meta.LevelFaithful {
+	if plan.Replay != nil && t.Compact {
 		replay := *plan.Replay
 		replay.Divergences = divergences(t)
 		plan.Replay = &replay
@@ -181,7 +176,7 @@ func storeReplay(t *topic, a writeback.Advice) {
 // isRepartitioned reports whether Kafka has recreated the topic with fewer partitions.
 func (t *topic) isRepartitioned() bool {
 	isOtherTopic := t.at != nil && !t.WasMirrored && t.earlier == nil
-	return isOtherTopic && t.at.Partitions < len(t.surveys) && t.p.draft.Level >= meta.LevelRecorded
+	return isOtherTopic && t.at.Partitions < len(t.surveys)
 }
 
 // mayHaveKeysElsewhere reports whether the tail has keys, and partitions were added since the failover. Only a replay
@@ -196,7 +191,7 @@ func isReplayed(scope string) bool { return scope == meta.ReplayAll || scope == 
 func canDeliver(t *topic) bool {
 	replay := t.plan.Replay
 	return replay != nil && isReplayed(replay.Scope) && !replay.Repartitioned && t.plan.Mode != meta.ModeAppend &&
-		t.p.draft.Level >= meta.LevelRecorded && (t.p.request.AnyOrder || !t.mayHaveKeysElsewhere())
+		(t.p.request.AnyOrder || !t.mayHaveKeysElsewhere())
 }
 
 // shouldDeliver reports whether a return delivers by default. The state of a job like Flink's may already include the tail.

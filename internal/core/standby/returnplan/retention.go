@@ -3,7 +3,6 @@ package returnplan
 import (
 	"fmt"
 
-	"tidemark/internal/core/meta"
 	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/outcome"
 	"tidemark/internal/core/standby/returnplan/planrecord"
@@ -24,11 +23,6 @@ func (t *topic) checkRetention() (all writeback.Forecast) {
 	headless := false // Kafka's log starts above records that are kept here
 	for n, s := range t.surveys {
 		f := s.Forecast
-		if f == nil {
-			d.Notes.Add(blocker("old-broker", "A broker runs an older Tidemark that cannot check what Kafka would "+
-				"keep. Finish the rolling upgrade first."))
-			return all
-		}
 		all.Due += f.Due
 		all.TooOld += f.TooOld
 		all.Keyless += f.Keyless
@@ -37,7 +31,7 @@ func (t *topic) checkRetention() (all writeback.Forecast) {
 		if f.Bytes > all.Bytes {
 			all.Bytes, all.Fillers = f.Bytes, f.Fillers
 		}
-		if d.Level >= meta.LevelSafeReturns && !planrecord.Covers(t.p.request.AllowExpiry, t.Name) {
+		if !planrecord.Covers(t.p.request.AllowExpiry, t.Name) {
 			t.plan.Partitions[n].Room = f.Room(kafka)
 		}
 	}
@@ -78,7 +72,7 @@ func (t *topic) checkRetention() (all writeback.Forecast) {
 	return all
 }
 
-// tailBytes returns the size of a partition's tails once they are written again. An older node knows only their own.
+// tailBytes returns the size of a partition's tails once they are written again.
 func (t *topic) tailBytes(n int) int64 {
 	s := t.surveys[n]
 	if s.Forecast == nil || s.Forecast.Delivery == 0 {
@@ -144,15 +138,12 @@ func countOutlived(t *topic) (records int64) {
 // wouldLose blocks the plan, unless the operator has accepted the loss.
 func (t *topic) wouldLose(why, remedy string) {
 	d, lost := t.p.draft, fmt.Sprintf("Kafka would delete records of topic %s that this cluster keeps: %s.", t.Name, why)
-	switch {
-	case !planrecord.Covers(t.p.request.AllowExpiry, t.Name):
+	if !planrecord.Covers(t.p.request.AllowExpiry, t.Name) {
 		d.Notes.Add(blocker("expiry", "%s %s, or accept the loss with --allow-expiry %s.", lost, remedy, t.Name))
-	case d.Level < meta.LevelSafeReturns:
-		d.Notes.Add(blocker("upgrade", "Run `tidemark cluster upgrade`; --allow-expiry needs feature level 6."))
-	default:
-		t.plan.MayExpire = true
-		d.Notes.Add(loss("expiry", "%s You accepted this with --allow-expiry.", lost))
+		return
 	}
+	t.plan.MayExpire = true
+	d.Notes.Add(loss("expiry", "%s You accepted this with --allow-expiry.", lost))
 }
 
 // expireOlderAtKafka applies the final settings to the records that Kafka has below a partition's local log start.

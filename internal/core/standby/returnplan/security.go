@@ -212,7 +212,7 @@ func Differences(kind string, here, atKafka map[string]bool, onlyHere, onlyAtKaf
 
 // recommendForNewCluster makes it the default to carry all ACLs or quotas to a cluster that replaces the source.
 func (p *planning) recommendForNewCluster(kind string) {
-	if !p.facts.IsSource() && p.facts.Level >= meta.LevelCheckedPlans {
+	if !p.facts.IsSource() {
 		p.toCarry = append(p.toCarry, kind)
 	}
 }

@@ -127,9 +127,6 @@ func (t *topic) planSettings(f writeback.Forecast) {
 	if !t.WasMirrored {
 		explainLacking(t, fit)
 	}
-	if d.Level < meta.LevelSafeReturns {
-		dropEmptyValues(t)
-	}
 	after := writeback.Values(plan.Settings, writeback.After)
 	for _, key := range slices.Sorted(maps.Keys(defaults)) {
 		value, changes := after[key]
@@ -140,9 +137,7 @@ func (t *topic) planSettings(f writeback.Forecast) {
 			plan.Defaulted = append(plan.Defaulted, key)
 		}
 	}
-	if d.Level >= meta.LevelLongRunning {
-		plan.UnderRetention = writeback.CanPostpone(plan, final, t.surveys, t.p.facts.Now)
-	}
+	plan.UnderRetention = writeback.CanPostpone(plan, final, t.surveys, t.p.facts.Now)
 	if plan.Recreates() || len(writeback.Applied(*plan)) > 0 {
 		pause := PauseOperator("return has ended")
 		if t.p.facts.Kafka.ShowsNoOperator { // the return still halts if somebody reverts its settings
@@ -200,7 +195,7 @@ func explainLacking(t *topic, fit Fit) {
 		if t.Promotions > 0 || t.p.facts.Early {
 			t.add(warning("original-unknown",
 				"The source's replication factor and uncopied settings, such as min.insync.replicas and tiering, "+
-					"are recorded only from feature level 8. Check them afterwards on"))
+					"were not recorded. Check them afterwards on"))
 		}
 		return
 	}
@@ -235,18 +230,6 @@ func checkISR(t *topic, minISR int64) {
 			if !slices.Contains(t.p.shown.Waits, waitForISR) {
 				t.p.shown.Waits = append(t.p.shown.Waits, waitForISR)
 			}
-		}
-	}
-}
-
-// dropEmptyValues makes a plan storable below feature level 6. Of Kafka's topic configs, only
-// the cleanup policy means something else when it is empty than when it is not set.
-func dropEmptyValues(t *topic) {
-	for i, s := range t.plan.Settings {
-		t.plan.Settings[i] = meta.ReturnSetting{Key: s.Key, Before: s.Before, During: s.During, After: s.After}
-		if s.Key == writeback.CleanupPolicy && t.plan.Settings[i] != s {
-			t.add(blocker("upgrade", "Run `tidemark cluster upgrade`; "+
-				"an empty cleanup.policy needs feature level 6 to be carried over"))
 		}
 	}
 }

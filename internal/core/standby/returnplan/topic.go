@@ -229,7 +229,7 @@ type vaultNeed struct{ vault, disk map[types.BrokerID]int64 }
 func (need vaultNeed) add(t *topic) {
 	plan := t.plan
 	// Truncated records move to the vault without a copy, and give way when they are mirrored again.
-	movesInPlace := !plan.Recopy && !plan.MayExpire && t.p.facts.Level >= meta.LevelFaithful
+	movesInPlace := !plan.Recopy && !plan.MayExpire
 	for n, s := range t.surveys {
 		for _, replica := range t.Partitions[n].Replicas {
 			var own int64

@@ -14,7 +14,6 @@ import (
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
-	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
 	"tidemark/internal/protocol/source"
 )
@@ -140,7 +139,6 @@ func (d *copier) updateMirror(ctx context.Context, change func(*meta.MirrorRecor
 		if next.Phase == meta.ReturnMirroring {
 			rec.NoteRenumbered(next)
 		}
-		next.FitLevel(localstate.FeatureLevel(d.env))
 		if !next.Active() {
 			next.ClientConfig, next.MirrorConfig = nil, nil
 		}

@@ -22,7 +22,6 @@ import (
 	"tidemark/internal/mirror/tokafka/kafkaaccess"
 	"tidemark/internal/mirror/tokafka/kafkareturn/deletions"
 	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
-	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
 	"tidemark/internal/mirror/txn/opentxns"
 	"tidemark/internal/protocol/source"
@@ -79,12 +78,8 @@ func (d *returnDriver) cutOver(ctx context.Context) error {
 		d.recordUnfenced(r)
 		r.Groups = len(groups.Moving)
 		recordResults(r, final)
-		if localstate.FeatureLevel(d.env) >= meta.LevelSafeReturns {
-			r.GroupEffects = groups.FinalEffects(r)
-		}
-		if localstate.FeatureLevel(d.env) >= meta.LevelFaithful {
-			recordEpochs(r, final)
-		}
+		r.GroupEffects = groups.FinalEffects(r)
+		recordEpochs(r, final)
 		for name, replay := range replays {
 			r.Topic(name).Replay = replay
 		}

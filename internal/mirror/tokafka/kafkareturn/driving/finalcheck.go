@@ -12,7 +12,6 @@ import (
 	"tidemark/internal/core/standby/returnplan/planrecord"
 	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
-	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
 )
 
@@ -27,9 +26,6 @@ func (d *copier) afterCheck(check func(context.Context) (notes []string, err err
 		if err != nil {
 			return err
 		}
-		if localstate.FeatureLevel(d.env) < meta.LevelCheckedPlans { // each attempt compares again
-			return next(ctx)
-		}
 		return d.update(ctx, func(r *meta.Return) { r.Checked, r.Notes = true, slices.Concat(r.Notes, notes) })
 	}
 }
@@ -43,14 +39,6 @@ func (d *returnDriver) checkOutcome(ctx context.Context) ([]string, error) {
 }
 
 func (d *restoreDriver) checkOutcome(ctx context.Context) (notes []string, err error) {
-	isOldPlan := d.ret.Undo == "" && len(d.ret.Topics) > 0 // release 0.3.0 may have brought it this far
-	if isOldPlan && localstate.FeatureLevel(d.env) >= meta.LevelCheckedPlans {
-		notes, err = d.clearStaleOfOldPlan(ctx)
-		if err != nil {
-			return nil, err
-		}
-		notes = slices.DeleteFunc(notes, func(note string) bool { return slices.Contains(d.ret.Notes, note) })
-	}
 	to := d.ret.ToSource
 	topics := slices.Concat(tasks.TopicsOf(d.parts), planrecord.OffsetTopics(to.Offsets), planrecord.UnfinishedNames(to.Finish))
 	what := kafkastate.Scope{
@@ -60,8 +48,7 @@ func (d *restoreDriver) checkOutcome(ctx context.Context) (notes []string, err e
 	if groups := planrecord.GroupsOf(to.Offsets); len(groups) > 0 {
 		what.Groups = func(name string) bool { return planrecord.Has(groups, name) }
 	}
-	more, err := d.compare(ctx, what, to.Offsets)
-	return append(notes, more...), err
+	return d.compare(ctx, what, to.Offsets)
 }
 
 // compare reads Kafka again and compares it with the state that the preview promised.

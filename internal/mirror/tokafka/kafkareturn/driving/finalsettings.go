@@ -78,18 +78,6 @@ func (d *copier) restoreSettings(ctx context.Context) error {
 			stage = writeback.After
 		}
 		values[t.Name] = writeback.Values(writeback.Applied(t), stage)
-		_, planned := values[t.Name][writeback.CleanupPolicy]
-		isCreated := t.Recreates() && (d.ret.Prepared || at.ID != t.KafkaID)
-		if !planned && isCreated && d.hasEmptyPolicy(t) {
-			values[t.Name][writeback.CleanupPolicy] = new("")
-		}
 	}
 	return d.applyFinal(ctx, view, values)
-}
-
-// hasEmptyPolicy reports whether a local topic has an empty cleanup.policy, which plans made
-// before feature level 6 left out.
-func (d *copier) hasEmptyPolicy(t meta.ReturnTopic) bool {
-	local, ok := d.env.Node.Image().Topic(t.ID)
-	return ok && d.env.Config.TopicText(local.Record.Configs, writeback.CleanupPolicy) == ""
 }

@@ -14,11 +14,6 @@ func TestOnlyASpoiledCopyStartsOver(t *testing.T) {
 		{meta.HaltInterference, "any text", meta.ReturnSaving},
 		{meta.HaltReplaced, "any text", meta.ReturnSaving},
 		{meta.HaltRefused, "the policy of topic RETURN_MISMATCH says no", meta.ReturnCopying},
-		// Release 0.3.0 stored no code.
-		{"", "t-0: RETURN_INTERFERENCE: Kafka's log ends at 7", meta.ReturnSaving},
-		{"", "t-0: RETURN_MISMATCH: offset 3 differs", meta.ReturnSaving},
-		{"", "t-0: somebody has deleted the topic at the source", meta.ReturnSaving},
-		{"", "t-0: Produce: TOPIC_AUTHORIZATION_FAILED", meta.ReturnCopying},
 	} {
 		ret := &meta.Return{Phase: meta.ReturnCopying, Halted: c.text, HaltCode: c.code, ToSource: &meta.ToSource{}}
 		ClearHalt(ret)

@@ -17,7 +17,6 @@ import (
 	"tidemark/internal/mirror/tokafka/elections"
 	"tidemark/internal/mirror/tokafka/kafkaadmin"
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
-	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
 	"tidemark/internal/protocol/source"
 )
@@ -245,7 +244,7 @@ func (d *returnDriver) epochAfterFence(p tasks.Part) types.LeaderEpoch {
 // recordKnownEpochs notes the leader epochs of the topics that a restore is about to replace, and whether elections can raise
 // the new topics' epochs above them.
 func (d *restoreDriver) recordKnownEpochs(r *meta.Return, view kafkastate.View) {
-	if localstate.FeatureLevel(d.env) < meta.LevelRealEpochs || view.Tidemark {
+	if view.Tidemark {
 		return
 	}
 	forgetOrders(r)

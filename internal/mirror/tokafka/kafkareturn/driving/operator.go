@@ -15,7 +15,6 @@ import (
 	"tidemark/internal/mirror/tokafka/kafkaadmin"
 	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
-	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
 )
 
 // operatorInterval is how long a topic operator that Kafka gives no sign of gets to show itself.
@@ -34,9 +33,6 @@ func (d *copier) probed(ctx context.Context) (kafkastate.View, []meta.ReturnTopi
 // checkNoOperator halts before a deletion if somebody would revert the settings of the copy. Where no operator is
 // likely, only the topics that retention is deleting from are worth the wait.
 func (d *copier) checkNoOperator(ctx context.Context) error {
-	if localstate.FeatureLevel(d.env) < meta.LevelFaithful {
-		return nil // the record could not say which topics have been changed
-	}
 	if err := d.endProbe(ctx); err != nil {
 		return err
 	}

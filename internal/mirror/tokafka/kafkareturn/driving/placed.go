@@ -9,7 +9,6 @@ import (
 	"tidemark/internal/core/standby/returnplan/planrecord"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
-	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
 )
 
 // translatePlaced returns the offsets that the plan's Placed groups need in the copy, and their local positions.
@@ -60,7 +59,7 @@ func (d *returnDriver) correctedOffsets(ctx context.Context, notes *note.List) (
 // It returns the placedOffsets.
 func (d *returnDriver) putBackOffsets(ctx context.Context, notes *note.List) (map[string][]meta.PlacedOffset, error) {
 	err := d.undoCutover(ctx, notes)
-	if err != nil || !d.ret.Prepared || localstate.FeatureLevel(d.env) < meta.LevelLongRunning {
+	if err != nil || !d.ret.Prepared {
 		return nil, err
 	}
 	corrected, err := d.correctedOffsets(ctx, notes)

@@ -11,7 +11,6 @@ import (
 	"tidemark/internal/core/standby/returnplan/findings"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/status"
-	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
 	"tidemark/internal/mirror/tokafka/kafkareturn/pace"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
 )
@@ -108,7 +107,7 @@ func (p *progress) wait(reason error, caughtUp bool) bool {
 func (svc *Service) StatusOf(name string, ret *meta.Return, advice []note.Note) status.ReturnStatus {
 	st := status.ReturnStatus{
 		Mirror: name, ClusterID: ret.ClusterID, Bootstrap: ret.Bootstrap, Plan: ret.Plan, Phase: ret.Phase,
-		Halted: ret.Halted, HaltCode: halts.StoredCode(ret.HaltCode, ret.Halted), CopyOnly: ret.CopyOnly,
+		Halted: ret.Halted, HaltCode: ret.HaltCode, CopyOnly: ret.CopyOnly,
 		StartedAt: ret.StartedAt, PauseMs: max(0, ret.OpenedAt-ret.FencedAt), Records: ret.Records, Groups: ret.Groups, GroupEffects: ret.GroupEffects,
 		Message: slices.Concat(note.Messages(advice), ret.Notes), Findings: slices.Concat(advice, findings.Recorded(ret)),
 	}

@@ -19,7 +19,6 @@ import (
 	"tidemark/internal/mirror/role/aclfence"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/mirror/tokafka/kafkaaccess"
-	"tidemark/internal/mirror/tokafka/kafkaadmin"
 	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
 	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
@@ -394,8 +393,7 @@ func (d *restoreDriver) openRestored(ctx context.Context) error {
 	if first != nil {
 		return d.update(ctx, first)
 	}
-	notes, err := d.applyFinalSettings(ctx)
-	if err != nil {
+	if err := d.applyFinalSettings(ctx); err != nil {
 		return err
 	}
 	if len(to.Offsets) > 0 && !to.OffsetsSet {
@@ -428,7 +426,7 @@ func (d *restoreDriver) openRestored(ctx context.Context) error {
 	}
 	return d.update(ctx, func(r *meta.Return) {
 		writeback.Advance(r, writeback.PhaseDone)
-		r.ToSource.Fence, r.Notes = nil, append(r.Notes, notes...)
+		r.ToSource.Fence = nil
 		forgetOrders(r)
 		r.ToSource.Unfinished = writeback.UnfinishedAfter(r)
 		d.noteReplaced(r)
@@ -436,43 +434,9 @@ func (d *restoreDriver) openRestored(ctx context.Context) error {
 }
 
 // applyFinalSettings ends the temporary settings of restored topics, or finishes earlier restores.
-func (d *restoreDriver) applyFinalSettings(ctx context.Context) (notes []string, err error) {
+func (d *restoreDriver) applyFinalSettings(ctx context.Context) error {
 	if len(d.ret.Topics) == 0 {
-		return nil, d.finish(ctx, writeback.After)
+		return d.finish(ctx, writeback.After)
 	}
-	if err := d.restoreSettings(ctx); err != nil || d.ret.Undo != "" {
-		return nil, err
-	}
-	return d.clearStaleOfOldPlan(ctx)
-}
-
-// clearStaleOfOldPlan protects topics that release 0.3.0 may have created from the settings of their
-// predecessors. It leaves a topic or a key that somebody has changed since to the final check.
-func (d *restoreDriver) clearStaleOfOldPlan(ctx context.Context) (notes []string, err error) {
-	view, err := kafkastate.ReadView(ctx, d.kafka, tasks.TopicsOf(d.parts))
-	if err != nil {
-		return nil, err
-	}
-	own := slices.DeleteFunc(slices.Clone(d.ret.Topics), func(t meta.ReturnTopic) bool {
-		at := view.Topics[t.Name]
-		return at == nil || at.ID != t.KafkaID
-	})
-	configs, err := kafkaadmin.Describe(ctx, d.kafka, planrecord.NamesOf(own))
-	if err != nil {
-		return nil, err
-	}
-	for i, t := range own {
-		own[i].Settings = keepingPresent(t.Settings, configs[t.Name].Set)
-	}
-	return d.clearStale(ctx, view, own, writeback.After)
-}
-
-// keepingPresent returns settings in which the values that a topic has are final, apart from a freeze.
-func keepingPresent(planned []meta.ReturnSetting, present map[string]string) []meta.ReturnSetting {
-	settings := slices.Clone(planned)
-	for key, value := range writeback.WithoutFreeze(present) {
-		settings = slices.DeleteFunc(settings, func(s meta.ReturnSetting) bool { return s.Key == key })
-		settings = append(settings, writeback.NewSetting(key, &value, &value, &value))
-	}
-	return settings
+	return d.restoreSettings(ctx)
 }

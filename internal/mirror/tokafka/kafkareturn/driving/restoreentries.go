@@ -46,7 +46,7 @@ func (d *restoreDriver) noteEntries(r *meta.Return, saved tasks.Report) (added b
 // noteRepartitioned records a saved topic that had replaced the restored one, if it has another number of partitions.
 func noteRepartitioned(image *meta.Image, past *meta.PastTopic, saved types.TopicID, partitions int) {
 	differs := partitions > 0 && partitions != len(past.Ends) && !localstate.IsSameTopic(image, past.OfID, saved)
-	if differs && !slices.Contains(past.Repartitioned, saved) && image.FeatureLevel(meta.FeatureMetadata) >= meta.LevelRecorded {
+	if differs && !slices.Contains(past.Repartitioned, saved) {
 		past.Repartitioned = append(slices.Clip(past.Repartitioned), saved)
 	}
 }
@@ -74,7 +74,7 @@ func (d *restoreDriver) noteReplaced(r *meta.Return) {
 		r.ToSource.Replaced[i] = meta.ReplacedTopic{Name: t.Name, At: r.ToSource.At, KafkaID: t.KafkaID, OfID: t.Past.OfID,
 			Ends: t.Past.Ends, Entries: t.Past.Entries, Renumber: t.Renumber, Replay: *t.Replay,
 			Repartitioned: t.Past.Repartitioned}
-		if t.Renumber && localstate.FeatureLevel(d.env) >= meta.LevelFaithful {
+		if t.Renumber {
 			ends := make([]meta.Divergence, len(t.Partitions))
 			for n := range ends {
 				ends[n].Offset = t.KafkaEnd(n)

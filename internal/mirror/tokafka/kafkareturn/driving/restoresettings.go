@@ -14,7 +14,6 @@ import (
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
-	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
 	"tidemark/internal/mirror/tokafka/kafkareturn/pace"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
 	"tidemark/internal/protocol/source"
@@ -65,7 +64,7 @@ func checkLifetime(t *meta.ReturnTopic, firstAt, now types.Millis) error {
 // chooseFillerRecords completes a restore's plan once its staged logs have been measured.
 func (d *restoreDriver) chooseFillerRecords(ctx context.Context, topics []meta.ReturnTopic, measured tasks.Report) error {
 	isSparse := func(r tasks.Result) bool { return r.Survey.Forecast.Sparse > 0 || r.Survey.Forecast.PlainSparse > 0 }
-	if localstate.FeatureLevel(d.env) < meta.LevelLongRunning || !slices.ContainsFunc(measured.Results, isSparse) {
+	if !slices.ContainsFunc(measured.Results, isSparse) {
 		return nil
 	}
 	view, err := kafkastate.ReadView(ctx, d.kafka, planrecord.NamesOf(topics))
@@ -82,7 +81,7 @@ func (d *restoreDriver) chooseFillerRecords(ctx context.Context, topics []meta.R
 		return err
 	}
 	return source.Overlap(ctx, len(topics), source.RequestsAtOnce, func(i int) error {
-		isPlain := localstate.FeatureLevel(d.env) >= meta.LevelRealEpochs && writeback.IsPlain(surveys[topics[i].Name])
+		isPlain := writeback.IsPlain(surveys[topics[i].Name])
 		return pace.ChooseFillerRecords(ctx, d.kafka, view, link, d.ret.ID, &topics[i], forecasts[topics[i].Name], isPlain)
 	})
 }

@@ -244,9 +244,7 @@ func (d *returnDriver) nextStep(
 	return func(r *meta.Return) {
 		writeback.Advance(r, writeback.PhaseDone)
 		r.FencedAt = d.env.Node.Now()
-		if r.Undo == meta.UndoPossible {
-			r.Committing = slices.Compact(planrecord.Sorted(slices.Concat(r.Committing, groups.Names)))
-		}
+		r.Committing = slices.Compact(planrecord.Sorted(slices.Concat(r.Committing, groups.Names)))
 	}, nil
 }
 

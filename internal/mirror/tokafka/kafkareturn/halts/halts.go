@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"tidemark/internal/core/meta"
@@ -29,11 +28,8 @@ func Errorf(code, format string, args ...any) error {
 // Outdatedf reports that one of the clusters is no longer as the plan expects.
 func Outdatedf(format string, args ...any) error { return Errorf(meta.HaltStale, format, args...) }
 
-// textReplaced is also how release 0.3.0 stored this halt.
-const textReplaced = "somebody has deleted the topic at the source"
-
 // ErrTopicReplaced means that the topic that is being written has been deleted at Kafka.
-var ErrTopicReplaced = Errorf(meta.HaltReplaced, textReplaced)
+var ErrTopicReplaced = Errorf(meta.HaltReplaced, "somebody has deleted the topic at the source")
 
 // Code returns the code with which an error halts an operation, or "" if it is retried.
 func Code(err error) string {
@@ -54,22 +50,6 @@ func Code(err error) string {
 
 // IsPermanent reports whether an error halts an operation.
 func IsPermanent(err error) bool { return Code(err) != "" }
-
-// StoredCode returns the code of a halt. Release 0.3.0 and feature level 6 keep only the text, in
-// which the three codes that decide how to resume had a fixed form.
-func StoredCode(code, text string) string {
-	switch {
-	case code != "" || text == "":
-		return code
-	case strings.Contains(text, meta.HaltInterference):
-		return meta.HaltInterference
-	case strings.Contains(text, meta.HaltMismatch):
-		return meta.HaltMismatch
-	case strings.Contains(text, textReplaced):
-		return meta.HaltReplaced
-	}
-	return meta.HaltStale
-}
 
 // Spoils reports whether a halt means that a topic at Kafka can no longer be completed.
 func Spoils(code string) bool {

@@ -28,20 +28,20 @@ func ControllerOf(image *meta.Image) types.BrokerID {
 	return types.NoBroker
 }
 
-// StoresSafeguards reports whether the fields of feature level 6 may be written.
-func StoresSafeguards(image *meta.Image) bool {
-	return image.FeatureLevel(meta.FeatureMetadata) >= meta.LevelSafeReturns
-}
-
 // FeatureLevel returns the cluster's present level of the metadata.
 func FeatureLevel(env *host.Env) int16 { return env.Node.Image().FeatureLevel(meta.FeatureMetadata) }
 
-// PromotedAt returns the time of a topic's last failover, or 0 if there was none or the feature level cannot store it.
+// PromotedAt returns the time of a topic's last failover, or 0 if there was none.
 // Unlike the number of failovers, it also tells outages apart if the topic was copied again between them.
 func PromotedAt(image *meta.Image, topic types.TopicID) types.Millis {
 	first, _ := image.Partition(topic, 0)
-	if first == nil || len(first.Promotions) == 0 || image.FeatureLevel(meta.FeatureMetadata) < meta.LevelFaithful {
+	if first == nil || len(first.Promotions) == 0 {
 		return 0
 	}
 	return first.Promotions[len(first.Promotions)-1].At
+}
+
+// StoresSafeguards reports whether the fields of feature level 6 may be written.
+func StoresSafeguards(image *meta.Image) bool {
+	return image.FeatureLevel(meta.FeatureMetadata) >= meta.LevelSafeReturns
 }

@@ -205,9 +205,6 @@ func (a answerer) count(ctx context.Context, open []returnplan.CountQuestion) er
 		return err
 	}
 	for _, r := range found.Results {
-		if len(r.Counts) != len(ranges[r.TopicPartition]) {
-			return halts.Outdatedf("broker %d runs an older Tidemark; finish the rolling upgrade first", r.Broker)
-		}
 		for i, counted := range ranges[r.TopicPartition] {
 			a.facts.Known.Counts.Set(returnplan.CountQuestion{TopicPartition: r.TopicPartition, Range: counted}, r.Counts[i])
 		}
@@ -346,9 +343,7 @@ func (a answerer) sampleWrites(ctx context.Context, _ returnplan.GrowthQuestion)
 	growth := returnplan.Growth{Samples: map[string][]returnplan.Sample{}}
 	for _, r := range found.Results {
 		sample := returnplan.Sample{Seconds: max(writeSample.Seconds(), float64(r.Survey.At-surveys[r.Topic][r.Partition].At)/1000)}
-		if r.Survey.Forecast != nil { // an older release has none
-			sample.Work = r.Survey.Forecast.Work
-		}
+		sample.Work = r.Survey.Forecast.Work
 		growth.Samples[r.Topic] = append(growth.Samples[r.Topic], sample)
 	}
 	return growth, nil

@@ -49,15 +49,11 @@ func generationsOfOtherSources(image *meta.Image, mirror string) map[string]bool
 	return generations
 }
 
-// readFailedCommits asks all coordinators. Below feature level 12, a node may run a release that cannot respond.
+// readFailedCommits asks all coordinators.
 func (g *gatherer) readFailedCommits(ctx context.Context) (failed returnplan.Listing[transaction.FailedCommit]) {
-	allRespond := g.image.FeatureLevel(meta.FeatureMetadata) >= meta.LevelRealEpochs
 	failed.Failure = failureOf(halts.Await(ctx, func() error {
 		found, err := opFailedCommits.Everywhere(ctx, g.peers, g.rec.Name, peer.None{})
 		failed.Items = slices.Concat(found...)
-		if !allRespond {
-			return nil
-		}
 		return err
 	}))
 	return failed

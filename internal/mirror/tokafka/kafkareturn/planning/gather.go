@@ -56,13 +56,12 @@ func (g *gatherer) plan(ctx context.Context, plan func() returnplan.Result) (res
 // newGatherer checks a request, connects to Kafka and selects the topics. The caller closes it.
 func (svc *Service) newGatherer(ctx context.Context, rec *meta.MirrorRecord, r status.ReturnRequest) (*gatherer, error) {
 	env, r := svc.env, returnplan.Normalized(r)
-	moves, err := svc.movesClients(rec, r)
-	if err := cmp.Or(svc.checkReturn(rec, r), err); err != nil {
+	if err := svc.checkReturn(rec, r); err != nil {
 		return nil, err
 	}
 	ret := &meta.Return{
 		ID: env.IDs.Fresh(), Restore: host.RestoreOf(env.Node.Image()), ClusterID: rec.SourceClusterID, Bootstrap: rec.Bootstrap,
-		ClientConfig: r.AdminConfig, MirrorConfig: r.SourceConfig, MoveClients: moves, CopyOnly: r.CopyOnly,
+		ClientConfig: r.AdminConfig, MirrorConfig: r.SourceConfig, MoveClients: svc.movesClients(rec, r), CopyOnly: r.CopyOnly,
 	}
 	if len(r.To) > 0 {
 		ret.ClusterID, ret.Bootstrap = "", r.To

@@ -237,7 +237,7 @@ func (f *fitter) dropForbidden(ctx context.Context, c writeback.Configs) (writeb
 // repeat them. It returns nil if Kafka is to choose.
 func (r *reader) placement(name string, partitions int, replicas int16) (brokers [][]types.BrokerID) {
 	present := r.facts.Kafka.Access[name].Placement
-	if len(present) == 0 || len(r.view.Brokers) == 1 || r.facts.Level < meta.LevelLongRunning {
+	if len(present) == 0 || len(r.view.Brokers) == 1 {
 		return nil
 	}
 	for n := range partitions {

@@ -62,21 +62,12 @@ func checkNumbers(r status.ReturnRequest) error {
 	return nil
 }
 
-// checkLevel fails if a request uses something that this cluster cannot store yet. needs is the start of the message.
-func checkLevel(env *host.Env, isUsed bool, level int16, needs string) error {
-	if !isUsed || localstate.FeatureLevel(env) >= level {
-		return nil
-	}
-	return fmt.Errorf("%s feature level %d: %w; run `tidemark cluster upgrade`", needs, level, status.ErrState)
-}
-
-// CheckAccepted rejects unknown names, and those that must be stored but cannot be.
+// CheckAccepted rejects unknown names.
 func (svc *Service) CheckAccepted(accept outcome.Accepted) error {
 	if err := accept.Validate(); err != nil {
 		return fmt.Errorf("%w: %w", mirrorconfig.ErrSpec, err)
 	}
-	return checkLevel(svc.env, accept.AffectsRun(), meta.LevelCheckedPlans,
-		fmt.Sprintf("accepting %s, %s or %s needs", outcome.StandbyRecords, outcome.Unrehearsed, outcome.Mismatch))
+	return nil
 }
 
 // Fingerprint identifies a normalized request, apart from its time and credentials.
@@ -103,12 +94,7 @@ func (svc *Service) checkReturn(rec *meta.MirrorRecord, r status.ReturnRequest) 
 		r.SourceConfig = rec.ClientConfig
 	}
 	return cmp.Or(
-		checkLevel(svc.env, true, meta.LevelSourceState, "mirror "+rec.Name+": this needs"),
 		host.NotReturning(rec), checkNumbers(r), checkOpposites(r), svc.CheckAccepted(r.Accept),
-		checkLevel(svc.env, slices.Contains(r.Carry, meta.CarryChanges), meta.LevelFaithful, "--carry changes needs"),
-		checkLevel(svc.env, len(r.Carry) > 0, meta.LevelCheckedPlans, "--carry needs"),
-		checkLevel(svc.env, len(r.Renumber) > 0, meta.LevelLongRunning, "--renumber needs"),
-		checkLevel(svc.env, len(r.Deliver) > 0, meta.LevelRecorded, "--deliver needs"),
 		svc.env.CheckProperties(r.AdminConfig), svc.env.CheckProperties(r.SourceConfig),
 	)
 }
@@ -119,14 +105,7 @@ func (svc *Service) checkRestore(rec *meta.MirrorRecord, q status.SourceRestoreR
 	if follows != nil {
 		follows = fmt.Errorf("%w: %w; restore a copy here, without --to-source", follows, status.ErrState)
 	}
-	return cmp.Or(
-		checkLevel(svc.env, true, meta.LevelHistory, "mirror "+rec.Name+": this needs"), follows,
-		host.NotReturning(rec), host.NotRestoring(rec), svc.env.CheckProperties(q.AdminConfig), svc.CheckAccepted(q.Accept),
-		checkLevel(svc.env, q.Archive != "" || q.AcceptHoles, meta.LevelLongRunning,
-			"with --to-source, --archive and --accept-holes need"),
-		checkLevel(svc.env, q.Finish, meta.LevelCheckedPlans, "mirror "+rec.Name+": --finish needs"),
-		checkLevel(svc.env, len(q.Renumber) > 0, meta.LevelLongRunning, "--renumber needs"),
-	)
+	return cmp.Or(follows, host.NotReturning(rec), host.NotRestoring(rec), svc.env.CheckProperties(q.AdminConfig), svc.CheckAccepted(q.Accept))
 }
 
 // renumbersAll reports whether a return renumbers every topic that a request names.
@@ -141,10 +120,8 @@ func renumbersAll(ret *meta.Return, names []string) bool {
 
 // movesClients decides whether a request takes running clients along. A hook implies that for a
 // new return of all topics.
-func (svc *Service) movesClients(rec *meta.MirrorRecord, r status.ReturnRequest) (bool, error) {
-	err := checkLevel(svc.env, r.MoveClients, meta.LevelRouting, "mirror "+rec.Name+": --move-clients needs")
-	isImplied := svc.hook.Enabled() && len(r.Topics) == 0 && !rec.Return.Active()
-	return err == nil && (r.MoveClients || isImplied && localstate.StoresSafeguards(svc.env.Node.Image())), err
+func (svc *Service) movesClients(rec *meta.MirrorRecord, r status.ReturnRequest) bool {
+	return r.MoveClients || svc.hook.Enabled() && len(r.Topics) == 0 && !rec.Return.Active()
 }
 
 // Names reports whether a request names a topic in one of its options.

@@ -137,8 +137,6 @@ func (p *restorePlanner) planRestoreReplays(found applications.Found, commits wr
 		if a.Replay != "" && p.to.ListsEntries && p.proposed == nil {
 			p.draft.Notes.AddFor(restoreReplayNotes[a.Replay], t.Name)
 		}
-		if p.facts.Level >= meta.LevelCheckedPlans {
-			p.ret.Topics[i].Replay = &meta.TailReplay{Scope: cmp.Or(a.Replay, meta.ReplayAll), Rewritten: a.Rewritten}
-		}
+		p.ret.Topics[i].Replay = &meta.TailReplay{Scope: cmp.Or(a.Replay, meta.ReplayAll), Rewritten: a.Rewritten}
 	}
 }

@@ -143,9 +143,8 @@ func (svc *Service) newRestorePlanner(rec *meta.MirrorRecord, q status.SourceRes
 	}
 	to := &meta.ToSource{
 		Request: Fingerprint(q), Replace: len(q.Replace) > 0, Unfinished: writeback.Unfinished(rec.SourceRestore),
-		Archive: q.Archive, AcceptHoles: q.AcceptHoles,
+		Archive: q.Archive, AcceptHoles: q.AcceptHoles, ListsEntries: len(q.Replace) > 0,
 	}
-	to.ListsEntries = to.Replace && localstate.FeatureLevel(svc.env) >= meta.LevelLongRunning
 	if last := rec.SourceRestore; last != nil && last.ClusterID == rec.SourceClusterID {
 		to.Replaced = last.ToSource.Replaced
 	}
@@ -246,9 +245,6 @@ func (p *restorePlanner) planRestoredTopics(ctx context.Context) error {
 	if isArchived && past.NotOfSource != "" {
 		return fmt.Errorf("the archive's state at %s cannot replace topics at the source, because %s: %w; "+
 			"restore it under a --prefix instead", status.TimeText(past.At), past.NotOfSource, status.ErrState)
-	}
-	if err := checkLevel(p.env, isArchived, meta.LevelCheckedPlans, "--replace from the archive needs"); err != nil {
-		return err
 	}
 	p.draft.Notes.Add(note.Cover(past.Findings, note.Warning, past.Warnings...)...)
 	var originals []string

@@ -17,8 +17,6 @@ import (
 	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/standby/outcome"
 	"tidemark/internal/core/standby/returnplan"
-	"tidemark/internal/core/standby/returnplan/findings"
-	"tidemark/internal/core/standby/returnplan/planrecord"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/follow/topicconfig"
@@ -194,7 +192,6 @@ func (p restoredSettings) decideSettings(
 ) {
 	own, unknown := p.sourceSettings(past, at.Defaults, original)
 	c := writeback.Configs{Set: at.Own, Inherited: at.Defaults, Wanted: maps.Clone(own), Recreated: true}
-	var overridden []string
 	for key, value := range keepEverything(outcome.Topic{Own: own, Defaults: at.Defaults}, unknown) {
 		c.Wanted[key] = value
 		if slices.Contains(unknown, writeback.CleanupPolicy) {
@@ -212,7 +209,7 @@ func (p restoredSettings) decideSettings(
 			final = &earlier
 		}
 		s := writeback.NewSetting(key, &value, &value, final)
-		t.Past.Final, overridden = append(t.Past.Final, s), append(overridden, key+"="+writeback.Text(s, writeback.After))
+		t.Past.Final = append(t.Past.Final, s)
 	}
 	// At the chosen time, the topic may have been waiting for an earlier restore to be finished.
 	waiting, _ := writeback.StillPending(writeback.PendingOf(p.to.Unfinished, past.Of, p.sourceID(past)), own)
@@ -222,10 +219,6 @@ func (p restoredSettings) decideSettings(
 		}
 	}
 	slices.SortFunc(t.Past.Final, func(a, b meta.ReturnSetting) int { return strings.Compare(a.Key, b.Key) })
-	if len(overridden) > 0 && p.facts.Level < meta.LevelCheckedPlans && len(p.ret.Notes) < findings.LinesShown {
-		p.ret.Notes = append(p.ret.Notes, fmt.Sprintf("Topic %s keeps every record until you set %s at the source. --finish needs feature level %d at the time of the restore.",
-			t.Name, strings.Join(planrecord.Sorted(overridden), ", "), meta.LevelCheckedPlans))
-	}
 	c.Pinned = slices.Collect(maps.Keys(c.Wanted))
 	c.Removed = slices.DeleteFunc(slices.Collect(maps.Keys(at.Own)), func(key string) bool { return slices.Contains(c.Pinned, key) })
 	if p.to.Replace {

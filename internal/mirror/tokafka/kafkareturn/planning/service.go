@@ -143,9 +143,8 @@ func (svc *Service) PreviewResume(
 	ctx context.Context, rec *meta.MirrorRecord, r status.ReturnRequest,
 ) (status.ReturnPlan, error) {
 	ret, shown := *rec.Return, PlanInProgress(rec)
-	moves, err := svc.movesClients(rec, r)
-	err = cmp.Or(CheckResume(rec, r), err, svc.env.CheckProperties(r.AdminConfig))
-	ret.MoveClients = ret.MoveClients || moves
+	err := cmp.Or(CheckResume(rec, r), svc.env.CheckProperties(r.AdminConfig))
+	ret.MoveClients = ret.MoveClients || svc.movesClients(rec, r)
 	if err != nil || !ret.MoveClients || !ret.Phase.IsBeforeCutover() {
 		return shown, err
 	}
@@ -172,8 +171,8 @@ func (svc *Service) PreviewResume(
 
 // ResumesWithClients reports whether a request adds running clients to a return, and fails if it cannot.
 func (svc *Service) ResumesWithClients(ctx context.Context, rec *meta.MirrorRecord, r status.ReturnRequest) (bool, error) {
-	if moves, err := svc.movesClients(rec, r); !moves || rec.Return.MoveClients {
-		return false, err
+	if !svc.movesClients(rec, r) || rec.Return.MoveClients {
+		return false, nil
 	}
 	plan, err := svc.PreviewResume(ctx, rec, r)
 	if err == nil {

@@ -194,7 +194,7 @@ func (tg *targets) finalConfigs(
 // the ones that decide what it keeps, that were changed at run time, or that come from another Kafka.
 func (tg *targets) valuesToCarry(own map[string]string, at source.TopicConfigs, mirrored bool) map[string]string {
 	values, here := map[string]string{}, tg.clusterConfig()
-	if !tg.facts.Early && tg.facts.Level >= meta.LevelFaithful {
+	if !tg.facts.Early {
 		values = here.DynamicTopicDefaults()
 		maps.DeleteFunc(values, func(key, _ string) bool { return !isCarriedDefault(key) })
 	}

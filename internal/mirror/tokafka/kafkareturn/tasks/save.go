@@ -108,7 +108,7 @@ func (v *visit) saveTailOf(promotedAt types.Millis, from, to types.Offset) error
 	}
 	tail := v.kafkaLog(straddling.Start(), to)
 	id, err := v.keep(vault.CauseSourceTail, tail, func(w io.Writer) error { return logcopy.ExportTail(w, tail, straddling) })
-	if id == "" || err != nil || !localstate.StoresSafeguards(v.env.Node.Image()) {
+	if id == "" || err != nil {
 		return err
 	}
 	at := vault.AtKafka{TopicID: v.view.Topics[v.Topic].ID, PromotedAt: promotedAt}

@@ -89,7 +89,7 @@ type Task struct {
 	Kind string
 	// Revision is that of the mirror's record, for a driver's task.
 	Revision meta.Revision
-	// Driver identifies the task's driver, and Sequence numbers its tasks. Older releases send neither.
+	// Driver identifies the task's driver, and Sequence numbers its tasks.
 	Driver   string
 	Sequence int
 	Kafka    Connection // only for a task without a return
@@ -209,7 +209,7 @@ func (r Report) Failure() error {
 		err = fmt.Errorf("%w (%d partitions in all)", err, len(failed))
 	}
 	if first.Permanent {
-		return halts.Errorf(halts.StoredCode(first.Code, first.Error), "%w", err)
+		return halts.Errorf(first.Code, "%w", err)
 	}
 	return err
 }
