@@ -26,6 +26,8 @@ type Service struct {
 	env      *host.Env
 	peers    *peer.Router
 	routes   driving.Routes
+	failback driving.Failback
+	history  localstate.History
 	worker   *tasks.Worker
 	plans    *planning.Service
 	drivers  *driving.Service
@@ -47,11 +49,12 @@ func New(
 	env *host.Env, peers *peer.Router, failback driving.Failback, routes driving.Routes, history localstate.History,
 ) *Service {
 	svc := &Service{
-		env: env, peers: peers, routes: routes, worker: tasks.NewWorker(env),
-		wake: make(chan struct{}, 1), consistentWake: make(chan struct{}, 1), reads: entryReads{},
+		env: env, peers: peers, routes: routes, failback: failback, history: history,
+		worker: tasks.NewWorker(env, tasks.NewCopier),
+		wake:   make(chan struct{}, 1), consistentWake: make(chan struct{}, 1), reads: entryReads{},
 	}
 	svc.plans = planning.New(env, peers, routes, history)
-	svc.drivers = driving.New(env, peers, failback, routes, history, svc.tailsToDeliver)
+	svc.drivers = driving.New(env, peers)
 	svc.restorer = newRestorer(svc)
 	svc.ledger = ledger.New(env.Node, peers, svc.surveyVault)
 	if env.VaultWriter != nil {

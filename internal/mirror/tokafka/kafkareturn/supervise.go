@@ -9,6 +9,7 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/role/aclfence"
+	"tidemark/internal/mirror/tokafka/kafkareturn/driving"
 	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
 )
 
@@ -110,7 +111,7 @@ func (svc *Service) due(image *meta.Image) map[string]routine {
 				if ret == e.Record.Return && ret.Phase == meta.ReturnPreparing {
 					svc.holdingsOf(ctx, e.ID) // the nodes enter the saved tails before Kafka's are deleted
 				}
-				svc.drivers.Drive(ctx, e)
+				svc.drive(ctx, e)
 			}}
 		}
 		if f := e.Record.SourceFence; aclfence.IsAbandoned(image, f) {
@@ -118,6 +119,17 @@ func (svc *Service) due(image *meta.Image) map[string]routine {
 		}
 	}
 	return due
+}
+
+// drive carries out the present phase of a mirror's return or restore. It alone chooses the way of a return.
+func (svc *Service) drive(ctx context.Context, e *meta.Mirror) {
+	op := svc.drivers.Open(e)
+	if e.Record.Writing().ToSource != nil {
+		driving.DriveRestore(ctx, op, svc.history)
+		return
+	}
+	here := driving.Cluster{Peers: svc.peers, Routes: svc.routes, Tails: svc.tailsToDeliver}
+	driving.Drive(ctx, op, driving.NewReturn(op, svc.failback), here)
 }
 
 func (svc *Service) liftAbandoned(ctx context.Context, mirror, id string) {

@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/standby/returnplan/planrecord"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
@@ -120,26 +119,12 @@ func TestForcingAnAbortSaysWhatItLeaves(t *testing.T) {
 
 func TestARestoreLeavesATopicThatWasReplacedSinceItsPreview(t *testing.T) {
 	previewed, other := meta.SavedTopic{ID: types.TopicID{1}}, meta.SavedTopic{ID: types.TopicID{2}}
-	d := &restoreDriver{copier: &copier{ret: replacement(meta.ReturnSaving)}}
+	d := &restoreDriver{copier: &copier{operation: &operation{ret: replacement(meta.ReturnSaving)}}}
 	d.ret.ToSource.Changed, d.ret.Topics[0].Past = false, &meta.PastTopic{Old: &meta.OldTopic{Span: previewed}}
 	if err := d.checkPlanned(map[string]meta.SavedTopic{"t": previewed}); err != nil {
 		t.Error(err)
 	}
 	if err := d.checkPlanned(map[string]meta.SavedTopic{"t": other}); !halts.IsPermanent(err) {
 		t.Errorf("got %v, want a halt", err)
-	}
-}
-
-func TestAnAbortLeavesStartOffsetsThatTheCutoverDidNotWrite(t *testing.T) {
-	at := func(group string, offset types.Offset) meta.RestoredOffset {
-		return meta.RestoredOffset{Group: group, Topic: "t", Offset: offset}
-	}
-	atKafka := []meta.RestoredOffset{at("consumer", 7), at("share-acknowledged", 7), at("share-moved", 9), at("share-untouched", 3)}
-	moved := []meta.RestoredOffset{at("consumer", 9), at("share-acknowledged", 9), at("share-moved", 9), at("share-untouched", 9)}
-	old := []meta.RestoredOffset{at("share-untouched", 3)}
-	committed, uncertain := cutoverOffsets(atKafka, moved, old, []string{"share-acknowledged", "share-moved", "share-untouched"})
-	if !slices.Equal(planrecord.GroupsOf(committed), []string{"consumer", "share-moved"}) ||
-		!slices.Equal(uncertain, []string{"share-acknowledged"}) {
-		t.Errorf("undoes %v, and reports %q", committed, uncertain)
 	}
 }

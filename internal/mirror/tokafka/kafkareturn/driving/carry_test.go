@@ -13,7 +13,7 @@ import (
 // carrying returns the driver of a return of topic "t" to an empty Kafka. This cluster has the given ACLs.
 func carrying(t *testing.T, here ...acl.Binding) *returnDriver {
 	env, rec, kafka := mirrortest.CarryingACLs(t, here...)
-	return &returnDriver{copier: &copier{env: env, rec: rec, ret: rec.Return, kafka: kafka}}
+	return &returnDriver{operation: &operation{env: env, rec: rec, ret: rec.Return, kafka: kafka}}
 }
 
 func check(t *testing.T, err error) {
@@ -29,19 +29,6 @@ func TestACutoverNamesTheACLsThatWereRevokedMeanwhile(t *testing.T) {
 	d.ret.ACLs = []acl.Binding{kept, revoked}
 	if notes := d.revokedACLs(); len(notes) != 1 || !strings.Contains(notes[0], revoked.Principal) || strings.Contains(notes[0], kept.Principal) {
 		t.Errorf("%q", notes)
-	}
-}
-
-func TestAnInterruptedAttemptsACLsAreCompletedFirst(t *testing.T) {
-	denial, grant := mirrortest.ACL("t", "User:app", acl.Write, acl.Deny), mirrortest.ACL("t", "User:mover", acl.All, acl.Allow)
-	for want, added := range map[int][]acl.Binding{0: nil, 2: {denial}} {
-		d := carrying(t)
-		d.ret.ACLs = []acl.Binding{denial, grant}
-		check(t, kafkaaccess.ChangeACLs(t.Context(), d.kafka, added, nil))
-		check(t, d.completeACLs(t.Context()))
-		if present, err := kafkaaccess.ACLs(t.Context(), d.kafka); err != nil || len(present) != want {
-			t.Errorf("after %v, Kafka has %v: %v", added, present, err)
-		}
 	}
 }
 

@@ -2,10 +2,12 @@ package driving
 
 import (
 	"context"
+	"errors"
 	"reflect"
 	"time"
 
 	"tidemark/internal/core/meta"
+	"tidemark/internal/mirror/tokafka/kafkaadmin"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
 	"tidemark/internal/protocol/source"
 )
@@ -21,7 +23,7 @@ type spareClient struct {
 }
 
 // withKafka runs a step with a connection.
-func (d *copier) withKafka(ctx context.Context, run step) (err error) {
+func (d *operation) withKafka(ctx context.Context, run step) (err error) {
 	d.kafka, err = d.connect()
 	if err != nil {
 		return err
@@ -36,7 +38,7 @@ func (d *copier) withKafka(ctx context.Context, run step) (err error) {
 	return err
 }
 
-func (d *copier) connect() (source.Writer, error) {
+func (d *operation) connect() (source.Writer, error) {
 	select {
 	case spare := <-d.shown.spare:
 		if reflect.DeepEqual(spare.to, tasks.ConnectionOf(d.ret)) {
@@ -48,7 +50,7 @@ func (d *copier) connect() (source.Writer, error) {
 	return d.env.DialWriter(d.ret.Bootstrap, d.ret.ClientConfig, d.ret.ClusterID)
 }
 
-func (d *copier) passOn(spare spareClient) {
+func (d *operation) passOn(spare spareClient) {
 	started := d.env.TryStart(func() {
 		ctx, cancel := context.WithTimeout(d.env.Ctx, spareTime)
 		defer cancel()
@@ -61,4 +63,9 @@ func (d *copier) passOn(spare spareClient) {
 	if !started {
 		spare.kafka.Close()
 	}
+}
+
+// isForbidden reports whether Kafka does not offer a request, or does not allow it.
+func isForbidden(err error) bool {
+	return kafkaadmin.IsRefusal(err) || errors.Is(err, source.ErrTooOld)
 }

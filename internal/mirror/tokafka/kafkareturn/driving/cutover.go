@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 
 	"golang.org/x/sync/errgroup"
 
@@ -27,14 +26,6 @@ import (
 	"tidemark/internal/protocol/source"
 )
 
-func (d *returnDriver) fencedParts() []tasks.Part {
-	image := d.env.Node.Image()
-	return slices.DeleteFunc(slices.Clone(d.parts), func(p tasks.Part) bool {
-		rec, _ := image.Partition(p.ID, p.Partition)
-		return !tasks.IsFenced(rec, d.ret)
-	})
-}
-
 // cutOver fences this cluster and moves the rest. Its final update makes Kafka the primary.
 func (d *returnDriver) cutOver(ctx context.Context) error {
 	if _, err := d.run(ctx, tasks.Fence, d.parts); err != nil {
@@ -47,11 +38,7 @@ func (d *returnDriver) cutOver(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	offsets, err := d.renumbered(ctx, groups.Translated(d.ret))
-	if err != nil {
-		return err
-	}
-	replays, err := d.renumberedReplays(ctx)
+	offsets, err := d.way.Translate(ctx, groups.Translated(d.ret))
 	if err != nil {
 		return err
 	}
@@ -61,28 +48,18 @@ func (d *returnDriver) cutOver(ctx context.Context) error {
 	if err := kafkaaccess.SetQuotas(ctx, d.kafka, d.ret.Quotas); err != nil { // any earlier, they could throttle the copy
 		return err
 	}
-	final, err := d.run(ctx, tasks.Drain, d.parts) // writes nothing; confirms that Kafka's logs end where ours do
-	if err = cmp.Or(err, d.checkTopics()); err != nil {
-		return err
-	}
-	first, err := d.finishEpochs(ctx)
+	released, err := d.way.Release(ctx)
 	if err != nil {
 		return err
 	}
-	if first != nil {
-		return d.update(ctx, first)
+	if !released.IsDone {
+		return d.update(ctx, released.Change)
 	}
 	return d.update(ctx, func(r *meta.Return) {
 		writeback.Advance(r, writeback.PhaseDone)
-		forgetOrders(r)
+		released.Change(r)
 		d.recordUnfenced(r)
-		r.Groups = len(groups.Moving)
-		recordResults(r, final)
-		r.GroupEffects = groups.FinalEffects(r)
-		recordEpochs(r, final)
-		for name, replay := range replays {
-			r.Topic(name).Replay = replay
-		}
+		r.Groups, r.GroupEffects = len(groups.Moving), groups.FinalEffects(r)
 		r.Deletions = deletions.StillDeleted(r.Deletions, d.env.Node.Image(), offsets)
 		d.recordLeftBehind(r, groups.Filtered)
 		if r.HandoverAt == 0 {
@@ -108,7 +85,7 @@ func (d *returnDriver) drain(ctx context.Context) (tasks.GroupSet, error) {
 		return err
 	})
 	listing.Go(func() error { return d.fenceReplaced(ctx) })
-	_, err := d.run(ctx, tasks.Drain, d.parts)
+	err := d.way.Drain(ctx)
 	if err := cmp.Or(err, listing.Wait()); err != nil {
 		return tasks.GroupSet{}, err
 	}
@@ -118,23 +95,6 @@ func (d *returnDriver) drain(ctx context.Context) (tasks.GroupSet, error) {
 	}
 	groups.AddKafkas(atKafka)
 	return groups, groups.Idle()
-}
-
-func recordResults(r *meta.Return, final tasks.Report) {
-	for _, res := range final.Results {
-		p := &r.Topic(res.Topic).Partitions[res.Partition]
-		p.Verified, p.DenseEnd = max(p.Verified, res.Verified), res.DenseEnd
-		r.Records += res.Records
-	}
-}
-
-// recordEpochs notes Kafka's leader epochs. They distinguish the returned records from others that Kafka may write at
-// the same offsets after a loss. The task must have begun after the last write.
-func recordEpochs(r *meta.Return, final tasks.Report) {
-	for _, res := range final.Results {
-		p := &r.Topic(res.Topic).Partitions[res.Partition]
-		p.NextEpoch = max(p.NextEpoch, res.NextEpoch)
-	}
 }
 
 // endTransactions aborts the open transactions on the fenced partitions, and fails until all are complete.
@@ -148,7 +108,7 @@ func (d *returnDriver) endTransactions(ctx context.Context) error {
 	for _, p := range d.parts {
 		request.Settle = append(request.Settle, p.TopicPartition)
 	}
-	list, err := d.peers.Everywhere(ctx, peer.OpSettle, request, peer.QueryTimeout)
+	list, err := d.Peers.Everywhere(ctx, peer.OpSettle, request, peer.QueryTimeout)
 	reported := map[int32]bool{}
 	for _, o := range list {
 		if o.Settled == nil {
@@ -173,8 +133,8 @@ func (d *returnDriver) reopen(ctx context.Context) error {
 	if _, err := d.run(ctx, tasks.Unfence, d.fencedParts()); err != nil {
 		return err
 	}
-	if err := d.passAfterFailedCutover(ctx); err != nil {
-		d.env.Logger.Warn("cannot compare the leader epochs with Kafka's", "mirror", d.rec.Name, "err", err)
+	if err := d.way.Halt(ctx); err != nil {
+		return err
 	}
 	d.liftQuotas(ctx)
 	return d.update(ctx, func(r *meta.Return) {
@@ -195,7 +155,7 @@ func (d *returnDriver) openTwoPhase(ctx context.Context) error {
 	if d.ret.CopyOnly || d.ret.HandoverAt > 0 {
 		return nil
 	}
-	open := opentxns.OpenTwoPhase(ctx, d.peers, d.rec.Name, tasks.TopicsOf(d.parts))
+	open := opentxns.OpenTwoPhase(ctx, d.Peers, d.rec.Name, tasks.TopicsOf(d.parts))
 	if len(open) == 0 {
 		return nil
 	}

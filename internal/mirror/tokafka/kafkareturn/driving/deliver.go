@@ -28,7 +28,7 @@ func (d *returnDriver) needsDelivery() bool {
 
 // deliver writes Kafka's tails to the local topics. Kafka no longer has them, so no abort can leave them on both clusters.
 func (d *returnDriver) deliver(ctx context.Context) error {
-	open, _, err := d.tails(ctx, d.rec)
+	open, _, err := d.Tails(ctx, d.rec)
 	if err != nil {
 		return err
 	}
@@ -37,7 +37,7 @@ func (d *returnDriver) deliver(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	_, delivered, err := d.tails(ctx, d.rec)
+	_, delivered, err := d.Tails(ctx, d.rec)
 	if err != nil {
 		return err
 	}

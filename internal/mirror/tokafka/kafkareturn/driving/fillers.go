@@ -32,27 +32,27 @@ func (d *copier) sparseParts() []tasks.Part {
 
 // copySparse takes the next step with the filler records. Their verification is recorded before the cleaner may run,
 // and nothing else is written until it is suspended again.
-func (d *copier) copySparse(ctx context.Context, parts []tasks.Part) error {
+func (d *copier) copySparse(ctx context.Context, parts []tasks.Part) (change, error) {
 	if d.ret.Fillers == writeback.FillersWritten {
 		return d.removeFillers(ctx, parts)
 	}
 	written, err := d.run(ctx, tasks.Sparse, parts)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	return d.update(ctx, func(r *meta.Return) {
+	return func(r *meta.Return) {
 		recordResults(r, written)
 		r.Fillers = writeback.FillersWritten
 		for _, name := range tasks.TopicsOf(parts) {
 			r.Topic(name).Settings = writeback.WithCleaning(r.Topic(name).Settings)
 		}
-	})
+	}, nil
 }
 
-func (d *copier) removeFillers(ctx context.Context, parts []tasks.Part) error {
+func (d *copier) removeFillers(ctx context.Context, parts []tasks.Part) (change, error) {
 	view, err := kafkastate.ReadView(ctx, d.kafka, tasks.TopicsOf(parts))
 	if err != nil {
-		return err
+		return nil, err
 	}
 	cleaning, suspended := source.ConfigValues{}, source.ConfigValues{}
 	for _, name := range tasks.TopicsOf(parts) {
@@ -62,25 +62,25 @@ func (d *copier) removeFillers(ctx context.Context, parts []tasks.Part) error {
 		}
 	}
 	if err := d.configure(ctx, view, cleaning); err != nil {
-		return err
+		return nil, err
 	}
 	host.Sleep(ctx, rollPause)
 	if err := d.awaitCleaner(ctx, parts); err != nil {
-		return err
+		return nil, err
 	}
 	if err := d.configure(ctx, view, suspended); err != nil {
-		return err
+		return nil, err
 	}
 	host.Sleep(ctx, applyPause)
 	d.env.Logger.Info("placeholder records are removed at Kafka", "mirror", d.rec.Name, "partitions", len(parts))
-	return d.update(ctx, func(r *meta.Return) {
+	return func(r *meta.Return) {
 		r.Fillers = writeback.FillersRemoved
 		for _, p := range parts {
 			if r.Topic(p.Topic).Partitions[p.Partition].PlainFillers {
 				r.Records++ // the one that has closed the segment
 			}
 		}
-	})
+	}, nil
 }
 
 func (d *copier) awaitCleaner(ctx context.Context, parts []tasks.Part) error {

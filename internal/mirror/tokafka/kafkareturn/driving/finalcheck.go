@@ -9,15 +9,13 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/outcome"
 	"tidemark/internal/core/standby/returnplan/findings"
-	"tidemark/internal/core/standby/returnplan/planrecord"
 	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
-	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
 )
 
 // afterCheck runs a step once a check has found Kafka to be as the plan says. The step may then
 // delete this cluster's own copies of the records.
-func (d *copier) afterCheck(check func(context.Context) (notes []string, err error), next step) step {
+func (d *operation) afterCheck(check func(context.Context) (notes []string, err error), next step) step {
 	return func(ctx context.Context) error {
 		if d.ret.Checked {
 			return next(ctx)
@@ -30,29 +28,8 @@ func (d *copier) afterCheck(check func(context.Context) (notes []string, err err
 	}
 }
 
-// checkOutcome leaves out the group offsets, which a return has read back before it made Kafka the primary.
-func (d *returnDriver) checkOutcome(ctx context.Context) ([]string, error) {
-	return d.compare(ctx, kafkastate.Scope{
-		Topics: tasks.TopicsOf(d.parts), Configs: true, Acls: len(d.ret.ACLs) > 0, Quotas: len(d.ret.Quotas) > 0,
-		GroupSettings: d.ret.GroupSettings,
-	}, nil)
-}
-
-func (d *restoreDriver) checkOutcome(ctx context.Context) (notes []string, err error) {
-	to := d.ret.ToSource
-	topics := slices.Concat(tasks.TopicsOf(d.parts), planrecord.OffsetTopics(to.Offsets), planrecord.UnfinishedNames(to.Finish))
-	what := kafkastate.Scope{
-		Topics: slices.Compact(planrecord.Sorted(topics)), Configs: len(d.ret.Topics)+len(to.Finish) > 0,
-		Acls: len(to.AddACLs)+len(to.RemoveACLs) > 0, GroupSettings: d.ret.GroupSettings,
-	}
-	if groups := planrecord.GroupsOf(to.Offsets); len(groups) > 0 {
-		what.Groups = func(name string) bool { return planrecord.Has(groups, name) }
-	}
-	return d.compare(ctx, what, to.Offsets)
-}
-
 // compare reads Kafka again and compares it with the state that the preview promised.
-func (d *copier) compare(ctx context.Context, what kafkastate.Scope, commits []meta.RestoredOffset) (notes []string, err error) {
+func (d *operation) compare(ctx context.Context, what kafkastate.Scope, commits []meta.RestoredOffset) (notes []string, err error) {
 	var mismatches []string
 	err = halts.Await(ctx, func() error {
 		mismatches = nil

@@ -14,13 +14,14 @@ import (
 	"tidemark/internal/protocol/source"
 )
 
-func (d *copier) acceptsMismatch() bool {
+// acceptsMismatch reports whether the operator allows Kafka to end up different from the plan.
+func (d *operation) acceptsMismatch() bool {
 	return outcome.Accepted(d.ret.Accepted).Has(outcome.Mismatch, "")
 }
 
 // checkFinalSettings asks whether Kafka would take the final settings. Its policy sees only the values that
 // change, so this proves something only once the temporary ones are in force.
-func (d *copier) checkFinalSettings(ctx context.Context) error {
+func (d *operation) checkFinalSettings(ctx context.Context) error {
 	if d.ret.IsUndoing() || d.acceptsMismatch() {
 		return nil
 	}
@@ -45,7 +46,7 @@ func explainForbidden(err error) error {
 }
 
 // applyFinal ends the temporary settings. An abort does not wait for those that Kafka forbids.
-func (d *copier) applyFinal(ctx context.Context, view kafkastate.View, values source.ConfigValues) error {
+func (d *operation) applyFinal(ctx context.Context, view kafkastate.View, values source.ConfigValues) error {
 	if d.ret.IsUndoing() {
 		return kafkaadmin.ApplyFinal(ctx, d.kafka, view.Brokers, values)
 	}
@@ -62,7 +63,7 @@ func (d *copier) applyFinal(ctx context.Context, view kafkastate.View, values so
 
 // restoreSettings removes the temporary settings. On an abort, topics that Kafka had before get
 // their old values back, also if a rebuild has deleted them. A topic that somebody else has recreated is left alone.
-func (d *copier) restoreSettings(ctx context.Context) error {
+func (d *operation) restoreSettings(ctx context.Context) error {
 	view, err := kafkastate.ReadView(ctx, d.kafka, tasks.TopicsOf(d.parts))
 	if err != nil {
 		return err

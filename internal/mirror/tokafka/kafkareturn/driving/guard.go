@@ -8,10 +8,13 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"tidemark/internal/base/clock"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/mirrorconfig"
@@ -27,12 +30,34 @@ const guardInterval = 2 * time.Second
 
 var errPostponed = errors.New("the postponed settings are due")
 
-// guarded keeps the copy's settings in force during a step, because a topic operator may revert them.
-func (d *copier) guarded(run step) step {
-	return func(ctx context.Context) error { return d.guard(ctx, run) }
+// guardMemory is what the guard keeps from one driver to the next.
+type guardMemory struct {
+	// unwritten is set from the end of a postponement until Kafka has the postponed settings.
+	unwritten atomic.Bool
+
+	mu       sync.Mutex
+	reverted []string // the keys that somebody else has changed; guarded by mu
 }
 
-func (d *copier) guard(ctx context.Context, run step) error {
+func (m *guardMemory) revertedKeys() string {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return strings.Join(m.reverted, ", ")
+}
+
+// noteReverted adds one remark for each key, however often it is changed.
+func (d *copier) noteReverted(key string, on []string) {
+	d.memory.mu.Lock()
+	defer d.memory.mu.Unlock()
+	if !slices.Contains(d.memory.reverted, key) {
+		d.memory.reverted = append(d.memory.reverted, key)
+		d.shown.remarks.add(fmt.Sprintf("Somebody else changed %s of %s at Kafka during the copy. If that is a topic operator, "+
+			"pause it: it will change the setting again, and Kafka may then delete records.", key, phrase.Names(on)))
+	}
+}
+
+// Guard keeps the copy's settings in force during a step, because a topic operator may revert them.
+func (d *copier) Guard(ctx context.Context, run step) error {
 	if _, err := d.enforceSettings(ctx); halts.IsPermanent(err) {
 		return err
 	}
@@ -60,7 +85,7 @@ func (d *copier) guard(ctx context.Context, run step) error {
 	if changed, failed := d.enforceSettings(ctx); changed && failed == nil && halts.Code(err) == meta.HaltRefused {
 		return errors.New(err.Error()) // without its code, it is retried
 	}
-	if keys := d.shown.remarks.revertedKeys(); keys != "" {
+	if keys := d.memory.revertedKeys(); keys != "" {
 		return fmt.Errorf("%w. Somebody else has changed %s at Kafka; pause the topic operator, if there is one", err, keys)
 	}
 	return err
@@ -90,7 +115,7 @@ func (d *copier) protectHalted(ctx context.Context) error {
 		host.Sleep(ctx, d.untilPostponed())
 		return d.endPostponement(ctx) // it does nothing once the driver is replaced
 	}
-	if !d.shown.unwritten.Load() {
+	if !d.memory.unwritten.Load() {
 		return nil
 	}
 	return d.withKafka(ctx, func(ctx context.Context) error {
@@ -113,7 +138,7 @@ func (d *copier) hasPostponed() bool {
 // endPostponement records that all settings apply, so that an abort knows of them. The next driver writes them.
 func (d *copier) endPostponement(ctx context.Context) error {
 	return d.update(ctx, func(r *meta.Return) {
-		d.shown.unwritten.Store(true)
+		d.memory.unwritten.Store(true)
 		for i := range r.Topics {
 			r.Topics[i].UnderRetention = false
 		}
@@ -163,10 +188,10 @@ func (d *copier) enforceSettings(ctx context.Context) (differed bool, err error)
 		return false, nil
 	}
 	keys := slices.Sorted(maps.Keys(byKey))
-	if !d.shown.unwritten.Load() {
+	if !d.memory.unwritten.Load() {
 		d.env.Logger.Warn("somebody else has changed settings at Kafka; setting them again", "mirror", d.rec.Name, "keys", keys)
 		for _, key := range keys {
-			d.shown.remarks.noteReverted(key, byKey[key])
+			d.noteReverted(key, byKey[key])
 		}
 	}
 	err = d.configure(ctx, view, again)
@@ -175,8 +200,21 @@ func (d *copier) enforceSettings(ctx context.Context) (differed bool, err error)
 			strings.Join(keys, ", "), err)
 	}
 	if err == nil {
-		d.shown.unwritten.Store(false)
+		d.memory.unwritten.Store(false)
 		host.Sleep(ctx, applyPause)
 	}
 	return true, err
+}
+
+// isExposed reports whether retention applies to a topic only because of its temporary cleanup.policy.
+func isExposed(settings []meta.ReturnSetting) bool {
+	temporary := map[string]bool{}
+	for _, s := range settings {
+		temporary[s.Key] = s.During != s.After
+		if s.Key == writeback.CleanupPolicy && strings.Contains(s.After, "delete") {
+			return false
+		}
+	}
+	suspendsRetention := temporary[writeback.RetentionMs] || temporary[writeback.RetentionBytes]
+	return temporary[writeback.CleanupPolicy] && !suspendsRetention
 }

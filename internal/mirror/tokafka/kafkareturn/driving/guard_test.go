@@ -7,33 +7,47 @@ import (
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
 	"tidemark/internal/protocol/source"
+	"tidemark/internal/testkit/mirrortest"
 )
+
+// returning returns the way of a return of topic "t" to an empty Kafka.
+func returning(t *testing.T) *clientReturn {
+	env, rec, kafka := mirrortest.CarryingACLs(t)
+	return NewReturn(&operation{env: env, rec: rec, ret: rec.Return, kafka: kafka, shown: &progress{}}, nil)
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
 
 func TestTheCopysSettingsAreWrittenAgain(t *testing.T) {
 	for name, halted := range map[string]bool{"after somebody has changed them": false,
 		"when a halted return has postponed them": true} {
-		d := carrying(t)
+		d := returning(t)
 		md, err := d.kafka.Metadata(t.Context(), []string{})
-		check(t, err)
+		must(t, err)
 		created := d.kafka.CreateTopics(t.Context(), md.Controller,
 			[]source.NewTopic{{Name: "t", Partitions: 1, Replicas: 1}}, false)[0]
-		check(t, created.Err)
+		must(t, created.Err)
 		topic := meta.ReturnTopic{Name: "t", KafkaID: created.ID, Partitions: make([]meta.ReturnPartition, 1),
 			Settings: []meta.ReturnSetting{{Key: writeback.RetentionMs, During: "-1"}}}
 		d.ret.Phase, d.ret.Prepared, d.ret.Topics = meta.ReturnCopying, true, []meta.ReturnTopic{topic}
-		d.parts, d.shown = tasks.PartsOf(topic), &progress{}
+		d.parts = tasks.PartsOf(topic)
 		kafka := d.kafka
 		if halted {
-			d.shown.unwritten.Store(true)
+			d.memory.unwritten.Store(true)
 			err = d.protectHalted(t.Context())
 		} else {
 			_, err = d.enforceSettings(t.Context())
 		}
-		check(t, err)
+		must(t, err)
 		configs, err := kafka.TopicConfigs(t.Context(), []string{"t"})
-		check(t, err)
-		if blames := d.shown.remarks.revertedKeys() != ""; configs["t"].Set[writeback.RetentionMs] != "-1" || blames == halted {
-			t.Errorf("%s: Kafka has %v, and the notes are %q", name, configs["t"].Set, d.shown.remarks.after(nil))
+		must(t, err)
+		if blames := d.memory.revertedKeys() != ""; configs["t"].Set[writeback.RetentionMs] != "-1" || blames == halted {
+			t.Errorf("%s: Kafka has %v, and somebody is blamed for %q", name, configs["t"].Set, d.memory.revertedKeys())
 		}
 	}
 }

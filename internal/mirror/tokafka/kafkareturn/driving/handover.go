@@ -37,15 +37,9 @@ const (
 	HoldMs = types.Millis(10 * 60_000)
 )
 
-// IsHandingOver reports a handover that has not reached the fence.
-func IsHandingOver(r *meta.Return) bool { return r.Phase == meta.ReturnVerifying && r.HandoverAt > 0 }
-
-// CancelHandover ends the preparation of running clients.
-func CancelHandover(r *meta.Return) { r.HandoverAt, r.ReleasedAt = 0, 0 }
-
 // handOver returns the change that begins the handover's next step. If there is none, d.awaited
 // says what it waits for, and is nil once the clients are ready.
-func (d *returnDriver) handOver(ctx context.Context, groups tasks.GroupSet) (next func(*meta.Return), err error) {
+func (d *returnDriver) handOver(ctx context.Context, groups tasks.GroupSet) (next change, err error) {
 	now := d.env.Node.Now()
 	d.awaited, err = d.checkHandover(ctx, groups)
 	if d.awaited != nil || err != nil {
@@ -57,7 +51,7 @@ func (d *returnDriver) handOver(ctx context.Context, groups tasks.GroupSet) (nex
 	if d.ret.ReleasedAt > 0 { // the fence is next, and awaitDeparture waits for the members here
 		d.awaited = idleAtKafka(groups)
 		if d.awaited == nil {
-			d.awaited = d.routes.CheckTarget(ctx, d.rec, tasks.TopicsOf(d.parts))
+			d.awaited = d.Routes.CheckTarget(ctx, d.rec, tasks.TopicsOf(d.parts))
 		}
 		return nil, nil
 	}
@@ -115,7 +109,7 @@ func (d *returnDriver) checkHandover(ctx context.Context, groups tasks.GroupSet)
 		waiting, err = d.checkProducerIDs(ctx)
 	}
 	if waiting == nil && err == nil && d.ret.HandoverAt == 0 {
-		waiting = d.routes.CheckTarget(ctx, d.rec, tasks.TopicsOf(d.parts))
+		waiting = d.Routes.CheckTarget(ctx, d.rec, tasks.TopicsOf(d.parts))
 	}
 	return waiting, err
 }
@@ -253,10 +247,10 @@ func (d *returnDriver) moveAddresses(ctx context.Context) departure {
 	if d.ret.HandoverAt == 0 {
 		return departure{}
 	}
-	if err := d.routes.Cut(ctx, d.rec.Name, tasks.TopicsOf(d.parts)); err != nil {
+	if err := d.Routes.Cut(ctx, d.rec.Name, tasks.TopicsOf(d.parts)); err != nil {
 		d.env.Logger.Warn("cannot cut the broker addresses; moving them anyway", "mirror", d.rec.Name, "err", err)
 	}
-	return departure{route: d.routes.Move(ctx, d.rec.Name), listener: d.env.Config.Route.Listener != ""}
+	return departure{route: d.Routes.Move(ctx, d.rec.Name), listener: d.env.Config.Route.Listener != ""}
 }
 
 // noteMove records a hook's outcome. The hook does not move this cluster's own addresses, so the
@@ -286,4 +280,15 @@ func recordRestarts(r *meta.Return, connected, unpreparable []clients.Client, no
 	if len(ids) > 0 {
 		findings.Record(r, findings.Restart.About(ids...))
 	}
+}
+
+// checkReadersStopped fails while an application runs whose positions or local state will not fit at Kafka.
+func checkReadersStopped(ret *meta.Return, groups tasks.GroupSet) error {
+	readers, _ := planrecord.RenumberedReaders(ret, groups.Translated(ret))
+	running := slices.DeleteFunc(readers, func(name string) bool { return !planrecord.Has(groups.ActiveHere, name) })
+	if len(running) == 0 {
+		return nil
+	}
+	return fmt.Errorf("stop the consumers of these groups on Tidemark, because their topics are renumbered: %s",
+		phrase.Names(running))
 }

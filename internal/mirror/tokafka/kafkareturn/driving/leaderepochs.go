@@ -15,10 +15,7 @@ import (
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/tokafka/elections"
-	"tidemark/internal/mirror/tokafka/kafkaadmin"
-	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
-	"tidemark/internal/protocol/source"
 )
 
 // Clients ignore a leader whose epoch is lower than an epoch that they know, so Kafka's epochs must exceed this cluster's. A
@@ -43,7 +40,7 @@ func (d *copier) goals(epochOf func(tasks.Part) types.LeaderEpoch) (goals []elec
 
 // storeOrders returns the change that stores the order of some partitions' replicas, which must precede their elections. A
 // return that was aborted by force may have left a changed order at Kafka, so the order that it had stored is preferred.
-func storeOrders(present map[types.TopicPartition][]types.BrokerID) func(*meta.Return) {
+func storeOrders(present map[types.TopicPartition][]types.BrokerID) change {
 	return func(r *meta.Return) {
 		aborted := meta.Return{Topics: r.Earlier}
 		for tp, order := range present {
@@ -68,6 +65,7 @@ func forgetOrders(r *meta.Return) {
 	}
 }
 
+// describeObstacles returns an error that says why elections could not be held, or nil.
 func describeObstacles(o elections.Outcome) error {
 	var all []error
 	for _, obstacle := range slices.Sorted(maps.Keys(o.Obstacles)) {
@@ -82,11 +80,6 @@ func describeObstacles(o elections.Outcome) error {
 		all = append(all, errors.New(cause))
 	}
 	return errors.Join(all...)
-}
-
-// isForbidden reports whether Kafka does not offer a request, or does not allow it.
-func isForbidden(err error) bool {
-	return kafkaadmin.IsRefusal(err) || errors.Is(err, source.ErrTooOld)
 }
 
 // restoreOrders gives Kafka's replicas the order that they had before the elections. If that is not possible, it returns notes
@@ -114,7 +107,7 @@ func (d *copier) restoreOrders(ctx context.Context) (o elections.Outcome, notes 
 }
 
 // giveUpElections restores the order of Kafka's replicas, and returns the change with which the operation continues without elections.
-func (d *copier) giveUpElections(ctx context.Context, cause error) (func(*meta.Return), error) {
+func (d *copier) giveUpElections(ctx context.Context, cause error) (change, error) {
 	_, notes, err := d.restoreOrders(ctx)
 	if err != nil {
 		return nil, err
@@ -132,7 +125,7 @@ func (d *copier) giveUpElections(ctx context.Context, cause error) (func(*meta.R
 
 // approachEpochs raises each of Kafka's leader epochs toward the epoch of the first record that the last round has left to
 // copy. Unless all epochs were there already, it returns a change to store or a reason to wait.
-func (d *returnDriver) approachEpochs(ctx context.Context, round tasks.Report) (next func(*meta.Return), waiting, err error) {
+func (d *clientReturn) approachEpochs(ctx context.Context, round tasks.Report) (next change, waiting, err error) {
 	uncopied := map[types.TopicPartition]types.LeaderEpoch{}
 	for _, r := range round.Results {
 		uncopied[r.TopicPartition] = r.UncopiedEpoch
@@ -169,7 +162,7 @@ func (d *returnDriver) approachEpochs(ctx context.Context, round tasks.Report) (
 
 // passKafka raises each local leader epoch that is below Kafka's, so that new records do not get a higher epoch at Kafka than
 // they have here.
-func (d *returnDriver) passKafka(
+func (d *clientReturn) passKafka(
 	ctx context.Context, epochs map[types.TopicPartition]types.LeaderEpoch,
 ) (changed bool, err error) {
 	err = d.env.CommitAll(ctx, func(image *meta.Image) (plans []meta.Plan, _ error) {
@@ -188,7 +181,7 @@ func (d *returnDriver) passKafka(
 
 // passAfterFailedCutover raises the local leader epochs above the epochs that a failed cutover has given Kafka, before many
 // records are written here. An error is to be expected, because Kafka may be the reason why the cutover failed.
-func (d *returnDriver) passAfterFailedCutover(ctx context.Context) error {
+func (d *clientReturn) passAfterFailedCutover(ctx context.Context) error {
 	if !slices.ContainsFunc(d.ret.Topics, func(t meta.ReturnTopic) bool { return t.RaisesEpochs }) {
 		return nil
 	}
@@ -211,7 +204,7 @@ func (d *returnDriver) passAfterFailedCutover(ctx context.Context) error {
 
 // finishEpochs runs after the last write. It raises Kafka's leader epochs above the local epochs of the fence, and restores the
 // assignments. It returns a change if replica orders must be stored first.
-func (d *returnDriver) finishEpochs(ctx context.Context) (func(*meta.Return), error) {
+func (d *clientReturn) finishEpochs(ctx context.Context) (change, error) {
 	for {
 		goals := d.goals(d.epochAfterFence)
 		o, err := elections.Finish(ctx, d.kafka, goals)
@@ -230,7 +223,7 @@ func (d *returnDriver) finishEpochs(ctx context.Context) (func(*meta.Return), er
 	}
 }
 
-func (d *returnDriver) epochAfterFence(p tasks.Part) types.LeaderEpoch {
+func (d *clientReturn) epochAfterFence(p tasks.Part) types.LeaderEpoch {
 	rec, _ := d.env.Node.Image().Partition(p.ID, p.Partition)
 	if rec == nil {
 		return 0
@@ -239,51 +232,4 @@ func (d *returnDriver) epochAfterFence(p tasks.Part) types.LeaderEpoch {
 		return rec.LeaderEpoch + writeback.CutoverElections
 	}
 	return rec.LeaderEpoch + 1
-}
-
-// recordKnownEpochs notes the leader epochs of the topics that a restore is about to replace, and whether elections can raise
-// the new topics' epochs above them.
-func (d *restoreDriver) recordKnownEpochs(r *meta.Return, view kafkastate.View) {
-	if view.Tidemark {
-		return
-	}
-	forgetOrders(r)
-	image := d.env.Node.Image()
-	for i := range r.Topics {
-		t := &r.Topics[i]
-		var highest types.LeaderEpoch
-		for n := range t.Partitions {
-			known := &t.Partitions[n].KnownEpoch
-			if at := view.Topics[t.Name]; at != nil && n < len(at.Partitions) {
-				*known = max(*known, at.Partitions[n].LeaderEpoch)
-			}
-			if local, isMirrored := image.TopicByName(t.Name); isMirrored { // Kafka's topic may have been deleted
-				if rec, _ := image.Partition(local.ID, int32(n)); rec != nil && rec.Mirror != nil {
-					*known = max(*known, rec.Mirror.SourceEpochMax)
-				}
-			}
-			highest = max(highest, *known)
-		}
-		t.RaisesEpochs = t.Replicas != 1 && highest > 0 && highest < writeback.MaxElections
-	}
-}
-
-// passKnownEpochs raises the epochs of restored topics above the epochs of the topics that they replace. A restore can finish
-// without these elections, so it never waits for a replica. It returns a change if the plan must be updated first.
-func (d *restoreDriver) passKnownEpochs(ctx context.Context) (func(*meta.Return), error) {
-	goals := d.goals(func(p tasks.Part) types.LeaderEpoch {
-		return d.ret.Topic(p.Topic).Partitions[p.Partition].KnownEpoch + 1
-	})
-	o, err := elections.Finish(ctx, d.kafka, goals)
-	switch {
-	case isForbidden(err):
-		return d.giveUpElections(ctx, err)
-	case err != nil:
-		return nil, err
-	case len(o.Unstored) > 0:
-		return storeOrders(o.Unstored), nil
-	case len(o.Obstacles) > 0:
-		return d.giveUpElections(ctx, describeObstacles(o))
-	}
-	return nil, nil
 }

@@ -12,7 +12,7 @@ import (
 )
 
 // translatePlaced returns the offsets that the plan's Placed groups need in the copy, and their local positions.
-func (d *returnDriver) translatePlaced(ctx context.Context) (needed []meta.RestoredOffset, local []types.Offset, err error) {
+func (d *clientReturn) translatePlaced(ctx context.Context) (needed []meta.RestoredOffset, local []types.Offset, err error) {
 	for _, t := range d.ret.Topics {
 		for _, placed := range t.Placed {
 			key := meta.RestoredOffset{Group: placed.Group, Topic: t.Name, Partition: placed.Partition}
@@ -24,13 +24,13 @@ func (d *returnDriver) translatePlaced(ctx context.Context) (needed []meta.Resto
 			}
 		}
 	}
-	needed, err = d.renumbered(ctx, needed)
+	needed, err = d.Translate(ctx, needed)
 	return needed, local, err
 }
 
 // correctedOffsets returns new values, sorted, for those offsets of aborted returns that do not fit the copy.
 // It leaves out the offsets that somebody has changed since the plan was made.
-func (d *returnDriver) correctedOffsets(ctx context.Context, notes *note.List) ([]meta.RestoredOffset, error) {
+func (d *clientReturn) correctedOffsets(ctx context.Context, notes *note.List) ([]meta.RestoredOffset, error) {
 	needed, _, err := d.translatePlaced(ctx)
 	if err != nil || len(needed) == 0 {
 		return nil, err
@@ -57,8 +57,11 @@ func (d *returnDriver) correctedOffsets(ctx context.Context, notes *note.List) (
 
 // putBackOffsets is the part of an abort that makes Kafka's group offsets fit the records that stay there.
 // It returns the placedOffsets.
-func (d *returnDriver) putBackOffsets(ctx context.Context, notes *note.List) (map[string][]meta.PlacedOffset, error) {
-	err := d.undoCutover(ctx, notes)
+func (d *clientReturn) putBackOffsets(ctx context.Context, undo undoCutover, notes *note.List) (map[string][]meta.PlacedOffset, error) {
+	earlier, err := d.earlierOffsets(ctx)
+	if err == nil {
+		err = undo(ctx, earlier, notes)
+	}
 	if err != nil || !d.ret.Prepared {
 		return nil, err
 	}
@@ -81,7 +84,7 @@ func (d *returnDriver) putBackOffsets(ctx context.Context, notes *note.List) (ma
 
 // placedOffsets returns, by topic, the offsets that this return may have given to Kafka's own groups.
 // An abort stores them for the next return.
-func (d *returnDriver) placedOffsets(ctx context.Context) (map[string][]meta.PlacedOffset, error) {
+func (d *clientReturn) placedOffsets(ctx context.Context) (map[string][]meta.PlacedOffset, error) {
 	given, local, err := d.translatePlaced(ctx)
 	if err != nil {
 		return nil, err
@@ -90,7 +93,7 @@ func (d *returnDriver) placedOffsets(ctx context.Context) (map[string][]meta.Pla
 	for _, o := range rebuilt {
 		local = append(local, o.Offset)
 	}
-	rebuilt, err = d.renumbered(ctx, rebuilt)
+	rebuilt, err = d.Translate(ctx, rebuilt)
 	placed := map[string][]meta.PlacedOffset{}
 	for i, o := range append(given, rebuilt...) {
 		placed[o.Topic] = append(placed[o.Topic], meta.PlacedOffset{

@@ -1,6 +1,7 @@
 package driving
 
 import (
+	"context"
 	"slices"
 	"testing"
 
@@ -11,16 +12,18 @@ import (
 	"tidemark/internal/protocol/source"
 )
 
-// abortingWithTopic returns the driver of a prepared return's abort, whose Kafka has topic "t".
-func abortingWithTopic(t *testing.T) *returnDriver {
-	d := carrying(t)
+// abortingWithTopic returns the way of a prepared return's abort, whose Kafka has topic "t".
+func abortingWithTopic(t *testing.T) *clientReturn {
+	d := returning(t)
 	md, err := d.kafka.Metadata(t.Context(), []string{})
-	check(t, err)
+	must(t, err)
 	err = d.kafka.CreateTopics(t.Context(), md.Controller, []source.NewTopic{{Name: "t", Partitions: 1, Replicas: 1}}, false)[0].Err
-	check(t, err)
+	must(t, err)
 	d.ret.Phase, d.ret.Prepared = meta.ReturnAborting, true
 	return d
 }
+
+func noCutover(context.Context, []meta.RestoredOffset, *note.List) error { return nil }
 
 func TestAnAbortCorrectsTheOffsetsOfEarlierAborts(t *testing.T) {
 	const streamTime = "AgAAAYzCUfQA" // Kafka Streams' metadata fits any offset
@@ -45,13 +48,13 @@ func TestAnAbortCorrectsTheOffsetsOfEarlierAborts(t *testing.T) {
 			Name: "t", Series: c.series, Placed: []meta.PlacedOffset{{Group: "g", Kafka: planned, Local: planned}},
 			Partitions: []meta.ReturnPartition{{Begin: c.begin, Map: meta.OffsetMap{{From: planned, To: needed}}}},
 		}}
-		check(t, commitOffsets(t.Context(), d.kafka, at(c.now)))
+		must(t, commitOffsets(t.Context(), d.kafka, at(c.now)))
 		for attempt := range 2 {
 			var notes note.List
-			placed, err := d.putBackOffsets(t.Context(), &notes)
-			check(t, err)
+			placed, err := d.putBackOffsets(t.Context(), noCutover, &notes)
+			must(t, err)
 			groups, err := kafkastate.ReadGroups(t.Context(), d.kafka, []string{"t"}, kafkastate.AllGroups)
-			check(t, err)
+			must(t, err)
 			if got := groups.On([]string{"t"}); len(got) != 1 || got[0].Offset != c.want || got[0].Metadata != streamTime {
 				t.Errorf("%s: attempt %d leaves %v, want offset %d", name, attempt, got, c.want)
 			}

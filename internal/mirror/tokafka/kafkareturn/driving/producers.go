@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"sync"
 
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/meta"
@@ -40,6 +41,9 @@ const (
 	denied
 )
 
+// fencings has the outcome for each transactional id that fenceReplaced has handled.
+type fencings struct{ sync.Map }
+
 // fenceReplaced raises the producer epochs at Kafka of the transactional ids that have been used here. Kafka would otherwise
 // still accept the instance that it knew before the failover. The call must precede the first client's arrival at Kafka,
 // because it would fence that new instance too. Each call handles only the ids that this node has not handled yet.
@@ -51,7 +55,7 @@ func (d *returnDriver) fenceReplaced(ctx context.Context) error {
 	task := tasks.Task{Kind: tasks.Transactors, Since: promotedAt, TwoPhase: *d.twoPhaseNames()}
 	found, err := d.leaders.Dispatch(ctx, d.rec.Name, task, nil)
 	ids := slices.DeleteFunc(found.TransactionalIDs, func(id string) bool {
-		_, isHandled := d.shown.fencings.Load(id)
+		_, isHandled := remember[fencings](d.shown).Load(id)
 		return isHandled
 	})
 	if err != nil || len(ids) == 0 {
@@ -67,7 +71,7 @@ func (d *returnDriver) fenceReplaced(ctx context.Context) error {
 			return t.IsOngoing() || hasOtherTopics && (isUnused || t.StartedAt > promotedAt)
 		})
 		if err == nil {
-			d.shown.fencings.Store(ids[i], outcome)
+			remember[fencings](d.shown).Store(ids[i], outcome)
 		}
 		return err
 	})
@@ -138,7 +142,7 @@ func (d *returnDriver) fence(
 // recordUnfenced names the transactional ids whose older instances Kafka still accepts.
 func (d *returnDriver) recordUnfenced(r *meta.Return) {
 	ids := map[fencing][]string{}
-	for id, outcome := range d.shown.fencings.Range {
+	for id, outcome := range remember[fencings](d.shown).Range {
 		ids[outcome.(fencing)] = append(ids[outcome.(fencing)], id.(string))
 	}
 	record := func(outcome fencing, why string) {

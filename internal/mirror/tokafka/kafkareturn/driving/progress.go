@@ -1,9 +1,9 @@
 package driving
 
 import (
+	"reflect"
 	"slices"
 	"sync"
-	"sync/atomic"
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/phrase"
@@ -20,11 +20,9 @@ type progress struct {
 	returnID string
 	now      func() types.Millis
 	remarks  remarks
-	// unwritten is set from the end of a postponement until Kafka has the postponed settings.
-	unwritten atomic.Bool
-	spare     chan spareClient
-	// fencings has the outcome for each transactional id that fenceReplaced has handled.
-	fencings sync.Map
+	spare    chan spareClient
+	// remembered has the values of remember, by their type.
+	remembered sync.Map
 
 	mu       sync.Mutex // guards the following
 	results  map[types.TopicPartition]tasks.Result
@@ -33,6 +31,12 @@ type progress struct {
 	trend    pace.Trend
 	// longerRounds counts the rounds in a row that were too long for a cutover, and no shorter than the one before.
 	longerRounds int
+}
+
+// remember returns the one value of a type that all drivers of an operation on this node share.
+func remember[T any](p *progress) *T {
+	value, _ := p.remembered.LoadOrStore(reflect.TypeFor[T](), new(T))
+	return value.(*T)
 }
 
 func (svc *Service) progressOf(mirror string, ret *meta.Return) *progress {
@@ -66,6 +70,7 @@ func (p *progress) observe(results []tasks.Result) {
 	}
 }
 
+// endRound counts a round of the copy. longer is set if it shows that the copy is falling behind.
 func (p *progress) endRound(longer bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -137,4 +142,16 @@ func (svc *Service) StatusOf(name string, ret *meta.Return, advice []note.Note) 
 		}
 	}
 	return st
+}
+
+// showRenumbered corrects a partition's progress, which is in nominal offsets.
+func showRenumbered(p *status.ReturnProgress, ret *meta.Return, t *meta.ReturnTopic) {
+	plan := t.Partitions[p.Partition]
+	p.Renumber, p.RenumberedFrom, p.OffsetMap = true, plan.From(), nil
+	for _, offset := range []*types.Offset{&p.Copied, &p.Verified, &p.End} {
+		*offset = max(plan.Begin, *offset-plan.Trim)
+		if ret.Committed() || !ret.Active() {
+			*offset = t.KafkaEnd(int(p.Partition))
+		}
+	}
 }

@@ -26,9 +26,9 @@ func (d *copier) replacing(topics []meta.ReturnTopic) []meta.ReturnTopic {
 	})
 }
 
-// rehearse tries the replacement of each topic that the operation will delete. It returns a note
+// rehearseReplacing tries the replacement of each topic that the operation will delete. It returns a note
 // about those that it could not try.
-func (d *copier) rehearse(ctx context.Context, topics []meta.ReturnTopic) ([]string, error) {
+func (d *copier) rehearseReplacing(ctx context.Context, topics []meta.ReturnTopic) ([]string, error) {
 	topics = d.replacing(topics)
 	if len(topics) == 0 {
 		return nil, nil

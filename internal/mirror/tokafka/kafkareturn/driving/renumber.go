@@ -8,11 +8,9 @@ import (
 
 	"tidemark/internal/core/group"
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/returnplan/planrecord"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
-	"tidemark/internal/mirror/status"
 	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
 )
@@ -22,9 +20,6 @@ import (
 
 // chooseReplicas gives the parts whose leader differs to a follower.
 func (d *copier) chooseReplicas(ctx context.Context, kind string, parts []tasks.Part) ([]tasks.Part, error) {
-	if !slices.Contains([]string{tasks.Copy, tasks.Verify, tasks.Drain, tasks.Translate, tasks.Close}, kind) {
-		return parts, nil
-	}
 	image, chosen, index := d.env.Node.Image(), slices.Clone(parts), map[types.TopicPartition]int{}
 	var moved []tasks.Part
 	for i, p := range parts {
@@ -79,8 +74,8 @@ func (d *copier) retryOnOtherReplicas(results []tasks.Result) {
 	}
 }
 
-// renumbered turns nominal offsets into those that Kafka has. If an abort cannot find one out, it takes a lower one.
-func (d *copier) renumbered(ctx context.Context, offsets []meta.RestoredOffset) ([]meta.RestoredOffset, error) {
+// Translate turns nominal offsets into those that Kafka has. If an abort cannot find one out, it takes a lower one.
+func (d *copier) Translate(ctx context.Context, offsets []meta.RestoredOffset) ([]meta.RestoredOffset, error) {
 	offsets = slices.Clone(offsets)
 	positions, indexes := map[types.TopicPartition][]types.Offset{}, map[types.TopicPartition][]int{}
 	for i, o := range offsets {
@@ -103,7 +98,7 @@ func (d *copier) renumbered(ctx context.Context, offsets []meta.RestoredOffset) 
 	for _, tp := range slices.SortedFunc(maps.Keys(positions), host.ComparePartitions) {
 		parts = append(parts, tasks.Part{TopicPartition: tp, ID: d.ret.Topic(tp.Topic).ID, Positions: positions[tp]})
 	}
-	found, err := d.run(ctx, tasks.Translate, parts)
+	found, err := d.runCopy(ctx, tasks.Translate, parts)
 	for _, r := range found.Results {
 		for n, at := range r.Positions {
 			offsets[indexes[r.TopicPartition][n]].Offset = at
@@ -116,8 +111,8 @@ func (d *copier) renumbered(ctx context.Context, offsets []meta.RestoredOffset) 
 }
 
 // earlierOffsets returns the plan's OldOffsets as they apply to Kafka's present topics.
-func (d *returnDriver) earlierOffsets(ctx context.Context) ([]meta.RestoredOffset, error) {
-	rebuilt, err := d.renumbered(ctx, d.oldOffsetsOf(d.replacing(d.ret.Topics)))
+func (d *clientReturn) earlierOffsets(ctx context.Context) ([]meta.RestoredOffset, error) {
+	rebuilt, err := d.Translate(ctx, d.oldOffsetsOf(d.replacing(d.ret.Topics)))
 	all := slices.Clone(d.ret.OldOffsets)
 	for _, o := range rebuilt {
 		i, _ := slices.BinarySearchFunc(all, o, planrecord.CompareOffsets)
@@ -126,31 +121,8 @@ func (d *returnDriver) earlierOffsets(ctx context.Context) ([]meta.RestoredOffse
 	return all, err
 }
 
-// checkReadersStopped fails while an application runs whose positions or local state will not fit at Kafka.
-func checkReadersStopped(ret *meta.Return, groups tasks.GroupSet) error {
-	readers, _ := planrecord.RenumberedReaders(ret, groups.Translated(ret))
-	running := slices.DeleteFunc(readers, func(name string) bool { return !planrecord.Has(groups.ActiveHere, name) })
-	if len(running) == 0 {
-		return nil
-	}
-	return fmt.Errorf("stop the consumers of these groups on Tidemark, because their topics are renumbered: %s",
-		phrase.Names(running))
-}
-
-// showRenumbered corrects a partition's progress, which is in nominal offsets.
-func showRenumbered(p *status.ReturnProgress, ret *meta.Return, t *meta.ReturnTopic) {
-	plan := t.Partitions[p.Partition]
-	p.Renumber, p.RenumberedFrom, p.OffsetMap = true, plan.From(), nil
-	for _, offset := range []*types.Offset{&p.Copied, &p.Verified, &p.End} {
-		*offset = max(plan.Begin, *offset-plan.Trim)
-		if ret.Committed() || !ret.Active() {
-			*offset = t.KafkaEnd(int(p.Partition))
-		}
-	}
-}
-
 // renumberedReplays returns, by topic, the advice whose divergences a renumbering changes.
-func (d *returnDriver) renumberedReplays(ctx context.Context) (map[string]*meta.TailReplay, error) {
+func (d *clientReturn) renumberedReplays(ctx context.Context) (map[string]*meta.TailReplay, error) {
 	replays := map[string]*meta.TailReplay{}
 	var nominal []meta.RestoredOffset
 	for _, t := range d.ret.Topics {
@@ -166,7 +138,7 @@ func (d *returnDriver) renumberedReplays(ctx context.Context) (map[string]*meta.
 				meta.RestoredOffset{Topic: t.Name, Partition: int32(n), Offset: max(plan.Map.Position(at.Offset), plan.Trim)})
 		}
 	}
-	offsets, err := d.renumbered(ctx, nominal)
+	offsets, err := d.Translate(ctx, nominal)
 	for _, o := range offsets {
 		at := &replays[o.Topic].Divergences[o.Partition]
 		at.Offset, at.Renumbered = o.Offset, true

@@ -188,7 +188,7 @@ func (d *restoreDriver) closeCopy(ctx context.Context, restored bool, notes *not
 		return d.endProbe(ctx)
 	}
 	if d.ret.Prepared && !restored {
-		if _, err := d.run(ctx, tasks.Close, d.parts); halts.IsPermanent(err) {
+		if _, err := d.runCopy(ctx, tasks.Close, d.parts); halts.IsPermanent(err) {
 			notes.Add(note.Plain("Padding or an open transaction may remain at the source: %v.", err))
 		} else if err != nil {
 			return err

@@ -26,19 +26,16 @@ import (
 	"tidemark/internal/protocol/source"
 )
 
-// repeatsMax bounds how often a restore saves and deletes topics that clients keep creating or writing.
-const repeatsMax = 3
-
-var restoreKind = kind{
-	name: "restore at Kafka", event: "RESTORE_TO_SOURCE",
-	topicChanged: "the temporary copy of topic %s has been deleted or changed here; abort the restore and start a new one",
-	slot:         func(rec *meta.MirrorRecord) **meta.Return { return &rec.SourceRestore },
-}
-
 // restoreDriver carries out one phase of a restore at the source, or of the undo that its abort may need.
 type restoreDriver struct {
 	*copier
 	history localstate.History
+}
+
+// DriveRestore repeats the phase of a restore until it succeeds, halts or is replaced.
+func DriveRestore(ctx context.Context, op *operation, history localstate.History) {
+	d := &restoreDriver{copier: newCopier(op), history: history}
+	d.repeat(ctx, func() error { return d.attempt(ctx) })
 }
 
 func (d *restoreDriver) steps() map[meta.ReturnPhase]step {
@@ -46,8 +43,8 @@ func (d *restoreDriver) steps() map[meta.ReturnPhase]step {
 		meta.RestoreStaging:  d.stage,
 		meta.ReturnSaving:    d.saveReplaced,
 		meta.ReturnPreparing: d.recreateOrSimplify,
-		meta.ReturnCopying:   d.guarded(d.copy),
-		meta.ReturnVerifying: d.guarded(d.verifyRestored),
+		meta.ReturnCopying:   func(ctx context.Context) error { return d.Guard(ctx, d.copy) },
+		meta.ReturnVerifying: func(ctx context.Context) error { return d.Guard(ctx, d.verifyRestored) },
 		meta.ReturnRestoring: d.openRestored,
 		meta.ReturnMirroring: d.afterCheck(d.checkOutcome, d.mirrorRestored),
 	}
@@ -84,12 +81,16 @@ func (d *restoreDriver) runStep(ctx context.Context) error {
 
 func (d *restoreDriver) copy(ctx context.Context) error {
 	if sparse := d.sparseParts(); len(sparse) > 0 {
-		return d.copySparse(ctx, sparse)
+		next, err := d.copySparse(ctx, sparse)
+		if err != nil {
+			return err
+		}
+		return d.update(ctx, next)
 	}
 	if err := d.padExposed(ctx); err != nil {
 		return err
 	}
-	if _, err := d.run(ctx, tasks.Copy, d.parts); err != nil {
+	if _, err := d.runCopy(ctx, tasks.Copy, d.parts); err != nil {
 		return err
 	}
 	return d.update(ctx, func(r *meta.Return) { writeback.Advance(r, writeback.PhaseDone) })
@@ -162,7 +163,7 @@ func (d *restoreDriver) stage(ctx context.Context) error {
 			return err
 		}
 	}
-	unproven, err := d.rehearse(ctx, topics)
+	unproven, err := d.rehearseReplacing(ctx, topics)
 	if err != nil {
 		return err
 	}
@@ -194,13 +195,13 @@ func stagingRequest(ret *meta.Return) status.RestoreRequest {
 }
 
 func (d *restoreDriver) checkMayTransact(ctx context.Context) error {
-	allowed, err := d.kafka.MayTransact(ctx, tasks.TransactionalPrefix+d.ret.ID)
+	allowed, err := d.kafka.MayTransact(ctx, planrecord.TransactionalPrefix+d.ret.ID)
 	if err != nil || allowed {
 		return err
 	}
 	return halts.Errorf(meta.HaltRefused,
 		"%s (see --admin-config) lacks Write on transactional ids with the prefix %s; nothing was changed",
-		d.kafka.Config().Principal(), tasks.TransactionalPrefix)
+		d.kafka.Config().Principal(), planrecord.TransactionalPrefix)
 }
 
 // measureStaged completes the topics' plans with what only their logs show.
@@ -299,7 +300,7 @@ func (d *restoreDriver) recreate(ctx context.Context) error {
 			return d.saveAgain(ctx, "a client creates or writes to "+t.Name)
 		}
 	}
-	return d.prepare(ctx)
+	return d.prepare(ctx, d.Prepare)
 }
 
 // replaceSaved creates the missing topics, stops writes to the saved ones, and replaces them. It ends with a
@@ -360,7 +361,7 @@ func (d *restoreDriver) saveAgain(ctx context.Context, why string) error {
 
 // verifyRestored reads the topics back.
 func (d *restoreDriver) verifyRestored(ctx context.Context) error {
-	verified, err := d.run(ctx, tasks.Verify, d.parts)
+	verified, err := d.runCopy(ctx, tasks.Verify, d.parts)
 	if err != nil {
 		return err
 	}
@@ -372,7 +373,7 @@ func (d *restoreDriver) verifyRestored(ctx context.Context) error {
 	if err := d.protectVerified(ctx); err != nil {
 		return err
 	}
-	offsets, err := d.renumbered(ctx, d.ret.ToSource.Offsets)
+	offsets, err := d.Translate(ctx, d.ret.ToSource.Offsets)
 	if err != nil {
 		return err
 	}

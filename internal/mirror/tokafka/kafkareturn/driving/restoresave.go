@@ -26,7 +26,7 @@ import (
 // saveReplaced puts every record that recreating the topics would lose in the vault.
 func (d *restoreDriver) saveReplaced(ctx context.Context) error {
 	if d.ret.Prepared { // an earlier attempt may have left transactions open
-		if _, err := d.run(ctx, tasks.Close, d.parts); err != nil && !halts.IsPermanent(err) {
+		if _, err := d.runCopy(ctx, tasks.Close, d.parts); err != nil && !halts.IsPermanent(err) {
 			return err
 		}
 	}

@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/standby/returnplan/planrecord"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
 )
@@ -56,13 +55,6 @@ func StartsOver(ret *meta.Return) bool {
 	return ret.ToSource != nil && isWriting && halts.Spoils(ret.HaltCode)
 }
 
-func halt(r *meta.Return, cause error) {
-	r.Halted, r.HaltCode = cause.Error(), halts.Code(cause)
-	if IsHandingOver(r) {
-		CancelHandover(r)
-	}
-}
-
 // ClearHalt lets an operation continue.
 func ClearHalt(r *meta.Return) {
 	if StartsOver(r) {
@@ -75,17 +67,4 @@ func ClearHalt(r *meta.Return) {
 	if r.ToSource != nil {
 		r.ToSource.Repeats = 0
 	}
-}
-
-// AllowExpiry returns the topics of a return in progress, with the loss accepted where checkRoom applies.
-func AllowExpiry(topics []meta.ReturnTopic, allowed []string) []meta.ReturnTopic {
-	topics, allowed = slices.Clone(topics), planrecord.Sorted(allowed)
-	for i, t := range topics {
-		if planrecord.Covers(allowed, t.Name) && slices.ContainsFunc(t.Partitions, func(p meta.ReturnPartition) bool {
-			return p.Room > 0
-		}) {
-			topics[i].MayExpire = true
-		}
-	}
-	return topics
 }

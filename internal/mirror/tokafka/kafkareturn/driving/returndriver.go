@@ -4,42 +4,27 @@ import (
 	"cmp"
 	"context"
 	"slices"
-	"time"
 
 	"tidemark/internal/base/clock"
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/returnplan/planrecord"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/mirrorconfig"
-	"tidemark/internal/mirror/peer"
 	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
 )
 
-// shortRound is the duration of a round after which the copy counts as caught up.
-const shortRound = time.Second
-
-var returnKind = kind{
-	name: "return to Kafka", event: "RETURN",
-	topicChanged: "topic %s has been deleted or given more partitions here; " +
-		"abort the return and start a new one, which keeps what was copied",
-	slot: func(rec *meta.MirrorRecord) **meta.Return { return &rec.Return },
-}
-
 // returnDriver carries out one phase of a return.
 type returnDriver struct {
-	*copier
-	peers    *peer.Router
-	failback Failback
-	routes   Routes
-	tails    Tails
+	*operation
+	Cluster
+	way Way
 
 	rehearsed  bool
-	isGuarded  bool         // guardRecords has passed
+	hasFenced  bool         // fenceReplaced has run before the cutover
 	aborted    []string     // transactional ids
 	awaited    error        // what a handover is waiting for
 	preparedAt types.Millis // when this driver first had the nodes prepare their clients
@@ -52,17 +37,19 @@ type returnDriver struct {
 func (d *returnDriver) steps() map[meta.ReturnPhase]step {
 	return map[meta.ReturnPhase]step{
 		meta.ReturnSaving:    d.rehearseAndSave,
-		meta.ReturnPreparing: d.prepare,
-		meta.ReturnCopying:   d.guarded(d.copy),
-		meta.ReturnVerifying: d.guarded(d.follow),
+		meta.ReturnPreparing: func(ctx context.Context) error { return d.prepare(ctx, d.way.Prepare) },
+		meta.ReturnCopying:   func(ctx context.Context) error { return d.way.Guard(ctx, d.copy) },
+		meta.ReturnVerifying: func(ctx context.Context) error { return d.way.Guard(ctx, d.follow) },
 		meta.ReturnDraining:  d.cutOver,
 		meta.ReturnRestoring: d.reopenKafka,
 		meta.ReturnMirroring: d.afterCheck(d.checkOutcome, d.becomeStandby),
 	}
 }
 
-// drive carries out the phase. A repeated roll call has to wait for further sessions to end, so it gets more time.
-func (d *returnDriver) drive(ctx context.Context) {
+// Drive repeats the phase of a return until it succeeds, halts or is replaced. A repeated roll call has to wait for further
+// sessions to end, so it gets more time.
+func Drive(ctx context.Context, op *operation, way Way, here Cluster) {
+	d := &returnDriver{operation: op, Cluster: here, way: way}
 	for d.driveWithinLimit(ctx) {
 		host.Sleep(ctx, halts.RetryPause) // as between any two attempts
 	}
@@ -111,7 +98,7 @@ func (d *returnDriver) attempt(ctx context.Context) error {
 	case d.ret.Halted != "" && d.ret.Phase == meta.ReturnDraining:
 		return d.reopen(ctx)
 	case d.ret.Halted != "":
-		return d.protectHalted(ctx)
+		return d.way.Halt(ctx)
 	case restored:
 		return halts.Outdatedf("the metadata was restored from a backup, so this return may have finished since; " +
 			"find out which cluster is the primary before you abort it")
@@ -121,10 +108,10 @@ func (d *returnDriver) attempt(ctx context.Context) error {
 	return d.withKafka(ctx, run)
 }
 
-// rehearseAndSave is the first phase of a return. The preview has named what cannot be rehearsed.
+// rehearseAndSave is the first phase of a return.
 func (d *returnDriver) rehearseAndSave(ctx context.Context) error {
 	if !d.rehearsed {
-		if _, err := d.rehearse(ctx, d.ret.Topics); err != nil {
+		if err := d.way.Rehearse(ctx); err != nil {
 			return err
 		}
 	}
@@ -136,76 +123,61 @@ func (d *returnDriver) copy(ctx context.Context) error {
 	if d.needsDelivery() {
 		return d.deliver(ctx)
 	}
-	if sparse := d.sparseParts(); len(sparse) > 0 {
-		return d.copySparse(ctx, sparse)
-	}
-	if _, err := d.run(ctx, tasks.Copy, d.parts); err != nil {
-		return err
-	}
-	notes, err := d.keepOldOffsets(ctx)
+	copied, err := d.way.CatchUp(ctx, false)
 	if err != nil {
 		return err
 	}
 	return d.update(ctx, func(r *meta.Return) {
-		writeback.Advance(r, writeback.PhaseDone)
-		r.Notes = append(r.Notes, notes...)
+		if copied.IsDone {
+			writeback.Advance(r, writeback.PhaseDone)
+		}
+		copied.Change(r)
 	})
 }
 
-// follow copies and verifies in rounds, until the rounds stop shrinking and the clients are ready to leave.
+// follow keeps Kafka caught up until the clients are ready to leave.
 func (d *returnDriver) follow(ctx context.Context) error {
-	for previous := time.Duration(0); ; {
-		began := clock.Now(ctx)
+	for {
+		open := d.openTwoPhase(ctx)
 		d.roundBegan = d.env.Node.Now()
-		verified, err := d.run(ctx, tasks.Verify, d.parts)
-		if err = cmp.Or(err, checkRoom(d.ret, verified)); err != nil {
+		round, err := d.way.CatchUp(ctx, open == nil && !d.ret.CopyOnly)
+		next := round.Change
+		switch {
+		case err != nil:
 			return err
-		}
-		took := clock.Since(ctx, began)
-		caughtUp := took < shortRound || previous > 0 && took > previous*3/4 && took < mirrorconfig.Duration(d.ret.TimeoutMs)/2
-		d.shown.endRound(previous > 0 && took >= previous && !caughtUp)
-		previous = took
-		if !caughtUp {
+		case round.IsDone && open != nil:
+			d.shown.wait(open, true)
+		case round.IsDone:
+			next, err = d.nextStep(ctx)
+		case round.Waiting != nil:
+			d.awaited = round.Waiting
+			d.shown.wait(d.awaited, false)
+		default:
 			d.shown.wait(nil, false)
-			continue
 		}
-		groups, err := d.leaders.FindGroups(ctx, d.rec, d.kafka, tasks.TopicsOf(d.parts))
-		if err = cmp.Or(d.checkTopics(), err); err != nil {
-			return err
-		}
-		next, err := d.nextStep(ctx, verified, groups)
 		if err != nil {
 			return err
 		}
 		if next != nil {
 			return d.update(ctx, next)
 		}
-		if !host.Sleep(ctx, halts.RetryPause) {
+		isIdle := round.IsDone || round.Waiting != nil
+		if isIdle && !host.Sleep(ctx, halts.RetryPause) {
 			return ctx.Err()
 		}
 	}
 }
 
 // nextStep returns the change that takes a caught-up return toward its cutover, or nil to wait.
-func (d *returnDriver) nextStep(
-	ctx context.Context, round tasks.Report, groups tasks.GroupSet,
-) (next func(*meta.Return), err error) {
-	if open := d.openTwoPhase(ctx); open != nil {
-		d.shown.wait(open, true)
-		return nil, nil
+func (d *returnDriver) nextStep(ctx context.Context) (next change, err error) {
+	if !d.hasFenced && !d.ret.CopyOnly && d.ret.HandoverAt == 0 {
+		err := d.fenceReplaced(ctx) // the cutover then has only the newest ids left
+		d.hasFenced = err == nil
+		return nil, err
 	}
-	if !d.ret.CopyOnly && d.ret.ReleasedAt == 0 { // members that have left must not wait for this
-		next, d.awaited, err = d.approachEpochs(ctx, round)
-		if next != nil || d.awaited != nil || err != nil {
-			d.shown.wait(d.awaited, false)
-			return next, err
-		}
-	}
-	if !d.isGuarded && !d.ret.CopyOnly && d.ret.HandoverAt == 0 {
-		if err := d.fenceReplaced(ctx); err != nil { // the cutover then has only the newest ids left
-			return nil, err
-		}
-		return nil, d.guardRecords(ctx) // another round copies what has been written meanwhile
+	groups, err := d.leaders.FindGroups(ctx, d.rec, d.kafka, tasks.TopicsOf(d.parts))
+	if err = cmp.Or(d.checkTopics(), err); err != nil {
+		return nil, err
 	}
 	waiting := groups.Idle()
 	if d.ret.MoveClients && !d.ret.CopyOnly {
@@ -260,33 +232,4 @@ func (d *returnDriver) checkKafkaForCutover(ctx context.Context, groups tasks.Gr
 		}
 	}
 	return nil
-}
-
-// guardRecords fails if this cluster would lose a committed record by following Kafka. It leaves out the topics whose
-// local logs go to the vault whole.
-func (d *returnDriver) guardRecords(ctx context.Context) error {
-	kept := slices.DeleteFunc(slices.Clone(d.parts), func(p tasks.Part) bool { return d.ret.Topic(p.Topic).Recopy })
-	_, err := d.run(ctx, tasks.Guard, kept)
-	d.isGuarded = err == nil
-	return err
-}
-
-// checkRoom fails if a compacted topic has outgrown its size limit since the preview.
-func checkRoom(ret *meta.Return, verified tasks.Report) error {
-	var full []string
-	for _, r := range verified.Results {
-		t := ret.Topic(r.Topic)
-		if t == nil { // an interrupted task did not reach the partition
-			continue
-		}
-		if room := t.Partitions[r.Partition].Room; room > 0 && r.Added > room && !t.MayExpire {
-			full = append(full, r.Topic)
-		}
-	}
-	if len(full) == 0 {
-		return nil
-	}
-	return halts.Outdatedf("Kafka would delete live keys of %s: the logs outgrew retention.bytes while compaction was "+
-		"suspended; raise it on the topics here, "+
-		"abort the return and start a new one, or accept the loss with --allow-expiry", phrase.Names(full))
 }

@@ -3,12 +3,10 @@ package driving
 import (
 	"context"
 	"errors"
-	"time"
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/returnplan/planrecord"
 	"tidemark/internal/core/types"
-	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/tokafka/kafkaadmin"
 	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
@@ -16,17 +14,13 @@ import (
 	"tidemark/internal/protocol/source"
 )
 
-// settlePause lets a request that was cut off by an abort reach Kafka.
-const settlePause = 2 * time.Second
-
 // settle comes before an abort reads Kafka. The operation's last request may still be on its way,
 // and brokers learn of a change later than the controller that has accepted it. unprepared runs last, if topics
 // may have been changing.
 func (d *copier) settle(ctx context.Context, unprepared step) error {
-	if !d.paused && !host.Sleep(ctx, settlePause) {
-		return ctx.Err()
+	if err := d.letRequestsLand(ctx); err != nil {
+		return err
 	}
-	d.paused = true
 	if d.ret.Prepared || len(d.ret.Topics) == 0 { // every creation and deletion has been seen
 		return nil
 	}
@@ -44,7 +38,7 @@ func (d *copier) settle(ctx context.Context, unprepared step) error {
 
 // awaitRebuildSeen waits while a broker shows the old id of a topic whose leaders have the new, empty one.
 // Its existence proves nothing, because a rebuild creates the topic right after the deletion.
-func (d *returnDriver) awaitRebuildSeen(ctx context.Context) error {
+func (d *clientReturn) awaitRebuildSeen(ctx context.Context) error {
 	rebuilt := d.replacing(d.ret.Topics)
 	if len(rebuilt) == 0 {
 		return nil

@@ -17,7 +17,7 @@ import (
 // others, it returns the change to the record instead, so that an abort knows of all that Kafka has got.
 func refreshGroupSettings(
 	ctx context.Context, kafka tasks.ShareStore, image *meta.Image, rec *meta.MirrorRecord, groups tasks.GroupSet,
-) (next func(*meta.Return), err error) {
+) (next change, err error) {
 	earlier := rec.Return.GroupSettings
 	wanted, err := tasks.ReturnedShareConfigs(ctx, kafka, image, rec, groups, earlier)
 	if err != nil {

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/meta"
@@ -181,19 +180,6 @@ func (d *restoreDriver) applyOwnPolicy(ctx context.Context, t meta.ReturnTopic) 
 	}
 	host.Sleep(ctx, applyPause)
 	return view, ctx.Err()
-}
-
-// isExposed reports whether retention applies to a topic only because of its temporary cleanup.policy.
-func isExposed(settings []meta.ReturnSetting) bool {
-	temporary := map[string]bool{}
-	for _, s := range settings {
-		temporary[s.Key] = s.During != s.After
-		if s.Key == writeback.CleanupPolicy && strings.Contains(s.After, "delete") {
-			return false
-		}
-	}
-	suspendsRetention := temporary[writeback.RetentionMs] || temporary[writeback.RetentionBytes]
-	return temporary[writeback.CleanupPolicy] && !suspendsRetention
 }
 
 // avoidsCompaction reports whether a topic's own cleanup.policy would leave the copy uncompacted.

@@ -7,10 +7,10 @@ import (
 	"sync"
 
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/returnplan/planrecord"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/mirror/tokafka/kafkaadmin"
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
-	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
 	"tidemark/internal/protocol/source"
 )
 
@@ -64,7 +64,7 @@ func ChooseFillerRecords(ctx context.Context, kafka source.Writer, view kafkasta
 	if err == nil && cleans == "false" { // a user who may not read that gets the default
 		return nil
 	}
-	mayTransact, err := kafka.MayTransact(ctx, tasks.TransactionalPrefix+id)
+	mayTransact, err := kafka.MayTransact(ctx, planrecord.TransactionalPrefix+id)
 	if err != nil {
 		return err
 	}

@@ -277,7 +277,7 @@ func (a answerer) findPending(ctx context.Context) map[string]int32 {
 }
 
 func (a answerer) deniedTransact(ctx context.Context, _ returnplan.TransactQuestion) (bool, error) {
-	allowed, err := a.kafka.MayTransact(ctx, tasks.TransactionalPrefix+a.ret.ID)
+	allowed, err := a.kafka.MayTransact(ctx, planrecord.TransactionalPrefix+a.ret.ID)
 	return !allowed, err
 }
 

@@ -115,15 +115,6 @@ func (v *visit) saveTailOf(promotedAt types.Millis, from, to types.Offset) error
 	return v.env.VaultWriter.NoteAtKafka(id, at)
 }
 
-// archive saves a local log before it is replaced. Followers do so only if Kafka may not keep all of it.
-func (v *visit) archive(topic *meta.ReturnTopic, plan meta.ReturnPartition, local logcopy.Log) error {
-	if v.Follower != nil && !topic.MayExpire && v.bounds.Start <= plan.Map.Position(local.Start) {
-		return nil
-	}
-	_, err := v.keep(vault.CauseReturned, local, func(w io.Writer) error { return logcopy.Export(w, local) })
-	return err
-}
-
 // keep makes a vault entry of what fill writes from a log. The id is empty if that is nothing.
 func (v *visit) keep(cause log.Cause, from logcopy.Log, fill func(io.Writer) error) (string, error) {
 	if from.Start >= from.End {

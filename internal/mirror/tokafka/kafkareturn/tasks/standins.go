@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"tidemark/internal/base/clock"
+	"tidemark/internal/core/standby/returnplan/planrecord"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
@@ -25,7 +26,7 @@ var errStandInLost = errors.New("a transactional id of the return has expired at
 // loadStandIns describes the partition's transactional ids, up to the first unused one.
 func (t *target) loadStandIns() error {
 	for n := len(t.standIns); n == 0 || t.standIns[n-1].ID != types.NoProducer; n++ {
-		s, err := t.client.FindTransactor(t.ctx, fmt.Sprintf("%s%s-%s-%d", TransactionalPrefix, t.ret.ID, t.TopicPartition, n))
+		s, err := t.client.FindTransactor(t.ctx, fmt.Sprintf("%s%s-%s-%d", planrecord.TransactionalPrefix, t.ret.ID, t.TopicPartition, n))
 		if err == nil {
 			err = t.awaitMarker(s)
 		}

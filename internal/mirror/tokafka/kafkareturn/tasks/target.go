@@ -21,11 +21,6 @@ import (
 	"tidemark/internal/storage/batch"
 )
 
-const (
-	// TransactionalPrefix begins every transactional id of a return.
-	TransactionalPrefix = planrecord.TransactionalPrefix
-)
-
 // target implements logcopy.Kafka.
 type target struct {
 	*visit
@@ -62,7 +57,7 @@ func (t *target) Send(raw []byte, at types.Offset) error {
 	}
 	name := ""
 	if h.IsTransactional() && t.ret.Direct {
-		name = TransactionalPrefix + t.ret.ID // only authorized, never initialized
+		name = planrecord.TransactionalPrefix + t.ret.ID // only authorized, never initialized
 	} else if h.IsTransactional() {
 		s, err := t.standIn(h.ProducerID)
 		if s == nil {

@@ -55,21 +55,12 @@ const (
 	Quiesce = "quiesce"
 	Save    = "save"
 	Deliver = "deliver"
-	Pad     = "pad"
-	Sparse  = "sparse"
-	Clean   = "clean"
-	Copy    = "copy"
-	Verify  = "verify"
 	Guard   = "guard"
 	Prepare = "prepare-clients"
 	Fence   = "fence"
-	Drain   = "drain"
 	Unfence = "unfence"
-	Close   = "close"
-	Archive = "archive"
-	// Final reports the end of a fenced log as its only position, and Translate renumbers positions.
-	Final     = "final"
-	Translate = "translate"
+	// Close ends what a copy has left open at Kafka. A Copier does that, and may have further kinds of its own.
+	Close = "close"
 )
 
 // Connection says how to reach Kafka.

@@ -13,16 +13,23 @@ import (
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/peer"
 	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
-	"tidemark/internal/mirror/tokafka/logcopy"
-	"tidemark/internal/mirror/tokafka/renumber"
 )
 
 // taskLease is how long a task runs without being polled.
 const taskLease = 30 * time.Second
 
+// Copier does the tasks with which a way of returning copies, on one broker. It gets one task at a time.
+type Copier interface {
+	// Open precedes each task of a driver that needs Kafka.
+	Open(ret *meta.Return, parts []Part) error
+	// Perform does a task of the way's own kind for one partition. Several partitions are visited at once.
+	Perform(kind string, ret *meta.Return, v *visit) error
+}
+
 // Worker runs the tasks that this broker is given.
 type Worker struct {
-	env *host.Env
+	env       *host.Env
+	newCopier func(*host.Env) Copier
 
 	mu       sync.Mutex
 	jobs     map[string]*job     // by task id; guarded by mu
@@ -42,18 +49,14 @@ type job struct {
 
 // session is what a broker caches between the tasks of one return. Only the newest job uses it.
 type session struct {
-	last     *job // guarded by worker.mu
-	returnID string
-	pool     *pool
-	copies   map[types.TopicPartition]*logcopy.Copy
-
-	renumberedID string
-	renumbered   map[types.TopicPartition]*renumber.Copy
+	last   *job // guarded by worker.mu
+	pool   *pool
+	copier Copier
 }
 
 // NewWorker returns a broker's worker.
-func NewWorker(env *host.Env) *Worker {
-	return &Worker{env: env, jobs: map[string]*job{}, sessions: map[string]*session{}}
+func NewWorker(env *host.Env, newCopier func(*host.Env) Copier) *Worker {
+	return &Worker{env: env, newCopier: newCopier, jobs: map[string]*job{}, sessions: map[string]*session{}}
 }
 
 // Register has the worker serve the tasks that dispatchers send.
@@ -112,7 +115,7 @@ func (w *Worker) start(mirror, id string, t *Task) {
 	run := func() error { return w.inspect(ctx, j) }
 	if t.Revision != 0 {
 		if w.sessions[mirror] == nil {
-			w.sessions[mirror] = &session{}
+			w.sessions[mirror] = &session{copier: w.newCopier(w.env)}
 		}
 		s := w.sessions[mirror]
 		previous := s.last
@@ -266,19 +269,13 @@ func (w *Worker) perform(ctx context.Context, mirror string, s *session, j *job)
 			return err
 		}
 	}
-	if id := ret.ID + ret.Fillers; s.returnID != id { // each step with filler records has its own copies
-		s.returnID, s.copies = id, map[types.TopicPartition]*logcopy.Copy{}
-	}
 	for _, p := range j.Parts {
 		if t := ret.Topic(p.Topic); t == nil || p.Partition < 0 || int(p.Partition) >= len(t.Partitions) {
 			return errors.New("the task belongs to another return")
 		}
-		if s.copies[p.TopicPartition] == nil {
-			s.copies[p.TopicPartition] = newCopy(w.env, ret, p)
-		}
 	}
-	if err := s.openRenumbered(w.env, ret, j.Parts); err != nil {
+	if err := s.copier.Open(ret, j.Parts); err != nil {
 		return err
 	}
-	return s.pool.visit(ctx, j, func(v *visit) error { return v.perform(j.Kind, ret, s) })
+	return s.pool.visit(ctx, j, func(v *visit) error { return v.perform(j.Kind, ret, s.copier) })
 }

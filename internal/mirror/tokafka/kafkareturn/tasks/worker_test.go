@@ -12,7 +12,7 @@ import (
 
 func TestAWorkerStartsNoOutdatedTask(t *testing.T) {
 	node := mirrortest.NewNode(t, 1)
-	w := NewWorker(mirrortest.NewEnv(t, host.Options{Node: node}))
+	w := NewWorker(mirrortest.NewEnv(t, host.Options{Node: node}), func(*host.Env) Copier { return nil })
 	for _, c := range []struct {
 		id       string
 		revision meta.Revision
@@ -25,7 +25,7 @@ func TestAWorkerStartsNoOutdatedTask(t *testing.T) {
 		{"its overtaken task", 5, "a", 2, false},
 		{"another driver of that revision", 5, "b", 1, true},
 		{"earlier driver", 4, "c", 9, false},
-		{"later driver of an older release", 6, "", 0, true},
+		{"later driver", 6, "d", 1, true},
 	} {
 		q := poll{ID: c.id, Start: &Task{Kind: Quiesce, Revision: c.revision, Driver: c.driver, Sequence: c.sequence}}
 		_, err := w.serve(t.Context(), peer.Header{Sender: localstate.ControllerOf(node.Image()), Mirror: "m"}, q)
