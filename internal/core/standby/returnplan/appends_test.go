@@ -1,4 +1,4 @@
-package returnplan
+package returnplan_test
 
 import (
 	"errors"
@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"tidemark/internal/core/meta"
+	. "tidemark/internal/core/standby/returnplan"
+	"tidemark/internal/core/standby/returnplan/clientplan"
 	"tidemark/internal/core/standby/returnplan/planrecord"
 	"tidemark/internal/core/standby/returnplan/returnapi"
 	"tidemark/internal/core/standby/writeback"
@@ -72,7 +74,7 @@ func TestAnAppendIsNotRecommendedWhereARebuildIsExact(t *testing.T) {
 	} {
 		s := newReadSite(c.position)
 		c.change(s, &s.target.Surveys[0])
-		plan := Recommend(s.series())
+		plan := clientplan.Recommend(s.series())
 		got := plan.Topics[0]
 		if got.Mode != c.want || got.Deliver != (c.want == meta.ModeRebuild) || plan.Plan == "" {
 			t.Errorf("%s: %+v, with the blockers %q", name, got, plan.Blockers)
@@ -96,7 +98,7 @@ func TestATopicThatIsSlowToRebuildIsAppendedToAndTheOthersAreRebuilt(t *testing.
 	s.Known.Targets.Set(TargetQuestion{Topic: "transactional", Rebuild: true}, whole)
 	s.Known.Links.Set(LinkQuestion{}, Link{RoundTrip: 0.08})
 
-	got := Recommend(s.series()).Topics
+	got := clientplan.Recommend(s.series()).Topics
 	if got[0].Mode != meta.ModeRebuild || got[1].Mode != meta.ModeAppend || got[1].Renumber {
 		t.Errorf("the recommended topics are %+v", got)
 	}
@@ -104,7 +106,7 @@ func TestATopicThatIsSlowToRebuildIsAppendedToAndTheOthersAreRebuilt(t *testing.
 
 func TestAnAppendIsRecommendedIfTheRebuildCannotBePlanned(t *testing.T) {
 	s := newReadSite(60)
-	series, err := Improve(s.plan(), func(r returnapi.ReturnRequest) (Result, error) {
+	series, err := clientplan.Improve(s.plan(), func(r returnapi.ReturnRequest) (Result, error) {
 		if len(r.Rebuild) > 0 {
 			return Result{}, errors.New("the share coordinator is unavailable")
 		}
@@ -113,7 +115,7 @@ func TestAnAppendIsRecommendedIfTheRebuildCannotBePlanned(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if plan := Recommend(series); plan.Topics[0].Mode != meta.ModeAppend || plan.Plan == "" {
+	if plan := clientplan.Recommend(series); plan.Topics[0].Mode != meta.ModeAppend || plan.Plan == "" {
 		t.Errorf("%+v, with the blockers %q", plan.Topics[0], plan.Blockers)
 	}
 }
@@ -145,7 +147,7 @@ func TestATopicWhoseTailIsNotDeliveredIsAppendedToAndTheOthersAreRebuilt(t *test
 	s.Known.Targets.Set(TargetQuestion{Topic: "undelivered"}, s.target)
 	s.request.Deliver = []string{"t"}
 
-	got := Recommend(s.series()).Topics
+	got := clientplan.Recommend(s.series()).Topics
 	if got[0].Mode != meta.ModeRebuild || got[1].Mode != meta.ModeAppend {
 		t.Errorf("the recommended topics are %+v", got)
 	}

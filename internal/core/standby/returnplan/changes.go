@@ -29,9 +29,9 @@ var (
 			Says("It REMOVES at Kafka these ACLs, which were removed here")
 	noteRemovesQuotas = note.Outcome.Of(returnapi.Deletes + "quotas").
 				Says("It REMOVES at Kafka these quotas, which were removed here")
-	noteDeletesFirst = warning("collision", "Their names collide with new topics, "+
+	noteDeletesFirst = Warning("collision", "Their names collide with new topics, "+
 		"so these are deleted before the copy, and an abort does not bring them back")
-	noteCollides = blocker("rejected", "Kafka cannot create a topic whose name differs from another only in '.' and '_'. "+
+	noteCollides = Blocker("rejected", "Kafka cannot create a topic whose name differs from another only in '.' and '_'. "+
 		"Leave out --no-carry, so that the return deletes there")
 )
 
@@ -45,25 +45,25 @@ type changes struct {
 
 // planChanges plans the deletion of topics, groups and offsets, and the removal of ACLs. room has the bytes that each
 // node can still save.
-func planChanges(p *planning, room map[types.BrokerID]int64) changes {
-	if p.facts.Early {
+func planChanges(p *Planning, room map[types.BrokerID]int64) changes {
+	if p.Facts.Early {
 		return changes{}
 	}
-	d := p.draft
+	d := p.Draft
 	planDeletedTopics(p)
 	planned := changes{offsets: planDeletedGroups(p), hasACLs: planChangedACLs(p), quotas: planChangedQuotas(p)}
-	if p.facts.Changes.IsIncomplete && !p.carries(meta.CarryChanges) {
+	if p.Facts.Changes.IsIncomplete && !p.carries(meta.CarryChanges) {
 		p.leave("%s", "more changes than could be recorded")
 	}
 	reportExcludedACLs(p)
 	checkSaving(p, room)
-	if p.facts.Mirror.Want == meta.WantStopped { // the return ends the recording of changes
-		d.Notes.AddFor(warning("staged", "Afterwards, ACLs, quotas, groups and topics that you change or delete here are not "+
+	if p.Facts.Mirror.Want == meta.WantStopped { // the return ends the recording of changes
+		d.Notes.AddFor(Warning("staged", "Afterwards, ACLs, quotas, groups and topics that you change or delete here are not "+
 			"carried to Kafka, and the mirror can bring them back. Make such changes on both clusters until you have returned"),
-			p.facts.Unselected...)
+			p.Facts.Unselected...)
 	}
 	var withTails []string
-	for _, t := range p.topics {
+	for _, t := range p.Topics {
 		if t.tailPrecedesDeletion {
 			withTails = append(withTails, t.Name)
 		}
@@ -75,12 +75,12 @@ func planChanges(p *planning, room map[types.BrokerID]int64) changes {
 }
 
 // cannotCompare reports whether there is a failure. That blocks only a plan that carries the changes.
-func cannotCompare(p *planning, failure *Failure) bool {
+func cannotCompare(p *Planning, failure *Failure) bool {
 	switch {
 	case failure == nil:
 		return false
 	case p.carries(meta.CarryChanges):
-		p.draft.Notes.Add(blocker("changes-unknown", "Cannot compare the changes since the failover with Kafka: %s.", failure.Text))
+		p.Draft.Notes.Add(Blocker("changes-unknown", "Cannot compare the changes since the failover with Kafka: %s.", failure.Text))
 	default:
 		p.leave("%s", "those that could not be compared with Kafka")
 	}
@@ -88,34 +88,34 @@ func cannotCompare(p *planning, failure *Failure) bool {
 }
 
 // checkSaving keeps the saving of deleted records from filling a disk of the cluster that serves the clients.
-func checkSaving(p *planning, room map[types.BrokerID]int64) {
-	d := p.draft
+func checkSaving(p *Planning, room map[types.BrokerID]int64) {
+	d := p.Draft
 	ends := planrecord.ToSave(d.Return)
 	if len(ends) == 0 {
 		return
 	}
-	if needed := p.facts.Changes.SaversNeeded; p.facts.Nodes < needed {
-		d.Notes.Add(blocker("nodes-down", "%d of this cluster's nodes must save what is deleted at Kafka. Start them.", needed))
+	if needed := p.Facts.Changes.SaversNeeded; p.Facts.Nodes < needed {
+		d.Notes.Add(Blocker("nodes-down", "%d of this cluster's nodes must save what is deleted at Kafka. Start them.", needed))
 	}
-	size := ask(p.draft, p.facts.Known.DeletedSizes, DeletedSizeQuestion{Ends: ends})
+	size := Ask(p.Draft, p.Facts.Known.DeletedSizes, DeletedSizeQuestion{Ends: ends})
 	brokers := slices.Sorted(maps.Keys(room))
 	full := slices.IndexFunc(brokers, func(broker types.BrokerID) bool { return size.Bytes > room[broker] })
 	switch {
 	case len(size.Tiered) > 0:
-		d.Notes.Add(blocker("vault-full", "The records to delete at Kafka are first saved here, and those in tiered storage "+
+		d.Notes.Add(Blocker("vault-full", "The records to delete at Kafka are first saved here, and those in tiered storage "+
 			"may not fit. Delete them at Kafka yourself: %s.", phrase.Names(size.Tiered)))
 	case size.Failure != nil:
-		d.Notes.Add(warning("deleted-size", "The records to delete at Kafka are first saved here, "+
+		d.Notes.Add(Warning("deleted-size", "The records to delete at Kafka are first saved here, "+
 			"and their size is unknown: %s. Check that the nodes have room for them.", size.Failure.Text))
 	case full >= 0:
-		d.Notes.Add(blocker("vault-full", "Saving the records to delete at Kafka takes up to %s on a node, and broker %d "+
+		d.Notes.Add(Blocker("vault-full", "Saving the records to delete at Kafka takes up to %s on a node, and broker %d "+
 			"has room for %s. Make room, or delete those topics and records at Kafka yourself.",
 			phrase.Bytes(size.Bytes), brokers[full], phrase.Bytes(room[brokers[full]])))
 	}
 }
 
-func planDeletedTopics(p *planning) {
-	d, found := p.draft, p.facts.Changes
+func planDeletedTopics(p *Planning) {
+	d, found := p.Draft, p.Facts.Changes
 	names := slices.Concat(planrecord.DeletedNames(found.Topics.Items), found.Hidden)
 	if cannotCompare(p, found.Topics.Failure) || len(names) == 0 {
 		return
@@ -133,15 +133,17 @@ func planDeletedTopics(p *planning) {
 	d.Notes.AddFor(noteDeletesTopics, names...)
 	d.Notes.AddFor(noteDeletesFirst, colliding...)
 	d.checkOnline(names, "deleted")
-	d.Reject(ask(d, d.Known.Rehearsals, RehearsalQuestion{}).Rejection)
+	d.Reject(Ask(d, d.Known.Rehearsals, RehearsalQuestion{}).Rejection)
 }
 
-func planDeletedGroups(p *planning) []meta.RestoredOffset {
-	d, found, planned := p.draft, p.facts.Changes.Groups, &p.draft.Return.Deletions
-	isRebuilt := func(name string) bool { return p.topic(name) != nil && p.topic(name).plan.Mode == meta.ModeRebuild }
+func planDeletedGroups(p *Planning) []meta.RestoredOffset {
+	d, found, planned := p.Draft, p.Facts.Changes.Groups, &p.Draft.Return.Deletions
+	isRebuilt := func(name string) bool {
+		return p.TopicDraft(name) != nil && p.TopicDraft(name).Plan.Mode == meta.ModeRebuild
+	}
 	// The offsets on a predecessor need not be carried if a rebuild deletes it.
 	offsets := slices.DeleteFunc(slices.Clone(found.Offsets), func(o meta.RestoredOffset) bool {
-		return isRebuilt(o.Topic) && p.topic(o.Topic).IsRecreated
+		return isRebuilt(o.Topic) && p.TopicDraft(o.Topic).IsRecreated
 	})
 	if cannotCompare(p, found.Failure) {
 		return nil
@@ -171,19 +173,19 @@ func planDeletedGroups(p *planning) []meta.RestoredOffset {
 
 // isComparable reports whether changes can be compared with a list of Kafka's. If the user may not read that, they all
 // count as different.
-func isComparable(p *planning, failure *Failure) bool {
+func isComparable(p *Planning, failure *Failure) bool {
 	return failure.Is(errcode.ClusterAuthorizationFailed) || !cannotCompare(p, failure)
 }
 
 // planChangedACLs plans the removals. It reports whether the plan carries a change that meta.CarryACLs would not.
-func planChangedACLs(p *planning) (isCarried bool) {
-	security := p.facts.Security
+func planChangedACLs(p *Planning) (isCarried bool) {
+	security := p.Facts.Security
 	failure := security.KafkaACLs.Failure
-	if len(p.facts.Changes.ACLs) == 0 || failure.Is(errcode.SecurityDisabled) || !isComparable(p, failure) {
+	if len(p.Facts.Changes.ACLs) == 0 || failure.Is(errcode.SecurityDisabled) || !isComparable(p, failure) {
 		return false
 	}
 	here, atKafka, carries := bindings(security.ACLs), bindings(security.KafkaACLs.Items), p.carries(meta.CarryChanges)
-	for _, b := range p.facts.Changes.ACLs {
+	for _, b := range p.Facts.Changes.ACLs {
 		switch {
 		case failure == nil && here[b] == atKafka[b], here[b] && p.carries(meta.CarryACLs):
 			continue
@@ -192,8 +194,8 @@ func planChangedACLs(p *planning) (isCarried bool) {
 		case !carries:
 			p.leave("the removal of the ACL %s", b.String())
 		case !here[b]:
-			p.draft.Return.Deletions.ACLs = append(p.draft.Return.Deletions.ACLs, b)
-			p.draft.Notes.AddFor(noteRemovesACLs, b.String())
+			p.Draft.Return.Deletions.ACLs = append(p.Draft.Return.Deletions.ACLs, b)
+			p.Draft.Notes.AddFor(noteRemovesACLs, b.String())
 		}
 		isCarried = carries
 	}
@@ -201,22 +203,22 @@ func planChangedACLs(p *planning) (isCarried bool) {
 }
 
 // reportExcludedACLs names the ACLs that were added here outside the mirror's filter, which no plan carries.
-func reportExcludedACLs(p *planning) {
-	security := p.facts.Security
+func reportExcludedACLs(p *Planning) {
+	security := p.Facts.Security
 	if security.KafkaACLs.Failure.Is(errcode.SecurityDisabled) {
 		return
 	}
 	here, atKafka := bindings(security.ACLs), bindings(security.KafkaACLs.Items)
-	for _, b := range p.facts.Changes.ExcludedACLs {
+	for _, b := range p.Facts.Changes.ExcludedACLs {
 		if here[b] && !atKafka[b] {
-			p.draft.Notes.AddFor(findings.ACLsStay, b.String())
+			p.Draft.Notes.AddFor(findings.ACLsStay, b.String())
 		}
 	}
 }
 
 // planChangedQuotas returns the changed quotas if the plan carries one that meta.CarryQuotas would not.
-func planChangedQuotas(p *planning) (wanted []Quota) {
-	changed, listed := p.facts.Changes.Quotas, p.facts.Security.KafkaQuotas
+func planChangedQuotas(p *Planning) (wanted []Quota) {
+	changed, listed := p.Facts.Changes.Quotas, p.Facts.Security.KafkaQuotas
 	if len(changed) == 0 || !isComparable(p, listed.Failure) {
 		return nil
 	}
@@ -227,7 +229,7 @@ func planChangedQuotas(p *planning) (wanted []Quota) {
 		case !p.carries(meta.CarryChanges):
 			p.leave("the change of the quota %s", q.QuotaKey.String())
 		case q.Value == "":
-			p.draft.Notes.AddFor(noteRemovesQuotas, q.QuotaKey.String())
+			p.Draft.Notes.AddFor(noteRemovesQuotas, q.QuotaKey.String())
 			wanted = changed
 		default:
 			wanted = changed

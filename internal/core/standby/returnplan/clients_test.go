@@ -1,4 +1,4 @@
-package returnplan
+package returnplan_test
 
 import (
 	"slices"
@@ -7,6 +7,7 @@ import (
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/clientinfo"
+	. "tidemark/internal/core/standby/returnplan"
 	"tidemark/internal/core/standby/returnplan/findings"
 	"tidemark/internal/core/standby/returnplan/planrecord"
 	"tidemark/internal/core/standby/returnplan/returnapi"

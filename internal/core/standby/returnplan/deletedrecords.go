@@ -21,46 +21,46 @@ var (
 		"failover, so Kafka still has their predecessors")
 	noteRaisesStart = note.Outcome.Of(returnapi.Deletes + "records").
 			Says("It DELETES at Kafka the records that were deleted here in")
-	notePredecessorSaved = detail("tail-deleted", "Kafka's records go to the vault and are not replayed, "+
+	notePredecessorSaved = Detail("tail-deleted", "Kafka's records go to the vault and are not replayed, "+
 		"because they come before a deletion here in")
-	noteTailPrecedes = warning("tail-deleted", "Unmirrored records precede a DeleteRecords request that was served here. "+
+	noteTailPrecedes = Warning("tail-deleted", "Unmirrored records precede a DeleteRecords request that was served here. "+
 		"They are kept, so check whether they should have been deleted too, in")
 )
 
 // firstSince returns the offset of a partition's first record at Kafka that is not older than a time, up to an end.
-func (p *planning) firstSince(tp types.TopicPartition, since types.Millis, end types.Offset) types.Offset {
-	if first := ask(p.draft, p.facts.Known.Times, TimeQuestion{TopicPartition: tp, Since: since}); first != nil {
+func (p *Planning) firstSince(tp types.TopicPartition, since types.Millis, end types.Offset) types.Offset {
+	if first := Ask(p.Draft, p.Facts.Known.Times, TimeQuestion{TopicPartition: tp, Since: since}); first != nil {
 		return min(*first, end)
 	}
 	return end
 }
 
 // firstWithin returns the offset of a partition's first record at Kafka that a retention.ms keeps, up to an end.
-func (p *planning) firstWithin(tp types.TopicPartition, retention types.Millis, end types.Offset) types.Offset {
+func (p *Planning) firstWithin(tp types.TopicPartition, retention types.Millis, end types.Offset) types.Offset {
 	if retention < 0 {
 		return 0
 	}
-	return p.firstSince(tp, max(0, p.facts.Now-retention), end)
+	return p.firstSince(tp, max(0, p.Facts.Now-retention), end)
 }
 
 // hasLateTail reports whether Kafka may have accepted a partition's tail after the failover, from producers that did
 // not move.
-func (t *topic) hasLateTail(n int) bool {
+func (t *TopicDraft) hasLateTail(n int) bool {
 	var failedOver types.Millis
 	if failover := t.Partitions[n].Failover; failover != nil {
 		failedOver = failover.At
 	}
-	s := t.surveys[n]
-	return hasTail(s) && t.p.firstSince(t.partition(n), failedOver, s.KafkaEnd) < s.KafkaEnd
+	s := t.Surveys[n]
+	return HasTail(s) && t.Whole.firstSince(t.Partition(n), failedOver, s.KafkaEnd) < s.KafkaEnd
 }
 
 // placeDeletedRecords adds to a placed topic what becomes of the deleted records that Kafka still has.
-func (t *topic) placeDeletedRecords() {
-	t.plan.Unpurged = txnhistory.IsRepartition(t.Name) && !t.hasDeletions()
+func (t *TopicDraft) placeDeletedRecords() {
+	t.Plan.Unpurged = txnhistory.IsRepartition(t.Name) && !t.hasDeletions()
 	if aborted := t.abortedRebuild(); aborted != nil {
-		for n := range min(len(t.plan.Partitions), len(aborted.Partitions)) {
-			if id := aborted.Partitions[n].ObsoleteTail; id != t.plan.KafkaID {
-				t.plan.Partitions[n].ObsoleteTail = id
+		for n := range min(len(t.Plan.Partitions), len(aborted.Partitions)) {
+			if id := aborted.Partitions[n].ObsoleteTail; id != t.Plan.KafkaID {
+				t.Plan.Partitions[n].ObsoleteTail = id
 			}
 		}
 	}
@@ -69,14 +69,14 @@ func (t *topic) placeDeletedRecords() {
 		return
 	}
 	for n, local := range t.Partitions {
-		if local.DeletedBelow > 0 && t.target.Failure == nil && (local.WasMirrored || t.earlier != nil) {
-			t.repeatDeletion(n, min(local.DeletedBelow, t.surveys[n].Start))
+		if local.DeletedBelow > 0 && t.Target.Failure == nil && (local.WasMirrored || t.Earlier != nil) {
+			t.repeatDeletion(n, min(local.DeletedBelow, t.Surveys[n].Start))
 		}
 	}
 }
 
 // hasDeletions reports whether a client has deleted the topic, or records of it, since the failover.
-func (t *topic) hasDeletions() bool {
+func (t *TopicDraft) hasDeletions() bool {
 	for _, local := range t.Partitions {
 		if local.DeletedBelow > 0 {
 			return true
@@ -86,25 +86,25 @@ func (t *topic) hasDeletions() bool {
 }
 
 // repeatDeletion plans a partition's DeleteRecords request at Kafka. It deletes no unmirrored record.
-func (t *topic) repeatDeletion(n int, below types.Offset) {
-	s, plan, placed := t.surveys[n], t.plan, &t.plan.Partitions[n]
+func (t *TopicDraft) repeatDeletion(n int, below types.Offset) {
+	s, plan, placed := t.Surveys[n], t.Plan, &t.Plan.Partitions[n]
 	safe, complete := s.DeletedAtKafka(below)
 	isAtKafka := complete > s.KafkaStart && !planrecord.Deletes(plan.Mode, *placed) // unless the mode deletes them anyway
 	// Kafka Streams purges the records that it has read, and it has never read a tail.
 	isPurge := txnhistory.IsRepartition(t.Name)
 	passesTail := !isPurge && (safe < complete || s.TailRecords > 0 && below >= s.Shared() ||
 		slices.ContainsFunc(t.Partitions[n].Tails, func(tail Tail) bool { return below >= tail.Point }))
-	canRaise := strings.Contains(t.target.Configs.Final(writeback.CleanupPolicy), "delete") && !s.Renumbered
+	canRaise := strings.Contains(t.Target.Configs.Final(writeback.CleanupPolicy), "delete") && !s.Renumbered
 	if isAtKafka && (!canRaise || safe < complete) {
-		t.needsRebuild = "records were deleted here, which Kafka cannot do in this topic"
+		t.NeedsRebuild = "records were deleted here, which Kafka cannot do in this topic"
 	}
-	carries := t.p.carries(meta.CarryChanges)
+	carries := t.Whole.carries(meta.CarryChanges)
 	if !carries && !isPurge {
 		switch {
 		case isAtKafka || passesTail:
-			t.p.leave("the deletion of records of %s", t.Name)
+			t.Whole.leave("the deletion of records of %s", t.Name)
 		case complete > s.KafkaStart: // Kafka loses them anyway, but only a carried deletion needs no review
-			t.p.toCarry = append(t.p.toCarry, meta.CarryChanges)
+			t.Whole.toCarry = append(t.Whole.toCarry, meta.CarryChanges)
 		}
 		return
 	}
@@ -116,51 +116,51 @@ func (t *topic) repeatDeletion(n int, below types.Offset) {
 	case isAtKafka:
 		placed.Start = complete
 		plan.Recopy = plan.Recopy || complete > s.Mirrored // a mirror could not continue from the failover point
-		t.p.draft.Require(t.Name, acl.Delete)
-		t.add(noteRaisesStart)
+		t.Whole.Draft.Require(t.Name, acl.Delete)
+		t.Add(noteRaisesStart)
 	}
 	coversAllOlder := safe >= min(s.Map.Position(s.Start), s.Tail)
-	if planrecord.Deletes(plan.Mode, *placed) && coversAllOlder && !hasTail(s) && placed.ObsoleteTail.IsZero() {
+	if planrecord.Deletes(plan.Mode, *placed) && coversAllOlder && !HasTail(s) && placed.ObsoleteTail.IsZero() {
 		placed.ObsoleteTail = plan.KafkaID
 	}
 }
 
 // placeRecreated makes sure that no record of the topic's predecessor comes back unless the operator accepts it.
-func (t *topic) placeRecreated() {
-	t.add(noteRecreated)
-	t.needsRebuild = "it was deleted and recreated here"
-	rebuilds := t.plan.Mode == meta.ModeRebuild
+func (t *TopicDraft) placeRecreated() {
+	t.Add(noteRecreated)
+	t.NeedsRebuild = "it was deleted and recreated here"
+	rebuilds := t.Plan.Mode == meta.ModeRebuild
 	var offsets types.Offset
-	for n, s := range t.surveys {
+	for n, s := range t.Surveys {
 		offsets += s.KafkaEnd - s.KafkaStart
 		if rebuilds {
-			t.plan.Partitions[n].ObsoleteTail = t.plan.KafkaID
+			t.Plan.Partitions[n].ObsoleteTail = t.Plan.KafkaID
 		}
 	}
-	if t.at.Partitions > len(t.surveys) {
-		at := t.p.state().Topics[t.Name]
-		for n := len(t.surveys); n < len(at.Ends); n++ {
+	if t.At.Partitions > len(t.Surveys) {
+		at := t.Whole.state().Topics[t.Name]
+		for n := len(t.Surveys); n < len(at.Ends); n++ {
 			offsets += at.Ends[n] - at.Starts[n]
 			if rebuilds {
-				t.plan.Dropped = append(t.plan.Dropped, at.Ends[n])
+				t.Plan.Dropped = append(t.Plan.Dropped, at.Ends[n])
 			}
 		}
 	}
 	switch {
 	case offsets == 0:
 	case rebuilds:
-		t.add(notePredecessorSaved)
+		t.Add(notePredecessorSaved)
 	default:
 		t.keptDeleted += int64(offsets)
 	}
 }
 
 // abortedRebuild returns the plan of an aborted return that may have deleted an earlier topic at Kafka, or nil.
-func (t *topic) abortedRebuild() *meta.ReturnTopic {
-	if t.earlier != nil {
-		return t.earlier
+func (t *TopicDraft) abortedRebuild() *meta.ReturnTopic {
+	if t.Earlier != nil {
+		return t.Earlier
 	}
-	if last := t.p.facts.Mirror.Last.Topic(t.Name); last != nil && t.p.facts.followsAbort() && last.ID == t.ID {
+	if last := t.Whole.Facts.Mirror.Last.Topic(t.Name); last != nil && t.Whole.Facts.followsAbort() && last.ID == t.ID {
 		return last
 	}
 	return nil
@@ -168,13 +168,13 @@ func (t *topic) abortedRebuild() *meta.ReturnTopic {
 
 // deletedBelow returns the offset below which a primary has deleted a partition's records: Kafka
 // before the failover, or this cluster since. What the standby left out by itself does not count.
-func (t *topic) deletedBelow(n int) types.Offset {
-	local, start := t.Partitions[n], t.surveys[n].Start
-	if local.Failover == nil || t.plan.MayExpire { // with --allow-expiry, Kafka's retention decides
+func (t *TopicDraft) deletedBelow(n int) types.Offset {
+	local, start := t.Partitions[n], t.Surveys[n].Start
+	if local.Failover == nil || t.Plan.MayExpire { // with --allow-expiry, Kafka's retention decides
 		return start
 	}
 	leftOut := local.Failover.Coverage.Omitted+local.Failover.Coverage.BelowStart > 0
-	hasMoved := start > local.StartAtFailover && !t.p.facts.Early
+	hasMoved := start > local.StartAtFailover && !t.Whole.Facts.Early
 	if !t.HadOwnRetention && (!leftOut || hasMoved) {
 		return start
 	}

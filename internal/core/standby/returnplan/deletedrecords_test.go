@@ -1,4 +1,4 @@
-package returnplan
+package returnplan_test
 
 import (
 	"testing"

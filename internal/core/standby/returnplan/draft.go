@@ -49,7 +49,7 @@ func (d *Draft) Reject(f *Failure) {
 	if f.Is(errcode.InvalidTopic) {
 		remedy = ". If the name collides with another topic, delete that one at Kafka, or select the other topics with --topic."
 	}
-	d.Notes.Add(blocker("rejected", "Kafka rejects the plan: %s%s", f.Text, remedy))
+	d.Notes.Add(Blocker("rejected", "Kafka rejects the plan: %s%s", f.Text, remedy))
 }
 
 // newPartitionsMax is how many partitions one request can create. Kafka's controller accepts 10,000
@@ -73,20 +73,20 @@ func (d *Draft) CheckNewPartitions(t *meta.ReturnTopic) {
 	case t.Mode == meta.ModeRebuild:
 		remedy = "Choose --append for"
 	}
-	d.Notes.AddFor(blocker("many-partitions", "Kafka cannot create more than %d partitions of a topic at once. %s",
+	d.Notes.AddFor(Blocker("many-partitions", "Kafka cannot create more than %d partitions of a topic at once. %s",
 		newPartitionsMax, remedy), t.Name)
 }
 
 // CheckAPIs blocks a finished plan that needs something which Kafka does not offer.
 func (d *Draft) CheckAPIs() {
 	question := APIQuestion{Plan: *d.Return, Transacts: d.transacts, MovesGroups: len(d.Groups.Names) > 0}
-	missing := ask(d, d.Known.MissingAPIs, question)
+	missing := Ask(d, d.Known.MissingAPIs, question)
 	for _, purpose := range slices.Sorted(maps.Keys(missing)) {
-		d.Notes.AddFor(blocker("missing-api", "The plan has to %s, but Kafka does not offer", purpose), missing[purpose]...)
+		d.Notes.AddFor(Blocker("missing-api", "The plan has to %s, but Kafka does not offer", purpose), missing[purpose]...)
 	}
 	for _, t := range d.Return.Topics {
 		if at := d.Kafka.Topics[t.Name]; at != nil && at.ID.IsZero() {
-			d.Notes.AddFor(blocker("no-topic-ids", "Writing needs topic ids (Kafka 2.8), "+
+			d.Notes.AddFor(Blocker("no-topic-ids", "Writing needs topic ids (Kafka 2.8), "+
 				"without which a recreated topic goes unnoticed. Kafka has none for"), t.Name)
 		}
 	}
@@ -102,7 +102,7 @@ func (d *Draft) replaced() []meta.ReturnTopic {
 // checkOnline blocks while one of a topic's replicas is offline, because Kafka may not finish its deletion.
 func (d *Draft) checkOnline(topics []string, verb string) {
 	for _, name := range topics {
-		d.Notes.AddFor(blocker("offline-replicas", "Start Kafka's brokers first, because replicas of these partitions "+
+		d.Notes.AddFor(Blocker("offline-replicas", "Start Kafka's brokers first, because replicas of these partitions "+
 			"are offline and their topics cannot be %s safely", verb), d.Kafka.Access[name].Offline...)
 	}
 }
@@ -114,10 +114,10 @@ func (d *Draft) CheckReplacement() {
 	if len(replaced) == 0 || d.IsBlocked() { // the settings may be incomplete
 		return
 	}
-	r := ask(d, d.Known.Rehearsals, RehearsalQuestion{Topics: planrecord.ToRehearse(replaced, d.Return.Accepted)})
+	r := Ask(d, d.Known.Rehearsals, RehearsalQuestion{Topics: planrecord.ToRehearse(replaced, d.Return.Accepted)})
 	d.Reject(r.Rejection)
 	if r.Blocker != "" {
-		d.Notes.Add(blocker("rehearsal", "%s", r.Blocker))
+		d.Notes.Add(Blocker("rehearsal", "%s", r.Blocker))
 	}
 	d.Notes.AddFor(findings.Unrehearsed, r.Denied...)
 	d.Permissions.Commands = append(d.Permissions.Commands, r.Grants...)
@@ -134,10 +134,10 @@ func (d *Draft) WarnOfHiddenGroups(before State) {
 		unstarted = append(unstarted, before.Unstarted[t.Name]...)
 	}
 	d.Notes.AddFor(noteUnstarted, slices.Compact(planrecord.Sorted(unstarted))...)
-	d.Notes.AddFor(loss("hidden-groups", "%s", d.Lacks(acl.Describe,
+	d.Notes.AddFor(Loss("hidden-groups", "%s", d.Lacks(acl.Describe,
 		"these groups. If they read the deleted topics, they lose their positions")), before.Denied...)
 	if d.Kafka.Denied.Has(acl.Describe) {
-		d.Notes.Add(loss("hidden-groups", "%s", d.Lacks(acl.Describe,
+		d.Notes.Add(Loss("hidden-groups", "%s", d.Lacks(acl.Describe,
 			"the cluster. Groups that it cannot see lose their positions on the deleted topics.")))
 	}
 }
@@ -156,7 +156,7 @@ func (d *Draft) Difference(before outcome.State, commits []meta.RestoredOffset, 
 		blocking[c.Harm] = append(blocking[c.Harm], c)
 	}
 	for _, harm := range slices.Sorted(maps.Keys(blocking)) {
-		d.Notes.Add(blocker(string(harm), "%s", describeHarm(harm, blocking[harm])))
+		d.Notes.Add(Blocker(string(harm), "%s", describeHarm(harm, blocking[harm])))
 	}
 	return &difference
 }

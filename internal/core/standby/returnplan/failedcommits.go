@@ -16,9 +16,9 @@ import (
 // application may repeat the transaction or report its failure. In neither case may a return bring the original back.
 
 // failedIn returns, by producer, the epochs of a tail's commit markers whose transactions were reported as failed.
-func (p *planning) failedIn(w writeback.TailWriters) map[types.ProducerID]writeback.Epochs {
+func (p *Planning) failedIn(w writeback.TailWriters) map[types.ProducerID]writeback.Epochs {
 	found := map[types.ProducerID]writeback.Epochs{}
-	for _, c := range p.facts.Clients.FailedCommits.Items {
+	for _, c := range p.Facts.Clients.FailedCommits.Items {
 		failed := writeback.EpochsOf(c.MarkerEpoch)
 		if len(w.MayHaveCommitted(c.ProducerID, failed)) > 0 {
 			found[c.ProducerID] = found[c.ProducerID].Union(failed)
@@ -28,15 +28,15 @@ func (p *planning) failedIn(w writeback.TailWriters) map[types.ProducerID]writeb
 }
 
 // keepsFailedCommit reports whether an append would leave a failed transaction at Kafka.
-func (t *topic) keepsFailedCommit() bool {
-	return slices.ContainsFunc(t.surveys, func(s writeback.Survey) bool { return len(t.p.failedIn(s.Writers)) > 0 })
+func (t *TopicDraft) keepsFailedCommit() bool {
+	return slices.ContainsFunc(t.Surveys, func(s writeback.Survey) bool { return len(t.Whole.failedIn(s.Writers)) > 0 })
 }
 
 // withholdFailed makes a replay of the tail leave out the failed transactions, as it does exactly-once output.
 func (t *tail) withholdFailed(w writeback.TailWriters) {
-	p, a := t.topic.p, &t.advice
-	if unread := p.facts.Clients.FailedCommits.Failure; unread != nil && len(w.Producers) > 0 {
-		t.topic.add(blocker("transactions-unknown", "Cannot find out which commits this cluster has rejected (%s). "+
+	p, a := t.topic.Whole, &t.advice
+	if unread := p.Facts.Clients.FailedCommits.Failure; unread != nil && len(w.Producers) > 0 {
+		t.topic.Add(Blocker("transactions-unknown", "Cannot find out which commits this cluster has rejected (%s). "+
 			"Preview again once its transaction coordinators are available, for", phrase.Brief(unread.Text)))
 	}
 	hasOutput := len(a.Rewritten) > 0

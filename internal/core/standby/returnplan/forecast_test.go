@@ -1,4 +1,4 @@
-package returnplan
+package returnplan_test
 
 import (
 	"fmt"
@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"tidemark/internal/core/meta"
+	. "tidemark/internal/core/standby/returnplan"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
 )
@@ -170,7 +171,7 @@ func TestAReplicaCannotUseAnotherLogDirectory(t *testing.T) {
 func TestSpaceThatCannotBeCheckedIsNamed(t *testing.T) {
 	denied, tiered := forecastCases["filler markers"].site(), forecastCases["filler markers"].site()
 	denied.Known.Space.Set(SpaceQuestion{}, Space{Failure: &Failure{Text: "denied"}})
-	tiered.target.Configs.Set = map[string]string{remoteStorage: "true"}
+	tiered.target.Configs.Set = map[string]string{"remote.storage.enable": "true"}
 	for want, result := range map[string]Result{"unknown: denied": denied.plan(), "tiered storage": tiered.withSpace(0)} {
 		if got := finding(result, "disk-space"); result.IsBlocked() || !strings.Contains(got, want) {
 			t.Errorf("got %q and the blockers %q, want %q", got, result.Preview.Blockers, want)

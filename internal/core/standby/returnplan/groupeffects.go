@@ -62,8 +62,8 @@ func skipLine(group string, skips int64, t returnapi.ReturnTopicPlan) string {
 	return line + "."
 }
 
-// skipCaveats returns, by topic, what a recommendation must add because groups skip records in its plan.
-func skipCaveats(plan returnapi.ReturnPlan) map[string]string {
+// SkipCaveats returns, by topic, what a recommendation must add because groups skip records in its plan.
+func SkipCaveats(plan returnapi.ReturnPlan) map[string]string {
 	groups := map[string][]string{}
 	for _, e := range plan.GroupEffects {
 		if e.Skips > 0 {

@@ -41,7 +41,7 @@ func TestARecommendationNamesTheGroupsThatSkipRecords(t *testing.T) {
 	const never = "; but these groups will never read some of its records: g"
 	const later = "; these groups skip its unmirrored records until you replay them: g"
 	want := map[string]string{"appended": later, "continued": never, "rebuilt": later}
-	if got := skipCaveats(skippingPlan); !maps.Equal(got, want) {
+	if got := SkipCaveats(skippingPlan); !maps.Equal(got, want) {
 		t.Errorf("%q", got)
 	}
 }

@@ -18,21 +18,21 @@ import (
 )
 
 // planGroups checks that Kafka can take the offsets of the groups that move.
-func planGroups(p *planning) {
-	d, groups := p.draft, p.facts.Groups
-	p.draft.RequireGroups(acl.Read, groups.Names)
-	p.shown.Groups = groups.Names
+func planGroups(p *Planning) {
+	d, groups := p.Draft, p.Facts.Groups
+	p.Draft.RequireGroups(acl.Read, groups.Names)
+	p.Shown.Groups = groups.Names
 	d.CheckGroupTypes(groups.Groups, groups.ServesShares)
-	d.Notes.AddFor(blocker("group-type", "Kafka does not serve streams groups. Use Kafka 4.2 or later with the feature "+
+	d.Notes.AddFor(Blocker("group-type", "Kafka does not serve streams groups. Use Kafka 4.2 or later with the feature "+
 		"streams.version, or first start these applications here with group.protocol=classic"), groups.UnservedStreams...)
-	d.Notes.AddFor(blocker("group-type", "Kafka would reject these Streams applications, because their topology has changed. "+
+	d.Notes.AddFor(Blocker("group-type", "Kafka would reject these Streams applications, because their topology has changed. "+
 		"Delete their groups there with kafka-streams-groups.sh, but not their internal topics"), groups.ChangedStreams...)
 	d.SetGroupSettings(groups.Settings, groups.Shares)
 	if d.Return.MoveClients {
 		explainMemberships(p)
 	} else {
 		p.waitForMembers(groups.ActiveAtKafka)
-		d.Notes.AddFor(noteStopGroups.Explains("The copy starts now, "+
+		d.Notes.AddFor(NoteStopGroups.Explains("The copy starts now, "+
 			"but without --move-clients the cutover waits until you stop the consumers of"), groups.ActiveHere...)
 	}
 	d.Notes.AddFor(findings.GroupsStay, groups.Filtered...)
@@ -46,10 +46,10 @@ func (d *Draft) CheckGroupTypes(groups planrecord.Groups, servesShares bool) {
 		isShare, isShareAtKafka := planrecord.Has(groups.Shares, name), planrecord.Has(groups.SharesAtKafka, name)
 		switch {
 		case !isShare && isShareAtKafka:
-			d.Notes.AddFor(blocker("group-type", "Kafka has share groups of these names, which cannot take a consumer "+
+			d.Notes.AddFor(Blocker("group-type", "Kafka has share groups of these names, which cannot take a consumer "+
 				"group's offsets. Delete them there with kafka-share-groups.sh, or leave the groups out"), name)
 		case isShare && !isShareAtKafka && planrecord.Has(groups.AtKafka, name):
-			d.Notes.AddFor(blocker("group-type", "Kafka has consumer groups of these names, which cannot take a share "+
+			d.Notes.AddFor(Blocker("group-type", "Kafka has consumer groups of these names, which cannot take a share "+
 				"group's offsets. Delete them there with kafka-consumer-groups.sh, or leave the groups out"), name)
 		}
 	}
@@ -57,7 +57,7 @@ func (d *Draft) CheckGroupTypes(groups planrecord.Groups, servesShares bool) {
 		d.Notes.AddFor(noteShareGroups, groups.Shares...)
 		return
 	}
-	d.Notes.AddFor(blocker("no-share-groups",
+	d.Notes.AddFor(Blocker("no-share-groups",
 		"Kafka does not serve share groups. Use Kafka 4.2 or later with the feature share.version, "+
 			"or leave these groups out with `tidemark mirror alter %s --groups RE`", d.Mirror.Name), groups.Shares...)
 }
@@ -72,15 +72,15 @@ func (d *Draft) SetGroupSettings(settings GroupSettings, required []string) {
 		case failure.Is(errcode.GroupAuthorizationFailed):
 			d.Deny(acl.AlterConfigs, OnGroup(name), "share groups, to compare and set their settings")
 		default:
-			d.Notes.Add(blocker("share-settings", "%s.", findings.RejectedSettings(errors.New(failure.Text))))
+			d.Notes.Add(Blocker("share-settings", "%s.", findings.RejectedSettings(errors.New(failure.Text))))
 		}
 	}
 }
 
 // count counts the committed records in ranges of a partition.
-func (p *planning) count(tp types.TopicPartition, ranges ...writeback.Range) (sum writeback.Count) {
+func (p *Planning) count(tp types.TopicPartition, ranges ...writeback.Range) (sum writeback.Count) {
 	for _, r := range ranges {
-		c := ask(p.draft, p.facts.Known.Counts, CountQuestion{TopicPartition: tp, Range: r})
+		c := Ask(p.Draft, p.Facts.Known.Counts, CountQuestion{TopicPartition: tp, Range: r})
 		sum.Records += c.Records
 		sum.Transactional += c.Transactional
 	}
@@ -88,25 +88,25 @@ func (p *planning) count(tp types.TopicPartition, ranges ...writeback.Range) (su
 }
 
 // planGroupEffects counts the records that each group skips or repeats, and those that applications may double.
-func planGroupEffects(p *planning) {
-	if slices.ContainsFunc(p.topics, func(t *topic) bool { return t.target.Failure != nil }) {
+func planGroupEffects(p *Planning) {
+	if slices.ContainsFunc(p.Topics, func(t *TopicDraft) bool { return t.Target.Failure != nil }) {
 		return
 	}
-	d, effects := p.draft, findEffects(p)
+	d, effects := p.Draft, findEffects(p)
 	slices.SortFunc(effects, planrecord.CompareEffects)
-	p.shown.GroupEffects = effects
-	d.Notes.Add(note.Detail.Of("group-effects").For(effectLines(effects, p.shown.Topics)...)...)
+	p.Shown.GroupEffects = effects
+	d.Notes.Add(note.Detail.Of("group-effects").For(effectLines(effects, p.Shown.Topics)...)...)
 	d.Return.GroupEffects = planrecord.EffectsToStore(d.Return, effects, planrecord.EffectsStored)
 	if len(d.Return.GroupEffects) < len(effects) {
-		d.Notes.Add(detail("effects-unstored", "The return cannot store all of the groups' present offsets at Kafka. "+
+		d.Notes.Add(Detail("effects-unstored", "The return cannot store all of the groups' present offsets at Kafka. "+
 			"Keep the output of --dry-run -o json."))
 	}
 	var lines, doubled []string
-	for _, t := range p.topics {
+	for _, t := range p.Topics {
 		var output int64
-		for n, s := range t.surveys {
-			if s.TailRecords > 0 && t.plan.Mode != meta.ModeRebuild && !t.hasOriginalTail {
-				output += p.count(t.partition(n), writeback.Range{From: s.Tail, To: s.KafkaEnd}).Transactional
+		for n, s := range t.Surveys {
+			if s.TailRecords > 0 && t.Plan.Mode != meta.ModeRebuild && !t.hasOriginalTail {
+				output += p.count(t.Partition(n), writeback.Range{From: s.Tail, To: s.KafkaEnd}).Transactional
 			}
 		}
 		if output > 0 {
@@ -120,15 +120,15 @@ func planGroupEffects(p *planning) {
 
 // findEffects lists the group offsets that skip or repeat records, or whose value at Kafka shows how much of a tail was
 // read. It leaves out recreated topics, whose old records are not for the groups to read.
-func findEffects(p *planning) (effects []meta.GroupEffect) {
+func findEffects(p *Planning) (effects []meta.GroupEffect) {
 	atKafka := map[outcome.Position]types.Offset{}
 	for _, o := range p.state().Offsets {
 		atKafka[outcome.PositionOf(o)] = o.Offset
 	}
-	for _, g := range p.facts.Groups.Moving {
+	for _, g := range p.Facts.Groups.Moving {
 		for _, o := range g.Offsets {
-			t, n, position := p.topic(o.Topic), int(o.Partition), outcome.Position{Group: g.Name, TopicPartition: o.TopicPartition}
-			if n >= len(t.surveys) || t.IsRecreated {
+			t, n, position := p.TopicDraft(o.Topic), int(o.Partition), outcome.Position{Group: g.Name, TopicPartition: o.TopicPartition}
+			if n >= len(t.Surveys) || t.IsRecreated {
 				continue
 			}
 			old, isAtKafka := atKafka[position]
@@ -136,15 +136,15 @@ func findEffects(p *planning) (effects []meta.GroupEffect) {
 				old = types.NoOffset
 			}
 			delete(atKafka, position)
-			s := t.surveys[n]
+			s := t.Surveys[n]
 			if g.Active { // it keeps reading until the cutover
 				o.Offset = max(o.Offset, s.End)
 			}
-			skipped, repeated := writeback.GroupRanges(t.plan.Mode, s, t.plan.Partitions[n], o.Offset, old)
-			if read := min(old, s.KafkaEnd); deliversWholeTail(t.plan) && read > s.Tail {
+			skipped, repeated := writeback.GroupRanges(t.Plan.Mode, s, t.Plan.Partitions[n], o.Offset, old)
+			if read := min(old, s.KafkaEnd); deliversWholeTail(t.Plan) && read > s.Tail {
 				repeated = append(repeated, writeback.Range{From: s.Tail, To: read})
 			}
-			skipped, repeated = withoutDeleted(skipped, t.plan, n), withoutDeleted(repeated, t.plan, n)
+			skipped, repeated = withoutDeleted(skipped, t.Plan, n), withoutDeleted(repeated, t.Plan, n)
 			if len(skipped)+len(repeated) > 0 || old >= 0 && s.TailRecords > 0 {
 				effects = append(effects, meta.GroupEffect{
 					Group: g.Name, Topic: o.Topic, Partition: o.Partition, KafkaOffset: old,
@@ -154,7 +154,7 @@ func findEffects(p *planning) (effects []meta.GroupEffect) {
 		}
 	}
 	for at, offset := range atKafka {
-		if t := p.topic(at.Topic); t.plan.Mode == meta.ModeRebuild && !t.IsRecreated {
+		if t := p.TopicDraft(at.Topic); t.Plan.Mode == meta.ModeRebuild && !t.IsRecreated {
 			effects = append(effects, meta.GroupEffect{Group: at.Group, Topic: at.Topic, Partition: at.Partition, KafkaOffset: offset})
 		}
 	}

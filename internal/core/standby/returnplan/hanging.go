@@ -32,20 +32,20 @@ const (
 
 // planHanging decides what becomes of each transaction that is open at Kafka. It precedes the choice of modes, because
 // an abort marker lengthens Kafka's log. undecided are the topics with transactions or writes that Kafka may still end.
-func planHanging(p *planning) (open Open, undecided []string) {
+func planHanging(p *Planning) (open Open, undecided []string) {
 	var topics []string
 	unexplained := map[types.TopicPartition]bool{}
-	for _, t := range p.topics {
-		for n, s := range t.surveys {
+	for _, t := range p.Topics {
+		for n, s := range t.Surveys {
 			if s.Undecided {
 				topics = append(topics, t.Name)
-				unexplained[t.partition(n)] = true
+				unexplained[t.Partition(n)] = true
 			}
 		}
 	}
-	open = ask(p.draft, p.facts.Known.Open, OpenQuestion{Topics: slices.Compact(topics)})
+	open = Ask(p.Draft, p.Facts.Known.Open, OpenQuestion{Topics: slices.Compact(topics)})
 	if open.Failure != nil && !open.Failure.Is(errcode.TopicAuthorizationFailed) {
-		p.draft.Notes.Add(warning("hanging-unsearched", "Cannot search Kafka's %s for hanging transactions: %s.",
+		p.Draft.Notes.Add(Warning("hanging-unsearched", "Cannot search Kafka's %s for hanging transactions: %s.",
 			txnhistory.OffsetsTopic, open.Failure.Text))
 	}
 	for _, t := range open.Items {
@@ -62,10 +62,10 @@ func planHanging(p *planning) (open Open, undecided []string) {
 }
 
 // planOpen plans one open transaction, and reports whether Kafka may still end it.
-func planOpen(p *planning, t OpenTransaction) (mayEnd bool) {
-	d, shown := p.draft, t.HangingTransaction
+func planOpen(p *Planning, t OpenTransaction) (mayEnd bool) {
+	d, shown := p.Draft, t.HangingTransaction
 	partition := types.TopicPartition{Topic: t.Topic, Partition: t.Partition}.String()
-	overdue := p.facts.Now-t.LastAt > LongestTransactionMs
+	overdue := p.Facts.Now-t.LastAt > LongestTransactionMs
 	obstacle := ""
 	if !d.Kafka.TakesMarkers {
 		obstacle = d.Lacks(acl.ClusterAction, "the cluster")
@@ -73,13 +73,13 @@ func planOpen(p *planning, t OpenTransaction) (mayEnd bool) {
 	switch {
 	case t.IsAlive:
 		return true
-	case planrecord.Has(p.request.Rebuild, t.Topic) && (!t.IsUnproven || overdue):
+	case planrecord.Has(p.Request.Rebuild, t.Topic) && (!t.IsUnproven || overdue):
 		shown.Action, shown.Command = returnapi.HangingDeleted, ""
-		d.Notes.AddFor(loss("hanging-deleted", "The rebuild deletes hanging transactions with their topic. "+
+		d.Notes.AddFor(Loss("hanging-deleted", "The rebuild deletes hanging transactions with their topic. "+
 			"Their records go to the vault, where a replay needs --open-transactions"), partition)
 	case t.IsUnproven:
 		shown.Action = returnapi.HangingUnproven
-		d.Notes.AddFor(warning("hanging-unproven", "Open transactions may be hanging. No coordinator lists their "+
+		d.Notes.AddFor(Warning("hanging-unproven", "Open transactions may be hanging. No coordinator lists their "+
 			"producers, but one may be down or hide them from a user without Describe on the transactional ids"), partition)
 		d.Permissions.Proving.Add(OnAllTransactional, acl.Describe)
 	case obstacle == "":
@@ -97,25 +97,25 @@ func planOpen(p *planning, t OpenTransaction) (mayEnd bool) {
 		d.Notes.AddFor(severity.Of("hanging").Says("The return cannot abort hanging transactions, because %s. "+
 			"Fix that, or run the listed commands for", obstacle), partition)
 	}
-	p.shown.Hanging = append(p.shown.Hanging, shown)
+	p.Shown.Hanging = append(p.Shown.Hanging, shown)
 	return shown.Action == returnapi.HangingUnproven
 }
 
 // planAbort has the return abort a transaction, adds the marker to the partition's survey, and returns the finding.
-func planAbort(p *planning, t OpenTransaction) note.Note {
-	p.draft.Return.Hanging = append(p.draft.Return.Hanging, meta.HangingTransaction{
+func planAbort(p *Planning, t OpenTransaction) note.Note {
+	p.Draft.Return.Hanging = append(p.Draft.Return.Hanging, meta.HangingTransaction{
 		Topic: t.Topic, Partition: t.Partition, Producer: t.Producer, Epoch: t.Epoch, FirstOffset: t.FirstOffset,
 	})
-	finding := loss("hanging-aborted", "The return first ABORTS hanging transactions, which no coordinator will end. "+
+	finding := Loss("hanging-aborted", "The return first ABORTS hanging transactions, which no coordinator will end. "+
 		"Consumers never get their records, even if a coordinator reports a commit")
-	planned := p.topic(t.Topic)
-	if planned == nil || int(t.Partition) >= len(planned.surveys) {
+	planned := p.TopicDraft(t.Topic)
+	if planned == nil || int(t.Partition) >= len(planned.Surveys) {
 		return finding
 	}
 	// If a truncation has reopened the transaction, the failover has aborted it here, and the marker takes an offset
 	// that holds no record.
-	s := &planned.surveys[t.Partition]
-	if p.facts.Mirror.WasTruncated && !hasTail(*s) && s.Blanks > 0 {
+	s := &planned.Surveys[t.Partition]
+	if p.Facts.Mirror.WasTruncated && !HasTail(*s) && s.Blanks > 0 {
 		finding = noteReopened
 		s.Tail++
 		s.Blanks--
@@ -133,28 +133,28 @@ func withHanging(plan string, aborted []meta.HangingTransaction) string {
 	return hex.EncodeToString(sum[:])[:len(plan)]
 }
 
-func (p *planning) waitFor(what, message string, expected types.Millis) {
-	p.draft.Notes.Add(blocker("wait", "%s", message))
-	p.shown.Waits = append(p.shown.Waits, returnapi.ReturnWait{For: what, ExpectedMs: expected})
+func (p *Planning) waitFor(what, message string, expected types.Millis) {
+	p.Draft.Notes.Add(Blocker("wait", "%s", message))
+	p.Shown.Waits = append(p.Shown.Waits, returnapi.ReturnWait{For: what, ExpectedMs: expected})
 }
 
-func (p *planning) waitForMembers(groups []string) {
+func (p *Planning) waitForMembers(groups []string) {
 	if len(groups) == 0 {
 		return
 	}
 	what := "the members of " + phrase.Names(groups)
 	p.waitFor(what, fmt.Sprintf("Kafka still has %s. Stop those consumers. Members from before a crash leave after their "+
-		"session.timeout.ms, %s by default.", what, clockTime(sessionTimeoutMs)), sessionTimeoutMs)
+		"session.timeout.ms, %s by default.", what, ClockTime(sessionTimeoutMs)), sessionTimeoutMs)
 }
 
 // waitForTransactions blocks while Kafka has open transactions on topics, and says when it aborts them.
-func waitForTransactions(p *planning, open Open, topics []string) {
+func waitForTransactions(p *Planning, open Open, topics []string) {
 	if len(topics) == 0 {
 		return
 	}
 	what := "open transactions or writes in flight on " + phrase.Names(topics)
 	for _, broker := range slices.Sorted(maps.Keys(open.Unlisted)) {
-		p.draft.Notes.Add(warning("transactions-unknown",
+		p.Draft.Notes.Add(Warning("transactions-unknown",
 			"Cannot list the open transactions of Kafka's broker %d: %s.", broker, open.Unlisted[broker]))
 	}
 	ongoing := slices.DeleteFunc(slices.Clone(open.Ongoing), func(t Ongoing) bool {
@@ -164,7 +164,7 @@ func waitForTransactions(p *planning, open Open, topics []string) {
 }
 
 // waitForProducers blocks on open transactions, and names those of them that a coordinator lists.
-func (p *planning) waitForProducers(what string, ongoing []Ongoing) {
+func (p *Planning) waitForProducers(what string, ongoing []Ongoing) {
 	if len(ongoing) == 0 {
 		p.waitFor(what, fmt.Sprintf("Kafka has %s. Stop their producers and wait for their transaction.timeout.ms; "+
 			"Describe on their transactional ids would show how long. "+
@@ -178,20 +178,20 @@ func (p *planning) waitForProducers(what string, ongoing []Ongoing) {
 		left = max(left, t.LeftMs+abortIntervalMs)
 	}
 	p.waitFor(what, fmt.Sprintf("Kafka has %s. Stop the producers %s. Kafka aborts their transactions within %s.",
-		what, phrase.Names(ids), clockTime(left)), left)
+		what, phrase.Names(ids), ClockTime(left)), left)
 }
 
 // waitForOffsets blocks while a transaction that the return does not abort holds offsets of a
 // moving group. The group's consumers could not fetch their offsets at Kafka.
-func waitForOffsets(p *planning, open Open) {
-	d, pending := p.draft, open.Pending
-	if open.Failure.Is(errcode.TopicAuthorizationFailed) && (len(pending) > 0 || len(p.shown.Hanging) > 0) {
-		d.Notes.Add(warning("hanging-unsearched", "%s", d.Lacks(acl.Read,
+func waitForOffsets(p *Planning, open Open) {
+	d, pending := p.Draft, open.Pending
+	if open.Failure.Is(errcode.TopicAuthorizationFailed) && (len(pending) > 0 || len(p.Shown.Hanging) > 0) {
+		d.Notes.Add(Warning("hanging-unsearched", "%s", d.Lacks(acl.Read,
 			txnhistory.OffsetsTopic+", so hanging transactions there cannot be named or aborted.")))
 		d.Permissions.Proving.Add(OnTopic(txnhistory.OffsetsTopic), acl.Read)
 	}
 	aborts, leaves := map[int32]bool{}, map[int32]bool{}
-	for _, t := range p.shown.Hanging {
+	for _, t := range p.Shown.Hanging {
 		if t.Topic == txnhistory.OffsetsTopic && t.Action == returnapi.HangingAborted {
 			aborts[t.Partition] = true
 		} else if t.Topic == txnhistory.OffsetsTopic {

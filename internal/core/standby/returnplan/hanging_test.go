@@ -1,8 +1,9 @@
-package returnplan
+package returnplan_test
 
 import (
 	"testing"
 
+	. "tidemark/internal/core/standby/returnplan"
 	"tidemark/internal/core/standby/returnplan/returnapi"
 	"tidemark/internal/core/standby/txnhistory"
 )

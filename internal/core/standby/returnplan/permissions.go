@@ -67,7 +67,7 @@ func (d *Draft) Lacks(operation acl.Operation, on string) string {
 // Deny blocks because the user lacks a permission. what describes the resource, or precedes its name.
 func (d *Draft) Deny(operation acl.Operation, on Resource, what string) {
 	d.Permissions.Needed.Add(on, operation)
-	n := blocker(returnapi.Denied, "%s lacks permissions at Kafka", d.Kafka.User.Principal).
+	n := Blocker(returnapi.Denied, "%s lacks permissions at Kafka", d.Kafka.User.Principal).
 		About(OperationNames[operation]).Explains("%s", d.Lacks(operation, what))
 	if on == OnCluster || on == OnTransactional {
 		d.Notes.Add(n)
@@ -89,7 +89,7 @@ func (d *Draft) deniedGroups(operation acl.Operation, groups []string) []string 
 	if len(groups) == 0 {
 		return nil
 	}
-	return ask(d, d.Known.DeniedGroups, GroupQuestion{Groups: groups, Operation: operation})
+	return Ask(d, d.Known.DeniedGroups, GroupQuestion{Groups: groups, Operation: operation})
 }
 
 // RequireGroups blocks unless the user has a permission on groups.
@@ -99,9 +99,9 @@ func (d *Draft) RequireGroups(operation acl.Operation, groups []string) {
 	}
 }
 
-func (d *Draft) requireTransactionalIDs() {
+func (d *Draft) RequireTransactionalIDs() {
 	d.transacts = true
-	if ask(d, d.Known.DeniedTransact, TransactQuestion{}) {
+	if Ask(d, d.Known.DeniedTransact, TransactQuestion{}) {
 		d.Deny(acl.Write, OnTransactional, "transactional ids with the prefix "+planrecord.TransactionalPrefix)
 	}
 }
@@ -116,8 +116,8 @@ func (f *Facts) IsReadable() bool {
 }
 
 // checkAccess checks the permissions that every return needs.
-func checkAccess(p *planning) {
-	d, f := p.draft, p.facts
+func checkAccess(p *Planning) {
+	d, f := p.Draft, p.Facts
 	for _, t := range f.Topics {
 		d.Require(t.Name, acl.Read, acl.DescribeConfigs)
 		if !f.IsSource() || !planrecord.Has(f.Mirror.Fenced, t.Name) {
@@ -131,7 +131,7 @@ func checkAccess(p *planning) {
 			d.Return.LiftFence = true
 			d.Notes.Add(noteLiftFence)
 		} else {
-			d.Notes.Add(detail("fence",
+			d.Notes.Add(Detail("fence",
 				"The switchover's ACL fence keeps other writers out during the copy, and is removed at the end."))
 		}
 	}
@@ -139,12 +139,12 @@ func checkAccess(p *planning) {
 
 // anticipateGrants adds what a user who cannot even read the topics will need next, so that one
 // round of commands is usually enough.
-func anticipateGrants(p *planning) {
-	missing, kafka := &p.draft.Permissions, p.facts.Kafka
-	for _, name := range p.request.Rebuild {
+func anticipateGrants(p *Planning) {
+	missing, kafka := &p.Draft.Permissions, p.Facts.Kafka
+	for _, name := range p.Request.Rebuild {
 		missing.Needed.Add(OnTopic(name), acl.Create, acl.Delete)
 	}
-	for _, t := range p.facts.Topics {
+	for _, t := range p.Facts.Topics {
 		if kafka.Access[t.Name].Denied.Has(acl.AlterConfigs) {
 			missing.Needed.Add(OnTopic(t.Name), acl.AlterConfigs)
 		}
@@ -154,37 +154,37 @@ func anticipateGrants(p *planning) {
 			missing.Helpful.Add(OnCluster, op)
 		}
 	}
-	if ask(p.draft, p.facts.Known.DeniedTransact, TransactQuestion{}) {
+	if Ask(p.Draft, p.Facts.Known.DeniedTransact, TransactQuestion{}) {
 		missing.Needed.Add(OnTransactional, acl.Write)
 	}
-	p.draft.RequireGroups(acl.Read, p.facts.Groups.Names)
+	p.Draft.RequireGroups(acl.Read, p.Facts.Groups.Names)
 }
 
 // checkMirror checks that this cluster can become the standby afterwards.
-func checkMirror(p *planning, c carried) {
-	d, m := p.draft, p.facts.Mirror
-	d.Notes.AddFor(blocker("other-return", "Wait for the return of another mirror"), m.OtherReturns...)
+func checkMirror(p *Planning, c carried) {
+	d, m := p.Draft, p.Facts.Mirror
+	d.Notes.AddFor(Blocker("other-return", "Wait for the return of another mirror"), m.OtherReturns...)
 	for _, name := range m.Restores {
-		d.Notes.Add(blocker("other-restore", "A restore at the source is in progress. "+
+		d.Notes.Add(Blocker("other-restore", "A restore at the source is in progress. "+
 			"Let it finish, or run `tidemark mirror restore %s --to-source --abort`.", name))
 	}
 	if m.Want == meta.WantPaused {
-		d.Notes.Add(blocker("paused", "The mirror is paused. Resume it first."))
+		d.Notes.Add(Blocker("paused", "The mirror is paused. Resume it first."))
 	}
-	if !p.facts.IsSource() {
+	if !p.Facts.IsSource() {
 		d.Notes.Add(note.Outcome.Of("new-source").Says("Kafka cluster %s becomes the mirror's source. "+
 			"Its ACLs then replace the mirrored ones here.", d.Return.ClusterID))
 		if m.HasFence {
-			d.Notes.Add(warning("old-fence",
+			d.Notes.Add(Warning("old-fence",
 				"The old cluster keeps its ACL fence, and `mirror unfence` cannot remove it after this return."))
 		}
-		if !p.facts.Early {
-			d.Notes.AddFor(blocker("still-mirrored", "Fail over the topics that still mirror the old cluster"),
+		if !p.Facts.Early {
+			d.Notes.AddFor(Blocker("still-mirrored", "Fail over the topics that still mirror the old cluster"),
 				m.StillMirrored...)
 		}
 	}
 	if m.LoginFailure != nil {
-		d.Notes.Add(blocker("mirror-login",
+		d.Notes.Add(Blocker("mirror-login",
 			"The mirror's own user cannot connect to Kafka (see --source-config): %s", m.LoginFailure.Text))
 	}
 	granted := outcome.Grants(slices.AppendSeq(slices.Clone(d.Return.ACLs), maps.Keys(c.acls)), m.User.Principal)
@@ -193,7 +193,7 @@ func checkMirror(p *planning, c carried) {
 			return m.Denied[name].Has(operation) && (len(d.Return.ACLs) == 0 || !granted(name, operation))
 		}
 		if staysDenied(acl.Read) || staysDenied(acl.DescribeConfigs) {
-			d.Notes.AddFor(blocker("mirror-denied", "The mirror's own user needs Read and DescribeConfigs to mirror"), name)
+			d.Notes.AddFor(Blocker("mirror-denied", "The mirror's own user needs Read and DescribeConfigs to mirror"), name)
 			d.Permissions.OfMirror.Add(OnTopic(name), acl.Read, acl.DescribeConfigs)
 		}
 	}

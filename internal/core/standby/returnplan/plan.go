@@ -1,5 +1,5 @@
-// Package returnplan decides what a return to Kafka does. Plan is a function of the facts about both clusters and of
-// the operator's request. Package kafkareturn/planning gathers the facts. See docs/internals/return.md.
+// Package returnplan decides what a return to Kafka does. Plan is a function of the facts about both clusters, the
+// operator's request and a Way. Package kafkareturn/planning gathers the facts. See docs/internals/return.md.
 package returnplan
 
 import (
@@ -14,7 +14,20 @@ import (
 	"tidemark/internal/core/standby/returnplan/planrecord"
 	"tidemark/internal/core/standby/returnplan/returnapi"
 	"tidemark/internal/core/standby/writeback"
+	"tidemark/internal/core/types"
 )
+
+// Way plans how the records get to Kafka. One value serves one call of Plan, which calls the methods in this order.
+type Way interface {
+	// Place gives a topic its mode, and says at which offsets each partition's records arrive.
+	Place(t *TopicDraft)
+	// Adapt plans that topic's settings, unless its target has a failure, and explains what becomes of it.
+	Adapt(t *TopicDraft, f writeback.Forecast)
+	// Prepare plans what the copy needs of Kafka as a whole.
+	Prepare(p *Planning)
+	// Finish says what the copy means for applications, and estimates its time. An endless one never catches up.
+	Finish(p *Planning) (ms types.Millis, endless bool)
+}
 
 // Result is a plan with its preview.
 type Result struct {
@@ -24,46 +37,43 @@ type Result struct {
 	Request returnapi.ReturnRequest
 	// InOrder is the request of Preview.PlanInOrder, if there is one.
 	InOrder returnapi.ReturnRequest
+	// Way is the one that was planned.
+	Way Way
 	// Preview lacks the commands that grant Permissions.
 	Preview returnapi.ReturnPlan
 
 	// toCarry has the kinds of changes that the plan leaves out.
 	toCarry       []string
 	shouldDeliver bool
-	// halfRenumbered are the topics whose renumbering by an aborted return the plan does not continue.
-	halfRenumbered []string
-	estimate       estimate
-	// curable are the appends that a rebuild would improve on.
-	curable []curableAppend
 }
 
-// planning is what the steps of one call share. They add to the draft and the preview, and pass on all else explicitly.
-type planning struct {
-	facts   *Facts
-	request returnapi.ReturnRequest
-	draft   *Draft
-	shown   returnapi.ReturnPlan
-	// topics are in the order of the facts, once they have been surveyed.
-	topics []*topic
+// Planning is what the steps of one call share. They add to the draft and the preview, and pass on all else explicitly.
+type Planning struct {
+	Facts   *Facts
+	Request returnapi.ReturnRequest
+	Draft   *Draft
+	Shown   returnapi.ReturnPlan
+	// Topics are in the order of the facts, once they have been surveyed.
+	Topics []*TopicDraft
 	// tails has an element for each of them, once their replays are planned.
 	tails []*tail
 	// left names the changes that the plan does not carry, and toCarry the kinds with which it would.
-	left, toCarry  []string
-	halfRenumbered []string
-	estimate       estimate
+	left, toCarry []string
+	way           Way
 }
 
 // Plan plans a return. It does not change the facts.
-func Plan(f *Facts, r returnapi.ReturnRequest) Result {
+func Plan(f *Facts, r returnapi.ReturnRequest, way Way) Result {
 	r = Normalized(r)
 	p := newPlanning(f, r, &meta.Return{
 		Phase: meta.ReturnSaving, ClusterID: f.Kafka.ClusterID, Accepted: r.Accept, Carry: r.Carry, Undo: meta.UndoPossible,
 		CopyOnly: r.CopyOnly, TimeoutMs: cmp.Or(r.TimeoutMs, planrecord.DefaultTimeout), MoveClients: f.Clients.Move,
 		InOrder: !r.AnyOrder && len(r.Deliver) > 0,
 	})
-	p.draft.Notes.AddFor(findings.TopicsStay, f.Skipped...)
-	p.draft.Notes.AddFor(noteForeignTopics, f.Foreign...)
-	p.draft.Notes.AddFor(noteKeptStays, f.Kept...)
+	p.way = way
+	p.Draft.Notes.AddFor(findings.TopicsStay, f.Skipped...)
+	p.Draft.Notes.AddFor(noteForeignTopics, f.Foreign...)
+	p.Draft.Notes.AddFor(noteKeptStays, f.Kept...)
 	checkAccess(p)
 	switch {
 	case !f.IsReadable():
@@ -83,72 +93,69 @@ func Normalized(r returnapi.ReturnRequest) returnapi.ReturnRequest {
 	return r
 }
 
-func newPlanning(f *Facts, r returnapi.ReturnRequest, ret *meta.Return) *planning {
-	return &planning{
-		facts: f, request: r, draft: &Draft{Facts: f, Return: ret},
-		shown: returnapi.ReturnPlan{Mirror: f.Mirror.Name, ClusterID: ret.ClusterID, Topics: []returnapi.ReturnTopicPlan{}},
+func newPlanning(f *Facts, r returnapi.ReturnRequest, ret *meta.Return) *Planning {
+	return &Planning{
+		Facts: f, Request: r, Draft: &Draft{Facts: f, Return: ret},
+		Shown: returnapi.ReturnPlan{Mirror: f.Mirror.Name, ClusterID: ret.ClusterID, Topics: []returnapi.ReturnTopicPlan{}},
 	}
 }
 
 // decide takes the steps in the order of the return, so that each is checked against what the earlier ones leave.
-func (p *planning) decide() {
+func (p *Planning) decide() {
 	open, undecided := planHanging(p)
 	planTopics(p)
 	waitForTransactions(p, open, undecided)
-	planTransactions(p)
+	p.way.Prepare(p)
+	warnOfTwoPhase(p)
 	planGroups(p)
 	waitForOffsets(p, open)
 	planReplays(p)
-	if p.draft.Open != nil { // the other steps would spend their time on guesses
+	if p.Draft.Open != nil { // the other steps would spend their time on guesses
 		return
 	}
 	room := checkSizes(p)
 	planGroupEffects(p)
-	planElections(p)
 	planClients(p)
-	planShiftedClients(p)
 	changed := planChanges(p, room)
 	carried := planSecurity(p, changed)
 	checkMirror(p, carried)
-	planRenumberedClients(p)
 	listDifferences(p)
-	planDuration(p)
-	if p.draft.Open == nil {
-		planOutcome(p, changed.offsets, carried)
-		p.draft.CheckAPIs()
+	ms, endless := p.way.Finish(p)
+	if p.Draft.Open == nil {
+		planOutcome(p, changed.offsets, carried, ms, endless)
+		p.Draft.CheckAPIs()
 	}
 }
 
 // finish completes the preview, and gives a plan without blockers its id.
-func (p *planning) finish() {
-	d, ret := p.draft, p.draft.Return
+func (p *Planning) finish() {
+	d, ret := p.Draft, p.Draft.Return
 	warnOfRestoredState(p)
-	if p.facts.Early {
+	if p.Facts.Early {
 		d.Notes.Add(noteEarly)
 	}
-	p.shown.Routine = d.Notes.MoveRoutineLast()
-	p.shown.Settings = ret.Settings
+	p.Shown.Routine = d.Notes.MoveRoutineLast()
+	p.Shown.Settings = ret.Settings
 	recordSteps(d)
 	findings.RecordLeftBehind(ret, d.Notes.Gathered())
-	if len(p.facts.Unselected) > 0 {
+	if len(p.Facts.Unselected) > 0 {
 		findings.Record(ret, findings.Unselected)
 	}
-	if !d.IsBlocked() && !p.facts.Early {
+	if !d.IsBlocked() && !p.Facts.Early {
 		ret.Plan = withHanging(writeback.PlanID(ret), ret.Hanging)
-		p.shown.Plan = ret.Plan
+		p.Shown.Plan = ret.Plan
 	}
 }
 
-func (p *planning) result() Result {
-	blockers, others := p.draft.Ranked()
-	p.shown.Blockers = note.Messages(blockers)
-	p.shown.Message = append(p.shown.Message, note.Messages(others)...)
-	p.shown.Findings = slices.Concat(blockers, others)
+func (p *Planning) result() Result {
+	blockers, others := p.Draft.Ranked()
+	p.Shown.Blockers = note.Messages(blockers)
+	p.Shown.Message = append(p.Shown.Message, note.Messages(others)...)
+	p.Shown.Findings = slices.Concat(blockers, others)
 	inOrder := offerInOrder(p)
 	return Result{
-		Draft: p.draft, Request: p.request, InOrder: inOrder, Preview: p.shown,
-		toCarry: p.toCarry, shouldDeliver: shouldDeliver(p), estimate: p.estimate, curable: findCurableAppends(p),
-		halfRenumbered: p.halfRenumbered,
+		Draft: p.Draft, Request: p.Request, InOrder: inOrder, Preview: p.Shown,
+		toCarry: p.toCarry, shouldDeliver: shouldDeliver(p), Way: p.way,
 	}
 }
 
@@ -160,7 +167,7 @@ func recordSteps(d *Draft) {
 			findings.Record(d.Return, n)
 		case noteStopConsumers.Code:
 			findings.Record(d.Return, findings.Restart.About(n.Subjects...))
-		case notePauseOperator.Code:
+		case NotePauseOperator.Code:
 			if n.Severity.IsStep() {
 				findings.Record(d.Return, findings.ResumeOperator)
 			}
@@ -184,21 +191,21 @@ func (f *Facts) followsAbort() bool {
 	return f.Mirror.Last != nil && f.Mirror.Last.Phase == meta.ReturnAborted
 }
 
-// topic returns a planned topic, or nil.
-func (p *planning) topic(name string) *topic {
-	i, found := slices.BinarySearchFunc(p.topics, name, func(t *topic, name string) int { return strings.Compare(t.Name, name) })
+// TopicDraft returns a planned topic, or nil.
+func (p *Planning) TopicDraft(name string) *TopicDraft {
+	i, found := slices.BinarySearchFunc(p.Topics, name, func(t *TopicDraft, name string) int { return strings.Compare(t.Name, name) })
 	if !found {
 		return nil
 	}
-	return p.topics[i]
+	return p.Topics[i]
 }
 
-func (p *planning) moves(group string) bool { return planrecord.Has(p.facts.Groups.Names, group) }
+func (p *Planning) moves(group string) bool { return planrecord.Has(p.Facts.Groups.Names, group) }
 
-func (p *planning) carries(kind string) bool { return planrecord.Has(p.request.Carry, kind) }
+func (p *Planning) carries(kind string) bool { return planrecord.Has(p.Request.Carry, kind) }
 
 // leave notes changes that the plan does not carry. A format describes them by their names.
-func (p *planning) leave(format string, names ...string) {
+func (p *Planning) leave(format string, names ...string) {
 	for _, name := range names {
 		p.left = append(p.left, fmt.Sprintf(format, name))
 		p.toCarry = append(p.toCarry, meta.CarryChanges)
@@ -206,9 +213,9 @@ func (p *planning) leave(format string, names ...string) {
 }
 
 // state returns what Kafka has. It includes the share groups that do not move only if a log may get shorter.
-func (p *planning) state() State {
-	f := p.facts
-	rebuilds := slices.ContainsFunc(p.request.Rebuild, func(name string) bool { return f.Kafka.Topics[name] != nil })
+func (p *Planning) state() State {
+	f := p.Facts
+	rebuilds := slices.ContainsFunc(p.Request.Rebuild, func(name string) bool { return f.Kafka.Topics[name] != nil })
 	mayShorten := rebuilds || len(f.Mirror.Truncated) > 0 || f.followsAbort() || len(f.Mirror.Earlier) > 0
 	var question StateQuestion
 	for _, name := range planrecord.Sorted(f.Groups.SharesAtKafka) {
@@ -216,5 +223,5 @@ func (p *planning) state() State {
 			question.Shares = append(question.Shares, name)
 		}
 	}
-	return ask(p.draft, f.Known.States, question)
+	return Ask(p.Draft, f.Known.States, question)
 }

@@ -1,4 +1,4 @@
-package returnplan
+package returnplan_test
 
 import (
 	"reflect"
@@ -8,17 +8,19 @@ import (
 	"time"
 
 	"tidemark/internal/core/meta"
+	. "tidemark/internal/core/standby/returnplan"
+	"tidemark/internal/core/standby/returnplan/clientplan"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
 )
 
 func TestThePlannerAsksForOneKindOfFactAtATime(t *testing.T) {
 	s := newSite(prefix)
-	if open := Plan(&s.Facts, s.request).Open; !reflect.DeepEqual(open, []TargetQuestion{{Topic: "t"}}) {
+	if open := clientplan.Plan(&s.Facts, s.request).Open; !reflect.DeepEqual(open, []TargetQuestion{{Topic: "t"}}) {
 		t.Errorf("without surveys it asks %#v", open)
 	}
 	s.Known.Targets.Set(TargetQuestion{Topic: "t"}, s.target)
-	if open := Plan(&s.Facts, s.request).Open; !reflect.DeepEqual(open, []OpenQuestion{{}}) {
+	if open := clientplan.Plan(&s.Facts, s.request).Open; !reflect.DeepEqual(open, []OpenQuestion{{}}) {
 		t.Errorf("with surveys it asks %#v", open)
 	}
 }
@@ -40,7 +42,7 @@ func TestATooSmallISRBlocksAReturn(t *testing.T) {
 		if p := s.plan().Preview; len(p.Waits) != len(p.Blockers) {
 			t.Errorf("%s: the blockers %q have the waits %v", name, p.Blockers, p.Waits)
 		}
-		if got := leastReplicas(s.Kafka.Access["t"]); int(got) != c.replicas {
+		if got := LeastReplicas(s.Kafka.Access["t"]); int(got) != c.replicas {
 			t.Errorf("%s: the smallest replication factor is %d, want %d", name, got, c.replicas)
 		}
 	}
@@ -90,29 +92,6 @@ func TestThePreviewComparesEachBrokersDiskSpace(t *testing.T) {
 	}
 }
 
-func TestATopicThatKafkaCannotCreateBlocks(t *testing.T) {
-	for name, c := range map[string]struct {
-		mode          string
-		here, atKafka int
-		past          *meta.PastTopic
-		want          string
-	}{
-		"the largest rebuild": {meta.ModeRebuild, newPartitionsMax, newPartitionsMax, nil, ""},
-		"a larger rebuild":    {meta.ModeRebuild, 10_000, 10_000, nil, "Choose --append for: t."},
-		"a restore":           {meta.ModeCreate, 10_000, 10_000, &meta.PastTopic{}, "without --to-source"},
-		"a new topic":         {meta.ModeCreate, 10_000, 0, nil, "in steps"},
-		"a large growth":      {meta.ModeContinue, 20_000, 1, nil, "in steps"},
-		"a small growth":      {meta.ModeContinue, 20_000, 19_000, nil, ""},
-	} {
-		d := &Draft{Facts: &Facts{}}
-		if c.atKafka > 0 {
-			d.Kafka.Topics = map[string]*KafkaTopic{"t": {Partitions: c.atKafka}}
-		}
-		d.CheckNewPartitions(&meta.ReturnTopic{Name: "t", Mode: c.mode, Past: c.past, Partitions: make([]meta.ReturnPartition, c.here)})
-		expectBlocker(t, name, d.Notes.Messages(), c.want)
-	}
-}
-
 func TestATruncationIsOfferedIfItHalvesTheTime(t *testing.T) {
 	const size = 100 << 30
 	for failoverPoint, isOffered := range map[types.Offset]bool{990: true, 400: false} {
@@ -128,21 +107,13 @@ func TestATruncationIsOfferedIfItHalvesTheTime(t *testing.T) {
 	}
 }
 
-func TestClockTimeIsThatOfTheCommandLine(t *testing.T) {
-	for _, d := range []time.Duration{0, 45 * time.Second, time.Minute, 61 * time.Minute, 30*time.Hour + time.Second} {
-		if got := clockTime(types.Millis(d.Milliseconds()) + 999); got != d.String() {
-			t.Errorf("got %s, want %s", got, d)
-		}
-	}
-}
-
 func TestASlowTopicIsRenumberedOnlyOnceItHasAMode(t *testing.T) {
 	s := newSite(writeback.Survey{
 		End: 1e6, Tail: 50, KafkaEnd: 60, TailRecords: 10, Forecast: &writeback.Forecast{Work: writeback.Work{Waits: 1e6}},
 	})
 	s.Known.Links.Set(LinkQuestion{}, Link{RoundTrip: 0.08})
 	series := s.series()
-	got := Recommend(series)
+	got := clientplan.Recommend(series)
 	topic := got.Topics[0]
 	if len(series) != 3 || topic.Recommended != meta.ModeAppend || !topic.Renumber || !strings.Contains(got.Message[0], "RENUMBERS t") {
 		t.Errorf("after %d plans: %+v", len(series), got)
@@ -159,6 +130,37 @@ func TestADefaultReplacesTheSettingThatAnAbortedReturnHasLeft(t *testing.T) {
 		s.request.Carry = []string{meta.CarryChanges}
 		if got := s.plan().Return.Topics[0].Defaulted; !slices.Equal(got, []string{writeback.MaxBytes}) {
 			t.Errorf("%s: the return leaves %q to the defaults", name, got)
+		}
+	}
+}
+
+func TestATopicThatKafkaCannotCreateBlocks(t *testing.T) {
+	for name, c := range map[string]struct {
+		mode          string
+		here, atKafka int
+		past          *meta.PastTopic
+		want          string
+	}{
+		"the largest rebuild": {meta.ModeRebuild, NewPartitionsMax, NewPartitionsMax, nil, ""},
+		"a larger rebuild":    {meta.ModeRebuild, 10_000, 10_000, nil, "Choose --append for: t."},
+		"a restore":           {meta.ModeCreate, 10_000, 10_000, &meta.PastTopic{}, "without --to-source"},
+		"a new topic":         {meta.ModeCreate, 10_000, 0, nil, "in steps"},
+		"a large growth":      {meta.ModeContinue, 20_000, 1, nil, "in steps"},
+		"a small growth":      {meta.ModeContinue, 20_000, 19_000, nil, ""},
+	} {
+		d := &Draft{Facts: &Facts{}}
+		if c.atKafka > 0 {
+			d.Kafka.Topics = map[string]*KafkaTopic{"t": {Partitions: c.atKafka}}
+		}
+		d.CheckNewPartitions(&meta.ReturnTopic{Name: "t", Mode: c.mode, Past: c.past, Partitions: make([]meta.ReturnPartition, c.here)})
+		expectBlocker(t, name, d.Notes.Messages(), c.want)
+	}
+}
+
+func TestClockTimeIsThatOfTheCommandLine(t *testing.T) {
+	for _, d := range []time.Duration{0, 45 * time.Second, time.Minute, 61 * time.Minute, 30*time.Hour + time.Second} {
+		if got := ClockTime(types.Millis(d.Milliseconds()) + 999); got != d.String() {
+			t.Errorf("got %s, want %s", got, d)
 		}
 	}
 }

@@ -14,7 +14,7 @@ import (
 
 // positions plans what becomes of the offsets that groups have at Kafka.
 type positions struct {
-	p     *planning
+	p     *Planning
 	state State
 	// deleted are the offsets that were deleted here, sorted.
 	deleted []meta.RestoredOffset
@@ -24,7 +24,7 @@ type positions struct {
 	before map[outcome.Position]types.Offset
 }
 
-func newPositions(p *planning, state State, deleted []meta.RestoredOffset) *positions {
+func newPositions(p *Planning, state State, deleted []meta.RestoredOffset) *positions {
 	all := &positions{p: p, state: state, deleted: deleted, placed: earlierPlacements(p), before: map[outcome.Position]types.Offset{}}
 	for _, o := range state.Offsets {
 		if !all.drops(o) {
@@ -39,24 +39,24 @@ func bare(o meta.RestoredOffset) meta.RestoredOffset {
 }
 
 // earlierPlacements returns the group offsets that aborted returns may have left in Kafka's present topics.
-func earlierPlacements(p *planning) map[meta.RestoredOffset]types.Offset {
-	placed, last := map[meta.RestoredOffset]types.Offset{}, p.facts.Mirror.Last
+func earlierPlacements(p *Planning) map[meta.RestoredOffset]types.Offset {
+	placed, last := map[meta.RestoredOffset]types.Offset{}, p.Facts.Mirror.Last
 	add := func(t *meta.ReturnTopic) {
 		for _, o := range t.Placed {
 			placed[meta.RestoredOffset{Group: o.Group, Topic: t.Name, Partition: o.Partition, Offset: o.Kafka}] = o.Local
 		}
 	}
 	unprepared := map[string]bool{} // rebuilds that were aborted before their copy, and have committed local positions
-	for _, t := range p.topics {
-		if t.earlier != nil {
-			add(t.earlier)
+	for _, t := range p.Topics {
+		if t.Earlier != nil {
+			add(t.Earlier)
 		}
 		was := last.Topic(t.Name)
 		if was == nil || last.Prepared || was.ID != t.ID || was.Promotions != t.Promotions {
 			continue
 		}
 		unprepared[t.Name] = was.Mode == meta.ModeRebuild
-		if was.KafkaID == t.plan.KafkaID {
+		if was.KafkaID == t.Plan.KafkaID {
 			add(was)
 		}
 	}
@@ -64,12 +64,12 @@ func earlierPlacements(p *planning) map[meta.RestoredOffset]types.Offset {
 		return placed
 	}
 	for _, o := range last.OldOffsets {
-		t := p.topic(o.Topic)
-		if !unprepared[o.Topic] || int(o.Partition) >= len(t.surveys) {
+		t := p.TopicDraft(o.Topic)
+		if !unprepared[o.Topic] || int(o.Partition) >= len(t.Surveys) {
 			continue
 		}
-		recreated := last.Topic(o.Topic).KafkaID != t.plan.KafkaID
-		if recreated || t.surveys[o.Partition].KafkaEnd == 0 {
+		recreated := last.Topic(o.Topic).KafkaID != t.Plan.KafkaID
+		if recreated || t.Surveys[o.Partition].KafkaEnd == 0 {
 			placed[bare(o)] = o.Offset
 		}
 	}
@@ -79,8 +79,8 @@ func earlierPlacements(p *planning) map[meta.RestoredOffset]types.Offset {
 // drops reports whether one of Kafka's offsets must not be kept.
 func (all *positions) drops(o meta.RestoredOffset) bool {
 	_, deleted := slices.BinarySearchFunc(all.deleted, o, planrecord.CompareOffsets)
-	t := all.p.topic(o.Topic)
-	return deleted || t.plan.Mode == meta.ModeRebuild && t.IsRecreated
+	t := all.p.TopicDraft(o.Topic)
+	return deleted || t.Plan.Mode == meta.ModeRebuild && t.IsRecreated
 }
 
 // plan records the offsets that the return overwrites, and those that Kafka deletes
@@ -90,7 +90,7 @@ func (all *positions) plan() (kept []meta.RestoredOffset) {
 	all.warnOfLost()
 	var rebuilt, overwritten, corrected []meta.RestoredOffset
 	for _, o := range all.state.Offsets {
-		if t := p.topic(o.Topic); t.plan.Recreates() && t.at != nil {
+		if t := p.TopicDraft(o.Topic); t.Plan.Recreates() && t.At != nil {
 			rebuilt = append(rebuilt, o)
 			continue
 		}
@@ -102,10 +102,10 @@ func (all *positions) plan() (kept []meta.RestoredOffset) {
 	kept = all.keepInRebuilt(rebuilt)
 	affected := slices.Compact(planrecord.Sorted(slices.Concat(planrecord.GroupsOf(kept), planrecord.GroupsOf(corrected))))
 	p.waitForMembers(slices.DeleteFunc(affected, func(name string) bool { return !all.staysActive(name) }))
-	p.draft.Return.OldOffsets = slices.SortedFunc(slices.Values(slices.Concat(kept, overwritten)), planrecord.CompareOffsets)
-	p.draft.Notes.AddFor(warning("offsets-corrected", "After the copy, the return corrects offsets at Kafka that do not fit "+
+	p.Draft.Return.OldOffsets = slices.SortedFunc(slices.Values(slices.Concat(kept, overwritten)), planrecord.CompareOffsets)
+	p.Draft.Notes.AddFor(Warning("offsets-corrected", "After the copy, the return corrects offsets at Kafka that do not fit "+
 		"it. Until then, do not start these groups"), planrecord.GroupsOf(corrected)...)
-	p.draft.RequireGroups(acl.Read, planrecord.GroupsOf(corrected))
+	p.Draft.RequireGroups(acl.Read, planrecord.GroupsOf(corrected))
 	return kept
 }
 
@@ -117,13 +117,13 @@ func (all *positions) staysActive(name string) bool {
 // keepInRebuilt returns the values that offsets get in rebuilt topics, where other records replace the tail.
 func (all *positions) keepInRebuilt(offsets []meta.RestoredOffset) (kept []meta.RestoredOffset) {
 	p := all.p
-	denied := p.draft.deniedGroups(acl.Read, planrecord.GroupsOf(offsets))
+	denied := p.Draft.deniedGroups(acl.Read, planrecord.GroupsOf(offsets))
 	for _, o := range offsets {
-		t := p.topic(o.Topic)
-		if int(o.Partition) >= len(t.surveys) || all.drops(o) {
+		t := p.TopicDraft(o.Topic)
+		if int(o.Partition) >= len(t.Surveys) || all.drops(o) {
 			continue
 		}
-		s := t.surveys[o.Partition]
+		s := t.Surveys[o.Partition]
 		sameBelow := s.Tail // below it, the two logs have each record at the same offset
 		if len(s.Map) > 0 {
 			sameBelow = s.Map[0].Above
@@ -133,16 +133,16 @@ func (all *positions) keepInRebuilt(offsets []meta.RestoredOffset) (kept []meta.
 			all.before[outcome.PositionOf(o)] = local
 			to = outcome.KeptOffset(local, s.End, s.Start)
 		}
-		waived := outcome.Accepted(p.request.Accept).Has(outcome.GroupPosition, o.Topic)
+		waived := outcome.Accepted(p.Request.Accept).Has(outcome.GroupPosition, o.Topic)
 		if slices.Contains(denied, o.Group) || waived && all.staysActive(o.Group) {
 			continue
 		}
 		moved := planrecord.MovedTo(o, to)
-		if t.plan.Renumber || sameBelow < s.KafkaEnd {
+		if t.Plan.Renumber || sameBelow < s.KafkaEnd {
 			moved.Metadata = group.PortableMetadata(o.Metadata)
 		}
 		if moved.Metadata != o.Metadata && !p.moves(o.Group) {
-			p.draft.Notes.AddFor(NoteMetadataCleared, o.Group)
+			p.Draft.Notes.AddFor(NoteMetadataCleared, o.Group)
 		}
 		kept = append(kept, moved)
 	}
@@ -152,43 +152,43 @@ func (all *positions) keepInRebuilt(offsets []meta.RestoredOffset) (kept []meta.
 // keepPlacement stores what is known of an offset in a topic that Kafka keeps.
 // It reports whether the offset may need a correction that the cutover does not make.
 func (all *positions) keepPlacement(o meta.RestoredOffset) bool {
-	t := all.p.topic(o.Topic)
-	isKept := !t.plan.Recreates() && int(o.Partition) < len(t.surveys) && !all.drops(o)
+	t := all.p.TopicDraft(o.Topic)
+	isKept := !t.Plan.Recreates() && int(o.Partition) < len(t.Surveys) && !all.drops(o)
 	if !isKept {
 		return false
 	}
-	s := t.surveys[o.Partition]
+	s := t.Surveys[o.Partition]
 	local, known := all.placed[bare(o)]
 	switch { // a forced abort or an older release's stores no positions
 	case known:
 	case o.Offset <= s.KafkaEnd:
 		return false
-	case t.plan.Series != "" || len(s.Map) > 0: // the offset may be in either numbering
+	case t.Plan.Series != "" || len(s.Map) > 0: // the offset may be in either numbering
 		local = s.Shared()
 	case t.WasMirrored: // no rebuild has happened, so Kafka has lost what the group has read
 		local = min(o.Offset, max(s.Mirrored, s.Shared()))
 	default:
 		local = o.Offset
 	}
-	if hasTail(s) { // the group has not read the tail
+	if HasTail(s) { // the group has not read the tail
 		local = min(local, s.Shared())
 	}
-	t.plan.Placed = append(t.plan.Placed, meta.PlacedOffset{Group: o.Group, Partition: o.Partition, Kafka: o.Offset, Local: local})
-	mayChange := t.plan.Renumber || t.plan.Partitions[o.Partition].Map.Position(local) != o.Offset
+	t.Plan.Placed = append(t.Plan.Placed, meta.PlacedOffset{Group: o.Group, Partition: o.Partition, Kafka: o.Offset, Local: local})
+	mayChange := t.Plan.Renumber || t.Plan.Partitions[o.Partition].Map.Position(local) != o.Offset
 	return mayChange && !all.p.moves(o.Group)
 }
 
 // warnOfLost names the offsets that an aborted rebuild has not given back. The new plan replaces their record.
 func (all *positions) warnOfLost() {
-	p, last := all.p, all.p.facts.Mirror.Last
-	if !p.facts.followsAbort() {
+	p, last := all.p, all.p.Facts.Mirror.Last
+	if !p.Facts.followsAbort() {
 		return
 	}
 	for _, o := range last.OldOffsets {
 		_, isAtKafka := slices.BinarySearchFunc(all.state.Offsets, o, planrecord.CompareOffsets)
-		wasDeleted := p.topic(o.Topic) != nil && last.Topic(o.Topic).Mode == meta.ModeRebuild
+		wasDeleted := p.TopicDraft(o.Topic) != nil && last.Topic(o.Topic).Mode == meta.ModeRebuild
 		if wasDeleted && !isAtKafka && !p.moves(o.Group) {
-			p.draft.Notes.AddFor(warning("offsets-lost", "These groups have no offsets at Kafka after an aborted rebuild. "+
+			p.Draft.Notes.AddFor(Warning("offsets-lost", "These groups have no offsets at Kafka after an aborted rebuild. "+
 				"Set them before you start the groups. Their positions in the logs here were"),
 				fmt.Sprintf("%s at %s (%d)", o.Group, planrecord.PartitionOf(o), o.Offset))
 		}

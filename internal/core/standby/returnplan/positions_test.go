@@ -1,4 +1,4 @@
-package returnplan
+package returnplan_test
 
 import (
 	"slices"
@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"tidemark/internal/core/meta"
+	. "tidemark/internal/core/standby/returnplan"
 	"tidemark/internal/core/standby/returnplan/returnapi"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
@@ -101,10 +102,7 @@ func TestWhatAnAbortBeforeTheCopyLeavesAtKafka(t *testing.T) {
 		c.was.Name, c.was.ID = "t", topicID
 		s.Mirror.Last = &meta.Return{Topics: []meta.ReturnTopic{c.was}, OldOffsets: []meta.RestoredOffset{groupAt(90)}}
 		s.plan()
-		p := newPlanning(&s.Facts, s.request, &meta.Return{})
-		p.findTargets()
-		p.topics[0].plan.KafkaID = rebuiltID
-		if got := earlierPlacements(p)[groupAt(c.atKafka)]; got != c.want {
+		if got := EarlierPlacements(&s.Facts, s.request, rebuiltID)[groupAt(c.atKafka)]; got != c.want {
 			t.Errorf("%s: got %d, want %d", name, got, c.want)
 		}
 	}

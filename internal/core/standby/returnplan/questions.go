@@ -70,9 +70,9 @@ func keyOf(question any) string {
 	return strings.ReplaceAll(string(text), `"`, "'")
 }
 
-// ask returns the answer to a question. Without one, the planning continues with the zero value, which is the
+// Ask returns the answer to a question. Without one, the planning continues with the zero value, which is the
 // favourable answer. Only the first kind of open question is collected, because later ones may follow from that guess.
-func ask[Q, A any](d *Draft, answers Answers[Q, A], question Q) A {
+func Ask[Q, A any](d *Draft, answers Answers[Q, A], question Q) A {
 	answer, known := answers.Get(question)
 	batch, isSameKind := d.Open.([]Q)
 	if !known && (d.Open == nil || isSameKind) {

@@ -1,4 +1,4 @@
-package returnplan
+package returnplan_test
 
 import (
 	"bytes"
@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"tidemark/internal/core/standby/outcome"
+	. "tidemark/internal/core/standby/returnplan"
+	"tidemark/internal/core/standby/returnplan/clientplan"
 	"tidemark/internal/core/standby/returnplan/returnapi"
 )
 
@@ -67,7 +69,7 @@ func describeSeries(facts *Facts, request returnapi.ReturnRequest) string {
 	var text strings.Builder
 	describe(&text, "PLAN", series[0], series[0].Preview)
 	if len(series) > 1 {
-		describe(&text, "\nRECOMMENDED", series[len(series)-1], *Recommend(series))
+		describe(&text, "\nRECOMMENDED", series[len(series)-1], *clientplan.Recommend(series))
 	}
 	return text.String()
 }

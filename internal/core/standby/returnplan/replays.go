@@ -20,14 +20,14 @@ var replayNotes = map[string]note.Note{
 	meta.ReplayAll: NoteReplay.Explains("Afterwards, the printed replay writes these topics' unmirrored records to Kafka again"),
 	meta.ReplayPart: NoteReplay.Explains("Afterwards, the printed replay writes these topics' unmirrored records to Kafka again, " +
 		"without the output of exactly-once applications"),
-	meta.ReplayNone: detail("rewritten", "These topics' unmirrored records are output of exactly-once applications, "+
+	meta.ReplayNone: Detail("rewritten", "These topics' unmirrored records are output of exactly-once applications, "+
 		"and wait in the vault until you have checked that those write it again"),
 }
 
 // planReplays recommends modes and replays for whole applications.
-func planReplays(p *planning) {
+func planReplays(p *Planning) {
 	var facts []writeback.TopicFacts
-	for _, t := range p.topics {
+	for _, t := range p.Topics {
 		f := t.applicationFacts()
 		f.Compact = t.Compact
 		facts = append(facts, f)
@@ -35,49 +35,49 @@ func planReplays(p *planning) {
 	commits := findCommits(p, facts)
 	advice := writeback.Advise(facts, commits)
 	var tails []*tail
-	for i, t := range p.topics {
+	for i, t := range p.Topics {
 		tails = append(tails, &tail{topic: t, advice: advice[t.Name], producers: facts[i].Writers.Producers})
 		tails[i].withholdFailed(facts[i].Writers)
 	}
 	withholdDependent(tails)
 	p.tails = tails
-	for i, t := range p.topics {
+	for i, t := range p.Topics {
 		f, a := facts[i], tails[i].advice
 		t.hasOriginalTail = a.IsOriginal
-		t.mustKeepTail = a.MustKeepTail
+		t.MustKeepTail = a.MustKeepTail
 		if f.Mode == "" {
-			t.shown.Recommended, t.shown.Why = a.Mode, a.Why
+			t.Shown.Recommended, t.Shown.Why = a.Mode, a.Why
 		}
-		if f.Mode == "" && t.plan.Mode != "" && f.NeedsRebuild == "" { // the difference blocks the other wrong results
-			t.add(blocker("choose-mode", "Choose --append or --rebuild for each topic whose deleted keys could come back"))
+		if f.Mode == "" && t.Plan.Mode != "" && f.NeedsRebuild == "" { // the difference blocks the other wrong results
+			t.Add(Blocker("choose-mode", "Choose --append or --rebuild for each topic whose deleted keys could come back"))
 		}
 		if a.NeedsPartitions && f.Mode != meta.ModeRebuild { // a rebuild has asked for them
-			t.requirePartitions()
+			t.RequirePartitions()
 		}
-		if t.plan.Mode == "" {
+		if t.Plan.Mode == "" {
 			continue
 		}
 		if advice[t.Name].Replay == meta.ReplayReview && len(f.Writers.Producers) > 0 && commits.StateUnread != "" {
-			t.add(warning("transactions-unknown", "Cannot read Kafka's __transaction_state (%s), which may show what the "+
+			t.Add(Warning("transactions-unknown", "Cannot read Kafka's __transaction_state (%s), which may show what the "+
 				"transactions have consumed. Grant Read on it to avoid a review of", phrase.Brief(commits.StateUnread)))
 		}
-		t.shown.Replay = a.Replay
+		t.Shown.Replay = a.Replay
 		// The advice does not cover a tail that an aborted return has written after.
-		t.plan.OriginalTail = a.IsOriginal && f.Mode == meta.ModeAppend && t.earlier == nil &&
-			p.draft.Level >= meta.LevelSafeDefaults
-		if f.Mode == meta.ModeAppend && t.shown.TailRecords > 0 {
-			p.draft.Notes.AddFor(loss("not-exactly-once", "These exactly-once applications may miss or repeat records, "+
+		t.Plan.OriginalTail = a.IsOriginal && f.Mode == meta.ModeAppend && t.Earlier == nil &&
+			p.Draft.Level >= meta.LevelSafeDefaults
+		if f.Mode == meta.ModeAppend && t.Shown.TailRecords > 0 {
+			p.Draft.Notes.AddFor(Loss("not-exactly-once", "These exactly-once applications may miss or repeat records, "+
 				"because a topic of theirs is appended to and not rebuilt"), a.Groups...)
 		}
 		if f.Mode == meta.ModeAppend && f.Misplaces != "" {
-			t.add(loss("append-misplaces", "Only --rebuild gives the right records, because %s, in", f.Misplaces))
+			t.Add(Loss("append-misplaces", "Only --rebuild gives the right records, because %s, in", f.Misplaces))
 		}
-		if f.Mode == meta.ModeAppend && hasRetries(t) {
-			t.add(noteRetried)
+		if f.Mode == meta.ModeAppend && HasRetries(t) {
+			t.Add(NoteRetried)
 		}
-		isShifted := slices.ContainsFunc(t.plan.Partitions, func(p meta.ReturnPartition) bool { return p.Map.Shift() != 0 })
-		if len(p.facts.Clients.TwoPhase.Items) > 0 && isShifted {
-			t.add(noteShiftsSavepoint)
+		isShifted := slices.ContainsFunc(t.Plan.Partitions, func(p meta.ReturnPartition) bool { return p.Map.Shift() != 0 })
+		if len(p.Facts.Clients.TwoPhase.Items) > 0 && isShifted {
+			t.Add(noteShiftsSavepoint)
 		}
 		planReplay(t, a, tails[i].waits)
 	}
@@ -85,8 +85,8 @@ func planReplays(p *planning) {
 }
 
 // findCommits finds out which producers commit offsets at Kafka, if a tail or a choice depends on that.
-func findCommits(p *planning, facts []writeback.TopicFacts) (commits writeback.Commits) {
-	d, groups := p.draft, p.facts.Groups
+func findCommits(p *Planning, facts []writeback.TopicFacts) (commits writeback.Commits) {
+	d, groups := p.Draft, p.Facts.Groups
 	var tails writeback.TailWriters
 	var isNeeded, hasProducers, hasTransactions, isTruncated bool
 	for _, t := range facts {
@@ -99,7 +99,7 @@ func findCommits(p *planning, facts []writeback.TopicFacts) (commits writeback.C
 	// Kafka does not list the groups that the user is denied. The modes, and so the grants, must not change once it does.
 	// Nor does it list those that have expired there since they wrote a tail.
 	question := CommitQuestion{
-		Groups: slices.Clone(groups.AtKafka), Since: cmp.Or(tails.FirstCommitAt, p.facts.Now) - LongestTransactionMs,
+		Groups: slices.Clone(groups.AtKafka), Since: cmp.Or(tails.FirstCommitAt, p.Facts.Now) - LongestTransactionMs,
 	}
 	for _, name := range groups.Names {
 		mayBeUnlisted := hasProducers || d.Permissions.Needed[OnGroup(name)] != nil
@@ -109,10 +109,10 @@ func findCommits(p *planning, facts []writeback.TopicFacts) (commits writeback.C
 	}
 	var found Commits
 	if isNeeded && len(question.Groups) > 0 {
-		found = ask(p.draft, p.facts.Known.Commits, question)
+		found = Ask(p.Draft, p.Facts.Known.Commits, question)
 	}
 	if found.Failure != nil && hasTransactions {
-		d.Notes.Add(warning("applications-unknown", "Cannot read Kafka's %s, so it is unproven which topics belong to "+
+		d.Notes.Add(Warning("applications-unknown", "Cannot read Kafka's %s, so it is unproven which topics belong to "+
 			"exactly-once applications: %s.", txnhistory.OffsetsTopic, found.Failure.Text))
 		if found.Failure.Is(errcode.TopicAuthorizationFailed) {
 			d.Permissions.Proving.Add(OnTopic(txnhistory.OffsetsTopic), acl.Read)
@@ -121,34 +121,34 @@ func findCommits(p *planning, facts []writeback.TopicFacts) (commits writeback.C
 	commits = found.Commits
 	commits.List = slices.Clone(commits.List)
 	for i, c := range commits.List {
-		commits.List[i].Moves = p.moves(c.Group) && p.facts.Mirror.OffsetsAreConsistent
+		commits.List[i].Moves = p.moves(c.Group) && p.Facts.Mirror.OffsetsAreConsistent
 	}
-	areAtOldKafka := isTruncated && !p.facts.IsSource()
+	areAtOldKafka := isTruncated && !p.Facts.IsSource()
 	commits.Incomplete = commits.Incomplete || found.Failure != nil || areAtOldKafka
-	commits.TwoPhase = p.facts.Clients.mayHaveTwoPhase()
+	commits.TwoPhase = p.Facts.Clients.mayHaveTwoPhase()
 	return commits
 }
 
 // planReplay decides what becomes of a topic's tails. waits is as in tail.
-func planReplay(t *topic, a writeback.Advice, waits string) {
-	d, plan := t.p.draft, t.plan
-	if a.Replay != "" && !t.p.facts.Mirror.OffsetsAreConsistent {
-		d.Notes.AddFor(loss("inconsistent-failover", "No consistent failover covered the offsets of these "+
+func planReplay(t *TopicDraft, a writeback.Advice, waits string) {
+	d, plan := t.Whole.Draft, t.Plan
+	if a.Replay != "" && !t.Whole.Facts.Mirror.OffsetsAreConsistent {
+		d.Notes.AddFor(Loss("inconsistent-failover", "No consistent failover covered the offsets of these "+
 			"applications, so they may have missed or repeated records at the failover point"), a.Groups...)
 	}
 	storeReplay(t, a)
 	switch {
 	case plan.Deliver:
-		t.add(noteDelivered)
+		t.Add(noteDelivered)
 	case a.Replay == "":
 	case waits == returnapi.WaitsSchemas:
-		t.add(loss("schemas", "Both clusters have registered schemas, perhaps under the same ids, "+
+		t.Add(Loss("schemas", "Both clusters have registered schemas, perhaps under the same ids, "+
 			"so these topics' unmirrored records wait in the vault for a review"))
 	case a.Replay == meta.ReplayReview:
-		t.add(loss("withheld", "These topics' unmirrored records wait in the vault for a review, because they are %s",
+		t.Add(Loss("withheld", "These topics' unmirrored records wait in the vault for a review, because they are %s",
 			returnapi.WaitTexts[cmp.Or(waits, returnapi.WaitsReview)].Why))
 	default:
-		t.add(replayNotes[a.Replay])
+		t.Add(replayNotes[a.Replay])
 	}
 	if isReplayed(a.Replay) || plan.Deliver {
 		warnOfOrder(t)
@@ -156,11 +156,11 @@ func planReplay(t *topic, a writeback.Advice, waits string) {
 }
 
 // storeReplay adds the advice for a topic's present tail to that for an earlier one.
-func storeReplay(t *topic, a writeback.Advice) {
-	plan := t.plan
+func storeReplay(t *TopicDraft, a writeback.Advice) {
+	plan := t.Plan
 	if a.Replay != "" {
 		plan.Replay = &meta.TailReplay{Scope: a.Replay, Rewritten: a.Rewritten, Own: a.Own}
-		plan.Replay.Older = slices.ContainsFunc(t.surveys, hasOlderAtKafka)
+		plan.Replay.Older = slices.ContainsFunc(t.Surveys, HasOlderAtKafka)
 		plan.Replay.Repartitioned = t.isRepartitioned()
 	}
 	plan.Replay = mergeReplays(abortedReplay(t), plan.Replay)
@@ -169,34 +169,34 @@ func storeReplay(t *topic, a writeback.Advice) {
 		replay.Divergences = divergences(t)
 		plan.Replay = &replay
 	}
-	plan.Deliver = canDeliver(t) && planrecord.Covers(t.p.request.Deliver, t.Name)
-	t.shown.Deliver = plan.Deliver
+	plan.Deliver = canDeliver(t) && planrecord.Covers(t.Whole.Request.Deliver, t.Name)
+	t.Shown.Deliver = plan.Deliver
 }
 
 // isRepartitioned reports whether Kafka has recreated the topic with fewer partitions.
-func (t *topic) isRepartitioned() bool {
-	isOtherTopic := t.at != nil && !t.WasMirrored && t.earlier == nil
-	return isOtherTopic && t.at.Partitions < len(t.surveys)
+func (t *TopicDraft) isRepartitioned() bool {
+	isOtherTopic := t.At != nil && !t.WasMirrored && t.Earlier == nil
+	return isOtherTopic && t.At.Partitions < len(t.Surveys)
 }
 
 // mayHaveKeysElsewhere reports whether the tail has keys, and partitions were added since the failover. Only a replay
 // compares those keys, because a delivery reads one partition.
-func (t *topic) mayHaveKeysElsewhere() bool {
-	return t.failedOver() > 0 && int(t.failedOver()) != len(t.Partitions) && overtaken(t) > 0
+func (t *TopicDraft) mayHaveKeysElsewhere() bool {
+	return t.failedOver() > 0 && int(t.failedOver()) != len(t.Partitions) && Overtaken(t) > 0
 }
 
 func isReplayed(scope string) bool { return scope == meta.ReplayAll || scope == meta.ReplayPart }
 
 // canDeliver reports whether a topic's tail can be written here before the copy. After an append, Kafka may still have it.
-func canDeliver(t *topic) bool {
-	replay := t.plan.Replay
-	return replay != nil && isReplayed(replay.Scope) && !replay.Repartitioned && t.plan.Mode != meta.ModeAppend &&
-		(t.p.request.AnyOrder || !t.mayHaveKeysElsewhere())
+func canDeliver(t *TopicDraft) bool {
+	replay := t.Plan.Replay
+	return replay != nil && isReplayed(replay.Scope) && !replay.Repartitioned && t.Plan.Mode != meta.ModeAppend &&
+		(t.Whole.Request.AnyOrder || !t.mayHaveKeysElsewhere())
 }
 
 // shouldDeliver reports whether a return delivers by default. The state of a job like Flink's may already include the tail.
-func shouldDeliver(p *planning) bool {
-	return slices.ContainsFunc(p.topics, canDeliver) && !p.facts.Clients.mayHaveTwoPhase()
+func shouldDeliver(p *Planning) bool {
+	return slices.ContainsFunc(p.Topics, canDeliver) && !p.Facts.Clients.mayHaveTwoPhase()
 }
 
 // mayHaveTwoPhase is false only if every node has shown that no such job has run.
@@ -205,9 +205,9 @@ func (c *Clients) mayHaveTwoPhase() bool {
 }
 
 // hasTwoSchemaHistories reports whether a schema registry has written here, where it did not see Kafka's tail.
-func (t *topic) hasTwoSchemaHistories() bool {
+func (t *TopicDraft) hasTwoSchemaHistories() bool {
 	var hasTail, wasWritten bool
-	for n, s := range t.surveys {
+	for n, s := range t.Surveys {
 		hasTail = hasTail || s.TailRecords > 0 || len(t.Partitions[n].Tails) > 0
 		wasWritten = wasWritten || s.Shared() < s.End
 	}
@@ -219,74 +219,74 @@ var (
 		"except any output of exactly-once applications, to")
 	noteOvertaken = note.Notice.Of(returnapi.Reordered).Says("Records whose keys have changed since wait for your review, " +
 		"at most")
-	noteDeliveredLate = warning(returnapi.Reordered, "Some of those records follow newer ones of their key, "+
+	noteDeliveredLate = Warning(returnapi.Reordered, "Some of those records follow newer ones of their key, "+
 		"which is wrong for change capture. The topics, with at most how many").
 		Asks("This other plan leaves their tails in the vault.")
 )
 
-func overtaken(t *topic) (records int64) {
-	for _, s := range t.surveys {
+func Overtaken(t *TopicDraft) (records int64) {
+	for _, s := range t.Surveys {
 		records += s.Overtaken
 	}
 	return records
 }
 
-// hasRetries reports whether Kafka's tail has records that their producer has also written here.
-func hasRetries(t *topic) bool {
-	return slices.ContainsFunc(t.surveys, func(s writeback.Survey) bool { return s.Retried > 0 && s.TailRecords > 0 })
+// HasRetries reports whether Kafka's tail has records that their producer has also written here.
+func HasRetries(t *TopicDraft) bool {
+	return slices.ContainsFunc(t.Surveys, func(s writeback.Survey) bool { return s.Retried > 0 && s.TailRecords > 0 })
 }
 
-func warnOfOrder(t *topic) {
+func warnOfOrder(t *TopicDraft) {
 	n := noteOvertaken
-	if t.plan.Deliver && !t.p.draft.Return.InOrder {
+	if t.Plan.Deliver && !t.Whole.Draft.Return.InOrder {
 		n = noteDeliveredLate
 	}
-	if overtaken(t) > 0 {
-		t.p.draft.Notes.AddFor(n, fmt.Sprintf("%s (%d)", t.Name, overtaken(t)))
+	if Overtaken(t) > 0 {
+		t.Whole.Draft.Notes.AddFor(n, fmt.Sprintf("%s (%d)", t.Name, Overtaken(t)))
 	}
 }
 
 // offerInOrder adds the plan that delivers no topic out of order to a finished preview, and returns its request.
-func offerInOrder(p *planning) returnapi.ReturnRequest {
-	r, other := p.request, p.draft.Return.Clone()
+func offerInOrder(p *Planning) returnapi.ReturnRequest {
+	r, other := p.Request, p.Draft.Return.Clone()
 	r.Deliver = nil
-	isLeft := map[*topic]bool{}
-	for _, t := range sharingTransactions(p.tails, func(t *tail) bool { return overtaken(t.topic) > 0 }) {
+	isLeft := map[*TopicDraft]bool{}
+	for _, t := range sharingTransactions(p.tails, func(t *tail) bool { return Overtaken(t.topic) > 0 }) {
 		isLeft[t.topic] = true
 	}
-	for i, t := range p.topics {
-		other.Topics[i].Deliver = t.plan.Deliver && overtaken(t) == 0 && !isLeft[t]
+	for i, t := range p.Topics {
+		other.Topics[i].Deliver = t.Plan.Deliver && Overtaken(t) == 0 && !isLeft[t]
 		if other.Topics[i].Deliver {
 			r.Deliver = append(r.Deliver, t.Name)
 		}
 	}
 	r.NoDeliver = len(r.Deliver) == 0
-	for i, n := range p.shown.Findings {
-		if n.Code == returnapi.Reordered && p.shown.Plan == "" { // a blocked preview has no other plan either
-			p.shown.Findings[i].Action = ""
+	for i, n := range p.Shown.Findings {
+		if n.Code == returnapi.Reordered && p.Shown.Plan == "" { // a blocked preview has no other plan either
+			p.Shown.Findings[i].Action = ""
 		} else if n.Code == returnapi.Reordered && n.Action != "" {
-			p.shown.PlanInOrder = withHanging(writeback.PlanID(other), other.Hanging)
-			start := "tidemark mirror return " + p.shown.Mirror + " --plan " + p.shown.PlanInOrder
-			p.shown.Findings[i].Commands = []string{start}
+			p.Shown.PlanInOrder = withHanging(writeback.PlanID(other), other.Hanging)
+			start := "tidemark mirror return " + p.Shown.Mirror + " --plan " + p.Shown.PlanInOrder
+			p.Shown.Findings[i].Commands = []string{start}
 		}
 	}
 	return r
 }
 
 // divergences says where the records begin that were written here after the failover. An aborted return's still hold.
-func divergences(t *topic) (all []meta.Divergence) {
-	for n, s := range t.surveys {
+func divergences(t *TopicDraft) (all []meta.Divergence) {
+	for n, s := range t.Surveys {
 		d, local := meta.Divergence{Offset: s.Shared(), Compacted: s.NewerGaps > 0}, t.Partitions[n]
 		if len(s.Map) > 0 && !s.Renumbered { // an aborted return has appended to an earlier tail
 			d.Offset, d.Compacted = min(d.Offset, s.Map[0].Above), true
 		}
-		if earlier := t.plan.Replay.Divergences; n < len(earlier) {
+		if earlier := t.Plan.Replay.Divergences; n < len(earlier) {
 			d.Offset, d.Compacted = min(d.Offset, earlier[n].Offset), true
 		}
 		if failover := local.Failover; failover != nil {
 			d.At = failover.At
 			// Mirrored records that Kafka has lost are older than whatever it has instead.
-			d.Renumbered = d.Offset < failover.LogEnd && !t.plan.Renumber // the cutover sets it for such a topic
+			d.Renumbered = d.Offset < failover.LogEnd && !t.Plan.Renumber // the cutover sets it for such a topic
 			d.Offset = max(d.Offset, failover.LogEnd)
 		}
 		if local.KeepsTombstones {
@@ -299,12 +299,12 @@ func divergences(t *topic) (all []meta.Divergence) {
 }
 
 // abortedReplay returns the advice for a tail that an aborted return has already deleted at Kafka, or nil.
-func abortedReplay(t *topic) *meta.TailReplay {
-	if t.earlier != nil {
-		return t.earlier.Replay
+func abortedReplay(t *TopicDraft) *meta.TailReplay {
+	if t.Earlier != nil {
+		return t.Earlier.Replay
 	}
 	last := t.abortedRebuild()
-	if last == nil || last.Promotions != t.Promotions || last.KafkaID == t.plan.KafkaID {
+	if last == nil || last.Promotions != t.Promotions || last.KafkaID == t.Plan.KafkaID {
 		return nil
 	}
 	return last.Replay

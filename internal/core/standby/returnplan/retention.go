@@ -18,37 +18,37 @@ func presentConfigs(c writeback.Configs) writeback.Configs {
 
 // checkRetention blocks if Kafka would delete records that this cluster keeps, and states what
 // expires anyway. It returns the counts summed over the partitions, and the largest sizes.
-func (t *topic) checkRetention() (all writeback.Forecast) {
-	d, final, kafka := t.p.draft, t.target.Configs, t.target.Configs.Retention()
+func (t *TopicDraft) checkRetention() (all writeback.Forecast) {
+	d, final, kafka := t.Whole.Draft, t.Target.Configs, t.Target.Configs.Retention()
 	headless := false // Kafka's log starts above records that are kept here
-	for n, s := range t.surveys {
+	for n, s := range t.Surveys {
 		f := s.Forecast
 		all.Due += f.Due
 		all.TooOld += f.TooOld
 		all.Keyless += f.Keyless
 		all.LargestBatch = max(all.LargestBatch, f.LargestBatch)
-		headless = headless || !t.plan.Recreates() && f.Kept < s.Shared() && s.Map.Position(f.Kept) < s.KafkaStart
+		headless = headless || !t.Plan.Recreates() && f.Kept < s.Shared() && s.Map.Position(f.Kept) < s.KafkaStart
 		if f.Bytes > all.Bytes {
 			all.Bytes, all.Fillers = f.Bytes, f.Fillers
 		}
-		if !planrecord.Covers(t.p.request.AllowExpiry, t.Name) {
-			t.plan.Partitions[n].Room = f.Room(kafka)
+		if !planrecord.Covers(t.Whole.Request.AllowExpiry, t.Name) {
+			t.Plan.Partitions[n].Room = f.Room(kafka)
 		}
 	}
 	if all.Outgrows(kafka) {
 		t.wouldLose(fmt.Sprintf("a partition needs %d bytes there, of which %d fill compacted offsets, and retention.bytes is %d",
 			all.Bytes, all.Fillers, kafka.Bytes), "Raise retention.bytes of the topic here well above that")
 	} else if kafka.Bytes >= 0 && all.Fillers > 0 {
-		d.Notes.Add(detail("filler-bytes", "Topic %s: up to %d bytes of a partition fill compacted offsets. "+
+		d.Notes.Add(Detail("filler-bytes", "Topic %s: up to %d bytes of a partition fill compacted offsets. "+
 			"They count against retention.bytes=%d at Kafka until its cleaner removes them.", t.Name, all.Fillers, kafka.Bytes))
 	}
 	// Otherwise it is usually an application's DeleteRecords that was not mirrored.
-	if headless && (t.Compact || t.earlier != nil) {
+	if headless && (t.Compact || t.Earlier != nil) {
 		t.wouldLose("its log already starts above records that cleanup.policy and retention keep here", "Choose --rebuild")
 	}
-	if presentConfigs(final).Retention().Compact && !t.Compact && !t.plan.Recreates() {
-		t.needsRebuild = "Kafka may have compacted records that are kept here"
-		t.add(loss("compacted-at-kafka", "Kafka's present cleanup.policy may have compacted records that "+
+	if presentConfigs(final).Retention().Compact && !t.Compact && !t.Plan.Recreates() {
+		t.NeedsRebuild = "Kafka may have compacted records that are kept here"
+		t.Add(Loss("compacted-at-kafka", "Kafka's present cleanup.policy may have compacted records that "+
 			"this cluster still has. Only --rebuild restores them"))
 	}
 	if all.TooOld > 0 {
@@ -66,24 +66,24 @@ func (t *topic) checkRetention() (all writeback.Forecast) {
 			"Set the same value on both clusters")
 	}
 	if all.Keyless > 0 {
-		d.Notes.Add(loss("keyless", "Topic %s: %d records have no key. "+
+		d.Notes.Add(Loss("keyless", "Topic %s: %d records have no key. "+
 			"They are copied, and compaction then removes them.", t.Name, all.Keyless))
 	}
 	return all
 }
 
 // tailBytes returns the size of a partition's tails once they are written again.
-func (t *topic) tailBytes(n int) int64 {
-	s := t.surveys[n]
+func (t *TopicDraft) tailBytes(n int) int64 {
+	s := t.Surveys[n]
 	if s.Forecast == nil || s.Forecast.Delivery == 0 {
 		return s.TailBytes
 	}
 	return s.Forecast.Delivery
 }
 
-// deliveredBytes returns what the plan appends to a partition here, and then copies to Kafka.
-func (t *topic) deliveredBytes(n int) int64 {
-	if !t.plan.Deliver {
+// DeliveredBytes returns what the plan appends to a partition here, and then copies to Kafka.
+func (t *TopicDraft) DeliveredBytes(n int) int64 {
+	if !t.Plan.Deliver {
 		return 0
 	}
 	return t.tailBytes(n)
@@ -91,13 +91,13 @@ func (t *topic) deliveredBytes(n int) int64 {
 
 // checkTailFits completes checkRetention once the plan says what becomes of the tails. They follow all other records,
 // so a size limit deletes those first.
-func (t *topic) checkTailFits() {
-	if t.plan.Replay == nil || t.target.Failure != nil {
+func (t *TopicDraft) checkTailFits() {
+	if t.Plan.Replay == nil || t.Target.Failure != nil {
 		return
 	}
-	kafka := t.target.Configs.Retention()
+	kafka := t.Target.Configs.Retention()
 	var needed, ofTail int64
-	for n, s := range t.surveys {
+	for n, s := range t.Surveys {
 		if s.Forecast != nil && t.tailBytes(n) > 0 && s.Forecast.Bytes+t.tailBytes(n) > needed {
 			ofTail = t.tailBytes(n)
 			needed = s.Forecast.Bytes + ofTail
@@ -108,27 +108,27 @@ func (t *topic) checkTailFits() {
 	}
 	why := fmt.Sprintf("a partition needs %d bytes there, of which %d are unmirrored records with their new headers, "+
 		"and retention.bytes is %d", needed, ofTail, kafka.Bytes)
-	if t.plan.Deliver {
+	if t.Plan.Deliver {
 		t.wouldLose(why, "Raise retention.bytes of the topic here well above that")
 		return
 	}
-	t.p.draft.Notes.Add(warning("expiry", "Raise retention.bytes of topic %s before a replay, which would otherwise "+
+	t.Whole.Draft.Notes.Add(Warning("expiry", "Raise retention.bytes of topic %s before a replay, which would otherwise "+
 		"make Kafka delete other records: %s.", t.Name, why))
 }
 
 // countOutlived counts the records that only an outage has kept. It leaves out those that every group of the topic has
 // read: Kafka would have deleted them by now if it had never failed, and nobody misses them.
-func countOutlived(t *topic) (records int64) {
+func countOutlived(t *TopicDraft) (records int64) {
 	finished := map[int32]int{}
-	for _, offsets := range t.readers {
+	for _, offsets := range t.Readers {
 		for _, o := range offsets {
-			if int(o.Partition) < len(t.surveys) && o.Offset >= t.surveys[o.Partition].Forecast.OutlivedEnd {
+			if int(o.Partition) < len(t.Surveys) && o.Offset >= t.Surveys[o.Partition].Forecast.OutlivedEnd {
 				finished[o.Partition]++
 			}
 		}
 	}
-	for n, s := range t.surveys {
-		if len(t.readers) == 0 || finished[int32(n)] < len(t.readers) {
+	for n, s := range t.Surveys {
+		if len(t.Readers) == 0 || finished[int32(n)] < len(t.Readers) {
 			records += s.Forecast.Outlived
 		}
 	}
@@ -136,38 +136,38 @@ func countOutlived(t *topic) (records int64) {
 }
 
 // wouldLose blocks the plan, unless the operator has accepted the loss.
-func (t *topic) wouldLose(why, remedy string) {
-	d, lost := t.p.draft, fmt.Sprintf("Kafka would delete records of topic %s that this cluster keeps: %s.", t.Name, why)
-	if !planrecord.Covers(t.p.request.AllowExpiry, t.Name) {
-		d.Notes.Add(blocker("expiry", "%s %s, or accept the loss with --allow-expiry %s.", lost, remedy, t.Name))
+func (t *TopicDraft) wouldLose(why, remedy string) {
+	d, lost := t.Whole.Draft, fmt.Sprintf("Kafka would delete records of topic %s that this cluster keeps: %s.", t.Name, why)
+	if !planrecord.Covers(t.Whole.Request.AllowExpiry, t.Name) {
+		d.Notes.Add(Blocker("expiry", "%s %s, or accept the loss with --allow-expiry %s.", lost, remedy, t.Name))
 		return
 	}
-	t.plan.MayExpire = true
-	d.Notes.Add(loss("expiry", "%s You accepted this with --allow-expiry.", lost))
+	t.Plan.MayExpire = true
+	d.Notes.Add(Loss("expiry", "%s You accepted this with --allow-expiry.", lost))
 }
 
 // expireOlderAtKafka applies the final settings to the records that Kafka has below a partition's local log start.
-func expireOlderAtKafka(t *topic, n int, log *outcome.Log) {
-	s, placed := t.surveys[n], t.plan.Partitions[n]
+func expireOlderAtKafka(t *TopicDraft, n int, log *outcome.Log) {
+	s, placed := t.Surveys[n], t.Plan.Partitions[n]
 	end := min(s.Map.Position(s.Start), s.Tail)
-	if end <= s.KafkaStart || planrecord.Deletes(t.plan.Mode, placed) || placed.Start > 0 {
+	if end <= s.KafkaStart || planrecord.Deletes(t.Plan.Mode, placed) || placed.Start > 0 {
 		return
 	}
-	present, final := presentConfigs(t.target.Configs).Retention(), t.target.Configs.Retention()
+	present, final := presentConfigs(t.Target.Configs).Retention(), t.Target.Configs.Retention()
 	// Kafka does not say at which offset a size is reached, or which keys are superseded.
 	losesAny := isLowerLimit(final.Bytes, present.Bytes) || final.Compact && !present.Compact
 	var keptNow, keptThen types.Offset
 	if losesAny {
-		keptNow, keptThen = t.p.firstWithin(t.partition(n), present.Ms, end), end
+		keptNow, keptThen = t.Whole.firstWithin(t.Partition(n), present.Ms, end), end
 	} else if isLowerLimit(int64(final.Ms), int64(present.Ms)) {
-		keptNow = t.p.firstWithin(t.partition(n), present.Ms, end)
-		keptThen = t.p.firstWithin(t.partition(n), final.Ms, end)
+		keptNow = t.Whole.firstWithin(t.Partition(n), present.Ms, end)
+		keptThen = t.Whole.firstWithin(t.Partition(n), final.Ms, end)
 	}
 	log.Expired = max(log.Expired, keptThen)
 	log.Irreplaceable = int64(max(0, keptThen-max(s.KafkaStart, log.Deleted, keptNow)))
 	staysAtKafka := log.Irreplaceable == 0 || keptThen < end
 	if staysAtKafka && !txnhistory.IsRepartition(t.Name) { // Streams purges those itself
-		t.add(noteOlderAtKafka)
+		t.Add(noteOlderAtKafka)
 	}
 }
 

@@ -44,7 +44,7 @@ func quotaValues(list []Quota) map[meta.QuotaKey]string {
 	return values
 }
 
-func planSecurity(p *planning, changed changes) (c carried) {
+func planSecurity(p *Planning, changed changes) (c carried) {
 	if p.carries(meta.CarryACLs) || changed.hasACLs {
 		c.acls = planACLs(p)
 	}
@@ -53,7 +53,7 @@ func planSecurity(p *planning, changed changes) (c carried) {
 	}
 	wanted := changed.quotas
 	if p.carries(meta.CarryQuotas) {
-		wanted = slices.Concat(wanted, p.facts.Security.Quotas)
+		wanted = slices.Concat(wanted, p.Facts.Security.Quotas)
 	}
 	if len(wanted) > 0 {
 		c.quotas = planQuotas(p, quotaValues(wanted))
@@ -62,23 +62,23 @@ func planSecurity(p *planning, changed changes) (c carried) {
 }
 
 // planACLs plans the ACLs to add, and returns those that Kafka has. It returns nil, and blocks, if none can be added.
-func planACLs(p *planning) map[acl.Binding]bool {
-	d, security := p.draft, p.facts.Security
+func planACLs(p *Planning) map[acl.Binding]bool {
+	d, security := p.Draft, p.Facts.Security
 	switch failure := security.KafkaACLs.Failure; {
 	case failure.Is(errcode.SecurityDisabled):
-		d.Notes.Add(blocker("no-authorizer", "Kafka has no authorizer, so it cannot take ACLs. "+
+		d.Notes.Add(Blocker("no-authorizer", "Kafka has no authorizer, so it cannot take ACLs. "+
 			"Set authorizer.class.name there, or add --no-carry and leave acls out of --carry."))
 		return nil
 	case failure.Is(errcode.ClusterAuthorizationFailed), d.Kafka.Denied.Has(acl.Alter):
 		d.Deny(acl.Alter, OnCluster, "the cluster, to add ACLs.")
 		return nil
 	case failure != nil:
-		d.Notes.Add(blocker("changes-unknown", "Cannot read Kafka's ACLs: %s.", failure.Text))
+		d.Notes.Add(Blocker("changes-unknown", "Cannot read Kafka's ACLs: %s.", failure.Text))
 		return nil
 	}
 	present, left := bindings(security.KafkaACLs.Items), 0
 	for _, a := range security.ACLs {
-		_, isChanged := slices.BinarySearchFunc(p.facts.Changes.ACLs, a.Binding, acl.Compare)
+		_, isChanged := slices.BinarySearchFunc(p.Facts.Changes.ACLs, a.Binding, acl.Compare)
 		switch {
 		case present[a.Binding], !isChanged && !p.carries(meta.CarryACLs):
 		case a.IsOfFence:
@@ -93,17 +93,17 @@ func planACLs(p *planning) map[acl.Binding]bool {
 	}
 	slices.SortFunc(d.Return.ACLs, acl.Compare)
 	if left > 0 {
-		d.Notes.Add(warning("acls-left", "%d ACLs are not carried, "+
+		d.Notes.Add(Warning("acls-left", "%d ACLs are not carried, "+
 			"because they belong to another mirror or are outside this mirror's ACL filter.", left))
 	}
 	if outcome.MayLockOutBrokers(present, d.Return.ACLs, security.MayAllowEveryone) {
-		d.Notes.Add(blocker("broker-lockout", "The ACLs on the cluster could lock out Kafka's own brokers, "+
+		d.Notes.Add(Blocker("broker-lockout", "The ACLs on the cluster could lock out Kafka's own brokers, "+
 			"which no abort can undo. Either one of them denies ClusterAction to every user, or Kafka has no ACL on the "+
 			"cluster yet and its brokers may rely on %s. Create these ACLs at Kafka yourself, "+
 			"together with the brokers' grants, or add CLUSTER to mirror.acl.exclude.", AllowEveryone))
 	}
 	if outcome.RemovesBrokerGrant(d.Return.Deletions.ACLs) {
-		d.Notes.Add(blocker("broker-lockout", "Removing an ACL that allows ClusterAction could lock out Kafka's own "+
+		d.Notes.Add(Blocker("broker-lockout", "Removing an ACL that allows ClusterAction could lock out Kafka's own "+
 			"brokers. Remove it at Kafka yourself, or add CLUSTER to mirror.acl.exclude."))
 	}
 	return present
@@ -115,7 +115,7 @@ var applicationNeeds = map[acl.ResourceType][]acl.Operation{
 }
 
 // findNeeds lists the permissions that the carried ACLs must not take away.
-func findNeeds(p *planning) (needs []outcome.Need) {
+func findNeeds(p *Planning) (needs []outcome.Need) {
 	need := func(user User, resource acl.ResourceType, names []string, operations ...acl.Operation) {
 		for _, name := range names {
 			for _, op := range operations {
@@ -125,7 +125,7 @@ func findNeeds(p *planning) (needs []outcome.Need) {
 			}
 		}
 	}
-	f, ret := p.facts, p.draft.Return
+	f, ret := p.Facts, p.Draft.Return
 	writer, reader, topics := f.Kafka.User, f.Mirror.User, f.Names()
 	need(writer, acl.Cluster, []string{acl.ClusterName}, acl.Alter, acl.AlterConfigs, acl.ClusterAction)
 	need(writer, acl.Topic, topics, acl.Describe, acl.Read, acl.Write, acl.Delete, acl.DescribeConfigs, acl.AlterConfigs)
@@ -149,51 +149,51 @@ func findNeeds(p *planning) (needs []outcome.Need) {
 }
 
 // planQuotas plans the quotas to set or remove, and returns those that Kafka has, or nil if it does not say.
-func planQuotas(p *planning, wanted map[meta.QuotaKey]string) (present map[meta.QuotaKey]string) {
-	d, listed := p.draft, p.facts.Security.KafkaQuotas
+func planQuotas(p *Planning, wanted map[meta.QuotaKey]string) (present map[meta.QuotaKey]string) {
+	d, listed := p.Draft, p.Facts.Security.KafkaQuotas
 	failure := listed.Failure
 	if failure == nil {
 		present = quotaValues(listed.Items)
 		d.Return.Quotas = outcome.PlanQuotas(present, wanted)
-		failure = ask(p.draft, p.facts.Known.Quotas, QuotaQuestion{Changes: d.Return.Quotas})
+		failure = Ask(p.Draft, p.Facts.Known.Quotas, QuotaQuestion{Changes: d.Return.Quotas})
 	}
 	if failure.Is(errcode.ClusterAuthorizationFailed) {
 		d.Deny(acl.AlterConfigs, OnCluster, "the cluster, to set quotas.")
 	} else if listed.Failure != nil {
-		d.Notes.Add(blocker("quotas", "Cannot read Kafka's quotas: %s.", failure.Text))
+		d.Notes.Add(Blocker("quotas", "Cannot read Kafka's quotas: %s.", failure.Text))
 	} else if failure != nil {
-		d.Notes.Add(blocker("quotas", "Kafka rejects the quotas: %s. Change them here, "+
+		d.Notes.Add(Blocker("quotas", "Kafka rejects the quotas: %s. Change them here, "+
 			"or add --no-carry and leave quotas out of --carry.", failure.Text))
 	}
 	return present
 }
 
 // listDifferences lists the ACLs, quotas, users and topics that only one cluster has after the return.
-func listDifferences(p *planning) {
-	f := p.facts
-	list := func(what string, unread bool, failure *Failure, differences func(*planning) []returnapi.Difference) {
+func listDifferences(p *Planning) {
+	f := p.Facts
+	list := func(what string, unread bool, failure *Failure, differences func(*Planning) []returnapi.Difference) {
 		if !unread {
-			p.shown.Differences = append(p.shown.Differences, differences(p)...)
+			p.Shown.Differences = append(p.Shown.Differences, differences(p)...)
 			return
 		}
-		p.draft.Notes.Add(warning("uncompared", "These could not be compared with Kafka's").About(what).
+		p.Draft.Notes.Add(Warning("uncompared", "These could not be compared with Kafka's").About(what).
 			Explains("Kafka's %s could not be compared with those here: %s.", what, phrase.Brief(failure.Text)))
 	}
 	list("ACLs", f.Security.KafkaACLs.Unread, f.Security.KafkaACLs.Failure, differentACLs)
 	if len(f.Security.Quotas) > 0 && !p.carries(meta.CarryQuotas) {
 		list("quotas", f.Security.KafkaQuotas.Unread, f.Security.KafkaQuotas.Failure, differentQuotas)
 	}
-	list("users", f.Security.Users.Unread, f.Security.Users.Failure, func(*planning) []returnapi.Difference {
+	list("users", f.Security.Users.Unread, f.Security.Users.Failure, func(*Planning) []returnapi.Difference {
 		return f.Security.Users.Items
 	})
 	list("topics", f.OnlyAtKafka.Unread, f.OnlyAtKafka.Failure, differentTopics)
-	p.shown.Users = f.Security.MissingUsers
-	for _, u := range p.shown.Users {
+	p.Shown.Users = f.Security.MissingUsers
+	for _, u := range p.Shown.Users {
 		if f.Security.UsesScram && len(u.Mechanisms) > 0 {
-			p.draft.Notes.AddFor(findings.UsersStay, u.Name)
+			p.Draft.Notes.AddFor(findings.UsersStay, u.Name)
 		}
 	}
-	p.draft.Notes.Add(noteUncompared)
+	p.Draft.Notes.Add(noteUncompared)
 }
 
 // Differences returns the names that only one side has, with what becomes of them.
@@ -211,19 +211,19 @@ func Differences(kind string, here, atKafka map[string]bool, onlyHere, onlyAtKaf
 }
 
 // recommendForNewCluster makes it the default to carry all ACLs or quotas to a cluster that replaces the source.
-func (p *planning) recommendForNewCluster(kind string) {
-	if !p.facts.IsSource() {
+func (p *Planning) recommendForNewCluster(kind string) {
+	if !p.Facts.IsSource() {
 		p.toCarry = append(p.toCarry, kind)
 	}
 }
 
 // differentACLs leaves out those of the return's own user, and those that the mirror does not copy.
-func differentACLs(p *planning) []returnapi.Difference {
-	security, ret := p.facts.Security, p.draft.Return
+func differentACLs(p *Planning) []returnapi.Difference {
+	security, ret := p.Facts.Security, p.Draft.Return
 	names := func(list []ACL) map[string]bool {
 		set := map[string]bool{}
 		for _, a := range list {
-			isAdmins := len(p.request.AdminConfig) > 0 && a.Principal == p.facts.Kafka.User.Principal
+			isAdmins := len(p.Request.AdminConfig) > 0 && a.Principal == p.Facts.Kafka.User.Principal
 			set[a.String()] = !a.IsExcluded && !isAdmins
 		}
 		return set
@@ -238,7 +238,7 @@ func differentACLs(p *planning) []returnapi.Difference {
 	}
 	all := Differences("acl", names(security.ACLs), atKafka, "will not apply at Kafka", "will apply on both clusters")
 	if !p.carries(meta.CarryACLs) && slices.ContainsFunc(all, func(d returnapi.Difference) bool { return d.OnlyAt == "here" }) {
-		p.draft.Notes.Add(detail("carry", "--carry acls gives Kafka the ACLs that only this cluster has."))
+		p.Draft.Notes.Add(Detail("carry", "--carry acls gives Kafka the ACLs that only this cluster has."))
 		if !security.KafkaACLs.Failure.Is(errcode.SecurityDisabled) {
 			p.recommendForNewCluster(meta.CarryACLs)
 		}
@@ -247,14 +247,14 @@ func differentACLs(p *planning) []returnapi.Difference {
 }
 
 // differentQuotas lists the quotas here that will not apply at Kafka.
-func differentQuotas(p *planning) (all []returnapi.Difference) {
-	atKafka := quotaValues(p.facts.Security.KafkaQuotas.Items)
-	for _, q := range p.draft.Return.Quotas { // the plan's difference shows them
+func differentQuotas(p *Planning) (all []returnapi.Difference) {
+	atKafka := quotaValues(p.Facts.Security.KafkaQuotas.Items)
+	for _, q := range p.Draft.Return.Quotas { // the plan's difference shows them
 		atKafka[q.QuotaKey] = q.After
 	}
-	for _, q := range outcome.PlanQuotas(atKafka, quotaValues(p.facts.Security.Quotas)) {
+	for _, q := range outcome.PlanQuotas(atKafka, quotaValues(p.Facts.Security.Quotas)) {
 		p.recommendForNewCluster(meta.CarryQuotas)
-		p.draft.Notes.Add(detail("carry", "--carry quotas gives Kafka the quotas that only this cluster has."))
+		p.Draft.Notes.Add(Detail("carry", "--carry quotas gives Kafka the quotas that only this cluster has."))
 		all = append(all, returnapi.Difference{
 			Kind: "quota", Name: fmt.Sprintf("%s: %s", q.QuotaKey, q.After), OnlyAt: "here", Effect: "will not apply at Kafka",
 		})
@@ -263,13 +263,13 @@ func differentQuotas(p *planning) (all []returnapi.Difference) {
 }
 
 // differentTopics lists the topics that are created at Kafka, and Kafka's that were deleted here or never mirrored.
-func differentTopics(p *planning) []returnapi.Difference {
+func differentTopics(p *Planning) []returnapi.Difference {
 	here, atKafka := map[string]bool{}, map[string]bool{}
-	for _, name := range p.facts.OnlyAtKafka.Items {
-		atKafka[name] = !p.draft.Return.Deletions.HasTopic(name)
+	for _, name := range p.Facts.OnlyAtKafka.Items {
+		atKafka[name] = !p.Draft.Return.Deletions.HasTopic(name)
 	}
-	for _, t := range p.topics {
-		here[t.Name] = t.plan.Mode == meta.ModeCreate
+	for _, t := range p.Topics {
+		here[t.Name] = t.Plan.Mode == meta.ModeCreate
 	}
 	return Differences("topic", here, atKafka, "is created at Kafka", "stays at Kafka and is mirrored here")
 }

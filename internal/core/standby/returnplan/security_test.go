@@ -1,4 +1,4 @@
-package returnplan
+package returnplan_test
 
 import (
 	"slices"
@@ -7,6 +7,7 @@ import (
 
 	"tidemark/internal/core/acl"
 	"tidemark/internal/core/meta"
+	. "tidemark/internal/core/standby/returnplan"
 )
 
 func topicACL(name, principal string, operation acl.Operation, permission acl.Permission) ACL {

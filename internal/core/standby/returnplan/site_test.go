@@ -1,4 +1,4 @@
-package returnplan
+package returnplan_test
 
 import (
 	"fmt"
@@ -9,6 +9,8 @@ import (
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/note"
+	. "tidemark/internal/core/standby/returnplan"
+	"tidemark/internal/core/standby/returnplan/clientplan"
 	"tidemark/internal/core/standby/returnplan/returnapi"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
@@ -66,7 +68,7 @@ func (s *site) series() []Result {
 func seriesOf(f *Facts, r returnapi.ReturnRequest) []Result {
 	plan := WithDefaults(func(r returnapi.ReturnRequest) (Result, error) { return settle(f, r), nil })
 	requested, _ := plan(r)
-	series, _ := Improve(requested, plan)
+	series, _ := clientplan.Improve(requested, plan)
 	return series
 }
 
@@ -74,7 +76,7 @@ func seriesOf(f *Facts, r returnapi.ReturnRequest) []Result {
 // report. That is the zero value.
 func settle(f *Facts, r returnapi.ReturnRequest) Result {
 	for {
-		result := Plan(f, r)
+		result := clientplan.Plan(f, r)
 		switch open := result.Open.(type) {
 		case nil:
 			return result

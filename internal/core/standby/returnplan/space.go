@@ -23,20 +23,20 @@ const (
 )
 
 // checkSpace blocks a return that does not fit on Kafka's disks. Deletions that follow the cutover make no room for the copy.
-func checkSpace(p *planning, facts outcome.Facts) {
-	growth, _ := p.facts.Known.Growth.Get(GrowthQuestion{}) // the write rate is not measured for a short copy
+func checkSpace(p *Planning, facts outcome.Facts) {
+	growth, _ := p.Facts.Known.Growth.Get(GrowthQuestion{}) // the write rate is not measured for a short copy
 	facts.Logs = maps.Clone(facts.Logs)
 	var compacted, sparse []string
-	for _, t := range p.topics {
+	for _, t := range p.Topics {
 		for n, sample := range growth.Samples[t.Name] {
-			log := facts.Logs[t.partition(n)]
+			log := facts.Logs[t.Partition(n)]
 			log.Bytes += int64(float64(sample.Work.Bytes) / sample.Seconds * float64(facts.Ms) / 1000)
-			facts.Logs[t.partition(n)] = log
+			facts.Logs[t.Partition(n)] = log
 		}
-		if t.Compact && t.shown.Bytes > 0 {
+		if t.Compact && t.Shown.Bytes > 0 {
 			compacted = append(compacted, t.Name)
 		}
-		if !t.plan.Renumber && (t.shown.Gaps > 0 || t.plan.Pads()) {
+		if !t.Plan.Renumber && (t.Shown.Gaps > 0 || t.Plan.Pads()) {
 			sparse = append(sparse, t.Name)
 		}
 	}
@@ -48,9 +48,9 @@ func checkSpace(p *planning, facts outcome.Facts) {
 	if len(sparse) > 0 {
 		remedy += fmt.Sprintf(" --renumber saves the space of the empty offsets in %s.", phrase.Names(sparse))
 	}
-	isTiered := func(t meta.ReturnTopic) bool { return isTrue(p.topic(t.Name).target.Configs.Final(remoteStorage)) }
-	for _, shortage := range p.draft.shortages(p.draft.checkable(facts, isTiered), facts) {
-		p.draft.Notes.Add(blocker("disk-space", "%s. %s", shortage, remedy))
+	isTiered := func(t meta.ReturnTopic) bool { return isTrue(p.TopicDraft(t.Name).Target.Configs.Final(remoteStorage)) }
+	for _, shortage := range p.Draft.shortages(p.Draft.checkable(facts, isTiered), facts) {
+		p.Draft.Notes.Add(Blocker("disk-space", "%s. %s", shortage, remedy))
 	}
 }
 
@@ -66,10 +66,10 @@ func (d *Draft) CheckRestoredSpace(facts outcome.Facts) {
 	}
 	certain := d.shortages(topics, least)
 	for _, shortage := range certain {
-		d.Notes.Add(blocker("disk-space", "%s. Make room there, or restore fewer topics.", shortage))
+		d.Notes.Add(Blocker("disk-space", "%s. Make room there, or restore fewer topics.", shortage))
 	}
 	if possible := d.shortages(topics, facts); len(certain) == 0 && len(possible) > 0 {
-		d.Notes.Add(warning("disk-space", "%s, if most offsets have been compacted away. --renumber avoids that.", possible[0]))
+		d.Notes.Add(Warning("disk-space", "%s, if most offsets have been compacted away. --renumber avoids that.", possible[0]))
 	}
 }
 
@@ -93,12 +93,12 @@ func (d *Draft) checkable(facts outcome.Facts, isTiered func(meta.ReturnTopic) b
 			topics = append(topics, t)
 		}
 	}
-	unchecked := detail
+	unchecked := Detail
 	if bytes >= noticeableBytes {
-		unchecked = warning
+		unchecked = Warning
 	}
 	d.Notes.AddFor(unchecked("disk-space", "Check that Kafka's disks can hold what tiered storage has yet to take of"), tiered...)
-	if failure := ask(d, d.Known.Space, SpaceQuestion{}).Failure; failure != nil && len(topics) > 0 {
+	if failure := Ask(d, d.Known.Space, SpaceQuestion{}).Failure; failure != nil && len(topics) > 0 {
 		d.Notes.Add(unchecked("disk-space", "Check that Kafka has room for %s and their replicas, "+
 			"because its free space is unknown: %s.", phrase.Bytes(bytes), failure.Text))
 	}
@@ -116,7 +116,7 @@ func replicaBytes(t meta.ReturnTopic, n int, facts outcome.Facts) int64 {
 
 // shortages describes each broker of Kafka that lacks the disk space for the given topics.
 func (d *Draft) shortages(topics []meta.ReturnTopic, facts outcome.Facts) (found []string) {
-	space := ask(d, d.Known.Space, SpaceQuestion{})
+	space := Ask(d, d.Known.Space, SpaceQuestion{})
 	created := d.newReplicaBytes(topics, facts)
 	for _, broker := range slices.Sorted(maps.Keys(space.Brokers)) {
 		all := diskUse{place: fmt.Sprint("broker ", broker), written: created[broker] + created[types.NoBroker]}

@@ -15,7 +15,7 @@ import (
 
 // tail describes a topic's unmirrored records, for the decision whether to deliver them.
 type tail struct {
-	topic  *topic
+	topic  *TopicDraft
 	advice writeback.Advice
 	// producers are the producers that have written transactions to the tail.
 	producers []types.ProducerID
@@ -95,15 +95,15 @@ func sharingTransactions(tails []*tail, isChosen func(*tail) bool) (sharing []*t
 }
 
 // showWaiting adds to the preview why each tail waits. It also stores in the plan the reasons that the tail's replay scope does not imply.
-func showWaiting(p *planning, tails []*tail) {
+func showWaiting(p *Planning, tails []*tail) {
 	for _, t := range tails {
-		plan, shown, scope := t.topic.plan, t.topic.shown, t.topic.shown.Replay
+		plan, shown, scope := t.topic.Plan, t.topic.Shown, t.topic.Shown.Replay
 		if plan.Replay != nil { // it includes a tail that an aborted return has removed
 			scope = plan.Replay.Scope
 		}
 		plan.Waits = t.waits
-		if plan.Waits == "" && abortedReplay(t.topic) != nil && p.facts.followsAbort() {
-			plan.Waits = p.facts.Mirror.Last.WhyWaits(plan.Name)
+		if plan.Waits == "" && abortedReplay(t.topic) != nil && p.Facts.followsAbort() {
+			plan.Waits = p.Facts.Mirror.Last.WhyWaits(plan.Name)
 		}
 		switch {
 		case scope == meta.ReplayReview:

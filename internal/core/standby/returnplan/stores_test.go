@@ -1,9 +1,10 @@
-package returnplan
+package returnplan_test
 
 import (
 	"strings"
 	"testing"
 
+	. "tidemark/internal/core/standby/returnplan"
 	"tidemark/internal/core/types"
 )
 

@@ -14,12 +14,12 @@ import (
 
 var (
 	noteTruncated = note.Outcome.Of("truncated").Says("A truncation has moved Kafka's unmirrored records to the vault in")
-	noteTailBack  = warning("tail-back", "Kafka has unmirrored records again in these truncated topics, from a broker that was "+
+	noteTailBack  = Warning("tail-back", "Kafka has unmirrored records again in these truncated topics, from a broker that was "+
 		"missed, a late transaction marker or a client").Asks("Stop Kafka and truncate every broker again, or choose " +
 		"--append or --rebuild.")
-	noteMissedBrokers = warning("missed-brokers", "An unclean election would bring the unmirrored records back and drop the returned "+
+	noteMissedBrokers = Warning("missed-brokers", "An unclean election would bring the unmirrored records back and drop the returned "+
 		"records, until these brokers are truncated or in sync again")
-	noteReopened = detail("reopened", "The return first aborts the transactions that a truncation has reopened, "+
+	noteReopened = Detail("reopened", "The return first aborts the transactions that a truncation has reopened, "+
 		"as the failover has done here, in")
 )
 
@@ -31,14 +31,14 @@ type truncation struct {
 	replicas map[types.BrokerID]int
 }
 
-func newTruncation(p *planning) truncation {
+func newTruncation(p *Planning) truncation {
 	tr := truncation{
-		kafka: &p.facts.Kafka, reports: map[types.BrokerID]meta.TruncatedBroker{}, replicas: map[types.BrokerID]int{},
+		kafka: &p.Facts.Kafka, reports: map[types.BrokerID]meta.TruncatedBroker{}, replicas: map[types.BrokerID]int{},
 	}
-	for _, report := range p.facts.Mirror.Truncated {
+	for _, report := range p.Facts.Mirror.Truncated {
 		tr.reports[report.Broker] = report
 	}
-	for _, t := range p.topics {
+	for _, t := range p.Topics {
 		for n, brokers := range tr.kafka.Access[t.Name].Placement {
 			if int(n) >= len(t.Partitions) || !t.Partitions[n].WasMirrored {
 				continue
@@ -66,48 +66,48 @@ func (tr truncation) missed(tp types.TopicPartition) (brokers []types.BrokerID) 
 // checkReplicas finds a partition whose tail was truncated although one replica may have compacted it, because it was
 // left alone for that or never examined. That replica drops the tail as a follower, and still lacks the values that
 // the tail had replaced.
-func (tr truncation) checkReplicas(t *topic) {
-	for n, s := range t.surveys {
-		if hasTail(s) {
+func (tr truncation) checkReplicas(t *TopicDraft) {
+	for n, s := range t.Surveys {
+		if HasTail(s) {
 			continue
 		}
 		switch {
 		case t.Partitions[n].MayBeCompacted:
-			t.needsRebuild = "one of Kafka's replicas has compacted it with unmirrored records that are now gone"
+			t.NeedsRebuild = "one of Kafka's replicas has compacted it with unmirrored records that are now gone"
 			return
-		case t.Compact && len(t.Partitions[n].Tails) > 0 && len(tr.missed(t.partition(n))) > 0:
-			t.needsRebuild = "a replica that was not truncated may have compacted it, " +
+		case t.Compact && len(t.Partitions[n].Tails) > 0 && len(tr.missed(t.Partition(n))) > 0:
+			t.NeedsRebuild = "a replica that was not truncated may have compacted it, " +
 				"which `kafka truncate` on its broker checks"
 		}
 	}
 }
 
 // place gives a placed topic the entries that its replay needs.
-func (tr truncation) place(t *topic) {
+func (tr truncation) place(t *TopicDraft) {
 	for n, local := range t.Partitions {
 		for _, tail := range local.Tails {
-			t.plan.Partitions[n].Truncated = append(t.plan.Partitions[n].Truncated, tail.ID)
-			t.add(noteTruncated)
-			if t.plan.Mode != meta.ModeRebuild && hasTail(t.surveys[n]) {
-				t.add(noteTailBack)
+			t.Plan.Partitions[n].Truncated = append(t.Plan.Partitions[n].Truncated, tail.ID)
+			t.Add(noteTruncated)
+			if t.Plan.Mode != meta.ModeRebuild && HasTail(t.Surveys[n]) {
+				t.Add(noteTailBack)
 			}
 		}
-		if t.p.facts.Mirror.WasTruncated && local.Down > len(local.Replicas)/2 {
-			t.add(blocker("nodes-down", "Only nodes that are down may have the records that were truncated at "+
+		if t.Whole.Facts.Mirror.WasTruncated && local.Down > len(local.Replicas)/2 {
+			t.Add(Blocker("nodes-down", "Only nodes that are down may have the records that were truncated at "+
 				"Kafka. Start a majority of the replicas of"))
 		}
 	}
-	if len(tr.reports) == 0 || t.plan.Recreates() || !t.WasMirrored {
+	if len(tr.reports) == 0 || t.Plan.Recreates() || !t.WasMirrored {
 		return
 	}
 	var missed []string // of every partition, because only a missed broker may have had a tail
 	for n := range tr.kafka.Access[t.Name].Placement {
-		if int(n) < len(t.surveys) && hasTail(t.surveys[n]) { // the leader has that tail too
+		if int(n) < len(t.Surveys) && HasTail(t.Surveys[n]) { // the leader has that tail too
 			continue
 		}
-		for _, broker := range tr.missed(t.partition(int(n))) {
+		for _, broker := range tr.missed(t.Partition(int(n))) {
 			missed = append(missed, fmt.Sprint(broker))
 		}
 	}
-	t.p.draft.Notes.AddFor(noteMissedBrokers, slices.Compact(planrecord.Sorted(missed))...)
+	t.Whole.Draft.Notes.AddFor(noteMissedBrokers, slices.Compact(planrecord.Sorted(missed))...)
 }

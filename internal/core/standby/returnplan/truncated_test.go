@@ -1,9 +1,10 @@
-package returnplan
+package returnplan_test
 
 import (
 	"testing"
 
 	"tidemark/internal/core/meta"
+	. "tidemark/internal/core/standby/returnplan"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
 )

@@ -18,6 +18,7 @@ import (
 	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/standby/outcome"
 	"tidemark/internal/core/standby/returnplan"
+	"tidemark/internal/core/standby/returnplan/clientplan"
 	"tidemark/internal/core/standby/returnplan/planrecord"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
@@ -306,14 +307,14 @@ func (p *restorePlanner) planCopy(ctx context.Context, past status.Restore) erro
 	if err := settings.plan(ctx, past.Topics, before); err != nil {
 		return err
 	}
-	planMarkers := func(d *returnplan.Draft) { d.PlanRestoredMarkers(p.query.KeepBrokerSettings) }
+	planMarkers := func(d *returnplan.Draft) { clientplan.PlanRestoredMarkers(d, p.query.KeepBrokerSettings) }
 	err = cmp.Or(p.readClusterAccess(ctx), p.readMarkerAccess(ctx), p.decide(ctx, planMarkers),
 		p.planRestoredGroups(ctx, past.Groups, before.Groups), p.planReplacement(ctx))
 	if err != nil {
 		return err
 	}
 	p.explainMirroring()
-	p.draft.AdviseRenumbered(p.to.Offsets, nil, nil)
+	clientplan.AdviseRenumbered(p.draft, p.to.Offsets, nil, nil)
 	p.warnOfRestoredMetadata(past.Groups)
 	facts := p.relateLogs(past, before)
 	facts.Splits, err = p.planApplications(ctx, before.Groups)
@@ -324,7 +325,7 @@ func (p *restorePlanner) planCopy(ctx context.Context, past status.Restore) erro
 		return err
 	}
 	err = p.decide(ctx, func(d *returnplan.Draft) {
-		d.TimeRestore(&facts)
+		clientplan.TimeRestore(d, &facts)
 		d.CheckReplacement()
 		d.CheckRestoredSpace(facts)
 	})

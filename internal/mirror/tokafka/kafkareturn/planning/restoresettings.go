@@ -17,6 +17,7 @@ import (
 	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/standby/outcome"
 	"tidemark/internal/core/standby/returnplan"
+	"tidemark/internal/core/standby/returnplan/clientplan"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/follow/topicconfig"
@@ -78,7 +79,7 @@ func (p restoredSettings) plan(ctx context.Context, past []status.RestoredTopic,
 	}
 	for _, t := range topics {
 		if t.rejection == nil && p.to.Replace {
-			p.draft.Notes.AddFor(returnplan.PauseOperator("restore has been finished with --finish"), t.Name)
+			p.draft.Notes.AddFor(clientplan.PauseOperator("restore has been finished with --finish"), t.Name)
 		}
 		p.draft.ApplyFit(t.ReturnTopic, t.fitter.fit, true)
 		p.draft.Reject(t.rejection)

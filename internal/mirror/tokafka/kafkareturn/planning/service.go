@@ -8,6 +8,7 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/standby/returnplan"
+	"tidemark/internal/core/standby/returnplan/clientplan"
 	"tidemark/internal/core/standby/returnplan/findings"
 	"tidemark/internal/core/standby/returnplan/planrecord"
 	"tidemark/internal/core/standby/returnplan/returnapi"
@@ -57,7 +58,7 @@ func (svc *Service) Preview(
 		svc.previews.remember(rec.Name, shown.Preview.Plan, shown.Request)
 	}
 	if len(series) > 1 {
-		first.Preview.Recommendation = returnplan.Recommend(series)
+		first.Preview.Recommendation = clientplan.Recommend(series)
 	}
 	return first.Preview, nil
 }
@@ -114,14 +115,14 @@ func (g *gatherer) planSeries(ctx context.Context, r status.ReturnRequest, impro
 		return nil, err
 	}
 	plan := returnplan.WithDefaults(func(r status.ReturnRequest) (returnplan.Result, error) {
-		return g.plan(ctx, func() returnplan.Result { return returnplan.Plan(g.facts, r) })
+		return g.plan(ctx, func() returnplan.Result { return clientplan.Plan(g.facts, r) })
 	})
 	requested, err := plan(r)
 	isChosen := r.Plan != "" && r.Plan == requested.Preview.Plan
 	if err != nil || isChosen || !improve {
 		return []returnplan.Result{requested}, err
 	}
-	return returnplan.Improve(requested, plan)
+	return clientplan.Improve(requested, plan)
 }
 
 // PlanInProgress describes a mirror's stored return.

@@ -1,4 +1,4 @@
-package returnplan
+package clientplan
 
 import (
 	"cmp"
@@ -6,6 +6,7 @@ import (
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/note"
+	"tidemark/internal/core/standby/returnplan"
 	"tidemark/internal/core/standby/returnplan/planrecord"
 	"tidemark/internal/core/standby/returnplan/returnapi"
 )
@@ -29,26 +30,26 @@ type curableAppend struct {
 }
 
 // findCurableAppends returns the smallest topic first.
-func findCurableAppends(p *planning) (found []curableAppend) {
+func findCurableAppends(p *returnplan.Planning) (found []curableAppend) {
 	skipped := map[string]bool{}
-	for _, e := range p.shown.GroupEffects {
+	for _, e := range p.Shown.GroupEffects {
 		skipped[e.Topic] = skipped[e.Topic] || e.Skips > 0
 	}
-	for i, t := range p.topics {
-		keepsTail := t.plan.Mode == meta.ModeAppend && t.shown.TailRecords > 0
-		if !keepsTail || t.mustKeepTail {
+	for i, t := range p.Topics {
+		keepsTail := t.Plan.Mode == meta.ModeAppend && t.Shown.TailRecords > 0
+		if !keepsTail || t.MustKeepTail {
 			continue
 		}
-		c := curableAppend{index: i, doubles: hasRetries(t)}
+		c := curableAppend{index: i, doubles: returnplan.HasRetries(t)}
 		switch {
-		case skipped[t.Name] && overtaken(t) == 0:
+		case skipped[t.Name] && returnplan.Overtaken(t) == 0:
 			c.why = "after an append, groups would skip Kafka's unmirrored records"
 		case c.doubles:
 			c.why = "an append would double records that a producer has sent again"
 		default:
 			continue
 		}
-		for _, s := range t.surveys {
+		for _, s := range t.Surveys {
 			c.bytes += s.LogBytes
 		}
 		found = append(found, c)
@@ -60,7 +61,7 @@ func findCurableAppends(p *planning) (found []curableAppend) {
 // cureAppends extends a series by plans that rebuild the curable topics. It leaves out those whose tail would not be
 // delivered, or whose rebuild is so slow that they would be renumbered, which stops their consumers and changes every
 // stored offset. It leaves the series as it is unless the last of those plans is an improvement.
-func cureAppends(series []Result, plan Planner) []Result {
+func cureAppends(series []returnplan.Result, plan returnplan.Planner) []returnplan.Result {
 	last := series[len(series)-1]
 	if last.IsBlocked() {
 		return series
@@ -74,7 +75,7 @@ func cureAppends(series []Result, plan Planner) []Result {
 }
 
 // cure is cureAppends for some of the topics.
-func cure(series []Result, topics []string, plan Planner) []Result {
+func cure(series []returnplan.Result, topics []string, plan returnplan.Planner) []returnplan.Result {
 	last := series[len(series)-1]
 	for len(topics) > 0 {
 		longer, err := withRebuilds(series, topics, plan)
@@ -100,9 +101,9 @@ func cure(series []Result, topics []string, plan Planner) []Result {
 
 // chooseCured returns the curable topics up to curedBytesMax, and the others with retries. It leaves out those that the
 // operator has chosen to append to.
-func chooseCured(requested returnapi.ReturnRequest, last Result) (small, large []string) {
+func chooseCured(requested returnapi.ReturnRequest, last returnplan.Result) (small, large []string) {
 	var bytes int64
-	for _, c := range last.curable {
+	for _, c := range wayOf(last).curable {
 		switch name := last.Return.Topics[c.index].Name; {
 		case planrecord.Covers(requested.Append, name):
 		case bytes+c.bytes <= curedBytesMax:
@@ -116,7 +117,7 @@ func chooseCured(requested returnapi.ReturnRequest, last Result) (small, large [
 }
 
 // withRebuilds extends a series by the plans that rebuild topics instead of appending to them.
-func withRebuilds(series []Result, topics []string, plan Planner) ([]Result, error) {
+func withRebuilds(series []returnplan.Result, topics []string, plan returnplan.Planner) ([]returnplan.Result, error) {
 	r := series[len(series)-1].Request
 	r.Append = slices.DeleteFunc(slices.Clone(r.Append), func(name string) bool { return slices.Contains(topics, name) })
 	r.Rebuild = slices.Concat(r.Rebuild, topics)
@@ -129,7 +130,7 @@ func withRebuilds(series []Result, topics []string, plan Planner) ([]Result, err
 
 // isImprovement reports whether a plan with further rebuilds can start, renumbers no further topic, and has no new kind
 // of loss.
-func isImprovement(cured, last Result) bool {
+func isImprovement(cured, last returnplan.Result) bool {
 	isNewLoss := func(n note.Note) bool { return n.Severity == note.Loss && !note.Has(last.Preview.Findings, n.Code) }
 	addsLoss := slices.ContainsFunc(cured.Preview.Findings, isNewLoss)
 	renumbersMore := len(cured.Request.Renumber) > len(last.Request.Renumber)

@@ -1,4 +1,4 @@
-package returnplan
+package clientplan
 
 import (
 	"fmt"
@@ -7,38 +7,39 @@ import (
 	"tidemark/internal/core/acl"
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/returnplan"
 	"tidemark/internal/core/standby/writeback"
 )
 
+// Prepare implements returnplan.Way.
+func (w *way) Prepare(p *returnplan.Planning) {
+	planTransactions(p)
+	planElections(p)
+}
+
 // planTransactions decides how markers get into Kafka's logs.
-func planTransactions(p *planning) {
-	d, clients := p.draft, p.facts.Clients
+func planTransactions(p *returnplan.Planning) {
+	d, clients := p.Draft, p.Facts.Clients
 	var hasGaps, hasTransactions bool
-	for _, t := range p.topics {
-		hasGaps = hasGaps || t.shown.Gaps > 0 && !t.plan.Renumber
-		for _, s := range t.surveys {
+	for _, t := range p.Topics {
+		hasGaps = hasGaps || t.Shown.Gaps > 0 && !t.Plan.Renumber
+		for _, s := range t.Surveys {
 			hasTransactions = hasTransactions || s.Backlog.Transactional
 		}
 	}
 	d.Return.Markers = d.Kafka.TakesMarkers
 	slowGaps := hasGaps && !d.Return.Markers
 	if slowGaps {
-		d.Notes.Add(warning("slow-gaps", "%s", d.whyGapsAreSlow()))
-		d.Permissions.Helpful.Add(OnCluster, acl.ClusterAction)
+		d.Notes.Add(returnplan.Warning("slow-gaps", "%s", whyGapsAreSlow(d)))
+		d.Permissions.Helpful.Add(returnplan.OnCluster, acl.ClusterAction)
 	}
-	if failure := clients.TwoPhase.Failure; failure != nil {
-		d.Notes.Add(warning("flink-unknown",
-			"Cannot list this cluster's transactional ids, so Flink jobs may be overlooked: %s. "+
-				"The plan therefore delivers no unmirrored records by default.", failure.Text))
-	}
-	d.Notes.AddFor(noteTwoPhase, clients.TwoPhase.Items...)
 	// Transactional producers may start here after the preview, which must not outdate the plan.
 	mayWrite := clients.UseTransactions || hasTransactions || slowGaps
 	if !mayWrite || !d.Return.KeepsOffsets() {
 		return
 	}
-	d.requireTransactionalIDs()
-	obstacle := d.planDirect(p.request.KeepBrokerSettings)
+	d.RequireTransactionalIDs()
+	obstacle := planDirect(d, p.Request.KeepBrokerSettings)
 	if obstacle != "" {
 		d.Notes.Add(noteCoordinated.Explains("Transactions are replayed through Kafka's coordinators. "+
 			"A Kafka leader election, or an interruption longer than transaction.max.timeout.ms, "+
@@ -49,16 +50,16 @@ func planTransactions(p *planning) {
 }
 
 // PlanRestoredMarkers decides how a restore would write markers. Staging shows whether any are needed.
-func (d *Draft) PlanRestoredMarkers(keepBrokerSettings bool) {
+func PlanRestoredMarkers(d *returnplan.Draft, keepBrokerSettings bool) {
 	d.Return.Markers = d.Kafka.TakesMarkers
 	// Tidemark accepts transactional records only through its coordinators, and a renumbered copy has none.
 	if d.Kafka.IsTidemark || !d.Return.KeepsOffsets() {
 		return
 	}
 	if !d.Return.Markers {
-		d.Notes.Add(detail("slow-gaps", "%s", d.whyGapsAreSlow()))
+		d.Notes.Add(returnplan.Detail("slow-gaps", "%s", whyGapsAreSlow(d)))
 	}
-	obstacle := d.planDirect(keepBrokerSettings)
+	obstacle := planDirect(d, keepBrokerSettings)
 	if obstacle != "" {
 		d.Notes.Add(noteCoordinated.Explains("Any transactions are replayed through Kafka's coordinators, "+
 			"which is slower, and an election there can make the copy start over. The reason is that %s.", obstacle))
@@ -68,15 +69,15 @@ func (d *Draft) PlanRestoredMarkers(keepBrokerSettings bool) {
 	}
 }
 
-func (d *Draft) whyGapsAreSlow() string {
+func whyGapsAreSlow(d *returnplan.Draft) string {
 	return d.Lacks(acl.ClusterAction,
 		"the cluster, so compacted offsets are very slow to copy where placeholder records cannot be used.")
 }
 
 // planDirect has the plan write markers itself, if Kafka can be made to accept transactional records that no
 // coordinator knows of. A coordinator may write a marker twice after an election. Otherwise it returns the reason.
-func (d *Draft) planDirect(keepBrokerSettings bool) (obstacle string) {
-	v := ask(d, d.Known.Verification, VerificationQuestion{OnlyReads: keepBrokerSettings})
+func planDirect(d *returnplan.Draft, keepBrokerSettings bool) (obstacle string) {
+	v := returnplan.Ask(d, d.Known.Verification, returnplan.VerificationQuestion{OnlyReads: keepBrokerSettings})
 	var missing []string
 	if !d.Return.Markers {
 		missing = append(missing, "ClusterAction")
@@ -91,7 +92,7 @@ func (d *Draft) planDirect(keepBrokerSettings bool) (obstacle string) {
 	case !v.IsOff && keepBrokerSettings:
 		return "you passed --keep-broker-settings"
 	case len(missing) > 0:
-		d.Permissions.Helpful.Add(OnCluster, acl.ClusterAction, acl.DescribeConfigs, acl.AlterConfigs)
+		d.Permissions.Helpful.Add(returnplan.OnCluster, acl.ClusterAction, acl.DescribeConfigs, acl.AlterConfigs)
 		return fmt.Sprintf("%s (see --admin-config) lacks %s on the cluster", d.Kafka.User.Principal, strings.Join(missing, ", "))
 	case v.IsPinned:
 		return "a broker has its own " + writeback.Verification + "=true"

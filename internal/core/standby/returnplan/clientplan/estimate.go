@@ -1,4 +1,4 @@
-package returnplan
+package clientplan
 
 import (
 	"fmt"
@@ -8,6 +8,7 @@ import (
 	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/clientinfo"
 	"tidemark/internal/core/standby/outcome"
+	"tidemark/internal/core/standby/returnplan"
 	"tidemark/internal/core/standby/returnplan/planrecord"
 	"tidemark/internal/core/standby/returnplan/returnapi"
 	"tidemark/internal/core/standby/writeback"
@@ -52,19 +53,7 @@ func (e estimate) why() string {
 	if e.endless {
 		return "With equal offsets, the copy would never catch up with the applications."
 	}
-	return fmt.Sprintf("With equal offsets, the copy would take about %s.", clockTime((e.ms+30_000)/60_000*60_000))
-}
-
-// clockTime formats whole seconds as the command line takes a duration.
-func clockTime(ms types.Millis) string {
-	switch seconds := ms / 1000; {
-	case seconds < 60:
-		return fmt.Sprintf("%ds", seconds)
-	case seconds < 3600:
-		return fmt.Sprintf("%dm%ds", seconds/60, seconds%60)
-	default:
-		return fmt.Sprintf("%dh%dm%ds", seconds/3600, seconds/60%60, seconds%60)
-	}
+	return fmt.Sprintf("With equal offsets, the copy would take about %s.", returnplan.ClockTime((e.ms+30_000)/60_000*60_000))
 }
 
 // timed is a partition, with its loads as planned and if it were renumbered.
@@ -75,15 +64,15 @@ type timed struct {
 
 // timer estimates the time of a return or a restore.
 type timer struct {
-	draft *Draft
+	draft *returnplan.Draft
 	link  writeback.Link
 	parts []timed
 }
 
 // newTimer also decides whether the plan sends requests without waiting for each response. It asks for the speed only
 // if the backlogs are large.
-func newTimer(d *Draft, logs map[types.TopicPartition]outcome.Log) *timer {
-	var question LinkQuestion
+func newTimer(d *returnplan.Draft, logs map[types.TopicPartition]outcome.Log) *timer {
+	var question returnplan.LinkQuestion
 	var bytes, largest int64
 	for _, log := range logs {
 		bytes += log.Bytes
@@ -92,10 +81,10 @@ func newTimer(d *Draft, logs map[types.TopicPartition]outcome.Log) *timer {
 	if bytes >= measuredBytes {
 		question.Connections = min(writeback.Lanes, int(bytes/largest))
 	}
-	ret, link := d.Return, ask(d, d.Known.Links, question)
+	ret, link := d.Return, returnplan.Ask(d, d.Known.Links, question)
 	ret.Pipelined = ret.Markers
 	if link.Failure != nil {
-		d.Notes.Add(warning("estimate",
+		d.Notes.Add(returnplan.Warning("estimate",
 			"The estimated time assumes a fast network, because its speed could not be measured: %s.", link.Failure.Text))
 	}
 	return &timer{draft: d, link: writeback.Link{
@@ -105,7 +94,7 @@ func newTimer(d *Draft, logs map[types.TopicPartition]outcome.Log) *timer {
 }
 
 // TimeRestore adds a restore's time to the facts of its difference. Only staging shows its transactions and gaps.
-func (d *Draft) TimeRestore(facts *outcome.Facts) {
+func TimeRestore(d *returnplan.Draft, facts *outcome.Facts) {
 	tm := newTimer(d, facts.Logs)
 	for _, t := range d.Return.Topics {
 		for n := range t.Partitions {
@@ -137,9 +126,9 @@ func (tm *timer) add(t *meta.ReturnTopic, n int, f writeback.Forecast) *timed {
 }
 
 // addGrowth adds what the applications write during the copy.
-func (tm *timer) addGrowth(growth Growth) {
+func (tm *timer) addGrowth(growth returnplan.Growth) {
 	if growth.Failure != nil {
-		tm.draft.Notes.Add(warning("estimate",
+		tm.draft.Notes.Add(returnplan.Warning("estimate",
 			"The estimated time leaves out new writes, because they could not be measured: %s.", growth.Failure.Text))
 	}
 	for i := range tm.parts {
@@ -190,95 +179,104 @@ func (tm *timer) estimate() estimate {
 	faster, ends := tm.seconds(parts)
 	if ends && (!finishes || faster < seconds/2) {
 		e.renumber = slices.Compact(topics)
-		d.Notes.AddFor(warning(returnapi.TooSlow, "%s Use --renumber for", e.why()), e.renumber...)
+		d.Notes.AddFor(returnplan.Warning(returnapi.TooSlow, "%s Use --renumber for", e.why()), e.renumber...)
 	} else if !finishes {
-		d.Notes.Add(warning(returnapi.TooSlow, "The applications write faster than this return can copy. "+
+		d.Notes.Add(returnplan.Warning(returnapi.TooSlow, "The applications write faster than this return can copy. "+
 			"Slow them down, or raise socket.receive.buffer.bytes and socket.send.buffer.bytes at Kafka."))
 	}
 	return e
 }
 
+// Finish implements returnplan.Way.
+func (w *way) Finish(p *returnplan.Planning) (ms types.Millis, endless bool) {
+	planShiftedClients(p)
+	planRenumberedClients(p)
+	w.estimate, w.curable = planDuration(p), findCurableAppends(p)
+	return w.estimate.ms, w.estimate.endless
+}
+
 // planDuration chooses where a return uses filler records, and estimates its time.
-func planDuration(p *planning) {
+func planDuration(p *returnplan.Planning) estimate {
 	backlogs := map[types.TopicPartition]outcome.Log{}
-	for _, t := range p.topics {
-		for n, s := range t.surveys {
-			backlogs[t.partition(n)] = outcome.Log{Bytes: s.Backlog.Bytes}
+	for _, t := range p.Topics {
+		for n, s := range t.Surveys {
+			backlogs[t.Partition(n)] = outcome.Log{Bytes: s.Backlog.Bytes}
 		}
 	}
-	tm := newTimer(p.draft, backlogs)
-	for _, t := range p.topics {
-		forecasts := make([]writeback.Forecast, len(t.surveys))
-		for n, s := range t.surveys {
+	tm := newTimer(p.Draft, backlogs)
+	for _, t := range p.Topics {
+		forecasts := make([]writeback.Forecast, len(t.Surveys))
+		for n, s := range t.Surveys {
 			if s.Forecast != nil {
 				forecasts[n] = *s.Forecast
 			}
 		}
 		chooseFillerRecords(t, tm.link, forecasts)
 		for n, f := range forecasts {
-			part, s := tm.add(t.plan, n, f), t.surveys[n]
-			if t.plan.Deliver && (hasTail(s) || len(t.Partitions[n].Tails) > 0) {
-				delivery := writeback.Delivery(s.Backlog.Bytes, t.Compact) + tm.link.Transfer(t.deliveredBytes(n))
+			part, s := tm.add(t.Plan, n, f), t.Surveys[n]
+			if t.Plan.Deliver && (returnplan.HasTail(s) || len(t.Partitions[n].Tails) > 0) {
+				delivery := writeback.Delivery(s.Backlog.Bytes, t.Compact) + tm.link.Transfer(t.DeliveredBytes(n))
 				part.planned.Backlog += delivery
 				part.renumbered.Backlog += delivery
 			}
 		}
 	}
 	if seconds, _ := tm.seconds(tm.parts); seconds > measuredSeconds {
-		tm.addGrowth(ask(p.draft, p.facts.Known.Growth, GrowthQuestion{}))
+		tm.addGrowth(returnplan.Ask(p.Draft, p.Facts.Known.Growth, returnplan.GrowthQuestion{}))
 	}
-	p.estimate = tm.estimate()
-	p.estimate.ms += electionTime(p, tm.link)
-	if ret := p.draft.Return; ret.MoveClients && planrecord.HasFranzGoWriter(p.facts.Clients.Connected, ret, p.facts.Clients.At) {
-		p.estimate.ms += clientinfo.FranzGoRewindMs
+	e := tm.estimate()
+	e.ms += electionTime(p, tm.link)
+	if ret := p.Draft.Return; ret.MoveClients && planrecord.HasFranzGoWriter(p.Facts.Clients.Connected, ret, p.Facts.Clients.At) {
+		e.ms += clientinfo.FranzGoRewindMs
 	}
-	p.estimate.marked = findFirstMarkers(p)
-	offerTruncation(p, tm, p.estimate)
+	e.marked = findFirstMarkers(p)
+	offerTruncation(p, tm, e)
+	return e
 }
 
 // findFirstMarkers warns of the topics that would get their first transaction markers, and returns those that can be
 // renumbered instead.
-func findFirstMarkers(p *planning) (topics []string) {
-	for _, t := range p.topics {
-		if writeback.GetsFirstMarkers(t.plan, t.surveys) {
+func findFirstMarkers(p *returnplan.Planning) (topics []string) {
+	for _, t := range p.Topics {
+		if writeback.GetsFirstMarkers(t.Plan, t.Surveys) {
 			topics = append(topics, t.Name)
 		}
 	}
-	p.draft.Notes.AddFor(warning("first-markers", "Transaction markers fill the gaps of topics that have never had one: %s. "+
+	p.Draft.Notes.AddFor(returnplan.Warning("first-markers", "Transaction markers fill the gaps of topics that have never had one: %s. "+
 		"--renumber avoids that for", writeback.MarkerEffects), topics...)
 	return topics
 }
 
-func chooseFillerRecords(t *topic, link writeback.Link, forecasts []writeback.Forecast) {
+func chooseFillerRecords(t *returnplan.TopicDraft, link writeback.Link, forecasts []writeback.Forecast) {
 	isSparse := slices.ContainsFunc(forecasts, func(f writeback.Forecast) bool { return f.Sparse > 0 || f.PlainSparse > 0 })
-	if !isSparse || !t.plan.Recreates() {
+	if !isSparse || !t.Plan.Recreates() {
 		return
 	}
-	question := FillerQuestion{Topic: *t.plan, Link: link, Forecasts: forecasts, IsPlain: writeback.IsPlain(t.surveys)}
-	for n, end := range ask(t.p.draft, t.p.facts.Known.Fillers, question) {
-		t.plan.Partitions[n].Sparse = end
-		t.plan.Partitions[n].PlainFillers = question.IsPlain && end > 0 && end == forecasts[n].PlainSparse
+	question := returnplan.FillerQuestion{Topic: *t.Plan, Link: link, Forecasts: forecasts, IsPlain: writeback.IsPlain(t.Surveys)}
+	for n, end := range returnplan.Ask(t.Whole.Draft, t.Whole.Facts.Known.Fillers, question) {
+		t.Plan.Partitions[n].Sparse = end
+		t.Plan.Partitions[n].PlainFillers = question.IsPlain && end > 0 && end == forecasts[n].PlainSparse
 	}
-	if writeback.HasFillerRecords(*t.plan) {
-		t.add(detail("fillers", "Compacted offsets get placeholder records, "+
+	if writeback.HasFillerRecords(*t.Plan) {
+		t.Add(returnplan.Detail("fillers", "Compacted offsets get placeholder records, "+
 			"and the return changes both compaction lags until Kafka's cleaner has removed them, in"))
 	}
 }
 
 // offerTruncation offers to truncate Kafka's files instead of a slow rebuild, if that would at least halve the time.
-func offerTruncation(p *planning, tm *timer, e estimate) {
+func offerTruncation(p *returnplan.Planning, tm *timer, e estimate) {
 	if e.ms < slowRebuildMs {
 		return
 	}
 	avoided := map[string]bool{}
-	for _, t := range p.topics {
-		hasOtherReason := t.needsRebuild != "" || slices.ContainsFunc(t.surveys, isCommittedHere) || t.earlier != nil
-		avoided[t.Name] = t.plan.Mode == meta.ModeRebuild && t.WasMirrored && slices.ContainsFunc(t.surveys, hasTail) && !hasOtherReason
+	for _, t := range p.Topics {
+		hasOtherReason := t.NeedsRebuild != "" || slices.ContainsFunc(t.Surveys, returnplan.IsCommittedHere) || t.Earlier != nil
+		avoided[t.Name] = t.Plan.Mode == meta.ModeRebuild && t.WasMirrored && slices.ContainsFunc(t.Surveys, returnplan.HasTail) && !hasOtherReason
 	}
 	var tailBytes, rebuiltBytes int64
 	shorter := slices.Clone(tm.parts)
 	for i, part := range shorter {
-		if s := p.topic(part.Topic).surveys[part.Partition]; avoided[part.Topic] {
+		if s := p.TopicDraft(part.Topic).Surveys[part.Partition]; avoided[part.Topic] {
 			newer := s.End - min(max(s.Shared(), s.Start), s.End)
 			shorter[i].planned.Backlog *= float64(newer) / float64(max(1, s.End-s.Start))
 			tailBytes += s.TailBytes
@@ -291,9 +289,9 @@ func offerTruncation(p *planning, tm *timer, e estimate) {
 	if faster > e.ms/2 {
 		return
 	}
-	p.draft.Notes.Add(warning("truncate-instead", "The rebuild takes about %s, and the standby then copies %s again. "+
+	p.Draft.Notes.Add(returnplan.Warning("truncate-instead", "The rebuild takes about %s, and the standby then copies %s again. "+
 		"After a truncation of Kafka's files, the return would take about %s and delete no topic.",
-		clockTime(e.ms+500), phrase.Bytes(rebuiltBytes), clockTime(faster+500)).
+		returnplan.ClockTime(e.ms+500), phrase.Bytes(rebuiltBytes), returnplan.ClockTime(faster+500)).
 		Asks("If you can reach the brokers' disks, stop Kafka and run this on each broker.",
-			fmt.Sprintf("tidemark kafka truncate %s --log-dirs DIR", p.facts.Mirror.Name)))
+			fmt.Sprintf("tidemark kafka truncate %s --log-dirs DIR", p.Facts.Mirror.Name)))
 }

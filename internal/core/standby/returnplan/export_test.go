@@ -1,0 +1,17 @@
+package returnplan
+
+import (
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/returnplan/returnapi"
+	"tidemark/internal/core/types"
+)
+
+const NewPartitionsMax = newPartitionsMax
+
+// EarlierPlacements is earlierPlacements for one topic, which has an id at Kafka.
+func EarlierPlacements(f *Facts, r returnapi.ReturnRequest, id types.TopicID) map[meta.RestoredOffset]types.Offset {
+	p := newPlanning(f, r, &meta.Return{})
+	p.findTargets()
+	p.Topics[0].Plan.KafkaID = id
+	return earlierPlacements(p)
+}

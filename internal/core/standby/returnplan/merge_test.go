@@ -1,0 +1,21 @@
+package returnplan
+
+import (
+	"fmt"
+	"testing"
+
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
+)
+
+func TestAdviceForTwoTailsOfATopic(t *testing.T) {
+	all, none, review := &meta.TailReplay{Scope: meta.ReplayAll}, &meta.TailReplay{Scope: meta.ReplayNone, Rewritten: []types.ProducerID{7}}, &meta.TailReplay{Scope: meta.ReplayReview}
+	for _, c := range []struct {
+		a, b *meta.TailReplay
+		want string
+	}{{none, nil, "none [7]"}, {nil, all, "all []"}, {none, none, "none [7]"}, {none, all, "part [7]"}, {all, review, "review []"}} {
+		if got := mergeReplays(c.a, c.b); fmt.Sprint(got.Scope, " ", got.Rewritten) != c.want {
+			t.Errorf("%+v and %+v: %+v, want %s", c.a, c.b, got, c.want)
+		}
+	}
+}
