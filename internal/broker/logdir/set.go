@@ -233,13 +233,17 @@ func (s *Set) wroteIn(d *Dir, err error, full string) {
 }
 
 // Close writes the last checkpoints and, after a clean end, the mark.
-// With a nil image, from a start that failed early, it only releases the locks.
+// With a nil image, from a start that failed before any log was opened, it restores the mark that Open has removed.
 func (s *Set) Close(clean bool, epoch types.BrokerEpoch, image *meta.Image) error {
 	var faults []error
 	for _, d := range s.dirs {
 		d.endSurvey()
-		if d.Failure() == nil && image != nil {
+		switch {
+		case d.Failure() != nil:
+		case image != nil:
 			faults = append(faults, d.finish(clean, epoch, markOf(image)))
+		case d.clean:
+			faults = append(faults, dirfiles.WriteCleanShutdown(d.FS, d.Path, d.cleanEpoch))
 		}
 		faults = append(faults, d.lock.Close())
 	}
