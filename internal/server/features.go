@@ -3,9 +3,11 @@ package server
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/metastore/migration"
 )
 
 // checkFeatures refuses to work in a cluster whose feature levels this program doesn't support.
@@ -15,6 +17,19 @@ func (b *Broker) checkFeatures(image *meta.Image) error {
 		return fmt.Errorf("%w: %s", control.ErrFeatureLevel, why)
 	}
 	return nil
+}
+
+func needsMigration(b *Broker, image *meta.Image) bool {
+	levels, _ := image.FinalizedFeatures()
+	_, isDue := migration.Levels(levels, b.opts.Features)
+	return isDue
+}
+
+func migrate(ctx context.Context, b *Broker) error {
+	return migration.Run(ctx, migration.Node{
+		Store: b.store, ClusterID: b.ClusterID(), ID: b.cfg.NodeID, DirectoryID: b.dirs.DirectoryID(), Supported: b.opts.Features,
+		SessionTimeout: time.Duration(b.cfg.MetadataTTLMs) * time.Millisecond, Logger: b.logger,
+	})
 }
 
 // Features are the levels that this program supports.

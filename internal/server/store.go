@@ -126,6 +126,25 @@ func (b *Broker) readImage(ctx context.Context) error {
 			return err
 		}
 	}
+	session, err := b.openSession(ctx)
+	if err == nil && needsMigration(b, session.Image()) {
+		if err := migrate(ctx, b); err != nil {
+			return err
+		}
+		session, err = b.openSession(ctx)
+	}
+	if err != nil {
+		return err
+	}
+	b.session = session
+	b.applyBrokerConfigs(session.Image())
+	b.controller = b.newController()
+	return nil
+}
+
+// openSession reads the metadata, and fails if this node must not run on it. It writes nothing, so a node that it
+// rejects has not migrated the cluster.
+func (b *Broker) openSession(ctx context.Context) (*metadata.Session, error) {
 	session, err := metadata.Open(ctx, metadata.Options{
 		Store: b.store, ClusterID: b.ClusterID(), Self: b.self, TTL: time.Duration(b.cfg.MetadataTTLMs) * time.Millisecond,
 		Describe: b.describe, Failed: func(err error) { b.fail(explainRollback(err)) },
@@ -134,21 +153,16 @@ func (b *Broker) readImage(ctx context.Context) error {
 		StandsDown: func(registered bool) bool { return standsDown(b, registered) },
 	})
 	if err != nil {
-		return err
+		return nil, err
 	}
-	if err := b.checkFeatures(session.Image()); err != nil {
-		return err
+	image := session.Image()
+	if err := b.checkFeatures(image); err != nil && !needsMigration(b, image) {
+		return nil, err
 	}
-	if err := checkExposure(ctx, b, exposure.NeedOf(session.Image())); err != nil {
-		return err
+	if err := checkExposure(ctx, b, exposure.NeedOf(image)); err != nil {
+		return nil, err
 	}
-	if err := b.dirs.CheckMetadata(ctx, b.store, session.Image()); err != nil {
-		return err
-	}
-	b.session = session
-	b.applyBrokerConfigs(session.Image())
-	b.controller = b.newController()
-	return nil
+	return session, b.dirs.CheckMetadata(ctx, b.store, image)
 }
 
 // refuseHalfRestored stops a node on metadata that has no record of its cluster,

@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -13,7 +12,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tidemark/internal/core/meta"
@@ -26,7 +24,7 @@ import (
 	"tidemark/test/fixture/harness"
 )
 
-// oldProgramVariable names the executable of an older version that TestRollingUpgradeOfThreeNodes
+// oldProgramVariable names the executable of the last release, which TestRollingUpgradeOfThreeNodes
 // upgrades from. Without it the older program is this one with one level less.
 const oldProgramVariable = "TIDEMARK_OLD_BIN"
 
@@ -143,7 +141,7 @@ func (u *upgrade) refused(n *harness.Process, program harness.Program) {
 	}
 	words := fmt.Sprintf("the cluster's %s is at level %d and this version supports %d to %d: it is too old for the cluster, start a newer tidemark",
 		meta.FeatureMetadata, u.new.Levels.Max, u.old.Levels.Min, u.old.Levels.Max)
-	if n.ExitCode() != 1 || !strings.Contains(strings.Replace(err.Error(), "this program", "this version", 1), words) { // the first release says "program"
+	if n.ExitCode() != 1 || !strings.Contains(err.Error(), words) {
 		u.t.Errorf("node %d with the %s program: %v; want exit code 1 and %q", n.ID, program.Name, err, words)
 	}
 }
@@ -238,128 +236,6 @@ func TestAbove(t *testing.T) {
 	f("news/x", `{"v":1}`, 1, "without a type")
 }
 
-// gate is what a level brings: refused below it, and in use from it on.
-type gate struct {
-	level         int16
-	below, within func(u *upgrade)
-}
-
-// gates has at least one of every level, from 2 on.
-func gates() []gate {
-	return []gate{
-		{level: meta.LevelSecurity, below: func(u *upgrade) {
-			if err := u.addUser(); err == nil || !strings.Contains(err.Error(), "tidemark cluster upgrade") {
-				u.t.Errorf("a user below level %d: %v", meta.LevelSecurity, err)
-			}
-		}, within: func(u *upgrade) {
-			if err := u.addUser(); err != nil {
-				u.t.Error(err)
-			}
-		}},
-		{level: meta.LevelCuts, below: func(u *upgrade) {
-			u.command(u.nodes[0], 1, fmt.Sprintf("a consistent failover needs %s %d, the cluster is at %d: tidemark cluster upgrade", meta.FeatureMetadata, meta.LevelCuts, u.old.Levels.Max),
-				"mirror", "failover", "m", "--consistent", "--yes")
-		}, within: func(*upgrade) {}}, // the test ends with one
-		{level: meta.LevelDrills, below: func(u *upgrade) {
-			u.command(u.nodes[0], 1, fmt.Sprintf("%s is at level %d; level %d has drills: raise it once every node runs this version (tidemark cluster upgrade)",
-				meta.FeatureMetadata, u.old.Levels.Max, meta.LevelDrills), "mirror", "drill", "m", "friday")
-		}, within: func(u *upgrade) {
-			u.command(u.nodes[0], 0, "drill.friday.mirrored", "mirror", "drill", "m", "friday")
-			u.command(u.nodes[0], 0, "", "mirror", "drill", "delete", "friday", "--yes")
-		}},
-		// Below it a switchover goes as it did before; what it writes from there on, no older program reads.
-		{level: meta.LevelAttempts, below: func(*upgrade) {}, within: func(*upgrade) {}},
-		{level: meta.LevelSourceState, below: func(u *upgrade) {
-			u.command(u.nodes[0], 1, "needs feature level 5", "mirror", "alter", "m", "-c", "mirror.rpo.ms=60000", "--yes")
-		}, within: func(u *upgrade) {
-			u.command(u.nodes[0], 0, "", "mirror", "alter", "m", "-c", "mirror.rpo.ms=60000", "--yes")
-		}},
-		{level: meta.LevelRepair, below: func(u *upgrade) {
-			u.checkForms(u.nodes[0], meta.LevelRepair-1)
-		}, within: func(u *upgrade) {
-			harness.Eventually(u.t, "the source's brokers are remembered", func() bool {
-				taken, err := u.nodes[0].API().Backup(harness.Context(u.t), io.Discard)
-				return err == nil && slices.ContainsFunc(taken.KVs, func(kv meta.KV) bool {
-					return strings.Contains(above(kv, meta.LevelRepair-1), "sourceBrokers")
-				})
-			})
-		}},
-		{level: meta.LevelCheckedPlans, below: func(u *upgrade) {
-			u.command(u.nodes[0], 1, "--finish needs feature level 7", "mirror", "restore", "m", "--to-source", "--finish", "--yes")
-		}, within: func(u *upgrade) {
-			u.command(u.nodes[0], 1, "no restored topic is waiting", "mirror", "restore", "m", "--to-source", "--finish", "--yes")
-		}},
-		{level: meta.LevelLongRunning, below: func(u *upgrade) {
-			u.checkForms(u.nodes[0], meta.LevelLongRunning-1)
-			u.command(u.nodes[0], 1, "needs feature level 8", "mirror", "alter", "m", "-c",
-				"mirror.kept.retention.ms=60000", "--yes")
-		}, within: func(u *upgrade) {
-			u.command(u.nodes[0], 0, "", "mirror", "alter", "m", "-c", "mirror.kept.retention.ms=60000", "--yes")
-		}},
-		{level: meta.LevelFaithful, below: func(u *upgrade) {
-			u.checkForms(u.nodes[0], meta.LevelFaithful-1)
-		}, within: func(u *upgrade) {
-			harness.Eventually(u.t, "the source's broker settings are inherited", func() bool {
-				taken, err := u.nodes[0].API().Backup(harness.Context(u.t), io.Discard)
-				return err == nil && slices.ContainsFunc(taken.KVs, func(kv meta.KV) bool {
-					return strings.Contains(above(kv, meta.LevelFaithful-1), "inherited")
-				})
-			})
-		}},
-		{level: meta.LevelRecorded, below: func(u *upgrade) {
-			u.checkForms(u.nodes[0], meta.LevelRecorded-1)
-		}, within: func(*upgrade) {}},
-		{level: meta.LevelStreams,
-			below: func(u *upgrade) { u.awaitStreamsGroups(false) }, within: func(u *upgrade) { u.awaitStreamsGroups(true) }},
-		{level: meta.LevelRealEpochs, below: func(u *upgrade) {
-			u.checkForms(u.nodes[0], meta.LevelRealEpochs-1)
-		}, within: func(*upgrade) {}},
-		{level: meta.LevelSafeDefaults, below: func(u *upgrade) {
-			u.checkForms(u.nodes[0], meta.LevelSafeDefaults-1)
-		}, within: func(*upgrade) {}},
-	}
-}
-
-func (u *upgrade) awaitStreamsGroups(areServed bool) {
-	adm := u.nodes[0].Admin()
-	defer adm.Close()
-	harness.Eventually(u.t, fmt.Sprint("streams groups are served: ", areServed), func() bool {
-		const streamsGroupHeartbeat = 88
-		brokers, err := adm.ApiVersions(harness.Context(u.t))
-		for _, b := range brokers {
-			if _, _, has := b.KeyVersions(streamsGroupHeartbeat); b.Err != nil || has != areServed {
-				return false
-			}
-		}
-		return err == nil
-	})
-}
-
-// openedGates are those of the levels that the upgrade brings; each level has one.
-func (u *upgrade) openedGates() []gate {
-	u.t.Helper()
-	all := slices.DeleteFunc(gates(), func(g gate) bool { return g.level <= u.old.Levels.Max })
-	for level := u.old.Levels.Max + 1; level <= u.new.Levels.Max; level++ {
-		if !slices.ContainsFunc(all, func(g gate) bool { return g.level == level }) {
-			u.t.Errorf("level %d has no row in gates: say what it brings", level)
-		}
-	}
-	return all
-}
-
-func (u *upgrade) addUser() error {
-	adm := u.nodes[0].Admin()
-	defer adm.Close()
-	answers, err := adm.AlterUserSCRAMs(harness.Context(u.t), nil, []kadm.UpsertSCRAM{{User: "u", Mechanism: kadm.ScramSha256, Iterations: 4096, Password: "p"}})
-	if err != nil {
-		return err
-	}
-	if a := answers["u"]; a.Err != nil {
-		return fmt.Errorf("%w: %s", a.Err, a.ErrMessage)
-	}
-	return nil
-}
-
 // TestRollingUpgradeOfThreeNodes: three processes of a cluster get a newer program,
 // one after the other, while producers, a group and a mirror work. Until the level is raised
 // nothing is written that the older program can't read, so that a node may go back to
@@ -393,12 +269,7 @@ func TestRollingUpgradeOfThreeNodes(t *testing.T) {
 	l.progress("at first")
 	u.whole("at first")
 
-	opened := u.openedGates()
-	for _, g := range opened {
-		if u.old.Path == "" { // an older version has its own way, or none, to what a level brings
-			g.below(u)
-		}
-	}
+	u.checkForms(u.nodes[0], u.old.Levels.Max)
 	u.roll(u.nodes[0], u.new, l)
 	u.roll(u.nodes[0], u.old, l)
 	u.roll(u.nodes[0], u.new, l)
@@ -409,13 +280,13 @@ func TestRollingUpgradeOfThreeNodes(t *testing.T) {
 	u.roll(u.nodes[1], u.new, l)
 	u.roll(u.nodes[2], u.new, l)
 	if addsLevel {
-		u.raiseLevel(opened, l)
+		u.raiseLevel(l)
 	}
 	u.judge(l, atSource, source, everywhere)
 }
 
 // raiseLevel finalizes the upgrade, after which the older version cannot start.
-func (u *upgrade) raiseLevel(opened []gate, l *workload) {
+func (u *upgrade) raiseLevel(l *workload) {
 	t := u.t
 	u.command(u.nodes[2], 0, fmt.Sprintf("could be at level %d, previously %d", u.new.Levels.Max, u.old.Levels.Max), "cluster", "upgrade", "--dry-run")
 	u.command(u.nodes[2], 0, fmt.Sprintf("%s %d (this node supports %d: tidemark cluster upgrade)", meta.FeatureMetadata, u.old.Levels.Max, u.new.Levels.Max), "cluster", "status")
@@ -427,9 +298,6 @@ func (u *upgrade) raiseLevel(opened []gate, l *workload) {
 			}
 			return nil
 		})
-	}
-	for _, g := range opened {
-		g.within(u)
 	}
 	l.progress("at the new level")
 

@@ -72,23 +72,10 @@ func checkFeature(image *meta.Image, present int16, c FeatureChange, supported m
 			ErrFeatureLevel, c.Name, present, c.Level)
 	}
 	for b := range image.Brokers() {
-		r, says := b.Record.Features[c.Name]
-		if !says {
-			r = absentRange(c.Name)
-		}
+		r := b.Record.Features[c.Name]
 		if c.Level != 0 && (c.Level < r.Min || c.Level > r.Max) {
 			return fmt.Errorf("%w: %s %d: broker %d (%s) supports %d to %d; upgrade it first", ErrFeatureLevel, c.Name, c.Level, b.ID, b.Record.Software, r.Min, r.Max)
 		}
 	}
 	return nil
-}
-
-// absentRange is what a broker supports that says nothing of a feature.
-func absentRange(name string) meta.LevelRange {
-	for _, k := range meta.KnownFeatures() {
-		if k.Name == name {
-			return meta.LevelRange{Min: 0, Max: k.Absent}
-		}
-	}
-	return meta.LevelRange{}
 }

@@ -41,8 +41,6 @@ type Feature struct {
 	Absent int16
 	// Fresh is the level that a new cluster begins with.
 	Fresh int16
-	// Tells says what a level brings, for people, from level 1 on.
-	Tells []string
 }
 
 // FeatureMetadata is the level of the metadata's own form, as Kafka's
@@ -100,22 +98,13 @@ const FeatureTransactions = "transaction.version"
 // new one (KIP-848).
 const FeatureGroups = "group.version"
 
-// KnownFeatures lists the features that this program knows, by name.
+// KnownFeatures lists the features that this program knows, by name. FeatureMetadata has this version's
+// level and the previous release's. A node migrates a cluster from a lower one at startup.
 func KnownFeatures() []Feature {
 	return []Feature{
-		{Name: FeatureGroups, Levels: LevelRange{Min: 0, Max: 1}, Absent: 0, Fresh: 1,
-			Tells: []string{"groups of the consumer protocol (KIP-848)"}},
-		{Name: FeatureMetadata, Levels: LevelRange{Min: 1, Max: LevelSafeDefaults}, Absent: 1, Fresh: LevelSafeDefaults,
-			Tells: []string{"topics, partitions, mirrors, nodes", "ACLs, SCRAM credentials, consistent failovers", "drills of any size",
-				"automatic rollback of a switchover whose node has died", "mirrors that record more of their source's state",
-				"repair of compacted topics, kept copies of deleted topics, safer returns to Kafka",
-				"restores that an abort can undo, gaps in the history",
-				"incremental storage of transactional ids, more mirror state that survives a restart",
-				"broker settings inherited from the source, returns that carry deletions back",
-				"a record of what was set aside", "streams groups (KIP-1071)",
-				"returns that raise Kafka's leader epochs", "more of the source's state for safe failovers and returns"}},
-		{Name: FeatureTransactions, Levels: LevelRange{Min: 0, Max: 2}, Absent: 0, Fresh: 2,
-			Tells: []string{"flexible fields in the state of transactions", "an epoch for each transaction, partitions added by the brokers (KIP-890)"}},
+		{Name: FeatureGroups, Levels: LevelRange{Min: 0, Max: 1}, Absent: 0, Fresh: 1},
+		{Name: FeatureMetadata, Levels: LevelRange{Min: 12, Max: LevelSafeDefaults}, Absent: 1, Fresh: LevelSafeDefaults},
+		{Name: FeatureTransactions, Levels: LevelRange{Min: 0, Max: 2}, Absent: 0, Fresh: 2},
 	}
 }
 
@@ -192,7 +181,7 @@ func (s Features) Refuses(finalized map[string]int16) string {
 			return fmt.Sprintf("the cluster's %s is at level %d and this version supports %d to %d: it is too old for the cluster, start a newer tidemark", name, level, r.Min, r.Max)
 		case level < r.Min:
 			return fmt.Sprintf("the cluster's %s is at level %d and this version supports %d to %d: it is too new for the cluster; "+
-				"start the previous version, raise the level (tidemark cluster upgrade), then start this one", name, level, r.Min, r.Max)
+				"stop all nodes, and then start this version on each", name, level, r.Min, r.Max)
 		}
 	}
 	return ""

@@ -33,7 +33,7 @@ func TestRefuses(t *testing.T) {
 	f(is(1, 2), 2, "")
 	f(is(1, 2), 0, "")
 	f(is(1, 2), 3, "start a newer tidemark")
-	f(is(2, 3), 1, "tidemark cluster upgrade")
+	f(is(2, 3), 1, "stop all nodes")
 	f(Features{}, 1, "does not support")
 }
 

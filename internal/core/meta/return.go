@@ -51,7 +51,8 @@ const (
 	HaltSettings     = "SETTINGS_CHANGED"    // somebody else has changed a setting at Kafka that the copy needs
 	HaltVaultFull    = "VAULT_FULL"
 	HaltTimeout      = "CUTOVER_TIMEOUT"
-	HaltStale        = "PLAN_OUTDATED" // one of the clusters has changed in another way since the plan was made
+	HaltStale        = "PLAN_OUTDATED"          // one of the clusters has changed in another way since the plan was made
+	HaltMigrated     = "PLANNED_BEFORE_UPGRADE" // an older version began it, so it can only be aborted
 )
 
 // How a topic is returned.

@@ -11,6 +11,7 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/metastore"
+	"tidemark/internal/metastore/migration"
 )
 
 // Summary says what a restore did, for people.
@@ -117,7 +118,8 @@ func paused(kv meta.KV, s *Summary) []byte {
 // the present time, id fresh. Stopped half-way it leaves no cluster record, and may be
 // repeated.
 func Restore(ctx context.Context, store metastore.Store, b *Backup, supported meta.Features, id string, at types.Millis) (Summary, error) {
-	if why := supported.Refuses(b.Levels); why != "" {
+	levels, _ := migration.Levels(b.Levels, supported) // the first node that starts migrates an old backup
+	if why := supported.Refuses(levels); why != "" {
 		return Summary{}, errors.New(why)
 	}
 	keys := meta.KeysOf(b.ClusterID)

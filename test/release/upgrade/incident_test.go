@@ -22,7 +22,7 @@ const tailRecords = 3
 
 // failOverWithATail has the release take over from a source that has accepted further records.
 func failOverWithATail(t *testing.T) (n, source *node, via *relay.Relay) {
-	n = startAtLevel(t, meta.LevelRecorded)
+	n = startAtLevel(t, withLedger)
 	via = relay.Start(t)
 	via.RenameClients() // so that the source passes for Kafka
 	source = startNode(t, n.Bin, "advertised.listeners=PLAINTEXT://"+via.Addr())
@@ -37,13 +37,14 @@ func failOverWithATail(t *testing.T) (n, source *node, via *relay.Relay) {
 // TestReleasedDataOfALedger recovers a tail that a return of the release has left in the vault.
 func TestReleasedDataOfALedger(t *testing.T) {
 	n, source, via := failOverWithATail(t)
-	released := n.Bin
 	n.run("mirror return dr --rebuild mirrored --yes")
 	n.run("mirror wait dr --timeout 1m")
-	for _, next := range []string{os.Getenv("TIDEMARK_BIN"), released} {
-		n.Kill()
-		n.start(next)
-		n.awaitOutput("mirror status dr -o json", "vault replay --return dr")
+	if !n.needsMigration() {
+		for _, next := range []string{os.Getenv("TIDEMARK_BIN"), n.Bin} {
+			n.Kill()
+			n.start(next)
+			n.awaitOutput("mirror status dr -o json", "vault replay --return dr")
+		}
 	}
 
 	n.crashAndUpgrade()
@@ -58,7 +59,8 @@ func TestReleasedDataOfALedger(t *testing.T) {
 	n.awaitOutput("mirror return dr --status", "No unmirrored record is left to recover")
 }
 
-// TestReleasedDataOfARunningReturn kills the release after it has deleted a topic at Kafka, and lets the return continue.
+// TestReleasedDataOfARunningReturn kills the release after it has deleted a topic at Kafka. The return continues,
+// unless a migration halts it.
 func TestReleasedDataOfARunningReturn(t *testing.T) {
 	n, source, via := failOverWithATail(t)
 	var recreated atomic.Bool
@@ -69,6 +71,33 @@ func TestReleasedDataOfARunningReturn(t *testing.T) {
 			recreated.Store(err == nil && req.(*kmsg.CreateTopicsRequest).Topics[0].Topic == "mirrored")
 		}
 		if key == kmsg.Produce && recreated.Load() {
+			kill()
+		}
+		return relay.Treatment{}
+	})
+	const begin = "mirror return dr --rebuild mirrored --deliver mirrored --yes"
+	isMigrated := n.needsMigration()
+	if _, err := n.try(begin); err == nil {
+		t.Fatal("the return was not interrupted")
+	}
+
+	n.crashAndUpgrade()
+	if isMigrated {
+		n.abortMigrated("mirror return dr", begin)
+		n.run("mirror return dr --yes")
+	}
+	n.awaitOutput("mirror return dr --status", "No unmirrored record is left to recover")
+	n.run("mirror wait dr --timeout 1m")
+	must.NoError(t, source.hasRecords("mirrored", mirroredRecords+vaultedRecords+tailRecords))
+	expectValues(t, n.values("mirrored"), source.values("mirrored"))
+}
+
+// TestReleasedDataOfACutover kills the release once Kafka is the primary. No upgrade may halt that return.
+func TestReleasedDataOfACutover(t *testing.T) {
+	n, source, via := failOverWithATail(t)
+	api, kill := n.API(), sync.OnceFunc(n.Kill)
+	via.Intercept(func(kmsg.Key, func() (kmsg.Request, error)) relay.Treatment {
+		if st, err := api.ReturnStatus(t.Context(), "dr"); err == nil && st.Phase == meta.ReturnRestoring {
 			kill()
 		}
 		return relay.Treatment{}
@@ -87,7 +116,7 @@ func TestReleasedDataOfARunningReturn(t *testing.T) {
 // TestReleasedDataOfASetAsideCopy restores the old copy of a recreated topic, which no history covers.
 func TestReleasedDataOfASetAsideCopy(t *testing.T) {
 	const committed = 37
-	n := startAtLevel(t, meta.LevelRecorded, "mirror.history.ms=0")
+	n := startAtLevel(t, withLedger, "mirror.history.ms=0")
 	source := startNode(t, n.Bin)
 	source.run("topic create other") // or the source would appear to have lost all topics
 	n.follow(source, source.Addr)

@@ -20,16 +20,30 @@ import (
 	"tidemark/test/fixture/relay"
 )
 
+// The feature levels that the tests need of a release.
+const (
+	withArchive = 7 // and share groups, transactional ids and halt codes
+	withLedger  = 10
+)
+
+var ownLevels = meta.SupportedFeatures()[meta.FeatureMetadata]
+
+// level returns the cluster's finalized feature level.
+func (n *node) level() int16 {
+	st, err := n.API().Cluster(harness.Context(n.t))
+	must.NoError(n.t, err)
+	return st.Levels[meta.FeatureMetadata]
+}
+
+// needsMigration reports whether the cluster is too old for a rolling upgrade and a rollback.
+func (n *node) needsMigration() bool { return n.level() < ownLevels.Min }
+
 // startAtLevel starts the release, and skips the test if that lacks a feature level.
 func startAtLevel(t *testing.T, level int16, settings ...string) *node {
 	t.Parallel()
 	n := startNode(t, os.Getenv("TIDEMARK_OLD_BIN"))
-	versions, err := kmsg.NewPtrApiVersionsRequest().RequestWith(harness.Context(t), n.Client())
-	must.NoError(t, err)
-	for _, f := range versions.SupportedFeatures {
-		if f.Name == meta.FeatureMetadata && f.MaxVersion < level {
-			t.Skipf("this release is below feature level %d", level)
-		}
+	if n.level() < level {
+		t.Skipf("this release is below feature level %d", level)
 	}
 	if len(settings) > 0 { // which older releases may reject
 		n.Kill()
@@ -43,6 +57,18 @@ func (n *node) crashAndUpgrade() {
 	n.Kill()
 	n.start(os.Getenv("TIDEMARK_BIN"))
 	n.run("cluster upgrade")
+}
+
+// abortMigrated requires that the migration has halted an operation, and aborts it. resume is the command that began it.
+func (n *node) abortMigrated(operation, resume string) {
+	n.t.Helper()
+	n.awaitOutput(operation+" --status -o json", meta.HaltMigrated)
+	n.awaitOutput("mirror status dr -o json", "--abort")
+	if _, err := n.try(resume); err == nil || !strings.Contains(err.Error(), "abort it and plan it again") {
+		n.t.Errorf("resuming: %v", err)
+	}
+	n.awaitOutput(operation+" --status -o json", meta.HaltMigrated)
+	n.run(operation + " --abort --yes")
 }
 
 // follow mirrors a new topic of a source.
@@ -74,7 +100,7 @@ func expectValues(t *testing.T, got, want []string) {
 // TestReleasedDataOfAnArchive rebuilds a cluster from an archive that both versions have written.
 func TestReleasedDataOfAnArchive(t *testing.T) {
 	url := "file://" + t.TempDir()
-	n := startAtLevel(t, meta.LevelCheckedPlans, "archive.url="+url, "archive.interval.ms=200")
+	n := startAtLevel(t, withArchive, "archive.url="+url, "archive.interval.ms=200")
 	source := startNode(t, n.Bin)
 	n.follow(source, source.Addr)
 	n.awaitOutput("archive verify "+url, fmt.Sprint(mirroredRecords, " records"))
@@ -91,7 +117,7 @@ func TestReleasedDataOfAnArchive(t *testing.T) {
 // TestReleasedDataOfShareGroups upgrades a primary with a delivery state, and its standby with a mirrored start offset.
 func TestReleasedDataOfShareGroups(t *testing.T) {
 	const start = 30
-	n := startAtLevel(t, meta.LevelCheckedPlans)
+	n := startAtLevel(t, withArchive)
 	source := startNode(t, n.Bin)
 	n.follow(source, source.Addr)
 	reset := kmsg.AlterShareGroupOffsetsRequest{GroupID: "workers", Topics: []kmsg.AlterShareGroupOffsetsRequestTopic{
@@ -135,20 +161,24 @@ func (n *node) acceptShared(next, end int64) {
 	must.NoError(n.t, cl.FlushAcks(ctx))
 }
 
-// TestReleasedDataOfTransactionalIDs takes the list of ids through a rollback and its conversion while the source is away.
+// TestReleasedDataOfTransactionalIDs upgrades the list of ids while the source is away, after a rollback if there is one.
 func TestReleasedDataOfTransactionalIDs(t *testing.T) {
-	n := startAtLevel(t, meta.LevelCheckedPlans)
+	n := startAtLevel(t, withArchive)
 	released, current := n.Bin, os.Getenv("TIDEMARK_BIN")
 	source := startNode(t, released)
 	n.follow(source, source.Addr)
 	ids := []string{"billing-0-1", "billing-0-2"}
-	for i, next := range []string{current, released} {
+	versions := []string{current, released}
+	if n.needsMigration() {
+		versions[0] = released
+	}
+	for i, next := range versions {
 		cl := source.Client(kgo.TransactionalID(ids[i]))
 		must.NoError(t, cl.BeginTransaction())
 		source.produce(cl, "mirrored", 1)
 		n.awaitOutput("mirror transactions dr", ids[i])
 		must.NoError(t, n.Stop())
-		if next == released {
+		if i == len(ids)-1 {
 			source.Kill()
 		}
 		n.start(next)
@@ -164,7 +194,7 @@ func TestReleasedDataOfTransactionalIDs(t *testing.T) {
 
 // TestReleasedDataOfAReturn finishes a return that another writer has halted under the release.
 func TestReleasedDataOfAReturn(t *testing.T) {
-	n, via := startAtLevel(t, meta.LevelCheckedPlans), relay.Start(t)
+	n, via := startAtLevel(t, withArchive), relay.Start(t)
 	via.RenameClients() // so that the source passes for Kafka
 	source := startNode(t, n.Bin, "advertised.listeners=PLAINTEXT://"+via.Addr())
 	via.Point(source.Addr)
@@ -178,7 +208,7 @@ func TestReleasedDataOfAReturn(t *testing.T) {
 	}
 
 	n.crashAndUpgrade()
-	n.awaitOutput("mirror return dr --status -o json", "RETURN_INTERFERENCE")
+	n.awaitOutput("mirror return dr --status -o json", meta.HaltInterference)
 	n.run("mirror return dr --abort --yes")
 	n.run("mirror return dr --rebuild mirrored --no-deliver --yes")
 	expectValues(t, source.values("mirrored"), want)

@@ -32,6 +32,10 @@ func TestReleasedDataOfARestore(t *testing.T) {
 			if _, err := n.try("mirror history --help"); err != nil {
 				t.Skip("this release has no history")
 			}
+			isMigrated := n.needsMigration()
+			if isMigrated && finalize {
+				t.Skip("the migration finalizes the level")
+			}
 			via := relay.Start(t)
 			source := &node{t: t, Process: harness.NewProcess(t, 1, nil, "advertised.listeners=PLAINTEXT://"+via.Addr(), "offsets.topic.num.partitions=2")}
 			via.Point(source.Addr)
@@ -52,6 +56,9 @@ func TestReleasedDataOfARestore(t *testing.T) {
 			n.start(current)
 			if finalize {
 				n.run("cluster upgrade")
+			}
+			if isMigrated {
+				n.abortMigrated("mirror restore dr --to-source", replace)
 			}
 
 			n.run(replace)

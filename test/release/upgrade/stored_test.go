@@ -65,6 +65,9 @@ func upgradeStored(t *testing.T, stored, entry, current string) {
 		n.start(current)
 	}
 	n.expect(want)
+	if n.needsMigration() {
+		t.Errorf("the cluster runs at level %d", n.level())
+	}
 
 	_, err := os.Stat(filepath.Join(stored, storedArchive))
 	if err == nil && entry == storedCrashed {

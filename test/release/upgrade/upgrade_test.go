@@ -1,7 +1,7 @@
 //go:build upgrade
 
 // Package upgrade checks that the current binary opens what a release wrote.
-// `make upgrade` runs it on the stored data of each release, and on the binary of the last one or of all.
+// `make upgrade` runs it on the stored data of each release, and on the binaries of the last two or of all.
 package upgrade
 
 import (
@@ -77,6 +77,9 @@ func TestReleasedDataOpens(t *testing.T) {
 			n.restoreMetadata(current, backup)
 		},
 		"rollback before finalizing": func(n *node, want state) {
+			if n.needsMigration() {
+				n.t.Skip("a migration cannot be rolled back")
+			}
 			for _, bin := range []string{current, released, current} {
 				must.NoError(n.t, n.Stop())
 				n.start(bin)

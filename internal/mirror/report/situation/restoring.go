@@ -77,6 +77,9 @@ func (f Facts) restoringAtSource(s *status.Situation) {
 		s.State, s.Level, s.Happening = status.SituationHalted, verdict.Fail,
 			"The restore at the source has halted in the phase "+string(r.Phase)
 		s.Next, s.Suggested = "Fix the cause below and repeat the restore's command, or abort it with --abort.", opRestore
+		if r.HaltCode == meta.HaltMigrated {
+			s.Next, s.Command = "Abort this restore, and preview a new one.", f.command("restore", "--to-source", "--abort")
+		}
 		s.Causes = append([]status.Cause{{Level: verdict.Fail, Subject: "restore", Detail: phrase.Brief(r.Halted)}}, s.Causes...)
 	} else if r.Waiting != "" {
 		s.Causes = append(s.Causes, status.Cause{Level: verdict.Warn, Subject: "restore", Detail: phrase.Brief(r.Waiting)})

@@ -56,6 +56,10 @@ func (f Facts) returning() status.Situation {
 			s.Next, s.Command = "Stop the client that uses Kafka, abort this return, and preview a new one.", f.command("return", "--abort")
 			s.Operations, s.Suggested = []string{opAbort}, opAbort
 		}
+		if r.HaltCode == meta.HaltMigrated {
+			s.Next, s.Command = "Abort this return, and preview a new one.", f.command("return", "--abort")
+			s.Operations, s.Suggested = []string{opAbort}, opAbort
+		}
 		s.Causes = append([]status.Cause{{Level: verdict.Fail, Subject: "return", Detail: phrase.Brief(r.Halted)}}, s.Causes...)
 	case r.CaughtUp && r.CopyOnly:
 		s.Happening = "Returning to " + kafka + ": the copy has caught up"

@@ -65,6 +65,8 @@ func (svc *Service) start(ctx context.Context, op operation, name string, c conf
 		return status.ReturnStatus{}, err
 	}
 	switch last := *op.slot(rec); {
+	case last.Active() && last.HaltCode == meta.HaltMigrated:
+		err = fmt.Errorf("mirror %s: %s: %s: %w", name, last.HaltCode, last.Halted, status.ErrState)
 	case c.plan == "":
 		err = fmt.Errorf("mirror %s: %s: preview the %s and pass its plan: %w", name, core.PlanRequired, op, status.ErrPlan)
 	case last.Active():
