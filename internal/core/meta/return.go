@@ -351,33 +351,6 @@ func (r *Return) Clone() *Return {
 	return &next
 }
 
-// FitLevel removes the fields that a cluster at a feature level cannot store yet.
-func (r *Return) FitLevel(level int16) {
-	if level < LevelRealEpochs {
-		r.moveToFindings()
-		for i := range r.Topics {
-			r.Topics[i].Unpurged = false
-		}
-	}
-	if level < LevelLongRunning {
-		r.Findings = nil
-	}
-	if level >= LevelCheckedPlans {
-		return
-	}
-	r.HaltCode, r.Accepted, r.OldOffsets, r.Undo, r.Checked = "", nil, nil, "", false
-	r.Committing = nil
-	for i := range r.Topics {
-		r.Topics[i].LargestBatch = 0
-		if past := r.Topics[i].Past; past != nil {
-			past.Old, past.Final = nil, nil
-		}
-	}
-	if to := r.ToSource; to != nil {
-		to.Unfinished = nil
-	}
-}
-
 // Committed reports whether Kafka has become the primary.
 func (r *Return) Committed() bool { return r.Phase.IsCommitted() }
 

@@ -1,12 +1,11 @@
 package meta
 
 import (
-	"maps"
 	"slices"
 	"strings"
 )
 
-// Below feature level 12, Return.AfterSwitchover, Return.InOrder and ReturnTopic.Waits are stored as findings with these codes.
+// Releases before 0.9.0 stored Return.AfterSwitchover, Return.InOrder and ReturnTopic.Waits as findings with these codes.
 const (
 	afterSwitchoverCode = "after-switchover"
 	inOrderCode         = "in-order"
@@ -37,26 +36,4 @@ func (r *Return) WhyWaits(topic string) string {
 		}
 	}
 	return ""
-}
-
-// moveToFindings stores those fields in a form that older releases can read.
-func (r *Return) moveToFindings() {
-	if r.AfterSwitchover {
-		r.AfterSwitchover = false
-		r.Findings = append(r.Findings, ReturnFinding{Code: afterSwitchoverCode})
-	}
-	if r.InOrder {
-		r.InOrder = false
-		r.Findings = append(r.Findings, ReturnFinding{Code: inOrderCode})
-	}
-	byReason := map[string][]string{}
-	for i, t := range r.Topics {
-		if t.Waits != "" {
-			byReason[t.Waits] = append(byReason[t.Waits], t.Name)
-			r.Topics[i].Waits = ""
-		}
-	}
-	for _, reason := range slices.Sorted(maps.Keys(byReason)) {
-		r.Findings = append(r.Findings, ReturnFinding{Code: waitsCodePrefix + reason, Subjects: byReason[reason]})
-	}
 }

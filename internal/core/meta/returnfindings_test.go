@@ -2,26 +2,21 @@ package meta
 
 import (
 	"encoding/json"
-	"strings"
 	"testing"
 )
 
-func TestAReturnKeepsItsControlStateAtEachLevel(t *testing.T) {
-	for level, want := range map[int16]string{
-		LevelStreams:    `"findings":[{"code":"after-switchover"},{"code":"in-order"},{"code":"waits-schema-conflict","subjects":["b"]}]`,
-		LevelRealEpochs: `"waits":"schema-conflict"`,
+func TestAReturnIsReadInBothOfItsStoredForms(t *testing.T) {
+	for _, stored := range []string{
+		`{"topics":[{"name":"a"},{"name":"b"}],
+		  "findings":[{"code":"after-switchover"},{"code":"in-order"},{"code":"waits-schema-conflict","subjects":["b"]}]}`,
+		`{"topics":[{"name":"a"},{"name":"b","waits":"schema-conflict"}],"afterSwitchover":true,"inOrder":true}`,
 	} {
-		r := &Return{
-			AfterSwitchover: true, InOrder: true, Topics: []ReturnTopic{{Name: "a"}, {Name: "b", Waits: "schema-conflict"}},
-		}
-		r.FitLevel(level)
-		r.FitLevel(level)
-		stored, err := json.Marshal(r)
-		if err != nil || !strings.Contains(string(stored), want) || (level == LevelRealEpochs) != (r.Findings == nil) {
-			t.Errorf("level %d stores %s (%v)", level, stored, err)
+		var r Return
+		if err := json.Unmarshal([]byte(stored), &r); err != nil {
+			t.Fatal(err)
 		}
 		if !r.FollowsSwitchover() || !r.DeliversInOrder() || r.WhyWaits("a") != "" || r.WhyWaits("b") != "schema-conflict" {
-			t.Errorf("level %d has lost something: %s", level, stored)
+			t.Errorf("something is lost of %s", stored)
 		}
 	}
 }

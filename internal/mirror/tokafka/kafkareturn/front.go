@@ -14,7 +14,7 @@ import (
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/mirror/tokafka/kafkareturn/driving"
-	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
+	"tidemark/internal/mirror/tokafka/kafkareturn/planning"
 )
 
 // operation is a return or a restore at the source. Both are started, resumed and aborted alike.
@@ -99,7 +99,6 @@ func (svc *Service) begin(ctx context.Context, op operation, rec *meta.MirrorRec
 		return op.stale(rec.Name, c.plan)
 	}
 	ret.StartedAt = svc.env.Node.Now()
-	ret.FitLevel(localstate.FeatureLevel(svc.env))
 	return svc.env.Update(ctx, rec.Name, func(now *meta.MirrorRecord) error {
 		failedOver := op == restoring && now.Want == meta.WantStopped
 		if now.StartID != rec.StartID || failedOver || now.Writing() != nil || !reflect.DeepEqual(*op.slot(now), *op.slot(rec)) {
@@ -111,7 +110,7 @@ func (svc *Service) begin(ctx context.Context, op operation, rec *meta.MirrorRec
 }
 
 func (svc *Service) resumeConfirmed(ctx context.Context, op operation, rec *meta.MirrorRecord, c confirmation) (status.ReturnStatus, error) {
-	if err := svc.plans.CheckAccepted(c.accept); err != nil {
+	if err := planning.CheckAccepted(c.accept); err != nil {
 		return status.ReturnStatus{}, err
 	}
 	change, err := c.resume(rec)
@@ -165,9 +164,7 @@ func (svc *Service) amend(ctx context.Context, op operation, name string, props 
 		if len(props) > 0 {
 			ret.ClientConfig = props
 		}
-		err := change(now)
-		ret.FitLevel(localstate.FeatureLevel(svc.env))
-		return err
+		return change(now)
 	})
 	if err != nil {
 		return status.ReturnStatus{}, err

@@ -7,7 +7,6 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/follow/keptcopies"
-	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/status"
 )
 
@@ -28,9 +27,6 @@ func ControllerOf(image *meta.Image) types.BrokerID {
 	return types.NoBroker
 }
 
-// FeatureLevel returns the cluster's present level of the metadata.
-func FeatureLevel(env *host.Env) int16 { return env.Node.Image().FeatureLevel(meta.FeatureMetadata) }
-
 // PromotedAt returns the time of a topic's last failover, or 0 if there was none.
 // Unlike the number of failovers, it also tells outages apart if the topic was copied again between them.
 func PromotedAt(image *meta.Image, topic types.TopicID) types.Millis {
@@ -39,9 +35,4 @@ func PromotedAt(image *meta.Image, topic types.TopicID) types.Millis {
 		return 0
 	}
 	return first.Promotions[len(first.Promotions)-1].At
-}
-
-// StoresSafeguards reports whether the fields of feature level 6 may be written.
-func StoresSafeguards(image *meta.Image) bool {
-	return image.FeatureLevel(meta.FeatureMetadata) >= meta.LevelSafeReturns
 }

@@ -63,7 +63,7 @@ func checkNumbers(r status.ReturnRequest) error {
 }
 
 // CheckAccepted rejects unknown names.
-func (svc *Service) CheckAccepted(accept outcome.Accepted) error {
+func CheckAccepted(accept outcome.Accepted) error {
 	if err := accept.Validate(); err != nil {
 		return fmt.Errorf("%w: %w", mirrorconfig.ErrSpec, err)
 	}
@@ -94,7 +94,7 @@ func (svc *Service) checkReturn(rec *meta.MirrorRecord, r status.ReturnRequest) 
 		r.SourceConfig = rec.ClientConfig
 	}
 	return cmp.Or(
-		host.NotReturning(rec), checkNumbers(r), checkOpposites(r), svc.CheckAccepted(r.Accept),
+		host.NotReturning(rec), checkNumbers(r), checkOpposites(r), CheckAccepted(r.Accept),
 		svc.env.CheckProperties(r.AdminConfig), svc.env.CheckProperties(r.SourceConfig),
 	)
 }
@@ -105,7 +105,7 @@ func (svc *Service) checkRestore(rec *meta.MirrorRecord, q status.SourceRestoreR
 	if follows != nil {
 		follows = fmt.Errorf("%w: %w; restore a copy here, without --to-source", follows, status.ErrState)
 	}
-	return cmp.Or(follows, host.NotReturning(rec), host.NotRestoring(rec), svc.env.CheckProperties(q.AdminConfig), svc.CheckAccepted(q.Accept))
+	return cmp.Or(follows, host.NotReturning(rec), host.NotRestoring(rec), svc.env.CheckProperties(q.AdminConfig), CheckAccepted(q.Accept))
 }
 
 // renumbersAll reports whether a return renumbers every topic that a request names.
