@@ -34,7 +34,7 @@ func (m *Mirrors) Check(ctx context.Context, name string) (verdict.Check, error)
 		return verdict.Check{}, err
 	}
 	check := verdict.Check{Mirror: name, Verdict: *st.Verdict, Items: st.Readiness, FailedOver: st.State == status.StateStopped}
-	if owed := situation.OwedItems(name, m.returns.Owed(ctx, name)); len(owed) > 0 {
+	if owed := situation.OwedItems(name, m.returns.Recovery().Owed(ctx, name)); len(owed) > 0 {
 		isPassed := func(n verdict.Note) bool { return n.Area == verdict.WayBack && n.Level == verdict.Pass }
 		check.Items = append(slices.DeleteFunc(slices.Clone(check.Items), isPassed), owed...)
 	}

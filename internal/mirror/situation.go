@@ -39,7 +39,7 @@ func (m *Mirrors) situationOf(ctx context.Context, image *meta.Image, st *status
 		f.AwaitsRoute = m.awaitsRoute(e.Record)
 		f.Secured = mirrorconfig.IsSecured(e.Record)
 		f.SourceFenced = e.Record.SourceFence != nil && e.Record.SourceFence.Kept
-		f.Owed, f.SourceBootstrap = m.returns.Owed(ctx, st.Mirror), e.Record.Bootstrap
+		f.Owed, f.SourceBootstrap = m.returns.Recovery().Owed(ctx, st.Mirror), e.Record.Bootstrap
 		f.SwitchedOver = (&adoption.Promotion{Mirror: e.Record}).Lossless()
 		f.Truncation = truncation.Offered(image, e.Record)
 		if ret := e.Record.Return; ret != nil {

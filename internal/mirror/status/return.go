@@ -58,7 +58,7 @@ type ReturnStatus struct {
 	// GroupEffects are those of the plan. After the cutover, they have the skips that it has caused in appended topics.
 	GroupEffects []meta.GroupEffect `json:"groupEffects,omitempty"`
 	Message      []string           `json:"message,omitempty"`
-	// Review sums up the lists below for a finished return. It is absent if the vault has nothing of the incident.
+	// Review has all of the mirror's waiting records. It is absent if none wait, and the vault has nothing of the incident.
 	Review *Review `json:"review,omitempty"`
 	// Unrecovered lists the tails that a finished return deleted at Kafka, and that are only in the vault.
 	Unrecovered []SavedTail `json:"unrecovered,omitempty"`
@@ -168,8 +168,8 @@ type SavedTail struct {
 // Why the records of an OwedEntry are missing.
 const (
 	OwedLostAtSource   = returnapi.WaitsLost
-	OwedLeftOver       = fate.LeftOver
-	OwedAborted        = "aborted-return"
+	OwedLeftOver       = returnapi.LeftOver
+	OwedAborted        = returnapi.Aborted
 	OwedNoCopy         = returnapi.WaitsNoCopy
 	OwedPartlyReplayed = returnapi.WaitsPartly
 	OwedSkipped        = returnapi.WaitsSkipped

@@ -9,8 +9,12 @@ import (
 // Review says what has become of an incident's records, and how the operator ends it.
 type Review struct {
 	Topics []ReviewTopic `json:"topics"`
-	// Entries have the waiting records, in the order of their replay.
+	// Entries have the waiting records of a finished return, in the order of their replay.
 	Entries []ReviewEntry `json:"entries,omitempty"`
+	// ByID have the other waiting records, which the commands below do not select. Topics counts them too.
+	ByID []ReviewEntry `json:"byId,omitempty"`
+	// FailedOver is set while this cluster is the primary. Entries are then replayed here, by their ids.
+	FailedOver bool `json:"failedOver,omitempty"`
 	// Others are the ids of the incident's other vault entries.
 	Others []string `json:"others,omitempty"`
 	// Removable are those of Others that the purge removes now. The rest stay until their partitions are mirrored again.
@@ -94,9 +98,12 @@ type ReviewEntry struct {
 	LastAt  types.Millis `json:"lastAt,omitempty"`
 }
 
-// Without returns the open entries that the review does not list. r may be nil.
+// Waiting returns all entries with waiting records.
+func (r *Review) Waiting() []ReviewEntry { return slices.Concat(r.Entries, r.ByID) }
+
+// Without returns the open entries that the review's commands do not replay. r may be nil.
 func (r *Review) Without(owed []OwedEntry) []OwedEntry {
-	if r == nil {
+	if r == nil || r.FailedOver {
 		return owed
 	}
 	isListed := map[string]bool{}

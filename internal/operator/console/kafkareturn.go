@@ -13,8 +13,9 @@ func (s *Server) returnRoutes() []route {
 	return []route{
 		{"POST", "/api/v1/mirrors/{name}/return/preview", returnHandler(s, previewReturn)},
 		{"POST", "/api/v1/mirrors/{name}/return", returnHandler(s, (*kafkareturn.Service).Start)},
-		{"GET", "/api/v1/mirrors/{name}/return", returnHandler(s, returnStatus)},
-		{"GET", "/api/v1/mirrors/{name}/return/review", returnHandler(s, returnReview)},
+		{"GET", "/api/v1/mirrors/{name}/return", returnHandler(s, withFindings((*kafkareturn.Service).Status))},
+		{"GET", "/api/v1/mirrors/{name}/return/review", returnHandler(s, withFindings((*kafkareturn.Service).Review))},
+		{"GET", "/api/v1/mirrors/{name}/return/waiting", returnHandler(s, withFindings((*kafkareturn.Service).Waiting))},
 		{"POST", "/api/v1/mirrors/{name}/return/abort", returnHandler(s, (*kafkareturn.Service).Abort)},
 		{"POST", "/api/v1/mirrors/{name}/source-restore/preview", restorerHandler(s, previewSourceRestore)},
 		{"POST", "/api/v1/mirrors/{name}/source-restore", restorerHandler(s, (*kafkareturn.Restorer).Start)},
@@ -45,16 +46,15 @@ func returnHandler[In, Out any](s *Server, call func(*kafkareturn.Service, conte
 	}
 }
 
-func returnStatus(svc *kafkareturn.Service, ctx context.Context, name string, _ struct{}) (status.ReturnStatus, error) {
-	st, err := svc.Status(ctx, name)
-	st.Findings = briefing.Return(st)
-	return st, err
-}
-
-func returnReview(svc *kafkareturn.Service, ctx context.Context, name string, _ struct{}) (status.ReturnStatus, error) {
-	st, err := svc.Review(ctx, name)
-	st.Findings = briefing.Return(st)
-	return st, err
+// withFindings completes the status that read returns.
+func withFindings(
+	read func(*kafkareturn.Service, context.Context, string) (status.ReturnStatus, error),
+) func(*kafkareturn.Service, context.Context, string, struct{}) (status.ReturnStatus, error) {
+	return func(svc *kafkareturn.Service, ctx context.Context, name string, _ struct{}) (status.ReturnStatus, error) {
+		st, err := read(svc, ctx, name)
+		st.Findings = briefing.Return(st)
+		return st, err
+	}
 }
 
 func previewReturn(

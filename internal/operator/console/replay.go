@@ -93,7 +93,7 @@ func (s *Server) replayHere(ctx context.Context, from entrySource, id string, re
 		return replay.Result{}, fmt.Errorf("topic %s is %w, because it has just been deleted", req.Topic, browse.ErrUnavailable)
 	}
 	job.TopicID, job.Partitions = topic.ID, topic.Record.Partitions
-	job.LocalSibling = s.node.Mirrors().Returns().InSyncReplicas(topic.ID)
+	job.LocalSibling = s.node.Mirrors().Returns().Recovery().InSyncReplicas(topic.ID)
 	job.Settings = replay.SettingsOf(s.node.Config().Topic(topic.Record.Configs))
 	out, err := job.Run(ctx)
 	switch {

@@ -20,7 +20,7 @@ type VaultList struct {
 }
 
 func (s *Server) vaultList(w http.ResponseWriter, r *http.Request) error {
-	s.node.Mirrors().Returns().EnterVault(r.Context())
+	s.node.Mirrors().Returns().Recovery().EnterVault(r.Context())
 	entries, err := s.node.Vault().List()
 	if err != nil {
 		return err
@@ -58,7 +58,7 @@ func (s *Server) vaultPurge(w http.ResponseWriter, r *http.Request) error {
 	if failure != nil && !errors.Is(failure, vault.ErrNoEntry) {
 		return vaultError(failure)
 	}
-	wasOwed, err := s.node.Mirrors().Returns().Waive(r.Context(), id)
+	wasOwed, err := s.node.Mirrors().Returns().Recovery().Waive(r.Context(), id)
 	if err != nil {
 		return err
 	}
@@ -70,7 +70,7 @@ func (s *Server) vaultPurge(w http.ResponseWriter, r *http.Request) error {
 
 // checkUnprotected fails unless this node has an entry, and its records are safe without it.
 func (s *Server) checkUnprotected(ctx context.Context, id string) error {
-	s.node.Mirrors().Returns().EnterVault(ctx)
+	s.node.Mirrors().Returns().Recovery().EnterVault(ctx)
 	entries, err := s.node.Vault().List() // unlike Show, it has the damaged ones
 	at := slices.IndexFunc(entries, func(e vault.Entry) bool { return e.ID == id })
 	switch {
@@ -98,7 +98,7 @@ func (s *Server) vaultReplayed(w http.ResponseWriter, r *http.Request) error {
 	if err := s.node.Vault().NoteReplay(r.PathValue("id"), done); err != nil {
 		return vaultError(err)
 	}
-	s.node.Mirrors().Returns().EnterVault(r.Context())
+	s.node.Mirrors().Returns().Recovery().EnterVault(r.Context())
 	return answer(w, struct{}{})
 }
 

@@ -201,6 +201,7 @@ func (p *pair) describeVault() string {
 	if r := returned.Review; r != nil {
 		add("review topics", r.Topics)
 		add("review entries", r.Entries)
+		add("review byId", r.ByID)
 		add("review write", r.Write)
 		for _, id := range r.Others {
 			add(fmt.Sprint("review other, removable: ", slices.Contains(r.Removable, id)), id)

@@ -64,7 +64,7 @@ func TestALostVaultIsNotTakenForNothingToRecover(t *testing.T) {
 		}
 		p.wantTable("orders 0 1 no-copy")
 		wantText(t, []string{p.causes()}, "1 record of orders")
-		waived, err := p.here.Mirrors().Returns().Waive(t.Context(), id)
+		waived, err := p.here.Mirrors().Returns().Recovery().Waive(t.Context(), id)
 		check(t, err)
 		if st := p.returnStatus(); !waived || len(st.Owed) > 0 || p.here.ledgerSize() > 0 {
 			t.Errorf("waived: %t; the status lists %+v", waived, st.Owed)

@@ -11,9 +11,9 @@ import (
 // Copy is a readable entry of a node's vault.
 type Copy struct {
 	ID string
-	// Replayed is set if the vault has recorded a complete replay of it.
-	Replayed bool
-	// Record is what the mirrors' newest operations say of it, or nil. It has no holders.
+	// Replayed is set if the vault has recorded a complete replay of it, and HasReachedGroups is as in Entry.
+	Replayed, HasReachedGroups bool
+	// Record is the result of Describe.
 	Record *meta.LedgerRecord
 }
 
@@ -64,7 +64,7 @@ func merge(image *meta.Image, self types.BrokerID, stored *meta.LedgerRecord, c 
 	case described == nil && stored == nil:
 		return nil
 	case described == nil:
-		return mergeUndescribed(image, self, *stored, c.Replayed)
+		return mergeUndescribed(image, self, *stored, c)
 	case stored == nil:
 		return withHolder(*described, self)
 	}
@@ -80,20 +80,19 @@ func merge(image *meta.Image, self types.BrokerID, stored *meta.LedgerRecord, c 
 }
 
 // mergeUndescribed takes an entry that none of the newest operations accounts for on this node.
-func mergeUndescribed(image *meta.Image, self types.BrokerID, next meta.LedgerRecord, replayed bool) *meta.LedgerRecord {
-	if replayed && next.Kind != meta.LedgerSkipped {
+func mergeUndescribed(image *meta.Image, self types.BrokerID, next meta.LedgerRecord, c Copy) *meta.LedgerRecord {
+	if c.Replayed && (next.Kind != meta.LedgerSkipped || c.HasReachedGroups) {
 		next.State = meta.LedgerDelivered
 	}
-	isStillAtKafka := next.Pending || next.Kind == meta.LedgerSkipped // or a later return would have taken them over
 	switch {
 	case isOfNewestReturn(image, &next) && !next.Pending: // another holder may have described it
 	case next.Pending && next.Kind == meta.LedgerTail && next.IsOpen() && !returnsTopic(image, &next):
 		next.Kind, next.Pending = meta.LedgerLeftover, false // an aborted return may have deleted them
-	case isStillAtKafka && !isOfNewestReturn(image, &next):
+	case next.Pending && !isOfNewestReturn(image, &next): // Kafka has them, or the later return would have taken them over
 		return nil
 	case !next.IsOpen():
 		return withoutHolder(next, self)
-	case next.Kind != meta.LedgerLost && next.Kind != meta.LedgerDeleted && !next.Pending:
+	case !slices.Contains([]string{meta.LedgerLost, meta.LedgerDeleted, meta.LedgerSkipped}, next.Kind) && !next.Pending:
 		next.Kind = meta.LedgerLeftover
 	}
 	return withHolder(next, self)
@@ -153,30 +152,15 @@ func Members(image *meta.Image, nodes []types.BrokerID) []types.BrokerID {
 	})
 }
 
-// offsetSpace identifies the entries whose offsets name the same records.
-type offsetSpace struct {
-	types.TopicPartition
-	topicID      types.TopicID
-	kind, replay string
-	older        bool
-}
-
-// spaceOf fails for an entry at whose offsets Kafka may have had other records too.
-func spaceOf(r *meta.LedgerRecord) (offsetSpace, bool) {
-	space := offsetSpace{
-		TopicPartition: types.TopicPartition{Topic: r.Topic, Partition: r.Partition},
-		topicID:        r.TopicID, kind: r.Kind, replay: r.Return, older: r.Older,
-	}
-	return space, r.Kind == meta.LedgerTail && !r.Truncated && !r.Carried && !r.Pending
-}
-
 // ranges are delivered entries. They cover the shorter copies of their tails, such as those of `mirror save-tail`.
 type ranges map[offsetSpace][]*meta.LedgerRecord
+
+func isRemovedTail(r *meta.LedgerRecord) bool { return r.Kind == meta.LedgerTail && !r.Pending }
 
 func deliveredRanges(image *meta.Image) ranges {
 	delivered := ranges{}
 	for e := range image.Ledger() {
-		if space, ok := spaceOf(e.Record); ok && e.Record.State == meta.LedgerDelivered {
+		if space, ok := spaceOf(e.Record); ok && isRemovedTail(e.Record) && e.Record.State == meta.LedgerDelivered {
 			delivered[space] = append(delivered[space], e.Record)
 		}
 	}
@@ -185,7 +169,7 @@ func deliveredRanges(image *meta.Image) ranges {
 
 func (delivered ranges) covers(r *meta.LedgerRecord) bool {
 	space, ok := spaceOf(r)
-	return ok && slices.ContainsFunc(delivered[space], func(d *meta.LedgerRecord) bool {
+	return ok && isRemovedTail(r) && slices.ContainsFunc(delivered[space], func(d *meta.LedgerRecord) bool {
 		return d.From <= r.From && r.To <= d.To
 	})
 }

@@ -1,6 +1,7 @@
-// Package fate decides what becomes of a vault entry: whether it belongs to the incident that a return has ended, why
-// its records wait, and when it may be removed. The statuses, the review, the purge and the background cleanup all follow
-// Decide. See docs/internals/ledger.md.
+// Package fate decides what becomes of a vault entry: whether its records are owed, why they wait, and when it may be removed.
+//
+// Describe and Enter make its record in the ledger. Decide and Survey read that record, and the statuses, the review, the purge
+// and the background cleanup all follow them. See docs/internals/ledger.md.
 package fate
 
 import (
@@ -23,22 +24,53 @@ const (
 
 // Entry is what a node's files say about its copy of a vault entry.
 type Entry struct {
+	ID string
 	types.TopicPartition
 	TopicID types.TopicID
 	Cause   Cause
 	// To is the offset after the last record, and At is when the records were saved.
-	To types.Offset
-	At types.Millis
+	From, To types.Offset
+	At       types.Millis
+	// DataRecords leaves out markers and aborted records. HasOnlyHidden is set if the entry is known to have nothing else.
+	Records, DataRecords int64
+	HasOnlyHidden        bool
+	// IsCompacted is set unless the topic here is known not to be compacted. Only Describe needs it.
+	IsCompacted bool
 
 	IsDamaged, IsReplayed bool
+	// HasEndedReplay is set after a replay into the entry's topic, even if that has left out records. IsUndecided is set if the
+	// operator did not choose to leave them out. HasReachedGroups is set after a replay for groups that had skipped them.
+	HasEndedReplay, IsUndecided, HasReachedGroups bool
 	// IsVerified is set if a return has read all of the records back from Kafka.
 	IsVerified bool
 	// MayBeOnlyCopy is set if no retention and no deletion has asked for the removal of the records.
 	MayBeOnlyCopy bool
-	// HasPlaceAtKafka is set once the node has noted where Kafka should have the records. IsUnprovable is set if Kafka
-	// has lost some of them, or is expected to delete them.
-	HasPlaceAtKafka, IsUnprovable bool
+	// FollowsSource is set if a mirror has truncated the records to follow its source, and FollowsLoss if that was because Kafka
+	// had lost them.
+	FollowsSource, FollowsLoss bool
+
+	// HasPlaceAtKafka is set once the node has noted where Kafka should have the records, which the next fields say.
+	HasPlaceAtKafka    bool
+	KafkaID            types.TopicID
+	KafkaFrom, KafkaTo types.Offset
+	// PromotedAt is the time of the failover that has left a tail, or 0.
+	PromotedAt types.Millis
+	// IsLost is set if Kafka has lost some of the records. IsUnprovable is also set if Kafka is expected to delete them.
+	IsLost, IsUnprovable bool
+
+	// Truncated is nil unless the entry has a tail that was removed from Kafka's files.
+	Truncated *TruncatedTail
 }
+
+// TruncatedTail has the fields of vault.Truncated that a decision depends on.
+type TruncatedTail struct {
+	FailedOverAt types.Millis
+	Point        types.Offset
+	// HasRecords is set unless it has only markers and aborted records.
+	HasRecords bool
+}
+
+func (e *Entry) isFromKafka() bool { return e.Cause == Tail || e.Cause == Older }
 
 // Facts is all that a decision depends on.
 type Facts struct {
@@ -91,6 +123,8 @@ type Decision struct {
 	// Owed is the reason that a status gives for the missing records outside a return's review. OfferedBy is ByReturn or
 	// ByRestore if the status of that operation has better advice.
 	Owed, OfferedBy string
+	// IsSelected is set if the records wait, and the commands that take --return select them. Others are named by their ids.
+	IsSelected bool
 	// Purge says when `vault purge --return` may remove the entry. It does not apply to an entry that the review lists as
 	// waiting, which the operator can waive.
 	Purge Removal
@@ -103,10 +137,13 @@ type Decision struct {
 // Decide returns an entry's fate.
 func Decide(f Facts) (d Decision) {
 	if f.Record != nil && f.Record.IsOpen() {
-		d.Waits = f.whyWaits()
-		d.Owed, d.OfferedBy = whyOwed(f.Record)
+		d.Owed, d.OfferedBy = f.whyOwed()
+		d.Waits = f.whyWaits(d.Owed)
 	}
 	d.IsOfIncident = f.isRecordOfIncident()
+	isFinished := f.Return != nil && f.Return.Phase == meta.ReturnDone
+	isListed := d.Waits != "" && len(f.Record.Holders) > 0 && isOfferedBy(f.Return, f.Record)
+	d.IsSelected = isFinished && (isListed || d.Waits != "" && d.IsOfIncident)
 	if f.Entry == nil {
 		return d
 	}

@@ -79,7 +79,6 @@ func describe(d Decision) string {
 	return strings.Join(strings.Fields(text), " ")
 }
 
-// The cases began as the decisions of release 0.8.0, whose purge waited for the whole mirror instead of one partition.
 var cases = []struct {
 	name    string
 	cause   Cause
@@ -90,6 +89,7 @@ var cases = []struct {
 	{"a follower's truncation", Divergence, nil, "saved"},
 	{"the same, with outdated metadata", Divergence, []change{outdated}, "protected"},
 	{"an unreadable record", Divergence, []change{unreadable}, "owed"},
+	{"the same, of a tail", Tail, []change{unreadable}, "owed purge:not-yet"},
 	{"a tail that Kafka keeps", Tail, []change{onlyCopy}, "protected purge:once-mirrored"},
 	{"the same, during the return", Tail, []change{onlyCopy, running}, "protected"},
 	{"the tail of an earlier outage", Tail, []change{onlyCopy, early}, "protected"},

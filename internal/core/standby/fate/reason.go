@@ -1,12 +1,11 @@
 package fate
 
 import (
+	"slices"
+
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/returnplan/returnapi"
 )
-
-// LeftOver is the Decision.Owed of records that a return or a restore has removed.
-const LeftOver = "left-over"
 
 // The values of Decision.OfferedBy.
 const (
@@ -14,8 +13,37 @@ const (
 	ByRestore = "restore"
 )
 
-// whyOwed returns Decision.Owed and Decision.OfferedBy for a ledger record, which must be open.
-func whyOwed(r *meta.LedgerRecord) (reason, offeredBy string) {
+// isOfReturn reports whether a record has a kind that a return's status lists.
+func isOfReturn(r *meta.LedgerRecord) bool {
+	return r.Kind == meta.LedgerTail || r.Kind == meta.LedgerSkipped || r.Kind == meta.LedgerDisplaced
+}
+
+// isOfferedBy reports whether a return offers the replay of a record once it has finished. Only the return in which groups have
+// skipped records knows where their tail ends. ret may be nil.
+func isOfferedBy(ret *meta.Return, r *meta.LedgerRecord) bool {
+	return ret != nil && isOfReturn(r) && (r.Kind != meta.LedgerSkipped || r.Return == ret.ID)
+}
+
+// isLeftToReturn reports whether a return in progress has yet to decide about a record. ret may be nil.
+func isLeftToReturn(ret *meta.Return, r *meta.LedgerRecord) bool {
+	return ret.Active() && r.Pending && len(r.Holders) > 0 && !isOfAborted(ret, r)
+}
+
+// isOfAborted reports whether an aborted return has saved a tail, and no later one has finished. ret may be nil.
+func isOfAborted(ret *meta.Return, r *meta.LedgerRecord) bool {
+	if ret == nil || r.Kind != meta.LedgerTail || r.Carried || r.Return != ret.ID {
+		return false
+	}
+	isWritten := slices.ContainsFunc(ret.Earlier, func(t meta.ReturnTopic) bool { return t.Name == r.Topic })
+	return ret.Phase == meta.ReturnAborted || ret.Active() && isWritten && r.SavedAt < ret.StartedAt
+}
+
+// whyOwed returns Decision.Owed and Decision.OfferedBy. The ledger record must be open.
+func (f Facts) whyOwed() (reason, offeredBy string) {
+	r := f.Record
+	if isOfferedBy(f.Return, r) {
+		offeredBy = ByReturn
+	}
 	switch {
 	case len(r.Holders) == 0:
 		return returnapi.WaitsNoCopy, ""
@@ -23,29 +51,26 @@ func whyOwed(r *meta.LedgerRecord) (reason, offeredBy string) {
 		return returnapi.WaitsPartly, ""
 	case r.IsOfConsistentFailover():
 		return returnapi.WaitsConsistent, ""
+	case isOfAborted(f.Return, r):
+		return returnapi.Aborted, offeredBy
 	}
 	switch r.Kind {
-	case meta.LedgerLost:
-		return returnapi.WaitsLost, ""
+	case meta.LedgerLost, meta.LedgerDisplaced:
+		return returnapi.WaitsLost, offeredBy
 	case meta.LedgerDeleted:
 		return returnapi.WaitsDeletedTopic, ""
-	case meta.LedgerDisplaced:
-		return returnapi.WaitsLost, ByReturn
-	case meta.LedgerTail:
-		return LeftOver, ByReturn
 	case meta.LedgerSkipped:
-		return returnapi.WaitsSkipped, ByReturn
+		return returnapi.WaitsSkipped, offeredBy
 	case meta.LedgerRemoved:
-		return LeftOver, ByRestore
+		return returnapi.LeftOver, ByRestore
 	}
-	return LeftOver, ""
+	return returnapi.LeftOver, offeredBy
 }
 
 // whyWaits returns Decision.Waits. The ledger record must be open. Only a tail's reason depends on the return's plan.
-func (f Facts) whyWaits() string {
+func (f Facts) whyWaits(owed string) string {
 	r := f.Record
-	owed, _ := whyOwed(r)
-	if r.Kind != meta.LedgerTail || owed == returnapi.WaitsNoCopy {
+	if r.Kind != meta.LedgerTail || owed == returnapi.WaitsNoCopy || owed == returnapi.Aborted {
 		return owed
 	}
 	advice, stored := r.Replay, ""
@@ -65,17 +90,10 @@ func (f Facts) whyWaits() string {
 		return returnapi.WaitsOutput
 	case advice.Scope == meta.ReplayReview && stored != "":
 		return stored
-	}
-	return WhyTailWaits(advice)
-}
-
-// WhyTailWaits returns the reason that a plan's advice alone gives for a tail which has not been replayed.
-func WhyTailWaits(advice meta.TailReplay) string {
-	switch advice.Scope {
-	case meta.ReplayNone:
-		return returnapi.WaitsOutput
-	case meta.ReplayReview:
+	case advice.Scope == meta.ReplayReview:
 		return returnapi.WaitsReview
+	case advice.Scope == meta.ReplayNone:
+		return returnapi.WaitsOutput
 	}
 	return returnapi.WaitsUndelivered
 }

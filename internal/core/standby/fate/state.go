@@ -38,11 +38,10 @@ func IsWhollyReplayed(r *meta.LedgerRecord) bool {
 // purge returns Decision.Purge, which depends only on the entry's own partition. Until that partition is mirrored again, the
 // entry may be the only copy outside Kafka.
 func (f Facts) purge(state State) Removal {
-	isFromKafka := f.Entry.Cause == Tail || f.Entry.Cause == Older
 	switch {
 	case state == Replayed:
 		return Now
-	case state == Owed && isFromKafka: // the review lists a longer copy of the same records
+	case state == Owed && f.Record != nil && f.Entry.isFromKafka(): // the review lists a longer copy of the same records
 		return Now
 	case state == Owed, state == Verified: // the mirror has yet to confirm a verified entry
 		return NotYet

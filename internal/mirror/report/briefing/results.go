@@ -97,8 +97,8 @@ func staleStores(st status.Status) []note.Note {
 // Return returns the findings of a return in progress, or of its result.
 func Return(st status.ReturnStatus) []note.Note {
 	notes := Operation(st)
-	if st.Phase != meta.ReturnDone || len(st.Bootstrap) == 0 { // an older node reports neither the addresses nor the tails
-		return notes
+	if st.Phase != meta.ReturnDone {
+		return note.Arrange(append(notes, review(&st)...))
 	}
 	if problem, next, command := situation.Stranded(&st); problem != "" {
 		notes = append(notes, note.Warning.Of("stranded").Says("%s", problem), note.Fix.Of("stranded").Asks(next, command))
@@ -125,7 +125,16 @@ var checkCodes = map[string]string{
 // review says what to check about the waiting records, and gives the commands. The review's table names the topics.
 func review(st *status.ReturnStatus) (notes []note.Note) {
 	r := situation.ReviewOf(st)
+	isRestored := func(e status.ReviewEntry) bool {
+		return !slices.ContainsFunc(st.Owed, func(o status.OwedEntry) bool { return o.Entry == e.Entry })
+	}
+	if slices.ContainsFunc(r.ByID, isRestored) {
+		notes = append(notes, note.Later.Of("restored").
+			Asks("The mirror's status says what to do with the records that a restore has removed.", "tidemark mirror status "+st.Mirror))
+	}
+	overtaken := note.Warning.Of("overtaken").For(situation.Overtaken(r))
 	if len(r.Entries) == 0 {
+		notes = append(notes, overtaken...)
 		if len(r.Others) > 0 {
 			notes = append(notes, note.Later.Of("purge").Asks("Remove the incident's entries from the vault.", r.Waive))
 		}
@@ -135,7 +144,8 @@ func review(st *status.ReturnStatus) (notes []note.Note) {
 	for _, t := range r.Topics {
 		records += t.Waiting
 		for _, reason := range t.Reasons {
-			if check := returnapi.WaitTexts[reason].Check; check != "" {
+			isSelected := slices.ContainsFunc(r.Entries, func(e status.ReviewEntry) bool { return e.Reason == reason })
+			if check := returnapi.WaitTexts[reason].Check; check != "" && isSelected {
 				notes = append(notes, note.Warning.Of(cmp.Or(checkCodes[reason], "not-replayed")).Says("%s", check))
 			}
 		}
@@ -157,8 +167,9 @@ func review(st *status.ReturnStatus) (notes []note.Note) {
 	if r.Write != "" {
 		notes = append(notes, write)
 	}
-	if overtaken := situation.Overtaken(r); overtaken != "" {
-		notes = append(notes, note.Warning.Of("overtaken").Says("%s", overtaken), note.Later.Of("replay-overtaken").
+	notes = append(notes, overtaken...)
+	if r.WriteTopic != "" && slices.ContainsFunc(r.Entries, func(e status.ReviewEntry) bool { return e.Overtaken > 0 }) {
+		notes = append(notes, note.Later.Of("replay-overtaken").
 			Asks("For a table that lacks changes, empty it and take a new snapshot. For events, replay the rest by naming the topic.",
 				r.WriteTopic))
 	}
@@ -181,7 +192,7 @@ func Operation(st status.ReturnStatus) []note.Note {
 	if len(st.Incomplete) > 0 {
 		notes = append(notes, note.Loss.Of("incomplete").Says("These topics are not as they were before").About(st.Incomplete...))
 	}
-	for _, d := range situation.Debts(st.Review.Without(st.Owed), situation.ReplayTarget(st.Bootstrap, st.Secured)) {
+	for _, d := range situation.DebtsOf(&st, st.Review.Without(st.Owed)) {
 		notes = append(notes, note.Warning.Of(d.Reason).Says("%s %s", d.Problem, d.Next))
 	}
 	for _, p := range st.Partitions {

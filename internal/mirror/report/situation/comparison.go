@@ -17,13 +17,14 @@ func AddComparisons(r *status.ReturnStatus, byEntry map[string]status.Comparison
 		byTopic[t.Topic] = &status.Comparison{Groups: groups[t.Topic]}
 		delivered[t.Topic] = t.Delivered
 	}
-	for i, e := range plain.Entries {
-		c := byEntry[e.Entry]
-		byTopic[e.Topic].Add(c)
-		plain.Entries[i].Overtaken = max(e.Overtaken, min(c.Changed, e.Records))
+	for _, entries := range [][]status.ReviewEntry{plain.Entries, plain.ByID} {
+		for i, e := range entries {
+			c := byEntry[e.Entry]
+			byTopic[e.Topic].Add(c)
+			entries[i].Overtaken = max(e.Overtaken, min(c.Changed, e.Records))
+		}
 	}
-	r.Review = NewReview(r, plain.Entries, delivered)
-	r.Review.Others, r.Review.Removable = plain.Others, plain.Removable
+	r.Review = NewReview(r, *plain, delivered)
 	for i, t := range r.Review.Topics {
 		if len(t.Reasons) > 0 {
 			t.Comparison = byTopic[t.Topic]

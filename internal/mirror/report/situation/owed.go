@@ -58,7 +58,7 @@ func Debts(owed []status.OwedEntry, toPrimary string) (debts []Debt) {
 				"transactions, or have keys that may have been deleted."
 			d.Next = review + ". Then repeat its replay with --again" + orWaive
 		case status.OwedSkipped:
-			d.Problem = "Groups may have skipped " + what + " in the last return."
+			d.Problem = "Groups may have skipped " + what + " in a return."
 			d.Next = review + ", and have the applications process it if they need it. Then purge it with `" + waive + "`."
 		case status.OwedDeletedTopic:
 			d.Problem = "The vault has " + what + " that had not been mirrored when the topic was deleted here."
@@ -75,6 +75,14 @@ func Debts(owed []status.OwedEntry, toPrimary string) (debts []Debt) {
 		debts = append(debts, d)
 	}
 	return debts
+}
+
+// DebtsOf is Debts for entries that the status of a return or a restore names.
+func DebtsOf(r *status.ReturnStatus, owed []status.OwedEntry) []Debt {
+	if ReviewOf(r).FailedOver {
+		return Debts(owed, "")
+	}
+	return Debts(owed, ReplayTarget(r.Bootstrap, r.Secured))
 }
 
 // OwedItems returns the check's warning about a mirror's open vault entries, if it has any.

@@ -11,39 +11,14 @@ import (
 	"tidemark/internal/mirror/status"
 )
 
-// Waiting returns the vault entries that a finished return's status lists. Each entry's reason follows from the list that it is in.
-func Waiting(r *status.ReturnStatus) (entries []status.ReviewEntry) {
-	add := func(reason string, tails ...status.SavedTail) {
-		for _, t := range tails {
-			entries = append(entries, status.ReviewEntry{SavedTail: t, Reason: reason})
-		}
-	}
-	add(returnapi.WaitsOlder, r.ToReview...)
-	for _, t := range r.Replayed {
-		if len(t.RewrittenProducers) > 0 {
-			add(returnapi.WaitsOutput, t)
-		} else {
-			add(returnapi.WaitsPartly, t)
-		}
-	}
-	add(returnapi.WaitsUndelivered, r.Unrecovered...)
-	add(returnapi.WaitsReview, r.Withheld...)
-	add(returnapi.WaitsOutput, r.Rewritten...)
-	add(returnapi.WaitsSkipped, r.Skipped...)
-	add(returnapi.WaitsLost, r.Displaced...)
-	return entries
-}
-
-// NewReview makes the table and the commands for a return's waiting entries. delivered counts records by topic.
-func NewReview(r *status.ReturnStatus, waiting []status.ReviewEntry, delivered map[string]int64) *status.Review {
-	review := &status.Review{
-		Topics: []status.ReviewTopic{}, Entries: waiting, Waive: "tidemark vault purge --return " + r.Mirror,
-	}
+// NewReview completes a review that has its entries with the table and the commands. delivered counts records by topic.
+func NewReview(r *status.ReturnStatus, review status.Review, delivered map[string]int64) *status.Review {
+	review.Topics, review.Waive = []status.ReviewTopic{}, "tidemark vault purge --return "+r.Mirror
 	rows := map[string]status.ReviewTopic{}
 	for topic, records := range delivered {
 		rows[topic] = status.ReviewTopic{Delivered: records}
 	}
-	for _, e := range waiting {
+	for _, e := range review.Waiting() {
 		row := rows[e.Topic]
 		row.Waiting += e.Records
 		row.Overtaken += e.Overtaken
@@ -63,15 +38,17 @@ func NewReview(r *status.ReturnStatus, waiting []status.ReviewEntry, delivered m
 	slices.SortFunc(review.Topics, func(a, b status.ReviewTopic) int { // topics with waiting records come first
 		return cmp.Or(min(len(b.Reasons), 1)-min(len(a.Reasons), 1), cmp.Compare(a.Topic, b.Topic))
 	})
-	if len(waiting) > 0 {
-		review.Show = "tidemark vault export --return " + r.Mirror
-		review.WriteTopic = "tidemark vault replay --return " + r.Mirror + " --waiting --only TOPIC" +
-			ReplayTarget(r.Bootstrap, r.Secured) + " --any-order"
+	review.Show = when(len(review.Entries) > 0, "tidemark vault export --return %s", r.Mirror)
+	review.Write, review.WriteTopic = "", ""
+	if len(review.Entries) == 0 || review.FailedOver {
+		return &review
 	}
-	if replayable := slices.DeleteFunc(slices.Clone(waiting), isOvertaken); len(replayable) > 0 {
+	review.WriteTopic = "tidemark vault replay --return " + r.Mirror + " --waiting --only TOPIC" +
+		ReplayTarget(r.Bootstrap, r.Secured) + " --any-order"
+	if replayable := slices.DeleteFunc(slices.Clone(review.Entries), isOvertaken); len(replayable) > 0 {
 		review.Write = replayCommand(r, "--return", selectorOf(replayable))
 	}
-	return review
+	return &review
 }
 
 // isOvertaken reports whether all waiting records of an entry have keys with newer values, so that a replay in order
@@ -119,14 +96,8 @@ func Overtaken(r *status.Review) string {
 		"table's rows back.", phrase.Count(records, "waiting record"), phrase.Names(topics))
 }
 
-// ReviewOf returns a finished return's review, which is never nil. An older node's response has no review, so ReviewOf derives
-// it from the status.
-func ReviewOf(r *status.ReturnStatus) *status.Review {
-	if r.Review != nil {
-		return r.Review
-	}
-	return NewReview(r, Waiting(r), nil)
-}
+// ReviewOf returns a return's review, which is never nil.
+func ReviewOf(r *status.ReturnStatus) *status.Review { return cmp.Or(r.Review, &status.Review{}) }
 
 // Recovery says what a finished return has left in the vault, and gives the command that replays it in order. The
 // command is empty if no waiting record can be replayed in order.
@@ -134,12 +105,12 @@ func Recovery(r *status.ReturnStatus) (left, command string) {
 	review := ReviewOf(r)
 	var records int64
 	var topics []string
-	for _, e := range review.Entries {
+	for _, e := range review.Waiting() {
 		records += e.Records
 		topics = append(topics, e.Topic)
 	}
 	switch {
-	case len(topics) > 0:
+	case len(review.Entries) > 0:
 		return fmt.Sprintf("The vault has %s of %s waiting for your review.",
 			phrase.Count(records, "record"), phrase.Names(topics)), review.Write
 	case r.Unsearched != "":
@@ -162,9 +133,6 @@ func (f Facts) withReview(s *status.Situation) {
 	waiting := ReviewOf(r).Entries
 	if len(waiting) == 0 {
 		return
-	}
-	for _, e := range waiting {
-		s.Waiting += e.Records
 	}
 	next, command := "Review them, and then replay or waive them.", f.command("return", "--status")
 	if len(r.Displaced) > 0 {

@@ -87,6 +87,9 @@ func Describe(f Facts) *status.Situation {
 		s = f.standby()
 		isOffered[status.OfferedByReturn] = f.Return != nil && f.Return.Phase == meta.ReturnDone
 	}
+	for _, e := range f.Owed {
+		s.Waiting += e.Records
+	}
 	if isOffered[status.OfferedByReturn] {
 		f.withReview(&s)
 		f.Owed = f.Return.Review.Without(f.Owed)

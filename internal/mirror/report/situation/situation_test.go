@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/returnplan/returnapi"
 	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/mirror/status"
 )
@@ -72,6 +73,15 @@ func back(kind string, old status.OldSource) change {
 
 func returning(r status.ReturnStatus) change {
 	r.Mirror, r.Bootstrap, r.StartedAt = "dr", []string{"kafka:9092"}, now-60_000
+	var review status.Review
+	for reason, tails := range map[string][]status.SavedTail{
+		returnapi.WaitsUndelivered: r.Unrecovered, returnapi.WaitsReview: r.Withheld, returnapi.WaitsOutput: r.Rewritten,
+	} {
+		for _, t := range tails {
+			review.Entries = append(review.Entries, status.ReviewEntry{SavedTail: t, Reason: reason})
+		}
+	}
+	r.Review = NewReview(&r, review, nil)
 	return func(f *Facts) { f.Return, f.ReturnedAt = &r, now-1000 }
 }
 

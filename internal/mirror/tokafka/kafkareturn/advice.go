@@ -2,6 +2,7 @@ package kafkareturn
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"slices"
 
@@ -225,4 +226,29 @@ func stepsAfterRestore(ret *meta.Return, st *status.ReturnStatus) []note.Note {
 		return note.After.Of("saved").For("`tidemark vault list` shows the records that the restore has saved.")
 	}
 	return nil
+}
+
+// warnOfSkipped names the records that groups have skipped in the previous return, which the next one no longer offers.
+func (svc *Service) warnOfSkipped(ctx context.Context, name string) []note.Note {
+	st, err := svc.Status(ctx, name)
+	problem, command := situation.Skipped(&st)
+	if err != nil || problem == "" {
+		return nil
+	}
+	text := "After this return, the previous one's skipped records can no longer be delivered. " + problem
+	return []note.Note{note.Loss.Of("skipped").Says("%s To deliver them first, run `%s`.", text, command)}
+}
+
+// warnOfUnreplayed returns a note if another replacement would take the place of one that still needs its replay.
+func (r *Restorer) warnOfUnreplayed(ctx context.Context, name string) []string {
+	st, err := r.Status(ctx, name)
+	if err != nil || len(st.Unrecovered) == 0 {
+		return nil
+	}
+	var entries []string
+	for _, t := range st.Unrecovered {
+		entries = append(entries, t.Entry)
+	}
+	return []string{fmt.Sprintf("The records that the previous restore removed have not been replayed. Replay them first if you "+
+		"want them, because afterwards that takes one command for each entry: %s.", phrase.Names(entries))}
 }

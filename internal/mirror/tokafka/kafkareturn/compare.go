@@ -1,6 +1,7 @@
 package kafkareturn
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -11,6 +12,7 @@ import (
 	"tidemark/internal/mirror/peer"
 	"tidemark/internal/mirror/report/situation"
 	"tidemark/internal/mirror/status"
+	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
 	"tidemark/internal/mirror/tokafka/replay"
 )
@@ -26,18 +28,15 @@ var opCompare = peer.Operation[[]status.ReviewEntry, map[string]status.Compariso
 	Name: "return-compare", Timeout: comparisonTime + 5*time.Second,
 }
 
-// Review is Status with a comparison of each topic's waiting records. The nodes compare those records with their mirrored
-// copies of Kafka's newer records.
-func (svc *Service) Review(ctx context.Context, name string) (status.ReturnStatus, error) {
-	st, err := svc.Status(ctx, name)
-	if err != nil || st.Review == nil || len(st.Review.Entries) == 0 {
-		return st, err
+// Compare adds a comparison of each topic's waiting records to a status's review. The nodes compare those records with the newer
+// ones in their logs.
+func (svc *Recovery) Compare(ctx context.Context, st *status.ReturnStatus) {
+	waiting := situation.ReviewOf(st).Waiting()
+	mirror, exists := svc.env.Node.Image().Mirror(st.Mirror)
+	if len(waiting) == 0 || !exists {
+		return
 	}
-	rec, err := svc.mirror(name)
-	if err != nil || rec.Return == nil {
-		return st, err
-	}
-	responses, _ := opCompare.Everywhere(ctx, svc.peers, name, st.Review.Entries) // the summary says what is not compared
+	responses, _ := opCompare.Everywhere(ctx, svc.peers, st.Mirror, waiting) // the summary says what is not compared
 	byEntry := map[string]status.Comparison{}
 	for _, response := range responses {
 		for id, c := range response {
@@ -46,8 +45,7 @@ func (svc *Service) Review(ctx context.Context, name string) (status.ReturnStatu
 			}
 		}
 	}
-	situation.AddComparisons(&st, byEntry, groupsByTopic(rec.Return))
-	return st, nil
+	situation.AddComparisons(st, byEntry, groupsByTopic(cmp.Or(mirror.Record.Return, &meta.Return{})))
 }
 
 // groupsByTopic returns the groups that a return has moved past a topic's tail, or that had offsets in a rebuilt topic.
@@ -69,19 +67,17 @@ func groupsByTopic(ret *meta.Return) map[string][]string {
 	return groups
 }
 
-func (svc *Service) serveCompare(
+func (svc *Recovery) serveCompare(
 	ctx context.Context, h peer.Header, waiting []status.ReviewEntry,
 ) (map[string]status.Comparison, error) {
-	rec, err := svc.mirror(h.Mirror)
-	if err != nil {
-		return nil, err
-	}
-	if rec.Return == nil || svc.env.VaultWriter == nil {
+	mirror, exists := svc.env.Node.Image().Mirror(h.Mirror)
+	if !exists || svc.env.VaultWriter == nil {
 		return nil, peer.ErrNoResult
 	}
 	ctx, cancel := context.WithTimeout(ctx, comparisonTime)
 	defer cancel()
 	deadline, _ := ctx.Deadline()
+	ret := mirror.Record.Return
 	var tails []status.SavedTail
 	for _, e := range waiting {
 		tails = append(tails, e.SavedTail)
@@ -101,7 +97,7 @@ func (svc *Service) serveCompare(
 		}
 		compare(ctx, job)
 		if job.Entry.Records <= comparedAtOnce && !job.IsPlaced() {
-			svc.aimAtMirrored(&job, rec.Return)
+			svc.aimHere(&job, ret, e.Divergence)
 		}
 		if job.Local != nil {
 			aimed = append(aimed, job)
@@ -116,13 +112,23 @@ func (svc *Service) serveCompare(
 }
 
 // replayOf returns the job that `vault replay --waiting` would run for an entry of this node, without a destination.
-func (svc *Service) replayOf(e status.ReviewEntry, tails []status.SavedTail) (job replay.Job, isHeld bool) {
+func (svc *Recovery) replayOf(e status.ReviewEntry, tails []status.SavedTail) (job replay.Job, isHeld bool) {
 	job = replay.Job{
 		Request: replay.Request{Topic: e.Topic, Partition: e.Partition, OpenTransactions: true},
 		Purpose: replay.ForReturn, WithOutput: true, Tails: tails,
 	}
-	if e.Reason == returnapi.WaitsSkipped {
+	recordOf := func(id string) *meta.LedgerRecord {
+		if stored, found := svc.env.Node.Image().LedgerEntry(id); found && stored.Record != nil {
+			return stored.Record
+		}
+		return &meta.LedgerRecord{}
+	}
+	switch own := recordOf(e.Entry); {
+	case e.Reason == returnapi.WaitsSkipped: // the records of a later outage are no part of this tail
 		job.Purpose = replay.ForSkipped
+		job.Tails = slices.DeleteFunc(slices.Clone(tails), func(t status.SavedTail) bool { return recordOf(t.Entry).Return != own.Return })
+	case own.Kind == meta.LedgerRemoved:
+		job.Purpose = replay.ForRestore
 	}
 	for _, entry := range svc.env.VaultWriter.EntriesOf(types.TopicPartition{Topic: e.Topic, Partition: e.Partition}) {
 		held := replay.Held{Entry: entry, Open: tasks.Opener(svc.env.VaultWriter, entry.ID)}
@@ -134,34 +140,46 @@ func (svc *Service) replayOf(e status.ReviewEntry, tails []status.SavedTail) (jo
 	return job, job.Open != nil
 }
 
-// aimAtMirrored makes the local log the job's destination, if this node leads the partition and has mirrored all that was
-// returned. The local log then has the records and offsets of Kafka's partition.
-func (svc *Service) aimAtMirrored(job *replay.Job, ret *meta.Return) {
-	returned, image := ret.Topic(job.Topic), svc.env.Node.Image()
-	if returned == nil {
+// aimHere makes the local log the job's destination, if this node leads the partition and a replay would find the same records.
+// That holds after a failover, and for a mirror that has all that was returned. ret and d may be nil.
+func (svc *Recovery) aimHere(job *replay.Job, ret *meta.Return, d *meta.Divergence) {
+	image := svc.env.Node.Image()
+	topic, exists := image.TopicByName(job.Topic)
+	if !exists {
 		return
 	}
-	end := endOfCopy(returned, job.Partition)
-	id, rec := mirrorOf(image, end)
-	partition, isHosted := svc.env.Node.Partition(id, job.Partition)
+	rec, _ := image.Partition(topic.ID, job.Partition)
+	partition, isHosted := svc.env.Node.Partition(topic.ID, job.Partition)
 	if rec == nil || !isHosted || rec.Leader != svc.env.Node.NodeID() {
+		return
+	}
+	id, end := topic.ID, types.Offset(0)
+	if rec.IsMirror() {
+		id = cmp.Or(rec.Mirror.SourceTopicID, id)
+		if returned := ret.Topic(job.Topic); returned != nil {
+			id, end = returned.KafkaID, returned.KafkaEnd(int(keptPartition(returned, job.Partition).Partition))
+		} else if d != nil { // a restore has replaced the topic
+			id = d.TopicID
+		}
+		_, rec = localstate.MirrorOf(image, types.TopicPartition{Topic: job.Topic, Partition: job.Partition}, id)
+	}
+	if rec == nil {
 		return
 	}
 	local, err := replay.LogOf(partition, rec.LeaderEpoch)
 	if err != nil {
 		return
 	}
-	if _, committed, _ := local.Bounds(); committed < end.To {
+	if _, committed, _ := local.Bounds(); committed < end {
 		return
 	}
-	topic, _ := image.Topic(id)
-	job.Local, job.TopicID = local, returned.KafkaID
-	job.Partitions, job.LocalSibling = topic.Record.Partitions, svc.InSyncReplicas(id)
+	job.Local, job.TopicID = local, id
+	job.Partitions, job.LocalSibling = topic.Record.Partitions, svc.InSyncReplicas(topic.ID)
 	job.Settings = replay.SettingsOf(svc.env.Config.Topic(topic.Record.Configs))
 }
 
 // InSyncReplicas returns a replay.Request.LocalSibling for one of this cluster's topics.
-func (svc *Service) InSyncReplicas(topic types.TopicID) func(partition int32) replay.Log {
+func (svc *Recovery) InSyncReplicas(topic types.TopicID) func(partition int32) replay.Log {
 	return func(n int32) replay.Log {
 		rec, _ := svc.env.Node.Image().Partition(topic, n)
 		partition, isHosted := svc.env.Node.Partition(topic, n)

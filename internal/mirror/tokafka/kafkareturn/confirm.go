@@ -13,6 +13,7 @@ import (
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/peer"
+	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
 	"tidemark/internal/mirror/tokafka/ledger"
 	"tidemark/internal/storage/log"
 	"tidemark/internal/storage/vault"
@@ -45,7 +46,7 @@ func claimOf(e vault.Entry) claim {
 		TopicPartition: types.TopicPartition{Topic: e.Topic, Partition: e.Partition}, Cause: e.Cause,
 		KafkaID: e.AtKafka.TopicID, NextEpoch: e.AtKafka.NextEpoch, entry: e.ID, records: e.Records, at: *e.AtKafka,
 	}
-	c.From, c.To = rangeAtKafka(e)
+	c.From, c.To = ledger.RangeAtKafka(e)
 	if len(e.Epochs) > 0 {
 		c.Epoch = e.Epochs[len(e.Epochs)-1].Epoch
 	}
@@ -92,7 +93,7 @@ func (svc *Service) confirmEntries() {
 			pending, err = svc.confirm(ctx, image, pending)
 		}
 		if err == nil && mayCleanUp {
-			mayCleanUp, err = svc.cleanUpRoundTrips(image, pending)
+			mayCleanUp, err = svc.recovery.CleanUpRoundTrips(image, partitionsOf(pending))
 		}
 		if clock.Since(ctx, kafkaCheckedAt) >= kafkaCheckInterval {
 			var failed error
@@ -118,17 +119,9 @@ func (svc *Service) confirmEntries() {
 // claims lists the entries that await confirmation, and notes on new ones where they belong.
 func (svc *Service) claims(image *meta.Image) (list []claim, err error) {
 	entries, err := svc.env.Vault.List()
-	isSkipped := map[string]bool{} // Kafka has these records, but groups still need them delivered
-	for mirror := range image.Mirrors() {
-		if ret := mirror.Record.Return; ret != nil {
-			for _, t := range svc.skippedTails(ret, entries) {
-				isSkipped[t.Entry] = true
-			}
-		}
-	}
 	for _, e := range entries {
 		// A return gives a truncated tail's offsets to other records, perhaps in the same leader epoch.
-		if len(e.Replays) > 0 || len(e.Epochs) == 0 || isSkipped[e.ID] || e.Truncated != nil {
+		if len(e.Replays) > 0 || len(e.Epochs) == 0 || e.Truncated != nil || fate.IsSkipped(image, ledger.EntryOf(image, &e)) {
 			continue
 		}
 		if at := returnedTo(image, e); e.AtKafka == nil && at != nil {
@@ -160,22 +153,13 @@ func isOfEarlierReturn(image *meta.Image, e vault.Entry) bool {
 	return false
 }
 
-// rangeAtKafka returns Kafka's offsets for an entry that has an AtKafka.
-func rangeAtKafka(e vault.Entry) (from, to types.Offset) {
-	from, to = e.KafkaOffset(e.From), e.KafkaOffset(e.To-1)+1
-	if r := e.AtKafka.Renumbered; r != nil {
-		return min(from, r.Begin), r.End
-	}
-	return from, to
-}
-
 // mayHaveTruncated reports whether a return may have moved the records that were written here to the vault.
 // A forced abort does not record the phase that it has interrupted.
 func mayHaveTruncated(ret *meta.Return) bool { return ret.Committed() || ret.Force }
 
 // returnedTo returns where a mirror's newest return has copied an entry's records, or nil.
 func returnedTo(image *meta.Image, e vault.Entry) *vault.AtKafka {
-	entry := ledger.FactsOf(image, &e).Entry
+	entry := ledger.EntryOf(image, &e)
 	for mirror := range image.Mirrors() {
 		ret := mirror.Record.Return
 		if !fate.WasCopiedBy(ret, entry) || !mayHaveTruncated(ret) {
@@ -195,18 +179,8 @@ func returnedTo(image *meta.Image, e vault.Entry) *vault.AtKafka {
 	return nil
 }
 
-// mirrorOf returns the partition that mirrors a claim's Kafka partition, or nil. Until it has
-// accepted a fetch, its log may still hold the records that were written here.
 func mirrorOf(image *meta.Image, c claim) (types.TopicID, *meta.PartitionRecord) {
-	t, ok := image.TopicByName(c.Topic)
-	if !ok || c.KafkaID.IsZero() {
-		return types.TopicID{}, nil
-	}
-	rec, _ := image.Partition(t.ID, c.Partition)
-	if rec == nil || !rec.IsMirror() || !rec.Mirror.Copied || rec.Mirror.WasWritable || !host.IsSourceTopic(image, meta.PartitionID{Topic: t.ID, Number: c.Partition}, c.KafkaID) {
-		return t.ID, nil
-	}
-	return t.ID, rec
+	return localstate.MirrorOf(image, c.TopicPartition, c.KafkaID)
 }
 
 var opConfirm = peer.Operation[[]claim, []proof]{

@@ -9,6 +9,7 @@ import (
 	"tidemark/internal/base/clock"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/tokafka/ledger"
 	"tidemark/internal/mirror/tokafka/logcopy"
 	"tidemark/internal/storage/batch"
 	"tidemark/internal/storage/log"
@@ -24,23 +25,9 @@ const consistentInterval = 10 * time.Second
 
 func isOpenConsistent(e vault.Entry) bool { return e.Cause == log.CauseConsistent && !e.IsReplayed() }
 
-// describeConsistent returns the ledger record for a consistent failover's entry whose records are still missing. It returns
-// nil for any other entry.
-func describeConsistent(image *meta.Image, e vault.Entry) *meta.LedgerRecord {
-	rec, _ := image.Partition(e.TopicID, e.Partition)
-	if !isOpenConsistent(e) || e.DataRecords() == 0 || rec == nil || len(rec.Promotions) == 0 {
-		return nil
-	}
-	return &meta.LedgerRecord{
-		Mirror: rec.Promotions[len(rec.Promotions)-1].Mirror, Kind: meta.LedgerLost, Truncated: true, State: meta.LedgerOwed,
-		Topic: e.Topic, Partition: e.Partition, From: e.From, To: e.To, Records: e.DataRecords(), TopicID: e.TopicID,
-		SavedAt: e.At,
-	}
-}
-
 // markFoundAtKafka closes a consistent failover's entries whose records are also in a saved tail of Kafka, if that tail has
 // been replayed or a finished return accounts for it. It updates the closed entries in the slice too.
-func (svc *Service) markFoundAtKafka(image *meta.Image, entries []vault.Entry) (err error) {
+func (svc *Recovery) markFoundAtKafka(image *meta.Image, entries []vault.Entry) (err error) {
 	for i, e := range entries {
 		if !isOpenConsistent(e) {
 			continue
@@ -49,8 +36,8 @@ func (svc *Service) markFoundAtKafka(image *meta.Image, entries []vault.Entry) (
 			if tail.Cause != vault.CauseSourceTail || tail.From > e.From || tail.To < e.To {
 				return false
 			}
-			_, isOfReturn := svc.tallyOf(image, tail, nil)
-			return svc.reads.isIn(svc.env.VaultWriter, e.ID, tail.ID) && (isOfReturn || tail.IsReplayed())
+			mirror, _ := incidentOf(image, ledger.FactsOf(image, &tail))
+			return svc.reads.isIn(svc.env.VaultWriter, e.ID, tail.ID) && (mirror != "" || tail.IsReplayed())
 		}
 		if slices.ContainsFunc(svc.env.VaultWriter.EntriesOf(partitionOf(e)), isSuccessor) {
 			found := vault.Replay{Topic: e.Topic, Partition: e.Partition, At: svc.env.Node.Now()}
@@ -66,7 +53,7 @@ func partitionOf(e vault.Entry) types.TopicPartition {
 }
 
 // noticeConsistent wakes watchConsistent if the vault has an open entry of a consistent failover. It does not block.
-func (svc *Service) noticeConsistent(entries []vault.Entry) {
+func (svc *Recovery) noticeConsistent(entries []vault.Entry) {
 	if !slices.ContainsFunc(entries, isOpenConsistent) {
 		return
 	}
@@ -85,7 +72,7 @@ type consistentStep struct {
 }
 
 // watchConsistent compares the entries with the local logs, after the failover and once the mirror has resumed.
-func (svc *Service) watchConsistent() {
+func (svc *Recovery) watchConsistent() {
 	var done map[consistentStep]bool
 	for ctx := svc.env.Ctx; ctx.Err() == nil; _, _ = clock.Wait(ctx, consistentInterval, svc.consistentWake) {
 		entries, _ := svc.env.Vault.List() // it lists what is in memory
@@ -104,7 +91,7 @@ func (svc *Service) watchConsistent() {
 
 // compareWithLog compares an entry with its partition's log. It returns true if the comparison need not be repeated until the
 // partition changes its role.
-func (svc *Service) compareWithLog(rec *meta.PartitionRecord, e vault.Entry) bool {
+func (svc *Recovery) compareWithLog(rec *meta.PartitionRecord, e vault.Entry) bool {
 	p, held := svc.env.Node.Partition(e.TopicID, e.Partition)
 	if !held {
 		return false
@@ -135,7 +122,7 @@ func (svc *Service) compareWithLog(rec *meta.PartitionRecord, e vault.Entry) boo
 	return err == nil
 }
 
-func (svc *Service) markMirroredAgain(e vault.Entry, local logcopy.Log) error {
+func (svc *Recovery) markMirroredAgain(e vault.Entry, local logcopy.Log) error {
 	each := func(visit func(*batch.Header, []byte) error) error { return logcopy.EachBatch(local, e.From, visit) }
 	if local.Start > e.From || !hasAllBatches(svc.env.VaultWriter, e.ID, each) {
 		return nil
@@ -148,7 +135,7 @@ func (svc *Service) markMirroredAgain(e vault.Entry, local logcopy.Log) error {
 // saveAborted makes a second entry for the records that precede e in the log, and whose commit markers are in e. The log keeps
 // those records only as aborted records, until retention or compaction removes them.
 // The promotion has committed the completed transactions, so they are left out.
-func (svc *Service) saveAborted(e vault.Entry, below logcopy.Log, completed meta.MarkerEpochs) error {
+func (svc *Recovery) saveAborted(e vault.Entry, below logcopy.Log, completed meta.MarkerEpochs) error {
 	var markers []byte // the first marker of each producer
 	isEnded := map[types.ProducerID]bool{}
 	err := svc.env.VaultWriter.Batches(e.ID, func(h *batch.Header, raw []byte) error {

@@ -2,175 +2,120 @@ package kafkareturn
 
 import (
 	"context"
-	"fmt"
 	"slices"
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/fate"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/mirror/tokafka/ledger"
-	"tidemark/internal/storage/vault"
 )
-
-// record returns a tail's form in the ledger.
-func (t savedTail) record(mirror, kind string) *meta.LedgerRecord {
-	r := &meta.LedgerRecord{
-		Mirror: mirror, Kind: kind, State: meta.LedgerOwed,
-		Topic: t.Topic, Partition: t.Partition, From: t.From, To: t.To, Records: t.Records, TopicID: t.KafkaID, SavedAt: t.SavedAt,
-		Carried: t.Carried != nil, Truncated: t.Truncated, Older: t.Older,
-		Divergence: t.Divergence, ReturnEnd: t.ReturnEnd, Compacted: t.Compacted,
-	}
-	switch {
-	case t.Partial:
-		r.State = meta.LedgerPartial
-	case t.Replayed:
-		r.State = meta.LedgerDelivered
-	}
-	return r
-}
-
-// tailOf reverses savedTail.record.
-func tailOf(e ledger.Entry) savedTail {
-	t := savedTail{
-		Replayed: e.State != meta.LedgerOwed, Partial: e.State == meta.LedgerPartial,
-		Older: e.Older, Displaced: e.Kind == meta.LedgerDisplaced, KafkaID: e.TopicID, SavedAt: e.SavedAt,
-		SavedTail: status.SavedTail{
-			Entry: e.ID, Topic: e.Topic, Partition: e.Partition, From: e.From, To: e.To, Records: e.Records,
-			Truncated: e.Truncated, Compacted: e.Compacted, Divergence: e.Divergence, ReturnEnd: e.ReturnEnd,
-		},
-	}
-	if e.Carried {
-		t.Carried = &e.Replay
-	}
-	return t
-}
 
 // holdings are what the vaults have for a mirror.
 type holdings struct {
 	ledger.View
+	mirror *meta.MirrorRecord
+	// listed has the entries that a status names.
+	listed []fate.Listed
 	// err says why entries may be missing.
 	err error
 }
 
-func (svc *Service) holdingsOf(ctx context.Context, mirror string) (h holdings) {
+// read asks all running nodes.
+func (svc *Recovery) read(ctx context.Context, rec *meta.MirrorRecord) holdings {
+	h := holdings{mirror: rec}
 	if svc.env.VaultWriter != nil {
-		h.View, h.err = svc.ledger.View(ctx, mirror)
+		h.View, h.err = svc.ledger.View(ctx, rec.Name)
 	}
+	h.listed = fate.Survey(rec, h.Entries, func(id string) bool { return h.Tallies[id].Overtaken > 0 })
 	return h
 }
 
+// readIfWaiting is read, but asks no other node unless the ledger has waiting records.
+func (svc *Recovery) readIfWaiting(ctx context.Context, rec *meta.MirrorRecord) holdings {
+	if svc.env.VaultWriter != nil {
+		stored := fate.Survey(rec, svc.ledger.Stored(ctx, rec.Name), func(string) bool { return false })
+		if slices.ContainsFunc(stored, func(l fate.Listed) bool { return l.Waits != "" }) {
+			return svc.read(ctx, rec)
+		}
+	}
+	return holdings{mirror: rec}
+}
+
 // held returns the entries of some kinds that a node has, which may be down.
-func (h holdings) held(kinds ...string) []ledger.Entry {
-	return slices.DeleteFunc(slices.Clone(h.Entries), func(e ledger.Entry) bool {
+func (h holdings) held(kinds ...string) []fate.Record {
+	return slices.DeleteFunc(slices.Clone(h.Entries), func(e fate.Record) bool {
 		return !slices.Contains(kinds, e.Kind) || len(e.Holders) == 0
 	})
 }
 
-func (h holdings) tails(rec *meta.MirrorRecord) (tails []savedTail) {
-	for _, e := range h.held(meta.LedgerTail, meta.LedgerDisplaced) {
-		tails = append(tails, tailOf(e))
+// waiting counts an entry's waiting records. Without a running holder's tally, that is an upper bound.
+func (h holdings) waiting(l fate.Listed) int64 {
+	if t, isCounted := h.Tallies[l.ID]; isCounted {
+		return min(l.Records, t.Records-t.Written)
 	}
-	for _, id := range h.Damaged {
-		tails = append(tails, describeDamaged(rec.Return, vault.Entry{ID: id, Damaged: "unreadable"})...)
-	}
-	return tails
+	return l.Records
 }
 
-// tailsToDeliver is a driving.Tails. Tails that an earlier return has left stay the operator's decision.
-func (svc *Service) tailsToDeliver(
+// owed returns the waiting entries, except those that the status of some operations offers.
+func (h holdings) owed(offeredBy ...string) (owed []status.OwedEntry) {
+	for _, l := range h.listed {
+		if l.Waits != "" && !slices.Contains(offeredBy, l.OfferedBy) {
+			owed = append(owed, status.OwedEntry{
+				Entry: l.ID, Topic: l.Topic, Partition: l.Partition, Records: h.waiting(l), Reason: l.Owed, OfferedBy: l.OfferedBy,
+			})
+		}
+	}
+	return owed
+}
+
+// Owed returns the entries of a mirror's review, with the reasons that apply outside it.
+func (svc *Recovery) Owed(ctx context.Context, name string) []status.OwedEntry {
+	mirror, exists := svc.env.Node.Image().Mirror(name)
+	if !exists {
+		return nil
+	}
+	return svc.readIfWaiting(ctx, mirror.Record).owed()
+}
+
+// TailsToDeliver returns the open tails of the topics that a return delivers, in the order of their replay, and the topics that
+// have others. Tails that an earlier return has left stay the operator's decision.
+func (svc *Recovery) TailsToDeliver(
 	ctx context.Context, rec *meta.MirrorRecord,
 ) (open []status.SavedTail, delivered []string, err error) {
-	h := svc.holdingsOf(ctx, rec.Name)
-	var tails []savedTail
-	for _, e := range h.held(meta.LedgerTail) {
+	h := svc.read(ctx, rec)
+	for _, e := range fate.WithoutShorter(h.held(meta.LedgerTail)) {
 		if t := rec.Return.Topic(e.Topic); t == nil || !t.Deliver || e.Return != rec.Return.ID || e.Carried || e.Older {
 			continue
 		}
-		tails = append(tails, tailOf(e))
+		if e.State == meta.LedgerOwed {
+			open = append(open, tailOf(e, fate.Advice{}))
+		}
 		if e.State != meta.LedgerOwed || h.Tallies[e.ID].Written > 0 {
 			delivered = append(delivered, e.Topic)
 		}
 	}
-	return unreplayed(tails), delivered, h.err
+	return open, delivered, h.err
 }
 
-func (h holdings) skipped(rec *meta.MirrorRecord) (tails []savedTail) {
-	for _, e := range h.held(meta.LedgerSkipped) {
-		if e.Return == rec.Return.ID {
-			tails = append(tails, tailOf(e))
-		}
-	}
-	return tails
-}
-
-func (h holdings) removed(topics map[string]meta.ReplacedTopic) (removed []removedEntry) {
-	for _, e := range h.held(meta.LedgerRemoved) {
-		if _, isListed := slices.BinarySearch(topics[e.Topic].Entries, e.ID); isListed {
-			removed = append(removed, removedEntry{savedTail: tailOf(e), Successor: e.Successor, Start: e.Start})
-		}
-	}
-	return removed
-}
-
-// owed returns the open entries, except those of a return in progress.
-func (h holdings) owed() (owed []status.OwedEntry) {
-	for _, e := range h.Entries {
-		if !e.IsOpen() || e.Pending && len(e.Holders) > 0 {
-			continue
-		}
-		o := status.OwedEntry{Entry: e.ID, Topic: e.Topic, Partition: e.Partition, Records: e.Records}
-		d := fate.Decide(fate.Facts{Record: &e.LedgerRecord})
-		o.Reason, o.OfferedBy = d.Owed, d.OfferedBy
-		owed = append(owed, o)
-	}
-	return owed
-}
-
-// notOffered returns the open entries that the replay of no return or restore covers.
-func (h holdings) notOffered() []status.OwedEntry {
-	return slices.DeleteFunc(h.owed(), func(e status.OwedEntry) bool { return e.OfferedBy != "" })
-}
-
-// Owed returns a mirror's open entries. They include the tails that an aborted return may have deleted at Kafka.
-func (svc *Service) Owed(ctx context.Context, name string) []status.OwedEntry {
-	rec, err := svc.mirror(name)
-	if err != nil || svc.env.VaultWriter == nil {
+// Unreplayed returns the plans that a new return takes over, because a mirror stores only its newest return. They are those of
+// the topics whose tails may still wait.
+func (svc *Recovery) Unreplayed(ctx context.Context, rec *meta.MirrorRecord) []meta.ReturnTopic {
+	last := rec.Return
+	isDeleted := func(t meta.ReturnTopic) bool { return rec.HasDeleted(t.KafkaID) }
+	if last == nil {
 		return nil
 	}
-	var h holdings
-	h.Entries = svc.ledger.Stored(ctx, name)
-	if rec.Return == nil || rec.Return.Phase != meta.ReturnAborted {
-		return h.owed()
+	if last.Phase != meta.ReturnDone { // the new plan covers an aborted return's own tails
+		return slices.DeleteFunc(slices.Clone(last.Unreplayed), isDeleted)
 	}
-	isOfAborted := map[string]bool{}
-	for i, e := range h.Entries {
-		if e.Kind == meta.LedgerTail {
-			isOfAborted[e.ID] = e.Return == rec.Return.ID && !e.Carried
-			h.Entries[i].Pending = false
-		}
+	h := svc.read(ctx, rec)
+	isLeft := map[string]bool{}
+	for _, l := range h.listed {
+		isLeft[l.Topic] = isLeft[l.Topic] || l.Kind == meta.LedgerTail && l.List != fate.Unlisted
 	}
-	owed := h.owed()
-	for i, e := range owed {
-		if isOfAborted[e.Entry] && e.Reason == status.OwedLeftOver {
-			owed[i].Reason = status.OwedAborted
-		}
-	}
-	return owed
-}
-
-// Waive records that the operator has purged this node's copy of a vault entry. For an entry that this node does not have,
-// it reports whether the ledger has given it up, because no other node has it either.
-func (svc *Service) Waive(ctx context.Context, id string) (bool, error) {
-	changed, err := svc.ledger.Waive(ctx, id)
-	if err != nil {
-		return false, fmt.Errorf("the metadata still lists entry %s, so repeat the purge: %w", id, err)
-	}
-	return changed, nil
-}
-
-// EnterVault updates the ledger, and so the states of this node's vault entries. It waits for at most a second.
-func (svc *Service) EnterVault(ctx context.Context) {
-	if svc.env.VaultWriter != nil {
-		svc.ledger.Enter(ctx)
-	}
+	isIncomplete := h.unsearched(svc.env.Node.Image()) != ""
+	return slices.DeleteFunc(slices.Concat(last.Unreplayed, last.Topics), func(t meta.ReturnTopic) bool {
+		isNeeded := isLeft[t.Name] || isIncomplete && t.Replay != nil
+		return !isNeeded || isDeleted(t)
+	})
 }

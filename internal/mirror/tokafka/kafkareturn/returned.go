@@ -1,21 +1,29 @@
 package kafkareturn
 
 import (
+	"cmp"
 	"context"
 	"math"
 	"slices"
 
-	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/peer"
 	"tidemark/internal/mirror/status"
-	"tidemark/internal/storage/vault"
+	"tidemark/internal/mirror/tokafka/ledger"
 )
 
-var opReturned = peer.Operation[peer.None, []savedTail]{Name: "return-returned", Timeout: peer.StatusTimeout, Field: peer.FieldReturn}
+var opReturned = peer.Operation[peer.None, []returnedEntry]{
+	Name: "return-returned", Timeout: peer.StatusTimeout, Field: peer.FieldReturn,
+}
+
+// returnedEntry is one node's copy of records that a return has written to Kafka.
+type returnedEntry struct {
+	status.SavedTail
+	Replayed bool
+}
 
 // serveReturned lists this node's entries with records that the newest return has copied, by their offsets at Kafka.
-func (svc *Service) serveReturned(_ context.Context, r peer.Header, _ peer.None) (tails []savedTail, err error) {
+func (svc *Service) serveReturned(_ context.Context, r peer.Header, _ peer.None) (tails []returnedEntry, err error) {
 	rec, err := svc.mirror(r.Mirror)
 	if err != nil {
 		return nil, err
@@ -29,30 +37,11 @@ func (svc *Service) serveReturned(_ context.Context, r peer.Header, _ peer.None)
 		if local, _ := svc.env.Node.Image().Partition(e.TopicID, e.Partition); local != nil && local.Mirror == nil {
 			continue // the topic was created here, and the return was aborted before it replaced it
 		}
-		tails = append(tails, describeReturned(e))
+		t := status.SavedTail{Topic: e.Topic, Partition: e.Partition, Entry: e.ID, Records: e.Records}
+		t.From, t.To = ledger.RangeAtKafka(e)
+		tails = append(tails, returnedEntry{t, e.IsReplayed()})
 	}
 	return tails, err
-}
-
-// describeLost lists an entry if Kafka has lost records of it that the newest return wrote. Those of an earlier return
-// are left out, because they may have become a tail that is replayed from another entry.
-func describeLost(ret *meta.Return, e vault.Entry) []savedTail {
-	isLost := e.AtKafka != nil && e.AtKafka.Lost && !isMarkedLost(e) && e.Cause != vault.CauseSourceTail
-	if !isLost || e.Records == 0 || ret.Topic(e.Topic) == nil || e.At < ret.StartedAt {
-		return nil
-	}
-	tail := describeReturned(e)
-	tail.Displaced = true
-	tail.Replayed = isReplayedInto(e, e.Topic) // a partial replay has written all that a repeat would
-	return []savedTail{tail}
-}
-
-// describeReturned describes an entry that has an AtKafka by its offsets at Kafka.
-func describeReturned(e vault.Entry) savedTail {
-	tail := savedTail{Replayed: e.IsReplayed()}
-	tail.SavedTail = status.SavedTail{Topic: e.Topic, Partition: e.Partition, Entry: e.ID, Records: e.Records}
-	tail.From, tail.To = rangeAtKafka(e)
-	return tail
 }
 
 // NotMirroredAgain returns the vault entries with records that the newest return has moved to Kafka, and that the
@@ -63,7 +52,7 @@ func (svc *Service) NotMirroredAgain(ctx context.Context, st *status.Status) []s
 		return nil
 	}
 	found, _ := opReturned.Everywhere(ctx, svc.peers, st.Mirror, peer.None{})
-	tails := unreplayed(slices.Concat(found...))
+	tails := unconfirmed(slices.Concat(found...))
 	if len(tails) == 0 {
 		return nil
 	}
@@ -82,4 +71,24 @@ func (svc *Service) NotMirroredAgain(ctx context.Context, st *status.Status) []s
 	return slices.DeleteFunc(tails, func(t status.SavedTail) bool {
 		return t.To <= mirrored[types.TopicPartition{Topic: t.Topic, Partition: t.Partition}]
 	})
+}
+
+// unconfirmed returns one entry for each range that no node has confirmed, without those inside another.
+func unconfirmed(all []returnedEntry) (left []status.SavedTail) {
+	rank := map[bool]int{true: 1}
+	slices.SortFunc(all, func(a, b returnedEntry) int {
+		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition),
+			cmp.Compare(a.From, b.From), cmp.Compare(b.To, a.To), rank[b.Replayed]-rank[a.Replayed])
+	})
+	var last returnedEntry
+	for _, t := range all {
+		if t.Topic == last.Topic && t.Partition == last.Partition && t.To <= last.To {
+			continue
+		}
+		last = t
+		if !t.Replayed {
+			left = append(left, t.SavedTail)
+		}
+	}
+	return left
 }

@@ -13,32 +13,50 @@ import (
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/report/situation"
 	"tidemark/internal/mirror/status"
+	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
 	"tidemark/internal/mirror/tokafka/ledger"
-	"tidemark/internal/storage/vault"
 )
 
-// addReview builds the review of a finished return from the entries that its status lists, and from the other entries that its
-// incident has left open.
-func (svc *Service) addReview(ctx context.Context, st *status.ReturnStatus, h holdings) error {
-	rec, err := svc.mirror(st.Mirror)
-	if err != nil || rec.Return == nil {
-		return err
+// AddToReturn adds a mirror's waiting records to the status of its newest return, which is empty if it has had none.
+func (svc *Recovery) AddToReturn(ctx context.Context, rec *meta.MirrorRecord, st *status.ReturnStatus) {
+	image, ret := svc.env.Node.Image(), rec.Return
+	review := status.Review{FailedOver: rec.Want == meta.WantStopped || ret != nil && localstate.AnyWritable(image, ret)}
+	var h holdings
+	var delivered map[string]int64
+	offeredBy := []string{fate.ByRestore}
+	if ret != nil && ret.Phase == meta.ReturnDone {
+		h = svc.read(ctx, rec)
+		h.addReturned(image, st)
+		others := h.others()
+		review.Others, review.Removable = slices.Sorted(maps.Keys(others)), svc.removable(ctx, ret, others)
+		delivered, offeredBy = h.delivered(), append(offeredBy, fate.ByReturn)
+	} else {
+		h = svc.readIfWaiting(ctx, rec)
 	}
-	waiting := waitingEntries(st, rec.Return, h)
-	if len(waiting)+len(h.Tallies) == 0 {
-		return nil
+	if review.FailedOver { // the replays of both operations write to Kafka
+		offeredBy = nil
 	}
-	st.Review = situation.NewReview(st, waiting, h.delivered(rec.Return))
-	if wouldSplitTransaction(rec.Return, waiting) {
+	st.Owed = h.owed(offeredBy...)
+	review.Entries, review.ByID = h.reviewEntries()
+	if len(review.Entries)+len(review.ByID)+len(review.Others) == 0 {
+		return
+	}
+	st.Review = situation.NewReview(st, review, delivered)
+	if wouldSplitTransaction(ret, review.Entries) {
 		st.Review.Write = ""
 	}
+}
+
+// others returns the tallies of the incident's entries that the review does not list as waiting.
+func (h holdings) others() map[string]ledger.Tally {
 	others := maps.Clone(h.Tallies)
-	for _, e := range waiting {
-		delete(others, e.Entry)
+	maps.DeleteFunc(others, func(_ string, t ledger.Tally) bool { return t.Mirror == "" })
+	for _, l := range h.listed {
+		if l.Waits != "" {
+			delete(others, l.ID)
+		}
 	}
-	st.Review.Others = slices.Sorted(maps.Keys(others))
-	st.Review.Removable = svc.removable(ctx, rec.Return, others)
-	return nil
+	return others
 }
 
 // wouldSplitTransaction reports whether the replay that the review offers would write only a part of a transaction. The
@@ -51,34 +69,21 @@ func wouldSplitTransaction(ret *meta.Return, waiting []status.ReviewEntry) bool 
 	})
 }
 
-// waitingEntries returns the entries of a review in the order of their replay. The status's lists have one entry for
-// all copies of a tail.
-func waitingEntries(st *status.ReturnStatus, ret *meta.Return, h holdings) []status.ReviewEntry {
-	waiting := situation.Waiting(st)
-	index := map[string]int{}
-	for i, e := range waiting {
-		index[e.Entry] = i
-	}
-	for _, e := range h.Entries {
-		d := fate.Decide(fate.Facts{Record: &e.LedgerRecord, Return: ret, HasProgress: h.Tallies[e.ID].Overtaken > 0})
-		i, isListed := index[e.ID]
-		switch {
-		case d.Waits == "":
-		case isListed:
-			waiting[i].Reason = d.Waits
-		case d.IsOfIncident && d.OfferedBy == "":
-			waiting = append(waiting, status.ReviewEntry{SavedTail: tailOf(e).SavedTail, Reason: d.Waits})
+// reviewEntries returns status.Review's Entries and ByID.
+func (h holdings) reviewEntries() (selected, byID []status.ReviewEntry) {
+	for _, l := range h.listed {
+		t := h.Tallies[l.ID]
+		e := status.ReviewEntry{SavedTail: tailOf(l.Record, l.Advice), Reason: l.Waits, FirstAt: t.FirstAt, LastAt: t.LastAt}
+		e.Records = h.waiting(l)
+		e.Overtaken = min(t.Overtaken, e.Records)
+		if l.IsSelected {
+			selected = append(selected, e)
+		} else if l.Waits != "" {
+			byID = append(byID, e)
 		}
 	}
-	sortConsistentFirst(waiting)
-	for i, e := range waiting {
-		if t, counted := h.Tallies[e.Entry]; counted {
-			waiting[i].Records = min(e.Records, t.Records-t.Written)
-			waiting[i].Overtaken = min(t.Overtaken, waiting[i].Records)
-			waiting[i].FirstAt, waiting[i].LastAt = t.FirstAt, t.LastAt
-		}
-	}
-	return waiting
+	sortConsistentFirst(selected)
+	return selected, byID
 }
 
 // sortConsistentFirst puts the records that a consistent failover has removed before the tails, which are newer.
@@ -96,48 +101,17 @@ func sortConsistentFirst(waiting []status.ReviewEntry) {
 }
 
 // delivered counts what a return's delivery and the replays after it have written, by topic.
-func (h holdings) delivered(ret *meta.Return) map[string]int64 {
-	var tails []savedTail
+func (h holdings) delivered() map[string]int64 {
+	var written []fate.Record
 	for _, e := range h.held(meta.LedgerTail, meta.LedgerSkipped) {
-		if e.Return == ret.ID && h.Tallies[e.ID].Written > 0 {
-			t := tailOf(e)
-			t.Replayed = false
-			tails = append(tails, t)
+		if e.Return == h.mirror.Return.ID && h.Tallies[e.ID].Written > 0 {
+			e.State = meta.LedgerOwed // so that a shorter copy is left out in any state
+			written = append(written, e)
 		}
 	}
 	counts := map[string]int64{}
-	for _, t := range unreplayed(tails) { // unreplayed leaves out the shorter copies of a tail
-		counts[t.Topic] += h.Tallies[t.Entry].Written
+	for _, e := range fate.WithoutShorter(written) {
+		counts[e.Topic] += h.Tallies[e.ID].Written
 	}
 	return counts
-}
-
-// tallyOf describes an entry of this node if it belongs to the incident of a mirror's newest return. r may be nil.
-func (svc *Service) tallyOf(image *meta.Image, e vault.Entry, r *meta.LedgerRecord) (t ledger.Tally, found bool) {
-	f := ledger.FactsOf(image, &e)
-	if !f.IsEntered {
-		f.Record = r
-	}
-	for mirror := range image.Mirrors() {
-		if f.Record != nil && f.Record.Mirror != mirror.ID {
-			continue
-		}
-		f.Return = mirror.Record.Return
-		if d := fate.Decide(f); d.IsOfIncident {
-			t.Mirror, t.Purge = mirror.ID, d.Purge
-		}
-	}
-	t.Partition = partitionOf(e)
-	t.Records = e.DataRecords()
-	isSkipped := r != nil && r.Kind == meta.LedgerSkipped
-	for _, done := range e.Replays {
-		written := min(done.Records, t.Records)
-		if done.Topic == e.Topic && (done.Delivered || !isSkipped) && written >= t.Written {
-			t.Written, t.Overtaken = written, done.Overtaken
-		}
-	}
-	if isSkipped && r.IsOpen() {
-		t.FirstAt, t.LastAt = svc.reads.timeAt(svc.env.VaultWriter, e.ID, r.From), e.MaxTimestamp
-	}
-	return t, t.Mirror != ""
 }

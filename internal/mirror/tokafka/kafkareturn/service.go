@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/adoption"
 	"tidemark/internal/core/standby/sourceloss"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/mirror/host"
@@ -18,7 +19,6 @@ import (
 	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
 	"tidemark/internal/mirror/tokafka/kafkareturn/planning"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
-	"tidemark/internal/mirror/tokafka/ledger"
 )
 
 // Service is a node's part in returns.
@@ -32,16 +32,12 @@ type Service struct {
 	plans    *planning.Service
 	drivers  *driving.Service
 	restorer *Restorer
-	ledger   *ledger.Ledger
+	recovery *Recovery
 
 	lastPreviews lastPreviews
-	reads        entryReads
 
-	recording      sync.Once
-	supervising    sync.Once
-	wake           chan struct{}
-	watching       sync.Once
-	consistentWake chan struct{}
+	supervising sync.Once
+	wake        chan struct{}
 }
 
 // New returns the service and registers its operations. It is idle until Notice finds work.
@@ -51,18 +47,14 @@ func New(
 	svc := &Service{
 		env: env, peers: peers, routes: routes, failback: failback, history: history,
 		worker: tasks.NewWorker(env, tasks.NewCopier),
-		wake:   make(chan struct{}, 1), consistentWake: make(chan struct{}, 1), reads: entryReads{},
+		wake:   make(chan struct{}, 1),
 	}
+	svc.recovery = newRecovery(env, peers, svc)
 	svc.plans = planning.New(env, peers, routes, history)
 	svc.drivers = driving.New(env, peers)
 	svc.restorer = newRestorer(svc)
-	svc.ledger = ledger.New(env.Node, peers, svc.surveyVault)
-	if env.VaultWriter != nil {
-		env.VaultWriter.OnChange(svc.ledger.Changed) // both last as long as the node
-	}
 	svc.worker.Register(peers)
 	opConfirm.Handle(peers, svc.serveConfirm)
-	opCompare.Handle(peers, svc.serveCompare)
 	opTranslate.Handle(peers, svc.serveTranslate)
 	opReturned.Handle(peers, svc.serveReturned)
 	opStranded.Handle(peers, svc.serveStranded)
@@ -71,6 +63,9 @@ func New(
 	})
 	return svc
 }
+
+// Recovery returns the service for the records that wait in the vault.
+func (svc *Service) Recovery() *Recovery { return svc.recovery }
 
 func (svc *Service) mirror(name string) (*meta.MirrorRecord, error) {
 	e, ok := svc.env.Node.Image().Mirror(name)
@@ -108,6 +103,16 @@ func (svc *Service) Start(ctx context.Context, name string, r status.ReturnReque
 		planAgain:  func(rec *meta.MirrorRecord) (*meta.Return, error) { return svc.planWithUnreplayed(ctx, rec, r) },
 		resume:     func(rec *meta.MirrorRecord) (amendment, error) { return svc.resume(ctx, rec, r) },
 	})
+}
+
+// planWithUnreplayed plans a return that is about to begin.
+func (svc *Service) planWithUnreplayed(ctx context.Context, rec *meta.MirrorRecord, r status.ReturnRequest) (*meta.Return, error) {
+	ret, err := svc.plans.PlanReturn(ctx, rec, r)
+	if err == nil {
+		ret.AfterSwitchover = (&adoption.Promotion{Mirror: rec}).Lossless()
+		ret.Unreplayed = svc.recovery.Unreplayed(ctx, rec)
+	}
+	return ret, err
 }
 
 // isFinished reports whether a request repeats a return that has completed.

@@ -1,7 +1,6 @@
 package kafkareturn
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 
@@ -17,16 +16,19 @@ import (
 // Status reports a mirror's newest return. Any node can be asked.
 func (svc *Service) Status(ctx context.Context, name string) (status.ReturnStatus, error) {
 	st, err := svc.statusHere(name)
-	if err == nil && st.Phase == meta.ReturnDone {
-		h := svc.holdingsOf(ctx, name)
-		st.Owed = h.notOffered()
-		err = cmp.Or(svc.addUnrecovered(&st, h), svc.addSkipped(&st, h), svc.addReview(ctx, &st, h),
-			svc.addStranded(ctx, &st))
-	}
 	if err != nil {
 		return st, err
 	}
-	return svc.withProgress(ctx, opStatus, st), nil
+	st = svc.withProgress(ctx, opStatus, st)
+	rec, err := svc.mirror(name)
+	if err != nil {
+		return st, err
+	}
+	svc.recovery.AddToReturn(ctx, rec, &st)
+	if st.Phase == meta.ReturnDone {
+		err = svc.addStranded(ctx, &st)
+	}
+	return st, err
 }
 
 // statusOperation asks the controller for its status of a return or a restore. The body is null.
@@ -71,4 +73,37 @@ func (svc *Service) statusHere(name string) (status.ReturnStatus, error) {
 	}
 	st.Secured = mirrorconfig.IsSecured(rec)
 	return st, nil
+}
+
+// Review is Waiting with a comparison of each topic's records with newer ones.
+func (svc *Service) Review(ctx context.Context, name string) (status.ReturnStatus, error) {
+	st, err := svc.Waiting(ctx, name)
+	if err == nil {
+		svc.recovery.Compare(ctx, &st)
+	}
+	return st, err
+}
+
+// Waiting reports a mirror's waiting records in the status of its newest return. Without a return, the status has only them.
+func (svc *Service) Waiting(ctx context.Context, name string) (status.ReturnStatus, error) {
+	rec, err := svc.mirror(name)
+	if err != nil || rec.Return != nil {
+		return svc.Status(ctx, name)
+	}
+	st := status.ReturnStatus{Mirror: name, Bootstrap: rec.Bootstrap, Secured: mirrorconfig.IsSecured(rec)}
+	svc.recovery.AddToReturn(ctx, rec, &st)
+	return st, nil
+}
+
+// addSteps adds what remains to do after a restore that has ended.
+func (r *Restorer) addSteps(ctx context.Context, st *status.ReturnStatus) error {
+	rec, err := r.svc.mirror(st.Mirror)
+	if err != nil || rec.SourceRestore == nil {
+		return err
+	}
+	st.Secured = mirrorconfig.IsSecured(rec)
+	r.svc.recovery.AddToRestore(ctx, rec, st)
+	steps := stepsAfterRestore(rec.SourceRestore, st)
+	st.Message, st.Findings = append(st.Message, note.Messages(steps)...), append(st.Findings, steps...)
+	return nil
 }

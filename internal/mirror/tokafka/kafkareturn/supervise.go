@@ -20,10 +20,7 @@ const (
 
 // Notice is called with a mirror's record whenever it may have changed. It does not block.
 func (svc *Service) Notice(rec *meta.MirrorRecord) {
-	if svc.env.VaultWriter != nil {
-		svc.recording.Do(func() { svc.env.Start(func() { svc.ledger.Run(svc.env.Ctx, svc.env.Logger) }) })
-		svc.ledger.Wake()
-	}
+	svc.recovery.Notice()
 	if rec.Return == nil && rec.SourceRestore == nil && rec.SourceFence == nil {
 		return
 	}
@@ -109,7 +106,7 @@ func (svc *Service) due(image *meta.Image) map[string]routine {
 		if ret := e.Record.Writing(); ret != nil {
 			due["return/"+e.ID] = routine{version: ret, revision: e.ModRevision, run: func(ctx context.Context) {
 				if ret == e.Record.Return && ret.Phase == meta.ReturnPreparing {
-					svc.holdingsOf(ctx, e.ID) // the nodes enter the saved tails before Kafka's are deleted
+					svc.recovery.EnterAllVaults(ctx, e.Record) // the nodes enter the saved tails before Kafka's are deleted
 				}
 				svc.drive(ctx, e)
 			}}
@@ -128,7 +125,7 @@ func (svc *Service) drive(ctx context.Context, e *meta.Mirror) {
 		driving.DriveRestore(ctx, op, svc.history)
 		return
 	}
-	here := driving.Cluster{Peers: svc.peers, Routes: svc.routes, Tails: svc.tailsToDeliver}
+	here := driving.Cluster{Peers: svc.peers, Routes: svc.routes, Tails: svc.recovery.TailsToDeliver}
 	driving.Drive(ctx, op, driving.NewReturn(op, svc.failback), here)
 }
 

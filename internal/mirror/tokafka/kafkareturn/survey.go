@@ -6,14 +6,13 @@ import (
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/fate"
-	"tidemark/internal/core/standby/returnplan/planrecord"
 	"tidemark/internal/mirror/tokafka/ledger"
 	"tidemark/internal/storage/log"
 	"tidemark/internal/storage/vault"
 )
 
 // surveyVault describes this node's vault for the ledger.
-func (svc *Service) surveyVault(image *meta.Image) (contents ledger.Contents, err error) {
+func (svc *Recovery) surveyVault(image *meta.Image) (contents ledger.Contents, err error) {
 	entries, err := svc.env.Vault.List()
 	if err != nil {
 		return contents, err
@@ -27,31 +26,30 @@ func (svc *Service) surveyVault(image *meta.Image) (contents ledger.Contents, er
 		svc.env.Logger.Warn("cannot mark the vault entries that have been delivered", "err", err)
 	}
 	contents.Tallies = map[string]ledger.Tally{}
-	described := map[string]*meta.LedgerRecord{}
-	for mirror := range image.Mirrors() {
-		svc.describeReturn(mirror.Record, entries, described)
-		describeRestore(mirror.Record, entries, described)
-		describeDeletedTopics(mirror.Record, entries, described)
-	}
 	for _, e := range entries {
 		if e.Damaged != "" {
 			contents.Damaged = append(contents.Damaged, e.ID)
 			continue
 		}
-		record := cmp.Or(described[e.ID], describeLostMirrored(image, e), describeConsistent(image, e))
-		if record != nil && e.Hidden > 0 && e.DataRecords() == 0 && e.DamagedBytes == 0 { // no application misses those
-			record.State = meta.LedgerDelivered
+		facts := ledger.FactsOf(image, &e)
+		local, isKnown := image.TopicByName(e.Topic)
+		facts.Entry.IsCompacted = !isKnown || svc.env.Config.Topic(local.Record.Configs).Compact
+		c := fate.Copy{
+			ID: e.ID, Replayed: e.IsReplayed(), HasReachedGroups: facts.Entry.HasReachedGroups, Record: fate.Describe(image, facts.Entry),
 		}
-		if t, found := svc.tallyOf(image, e, record); found {
+		contents.Copies = append(contents.Copies, c)
+		if !facts.IsEntered {
+			facts.Record = c.Record
+		}
+		if t := svc.tallyOf(image, e, facts); t.Mirror != "" || facts.Record != nil && facts.Record.IsOpen() {
 			contents.Tallies[e.ID] = t
 		}
-		contents.Copies = append(contents.Copies, fate.Copy{ID: e.ID, Replayed: e.IsReplayed(), Record: record})
 	}
 	return contents, nil
 }
 
 // markDelivered records a replay for entries that were delivered from another copy, so the ledger can forget them.
-func (svc *Service) markDelivered(image *meta.Image, entries []vault.Entry) (err error) {
+func (svc *Recovery) markDelivered(image *meta.Image, entries []vault.Entry) (err error) {
 	for _, e := range entries {
 		if stored, found := image.LedgerEntry(e.ID); found && !e.IsReplayed() && fate.IsWhollyReplayed(stored.Record) {
 			done := vault.Replay{Topic: e.Topic, Partition: e.Partition, Records: e.DataRecords(), At: svc.env.Node.Now()}
@@ -61,67 +59,9 @@ func (svc *Service) markDelivered(image *meta.Image, entries []vault.Entry) (err
 	return err
 }
 
-// describeReturn adds the entries that a mirror's newest return accounts for.
-func (svc *Service) describeReturn(rec *meta.MirrorRecord, entries []vault.Entry, described map[string]*meta.LedgerRecord) {
-	ret := rec.Return
-	if ret == nil {
-		return
-	}
-	add := func(kind string, t savedTail) *meta.LedgerRecord {
-		r := t.record(rec.Name, kind)
-		r.Return = ret.ID
-		isRemoved := kind == meta.LedgerTail && ret.Phase == meta.ReturnAborted && (ret.Prepared || t.Truncated)
-		r.Pending = ret.Phase != meta.ReturnDone && kind != meta.LedgerDisplaced && t.Carried == nil && !isRemoved
-		described[t.Entry] = r
-		return r
-	}
-	for _, t := range svc.skippedTails(ret, entries) {
-		add(meta.LedgerSkipped, t)
-	}
-	for _, t := range tailsOf(rec, entries) {
-		switch {
-		case t.Damaged:
-		case t.Lost && described[t.Entry] != nil: // the replay for the groups that have skipped it includes what is lost
-		case t.Displaced:
-			add(meta.LedgerDisplaced, t)
-		default:
-			r := add(meta.LedgerTail, t)
-			r.Replay = adviceFor(ret, t)
-			r.Replay.Divergences = nil
-			if t.Carried == nil { // the return's plan has them once for all partitions
-				r.Replay.Rewritten, r.Replay.Own = nil, nil
-			}
-		}
-	}
-}
-
-// describeRestore adds the entries of the newest restore that has replaced topics.
-func describeRestore(rec *meta.MirrorRecord, entries []vault.Entry, described map[string]*meta.LedgerRecord) {
-	if rec.SourceRestore == nil {
-		return
-	}
-	topics := replacedByName(rec.SourceRestore.ToSource.Replaced)
-	for _, e := range entries {
-		t := topics[e.Topic]
-		if !planrecord.Has(t.Entries, e.ID) {
-			continue
-		}
-		removed := describeRemoved(t, e)
-		r := removed.record(rec.Name, meta.LedgerRemoved)
-		r.Successor, r.Start = removed.Successor, removed.Start
-		r.Replay = meta.TailReplay{Scope: t.Replay.Scope, Older: t.Replay.Older}
-		described[e.ID] = r
-	}
-}
-
-// isMarkedLost reports whether markLost has marked an entry.
-func isMarkedLost(e vault.Entry) bool {
-	return e.Cause == log.CauseDivergence && e.AtKafka != nil && e.AtKafka.Lost
-}
-
 // markLost records which entries have records that Kafka has lost, including a follower's copy of one, because a replay
 // needs to know that after the partition has changed. It updates them in the list.
-func (svc *Service) markLost(image *meta.Image, entries []vault.Entry) (err error) {
+func (svc *Recovery) markLost(image *meta.Image, entries []vault.Entry) (err error) {
 	for i, e := range entries {
 		if e.Cause != log.CauseDivergence || e.AtKafka != nil || e.IsReplayed() {
 			continue
@@ -140,17 +80,33 @@ func (svc *Service) markLost(image *meta.Image, entries []vault.Entry) (err erro
 	return err
 }
 
-// describeLostMirrored returns nil unless an entry has records that Kafka has lost, and has not been replayed.
-func describeLostMirrored(image *meta.Image, e vault.Entry) *meta.LedgerRecord {
-	if e.IsReplayed() || !isMarkedLost(e) && !ledger.FollowsLoss(image, &e) {
-		return nil
+// incidentOf returns the mirror whose newest return has an entry in its incident, or "", and when the entry may be purged.
+func incidentOf(image *meta.Image, f fate.Facts) (name string, purge fate.Removal) {
+	for mirror := range image.Mirrors() {
+		if f.Record != nil && f.Record.Mirror != mirror.ID {
+			continue
+		}
+		f.Return = mirror.Record.Return
+		if d := fate.Decide(f); d.IsOfIncident {
+			name, purge = mirror.ID, d.Purge
+		}
 	}
-	rec, _ := image.Partition(e.TopicID, e.Partition)
-	if rec == nil || rec.Mirror == nil {
-		return nil
+	return name, purge
+}
+
+// tallyOf counts the records of one of this node's entries.
+func (svc *Recovery) tallyOf(image *meta.Image, e vault.Entry, f fate.Facts) ledger.Tally {
+	t := ledger.Tally{Partition: partitionOf(e), Records: e.DataRecords()}
+	t.Mirror, t.Purge = incidentOf(image, f)
+	isSkipped := f.Record != nil && f.Record.Kind == meta.LedgerSkipped
+	for _, done := range e.Replays {
+		written := min(done.Records, t.Records)
+		if done.Topic == e.Topic && (done.Delivered || !isSkipped) && written >= t.Written {
+			t.Written, t.Overtaken = written, done.Overtaken
+		}
 	}
-	return &meta.LedgerRecord{
-		Mirror: rec.Mirror.Name, Kind: meta.LedgerLost, State: meta.LedgerOwed,
-		Topic: e.Topic, Partition: e.Partition, From: e.From, To: e.To, Records: e.Records, TopicID: e.TopicID, SavedAt: e.At,
+	if isSkipped && f.Record.IsOpen() {
+		t.FirstAt, t.LastAt = svc.reads.timeAt(svc.env.VaultWriter, e.ID, f.Record.From), e.MaxTimestamp
 	}
+	return t
 }

@@ -6,6 +6,7 @@
 package ledger
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -41,8 +42,9 @@ type Contents struct {
 	Tallies map[string]Tally
 }
 
-// Tally is what a holder adds to the result of a mirror's newest return about one of its entries. It is not stored.
+// Tally is what a holder adds to the review about one of its entries. It is not stored.
 type Tally struct {
+	// Mirror is the one whose newest return has the entry in its incident. It is empty for any other open entry.
 	Mirror string
 	// Records leaves out markers and aborted records. Written is how many of them a replay has written or found.
 	Records, Written int64
@@ -57,11 +59,11 @@ type Tally struct {
 
 // with combines two holders' tallies. It has the counts of the later replay, and keeps the entry as long as either would.
 func (t Tally) with(other Tally) Tally {
-	purge := min(t.Purge, other.Purge)
+	mirror, purge := cmp.Or(t.Mirror, other.Mirror), min(t.Purge, other.Purge)
 	if other.Written > t.Written || other.Written == t.Written && other.Overtaken > t.Overtaken {
 		t = other
 	}
-	t.Purge = purge
+	t.Mirror, t.Purge = mirror, purge
 	return t
 }
 
@@ -191,17 +193,11 @@ func (l *Ledger) compare(ctx context.Context) (isCurrent bool, err error) {
 // View is the ledger after all running nodes have entered their vaults.
 type View struct {
 	// Entries are sorted by id. Their holders are nodes of the cluster.
-	Entries []Entry
+	Entries []fate.Record
 	// Damaged has the ids of the vault entries that a node cannot read.
 	Damaged []string
 	// Tallies are those of the running nodes, by entry.
 	Tallies map[string]Tally
-}
-
-// Entry is a vault entry's id and its record.
-type Entry struct {
-	ID string
-	meta.LedgerRecord
 }
 
 // View returns a mirror's entries. After an error it may lack some, or their newest state.
@@ -213,7 +209,7 @@ func (l *Ledger) View(ctx context.Context, mirror string) (view View, err error)
 		revision = max(revision, r.Revision)
 		view.Damaged = append(view.Damaged, r.Damaged...)
 		for id, t := range r.Tallies {
-			if t.Mirror != mirror {
+			if t.Mirror != mirror && t.Mirror != "" {
 				continue
 			}
 			if other, found := view.Tallies[id]; found {
@@ -235,7 +231,7 @@ func (l *Ledger) Enter(ctx context.Context) {
 }
 
 // Stored returns a mirror's entries without waiting for other nodes, which enter their changes within seconds.
-func (l *Ledger) Stored(ctx context.Context, mirror string) []Entry {
+func (l *Ledger) Stored(ctx context.Context, mirror string) []fate.Record {
 	l.Enter(ctx)
 	return entriesOf(l.node.Image(), mirror)
 }
@@ -288,9 +284,9 @@ func plansFor(image *meta.Image, wanted fate.Changes) (plans []meta.Plan) {
 }
 
 // entriesOf returns a mirror's entries, sorted by id.
-func entriesOf(image *meta.Image, mirror string) (entries []Entry) {
+func entriesOf(image *meta.Image, mirror string) (entries []fate.Record) {
 	for stored := range image.Ledger() {
-		if e := (Entry{ID: stored.ID, LedgerRecord: *stored.Record}); e.Mirror == mirror {
+		if e := (fate.Record{ID: stored.ID, LedgerRecord: *stored.Record}); e.Mirror == mirror {
 			e.Holders = fate.Members(image, e.Holders)
 			entries = append(entries, e)
 		}

@@ -133,8 +133,11 @@ func TestALaterReturnForgetsOnlyWhatKafkaStillHas(t *testing.T) {
 	carried := tail("carried", func(r *meta.LedgerRecord) { r.Return = "second" })
 	later := vaults{1: {{ID: "aborted"}, carried, {ID: "owed"}, {ID: "output"}, {ID: "skipped"}}, 2: {{ID: "carried"}}}
 	c.enter(later)
-	c.want("carried: tail owed [1 2];output: leftover owed [1];owed: leftover owed [1];")
-	later[1][2].Replayed = true
+	c.want("carried: tail owed [1 2];output: leftover owed [1];owed: leftover owed [1];skipped: skipped owed [1];")
+	later[1][2].Replayed, later[1][4].Replayed = true, true
+	c.enter(later)
+	c.want("carried: tail owed [1 2];output: leftover owed [1];skipped: skipped owed [1];")
+	later[1][4].HasReachedGroups = true
 	c.enter(later)
 	c.want("carried: tail owed [1 2];output: leftover owed [1];")
 }

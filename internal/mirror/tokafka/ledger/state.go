@@ -21,17 +21,46 @@ func StateOf(image *meta.Image, isCurrent bool, e *vault.Entry) vault.State {
 
 // FactsOf gathers what the fate of a vault entry depends on, apart from a return.
 func FactsOf(image *meta.Image, e *vault.Entry) fate.Facts {
-	f := fate.Facts{Entry: &fate.Entry{
-		TopicPartition: types.TopicPartition{Topic: e.Topic, Partition: e.Partition},
-		TopicID:        e.TopicID, Cause: causes[e.Cause], To: e.To, At: e.At,
-		IsDamaged: e.Damaged != "", IsReplayed: e.IsReplayed(), IsVerified: e.IsVerified(), MayBeOnlyCopy: mayBeOnlyCopy(image, e),
-		HasPlaceAtKafka: e.AtKafka != nil, IsUnprovable: e.AtKafka != nil && (e.AtKafka.Lost || e.AtKafka.MayExpire),
-	}}
+	f := fate.Facts{Entry: EntryOf(image, e)}
 	stored, isEntered := image.LedgerEntry(path.Base(e.ID)) // a damaged entry's id includes its directory
 	if isEntered {
 		f.Record, f.IsEntered = stored.Record, true
 	}
 	return f
+}
+
+// EntryOf gathers what a vault entry's files say.
+func EntryOf(image *meta.Image, e *vault.Entry) *fate.Entry {
+	out := &fate.Entry{
+		ID: e.ID, TopicPartition: types.TopicPartition{Topic: e.Topic, Partition: e.Partition},
+		TopicID: e.TopicID, Cause: causes[e.Cause], From: e.From, To: e.To, At: e.At,
+		Records: e.Records, DataRecords: e.DataRecords(), HasOnlyHidden: e.Hidden > 0 && e.DataRecords() == 0 && e.DamagedBytes == 0,
+		IsDamaged: e.Damaged != "", IsReplayed: e.IsReplayed(), IsVerified: e.IsVerified(), MayBeOnlyCopy: mayBeOnlyCopy(image, e),
+		FollowsSource: e.OrderedBy == log.OrderedBySource, FollowsLoss: FollowsLoss(image, e),
+	}
+	for _, r := range e.Replays {
+		out.HasEndedReplay = out.HasEndedReplay || r.Topic == e.Topic && r.HasEnded()
+		out.IsUndecided = out.IsUndecided || r.Topic == e.Topic && r.Undecided
+		out.HasReachedGroups = out.HasReachedGroups || r.Delivered && r.HasEnded()
+	}
+	if at := e.AtKafka; at != nil {
+		out.HasPlaceAtKafka, out.KafkaID, out.PromotedAt = true, at.TopicID, at.PromotedAt
+		out.IsLost, out.IsUnprovable = at.Lost, at.Lost || at.MayExpire
+		out.KafkaFrom, out.KafkaTo = RangeAtKafka(*e)
+	}
+	if t := e.Truncated; t != nil {
+		out.Truncated = &fate.TruncatedTail{FailedOverAt: t.FailedOverAt, Point: t.Point, HasRecords: t.Plain || len(t.Producers) > 0}
+	}
+	return out
+}
+
+// RangeAtKafka returns Kafka's offsets for an entry that has an AtKafka.
+func RangeAtKafka(e vault.Entry) (from, to types.Offset) {
+	from, to = e.KafkaOffset(e.From), e.KafkaOffset(e.To-1)+1
+	if r := e.AtKafka.Renumbered; r != nil {
+		return min(from, r.Begin), r.End
+	}
+	return from, to
 }
 
 var causes = map[log.Cause]fate.Cause{

@@ -3,6 +3,7 @@ package mirrorcmd
 import (
 	"testing"
 
+	"tidemark/internal/core/standby/returnplan/returnapi"
 	"tidemark/internal/mirror/report/situation"
 	"tidemark/internal/mirror/status"
 )
@@ -13,7 +14,8 @@ func TestTheAdvisedReplayHasTheReturnsFiles(t *testing.T) {
 	t.Setenv("TIDEMARK_CA_FILE", "/etc/ca.pem")
 	var c mirrorReturnCmd
 	c.API, c.TokenFile, c.CAFile, c.AdminConfig = "https://west:9644", "/etc/token", "/etc/ca.pem", "/my files/kafka.properties"
-	_, command := situation.Recovery(&status.ReturnStatus{Mirror: "dr", Bootstrap: []string{"kafka:9092"}, Secured: true, Unrecovered: []status.SavedTail{{Topic: "t"}}})
+	st := &status.ReturnStatus{Mirror: "dr", Bootstrap: []string{"kafka:9092"}, Secured: true}
+	command := situation.NewReview(st, status.Review{Entries: []status.ReviewEntry{{Reason: returnapi.WaitsUndelivered}}}, nil).Write
 	const want = "tidemark vault replay --return dr --bootstrap kafka:9092 --command-config '/my files/kafka.properties' " +
 		"--api https://west:9644 --token-file /etc/token"
 	if got := c.runnable(command); got != want {

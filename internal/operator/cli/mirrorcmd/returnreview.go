@@ -16,11 +16,11 @@ import (
 
 // withComparisons has the nodes read the waiting records. Scripts poll the structured output, so that does without.
 func (c *mirrorReturnCmd) withComparisons(ctx context.Context, cl *console.Client, st status.ReturnStatus) status.ReturnStatus {
-	if isStructured(c.Target) || len(situation.ReviewOf(&st).Entries) == 0 {
+	if isStructured(c.Target) || len(situation.ReviewOf(&st).Waiting()) == 0 {
 		return st
 	}
 	compared, err := cl.ReturnReview(ctx, c.Name)
-	if err != nil { // the node is older, or the token may not read records
+	if err != nil { // the token may not read records
 		return st
 	}
 	return compared

@@ -176,7 +176,7 @@ func (c *vaultReplayCmd) chooseRecords(s cmdenv.Streams, st *status.ReturnStatus
 
 // printDebts names the open entries that the command does not write.
 func printDebts(s cmdenv.Streams, st *status.ReturnStatus, owed []status.OwedEntry) {
-	for _, d := range situation.Debts(owed, situation.ReplayTarget(st.Bootstrap, st.Secured)) {
+	for _, d := range situation.DebtsOf(st, owed) {
 		printLines(s, "", d.Problem+" "+d.Next)
 	}
 }

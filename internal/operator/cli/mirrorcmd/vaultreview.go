@@ -143,6 +143,14 @@ func (c *vaultPurgeCmd) chooseIncident(ctx context.Context, s cmdenv.Streams) (w
 			}
 		}
 	}
+	var left []string
+	for _, e := range situation.ReviewOf(&st).ByID {
+		left = append(left, e.Topic)
+	}
+	if len(left) > 0 {
+		printLines(s, "", fmt.Sprintf("Records of %s keep waiting, because they are not of this return. `%s` names their entries.",
+			phrase.Names(left), c.Runnable("tidemark mirror status "+c.Return)))
+	}
 	c.Topic = ""
 	c.Force = true
 	if st.Unsearched != "" {
@@ -156,7 +164,7 @@ func (c *vaultPurgeCmd) sortOthers(review *status.Review, all []nodeEntry) (remo
 	for _, e := range all {
 		switch {
 		case !planrecord.Has(review.Others, e.ID), c.Topic != "" && e.Topic != c.Topic:
-		case planrecord.Has(review.Removable, e.ID), e.State == vault.StateReplayed: // an older node reports only the state
+		case planrecord.Has(review.Removable, e.ID), e.State == vault.StateReplayed: // one holder may know that before the others
 			removable = append(removable, e.ID)
 		default:
 			kept = append(kept, e.ID)

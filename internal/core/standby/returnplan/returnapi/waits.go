@@ -18,13 +18,19 @@ const (
 	WaitsNoCopy       = "no-copy"
 )
 
+// Why records wait that the newest return's result does not cover.
+const (
+	LeftOver = "left-over"
+	Aborted  = "aborted-return"
+)
+
 // WaitText explains a reason in a preview and in a result.
 type WaitText struct {
 	// Why completes the sentence "These records are", and Check says how to decide about them.
 	Why, Check string
 }
 
-// WaitTexts has the text for each Waits constant.
+// WaitTexts has the text for each reason.
 var WaitTexts = map[string]WaitText{
 	WaitsUndelivered: {Why: "not delivered"},
 	WaitsOutput: {
@@ -60,7 +66,7 @@ var WaitTexts = map[string]WaitText{
 	WaitsSkipped:    {Why: "at Kafka, but skipped by groups"},
 	WaitsConsistent: {Why: "removed by the consistent failover, and not found at Kafka"},
 	WaitsLost: {
-		Why: "returned, and then lost at Kafka",
+		Why: "mirrored or returned, and then lost at Kafka",
 		Check: "Kafka has lost records that the return wrote. A broker has crashed, or one that was behind or was not " +
 			"truncated has won an unclean election.",
 	},
@@ -72,6 +78,8 @@ var WaitTexts = map[string]WaitText{
 		Why:   "of keys that may have been deleted since",
 		Check: "A replay writes keys that may have been deleted only with --again.",
 	},
+	LeftOver: {Why: "left by a restore or an earlier return"},
+	Aborted:  {Why: "saved by an aborted return"},
 	WaitsNoCopy: {
 		Why:   "in no readable vault",
 		Check: "No node has a readable copy of some records. Recover the vault's disk, or waive them.",

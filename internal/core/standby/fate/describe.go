@@ -1,0 +1,251 @@
+package fate
+
+import (
+	"cmp"
+	"slices"
+
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/returnplan/planrecord"
+)
+
+// Describe returns the ledger record that the mirrors' newest operations give an entry, or nil if they owe applications
+// nothing of it. The record has no holders.
+func Describe(image *meta.Image, e *Entry) (r *meta.LedgerRecord) {
+	for mirror := range image.Mirrors() {
+		rec := mirror.Record
+		if found := cmp.Or(e.ofRestore(rec), e.ofReturn(rec), r, e.ofDeletedTopic(rec)); found != r {
+			r, found.Mirror = found, rec.Name
+		}
+	}
+	r = cmp.Or(r, e.ofLostLog(image))
+	if r != nil && e.HasOnlyHidden { // no application misses those
+		r.State = meta.LedgerDelivered
+	}
+	return r
+}
+
+// record describes all of an entry.
+func (e *Entry) record(kind string, isReplayed bool) *meta.LedgerRecord {
+	r := &meta.LedgerRecord{
+		Kind: kind, State: meta.LedgerOwed, Topic: e.Topic, Partition: e.Partition, From: e.From, To: e.To, Records: e.Records,
+	}
+	if isReplayed {
+		r.State = meta.LedgerDelivered
+	}
+	return r
+}
+
+// replayedRecord is record for the kinds that stay open if their replay has left out records.
+func (e *Entry) replayedRecord(kind string, hasEnded bool) *meta.LedgerRecord {
+	r := e.record(kind, hasEnded)
+	if hasEnded && !e.IsReplayed {
+		r.State = meta.LedgerPartial
+	}
+	return r
+}
+
+// ofReturn describes an entry that a mirror's newest return accounts for.
+func (e *Entry) ofReturn(rec *meta.MirrorRecord) *meta.LedgerRecord {
+	ret := rec.Return
+	if ret == nil {
+		return nil
+	}
+	r := cmp.Or(e.displaced(rec), e.skipped(ret))
+	if r == nil || !e.IsLost { // otherwise the replay of r includes what is lost
+		r = cmp.Or(e.tail(ret, ret.Topic(e.Topic)), e.carried(ret), r)
+	}
+	if r == nil {
+		return nil
+	}
+	isRemoved := r.Kind == meta.LedgerTail && ret.Phase == meta.ReturnAborted && (ret.Prepared || r.Truncated)
+	r.Return = ret.ID
+	r.Pending = ret.Phase != meta.ReturnDone && r.Kind != meta.LedgerDisplaced && !r.Carried && !isRemoved
+	return r
+}
+
+// isRemovedFor reports whether Kafka no longer has an entry's records after a topic's return. An aborted return before it
+// may have saved them, or also have rebuilt their topic. t may be nil.
+func (e *Entry) isRemovedFor(t *meta.ReturnTopic) bool {
+	if !e.isFromKafka() || t == nil || e.TopicID != t.ID || e.Partition < 0 || int(e.Partition) >= len(t.Partitions) {
+		return false
+	}
+	p := t.Partitions[e.Partition]
+	switch {
+	case e.Cause == Older && IsPurgedByStreams(t): // Kafka Streams has processed and purged them here
+		return false
+	case e.Truncated != nil:
+		return slices.Contains(p.Truncated, e.ID) && (e.Truncated.HasRecords || t.Replay != nil)
+	case e.PromotedAt != 0 && t.PromotedAt != 0 && e.PromotedAt != t.PromotedAt: // it is from another outage
+		return false
+	case !p.ObsoleteTail.IsZero() && (!e.HasPlaceAtKafka || e.KafkaID == p.ObsoleteTail):
+		return false
+	}
+	isRebuiltEarlier := t.Recopy && (e.Cause == Older || e.HasPlaceAtKafka && e.KafkaID != t.KafkaID)
+	return (planrecord.Deletes(t.Mode, p) && e.To <= p.End || isRebuiltEarlier || e.IsLost) && e.Records > 0
+}
+
+// tail describes an entry whose records were removed at Kafka for a topic's return. t may be nil.
+func (e *Entry) tail(ret *meta.Return, t *meta.ReturnTopic) *meta.LedgerRecord {
+	if !e.isRemovedFor(t) {
+		return nil
+	}
+	r := e.replayedRecord(meta.LedgerTail, e.HasEndedReplay)
+	r.TopicID, r.SavedAt = e.KafkaID, e.At
+	r.Older, r.Truncated = e.Cause == Older, e.Truncated != nil
+	r.Divergence, r.ReturnEnd = e.divergence(ret, t), t.KafkaEnd(int(e.Partition))
+	if t.Replay != nil { // the return's plan has the rest once for all partitions
+		r.Replay = *t.Replay
+		r.Replay.Divergences, r.Replay.Rewritten, r.Replay.Own = nil, nil, nil
+	}
+	return r
+}
+
+// carried describes a tail that an earlier return has left, and that the newest one has taken over.
+func (e *Entry) carried(ret *meta.Return) *meta.LedgerRecord {
+	at := slices.IndexFunc(ret.Unreplayed, func(t meta.ReturnTopic) bool { return e.isRemovedFor(&t) })
+	if at < 0 || e.At >= ret.StartedAt {
+		return nil
+	}
+	t := &ret.Unreplayed[at]
+	r := e.tail(ret, t)
+	r.Carried = true
+	if t.Replay != nil {
+		r.Replay.Rewritten, r.Replay.Own = t.Replay.Rewritten, t.Replay.Own
+	}
+	if r.Divergence != nil {
+		r.Divergence.Stay = nil // it would need the times of that return
+	}
+	return r
+}
+
+// displaced describes records that the newest return has written, and that Kafka has lost. Those of an earlier return are
+// left out, because they may have become a tail that is replayed from another entry.
+func (e *Entry) displaced(rec *meta.MirrorRecord) *meta.LedgerRecord {
+	t := rec.Return.Topic(e.Topic)
+	if t == nil || e.At < rec.Return.StartedAt {
+		return nil
+	}
+	r := e.record(meta.LedgerDisplaced, e.HasEndedReplay) // a partial replay has written all that a repeat would
+	if e.IsLost && e.Cause != Divergence && e.Cause != Tail && e.Records > 0 {
+		r.From, r.To = e.KafkaFrom, e.KafkaTo
+		return r
+	}
+	// If a broker with a truncated tail wins an election, the mirror truncates back to where the return began.
+	followsElection := e.Cause == Divergence && (e.FollowsSource || e.IsLost) && len(rec.Truncated) > 0 && !t.Recreates()
+	if followsElection && int(e.Partition) < len(t.Partitions) && e.From <= t.Partitions[e.Partition].Tail {
+		return r
+	}
+	return nil
+}
+
+// skipped describes the part of a saved tail that the cutover has moved groups past.
+func (e *Entry) skipped(ret *meta.Return) *meta.LedgerRecord {
+	t := ret.Topic(e.Topic)
+	if t == nil || !ret.Committed() || t.Mode != meta.ModeAppend || e.Cause != Tail || e.TopicID != t.ID {
+		return nil
+	}
+	skips := func(g meta.GroupEffect) bool { return g.Topic == e.Topic && g.Partition == e.Partition && g.Skips > 0 }
+	if !slices.ContainsFunc(ret.GroupEffects, skips) {
+		return nil
+	}
+	plan := t.Partitions[e.Partition]
+	unmirrored := plan.Tail
+	if len(plan.Map) > 0 { // an aborted return may have written after an earlier tail
+		unmirrored = min(unmirrored, plan.Map[0].Above)
+	}
+	if e.To <= max(unmirrored, e.From) || e.To > plan.End {
+		return nil
+	}
+	// Any records before the first unmirrored one begin transactions that commit in the tail.
+	r := e.replayedRecord(meta.LedgerSkipped, e.HasReachedGroups)
+	r.Records = min(e.Records, int64(e.To-e.From))
+	r.Divergence, r.Compacted = &meta.Divergence{TopicID: t.KafkaID, Offset: e.From}, e.IsCompacted
+	return r
+}
+
+// IsSkipped reports whether Kafka has an entry's records, and a return has moved groups past them. Mirroring them again
+// then proves nothing.
+func IsSkipped(image *meta.Image, e *Entry) bool {
+	for mirror := range image.Mirrors() {
+		if e.skipped(mirror.Record.Return) != nil {
+			return true
+		}
+	}
+	r := recordOf(image, e.ID)
+	return r != nil && r.Kind == meta.LedgerSkipped
+}
+
+// replacedFor returns the topic whose replacement by a restore has made an entry, or nil. restore may be nil.
+func replacedFor(restore *meta.Return, topic, entry string) *meta.ReplacedTopic {
+	if restore == nil {
+		return nil
+	}
+	for i, t := range restore.ToSource.Replaced {
+		if t.Name == topic && planrecord.Has(t.Entries, entry) {
+			return &restore.ToSource.Replaced[i]
+		}
+	}
+	return nil
+}
+
+// ofRestore describes the part of an entry that was committed after the restored time. Below the restored end, an entry can
+// also have records that had expired or had been compacted away here, which a replay must not bring back.
+func (e *Entry) ofRestore(rec *meta.MirrorRecord) *meta.LedgerRecord {
+	t := replacedFor(rec.SourceRestore, e.Topic, e.ID)
+	if t == nil {
+		return nil
+	}
+	r := e.record(meta.LedgerRemoved, e.HasEndedReplay)
+	if e.IsUndecided && !e.IsReplayed {
+		r.State = meta.LedgerPartial
+	}
+	r.TopicID, r.SavedAt, r.Start, r.Successor = e.TopicID, e.At, e.From, e.TopicID != t.OfID
+	r.Replay = meta.TailReplay{Scope: t.Replay.Scope, Older: t.Replay.Older}
+	r.Divergence = restoredEnd(t, int(e.Partition), e.At, r.Successor)
+	isAllNewer := r.Successor && e.Cause == Tail // it begins after the last copy of an older record
+	switch {
+	case isAllNewer || int(e.Partition) >= len(t.Ends):
+	case e.To > t.Ends[e.Partition]:
+		r.From = max(e.From, t.Ends[e.Partition])
+	default:
+		r.Older, r.Divergence = true, nil // the restored records can be newer
+	}
+	return r
+}
+
+// ofDeletedTopic describes the tail of a topic that a client has deleted here, if it is from that topic's last failover.
+func (e *Entry) ofDeletedTopic(rec *meta.MirrorRecord) *meta.LedgerRecord {
+	hasTail := func(t meta.DeletedTopic) bool {
+		switch {
+		case t.Name != e.Topic || len(t.Failovers) == 0:
+			return false
+		case e.Truncated != nil:
+			return e.Truncated.FailedOverAt == t.Failover(e.Partition).At
+		}
+		return e.HasPlaceAtKafka && e.KafkaID == t.KafkaID && e.PromotedAt == t.Failovers[0].At
+	}
+	if rec.Stay == nil || e.Cause != Tail || e.Records == 0 || e.IsReplayed || !slices.ContainsFunc(rec.Stay.Topics, hasTail) {
+		return nil
+	}
+	r := e.record(meta.LedgerDeleted, false)
+	r.SavedAt = e.At
+	return r
+}
+
+// ofLostLog describes mirrored records that Kafka has lost, or that a consistent failover has removed here.
+func (e *Entry) ofLostLog(image *meta.Image) *meta.LedgerRecord {
+	p, _ := image.Partition(e.TopicID, e.Partition)
+	r := e.record(meta.LedgerLost, false)
+	r.TopicID, r.SavedAt = e.TopicID, e.At
+	switch {
+	case p == nil || e.IsReplayed:
+		return nil
+	case e.Cause == Divergence && (e.IsLost || e.FollowsLoss) && p.Mirror != nil:
+		r.Mirror = p.Mirror.Name
+	case e.Cause == Consistent && e.DataRecords > 0 && len(p.Promotions) > 0:
+		r.Mirror, r.Truncated, r.Records = p.Promotions[len(p.Promotions)-1].Mirror, true, e.DataRecords
+	default:
+		return nil
+	}
+	return r
+}

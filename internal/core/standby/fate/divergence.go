@@ -1,0 +1,130 @@
+package fate
+
+import (
+	"cmp"
+	"slices"
+
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
+)
+
+// divergence returns where the records begin at Kafka that are newer than an entry's, or nil if that is unknown.
+func (e *Entry) divergence(ret *meta.Return, t *meta.ReturnTopic) *meta.Divergence {
+	d := meta.Divergence{Offset: e.tailStart(t.Partitions[e.Partition])}
+	if t.Replay != nil && int(e.Partition) < len(t.Replay.Divergences) {
+		d = t.Replay.Divergences[e.Partition]
+	}
+	if t.Renumber && (e.Cause == Older || !d.Renumbered) {
+		return nil
+	}
+	if e.Cause == Older { // its keys may have been deleted before the failover
+		d.At, d.Stay = 0, nil
+	}
+	if d.Stay != nil {
+		d.Stay = locateStay(ret, t, int(e.Partition), d)
+	}
+	d.TopicID = t.KafkaID
+	return &d
+}
+
+// tailStart returns where an entry's tail began. A plan knows that only for the tail that it has found at Kafka. If one
+// was removed before, an aborted return may have written newer records from there on.
+func (e *Entry) tailStart(plan meta.ReturnPartition) types.Offset {
+	isOfPlan := plan.Tail < plan.End && e.To == plan.End
+	switch {
+	case e.Truncated != nil:
+		return min(plan.Tail, e.Truncated.Point)
+	case e.Cause != Tail, isOfPlan, e.IsLost:
+		return plan.Tail
+	}
+	return min(plan.Tail, e.From)
+}
+
+// locateStay completes a plan's StayRecords. It returns nil before the cutover.
+func locateStay(ret *meta.Return, t *meta.ReturnTopic, partition int, d meta.Divergence) *meta.StayRecords {
+	if !ret.Committed() {
+		return nil
+	}
+	p := t.Partitions[partition]
+	stay := &meta.StayRecords{
+		From: d.Stay.From, To: p.Verified - p.Map.Shift(), KafkaEnd: t.KafkaEnd(partition),
+		CopiedAt: ret.StartedAt, FencedAt: ret.FencedAt,
+	}
+	if !t.Recreates() { // an aborted return may have copied some
+		stay.CopiedAt = d.At
+	}
+	return stay
+}
+
+// restoredEnd returns where the restored records of a partition end at the source, or nil if that is unknown.
+func restoredEnd(t *meta.ReplacedTopic, n int, savedAt types.Millis, successor bool) *meta.Divergence {
+	d := &meta.Divergence{TopicID: t.KafkaID, At: savedAt, Renumbered: t.Renumber || successor}
+	switch {
+	case n >= len(t.Ends):
+	case !t.Renumber:
+		d.Offset = t.Ends[n]
+	case n < len(t.Replay.Divergences):
+		d.Offset = t.Replay.Divergences[n].Offset
+	default:
+		return nil
+	}
+	return d
+}
+
+// Advice is what a replay needs to know beyond an entry's record. The fields are those of status.SavedTail.
+type Advice struct {
+	meta.TailReplay
+	KeyPartitions           int32
+	Siblings, Repartitioned []meta.Divergence
+	IsOriginal              bool
+}
+
+// adviceOf takes the advice from the plan that has removed or skipped a record's entry.
+func adviceOf(ret *meta.Return, r *meta.LedgerRecord) (a Advice) {
+	t := ret.Topic(r.Topic)
+	if r.Carried {
+		a.TailReplay = r.Replay
+		if at := slices.IndexFunc(ret.Unreplayed, func(t meta.ReturnTopic) bool { return t.Name == r.Topic }); at >= 0 {
+			t = &ret.Unreplayed[at]
+		}
+	}
+	if t == nil || r.Kind == meta.LedgerDisplaced {
+		return a
+	}
+	if !r.Carried && t.Replay != nil && r.Kind != meta.LedgerSkipped {
+		a.TailReplay = *t.Replay
+	}
+	a.KeyPartitions, a.IsOriginal = t.FailedOver, r.Kind == meta.LedgerSkipped && t.OriginalTail
+	if t.FailedOver > 0 && int(t.FailedOver) != len(t.Partitions) {
+		a.Siblings = divergences(ret, t)
+	}
+	if a.TailReplay.Repartitioned {
+		a.Repartitioned = divergences(ret, t)
+	}
+	if r.Older { // the plan has examined only the tail's producers
+		a.Rewritten, a.Own = nil, nil
+	}
+	return a
+}
+
+// divergences returns the divergence of each partition to which a tail's keys can belong.
+func divergences(ret *meta.Return, t *meta.ReturnTopic) (all []meta.Divergence) {
+	for n := range t.Partitions {
+		e := Entry{TopicPartition: types.TopicPartition{Partition: int32(n)}}
+		d := *cmp.Or(e.divergence(ret, t), &meta.Divergence{TopicID: t.KafkaID})
+		d.Renumbered, d.Stay = true, nil
+		all = append(all, d)
+	}
+	return all
+}
+
+// restoreAdviceOf is adviceOf for an entry of a restore.
+func restoreAdviceOf(t *meta.ReplacedTopic, r *meta.LedgerRecord) Advice {
+	a := Advice{TailReplay: t.Replay, KeyPartitions: int32(len(t.Ends))}
+	if slices.Contains(t.Repartitioned, r.TopicID) {
+		for n := range t.Ends {
+			a.Repartitioned = append(a.Repartitioned, *cmp.Or(restoredEnd(t, n, r.SavedAt, true), &meta.Divergence{}))
+		}
+	}
+	return a
+}
