@@ -90,7 +90,7 @@ var mirrorLayers = [][]string{
 	{"kafkastate"},
 	{"tasks"},
 	{"pace", "deletions", "truncation", "ledger"},
-	{"planning", "driving"},
+	{"recovery", "planning", "driving"},
 	{"failover", "failback", "switchover", "drill", "kafkareturn", "arrivals", "restore"},
 	{"mirror"},
 }

@@ -9,7 +9,7 @@ import (
 	"tidemark/internal/mirror/peer"
 )
 
-// HasCopied implements Mirrored.
+// HasCopied implements recovery.Mirrored.
 func (svc *Service) HasCopied(
 	ctx context.Context, ret *meta.Return, partitions []types.TopicPartition,
 ) map[types.TopicPartition]bool {

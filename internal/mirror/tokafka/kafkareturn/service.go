@@ -19,6 +19,7 @@ import (
 	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
 	"tidemark/internal/mirror/tokafka/kafkareturn/planning"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
+	"tidemark/internal/mirror/tokafka/recovery"
 )
 
 // Service is a node's part in returns.
@@ -32,7 +33,7 @@ type Service struct {
 	plans    *planning.Service
 	drivers  *driving.Service
 	restorer *Restorer
-	recovery *Recovery
+	recovery *recovery.Service
 
 	lastPreviews lastPreviews
 
@@ -49,7 +50,7 @@ func New(
 		worker: tasks.NewWorker(env, tasks.NewCopier),
 		wake:   make(chan struct{}, 1),
 	}
-	svc.recovery = newRecovery(env, peers, svc)
+	svc.recovery = recovery.New(env, peers, svc)
 	svc.plans = planning.New(env, peers, routes, history)
 	svc.drivers = driving.New(env, peers)
 	svc.restorer = newRestorer(svc)
@@ -65,7 +66,7 @@ func New(
 }
 
 // Recovery returns the service for the records that wait in the vault.
-func (svc *Service) Recovery() *Recovery { return svc.recovery }
+func (svc *Service) Recovery() *recovery.Service { return svc.recovery }
 
 func (svc *Service) mirror(name string) (*meta.MirrorRecord, error) {
 	e, ok := svc.env.Node.Image().Mirror(name)

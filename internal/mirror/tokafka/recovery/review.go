@@ -1,4 +1,4 @@
-package kafkareturn
+package recovery
 
 import (
 	"cmp"
@@ -18,7 +18,7 @@ import (
 )
 
 // AddToReturn adds a mirror's waiting records to the status of its newest return, which is empty if it has had none.
-func (svc *Recovery) AddToReturn(ctx context.Context, rec *meta.MirrorRecord, st *status.ReturnStatus) {
+func (svc *Service) AddToReturn(ctx context.Context, rec *meta.MirrorRecord, st *status.ReturnStatus) {
 	image, ret := svc.env.Node.Image(), rec.Return
 	review := status.Review{FailedOver: rec.Want == meta.WantStopped || ret != nil && localstate.AnyWritable(image, ret)}
 	var h holdings

@@ -1,4 +1,4 @@
-package kafkareturn
+package recovery
 
 import (
 	"cmp"
@@ -12,7 +12,7 @@ import (
 )
 
 // surveyVault describes this node's vault for the ledger.
-func (svc *Recovery) surveyVault(image *meta.Image) (contents ledger.Contents, err error) {
+func (svc *Service) surveyVault(image *meta.Image) (contents ledger.Contents, err error) {
 	entries, err := svc.env.Vault.List()
 	if err != nil {
 		return contents, err
@@ -49,7 +49,7 @@ func (svc *Recovery) surveyVault(image *meta.Image) (contents ledger.Contents, e
 }
 
 // markDelivered records a replay for entries that were delivered from another copy, so the ledger can forget them.
-func (svc *Recovery) markDelivered(image *meta.Image, entries []vault.Entry) (err error) {
+func (svc *Service) markDelivered(image *meta.Image, entries []vault.Entry) (err error) {
 	for _, e := range entries {
 		if stored, found := image.LedgerEntry(e.ID); found && !e.IsReplayed() && fate.IsWhollyReplayed(stored.Record) {
 			done := vault.Replay{Topic: e.Topic, Partition: e.Partition, Records: e.DataRecords(), At: svc.env.Node.Now()}
@@ -61,7 +61,7 @@ func (svc *Recovery) markDelivered(image *meta.Image, entries []vault.Entry) (er
 
 // markLost records which entries have records that Kafka has lost, including a follower's copy of one, because a replay
 // needs to know that after the partition has changed. It updates them in the list.
-func (svc *Recovery) markLost(image *meta.Image, entries []vault.Entry) (err error) {
+func (svc *Service) markLost(image *meta.Image, entries []vault.Entry) (err error) {
 	for i, e := range entries {
 		if e.Cause != log.CauseDivergence || e.AtKafka != nil || e.IsReplayed() {
 			continue
@@ -95,7 +95,7 @@ func incidentOf(image *meta.Image, f fate.Facts) (name string, purge fate.Remova
 }
 
 // tallyOf counts the records of one of this node's entries.
-func (svc *Recovery) tallyOf(image *meta.Image, e vault.Entry, f fate.Facts) ledger.Tally {
+func (svc *Service) tallyOf(image *meta.Image, e vault.Entry, f fate.Facts) ledger.Tally {
 	t := ledger.Tally{Partition: partitionOf(e), Records: e.DataRecords()}
 	t.Mirror, t.Purge = incidentOf(image, f)
 	isSkipped := f.Record != nil && f.Record.Kind == meta.LedgerSkipped

@@ -1,4 +1,4 @@
-package kafkareturn
+package recovery
 
 import (
 	"cmp"
@@ -78,7 +78,7 @@ func (h holdings) damage() string {
 
 // AddToRestore adds to the status of a restore that has ended the entries of the newest one that has replaced topics, and the
 // mirror's other waiting entries.
-func (svc *Recovery) AddToRestore(ctx context.Context, rec *meta.MirrorRecord, st *status.ReturnStatus) {
+func (svc *Service) AddToRestore(ctx context.Context, rec *meta.MirrorRecord, st *status.ReturnStatus) {
 	h := svc.read(ctx, rec)
 	st.Owed = h.owed(fate.ByReturn, fate.ByRestore)
 	removed := slices.DeleteFunc(slices.Clone(h.listed), func(l fate.Listed) bool { return l.Kind != meta.LedgerRemoved })

@@ -1,4 +1,4 @@
-package kafkareturn
+package recovery
 
 import (
 	"context"
@@ -21,7 +21,7 @@ type holdings struct {
 }
 
 // read asks all running nodes.
-func (svc *Recovery) read(ctx context.Context, rec *meta.MirrorRecord) holdings {
+func (svc *Service) read(ctx context.Context, rec *meta.MirrorRecord) holdings {
 	h := holdings{mirror: rec}
 	if svc.env.VaultWriter != nil {
 		h.View, h.err = svc.ledger.View(ctx, rec.Name)
@@ -31,7 +31,7 @@ func (svc *Recovery) read(ctx context.Context, rec *meta.MirrorRecord) holdings 
 }
 
 // readIfWaiting is read, but asks no other node unless the ledger has waiting records.
-func (svc *Recovery) readIfWaiting(ctx context.Context, rec *meta.MirrorRecord) holdings {
+func (svc *Service) readIfWaiting(ctx context.Context, rec *meta.MirrorRecord) holdings {
 	if svc.env.VaultWriter != nil {
 		stored := fate.Survey(rec, svc.ledger.Stored(ctx, rec.Name), func(string) bool { return false })
 		if slices.ContainsFunc(stored, func(l fate.Listed) bool { return l.Waits != "" }) {
@@ -69,7 +69,7 @@ func (h holdings) owed(offeredBy ...string) (owed []status.OwedEntry) {
 }
 
 // Owed returns the entries of a mirror's review, with the reasons that apply outside it.
-func (svc *Recovery) Owed(ctx context.Context, name string) []status.OwedEntry {
+func (svc *Service) Owed(ctx context.Context, name string) []status.OwedEntry {
 	mirror, exists := svc.env.Node.Image().Mirror(name)
 	if !exists {
 		return nil
@@ -79,7 +79,7 @@ func (svc *Recovery) Owed(ctx context.Context, name string) []status.OwedEntry {
 
 // TailsToDeliver returns the open tails of the topics that a return delivers, in the order of their replay, and the topics that
 // have others. Tails that an earlier return has left stay the operator's decision.
-func (svc *Recovery) TailsToDeliver(
+func (svc *Service) TailsToDeliver(
 	ctx context.Context, rec *meta.MirrorRecord,
 ) (open []status.SavedTail, delivered []string, err error) {
 	h := svc.read(ctx, rec)
@@ -99,7 +99,7 @@ func (svc *Recovery) TailsToDeliver(
 
 // Unreplayed returns the plans that a new return takes over, because a mirror stores only its newest return. They are those of
 // the topics whose tails may still wait.
-func (svc *Recovery) Unreplayed(ctx context.Context, rec *meta.MirrorRecord) []meta.ReturnTopic {
+func (svc *Service) Unreplayed(ctx context.Context, rec *meta.MirrorRecord) []meta.ReturnTopic {
 	last := rec.Return
 	isDeleted := func(t meta.ReturnTopic) bool { return rec.HasDeleted(t.KafkaID) }
 	if last == nil {

@@ -1,4 +1,4 @@
-package kafkareturn
+package recovery
 
 import (
 	"errors"
@@ -27,7 +27,7 @@ func isOpenConsistent(e vault.Entry) bool { return e.Cause == log.CauseConsisten
 
 // markFoundAtKafka closes a consistent failover's entries whose records are also in a saved tail of Kafka, if that tail has
 // been replayed or a finished return accounts for it. It updates the closed entries in the slice too.
-func (svc *Recovery) markFoundAtKafka(image *meta.Image, entries []vault.Entry) (err error) {
+func (svc *Service) markFoundAtKafka(image *meta.Image, entries []vault.Entry) (err error) {
 	for i, e := range entries {
 		if !isOpenConsistent(e) {
 			continue
@@ -53,7 +53,7 @@ func partitionOf(e vault.Entry) types.TopicPartition {
 }
 
 // noticeConsistent wakes watchConsistent if the vault has an open entry of a consistent failover. It does not block.
-func (svc *Recovery) noticeConsistent(entries []vault.Entry) {
+func (svc *Service) noticeConsistent(entries []vault.Entry) {
 	if !slices.ContainsFunc(entries, isOpenConsistent) {
 		return
 	}
@@ -72,7 +72,7 @@ type consistentStep struct {
 }
 
 // watchConsistent compares the entries with the local logs, after the failover and once the mirror has resumed.
-func (svc *Recovery) watchConsistent() {
+func (svc *Service) watchConsistent() {
 	var done map[consistentStep]bool
 	for ctx := svc.env.Ctx; ctx.Err() == nil; _, _ = clock.Wait(ctx, consistentInterval, svc.consistentWake) {
 		entries, _ := svc.env.Vault.List() // it lists what is in memory
@@ -91,7 +91,7 @@ func (svc *Recovery) watchConsistent() {
 
 // compareWithLog compares an entry with its partition's log. It returns true if the comparison need not be repeated until the
 // partition changes its role.
-func (svc *Recovery) compareWithLog(rec *meta.PartitionRecord, e vault.Entry) bool {
+func (svc *Service) compareWithLog(rec *meta.PartitionRecord, e vault.Entry) bool {
 	p, held := svc.env.Node.Partition(e.TopicID, e.Partition)
 	if !held {
 		return false
@@ -122,7 +122,7 @@ func (svc *Recovery) compareWithLog(rec *meta.PartitionRecord, e vault.Entry) bo
 	return err == nil
 }
 
-func (svc *Recovery) markMirroredAgain(e vault.Entry, local logcopy.Log) error {
+func (svc *Service) markMirroredAgain(e vault.Entry, local logcopy.Log) error {
 	each := func(visit func(*batch.Header, []byte) error) error { return logcopy.EachBatch(local, e.From, visit) }
 	if local.Start > e.From || !hasAllBatches(svc.env.VaultWriter, e.ID, each) {
 		return nil
@@ -135,7 +135,7 @@ func (svc *Recovery) markMirroredAgain(e vault.Entry, local logcopy.Log) error {
 // saveAborted makes a second entry for the records that precede e in the log, and whose commit markers are in e. The log keeps
 // those records only as aborted records, until retention or compaction removes them.
 // The promotion has committed the completed transactions, so they are left out.
-func (svc *Recovery) saveAborted(e vault.Entry, below logcopy.Log, completed meta.MarkerEpochs) error {
+func (svc *Service) saveAborted(e vault.Entry, below logcopy.Log, completed meta.MarkerEpochs) error {
 	var markers []byte // the first marker of each producer
 	isEnded := map[types.ProducerID]bool{}
 	err := svc.env.VaultWriter.Batches(e.ID, func(h *batch.Header, raw []byte) error {

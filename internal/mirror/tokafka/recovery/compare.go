@@ -1,4 +1,4 @@
-package kafkareturn
+package recovery
 
 import (
 	"cmp"
@@ -30,7 +30,7 @@ var opCompare = peer.Operation[[]status.ReviewEntry, map[string]status.Compariso
 
 // Compare adds a comparison of each topic's waiting records to a status's review. The nodes compare those records with the newer
 // ones in their logs.
-func (svc *Recovery) Compare(ctx context.Context, st *status.ReturnStatus) {
+func (svc *Service) Compare(ctx context.Context, st *status.ReturnStatus) {
 	waiting := situation.ReviewOf(st).Waiting()
 	mirror, exists := svc.env.Node.Image().Mirror(st.Mirror)
 	if len(waiting) == 0 || !exists {
@@ -67,7 +67,7 @@ func groupsByTopic(ret *meta.Return) map[string][]string {
 	return groups
 }
 
-func (svc *Recovery) serveCompare(
+func (svc *Service) serveCompare(
 	ctx context.Context, h peer.Header, waiting []status.ReviewEntry,
 ) (map[string]status.Comparison, error) {
 	mirror, exists := svc.env.Node.Image().Mirror(h.Mirror)
@@ -112,7 +112,7 @@ func (svc *Recovery) serveCompare(
 }
 
 // replayOf returns the job that `vault replay --waiting` would run for an entry of this node, without a destination.
-func (svc *Recovery) replayOf(e status.ReviewEntry, tails []status.SavedTail) (job replay.Job, isHeld bool) {
+func (svc *Service) replayOf(e status.ReviewEntry, tails []status.SavedTail) (job replay.Job, isHeld bool) {
 	job = replay.Job{
 		Request: replay.Request{Topic: e.Topic, Partition: e.Partition, OpenTransactions: true},
 		Purpose: replay.ForReturn, WithOutput: true, Tails: tails,
@@ -142,7 +142,7 @@ func (svc *Recovery) replayOf(e status.ReviewEntry, tails []status.SavedTail) (j
 
 // aimHere makes the local log the job's destination, if this node leads the partition and a replay would find the same records.
 // That holds after a failover, and for a mirror that has all that was returned. ret and d may be nil.
-func (svc *Recovery) aimHere(job *replay.Job, ret *meta.Return, d *meta.Divergence) {
+func (svc *Service) aimHere(job *replay.Job, ret *meta.Return, d *meta.Divergence) {
 	image := svc.env.Node.Image()
 	topic, exists := image.TopicByName(job.Topic)
 	if !exists {
@@ -179,7 +179,7 @@ func (svc *Recovery) aimHere(job *replay.Job, ret *meta.Return, d *meta.Divergen
 }
 
 // InSyncReplicas returns a replay.Request.LocalSibling for one of this cluster's topics.
-func (svc *Recovery) InSyncReplicas(topic types.TopicID) func(partition int32) replay.Log {
+func (svc *Service) InSyncReplicas(topic types.TopicID) func(partition int32) replay.Log {
 	return func(n int32) replay.Log {
 		rec, _ := svc.env.Node.Image().Partition(topic, n)
 		partition, isHosted := svc.env.Node.Partition(topic, n)

@@ -1,4 +1,7 @@
-package kafkareturn
+// Package recovery looks after the records that wait in the vault. It enters this node's vault in the ledger, builds the review
+// and the lists of a status, and finds the entries that may be removed. Package fate makes the decisions. See
+// docs/internals/ledger.md.
+package recovery
 
 import (
 	"context"
@@ -19,8 +22,8 @@ type Mirrored interface {
 	HasCopied(ctx context.Context, ret *meta.Return, partitions []types.TopicPartition) map[types.TopicPartition]bool
 }
 
-// Recovery is a node's part in the recovery of waiting records.
-type Recovery struct {
+// Service is a node's part in the recovery of waiting records.
+type Service struct {
 	env      *host.Env
 	peers    *peer.Router
 	mirrored Mirrored
@@ -32,9 +35,9 @@ type Recovery struct {
 	consistentWake chan struct{}
 }
 
-// newRecovery returns the service and registers its operations. It is idle until Notice is called.
-func newRecovery(env *host.Env, peers *peer.Router, mirrored Mirrored) *Recovery {
-	svc := &Recovery{env: env, peers: peers, mirrored: mirrored, reads: entryReads{}, consistentWake: make(chan struct{}, 1)}
+// New returns the service and registers its operations. It is idle until Notice is called.
+func New(env *host.Env, peers *peer.Router, mirrored Mirrored) *Service {
+	svc := &Service{env: env, peers: peers, mirrored: mirrored, reads: entryReads{}, consistentWake: make(chan struct{}, 1)}
 	svc.ledger = ledger.New(env.Node, peers, svc.surveyVault)
 	if env.VaultWriter != nil {
 		env.VaultWriter.OnChange(svc.ledger.Changed) // both last as long as the node
@@ -44,7 +47,7 @@ func newRecovery(env *host.Env, peers *peer.Router, mirrored Mirrored) *Recovery
 }
 
 // Notice must be called whenever a mirror's record may have changed. It does not block.
-func (svc *Recovery) Notice() {
+func (svc *Service) Notice() {
 	if svc.env.VaultWriter != nil {
 		svc.recording.Do(func() { svc.env.Start(func() { svc.ledger.Run(svc.env.Ctx, svc.env.Logger) }) })
 		svc.ledger.Wake()
@@ -52,18 +55,18 @@ func (svc *Recovery) Notice() {
 }
 
 // EnterVault updates the ledger, and so the states of this node's vault entries. It waits for at most a second.
-func (svc *Recovery) EnterVault(ctx context.Context) {
+func (svc *Service) EnterVault(ctx context.Context) {
 	if svc.env.VaultWriter != nil {
 		svc.ledger.Enter(ctx)
 	}
 }
 
 // EnterAllVaults asks the running nodes to enter their vaults. A node that does not respond does so by itself later.
-func (svc *Recovery) EnterAllVaults(ctx context.Context, rec *meta.MirrorRecord) { svc.read(ctx, rec) }
+func (svc *Service) EnterAllVaults(ctx context.Context, rec *meta.MirrorRecord) { svc.read(ctx, rec) }
 
 // Waive records that the operator has purged this node's copy of a vault entry. For an entry that this node does not have,
 // it reports whether the ledger has given it up, because no other node has it either.
-func (svc *Recovery) Waive(ctx context.Context, id string) (bool, error) {
+func (svc *Service) Waive(ctx context.Context, id string) (bool, error) {
 	changed, err := svc.ledger.Waive(ctx, id)
 	if err != nil {
 		return false, fmt.Errorf("the metadata still lists entry %s, so repeat the purge: %w", id, err)

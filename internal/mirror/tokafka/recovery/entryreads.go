@@ -1,4 +1,4 @@
-package kafkareturn
+package recovery
 
 import (
 	"errors"

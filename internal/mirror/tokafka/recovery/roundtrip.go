@@ -1,4 +1,4 @@
-package kafkareturn
+package recovery
 
 import (
 	"errors"
@@ -15,7 +15,7 @@ import (
 // CleanUpRoundTrips removes the entries of a return after a switchover, once the mirror has copied their partitions' returned
 // records again. isUnconfirmed has the partitions with entries that await that, and must be up to date. It reports whether
 // some entries still wait for the mirror.
-func (svc *Recovery) CleanUpRoundTrips(image *meta.Image, isUnconfirmed map[types.TopicPartition]bool) (waits bool, err error) {
+func (svc *Service) CleanUpRoundTrips(image *meta.Image, isUnconfirmed map[types.TopicPartition]bool) (waits bool, err error) {
 	entries, err := svc.env.Vault.List()
 	for mirror := range image.Mirrors() {
 		ret := mirror.Record.Return

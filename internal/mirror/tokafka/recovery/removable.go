@@ -1,4 +1,4 @@
-package kafkareturn
+package recovery
 
 import (
 	"context"
@@ -12,7 +12,7 @@ import (
 )
 
 // removable returns the sorted ids of the entries that may be purged now.
-func (svc *Recovery) removable(ctx context.Context, ret *meta.Return, tallies map[string]ledger.Tally) (ids []string) {
+func (svc *Service) removable(ctx context.Context, ret *meta.Return, tallies map[string]ledger.Tally) (ids []string) {
 	waitsFor := map[string]types.TopicPartition{}
 	for id, t := range tallies {
 		switch topic := ret.Topic(t.Partition.Topic); {
