@@ -90,7 +90,9 @@ var mirrorLayers = [][]string{
 	{"kafkastate"},
 	{"tasks"},
 	{"pace", "deletions", "truncation", "ledger"},
-	{"recovery", "planning", "driving"},
+	{"running", "copytasks", "remirror", "recovery"},
+	{"planning", "driving", "asclient"},
+	{"sourcerestore"},
 	{"failover", "failback", "switchover", "drill", "kafkareturn", "arrivals", "restore"},
 	{"mirror"},
 }
@@ -101,6 +103,13 @@ func breaksMirrorLayers(from, to string) bool {
 		return slices.IndexFunc(mirrorLayers, func(names []string) bool { return slices.Contains(names, path.Base(pkg)) })
 	}
 	return within("mirror", from) && within("mirror", to) && (layer(to) < 0 || layer(to) >= layer(from))
+}
+
+// waysToCopy has the packages of each way in which a return copies, and the only others that may import them. Shared code
+// reaches a way through an interface, and no way may import another.
+var waysToCopy = map[string][]string{
+	"core/standby/returnplan/clientplan": {"mirror/tokafka/kafkareturn/planning"},
+	"mirror/tokafka/asclient":            {"mirror/tokafka/kafkareturn", "mirror/tokafka/sourcerestore"},
 }
 
 // pureStd is all that internal/core may import of the standard library: no
@@ -207,6 +216,11 @@ func internalFault(from, to string) string {
 			return "must not import " + to
 		}
 	}
+	for way, importers := range waysToCopy {
+		if within(way, to) && !within(way, from) && !slices.Contains(importers, from) {
+			return "must not import " + to + ", which belongs to one way of copying"
+		}
+	}
 	if breaksMirrorLayers(from, to) {
 		return "must not import " + to + ", which is not in an earlier layer"
 	}
@@ -271,6 +285,9 @@ func TestEdgeFaultFindsFaults(t *testing.T) {
 	f("internal/mirror", "crypto/rand", true)
 	f("internal/mirror/role/failover", "tidemark/internal/mirror/follow/copier", false)
 	f("internal/mirror/role/failover", "tidemark/internal/mirror/role/drill", true)
+	f("internal/mirror/tokafka/kafkareturn", "tidemark/internal/mirror/tokafka/asclient/copytasks", false)
+	f("internal/mirror/tokafka/kafkareturn/driving", "tidemark/internal/mirror/tokafka/asclient/copytasks", true)
+	f("internal/core/standby/returnplan/anotherplan", "tidemark/internal/core/standby/returnplan/clientplan", true)
 	f("internal/mirror/role/failover", "tidemark/internal/mirror", true)
 	f("internal/broker/ids", "crypto/rand", false)
 	f("internal/mirror/role/failover", "tidemark/internal/mirror/report/verify", true)

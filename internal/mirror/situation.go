@@ -74,7 +74,7 @@ func (m *Mirrors) situationOf(ctx context.Context, image *meta.Image, st *status
 	s := situation.Describe(f)
 	switch s.State {
 	case status.SituationSourceDown, status.SituationSourceDegraded, status.SituationFailedOver:
-		situation.AddNotMirroredAgain(s, m.returns.NotMirroredAgain(ctx, st))
+		situation.AddNotMirroredAgain(s, m.returns.Remirrored().NotMirroredAgain(ctx, st))
 	}
 	return s
 }

@@ -13,8 +13,8 @@ import (
 	"tidemark/internal/core/standby/returnplan/planrecord"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/mirror/status"
-	"tidemark/internal/mirror/tokafka/kafkareturn/driving"
 	"tidemark/internal/mirror/tokafka/kafkareturn/planning"
+	"tidemark/internal/mirror/tokafka/sourcerestore"
 )
 
 // operation is a return or a restore at the source. Both are started, resumed and aborted alike.
@@ -123,7 +123,7 @@ func (svc *Service) resumeConfirmed(ctx context.Context, op operation, rec *meta
 			return op.stale(rec.Name, c.plan)
 		}
 		ret.Accepted = slices.Compact(planrecord.Sorted(slices.Concat(ret.Accepted, c.accept)))
-		driving.ClearHalt(ret)
+		sourcerestore.ClearHalt(ret)
 		return change(now)
 	})
 }

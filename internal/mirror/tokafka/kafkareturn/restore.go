@@ -12,8 +12,8 @@ import (
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/peer"
 	"tidemark/internal/mirror/status"
-	"tidemark/internal/mirror/tokafka/kafkareturn/driving"
 	"tidemark/internal/mirror/tokafka/kafkareturn/planning"
+	"tidemark/internal/mirror/tokafka/sourcerestore"
 )
 
 // A restore at the source is a return of topics that were taken from the history, while the
@@ -119,7 +119,7 @@ func begunRestore(rec *meta.MirrorRecord) status.SourceRestorePlan {
 	plan := planning.DescribeRestore(rec.Name, ret)
 	plan.Resumes, plan.Message = true, []string{"This restore is already in the phase " + string(ret.Phase) +
 		"; no new one would be started."}
-	if driving.StartsOver(ret) {
+	if sourcerestore.StartsOver(ret) {
 		plan.Message = append(plan.Message, "Resuming starts the copy over: what other clients wrote is saved in the vault, and the topics are deleted and created again. Stop those clients first.")
 	}
 	return plan
@@ -144,7 +144,7 @@ func (r *Restorer) Start(ctx context.Context, name string, q status.SourceRestor
 // resumes that work after a halt.
 func (r *Restorer) Abort(ctx context.Context, name string, q status.ReturnAbort) (status.ReturnStatus, error) {
 	return r.svc.amend(ctx, restoring, name, q.AdminConfig, func(now *meta.MirrorRecord) error {
-		driving.BeginAbort(name, now.SourceRestore, q.Force)
+		sourcerestore.BeginAbort(name, now.SourceRestore, q.Force)
 		return nil
 	})
 }

@@ -15,25 +15,30 @@ import (
 	"tidemark/internal/mirror/peer"
 	"tidemark/internal/mirror/role/aclfence"
 	"tidemark/internal/mirror/status"
+	"tidemark/internal/mirror/tokafka/asclient"
+	"tidemark/internal/mirror/tokafka/asclient/copytasks"
+	"tidemark/internal/mirror/tokafka/asclient/remirror"
 	"tidemark/internal/mirror/tokafka/kafkareturn/driving"
 	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
 	"tidemark/internal/mirror/tokafka/kafkareturn/planning"
+	"tidemark/internal/mirror/tokafka/kafkareturn/running"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
 	"tidemark/internal/mirror/tokafka/recovery"
 )
 
 // Service is a node's part in returns.
 type Service struct {
-	env      *host.Env
-	peers    *peer.Router
-	routes   driving.Routes
-	failback driving.Failback
-	history  localstate.History
-	worker   *tasks.Worker
-	plans    *planning.Service
-	drivers  *driving.Service
-	restorer *Restorer
-	recovery *recovery.Service
+	env        *host.Env
+	peers      *peer.Router
+	routes     driving.Routes
+	failback   asclient.Failback
+	history    localstate.History
+	worker     *tasks.Worker
+	plans      *planning.Service
+	drivers    *running.Service
+	restorer   *Restorer
+	recovery   *recovery.Service
+	remirrored *remirror.Service
 
 	lastPreviews lastPreviews
 
@@ -43,21 +48,20 @@ type Service struct {
 
 // New returns the service and registers its operations. It is idle until Notice finds work.
 func New(
-	env *host.Env, peers *peer.Router, failback driving.Failback, routes driving.Routes, history localstate.History,
+	env *host.Env, peers *peer.Router, failback asclient.Failback, routes driving.Routes, history localstate.History,
 ) *Service {
 	svc := &Service{
 		env: env, peers: peers, routes: routes, failback: failback, history: history,
-		worker: tasks.NewWorker(env, tasks.NewCopier),
+		worker: tasks.NewWorker(env, copytasks.NewCopier),
 		wake:   make(chan struct{}, 1),
 	}
-	svc.recovery = recovery.New(env, peers, svc)
+	svc.remirrored = remirror.New(env, peers)
+	svc.recovery = recovery.New(env, peers, svc.remirrored)
 	svc.plans = planning.New(env, peers, routes, history)
-	svc.drivers = driving.New(env, peers)
+	svc.drivers = running.New(env, peers)
 	svc.restorer = newRestorer(svc)
 	svc.worker.Register(peers)
-	opConfirm.Handle(peers, svc.serveConfirm)
 	opTranslate.Handle(peers, svc.serveTranslate)
-	opReturned.Handle(peers, svc.serveReturned)
 	opStranded.Handle(peers, svc.serveStranded)
 	opStatus.Handle(peers, func(_ context.Context, h peer.Header, _ *peer.None) (status.ReturnStatus, error) {
 		return svc.statusHere(h.Mirror)
@@ -67,6 +71,9 @@ func New(
 
 // Recovery returns the service for the records that wait in the vault.
 func (svc *Service) Recovery() *recovery.Service { return svc.recovery }
+
+// Remirrored returns the service for the returned records that are mirrored again.
+func (svc *Service) Remirrored() *remirror.Service { return svc.remirrored }
 
 func (svc *Service) mirror(name string) (*meta.MirrorRecord, error) {
 	e, ok := svc.env.Node.Image().Mirror(name)
@@ -136,10 +143,10 @@ func (svc *Service) resume(ctx context.Context, rec *meta.MirrorRecord, r status
 		ret := now.Return
 		ret.CopyOnly, ret.TimeoutMs = r.CopyOnly, cmp.Or(r.TimeoutMs, ret.TimeoutMs)
 		ret.MoveClients = ret.MoveClients || moves && ret.Phase.IsBeforeCutover()
-		if r.CopyOnly && driving.IsHandingOver(ret) {
-			driving.CancelHandover(ret)
+		if r.CopyOnly && running.IsHandingOver(ret) {
+			running.CancelHandover(ret)
 		}
-		ret.Topics = driving.AllowExpiry(ret.Topics, r.AllowExpiry)
+		ret.Topics = asclient.AllowExpiry(ret.Topics, r.AllowExpiry)
 		return planning.CheckResume(now, r)
 	}, err
 }

@@ -9,8 +9,10 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/role/aclfence"
+	"tidemark/internal/mirror/tokafka/asclient"
 	"tidemark/internal/mirror/tokafka/kafkareturn/driving"
 	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
+	"tidemark/internal/mirror/tokafka/sourcerestore"
 )
 
 const (
@@ -26,7 +28,7 @@ func (svc *Service) Notice(rec *meta.MirrorRecord) {
 	}
 	svc.supervising.Do(func() {
 		svc.env.Start(svc.supervise)
-		svc.env.Start(svc.confirmEntries)
+		svc.env.Start(func() { svc.remirrored.Run(svc.recovery.CleanUpRoundTrips) })
 	})
 	select {
 	case svc.wake <- struct{}{}:
@@ -122,11 +124,11 @@ func (svc *Service) due(image *meta.Image) map[string]routine {
 func (svc *Service) drive(ctx context.Context, e *meta.Mirror) {
 	op := svc.drivers.Open(e)
 	if e.Record.Writing().ToSource != nil {
-		driving.DriveRestore(ctx, op, svc.history)
+		sourcerestore.Drive(ctx, op, svc.history)
 		return
 	}
 	here := driving.Cluster{Peers: svc.peers, Routes: svc.routes, Tails: svc.recovery.TailsToDeliver}
-	driving.Drive(ctx, op, driving.NewReturn(op, svc.failback), here)
+	driving.Drive(ctx, op, asclient.NewReturn(op, svc.failback), here)
 }
 
 func (svc *Service) liftAbandoned(ctx context.Context, mirror, id string) {

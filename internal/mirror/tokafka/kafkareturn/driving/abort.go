@@ -14,40 +14,40 @@ import (
 
 // abort reopens this cluster first, which needs no Kafka. With restored metadata it writes no records.
 func (d *returnDriver) abort(ctx context.Context, restored bool) error {
-	if _, err := d.run(ctx, tasks.Unfence, d.fencedParts()); err != nil {
+	if _, err := d.Run(ctx, tasks.Unfence, d.FencedParts()); err != nil {
 		return err
 	}
-	if d.ret.Force {
-		return d.update(ctx, func(r *meta.Return) { writeback.Advance(r, writeback.PhaseDone) })
+	if d.Ret.Force {
+		return d.Update(ctx, func(r *meta.Return) { writeback.Advance(r, writeback.PhaseDone) })
 	}
-	return d.withKafka(ctx, func(ctx context.Context) error { return d.abortAtKafka(ctx, restored) })
+	return d.WithKafka(ctx, func(ctx context.Context) error { return d.abortAtKafka(ctx, restored) })
 }
 
 // revertAccess comes first in an abort, because carried ACLs and quotas may deny or throttle the other steps.
 func (d *returnDriver) revertAccess(ctx context.Context) error {
 	return errors.Join(
-		kafkaaccess.RevertACLs(ctx, d.kafka, d.ret.ACLs),
-		kafkaaccess.RevertQuotas(ctx, d.kafka, d.ret.Quotas),
-		kafkaaccess.RevertGroupSettings(ctx, d.kafka, d.ret.GroupSettings),
+		kafkaaccess.RevertACLs(ctx, d.Kafka, d.Ret.ACLs),
+		kafkaaccess.RevertQuotas(ctx, d.Kafka, d.Ret.Quotas),
+		kafkaaccess.RevertGroupSettings(ctx, d.Kafka, d.Ret.GroupSettings),
 	)
 }
 
 // refenceKafka puts back the ACL fence that the return has lifted, if there was one.
 func (d *returnDriver) refenceKafka(ctx context.Context) error {
-	fence := d.sourceFence()
-	if fence == nil || !d.ret.LiftFence {
+	fence := d.SourceFence()
+	if fence == nil || !d.Ret.LiftFence {
 		return nil
 	}
-	reader, err := d.env.DialWriter(d.rec.Bootstrap, d.rec.ClientConfig, d.ret.ClusterID)
+	reader, err := d.Env.DialWriter(d.Mirror.Bootstrap, d.Mirror.ClientConfig, d.Ret.ClusterID)
 	if err != nil {
 		return err
 	}
 	defer reader.Close()
-	return aclfence.Apply(ctx, d.kafka, reader, fence)
+	return aclfence.Apply(ctx, d.Kafka, reader, fence)
 }
 
 func (d *returnDriver) abortAtKafka(ctx context.Context, restored bool) error {
-	if err := d.letRequestsLand(ctx); err != nil {
+	if err := d.LetRequestsLand(ctx); err != nil {
 		return err
 	}
 	if !restored {
@@ -59,11 +59,11 @@ func (d *returnDriver) abortAtKafka(ctx context.Context, restored bool) error {
 	if err != nil {
 		return err
 	}
-	freed, err := deletions.Freed(ctx, d.kafka, d.ret)
+	freed, err := deletions.Freed(ctx, d.Kafka, d.Ret)
 	if err != nil {
 		return err
 	}
-	if err := d.restoreSettings(ctx); err != nil {
+	if err := d.RestoreSettings(ctx); err != nil {
 		return err
 	}
 	if !restored {
@@ -71,7 +71,7 @@ func (d *returnDriver) abortAtKafka(ctx context.Context, restored bool) error {
 			return err
 		}
 	}
-	return d.update(ctx, func(r *meta.Return) {
+	return d.Update(ctx, func(r *meta.Return) {
 		writeback.Advance(r, writeback.PhaseDone)
 		undone(r)
 		r.Notes = append(r.Notes, freed...)

@@ -10,8 +10,8 @@ import (
 // revokedACLs returns a note about the carried ACLs that have been deleted here since the plan was made.
 func (d *returnDriver) revokedACLs() []string {
 	var notes note.List
-	here := d.env.Node.Image().ACLs()
-	for _, b := range d.ret.ACLs {
+	here := d.Env.Node.Image().ACLs()
+	for _, b := range d.Ret.ACLs {
 		if !here.Has(b) {
 			notes.AddFor(note.Plain("These ACLs were deleted here during the return, but are IN FORCE at Kafka. "+
 				"Delete them there"), b.String())
@@ -23,15 +23,15 @@ func (d *returnDriver) revokedACLs() []string {
 // liftQuotas takes back the quotas of a failed cutover, which could keep the copy from catching up.
 // It may fail, because Kafka may be why the cutover did.
 func (d *returnDriver) liftQuotas(ctx context.Context) {
-	if len(d.ret.Quotas) == 0 {
+	if len(d.Ret.Quotas) == 0 {
 		return
 	}
-	kafka, err := d.env.DialWriter(d.ret.Bootstrap, d.ret.ClientConfig, d.ret.ClusterID)
+	kafka, err := d.Env.DialWriter(d.Ret.Bootstrap, d.Ret.ClientConfig, d.Ret.ClusterID)
 	if err == nil {
 		defer kafka.Close()
-		err = kafkaaccess.RevertQuotas(ctx, kafka, d.ret.Quotas)
+		err = kafkaaccess.RevertQuotas(ctx, kafka, d.Ret.Quotas)
 	}
 	if err != nil {
-		d.env.Logger.Warn("carried quotas may stay in force at Kafka and slow the copy", "mirror", d.rec.Name, "err", err)
+		d.Env.Logger.Warn("carried quotas may stay in force at Kafka and slow the copy", "mirror", d.Mirror.Name, "err", err)
 	}
 }

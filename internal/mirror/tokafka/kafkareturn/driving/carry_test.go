@@ -7,13 +7,14 @@ import (
 	"tidemark/internal/core/acl"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/mirror/tokafka/kafkaaccess"
+	"tidemark/internal/mirror/tokafka/kafkareturn/running"
 	"tidemark/internal/testkit/mirrortest"
 )
 
 // carrying returns the driver of a return of topic "t" to an empty Kafka. This cluster has the given ACLs.
 func carrying(t *testing.T, here ...acl.Binding) *returnDriver {
 	env, rec, kafka := mirrortest.CarryingACLs(t, here...)
-	return &returnDriver{operation: &operation{env: env, rec: rec, ret: rec.Return, kafka: kafka}}
+	return &returnDriver{Operation: &running.Operation{Env: env, Mirror: rec, Ret: rec.Return, Kafka: kafka}}
 }
 
 func check(t *testing.T, err error) {
@@ -26,7 +27,7 @@ func check(t *testing.T, err error) {
 func TestACutoverNamesTheACLsThatWereRevokedMeanwhile(t *testing.T) {
 	kept, revoked := mirrortest.ACL("t", "User:kept", acl.Read, acl.Allow), mirrortest.ACL("t", "User:revoked", acl.Read, acl.Allow)
 	d := carrying(t, kept)
-	d.ret.ACLs = []acl.Binding{kept, revoked}
+	d.Ret.ACLs = []acl.Binding{kept, revoked}
 	if notes := d.revokedACLs(); len(notes) != 1 || !strings.Contains(notes[0], revoked.Principal) || strings.Contains(notes[0], kept.Principal) {
 		t.Errorf("%q", notes)
 	}
@@ -34,10 +35,10 @@ func TestACutoverNamesTheACLsThatWereRevokedMeanwhile(t *testing.T) {
 
 func TestAFailedCutoverLiftsItsQuotas(t *testing.T) {
 	d, key := carrying(t), meta.QuotaKey{User: meta.DefaultEntity, Key: "producer_byte_rate"}
-	d.ret.Quotas = []meta.QuotaChange{{QuotaKey: key, Before: "5000", After: "1000"}}
-	check(t, kafkaaccess.SetQuotas(t.Context(), d.kafka, d.ret.Quotas))
+	d.Ret.Quotas = []meta.QuotaChange{{QuotaKey: key, Before: "5000", After: "1000"}}
+	check(t, kafkaaccess.SetQuotas(t.Context(), d.Kafka, d.Ret.Quotas))
 	d.liftQuotas(t.Context())
-	if present, err := kafkaaccess.Quotas(t.Context(), d.kafka); err != nil || present[key] != "5000" {
+	if present, err := kafkaaccess.Quotas(t.Context(), d.Kafka); err != nil || present[key] != "5000" {
 		t.Errorf("Kafka has %v: %v", present, err)
 	}
 }

@@ -21,6 +21,7 @@ import (
 	"tidemark/internal/mirror/tokafka/kafkaaccess"
 	"tidemark/internal/mirror/tokafka/kafkareturn/deletions"
 	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
+	"tidemark/internal/mirror/tokafka/kafkareturn/running"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
 	"tidemark/internal/mirror/txn/opentxns"
 	"tidemark/internal/protocol/source"
@@ -28,7 +29,7 @@ import (
 
 // cutOver fences this cluster and moves the rest. Its final update makes Kafka the primary.
 func (d *returnDriver) cutOver(ctx context.Context) error {
-	if _, err := d.run(ctx, tasks.Fence, d.parts); err != nil {
+	if _, err := d.Run(ctx, tasks.Fence, d.Parts); err != nil {
 		return err
 	}
 	if err := halts.Await(ctx, func() error { return d.endTransactions(ctx) }); err != nil {
@@ -38,14 +39,14 @@ func (d *returnDriver) cutOver(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	offsets, err := d.way.Translate(ctx, groups.Translated(d.ret))
+	offsets, err := d.way.Translate(ctx, groups.Translated(d.Ret))
 	if err != nil {
 		return err
 	}
-	if err := commitOffsets(ctx, d.kafka, offsets); err != nil {
+	if err := running.CommitOffsets(ctx, d.Kafka, offsets); err != nil {
 		return err
 	}
-	if err := kafkaaccess.SetQuotas(ctx, d.kafka, d.ret.Quotas); err != nil { // any earlier, they could throttle the copy
+	if err := kafkaaccess.SetQuotas(ctx, d.Kafka, d.Ret.Quotas); err != nil { // any earlier, they could throttle the copy
 		return err
 	}
 	released, err := d.way.Release(ctx)
@@ -53,14 +54,14 @@ func (d *returnDriver) cutOver(ctx context.Context) error {
 		return err
 	}
 	if !released.IsDone {
-		return d.update(ctx, released.Change)
+		return d.Update(ctx, released.Change)
 	}
-	return d.update(ctx, func(r *meta.Return) {
+	return d.Update(ctx, func(r *meta.Return) {
 		writeback.Advance(r, writeback.PhaseDone)
 		released.Change(r)
 		d.recordUnfenced(r)
 		r.Groups, r.GroupEffects = len(groups.Moving), groups.FinalEffects(r)
-		r.Deletions = deletions.StillDeleted(r.Deletions, d.env.Node.Image(), offsets)
+		r.Deletions = deletions.StillDeleted(r.Deletions, d.Env.Node.Image(), offsets)
 		d.recordLeftBehind(r, groups.Filtered)
 		if r.HandoverAt == 0 {
 			findings.Record(r, findings.MoveClients.About(groups.Names...))
@@ -81,7 +82,7 @@ func (d *returnDriver) drain(ctx context.Context) (tasks.GroupSet, error) {
 	var atKafka []source.GroupListing
 	var listing errgroup.Group
 	listing.Go(func() (err error) {
-		atKafka, err = tasks.ListGroups(ctx, d.kafka)
+		atKafka, err = tasks.ListGroups(ctx, d.Kafka)
 		return err
 	})
 	listing.Go(func() error { return d.fenceReplaced(ctx) })
@@ -89,7 +90,7 @@ func (d *returnDriver) drain(ctx context.Context) (tasks.GroupSet, error) {
 	if err := cmp.Or(err, listing.Wait()); err != nil {
 		return tasks.GroupSet{}, err
 	}
-	groups, err := d.leaders.LocalGroups(ctx, d.rec, tasks.TopicsOf(d.parts))
+	groups, err := d.Leaders.LocalGroups(ctx, d.Mirror, tasks.TopicsOf(d.Parts))
 	if err != nil {
 		return groups, err
 	}
@@ -100,12 +101,12 @@ func (d *returnDriver) drain(ctx context.Context) (tasks.GroupSet, error) {
 // endTransactions aborts the open transactions on the fenced partitions, and fails until all are complete.
 // Those of two-phase producers are only waited for.
 func (d *returnDriver) endTransactions(ctx context.Context) error {
-	state, ok := d.env.Node.Image().TopicByName(transactions.StateTopic)
+	state, ok := d.Env.Node.Image().TopicByName(transactions.StateTopic)
 	if !ok {
 		return nil
 	}
 	request := peer.Request{Spare: d.twoPhaseNames()}
-	for _, p := range d.parts {
+	for _, p := range d.Parts {
 		request.Settle = append(request.Settle, p.TopicPartition)
 	}
 	list, err := d.Peers.Everywhere(ctx, peer.OpSettle, request, peer.QueryTimeout)
@@ -130,32 +131,32 @@ func (d *returnDriver) endTransactions(ctx context.Context) error {
 
 // reopen lets clients write here again after a cutover has failed.
 func (d *returnDriver) reopen(ctx context.Context) error {
-	if _, err := d.run(ctx, tasks.Unfence, d.fencedParts()); err != nil {
+	if _, err := d.Run(ctx, tasks.Unfence, d.FencedParts()); err != nil {
 		return err
 	}
 	if err := d.way.Halt(ctx); err != nil {
 		return err
 	}
 	d.liftQuotas(ctx)
-	return d.update(ctx, func(r *meta.Return) {
+	return d.Update(ctx, func(r *meta.Return) {
 		writeback.Advance(r, writeback.CutoverFailed)
 		r.FencedAt = 0
-		CancelHandover(r)
+		running.CancelHandover(r)
 	})
 }
 
 func (d *returnDriver) twoPhaseNames() *adoption.Names {
-	settings, _ := mirrorconfig.SettingsOf(d.env.Config.Mirror, d.rec.Settings) // invalid ones yield the node's
+	settings, _ := mirrorconfig.SettingsOf(d.Env.Config.Mirror, d.Mirror.Settings) // invalid ones yield the node's
 	return new(mirrorconfig.TransactionNames(settings))
 }
 
 // openTwoPhase names the transactions that a cutover would have to wait for with writes paused, before it
 // has disturbed any client. It is nil if none is known; endTransactions has the last word.
 func (d *returnDriver) openTwoPhase(ctx context.Context) error {
-	if d.ret.CopyOnly || d.ret.HandoverAt > 0 {
+	if d.Ret.CopyOnly || d.Ret.HandoverAt > 0 {
 		return nil
 	}
-	open := opentxns.OpenTwoPhase(ctx, d.Peers, d.rec.Name, tasks.TopicsOf(d.parts))
+	open := opentxns.OpenTwoPhase(ctx, d.Peers, d.Mirror.Name, tasks.TopicsOf(d.Parts))
 	if len(open) == 0 {
 		return nil
 	}
@@ -167,9 +168,9 @@ const shortStayMs = types.Millis(60 * 60_000)
 
 // expiryKind asks the operator to hurry only if the groups have been away from Kafka for a while.
 func (d *returnDriver) expiryKind(groups []string) note.Note {
-	for _, t := range d.ret.Topics {
-		rec, _ := d.env.Node.Image().Partition(t.ID, 0)
-		if rec != nil && len(rec.Promotions) > 0 && d.env.Node.Now()-rec.Promotions[len(rec.Promotions)-1].At > shortStayMs {
+	for _, t := range d.Ret.Topics {
+		rec, _ := d.Env.Node.Image().Partition(t.ID, 0)
+		if rec != nil && len(rec.Promotions) > 0 && d.Env.Node.Now()-rec.Promotions[len(rec.Promotions)-1].At > shortStayMs {
 			return findings.StartAtOnce.About(groups...)
 		}
 	}

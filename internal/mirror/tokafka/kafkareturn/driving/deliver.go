@@ -23,25 +23,25 @@ type Tails func(ctx context.Context, rec *meta.MirrorRecord) (open []status.Save
 var errDelivering = errors.New("the unmirrored records are being delivered here")
 
 func (d *returnDriver) needsDelivery() bool {
-	return !d.ret.Delivered && slices.ContainsFunc(d.ret.Topics, func(t meta.ReturnTopic) bool { return t.Deliver })
+	return !d.Ret.Delivered && slices.ContainsFunc(d.Ret.Topics, func(t meta.ReturnTopic) bool { return t.Deliver })
 }
 
 // deliver writes Kafka's tails to the local topics. Kafka no longer has them, so no abort can leave them on both clusters.
 func (d *returnDriver) deliver(ctx context.Context) error {
-	open, _, err := d.Tails(ctx, d.rec)
+	open, _, err := d.Tails(ctx, d.Mirror)
 	if err != nil {
 		return err
 	}
-	d.shown.wait(errDelivering, false)
+	d.Progress.Wait(errDelivering, false)
 	results, err := d.deliverAlone(ctx, d.partsWith(open))
 	if err != nil {
 		return err
 	}
-	_, delivered, err := d.Tails(ctx, d.rec)
+	_, delivered, err := d.Tails(ctx, d.Mirror)
 	if err != nil {
 		return err
 	}
-	return d.update(ctx, func(r *meta.Return) {
+	return d.Update(ctx, func(r *meta.Return) {
 		r.Delivered = true
 		recordDelivery(r, results, delivered)
 	})
@@ -63,7 +63,7 @@ func (d *returnDriver) deliverAlone(ctx context.Context, parts []tasks.Part) ([]
 	if err != nil || slices.ContainsFunc(results, func(r tasks.Result) bool { return r.Undelivered != "" }) {
 		return results, err
 	}
-	probed, err := d.run(ctx, tasks.Deliver, others)
+	probed, err := d.Run(ctx, tasks.Deliver, others)
 	if err != nil {
 		return nil, err
 	}
@@ -99,23 +99,23 @@ func (d *returnDriver) write(ctx context.Context, parts []tasks.Part) ([]tasks.R
 	if len(parts) == 0 {
 		return nil, nil
 	}
-	written, err := d.run(ctx, tasks.Deliver, parts)
+	written, err := d.Run(ctx, tasks.Deliver, parts)
 	if err != nil {
 		return nil, err
 	}
 	followers, holders := d.replicasOf(written)
-	if _, err := d.run(ctx, tasks.Deliver, followers); err != nil { // whichever is elected must have the records on its disk
+	if _, err := d.Run(ctx, tasks.Deliver, followers); err != nil { // whichever is elected must have the records on its disk
 		return nil, err
 	}
 	// One mark closes an entry, and the other holders follow the ledger. Without any, the status offers its replay.
-	_, _ = d.run(ctx, tasks.Deliver, holders)
+	_, _ = d.Run(ctx, tasks.Deliver, holders)
 	return written.Results, nil
 }
 
 // partsWith returns a part for each partition of sorted tails.
 func (d *returnDriver) partsWith(tails []status.SavedTail) (parts []tasks.Part) {
 	for _, t := range tails {
-		next := tasks.Part{ID: d.ret.Topic(t.Topic).ID}
+		next := tasks.Part{ID: d.Ret.Topic(t.Topic).ID}
 		next.Topic, next.Partition = t.Topic, t.Partition
 		if len(parts) == 0 || parts[len(parts)-1].TopicPartition != next.TopicPartition {
 			parts = append(parts, next)
@@ -129,12 +129,12 @@ func (d *returnDriver) partsWith(tails []status.SavedTail) (parts []tasks.Part) 
 // replicasOf returns the parts with which the followers of delivered partitions sync their logs, and those with which all
 // their replicas mark the entries.
 func (d *returnDriver) replicasOf(written tasks.Report) (followers, holders []tasks.Part) {
-	image := d.env.Node.Image()
+	image := d.Env.Node.Image()
 	for _, r := range written.Results {
 		if len(r.Delivered) == 0 {
 			continue
 		}
-		leader := tasks.Part{TopicPartition: r.TopicPartition, ID: d.ret.Topic(r.Topic).ID}
+		leader := tasks.Part{TopicPartition: r.TopicPartition, ID: d.Ret.Topic(r.Topic).ID}
 		rec, _ := image.Partition(leader.ID, leader.Partition)
 		live, _ := tasks.Followers(image, leader)
 		for _, p := range append(live, leader) {

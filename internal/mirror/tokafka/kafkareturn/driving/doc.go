@@ -1,4 +1,3 @@
-// Package driving carries out a stored return or restore, one phase at a time. Every phase can be repeated.
-//
-// returnDriver and restoreDriver each have a table of steps and an abort. Both embed a copier, which has what they share.
+// Package driving takes a stored return through its phases: the save and the delivery of Kafka's tail, the handover of
+// clients, the fence, the cutover and the abort. Every phase can be repeated. A Way gets the records to Kafka.
 package driving

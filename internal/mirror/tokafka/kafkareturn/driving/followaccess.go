@@ -24,8 +24,8 @@ func (d *returnDriver) followAccess(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return d.env.CommitAll(ctx, func(image *meta.Image) ([]meta.Plan, error) {
-		return control.HandOver(image, d.rec.Name, acls, entities, d.env.Node.Me(), d.env.Node.Limits()), nil
+	return d.Env.CommitAll(ctx, func(image *meta.Image) ([]meta.Plan, error) {
+		return control.HandOver(image, d.Mirror.Name, acls, entities, d.Env.Node.Me(), d.Env.Node.Limits()), nil
 	})
 }
 
@@ -37,14 +37,14 @@ func isUnlisted(err error) bool {
 
 // aclsToFollow leaves out what the mirror's filter does, because the mirror would remove that.
 func (d *returnDriver) aclsToFollow(ctx context.Context) (acls []acl.Binding, err error) {
-	image := d.env.Node.Image()
+	image := d.Env.Node.Image()
 	var own []acl.Binding
 	for e := range image.ACLs().All() {
 		if e.Record.Mirror == "" {
 			own = append(own, e.Record.Binding())
 		}
 	}
-	settings, _ := mirrorconfig.SettingsOf(d.env.Config.Mirror, d.rec.Settings) // falls back to the node's
+	settings, _ := mirrorconfig.SettingsOf(d.Env.Config.Mirror, d.Mirror.Settings) // falls back to the node's
 	if len(own) == 0 || settings.ACLSyncMs < 0 {
 		return nil, nil
 	}
@@ -52,7 +52,7 @@ func (d *returnDriver) aclsToFollow(ctx context.Context) (acls []acl.Binding, er
 	if err != nil {
 		return nil, err
 	}
-	atKafka, err := kafkaaccess.ACLs(ctx, d.kafka)
+	atKafka, err := kafkaaccess.ACLs(ctx, d.Kafka)
 	if isUnlisted(err) {
 		return nil, nil
 	}
@@ -66,14 +66,14 @@ func (d *returnDriver) aclsToFollow(ctx context.Context) (acls []acl.Binding, er
 
 // entitiesToFollow returns those that the return has changed at Kafka, and those whose quotas are equal there.
 func (d *returnDriver) entitiesToFollow(ctx context.Context) (entities []meta.Entity, err error) {
-	for _, c := range d.ret.GroupSettings {
+	for _, c := range d.Ret.GroupSettings {
 		entities = append(entities, meta.Entity{Group: c.Group})
 	}
-	for _, c := range d.ret.Quotas {
+	for _, c := range d.Ret.Quotas {
 		entities = append(entities, meta.Entity{User: c.User, Client: c.Client})
 	}
 	own := map[meta.Entity]map[string]string{}
-	for e := range d.env.Node.Image().EntityConfigs() {
+	for e := range d.Env.Node.Image().EntityConfigs() {
 		if e.ID.Group == "" && e.Record.Mirror == "" {
 			own[e.ID] = e.Record.Configs
 		}
@@ -81,7 +81,7 @@ func (d *returnDriver) entitiesToFollow(ctx context.Context) (entities []meta.En
 	if len(own) == 0 {
 		return entities, nil
 	}
-	atKafka, err := kafkaaccess.Quotas(ctx, d.kafka)
+	atKafka, err := kafkaaccess.Quotas(ctx, d.Kafka)
 	if isUnlisted(err) {
 		return entities, nil
 	}

@@ -17,6 +17,7 @@ import (
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/status"
+	"tidemark/internal/mirror/tokafka/kafkareturn/running"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
 	"tidemark/internal/protocol/source"
 )
@@ -39,39 +40,39 @@ const (
 
 // handOver returns the change that begins the handover's next step. If there is none, d.awaited
 // says what it waits for, and is nil once the clients are ready.
-func (d *returnDriver) handOver(ctx context.Context, groups tasks.GroupSet) (next change, err error) {
-	now := d.env.Node.Now()
+func (d *returnDriver) handOver(ctx context.Context, groups tasks.GroupSet) (next running.Change, err error) {
+	now := d.Env.Node.Now()
 	d.awaited, err = d.checkHandover(ctx, groups)
 	if d.awaited != nil || err != nil {
 		return nil, err
 	}
-	if d.ret.HandoverAt == 0 {
+	if d.Ret.HandoverAt == 0 {
 		return func(r *meta.Return) { r.HandoverAt = now }, nil
 	}
-	if d.ret.ReleasedAt > 0 { // the fence is next, and awaitDeparture waits for the members here
+	if d.Ret.ReleasedAt > 0 { // the fence is next, and awaitDeparture waits for the members here
 		d.awaited = idleAtKafka(groups)
 		if d.awaited == nil {
-			d.awaited = d.Routes.CheckTarget(ctx, d.rec, tasks.TopicsOf(d.parts))
+			d.awaited = d.Routes.CheckTarget(ctx, d.Mirror, tasks.TopicsOf(d.Parts))
 		}
 		return nil, nil
 	}
 	// Kafka comes first: consumers here keep working while its groups are not free.
 	if err := d.removed.once(ctx, groups.Occupied, now, func(g source.GroupListing) error {
-		return d.kafka.RemoveMembers(ctx, g)
+		return d.Kafka.RemoveMembers(ctx, g)
 	}); err != nil {
 		return nil, err
 	}
-	found, err := d.run(ctx, tasks.Prepare, nil)
+	found, err := d.Run(ctx, tasks.Prepare, nil)
 	if err != nil {
 		return nil, err
 	}
 	connected := clientinfo.Merge(found.Clients)
-	awaited := awaitedConsumers(withoutSlowMembers(found.Unprepared, connected, d.ret, now), connected, now)
-	if planrecord.HasFranzGoWriter(connected, d.ret, now) {
+	awaited := awaitedConsumers(withoutSlowMembers(found.Unprepared, connected, d.Ret, now), connected, now)
+	if planrecord.HasFranzGoWriter(connected, d.Ret, now) {
 		d.hasFranzGo = true // it is not listed while it reconnects
 	}
 	if d.preparedAt == 0 {
-		d.preparedAt = d.env.Node.Now()
+		d.preparedAt = d.Env.Node.Now()
 		d.rollCall.since = d.preparedAt
 	}
 	switch {
@@ -81,9 +82,9 @@ func (d *returnDriver) handOver(ctx context.Context, groups tasks.GroupSet) (nex
 		d.awaited = idleAtKafka(groups)
 	case d.removed.mayRejoin(now):
 		d.awaited = errors.New("members that were removed at Kafka would rejoin now if they were still running")
-	case now-d.preparedAt < refreshMs && planrecord.HidesAnyEpochs(d.ret):
+	case now-d.preparedAt < refreshMs && planrecord.HidesAnyEpochs(d.Ret):
 		d.awaited = errors.New("clients are refreshing their metadata")
-	case d.hasFranzGo && now-d.ret.HandoverAt < clientinfo.FranzGoRewindMs:
+	case d.hasFranzGo && now-d.Ret.HandoverAt < clientinfo.FranzGoRewindMs:
 		d.awaited = errors.New("franz-go producers keep writing, and take half a minute to accept Kafka's lower leader epochs")
 	default:
 		if silent := d.rollCall.missing(groups.Moving, now); len(silent) > 0 {
@@ -92,7 +93,7 @@ func (d *returnDriver) handOver(ctx context.Context, groups tasks.GroupSet) (nex
 			return nil, nil
 		}
 		return func(r *meta.Return) {
-			r.ReleasedAt = d.env.Node.Now()
+			r.ReleasedAt = d.Env.Node.Now()
 			if len(groups.ActiveHere) > 0 {
 				r.ReleasedAt += leaveNotice(r.ReleasedAt - d.roundBegan)
 			}
@@ -104,12 +105,12 @@ func (d *returnDriver) handOver(ctx context.Context, groups tasks.GroupSet) (nex
 
 // checkHandover returns what the operator must change before the handover can continue.
 func (d *returnDriver) checkHandover(ctx context.Context, groups tasks.GroupSet) (waiting, err error) {
-	waiting = checkReadersStopped(d.ret, groups)
-	if waiting == nil && d.ret.ReleasedAt == 0 && d.ret.ClusterID != d.rec.SourceClusterID {
+	waiting = checkReadersStopped(d.Ret, groups)
+	if waiting == nil && d.Ret.ReleasedAt == 0 && d.Ret.ClusterID != d.Mirror.SourceClusterID {
 		waiting, err = d.checkProducerIDs(ctx)
 	}
-	if waiting == nil && err == nil && d.ret.HandoverAt == 0 {
-		waiting = d.Routes.CheckTarget(ctx, d.rec, tasks.TopicsOf(d.parts))
+	if waiting == nil && err == nil && d.Ret.HandoverAt == 0 {
+		waiting = d.Routes.CheckTarget(ctx, d.Mirror, tasks.TopicsOf(d.Parts))
 	}
 	return waiting, err
 }
@@ -127,16 +128,16 @@ func idleAtKafka(groups tasks.GroupSet) error {
 // awaitDeparture waits briefly for the last member to leave, and sets d.awaited if one stays. Those that have left
 // cannot read meanwhile, so it sends no request to Kafka.
 func (d *returnDriver) awaitDeparture(ctx context.Context) (groupNames []string, err error) {
-	giveUpAt := max(d.ret.ReleasedAt, d.env.Node.Now()) + departureMs
+	giveUpAt := max(d.Ret.ReleasedAt, d.Env.Node.Now()) + departureMs
 	for {
-		groups, err := d.leaders.LocalGroups(ctx, d.rec, tasks.TopicsOf(d.parts))
+		groups, err := d.Leaders.LocalGroups(ctx, d.Mirror, tasks.TopicsOf(d.Parts))
 		if err != nil || len(groups.ActiveHere) == 0 {
 			d.awaited = nil
 			return groups.Names, err
 		}
 		d.awaited = fmt.Errorf("members of these groups have yet to leave, so stop any that hang: %s",
 			phrase.Names(groups.ActiveHere))
-		if d.env.Node.Now() >= giveUpAt || !host.Sleep(ctx, departurePoll) {
+		if d.Env.Node.Now() >= giveUpAt || !host.Sleep(ctx, departurePoll) {
 			return groups.Names, ctx.Err()
 		}
 	}
@@ -244,13 +245,13 @@ type departure struct {
 // The cut comes this late so that every write before the fence has had its response. Kafka would
 // not recognize a retry of one.
 func (d *returnDriver) moveAddresses(ctx context.Context) departure {
-	if d.ret.HandoverAt == 0 {
+	if d.Ret.HandoverAt == 0 {
 		return departure{}
 	}
-	if err := d.Routes.Cut(ctx, d.rec.Name, tasks.TopicsOf(d.parts)); err != nil {
-		d.env.Logger.Warn("cannot cut the broker addresses; moving them anyway", "mirror", d.rec.Name, "err", err)
+	if err := d.Routes.Cut(ctx, d.Mirror.Name, tasks.TopicsOf(d.Parts)); err != nil {
+		d.Env.Logger.Warn("cannot cut the broker addresses; moving them anyway", "mirror", d.Mirror.Name, "err", err)
 	}
-	return departure{route: d.Routes.Move(ctx, d.rec.Name), listener: d.env.Config.Route.Listener != ""}
+	return departure{route: d.Routes.Move(ctx, d.Mirror.Name), listener: d.Env.Config.Route.Listener != ""}
 }
 
 // noteMove records a hook's outcome. The hook does not move this cluster's own addresses, so the

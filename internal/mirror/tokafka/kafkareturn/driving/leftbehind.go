@@ -19,12 +19,12 @@ func (d *returnDriver) recordLeftBehind(r *meta.Return, groups []string) {
 	left := slices.Concat(findings.GroupsStay.Naming(groups...), d.revokedACLs())
 	isStaged := slices.ContainsFunc(r.Findings, func(f meta.ReturnFinding) bool { return f.Code == findings.Unselected.Code })
 	if !isStaged {
-		image := d.env.Node.Image()
-		added, skipped, _ := localstate.Returnable(image, d.rec) // the plan has parsed the same filter
+		image := d.Env.Node.Image()
+		added, skipped, _ := localstate.Returnable(image, d.Mirror) // the plan has parsed the same filter
 		added = slices.DeleteFunc(added, func(name string) bool {
-			return r.Topic(name) != nil || sourceloss.WasKeptTopic(image, d.rec, name)
+			return r.Topic(name) != nil || sourceloss.WasKeptTopic(image, d.Mirror, name)
 		})
-		skipped, _ = localstate.SplitForeign(image, d.rec, skipped)
+		skipped, _ = localstate.SplitForeign(image, d.Mirror, skipped)
 		left = slices.Concat(left, findings.TopicsStay.Naming(skipped...), noteNewTopics.Naming(added...))
 	}
 	if len(left) > 0 {

@@ -12,16 +12,17 @@ import (
 	"tidemark/internal/core/standby/returnplan/findings"
 	"tidemark/internal/core/standby/returnplan/planrecord"
 	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/tokafka/kafkareturn/running"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
 	"tidemark/internal/protocol/source"
 )
 
 // checkProducerIDs returns a reason to wait while a connected producer has an id that a new Kafka could issue again.
 func (d *returnDriver) checkProducerIDs(ctx context.Context) (waiting, err error) {
-	found, err := d.leaders.Dispatch(ctx, d.rec.Name, tasks.Task{Kind: tasks.Clients}, nil)
+	found, err := d.Leaders.Dispatch(ctx, d.Mirror.Name, tasks.Task{Kind: tasks.Clients}, nil)
 	var ids []string
 	for _, c := range found.Clients {
-		if planrecord.HasOldProducerID(c, d.ret) {
+		if planrecord.HasOldProducerID(c, d.Ret) {
 			ids = append(ids, c.ClientID)
 		}
 	}
@@ -49,13 +50,13 @@ type fencings struct{ sync.Map }
 // because it would fence that new instance too. Each call handles only the ids that this node has not handled yet.
 func (d *returnDriver) fenceReplaced(ctx context.Context) error {
 	promotedAt, wasPromoted := d.firstPromotion()
-	if !wasPromoted || d.ret.ClusterID != d.rec.SourceClusterID {
+	if !wasPromoted || d.Ret.ClusterID != d.Mirror.SourceClusterID {
 		return nil
 	}
 	task := tasks.Task{Kind: tasks.Transactors, Since: promotedAt, TwoPhase: *d.twoPhaseNames()}
-	found, err := d.leaders.Dispatch(ctx, d.rec.Name, task, nil)
+	found, err := d.Leaders.Dispatch(ctx, d.Mirror.Name, task, nil)
 	ids := slices.DeleteFunc(found.TransactionalIDs, func(id string) bool {
-		_, isHandled := remember[fencings](d.shown).Load(id)
+		_, isHandled := running.Remember[fencings](d.Progress).Load(id)
 		return isHandled
 	})
 	if err != nil || len(ids) == 0 {
@@ -71,7 +72,7 @@ func (d *returnDriver) fenceReplaced(ctx context.Context) error {
 			return t.IsOngoing() || hasOtherTopics && (isUnused || t.StartedAt > promotedAt)
 		})
 		if err == nil {
-			remember[fencings](d.shown).Store(ids[i], outcome)
+			running.Remember[fencings](d.Progress).Store(ids[i], outcome)
 		}
 		return err
 	})
@@ -79,8 +80,8 @@ func (d *returnDriver) fenceReplaced(ctx context.Context) error {
 
 // firstPromotion returns the time of the earliest failover that the return ends.
 func (d *returnDriver) firstPromotion() (at types.Millis, found bool) {
-	image := d.env.Node.Image()
-	for _, p := range d.parts {
+	image := d.Env.Node.Image()
+	for _, p := range d.Parts {
 		rec, _ := image.Partition(p.ID, p.Partition)
 		if promotion := rec.LastPromotion(); promotion != nil && (!found || promotion.At < at) {
 			at, found = promotion.At, true
@@ -92,23 +93,23 @@ func (d *returnDriver) firstPromotion() (at types.Millis, found bool) {
 // kafkasTransactors lists Kafka's transactional ids that the user may describe, and reports whether Kafka has topics that are
 // not returned.
 func (d *returnDriver) kafkasTransactors(ctx context.Context) (known map[string]source.Transactor, hasOtherTopics bool, err error) {
-	md, err := d.kafka.Metadata(ctx, nil)
+	md, err := d.Kafka.Metadata(ctx, nil)
 	if err != nil {
 		return nil, false, err
 	}
 	lists := make([][]source.Transactor, len(md.Brokers))
 	err = source.Overlap(ctx, len(lists), source.RequestsAtOnce, func(i int) (err error) {
-		lists[i], err = d.kafka.Transactors(ctx, md.Brokers[i].ID, nil)
+		lists[i], err = d.Kafka.Transactors(ctx, md.Brokers[i].ID, nil)
 		return err
 	})
-	if isForbidden(err) { // a Kafka before 3.0 cannot list transactional ids
+	if running.IsForbidden(err) { // a Kafka before 3.0 cannot list transactional ids
 		return nil, false, nil
 	}
 	known = map[string]source.Transactor{}
 	for _, t := range slices.Concat(lists...) {
 		known[t.Name] = t
 	}
-	isOther := func(t source.Topic) bool { return !t.Internal && d.ret.Topic(t.Name) == nil }
+	isOther := func(t source.Topic) bool { return !t.Internal && d.Ret.Topic(t.Name) == nil }
 	return known, slices.ContainsFunc(md.Topics, isOther), err
 }
 
@@ -119,20 +120,20 @@ func (d *returnDriver) fence(
 ) (fencing, error) {
 	t, isKnown := known[id]
 	if !isKnown {
-		isAllowed, err := d.kafka.MayTransact(ctx, id)
+		isAllowed, err := d.Kafka.MayTransact(ctx, id)
 		if !isAllowed || known == nil {
 			return denied, err
 		}
 		return fenced, err
 	}
-	if err := d.kafka.DescribeTransactor(ctx, &t); err != nil {
+	if err := d.Kafka.DescribeTransactor(ctx, &t); err != nil {
 		return fenced, err
 	}
 	if isInUse(&t) {
 		return stillInUse, nil
 	}
 	t.TimeoutMs = 60_000 // every Kafka allows that, and the next instance sets its own
-	err := d.kafka.InitTransactor(ctx, &t)
+	err := d.Kafka.InitTransactor(ctx, &t)
 	if source.CodeOf(err) == errcode.TransactionalIDAuthorizationFailed {
 		return denied, nil
 	}
@@ -142,7 +143,7 @@ func (d *returnDriver) fence(
 // recordUnfenced names the transactional ids whose older instances Kafka still accepts.
 func (d *returnDriver) recordUnfenced(r *meta.Return) {
 	ids := map[fencing][]string{}
-	for id, outcome := range remember[fencings](d.shown).Range {
+	for id, outcome := range running.Remember[fencings](d.Progress).Range {
 		ids[outcome.(fencing)] = append(ids[outcome.(fencing)], id.(string))
 	}
 	record := func(outcome fencing, why string) {

@@ -18,7 +18,7 @@ import (
 
 // reopenKafka gives Kafka its final settings, deletes what was deleted here, lifts its fence and moves the clients there.
 func (d *returnDriver) reopenKafka(ctx context.Context) error {
-	if err := d.restoreSettings(ctx); err != nil {
+	if err := d.RestoreSettings(ctx); err != nil {
 		return err
 	}
 	carried, err := d.carryDefaults(ctx)
@@ -29,13 +29,13 @@ func (d *returnDriver) reopenKafka(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := aclfence.Remove(ctx, d.kafka, d.sourceFence()); err != nil {
+	if err := aclfence.Remove(ctx, d.Kafka, d.SourceFence()); err != nil {
 		return err
 	}
 	moved := d.moveAddresses(ctx)
-	return d.updateMirror(ctx, func(rec *meta.MirrorRecord) {
+	return d.UpdateMirror(ctx, func(rec *meta.MirrorRecord) {
 		writeback.Advance(rec.Return, writeback.PhaseDone)
-		rec.Return.OpenedAt = d.env.Node.Now()
+		rec.Return.OpenedAt = d.Env.Node.Now()
 		noteMove(rec.Return, moved)
 		if len(undeleted) > 0 {
 			findings.Record(rec.Return, findings.LeftBehind, undeleted...)
@@ -46,13 +46,13 @@ func (d *returnDriver) reopenKafka(ctx context.Context) error {
 			}
 		}
 		rec.SourceFence = aclfence.Select(rec.SourceFence,
-			func(topic string) bool { return rec.SourceClusterID == d.ret.ClusterID && !d.unfences(topic) })
+			func(topic string) bool { return rec.SourceClusterID == d.Ret.ClusterID && !d.Unfences(topic) })
 		old := *rec
-		rec.SourceClusterID, rec.Bootstrap = d.ret.ClusterID, d.ret.Bootstrap
-		if len(d.ret.MirrorConfig) > 0 {
-			rec.ClientConfig = d.ret.MirrorConfig
+		rec.SourceClusterID, rec.Bootstrap = d.Ret.ClusterID, d.Ret.Bootstrap
+		if len(d.Ret.MirrorConfig) > 0 {
+			rec.ClientConfig = d.Ret.MirrorConfig
 		}
-		if warning := staleConnection(d.env.Config, &old, rec); warning != "" {
+		if warning := staleConnection(d.Env.Config, &old, rec); warning != "" {
 			rec.Return.Notes = append(rec.Return.Notes, warning)
 		}
 	})

@@ -14,12 +14,13 @@ import (
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
+	"tidemark/internal/mirror/tokafka/kafkareturn/running"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
 )
 
 // returnDriver carries out one phase of a return.
 type returnDriver struct {
-	*operation
+	*running.Operation
 	Cluster
 	way Way
 
@@ -34,22 +35,22 @@ type returnDriver struct {
 	rollCall   rollCall
 }
 
-func (d *returnDriver) steps() map[meta.ReturnPhase]step {
-	return map[meta.ReturnPhase]step{
+func (d *returnDriver) steps() map[meta.ReturnPhase]running.Step {
+	return map[meta.ReturnPhase]running.Step{
 		meta.ReturnSaving:    d.rehearseAndSave,
-		meta.ReturnPreparing: func(ctx context.Context) error { return d.prepare(ctx, d.way.Prepare) },
+		meta.ReturnPreparing: func(ctx context.Context) error { return d.PrepareKafka(ctx, d.way.Prepare) },
 		meta.ReturnCopying:   func(ctx context.Context) error { return d.way.Guard(ctx, d.copy) },
 		meta.ReturnVerifying: func(ctx context.Context) error { return d.way.Guard(ctx, d.follow) },
 		meta.ReturnDraining:  d.cutOver,
 		meta.ReturnRestoring: d.reopenKafka,
-		meta.ReturnMirroring: d.afterCheck(d.checkOutcome, d.becomeStandby),
+		meta.ReturnMirroring: d.AfterCheck(d.checkOutcome, d.becomeStandby),
 	}
 }
 
 // Drive repeats the phase of a return until it succeeds, halts or is replaced. A repeated roll call has to wait for further
 // sessions to end, so it gets more time.
-func Drive(ctx context.Context, op *operation, way Way, here Cluster) {
-	d := &returnDriver{operation: op, Cluster: here, way: way}
+func Drive(ctx context.Context, op *running.Operation, way Way, here Cluster) {
+	d := &returnDriver{Operation: op, Cluster: here, way: way}
 	for d.driveWithinLimit(ctx) {
 		host.Sleep(ctx, halts.RetryPause) // as between any two attempts
 	}
@@ -58,18 +59,18 @@ func Drive(ctx context.Context, op *operation, way Way, here Cluster) {
 // driveWithinLimit limits the time of the phases that disturb clients. It halts the return when that time is up, unless
 // the roll call has been repeated meanwhile, which it reports.
 func (d *returnDriver) driveWithinLimit(ctx context.Context) (repeated bool) {
-	phase, limit := ctx, mirrorconfig.Duration(d.ret.TimeoutMs)
-	if IsHandingOver(d.ret) { // writes continue, and a dead member's session must have time to end
+	phase, limit := ctx, mirrorconfig.Duration(d.Ret.TimeoutMs)
+	if running.IsHandingOver(d.Ret) { // writes continue, and a dead member's session must have time to end
 		limit = max(limit, mirrorconfig.Duration(planrecord.DefaultTimeout))
 	}
-	if d.isRunning() && (d.ret.Phase == meta.ReturnDraining || IsHandingOver(d.ret)) {
+	if d.IsRunning() && (d.Ret.Phase == meta.ReturnDraining || running.IsHandingOver(d.Ret)) {
 		var cancel context.CancelFunc
 		phase, cancel = clock.WithTimeout(ctx, limit)
 		defer cancel()
 	}
 	repeats := d.rollCall.repeats
 	var previous error
-	d.repeat(ctx, func() error {
+	d.Repeat(ctx, func() error {
 		err := d.attempt(phase)
 		if err != nil && phase.Err() != nil {
 			repeated = d.rollCall.repeats > repeats
@@ -86,26 +87,26 @@ func (d *returnDriver) driveWithinLimit(ctx context.Context) (repeated bool) {
 }
 
 func (d *returnDriver) attempt(ctx context.Context) error {
-	restored, err := d.quiesce(ctx)
-	run, known := d.steps()[d.ret.Phase]
+	restored, err := d.Quiesce(ctx)
+	run, known := d.steps()[d.Ret.Phase]
 	switch {
 	case err != nil:
 		return err
-	case d.ret.Phase == meta.ReturnAborting:
+	case d.Ret.Phase == meta.ReturnAborting:
 		return d.abort(ctx, restored)
-	case d.ret.Halted != "" && restored:
+	case d.Ret.Halted != "" && restored:
 		return nil
-	case d.ret.Halted != "" && d.ret.Phase == meta.ReturnDraining:
+	case d.Ret.Halted != "" && d.Ret.Phase == meta.ReturnDraining:
 		return d.reopen(ctx)
-	case d.ret.Halted != "":
+	case d.Ret.Halted != "":
 		return d.way.Halt(ctx)
 	case restored:
 		return halts.Outdatedf("the metadata was restored from a backup, so this return may have finished since; " +
 			"find out which cluster is the primary before you abort it")
 	case !known:
-		return halts.Outdatedf("unknown phase %q", d.ret.Phase)
+		return halts.Outdatedf("unknown phase %q", d.Ret.Phase)
 	}
-	return d.withKafka(ctx, run)
+	return d.WithKafka(ctx, run)
 }
 
 // rehearseAndSave is the first phase of a return.
@@ -127,7 +128,7 @@ func (d *returnDriver) copy(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return d.update(ctx, func(r *meta.Return) {
+	return d.Update(ctx, func(r *meta.Return) {
 		if copied.IsDone {
 			writeback.Advance(r, writeback.PhaseDone)
 		}
@@ -139,27 +140,27 @@ func (d *returnDriver) copy(ctx context.Context) error {
 func (d *returnDriver) follow(ctx context.Context) error {
 	for {
 		open := d.openTwoPhase(ctx)
-		d.roundBegan = d.env.Node.Now()
-		round, err := d.way.CatchUp(ctx, open == nil && !d.ret.CopyOnly)
+		d.roundBegan = d.Env.Node.Now()
+		round, err := d.way.CatchUp(ctx, open == nil && !d.Ret.CopyOnly)
 		next := round.Change
 		switch {
 		case err != nil:
 			return err
 		case round.IsDone && open != nil:
-			d.shown.wait(open, true)
+			d.Progress.Wait(open, true)
 		case round.IsDone:
 			next, err = d.nextStep(ctx)
 		case round.Waiting != nil:
 			d.awaited = round.Waiting
-			d.shown.wait(d.awaited, false)
+			d.Progress.Wait(d.awaited, false)
 		default:
-			d.shown.wait(nil, false)
+			d.Progress.Wait(nil, false)
 		}
 		if err != nil {
 			return err
 		}
 		if next != nil {
-			return d.update(ctx, next)
+			return d.Update(ctx, next)
 		}
 		isIdle := round.IsDone || round.Waiting != nil
 		if isIdle && !host.Sleep(ctx, halts.RetryPause) {
@@ -169,20 +170,20 @@ func (d *returnDriver) follow(ctx context.Context) error {
 }
 
 // nextStep returns the change that takes a caught-up return toward its cutover, or nil to wait.
-func (d *returnDriver) nextStep(ctx context.Context) (next change, err error) {
-	if !d.hasFenced && !d.ret.CopyOnly && d.ret.HandoverAt == 0 {
+func (d *returnDriver) nextStep(ctx context.Context) (next running.Change, err error) {
+	if !d.hasFenced && !d.Ret.CopyOnly && d.Ret.HandoverAt == 0 {
 		err := d.fenceReplaced(ctx) // the cutover then has only the newest ids left
 		d.hasFenced = err == nil
 		return nil, err
 	}
-	groups, err := d.leaders.FindGroups(ctx, d.rec, d.kafka, tasks.TopicsOf(d.parts))
-	if err = cmp.Or(d.checkTopics(), err); err != nil {
+	groups, err := d.Leaders.FindGroups(ctx, d.Mirror, d.Kafka, tasks.TopicsOf(d.Parts))
+	if err = cmp.Or(d.CheckTopics(), err); err != nil {
 		return nil, err
 	}
 	waiting := groups.Idle()
-	if d.ret.MoveClients && !d.ret.CopyOnly {
+	if d.Ret.MoveClients && !d.Ret.CopyOnly {
 		next, err = d.handOver(ctx, groups)
-		if next != nil && d.ret.ReleasedAt == 0 { // members that have left their groups would wait for whatever fails later
+		if next != nil && d.Ret.ReleasedAt == 0 { // members that have left their groups would wait for whatever fails later
 			err = d.checkKafkaForCutover(ctx, groups)
 		}
 		if err != nil {
@@ -192,30 +193,30 @@ func (d *returnDriver) nextStep(ctx context.Context) (next change, err error) {
 			return next, nil
 		}
 		waiting = d.awaited
-	} else if d.ret.MoveClients {
+	} else if d.Ret.MoveClients {
 		waiting = nil
 	}
-	d.shown.wait(waiting, true)
-	if waiting != nil || d.ret.CopyOnly {
+	d.Progress.Wait(waiting, true)
+	if waiting != nil || d.Ret.CopyOnly {
 		return nil, nil
 	}
-	next, err = refreshGroupSettings(ctx, d.kafka, d.env.Node.Image(), d.rec, groups)
+	next, err = refreshGroupSettings(ctx, d.Kafka, d.Env.Node.Image(), d.Mirror, groups)
 	if next != nil || err != nil {
 		return next, err
 	}
 	if err := d.checkKafkaForCutover(ctx, groups); err != nil {
 		return nil, err
 	}
-	if d.ret.ReleasedAt > 0 {
+	if d.Ret.ReleasedAt > 0 {
 		groups.Names, err = d.awaitDeparture(ctx) // a group may make its first commit meanwhile
 		if err != nil || d.awaited != nil {
-			d.shown.wait(d.awaited, true)
+			d.Progress.Wait(d.awaited, true)
 			return nil, err
 		}
 	}
 	return func(r *meta.Return) {
 		writeback.Advance(r, writeback.PhaseDone)
-		r.FencedAt = d.env.Node.Now()
+		r.FencedAt = d.Env.Node.Now()
 		r.Committing = slices.Compact(planrecord.Sorted(slices.Concat(r.Committing, groups.Names)))
 	}, nil
 }
@@ -223,10 +224,10 @@ func (d *returnDriver) nextStep(ctx context.Context) (next change, err error) {
 // checkKafkaForCutover fails if Kafka would reject the final settings, or has no coordinator for a group.
 // A new Kafka creates its offsets topic now, instead of during the pause.
 func (d *returnDriver) checkKafkaForCutover(ctx context.Context, groups tasks.GroupSet) error {
-	if err := d.checkFinalSettings(ctx); err != nil {
+	if err := d.CheckFinalSettings(ctx); err != nil {
 		return err
 	}
-	for _, g := range kafkastate.FetchPositions(ctx, d.kafka, groups.Names, groups.Shares, tasks.TopicsOf(d.parts)) {
+	for _, g := range kafkastate.FetchPositions(ctx, d.Kafka, groups.Names, groups.Shares, tasks.TopicsOf(d.Parts)) {
 		if g.Err != nil {
 			return g.Err
 		}

@@ -22,11 +22,11 @@ func (d *returnDriver) save(ctx context.Context) error {
 	if err := d.abortHanging(ctx); err != nil {
 		return err
 	}
-	image := d.env.Node.Image()
-	if err := deletions.Save(ctx, d.leaders, image, d.rec, d.ret); err != nil {
+	image := d.Env.Node.Image()
+	if err := deletions.Save(ctx, d.Leaders, image, d.Mirror, d.Ret); err != nil {
 		return err
 	}
-	saved, err := d.run(ctx, tasks.Save, d.parts)
+	saved, err := d.Run(ctx, tasks.Save, d.Parts)
 	if err != nil {
 		return err
 	}
@@ -35,7 +35,7 @@ func (d *returnDriver) save(ctx context.Context) error {
 		if len(r.Entries) == 0 {
 			continue
 		}
-		t := d.ret.Topic(r.Topic)
+		t := d.Ret.Topic(r.Topic)
 		live, down := tasks.Followers(image, tasks.Part{TopicPartition: r.TopicPartition, ID: t.ID})
 		if !tasks.IsMajority(live, down) && planrecord.Deletes(t.Mode, t.Partitions[r.Partition]) {
 			return fmt.Errorf("this cluster's node %d must save records of %s before they are deleted at Kafka; start it, "+
@@ -46,10 +46,10 @@ func (d *returnDriver) save(ctx context.Context) error {
 		}
 		copies = append(copies, live...)
 	}
-	if _, err := d.run(ctx, tasks.Save, copies); err != nil {
+	if _, err := d.Run(ctx, tasks.Save, copies); err != nil {
 		return err
 	}
-	return d.update(ctx, func(r *meta.Return) {
+	return d.Update(ctx, func(r *meta.Return) {
 		writeback.Advance(r, writeback.PhaseDone)
 		findings.Record(r, findings.Routine, savedNotes(r, saved)...)
 	})
@@ -73,7 +73,7 @@ func savedNotes(ret *meta.Return, saved tasks.Report) []string {
 
 // abortHanging aborts the transactions that the operator has confirmed with the plan.
 func (d *returnDriver) abortHanging(ctx context.Context) error {
-	err := hanging.Abort(ctx, d.kafka, d.ret.Hanging)
+	err := hanging.Abort(ctx, d.Kafka, d.Ret.Hanging)
 	if errors.Is(err, hanging.ErrNotHanging) {
 		return halts.Outdatedf("%w; stop its producer, abort this return and preview a new one", err)
 	}

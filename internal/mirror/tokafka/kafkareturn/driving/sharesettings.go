@@ -10,6 +10,7 @@ import (
 	"tidemark/internal/core/standby/returnplan/planrecord"
 	"tidemark/internal/mirror/tokafka/kafkaaccess"
 	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
+	"tidemark/internal/mirror/tokafka/kafkareturn/running"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
 )
 
@@ -17,7 +18,7 @@ import (
 // others, it returns the change to the record instead, so that an abort knows of all that Kafka has got.
 func refreshGroupSettings(
 	ctx context.Context, kafka tasks.ShareStore, image *meta.Image, rec *meta.MirrorRecord, groups tasks.GroupSet,
-) (next change, err error) {
+) (next running.Change, err error) {
 	earlier := rec.Return.GroupSettings
 	wanted, err := tasks.ReturnedShareConfigs(ctx, kafka, image, rec, groups, earlier)
 	if err != nil {

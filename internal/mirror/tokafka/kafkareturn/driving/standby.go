@@ -15,7 +15,7 @@ import (
 
 // becomeStandby mirrors Kafka again, and ends the return.
 func (d *returnDriver) becomeStandby(ctx context.Context) error {
-	if localstate.AnyWritable(d.env.Node.Image(), d.ret) {
+	if localstate.AnyWritable(d.Env.Node.Image(), d.Ret) {
 		return halts.Outdatedf("a returned topic has become writable here again; abort the return with --force")
 	}
 	if err := d.followAccess(ctx); err != nil {
@@ -25,7 +25,7 @@ func (d *returnDriver) becomeStandby(ctx context.Context) error {
 		return err
 	}
 	err := halts.Await(ctx, func() error {
-		if left := d.fencedParts(); len(left) > 0 {
+		if left := d.FencedParts(); len(left) > 0 {
 			return fmt.Errorf("not mirrored yet; check that the mirror's user can read %s", phrase.Names(tasks.TopicsOf(left)))
 		}
 		return nil
@@ -33,9 +33,9 @@ func (d *returnDriver) becomeStandby(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return d.updateMirror(ctx, func(rec *meta.MirrorRecord) {
+	return d.UpdateMirror(ctx, func(rec *meta.MirrorRecord) {
 		writeback.Advance(rec.Return, writeback.PhaseDone)
-		if left, _, _ := localstate.Returnable(d.env.Node.Image(), rec); len(left) > 0 {
+		if left, _, _ := localstate.Returnable(d.Env.Node.Image(), rec); len(left) > 0 {
 			rec.Return.Notes = append(rec.Return.Notes, "These topics were not returned and are still writable here: "+phrase.Names(left)+".")
 		}
 	})
@@ -43,8 +43,8 @@ func (d *returnDriver) becomeStandby(ctx context.Context) error {
 
 // checkOutcome leaves out the group offsets, which a return has read back before it made Kafka the primary.
 func (d *returnDriver) checkOutcome(ctx context.Context) ([]string, error) {
-	return d.compare(ctx, kafkastate.Scope{
-		Topics: tasks.TopicsOf(d.parts), Configs: true, Acls: len(d.ret.ACLs) > 0, Quotas: len(d.ret.Quotas) > 0,
-		GroupSettings: d.ret.GroupSettings,
+	return d.Compare(ctx, kafkastate.Scope{
+		Topics: tasks.TopicsOf(d.Parts), Configs: true, Acls: len(d.Ret.ACLs) > 0, Quotas: len(d.Ret.Quotas) > 0,
+		GroupSettings: d.Ret.GroupSettings,
 	}, nil)
 }

@@ -14,36 +14,36 @@ import (
 // undoCutover resets the offsets that an unfinished cutover has committed at Kafka. It leaves out the topics that
 // somebody has deleted or recreated there, because Kafka has dropped the cutover's offsets with them.
 func (d *returnDriver) undoCutover(ctx context.Context, old []meta.RestoredOffset, notes *note.List) error {
-	if len(d.ret.Committing) == 0 {
+	if len(d.Ret.Committing) == 0 {
 		return nil
 	}
-	view, err := kafkastate.ReadView(ctx, d.kafka, tasks.TopicsOf(d.parts))
+	view, err := kafkastate.ReadView(ctx, d.Kafka, tasks.TopicsOf(d.Parts))
 	if err != nil {
 		return err
 	}
 	isGone := func(o meta.RestoredOffset) bool {
 		at := view.Topics[o.Topic]
-		return at == nil || at.ID != d.ret.Topic(o.Topic).KafkaID
+		return at == nil || at.ID != d.Ret.Topic(o.Topic).KafkaID
 	}
-	present, err := kafkastate.ReadGroups(ctx, d.kafka, tasks.TopicsOf(d.parts), func(group string) bool {
-		return planrecord.Has(d.ret.Committing, group)
+	present, err := kafkastate.ReadGroups(ctx, d.Kafka, tasks.TopicsOf(d.Parts), func(group string) bool {
+		return planrecord.Has(d.Ret.Committing, group)
 	})
 	if err != nil {
 		return err
 	}
-	here, err := d.leaders.FindGroups(ctx, d.rec, d.kafka, tasks.TopicsOf(d.parts))
+	here, err := d.Leaders.FindGroups(ctx, d.Mirror, d.Kafka, tasks.TopicsOf(d.Parts))
 	if err != nil {
 		return err
 	}
-	moved, err := d.way.Translate(ctx, here.Translated(d.ret))
+	moved, err := d.way.Translate(ctx, here.Translated(d.Ret))
 	if err != nil {
 		return err
 	}
-	atKafka := slices.DeleteFunc(present.On(tasks.TopicsOf(d.parts)), isGone)
+	atKafka := slices.DeleteFunc(present.On(tasks.TopicsOf(d.Parts)), isGone)
 	committed, uncertain := cutoverOffsets(atKafka, moved, old, present.Share)
 	notes.AddFor(note.Plain("These share groups keep their start offsets at Kafka, "+
 		"because consumers there may have set them. Check them"), uncertain...)
-	if err := d.undoOffsets(ctx, committed, old, notes); err != nil {
+	if err := d.UndoOffsets(ctx, committed, old, notes); err != nil {
 		return err
 	}
 	return d.putBackCleared(ctx, slices.DeleteFunc(old, isGone), notes)
@@ -51,8 +51,8 @@ func (d *returnDriver) undoCutover(ctx context.Context, old []meta.RestoredOffse
 
 // putBackCleared puts back the old offsets over which a cutover has committed -1. Kafka shows those as missing.
 func (d *returnDriver) putBackCleared(ctx context.Context, old []meta.RestoredOffset, notes *note.List) error {
-	skipped, err := d.commitMissing(ctx, slices.DeleteFunc(old, func(o meta.RestoredOffset) bool {
-		return !planrecord.Has(d.ret.Committing, o.Group)
+	skipped, err := d.CommitMissing(ctx, slices.DeleteFunc(old, func(o meta.RestoredOffset) bool {
+		return !planrecord.Has(d.Ret.Committing, o.Group)
 	}))
 	notes.Add(note.Notice.Of("").For(skipped...)...)
 	return err

@@ -6,6 +6,7 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/mirror/peer"
 	"tidemark/internal/mirror/status"
+	"tidemark/internal/mirror/tokafka/kafkareturn/running"
 )
 
 // Way is how a return gets the records to Kafka. One serves all topics of a return. Any call can be interrupted, and is then
@@ -14,26 +15,26 @@ type Way interface {
 	// Rehearse fails if Kafka would reject a later step. Nothing has been saved or deleted yet.
 	Rehearse(ctx context.Context) error
 	// Prepare makes Kafka's topics ready for the records, and returns the change that stores their ids.
-	Prepare(ctx context.Context) (change, error)
+	Prepare(ctx context.Context) (running.Change, error)
 	// Guard runs a step of the phases copying and verifying, and keeps Kafka fit for the copy meanwhile.
-	Guard(ctx context.Context, run step) error
+	Guard(ctx context.Context, run running.Step) error
 	// CatchUp copies while clients write here. In the phase copying, it returns a change. In the phase verifying, it is done
 	// whenever the rest fits into a cutover. With forCutover, it first does all else that need not wait for the fence.
-	CatchUp(ctx context.Context, forCutover bool) (advance, error)
+	CatchUp(ctx context.Context, forCutover bool) (running.Advance, error)
 	// Drain copies the rest, once this cluster is fenced and its transactions have ended.
 	Drain(ctx context.Context) error
 	// Translate turns the offsets that the plan expects at Kafka into those that the copy has there.
 	Translate(ctx context.Context, offsets []meta.RestoredOffset) ([]meta.RestoredOffset, error)
 	// Release proves that Kafka has all records, and lets it lead. It returns a change, and is the last step before Kafka
 	// becomes the primary.
-	Release(ctx context.Context) (advance, error)
+	Release(ctx context.Context) (running.Advance, error)
 	// Rejoin lets the local topics follow Kafka, which has passed the final check.
 	Rejoin(ctx context.Context) error
 	// Halt keeps both clusters safe while the return waits for the operator. It alone gets no connection to Kafka.
 	Halt(ctx context.Context) error
 	// Abort undoes what the way has done at Kafka, and calls undo once Kafka's topics are final. If the metadata has been
 	// restored from a backup, it writes no records or offsets.
-	Abort(ctx context.Context, restored bool, undo undoCutover) (change, error)
+	Abort(ctx context.Context, restored bool, undo running.UndoCutover) (running.Change, error)
 }
 
 // Cluster is what the phases need of the other nodes and services.

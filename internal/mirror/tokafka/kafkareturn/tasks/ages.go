@@ -11,8 +11,8 @@ import (
 )
 
 // surveyAges finds out how old the records from an offset on are.
-func (v *visit) surveyAges(s *writeback.Survey, local logcopy.Log, from types.Offset) error {
-	now := v.env.Node.Now()
+func (v *Visit) surveyAges(s *writeback.Survey, local logcopy.Log, from types.Offset) error {
+	now := v.Env.Node.Now()
 	s.FirstAt = now
 	err := logcopy.EachBatch(local, from, func(h *batch.Header, _ []byte) error {
 		if h.IsControl() || h.RecordsCount == 0 {
@@ -29,8 +29,8 @@ func (v *visit) surveyAges(s *writeback.Survey, local logcopy.Log, from types.Of
 }
 
 // extensionOf returns what the outage before the partition's failover adds to its retention.
-func (v *visit) extensionOf(r writeback.Retention, now types.Millis) types.Millis {
-	rec, _ := v.env.Node.Image().Partition(v.ID, v.Partition)
+func (v *Visit) extensionOf(r writeback.Retention, now types.Millis) types.Millis {
+	rec, _ := v.Env.Node.Image().Partition(v.ID, v.Partition)
 	if rec == nil {
 		return 0
 	}

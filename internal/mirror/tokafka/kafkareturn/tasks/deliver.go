@@ -30,18 +30,18 @@ var errTooMany = errors.New("they are too many for the memory of a node that ser
 // deliver writes a partition's tails from the vault to the local log, from where the return copies them. A repetition
 // recognizes their records there, as does a later replay at Kafka, so an entry can be left to that at any point. It fails
 // only if another attempt can do better. A follower only syncs its log, and a part with Delivered only marks those entries.
-func (v *visit) deliver(topic *meta.ReturnTopic, inOrder bool) error {
+func (v *Visit) deliver(topic *meta.ReturnTopic, inOrder bool) error {
 	if v.Delivered != nil {
 		return v.noteDelivered()
 	}
-	_, err := v.openLocal()
+	_, err := v.OpenLocal()
 	if err != nil {
 		return err
 	}
 	if v.Follower != nil {
 		return v.syncLocal()
 	}
-	epoch, err := v.partition.LeaderEpoch()
+	epoch, err := v.Replica.LeaderEpoch()
 	if err != nil {
 		return err
 	}
@@ -51,7 +51,7 @@ func (v *visit) deliver(topic *meta.ReturnTopic, inOrder bool) error {
 	}
 	job.InOrder = inOrder
 	if _, _, end := job.Local.Bounds(); v.Topic == writeback.SchemasTopic && end > v.failoverEnd() {
-		v.result.Undelivered, v.result.NeedsReview = "a registry may have given the same ids to other schemas here", true
+		v.Result.Undelivered, v.Result.NeedsReview = "a registry may have given the same ids to other schemas here", true
 		return nil
 	}
 	if v.Probe {
@@ -60,46 +60,46 @@ func (v *visit) deliver(topic *meta.ReturnTopic, inOrder bool) error {
 	delivered := map[string]vault.Replay{}
 	for _, id := range v.Entries {
 		out, err := v.replayEntry(job, id)
-		now, lost := v.partition.LeaderEpoch()
-		isInterrupted := now != epoch || lost != nil || v.ctx.Err() != nil || errors.Is(err, replay.ErrUnreplicated)
+		now, lost := v.Replica.LeaderEpoch()
+		isInterrupted := now != epoch || lost != nil || v.Ctx.Err() != nil || errors.Is(err, replay.ErrUnreplicated)
 		if isInterrupted {
 			return cmp.Or(err, errors.New("the delivery was interrupted"))
 		}
 		if err != nil { // the later entries must not precede this one
-			v.result.Undelivered = err.Error()
+			v.Result.Undelivered = err.Error()
 			break
 		}
 		switch {
 		case out.Uncertain > 0:
-			v.result.Undelivered = "some of their keys may have been deleted since"
+			v.Result.Undelivered = "some of their keys may have been deleted since"
 		case out.Open > 0:
-			v.result.Undelivered = "some belong to unfinished transactions"
+			v.Result.Undelivered = "some belong to unfinished transactions"
 		}
 		if out.Record != nil {
-			out.Record.At = v.env.Node.Now()
+			out.Record.At = v.Env.Node.Now()
 			delivered[id] = *out.Record
 		}
 	}
-	v.result.Delivered = delivered
+	v.Result.Delivered = delivered
 	return v.syncLocal()
 }
 
 // probe finds out whether the entries have transactions, and whether a delivery might leave a part of them.
-func (v *visit) probe(job replay.Job) error {
-	local, exists := v.env.Node.Image().Topic(v.ID)
+func (v *Visit) probe(job replay.Job) error {
+	local, exists := v.Env.Node.Image().Topic(v.ID)
 	if !exists {
 		return halts.ErrDeletedHere
 	}
-	settings, now := v.env.Config.Topic(local.Record.Configs), v.env.Node.Now()
+	settings, now := v.Env.Config.Topic(local.Record.Configs), v.Env.Node.Now()
 	oldest := now - min(settings.TimestampBeforeMaxMs, now)
 	newest := now + min(settings.TimestampAfterMaxMs, now)
-	sum := &v.result.Probe
+	sum := &v.Result.Probe
 	for _, id := range v.Entries {
 		var found replay.Probe
 		err := chooseEntry(&job, id)
 		switch {
 		case err == nil:
-			found, err = job.Probe(v.ctx, oldest, newest)
+			found, err = job.Probe(v.Ctx, oldest, newest)
 			found.HasTransactions = found.HasTransactions || err != nil
 		case errors.Is(err, errTooMany):
 			found.HasTransactions = job.Entry.Hidden > 0
@@ -116,39 +116,39 @@ func (v *visit) probe(job replay.Job) error {
 		sum.HasTransactions = sum.HasTransactions || found.HasTransactions
 		sum.IsAtRisk = sum.IsAtRisk || found.IsAtRisk || err != nil
 	}
-	return v.ctx.Err()
+	return v.Ctx.Err()
 }
 
 // syncLocal makes the open local log durable. acks=all alone leaves it in the page cache.
-func (v *visit) syncLocal() error {
-	return v.partition.Do(v.ctx, func(o host.Owned) error { return o.Log().Flush() })
+func (v *Visit) syncLocal() error {
+	return v.Replica.Do(v.Ctx, func(o host.Owned) error { return o.Log().Flush() })
 }
 
 // noteDelivered marks this node's copies of entries as replayed.
-func (v *visit) noteDelivered() (err error) {
-	for _, e := range v.env.VaultWriter.EntriesOf(v.TopicPartition) {
+func (v *Visit) noteDelivered() (err error) {
+	for _, e := range v.Env.VaultWriter.EntriesOf(v.TopicPartition) {
 		if done, found := v.Delivered[e.ID]; found {
-			err = errors.Join(err, v.env.VaultWriter.NoteReplay(e.ID, done))
+			err = errors.Join(err, v.Env.VaultWriter.NoteReplay(e.ID, done))
 		}
 	}
 	return err
 }
 
 // deliveryTo returns the job that writes the part's entries to the local partition, but does not name one yet.
-func (v *visit) deliveryTo(topic *meta.ReturnTopic, epoch types.LeaderEpoch) (job replay.Job, err error) {
-	local, exists := v.env.Node.Image().Topic(v.ID)
+func (v *Visit) deliveryTo(topic *meta.ReturnTopic, epoch types.LeaderEpoch) (job replay.Job, err error) {
+	local, exists := v.Env.Node.Image().Topic(v.ID)
 	if !exists {
 		return job, halts.ErrDeletedHere
 	}
-	settings, plan := v.env.Config.Topic(local.Record.Configs), topic.Partitions[v.Partition]
+	settings, plan := v.Env.Config.Topic(local.Record.Configs), topic.Partitions[v.Partition]
 	job = replay.Job{
 		Request: replay.Request{Topic: v.Topic, TopicID: v.ID, Partition: v.Partition, Settings: replay.SettingsOf(settings)},
 		Purpose: replay.ForReturn, Cluster: replay.ThisCluster,
 		Partitions: local.Record.Partitions,
 	}
 	job.Settings.Retention = shortestRetention(job.Settings.Retention, topic)
-	for _, e := range v.env.VaultWriter.EntriesOf(v.TopicPartition) {
-		job.Vault = append(job.Vault, replay.Held{Entry: e, Open: Opener(v.env.VaultWriter, e.ID)})
+	for _, e := range v.Env.VaultWriter.EntriesOf(v.TopicPartition) {
+		job.Vault = append(job.Vault, replay.Held{Entry: e, Open: Opener(v.Env.VaultWriter, e.ID)})
 	}
 	d := meta.Divergence{Offset: min(plan.Tail, v.failoverEnd())}
 	if planned := topic.Replay.Divergences; int(v.Partition) < len(planned) {
@@ -161,12 +161,12 @@ func (v *visit) deliveryTo(topic *meta.ReturnTopic, epoch types.LeaderEpoch) (jo
 	for _, id := range v.Entries {
 		job.Tails = append(job.Tails, status.SavedTail{
 			Entry: id, Topic: v.Topic, Partition: v.Partition, Divergence: &d,
-			KeyPartitions:      localstate.FailedOverPartitions(v.env.Node.Image(), v.ID),
+			KeyPartitions:      localstate.FailedOverPartitions(v.Env.Node.Image(), v.ID),
 			RewrittenProducers: topic.Replay.Rewritten, OwnTransactions: topic.Replay.Own,
 			ReturnEnd: plan.Goal - plan.Map.Shift(), // Kafka has accepted nothing since the plan
 		})
 	}
-	job.Local, err = replay.LogOf(v.partition, epoch)
+	job.Local, err = replay.LogOf(v.Replica, epoch)
 	return job, err
 }
 
@@ -182,8 +182,8 @@ func shortestRetention(local types.Millis, topic *meta.ReturnTopic) types.Millis
 }
 
 // failoverEnd returns the first offset that clients could write here.
-func (v *visit) failoverEnd() types.Offset {
-	rec, _ := v.env.Node.Image().Partition(v.ID, v.Partition)
+func (v *Visit) failoverEnd() types.Offset {
+	rec, _ := v.Env.Node.Image().Partition(v.ID, v.Partition)
 	if failover := rec.LastPromotion(); failover != nil {
 		return failover.LogEnd
 	}
@@ -203,15 +203,15 @@ func chooseEntry(job *replay.Job, id string) error {
 	return nil
 }
 
-func (v *visit) replayEntry(job replay.Job, id string) (replay.Outcome, error) {
+func (v *Visit) replayEntry(job replay.Job, id string) (replay.Outcome, error) {
 	if err := chooseEntry(&job, id); err != nil {
 		return replay.Outcome{}, err
 	}
-	if err := v.delivering.Acquire(v.ctx, job.Entry.Records); err != nil {
+	if err := v.delivering.Acquire(v.Ctx, job.Entry.Records); err != nil {
 		return replay.Outcome{}, err
 	}
 	defer v.delivering.Release(job.Entry.Records)
-	return job.Run(v.ctx)
+	return job.Run(v.Ctx)
 }
 
 // Opener returns a function that reads the batches of an entry in this node's vault.

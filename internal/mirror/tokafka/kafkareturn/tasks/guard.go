@@ -14,11 +14,11 @@ import (
 )
 
 // guard checks the mirrored records that a plan does not write, because it takes Kafka to have them.
-func (v *visit) guard(plan meta.ReturnPartition) error {
-	if _, err := v.openLocal(); err != nil {
+func (v *Visit) guard(plan meta.ReturnPartition) error {
+	if _, err := v.OpenLocal(); err != nil {
 		return err
 	}
-	rec, _ := v.env.Node.Image().Partition(v.ID, v.Partition)
+	rec, _ := v.Env.Node.Image().Partition(v.ID, v.Partition)
 	promotion := rec.LastPromotion()
 	if promotion == nil { // the partition was added here
 		return nil
@@ -27,8 +27,8 @@ func (v *visit) guard(plan meta.ReturnPartition) error {
 	if len(plan.Map) > 0 {
 		assumed = min(promotion.LogEnd, plan.Map[0].From)
 	}
-	here := lossguard.Log{Start: v.marks.LogStart, Stable: v.marks.LastStable, Fetch: v.fetchHere}
-	kafka := lossguard.Log{Start: v.bounds.Start, Stable: v.bounds.Stable, Fetch: v.fetchAtKafka}
+	here := lossguard.Log{Start: v.Marks.LogStart, Stable: v.Marks.LastStable, Fetch: v.fetchHere}
+	kafka := lossguard.Log{Start: v.Bounds.Start, Stable: v.Bounds.Stable, Fetch: v.fetchAtKafka}
 	err := lossguard.Check(here, kafka, assumed, promotion.LogEnd)
 	if loss, isLoss := errors.AsType[*lossguard.Loss](err); isLoss {
 		return halts.Errorf(meta.HaltMismatch, "%w; this cluster stays the primary, so abort the return, "+
@@ -37,12 +37,12 @@ func (v *visit) guard(plan meta.ReturnPartition) error {
 	return err
 }
 
-func (v *visit) fetchHere(from types.Offset, maxBytes int) (_ []byte, aborted []lossguard.Aborted, err error) {
-	l := v.partition.Log()
+func (v *Visit) fetchHere(from types.Offset, maxBytes int) (_ []byte, aborted []lossguard.Aborted, err error) {
+	l := v.Replica.Log()
 	if l == nil {
 		return nil, nil, log.ErrClosed
 	}
-	end, err := l.UndamagedEnd(from, v.marks.LastStable)
+	end, err := l.UndamagedEnd(from, v.Marks.LastStable)
 	if err == nil {
 		v.localBytes, err = logread.ReadIntact(l, v.localBytes, from, end, maxBytes)
 	}
@@ -55,13 +55,13 @@ func (v *visit) fetchHere(from types.Offset, maxBytes int) (_ []byte, aborted []
 	for _, t := range l.AbortedTxns(from, end) {
 		aborted = append(aborted, lossguard.Aborted{Producer: t.ProducerID, First: t.FirstOffset})
 	}
-	return v.localBytes, aborted, v.leading()
+	return v.localBytes, aborted, v.Leading()
 }
 
-func (v *visit) fetchAtKafka(from types.Offset, maxBytes int) (_ []byte, aborted []lossguard.Aborted, err error) {
-	got, err := v.client.FetchCommitted(v.ctx, v.view.Leader(v.TopicPartition), v.TopicPartition, from, int32(maxBytes))
+func (v *Visit) fetchAtKafka(from types.Offset, maxBytes int) (_ []byte, aborted []lossguard.Aborted, err error) {
+	got, err := v.Client.FetchCommitted(v.Ctx, v.View.Leader(v.TopicPartition), v.TopicPartition, from, int32(maxBytes))
 	if err == nil && len(got.Records) == 0 {
-		err = v.requireGap(from, v.bounds.Stable)
+		err = v.requireGap(from, v.Bounds.Stable)
 	}
 	for _, t := range got.Aborted {
 		aborted = append(aborted, lossguard.Aborted{

@@ -14,7 +14,7 @@ import (
 )
 
 // history says how far the logs are known to agree, by their leader epochs or by an aborted return.
-func (v *visit) history(s *writeback.Survey) (logcopy.History, error) {
+func (v *Visit) history(s *writeback.Survey) (logcopy.History, error) {
 	promotion := v.promotionFromKafka()
 	if promotion != nil {
 		s.Mirrored = promotion.LogEnd
@@ -28,29 +28,29 @@ func (v *visit) history(s *writeback.Survey) (logcopy.History, error) {
 	}
 	divergence, err := v.findDivergence(promotion)
 	history := logcopy.History{Trusted: divergence, Mirrored: s.Mirrored}
-	if rec, _ := v.env.Node.Image().Partition(v.ID, v.Partition); rec != nil {
+	if rec, _ := v.Env.Node.Image().Partition(v.ID, v.Partition); rec != nil {
 		history.Completed = rec.CompletedTransactions
 	}
 	return history, err
 }
 
 // promotionFromKafka returns the partition's last promotion, or nil unless it had mirrored Kafka's present topic until then.
-func (v *visit) promotionFromKafka() *meta.PromotionRecord {
-	image := v.env.Node.Image()
+func (v *Visit) promotionFromKafka() *meta.PromotionRecord {
+	image := v.Env.Node.Image()
 	rec, _ := image.Partition(v.ID, v.Partition)
-	if rec == nil || !host.IsSourceTopic(image, meta.PartitionID{Topic: v.ID, Number: v.Partition}, v.view.Topics[v.Topic].ID) {
+	if rec == nil || !host.IsSourceTopic(image, meta.PartitionID{Topic: v.ID, Number: v.Partition}, v.View.Topics[v.Topic].ID) {
 		return nil
 	}
 	last := rec.LastPromotion()
-	if last == nil || last.SourceClusterID != v.view.ClusterID {
+	if last == nil || last.SourceClusterID != v.View.ClusterID {
 		return nil
 	}
 	return last
 }
 
 // findDivergence takes one round trip for each mirrored epoch that Kafka has lost whole.
-func (v *visit) findDivergence(promotion *meta.PromotionRecord) (types.Offset, error) {
-	mirrored := replica.Log{LogStart: v.marks.LogStart, LogEnd: promotion.LogEnd, History: *v.marks.History}
+func (v *Visit) findDivergence(promotion *meta.PromotionRecord) (types.Offset, error) {
+	mirrored := replica.Log{LogStart: v.Marks.LogStart, LogEnd: promotion.LogEnd, History: *v.Marks.History}
 	search := writeback.SearchDivergence(mirrored, promotion.LastMirroredEpoch)
 	for !search.Done {
 		end, err := v.epochEnd(search.Epoch)
@@ -63,12 +63,12 @@ func (v *visit) findDivergence(promotion *meta.PromotionRecord) (types.Offset, e
 }
 
 // epochEnd asks Kafka where a leader epoch ends, or the last one before it that Kafka has.
-func (v *visit) epochEnd(epoch types.LeaderEpoch) (replica.EpochEnd, error) {
+func (v *Visit) epochEnd(epoch types.LeaderEpoch) (replica.EpochEnd, error) {
 	query := source.EpochQuery{TopicPartition: v.TopicPartition, CurrentEpoch: types.NoLeaderEpoch, Epoch: epoch}
 	if end, isKnown := v.epochEnds[query]; isKnown {
 		return end, nil
 	}
-	responses, err := v.client.EpochEnds(v.ctx, v.view.Leader(v.TopicPartition), []source.EpochQuery{query})
+	responses, err := v.Client.EpochEnds(v.Ctx, v.View.Leader(v.TopicPartition), []source.EpochQuery{query})
 	if err != nil {
 		return replica.EpochEnd{}, err
 	}
@@ -96,7 +96,7 @@ func (p *pool) readLastEpochs(ctx context.Context, view kafkastate.View, parts [
 			TopicPartition: part.TopicPartition, CurrentEpoch: types.NoLeaderEpoch, Epoch: last.LastMirroredEpoch,
 		})
 	}
-	responses, _ := source.AskBrokers(ctx, byLeader, p.lanes[0].client.EpochEnds)
+	responses, _ := source.AskBrokers(ctx, byLeader, p.lanes[0].Client.EpochEnds)
 	ends := epochEnds{}
 	for _, queries := range byLeader {
 		for _, query := range queries {

@@ -49,8 +49,8 @@ func ReadCommits(
 		if b.Err != nil {
 			return b.Err
 		}
-		v := &visit{ctx: ctx, lane: &lane{client: kafka}, view: view, Part: Part{TopicPartition: parts[i]}}
-		own, err := collectCommits(v.kafkaLog(b.Start, b.High), since)
+		v := &Visit{Ctx: ctx, lane: &lane{Client: kafka}, View: view, Part: Part{TopicPartition: parts[i]}}
+		own, err := collectCommits(v.KafkaLog(b.Start, b.High), since)
 		if err != nil {
 			return fmt.Errorf("%s: %w", parts[i], err)
 		}

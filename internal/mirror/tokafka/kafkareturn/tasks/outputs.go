@@ -79,8 +79,8 @@ func ReadOutputs(ctx context.Context, kafka source.Writer, since types.Millis) (
 			if b.Err != nil {
 				return b.Err
 			}
-			v := &visit{ctx: ctx, lane: &lane{client: kafka}, view: view, Part: Part{TopicPartition: tp}}
-			found, err := collectOutputs(v.kafkaLog(b.Start, b.High), since)
+			v := &Visit{Ctx: ctx, lane: &lane{Client: kafka}, View: view, Part: Part{TopicPartition: tp}}
+			found, err := collectOutputs(v.KafkaLog(b.Start, b.High), since)
 			if err != nil {
 				return fmt.Errorf("%s: %w", tp, err)
 			}

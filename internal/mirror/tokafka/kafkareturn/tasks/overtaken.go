@@ -31,8 +31,8 @@ type batches func(visit func(*batch.Header, []byte) error) error
 var errEnough = errors.New("enough has been read")
 
 // surveyOvertaken sets Survey.Overtaken and Retried for the tail at Kafka, and for those that are only in this vault.
-func (v *visit) surveyOvertaken(s *writeback.Survey, kafka, local logcopy.Log) (err error) {
-	image := v.env.Node.Image()
+func (v *Visit) surveyOvertaken(s *writeback.Survey, kafka, local logcopy.Log) (err error) {
+	image := v.Env.Node.Image()
 	topic, exists := image.Topic(v.ID)
 	rec, _ := image.Partition(v.ID, v.Partition)
 	failover := rec.LastPromotion()
@@ -44,16 +44,16 @@ func (v *visit) surveyOvertaken(s *writeback.Survey, kafka, local logcopy.Log) (
 	if failover == nil {
 		failover = &meta.PromotionRecord{LogEnd: local.End}
 	}
-	if !keysHaveMoved && (failover.LogEnd >= local.End || v.env.Config.Topic(topic.Record.Configs).Compact) {
+	if !keysHaveMoved && (failover.LogEnd >= local.End || v.Env.Config.Topic(topic.Record.Configs).Compact) {
 		return nil
 	}
 	var tails []batches
 	if s.TailRecords > 0 {
 		tails = append(tails, func(visit func(*batch.Header, []byte) error) error { return logcopy.EachBatch(kafka, s.Tail, visit) })
 	}
-	for _, e := range v.env.VaultWriter.EntriesOf(v.TopicPartition) {
+	for _, e := range v.Env.VaultWriter.EntriesOf(v.TopicPartition) {
 		if v.isRemovedTail(e, failover.At) {
-			tails = append(tails, func(visit func(*batch.Header, []byte) error) error { return v.env.VaultWriter.Batches(e.ID, visit) })
+			tails = append(tails, func(visit func(*batch.Header, []byte) error) error { return v.Env.VaultWriter.Batches(e.ID, visit) })
 		}
 	}
 	s.Overtaken, s.Retried, err = countOvertaken(tails, func(visit func(*batch.Header, []byte) error) error {
@@ -67,15 +67,15 @@ func (v *visit) surveyOvertaken(s *writeback.Survey, kafka, local logcopy.Log) (
 }
 
 // isRemovedTail reports whether a truncation or an aborted rebuild has left an entry of a failover to be replayed.
-func (v *visit) isRemovedTail(e vault.Entry, failedOverAt types.Millis) bool {
+func (v *Visit) isRemovedTail(e vault.Entry, failedOverAt types.Millis) bool {
 	switch {
 	case e.Cause != vault.CauseSourceTail, e.IsReplayed():
 		return false
 	case e.Truncated != nil:
 		return e.Truncated.FailedOverAt == failedOverAt
 	}
-	atKafka := v.view.Topics[v.Topic]
-	isOfFailover := e.AtKafka != nil && e.AtKafka.PromotedAt == localstate.PromotedAt(v.env.Node.Image(), v.ID)
+	atKafka := v.View.Topics[v.Topic]
+	isOfFailover := e.AtKafka != nil && e.AtKafka.PromotedAt == localstate.PromotedAt(v.Env.Node.Image(), v.ID)
 	return isOfFailover && (atKafka == nil || atKafka.ID != e.AtKafka.TopicID)
 }
 

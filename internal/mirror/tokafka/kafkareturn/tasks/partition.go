@@ -14,25 +14,25 @@ import (
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
 )
 
-// mergedBytes bounds a batch that is merged from smaller ones.
-const mergedBytes = 512 << 10
+// MergedBytes bounds a batch that is merged from smaller ones.
+const MergedBytes = 512 << 10
 
-func batchBytes(t config.Topic) int {
-	return min(mergedBytes, int(t.MaxMessageBytes)/2, int(t.SegmentBytes)/2)
+func BatchBytes(t config.Topic) int {
+	return min(MergedBytes, int(t.MaxMessageBytes)/2, int(t.SegmentBytes)/2)
 }
 
 // perform does a driver's task for one partition.
-func (v *visit) perform(kind string, ret *meta.Return, copier Copier) error {
+func (v *Visit) perform(kind string, ret *meta.Return, copier Copier) error {
 	topic := ret.Topic(v.Topic)
-	gone := v.bounds == nil || v.view.Topics[v.Topic].ID != topic.KafkaID
+	gone := v.Bounds == nil || v.View.Topics[v.Topic].ID != topic.KafkaID
 	switch {
-	case gone && (kind == Close || ret.Phase == meta.ReturnAborting), v.bounds == nil && kind == Save && topic.Partitions[v.Partition].End == 0:
+	case gone && (kind == Close || ret.Phase == meta.ReturnAborting), v.Bounds == nil && kind == Save && topic.Partitions[v.Partition].End == 0:
 		return nil
 	case gone && ret.ToSource != nil && v.isStale(topic.KafkaID):
 		return errors.New("the source's brokers do not agree on the topic yet")
 	case gone && ret.ToSource != nil:
 		return halts.ErrTopicReplaced
-	case v.bounds == nil:
+	case v.Bounds == nil:
 		return errors.New("the partition is missing at Kafka")
 	case gone:
 		return errors.New("the topic at Kafka is not the one in the plan; if it was recreated, abort the return")
@@ -43,7 +43,7 @@ func (v *visit) perform(kind string, ret *meta.Return, copier Copier) error {
 	case Deliver:
 		return v.deliver(topic, ret.DeliversInOrder())
 	case Save:
-		local, err := v.openLocal()
+		local, err := v.OpenLocal()
 		if err != nil {
 			return err
 		}
@@ -53,10 +53,10 @@ func (v *visit) perform(kind string, ret *meta.Return, copier Copier) error {
 }
 
 // isStale reports whether the view may have missed a topic with this id, because a broker's metadata lagged.
-func (v *visit) isStale(id types.TopicID) bool {
+func (v *Visit) isStale(id types.TopicID) bool {
 	for range 3 {
-		host.Sleep(v.ctx, halts.RetryPause)
-		if view, err := kafkastate.ReadView(v.ctx, v.client, []string{v.Topic}); err != nil ||
+		host.Sleep(v.Ctx, halts.RetryPause)
+		if view, err := kafkastate.ReadView(v.Ctx, v.Client, []string{v.Topic}); err != nil ||
 			view.Topics[v.Topic] != nil && view.Topics[v.Topic].ID == id {
 			return true
 		}
@@ -64,13 +64,13 @@ func (v *visit) isStale(id types.TopicID) bool {
 	return false
 }
 
-// awaitFinal waits briefly until the local log is fenced, replicated and free of open transactions.
-func (v *visit) awaitFinal(ret *meta.Return) error {
-	if _, err := v.openLocal(); err != nil {
+// AwaitFinal waits briefly until the local log is fenced, replicated and free of open transactions.
+func (v *Visit) AwaitFinal(ret *meta.Return) error {
+	if _, err := v.OpenLocal(); err != nil {
 		return err
 	}
-	for began := clock.Now(v.ctx); ; {
-		err := v.partition.Do(v.ctx, func(o host.Owned) error {
+	for began := clock.Now(v.Ctx); ; {
+		err := v.Replica.Do(v.Ctx, func(o host.Owned) error {
 			if rec, _ := o.Record(); !IsFenced(rec, ret) || o.Log() == nil || !o.Leading() {
 				return errors.New("it is not fenced here yet")
 			}
@@ -79,7 +79,7 @@ func (v *visit) awaitFinal(ret *meta.Return) error {
 			}
 			return nil
 		})
-		if err == nil || clock.Since(v.ctx, began) > servingTimeout || !host.Sleep(v.ctx, 10*time.Millisecond) {
+		if err == nil || clock.Since(v.Ctx, began) > servingTimeout || !host.Sleep(v.Ctx, 10*time.Millisecond) {
 			return err
 		}
 	}

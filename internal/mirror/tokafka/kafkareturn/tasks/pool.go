@@ -28,8 +28,8 @@ type pool struct {
 
 // lane has its own client, because Kafka serves a connection's requests one at a time.
 type lane struct {
-	client                                         source.Writer
-	localBytes, comparedBytes, kafkaBytes, fetched []byte
+	Client                                         source.Writer
+	localBytes, ComparedBytes, kafkaBytes, fetched []byte
 	// delivering counts records up to deliveredAtOnce. A pool's lanes share it.
 	delivering *semaphore.Weighted
 }
@@ -39,9 +39,9 @@ func newPool(env *host.Env, to Connection) (*pool, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &pool{env: env, to: to, lanes: [Lanes]lane{{client: first}}}
+	p := &pool{env: env, to: to, lanes: [Lanes]lane{{Client: first}}}
 	for i := 1; i < Lanes; i++ {
-		p.lanes[i].client = env.OpenWriter(first.Config(), to.ClusterID)
+		p.lanes[i].Client = env.OpenWriter(first.Config(), to.ClusterID)
 	}
 	delivering := semaphore.NewWeighted(deliveredAtOnce)
 	for i := range p.lanes {
@@ -53,23 +53,23 @@ func newPool(env *host.Env, to Connection) (*pool, error) {
 func (p *pool) close() {
 	if p != nil {
 		for i := range p.lanes {
-			p.lanes[i].client.Close()
+			p.lanes[i].Client.Close()
 		}
 	}
 }
 
 // visit calls f for each of a job's partitions, and publishes the results.
-func (p *pool) visit(ctx context.Context, j *job, f func(*visit) error) error {
+func (p *pool) visit(ctx context.Context, j *job, f func(*Visit) error) error {
 	if len(j.Parts) == 0 {
 		return nil
 	}
-	view, err := kafkastate.ReadView(ctx, p.lanes[0].client, TopicsOf(j.Parts))
+	view, err := kafkastate.ReadView(ctx, p.lanes[0].Client, TopicsOf(j.Parts))
 	if err != nil {
 		return err
 	}
 	partitions := PartitionsIn(j.Parts) // set-aside copies repeat names, which one request must not
 	slices.SortFunc(partitions, host.ComparePartitions)
-	bounds := view.Bounds(ctx, p.lanes[0].client, slices.Compact(partitions))
+	bounds := view.Bounds(ctx, p.lanes[0].Client, slices.Compact(partitions))
 	var epochs epochEnds
 	if j.Kind == Survey {
 		epochs = p.readLastEpochs(ctx, view, j.Parts)
@@ -79,23 +79,23 @@ func (p *pool) visit(ctx context.Context, j *job, f func(*visit) error) error {
 	var work sync.WaitGroup
 	for n := range min(Lanes, len(j.Parts)) {
 		for _, b := range view.Brokers {
-			p.lanes[n].client.SetBroker(b)
+			p.lanes[n].Client.SetBroker(b)
 		}
 		work.Go(func() {
 			for i := next.Add(1) - 1; int(i) < len(j.Parts) && ctx.Err() == nil; i = next.Add(1) - 1 {
 				tp := j.Parts[i].TopicPartition
-				v := &visit{
-					ctx: ctx, env: p.env, lane: &p.lanes[n], Part: j.Parts[i], view: view, bounds: bounds[tp],
-					result: Result{TopicPartition: tp}, onlyReads: j.Revision == 0 || j.Kind == Save, epochEnds: epochs,
+				v := &Visit{
+					Ctx: ctx, Env: p.env, lane: &p.lanes[n], Part: j.Parts[i], View: view, Bounds: bounds[tp],
+					Result: Result{TopicPartition: tp}, onlyReads: j.Revision == 0 || j.Kind == Save, epochEnds: epochs,
 				}
 				if j.Revision != 0 {
 					v.fetchBytes = int32(readBackBytes / len(j.Parts))
 				}
-				v.publish = func() { j.update(func(r *Report) { r.Results[i] = v.result }) }
+				v.Publish = func() { j.update(func(r *Report) { r.Results[i] = v.Result }) }
 				if err := guarded(v, f); err != nil {
-					v.result.Error, v.result.Permanent, v.result.Code = err.Error(), halts.IsPermanent(err), halts.Code(err)
+					v.Result.Error, v.Result.Permanent, v.Result.Code = err.Error(), halts.IsPermanent(err), halts.Code(err)
 				}
-				v.publish()
+				v.Publish()
 			}
 		})
 	}
@@ -104,12 +104,12 @@ func (p *pool) visit(ctx context.Context, j *job, f func(*visit) error) error {
 }
 
 // guarded keeps a defect from crashing the primary again each time the return resumes.
-func guarded(v *visit, f func(*visit) error) (err error) {
+func guarded(v *Visit, f func(*Visit) error) (err error) {
 	defer haltOnPanic(&err)
-	if v.bounds != nil && v.bounds.Err != nil {
-		return v.bounds.Err
+	if v.Bounds != nil && v.Bounds.Err != nil {
+		return v.Bounds.Err
 	}
-	defer v.readBack.discard()
+	defer v.ReadBack.discard()
 	return f(v)
 }
 

@@ -38,12 +38,12 @@ func (f *backgroundFetch) isDone() bool {
 // readBack reads a partition at Kafka while the copy keeps writing, so that the link is busy in both directions.
 // Only the fetches run in the background. The owner must call discard last.
 type readBack struct {
-	// verify, if set, compares the logs up to an offset by way of read. verified returns how far it has got.
-	verify   func(end types.Offset) error
-	verified func() types.Offset
+	// Verify, if set, compares the logs up to an offset by way of read. verified returns how far it has got.
+	Verify   func(end types.Offset) error
+	Verified func() types.Offset
 
 	ahead      []*backgroundFetch // consecutive
-	unverified int
+	Unverified int
 	spare      []byte
 }
 
@@ -58,7 +58,7 @@ func (r *readBack) read(fetch fetchFunc, buffer []byte, from types.Offset) (reco
 		r.discard()
 		records, err = fetch(buffer[:0], from)
 	}
-	r.unverified = max(0, r.unverified-len(records))
+	r.Unverified = max(0, r.Unverified-len(records))
 	return records, err
 }
 
@@ -69,14 +69,14 @@ func (r *readBack) discard() {
 	r.ahead = nil
 }
 
-// advance verifies what has arrived, and fetches more. Kafka has acknowledged everything below stored.
-func (r *readBack) advance(fetch fetchFunc, stored types.Offset) error {
-	if r.verify == nil {
+// Advance verifies what has arrived, and fetches more. Kafka has acknowledged everything below stored.
+func (r *readBack) Advance(fetch fetchFunc, stored types.Offset) error {
+	if r.Verify == nil {
 		return nil
 	}
-	if r.unverified > unverifiedBytes {
-		r.unverified = 0
-		return r.verify(stored)
+	if r.Unverified > unverifiedBytes {
+		r.Unverified = 0
+		return r.Verify(stored)
 	}
 	r.fetchMore(fetch, stored)
 	if len(r.ahead) == 0 || !r.ahead[0].isDone() || r.ahead[0].end > stored {
@@ -85,13 +85,13 @@ func (r *readBack) advance(fetch fetchFunc, stored types.Offset) error {
 	return r.verifyFirst(stored)
 }
 
-// finish follows the last acknowledgement. It leaves only a small rest to the next round.
-func (r *readBack) finish(stored types.Offset) (err error) {
+// Finish follows the last acknowledgement. It leaves only a small rest to the next round.
+func (r *readBack) Finish(stored types.Offset) (err error) {
 	for err == nil && len(r.ahead) > 0 {
 		err = r.verifyFirst(stored)
 	}
-	if err == nil && r.unverified >= readBytes {
-		err = r.verify(stored)
+	if err == nil && r.Unverified >= readBytes {
+		err = r.Verify(stored)
 	}
 	return err
 }
@@ -99,18 +99,18 @@ func (r *readBack) finish(stored types.Offset) (err error) {
 func (r *readBack) verifyFirst(stored types.Offset) error {
 	first := r.ahead[0]
 	<-first.done
-	err := r.verify(min(stored, max(first.end, first.from+1))) // a failed fetch is read too, for its error
+	err := r.Verify(min(stored, max(first.end, first.from+1))) // a failed fetch is read too, for its error
 	if len(r.ahead) > 0 && r.ahead[0] == first {
 		r.discard()
 	}
 	if first.err != nil || first.end == first.from { // verify may tolerate it, so the next attempt must not follow at once
-		r.unverified = 0
+		r.Unverified = 0
 	}
 	return err
 }
 
 func (r *readBack) fetchMore(fetch fetchFunc, stored types.Offset) {
-	from := r.verified()
+	from := r.Verified()
 	if n := len(r.ahead); n > 0 {
 		last := r.ahead[n-1]
 		if n == fetchesAhead || !last.isDone() || last.end == last.from {
@@ -118,7 +118,7 @@ func (r *readBack) fetchMore(fetch fetchFunc, stored types.Offset) {
 		}
 		from = last.end
 	}
-	if from >= stored || r.unverified < readBytes {
+	if from >= stored || r.Unverified < readBytes {
 		return
 	}
 	f := &backgroundFetch{from: from, end: from, records: r.spare[:0], done: make(chan struct{})}

@@ -23,7 +23,7 @@ var errFetch = errors.New("the fetch failed")
 
 func newSlowLink(t *testing.T, fetchTime time.Duration, failAt types.Offset) *slowLink {
 	l := &slowLink{}
-	l.verified = func() types.Offset { return l.next }
+	l.Verified = func() types.Offset { return l.next }
 	l.fetch = func(buffer []byte, from types.Offset) ([]byte, error) {
 		<-time.After(fetchTime)
 		if from == failAt {
@@ -36,7 +36,7 @@ func newSlowLink(t *testing.T, fetchTime time.Duration, failAt types.Offset) *sl
 		l.fetches++
 		return append(buffer, raw...), err
 	}
-	l.verify = func(end types.Offset) (err error) {
+	l.Verify = func(end types.Offset) (err error) {
 		for ; l.next < end; l.next++ {
 			l.buffer, err = l.read(l.fetch, l.buffer, l.next)
 			if err != nil {
@@ -55,14 +55,14 @@ func newSlowLink(t *testing.T, fetchTime time.Duration, failAt types.Offset) *sl
 func (l *slowLink) write(batches types.Offset) (lag types.Offset, err error) {
 	defer l.discard()
 	for stored := range batches {
-		if err := l.advance(l.fetch, stored); err != nil {
+		if err := l.Advance(l.fetch, stored); err != nil {
 			return lag, err
 		}
 		lag = max(lag, stored-l.next)
-		l.unverified += readBytes + 100
+		l.Unverified += readBytes + 100
 		<-time.After(time.Second)
 	}
-	return lag, errors.Join(l.finish(batches), l.verify(batches))
+	return lag, errors.Join(l.Finish(batches), l.Verify(batches))
 }
 
 func TestReadBackOverlapsTheWrites(t *testing.T) {

@@ -17,20 +17,20 @@ import (
 // Tables returns a node's offset tables.
 func Tables(env *host.Env) renumber.Store { return renumber.Store{FS: env.FS, Dir: env.RenumberedDir} }
 
-// committed returns the part of the open local log in which every transaction is decided.
-func (v *visit) committed(local logcopy.Log) (renumber.Local, error) {
-	l := v.partition.Log()
+// Committed returns the part of the open local log in which every transaction is decided.
+func (v *Visit) Committed(local logcopy.Log) (renumber.Local, error) {
+	l := v.Replica.Log()
 	if l == nil {
 		return renumber.Local{}, log.ErrClosed
 	}
-	behind := v.Follower != nil || v.marks.LastStable < local.End
-	local.End = v.marks.LastStable
+	behind := v.Follower != nil || v.Marks.LastStable < local.End
+	local.End = v.Marks.LastStable
 	return renumber.Local{Log: local, Aborted: l.AbortedTxns, Behind: behind}, nil
 }
 
 // findTail sets a survey's Tail. The records that an aborted return has renumbered are not part of the tail,
 // and if there are any, it returns their table.
-func (v *visit) findTail(s *writeback.Survey, kafka, whole logcopy.Log) (_ *renumber.Table, err error) {
+func (v *Visit) findTail(s *writeback.Survey, kafka, whole logcopy.Log) (_ *renumber.Table, err error) {
 	history, err := v.history(s)
 	if err != nil {
 		return nil, err
@@ -40,8 +40,8 @@ func (v *visit) findTail(s *writeback.Survey, kafka, whole logcopy.Log) (_ *renu
 		s.Tail, s.CommittedHere = tail.Offset, tail.CommittedHere
 		return nil, err
 	}
-	local, closed := v.committed(whole)
-	c, err := Tables(v.env).Open(v.Series, v.ID, v.Partition, *v.Earlier)
+	local, closed := v.Committed(whole)
+	c, err := Tables(v.Env).Open(v.Series, v.ID, v.Partition, *v.Earlier)
 	if err = cmp.Or(closed, err); err != nil {
 		return nil, err
 	}

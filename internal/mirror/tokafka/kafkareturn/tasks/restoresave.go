@@ -14,24 +14,24 @@ import (
 )
 
 // saveNewerAtSource saves what the source's partition has and the staged one does not.
-func (v *visit) saveNewerAtSource() (err error) {
-	if v.bounds == nil || v.view.Topics[v.Topic].ID != v.Newer.Topic {
+func (v *Visit) saveNewerAtSource() (err error) {
+	if v.Bounds == nil || v.View.Topics[v.Topic].ID != v.Newer.Topic {
 		return errors.New("the topic has been deleted at the source meanwhile")
 	}
 	var staged logcopy.Log
-	if rec, _ := v.env.Node.Image().Partition(v.ID, v.Partition); rec != nil {
-		staged, err = v.openLocal()
+	if rec, _ := v.Env.Node.Image().Partition(v.ID, v.Partition); rec != nil {
+		staged, err = v.OpenLocal()
 		if err != nil {
 			return err
 		}
 	}
 	v.ID, staged.Start = v.Newer.Topic, max(staged.Start, v.Newer.Start)
 	var mirrored types.TopicID
-	image := v.env.Node.Image()
+	image := v.Env.Node.Image()
 	if local, here := image.TopicByName(v.Topic); here && localstate.IsSameTopic(image, local.ID, v.Newer.Topic) {
 		mirrored = local.ID
 	}
-	atSource, what := v.kafkaLog(v.bounds.Start, v.Newer.End), *v.Newer
+	atSource, what := v.KafkaLog(v.Bounds.Start, v.Newer.End), *v.Newer
 	if what.Successor {
 		what.From, err = endOfCopies(atSource, staged, &what)
 		if err != nil {
@@ -42,8 +42,8 @@ func (v *visit) saveNewerAtSource() (err error) {
 }
 
 // saveNewerHere saves what a local log has outside the restored range or, if Newer.End is set, from Newer.From up to that.
-func (v *visit) saveNewerHere() error {
-	local, err := v.openLocal()
+func (v *Visit) saveNewerHere() error {
+	local, err := v.OpenLocal()
 	if err != nil {
 		return err
 	}
@@ -71,7 +71,7 @@ func (v *visit) saveNewerHere() error {
 }
 
 // saveRange saves the records between two offsets, and the markers of their transactions.
-func (v *visit) saveRange(cause log.Cause, l logcopy.Log, from, to types.Offset) error {
+func (v *Visit) saveRange(cause log.Cause, l logcopy.Log, from, to types.Offset) error {
 	if to <= l.Start {
 		return nil
 	}
@@ -80,12 +80,12 @@ func (v *visit) saveRange(cause log.Cause, l logcopy.Log, from, to types.Offset)
 		return err
 	}
 	l.Start, l.End = max(l.Start, from), straddling.End
-	_, err = v.keep(cause, l, func(w io.Writer) error { return logcopy.ExportMissing(w, l, logcopy.Log{}, straddling) })
+	_, err = v.Keep(cause, l, func(w io.Writer) error { return logcopy.ExportMissing(w, l, logcopy.Log{}, straddling) })
 	return err
 }
 
 // saveNewer takes the records that compaction has removed from the history of the local topic, unless that is zero.
-func (v *visit) saveNewer(what *Newer, from, restored logcopy.Log, local types.TopicID) error {
+func (v *Visit) saveNewer(what *Newer, from, restored logcopy.Log, local types.TopicID) error {
 	tail := from
 	tail.Start = max(from.Start, what.From)
 	if what.isSavedFrom(tail.Start) {
@@ -96,13 +96,13 @@ func (v *visit) saveNewer(what *Newer, from, restored logcopy.Log, local types.T
 			return err
 		}
 		from.End = min(from.End, straddling.End)
-		if _, err := v.keep(vault.CauseSourceOnly, from, func(w io.Writer) error {
+		if _, err := v.Keep(vault.CauseSourceOnly, from, func(w io.Writer) error {
 			return logcopy.ExportMissing(foreignBatches{w, what.Own}, from, restored, straddling)
 		}); err != nil {
 			return err
 		}
 	}
-	_, err := v.keep(vault.CauseSourceTail, tail, func(w io.Writer) error {
+	_, err := v.Keep(vault.CauseSourceTail, tail, func(w io.Writer) error {
 		return v.exportUncompacted(foreignBatches{w, what.Own}, tail, local)
 	})
 	return err

@@ -16,8 +16,8 @@ import (
 
 // save puts Kafka's tail in the vault, with every other record that the return deletes there
 // and that the local log does not hold.
-func (v *visit) save(mode string, plan meta.ReturnPartition, local logcopy.Log, renumbered writeback.Producers) error {
-	b := v.bounds
+func (v *Visit) save(mode string, plan meta.ReturnPartition, local logcopy.Log, renumbered writeback.Producers) error {
+	b := v.Bounds
 	if b.End != plan.End {
 		return halts.MovedSincePlan(plan.End, b.End)
 	}
@@ -25,9 +25,9 @@ func (v *visit) save(mode string, plan meta.ReturnPartition, local logcopy.Log, 
 		return nil
 	}
 	if planrecord.Deletes(mode, plan) {
-		local.End = v.marks.HighWatermark
-		older := v.kafkaLog(b.Start, plan.Tail)
-		if _, err := v.keep(vault.CauseSourceOnly, older, func(w io.Writer) error {
+		local.End = v.Marks.HighWatermark
+		older := v.KafkaLog(b.Start, plan.Tail)
+		if _, err := v.Keep(vault.CauseSourceOnly, older, func(w io.Writer) error {
 			return logcopy.ExportMissing(foreignBatches{w, renumbered}, older, local, logcopy.Straddling{Tail: plan.Tail})
 		}); err != nil {
 			return err
@@ -44,20 +44,20 @@ func (v *visit) save(mode string, plan meta.ReturnPartition, local logcopy.Log, 
 
 // markLostTails marks the tails of this failover that were saved earlier, and that Kafka no longer has whole, usually
 // because of its retention. The ledger then has them like those that the return removes.
-func (v *visit) markLostTails() error {
-	promotedAt := localstate.PromotedAt(v.env.Node.Image(), v.ID)
-	for _, e := range v.env.VaultWriter.EntriesOf(v.TopicPartition) {
+func (v *Visit) markLostTails() error {
+	promotedAt := localstate.PromotedAt(v.Env.Node.Image(), v.ID)
+	for _, e := range v.Env.VaultWriter.EntriesOf(v.TopicPartition) {
 		at := e.AtKafka
 		isOfFailover := e.Cause == vault.CauseSourceTail && at != nil && promotedAt != 0 && at.PromotedAt == promotedAt
-		if !isOfFailover || at.Lost || at.TopicID != v.view.Topics[v.Topic].ID {
+		if !isOfFailover || at.Lost || at.TopicID != v.View.Topics[v.Topic].ID {
 			continue
 		}
-		if v.bounds.Start <= e.From && e.To <= v.bounds.End {
+		if v.Bounds.Start <= e.From && e.To <= v.Bounds.End {
 			continue
 		}
 		lost := *at
 		lost.Lost = true
-		if err := v.env.VaultWriter.NoteAtKafka(e.ID, lost); err != nil {
+		if err := v.Env.VaultWriter.NoteAtKafka(e.ID, lost); err != nil {
 			return err
 		}
 	}
@@ -73,9 +73,9 @@ type Unmirrored struct {
 
 // saveUnmirrored saves a deleted topic's tail up to an offset. That begins below the failover point if Kafka has lost
 // mirrored records. If it has lost their whole leader epoch, nothing shows where, so all of its log counts.
-func (v *visit) saveUnmirrored(to types.Offset) error {
+func (v *Visit) saveUnmirrored(to types.Offset) error {
 	from := v.Unmirrored.End
-	if from > 0 && v.bounds != nil {
+	if from > 0 && v.Bounds != nil {
 		end, err := v.epochEnd(v.Unmirrored.Epoch)
 		if err != nil {
 			return err
@@ -89,43 +89,43 @@ func (v *visit) saveUnmirrored(to types.Offset) error {
 }
 
 // saveTail is saveTailOf for the local topic's last failover.
-func (v *visit) saveTail(from, to types.Offset) error {
-	return v.saveTailOf(localstate.PromotedAt(v.env.Node.Image(), v.ID), from, to)
+func (v *Visit) saveTail(from, to types.Offset) error {
+	return v.saveTailOf(localstate.PromotedAt(v.Env.Node.Image(), v.ID), from, to)
 }
 
 // saveTailOf saves a range of Kafka's log, with the first records of the transactions that commit in it, which the
 // failover has aborted here. It notes which of Kafka's topics holds them.
-func (v *visit) saveTailOf(promotedAt types.Millis, from, to types.Offset) error {
-	if v.bounds == nil || max(from, v.bounds.Start) >= to {
+func (v *Visit) saveTailOf(promotedAt types.Millis, from, to types.Offset) error {
+	if v.Bounds == nil || max(from, v.Bounds.Start) >= to {
 		return nil
 	}
-	straddling, err := logcopy.FindStraddling(v.kafkaLog(v.bounds.Start, to), max(from, v.bounds.Start))
+	straddling, err := logcopy.FindStraddling(v.KafkaLog(v.Bounds.Start, to), max(from, v.Bounds.Start))
 	if err != nil {
 		return err
 	}
 	if err := v.leaveCommittedHere(straddling); err != nil {
 		return err
 	}
-	tail := v.kafkaLog(straddling.Start(), to)
-	id, err := v.keep(vault.CauseSourceTail, tail, func(w io.Writer) error { return logcopy.ExportTail(w, tail, straddling) })
+	tail := v.KafkaLog(straddling.Start(), to)
+	id, err := v.Keep(vault.CauseSourceTail, tail, func(w io.Writer) error { return logcopy.ExportTail(w, tail, straddling) })
 	if id == "" || err != nil {
 		return err
 	}
-	at := vault.AtKafka{TopicID: v.view.Topics[v.Topic].ID, PromotedAt: promotedAt}
-	return v.env.VaultWriter.NoteAtKafka(id, at)
+	at := vault.AtKafka{TopicID: v.View.Topics[v.Topic].ID, PromotedAt: promotedAt}
+	return v.Env.VaultWriter.NoteAtKafka(id, at)
 }
 
-// keep makes a vault entry of what fill writes from a log. The id is empty if that is nothing.
-func (v *visit) keep(cause log.Cause, from logcopy.Log, fill func(io.Writer) error) (string, error) {
+// Keep makes a vault entry of what fill writes from a log. The id is empty if that is nothing.
+func (v *Visit) Keep(cause log.Cause, from logcopy.Log, fill func(io.Writer) error) (string, error) {
 	if from.Start >= from.End {
 		return "", nil
 	}
-	id, err := v.env.VaultWriter.Import(log.Removal{TopicPartition: v.TopicPartition, TopicID: v.ID, Cause: cause,
-		Note: "Kafka cluster " + v.view.ClusterID,
-		From: from.Start, To: from.End, HighWatermark: from.End, LeaderHighWatermark: types.NoOffset, At: v.env.Node.Now(),
+	id, err := v.Env.VaultWriter.Import(log.Removal{TopicPartition: v.TopicPartition, TopicID: v.ID, Cause: cause,
+		Note: "Kafka cluster " + v.View.ClusterID,
+		From: from.Start, To: from.End, HighWatermark: from.End, LeaderHighWatermark: types.NoOffset, At: v.Env.Node.Now(),
 	}, fill)
 	if id != "" {
-		v.result.Entries = append(v.result.Entries, id)
+		v.Result.Entries = append(v.Result.Entries, id)
 	}
 	return id, err
 }

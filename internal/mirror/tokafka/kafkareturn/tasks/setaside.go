@@ -93,23 +93,23 @@ func (r Result) copied() meta.PartitionID {
 	return meta.PartitionID{Topic: r.CopyOf, Number: r.Partition}
 }
 
-func (v *visit) openSetAside() (logcopy.Log, error) {
-	v.result.CopyOf = v.ID
-	if v.env.Past == nil {
+func (v *Visit) openSetAside() (logcopy.Log, error) {
+	v.Result.CopyOf = v.ID
+	if v.Env.Past == nil {
 		return logcopy.Log{}, errors.New("this node has no history")
 	}
-	r, err := setaside.New(v.env.Past.Disks()).Open(v.SetAside.Mirror, v.SetAside.Key, v.Partition, v.SetAside.End)
+	r, err := setaside.New(v.Env.Past.Disks()).Open(v.SetAside.Mirror, v.SetAside.Key, v.Partition, v.SetAside.End)
 	if err != nil {
 		return logcopy.Log{}, err
 	}
 	return logcopy.Log{Start: r.Start, End: r.End, Read: func(from types.Offset) ([]byte, error) {
 		raw, err := r.Read(from)
-		return raw, errors.Join(logcopy.StopIfDamaged(err), v.ctx.Err())
+		return raw, errors.Join(logcopy.StopIfDamaged(err), v.Ctx.Err())
 	}}, nil
 }
 
 // findSetAsideWriters is findWriters for a set-aside copy.
-func (v *visit) findSetAsideWriters(from types.Offset) error {
+func (v *Visit) findSetAsideWriters(from types.Offset) error {
 	l, err := v.openSetAside()
 	if err != nil {
 		return err
@@ -117,7 +117,7 @@ func (v *visit) findSetAsideWriters(from types.Offset) error {
 	from = max(from, l.Start)
 	writers, err := tailWriters(l, from)
 	if err == nil {
-		v.result.Writers, v.result.OnlyHere = &writers, int64(max(0, l.End-from))
+		v.Result.Writers, v.Result.OnlyHere = &writers, int64(max(0, l.End-from))
 	}
 	return err
 }

@@ -16,26 +16,26 @@ import (
 const surveyAttempts = 3
 
 // survey compares the two logs, and then either saves Kafka's tail or measures the backlog.
-func (v *visit) survey(save bool) error {
+func (v *Visit) survey(save bool) error {
 	for attempt := 1; ; attempt++ {
-		local, err := v.openLocal()
+		local, err := v.OpenLocal()
 		if err != nil {
 			return err
 		}
 		err = v.surveyLog(local, save)
-		if l := v.partition.Log(); err == nil || l == nil || l.View().LogStart == local.Start || attempt == surveyAttempts {
+		if l := v.Replica.Log(); err == nil || l == nil || l.View().LogStart == local.Start || attempt == surveyAttempts {
 			return err
 		}
 	}
 }
 
-func (v *visit) surveyLog(local logcopy.Log, save bool) (err error) {
-	s := &writeback.Survey{Start: local.Start, End: local.End, LogBytes: v.marks.Size, At: v.env.Node.Now()}
+func (v *Visit) surveyLog(local logcopy.Log, save bool) (err error) {
+	s := &writeback.Survey{Start: local.Start, End: local.End, LogBytes: v.Marks.Size, At: v.Env.Node.Now()}
 	var kafka logcopy.Log
 	var renumbered *renumber.Table
-	if b := v.bounds; b != nil {
+	if b := v.Bounds; b != nil {
 		s.KafkaStart, s.KafkaEnd, s.Undecided = b.Start, b.High, b.Stable < b.End
-		kafka = v.kafkaLog(b.Start, b.High)
+		kafka = v.KafkaLog(b.Start, b.High)
 		renumbered, err = v.findTail(s, kafka, local)
 		if err != nil {
 			return err
@@ -58,14 +58,14 @@ func (v *visit) surveyLog(local logcopy.Log, save bool) (err error) {
 			}
 		}
 		s.Writers.Expired = v.Earlier == nil && s.Mirrored < s.KafkaStart // an aborted return's plan has that already
-		rec, _ := v.env.Node.Image().Partition(v.ID, v.Partition)
+		rec, _ := v.Env.Node.Image().Partition(v.ID, v.Partition)
 		if s.Mirrored > 0 && !s.CommittedHere && !save {
 			if s.CommittedHere, err = v.isCommittedOnlyHere(rec, kafka, local, s.Mirrored); err != nil {
 				return err
 			}
 		}
 	}
-	if v.result.Survey = s; save {
+	if v.Result.Survey = s; save {
 		return v.saveTail(s.Tail, s.KafkaEnd)
 	}
 	from := max(s.Shared(), local.Start)
@@ -79,9 +79,9 @@ func (v *visit) surveyLog(local logcopy.Log, save bool) (err error) {
 }
 
 // isTailReplayed reports whether records that Kafka still has in its tail were saved and then replayed here.
-func (v *visit) isTailReplayed(s *writeback.Survey) bool {
-	return slices.ContainsFunc(v.env.VaultWriter.EntriesOf(v.TopicPartition), func(e vault.Entry) bool {
-		isOfTopic := e.Cause == vault.CauseSourceTail && e.AtKafka != nil && e.AtKafka.TopicID == v.view.Topics[v.Topic].ID
+func (v *Visit) isTailReplayed(s *writeback.Survey) bool {
+	return slices.ContainsFunc(v.Env.VaultWriter.EntriesOf(v.TopicPartition), func(e vault.Entry) bool {
+		isOfTopic := e.Cause == vault.CauseSourceTail && e.AtKafka != nil && e.AtKafka.TopicID == v.View.Topics[v.Topic].ID
 		isInTail := s.Tail < e.To && e.To <= s.KafkaEnd
 		wentHere := func(r vault.Replay) bool { return r.TopicID == v.ID && r.Records > 0 }
 		return isOfTopic && isInTail && slices.ContainsFunc(e.Replays, wentHere)
@@ -89,8 +89,8 @@ func (v *visit) isTailReplayed(s *writeback.Survey) bool {
 }
 
 // forecast completes a survey whose backlog begins at an offset. renumbered is as findTail returns it.
-func (v *visit) forecast(s *writeback.Survey, kafka, local logcopy.Log, from types.Offset, renumbered *renumber.Table) (err error) {
-	t, ok := v.env.Node.Image().Topic(v.ID)
+func (v *Visit) forecast(s *writeback.Survey, kafka, local logcopy.Log, from types.Offset, renumbered *renumber.Table) (err error) {
+	t, ok := v.Env.Node.Image().Topic(v.ID)
 	if !ok {
 		return halts.ErrDeletedHere
 	}
@@ -103,8 +103,8 @@ func (v *visit) forecast(s *writeback.Survey, kafka, local logcopy.Log, from typ
 	if err := v.surveyAges(s, local, from); err != nil {
 		return err
 	}
-	settings := v.env.Config.Topic(t.Record.Configs)
-	o := logcopy.Outlook{Here: retentionOf(settings), Kafka: *v.Final, Now: v.env.Node.Now(), From: from, Map: s.Map, BatchBytes: batchBytes(settings)}
+	settings := v.Env.Config.Topic(t.Record.Configs)
+	o := logcopy.Outlook{Here: RetentionOf(settings), Kafka: *v.Final, Now: v.Env.Node.Now(), From: from, Map: s.Map, BatchBytes: BatchBytes(settings)}
 	o.Extension = v.extensionOf(o.Here, o.Now)
 	if len(s.Map) == 0 && s.KafkaStart < s.KafkaEnd {
 		o.Identical = min(s.Mirrored, s.Tail)
@@ -139,6 +139,6 @@ func countNewerGaps(s *writeback.Survey, local logcopy.Log, from types.Offset) (
 	return err
 }
 
-func retentionOf(t config.Topic) writeback.Retention {
+func RetentionOf(t config.Topic) writeback.Retention {
 	return writeback.NewRetention(t.Compact, t.Delete, t.RetentionMs, t.RetentionBytes)
 }

@@ -57,35 +57,35 @@ func appendEpoch(epochs []int16, epoch int16) []int16 {
 }
 
 // findWriters covers both logs, either of which may be missing. It fetches only what the local one does not have.
-func (v *visit) findWriters(here, atKafka types.Offset) error {
+func (v *Visit) findWriters(here, atKafka types.Offset) error {
 	if v.SetAside != nil {
 		return v.findSetAsideWriters(here)
 	}
 	var all writeback.TailWriters
-	image := v.env.Node.Image()
+	image := v.Env.Node.Image()
 	if rec, _ := image.Partition(v.ID, v.Partition); rec != nil {
-		local, err := v.openLocal()
+		local, err := v.OpenLocal()
 		if err == nil {
 			all, err = tailWriters(local, max(here, local.Start))
 		}
 		if err != nil {
 			return err
 		}
-		isCopy := v.bounds != nil && localstate.IsSameTopic(image, v.ID, v.view.Topics[v.Topic].ID)
+		isCopy := v.Bounds != nil && localstate.IsSameTopic(image, v.ID, v.View.Topics[v.Topic].ID)
 		if !isCopy {
-			v.result.OnlyHere = int64(max(0, local.End-max(here, local.Start)))
+			v.Result.OnlyHere = int64(max(0, local.End-max(here, local.Start)))
 		}
-		if isCopy && local.Start <= max(atKafka, v.bounds.Start) {
+		if isCopy && local.Start <= max(atKafka, v.Bounds.Start) {
 			atKafka = max(atKafka, local.End)
 		}
 	}
-	if b := v.bounds; b != nil {
-		rest, err := tailWriters(v.kafkaLog(b.Start, b.High), max(atKafka, b.Start))
+	if b := v.Bounds; b != nil {
+		rest, err := tailWriters(v.KafkaLog(b.Start, b.High), max(atKafka, b.Start))
 		if err != nil {
 			return err
 		}
 		all.Add(rest)
 	}
-	v.result.Writers = &all
+	v.Result.Writers = &all
 	return nil
 }

@@ -11,12 +11,12 @@ import (
 
 // isCommittedOnlyHere reports whether a transaction that the promotion kept or completed is committed here and not at Kafka.
 // One that is still open here counts too, because it can be committed during the return.
-func (v *visit) isCommittedOnlyHere(rec *meta.PartitionRecord, kafka, local logcopy.Log, promotedAt types.Offset) (bool, error) {
+func (v *Visit) isCommittedOnlyHere(rec *meta.PartitionRecord, kafka, local logcopy.Log, promotedAt types.Offset) (bool, error) {
 	producers := spared(rec)
 	if len(producers) == 0 || kafka.Start >= promotedAt { // Kafka has none of their mirrored records
 		return false, nil
 	}
-	if l := v.partition.Log(); l == nil || l.View().LastStable < promotedAt {
+	if l := v.Replica.Log(); l == nil || l.View().LastStable < promotedAt {
 		return true, nil
 	}
 	here, err := firstOutcomes(local, promotedAt, producers)
@@ -33,18 +33,18 @@ func (v *visit) isCommittedOnlyHere(rec *meta.PartitionRecord, kafka, local logc
 }
 
 // leaveCommittedHere removes the transactions that were open at the promotion, and are committed here too.
-func (v *visit) leaveCommittedHere(straddling logcopy.Straddling) error {
+func (v *Visit) leaveCommittedHere(straddling logcopy.Straddling) error {
 	promotion := v.promotionFromKafka()
 	if promotion == nil || straddling.Start() >= min(straddling.Tail, promotion.LogEnd) {
 		return nil
 	}
-	rec, _ := v.env.Node.Image().Partition(v.ID, v.Partition)
+	rec, _ := v.Env.Node.Image().Partition(v.ID, v.Partition)
 	producers := spared(rec)
 	if len(producers) == 0 {
 		return nil
 	}
 	other := *v // the caller keeps its view of the log
-	local, err := other.openLocal()
+	local, err := other.OpenLocal()
 	if err != nil {
 		return err
 	}

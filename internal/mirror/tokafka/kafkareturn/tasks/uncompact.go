@@ -16,11 +16,11 @@ type originals interface {
 
 // exportUncompacted writes a log's batches, together with the records that compaction has removed from it and that
 // the history of a local topic still has. That topic is a copy of the log, or zero if there is none.
-func (v *visit) exportUncompacted(w io.Writer, l logcopy.Log, local types.TopicID) error {
-	if v.env.Past == nil || local.IsZero() {
+func (v *Visit) exportUncompacted(w io.Writer, l logcopy.Log, local types.TopicID) error {
+	if v.Env.Past == nil || local.IsZero() {
 		return logcopy.Export(w, l)
 	}
-	past := v.env.Past.Originals(meta.PartitionID{Topic: local, Number: v.Partition})
+	past := v.Env.Past.Originals(meta.PartitionID{Topic: local, Number: v.Partition})
 	defer past.Close()
 	filler := &gapFiller{out: w, past: past, next: l.Start}
 	if err := logcopy.Export(filler, l); err != nil {

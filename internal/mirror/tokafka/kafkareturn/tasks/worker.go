@@ -23,7 +23,7 @@ type Copier interface {
 	// Open precedes each task of a driver that needs Kafka.
 	Open(ret *meta.Return, parts []Part) error
 	// Perform does a task of the way's own kind for one partition. Several partitions are visited at once.
-	Perform(kind string, ret *meta.Return, v *visit) error
+	Perform(kind string, ret *meta.Return, v *Visit) error
 }
 
 // Worker runs the tasks that this broker is given.
@@ -194,7 +194,7 @@ func (w *Worker) inspect(ctx context.Context, j *job) error {
 		return err
 	}
 	defer pool.close()
-	return pool.visit(ctx, j, func(v *visit) error {
+	return pool.visit(ctx, j, func(v *Visit) error {
 		switch {
 		case j.Kind == Count:
 			return v.count()
@@ -277,5 +277,5 @@ func (w *Worker) perform(ctx context.Context, mirror string, s *session, j *job)
 	if err := s.copier.Open(ret, j.Parts); err != nil {
 		return err
 	}
-	return s.pool.visit(ctx, j, func(v *visit) error { return v.perform(j.Kind, ret, s.copier) })
+	return s.pool.visit(ctx, j, func(v *Visit) error { return v.perform(j.Kind, ret, s.copier) })
 }

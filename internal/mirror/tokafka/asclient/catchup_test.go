@@ -1,0 +1,18 @@
+package asclient
+
+import (
+	"testing"
+
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
+	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
+)
+
+func TestRoomCheckSkipsPartitionsThatAnInterruptedTaskDidNotReach(t *testing.T) {
+	ret := &meta.Return{Topics: []meta.ReturnTopic{{Name: "table", Partitions: []meta.ReturnPartition{{Room: 10}, {Room: 10}}}}}
+	if err := checkRoom(ret, tasks.Report{Results: []tasks.Result{{},
+		{TopicPartition: types.TopicPartition{Topic: "table"}, Added: 11}}}); !halts.IsPermanent(err) {
+		t.Fatalf("got %v, want a halt", err)
+	}
+}

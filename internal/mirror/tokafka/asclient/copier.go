@@ -1,0 +1,61 @@
+package asclient
+
+import (
+	"cmp"
+	"context"
+
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/tokafka/kafkareturn/running"
+	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
+)
+
+// Copier prepares topics at Kafka, and has the nodes write to them as its clients. A return and a restore both use it.
+type Copier struct {
+	*running.Operation
+	// replacesAll is set if every created topic may take the place of one at Kafka.
+	replacesAll bool
+	memory      *guardMemory
+	impostors   map[string]int // how often each topic was deleted because a client had created it
+	// probeEnded is set once Kafka has the earlier values of Probed again. The next update clears that list.
+	probeEnded bool
+	// differing are the replicas that cannot continue a renumbered copy.
+	differing map[types.TopicPartition][]types.BrokerID
+}
+
+// NewCopier returns the copier for one version of an operation.
+func NewCopier(op *running.Operation) *Copier {
+	d := &Copier{
+		Operation: op, replacesAll: op.Ret.ToSource != nil && op.Ret.ToSource.Replace,
+		memory: running.Remember[guardMemory](op.Progress), impostors: map[string]int{},
+	}
+	op.OnUpdate = func(rec *meta.MirrorRecord, next *meta.Return) {
+		if d.probeEnded {
+			next.Probed = nil
+		}
+		if next.Phase == meta.ReturnMirroring {
+			rec.NoteRenumbered(next)
+		}
+	}
+	return d
+}
+
+// RunCopy is Run for the tasks that read or extend the copy, which another replica than the leader may have to do.
+func (d *Copier) RunCopy(ctx context.Context, kind string, parts []tasks.Part) (tasks.Report, error) {
+	parts, err := d.chooseReplicas(ctx, kind, parts)
+	if err != nil {
+		return tasks.Report{}, err
+	}
+	r, err := d.Dispatch(ctx, kind, parts)
+	d.retryOnOtherReplicas(r.Results)
+	return r, cmp.Or(err, r.Failure())
+}
+
+// RecordResults stores how far each partition is verified, and counts the records that a task has written.
+func RecordResults(r *meta.Return, final tasks.Report) {
+	for _, res := range final.Results {
+		p := &r.Topic(res.Topic).Partitions[res.Partition]
+		p.Verified, p.DenseEnd = max(p.Verified, res.Verified), res.DenseEnd
+		r.Records += res.Records
+	}
+}

@@ -1,0 +1,78 @@
+package asclient
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"tidemark/internal/core/control"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/mirror/status"
+	"tidemark/internal/mirror/tokafka/asclient/copytasks"
+	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
+)
+
+// Rejoin truncates a topic that Kafka has kept to its failover point. Any other goes to the vault whole, and the mirror
+// creates it afresh.
+func (d *Return) Rejoin(ctx context.Context) error {
+	var kept, replaced []tasks.Part
+	for _, p := range d.FencedParts() {
+		if d.Ret.Topic(p.Topic).Recopy {
+			replaced = append(replaced, p)
+		} else {
+			kept = append(kept, p)
+		}
+	}
+	if err := d.rollBack(ctx, tasks.TopicsOf(kept)); err != nil {
+		return err
+	}
+	if _, err := d.Run(ctx, copytasks.Archive, d.withInSyncFollowers(replaced)); err != nil {
+		return err
+	}
+	for _, name := range tasks.TopicsOf(replaced) {
+		err := d.Env.CommitAll(ctx, func(image *meta.Image) ([]meta.Plan, error) {
+			e, ok := image.Mirror(d.Mirror.Name)
+			if !ok || !d.IsCurrent(e.Record.Return) {
+				return nil, fmt.Errorf("the return changed before topic %s was replaced", name)
+			}
+			plan, err := control.DeleteTopic(image, d.Ret.Topic(name).ID, d.Env.Node.Me())
+			plan.If = append(plan.If, meta.ModRevisionIs(image.Keys().Mirror(e.ID), e.ModRevision))
+			return []meta.Plan{plan}, err
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (d *Return) withInSyncFollowers(parts []tasks.Part) []tasks.Part {
+	image, all := d.Env.Node.Image(), slices.Clone(parts)
+	for _, p := range parts {
+		rec, _ := image.Partition(p.ID, p.Partition)
+		live, _ := tasks.Followers(image, p)
+		all = append(all, slices.DeleteFunc(live, func(f tasks.Part) bool { return !rec.InISR(*f.Follower) })...)
+	}
+	return all
+}
+
+// rollBack starts the mirror, and has it take over topics that exist here.
+func (d *Return) rollBack(ctx context.Context, topics []string) error {
+	if len(topics) == 0 {
+		return d.UpdateMirror(ctx, func(rec *meta.MirrorRecord) {
+			if rec.Want == meta.WantStopped || rec.Want == meta.WantCreated {
+				rec.Want, rec.StartID, rec.Cut = meta.WantRunning, d.Env.IDs.Fresh(), nil
+			}
+		})
+	}
+	request := status.FailbackRequest{PreviewRequest: status.PreviewRequest{Topics: topics, Rollback: true}, DryRun: true}
+	preview, err := d.failback(ctx, d.Mirror.Name, request)
+	if err == nil {
+		request.Plan, request.DryRun = preview.Plan, false
+		_, err = d.failback(ctx, d.Mirror.Name, request)
+	}
+	return err
+}
+
+// Failback makes local topics mirrors again.
+type Failback func(ctx context.Context, mirror string, r status.FailbackRequest) (status.Preview, error)

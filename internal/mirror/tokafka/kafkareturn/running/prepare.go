@@ -1,0 +1,77 @@
+package running
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"tidemark/internal/core/acl"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/writeback"
+	"tidemark/internal/mirror/host"
+	"tidemark/internal/mirror/role/aclfence"
+	"tidemark/internal/mirror/tokafka/kafkaaccess"
+	"tidemark/internal/mirror/tokafka/kafkaadmin"
+	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
+	"tidemark/internal/protocol/source"
+)
+
+// ApplyPause covers the moment between a broker reporting a config and its logs obeying it.
+const ApplyPause = 500 * time.Millisecond
+
+// PrepareKafka gives Kafka its topics, the carried ACLs and the share groups' settings, and ends the phase.
+func (d *Operation) PrepareKafka(ctx context.Context, prepareTopics func(context.Context) (Change, error)) error {
+	if err := d.completeACLs(ctx); err != nil {
+		return err
+	}
+	prepared, err := prepareTopics(ctx)
+	if err == nil && d.Ret.LiftFence {
+		err = aclfence.Remove(ctx, d.Kafka, d.SourceFence())
+	}
+	if err == nil {
+		err = kafkaaccess.ChangeACLs(ctx, d.Kafka, d.Ret.ACLs, nil)
+	}
+	if err == nil {
+		err = kafkaaccess.SetGroupSettings(ctx, d.Kafka, d.Ret.GroupSettings, false)
+	}
+	if err != nil {
+		return err
+	}
+	host.Sleep(ctx, ApplyPause)
+	return d.Update(ctx, func(r *meta.Return) {
+		writeback.Advance(r, writeback.PhaseDone)
+		r.Prepared = true
+		prepared(r)
+	})
+}
+
+// Configure sets configs and waits until every live broker reports them.
+func (d *Operation) Configure(ctx context.Context, view kafkastate.View, values source.ConfigValues) error {
+	return kafkaadmin.Configure(ctx, d.Kafka, view.Brokers, values)
+}
+
+// SourceFence is the part of a switchover's ACL fence that covers the returned topics, or nil.
+func (d *Operation) SourceFence() *meta.SourceFence {
+	if d.Mirror.SourceClusterID != d.Ret.ClusterID {
+		return nil
+	}
+	return aclfence.Select(d.Mirror.SourceFence, d.Unfences)
+}
+
+// Unfences reports whether the operation lifts a switchover's ACL fence from a topic.
+func (d *Operation) Unfences(topic string) bool {
+	return d.Ret.Topic(topic) != nil || d.Ret.Deletions.HasTopic(topic)
+}
+
+// completeACLs adds the rest of the carried ACLs if an interrupted attempt has added some. Those
+// can deny the return's user until its own grant follows.
+func (d *Operation) completeACLs(ctx context.Context) error {
+	if len(d.Ret.ACLs) == 0 {
+		return nil
+	}
+	present, err := kafkaaccess.ACLs(ctx, d.Kafka)
+	if err != nil || !slices.ContainsFunc(d.Ret.ACLs, func(b acl.Binding) bool { return present[b] }) {
+		return err
+	}
+	return kafkaaccess.ChangeACLs(ctx, d.Kafka, d.Ret.ACLs, nil)
+}
