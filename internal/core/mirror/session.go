@@ -365,7 +365,11 @@ func (p *Partition) cutNow(own *Own, out *Effects) {
 		return
 	}
 	if !p.policy.Rules.NoRealign && !p.isRealigned() {
-		p.propose(ForRealign, realign(p.rec, p.policy), out)
+		rec := realign(p.rec, p.policy)
+		if !p.restart && !p.isBackfilling(own) { // a truncation does not resume a backfill that has ended
+			rec.Mirror.Backfill = meta.Backfill{}
+		}
+		p.propose(ForRealign, rec, out)
 		return
 	}
 	p.follower.SetRealigned()
