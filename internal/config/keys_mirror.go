@@ -76,8 +76,7 @@ func keyKeptRetention() key {
 		return &b.Mirror.KeptRetentionMs
 	},
 		doc: "How long a topic can be restored after the source has deleted it; -1: until its copy is dropped; " +
-			"-2: seven days, or like -1 for a mirror that was created below feature level 10. " +
-			"Needs feature level 8."}
+			"-2: seven days, or like -1 for a mirror that was created before release 0.7.0."}
 }
 
 // keyGapPolicy is the setting of R28.

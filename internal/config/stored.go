@@ -48,15 +48,3 @@ func describeStored(own, all map[string]string) (out []Entry) {
 	}
 	return out
 }
-
-// IsNewSinceLevel8 reports a dynamic broker config or a topic config that nodes of feature level 8 reject or misread.
-func IsNewSinceLevel8(name, value string) bool {
-	switch name {
-	case connectionOverridesKey, internalSegmentBytes:
-		return true
-	case "retention.bytes":
-		return !longs(-1).check(value)
-	}
-	_, stored := storedKeys[name]
-	return stored
-}

@@ -150,12 +150,6 @@ func (a *Alteration) apply(m *Mirrors, rec *meta.MirrorRecord) (meta.MirrorRecor
 	if err != nil {
 		return *rec, err
 	}
-	if err := mirrorconfig.CheckClientLevel(a.ClientConfig, m.env.Node.Image()); err != nil {
-		return *rec, err
-	}
-	if err := mirrorconfig.CheckSettingsLevel(a.Settings, m.env.Node.Image()); err != nil {
-		return *rec, err
-	}
 	next := *rec
 	next.Bootstrap, next.ClientConfig, next.Settings = want.Bootstrap, want.ClientConfig, want.Settings
 	next.Topics, next.Exclude, next.Groups = want.Topics, want.Exclude, want.Groups

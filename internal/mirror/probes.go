@@ -23,9 +23,6 @@ const (
 	// opProbe has a node repeat its syncs and probes now. probeTimeout is above the sum of their own limits.
 	opProbe      = "readiness-probe"
 	probeTimeout = 25 * time.Second
-	// Older nodes test this node's routing with these, without and with the need for a hook.
-	opRouteCheck = "route-check"
-	opHookCheck  = "route-check-hook"
 )
 
 func registerProbes(m *Mirrors) {
@@ -46,15 +43,6 @@ func registerProbes(m *Mirrors) {
 		r.monitor.Refresh(ctx)
 		return nil, nil
 	})
-	for _, op := range []string{opRouteCheck, opHookCheck} {
-		m.peers.Handle(op, func(ctx context.Context, p peer.Request) ([]peer.Outcome, error) {
-			notes := m.routes.CheckNode(ctx, m.env.Config, m.env.NodeHealth, p.Mirror, false)
-			if op == opHookCheck && !m.routes.Enabled() {
-				notes = append(notes, route.MissingHook(m.env.Node.NodeID()))
-			}
-			return []peer.Outcome{{Evidence: &peer.NodeEvidence{Notes: notes}}}, nil
-		})
-	}
 }
 
 // newMonitor connects a mirror's background evaluation to what it tests.

@@ -107,11 +107,6 @@ func (m *Mirrors) partitionStatus(topic string, e *meta.Partition) status.Partit
 			p.SrcEnd, p.Loss.Damaged = max(p.SrcEnd, p.Loss.SrcEnd), damaged
 		}
 		if r := m.run(mi.Name); r != nil {
-			if p.Promotion != nil {
-				if cov, ok := r.promoter.Coverage(e.ID, p.Promotion.PromotedEpoch); ok {
-					p.Loss.Covering(cov)
-				}
-			}
 			if p.OldSource, p.SplitBrain = r.watch.Seen(e.ID); p.OldSource != nil {
 				p.SrcEnd = p.OldSource.End
 			}

@@ -39,7 +39,7 @@ func TestLossOfATopicThatWasMadeAgain(t *testing.T) {
 		t.Errorf("before the failover: %+v", l)
 	}
 	own := core.Own{Log: replica.Log{}}
-	done, err := core.Promote(&rec, core.PromoteRequest{TimelineID: "x", Now: 60, Own: &own, TellsMadeAgain: true})
+	done, err := core.Promote(&rec, core.PromoteRequest{TimelineID: "x", Now: 60, Own: &own})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -47,7 +47,9 @@ func TestLossOfATopicThatWasMadeAgain(t *testing.T) {
 		t.Errorf("after it: %+v, %q", st.Loss, st.Reason)
 	}
 	// What a later start was refused for says nothing of the promotion before.
-	below, err := core.Promote(&rec, core.PromoteRequest{TimelineID: "x", Now: 60, Own: &own})
+	same := rec.Clone()
+	same.Mirror.Reason = ""
+	below, err := core.Promote(&same, core.PromoteRequest{TimelineID: "x", Now: 60, Own: &own})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -26,12 +26,6 @@ func (m *Mirrors) Create(ctx context.Context, spec mirrorconfig.Spec) error {
 	if err != nil {
 		return err
 	}
-	if err := mirrorconfig.CheckClientLevel(rec.ClientConfig, m.env.Node.Image()); err != nil {
-		return err
-	}
-	if err := mirrorconfig.CheckSettingsLevel(rec.Settings, m.env.Node.Image()); err != nil {
-		return err
-	}
 	if err := exposure.CheckChange(ctx, m.env, m.peers, nil, &rec); err != nil {
 		return err
 	}
@@ -39,7 +33,7 @@ func (m *Mirrors) Create(ctx context.Context, spec mirrorconfig.Spec) error {
 	if m.setAside.IsOn() {
 		rec.DefaultKeptMs = mirrorconfig.DefaultKeptMs
 	}
-	if err := mirrorconfig.PlanStart(&rec, m.env.Config.Mirror, m.env.Node.Image()); err != nil {
+	if err := mirrorconfig.PlanStart(&rec, m.env.Config.Mirror); err != nil {
 		return fmt.Errorf("mirror %s: %w", spec.Name, err)
 	}
 	err = m.env.CommitAll(ctx, func(image *meta.Image) ([]meta.Plan, error) {
@@ -93,9 +87,6 @@ func (m *Mirrors) Reconnect(ctx context.Context, s mirrorconfig.Spec) (words []s
 		}
 		if slices.Equal(rec.Bootstrap, want.Bootstrap) && maps.Equal(rec.ClientConfig, want.ClientConfig) {
 			return errUnchanged
-		}
-		if err := mirrorconfig.CheckClientLevel(want.ClientConfig, m.env.Node.Image()); err != nil {
-			return err
 		}
 		words = append(words, "the source's addresses or client properties were updated")
 		rec.Bootstrap, rec.ClientConfig = want.Bootstrap, want.ClientConfig

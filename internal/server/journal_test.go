@@ -8,7 +8,6 @@ import (
 	"testing"
 
 	"tidemark/internal/core/epoch"
-	"tidemark/internal/core/meta"
 	"tidemark/internal/storage/log"
 	"tidemark/internal/storage/log/dirfiles"
 	"tidemark/internal/storage/vfs"
@@ -16,31 +15,28 @@ import (
 )
 
 func TestAServedEpochSurvivesAPowerLoss(t *testing.T) {
-	for _, level := range []int16{meta.LevelSourceState - 1, meta.LevelSourceState} {
-		w := newWorld(t)
-		w.features = levels(1, level)
-		disk := w.fs.(*vfs.Mem)
-		for restart := range 3 {
-			watched, open := faultfs.New(disk), faultfs.NewGate()
-			open.Release()
-			journalWrites := watched.Inject(faultfs.Rule{Kinds: faultfs.Write, Pattern: dirfiles.JournalFile + "*", Gate: open})
-			w.fs = watched
-			b := w.open()
-			if restart == 0 {
-				createTopic(t, b, "a", 1)
-			}
-			p := mustPartition(t, b, "a", 0)
-			eventually(t, "the partition is served", func() bool { _, err := p.LeaderEpoch(); return err == nil })
-			disk = disk.CrashClone(vfs.CrashConfig{})
-			served, _ := p.LeaderEpoch()
-			text, err := dirfiles.ReadCheckpoint(disk, "/data/a-0", epoch.CheckpointFile)
-			if string(text) != fmt.Sprintf("0\n1\n%d 0\n", served) {
-				t.Errorf("level %d: serving epoch %d, but the disk has %q, %v", level, served, text, err)
-			}
-			closeNode(t, b)
-			if n := journalWrites.Fired(); (n > 0) != (level == meta.LevelSourceState) {
-				t.Errorf("level %d: %d journal writes", level, n)
-			}
+	w := newWorld(t)
+	disk := w.fs.(*vfs.Mem)
+	for restart := range 3 {
+		watched, open := faultfs.New(disk), faultfs.NewGate()
+		open.Release()
+		journalWrites := watched.Inject(faultfs.Rule{Kinds: faultfs.Write, Pattern: dirfiles.JournalFile + "*", Gate: open})
+		w.fs = watched
+		b := w.open()
+		if restart == 0 {
+			createTopic(t, b, "a", 1)
+		}
+		p := mustPartition(t, b, "a", 0)
+		eventually(t, "the partition is served", func() bool { _, err := p.LeaderEpoch(); return err == nil })
+		disk = disk.CrashClone(vfs.CrashConfig{})
+		served, _ := p.LeaderEpoch()
+		text, err := dirfiles.ReadCheckpoint(disk, "/data/a-0", epoch.CheckpointFile)
+		if string(text) != fmt.Sprintf("0\n1\n%d 0\n", served) {
+			t.Errorf("serving epoch %d, but the disk has %q, %v", served, text, err)
+		}
+		closeNode(t, b)
+		if journalWrites.Fired() == 0 {
+			t.Error("the journal was not written")
 		}
 	}
 }

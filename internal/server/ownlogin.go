@@ -2,7 +2,6 @@ package server
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"strings"
 
@@ -65,9 +64,6 @@ func (b *Broker) makeFirstUser(ctx context.Context) error {
 			return nil, nil
 		}
 		plan, err := control.ChangeCredentials(i, control.CredentialChange{Set: records}, b.session.Me())
-		if errors.Is(err, control.ErrSecurityLevel) {
-			return nil, nil // an older program's cluster: it has no users until it is upgraded
-		}
 		made = err == nil
 		return []meta.Plan{plan}, err
 	})

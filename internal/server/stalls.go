@@ -74,7 +74,7 @@ func pingWhileStalled(b *Broker, s stall.State) {
 // waits until its disks are steady, unless a partition needs it.
 func standsDown(b *Broker, registered bool) bool {
 	s := b.stalls.State()
-	if s.DiskHangs && !s.MetadataHangs && b.Image().FeatureLevel(meta.FeatureMetadata) >= meta.LevelRealEpochs {
+	if s.DiskHangs && !s.MetadataHangs {
 		isShared, err := b.session.AnnounceStall()
 		b.stalls.IsShared.Store(isShared || err != nil)
 	}

@@ -9,8 +9,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"tidemark/internal/core/meta"
-	"tidemark/internal/server"
 	"tidemark/test/fixture/harness"
 )
 
@@ -96,16 +94,6 @@ func TestGroupConfigsTakeEffect(t *testing.T) {
 		groups, err := kadm.NewClient(cl).ListGroups(harness.Context(t))
 		return err == nil && groups["g"].State == "Empty" && groups["other"].State == "Stable"
 	})
-}
-
-func TestNewSettingsNeedTheFeatureLevel(t *testing.T) {
-	t.Parallel()
-	features := meta.SupportedFeatures()
-	features[meta.FeatureMetadata] = meta.LevelRange{Min: 1, Max: meta.LevelSourceState - 1}
-	cl := harness.StartBroker(t, harness.WithOptions(server.Options{Features: features})).Client(t)
-	alterConfig(t, cl, kmsg.ConfigResourceTypeGroupConfig, "g", "consumer.heartbeat.interval.ms", "123", kerr.InvalidConfig)
-	alterConfig(t, cl, kmsg.ConfigResourceTypeBroker, "", "log.retention.ms", "123", kerr.InvalidConfig)
-	alterConfig(t, cl, kmsg.ConfigResourceTypeBroker, "", "leader.replication.throttled.rate", "123", nil)
 }
 
 func TestAlterReplicaLogDirs(t *testing.T) {

@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"maps"
 	"strings"
 	"testing"
 	"time"
@@ -11,7 +12,6 @@ import (
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/mirror/mirrorconfig"
-	"tidemark/internal/server"
 	"tidemark/test/fixture/harness"
 	"tidemark/test/fixture/must"
 )
@@ -113,18 +113,19 @@ func TestAShorterDefaultSparesLocalTopics(t *testing.T) {
 	awaitTopicSetting(t, standby, "orders", "retention.ms", "3600000", false)
 }
 
-func TestAnUpgradeTurnsStoredValuesIntoDefaults(t *testing.T) {
+func TestStoredValuesOfAnUpgradedStandbyBecomeDefaults(t *testing.T) {
 	t.Parallel()
 	source := harness.StartBroker(t, harness.WithSetting("log.retention.ms", "-1"))
 	source.CreateTopic(t, "orders", 1, nil)
-	features, dir := meta.SupportedFeatures(), harness.WithDir(t.TempDir())
-	features[meta.FeatureMetadata] = meta.LevelRange{Min: 1, Max: meta.LevelFaithful - 1}
-	old := startStandby(t, dir, harness.WithOptions(server.Options{Features: features}))
-	mirrorOf(t, old, mirrorconfig.Spec{Bootstrap: []string{source.Addr}})
-	awaitTopicSetting(t, old, "orders", "retention.ms", "-1", true)
-	old.Stop(t)
-	standby := startStandby(t, dir)
-	commandAt(t, serveAPI(t, standby).Addr())("cluster upgrade", 0)
+	standby := startStandby(t)
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{source.Addr}})
+	awaitTopicSetting(t, standby, "orders", "retention.ms", "-1", false)
+	stored, _ := standby.Image().TopicByName("orders")
+	rec := *stored.Record
+	rec.Configs = map[string]string{"retention.ms": "-1"} // as releases before 0.6.0 have stored it
+	maps.Copy(rec.Configs, stored.Record.Configs)
+	_, err := standby.Commit(t.Context(), meta.Plan{Then: []meta.Op{meta.Put(standby.Image().Keys().Topic(rec.ID), rec.Encode())}})
+	must.NoError(t, err)
 	awaitTopicSetting(t, standby, "orders", "retention.ms", "-1", false)
 }
 

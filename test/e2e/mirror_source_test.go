@@ -69,32 +69,6 @@ func TestTopicsAndPartitionsAreFound(t *testing.T) {
 	})
 }
 
-func TestRecreatedTopicStopsBelowLevel10(t *testing.T) {
-	t.Parallel()
-	source := harness.StartBroker(t)
-	standby := startStandby(t, belowLevel10())
-	source.CreateTopic(t, "t", 1, nil)
-	source.CreateTopic(t, "u", 1, nil)
-	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{source.Addr}})
-	source.Produce(t, "t", 0, "old", "old too")
-	awaitEnd(t, standby, "t", 0, 2)
-	if _, err := source.Admin(t).DeleteTopics(harness.Context(t), "t"); err != nil {
-		t.Fatal(err)
-	}
-	awaitReason(t, standby, "t", 0, core.SourceTopicGone)
-	source.CreateTopic(t, "t", 1, nil)
-	source.Produce(t, "t", 0, "new")
-	p := awaitReason(t, standby, "t", 0, core.TopicIDMismatch)
-	if p.End != 2 {
-		t.Errorf("partition: %+v", p)
-	}
-	if got := standby.Consume(t, "t", 0, 0, 2); got[0] != "old" {
-		t.Errorf("reads %q", got)
-	}
-	source.Produce(t, "u", 0, "goes on")
-	awaitEnd(t, standby, "u", 0, 1)
-}
-
 func TestOtherClusterAtTheAddress(t *testing.T) {
 	t.Parallel()
 	one, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.ClusterID("one"), kfake.SeedTopics(1, "t"))

@@ -5,10 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"tidemark/internal/core/meta"
 	reports "tidemark/internal/mirror/status"
-	"tidemark/internal/server"
-	"tidemark/test/fixture/harness"
 )
 
 var printedReplay = regexp.MustCompile(`(?m)tidemark (vault replay .*)$`)
@@ -70,22 +67,18 @@ func TestNoPrintedCommandWritesARecordAfterANewerOneWithItsKey(t *testing.T) {
 
 func TestAReplayByIDKeepsTheOrderOnRequest(t *testing.T) {
 	t.Parallel()
-	for _, level := range []int16{meta.LevelStreams, meta.LevelRealEpochs} {
-		features := meta.SupportedFeatures()
-		features[meta.FeatureMetadata] = meta.LevelRange{Min: 1, Max: level}
-		o := newOutage(t, nil, "a=0", harness.WithOptions(server.Options{Features: features}))
-		o.failOver()
-		writePairs(t, o.src, "t", "a=tail b=1 b=2")
-		writePairs(t, o.standby, "t", "a=new")
-		o.op.run("mirror", "save-tail", "m")
-		id, _ := entryOf(t, o.op, "t", "SOURCE_TAIL")
-		for _, flags := range []string{"--yes", "--yes --in-order"} {
-			o.op.run(strings.Fields("vault replay " + id + " " + flags)...)
-			o.want(o.standby, "a=0 a=new b=1 b=2")
-		}
-		if _, state := entryOf(t, o.op, "t", "SOURCE_TAIL"); state != "protected" {
-			t.Errorf("at level %d, the entry is %s", level, state)
-		}
+	o := newOutage(t, nil, "a=0")
+	o.failOver()
+	writePairs(t, o.src, "t", "a=tail b=1 b=2")
+	writePairs(t, o.standby, "t", "a=new")
+	o.op.run("mirror", "save-tail", "m")
+	id, _ := entryOf(t, o.op, "t", "SOURCE_TAIL")
+	for _, flags := range []string{"--yes", "--yes --in-order"} {
+		o.op.run(strings.Fields("vault replay " + id + " " + flags)...)
+		o.want(o.standby, "a=0 a=new b=1 b=2")
+	}
+	if _, state := entryOf(t, o.op, "t", "SOURCE_TAIL"); state != "protected" {
+		t.Errorf("the entry is %s", state)
 	}
 }
 

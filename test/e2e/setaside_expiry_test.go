@@ -65,7 +65,7 @@ func (d *watchedDisk) Stat(name string) (vfs.Info, error) { d.note(name); return
 func TestUpgradedMirrorAsksEveryNodeForASuccessor(t *testing.T) {
 	tier.Slow(t)
 	t.Parallel()
-	c := harness.StartCluster(t, 3, append([]harness.Option{fewOffsets, noHistory, belowLevel10()}, quick...)...)
+	c := harness.StartCluster(t, 3, append([]harness.Option{fewOffsets, noHistory}, quick...)...)
 	mirrorTopics(t, c.Nodes[1], "live")
 	disk := &watchedDisk{FS: vfs.OS()}
 	for _, id := range three {
@@ -77,7 +77,7 @@ func TestUpgradedMirrorAsksEveryNodeForASuccessor(t *testing.T) {
 		c.AwaitISR(t, "live", three...)
 	}
 	standby, long := c.Nodes[1], time.Now().Add(-24*time.Hour)
-	operate(t, standby).run("cluster", "upgrade")
+	asUpgraded(t, standby)
 	plantCopy(t, c.Nodes[3].Dir, "twice", time.Now().Add(time.Hour))
 	old, single := plantCopy(t, standby.Dir, "twice", long), plantCopy(t, standby.Dir, "once", long)
 	alterSettings(t, standby, "mirror.kept.retention.ms", "0")

@@ -31,11 +31,19 @@ import (
 
 var noHistory = harness.WithSetting("mirror.history.ms", "0")
 
-// belowLevel10 starts a standby that sets nothing aside.
-func belowLevel10() harness.Option {
-	features := meta.SupportedFeatures()
-	features[meta.FeatureMetadata] = meta.LevelRange{Min: 1, Max: meta.LevelRecorded - 1}
-	return harness.WithOptions(server.Options{Features: features})
+// asUpgraded makes mirror m one that a release before 0.7.0 has created.
+func asUpgraded(t *testing.T, standby *harness.Broker) {
+	t.Helper()
+	harness.Eventually(t, "the mirror has no default retention", func() bool {
+		image := standby.Image()
+		e, _ := image.Mirror("m")
+		rec, key := *e.Record, image.Keys().Mirror("m")
+		rec.DefaultKeptMs = 0
+		_, err := standby.Commit(t.Context(), meta.Plan{
+			If: []meta.Compare{meta.ModRevisionIs(key, e.ModRevision)}, Then: []meta.Op{meta.Put(key, rec.Encode())},
+		})
+		return err == nil
+	})
 }
 
 // mirrorTopics mirrors topics with three records each, of which group app has read two.
@@ -279,14 +287,10 @@ func TestDeletedTopicIsSetAsideByItself(t *testing.T) {
 
 func TestUpgradedMirrorKeepsItsCopiesWithoutALimit(t *testing.T) {
 	t.Parallel()
-	dir := harness.WithDir(t.TempDir())
-	old := startStandby(t, fewOffsets, noHistory, dir, belowLevel10())
-	recreateAtSource(t, mirrorTopics(t, old, "in", "changelog"), "changelog")
-	awaitReason(t, old, "changelog", 0, core.TopicIDMismatch)
-	awaitNote(t, old, verdict.Fail, "recreated")
-	old.Stop(t)
-	standby := startStandby(t, fewOffsets, noHistory, dir)
-	operate(t, standby).run("cluster", "upgrade")
+	standby := startStandby(t, fewOffsets, noHistory)
+	source := mirrorTopics(t, standby, "in", "changelog")
+	asUpgraded(t, standby)
+	recreateAtSource(t, source, "changelog")
 	awaitEnd(t, standby, "changelog", 0, 1)
 	requireRestorable(t, standby, "changelog", deletionsIn(t, standby)[0].Command)
 
@@ -304,11 +308,9 @@ func TestUpgradedMirrorKeepsItsCopiesWithoutALimit(t *testing.T) {
 func TestUpgradedMirrorExpiresOnlyCopiesWhoseNameIsUnused(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	old := startStandby(t, fewOffsets, noHistory, harness.WithDir(dir), belowLevel10())
-	source := mirrorTopics(t, old, "live", "other", "recreated", "gone")
-	old.Stop(t)
 	standby := startStandby(t, fewOffsets, noHistory, harness.WithDir(dir))
-	operate(t, standby).run("cluster", "upgrade")
+	source := mirrorTopics(t, standby, "live", "other", "recreated", "gone")
+	asUpgraded(t, standby)
 	for _, topic := range []string{"recreated", "gone"} {
 		recreateAtSource(t, source, topic)
 		awaitEnd(t, standby, topic, 0, 1)
@@ -464,12 +466,9 @@ func TestMirrorWithItsOwnRetentionStopsAtAGap(t *testing.T) {
 
 func TestUpgradedMirrorStopsAtAGapIfTheVaultExpires(t *testing.T) {
 	t.Parallel()
-	dir, vaultAge := harness.WithDir(t.TempDir()), harness.WithSetting("vault.max.age.ms", "3600000")
-	old := startStandby(t, fewOffsets, noHistory, dir, vaultAge, belowLevel10())
-	source := mirrorTopics(t, old, "t")
-	old.Stop(t)
-	standby := startStandby(t, fewOffsets, noHistory, dir, vaultAge)
-	operate(t, standby).run("cluster", "upgrade")
+	standby := startStandby(t, fewOffsets, noHistory, harness.WithSetting("vault.max.age.ms", "3600000"))
+	source := mirrorTopics(t, standby, "t")
+	asUpgraded(t, standby)
 	standby.Stop(t)
 	source.Produce(t, "t", 0, "missed", "new")
 	deleteRecordsOf(t, source, "t", 4)

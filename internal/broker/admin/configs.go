@@ -16,58 +16,6 @@ import (
 	"tidemark/internal/protocol/wire"
 )
 
-// requireLevel rejects a setting that nodes of an older version would not apply.
-func requireLevel(image *meta.Image, what string) error {
-	if image.FeatureLevel(meta.FeatureMetadata) >= meta.LevelSourceState {
-		return nil
-	}
-	return wire.Errorf(wire.ErrInvalidConfig, "Setting %s requires level %d of %s: run tidemark cluster upgrade once every node runs this version.", what, meta.LevelSourceState, meta.FeatureMetadata)
-}
-
-func checkGroupLevel(image *meta.Image, configs map[string]string) error {
-	for _, name := range slices.Sorted(maps.Keys(configs)) {
-		var level int16
-		if config.IsStreamsGroupKey(name) {
-			level = meta.LevelStreams
-		} else if slices.Contains(config.ShareGroupKeys(), name) {
-			level = meta.LevelCheckedPlans
-		}
-		if image.FeatureLevel(meta.FeatureMetadata) < level {
-			return wire.Errorf(wire.ErrInvalidConfig,
-				"Setting %s requires level %d of %s: run tidemark cluster upgrade once every node runs this version.",
-				name, level, meta.FeatureMetadata)
-		}
-	}
-	return nil
-}
-
-// checkNewConfigs rejects configs that a node of the previous feature level could not take.
-func checkNewConfigs(image *meta.Image, configs map[string]string) error {
-	if image.FeatureLevel(meta.FeatureMetadata) >= meta.LevelFaithful {
-		return nil
-	}
-	for _, name := range slices.Sorted(maps.Keys(configs)) {
-		if config.IsNewSinceLevel8(name, configs[name]) {
-			return wire.Errorf(wire.ErrInvalidConfig,
-				"Setting %s=%s requires level %d of %s: run tidemark cluster upgrade once every node runs this version.",
-				name, configs[name], meta.LevelFaithful, meta.FeatureMetadata)
-		}
-	}
-	return nil
-}
-
-func checkTopicLevel(image *meta.Image, configs map[string]string) error {
-	if err := checkNewConfigs(image, configs); err != nil {
-		return err
-	}
-	for _, name := range []string{"max.decompressed.message.bytes", "errors.deadletterqueue.group.enable", "remote.copy.lag.bytes", "remote.copy.lag.ms"} {
-		if _, set := configs[name]; set {
-			return requireLevel(image, name)
-		}
-	}
-	return nil
-}
-
 // edit returns configs after the changes, unvalidated.
 func (t *Topics) edit(configs map[string]string, changes []api.ConfigChange, replace bool) (map[string]string, error) {
 	next := map[string]string{}
@@ -135,15 +83,9 @@ func checkBroker(image *meta.Image, id types.BrokerID, next map[string]string) e
 	if err := config.ValidateDynamic(next); err != nil {
 		return wire.Errorf(wire.ErrInvalidRequest, "%s", strings.ReplaceAll(err.Error(), config.ErrDynamicConfig.Error()+": ", ""))
 	}
-	if err := checkNewConfigs(image, next); err != nil {
-		return err
-	}
 	for _, name := range slices.Sorted(maps.Keys(next)) {
 		if id != types.NoBroker && (name == "min.insync.replicas" || name == "unclean.leader.election.enable") {
 			return wire.Errorf(wire.ErrInvalidConfig, "%s applies to the whole cluster: set it with --entity-default.", name)
-		}
-		if err := requireLevel(image, name); err != nil && name != config.LeaderThrottleRate && name != config.FollowerThrottleRate {
-			return err
 		}
 	}
 	// A mirrored topic would inherit the new policy, and be compacted, until its next config sync.
@@ -165,17 +107,11 @@ func (t *Topics) AlterQuotas(ctx context.Context, e meta.Entity, changes []api.C
 
 func (t *Topics) alterEntity(ctx context.Context, e meta.Entity, changes []api.ConfigChange, replace, validateOnly bool) error {
 	return t.commit(ctx, validateOnly, func(i *meta.Image) ([]meta.Plan, error) {
-		if err := requireLevel(i, "quotas and group configs"); err != nil {
-			return nil, err
-		}
 		next, err := t.edit(i.ConfigsOf(e), changes, replace)
 		if err != nil {
 			return nil, err
 		}
 		if e.Group != "" {
-			if err := checkGroupLevel(i, next); err != nil {
-				return nil, err
-			}
 			if err := t.o.Config.ValidateGroup(next); err != nil {
 				return nil, wire.Errorf(wire.ErrInvalidConfig, "%v", err)
 			}

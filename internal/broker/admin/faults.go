@@ -33,7 +33,6 @@ var refusals = []struct {
 	{control.ErrUnreadable, wire.ErrKafkaStorageError},
 	{control.ErrUnknownCredential, wire.ErrResourceNotFound},
 	{control.ErrBadCredential, wire.ErrUnacceptableCredential},
-	{control.ErrSecurityLevel, wire.ErrUnsupportedVersion},
 	{metastore.ErrUnavailable, wire.ErrRequestTimedOut},
 	{metastore.ErrUnknownOutcome, wire.ErrRequestTimedOut},
 	{metastore.ErrRefused, wire.ErrRequestTimedOut},

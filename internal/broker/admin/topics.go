@@ -65,9 +65,6 @@ func (t *Topics) Create(ctx context.Context, r api.CreateTopic) (api.CreatedTopi
 	if err := config.ValidateTopic(configs); err != nil {
 		return api.CreatedTopic{}, wire.Errorf(wire.ErrInvalidConfig, "%s", plainText(err))
 	}
-	if err := checkTopicLevel(t.session.Image(), configs); err != nil {
-		return api.CreatedTopic{}, err
-	}
 	req, err := t.createRequest(r, configs)
 	if err != nil {
 		return api.CreatedTopic{}, err
@@ -306,7 +303,7 @@ func (t *Topics) applyChanges(now map[string]string, changes []api.ConfigChange,
 	if err := config.ValidateTopic(next); err != nil {
 		return nil, wire.Errorf(wire.ErrInvalidConfig, "%s", plainText(err))
 	}
-	return next, checkTopicLevel(t.session.Image(), next)
+	return next, nil
 }
 
 // DescribeConfigs implements api.Topics.

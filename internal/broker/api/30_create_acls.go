@@ -15,7 +15,6 @@ import (
 //   - A host with a slash must be an address range (KIP-1276).
 //   - An entry that a mirror had copied becomes this cluster's own: the mirror takes it away no more.
 //   - Once it is answered, this broker enforces it; the others when they see it.
-//   - Below level 2 of tidemark.version: UNSUPPORTED_VERSION.
 //
 // Versions
 //   - 1: pattern types (KIP-290). 2: flexible. 3: resource type USER.

@@ -35,10 +35,7 @@ func shareRules() []rule {
 	return rules
 }
 
-// servesShares reports whether the cluster's feature level allows share groups.
-func (c *Call) servesShares() bool {
-	return c.Shares != nil && c.Image.FeatureLevel(meta.FeatureMetadata) >= meta.LevelCheckedPlans
-}
+func (c *Call) servesShares() bool { return c.Shares != nil }
 
 // admitShare returns the error for a client that cannot do op on a share group, or nil.
 func (c *Call) admitShare(op acl.Operation, groupID string) error {
@@ -46,7 +43,7 @@ func (c *Call) admitShare(op acl.Operation, groupID string) error {
 	case !c.may(op, acl.Group, groupID):
 		return wire.ErrGroupAuthorizationFailed
 	case !c.servesShares():
-		return wire.Errorf(wire.ErrUnsupportedVersion, "Share groups need feature level %d; run `tidemark cluster upgrade`.", meta.LevelCheckedPlans)
+		return wire.ErrUnsupportedVersion
 	}
 	return nil
 }

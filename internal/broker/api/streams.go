@@ -12,7 +12,6 @@ import (
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/group"
 	"tidemark/internal/core/group/streams"
-	"tidemark/internal/core/meta"
 	"tidemark/internal/core/phrase"
 	"tidemark/internal/protocol/wire"
 )
@@ -27,9 +26,7 @@ type StreamsGroups interface {
 // internalTopicsTime is how long one heartbeat creates topics. The next heartbeat continues.
 const internalTopicsTime = 3 * time.Second
 
-func (c *Call) servesStreams() bool {
-	return c.StreamsGroups != nil && c.Image.FeatureLevel(meta.FeatureMetadata) >= meta.LevelStreams
-}
+func (c *Call) servesStreams() bool { return c.StreamsGroups != nil }
 
 // admitStreams returns the error for a client that cannot do op on a streams group, or nil.
 func (c *Call) admitStreams(op acl.Operation, groupID string) error {
@@ -37,8 +34,7 @@ func (c *Call) admitStreams(op acl.Operation, groupID string) error {
 	case !c.may(op, acl.Group, groupID):
 		return wire.ErrGroupAuthorizationFailed
 	case !c.servesStreams():
-		return wire.Errorf(wire.ErrUnsupportedVersion,
-			"Streams groups need feature level %d; run `tidemark cluster upgrade`.", meta.LevelStreams)
+		return wire.ErrUnsupportedVersion
 	}
 	return nil
 }

@@ -55,11 +55,9 @@ func (o *Observer) Observe(ctx context.Context) (archive.Observation, error) {
 	offsets, hasMembers := o.Offsets(ctx) // before the logs, so that the offsets are not ahead of them
 	image, sources := o.Image(), o.History.Present()
 	seen := archive.Observation{Cluster: clusterOf(image, sources), Topics: map[types.TopicID]*catalog.Topic{}, HasMembers: hasMembers}
-	if image.FeatureLevel(meta.FeatureMetadata) >= meta.LevelLongRunning {
-		seen.Cluster.Defaults = map[string]string{}
-		for _, key := range inheritedKeys {
-			seen.Cluster.Defaults[key] = o.Config.TopicText(nil, key)
-		}
+	seen.Cluster.Defaults = map[string]string{}
+	for _, key := range inheritedKeys {
+		seen.Cluster.Defaults[key] = o.Config.TopicText(nil, key)
 	}
 	for t := range image.TopicsByName() {
 		first, _ := image.Partition(t.ID, 0)
@@ -83,9 +81,7 @@ func (o *Observer) Observe(ctx context.Context) (archive.Observation, error) {
 		}
 	}
 	seen.Groups = groupsOf(image, seen.Topics, offsets)
-	if image.FeatureLevel(meta.FeatureMetadata) >= meta.LevelLongRunning {
-		o.addPoints(ctx, &seen)
-	}
+	o.addPoints(ctx, &seen)
 	return seen, ctx.Err()
 }
 

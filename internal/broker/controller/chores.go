@@ -154,9 +154,6 @@ func (c *Controller) report(ctx context.Context) error {
 			}
 			log := n.Report(ctx, p.ID)
 			log.Topic, log.Partition, log.Revision = p.ID.Topic, p.ID.Number, p.ModRevision
-			if image.FeatureLevel(meta.FeatureMetadata) < meta.LevelSourceState {
-				log.Earlier = nil
-			}
 			logs = append(logs, log)
 			unread = unread || log.Offline // it may be on its way up
 			fresh = fresh || before == nil || before.Record.BrokerEpoch != me.Epoch || !has(before.Record.Logs, log)

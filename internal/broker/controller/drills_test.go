@@ -16,9 +16,6 @@ import (
 func TestDrillsThatNobodyMakes(t *testing.T) {
 	store := mem.New()
 	boss, next, maker := newFakeNode(t, store, 1), newFakeNode(t, store, 2), newFakeNode(t, store, 3)
-	key := boss.image.Keys().Features()
-	boss.commit(meta.Plan{Why: "raise", If: []meta.Compare{meta.Absent(key)},
-		Then: []meta.Op{meta.Put(key, meta.FeaturesRecord{Levels: map[string]int16{meta.FeatureMetadata: meta.LevelDrills}}.Encode())}})
 	first, second := boss.controller(), next.controller()
 	step(t, first)
 	run := meta.DrillMark{Name: "d", Run: "r"}

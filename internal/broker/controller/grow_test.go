@@ -11,13 +11,9 @@ import (
 	"tidemark/internal/metastore/mem"
 )
 
-// grower is a controller of a fresh cluster, whose records may tell of growth.
+// grower is a controller that grows topic "a".
 func (n *fakeNode) grower(want int) *Controller {
 	n.t.Helper()
-	if _, ok := n.Image().Features(); !ok {
-		levels := meta.FreshFeatures(meta.SupportedFeatures())
-		n.commit(meta.Plan{Why: "levels", Then: []meta.Op{meta.Put(n.image.Keys().Features(), levels.Encode())}})
-	}
 	return New(Options{Node: n, Logger: slog.New(slog.DiscardHandler), Grow: map[string]int{"a": want}})
 }
 

@@ -8,7 +8,6 @@ import (
 	"tidemark/internal/core/group"
 	"tidemark/internal/core/group/consumer"
 	"tidemark/internal/core/group/share"
-	"tidemark/internal/core/meta"
 	"tidemark/internal/core/mirror"
 	"tidemark/internal/core/types"
 )
@@ -75,7 +74,6 @@ func (c *Coordinator) tableConfig(current *config.Broker) group.Config {
 		cfg = ConfigOf(current).Group
 		cfg.Ageing, cfg.Consumer.Rules = c.o.Config.Group.Ageing, c.o.Config.Group.Consumer.Rules
 	}
-	cfg.Migration.Available = func() bool { return c.o.Image().FeatureLevel(meta.FeatureMetadata) >= meta.LevelSourceState }
 	cfg.Consumer.Overrides = func(id string) (session, heartbeat types.Millis) {
 		if configs := mirror.GroupConfigs(c.o.Image(), id); configs != nil {
 			return config.GroupTimes(configs)

@@ -174,7 +174,6 @@ type fakeNode struct {
 	fenced   bool // "data" is read-only for a switchover
 	starting bool // "data" is read-only for a failback that has not truncated it yet
 	restored bool
-	level    int16 // of the metadata, if not 0
 	// fresh, if set, is what the image becomes when it has to be a fresh one.
 	fresh func() error
 }
@@ -231,10 +230,6 @@ func (n *fakeNode) setTopics(offsets bool) {
 	if n.restored {
 		rec := meta.ClusterRecord{ID: testCluster, Restore: &meta.Restore{ID: "restore"}}
 		kvs = append(kvs, meta.KV{Key: keys.Cluster(), Value: rec.Encode(), CreateRevision: 1, ModRevision: 1})
-	}
-	if n.level > 0 {
-		rec := meta.FeaturesRecord{Levels: map[string]int16{meta.FeatureMetadata: n.level}}
-		kvs = append(kvs, meta.KV{Key: keys.Features(), Value: rec.Encode(), CreateRevision: 1, ModRevision: 1})
 	}
 	if offsets {
 		add(offsetsTopicID, OffsetsTopic, n.cfg.TopicPartitions)

@@ -163,7 +163,7 @@ func (l *loop) carryOut(ctx context.Context) {
 	}
 	for _, a := range l.effects.Appends {
 		e := encode(a, l.clock.Wall())
-		l.shareKeys.choose(e.records, l.c.o.Image())
+		l.shareKeys.choose(e.records)
 		l.queue = append(l.queue, e)
 	}
 	l.effects.Reset()

@@ -4,10 +4,9 @@ import (
 	"encoding/binary"
 
 	"tidemark/internal/broker/coordinator/statelog"
-	"tidemark/internal/core/meta"
 )
 
-// privateKeyBase is added to the key types of a share group's membership from feature level 9 on.
+// privateKeyBase is added to the key types of a share group's membership. Releases before 0.6.0 did not add it.
 //
 // Kafka skips the resulting types. With its own types it fails to load the whole partition: it takes the
 // group's start offsets for a classic group's, and expects further records before each tombstone.
@@ -45,17 +44,13 @@ func (k shareKeys) note(key, value []byte) {
 }
 
 // choose gives the membership records among those that are about to be written their key types.
-func (k shareKeys) choose(records []statelog.Record, image *meta.Image) {
+func (k shareKeys) choose(records []statelog.Record) {
 	for _, r := range records {
 		plain, _, ok := splitShareKey(r.Key)
 		if !ok {
 			continue
 		}
-		private, exists := k[plain]
-		if !exists {
-			private = image.FeatureLevel(meta.FeatureMetadata) >= meta.LevelFaithful
-		}
-		if private {
+		if private, exists := k[plain]; private || !exists {
 			binary.BigEndian.PutUint16(r.Key, binary.BigEndian.Uint16(r.Key)+uint16(privateKeyBase))
 		}
 		k.note(r.Key, r.Value)

@@ -2,6 +2,7 @@ package coordinator
 
 import (
 	"encoding/binary"
+	"hash/crc32"
 	"slices"
 	"testing"
 
@@ -9,7 +10,6 @@ import (
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/group"
 	"tidemark/internal/core/group/share"
-	"tidemark/internal/core/meta"
 	"tidemark/internal/storage/batch"
 )
 
@@ -24,6 +24,22 @@ func takeKeyTypes(p *memPartition, from *int) (kinds []uint16) {
 	}
 	*from = len(p.raw)
 	return kinds
+}
+
+// useKafkaKeyTypes rewrites the log as a release before 0.6.0 has written it.
+func useKafkaKeyTypes(p *memPartition) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for it := batch.Iterate(p.raw); it.Next(); {
+		for records := batch.Records(it.Raw, new(batch.Scratch)); records.Next(); {
+			if plain, _, ok := splitShareKey(records.Record.Key); ok {
+				copy(records.Record.Key, plain)
+			}
+		}
+		const crcAt = 17
+		sum := crc32.Checksum(it.Raw[crcAt+crc32.Size:], crc32.MakeTable(crc32.Castagnoli))
+		binary.BigEndian.PutUint32(it.Raw[crcAt:], sum)
+	}
 }
 
 func TestShareMembersGetKeysThatKafkaSkips(t *testing.T) {
@@ -52,9 +68,9 @@ func TestShareMembersGetKeysThatKafkaSkips(t *testing.T) {
 	}
 	n.cfg.ShareGroup = ConfigOf(config.Default()).ShareGroup
 	restart()
-	heartbeat("old", "a", share.JoinEpoch, 10, 11)
+	heartbeat("old", "a", share.JoinEpoch, 32010, 32011)
+	useKafkaKeyTypes(n.parts[0])
 
-	n.level = meta.LevelFaithful
 	restart()
 	heartbeat("new", "a", share.JoinEpoch, 32010, 32011)
 	heartbeat("old", "b", share.JoinEpoch, 32010, 11)

@@ -12,6 +12,7 @@ import (
 
 	"tidemark/internal/broker/ids"
 	"tidemark/internal/config"
+	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/types"
 	"tidemark/internal/storage/log"
@@ -45,12 +46,13 @@ type Dir struct {
 	clean      bool              // the last run ended cleanly,
 	cleanEpoch types.BrokerEpoch // in this registration; -1: the mark doesn't say, or there is none
 	seen       seenMark          // of seenRevisionFile
-	entered    seenMark          // of enteredFile
-	nodeRecord seenMark          // of nodeRecordFile
-	swept      atomic.Bool       // folders that the metadata doesn't know have been set aside
-	trusts     atomic.Bool       // the metadata is what the dir followed: what it doesn't know was deleted
-	opening    chan struct{}     // num.recovery.threads.per.data.dir tokens
-	recovering atomic.Bool       // the start after an unclean stop is under way
+	seenAtOpen meta.Revision
+	entered    seenMark      // of enteredFile
+	nodeRecord seenMark      // of nodeRecordFile
+	swept      atomic.Bool   // folders that the metadata doesn't know have been set aside
+	trusts     atomic.Bool   // the metadata is what the dir followed: what it doesn't know was deleted
+	opening    chan struct{} // num.recovery.threads.per.data.dir tokens
+	recovering atomic.Bool   // the start after an unclean stop is under way
 	found      map[string]bool
 	forks      forkSet // made here, or found at the start, and without a topic yet
 	partitions int     // chosen for it so far; the viewer's goroutine counts

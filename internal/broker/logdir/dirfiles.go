@@ -103,11 +103,15 @@ func (d *Dir) readSeen() (err error) {
 	if d.seen, err = d.readMark(seenRevisionFile); err == nil {
 		d.entered, err = d.readMark(enteredFile)
 	}
+	d.seenAtOpen = d.seen.revision
 	if err == nil {
 		d.nodeRecord, err = d.readMark(nodeRecordFile)
 	}
 	return err
 }
+
+// HadFollowed reports whether the directory had followed the metadata up to a revision before this start.
+func (d *Dir) HadFollowed(revision meta.Revision) bool { return d.seenAtOpen >= revision }
 
 func (d *Dir) readMark(file string) (seenMark, error) {
 	data, err := vfs.ReadFile(d.FS, filepath.Join(d.Path, file), 512)

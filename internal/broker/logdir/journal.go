@@ -1,7 +1,6 @@
 package logdir
 
 import (
-	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/storage/vfs"
 )
@@ -34,13 +33,6 @@ func (t *writeBackTimer) due(version int64, records int) bool {
 	}
 	t.postponed = 0
 	return true
-}
-
-// EnableJournals turns the journals on or off according to the cluster's feature level.
-func (s *Set) EnableJournals(image *meta.Image) {
-	for _, d := range s.dirs {
-		d.Journal.Enable(image.FeatureLevel(meta.FeatureMetadata) >= meta.LevelSourceState)
-	}
 }
 
 // WriteBackJournals updates the partitions' checkpoint files from the journals that are due.

@@ -13,7 +13,6 @@ import (
 // Apply brings the partitions in line with an image that nobody sees yet.
 // It runs on the viewer's goroutine; what a partition has to do runs on its shard.
 func (set *Set) Apply(image *meta.Image, d meta.Delta) {
-	set.dirs.EnableJournals(image)
 	newDefaults := len(d.BrokerConfigs) > 0 && set.defaults != set.cfg.Topic(nil)
 	if newDefaults {
 		set.defaults, set.lastTopic = set.cfg.Topic(nil), nil

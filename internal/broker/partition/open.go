@@ -127,9 +127,11 @@ func (p *Partition) logOptions(topic config.Topic) log.Options {
 	o.OnMissing = p.noteDamage
 	m := d.Checkpoints.Get(p.tp)
 	o.RecoveryPoint, o.LogStart, o.HighWatermark, o.Cleaned, o.Evidence = m.RecoveryPoint, m.LogStart, m.HighWatermark, m.Cleaned, m.Evidence
-	// Below this level, a version without background syncs may have written the log.
-	o.RecentRecoveryPoint = p.env.syncsOften && d.Checkpoints.HadRecoveryPoints &&
-		p.env.image().FeatureLevel(meta.FeatureMetadata) >= meta.LevelLongRunning
+	if p.env.syncsOften && d.Checkpoints.HadRecoveryPoints {
+		// Before the present feature levels, a release without background syncs may have written the directory.
+		_, finalizedAt := p.env.image().FinalizedFeatures()
+		o.RecentRecoveryPoint = d.HadFollowed(finalizedAt)
+	}
 	return o
 }
 

@@ -7,7 +7,6 @@ import (
 	"tidemark/internal/base/clock"
 	"tidemark/internal/broker/follow"
 	"tidemark/internal/broker/repair"
-	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/protocol/wire"
 	"tidemark/internal/storage/log"
@@ -15,14 +14,6 @@ import (
 
 // errUnchecked rejects a comparison with a log that may be wrong itself.
 var errUnchecked = wire.Errorf(wire.ErrLeaderNotAvailable, "the leader's log has not been compared with its own source yet")
-
-// needsCheck reports whether this follower must be compared with its leader (R31).
-func (p *Partition) needsCheck() bool { return p.log.Unchecked() && p.mayReadLeader() }
-
-// mayReadLeader is false while the leader may be of a version that takes any fetch for the follower's position.
-func (p *Partition) mayReadLeader() bool {
-	return p.env.image != nil && p.env.image().FeatureLevel(meta.FeatureMetadata) >= meta.LevelRepair
-}
 
 // noteSourceConfig has a mirrored log compared if it was compacted by outdated settings.
 func (p *Partition) noteSourceConfig() {
@@ -37,7 +28,7 @@ func (p *Partition) noteSourceConfig() {
 // checkState is what a follower's fetches say about its log. The followers of a mirror may
 // join the ISR while unchecked: their leader needs them to copy, and so to be checked itself.
 func (p *Partition) checkState() types.Check {
-	if p.needsCheck() && !p.record.IsMirror() {
+	if p.log.Unchecked() && !p.record.IsMirror() {
 		return types.CheckPending
 	}
 	return types.CheckNone
@@ -48,9 +39,7 @@ func (p *Partition) queueCheck() {
 	if !p.log.Unchecked() && p.log.Damage() == nil {
 		return
 	}
-	possible, following := p.mayReadLeader(), p.agreesWithLeader()
-	p.log.DeferCheck(following && !possible)
-	if !possible || !following || !repair.IsNeeded(p.log, p.upstream()) {
+	if !p.agreesWithLeader() || !repair.IsNeeded(p.log, p.upstream()) {
 		return
 	}
 	p.env.repairs.Add(p, func() repair.Replica {

@@ -104,7 +104,6 @@ func (set *Set) Start(session *metadata.Session, vault log.Keeper, past *history
 		set.shards[i].index = i
 	}
 	image := session.Image()
-	set.dirs.EnableJournals(image)
 	set.defaults = set.cfg.Topic(nil)
 	for p := range image.Partitions() {
 		if t, ok := image.Topic(p.ID.Topic); ok && session.Self().IsReplica(p.Record) {

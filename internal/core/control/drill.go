@@ -10,7 +10,6 @@ import (
 // Refusals of drills.
 var (
 	ErrDrillExists = errors.New("the drill exists")
-	ErrDrillLevel  = errors.New("the cluster's feature level does not support drills")
 	ErrDrillOver   = errors.New("the drill is no longer being created")
 )
 
@@ -20,11 +19,6 @@ func BeginDrill(image *meta.Image, r meta.DrillRecord, me Me) (meta.Plan, error)
 	if err := me.registered(image); err != nil {
 		return meta.Plan{}, err
 	}
-	levels, revision := image.FinalizedFeatures()
-	if level := levels[meta.FeatureMetadata]; level < meta.LevelDrills {
-		return meta.Plan{}, fmt.Errorf("%w: %s is at level %d; level %d has drills: raise it once every node runs this version (tidemark cluster upgrade)",
-			ErrDrillLevel, meta.FeatureMetadata, level, meta.LevelDrills)
-	}
 	if _, taken := image.DrillEntry(r.Name); taken {
 		return meta.Plan{}, fmt.Errorf("drill %s: %w", r.Name, ErrDrillExists)
 	}
@@ -32,7 +26,7 @@ func BeginDrill(image *meta.Image, r meta.DrillRecord, me Me) (meta.Plan, error)
 	keys := image.Keys()
 	return checked(meta.Plan{
 		Why:  "begin drill " + r.Name,
-		If:   []meta.Compare{me.compare(image), meta.Absent(keys.Drill(r.Name)), meta.ModRevisionIs(keys.Features(), revision)},
+		If:   []meta.Compare{me.compare(image), meta.Absent(keys.Drill(r.Name))},
 		Then: []meta.Op{meta.Put(keys.Drill(r.Name), r.Encode())},
 	}), nil
 }

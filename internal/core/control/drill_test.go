@@ -34,15 +34,6 @@ func forked(name string, id byte, partitions int, replicas ...control.Me) contro
 	return t
 }
 
-// raise finalizes the level from which there are drills.
-func (c *cluster) raise(level int16) {
-	c.t.Helper()
-	_, revision := c.image.FinalizedFeatures()
-	key := c.image.Keys().Features()
-	c.commit(meta.Plan{Why: "raise", If: []meta.Compare{meta.ModRevisionIs(key, revision)},
-		Then: []meta.Op{meta.Put(key, meta.FeaturesRecord{Levels: map[string]int16{meta.FeatureMetadata: level}}.Encode())}})
-}
-
 // drilling is a drill's making, plan by plan.
 type drilling struct {
 	run    meta.DrillMark
@@ -150,7 +141,6 @@ func (c *cluster) left() (left []string) {
 // TestADrillOfAnySize: 500 topics come to be at one revision, and go at one.
 func TestADrillOfAnySize(t *testing.T) {
 	c := newCluster(t)
-	c.raise(meta.LevelDrills)
 	me, other := c.register(1), c.register(2)
 	d := newDrilling(me, "r", 500, me, other)
 	c.begin(d)
@@ -189,7 +179,6 @@ func TestADrillOfAnySize(t *testing.T) {
 func TestADrillsMakerDiesAtEveryStep(t *testing.T) {
 	for steps := 0; ; steps++ {
 		c := newCluster(t)
-		c.raise(meta.LevelDrills)
 		boss := c.register(2)
 		me, lease := c.registerLeased(1)
 		d := newDrilling(me, "r", 100, me, boss)
@@ -236,7 +225,6 @@ func TestADrillsMakerDiesAtEveryStep(t *testing.T) {
 // TestDropWhileMaking fences the maker: from then on nothing of the drill is written.
 func TestDropWhileMaking(t *testing.T) {
 	c := newCluster(t)
-	c.raise(meta.LevelDrills)
 	me, boss := c.register(1), c.register(2)
 	d := newDrilling(me, "r", 100, me)
 	c.begin(d)
@@ -271,7 +259,6 @@ func TestDropWhileMaking(t *testing.T) {
 // its fork has removed it, and must not be called in sync.
 func TestFinishNeedsTheRegistrations(t *testing.T) {
 	c := newCluster(t)
-	c.raise(meta.LevelDrills)
 	me := c.register(1)
 	other, lease := c.registerLeased(2)
 	d := newDrilling(me, "r", 2, me, other)
@@ -290,16 +277,12 @@ func TestFinishNeedsTheRegistrations(t *testing.T) {
 
 func TestDrillsThatAreRefused(t *testing.T) {
 	c := newCluster(t)
-	c.raise(meta.LevelDrills - 1)
 	me, other := c.register(1), c.register(2)
 	d := newDrilling(me, "r", 2, me)
-	_, err := d.begin(c.image)
-	wantSentence(t, err, control.ErrDrillLevel, "tidemark cluster upgrade")
-	c.raise(meta.LevelDrills)
 	c.create(me, topicRequest("drill.d.taken", 1, 1))
 	stale := c.image
 	c.begin(d)
-	_, err = newDrilling(other, "r2", 1, other).begin(c.image)
+	_, err := newDrilling(other, "r2", 1, other).begin(c.image)
 	wantError(t, err, control.ErrDrillExists, "drill d")
 	late, err := newDrilling(other, "r2", 1, other).begin(stale)
 	if err != nil {
@@ -336,7 +319,6 @@ func TestDrillsThatAreRefused(t *testing.T) {
 func TestDrillsInAnyOrder(t *testing.T) {
 	rapid.Check(t, func(r *rapid.T) {
 		c := newCluster(t)
-		c.raise(meta.LevelDrills)
 		var images []*meta.Image
 		old := func() *meta.Image { return images[max(0, len(images)-1-rapid.IntRange(0, 4).Draw(r, "age"))] }
 		// try commits plans as far as they are accepted.

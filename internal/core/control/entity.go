@@ -9,7 +9,7 @@ import (
 )
 
 // SetEntityConfigs replaces a group's configs or an entity's quotas; a record without
-// configs deletes them. The caller validates them and checks the feature level.
+// configs deletes them. The caller validates them.
 func SetEntityConfigs(image *meta.Image, e meta.Entity, record meta.EntityConfigRecord, me Me) meta.Plan {
 	key, revision := image.Keys().EntityConfig(e), meta.Revision(0)
 	if old, ok := image.EntityConfigEntry(e); ok {

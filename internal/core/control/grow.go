@@ -25,14 +25,14 @@ type Growth struct {
 }
 
 // Grow plans how a topic's partitions get replicas, up to want or the number of
-// brokers, in a cluster of the level that can note it. It asks once for each number: what an operator takes away afterwards
+// brokers. It asks once for each number: what an operator takes away afterwards
 // stays away, until there are more brokers again than ever before. Replicas that
 // a partition has stay where they are, in their order; so do leaders. ok is false
 // if nothing is due.
 func Grow(image *meta.Image, t *meta.Topic, want int, me Me) (g Growth, ok bool, err error) {
 	sites := membersOf(image).running
 	g.To = min(want, len(sites))
-	if g.To <= max(t.Record.GrownTo, 1) || image.FeatureLevel(meta.FeatureMetadata) < meta.LevelCuts {
+	if g.To <= max(t.Record.GrownTo, 1) {
 		return g, false, nil
 	}
 	if err := me.registered(image); err != nil {

@@ -97,11 +97,10 @@ func checkAssignable(image *meta.Image, id types.BrokerID) error {
 	return nil
 }
 
-// Decommission records that a node is to get no more replicas. Below LevelFaithful it plans
-// nothing, and the node is a member until ForgetNode.
+// Decommission records that a node is to get no more replicas.
 func Decommission(image *meta.Image, id types.BrokerID, me Me) ([]meta.Plan, error) {
 	n, known := image.Node(id)
-	if !known || n.Record.Decommissioned || image.FeatureLevel(meta.FeatureMetadata) < meta.LevelFaithful {
+	if !known || n.Record.Decommissioned {
 		return nil, nil
 	}
 	if err := me.registered(image); err != nil {

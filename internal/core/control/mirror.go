@@ -63,13 +63,7 @@ func UpdateMirror(image *meta.Image, record meta.MirrorRecord, me Me) ([]meta.Pl
 	if old.Record.SourceClusterID != "" && record.SourceClusterID != old.Record.SourceClusterID && !returned {
 		return nil, fmt.Errorf("mirror %s follows cluster %s, not %q: %w", record.Name, old.Record.SourceClusterID, record.SourceClusterID, ErrInvalidRequest)
 	}
-	var value []byte
-	var parts map[string]meta.MirrorPartRecord
-	if image.FeatureLevel(meta.FeatureMetadata) >= meta.LevelLargeRecords {
-		value, parts = record.EncodeInParts()
-	} else {
-		value = record.Encode()
-	}
+	value, parts := record.EncodeInParts()
 	key, prefix := image.Keys().Mirror(record.Name), image.Keys().MirrorParts(record.Name)
 	last := meta.Plan{
 		Why:  fmt.Sprintf("mirror %s: %s", record.Name, record.Want),

@@ -12,12 +12,11 @@ import (
 	"tidemark/internal/core/types"
 )
 
-func clusterWithMirror(t *testing.T, level int16) (*cluster, control.Me, meta.MirrorRecord) {
+func clusterWithMirror(t *testing.T) (*cluster, control.Me, meta.MirrorRecord) {
 	c := newCluster(t)
 	me := c.register(1)
 	record := meta.MirrorRecord{V: meta.MirrorVersion, Name: "m", Bootstrap: []string{"h:1"}, Want: meta.WantRunning, StartID: "s"}
 	c.commit(meta.Plan{Why: "test", Then: []meta.Op{
-		meta.Put(c.image.Keys().Features(), meta.FeaturesRecord{Levels: map[string]int16{meta.FeatureMetadata: level}}.Encode()),
 		meta.Put(c.image.Keys().Mirror("m"), record.Encode()),
 	}})
 	return c, me, record
@@ -65,7 +64,7 @@ func (c *cluster) mirrorParts() []string {
 }
 
 func TestLargeMirrorRecordAppearsAtOnce(t *testing.T) {
-	c, me, small := clusterWithMirror(t, meta.LevelLargeRecords)
+	c, me, small := clusterWithMirror(t)
 	large := withLargeCut(small, 1_000_000_000)
 	large.Return = &meta.Return{Phase: meta.ReturnDone, Topics: []meta.ReturnTopic{{Name: "t", Partitions: make([]meta.ReturnPartition, 20_000)}}}
 	for plans := c.planMirror(large, me); len(plans) > 1; plans = c.planMirror(large, me) { // the writer dies after each part
@@ -91,7 +90,7 @@ func TestLargeMirrorRecordAppearsAtOnce(t *testing.T) {
 }
 
 func TestLargeMirrorRecordLosesNoPartToAnotherWriter(t *testing.T) {
-	c, me, small := clusterWithMirror(t, meta.LevelLargeRecords)
+	c, me, small := clusterWithMirror(t)
 	ours, theirs := withLargeCut(small, 1), withLargeCut(small, 2)
 	plans := c.planMirror(ours, me)
 	c.commit(plans[:2]...)
@@ -115,7 +114,7 @@ func TestLargeMirrorRecordLosesNoPartToAnotherWriter(t *testing.T) {
 }
 
 func TestDamagedMirrorPart(t *testing.T) {
-	c, me, small := clusterWithMirror(t, meta.LevelLargeRecords)
+	c, me, small := clusterWithMirror(t)
 	large := withLargeCut(small, 1)
 	c.commit(c.planMirror(large, me)...)
 	key := c.image.Keys().MirrorParts("m") + c.mirrorParts()[0]
@@ -127,12 +126,4 @@ func TestDamagedMirrorPart(t *testing.T) {
 	}
 	c.commit(c.planMirror(large, me)...)
 	c.requireMirror(large)
-}
-
-func TestMirrorRecordIsOneValueBelowLevel6(t *testing.T) {
-	c, me, small := clusterWithMirror(t, meta.LevelSourceState)
-	large := withLargeCut(small, 1)
-	if plans := c.planMirror(large, me); len(plans) != 1 || !slices.Equal(plans[0].Then[0].Value, large.Encode()) {
-		t.Errorf("%d transactions", len(plans))
-	}
 }

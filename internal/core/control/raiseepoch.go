@@ -42,7 +42,7 @@ func PassClientEpoch(image *meta.Image, id meta.PartitionID, known types.LeaderE
 func IsUnseenSourceEpoch(image *meta.Image, id meta.PartitionID, known types.LeaderEpoch) bool {
 	rec, _ := image.Partition(id.Topic, id.Number)
 	promotion := rec.LastPromotion()
-	if promotion == nil || !rec.Writable || image.FeatureLevel(meta.FeatureMetadata) < meta.LevelRealEpochs {
+	if promotion == nil || !rec.Writable {
 		return false
 	}
 	isWithinReach := known-promotion.PromotedEpoch < clientEpochReach && known+clientEpochMargin > known

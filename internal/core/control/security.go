@@ -12,23 +12,9 @@ import (
 
 // Refusals of changes to ACLs and credentials, with the Kafka error that a client gets.
 var (
-	ErrUnknownCredential = errors.New("there is no such credential")                                      // RESOURCE_NOT_FOUND
-	ErrBadCredential     = errors.New("invalid credential")                                               // UNACCEPTABLE_CREDENTIAL
-	ErrSecurityLevel     = errors.New("the cluster's feature level does not support ACLs or credentials") // UNSUPPORTED_VERSION
+	ErrUnknownCredential = errors.New("there is no such credential") // RESOURCE_NOT_FOUND
+	ErrBadCredential     = errors.New("invalid credential")          // UNACCEPTABLE_CREDENTIAL
 )
-
-// securityWriter refuses writers that may not write ACLs and credentials: every
-// broker must know them, else one would leave open what another closes.
-func securityWriter(image *meta.Image, me Me) error {
-	if err := me.registered(image); err != nil {
-		return err
-	}
-	if level := image.FeatureLevel(meta.FeatureMetadata); level < meta.LevelSecurity {
-		return fmt.Errorf("%w: %s is at level %d; level %d has ACLs and credentials: raise it once every node runs this version (tidemark cluster upgrade)",
-			ErrSecurityLevel, meta.FeatureMetadata, level, meta.LevelSecurity)
-	}
-	return nil
-}
 
 // ACLChange adds and removes access control entries.
 type ACLChange struct {
@@ -41,7 +27,7 @@ type ACLChange struct {
 // ChangeACLs adds and removes entries; what is so already costs nothing. Each plan
 // stands for itself, so that a change that stops half-way is finished by asking again.
 func ChangeACLs(image *meta.Image, change ACLChange, me Me, limits Limits) ([]meta.Plan, error) {
-	if err := securityWriter(image, me); err != nil {
+	if err := me.registered(image); err != nil {
 		return nil, err
 	}
 	var plans []meta.Plan
@@ -103,7 +89,7 @@ type CredentialChange struct {
 
 // ChangeCredentials makes all of a change or none of it. Deleting what isn't there is ErrUnknownCredential.
 func ChangeCredentials(image *meta.Image, change CredentialChange, me Me) (meta.Plan, error) {
-	if err := securityWriter(image, me); err != nil {
+	if err := me.registered(image); err != nil {
 		return meta.Plan{}, err
 	}
 	plan := meta.Plan{Why: fmt.Sprintf("change %d SCRAM credentials", len(change.Set)+len(change.Delete)), If: []meta.Compare{me.compare(image)}}
@@ -166,7 +152,7 @@ func Disown(image *meta.Image, mirror string, me Me, limits Limits) ([]meta.Plan
 	}
 	quotas := disownQuotas(image, mirror, me, limits)
 	if len(entries.Add)+len(credentials) == 0 {
-		return quotas, nil // below their level, too
+		return quotas, nil
 	}
 	plans, err := ChangeACLs(image, entries, me, limits)
 	for some := range slices.Chunk(credentials, CredentialsPerPlan) {

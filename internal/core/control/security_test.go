@@ -11,16 +11,9 @@ import (
 	"tidemark/internal/core/meta"
 )
 
-// raised makes a cluster of one broker at the level that has ACLs and credentials.
-func raised(t *testing.T) (*cluster, control.Me) {
+func withOneBroker(t *testing.T) (*cluster, control.Me) {
 	c := newCluster(t)
-	me := c.register(1, func(r *meta.BrokerRecord) { r.Features = meta.SupportedFeatures() })
-	plan, _, err := control.UpdateFeatures(c.image, []control.FeatureChange{{Name: meta.FeatureMetadata, Level: meta.LevelSecurity}}, meta.SupportedFeatures(), me)
-	if err != nil {
-		t.Fatal(err)
-	}
-	c.commit(plan)
-	return c, me
+	return c, c.register(1)
 }
 
 func read(topic string) acl.Binding {
@@ -51,7 +44,7 @@ func (c *cluster) owner(b acl.Binding) string {
 
 // TestAMirrorsACLs: a mirror adds and takes away what it has copied, and touches nothing else.
 func TestAMirrorsACLs(t *testing.T) {
-	c, me := raised(t)
+	c, me := withOneBroker(t)
 	want := func(b acl.Binding, owner string) {
 		t.Helper()
 		if got := c.owner(b); got != owner {
@@ -78,7 +71,7 @@ func TestAMirrorsACLs(t *testing.T) {
 // TestAnEarlierMirrorsSecurityStays: a mirror that takes the name of one that was deleted
 // copies another source. What the earlier one had copied guards what was failed over.
 func TestAnEarlierMirrorsSecurityStays(t *testing.T) {
-	c, me := raised(t)
+	c, me := withOneBroker(t)
 	if plans, err := control.Disown(c.image, "m", me, control.Limits{}); err != nil || len(plans) > 0 {
 		t.Error("of nothing: ", plans, err)
 	}
@@ -111,7 +104,7 @@ func TestAnEarlierMirrorsSecurityStays(t *testing.T) {
 
 // TestACLChangesAtOnce: of two changes of one entry planned by one image, one is refused.
 func TestACLChangesAtOnce(t *testing.T) {
-	c, me := raised(t)
+	c, me := withOneBroker(t)
 	first, err := control.ChangeACLs(c.image, control.ACLChange{Mirror: "m", Add: []acl.Binding{read("x")}}, me, control.Limits{})
 	second, err2 := control.ChangeACLs(c.image, control.ACLChange{Add: []acl.Binding{read("x")}}, me, control.Limits{})
 	if err != nil || err2 != nil {
@@ -126,7 +119,7 @@ func TestACLChangesAtOnce(t *testing.T) {
 
 // TestUnreadableACLIsOverwritten: asking for an entry mends its key.
 func TestUnreadableACLIsOverwritten(t *testing.T) {
-	c, me := raised(t)
+	c, me := withOneBroker(t)
 	c.commit(meta.Plan{Why: "damage", If: []meta.Compare{meta.Exists(c.image.Keys().Broker(1))}, Then: []meta.Op{meta.Put(c.image.Keys().ACL(read("x")), []byte("{"))}})
 	c.changeACLs(control.ACLChange{Mirror: "m", Remove: []acl.Binding{read("x")}}, me) // it may be anybody's
 	if c.image.ACLs().Err() == nil {
@@ -145,7 +138,7 @@ func credential(user, mirror string, salt byte) meta.ScramRecord {
 
 // TestAMirrorsCredentials: as for its ACLs.
 func TestAMirrorsCredentials(t *testing.T) {
-	c, me := raised(t)
+	c, me := withOneBroker(t)
 	change := func(ch control.CredentialChange) {
 		t.Helper()
 		plan, err := control.ChangeCredentials(c.image, ch, me)
@@ -179,14 +172,4 @@ func TestAMirrorsCredentials(t *testing.T) {
 	if _, err := control.ChangeCredentials(c.image, control.CredentialChange{Set: []meta.ScramRecord{{User: "x"}}}, me); !errors.Is(err, control.ErrBadCredential) {
 		t.Errorf("an empty credential: %v", err)
 	}
-}
-
-// TestSecurityNeedsItsLevel: below it, an older node would leave open what ACLs close.
-func TestSecurityNeedsItsLevel(t *testing.T) {
-	c := newCluster(t)
-	me := c.register(1)
-	_, err := control.ChangeACLs(c.image, control.ACLChange{Add: []acl.Binding{read("x")}}, me, control.Limits{})
-	wantSentence(t, err, control.ErrSecurityLevel, "tidemark cluster upgrade")
-	_, err = control.ChangeCredentials(c.image, control.CredentialChange{Set: []meta.ScramRecord{credential("a", "", 1)}}, me)
-	wantSentence(t, err, control.ErrSecurityLevel, "tidemark cluster upgrade")
 }

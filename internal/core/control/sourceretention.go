@@ -7,9 +7,9 @@ import (
 )
 
 // SetSourceRetention records the source's retention limits that a standby overrides. It plans
-// nothing if they are unchanged, or below feature level 6.
+// nothing if they are unchanged.
 func SetSourceRetention(image *meta.Image, t *meta.Topic, values map[string]string, me Me) ([]meta.Plan, error) {
-	if t.Fault != nil || maps.Equal(t.Record.SourceRetention, values) || image.FeatureLevel(meta.FeatureMetadata) < meta.LevelSourceFacts {
+	if t.Fault != nil || maps.Equal(t.Record.SourceRetention, values) {
 		return nil, nil
 	}
 	record := *t.Record
@@ -17,9 +17,9 @@ func SetSourceRetention(image *meta.Image, t *meta.Topic, values map[string]stri
 	return recordSource(image, t, record, me)
 }
 
-// SetOriginal records the source's topic. It plans nothing below feature level 8.
+// SetOriginal records the source's topic.
 func SetOriginal(image *meta.Image, t *meta.Topic, original *meta.OriginalTopic, me Me) ([]meta.Plan, error) {
-	if t.Fault != nil || image.FeatureLevel(meta.FeatureMetadata) < meta.LevelLongRunning {
+	if t.Fault != nil {
 		return nil, nil
 	}
 	record := *t.Record

@@ -13,7 +13,7 @@ import (
 // has been failed over.
 func RecordChanges(image *meta.Image, changes meta.Stay, me Me) (plans []meta.Plan, err error) {
 	for e := range image.Mirrors() {
-		if e.Record.Want != meta.WantStopped || !recordsStays(image) {
+		if e.Record.Want != meta.WantStopped {
 			continue
 		}
 		old := e.Record.CurrentStay()
@@ -36,11 +36,8 @@ func RecordChanges(image *meta.Image, changes meta.Stay, me Me) (plans []meta.Pl
 }
 
 // FirstStay lists the ACLs and quotas of a cluster that has been the primary since before it had a mirror, so that
-// they follow the source after a failback. It is nil at a feature level without stays.
+// they follow the source after a failback.
 func FirstStay(image *meta.Image) *meta.Stay {
-	if !recordsStays(image) {
-		return nil
-	}
 	var own, stay meta.Stay
 	for e := range image.ACLs().All() {
 		if e.Record.Mirror == "" {
@@ -72,7 +69,7 @@ func DeleteTopicOnRequest(image *meta.Image, topic *meta.Topic, me Me) ([]meta.P
 		return nil, err
 	}
 	rec, kafkaID := counterpart(image, topic)
-	if rec == nil || !recordsStays(image) {
+	if rec == nil {
 		return []meta.Plan{deletion}, nil
 	}
 	stay := openStay(image, rec)
@@ -100,7 +97,7 @@ func DeleteTopicOnRequest(image *meta.Image, topic *meta.Topic, me Me) ([]meta.P
 func failoverPoints(image *meta.Image, topic *meta.Topic, kafkaID types.TopicID) (points []meta.FailoverPoint) {
 	first, _ := image.Partition(topic.ID, 0)
 	isCopy := first.Mirror != nil && cmp.Or(first.Mirror.SourceTopicID, topic.ID) == kafkaID
-	if !isCopy || first.LastPromotion() == nil || image.FeatureLevel(meta.FeatureMetadata) < meta.LevelRecorded {
+	if !isCopy || first.LastPromotion() == nil {
 		return nil
 	}
 	for n := range topic.Record.Partitions {
@@ -124,8 +121,7 @@ func RecordDeletion(
 ) []meta.Plan {
 	rec, _ := image.Partition(topic.ID, partition)
 	mirror, _ := counterpart(image, topic)
-	isStored := image.FeatureLevel(meta.FeatureMetadata) >= meta.LevelRecorded
-	if !isStored || mirror == nil || rec == nil || !rec.Writable || below <= rec.DeletedBelow {
+	if mirror == nil || rec == nil || !rec.Writable || below <= rec.DeletedBelow {
 		return nil
 	}
 	var failoverPoint types.Offset
@@ -177,10 +173,6 @@ func writtenBy(ret *meta.Return, topic *meta.Topic) *meta.ReturnTopic {
 		}
 	}
 	return nil
-}
-
-func recordsStays(image *meta.Image) bool {
-	return image.FeatureLevel(meta.FeatureMetadata) >= meta.LevelFaithful
 }
 
 // openStay returns a mirror's current stay. A new one inherits the recreated topics that have yet to be returned.

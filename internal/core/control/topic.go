@@ -48,12 +48,7 @@ func CreateTopic(image *meta.Image, r CreateTopicRequest, me Me, limits Limits) 
 	}
 	keys := image.Keys()
 	topic := meta.TopicRecord{ID: r.ID, Name: r.Name, Partitions: r.Partitions, Configs: r.Configs, Internal: r.Internal}
-	if image.FeatureLevel(meta.FeatureMetadata) >= meta.LevelSourceFacts {
-		topic.SourceRetention = r.SourceRetention
-	}
-	if image.FeatureLevel(meta.FeatureMetadata) >= meta.LevelLongRunning {
-		topic.Original = r.Original
-	}
+	topic.SourceRetention, topic.Original = r.SourceRetention, r.Original
 	visible := meta.Plan{
 		Why: fmt.Sprintf("create topic %s", r.Name),
 		If:  []meta.Compare{me.compare(image), meta.Absent(keys.Name(r.Name)), meta.Absent(keys.Topic(r.ID))},

@@ -13,12 +13,10 @@ import (
 type Migration struct {
 	// Upgrade and Downgrade are group.consumer.migration.policy.
 	Upgrade, Downgrade bool
-	// Available reports whether every broker can load a group with members of both protocols.
-	Available func() bool
 }
 
 func (m Migration) isAvailable() bool {
-	return (m.Upgrade || m.Downgrade) && m.Available != nil && m.Available()
+	return m.Upgrade || m.Downgrade
 }
 
 // upgrade converts a classic group to a consumer group. Its members keep their partitions.
@@ -26,8 +24,6 @@ func (t *Table) upgrade(g *group, now types.Millis, out *Effects) error {
 	switch {
 	case !t.cfg.Migration.Upgrade:
 		return errors.New("online upgrade is disabled")
-	case !t.cfg.Migration.isAvailable():
-		return errors.New("the cluster's feature level is too low: run tidemark cluster upgrade")
 	case len(g.members) > 0 && g.protocolType != consumerProtocolType:
 		return errors.New("its members are not consumers")
 	case len(g.members) > t.cfg.Consumer.MaxSize:

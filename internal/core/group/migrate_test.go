@@ -27,7 +27,7 @@ type migration struct {
 }
 
 func (g *migration) enable() {
-	g.table.cfg.Migration = Migration{Upgrade: true, Downgrade: true, Available: func() bool { return true }}
+	g.table.cfg.Migration = Migration{Upgrade: true, Downgrade: true}
 }
 
 func (g *migration) send(m *migrant, event func(RequestID) Event) {

@@ -7,8 +7,8 @@ import "tidemark/internal/core/meta"
 // is reported, and the backfill begins again at the source's log start (R28).
 
 // backfillOf returns the backfill of an empty log, which is zero if there is nothing to copy.
-func backfillOf(pol Policy, s Source) meta.Backfill {
-	if !pol.LongRunning || s.LogEnd <= s.LogStart {
+func backfillOf(s Source) meta.Backfill {
+	if s.LogEnd <= s.LogStart {
 		return meta.Backfill{}
 	}
 	return meta.Backfill{Start: s.LogStart, End: s.LogEnd}
@@ -20,7 +20,7 @@ func (p *Partition) isBackfilling(own *Own) bool { return own.LogEnd < p.rec.Mir
 func (p *Partition) backfillNow(restarted bool) meta.Backfill {
 	stored := p.rec.Mirror.Backfill
 	if restarted && stored.Start != p.source.LogStart {
-		return backfillOf(p.policy, p.source)
+		return backfillOf(p.source)
 	}
 	return stored
 }

@@ -121,9 +121,7 @@ type Evidence struct {
 	Ongoing []Ongoing
 	// Commits may be nil.
 	Commits CommitLookup
-	// Completes is set if the point's user writes the markers in Cuts.Completions.
-	Completes bool
-	Rules     mutation.ConsistentFailover
+	Rules   mutation.ConsistentFailover
 }
 
 // Cuts is a consistent point.
@@ -155,7 +153,7 @@ func ConsistentCuts(parts []TxnFacts, evidence Evidence) (Cuts, *Refusal) {
 	c := cutter{
 		rules: evidence.Rules, parts: parts, cuts: make([]types.Offset, len(parts)), causes: make([]cause, len(parts)),
 		commits: commitsByProducer(parts), readers: readersByInput(parts), ongoing: ongoingByProducer(evidence.Ongoing),
-		older: map[types.ProducerID][]int{}, completes: evidence.Completes, completing: map[types.ProducerID][]part{},
+		older: map[types.ProducerID][]int{}, completing: map[types.ProducerID][]part{},
 	}
 	for i := range parts {
 		c.cuts[i] = parts[i].End
@@ -218,7 +216,6 @@ type cutter struct {
 	causes []cause
 	// completing has the open parts that the promotion is to commit.
 	completing map[types.ProducerID][]part
-	completes  bool
 }
 
 type endAt struct {

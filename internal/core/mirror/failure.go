@@ -46,7 +46,7 @@ func (p *Partition) failWith(t trouble, out *Effects) {
 	}
 	text := t.text()
 	stored := p.rec.Mirror.State == meta.MirrorFailed && p.rec.Mirror.Reason == text
-	needsDate := t.reason == SourceTopicGone && p.policy.LongRunning && (!stored || p.rec.Mirror.KeptSince == 0)
+	needsDate := t.reason == SourceTopicGone && (!stored || p.rec.Mirror.KeptSince == 0)
 	if stored && !needsDate {
 		p.backOff(out)
 		return

@@ -28,8 +28,6 @@ type Policy struct {
 	SeenEvery types.Millis
 	// SharesFacts is set if the machine's owner saves UnsavedOffsets more often than that.
 	SharesFacts bool
-	// LongRunning is set if records may hold the fields of feature level 8.
-	LongRunning bool
 	// Consented is the start id for which an operator's plan covers what the
 	// adoption takes (R24); empty for none.
 	Consented string

@@ -31,8 +31,6 @@ type PromoteRequest struct {
 	// machine. The metadata's count then: the record's, or Saved if not nil.
 	Facts *Facts
 	Saved *meta.SavedOffsets
-	// TellsMadeAgain: the cluster's records may say so (meta.LevelAttempts).
-	TellsMadeAgain bool
 	// MissingMs bounds the age of every source record that the promoted log may lack; 0 if there is no bound.
 	MissingMs types.Millis
 }
@@ -206,7 +204,7 @@ func promotionRecord(rec *meta.PartitionRecord, r PromoteRequest, f Facts) (meta
 		SourceClusterID: rec.Mirror.SourceClusterID, StartID: rec.Mirror.StartID, Mirror: rec.Mirror.Name,
 		LastMirroredEpoch: lastRecord, LogEnd: kept.LogEnd, HighWatermark: min(r.Own.HighWatermark, kept.LogEnd), EndBefore: endBefore,
 		SourceStart: f.Start, SourceEnd: f.End, SourceEpoch: f.LeaderEpoch, SourceSeenAt: f.SeenAt,
-		SourceMadeAgain: r.TellsMadeAgain && MadeAgain(rec.Mirror),
+		SourceMadeAgain: MadeAgain(rec.Mirror),
 		NeverFetched:    !f.Copied, MissingMs: max(r.MissingMs, 0), At: r.Now, PromotedEpoch: epoch,
 	}, nil
 }

@@ -51,7 +51,7 @@ func Adopt(rec *meta.PartitionRecord, pol Policy, s Source, own *Own, now types.
 	m.SourceStart, m.SourceEnd, m.SourceSeenAt = s.LogStart, s.LogEnd, now
 	m.Copied, m.Backfill = false, meta.Backfill{}
 	if len(rec.Timelines) == 0 {
-		m.Backfill = backfillOf(pol, s)
+		m.Backfill = backfillOf(s)
 	}
 	if from, ok := timeline.GivenUpFrom(rec.Timelines, list); ok && len(rec.Timelines) > 0 {
 		if m.GivenUpFrom != nil { // of an adoption that no accepted fetch has followed

@@ -129,7 +129,6 @@ func (w *world) setPolicy(t *testing.T, d *datadriven.TestData) {
 	w.policy.EpochHeadroom, w.policy.SeenEvery, w.policy.DeleteRetention = int32(headroom), types.Millis(seen), types.Millis(retention)
 	w.policy.Compacted = retention > 0
 	w.policy.ContinueOverGaps = d.HasArg("continue")
-	w.policy.LongRunning = d.HasArg("long-running")
 	w.step(PolicyChanged{Policy: w.policy})
 }
 

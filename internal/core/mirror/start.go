@@ -45,7 +45,7 @@ func startingFrom(rec *meta.PartitionRecord, r StartRequest) meta.PartitionRecor
 	out.Mirror.PlanID, out.Mirror.Rollback, out.Mirror.WasWritable = r.PlanID, r.Rollback, wasWritable
 	if rec.Mirror != nil && rec.Mirror.StartID == r.StartID {
 		out.Mirror.SourceEpochMax = rec.Mirror.SourceEpochMax
-		if out.Mirror.Begun = rec.Mirror.Begun; rec.Writable && r.CountBegun {
+		if out.Mirror.Begun = rec.Mirror.Begun; rec.Writable {
 			out.Mirror.Begun++
 		}
 	}

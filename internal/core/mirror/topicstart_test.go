@@ -50,10 +50,10 @@ func TestOfEarlierStart(t *testing.T) {
 	}
 }
 
-// TestBegun counts begins within one start, of what was writable in between, and only where every program knows the count.
+// TestBegun counts begins within one start, of what was writable in between.
 func TestBegun(t *testing.T) {
 	rec := meta.PartitionRecord{Writable: true, LeaderEpoch: 3}
-	r := StartRequest{Mirror: "m", StartID: "s1", CountBegun: true}
+	r := StartRequest{Mirror: "m", StartID: "s1"}
 	begin := func(want int) {
 		t.Helper()
 		rec = FenceForStart(&rec, r)
@@ -72,8 +72,6 @@ func TestBegun(t *testing.T) {
 	begin(0)
 	begin(1)
 	begin(2)
-	r.CountBegun = false
-	begin(2)
-	r.StartID, r.CountBegun = "s2", true
+	r.StartID = "s2"
 	begin(0)
 }

@@ -97,7 +97,7 @@ func (c *cutter) sortOpenParts() {
 				at: i, producer: o.Producer, epoch: o.Epoch, absent: max(o.FirstAbsent, o.LastAbsent), unmarked: f.CompleteAt,
 				open: o, cause: cause{part: i},
 			}
-			if !c.completes || !c.dependencies.commits.ByProducer[o.Producer].isCommitted(f, o) {
+			if !c.dependencies.commits.ByProducer[o.Producer].isCommitted(f, o) {
 				incomplete = append(incomplete, p)
 				continue
 			}

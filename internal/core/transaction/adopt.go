@@ -95,8 +95,6 @@ type Adopt struct {
 	Epoch      int16
 	Intent     Intent
 	Bumps      bool
-	// RecordsFailure is set if the feature level allows a FailedCommit.
-	RecordsFailure bool
 	Claim
 	FreshProducerID types.ProducerID
 }
@@ -226,7 +224,7 @@ func (t *Table) takeOver(now types.Millis, x *entry, ev Adopt, repeated bool, ou
 		next.Timeout = min(ev.Timeout, t.cfg.MaxTimeout)
 	}
 	next.Origin = Origin{ev.Generation, ev.ProducerID, ev.Epoch, outcome}
-	if ev.RecordsFailure && ev.Intent == ToCommit && outcome == Aborted {
+	if ev.Intent == ToCommit && outcome == Aborted {
 		next.FailedCommit = ev.failedCommit()
 	}
 	respond := func(_ types.Millis, code errcode.Code, out *Effects) {

@@ -73,9 +73,9 @@ type Metadata struct {
 	// Bumps is set by clients whose every transaction ends with a new epoch
 	// (transaction.version 2, KIP-890).
 	Bumps bool
-	// Origin is set if the producer came from a mirror's source (feature level 6).
+	// Origin is set if the producer came from a mirror's source.
 	Origin Origin
-	// FailedCommit is set if that producer's retried commit was rejected (feature level 12). Later instances keep it.
+	// FailedCommit is set if that producer's retried commit was rejected. Later instances keep it.
 	FailedCommit FailedCommit
 }
 

@@ -10,20 +10,17 @@ import (
 )
 
 // PlanStart fixes the start position of a mirror that is being created.
-func PlanStart(rec *meta.MirrorRecord, node config.Mirror, image *meta.Image) error {
+func PlanStart(rec *meta.MirrorRecord, node config.Mirror) error {
 	s, err := SettingsOf(node, rec.Settings)
 	if err != nil {
 		return err
 	}
 	at, err := config.ParseStartPosition(s.StartPosition)
-	switch level := image.FeatureLevel(meta.FeatureMetadata); {
+	switch {
 	case err != nil:
 		return fmt.Errorf("%w: %w", ErrSpec, err)
 	case at == source.Earliest:
 		rec.Settings = WithoutStartPosition(rec.Settings)
-	case level < meta.LevelSourceState:
-		return fmt.Errorf("%w: %s needs feature level %d and the cluster is at %d; upgrade all nodes and raise the level",
-			ErrSpec, config.StartPositionKey, meta.LevelSourceState, level)
 	case at > rec.CreatedAt:
 		return fmt.Errorf("%w: %s %s is in the future; use latest to skip all existing records", ErrSpec, config.StartPositionKey, s.StartPosition)
 	default:

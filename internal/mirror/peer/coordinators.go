@@ -15,19 +15,13 @@ import (
 // errCoordinatorsMove says that a partition of the groups' topic has no leader, or changed hands meanwhile.
 var errCoordinatorsMove = errors.New("group coordinators are moving")
 
-// AtCoordinators has every coordinator do a part. During a rolling upgrade, until the
-// cluster's level says that all brokers know these parts, only this broker does it, as
-// the program before did.
+// AtCoordinators has every coordinator do a part.
 //
 // Who coordinates a partition of the groups' topic is asked by its leader epoch: a
 // broker that has not heard of its election yet would find no group to do it for, and
 // load them as they were before (I-250).
 func (router *Router) AtCoordinators(ctx context.Context, what string, p Request, patience time.Duration) error {
 	image := router.env.Node.Image()
-	if image.FeatureLevel(meta.FeatureMetadata) < meta.LevelCuts {
-		_, err := router.doPart(ctx, what, p)
-		return err
-	}
 	offices, settled := officesOf(image)
 	p.Offices = offices
 	var brokers []types.BrokerID

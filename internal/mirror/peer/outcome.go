@@ -101,10 +101,9 @@ type TxnLook struct {
 
 // Point is a consistent point as one node sends it to another.
 type Point struct {
-	Facts  []core.TxnFacts `json:"facts"`
-	Ends   []types.Offset  `json:"ends"`
-	Groups meta.CutGroups  `json:"groups"`
-	// Release 0.8.0 and earlier ones send neither of these.
+	Facts       []core.TxnFacts   `json:"facts"`
+	Ends        []types.Offset    `json:"ends"`
+	Groups      meta.CutGroups    `json:"groups"`
 	Rollbacks   []core.Rollback   `json:"rollbacks,omitempty"`
 	Completions []core.Completion `json:"completions,omitempty"`
 }
@@ -118,17 +117,14 @@ type RestoredGroup struct {
 // NodeEvidence is what only one node knows: the sync of the groups it coordinates, its
 // listeners and its disks.
 type NodeEvidence struct {
-	Syncs []verdict.Sync `json:"syncs"`
-	Notes []verdict.Note `json:"notes"`
-	// Readings are missing from an older node.
+	Syncs    []verdict.Sync    `json:"syncs"`
+	Notes    []verdict.Note    `json:"notes"`
 	Readings []verdict.Reading `json:"readings,omitempty"`
 	// Transactional are the groups that this node has seen commit offsets in transactions.
 	Transactional []status.TransactionalGroup `json:"transactional,omitempty"`
 	Activity      status.Activity             `json:"activity,omitzero"`
-	// Hook is nil from an older node.
-	Hook *HookSetting `json:"hook,omitempty"`
-	// Clock is nil from an older node.
-	Clock *ClockReading `json:"clock,omitempty"`
+	Hook          *HookSetting                `json:"hook,omitempty"`
+	Clock         *ClockReading               `json:"clock,omitempty"`
 }
 
 // ClockReading is a node's wall clock as it responded.

@@ -8,12 +8,11 @@ import (
 	"sync"
 	"time"
 
-	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 )
 
-// A request or response that lists every partition can outgrow one frame. From meta.LevelLargeRecords
-// on it travels in pages, and the serving broker holds it meanwhile.
+// A request or response that lists every partition can outgrow one frame. It then
+// travels in pages, and the serving broker holds it meanwhile.
 
 const (
 	opPutPage = "page-put"
@@ -94,10 +93,6 @@ func errNotHeld(p Page) error {
 	return fmt.Errorf("this broker does not hold body %q at offset %d, because it expired or the broker restarted: try again", p.Body, p.Offset)
 }
 
-func (router *Router) needsPages(body []byte) bool {
-	return len(body) > pageBytes && router.env.Node.Image().FeatureLevel(meta.FeatureMetadata) >= meta.LevelLargeRecords
-}
-
 // exchange sends a request of any size and returns the response, which is a JSON array or null.
 func (router *Router) exchange(ctx context.Context, to types.BrokerID, what string, body []byte, timeout time.Duration) (response []byte, err error) {
 	send := func(what string, page Page) ([]byte, error) {
@@ -108,7 +103,7 @@ func (router *Router) exchange(ctx context.Context, to types.BrokerID, what stri
 		}
 		return router.env.Node.AskPeer(ctx, to, what, body, timeout)
 	}
-	if router.needsPages(body) {
+	if len(body) > pageBytes {
 		id, sent := router.env.IDs.Fresh(), 0
 		for data := range slices.Chunk(body, pageBytes) {
 			if _, err := send(opPutPage, Page{Body: id, Offset: sent, Data: data}); err != nil {
@@ -163,7 +158,7 @@ func (router *Router) servePaged(ctx context.Context, what string, p Request) ([
 		return nil, err
 	}
 	response, err := json.Marshal(list)
-	if err != nil || !router.needsPages(response) {
+	if err != nil || len(response) <= pageBytes {
 		return response, err
 	}
 	id := router.env.IDs.Fresh()

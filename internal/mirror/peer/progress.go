@@ -53,7 +53,7 @@ func (router *Router) progressHere(ctx context.Context, p Request) ([]Outcome, e
 	return []Outcome{{}}, nil
 }
 
-// isProgressing asks a broker. One of an older version rejects the question, so its timeout stands.
+// isProgressing asks a broker. If it does not respond, its timeout stands.
 func (router *Router) isProgressing(ctx context.Context, id types.BrokerID, q ProgressQuery) bool {
 	me := router.env.Node.Me()
 	body, err := json.Marshal(Request{Broker: me.ID, Epoch: me.Epoch, Progress: &q})

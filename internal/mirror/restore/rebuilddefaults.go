@@ -18,7 +18,7 @@ import (
 func (r *rebuild) heir(image *meta.Image) (mirror string, ok bool) {
 	lost := r.point.Cluster
 	i := slices.IndexFunc(lost.Mirrors, func(m catalog.Mirror) bool { return m.SourceClusterID == lost.InheritedFrom })
-	if i < 0 || lost.InheritedFrom == "" || image.FeatureLevel(meta.FeatureMetadata) < meta.LevelFaithful {
+	if i < 0 || lost.InheritedFrom == "" {
 		return "", false
 	}
 	if present := image.Inherited(); present.ClusterID != "" {

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"tidemark/internal/core/meta"
 	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/mirrorconfig"
@@ -60,9 +59,6 @@ func (s *Service) survey(ctx context.Context, mirror string) (survey, error) {
 	switch {
 	case window.Longest() == 0:
 		all.Incomplete = append(all.Incomplete, "The history is off: mirror.history.ms is 0.")
-		return all, nil
-	case image.FeatureLevel(meta.FeatureMetadata) < meta.LevelHistory:
-		all.Incomplete = append(all.Incomplete, fmt.Sprintf("The history needs feature level %d: run `tidemark cluster upgrade`.", meta.LevelHistory))
 		return all, nil
 	}
 	reports, missing := opReport.askAll(ctx, s, mirror, struct{}{})

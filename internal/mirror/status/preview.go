@@ -90,7 +90,7 @@ type PreviewRequest struct {
 	Rollback bool `json:"rollback,omitempty"`
 	// Failover previews a consistent failover instead.
 	Failover bool `json:"failover,omitempty"`
-	// Point, with Failover, is the query parameter "consistent", which older nodes ignore.
+	// Point, with Failover, is the query parameter "consistent", which release 0.9.0 ignores.
 	Point PointChoice `json:"-"`
 }
 

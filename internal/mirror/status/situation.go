@@ -127,10 +127,9 @@ type OldSource struct {
 // Activity is what one node sees of a mirror beyond its partitions.
 type Activity struct {
 	// Source is "kafka" or "tidemark" if the last check of the old source succeeded. SourceError is why it failed.
-	Source      string `json:"source,omitempty"`
-	SourceError string `json:"sourceError,omitempty"`
-	// Health is nil from an older node.
-	Health *SourceHealth `json:"health,omitempty"`
+	Source      string        `json:"source,omitempty"`
+	SourceError string        `json:"sourceError,omitempty"`
+	Health      *SourceHealth `json:"health,omitempty"`
 	// FenceFault says why the ACL fence at the old source does not hold.
 	FenceFault string `json:"fenceFault,omitempty"`
 	// NeverMirrored are the topics that the old source has created, recreated or grown without this cluster following.

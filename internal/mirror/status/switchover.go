@@ -38,7 +38,7 @@ type NotSwitched struct {
 }
 
 // SwitchoverStatus is the newest switchover of a mirror's present start, as its record
-// has it (docs/internals/adr/0032). A cluster below level 4, and a source that is no Tidemark, have none.
+// has it (docs/internals/adr/0032). A source that is no Tidemark has none.
 type SwitchoverStatus struct {
 	// Attempt is its number: what fences at the source name.
 	Attempt int64 `json:"attempt"`

@@ -115,7 +115,7 @@ type FailoverRequest struct {
 	// StartID names the mirror's start that is ended, as its status tells it; empty:
 	// the present one. With it, what is sent twice is one order.
 	StartID string `json:"startId,omitempty"`
-	// Abridged asks for the result of status.Status.Abridge. It is a query parameter, which older nodes ignore.
+	// Abridged asks for the result of status.Status.Abridge. It is a query parameter.
 	Abridged bool `json:"-"`
 	// Usable, if set, is called when applications can work before the failover is complete.
 	Usable func() `json:"-"`

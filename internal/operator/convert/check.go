@@ -103,10 +103,6 @@ func partitionFault(rec *meta.PartitionRecord) string {
 
 // addOperations adds what is under way in the cluster, and what Kafka could not continue.
 func addOperations(faults named, image *meta.Image, authorizes bool) {
-	if level := image.FeatureLevel(meta.FeatureMetadata); level < meta.LevelFaithful {
-		faults.add("an older release could start on the converted directories; run `tidemark cluster upgrade`",
-			fmt.Sprint("level ", level))
-	}
 	for m := range image.Mirrors() {
 		switch {
 		case m.Record.Return.Active() || m.Record.SourceRestore.Active():

@@ -71,14 +71,3 @@ func TestAddressMapKeepsTheTLSName(t *testing.T) {
 		authtest.Check(t, err)
 	}
 }
-
-func TestNeedsLevel5(t *testing.T) {
-	ca := authtest.NewCA(t)
-	base := "security.protocol=SASL_SSL\nsasl.mechanism=PLAIN\nsasl.username=u\nsasl.password=p\nssl.ca.location=" + authtest.File(t, ca.CertPEM()) + "\n"
-	for line, want := range map[string]string{"": "", "ssl.ca.location=" + ca.JKS(): "ssl.truststore.location", "sasl.mechanism=GSSAPI": jaasKey,
-		addressMapKey + "=a=b": addressMapKey, "connections.max.idle.ms=-1": "connections.max.idle.ms"} {
-		if got := NeedsLevel5(ReadClientFile(authtest.File(t, base+line)).Props); got != want {
-			t.Errorf("%s: %q", line, got)
-		}
-	}
-}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"tidemark/internal/base/properties"
+	"tidemark/internal/protocol/auth/oauth"
 	"tidemark/internal/protocol/auth/tlsconfig"
 )
 
@@ -63,6 +64,9 @@ var usedKeys = []string{
 	"ssl.keystore.password", "ssl.key.password", "ssl.endpoint.identification.algorithm",
 	"ssl.enabled.protocols", "ssl.protocol", "request.timeout.ms", "socket.connection.setup.timeout.ms",
 	"connections.max.idle.ms", "fetch.max.bytes", "max.partition.fetch.bytes", "fetch.min.bytes", "fetch.max.wait.ms",
+	addressMapKey, "ssl.key.location", "ssl.cipher.suites", "sasl.kerberos.service.name", oauth.TokenURLKey,
+	"sasl.oauthbearer.client.credentials.client.id", "sasl.oauthbearer.client.credentials.client.secret",
+	"sasl.oauthbearer.scope", "sasl.oauthbearer.header.urlencode", "sasl.oauthbearer.sub.claim.name",
 }
 
 // unusedKeys are properties of Kafka's clients that change nothing for a mirror; a file that serves

@@ -7,21 +7,13 @@ import (
 
 	"tidemark/internal/base/properties"
 	"tidemark/internal/config"
-	"tidemark/internal/protocol/auth/oauth"
 )
 
-// level5Keys are used like usedKeys, but nodes below feature level 5 reject or ignore them.
-var level5Keys = []string{
-	addressMapKey, "ssl.key.location", "ssl.cipher.suites", "sasl.kerberos.service.name", oauth.TokenURLKey,
-	"sasl.oauthbearer.client.credentials.client.id", "sasl.oauthbearer.client.credentials.client.secret",
-	"sasl.oauthbearer.scope", "sasl.oauthbearer.header.urlencode", "sasl.oauthbearer.sub.claim.name",
-}
-
 // Uses reports whether NewConfig acts on a key.
-func Uses(key string) bool { return slices.Contains(usedKeys, key) || slices.Contains(level5Keys, key) }
+func Uses(key string) bool { return slices.Contains(usedKeys, key) }
 
 func nearestKey(key string) string {
-	return config.Nearest(key, slices.Concat(usedKeys, level5Keys, unusedKeys))
+	return config.Nearest(key, slices.Concat(usedKeys, unusedKeys))
 }
 
 func suggestion(key string) string {

@@ -69,9 +69,6 @@ func (s *Store) readClock(last types.Millis) (now types.Millis, gap Gap) {
 // journal has jumped over, it had been ahead, and the history continues from here. Otherwise the times
 // that it shows have two meanings, and nothing is known until it has passed the journal again.
 func (s *Store) clockWentBack(last, wall types.Millis) Gap {
-	if !s.extended {
-		return Gap{}
-	}
 	if s.clock.repeating.Cause == "" {
 		s.o.Logger.Warn("the clock is behind the history, which has a gap until the clock has caught up", "behindMs", last-wall)
 		s.clock.repeating, s.clock.behindSince = Gap{From: wall - s.Interval(), To: last, Cause: GapClockJump}, s.clock.elapsed

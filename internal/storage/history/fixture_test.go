@@ -72,7 +72,6 @@ func newNode(t *testing.T, settings ...config.Setting) *node {
 		t.Fatal(err)
 	}
 	n := &node{t: t, disk: &disk{FS: vfs.NewMem(), free: 1 << 40, freeInodes: 1000}, cfg: cfg, image: meta.Empty("c"), clock: 1000 * hour}
-	n.put(n.image.Keys().Features(), meta.FeaturesRecord{Levels: map[string]int16{meta.FeatureMetadata: meta.LevelCheckedPlans}}.Encode())
 	n.put(n.image.Keys().Mirror("m"), meta.MirrorRecord{Name: "m", Bootstrap: []string{"source:9092"}, Want: meta.WantRunning, StartID: "s"}.Encode())
 	n.open()
 	return n

@@ -71,9 +71,6 @@ func (s *Store) SeeContact(mirror string, period types.Millis, succeeded bool) {
 
 // recordGaps opens and closes each mirror's gap. interruption is the node's own, if it has a cause.
 func (s *Store) recordGaps(image *meta.Image, interruption Gap, at types.Millis) {
-	if !s.extended {
-		return
-	}
 	s.inbox.mu.Lock()
 	defer s.inbox.mu.Unlock()
 	for mirror := range *s.windows.Load() {

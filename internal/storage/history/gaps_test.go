@@ -179,43 +179,6 @@ func TestAClockThatIsSetBackNeverGivesATimeTwoMeanings(t *testing.T) {
 	wantRecords(t, l, n.resume(), 2)
 }
 
-func TestHistoryFromBeforeLevel7OpensWholeAndHasOnlyItsOwnKeys(t *testing.T) {
-	n := newNode(t)
-	setLevel := func(level int16) {
-		n.put(n.image.Keys().Features(), meta.FeaturesRecord{Levels: map[string]int16{meta.FeatureMetadata: level}}.Encode())
-	}
-	setLevel(meta.LevelHistory)
-	l := n.newLog("orders", nil)
-	l.write(1)
-	position := Position{types.TopicPartition{Topic: "orders"}, l.id.Topic}
-	see := func() {
-		n.SeeGroup("m", "g", true, map[Position]Offset{position: {Offset: 1}})
-		n.SeeOriginal(l.id.Topic, Original{Replicas: 3})
-		n.SeeSource(l.id, 0, 1)
-	}
-	see()
-	first := n.tick()
-	n.clock += hour // without changes, the earlier release writes nothing
-	n.restart(l)
-	n.tick()
-	for key := range n.journal.state {
-		if prefix := key[:2]; prefix != markKeys && prefix != replicaKeys && prefix != topicKeys && prefix != offsetKeys && prefix != staleKeys {
-			t.Errorf("level 6 has the key %q", key)
-		}
-	}
-	setLevel(meta.LevelCheckedPlans)
-	see()
-	upgraded := n.resume()
-	wantRecords(t, l, first+hour/2, 1)
-	for at, want := range map[types.Millis]types.TopicID{first: {}, upgraded: l.id.Topic} {
-		past, ids := must(n.At("m", at)), []types.TopicID(nil)
-		past.EachOffset(func(_ string, p Position, _ Offset) { ids = append(ids, p.TopicID) })
-		if len(ids) != 1 || ids[0] != want || (past.Original(l.id.Topic) == nil) != want.IsZero() {
-			t.Errorf("at %d: offsets in %v, original %+v", at, ids, past.Original(l.id.Topic))
-		}
-	}
-}
-
 func TestTheHistoryKnowsWhenItWasBehindTheSource(t *testing.T) {
 	n := newNode(t)
 	l := n.newLog("orders", nil)

@@ -12,7 +12,7 @@ import (
 // Position is a partition of one incarnation of a topic.
 type Position struct {
 	types.TopicPartition
-	// TopicID is the topic's id at the source. It is zero if the source has no ids, and below feature level 7.
+	// TopicID is the topic's id at the source. It is zero if the source has no ids, and in the history of release 0.3.0.
 	TopicID types.TopicID
 }
 
@@ -105,9 +105,6 @@ func (s *Store) LastGroups(mirror string) map[string]LastGroup {
 }
 
 func (s *Store) recordGroup(id groupID, next seenGroup, now types.Millis) {
-	if !s.extended {
-		next.offsets = withoutIDs(next.offsets)
-	}
 	g := s.group(id)
 	g.linger(next.offsets, now)
 	if !maps.Equal(g.offsets, next.offsets) {
@@ -115,14 +112,6 @@ func (s *Store) recordGroup(id groupID, next seenGroup, now types.Millis) {
 		s.setOffsets(id, g, next.offsets)
 	}
 	g.idle, g.at, g.polled = next.idle, next.at, next.at
-}
-
-func withoutIDs(offsets map[Position]Offset) map[Position]Offset {
-	plain := make(map[Position]Offset, len(offsets))
-	for p, o := range offsets {
-		plain[Position{TopicPartition: p.TopicPartition}] = o
-	}
-	return plain
 }
 
 func (s *Store) dropGroups(drop func(groupID) bool) {

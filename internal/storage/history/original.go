@@ -26,7 +26,7 @@ func (s *Store) SeeOriginal(topic types.TopicID, o Original) {
 
 func (s *Store) recordOriginals(originals map[types.TopicID]Original) {
 	for id, o := range originals {
-		if s.extended && s.topics[id] != nil {
+		if s.topics[id] != nil {
 			s.journal.setJSON(originalKeys+id.String(), o)
 		}
 	}
@@ -112,7 +112,7 @@ func (s *Store) recordSourceRange(r *Replica, o observed) {
 	switch {
 	case !o.open.Leads:
 		s.journal.set(key, "")
-	case o.source != nil && s.extended:
+	case o.source != nil:
 		s.journal.setJSON(key, o.source)
 	}
 }

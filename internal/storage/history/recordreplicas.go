@@ -47,7 +47,7 @@ func (s *Store) recordReplicas(now types.Millis) {
 }
 
 func (s *Store) recordInSync(r *Replica, rec *meta.PartitionRecord) {
-	outOfSync := s.extended && len(rec.ISR) > 0 && !rec.InISR(s.o.Config.NodeID)
+	outOfSync := len(rec.ISR) > 0 && !rec.InISR(s.o.Config.NodeID)
 	if outOfSync != r.info.OutOfSync {
 		r.info.OutOfSync = outOfSync
 		s.saveInfo(r)

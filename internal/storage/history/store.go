@@ -35,7 +35,7 @@ const (
 	skipKeys      = "j/" // time
 	restoreKeys   = "k/" // restore id
 
-	// The following are written from feature level 7 on.
+	// The following came with release 0.4.0.
 	offsetByIDKeys  = "i/" // mirror, topic, topic id, group
 	originalKeys    = "o/" // topic id
 	sourceRangeKeys = "b/" // partition
@@ -43,7 +43,7 @@ const (
 	openGapKeys     = "u/" // mirror
 	closedGapKeys   = "v/" // mirror or nothing, time
 
-	// The following are written from feature level 8 on.
+	// The following came with release 0.5.0.
 	pointKeys      = "c/" // mirror
 	pointTopicKeys = "d/" // mirror, topic id
 
@@ -101,8 +101,6 @@ type Store struct {
 	mu       sync.Mutex // guards the following
 	journal  *journal
 	revision meta.Revision
-	// extended is set from feature level 7 on, whose keys earlier releases do not know.
-	extended bool
 	topics   map[types.TopicID]*seenTopic
 	groups   map[groupID]*seenGroup
 	notices  map[string]*Notice
@@ -188,9 +186,6 @@ func (s *Store) Record() types.Millis {
 	settingsChanged := s.settingsChanged
 	s.settingsChanged = false
 	s.settingsMu.Unlock()
-	if extended := image.FeatureLevel(meta.FeatureMetadata) >= meta.LevelCheckedPlans; extended != s.extended {
-		s.extended, settingsChanged = extended, true
-	}
 	began, interruption := s.readClock(types.Millis(s.recorded.Load()))
 	s.recordGaps(image, interruption, began)
 	clear(s.gapCache)
@@ -240,7 +235,7 @@ func (s *Store) commit(at types.Millis) {
 	if s.failingSince > 0 {
 		s.journal.set(gap, fmt.Sprint(at))
 	}
-	heartbeat := s.extended && len(*s.windows.Load()) > 0 && at-s.journal.last >= s.Interval()/2
+	heartbeat := len(*s.windows.Load()) > 0 && at-s.journal.last >= s.Interval()/2
 	err := s.journal.commit(at, heartbeat)
 	if removed := s.removals.sync(); err == nil && (removed || s.mustSync) {
 		err, s.mustSync = s.journal.sync(), false
@@ -254,14 +249,12 @@ func (s *Store) commit(at types.Millis) {
 	}
 }
 
-// readWindows updates windows if a mirror's record or the feature level has changed. The caller holds settingsMu.
+// readWindows updates windows if a mirror's record has changed. The caller holds settingsMu.
 func (s *Store) readWindows() *meta.Image {
 	image := s.o.Image()
 	settings := map[string]*meta.MirrorRecord{}
-	if image.FeatureLevel(meta.FeatureMetadata) >= meta.LevelHistory {
-		for e := range image.Mirrors() {
-			settings[e.ID] = e.Record
-		}
+	for e := range image.Mirrors() {
+		settings[e.ID] = e.Record
 	}
 	same := func(before, after *meta.MirrorRecord) bool {
 		return before == after || meta.IsPromotionStep(before, after)

@@ -59,8 +59,6 @@ type Log struct {
 	// startSynced is the log start that is known to be in its checkpoint, on the disk.
 	startSynced types.Offset
 	gaps        int // counts the calls of MarkUnchecked
-	// checkDeferred lets an unchecked log be compacted.
-	checkDeferred bool
 
 	unchecked atomic.Bool
 	// markPending is set while unchecked is not on disk yet.

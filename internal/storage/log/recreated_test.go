@@ -23,7 +23,6 @@ func TestJournalForgetsARecreatedPartition(t *testing.T) {
 	o := options(disk)
 	journal, err := dirfiles.OpenJournal(disk, "d")
 	noError(t, err)
-	journal.Enable(true)
 	o.Journal = journal
 	l, _ := mustOpen(t, o)
 	noError(t, errors.Join(l.AssignEpoch(7), l.SetTimelineCheckpoint([]byte("old"))))

@@ -151,14 +151,6 @@ func TestAnUncheckedLogIsCompactedOnlyIfItsCheckIsDeferred(t *testing.T) {
 	if c, err := l.StartCompaction(0, CompactionLimits{}); c != nil || err != nil {
 		t.Fatalf("a compaction began before the comparison: %v", err)
 	}
-	l.DeferCheck(true)
-	c, err := l.StartCompaction(0, CompactionLimits{})
-	if c == nil {
-		t.Fatalf("no compaction began: %v", err)
-	}
-	if _, err := l.FinishCompaction(c, c.Run(t.Context())); err != nil || !l.Unchecked() {
-		t.Errorf("%v, unchecked: %v", err, l.Unchecked())
-	}
 }
 
 func TestRelaxedSettingsUndoCompaction(t *testing.T) {

@@ -21,12 +21,8 @@ var ErrCheckOvertaken = errors.New("the log changed during the comparison")
 // here may be deleted or aborted ones. An unchecked log is not compacted.
 func (l *Log) Unchecked() bool { return l.unchecked.Load() }
 
-// DeferCheck (W) sets whether a comparison is impossible for the foreseeable future. An unchecked
-// log is then compacted anyway, so that it does not grow without bound, and keeps its mark.
-func (l *Log) DeferCheck(deferred bool) { l.checkDeferred = deferred }
-
 // awaitsCheck reports whether compaction must wait for a comparison or a refill.
-func (l *Log) awaitsCheck() bool { return l.Damage() != nil || l.Unchecked() && !l.checkDeferred }
+func (l *Log) awaitsCheck() bool { return l.Damage() != nil || l.Unchecked() }
 
 // NoteGaps (W) must precede AppendAsFollower for the same batches. It marks the log as
 // unchecked if they leave out an offset.

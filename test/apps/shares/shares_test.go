@@ -13,10 +13,8 @@ import (
 
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/group/delivery"
-	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/mirrorconfig"
-	"tidemark/internal/server"
 	"tidemark/test/fixture/harness"
 )
 
@@ -83,19 +81,6 @@ func TestASessionKeepsFewUnknownPartitions(t *testing.T) {
 	}
 	m.epoch = 1
 	expect(t, m.fetch(1, 0), errcode.InvalidShareSessionEpoch)
-}
-
-func TestShareGroupsNeedTheFeatureLevel(t *testing.T) {
-	t.Parallel()
-	features := meta.SupportedFeatures()
-	features[meta.FeatureMetadata] = meta.LevelRange{Min: 1, Max: meta.LevelCheckedPlans - 1}
-	client := harness.StartBroker(t, harness.WithOptions(server.Options{Features: features})).Client(t)
-	for _, api := range ask[*kmsg.ApiVersionsResponse](t, client, &kmsg.ApiVersionsRequest{ClientSoftwareName: "test", ClientSoftwareVersion: "1", NodeID: -1}).ApiKeys {
-		if api.ApiKey >= kmsg.ShareGroupHeartbeat.Int16() {
-			t.Errorf("key %d is advertised", api.ApiKey)
-		}
-	}
-	expect(t, setConfig(t, client, "share.isolation.level", "read_committed"), errcode.InvalidConfig)
 }
 
 func TestReadCommittedSkipsAbortedRecordsAndMarkers(t *testing.T) {

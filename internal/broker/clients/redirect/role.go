@@ -12,7 +12,7 @@ const shortFence = types.Millis(60_000)
 
 // undecidedUntil returns when a fence stops being short, or 0 if the other cluster has taken over.
 func undecidedUntil(image *meta.Image, topic types.TopicID, f *meta.Fence) types.Millis {
-	if f.Completed || image.FeatureLevel(meta.FeatureMetadata) < meta.LevelRouting { // below it, completion is not recorded
+	if f.Completed {
 		return 0
 	}
 	if t, ok := image.Topic(topic); ok {

@@ -5,7 +5,6 @@ import (
 	"errors"
 
 	"tidemark/internal/core/errcode"
-	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/adoption"
 	"tidemark/internal/core/transaction"
 	"tidemark/internal/core/types"
@@ -31,7 +30,7 @@ type Sources interface {
 // but was replaced there. ev.Timeout is an InitProducerId's.
 func (c *Coordinator) adopt(ctx context.Context, ev transaction.Adopt, bumps bool) (r transaction.EndResponse, handled bool) {
 	image, sources := c.o.Image(), c.o.Sources()
-	if sources == nil || ev.ProducerID < 0 || image.FeatureLevel(meta.FeatureMetadata) < meta.LevelAdoption {
+	if sources == nil || ev.ProducerID < 0 {
 		return r, false
 	}
 	foreign, promotedAt := adoption.IsForeign(image, ev.ProducerID), sources.PromotedAt()
@@ -71,7 +70,6 @@ func (c *Coordinator) adopt(ctx context.Context, ev transaction.Adopt, bumps boo
 		claim.Timeout = ev.Timeout
 	}
 	ev.Claim, ev.Bumps = claim, bumps
-	ev.RecordsFailure = image.FeatureLevel(meta.FeatureMetadata) >= meta.LevelRealEpochs
 	if ev.FreshProducerID, err = c.o.ProducerIDs.Next(ctx); err != nil {
 		return failed(errcode.CoordinatorNotAvailable)
 	}

@@ -151,7 +151,7 @@ func TestGather(t *testing.T) {
 	if _, e = gather(1000, a, Report{Mirror: "a", Generation: "a0", Instance: newer, Examined: 2}); e.Instance != nil || !e.Incomplete {
 		t.Errorf("a report of another generation: %+v", e)
 	}
-	if _, e = gather(1500, a); !e.Unreliable {
+	if _, e = gather(1501, a); !e.Unreliable {
 		t.Error("evidence that may have expired is reliable")
 	}
 	if _, e = gather(1000, []Promotion{promotion("a", "A", 1, 1)}, Report{Mirror: "a", Generation: "a1", Examined: 1}); !e.Incomplete {

@@ -41,11 +41,7 @@ func (c Cluster) partition(tp types.TopicPartition) (rec *meta.PartitionRecord) 
 // mayHaveExpired reports whether the logs may have forgotten a producer that was active at the last contact
 // with the source. Half of the expiration leaves room for a commit that was sent well before that.
 func (c Cluster) mayHaveExpired(p *Promotion) bool {
-	since := p.At
-	if c.Image.FeatureLevel(meta.FeatureMetadata) < meta.LevelLongRunning {
-		since = p.SourceSeenAt // older nodes expire producers during an outage too
-	}
-	return p.SourceSeenAt >= 0 && c.Now-since > c.ProducerExpiration/2
+	return p.SourceSeenAt >= 0 && c.Now-p.At > c.ProducerExpiration/2
 }
 
 // source is one mirror with the reports about it.

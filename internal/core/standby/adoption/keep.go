@@ -22,7 +22,7 @@ const (
 	Excluded       Reason = "EXCLUDED"
 	EndedAtSource  Reason = "ENDED_AT_SOURCE"
 	UnknownID      Reason = "UNKNOWN_ID"
-	// NotStored: the promotion's record cannot list it, because of the feature level or KeptMax.
+	// NotStored: the promotion's record cannot list it, because of KeptMax.
 	NotStored Reason = "NOT_STORED"
 )
 

@@ -37,7 +37,7 @@ func RecordsSwitchover(image *meta.Image, mirror *meta.MirrorRecord) bool {
 			return false
 		}
 	}
-	return mirror.Want != meta.WantStopped && image.FeatureLevel(meta.FeatureMetadata) >= meta.LevelAdoption
+	return mirror.Want != meta.WantStopped
 }
 
 // PromotionIn returns a partition's promotion in the present generation of the mirror, or nil.

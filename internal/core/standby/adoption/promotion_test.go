@@ -123,11 +123,8 @@ func TestATopicThatARunningMirrorHasYetToFindCanBringACommit(t *testing.T) {
 
 func TestTheTimeForRetriedCommitsStartsAtThePromotion(t *testing.T) {
 	const hour, promotedAt = 3_600_000, 720 * 3_600_000
-	features := meta.FeaturesRecord{Levels: map[string]int16{meta.FeatureMetadata: meta.LevelLongRunning}}
 	records := recordsOf(meta.PromotionRecord{Mirror: "m", StartID: "now", SourceClusterID: "A", SourceSeenAt: 1, At: promotedAt})
-	level := records[0]
-	level.Key, level.Value = meta.KeysOf("c").Features(), features.Encode()
-	image, _ := meta.Load("c", append(records, level), 1)
+	image, _ := meta.Load("c", records, 1)
 	for hours, want := range map[int]bool{12: false, 13: true} {
 		c := Cluster{Image: image, Promotions: Promotions(image, allButExcluded), ProducerExpiration: 24 * hour}
 		c.Now = promotedAt + types.Millis(hours)*hour

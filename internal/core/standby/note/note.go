@@ -101,7 +101,7 @@ func Messages(notes []Note) (messages []string) {
 	return messages
 }
 
-// Cover adds a note for each message that none stands for yet. Stored operations and older nodes have such messages.
+// Cover adds a note for each message that none stands for yet. Stored operations have such messages.
 func Cover(notes []Note, s Severity, messages ...string) []Note {
 	covered := map[string]bool{}
 	for _, message := range Messages(notes) {

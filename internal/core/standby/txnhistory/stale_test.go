@@ -288,7 +288,7 @@ func (e *estate) point(depth int, rules mutation.ConsistentFailover) (Point, *mi
 	}
 	coordinatorOf := func(id types.ProducerID) (int32, bool) { return int32(e.apps[id].stateLog - firstState), true }
 	lookup := func(ids []types.ProducerID) mirror.Commits { return e.commits.Lookup(ids, coordinatorOf) }
-	return e.history.Point(parts, TxnTopics{}, mirror.Evidence{Commits: lookup, Completes: true, Rules: rules})
+	return e.history.Point(parts, TxnTopics{}, mirror.Evidence{Commits: lookup, Rules: rules})
 }
 
 // isKept reports whether a point has a transaction committed in all of its data partitions, and in any.

@@ -24,7 +24,7 @@ type Verdict struct {
 	State State `json:"state"`
 	// AsOf is the time of the oldest evidence; -1 if some of it was never gathered.
 	AsOf types.Millis `json:"asOf"`
-	// At is the moment that was assessed, on the clock that dates the evidence: now, or the failover. Older nodes omit it.
+	// At is the moment that was assessed, on the clock that dates the evidence: now, or the failover.
 	At types.Millis `json:"at,omitempty"`
 	// Notes say what is missing, what is unknown and what was left out by choice.
 	Notes []Note `json:"notes"`
@@ -58,7 +58,7 @@ type Sync struct {
 	Area Area
 	// LastSuccess is 0 if there was none; it counts as current for MaxAge.
 	LastSuccess, MaxAge types.Millis
-	// Began is when that round began, so it may have missed later changes. Older nodes report 0.
+	// Began is when that round began, so it may have missed later changes.
 	Began types.Millis
 	Error string
 	// Retrying is set if the source responds and the error may end by itself, as when one of its brokers restarts.

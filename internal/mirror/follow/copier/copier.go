@@ -376,8 +376,7 @@ func (c *Copier) setPolicy(topic config.Topic) {
 		EpochHeadroom: s.EpochHeadroom, ContinueOverGaps: c.continuesOverGaps(s),
 		Compacted: topic.Compact, DeleteRetention: topic.DeleteRetentionMs, SeenEvery: seenEvery,
 		KeepHistory: topic.Delete && c.link.ConfigPolicy().KeepsHistory(), Rules: c.rules.Core,
-		LongRunning: c.policy.LongRunning || c.link.Node.Image().FeatureLevel(meta.FeatureMetadata) >= meta.LevelLongRunning,
-		SharesFacts: c.policy.SharesFacts || c.set.saver != nil && c.link.Node.Image().FeatureLevel(meta.FeatureMetadata) >= meta.LevelSourceFacts,
+		SharesFacts: c.set.saver != nil,
 	}
 	switch {
 	case c.machine == nil:

@@ -6,7 +6,6 @@ import (
 	"maps"
 	"slices"
 
-	"tidemark/internal/core/meta"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/peer"
 	"tidemark/internal/protocol/source"
@@ -50,7 +49,7 @@ func (g *Syncer) SyncFinal(ctx context.Context, stable bool) error {
 		part = partGroupsCommitted
 	}
 	err := g.syncLast(ctx, stable) // also creates the offsets topic, and so the coordinators
-	if err == nil && g.link.Node.Image().FeatureLevel(meta.FeatureMetadata) >= meta.LevelSourceState {
+	if err == nil {
 		err = g.peers.AtCoordinators(ctx, part, peer.Request{Mirror: g.link.Name}, peer.QueryTimeout)
 	}
 	return err

@@ -27,8 +27,8 @@ type groupRound struct {
 	committedTopics                     map[string]bool
 	visible                             int
 	filtered, streams, denied, withheld []string
-	// share are the share groups that are copied, sorted, and uncopied the others.
-	share, uncopied []string
+	// share are the share groups that are copied, sorted.
+	share []string
 	// configuredOnly are the groups that have settings, and that the source does not list.
 	configuredOnly []string
 	faults         []error
@@ -97,7 +97,6 @@ func (r *groupRound) selectGroups(listed []source.GroupListing) (names []string)
 			r.filtered = append(r.filtered, l.ID)
 			continue
 		case l.IsShare() && !r.copiesShareGroups():
-			r.uncopied = append(r.uncopied, l.ID)
 			continue
 		case l.IsShare():
 			r.share = append(r.share, l.ID)

@@ -52,10 +52,10 @@ type shareSettings struct {
 // deniedRetry is long, because each denial is a line in the source's audit log.
 const deniedRetry = 30 * time.Second
 
-// copiesShareGroups reports whether this cluster can store share groups.
+// copiesShareGroups reports whether the source's client can read share groups.
 func (r *groupRound) copiesShareGroups() bool {
 	_, readable := r.link.Client.(shareSource)
-	return readable && r.link.Node.Image().FeatureLevel(meta.FeatureMetadata) >= meta.LevelCheckedPlans
+	return readable
 }
 
 func (r *groupRound) isShare(name string) bool {
@@ -176,7 +176,7 @@ func (r *groupRound) selectConfigured(listed []source.GroupListing) {
 // withSettings returns the groups whose settings are copied.
 func (r *groupRound) withSettings() []string {
 	names := slices.Concat(r.share, r.configuredOnly)
-	if r.copiesShareGroups() && r.servesStreamsGroups() {
+	if r.copiesShareGroups() {
 		names = append(names, r.streams...)
 	}
 	return names
@@ -228,7 +228,7 @@ func (r *groupRound) readShareSettings(ctx context.Context, names []string) erro
 			maps.DeleteFunc(next.configs, func(key, _ string) bool { return at.Set[key] == "" })
 		}
 		for _, key := range config.MirroredGroupKeys() {
-			if value, own := at.Set[key]; own && config.IsStreamsGroupKey(key) && r.servesStreamsGroups() {
+			if value, own := at.Set[key]; own && config.IsStreamsGroupKey(key) {
 				next.configs[key] = value
 			}
 		}
@@ -279,7 +279,6 @@ func (r *groupRound) reportShareGroups(add func(names []string, area verdict.Are
 	add(unreadable, verdict.Features, verdict.Warn,
 		"the settings of groups that do not exist yet are denied to the mirror's user, or invalid here",
 		"compare them with kafka-configs.sh --entity-type groups")
-	add(r.uncopied, verdict.Features, verdict.Fail, "share groups are not copied at this cluster's feature level", "tidemark cluster upgrade")
 	add(denied, verdict.Features, verdict.Fail, "the mirror's user may not read the settings, such as the isolation level, of share groups",
 		r.link.Client.Config().GrantCommand("DescribeConfigs", source.Denied("group", denied)))
 	add(differing, verdict.Features, verdict.Warn, "share groups have other settings here than at the source",

@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"tidemark/internal/broker/coordinator"
-	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/peer"
@@ -39,11 +38,8 @@ func (g *Syncer) CheckFinal(ctx context.Context, drained map[types.TopicPartitio
 	return slices.Compact(inUse), nil
 }
 
-// unwrittenEverywhere asks all coordinators, or only this node's while others may run an older version.
+// unwrittenEverywhere asks all coordinators.
 func (g *Syncer) unwrittenEverywhere(ctx context.Context) (all []peer.Outcome, err error) {
-	if g.link.Node.Image().FeatureLevel(meta.FeatureMetadata) < meta.LevelCheckedPlans {
-		return g.unwritten(ctx)
-	}
 	err = g.peers.WithCoordinators(func(offices []coordinator.Office) (err error) {
 		var brokers []types.BrokerID
 		for _, o := range offices {

@@ -31,7 +31,7 @@ func TestValuesOf(t *testing.T) {
 		"log.retention.ms= log.retention.minutes=2 log.retention.hours=1":     "log.retention.ms=120000",
 		"log.retention.ms=5 log.retention.hours=1 log.roll.hours=1":           "log.retention.ms=5 log.roll.ms=3600000",
 		"log.message.timestamp.difference.max.ms=9 " + after + "=7":           before + "=9 " + after + "=7",
-		"group.min.session.timeout.ms=0 group.consumer.assignors=com.Example": "group.min.session.timeout.ms=1",
+		"group.min.session.timeout.ms=0 group.consumer.assignors=com.Example": "group.min.session.timeout.ms=0",
 		"authorizer.class.name=x super.users=User:a min.insync.replicas=2":    "",
 		"num.io.threads=8 vendor.key=1 log.dirs=/data":                        "",
 	} {

@@ -80,9 +80,6 @@ func ValuesOf(inForce map[string]string) Values {
 	for key, value := range values {
 		values[key] = config.Usable(key, value)
 	}
-	if values["group.min.session.timeout.ms"] == "0" {
-		values["group.min.session.timeout.ms"] = "1" // the least that a node of release 0.7.0 accepts
-	}
 	maps.DeleteFunc(values, func(key, value string) bool {
 		return value == "" && key != cleanupPolicy || !config.IsValue(key, value) || ClassOf(key) != Inherited
 	})

@@ -63,7 +63,7 @@ func NewService(node Replicas, peers *peer.Router, past *history.Store, freshID 
 
 // IsOn reports whether copies can be set aside.
 func (s *Service) IsOn() bool {
-	return s != nil && s.node.Image().FeatureLevel(meta.FeatureMetadata) >= meta.LevelRecorded
+	return s != nil
 }
 
 // Forks returns what creates topics from this node's part of some copies.

@@ -28,7 +28,7 @@ func (syncer *Syncer) rememberBrokers(ctx context.Context, md *source.Metadata) 
 	live = live[:min(len(live), brokersRemembered/2)]
 	image, bootstrap := link.Node.Image(), link.Record().Bootstrap
 	e, ok := image.Mirror(link.Name)
-	if !ok || !canRecord(image) || !syncer.writesSecurity(image) || withBrokers(e.Record.SourceBrokers, bootstrap, live) == nil {
+	if !ok || !syncer.writesSecurity(image) || withBrokers(e.Record.SourceBrokers, bootstrap, live) == nil {
 		return nil
 	}
 	return link.Update(ctx, link.Name, func(rec *meta.MirrorRecord) error {

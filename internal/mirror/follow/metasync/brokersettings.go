@@ -28,7 +28,7 @@ const (
 func (syncer *Syncer) inheritSettings(ctx context.Context, md *source.Metadata) *inherit.Reading {
 	link, last := syncer.link, syncer.brokers.Load()
 	client, ok := link.Client.(inherit.Brokers)
-	if !ok || link.Node.Image().FeatureLevel(meta.FeatureMetadata) < meta.LevelFaithful || link.SourceLoss() != nil {
+	if !ok || link.SourceLoss() != nil {
 		return last
 	}
 	timeout := firstDescribeBrokerTimeout

@@ -24,7 +24,7 @@ func filteredOut(md *source.Metadata, f *mirrorconfig.Filter) (names []string) {
 func (syncer *Syncer) rememberLeftOut(ctx context.Context, md *source.Metadata) error {
 	link, image := syncer.link, syncer.link.Node.Image()
 	e, ok := image.Mirror(link.Name)
-	if !ok || image.FeatureLevel(meta.FeatureMetadata) < meta.LevelCheckedPlans || !syncer.writesSecurity(image) {
+	if !ok || !syncer.writesSecurity(image) {
 		return nil
 	}
 	f := link.Filter()

@@ -19,7 +19,7 @@ func (syncer *Syncer) raiseMinISR(ctx context.Context, results map[string]topicc
 	link := syncer.link
 	return link.CommitAll(ctx, func(image *meta.Image) ([]meta.Plan, error) {
 		e, exists := image.Mirror(link.Name)
-		if !exists || e.Record.Want != meta.WantRunning || image.FeatureLevel(meta.FeatureMetadata) < meta.LevelFaithful {
+		if !exists || e.Record.Want != meta.WantRunning {
 			return nil, nil
 		}
 		next := inherit.WithSafeMinISR(image)

@@ -61,8 +61,6 @@ func (syncer *Syncer) syncQuotas(ctx context.Context, listed []source.Quota, err
 		return warning("quotas are not copied: "+cfg.Principal()+" may not read the cluster's configs", cfg.GrantCommand("DescribeConfigs", source.ClusterResource)), nil
 	case err != nil:
 		return verdict.Note{}, err
-	case len(listed) > 0 && image.FeatureLevel(meta.FeatureMetadata) < meta.LevelSourceState:
-		return warning("quotas are not copied at this cluster's feature level", "tidemark cluster upgrade"), nil
 	}
 	wanted, unsupported := supportedQuotas(listed)
 	if err := syncer.adoptQuotas(ctx, wanted); err != nil {

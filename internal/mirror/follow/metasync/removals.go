@@ -77,13 +77,13 @@ func (syncer *Syncer) hold(ctx context.Context, kind removalKind, l sourceloss.L
 	if resumed := l.Recorded && len(before) == 0; len(fresh) > 0 && !resumed {
 		syncer.emit(eventlog.RemovalsHeld, "", kind.heldText(fresh))
 	}
-	if holds := len(keep) > 0; holds != l.Recorded && canRecord(image) {
+	if holds := len(keep) > 0; holds != l.Recorded {
 		syncer.warnUnsaved(syncer.link.Update(ctx, syncer.link.Name, func(rec *meta.MirrorRecord) error {
 			rec.HeldRemovals = slices.DeleteFunc(slices.Clone(rec.HeldRemovals), func(name string) bool { return name == kind.sync })
 			if holds {
 				rec.HeldRemovals = append(rec.HeldRemovals, kind.sync)
 			} else if kind == settingRemovals { // the vault may have the only copy of the records before a gap
-				syncer.noteEndOfHold(rec)
+				rec.HoldEndedAt = syncer.link.Node.Now()
 			}
 			return nil
 		}))

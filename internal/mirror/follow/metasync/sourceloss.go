@@ -66,15 +66,8 @@ func (syncer *Syncer) mirroredTopics(image *meta.Image) (all sourceloss.Topics, 
 // lastListing reconstructs the source's topics from before a restart.
 func (syncer *Syncer) lastListing(image *meta.Image) sourceloss.Topics {
 	topics, orphans := syncer.mirroredTopics(image)
-	if canRecord(image) { // otherwise an earlier loss must be detected again
-		maps.DeleteFunc(topics, func(name string, _ types.TopicID) bool { return orphans[name] })
-	}
+	maps.DeleteFunc(topics, func(name string, _ types.TopicID) bool { return orphans[name] })
 	return topics
-}
-
-// canRecord reports whether the feature level allows the mirror's record to describe the source's state.
-func canRecord(image *meta.Image) bool {
-	return image.FeatureLevel(meta.FeatureMetadata) >= meta.LevelSourceFacts
 }
 
 // ListTopics returns the source's metadata, and notes whether the source has lost its state.
@@ -95,7 +88,7 @@ func (syncer *Syncer) ListTopics(ctx context.Context) (*source.Metadata, error) 
 	case loss != nil && askedAt > loss.At && len(syncer.lostTopics(loss, listed)) == 0:
 		syncer.warnUnsaved(syncer.endLoss(ctx))
 	}
-	if loss := link.UnsavedLoss.Load(); loss != nil && canRecord(link.Node.Image()) {
+	if loss := link.UnsavedLoss.Load(); loss != nil {
 		err := link.Update(ctx, link.Name, func(rec *meta.MirrorRecord) error {
 			if rec.SourceLoss == nil {
 				rec.SourceLoss = loss
@@ -135,7 +128,7 @@ func (syncer *Syncer) watchChanges(md *source.Metadata, listed sourceloss.Topics
 		}
 	}
 	lost := w.turnover.Observe(askedAt, listed, func(name string) bool { return !uncounted[name] && filter.Topic(name) })
-	if isLost || image.FeatureLevel(meta.FeatureMetadata) < meta.LevelRecorded { // nothing is set aside then
+	if isLost {
 		w.turnover.Forget()
 		return nil
 	}
@@ -200,16 +193,9 @@ func (syncer *Syncer) endLoss(ctx context.Context) error {
 	}
 	return link.Update(ctx, link.Name, func(rec *meta.MirrorRecord) error {
 		rec.SourceLoss = nil
-		syncer.noteEndOfHold(rec)
+		rec.HoldEndedAt = link.Node.Now()
 		return nil
 	})
-}
-
-// noteEndOfHold gives what has been set aside its whole retention again.
-func (syncer *Syncer) noteEndOfHold(rec *meta.MirrorRecord) {
-	if node := syncer.link.Node; node.Image().FeatureLevel(meta.FeatureMetadata) >= meta.LevelRecorded {
-		rec.HoldEndedAt = node.Now()
-	}
 }
 
 // IsWiped asks the source whether it has lost its topics. Call it after reading what the

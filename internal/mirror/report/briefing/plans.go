@@ -1,5 +1,5 @@
 // Package briefing completes the findings of a preview or a result, from its typed notes, its other fields
-// and its plain messages. A node does that for each response, and the CLI for those of an older node.
+// and its plain messages. A node does that for each response.
 package briefing
 
 import (

@@ -196,7 +196,7 @@ func Assess(st *status.Status, scoped bool, r *Collector, image *meta.Image, nod
 	}
 	if r != nil && silent > 0 {
 		e.Notes = append(e.Notes, verdict.Note{Area: verdict.Groups, Level: verdict.Fail, Kind: verdict.Unproven, Fix: "tidemark cluster status",
-			Detail: phrase.Count(silent, "broker") + " here did not report (unreachable, or an older version)"})
+			Detail: phrase.Count(silent, "broker") + " here did not report"})
 	}
 	if onlyAtSource > 0 && st.State == status.StateStopped {
 		e.Notes = append(e.Notes, verdict.Note{Area: verdict.Data, Level: verdict.Fail, Summary: true, Fix: "tidemark mirror status " + st.Mirror,

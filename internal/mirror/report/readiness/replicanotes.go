@@ -129,9 +129,6 @@ func uncheckedFollowers(node host.Node, mirror string) []verdict.Note {
 	}
 	note := verdict.Note{Area: verdict.Replication, Level: verdict.Warn, Fix: "wait; that node's log has the cause if this persists",
 		Detail: fmt.Sprintf("%s: the replica on node %d has copied compaction gaps and has not been compared with its leader yet", phrase.Names(names), node.NodeID())}
-	if image.FeatureLevel(meta.FeatureMetadata) < meta.LevelRepair {
-		note.Fix = "tidemark cluster upgrade"
-	}
 	return []verdict.Note{note}
 }
 

@@ -29,9 +29,6 @@ func dial(env *host.Env, rec *meta.MirrorRecord, props map[string]string) (sourc
 // Plan checks that topics can be fenced, and changes nothing.
 func Plan(ctx context.Context, env *host.Env, rec *meta.MirrorRecord, props map[string]string, topics []string) (*meta.SourceFence, error) {
 	image, me := env.Node.Image(), env.Node.Me()
-	if image.FeatureLevel(meta.FeatureMetadata) < meta.LevelSourceState {
-		return nil, fmt.Errorf("it needs feature level %d; run `tidemark cluster upgrade`", meta.LevelSourceState)
-	}
 	if rec.SourceFence != nil {
 		return nil, fmt.Errorf("an earlier fence is still in place; remove it with `tidemark mirror unfence %s`", rec.Name)
 	}

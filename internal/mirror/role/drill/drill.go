@@ -155,8 +155,7 @@ func (svc *Service) planDrill(name string, r status.DrillRequest) (*drill, error
 func (svc *Service) isLeftOut(image *meta.Image, mirror string, t *meta.Topic) bool {
 	e, exists := image.Mirror(mirror)
 	first, _ := image.Partition(t.ID, 0)
-	return exists && e.Record.SourceLoss == nil && sourceloss.IsKept(nil, t.Record.Name, first) &&
-		svc.env.Past != nil && image.FeatureLevel(meta.FeatureMetadata) >= meta.LevelRecorded
+	return exists && e.Record.SourceLoss == nil && sourceloss.IsKept(nil, t.Record.Name, first) && svc.env.Past != nil
 }
 
 // lastingFault says why a topic cannot be forked, if another attempt would not help.

@@ -123,7 +123,7 @@ func (svc *Service) drillsHere() []peer.Outcome {
 }
 
 // oldDrillOf says which drill without a record of its own a topic is a fork of, as
-// programs made them below meta.LevelDrills: it is in the record of its first partition.
+// the earliest releases made them: it is in the record of its first partition.
 func oldDrillOf(image *meta.Image, t *meta.Topic) (drill string, made meta.PromotionRecord, ok bool) {
 	rec, _ := image.Partition(t.ID, 0)
 	if drill, _, ok = core.Forked(rec); !ok || t.Record.Drill != nil {

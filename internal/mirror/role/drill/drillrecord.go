@@ -29,7 +29,7 @@ func (svc *Service) freeDrillName(ctx context.Context, name string, dryRun bool)
 	image, me := svc.env.Node.Image(), svc.env.Node.Me()
 	e, taken := image.DrillEntry(name)
 	if !taken {
-		// Only for what it refuses: the level, and a registration that is over.
+		// Only for what it refuses: a registration that is over.
 		_, err := control.BeginDrill(image, meta.DrillRecord{Name: name}, me)
 		return drillRefusal(err)
 	}
@@ -59,7 +59,7 @@ func (svc *Service) freeDrillName(ctx context.Context, name string, dryRun bool)
 
 // drillRefusal gives refusals of core/control the kinds that verbs have.
 func drillRefusal(err error) error {
-	for _, kind := range []error{control.ErrDrillExists, control.ErrDrillLevel, control.ErrDrillOver} {
+	for _, kind := range []error{control.ErrDrillExists, control.ErrDrillOver} {
 		if errors.Is(err, kind) {
 			return fmt.Errorf("%w: %w", status.ErrState, err)
 		}

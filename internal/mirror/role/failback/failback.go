@@ -150,7 +150,7 @@ func (svc *Service) orderStart(ctx context.Context, name string) (start string, 
 			rec.Want, rec.StartID = meta.WantRunning, svc.env.IDs.Fresh()
 		}
 		start, rec.Cut = rec.StartID, svc.unspent(rec.Cut)
-		rec.FailedBack = svc.env.Node.Image().FeatureLevel(meta.FeatureMetadata) >= meta.LevelRouting
+		rec.FailedBack = true
 		return nil
 	})
 	return start, err
@@ -245,7 +245,6 @@ func (svc *Service) writeDue(ctx context.Context, changes []*host.Awaited, due [
 func (svc *Service) requestOf(p peer.Request, l host.LedPartition) core.StartRequest {
 	return core.StartRequest{
 		Mirror: p.Mirror, StartID: p.StartID, PlanID: p.Plans[l.Name.String()], Rollback: p.Rollback,
-		CountBegun: svc.env.Node.Image().FeatureLevel(meta.FeatureMetadata) >= meta.LevelDrills,
 	}
 }
 

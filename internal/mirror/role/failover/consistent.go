@@ -12,7 +12,6 @@ import (
 	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
-	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/peer"
 	"tidemark/internal/mirror/role/preview"
 	"tidemark/internal/mirror/status"
@@ -30,10 +29,6 @@ const sinceMost = types.Millis(600_000)
 
 // sinceMargin is added because transactions that cannot be ordered move the cut further back.
 const sinceMargin = types.Millis(60_000)
-
-// cutsMax bounds the partitions of one consistent failover below meta.LevelLargeRecords, where the
-// mirror's record is one value.
-const cutsMax = 50_000
 
 // consistent is a cut that was found.
 type consistent struct {
@@ -88,11 +83,6 @@ func (svc *Service) failoverConsistent(ctx context.Context, name string, order s
 		return status.Status{}, err
 	}
 	start := svc.env.StartOf(name)
-	if level := svc.env.Node.Image().FeatureLevel(meta.FeatureMetadata); level < meta.LevelCuts {
-		return status.Status{}, fmt.Errorf("a consistent failover needs %s %d, the cluster is at %d: "+
-			"tidemark cluster upgrade, or fail over with --no-consistent: %w",
-			meta.FeatureMetadata, meta.LevelCuts, level, status.ErrState)
-	}
 	left := svc.env.UnpromotedOf(name, topics)
 	if e, ok := svc.env.Node.Image().Mirror(name); ok && len(left) == 0 && len(topics) == 0 && e.Record.Want == meta.WantRunning {
 		// What it makes while it is being ordered to end would be promoted at its log ends.
@@ -226,7 +216,7 @@ func (svc *Service) findCutWithin(ctx context.Context, name string, topics []str
 	if r == nil {
 		return nil, fmt.Errorf("mirror %s is not running on this node: %w", name, status.ErrState)
 	}
-	isKept := r.ignoredByLookBack()
+	isKept := r.history.KeptCopies()
 	p := peer.Request{Mirror: name, Topics: topics, StartID: svc.env.StartOf(name), Since: -1, Earliest: true, Depth: depth}
 	before := svc.env.Node.Now()
 	seen, err := svc.askTxns(ctx, p)
@@ -245,17 +235,13 @@ func (svc *Service) findCutWithin(ctx context.Context, name string, topics []str
 	if slices.ContainsFunc(looks, isNewLeader) || lookBack(c.facts, isKept) < p.Since { // the first round missed a partition
 		return nil, electionPending{fmt.Errorf("mirror %s: a leader has changed: %w", name, status.ErrState)}
 	}
-	if len(c.facts) > cutsMax && svc.env.Node.Image().FeatureLevel(meta.FeatureMetadata) < meta.LevelLargeRecords {
-		return nil, fmt.Errorf("mirror %s: a consistent failover is limited to %d partitions and %d are selected: run `tidemark cluster upgrade`, or select fewer with --topic: %w",
-			name, cutsMax, len(c.facts), mirrorconfig.ErrSpec)
-	}
 	found, groups, err := r.history.Decide(c.facts)
 	if err != nil {
 		return nil, fmt.Errorf("mirror %s: %w: %w", name, err, status.ErrState)
 	}
 	c.cuts, c.rollbacks, c.completions = found.Ends, found.Rollbacks, found.Completions
 	c.groups = groups
-	if len(topics) > 0 || svc.env.Node.Image().FeatureLevel(meta.FeatureMetadata) < meta.LevelRecorded {
+	if len(topics) > 0 {
 		isKept = func(types.TopicPartition) bool { return false }
 	}
 	c.id = c.idWithout(isKept)
@@ -360,10 +346,7 @@ func lookBack(facts []core.TxnFacts, ignore func(types.TopicPartition) bool) typ
 // writeCut puts the cut into the mirror's record, with the order to fail over if it is for the whole mirror.
 func (svc *Service) writeCut(ctx context.Context, name string, topics []string, start string, c *consistent) error {
 	image := svc.env.Node.Image()
-	cut := &meta.ConsistentCut{ID: c.id, At: svc.env.Node.Now(), Offsets: map[string][]types.Offset{}}
-	if image.FeatureLevel(meta.FeatureMetadata) >= meta.LevelSourceState {
-		cut.Groups = c.groups
-	}
+	cut := &meta.ConsistentCut{ID: c.id, At: svc.env.Node.Now(), Offsets: map[string][]types.Offset{}, Groups: c.groups}
 	cut.Completed = completedByTopicID(image, c.completions)
 	included := make(map[types.TopicPartition]bool, len(c.facts))
 	for i := range c.facts {

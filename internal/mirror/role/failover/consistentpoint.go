@@ -94,7 +94,7 @@ func (svc *Service) txnsHere(ctx context.Context, p peer.Request) ([]peer.Outcom
 	}
 	list := svc.env.LedHere(svc.env.Node.Image(), p.IsOf)
 	if p.Earliest && copiers != nil {
-		isKept := r.ignoredByLookBack()
+		isKept := r.history.KeptCopies()
 		list = copiers.Earliest(list, func(l host.LedPartition) bool { return isKept(l.Name) })
 	}
 	out := make([]peer.Outcome, len(list))

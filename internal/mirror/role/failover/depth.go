@@ -3,7 +3,6 @@ package failover
 import (
 	"slices"
 
-	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/types"
 )
@@ -27,13 +26,4 @@ func (c *consistent) mayImproveWithDepth() bool {
 		}
 	}
 	return false
-}
-
-// ignoredByLookBack returns a test for the partitions that do not lengthen a search, however long ago they
-// were seen complete. All nodes must agree on those, and older versions ignore none.
-func (pr *Promoter) ignoredByLookBack() func(types.TopicPartition) bool {
-	if pr.link.Node.Image().FeatureLevel(meta.FeatureMetadata) < meta.LevelLongRunning {
-		return func(types.TopicPartition) bool { return false }
-	}
-	return pr.history.KeptCopies()
 }

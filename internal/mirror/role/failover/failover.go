@@ -76,7 +76,7 @@ func (svc *Service) Promote(ctx context.Context, p peer.Request, usable func()) 
 	st.Findings = slices.Concat(note.Outcome.Of("promoted").For(st.Message[0]), partitionFindings(st.Partitions),
 		note.Detail.Of("partition").For(st.Message[1:]...))
 	st.Add(unfinishedFindings(st.Partitions, faults))
-	st.Add(coordinatorFindings(svc.env.Node.Image()), svc.streamsFindings(name))
+	st.Add(coordinatorFindings(svc.env.Node.Image()))
 	st.Add(note.Warning.Of("source-reopened").For(svc.returningWords(name, p.StartID)...))
 	svc.env.Logger.Info("failed over", "mirror", name, "partitions", len(st.Partitions), "incomplete", len(faults), "says", strings.Join(st.Message, " "))
 	return st, nil

@@ -41,7 +41,7 @@ func isPromotedPlainly(image *meta.Image, mirror *meta.MirrorRecord, t *meta.Top
 		if rec == nil || !rec.Writable || rec.Mirror == nil || len(rec.Promotions) == 0 {
 			continue
 		}
-		// Below feature level 6, only the newest consistent point is on record.
+		// Releases before 0.3.0 recorded only the newest consistent point.
 		if !rec.Promotions[len(rec.Promotions)-1].Consistent && !host.InCut(mirror, p.ID, rec.Mirror.StartID) {
 			return true
 		}

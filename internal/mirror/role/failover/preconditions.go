@@ -97,20 +97,6 @@ func coordinatorFindings(image *meta.Image) (notes []note.Note) {
 	return notes
 }
 
-// streamsFindings names the groups whose applications stop, because the cluster's feature level is too low.
-func (svc *Service) streamsFindings(mirror string) []note.Note {
-	promoter := svc.promoterOf(mirror)
-	if promoter == nil {
-		return nil
-	}
-	groups := promoter.groups.UnservedStreamsGroups()
-	if len(groups) == 0 {
-		return nil
-	}
-	return note.Warning.Of("streams-groups").For(fmt.Sprintf("Streams groups are not served at this feature level. "+
-		"Run `tidemark cluster upgrade`, and restart the applications of these groups: %s.", phrase.Names(groups)))
-}
-
 // partlyFailedBack finds the topics of which a failback has taken only some partitions. It has truncated
 // those, while the others still have their parts of the same transactions.
 func partlyFailedBack(image *meta.Image, mirror string, topics []string) []obstacle {

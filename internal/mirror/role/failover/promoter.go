@@ -38,8 +38,6 @@ type Promoter struct {
 
 	// told holds the epochs of the promotions that have an event. The promotion lock guards it.
 	told map[types.TopicPartition]types.LeaderEpoch
-	// coverages holds meta.Coverage by promotionID, below meta.LevelSourceState.
-	coverages sync.Map
 	// settled is the last metadata revision at which afterPromotion succeeded for the whole mirror.
 	settled atomic.Int64
 	// usable is the last mirror generation for which this node got ready for applications.
@@ -309,7 +307,6 @@ func (pr *Promoter) preparePromotion(ctx context.Context, p *promoting, chooser 
 		}
 		req := core.PromoteRequest{
 			TimelineID: pr.link.IDs.Fresh(), Step: pr.link.Settings().PromotionStep, Now: cmp.Or(p.frozenAt, pr.link.Node.Now()),
-			TellsMadeAgain: pr.link.Node.Image().FeatureLevel(meta.FeatureMetadata) >= meta.LevelAttempts,
 		}
 		if rec != nil {
 			req.Saved = pr.link.Node.Image().NewerSourceOffsets(p.id, rec.Mirror)
@@ -324,7 +321,7 @@ func (pr *Promoter) preparePromotion(ctx context.Context, p *promoting, chooser 
 		if err != nil || done.Outcome == core.AlreadyPromoted {
 			return err
 		}
-		if n := len(done.Record.Promotions); n > 0 && pr.link.Node.Image().FeatureLevel(meta.FeatureMetadata) >= meta.LevelSourceFacts {
+		if n := len(done.Record.Promotions); n > 0 {
 			done.Record.Promotions[n-1].Consistent = req.At != nil
 			done.Record.Promotions[n-1].KeepsTombstones = pr.keepsTombstones(rec, o.Topic())
 		}
@@ -334,7 +331,9 @@ func (pr *Promoter) preparePromotion(ctx context.Context, p *promoting, chooser 
 		done.Record.CompletedTransactions = pr.completed(p, c, o.Log(), req.At != nil, done.Record.KeptTransactions)
 		cov := c.Coverage(rec.Mirror, o.Log().View().LogStart)
 		cov.SourceDeleted = sourceloss.IsKept(pr.link.SourceLoss(), p.tp.Topic, rec)
-		pr.keepCoverage(p.id, &done.Record, cov)
+		if n := len(done.Record.Promotions); n > 0 {
+			done.Record.Promotions[n-1].Coverage = cov
+		}
 		p.held = done.Made.EndBefore > 0
 		if p.held { // as before any truncation (R20): this node may be the last to learn of the promotion
 			o.Hold(true)
@@ -384,8 +383,7 @@ func (pr *Promoter) keepsTombstones(rec *meta.PartitionRecord, topic config.Topi
 		return false
 	}
 	isLossless := pr.link.Record().SwitchedOver == rec.Mirror.StartID
-	isStored := pr.link.Node.Image().FeatureLevel(meta.FeatureMetadata) >= meta.LevelFaithful
-	return isStored && !isLossless && rec.Timelines.BeginsAtKafka()
+	return !isLossless && rec.Timelines.BeginsAtKafka()
 }
 
 // mayEnd refuses what was asked of an earlier start. A start is ordered in the

@@ -84,6 +84,9 @@ func (planner *Planner) addUnplanned(ctx context.Context, p *status.Preview, rec
 	}
 	defer done()
 	md, err := client.Metadata(ctx, nil)
+	if err == nil && md.Tidemark {
+		err = host.CheckPeerLevel(ctx, rec.Name, client)
+	}
 	if err != nil {
 		return err
 	}

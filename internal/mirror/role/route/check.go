@@ -147,8 +147,6 @@ func (s *Service) CheckMirror(ctx context.Context, rec *meta.MirrorRecord, sourc
 		return notes
 	}
 	switch why := obstacle(image, rec, nil); {
-	case image.FeatureLevel(meta.FeatureMetadata) < meta.LevelRouting:
-		notes = append(notes, note(verdict.Fail, "tidemark cluster upgrade", "%v", errLevel))
 	case why != "":
 		notes = append(notes, note(verdict.Warn, "fail over all of the source's mirrors", "a failover of this mirror alone would not move the addresses: %s", why))
 	case switchoverObstacle(image, rec) != "":

@@ -66,9 +66,6 @@ func lastSide(r *meta.Route) string {
 // obstacle says why an operation may not move the addresses, or "". returning lists the topics
 // of a return to Kafka; without any, the whole mirror is being promoted.
 func obstacle(image *meta.Image, rec *meta.MirrorRecord, returning []string) string {
-	if image.FeatureLevel(meta.FeatureMetadata) < meta.LevelRouting {
-		return errLevel.Error()
-	}
 	for other := range image.Mirrors() {
 		if other.ID == rec.Name || other.Record.SourceClusterID != rec.SourceClusterID {
 			continue

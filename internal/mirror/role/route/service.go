@@ -54,10 +54,7 @@ func New(d Deps) *Service {
 	return &Service{Deps: d, reserved: map[string]int{}, runs: map[string]*run{}, recovering: map[string]bool{}}
 }
 
-var (
-	errLevel     = fmt.Errorf("the route hook needs feature level %d (`tidemark cluster upgrade`)", meta.LevelRouting)
-	errUnchanged = errors.New("the route needs no change")
-)
+var errUnchanged = errors.New("the route needs no change")
 
 // Enabled reports whether this node has a hook.
 func (s *Service) Enabled() bool { return s.Config.Hook != "" }
@@ -212,8 +209,6 @@ func (s *Service) chooseTarget(image *meta.Image, rec *meta.MirrorRecord, to str
 		return "", fmt.Errorf("%w: the target must be source or standby, not %q", mirrorconfig.ErrSpec, to)
 	case !s.Enabled():
 		return "", fmt.Errorf("broker %d has no route hook: %w; set mirror.route.hook in its configuration and restart it", s.Node.Me().ID, status.ErrState)
-	case image.FeatureLevel(meta.FeatureMetadata) < meta.LevelRouting:
-		return "", fmt.Errorf("%w: %w", errLevel, status.ErrState)
 	case rec.Route != nil && rec.Route.Target == meta.RouteCut && !s.isAbandoned(image, rec):
 		return "", fmt.Errorf("mirror %s: an operation on broker %d has cut the addresses and will move them: %w; let it finish or cancel it", rec.Name, rec.Route.Broker, status.ErrState)
 	case to != "":

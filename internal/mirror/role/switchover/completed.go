@@ -29,7 +29,7 @@ func (s *sides) reportCompleted(ctx context.Context, partitions []switched) []st
 			err = errors.Join(err, fmt.Errorf("%s: %s", f.TopicPartition, f.Fault))
 		}
 	}
-	if err == nil || isUnknownVerb(err) {
+	if err == nil {
 		return nil
 	}
 	return []string{fmt.Sprintf("The old primary has not learned that the switchover completed, so it does not send its clients here yet (%s). Run the switchover again.", firstLines(err.Error()))}
@@ -58,10 +58,10 @@ func (svc *Service) repeatCompleted(ctx context.Context, rec *meta.MirrorRecord)
 }
 
 // completeFence marks a fence as final if it is the one of the switchover q.
-func completeFence(q *asked, level int16) func(*meta.PartitionRecord) (meta.PartitionRecord, error) {
+func completeFence(q *asked) func(*meta.PartitionRecord) (meta.PartitionRecord, error) {
 	return func(rec *meta.PartitionRecord) (meta.PartitionRecord, error) {
 		next := rec.Clone()
-		if level >= meta.LevelRouting && q.holdsFence(rec) {
+		if q.holdsFence(rec) {
 			fence := *rec.Fence
 			fence.Completed, next.Fence = true, &fence
 		}

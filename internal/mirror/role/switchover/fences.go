@@ -28,7 +28,7 @@ const (
 	askReopen = "reopen"
 	// askFenceQuiet is a fence while clients are still connected. Only a source that makes their writes wait accepts it.
 	askFenceQuiet = "fence-quiet"
-	// askTakeBack is reopen of a fence that names an attempt: an older program doesn't know it.
+	// askTakeBack is reopen of a fence that names an attempt.
 	askTakeBack = "take-back"
 	askReverse  = "reverse"
 	askSettle   = "end-transactions"
@@ -60,17 +60,11 @@ func (svc *Service) ServeSource(ctx context.Context, what string, body []byte) (
 		return svc.settleSource(ctx, &q)
 	}
 	image := svc.env.Node.Image()
-	if what == askFenceQuiet && image.FeatureLevel(meta.FeatureMetadata) < meta.LevelRouting {
-		return nil, wire.Errorf(wire.ErrPolicyViolation, "%s needs feature level %d", what, meta.LevelRouting)
-	}
 	_, hasTxns := image.TopicByName(transactions.StateTopic)
-	f := meta.Fence{ClusterID: q.ClusterID, StartID: q.StartID, At: svc.env.Node.Now()}
-	if image.FeatureLevel(meta.FeatureMetadata) >= meta.LevelAttempts {
-		f.Attempt = q.Attempt
-	}
+	f := meta.Fence{ClusterID: q.ClusterID, StartID: q.StartID, At: svc.env.Node.Now(), Attempt: q.Attempt}
 	change := fenceChange(what, f)
 	if what == askComplete {
-		change = completeFence(&q, image.FeatureLevel(meta.FeatureMetadata))
+		change = completeFence(&q)
 	}
 	var out []fenced
 	var ids []meta.PartitionID

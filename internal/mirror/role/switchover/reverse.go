@@ -40,7 +40,7 @@ func (s *sides) reversal() *asked {
 }
 
 // mayReverse refuses a switchover with a reverse direction that the old side says it
-// can't take. An old side of an older version can't say; then it shows afterwards.
+// can't take.
 func (s *sides) mayReverse(ctx context.Context) error {
 	if !s.svc.env.Secured || !s.tidemark {
 		return nil

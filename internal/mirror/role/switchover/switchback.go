@@ -16,7 +16,6 @@ import (
 	"tidemark/internal/mirror/role/aclfence"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/protocol/source"
-	"tidemark/internal/protocol/wire"
 )
 
 // A switchover that fails, or whose node dies, is given up in the mirror's record, and
@@ -45,12 +44,12 @@ func (svc *Service) isSwitching(name string) bool {
 }
 
 // begin writes the switchover's attempt into the mirror's record, before anything is
-// closed. Below meta.LevelAttempts, and where nothing can be fenced, there is none.
+// closed. Where nothing can be fenced, there is none.
 func (s *sides) begin(ctx context.Context) error {
 	s.began, s.beganAt = s.svc.holder(), s.svc.env.Node.Now()
 	s.svc.switches(s.name, 1)
 	image := s.svc.env.Node.Image()
-	if !s.tidemark || image.FeatureLevel(meta.FeatureMetadata) < meta.LevelAttempts {
+	if !s.tidemark {
 		return nil
 	}
 	return s.svc.env.Update(ctx, s.name, func(rec *meta.MirrorRecord) error {
@@ -98,9 +97,7 @@ func (s *sides) order(ctx context.Context) error {
 		if adoption.RecordsSwitchover(s.svc.env.Node.Image(), rec) {
 			next.SwitchedOver = rec.StartID
 		}
-		if s.svc.env.Node.Image().FeatureLevel(meta.FeatureMetadata) >= meta.LevelCheckedPlans {
-			next.NotSwitched = s.notSwitched()
-		}
+		next.NotSwitched = s.notSwitched()
 		*rec = next
 		return nil
 	})
@@ -134,7 +131,7 @@ func (s *sides) ordered(rec *meta.MirrorRecord) (meta.MirrorRecord, error) {
 		out.Want, out.Cut = meta.WantStopped, nil
 		return out, nil
 	case s.attempt.IsZero():
-		return meta.MirrorRecord{}, &core.Refusal{Reason: core.StaleRequest, Detail: "this node's registration or the cluster's feature level changed during the switchover"}
+		return meta.MirrorRecord{}, &core.Refusal{Reason: core.StaleRequest, Detail: "this node's registration changed during the switchover"}
 	}
 	return core.OrderSwitchover(rec, s.attempt, s.svc.holder())
 }
@@ -227,9 +224,6 @@ func (svc *Service) takeBack(ctx context.Context, link *host.Link, given *meta.S
 	}
 	opened, unnamed := 0, false
 	answers, err := s.askAbout(ctx, s.list, askTakeBack)
-	if isUnknownVerb(err) {
-		unnamed, err = true, nil
-	}
 	for _, f := range answers {
 		switch reason, _ := core.ReasonOf(f.Fault); {
 		case f.Fault == "" && f.Opened:
@@ -253,8 +247,8 @@ func (svc *Service) takeBack(ctx context.Context, link *host.Link, given *meta.S
 			given.StartID, given.At))}
 	if unnamed {
 		e.Kind, e.Message = eventlog.SourceLeftClosed, fmt.Sprintf("mirror %s: the switchover on broker %d was interrupted "+
-			"before this cluster took over, and the source's version "+
-			"or feature level cannot lift the fence automatically: run `tidemark mirror reopen` there", link.Name, began)
+			"before this cluster took over, and the source has a fence "+
+			"that an earlier release set: run `tidemark mirror reopen` there", link.Name, began)
 	}
 	svc.env.Logger.Info("finished cleaning up an interrupted switchover", "mirror", link.Name, "attempt", given.Attempt.Number, "opened", opened)
 	svc.env.Emit(e)
@@ -319,11 +313,4 @@ func (s *sides) findClosed(ctx context.Context) (left error, err error) {
 // alone, so that asking for too many does no harm.
 func mayBeClosed(rec *meta.PartitionRecord, mirror, source string) bool {
 	return rec != nil && rec.IsMirror() && (rec.Mirror.Name == mirror || source != "" && rec.Mirror.SourceClusterID == source)
-}
-
-// isUnknownVerb reports whether a source refused the verb because it is of a program that
-// doesn't know it: such a one takes it for a part that its own brokers ask for.
-func isUnknownVerb(err error) bool {
-	var refused *source.Error
-	return errors.As(err, &refused) && refused.Code == source.Code(wire.ErrClusterAuthorizationFailed)
 }

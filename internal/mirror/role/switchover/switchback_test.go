@@ -14,7 +14,6 @@ import (
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/protocol/source"
-	"tidemark/internal/protocol/wire"
 	"tidemark/internal/testkit/asserttest"
 	"tidemark/internal/testkit/mirrortest"
 )
@@ -100,23 +99,17 @@ func TestASwitchoverThatWasGivenUpOrdersNothing(t *testing.T) {
 	}
 }
 
-// TestASourceThatKnowsNoAttempts stays closed until its operator opens it, and that is told.
-func TestASourceThatKnowsNoAttempts(t *testing.T) {
-	for name, answer := range map[string]any{
-		"an older program": &source.Error{Kind: source.ErrAnswer, Code: source.Code(wire.ErrClusterAuthorizationFailed)},
-		"an older level":   []fenced{{TopicPartition: types.TopicPartition{Topic: "t"}, Fault: "FENCE_UNNAMED: it names no attempt"}},
-	} {
-		src, _, s := newAttempt(t)
-		src.answers[askTakeBack] = []any{answer}
-		s.end() // nobody works at it any more
-		s.svc.FinishRollback(t.Context(), s.link)
-		if s.state(t) != meta.SwitchOver || !slices.Equal(src.asked, []string{askTakeBack}) {
-			t.Errorf("%s: the switchover is %q, and the source was asked to %v", name, s.state(t), src.asked)
-		}
-		list := s.svc.env.Journal.List()
-		if len(list) != 1 || list[0].Kind != eventlog.SourceLeftClosed || !strings.Contains(list[0].Message, "tidemark mirror reopen") {
-			t.Errorf("%s: it tells %+v", name, list)
-		}
+func TestAFenceWithoutAnAttemptIsLeftToTheOperator(t *testing.T) {
+	src, _, s := newAttempt(t)
+	src.answers[askTakeBack] = []any{[]fenced{{TopicPartition: types.TopicPartition{Topic: "t"}, Fault: "FENCE_UNNAMED: no attempt"}}}
+	s.end() // nobody works at it any more
+	s.svc.FinishRollback(t.Context(), s.link)
+	if s.state(t) != meta.SwitchOver || !slices.Equal(src.asked, []string{askTakeBack}) {
+		t.Errorf("the switchover is %q, and the source was asked to %v", s.state(t), src.asked)
+	}
+	list := s.svc.env.Journal.List()
+	if len(list) != 1 || list[0].Kind != eventlog.SourceLeftClosed || !strings.Contains(list[0].Message, "tidemark mirror reopen") {
+		t.Errorf("it reports %+v", list)
 	}
 }
 

@@ -7,11 +7,9 @@ import (
 	"time"
 
 	"tidemark/internal/base/clock"
-	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/status"
-	"tidemark/internal/mirror/txn/exactlyonce"
 	"tidemark/internal/protocol/source"
 )
 
@@ -88,14 +86,6 @@ func (s *sides) syncGroups(ctx context.Context, drained map[types.TopicPartition
 			return fmt.Errorf("group offsets: %w", err)
 		}
 	}
-}
-
-// groupWarnings reports a last sync that older nodes could not take part in.
-func (s *sides) groupWarnings() []string {
-	if s.svc.env.Node.Image().FeatureLevel(meta.FeatureMetadata) >= meta.LevelSourceState {
-		return nil
-	}
-	return []string{fmt.Sprintf("Groups coordinated by other nodes have the offsets of their last periodic sync, because %v.", exactlyonce.ErrLevelTooLow)}
 }
 
 // stillDrained fails if an unfenced source took records, to which the copied offsets may belong.

@@ -139,7 +139,7 @@ func (svc *Service) Switchover(ctx context.Context, name string, r status.Switch
 	st.Add(note.Fix.Of("not-completed").For(s.reportCompleted(ctx, s.list)...),
 		note.Warning.Of("open-transactions").For(slices.Concat(s.abortedWords(), s.strandedWords())...),
 		note.Outcome.Of("fence").Says("The ACL fence stays at Kafka until you return or unfence.").For(s.aclFenceKept()...),
-		note.Warning.Of("stale-offsets").For(s.groupWarnings()...), s.lateWrites(ctx, ends))
+		s.lateWrites(ctx, ends))
 	reportNotSwitched(&st, s.notSwitched())
 	if r.Reverse {
 		st.Message = append(st.Message, s.reverse(ctx))
@@ -281,7 +281,10 @@ func (svc *Service) newSwitch(ctx context.Context, name string, r status.Switcho
 	if err := host.IsPresent(s.link.Record(), r.StartID); err != nil {
 		return nil, err
 	}
-	return s, s.find(ctx)
+	if err := s.find(ctx); err != nil || !s.tidemark {
+		return s, err
+	}
+	return s, host.CheckPeerLevel(ctx, name, s.link.Client)
 }
 
 // errNothingLeft says that another verb has promoted everything meanwhile.

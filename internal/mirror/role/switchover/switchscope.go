@@ -47,7 +47,7 @@ func (s *sides) keptPlan() []string {
 	if len(s.kept) == 0 {
 		return nil
 	}
-	if len(s.list) > 0 && s.svc.env.Node.Image().FeatureLevel(meta.FeatureMetadata) >= meta.LevelRecorded {
+	if len(s.list) > 0 {
 		return []string{fmt.Sprintf("The kept copies of deleted topics (%s) would be set aside.",
 			phrase.Count(len(s.kept), "partition"))}
 	}

@@ -65,12 +65,10 @@ func (s *sides) endTransactions(ctx context.Context) error {
 		return err
 	}
 	q := &asked{ClusterID: s.svc.env.Node.ClusterID(), StartID: s.start, Attempt: s.attempt}
-	if opentxns.Stores(s.svc.env.Node.Image()) {
-		q.Spare = new(mirrorconfig.TransactionNames(s.link.Settings()))
-		q.Spare.Abort = "(?:" + q.Spare.Abort + ")"
-		for _, id := range s.repeatable {
-			q.Spare.Abort += "|" + regexp.QuoteMeta(id)
-		}
+	q.Spare = new(mirrorconfig.TransactionNames(s.link.Settings()))
+	q.Spare.Abort = "(?:" + q.Spare.Abort + ")"
+	for _, id := range s.repeatable {
+		q.Spare.Abort += "|" + regexp.QuoteMeta(id)
 	}
 	for _, p := range s.list {
 		q.add(p)

@@ -50,7 +50,6 @@ var (
 	errOff     = errors.New("mirror.transaction.sample.ms turns reading the source's " + transactions.StateTopic + " off")
 	errLoading = errors.New("this node has not finished reading the source's " + transactions.StateTopic)
 	errHidden  = errors.New("the source has transactions but does not show " + transactions.StateTopic)
-	errLevel   = fmt.Errorf("the cluster's %s is below %d", meta.FeatureMetadata, meta.LevelAdoption)
 )
 
 // Follower keeps one mirror's view of the source's transactional ids on this node.
@@ -201,10 +200,7 @@ func (f *Follower) sleep(d time.Duration) bool {
 
 // disabled returns why the source is not read, or nil.
 func (f *Follower) disabled() error {
-	switch {
-	case f.link.Node.Image().FeatureLevel(meta.FeatureMetadata) < meta.LevelAdoption:
-		return errLevel
-	case f.link.Settings().TransactionSampleMs <= 0:
+	if f.link.Settings().TransactionSampleMs <= 0 {
 		return errOff
 	}
 	return nil
@@ -339,8 +335,7 @@ func (f *Follower) finish(g *generation) {
 // save writes the checkpoint if it has changed, and either now is set or a save is due.
 func (f *Follower) save(g *generation, now bool) {
 	ctx := f.link.Ctx
-	g.checkpoint.Snapshots = f.link.Node.Image().FeatureLevel(meta.FeatureMetadata) < meta.LevelLongRunning
-	changed, started := g.reader.Unsaved(g.checkpoint)
+	changed, started := g.reader.Unsaved()
 	interval := saveEvery
 	if started {
 		interval = saveStartsEvery
@@ -369,8 +364,6 @@ func (f *Follower) note() {
 		why = g.readErr
 	}
 	switch {
-	case errors.Is(why, errLevel):
-		n.Detail, n.Fix = "transactional producers must restart after a failover: "+why.Error(), "tidemark cluster upgrade"
 	case why != nil:
 		n.Detail, n.Fix = "an older instance of a transactional id may not stay fenced after a failover, and no retried commit can succeed: "+why.Error(), f.fixFor(why)
 		if errors.Is(why, txnlog.ErrDenied) {

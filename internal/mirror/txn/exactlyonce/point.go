@@ -1,11 +1,8 @@
 package exactlyonce
 
 import (
-	"encoding/json"
-	"fmt"
 	"slices"
 
-	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/phrase"
@@ -15,9 +12,6 @@ import (
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/status"
 )
-
-// maxRestoreBytes bounds the offsets below meta.LevelLargeRecords, where the mirror's record is one value.
-const maxRestoreBytes = control.DefaultBytes * 3 / 4
 
 // Decide finds the consistent point in this node's history: an end offset for each of facts,
 // and the consumer offsets that match them. The copy of a deleted topic is promoted whole and
@@ -42,7 +36,7 @@ func (h *History) Decide(facts []core.TxnFacts) (cuts core.Cuts, groups meta.Cut
 
 // Completions returns the commit markers that a failover without a consistent point writes to a partition.
 func (h *History) Completions(f *core.TxnFacts) []core.Completion {
-	if len(f.Open) == 0 || !h.completes() {
+	if len(f.Open) == 0 {
 		return nil
 	}
 	reader := h.reader.Load()
@@ -52,10 +46,6 @@ func (h *History) Completions(f *core.TxnFacts) []core.Completion {
 	reader.Refine(f)
 	// Without its offsets, the application repeats the transaction.
 	return slices.DeleteFunc(core.Completions(f, h.commits), func(c core.Completion) bool { return reader.HasOpenOffsets(c.Producer) })
-}
-
-func (h *History) completes() bool {
-	return h.link.Node.Image().FeatureLevel(meta.FeatureMetadata) >= meta.LevelRealEpochs
 }
 
 // DeferredStarts returns the source's log starts that were held back for a failover, and that its point does not need.
@@ -98,7 +88,7 @@ func (h *History) decide(facts []core.TxnFacts) (cuts core.Cuts, groups meta.Cut
 	var point txnhistory.Point
 	var refusal *core.Refusal
 	state := h.withoutReader()
-	evidence := core.Evidence{Commits: h.commits, Completes: h.completes(), Rules: h.link.Rules.Point}
+	evidence := core.Evidence{Commits: h.commits, Rules: h.link.Rules.Point}
 	if reader := h.current(); reader != nil {
 		point, state, refusal = reader.Point(facts, evidence)
 	} else {
@@ -113,14 +103,7 @@ func (h *History) decide(facts []core.TxnFacts) (cuts core.Cuts, groups meta.Cut
 	}
 	groups = h.groupsAt(facts, point)
 	groups.Warnings = append(groups.Warnings, h.unrestored(facts, groups)...)
-	if h.link.Node.Image().FeatureLevel(meta.FeatureMetadata) >= meta.LevelLargeRecords {
-		return point.Cuts, groups, nil
-	}
-	raw, err := json.Marshal(groups)
-	if len(raw) > maxRestoreBytes {
-		return cuts, groups, fmt.Errorf("%d transactional offsets are too many for one consistent failover: run `tidemark cluster upgrade`, or fail over each application's topics separately with --topic", len(point.Offsets))
-	}
-	return point.Cuts, groups, err
+	return point.Cuts, groups, nil
 }
 
 // unrestored warns of transactional groups for which the point has no offsets, because the

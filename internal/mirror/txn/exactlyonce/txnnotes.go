@@ -19,17 +19,11 @@ import (
 
 // What check and failover report about exactly-once applications.
 
-// ErrLevelTooLow means that the feature level does not cover consumer offsets yet.
-var ErrLevelTooLow = fmt.Errorf("the cluster's %s is below %d", meta.FeatureMetadata, meta.LevelSourceState)
-
 // offsetsLogLag is how far the reader may be behind before it is reported.
 const offsetsLogLag types.Millis = 30_000
 
 // uncovered returns why a consistent failover would not include consumer offsets, or nil.
 func (h *History) uncovered(s offsetlog.State) error {
-	if h.link.Node.Image().FeatureLevel(meta.FeatureMetadata) < meta.LevelSourceState {
-		return ErrLevelTooLow
-	}
 	if h.copiers.SourceIsMirror() {
 		return errors.New("the source is itself a mirror, and its offsets are not part of transactions")
 	}
@@ -108,8 +102,6 @@ func (h *History) fixFor(why error) string {
 		return h.link.Client.Config().GrantCommand("Read", source.TopicResource(txnhistory.OffsetsTopic))
 	case errors.Is(why, offsetlog.ErrHidden):
 		return "accept this finding if exactly-once applications can bear repeated records after a crash"
-	case errors.Is(why, ErrLevelTooLow):
-		return "tidemark cluster upgrade"
 	case errors.Is(why, errHistoryOff):
 		return "tidemark mirror alter " + h.link.Name + " --config mirror.transaction.sample.ms=250"
 	}

@@ -16,7 +16,6 @@ import (
 // Chooser decides for the partitions of one promotion, or of its preview. It is safe for concurrent use.
 type Chooser struct {
 	policy    adoption.Policy
-	stores    bool
 	instances adopter.Instances
 
 	mu sync.Mutex
@@ -27,19 +26,14 @@ type Chooser struct {
 // Chooser returns one with what this node knows now. With final, it waits for a switchover's last read of the source.
 func (s *Service) Chooser(ctx context.Context, rec *meta.MirrorRecord, final bool) (*Chooser, error) {
 	instances, err := s.d.Producers.Instances(ctx, rec.Name, final)
-	return &Chooser{policy: s.d.Producers.Policy(rec), stores: Stores(s.d.Node.Image()), instances: instances, notKept: map[types.TopicPartition][]string{}}, err
-}
-
-// Stores reports whether the cluster's feature level lets a promotion keep transactions.
-func Stores(image *meta.Image) bool {
-	return image.FeatureLevel(meta.FeatureMetadata) >= meta.LevelCheckedPlans
+	return &Chooser{policy: s.d.Producers.Policy(rec), instances: instances, notKept: map[types.TopicPartition][]string{}}, err
 }
 
 // treat decides about one open transaction, after some of its partition have been kept.
 func (c *Chooser) treat(producer types.ProducerID, epoch int16, kept int) (id string, reason adoption.Reason) {
 	id, in := c.instances(producer)
 	reason = c.policy.Treat(adoption.Producer{TransactionalID: id, ProducerID: producer, Epoch: epoch}, in)
-	if reason.Keeps() && (!c.stores || kept >= adoption.KeptMax) {
+	if reason.Keeps() && kept >= adoption.KeptMax {
 		reason = adoption.NotStored
 	}
 	return id, reason

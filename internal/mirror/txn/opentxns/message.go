@@ -82,8 +82,8 @@ func summary(list status.OpenTransactions, op Operation) (notes []note.Note) {
 	say(note.Loss.Of("unknown-id"),
 		"A Flink job among these would lose output; let the mirror read the source's __transaction_state (see "+
 			"`tidemark mirror check "+list.Mirror+"`): %s.", because(adoption.UnknownID))
-	say(note.Loss.Of("not-kept"), "These would lose output, because keeping them needs `tidemark cluster upgrade`, "+
-		"or their partitions have too many: %s.", because(adoption.NotStored))
+	say(note.Loss.Of("not-kept"), "These would lose output, because their partitions have too many: %s.",
+		because(adoption.NotStored))
 	if len(notes) > 0 {
 		notes = append(notes,
 			note.Detail.Of("transactions").For(fmt.Sprintf("`tidemark mirror transactions %s` lists them all.", list.Mirror))...)

@@ -18,9 +18,6 @@ const opReexamine = "reexamine-transaction"
 func (s *Service) Reexamine(
 	ctx context.Context, leader types.BrokerID, tp types.TopicPartition, id types.ProducerID,
 ) (bool, error) {
-	if s.d.Node.Image().FeatureLevel(meta.FeatureMetadata) < meta.LevelLongRunning {
-		return false, nil // the leader may not know the operation
-	}
 	req := peer.Request{Settle: []types.TopicPartition{tp}, Producer: &adoption.Producer{ProducerID: id}}
 	open, err := s.d.Peers.Ask(ctx, []types.BrokerID{leader}, opReexamine, req, peer.QueryTimeout)
 	return len(open) > 0, err

@@ -91,10 +91,6 @@ func New(d Deps) *Finder {
 	return f
 }
 
-func isEnabled(image *meta.Image) bool {
-	return image.FeatureLevel(meta.FeatureMetadata) >= meta.LevelLongRunning
-}
-
 func (f *Finder) interval() time.Duration {
 	return time.Duration(f.d.Config.Mirror.HistoryIntervalMs) * time.Millisecond
 }
@@ -115,7 +111,7 @@ func (f *Finder) Run(ctx context.Context) {
 			return gone
 		})
 		for e := range image.Mirrors() {
-			wanted := isEnabled(image) && e.Record.Want == meta.WantRunning && f.d.History.IsOn(e.ID)
+			wanted := e.Record.Want == meta.WantRunning && f.d.History.IsOn(e.ID)
 			if wanted && !clock.Now(ctx).Before(f.mirrors[e.ID].due) {
 				f.refresh(ctx, e.ID)
 			}
@@ -168,7 +164,7 @@ func (f *Finder) isTransactional(mirror string) bool {
 }
 
 // Await returns a new point. It waits briefly for one that has all records up to a time, and all transactions up to
-// now. It does not wait again while the source is away. The caller has checked the feature level.
+// now. It does not wait again while the source is away.
 func (f *Finder) Await(ctx context.Context, mirror string, since types.Millis) restorepoint.Point {
 	transactional := f.isTransactional(mirror)
 	if transactional {
@@ -197,7 +193,7 @@ func (f *Finder) Await(ctx context.Context, mirror string, since types.Millis) r
 // Settle gives the history a point with the transactions up to now, unless the mirror is large.
 func (f *Finder) Settle(ctx context.Context, mirror string) {
 	image := f.d.Node.Image()
-	if !isEnabled(image) || !f.d.History.IsOn(mirror) || !f.isTransactional(mirror) {
+	if !f.d.History.IsOn(mirror) || !f.isTransactional(mirror) {
 		return
 	}
 	if n := len(partitionsOf(image, mirror)); n > 0 && n < partitionsPerInterval/10 {

@@ -55,7 +55,7 @@ func (f *Finder) ObserveOwn(ctx context.Context, connect func() *source.Client) 
 			continue
 		}
 		seen = image
-		switch needed := isEnabled(image) && hasTransactions(image) && len(own.Partitions()) > 0; {
+		switch needed := hasTransactions(image) && len(own.Partitions()) > 0; {
 		case needed && f.own.Load() == nil:
 			reader := offsetlog.Open(offsetlog.Options{Mirror: own, Client: connect()})
 			stop = reader.Start(ctx)

@@ -32,8 +32,6 @@ type Checkpoint struct {
 	File string
 	// Generation names the source and the mirror generation. A file of another one is ignored.
 	Generation string
-	// Snapshots has each save rewrite the whole file in the format that older releases read.
-	Snapshots bool
 }
 
 func (c Checkpoint) header(version int) []byte {
@@ -42,7 +40,6 @@ func (c Checkpoint) header(version int) []byte {
 
 // savedFile describes the checkpoint as it was last read or written.
 type savedFile struct {
-	isSnapshot bool
 	// size is 0 if nothing may be appended.
 	size int
 	// logEnd and compactions are those of the table at that time.
@@ -120,10 +117,10 @@ func (r *Reader) loadJournal(raw []byte, at int) (damage error) {
 }
 
 // Unsaved reports whether a Save would change the checkpoint, and whether an instance has started since the last.
-func (r *Reader) Unsaved(c Checkpoint) (changed, started bool) {
+func (r *Reader) Unsaved() (changed, started bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.changed || r.file.isSnapshot && !c.Snapshots, r.started
+	return r.changed, r.started
 }
 
 // Save makes the state durable. It does not block lookups, and must not run concurrently with Poll.
@@ -137,20 +134,13 @@ func (r *Reader) Save(c Checkpoint) error {
 		r.file.size = 0
 		return err
 	}
-	r.file = savedFile{isSnapshot: c.Snapshots, size: size, logEnd: len(r.ids.log), compactions: r.ids.compactions}
+	r.file = savedFile{size: size, logEnd: len(r.ids.log), compactions: r.ids.compactions}
 	r.changed, r.started = false, false
 	return nil
 }
 
 // write appends the changes, or replaces a file that is largely outdated. It returns where the next frame belongs.
 func (r *Reader) write(c Checkpoint) (size int, err error) {
-	if c.Snapshots {
-		raw, err := encodeSnapshot(c.header(snapshotVersion), r.progress, r.ids)
-		if err != nil {
-			return 0, err
-		}
-		return 0, c.replace(raw)
-	}
 	head, err := json.Marshal(frameHead{r.progress, len(r.ids.byID)})
 	if err != nil {
 		return 0, err

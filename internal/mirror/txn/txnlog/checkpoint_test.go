@@ -82,7 +82,6 @@ func TestCheckpointsMatchAMap(t *testing.T) {
 			"put":     func(t *rapid.T) { producer++; put(ids.Draw(t, "id"), &adoption.Instance{ProducerID: producer}) },
 			"remove":  func(t *rapid.T) { put(ids.Draw(t, "id"), nil) },
 			"compact": func(*rapid.T) { r.ids.compact() },
-			"format":  func(t *rapid.T) { c.Snapshots = rapid.Bool().Draw(t, "snapshots") },
 			"save":    func(t *rapid.T) { saved(t, r, c) },
 			"restart": func(t *rapid.T) { saved(t, r, c); r = loaded(t, c) },
 			"": func(t *rapid.T) {
@@ -176,7 +175,7 @@ func TestAReleasedCheckpointIsConverted(t *testing.T) {
 	c := newCheckpoint()
 	must(t, c.replace(binary.BigEndian.AppendUint32(raw, crc32.ChecksumIEEE(raw))))
 	r := loaded(t, c)
-	if changed, _ := r.Unsaved(c); !changed || !bytes.HasPrefix(saved(t, r, c), c.header(journalVersion)) {
+	if changed, _ := r.Unsaved(); !changed || !bytes.HasPrefix(saved(t, r, c), c.header(journalVersion)) {
 		t.Error("it keeps its format")
 	}
 	r = loaded(t, c)
@@ -186,33 +185,31 @@ func TestAReleasedCheckpointIsConverted(t *testing.T) {
 	}
 }
 
-// BenchmarkMillionIDs compares the two formats: a start, and the save of one new id at the limit.
+// BenchmarkMillionIDs measures a start, and the save of one new id at the limit.
 func BenchmarkMillionIDs(b *testing.B) {
 	r, next := newReader(nil), 0
 	for ; next < maxIDs; next++ {
 		transact(r, next, transaction.CompleteCommit)
 	}
-	for _, snapshots := range []bool{false, true} {
-		c := Checkpoint{FS: vfs.OS(), File: filepath.Join(b.TempDir(), "m"), Snapshots: snapshots}
-		size := len(saved(b, r, c))
-		b.Run(fmt.Sprint("load/snapshots=", snapshots), func(b *testing.B) {
-			var again *Reader
-			before := heapMiB()
-			for b.Loop() {
-				again = loaded(b, c)
-			}
-			b.ReportMetric(heapMiB()-before, "heap-MiB")
-			b.ReportMetric(float64(size)/(1<<20), "file-MiB")
-			runtime.KeepAlive(again)
-		})
-		b.Run(fmt.Sprint("save/snapshots=", snapshots), func(b *testing.B) {
-			for b.Loop() {
-				next++
-				transact(r, next, transaction.CompleteCommit)
-				must(b, r.Save(c))
-			}
-		})
-	}
+	c := Checkpoint{FS: vfs.OS(), File: filepath.Join(b.TempDir(), "m")}
+	size := len(saved(b, r, c))
+	b.Run("load", func(b *testing.B) {
+		var again *Reader
+		before := heapMiB()
+		for b.Loop() {
+			again = loaded(b, c)
+		}
+		b.ReportMetric(heapMiB()-before, "heap-MiB")
+		b.ReportMetric(float64(size)/(1<<20), "file-MiB")
+		runtime.KeepAlive(again)
+	})
+	b.Run("save", func(b *testing.B) {
+		for b.Loop() {
+			next++
+			transact(r, next, transaction.CompleteCommit)
+			must(b, r.Save(c))
+		}
+	})
 }
 
 func heapMiB() float64 {

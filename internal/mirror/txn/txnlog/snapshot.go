@@ -11,20 +11,10 @@ import (
 	"tidemark/internal/core/standby/adoption"
 )
 
-// snapshot is the body of a version 1 checkpoint, which releases up to 0.4.0 read and write.
+// snapshot is the body of a version 1 checkpoint, which releases up to 0.4.0 wrote.
 type snapshot struct {
 	progress
 	Instances map[string]*adoption.Instance
-}
-
-func encodeSnapshot(header []byte, p progress, t *table) ([]byte, error) {
-	s := snapshot{p, make(map[string]*adoption.Instance, len(t.byID))}
-	for _, e := range t.current(0) {
-		s.Instances[string(e.id)] = e.instance()
-	}
-	body, err := json.Marshal(s)
-	raw := append(header, body...)
-	return binary.BigEndian.AppendUint32(raw, crc32.ChecksumIEEE(raw)), err
 }
 
 // loadSnapshot reads a version 1 file. The caller holds mu.
@@ -47,7 +37,7 @@ func (r *Reader) loadSnapshot(raw []byte, headerBytes int) error {
 		byAge = append(byAge, named{id, in})
 	}
 	slices.SortFunc(byAge, func(a, b named) int { return cmp.Or(cmp.Compare(a.StartedBy, b.StartedBy), cmp.Compare(a.id, b.id)) })
-	r.progress, r.ids, r.file = s.progress, newTable(len(byAge)), savedFile{isSnapshot: true}
+	r.progress, r.ids, r.changed = s.progress, newTable(len(byAge)), true // the next save converts the file
 	for _, n := range byAge {
 		r.ids.put(n.id, n.Instance)
 	}

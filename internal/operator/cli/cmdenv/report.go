@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"math"
-	"slices"
 	"strings"
 
 	"tidemark/internal/core/phrase"
@@ -123,12 +122,4 @@ func names(all []string, room int) string {
 		}
 	}
 	return strings.Join(all, ", ")
-}
-
-// Findings returns those that a node has sent, or makes them from the response of an older node.
-func Findings[T any](sent []note.Note, response T, derive func(T) []note.Note) []note.Note {
-	if sent == nil {
-		return derive(response)
-	}
-	return slices.Clone(sent)
 }

@@ -11,7 +11,6 @@ import (
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/types"
-	"tidemark/internal/mirror/report/briefing"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/operator/cli/cmdenv"
 	"tidemark/internal/operator/console"
@@ -54,7 +53,7 @@ func failbackNotes(p status.Preview, rollback bool, topics []string, dryRun bool
 
 // printPreview prints a failback or a consistent failover, after the command's own notes.
 func (n named) printPreview(s cmdenv.Streams, p status.Preview, notes ...note.Note) error {
-	notes = append(notes, cmdenv.Findings(p.Findings, p, briefing.Preview)...)
+	notes = append(notes, p.Findings...)
 	if p.Plan != "" {
 		notes = append(notes, note.Outcome.Of("plan").Says("This is plan %s", p.Plan))
 	}
@@ -138,7 +137,7 @@ func (c *mirrorFailbackCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	if err != nil {
 		return err
 	}
-	return c.Report(s, cmdenv.Findings(p.Findings, p, briefing.Preview), p, nil)
+	return c.Report(s, p.Findings, p, nil)
 }
 
 type mirrorSwitchoverCmd struct {
@@ -185,7 +184,7 @@ func (c *mirrorSwitchoverCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	if err != nil {
 		return err
 	}
-	return cmp.Or(c.Report(s, c.findings(st, false), st, func() cmdenv.Table { return promotionTable(st) }), undone(st))
+	return cmp.Or(c.Report(s, c.withAdminFiles(st.Findings), st, func() cmdenv.Table { return promotionTable(st) }), undone(st))
 }
 
 func (c *mirrorSwitchoverCmd) preview(ctx context.Context, s cmdenv.Streams, cl *console.Client,
@@ -195,13 +194,7 @@ func (c *mirrorSwitchoverCmd) preview(ctx context.Context, s cmdenv.Streams, cl 
 	if err != nil {
 		return err
 	}
-	return c.Report(s, c.findings(st, true), resultIf(c.DryRun, st), nil)
-}
-
-func (c *mirrorSwitchoverCmd) findings(st status.Status, isPreview bool) []note.Note {
-	return c.withAdminFiles(cmdenv.Findings(st.Findings, st, func(st status.Status) []note.Note {
-		return briefing.Switchover(st, isPreview)
-	}))
+	return c.Report(s, c.withAdminFiles(st.Findings), resultIf(c.DryRun, st), nil)
 }
 
 // onTopics is a verb that says in words what it did.

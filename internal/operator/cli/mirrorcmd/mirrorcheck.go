@@ -85,7 +85,7 @@ func verdictScope(v *verdict.Verdict, failedOver bool) string {
 }
 
 // printVerdict prints a verdict with its reasons, then the other readiness items that fail
-// or that concern replication. Nodes of an older version send no verdict.
+// or that concern replication.
 func printVerdict(w io.Writer, t cmdenv.Target, v *verdict.Verdict, readiness []verdict.Note) {
 	if v == nil {
 		return

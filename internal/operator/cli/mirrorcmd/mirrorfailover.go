@@ -63,7 +63,7 @@ func (c *mirrorFailoverCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	if err != nil {
 		return err
 	}
-	notes := cmdenv.Findings(st.Findings, st, func(st status.Status) []note.Note { return briefing.Promotion(st, false) })
+	notes := slices.Clone(st.Findings)
 	if err := c.Report(s, append(notes, openTransactions(ctx, cl, c.Name, c.Topic)...), st, func() cmdenv.Table {
 		return promotionTable(st)
 	}); err != nil {

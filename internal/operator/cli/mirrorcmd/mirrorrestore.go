@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"reflect"
 
-	"tidemark/internal/mirror/report/briefing"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/operator/cli/cmdenv"
 	"tidemark/internal/operator/console"
@@ -53,7 +52,7 @@ func (c *mirrorRestoreCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	if err != nil {
 		return err
 	}
-	err = c.Report(s, cmdenv.Findings(done.Findings, done, briefing.Restore), done, func() cmdenv.Table {
+	err = c.Report(s, done.Findings, done, func() cmdenv.Table {
 		return restoreTable(done)
 	})
 	for _, g := range done.Groups {

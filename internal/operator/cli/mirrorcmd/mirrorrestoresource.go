@@ -12,7 +12,6 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/note"
-	"tidemark/internal/mirror/report/briefing"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/operator/cli/cmdenv"
 	"tidemark/internal/operator/console"
@@ -163,7 +162,7 @@ func (c *mirrorRestoreCmd) printSourcePlan(s cmdenv.Streams, p status.SourceRest
 	}
 	anonymous := *c
 	anonymous.AdminConfig = ""
-	notes := withAdminStep(cmdenv.Findings(p.Findings, p, briefing.SourceRestorePlan), anonymous.confirmation("", at))
+	notes := withAdminStep(slices.Clone(p.Findings), anonymous.confirmation("", at))
 	if len(p.Proposed) > 0 {
 		whole := *c
 		whole.Replace, whole.Topic, whole.Group = p.Proposed, nil, nil
@@ -178,7 +177,7 @@ func (c *mirrorRestoreCmd) printSourcePlan(s cmdenv.Streams, p status.SourceRest
 		err = cmp.Or(err, printTables(s, c.Target, tables[1:]...))
 		printDifference(s, p.Difference)
 	}
-	if !c.IsBrief() || p.Findings == nil {
+	if !c.IsBrief() {
 		printGrants(s, p.Grants, notes)
 	}
 	return err
@@ -241,7 +240,7 @@ func sourceRestoreHeadline(st status.ReturnStatus) string {
 
 // printSourceRestore prints the outcome, the next step and then each partition's progress.
 func (c *mirrorRestoreCmd) printSourceRestore(s cmdenv.Streams, st status.ReturnStatus) error {
-	notes := c.withAdminFiles(cmdenv.Findings(st.Findings, st, briefing.Operation))
+	notes := c.withAdminFiles(slices.Clone(st.Findings))
 	switch {
 	case st.Halted != "":
 		notes = slices.Insert(notes, 0, note.Outcome.Of("progress").Says("The restore has HALTED in the phase %s.", st.Phase))

@@ -34,7 +34,7 @@ func (c *mirrorReturnCmd) printPlan(s cmdenv.Streams, whole status.ReturnPlan) e
 	if whole.Recommendation != nil && !isStructured(c.Target) && isResult {
 		p = *whole.Recommendation
 	}
-	notes := withAdminStep(cmdenv.Findings(p.Findings, p, briefing.ReturnPlan), c.options())
+	notes := withAdminStep(slices.Clone(p.Findings), c.options())
 	start := func(plan string) command {
 		return c.unremembered(commandLine("mirror", "return", c.Name, "--plan", plan).flag("--admin-config", c.AdminConfig))
 	}
@@ -62,7 +62,7 @@ func (c *mirrorReturnCmd) printPlan(s cmdenv.Streams, whole status.ReturnPlan) e
 		err = cmp.Or(err, printTables(s, c.Target, returnTables(p)...))
 		printDifference(s, p.Difference)
 	}
-	if !c.IsBrief() || p.Findings == nil {
+	if !c.IsBrief() {
 		printGrants(s, p.Grants, notes)
 	}
 	return err
@@ -266,7 +266,7 @@ func (c *mirrorReturnCmd) printReturn(
 	if err != nil {
 		return err
 	}
-	notes := append(situationAround(st, m.Situation), cmdenv.Findings(st.Findings, st, briefing.Return)...)
+	notes := append(situationAround(st, m.Situation), st.Findings...)
 	if c.Status && m.Verdict != nil && m.Verdict.State == verdict.Complete {
 		notes = slices.DeleteFunc(notes, func(n note.Note) bool { return n.Severity == note.Later && n.Code == "wait" })
 	}

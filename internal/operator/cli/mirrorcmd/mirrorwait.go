@@ -86,7 +86,7 @@ type freshness struct {
 	mirror   string
 	patience time.Duration
 
-	// since is when the wait began, on the node's clock. It stays 0 with an older node.
+	// since is when the wait began, on the node's clock.
 	since     types.Millis
 	checkedAt time.Time
 }

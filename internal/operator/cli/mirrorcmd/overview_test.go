@@ -19,6 +19,7 @@ func TestOutageOfTenThousandPartitionsFitsOneScreen(t *testing.T) {
 		st.Partitions = append(st.Partitions, status.PartitionStatus{Topic: "t", Partition: i, State: "MIRRORING", Reason: refused})
 		plan.Partitions = append(plan.Partitions, status.PartitionPlan{Topic: "t", Partition: i, Refused: refused})
 	}
+	plan.Findings = briefing.Preview(plan)
 	st.Partitions[7777].State, st.Partitions[8888].LagRecords = "FAILED", 5
 	st.Situation = situation.Describe(situation.Facts{Status: &st})
 	for name, print := range map[string]func(cmdenv.Target, cmdenv.Streams) error{

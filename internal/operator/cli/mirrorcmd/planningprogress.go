@@ -24,7 +24,7 @@ func withPlanningProgress[In, Out any](
 	reporter.Go(func() {
 		for began := time.Now(); clock.Sleep(waiting, repeatEvery) == nil; {
 			line := fmt.Sprintf("planning for %s", time.Since(began).Round(time.Second))
-			progress, _ := cl.PlanningProgress(waiting, mirror) // an older node reports none
+			progress, _ := cl.PlanningProgress(waiting, mirror) // the planning reports its own errors
 			if progress.Step != "" {
 				line += ": " + cmdenv.Escape(progress.Step)
 			}

@@ -146,10 +146,11 @@ func TestRestoresAndResultsFitOneScreen(t *testing.T) {
 	}
 }
 
-func TestUnrankedMessagesOfAnOlderNodeAreAllShown(t *testing.T) {
+func TestUnrankedMessagesAreAllShown(t *testing.T) {
 	messages := []string{"One.", "Two.", "Three.", "Four.", "Five."}
-	returnPreview(status.ReturnPlan{Blockers: []string{"No."}, Message: messages, Grants: []string{"kafka-acls.sh --add"}}).
-		requireScreen(t, "BLOCKED: No.", "One.", "Two.", "Three.", "Four.", "Five.", "kafka-acls.sh --add")
+	plan := status.ReturnPlan{Blockers: []string{"No."}, Message: messages}
+	plan.Findings = briefing.ReturnPlan(plan)
+	returnPreview(plan).requireScreen(t, "BLOCKED: No.", "One.", "Two.", "Three.", "Four.", "Five.")
 	report(briefing.Return(status.ReturnStatus{Message: messages})).requireScreen(t, messages...)
 	report(briefing.Promotion(status.Status{Message: messages}, false)).requireScreen(t, messages...)
 }

@@ -27,7 +27,7 @@ func printSituation(w io.Writer, t cmdenv.Target, s *status.Situation) {
 	}
 }
 
-// printWaysBack shows only the recommended one unless all details are asked for. An older node recommends none.
+// printWaysBack shows only the recommended one unless all details are asked for.
 func printWaysBack(w io.Writer, t cmdenv.Target, ways []status.WayBack) {
 	if at := slices.IndexFunc(ways, func(way status.WayBack) bool { return way.Recommended }); at >= 0 && t.IsBrief() {
 		ways = []status.WayBack{{Summary: ways[at].Summary + " -o wide shows other ways.", Steps: ways[at].Steps}}
@@ -61,8 +61,8 @@ func printCommand(w io.Writer, command string) {
 	}
 }
 
-// printLead prints a status's situation, its causes and its verdict. A node of an older version, and
-// an operation on selected topics, send no situation.
+// printLead prints a status's situation, its causes and its verdict. An operation on selected topics
+// sends no situation.
 func printLead(w io.Writer, t cmdenv.Target, st status.Status) {
 	if st.Situation == nil {
 		if st.Reason != "" || len(st.Partitions) == 0 {

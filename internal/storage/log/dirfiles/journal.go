@@ -8,7 +8,6 @@ import (
 	"path"
 	"slices"
 	"sync"
-	"sync/atomic"
 
 	"tidemark/internal/base/probe"
 	"tidemark/internal/storage/vfs"
@@ -31,9 +30,8 @@ var probeJournalRecovered = probe.New("log: checkpoints are recovered from the j
 //
 // Locks are taken in the order files, commits.Writing, mu.
 type Journal struct {
-	fs      vfs.FS
-	dir     string
-	enabled atomic.Bool
+	fs  vfs.FS
+	dir string
 
 	// files keeps WriteBack from writing a released record into a recreated directory.
 	files sync.RWMutex
@@ -61,7 +59,7 @@ func ReadJournal(fsys vfs.FS, dir string) (*Journal, error) {
 	return j, err
 }
 
-// OpenJournal opens the journal of a locked log directory. It starts disabled.
+// OpenJournal opens the journal of a locked log directory.
 func OpenJournal(fsys vfs.FS, dir string) (*Journal, error) {
 	j, err := ReadJournal(fsys, dir)
 	if err == nil && j.exists {
@@ -86,9 +84,6 @@ func ReadCheckpoint(fsys vfs.FS, dir, file string) ([]byte, error) {
 }
 
 func (j *Journal) path() string { return path.Join(j.dir, JournalFile) }
-
-// Enable sets whether checkpoints go to the journal or directly to their files.
-func (j *Journal) Enable(on bool) { j.enabled.Store(on) }
 
 // Version changes with every commit. records counts the files that WriteBack would update.
 func (j *Journal) Version() (version int64, records int) {
@@ -117,12 +112,10 @@ func (j *Journal) Read(fsys vfs.FS, dir, file string) ([]byte, error) {
 
 // Write replaces a checkpoint atomically and durably, and keeps content. j may be nil.
 func (j *Journal) Write(fsys vfs.FS, dir, file string, content []byte) error {
-	key := journalKeyOf(dir, file)
-	// Even in a disabled journal, an existing record would override the file.
-	if j == nil || !j.enabled.Load() && j.lookup(key) == nil {
+	if j == nil {
 		return vfs.WriteAtomic(fsys, path.Join(dir, file), content)
 	}
-	return j.commits.Do(&journalRecord{key, content}, j.commit)
+	return j.commits.Do(&journalRecord{journalKeyOf(dir, file), content}, j.commit)
 }
 
 func (j *Journal) commit(records []*journalRecord) error {

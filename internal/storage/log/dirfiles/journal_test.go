@@ -31,14 +31,13 @@ func noError(t *testing.T, err error) {
 	}
 }
 
-func enabledJournal(t *testing.T, fsys vfs.FS, dirs ...string) *Journal {
+func journalIn(t *testing.T, fsys vfs.FS, dirs ...string) *Journal {
 	t.Helper()
 	for _, dir := range dirs {
 		noError(t, fsys.MkdirAll(dir))
 	}
 	j, err := OpenJournal(fsys, "d")
 	noError(t, err)
-	j.Enable(true)
 	return j
 }
 
@@ -54,15 +53,15 @@ func wantAfterCrash(t *testing.T, disk *vfs.Mem, dir string, allowed ...string) 
 	}
 }
 
-// journalWorkload covers appends, compaction, write-back, release and disabling. After each step,
+// journalWorkload covers appends, compaction, write-back and release. After each step,
 // a crash must leave the last acknowledged content or one attempted since.
 func journalWorkload(t *testing.T, rule faultfs.Rule) bool {
 	disk, dirs := memFS(t), []string{"d/a-0", "d/a-1"}
 	faulty := faultfs.New(disk)
-	j := enabledJournal(t, faulty, dirs...)
+	j := journalIn(t, faulty, dirs...)
 	injected := faulty.Inject(rule)
 	allowed := map[string][]string{dirs[0]: {""}, dirs[1]: {""}}
-	for i, step := range "0101W0C1R10D0W01" {
+	for i, step := range "0101W0C1R100W01" {
 		var err error
 		switch step {
 		case 'W':
@@ -71,8 +70,6 @@ func journalWorkload(t *testing.T, rule faultfs.Rule) bool {
 			j.compactAt = 0
 		case 'R':
 			err = j.Release(dirs[1])
-		case 'D':
-			j.Enable(false)
 		default:
 			dir, content := dirs[step-'0'], strings.Repeat(string(rune('a'+i)), 6000-100*i)
 			allowed[dir] = append(allowed[dir], content)
@@ -87,7 +84,7 @@ func journalWorkload(t *testing.T, rule faultfs.Rule) bool {
 			t.Fatal(err)
 		}
 		if vfs.IsDiskFault(err) { // restart without a power loss
-			j = enabledJournal(t, faulty)
+			j = journalIn(t, faulty)
 		}
 	}
 	return injected.Fired() > 0
@@ -104,7 +101,7 @@ func TestJournalSurvivesAFaultAtEveryOperation(t *testing.T) {
 
 func TestJournalRejectsWritesAfterAFailedSync(t *testing.T) {
 	faulty := faultfs.New(memFS(t))
-	j := enabledJournal(t, faulty, testDir)
+	j := journalIn(t, faulty, testDir)
 	faulty.Inject(faultfs.Rule{Kinds: faultfs.Sync, Times: 1, Err: syscall.ENOSPC})
 	for range 2 {
 		if err := j.Write(faulty, testDir, TimelineFile, []byte("x")); !errors.Is(err, ErrOffline) || vfs.IsNoSpace(err) {
@@ -116,7 +113,7 @@ func TestJournalRejectsWritesAfterAFailedSync(t *testing.T) {
 func TestJournalKeepsACommitMadeDuringWriteBack(t *testing.T) {
 	disk := memFS(t)
 	faulty, gate, done := faultfs.New(disk), faultfs.NewGate(), make(chan error)
-	j := enabledJournal(t, faulty, testDir)
+	j := journalIn(t, faulty, testDir)
 	noError(t, j.Write(faulty, testDir, TimelineFile, []byte("old")))
 	faulty.Inject(faultfs.Rule{Kinds: faultfs.Sync, Pattern: TimelineFile, Gate: gate})
 	go func() { done <- j.WriteBack() }()
@@ -131,7 +128,7 @@ func TestJournalCommitsShareASync(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := memFS(t)
 		counted := faultfs.New(disk)
-		j := enabledJournal(t, counted)
+		j := journalIn(t, counted)
 		// Stand in for the first caller of a group, which waits for the previous write.
 		group := &commitGroup[*journalRecord]{done: make(chan struct{})}
 		j.commits.next = group

@@ -12,7 +12,7 @@ const states = {
   verified: ['plain', 'Saved'], saved: ['plain', 'Saved'],
 };
 
-/** A node with an earlier release reports no state. @param {VaultEntry} e @returns {[string, string]} */
+/** @param {VaultEntry} e @returns {[string, string]} */
 const stateOf = (e) => (e.damaged ? ['fail', 'Damaged'] : states[e.state ?? 'protected']);
 
 /** @param {(VaultEntry & { node: number })[]} entries @param {string} empty */
