@@ -23,10 +23,11 @@ func TestAnAbortThatLeavesBrokenTopicsSaysSo(t *testing.T) {
 		undo, halted, code       string
 		incomplete, dropsOldCopy bool
 	}{
-		"an undo follows":        {phase: meta.ReturnCopying, undo: meta.UndoPossible},
-		"a plan without an undo": {phase: meta.ReturnCopying, incomplete: true},
-		"a failed check":         {phase: meta.ReturnMirroring, undo: meta.UndoPossible, halted: "x", code: meta.HaltOutcome, incomplete: true},
-		"a complete restore":     {phase: meta.ReturnMirroring, undo: meta.UndoPossible, dropsOldCopy: true},
+		"an undo follows":             {phase: meta.ReturnCopying, undo: meta.UndoPossible},
+		"a plan without an undo":      {phase: meta.ReturnCopying, incomplete: true},
+		"a failed check":              {phase: meta.ReturnMirroring, undo: meta.UndoPossible, halted: "x", code: meta.HaltOutcome, incomplete: true},
+		"a failed check without code": {phase: meta.ReturnMirroring, halted: "x", incomplete: true},
+		"a complete restore":          {phase: meta.ReturnMirroring, undo: meta.UndoPossible, dropsOldCopy: true},
 	} {
 		ret := replacement(c.phase)
 		ret.Undo, ret.Halted, ret.HaltCode = c.undo, c.halted, c.code

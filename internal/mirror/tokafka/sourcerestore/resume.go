@@ -21,7 +21,7 @@ func BeginAbort(mirror string, ret *meta.Return, force bool) {
 	}
 	if !described && ret.Undo == "" {
 		ret.Notes = append(ret.Notes, abortedState(mirror, ret))
-		incomplete := ret.ToSource.Changed && (!ret.Committed() || ret.HaltCode == meta.HaltOutcome)
+		incomplete := ret.ToSource.Changed && (!ret.Committed() || hasFailedCheck(ret))
 		if incomplete && ret.Active() {
 			ret.Earlier = slices.Concat(ret.Earlier, ret.Topics)
 		}
@@ -30,10 +30,16 @@ func BeginAbort(mirror string, ret *meta.Return, force bool) {
 	ret.Halted, ret.HaltCode, ret.Force = "", "", ret.Force || force
 }
 
+// hasFailedCheck reports whether a restore may have halted at its final check. Release 0.3.0 stored no code.
+func hasFailedCheck(ret *meta.Return) bool {
+	unknown := ret.HaltCode == "" && ret.Halted != "" && ret.Phase == meta.ReturnMirroring && !ret.Checked
+	return ret.HaltCode == meta.HaltOutcome || unknown
+}
+
 // abortedState says what an abort leaves at the source if it does not undo the present phase.
 func abortedState(name string, ret *meta.Return) string {
 	switch {
-	case ret.HaltCode == meta.HaltOutcome:
+	case hasFailedCheck(ret):
 		return "Nothing was undone, and the source may still differ from the plan. The standby keeps its old copies of the topics. The restore had halted with: " + ret.Halted
 	case len(ret.Topics) == 0:
 		return "Some or all of the planned changes may have been made."

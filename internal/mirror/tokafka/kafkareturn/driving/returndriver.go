@@ -217,7 +217,9 @@ func (d *returnDriver) nextStep(ctx context.Context) (next running.Change, err e
 	return func(r *meta.Return) {
 		writeback.Advance(r, writeback.PhaseDone)
 		r.FencedAt = d.Env.Node.Now()
-		r.Committing = slices.Compact(planrecord.Sorted(slices.Concat(r.Committing, groups.Names)))
+		if r.Undo == meta.UndoPossible { // without the old offsets, an abort would take all of Kafka's for added ones
+			r.Committing = slices.Compact(planrecord.Sorted(slices.Concat(r.Committing, groups.Names)))
+		}
 	}, nil
 }
 

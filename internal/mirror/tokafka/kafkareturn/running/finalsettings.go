@@ -79,6 +79,17 @@ func (d *Operation) RestoreSettings(ctx context.Context) error {
 			stage = writeback.After
 		}
 		values[t.Name] = writeback.Values(writeback.Applied(t), stage)
+		_, planned := values[t.Name][writeback.CleanupPolicy]
+		isCreated := t.Recreates() && (d.Ret.Prepared || at.ID != t.KafkaID)
+		if !planned && isCreated && d.hasEmptyPolicy(t) {
+			values[t.Name][writeback.CleanupPolicy] = new("")
+		}
 	}
 	return d.ApplyFinal(ctx, view, values)
+}
+
+// hasEmptyPolicy reports whether a local topic has an empty cleanup.policy, which the stored plans of release 0.2.0 leave out.
+func (d *Operation) hasEmptyPolicy(t meta.ReturnTopic) bool {
+	local, ok := d.Env.Node.Image().Topic(t.ID)
+	return ok && d.Env.Config.TopicText(local.Record.Configs, writeback.CleanupPolicy) == ""
 }
