@@ -144,7 +144,10 @@ func (d *returnDriver) follow(ctx context.Context) error {
 		round, err := d.way.CatchUp(ctx, open == nil && !d.Ret.CopyOnly)
 		next := round.Change
 		switch {
+		case ctx.Err() != nil:
+			return ctx.Err()
 		case err != nil:
+			d.awaited = nil // a timeout must name this error
 			return err
 		case round.IsDone && open != nil:
 			d.Progress.Wait(open, true)
@@ -171,6 +174,10 @@ func (d *returnDriver) follow(ctx context.Context) error {
 
 // nextStep returns the change that takes a caught-up return toward its cutover, or nil to wait.
 func (d *returnDriver) nextStep(ctx context.Context) (next running.Change, err error) {
+	if open := d.openTwoPhase(ctx); open != nil { // one may have begun during the round
+		d.Progress.Wait(open, true)
+		return nil, nil
+	}
 	if !d.hasFenced && !d.Ret.CopyOnly && d.Ret.HandoverAt == 0 {
 		err := d.fenceReplaced(ctx) // the cutover then has only the newest ids left
 		d.hasFenced = err == nil
