@@ -302,4 +302,4 @@ kafka-versions: $(BIN) $(FIRST_RELEASE_BIN) ## TestVersions* against older Kafka
 	TIDEMARK_OLD_BIN=$(abspath $(FIRST_RELEASE_BIN)) TIDEMARK_KAFKA_VERSIONS="$(V)" TIDEMARK_LONG=1 $(JARS) \
 	  $(TEST) -tags kafka,versions -p 1 -timeout 90m -run '^TestVersions$(F)' ./test/kafka/... ./test/fixture/cluster
 
-include tools/bench.mk tools/aliases.mk
+include tools/bench.mk

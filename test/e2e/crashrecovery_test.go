@@ -59,7 +59,7 @@ func (c crashCluster) kill() {
 func (c crashCluster) awaitOutput(t *testing.T, want string, args ...string) {
 	t.Helper()
 	await.NoError(t, harness.Patience, want, func() error {
-		if code, out := c[0].Command(append(args, "--bootstrap", c[0].Addr)...); code != 0 || !strings.Contains(out, want) {
+		if code, out := c[0].Command(harness.WithAddresses(args, "--bootstrap", c[0].Addr)...); code != 0 || !strings.Contains(out, want) {
 			return fmt.Errorf("%v: exit %d: %s", args, code, out)
 		}
 		return nil

@@ -37,7 +37,8 @@ func commandAt(t *testing.T, address string) func(line string, code int, says ..
 	return func(line string, code int, says ...string) {
 		t.Helper()
 		var out bytes.Buffer
-		got := cli.Main(append(strings.Fields(line), "--api", "http://"+address), cli.Streams{In: strings.NewReader(""), Out: &out, Err: &out})
+		got := cli.Main(harness.WithAddresses(strings.Fields(line), "--api", "http://"+address),
+			cli.Streams{In: strings.NewReader(""), Out: &out, Err: &out})
 		if got != code || slices.ContainsFunc(says, func(s string) bool { return !strings.Contains(strings.Join(strings.Fields(out.String()), " "), s) }) {
 			t.Fatalf("%s: exit %d, want %d and %q:\n%s", line, got, code, says, &out)
 		}

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"log/slog"
-	"regexp"
 	"testing"
 
 	"tidemark/internal/operator/cli"
@@ -47,12 +46,9 @@ func operate(t testing.TB, b *harness.Broker) *operator {
 func (o *operator) try(args ...string) (stdout, stderr string, code int) {
 	o.t.Helper()
 	var out, errs bytes.Buffer
-	code = cli.Main(append(args, o.args...), cli.Streams{In: &bytes.Buffer{}, Out: &out, Err: &errs, Version: "test"})
-	return out.String(), ignoredAddress.ReplaceAllString(errs.String(), ""), code
+	code = cli.Main(harness.WithAddresses(args, o.args...), cli.Streams{In: &bytes.Buffer{}, Out: &out, Err: &errs, Version: "test"})
+	return out.String(), errs.String(), code
 }
-
-// ignoredAddress matches the warning that comes from giving every command both of the node's addresses.
-var ignoredAddress = regexp.MustCompile(`(?m)^Warning: [a-z0-9 -]+ ignores --(api|bootstrap)\..*\n`)
 
 // run runs a command that must succeed.
 func (o *operator) run(args ...string) (stdout, stderr string) {

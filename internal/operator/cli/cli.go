@@ -122,12 +122,14 @@ func run(ctx context.Context, args []string, s cmdenv.Streams) (code int) {
 		args = []string{"--help"}
 	}
 	parsed, err := parser.Parse(args)
+	if err == nil {
+		err = checkAddressFlags(parsed)
+	}
 	if err != nil {
 		fmt.Fprintln(s.Err, "tidemark:", err)
 		fmt.Fprintln(s.Err, "Run tidemark --help, or tidemark COMMAND --help.")
 		return exitUsage
 	}
-	warnOfIgnoredFlags(s.Err, parsed)
 	return report(parsed.Run(), s, targetOf(parsed))
 }
 

@@ -50,12 +50,11 @@ func (helpAllFlag) BeforeReset(ctx *kong.Context) error {
 	return nil
 }
 
-// hideRare leaves out the flags that a command ignores, and without --help-all its rare subcommands.
+// hideRare leaves out the flags that a command rejects, and without --help-all its rare subcommands.
 func hideRare(ctx *kong.Context, node *kong.Node) {
 	path := commandPath(node)
-	ignored, _ := ignoredFlags(path)
 	for _, flag := range node.Flags {
-		flag.Hidden = flag.Hidden || slices.Contains(ignored, flag.Name)
+		flag.Hidden = flag.Hidden || slices.Contains(RejectedFlags(path), flag.Name)
 	}
 	if slices.ContainsFunc(ctx.Path, func(p *kong.Path) bool { return p.Flag != nil && p.Flag.Name == "help-all" }) {
 		return
@@ -127,7 +126,7 @@ func printHelp(options kong.HelpOptions, ctx *kong.Context) error {
 	return kong.DefaultHelpPrinter(options, ctx)
 }
 
-// commandPath is a command's name as it is typed, without aliases.
+// commandPath is a command's name as it is typed.
 func commandPath(node *kong.Node) string {
 	if node.Parent == nil {
 		return ""

@@ -83,7 +83,7 @@ func TestRareCommandsAreListedOnlyByHelpAll(t *testing.T) {
 	}
 }
 
-func TestAnIgnoredFlagIsHiddenAndWarns(t *testing.T) {
+func TestTheFlagsOfTheOtherAddressAreHiddenAndRejected(t *testing.T) {
 	t.Setenv("TIDEMARK_BOOTSTRAP", "other:9092")
 	for path, want := range map[string][2]bool{ // --api and --bootstrap
 		"mirror failover": {true, false}, "topic list": {false, true}, "user import": {true, false}, "vault replay": {true, true},
@@ -93,12 +93,12 @@ func TestAnIgnoredFlagIsHiddenAndWarns(t *testing.T) {
 			t.Errorf("the help of %s:\n%s", path, help)
 		}
 	}
-	const warning = "mirror list ignores --bootstrap"
+	const rejection = "unknown flag --bootstrap for mirror list"
 	invalid := []string{"mirror", "list", "--api", "no address"}
-	if _, _, said := command(t, "", invalid...); strings.Contains(said, warning) {
-		t.Errorf("a variable causes a warning: %s", said)
+	if _, _, said := command(t, "", invalid...); strings.Contains(said, rejection) {
+		t.Errorf("a variable is rejected: %s", said)
 	}
-	if _, _, said := command(t, "", append(invalid, "--bootstrap", "other:9092")...); !strings.Contains(said, warning) {
-		t.Errorf("no warning: %s", said)
+	if _, _, said := command(t, "", append(invalid, "--bootstrap", "other:9092")...); !strings.Contains(said, rejection) {
+		t.Errorf("not rejected: %s", said)
 	}
 }

@@ -1,3 +1,3 @@
 // Package flink takes Flink jobs with exactly-once sinks, and a Spark query, through failovers, a
-// switchover and returns. Run it with `make flink`, or its first test with `make flink-short`.
+// switchover and returns. Run it with `make flink`.
 package flink

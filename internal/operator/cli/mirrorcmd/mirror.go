@@ -43,7 +43,7 @@ type MirrorCmd struct {
 	History   mirrorHistoryCmd   `cmd:"" help:"List destructive changes at the source, and how far back a restore can go."`
 	Restore   mirrorRestoreCmd   `cmd:"" help:"Restore topics, group offsets or ACLs as they were at an earlier time."`
 	Reopen    mirrorReopenCmd    `cmd:"" help:"Lift the write fence that a switchover left on this cluster."`
-	Failover  mirrorFailoverCmd  `cmd:"" aliases:"stop" help:"Make the mirrored topics writable here. Works without the source."`
+	Failover  mirrorFailoverCmd  `cmd:"" help:"Make the mirrored topics writable here. Works without the source."`
 	Status    mirrorStatusCmd    `cmd:"" help:"Show what is happening, what is at risk and what to do next, and each partition's lag."`
 	Check     mirrorCheckCmd     `cmd:"" help:"Check whether applications would work here if the source died now."`
 	Refetch   mirrorRefetchCmd   `cmd:"" help:"Restore old records that the source has and the standby has lost."`
