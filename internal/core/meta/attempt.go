@@ -2,10 +2,6 @@ package meta
 
 import "tidemark/internal/core/types"
 
-// LevelAttempts is the level of FeatureMetadata from which switchovers have a record, and
-// the fences that they set name it (docs/internals/adr/0032).
-const LevelAttempts = 4
-
 // Attempt is one switchover of a mirror. Its number is drawn in the transaction that
 // writes it into the mirror's record, so that of two one is the later.
 type Attempt struct {
@@ -16,7 +12,7 @@ type Attempt struct {
 	Number int64 `json:"number"`
 }
 
-// IsZero reports whether it stands for none: a program or a cluster below LevelAttempts has none.
+// IsZero reports whether it stands for none, as in a fence that an early release has set.
 func (a Attempt) IsZero() bool { return a == Attempt{} }
 
 // After reports whether a began later than b. None is before any; those of different

@@ -12,11 +12,6 @@ import (
 // DrillVersion is the version of the drill records that this program writes and reads.
 const DrillVersion = 1
 
-// LevelDrills is the level of FeatureMetadata from which drills are records, and
-// their topics name them: a program below it would show a drill's topics before
-// all of them are there.
-const LevelDrills = 3
-
 // The states of a drill.
 const (
 	DrillMaking   = "making"   // its topics are being written, and nobody sees them
@@ -29,7 +24,7 @@ var drillStates = []string{DrillMaking, DrillReady, DrillDropping}
 // DrillRecord is the commit point of a drill: the topics that name its run are there
 // while it is ready, all of them from one revision to another, however many they are.
 type DrillRecord struct {
-	V    int    `json:"v" level:"3"`
+	V    int    `json:"v"`
 	Name string `json:"name"`
 	// Mirror is the one whose topics were forked.
 	Mirror string `json:"mirror"`
@@ -42,8 +37,8 @@ type DrillRecord struct {
 	BrokerEpoch types.BrokerEpoch `json:"brokerEpoch"`
 	At          types.Millis      `json:"at"` // when it began
 	// Prefix and RestoredTo are set if the topics are a restore from the history, not a drill.
-	Prefix     string       `json:"prefix,omitempty" level:"6"`
-	RestoredTo types.Millis `json:"restoredTo,omitempty" level:"6"`
+	Prefix     string       `json:"prefix,omitempty"`
+	RestoredTo types.Millis `json:"restoredTo,omitempty"`
 }
 
 // IsRestore reports whether the topics were restored from the history.

@@ -36,7 +36,7 @@ func compareEntity(a, b Entity) int {
 
 // EntityConfigRecord holds a group's configs or an entity's quotas.
 type EntityConfigRecord struct {
-	V       int               `json:"v" level:"5"`
+	V       int               `json:"v"`
 	Configs map[string]string `json:"configs"`
 	// Mirror names the mirror that copied the record and maintains it; empty if it was set here.
 	Mirror string `json:"mirror,omitempty"`

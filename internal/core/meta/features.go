@@ -49,44 +49,6 @@ type Feature struct {
 // stand for Kafka's record forms.
 const FeatureMetadata = "tidemark.version"
 
-// LevelSourceState is the level of FeatureMetadata from which records may hold the fields
-// tagged level:"5".
-const LevelSourceState = 5
-
-// From level 6 of FeatureMetadata on, records may hold the fields tagged level:"6", and files may
-// use the formats documented for that level. Each constant names one thing that it enables.
-const (
-	LevelRepair       = 6 // unchecked logs of followers, and their repair
-	LevelHistory      = 6 // the history, and restores from it
-	LevelAdoption     = 6 // transactional producers that continue after a promotion
-	LevelRouting      = 6 // the route hook, and moving clients
-	LevelLargeRecords = 6 // mirror records in parts, and requests between brokers in pages
-	LevelSourceFacts  = 6 // the source's offsets, retention and held removals in the metadata
-	LevelSafeReturns  = 6 // the fields of a return that protect Kafka's records from expiry
-)
-
-// LevelCheckedPlans is the level of FeatureMetadata from which records may hold the fields
-// tagged level:"7", and files may use the formats documented for that level.
-const LevelCheckedPlans = 7
-
-// LevelLongRunning is the level of FeatureMetadata from which records may hold the fields
-// tagged level:"8", and files may use the formats documented for that level.
-const LevelLongRunning = 8
-
-// LevelFaithful is the level of FeatureMetadata from which records may hold the fields
-// tagged level:"9", and files may use the formats documented for that level.
-const LevelFaithful = 9
-
-// LevelRecorded is the level of FeatureMetadata from which records may hold the fields
-// tagged level:"10", and files may use the formats documented for that level.
-const LevelRecorded = 10
-
-// LevelStreams is the level of FeatureMetadata from which streams groups and their configs may be stored.
-const LevelStreams = 11
-
-// LevelRealEpochs is the level of FeatureMetadata from which records may hold the fields tagged level:"12".
-const LevelRealEpochs = 12
-
 // LevelSafeDefaults is the level of FeatureMetadata from which records may hold the fields tagged level:"13".
 const LevelSafeDefaults = 13
 

@@ -35,7 +35,7 @@ var LedgerStates = []string{LedgerOwed, LedgerPartial, LedgerDelivered}
 // LedgerRecord describes a vault entry whose records applications are missing, or were until their replay.
 // It outlives the vaults that hold them. The operator waives the records by purging all copies, which deletes it.
 type LedgerRecord struct {
-	V      int    `json:"v" level:"10"`
+	V      int    `json:"v"`
 	Mirror string `json:"mirror"`
 	Kind   string `json:"kind"`
 	State  string `json:"state"`

@@ -1,6 +1,7 @@
 package meta
 
 import (
+	"cmp"
 	"encoding"
 	"encoding/json"
 	"os"
@@ -40,7 +41,11 @@ func fieldsOf(t reflect.Type, above string, level int) (all []field) {
 	for i := range t.NumField() {
 		f := t.Field(i)
 		name, rest, _ := strings.Cut(f.Tag.Get("json"), ",")
-		own := field{path: above + "." + name, level: level}
+		if f.Anonymous && name == "" {
+			all = append(all, fieldsOf(f.Type, above, level)...)
+			continue
+		}
+		own := field{path: above + "." + cmp.Or(name, f.Name), level: level}
 		if tag, ok := f.Tag.Lookup("level"); ok {
 			n, err := strconv.Atoi(tag)
 			if err != nil {
@@ -54,14 +59,20 @@ func fieldsOf(t reflect.Type, above string, level int) (all []field) {
 }
 
 // TestFieldsHaveLevels: programs refuse records with fields that they don't know. A
-// field that isn't in the list, which is of the programs before there were levels, names
+// field that isn't in the list, which is the last release's, names
 // the level of the first program that knows it, and can be left out below.
 func TestFieldsHaveLevels(t *testing.T) {
-	text, err := os.ReadFile("testdata/fields-level-1.txt")
+	text, err := os.ReadFile("testdata/fields-released.txt")
 	if err != nil {
 		t.Fatal(err)
 	}
-	first := strings.Fields(string(text))
+	var first []string
+	for line := range strings.Lines(string(text)) { // an object's path, and its fields
+		words := strings.Fields(line)
+		for _, name := range words[1:] {
+			first = append(first, words[0]+"."+name)
+		}
+	}
 	highest := int(SupportedFeatures()[FeatureMetadata].Max)
 	var untagged []string
 	for _, r := range recordTypes {
@@ -82,7 +93,7 @@ func TestFieldsHaveLevels(t *testing.T) {
 	for _, path := range untagged {
 		if !slices.Contains(first, path) {
 			t.Errorf("%s is new, and programs that support a level up to %d refuse records with it: give it the tag level:\"%d\" and write it from that level on alone (Image.FeatureLevel)",
-				path, highest, highest+1)
+				path, highest-1, highest)
 		}
 	}
 	for _, path := range first {

@@ -13,7 +13,7 @@ import (
 )
 
 // A mirror's record can outgrow one value of the store, because it lists every partition of a
-// consistent failover or a return. From LevelLargeRecords on, its large fields are then stored in
+// consistent failover or a return. Its large fields are then stored in
 // parts, each under the digest of its content. An image always has the complete record.
 
 // MirrorPartVersion is the version of a MirrorPartRecord.
@@ -30,7 +30,7 @@ const (
 
 // MirrorPartRecord is a piece of the JSON of one field of a mirror's record.
 type MirrorPartRecord struct {
-	V    int    `json:"v" level:"6"`
+	V    int    `json:"v"`
 	Data []byte `json:"data"`
 }
 

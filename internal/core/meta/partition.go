@@ -57,20 +57,20 @@ type PartitionRecord struct {
 	Fence *Fence `json:"fence,omitempty"`
 	// Returned is the fence that a mirror's side took back last: one of that attempt, or of
 	// an earlier one, that comes afterwards closes nothing (docs/internals/adr/0032).
-	Returned *Fence `json:"returned,omitempty" level:"4"`
+	Returned *Fence `json:"returned,omitempty"`
 	// OwnTimelines are ids of entries that this cluster made without a promotion: by an abandoned start (R24).
 	OwnTimelines []string `json:"ownTimelines,omitempty"`
 	// Promotions are kept, oldest first, until the topic is deleted (R23).
 	Promotions []PromotionRecord `json:"promotions,omitempty"`
 	// KeptTransactions has the transactional ids, by producer id, whose transactions the last promotion does not abort (R37).
-	KeptTransactions map[types.ProducerID]string `json:"keptTransactions,omitempty" level:"7"`
+	KeptTransactions map[types.ProducerID]string `json:"keptTransactions,omitempty"`
 	// CompletedTransactions are those that the last promotion commits, because the source had decided to (R23).
-	CompletedTransactions MarkerEpochs `json:"completedTransactions,omitempty" level:"12"`
+	CompletedTransactions MarkerEpochs `json:"completedTransactions,omitempty"`
 	// DeletedBelow is the offset of a DeleteRecords request that was served since the last promotion, and that a return
 	// repeats at Kafka. See control.RecordDeletion.
-	DeletedBelow types.Offset `json:"deletedBelow,omitempty" level:"10"`
+	DeletedBelow types.Offset `json:"deletedBelow,omitempty"`
 	// SourceEpochs are leader epochs above the last promotion's that only the source has used. See control.PassClientEpoch.
-	SourceEpochs []EpochRange `json:"sourceEpochs,omitempty" level:"12"`
+	SourceEpochs []EpochRange `json:"sourceEpochs,omitempty"`
 }
 
 // MarkerEpochs has the producer epoch of a transaction marker, by producer id.
@@ -106,9 +106,9 @@ type Fence struct {
 	StartID   string       `json:"startId"`
 	At        types.Millis `json:"at"`
 	// Attempt is the switchover of that start; zero if its program or this cluster knew none.
-	Attempt Attempt `json:"attempt,omitzero" level:"4"`
+	Attempt Attempt `json:"attempt,omitzero"`
 	// Completed is set once the other cluster has reported its promotion.
-	Completed bool `json:"completed,omitempty" level:"6"`
+	Completed bool `json:"completed,omitempty"`
 }
 
 // IsOfStart reports whether both are of one start of one mirror.
@@ -186,7 +186,7 @@ type MirrorState struct {
 	StartID string `json:"startId"`
 	// Begun is how often the partition was begun anew in this start, after a failover or an
 	// abandon of its topic alone had ended that: an order names it with the start (TopicStart).
-	Begun int `json:"begun,omitempty" level:"3"`
+	Begun int `json:"begun,omitempty"`
 	// SourceClusterID and SourceTopicID are checked on every connect (R26).
 	SourceClusterID string        `json:"sourceClusterId,omitempty"`
 	SourceTopicID   types.TopicID `json:"sourceTopicId,omitzero"`
@@ -221,11 +221,11 @@ type MirrorState struct {
 	GapAccepted bool `json:"gapAccepted,omitempty"`
 	// ChosenStart is the offset below which records were deliberately not copied
 	// (mirror.start.position); 0 if the whole log is mirrored.
-	ChosenStart types.Offset `json:"chosenStart,omitempty" level:"5"`
+	ChosenStart types.Offset `json:"chosenStart,omitempty"`
 	// Backfill is what the source had when the log began or last restarted here (R28).
-	Backfill Backfill `json:"backfill,omitzero" level:"8"`
+	Backfill Backfill `json:"backfill,omitzero"`
 	// KeptSince is when the source was found to have deleted the topic. It applies only while Reason says so.
-	KeptSince types.Millis `json:"keptSince,omitempty" level:"8"`
+	KeptSince types.Millis `json:"keptSince,omitempty"`
 }
 
 // Backfill is a range of the source's offsets. End is exclusive.
@@ -259,16 +259,16 @@ type PromotionRecord struct {
 	// PromotedEpoch is the leader epoch that the promotion began.
 	PromotedEpoch types.LeaderEpoch `json:"promotedEpoch"`
 	// EndBefore is the log end before a consistent cut took records above LogEnd; 0 if none was cut.
-	EndBefore types.Offset `json:"endBefore,omitempty" level:"2"`
+	EndBefore types.Offset `json:"endBefore,omitempty"`
 	// SourceMadeAgain: the source's topic had been deleted and made again, so that what the
 	// new one held is not here, and not counted.
-	SourceMadeAgain bool `json:"sourceMadeAgain,omitempty" level:"4"`
+	SourceMadeAgain bool `json:"sourceMadeAgain,omitempty"`
 	// Coverage is what the two log ends alone do not show.
-	Coverage Coverage `json:"coverage,omitzero" level:"5"`
+	Coverage Coverage `json:"coverage,omitzero"`
 	// Consistent is set if a consistent failover made the promotion.
-	Consistent bool `json:"consistent,omitempty" level:"6"`
+	Consistent bool `json:"consistent,omitempty"`
 	// KeepsTombstones is set if compaction spares the tombstones from LogEnd on. Image.TombstoneHold says for how long.
-	KeepsTombstones bool `json:"keepsTombstones,omitempty" level:"9"`
+	KeepsTombstones bool `json:"keepsTombstones,omitempty"`
 }
 
 // LastPromotion returns the promotion that made the partition writable, or nil.
@@ -288,7 +288,7 @@ type Coverage struct {
 	// SourceDeleted is set if the source has deleted the topic.
 	SourceDeleted bool `json:"sourceDeleted,omitempty"`
 	// Unchecked is set if the log may have missed tombstones or transaction markers (R31).
-	Unchecked bool `json:"unchecked,omitempty" level:"6"`
+	Unchecked bool `json:"unchecked,omitempty"`
 }
 
 // Clone copies the record so that no slice or pointer is shared. Whoever wants

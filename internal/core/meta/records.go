@@ -9,7 +9,7 @@ import (
 
 // Versions of the records that this program writes and reads. A reader refuses what
 // it doesn't know, so that a field which came later is written only from a feature level on: its
-// tag level names it, and without one it is as old as the levels (levels_test.go).
+// tag level names it, and without one the last release knows it (levels_test.go).
 const (
 	ClusterVersion      = 1
 	BrokerVersion       = 1
@@ -23,10 +23,6 @@ const (
 	NodeVersion         = 1
 	FeaturesVersion     = 1
 )
-
-// LevelCuts is the level of FeatureMetadata from which consistent cuts (cut,
-// endBefore) and the growth of topics (grownTo) are written.
-const LevelCuts = 2
 
 // ClusterRecord is written by the first broker, and again by a restore alone:
 // whoever finds another id below its keys has the wrong store.
@@ -68,7 +64,7 @@ type NodeRecord struct {
 	// Replaced are folders that were the node's and must not come back under its id.
 	Replaced []string `json:"replaced,omitempty"`
 	// Decommissioned keeps new replicas off the node for as long as it is assigned none.
-	Decommissioned bool `json:"decommissioned,omitempty" level:"9"`
+	Decommissioned bool `json:"decommissioned,omitempty"`
 }
 
 // FeaturesRecord holds the finalized levels of the cluster's features (KIP-584).
@@ -131,18 +127,18 @@ type TopicRecord struct {
 	Configs map[string]string `json:"configs,omitempty"`
 	// SourceRetention holds the source's last retention.ms and retention.bytes where a standby
 	// overrides them, so that a return can restore them.
-	SourceRetention map[string]string `json:"sourceRetention,omitempty" level:"6"`
+	SourceRetention map[string]string `json:"sourceRetention,omitempty"`
 	// Original describes the source's topic as it was when it was last mirrored.
-	Original *OriginalTopic `json:"original,omitempty" level:"8"`
+	Original *OriginalTopic `json:"original,omitempty"`
 	// TrimmedInStay was written by release 0.6.0, and is ignored.
-	TrimmedInStay int `json:"trimmedInStay,omitempty" level:"9"`
+	TrimmedInStay int `json:"trimmedInStay,omitempty"`
 	// Internal marks a topic of the broker's own, such as __consumer_offsets.
 	Internal bool `json:"internal,omitempty"`
 	// GrownTo is the number of replicas that the controller has given each partition of
 	// a topic of the broker's own as brokers joined; 0 if it never had to. What an operator takes away below it stays away.
-	GrownTo int `json:"grownTo,omitempty" level:"2"`
+	GrownTo int `json:"grownTo,omitempty"`
 	// Drill is set for a topic that a drill made: it exists while that run of the drill is ready.
-	Drill *DrillMark `json:"drill,omitempty" level:"3"`
+	Drill *DrillMark `json:"drill,omitempty"`
 }
 
 // IsProduction reports whether the topic is neither the broker's own nor part of a drill.
@@ -182,7 +178,7 @@ type LogReport struct {
 	LastEpoch types.LeaderEpoch `json:"lastEpoch"`
 	LogEnd    types.Offset      `json:"logEnd"`
 	// Earlier are the ends of a few epochs before LastEpoch, newest first.
-	Earlier []EpochEnd `json:"earlier,omitempty" level:"5"`
+	Earlier []EpochEnd `json:"earlier,omitempty"`
 	// Offline: the log can't be opened, or its history can't be cut: it may not lead.
 	Offline bool `json:"offline,omitempty"`
 	// Restored is set if the record came from a backup: the log is then told as it
@@ -248,47 +244,47 @@ type MirrorRecord struct {
 	Settings  map[string]string `json:"settings,omitempty"`
 	CreatedAt types.Millis      `json:"createdAt"`
 	// Cut is the one of the last consistent failover, nil if there was none. It counts for the start that it names alone.
-	Cut *ConsistentCut `json:"cut,omitempty" level:"2"`
-	// Switch is the newest switchover, nil if there was none since LevelAttempts.
-	Switch *Switchover `json:"switch,omitempty" level:"4"`
+	Cut *ConsistentCut `json:"cut,omitempty"`
+	// Switch is the newest switchover, nil if there was none.
+	Switch *Switchover `json:"switch,omitempty"`
 	// PendingStart is nil if new topics are copied whole.
-	PendingStart *PendingStart `json:"pendingStart,omitempty" level:"5"`
+	PendingStart *PendingStart `json:"pendingStart,omitempty"`
 	// Return is the newest return to Apache Kafka, nil if there was none.
-	Return *Return `json:"return,omitempty" level:"5"`
+	Return *Return `json:"return,omitempty"`
 	// Stay is nil until something that a return has to carry is changed after a failover.
-	Stay *Stay `json:"stay,omitempty" level:"9"`
+	Stay *Stay `json:"stay,omitempty"`
 	// Truncated has the last truncation of each of Kafka's brokers, sorted.
-	Truncated []TruncatedBroker `json:"truncated,omitempty" level:"9"`
+	Truncated []TruncatedBroker `json:"truncated,omitempty"`
 	// SourceRestore is the newest restore at the source, nil if there was none.
-	SourceRestore *Return `json:"sourceRestore,omitempty" level:"6"`
+	SourceRestore *Return `json:"sourceRestore,omitempty"`
 	// Renumbered lists the topics whose newest return or restore has renumbered them.
-	Renumbered []RenumberedTopic `json:"renumbered,omitempty" level:"8"`
+	Renumbered []RenumberedTopic `json:"renumbered,omitempty"`
 	// SourceFence is nil unless a switchover has added ACLs to the source.
-	SourceFence *SourceFence `json:"sourceFence,omitempty" level:"5"`
+	SourceFence *SourceFence `json:"sourceFence,omitempty"`
 	// SourceBrokers is nil until the source has named its brokers.
-	SourceBrokers *SourceBrokers `json:"sourceBrokers,omitempty" level:"6"`
+	SourceBrokers *SourceBrokers `json:"sourceBrokers,omitempty"`
 	// SourceLoss is nil unless all of the source's topics have disappeared at once.
-	SourceLoss *SourceLoss `json:"sourceLoss,omitempty" level:"6"`
+	SourceLoss *SourceLoss `json:"sourceLoss,omitempty"`
 	// HeldRemovals names the syncs that are not copying a suspicious removal at the source.
-	HeldRemovals []string `json:"heldRemovals,omitempty" level:"6"`
+	HeldRemovals []string `json:"heldRemovals,omitempty"`
 	// SwitchedOver is the last generation that a switchover promoted as a whole, from any kind of source.
-	SwitchedOver string `json:"switchedOver,omitempty" level:"6"`
+	SwitchedOver string `json:"switchedOver,omitempty"`
 	// LeftOut are the source's topics that the filter does not select, sorted, as last seen.
-	LeftOut []string `json:"leftOut,omitempty" level:"7"`
+	LeftOut []string `json:"leftOut,omitempty"`
 	// NotSwitched is nil unless the newest switchover left something at the source.
-	NotSwitched *NotSwitched `json:"notSwitched,omitempty" level:"7"`
+	NotSwitched *NotSwitched `json:"notSwitched,omitempty"`
 	// FailedBack is set once a failback has made topics that were written here mirrors.
-	FailedBack bool `json:"failedBack,omitempty" level:"6"`
+	FailedBack bool `json:"failedBack,omitempty"`
 	// Route is nil until the route hook has been asked to run.
-	Route *Route `json:"route,omitempty" level:"6"`
+	Route *Route `json:"route,omitempty"`
 	// Purges has the newest purge of each topic's history.
-	Purges map[string]Purge `json:"purges,omitempty" level:"6"`
-	// DefaultKeptMs applies unless mirror.kept.retention.ms is set. It is 0 for a mirror from before feature level 10.
-	DefaultKeptMs types.Millis `json:"defaultKeptMs,omitempty" level:"10"`
+	Purges map[string]Purge `json:"purges,omitempty"`
+	// DefaultKeptMs applies unless mirror.kept.retention.ms is set. It is 0 for a mirror from before release 0.7.0.
+	DefaultKeptMs types.Millis `json:"defaultKeptMs,omitempty"`
 	// HoldEndedAt is when SourceLoss last ended. What was removed gets the whole retention from then on.
-	HoldEndedAt types.Millis `json:"holdEndedAt,omitempty" level:"10"`
+	HoldEndedAt types.Millis `json:"holdEndedAt,omitempty"`
 	// Parts has the digests of the parts of each field that is stored separately. It is nil in an image.
-	Parts map[string][]string `json:"parts,omitempty" level:"6"`
+	Parts map[string][]string `json:"parts,omitempty"`
 }
 
 // ConsistentCut says at which offsets partitions are promoted, so that no
@@ -304,9 +300,9 @@ type ConsistentCut struct {
 	// their compaction has reached beyond the cut (docs/internals/adr/0027).
 	Compacted map[string][]int32 `json:"compacted,omitempty"`
 	// Groups are the consumer offsets that belong to the cut.
-	Groups CutGroups `json:"groups,omitzero" level:"5"`
+	Groups CutGroups `json:"groups,omitzero"`
 	// Completed has each partition's PartitionRecord.CompletedTransactions, by topic id and partition number.
-	Completed map[string]map[int32]MarkerEpochs `json:"completed,omitempty" level:"12"`
+	Completed map[string]map[int32]MarkerEpochs `json:"completed,omitempty"`
 }
 
 // BrokerConfigRecord holds dynamic settings of one broker, or of all.
@@ -314,7 +310,7 @@ type BrokerConfigRecord struct {
 	V       int               `json:"v"`
 	Configs map[string]string `json:"configs"`
 	// Inherited is only in the record of all brokers.
-	Inherited *InheritedConfigs `json:"inherited,omitempty" level:"9"`
+	Inherited *InheritedConfigs `json:"inherited,omitempty"`
 }
 
 // ProducerIDsRecord is the counter that blocks of producer ids come from: an

@@ -72,7 +72,7 @@ type Return struct {
 	// Halted says why the return waits for an operator.
 	Halted string `json:"halted,omitempty"`
 	// HaltCode is the kind of that cause.
-	HaltCode string `json:"haltCode,omitempty" level:"7"`
+	HaltCode string `json:"haltCode,omitempty"`
 	// Restore is the cluster's RestoreID when the return began.
 	Restore   string   `json:"restore,omitempty"`
 	ClusterID string   `json:"clusterId"`
@@ -88,69 +88,69 @@ type Return struct {
 	Markers bool `json:"markers,omitempty"`
 	Direct  bool `json:"direct,omitempty"`
 	// Pipelined is set if writes may be sent without waiting, and transactions merged.
-	Pipelined bool `json:"pipelined,omitempty" level:"8"`
+	Pipelined bool `json:"pipelined,omitempty"`
 	// Fillers is the step of writing and removing filler records. It is empty once none are left.
-	Fillers string `json:"fillers,omitempty" level:"8"`
+	Fillers string `json:"fillers,omitempty"`
 	// LiftFence is set if the mirror's ACL fence also denies the return's user.
 	LiftFence bool `json:"liftFence,omitempty"`
 	// Prepared is set once records may have been written.
 	Prepared bool `json:"prepared,omitempty"`
 	// Delivered is set once the tails of the topics with Deliver have been written here, or left in the vault.
-	Delivered bool `json:"delivered,omitempty" level:"10"`
+	Delivered bool `json:"delivered,omitempty"`
 	// InOrder is set if the delivery leaves out the records whose keys have newer ones. Read it with DeliversInOrder.
-	InOrder bool `json:"inOrder,omitempty" level:"12"`
+	InOrder bool `json:"inOrder,omitempty"`
 	// AfterSwitchover is set if a switchover had made this cluster the primary. Read it with FollowsSwitchover.
-	AfterSwitchover bool `json:"afterSwitchover,omitempty" level:"12"`
+	AfterSwitchover bool `json:"afterSwitchover,omitempty"`
 	// Settings are cluster-wide broker settings.
 	Settings []ReturnSetting `json:"settings,omitempty"`
 	// Topics are sorted by name. Earlier are the topics that aborted returns wrote to.
 	Topics  []ReturnTopic `json:"topics"`
 	Earlier []ReturnTopic `json:"earlier,omitempty"`
 	// Unreplayed are the topics of finished returns whose tails were still only in the vault when this one began.
-	Unreplayed []ReturnTopic `json:"unreplayed,omitempty" level:"9"`
+	Unreplayed []ReturnTopic `json:"unreplayed,omitempty"`
 	// GroupEffects are those of the preview, up to a limit. The cutover corrects the skips in appended topics.
-	GroupEffects []GroupEffect `json:"groupEffects,omitempty" level:"6"`
+	GroupEffects []GroupEffect `json:"groupEffects,omitempty"`
 	// Accepted names the harmful differences that the operator has accepted.
-	Accepted []string `json:"accepted,omitempty" level:"7"`
+	Accepted []string `json:"accepted,omitempty"`
 	// OldOffsets are the group offsets that the operation deletes or overwrites at Kafka.
-	OldOffsets []RestoredOffset `json:"oldOffsets,omitempty" level:"7"`
+	OldOffsets []RestoredOffset `json:"oldOffsets,omitempty"`
 	// Committing lists the groups whose offsets a cutover may have committed at Kafka. It needs OldOffsets.
-	Committing []string `json:"committing,omitempty" level:"7"`
+	Committing []string `json:"committing,omitempty"`
 	// Undo is the state of an abort's work to put back what the operation has changed.
-	Undo string `json:"undo,omitempty" level:"7"`
+	Undo string `json:"undo,omitempty"`
 	// Checked is set once the result at Kafka has been compared with the plan, or undone.
-	Checked bool `json:"checked,omitempty" level:"7"`
+	Checked bool `json:"checked,omitempty"`
 
 	// Hanging are the transactions that the return aborts at Kafka before anything else.
-	Hanging []HangingTransaction `json:"hanging,omitempty" level:"7"`
+	Hanging []HangingTransaction `json:"hanging,omitempty"`
 
 	// Carry has the Carry constants that were requested. ACLs are those that Kafka
 	// lacks, and Quotas those that differ there. All three are sorted.
-	Carry  []string      `json:"carry,omitempty" level:"7"`
-	ACLs   []acl.Binding `json:"acls,omitempty" level:"7"`
-	Quotas []QuotaChange `json:"quotas,omitempty" level:"7"`
+	Carry  []string      `json:"carry,omitempty"`
+	ACLs   []acl.Binding `json:"acls,omitempty"`
+	Quotas []QuotaChange `json:"quotas,omitempty"`
 
 	// Deletions is empty without CarryChanges.
-	Deletions Deletions `json:"deletions,omitzero" level:"9"`
+	Deletions Deletions `json:"deletions,omitzero"`
 
 	// Defaults are the broker configs that CarryChanges sets on all brokers once Kafka is the primary, sorted.
-	Defaults []ReturnSetting `json:"defaults,omitempty" level:"9"`
+	Defaults []ReturnSetting `json:"defaults,omitempty"`
 
 	// Probed are the topics whose limits may be lifted at Kafka to find a topic operator, sorted. It is never modified.
-	Probed []string `json:"probed,omitempty" level:"9"`
+	Probed []string `json:"probed,omitempty"`
 
 	// GroupSettings are the settings that share groups get at Kafka, sorted.
-	GroupSettings []GroupSetting `json:"groupSettings,omitempty" level:"7"`
+	GroupSettings []GroupSetting `json:"groupSettings,omitempty"`
 
 	// MoveClients is set if the cutover takes running clients along. They are prepared from HandoverAt on, and
 	// their group memberships end from ReleasedAt on. After the return, this cluster turns them away until HeldUntil.
-	MoveClients bool         `json:"moveClients,omitempty" level:"6"`
-	HandoverAt  types.Millis `json:"handoverAt,omitempty" level:"6"`
-	ReleasedAt  types.Millis `json:"releasedAt,omitempty" level:"6"`
-	HeldUntil   types.Millis `json:"heldUntil,omitempty" level:"6"`
+	MoveClients bool         `json:"moveClients,omitempty"`
+	HandoverAt  types.Millis `json:"handoverAt,omitempty"`
+	ReleasedAt  types.Millis `json:"releasedAt,omitempty"`
+	HeldUntil   types.Millis `json:"heldUntil,omitempty"`
 
 	// ToSource is set in a mirror's SourceRestore only.
-	ToSource *ToSource `json:"toSource,omitempty" level:"6"`
+	ToSource *ToSource `json:"toSource,omitempty"`
 
 	StartedAt types.Millis `json:"startedAt"`
 	FencedAt  types.Millis `json:"fencedAt,omitempty"`
@@ -159,7 +159,7 @@ type Return struct {
 	Groups    int          `json:"groups,omitempty"`
 	Notes     []string     `json:"notes,omitempty"`
 	// Findings name the clients that the result asks to restart, and rank some of the Notes.
-	Findings []ReturnFinding `json:"findings,omitempty" level:"8"`
+	Findings []ReturnFinding `json:"findings,omitempty"`
 }
 
 // ReturnFinding is the stored form of a typed note. Its code determines its severity and wording.
@@ -178,9 +178,9 @@ type ReturnSetting struct {
 	During string `json:"during,omitempty"`
 	After  string `json:"after,omitempty"`
 
-	EmptyBefore bool `json:"emptyBefore,omitempty" level:"6"`
-	EmptyDuring bool `json:"emptyDuring,omitempty" level:"6"`
-	EmptyAfter  bool `json:"emptyAfter,omitempty" level:"6"`
+	EmptyBefore bool `json:"emptyBefore,omitempty"`
+	EmptyDuring bool `json:"emptyDuring,omitempty"`
+	EmptyAfter  bool `json:"emptyAfter,omitempty"`
 }
 
 // ReturnTopic is the plan for one topic.
@@ -190,48 +190,48 @@ type ReturnTopic struct {
 	// KafkaID is the topic that the plan saw and, once the return is prepared, the one written to.
 	KafkaID types.TopicID `json:"kafkaId,omitzero"`
 	// PromotedAt is the time of the topic's last failover.
-	PromotedAt types.Millis `json:"promotedAt,omitempty" level:"9"`
+	PromotedAt types.Millis `json:"promotedAt,omitempty"`
 	// Promotions counts the topic's failovers.
 	Promotions int    `json:"promotions,omitempty"`
 	Mode       string `json:"mode"`
 	Replicas   int16  `json:"replicas,omitempty"`
 	// MayExpire is set if the operator accepted that Kafka deletes records which this cluster would keep.
-	MayExpire bool `json:"mayExpire,omitempty" level:"6"`
+	MayExpire bool `json:"mayExpire,omitempty"`
 	// Replay is set if a rebuild deletes a tail.
-	Replay *TailReplay `json:"replay,omitempty" level:"7"`
+	Replay *TailReplay `json:"replay,omitempty"`
 	// Deliver is set if that tail is written to the local topic before the copy.
-	Deliver bool `json:"deliver,omitempty" level:"10"`
+	Deliver bool `json:"deliver,omitempty"`
 	// Waits says why records of that tail wait, if Replay does not show it. Read it with Return.WhyWaits.
-	Waits string `json:"waits,omitempty" level:"12"`
+	Waits string `json:"waits,omitempty"`
 	// FailedOver counts the partitions that the topic had at its failover. It is 0 if that is unknown.
 	FailedOver int32 `json:"failedOver,omitempty" level:"13"`
 	// OriginalTail is set if an appended topic's tail is known to have no output of an exactly-once application.
 	OriginalTail bool `json:"originalTail,omitempty" level:"13"`
 	// Unpurged is set if the topic is named like a repartition topic of Kafka Streams, but no client has purged it here.
-	Unpurged bool `json:"unpurged,omitempty" level:"12"`
+	Unpurged bool `json:"unpurged,omitempty"`
 	// LargestBatch is the size of the largest batch that the plan has to write.
-	LargestBatch int64 `json:"largestBatch,omitempty" level:"7"`
+	LargestBatch int64 `json:"largestBatch,omitempty"`
 	// Rejected holds an undo's planned settings while it does with simpler ones, because Kafka's policy rejected them.
-	Rejected []ReturnSetting `json:"rejected,omitempty" level:"7"`
+	Rejected []ReturnSetting `json:"rejected,omitempty"`
 	// Placement lists the brokers of each partition of a created topic. Without it, Kafka chooses them.
-	Placement [][]types.BrokerID `json:"placement,omitempty" level:"8"`
+	Placement [][]types.BrokerID `json:"placement,omitempty"`
 	// UnderRetention is set while the copy does without lifting the limits on timestamps, because its records are recent.
-	UnderRetention bool `json:"underRetention,omitempty" level:"8"`
+	UnderRetention bool `json:"underRetention,omitempty"`
 	// Past is set in a restore at the source.
-	Past *PastTopic `json:"past,omitempty" level:"6"`
+	Past *PastTopic `json:"past,omitempty"`
 	// Renumber is set if only the committed records are written, without gaps.
-	Renumber bool `json:"renumber,omitempty" level:"8"`
+	Renumber bool `json:"renumber,omitempty"`
 	// Series is the id of the aborted return that began to renumber the topic, if there is one.
-	Series string `json:"series,omitempty" level:"8"`
+	Series string `json:"series,omitempty"`
 	// Placed explains the group offsets that aborted returns may have left at Kafka.
-	Placed []PlacedOffset `json:"placed,omitempty" level:"8"`
+	Placed []PlacedOffset `json:"placed,omitempty"`
 	// Dropped has the log ends of the partitions that only a recreated topic's predecessor has at Kafka.
-	Dropped []types.Offset `json:"dropped,omitempty" level:"9"`
+	Dropped []types.Offset `json:"dropped,omitempty"`
 	// Defaulted are the keys whose final values only stand in for the return's Defaults, until Kafka has those.
-	Defaulted []string `json:"defaulted,omitempty" level:"9"`
+	Defaulted []string `json:"defaulted,omitempty"`
 	// RaisesEpochs is set if elections take Kafka's leader epochs above those that clients know. Otherwise a handover
 	// hides the topic's epochs from them.
-	RaisesEpochs bool `json:"raisesEpochs,omitempty" level:"12"`
+	RaisesEpochs bool `json:"raisesEpochs,omitempty"`
 	// Recopy is set if the local topic cannot continue as a mirror of Kafka's.
 	Recopy     bool              `json:"recopy,omitempty"`
 	Settings   []ReturnSetting   `json:"settings,omitempty"`
@@ -263,28 +263,28 @@ type ReturnPartition struct {
 	Begin types.Offset `json:"begin,omitempty"`
 	Trim  types.Offset `json:"trim,omitempty"`
 	// Start, if positive, becomes the log start once Kafka is the primary, because the records below it were deleted here.
-	Start types.Offset `json:"start,omitempty" level:"9"`
+	Start types.Offset `json:"start,omitempty"`
 	// ObsoleteTail is the id of a topic at Kafka whose records need neither a replay nor a review, because they were
 	// deleted here on request. Release 0.6.0 also set it for a tail that preceded a deletion.
-	ObsoleteTail types.TopicID `json:"obsoleteTail,omitzero" level:"9"`
+	ObsoleteTail types.TopicID `json:"obsoleteTail,omitzero"`
 	// Truncated are the vault entries with the tails that were removed from Kafka's files before the return.
-	Truncated []string `json:"truncated,omitempty" level:"9"`
+	Truncated []string `json:"truncated,omitempty"`
 	// Goal is where the backlog ended when the plan was made.
 	Goal types.Offset `json:"goal,omitempty"`
 	// Sparse, if positive, is the offset below which empty offsets get filler records.
-	Sparse types.Offset `json:"sparse,omitempty" level:"8"`
+	Sparse types.Offset `json:"sparse,omitempty"`
 	// PlainFillers is set if those are outside transactions, and the offset Sparse has a record instead of a marker.
-	PlainFillers bool `json:"plainFillers,omitempty" level:"12"`
+	PlainFillers bool `json:"plainFillers,omitempty"`
 	// Room, if positive, is how many bytes may follow Goal before retention.bytes deletes live keys.
-	Room int64 `json:"room,omitempty" level:"6"`
+	Room int64 `json:"room,omitempty"`
 	// DenseEnd is recorded with Verified if the topic is renumbered. It is where Kafka's log then ends.
-	DenseEnd types.Offset `json:"denseEnd,omitempty" level:"8"`
+	DenseEnd types.Offset `json:"denseEnd,omitempty"`
 	// NextEpoch, if positive, follows Kafka's leader epoch at the cutover. The return has written no batch in it or later.
-	NextEpoch types.LeaderEpoch `json:"nextEpoch,omitempty" level:"9"`
+	NextEpoch types.LeaderEpoch `json:"nextEpoch,omitempty"`
 	// Order has Kafka's replicas in the order that they get back after the elections. It is stored before the first one.
-	Order []types.BrokerID `json:"order,omitempty" level:"12"`
+	Order []types.BrokerID `json:"order,omitempty"`
 	// KnownEpoch is the highest leader epoch of the partition that a restore replaces.
-	KnownEpoch types.LeaderEpoch `json:"knownEpoch,omitempty" level:"12"`
+	KnownEpoch types.LeaderEpoch `json:"knownEpoch,omitempty"`
 	// Verified is recorded when the copy ends; no transaction is open there.
 	Verified types.Offset `json:"verified,omitempty"`
 	Map      OffsetMap    `json:"map,omitempty"`

@@ -17,13 +17,13 @@ type TailReplay struct {
 	// Rewritten are Kafka's ids of the producers whose records applications write again.
 	Rewritten []types.ProducerID `json:"rewritten,omitempty"`
 	// Own are those producers' transactions that have consumed nothing, and are replayed all the same.
-	Own []Transactions `json:"own,omitempty" level:"10"`
+	Own []Transactions `json:"own,omitempty"`
 	// Older is set if the rebuild also deletes records below this cluster's log start.
 	Older bool `json:"older,omitempty"`
 	// Repartitioned is set if Kafka's topic had been recreated with fewer partitions, so its keys belong in others.
-	Repartitioned bool `json:"repartitioned,omitempty" level:"10"`
+	Repartitioned bool `json:"repartitioned,omitempty"`
 	// Divergences has an element for each partition of a compacted topic. Its offsets are local until the cutover.
-	Divergences []Divergence `json:"divergences,omitempty" level:"9"`
+	Divergences []Divergence `json:"divergences,omitempty"`
 }
 
 // Transactions are those of a producer whose commit markers have the epochs from First to Last.

@@ -19,13 +19,9 @@ const (
 	ScramVersion = 1
 )
 
-// LevelSecurity is the level of FeatureMetadata from which ACLs and SCRAM
-// credentials are written: a program below it reads neither, and would leave open what they close.
-const LevelSecurity = 2
-
 // ACLRecord is one access control entry. Its key names it by what it says (acl.Binding.ID).
 type ACLRecord struct {
-	V          int              `json:"v" level:"2"`
+	V          int              `json:"v"`
 	Resource   acl.ResourceType `json:"resource"`
 	Pattern    acl.PatternType  `json:"pattern"`
 	Name       string           `json:"name"`
@@ -87,7 +83,7 @@ func compareScramID(a, b ScramID) int {
 // ScramRecord is a user's credential for one mechanism. It is a secret: with it a
 // server can be impersonated, and a password be guessed at leisure.
 type ScramRecord struct {
-	V          int    `json:"v" level:"2"`
+	V          int    `json:"v"`
 	User       string `json:"user"`
 	Mechanism  string `json:"mechanism"`
 	Salt       []byte `json:"salt"`

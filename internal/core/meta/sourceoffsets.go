@@ -10,7 +10,7 @@ import (
 	"tidemark/internal/core/types"
 )
 
-// The source's offsets change with every fetch. From LevelSourceFacts on, a broker saves those of all
+// The source's offsets change with every fetch. A broker saves those of all
 // its busy partitions in a few shared records, instead of rewriting each partition's record.
 
 // SourceOffsetsVersion is the version of a SourceOffsetsRecord.
@@ -44,7 +44,7 @@ type SourceOffsetsID struct {
 
 // SourceOffsetsRecord holds what one broker has saved for the partitions of one bucket.
 type SourceOffsetsRecord struct {
-	V int `json:"v" level:"6"`
+	V int `json:"v"`
 	// Packed is the stored form of the list.
 	Packed []byte `json:"packed"`
 }

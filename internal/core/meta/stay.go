@@ -37,7 +37,7 @@ type DeletedTopic struct {
 	// Ends has the log end of each partition at Kafka. Only a plan has them.
 	Ends []types.Offset `json:"ends,omitempty"`
 	// Failovers says for each partition what had been mirrored from that topic. Only a Stay has them.
-	Failovers []FailoverPoint `json:"failovers,omitempty" level:"10"`
+	Failovers []FailoverPoint `json:"failovers,omitempty"`
 }
 
 // FailoverPoint is the part of a PromotionRecord that outlives its topic. It is zero if nothing was mirrored.

@@ -20,8 +20,8 @@ type ToSource struct {
 	// Staging is the prefix of the staged topics.
 	Staging string `json:"staging,omitempty"`
 	// Archive and AcceptHoles are the request's options for staging from an archive.
-	Archive     string `json:"archive,omitempty" level:"8"`
-	AcceptHoles bool   `json:"acceptHoles,omitempty" level:"8"`
+	Archive     string `json:"archive,omitempty"`
+	AcceptHoles bool   `json:"acceptHoles,omitempty"`
 	// Fence denies other writers while it is not nil.
 	Fence *SourceFence `json:"fence,omitempty"`
 	// Changed is set once topics may have been deleted or created.
@@ -37,13 +37,13 @@ type ToSource struct {
 
 	// Unfinished lists the topics of this and earlier restores that wait for their final
 	// settings. Finish lists those to which this operation gives them.
-	Unfinished []UnfinishedTopic `json:"unfinished,omitempty" level:"7"`
-	Finish     []UnfinishedTopic `json:"finish,omitempty" level:"7"`
+	Unfinished []UnfinishedTopic `json:"unfinished,omitempty"`
+	Finish     []UnfinishedTopic `json:"finish,omitempty"`
 
 	// ListsEntries is set if the restore records its vault entries in PastTopic.Entries.
-	ListsEntries bool `json:"listsEntries,omitempty" level:"8"`
+	ListsEntries bool `json:"listsEntries,omitempty"`
 	// Replaced lists the topics of the newest restore that has replaced any. Later restores carry it forward.
-	Replaced []ReplacedTopic `json:"replaced,omitempty" level:"8"`
+	Replaced []ReplacedTopic `json:"replaced,omitempty"`
 }
 
 // ReplacedTopic says what a restore has kept of a topic, and where the other records are.
@@ -58,7 +58,7 @@ type ReplacedTopic struct {
 	Renumber bool           `json:"renumber,omitempty"`
 	Replay   TailReplay     `json:"replay"`
 
-	Repartitioned []types.TopicID `json:"repartitioned,omitempty" level:"10"`
+	Repartitioned []types.TopicID `json:"repartitioned,omitempty"`
 }
 
 // The values of Return.Undo.
@@ -100,22 +100,22 @@ type PastTopic struct {
 	Saved    SavedTopic `json:"saved,omitzero"`
 	Mirrored SavedTopic `json:"mirrored,omitzero"`
 	// Entries are the ids of the vault entries with the records that are not restored, sorted.
-	Entries []string `json:"entries,omitempty" level:"8"`
+	Entries []string `json:"entries,omitempty"`
 	// Repartitioned are the topics in those entries that had replaced this one with another number of partitions.
-	Repartitioned []types.TopicID `json:"repartitioned,omitempty" level:"10"`
+	Repartitioned []types.TopicID `json:"repartitioned,omitempty"`
 	// Old is the source's topic before the restore, or nil if it had none.
-	Old *OldTopic `json:"old,omitempty" level:"7"`
+	Old *OldTopic `json:"old,omitempty"`
 	// Final becomes the topic's UnfinishedTopic.Settings.
-	Final []ReturnSetting `json:"final,omitempty" level:"7"`
+	Final []ReturnSetting `json:"final,omitempty"`
 	// Archived is set if the records come from the archive, so that the local topic may have had others at their offsets since.
-	Archived bool `json:"archived,omitempty" level:"7"`
+	Archived bool `json:"archived,omitempty"`
 }
 
 // OldTopic is what an abort needs to recreate a topic that a restore has deleted.
 type OldTopic struct {
 	Span      SavedTopic         `json:"span"`
 	Replicas  int16              `json:"replicas"`
-	Placement [][]types.BrokerID `json:"placement,omitempty" level:"8"`
+	Placement [][]types.BrokerID `json:"placement,omitempty"`
 	Settings  []ReturnSetting    `json:"settings,omitempty"`
 }
 

@@ -22,7 +22,7 @@ type TruncatedBroker struct {
 	LeftCount int           `json:"leftCount,omitempty"`
 	Left      []LeftReplica `json:"left,omitempty"`
 	// MoreLeft has the others.
-	MoreLeft []LeftPartitions `json:"moreLeft,omitempty" level:"10"`
+	MoreLeft []LeftPartitions `json:"moreLeft,omitempty"`
 }
 
 // LeftPartitions are the replicas of one topic that have the same obstacle.
@@ -55,7 +55,7 @@ func (b *TruncatedBroker) SetLeft(all []LeftReplica) {
 	}
 }
 
-// AllLeft returns the replicas that could not be truncated. Below LevelRecorded they can be fewer than LeftCount.
+// AllLeft returns the replicas that could not be truncated. Before release 0.7.0 they can be fewer than LeftCount.
 func (b TruncatedBroker) AllLeft() []LeftReplica {
 	all := slices.Clone(b.Left)
 	for _, more := range b.MoreLeft {

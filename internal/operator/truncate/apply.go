@@ -55,7 +55,7 @@ func (p *Plan) report(ctx context.Context, finished bool) (status.TruncationStat
 			others = append(others, replica)
 		}
 	}
-	broker.SetLeft(append(compacted, others...)) // below feature level 10, only the first ones are stored
+	broker.SetLeft(append(compacted, others...))
 	if p.isOldStandby {
 		broker.MoreLeft = nil
 	}

@@ -28,7 +28,7 @@ type Observation struct {
 	Groups map[int32]map[string][]catalog.Offset
 	// HasMembers is set for the consumer groups that are not empty.
 	HasMembers map[string]bool
-	// GroupsChanged and Points are as in catalog.State. Points is nil below feature level 8.
+	// GroupsChanged and Points are as in catalog.State.
 	GroupsChanged types.Millis
 	Points        map[string]restorepoint.Point
 	// Led has the partitions of a topic next to each other.

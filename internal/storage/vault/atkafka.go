@@ -12,7 +12,7 @@ import (
 	"tidemark/internal/storage/vfs"
 )
 
-// atKafkaFile holds an entry's AtKafka. It is written from feature level 6 on.
+// atKafkaFile holds an entry's AtKafka.
 const atKafkaFile = "kafka.json"
 
 // AtKafka says where an entry's records should be in Apache Kafka. Only VerifiedBy is evidence that they are.
@@ -20,21 +20,21 @@ type AtKafka struct {
 	TopicID types.TopicID `json:"topicId"`
 	// Map translates the entry's offsets to Kafka's.
 	Map meta.OffsetMap `json:"map,omitempty"`
-	// PromotedAt is the time of the failover that left a tail. It is written from feature level 9 on.
+	// PromotedAt is the time of the failover that left a tail.
 	PromotedAt types.Millis `json:"promotedAt,omitempty"`
 	// MayExpire is set if Kafka is expected to delete them, or its offsets cannot confirm them for another reason.
 	MayExpire bool `json:"mayExpire,omitempty"`
 	// VerifiedBy names the mirror whose return has read all of the records back from Kafka. It is cleared if the
-	// mirror stops following Kafka before it has them again. It is written from feature level 9 on.
+	// mirror stops following Kafka before it has them again.
 	VerifiedBy string `json:"verifiedBy,omitempty"`
 	// NextEpoch, if positive, is above the leader epochs of the records at Kafka. If their offsets have this epoch or
-	// a later one, Kafka has lost them. It is written from feature level 9 on.
+	// a later one, Kafka has lost them.
 	NextEpoch types.LeaderEpoch `json:"nextEpoch,omitempty"`
 	// Lost is set once NextEpoch has shown that. KeptTo is then Kafka's offset at which the loss begins.
 	// For a saved tail, it is set without KeptTo once a return has found that Kafka's log does not cover its offsets.
 	Lost   bool         `json:"lost,omitempty"`
 	KeptTo types.Offset `json:"keptTo,omitempty"`
-	// Renumbered is set if Map applies only below its From. It is written from feature level 8 on.
+	// Renumbered is set if Map applies only below its From.
 	Renumbered *Renumbered `json:"renumbered,omitempty"`
 }
 

@@ -24,16 +24,15 @@ type Replay struct {
 	At        types.Millis  `json:"at"`
 	// Delivered is set if records that groups had skipped were appended again.
 	Delivered bool `json:"delivered,omitempty"`
-	// Partial is set if the replay left out records that may exist nowhere else. It is written from
-	// feature level 8 on.
+	// Partial is set if the replay left out records that may exist nowhere else.
 	Partial bool `json:"partial,omitempty"`
 	// Undecided is set too if the operator has not chosen that: their keys may have been deleted, their transactions
-	// are unfinished, or they are exactly-once output. It is written from feature level 10 on.
+	// are unfinished, or they are exactly-once output.
 	Undecided bool `json:"undecided,omitempty"`
 	// Uncertain is set with Undecided if keys are the reason, or one of them.
 	Uncertain bool `json:"uncertain,omitempty"`
 	// Overtaken counts the records that a replay in order has left out, because their keys have newer ones. Such a replay
-	// is Partial, and only records its progress. It is written from feature level 12 on.
+	// is Partial, and only records its progress.
 	Overtaken int64 `json:"overtaken,omitempty"`
 	// Settled then has a bit for each offset from the entry's first on, which is set if the record was written or found.
 	// It is absent for a very large entry.

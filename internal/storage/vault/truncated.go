@@ -12,7 +12,7 @@ import (
 	"tidemark/internal/storage/vfs"
 )
 
-// truncatedFile holds an entry's Truncated. It is written from feature level 9 on.
+// truncatedFile holds an entry's Truncated.
 const truncatedFile = "truncated.json"
 
 // Truncated marks a tail that was saved so that it could be removed from the files of a stopped Kafka.

@@ -44,8 +44,7 @@ func (l *loop) look(ctx context.Context, f func(now types.Millis, t *transaction
 	return r.(transaction.CodeResponse).Code
 }
 
-// FindCoordinator implements api.Transactions. While older programs may be in the cluster,
-// which would lead partitions of the state topic and serve nothing, there is none.
+// FindCoordinator implements api.Transactions. There is none while transactions are turned off.
 func (c *Coordinator) FindCoordinator(ctx context.Context, id string) (types.BrokerID, error) {
 	if c.o.Image().FeatureLevel(meta.FeatureTransactions) == 0 {
 		return types.NoBroker, wire.Errorf(wire.ErrCoordinatorNotAvailable, "Transactions require %s 1: run tidemark cluster upgrade once all nodes run this version.", meta.FeatureTransactions)

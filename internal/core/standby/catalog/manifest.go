@@ -95,7 +95,7 @@ type State struct {
 	// Coordinators has the partitions of __consumer_offsets whose groups are in Groups.
 	Coordinators map[int32]*Coordinator `json:"coordinators,omitempty"`
 	Groups       map[string]*Group      `json:"groups,omitempty"`
-	// GroupsChanged is when the node first read the present offsets, or 0. It and the following need feature level 8.
+	// GroupsChanged is when the node first read the present offsets, or 0. It and the following are absent before release 0.5.0.
 	GroupsChanged types.Millis `json:"groupsChanged,omitempty"`
 	// Points and PointTopics are the node's newest consistent point of each Topic.Origin.
 	Points      map[string]*restorepoint.Times        `json:"points,omitempty"`
@@ -107,9 +107,9 @@ type Cluster struct {
 	ID string `json:"id"`
 	// Coordinators is the number of partitions of __consumer_offsets, or 0.
 	Coordinators int32 `json:"coordinators,omitempty"`
-	// Defaults are the values of the topic configs that a topic does not set, from feature level 8 on.
+	// Defaults are the values of the topic configs that a topic does not set, since release 0.5.0.
 	Defaults map[string]string `json:"defaults,omitempty"`
-	// Inherited has the broker settings that came from the source with the id InheritedFrom, from feature level 9 on.
+	// Inherited has the broker settings that came from the source with the id InheritedFrom, since release 0.6.0.
 	Inherited     map[string]string `json:"inherited,omitempty"`
 	InheritedFrom string            `json:"inheritedFrom,omitempty"`
 	Mirrors       []Mirror          `json:"mirrors,omitempty"`
@@ -194,7 +194,7 @@ type Position struct {
 	// Bytes estimates the size of the range in the packs.
 	Bytes         int64 `json:"bytes,omitempty"`
 	Transactional bool  `json:"transactional,omitempty"`
-	// Cleaned is how far compaction had reached when the chain began, from feature level 8 on.
+	// Cleaned is how far compaction had reached when the chain began, since release 0.5.0.
 	Cleaned types.Offset `json:"cleaned,omitempty"`
 	// Unchecked means that the log had copied compaction gaps and was not compared with its source yet.
 	Unchecked bool `json:"unchecked,omitempty"`

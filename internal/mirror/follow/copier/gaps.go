@@ -38,7 +38,7 @@ func (c *Copier) owesGap() bool {
 }
 
 // continuesOverGaps is false by default for a mirror with its own retention, because a gap empties the log. So it is
-// for a mirror from before feature level 10 if the vault would purge those records, which used to stay.
+// for a mirror from before release 0.7.0 if the vault would purge those records, which used to stay.
 // Kafka Streams purges its repartition topics all the time, but only those with its suffix override gap.policy=fail.
 func (c *Copier) continuesOverGaps(s *config.Mirror) bool {
 	const key = "gap.policy"

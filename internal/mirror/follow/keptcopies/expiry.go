@@ -261,7 +261,7 @@ func (e *Expiry) sweep(ctx context.Context) (faults error) {
 	return errors.Join(faults, e.Copies.RemoveHere(e.Name, expired))
 }
 
-// removeUnlisted spares the copies of recreated topics, which a mirror from before feature level 10 never let expire.
+// removeUnlisted spares the copies of recreated topics, which a mirror from before release 0.7.0 never let expire.
 func (e *Expiry) removeUnlisted(ctx context.Context, expired setaside.Filter, listing *source.Metadata) error {
 	if !isComplete(e.Node.Image()) { // a successor's copy may be on a node that is down
 		return nil
@@ -317,7 +317,7 @@ func Purged(topic string, at types.Millis) setaside.Filter {
 	return setaside.Filter{Topics: []string{topic}, Before: at + 1}
 }
 
-// expiredGaps returns the vault entries of gaps before a time. A mirror from before feature level 10 keeps them, and so
+// expiredGaps returns the vault entries of gaps before a time. A mirror from before release 0.7.0 keeps them, and so
 // does one that is meant to keep records for longer than its source.
 func (e *Expiry) expiredGaps(rec *meta.MirrorRecord, before types.Millis) (ids []string, err error) {
 	s := e.Settings()

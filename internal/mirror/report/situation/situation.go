@@ -58,7 +58,7 @@ type Facts struct {
 	SourceFenced bool
 	// SwitchedOver is set if a switchover, rather than a failover, has promoted the mirror.
 	SwitchedOver bool
-	// Truncation is present after a failover from Apache Kafka, if the feature level lets its brokers be truncated.
+	// Truncation is present after a failover from Apache Kafka.
 	Truncation *status.TruncationStatus
 	// Rebuilt counts the topics that came from an archive. WithoutRetention are those whose limits are still off.
 	Rebuilt          int

@@ -60,7 +60,7 @@ func vaultEntries(ctx context.Context, t cmdenv.Target, s cmdenv.Streams) ([]nod
 }
 
 // shareStates lets a copy count as owed if any node says so, and otherwise as replayed if any does. A node may have
-// outdated metadata, or have missed a replay below feature level 10.
+// outdated metadata, or have missed a replay before release 0.7.0.
 func shareStates(list []nodeEntry) {
 	shared := map[string]vault.State{}
 	for i := range list {

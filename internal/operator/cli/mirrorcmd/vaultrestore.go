@@ -57,7 +57,7 @@ func removedBy(
 	case len(tails)+len(st.Withheld)+len(st.Rewritten)+len(st.ToReview) == 0:
 		return st, nil,
 			errors.New("no vault entry is known to belong to the last restore: it removed no record, was aborted or ran " +
-				"below feature level 8, or its entries have been purged (see tidemark vault list)")
+				"before release 0.5.0, or its entries have been purged (see tidemark vault list)")
 	}
 	shown := st
 	if len(only) > 0 { // a named topic's records are replayed, except its transactions
