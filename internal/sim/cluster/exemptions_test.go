@@ -213,6 +213,14 @@ var exemptionCases = []struct {
 		marker.PartitionLeaderEpoch = data.PartitionLeaderEpoch + pick[types.LeaderEpoch](within, 1, 0)
 		s.failUnless(newShareLedger(s.c, "read_committed").mayHaveSeenAborted(0, []batch.Header{data, marker}), "Convergence")
 	}},
+	{kernel.DeliveredByFormerLeader, "ShareAckKept", func(s *scene, within bool) {
+		s.l.record = &onlyTwoInSync
+		s.failUnless(newShareLedger(s.c, "read_committed").isFormerLeader(1, within, 0), "ShareAckKept")
+	}},
+	{kernel.DeliveredByFormerLeader, "ShareAckKept", func(s *scene, within bool) {
+		s.l.record = pick(within, &onlyTwoInSync, &oneElected)
+		s.failUnless(newShareLedger(s.c, "read_committed").isFormerLeader(1, true, 0), "ShareAckKept")
+	}},
 	{kernel.MemberEpochReused, "CommitFenced", func(s *scene, within bool) {
 		s.ledger(s.c.offsetsPartition("g")).unclean = pick[time.Duration](within, 0, -1)
 		s.consumersOf("g").gone["m"] = goneMember{epoch: 4}

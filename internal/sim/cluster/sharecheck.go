@@ -88,7 +88,8 @@ func (l *shareLedger) delivered(from *Machine, all []shareDelivery, sentAt time.
 		switch {
 		case !d.sent || d.count > shareDeliveryLimit:
 			l.c.Check.fail("ShareDelivery", "%s acquires offset %d of partition %d with count %d; its batch was sent: %v", l.group, d.offset, d.partition, d.count, d.sent)
-		case d.count <= r.floor && r.floorAt < sentAt && !l.mayHaveLost(d.partition) && !l.isFormerLeader(from, d.partition):
+		case d.count <= r.floor && r.floorAt < sentAt && !l.mayHaveLost(d.partition) &&
+			!l.isFormerLeader(from.ID, from.Node.LeaseIsOver(), d.partition):
 			l.c.Check.fail("ShareAckKept", "%s receives offset %d of partition %d with count %d, although it was acknowledged at %v", l.group, d.offset, d.partition, d.count, r.floorAt)
 		case d.count == shareDeliveryLimit:
 			l.c.Kernel.Probe("share: the last delivery of a record")
@@ -98,9 +99,9 @@ func (l *shareLedger) delivered(from *Machine, all []shareDelivery, sentAt time.
 }
 
 // isFormerLeader reports a broker that is cut off from the metadata, and so delivers records that its successor has finished.
-func (l *shareLedger) isFormerLeader(m *Machine, number int32) bool {
+func (l *shareLedger) isFormerLeader(id types.BrokerID, lacksLease bool, number int32) bool {
 	record := l.c.Check.ledger(meta.PartitionID{Topic: l.c.Topic, Number: number}).record
-	return l.c.Kernel.Exempts(kernel.DeposedLeader, record != nil && record.Leader != m.ID && m.Node.LeaseIsOver())
+	return l.c.Kernel.Exempts(kernel.DeliveredByFormerLeader, record != nil && record.Leader != id && lacksLease)
 }
 
 // mayHaveLost reports an unclean election, which the operator may order after the faults.

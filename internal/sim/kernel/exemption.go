@@ -41,6 +41,9 @@ const CommittedLate Exemption = "known defect: a commit that was under way follo
 // DeletionMissedByELR is an exemption for a known defect: DeleteRecords does not wait for the ELR, whose members can be elected.
 const DeletionMissedByELR Exemption = "known defect: a member of the ELR is elected without a deletion of records"
 
+// DeliveredByFormerLeader is an exemption for a known defect: a leader without its lease acquires from its own state.
+const DeliveredByFormerLeader Exemption = "known defect: a former leader delivers a share group's acknowledged record"
+
 // StalenessUnnoticed is an exemption for a known defect: a silent link looks like an idle partition until a fetch is overdue.
 const StalenessUnnoticed Exemption = "known defect: a partition goes stale just before the source is lost"
 
