@@ -51,6 +51,7 @@ class Client:
             return
         if kind == "idempotent":
             self.config["enable.idempotence"] = True
+        if kind == "idempotent" and "TIDEMARK_OUTAGE_TIME" in os.environ:
             # librdkafka gets a fatal error if part of a batch times out while Kafka has too few in-sync replicas.
             self.config["message.timeout.ms"] = "900000"
         if kind == "transactional":
