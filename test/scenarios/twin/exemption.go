@@ -23,7 +23,6 @@ const (
 	RecoveredReread   Exemption = "a group reads a recovered or replayed record again"
 	PlannedShift      Exemption = "an append or a renumbering has changed an offset"
 	TooOldToCopy      Exemption = "a plan renumbers a topic that starts at too high an offset for a new cluster"
-	PlainGaps         Exemption = "a plan renumbers a topic without transactions, whose gaps only markers could fill"
 	OutOfOrderReread  Exemption = "a group repeats records that it had finished out of order"
 )
 
@@ -53,6 +52,7 @@ const (
 const (
 	DeliveredTwice   Exemption = "known limit: a skipped tail is delivered again to all, given keys, a deletion or age"
 	ChangedKeyLate   Exemption = "known limit: a record whose key has changed is replayed after the delivered rest of its tail"
+	PlainGaps        Exemption = "known limit: a plan renumbers a plain topic whose gaps only markers could fill"
 	RetriedTwice     Exemption = "known limit: an append that a topic needs keeps both copies of a retried record"
 	RetentionStays   Exemption = "known defect: Kafka keeps a record that a shorter retention has deleted at the standby"
 	FillerSpace      Exemption = "known limit: filler markers take disk space at Kafka"
@@ -65,11 +65,12 @@ const (
 var Exemptions = []Exemption{
 	NotMirrored, LostWithDisks, Expired, Compacted, RecoveredLate, RecoveredPastTrim,
 	KeptDespiteTrim, HeldForReview,
-	RecoveredOffset, RecoveredReread, PlannedShift, TooOldToCopy, PlainGaps, OutOfOrderReread,
+	RecoveredOffset, RecoveredReread, PlannedShift, TooOldToCopy, OutOfOrderReread,
 	OperatorsChoice, TailAtKafka, HangingInTail, LostAtKafka, TopicRecreated, DeletedAtKafka, DeletedInTheStay,
 	BlockedByDeletion,
 	SameSettings, NoVerification, NoReassignment, UnreadOnFinish, NoOutput, OnlyPlainLost,
-	DeliveredTwice, ChangedKeyLate, RetriedTwice, RetentionStays, FillerSpace, UncertainKeys, TailCompacted, NoLateCompaction,
+	DeliveredTwice, ChangedKeyLate, PlainGaps, RetriedTwice,
+	RetentionStays, FillerSpace, UncertainKeys, TailCompacted, NoLateCompaction,
 }
 
 // Use counts a use of an exemption.
