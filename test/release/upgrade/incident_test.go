@@ -83,7 +83,7 @@ func TestReleasedDataOfARunningReturn(t *testing.T) {
 
 	n.crashAndUpgrade()
 	if isMigrated {
-		n.abortMigrated("mirror return dr", begin)
+		must.NoError(t, n.abortMigrated("mirror return dr", begin))
 		n.run("mirror return dr --yes")
 	}
 	n.awaitOutput("mirror return dr --status", "No unmirrored record is left to recover")

@@ -23,6 +23,7 @@ import (
 // The feature levels that the tests need of a release.
 const (
 	withArchive = 7 // and share groups, transactional ids and halt codes
+	withUndo    = 7
 	withLedger  = 10
 )
 
@@ -59,8 +60,9 @@ func (n *node) crashAndUpgrade() {
 	n.run("cluster upgrade")
 }
 
-// abortMigrated requires that the migration has halted an operation, and aborts it. resume is the command that began it.
-func (n *node) abortMigrated(operation, resume string) {
+// abortMigrated requires that the migration has halted an operation, and returns the error of its abort.
+// resume is the command that began it.
+func (n *node) abortMigrated(operation, resume string) error {
 	n.t.Helper()
 	n.awaitOutput(operation+" --status -o json", meta.HaltMigrated)
 	n.awaitOutput("mirror status dr -o json", "--abort")
@@ -68,7 +70,9 @@ func (n *node) abortMigrated(operation, resume string) {
 		n.t.Errorf("resuming: %v", err)
 	}
 	n.awaitOutput(operation+" --status -o json", meta.HaltMigrated)
-	n.run(operation + " --abort --yes")
+	_, err := n.try(operation + " --abort --yes")
+	n.awaitOutput(operation+" --status -o json", fmt.Sprintf(`"phase": %q`, meta.ReturnAborted))
+	return err
 }
 
 // follow mirrors a new topic of a source.

@@ -32,7 +32,7 @@ func TestReleasedDataOfARestore(t *testing.T) {
 			if _, err := n.try("mirror history --help"); err != nil {
 				t.Skip("this release has no history")
 			}
-			isMigrated := n.needsMigration()
+			isMigrated, canUndo := n.needsMigration(), n.level() >= withUndo
 			if isMigrated && finalize {
 				t.Skip("the migration finalizes the level")
 			}
@@ -58,7 +58,9 @@ func TestReleasedDataOfARestore(t *testing.T) {
 				n.run("cluster upgrade")
 			}
 			if isMigrated {
-				n.abortMigrated("mirror restore dr --to-source", replace)
+				if err := n.abortMigrated("mirror restore dr --to-source", replace); (err == nil) != canUndo {
+					t.Errorf("an abort must fail exactly if it cannot put the topic back: %v", err)
+				}
 			}
 
 			n.run(replace)
