@@ -9,9 +9,10 @@
 // A step is one operation from outside (a write, a crash, an election, a verb) or
 // one piece of work that a broker does by itself. It calls the core as the
 // broker's shard does, in its order: broker/partition/serve.go, lead.go, firstcut.go,
-// following.go, mirror/follow/copier/copier.go, carry.go, mirror/role/failover/failover.go,
+// following.go, mirror/follow/copier/copier.go, mirror/role/failover/failover.go,
 // mirror/role/failback/failback.go, abandon.go.
-// Whoever changes those files changes step.go, mirror.go and verbs.go here.
+// Whoever changes those files changes step.go, mirror.go and verbs.go here. A mirror's effects are carried
+// out by the product's mirror.Carrier, on a model of the log.
 //
 // Common successions are one step: a follower fetches until it has everything, a
 // mirror copies until nothing is left, a transaction is written and shown to

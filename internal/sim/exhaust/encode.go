@@ -210,7 +210,8 @@ func (e *encoder) roles(b []byte, r *meta.PartitionRecord, n *node) []byte {
 
 // process writes what a running process knows.
 func (e *encoder) process(b []byte, k *cluster, n *node) []byte {
-	b = append(b, flags(n.rev == k.rev, n.leading, n.held, n.realigning, n.owing, n.allFetched, n.owesCut),
+	realigning, owing := n.carrier.Pending()
+	b = append(b, flags(n.rev == k.rev, n.leading, n.held, realigning, owing, n.allFetched, n.owesCut),
 		flags(n.led, n.machineRev == n.rev, n.expired, n.leaseless))
 	b = num(b, int64(n.assigned), int64(n.served), int64(n.servedIn))
 	if n.rev != k.rev {

@@ -33,6 +33,7 @@ func TestEveryOrder(t *testing.T) {
 	f("mirrored", 4, 64)
 	f("promoted", 4, 64)
 	f("forked", 4, 64)
+	f("torn", 5, 16)
 }
 
 // TestRulesAreNeeded switches off each rule: within its depth an invariant breaks.

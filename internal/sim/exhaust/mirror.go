@@ -23,7 +23,7 @@ func (x *step) policy(c, i int) mirror.Policy {
 func (x *step) showMachine(c, i int, ev mirror.Event) {
 	n := x.node(c, i)
 	if n.rec == nil || !n.rec.IsMirror() {
-		n.machine, n.ask, n.caught, n.held, n.realigning, n.owing = nil, nil, nil, false, false, false
+		n.machine, n.ask, n.caught, n.held, n.carrier = nil, nil, nil, false, mirror.Carrier{}
 		return
 	}
 	if n.machine == nil {
@@ -31,7 +31,7 @@ func (x *step) showMachine(c, i int, ev mirror.Event) {
 			return
 		}
 		n.machine, x.mineMachine[c][i] = mirror.New(x.policy(c, i)), true
-		n.held, n.machineRev, n.led = false, 0, false
+		n.held, n.carrier, n.machineRev, n.led = false, mirror.Carrier{}, 0, false
 	}
 	all := n.leads() && n.leader.HasFetchedAll()
 	if n.machineRev != n.rev || n.led != n.leading || n.allFetched != all {
@@ -39,6 +39,7 @@ func (x *step) showMachine(c, i int, ev mirror.Event) {
 		x.feed(c, i, mirror.RecordShown{Record: n.rec, Leading: n.leading, AllFetched: all || len(n.rec.ISR) == 1}, nil)
 	}
 	if ev != nil && !x.isDown(c, i) && x.problem == nil {
+		n.carrier.Observe(ev)
 		x.feed(c, i, ev, nil)
 	}
 	x.release(c, i)
@@ -53,13 +54,7 @@ func (x *step) showAllFetched(c, i int) {
 }
 
 // release lets clients read again once nothing is in the way.
-func (x *step) release(c, i int) {
-	n := x.node(c, i)
-	if n.up && n.held && !n.realigning && !n.owing {
-		n.held = false
-		x.seen(c, i)
-	}
-}
+func (x *step) release(c, i int) { x.node(c, i).carrier.Release(carried{x: x, c: c, i: i}) }
 
 // feed steps the machine and carries its log effects out, until none are left.
 func (x *step) feed(c, i int, ev mirror.Event, data []modellog.Record) {
@@ -69,61 +64,46 @@ func (x *step) feed(c, i int, ev mirror.Event, data []modellog.Record) {
 		own := x.node(c, i).own()
 		out.Reset()
 		m.Step(now, own, ev, &out)
-		ev = x.carry(c, i, out.List, data)
+		ev = x.node(c, i).carrier.Carry(out.List, carried{x, c, i, data})
+	}
+	if x.isDown(c, i) {
+		x.node(c, i).carrier = mirror.Carrier{} // it has ended with its process
 	}
 }
 
-// carry carries one step's effects out (mirror/follow/copier/carry.go).
-func (x *step) carry(c, i int, list []mirror.Effect, data []modellog.Record) mirror.Event {
-	n := x.node(c, i)
-	var group []mirror.Effect
-	var ticket mirror.Ticket
-	for _, e := range list {
-		switch e := e.(type) {
-		case mirror.Cut:
-			group, ticket = append(group, e), e.Ticket
-		case mirror.Restart:
-			group, ticket = append(group, e), e.Ticket
-		case mirror.RaiseLogStart:
-			group, ticket = append(group, e), e.Ticket
-		case mirror.SetCheckpoint:
-			group, ticket = append(group, e), e.Ticket
-		case mirror.Append:
-			group, ticket = append(group, e), e.Ticket
-		case mirror.Tell:
-			x.note("%s tells %s: %s", name(c, i), e.Code, e.Detail)
-		case mirror.StopFetching:
-		case mirror.Propose:
-			if e.Purpose == mirror.ForRealign {
-				n.realigning, n.held = true, true
-			}
-			n.ask, n.askFrom = e, n.rev
-		case mirror.Fetch:
-			if !e.Peek {
-				n.owing = false
-			}
-			n.ask = e
-		default:
-			n.ask = e
-		}
-	}
-	if len(group) == 0 {
-		return nil
-	}
-	for at, e := range group {
-		x.onLog(c, i, e, checkpointAfter(group[at+1:]), data)
-		if x.isDown(c, i) || x.problem != nil {
-			return nil
-		}
-	}
-	return mirror.LogDone{Ticket: ticket}
+// carried is a node as the product's mirror.Carrier sees it. data are the records of the fetch that is being handled.
+type carried struct {
+	x    *step
+	c, i int
+	data []modellog.Record
 }
 
-func checkpointAfter(rest []mirror.Effect) *mirror.SetCheckpoint {
-	for _, e := range rest {
-		if s, ok := e.(mirror.SetCheckpoint); ok {
-			return &s
-		}
+func (s carried) Hold(held bool) {
+	n := s.x.node(s.c, s.i)
+	n.held = held && n.up
+	if !held {
+		s.x.seen(s.c, s.i)
+	}
+}
+
+func (s carried) Defer(e mirror.Effect) {
+	n := s.x.node(s.c, s.i)
+	switch e := e.(type) {
+	case mirror.Tell:
+		s.x.note("%s tells %s: %s", name(s.c, s.i), e.Code, e.Detail)
+	case mirror.StopFetching:
+	case mirror.Propose:
+		n.ask, n.askFrom = e, n.rev
+	default:
+		n.ask = e
+	}
+}
+
+// Apply fails only if the node has lost its power, or the search has ended.
+func (s carried) Apply(e mirror.Effect, next *mirror.SetCheckpoint) *mirror.LogFailed {
+	s.x.onLog(s.c, s.i, e, next, s.data)
+	if s.x.isDown(s.c, s.i) || s.x.problem != nil {
+		return &mirror.LogFailed{Reason: mirror.LogOffline}
 	}
 	return nil
 }
@@ -460,14 +440,14 @@ func (x *step) propose(c, i int, e mirror.Propose) bool {
 // answerProposal says what became of a machine's transaction; its image has shown the record before.
 func (x *step) answerProposal(c, i int, t mirror.Ticket, applied bool) {
 	n := x.node(c, i)
-	if n.machine == nil || !n.machine.Waits(t) {
-		return
+	if n.awaitsProposal(t) {
+		x.showMachine(c, i, mirror.Proposed{Ticket: t, Applied: applied})
 	}
-	if n.realigning {
-		n.owing = n.owing || applied
-		n.realigning = false
-	}
-	x.showMachine(c, i, mirror.Proposed{Ticket: t, Applied: applied})
+}
+
+// awaitsProposal reports whether the outcome of a proposal still changes anything.
+func (n *node) awaitsProposal(t mirror.Ticket) bool {
+	return n.machine != nil && (n.machine.Waits(t) || n.carrier.Awaits(t))
 }
 
 // recordLine is a record in words, made only if it is told.

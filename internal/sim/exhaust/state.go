@@ -85,8 +85,7 @@ type node struct {
 	askFrom    meta.Revision // of the record that a proposal was made from
 	caught     *caught       // the source's answer to it, on its way
 	held       bool          // clients and followers aren't answered
-	realigning bool
-	owing      bool
+	carrier    mirror.Carrier
 	allFetched bool
 	machineRev meta.Revision // of the record that the machine was shown
 	led        bool          // as the machine was shown

@@ -128,7 +128,7 @@ func (x *step) finish(c int, t *txn, applied bool) {
 	}
 	switch t.kind {
 	case forMachine:
-		if n.machine != nil && n.machine.Waits(t.ticket) {
+		if n.awaitsProposal(t.ticket) {
 			x.shown(c, t.node)
 			x.answerProposal(c, t.node, t.ticket, applied)
 		}

@@ -190,7 +190,7 @@ func (x *step) failover(c int, retry bool) bool {
 		return false
 	}
 	x.note("%s is promoted: %s", name(c, i), describe(t.record))
-	n.held = false
+	n.held, n.carrier = false, mirror.Carrier{}
 	n.machine, n.ask, n.caught = nil, nil, nil // halted (I-141), also while the image lags behind the promotion
 	if x.hold(c, t) {
 		return true
@@ -207,7 +207,7 @@ func (x *step) failover(c int, retry bool) bool {
 // restartMachine gives a partition that was not promoted a machine anew.
 func (x *step) restartMachine(c, i int) bool {
 	n := x.node(c, i)
-	n.machine, n.ask, n.caught, n.held, n.realigning, n.owing, n.machineRev, n.led = nil, nil, nil, false, false, false, 0, false
+	n.machine, n.ask, n.caught, n.held, n.carrier, n.machineRev, n.led = nil, nil, nil, false, mirror.Carrier{}, 0, false
 	x.showMachine(c, i, nil)
 	return true
 }
@@ -240,7 +240,7 @@ func (x *step) abandon(c int) bool {
 		return x.restartMachine(c, i)
 	}
 	x.note("%s abandons the start: %s", name(c, i), describe(&next))
-	n.held = false
+	n.held, n.carrier = false, mirror.Carrier{}
 	if x.hold(c, t) {
 		return true
 	}

@@ -58,6 +58,8 @@ func worlds() []*world {
 			forWritesA: 1, forWritesB: 1, forElections: 2, forUnclean: 1, forCrashes: 2, forStarts: 4, forFailovers: 1, forRetries: 1, forAbandons: 1, forLate: 1}},
 		{name: "forked", about: "B was failed over, and both wrote a record in one leader epoch", prefix: forked, left: budgets{
 			forWritesA: 1, forWritesB: 1, forElections: 1, forUnclean: 1, forCrashes: 2, forStarts: 4, forFailovers: 2, forRetries: 1, forAbandons: 1, forLate: 1, forLags: 1}},
+		{name: "torn", about: "A has lost a record that B has copied", prefix: slices.Concat(mirrored, torn), left: budgets{
+			forWritesA: 1, forParts: 2, forElections: 1, forCrashes: 1, forFailovers: 1, forLate: 1, forLags: 1}},
 	}
 }
 

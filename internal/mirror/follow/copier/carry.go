@@ -14,84 +14,40 @@ import (
 	"tidemark/internal/storage/vault"
 )
 
-// carry carries out the log effects of one step on the shard, puts the others
-// aside for later, and gives the event that answers the log effects, if there were any.
-func (c *Copier) carry(o host.Owned, list []core.Effect, data []byte) core.Event {
-	var group []core.Effect
-	var ticket core.Ticket
-	for _, e := range list {
-		switch e := e.(type) {
-		case core.Cut:
-			group, ticket = append(group, e), e.Ticket
-		case core.Restart:
-			group, ticket = append(group, e), e.Ticket
-		case core.RaiseLogStart:
-			group, ticket = append(group, e), e.Ticket
-		case core.SetCheckpoint:
-			group, ticket = append(group, e), e.Ticket
-		case core.Append:
-			group, ticket = append(group, e), e.Ticket
-		case core.Propose:
-			if e.Purpose == core.ForRealign {
-				c.realigning, c.realignTicket = true, e.Ticket
-				c.hold(o)
-			}
-			if !e.Background {
-				c.proposedAt = c.now()
-			}
-			c.deferred = append(c.deferred, proposal{e, c.revision})
-		case core.Fetch:
-			if !e.Peek { // the logs agree: no cut is owed
-				c.owing = false
-			}
-			c.deferred = append(c.deferred, e)
-		default:
-			c.deferred = append(c.deferred, e)
-		}
-	}
-	if len(group) == 0 {
-		return nil
-	}
-	for i, e := range group {
-		err := c.onLog(o, e, checkpointAfter(group[i+1:]), data)
-		if cuts(e) && err != nil {
-			// R20's transaction covers the next try as well: until then nobody reads
-			// what is to go in its leader epoch (R29: serves nothing).
-			c.owing = true
-			c.hold(o)
-		}
-		if err != nil {
-			return core.LogFailed{Ticket: ticket, Reason: reasonOfLog(err), Detail: err.Error()}
-		}
-	}
-	return core.LogDone{Ticket: ticket}
+// shard is a copier on its shard, as its core.Carrier sees it. data are the records of the fetch that is being handled.
+type shard struct {
+	c    *Copier
+	o    host.Owned
+	data []byte
 }
 
-// cuts reports whether an effect is the second cut.
-func cuts(e core.Effect) bool {
-	switch e := e.(type) {
-	case core.Cut:
-		return e.Cause != core.CauseTimeline
-	case core.Restart:
-		return true
+func (s shard) Hold(held bool) { s.o.Hold(held) }
+
+func (s shard) Defer(e core.Effect) {
+	if p, ok := e.(core.Propose); ok {
+		if !p.Background {
+			s.c.proposedAt = s.c.now()
+		}
+		e = proposal{p, s.c.revision}
 	}
-	return false
+	s.c.deferred = append(s.c.deferred, e)
+}
+
+func (s shard) Apply(e core.Effect, next *core.SetCheckpoint) *core.LogFailed {
+	var checkpoint []byte
+	if next != nil {
+		checkpoint = next.Checkpoint.Format()
+	}
+	if err := s.c.onLog(s.o, e, checkpoint, s.data); err != nil {
+		return &core.LogFailed{Reason: reasonOfLog(err), Detail: err.Error()}
+	}
+	return nil
 }
 
 // proposal is a Propose with the revision of the record that it was made from.
 type proposal struct {
 	core.Propose
 	from meta.Revision
-}
-
-// checkpointAfter is the timeline checkpoint that a cut makes true (R1 step 6), nil if none follows.
-func checkpointAfter(rest []core.Effect) []byte {
-	for _, e := range rest {
-		if s, ok := e.(core.SetCheckpoint); ok {
-			return s.Checkpoint.Format()
-		}
-	}
-	return nil
 }
 
 // onLog carries out one log effect.

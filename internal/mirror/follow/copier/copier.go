@@ -77,11 +77,8 @@ type Copier struct {
 	effects    core.Effects
 	deferred   []core.Effect // for outside the shard, in order
 	checkpoint parsedCheckpoint
-	// What clients may not read at the moment: from the proposal of R20's
-	// transaction to the end of the cut, also if the first tries fail (owing).
-	holding, realigning, owing bool
-	realignTicket              core.Ticket  // of R20's transaction proposed last
-	proposedAt                 types.Millis // of the last proposal that the machine waits for
+	carrier    core.Carrier
+	proposedAt types.Millis // of the last proposal that the machine waits for
 
 	asked uint64     // the cut that committed offsets were last asked to follow
 	rules host.Rules // switched off by the simulator alone
@@ -305,19 +302,6 @@ func (c *Copier) CutFollowed(made uint64) {
 	})
 }
 
-// release lets clients read again once nothing is in the way.
-func (c *Copier) release(o host.Owned) {
-	if c.holding && !c.realigning && !c.owing {
-		c.holding = false
-		o.Hold(false)
-	}
-}
-
-func (c *Copier) hold(o host.Owned) {
-	c.holding = true
-	o.Hold(true)
-}
-
 func (c *Copier) now() types.Millis { return c.link.Node.Now() }
 
 // onShard shows the machine the record if it has changed, then the event, and
@@ -346,13 +330,10 @@ func (c *Copier) onShard(o host.Owned, ev core.Event, data []byte) []core.Effect
 		o.WhenAllFetched(func() { c.spawn(func() { c.step(nil, nil) }) })
 	}
 	if ev != nil {
-		if p, ok := ev.(core.Proposed); ok && p.Ticket == c.realignTicket { // not an earlier one's, come late
-			c.owing = c.owing || c.realigning && p.Applied
-			c.realigning = false // the machine asks again if it must
-		}
+		c.carrier.Observe(ev)
 		c.feed(o, ev, data)
 	}
-	c.release(o)
+	c.carrier.Release(shard{c: c, o: o})
 	c.queueCheck(o)
 	c.set.saver.notice(c)
 	own := c.own(o)
@@ -418,6 +399,6 @@ func (c *Copier) feed(o host.Owned, ev core.Event, data []byte) {
 		own := c.own(o)
 		c.effects.Reset()
 		c.machine.Step(c.now(), &own, ev, &c.effects)
-		ev = c.carry(o, c.effects.List, data)
+		ev = c.carrier.Carry(c.effects.List, shard{c, o, data})
 	}
 }

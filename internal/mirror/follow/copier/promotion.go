@@ -86,7 +86,7 @@ func (set *Set) Halt(id meta.PartitionID) *Copier {
 
 // isFinal reports whether a promotion would neither truncate the log nor end a transaction in it.
 func (c *Copier) isFinal(o host.Owned, rec *meta.PartitionRecord, own *core.Own) bool {
-	return c.leading && !c.holding && len(o.Log().OpenTransactions()) == 0 && core.Promotable(rec, "", own) == nil
+	return c.leading && !c.carrier.IsHolding() && len(o.Log().OpenTransactions()) == 0 && core.Promotable(rec, "", own) == nil
 }
 
 // FinalEnd returns the offset at which a halted copier's log will be promoted, without waiting for
@@ -154,10 +154,9 @@ func (c *Copier) Promote(o host.Owned, req core.PromoteRequest) (core.Promotion,
 	case !o.Leading():
 		return core.Promotion{}, 0, errors.New("this node does not lead the partition at the moment")
 	}
-	c.holding = false
 	own := c.own(o)
 	c.addFacts(&req, rec, own.LogEnd)
-	o.Hold(false)
+	c.carrier.Abandon(shard{c: c, o: o})
 	req.Own = &own
 	done, err := core.Promote(rec, req)
 	return done, rev, err

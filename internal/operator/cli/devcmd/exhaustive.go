@@ -13,7 +13,7 @@ import (
 type exhaustFlags struct {
 	Exhaustive bool   `help:"Explore every interleaving on two clusters of two replicas, up to --depth or --for."`
 	Depth      int    `help:"With --exhaustive: how many steps; 0: as many as --for allows."`
-	World      string `help:"With --exhaustive: initial state (whole, cluster, mirrored, promoted or forked)."`
+	World      string `help:"With --exhaustive: initial state (whole, cluster, mirrored, promoted, forked or torn)."`
 	Memory     int64  `help:"With --exhaustive: memory limit for visited states, in MiB." default:"3072"`
 }
 
