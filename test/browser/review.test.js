@@ -11,13 +11,16 @@ test('the overview leads to the review, and is not green until that has ended', 
   await write(kafka, 'ada={"city":"London"}\n');
   await operate('mirror', 'create', 'standby', '--source', kafka.kafka);
   await operate('mirror', 'wait', 'standby');
+  const page = await openConsole(t, standby.url);
+  await page.view('review');
+  await page.see('No record is waiting.');
   await operate('mirror', 'failover', 'standby', '--yes');
   await write(kafka, 'ada={"city":"Paris"}\nbob=<b>Berlin</b>\n');
   await write(standby, 'ada={"city":"Rome"}\n');
   await operate('mirror', 'return', 'standby', '--rebuild', 'customers', '--no-deliver', '--yes');
   await operate('mirror', 'wait', 'standby');
 
-  const page = await openConsole(t, standby.url);
+  await page.view('overview');
   await page.see('2 records of customers waiting for your review');
   assert.equal(await page.locator('.hero.warn').count(), 1);
   await page.shot('review-overview');

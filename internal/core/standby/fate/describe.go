@@ -180,12 +180,12 @@ func replacedFor(restore *meta.Return, topic, entry string) *meta.ReplacedTopic 
 	if restore == nil {
 		return nil
 	}
-	for i, t := range restore.ToSource.Replaced {
-		if t.Name == topic && planrecord.Has(t.Entries, entry) {
-			return &restore.ToSource.Replaced[i]
-		}
+	topics := restore.ToSource.Replaced // they are sorted like the restore's Topics
+	i, found := slices.BinarySearchFunc(topics, topic, func(t meta.ReplacedTopic, name string) int { return cmp.Compare(t.Name, name) })
+	if !found || !planrecord.Has(topics[i].Entries, entry) {
+		return nil
 	}
-	return nil
+	return &topics[i]
 }
 
 // ofRestore describes the part of an entry that was committed after the restored time. Below the restored end, an entry can

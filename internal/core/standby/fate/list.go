@@ -46,12 +46,13 @@ func Survey(mirror *meta.MirrorRecord, records []Record, hasProgress func(id str
 	records = slices.DeleteFunc(slices.Clone(records), func(r Record) bool { return isLeftToReturn(ret, &r.LedgerRecord) })
 	for _, r := range WithoutShorter(records) {
 		l := Listed{Record: r, Decision: Decide(Facts{Record: &r.LedgerRecord, Return: ret, HasProgress: hasProgress(r.ID)})}
-		t := replacedFor(mirror.SourceRestore, r.Topic, r.ID)
 		switch {
 		case len(r.Holders) == 0:
-		case t != nil && r.Kind == meta.LedgerRemoved:
-			l.Advice = restoreAdviceOf(t, &r.LedgerRecord)
-			l.List = l.restoreList()
+		case r.Kind == meta.LedgerRemoved:
+			if t := replacedFor(mirror.SourceRestore, r.Topic, r.ID); t != nil {
+				l.Advice = restoreAdviceOf(t, &r.LedgerRecord)
+				l.List = l.restoreList()
+			}
 		case r.IsOpen() && isOfferedBy(ret, &r.LedgerRecord):
 			l.Advice = adviceOf(ret, &r.LedgerRecord)
 			l.List = l.returnList()

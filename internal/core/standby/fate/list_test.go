@@ -74,7 +74,8 @@ func TestOnlyAHeldCopyOfTheSameTailHidesAShorterOne(t *testing.T) {
 
 func TestOnlyAReturnInProgressHidesItsOwnTails(t *testing.T) {
 	records := []Record{
-		heldTail("own", "t", 10, 12, func(r *Record) { r.Pending = true }), heldTail("carried", "t", 0, 2, func(r *Record) { r.Carried = true }),
+		heldTail("own", "t", 10, 12, func(r *Record) { r.Pending = true }),
+		heldTail("carried", "t", 0, 2, func(r *Record) { r.Carried = true }),
 	}
 	wantSurvey(t, returned(meta.ReturnCopying), records, "carried unrecovered not-delivered")
 	wantSurvey(t, returned(meta.ReturnAborted), records, "carried unrecovered not-delivered", "own unrecovered aborted-return")

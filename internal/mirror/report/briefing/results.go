@@ -125,10 +125,14 @@ var checkCodes = map[string]string{
 // review says what to check about the waiting records, and gives the commands. The review's table names the topics.
 func review(st *status.ReturnStatus) (notes []note.Note) {
 	r := situation.ReviewOf(st)
-	isRestored := func(e status.ReviewEntry) bool {
-		return !slices.ContainsFunc(st.Owed, func(o status.OwedEntry) bool { return o.Entry == e.Entry })
+	isOwed, isSelected := map[string]bool{}, map[string]bool{} // by entry, and by reason
+	for _, e := range st.Owed {
+		isOwed[e.Entry] = true
 	}
-	if slices.ContainsFunc(r.ByID, isRestored) {
+	for _, e := range r.Entries {
+		isSelected[e.Reason] = true
+	}
+	if slices.ContainsFunc(r.ByID, func(e status.ReviewEntry) bool { return !isOwed[e.Entry] }) {
 		notes = append(notes, note.Later.Of("restored").
 			Asks("The mirror's status says what to do with the records that a restore has removed.", "tidemark mirror status "+st.Mirror))
 	}
@@ -144,8 +148,7 @@ func review(st *status.ReturnStatus) (notes []note.Note) {
 	for _, t := range r.Topics {
 		records += t.Waiting
 		for _, reason := range t.Reasons {
-			isSelected := slices.ContainsFunc(r.Entries, func(e status.ReviewEntry) bool { return e.Reason == reason })
-			if check := returnapi.WaitTexts[reason].Check; check != "" && isSelected {
+			if check := returnapi.WaitTexts[reason].Check; check != "" && isSelected[reason] {
 				notes = append(notes, note.Warning.Of(cmp.Or(checkCodes[reason], "not-replayed")).Says("%s", check))
 			}
 		}

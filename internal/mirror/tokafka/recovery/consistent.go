@@ -20,7 +20,7 @@ import (
 // A consistent failover truncates committed records. It also aborts the records below its point whose commit marker it
 // truncates. Both kinds stay open in the ledger until a return finds them in Kafka's tail, or the mirror copies them again.
 
-// consistentInterval is how often a node searches its logs for those records, while its vault has an open entry of a consistent failover.
+// consistentInterval is how often a node searches its logs for those records, while its vault has such an open entry.
 const consistentInterval = 10 * time.Second
 
 func isOpenConsistent(e vault.Entry) bool { return e.Cause == log.CauseConsistent && !e.IsReplayed() }
