@@ -41,7 +41,7 @@ type Situation struct {
 	// Operations are those that apply now, and Suggested the one that is the next step.
 	Operations []string `json:"operations"`
 	Suggested  string   `json:"suggested,omitempty"`
-	// Waiting counts the records that wait for the review of the last return.
+	// Waiting counts the records that wait in the vault, as the review does.
 	Waiting int64 `json:"waiting,omitempty"`
 	// WaysBack are present while a Kafka that may have unmirrored records is down.
 	WaysBack []WayBack `json:"waysBack,omitempty"`

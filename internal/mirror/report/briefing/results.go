@@ -109,7 +109,7 @@ func Return(st status.ReturnStatus) []note.Note {
 		}
 	}
 	left, _ := situation.Recovery(&st)
-	isEmpty := len(situation.ReviewOf(&st).Entries) == 0 && st.Unsearched == ""
+	isEmpty := len(situation.ReviewOf(&st).Waiting()) == 0 && st.Unsearched == ""
 	if isEmpty && !note.Has(notes, Superseded) { // a later failover may have left another tail
 		notes = append(notes, note.Outcome.Of("recovered").For(left)...)
 	}
@@ -153,8 +153,9 @@ func review(st *status.ReturnStatus) (notes []note.Note) {
 			}
 		}
 	}
-	skipped, _ := situation.Skipped(st)
-	notes = append(notes, note.Warning.Of("skipped").For(skipped)...)
+	if skipped, _ := situation.Skipped(st); !r.FailedOver {
+		notes = append(notes, note.Warning.Of("skipped").For(skipped)...)
+	}
 	// Scripts may run the command of the code "replay", so that never writes what needs a review.
 	write := note.Later.Of("replay-waiting").
 		Asks("Replay the topics that applications miss, by adding --only. Exactly-once output also needs --with-output.", r.Write)

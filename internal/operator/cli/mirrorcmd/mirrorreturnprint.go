@@ -225,7 +225,7 @@ func situationAround(st status.ReturnStatus, now *status.Situation) []note.Note 
 	}
 	done := st.Phase == meta.ReturnDone && now.Primary == nil
 	now.Causes = slices.DeleteFunc(now.Causes, func(c status.Cause) bool {
-		isFinding := c.Subject == "return" && (done || st.Halted != "")
+		isFinding := c.Subject == "return" && (done || st.Halted != "") || c.Subject == "vault" && len(st.Owed) > 0
 		return isFinding || done && c.Level != verdict.Fail
 	})
 	if done {
@@ -237,7 +237,7 @@ func situationAround(st status.ReturnStatus, now *status.Situation) []note.Note 
 	return briefing.Situation(now)
 }
 
-// printReview prints a finished return's outcome and its table, if it has one. It returns the findings that are left.
+// printReview prints a return's outcome and its table, if it has one. It returns the findings that are left.
 func (c *mirrorReturnCmd) printReview(s cmdenv.Streams, st status.ReturnStatus, notes []note.Note) ([]note.Note, error) {
 	table := reviewTable(situation.ReviewOf(&st))
 	if len(table.Rows) == 0 || isStructured(c.Target) {

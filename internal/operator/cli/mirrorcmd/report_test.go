@@ -9,7 +9,9 @@ import (
 	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/standby/outcome"
 	"tidemark/internal/core/standby/returnplan/findings"
+	"tidemark/internal/core/standby/returnplan/returnapi"
 	"tidemark/internal/mirror/report/briefing"
+	"tidemark/internal/mirror/report/situation"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/operator/cli/cmdenv"
 )
@@ -122,6 +124,7 @@ func TestRestoresAndResultsFitOneScreen(t *testing.T) {
 		done := status.ReturnStatus{Mirror: "dr", Phase: meta.ReturnDone, Bootstrap: []string{"kafka:9092"}}
 		stored := meta.Return{Phase: meta.ReturnDone}
 		var here status.Restore
+		var review status.Review
 		for i := range n {
 			name := topicName(i)
 			atSource.Topics = append(atSource.Topics, status.SourceRestoreTopic{Topic: name, Mode: "replace"})
@@ -134,10 +137,11 @@ func TestRestoresAndResultsFitOneScreen(t *testing.T) {
 			rebuild.Difference.Changes = append(rebuild.Difference.Changes, outcome.Change{
 				Kind: outcome.KindExpire, Topic: name, Offsets: 1,
 			})
-			done.Unrecovered = append(done.Unrecovered, status.SavedTail{Topic: name, Records: 1})
+			tail := status.SavedTail{Topic: name, Records: 1}
+			review.Entries = append(review.Entries, status.ReviewEntry{SavedTail: tail, Reason: returnapi.WaitsUndelivered})
 			findings.Record(&stored, findings.Restart.About(fmt.Sprint("client-", i)))
 		}
-		done.Findings = findings.Recorded(&stored)
+		done.Findings, done.Review = findings.Recorded(&stored), situation.NewReview(&done, review, nil)
 		report(briefing.SourceRestorePlan(atSource)).requireScreen(t, "DELETES", fmt.Sprintf("LOSS: Kafka loses up to %d records", n))
 		report(briefing.Restore(here)).requireScreen(t, topicName(0))
 		report(briefing.Rebuild(rebuild)).requireScreen(t, "LOSS:", fmt.Sprintf("up to %d records", n))

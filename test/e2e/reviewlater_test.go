@@ -1,0 +1,41 @@
+package e2e
+
+import (
+	"strings"
+	"testing"
+
+	"tidemark/internal/mirror/mirrorconfig"
+)
+
+func TestThePurgeOfAReturnSparesWhatGroupsSkippedInAnEarlierOne(t *testing.T) {
+	t.Parallel()
+	src, standby := sourceAsKafka(t), startStandby(t)
+	src.CreateTopic(t, "orders", 1, nil)
+	writePairs(t, src, "orders", "a=mirrored")
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{src.Addr}})
+	op := operate(t, standby)
+	awaitEnd(t, standby, "orders", 0, 1)
+	op.run("mirror", "failover", "m", "--yes")
+	writePairs(t, src, "orders", "b=skipped")
+	commit(t, standby.Admin(t), "app", "orders", int64(writePairs(t, standby, "orders", "c=new")))
+	wantWaiting := func(step string) {
+		out, said := op.run("mirror", "return", "m", "--status")
+		if text := out + said; !strings.Contains(text, "skipped by groups") || strings.Count(text, "Groups may have skipped") != 1 {
+			t.Errorf("after %s, the status must name the skipped record once:\n%s", step, text)
+		}
+	}
+
+	op.run("mirror", "return", "m", "--yes", "--append", "orders")
+	op.run("mirror", "wait", "m")
+	op.run("mirror", "failover", "m", "--yes")
+	wantWaiting("another failover")
+	op.run("mirror", "return", "m", "--yes", "--copy-only")
+	op.run("mirror", "return", "m", "--abort", "--yes")
+	wantWaiting("an aborted return")
+	op.run("mirror", "return", "m", "--yes")
+	op.run("mirror", "wait", "m")
+	if out, said := op.run("vault", "purge", "--return", "m", "--yes"); !strings.Contains(out+said, "orders keep waiting") {
+		t.Errorf("the purge does not say what it leaves:\n%s%s", said, out)
+	}
+	wantWaiting("the purge")
+}
