@@ -277,7 +277,8 @@ func (m *model) checkCut(e Effect) {
 		if !realigned {
 			m.fail("R20: restart at %d in leader epoch %d, which has appended", e.At, m.rec.LeaderEpoch)
 		}
-		if len(m.own.Records) > 0 && m.own.End < e.At && !m.isGivenUp() {
+		isFirstCopy := m.own.End < m.rec.Mirror.Backfill.End // which retention may overtake
+		if len(m.own.Records) > 0 && m.own.End < e.At && !m.isGivenUp() && !isFirstCopy {
 			m.fail("R28: offsets %d-%d are jumped", m.own.End, e.At-1)
 		}
 	}
