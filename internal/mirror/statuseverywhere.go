@@ -44,7 +44,6 @@ func (m *Mirrors) statusOf(ctx context.Context, name string, topics []string) (s
 			return m.unreportedStatus(image, topic, p, unasked != nil)
 		}
 		t.VerifiedTo = max(t.VerifiedTo, m.verifier.ProvedTo(p.ID, p.Record.Mirror.StartID)) // known where the comparison was made
-		t.Kept = t.Kept || t.Promotion == nil && m.isKept(topic, p.Record)                   // also without a report of the leader
 		return *t
 	})[0]
 	var nodes []*peer.NodeEvidence

@@ -130,7 +130,8 @@ func TestConsumerGroupsNeedTheirLevel(t *testing.T) {
 	if !shown() {
 		t.Error("not shown at level 1")
 	}
-	w.apply(map[string][]byte{meta.KeysOf(testCluster).Features(): meta.FeaturesRecord{Levels: map[string]int16{meta.FeatureMetadata: meta.LevelSafeDefaults}}.Encode()})
+	levels := meta.FeaturesRecord{Levels: map[string]int16{meta.FeatureMetadata: meta.LevelSafeDefaults}}
+	w.apply(map[string][]byte{meta.KeysOf(testCluster).Features(): levels.Encode()})
 	if shown() {
 		t.Error("shown at level 0")
 	}

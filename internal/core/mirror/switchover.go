@@ -165,7 +165,8 @@ func TakeBack(rec *meta.PartitionRecord, f meta.Fence) (meta.PartitionRecord, er
 	old := rec.Fence
 	switch {
 	case f.Attempt.IsZero() || old != nil && old.Attempt.IsZero():
-		return meta.PartitionRecord{}, &Refusal{FenceUnnamed, "the fence does not name its switchover, so it cannot be lifted automatically: run tidemark mirror reopen on the source"}
+		return meta.PartitionRecord{}, &Refusal{FenceUnnamed,
+			"the fence does not name its switchover, so it cannot be lifted automatically: run tidemark mirror reopen on the source"}
 	case old == nil && (!rec.Writable || isTakenBack(rec, f)):
 		return *rec, nil // a mirror by now, or asked again
 	case old != nil && !old.IsOfStart(f):

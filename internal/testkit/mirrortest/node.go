@@ -5,7 +5,6 @@ import (
 	"sync"
 	"testing"
 
-	"tidemark/internal/broker/coordinator"
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
@@ -65,10 +64,11 @@ func (n *Node) Put(t *testing.T, key string, value []byte) {
 // PutOffsetsTopic creates the groups' topic, with a partition for each leader, which may be types.NoBroker.
 func (n *Node) PutOffsetsTopic(t *testing.T, leaders ...types.BrokerID) {
 	t.Helper()
+	const name = "__consumer_offsets"
 	keys, id := meta.KeysOf(ClusterID), types.TopicID{8}
-	topic := meta.TopicRecord{ID: id, Name: coordinator.OffsetsTopic, Internal: true, Partitions: int32(len(leaders))}
+	topic := meta.TopicRecord{ID: id, Name: name, Internal: true, Partitions: int32(len(leaders))}
 	n.Put(t, keys.Topic(id), topic.Encode())
-	n.Put(t, keys.Name(coordinator.OffsetsTopic), meta.NameRecord{ID: id}.Encode())
+	n.Put(t, keys.Name(name), meta.NameRecord{ID: id}.Encode())
 	for p, leader := range leaders {
 		epoch, _ := n.Image().BrokerEpoch(leader)
 		if leader == types.NoBroker {

@@ -23,8 +23,7 @@ func (c *Collector) isChanging(image *meta.Image, p *status.PartitionStatus, e v
 		return c.metadata.HasJustChanged(tp)
 	case core.TopicIDMismatch, core.SourceTopicGone:
 		_, rec := host.PartitionByName(image, tp)
-		isFollowed := c.link.Past != nil &&
-			c.link.SourceLoss() == nil && sourceloss.HasSourceID(rec)
+		isFollowed := c.link.Past != nil && c.link.SourceLoss() == nil && sourceloss.HasSourceID(rec)
 		wasJustSeen := p.Loss != nil && c.link.Node.Now()-p.Loss.SeenAt <= c.link.Settings().RPOMs
 		return isFollowed && (wasJustSeen || c.metadata.HasJustChanged(tp))
 	}

@@ -131,7 +131,8 @@ func (s *sides) ordered(rec *meta.MirrorRecord) (meta.MirrorRecord, error) {
 		out.Want, out.Cut = meta.WantStopped, nil
 		return out, nil
 	case s.attempt.IsZero():
-		return meta.MirrorRecord{}, &core.Refusal{Reason: core.StaleRequest, Detail: "this node's registration changed during the switchover"}
+		return meta.MirrorRecord{}, &core.Refusal{Reason: core.StaleRequest,
+			Detail: "this node's registration changed during the switchover"}
 	}
 	return core.OrderSwitchover(rec, s.attempt, s.svc.holder())
 }
