@@ -228,12 +228,11 @@ func TestAbove(t *testing.T) {
 			t.Errorf("%s at level %d: %q, want %q", key, level, got, want)
 		}
 	}
-	f("topics/x", `{"v":1,"grownTo":2}`, 1, "grownTo")
-	f("topics/x", `{"v":1,"grownTo":2}`, 2, "")
-	f("partitions/x/0", `{"v":1,"promotions":[{"at":1},{"endBefore":2}]}`, 1, "endBefore")
-	f("partitions/x/0", `{"v":1,"mirror":{"endBefore":2}}`, 1, "")
-	f("acls/x", `{"v":1}`, 1, "v")
-	f("news/x", `{"v":1}`, 1, "without a type")
+	f("scram/x", `{"v":1,"origin":{}}`, 12, "origin")
+	f("scram/x", `{"v":1,"origin":{}}`, 13, "")
+	f("mirrors/x", `{"v":1,"return":{"topics":[{"name":"a"},{"failedOver":2}]}}`, 12, "failedOver")
+	f("mirrors/x", `{"v":1,"return":{"failedOver":2}}`, 12, "")
+	f("news/x", `{"v":1}`, 12, "without a type")
 }
 
 // TestRollingUpgradeOfThreeNodes: three processes of a cluster get a newer program,
