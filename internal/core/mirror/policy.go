@@ -35,9 +35,6 @@ type Policy struct {
 	Rules Rules
 }
 
-// DefaultEpochHeadroom is mirror.epoch.headroom's default (R21).
-const DefaultEpochHeadroom = 8
-
 // DefaultPromotionStep is mirror.promotion.step's default (R23).
 const DefaultPromotionStep = 16
 

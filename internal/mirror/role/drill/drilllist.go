@@ -2,7 +2,6 @@ package drill
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 
@@ -25,7 +24,6 @@ func (svc *Service) Drills(ctx context.Context) ([]status.Drill, error) {
 
 func drillsOf(image *meta.Image) []status.Drill {
 	list := []status.Drill{}
-	place := map[string]int{}
 	for e := range image.Drills() {
 		if e.Record.IsRestore() {
 			continue
@@ -37,19 +35,6 @@ func drillsOf(image *meta.Image) []status.Drill {
 		}
 		slices.Sort(d.Topics)
 		list = append(list, d)
-	}
-	for t := range image.TopicsByName() {
-		name, of, ok := oldDrillOf(image, t)
-		if !ok {
-			continue
-		}
-		i, known := place[name]
-		if !known {
-			i, place[name] = len(list), len(list)
-			list = append(list, status.Drill{Drill: name, Mirror: of.Mirror, At: of.At, State: meta.DrillReady, Topics: []string{}})
-		}
-		list[i].Topics = append(list[i].Topics, t.Record.Name)
-		list[i].Partitions += int(t.Record.Partitions)
 	}
 	return list
 }
@@ -109,10 +94,7 @@ func (svc *Service) addOffline(ctx context.Context, image *meta.Image, list []st
 func (svc *Service) drillsHere() []peer.Outcome {
 	image := svc.env.Node.Image()
 	list := []peer.Outcome{}
-	for _, l := range svc.env.LedHere(image, func(t *meta.Topic, _ *meta.Partition) bool {
-		_, _, old := oldDrillOf(image, t)
-		return t.Record.Drill != nil || old
-	}) {
+	for _, l := range svc.env.LedHere(image, func(t *meta.Topic, _ *meta.Partition) bool { return t.Record.Drill != nil }) {
 		o := peer.Outcome{TopicPartition: l.Name}
 		if _, err := l.Partition.LeaderEpoch(); err != nil {
 			o.Reason, o.Detail = core.LogOffline, err.Error()
@@ -120,16 +102,6 @@ func (svc *Service) drillsHere() []peer.Outcome {
 		list = append(list, o)
 	}
 	return list
-}
-
-// oldDrillOf says which drill without a record of its own a topic is a fork of, as
-// the earliest releases made them: it is in the record of its first partition.
-func oldDrillOf(image *meta.Image, t *meta.Topic) (drill string, made meta.PromotionRecord, ok bool) {
-	rec, _ := image.Partition(t.ID, 0)
-	if drill, _, ok = core.Forked(rec); !ok || t.Record.Drill != nil {
-		return "", made, false
-	}
-	return drill, rec.Promotions[0], true
 }
 
 // DeleteDrill deletes a drill: its topics are gone for everybody at once, and its
@@ -140,7 +112,7 @@ func (svc *Service) DeleteDrill(ctx context.Context, drill string, dryRun bool) 
 	e, ok := image.DrillEntry(drill)
 	switch {
 	case !ok:
-		return svc.deleteOldDrill(ctx, drill, dryRun)
+		return nil, fmt.Errorf("drill %s: %w", drill, status.ErrUnknownDrill)
 	case e.Record == nil:
 		return nil, fmt.Errorf("drill %s: %w: %w", drill, status.ErrState, e.Fault)
 	}
@@ -172,36 +144,4 @@ func would(dryRun bool, done string) string {
 		return "would be " + done
 	}
 	return "was " + done
-}
-
-// deleteOldDrill deletes the topics of a drill that has no record. Topics of such
-// names that no drill made stay.
-func (svc *Service) deleteOldDrill(ctx context.Context, drill string, dryRun bool) ([]string, error) {
-	var words []string
-	var faults []error
-	image := svc.env.Node.Image()
-	for t := range image.TopicsByName() {
-		name, _, ok := oldDrillOf(image, t)
-		if !ok || name != drill {
-			continue
-		}
-		if !dryRun {
-			err := svc.env.CommitAll(ctx, func(image *meta.Image) ([]meta.Plan, error) {
-				plan, err := control.DeleteTopic(image, t.ID, svc.env.Node.Me())
-				return []meta.Plan{plan}, err
-			})
-			if err != nil && !errors.Is(err, control.ErrUnknownTopic) { // somebody else has deleted it
-				faults = append(faults, fmt.Errorf("topic %s: %w", t.Record.Name, err))
-				continue
-			}
-		}
-		words = append(words, fmt.Sprintf("topic %s %s, with %d partitions", t.Record.Name, would(dryRun, "deleted"), t.Record.Partitions))
-	}
-	switch {
-	case len(faults) > 0:
-		return words, fmt.Errorf("drill %s: %w; run the command again to delete the rest", drill, errors.Join(faults...))
-	case len(words) == 0:
-		return nil, fmt.Errorf("drill %s: %w", drill, status.ErrUnknownDrill)
-	}
-	return words, nil
 }
