@@ -84,13 +84,7 @@ type Return struct {
 	TimeoutMs    types.Millis      `json:"timeoutMs"`
 	// Force ends an abort without contacting Kafka.
 	Force bool `json:"force,omitempty"`
-	// Markers is set if the user may send WriteTxnMarkers, and Direct if that also ends transactions.
-	Markers bool `json:"markers,omitempty"`
-	Direct  bool `json:"direct,omitempty"`
-	// Pipelined is set if writes may be sent without waiting, and transactions merged.
-	Pipelined bool `json:"pipelined,omitempty"`
-	// Fillers is the step of writing and removing filler records. It is empty once none are left.
-	Fillers string `json:"fillers,omitempty"`
+	ClientCopy
 	// LiftFence is set if the mirror's ACL fence also denies the return's user.
 	LiftFence bool `json:"liftFence,omitempty"`
 	// Prepared is set once records may have been written.
@@ -135,9 +129,6 @@ type Return struct {
 
 	// Defaults are the broker configs that CarryChanges sets on all brokers once Kafka is the primary, sorted.
 	Defaults []ReturnSetting `json:"defaults,omitempty"`
-
-	// Probed are the topics whose limits may be lifted at Kafka to find a topic operator, sorted. It is never modified.
-	Probed []string `json:"probed,omitempty"`
 
 	// GroupSettings are the settings that share groups get at Kafka, sorted.
 	GroupSettings []GroupSetting `json:"groupSettings,omitempty"`
@@ -209,31 +200,15 @@ type ReturnTopic struct {
 	OriginalTail bool `json:"originalTail,omitempty" level:"13"`
 	// Unpurged is set if the topic is named like a repartition topic of Kafka Streams, but no client has purged it here.
 	Unpurged bool `json:"unpurged,omitempty"`
-	// LargestBatch is the size of the largest batch that the plan has to write.
-	LargestBatch int64 `json:"largestBatch,omitempty"`
-	// Rejected holds an undo's planned settings while it does with simpler ones, because Kafka's policy rejected them.
-	Rejected []ReturnSetting `json:"rejected,omitempty"`
+	ClientTopic
 	// Placement lists the brokers of each partition of a created topic. Without it, Kafka chooses them.
 	Placement [][]types.BrokerID `json:"placement,omitempty"`
-	// UnderRetention is set while the copy does without lifting the limits on timestamps, because its records are recent.
-	UnderRetention bool `json:"underRetention,omitempty"`
 	// Past is set in a restore at the source.
 	Past *PastTopic `json:"past,omitempty"`
-	// Renumber is set if only the committed records are written, without gaps.
-	Renumber bool `json:"renumber,omitempty"`
-	// Series is the id of the aborted return that began to renumber the topic, if there is one.
-	Series string `json:"series,omitempty"`
-	// Placed explains the group offsets that aborted returns may have left at Kafka.
-	Placed []PlacedOffset `json:"placed,omitempty"`
 	// Dropped has the log ends of the partitions that only a recreated topic's predecessor has at Kafka.
 	Dropped []types.Offset `json:"dropped,omitempty"`
 	// Defaulted are the keys whose final values only stand in for the return's Defaults, until Kafka has those.
-	Defaulted []string `json:"defaulted,omitempty"`
-	// RaisesEpochs is set if elections take Kafka's leader epochs above those that clients know. Otherwise a handover
-	// hides the topic's epochs from them.
-	RaisesEpochs bool `json:"raisesEpochs,omitempty"`
-	// Recopy is set if the local topic cannot continue as a mirror of Kafka's.
-	Recopy     bool              `json:"recopy,omitempty"`
+	Defaulted  []string          `json:"defaulted,omitempty"`
 	Settings   []ReturnSetting   `json:"settings,omitempty"`
 	Partitions []ReturnPartition `json:"partitions"`
 }
@@ -259,9 +234,9 @@ type ReturnPartition struct {
 	// Tail to End are the offsets that only Kafka had.
 	Tail types.Offset `json:"tail,omitempty"`
 	End  types.Offset `json:"end,omitempty"`
-	// Begin is the first offset written. If Trim is above it, the log is padded to Trim and starts there.
+	// Begin is the first offset written.
 	Begin types.Offset `json:"begin,omitempty"`
-	Trim  types.Offset `json:"trim,omitempty"`
+	ClientPartition
 	// Start, if positive, becomes the log start once Kafka is the primary, because the records below it were deleted here.
 	Start types.Offset `json:"start,omitempty"`
 	// ObsoleteTail is the id of a topic at Kafka whose records need neither a replay nor a review, because they were
@@ -271,20 +246,8 @@ type ReturnPartition struct {
 	Truncated []string `json:"truncated,omitempty"`
 	// Goal is where the backlog ended when the plan was made.
 	Goal types.Offset `json:"goal,omitempty"`
-	// Sparse, if positive, is the offset below which empty offsets get filler records.
-	Sparse types.Offset `json:"sparse,omitempty"`
-	// PlainFillers is set if those are outside transactions, and the offset Sparse has a record instead of a marker.
-	PlainFillers bool `json:"plainFillers,omitempty"`
-	// Room, if positive, is how many bytes may follow Goal before retention.bytes deletes live keys.
-	Room int64 `json:"room,omitempty"`
-	// DenseEnd is recorded with Verified if the topic is renumbered. It is where Kafka's log then ends.
-	DenseEnd types.Offset `json:"denseEnd,omitempty"`
 	// NextEpoch, if positive, follows Kafka's leader epoch at the cutover. The return has written no batch in it or later.
 	NextEpoch types.LeaderEpoch `json:"nextEpoch,omitempty"`
-	// Order has Kafka's replicas in the order that they get back after the elections. It is stored before the first one.
-	Order []types.BrokerID `json:"order,omitempty"`
-	// KnownEpoch is the highest leader epoch of the partition that a restore replaces.
-	KnownEpoch types.LeaderEpoch `json:"knownEpoch,omitempty"`
 	// Verified is recorded when the copy ends; no transaction is open there.
 	Verified types.Offset `json:"verified,omitempty"`
 	Map      OffsetMap    `json:"map,omitempty"`

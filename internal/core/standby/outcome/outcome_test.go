@@ -26,7 +26,7 @@ func kafka() State {
 
 func replacement(start, end types.Offset) *meta.Return {
 	return &meta.Return{ToSource: &meta.ToSource{}, Topics: []meta.ReturnTopic{{Name: "t", KafkaID: oldID, Mode: meta.ModeCreate, Replicas: 3,
-		Partitions: []meta.ReturnPartition{{Trim: start, Goal: end}}}}}
+		Partitions: []meta.ReturnPartition{{ClientPartition: meta.ClientPartition{Trim: start}, Goal: end}}}}}
 }
 
 func offsets(early, late types.Offset) []meta.RestoredOffset {
@@ -75,7 +75,7 @@ func TestDiffOfRecordsAndGroups(t *testing.T) {
 func TestDiffOfSettingsAndShape(t *testing.T) {
 	plan := replacement(100, 1000)
 	topic := &plan.Topics[0]
-	topic.Replicas, topic.Partitions = 2, append(topic.Partitions, meta.ReturnPartition{Trim: 5_000_000, Goal: 5_000_001})
+	topic.Replicas, topic.Partitions = 2, append(topic.Partitions, meta.ReturnPartition{ClientPartition: meta.ClientPartition{Trim: 5_000_000}, Goal: 5_000_001})
 	topic.Settings = []meta.ReturnSetting{{Key: "cleanup.policy", Before: "compact"}, {Key: "segment.ms", During: "1"}}
 	d := Diff(kafka(), After(kafka(), plan, offsets(400, 950)), Facts{Logs: map[types.TopicPartition]Log{partition: {Shared: 1000}}})
 	want := []string{"t: partitions: 1 -> 2", "t: replicas: 3 -> 2", "t: cleanup.policy: compact -> delete"}

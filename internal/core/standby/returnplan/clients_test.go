@@ -35,7 +35,7 @@ func TestAHookWithoutAddressesBlocksRunningClients(t *testing.T) {
 
 func TestThePreviewNamesFranzGoClientsThatStallOrReread(t *testing.T) {
 	shifted := meta.ReturnPartition{Map: meta.OffsetMap{{From: 5, To: 25}}}
-	ret := &meta.Return{MoveClients: true, Markers: true, Topics: []meta.ReturnTopic{
+	ret := &meta.Return{MoveClients: true, ClientCopy: meta.ClientCopy{Markers: true}, Topics: []meta.ReturnTopic{
 		{Name: "orders", Mode: meta.ModeAppend, Partitions: []meta.ReturnPartition{shifted, shifted}},
 		{Name: "same", Mode: meta.ModeContinue},
 	}}
@@ -68,7 +68,7 @@ func TestALongSurveyMakesNoConsumerLookPaused(t *testing.T) {
 
 func TestThePreviewAndTheResultSayWhatARestartOfStreamsCosts(t *testing.T) {
 	for id, pauses := range map[string]bool{"billing-1-StreamThread-1-consumer": true, "checkout": false} {
-		ret := &meta.Return{MoveClients: true, Markers: true, Topics: []meta.ReturnTopic{{Name: "orders"}}}
+		ret := &meta.Return{MoveClients: true, ClientCopy: meta.ClientCopy{Markers: true}, Topics: []meta.ReturnTopic{{Name: "orders"}}}
 		client := clientinfo.Client{ClientID: id, FetchedAt: 1}
 		facts := &Facts{Clients: Clients{At: 1 + planrecord.SilentMs, AreSentOn: true, Connected: []clientinfo.Client{client}}}
 		preview := finding(Resume(facts, returnapi.ReturnRequest{}, ret, returnapi.ReturnPlan{}), "streams-pause")

@@ -122,7 +122,10 @@ func TestEveryPartOfAPlanHasAForecast(t *testing.T) {
 		covered = append(covered, strings.Fields(c.fields)...)
 	}
 	for stored, exempt := range weightless {
-		for field := range stored.Fields() {
+		for _, field := range reflect.VisibleFields(stored) {
+			if field.Anonymous {
+				continue
+			}
 			name := stored.Name() + "." + field.Name
 			if slices.Contains(covered, name) == slices.Contains(strings.Fields(exempt), field.Name) {
 				t.Errorf("%s must be either in one of the forecastCases or weightless", name)

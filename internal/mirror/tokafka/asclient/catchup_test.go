@@ -10,7 +10,8 @@ import (
 )
 
 func TestRoomCheckSkipsPartitionsThatAnInterruptedTaskDidNotReach(t *testing.T) {
-	ret := &meta.Return{Topics: []meta.ReturnTopic{{Name: "table", Partitions: []meta.ReturnPartition{{Room: 10}, {Room: 10}}}}}
+	p := meta.ReturnPartition{ClientPartition: meta.ClientPartition{Room: 10}}
+	ret := &meta.Return{Topics: []meta.ReturnTopic{{Name: "table", Partitions: []meta.ReturnPartition{p, p}}}}
 	if err := checkRoom(ret, tasks.Report{Results: []tasks.Result{{},
 		{TopicPartition: types.TopicPartition{Topic: "table"}, Added: 11}}}); !halts.IsPermanent(err) {
 		t.Fatalf("got %v, want a halt", err)

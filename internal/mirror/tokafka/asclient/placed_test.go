@@ -46,8 +46,9 @@ func TestAnAbortCorrectsTheOffsetsOfEarlierAborts(t *testing.T) {
 	} {
 		d := abortingWithTopic(t)
 		d.Ret.OldOffsets, d.Ret.Topics = at(planned), []meta.ReturnTopic{{
-			Name: "t", Series: c.series, Placed: []meta.PlacedOffset{{Group: "g", Kafka: planned, Local: planned}},
-			Partitions: []meta.ReturnPartition{{Begin: c.begin, Map: meta.OffsetMap{{From: planned, To: needed}}}},
+			Name:        "t",
+			ClientTopic: meta.ClientTopic{Series: c.series, Placed: []meta.PlacedOffset{{Group: "g", Kafka: planned, Local: planned}}},
+			Partitions:  []meta.ReturnPartition{{Begin: c.begin, Map: meta.OffsetMap{{From: planned, To: needed}}}},
 		}}
 		must(t, running.CommitOffsets(t.Context(), d.Kafka, at(c.now)))
 		for attempt := range 2 {

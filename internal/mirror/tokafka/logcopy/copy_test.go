@@ -55,7 +55,7 @@ func TestCopyIsExactThroughCrashesAndLostResponses(t *testing.T) {
 	for seed := range uint64(150) {
 		r := rand.New(rand.NewPCG(seed, 0))
 		local, k := randomLog(r), newFake(t, r)
-		plan := meta.ReturnPartition{Trim: local.start}
+		plan := meta.ReturnPartition{ClientPartition: meta.ClientPartition{Trim: local.start}}
 		if seed%2 == 0 {
 			k.data(0, "unmirrored", "tail")
 			plan = meta.ReturnPartition{Begin: 2, Map: meta.OffsetMap{{From: local.start, To: 2}}}
@@ -77,7 +77,7 @@ func TestCopyIsExactThroughCrashesAndLostResponses(t *testing.T) {
 func TestCloseLeavesAPrefix(t *testing.T) {
 	for seed := range uint64(50) {
 		local, k := randomLog(rand.New(rand.NewPCG(seed, 1))), newFake(t, nil)
-		plan := meta.ReturnPartition{Trim: local.start}
+		plan := meta.ReturnPartition{ClientPartition: meta.ClientPartition{Trim: local.start}}
 		err := errors.Join(copyTo(newCopy(plan), k, local, local.start+10), newCopy(plan).Close(k, k.log(), local.log(), local.end))
 		if tail, failed := FindTail(k.log(), local.log(), History{}); err != nil || failed != nil || tail.Offset != k.end {
 			t.Fatalf("seed %d: the logs agree up to %d of %d: %v, %v", seed, tail.Offset, k.end, err, failed)

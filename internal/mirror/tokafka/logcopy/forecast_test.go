@@ -19,7 +19,7 @@ func TestForecastMeasuresWhatTheCopyWrites(t *testing.T) {
 		local, k := randomLog(rand.New(rand.NewPCG(seed, 2))), newFake(t, nil)
 		f, err := Forecast(Log{}, local.log(), Outlook{Here: forever, Kafka: writeback.Retention{Compact: true, Ms: -1, Bytes: 1 << 30}, From: local.start, BatchBytes: 140})
 		if err == nil {
-			err = copyTo(newCopy(meta.ReturnPartition{Trim: local.start}), k, local, local.end)
+			err = copyTo(newCopy(meta.ReturnPartition{ClientPartition: meta.ClientPartition{Trim: local.start}}), k, local, local.end)
 		}
 		written := slices.DeleteFunc(k.batches, func(raw []byte) bool { return headerOf(raw).BaseOffset < f.Kept })
 		if size := len(slices.Concat(written...)); err != nil || f.Bytes != int64(size) || f.Keyless != int64(len(local.visible(local.start))) {

@@ -10,7 +10,7 @@ func TestPaddingIsDeletedAsItIsWritten(t *testing.T) {
 	const start = 2*paddingRound + 5
 	local, k := &memoryLog{start: start, end: start}, newFake(t, nil)
 	local.data(0, "first")
-	c := newCopy(meta.ReturnPartition{Trim: start})
+	c := newCopy(meta.ReturnPartition{ClientPartition: meta.ClientPartition{Trim: start}})
 	c.BatchBytes = 1 << 20
 	c.Progress = func() {
 		written, verified := c.Position() // one batch is on its way

@@ -353,7 +353,7 @@ func TestFillerRecordsLeaveTheLiveRecordsAtTheirOffsets(t *testing.T) {
 		if err != nil || sparse != local.end-2 {
 			t.Fatalf("seed %d: the sparse part ends at %d of %d: %v", seed, sparse, local.end, err)
 		}
-		plan := meta.ReturnPartition{Sparse: sparse}
+		plan := meta.ReturnPartition{ClientPartition: meta.ClientPartition{Sparse: sparse}}
 		for err = errLost; errors.Is(err, errLost); {
 			c := newCopy(plan)
 			c.FillerRecords, c.Pipelined = true, seed%2 == 0

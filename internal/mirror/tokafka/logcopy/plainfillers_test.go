@@ -75,7 +75,7 @@ func TestAPlainLogWithGapsIsCopiedWithoutMarkers(t *testing.T) {
 		repeat := func(isSparse bool, step func(*Copy) (done bool, err error)) {
 			t.Helper()
 			for range 1000 {
-				c := newCopy(meta.ReturnPartition{Sparse: sparse, PlainFillers: true})
+				c := newCopy(meta.ReturnPartition{ClientPartition: meta.ClientPartition{Sparse: sparse, PlainFillers: true}})
 				c.FillerRecords = isSparse
 				if isSparse {
 					c.Producers = c.Producers.Sparse()

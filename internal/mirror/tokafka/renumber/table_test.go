@@ -57,12 +57,13 @@ func TestDamagedTableKeepsItsBeginning(t *testing.T) {
 
 func TestStoredOffsetsAreTranslatedAfterLaterOperations(t *testing.T) {
 	// Kafka had a tail from 10 to 13. The local records 11 and 15 follow it.
-	plan := meta.ReturnPartition{Begin: 13, Map: meta.OffsetMap{{Above: 10, From: 10, To: 13}}, Verified: 20, DenseEnd: 15}
+	plan := meta.ReturnPartition{Begin: 13, Map: meta.OffsetMap{{Above: 10, From: 10, To: 13}}, Verified: 20}
+	plan.DenseEnd = 15
 	store, rec := Store{vfs.NewMem(), "/renumbered"}, &meta.MirrorRecord{}
 	table := open(store.FS, plan).Table
 	must(0, errors.Join(table.add(11), table.add(15), table.Sync()))
 	rec.NoteRenumbered(&meta.Return{ID: "series", Topics: []meta.ReturnTopic{
-		{Name: "t", ID: types.TopicID{1}, Renumber: true, Partitions: []meta.ReturnPartition{plan}},
+		{Name: "t", ID: types.TopicID{1}, ClientTopic: meta.ClientTopic{Renumber: true}, Partitions: []meta.ReturnPartition{plan}},
 	}})
 	for offset, want := range map[types.Offset]types.Offset{4: 4, 10: 10, 11: 13, 12: 14, 15: 14, 16: 15, 17: 15} {
 		if got := must(store.Translate(rec, []status.StoredOffset{{Topic: "t", Offset: offset}})); got[0].KafkaOffset != want {

@@ -449,7 +449,8 @@ func (d *driver) planOldTopic(
 	}
 	for _, r := range found.Results {
 		start, end := old.Span.Starts[r.Partition], old.Span.Ends[r.Partition]
-		undo.Partitions[r.Partition] = meta.ReturnPartition{Trim: min(end, max(start, r.Survey.Start)), Goal: end}
+		p := &undo.Partitions[r.Partition]
+		p.Trim, p.Goal = min(end, max(start, r.Survey.Start)), end
 		admit(&undo, d.Env.Config.Topic(local.Record.Configs), r.Survey.Forecast)
 		transactional = transactional || r.Survey.Backlog.Transactional
 	}

@@ -85,7 +85,8 @@ func TestWhichTopicsCanTakeTheirOwnPolicyBeforeTheCopy(t *testing.T) {
 
 func TestARepeatedAbortTriesThePlannedSettingsAgain(t *testing.T) {
 	planned := []meta.ReturnSetting{{Key: writeback.RetentionMs, During: "-1"}}
-	expired := checkStarts(meta.ReturnTopic{Partitions: []meta.ReturnPartition{{Trim: 5}}}, meta.SavedTopic{Starts: []types.Offset{6}})
+	padded := []meta.ReturnPartition{{ClientPartition: meta.ClientPartition{Trim: 5}}}
+	expired := checkStarts(meta.ReturnTopic{Partitions: padded}, meta.SavedTopic{Starts: []types.Offset{6}})
 	for _, c := range []struct {
 		phase   meta.ReturnPhase
 		cause   error

@@ -18,7 +18,8 @@ func PlacePast(t *meta.ReturnTopic, past status.RestoredTopic) {
 	t.Partitions = make([]meta.ReturnPartition, len(past.Partitions))
 	for _, part := range past.Partitions {
 		start := min(max(part.Start, SourceStart(past, int(part.Partition))), part.End)
-		t.Past.Ends[part.Partition], t.Partitions[part.Partition] = part.End, meta.ReturnPartition{Trim: start, Goal: part.End}
+		t.Past.Ends[part.Partition] = part.End
+		t.Partitions[part.Partition] = meta.ReturnPartition{ClientPartition: meta.ClientPartition{Trim: start}, Goal: part.End}
 	}
 }
 
