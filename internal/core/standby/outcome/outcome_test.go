@@ -75,7 +75,8 @@ func TestDiffOfRecordsAndGroups(t *testing.T) {
 func TestDiffOfSettingsAndShape(t *testing.T) {
 	plan := replacement(100, 1000)
 	topic := &plan.Topics[0]
-	topic.Replicas, topic.Partitions = 2, append(topic.Partitions, meta.ReturnPartition{ClientPartition: meta.ClientPartition{Trim: 5_000_000}, Goal: 5_000_001})
+	padded := meta.ReturnPartition{ClientPartition: meta.ClientPartition{Trim: 5_000_000}, Goal: 5_000_001}
+	topic.Replicas, topic.Partitions = 2, append(topic.Partitions, padded)
 	topic.Settings = []meta.ReturnSetting{{Key: "cleanup.policy", Before: "compact"}, {Key: "segment.ms", During: "1"}}
 	d := Diff(kafka(), After(kafka(), plan, offsets(400, 950)), Facts{Logs: map[types.TopicPartition]Log{partition: {Shared: 1000}}})
 	want := []string{"t: partitions: 1 -> 2", "t: replicas: 3 -> 2", "t: cleanup.policy: compact -> delete"}

@@ -14,6 +14,7 @@ func Blocker(code, text string, args ...any) note.Note {
 	return note.Blocker.Of(code).Says(text, args...)
 }
 
+// Loss returns a finding about records or positions that applications lose.
 func Loss(code, text string, args ...any) note.Note { return note.Loss.Of(code).Says(text, args...) }
 
 // Warning returns a finding that the operator should read before confirming.

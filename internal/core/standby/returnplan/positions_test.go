@@ -94,8 +94,10 @@ func TestWhatAnAbortBeforeTheCopyLeavesAtKafka(t *testing.T) {
 		"an intact topic":   {was: meta.ReturnTopic{Mode: meta.ModeRebuild, KafkaID: rebuiltID}, end: 100, atKafka: 90},
 		"an empty topic":    {was: meta.ReturnTopic{Mode: meta.ModeRebuild, KafkaID: rebuiltID}, atKafka: 90, want: 90},
 		"another failover":  {was: meta.ReturnTopic{Mode: meta.ModeRebuild, Promotions: 1}, end: 100, atKafka: 90},
-		"a continued topic": {was: meta.ReturnTopic{KafkaID: rebuiltID, ClientTopic: meta.ClientTopic{Placed: stored}}, end: 100, atKafka: 60, want: 90},
-		"a replaced topic":  {was: meta.ReturnTopic{ClientTopic: meta.ClientTopic{Placed: stored}}, end: 100, atKafka: 60},
+		"a continued topic": {
+			was: meta.ReturnTopic{KafkaID: rebuiltID, ClientTopic: meta.ClientTopic{Placed: stored}}, end: 100, atKafka: 60, want: 90,
+		},
+		"a replaced topic": {was: meta.ReturnTopic{ClientTopic: meta.ClientTopic{Placed: stored}}, end: 100, atKafka: 60},
 	} {
 		s := afterAbortedRebuild(writeback.Survey{End: 100, Tail: c.end, KafkaEnd: c.end}, c.atKafka)
 		s.Topics[0].Promotions = 0

@@ -224,6 +224,7 @@ var (
 		Asks("This other plan leaves their tails in the vault.")
 )
 
+// Overtaken counts the records of the topic's tail whose keys may have newer records here.
 func Overtaken(t *TopicDraft) (records int64) {
 	for _, s := range t.Surveys {
 		records += s.Overtaken

@@ -21,7 +21,7 @@ type TopicDraft struct {
 	Target Target
 	// Surveys are as the return finds the logs once it has aborted the hanging transactions.
 	Surveys []writeback.Survey
-	// At is Kafka's topic, and earlier what an aborted return has written to it. Either may be nil.
+	// At is Kafka's topic, and Earlier what an aborted return has written to it. Either may be nil.
 	At      *KafkaTopic
 	Earlier *meta.ReturnTopic
 	// Readers has the offsets of the moving groups, by group.
@@ -29,7 +29,7 @@ type TopicDraft struct {
 
 	Plan  *meta.ReturnTopic
 	Shown *returnapi.ReturnTopicPlan
-	// hasOriginalTail and mustKeepTail are IsOriginal and MustKeepTail of writeback.Advice.
+	// hasOriginalTail and MustKeepTail are IsOriginal and MustKeepTail of writeback.Advice.
 	hasOriginalTail, MustKeepTail bool
 	// NeedsRebuild says why only a rebuild gives the right result, if that is so.
 	NeedsRebuild string

@@ -37,10 +37,7 @@ func (d *Return) correctedOffsets(ctx context.Context, notes *note.List) ([]meta
 		return nil, err
 	}
 	slices.SortFunc(needed, planrecord.CompareOffsets)
-	names := planrecord.GroupsOf(needed)
-	present, err := kafkastate.ReadGroups(ctx, d.Kafka, planrecord.OffsetTopics(needed), func(group string) bool {
-		return planrecord.Has(names, group)
-	})
+	present, err := kafkastate.ReadGroupsOf(ctx, d.Kafka, needed)
 	if err != nil {
 		return nil, err
 	}

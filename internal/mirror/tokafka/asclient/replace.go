@@ -16,7 +16,7 @@ import (
 const (
 	// ReplacedAtOnce bounds the topics that one request deletes in order to create them again.
 	ReplacedAtOnce = 64
-	// replacedGrowth is the factor by which the batches grow, up to replacedAtOnce.
+	// replacedGrowth is the factor by which the batches grow, up to ReplacedAtOnce.
 	replacedGrowth = 4
 )
 

@@ -289,7 +289,8 @@ func (d *driver) recreate(ctx context.Context) error {
 		if err == nil {
 			spans, err = view.Spans(ctx, d.Kafka, names)
 		}
-		if i := slices.IndexFunc(d.Ret.Topics, func(t meta.ReturnTopic) bool { id := spans[t.Name].ID; return id.IsZero() || id == t.Past.Saved.ID }); i >= 0 || err != nil {
+		isOld := func(t meta.ReturnTopic) bool { return spans[t.Name].ID.IsZero() || spans[t.Name].ID == t.Past.Saved.ID }
+		if i := slices.IndexFunc(d.Ret.Topics, isOld); i >= 0 || err != nil {
 			return cmp.Or(err, fmt.Errorf("topic %s is not ready at the source", names[max(i, 0)]))
 		}
 		access, err = d.Kafka.TopicAccess(ctx, names)
@@ -443,4 +444,17 @@ func (d *driver) applyFinalSettings(ctx context.Context) error {
 		return d.finish(ctx, writeback.After)
 	}
 	return d.RestoreSettings(ctx)
+}
+
+func (d *driver) checkOutcome(ctx context.Context) (notes []string, err error) {
+	to := d.Ret.ToSource
+	topics := slices.Concat(tasks.TopicsOf(d.Parts), planrecord.OffsetTopics(to.Offsets), planrecord.UnfinishedNames(to.Finish))
+	what := kafkastate.Scope{
+		Topics: slices.Compact(planrecord.Sorted(topics)), Configs: len(d.Ret.Topics)+len(to.Finish) > 0,
+		Acls: len(to.AddACLs)+len(to.RemoveACLs) > 0, GroupSettings: d.Ret.GroupSettings,
+	}
+	if groups := planrecord.GroupsOf(to.Offsets); len(groups) > 0 {
+		what.Groups = func(name string) bool { return planrecord.Has(groups, name) }
+	}
+	return d.Compare(ctx, what, to.Offsets)
 }

@@ -271,7 +271,8 @@ func offerTruncation(p *returnplan.Planning, tm *timer, e estimate) {
 	avoided := map[string]bool{}
 	for _, t := range p.Topics {
 		hasOtherReason := t.NeedsRebuild != "" || slices.ContainsFunc(t.Surveys, returnplan.IsCommittedHere) || t.Earlier != nil
-		avoided[t.Name] = t.Plan.Mode == meta.ModeRebuild && t.WasMirrored && slices.ContainsFunc(t.Surveys, returnplan.HasTail) && !hasOtherReason
+		avoided[t.Name] = t.Plan.Mode == meta.ModeRebuild && t.WasMirrored &&
+			slices.ContainsFunc(t.Surveys, returnplan.HasTail) && !hasOtherReason
 	}
 	var tailBytes, rebuiltBytes int64
 	shorter := slices.Clone(tm.parts)

@@ -25,7 +25,8 @@ func TestWhoNeedsARestart(t *testing.T) {
 		return []meta.ReturnPartition{{Map: meta.OffsetMap{{From: from, To: to}}}}
 	}
 	ret := &meta.Return{Topics: []meta.ReturnTopic{{Name: "higher", Mode: meta.ModeAppend, Partitions: shifted(5, 9)},
-		{Name: "lower", Mode: meta.ModeAppend, Partitions: shifted(9, 5)}, {Name: "raised", ClientTopic: meta.ClientTopic{RaisesEpochs: true}},
+		{Name: "lower", Mode: meta.ModeAppend, Partitions: shifted(9, 5)},
+		{Name: "raised", ClientTopic: meta.ClientTopic{RaisesEpochs: true}},
 		{Name: "rebuilt", Mode: meta.ModeRebuild}, {Name: "same", Mode: meta.ModeContinue}}}
 	for _, c := range []struct {
 		topic  string

@@ -19,6 +19,20 @@ import (
 	"tidemark/internal/storage/vault"
 )
 
+// The tasks of a copy.
+const (
+	Pad     = "pad"
+	Sparse  = "sparse"
+	Clean   = "clean"
+	Copy    = "copy"
+	Verify  = "verify"
+	Drain   = "drain"
+	Archive = "archive"
+	// Final reports the end of a fenced log as its only position, and Translate renumbers positions.
+	Final     = "final"
+	Translate = "translate"
+)
+
 // attemptMs is the unit in which attempts are numbered by time. It is shorter than retryPause.
 const attemptMs = 250
 
@@ -100,7 +114,8 @@ func (s *copies) Perform(kind string, ret *meta.Return, at *tasks.Visit) error {
 }
 
 func newCopy(env *host.Env, ret *meta.Return, p tasks.Part) *logcopy.Copy {
-	c := &logcopy.Copy{Plan: ret.Topic(p.Topic).Partitions[p.Partition], Producers: writeback.ProducersOf(ret.ID), BatchBytes: tasks.MergedBytes}
+	c := &logcopy.Copy{Plan: ret.Topic(p.Topic).Partitions[p.Partition], Producers: writeback.ProducersOf(ret.ID)}
+	c.BatchBytes = tasks.MergedBytes
 	c.FillerRecords = c.Plan.Sparse > 0 && ret.Fillers != writeback.FillersRemoved
 	if c.FillerRecords && ret.Fillers != writeback.FillersWritten {
 		c.Producers = c.Producers.Sparse()

@@ -9,11 +9,13 @@ import (
 
 	"tidemark/internal/config"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/outcome"
 	"tidemark/internal/core/standby/returnplan/findings"
 	"tidemark/internal/core/standby/returnplan/planrecord"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/role/aclfence"
+	"tidemark/internal/mirror/tokafka/kafkareturn/deletions"
 )
 
 // reopenKafka gives Kafka its final settings, deletes what was deleted here, lifts its fence and moves the clients there.
@@ -76,4 +78,18 @@ func staleConnection(node *config.Broker, old, changed *meta.MirrorRecord) strin
 	}
 	return "In every node's configuration, set " + strings.Join(keys, " and ") +
 		". Otherwise the next change of the declaration brings the old connection back."
+}
+
+// applyDeletions deletes at Kafka what was deleted here, and says what it leaves. It runs once the return can no
+// longer be aborted.
+func (d *returnDriver) applyDeletions(ctx context.Context) (left []string, err error) {
+	left, err = deletions.Apply(ctx, d.Kafka, d.Ret)
+	switch {
+	case err == nil:
+		return left, nil
+	case d.AcceptsMismatch() && ctx.Err() == nil:
+		return append(left, fmt.Sprintf("You accepted that Kafka KEEPS some of what was deleted here: %v.", err)), nil
+	}
+	return nil, fmt.Errorf("cannot delete at Kafka what was deleted here: %w. Fix that, or add --accept %s to leave it there",
+		err, outcome.Mismatch)
 }

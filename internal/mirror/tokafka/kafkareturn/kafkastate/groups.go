@@ -27,6 +27,12 @@ type Groups struct {
 	All, Share []string
 }
 
+// ReadGroupsOf reads the groups that sorted offsets name, on their topics.
+func ReadGroupsOf(ctx context.Context, kafka source.Writer, offsets []meta.RestoredOffset) (Groups, error) {
+	names := planrecord.GroupsOf(offsets)
+	return ReadGroups(ctx, kafka, planrecord.OffsetTopics(offsets), func(group string) bool { return planrecord.Has(names, group) })
+}
+
 // ReadGroups reads the groups that selected accepts. Their offsets are complete on the sorted topics.
 func ReadGroups(ctx context.Context, kafka source.Writer, topics []string, selected func(group string) bool) (Groups, error) {
 	return readListed(ctx, kafka, topics, func(l source.GroupListing) bool { return selected(l.ID) })

@@ -183,7 +183,7 @@ func (p *restorePlanner) surveyNewer(ctx context.Context) (map[string]newerRecor
 	for _, r := range report.Distinct() {
 		t := topics[r.Topic]
 		if r.Writers == nil {
-			t.unread = cmp.Or(r.Error, "a node runs an older version")
+			t.unread = cmp.Or(r.Error, "its task was interrupted")
 		} else {
 			t.writers.Add(*r.Writers)
 		}

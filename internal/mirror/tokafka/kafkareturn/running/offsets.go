@@ -16,7 +16,7 @@ import (
 	"tidemark/internal/protocol/source"
 )
 
-// NoteForeignTopics names the topics that onCopiedTopics leaves out.
+// NoteForeignTopics names the topics that OnCopiedTopics leaves out.
 var NoteForeignTopics = note.Plain("The groups have got no offsets on these topics, " +
 	"because somebody else has deleted or recreated them at Kafka")
 
@@ -42,10 +42,7 @@ func (d *Operation) UndoOffsets(ctx context.Context, committed, old []meta.Resto
 	if len(committed) == 0 {
 		return nil
 	}
-	names := planrecord.GroupsOf(committed)
-	present, err := kafkastate.ReadGroups(ctx, d.Kafka, planrecord.OffsetTopics(committed), func(group string) bool {
-		return planrecord.Has(names, group)
-	})
+	present, err := kafkastate.ReadGroupsOf(ctx, d.Kafka, committed)
 	if err != nil {
 		return err
 	}
@@ -94,14 +91,11 @@ func CommitWherePossible(ctx context.Context, kafka source.Writer, offsets []met
 	if len(offsets) == 0 {
 		return nil, nil
 	}
-	names := planrecord.GroupsOf(offsets)
-	present, err := kafkastate.ReadGroups(ctx, kafka, planrecord.OffsetTopics(offsets), func(group string) bool {
-		return planrecord.Has(names, group)
-	})
+	present, err := kafkastate.ReadGroupsOf(ctx, kafka, offsets)
 	if err != nil {
 		return nil, err
 	}
-	denied, err := kafka.DeniedGroups(ctx, names)
+	denied, err := kafka.DeniedGroups(ctx, planrecord.GroupsOf(offsets))
 	if err != nil {
 		return nil, err
 	}
@@ -117,10 +111,7 @@ func (d *Operation) CommitMissing(ctx context.Context, offsets []meta.RestoredOf
 	if len(offsets) == 0 {
 		return nil, nil
 	}
-	names := planrecord.GroupsOf(offsets)
-	present, err := kafkastate.ReadGroups(ctx, d.Kafka, planrecord.OffsetTopics(offsets), func(group string) bool {
-		return planrecord.Has(names, group)
-	})
+	present, err := kafkastate.ReadGroupsOf(ctx, d.Kafka, offsets)
 	if err != nil {
 		return nil, err
 	}

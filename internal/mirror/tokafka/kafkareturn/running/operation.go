@@ -11,6 +11,7 @@ import (
 
 	"tidemark/internal/base/clock"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/status"
@@ -54,7 +55,7 @@ type Operation struct {
 	Mirror   *meta.MirrorRecord
 	Ret      *meta.Return
 	Parts    []tasks.Part
-	Kafka    source.Writer // valid within withKafka
+	Kafka    source.Writer // valid within WithKafka
 	Progress *Progress
 	// OnUpdate, if set, completes every change before it is stored.
 	OnUpdate func(*meta.MirrorRecord, *meta.Return)
@@ -65,7 +66,7 @@ type Operation struct {
 	sequence int  // of the last task
 	paused   bool // before an abort
 
-	compared *meta.Return // the last stored return that was equal to ret
+	compared *meta.Return // the last stored return that was equal to Ret
 	checked  *meta.Image  // the last image that had the topics of the plan
 }
 
@@ -115,7 +116,7 @@ func (d *Operation) Run(ctx context.Context, kind string, parts []tasks.Part) (t
 	return r, cmp.Or(err, r.Failure())
 }
 
-// Dispatch is run, but leaves the errors of single parts in the report.
+// Dispatch is Run, but leaves the errors of single parts in the report.
 func (d *Operation) Dispatch(ctx context.Context, kind string, parts []tasks.Part) (tasks.Report, error) {
 	began := clock.Now(ctx)
 	d.sequence++
@@ -133,7 +134,7 @@ func (d *Operation) Update(ctx context.Context, change Change) error {
 	return d.UpdateMirror(ctx, func(rec *meta.MirrorRecord) { change(*d.kind.slot(rec)) })
 }
 
-// UpdateMirror is update for a change that also concerns the rest of the mirror's record.
+// UpdateMirror is Update for a change that also concerns the rest of the mirror's record.
 func (d *Operation) UpdateMirror(ctx context.Context, change func(*meta.MirrorRecord)) error {
 	if err := ctx.Err(); err != nil {
 		return err
@@ -201,3 +202,29 @@ func (d *Operation) LetRequestsLand(ctx context.Context) error {
 	d.paused = true
 	return nil
 }
+
+// Halt records why an operation waits for the operator.
+func Halt(r *meta.Return, cause error) {
+	r.Halted, r.HaltCode = cause.Error(), halts.Code(cause)
+	if IsHandingOver(r) {
+		CancelHandover(r)
+	}
+}
+
+// IsHandingOver reports a handover that has not reached the fence.
+func IsHandingOver(r *meta.Return) bool { return r.Phase == meta.ReturnVerifying && r.HandoverAt > 0 }
+
+// CancelHandover ends the preparation of running clients.
+func CancelHandover(r *meta.Return) { r.HandoverAt, r.ReleasedAt = 0, 0 }
+
+// Advance is what one call has achieved of a step that may need several.
+type Advance struct {
+	IsDone bool
+	// Change, if set, must be stored. Unless the step is done, the next driver then calls it again.
+	Change Change
+	// Waiting says why the next call should follow only after a pause.
+	Waiting error
+}
+
+// UndoCutover gives the groups their earlier offsets at Kafka where an unfinished cutover has committed others.
+type UndoCutover func(ctx context.Context, earlier []meta.RestoredOffset, notes *note.List) error

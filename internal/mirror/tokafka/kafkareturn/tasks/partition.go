@@ -17,6 +17,7 @@ import (
 // MergedBytes bounds a batch that is merged from smaller ones.
 const MergedBytes = 512 << 10
 
+// BatchBytes bounds the merged batches of a topic.
 func BatchBytes(t config.Topic) int {
 	return min(MergedBytes, int(t.MaxMessageBytes)/2, int(t.SegmentBytes)/2)
 }
@@ -26,7 +27,8 @@ func (v *Visit) perform(kind string, ret *meta.Return, copier Copier) error {
 	topic := ret.Topic(v.Topic)
 	gone := v.Bounds == nil || v.View.Topics[v.Topic].ID != topic.KafkaID
 	switch {
-	case gone && (kind == Close || ret.Phase == meta.ReturnAborting), v.Bounds == nil && kind == Save && topic.Partitions[v.Partition].End == 0:
+	case gone && (kind == Close || ret.Phase == meta.ReturnAborting),
+		v.Bounds == nil && kind == Save && topic.Partitions[v.Partition].End == 0:
 		return nil
 	case gone && ret.ToSource != nil && v.isStale(topic.KafkaID):
 		return errors.New("the source's brokers do not agree on the topic yet")

@@ -38,7 +38,7 @@ func (f *backgroundFetch) isDone() bool {
 // readBack reads a partition at Kafka while the copy keeps writing, so that the link is busy in both directions.
 // Only the fetches run in the background. The owner must call discard last.
 type readBack struct {
-	// Verify, if set, compares the logs up to an offset by way of read. verified returns how far it has got.
+	// Verify, if set, compares the logs up to an offset by way of read. Verified returns how far it has got.
 	Verify   func(end types.Offset) error
 	Verified func() types.Offset
 

@@ -104,8 +104,8 @@ func (v *Visit) forecast(s *writeback.Survey, kafka, local logcopy.Log, from typ
 		return err
 	}
 	settings := v.Env.Config.Topic(t.Record.Configs)
-	o := logcopy.Outlook{Here: RetentionOf(settings), Kafka: *v.Final, Now: v.Env.Node.Now(), From: from, Map: s.Map, BatchBytes: BatchBytes(settings)}
-	o.Extension = v.extensionOf(o.Here, o.Now)
+	o := logcopy.Outlook{Here: RetentionOf(settings), Kafka: *v.Final, Now: v.Env.Node.Now(), From: from, Map: s.Map}
+	o.BatchBytes, o.Extension = BatchBytes(settings), v.extensionOf(o.Here, o.Now)
 	if len(s.Map) == 0 && s.KafkaStart < s.KafkaEnd {
 		o.Identical = min(s.Mirrored, s.Tail)
 	}
@@ -139,6 +139,7 @@ func countNewerGaps(s *writeback.Survey, local logcopy.Log, from types.Offset) (
 	return err
 }
 
+// RetentionOf returns what a local topic keeps.
 func RetentionOf(t config.Topic) writeback.Retention {
 	return writeback.NewRetention(t.Compact, t.Delete, t.RetentionMs, t.RetentionBytes)
 }

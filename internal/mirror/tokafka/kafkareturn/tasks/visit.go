@@ -44,7 +44,7 @@ type Visit struct {
 	// fetch, or nil. The lane has a copy of its batches, because a reader may change them.
 	onlyReads   bool
 	fetchedFrom *types.Offset
-	Replica     host.Partition // nil until openLocal
+	Replica     host.Partition // nil until OpenLocal
 	Marks       log.View
 }
 
