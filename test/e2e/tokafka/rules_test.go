@@ -310,7 +310,8 @@ func TestATransactionWaitsWholeIfOneOfItsKeysHasChanged(t *testing.T) {
 		p.returnAsRecommended(status.ReturnRequest{Rebuild: topics})
 		p.kafka.wantRecords("plain", "k=later", "other=tail")
 		p.wantTable("a 0 1 transaction-part", "b 0 1 transaction-part", "plain 1 1 not-delivered")
-		if write := p.returnStatus().Review.Write; write != "" {
+		compared, _ := p.review()
+		if write := p.returnStatus().Review.Write + compared.Review.Write; write != "" {
 			p.t.Errorf("this would write half of the transaction: %s", write)
 		}
 	})

@@ -46,6 +46,7 @@ func (svc *Service) Compare(ctx context.Context, st *status.ReturnStatus) {
 		}
 	}
 	situation.AddComparisons(st, byEntry, groupsByTopic(cmp.Or(mirror.Record.Return, &meta.Return{})))
+	withholdSplit(mirror.Record.Return, st.Review)
 }
 
 // groupsByTopic returns the groups that a return has moved past a topic's tail, or that had offsets in a rebuilt topic.

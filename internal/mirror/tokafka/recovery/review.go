@@ -42,9 +42,7 @@ func (svc *Service) AddToReturn(ctx context.Context, rec *meta.MirrorRecord, st 
 		return
 	}
 	st.Review = situation.NewReview(st, review, delivered)
-	if wouldSplitTransaction(ret, review.Entries) {
-		st.Review.Write = ""
-	}
+	withholdSplit(ret, st.Review)
 }
 
 // others returns the tallies of the incident's entries that the review does not list as waiting.
@@ -59,14 +57,15 @@ func (h holdings) others() map[string]ledger.Tally {
 	return others
 }
 
-// wouldSplitTransaction reports whether the replay that the review offers would write only a part of a transaction. The
-// delivery has left such a transaction in the vault because some of its keys have changed, and the replay would skip those
-// keys.
-func wouldSplitTransaction(ret *meta.Return, waiting []status.ReviewEntry) bool {
-	return !situation.NeedsNoReview(waiting) && slices.ContainsFunc(waiting, func(e status.ReviewEntry) bool {
+// withholdSplit removes the replay that a review offers if it would write only a part of a transaction. The delivery has
+// left such a transaction in the vault because some of its keys have changed, and the replay would skip those keys.
+func withholdSplit(ret *meta.Return, review *status.Review) {
+	if !situation.NeedsNoReview(review.Entries) && slices.ContainsFunc(review.Entries, func(e status.ReviewEntry) bool {
 		t := ret.Topic(e.Topic)
 		return e.Reason == returnapi.WaitsTransaction && t != nil && t.Deliver
-	})
+	}) {
+		review.Write = ""
+	}
 }
 
 // reviewEntries returns status.Review's Entries and ByID.
