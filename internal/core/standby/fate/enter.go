@@ -155,12 +155,13 @@ func Members(image *meta.Image, nodes []types.BrokerID) []types.BrokerID {
 // ranges are delivered entries. They cover the shorter copies of their tails, such as those of `mirror save-tail`.
 type ranges map[offsetSpace][]*meta.LedgerRecord
 
-func isRemovedTail(r *meta.LedgerRecord) bool { return r.Kind == meta.LedgerTail && !r.Pending }
+// isFinalTail takes a record that has an offsetSpace. Kafka has removed such a tail, or groups have skipped it.
+func isFinalTail(r *meta.LedgerRecord) bool { return r.Kind != meta.LedgerDisplaced && !r.Pending }
 
 func deliveredRanges(image *meta.Image) ranges {
 	delivered := ranges{}
 	for e := range image.Ledger() {
-		if space, ok := spaceOf(e.Record); ok && isRemovedTail(e.Record) && e.Record.State == meta.LedgerDelivered {
+		if space, ok := spaceOf(e.Record); ok && isFinalTail(e.Record) && e.Record.State == meta.LedgerDelivered {
 			delivered[space] = append(delivered[space], e.Record)
 		}
 	}
@@ -169,7 +170,7 @@ func deliveredRanges(image *meta.Image) ranges {
 
 func (delivered ranges) covers(r *meta.LedgerRecord) bool {
 	space, ok := spaceOf(r)
-	return ok && isRemovedTail(r) && slices.ContainsFunc(delivered[space], func(d *meta.LedgerRecord) bool {
+	return ok && isFinalTail(r) && slices.ContainsFunc(delivered[space], func(d *meta.LedgerRecord) bool {
 		return d.From <= r.From && r.To <= d.To
 	})
 }

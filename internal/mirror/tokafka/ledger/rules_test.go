@@ -149,3 +149,14 @@ func TestAnAbortedReturnsTailStaysOwedIfTheNextLeavesOutItsTopic(t *testing.T) {
 	c.enter(vaults{1: {{ID: "e"}}})
 	c.want("e: leftover owed [1];")
 }
+
+func TestAReplayForGroupsClosesTheShorterCopiesOfItsReturn(t *testing.T) {
+	c := newCluster(t)
+	skipped := func(r *meta.LedgerRecord) { r.Kind = meta.LedgerSkipped }
+	short := func(r *meta.LedgerRecord) { r.To = 3 }
+	earlier := tail("earlier", skipped, short, func(r *meta.LedgerRecord) { r.Return = "earlier" })
+	c.enter(vaults{1: {tail("e", skipped, delivered), earlier, tail("removed", short), tail("short", skipped, short)}})
+	c.beginReturn("second")
+	c.enter(vaults{1: {{ID: "e"}, {ID: "earlier"}, {ID: "removed"}, {ID: "short"}}})
+	c.want("earlier: skipped owed [1];removed: leftover owed [1];")
+}
