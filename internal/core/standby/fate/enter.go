@@ -22,8 +22,12 @@ type Changes = map[string]*meta.LedgerRecord
 
 // Enter returns the changes that make the ledger agree with one node's vault.
 func Enter(image *meta.Image, self types.BrokerID, copies []Copy) Changes {
-	wanted, isHeld := Changes{}, map[string]bool{}
-	delivered := deliveredRanges(image)
+	wanted, isHeld, delivered := Changes{}, map[string]bool{}, ranges{}
+	for e := range image.Ledger() {
+		if e.Record.State == meta.LedgerDelivered {
+			delivered.add(e.Record)
+		}
+	}
 	for _, c := range copies {
 		isHeld[c.ID] = true
 		stored := recordOf(image, c.ID)
@@ -152,25 +156,21 @@ func Members(image *meta.Image, nodes []types.BrokerID) []types.BrokerID {
 	})
 }
 
-// ranges are delivered entries. They cover the shorter copies of their tails, such as those of `mirror save-tail`.
+// ranges are entries that cover the shorter copies of their tails, such as those of `mirror save-tail`.
 type ranges map[offsetSpace][]*meta.LedgerRecord
 
 // isFinalTail takes a record that has an offsetSpace. Kafka has removed such a tail, or groups have skipped it.
 func isFinalTail(r *meta.LedgerRecord) bool { return r.Kind != meta.LedgerDisplaced && !r.Pending }
 
-func deliveredRanges(image *meta.Image) ranges {
-	delivered := ranges{}
-	for e := range image.Ledger() {
-		if space, ok := spaceOf(e.Record); ok && isFinalTail(e.Record) && e.Record.State == meta.LedgerDelivered {
-			delivered[space] = append(delivered[space], e.Record)
-		}
+func (all ranges) add(r *meta.LedgerRecord) {
+	if space, ok := spaceOf(r); ok && isFinalTail(r) {
+		all[space] = append(all[space], r)
 	}
-	return delivered
 }
 
-func (delivered ranges) covers(r *meta.LedgerRecord) bool {
+func (all ranges) covers(r *meta.LedgerRecord) bool {
 	space, ok := spaceOf(r)
-	return ok && isFinalTail(r) && slices.ContainsFunc(delivered[space], func(d *meta.LedgerRecord) bool {
+	return ok && isFinalTail(r) && slices.ContainsFunc(all[space], func(d *meta.LedgerRecord) bool {
 		return d.From <= r.From && r.To <= d.To
 	})
 }

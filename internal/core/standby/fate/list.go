@@ -44,7 +44,7 @@ type Listed struct {
 func Survey(mirror *meta.MirrorRecord, records []Record, hasProgress func(id string) bool) (all []Listed) {
 	ret := mirror.Return
 	records = slices.DeleteFunc(slices.Clone(records), func(r Record) bool { return isLeftToReturn(ret, &r.LedgerRecord) })
-	for _, r := range WithoutShorter(records) {
+	for _, r := range WithoutShorter(withoutSuperseded(ret, records)) {
 		l := Listed{Record: r, Decision: Decide(Facts{Record: &r.LedgerRecord, Return: ret, HasProgress: hasProgress(r.ID)})}
 		switch {
 		case len(r.Holders) == 0:
@@ -63,6 +63,24 @@ func Survey(mirror *meta.MirrorRecord, records []Record, hasProgress func(id str
 	}
 	slices.SortStableFunc(all, func(a, b Listed) int { return cmp.Compare(a.List, b.List) })
 	return all
+}
+
+// withoutSuperseded removes an earlier return's tails that lie inside one of the newest return. They keep the earlier id only
+// while their holders are down, so none becomes removable. ret may be nil.
+func withoutSuperseded(ret *meta.Return, records []Record) []Record {
+	newest := ranges{}
+	for _, r := range records {
+		if ret != nil && r.Return == ret.ID && len(r.Holders) > 0 && !r.TopicID.IsZero() {
+			newest.add(&r.LedgerRecord)
+		}
+	}
+	return slices.DeleteFunc(records, func(r Record) bool {
+		if len(newest) == 0 || r.Return == ret.ID || r.State != meta.LedgerOwed || len(r.Holders) == 0 {
+			return false
+		}
+		r.Return, r.Pending = ret.ID, false
+		return newest.covers(&r.LedgerRecord)
+	})
 }
 
 func (l Listed) returnList() List {

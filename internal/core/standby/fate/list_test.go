@@ -89,3 +89,25 @@ func TestAReplayOfARestoreClosesAnEntryOnlyIfNothingIsUndecided(t *testing.T) {
 		wantSurvey(t, mirror, []Record{{ID: "e", LedgerRecord: *withHolder(*e.ofRestore(mirror), 1)}}, want)
 	}
 }
+
+// An entry keeps an aborted return's id while its holders are down.
+func TestTheNewestReturnsTailHidesAnAbortedOnesCopy(t *testing.T) {
+	const old, whole = "old unrecovered not-delivered *", "whole unrecovered not-delivered *"
+	for name, c := range map[string]struct {
+		change func(old, whole *Record)
+		want   []string
+	}{
+		"it is delivered":       {func(_, w *Record) { w.State = meta.LedgerDelivered }, nil},
+		"the same range":        {func(o, w *Record) { o.To, o.Pending = w.To, true }, []string{whole}},
+		"the old one is longer": {func(o, _ *Record) { o.To = 30 }, []string{old, whole}},
+		"no node has it":        {func(_, w *Record) { w.Holders = nil }, []string{old, "whole - no-copy *"}},
+		"unknown topic ids":     {func(o, w *Record) { o.TopicID, w.TopicID = types.TopicID{}, types.TopicID{} }, []string{whole, old}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			records := []Record{heldTail("old", "t", 10, 12), heldTail("whole", "t", 10, 20)}
+			records[0].Return, records[0].TopicID, records[1].TopicID = "aborted", types.TopicID{1}, types.TopicID{1}
+			c.change(&records[0], &records[1])
+			wantSurvey(t, returned(meta.ReturnDone), records, c.want...)
+		})
+	}
+}
