@@ -6,14 +6,29 @@ import (
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/returnplan/planrecord"
+	"tidemark/internal/core/types"
 )
+
+// Skips has, for each mirror's newest return, the appended partitions in which groups skip records.
+type Skips map[*meta.Return]map[types.TopicPartition]meta.GroupEffect
+
+// SkipsOf indexes an image once for all entries of a vault, because a return's effects are sorted by group.
+func SkipsOf(image *meta.Image) Skips {
+	skips := Skips{}
+	for mirror := range image.Mirrors() {
+		if ret := mirror.Record.Return; ret != nil && ret.Committed() {
+			skips[ret] = planrecord.MostSkipped(ret, ret.GroupEffects)
+		}
+	}
+	return skips
+}
 
 // Describe returns the ledger record that the mirrors' newest operations give an entry, or nil if they owe applications
 // nothing of it. The record has no holders.
-func Describe(image *meta.Image, e *Entry) (r *meta.LedgerRecord) {
+func Describe(image *meta.Image, skips Skips, e *Entry) (r *meta.LedgerRecord) {
 	for mirror := range image.Mirrors() {
 		rec := mirror.Record
-		if found := cmp.Or(e.ofRestore(rec), e.ofReturn(rec), r, e.ofDeletedTopic(rec)); found != r {
+		if found := cmp.Or(e.ofRestore(rec), e.ofReturn(rec, skips), r, e.ofDeletedTopic(rec)); found != r {
 			r, found.Mirror = found, rec.Name
 		}
 	}
@@ -45,12 +60,12 @@ func (e *Entry) replayedRecord(kind string, hasEnded bool) *meta.LedgerRecord {
 }
 
 // ofReturn describes an entry that a mirror's newest return accounts for.
-func (e *Entry) ofReturn(rec *meta.MirrorRecord) *meta.LedgerRecord {
+func (e *Entry) ofReturn(rec *meta.MirrorRecord, skips Skips) *meta.LedgerRecord {
 	ret := rec.Return
 	if ret == nil {
 		return nil
 	}
-	r := cmp.Or(e.displaced(rec), e.skipped(ret))
+	r := cmp.Or(e.displaced(rec), e.skipped(ret, skips))
 	if r == nil || !e.IsLost { // otherwise the replay of r includes what is lost
 		r = cmp.Or(e.tail(ret, ret.Topic(e.Topic)), e.carried(ret), r)
 	}
@@ -139,13 +154,9 @@ func (e *Entry) displaced(rec *meta.MirrorRecord) *meta.LedgerRecord {
 }
 
 // skipped describes the part of a saved tail that the cutover has moved groups past.
-func (e *Entry) skipped(ret *meta.Return) *meta.LedgerRecord {
+func (e *Entry) skipped(ret *meta.Return, skips Skips) *meta.LedgerRecord {
 	t := ret.Topic(e.Topic)
-	if t == nil || !ret.Committed() || t.Mode != meta.ModeAppend || e.Cause != Tail || e.TopicID != t.ID {
-		return nil
-	}
-	skips := func(g meta.GroupEffect) bool { return g.Topic == e.Topic && g.Partition == e.Partition && g.Skips > 0 }
-	if !slices.ContainsFunc(ret.GroupEffects, skips) {
+	if skips[ret][e.TopicPartition].Skips == 0 || e.Cause != Tail || e.TopicID != t.ID {
 		return nil
 	}
 	plan := t.Partitions[e.Partition]
@@ -165,9 +176,9 @@ func (e *Entry) skipped(ret *meta.Return) *meta.LedgerRecord {
 
 // IsSkipped reports whether Kafka has an entry's records, and a return has moved groups past them. Mirroring them again
 // then proves nothing.
-func IsSkipped(image *meta.Image, e *Entry) bool {
-	for mirror := range image.Mirrors() {
-		if e.skipped(mirror.Record.Return) != nil {
+func IsSkipped(image *meta.Image, skips Skips, e *Entry) bool {
+	for ret := range skips {
+		if e.skipped(ret, skips) != nil {
 			return true
 		}
 	}

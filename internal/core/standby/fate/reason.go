@@ -1,8 +1,6 @@
 package fate
 
 import (
-	"slices"
-
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/returnplan/returnapi"
 )
@@ -34,7 +32,7 @@ func isOfAborted(ret *meta.Return, r *meta.LedgerRecord) bool {
 	if ret == nil || r.Kind != meta.LedgerTail || r.Carried || r.Return != ret.ID {
 		return false
 	}
-	isWritten := slices.ContainsFunc(ret.Earlier, func(t meta.ReturnTopic) bool { return t.Name == r.Topic })
+	isWritten := (&meta.Return{Topics: ret.Earlier}).Topic(r.Topic) != nil
 	return ret.Phase == meta.ReturnAborted || ret.Active() && isWritten && r.SavedAt < ret.StartedAt
 }
 

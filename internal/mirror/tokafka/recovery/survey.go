@@ -26,6 +26,7 @@ func (svc *Service) surveyVault(image *meta.Image) (contents ledger.Contents, er
 		svc.env.Logger.Warn("cannot mark the vault entries that have been delivered", "err", err)
 	}
 	contents.Tallies = map[string]ledger.Tally{}
+	skips := fate.SkipsOf(image)
 	for _, e := range entries {
 		if e.Damaged != "" {
 			contents.Damaged = append(contents.Damaged, e.ID)
@@ -35,7 +36,8 @@ func (svc *Service) surveyVault(image *meta.Image) (contents ledger.Contents, er
 		local, isKnown := image.TopicByName(e.Topic)
 		facts.Entry.IsCompacted = !isKnown || svc.env.Config.Topic(local.Record.Configs).Compact
 		c := fate.Copy{
-			ID: e.ID, Replayed: e.IsReplayed(), HasReachedGroups: facts.Entry.HasReachedGroups, Record: fate.Describe(image, facts.Entry),
+			ID: e.ID, Replayed: e.IsReplayed(), HasReachedGroups: facts.Entry.HasReachedGroups,
+			Record: fate.Describe(image, skips, facts.Entry),
 		}
 		contents.Copies = append(contents.Copies, c)
 		if !facts.IsEntered {
