@@ -36,6 +36,7 @@ func (m *Mirrors) situationOf(ctx context.Context, image *meta.Image, st *status
 		f.Earlier = r.lag.Record(f.Now, st.Partitions)
 	}
 	if e, ok := image.Mirror(st.Mirror); ok {
+		ctx := m.returns.Recovery().AskOnce(ctx, st.Mirror)
 		f.AwaitsRoute = m.awaitsRoute(e.Record)
 		f.Secured = mirrorconfig.IsSecured(e.Record)
 		f.SourceFenced = e.Record.SourceFence != nil && e.Record.SourceFence.Kept

@@ -10,8 +10,10 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/peer"
 	"tidemark/internal/mirror/report/situation"
 	"tidemark/internal/mirror/status"
+	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
 	"tidemark/internal/storage/log"
 	"tidemark/internal/storage/vault"
 )
@@ -253,6 +255,52 @@ func TestLostRecordsAreProtectedBeforeTheyAreEntered(t *testing.T) {
 		p.kafka.produce("orders", "other")
 		if e := <-first; !e.IsProtected() {
 			t.Errorf("a new entry is %s", e.State)
+		}
+	})
+}
+
+// hangNode silences a node that stays registered, and that is not the controller.
+func (p *pair) hangNode() {
+	hung := p.others[0]
+	if hung.NodeID() == localstate.ControllerOf(p.here.Image()) {
+		hung = p.others[1]
+	}
+	p.network.silence(p.t, hung.KafkaAddr())
+}
+
+func TestAHungNodeDoesNotDelayTheStatusOfAnActiveReturn(t *testing.T) {
+	inBubble(t, layout{threeNodes: true}, func(t *testing.T, p *pair) {
+		p.rebuildWithTail()
+		p.failOver()
+		p.beginCopy(status.ReturnRequest{})
+		p.hangNode()
+		began := time.Now()
+		if st := p.returnStatus(); len(st.Owed) != 1 || time.Since(began) >= time.Second {
+			t.Errorf("after %s, the status lists %+v", time.Since(began), st.Owed)
+		}
+	})
+}
+
+// The status of a finished return asks the nodes in any case, so a waiting entry must add no request.
+func TestTheOverviewAsksForTheVaultsOnce(t *testing.T) {
+	inBubble(t, layout{threeNodes: true}, func(t *testing.T, p *pair) {
+		id := p.rebuildWithTail()
+		p.hangNode()
+		overview := func(waiting int64) time.Duration {
+			began := time.Now()
+			st, err := p.here.Mirrors().StatusEverywhere(t.Context(), mirror)
+			check(t, err)
+			if st.Situation.Waiting != waiting {
+				t.Errorf("the overview counts %d records, want %d", st.Situation.Waiting, waiting)
+			}
+			return time.Since(began)
+		}
+		time.Sleep(time.Minute) // for the connections to the node to time out
+		with := overview(1)
+		check(t, p.here.Vault().NoteReplay(id, vault.Replay{Topic: "orders"}))
+		without := overview(0)
+		if with >= without+peer.StatusTimeout {
+			t.Errorf("the overview takes %s with a waiting entry, and %s without", with, without)
 		}
 	})
 }

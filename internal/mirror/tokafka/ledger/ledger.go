@@ -230,11 +230,8 @@ func (l *Ledger) Enter(ctx context.Context) {
 	_, _ = l.update(ctx) // if it takes long or fails, Run completes it and reports the cause
 }
 
-// Stored returns a mirror's entries without waiting for other nodes, which enter their changes within seconds.
-func (l *Ledger) Stored(ctx context.Context, mirror string) []fate.Record {
-	l.Enter(ctx)
-	return entriesOf(l.node.Image(), mirror)
-}
+// Stored returns a mirror's entries without waiting for the nodes, which enter their changes within seconds.
+func (l *Ledger) Stored(mirror string) []fate.Record { return entriesOf(l.node.Image(), mirror) }
 
 func (l *Ledger) awaitRevision(ctx context.Context, revision meta.Revision) error {
 	ctx, cancel := clock.WithTimeout(ctx, peer.StatusTimeout)

@@ -3,6 +3,7 @@ package recovery
 import (
 	"context"
 	"slices"
+	"sync"
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/fate"
@@ -20,25 +21,37 @@ type holdings struct {
 	err error
 }
 
+// sharedView is the context's key for a mirror's view, by its name.
+type sharedView string
+
+// AskOnce returns a context in which all statuses of a mirror share one request to the nodes.
+func (svc *Service) AskOnce(ctx context.Context, name string) context.Context {
+	return context.WithValue(ctx, sharedView(name), sync.OnceValues(func() (ledger.View, error) { return svc.ledger.View(ctx, name) }))
+}
+
 // read asks all running nodes.
 func (svc *Service) read(ctx context.Context, rec *meta.MirrorRecord) holdings {
 	h := holdings{mirror: rec}
-	if svc.env.VaultWriter != nil {
+	if view, isShared := ctx.Value(sharedView(rec.Name)).(func() (ledger.View, error)); isShared && svc.env.VaultWriter != nil {
+		h.View, h.err = view()
+	} else if svc.env.VaultWriter != nil {
 		h.View, h.err = svc.ledger.View(ctx, rec.Name)
 	}
 	h.listed = fate.Survey(rec, h.Entries, func(id string) bool { return h.Tallies[id].Overtaken > 0 })
 	return h
 }
 
-// readIfWaiting is read, but asks no other node unless the ledger has waiting records.
+// readIfWaiting is read, but asks no other node unless the ledger has waiting records. During a return, whose status is polled,
+// it waits for no node at all.
 func (svc *Service) readIfWaiting(ctx context.Context, rec *meta.MirrorRecord) holdings {
-	if svc.env.VaultWriter != nil {
-		stored := fate.Survey(rec, svc.ledger.Stored(ctx, rec.Name), func(string) bool { return false })
-		if slices.ContainsFunc(stored, func(l fate.Listed) bool { return l.Waits != "" }) {
-			return svc.read(ctx, rec)
-		}
+	if !rec.Return.Active() {
+		svc.EnterVault(ctx)
 	}
-	return holdings{mirror: rec}
+	stored := fate.Survey(rec, svc.ledger.Stored(rec.Name), func(string) bool { return false })
+	if !rec.Return.Active() && slices.ContainsFunc(stored, func(l fate.Listed) bool { return l.Waits != "" }) {
+		return svc.read(ctx, rec)
+	}
+	return holdings{mirror: rec, listed: stored}
 }
 
 // held returns the entries of some kinds that a node has, which may be down.
