@@ -88,7 +88,7 @@ func (svc *Service) Review(ctx context.Context, name string) (status.ReturnStatu
 func (svc *Service) Waiting(ctx context.Context, name string) (status.ReturnStatus, error) {
 	rec, err := svc.mirror(name)
 	if err != nil || rec.Return != nil {
-		return svc.Status(ctx, name)
+		return svc.Status(svc.recovery.AskOnce(ctx, name), name)
 	}
 	st := status.ReturnStatus{Mirror: name, Bootstrap: rec.Bootstrap, Secured: mirrorconfig.IsSecured(rec)}
 	svc.recovery.AddToReturn(ctx, rec, &st)

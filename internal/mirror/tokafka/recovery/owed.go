@@ -41,14 +41,15 @@ func (svc *Service) read(ctx context.Context, rec *meta.MirrorRecord) holdings {
 	return h
 }
 
-// readIfWaiting is read, but asks no other node unless the ledger has waiting records. During a return, whose status is polled,
-// it waits for no node at all.
+// readIfWaiting is read, but asks no other node unless the ledger has waiting records. A return in progress is polled, so then
+// it waits for no node unless the context is from AskOnce.
 func (svc *Service) readIfWaiting(ctx context.Context, rec *meta.MirrorRecord) holdings {
-	if !rec.Return.Active() {
+	mayWait := !rec.Return.Active() || ctx.Value(sharedView(rec.Name)) != nil
+	if mayWait {
 		svc.EnterVault(ctx)
 	}
 	stored := fate.Survey(rec, svc.ledger.Stored(rec.Name), func(string) bool { return false })
-	if !rec.Return.Active() && slices.ContainsFunc(stored, func(l fate.Listed) bool { return l.Waits != "" }) {
+	if mayWait && slices.ContainsFunc(stored, func(l fate.Listed) bool { return l.Waits != "" }) {
 		return svc.read(ctx, rec)
 	}
 	return holdings{mirror: rec, listed: stored}
