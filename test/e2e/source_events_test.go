@@ -241,6 +241,38 @@ func TestLostSettingsAndQuotasAreHeld(t *testing.T) {
 	}
 }
 
+func TestAFailoverOfTheLostTopicsKeepsTheirACLs(t *testing.T) {
+	t.Parallel()
+	_, _, standby, front, k := mirrorGoverned(t, "a")
+	empty, c := newKfake(t, kfake.NumBrokers(1), kfake.ClusterID("source"), kfake.SeedTopics(1, "new", "newer"))
+	k.Close()
+	front.SetTarget(empty.ListenAddrs()[0])
+	standby = standby.Restart(t)
+	awaitNote(t, standby, verdict.Fail, "1 ACL;")
+	for _, name := range governedNames {
+		standby.AwaitServed(t, name)
+	}
+	if _, err := standby.Mirrors().Failover(harness.Context(t), "m", governedNames); err != nil {
+		t.Fatal(err)
+	}
+	for _, name := range []string{"new", "newer"} { // the second sync begins after the failover
+		governed{t, kadm.NewClient(c)}.set(true, name)
+		harness.Eventually(t, "a new ACL is copied", func() bool { return hasACLOn(standby, name) })
+	}
+	if !hasACLOn(standby, "a") {
+		t.Errorf("the failed-over topic has lost its ACL: %q", messagesOf(standby, "SYNC_REMOVED"))
+	}
+}
+
+func hasACLOn(b *harness.Broker, topic string) bool {
+	for e := range b.Image().ACLs().All() {
+		if e.Record.Binding().Name == topic {
+			return true
+		}
+	}
+	return false
+}
+
 func TestEmptySourceRemovesNothing(t *testing.T) {
 	t.Parallel()
 	for id, report := range map[string]string{"source": "appears to have lost its state", "another": `"another"`} {
