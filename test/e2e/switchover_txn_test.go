@@ -235,7 +235,7 @@ func TestSwitchoverWaitsForTransactionsOfAnotherSource(t *testing.T) {
 	}
 	mirrorOf(t, b.any(), mirrorconfig.Spec{Bootstrap: src.ListenAddrs()})
 	awaitEnd(t, b.any(), backTopic, 0, 1)
-	_, err := b.any().Mirrors().Switchover(ctx, "m", mirrorstatus.SwitchoverRequest{TimeoutMs: 600, SettleMs: 100})
+	_, err := b.any().Mirrors().Switchover(ctx, "m", mirrorstatus.SwitchoverRequest{TimeoutMs: 600, SettleMs: 100, SkipFence: true})
 	if err == nil || !strings.Contains(err.Error(), "ends after transaction.timeout.ms") || !strings.Contains(err.Error(), "orders-0 has an open transaction of producer") {
 		t.Fatalf("with a transaction open: %v", err)
 	}
