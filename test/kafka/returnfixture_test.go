@@ -33,16 +33,18 @@ type roundTrip struct {
 	progress func(context.Context, string) (status.ReturnStatus, error)
 }
 
+// acceptsOthers is for cases that share one Kafka, of which each mirrors only its own part.
+const acceptsOthers = "mirror.check.accept=topics,groups,acls"
+
 func newRoundTrip(t testing.TB, kafka string, nodes int, settings ...string) *roundTrip {
-	return newRoundTripOf(t, binary(t), kafka, nodes, settings...)
+	return newRoundTripOf(t, binary(t), kafka, nodes, append([]string{acceptsOthers}, settings...)...)
 }
 
 func newRoundTripOf(t testing.TB, bin, kafka string, nodes int, settings ...string) *roundTrip {
 	r := &roundTrip{t: t, ctx: testContext(t, 30*time.Minute), kafka: kafka}
 	var addresses []string
 	for id := 1; id <= nodes; id++ {
-		// The cases share one Kafka, and each mirrors only its own part.
-		args := []string{"--node-id", fmt.Sprint(id), "--set", "mirror.check.accept=topics,groups,acls"}
+		args := []string{"--node-id", fmt.Sprint(id)}
 		for _, s := range append([]string{"group.initial.rebalance.delay.ms=0", "offsets.topic.num.partitions=3", "transaction.state.log.num.partitions=3",
 			"mirror.metadata.refresh.ms=1000", "mirror.retry.backoff.max.ms=500", "mirror.acl.sync.ms=500", "log.cleaner.backoff.ms=200"}, settings...) {
 			args = append(args, "--set", s)

@@ -193,7 +193,7 @@ func TestReturnAcrossUpgrade(t *testing.T) {
 	kafka := cluster.Start(t, cluster.Options{})
 	for _, c := range []struct{ name, begin, end string }{{"direct", "--timeout=1m", "--timeout=1m"}, {"coordinated", "--keep-broker-settings", "--timeout=1m"}, {"aborted", "--timeout=1m", "--abort"}} {
 		t.Run(c.name, func(t *testing.T) {
-			r := returnCase{roundTrip: newRoundTripOf(t, old, kafka.Bootstrap(), 1), name: c.name}
+			r := returnCase{roundTrip: newRoundTripOf(t, old, kafka.Bootstrap(), 1, acceptsOthers), name: c.name}
 			topic, forever := r.seed(r.kafka, ".orders"), r.seed(r.kafka, ".forever", "cleanup.policy", "")
 			r.mirror("create", "--source", r.kafka, "--topics", c.name+".*")
 			r.awaitStandby(r.kafka, topic, forever)
