@@ -144,10 +144,10 @@ func (w *world) step(ev Event) {
 	var out Effects
 	w.machine.Step(w.now, w.view(), ev, &out)
 	for i := 0; i < len(out.List); i++ {
-		if t, isLog := ticketOfLog(out.List[i]); isLog {
+		if t, isLog := logTicket(out.List[i]); isLog {
 			n := i
 			for n < len(out.List) {
-				if _, ok := ticketOfLog(out.List[n]); !ok {
+				if _, ok := logTicket(out.List[n]); !ok {
 					break
 				}
 				n++
@@ -173,22 +173,6 @@ type done struct {
 }
 
 func (done) isEffect() {}
-
-func ticketOfLog(e Effect) (Ticket, bool) {
-	switch e := e.(type) {
-	case Cut:
-		return e.Ticket, true
-	case Restart:
-		return e.Ticket, true
-	case RaiseLogStart:
-		return e.Ticket, true
-	case SetCheckpoint:
-		return e.Ticket, true
-	case Append:
-		return e.Ticket, true
-	}
-	return 0, false
-}
 
 func (w *world) carryOut(t Ticket, group []Effect) Effect {
 	for _, e := range group {
