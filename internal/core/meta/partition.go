@@ -269,6 +269,8 @@ type PromotionRecord struct {
 	Consistent bool `json:"consistent,omitempty"`
 	// KeepsTombstones is set if compaction spares the tombstones from LogEnd on. Image.TombstoneHold says for how long.
 	KeepsTombstones bool `json:"keepsTombstones,omitempty"`
+	// KeepsAfterSwitchover is set if that also holds after a switchover. Release 0.9.0 compacts such a log as usual.
+	KeepsAfterSwitchover bool `json:"keepsAfterSwitchover,omitempty" level:"13"`
 }
 
 // LastPromotion returns the promotion that made the partition writable, or nil.

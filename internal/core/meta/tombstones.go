@@ -2,8 +2,8 @@ package meta
 
 import "tidemark/internal/core/types"
 
-// After a failover from Kafka, a partition keeps the tombstones that are written here. They tell which keys of Kafka's
-// unmirrored tail have been deleted, however long after delete.retention.ms the return comes.
+// After a failover or a switchover from Kafka, a partition keeps the tombstones that are written here. They tell which
+// of Kafka's keys have been deleted, however long after delete.retention.ms the return comes.
 const (
 	// LongestStayMs is the time after a failover in which a return's plan relies on those tombstones.
 	LongestStayMs types.Millis = 30 * 24 * 3_600_000
@@ -25,7 +25,7 @@ func (i *Image) TombstoneHold(rec *PartitionRecord, now, limit types.Millis) *Pr
 	if !exists || mirror.Record.CreatedAt > made.At { // it has been deleted
 		return nil
 	}
-	if mirror.Record.SwitchedOver == made.StartID { // the promoting node may not have known that yet
+	if mirror.Record.SwitchedOver == made.StartID && !made.KeepsAfterSwitchover {
 		return nil
 	}
 	return made

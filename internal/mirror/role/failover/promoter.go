@@ -322,8 +322,11 @@ func (pr *Promoter) preparePromotion(ctx context.Context, p *promoting, chooser 
 			return err
 		}
 		if n := len(done.Record.Promotions); n > 0 {
-			done.Record.Promotions[n-1].Consistent = req.At != nil
-			done.Record.Promotions[n-1].KeepsTombstones = pr.keepsTombstones(rec, o.Topic())
+			made := &done.Record.Promotions[n-1]
+			made.Consistent = req.At != nil
+			made.KeepsTombstones = keepsTombstones(rec, o.Topic())
+			made.KeepsAfterSwitchover = made.KeepsTombstones &&
+				pr.link.Node.Image().FeatureLevel(meta.FeatureMetadata) >= meta.LevelSafeDefaults
 		}
 		if done.Record.KeptTransactions, err = chooser.Kept(p.tp, o.Log(), done.Made.LogEnd); err != nil {
 			return err
@@ -377,13 +380,13 @@ func (pr *Promoter) release(p promoting) {
 	}
 }
 
-// keepsTombstones reports whether a promotion may leave a tail at Kafka, whose replay will need the tombstones.
-func (pr *Promoter) keepsTombstones(rec *meta.PartitionRecord, topic config.Topic) bool {
+// keepsTombstones reports whether a return to Kafka may follow a promotion. Its copy is slow for a compacted log, and
+// the replay of a tail needs the tombstones.
+func keepsTombstones(rec *meta.PartitionRecord, topic config.Topic) bool {
 	if topic.Delete && topic.RetentionBytes >= 0 { // they would take the room of live keys
 		return false
 	}
-	isLossless := pr.link.Record().SwitchedOver == rec.Mirror.StartID
-	return !isLossless && rec.Timelines.BeginsAtKafka()
+	return rec.Timelines.BeginsAtKafka()
 }
 
 // mayEnd refuses what was asked of an earlier start. A start is ordered in the
