@@ -194,11 +194,11 @@ func (a *app) newWrite() *write {
 	return w
 }
 
-// send writes a record with the unique value "PARTITION.NUMBER".
+// send writes a record with the unique value "PARTITION.NUMBER". In a wider topic, several partitions count as one there.
 func (a *app) send(w *write, partition int) *send {
 	s, value := &send{w, make(chan bool, 1)}, ""
 	a.update(func() {
-		value = fmt.Sprint(partition, ".", len(a.sends))
+		value = fmt.Sprint(partition%partitions, ".", len(a.sends))
 		a.sends[value], w.values = s, append(w.values, value)
 	})
 	a.driver.request(a.name, "send", partition, value)

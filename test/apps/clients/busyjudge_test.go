@@ -78,7 +78,7 @@ func judgeProducer(a *app, records []*kgo.Record) error {
 	if err := exactlyOnce(a.name, acknowledged, kclient.Values(records)); err != nil {
 		return err
 	}
-	var last [partitions]int
+	last := map[int32]int{}
 	for _, r := range records {
 		_, number := parseValue(string(r.Value))
 		if number < last[r.Partition] {

@@ -126,6 +126,10 @@ func (f *fleet) topics() []string {
 }
 
 func createTopics(t *testing.T, at site.Endpoints, topics ...string) {
+	createTopicsOf(t, at, partitions, topics)
+}
+
+func createTopicsOf(t *testing.T, at site.Endpoints, partitions int32, topics []string) {
 	adm := kclient.Admin(t, at.Direct())
 	await.NoError(t, waitLimit, "topics are created", func() error {
 		results, err := adm.CreateTopics(t.Context(), partitions, brokers, nil, topics...)
@@ -137,7 +141,7 @@ func createTopics(t *testing.T, at site.Endpoints, topics ...string) {
 		return err
 	})
 	await.NoError(t, waitLimit, "topics have leaders", func() error {
-		_, err := readCommitted(t.Context(), at, topics...)
+		_, err := readTopics(t.Context(), at, topics)
 		return err
 	})
 }

@@ -27,6 +27,7 @@ func TestBusy(t *testing.T) {
 	t.Run("BusyCrashRebuilt", func(t *testing.T) { busyCrash(t, false, orders) })
 	t.Run("BusyCrashTruncated", func(t *testing.T) { busyCrash(t, true, orders) })
 	t.Run("BusyCrashStreamsGroup", func(t *testing.T) { busyCrash(t, false, ordersGroup) })
+	t.Run("BusyOrder", busyOrder)
 	t.Run("BusyUpgrade", busyUpgrade)
 	t.Run("BusyCoordinatorClassic", func(t *testing.T) { busyCoordinatorLoss(t, orders) })
 	t.Run("BusyCoordinatorStreamsGroup", func(t *testing.T) { busyCoordinatorLoss(t, ordersGroup) })

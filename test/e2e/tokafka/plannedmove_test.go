@@ -27,8 +27,8 @@ func (p *pair) as(software string) *kgo.Broker {
 	return client.SeedBrokers()[0]
 }
 
-// writeTo sends one idempotent batch to each topic in one request, and returns their errors.
-func (p *pair) writeTo(broker *kgo.Broker, sequence int32, topics ...string) (results []error) {
+// produceRequest has one idempotent batch for each topic.
+func (p *pair) produceRequest(sequence int32, topics ...string) *kmsg.ProduceRequest {
 	req := &kmsg.ProduceRequest{}
 	for _, name := range topics {
 		var b batch.Builder
@@ -40,7 +40,12 @@ func (p *pair) writeTo(broker *kgo.Broker, sequence int32, topics ...string) (re
 		req.Topics = append(req.Topics, kmsg.ProduceRequestTopic{Topic: name, TopicID: topic.ID,
 			Partitions: []kmsg.ProduceRequestTopicPartition{{Records: raw}}})
 	}
-	resp, err := req.RequestWith(p.t.Context(), broker)
+	return req
+}
+
+// writeTo sends a produceRequest, and returns the errors of its batches.
+func (p *pair) writeTo(broker *kgo.Broker, sequence int32, topics ...string) (results []error) {
+	resp, err := p.produceRequest(sequence, topics...).RequestWith(p.t.Context(), broker)
 	check(p.t, err)
 	for _, t := range resp.Topics {
 		results = append(results, kerr.ErrorForCode(t.Partitions[0].ErrorCode))
@@ -86,7 +91,6 @@ func TestEachLibraryIsSentToKafkaInAWayThatItSurvives(t *testing.T) {
 		expect("librdkafka", 1, kerr.UnknownProducerID)
 		expect("librdkafka", 0, kerr.NotLeaderForPartition) // it has started again
 		expect("kgo", 1, kerr.UnknownProducerID)
-		expect("apache-kafka-java", 1, kerr.NotLeaderForPartition)
 
 		find := &kmsg.FindCoordinatorRequest{CoordinatorType: 1, CoordinatorKeys: []string{"billing"}}
 		if _, err := find.RequestWith(t.Context(), p.as("apache-kafka-java")); !errors.Is(err, io.EOF) {

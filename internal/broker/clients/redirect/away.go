@@ -177,19 +177,20 @@ func (f *filter) sendAway(ctx context.Context, req *wire.Request) (*wire.Respons
 	if err != nil {
 		return nil, err
 	}
-	var out kmsg.Response
+	out := f.service.betweenSteps(req.Conn, msg)
+	if out != nil {
+		return wire.Encode(req, out), nil
+	}
 	switch in := msg.(type) {
 	case *kmsg.MetadataRequest:
-		if out, err = f.metadata(ctx, req, in); err != nil {
-			return nil, err
-		}
+		return f.metadata(ctx, req, in)
 	case *kmsg.FindCoordinatorRequest:
 		// Java would name this cluster's id to the coordinator, and 4.4 hangs if Kafka then responds with
 		// REBOOTSTRAP_REQUIRED. It must request metadata first, which its producer does only after a disconnection.
 		if clients.Of(req).Client().IsJava() {
 			return nil, errMoved
 		}
-		out = coordinators(in, f.next()) // if that is the wrong broker, it tells the client so
+		out = coordinators(in, f.next(), wire.None) // if that is the wrong broker, it tells the client so
 	case *kmsg.ProduceRequest:
 		return f.service.produceElsewhere(req, in)
 	default:
@@ -204,7 +205,14 @@ func (f *filter) sendAway(ctx context.Context, req *wire.Request) (*wire.Respons
 }
 
 // metadata keeps the topics and partitions, so that no client takes them for deleted.
-func (f *filter) metadata(ctx context.Context, req *wire.Request, in *kmsg.MetadataRequest) (kmsg.Response, error) {
+func (f *filter) metadata(ctx context.Context, req *wire.Request, in *kmsg.MetadataRequest) (_ *wire.Response, err error) {
+	namesPrimary := true
+	if mayHaveBatches(req, in) {
+		namesPrimary, err = f.service.awaitBatches(ctx, req.Conn)
+		if err != nil {
+			return nil, err
+		}
+	}
 	// KafkaJS discards the whole response if a partition has an error, and knows no leader epochs that a placeholder leader
 	// could disturb. Others must get no leader, because kafka-python 2.0 would send to the wrong broker, and does not retry.
 	namesLeaders := canBeKafkaJS(req)
@@ -224,7 +232,10 @@ func (f *filter) metadata(ctx context.Context, req *wire.Request, in *kmsg.Metad
 	}
 	out := msg.(*kmsg.MetadataResponse)
 	// Without a cluster id, a client expects no particular cluster or node at the addresses (KIP-1242).
-	out.Brokers, out.ControllerID, out.ClusterID = f.brokers, f.next().NodeID, nil
+	out.ClusterID = nil
+	if namesPrimary {
+		out.Brokers, out.ControllerID = f.brokers, f.next().NodeID
+	}
 	for i := range out.Topics {
 		t := &out.Topics[i]
 		if code := wire.ErrCode(t.ErrorCode); code == wire.ErrUnknownTopicOrPartition || code == wire.ErrUnknownTopicID {
@@ -234,7 +245,11 @@ func (f *filter) metadata(ctx context.Context, req *wire.Request, in *kmsg.Metad
 			t.Partitions[n] = f.partition(p.Partition, namesLeaders)
 		}
 	}
-	return out, nil
+	resp = wire.Encode(req, out)
+	if namesPrimary {
+		resp.EndConnection()
+	}
+	return resp, nil
 }
 
 var versionsOfKafkaJS = map[wire.Key]int16{wire.KeyMetadata: 6, wire.KeyProduce: 7, wire.KeyFetch: 11}
@@ -258,11 +273,11 @@ func (f *filter) partition(number int32, namesLeader bool) kmsg.MetadataResponse
 }
 
 // coordinators gives the same response for every key.
-func coordinators(in *kmsg.FindCoordinatorRequest, b kmsg.MetadataResponseBroker) kmsg.Response {
-	out := &kmsg.FindCoordinatorResponse{NodeID: b.NodeID, Host: b.Host, Port: b.Port}
+func coordinators(in *kmsg.FindCoordinatorRequest, b kmsg.MetadataResponseBroker, code wire.ErrCode) kmsg.Response {
+	out := &kmsg.FindCoordinatorResponse{ErrorCode: int16(code), NodeID: b.NodeID, Host: b.Host, Port: b.Port}
 	for _, key := range in.CoordinatorKeys {
 		out.Coordinators = append(out.Coordinators,
-			kmsg.FindCoordinatorResponseCoordinator{Key: key, NodeID: b.NodeID, Host: b.Host, Port: b.Port})
+			kmsg.FindCoordinatorResponseCoordinator{Key: key, ErrorCode: int16(code), NodeID: b.NodeID, Host: b.Host, Port: b.Port})
 	}
 	return out
 }

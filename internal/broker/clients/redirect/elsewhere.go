@@ -3,6 +3,7 @@ package redirect
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"tidemark/internal/broker/clients"
 	"tidemark/internal/protocol/wire"
 )
 
@@ -67,8 +68,9 @@ func rejectOffsets(in *kmsg.TxnOffsetCommitRequest, code wire.ErrCode) kmsg.Resp
 
 // produceElsewhere rejects every batch of a request, or closes the connection without a response.
 // After an error, KafkaJS would request metadata on the closing connection, fail, and repeat its write here.
+// Java's later batches would stay in flight for as long as a response delays the end of the connection.
 func (s *Service) produceElsewhere(req *wire.Request, in *kmsg.ProduceRequest) (*wire.Response, error) {
-	if in.Acks == 0 || canBeKafkaJS(req) {
+	if in.Acks == 0 || canBeKafkaJS(req) || clients.Of(req).Client().IsJava() {
 		return nil, errMoved
 	}
 	endsConnection := false

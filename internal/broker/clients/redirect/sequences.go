@@ -16,6 +16,8 @@ import (
 // fails instead, and franz-go reports data loss and pauses. UNKNOWN_PRODUCER_ID makes both start again before they leave.
 var (
 	notLeader = api.Rejection{Code: wire.ErrNotLeaderOrFollower, LogStart: types.NoOffset, EndsConnection: true}
+	// Java's next batch closes the connection at once, which a response that ends it would delay.
+	leaveToNextBatch = api.Rejection{Code: wire.ErrNotLeaderOrFollower, LogStart: types.NoOffset}
 	// For librdkafka, that code is fatal unless it is a batch's first error. Once it has started again, its oldest batch
 	// has sequence number 0, and the end of the connection keeps the later ones from getting a response.
 	restartLibrdkafka = api.Rejection{Code: wire.ErrUnknownProducerID, LogStart: types.NoOffset, EndsConnection: true}
@@ -30,6 +32,8 @@ func (s *Service) rejection(req *wire.Request, raw []byte) api.Rejection {
 	h, err := batch.ParseHeader(raw)
 	continuesSequence := err == nil && h.HasProducer() && !h.IsTransactional() && h.BaseSequence > 0
 	switch {
+	case c != nil && c.Client().IsJava() && s.sendsAway(req):
+		return leaveToNextBatch
 	case c == nil, !continuesSequence, !hasCutOverToKafka(s.Image()):
 		return notLeader
 	case c.Client().IsLibrdkafka():

@@ -40,11 +40,14 @@ type Service struct {
 	latest   atomic.Pointer[role]
 
 	mu          sync.Mutex
-	misdirected map[*wire.Conn]misdirections // guarded by mu
+	misdirected map[*wire.Conn]misdirections  // guarded by mu
+	stopped     map[*wire.Conn]*stoppedClient // guarded by mu
 }
 
 // New returns a service.
-func New(d Deps) *Service { return &Service{Deps: d, misdirected: map[*wire.Conn]misdirections{}} }
+func New(d Deps) *Service {
+	return &Service{Deps: d, misdirected: map[*wire.Conn]misdirections{}, stopped: map[*wire.Conn]*stoppedClient{}}
+}
 
 const (
 	// holdLimit is below every client's default request timeout.

@@ -1,0 +1,92 @@
+package redirect
+
+import (
+	"context"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"tidemark/internal/base/clock"
+	"tidemark/internal/broker/clients"
+	"tidemark/internal/core/types"
+	"tidemark/internal/protocol/wire"
+)
+
+// Java's producer sends a new batch to a partition's new leader while earlier ones are still in flight to the old one.
+// If Kafka does not know that producer, it accepts the new batch, and rejects the earlier ones until they expire. So
+// Java must not learn the primary's addresses while it has a batch in flight to any node here. librdkafka and franz-go
+// wait for the old leader's responses by themselves.
+//
+// No node can tell which connections belong to one client, so a client is sent away in two steps on one connection:
+//
+//  1. Its first Metadata response has this cluster's brokers and no leaders. That stops its writes, and it asks again.
+//  2. Its next request proves that it has received that response. The response names the primary after drainTime.
+//
+// Meanwhile every node closes the connection of a batch that arrives, which puts all of them back in the client's queue.
+const (
+	// drainTime covers a batch that is still in transit, and a node that learns of the new primary later than this one.
+	drainTime = time.Second
+	// stoppedFor is how long the first step counts. The cluster may have been the primary again since an older one.
+	stoppedFor = types.Millis(60_000)
+	// lookupsBetweenSteps is how many requests for a coordinator or a producer id leave the connection open. More show
+	// that the client has found the primary on another connection, and keeps this one under the id of a broker there.
+	lookupsBetweenSteps = 3
+)
+
+// stoppedClient is a connection that has had the first step.
+type stoppedClient struct {
+	at      types.Millis
+	lookups int
+}
+
+// mayHaveBatches reports whether a request can be that of a Java producer, which always names its topics.
+func mayHaveBatches(req *wire.Request, in *kmsg.MetadataRequest) bool {
+	return len(in.Topics) > 0 && clients.Of(req).Client().IsJava()
+}
+
+// awaitBatches reports false for a connection's first step. In the second, it waits. ctx ends with the connection.
+func (s *Service) awaitBatches(ctx context.Context, conn *wire.Conn) (drained bool, err error) {
+	if s.stopClient(ctx, conn) {
+		return false, nil
+	}
+	return true, clock.Sleep(ctx, drainTime)
+}
+
+// stopClient records a connection's first step, and reports false if it has had one.
+func (s *Service) stopClient(ctx context.Context, conn *wire.Conn) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	earlier := s.stopped[conn]
+	if earlier != nil && s.Now()-earlier.at < stoppedFor {
+		return false
+	}
+	if earlier == nil {
+		context.AfterFunc(ctx, func() {
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			delete(s.stopped, conn)
+		})
+	}
+	s.stopped[conn] = &stoppedClient{at: s.Now()}
+	return true
+}
+
+// betweenSteps returns a response that keeps a connection open for its second step, or nil. A consumer looks for its
+// coordinator first, and would never get beyond the first step if that closed the connection.
+func (s *Service) betweenSteps(conn *wire.Conn, msg kmsg.Request) kmsg.Response {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	client := s.stopped[conn]
+	if client == nil || client.lookups == lookupsBetweenSteps {
+		return nil
+	}
+	switch in := msg.(type) {
+	case *kmsg.FindCoordinatorRequest:
+		client.lookups++
+		return coordinators(in, kmsg.MetadataResponseBroker{NodeID: -1, Port: -1}, wire.ErrCoordinatorNotAvailable)
+	case *kmsg.InitProducerIDRequest:
+		client.lookups++
+		return elsewhere(in)
+	}
+	return nil
+}
