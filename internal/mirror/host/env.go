@@ -9,6 +9,7 @@ import (
 	"tidemark/internal/base/clock"
 	"tidemark/internal/mirror/eventlog"
 	"tidemark/internal/mirror/status"
+	"tidemark/internal/protocol/source"
 	"tidemark/internal/telemetry"
 )
 
@@ -19,6 +20,8 @@ type Env struct {
 	Journal *eventlog.Journal
 	// Ctx carries the clock and ends when the node shuts down.
 	Ctx context.Context
+	// KafkaWrites has this node's writes that a Kafka cluster may still execute.
+	KafkaWrites source.OpenWrites
 
 	writer *writer
 	cancel context.CancelFunc
@@ -47,7 +50,10 @@ func (env *Env) Start(f func()) { clock.Go(env.Ctx, &env.work, f) }
 func (env *Env) TryStart(f func()) bool { return clock.TryGo(env.Ctx, &env.work, f) }
 
 // Close cancels the context and waits for the node's goroutines.
-func (env *Env) Close() { clock.Stop(env.Ctx, env.cancel, &env.work) }
+func (env *Env) Close() {
+	clock.Stop(env.Ctx, env.cancel, &env.work)
+	env.KafkaWrites.Close()
+}
 
 // Emit adds an event to the event log and logs it.
 func (env *Env) Emit(e status.Event) { env.Journal.Add(env.Logger, e) }

@@ -23,7 +23,7 @@ func (env *Env) DialWriter(bootstrap []string, props map[string]string, clusterI
 
 // OpenWriter is DialWriter for a configuration that has been read already.
 func (env *Env) OpenWriter(cfg *source.Config, clusterID string) source.Writer {
-	return source.Writer{Client: env.Open(cfg, clusterID)}
+	return source.NewWriter(env.Open(cfg, clusterID), &env.KafkaWrites)
 }
 
 // CheckProperties rejects client properties from a request that would use this node's own credentials.

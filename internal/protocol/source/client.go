@@ -50,6 +50,8 @@ type Client struct {
 	peerVerbs verbLoad
 	// remembered is Options.Remembered.
 	remembered func(clusterID string) []string
+	// writes is nil unless the client is a Writer's.
+	writes *OpenWrites
 	// over, if not nil, takes the place of connections: the simulator's network.
 	over func(types.BrokerID) Exchange
 	// witnessedAt is when CurrentMetadata last found no broker to be cut off, or nil.
@@ -238,6 +240,7 @@ func (c *Client) refill(ctx context.Context, l *link, address string, p purpose)
 		cn.close()
 		return nil, err
 	}
+	cn.writes = c.trackingAt(address)
 	l.c = cn
 	l.fastest.Store(&cn.fastest)
 	return cn, nil

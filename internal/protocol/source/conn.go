@@ -46,6 +46,7 @@ type conn struct {
 	fastest   minDuration   // response time
 	// mechanisms are the SASL mechanisms that the broker's listener offers.
 	mechanisms []string
+	writes     tracking
 
 	ctx    context.Context // done when the connection has failed or is closed
 	cancel context.CancelFunc
@@ -59,6 +60,7 @@ type conn struct {
 	nextID    int32
 	err       error     // why the connection is no longer usable
 	retired   bool      // closes when the last call is answered
+	isAdopted bool      // stays open for the responses to writes, whatever its client does
 	lastUsed  time.Time // by a request or an answer
 	expiresAt time.Time // by the log-in's lifetime (KIP-368), zero if it has none
 }
@@ -76,7 +78,8 @@ type call struct {
 	answer     *frame
 	headerSize int
 	err        error
-	abandoned  bool // guarded by conn.mu
+	kind       writeKind // set when it has been sent
+	abandoned  bool      // guarded by conn.mu
 }
 
 // op names the call in errors.
@@ -136,6 +139,7 @@ func (c *conn) roundTrip(ctx context.Context, req kmsg.Request, timeout time.Dur
 		c.fail(protocolError(c.address, k.op(), "cannot decode the response: %v", err))
 		return nil, nil, c.failure()
 	}
+	c.writes.checkOutcome(k.kind, resp)
 	return resp, k.answer, nil
 }
 
@@ -172,7 +176,11 @@ func (c *conn) send(k *call, req kmsg.Request, timeout time.Duration) error {
 		return c.err
 	}
 	c.calls = append(c.calls, k)
-	return c.writeLocked(k, req, timeout)
+	if err := c.writeLocked(k, req, timeout); err != nil {
+		return err // Kafka executes no incomplete request
+	}
+	c.writes.track(k, req)
+	return nil
 }
 
 // writeLocked writes a request. A response is expected only if the call has been queued.
@@ -194,11 +202,13 @@ func (c *conn) writeLocked(k *call, req kmsg.Request, timeout time.Duration) err
 }
 
 // abandon gives up a call, whose response is then read and dropped. After a timeout the connection
-// may be dead, so it is closed, unless that would fail a request that still has time.
+// may be dead, so it is closed, unless that would fail a request that still has time, or lose the outcome of a write.
 func (c *conn) abandon(k *call, why error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if errors.Is(why, context.DeadlineExceeded) && !c.othersHaveTimeLocked(k) {
+	// Closing the connection stops most of a copy's pipelined writes, which could get in the way of its next attempt.
+	isAdopted := c.adoptLocked(adminWrite, func(other *call) bool { return other == k })
+	if !isAdopted && errors.Is(why, context.DeadlineExceeded) && !c.othersHaveTimeLocked(k) {
 		c.failLocked(ioError(c.address, k.op(), why))
 		return
 	}
@@ -298,6 +308,7 @@ func (c *conn) deliver(k *call, f *frame) {
 	}
 	c.calls = slices.Delete(c.calls, 0, 1)
 	c.lastUsed = time.Now()
+	c.writes.answered(k)
 	if k.abandoned {
 		f.release()
 	} else {
@@ -349,6 +360,7 @@ func (c *conn) failLocked(err error) {
 		return
 	}
 	c.err = err
+	c.writes.failed(c.calls, err)
 	for _, k := range c.calls {
 		k.err = err
 		close(k.done)
@@ -381,8 +393,14 @@ func (c *conn) retire() {
 	c.endRetiredLocked()
 }
 
-// close ends the connection and waits for its reader.
+// close ends the connection and waits for its reader, unless it must stay open for the response to a write.
 func (c *conn) close() {
+	c.mu.Lock()
+	isAdopted := c.adoptLocked(recordWrite, func(*call) bool { return true })
+	c.mu.Unlock()
+	if isAdopted {
+		return
+	}
 	c.fail(&Error{Kind: ErrClosed, Broker: c.address, Sentence: "closed"})
 	c.reader.Wait()
 }

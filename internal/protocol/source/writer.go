@@ -19,6 +19,12 @@ type Writer struct {
 	via purpose
 }
 
+// NewWriter returns a Writer for a client that has not been used yet.
+func NewWriter(c *Client, writes *OpenWrites) Writer {
+	c.writes = writes
+	return Writer{Client: c}
+}
+
 // sendWrite sends a request to a broker, or to any for types.NoBroker, and waits out the throttle time.
 func sendWrite[R kmsg.Response](ctx context.Context, w Writer, broker types.BrokerID, req kmsg.Request) (resp R, err error) {
 	err = w.withConn(ctx, broker, func(cn *conn) error {
@@ -51,6 +57,11 @@ func (w Writer) sendOn(ctx context.Context, cn *conn, req kmsg.Request) (kmsg.Re
 		return nil, err
 	}
 	req.SetVersion(version)
+	if kindOf(req) == adminWrite {
+		if err := cn.writes.awaitOrphans(ctx); err != nil {
+			return nil, err
+		}
+	}
 	resp, err := cn.askAt(ctx, req, w.cfg.RequestTimeout)
 	if err != nil {
 		cn.retire() // an unread response may have announced a throttle

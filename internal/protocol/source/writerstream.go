@@ -37,7 +37,9 @@ type Stream struct {
 	bytes     int
 	// window grows with each response, and starts over under a quota, which delays all that is in flight.
 	window int
-	err    error
+	// endsUnacknowledged is set while no response will tell the outcome of the last write.
+	endsUnacknowledged bool
+	err                error
 }
 
 // streamed is a request whose response has not been checked.
@@ -62,6 +64,7 @@ func (s *Stream) Produce(transactionalID string, raw []byte, at types.Offset) er
 	}
 	req.Acks = 0
 	if s.prepare(req) {
+		s.endsUnacknowledged = true
 		s.cn.mu.Lock()
 		defer s.cn.mu.Unlock()
 		s.err = s.cn.writeLocked(&call{key: req.Key(), version: req.Version}, req, s.w.cfg.RequestTimeout)
@@ -80,11 +83,14 @@ func (s *Stream) Wait() error {
 		s.receive()
 	}
 	if s.cn != nil {
+		if s.endsUnacknowledged {
+			s.cn.writes.lose(recordWrite, true)
+		}
 		inGrace := !s.stopGrace()
 		if inGrace || s.err != nil {
 			s.cn.retire()
 		}
-		s.cn = nil
+		s.cn, s.endsUnacknowledged = nil, false
 	}
 	return s.err
 }
@@ -132,6 +138,7 @@ func (s *Stream) send(req kmsg.Request, at types.Offset, bytes int) error {
 	if s.err == nil {
 		s.pending = append(s.pending, streamed{k, req.ResponseKind(), at, bytes})
 		s.bytes += bytes
+		s.endsUnacknowledged = false
 	}
 	return s.err
 }

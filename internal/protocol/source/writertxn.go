@@ -58,18 +58,21 @@ type Transactor struct {
 	TimeoutMs, StartedAt types.Millis
 	// Topics are those in the open transaction.
 	Topics []string
+
+	// isOwn is set for an id of FindTransactor, and not for an application's.
+	isOwn bool
 }
 
 // IsOngoing reports whether the last description showed an undecided transaction.
 func (t *Transactor) IsOngoing() bool { return t.State == "Ongoing" }
 
-// FindTransactor finds a transactional id's coordinator. DescribeTransactor fills in the rest.
+// FindTransactor finds the coordinator of a copy's transactional id. DescribeTransactor fills in the rest.
 func (w Writer) FindTransactor(ctx context.Context, name string) (*Transactor, error) {
 	resp, err := sendWrite[*kmsg.FindCoordinatorResponse](ctx, w, types.NoBroker, &kmsg.FindCoordinatorRequest{CoordinatorKey: name, CoordinatorType: 1})
 	if err != nil {
 		return nil, err
 	}
-	return &Transactor{Name: name, Coordinator: types.BrokerID(resp.NodeID), ID: types.NoProducer}, Rejection("FindCoordinator", Code(resp.ErrorCode), nil)
+	return &Transactor{Name: name, Coordinator: types.BrokerID(resp.NodeID), ID: types.NoProducer, isOwn: true}, Rejection("FindCoordinator", Code(resp.ErrorCode), nil)
 }
 
 // DescribeTransactor updates t. Unlike InitTransactor it leaves an open transaction alone.
@@ -119,7 +122,12 @@ func (w Writer) InitTransactor(ctx context.Context, t *Transactor) (err error) {
 			continue // rejected before
 		}
 		var resp *kmsg.InitProducerIDResponse
-		req := &kmsg.InitProducerIDRequest{TransactionalID: &t.Name, TransactionTimeoutMillis: minutes * 60_000, ProducerID: -1, ProducerEpoch: -1}
+		var req kmsg.Request = &kmsg.InitProducerIDRequest{
+			TransactionalID: &t.Name, TransactionTimeoutMillis: minutes * 60_000, ProducerID: -1, ProducerEpoch: -1,
+		}
+		if t.isOwn {
+			req = ownInit{req}
+		}
 		if resp, err = sendWrite[*kmsg.InitProducerIDResponse](ctx, w, t.Coordinator, req); err != nil {
 			return err
 		}

@@ -61,6 +61,7 @@ func New(
 	svc.drivers = running.New(env, peers)
 	svc.restorer = newRestorer(svc)
 	svc.worker.Register(peers)
+	tasks.ServeOpenWrites(env, peers)
 	opTranslate.Handle(peers, svc.serveTranslate)
 	opStranded.Handle(peers, svc.serveStranded)
 	opStatus.Handle(peers, func(_ context.Context, h peer.Header, _ *peer.None) (status.ReturnStatus, error) {

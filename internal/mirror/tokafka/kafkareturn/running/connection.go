@@ -22,13 +22,16 @@ type spareClient struct {
 	kafka source.Writer
 }
 
-// WithKafka runs a step with a connection.
+// WithKafka runs a step with a connection, unless an earlier write can still take effect at Kafka.
 func (d *Operation) WithKafka(ctx context.Context, run Step) (err error) {
 	d.Kafka, err = d.connect()
 	if err != nil {
 		return err
 	}
-	err = run(ctx)
+	err = d.checkEarlierWrites(ctx)
+	if err == nil {
+		err = run(ctx)
+	}
 	nearsCutover := d.Ret.Phase == meta.ReturnVerifying || d.Ret.Phase == meta.ReturnDraining
 	if err == nil && nearsCutover {
 		d.passOn(spareClient{to: tasks.ConnectionOf(d.Ret), kafka: d.Kafka})

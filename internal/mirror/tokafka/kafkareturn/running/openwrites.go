@@ -1,0 +1,43 @@
+package running
+
+import (
+	"context"
+
+	"tidemark/internal/core/meta"
+	"tidemark/internal/protocol/source"
+)
+
+// controllerTerm is the revision of the controller's record when this node last drove the operation.
+type controllerTerm struct{ meta.Revision }
+
+// checkEarlierWrites precedes a step. A copy needs no wait for its own records, but a step that deletes or creates
+// their topic does, and so does an abort.
+func (d *Operation) checkEarlierWrites(ctx context.Context) error {
+	if err := d.takeOverWrites(ctx); err != nil {
+		return err
+	}
+	return d.Leaders.CheckWritesEnded(ctx, source.WriteFilter{
+		Cluster: d.Ret.ClusterID, WithAwaited: true, WithRecords: d.excludesRecords(),
+	})
+}
+
+func (d *Operation) excludesRecords() bool {
+	return d.Ret.Phase == meta.ReturnPreparing || d.Ret.Phase == meta.ReturnAborting
+}
+
+// takeOverWrites assumes lost writes if another node, or this one before a restart, may have driven the operation.
+func (d *Operation) takeOverWrites(ctx context.Context) error {
+	controller, _ := d.Env.Node.Image().Controller()
+	last := Remember[controllerTerm](d.Progress)
+	if controller == nil || last.Revision == controller.ModRevision {
+		return nil
+	}
+	isFirstPhase := d.Ret.Phase == meta.ReturnSaving || d.Ret.Phase == meta.RestoreStaging
+	if hasBegunHere := last.Revision == 0 && isFirstPhase && controller.ModRevision < d.revision; !hasBegunHere {
+		if err := d.Kafka.AssumeLostWrites(ctx); err != nil {
+			return err
+		}
+	}
+	last.Revision = controller.ModRevision
+	return nil
+}
