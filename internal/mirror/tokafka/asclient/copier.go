@@ -6,6 +6,7 @@ import (
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/tokafka/asclient/copytasks"
 	"tidemark/internal/mirror/tokafka/kafkareturn/running"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
 )
@@ -42,11 +43,14 @@ func NewCopier(op *running.Operation) *Copier {
 
 // RunCopy is Run for the tasks that read or extend the copy, which another replica than the leader may have to do.
 func (d *Copier) RunCopy(ctx context.Context, kind string, parts []tasks.Part) (tasks.Report, error) {
+	if kind == copytasks.Copy || kind == copytasks.Verify {
+		return d.runInTurns(ctx, kind, parts, nil)
+	}
 	parts, err := d.chooseReplicas(ctx, kind, parts)
 	if err != nil {
 		return tasks.Report{}, err
 	}
-	r, err := d.Dispatch(ctx, kind, parts)
+	r, err := d.DispatchTask(ctx, tasks.Task{Kind: kind, Parts: parts, IsWide: kind == copytasks.Drain})
 	d.retryOnOtherReplicas(r.Results)
 	return r, cmp.Or(err, r.Failure())
 }

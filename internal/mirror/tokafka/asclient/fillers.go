@@ -33,12 +33,12 @@ func (d *Copier) SparseParts() []tasks.Part {
 }
 
 // CopySparse takes the next step with the filler records. Their verification is recorded before the cleaner may run,
-// and nothing else is written until it is suspended again.
+// and nothing else is written to their topics until it is suspended again. The other topics are copied meanwhile.
 func (d *Copier) CopySparse(ctx context.Context, parts []tasks.Part) (running.Change, error) {
 	if d.Ret.Fillers == writeback.FillersWritten {
 		return d.removeFillers(ctx, parts)
 	}
-	written, err := d.Run(ctx, copytasks.Sparse, parts)
+	written, err := d.runInTurns(ctx, copytasks.Sparse, parts, d.partsBeside(parts))
 	if err != nil {
 		return nil, err
 	}
@@ -49,6 +49,12 @@ func (d *Copier) CopySparse(ctx context.Context, parts []tasks.Part) (running.Ch
 			r.Topic(name).Settings = writeback.WithCleaning(r.Topic(name).Settings)
 		}
 	}, nil
+}
+
+// partsBeside returns the partitions of the topics that have none of the sparse parts.
+func (d *Copier) partsBeside(sparse []tasks.Part) []tasks.Part {
+	topics := tasks.TopicsOf(sparse)
+	return slices.DeleteFunc(slices.Clone(d.Parts), func(p tasks.Part) bool { return slices.Contains(topics, p.Topic) })
 }
 
 func (d *Copier) removeFillers(ctx context.Context, parts []tasks.Part) (running.Change, error) {
@@ -66,7 +72,9 @@ func (d *Copier) removeFillers(ctx context.Context, parts []tasks.Part) (running
 	if err := d.Configure(ctx, view, cleaning); err != nil {
 		return nil, err
 	}
-	host.Sleep(ctx, rollPause)
+	if err := d.copyFor(ctx, rollPause, d.partsBeside(parts)); err != nil {
+		return nil, err
+	}
 	if err := d.awaitCleaner(ctx, parts); err != nil {
 		return nil, err
 	}
@@ -87,7 +95,7 @@ func (d *Copier) removeFillers(ctx context.Context, parts []tasks.Part) (running
 
 func (d *Copier) awaitCleaner(ctx context.Context, parts []tasks.Part) error {
 	for began := clock.Now(ctx); ; {
-		found, err := d.Run(ctx, copytasks.Clean, parts)
+		found, err := d.runInTurns(ctx, copytasks.Clean, parts, d.partsBeside(parts))
 		left := slices.DeleteFunc(found.Results, func(r tasks.Result) bool { return r.Cleaned })
 		if err != nil || len(left) == 0 {
 			return err
@@ -99,8 +107,8 @@ func (d *Copier) awaitCleaner(ctx context.Context, parts []tasks.Part) error {
 			reason = fmt.Errorf("%w, such as %s; if it does not, abort and use --renumber", reason, left[0].TopicPartition)
 		}
 		d.Progress.Wait(reason, false)
-		if !host.Sleep(ctx, min(running.ApplyPause+waited/20, time.Minute)) {
-			return ctx.Err()
+		if err := d.copyFor(ctx, min(running.ApplyPause+waited/20, time.Minute), d.partsBeside(parts)); err != nil {
+			return err
 		}
 	}
 }

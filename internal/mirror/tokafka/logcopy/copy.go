@@ -2,6 +2,7 @@ package logcopy
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"time"
 
@@ -17,6 +18,9 @@ const (
 	Mismatch     = "RETURN_MISMATCH"
 	Unreadable   = "RETURN_UNREADABLE"
 )
+
+// ErrTurnOver means that a copy has made way for other partitions. It is no failure, and the next call continues.
+var ErrTurnOver = errors.New("its turn is over")
 
 // Stop is a failure that a retry does not cure.
 type Stop struct{ Reason, Detail string }
@@ -66,6 +70,10 @@ type Copy struct {
 	Attempt int32
 	// Progress is called after each step.
 	Progress func()
+	// IsTurnOver, if set, reports whether Write should end with ErrTurnOver. It does that within a transaction only if
+	// NeverTimesOut is set, because no coordinator knows the transaction.
+	IsTurnOver    func() bool
+	NeverTimesOut bool
 
 	Written, Verified writeback.LogState
 	// Records counts the records that were found equal.

@@ -23,7 +23,16 @@ const (
 
 // Write copies the local log up to local.End, below which every transaction must be decided.
 func (c *Copy) Write(k Appender, local Log) error {
-	return c.writeWhile(k, local, func() bool { return true })
+	isOver := false
+	err := c.writeWhile(k, local, func() bool {
+		isOver = c.IsTurnOver != nil && (len(c.Written.Open) == 0 || c.NeverTimesOut) && c.IsTurnOver()
+		return !isOver
+	})
+	if err != nil || !isOver {
+		return err
+	}
+	c.inStep = len(c.Written.Open) == 0 // the next writer takes open transactions over as it does after a crash
+	return ErrTurnOver
 }
 
 func (c *Copy) writeWhile(k Appender, local Log, more func() bool) (err error) {

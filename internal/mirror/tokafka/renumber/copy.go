@@ -40,6 +40,8 @@ type Copy struct {
 	Closed bool
 	// Progress is called after each batch.
 	Progress func()
+	// IsTurnOver, if set, reports whether Extend should end with logcopy.ErrTurnOver.
+	IsTurnOver func() bool
 
 	// Written and Verified are the local offsets below which every committed record has got that far.
 	Written, Verified types.Offset
@@ -162,14 +164,19 @@ func (c *Copy) Extend(k Kafka, local Local) error {
 		if err != nil {
 			return err
 		}
+		if c.Verified < local.End && c.isTurnOver() {
+			return logcopy.ErrTurnOver
+		}
 	}
 	return nil
 }
 
+func (c *Copy) isTurnOver() bool { return c.IsTurnOver != nil && c.IsTurnOver() }
+
 func (c *Copy) writeRound(k Kafka, local Local) (end types.Offset, err error) {
 	p := packer{cursor: newCursor(local, c.Table.End.Local), limit: c.BatchBytes}
 	end = c.Table.End.Kafka
-	for sent := 0; sent < roundBytes; {
+	for sent := 0; sent == 0 || sent < roundBytes && !c.isTurnOver(); {
 		raw, records := p.next()
 		if raw == nil {
 			break

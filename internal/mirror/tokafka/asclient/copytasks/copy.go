@@ -1,9 +1,11 @@
 package copytasks
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"math"
 
 	"tidemark/internal/core/errcode"
@@ -41,6 +43,7 @@ type copies struct {
 	env *host.Env
 
 	exactID, renumberedID string
+	fillers               string
 	exact                 map[types.TopicPartition]*logcopy.Copy
 	renumbered            map[types.TopicPartition]*renumber.Copy
 }
@@ -50,8 +53,12 @@ func NewCopier(env *host.Env) tasks.Copier { return &copies{env: env} }
 
 // Open implements tasks.Copier.
 func (s *copies) Open(ret *meta.Return, parts []tasks.Part) error {
-	if id := ret.ID + ret.Fillers; s.exactID != id { // each step with filler records has its own copies
-		s.exactID, s.exact = id, map[types.TopicPartition]*logcopy.Copy{}
+	if s.exactID != ret.ID {
+		s.exactID, s.exact = ret.ID, map[types.TopicPartition]*logcopy.Copy{}
+	}
+	if s.fillers != ret.Fillers { // each step with filler records has its own copies
+		s.fillers = ret.Fillers
+		maps.DeleteFunc(s.exact, func(_ types.TopicPartition, c *logcopy.Copy) bool { return c.Plan.Sparse > 0 })
 	}
 	for _, p := range parts {
 		if s.exact[p.TopicPartition] == nil {
@@ -77,7 +84,7 @@ func (s *copies) Perform(kind string, ret *meta.Return, at *tasks.Visit) error {
 	if topic.Renumber && kind != Archive {
 		return v.performRenumbered(kind, k, s.renumbered[v.TopicPartition])
 	}
-	c.Pipelined = ret.Pipelined
+	c.Pipelined, c.NeverTimesOut, c.IsTurnOver = ret.Pipelined, ret.Direct, v.IsTurnOver
 	c.Attempt = int32(min(max(0, v.Env.Node.Now()-ret.StartedAt)/attemptMs, math.MaxInt32))
 	c.Progress = func() {
 		r := &v.Result
@@ -179,11 +186,12 @@ func (v copyVisit) copy(kind string, k *target, c *logcopy.Copy, local logcopy.L
 	}
 	decided := local
 	decided.End = v.Marks.LastStable
-	if err := c.Write(k, decided); err != nil {
-		return err
+	err = c.Write(k, decided)
+	if err == nil && kind == Copy || errors.Is(err, logcopy.ErrTurnOver) {
+		return cmp.Or(v.ReadBack.Finish(c.Written.Next), err)
 	}
-	if kind == Copy {
-		return v.ReadBack.Finish(c.Written.Next)
+	if err != nil {
+		return err
 	}
 	kafka.End = c.Written.Next
 	if err := c.Verify(k, kafka, local); err != nil {

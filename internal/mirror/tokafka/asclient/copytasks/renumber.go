@@ -62,6 +62,7 @@ func (v copyVisit) performRenumbered(kind string, k *target, c *renumber.Copy) e
 	if c.Closed {
 		local.End, local.Behind = min(local.End, plan.Goal), local.End < plan.Goal
 	}
+	c.IsTurnOver = v.IsTurnOver
 	c.Progress = func() {
 		r, shift := &v.Result, plan.Map.Shift()
 		r.Copied, r.Verified, r.End = max(c.Written, c.Verified)+shift, c.Verified+shift, v.presentEnd(k.ret)+shift

@@ -118,12 +118,17 @@ func (d *Operation) Run(ctx context.Context, kind string, parts []tasks.Part) (t
 
 // Dispatch is Run, but leaves the errors of single parts in the report.
 func (d *Operation) Dispatch(ctx context.Context, kind string, parts []tasks.Part) (tasks.Report, error) {
+	return d.DispatchTask(ctx, tasks.Task{Kind: kind, Parts: parts})
+}
+
+// DispatchTask is Dispatch for a task with further options.
+func (d *Operation) DispatchTask(ctx context.Context, t tasks.Task) (tasks.Report, error) {
 	began := clock.Now(ctx)
 	d.sequence++
-	r, err := d.Leaders.Dispatch(ctx, d.Mirror.Name, tasks.Task{Kind: kind, Revision: d.revision, Driver: d.id,
-		Sequence: d.sequence, Parts: parts}, d.Progress.observe)
-	if d.Ret.Phase == meta.ReturnDraining && len(parts) > 0 {
-		d.Env.Logger.Info("cutover step ended", "mirror", d.Mirror.Name, "step", kind, "partitions", len(parts),
+	t.Revision, t.Driver, t.Sequence = d.revision, d.id, d.sequence
+	r, err := d.Leaders.Dispatch(ctx, d.Mirror.Name, t, d.Progress.observe)
+	if d.Ret.Phase == meta.ReturnDraining && len(t.Parts) > 0 {
+		d.Env.Logger.Info("cutover step ended", "mirror", d.Mirror.Name, "step", t.Kind, "partitions", len(t.Parts),
 			"took", clock.Since(ctx, began).Round(time.Millisecond))
 	}
 	return r, err

@@ -90,6 +90,14 @@ type Task struct {
 	// Since and TwoPhase select the Transactors.
 	Since    types.Millis   `json:",omitempty"`
 	TwoPhase adoption.Names `json:",omitzero"`
+	// Follows is set if partitions take turns, and are visited again after a failure or when they have new records. The task
+	// then lasts until each of them, on all brokers, has caught up once or is failing. It ends early if a partition gets
+	// another leader here, if EndsEarly says so of a broker's results, or at EndsAt.
+	Follows   bool                `json:",omitempty"`
+	EndsEarly func([]Result) bool `json:"-"`
+	EndsAt    time.Time           `json:"-"`
+	// IsWide is set if most partitions have little to do, so that more of them can be visited at once.
+	IsWide bool `json:",omitempty"`
 }
 
 // Part is a partition given to its leader, or to the follower that it names.
@@ -97,6 +105,8 @@ type Part struct {
 	types.TopicPartition
 	ID       types.TopicID
 	Follower *types.BrokerID `json:",omitempty"`
+	// Kind, if set, replaces that of a task that follows. The task does not wait for such a part.
+	Kind string `json:",omitempty"`
 	// SetAside is set if the local log is one of a copy that has been set aside.
 	SetAside *SetAside `json:",omitempty"`
 	// Ranges are to be counted, or saved by a follower.
@@ -124,6 +134,7 @@ type poll struct {
 	ID       string
 	Start    *Task
 	Progress bool
+	End      bool `json:",omitempty"`
 }
 
 // Report is the outcome of a task so far.
@@ -132,6 +143,8 @@ type Report struct {
 	Error   string
 	Results []Result
 	Groups  []planrecord.LocalGroup
+	// IsSettled is set while none of a broker's partitions needs a task that follows.
+	IsSettled bool `json:",omitempty"`
 	// Clients are connected, and Unprepared are those that a handover has not reached.
 	Clients, Unprepared []clients.Client
 	// Unpreparable are the consumers for which it can do nothing more.
@@ -160,6 +173,8 @@ type Result struct {
 	Records               int64
 	Added                 int64 `json:",omitempty"`
 	BacklogGaps           int64 `json:",omitempty"`
+	// IsUnfinished is set if a task that follows has ended before the partition has caught up or failed.
+	IsUnfinished bool `json:",omitempty"`
 	// DenseEnd is where a renumbered copy ends at Kafka. The offsets above are then nominal.
 	DenseEnd  types.Offset   `json:",omitempty"`
 	Positions []types.Offset `json:",omitempty"`
@@ -222,14 +237,14 @@ func (d *Dispatcher) Dispatch(ctx context.Context, mirror string, t Task, observ
 	image := d.env.Node.Image()
 	all, assigned := Report{VaultRoom: map[types.BrokerID]int64{}}, map[types.BrokerID][]Part{}
 	all.DiskFree = map[types.BrokerID]int64{}
-	for _, p := range t.Parts {
-		leader := d.env.Node.NodeID()
-		if rec, _ := image.Partition(p.ID, p.Partition); p.Follower != nil {
-			leader = *p.Follower
-		} else if rec != nil {
-			leader = rec.Leader
-		}
-		if _, live := image.Broker(leader); live {
+	end := &ending{task: &t, image: image, isSettled: map[types.BrokerID]bool{}}
+	end.assign = func(image *meta.Image) []types.BrokerID { return d.assign(image, t.Parts) }
+	end.assigned = end.assign(image)
+	for b := range image.Brokers() {
+		end.isSettled[b.ID] = false
+	}
+	for i, p := range t.Parts {
+		if leader := end.assigned[i]; leader != types.NoBroker {
 			assigned[leader] = append(assigned[leader], p)
 		} else {
 			all.Results = append(all.Results, Result{TopicPartition: p.TopicPartition, Error: "it has no leader here"})
@@ -242,10 +257,7 @@ func (d *Dispatcher) Dispatch(ctx context.Context, mirror string, t Task, observ
 		own := t
 		own.Parts = assigned[b.ID]
 		work.Go(func() {
-			r, err := d.runAt(ctx, b.ID, mirror, &own, observe)
-			for i := range r.Results {
-				r.Results[i].Broker = b.ID
-			}
+			r, err := d.runAt(ctx, b.ID, mirror, &own, end, observe)
 			mu.Lock()
 			defer mu.Unlock()
 			failed, all.Results, all.Groups = cmp.Or(failed, err), append(all.Results, r.Results...), append(all.Groups, r.Groups...)
@@ -263,6 +275,23 @@ func (d *Dispatcher) Dispatch(ctx context.Context, mirror string, t Task, observ
 	return all, failed
 }
 
+// assign returns the broker that works on each part, or types.NoBroker if that is not running.
+func (d *Dispatcher) assign(image *meta.Image, parts []Part) []types.BrokerID {
+	brokers := make([]types.BrokerID, len(parts))
+	for i, p := range parts {
+		brokers[i] = d.env.Node.NodeID()
+		if rec, _ := image.Partition(p.ID, p.Partition); p.Follower != nil {
+			brokers[i] = *p.Follower
+		} else if rec != nil {
+			brokers[i] = rec.Leader
+		}
+		if _, live := image.Broker(brokers[i]); !live {
+			brokers[i] = types.NoBroker
+		}
+	}
+	return brokers
+}
+
 const (
 	progressInterval = 250 * time.Millisecond
 	// progressPerPart lengthens that interval for large tasks, because a report lists every partition.
@@ -270,7 +299,7 @@ const (
 )
 
 func (d *Dispatcher) runAt(
-	ctx context.Context, broker types.BrokerID, mirror string, t *Task, observe func([]Result),
+	ctx context.Context, broker types.BrokerID, mirror string, t *Task, end *ending, observe func([]Result),
 ) (Report, error) {
 	q, began := poll{ID: d.env.IDs.Fresh(), Start: t}, clock.Now(ctx)
 	interval := max(progressInterval, time.Duration(len(t.Parts))*progressPerPart)
@@ -280,6 +309,10 @@ func (d *Dispatcher) runAt(
 			observed = clock.Now(ctx)
 		}
 		r, err := opTask.AskOne(ctx, d.peers, broker, mirror, q)
+		for i := range r.Results {
+			r.Results[i].Broker = broker
+		}
+		isDue, isOverdue := end.note(broker, r, err != nil || r.Error != "", d.env.Node.Image(), clock.Now(ctx))
 		if err != nil {
 			return r, err
 		}
@@ -291,6 +324,10 @@ func (d *Dispatcher) runAt(
 			return r, fmt.Errorf("broker %d: %s", broker, r.Error)
 		case r.Done:
 			return r, nil
+		case isOverdue:
+			return r, errSlowToEnd
+		case isDue && !q.End:
+			q.End = true
 		case !host.Sleep(ctx, min(time.Millisecond+clock.Since(ctx, began)/50, progressInterval)):
 			return r, ctx.Err()
 		}

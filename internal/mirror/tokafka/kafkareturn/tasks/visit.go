@@ -35,6 +35,8 @@ type Visit struct {
 	Bounds  *source.Bounds // nil if Kafka does not have the partition
 	Result  Result
 	Publish func()
+	// IsTurnOver, if set, reports whether a long visit should end with logcopy.ErrTurnOver. It is then continued later.
+	IsTurnOver func() bool
 	// epochEnds were read for all of the task's partitions together.
 	epochEnds epochEnds
 	// fetchBytes is this lane's share of readBackBytes.

@@ -42,6 +42,9 @@ type job struct {
 	cancel context.CancelFunc
 	lease  *time.Timer
 	done   chan struct{}
+	// ending is done once end has asked a task that follows to finish its visits.
+	ending context.Context
+	end    context.CancelFunc
 
 	mu     sync.Mutex
 	report Report // guarded by mu
@@ -79,13 +82,16 @@ func (w *Worker) serve(_ context.Context, p peer.Header, q poll) (Report, error)
 	if j == nil {
 		return Report{}, errors.New("the task was interrupted")
 	}
+	if q.End {
+		j.end()
+	}
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	if j.report.Done {
 		j.lease.Stop()
 		delete(w.jobs, q.ID)
 	} else if j.lease.Reset(taskLease); !q.Progress {
-		return Report{}, nil
+		return Report{IsSettled: j.report.IsSettled}, nil
 	}
 	report := j.report
 	report.Results = slices.Clone(report.Results) // the task keeps replacing its elements
@@ -105,6 +111,7 @@ func (w *Worker) isSuperseded(mirror string, t *Task) bool {
 func (w *Worker) start(mirror, id string, t *Task) {
 	ctx, cancel := context.WithCancel(w.env.Ctx)
 	j := &job{Task: t, cancel: cancel, done: make(chan struct{})}
+	j.ending, j.end = context.WithCancel(ctx)
 	j.lease = time.AfterFunc(taskLease, func() {
 		cancel()
 		w.mu.Lock()
@@ -277,5 +284,5 @@ func (w *Worker) perform(ctx context.Context, mirror string, s *session, j *job)
 	if err := s.copier.Open(ret, j.Parts); err != nil {
 		return err
 	}
-	return s.pool.visit(ctx, j, func(v *Visit) error { return v.perform(j.Kind, ret, s.copier) })
+	return s.pool.visit(ctx, j, func(v *Visit) error { return v.perform(v.Kind, ret, s.copier) })
 }

@@ -1,0 +1,88 @@
+package asclient
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"tidemark/internal/base/clock"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/host"
+	"tidemark/internal/mirror/tokafka/asclient/copytasks"
+	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
+	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
+)
+
+// runInTurns runs a task until each of the parts has caught up or is failing, and returns their results. No partition waits for
+// another one meanwhile. The others are copied for as long as that takes, and a later task reports their errors.
+func (d *Copier) runInTurns(ctx context.Context, kind string, parts, others []tasks.Part) (tasks.Report, error) {
+	for {
+		r, err := d.dispatchInTurns(ctx, kind, parts, others, time.Time{})
+		isUnfinished := slices.ContainsFunc(r.Results, func(r tasks.Result) bool { return r.IsUnfinished })
+		if err != nil || !isUnfinished {
+			return r, cmp.Or(err, r.Failure())
+		}
+		if !host.Sleep(ctx, halts.RetryPause) {
+			return r, ctx.Err()
+		}
+	}
+}
+
+// copyFor spends a pause on copying some partitions. A later task reports their errors.
+func (d *Copier) copyFor(ctx context.Context, pause time.Duration, parts []tasks.Part) error {
+	left := func(end time.Time) time.Duration { return end.Sub(clock.Now(ctx)) }
+	for end := clock.Now(ctx).Add(pause); left(end) > 0; {
+		if len(parts) > 0 {
+			if _, err := d.dispatchInTurns(ctx, copytasks.Copy, parts, nil, end); err != nil {
+				return err
+			}
+		}
+		if !host.Sleep(ctx, min(max(left(end), halts.RetryPause), shortRound)) {
+			return ctx.Err()
+		}
+	}
+	return nil
+}
+
+// dispatchInTurns sends one task, which ends by a time unless that is zero. The brokers of the previous release cannot take turns.
+func (d *Copier) dispatchInTurns(
+	ctx context.Context, kind string, parts, others []tasks.Part, endsAt time.Time,
+) (r tasks.Report, err error) {
+	t := tasks.Task{Kind: kind, Parts: slices.Clone(parts), IsWide: kind == copytasks.Verify, EndsAt: endsAt}
+	t.Follows = d.Env.Node.Image().FeatureLevel(meta.FeatureMetadata) >= meta.LevelSafeDefaults
+	t.EndsEarly = func(results []tasks.Result) bool {
+		return slices.ContainsFunc(results, d.needsPostponed) || slices.ContainsFunc(results, d.needsOtherReplica)
+	}
+	isOther := map[types.TopicPartition]bool{}
+	if t.Follows {
+		for _, p := range others {
+			p.Kind = copytasks.Copy
+			t.Parts, isOther[p.TopicPartition] = append(t.Parts, p), true
+		}
+	} else if !endsAt.IsZero() {
+		return r, nil
+	}
+	t.Parts, err = d.chooseReplicas(ctx, kind, t.Parts)
+	if err != nil {
+		return r, err
+	}
+	r, err = d.DispatchTask(ctx, t)
+	d.retryOnOtherReplicas(r.Results)
+	if i := slices.IndexFunc(r.Results, d.needsPostponed); i >= 0 && err == nil {
+		return r, tasks.Report{Results: r.Results[i : i+1]}.Failure()
+	}
+	r.Results = slices.DeleteFunc(r.Results, func(r tasks.Result) bool { return isOther[r.TopicPartition] })
+	return r, err
+}
+
+// needsPostponed reports whether Kafka may have rejected a write for lack of the postponed settings, which Guard then writes.
+func (d *Copier) needsPostponed(r tasks.Result) bool {
+	return r.Code == meta.HaltRefused && d.hasPostponed()
+}
+
+// needsOtherReplica reports a new mismatch of a renumbered copy, which another replica may be able to continue.
+func (d *Copier) needsOtherReplica(r tasks.Result) bool {
+	return r.Code == meta.HaltMismatch && d.Ret.Topic(r.Topic).Renumber && !slices.Contains(d.differing[r.TopicPartition], r.Broker)
+}
