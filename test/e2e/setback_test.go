@@ -55,11 +55,17 @@ func startSplitSource(t *testing.T, nodes int) *splitSource {
 		harness.WithOptions(server.Options{DialSource: s.dial, Now: s.now}))...)
 	mirrorOf(t, s.standby.Nodes[1], mirrorconfig.Spec{Bootstrap: []string{s.near.Addr}})
 	s.process(t, 0, 20)
-	awaitFarEnd(t, s.standby, countsChangelog, 0, 20)
-	awaitFarEnd(t, s.standby, "out", 0, 20)
+	s.awaitCaughtUp(t, 20)
+	return s
+}
+
+// awaitCaughtUp waits until the standby knows that it has all output of the offsets that it has read. Having the records
+// is not enough: if no fetch has confirmed that lately, as on a stalled machine, a failover must set the groups back.
+func (s *splitSource) awaitCaughtUp(t *testing.T, end types.Offset) {
+	awaitFarEnd(t, s.standby, countsChangelog, 0, end)
+	awaitFarEnd(t, s.standby, "out", 0, end)
 	polled := s.now()
 	s.awaitProgress(t, "the offsets count", func(p setback.Progress) bool { return p.Copied > polled+1000 && len(p.Behind) == 0 })
-	return s
 }
 
 func (s *splitSource) now() types.Millis {
@@ -247,8 +253,7 @@ func TestAMirrorThatIsCaughtUpSetsNothingBack(t *testing.T) {
 	for _, restarts := range []bool{false, true} {
 		s := startSplitSource(t, 1)
 		s.process(t, 20, 50)
-		awaitFarEnd(t, s.standby, countsChangelog, 0, 50)
-		awaitFarEnd(t, s.standby, "out", 0, 50)
+		s.awaitCaughtUp(t, 50)
 		s.source.Stop(t)
 		if restarts {
 			s.restartStandby(t)
