@@ -136,6 +136,13 @@ groups:
         annotations:
           summary: "A return has suspended retention for {{ $value | humanizeDuration }}. Run tidemark mirror status {{ $labels.mirror }}."
           runbook: docs/return.md#interruptions-and-rollback
+      - alert: TidemarkReturnFallsBehind
+        expr: min by (job, mirror) (tidemark_mirror_return_remaining_seconds) == Inf
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The backlog of a return to Kafka is not shrinking. Run tidemark mirror status {{ $labels.mirror }}."
+          runbook: docs/production.md#prepare-kafka-for-the-way-back
       - alert: TidemarkDestructiveChange
         # A deleted topic is routine, and stays restorable. The loss of most topics fails the check.
         expr: time() - max by (job, mirror, kind) (tidemark_mirror_destructive_change_timestamp_seconds{kind!="TOPIC_DELETED"}) < 3600

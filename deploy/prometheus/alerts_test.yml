@@ -132,6 +132,12 @@ tests:
       - {eval_time: 255m, expr: 'count(ALERTS{alertname="TidemarkReturnTakesLong",alertstate="firing"})', exp_samples: [{labels: '{}', value: 1}]}
   - interval: 1m
     input_series:
+      - {series: 'tidemark_mirror_return_remaining_seconds{job="tidemark",instance="a",mirror="m"}', values: 600x20 Infx15}
+    promql_expr_test:
+      - {eval_time: 19m, expr: 'ALERTS{alertname="TidemarkReturnFallsBehind"}'}
+      - {eval_time: 33m, expr: 'count(ALERTS{alertname="TidemarkReturnFallsBehind",alertstate="firing"})', exp_samples: [{labels: '{}', value: 1}]}
+  - interval: 1m
+    input_series:
       - {series: 'tidemark_archive_age_seconds{job="tidemark",instance="a"}', values: 0+60x30}
     promql_expr_test:
       - {eval_time: 15m, expr: 'ALERTS{alertname="TidemarkArchiveBehind"}'}

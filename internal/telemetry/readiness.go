@@ -1,6 +1,8 @@
 package telemetry
 
 import (
+	"math"
+
 	"github.com/prometheus/client_golang/prometheus"
 
 	"tidemark/internal/core/types"
@@ -16,8 +18,16 @@ type ReadinessStat struct {
 	Outages      []OutageStat
 	// ReturnStartedAt is 0 unless a return is in progress.
 	ReturnStartedAt types.Millis
+	// Backlog is nil unless that return is copying.
+	Backlog *BacklogStat
 	// DrilledAt and VerifiedAt are 0 if this node has no record of one.
 	DrilledAt, VerifiedAt types.Millis
+}
+
+// BacklogStat is what a return has left to copy. Left is negative if it is unknown.
+type BacklogStat struct {
+	Bytes, BytesPerSecond int64
+	Left                  types.Millis
 }
 
 // OutageStat is one kind of outage at a mirror's source.
@@ -33,6 +43,7 @@ type readinessCollector struct {
 	situation, onlyAtSource, returnStart *prometheus.Desc
 	lastRun                              *prometheus.Desc
 	outageAge, outagePartitions          *prometheus.Desc
+	backlog, copyRate, timeLeft          *prometheus.Desc
 }
 
 // NewReadinessCollector exports what assess returns at each scrape.
@@ -46,6 +57,12 @@ func NewReadinessCollector(assess func() []ReadinessStat) prometheus.Collector {
 		situation:    prometheus.NewDesc("tidemark_mirror_situation", "1 for the mirror's present situation, such as healthy, source-down or halted.", []string{"mirror", "state"}, nil),
 		onlyAtSource: prometheus.NewDesc("tidemark_mirror_only_at_source_records", "After a failover, an upper bound on the records that only the old source has.", []string{"mirror"}, nil),
 		returnStart:  prometheus.NewDesc("tidemark_mirror_return_start_timestamp_seconds", "When the return to Kafka that is in progress began; 0 if there is none.", []string{"mirror"}, nil),
+		backlog: prometheus.NewDesc("tidemark_mirror_return_backlog_bytes",
+			"Bytes that a return to Kafka has left to copy; absent unless it is copying.", []string{"mirror"}, nil),
+		copyRate: prometheus.NewDesc("tidemark_mirror_return_bytes_per_second",
+			"The rate at which it has copied during the last 20 to 40 seconds.", []string{"mirror"}, nil),
+		timeLeft: prometheus.NewDesc("tidemark_mirror_return_remaining_seconds",
+			"Estimated time until its copy has caught up; +Inf unless the backlog is shrinking.", []string{"mirror"}, nil),
 		outageAge: prometheus.NewDesc("tidemark_mirror_source_outage_seconds",
 			"Duration of a present outage at the source: unreachable, no-leader, unresponsive, under-min-isr or no-controller.",
 			[]string{"mirror", "kind"}, nil),
@@ -65,6 +82,9 @@ func (c *readinessCollector) Describe(ch chan<- *prometheus.Desc) {
 	ch <- c.situation
 	ch <- c.onlyAtSource
 	ch <- c.returnStart
+	ch <- c.backlog
+	ch <- c.copyRate
+	ch <- c.timeLeft
 	ch <- c.lastRun
 	ch <- c.outageAge
 	ch <- c.outagePartitions
@@ -80,6 +100,15 @@ func (c *readinessCollector) Collect(ch chan<- prometheus.Metric) {
 		for _, o := range s.Outages {
 			ch <- prometheus.MustNewConstMetric(c.outageAge, prometheus.GaugeValue, float64(o.Lasted)/1000, s.Mirror, o.Kind)
 			ch <- prometheus.MustNewConstMetric(c.outagePartitions, prometheus.GaugeValue, float64(o.Partitions), s.Mirror, o.Kind)
+		}
+		if b := s.Backlog; b != nil {
+			left := float64(b.Left) / 1000
+			if b.Left < 0 {
+				left = math.Inf(1)
+			}
+			ch <- prometheus.MustNewConstMetric(c.backlog, prometheus.GaugeValue, float64(b.Bytes), s.Mirror)
+			ch <- prometheus.MustNewConstMetric(c.copyRate, prometheus.GaugeValue, float64(b.BytesPerSecond), s.Mirror)
+			ch <- prometheus.MustNewConstMetric(c.timeLeft, prometheus.GaugeValue, left, s.Mirror)
 		}
 		worst := 0
 		for item, result := range s.Items {

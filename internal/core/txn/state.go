@@ -442,6 +442,16 @@ func (s *State) Producers() []Producer {
 	return out
 }
 
+// HasTransactionalProducer reports whether a known producer has begun or ended a transaction.
+func (s *State) HasTransactionalProducer() bool {
+	for _, p := range s.producers {
+		if p.txnOpen || p.coordinatorEpoch >= 0 {
+			return true
+		}
+	}
+	return false
+}
+
 // LastBatches maps each known producer to the offset of its last data batch's
 // last record; compaction keeps those batches, if need be empty. A producer of
 // which only markers are known maps to -1 and its epoch.

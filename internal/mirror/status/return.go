@@ -41,6 +41,8 @@ type ReturnStatus struct {
 	Waiting string `json:"waiting,omitempty"`
 	// Behind is set while the backlog grows. It says what to do.
 	Behind string `json:"behind,omitempty"`
+	// Backlog is present during the copy, once every partition has been measured.
+	Backlog *ReturnBacklog `json:"backlog,omitempty"`
 	// CaughtUp is set while the copy keeps up with the clients.
 	CaughtUp  bool         `json:"caughtUp,omitempty"`
 	CopyOnly  bool         `json:"copyOnly,omitempty"`

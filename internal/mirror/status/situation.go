@@ -57,6 +57,8 @@ type Situation struct {
 	OnlyAtSource int64 `json:"onlyAtSource,omitempty"`
 	// ReturnStartedAt is present while a return is in progress.
 	ReturnStartedAt types.Millis `json:"returnStartedAt,omitempty"`
+	// ReturnBacklog is present while it copies.
+	ReturnBacklog *ReturnBacklog `json:"returnBacklog,omitempty"`
 }
 
 // FailoverPrice is what a failover now would lose.

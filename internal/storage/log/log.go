@@ -243,6 +243,13 @@ func (l *Log) Producers() []txn.Producer {
 	return l.producers.Producers()
 }
 
+// HasTransactionalProducer (R) reports whether a known producer uses transactions.
+func (l *Log) HasTransactionalProducer() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.producers.HasTransactionalProducer()
+}
+
 // InTransaction (R) reports whether the producer has a transaction open in this
 // epoch of its.
 func (l *Log) InTransaction(id types.ProducerID, epoch int16) bool {

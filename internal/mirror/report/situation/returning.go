@@ -25,7 +25,7 @@ const (
 func (f Facts) returning() status.Situation {
 	r, kafka := f.Return, kafkaOf(f.Return)
 	s := status.Situation{State: status.SituationReturning, Level: verdict.Warn, ReturnStartedAt: r.StartedAt, Operations: []string{opAbort},
-		Happening: fmt.Sprintf("Returning to %s: %d of %d offsets copied, %d verified", kafka, r.Copied, r.Total, r.Verified),
+		Happening: "Returning to " + kafka + ": " + r.Progress(), ReturnBacklog: r.Backlog,
 		Risk: fmt.Sprintf("This cluster is still the primary. Retention and compaction have been suspended for %s, so the disks of both clusters fill. "+
 			"Kafka's settings are changed until the return ends.", span(f.Now-r.StartedAt)),
 		Next: "Wait, and keep the clients on this cluster.", Command: f.command("return", "--status")}

@@ -3,6 +3,7 @@ package kafkareturn
 import (
 	"context"
 	"reflect"
+	"sync"
 	"time"
 
 	"tidemark/internal/base/clock"
@@ -122,6 +123,10 @@ func (svc *Service) due(image *meta.Image) map[string]routine {
 
 // drive carries out the present phase of a mirror's return or restore. It alone chooses the way of a return.
 func (svc *Service) drive(ctx context.Context, e *meta.Mirror) {
+	ctx, cancel := context.WithCancel(ctx)
+	var measuring sync.WaitGroup
+	defer clock.Stop(ctx, cancel, &measuring)
+	clock.Go(ctx, &measuring, func() { svc.drivers.Measure(ctx, e) })
 	op := svc.drivers.Open(e)
 	if e.Record.Writing().ToSource != nil {
 		sourcerestore.Drive(ctx, op, svc.history)

@@ -201,7 +201,7 @@ func returnSettingsTable(p status.ReturnPlan) cmdenv.Table {
 }
 
 func returnHeadline(st status.ReturnStatus) string {
-	line := fmt.Sprintf("%s: %d of %d offsets copied, %d verified", status.PhaseText(st.Phase), st.Copied, st.Total, st.Verified)
+	line := status.PhaseText(st.Phase) + ": " + st.Progress()
 	if st.Phase == meta.ReturnMirroring {
 		line += "; Kafka is ready for clients"
 	}

@@ -1,3 +1,2 @@
-// Package pace measures the way to Kafka, chooses filler records where they are faster, and notices
-// when a copy falls behind the applications.
+// Package pace measures the way to Kafka, and chooses filler records where they are faster.
 package pace

@@ -6,12 +6,11 @@ import (
 	"sync"
 
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/standby/returnplan/findings"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/status"
-	"tidemark/internal/mirror/tokafka/kafkareturn/pace"
+	"tidemark/internal/mirror/tokafka/kafkareturn/backlog"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
 )
 
@@ -21,6 +20,7 @@ type Progress struct {
 	now      func() types.Millis
 	Remarks  remarks
 	spare    chan spareClient
+	meter    backlog.Meter
 	// remembered has the values of remember, by their type.
 	remembered sync.Map
 
@@ -28,7 +28,6 @@ type Progress struct {
 	results  map[types.TopicPartition]tasks.Result
 	waiting  string
 	caughtUp bool
-	trend    pace.Trend
 	// longerRounds counts the rounds in a row that were too long for a cutover, and no shorter than the one before.
 	longerRounds int
 }
@@ -46,7 +45,7 @@ func (svc *Service) progressOf(mirror string, ret *meta.Return) *Progress {
 	svc.mu.Lock()
 	defer svc.mu.Unlock()
 	if p := svc.progress[mirror]; p == nil || p.returnID != ret.ID {
-		svc.progress[mirror] = &Progress{returnID: ret.ID, now: svc.env.Node.Now, trend: pace.Trend{},
+		svc.progress[mirror] = &Progress{returnID: ret.ID, now: svc.env.Node.Now,
 			results: map[types.TopicPartition]tasks.Result{}, spare: make(chan spareClient)}
 	}
 	return svc.progress[mirror]
@@ -62,7 +61,6 @@ func (p *Progress) observe(results []tasks.Result) {
 			p.results[r.TopicPartition] = old
 		} else {
 			p.results[r.TopicPartition], advanced = r, advanced || r.Copied > old.Copied
-			p.trend.Observe(p.now(), r.TopicPartition, r.Copied, r.End, r.BacklogGaps)
 		}
 	}
 	if advanced && !p.caughtUp && !slices.ContainsFunc(results, func(r tasks.Result) bool { return r.Error != "" }) {
@@ -80,28 +78,11 @@ func (p *Progress) EndRound(longer bool) {
 	}
 }
 
-// behind explains a return that will not catch up, with the way out. It is called with mu held.
-func (p *Progress) behind(ret *meta.Return) string {
-	topics := p.trend.Behind()
-	if len(topics) == 0 && p.longerRounds < 2 {
-		return ""
-	}
-	text := "the applications write faster than the return copies"
-	if len(topics) > 0 {
-		text += " " + phrase.Names(topics)
-	}
-	if ret.KeepsOffsets() {
-		return text + "; pause them, or abort and preview again, which recommends --renumber where that keeps up"
-	}
-	return text + "; pause them, or raise Kafka's quotas and socket buffers"
-}
-
 // Wait records what the driver waits for, and reports whether that is new.
 func (p *Progress) Wait(reason error, caughtUp bool) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	before := p.waiting
-	clear(p.trend)
 	if p.waiting, p.caughtUp = "", caughtUp; reason != nil {
 		p.waiting = reason.Error()
 	}
@@ -121,7 +102,14 @@ func (svc *Service) StatusOf(name string, ret *meta.Return, advice []note.Note) 
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if ret.Active() && ret.Halted == "" {
-		st.Waiting, st.CaughtUp, st.Behind = p.waiting, p.caughtUp, p.behind(ret)
+		st.Waiting, st.CaughtUp = p.waiting, p.caughtUp
+	}
+	if isCopying(ret) {
+		reading := p.meter.Read(p.now())
+		st.Behind = p.behind(ret, reading)
+		if reading != nil {
+			st.Backlog = &reading.ReturnBacklog
+		}
 	}
 	for _, t := range ret.Topics {
 		for n, plan := range t.Partitions {

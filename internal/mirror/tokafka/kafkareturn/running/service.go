@@ -6,6 +6,7 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/peer"
+	"tidemark/internal/mirror/tokafka/kafkareturn/backlog"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
 )
 
@@ -18,8 +19,9 @@ type Service struct {
 	progress map[string]*Progress // by mirror; guarded by mu
 }
 
-// New returns the service.
+// New returns the service, and registers its operations.
 func New(env *host.Env, peers *peer.Router) *Service {
+	backlog.Register(env, peers)
 	return &Service{env: env, peers: peers, progress: map[string]*Progress{}}
 }
 

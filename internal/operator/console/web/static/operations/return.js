@@ -24,7 +24,7 @@ export const adminField = (label) => ({ name: 'admin', kind: 'textarea', label: 
 export const ended = (st) => st.phase === 'done' || st.phase === 'aborted';
 
 /** @param {ReturnStatus} st */
-export const progressOf = (st) => `${st.phase}: ${number(st.copied)} of ${number(st.total)} offsets copied, ${number(st.verified)} verified${st.waiting ? `; waiting: ${st.waiting}` : ''}`;
+export const progressOf = (st) => `${st.phase}: ${number(st.copied)} of ${number(st.total)} offsets copied, ${number(st.verified)} verified${st.backlog ? `; ${st.backlog.statement}` : ''}${st.behind ? `; FALLING BEHIND: ${st.behind}` : ''}${st.waiting ? `; waiting: ${st.waiting}` : ''}`;
 
 /** @param {ReturnStatus} st @param {string} what */
 function haltHeadline({ phase, haltCode }, what) {
