@@ -15,6 +15,7 @@ import (
 	"tidemark/internal/mirror/peer"
 	"tidemark/internal/mirror/report/inspect"
 	"tidemark/internal/mirror/report/readiness"
+	"tidemark/internal/mirror/report/writeload"
 	"tidemark/internal/mirror/role/route"
 	"tidemark/internal/mirror/status"
 )
@@ -40,6 +41,7 @@ func registerProbes(m *Mirrors) {
 			r.history.SampleNow()
 			r.evidence.Resync(ctx)
 		}
+		r.monitor.Writes.Doubt()
 		r.monitor.Refresh(ctx)
 		return nil, nil
 	})
@@ -59,6 +61,7 @@ func newMonitor(r *run) *readiness.Monitor {
 		Objects:    readiness.Probe{Run: objects.Probe},
 		Peers:      readiness.Probe{Run: link.NodeHealth.TryConnections},
 		Uploads:    uploads,
+		Writes:     &writeload.Meter{Link: link, SourceEnd: r.copiers.SourceEnd},
 		Routing:    readiness.Probe{Run: r.probeRouting},
 		Access:     readiness.Probe{Run: r.probeAccess},
 		Backups:    readiness.Probe{Run: func(ctx context.Context) []verdict.Note { return m.restores.Notes(ctx, link.Name) }},

@@ -9,6 +9,7 @@ import (
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/standby/adoption"
+	"tidemark/internal/core/standby/returnspeed"
 	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
@@ -125,6 +126,8 @@ type NodeEvidence struct {
 	Activity      status.Activity             `json:"activity,omitzero"`
 	Hook          *HookSetting                `json:"hook,omitempty"`
 	Clock         *ClockReading               `json:"clock,omitempty"`
+	// ReturnSpeed is nil until the node has measured the source's writes.
+	ReturnSpeed *returnspeed.Report `json:"returnSpeed,omitempty"`
 }
 
 // ClockReading is a node's wall clock as it responded.

@@ -2,6 +2,9 @@ package source
 
 import (
 	"context"
+	"errors"
+	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -96,4 +99,40 @@ func (c *Client) Upload(ctx context.Context, broker types.BrokerID, connection, 
 		err = protocolError(cn.address, "Metadata", "version %d has no tagged fields", req.Version)
 	}
 	return time.Since(began), err
+}
+
+// Uploader can time a request of any size.
+type Uploader interface {
+	Upload(ctx context.Context, broker types.BrokerID, connection, bytes int) (time.Duration, error)
+}
+
+// MeasureSpeed returns the bytes per second of each of n connections that send at once. Kafka's socket buffers
+// limit one connection, and the network limits their sum.
+func MeasureSpeed(ctx context.Context, kafka Uploader, brokers []types.BrokerID, n int) (float64, error) {
+	const (
+		firstBytes    = 256 << 10
+		mostBytes     = 16 << 20 // of all connections
+		enoughSeconds = 0.5
+	)
+	if len(brokers) == 0 {
+		return 0, errors.New("no broker is known")
+	}
+	seconds, errs := make([]float64, n), make([]error, n)
+	for bytes := firstBytes; ; bytes *= 2 { // TCP's window grows meanwhile
+		var uploads sync.WaitGroup
+		for i := range n {
+			uploads.Go(func() {
+				took, err := kafka.Upload(ctx, brokers[i%len(brokers)], i, bytes)
+				seconds[i], errs[i] = took.Seconds(), err
+			})
+		}
+		uploads.Wait()
+		slowest := slices.Max(seconds)
+		if err := errors.Join(errs...); err != nil {
+			return 0, err
+		}
+		if slowest > enoughSeconds && bytes > firstBytes || 2*bytes*n >= mostBytes {
+			return float64(bytes) / slowest, nil
+		}
+	}
 }

@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/netip"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -16,6 +17,8 @@ type network struct {
 	mu        sync.Mutex
 	listeners map[string]*listener
 	silent    sync.Map // from an address to the context during which its data is held back
+	// window, unless it is 0, limits the bytes that are on their way from a client at any time, as a receive buffer does.
+	window atomic.Int64
 }
 
 // silence holds back the data of an address's connections until end is called or the test ends.
@@ -89,24 +92,29 @@ func (n *network) dial(ctx context.Context, address string, delay time.Duration)
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
-	go carry(far, near, delay, func() { n.awaitSound(address) })
-	go carry(near, far, delay, func() { n.awaitSound(address) })
+	go carry(far, near, delay, func(bytes int) {
+		n.awaitSound(address)
+		if window := n.window.Load(); window > 0 {
+			time.Sleep(delay * time.Duration(bytes) / time.Duration(window))
+		}
+	})
+	go carry(near, far, delay, func(int) { n.awaitSound(address) })
 	return client, nil
 }
 
 // carry moves one direction's data. Like a socket, it lets the sender get ahead of the receiver.
-func carry(to, from net.Conn, delay time.Duration, awaitSound func()) {
+func carry(to, from net.Conn, delay time.Duration, hold func(bytes int)) {
 	type packet struct {
 		data []byte
 		due  time.Time
 	}
-	inFlight := make(chan packet, 64)
+	inFlight := make(chan packet, 1024)
 	defer close(inFlight)
 	go func() {
 		defer to.Close()
 		for p := range inFlight {
 			time.Sleep(time.Until(p.due))
-			awaitSound()
+			hold(len(p.data))
 			_, _ = to.Write(p.data) // the other direction passes a close on
 		}
 	}()

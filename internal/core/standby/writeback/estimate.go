@@ -18,6 +18,9 @@ type Work struct {
 	Gaps, GapOffsets int64
 }
 
+// OfAnyRound is the work that a copy has however little it writes, so it says nothing about the applications.
+var OfAnyRound = Work{Waits: 2, Transactions: 1}
+
 // Without returns the work that is left without a part of it.
 func (w Work) Without(part Work) Work {
 	less := func(all, some int64) int64 { return max(0, all-some) }

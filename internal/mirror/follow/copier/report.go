@@ -170,6 +170,15 @@ func (c *Copier) Lags(end types.Offset) bool {
 	return c.HasSeenSource() && c.seen.Load().end > end
 }
 
+// SourceEnd returns a partition's end at the source, and when that was last seen. The time is 0 if it is unknown.
+func (set *Set) SourceEnd(id meta.PartitionID) (types.Offset, types.Millis) {
+	c := set.Copier(id)
+	if !c.HasSeenSource() {
+		return 0, 0
+	}
+	return c.seen.Load().end, max(c.sightedAt(), c.GrewAt())
+}
+
 // LongestWait returns how long a fetch of this node may wait at the source.
 func (set *Set) LongestWait() time.Duration {
 	set.mu.Lock()

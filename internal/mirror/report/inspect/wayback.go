@@ -11,8 +11,9 @@ import (
 
 // wayBack reports what a user who only reads can know about a return to the source.
 func wayBack(ctx context.Context, c Client, md *source.Metadata, inForce map[string]string) ([]verdict.Note, error) {
-	n := verdict.Note{Area: verdict.WayBack, Level: verdict.Pass, Detail: "the source is Tidemark, which can fail back"}
+	n := verdict.Note{Area: verdict.WayBack, Level: verdict.Pass, ID: "return"}
 	if md.Tidemark {
+		n.ID, n.Detail = "", "the source is Tidemark, which can fail back"
 		return []verdict.Note{n}, nil
 	}
 	missing, err := c.MissingCapabilities(ctx, source.WritesRecords, source.WritesTransactions, source.DeletesRecords,
@@ -28,11 +29,14 @@ func wayBack(ctx context.Context, c Client, md *source.Metadata, inForce map[str
 		n.Detail = "the source does not delete topics, so a return cannot rebuild one and a restore cannot replace one"
 	default:
 		n.Detail = "the source offers the requests that a return needs. Unproven, because the mirror only reads: " +
-			"an administrator's permissions, including Alter on the cluster for leader elections, topic policies, " +
-			"and whether the copy would keep up" + describeElections(ctx, c, md)
+			"an administrator's permissions, including Alter on the cluster for leader elections, and topic policies" +
+			describeElections(ctx, c, md)
 	}
 	return []verdict.Note{n}, err
 }
+
+// IsAboutReturn reports whether a note concerns a source to which the way back is a return, and not a failback.
+func IsAboutReturn(n verdict.Note) bool { return n.Area == verdict.WayBack && n.ID != "" }
 
 // describeElections says what is known to keep a return from raising the source's leader epochs, or returns "".
 func describeElections(ctx context.Context, c Client, md *source.Metadata) string {

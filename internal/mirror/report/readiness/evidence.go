@@ -62,6 +62,7 @@ func (c *Collector) NodeEvidence(backlog int64) *peer.NodeEvidence {
 	e.Notes = append(e.Notes, c.waitingOffsets()...)
 	if o.NodeHealth != nil {
 		routes := o.Config.Route
+		e.ReturnSpeed = c.monitor.Writes.Report()
 		e.Clock = &peer.ClockReading{Node: o.Node.NodeID(), Now: o.Node.Now()}
 		e.Hook = &peer.HookSetting{Node: o.Node.NodeID(), IsSet: routes.Hook != ""}
 		e.Notes = slices.Concat(e.Notes, c.healthNotes(), c.monitor.nodeNotes(routes.Hook != "" || len(routes.Addresses) > 0))
@@ -209,6 +210,7 @@ func Assess(st *status.Status, scoped bool, r *Collector, image *meta.Image, nod
 	e.Notes = slices.Concat(e.Notes, changingNotes(changing), keptNotes(deleted), obstacles, rackNotes(image, st.Partitions),
 		replicationNotes(image, st.Partitions), internalReplicaNotes(image), restoreNotes(image, st), fenceNotes(image, st.Mirror))
 	e.Notes = withRoutingSummary(append(e.Notes, clockNotes(nodes)...), nodes)
+	e.Notes = withReturnSpeed(e.Notes, nodes)
 	check := verdict.Assess(e)
 	st.Verdict, st.Readiness = &check.Verdict, check.Items
 }

@@ -8,6 +8,7 @@ import (
 
 	"tidemark/internal/base/clock"
 	"tidemark/internal/core/standby/verdict"
+	"tidemark/internal/mirror/report/writeload"
 	"tidemark/internal/telemetry"
 )
 
@@ -28,6 +29,7 @@ type Monitor struct {
 	// Backups asks all nodes itself. The other probes test this node, which passes their notes on.
 	Routing, Access, Peers, Objects, Backups Probe
 	Uploads                                  *Uploads
+	Writes                                   *writeload.Meter
 	// Files lists a directory for each replica, so only a check repeats it.
 	Files Probe
 	// State changes whenever the clients' addresses should lead elsewhere. It is never empty.
@@ -78,6 +80,7 @@ func (m *Monitor) Refresh(ctx context.Context) {
 	m.Routing.refresh(ctx, state)
 	m.Peers.refresh(ctx, state)
 	m.Objects.refresh(ctx, state)
+	m.Writes.Measure(ctx)
 }
 
 // RefreshBackups repeats the probe of the history and the archive.

@@ -8,6 +8,9 @@ import (
 	"tidemark/internal/storage/batch"
 )
 
+// MergedBytes bounds a batch that is merged from smaller ones.
+const MergedBytes = 512 << 10
+
 // MeasureWork counts what it takes to copy a log from an offset on.
 func MeasureWork(local Log, from types.Offset, batchBytes int) (writeback.Work, error) {
 	var f writeback.Forecast

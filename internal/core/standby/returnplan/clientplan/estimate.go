@@ -141,8 +141,7 @@ func (tm *timer) addGrowth(growth returnplan.Growth) {
 		part.renumbered.Growth = tm.link.Transfer(s.Work.Bytes) / s.Seconds
 		part.planned.Growth = part.renumbered.Growth
 		if !tm.draft.Return.Topic(part.Topic).Renumber {
-			ofAnyRound := writeback.Work{Waits: 2, Transactions: 1}
-			part.planned.Growth = tm.link.Copy(s.Work.Without(ofAnyRound)) / s.Seconds
+			part.planned.Growth = tm.link.Copy(s.Work.Without(writeback.OfAnyRound)) / s.Seconds
 		}
 	}
 }

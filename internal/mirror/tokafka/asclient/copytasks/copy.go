@@ -122,7 +122,7 @@ func (s *copies) Perform(kind string, ret *meta.Return, at *tasks.Visit) error {
 
 func newCopy(env *host.Env, ret *meta.Return, p tasks.Part) *logcopy.Copy {
 	c := &logcopy.Copy{Plan: ret.Topic(p.Topic).Partitions[p.Partition], Producers: writeback.ProducersOf(ret.ID)}
-	c.BatchBytes = tasks.MergedBytes
+	c.BatchBytes = logcopy.MergedBytes
 	c.FillerRecords = c.Plan.Sparse > 0 && ret.Fillers != writeback.FillersRemoved
 	if c.FillerRecords && ret.Fillers != writeback.FillersWritten {
 		c.Producers = c.Producers.Sparse()

@@ -2,9 +2,7 @@ package pace
 
 import (
 	"context"
-	"errors"
 	"slices"
-	"sync"
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/returnplan/planrecord"
@@ -19,34 +17,6 @@ func LinkOf(ctx context.Context, kafka source.Writer, view kafkastate.View, ret 
 	_, err := kafka.Upload(ctx, view.Controller, 0, 0)
 	return writeback.Link{RoundTrip: kafka.RoundTrip(view.Controller).Seconds(), Markers: ret.Markers, Direct: ret.Direct,
 		Pipelined: ret.Pipelined}, err
-}
-
-// MeasureSpeed returns the bytes per second of each of n connections that send at once. Kafka's socket buffers
-// limit one connection, and the network limits their sum.
-func MeasureSpeed(ctx context.Context, kafka source.Writer, view kafkastate.View, n int) (float64, error) {
-	const (
-		firstBytes    = 256 << 10
-		mostBytes     = 16 << 20 // of all connections
-		enoughSeconds = 0.5
-	)
-	seconds, errs := make([]float64, n), make([]error, n)
-	for bytes := firstBytes; ; bytes *= 2 { // TCP's window grows meanwhile
-		var uploads sync.WaitGroup
-		for i := range n {
-			uploads.Go(func() {
-				took, err := kafka.Upload(ctx, view.Brokers[i%len(view.Brokers)].ID, i, bytes)
-				seconds[i], errs[i] = took.Seconds(), err
-			})
-		}
-		uploads.Wait()
-		slowest := slices.Max(seconds)
-		if err := errors.Join(errs...); err != nil {
-			return 0, err
-		}
-		if slowest > enoughSeconds && bytes > firstBytes || 2*bytes*n >= mostBytes {
-			return float64(bytes) / slowest, nil
-		}
-	}
 }
 
 // ChooseFillerRecords sets Sparse for those of a topic's partitions that filler records make faster, if Kafka

@@ -282,7 +282,8 @@ func (r *reader) measureLink(ctx context.Context, q returnplan.LinkQuestion) (re
 	if err != nil || q.Connections == 0 {
 		return link, err
 	}
-	link.BytesPerSecond, err = pace.MeasureSpeed(ctx, r.kafka, r.view, q.Connections)
+	brokers := (&source.Metadata{Brokers: r.view.Brokers}).BrokerIDs()
+	link.BytesPerSecond, err = source.MeasureSpeed(ctx, r.kafka, brokers, q.Connections)
 	link.Failure = failureOf(err)
 	return link, nil
 }

@@ -73,7 +73,7 @@ func (v *Visit) measureGrowth() error {
 	}
 	f := &writeback.Forecast{}
 	v.Result.Survey = &writeback.Survey{End: local.End, At: v.Env.Node.Now(), Forecast: f}
-	f.Work, err = logcopy.MeasureWork(local, max(v.Newer.From, local.Start), MergedBytes)
+	f.Work, err = logcopy.MeasureWork(local, max(v.Newer.From, local.Start), logcopy.MergedBytes)
 	return err
 }
 

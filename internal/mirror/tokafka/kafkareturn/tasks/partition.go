@@ -12,14 +12,12 @@ import (
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
+	"tidemark/internal/mirror/tokafka/logcopy"
 )
-
-// MergedBytes bounds a batch that is merged from smaller ones.
-const MergedBytes = 512 << 10
 
 // BatchBytes bounds the merged batches of a topic.
 func BatchBytes(t config.Topic) int {
-	return min(MergedBytes, int(t.MaxMessageBytes)/2, int(t.SegmentBytes)/2)
+	return min(logcopy.MergedBytes, int(t.MaxMessageBytes)/2, int(t.SegmentBytes)/2)
 }
 
 // perform does a driver's task for one partition.
