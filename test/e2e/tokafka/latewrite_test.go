@@ -2,6 +2,7 @@ package tokafka
 
 import (
 	"reflect"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -91,6 +92,30 @@ func TestTheAbortOfAReturnOutlastsItsLateWrite(t *testing.T) {
 		for _, topic := range []string{"continued", "appended", "rebuilt"} {
 			p.kafka.wantOffset("readers", topic, 1)
 		}
+	})
+}
+
+func TestAnAbortOutlastsTheLateWriteOfAnotherNode(t *testing.T) {
+	inBubble(t, layout{threeNodes: true}, func(t *testing.T, p *pair) {
+		topics := []string{"audit", "events", "orders"}
+		p.mirrorSmallTopics(topics...)
+		p.failOver()
+		image := p.here.Image()
+		controller, _ := image.Controller()
+		elsewhere := slices.IndexFunc(topics, func(name string) bool {
+			topic, _ := image.TopicByName(name)
+			first, _ := image.Partition(topic.ID, 0)
+			return first.Leader != controller.Record.Broker
+		})
+		if elsewhere < 0 {
+			t.Fatal("the controller's node leads all partitions")
+		}
+		p.here.produce(topics[elsewhere], "b")
+		late := p.delayWrite(kmsg.Produce, meta.ReturnCopying)
+		p.startReturn(status.ReturnRequest{})
+		await(t, "the request is held", late.isHeld.Load)
+		check(t, p.abortReturn(false))
+		late.wantNotBefore(t, "the abort ends", p.hasEnded)
 	})
 }
 

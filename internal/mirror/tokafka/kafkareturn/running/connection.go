@@ -30,7 +30,9 @@ func (d *Operation) WithKafka(ctx context.Context, run Step) (err error) {
 	}
 	err = d.checkEarlierWrites(ctx)
 	if err == nil {
+		d.isInStep = true
 		err = run(ctx)
+		d.isInStep = false
 	}
 	nearsCutover := d.Ret.Phase == meta.ReturnVerifying || d.Ret.Phase == meta.ReturnDraining
 	if err == nil && nearsCutover {

@@ -41,3 +41,11 @@ func (d *Operation) takeOverWrites(ctx context.Context) error {
 	last.Revision = controller.ModRevision
 	return nil
 }
+
+// checkOwnWrites precedes a step's result, because the step may have continued after an error. A halt never waits.
+func (d *Operation) checkOwnWrites() error {
+	if !d.isInStep {
+		return nil
+	}
+	return d.Leaders.CheckOwnWritesEnded(source.WriteFilter{Cluster: d.Ret.ClusterID, WithRecords: d.excludesRecords()})
+}

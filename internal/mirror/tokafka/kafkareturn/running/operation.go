@@ -65,6 +65,7 @@ type Operation struct {
 	id       string
 	sequence int  // of the last task
 	paused   bool // before an abort
+	isInStep bool // within WithKafka
 
 	compared *meta.Return // the last stored return that was equal to Ret
 	checked  *meta.Image  // the last image that had the topics of the plan
@@ -141,7 +142,7 @@ func (d *Operation) Update(ctx context.Context, change Change) error {
 
 // UpdateMirror is Update for a change that also concerns the rest of the mirror's record.
 func (d *Operation) UpdateMirror(ctx context.Context, change func(*meta.MirrorRecord)) error {
-	if err := ctx.Err(); err != nil {
+	if err := cmp.Or(ctx.Err(), d.checkOwnWrites()); err != nil {
 		return err
 	}
 	var next *meta.Return
@@ -196,10 +197,10 @@ func (d *Operation) FencedParts() []tasks.Part {
 	})
 }
 
-// settlePause lets a request that was cut off by an abort reach Kafka.
+// settlePause lets Kafka's brokers learn of a change that their controller has accepted.
 const settlePause = 2 * time.Second
 
-// LetRequestsLand begins an abort, because the operation's last request may still be on its way. It waits only once.
+// LetRequestsLand begins an abort, because the operation's last change may not have reached all brokers. It waits only once.
 func (d *Operation) LetRequestsLand(ctx context.Context) error {
 	if !d.paused && !host.Sleep(ctx, settlePause) {
 		return ctx.Err()
