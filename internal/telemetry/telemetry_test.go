@@ -34,7 +34,7 @@ func full(t *testing.T) *Metrics {
 		m.Register(NewPartitionCollector(func() iter.Seq[PartitionStat] { return slices.Values([]PartitionStat{part}) }, func() int { return 2 }, -1)),
 		m.Register(NewMirrorCollector(func() iter.Seq[MirrorStat] { return slices.Values([]MirrorStat{mirrored}) }, -1)),
 		m.Register(NewReadinessCollector(func() []ReadinessStat {
-			return []ReadinessStat{{Mirror: "m", Verdict: "complete", Items: map[string]int{"data": 0},
+			return []ReadinessStat{{Mirror: "m", Verdict: "complete", Items: map[string]int{"data": 0}, Backlog: &BacklogStat{Left: -1},
 				Outages: []OutageStat{{Kind: "no-leader", Lasted: 1000, Partitions: 1}}}}
 		})),
 		m.Register(TokenCollector(func() map[string]bool { return map[string]bool{"http.token.file": true} })),
