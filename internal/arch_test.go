@@ -87,7 +87,7 @@ var mirrorLayers = [][]string{
 	{"opentxns", "pointfinder", "drain", "rewind"},
 	{"halts", "applications"},
 	{"localstate"},
-	{"kafkastate"},
+	{"kafkastate", "following"},
 	{"tasks"},
 	{"pace", "backlog", "deletions", "truncation", "ledger"},
 	{"running", "copytasks", "remirror", "recovery"},

@@ -177,7 +177,7 @@ func newBroker(cfg *config.Broker, opts Options) *Broker {
 	})
 	b.partitions = partition.NewSet(partition.Options{
 		Config: cfg, Dirs: b.dirs, IDs: fresh, Logger: b.logger, Metrics: b.metrics, Context: ctx, Work: &b.work, Turns: turns, Rules: rules, SequenceGap: producerSources{b}.sequenceGap,
-		OpenFirst: opts.OpenFirst, Now: opts.Now,
+		OpenFirst: opts.OpenFirst, Now: opts.Now, ReleaseRecords: b.releaseRecords,
 		Retention: func() func(meta.PartitionID, *meta.PartitionRecord) log.Limits { return expiryRules(b).Retention() },
 		Ticks:     func() types.Millis { return types.Millis(clock.Since(ctx, b.started).Milliseconds()) },
 	})

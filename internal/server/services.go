@@ -15,7 +15,9 @@ import (
 	"tidemark/internal/broker/coordinator/transactions"
 	"tidemark/internal/config"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/mirrorconfig"
+	"tidemark/internal/mirror/tokafka/kafkareturn/following"
 	"tidemark/internal/telemetry"
 )
 
@@ -31,6 +33,7 @@ func (b *Broker) openPartitions(ctx context.Context) error {
 	b.chores = newChores(b.ctx)
 	b.topics = admin.NewTopics(b.session, admin.TopicOptions{
 		Config: b.cfg, LogLevel: telemetry.LevelOf(b.logger), IDs: b.fresh, NewTopicID: b.freshTopicID, AwaitServed: b.partitions.AwaitServed, CoordinatorTopic: b.coordinatorTopic,
+		Gate: b.adminGate(),
 		CheckCreation: func(ctx context.Context, topic string, isAutomatic bool) error {
 			s := b.services.Load()
 			if s == nil || s.mirrors == nil {
@@ -134,8 +137,26 @@ func (b *Broker) markers() api.MarkerWriter {
 	return api.MarkerWriter{Image: b.Image, Partitions: (*served)(b), Groups: b.Groups(), Now: b.opts.Now}
 }
 
+// adminGate keeps clients from making a change that a return to Kafka would miss.
+func (b *Broker) adminGate() admin.Gate {
+	gate := following.Gate{Image: b.Image, Now: b.opts.Now}
+	return func(ctx context.Context, s admin.Subject, change func() error) error {
+		return gate.Pass(ctx, following.Subject(s), change)
+	}
+}
+
+// releaseRecords records a deletion before it happens, so that no cutover can come between the two.
+func (b *Broker) releaseRecords(ctx context.Context, tp types.TopicPartition, below types.Offset) error {
+	if err := b.Mirrors().Returns().AwaitCopied(ctx, tp, below); err != nil {
+		return err
+	}
+	return b.adminGate()(ctx, admin.Subject{Topic: tp.Topic}, func() error {
+		return b.topics.RecordDeletion(ctx, tp.Topic, tp.Partition, below)
+	})
+}
+
 func (b *Broker) apiDeps() api.Deps {
-	groups := admin.NewGroups(b.Groups(), b.session, b.logger)
+	groups := admin.NewGroups(b.Groups(), b.session, b.adminGate(), b.logger)
 	return api.Deps{
 		SessionRules: b.rules.Sessions,
 		Image:        b.Image, Settings: b.apiSettings, ClusterID: b.ClusterID(), NodeID: b.cfg.NodeID, Logger: b.logger, Now: b.opts.Now,
@@ -143,7 +164,7 @@ func (b *Broker) apiDeps() api.Deps {
 		Transactions: b.services.Load().txns, Markers: b.markers(), Cluster: admin.NewElections(b.session),
 		Operator: operator{b}, Metrics: b.counts, Verbs: verbs{b},
 		Shares: newShareNode(b), ShareGroups: groups, StreamsGroups: b.Groups(), FetchedBy: b.partitions.FetchedBy,
-		HasVault: b.vault.Viewed, Access: b.access(), Audit: b.audit, Security: admin.NewSecurity(b.session), ClusterMirrors: b.cfg.Mirror.KIP1279,
+		HasVault: b.vault.Viewed, Access: b.access(), Audit: b.audit, Security: admin.NewSecurity(b.session, b.adminGate()), ClusterMirrors: b.cfg.Mirror.KIP1279,
 	}
 }
 

@@ -86,19 +86,13 @@ func TestAReturnReportsWhatItLeavesBehind(t *testing.T) {
 	}
 }
 
-func TestATopicThatIsCreatedDuringAReturnIsReportedAsLeftBehind(t *testing.T) {
+func TestATopicThatIsCreatedDuringAReturnIsReturnedToo(t *testing.T) {
 	t.Parallel()
 	s := beginStay(t, nil, "orders")
 	s.failOver()
 	s.screen("--copy-only", "--yes")
 	s.here.CreateTopic(t, "refunds", 1, nil)
-	text, code := s.screen("--yes")
-	s.says(text, "LOSS: Kafka does NOT get these topics, which became writable here during the return", "refunds")
-	if code != 3 {
-		t.Errorf("the return exits %d", code)
-	}
-	s.finish()
-	if !s.kafkaHas("refunds") {
-		t.Error("the repeated return has not created the topic")
+	if text, code := s.screen("--yes"); code != 0 || !s.kafkaHas("refunds") {
+		t.Errorf("the return exits %d, or has not created the topic:\n%s", code, text)
 	}
 }

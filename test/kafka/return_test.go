@@ -244,7 +244,7 @@ func (r returnCase) abort() {
 		r.t.Errorf("the metadata shows the password, or: %v", err)
 	}
 	if err := r.trim(topic, 5); !errors.Is(err, kerr.PolicyViolation) {
-		r.t.Errorf("DeleteRecords during a return: %v", err)
+		r.t.Errorf("DeleteRecords during a halted return: %v", err)
 	}
 	r.write(r.kafka, topic, 1, 1, "stray")
 	r.goBack(1, "abort.orders-1: RETURN_INTERFERENCE: another writer", "--timeout", "1m")

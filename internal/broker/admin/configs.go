@@ -37,12 +37,12 @@ func (t *Topics) edit(configs map[string]string, changes []api.ConfigChange, rep
 	return next, nil
 }
 
-func (t *Topics) commit(ctx context.Context, validateOnly bool, build func(*meta.Image) ([]meta.Plan, error)) error {
+func (t *Topics) commit(ctx context.Context, s Subject, validateOnly bool, build func(*meta.Image) ([]meta.Plan, error)) error {
 	if validateOnly {
 		_, err := build(t.session.Image())
 		return KafkaError(err)
 	}
-	return KafkaError(t.session.Plan(ctx, build))
+	return t.o.Gate.commit(ctx, t.session, s, build)
 }
 
 // alterBroker changes the dynamic configs of this broker, or with no name those of all.
@@ -51,7 +51,9 @@ func (t *Topics) alterBroker(ctx context.Context, name string, changes []api.Con
 	if name != "" {
 		id = t.o.Config.NodeID
 	}
-	return t.commit(ctx, validateOnly, func(i *meta.Image) ([]meta.Plan, error) {
+	isDefault := func(c api.ConfigChange) bool { return config.TopicKeyOf(c.Name) != "" }
+	subject := Subject{IsLocal: !replace && !slices.ContainsFunc(changes, isDefault)}
+	return t.commit(ctx, subject, validateOnly, func(i *meta.Image) ([]meta.Plan, error) {
 		next, err := t.edit(metadata.BrokerConfigs(i, id), changes, replace)
 		if err != nil {
 			return nil, err
@@ -63,8 +65,10 @@ func (t *Topics) alterBroker(ctx context.Context, name string, changes []api.Con
 		if err != nil {
 			return nil, err
 		}
-		changed := changedDefaults(metadata.BrokerConfigs(i, id), next)
-		record, err := control.RecordChanges(i, meta.Stay{Defaults: changed}, t.session.Me())
+		old, inForce := metadata.BrokerConfigs(i, id), t.o.Config.Topic(nil)
+		changed := changedRetention(types.TopicID{}, inForce, t.o.Config.Topic(retentionDefaults(old, next)))
+		changed.Defaults = changedDefaults(old, next)
+		record, err := control.RecordChanges(i, changed, t.session.Me())
 		return append(record, p), err
 	})
 }
@@ -106,7 +110,7 @@ func (t *Topics) AlterQuotas(ctx context.Context, e meta.Entity, changes []api.C
 }
 
 func (t *Topics) alterEntity(ctx context.Context, e meta.Entity, changes []api.ConfigChange, replace, validateOnly bool) error {
-	return t.commit(ctx, validateOnly, func(i *meta.Image) ([]meta.Plan, error) {
+	return t.commit(ctx, Subject{Group: e.Group}, validateOnly, func(i *meta.Image) ([]meta.Plan, error) {
 		next, err := t.edit(i.ConfigsOf(e), changes, replace)
 		if err != nil {
 			return nil, err
@@ -147,4 +151,32 @@ func changedQuotas(e meta.Entity, changes []api.ConfigChange) (keys []meta.Quota
 		}
 	}
 	return keys
+}
+
+// retentionDefaults returns the changed defaults of the retention as topic settings. A removed one counts as unlimited.
+func retentionDefaults(old, next map[string]string) map[string]string {
+	values := map[string]string{}
+	for _, key := range []string{"log.retention.ms", "log.retention.bytes"} {
+		if old[key] != next[key] {
+			values[config.TopicKeyOf(key)] = cmp.Or(next[key], "-1")
+		}
+	}
+	return values
+}
+
+// changedRetention returns the change to record if a topic's retention is lowered or raised.
+func changedRetention(id types.TopicID, old, next config.Topic) (changed meta.Stay) {
+	if keepsLess(next, old) {
+		changed.Shortened = []types.TopicID{id}
+	}
+	if keepsLess(old, next) {
+		changed.Lengthened = []types.TopicID{id}
+	}
+	return changed
+}
+
+// keepsLess reports whether retention deletes records sooner with one topic's settings than with another's.
+func keepsLess(a, b config.Topic) bool {
+	isLower := func(x, y int64) bool { return x >= 0 && (y < 0 || x < y) }
+	return a.Delete && (!b.Delete || isLower(int64(a.RetentionMs), int64(b.RetentionMs)) || isLower(a.RetentionBytes, b.RetentionBytes))
 }

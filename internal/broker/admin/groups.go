@@ -22,25 +22,46 @@ type Coordinator interface {
 type Groups struct {
 	Coordinator
 	session *metadata.Session
+	gate    Gate
 	logger  *slog.Logger
 }
 
 // NewGroups returns a Groups that commits through session.
-func NewGroups(coordinator Coordinator, session *metadata.Session, logger *slog.Logger) Groups {
-	return Groups{Coordinator: coordinator, session: session, logger: logger}
+func NewGroups(coordinator Coordinator, session *metadata.Session, gate Gate, logger *slog.Logger) Groups {
+	return Groups{Coordinator: coordinator, session: session, gate: gate, logger: logger}
 }
 
 // DeleteGroup implements api.Groups.
-func (g Groups) DeleteGroup(ctx context.Context, groupID string) errcode.Code {
-	code := g.Coordinator.DeleteGroup(ctx, groupID)
-	if code == errcode.None {
-		g.record(ctx, []meta.DeletedOffset{{Group: groupID}})
+func (g Groups) DeleteGroup(ctx context.Context, groupID string) (code errcode.Code) {
+	passed := g.passes(ctx, groupID, func() {
+		code = g.Coordinator.DeleteGroup(ctx, groupID)
+		if code == errcode.None {
+			g.record(ctx, []meta.DeletedOffset{{Group: groupID}})
+		}
+	})
+	if !passed {
+		return errcode.NotCoordinator
 	}
 	return code
 }
 
+// passes takes a deletion through the gate. If that fails, the client must look for the group's coordinator again.
+func (g Groups) passes(ctx context.Context, groupID string, deletion func()) bool {
+	return g.gate(ctx, Subject{Group: groupID}, func() error {
+		deletion()
+		return nil
+	}) == nil
+}
+
 // DeleteOffsets implements api.Groups.
-func (g Groups) DeleteOffsets(ctx context.Context, ev group.DeleteOffsets) group.CommitResponse {
+func (g Groups) DeleteOffsets(ctx context.Context, ev group.DeleteOffsets) (response group.CommitResponse) {
+	if !g.passes(ctx, ev.Group, func() { response = g.deleteOffsets(ctx, ev) }) {
+		return group.CommitResponse{Code: errcode.NotCoordinator}
+	}
+	return response
+}
+
+func (g Groups) deleteOffsets(ctx context.Context, ev group.DeleteOffsets) group.CommitResponse {
 	response := g.Coordinator.DeleteOffsets(ctx, ev)
 	if response.Code != errcode.None {
 		return response
@@ -82,7 +103,14 @@ func (g Groups) coversTopic(name string, partitions map[int32]bool) bool {
 }
 
 // DeleteStartOffsets implements api.ShareGroups.
-func (g Groups) DeleteStartOffsets(ctx context.Context, groupID string, topics []string) group.StartOffsetsResponse {
+func (g Groups) DeleteStartOffsets(ctx context.Context, groupID string, topics []string) (response group.StartOffsetsResponse) {
+	if !g.passes(ctx, groupID, func() { response = g.deleteStartOffsets(ctx, groupID, topics) }) {
+		return group.StartOffsetsResponse{Code: errcode.NotCoordinator}
+	}
+	return response
+}
+
+func (g Groups) deleteStartOffsets(ctx context.Context, groupID string, topics []string) group.StartOffsetsResponse {
 	response := g.Coordinator.DeleteStartOffsets(ctx, groupID, topics)
 	var deleted []meta.DeletedOffset
 	for _, topic := range topics {

@@ -39,6 +39,7 @@ type TopicOptions struct {
 	CoordinatorTopic func(name string) (api.CreateTopic, bool)
 	// CheckCreation returns the error for a topic whose name is reserved for a mirror.
 	CheckCreation func(ctx context.Context, topic string, isAutomatic bool) error
+	Gate          Gate
 }
 
 // NewTopics returns a Topics that commits through session.
@@ -69,19 +70,22 @@ func (t *Topics) Create(ctx context.Context, r api.CreateTopic) (api.CreatedTopi
 	if err != nil {
 		return api.CreatedTopic{}, err
 	}
-	if err := t.o.CheckCreation(ctx, r.Name, r.IsAutomatic); err != nil {
-		return api.CreatedTopic{}, err
-	}
 	made := api.CreatedTopic{Partitions: req.Partitions, ReplicationFactor: int16(req.ReplicationFactor), Configs: t.entries(configs, nil)}
-	if r.ValidateOnly {
-		_, err := control.CreateTopic(t.session.Image(), req, t.session.Me(), t.session.Limits())
-		return made, KafkaError(err)
-	}
-	err = t.session.Plan(ctx, func(i *meta.Image) ([]meta.Plan, error) {
+	build := func(i *meta.Image) ([]meta.Plan, error) {
 		return control.CreateTopic(i, req, t.session.Me(), t.session.Limits())
+	}
+	subject := Subject{Topic: r.Name, IsAutomatic: r.IsAutomatic, IsLocal: req.Internal || r.ValidateOnly}
+	err = t.o.Gate(ctx, subject, func() error {
+		if err := t.o.CheckCreation(ctx, r.Name, r.IsAutomatic); err != nil {
+			return err
+		}
+		return t.commit(ctx, Subject{IsLocal: true}, r.ValidateOnly, build) // it has passed the gate
 	})
 	if err != nil {
-		return api.CreatedTopic{}, KafkaError(err)
+		return api.CreatedTopic{}, err
+	}
+	if r.ValidateOnly {
+		return made, nil
 	}
 	made.ID = req.ID
 	t.o.AwaitServed(ctx, req.ID)
@@ -158,7 +162,11 @@ func DefaultReplicas(current *config.Broker, image *meta.Image) int16 {
 
 // Delete implements api.Topics.
 func (t *Topics) Delete(ctx context.Context, id types.TopicID) error {
-	return KafkaError(t.session.Plan(ctx, func(i *meta.Image) ([]meta.Plan, error) {
+	subject := Subject{IsLocal: true}
+	if topic, ok := t.session.Image().Topic(id); ok {
+		subject = Subject{Topic: topic.Record.Name}
+	}
+	return t.o.Gate.commit(ctx, t.session, subject, func(i *meta.Image) ([]meta.Plan, error) {
 		topic, ok := i.Topic(id)
 		if !ok {
 			return nil, wire.ErrUnknownTopicID
@@ -167,7 +175,7 @@ func (t *Topics) Delete(ctx context.Context, id types.TopicID) error {
 			return nil, err
 		}
 		return control.DeleteTopicOnRequest(i, topic, t.session.Me())
-	}))
+	})
 }
 
 // refuseMirrored protects what a mirror writes.
@@ -214,12 +222,8 @@ func (t *Topics) AddPartitions(ctx context.Context, r api.AddPartitions) error {
 			MinISR: int(t.o.Config.Topic(topic.Record.Configs).MinInsyncReplicas),
 		}, t.session.Me(), t.session.Limits())
 	}
-	if r.ValidateOnly {
-		_, err := build(t.session.Image())
-		return KafkaError(err)
-	}
-	if err := t.session.Plan(ctx, build); err != nil {
-		return KafkaError(err)
+	if err := t.commit(ctx, Subject{Topic: r.Topic}, r.ValidateOnly, build); err != nil || r.ValidateOnly {
+		return err
 	}
 	t.o.AwaitServed(ctx, id)
 	return nil
@@ -255,13 +259,15 @@ func (t *Topics) AlterConfigs(ctx context.Context, r api.ConfigResource, changes
 		if err != nil {
 			return nil, err
 		}
-		return control.AlterTopicConfigs(i, topic.ID, next, int(t.o.Config.Topic(next).MinInsyncReplicas), t.session.Me(), t.session.Limits())
+		plans, err := control.AlterTopicConfigs(i, topic.ID, next, int(t.o.Config.Topic(next).MinInsyncReplicas), t.session.Me(), t.session.Limits())
+		if err != nil {
+			return nil, err
+		}
+		changed := changedRetention(topic.ID, t.o.Config.Topic(topic.Record.Configs), t.o.Config.Topic(next))
+		record, err := control.RecordChanges(i, changed, t.session.Me())
+		return append(record, plans...), err
 	}
-	if validateOnly {
-		_, err := build(t.session.Image())
-		return KafkaError(err)
-	}
-	return KafkaError(t.session.Plan(ctx, build))
+	return t.commit(ctx, Subject{Topic: r.Name, IsLocal: !replace && onlyThrottles(changes)}, validateOnly, build)
 }
 
 // onlyThrottles reports whether changes touch nothing but replication throttles. Those name this

@@ -45,7 +45,7 @@ func (c *Call) addPartitions(ctx context.Context, in *kmsg.CreatePartitionsReque
 	if err != nil {
 		return err
 	}
-	if mirror, ok := mirrorOf(c.Image, rec.ID); ok {
+	if mirror, ok := mirrorOf(c.Image, rec.ID); ok && !c.Image.IsReturning(t.Topic) { // a cutover makes the request wait
 		return wire.Errorf(wire.ErrPolicyViolation,
 			"Topic %s is a read-only mirror (mirror %q): it gets new partitions when its source does.", t.Topic, mirror)
 	}

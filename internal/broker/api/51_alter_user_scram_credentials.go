@@ -18,6 +18,7 @@ import (
 // Behaviour
 //   - The password doesn't come here: the client sends it salted. Kept are the
 //     stored and the server key (RFC 5802), of which no password can be read back.
+//     After a failover the salted password is kept too, until a return has given it to Kafka.
 //   - Each user has one result. A user's changes are made together or not at all.
 //   - UNSUPPORTED_SASL_MECHANISM; UNACCEPTABLE_CREDENTIAL for an empty name, 4096
 //     iterations not reached or 16384 exceeded, no salt; RESOURCE_NOT_FOUND for a
@@ -113,8 +114,9 @@ func credentialOf(u *kmsg.AlterUserSCRAMCredentialsRequestUpsertion, mechanism s
 	}
 	r := meta.ScramRecord{
 		User: u.Name, Mechanism: mechanism, Salt: slices.Clone(u.Salt), Iterations: u.Iterations,
-		StoredKey: digest(algorithm, keyed(algorithm, u.SaltedPassword, "Client Key")),
-		ServerKey: keyed(algorithm, u.SaltedPassword, "Server Key"),
+		StoredKey:      digest(algorithm, keyed(algorithm, u.SaltedPassword, "Client Key")),
+		ServerKey:      keyed(algorithm, u.SaltedPassword, "Server Key"),
+		SaltedPassword: slices.Clone(u.SaltedPassword),
 	}
 	switch {
 	case u.Iterations < meta.ScramIterationsMin:

@@ -20,7 +20,12 @@ type deleteOp struct {
 	low  types.Offset
 	err  error
 	done chan struct{} // closed when low or err is set
+	// isReleased is set once a return to Kafka has given up the records.
+	isReleased bool
 }
+
+// errReturning means that a return to Kafka may still need the records below deleteOp.at.
+var errReturning = errors.New("the records are being returned")
 
 // DeleteRecords implements api.Partition: it raises the log start, and waits until
 // every in-sync replica has stored it (KIP-107). The context's end leaves the records deleted
@@ -28,6 +33,13 @@ type deleteOp struct {
 func (p *Partition) DeleteRecords(ctx context.Context, before types.Offset) (types.Offset, error) {
 	op := &deleteOp{done: make(chan struct{})}
 	err := p.Do(ctx, func(o *Owned) error { return p.deleteBefore(o, before, op) })
+	if errors.Is(err, errReturning) {
+		op.isReleased = true
+		err = p.env.releaseRecords(ctx, p.tp, op.at)
+		if err == nil {
+			err = p.Do(ctx, func(o *Owned) error { return p.deleteBefore(o, op.at, op) })
+		}
+	}
 	if err != nil {
 		return types.NoOffset, err
 	}
@@ -51,15 +63,17 @@ func (p *Partition) deleteBefore(o *Owned, before types.Offset, op *deleteOp) er
 	if !s.deletes {
 		return wire.Errorf(wire.ErrPolicyViolation, "Records of %s can't be deleted: cleanup.policy does not include delete.", p.tp)
 	}
-	if p.isReturning() {
-		if !txnhistory.IsRepartition(p.tp.Topic) {
-			return wire.Errorf(wire.ErrPolicyViolation, "Records of %s can't be deleted while it is being returned to Kafka.", p.tp)
-		}
-		// Streams would log that error every 30 seconds. It gets the unchanged log start, and purges again later.
-		before = o.Log().View().LogStart
-	}
+	view := o.Log().View()
 	if before == types.NoOffset {
-		before = o.Log().View().HighWatermark
+		before = view.HighWatermark
+	}
+	switch {
+	case !p.isReturning() || op.isReleased:
+	case txnhistory.IsRepartition(p.tp.Topic): // Streams gets the unchanged log start, and purges again at Kafka
+		before = view.LogStart
+	case view.LogStart < before && before <= view.HighWatermark:
+		op.at = before
+		return errReturning
 	}
 	at, err := o.Log().DeleteRecords(before)
 	if errors.Is(err, log.ErrOutOfRange) {

@@ -60,6 +60,8 @@ type environment struct {
 	syncsOften bool
 	// image returns the newest metadata.
 	image func() *meta.Image
+	// releaseRecords is Options.ReleaseRecords.
+	releaseRecords func(context.Context, types.TopicPartition, types.Offset) error
 	// retention returns the limits that are in force now.
 	retention func() func(meta.PartitionID, *meta.PartitionRecord) log.Limits
 	// leaderThrottle and followerThrottle hold replicas back that are being moved (KIP-73).

@@ -41,6 +41,8 @@ type Options struct {
 	SequenceGap func(SequenceGap)
 	// Retention returns the limits that are in force now.
 	Retention func() func(meta.PartitionID, *meta.PartitionRecord) log.Limits
+	// ReleaseRecords returns once a return to Kafka can do without a partition's records below an offset.
+	ReleaseRecords func(ctx context.Context, tp types.TopicPartition, below types.Offset) error
 	// OpenFirst is how many of the most recently written logs are never deferred; 0 means the default.
 	OpenFirst int
 }
@@ -75,7 +77,7 @@ func NewSet(o Options) *Set {
 		readFromRack: cfg.Replica.Selector == config.RackAwareSelector,
 		now:          o.Now, ticks: o.Ticks, fresh: o.IDs, logger: o.Logger, metrics: o.Metrics, background: o.Work, ctx: o.Context, rules: o.Rules,
 		leaderThrottle: &throttle{ticks: o.Ticks}, followerThrottle: &throttle{ticks: o.Ticks}, sequenceGap: o.SequenceGap,
-		retention: o.Retention,
+		retention: o.Retention, releaseRecords: o.ReleaseRecords,
 	}}
 }
 

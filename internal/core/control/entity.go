@@ -36,12 +36,20 @@ func MirrorQuotas(image *meta.Image, mirror string, source map[meta.Entity]map[s
 }
 
 // MirrorEntityConfigs gives entities the configs that they have at a mirror's source, which may
-// be none. Entities that were set here, or by another mirror, are left alone.
+// be none. Entities that were set here, or by another mirror, are left alone. So are those whose removal here waits for a
+// return.
 func MirrorEntityConfigs(image *meta.Image, mirror string, source map[meta.Entity]map[string]string, me Me, limits Limits) []meta.Plan {
 	var plans []meta.Plan
+	unreturned, isChanged := image.UnreturnedChanges(mirror), map[meta.Entity]bool{}
+	for _, k := range unreturned.Quotas {
+		isChanged[meta.Entity{User: k.User, Client: k.Client}] = true
+	}
+	for _, k := range unreturned.GroupConfigs {
+		isChanged[meta.Entity{Group: k.Group}] = true
+	}
 	for e, configs := range source {
 		old, exists := image.EntityConfigEntry(e)
-		isMaintained := !exists || old.Record != nil && old.Record.Mirror == mirror
+		isMaintained := !exists && !isChanged[e] || exists && old.Record != nil && old.Record.Mirror == mirror
 		if isMaintained && !maps.Equal(image.ConfigsOf(e), configs) {
 			plans = append(plans, SetEntityConfigs(image, e, meta.EntityConfigRecord{Configs: configs, Mirror: mirror}, me))
 		}

@@ -9,11 +9,11 @@ import (
 	"tidemark/internal/core/types"
 )
 
-// RecordChanges adds deleted offsets, and changed ACLs, quotas and configs, to the stay of each mirror that
+// RecordChanges adds deleted offsets, and changed ACLs, quotas, users and configs, to the stay of each mirror that
 // has been failed over.
 func RecordChanges(image *meta.Image, changes meta.Stay, me Me) (plans []meta.Plan, err error) {
 	for e := range image.Mirrors() {
-		if e.Record.Want != meta.WantStopped {
+		if !image.IsStaying(e.Record) {
 			continue
 		}
 		old := e.Record.CurrentStay()
@@ -23,6 +23,17 @@ func RecordChanges(image *meta.Image, changes meta.Stay, me Me) (plans []meta.Pl
 		stay.Quotas = addBounded(stay.Quotas, changes.Quotas, &stay.Incomplete)
 		stay.Defaults = addBounded(stay.Defaults, changes.Defaults, &stay.Incomplete)
 		stay.GroupConfigs = addBounded(stay.GroupConfigs, changes.GroupConfigs, &stay.Incomplete)
+		if image.FeatureLevel(meta.FeatureMetadata) >= meta.LevelSafeDefaults {
+			stay.Users = addBounded(stay.Users, changes.Users, &stay.Incomplete)
+			lengthened := slices.DeleteFunc(slices.Clone(changes.Lengthened), func(id types.TopicID) bool {
+				return !slices.Contains(stay.Shortened, id)
+			})
+			stay.Lengthened = addBounded(stay.Lengthened, lengthened, &stay.Incomplete)
+			stay.Shortened = addBounded(stay.Shortened, changes.Shortened, &stay.Incomplete)
+			if len(changes.Offsets) > 0 && len(stay.Offsets) == len(old.Offsets) && e.Record.Return.Active() {
+				stay.Repeats++
+			}
+		}
 		if countChanges(stay) == countChanges(old) && stay.Incomplete == old.Incomplete {
 			continue
 		}
@@ -58,7 +69,50 @@ func FirstStay(image *meta.Image) *meta.Stay {
 }
 
 func countChanges(s meta.Stay) int {
-	return len(s.Offsets) + len(s.ACLs) + len(s.Quotas) + len(s.Defaults) + len(s.GroupConfigs)
+	return len(s.Offsets) + len(s.ACLs) + len(s.Quotas) + len(s.Defaults) + len(s.GroupConfigs) + len(s.Users) +
+		len(s.Shortened) + len(s.Lengthened) + s.Repeats
+}
+
+// ChangeCredentialsOnRequest is ChangeCredentials for a client. During a stay it records the change, and keeps the salted
+// passwords for the return.
+func ChangeCredentialsOnRequest(image *meta.Image, change CredentialChange, me Me) ([]meta.Plan, error) {
+	keeps := false
+	for e := range image.Mirrors() {
+		keeps = keeps || image.IsStaying(e.Record) && image.FeatureLevel(meta.FeatureMetadata) >= meta.LevelSafeDefaults
+	}
+	changed := meta.Stay{Users: slices.Clone(change.Delete)}
+	change.Set = slices.Clone(change.Set)
+	for i, r := range change.Set {
+		if !keeps {
+			change.Set[i].SaltedPassword = nil
+		} else if len(r.SaltedPassword) > 0 {
+			changed.Users = append(changed.Users, r.ID())
+		}
+	}
+	plan, err := ChangeCredentials(image, change, me)
+	if err != nil {
+		return nil, err
+	}
+	record, err := RecordChanges(image, changed, me)
+	return append(record, plan), err
+}
+
+// StayAfterReturn returns a mirror's stay once Kafka is the primary of a return's topics. If others remain here, it
+// continues without the changes that the return has dealt with.
+func StayAfterReturn(rec *meta.MirrorRecord, remaining []types.TopicID) *meta.Stay {
+	if len(remaining) > 0 {
+		stay := rec.CurrentStay()
+		return &meta.Stay{
+			StartID: stay.StartID, Topics: stay.Topics, Defaults: stay.Defaults, Remaining: remaining,
+			Shortened: stay.Shortened, Lengthened: stay.Lengthened,
+		}
+	}
+	if rec.Stay == nil || len(rec.Stay.Remaining) == 0 { // it ends with the mirror's next generation
+		return rec.Stay
+	}
+	ended := *rec.Stay
+	ended.StartID, ended.Remaining = "", nil
+	return &ended
 }
 
 // DeleteTopicOnRequest is DeleteTopic for a client. If Kafka has the topic too, the same transaction
@@ -72,17 +126,8 @@ func DeleteTopicOnRequest(image *meta.Image, topic *meta.Topic, me Me) ([]meta.P
 	if rec == nil {
 		return []meta.Plan{deletion}, nil
 	}
-	stay := openStay(image, rec)
-	switch {
-	case slices.ContainsFunc(stay.Topics, func(t meta.DeletedTopic) bool { return t.KafkaID == kafkaID }):
-	case len(stay.Topics) < meta.StayEntriesMax:
-		stay.Topics = append(slices.Clip(stay.Topics), meta.DeletedTopic{
-			Name: topic.Record.Name, KafkaID: kafkaID, Failovers: failoverPoints(image, topic, kafkaID),
-		})
-	default:
-		stay.Incomplete = true
-	}
-	plans, err := storeStay(image, *rec, stay, me)
+	deleted := meta.DeletedTopic{Name: topic.Record.Name, KafkaID: kafkaID, Failovers: failoverPoints(image, topic, kafkaID)}
+	plans, err := storeStay(image, *rec, *StayWithDeleted(image, rec, deleted), me)
 	if err != nil {
 		return nil, err
 	}
@@ -91,6 +136,19 @@ func DeleteTopicOnRequest(image *meta.Image, topic *meta.Topic, me Me) ([]meta.P
 		Why: deletion.Why, If: slices.Concat(deletion.If, last.If), Then: slices.Concat(deletion.Then, last.Then),
 	})
 	return plans, nil
+}
+
+// StayWithDeleted returns a mirror's stay with a topic at Kafka whose copy has been deleted here.
+func StayWithDeleted(image *meta.Image, rec *meta.MirrorRecord, deleted meta.DeletedTopic) *meta.Stay {
+	stay := openStay(image, rec)
+	switch {
+	case slices.ContainsFunc(stay.Topics, func(t meta.DeletedTopic) bool { return t.KafkaID == deleted.KafkaID }):
+	case len(stay.Topics) < meta.StayEntriesMax:
+		stay.Topics = append(slices.Clip(stay.Topics), deleted)
+	default:
+		stay.Incomplete = true
+	}
+	return &stay
 }
 
 // failoverPoints returns nil unless a topic was mirrored from the given one at Kafka.
@@ -164,7 +222,7 @@ func writtenBy(ret *meta.Return, topic *meta.Topic) *meta.ReturnTopic {
 	if ret == nil {
 		return nil
 	}
-	if t := ret.Topic(topic.Record.Name); t != nil && t.ID == topic.ID && ret.Prepared {
+	if t := ret.Topic(topic.Record.Name); t != nil && t.ID == topic.ID && ret.HasPrepared(t.Name) {
 		return t
 	}
 	for i, t := range ret.Earlier {
@@ -178,7 +236,7 @@ func writtenBy(ret *meta.Return, topic *meta.Topic) *meta.ReturnTopic {
 // openStay returns a mirror's current stay. A new one inherits the recreated topics that have yet to be returned.
 func openStay(image *meta.Image, rec *meta.MirrorRecord) meta.Stay {
 	stay := rec.CurrentStay()
-	if rec.Stay == nil || rec.Stay.StartID == stay.StartID {
+	if rec.Stay == nil || rec.Stay.StartID == stay.StartID || len(stay.Remaining) > 0 {
 		return stay
 	}
 	for _, t := range rec.Stay.Topics {

@@ -51,6 +51,7 @@ const (
 	HaltSettings     = "SETTINGS_CHANGED"    // somebody else has changed a setting at Kafka that the copy needs
 	HaltVaultFull    = "VAULT_FULL"
 	HaltTimeout      = "CUTOVER_TIMEOUT"
+	HaltChange       = "CHANGE_BLOCKED"         // a change here during the copy cannot be carried without the operator
 	HaltStale        = "PLAN_OUTDATED"          // one of the clusters has changed in another way since the plan was made
 	HaltMigrated     = "PLANNED_BEFORE_UPGRADE" // an older version began it, so it can only be aborted
 )
@@ -127,6 +128,12 @@ type Return struct {
 	// Deletions is empty without CarryChanges.
 	Deletions Deletions `json:"deletions,omitzero"`
 
+	// Users is empty without CarryChanges.
+	Users Users `json:"users,omitzero" level:"13"`
+
+	// Following is nil if the plan cannot be amended, because it was made below level 13.
+	Following *Following `json:"following,omitempty" level:"13"`
+
 	// Defaults are the broker configs that CarryChanges sets on all brokers once Kafka is the primary, sorted.
 	Defaults []ReturnSetting `json:"defaults,omitempty"`
 
@@ -198,6 +205,10 @@ type ReturnTopic struct {
 	FailedOver int32 `json:"failedOver,omitempty" level:"13"`
 	// OriginalTail is set if an appended topic's tail is known to have no output of an exactly-once application.
 	OriginalTail bool `json:"originalTail,omitempty" level:"13"`
+	// Basis is a digest of the partition count and the settings here for which the topic was planned.
+	Basis string `json:"basis,omitempty" level:"13"`
+	// ReplacesMirrored is set if a rebuild deletes the topic that the local one was mirrored from.
+	ReplacesMirrored bool `json:"replacesMirrored,omitempty" level:"13"`
 	// Unpurged is set if the topic is named like a repartition topic of Kafka Streams, but no client has purged it here.
 	Unpurged bool `json:"unpurged,omitempty"`
 	ClientTopic
@@ -301,6 +312,7 @@ func (r *Return) Clone() *Return {
 	next := *r
 	next.Topics, next.Notes = slices.Clone(r.Topics), slices.Clone(r.Notes)
 	next.Findings = slices.Clone(r.Findings)
+	detach(&next.Following)
 	for i := range next.Topics {
 		t := &next.Topics[i]
 		t.Partitions = slices.Clone(t.Partitions)

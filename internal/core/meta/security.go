@@ -74,9 +74,13 @@ const (
 )
 
 // ScramID names a credential.
-type ScramID struct{ User, Mechanism string }
+type ScramID struct {
+	User      string `json:"user"`
+	Mechanism string `json:"mechanism"`
+}
 
-func compareScramID(a, b ScramID) int {
+// CompareScramIDs orders credentials by user and mechanism.
+func CompareScramIDs(a, b ScramID) int {
 	return cmp.Or(strings.Compare(a.User, b.User), strings.Compare(a.Mechanism, b.Mechanism))
 }
 
@@ -94,6 +98,9 @@ type ScramRecord struct {
 	Mirror string `json:"mirror,omitempty"`
 	// Origin is set once a mirror has found the user of a credential that was made here at its source.
 	Origin *ScramOrigin `json:"origin,omitempty" level:"13"`
+	// SaltedPassword is what Kafka needs to set the credential, and is enough to authenticate. It is kept only for a
+	// password that was set during a stay, and only until a return.
+	SaltedPassword []byte `json:"saltedPassword,omitempty" level:"13"`
 }
 
 // ScramOrigin names the credentials of a source that one here stands for. It is revoked with them.
@@ -200,7 +207,7 @@ type security struct {
 func emptySecurity() security {
 	return security{
 		acls: newTree[string, *ACL](strings.Compare), bindings: newTree[acl.Binding, *ACL](acl.Compare),
-		scram: newTree[ScramID, *Scram](compareScramID),
+		scram: newTree[ScramID, *Scram](CompareScramIDs),
 	}
 }
 

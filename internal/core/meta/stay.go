@@ -26,6 +26,15 @@ type Stay struct {
 	Defaults []string `json:"defaults,omitempty"`
 	// GroupConfigs are the configs of groups that have been set or removed.
 	GroupConfigs []GroupKey `json:"groupConfigs,omitempty"`
+	// Users are the SCRAM credentials that have been set or removed.
+	Users []ScramID `json:"users,omitempty" level:"13"`
+	// Shortened are the topics whose retention has been lowered, and Lengthened those of them in which it has been raised since.
+	Shortened  []types.TopicID `json:"shortened,omitempty" level:"13"`
+	Lengthened []types.TopicID `json:"lengthened,omitempty" level:"13"`
+	// Repeats counts the deletions of offsets during a return that Offsets had listed already.
+	Repeats int `json:"repeats,omitempty" level:"13"`
+	// Remaining are the topics that the last return has left here. The stay continues while one of them is writable.
+	Remaining []types.TopicID `json:"remaining,omitempty" level:"13"`
 	// Incomplete is set once a list has had no room for an entry.
 	Incomplete bool `json:"incomplete,omitempty"`
 }
@@ -79,12 +88,37 @@ func (d Deletions) HasTopic(name string) bool {
 	return slices.ContainsFunc(d.Topics, func(t DeletedTopic) bool { return t.Name == name })
 }
 
-// CurrentStay returns the changes since the mirror's last failover. It is empty once the mirror has been started again.
+// CurrentStay returns the changes since the mirror's last failover. It is empty once the mirror has been started again,
+// unless a return of only some topics has done that.
 func (r *MirrorRecord) CurrentStay() Stay {
-	if r.Stay == nil || r.Stay.StartID != r.StartID {
+	if r.Stay == nil || r.Stay.StartID != r.StartID && len(r.Stay.Remaining) == 0 {
 		return Stay{StartID: r.StartID}
 	}
-	return *r.Stay
+	stay := *r.Stay
+	stay.StartID = r.StartID
+	return stay
+}
+
+// IsBetweenReturns reports whether a return has left some of a mirror's topics here, of which this cluster is still the
+// primary. The changes that are made here then wait for the next return, and the mirror does not undo them.
+func (i *Image) IsBetweenReturns(r *MirrorRecord) bool {
+	return r.Stay != nil && slices.ContainsFunc(r.Stay.Remaining, func(id types.TopicID) bool {
+		first, _ := i.Partition(id, 0)
+		return first != nil && first.Writable
+	})
+}
+
+// IsStaying reports whether changes are recorded for a mirror's next return.
+func (i *Image) IsStaying(r *MirrorRecord) bool {
+	return r.Want == WantStopped || i.IsBetweenReturns(r)
+}
+
+// UnreturnedChanges returns the changes that a running mirror must not undo.
+func (i *Image) UnreturnedChanges(mirror string) Stay {
+	if e, exists := i.Mirror(mirror); exists && i.IsBetweenReturns(e.Record) {
+		return e.Record.CurrentStay()
+	}
+	return Stay{}
 }
 
 // HasDeleted reports whether the copy of one of Kafka's topics has been deleted here. That still holds after

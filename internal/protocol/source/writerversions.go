@@ -21,7 +21,7 @@ var writerVersions = map[kmsg.Key]versionRange{
 
 	kmsg.DeleteRecords: {1, 2}, kmsg.CreatePartitions: {1, 3}, kmsg.DescribeCluster: {0, 0},
 	kmsg.DescribeConfigs: {2, 4}, kmsg.IncrementalAlterConfigs: {0, 1}, kmsg.AlterClientQuotas: {0, 1},
-	kmsg.DescribeACLs: {1, 2}, kmsg.CreateACLs: {1, 2}, kmsg.DeleteACLs: {1, 2},
+	kmsg.DescribeACLs: {1, 2}, kmsg.CreateACLs: {1, 2}, kmsg.DeleteACLs: {1, 2}, kmsg.AlterUserSCRAMCredentials: {0, 0},
 	kmsg.AlterPartitionAssignments: {0, 1}, kmsg.ListPartitionReassignments: {0, 0}, kmsg.ElectLeaders: {1, 2},
 
 	kmsg.FindCoordinator: {2, 3}, kmsg.InitProducerID: {1, 4}, kmsg.AddPartitionsToTxn: {1, 3}, kmsg.EndTxn: {1, 3},
@@ -70,6 +70,7 @@ const (
 	RemovesMembers     Capability = "remove group members"
 	ChangesACLs        Capability = "change ACLs"
 	ChangesQuotas      Capability = "change quotas"
+	ChangesUsers       Capability = "change SCRAM credentials"
 	ElectsLeaders      Capability = "elect leaders"
 	EnforcesACLRanges  Capability = "enforce ACLs for address ranges"
 )
@@ -108,6 +109,7 @@ var capabilityAPIs = map[Capability][]kmsg.Key{
 	RemovesMembers:  {kmsg.DescribeGroups, kmsg.LeaveGroup},
 	ChangesACLs:     {kmsg.DescribeACLs, kmsg.CreateACLs, kmsg.DeleteACLs},
 	ChangesQuotas:   {kmsg.AlterClientQuotas},
+	ChangesUsers:    {kmsg.AlterUserSCRAMCredentials},
 	ElectsLeaders:   {kmsg.AlterPartitionAssignments, kmsg.ListPartitionReassignments, kmsg.ElectLeaders},
 }
 

@@ -187,28 +187,35 @@ func (b *node) produceAt(topic, value string, at time.Time) {
 	check(b.t, b.client.ProduceSync(b.t.Context(), record).FirstErr())
 }
 
-func TestWhatAShorterRetentionHasDeletedStaysAtKafka(t *testing.T) {
-	inBubble(t, layout{here: map[string]string{"log.retention.check.interval.ms": "1000"}}, func(t *testing.T, p *pair) {
-		p.kafka.createTopic("orders", 1, nil)
-		p.kafka.produce("orders", "a", "b")
-		p.startMirror("orders")
-		p.failOver()
-		p.here.setDefault("log.retention.ms", "1")
-		await(t, "retention empties the topic", func() bool {
-			starts, err := p.here.admin.ListStartOffsets(t.Context(), "orders")
-			return err == nil && starts["orders"][0].Offset == 2
+func TestWhatAShorterRetentionHasDeletedGoesAtKafkaToo(t *testing.T) {
+	t.Parallel()
+	for name, setRetention := range map[string]func(*node, string){
+		"of the topic":   func(b *node, value string) { b.setTopicConfig("orders", "retention.ms", value) },
+		"of the brokers": func(b *node, value string) { b.setDefault("log.retention.ms", value) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, layout{here: map[string]string{"log.retention.check.interval.ms": "1000"}}, func(t *testing.T, p *pair) {
+				p.kafka.createTopic("orders", 1, nil)
+				p.kafka.produce("orders", "a", "b")
+				p.startMirror("orders")
+				p.failOver()
+				setRetention(p.here, "1")
+				await(t, "retention empties the topic", func() bool {
+					starts, err := p.here.admin.ListStartOffsets(t.Context(), "orders")
+					return err == nil && starts["orders"][0].Offset == 2
+				})
+				setRetention(p.here, day)
+				p.here.produce("orders", "c")
+				p.startReturn(status.ReturnRequest{})
+				p.awaitEnd(meta.ReturnDone, "")
+				p.kafka.wantRecords("orders", "c")
+			})
 		})
-		p.here.setDefault("log.retention.ms", year)
-		p.here.produce("orders", "c")
-		wantText(t, p.preview(withChanges).Message, "Kafka keeps records below this cluster's log start")
-		p.startReturn(withChanges)
-		p.awaitEnd(meta.ReturnDone, "")
-		p.kafka.wantRecords("orders", "a", "b", "c")
-	})
+	}
 }
 
 func TestOnlyWhatWasRequestedIsDeletedAtKafka(t *testing.T) {
-	inBubble(t, layout{here: map[string]string{"log.retention.check.interval.ms": "1000"}}, func(t *testing.T, p *pair) {
+	inBubble(t, layout{}, func(t *testing.T, p *pair) {
 		p.kafka.createTopic("orders", 1, nil)
 		p.kafka.produce("orders", "a", "b", "c")
 		p.startMirror("orders")
@@ -216,12 +223,6 @@ func TestOnlyWhatWasRequestedIsDeletedAtKafka(t *testing.T) {
 		p.here.deleteRecords("orders", 1)
 		_, err := p.here.admin.DeleteRecords(t.Context(), kadm.Offsets{"orders": {0: {Topic: "orders", At: 9}}})
 		check(t, err) // the partition rejects it as out of range
-		p.here.setDefault("log.retention.ms", "1")
-		await(t, "retention empties the topic", func() bool {
-			starts, err := p.here.admin.ListStartOffsets(t.Context(), "orders")
-			return err == nil && starts["orders"][0].Offset == 3
-		})
-		p.here.setDefault("log.retention.ms", year)
 		p.startReturn(withChanges)
 		p.awaitEnd(meta.ReturnDone, "")
 		p.kafka.wantRecords("orders", "b", "c")

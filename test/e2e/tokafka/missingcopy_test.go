@@ -47,7 +47,7 @@ func TestNoClientCreatesAReturnedTopicAtTheStandby(t *testing.T) {
 		p.startReturn(allModes)
 		for _, n := range append(p.others, p.here) {
 			await(t, "the copy is deleted", func() bool { return !n.hasTopic("rebuilt") })
-			n.wantNoCreation("rebuilt", kerr.TopicAlreadyExists)
+			n.wantNoCreation("rebuilt", kerr.NotController)
 		}
 		p.endFaults()
 		p.wantReturned()
@@ -61,10 +61,11 @@ func TestNoClientAddsWritablePartitionsBehindTheFenceOfAReturn(t *testing.T) {
 		lost := p.loseKafkaIn(meta.ReturnRestoring)
 		p.startReturn(allModes)
 		lost()
-		p.here.wantNoCreation("new", kerr.PolicyViolation)
+		time.Sleep(3 * time.Minute) // in virtual time; changes wait only while the clients may be about to move
+		p.here.wantNoCreation("new", kerr.NotController)
 		results, err := p.here.admin.CreatePartitions(t.Context(), 1, "continued")
 		check(t, err)
-		if err := results.Error(); !errors.Is(err, kerr.PolicyViolation) {
+		if err := results.Error(); !errors.Is(err, kerr.NotController) {
 			t.Errorf("adding a partition: %v", err)
 		}
 	})

@@ -41,9 +41,10 @@ func (b *node) addUser(name string, mechanisms ...kadm.ScramMechanism) {
 
 func TestANewKafkaNeedsOnlyTheCredentialsThatItAccepts(t *testing.T) {
 	inBubble(t, layout{}, func(t *testing.T, p *pair) {
-		p.loseKafka(map[string]string{"sasl.enabled.mechanisms": meta.ScramSHA512})
 		p.here.addUser("present", kadm.ScramSha256, kadm.ScramSha512)
 		p.here.addUser("missing", kadm.ScramSha256, kadm.ScramSha512)
+		p.loseKafka(map[string]string{"sasl.enabled.mechanisms": meta.ScramSHA512})
+		p.here.addUser("carried", kadm.ScramSha256, kadm.ScramSha512)
 		p.kafka.addUser("present", kadm.ScramSha512)
 		users := p.preview(toNewCluster).Users
 		if len(users) != 1 || users[0].Name != "missing" || !slices.Equal(users[0].Mechanisms, []string{meta.ScramSHA512}) {

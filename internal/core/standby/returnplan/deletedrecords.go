@@ -69,10 +69,21 @@ func (t *TopicDraft) placeDeletedRecords() {
 		return
 	}
 	for n, local := range t.Partitions {
-		if local.DeletedBelow > 0 && t.Target.Failure == nil && (local.WasMirrored || t.Earlier != nil) {
-			t.repeatDeletion(n, min(local.DeletedBelow, t.Surveys[n].Start))
+		below := min(local.DeletedBelow, t.Surveys[n].Start)
+		if t.wasEmptiedByRetention(n) {
+			below = t.Surveys[n].Start
+		}
+		if (local.DeletedBelow > 0 || below > 0) && t.Target.Failure == nil && (local.WasMirrored || t.Earlier != nil) {
+			t.repeatDeletion(n, below)
 		}
 	}
+}
+
+// wasEmptiedByRetention reports whether a retention that was lowered here has deleted records of a partition, and has been
+// raised again. Kafka never gets that setting, so it has to delete them as if a client had asked for it.
+func (t *TopicDraft) wasEmptiedByRetention(n int) bool {
+	isPurged := txnhistory.IsRepartition(t.Name) // by Streams, at Kafka too
+	return t.WasShortened && !isPurged && !t.HadOwnRetention && t.Surveys[n].Start > t.Partitions[n].StartAtFailover
 }
 
 // hasDeletions reports whether a client has deleted the topic, or records of it, since the failover.
@@ -122,6 +133,39 @@ func (t *TopicDraft) repeatDeletion(n int, below types.Offset) {
 	coversAllOlder := safe >= min(s.Map.Position(s.Start), s.Tail)
 	if planrecord.Deletes(plan.Mode, *placed) && coversAllOlder && !HasTail(s) && placed.ObsoleteTail.IsZero() {
 		placed.ObsoleteTail = plan.KafkaID
+	}
+}
+
+// deleteCopied is repeatDeletion for a topic that is being copied. Kafka has all the deleted records, because a request
+// waits for the copy.
+func (t *TopicDraft) deleteCopied() {
+	if txnhistory.IsRepartition(t.Name) || t.Plan.Renumber || t.Target.Failure != nil {
+		return
+	}
+	canRaise := strings.Contains(t.Target.Configs.Final(writeback.CleanupPolicy), "delete")
+	for n, local := range t.Partitions {
+		placed := &t.Plan.Partitions[n]
+		present := max(placed.Start, placed.Trim, t.Surveys[n].KafkaStart)
+		start, kept := placed.Map.Position(local.DeletedBelow), types.Offset(0)
+		if t.Copying.Mode == meta.ModeAppend && placed.Tail < placed.End { // no deletion drops a tail
+			start, kept = min(start, placed.Tail), max(0, start-placed.End)
+		}
+		if !canRaise {
+			start, kept = present, kept+max(0, start-present)
+		}
+		switch {
+		case start <= present && kept == 0:
+		case !t.Whole.carries(meta.CarryChanges):
+			t.Whole.leave("the deletion of records of %s", t.Name)
+		case start > present:
+			placed.Start = start
+			t.Whole.Draft.Require(t.Name, acl.Delete)
+			fallthrough
+		default:
+			t.keptDeleted += int64(kept)
+		}
+		// A mirror could not continue from the failover point.
+		t.Plan.Recopy = t.Plan.Recopy || local.DeletedBelow > 0 && (local.Failover == nil || local.DeletedBelow > local.Failover.LogEnd)
 	}
 }
 

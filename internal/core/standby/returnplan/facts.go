@@ -23,9 +23,11 @@ type Facts struct {
 	Level int16
 	Nodes int
 	// Early is set if the topics are still mirrored. The plan is then only a preview.
-	Early  bool
-	Mirror Mirror
-	Kafka  Kafka
+	Early bool
+	// Running is set if the plan amends a return in progress.
+	Running *Running `json:",omitempty"`
+	Mirror  Mirror
+	Kafka   Kafka
 	// Topics are the selected ones, sorted.
 	Topics []Topic
 	// Skipped topics cannot be returned by this mirror, and Foreign ones belong to another. Kept ones are unused copies of
@@ -162,6 +164,8 @@ type Topic struct {
 	Original meta.OriginalTopic
 	// HadOwnRetention is set if the standby had its own limits for it, even if they have been changed since.
 	HadOwnRetention bool
+	// WasShortened is set if its retention has been lowered since the failover, and then raised.
+	WasShortened bool `json:",omitempty"`
 	// WasMirrored is set if it was copied from Kafka's present topic, and IsRecreated if that is its predecessor.
 	WasMirrored, IsRecreated bool
 	Partitions               []Partition
@@ -249,6 +253,8 @@ type Changes struct {
 	ACLs, ExcludedACLs []acl.Binding
 	// Quotas have their present values, sorted. A removed one is empty.
 	Quotas []Quota
+	// Users are the credentials that have been set or removed, as far as Kafka may differ.
+	Users meta.Users `json:",omitzero"`
 	// IsIncomplete is set if there were more changes than could be recorded.
 	IsIncomplete bool
 	// SaversNeeded is how many nodes must save what is deleted at Kafka.

@@ -24,6 +24,9 @@ func planOutcome(p *Planning, deleted []meta.RestoredOffset, c carried, ms types
 		at := state.Topics[t.Name]
 		at.Own, at.Defaults = t.Target.Configs.Set, map[string]string{}
 		maps.Copy(at.Defaults, t.Target.Configs.Inherited)
+		if t.Copying != nil {
+			at.Starts, at.Ends = t.spansBeforeCopy()
+		}
 		before.Topics[t.Name] = at
 	}
 	positions := newPositions(p, state, deleted)
@@ -53,6 +56,9 @@ func relateLogs(p *Planning) map[types.TopicPartition]outcome.Log {
 			}
 			if f := s.Forecast; f != nil { // merged batches can compress worse
 				log.Bytes += max(0, f.Work.Bytes-s.Backlog.Bytes)
+			}
+			if t.Copying != nil { // the first plan has found room for it
+				log.Bytes, log.Fillers = 0, 0
 			}
 			if placed.Sparse > 0 { // a filler record takes about a byte
 				log.Bytes, log.Fillers = log.Bytes+log.Fillers, 0

@@ -19,7 +19,8 @@ import (
 
 // Way plans how the records get to Kafka. One value serves one call of Plan, which calls the methods in this order.
 type Way interface {
-	// Place gives a topic its mode, and says at which offsets each partition's records arrive.
+	// Place gives a topic its mode, and says at which offsets each partition's records arrive. A topic that is being
+	// copied continues, and only its new partitions are placed.
 	Place(t *TopicDraft)
 	// Adapt plans that topic's settings, unless its target has a failure, and explains what becomes of it.
 	Adapt(t *TopicDraft, f writeback.Forecast)
@@ -78,7 +79,10 @@ func Plan(f *Facts, r returnapi.ReturnRequest, way Way) Result {
 	switch {
 	case !f.IsReadable():
 		anticipateGrants(p)
-	case p.findTargets():
+	case !p.findTargets():
+	case f.Running != nil:
+		p.amend()
+	default:
 		p.decide()
 	}
 	p.finish()

@@ -126,20 +126,22 @@ func findNeeds(p *Planning) (needs []outcome.Need) {
 		}
 	}
 	f, ret := p.Facts, p.Draft.Return
-	writer, reader, topics := f.Kafka.User, f.Mirror.User, f.Names()
+	writer, reader := f.Kafka.User, f.Mirror.User
+	topics, groups := f.returning()
 	need(writer, acl.Cluster, []string{acl.ClusterName}, acl.Alter, acl.AlterConfigs, acl.ClusterAction)
 	need(writer, acl.Topic, topics, acl.Describe, acl.Read, acl.Write, acl.Delete, acl.DescribeConfigs, acl.AlterConfigs)
-	need(writer, acl.Group, f.Groups.Names, acl.Read)
-	need(writer, acl.Group, f.Groups.Shares, acl.AlterConfigs, acl.DescribeConfigs)
-	need(reader, acl.Group, f.Groups.Shares, acl.DescribeConfigs)
+	need(writer, acl.Group, groups.Names, acl.Read)
+	need(writer, acl.Group, groups.Shares, acl.AlterConfigs, acl.DescribeConfigs)
+	need(reader, acl.Group, groups.Shares, acl.DescribeConfigs)
 	need(writer, acl.TransactionalID, []string{planrecord.TransactionalPrefix}, acl.Write)
 	need(writer, acl.Topic, planrecord.DeletedNames(ret.Deletions.Topics), acl.Describe, acl.Delete)
 	need(writer, acl.Group, planrecord.DeletedGroups(ret.Deletions), acl.Describe, acl.Delete)
 	need(reader, acl.Topic, topics, acl.Describe, acl.Read, acl.DescribeConfigs)
-	need(reader, acl.Group, f.Groups.Names, acl.Describe)
+	need(reader, acl.Group, groups.Names, acl.Describe)
 	need(reader, acl.Cluster, []string{acl.ClusterName}, acl.Describe, acl.DescribeConfigs)
 	for _, b := range ret.ACLs {
-		namesMoved := b.Resource == acl.Topic && planrecord.Has(topics, b.Name) || b.Resource == acl.Group && p.moves(b.Name)
+		namesMoved := b.Resource == acl.Topic && planrecord.Has(topics, b.Name) ||
+			b.Resource == acl.Group && planrecord.Has(groups.Names, b.Name)
 		coversOthers := b.Pattern != acl.Literal || !namesMoved
 		if f.Security.MayAllowEveryone && coversOthers {
 			need(User{Principal: "any other user of Kafka"}, b.Resource, []string{b.Name}, applicationNeeds[b.Resource]...)
@@ -184,10 +186,10 @@ func listDifferences(p *Planning) {
 		list("quotas", f.Security.KafkaQuotas.Unread, f.Security.KafkaQuotas.Failure, differentQuotas)
 	}
 	list("users", f.Security.Users.Unread, f.Security.Users.Failure, func(*Planning) []returnapi.Difference {
-		return f.Security.Users.Items
+		return differentUsers(p)
 	})
 	list("topics", f.OnlyAtKafka.Unread, f.OnlyAtKafka.Failure, differentTopics)
-	p.Shown.Users = f.Security.MissingUsers
+	p.Shown.Users = missingUsers(p)
 	for _, u := range p.Shown.Users {
 		if f.Security.UsesScram && len(u.Mechanisms) > 0 {
 			p.Draft.Notes.AddFor(findings.UsersStay, u.Name)

@@ -24,6 +24,8 @@ type TopicDraft struct {
 	// At is Kafka's topic, and Earlier what an aborted return has written to it. Either may be nil.
 	At      *KafkaTopic
 	Earlier *meta.ReturnTopic
+	// Copying is the plan under which the return in progress is writing the topic, or nil.
+	Copying *meta.ReturnTopic
 	// Readers has the offsets of the moving groups, by group.
 	Readers map[string][]planrecord.Position
 
@@ -55,7 +57,7 @@ func (p *Planning) findTargets() bool {
 		}
 		p.Topics = append(p.Topics, &TopicDraft{
 			Topic: local, Whole: p, Target: target, Surveys: slices.Clone(target.Surveys),
-			At: f.Kafka.Topics[local.Name], Earlier: f.WrittenEarlier(local.Name),
+			At: f.Kafka.Topics[local.Name], Earlier: f.WrittenEarlier(local.Name), Copying: f.Copying(local.Name),
 			Plan: &ret.Topics[i], Shown: &p.Shown.Topics[i], Readers: map[string][]planrecord.Position{},
 		})
 	}
@@ -93,10 +95,15 @@ func planTopics(p *Planning) {
 	truncation := newTruncation(p)
 	for _, t := range p.Topics {
 		t.checkTarget()
-		truncation.checkReplicas(t)
-		p.way.Place(t)
-		t.placeDeletedRecords()
-		truncation.place(t)
+		if t.Copying == nil {
+			truncation.checkReplicas(t)
+			p.way.Place(t)
+			t.placeDeletedRecords()
+			truncation.place(t)
+		} else {
+			p.way.Place(t)
+			t.deleteCopied()
+		}
 		if t.isRecreatedAtKafka() {
 			t.Add(noteRecreatedAtKafka)
 		}

@@ -139,6 +139,9 @@ func PlanID(r *meta.Return) string {
 	if !r.Deletions.IsEmpty() {
 		fmt.Fprintf(h, "%#v\n", r.Deletions)
 	}
+	if !r.Users.IsEmpty() {
+		fmt.Fprintf(h, "%#v\n", r.Users)
+	}
 	if len(r.Defaults) > 0 {
 		fmt.Fprintf(h, "%#v\n", r.Defaults)
 	}
@@ -181,6 +184,9 @@ func Written(last *meta.Return) []meta.ReturnTopic {
 	list := slices.DeleteFunc(slices.Clone(last.Earlier), func(t meta.ReturnTopic) bool { return last.Topic(t.Name) != nil })
 	if last.Phase == meta.ReturnAborted {
 		for _, t := range last.Topics {
+			if !last.HasPrepared(t.Name) {
+				continue
+			}
 			t.Settings, t.Partitions = nil, slices.Clone(t.Partitions)
 			for n := 0; n < len(t.Partitions) && last.Fillers == FillersRemoved; n++ {
 				t.Partitions[n].Sparse = 0

@@ -118,9 +118,11 @@ func (syncer *Syncer) compareACLs(image *meta.Image, f mirrorconfig.ACLFilter, l
 			want[b] = true
 		}
 	}
+	unreturned := image.UnreturnedChanges(syncer.link.Name).ACLs
 	for b := range want {
 		e, ok := image.ACLs().Entry(b)
 		switch {
+		case !ok && slices.Contains(unreturned, b): // the next return removes it at the source
 		case !ok || e.Record == nil:
 			d.add = append(d.add, b)
 			d.copied++

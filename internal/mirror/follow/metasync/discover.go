@@ -192,6 +192,7 @@ func (syncer *Syncer) takeTopics(ctx context.Context, m *source.Metadata) []stri
 	var found, fresh []*source.Topic
 	var missing, left []string
 	image := syncer.link.Node.Image()
+	deleted := image.UnreturnedChanges(syncer.link.Name).Topics
 	for i := range m.Topics {
 		t := &m.Topics[i]
 		if t.Code != 0 || t.Internal || !f.Topic(t.Name) || len(t.Partitions) == 0 {
@@ -200,6 +201,9 @@ func (syncer *Syncer) takeTopics(ctx context.Context, m *source.Metadata) []stri
 		_, here := image.TopicByName(t.Name)
 		if e, ok := image.Mirror(syncer.link.Name); ok && e.Record.IsRestoring(t.Name) && (!here || e.Record.SourceRestore.ToSource.Changed) {
 			continue // its log start and settings are temporary
+		}
+		if !here && slices.ContainsFunc(deleted, func(d meta.DeletedTopic) bool { return d.KafkaID == t.ID }) {
+			continue // the next return deletes it at the source
 		}
 		if !here && f.LeavesOut(m, t.Name) {
 			left = append(left, t.Name)

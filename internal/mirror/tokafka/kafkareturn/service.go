@@ -148,6 +148,7 @@ func (svc *Service) resume(ctx context.Context, rec *meta.MirrorRecord, r status
 			running.CancelHandover(ret)
 		}
 		ret.Topics = asclient.AllowExpiry(ret.Topics, r.AllowExpiry)
+		planning.AddChoices(ret, r)
 		return planning.CheckResume(now, r)
 	}, err
 }

@@ -132,7 +132,7 @@ func (svc *Service) drive(ctx context.Context, e *meta.Mirror) {
 		sourcerestore.Drive(ctx, op, svc.history)
 		return
 	}
-	here := driving.Cluster{Peers: svc.peers, Routes: svc.routes, Tails: svc.recovery.TailsToDeliver}
+	here := driving.Cluster{Peers: svc.peers, Routes: svc.routes, Tails: svc.recovery.TailsToDeliver, Amend: svc.plans.Amend}
 	driving.Drive(ctx, op, asclient.NewReturn(op, svc.failback), here)
 }
 

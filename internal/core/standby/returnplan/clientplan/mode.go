@@ -16,9 +16,49 @@ import (
 
 // Place implements returnplan.Way.
 func (w *way) Place(t *returnplan.TopicDraft) {
+	if t.Copying != nil {
+		placeAdded(t)
+		return
+	}
 	t.Plan.Mode = chooseMode(t)
 	w.chooseNumbering(t)
 	place(t)
+}
+
+// placeAdded keeps the partitions of a topic that is being copied, and places those that have been added since.
+func placeAdded(t *returnplan.TopicDraft) {
+	plan := t.Plan
+	plan.Mode, plan.KafkaID, plan.Renumber = meta.ModeContinue, t.Copying.KafkaID, t.Copying.Renumber
+	plan.Partitions = slices.Clone(t.Copying.Partitions)
+	forecastWithoutFillers(t)
+	if t.At == nil || t.At.ID != plan.KafkaID {
+		t.Add(returnplan.Blocker("replaced", "Abort the return, because somebody has deleted at Kafka"))
+	} else if t.At.Partitions < len(t.Surveys) {
+		t.Whole.Draft.Require(t.Name, acl.Alter)
+	}
+	for n := len(plan.Partitions); n < len(t.Surveys); n++ {
+		placed, _ := writeback.Place(plan.Mode, t.Surveys[n])
+		if plan.Renumber {
+			placed, _ = writeback.PlaceRenumbered(plan, t.Surveys[n], nil, n)
+		}
+		plan.Partitions = append(plan.Partitions, placed)
+		if returnplan.HasTail(t.Surveys[n]) {
+			t.Add(returnplan.Blocker("choose-mode", "Kafka has records of its own in partitions that were added here. "+
+				"Abort the return, and choose --append or --rebuild for"))
+		}
+	}
+}
+
+// forecastWithoutFillers corrects the forecasts of a topic that is renumbered.
+func forecastWithoutFillers(t *returnplan.TopicDraft) {
+	for n, s := range t.Surveys {
+		if t.Plan.Renumber && s.Forecast != nil {
+			dense := *s.Forecast
+			dense.Bytes -= dense.Fillers
+			dense.Fillers = 0
+			t.Surveys[n].Forecast = &dense
+		}
+	}
 }
 
 // chooseMode returns the topic's mode. It returns none, and blocks, if the operator has to choose.
@@ -57,14 +97,7 @@ func chooseMode(t *returnplan.TopicDraft) string {
 func (w *way) chooseNumbering(t *returnplan.TopicDraft) {
 	plan, earlier := t.Plan, t.Earlier
 	plan.Renumber = planrecord.Covers(t.Whole.Request.Renumber, t.Name)
-	for n, s := range t.Surveys {
-		if plan.Renumber && s.Forecast != nil {
-			dense := *s.Forecast
-			dense.Bytes -= dense.Fillers
-			dense.Fillers = 0
-			t.Surveys[n].Forecast = &dense
-		}
-	}
+	forecastWithoutFillers(t)
 	if plan.Recreates() || earlier == nil || !earlier.Renumber {
 		return
 	}

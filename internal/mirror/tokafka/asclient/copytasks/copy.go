@@ -42,6 +42,7 @@ const attemptMs = 250
 type copies struct {
 	env *host.Env
 
+	topics                map[types.TopicPartition]types.TopicID
 	exactID, renumberedID string
 	fillers               string
 	exact                 map[types.TopicPartition]*logcopy.Copy
@@ -60,12 +61,27 @@ func (s *copies) Open(ret *meta.Return, parts []tasks.Part) error {
 		s.fillers = ret.Fillers
 		maps.DeleteFunc(s.exact, func(_ types.TopicPartition, c *logcopy.Copy) bool { return c.Plan.Sparse > 0 })
 	}
+	s.forgetRecreated(parts)
 	for _, p := range parts {
 		if s.exact[p.TopicPartition] == nil {
 			s.exact[p.TopicPartition] = newCopy(s.env, ret, p)
 		}
 	}
 	return s.openRenumbered(ret, parts)
+}
+
+// forgetRecreated drops the positions in topics that have been deleted and created again here during the return.
+func (s *copies) forgetRecreated(parts []tasks.Part) {
+	if s.topics == nil {
+		s.topics = map[types.TopicPartition]types.TopicID{}
+	}
+	for _, p := range parts {
+		if s.topics[p.TopicPartition] != p.ID {
+			s.topics[p.TopicPartition] = p.ID
+			delete(s.exact, p.TopicPartition)
+			delete(s.renumbered, p.TopicPartition)
+		}
+	}
 }
 
 // copyVisit is a visit that writes to Kafka.

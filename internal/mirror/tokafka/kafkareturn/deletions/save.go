@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"strings"
 
@@ -69,6 +70,7 @@ func tails(rec *meta.MirrorRecord, ret *meta.Return) (parts []tasks.Part) {
 			continue
 		}
 		for n, end := range deletedEnds(ret, t) {
+			end = min(end, copyBegin(ret, t.KafkaID, n))
 			parts = append(parts, tasks.Part{
 				TopicPartition: types.TopicPartition{Topic: t.Name, Partition: int32(n)}, ID: t.KafkaID,
 				Ranges:     []writeback.Range{{To: end}},
@@ -77,6 +79,16 @@ func tails(rec *meta.MirrorRecord, ret *meta.Return) (parts []tasks.Part) {
 		}
 	}
 	return parts
+}
+
+// copyBegin returns the offset from which a topic that was deleted here during the copy has only that copy at Kafka.
+func copyBegin(ret *meta.Return, kafkaID types.TopicID, partition int) types.Offset {
+	for _, t := range ret.Earlier {
+		if t.KafkaID == kafkaID && partition < len(t.Partitions) && ret.Following != nil && ret.Following.Amendment.Phase != "" {
+			return t.Partitions[partition].Begin
+		}
+	}
+	return math.MaxInt64
 }
 
 // deletedEnds returns the log ends of a topic at Kafka, if a return deletes it or rebuilds it as its successor.

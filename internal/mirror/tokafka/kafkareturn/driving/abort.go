@@ -30,7 +30,7 @@ func (d *returnDriver) abort(ctx context.Context, restored bool) error {
 // revertAccess comes first in an abort, because carried ACLs and quotas may deny or throttle the other steps.
 func (d *returnDriver) revertAccess(ctx context.Context) error {
 	return errors.Join(
-		kafkaaccess.RevertACLs(ctx, d.Kafka, d.Ret.ACLs),
+		kafkaaccess.RevertACLs(ctx, d.Kafka, slices.Concat(d.Ret.ACLs, d.pendingAmendment().Revoked)),
 		kafkaaccess.RevertQuotas(ctx, d.Kafka, d.Ret.Quotas),
 		kafkaaccess.RevertGroupSettings(ctx, d.Kafka, d.Ret.GroupSettings),
 	)
@@ -58,6 +58,9 @@ func (d *returnDriver) abortAtKafka(ctx context.Context, restored bool) error {
 		if err := d.revertAccess(ctx); err != nil {
 			return err
 		}
+	}
+	if unprepared := d.pendingAmendment().Added; len(unprepared) > 0 && !restored {
+		return d.withdraw(ctx, unprepared) // the next driver continues
 	}
 	undone, err := d.way.Abort(ctx, restored, d.undoCutover)
 	if err != nil {

@@ -7,6 +7,7 @@ import (
 	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/standby/returnplan/findings"
 	"tidemark/internal/core/standby/sourceloss"
+	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
 )
 
@@ -30,4 +31,19 @@ func (d *returnDriver) recordLeftBehind(r *meta.Return, groups []string) {
 	if len(left) > 0 {
 		findings.Record(r, findings.LeftBehind, left...)
 	}
+}
+
+// remainingTopics returns the topics that a later return has to take, for which the stay continues.
+func (d *returnDriver) remainingTopics() (ids []types.TopicID) {
+	image := d.Env.Node.Image()
+	if d.Ret.Following == nil || !image.IsStaying(d.Mirror) {
+		return nil
+	}
+	writable, _, _ := localstate.Returnable(image, d.Mirror) // the plan has parsed the same filter
+	for _, name := range writable {
+		if t, _ := image.TopicByName(name); d.Ret.Topic(name) == nil && !sourceloss.WasKeptTopic(image, d.Mirror, name) {
+			ids = append(ids, t.ID)
+		}
+	}
+	return ids
 }

@@ -1,6 +1,7 @@
 package driving
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -8,6 +9,7 @@ import (
 	"strings"
 
 	"tidemark/internal/config"
+	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/outcome"
 	"tidemark/internal/core/standby/returnplan/findings"
@@ -15,6 +17,7 @@ import (
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/role/aclfence"
+	"tidemark/internal/mirror/tokafka/kafkaaccess"
 	"tidemark/internal/mirror/tokafka/kafkareturn/deletions"
 )
 
@@ -27,8 +30,15 @@ func (d *returnDriver) reopenKafka(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	unset, err := d.setUsers(ctx)
+	if err != nil {
+		return err
+	}
 	undeleted, err := d.applyDeletions(ctx)
 	if err != nil {
+		return err
+	}
+	if err := d.forgetPasswords(ctx); err != nil {
 		return err
 	}
 	if err := aclfence.Remove(ctx, d.Kafka, d.SourceFence()); err != nil {
@@ -39,9 +49,10 @@ func (d *returnDriver) reopenKafka(ctx context.Context) error {
 		writeback.Advance(rec.Return, writeback.PhaseDone)
 		rec.Return.OpenedAt = d.Env.Node.Now()
 		noteMove(rec.Return, moved)
-		if len(undeleted) > 0 {
-			findings.Record(rec.Return, findings.LeftBehind, undeleted...)
+		if left := slices.Concat(unset, undeleted); len(left) > 0 {
+			findings.Record(rec.Return, findings.LeftBehind, left...)
 		}
+		rec.Stay = control.StayAfterReturn(rec, d.remainingTopics())
 		if carried {
 			for i, t := range rec.Return.Topics {
 				rec.Return.Topics[i].Settings = planrecord.LeftToDefaults(t)
@@ -83,7 +94,9 @@ func staleConnection(node *config.Broker, old, changed *meta.MirrorRecord) strin
 // applyDeletions deletes at Kafka what was deleted here, and says what it leaves. It runs once the return can no
 // longer be aborted.
 func (d *returnDriver) applyDeletions(ctx context.Context) (left []string, err error) {
+	unremoved := kafkaaccess.RemoveUsers(ctx, d.Kafka, d.Ret.Users.Removed)
 	left, err = deletions.Apply(ctx, d.Kafka, d.Ret)
+	err = cmp.Or(unremoved, err)
 	switch {
 	case err == nil:
 		return left, nil

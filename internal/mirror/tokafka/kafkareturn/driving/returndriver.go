@@ -33,15 +33,17 @@ type returnDriver struct {
 	roundBegan types.Millis
 	removed    removals
 	rollCall   rollCall
+	began      types.Millis
+	watch      *changeWatch // of the running step
 }
 
 func (d *returnDriver) steps() map[meta.ReturnPhase]running.Step {
 	return map[meta.ReturnPhase]running.Step{
-		meta.ReturnSaving:    d.rehearseAndSave,
-		meta.ReturnPreparing: func(ctx context.Context) error { return d.PrepareKafka(ctx, d.way.Prepare) },
-		meta.ReturnCopying:   func(ctx context.Context) error { return d.way.Guard(ctx, d.copy) },
-		meta.ReturnVerifying: func(ctx context.Context) error { return d.way.Guard(ctx, d.follow) },
-		meta.ReturnDraining:  d.cutOver,
+		meta.ReturnSaving:    d.withoutGone(d.rehearseAndSave),
+		meta.ReturnPreparing: d.prepare,
+		meta.ReturnCopying:   d.amended(func(ctx context.Context) error { return d.way.Guard(ctx, d.copy) }),
+		meta.ReturnVerifying: d.amended(func(ctx context.Context) error { return d.way.Guard(ctx, d.follow) }),
+		meta.ReturnDraining:  d.ifUnchanged(d.cutOver),
 		meta.ReturnRestoring: d.reopenKafka,
 		meta.ReturnMirroring: d.AfterCheck(d.checkOutcome, d.becomeStandby),
 	}
@@ -50,7 +52,7 @@ func (d *returnDriver) steps() map[meta.ReturnPhase]running.Step {
 // Drive repeats the phase of a return until it succeeds, halts or is replaced. A repeated roll call has to wait for further
 // sessions to end, so it gets more time.
 func Drive(ctx context.Context, op *running.Operation, way Way, here Cluster) {
-	d := &returnDriver{Operation: op, Cluster: here, way: way}
+	d := &returnDriver{Operation: op, Cluster: here, way: way, began: op.Env.Node.Now()}
 	for d.driveWithinLimit(ctx) {
 		host.Sleep(ctx, halts.RetryPause) // as between any two attempts
 	}
@@ -120,6 +122,8 @@ func (d *returnDriver) rehearseAndSave(ctx context.Context) error {
 	return d.save(ctx)
 }
 
+func (d *returnDriver) prepare(ctx context.Context) error { return d.PrepareKafka(ctx, d.way.Prepare) }
+
 func (d *returnDriver) copy(ctx context.Context) error {
 	if d.needsDelivery() {
 		return d.deliver(ctx)
@@ -187,6 +191,9 @@ func (d *returnDriver) nextStep(ctx context.Context) (next running.Change, err e
 	if err = cmp.Or(d.CheckTopics(), err); err != nil {
 		return nil, err
 	}
+	if hold, isAwaited := d.awaitAmendment(groups); isAwaited {
+		return hold, nil
+	}
 	waiting := groups.Idle()
 	if d.Ret.MoveClients && !d.Ret.CopyOnly {
 		next, err = d.handOver(ctx, groups)
@@ -205,7 +212,7 @@ func (d *returnDriver) nextStep(ctx context.Context) (next running.Change, err e
 	}
 	d.Progress.Wait(waiting, true)
 	if waiting != nil || d.Ret.CopyOnly {
-		return nil, nil
+		return d.releaseChanges(), nil
 	}
 	next, err = refreshGroupSettings(ctx, d.Kafka, d.Env.Node.Image(), d.Mirror, groups)
 	if next != nil || err != nil {

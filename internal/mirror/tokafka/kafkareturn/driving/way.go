@@ -42,6 +42,7 @@ type Cluster struct {
 	Peers  *peer.Router
 	Routes Routes
 	Tails  Tails
+	Amend  Amend
 }
 
 // Routes moves the broker addresses that clients use. Without a hook it does nothing.

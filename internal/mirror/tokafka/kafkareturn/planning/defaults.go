@@ -18,6 +18,19 @@ import (
 	"tidemark/internal/protocol/source"
 )
 
+// plannedDefaults is findDefaults for the topics that are being planned. Each topic's settings depend on the defaults, so an
+// amendment keeps those of the stored plan unless it covers all topics.
+func (tg *targets) plannedDefaults(ctx context.Context) (list []returnplan.Default, err error) {
+	isLeftOut := func(t meta.ReturnTopic) bool { return !planrecord.Has(tg.topics, t.Name) }
+	if !slices.ContainsFunc(tg.ret.Topics, isLeftOut) {
+		return tg.findDefaults(ctx, tg.topics)
+	}
+	for _, s := range tg.ret.Defaults {
+		list = append(list, returnplan.Default{Setting: s, TopicKey: config.TopicKeyOf(s.Key)})
+	}
+	return list, nil
+}
+
 // findDefaults returns the broker defaults that apply here and that one of Kafka's brokers lacks, sorted.
 func (tg *targets) findDefaults(ctx context.Context, topics []string) (list []returnplan.Default, err error) {
 	wanted, lost := tg.changedDefaults(), tg.lostDefaults()

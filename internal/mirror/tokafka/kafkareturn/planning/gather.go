@@ -133,13 +133,18 @@ func (g *gatherer) selectTopics(context.Context) error {
 		return fmt.Errorf("mirror %s has no topic that is writable here: %w; this command applies after a failover",
 			g.rec.Name, status.ErrState)
 	}
-	// An aborted return counts only for the topics that have not been failed over again since.
-	f.Mirror.Earlier = slices.DeleteFunc(slices.Clone(writeback.Written(g.rec.Return)), func(t meta.ReturnTopic) bool {
+	f.Mirror.Earlier = g.earlier(writeback.Written(g.rec.Return))
+	return nil
+}
+
+// earlier sorts the topics that aborted returns have written, without those that have been failed over again since.
+func (g *gatherer) earlier(written []meta.ReturnTopic) []meta.ReturnTopic {
+	topics := slices.DeleteFunc(slices.Clone(written), func(t meta.ReturnTopic) bool {
 		first, _ := g.image.Partition(t.ID, 0)
 		return first == nil || t.Promotions != len(first.Promotions)
 	})
-	slices.SortFunc(f.Mirror.Earlier, func(a, b meta.ReturnTopic) int { return cmp.Compare(a.Name, b.Name) })
-	return nil
+	slices.SortFunc(topics, func(a, b meta.ReturnTopic) int { return cmp.Compare(a.Name, b.Name) })
+	return topics
 }
 
 // identifyKafka makes sure that all further requests go to the same cluster.
@@ -313,7 +318,7 @@ func (g *gatherer) readTopics(ctx context.Context) (err error) {
 		err = g.targets.read(ctx, g.topics)
 	}
 	if err == nil && len(g.request.Topics) == 0 && !g.facts.Early { // otherwise Kafka's other topics are not saved yet
-		g.facts.Defaults, err = g.targets.findDefaults(ctx, g.topics)
+		g.facts.Defaults, err = g.targets.plannedDefaults(ctx)
 	}
 	if err != nil {
 		return err
@@ -337,6 +342,12 @@ func (g *gatherer) describeTopic(name string) returnplan.Topic {
 			policy.IsStandbyLimit(writeback.RetentionBytes, local.Record),
 		WasMirrored: isAtSource && host.IsSourceOfAll(g.image, local.ID, at.ID),
 	}
+	if plan := g.facts.Copying(name); plan != nil && plan.Recreates() {
+		t.WasMirrored = plan.ReplacesMirrored
+	}
+	t.WasShortened = slices.ContainsFunc(g.rec.CurrentStay().Lengthened, func(id types.TopicID) bool {
+		return id == local.ID || id.IsZero() && local.Record.Configs[writeback.RetentionMs] == "" // it has the brokers' default
+	})
 	for n := range local.Record.Partitions {
 		rec, _ := g.image.Partition(local.ID, n)
 		if n == 0 {

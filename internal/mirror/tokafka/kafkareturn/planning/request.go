@@ -12,12 +12,16 @@ import (
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/status"
+	"tidemark/internal/mirror/tokafka/kafkareturn/following"
 	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
 )
 
 // CheckResume rejects a request for something other than the return in progress.
 func CheckResume(rec *meta.MirrorRecord, r status.ReturnRequest) error {
 	ret := rec.Return
+	if ret.Following != nil {
+		r = withoutUnplanned(ret, r)
+	}
 	differs := func(topics []string, mode string) bool {
 		return slices.ContainsFunc(topics, func(name string) bool {
 			t := ret.Topic(name)
@@ -34,6 +38,20 @@ func CheckResume(rec *meta.MirrorRecord, r status.ReturnRequest) error {
 		return fmt.Errorf("mirror %s: the options differ from those of plan %s: %w; leave them out to resume that return, or end it with --abort", rec.Name, ret.Plan, status.ErrState)
 	}
 	return checkNumbers(r)
+}
+
+// withoutUnplanned leaves out a request's choices for topics that are not in the plan. They may have been deleted here since,
+// or be new.
+func withoutUnplanned(ret *meta.Return, r status.ReturnRequest) status.ReturnRequest {
+	isUnplanned := func(name string) bool {
+		return name != planrecord.AllTopics && ret.Topic(name) == nil && following.Selects(ret, name)
+	}
+	for _, list := range []*[]string{&r.Topics, &r.Append, &r.Rebuild, &r.Renumber, &r.AllowExpiry} {
+		if list != &r.Topics || len(ret.Following.Topics) > 0 {
+			*list = slices.DeleteFunc(slices.Clone(*list), isUnplanned)
+		}
+	}
+	return r
 }
 
 // rulesOutPartOf reports whether a request turns off a default that a return applies.

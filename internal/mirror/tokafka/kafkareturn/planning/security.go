@@ -63,6 +63,10 @@ func (g *gatherer) readSecurity(ctx context.Context) error {
 	security.Users = listed(g.mirror, g.kafka, func(kafka source.Writer) ([]status.Difference, error) {
 		return g.compareUsers(ctx, kafka)
 	})
+	if security.Users.Unread && security.Users.Failure.Is(errcode.ClusterAuthorizationFailed) { // they all count as different
+		always := func(meta.ScramID) bool { return true }
+		changes.Users = g.changedUsers(always, always)
+	}
 	return ctx.Err()
 }
 
@@ -113,6 +117,9 @@ func (g *gatherer) compareUsers(ctx context.Context, kafka source.Writer) ([]sta
 	}
 	enabled := enabledMechanisms(ctx, kafka)
 	g.facts.Security.UsesScram = len(users)+len(enabled) > 0
+	g.facts.Changes.Users = g.changedUsers(func(id meta.ScramID) bool { return credentials[id] }, func(id meta.ScramID) bool {
+		return credentials[id] || enabled[id.Mechanism] || len(enabled) == 0 && len(users) > 0
+	})
 	missing := map[string][]string{}
 	for e := range g.image.Scrams() {
 		if !atKafka[e.ID.User] && isNodesOwn(g.env.Config, e.ID) {

@@ -106,6 +106,7 @@ func (svc *Service) plan(
 		ret := result.Return
 		ret.ID, ret.Restore = g.ret.ID, g.ret.Restore
 		ret.Bootstrap, ret.ClientConfig, ret.MirrorConfig = g.ret.Bootstrap, g.ret.ClientConfig, g.ret.MirrorConfig
+		g.stamp(result)
 	}
 	return series, nil
 }
@@ -114,15 +115,20 @@ func (g *gatherer) planSeries(ctx context.Context, r status.ReturnRequest, impro
 	if err := g.gather(ctx); err != nil {
 		return nil, err
 	}
-	plan := returnplan.WithDefaults(func(r status.ReturnRequest) (returnplan.Result, error) {
-		return g.plan(ctx, func() returnplan.Result { return clientplan.Plan(g.facts, r) })
-	})
+	plan := g.planner(ctx)
 	requested, err := plan(r)
 	isChosen := r.Plan != "" && r.Plan == requested.Preview.Plan
 	if err != nil || isChosen || !improve {
 		return []returnplan.Result{requested}, err
 	}
 	return clientplan.Improve(requested, plan)
+}
+
+// planner plans requests on the facts that have been gathered.
+func (g *gatherer) planner(ctx context.Context) returnplan.Planner {
+	return returnplan.WithDefaults(func(r status.ReturnRequest) (returnplan.Result, error) {
+		return g.plan(ctx, func() returnplan.Result { return clientplan.Plan(g.facts, r) })
+	})
 }
 
 // PlanInProgress describes a mirror's stored return.

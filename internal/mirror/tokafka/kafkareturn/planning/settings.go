@@ -63,7 +63,10 @@ func withDefaults(at source.TopicConfigs, defaults map[string]string) source.Top
 func (tg *targets) find(ctx context.Context, t *returnplan.Topic, rebuild bool) (target returnplan.Target, err error) {
 	local, _ := tg.image.Topic(t.ID)
 	at := withDefaults(tg.present[t.Name], tg.defaults)
-	switch {
+	switch plan := tg.facts.Copying(t.Name); {
+	case plan != nil && at.Code == source.CodeNone:
+		target.Configs, target.UnknownLimits = tg.finalConfigs(t, local, beforeReturn(at, plan), plan.Replicas)
+		return target, nil
 	case tg.view.Topics[t.Name] == nil:
 		var defaults source.TopicDefaults
 		defaults, err = tg.defaultsFor(ctx, local)
@@ -134,6 +137,9 @@ func (tg *targets) finalConfigs(
 ) (c writeback.Configs, unknown []string) {
 	own := local.Record.Configs
 	creates, mirrored := tg.view.Topics[t.Name] == nil, t.WasMirrored
+	if plan := tg.facts.Copying(t.Name); plan != nil {
+		creates = plan.Mode == meta.ModeCreate
+	}
 	policy := topicconfig.Policy{Node: tg.env.Config, Mirror: tg.settings}
 	policy.Defaults = inherit.DefaultsOf(tg.image, tg.rec.SourceClusterID)
 	wanted := tg.valuesToCarry(own, at, mirrored)

@@ -40,6 +40,7 @@ func (r *reader) capabilities(ret *meta.Return, transacts, commits bool) map[sou
 	need(source.ChangesACLs, len(ret.ACLs)+len(ret.Deletions.ACLs) > 0)
 	need(source.EnforcesACLRanges, slices.ContainsFunc(ret.ACLs, acl.Binding.HasRange))
 	need(source.DeletesTopics, len(ret.Deletions.Topics) > 0)
+	need(source.ChangesUsers, !ret.Users.IsEmpty())
 	need(source.ChangesQuotas, len(ret.Quotas) > 0)
 	for _, t := range ret.Topics {
 		at := r.view.Topics[t.Name]

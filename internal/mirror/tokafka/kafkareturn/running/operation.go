@@ -65,7 +65,9 @@ type Operation struct {
 	id       string
 	sequence int  // of the last task
 	paused   bool // before an abort
-	isInStep bool // within WithKafka
+	// intercept, if set, gets the changes instead of the store.
+	intercept func(Change)
+	isInStep  bool // within WithKafka
 
 	compared *meta.Return // the last stored return that was equal to Ret
 	checked  *meta.Image  // the last image that had the topics of the plan
@@ -137,6 +139,10 @@ func (d *Operation) DispatchTask(ctx context.Context, t tasks.Task) (tasks.Repor
 
 // Update changes the return unless somebody else has.
 func (d *Operation) Update(ctx context.Context, change Change) error {
+	if d.intercept != nil {
+		d.intercept(change)
+		return nil
+	}
 	return d.UpdateMirror(ctx, func(rec *meta.MirrorRecord) { change(*d.kind.slot(rec)) })
 }
 
@@ -173,8 +179,11 @@ func (d *Operation) UpdateMirror(ctx context.Context, change func(*meta.MirrorRe
 	return err
 }
 
-// CheckTopics fails if the local topics are no longer those of the plan.
+// CheckTopics fails if the local topics are no longer those of the plan. Until its cutover, a return amends its plan instead.
 func (d *Operation) CheckTopics() error {
+	if d.Ret.Following != nil && d.Ret.Phase.IsBeforeCutover() {
+		return nil
+	}
 	image := d.Env.Node.Image()
 	if d.checked != nil && image.SameTopics(d.checked) {
 		return nil

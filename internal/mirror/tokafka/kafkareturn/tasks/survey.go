@@ -33,7 +33,9 @@ func (v *Visit) surveyLog(local logcopy.Log, save bool) (err error) {
 	s := &writeback.Survey{Start: local.Start, End: local.End, LogBytes: v.Marks.Size, At: v.Env.Node.Now()}
 	var kafka logcopy.Log
 	var renumbered *renumber.Table
-	if b := v.Bounds; b != nil {
+	if t, plan := v.copying(); t != nil && v.Final != nil {
+		kafka = v.surveyBeforeCopy(s, t, plan)
+	} else if b := v.Bounds; b != nil {
 		s.KafkaStart, s.KafkaEnd, s.Undecided = b.Start, b.High, b.Stable < b.End
 		kafka = v.KafkaLog(b.Start, b.High)
 		renumbered, err = v.findTail(s, kafka, local)
