@@ -76,7 +76,11 @@ func (b *Broker) imageChanged(_, image *meta.Image, d meta.Delta) {
 	}
 	if len(gone) > 0 {
 		// Not on this goroutine: the coordinator may itself be waiting for an image.
-		clock.Go(b.ctx, &b.work, func() { s.groups.TopicsDeleted(b.ctx, gone) })
+		done := s.groups.ExpectDeletion(gone)
+		clock.Go(b.ctx, &b.work, func() {
+			defer done()
+			s.groups.TopicsDeleted(b.ctx, gone)
+		})
 	}
 	if s.mirrors != nil {
 		s.mirrors.ImageChanged(image, d)

@@ -44,7 +44,8 @@ type Coordinator struct {
 	// Loops are those of the offsets topic.
 	*statelog.Loops[*loop]
 	// topics is what the newest image that was looked at says of topics.
-	topics atomic.Pointer[topicsView]
+	topics     atomic.Pointer[topicsView]
+	forgetting forgetting
 }
 
 var _ api.Groups = (*Coordinator)(nil)

@@ -54,6 +54,9 @@ func (c *Coordinator) SyncOffsets(
 func (c *Coordinator) SyncOffsetsWithin(
 	ctx context.Context, groupID string, offsets []OffsetAndMeta, final Ends,
 ) (SyncResult, error) {
+	if c.wouldForget(offsets) {
+		return SyncResult{}, errcode.CoordinatorLoadInProgress
+	}
 	return c.syncOffsets(ctx, groupID, offsets, nil, final)
 }
 
