@@ -85,7 +85,7 @@ var mirrorLayers = [][]string{
 	{"keptcopies", "kafkaaccess", "metasync", "groupsync", "verify", "preview", "rateshare", "holdings", "exposure", "writeload"},
 	{"adopter", "exactlyonce", "readiness"},
 	{"opentxns", "pointfinder", "drain", "rewind"},
-	{"halts", "applications"},
+	{"cutovercopy", "halts", "applications"},
 	{"localstate"},
 	{"kafkastate", "following"},
 	{"tasks"},

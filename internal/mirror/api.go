@@ -29,14 +29,8 @@ func (m *Mirrors) Verb(ctx context.Context, what string, body []byte) ([]byte, e
 
 // Preview reports what a failback or a failover would truncate, and how it would move groups.
 func (m *Mirrors) Preview(ctx context.Context, name string, r status.PreviewRequest) (status.Preview, error) {
-	if r.Failover && r.Point == status.PointNone {
-		return m.failovers.PreviewAtLogEnds(ctx, name, r.Topics)
-	}
-	if r.Failover && r.Point == status.PointIfDefault {
-		return m.failovers.PreviewDefault(ctx, name, r.Topics)
-	}
 	if r.Failover {
-		return m.PreviewConsistent(ctx, name, r.Topics)
+		return m.failovers.Preview(ctx, name, r)
 	}
 	return m.planner.Preview(ctx, name, r)
 }

@@ -15,6 +15,7 @@ import (
 	"tidemark/internal/mirror/report/holdings"
 	"tidemark/internal/mirror/report/verify"
 	"tidemark/internal/mirror/restore"
+	"tidemark/internal/mirror/role/cutovercopy"
 	"tidemark/internal/mirror/role/drill"
 	"tidemark/internal/mirror/role/failback"
 	"tidemark/internal/mirror/role/failover"
@@ -43,6 +44,7 @@ type Mirrors struct {
 	arrivals    *arrivals.Service
 	holdings    *holdings.Service
 	restores    *restore.Service
+	cutovers    *cutovercopy.Service
 	setAside    *keptcopies.Service
 	returns     *kafkareturn.Service
 	truncations *truncation.Service

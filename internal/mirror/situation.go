@@ -76,6 +76,9 @@ func (m *Mirrors) situationOf(ctx context.Context, image *meta.Image, st *status
 	switch s.State {
 	case status.SituationSourceDown, status.SituationSourceDegraded, status.SituationFailedOver:
 		situation.AddNotMirroredAgain(s, m.returns.Remirrored().NotMirroredAgain(ctx, st))
+		if e, exists := image.Mirror(st.Mirror); exists {
+			situation.AddCutoverCopies(s, e.Record)
+		}
 	}
 	return s
 }

@@ -16,6 +16,7 @@ import (
 	"tidemark/internal/mirror/report/holdings"
 	"tidemark/internal/mirror/report/verify"
 	"tidemark/internal/mirror/restore"
+	"tidemark/internal/mirror/role/cutovercopy"
 	"tidemark/internal/mirror/role/drain"
 	"tidemark/internal/mirror/role/drill"
 	"tidemark/internal/mirror/role/failback"
@@ -46,10 +47,14 @@ func assemble(env *host.Env) *Mirrors {
 		Config: env.Config, Image: env.Node.Image, Now: env.Node.Now, Peers: peers, History: env.Past, Vault: env.Vault,
 	})
 	m.rewinds = rewind.New(env, peers, m.rewindableOf)
+	m.drills = drill.New(drill.Deps{Env: env, Peers: peers, Copiers: m.copiersOf, Status: m.StatusEverywhere})
+	m.cutovers = cutovercopy.New(cutovercopy.Deps{
+		Env: env, Peers: peers, Forks: m.drills, Mirror: m.cutoverMirrorOf, Point: m.consistentPoint,
+	})
 	m.failovers = failover.New(failover.Deps{
 		Env: env, Peers: peers, Promoter: m.promoterOf, Status: m.statusOf, Routes: m.routes,
 		OpenTransactions: m.openTxns, Deleted: deletedTopics{m}, TransactionalIDs: m.producers.TransactionalIDs,
-		Rewinds: m.rewinds,
+		Rewinds: m.rewinds, Cutovers: m.cutovers,
 		Drains: drain.New(drain.Deps{
 			Node: env.Node, Peers: peers, LedHere: env.LedHere, Mirror: func(name string) *drain.Mirror { return m.run(name).drainable() },
 		}),
@@ -59,7 +64,6 @@ func assemble(env *host.Env) *Mirrors {
 		Env: env, Peers: peers, Running: m.running, Status: m.Status, Promote: m.failovers.Promote,
 		Create: m.Create, Reverse: m.failbacks.Reverse, Ended: m.LookAgain, Routes: m.routes, WriteAbortMarker: env.WriteAbortMarker, OpenTransactions: m.openTxns,
 	})
-	m.drills = drill.New(drill.Deps{Env: env, Peers: peers, Copiers: m.copiersOf, Status: m.StatusEverywhere})
 	points := pointfinder.New(pointfinder.Deps{
 		Node: env.Node, Peers: peers, History: env.Past, Config: env.Config, Logger: env.Logger,
 		LedHere: env.LedHere, Copiers: m.copiersOf, Source: m.offsetLogOf,

@@ -56,6 +56,7 @@ func (b *Broker) startHistory(mirrors *mirror.Mirrors) {
 	}
 	b.chores.work.Go(func() { mirrors.Restores().Points().Run(b.chores.ctx) })
 	b.chores.work.Go(func() { mirrors.ForgetDeletedMirrors(b.chores.ctx) })
+	b.chores.work.Go(func() { mirrors.ReleaseCutoverCopies(b.chores.ctx) })
 	b.chores.work.Go(func() {
 		b.history.Run(b.chores.ctx, mirrors.Restores().Announce)
 		if err := b.history.Close(); err != nil {

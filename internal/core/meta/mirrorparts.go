@@ -94,6 +94,7 @@ func large[T any](p *T) largeField {
 func (r *MirrorRecord) largeFields() map[string]largeField {
 	fields := map[string]largeField{"purges": large(&r.Purges), "leftOut": large(&r.LeftOut)}
 	fields["renumbered"] = large(&r.Renumbered)
+	fields["cutoverCopies"] = large(&r.CutoverCopies)
 	fields["stay"] = large(&r.Stay)
 	fields["truncated"] = large(&r.Truncated)
 	addFence := func(path string, fence **SourceFence) {

@@ -271,6 +271,9 @@ type PromotionRecord struct {
 	KeepsTombstones bool `json:"keepsTombstones,omitempty"`
 	// KeepsAfterSwitchover is set if that also holds after a switchover. Release 0.9.0 compacts such a log as usual.
 	KeepsAfterSwitchover bool `json:"keepsAfterSwitchover,omitempty" level:"13"`
+	// CutoverAt is set if the partition was created from a CutoverCopy, and is that copy's time. Kafka then has the records
+	// below LogEnd in other batches, and perhaps at other offsets.
+	CutoverAt types.Millis `json:"cutoverAt,omitempty" level:"13"`
 }
 
 // LastPromotion returns the promotion that made the partition writable, or nil.

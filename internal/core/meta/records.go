@@ -259,6 +259,8 @@ type MirrorRecord struct {
 	SourceRestore *Return `json:"sourceRestore,omitempty"`
 	// Renumbered lists the topics whose newest return or restore has renumbered them.
 	Renumbered []RenumberedTopic `json:"renumbered,omitempty"`
+	// CutoverCopies are sorted by topic.
+	CutoverCopies []CutoverCopy `json:"cutoverCopies,omitempty" level:"13"`
 	// SourceFence is nil unless a switchover has added ACLs to the source.
 	SourceFence *SourceFence `json:"sourceFence,omitempty"`
 	// SourceBrokers is nil until the source has named its brokers.

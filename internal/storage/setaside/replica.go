@@ -98,13 +98,16 @@ func describe(l *log.Log) storedReplica {
 	return r
 }
 
+// Extent describes the linked log.
+func (p *Pending) Extent() history.Extent { return p.replica.Extent }
+
 func (p *Pending) finalDir() string {
-	return filepath.Join(copyDir(p.logDir, p.topic), replicaName(p.replica.Partition, p.replica.End))
+	return filepath.Join(p.store.copyDir(p.logDir, p.topic), replicaName(p.replica.Partition, p.replica.End))
 }
 
 // Finish makes the replica and its topic durable, and reads them back.
 func (p *Pending) Finish() error {
-	fsys, parent := p.store.fs, copyDir(p.logDir, p.topic)
+	fsys, parent := p.store.fs, p.store.copyDir(p.logDir, p.topic)
 	if p.dir != "" {
 		if err := p.publish(); err != nil {
 			return errors.Join(err, fsys.RemoveAll(p.dir))

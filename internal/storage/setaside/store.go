@@ -16,6 +16,7 @@ import (
 	"strings"
 	"sync"
 
+	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/storage/history"
 	"tidemark/internal/storage/vfs"
@@ -34,12 +35,21 @@ type Store struct {
 	fs vfs.FS
 	// logDirs each have the copies of their own replicas.
 	logDirs []string
+	// root is the store's directory within the history's.
+	root string
 	// writingTopic is held while a topic's file is written, which each of its replicas may attempt.
 	writingTopic sync.Mutex
 }
 
 // New returns the store in a node's log directories.
-func New(fsys vfs.FS, logDirs []string) *Store { return &Store{fs: fsys, logDirs: logDirs} }
+func New(fsys vfs.FS, logDirs []string) *Store {
+	return &Store{fs: fsys, logDirs: logDirs, root: "set-aside"}
+}
+
+// NewForCutovers returns a second store, for the copies that a return keeps. Those do not expire.
+func NewForCutovers(fsys vfs.FS, logDirs []string) *Store {
+	return &Store{fs: fsys, logDirs: logDirs, root: "cutover"}
+}
 
 // Key identifies a copy on all nodes.
 type Key struct {
@@ -52,6 +62,9 @@ type Key struct {
 type Topic struct {
 	history.Deletion
 	DeletedAt types.Millis `json:"deletedAt"`
+	// Record and Placement, which has each partition's replicas, are set in the copy of a cutover.
+	Record    *meta.TopicRecord  `json:"record,omitempty"`
+	Placement [][]types.BrokerID `json:"placement,omitempty"`
 }
 
 // Key returns the key of the topic's copy.
@@ -80,17 +93,17 @@ type entry struct {
 	dir      string
 }
 
-func rootOf(logDir string) string { return filepath.Join(logDir, history.DirName, "set-aside") }
+func (s *Store) rootOf(logDir string) string { return filepath.Join(logDir, history.DirName, s.root) }
 
-func mirrorDir(logDir, mirror string) string {
-	return filepath.Join(rootOf(logDir), mirrorPrefix+url.PathEscape(mirror))
+func (s *Store) mirrorDir(logDir, mirror string) string {
+	return filepath.Join(s.rootOf(logDir), mirrorPrefix+url.PathEscape(mirror))
 }
 
 // nameHash stands for a topic's name, which can be too long for a directory's.
 func nameHash(topic string) string { return fmt.Sprintf("%08x", crc32.ChecksumIEEE([]byte(topic))) }
 
-func copyDir(logDir string, t *Topic) string {
-	return filepath.Join(mirrorDir(logDir, t.Mirror), fmt.Sprintf("%d.%s.%s", t.DeletedAt, t.ID, nameHash(t.Name)))
+func (s *Store) copyDir(logDir string, t *Topic) string {
+	return filepath.Join(s.mirrorDir(logDir, t.Mirror), fmt.Sprintf("%d.%s.%s", t.DeletedAt, t.ID, nameHash(t.Name)))
 }
 
 func parseEntry(dir string) (entry, bool) {
@@ -122,7 +135,7 @@ func (s *Store) paths(dir string) ([]string, error) {
 // entries returns the selected directories, newest first, and those whose removal was interrupted.
 func (s *Store) entries(mirror string, f Filter) (list []entry, leftovers []string, faults error) {
 	for _, logDir := range s.logDirs {
-		dirs, err := s.paths(mirrorDir(logDir, mirror))
+		dirs, err := s.paths(s.mirrorDir(logDir, mirror))
 		faults = errors.Join(faults, err)
 		for _, dir := range dirs {
 			if strings.HasSuffix(dir, removedMark) {
@@ -176,6 +189,15 @@ func (s *Store) Has(mirror string, f Filter) bool {
 	return len(entries)+len(leftovers) > 0
 }
 
+// Keys returns those of a mirror's copies, including unfinished ones.
+func (s *Store) Keys(mirror string) (keys []Key) {
+	entries, _, _ := s.entries(mirror, Filter{}) // nothing can be done with a directory that cannot be listed
+	for _, e := range entries {
+		keys = append(keys, e.Key)
+	}
+	return keys
+}
+
 // Remove deletes the selected copies.
 func (s *Store) Remove(mirror string, f Filter) error {
 	entries, leftovers, faults := s.entries(mirror, f)
@@ -206,7 +228,7 @@ func (s *Store) remove(dir string) error {
 // Mirrors returns the names of the mirrors that have had copies here.
 func (s *Store) Mirrors() (names []string) {
 	for _, logDir := range s.logDirs {
-		dirs, _ := s.paths(rootOf(logDir)) // nothing can be removed from a directory that cannot be listed
+		dirs, _ := s.paths(s.rootOf(logDir)) // nothing can be removed from a directory that cannot be listed
 		for _, dir := range dirs {
 			escaped, isMirror := strings.CutPrefix(filepath.Base(dir), mirrorPrefix)
 			if name, err := url.PathUnescape(escaped); isMirror && err == nil && !slices.Contains(names, name) {

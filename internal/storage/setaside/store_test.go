@@ -81,7 +81,7 @@ func TestCopyOutlivesItsLog(t *testing.T) {
 		}
 	}
 
-	must(0, disk.Remove(filepath.Join(copyDir("/d", topic), replicaName(0, 12), log.FileName(0, ".log"))))
+	must(0, disk.Remove(filepath.Join(New(disk, nil).copyDir("/d", topic), replicaName(0, 12), log.FileName(0, ".log"))))
 	if copies, err := s.List(topic.Mirror, Filter{}, 10); err == nil || len(copies[0].Replicas) != 1 {
 		t.Errorf("with a missing segment: %+v, %v", copies, err)
 	}

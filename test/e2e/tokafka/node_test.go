@@ -29,6 +29,8 @@ type node struct {
 	store    *storetest.Severed
 	client   *kgo.Client
 	admin    *kadm.Client
+	// replicas, if positive, is the replication factor of createTopic.
+	replicas int16
 }
 
 // startNode starts a cluster of one node, which its client reaches at an address, whatever it advertises.
@@ -127,7 +129,7 @@ func (b *node) createTopic(name string, partitions int32, settings map[string]st
 	for key, value := range settings {
 		values[key] = &value
 	}
-	_, err := b.admin.CreateTopic(b.t.Context(), partitions, 1, values, name)
+	_, err := b.admin.CreateTopic(b.t.Context(), partitions, max(1, b.replicas), values, name)
 	check(b.t, err)
 }
 

@@ -75,6 +75,7 @@ func TestVerifiedEntriesStayIfKafkaIsLost(t *testing.T) {
 		p.front.Point("127.0.0.1:1") // nothing in the network has that address
 		p.fillDisk(1 << 20)
 		time.Sleep(time.Minute)
+		p.loseCutoverCopies()
 		p.failOver()
 		time.Sleep(time.Minute)
 		if e := p.entry(vault.CauseReturned); e == nil || !e.IsProtected() {
@@ -95,12 +96,14 @@ func TestVerifiedEntriesStayIfKafkaHasDeletedTheirRecords(t *testing.T) {
 	})
 }
 
-func TestAFailoverRightAfterAReturnNamesTheRecordsInTheVault(t *testing.T) {
+func TestAFailoverWithoutTheCutoverCopyNamesTheRecordsInTheVault(t *testing.T) {
 	inBubble(t, layout{}, func(t *testing.T, p *pair) {
 		p.returnWithoutMirroring()
 		p.front.Point("")
-		_, err := p.here.Mirrors().Failover(t.Context(), mirror, nil)
+		p.loseCutoverCopies()
+		st, err := p.here.Mirrors().Failover(t.Context(), mirror, nil)
 		check(t, err)
+		wantText(t, st.Message, "may lack records that this cluster had before the return")
 		await(t, "the status names the entry with the returned records", func() bool {
 			return strings.Contains(p.causes(), "vault replay "+p.entry(vault.CauseReturned).ID)
 		})
@@ -124,6 +127,7 @@ func TestAForcedAbortNamesTheRecordsThatHaveMovedToTheVault(t *testing.T) {
 		await(t, "the standby has truncated its log", func() bool { return p.entry(log.CauseTimeline) != nil })
 		check(t, p.abortReturn(true))
 		p.awaitEnd(meta.ReturnAborted, "")
+		p.loseCutoverCopies()
 		p.failOver()
 		p.here.wantRecords("continued", "a", "b")
 		await(t, "the entry is protected", func() bool { return p.entry(log.CauseTimeline).IsProtected() })

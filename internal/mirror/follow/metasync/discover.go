@@ -205,6 +205,9 @@ func (syncer *Syncer) takeTopics(ctx context.Context, m *source.Metadata) []stri
 		if !here && slices.ContainsFunc(deleted, func(d meta.DeletedTopic) bool { return d.KafkaID == t.ID }) {
 			continue // the next return deletes it at the source
 		}
+		if e, ok := image.Mirror(syncer.link.Name); ok && e.Record.IsTakingBack(t.Name) {
+			continue // a failover creates it from its cutover copy
+		}
 		if !here && f.LeavesOut(m, t.Name) {
 			left = append(left, t.Name)
 			continue

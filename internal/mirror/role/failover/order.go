@@ -26,6 +26,10 @@ import (
 // FailoverOf carries out a failover. The same order once more finishes what is left and
 // gives the same outcome, until the mirror is started anew: then it is refused.
 func (svc *Service) FailoverOf(ctx context.Context, name string, o status.FailoverOrder) (status.Status, error) {
+	takenBack, err := svc.takeBack(ctx, name, &o)
+	if err != nil {
+		return status.Status{}, err
+	}
 	if err := svc.mayFailOver(name, o); errors.Is(err, mirrorconfig.ErrSpec) {
 		return status.Status{}, fmt.Errorf("%w%s", err, svc.deleted.Advice(ctx, name, o.Topics))
 	} else if err == nil && len(o.Topics) == 0 {
@@ -41,6 +45,7 @@ func (svc *Service) FailoverOf(ctx context.Context, name string, o status.Failov
 	}
 	st, err := svc.failOver(ctx, name, o)
 	if err == nil {
+		st.Add(takenBack)
 		st.AddRoute(moveAddresses())
 		reportLeftBehind(&st, o.Topics)
 	}

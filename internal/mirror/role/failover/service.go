@@ -8,6 +8,7 @@ import (
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/peer"
+	"tidemark/internal/mirror/role/cutovercopy"
 	"tidemark/internal/mirror/role/drain"
 	"tidemark/internal/mirror/role/rewind"
 	"tidemark/internal/mirror/status"
@@ -27,6 +28,7 @@ type Deps struct {
 	Deleted          Deleted
 	Drains           *drain.Service
 	Rewinds          *rewind.Service
+	Cutovers         *cutovercopy.Service
 	// TransactionalIDs returns a lookup of those of a mirror's source, which yields "" for an unknown producer.
 	TransactionalIDs func(mirror string) func(types.ProducerID) string
 }
@@ -62,6 +64,7 @@ type Service struct {
 	deleted    Deleted
 	drains     *drain.Service
 	rewinds    *rewind.Service
+	cutovers   *cutovercopy.Service
 	openTxns   *opentxns.Service
 	idsOf      func(mirror string) func(types.ProducerID) string
 	promoterOf func(mirror string) *Promoter
@@ -71,7 +74,7 @@ type Service struct {
 // New returns the service and registers its operations with d.Peers.
 func New(d Deps) *Service {
 	svc := &Service{env: d.Env, peers: d.Peers, routes: d.Routes, openTxns: d.OpenTransactions, promoterOf: d.Promoter, statusOf: d.Status}
-	svc.deleted = d.Deleted
+	svc.deleted, svc.cutovers = d.Deleted, d.Cutovers
 	svc.drains, svc.rewinds = d.Drains, d.Rewinds
 	svc.idsOf = d.TransactionalIDs
 	d.Peers.Handle(peer.OpPromote, svc.promoteHere)

@@ -13,8 +13,11 @@ import (
 )
 
 // Rejoin truncates a topic that Kafka has kept to its failover point. Any other goes to the vault whole, and the mirror
-// creates it afresh.
+// creates it afresh. The nodes keep both kinds as they are until the mirror has copied them back.
 func (d *Return) Rejoin(ctx context.Context) error {
+	if err := d.keepCopies(ctx); err != nil {
+		return err
+	}
 	var kept, replaced []tasks.Part
 	for _, p := range d.FencedParts() {
 		if d.Ret.Topic(p.Topic).Recopy {

@@ -217,6 +217,9 @@ func (d *driver) mirrorRestored(ctx context.Context) error {
 			d.noteReplaced(r)
 		})
 	}
+	if err := d.keepStaged(ctx); err != nil {
+		return err
+	}
 	for _, local := range copies {
 		if err := d.dropOldCopy(ctx, *d.Ret.Topic(local.Record.Name), local); err != nil {
 			return err

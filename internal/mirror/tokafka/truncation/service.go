@@ -67,9 +67,11 @@ func admit(image *meta.Image, name, clusterID string) (*meta.MirrorRecord, error
 		name, status.ErrState)
 }
 
-// promotionFrom returns the promotion with which a writable partition has left a mirror's source, or nil.
+// promotionFrom returns the promotion with which a writable partition has left a mirror's source, or nil. A log that was
+// taken back from a cutover has none, because its leader epochs say nothing about Kafka's.
 func promotionFrom(rec *meta.PartitionRecord, mirror *meta.MirrorRecord) *meta.PromotionRecord {
-	if last := rec.LastPromotion(); last != nil && rec.Writable && last.SourceClusterID == mirror.SourceClusterID {
+	last := rec.LastPromotion()
+	if last != nil && rec.Writable && last.SourceClusterID == mirror.SourceClusterID && last.CutoverAt == 0 {
 		return last
 	}
 	return nil

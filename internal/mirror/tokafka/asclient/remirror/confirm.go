@@ -35,6 +35,7 @@ type claim struct {
 
 	entry   string
 	records int64
+	savedAt types.Millis
 	at      vault.AtKafka
 	// hasOffsets is set while the leader responds with proofLaterEpoch.
 	hasOffsets bool
@@ -45,6 +46,7 @@ func claimOf(e vault.Entry) claim {
 	c := claim{
 		TopicPartition: types.TopicPartition{Topic: e.Topic, Partition: e.Partition}, Cause: e.Cause,
 		KafkaID: e.AtKafka.TopicID, NextEpoch: e.AtKafka.NextEpoch, entry: e.ID, records: e.Records, at: *e.AtKafka,
+		savedAt: e.At,
 	}
 	c.From, c.To = ledger.RangeAtKafka(e)
 	if len(e.Epochs) > 0 {
@@ -184,6 +186,14 @@ func mirrorOf(image *meta.Image, c claim) (types.TopicID, *meta.PartitionRecord)
 	return localstate.MirrorOf(image, c.TopicPartition, c.KafkaID)
 }
 
+// isTakenBack reports whether a failover has restored the log from which a return has moved a claim's records to the vault.
+func isTakenBack(image *meta.Image, c claim) bool {
+	rec, _ := image.Partition(c.KafkaID, c.Partition)
+	made := rec.LastPromotion()
+	isOwn := c.Cause == log.CauseTimeline || c.Cause == vault.CauseReturned
+	return isOwn && made != nil && made.CutoverAt != 0 && made.CutoverAt <= c.savedAt && c.savedAt <= made.At
+}
+
 var opConfirm = peer.Operation[[]claim, []proof]{
 	Name: "return-confirm", Timeout: peer.QueryTimeout, Field: peer.FieldReturn,
 }
@@ -192,12 +202,18 @@ var opConfirm = peer.Operation[[]claim, []proof]{
 func (svc *Service) confirm(ctx context.Context, image *meta.Image, claims []claim) ([]claim, error) {
 	byLeader := map[types.BrokerID][]claim{}
 	found := map[string]proof{} // by entry
+	var failed error
 	for _, c := range claims {
 		if _, rec := mirrorOf(image, c); rec != nil && !control.NeedsLeader(image, rec) {
 			byLeader[rec.Leader] = append(byLeader[rec.Leader], c)
+		} else if isTakenBack(image, c) {
+			if err := svc.noteProof(c, proofHeld); err != nil {
+				failed = err
+				continue
+			}
+			found[c.entry] = proofHeld
 		}
 	}
-	var failed error
 	for leader, list := range byLeader {
 		proofs, err := opConfirm.AskOne(ctx, svc.peers, leader, "", list)
 		if err != nil {

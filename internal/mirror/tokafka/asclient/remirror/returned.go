@@ -71,6 +71,9 @@ func (svc *Service) NotMirroredAgain(ctx context.Context, st *status.Status) []s
 		mirrored[types.TopicPartition{Topic: p.Topic, Partition: p.Partition}] = end
 	}
 	return slices.DeleteFunc(tails, func(t status.SavedTail) bool {
+		if c := rec.CutoverCopy(t.Topic); c != nil && c.State != meta.CutoverSaving { // a failover needs no entry
+			return true
+		}
 		return t.To <= mirrored[types.TopicPartition{Topic: t.Topic, Partition: t.Partition}]
 	})
 }

@@ -133,7 +133,7 @@ func (g *gatherer) selectTopics(context.Context) error {
 		return fmt.Errorf("mirror %s has no topic that is writable here: %w; this command applies after a failover",
 			g.rec.Name, status.ErrState)
 	}
-	f.Mirror.Earlier = g.earlier(writeback.Written(g.rec.Return))
+	f.Mirror.Earlier = g.earlier(writeback.WrittenBy(g.rec))
 	return nil
 }
 

@@ -35,6 +35,7 @@ func (v *Visit) history(s *writeback.Survey) (logcopy.History, error) {
 }
 
 // promotionFromKafka returns the partition's last promotion, or nil unless it had mirrored Kafka's present topic until then.
+// A log that was taken back from a cutover has not: its batches and leader epochs are this cluster's.
 func (v *Visit) promotionFromKafka() *meta.PromotionRecord {
 	image := v.Env.Node.Image()
 	rec, _ := image.Partition(v.ID, v.Partition)
@@ -42,7 +43,7 @@ func (v *Visit) promotionFromKafka() *meta.PromotionRecord {
 		return nil
 	}
 	last := rec.LastPromotion()
-	if last == nil || last.SourceClusterID != v.View.ClusterID {
+	if last == nil || last.SourceClusterID != v.View.ClusterID || last.CutoverAt != 0 {
 		return nil
 	}
 	return last
