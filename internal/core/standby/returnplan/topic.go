@@ -182,9 +182,12 @@ type vaultNeed struct{ vault, disk map[types.BrokerID]int64 }
 
 func (need vaultNeed) add(t *TopicDraft) {
 	plan := t.Plan
-	// Truncated records move to the vault without a copy, and give way when they are mirrored again.
-	movesInPlace := !plan.Recopy && !plan.MayExpire
 	for n, s := range t.Surveys {
+		// Every replica keeps the returned records while it mirrors them again. Verified vault entries give way to that.
+		twice := s.Backlog.Bytes + t.DeliveredBytes(n)
+		if plan.Recopy {
+			twice = s.LogBytes + t.DeliveredBytes(n)
+		}
 		for _, replica := range t.Partitions[n].Replicas {
 			var own int64
 			switch {
@@ -194,8 +197,8 @@ func (need vaultNeed) add(t *TopicDraft) {
 				own = s.LogBytes + t.DeliveredBytes(n)
 			}
 			need.vault[replica] += s.TailBytes + own
-			need.disk[replica] += s.TailBytes + t.DeliveredBytes(n)
-			if !movesInPlace {
+			need.disk[replica] += s.TailBytes + t.DeliveredBytes(n) + twice
+			if plan.MayExpire {
 				need.disk[replica] += own
 			}
 		}
@@ -221,7 +224,7 @@ func (need vaultNeed) check(p *Planning) map[types.BrokerID]int64 {
 		}
 		if need.disk[broker] > free {
 			p.Draft.Notes.Add(Warning("disk-space", "Broker %d needs %s of disk space for the return's vault "+
-				"entries, and has %s free. Add space, or it can stop with VAULT_FULL or DISK_FULL.",
+				"entries and to mirror its records again, and has %s free. Add space, or it can stop with VAULT_FULL or DISK_FULL.",
 				broker, phrase.Bytes(need.disk[broker]), phrase.Bytes(free)))
 		}
 	}
