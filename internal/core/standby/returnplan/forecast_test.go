@@ -108,10 +108,11 @@ var weightless = map[reflect.Type]string{
 	reflect.TypeFor[meta.Return](): `ID Plan Phase Halted HaltCode Restore ClusterID Bootstrap ClientConfig MirrorConfig
 		CopyOnly TimeoutMs Force Direct Pipelined LiftFence Prepared Delivered Settings Earlier Unreplayed GroupEffects
 		Accepted OldOffsets Committing Undo Checked Hanging Carry ACLs Quotas Defaults Probed GroupSettings MoveClients
-		HandoverAt ReleasedAt HeldUntil ToSource StartedAt FencedAt OpenedAt Records Groups Notes Findings AfterSwitchover InOrder`,
+		HandoverAt ReleasedAt HeldUntil ToSource StartedAt FencedAt OpenedAt Records Groups Notes Findings AfterSwitchover InOrder
+		Users Following`,
 	reflect.TypeFor[meta.ReturnTopic](): `Name ID KafkaID PromotedAt Promotions MayExpire LargestBatch Rejected
 		UnderRetention Past Series Placed Defaulted Recopy Settings RaisesEpochs Waits Unpurged FailedOver
-		OriginalTail`,
+		OriginalTail Basis ReplacesMirrored`,
 	reflect.TypeFor[meta.ReturnPartition](): "ObsoleteTail Room DenseEnd NextEpoch Verified Order KnownEpoch PlainFillers",
 	reflect.TypeFor[meta.Deletions]():       "Offsets Groups ACLs",
 }
