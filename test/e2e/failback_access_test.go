@@ -5,6 +5,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"tidemark/internal/core/acl"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/verdict"
@@ -157,4 +160,46 @@ func TestAStandbyKeepsItsRightsInARollback(t *testing.T) {
 	if !standby.Image().ACLs().Has(own) {
 		t.Error("the standby's own grant is gone")
 	}
+}
+
+func TestAFormerPrimaryLosesTheDenialsAndSettingsThatWereRemovedMeanwhile(t *testing.T) {
+	t.Parallel()
+	const rate, reset = "consumer_byte_rate", "share.auto.offset.reset"
+	options := []harness.Option{
+		harness.WithSetting("authorizer", "acl"), harness.WithSetting("super.users", "User:ANONYMOUS"),
+		harness.WithSetting("mirror.config.sync.ms", "100"), harness.WithSetting("mirror.acl.sync.ms", "100"),
+	}
+	a, _ := startSideWith(t, "A", 1, options...)
+	b, _ := startSideWith(t, "B", 1, options...)
+	setReset := func(s *side, value string) {
+		request := kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{{
+			ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: "workers",
+			Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: reset, Value: &value}},
+		}}}
+		response, err := request.RequestWith(t.Context(), s.any().Client(t))
+		must.NoError(t, err)
+		must.NoError(t, kerr.ErrorForCode(response.Resources[0].ErrorCode))
+	}
+	await := func(s *side, quota, position string, users ...string) {
+		t.Helper()
+		harness.Eventually(t, s.name+" has the ACLs and the settings", func() bool {
+			image := s.any().Image()
+			return image.ConfigsOf(meta.Entity{Client: meta.Named("app")})[rate] == quota &&
+				image.ConfigsOf(meta.Entity{Group: "workers"})[reset] == position && slices.Equal(principals(s.any()), users)
+		})
+	}
+	denial := allowed("denied", acl.Read, acl.Topic, backTopic)
+	denial.Permission = acl.Deny
+	grant(t, a.any(), denial, allowed("kept", acl.Read, acl.Topic, backTopic))
+	setClientQuota(t, a.any(), "app", rate, 1000)
+	setReset(a, "earliest")
+	b.mirrorOf(t, a, 1)
+	await(b, "1000", "earliest", "denied", "kept")
+	b.failOver(t, 1)
+
+	deleteACLs(t, b.any(), denial)
+	setClientQuota(t, b.any(), "app", rate, 2000)
+	setReset(b, "latest")
+	a.failBack(t, 0)
+	await(a, "2000", "latest", "kept")
 }

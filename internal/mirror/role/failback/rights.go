@@ -4,35 +4,69 @@ import (
 	"context"
 	"slices"
 
+	"tidemark/internal/config"
 	"tidemark/internal/core/acl"
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/revocation"
+	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/role/preview"
 	"tidemark/internal/mirror/status"
 )
 
-// handOverRights treats the old primary's grants and credentials as if they had come from the source. The syncs then
-// remove those that were revoked there while it was the only primary.
+// handOverRights treats the old primary's ACLs, quotas, group configs and credentials as if they had come from the source.
+// The syncs then change or remove those that were changed there while it was the only primary.
 func (svc *Service) handOverRights(ctx context.Context, p *status.Preview, r status.PreviewRequest) error {
+	if err := svc.shortenStay(ctx, p); err != nil {
+		return err
+	}
 	image := svc.env.Node.Image()
 	e, exists := image.Mirror(p.Mirror)
 	if !exists || !preview.IsOfFormerPrimary(p, r) || !preview.EndsPrimary(image, e.Record, r.Topics) {
 		return nil
 	}
-	if err := svc.handOverGrants(ctx, e.Record); err != nil {
+	isRepeated := e.Record.FailedBack && e.Record.Want != meta.WantStopped // the standby may have got its own since
+	if err := svc.handOverAccess(ctx, e.Record, isRepeated); err != nil {
 		return err
 	}
-	isRepeated := e.Record.FailedBack && e.Record.Want != meta.WantStopped // passwords may have been set here since
 	if isRepeated || !revocation.IsEnabled(image) {
 		return nil
 	}
 	return svc.handOverCredentials(ctx, p.Mirror, p.SourceClusterID)
 }
 
-// handOverGrants leaves denials alone, which let nobody in.
-func (svc *Service) handOverGrants(ctx context.Context, rec *meta.MirrorRecord) error {
+// shortenStay takes a failback's topics out of those that a partial return has left here. The stay ends with the last, so
+// that the next failover does not inherit its changes.
+func (svc *Service) shortenStay(ctx context.Context, p *status.Preview) error {
+	taken := map[string]bool{}
+	for _, pp := range p.Partitions {
+		taken[pp.Topic] = true
+	}
+	return svc.env.CommitAll(ctx, func(image *meta.Image) ([]meta.Plan, error) {
+		e, exists := image.Mirror(p.Mirror)
+		if !exists || e.Record.Stay == nil {
+			return nil, nil
+		}
+		rec, stay := *e.Record, *e.Record.Stay
+		stay.Remaining = slices.DeleteFunc(slices.Clone(stay.Remaining), func(id types.TopicID) bool {
+			t, exists := image.Topic(id)
+			return !exists || taken[t.Record.Name]
+		})
+		switch len(stay.Remaining) {
+		case len(rec.Stay.Remaining):
+			return nil, nil
+		case 0:
+			rec.Stay = control.StayAfterReturn(&rec, nil)
+		default:
+			rec.Stay = &stay
+		}
+		return control.UpdateMirror(image, rec, svc.env.Node.Me())
+	})
+}
+
+// handOverAccess hands over what the mirror's filters cover. onlyGrants leaves alone what lets nobody in.
+func (svc *Service) handOverAccess(ctx context.Context, rec *meta.MirrorRecord, onlyGrants bool) error {
 	s, err := mirrorconfig.SettingsOf(svc.env.Config.Mirror, rec.Settings)
 	if err != nil {
 		return err
@@ -41,15 +75,35 @@ func (svc *Service) handOverGrants(ctx context.Context, rec *meta.MirrorRecord) 
 	if err != nil {
 		return err
 	}
+	names, err := mirrorconfig.NewFilter(rec)
+	if err != nil {
+		return err
+	}
 	return svc.env.CommitAll(ctx, func(image *meta.Image) ([]meta.Plan, error) {
-		var grants []acl.Binding
+		var acls []acl.Binding
 		for e := range image.ACLs().All() {
-			if b := e.Record.Binding(); b.Permission == acl.Allow && f.Copies(b) {
-				grants = append(grants, b)
+			if b := e.Record.Binding(); (b.Permission == acl.Allow || !onlyGrants) && f.Copies(b) {
+				acls = append(acls, b)
 			}
 		}
-		return control.HandOver(image, rec.Name, grants, nil, svc.env.Node.Me(), svc.env.Node.Limits()), nil
+		var entities []meta.Entity
+		for e := range image.EntityConfigs() {
+			if !onlyGrants && (e.ID.Group == "" || names.Group(e.ID.Group) && isMirrored(e.Record.Configs)) {
+				entities = append(entities, e.ID)
+			}
+		}
+		return control.HandOver(image, rec.Name, acls, entities, svc.env.Node.Me(), svc.env.Node.Limits()), nil
 	})
+}
+
+// isMirrored reports whether a mirror copies all of a group's configs. It would remove any others.
+func isMirrored(configs map[string]string) bool {
+	for key := range configs {
+		if !slices.Contains(config.MirroredGroupKeys(), key) {
+			return false
+		}
+	}
+	return true
 }
 
 // handOverCredentials leaves the nodes' own user alone.

@@ -48,7 +48,7 @@ func rightsNotes(env *host.Env, rec *meta.MirrorRecord, p *status.Preview, r sta
 	case !hasRights || !IsOfFormerPrimary(p, r):
 		return nil
 	case EndsPrimary(image, rec, r.Topics):
-		return note.Warning.Of("rights").For("Grants and SCRAM users that the source does not have are removed here, " +
+		return note.Warning.Of("rights").For("ACLs, quotas and SCRAM users that the source does not have are removed here, " +
 			"and so are passwords that it has changed.")
 	}
 	return note.Warning.Of("rights").For("Other topics stay writable here, so this cluster keeps its grants and SCRAM users. " +
