@@ -22,7 +22,9 @@ type Return struct {
 
 // NewReturn returns the way for one version of a return.
 func NewReturn(op *running.Operation, failback Failback) *Return {
-	return &Return{Copier: NewCopier(op), failback: failback}
+	d := &Return{Copier: NewCopier(op), failback: failback}
+	d.rememberGuard()
+	return d
 }
 
 // Rehearse tries each rebuild. The preview has named what cannot be rehearsed.
