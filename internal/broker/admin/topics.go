@@ -174,8 +174,26 @@ func (t *Topics) Delete(ctx context.Context, id types.TopicID) error {
 		if err := t.refuseMirrored(i, topic, "deleted"); err != nil {
 			return nil, err
 		}
+		if mirror := lastToReturn(i, id); mirror != "" {
+			return nil, wire.Errorf(wire.ErrPolicyViolation, "Topic %s is the last one that mirror %s has yet to return, so no return "+
+				"could carry its deletion or the other changes made here. Return it, and delete it at Kafka.", topic.Record.Name, mirror)
+		}
 		return control.DeleteTopicOnRequest(i, topic, t.session.Me())
 	})
+}
+
+// lastToReturn returns the mirror whose stay continues only because of a topic, unless a return is taking that topic.
+func lastToReturn(i *meta.Image, id types.TopicID) string {
+	for e := range i.Mirrors() {
+		if !i.IsBetweenReturns(e.Record) || e.Record.Return.Active() && !e.Record.Return.Committed() {
+			continue
+		}
+		others := slices.DeleteFunc(slices.Clone(e.Record.Stay.Remaining), func(other types.TopicID) bool { return other == id })
+		if !i.IsBetweenReturns(&meta.MirrorRecord{Stay: &meta.Stay{Remaining: others}}) {
+			return e.ID
+		}
+	}
+	return ""
 }
 
 // refuseMirrored protects what a mirror writes.

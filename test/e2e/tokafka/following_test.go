@@ -484,6 +484,11 @@ func TestChangesWaitDuringThePause(t *testing.T) {
 				if err := adminChanges["add an ACL"](t.Context(), p.here); !errors.Is(err, kerr.NotController) {
 					t.Errorf("an ACL is accepted before the clients have moved: %v", err)
 				}
+				p.here.addUser("bob", kadm.ScramSha256) // no mirror can copy it
+				p.awaitMirrored("orders")
+				_, err := p.here.Mirrors().Failover(t.Context(), mirror, []string{"orders"})
+				check(t, err)
+				p.here.setTopicConfig("orders", "retention.ms", year)
 			})
 		})
 	}
@@ -495,6 +500,32 @@ func (b *node) wantNoTopicOnDemand(name string) {
 	if b.hasTopic(name) {
 		b.t.Errorf("%s has been created automatically", name)
 	}
+}
+
+func TestAnAmendmentDoesNotRepeatTheLastGuard(t *testing.T) {
+	inBubble(t, layout{}, func(t *testing.T, p *pair) {
+		p.stayWithOrders(nil)
+		leave := p.here.startConsumer("readers", "orders") // the cutover waits for it
+		p.startReturn(status.ReturnRequest{})
+		p.awaitCaughtUp()
+		reread := p.watchReads("orders", 2)
+		p.here.createTopic("new", 1, nil)
+		await(t, "Kafka has the new topic", func() bool { return p.kafka.hasTopic("new") && p.operation().HasPrepared("new") })
+		p.awaitCaughtUp()
+		if reread.Load() {
+			t.Error("the return has read the mirrored records again")
+		}
+		leave()
+		p.awaitEnd(meta.ReturnDone, "")
+	})
+}
+
+func (b *node) startConsumer(group, topic string) (leave func()) {
+	consumer, err := kgo.NewClient(append(b.client.Opts(), kgo.ConsumerGroup(group), kgo.ConsumeTopics(topic))...)
+	check(b.t, err)
+	b.t.Cleanup(consumer.Close)
+	check(b.t, consumer.PollFetches(b.t.Context()).Err())
+	return consumer.LeaveGroup
 }
 
 // watchReads notes whether Kafka gets a fetch for a topic below an offset.
@@ -509,4 +540,44 @@ func (p *pair) watchReads(name string, below int64) *atomic.Bool {
 		return nil
 	})
 	return &isRead
+}
+
+func TestARetentionThatIsRaisedAgainDuringTheCopyHasDeletedAtKafkaToo(t *testing.T) {
+	inBubble(t, layout{here: map[string]string{"log.retention.check.interval.ms": "1000"}}, func(t *testing.T, p *pair) {
+		p.kafka.createTopic("orders", 1, nil)
+		p.kafka.produce("orders", "a", "b")
+		p.startMirror("orders")
+		p.failOver()
+		p.here.setTopicConfig("orders", "retention.ms", "1")
+		await(t, "retention empties the topic", func() bool {
+			start, _ := p.here.bounds("orders")
+			return start == 2
+		})
+		p.copyOnly(status.ReturnRequest{})
+		p.here.setTopicConfig("orders", "retention.ms", year)
+		p.here.produce("orders", "c")
+		p.startReturn(status.ReturnRequest{})
+		p.awaitEnd(meta.ReturnDone, "")
+		p.kafka.wantRecords("orders", "c")
+	})
+}
+
+func TestDeletingANewTopicThatKafkaRejectsLetsTheReturnContinue(t *testing.T) {
+	inBubble(t, layout{}, func(t *testing.T, p *pair) {
+		p.stayWithOrders(nil)
+		p.copyOnly(status.ReturnRequest{})
+		respondTo(p, kmsg.CreateTopics, func(r *kmsg.CreateTopicsRequest) kmsg.Response {
+			if r.ValidateOnly {
+				return nil
+			}
+			response := r.ResponseKind().(*kmsg.CreateTopicsResponse)
+			response.Topics = []kmsg.CreateTopicsResponseTopic{{Topic: "new", ErrorCode: kerr.PolicyViolation.Code}}
+			return response
+		})
+		p.here.createTopic("new", 1, nil)
+		p.awaitEnd(meta.ReturnVerifying, meta.HaltRefused)
+		p.here.deleteTopic("new")
+		p.startReturn(status.ReturnRequest{})
+		p.awaitEnd(meta.ReturnDone, "")
+	})
 }

@@ -2,6 +2,7 @@ package tokafka
 
 import (
 	"bytes"
+	"errors"
 	"testing"
 	"time"
 
@@ -222,5 +223,44 @@ func TestChangesBetweenPartialReturnsReachKafka(t *testing.T) {
 		}
 		p.kafka.grant("revoked")
 		await(t, "the mirror follows Kafka again", func() bool { return p.here.hasGrant("revoked") })
+	})
+}
+
+func TestAStayBetweenReturnsEndsOnlyOnPurpose(t *testing.T) {
+	inBubble(t, secured, func(t *testing.T, p *pair) {
+		p.stayWithRights()
+		p.startReturn(status.ReturnRequest{Topics: []string{"orders"}})
+		p.awaitEnd(meta.ReturnDone, "")
+		p.changeRights()
+		if _, err := p.here.admin.DeleteTopic(t.Context(), "payments"); !errors.Is(err, kerr.PolicyViolation) {
+			t.Errorf("deleting the last topic to return: %v", err)
+		}
+		rollback := status.FailbackRequest{PreviewRequest: status.PreviewRequest{Topics: []string{"payments"}, Rollback: true}}
+		preview, err := p.here.Mirrors().Preview(t.Context(), mirror, rollback.PreviewRequest)
+		check(t, err)
+		rollback.Plan = preview.Plan
+		_, err = p.here.Mirrors().Failback(t.Context(), mirror, rollback)
+		check(t, err)
+		p.awaitMirrored("orders", "payments")
+		p.failOver()
+		p.startReturn(status.ReturnRequest{})
+		p.awaitEnd(meta.ReturnDone, "")
+		if p.kafka.credentialOf("removed", meta.ScramSHA256).User == "" {
+			t.Error("the return has carried a change of an earlier stay, which was rolled back")
+		}
+	})
+}
+
+func TestPasswordsThatKafkaRejectsAreReported(t *testing.T) {
+	inBubble(t, secured, func(t *testing.T, p *pair) {
+		p.stayWithRights()
+		p.here.setPassword("rotated", kadm.ScramSha256, "new")
+		respondTo(p, kmsg.AlterUserSCRAMCredentials, func(r *kmsg.AlterUserSCRAMCredentialsRequest) kmsg.Response {
+			response := r.ResponseKind().(*kmsg.AlterUserSCRAMCredentialsResponse)
+			response.Results = []kmsg.AlterUserSCRAMCredentialsResponseResult{{User: "rotated", ErrorCode: kerr.PolicyViolation.Code}}
+			return response
+		})
+		p.startReturn(status.ReturnRequest{})
+		wantText(t, p.awaitEnd(meta.ReturnDone, "").Notes, "Kafka rejects their passwords")
 	})
 }

@@ -144,6 +144,9 @@ func (t *TopicDraft) deleteCopied() {
 	}
 	canRaise := strings.Contains(t.Target.Configs.Final(writeback.CleanupPolicy), "delete")
 	for n, local := range t.Partitions {
+		if t.wasEmptiedByRetention(n) {
+			local.DeletedBelow = max(local.DeletedBelow, t.Surveys[n].Start)
+		}
 		placed := &t.Plan.Partitions[n]
 		present := max(placed.Start, placed.Trim, t.Surveys[n].KafkaStart)
 		start, kept := placed.Map.Position(local.DeletedBelow), types.Offset(0)

@@ -108,7 +108,8 @@ func (svc *Service) due(image *meta.Image) map[string]routine {
 	for e := range image.Mirrors() {
 		if ret := e.Record.Writing(); ret != nil {
 			due["return/"+e.ID] = routine{version: ret, revision: e.ModRevision, run: func(ctx context.Context) {
-				if ret == e.Record.Return && ret.Phase == meta.ReturnPreparing {
+				isAmended := ret.Following != nil && ret.Following.Amendment.Phase == meta.ReturnPreparing
+				if ret == e.Record.Return && (ret.Phase == meta.ReturnPreparing || isAmended) {
 					svc.recovery.EnterAllVaults(ctx, e.Record) // the nodes enter the saved tails before Kafka's are deleted
 				}
 				svc.drive(ctx, e)

@@ -82,7 +82,13 @@ func (d *returnDriver) amended(run running.Step) running.Step {
 	case d.Ret.Following == nil:
 		return run
 	case d.Ret.Following.Amendment.Phase == meta.ReturnPreparing: // Kafka may have a deleted topic whose id is not stored yet
-		return d.prepareAmendment
+		return func(ctx context.Context) error {
+			err := d.prepareAmendment(ctx)
+			if gone := d.pendingChanges().Gone; halts.IsPermanent(err) && len(gone) > 0 { // Kafka may have rejected that topic
+				return d.withdraw(ctx, gone)
+			}
+			return err
+		}
 	case d.Ret.Following.Amendment.Phase == meta.ReturnSaving:
 		return d.withoutGone(d.saveAmendment)
 	}

@@ -38,9 +38,6 @@ func (d *returnDriver) reopenKafka(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := d.forgetPasswords(ctx); err != nil {
-		return err
-	}
 	if err := aclfence.Remove(ctx, d.Kafka, d.SourceFence()); err != nil {
 		return err
 	}

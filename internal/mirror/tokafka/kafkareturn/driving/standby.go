@@ -18,6 +18,9 @@ func (d *returnDriver) becomeStandby(ctx context.Context) error {
 	if localstate.AnyWritable(d.Env.Node.Image(), d.Ret) {
 		return halts.Outdatedf("a returned topic has become writable here again; abort the return with --force")
 	}
+	if err := d.forgetPasswords(ctx); err != nil { // a repeat of the phase before would have needed them
+		return err
+	}
 	if err := d.followAccess(ctx); err != nil {
 		return err
 	}

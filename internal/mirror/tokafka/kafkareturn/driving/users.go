@@ -35,7 +35,7 @@ func (d *returnDriver) forgetPasswords(ctx context.Context) error {
 	return d.Env.CommitAll(ctx, func(image *meta.Image) (plans []meta.Plan, err error) {
 		var erased []meta.ScramRecord
 		for e := range image.Scrams() {
-			if len(e.Record.SaltedPassword) == 0 || isAwaitedByOther(image, d.Mirror.Name, e.ID) {
+			if len(e.Record.SaltedPassword) == 0 || isAwaited(image, d.Mirror.Name, e.ID) {
 				continue
 			}
 			next := *e.Record
@@ -56,10 +56,11 @@ func (d *returnDriver) forgetPasswords(ctx context.Context) error {
 	})
 }
 
-// isAwaitedByOther reports whether the return of another mirror has yet to carry a credential.
-func isAwaitedByOther(image *meta.Image, mirror string, id meta.ScramID) bool {
+// isAwaited reports whether a later return, of this mirror or another, has yet to carry a credential.
+func isAwaited(image *meta.Image, mirror string, id meta.ScramID) bool {
 	for e := range image.Mirrors() {
-		if e.ID != mirror && image.IsStaying(e.Record) && slices.Contains(e.Record.CurrentStay().Users, id) {
+		isStaying := image.IsBetweenReturns(e.Record) || e.ID != mirror && image.IsStaying(e.Record)
+		if isStaying && slices.Contains(e.Record.CurrentStay().Users, id) {
 			return true
 		}
 	}

@@ -82,7 +82,11 @@ func (g Gate) stateOf(s Subject) (strictest state, mirror string) {
 	}
 	image, now := g.Image(), g.Now()
 	for e := range image.Mirrors() {
-		if at := stateOfReturn(e.Record, now); at > strictest && concerns(image, e.Record, s) {
+		at, ret := stateOfReturn(e.Record, now), e.Record.Return
+		if ret.Active() && ret.Following != nil && ret.Topic(s.Topic) != nil && firstOf(image, s.Topic).Fence != nil {
+			at = max(at, held) // an abort or a failed cutover is about to lift the fence
+		}
+		if at > strictest && concerns(image, e.Record, s) {
 			strictest, mirror = at, e.ID
 		}
 	}
@@ -113,7 +117,7 @@ func Holds(ret *meta.Return, now types.Millis) bool {
 	return ret.Phase == meta.ReturnVerifying && (ret.HandoverAt > 0 || now < ret.Following.HeldUntil)
 }
 
-// concerns reports whether a return has to carry a change. If it leaves topics here, the next one carries those changes
+// concerns reports whether a change depends on a return. If that leaves topics here, the next one carries those changes
 // that belong to no topic.
 func concerns(image *meta.Image, rec *meta.MirrorRecord, s Subject) bool {
 	ret := rec.Return
@@ -121,10 +125,24 @@ func concerns(image *meta.Image, rec *meta.MirrorRecord, s Subject) bool {
 	switch {
 	case err != nil, s.IsOfStandby && ret.OpenedAt > 0:
 		return false
+	case !ret.Committed(): // the deletion of any topic or group changes the stay that the cutover compares
+		return true
+	case s.Topic != "" && ret.OpenedAt > 0 && firstOf(image, s.Topic).Writable: // it has been left here, or failed over again
+		return false
 	case s.Topic != "":
 		return ret.Topic(s.Topic) != nil || filter.Topic(s.Topic) && Selects(ret, s.Topic)
 	case s.Group != "" && !filter.Group(s.Group):
 		return false
 	}
 	return ret.OpenedAt == 0 || !image.IsBetweenReturns(rec)
+}
+
+// firstOf returns a topic's first partition, or the zero value.
+func firstOf(image *meta.Image, topic string) meta.PartitionRecord {
+	if t, exists := image.TopicByName(topic); exists {
+		if first, _ := image.Partition(t.ID, 0); first != nil {
+			return *first
+		}
+	}
+	return meta.PartitionRecord{}
 }
