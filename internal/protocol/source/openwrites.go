@@ -228,10 +228,11 @@ func (c *conn) adoptLocked(least writeKind, isOrphan func(*call) bool) (adopted 
 	return true
 }
 
-// awaitOrphans precedes an adminWrite, which an earlier one with an unknown outcome could otherwise undo.
-func (t tracking) awaitOrphans(ctx context.Context) error {
-	for t.all != nil {
-		brokers := t.all.Brokers(WriteFilter{Cluster: t.cluster})
+// AwaitOrphans waits until no admin request that its caller has given up can take effect at a cluster. It precedes each
+// further one, which the earlier one could otherwise undo. o may be nil.
+func (o *OpenWrites) AwaitOrphans(ctx context.Context, cluster string) error {
+	for o != nil {
+		brokers := o.Brokers(WriteFilter{Cluster: cluster})
 		if len(brokers) == 0 {
 			break
 		}

@@ -58,7 +58,7 @@ func (w Writer) sendOn(ctx context.Context, cn *conn, req kmsg.Request) (kmsg.Re
 	}
 	req.SetVersion(version)
 	if kindOf(req) == adminWrite {
-		if err := cn.writes.awaitOrphans(ctx); err != nil {
+		if err := w.writes.AwaitOrphans(ctx, cn.writes.cluster); err != nil {
 			return nil, err
 		}
 	}

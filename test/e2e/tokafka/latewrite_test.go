@@ -215,10 +215,14 @@ func TestAWriteWithoutAnOutcomeIsFlushedThroughKafkasQueues(t *testing.T) {
 	})
 }
 
-// A late denial would stop Kafka's producers, and no record would say why.
+// A late denial would stop Kafka's producers, and no record would say why. The controller, which lifts a canceled fence, is
+// not the node that has sent it.
 func TestACanceledSwitchoverOutlastsItsLateFence(t *testing.T) {
-	inBubble(t, layout{kafka: withAuthorizer}, func(t *testing.T, p *pair) {
+	inBubble(t, layout{kafka: withAuthorizer, threeNodes: true}, func(t *testing.T, p *pair) {
 		p.mirrorSmallTopics("orders")
+		if controller, _ := p.here.Image().Controller(); controller.Record.Broker == p.here.NodeID() {
+			p.here = p.others[0]
+		}
 		late := &lateWrite{}
 		p.front.Intercept(func(key kmsg.Key, decode func() (kmsg.Request, error)) relay.Treatment {
 			if key != kmsg.CreateACLs {
@@ -227,7 +231,7 @@ func TestACanceledSwitchoverOutlastsItsLateFence(t *testing.T) {
 			request, _ := decode()
 			for _, c := range request.(*kmsg.CreateACLsRequest).Creations {
 				if c.ResourceName == "orders" && c.PermissionType == kmsg.ACLPermissionTypeDeny && !late.isHeld.Swap(true) {
-					time.Sleep(lateBy)
+					time.Sleep(75 * time.Second) // longer than the switchover waits for its fence and for its removal
 					late.isDelivered.Store(true)
 				}
 			}

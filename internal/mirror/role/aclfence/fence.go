@@ -114,6 +114,9 @@ func IsAbandoned(image *meta.Image, f *meta.SourceFence) bool {
 // Cancel removes the fence of a failed switchover. It keeps the fence if the mirror has been
 // failed over, or if restored metadata could hide that.
 func Cancel(ctx context.Context, env *host.Env, name, id string) (kept bool, err error) {
+	if err := awaitOwnWrites(ctx, env, name); err != nil {
+		return false, err
+	}
 	var canceled *meta.MirrorRecord
 	err = env.Update(ctx, name, func(rec *meta.MirrorRecord) error {
 		f := rec.SourceFence
@@ -131,6 +134,18 @@ func Cancel(ctx context.Context, env *host.Env, name, id string) (kept bool, err
 		return kept, err
 	}
 	return false, lift(ctx, env, canceled, canceled.SourceFence.ClientConfig)
+}
+
+// awaitOwnWrites precedes a cancellation. The controller then lifts the fence too, and knows nothing of a denial that
+// is still on its way from this node.
+func awaitOwnWrites(ctx context.Context, env *host.Env, mirror string) error {
+	e, exists := env.Node.Image().Mirror(mirror)
+	if !exists {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, propagationTimeout)
+	defer cancel()
+	return env.KafkaWrites.AwaitOrphans(ctx, e.Record.SourceClusterID)
 }
 
 func lift(ctx context.Context, env *host.Env, rec *meta.MirrorRecord, props map[string]string) error {
