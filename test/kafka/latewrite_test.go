@@ -3,8 +3,10 @@
 package kafka_test
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -66,4 +68,30 @@ func TestLateWrite(t *testing.T) {
 			t.Errorf("write %d counts as ended before it has taken effect", i)
 		}
 	}
+}
+
+func TestLateWriteAtAStoppedBroker(t *testing.T) {
+	kafka := cluster.Start(t, cluster.Options{Brokers: 2})
+	ctx := testContext(t, 3*time.Minute)
+	cfg, err := source.NewConfig(strings.Split(kafka.Bootstrap(), ","), nil)
+	must.NoError(t, err)
+	var writes source.OpenWrites
+	defer writes.Close()
+	w := source.NewWriter(source.Open(cfg, source.Options{}), &writes)
+	defer w.Close()
+	const key = "log.cleaner.backoff.ms"
+	eventually(t, time.Minute, "broker 2 is connected", func() error {
+		_, err := w.Metadata(ctx, []string{})
+		return cmp.Or(err, w.RemoveBrokerConfig(ctx, 2, key, true))
+	})
+	kafka.Signal(2, syscall.SIGSTOP, false)
+	brief, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	if w.RemoveBrokerConfig(brief, 2, key, false) == nil || len(writes.Brokers(source.WriteFilter{})) == 0 {
+		t.Fatal("a write to a frozen broker is not open")
+	}
+	kafka.Signal(2, syscall.SIGKILL, true)
+	cutover, cancel := context.WithTimeout(ctx, time.Minute)
+	defer cancel()
+	must.NoError(t, writes.AwaitOrphans(cutover, ""))
 }

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"tidemark/internal/core/errcode"
 )
 
 const (
@@ -46,6 +48,7 @@ type openWrite struct {
 type route struct {
 	cfg                     *Config
 	cluster, address, agent string
+	remembered              func(clusterID string) []string
 }
 
 // tracking connects a connection to its node's OpenWrites. all is nil unless the client is a Writer's.
@@ -149,7 +152,7 @@ func isClosedByPeer(err error) bool {
 
 // checkOutcome keeps a write open if Kafka has stopped waiting for it.
 func (t tracking) checkOutcome(kind writeKind, resp kmsg.Response) {
-	if kind == adminWrite && reportsTimeout(reflect.ValueOf(resp)) {
+	if kind == adminWrite && hasCode(reflect.ValueOf(resp), errcode.RequestTimedOut) {
 		t.lose(kind, true)
 	}
 }
@@ -180,21 +183,6 @@ func (t tracking) lose(kind writeKind, hasArrived bool) {
 		defer o.mu.Unlock()
 		delete(o.lost, w)
 	})
-}
-
-// flush reports whether a broker has executed the requests that it had received. It sends one that passes through the
-// same queues: the broker's own, that of its requests to the controller, and the controller's.
-func (r route) flush(ctx context.Context) bool {
-	w := Writer{Client: Open(r.cfg, Options{ClusterID: r.cluster, SoftwareVersion: r.agent})}
-	defer w.Close()
-	cn, err := w.connection(ctx, r.address, purposeRequests)
-	if err != nil {
-		return false
-	}
-	req := &kmsg.ListPartitionReassignmentsRequest{TimeoutMillis: w.brokerTimeout()}
-	req.Topics = []kmsg.ListPartitionReassignmentsRequestTopic{} // nil would list all
-	resp, err := w.sendOn(ctx, cn, req)
-	return err == nil && !reportsTimeout(reflect.ValueOf(resp))
 }
 
 // adoptLocked reports whether a connection must stay open for a write, of that kind or a later one, whose response nobody
@@ -259,7 +247,9 @@ func (w Writer) AssumeLostWrites(ctx context.Context) error {
 func (c *Client) trackingAt(address string) tracking {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return tracking{c.writes, route{cfg: c.cfg, cluster: c.clusterID, address: address, agent: c.agent}}
+	return tracking{c.writes, route{
+		cfg: c.cfg, cluster: c.clusterID, address: address, agent: c.agent, remembered: c.remembered,
+	}}
 }
 
 func sleep(ctx context.Context, d time.Duration) bool {

@@ -2,11 +2,10 @@ package source
 
 import (
 	"reflect"
+	"slices"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"tidemark/internal/core/errcode"
 )
 
 // writeKind says what a late request could do at Kafka.
@@ -46,23 +45,23 @@ func kindOf(req kmsg.Request) writeKind {
 	return adminWrite
 }
 
-// reportsTimeout reports whether a response has REQUEST_TIMED_OUT at any level. Kafka may still complete that part.
-func reportsTimeout(v reflect.Value) bool {
+// hasCode reports whether a response has one of the codes at any level.
+func hasCode(v reflect.Value, codes ...Code) bool {
 	switch v.Kind() {
 	case reflect.Pointer:
-		return reportsTimeout(v.Elem())
+		return hasCode(v.Elem(), codes...)
 	case reflect.Slice:
 		for i := range v.Len() {
-			if reportsTimeout(v.Index(i)) {
+			if hasCode(v.Index(i), codes...) {
 				return true
 			}
 		}
 	case reflect.Struct:
-		if code := v.FieldByName("ErrorCode"); code.IsValid() && Code(code.Int()) == errcode.RequestTimedOut {
+		if code := v.FieldByName("ErrorCode"); code.IsValid() && slices.Contains(codes, Code(code.Int())) {
 			return true
 		}
 		for i := range v.NumField() {
-			if reportsTimeout(v.Field(i)) {
+			if hasCode(v.Field(i), codes...) {
 				return true
 			}
 		}

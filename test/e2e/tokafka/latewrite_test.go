@@ -151,12 +151,15 @@ func TestAStepOutlastsItsLateWrite(t *testing.T) {
 func (p *pair) keepQueueBusy(other relay.Interceptor) (end func()) {
 	var hasEnded atomic.Bool
 	p.front.Intercept(func(key kmsg.Key, decode func() (kmsg.Request, error)) relay.Treatment {
-		if key != kmsg.ListPartitionReassignments || hasEnded.Load() {
+		if key != kmsg.IncrementalAlterConfigs || hasEnded.Load() {
 			return other(key, decode)
 		}
 		request, _ := decode()
-		response := request.ResponseKind().(*kmsg.ListPartitionReassignmentsResponse)
-		response.ErrorCode = kerr.RequestTimedOut.Code
+		if r := request.(*kmsg.IncrementalAlterConfigsRequest); len(r.Resources) != 1 || len(r.Resources[0].Configs) > 0 {
+			return other(key, decode)
+		}
+		response := request.ResponseKind().(*kmsg.IncrementalAlterConfigsResponse)
+		response.Resources = []kmsg.IncrementalAlterConfigsResponseResource{{ErrorCode: kerr.RequestTimedOut.Code}}
 		return relay.Treatment{Response: response}
 	})
 	return func() { hasEnded.Store(true) }
