@@ -33,6 +33,9 @@ func TestJavaLearnsOfKafkaOnlyWhenNoBatchIsInFlightHere(t *testing.T) {
 		p.awaitEnd(meta.ReturnDone, "")
 
 		java := p.as("apache-kafka-java")
+		partial := &kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{{Topic: new("new")}}}
+		_, err := partial.RequestWith(t.Context(), java) // it leaves the leaders of orders in force
+		check(t, err)
 		if p.learnsPrimary(java) {
 			t.Fatal("the response that stops Java's writes already names Kafka")
 		}
@@ -50,6 +53,11 @@ func TestJavaLearnsOfKafkaOnlyWhenNoBatchIsInFlightHere(t *testing.T) {
 		}
 		if !p.learnsPrimary(java) || time.Since(began) < time.Second {
 			t.Errorf("the second response must name Kafka once batches in transit have arrived; it took %s", time.Since(began))
+		}
+		began = time.Now()
+		_, err = p.produceRequest(1, "orders").RequestWith(t.Context(), java)
+		if took := time.Since(began); err == nil || took > 100*time.Millisecond {
+			t.Errorf("a batch behind that response is in flight for %s, and then gets %v", took, err)
 		}
 		for _, software := range []string{"librdkafka", "kgo"} {
 			if !p.learnsPrimary(p.as(software)) {

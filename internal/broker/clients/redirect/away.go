@@ -206,9 +206,9 @@ func (f *filter) sendAway(ctx context.Context, req *wire.Request) (*wire.Respons
 
 // metadata keeps the topics and partitions, so that no client takes them for deleted.
 func (f *filter) metadata(ctx context.Context, req *wire.Request, in *kmsg.MetadataRequest) (_ *wire.Response, err error) {
-	namesPrimary := true
-	if mayHaveBatches(req, in) {
-		namesPrimary, err = f.service.awaitBatches(ctx, req.Conn)
+	namesPrimary, takesTwoSteps := true, mayHaveBatches(req, in)
+	if takesTwoSteps {
+		namesPrimary, err = f.service.awaitBatches(ctx, req.Conn, in)
 		if err != nil {
 			return nil, err
 		}
@@ -246,7 +246,7 @@ func (f *filter) metadata(ctx context.Context, req *wire.Request, in *kmsg.Metad
 		}
 	}
 	resp = wire.Encode(req, out)
-	if namesPrimary {
+	if !takesTwoSteps {
 		resp.EndConnection()
 	}
 	return resp, nil

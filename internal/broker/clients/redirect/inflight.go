@@ -2,6 +2,7 @@ package redirect
 
 import (
 	"context"
+	"maps"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -35,7 +36,9 @@ const (
 
 // stoppedClient is a connection that has had the first step.
 type stoppedClient struct {
-	at      types.Millis
+	at types.Millis
+	// topics have had no leaders. Java keeps those of its other topics after it has asked only for a new one.
+	topics  map[string]bool
 	lookups int
 }
 
@@ -45,19 +48,27 @@ func mayHaveBatches(req *wire.Request, in *kmsg.MetadataRequest) bool {
 }
 
 // awaitBatches reports false for a connection's first step. In the second, it waits. ctx ends with the connection.
-func (s *Service) awaitBatches(ctx context.Context, conn *wire.Conn) (drained bool, err error) {
-	if s.stopClient(ctx, conn) {
+func (s *Service) awaitBatches(ctx context.Context, conn *wire.Conn, in *kmsg.MetadataRequest) (drained bool, err error) {
+	if s.stopClient(ctx, conn, in) {
 		return false, nil
 	}
+	// A response that ends the connection would leave the batches behind it in flight for another second.
+	defer conn.Retire()
 	return true, clock.Sleep(ctx, drainTime)
 }
 
-// stopClient records a connection's first step, and reports false if it has had one.
-func (s *Service) stopClient(ctx context.Context, conn *wire.Conn) bool {
+// stopClient records a connection's first step, and reports false if it has had one for all those topics.
+func (s *Service) stopClient(ctx context.Context, conn *wire.Conn, in *kmsg.MetadataRequest) bool {
+	topics := map[string]bool{}
+	for _, t := range in.Topics {
+		if t.Topic != nil {
+			topics[*t.Topic] = true
+		}
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	earlier := s.stopped[conn]
-	if earlier != nil && s.Now()-earlier.at < stoppedFor {
+	if earlier != nil && s.Now()-earlier.at < stoppedFor && maps.Equal(earlier.topics, topics) {
 		return false
 	}
 	if earlier == nil {
@@ -67,7 +78,7 @@ func (s *Service) stopClient(ctx context.Context, conn *wire.Conn) bool {
 			delete(s.stopped, conn)
 		})
 	}
-	s.stopped[conn] = &stoppedClient{at: s.Now()}
+	s.stopped[conn] = &stoppedClient{at: s.Now(), topics: topics}
 	return true
 }
 
