@@ -23,11 +23,11 @@ const (
 // its groups' positions until the mirror has copied them back.
 type CutoverCopy struct {
 	// Plan is that of the operation, without the settings.
-	Plan      ReturnTopic  `json:"plan" level:"13"`
-	Operation string       `json:"operation" level:"13"`
-	State     CutoverState `json:"state" level:"13"`
+	Plan      ReturnTopic  `json:"plan,omitzero" level:"13"`
+	Operation string       `json:"operation,omitempty" level:"13"`
+	State     CutoverState `json:"state,omitempty" level:"13"`
 	// At and the plan's topic id name the nodes' files.
-	At types.Millis `json:"at" level:"13"`
+	At types.Millis `json:"at,omitempty" level:"13"`
 	// Ends are those of the logs. The plan has the offsets at which they end at Kafka.
 	Ends          []types.Offset `json:"ends,omitempty" level:"13"`
 	Transactional bool           `json:"transactional,omitempty" level:"13"`

@@ -3,5 +3,5 @@
 //
 // It may import: mirror/host, mirror/mirrorconfig, mirror/peer, mirror/status, mirror/follow/topicconfig,
 // mirror/follow/inherit, mirror/follow/expiry, mirror/follow/keptcopies, mirror/report/briefing,
-// mirror/report/situation, mirror/role/aclfence, mirror/txn/opentxns, mirror/exposure.
+// mirror/report/situation, mirror/role/aclfence, mirror/role/cutovercopy, mirror/txn/opentxns, mirror/exposure.
 package tokafka

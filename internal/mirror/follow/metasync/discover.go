@@ -199,14 +199,11 @@ func (syncer *Syncer) takeTopics(ctx context.Context, m *source.Metadata) []stri
 			continue
 		}
 		_, here := image.TopicByName(t.Name)
-		if e, ok := image.Mirror(syncer.link.Name); ok && e.Record.IsRestoring(t.Name) && (!here || e.Record.SourceRestore.ToSource.Changed) {
-			continue // its log start and settings are temporary
+		if e, ok := image.Mirror(syncer.link.Name); ok && isInFlux(e.Record, t.Name, here) {
+			continue
 		}
 		if !here && slices.ContainsFunc(deleted, func(d meta.DeletedTopic) bool { return d.KafkaID == t.ID }) {
 			continue // the next return deletes it at the source
-		}
-		if e, ok := image.Mirror(syncer.link.Name); ok && e.Record.IsTakingBack(t.Name) {
-			continue // a failover creates it from its cutover copy
 		}
 		if !here && f.LeavesOut(m, t.Name) {
 			left = append(left, t.Name)
@@ -477,4 +474,10 @@ func (syncer *Syncer) endCutOf(ctx context.Context, id types.TopicID) error {
 		}
 		return nil
 	})
+}
+
+// isInFlux reports whether a restore has given a topic a temporary log start and settings, or a failover is creating it
+// from its cutover copy.
+func isInFlux(rec *meta.MirrorRecord, topic string, isHere bool) bool {
+	return rec.IsTakingBack(topic) || rec.IsRestoring(topic) && (!isHere || rec.SourceRestore.ToSource.Changed)
 }

@@ -11,7 +11,7 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/peer"
-	"tidemark/internal/mirror/tokafka/logcopy"
+	"tidemark/internal/storage/batch"
 	"tidemark/internal/storage/log"
 	"tidemark/internal/storage/logread"
 )
@@ -106,17 +106,32 @@ func (s *Service) saveNewerOf(mirror string, c *meta.CutoverCopy, id meta.Partit
 		return 0, log.ErrClosed
 	}
 	view := l.View()
-	newer := logcopy.Log{Start: firstNewer(c, int(id.Number), view), End: view.LogEnd, Index: l}
-	if newer.Start >= newer.End {
+	from := firstNewer(c, int(id.Number), view)
+	if from >= view.LogEnd {
 		return 0, nil
 	}
-	newer.Read = func(from types.Offset) ([]byte, error) { return logread.Read(l, from, view.LogEnd, logread.ScanBytes) }
 	_, err = s.Env.VaultWriter.Import(log.Removal{
 		TopicPartition: part.Name(), TopicID: c.Plan.KafkaID, Cause: log.CauseConsistent,
-		Note: "failover of mirror " + mirror + " to its cutover", From: newer.Start, To: newer.End,
+		Note: "failover of mirror " + mirror + " to its cutover", From: from, To: view.LogEnd,
 		HighWatermark: view.HighWatermark, LeaderHighWatermark: types.NoOffset, At: s.Env.Node.Now(),
-	}, func(w io.Writer) error { return logcopy.Export(w, newer) })
-	return int64(newer.End - newer.Start), err
+	}, func(w io.Writer) error { return export(w, l, from, view.LogEnd) })
+	return int64(view.LogEnd - from), err
+}
+
+func export(w io.Writer, l *log.Log, from, to types.Offset) error {
+	for from < to {
+		raw, err := logread.ReadIntact(l, nil, from, to, logread.ScanBytes)
+		if err != nil || len(raw) == 0 {
+			return err
+		}
+		if _, err := w.Write(raw); err != nil {
+			return err
+		}
+		for it := batch.Iterate(raw); it.Next(); {
+			from = it.Header.NextOffset()
+		}
+	}
+	return nil
 }
 
 // firstNewer returns the offset from which a log has other records than the copy. That is below the cutover's end if

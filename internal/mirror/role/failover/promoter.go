@@ -321,22 +321,17 @@ func (pr *Promoter) preparePromotion(ctx context.Context, p *promoting, chooser 
 		if err != nil || done.Outcome == core.AlreadyPromoted {
 			return err
 		}
-		if n := len(done.Record.Promotions); n > 0 {
-			made := &done.Record.Promotions[n-1]
-			made.Consistent = req.At != nil
-			made.KeepsTombstones = keepsTombstones(rec, o.Topic())
-			made.KeepsAfterSwitchover = made.KeepsTombstones &&
-				pr.link.Node.Image().FeatureLevel(meta.FeatureMetadata) >= meta.LevelSafeDefaults
-		}
+		made := &done.Record.Promotions[len(done.Record.Promotions)-1]
+		made.Consistent, made.KeepsTombstones = req.At != nil, keepsTombstones(rec, o.Topic())
+		made.KeepsAfterSwitchover = made.KeepsTombstones &&
+			pr.link.Node.Image().FeatureLevel(meta.FeatureMetadata) >= meta.LevelSafeDefaults
 		if done.Record.KeptTransactions, err = chooser.Kept(p.tp, o.Log(), done.Made.LogEnd); err != nil {
 			return err
 		}
 		done.Record.CompletedTransactions = pr.completed(p, c, o.Log(), req.At != nil, done.Record.KeptTransactions)
 		cov := c.Coverage(rec.Mirror, o.Log().View().LogStart)
 		cov.SourceDeleted = sourceloss.IsKept(pr.link.SourceLoss(), p.tp.Topic, rec)
-		if n := len(done.Record.Promotions); n > 0 {
-			done.Record.Promotions[n-1].Coverage = cov
-		}
+		made.Coverage = cov
 		p.held = done.Made.EndBefore > 0
 		if p.held { // as before any truncation (R20): this node may be the last to learn of the promotion
 			o.Hold(true)
