@@ -209,6 +209,19 @@ func TestOtherTopicsAreCopiedWhileOneHasPlaceholders(t *testing.T) {
 	})
 }
 
+func TestASpoiledPartitionHaltsTheStepsWithPlaceholders(t *testing.T) {
+	inBubble(t, layout{}, func(t *testing.T, p *pair) {
+		p.stayWithBusyKeys(map[string]string{"max.compaction.lag.ms": "1000"})
+		p.here.createTopic("orders", 1, week)
+		p.startReturn(status.ReturnRequest{Rebuild: []string{"state"}})
+		await(t, "the placeholders are written", func() bool { return p.operation().Fillers != "" })
+		p.kafka.produce("orders", "foreign")
+		if step := p.awaitEnd(meta.ReturnCopying, meta.HaltInterference).Fillers; step != "written" {
+			t.Errorf("the partition has been resumed until the placeholders were %s", step)
+		}
+	})
+}
+
 func TestARestoreRetriesAPartitionWhileTheOthersContinue(t *testing.T) {
 	inBubble(t, layout{}, func(t *testing.T, p *pair) {
 		p.kafka.createTopic("huge", 1, smallBatches)

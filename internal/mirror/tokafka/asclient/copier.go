@@ -20,6 +20,8 @@ type Copier struct {
 	impostors   map[string]int // how often each topic was deleted because a client had created it
 	// probeEnded is set once Kafka has the earlier values of Probed again. The next update clears that list.
 	probeEnded bool
+	// spoiled has the results of the partitions that no task may resume, until the operator has seen the halt.
+	spoiled map[types.TopicPartition]tasks.Result
 	// differing are the replicas that cannot continue a renumbered copy.
 	differing map[types.TopicPartition][]types.BrokerID
 }
@@ -29,6 +31,7 @@ func NewCopier(op *running.Operation) *Copier {
 	d := &Copier{
 		Operation: op, replacesAll: op.Ret.ToSource != nil && op.Ret.ToSource.Replace,
 		memory: running.Remember[guardMemory](op.Progress), impostors: map[string]int{},
+		spoiled: map[types.TopicPartition]tasks.Result{},
 	}
 	op.OnUpdate = func(rec *meta.MirrorRecord, next *meta.Return) {
 		if d.probeEnded {

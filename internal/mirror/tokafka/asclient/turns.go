@@ -12,11 +12,13 @@ import (
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/tokafka/asclient/copytasks"
 	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
+	"tidemark/internal/mirror/tokafka/kafkareturn/running"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
 )
 
 // runInTurns runs a task until each of the parts has caught up or is failing, and returns their results. No partition waits for
-// another one meanwhile. The others are copied for as long as that takes, and a later task reports their errors.
+// another one meanwhile. The others are copied for as long as that takes, and a later task reports their errors
+// unless they are spoiled.
 func (d *Copier) runInTurns(ctx context.Context, kind string, parts, others []tasks.Part) (tasks.Report, error) {
 	for {
 		r, err := d.dispatchInTurns(ctx, kind, parts, others, time.Time{})
@@ -30,7 +32,7 @@ func (d *Copier) runInTurns(ctx context.Context, kind string, parts, others []ta
 	}
 }
 
-// copyFor spends a pause on copying some partitions. A later task reports their errors.
+// copyFor spends a pause on copying some partitions.
 func (d *Copier) copyFor(ctx context.Context, pause time.Duration, parts []tasks.Part) error {
 	left := func(end time.Time) time.Duration { return end.Sub(clock.Now(ctx)) }
 	for end := clock.Now(ctx).Add(pause); left(end) > 0; {
@@ -50,12 +52,24 @@ func (d *Copier) copyFor(ctx context.Context, pause time.Duration, parts []tasks
 func (d *Copier) dispatchInTurns(
 	ctx context.Context, kind string, parts, others []tasks.Part, endsAt time.Time,
 ) (r tasks.Report, err error) {
-	t := tasks.Task{Kind: kind, Parts: slices.Clone(parts), IsWide: kind == copytasks.Verify, EndsAt: endsAt}
+	t := tasks.Task{Kind: kind, IsWide: kind == copytasks.Verify, EndsAt: endsAt}
 	t.Follows = d.Env.Node.Image().FeatureLevel(meta.FeatureMetadata) >= meta.LevelSafeDefaults
-	t.EndsEarly = func(results []tasks.Result) bool {
-		return slices.ContainsFunc(results, d.needsPostponed) || slices.ContainsFunc(results, d.needsOtherReplica)
+	var spoiled []tasks.Result
+	for _, p := range parts {
+		if r, found := d.spoiled[p.TopicPartition]; found {
+			spoiled = append(spoiled, r)
+		} else {
+			t.Parts = append(t.Parts, p)
+		}
 	}
 	isOther := map[types.TopicPartition]bool{}
+	// The next step has another driver, which would not know that a partition beside this step is spoiled.
+	endsStep := func(r tasks.Result) bool {
+		return d.needsPostponed(r) || isSpoiled(r) && (isOther[r.TopicPartition] || !endsAt.IsZero())
+	}
+	t.EndsEarly = func(results []tasks.Result) bool {
+		return slices.ContainsFunc(results, endsStep) || slices.ContainsFunc(results, d.needsOtherReplica)
+	}
 	if t.Follows {
 		for _, p := range others {
 			p.Kind = copytasks.Copy
@@ -70,12 +84,21 @@ func (d *Copier) dispatchInTurns(
 	}
 	r, err = d.DispatchTask(ctx, t)
 	d.retryOnOtherReplicas(r.Results)
-	if i := slices.IndexFunc(r.Results, d.needsPostponed); i >= 0 && err == nil {
+	running.Remember[writeTime](d.Progress).observe(r.Results)
+	for _, result := range r.Results {
+		if isSpoiled(result) {
+			d.spoiled[result.TopicPartition] = result
+		}
+	}
+	r.Results = append(r.Results, spoiled...)
+	if i := slices.IndexFunc(r.Results, endsStep); i >= 0 {
 		return r, tasks.Report{Results: r.Results[i : i+1]}.Failure()
 	}
 	r.Results = slices.DeleteFunc(r.Results, func(r tasks.Result) bool { return isOther[r.TopicPartition] })
 	return r, err
 }
+
+func isSpoiled(r tasks.Result) bool { return r.Permanent && halts.Spoils(r.Code) }
 
 // needsPostponed reports whether Kafka may have rejected a write for lack of the postponed settings, which Guard then writes.
 func (d *Copier) needsPostponed(r tasks.Result) bool {
@@ -85,4 +108,20 @@ func (d *Copier) needsPostponed(r tasks.Result) bool {
 // needsOtherReplica reports a new mismatch of a renumbered copy, which another replica may be able to continue.
 func (d *Copier) needsOtherReplica(r tasks.Result) bool {
 	return r.Code == meta.HaltMismatch && d.Ret.Topic(r.Topic).Renumber && !slices.Contains(d.differing[r.TopicPartition], r.Broker)
+}
+
+// writeTime is the median of the last task that has timed some writes.
+type writeTime struct{ median time.Duration }
+
+func (w *writeTime) observe(results []tasks.Result) {
+	var times []time.Duration
+	for _, r := range results {
+		if r.WriteTime > 0 {
+			times = append(times, r.WriteTime)
+		}
+	}
+	if len(times) > 0 {
+		slices.Sort(times)
+		w.median = times[len(times)/2]
+	}
 }

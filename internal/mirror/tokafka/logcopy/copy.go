@@ -71,7 +71,7 @@ type Copy struct {
 	// Progress is called after each step.
 	Progress func()
 	// IsTurnOver, if set, reports whether Write should end with ErrTurnOver. It does that within a transaction only if
-	// NeverTimesOut is set, because no coordinator knows the transaction.
+	// the log has no gaps and NeverTimesOut is set, because no coordinator knows the transaction.
 	IsTurnOver    func() bool
 	NeverTimesOut bool
 

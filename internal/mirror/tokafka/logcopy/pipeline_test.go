@@ -379,3 +379,59 @@ func TestFillerRecordsLeaveTheLiveRecordsAtTheirOffsets(t *testing.T) {
 		}
 	}
 }
+
+func copyInTurns(t *testing.T, c *Copy, k fakeKafka, local Log) (turns int) {
+	for err := ErrTurnOver; err != nil; turns++ {
+		steps := 0
+		c.IsTurnOver = func() bool { steps++; return steps > 3 }
+		err = c.Resume(k, k.log(), local)
+		if err == nil {
+			err = c.Write(k, local)
+		}
+		if err != nil && !errors.Is(err, ErrTurnOver) {
+			t.Fatal(err)
+		}
+		if len(c.Written.Open) > 0 && !c.NeverTimesOut {
+			t.Fatalf("a transaction could time out at offset %d", k.end)
+		}
+	}
+	return turns
+}
+
+func TestCopyIsExactInTurns(t *testing.T) {
+	for seed := range uint64(60) {
+		local, k := busyLog(rand.New(rand.NewPCG(seed, 3)), 0), newFake(t, nil)
+		c := newCopy(meta.ReturnPartition{})
+		c.Pipelined, c.NeverTimesOut, c.Compacted = true, seed%2 == 0, false
+		if turns := copyInTurns(t, c, k, local.log()); turns < 2 && c.NeverTimesOut {
+			t.Fatalf("seed %d: the copy has not made way", seed)
+		}
+		if err := c.Verify(k, k.log(), local.log()); err != nil || !slices.Equal(k.visible(0), local.visible(0)) {
+			t.Fatalf("seed %d: %v, and Kafka has %q", seed, err, k.visible(0))
+		}
+	}
+}
+
+func TestNoTurnEndsSoThatATransactionIsCommittedInAGap(t *testing.T) {
+	leader, follower := commits(10), commits(10)
+	for range 20 {
+		leader.data(0, "plain").end++
+		follower.data(0, "plain").data(0, "compacted")
+	}
+	leader.data(1, "a").marker(1, batch.Commit)
+	follower.data(1, "a").marker(1, batch.Commit)
+	for length := 1; length < 30; length++ {
+		k, c, steps := newFake(t, nil), newPipelinedCopy(false), 0
+		c.NeverTimesOut = true
+		c.IsTurnOver = func() bool { steps++; return steps == length }
+		if err := c.Write(k, leader.logInOneRead()); err != nil && !errors.Is(err, ErrTurnOver) {
+			t.Fatal(err)
+		}
+		c.IsTurnOver = nil
+		err := errors.Join(c.Resume(k, k.log(), leader.log()), c.Write(k, leader.logInOneRead()))
+		c.Verified = writeback.NewLogState(0)
+		if err = errors.Join(err, c.Verify(k, k.log(), follower.log())); err != nil {
+			t.Errorf("after a turn of %d steps: %v", length, err)
+		}
+	}
+}

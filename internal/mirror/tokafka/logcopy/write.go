@@ -23,9 +23,10 @@ const (
 
 // Write copies the local log up to local.End, below which every transaction must be decided.
 func (c *Copy) Write(k Appender, local Log) error {
+	mayLeaveOpen := c.NeverTimesOut && !c.Compacted && !c.FillerRecords // the next writer would end a transaction in a gap
 	isOver := false
 	err := c.writeWhile(k, local, func() bool {
-		isOver = c.IsTurnOver != nil && (len(c.Written.Open) == 0 || c.NeverTimesOut) && c.IsTurnOver()
+		isOver = c.IsTurnOver != nil && (len(c.Written.Open) == 0 || mayLeaveOpen) && c.IsTurnOver()
 		return !isOver
 	})
 	if err != nil || !isOver {

@@ -22,6 +22,9 @@ import (
 	"tidemark/internal/storage/batch"
 )
 
+// timedBytes bounds a write whose time says how long Kafka takes to replicate, rather than how fast the network is.
+const timedBytes = 16 << 10
+
 // target implements logcopy.Kafka.
 type target struct {
 	*tasks.Visit
@@ -35,6 +38,9 @@ type target struct {
 	stream *source.Stream
 	// markersInFlight is set if the stream has sent a marker since its last Wait.
 	markersInFlight bool
+	// sent counts the batches, and firstSentAt is set while a small first one is in flight.
+	sent        int
+	firstSentAt time.Time
 }
 
 func newTarget(v *tasks.Visit, ret *meta.Return, producers writeback.Producers) *target {
@@ -72,7 +78,12 @@ func (t *target) Send(raw []byte, at types.Offset) error {
 		}
 	}
 	t.ReadBack.Unverified += len(raw)
-	return t.stream.Produce(name, raw, at)
+	err = t.stream.Produce(name, raw, at)
+	t.sent++
+	if t.sent == 1 && len(raw) <= timedBytes {
+		t.firstSentAt = clock.Now(t.Ctx)
+	}
+	return err
 }
 
 func (t *target) SendMarker(m batch.Marker) error {
@@ -85,6 +96,10 @@ func (t *target) SendMarker(m batch.Marker) error {
 
 func (t *target) Wait() error {
 	err := t.stream.Wait()
+	if err == nil && t.sent == 1 && !t.firstSentAt.IsZero() {
+		t.Result.WriteTime = max(1, clock.Since(t.Ctx, t.firstSentAt)-t.Client.RoundTrip(t.leader()))
+	}
+	t.firstSentAt = time.Time{}
 	if err != nil && t.markersInFlight {
 		t.awaitLateMarkers(err, math.MaxInt64)
 	}

@@ -175,6 +175,8 @@ type Result struct {
 	BacklogGaps           int64 `json:",omitempty"`
 	// IsUnfinished is set if a task that follows has ended before the partition has caught up or failed.
 	IsUnfinished bool `json:",omitempty"`
+	// WriteTime is how long Kafka has taken for the visit's first write, apart from the round trip, if that was small.
+	WriteTime time.Duration `json:",omitempty"`
 	// DenseEnd is where a renumbered copy ends at Kafka. The offsets above are then nominal.
 	DenseEnd  types.Offset   `json:",omitempty"`
 	Positions []types.Offset `json:",omitempty"`

@@ -40,6 +40,8 @@ type turn struct {
 	// hasCaughtUp is set from a complete visit until a failure. seen is then the local log's last stable offset at that visit.
 	hasCaughtUp bool
 	seen        types.Offset
+	// first is the result of its first unfinished visit. It has caught up once it has copied to the End of that.
+	first *Result
 	// dueAt is set while it rests between two visits.
 	dueAt time.Time
 }
@@ -279,6 +281,11 @@ func (s *schedule) endTurn(ctx context.Context, t *turn, result Result) {
 	case t.hasCaughtUp: // it has done what the task is for, and is only following
 		result.IsUnfinished, result.UncopiedEpoch = false, t.result.UncopiedEpoch
 		t.dueAt, t.seen = now, types.NoOffset
+	case t.first == nil:
+		t.first, t.dueAt = new(result), now
+	case result.Copied >= t.first.End: // a log that grows faster than it is copied must not make the task endless
+		result.IsUnfinished, result.UncopiedEpoch = false, t.first.UncopiedEpoch
+		t.hasCaughtUp, t.dueAt, t.seen = true, now, types.NoOffset
 	default:
 		t.dueAt = now
 	}
