@@ -55,10 +55,11 @@ func BenchmarkElections(b *testing.B) {
 		awaitLeaders()
 		b.ReportMetric(time.Since(began).Seconds(), unit)
 	}
+	var elector elections.Elector
 	measure("s-before-fence", func() (elections.Outcome, error) {
-		return elections.Approach(b.Context(), writer, goals(mirror.DefaultPromotionStep), time.Hour)
+		return elector.Approach(b.Context(), writer, goals(mirror.DefaultPromotionStep), time.Hour)
 	})
-	measure("s-in-pause", func() (elections.Outcome, error) {
-		return elections.Finish(b.Context(), writer, goals(mirror.DefaultPromotionStep+writeback.CutoverElections))
+	measure("s-after-move", func() (elections.Outcome, error) {
+		return elector.Finish(b.Context(), writer, goals(mirror.DefaultPromotionStep+writeback.CutoverElections))
 	})
 }

@@ -18,6 +18,8 @@ type Metadata struct {
 	Topics     []Topic
 	// Tidemark says that the broker asked speaks this product's own APIs.
 	Tidemark bool
+	// HasZooKeeper is set if it does not offer DescribeQuorum, as every KRaft broker does.
+	HasZooKeeper bool
 }
 
 // Topic is one topic of the source.
@@ -98,6 +100,8 @@ func (c *Client) metadataOn(ctx context.Context, cn *conn, topics []string) (*Me
 		return nil, err
 	}
 	_, m.Tidemark = cn.versions[int16(wire.KeyDescribeLineage)]
+	_, hasQuorum := cn.versions[int16(wire.KeyDescribeQuorum)]
+	m.HasZooKeeper = !hasQuorum
 	return m, nil
 }
 

@@ -5,6 +5,7 @@ import (
 	"context"
 	"maps"
 	"sync"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"golang.org/x/sync/errgroup"
@@ -59,11 +60,19 @@ const (
 	groupsPerConnection = 8 * RequestsAtOnce
 )
 
+func connectionsFor(groups int) int { return min(groupConnections, 1+groups/groupsPerConnection) }
+
+// CommitTime estimates how long EachGroup takes to commit the offsets of groups that are spread over some brokers.
+func CommitTime(groups, brokers int, roundTrip, write time.Duration) time.Duration {
+	each := max(write/time.Duration(max(1, brokers)), (roundTrip+write)/RequestsAtOnce)
+	return roundTrip + time.Duration(groups/connectionsFor(groups))*each
+}
+
 // EachGroup is Overlap for requests that can name only one group. Kafka serves a connection's requests one at a time,
 // and a commit waits for its replicas, so many groups are spread over several connections. Each call must use the
 // Writer that it is given.
 func (w Writer) EachGroup(ctx context.Context, groups int, call func(w Writer, i int) error) error {
-	connections := min(groupConnections, 1+groups/groupsPerConnection)
+	connections := connectionsFor(groups)
 	return Overlap(ctx, groups, connections*RequestsAtOnce, func(i int) error {
 		own := w
 		if n := i % connections; n > 0 {

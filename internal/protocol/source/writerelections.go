@@ -78,8 +78,11 @@ type LeaderChange struct {
 	Elect bool
 }
 
-// ChangeLeaders makes the changes in one round trip. After an error, any of them may have been made.
-func (w Writer) ChangeLeaders(ctx context.Context, controller types.BrokerID, changes []LeaderChange) error {
+// ChangeLeaders makes the changes in one round trip, and returns those that Kafka has rejected one by one. After an error, any
+// of them may have been made.
+func (w Writer) ChangeLeaders(
+	ctx context.Context, controller types.BrokerID, changes []LeaderChange,
+) (rejected map[types.TopicPartition]error, err error) {
 	// Without any topic, ElectLeaders would apply to all of Kafka's partitions, so an empty request is never sent.
 	var requests []kmsg.Request
 	if reorder := w.reordering(changes); len(reorder.Topics) > 0 {
@@ -90,15 +93,16 @@ func (w Writer) ChangeLeaders(ctx context.Context, controller types.BrokerID, ch
 	}
 	responses, err := w.sendInOrder(ctx, controller, requests...)
 	var rejection error
+	rejected = map[types.TopicPartition]error{}
 	for _, resp := range responses {
 		switch resp := resp.(type) {
 		case *kmsg.AlterPartitionAssignmentsResponse:
-			rejection = cmp.Or(rejection, reorderingError(resp))
+			rejection = cmp.Or(rejection, reorderingError(resp, rejected))
 		case *kmsg.ElectLeadersResponse:
-			rejection = cmp.Or(rejection, electionError(resp))
+			rejection = cmp.Or(rejection, electionError(resp, rejected))
 		}
 	}
-	return cmp.Or(rejection, err)
+	return rejected, cmp.Or(rejection, err)
 }
 
 // reordering does not allow another replication factor, which Kafka 4.1 and later enforce.
@@ -132,22 +136,24 @@ func (w Writer) election(changes []LeaderChange) *kmsg.ElectLeadersRequest {
 
 func partitionOfChange(c LeaderChange) types.TopicPartition { return c.TopicPartition }
 
-func reorderingError(resp *kmsg.AlterPartitionAssignmentsResponse) error {
+func reorderingError(resp *kmsg.AlterPartitionAssignmentsResponse, rejected map[types.TopicPartition]error) error {
 	for _, t := range resp.Topics {
 		for _, p := range t.Partitions {
 			if p.ErrorCode != 0 {
-				return Rejection("reorder the replicas of "+t.Topic, Code(p.ErrorCode), p.ErrorMessage)
+				tp := types.TopicPartition{Topic: t.Topic, Partition: p.Partition}
+				rejected[tp] = Rejection("reorder the replicas of "+t.Topic, Code(p.ErrorCode), p.ErrorMessage)
 			}
 		}
 	}
 	return Rejection("AlterPartitionReassignments", Code(resp.ErrorCode), resp.ErrorMessage)
 }
 
-func electionError(resp *kmsg.ElectLeadersResponse) error {
+func electionError(resp *kmsg.ElectLeadersResponse, rejected map[types.TopicPartition]error) error {
 	for _, t := range resp.Topics {
 		for _, p := range t.Partitions {
 			if code := Code(p.ErrorCode); code != CodeNone && code != errcode.ElectionNotNeeded {
-				return Rejection("elect leaders of "+t.Topic, code, p.ErrorMessage)
+				tp := types.TopicPartition{Topic: t.Topic, Partition: p.Partition}
+				rejected[tp] = cmp.Or(rejected[tp], Rejection("elect leaders of "+t.Topic, code, p.ErrorMessage))
 			}
 		}
 	}

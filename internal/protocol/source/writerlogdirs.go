@@ -14,6 +14,8 @@ type LogDir struct {
 	// Free is negative if the broker does not report it (KIP-827).
 	Free  int64
 	Sizes map[types.TopicPartition]int64
+	// IsCordoned is set if it takes no new replicas (KIP-1066).
+	IsCordoned bool
 }
 
 // LogDirs describes a broker's log directories, with its replicas of some partitions. It needs Describe on the cluster.
@@ -36,6 +38,7 @@ func (w Writer) LogDirs(ctx context.Context, broker types.BrokerID, partitions [
 			continue
 		}
 		dir := LogDir{Path: described.Dir, Free: described.UsableBytes, Sizes: map[types.TopicPartition]int64{}}
+		dir.IsCordoned = described.IsCordoned
 		for _, t := range described.Topics {
 			for _, p := range t.Partitions {
 				dir.Sizes[types.TopicPartition{Topic: t.Topic, Partition: p.Partition}] = p.Size

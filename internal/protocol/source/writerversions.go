@@ -26,7 +26,7 @@ var writerVersions = map[kmsg.Key]versionRange{
 
 	kmsg.FindCoordinator: {2, 3}, kmsg.InitProducerID: {1, 4}, kmsg.AddPartitionsToTxn: {1, 3}, kmsg.EndTxn: {1, 3},
 	kmsg.WriteTxnMarkers: {0, 1}, kmsg.DescribeTransactions: {0, 0}, kmsg.ListTransactions: {0, 0},
-	kmsg.DescribeProducers: {0, 0}, kmsg.DescribeLogDirs: {3, 4}, // 3 reports a denial
+	kmsg.DescribeProducers: {0, 0}, kmsg.DescribeLogDirs: {3, 5}, // 3 reports a denial, and 5 a cordon
 
 	kmsg.Heartbeat: {2, 4}, kmsg.OffsetDelete: {0, 0}, kmsg.DescribeGroups: {4, 5}, kmsg.LeaveGroup: {3, 4},
 	kmsg.ConsumerGroupDescribe: {0, 0}, kmsg.ConsumerGroupHeartbeat: {0, 0},

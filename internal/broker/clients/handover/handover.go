@@ -126,11 +126,12 @@ func (v *view) topic(name string, id types.TopicID) (*handover, string) {
 
 func (h *handover) covers(topic string) bool { return h.mirror.Return.Topic(topic) != nil }
 
-// hides reports whether clients must not learn a topic's epochs. Once Kafka is the primary that holds for all returned
-// topics, because the epochs here keep rising while this cluster becomes the standby.
+// hides reports whether clients must not learn a topic's epochs. From the fence on that holds for all returned topics. The
+// fence raises the epochs here above Kafka's, and they keep rising while this cluster becomes the standby.
 func (h *handover) hides(topic string) bool {
-	t := h.mirror.Return.Topic(topic)
-	return t != nil && (planrecord.HidesEpochs(t) || h.mirror.Return.Committed())
+	ret := h.mirror.Return
+	t := ret.Topic(topic)
+	return t != nil && (planrecord.HidesEpochs(t) || ret.Phase == meta.ReturnDraining || ret.Committed())
 }
 
 // watches reports whether the handover has to see each consumer's position in a topic.

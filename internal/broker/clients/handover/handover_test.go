@@ -238,7 +238,7 @@ func TestAPlainTopicGetsNoMarker(t *testing.T) {
 	n.expectFailed()
 }
 
-func TestRaisedEpochsAreShownUntilKafkaIsThePrimary(t *testing.T) {
+func TestRaisedEpochsAreShownUntilTheFence(t *testing.T) {
 	n := newNode(t)
 	n.raisesEpochs = true
 	shown := func(c *conn) int32 {
@@ -246,16 +246,19 @@ func TestRaisedEpochsAreShownUntilKafkaIsThePrimary(t *testing.T) {
 	}
 	for _, software := range []string{"apache-kafka-java", "kgo"} {
 		producer, consumer := n.connect(software), n.connect(software)
-		for _, phase := range []meta.ReturnPhase{meta.ReturnVerifying, meta.ReturnDraining} {
-			n.store(meta.Return{Phase: phase})
-			if got := shown(producer); got != epoch {
-				t.Errorf("%s gets epoch %d in the phase %s", software, got, phase)
-			}
-			n.Reconnect("m")
-			consumer.fetch(9, epoch, wire.None, epoch)
-			consumer.fetch(10, epoch, wire.None, epoch)
-			n.expect(0, 10)
+		n.store(meta.Return{Phase: meta.ReturnVerifying})
+		if got := shown(producer); got != epoch {
+			t.Errorf("%s gets epoch %d before the fence", software, got)
 		}
+		n.Reconnect("m")
+		consumer.fetch(9, epoch, wire.None, epoch)
+		consumer.fetch(10, epoch, wire.None, epoch)
+		n.expect(0, 10)
+		n.store(meta.Return{Phase: meta.ReturnDraining})
+		if got := shown(producer); got != noEpoch {
+			t.Errorf("%s gets epoch %d behind the fence", software, got)
+		}
+		consumer.fetch(9, epoch, wire.None, noEpoch)
 		n.store(meta.Return{Phase: meta.ReturnRestoring})
 		if got := shown(producer); got != noEpoch || producer.retired > 0 {
 			t.Errorf("%s gets epoch %d from a former primary, and %d disconnections", software, got, producer.retired)

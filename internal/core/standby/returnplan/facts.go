@@ -109,7 +109,8 @@ type Kafka struct {
 	ClusterID string
 	Brokers   int
 	// IsTidemark is set if the source of a restore is not Apache Kafka.
-	IsTidemark bool
+	IsTidemark   bool
+	HasZooKeeper bool `json:",omitempty"`
 	// ShowsNoOperator is set if a return has looked for signs of Strimzi, and found none.
 	ShowsNoOperator bool `json:",omitempty"`
 	// User is the one who writes, and Denied what it may not do on the cluster.

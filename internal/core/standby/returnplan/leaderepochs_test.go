@@ -32,3 +32,27 @@ func TestWhenAKeptTopicGetsElections(t *testing.T) {
 		}
 	}
 }
+
+func TestACordonedBrokerPreventsTheElectionsOfItsTopics(t *testing.T) {
+	open, cordoned := LogDir{Free: 1 << 40}, LogDir{Free: 1 << 40, IsCordoned: true}
+	for name, c := range map[string]struct {
+		brokers map[types.BrokerID][]LogDir
+		raises  bool
+	}{
+		"a replica's broker":       {map[types.BrokerID][]LogDir{2: {cordoned}}, false},
+		"one of its directories":   {map[types.BrokerID][]LogDir{2: {cordoned, open}}, true},
+		"a broker without replica": {map[types.BrokerID][]LogDir{3: {cordoned}}, true},
+	} {
+		s := newSite(prefix)
+		s.Clients.Move = true
+		s.Kafka.Access = map[string]Access{"t": {
+			Replicas: 2, InSync: []ReplicaCount{{InSync: 2, Replicas: 2}}, Placement: map[int32][]types.BrokerID{0: {1, 2}},
+		}}
+		s.Known.Space.Set(SpaceQuestion{}, Space{Brokers: c.brokers})
+		result := s.plan()
+		raises, warning := result.Return.Topics[0].RaisesEpochs, finding(result, "hidden-epochs")
+		if raises != c.raises || raises == strings.Contains(warning, "cordoned") {
+			t.Errorf("%s: raises the epochs: %t, and warns %q", name, raises, warning)
+		}
+	}
+}

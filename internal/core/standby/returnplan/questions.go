@@ -242,9 +242,10 @@ type Space struct {
 
 // LogDir is a log directory at Kafka. Sizes has its replicas of the planned topics, by topic and partition.
 type LogDir struct {
-	Path  string
-	Free  int64
-	Sizes map[string]map[int32]int64
+	Path       string
+	Free       int64
+	Sizes      map[string]map[int32]int64
+	IsCordoned bool `json:",omitempty"`
 }
 
 // QuotaQuestion asks whether Kafka would accept changes of quotas.

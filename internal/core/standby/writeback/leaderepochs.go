@@ -11,8 +11,8 @@ import (
 const (
 	// MaxElections is the most elections that an operation holds for one of Kafka's partitions.
 	MaxElections = 1000
-	// CutoverElections are those that follow the fence. One matches the fence's epoch, and the other makes Kafka's leader
-	// newer than any that a client knows.
+	// CutoverElections are those that follow the cutover. One matches the fence's epoch, and the other makes Kafka's leader
+	// newer than any that a client can know.
 	CutoverElections = 2
 )
 
@@ -32,8 +32,13 @@ func StoredOrders(r *meta.Return) (lines []string) {
 	return lines
 }
 
-// Elections returns the seconds that Kafka takes for rounds of elections, with a total number of them in all partitions.
-func (l Link) Elections(rounds types.LeaderEpoch, total int64) float64 {
-	const roundTrips, roundTime, electionsPerSecond = 4, 0.05, 1000
+// Elections returns the seconds that Kafka takes for rounds of elections, with a total number of them in all partitions. With
+// ZooKeeper, a round counts twice, but the controller makes several requests for each partition, one after the other.
+func (l Link) Elections(rounds types.LeaderEpoch, total int64, hasZooKeeper bool) float64 {
+	const roundTrips, roundTime = 4, 0.05
+	electionsPerSecond := 1000.0
+	if hasZooKeeper {
+		rounds, electionsPerSecond = (rounds+1)/2, 100
+	}
 	return float64(rounds)*(roundTrips*l.request()+roundTime) + float64(total)/electionsPerSecond
 }

@@ -3,6 +3,7 @@ package asclient
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"time"
 
@@ -26,23 +27,24 @@ func (d *Return) CatchUp(ctx context.Context, forCutover bool) (running.Advance,
 	if d.Ret.Phase == meta.ReturnCopying {
 		return d.copyBacklog(ctx)
 	}
-	round, caughtUp, err := d.copyRound(ctx)
-	if err != nil || !caughtUp {
-		return running.Advance{}, err
+	round, rounds, err := d.copyRound(ctx)
+	if err != nil || !rounds.IsDone {
+		return rounds, err
 	}
 	if err := d.CheckTopics(); err != nil {
 		return running.Advance{}, err
 	}
 	if forCutover && d.Ret.ReleasedAt == 0 { // members that have left must not wait for this
-		next, waiting, err := d.approachEpochs(ctx, round)
-		if next != nil || waiting != nil || err != nil {
-			return running.Advance{Change: next, Waiting: waiting}, err
+		raised, err := d.approachEpochs(ctx, round)
+		if err != nil || !raised.IsDone {
+			return raised, err
 		}
+		rounds.Rest += raised.Rest
 	}
 	if forCutover && !d.isGuarded && d.Ret.HandoverAt == 0 {
 		return running.Advance{}, d.guardRecords(ctx) // another round copies what has been written meanwhile
 	}
-	return running.Advance{IsDone: true}, nil
+	return rounds, nil
 }
 
 func (d *Return) copyBacklog(ctx context.Context) (running.Advance, error) {
@@ -60,18 +62,26 @@ func (d *Return) copyBacklog(ctx context.Context) (running.Advance, error) {
 	return running.Advance{IsDone: true, Change: func(r *meta.Return) { r.Notes = append(r.Notes, notes...) }}, nil
 }
 
-func (d *Return) copyRound(ctx context.Context) (round tasks.Report, caughtUp bool, err error) {
+// copyRound is done if the copy has caught up. The cutover then takes about as long as this round, and an empty one.
+func (d *Return) copyRound(ctx context.Context) (round tasks.Report, a running.Advance, err error) {
 	began, previous := clock.Now(ctx), d.lastRound
 	d.lastRound = 0
 	round, err = d.RunCopy(ctx, copytasks.Verify, d.Parts)
 	if err = cmp.Or(err, checkRoom(d.Ret, round)); err != nil {
-		return round, false, err
+		return round, a, err
 	}
 	took := clock.Since(ctx, began)
-	caughtUp = took < shortRound || previous > 0 && took > previous*3/4 && took < mirrorconfig.Duration(d.Ret.TimeoutMs)/2
-	d.Progress.EndRound(previous > 0 && took >= previous && !caughtUp)
+	isSteady, timeout := previous > 0 && took > previous*3/4, mirrorconfig.Duration(d.Ret.TimeoutMs)
+	a = running.Advance{IsDone: took < shortRound || isSteady && took < timeout/2, Rest: took + min(took, shortRound)}
+	a.WriteTime = running.Remember[writeTime](d.Progress).median
+	if isSteady && !a.IsDone {
+		a.Waiting = fmt.Errorf("a round of the copy takes %s, and the cutover begins only once that is less than half of its "+
+			"timeout of %s; repeat the command with a longer --timeout if writes may pause for that long",
+			took.Round(time.Second/10), timeout)
+	}
+	d.Progress.EndRound(previous > 0 && took >= previous && !a.IsDone)
 	d.lastRound = took
-	return round, caughtUp, nil
+	return round, a, nil
 }
 
 // guardRecords fails if this cluster would lose a committed record by following Kafka. It leaves out the topics whose

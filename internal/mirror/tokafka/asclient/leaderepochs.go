@@ -1,6 +1,7 @@
 package asclient
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,9 +12,9 @@ import (
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/phrase"
-	"tidemark/internal/core/standby/returnplan/findings"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/tokafka/elections"
 	"tidemark/internal/mirror/tokafka/kafkareturn/running"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
@@ -21,11 +22,16 @@ import (
 
 // Clients ignore a leader whose epoch is lower than an epoch that they know, so Kafka's epochs must exceed this cluster's. A
 // consumer sees a truncation if a record that it has read gets a higher epoch at Kafka, so the elections must follow the copy.
+// They make the epochs equal before the fence, which clients accept. The rest follows once the clients have left, so the
+// pause needs none.
 
 // electionTime is how long elections may interrupt the copy, whose open transactions could otherwise time out.
 const electionTime = 20 * time.Second
 
 var errTooManyElections = fmt.Errorf("an epoch here has risen to more than %d above Kafka's", writeback.MaxElections)
+
+// Elector returns the one that all drivers of the operation on this node share.
+func (d *Copier) Elector() *elections.Elector { return running.Remember[elections.Elector](d.Progress) }
 
 // ElectionGoals lists the partitions whose epochs the operation raises.
 func (d *Copier) ElectionGoals(epochOf func(tasks.Part) types.LeaderEpoch) (goals []elections.Goal) {
@@ -59,10 +65,14 @@ func StoreOrders(present map[types.TopicPartition][]types.BrokerID) running.Chan
 
 // ForgetOrders records that Kafka has the stored orders again.
 func ForgetOrders(r *meta.Return) {
-	for _, t := range r.Topics {
-		for n := range t.Partitions {
-			t.Partitions[n].Order = nil
-		}
+	for i := range r.Topics {
+		forgetOrdersOf(&r.Topics[i])
+	}
+}
+
+func forgetOrdersOf(t *meta.ReturnTopic) {
+	for n := range t.Partitions {
+		t.Partitions[n].Order = nil
 	}
 }
 
@@ -80,20 +90,28 @@ func DescribeObstacles(o elections.Outcome) error {
 		}
 		all = append(all, errors.New(cause))
 	}
+	if len(o.Rejected) > 0 {
+		all = append(all, o.Rejected[slices.MinFunc(slices.Collect(maps.Keys(o.Rejected)), host.ComparePartitions)])
+	}
 	return errors.Join(all...)
 }
 
 // RestoreOrders gives Kafka's replicas the order that they had before the elections. If that is not possible, it returns notes
 // for the operator.
 func (d *Copier) RestoreOrders(ctx context.Context) (o elections.Outcome, notes []string, err error) {
+	return d.restoreOrdersOf(ctx, func(string) bool { return true })
+}
+
+func (d *Copier) restoreOrdersOf(ctx context.Context, isMeant func(topic string) bool) (o elections.Outcome, notes []string, err error) {
 	goals := slices.DeleteFunc(d.ElectionGoals(func(tasks.Part) types.LeaderEpoch { return 0 }),
-		func(g elections.Goal) bool { return g.Order == nil })
-	o, err = elections.Finish(ctx, d.Kafka, goals)
-	if err == nil && len(o.Unstored) > 0 { // somebody has reassigned these partitions, which keep their new replicas
-		goals = slices.DeleteFunc(goals, func(g elections.Goal) bool { return o.Unstored[g.TopicPartition] != nil })
-		o, err = elections.Finish(ctx, d.Kafka, goals)
-	}
+		func(g elections.Goal) bool { return !isMeant(g.Topic) })
+	o, err = d.finishStored(ctx, goals)
 	delete(o.Obstacles, elections.Missing)
+	for _, rejection := range o.Rejected {
+		if err == nil && !running.IsForbidden(rejection) {
+			return o, nil, rejection
+		}
+	}
 	failure := DescribeObstacles(o)
 	if running.IsForbidden(err) {
 		failure = err
@@ -101,64 +119,71 @@ func (d *Copier) RestoreOrders(ctx context.Context) (o elections.Outcome, notes 
 		return o, nil, err
 	}
 	if failure != nil {
-		notes = []string{fmt.Sprintf("The replicas at Kafka could not all get their order back: %v. Restore the following.", failure)}
-		notes = append(notes, writeback.StoredOrders(d.Ret)...)
+		meant := slices.DeleteFunc(slices.Clone(d.Ret.Topics), func(t meta.ReturnTopic) bool { return !isMeant(t.Name) })
+		notes = describeUnordered(failure, &meta.Return{Topics: meant})
 	}
 	return o, notes, nil
 }
 
-// GiveUpElections restores the order of Kafka's replicas, and returns the change with which the operation continues without elections.
-func (d *Copier) GiveUpElections(ctx context.Context, cause error) (running.Change, error) {
-	_, notes, err := d.RestoreOrders(ctx)
-	if err != nil {
-		return nil, err
-	}
-	return func(r *meta.Return) {
-		ForgetOrders(r)
-		for i := range r.Topics {
-			r.Topics[i].RaisesEpochs = false
-		}
-		running.CancelHandover(r) // the handover must begin again, and hide the epochs
-		message := fmt.Sprintf("Kafka's leader epochs could not be raised, so running clients may need a restart: %v.", cause)
-		findings.Record(r, findings.HiddenEpochs, slices.Insert(notes, 0, message)...)
-	}, nil
+func describeUnordered(cause error, ret *meta.Return) []string {
+	first := fmt.Sprintf("The replicas at Kafka could not all get their order back: %v. Restore the following.", cause)
+	return slices.Insert(writeback.StoredOrders(ret), 0, first)
 }
 
-// approachEpochs raises each of Kafka's leader epochs toward the epoch of the first record that the last round has left to
+// finishStored is Finish for the partitions that have had elections. One that somebody has reassigned keeps its new replicas.
+func (d *Copier) finishStored(ctx context.Context, goals []elections.Goal) (elections.Outcome, error) {
+	goals = slices.DeleteFunc(goals, func(g elections.Goal) bool { return g.Order == nil })
+	o, err := d.Elector().Finish(ctx, d.Kafka, goals)
+	if err != nil || len(o.Unstored) == 0 {
+		return o, err
+	}
+	goals = slices.DeleteFunc(goals, func(g elections.Goal) bool { return o.Unstored[g.TopicPartition] != nil })
+	return d.Elector().Finish(ctx, d.Kafka, goals)
+}
+
+// approachEpochs raises each of Kafka's leader epochs to the epoch of the first record that the last round has left to
 // copy. Unless all epochs were there already, it returns a change to store or a reason to wait.
-func (d *Return) approachEpochs(ctx context.Context, round tasks.Report) (next running.Change, waiting, err error) {
+func (d *Return) approachEpochs(ctx context.Context, round tasks.Report) (running.Advance, error) {
 	uncopied := map[types.TopicPartition]types.LeaderEpoch{}
 	for _, r := range round.Results {
 		uncopied[r.TopicPartition] = r.UncopiedEpoch
 	}
 	goals := d.ElectionGoals(func(p tasks.Part) types.LeaderEpoch { return uncopied[p.TopicPartition] })
-	o, err := elections.Approach(ctx, d.Kafka, goals, electionTime)
-	isTooFar := func(g elections.Goal) bool {
-		atKafka, isKnown := o.Epochs[g.TopicPartition]
-		return isKnown && g.Epoch-atKafka > writeback.MaxElections
+	o, err := d.Elector().Approach(ctx, d.Kafka, goals, electionTime)
+	hidden, err := FindUnraisable(goals, o, err)
+	for _, g := range goals {
+		if atKafka, isKnown := o.Epochs[g.TopicPartition]; isKnown && g.Epoch-atKafka > writeback.MaxElections {
+			hidden[g.Topic] = errTooManyElections
+		}
 	}
-	if err == nil && slices.ContainsFunc(goals, isTooFar) {
-		err = errTooManyElections
-	}
-	if running.IsForbidden(err) || errors.Is(err, errTooManyElections) {
-		next, err = d.GiveUpElections(ctx, err)
-		return next, nil, err
+	if len(hidden) > 0 {
+		next, err := d.GiveUpElections(ctx, hidden)
+		return running.Advance{Change: next}, err
 	}
 	if err != nil {
-		return nil, nil, err
+		return running.Advance{}, err
 	}
-	hasPassed, err := d.passKafka(ctx, o.Epochs)
+	hasPassed, err := d.raiseHere(ctx, o.Epochs, func(here, atKafka types.LeaderEpoch) types.LeaderEpoch {
+		if atKafka > here || here == atKafka+1 && !o.IsUnfinished && len(o.Obstacles) == 0 {
+			return atKafka + d.Elector().Step() // a round that adds two could not reach the next epoch
+		}
+		return here
+	})
 	switch {
 	case err != nil:
-		return nil, nil, err
+		return running.Advance{}, err
 	case len(o.Unstored) > 0:
-		return StoreOrders(o.Unstored), nil, nil
+		return running.Advance{Change: StoreOrders(o.Unstored)}, nil
 	case o.Rounds > 0 || hasPassed:
-		return nil, errors.New("elections are raising Kafka's leader epochs"), nil
+		return running.Advance{Waiting: errors.New("elections are raising Kafka's leader epochs")}, nil
 	case len(o.Obstacles) > 0:
-		return nil, fmt.Errorf("the leader epochs at Kafka cannot be raised yet: %w", DescribeObstacles(o)), nil
+		return running.Advance{Waiting: fmt.Errorf("the leader epochs at Kafka cannot be raised yet: %w", DescribeObstacles(o))}, nil
 	}
-	return nil, nil, nil
+	var missing []types.LeaderEpoch
+	for _, g := range d.ElectionGoals(d.epochBeforeFence) {
+		missing = append(missing, g.Epoch-o.Epochs[g.TopicPartition])
+	}
+	return running.Advance{IsDone: true, Rest: d.Elector().Estimate(missing)}, nil
 }
 
 // passKafka raises each local leader epoch that is below Kafka's, so that new records do not get a higher epoch at Kafka than
@@ -166,12 +191,24 @@ func (d *Return) approachEpochs(ctx context.Context, round tasks.Report) (next r
 func (d *Return) passKafka(
 	ctx context.Context, epochs map[types.TopicPartition]types.LeaderEpoch,
 ) (changed bool, err error) {
+	return d.raiseHere(ctx, epochs, func(here, atKafka types.LeaderEpoch) types.LeaderEpoch {
+		if atKafka > here {
+			return atKafka + 1
+		}
+		return here
+	})
+}
+
+// raiseHere raises the local leader epochs of the partitions whose epochs at Kafka are known.
+func (d *Return) raiseHere(
+	ctx context.Context, epochs map[types.TopicPartition]types.LeaderEpoch, to func(here, atKafka types.LeaderEpoch) types.LeaderEpoch,
+) (changed bool, err error) {
 	err = d.Env.CommitAll(ctx, func(image *meta.Image) (plans []meta.Plan, _ error) {
 		for _, p := range d.Parts {
-			atKafka := epochs[p.TopicPartition]
-			if rec, _ := image.Partition(p.ID, p.Partition); rec != nil && atKafka > rec.LeaderEpoch {
+			atKafka, isKnown := epochs[p.TopicPartition]
+			if rec, _ := image.Partition(p.ID, p.Partition); rec != nil && isKnown {
 				id := meta.PartitionID{Topic: p.ID, Number: p.Partition}
-				plans = append(plans, control.RaiseEpoch(image, id, atKafka+1, d.Env.Node.Me())...)
+				plans = append(plans, control.RaiseEpoch(image, id, to(rec.LeaderEpoch, atKafka), d.Env.Node.Me())...)
 			}
 		}
 		changed = changed || len(plans) > 0
@@ -203,34 +240,64 @@ func (d *Return) passAfterFailedCutover(ctx context.Context) error {
 	return err
 }
 
-// finishEpochs runs after the last write. It raises Kafka's leader epochs above the local epochs of the fence, and restores the
-// assignments. It returns a change if replica orders must be stored first.
+// finishEpochs runs after the last write. It holds elections only for partitions that have had some here since the last round
+// before the fence. It returns a change if replica orders must be stored first.
 func (d *Return) finishEpochs(ctx context.Context) (running.Change, error) {
 	for {
-		goals := d.ElectionGoals(d.epochAfterFence)
-		o, err := elections.Finish(ctx, d.Kafka, goals)
-		switch {
-		case err != nil:
-			return nil, err
-		case len(o.Unstored) > 0:
+		goals := d.ElectionGoals(d.epochBeforeFence)
+		o, err := d.Elector().Reach(ctx, d.Kafka, goals)
+		if err == nil && len(o.Unstored) > 0 {
 			return StoreOrders(o.Unstored), nil
-		case len(o.Obstacles) > 0:
-			return nil, DescribeObstacles(o)
+		}
+		if err = cmp.Or(err, DescribeObstacles(o)); err != nil {
+			return nil, err
 		}
 		hasSameEpoch := func(a, b elections.Goal) bool { return a.Epoch == b.Epoch }
-		if slices.EqualFunc(goals, d.ElectionGoals(d.epochAfterFence), hasSameEpoch) { // there was no election here meanwhile
+		if slices.EqualFunc(goals, d.ElectionGoals(d.epochBeforeFence), hasSameEpoch) { // there was no election here meanwhile
 			return nil, nil
 		}
 	}
 }
 
-func (d *Return) epochAfterFence(p tasks.Part) types.LeaderEpoch {
+// tidyMs is how long Tidy is retried after its first failure. The standby does not mirror Kafka meanwhile.
+const tidyMs = types.Millis(60_000)
+
+type tidyFailure struct{ at types.Millis }
+
+// Tidy raises Kafka's leader epochs above those of the fence, for the clients that accept another leader only with a higher epoch,
+// and restores the assignments. Kafka is the primary, so it waits for no replica.
+func (d *Return) Tidy(ctx context.Context) (running.Change, error) {
+	goals := d.ElectionGoals(func(p tasks.Part) types.LeaderEpoch { return d.epochBeforeFence(p) + writeback.CutoverElections })
+	if !slices.ContainsFunc(goals, func(g elections.Goal) bool { return g.Order != nil }) {
+		return nil, nil
+	}
+	var notes []string
+	o, err := d.finishStored(ctx, goals)
+	if _, err = FindUnraisable(goals, o, err); err == nil {
+		_, notes, err = d.RestoreOrders(ctx) // of the partitions that could not reach their goals
+	}
+	if err != nil {
+		since := running.Remember[tidyFailure](d.Progress)
+		since.at = cmp.Or(since.at, d.Env.Node.Now())
+		if ctx.Err() != nil || d.Env.Node.Now()-since.at < tidyMs {
+			return nil, err
+		}
+		notes = describeUnordered(err, d.Ret)
+	}
+	return func(r *meta.Return) {
+		ForgetOrders(r)
+		r.Notes = append(r.Notes, notes...)
+	}, nil
+}
+
+// epochBeforeFence returns the highest local leader epoch that a client of the handover can know, which hides the fence's.
+func (d *Return) epochBeforeFence(p tasks.Part) types.LeaderEpoch {
 	rec, _ := d.Env.Node.Image().Partition(p.ID, p.Partition)
-	if rec == nil {
+	switch {
+	case rec == nil:
 		return 0
+	case tasks.IsFenced(rec, d.Ret):
+		return rec.LeaderEpoch - 1
 	}
-	if !tasks.IsFenced(rec, d.Ret) { // this node's metadata is behind the leader's
-		return rec.LeaderEpoch + writeback.CutoverElections
-	}
-	return rec.LeaderEpoch + 1
+	return rec.LeaderEpoch
 }

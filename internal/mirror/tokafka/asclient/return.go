@@ -39,7 +39,7 @@ func (d *Return) Drain(ctx context.Context) error {
 	return err
 }
 
-// Release confirms that Kafka's logs end where the local ones do, and holds the last elections.
+// Release confirms that Kafka's logs end where the local ones do, and that its leader epochs have reached theirs.
 func (d *Return) Release(ctx context.Context) (running.Advance, error) {
 	replays, err := d.renumberedReplays(ctx)
 	if err != nil {
@@ -54,7 +54,6 @@ func (d *Return) Release(ctx context.Context) (running.Advance, error) {
 		return running.Advance{Change: first}, err
 	}
 	return running.Advance{IsDone: true, Change: func(r *meta.Return) {
-		ForgetOrders(r)
 		RecordResults(r, final)
 		recordEpochs(r, final)
 		for name, replay := range replays {

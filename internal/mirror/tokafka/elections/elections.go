@@ -1,13 +1,15 @@
 // Package elections raises the leader epochs of Kafka's partitions. Kafka has no request for that, so each round puts
 // another in-sync replica first in a partition's assignment, which moves no data, and runs a preferred election.
 //
-// It keeps no state. Every round follows from Kafka's metadata and from the order that the replicas had before, which
+// It stores nothing. Every round follows from Kafka's metadata and from the order that the replicas had before, which
 // the caller must have stored. See docs/internals/adr/0044-a-return-raises-kafkas-epochs.md.
 package elections
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -17,8 +19,6 @@ import (
 )
 
 const (
-	// changesPerRequest is well below the 10,000 metadata records that Kafka's controller accepts for one request.
-	changesPerRequest = 2500
 	// showTimeout is how long a broker's metadata may take to show the changes of a round.
 	showTimeout = 30 * time.Second
 	showPoll    = 10 * time.Millisecond
@@ -28,7 +28,7 @@ const (
 type Kafka interface {
 	Leaderships(ctx context.Context, topics []string) (map[types.TopicPartition]source.Leadership, types.BrokerID, error)
 	Reassigning(ctx context.Context, controller types.BrokerID) (map[types.TopicPartition]bool, error)
-	ChangeLeaders(ctx context.Context, controller types.BrokerID, changes []source.LeaderChange) error
+	ChangeLeaders(ctx context.Context, controller types.BrokerID, changes []source.LeaderChange) (map[types.TopicPartition]error, error)
 }
 
 // Goal is the leader epoch that a partition is to reach.
@@ -40,7 +40,8 @@ type Goal struct {
 	Order []types.BrokerID
 }
 
-// Outcome says where the partitions stand. All goals are reached if Unstored and Obstacles are empty, and IsUnfinished is not set.
+// Outcome says where the partitions stand. All goals are reached if Unstored, Obstacles and Rejected are empty, and
+// IsUnfinished is not set.
 type Outcome struct {
 	// Epochs are Kafka's leader epochs, as last read.
 	Epochs map[types.TopicPartition]types.LeaderEpoch
@@ -49,6 +50,8 @@ type Outcome struct {
 	Unstored map[types.TopicPartition][]types.BrokerID
 	// Obstacles lists the partitions that cannot have an election now.
 	Obstacles map[Obstacle][]types.TopicPartition
+	// Rejected has Kafka's errors for single partitions. The others have continued without them.
+	Rejected map[types.TopicPartition]error
 	// IsUnfinished is set if the time has run out.
 	IsUnfinished bool
 	Rounds       int
@@ -56,20 +59,25 @@ type Outcome struct {
 
 // Approach raises each leader epoch to its goal or to the goal minus 1, and starts no round after the time limit. It leaves the
 // leaders first in their assignments, so that Kafka's own leader balancing adds no election. Finish must follow.
-func Approach(ctx context.Context, kafka Kafka, goals []Goal, limit time.Duration) (Outcome, error) {
+func (e *Elector) Approach(ctx context.Context, kafka Kafka, goals []Goal, limit time.Duration) (Outcome, error) {
 	began := clock.Now(ctx)
-	return run(ctx, kafka, goals, approach, func() bool { return clock.Since(ctx, began) >= limit })
+	return e.run(ctx, kafka, goals, approach, func() bool { return clock.Since(ctx, began) >= limit })
+}
+
+// Reach raises the epochs that are below their goals, and leaves the other partitions as they are. Finish must follow.
+func (e *Elector) Reach(ctx context.Context, kafka Kafka, goals []Goal) (Outcome, error) {
+	return e.run(ctx, kafka, goals, reach, func() bool { return false })
 }
 
 // Finish raises epochs to at least their goals, and gives the partitions their stored orders and preferred leaders back. A goal
 // with epoch 0 only restores the order and the leader.
-func Finish(ctx context.Context, kafka Kafka, goals []Goal) (Outcome, error) {
-	return run(ctx, kafka, goals, finish, func() bool { return false })
+func (e *Elector) Finish(ctx context.Context, kafka Kafka, goals []Goal) (Outcome, error) {
+	return e.run(ctx, kafka, goals, finish, func() bool { return false })
 }
 
 type leaderships = map[types.TopicPartition]source.Leadership
 
-func run(ctx context.Context, kafka Kafka, goals []Goal, next rule, isLate func() bool) (Outcome, error) {
+func (e *Elector) run(ctx context.Context, kafka Kafka, goals []Goal, next rule, isLate func() bool) (Outcome, error) {
 	if len(goals) == 0 {
 		return Outcome{}, nil
 	}
@@ -83,44 +91,51 @@ func run(ctx context.Context, kafka Kafka, goals []Goal, next rule, isLate func(
 	if err != nil {
 		return Outcome{}, err
 	}
-	step := types.LeaderEpoch(2) // with ZooKeeper, the new order raises the epoch too
+	rejected := map[types.TopicPartition]error{}
 	for rounds := 0; ; rounds++ {
-		changes, outcome := planRound(goals, present, nil, next, step)
+		began := clock.Now(ctx)
+		changes, outcome := planRound(goals, present, nil, rejected, next, e.step)
 		if len(changes) > 0 || outcome.needsCaller() {
 			// Our request would replace somebody else's reassignment, so we list the reassignments right before sending it.
 			reassigning, err := kafka.Reassigning(ctx, controller)
 			if err != nil {
 				return outcome, err
 			}
-			changes, outcome = planRound(goals, present, reassigning, next, step)
+			changes, outcome = planRound(goals, present, reassigning, rejected, next, e.step)
 		}
 		outcome.Rounds = rounds
 		outcome.IsUnfinished = len(changes) > 0
 		if len(changes) == 0 || len(outcome.Unstored) > 0 || isLate() {
 			return outcome, nil
 		}
-		for some := range slices.Chunk(changes, changesPerRequest) {
-			if err := kafka.ChangeLeaders(ctx, controller, some); err != nil {
-				return outcome, err
-			}
+		changes = changes[:min(len(changes), e.requestSize())]
+		failed, err := kafka.ChangeLeaders(ctx, controller, changes)
+		if err != nil {
+			return outcome, err
 		}
+		maps.Copy(rejected, failed)
+		changes = slices.DeleteFunc(changes, func(c source.LeaderChange) bool { return failed[c.TopicPartition] != nil })
 		before := present
 		present, err = awaitShown(ctx, kafka, topics, before, changes)
 		if err != nil {
 			return outcome, err
 		}
-		if addedOnlyOne(before, present, changes) {
-			step = 1
+		if len(changes) > 0 {
+			e.step = cmp.Or(addedByRound(before, present, changes), e.step)
+			e.measure(len(changes), clock.Since(ctx, began))
 		}
 	}
 }
 
-// addedOnlyOne reports whether a new order and an election together have raised some epoch by one, as with KRaft.
-func addedOnlyOne(before, after leaderships, changes []source.LeaderChange) bool {
-	return slices.ContainsFunc(changes, func(c source.LeaderChange) bool {
+// addedByRound returns the least that a new order and an election together have added to an epoch, or 0 if there were none.
+func addedByRound(before, after leaderships, changes []source.LeaderChange) (step types.LeaderEpoch) {
+	for _, c := range changes {
 		was, is := before[c.TopicPartition], after[c.TopicPartition]
-		return c.Order != nil && slices.Equal(is.Replicas, c.Order) && is.Leader != was.Leader && is.Epoch == was.Epoch+1
-	})
+		if c.Order != nil && slices.Equal(is.Replicas, c.Order) && is.Leader != was.Leader && is.Epoch > was.Epoch {
+			step = min(cmp.Or(step, 2), is.Epoch-was.Epoch)
+		}
+	}
+	return step
 }
 
 func (o Outcome) needsCaller() bool { return len(o.Unstored)+len(o.Obstacles) > 0 }

@@ -18,6 +18,8 @@ var (
 	errLost = errors.New("the response was lost")
 )
 
+type rejections = map[types.TopicPartition]error
+
 // controller has one partition, and changes it as Kafka's controllers do.
 type controller struct {
 	t *testing.T
@@ -29,6 +31,7 @@ type controller struct {
 	// fails decides whether a request ends before its next step.
 	fails    func() bool
 	requests int
+	elector  Elector
 }
 
 func newController(t *testing.T, replicas ...types.BrokerID) *controller {
@@ -48,7 +51,7 @@ func (c *controller) Reassigning(context.Context, types.BrokerID) (map[types.Top
 	return map[types.TopicPartition]bool{orders: c.isReassigning}, nil
 }
 
-func (c *controller) ChangeLeaders(_ context.Context, _ types.BrokerID, changes []source.LeaderChange) error {
+func (c *controller) ChangeLeaders(_ context.Context, _ types.BrokerID, changes []source.LeaderChange) (rejections, error) {
 	c.requests++
 	c.before = c.Leadership
 	if order := changes[0].Order; order != nil {
@@ -61,17 +64,17 @@ func (c *controller) ChangeLeaders(_ context.Context, _ types.BrokerID, changes 
 		}
 	}
 	if c.fails() {
-		return errLost
+		return nil, errLost
 	}
 	if first := c.Replicas[0]; changes[0].Elect && c.Leader != first && slices.Contains(c.InSync, first) {
 		c.Leader = first
 		c.Epoch++
 	}
 	if c.fails() {
-		return errLost
+		return nil, errLost
 	}
 	c.stale = c.lag
-	return nil
+	return nil, nil
 }
 
 func untilDone(t *testing.T, call func() (Outcome, error)) {
@@ -100,7 +103,7 @@ func TestEpochsReachTheirGoalsThroughInterruptions(t *testing.T) {
 			}
 			c.Leader = c.InSync[random.IntN(len(c.InSync))]
 			goals := []Goal{{TopicPartition: orders, Epoch: types.LeaderEpoch(random.IntN(20)), Order: stored}}
-			untilDone(t, func() (Outcome, error) { return Approach(t.Context(), c, goals, time.Hour) })
+			untilDone(t, func() (Outcome, error) { return c.elector.Approach(t.Context(), c, goals, time.Hour) })
 			if missing := goals[0].Epoch - c.Epoch; missing < 0 || missing > 1 {
 				t.Fatalf("seed %d: the approach of epoch %d ends at %+v", seed, goals[0].Epoch, c.Leadership)
 			}
@@ -108,7 +111,7 @@ func TestEpochsReachTheirGoalsThroughInterruptions(t *testing.T) {
 				t.Fatalf("seed %d: Kafka's leader balancing would raise the epoch of %+v", seed, c.Leadership)
 			}
 			goals[0].Epoch = []types.LeaderEpoch{0, c.Epoch + 2}[random.IntN(2)]
-			untilDone(t, func() (Outcome, error) { return Finish(t.Context(), c, goals) })
+			untilDone(t, func() (Outcome, error) { return c.elector.Finish(t.Context(), c, goals) })
 			lacksPreferred := slices.Contains(c.InSync, stored[0]) && c.Leader != stored[0]
 			if c.Epoch < goals[0].Epoch || !slices.Equal(c.Replicas, stored) || lacksPreferred {
 				t.Fatalf("seed %d: the goal %+v ends at %+v", seed, goals[0], c.Leadership)
@@ -121,12 +124,12 @@ func TestThreeReplicasFinishInTwoRounds(t *testing.T) {
 	for _, epoch := range []types.LeaderEpoch{0, 2, 3, 16} {
 		c := newController(t, 1, 2, 3)
 		goals := []Goal{{TopicPartition: orders, Epoch: epoch, Order: c.Replicas}}
-		untilDone(t, func() (Outcome, error) { return Approach(t.Context(), c, goals, time.Hour) })
+		untilDone(t, func() (Outcome, error) { return c.elector.Approach(t.Context(), c, goals, time.Hour) })
 		if c.Leader != c.Replicas[0] {
 			t.Errorf("Kafka's leader balancing would change %+v", c.Leadership)
 		}
 		goals[0].Epoch += 2
-		if outcome, err := Finish(t.Context(), c, goals); outcome.Rounds != 2 || err != nil {
+		if outcome, err := c.elector.Finish(t.Context(), c, goals); outcome.Rounds != 2 || err != nil {
 			t.Errorf("from epoch %d: %+v, %v", epoch, outcome, err)
 		}
 	}
@@ -151,7 +154,7 @@ func TestPartitionsThatAreLeftAlone(t *testing.T) {
 		c := newController(t, 1, 2)
 		goal := Goal{TopicPartition: orders, Epoch: 5, Order: c.Replicas}
 		test.change(c, &goal)
-		outcome, err := Approach(t.Context(), c, []Goal{goal}, time.Hour)
+		outcome, err := c.elector.Approach(t.Context(), c, []Goal{goal}, time.Hour)
 		isReported := len(outcome.Obstacles[test.obstacle]) == 1 && len(outcome.Unstored) == 0
 		if test.obstacle == "" {
 			isReported = slices.Equal(outcome.Unstored[orders], c.Replicas)
@@ -167,9 +170,84 @@ func TestAnApproachStopsAtItsTimeLimit(t *testing.T) {
 		c := newController(t, 1, 2)
 		c.lag = 1
 		goals := []Goal{{TopicPartition: orders, Epoch: 1000, Order: c.Replicas}}
-		outcome, err := Approach(t.Context(), c, goals, time.Second)
+		outcome, err := c.elector.Approach(t.Context(), c, goals, time.Second)
 		if err != nil || !outcome.IsUnfinished || c.Epoch == 0 || c.Epoch == 1000 {
 			t.Errorf("epoch %d, %+v, %v", c.Epoch, outcome, err)
+		}
+	})
+}
+
+func TestZooKeeperFinishesInOneRound(t *testing.T) {
+	c := newController(t, 1, 2, 3)
+	c.hasZooKeeper = true
+	goals := []Goal{{TopicPartition: orders, Epoch: 16, Order: c.Replicas}}
+	untilDone(t, func() (Outcome, error) { return c.elector.Approach(t.Context(), c, goals, time.Hour) })
+	if outcome, err := c.elector.Reach(t.Context(), c, goals); outcome.Rounds != 0 || err != nil {
+		t.Errorf("the pause needs elections: %+v, %v", outcome, err)
+	}
+	goals[0].Epoch += 2
+	if outcome, err := c.elector.Finish(t.Context(), c, goals); outcome.Rounds != 1 || c.Epoch != 18 || err != nil {
+		t.Errorf("epoch %d: %+v, %v", c.Epoch, outcome, err)
+	}
+}
+
+// slowCluster reorders one partition at a time, and rejects that for partition 0.
+type slowCluster struct {
+	partitions     map[types.TopicPartition]*controller
+	longestRequest time.Duration
+}
+
+const reorderTime = 20 * time.Millisecond
+
+func (k *slowCluster) Leaderships(context.Context, []string) (leaderships, types.BrokerID, error) {
+	all := leaderships{}
+	for tp, c := range k.partitions {
+		all[tp] = c.Leadership
+	}
+	return all, 1, nil
+}
+
+func (k *slowCluster) Reassigning(context.Context, types.BrokerID) (map[types.TopicPartition]bool, error) {
+	return nil, nil
+}
+
+func (k *slowCluster) ChangeLeaders(ctx context.Context, id types.BrokerID, changes []source.LeaderChange) (rejections, error) {
+	took := time.Duration(len(changes)) * reorderTime
+	time.Sleep(took)
+	k.longestRequest = max(k.longestRequest, took)
+	rejected := rejections{}
+	for i, c := range changes {
+		if c.Partition == 0 {
+			rejected[c.TopicPartition] = errors.New("a broker is cordoned")
+		} else if _, err := k.partitions[c.TopicPartition].ChangeLeaders(ctx, id, changes[i:]); err != nil {
+			return nil, err
+		}
+	}
+	return rejected, nil
+}
+
+func TestASlowControllerGetsShortRequestsAndIsMeasured(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const partitions = 1200
+		kafka := &slowCluster{partitions: map[types.TopicPartition]*controller{}}
+		var goals []Goal
+		for n := range int32(partitions) {
+			tp, c := types.TopicPartition{Topic: "orders", Partition: n}, newController(t, 1, 2, 3)
+			c.hasZooKeeper, kafka.partitions[tp] = true, c
+			goals = append(goals, Goal{TopicPartition: tp, Epoch: 2, Order: c.Replicas})
+		}
+		var e Elector
+		outcome, err := e.Approach(t.Context(), kafka, goals, time.Hour)
+		if err != nil || len(outcome.Rejected) != 1 || kafka.longestRequest > requestTime {
+			t.Fatalf("%v, with the rejections %v and a request of %s", err, outcome.Rejected, kafka.longestRequest)
+		}
+		for _, g := range goals[1:] {
+			if outcome.Epochs[g.TopicPartition] != g.Epoch {
+				t.Fatalf("%s has epoch %d", g.TopicPartition, outcome.Epochs[g.TopicPartition])
+			}
+		}
+		if got := e.Estimate(slices.Repeat([]types.LeaderEpoch{2}, partitions)); got != partitions*reorderTime {
+			t.Errorf("another round is estimated at %s", got)
 		}
 	})
 }

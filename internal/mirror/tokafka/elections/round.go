@@ -1,6 +1,7 @@
 package elections
 
 import (
+	"cmp"
 	"slices"
 
 	"tidemark/internal/core/types"
@@ -18,16 +19,17 @@ const (
 )
 
 // rule returns the order that a partition's replicas get in the next round, and whether the first replica is then elected.
-// possible is false if the partition needs an election and cannot have one. step is the most that a round adds to an epoch.
+// possible is false if the partition needs an election and cannot have one. step is that of the Elector.
 type rule func(g Goal, at source.Leadership, step types.LeaderEpoch) (order []types.BrokerID, elect, possible bool)
 
 // planRound returns the changes of the next round, and what keeps other partitions out of it.
 func planRound(
-	goals []Goal, present leaderships, reassigning map[types.TopicPartition]bool, next rule, step types.LeaderEpoch,
+	goals []Goal, present leaderships, reassigning map[types.TopicPartition]bool, rejected map[types.TopicPartition]error,
+	next rule, step types.LeaderEpoch,
 ) (changes []source.LeaderChange, o Outcome) {
 	o = Outcome{
 		Epochs: map[types.TopicPartition]types.LeaderEpoch{}, Unstored: map[types.TopicPartition][]types.BrokerID{},
-		Obstacles: map[Obstacle][]types.TopicPartition{},
+		Obstacles: map[Obstacle][]types.TopicPartition{}, Rejected: rejected,
 	}
 	for _, g := range goals {
 		tp := g.TopicPartition
@@ -37,6 +39,9 @@ func planRound(
 			continue
 		}
 		o.Epochs[tp] = at.Epoch
+		if rejected[tp] != nil {
+			continue
+		}
 		if reassigning[tp] {
 			o.Obstacles[Reassigning] = append(o.Obstacles[Reassigning], tp)
 			continue
@@ -62,6 +67,7 @@ func planRound(
 // will need another election.
 func approach(g Goal, at source.Leadership, step types.LeaderEpoch) (order []types.BrokerID, elect, possible bool) {
 	order, possible = withOtherLeader(g.Order, at)
+	step = cmp.Or(step, 2)
 	if slices.Equal(order, at.Replicas) {
 		step = 1 // an interrupted round lacks only its election
 	}
@@ -71,11 +77,22 @@ func approach(g Goal, at source.Leadership, step types.LeaderEpoch) (order []typ
 	return order, true, possible
 }
 
-func finish(g Goal, at source.Leadership, _ types.LeaderEpoch) (order []types.BrokerID, elect, possible bool) {
+func reach(g Goal, at source.Leadership, _ types.LeaderEpoch) (order []types.BrokerID, elect, possible bool) {
+	if at.Epoch >= g.Epoch {
+		return at.Replicas, false, true
+	}
+	order, possible = withOtherLeader(g.Order, at)
+	return order, true, possible
+}
+
+func finish(g Goal, at source.Leadership, step types.LeaderEpoch) (order []types.BrokerID, elect, possible bool) {
 	preferred := g.Order[0]
 	electsPreferred := at.Leader != preferred && slices.Contains(at.InSync, preferred)
 	missing := g.Epoch - at.Epoch
-	if missing <= 0 || missing == 1 && electsPreferred {
+	if step == 0 || slices.Equal(g.Order, at.Replicas) {
+		step = 1
+	}
+	if missing <= 0 || missing <= step && electsPreferred {
 		return g.Order, electsPreferred, true
 	}
 	order, possible = withOtherLeader(g.Order, at)

@@ -7,7 +7,6 @@ import (
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/tokafka/asclient"
-	"tidemark/internal/mirror/tokafka/elections"
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
 	"tidemark/internal/mirror/tokafka/kafkareturn/running"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
@@ -46,16 +45,22 @@ func (d *driver) passKnownEpochs(ctx context.Context) (running.Change, error) {
 	goals := d.ElectionGoals(func(p tasks.Part) types.LeaderEpoch {
 		return d.Ret.Topic(p.Topic).Partitions[p.Partition].KnownEpoch + 1
 	})
-	o, err := elections.Finish(ctx, d.Kafka, goals)
-	switch {
-	case running.IsForbidden(err):
-		return d.GiveUpElections(ctx, err)
-	case err != nil:
-		return nil, err
-	case len(o.Unstored) > 0:
+	o, err := d.Elector().Finish(ctx, d.Kafka, goals)
+	if err == nil && len(o.Unstored) > 0 {
 		return asclient.StoreOrders(o.Unstored), nil
-	case len(o.Obstacles) > 0:
-		return d.GiveUpElections(ctx, asclient.DescribeObstacles(o))
 	}
-	return nil, nil
+	hidden, err := asclient.FindUnraisable(goals, o, err)
+	if err != nil {
+		return nil, err
+	}
+	cause := asclient.DescribeObstacles(o)
+	for _, partitions := range o.Obstacles {
+		for _, tp := range partitions {
+			hidden[tp.Topic] = cause
+		}
+	}
+	if len(hidden) == 0 {
+		return nil, nil
+	}
+	return d.GiveUpElections(ctx, hidden)
 }

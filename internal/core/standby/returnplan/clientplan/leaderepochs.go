@@ -52,8 +52,22 @@ func whyNotRaised(t *returnplan.TopicDraft) string {
 	case d.Kafka.Denied.Has(acl.Alter):
 		d.Permissions.Helpful.Add(returnplan.OnCluster, acl.Alter)
 		return d.Lacks(acl.Alter, "the cluster")
+	case !t.Plan.Recreates() && hasCordonedReplica(d, t.Name):
+		return "Kafka does not reorder replicas while all log directories of one of their brokers are cordoned"
 	}
 	return ""
+}
+
+func hasCordonedReplica(d *returnplan.Draft, topic string) bool {
+	for _, replicas := range d.Kafka.Access[topic].Placement {
+		for _, broker := range replicas {
+			dirs := returnplan.Ask(d, d.Known.Space, returnplan.SpaceQuestion{}).Brokers[broker]
+			if len(dirs) > 0 && !slices.ContainsFunc(dirs, func(dir returnplan.LogDir) bool { return !dir.IsCordoned }) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // kafkaEpoch is the leader epoch with which the copy of a partition begins.
@@ -96,5 +110,5 @@ func electionTime(p *returnplan.Planning, link writeback.Link) types.Millis {
 			total += int64(n)
 		}
 	}
-	return types.Millis(link.Elections(rounds, total) * 1000)
+	return types.Millis(link.Elections(rounds, total, p.Draft.Kafka.HasZooKeeper) * 1000)
 }

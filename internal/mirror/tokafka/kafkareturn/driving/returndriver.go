@@ -13,7 +13,6 @@ import (
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
-	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
 	"tidemark/internal/mirror/tokafka/kafkareturn/running"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
 )
@@ -31,6 +30,7 @@ type returnDriver struct {
 	preparedAt types.Millis // when this driver first had the nodes prepare their clients
 	hasFranzGo bool         // a franz-go producer has written during the handover
 	roundBegan types.Millis
+	round      running.Advance // the last one
 	removed    removals
 	rollCall   rollCall
 	began      types.Millis
@@ -45,7 +45,7 @@ func (d *returnDriver) steps() map[meta.ReturnPhase]running.Step {
 		meta.ReturnVerifying: d.amended(func(ctx context.Context) error { return d.way.Guard(ctx, d.follow) }),
 		meta.ReturnDraining:  d.ifUnchanged(d.cutOver),
 		meta.ReturnRestoring: d.reopenKafka,
-		meta.ReturnMirroring: d.AfterCheck(d.checkOutcome, d.becomeStandby),
+		meta.ReturnMirroring: d.afterTidying(d.AfterCheck(d.checkOutcome, d.becomeStandby)),
 	}
 }
 
@@ -146,6 +146,7 @@ func (d *returnDriver) follow(ctx context.Context) error {
 		open := d.openTwoPhase(ctx)
 		d.roundBegan = d.Env.Node.Now()
 		round, err := d.way.CatchUp(ctx, open == nil && !d.Ret.CopyOnly)
+		d.round = round
 		next := round.Change
 		switch {
 		case ctx.Err() != nil:
@@ -237,16 +238,10 @@ func (d *returnDriver) nextStep(ctx context.Context) (next running.Change, err e
 	}, nil
 }
 
-// checkKafkaForCutover fails if Kafka would reject the final settings, or has no coordinator for a group.
-// A new Kafka creates its offsets topic now, instead of during the pause.
+// checkKafkaForCutover fails if Kafka would reject the final settings, or is not ready or too slow for the cutover.
 func (d *returnDriver) checkKafkaForCutover(ctx context.Context, groups tasks.GroupSet) error {
 	if err := d.CheckFinalSettings(ctx); err != nil {
 		return err
 	}
-	for _, g := range kafkastate.FetchPositions(ctx, d.Kafka, groups.Names, groups.Shares, tasks.TopicsOf(d.Parts)) {
-		if g.Err != nil {
-			return g.Err
-		}
-	}
-	return nil
+	return d.checkGroupsAndPause(ctx, groups)
 }

@@ -28,6 +28,8 @@ type Way interface {
 	// Release proves that Kafka has all records, and lets it lead. It returns a change, and is the last step before Kafka
 	// becomes the primary.
 	Release(ctx context.Context) (running.Advance, error)
+	// Tidy does at Kafka what could wait until the clients have moved. It returns a change, or nil if nothing is left.
+	Tidy(ctx context.Context) (running.Change, error)
 	// Rejoin lets the local topics follow Kafka, which has passed the final check.
 	Rejoin(ctx context.Context) error
 	// Halt keeps both clusters safe while the return waits for the operator. It alone gets no connection to Kafka.

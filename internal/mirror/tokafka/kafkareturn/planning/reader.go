@@ -151,6 +151,7 @@ func (r *reader) readView(ctx context.Context, topics []string) (err error) {
 	}
 	r.facts.Kafka.Brokers = len(r.view.Brokers)
 	r.facts.Kafka.IsTidemark = r.view.Tidemark
+	r.facts.Kafka.HasZooKeeper = r.view.HasZooKeeper
 	r.facts.Kafka.Topics = map[string]*returnplan.KafkaTopic{}
 	for name, t := range r.view.Topics {
 		at := &returnplan.KafkaTopic{ID: t.ID, Partitions: len(t.Partitions)}

@@ -56,7 +56,7 @@ func (r *reader) readLogDirs(
 			sizes[tp.Topic][tp.Partition] = size
 		}
 		free := min(dir.Free, math.MaxInt64/int64(len(described))) // Kafka reports the maximum for an elastic volume
-		dirs = append(dirs, returnplan.LogDir{Path: dir.Path, Free: free, Sizes: sizes})
+		dirs = append(dirs, returnplan.LogDir{Path: dir.Path, Free: free, Sizes: sizes, IsCordoned: dir.IsCordoned})
 	}
 	return dirs, nil
 }

@@ -239,6 +239,9 @@ type Advance struct {
 	Change Change
 	// Waiting says why the next call should follow only after a pause.
 	Waiting error
+	// Rest is how long the way would take behind the fence, and WriteTime how long Kafka takes to replicate a small write, apart
+	// from the round trip. A CatchUp that is done has measured both.
+	Rest, WriteTime time.Duration
 }
 
 // UndoCutover gives the groups their earlier offsets at Kafka where an unfinished cutover has committed others.
