@@ -236,7 +236,7 @@ func (r returnCase) abort() {
 	topic := r.seed(r.kafka, ".orders", "retention.ms", "99999999")
 	r.failOver(topic)
 	r.transact(r.here, topic, 6)
-	r.goBack(1, "the cutover did not finish within 1ms", r.as("admin"), "--timeout", "1ms")
+	r.goBack(0, "caught up", r.as("admin"), "--copy-only")
 	r.write(r.here, topic, 0, 3, "still the primary")
 	r.expect(1, "is returning to Kafka", "mirror", "failback", "standby", "--rollback", "--yes")
 	r.expect(1, "is returning to Kafka", "mirror", "delete", "standby", "--yes")
@@ -244,7 +244,7 @@ func (r returnCase) abort() {
 		r.t.Errorf("the metadata shows the password, or: %v", err)
 	}
 	if err := r.trim(topic, 5); !errors.Is(err, kerr.PolicyViolation) {
-		r.t.Errorf("DeleteRecords during a halted return: %v", err)
+		r.t.Errorf("DeleteRecords during a return: %v", err)
 	}
 	r.write(r.kafka, topic, 1, 1, "stray")
 	r.goBack(1, "abort.orders-1: RETURN_INTERFERENCE: another writer", "--timeout", "1m")

@@ -258,7 +258,7 @@ func TestRaisedEpochsAreShownUntilTheFence(t *testing.T) {
 		if got := shown(producer); got != noEpoch {
 			t.Errorf("%s gets epoch %d behind the fence", software, got)
 		}
-		consumer.fetch(9, epoch, wire.None, noEpoch)
+		consumer.fetch(9, epoch, wire.None, -1)
 		n.store(meta.Return{Phase: meta.ReturnRestoring})
 		if got := shown(producer); got != noEpoch || producer.retired > 0 {
 			t.Errorf("%s gets epoch %d from a former primary, and %d disconnections", software, got, producer.retired)
