@@ -262,6 +262,15 @@ func TestAFailoverOfTheLostTopicsKeepsTheirACLs(t *testing.T) {
 	if !hasACLOn(standby, "a") {
 		t.Errorf("the failed-over topic has lost its ACL: %q", messagesOf(standby, "SYNC_REMOVED"))
 	}
+
+	awaitNote(t, standby, verdict.Warn, "topics that have since failed over")
+	accepted, err := standby.Mirrors().AcceptRemovals(harness.Context(t), "m", mirrorstatus.RemovalRequest{})
+	if err != nil || accepted.Items[0].Kind != "topic" {
+		t.Fatalf("accept: %+v, %v", accepted, err)
+	}
+	if e, _ := standby.Image().Mirror("m"); e.Record.SourceLoss != nil || !standby.RecordOf("a", 0).Writable {
+		t.Errorf("the loss is %+v, and the topic %+v", e.Record.SourceLoss, standby.RecordOf("a", 0))
+	}
 }
 
 func hasACLOn(b *harness.Broker, topic string) bool {

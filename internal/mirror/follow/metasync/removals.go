@@ -111,6 +111,10 @@ func (syncer *Syncer) LossNotes() (notes []verdict.Note) {
 			Fix: "fail over, and restore any other topics that `tidemark mirror history` lists as deleted; or, " + accept,
 			Detail: "the source appears to have lost its state: most or all of its topics have disappeared, including " +
 				phrase.Names(lost)})
+	} else if moved := syncer.failedOverTopics(syncer.link.SourceLoss()); len(moved) > 0 {
+		notes = append(notes, verdict.Note{Area: verdict.Topics, Level: verdict.Warn, Kind: verdict.Held,
+			Fix:    "once the source is intact, run tidemark mirror accept-removals " + syncer.link.Name,
+			Detail: "the source's deletions are not copied, because it has lost topics that have since failed over: " + phrase.Names(moved)})
 	}
 	for _, kind := range removalKinds {
 		if held := syncer.guards.held(kind); len(held) > 0 || syncer.isRecorded(kind) {
@@ -143,6 +147,9 @@ func (syncer *Syncer) AcceptRemovals(ctx context.Context, req status.RemovalRequ
 	var items []status.RemovedItem
 	for _, topic := range syncer.unacceptedTopics() {
 		items = append(items, status.RemovedItem{Kind: "topic", Name: topic, Detail: "its records stay here as a kept copy"})
+	}
+	for _, topic := range syncer.failedOverTopics(syncer.link.SourceLoss()) {
+		items = append(items, status.RemovedItem{Kind: "topic", Name: topic, Detail: "it has failed over, and stays writable here"})
 	}
 	held := map[removalKind][]string{}
 	for _, kind := range removalKinds {

@@ -85,7 +85,7 @@ func (syncer *Syncer) ListTopics(ctx context.Context) (*source.Metadata, error) 
 		syncer.beginLoss(vanished, listed)
 	case loss == nil && len(turnedOver) > 0:
 		syncer.beginLoss(withNames(listed, turnedOver), listed)
-	case loss != nil && askedAt > loss.At && len(syncer.lostTopics(loss, listed)) == 0 && !syncer.hasFailedOver(loss):
+	case loss != nil && askedAt > loss.At && len(syncer.lostTopics(loss, listed))+len(syncer.failedOverTopics(loss)) == 0:
 		syncer.warnUnsaved(syncer.endLoss(ctx))
 	}
 	if loss := link.UnsavedLoss.Load(); loss != nil {
@@ -181,18 +181,22 @@ func (syncer *Syncer) lostTopics(loss *meta.SourceLoss, listed sourceloss.Topics
 	return lost
 }
 
-// hasFailedOver reports whether a topic that a loss took has since become writable here. It is then no longer mirrored,
-// but it is not back at the source, and its applications need the ACLs and users that are held.
-func (syncer *Syncer) hasFailedOver(loss *meta.SourceLoss) bool {
+
+// failedOverTopics lists the topics that a loss, which may be nil, took and that have since become writable here. They are no
+// longer mirrored, but they are not back at the source, and their applications need the ACLs and users that are held.
+func (syncer *Syncer) failedOverTopics(loss *meta.SourceLoss) (names []string) {
+	if loss == nil {
+		return nil
+	}
 	image := syncer.link.Node.Image()
 	for t := range image.TopicsByName() {
 		rec, _ := image.Partition(t.ID, 0)
 		p := rec.LastPromotion()
 		if p != nil && rec.Writable && p.Mirror == syncer.link.Name && p.At >= loss.At && sourceloss.Includes(loss, t.Record.Name) {
-			return true
+			names = append(names, t.Record.Name)
 		}
 	}
-	return false
+	return names
 }
 
 // endLoss forgets a loss, so that the topics that are still missing become kept copies.
