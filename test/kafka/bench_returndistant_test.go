@@ -3,19 +3,26 @@
 package kafka_test
 
 import (
+	"bytes"
+	"context"
+	"encoding/json"
 	"errors"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tidemark/internal/mirror/status"
+	"tidemark/internal/testkit/ports"
 	"tidemark/test/fixture/cluster"
 	"tidemark/test/fixture/must"
 )
@@ -85,14 +92,21 @@ func (r *distantReturn) report(b *testing.B, amount float64, unit string) {
 
 // BenchmarkDistantReturnPackets returns plain records over delayed packets, beside Java's producer with large batches.
 func BenchmarkDistantReturnPackets(b *testing.B) {
-	for buffers, mib := range map[string]int{"102400": 48, "-1": 384} { // Kafka's default, and the kernel's tuning
-		b.Run("buffers"+buffers, func(b *testing.B) {
+	for _, c := range []struct {
+		name, buffers string
+		mib           int
+	}{{"default", "102400", 48}, {"tuned", "-1", 768}, {"relay", "102400", 768}} {
+		b.Run(c.name, func(b *testing.B) {
 			near, far := delayedNamespaces(b)
-			source := cluster.Start(b, cluster.Options{Combined: true, At: func(int) cluster.Place {
-				return near
-			}, Props: map[string]string{
-				"broker.session.timeout.ms": "300000", "socket.receive.buffer.bytes": buffers,
-				"socket.send.buffer.bytes": buffers}}).Bootstrap()
+			mib := c.mib
+			o := cluster.Options{Combined: true, At: func(int) cluster.Place { return near }, Props: map[string]string{
+				"broker.session.timeout.ms": "300000", "socket.receive.buffer.bytes": c.buffers, "socket.send.buffer.bytes": c.buffers,
+			}}
+			if c.name == "relay" {
+				o.Ports, o.Advertised = []int{ports.Free(b)}, []int{ports.Free(b)}
+				startSiteRelay(b, near, o.Advertised[0], o.Ports[0])
+			}
+			source := cluster.Start(b, o).Bootstrap()
 			dial := kgo.Dialer(near.Dial)
 			regions{source: source, dial: dial}.fill(b, "peer", 64, 1_000_000) // warms Kafka up
 			regions{source: source, dial: dial}.fill(b, "plain", 1, 1_000_000)
@@ -106,6 +120,7 @@ func BenchmarkDistantReturnPackets(b *testing.B) {
 			}
 			mirror("failover", "standby", "--yes")
 			produceSized(b, here, "plain", int64(mib)*recordsPerMiB, func(int64) int { return 1 << 20 / recordsPerMiB })
+			foretold := watchTimeLeft(b, far, n)
 			said := mirror("return", "standby", "--yes")
 			b.Log(regexp.MustCompile(`in about \S+`).FindString(said))
 			entered := func(phase string) time.Time {
@@ -115,9 +130,54 @@ func BenchmarkDistantReturnPackets(b *testing.B) {
 			}
 			ours := float64(mib) / entered("draining").Sub(entered("copying")).Seconds()
 			b.ReportMetric(ours, "MiB/s")
+			var ratios []float64
+			for at, left := range foretold() {
+				if took := entered("verifying").Sub(at); took > 2*time.Second { // the status is up to a second old
+					ratios = append(ratios, left.Seconds()/took.Seconds())
+				}
+			}
+			b.ReportMetric(slices.Min(ratios), "least-foretold/left")
+			b.ReportMetric(slices.Max(ratios), "most-foretold/left")
 			b.ReportMetric(entered("done").Sub(entered("preparing")).Seconds(), "s-in-all")
 			b.ReportMetric(ours/tunedProducerRate(b, far, source, mib), "x-producer")
 		})
+	}
+}
+
+// startSiteRelay runs HAProxy with the section that the production page shows.
+func startSiteRelay(b *testing.B, at cluster.Place, port, brokerPort int) {
+	page, err := os.ReadFile("../../docs/production.md")
+	must.NoError(b, err)
+	section := strings.NewReplacer("192.0.2.21:9094", fmt.Sprint(at.Host, ":", port), "east-1.example:9094",
+		fmt.Sprint(at.Host, ":", brokerPort)).Replace(regexp.MustCompile("listen east-1[^`]*").FindString(string(page)))
+	file := filepath.Join(b.TempDir(), "haproxy.cfg")
+	must.NoError(b, os.WriteFile(file, []byte(section), 0o600))
+	cmd := exec.CommandContext(b.Context(), "haproxy", "-db", "-f", file)
+	must.NoError(b, at.Start(cmd))
+	b.Cleanup(func() { _ = cmd.Wait() }) // reports the kill
+}
+
+// watchTimeLeft collects the time left that the status gives from a fifth of the copy on, until the result is called.
+func watchTimeLeft(b *testing.B, at cluster.Place, n *node) func() map[time.Time]time.Duration {
+	foretold := map[time.Time]time.Duration{}
+	ctx, cancel := context.WithCancel(b.Context())
+	var watching sync.WaitGroup
+	watching.Go(func() {
+		for ticks := time.Tick(2 * time.Second); ctx.Err() == nil; <-ticks {
+			var out bytes.Buffer
+			var st status.ReturnStatus
+			cmd := exec.Command(n.Bin, "mirror", "return", "standby", "--status", "-o", "json")
+			cmd.Env, cmd.Stdout = append(os.Environ(), "TIDEMARK_API=http://"+n.http), &out
+			_ = errors.Join(at.Start(cmd), cmd.Wait()) // it fails until the return has begun
+			if json.Unmarshal(out.Bytes(), &st) == nil && st.Backlog != nil && st.Copied >= st.Total/5 {
+				foretold[time.Now()] = time.Duration(st.Backlog.LeftMs) * time.Millisecond
+			}
+		}
+	})
+	return func() map[time.Time]time.Duration {
+		cancel()
+		watching.Wait()
+		return foretold
 	}
 }
 
