@@ -31,6 +31,7 @@ type Connection struct {
 	client    Client
 	sampledAt types.Millis
 	metadata  bool
+	used      protocolUse
 	// firstProducedAt is 0 before the first Produce request.
 	firstProducedAt types.Millis
 }
@@ -67,6 +68,7 @@ func (c *Connection) observe(req *wire.Request, r *Registry) {
 		c.client.ClientID = shorten(req.ClientID)
 		c.client.Host, _, _ = net.SplitHostPort(req.Remote.String())
 	}
+	c.used.observe(req)
 	due := now-c.sampledAt >= sampleMs
 	switch req.Key {
 	case wire.KeyProduce:

@@ -89,7 +89,7 @@ func (r *Registry) Connections() []*Connection {
 func (r *Registry) Clients() []Client {
 	var list []Client
 	for _, c := range r.Connections() {
-		if client := c.Client(); client.ProducedAt > 0 || client.FetchedAt > 0 || client.Member || client.TransactionalID != "" {
+		if client := c.Client(); isProducerOrConsumer(client) {
 			list = append(list, client)
 		}
 	}

@@ -25,6 +25,9 @@ type Listing struct {
 	HeardAt types.Millis
 	// Topology is set for a streams group.
 	Topology *streams.Topology `json:"-"`
+	// Members counts them. Those of a classic group choose their session timeouts.
+	Members                         int
+	ShortestSession, LongestSession types.Millis
 }
 
 // List gives the groups in the states and of the types that are asked for
@@ -46,6 +49,7 @@ func (t *Table) List(states, groupTypes []string) []Listing {
 			l.Topology = g.streams.Topology()
 			heard = g.streams.Renewals(t.cfg.Streams(id).SessionTimeout)
 		}
+		g.measure(&l)
 		if len(heard) > 0 {
 			l.HeardAt = t.wall(slices.Min(heard))
 		}
@@ -54,6 +58,26 @@ func (t *Table) List(states, groupTypes []string) []Listing {
 		}
 	}
 	return all
+}
+
+// measure fills in what a listing says about the members.
+func (g *group) measure(l *Listing) {
+	switch {
+	case g.consumer != nil:
+		l.Members = g.consumer.Size()
+	case g.share != nil:
+		l.Members = g.share.Size()
+	case g.streams != nil:
+		l.Members = g.streams.Size()
+	default:
+		l.Members = len(g.members)
+	}
+	for _, m := range g.members {
+		if l.ShortestSession == 0 || m.session < l.ShortestSession {
+			l.ShortestSession = m.session
+		}
+		l.LongestSession = max(l.LongestSession, m.session)
+	}
 }
 
 // renewals returns when each member has last renewed its session. One whose request is parked has none running.

@@ -7,6 +7,7 @@ import (
 	"tidemark/internal/broker/clients"
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/group"
+	"tidemark/internal/core/standby/clientinfo"
 	"tidemark/internal/core/types"
 	"tidemark/internal/storage/batch"
 	"tidemark/internal/storage/log"
@@ -36,6 +37,7 @@ type GroupTable interface {
 // Clients are the applications that are connected to this node (handover.Service).
 type Clients interface {
 	Connected() []clients.Client
+	Uses(selected func(topic string) bool) []clientinfo.Use
 	Reconnect(mirror string)
 	Unprepared(mirror string) (pending, failed []clients.Client)
 }

@@ -31,12 +31,14 @@ const (
 	Unrehearsed Harm = "unrehearsed"
 	// UnrecordedChanges do not reach Kafka, because more was changed since the failover than is recorded.
 	UnrecordedChanges Harm = "unrecorded-changes"
+	// RejectedClients use a feature or exceed a limit of Kafka that this cluster allows.
+	RejectedClients Harm = "rejected-clients"
 	// Mismatch means that Kafka differs from the plan at the end.
 	Mismatch Harm = "mismatch"
 )
 
 var harms = []Harm{OlderRecords, StandbyRecords, ErasedRecords, UnreadRecords, GroupPosition, SplitApplication,
-	NewReaders, Lockout, Unrehearsed, UnrecordedChanges, Mismatch}
+	NewReaders, Lockout, Unrehearsed, UnrecordedChanges, RejectedClients, Mismatch}
 
 // On returns the name under which the harm is accepted for one topic.
 func (h Harm) On(topic string) string { return string(h) + ":" + topic }
@@ -53,7 +55,7 @@ func (a Accepted) Has(h Harm, topic string) bool {
 func (a Accepted) Validate() error {
 	for _, name := range a {
 		harm, topic, hasTopic := strings.Cut(name, ":")
-		takesNoTopic := slices.Contains([]Harm{Mismatch, Lockout, UnrecordedChanges}, Harm(harm))
+		takesNoTopic := slices.Contains([]Harm{Mismatch, Lockout, UnrecordedChanges, RejectedClients}, Harm(harm))
 		if !slices.Contains(harms, Harm(harm)) || hasTopic && (topic == "" || takesNoTopic) {
 			return fmt.Errorf("cannot accept %q: use a name that the preview prints, such as %s", name, OlderRecords.On("orders"))
 		}

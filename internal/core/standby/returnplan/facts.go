@@ -40,6 +40,8 @@ type Facts struct {
 	Clients  Clients
 	Changes  Changes
 	Security Security
+	// Compatibility compares what the applications use with what Kafka offers.
+	Compatibility Compatibility `json:",omitzero"`
 	// Defaults are the broker defaults that Kafka should have, sorted.
 	Defaults []Default
 	// OnlyAtKafka has the topics in the mirror's filter that do not exist here.

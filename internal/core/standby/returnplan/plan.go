@@ -120,6 +120,7 @@ func (p *Planning) decide() {
 	room := checkSizes(p)
 	planGroupEffects(p)
 	planClients(p)
+	checkCompatibility(p)
 	changed := planChanges(p, room)
 	carried := planSecurity(p, changed)
 	checkMirror(p, carried)

@@ -25,6 +25,11 @@ type LocalGroup struct {
 	SilentMs types.Millis `json:",omitempty"`
 	// Topology is the fingerprint of a streams group's topology.
 	Topology string `json:",omitempty"`
+	// Type is its protocol, or empty if only admin tools or consumers without a membership have committed.
+	Type string `json:",omitempty"`
+	// Members counts them. Those of a classic group choose their session timeouts.
+	Members                             int          `json:",omitempty"`
+	ShortestSessionMs, LongestSessionMs types.Millis `json:",omitempty"`
 }
 
 // Groups are the cluster's groups with offsets on returned topics.

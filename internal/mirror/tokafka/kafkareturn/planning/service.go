@@ -40,6 +40,7 @@ func New(env *host.Env, peers *peer.Router, hook Hook, history localstate.Histor
 	svc := &Service{env: env, peers: peers, hook: hook, history: history}
 	opRecall.Handle(peers, svc.previews.serve)
 	opFailedCommits.Handle(peers, svc.serveFailedCommits)
+	opUses.Handle(peers, svc.serveUses)
 	return svc
 }
 
@@ -112,7 +113,7 @@ func (svc *Service) plan(
 }
 
 func (g *gatherer) planSeries(ctx context.Context, r status.ReturnRequest, improve bool) ([]returnplan.Result, error) {
-	if err := g.gather(ctx); err != nil {
+	if err := inOrder(ctx, g.gather, g.readCompatibility); err != nil {
 		return nil, err
 	}
 	plan := g.planner(ctx)

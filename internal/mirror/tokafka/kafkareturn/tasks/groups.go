@@ -30,6 +30,10 @@ func groupsHere(ctx context.Context, env *host.Env, t *Task) (groups []planrecor
 		code = cmp.Or(code, failed)
 		g := planrecord.LocalGroup{Name: l.Group, Active: l.State != group.Empty && l.State != group.Dead}
 		g.Topology = l.Topology.Fingerprint()
+		g.Members, g.ShortestSessionMs, g.LongestSessionMs = l.Members, l.ShortestSession, l.LongestSession
+		if l.ProtocolType != "" {
+			g.Type = l.Type
+		}
 		if l.HeardAt > 0 {
 			g.SilentMs = env.Node.Now() - l.HeardAt
 		}
