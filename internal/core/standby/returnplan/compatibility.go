@@ -5,7 +5,6 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"unicode/utf16"
 
 	"tidemark/internal/core/standby/clientinfo"
 	"tidemark/internal/core/standby/note"
@@ -124,7 +123,7 @@ func checkOwnRequests(p *Planning, c *Compatibility) {
 	}
 	longest := map[string]int64{}
 	for _, o := range p.Facts.Groups.Translated(d.Return) {
-		length := int64(len(utf16.Encode([]rune(o.Metadata)))) // Kafka counts Java's characters
+		length := javaLength(o.Metadata)
 		if c.rejects(MaxOffsetMetadata, length) && !planrecord.Has(p.Facts.Groups.Shares, o.Group) {
 			longest[o.Group] = max(longest[o.Group], length)
 		}
@@ -133,6 +132,17 @@ func checkOwnRequests(p *Planning, c *Compatibility) {
 		d.Notes.AddFor(Blocker("kafka-limit", "Kafka has %s. Raise that to at least %d, or it rejects the offsets of",
 			c.setting(MaxOffsetMetadata), slices.Max(slices.Collect(maps.Values(longest)))), slices.Sorted(maps.Keys(longest))...)
 	}
+}
+
+// javaLength counts UTF-16 code units, as Kafka does for a commit's metadata.
+func javaLength(text string) (length int64) {
+	for _, r := range text {
+		length++
+		if r > 0xFFFF {
+			length++
+		}
+	}
+	return length
 }
 
 func checkGroupFits(p *Planning, c *Compatibility, g planrecord.LocalGroup) {
