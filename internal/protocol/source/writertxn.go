@@ -72,7 +72,8 @@ func (w Writer) FindTransactor(ctx context.Context, name string) (*Transactor, e
 	if err != nil {
 		return nil, err
 	}
-	return &Transactor{Name: name, Coordinator: types.BrokerID(resp.NodeID), ID: types.NoProducer, isOwn: true}, Rejection("FindCoordinator", Code(resp.ErrorCode), nil)
+	t := &Transactor{Name: name, Coordinator: types.BrokerID(resp.NodeID), ID: types.NoProducer, isOwn: true}
+	return t, Rejection("FindCoordinator", Code(resp.ErrorCode), nil)
 }
 
 // DescribeTransactor updates t. Unlike InitTransactor it leaves an open transaction alone.
