@@ -5,6 +5,7 @@ import (
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/writeback"
+	"tidemark/internal/mirror/peer"
 	"tidemark/internal/mirror/tokafka/kafkareturn/running"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
 	"tidemark/internal/protocol/source"
@@ -14,7 +15,10 @@ import (
 // returning returns the way of a return of topic "t" to an empty Kafka.
 func returning(t *testing.T) *Return {
 	env, rec, kafka := mirrortest.CarryingACLs(t)
-	return NewReturn(&running.Operation{Env: env, Mirror: rec, Ret: rec.Return, Kafka: kafka, Progress: &running.Progress{}}, nil)
+	peers := peer.NewRouter(env)
+	tasks.ServeOpenWrites(env, peers)
+	return NewReturn(&running.Operation{Env: env, Mirror: rec, Ret: rec.Return, Kafka: kafka, Progress: &running.Progress{},
+		Leaders: tasks.NewDispatcher(env, peers)}, nil)
 }
 
 func must(t *testing.T, err error) {
