@@ -41,6 +41,9 @@ func (svc *Service) Failback(ctx context.Context, name string, r status.Failback
 		}
 	}
 	message, err := svc.start(ctx, peer.Request{Mirror: name, Topics: r.Topics, Plans: plans, Rollback: r.Rollback}, topicsOf(&p))
+	if err == nil {
+		err = svc.shortenStay(ctx, &p)
+	}
 	if message != nil {
 		p.Message, p.Findings = message, note.Outcome.Of("mirroring").For(message...)
 	}

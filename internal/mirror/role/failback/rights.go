@@ -18,9 +18,6 @@ import (
 // handOverRights treats the old primary's ACLs, quotas, group configs and credentials as if they had come from the source.
 // The syncs then change or remove those that were changed there while it was the only primary.
 func (svc *Service) handOverRights(ctx context.Context, p *status.Preview, r status.PreviewRequest) error {
-	if err := svc.shortenStay(ctx, p); err != nil {
-		return err
-	}
 	image := svc.env.Node.Image()
 	e, exists := image.Mirror(p.Mirror)
 	if !exists || !preview.IsOfFormerPrimary(p, r) || !preview.EndsPrimary(image, e.Record, r.Topics) {
