@@ -209,8 +209,7 @@ func Assess(st *status.Status, scoped bool, r *Collector, image *meta.Image, nod
 	}
 	e.Notes = slices.Concat(e.Notes, changingNotes(changing), keptNotes(deleted), obstacles, rackNotes(image, st.Partitions),
 		replicationNotes(image, st.Partitions), internalReplicaNotes(image), restoreNotes(image, st), fenceNotes(image, st.Mirror))
-	e.Notes = withRoutingSummary(append(e.Notes, clockNotes(nodes)...), nodes)
-	e.Notes = withReturnSpeed(e.Notes, nodes)
+	e.Notes = withReturnSpeed(withRoutingSummary(append(e.Notes, clockNotes(nodes)...), nodes), nodes)
 	check := verdict.Assess(e)
 	st.Verdict, st.Readiness = &check.Verdict, check.Items
 }
