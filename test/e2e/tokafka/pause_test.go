@@ -32,7 +32,7 @@ func slowReorders(key kmsg.Key, decode func() (kmsg.Request, error)) relay.Treat
 	if key == kmsg.AlterPartitionAssignments {
 		request, _ := decode()
 		for _, t := range request.(*kmsg.AlterPartitionAssignmentsRequest).Topics {
-			time.Sleep(time.Duration(len(t.Partitions)) * 25 * time.Millisecond)
+			time.Sleep(time.Duration(len(t.Partitions)) * 100 * time.Millisecond)
 		}
 	}
 	return relay.Treatment{}
@@ -67,7 +67,11 @@ func TestThePauseDoesNotGrowWithThePartitions(t *testing.T) {
 				defer mu.Unlock()
 				pause := time.Duration(ret.OpenedAt-ret.FencedAt) * time.Millisecond
 				t.Logf("writes were paused for %s, with the requests %v", pause, inPause)
-				if pause > 15*roundTrip || inPause["ElectLeaders"]+inPause["AlterPartitionAssignments"] > 0 {
+				hasElections := inPause["ElectLeaders"]+inPause["AlterPartitionAssignments"] > 0
+				if partitions == 1 && (!hasElections || pause > 5*time.Second) {
+					t.Error("quick elections have not preceded the clients' move")
+				}
+				if partitions > 1 && (hasElections || pause > 15*roundTrip) {
 					t.Error("the pause has work that could precede or follow it")
 				}
 				p.wantContinues(consumer)
@@ -117,13 +121,13 @@ func TestTheLastElectionsSurviveARestart(t *testing.T) {
 		consumer := p.write("1")
 		var isLost atomic.Bool
 		p.intercept(func(key kmsg.Key, _ func() (kmsg.Request, error)) relay.Treatment {
-			if key == kmsg.ElectLeaders && p.operation().OpenedAt > 0 {
+			if key == kmsg.ElectLeaders && p.operation().Committed() {
 				isLost.Store(true)
 			}
 			return relay.Treatment{Drop: isLost.Load()}
 		})
 		p.startReturn(status.ReturnRequest{})
-		await(t, "the clients have moved", isLost.Load)
+		await(t, "the last elections have begun", isLost.Load)
 		p.here.stop()
 		p.intercept(nil)
 		p.here.start()
@@ -137,7 +141,7 @@ func TestElectionsThatKeepFailingAfterTheMoveDoNotKeepTheStandbyFromMirroring(t 
 	onThreeBrokers(t, 3, func(t *testing.T, p *replicated) {
 		p.failOver()
 		p.intercept(func(key kmsg.Key, decode func() (kmsg.Request, error)) relay.Treatment {
-			if key != kmsg.AlterPartitionAssignments || p.operation().OpenedAt == 0 {
+			if key != kmsg.AlterPartitionAssignments || !p.operation().Committed() {
 				return relay.Treatment{}
 			}
 			request, _ := decode()
@@ -146,7 +150,9 @@ func TestElectionsThatKeepFailingAfterTheMoveDoNotKeepTheStandbyFromMirroring(t 
 			return relay.Treatment{Response: response}
 		})
 		p.startReturn(status.ReturnRequest{})
-		wantText(t, p.awaitEnd(meta.ReturnDone, "").Notes, "topic orders: the replicas of partition 0 to [3 1 2]")
+		notes := p.awaitEnd(meta.ReturnDone, "").Notes
+		wantText(t, notes, "topic orders: the replicas of partition 0 to [3 1 2]")
+		wantText(t, notes, "could not be raised above this cluster's in orders")
 	})
 }
 

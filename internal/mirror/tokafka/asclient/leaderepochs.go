@@ -265,16 +265,30 @@ const tidyMs = types.Millis(60_000)
 type tidyFailure struct{ at types.Millis }
 
 // Tidy raises Kafka's leader epochs above those of the fence, for the clients that accept another leader only with a higher epoch,
-// and restores the assignments. Kafka is the primary, so it waits for no replica.
-func (d *Return) Tidy(ctx context.Context) (running.Change, error) {
+// and restores the assignments. Kafka is the primary, so it waits for no replica. Like any election, these can lose a write
+// with acks=1, so they precede the clients' move if they fit the limit.
+func (d *Return) Tidy(ctx context.Context, limit time.Duration) (running.Change, error) {
 	goals := d.ElectionGoals(func(p tasks.Part) types.LeaderEpoch { return d.epochBeforeFence(p) + writeback.CutoverElections })
-	if !slices.ContainsFunc(goals, func(g elections.Goal) bool { return g.Order != nil }) {
+	goals = slices.DeleteFunc(goals, func(g elections.Goal) bool { return g.Order == nil })
+	missing := slices.Repeat([]types.LeaderEpoch{writeback.CutoverElections}, len(goals))
+	if len(goals) == 0 || limit > 0 && d.Elector().Estimate(missing) > limit {
 		return nil, nil
 	}
-	var notes []string
-	o, err := d.finishStored(ctx, goals)
+	var notes, unraised []string
+	o, err := d.finishStored(ctx, slices.Clone(goals))
+	for _, g := range goals {
+		if o.Epochs[g.TopicPartition] < g.Epoch {
+			unraised = append(unraised, g.Topic)
+		}
+	}
+	if limit > 0 && (err != nil || len(unraised) > 0) {
+		return nil, nil
+	}
 	if _, err = FindUnraisable(goals, o, err); err == nil {
 		_, notes, err = d.RestoreOrders(ctx) // of the partitions that could not reach their goals
+	}
+	if err != nil && limit > 0 {
+		return nil, nil
 	}
 	if err != nil {
 		since := running.Remember[tidyFailure](d.Progress)
@@ -283,6 +297,10 @@ func (d *Return) Tidy(ctx context.Context) (running.Change, error) {
 			return nil, err
 		}
 		notes = describeUnordered(err, d.Ret)
+	}
+	if len(unraised) > 0 {
+		notes = append(notes, "Kafka's leader epochs could not be raised above this cluster's in "+phrase.Names(slices.Compact(unraised))+
+			". Restart the share consumers of these topics, and any other client that stands still.")
 	}
 	return func(r *meta.Return) {
 		ForgetOrders(r)

@@ -44,8 +44,8 @@ func (d *returnDriver) steps() map[meta.ReturnPhase]running.Step {
 		meta.ReturnCopying:   d.amended(func(ctx context.Context) error { return d.way.Guard(ctx, d.copy) }),
 		meta.ReturnVerifying: d.amended(func(ctx context.Context) error { return d.way.Guard(ctx, d.follow) }),
 		meta.ReturnDraining:  d.ifUnchanged(d.cutOver),
-		meta.ReturnRestoring: d.reopenKafka,
-		meta.ReturnMirroring: d.afterTidying(d.AfterCheck(d.checkOutcome, d.becomeStandby)),
+		meta.ReturnRestoring: d.afterTidying(tidyingInPause, d.reopenKafka),
+		meta.ReturnMirroring: d.afterTidying(0, d.AfterCheck(d.checkOutcome, d.becomeStandby)),
 	}
 }
 

@@ -2,6 +2,7 @@ package driving
 
 import (
 	"context"
+	"time"
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/mirror/peer"
@@ -28,8 +29,9 @@ type Way interface {
 	// Release proves that Kafka has all records, and lets it lead. It returns a change, and is the last step before Kafka
 	// becomes the primary.
 	Release(ctx context.Context) (running.Advance, error)
-	// Tidy does at Kafka what could wait until the clients have moved. It returns a change, or nil if nothing is left.
-	Tidy(ctx context.Context) (running.Change, error)
+	// Tidy does at Kafka what can wait until the clients have moved. It returns a change, or nil if nothing is left. With a
+	// limit, the clients are still waiting, and it leaves for later what would take longer or fails.
+	Tidy(ctx context.Context, limit time.Duration) (running.Change, error)
 	// Rejoin lets the local topics follow Kafka, which has passed the final check.
 	Rejoin(ctx context.Context) error
 	// Halt keeps both clusters safe while the return waits for the operator. It alone gets no connection to Kafka.
