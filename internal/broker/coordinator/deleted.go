@@ -35,7 +35,8 @@ func (l *loop) lookForDeleted(ctx context.Context) {
 		}
 		l.inbox.Post(ctx, func(group.RequestID) {
 			l.looking = false
-			l.step(group.ForgetTopics{Topics: gone})
+			// A topic may be back with the same id, and have new offsets.
+			l.step(group.ForgetTopics{Topics: deletedOf(l.c.o.Image(), gone)})
 		})
 	})
 }
