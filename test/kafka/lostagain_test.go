@@ -60,7 +60,11 @@ func TestKafkaIsLostRightAfterARoundTrip(t *testing.T) {
 	began := time.Now()
 	r.expect(0, "restored as they were at the cutover", "mirror", "failover", "standby", "--yes")
 	t.Logf("the failover took %s", time.Since(began))
-	r.requireEqual(want, r.read(r.here, topics...))
+	got := r.read(r.here, topics...)
+	for _, key := range []string{"state-0 committed", "state-0 uncommitted"} { // the cleaner may now remove the older values
+		want[key], got[key] = want[key][900:], got[key][max(0, len(got[key])-100):]
+	}
+	r.requireEqual(want, got)
 	for _, topic := range topics {
 		r.awaitCommitted(r.here, "readers", topic, 900)
 	}

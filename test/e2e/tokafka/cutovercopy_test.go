@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -182,6 +183,14 @@ func (p *pair) wantSecondReturn() {
 	await(p.t, "the copies are given up", func() bool { return len(p.record().CutoverCopies)+len(p.here.cutoverFiles()) == 0 })
 }
 
+// forgetBrokers replaces the node's client, which would keep dialing a coordinator that has stopped.
+func (b *node) forgetBrokers() {
+	client, err := kgo.NewClient(b.client.Opts()...)
+	check(b.t, err)
+	b.t.Cleanup(client.Close)
+	b.client, b.admin = client, kadm.NewClient(client)
+}
+
 func TestThreeNodesHaveTheCutoverWithOneDown(t *testing.T) {
 	for _, down := range []int{0, 2} { // the first is the controller
 		t.Run(fmt.Sprint("node ", down+1), func(t *testing.T) {
@@ -195,6 +204,7 @@ func TestThreeNodesHaveTheCutoverWithOneDown(t *testing.T) {
 				nodes[down].stop()
 				survivor := nodes[(down+1)%3]
 				survivor.failOver()
+				survivor.forgetBrokers()
 				survivor.wantCutover(everyTopic...)
 				nodes[down].start()
 				for _, topic := range everyTopic {
@@ -206,8 +216,10 @@ func TestThreeNodesHaveTheCutoverWithOneDown(t *testing.T) {
 					})
 				}
 				survivor.stop()
+				nodes[down].forgetBrokers()
 				nodes[down].wantCutover(everyTopic...)
 				survivor.start()
+				p.here.forgetBrokers()
 				p.wantSecondReturn()
 			})
 		})
@@ -404,5 +416,24 @@ func TestATopicThatKafkaHasDeletedIsNotTakenBack(t *testing.T) {
 		await(t, "the copies are given up", func() bool { return len(p.record().CutoverCopies)+len(p.here.cutoverFiles()) == 0 })
 		p.here.failOver()
 		p.here.wantRecords("other", "a", "newer")
+	})
+}
+
+func TestReturnedRecordsThatKafkaHasLostComeBackWithTheCutover(t *testing.T) {
+	inBubble(t, neverSyncs, func(t *testing.T, p *pair) {
+		p.returnWithoutMirroring()
+		p.cutKafkasPower()
+		p.kafka.produce("orders", "other")
+		p.endFaults()
+		p.awaitMirrored("orders")
+		p.wantOnlyCopyProtected()
+		p.here.failOver()
+		if got := len(p.here.records("orders")); got != 20 {
+			t.Errorf("the topic has %d records", got)
+		}
+		await(t, "the entry needs no replay", func() bool { return p.entry(vault.CauseReturned).IsReplayed() })
+		if e := p.entry(log.CauseConsistent); e == nil || e.Records != 1 {
+			t.Errorf("the record that Kafka has in their place is in %+v", e)
+		}
 	})
 }

@@ -87,8 +87,11 @@ var incidents = map[string]func(*pair){
 	"output":       leavings[vault.CauseSourceTail],
 	"older":        leavings[vault.CauseSourceOnly],
 	"lost":         leavings[log.CauseDivergence],
-	"displaced":    leavings[log.CauseTimeline],
 	"consistent":   leavings[log.CauseConsistent],
+	"displaced": func(p *pair) {
+		leavings[log.CauseTimeline](p)
+		p.loseCutoverCopies() // a failover would bring the record back
+	},
 	"partly-replayed": func(p *pair) {
 		partial := vault.Replay{Topic: "orders", Partial: true, Undecided: true, Uncertain: true}
 		check(p.t, p.here.Vault().NoteReplay(p.rebuildWithTail(), partial))

@@ -70,6 +70,7 @@ func TestASecondReturnConfirmsNoEntryThatKafkaHasLost(t *testing.T) {
 	inBubble(t, neverSyncs, func(t *testing.T, p *pair) {
 		p.returnWithoutMirroring()
 		p.front.Point("")
+		p.loseCutoverCopies()
 		p.failOver()
 		p.here.produce("orders", otherRecords...)
 		p.cutKafkasPower()

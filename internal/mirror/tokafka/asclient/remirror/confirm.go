@@ -35,7 +35,6 @@ type claim struct {
 
 	entry   string
 	records int64
-	savedAt types.Millis
 	at      vault.AtKafka
 	// hasOffsets is set while the leader responds with proofLaterEpoch.
 	hasOffsets bool
@@ -46,7 +45,6 @@ func claimOf(e vault.Entry) claim {
 	c := claim{
 		TopicPartition: types.TopicPartition{Topic: e.Topic, Partition: e.Partition}, Cause: e.Cause,
 		KafkaID: e.AtKafka.TopicID, NextEpoch: e.AtKafka.NextEpoch, entry: e.ID, records: e.Records, at: *e.AtKafka,
-		savedAt: e.At,
 	}
 	c.From, c.To = ledger.RangeAtKafka(e)
 	if len(e.Epochs) > 0 {
@@ -133,6 +131,8 @@ func (svc *Service) claims(image *meta.Image) (list []claim, err error) {
 			}
 		}
 		switch at := e.AtKafka; {
+		case at != nil && isTakenBack(image, e):
+			err = errors.Join(err, svc.noteProof(claimOf(e), proofHeld))
 		case at == nil || at.MayExpire || at.Lost:
 		case isOfEarlierReturn(image, e):
 			unprovable := *at
@@ -186,12 +186,12 @@ func mirrorOf(image *meta.Image, c claim) (types.TopicID, *meta.PartitionRecord)
 	return localstate.MirrorOf(image, c.TopicPartition, c.KafkaID)
 }
 
-// isTakenBack reports whether a failover has restored the log from which a return has moved a claim's records to the vault.
-func isTakenBack(image *meta.Image, c claim) bool {
-	rec, _ := image.Partition(c.KafkaID, c.Partition)
+// isTakenBack reports whether a failover has restored the log from which a return has moved an entry's records.
+func isTakenBack(image *meta.Image, e vault.Entry) bool {
+	rec, _ := image.Partition(e.AtKafka.TopicID, e.Partition)
 	made := rec.LastPromotion()
-	isOwn := c.Cause == log.CauseTimeline || c.Cause == vault.CauseReturned
-	return isOwn && made != nil && made.CutoverAt != 0 && made.CutoverAt <= c.savedAt && c.savedAt <= made.At
+	isOwn := e.Cause == log.CauseTimeline || e.Cause == vault.CauseReturned
+	return isOwn && made != nil && made.CutoverAt != 0 && made.CutoverAt <= e.At && e.At <= made.At
 }
 
 var opConfirm = peer.Operation[[]claim, []proof]{
@@ -202,18 +202,12 @@ var opConfirm = peer.Operation[[]claim, []proof]{
 func (svc *Service) confirm(ctx context.Context, image *meta.Image, claims []claim) ([]claim, error) {
 	byLeader := map[types.BrokerID][]claim{}
 	found := map[string]proof{} // by entry
-	var failed error
 	for _, c := range claims {
 		if _, rec := mirrorOf(image, c); rec != nil && !control.NeedsLeader(image, rec) {
 			byLeader[rec.Leader] = append(byLeader[rec.Leader], c)
-		} else if isTakenBack(image, c) {
-			if err := svc.noteProof(c, proofHeld); err != nil {
-				failed = err
-				continue
-			}
-			found[c.entry] = proofHeld
 		}
 	}
+	var failed error
 	for leader, list := range byLeader {
 		proofs, err := opConfirm.AskOne(ctx, svc.peers, leader, "", list)
 		if err != nil {
