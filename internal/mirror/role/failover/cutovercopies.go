@@ -17,7 +17,10 @@ import (
 // order has no others.
 func (svc *Service) takeBack(ctx context.Context, name string, o *status.FailoverOrder) ([]note.Note, error) {
 	e, exists := svc.env.Node.Image().Mirror(name)
-	if !exists || host.IsPresent(e.Record, o.StartID, o.Topics...) != nil || o.NoConsistent && (o.Consistent || o.Plan != "") {
+	if !exists || len(e.Record.CutoverCopies) == 0 && !e.Record.Return.Active() {
+		return nil, nil
+	}
+	if host.IsPresent(e.Record, o.StartID, o.Topics...) != nil || o.NoConsistent && (o.Consistent || o.Plan != "") {
 		return nil, nil // the failover is rejected
 	}
 	isUnknown := func(topic string) bool {
