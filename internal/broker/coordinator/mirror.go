@@ -18,6 +18,8 @@ type OffsetAndMeta struct {
 	Metadata    string
 	// Promotion is set for an offset that has waited until then. It does not replace a later commit.
 	Promotion Cut `json:"-"`
+	// DespiteMembers writes it also for a consumer group that has members here.
+	DespiteMembers bool `json:"-"`
 	// Deleted removes the group's offset, unless the partition has been promoted. Offset must be types.NoOffset.
 	Deleted bool `json:"-"`
 }
@@ -99,7 +101,7 @@ func (c *Coordinator) withLogEnds(offsets []OffsetAndMeta, reported, final Ends)
 	for i, o := range offsets {
 		m := group.MirrorOffset{
 			Topic: o.Topic, Partition: o.Partition, Offset: o.Offset, LeaderEpoch: o.LeaderEpoch,
-			Metadata: o.Metadata, LogEnd: types.NoOffset, Promotion: o.Promotion,
+			Metadata: o.Metadata, LogEnd: types.NoOffset, Promotion: o.Promotion, DespiteMembers: o.DespiteMembers,
 		}
 		if t, ok := image.TopicByName(o.Topic); ok {
 			m.TopicID = t.Record.ID

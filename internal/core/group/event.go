@@ -152,6 +152,8 @@ type MirrorOffset struct {
 	Mirrored bool
 	// Promotion is set for an offset that has waited until then.
 	Promotion Cut
+	// DespiteMembers is set for a position that the members of a consumer group have lost, and would otherwise reset.
+	DespiteMembers bool
 	// Delete removes the group's offset instead.
 	Delete bool
 }

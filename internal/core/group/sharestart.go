@@ -126,9 +126,12 @@ func (t *Table) writeStartOffsets(g *group, writes []offsetWrite, id RequestID, 
 }
 
 // takesMirroredDespiteMembers reports whether the offsets are start offsets that no member can be
-// using, because nothing is delivered from a mirrored partition.
+// using, because nothing is delivered from a mirrored partition. A consumer group takes those that are meant for its members.
 func (g *group) takesMirroredDespiteMembers(offsets []MirrorOffset) bool {
-	return g.share != nil && !slices.ContainsFunc(offsets, func(m MirrorOffset) bool {
+	if g.share == nil {
+		return len(offsets) > 0 && !slices.ContainsFunc(offsets, func(m MirrorOffset) bool { return !m.DespiteMembers || m.Metadata == ShareStart })
+	}
+	return !slices.ContainsFunc(offsets, func(m MirrorOffset) bool {
 		o := g.offsets[types.TopicPartition{Topic: m.Topic, Partition: m.Partition}]
 		inUse := !m.Mirrored && o != nil && o.latest() != nil && o.latest().Delivery != nil
 		return inUse || m.Metadata != ShareStart && !m.Delete

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 
 	"tidemark/internal/base/clock"
@@ -13,6 +14,7 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/peer"
 	"tidemark/internal/storage/history"
 )
@@ -125,13 +127,27 @@ func (s *Service) commitGroup(ctx context.Context, name string, positions []posi
 		if at, has := present[p.TopicPartition]; has && at >= p.Offset {
 			continue
 		}
-		offsets = append(offsets, coordinator.OffsetAndMeta{
+		o := coordinator.OffsetAndMeta{
 			TopicPartition: p.TopicPartition, Offset: p.Offset, LeaderEpoch: types.NoLeaderEpoch, Metadata: p.Metadata,
-		})
+		}
+		if !raise { // the topic is in use already, and a repeated failover must not undo a commit
+			o.DespiteMembers, o.Promotion = true, takenBackAt(s.Env.Node.Image(), p.TopicPartition)
+		}
+		offsets = append(offsets, o)
 		ends[p.TopicPartition] = p.Offset
 	}
 	if len(offsets) == 0 {
 		return coordinator.SyncResult{}, nil
 	}
 	return s.Env.Groups.SyncOffsetsWithin(ctx, name, offsets, ends)
+}
+
+// takenBackAt describes the promotion with which a partition was created from its copy.
+func takenBackAt(image *meta.Image, tp types.TopicPartition) coordinator.Cut {
+	cut := coordinator.Cut{TopicPartition: tp, OwnEpoch: math.MaxInt32} // the deleted topic's commits can have any epoch
+	_, rec := host.PartitionByName(image, tp)
+	if made := rec.LastPromotion(); made != nil {
+		cut.OwnSince = made.At
+	}
+	return cut
 }

@@ -183,7 +183,14 @@ func (s *Service) decide(ctx context.Context, m *Mirror, scope Scope) (d decisio
 	}
 	late = where(held, func(c *meta.CutoverCopy) bool { return slices.Contains(late, c) }) // by name
 	d.unsynced = where(caught, func(c *meta.CutoverCopy) bool { return isUnsynced(c) && !c.Plan.Renumber && !slices.Contains(late, c) })
-	stored := s.list(ctx, scope.Mirror, late)
+	var stored listing
+	_ = s.retry(ctx, func() error { // likewise
+		stored = s.list(ctx, scope.Mirror, late)
+		if len(where(late, stored.isComplete)) < len(late) {
+			return stored.fault
+		}
+		return nil
+	})
 	d.back = where(late, stored.isComplete)
 	d.unavailable = where(late, func(c *meta.CutoverCopy) bool { return !stored.isComplete(c) })
 	d.unavailable = append(d.unavailable, v.having(held, unknown)...)

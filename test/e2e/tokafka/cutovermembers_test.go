@@ -1,0 +1,15 @@
+package tokafka
+
+import (
+	"testing"
+)
+
+func TestAGroupWithMembersGetsItsPositionOfTheCutover(t *testing.T) {
+	inBubble(t, layout{}, func(t *testing.T, p *pair) {
+		p.returnWithOneBehind(func(topic string) { p.kafka.produce(topic, "newer") })
+		p.silenceKafka()
+		p.here.joinClassic("readers")
+		p.here.failOver()
+		p.here.wantOffset("readers", "orders", 1)
+	})
+}
