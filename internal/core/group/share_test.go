@@ -143,7 +143,7 @@ func TestShareMembersSharePartitionsAndSurviveALoad(t *testing.T) {
 	r.reload()
 	r.now += 1e6
 	r.step(SweepOffsets{})
-	r.expect(r.table.List(nil, nil), "[{g share share Empty 0 <nil>}]")
+	r.expect(r.table.List(nil, nil), "[{g share share Empty 0 <nil> 0 0 0}]")
 	if _, due := r.table.Deadline(); due {
 		t.Fatal("an empty group has a timer")
 	}
@@ -214,13 +214,13 @@ func TestMirroredOffsetsDetermineTheGroupsType(t *testing.T) {
 	r.expect(r.beat("a", 0).Code, errcode.GroupIDNotFound)
 	r.mirror(1, 11, ShareStart)
 	r.reload()
-	r.expect(r.table.List(nil, nil), "[{g share share Empty 0 <nil>}]")
+	r.expect(r.table.List(nil, nil), "[{g share share Empty 0 <nil> 0 0 0}]")
 	r.expect(r.table.Offset("g", jobs0).IsShareStart(), true)
 	r.beat("a", 0)
 	r.beat("a", share.LeaveEpoch)
 	r.mirror(1, 12, "")
 	r.reload()
-	r.expect(r.table.List(nil, nil), "[{g  classic Empty 0 <nil>}]")
+	r.expect(r.table.List(nil, nil), "[{g  classic Empty 0 <nil> 0 0 0}]")
 	r.expect([]any{r.table.Offset("g", jobs0).Offset, r.table.Offset("g", jobs0).Metadata}, "[10 ]")
 }
 
@@ -248,7 +248,7 @@ func TestStartOffsetsChangeOnlyWithoutMembers(t *testing.T) {
 	r.beat("a", share.LeaveEpoch)
 	r.expect(r.step(remove).(StartOffsetsResponse).Deleted, "map[jobs:true]")
 	r.reload()
-	r.expect(r.table.List(nil, []string{"Share"}), "[{g share share Empty 0 <nil>}]")
+	r.expect(r.table.List(nil, []string{"Share"}), "[{g share share Empty 0 <nil> 0 0 0}]")
 	r.expect(r.claim(1, 5).Code, errcode.OffsetNotAvailable)
 }
 
