@@ -126,10 +126,12 @@ func (t *Table) writeStartOffsets(g *group, writes []offsetWrite, id RequestID, 
 }
 
 // takesMirroredDespiteMembers reports whether the offsets are start offsets that no member can be
-// using, because nothing is delivered from a mirrored partition. A consumer group takes those that are meant for its members.
+// using, because nothing is delivered from a mirrored partition.
+// A consumer group takes those that are meant for its members.
 func (g *group) takesMirroredDespiteMembers(offsets []MirrorOffset) bool {
 	if g.share == nil {
-		return len(offsets) > 0 && !slices.ContainsFunc(offsets, func(m MirrorOffset) bool { return !m.DespiteMembers || m.Metadata == ShareStart })
+		needsEmptyGroup := func(m MirrorOffset) bool { return !m.DespiteMembers || m.Metadata == ShareStart }
+		return len(offsets) > 0 && !slices.ContainsFunc(offsets, needsEmptyGroup)
 	}
 	return !slices.ContainsFunc(offsets, func(m MirrorOffset) bool {
 		o := g.offsets[types.TopicPartition{Topic: m.Topic, Partition: m.Partition}]
