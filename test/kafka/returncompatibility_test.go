@@ -44,7 +44,9 @@ func TestReturnCompatibility(t *testing.T) {
 		preview := []string{"mirror", "return", "standby", "--dry-run"}
 		out := r.expect(1, "--accept rejected-clients", preview...)
 		t.Log(out)
-		for _, want := range []string{"group.protocol=consumer", "transaction.max.timeout.ms=120000", "group.max.session.timeout.ms=300000"} {
+		for _, want := range []string{
+			"group.protocol=consumer", "transaction.max.timeout.ms=120000", "group.max.session.timeout.ms=300000",
+		} {
 			if !strings.Contains(out, want) {
 				t.Errorf("the preview does not name %s", want)
 			}

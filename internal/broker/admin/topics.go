@@ -277,7 +277,8 @@ func (t *Topics) AlterConfigs(ctx context.Context, r api.ConfigResource, changes
 		if err != nil {
 			return nil, err
 		}
-		plans, err := control.AlterTopicConfigs(i, topic.ID, next, int(t.o.Config.Topic(next).MinInsyncReplicas), t.session.Me(), t.session.Limits())
+		minISR := int(t.o.Config.Topic(next).MinInsyncReplicas)
+		plans, err := control.AlterTopicConfigs(i, topic.ID, next, minISR, t.session.Me(), t.session.Limits())
 		if err != nil {
 			return nil, err
 		}

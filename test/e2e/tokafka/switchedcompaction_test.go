@@ -15,13 +15,16 @@ import (
 
 // switchOverWithBusyKeys updates three keys for long enough that the cleaner would remove most of the records.
 func (p *pair) switchOverWithBusyKeys() (written int) {
-	p.kafka.createTopic("state", 1, map[string]string{"cleanup.policy": "compact", "segment.ms": "1000", "min.cleanable.dirty.ratio": "0.01"})
+	p.kafka.createTopic("state", 1, map[string]string{
+		"cleanup.policy": "compact", "segment.ms": "1000", "min.cleanable.dirty.ratio": "0.01",
+	})
 	p.startMirror("state")
 	p.awaitSwitchover()
 	for range 10 {
 		var records []*kgo.Record
 		for range 200 {
-			records = append(records, &kgo.Record{Topic: "state", Key: []byte(strconv.Itoa(written % 3)), Value: []byte(strconv.Itoa(written))})
+			key, value := strconv.Itoa(written%3), strconv.Itoa(written)
+			records = append(records, &kgo.Record{Topic: "state", Key: []byte(key), Value: []byte(value)})
 			written++
 		}
 		check(p.t, p.here.client.ProduceSync(p.t.Context(), records...).FirstErr())

@@ -35,8 +35,9 @@ func TestOnlyRemediesThatHelpAreNamed(t *testing.T) {
 		"a slow link":     {perSecond("bulk", 1, writeback.Work{Bytes: 30 << 20}), tunedBuffers, "return-bytes", "faster link", "socket"},
 		"transactions": {perSecond("out", 3, writeback.Work{Bytes: 3000, Transactions: 15, Waits: 15}), 0,
 			"return-transactions", "--renumber", "socket"},
-		"many partitions": {perSecond("many", 40, writeback.Work{Bytes: 600_000}), defaultBuffers, "return-total", "add nodes", "--renumber"},
-		"idle":            {nil, 0, "", "no writes", "could not"},
+		"many partitions": {perSecond("many", 40, writeback.Work{Bytes: 600_000}), defaultBuffers,
+			"return-total", "add nodes", "--renumber"},
+		"idle": {nil, 0, "", "no writes", "could not"},
 	} {
 		notes := Notes([]Report{Compare(c.writes, roundTrip, c.speed), {}}, 2)
 		n := notes[0]

@@ -113,8 +113,9 @@ func (syncer *Syncer) LossNotes() (notes []verdict.Note) {
 				phrase.Names(lost)})
 	} else if moved := syncer.failedOverTopics(syncer.link.SourceLoss()); len(moved) > 0 {
 		notes = append(notes, verdict.Note{Area: verdict.Topics, Level: verdict.Warn, Kind: verdict.Held,
-			Fix:    "once the source is intact, run tidemark mirror accept-removals " + syncer.link.Name,
-			Detail: "the source's deletions are not copied, because it has lost topics that have since failed over: " + phrase.Names(moved)})
+			Fix: "once the source is intact, run tidemark mirror accept-removals " + syncer.link.Name,
+			Detail: "the source's deletions are not copied, because it has lost topics that have since failed over: " +
+				phrase.Names(moved)})
 	}
 	for _, kind := range removalKinds {
 		if held := syncer.guards.held(kind); len(held) > 0 || syncer.isRecorded(kind) {

@@ -181,7 +181,6 @@ func (syncer *Syncer) lostTopics(loss *meta.SourceLoss, listed sourceloss.Topics
 	return lost
 }
 
-
 // failedOverTopics lists the topics that a loss, which may be nil, took and that have since become writable here. They are no
 // longer mirrored, but they are not back at the source, and their applications need the ACLs and users that are held.
 func (syncer *Syncer) failedOverTopics(loss *meta.SourceLoss) (names []string) {
