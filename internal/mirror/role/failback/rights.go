@@ -48,7 +48,8 @@ func (svc *Service) shortenStay(ctx context.Context, p *status.Preview) error {
 		rec, stay := *e.Record, *e.Record.Stay
 		stay.Remaining = slices.DeleteFunc(slices.Clone(stay.Remaining), func(id types.TopicID) bool {
 			t, exists := image.Topic(id)
-			return !exists || taken[t.Record.Name]
+			first, _ := image.Partition(id, 0) // an earlier attempt may have taken it
+			return !exists || taken[t.Record.Name] || first != nil && first.IsMirror()
 		})
 		switch len(stay.Remaining) {
 		case len(rec.Stay.Remaining):
