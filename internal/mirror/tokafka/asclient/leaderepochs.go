@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"tidemark/internal/base/clock"
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/phrase"
@@ -264,15 +265,30 @@ const tidyMs = types.Millis(60_000)
 
 type tidyFailure struct{ at types.Millis }
 
+type tidyAttempt struct{ isMade bool }
+
+// takeTurnInPause allows one attempt while clients wait, if this node has measured that its elections fit a limit.
+func (d *Return) takeTurnInPause(partitions int, limit time.Duration) bool {
+	attempt := running.Remember[tidyAttempt](d.Progress)
+	estimate := d.Elector().Estimate(slices.Repeat([]types.LeaderEpoch{writeback.CutoverElections}, partitions))
+	isAllowed := !attempt.isMade && estimate > 0 && estimate <= limit
+	attempt.isMade = true
+	return isAllowed
+}
+
 // Tidy raises Kafka's leader epochs above those of the fence, for the clients that accept another leader only with a higher epoch,
 // and restores the assignments. Kafka is the primary, so it waits for no replica. Like any election, these can lose a write
 // with acks=1, so they precede the clients' move if they fit the limit.
 func (d *Return) Tidy(ctx context.Context, limit time.Duration) (running.Change, error) {
 	goals := d.ElectionGoals(func(p tasks.Part) types.LeaderEpoch { return d.epochBeforeFence(p) + writeback.CutoverElections })
 	goals = slices.DeleteFunc(goals, func(g elections.Goal) bool { return g.Order == nil })
-	missing := slices.Repeat([]types.LeaderEpoch{writeback.CutoverElections}, len(goals))
-	if len(goals) == 0 || limit > 0 && d.Elector().Estimate(missing) > limit {
+	if len(goals) == 0 || limit > 0 && !d.takeTurnInPause(len(goals), limit) {
 		return nil, nil
+	}
+	if limit > 0 { // the estimate can be wrong
+		var cancel context.CancelFunc
+		ctx, cancel = clock.WithTimeout(ctx, 2*limit)
+		defer cancel()
 	}
 	var notes, unraised []string
 	o, err := d.finishStored(ctx, slices.Clone(goals))
