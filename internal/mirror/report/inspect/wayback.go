@@ -11,9 +11,9 @@ import (
 
 // wayBack reports what a user who only reads can know about a return to the source.
 func wayBack(ctx context.Context, c Client, md *source.Metadata, inForce map[string]string) ([]verdict.Note, error) {
-	n := verdict.Note{Area: verdict.WayBack, Level: verdict.Pass, ID: "return"}
+	n := verdict.Note{Area: verdict.WayBack, Level: verdict.Pass}
 	if md.Tidemark {
-		n.ID, n.Detail = "", "the source is Tidemark, which can fail back"
+		n.Detail = "the source is Tidemark, which can fail back"
 		return []verdict.Note{n}, nil
 	}
 	missing, err := c.MissingCapabilities(ctx, source.WritesRecords, source.WritesTransactions, source.DeletesRecords,
@@ -34,9 +34,6 @@ func wayBack(ctx context.Context, c Client, md *source.Metadata, inForce map[str
 	}
 	return []verdict.Note{n}, err
 }
-
-// IsAboutReturn reports whether a note concerns a source to which the way back is a return, and not a failback.
-func IsAboutReturn(n verdict.Note) bool { return n.Area == verdict.WayBack && n.ID != "" }
 
 // describeElections says what is known to keep a return from raising the source's leader epochs, or returns "".
 func describeElections(ctx context.Context, c Client, md *source.Metadata) string {

@@ -209,7 +209,7 @@ func Assess(st *status.Status, scoped bool, r *Collector, image *meta.Image, nod
 	}
 	e.Notes = slices.Concat(e.Notes, changingNotes(changing), keptNotes(deleted), obstacles, rackNotes(image, st.Partitions),
 		replicationNotes(image, st.Partitions), internalReplicaNotes(image), restoreNotes(image, st), fenceNotes(image, st.Mirror))
-	e.Notes = withReturnSpeed(withRoutingSummary(append(e.Notes, clockNotes(nodes)...), nodes), nodes)
+	e.Notes = withRoutingSummary(slices.Concat(e.Notes, clockNotes(nodes), r.returnSpeedNotes(nodes)), nodes)
 	check := verdict.Assess(e)
 	st.Verdict, st.Readiness = &check.Verdict, check.Items
 }

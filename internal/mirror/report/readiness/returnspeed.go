@@ -1,18 +1,19 @@
 package readiness
 
 import (
-	"slices"
-
+	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/returnspeed"
 	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/mirror/peer"
-	"tidemark/internal/mirror/report/inspect"
 )
 
-// withReturnSpeed adds whether a return would keep up, once the inspection has found a source to which one would write.
-func withReturnSpeed(notes []verdict.Note, nodes []*peer.NodeEvidence) []verdict.Note {
-	if !slices.ContainsFunc(notes, inspect.IsAboutReturn) {
-		return notes
+// returnSpeedNotes say whether a return would keep up, once the inspection has found a source to which one would write.
+func (c *Collector) returnSpeedNotes(nodes []*peer.NodeEvidence) []verdict.Note {
+	if c == nil || c.link.Record().Want == meta.WantStopped {
+		return nil
+	}
+	if found := c.metadata.Inspection(); found == nil || found.IsTidemark {
+		return nil
 	}
 	var reports []returnspeed.Report
 	for _, n := range nodes {
@@ -20,5 +21,5 @@ func withReturnSpeed(notes []verdict.Note, nodes []*peer.NodeEvidence) []verdict
 			reports = append(reports, *n.ReturnSpeed)
 		}
 	}
-	return append(notes, returnspeed.Notes(reports, len(nodes))...)
+	return returnspeed.Notes(reports, len(nodes))
 }
