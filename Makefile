@@ -8,6 +8,7 @@ RELEASE_BINS := $(RELEASES:%=.cache/tidemark-%)
 FIRST_RELEASE_BIN := $(firstword $(RELEASE_BINS))
 RELEASE_BIN := $(lastword $(RELEASE_BINS))
 T ?= $(or $(and $(LONG),$(LONG_TIME.$@)),60s)
+LONG_TIME.stay := 20m
 LONG_TIME.sim-night := 2h
 LONG_TIME.explore := 10m
 LONG_TIME.chaos := 10m
@@ -131,7 +132,7 @@ endif
 	@echo "make test-slow adds the slowest end-to-end tests, most of the simulator's mutation searches, and more random cases."
 
 SUITES ?= test-slow race fuzz explore sim-night test-deploy test-browser guest kubernetes upgrade limits large chaos chaos-mirror chaos-recovery life \
-  kafka kafka-tests kafka-versions production sweep scenarios twin faults outages clients client-releases connect spring flink archive soak
+  kafka kafka-tests kafka-versions production sweep scenarios twin faults outages clients client-releases stay connect spring flink archive soak
 test-long: ## every suite in its long form, or those in SUITES
 	TIDEMARK_STRICT=1 TIDEMARK_INSTALL_DEB=$${TIDEMARK_INSTALL_DEB-1} $(MAKE) -k -j1 LONG=1 $(SUITES)
 
@@ -257,13 +258,17 @@ client-drivers: jars
 
 clients: $(BIN) $(RELEASE_BIN) jars-3.9 client-drivers ## 27 running clients through each move RUNS (default 5) times, and busy applications through TRIPS (20) round trips; F selects runs, LOGS=DIR keeps logs
 	TIDEMARK_CLIENT_RUNS=$(or $(RUNS),5) TIDEMARK_CLIENT_TRIPS=$(or $(TRIPS),20) TIDEMARK_OLD_BIN=$(abspath $(RELEASE_BIN)) $(CLIENTS) \
-	  $(KAFKA_TEST) 4h -v $(if $(LOGS),-artifacts -outputdir $(LOGS)) -run '/$(F)' -skip '^TestBusyOutage|^TestReleases' ./test/apps/clients/
+	  $(KAFKA_TEST) 4h -v $(if $(LOGS),-artifacts -outputdir $(LOGS)) -run '/$(F)' -skip '^TestBusyOutage|^TestReleases|^TestStay' ./test/apps/clients/
 
 client-releases: $(BIN) client-drivers ## old and new releases of each client library through TRIPS (10) round trips; F selects runs, LOGS=DIR keeps logs
 	test/kafka/fetch-kafka .cache/kafka 2.8 3.9
 	test/apps/clients/fetch-releases .cache/clients
 	TIDEMARK_CLIENT_RELEASE_TRIPS=$(or $(TRIPS),10) $(CLIENTS) \
 	  $(KAFKA_TEST) 1h -v $(if $(LOGS),-artifacts -outputdir $(LOGS)) -run '^TestReleases/$(F)' ./test/apps/clients/
+
+stay: $(BIN) client-drivers ## a production workload stays on the standby for T (60s; 20m with LONG=1), and returns over delayed packets; run it as root. F=Planned or F=Crash runs one half, LOGS=DIR keeps logs
+	TIDEMARK_STAY=$(T) $(CLIENTS) \
+	  $(KAFKA_TEST) 4h -v $(if $(LOGS),-artifacts -outputdir $(LOGS)) -run '^TestStay/$(F)' ./test/apps/clients/
 
 clients-ci: $(BIN) client-drivers ## CI's part of clients: one round trip of the busy applications
 	$(JARS) $(WITH_BIN) $(CLIENTS) \

@@ -30,6 +30,7 @@ const (
 	streams       = "streams"
 	orders        = "orders"       // Streams with a repartition, a window and a join
 	ordersGroup   = "orders-group" // the same with group.protocol=streams
+	tallier       = "tally"        // Streams with an output topic that others write too
 	share         = "share"
 )
 
@@ -49,6 +50,7 @@ type app struct {
 	sends     map[string]*send
 	reads     map[string]time.Time // the first time for each value
 	rereads   int
+	sent      int // the records of a finished load
 	progress  progress
 	lastError string
 	dead      bool
@@ -93,7 +95,9 @@ func (a *app) consumes() bool {
 	return a.kind == classic || a.kind == kip848 || a.kind == assigned || a.kind == share
 }
 
-func (a *app) isStreams() bool { return a.kind == streams || a.kind == orders || a.kind == ordersGroup }
+func (a *app) isStreams() bool {
+	return a.kind == streams || a.kind == orders || a.kind == ordersGroup || a.kind == tallier
+}
 
 func (a *app) receive(event, rest string) {
 	a.mu.Lock()
@@ -112,6 +116,8 @@ func (a *app) receive(event, rest string) {
 			a.reads[value] = time.Now()
 			a.progress.note(value, time.Now())
 		}
+	case "sent":
+		a.sent, _ = strconv.Atoi(value)
 	case "error":
 		text, a.dead = rest, a.dead || a.isStreams()
 	case "acked", "failed":

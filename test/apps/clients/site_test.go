@@ -35,7 +35,7 @@ type security struct {
 
 func newSecurity(t *testing.T) *security {
 	ca := authtest.NewCA(t)
-	broker := ca.Issue("broker", time.Hour, host)
+	broker := ca.Issue("broker", 24*time.Hour, host)
 	return &security{authtest.File(t, ca.CertPEM()), authtest.File(t, broker.KeyPEM()+broker.CertPEM())}
 }
 

@@ -2,6 +2,7 @@ import java.util.Properties;
 import java.util.function.Consumer;
 import org.apache.kafka.common.serialization.Serdes;
 import org.apache.kafka.streams.KafkaStreams;
+import org.apache.kafka.streams.KeyValue;
 import org.apache.kafka.streams.StreamsBuilder;
 import org.apache.kafka.streams.errors.StreamsUncaughtExceptionHandler.StreamThreadExceptionResponse;
 import org.apache.kafka.streams.kstream.Consumed;
@@ -19,6 +20,18 @@ final class Counter {
             .toStream()
             .mapValues((key, count) -> key + "." + count)
             .to(id, Produced.with(Serdes.String(), Serdes.String()));
+        return builder;
+    }
+
+    /** Writes the counts to a topic that other applications share, with "ID/KEY" as their keys. */
+    static StreamsBuilder tally(String input, String id) {
+        StreamsBuilder builder = new StreamsBuilder();
+        builder.stream(input, Consumed.with(Serdes.String(), Serdes.String()))
+            .groupByKey()
+            .count()
+            .toStream()
+            .map((key, count) -> KeyValue.pair(id + "/" + key, count.toString()))
+            .to("tallies", Produced.with(Serdes.String(), Serdes.String()));
         return builder;
     }
 

@@ -2,6 +2,7 @@ import java.io.BufferedReader;
 import java.io.InputStreamReader;
 import java.nio.charset.StandardCharsets;
 import java.time.Duration;
+import java.util.Arrays;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
@@ -24,6 +25,7 @@ public final class Driver {
     private final ExecutorService thread = Executors.newSingleThreadExecutor();
     private KafkaProducer<String, String> producer;
     private String topic;
+    private Load load;
 
     private Driver(String name, String[] args) {
         this.name = name;
@@ -57,6 +59,11 @@ public final class Driver {
                 case "begin" -> producer.beginTransaction();
                 case "commit" -> producer.commitTransaction();
                 case "abort" -> producer.abortTransaction();
+                case "load" -> {
+                    load = new Load(producer, topic, Arrays.copyOfRange(request, 2, request.length), this::report);
+                    load.start();
+                }
+                case "finish" -> load.finish();
                 default -> {
                     send(Integer.parseInt(request[2]), request[3]);
                     return;
@@ -83,6 +90,7 @@ public final class Driver {
                 producer.initTransactions();
             }
             case "streams" -> Counter.start(Counter.topology(topic, id), props, id, e -> report("error", e));
+            case "tally" -> Counter.start(Counter.tally(topic, id), props, id, e -> report("error", e));
             case "orders" -> Counter.start(Orders.topology(topic), props, id, e -> report("error", e));
             case "orders-group" -> {
                 props.put("group.protocol", "streams");
