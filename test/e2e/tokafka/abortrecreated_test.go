@@ -84,11 +84,10 @@ func TestARebuildCommitsNothingOnATopicThatIsRecreatedDuringItsCopy(t *testing.T
 		topics := p.mirrorTopics(1)
 		p.writeOnBothSides(topics)
 		p.kafka.commit("only-at-kafka", topics[0], 1)
-		old := p.kafka.topicID(topics[0])
 		p.startReturn(status.ReturnRequest{Rebuild: topics, NoDeliver: true})
 		await(t, "the records are copied", func() bool {
-			_, end := p.kafka.bounds(topics[0])
-			return end == 2 && p.kafka.topicID(topics[0]) != old
+			st, err := p.here.Mirrors().Returns().Status(t.Context(), mirror)
+			return err == nil && st.Verified == 2
 		})
 		p.kafka.deleteTopic(topics[0])
 		p.kafka.createTopic(topics[0], 1, week)

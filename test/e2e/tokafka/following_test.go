@@ -258,6 +258,24 @@ func TestADeletionOfRecordsWaitsForTheCopyAndSavesKafkasOwn(t *testing.T) {
 	})
 }
 
+func TestADeletionOfRecordsWaitsForNoOtherPartition(t *testing.T) {
+	t.Parallel()
+	for below, want := range map[int64][]string{1: {"1", "2"}, -1: {"2"}} {
+		t.Run(fmt.Sprint("below ", below), func(t *testing.T) {
+			inBubble(t, layout{}, func(t *testing.T, p *pair) {
+				p.stayWithHuge(1)
+				p.front.Intercept(slowHuge(p.kafka, nil))
+				p.startReturn(status.ReturnRequest{})
+				p.awaitHugeBegun()
+				p.here.deleteRecords("orders", below)
+				p.wantAhead("orders", 2, "huge")
+				p.here.produce("orders", "2")
+				p.wantAllCopied(want...)
+			})
+		})
+	}
+}
+
 func TestADeletionOfRecordsDropsNoAppendedTail(t *testing.T) {
 	inBubble(t, layout{}, func(t *testing.T, p *pair) {
 		p.stayWithAllModes()

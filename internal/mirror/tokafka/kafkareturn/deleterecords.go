@@ -6,6 +6,7 @@ import (
 
 	"tidemark/internal/base/clock"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
 	"tidemark/internal/protocol/wire"
 )
@@ -38,10 +39,16 @@ func (svc *Service) isCopied(tp types.TopicPartition, below types.Offset) (bool,
 		case ret.Following == nil || ret.Halted != "" || t.Renumber || ret.Committed():
 			return false, wire.Errorf(wire.ErrPolicyViolation, "Records of %s can't be deleted now, because its return to "+
 				"Kafka has halted, renumbers it or has made Kafka the primary, or because a restore needs them.", tp)
-		case ret.Phase != meta.ReturnVerifying || int(tp.Partition) >= len(t.Partitions): // earlier steps read the whole log
+		case int(tp.Partition) >= len(t.Partitions) || !isBeingCopied(ret, t.Partitions[tp.Partition]):
 			return false, nil
 		}
 		return svc.worker.HasVerified(e.ID, tp, t.Partitions[tp.Partition].Map.Position(below)), nil
 	}
 	return true, nil
+}
+
+// isBeingCopied is false while a later step will read the whole log again.
+func isBeingCopied(ret *meta.Return, plan meta.ReturnPartition) bool {
+	awaitsCleaner := plan.Sparse > 0 && ret.Fillers != writeback.FillersRemoved
+	return ret.Phase == meta.ReturnVerifying || ret.Phase == meta.ReturnCopying && !awaitsCleaner
 }

@@ -203,11 +203,13 @@ func (v copyVisit) copy(kind string, k *target, c *logcopy.Copy, local logcopy.L
 	decided := local
 	decided.End = v.Marks.LastStable
 	err = c.Write(k, decided)
-	if err == nil && kind == Copy || errors.Is(err, logcopy.ErrTurnOver) {
+	switch {
+	case errors.Is(err, logcopy.ErrTurnOver):
 		return cmp.Or(v.ReadBack.Finish(c.Written.Next), err)
-	}
-	if err != nil {
+	case err != nil:
 		return err
+	case kind == Copy: // a DeleteRecords request here may be waiting for this
+		return v.ReadBack.Verify(c.Written.Next)
 	}
 	kafka.End = c.Written.Next
 	if err := c.Verify(k, kafka, local); err != nil {
