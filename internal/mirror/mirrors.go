@@ -180,9 +180,10 @@ func (m *Mirrors) reconcileRuns(image *meta.Image) {
 	for _, name := range slices.Sorted(maps.Keys(gone)) {
 		gone[name].close()
 	}
+	m.returns.Notice(image)
 	for e := range image.Mirrors() {
 		m.routes.Notice(e.ID)
-		if m.returns.Notice(e.Record); !wantsRun(e.Record) {
+		if !wantsRun(e.Record) {
 			continue
 		}
 		m.mu.Lock()

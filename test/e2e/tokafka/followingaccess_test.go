@@ -12,6 +12,7 @@ import (
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/mirror/status"
+	"tidemark/test/fixture/relay"
 )
 
 var (
@@ -160,6 +161,60 @@ func TestRightsThatChangeDuringTheStayReachKafka(t *testing.T) {
 		wantText(t, p.preview(openToOthers).Message, "REMOVES at Kafka the SCRAM credentials")
 		p.startReturn(openToOthers)
 		p.wantRightsChanged()
+	})
+}
+
+func TestASaltedPasswordIsErasedWhenTheStayEndsWithoutAReturn(t *testing.T) {
+	t.Parallel()
+	for name, end := range map[string]func(*pair) error{
+		"by a rollback": func(p *pair) error {
+			rollback := status.PreviewRequest{Rollback: true}
+			plan, err := p.here.Mirrors().Preview(p.t.Context(), mirror, rollback)
+			check(p.t, err)
+			_, err = p.here.Mirrors().Failback(p.t.Context(), mirror, status.FailbackRequest{PreviewRequest: rollback, Plan: plan.Plan})
+			return err
+		},
+		"with the mirror": func(p *pair) error { return p.here.Mirrors().Delete(p.t.Context(), mirror) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, secured, func(t *testing.T, p *pair) {
+				p.stayWithRights()
+				p.here.setPassword("added", kadm.ScramSha256, "new")
+				isErased := func() bool { return p.here.credentialOf("added", meta.ScramSHA256).SaltedPassword == nil }
+				p.restartStandby()
+				time.Sleep(time.Minute) // in virtual time
+				if isErased() {
+					t.Fatal("the salted password was erased during the stay")
+				}
+				check(t, end(p))
+				await(t, "the salted password is erased", isErased)
+				if p.here.credentialOf("added", meta.ScramSHA256).StoredKey == nil {
+					t.Error("the credential is gone")
+				}
+			})
+		})
+	}
+}
+
+func TestASaltedPasswordOutlastsTheFenceOfAnAbortedReturn(t *testing.T) {
+	inBubble(t, secured, func(t *testing.T, p *pair) {
+		p.stayWithRights()
+		p.startReturn(status.ReturnRequest{Topics: []string{"orders"}})
+		p.awaitEnd(meta.ReturnDone, "")
+		p.here.setPassword("added", kadm.ScramSha256, "new")
+		p.here.commit("readers", "payments", 0)
+		p.front.Intercept(func(key kmsg.Key, _ func() (kmsg.Request, error)) relay.Treatment {
+			return relay.Treatment{Drop: key == kmsg.OffsetCommit}
+		})
+		p.startReturn(status.ReturnRequest{NoCarry: true})
+		await(t, "payments is fenced", func() bool { return !p.here.isWritable("payments") })
+		time.Sleep(5 * time.Second) // in virtual time
+		p.front.Intercept(nil)
+		check(t, p.abortReturn(false))
+		p.awaitEnd(meta.ReturnAborted, "")
+		if p.here.credentialOf("added", meta.ScramSHA256).SaltedPassword == nil {
+			t.Error("the next return could not carry the password")
+		}
 	})
 }
 

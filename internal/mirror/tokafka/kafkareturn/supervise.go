@@ -13,18 +13,23 @@ import (
 	"tidemark/internal/mirror/tokafka/asclient"
 	"tidemark/internal/mirror/tokafka/kafkareturn/driving"
 	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
+	"tidemark/internal/mirror/tokafka/kafkareturn/passwords"
 	"tidemark/internal/mirror/tokafka/sourcerestore"
 )
 
 const (
 	superviseInterval = time.Second
-	fenceRetry        = 5 * time.Second
+	cleanupRetry      = 5 * time.Second
 )
 
-// Notice is called with a mirror's record whenever it may have changed. It does not block.
-func (svc *Service) Notice(rec *meta.MirrorRecord) {
-	svc.recovery.Notice()
-	if rec.Return == nil && rec.SourceRestore == nil && rec.SourceFence == nil {
+// Notice is called whenever a mirror's record may have changed. It does not block.
+func (svc *Service) Notice(image *meta.Image) {
+	hasWork := passwords.AreStored(image)
+	for e := range image.Mirrors() {
+		svc.recovery.Notice()
+		hasWork = hasWork || e.Record.Return != nil || e.Record.SourceRestore != nil || e.Record.SourceFence != nil
+	}
+	if !hasWork {
 		return
 	}
 	svc.supervising.Do(func() {
@@ -37,7 +42,7 @@ func (svc *Service) Notice(rec *meta.MirrorRecord) {
 	}
 }
 
-// routine is work for one version of a return, or for one abandoned fence.
+// routine is work for one version of a return, for one abandoned fence, or for stored passwords.
 type routine struct {
 	version any
 	// revision is that of the mirror's record when the routine was started.
@@ -119,6 +124,9 @@ func (svc *Service) due(image *meta.Image) map[string]routine {
 			due["fence/"+e.ID] = routine{version: f.ID, revision: e.ModRevision, run: func(ctx context.Context) { svc.liftAbandoned(ctx, e.ID, f.ID) }}
 		}
 	}
+	if passwords.AreDue(image) {
+		due["passwords"] = routine{version: true, run: svc.erasePasswords}
+	}
 	return due
 }
 
@@ -137,6 +145,15 @@ func (svc *Service) drive(ctx context.Context, e *meta.Mirror) {
 	driving.Drive(ctx, op, asclient.NewReturn(op, svc.failback), here)
 }
 
+// erasePasswords runs for as long as some are due.
+func (svc *Service) erasePasswords(ctx context.Context) {
+	for pause := time.Duration(0); host.Sleep(ctx, pause); pause = cleanupRetry {
+		if err := passwords.Erase(ctx, svc.env); err != nil && ctx.Err() == nil {
+			svc.env.Logger.Warn("cannot erase the salted passwords yet", "err", err)
+		}
+	}
+}
+
 func (svc *Service) liftAbandoned(ctx context.Context, mirror, id string) {
 	for {
 		_, err := aclfence.Cancel(ctx, svc.env, mirror, id)
@@ -144,6 +161,6 @@ func (svc *Service) liftAbandoned(ctx context.Context, mirror, id string) {
 			return
 		}
 		svc.env.Logger.Error("cannot remove the ACL fence of an interrupted switchover yet", "mirror", mirror, "err", err)
-		host.Sleep(ctx, fenceRetry)
+		host.Sleep(ctx, cleanupRetry)
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
 	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
+	"tidemark/internal/mirror/tokafka/kafkareturn/passwords"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
 )
 
@@ -18,7 +19,7 @@ func (d *returnDriver) becomeStandby(ctx context.Context) error {
 	if localstate.AnyWritable(d.Env.Node.Image(), d.Ret) {
 		return halts.Outdatedf("a returned topic has become writable here again; abort the return with --force")
 	}
-	if err := d.forgetPasswords(ctx); err != nil { // a repeat of the phase before would have needed them
+	if err := passwords.Erase(ctx, d.Env); err != nil { // before the mirror compares the credentials
 		return err
 	}
 	if err := d.followAccess(ctx); err != nil {
