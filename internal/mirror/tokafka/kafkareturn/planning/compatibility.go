@@ -33,23 +33,12 @@ var opUses = peer.Operation[usesQuery, []clientinfo.Use]{Name: "return-uses", Ti
 // serveUses lists what this node's clients and transactional ids need of Kafka.
 func (svc *Service) serveUses(ctx context.Context, _ peer.Header, q usesQuery) ([]clientinfo.Use, error) {
 	uses := svc.env.Clients.Uses(func(topic string) bool { return planrecord.Has(q.Topics, topic) })
-	all, code := svc.env.Transactions.List(ctx, transaction.Filter{OpenFor: -1})
-	if code != errcode.None {
-		return nil, code
-	}
-	for _, l := range all {
-		described, code := svc.env.Transactions.Describe(ctx, l.ID)
-		switch {
-		case code == errcode.TransactionalIDNotFound: // it has just expired
-		case code != errcode.None:
-			return nil, code
-		case described.UpdatedAt >= q.Since:
-			uses = append(uses, clientinfo.Use{
-				Kind: clientinfo.UsesTransactionTimeout, Value: int64(described.Timeout), By: []string{l.ID},
-			})
+	err := svc.visitTransactionalIDs(ctx, func(id string, described transaction.Metadata) {
+		if described.UpdatedAt >= q.Since {
+			uses = append(uses, clientinfo.Use{Kind: clientinfo.UsesTransactionTimeout, Value: int64(described.Timeout), By: []string{id}})
 		}
-	}
-	return clientinfo.MergeUses(uses), nil
+	})
+	return clientinfo.MergeUses(uses), err
 }
 
 // readCompatibility reads what the applications use here, and what Kafka offers.

@@ -21,21 +21,30 @@ func (svc *Service) serveFailedCommits(
 	ctx context.Context, h peer.Header, _ peer.None,
 ) (failed []transaction.FailedCommit, err error) {
 	otherSources := generationsOfOtherSources(svc.env.Node.Image(), h.Mirror)
-	all, code := svc.env.Transactions.List(ctx, transaction.Filter{OpenFor: -1})
-	if code != errcode.None {
-		return nil, code
-	}
-	for _, l := range all {
-		described, code := svc.env.Transactions.Describe(ctx, l.ID)
-		switch {
-		case code == errcode.TransactionalIDNotFound: // it has just expired
-		case code != errcode.None:
-			return nil, code
-		case described.Failed().IsSet && !otherSources[described.Origin.Generation]:
+	err = svc.visitTransactionalIDs(ctx, func(_ string, described transaction.Metadata) {
+		if described.Failed().IsSet && !otherSources[described.Origin.Generation] {
 			failed = append(failed, described.Failed())
 		}
+	})
+	return failed, err
+}
+
+// visitTransactionalIDs describes each id that this node coordinates.
+func (svc *Service) visitTransactionalIDs(ctx context.Context, visit func(id string, described transaction.Metadata)) error {
+	all, code := svc.env.Transactions.List(ctx, transaction.Filter{OpenFor: -1})
+	if code != errcode.None {
+		return code
 	}
-	return failed, nil
+	for _, l := range all {
+		switch described, code := svc.env.Transactions.Describe(ctx, l.ID); code {
+		case errcode.None:
+			visit(l.ID, described)
+		case errcode.TransactionalIDNotFound: // it has just expired
+		default:
+			return code
+		}
+	}
+	return nil
 }
 
 // generationsOfOtherSources reports, by mirror generation, whether a mirror has another source cluster than the named mirror.
