@@ -48,8 +48,8 @@ func (svc *Service) shortenStay(ctx context.Context, p *status.Preview) error {
 		rec, stay := *e.Record, *e.Record.Stay
 		stay.Remaining = slices.DeleteFunc(slices.Clone(stay.Remaining), func(id types.TopicID) bool {
 			t, exists := image.Topic(id)
-			first, _ := image.Partition(id, 0) // an earlier attempt may have taken it
-			return !exists || taken[t.Record.Name] || first != nil && first.IsMirror()
+			first, _ := image.Partition(id, 0)
+			return !exists || taken[t.Record.Name] || hasFailedBack(first)
 		})
 		switch len(stay.Remaining) {
 		case len(rec.Stay.Remaining):
@@ -61,6 +61,11 @@ func (svc *Service) shortenStay(ctx context.Context, p *status.Preview) error {
 		}
 		return control.UpdateMirror(image, rec, svc.env.Node.Me())
 	})
+}
+
+// hasFailedBack reports whether an earlier failback has taken a partition. One that it has only fenced can become writable again.
+func hasFailedBack(rec *meta.PartitionRecord) bool {
+	return rec != nil && rec.IsMirror() && rec.Mirror.State != meta.MirrorStarting
 }
 
 // handOverAccess hands over what the mirror's filters cover. onlyGrants leaves alone what lets nobody in.
