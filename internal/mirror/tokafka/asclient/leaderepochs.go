@@ -19,6 +19,7 @@ import (
 	"tidemark/internal/mirror/tokafka/elections"
 	"tidemark/internal/mirror/tokafka/kafkareturn/running"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
+	"tidemark/internal/protocol/source"
 )
 
 // Clients ignore a leader whose epoch is lower than an epoch that they know, so Kafka's epochs must exceed this cluster's. A
@@ -106,7 +107,7 @@ func (d *Copier) RestoreOrders(ctx context.Context) (o elections.Outcome, notes 
 func (d *Copier) restoreOrdersOf(ctx context.Context, isMeant func(topic string) bool) (o elections.Outcome, notes []string, err error) {
 	goals := slices.DeleteFunc(d.ElectionGoals(func(tasks.Part) types.LeaderEpoch { return 0 }),
 		func(g elections.Goal) bool { return !isMeant(g.Topic) })
-	o, err = d.finishStored(ctx, goals)
+	o, err = d.finishStored(ctx, d.Kafka, goals)
 	delete(o.Obstacles, elections.Missing)
 	for _, rejection := range o.Rejected {
 		if err == nil && !running.IsForbidden(rejection) {
@@ -132,14 +133,14 @@ func describeUnordered(cause error, ret *meta.Return) []string {
 }
 
 // finishStored is Finish for the partitions that have had elections. One that somebody has reassigned keeps its new replicas.
-func (d *Copier) finishStored(ctx context.Context, goals []elections.Goal) (elections.Outcome, error) {
+func (d *Copier) finishStored(ctx context.Context, kafka elections.Kafka, goals []elections.Goal) (elections.Outcome, error) {
 	goals = slices.DeleteFunc(goals, func(g elections.Goal) bool { return g.Order == nil })
-	o, err := d.Elector().Finish(ctx, d.Kafka, goals)
+	o, err := d.Elector().Finish(ctx, kafka, goals)
 	if err != nil || len(o.Unstored) == 0 {
 		return o, err
 	}
 	goals = slices.DeleteFunc(goals, func(g elections.Goal) bool { return o.Unstored[g.TopicPartition] != nil })
-	return d.Elector().Finish(ctx, d.Kafka, goals)
+	return d.Elector().Finish(ctx, kafka, goals)
 }
 
 // approachEpochs raises each of Kafka's leader epochs to the epoch of the first record that the last round has left to
@@ -267,6 +268,19 @@ type tidyFailure struct{ at types.Millis }
 
 type tidyAttempt struct{ isMade bool }
 
+// patientElections awaits the response to a change of leaders beyond its caller's deadline. The next step would have to wait
+// longer for a write whose outcome is unknown.
+type patientElections struct {
+	elections.Kafka
+	ctx context.Context
+}
+
+func (k patientElections) ChangeLeaders(
+	_ context.Context, controller types.BrokerID, changes []source.LeaderChange,
+) (map[types.TopicPartition]error, error) {
+	return k.Kafka.ChangeLeaders(k.ctx, controller, changes)
+}
+
 // takeTurnInPause allows one attempt while clients wait, if this node has measured that its elections fit a limit.
 func (d *Return) takeTurnInPause(partitions int, limit time.Duration) bool {
 	attempt := running.Remember[tidyAttempt](d.Progress)
@@ -285,13 +299,14 @@ func (d *Return) Tidy(ctx context.Context, limit time.Duration) (running.Change,
 	if len(goals) == 0 || limit > 0 && !d.takeTurnInPause(len(goals), limit) {
 		return nil, nil
 	}
+	kafka := patientElections{Kafka: d.Kafka, ctx: ctx}
 	if limit > 0 { // the estimate can be wrong
 		var cancel context.CancelFunc
 		ctx, cancel = clock.WithTimeout(ctx, 2*limit)
 		defer cancel()
 	}
 	var notes, unraised []string
-	o, err := d.finishStored(ctx, slices.Clone(goals))
+	o, err := d.finishStored(ctx, kafka, slices.Clone(goals))
 	for _, g := range goals {
 		if o.Epochs[g.TopicPartition] < g.Epoch {
 			unraised = append(unraised, g.Topic)
