@@ -64,8 +64,8 @@ func (d *Return) copyBacklog(ctx context.Context) (running.Advance, error) {
 
 // copyRound is done if the copy has caught up. The cutover then takes about as long as this round, and an empty one.
 func (d *Return) copyRound(ctx context.Context) (round tasks.Report, a running.Advance, err error) {
-	began, previous := clock.Now(ctx), d.lastRound
-	d.lastRound = 0
+	began, previous := clock.Now(ctx), d.lastRound.took
+	d.lastRound.took = 0
 	round, err = d.RunCopy(ctx, copytasks.Verify, d.Parts)
 	if err = cmp.Or(err, checkRoom(d.Ret, round)); err != nil {
 		return round, a, err
@@ -80,7 +80,7 @@ func (d *Return) copyRound(ctx context.Context) (round tasks.Report, a running.A
 			took.Round(time.Second/10), timeout)
 	}
 	d.Progress.EndRound(previous > 0 && took >= previous && !a.IsDone)
-	d.lastRound = took
+	d.lastRound.took = took
 	return round, a, nil
 }
 

@@ -16,13 +16,19 @@ type Return struct {
 	*Copier
 	failback Failback
 
-	lastRound time.Duration // 0 unless the last round has succeeded
-	isGuarded bool          // guardRecords has passed
+	lastRound *roundTime
+	isGuarded bool // guardRecords has passed
 }
+
+// roundTime is 0 unless the last round has succeeded.
+type roundTime struct{ took time.Duration }
 
 // NewReturn returns the way for one version of a return.
 func NewReturn(op *running.Operation, failback Failback) *Return {
-	d := &Return{Copier: NewCopier(op), failback: failback}
+	d := &Return{Copier: NewCopier(op), failback: failback, lastRound: running.Remember[roundTime](op.Progress)}
+	if d.Ret.HandoverAt == 0 { // the steps of a handover hardly interrupt the rounds, and its clients are waiting
+		d.lastRound.took = 0
+	}
 	d.rememberGuard()
 	return d
 }
