@@ -15,6 +15,8 @@ const (
 	// trendMs is how long a partition must lose ground to count as falling behind. Rates are those of the last one or two
 	// such periods.
 	trendMs = 20_000
+	// shortestMs is the least period from which the time left is worked out.
+	shortestMs = 5000
 	// staleMs is the age from which a measurement says nothing about the present.
 	staleMs = 3 * trendMs
 )
@@ -153,7 +155,8 @@ func (m *Meter) Read(now types.Millis) *Reading {
 	r.Outrun = slices.Sorted(maps.Keys(outrun))
 	r.Marked = slices.DeleteFunc(slices.Clone(r.Outrun), func(topic string) bool { return !outrun[topic] })
 	r.LeftMs = status.UnknownMs
-	if len(outrun) == 0 && (all.left == 0 || all.shrunk > 0) {
+	isShrinking := all.shrunk > 0 && period >= shortestMs
+	if len(outrun) == 0 && (all.left == 0 || isShrinking) {
 		r.LeftMs = types.Millis(float64(period) * max(all.periods(), slowest.periods()))
 	}
 	r.Statement = r.Describe()

@@ -31,7 +31,7 @@ const (
 	replanPause = 5 * time.Second
 )
 
-var errTopicGone = errors.New("a topic of the plan has been deleted here")
+var errTopicGone = errors.New("a topic that has been deleted here is being taken out of the plan")
 
 // Amend plans the changes that a mirror's return does not cover yet.
 type Amend func(ctx context.Context, rec *meta.MirrorRecord) (*meta.Return, error)
