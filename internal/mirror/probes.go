@@ -61,7 +61,7 @@ func newMonitor(r *run) *readiness.Monitor {
 		Objects:    readiness.Probe{Run: objects.Probe},
 		Peers:      readiness.Probe{Run: link.NodeHealth.TryConnections},
 		Uploads:    uploads,
-		Writes:     &writeload.Meter{Link: link, SourceEnd: r.copiers.SourceEnd},
+		Writes:     &writeload.Meter{Link: link, SourceEnd: r.copiers.SourceEnd, WriteTime: r.producers.WriteTime},
 		Routing:    readiness.Probe{Run: r.probeRouting},
 		Access:     readiness.Probe{Run: r.probeAccess},
 		Backups:    readiness.Probe{Run: func(ctx context.Context) []verdict.Note { return m.restores.Notes(ctx, link.Name) }},

@@ -257,7 +257,9 @@ type LinkQuestion struct{ Connections int }
 // Link has no speed after a failure.
 type Link struct {
 	RoundTrip, BytesPerSecond float64
-	Failure                   *Failure
+	// WriteTime is that of writeback.Link, from before the failover.
+	WriteTime float64 `json:",omitempty"`
+	Failure   *Failure
 }
 
 // FillerQuestion asks below which offset each partition of a created topic may be copied with filler records.

@@ -63,9 +63,10 @@ func Connections(writes []Writes, roundTrip float64) int {
 }
 
 // Compare assumes the fastest way in which a client can write transactions, which needs ClusterAction.
-func Compare(writes []Writes, roundTrip, bytesPerSecond float64) Report {
-	link := writeback.Link{RoundTrip: roundTrip, BytesPerSecond: bytesPerSecond, Markers: true, Direct: true, Pipelined: true}
-	r := Report{BytesPerSecond: int64(bytesPerSecond), HasSmallWindow: bytesPerSecond > 0 && bytesPerSecond*roundTrip < bufferedWindow}
+func Compare(writes []Writes, link writeback.Link) Report {
+	link.Markers, link.Direct, link.Pipelined = true, true, true
+	window := link.BytesPerSecond * link.RoundTrip
+	r := Report{BytesPerSecond: int64(link.BytesPerSecond), HasSmallWindow: link.BytesPerSecond > 0 && window < bufferedWindow}
 	var shared float64
 	for _, w := range writes {
 		load, bytesLoad := link.Copy(w.Work)/w.Seconds, link.Transfer(w.Work.Bytes)/w.Seconds

@@ -39,12 +39,21 @@ func TestOnlyRemediesThatHelpAreNamed(t *testing.T) {
 			"return-total", "add nodes", "--renumber"},
 		"idle": {nil, 0, "", "no writes", "could not"},
 	} {
-		notes := Notes([]Report{Compare(c.writes, roundTrip, c.speed), {}}, 2)
+		notes := Notes([]Report{Compare(c.writes, writeback.Link{RoundTrip: roundTrip, BytesPerSecond: c.speed}), {}}, 2)
 		n := notes[0]
 		text := n.Detail + " " + n.Fix
 		isWarning := n.Level == verdict.Warn
 		if len(notes) != 1 || n.ID != c.id || isWarning != (c.id != "") || !strings.Contains(text, c.has) || strings.Contains(text, c.not) {
 			t.Errorf("%s: %+v", name, notes)
+		}
+	}
+}
+
+func TestASlowReplicationAtKafkaLetsMergedTransactionsOutrunTheCopy(t *testing.T) {
+	merged := perSecond("out", 1, writeback.Work{Bytes: 3000, Batches: 20, Markers: 20})
+	for writeTime, want := range map[float64]bool{0.002: false, 0.039: true} {
+		if r := Compare(merged, writeback.Link{RoundTrip: roundTrip, WriteTime: writeTime}); r.IsOutrun() != want {
+			t.Errorf("if a write takes %v s: %+v", writeTime, r)
 		}
 	}
 }

@@ -34,7 +34,10 @@ type Link struct {
 	// RoundTrip is in seconds.
 	RoundTrip float64
 	// BytesPerSecond is the speed of one connection, or zero if it was not measured.
-	BytesPerSecond             float64
+	BytesPerSecond float64
+	// WriteTime is the seconds in which Kafka replicates a write, before it reads the connection's next request. It is zero if
+	// it was not measured.
+	WriteTime                  float64
 	Markers, Direct, Pipelined bool
 }
 
@@ -50,7 +53,10 @@ const (
 	setupRoundTrips = 150
 )
 
-func (l Link) request() float64 { return l.RoundTrip + requestTime }
+// write is what one of many requests in flight takes.
+func (l Link) write() float64 { return requestTime + l.WriteTime }
+
+func (l Link) request() float64 { return l.RoundTrip + l.write() }
 
 // transaction is the time to begin and end a transaction.
 func (l Link) transaction() float64 {
@@ -70,10 +76,10 @@ func (l Link) Transfer(bytes int64) float64 {
 
 // Copy returns the seconds to do work with equal offsets and filler markers.
 func (l Link) Copy(w Work) float64 {
-	batches := l.Transfer(w.Bytes) + float64(w.Batches)*requestTime + float64(w.Waits)*l.request()
+	batches := l.Transfer(w.Bytes) + float64(w.Batches)*l.write() + float64(w.Waits)*l.request()
 	marker := l.transaction() + l.request()
 	if l.Pipelined {
-		marker = requestTime
+		marker = l.write()
 	}
 	gaps := float64(w.GapOffsets) * l.transaction()
 	if l.Markers {
@@ -88,7 +94,7 @@ func (l Link) CopySparse(f Forecast) float64 {
 	const bytesPerTransaction = 1 << 19
 	w := f.Work.Without(f.Dense)
 	transactions := float64(1+w.Bytes/bytesPerTransaction) * (l.transaction() + 2*l.request())
-	records := l.Transfer(w.Bytes) + float64(w.Batches)*requestTime
+	records := l.Transfer(w.Bytes) + float64(w.Batches)*l.write()
 	return records + transactions + l.Pad(w.GapOffsets+w.Markers) + cleaningTime + l.Copy(f.Dense)
 }
 

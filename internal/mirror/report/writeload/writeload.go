@@ -40,6 +40,8 @@ type Meter struct {
 	Link *host.Link
 	// SourceEnd returns a partition's end at the source, and when that was seen. The time is 0 if it is unknown.
 	SourceEnd func(meta.PartitionID) (types.Offset, types.Millis)
+	// WriteTime returns how long the source takes to replicate a write, or 0.
+	WriteTime func() time.Duration
 
 	isBusy, isDoubted atomic.Bool
 	report            atomic.Pointer[returnspeed.Report]
@@ -113,7 +115,8 @@ func (m *Meter) compare(ctx context.Context, client Source, writes []returnspeed
 		m.speed, err = source.MeasureSpeed(ctx, client, md.BrokerIDs(), connections)
 		m.measuredAt = now
 	}
-	return returnspeed.Compare(writes, roundTrip, m.speed), err
+	link := writeback.Link{RoundTrip: roundTrip, BytesPerSecond: m.speed, WriteTime: m.WriteTime().Seconds()}
+	return returnspeed.Compare(writes, link), err
 }
 
 // writes returns the partitions that have grown. It reports false if none has been watched for long enough.

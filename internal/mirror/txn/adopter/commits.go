@@ -2,6 +2,7 @@ package adopter
 
 import (
 	"context"
+	"time"
 
 	"tidemark/internal/base/clock"
 	core "tidemark/internal/core/mirror"
@@ -32,6 +33,15 @@ func (f *Follower) Commits(producers []types.ProducerID) core.Commits {
 		return core.Commits{}
 	}
 	return reader.Commits(producers)
+}
+
+// WriteTime returns how long the source has lately taken to replicate a small write, or 0 if that is unknown.
+func (f *Follower) WriteTime() time.Duration {
+	reader, _ := f.current()
+	if reader == nil {
+		return 0
+	}
+	return reader.WriteTime()
 }
 
 // CatchUp reads the source's transaction states to their present end, at the leaders that respond.
@@ -71,4 +81,12 @@ func (f *Follower) AwaitMarkers(ctx context.Context) (areWritten bool, err error
 			return false, err
 		}
 	}
+}
+
+// WriteTime is that of a mirror's Follower, or 0 if the mirror does not run.
+func (s *Service) WriteTime(mirror string) time.Duration {
+	if f := s.d.Follower(mirror); f != nil {
+		return f.WriteTime()
+	}
+	return 0
 }

@@ -15,6 +15,9 @@ import (
 // maxCompleting bounds the transactions that are known to wait for their markers.
 const maxCompleting = 10_000
 
+// decision has the times of a PrepareCommit or PrepareAbort record, by this node's clock and by its coordinator's.
+type decision struct{ readAt, stampedAt types.Millis }
+
 // leadership is one broker's term as the leader of a partition.
 type leadership struct {
 	broker types.BrokerID
@@ -67,15 +70,19 @@ func (r *Reader) miss(partition int32) {
 
 // noteDecision takes one record, whose value is nil if the id has expired. The caller holds mu.
 func (r *Reader) noteDecision(partition int32, id string, value *transaction.Metadata) {
+	decided, wasDecided := r.completing[id]
 	delete(r.completing, id)
 	if value == nil {
 		return
+	}
+	if wasDecided && value.State == transaction.CompleteCommit {
+		r.writes.add(value.UpdatedAt - decided.stampedAt)
 	}
 	now := r.now()
 	r.commits.Apply(partition, value, now)
 	isDecided := value.State == transaction.PrepareCommit || value.State == transaction.PrepareAbort
 	if isDecided && len(r.completing) < maxCompleting {
-		r.completing[id] = now
+		r.completing[id] = decision{readAt: now, stampedAt: value.UpdatedAt}
 	}
 }
 
@@ -83,8 +90,8 @@ func (r *Reader) noteDecision(partition int32, id string, value *transaction.Met
 func (r *Reader) IsCompleting(from, to types.Millis) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for read := range maps.Values(r.completing) {
-		if from <= read && read <= to {
+	for d := range maps.Values(r.completing) {
+		if from <= d.readAt && d.readAt <= to {
 			return true
 		}
 	}

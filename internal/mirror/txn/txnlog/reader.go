@@ -99,10 +99,11 @@ type Reader struct {
 	file savedFile
 	// changed and started say whether any record, or that of a new instance, is not saved yet.
 	changed, started bool
-	// commits, completing and confirmed are not saved; see commits.go.
+	// The rest is not saved; see commits.go and writetime.go.
 	commits    txnhistory.CommitLog
-	completing map[string]types.Millis
+	completing map[string]decision
 	confirmed  map[int32]leadership
+	writes     writeTimes
 }
 
 type session struct {
@@ -114,7 +115,7 @@ type session struct {
 func NewReader(from Source, charge func(ctx context.Context, bytes int64), now func() types.Millis) *Reader {
 	return &Reader{
 		source: from, charge: charge, now: now, limit: maxIDs, ids: newTable(0),
-		completing: map[string]types.Millis{}, confirmed: map[int32]leadership{},
+		completing: map[string]decision{}, confirmed: map[int32]leadership{},
 		progress: progress{Positions: map[int32]position{}, Topics: topicLog{Unbroken: true}},
 	}
 }

@@ -3,8 +3,10 @@ package txnlog
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -103,6 +105,30 @@ func TestReaderFollowsAndResumes(t *testing.T) {
 	}
 	if err := vfs.WriteAtomic(file.FS, file.File, []byte("damaged")); err != nil || r.Load(file) == nil {
 		t.Errorf("a damaged checkpoint is accepted (%v)", err)
+	}
+}
+
+func TestTheWriteTimeIsThatOfTheNewestCommits(t *testing.T) {
+	s := &stateTopic{}
+	r := newReader(s)
+	commit := func(times int, took int64) time.Duration {
+		for range times {
+			prepared := kmsg.TxnMetadataValue{ProducerID: 7, State: kmsg.TransactionStatePrepareCommit, LastUpdateTimestamp: 5000}
+			completed := kmsg.TxnMetadataValue{ProducerID: 7, State: kmsg.TransactionStateCompleteCommit, LastUpdateTimestamp: 5000 + took}
+			s.add(t, "app", prepared.AppendTo(nil))
+			s.add(t, "app", completed.AppendTo(nil))
+		}
+		for atEnd := false; !atEnd; {
+			var err error
+			if atEnd, err = r.Poll(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+		}
+		return r.WriteTime()
+	}
+	got := []time.Duration{commit(0, 0), commit(1, 2), commit(1, 60_000), commit(writeSamples, 39)}
+	if want := []time.Duration{0, 2 * time.Millisecond, 126 * time.Millisecond, 39 * time.Millisecond}; !slices.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
 	}
 }
 
