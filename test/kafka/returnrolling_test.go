@@ -99,9 +99,7 @@ func TestACordonedBrokerHidesTheEpochsOfItsTopicsOnly(t *testing.T) {
 		change := kadm.AlterConfig{Op: op, Name: "cordoned.log.dirs", Value: new("*")}
 		altered, err := r.admin(r.kafka).AlterBrokerConfigs(r.ctx, []kadm.AlterConfig{change}, 3)
 		must.NoError(t, err)
-		if altered[0].Err != nil {
-			t.Skipf("this Kafka cannot cordon a broker: %v", altered[0].Err)
-		}
+		must.NoError(t, altered[0].Err)
 	}
 	request := status.ReturnRequest{MoveClients: true}
 	awaitWarning := func(want bool) {
