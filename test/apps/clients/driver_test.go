@@ -46,6 +46,9 @@ type driver struct {
 	kill     func()
 }
 
+// quickStart suits a short test. Such a JVM has no fast code for TLS.
+const quickStart = "-XX:TieredStopAtLevel=1"
+
 func driverCommand(t *testing.T, library string) []string {
 	dir := os.Getenv("TIDEMARK_CLIENT_DRIVERS")
 	if dir == "" {
@@ -72,14 +75,17 @@ func driverCommand(t *testing.T, library string) []string {
 	case java39:
 		jars = filepath.Join(jars, "../3.9")
 	}
-	return []string{"java", "-Xmx256m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Djava.io.tmpdir=" + t.TempDir(),
+	return []string{"java", "-Xmx256m", quickStart, "-XX:+UseSerialGC", "-Djava.io.tmpdir=" + t.TempDir(),
 		"-Dorg.slf4j.simpleLogger.showDateTime=true", "-Dorg.slf4j.simpleLogger.dateTimeFormat=HH:mm:ss.SSS",
 		"-cp", filepath.Join(dir, "classes") + ":" + filepath.Join(jars, "*"), "Driver"}
 }
 
 // startDriver runs a driver until the test ends. The library's own log goes to logDir.
 func startDriver(t *testing.T, library, logDir string, args ...string) *driver {
-	command := append(driverCommand(t, library), args...)
+	return runDriver(t, library, logDir, append(driverCommand(t, library), args...))
+}
+
+func runDriver(t *testing.T, library, logDir string, command []string) *driver {
 	cmd := exec.Command(command[0], command[1:]...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	log, err := os.Create(filepath.Join(logDir, library+".log"))

@@ -10,6 +10,7 @@ import (
 	"maps"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -25,6 +26,8 @@ import (
 	"tidemark/test/fixture/site"
 	"tidemark/test/scenarios/twin"
 )
+
+const returnLimit = 90 * time.Minute
 
 var (
 	wayBackItem   = regexp.MustCompile(`(?m)^\w+ +way-back .*(\n  .*)*`)
@@ -50,7 +53,6 @@ func TestStay(t *testing.T) {
 		s.stay(length)
 		s.kafka.RestartAll()
 		s.returnWhileAllChanges(func() {
-			s.standby.AdviceLimit = time.Hour
 			s.standby.ReturnAsAdvised(func() { t.Error("the status reports clients at Kafka") })
 		})
 		s.judge(true)
@@ -88,6 +90,10 @@ func startStay(t *testing.T) *stay {
 	r.standby.Set("mirror.check.accept=passwords-unchecked") // the distant listener has no SASL
 	s := site.Start(t, site.Options{Kafka: options, Standby: r.standby, RouteBootstrap: true, RouteBrokers: true})
 	r.kafka = s.Kafka
+	r.standby.AdviceLimit = returnLimit
+	for _, n := range r.standby.Nodes {
+		n.CommandLimit = returnLimit
+	}
 	never := site.StartKafka(t, site.KafkaOptions{Options: cluster.Options{Authorizer: true,
 		Props: map[string]string{"min.insync.replicas": "2"}}})
 	r.note("the clusters are up")
@@ -98,7 +104,8 @@ func startStay(t *testing.T) *stay {
 	createWorkloadTopics(t, kclient.Admin(t, m.twin), 1)
 	m.prepare(r.kafka.Direct())
 	r.standby.Mirror("create", "--source", r.kafka.DistantBootstrap())
-	d := startDriver(t, java44, r.logDir, append([]string{s.Address}, r.sec.driverArgs()...)...)
+	java := slices.DeleteFunc(driverCommand(t, java44), func(arg string) bool { return arg == quickStart })
+	d := runDriver(t, java44, r.logDir, slices.Concat(java, []string{s.Address}, r.sec.driverArgs()))
 	w := startWorkload(t, d, r.kafka.Endpoints)
 	r.note("the applications work")
 	adm := kclient.Admin(t, r.standby.Direct())
@@ -160,8 +167,9 @@ func (s *stay) returnWhileAllChanges(operator func()) {
 			return fmt.Errorf("the return's copy was not seen")
 		}
 		if err := s.team.duringCopy(s.standby.Direct()); err != nil {
-			return err
+			s.t.Errorf("the team cannot work during the copy: %v", err)
 		}
+		s.note("the team has made its changes")
 		return s.restartBrokers(watching)
 	})
 	s.move(s.kafka.Endpoints, "return", operator)

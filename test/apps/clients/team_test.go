@@ -87,10 +87,13 @@ func (m *team) duringCopy(primary string) error {
 		func(ctx context.Context, _ *kgo.Client, adm *kadm.Client) error {
 			_, groupErr := adm.DeleteGroup(ctx, "team-retired")
 			_, topicErr := adm.DeleteTopic(ctx, "team-deleted")
-			trimmed, err := adm.DeleteRecords(ctx, kadm.Offsets{"team-trimmed": {0: {Topic: "team-trimmed", At: 40}}})
-			return errors.Join(groupErr, topicErr, err, trimmed.Error())
+			return errors.Join(groupErr, topicErr)
 		},
-		grant("User:hire"), revoke("User:intern"), setQuota("intern", 2e6), setQuota("hire", 3e6), removeUser("intern"))
+		grant("User:hire"), revoke("User:intern"), setQuota("intern", 2e6), setQuota("hire", 3e6), removeUser("intern"),
+		func(ctx context.Context, _ *kgo.Client, adm *kadm.Client) error {
+			trimmed, err := adm.DeleteRecords(ctx, kadm.Offsets{"team-trimmed": {0: {Topic: "team-trimmed", At: 40}}})
+			return errors.Join(err, trimmed.Error())
+		})
 }
 
 func createTopic(name string) change {
