@@ -109,7 +109,7 @@ func TestATruncationIsOfferedIfItHalvesTheTime(t *testing.T) {
 
 func TestASlowTopicIsRenumberedOnlyOnceItHasAMode(t *testing.T) {
 	s := newSite(writeback.Survey{
-		End: 1e6, Tail: 50, KafkaEnd: 60, TailRecords: 10, Forecast: &writeback.Forecast{Work: writeback.Work{Waits: 1e6}},
+		End: 1e6, Tail: 50, KafkaEnd: 60, TailRecords: 10, Forecast: &writeback.Forecast{Work: writeback.Work{Waits: 2e6}},
 	})
 	s.Known.Links.Set(LinkQuestion{}, Link{RoundTrip: 0.08})
 	series := s.series()

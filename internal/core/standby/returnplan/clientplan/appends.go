@@ -59,7 +59,7 @@ func findCurableAppends(p *returnplan.Planning) (found []curableAppend) {
 }
 
 // cureAppends extends a series by plans that rebuild the curable topics. It leaves out those whose tail would not be
-// delivered, or whose rebuild is so slow that they would be renumbered, which stops their consumers and changes every
+// delivered, or whose rebuild is slow unless they are renumbered, which stops their consumers and changes every
 // stored offset. It leaves the series as it is unless the last of those plans is an improvement.
 func cureAppends(series []returnplan.Result, plan returnplan.Planner) []returnplan.Result {
 	last := series[len(series)-1]
@@ -84,8 +84,7 @@ func cure(series []returnplan.Result, topics []string, plan returnplan.Planner) 
 		}
 		cured := longer[len(longer)-1]
 		isUncured := func(name string) bool {
-			t := cured.Return.Topic(name)
-			return !t.Deliver || t.Renumber && !last.Return.Topic(name).Renumber
+			return !cured.Return.Topic(name).Deliver || isSlowOrRenumbered(cured, name) && !isSlowOrRenumbered(last, name)
 		}
 		if slices.ContainsFunc(topics, isUncured) {
 			topics = slices.DeleteFunc(topics, isUncured)
@@ -97,6 +96,10 @@ func cure(series []returnplan.Result, topics []string, plan returnplan.Planner) 
 		break
 	}
 	return series
+}
+
+func isSlowOrRenumbered(plan returnplan.Result, topic string) bool {
+	return plan.Return.Topic(topic).Renumber || slices.Contains(wayOf(plan).estimate.slow, topic)
 }
 
 // chooseCured returns the curable topics up to curedBytesMax, and the others with retries. It leaves out those that the

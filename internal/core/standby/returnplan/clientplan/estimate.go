@@ -24,8 +24,10 @@ const (
 	passes = 4
 	// handoverMs is the usual time to prepare running clients.
 	handoverMs = 15_000
-	// slowSeconds is the time from which renumbering is recommended, if that is several times as fast.
-	slowSeconds = 15 * 60
+	// slowSeconds is the time from which renumbering is offered, if that is several times as fast. It stops the topics' consumers,
+	// which a copy does not, so it is recommended only from tooSlowSeconds on.
+	slowSeconds    = 15 * 60
+	tooSlowSeconds = 24 * 60 * 60
 	// slowRebuildMs is the estimate from which a preview offers a truncation.
 	slowRebuildMs = 3 * 60_000
 )
@@ -34,8 +36,8 @@ const (
 type estimate struct {
 	ms      types.Millis
 	endless bool
-	// renumber are the topics that are too slow with equal offsets, and not when they are renumbered.
-	renumber []string
+	// slow are the topics that are slow with equal offsets, and not when they are renumbered. renumber has them if they are too slow.
+	slow, renumber []string
 	// marked are the topics without transactions whose equal offsets take transaction markers.
 	marked []string
 }
@@ -50,6 +52,10 @@ func (e estimate) why() string {
 	if len(e.renumber) == 0 {
 		return "Equal offsets would take transaction markers in topics that have never had one: " + writeback.MarkerEffects + "."
 	}
+	return e.describeTime()
+}
+
+func (e estimate) describeTime() string {
 	if e.endless {
 		return "With equal offsets, the copy would never catch up with the applications."
 	}
@@ -177,8 +183,11 @@ func (tm *timer) estimate() estimate {
 	}
 	faster, ends := tm.seconds(parts)
 	if ends && (!finishes || faster < seconds/2) {
-		e.renumber = slices.Compact(topics)
-		d.Notes.AddFor(returnplan.Warning(returnapi.TooSlow, "%s Use --renumber for", e.why()), e.renumber...)
+		e.slow = slices.Compact(topics)
+		d.Notes.AddFor(returnplan.Warning(returnapi.TooSlow, "%s Use --renumber for", e.describeTime()), e.slow...)
+		if !finishes || seconds >= tooSlowSeconds {
+			e.renumber = e.slow
+		}
 	} else if !finishes {
 		d.Notes.Add(returnplan.Warning(returnapi.TooSlow, "The applications write faster than this return can copy. "+
 			"Slow them down, or raise socket.receive.buffer.bytes and socket.send.buffer.bytes at Kafka."))
