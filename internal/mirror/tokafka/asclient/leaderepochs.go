@@ -16,6 +16,7 @@ import (
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
+	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/tokafka/elections"
 	"tidemark/internal/mirror/tokafka/kafkareturn/running"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
@@ -264,6 +265,9 @@ func (d *Return) finishEpochs(ctx context.Context) (running.Change, error) {
 // tidyMs is how long Tidy is retried after its first failure. The standby does not mirror Kafka meanwhile.
 const tidyMs = types.Millis(60_000)
 
+// arrivalMs lets the clients that have been moved write their backlogs. An election before that would prolong their pause.
+const arrivalMs = types.Millis(5000)
+
 type tidyFailure struct{ at types.Millis }
 
 type tidyAttempt struct{ isMade bool }
@@ -298,6 +302,9 @@ func (d *Return) Tidy(ctx context.Context, limit time.Duration) (running.Change,
 	goals = slices.DeleteFunc(goals, func(g elections.Goal) bool { return g.Order == nil })
 	if len(goals) == 0 || limit > 0 && !d.takeTurnInPause(len(goals), limit) {
 		return nil, nil
+	}
+	if limit == 0 && d.Ret.HandoverAt > 0 {
+		host.Sleep(ctx, mirrorconfig.Duration(max(0, d.Ret.OpenedAt+arrivalMs-d.Env.Node.Now())))
 	}
 	kafka := patientElections{Kafka: d.Kafka, ctx: ctx}
 	if limit > 0 { // the estimate can be wrong

@@ -61,23 +61,23 @@ type Outcome struct {
 // leaders first in their assignments, so that Kafka's own leader balancing adds no election. Finish must follow.
 func (e *Elector) Approach(ctx context.Context, kafka Kafka, goals []Goal, limit time.Duration) (Outcome, error) {
 	began := clock.Now(ctx)
-	return e.run(ctx, kafka, goals, approach, func() bool { return clock.Since(ctx, began) >= limit })
+	return e.run(ctx, kafka, goals, approach, firstOnes, func() bool { return clock.Since(ctx, began) >= limit })
 }
 
 // Reach raises the epochs that are below their goals, and leaves the other partitions as they are. Finish must follow.
 func (e *Elector) Reach(ctx context.Context, kafka Kafka, goals []Goal) (Outcome, error) {
-	return e.run(ctx, kafka, goals, reach, func() bool { return false })
+	return e.run(ctx, kafka, goals, reach, firstOnes, func() bool { return false })
 }
 
 // Finish raises epochs to at least their goals, and gives the partitions their stored orders and preferred leaders back. A goal
 // with epoch 0 only restores the order and the leader.
 func (e *Elector) Finish(ctx context.Context, kafka Kafka, goals []Goal) (Outcome, error) {
-	return e.run(ctx, kafka, goals, finish, func() bool { return false })
+	return e.run(ctx, kafka, goals, finish, inTurns(), func() bool { return false })
 }
 
 type leaderships = map[types.TopicPartition]source.Leadership
 
-func (e *Elector) run(ctx context.Context, kafka Kafka, goals []Goal, next rule, isLate func() bool) (Outcome, error) {
+func (e *Elector) run(ctx context.Context, kafka Kafka, goals []Goal, next rule, choose chooser, isLate func() bool) (Outcome, error) {
 	if len(goals) == 0 {
 		return Outcome{}, nil
 	}
@@ -108,7 +108,7 @@ func (e *Elector) run(ctx context.Context, kafka Kafka, goals []Goal, next rule,
 		if len(changes) == 0 || len(outcome.Unstored) > 0 || isLate() {
 			return outcome, nil
 		}
-		changes = changes[:min(len(changes), e.requestSize())]
+		changes = choose(changes, e.requestSize())
 		failed, err := kafka.ChangeLeaders(ctx, controller, changes)
 		if err != nil {
 			return outcome, err

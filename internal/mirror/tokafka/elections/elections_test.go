@@ -195,6 +195,7 @@ func TestZooKeeperFinishesInOneRound(t *testing.T) {
 type slowCluster struct {
 	partitions     map[types.TopicPartition]*controller
 	longestRequest time.Duration
+	changed        []int32
 }
 
 const reorderTime = 20 * time.Millisecond
@@ -217,6 +218,7 @@ func (k *slowCluster) ChangeLeaders(ctx context.Context, id types.BrokerID, chan
 	k.longestRequest = max(k.longestRequest, took)
 	rejected := rejections{}
 	for i, c := range changes {
+		k.changed = append(k.changed, c.Partition)
 		if c.Partition == 0 {
 			rejected[c.TopicPartition] = errors.New("a broker is cordoned")
 		} else if _, err := k.partitions[c.TopicPartition].ChangeLeaders(ctx, id, changes[i:]); err != nil {
@@ -248,6 +250,23 @@ func TestASlowControllerGetsShortRequestsAndIsMeasured(t *testing.T) {
 		}
 		if got := e.Estimate(slices.Repeat([]types.LeaderEpoch{2}, partitions)); got != partitions*reorderTime {
 			t.Errorf("another round is estimated at %s", got)
+		}
+	})
+}
+
+func TestNoPartitionHasASecondElectionBeforeAllHaveHadOne(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const partitions = 4 * fewestChanges
+		kafka := &slowCluster{partitions: map[types.TopicPartition]*controller{}}
+		var goals []Goal
+		for n := range int32(partitions) {
+			tp, c := types.TopicPartition{Topic: "orders", Partition: n + 1}, newController(t, 1, 2, 3)
+			kafka.partitions[tp], goals = c, append(goals, Goal{TopicPartition: tp, Epoch: 2, Order: c.Replicas})
+		}
+		untilDone(t, func() (Outcome, error) { return new(Elector).Finish(t.Context(), kafka, goals) })
+		first := slices.Compact(slices.Sorted(slices.Values(kafka.changed[:partitions])))
+		if len(first) != partitions || len(kafka.changed) != 2*partitions {
+			t.Errorf("the elections are those of %v", kafka.changed)
 		}
 	})
 }
