@@ -83,7 +83,7 @@ func startStay(t *testing.T) *stay {
 	r := newRun(t, variant{nodes: 3, firstID: 1, secured: true})
 	options := kafkaOptions(r.sec)
 	options.Linked, options.Packets = false, new(relay.StartPackets(t, 80*time.Millisecond))
-	options.JVM = []string{"-Xmx1g", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"}
+	options.JVM = []string{"-Xmx1g", "-XX:+UseSerialGC"}
 	options.Props["listener.security.protocol.map"] += ",DISTANT:PLAINTEXT"
 	options.Props["min.insync.replicas"], options.Props["group.initial.rebalance.delay.ms"] = "2", "3000"
 	maps.Copy(options.Props, productionSettings(t))
