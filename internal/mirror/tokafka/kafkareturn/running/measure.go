@@ -66,7 +66,7 @@ func (p *Progress) behind(ret *meta.Return, r *backlog.Reading) string {
 	}
 	if len(curable) > 0 {
 		text += ". If small transactions or gaps are the cause in " + phrase.Names(curable) +
-			", abort and preview again, which recommends --renumber where that keeps up"
+			", and this lasts, abort and preview the return with --renumber for those topics"
 	}
 	return text
 }
