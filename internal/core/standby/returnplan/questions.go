@@ -257,9 +257,7 @@ type LinkQuestion struct{ Connections int }
 // Link has no speed after a failure.
 type Link struct {
 	RoundTrip, BytesPerSecond float64
-	// WriteTime is that of writeback.Link, from before the failover.
-	WriteTime float64 `json:",omitempty"`
-	Failure   *Failure
+	Failure                   *Failure
 }
 
 // FillerQuestion asks below which offset each partition of a created topic may be copied with filler records.

@@ -49,7 +49,6 @@ type Service struct {
 // New returns the service and registers its operations. It is idle until Notice finds work.
 func New(
 	env *host.Env, peers *peer.Router, failback asclient.Failback, routes driving.Routes, history localstate.History,
-	writeTime planning.WriteTime,
 ) *Service {
 	svc := &Service{
 		env: env, peers: peers, routes: routes, failback: failback, history: history,
@@ -58,7 +57,7 @@ func New(
 	}
 	svc.remirrored = remirror.New(env, peers)
 	svc.recovery = recovery.New(env, peers, svc.remirrored)
-	svc.plans = planning.New(env, peers, routes, history, writeTime)
+	svc.plans = planning.New(env, peers, routes, history)
 	svc.drivers = running.New(env, peers)
 	svc.restorer = newRestorer(svc)
 	svc.worker.Register(peers)

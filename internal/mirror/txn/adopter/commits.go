@@ -82,11 +82,3 @@ func (f *Follower) AwaitMarkers(ctx context.Context) (areWritten bool, err error
 		}
 	}
 }
-
-// WriteTime is that of a mirror's Follower, or 0 if the mirror does not run.
-func (s *Service) WriteTime(mirror string) time.Duration {
-	if f := s.d.Follower(mirror); f != nil {
-		return f.WriteTime()
-	}
-	return 0
-}

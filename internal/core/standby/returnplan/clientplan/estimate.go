@@ -94,8 +94,8 @@ func newTimer(d *returnplan.Draft, logs map[types.TopicPartition]outcome.Log) *t
 			"The estimated time assumes a fast network, because its speed could not be measured: %s.", link.Failure.Text))
 	}
 	return &timer{draft: d, link: writeback.Link{
-		RoundTrip: link.RoundTrip, BytesPerSecond: link.BytesPerSecond, WriteTime: link.WriteTime,
-		Markers: ret.Markers, Direct: ret.Direct, Pipelined: ret.Pipelined,
+		RoundTrip: link.RoundTrip, BytesPerSecond: link.BytesPerSecond, Markers: ret.Markers, Direct: ret.Direct,
+		Pipelined: ret.Pipelined,
 	}}
 }
 

@@ -5,7 +5,6 @@ import (
 	"context"
 	"maps"
 	"slices"
-	"time"
 
 	"tidemark/internal/config"
 	"tidemark/internal/core/errcode"
@@ -42,8 +41,6 @@ type reader struct {
 	ret *meta.Return
 	// kafka connects as the user who writes, and mirror as the one with which the mirror reads afterwards.
 	kafka, mirror source.Writer
-	// writeTime is how long the mirror's source has taken to replicate a write, or 0.
-	writeTime time.Duration
 	// hasAdmin is set if those have different properties.
 	hasAdmin bool
 	view     kafkastate.View
@@ -70,8 +67,7 @@ func (svc *Service) connect(rec *meta.MirrorRecord, ret *meta.Return) (r *reader
 		ret.ClientConfig = mirrorConfig
 	}
 	r = &reader{
-		writeTime: svc.writeTime(rec.Name),
-		env:       env, peers: svc.peers, leaders: tasks.NewDispatcher(env, svc.peers), image: env.Node.Image(),
+		env: env, peers: svc.peers, leaders: tasks.NewDispatcher(env, svc.peers), image: env.Node.Image(),
 		rec: rec, ret: ret, hasAdmin: !maps.Equal(ret.ClientConfig, mirrorConfig), began: env.Node.Now(),
 	}
 	r.settings, _ = mirrorconfig.SettingsOf(env.Config.Mirror, rec.Settings)
@@ -284,9 +280,6 @@ func (r *reader) measureLink(ctx context.Context, q returnplan.LinkQuestion) (re
 	}
 	measured, err := pace.LinkOf(ctx, r.kafka, r.view, r.ret)
 	link := returnplan.Link{RoundTrip: measured.RoundTrip}
-	if r.ret.ClusterID == r.rec.SourceClusterID {
-		link.WriteTime = r.writeTime.Seconds()
-	}
 	if err != nil || q.Connections == 0 {
 		return link, err
 	}

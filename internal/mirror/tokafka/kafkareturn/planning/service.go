@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"time"
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/note"
@@ -26,23 +25,19 @@ type Hook interface {
 	CheckTarget(ctx context.Context, rec *meta.MirrorRecord, returning []string) error
 }
 
-// WriteTime returns how long a mirror's source has taken to replicate a write, or 0.
-type WriteTime func(mirror string) time.Duration
-
 // Service plans returns and restores, and remembers the options of recent previews.
 type Service struct {
-	env       *host.Env
-	peers     *peer.Router
-	hook      Hook
-	history   localstate.History
-	writeTime WriteTime
-	previews  previews
-	running   plannings
+	env      *host.Env
+	peers    *peer.Router
+	hook     Hook
+	history  localstate.History
+	previews previews
+	running  plannings
 }
 
 // New returns the service and registers its operations.
-func New(env *host.Env, peers *peer.Router, hook Hook, history localstate.History, writeTime WriteTime) *Service {
-	svc := &Service{env: env, peers: peers, hook: hook, history: history, writeTime: writeTime}
+func New(env *host.Env, peers *peer.Router, hook Hook, history localstate.History) *Service {
+	svc := &Service{env: env, peers: peers, hook: hook, history: history}
 	opRecall.Handle(peers, svc.previews.serve)
 	opFailedCommits.Handle(peers, svc.serveFailedCommits)
 	opUses.Handle(peers, svc.serveUses)
