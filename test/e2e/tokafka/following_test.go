@@ -580,6 +580,36 @@ func TestARetentionThatIsRaisedAgainDuringTheCopyHasDeletedAtKafkaToo(t *testing
 	})
 }
 
+func TestOnlyAFinalRejectionOfAnAmendmentHaltsTheReturn(t *testing.T) {
+	t.Parallel()
+	for rejection, halt := range map[*kerr.Error]string{
+		kerr.InvalidReplicationFactor: "", kerr.ThrottlingQuotaExceeded: "", kerr.PolicyViolation: meta.HaltChange,
+	} {
+		t.Run(rejection.Message, func(t *testing.T) {
+			inBubble(t, layout{}, func(t *testing.T, p *pair) {
+				p.stayWithOrders(nil)
+				p.copyOnly(status.ReturnRequest{})
+				respondTo(p, kmsg.CreateTopics, func(r *kmsg.CreateTopicsRequest) kmsg.Response {
+					response := r.ResponseKind().(*kmsg.CreateTopicsResponse)
+					for _, topic := range r.Topics {
+						response.Topics = append(response.Topics, kmsg.CreateTopicsResponseTopic{Topic: topic.Topic, ErrorCode: rejection.Code})
+					}
+					return response
+				})
+				p.here.createTopic("new", 1, nil)
+				time.Sleep(time.Minute) // in virtual time
+				if ret := p.operation(); ret.HaltCode != halt || ret.Topic("new") != nil {
+					t.Fatalf("the halt is %q, and the plan has %d topics", ret.Halted, len(ret.Topics))
+				}
+				p.endFaults()
+				p.startReturn(status.ReturnRequest{})
+				p.awaitEnd(meta.ReturnDone, "")
+				p.kafka.wantEnd("new", 0, 0)
+			})
+		})
+	}
+}
+
 func TestDeletingANewTopicThatKafkaRejectsLetsTheReturnContinue(t *testing.T) {
 	inBubble(t, layout{}, func(t *testing.T, p *pair) {
 		p.stayWithOrders(nil)

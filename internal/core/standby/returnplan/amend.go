@@ -64,9 +64,13 @@ func (p *Planning) amend() {
 
 var blockUndecided = Blocker("undecided", "Kafka has an open transaction or unreplicated records in")
 
+// codeRejectedForNow is that of an amendment's blocker whose cause may be a broker that has just stopped.
+const codeRejectedForNow = "rejected-for-now"
+
 // passingBlockers are the codes of the blockers that usually end without the operator, such as during a rolling restart.
 var passingBlockers = []string{
 	blockUndecided.Code, "min-isr", "few-brokers", "offline-replicas", "nodes-down", "changes-unknown", "mirror-login", "wait",
+	codeRejectedForNow,
 }
 
 // MayPass reports whether waiting can remove all blockers.

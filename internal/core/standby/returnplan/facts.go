@@ -56,6 +56,8 @@ type Facts struct {
 type Failure struct {
 	Code errcode.Code
 	Text string
+	// IsRetried is set for an error from Kafka after which a copy repeats its request, because the cause can pass.
+	IsRetried bool `json:",omitempty"`
 }
 
 // Is reports whether there was a failure with a code.

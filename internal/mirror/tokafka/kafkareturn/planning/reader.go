@@ -104,7 +104,8 @@ func failureOf(err error) *returnplan.Failure {
 	if err == nil {
 		return nil
 	}
-	return &returnplan.Failure{Code: source.CodeOf(err), Text: err.Error()}
+	code := source.CodeOf(err)
+	return &returnplan.Failure{Code: code, Text: err.Error(), IsRetried: code != source.CodeNone && !kafkaadmin.IsRefusal(err)}
 }
 
 // rejectionOf separates an error code from Kafka, which is a fact, from any other error.
