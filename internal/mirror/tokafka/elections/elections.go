@@ -29,6 +29,7 @@ type Kafka interface {
 	Leaderships(ctx context.Context, topics []string) (map[types.TopicPartition]source.Leadership, types.BrokerID, error)
 	Reassigning(ctx context.Context, controller types.BrokerID) (map[types.TopicPartition]bool, error)
 	ChangeLeaders(ctx context.Context, controller types.BrokerID, changes []source.LeaderChange) (map[types.TopicPartition]error, error)
+	Bounds(ctx context.Context, leader types.BrokerID, partitions []types.TopicPartition) map[types.TopicPartition]*source.Bounds
 }
 
 // Goal is the leader epoch that a partition is to reach.
@@ -61,23 +62,23 @@ type Outcome struct {
 // leaders first in their assignments, so that Kafka's own leader balancing adds no election. Finish must follow.
 func (e *Elector) Approach(ctx context.Context, kafka Kafka, goals []Goal, limit time.Duration) (Outcome, error) {
 	began := clock.Now(ctx)
-	return e.run(ctx, kafka, goals, approach, firstOnes, func() bool { return clock.Since(ctx, began) >= limit })
+	return e.run(ctx, kafka, goals, approach, fastest{}, func() bool { return clock.Since(ctx, began) >= limit })
 }
 
 // Reach raises the epochs that are below their goals, and leaves the other partitions as they are. Finish must follow.
 func (e *Elector) Reach(ctx context.Context, kafka Kafka, goals []Goal) (Outcome, error) {
-	return e.run(ctx, kafka, goals, reach, firstOnes, func() bool { return false })
+	return e.run(ctx, kafka, goals, reach, fastest{}, func() bool { return false })
 }
 
 // Finish raises epochs to at least their goals, and gives the partitions their stored orders and preferred leaders back. A goal
 // with epoch 0 only restores the order and the leader.
 func (e *Elector) Finish(ctx context.Context, kafka Kafka, goals []Goal) (Outcome, error) {
-	return e.run(ctx, kafka, goals, finish, inTurns(), func() bool { return false })
+	return e.run(ctx, kafka, goals, finish, considerate{turns: map[types.TopicPartition]int{}}, func() bool { return false })
 }
 
 type leaderships = map[types.TopicPartition]source.Leadership
 
-func (e *Elector) run(ctx context.Context, kafka Kafka, goals []Goal, next rule, choose chooser, isLate func() bool) (Outcome, error) {
+func (e *Elector) run(ctx context.Context, kafka Kafka, goals []Goal, next rule, pace pacer, isLate func() bool) (Outcome, error) {
 	if len(goals) == 0 {
 		return Outcome{}, nil
 	}
@@ -108,7 +109,7 @@ func (e *Elector) run(ctx context.Context, kafka Kafka, goals []Goal, next rule,
 		if len(changes) == 0 || len(outcome.Unstored) > 0 || isLate() {
 			return outcome, nil
 		}
-		changes = choose(changes, e.requestSize())
+		changes = pace.choose(changes, e.requestSize())
 		failed, err := kafka.ChangeLeaders(ctx, controller, changes)
 		if err != nil {
 			return outcome, err
@@ -121,6 +122,7 @@ func (e *Elector) run(ctx context.Context, kafka Kafka, goals []Goal, next rule,
 			return outcome, err
 		}
 		if len(changes) > 0 {
+			pace.await(ctx, kafka, present, changes)
 			e.step = cmp.Or(addedByRound(before, present, changes), e.step)
 			e.measure(len(changes), clock.Since(ctx, began))
 		}

@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/types"
 	"tidemark/internal/protocol/source"
 )
@@ -75,6 +76,10 @@ func (c *controller) ChangeLeaders(_ context.Context, _ types.BrokerID, changes 
 	}
 	c.stale = c.lag
 	return nil, nil
+}
+
+func (c *controller) Bounds(context.Context, types.BrokerID, []types.TopicPartition) map[types.TopicPartition]*source.Bounds {
+	return nil
 }
 
 func untilDone(t *testing.T, call func() (Outcome, error)) {
@@ -196,6 +201,9 @@ type slowCluster struct {
 	partitions     map[types.TopicPartition]*controller
 	longestRequest time.Duration
 	changed        []int32
+	// The new leaders serve from servesAt on, and isOutrun is set if a request has come before that.
+	servesAt time.Time
+	isOutrun bool
 }
 
 const reorderTime = 20 * time.Millisecond
@@ -214,7 +222,9 @@ func (k *slowCluster) Reassigning(context.Context, types.BrokerID) (map[types.To
 
 func (k *slowCluster) ChangeLeaders(ctx context.Context, id types.BrokerID, changes []source.LeaderChange) (rejections, error) {
 	took := time.Duration(len(changes)) * reorderTime
+	k.isOutrun = k.isOutrun || time.Now().Before(k.servesAt)
 	time.Sleep(took)
+	k.servesAt = time.Now().Add(time.Second)
 	k.longestRequest = max(k.longestRequest, took)
 	rejected := rejections{}
 	for i, c := range changes {
@@ -226,6 +236,13 @@ func (k *slowCluster) ChangeLeaders(ctx context.Context, id types.BrokerID, chan
 		}
 	}
 	return rejected, nil
+}
+
+func (k *slowCluster) Bounds(_ context.Context, _ types.BrokerID, led []types.TopicPartition) map[types.TopicPartition]*source.Bounds {
+	if time.Now().Before(k.servesAt) {
+		return map[types.TopicPartition]*source.Bounds{led[0]: {Err: source.Rejection("ListOffsets", errcode.NotLeaderOrFollower, nil)}}
+	}
+	return nil
 }
 
 func TestASlowControllerGetsShortRequestsAndIsMeasured(t *testing.T) {
@@ -254,7 +271,7 @@ func TestASlowControllerGetsShortRequestsAndIsMeasured(t *testing.T) {
 	})
 }
 
-func TestNoPartitionHasASecondElectionBeforeAllHaveHadOne(t *testing.T) {
+func TestTheLastElectionsTakeTurnsAndWaitForTheBrokers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const partitions = 4 * fewestChanges
 		kafka := &slowCluster{partitions: map[types.TopicPartition]*controller{}}
@@ -267,6 +284,9 @@ func TestNoPartitionHasASecondElectionBeforeAllHaveHadOne(t *testing.T) {
 		first := slices.Compact(slices.Sorted(slices.Values(kafka.changed[:partitions])))
 		if len(first) != partitions || len(kafka.changed) != 2*partitions {
 			t.Errorf("the elections are those of %v", kafka.changed)
+		}
+		if kafka.isOutrun {
+			t.Error("a round has begun before the leaders of the last one were serving")
 		}
 	})
 }

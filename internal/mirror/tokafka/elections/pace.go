@@ -2,11 +2,9 @@ package elections
 
 import (
 	"cmp"
-	"slices"
 	"time"
 
 	"tidemark/internal/core/types"
-	"tidemark/internal/protocol/source"
 )
 
 const (
@@ -52,26 +50,4 @@ func (e *Elector) measure(changes int, took time.Duration) {
 	e.perChange = took / time.Duration(changes)
 	fitting := int(requestTime / max(e.perChange, 1))
 	e.changes = max(fewestChanges, min(fitting, 4*changes, mostChanges))
-}
-
-// chooser selects the changes of the next request.
-type chooser func(changes []source.LeaderChange, most int) []source.LeaderChange
-
-// firstOnes completes some partitions before it begins with others. That is the fastest, because a broker that lags skips
-// their intermediate states.
-func firstOnes(changes []source.LeaderChange, most int) []source.LeaderChange {
-	return changes[:min(len(changes), most)]
-}
-
-// inTurns prefers the partitions that have had the fewest changes. Two elections in a row would add up for their clients.
-func inTurns() chooser {
-	turns := map[types.TopicPartition]int{}
-	return func(changes []source.LeaderChange, most int) []source.LeaderChange {
-		slices.SortStableFunc(changes, func(a, b source.LeaderChange) int { return turns[a.TopicPartition] - turns[b.TopicPartition] })
-		changes = firstOnes(changes, most)
-		for _, c := range changes {
-			turns[c.TopicPartition]++
-		}
-		return changes
-	}
 }
