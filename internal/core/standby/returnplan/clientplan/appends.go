@@ -84,7 +84,9 @@ func cure(series []returnplan.Result, topics []string, plan returnplan.Planner) 
 		}
 		cured := longer[len(longer)-1]
 		isUncured := func(name string) bool {
-			return !cured.Return.Topic(name).Deliver || isSlowOrRenumbered(cured, name) && !isSlowOrRenumbered(last, name)
+			t := cured.Return.Topic(name)
+			becomesSlow := slices.Contains(wayOf(cured).estimate.slow, name) && !slices.Contains(wayOf(last).estimate.slow, name)
+			return !t.Deliver || becomesSlow || t.Renumber && !last.Return.Topic(name).Renumber
 		}
 		if slices.ContainsFunc(topics, isUncured) {
 			topics = slices.DeleteFunc(topics, isUncured)
@@ -96,10 +98,6 @@ func cure(series []returnplan.Result, topics []string, plan returnplan.Planner) 
 		break
 	}
 	return series
-}
-
-func isSlowOrRenumbered(plan returnplan.Result, topic string) bool {
-	return plan.Return.Topic(topic).Renumber || slices.Contains(wayOf(plan).estimate.slow, topic)
 }
 
 // chooseCured returns the curable topics up to curedBytesMax, and the others with retries. It leaves out those that the
