@@ -8,6 +8,7 @@ import (
 	"tidemark/internal/core/acl"
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
+	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/standby/revocation"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/mirrorconfig"
@@ -63,9 +64,9 @@ func (svc *Service) shortenStay(ctx context.Context, p *status.Preview) error {
 	})
 }
 
-// hasFailedBack reports whether an earlier failback has taken a partition. One that it has only fenced can become writable again.
+// hasFailedBack reports whether an earlier failback has taken a partition. One that may go back can become writable again.
 func hasFailedBack(rec *meta.PartitionRecord) bool {
-	return rec != nil && rec.IsMirror() && rec.Mirror.State != meta.MirrorStarting
+	return rec != nil && rec.IsMirror() && !core.MayGoBack(rec)
 }
 
 // handOverAccess hands over what the mirror's filters cover. onlyGrants leaves alone what lets nobody in.

@@ -8,6 +8,7 @@ import (
 
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/mirror"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
 )
@@ -72,11 +73,11 @@ func erased(image *meta.Image) (records []meta.ScramRecord) {
 	return records
 }
 
-// isFailingBack reports whether a failback has fenced a topic that a partial return has left here. It may yet be abandoned.
+// isFailingBack reports whether a topic that a partial return has left here is in a failback that may yet be abandoned.
 func isFailingBack(image *meta.Image, stay meta.Stay) bool {
 	return slices.ContainsFunc(stay.Remaining, func(id types.TopicID) bool {
 		first, _ := image.Partition(id, 0)
-		return first != nil && first.Mirror != nil && first.Mirror.State == meta.MirrorStarting
+		return first != nil && mirror.MayGoBack(first)
 	})
 }
 
