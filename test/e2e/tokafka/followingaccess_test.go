@@ -233,6 +233,23 @@ func TestRightsThatChangeDuringTheCopyReachKafka(t *testing.T) {
 	})
 }
 
+func TestAnAmendmentWaitsUntilItCanReadKafkasUsers(t *testing.T) {
+	inBubble(t, secured, func(t *testing.T, p *pair) {
+		p.stayWithRights()
+		p.copyOnly(openToOthers)
+		respondTo(p, kmsg.DescribeUserSCRAMCredentials, func(r *kmsg.DescribeUserSCRAMCredentialsRequest) kmsg.Response {
+			response := r.ResponseKind().(*kmsg.DescribeUserSCRAMCredentialsResponse)
+			response.ErrorCode = kerr.UnknownServerError.Code
+			return response
+		})
+		p.changeRights()
+		time.Sleep(time.Minute) // in virtual time
+		p.endFaults()
+		p.startReturn(status.ReturnRequest{})
+		p.wantRightsChanged()
+	})
+}
+
 func TestAHarmfulChangeHaltsTheReturnUntilItIsAccepted(t *testing.T) {
 	inBubble(t, secured, func(t *testing.T, p *pair) {
 		p.stayWithOrders(nil)

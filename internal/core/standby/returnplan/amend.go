@@ -67,6 +67,14 @@ var blockUndecided = Blocker("undecided", "Kafka has an open transaction or unre
 // codeRejectedForNow is that of an amendment's blocker whose cause may be a broker that has just stopped.
 const codeRejectedForNow = "rejected-for-now"
 
+// blockerCode returns the code of the blocker for one of Kafka's errors.
+func (d *Draft) blockerCode(usual string, f *Failure) string {
+	if f.IsRetried && d.Running != nil {
+		return codeRejectedForNow
+	}
+	return usual
+}
+
 // passingBlockers are the codes of the blockers that usually end without the operator, such as during a rolling restart.
 var passingBlockers = []string{
 	blockUndecided.Code, "min-isr", "few-brokers", "offline-replicas", "nodes-down", "changes-unknown", "mirror-login", "wait",

@@ -49,11 +49,7 @@ func (d *Draft) Reject(f *Failure) {
 	if f.Is(errcode.InvalidTopic) {
 		remedy = ". If the name collides with another topic, delete that one at Kafka, or select the other topics with --topic."
 	}
-	code := "rejected"
-	if f.IsRetried && d.Running != nil {
-		code = codeRejectedForNow
-	}
-	d.Notes.Add(Blocker(code, "Kafka rejects the plan: %s%s", f.Text, remedy))
+	d.Notes.Add(Blocker(d.blockerCode("rejected", f), "Kafka rejects the plan: %s%s", f.Text, remedy))
 }
 
 // newPartitionsMax is how many partitions one request can create. Kafka's controller accepts 10,000

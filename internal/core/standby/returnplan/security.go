@@ -164,7 +164,7 @@ func planQuotas(p *Planning, wanted map[meta.QuotaKey]string) (present map[meta.
 	} else if listed.Failure != nil {
 		d.Notes.Add(Blocker("quotas", "Cannot read Kafka's quotas: %s.", failure.Text))
 	} else if failure != nil {
-		d.Notes.Add(Blocker("quotas", "Kafka rejects the quotas: %s. Change them here, "+
+		d.Notes.Add(Blocker(d.blockerCode("quotas", failure), "Kafka rejects the quotas: %s. Change them here, "+
 			"or add --no-carry and leave quotas out of --carry.", failure.Text))
 	}
 	return present

@@ -3,6 +3,7 @@ package planning
 import (
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 
@@ -47,6 +48,10 @@ func (svc *Service) Amend(ctx context.Context, rec *meta.MirrorRecord) (*meta.Re
 	}
 	if err := g.gatherChanges(ctx, pending); err != nil {
 		return nil, err
+	}
+	stay := rec.CurrentStay()
+	if g.interruption != nil && len(stay.ACLs)+len(stay.Quotas)+len(stay.Users) > 0 { // nobody would see the plan's warning
+		return nil, fmt.Errorf("cannot read Kafka's ACLs, quotas or users: %w", g.interruption)
 	}
 	result, err := g.planner(ctx)(g.withChoices(pending))
 	if err != nil {

@@ -37,9 +37,11 @@ import (
 // gatherer reads the facts that the plan of every return needs. An answerer reads those that one asks for.
 type gatherer struct {
 	*reader
-	hook    Hook
-	request status.ReturnRequest
-	targets *targets
+	// interruption is why the facts may lack some of Kafka's ACLs, quotas or users.
+	interruption error
+	hook         Hook
+	request      status.ReturnRequest
+	targets      *targets
 }
 
 // plan calls the planner until it has no open question.

@@ -110,8 +110,11 @@ func (f *fitter) fitToPolicy(
 	for _, s := range lifted {
 		values[s.Key] = own[s.Key]
 	}
-	if validate(ctx, values) != nil {
+	switch err := validate(ctx, values); {
+	case kafkaadmin.IsRefusal(err):
 		return rejection
+	case err != nil:
+		return err
 	}
 	for _, s := range lifted { // by key, which puts the maximum compaction lag before the minimum
 		var err error
@@ -198,6 +201,14 @@ func (f *fitter) dropForbiddenSegmentSettings(ctx context.Context) {
 	f.t.Settings = kept
 }
 
+// unlessRefusal drops an error that the validation of the whole plan will get again.
+func unlessRefusal(err error) error {
+	if kafkaadmin.IsRefusal(err) {
+		return nil
+	}
+	return err
+}
+
 // dropForbidden leaves out the settings that Kafka does not allow, unless they decide which records a topic takes or keeps.
 func (f *fitter) dropForbidden(ctx context.Context, c writeback.Configs) (writeback.Configs, error) {
 	settings, _ := writeback.Settings(c, writeback.Needs{})
@@ -214,8 +225,14 @@ func (f *fitter) dropForbidden(ctx context.Context, c writeback.Configs) (writeb
 			optional = append(optional, s.Key)
 		}
 	}
-	if len(optional) == 0 || !kafkaadmin.IsForbidden(f.validateValues(ctx, all)) || f.validateValues(ctx, allowed) != nil {
-		return c, nil // the validation of the whole plan reports any error
+	if len(optional) == 0 {
+		return c, nil
+	}
+	if err := f.validateValues(ctx, all); !kafkaadmin.IsForbidden(err) {
+		return c, unlessRefusal(err)
+	}
+	if err := f.validateValues(ctx, allowed); err != nil {
+		return c, unlessRefusal(err)
 	}
 	c.Wanted, c.Pinned = maps.Clone(c.Wanted), slices.Clone(c.Pinned)
 	for _, key := range optional {

@@ -2,6 +2,7 @@ package planning
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -15,6 +16,7 @@ import (
 	"tidemark/internal/mirror/role/aclfence"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/mirror/tokafka/kafkaaccess"
+	"tidemark/internal/mirror/tokafka/kafkaadmin"
 	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
 	"tidemark/internal/protocol/source"
 )
@@ -28,6 +30,15 @@ func listed[T any](first, second source.Writer, read func(source.Writer) ([]T, e
 		list.Unread = err != nil
 	}
 	return list
+}
+
+// noteInterruption returns the error of a read that a preview can do without, and keeps it if a repeat might succeed.
+func (g *gatherer) noteInterruption(err error) error {
+	isFinal := kafkaadmin.IsRefusal(err) || errors.Is(err, source.ErrTooOld) || source.CodeOf(err) == errcode.SecurityDisabled
+	if err != nil && !isFinal {
+		g.interruption = err
+	}
+	return err
 }
 
 // readSecurity reads the ACLs, quotas and users of both clusters.
@@ -52,16 +63,18 @@ func (g *gatherer) readSecurity(ctx context.Context) error {
 		for _, b := range slices.SortedFunc(maps.Keys(present), acl.Compare) {
 			list = append(list, returnplan.ACL{Binding: b, IsExcluded: !g.aclFilter.Copies(b)})
 		}
-		return list, err
+		return list, g.noteInterruption(err)
 	})
 	if security.KafkaACLs.Failure == nil {
 		settings, err := g.kafka.BrokerSettings(ctx, g.view.Controller)
 		_, isSet := settings[returnplan.AllowEveryone] // Kafka hides the value
 		security.MayAllowEveryone = isSet || err != nil
+		_ = g.noteInterruption(err)
 	}
 	g.readQuotas(ctx)
 	security.Users = listed(g.mirror, g.kafka, func(kafka source.Writer) ([]status.Difference, error) {
-		return g.compareUsers(ctx, kafka)
+		differences, err := g.compareUsers(ctx, kafka)
+		return differences, g.noteInterruption(err)
 	})
 	if security.Users.Unread && security.Users.Failure.Is(errcode.ClusterAuthorizationFailed) { // they all count as different
 		always := func(meta.ScramID) bool { return true }
@@ -97,7 +110,7 @@ func (g *gatherer) readQuotas(ctx context.Context) {
 	}
 	g.facts.Security.KafkaQuotas = listed(g.kafka, g.mirror, func(kafka source.Writer) ([]returnplan.Quota, error) {
 		present, err := kafkaaccess.Quotas(ctx, kafka)
-		return quotaList(present), err
+		return quotaList(present), g.noteInterruption(err)
 	})
 }
 
@@ -115,7 +128,8 @@ func (g *gatherer) compareUsers(ctx context.Context, kafka source.Writer) ([]sta
 	for _, u := range users {
 		atKafka[u.User], credentials[meta.ScramID{User: u.User, Mechanism: scramMechanisms[u.Mechanism]}] = true, true
 	}
-	enabled := enabledMechanisms(ctx, kafka)
+	enabled, err := enabledMechanisms(ctx, kafka)
+	_ = g.noteInterruption(err) // the user need not be allowed to read them
 	g.facts.Security.UsesScram = len(users)+len(enabled) > 0
 	g.facts.Changes.Users = g.changedUsers(func(id meta.ScramID) bool { return credentials[id] }, func(id meta.ScramID) bool {
 		return credentials[id] || enabled[id.Mechanism] || len(enabled) == 0 && len(users) > 0
@@ -148,12 +162,12 @@ func (g *gatherer) compareUsers(ctx context.Context, kafka source.Writer) ([]sta
 }
 
 // enabledMechanisms returns the SCRAM mechanisms that a listener of Kafka accepts. It is empty if Kafka does not say.
-func enabledMechanisms(ctx context.Context, kafka source.Writer) map[string]bool {
+func enabledMechanisms(ctx context.Context, kafka source.Writer) (map[string]bool, error) {
 	md, err := kafka.Metadata(ctx, []string{})
 	if err != nil {
-		return nil
+		return nil, err
 	}
-	settings, _ := kafka.BrokerSettings(ctx, md.Controller) // the user need not be allowed to read them
+	settings, err := kafka.BrokerSettings(ctx, md.Controller)
 	enabled := map[string]bool{}
 	for key, value := range settings {
 		for _, mechanism := range scramMechanisms {
@@ -162,7 +176,7 @@ func enabledMechanisms(ctx context.Context, kafka source.Writer) map[string]bool
 			}
 		}
 	}
-	return enabled
+	return enabled, err
 }
 
 // namedUsers returns the users whom the permissions and quotas here name, if Kafka is a new cluster.
