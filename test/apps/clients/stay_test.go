@@ -55,6 +55,7 @@ func TestStay(t *testing.T) {
 		s.returnWhileAllChanges(func() {
 			s.standby.ReturnAsAdvised(func() { t.Error("the status reports clients at Kafka") })
 		})
+		s.reviewWords()
 		s.judge(true)
 	})
 }
@@ -226,6 +227,19 @@ func (s *stay) watchReturn(ctx context.Context, copying chan<- struct{}) {
 			s.note(fmt.Sprintf("%s: %s %.300s %s%s", st.Phase, st.Progress(), st.Waiting, st.Behind, st.Halted))
 			shown, shownAt = st, time.Now()
 		}
+	}
+}
+
+// reviewWords makes the decision that the status leaves to the operator. Words are events, so one in Kafka's tail is
+// replayed although its key has newer records.
+func (s *stay) reviewWords() {
+	st, err := s.returnStatus()
+	must.NoError(s.t, err)
+	isWaiting := func(row status.ReviewTopic) bool { return row.Topic == wordStream.topic && row.Waiting > 0 }
+	if st.Review != nil && slices.ContainsFunc(st.Review.Topics, isWaiting) {
+		command := strings.Fields(strings.Replace(st.Review.WriteTopic, "TOPIC", wordStream.topic, 1))
+		_, err := s.standby.Nodes[0].Try(append(command[1:], "--yes")...)
+		must.NoError(s.t, err)
 	}
 }
 
