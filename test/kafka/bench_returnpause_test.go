@@ -7,6 +7,8 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -25,6 +27,8 @@ import (
 
 // topicWidth is the number of partitions of each topic.
 const topicWidth = 10
+
+var cutoverStep = regexp.MustCompile(`time=\S+ .*(cutover step ended.*|: (draining|restoring|mirroring|done)")`)
 
 // BenchmarkReturnPause returns topics of ten partitions with a group each, from three nodes to three brokers that are 80 ms away.
 // A producer writes a record each second to some of the partitions, and follows the addresses to Kafka.
@@ -45,8 +49,16 @@ func BenchmarkReturnPause(b *testing.B) {
 func measurePause(b *testing.B, o cluster.Options, partitions, busy int) {
 	o.Props = map[string]string{"broker.session.timeout.ms": "60000"}
 	o.JVM = []string{"-Xmx1g", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"}
+	var err error
+	o.Dir, err = os.MkdirTemp("/dev/shm", "kafka") // in production, the flushes of Kafka's elections do not delay the standby's disk
+	must.NoError(b, err)
+	b.Cleanup(func() { must.NoError(b, os.RemoveAll(o.Dir)) })
 	kafka := cluster.Start(b, o)
-	r := newRoundTrip(b, kafka.Bootstrap(), 3)
+	var settings []string
+	if o.ZooKeeper { // the elections before the fence take 19 minutes with the default step, and add nothing to the pause
+		settings = []string{"mirror.promotion.step=2"}
+	}
+	r := newRoundTrip(b, kafka.Bootstrap(), 3, settings...)
 	var topics []string
 	for i := range partitions / topicWidth {
 		topics = append(topics, fmt.Sprintf("orders-%03d", i))
@@ -78,9 +90,12 @@ func measurePause(b *testing.B, o cluster.Options, partitions, busy int) {
 	r.start(status.ReturnRequest{MoveClients: true})
 	var st status.ReturnStatus
 	for ticks := time.Tick(250 * time.Millisecond); !isDone(st); <-ticks {
-		var err error
+		before := st
 		if st, err = r.api.ReturnStatus(r.ctx, "standby"); err != nil || st.Halted != "" {
 			b.Fatalf("the return has failed: %v %s", err, st.Halted)
+		}
+		if st.Phase != before.Phase {
+			b.Logf("%s after %.0f s", st.Phase, time.Since(began).Seconds())
 		}
 		if st.Phase == meta.ReturnMirroring || isDone(st) {
 			p.move()
@@ -88,20 +103,31 @@ func measurePause(b *testing.B, o cluster.Options, partitions, busy int) {
 	}
 	b.ReportMetric(time.Since(began).Seconds(), "s-in-all")
 	written, longest := p.stop()
+	for _, n := range r.nodes {
+		for _, step := range cutoverStep.FindAllString(n.LogEnd(16<<20), -1) {
+			b.Log(step)
+		}
+	}
+	b.Logf("the slowest write was sent at %s", longest.sentAt.UTC().Format("15:04:05.000"))
 	var stored int64
 	r.ends(r.kafka, topics...).Each(func(end kadm.ListedOffset) { stored += end.Offset })
 	if stored != written {
 		b.Errorf("Kafka has %d of %d records", stored, written)
 	}
 	b.ReportMetric(float64(st.PauseMs)/1000, "s-fenced")
-	b.ReportMetric(longest.Seconds(), "s-producer-paused")
+	b.ReportMetric(longest.took.Seconds(), "s-producer-paused")
 }
 
 // pacedProducer measures the longest time from a write to its acknowledgement.
 type pacedProducer struct {
 	// move makes the standby's addresses lead to Kafka, as a route hook does.
 	move func()
-	stop func() (written int64, longest time.Duration)
+	stop func() (written int64, longest timedWrite)
+}
+
+type timedWrite struct {
+	sentAt time.Time
+	took   time.Duration
 }
 
 // startPacedProducer writes to every nth partition. It retries and refreshes its metadata as often as Java's producer does.
@@ -124,7 +150,7 @@ func startPacedProducer(r *roundTrip, topics []string, nth int) pacedProducer {
 		kgo.MetadataMinAge(backoff), kgo.RetryBackoffFn(func(tries int) time.Duration { return min(backoff<<min(tries, 4), time.Second) }))
 	var mu sync.Mutex // guards the following
 	var written int64
-	var longest time.Duration
+	var longest timedWrite
 	writeAll := func() {
 		for n := 0; n < len(topics)*topicWidth; n += nth {
 			sent := time.Now()
@@ -135,13 +161,16 @@ func startPacedProducer(r *roundTrip, topics []string, nth int) pacedProducer {
 				if err != nil {
 					r.t.Errorf("a write has failed: %v", err)
 				}
-				written, longest = written+1, max(longest, time.Since(sent))
+				written++
+				if took := time.Since(sent); took > longest.took {
+					longest = timedWrite{sent, took}
+				}
 			})
 		}
 	}
 	writeAll()
 	must.NoError(r.t, producer.Flush(r.ctx))
-	longest = 0 // the first writes include the start of the client
+	longest = timedWrite{} // the first writes include the start of the client
 	ctx, cancel := context.WithCancel(r.ctx)
 	var writing sync.WaitGroup
 	writing.Go(func() {
@@ -150,7 +179,7 @@ func startPacedProducer(r *roundTrip, topics []string, nth int) pacedProducer {
 		}
 	})
 	r.t.Cleanup(func() { cancel(); writing.Wait() })
-	return pacedProducer{move: move, stop: func() (int64, time.Duration) {
+	return pacedProducer{move: move, stop: func() (int64, timedWrite) {
 		cancel()
 		writing.Wait()
 		must.NoError(r.t, producer.Flush(r.ctx))
