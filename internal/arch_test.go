@@ -87,7 +87,7 @@ var mirrorLayers = [][]string{
 	{"opentxns", "pointfinder", "drain", "rewind"},
 	{"cutovercopy", "halts", "applications"},
 	{"localstate"},
-	{"kafkastate", "following"},
+	{"kafkastate", "following", "passwords"},
 	{"tasks"},
 	{"pace", "backlog", "deletions", "truncation", "ledger"},
 	{"running", "copytasks", "remirror", "recovery"},
