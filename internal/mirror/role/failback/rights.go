@@ -8,7 +8,6 @@ import (
 	"tidemark/internal/core/acl"
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
-	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/standby/revocation"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/mirrorconfig"
@@ -64,9 +63,9 @@ func (svc *Service) shortenStay(ctx context.Context, p *status.Preview) error {
 	})
 }
 
-// hasFailedBack reports whether an earlier failback has taken a partition. One that may go back can become writable again.
+// hasFailedBack reports whether an earlier failback has taken a partition. One that it has only fenced can become writable again.
 func hasFailedBack(rec *meta.PartitionRecord) bool {
-	return rec != nil && rec.IsMirror() && !core.MayGoBack(rec)
+	return rec != nil && rec.IsMirror() && rec.Mirror.State != meta.MirrorStarting
 }
 
 // handOverAccess hands over what the mirror's filters cover. onlyGrants leaves alone what lets nobody in.
