@@ -49,8 +49,7 @@ func (svc *Service) Amend(ctx context.Context, rec *meta.MirrorRecord) (*meta.Re
 	if err := g.gatherChanges(ctx, pending); err != nil {
 		return nil, err
 	}
-	stay := rec.CurrentStay()
-	if g.interruption != nil && len(stay.ACLs)+len(stay.Quotas)+len(stay.Users) > 0 { // nobody would see the plan's warning
+	if g.interruption != nil && g.carriesAccess() { // nobody would see the plan's warning
 		return nil, fmt.Errorf("cannot read Kafka's ACLs, quotas or users: %w", g.interruption)
 	}
 	result, err := g.planner(ctx)(g.withChoices(pending))
@@ -69,6 +68,13 @@ func (svc *Service) Amend(ctx context.Context, rec *meta.MirrorRecord) (*meta.Re
 	}
 	g.stamp(result)
 	return result.Return, nil
+}
+
+// carriesAccess reports whether the plan depends on Kafka's ACLs, quotas or users.
+func (g *gatherer) carriesAccess() bool {
+	stay := g.rec.CurrentStay()
+	carriesAll := slices.Contains(g.ret.Carry, meta.CarryACLs) || slices.Contains(g.ret.Carry, meta.CarryQuotas)
+	return carriesAll || len(stay.ACLs)+len(stay.Quotas)+len(stay.Users) > 0
 }
 
 // lacksBrokers reports whether a topic would get fewer replicas than before one of Kafka's brokers has stopped.

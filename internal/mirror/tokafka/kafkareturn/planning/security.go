@@ -63,6 +63,9 @@ func (g *gatherer) readSecurity(ctx context.Context) error {
 		for _, b := range slices.SortedFunc(maps.Keys(present), acl.Compare) {
 			list = append(list, returnplan.ACL{Binding: b, IsExcluded: !g.aclFilter.Copies(b)})
 		}
+		if source.CodeOf(err) == errcode.UnknownServerError { // an authorizer need not be able to list its rules
+			return nil, err
+		}
 		return list, g.noteInterruption(err)
 	})
 	if security.KafkaACLs.Failure == nil {
