@@ -592,7 +592,8 @@ func TestOnlyAFinalRejectionOfAnAmendmentHaltsTheReturn(t *testing.T) {
 				respondTo(p, kmsg.CreateTopics, func(r *kmsg.CreateTopicsRequest) kmsg.Response {
 					response := r.ResponseKind().(*kmsg.CreateTopicsResponse)
 					for _, topic := range r.Topics {
-						response.Topics = append(response.Topics, kmsg.CreateTopicsResponseTopic{Topic: topic.Topic, ErrorCode: rejection.Code})
+						rejected := kmsg.CreateTopicsResponseTopic{Topic: topic.Topic, ErrorCode: rejection.Code}
+						response.Topics = append(response.Topics, rejected)
 					}
 					return response
 				})
