@@ -237,7 +237,7 @@ func startKafkaAt(b *testing.B, at cluster.Place) string {
 }
 
 func startStandbyAt(b *testing.B, far cluster.Place, source, topics string) *node {
-	n := newNode(b, "standby", "--source", source, "--topics", topics)
+	n := newNode(b, "standby", "--source", source, "--topics", topics, "--set", acceptsOthers)
 	listen := slices.Index(n.Args, n.kafka)
 	n.kafka = net.JoinHostPort(far.Host, strconv.Itoa(ports.Free(b)))
 	n.Addr, n.Args[listen], n.Launch = n.kafka, n.kafka, far.Start
