@@ -49,7 +49,7 @@ func (svc *Service) Amend(ctx context.Context, rec *meta.MirrorRecord) (*meta.Re
 	if err := g.gatherChanges(ctx, pending); err != nil {
 		return nil, err
 	}
-	if g.interruption != nil && g.carriesAccess() { // nobody would see the plan's warning
+	if g.interruption != nil && carriesAccess(rec) { // nobody would see the plan's warning
 		return nil, fmt.Errorf("cannot read Kafka's ACLs, quotas or users: %w", g.interruption)
 	}
 	result, err := g.planner(ctx)(g.withChoices(pending))
@@ -71,9 +71,9 @@ func (svc *Service) Amend(ctx context.Context, rec *meta.MirrorRecord) (*meta.Re
 }
 
 // carriesAccess reports whether the plan depends on Kafka's ACLs, quotas or users.
-func (g *gatherer) carriesAccess() bool {
-	stay := g.rec.CurrentStay()
-	carriesAll := slices.Contains(g.ret.Carry, meta.CarryACLs) || slices.Contains(g.ret.Carry, meta.CarryQuotas)
+func carriesAccess(rec *meta.MirrorRecord) bool {
+	stay, carry := rec.CurrentStay(), rec.Return.Carry
+	carriesAll := slices.Contains(carry, meta.CarryACLs) || slices.Contains(carry, meta.CarryQuotas)
 	return carriesAll || len(stay.ACLs)+len(stay.Quotas)+len(stay.Users) > 0
 }
 
