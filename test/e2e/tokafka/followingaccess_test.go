@@ -233,15 +233,33 @@ func TestRightsThatChangeDuringTheCopyReachKafka(t *testing.T) {
 	})
 }
 
+func (p *pair) failListingUsers() {
+	respondTo(p, kmsg.DescribeUserSCRAMCredentials, func(r *kmsg.DescribeUserSCRAMCredentialsRequest) kmsg.Response {
+		response := r.ResponseKind().(*kmsg.DescribeUserSCRAMCredentialsResponse)
+		response.ErrorCode = kerr.UnknownServerError.Code
+		return response
+	})
+}
+
+func TestNoPlanLeavesOutChangedUsersThatItCannotCompare(t *testing.T) {
+	inBubble(t, secured, func(t *testing.T, p *pair) {
+		p.stayWithRights()
+		p.changeRights()
+		p.failListingUsers()
+		if plan, err := p.here.Mirrors().Returns().Preview(t.Context(), mirror, openToOthers); err == nil {
+			t.Errorf("the preview has the plan %q", plan.Plan)
+		}
+		p.endFaults()
+		p.startReturn(openToOthers)
+		p.wantRightsChanged()
+	})
+}
+
 func TestAnAmendmentWaitsUntilItCanReadKafkasUsers(t *testing.T) {
 	inBubble(t, secured, func(t *testing.T, p *pair) {
 		p.stayWithRights()
 		p.copyOnly(openToOthers)
-		respondTo(p, kmsg.DescribeUserSCRAMCredentials, func(r *kmsg.DescribeUserSCRAMCredentialsRequest) kmsg.Response {
-			response := r.ResponseKind().(*kmsg.DescribeUserSCRAMCredentialsResponse)
-			response.ErrorCode = kerr.UnknownServerError.Code
-			return response
-		})
+		p.failListingUsers()
 		p.changeRights()
 		time.Sleep(time.Minute) // in virtual time
 		p.endFaults()

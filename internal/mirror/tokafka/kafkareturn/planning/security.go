@@ -83,6 +83,10 @@ func (g *gatherer) readSecurity(ctx context.Context) error {
 		always := func(meta.ScramID) bool { return true }
 		changes.Users = g.changedUsers(always, always)
 	}
+	carriesUsers := len(g.rec.CurrentStay().Users) > 0 && !g.request.NoCarry
+	if carriesUsers && security.Users.Unread && g.interruption != nil { // the plan would leave revoked users at Kafka
+		return fmt.Errorf("cannot compare the changed users with Kafka's; repeat the command, or add --no-carry: %w", g.interruption)
+	}
 	return ctx.Err()
 }
 
