@@ -68,7 +68,6 @@ func (f *filter) fetch(ctx context.Context, req *wire.Request, v *view) (*wire.R
 		return resp, err
 	}
 	return rewrite(req, resp, func(msg kmsg.Response) {
-		v.hideEpochs(c, msg)
 		for _, t := range msg.(*kmsg.FetchResponse).Topics {
 			h, name := v.topic(t.Topic, t.TopicID)
 			for i := 0; h != nil && i < len(t.Partitions); i++ {

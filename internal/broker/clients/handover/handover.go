@@ -151,6 +151,16 @@ func (f *filter) Handle(ctx context.Context, req *wire.Request) (*wire.Response,
 	if v := f.concerning(req); v != nil && isHeartbeatOrJoin(req.Key) {
 		return f.member(ctx, req, v)
 	}
+	resp, err := f.serve(ctx, req)
+	// The view is taken afterwards, because the handover or its fence may have begun while the request was waiting.
+	if v := f.watching(req); v != nil && resp != nil && hasEpochs(req.Key) {
+		return rewrite(req, resp, func(msg kmsg.Response) { v.hideEpochs(clients.Of(req), msg) })
+	}
+	return resp, err
+}
+
+// serve returns a response that may still show leader epochs.
+func (f *filter) serve(ctx context.Context, req *wire.Request) (*wire.Response, error) {
 	if v := f.watching(req); v != nil {
 		switch req.Key {
 		case wire.KeyFetch:
@@ -165,12 +175,7 @@ func (f *filter) Handle(ctx context.Context, req *wire.Request) (*wire.Response,
 			}
 		}
 	}
-	resp, err := f.Server.Handle(ctx, req)
-	// A request that was waiting when the handover began must not reveal an epoch either.
-	if v := f.watching(req); v != nil && resp != nil && hasEpochs(req.Key) {
-		return rewrite(req, resp, func(msg kmsg.Response) { v.hideEpochs(clients.Of(req), msg) })
-	}
-	return resp, err
+	return f.Server.Handle(ctx, req)
 }
 
 // concerning returns the handovers in progress if an application has sent the request.

@@ -35,6 +35,8 @@ type node struct {
 	kafkaID  types.TopicID
 	// raisesEpochs is that of the plan for t, and isPlain is set if its log has no markers.
 	raisesEpochs, isPlain bool
+	// hidesOther adds the topic "other" to the plan, with epochs that cannot be raised.
+	hidesOther bool
 	// during runs while a request is being handled.
 	during func()
 }
@@ -61,6 +63,9 @@ func (n *node) store(ret meta.Return, shifts ...meta.OffsetShift) {
 	ret.ID, ret.HandoverAt, ret.Topics = "r", 1, []meta.ReturnTopic{{Name: "t", ID: mirrortest.TopicID, Partitions: []meta.ReturnPartition{{Map: shifts}}}}
 	ret.Topics[0].KafkaID = n.kafkaID
 	ret.Topics[0].RaisesEpochs = n.raisesEpochs
+	if n.hidesOther {
+		ret.Topics = slices.Insert(ret.Topics, 0, meta.ReturnTopic{Name: "other", Partitions: []meta.ReturnPartition{{}}})
+	}
 	rec := meta.MirrorRecord{Name: "m", Want: meta.WantRunning, StartID: "s", Bootstrap: []string{"h:1"}, Return: &ret}
 	if _, err := n.metadata.Apply(meta.Plan{Why: "test", Then: []meta.Op{meta.Put(n.Image().Keys().Mirror("m"), rec.Encode())}}); err != nil {
 		n.t.Fatal(err)
@@ -263,6 +268,17 @@ func TestRaisedEpochsAreShownUntilTheFence(t *testing.T) {
 		if got := shown(producer); got != noEpoch || producer.retired > 0 {
 			t.Errorf("%s gets epoch %d from a former primary, and %d disconnections", software, got, producer.retired)
 		}
+	}
+}
+
+func TestAFetchThatWaitsUntilTheFenceShowsNoEpoch(t *testing.T) {
+	for _, hidesOther := range []bool{false, true} {
+		n := newNode(t)
+		n.raisesEpochs, n.hidesOther = true, hidesOther
+		consumer := n.connect("apache-kafka-java")
+		n.store(meta.Return{Phase: meta.ReturnVerifying})
+		n.during = func() { n.store(meta.Return{Phase: meta.ReturnDraining}) }
+		consumer.fetch(9, epoch, wire.None, -1)
 	}
 }
 

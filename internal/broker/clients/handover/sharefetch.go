@@ -43,7 +43,6 @@ func (f *filter) shareFetch(ctx context.Context, req *wire.Request, v *view) (*w
 		return nil, err
 	}
 	return rewrite(req, resp, func(msg kmsg.Response) {
-		v.hideEpochs(c, msg)
 		if out := msg.(*kmsg.ShareFetchResponse); out.ErrorCode == 0 {
 			v.rejectShared(out, rejected)
 		}
