@@ -34,11 +34,15 @@ func listed[T any](first, second source.Writer, read func(source.Writer) ([]T, e
 
 // noteInterruption returns the error of a read that a preview can do without, and keeps it if a repeat might succeed.
 func (g *gatherer) noteInterruption(err error) error {
-	isFinal := kafkaadmin.IsRefusal(err) || errors.Is(err, source.ErrTooOld) || source.CodeOf(err) == errcode.SecurityDisabled
-	if err != nil && !isFinal {
+	if isInterruption(err) {
 		g.interruption = err
 	}
 	return err
+}
+
+func isInterruption(err error) bool {
+	isFinal := kafkaadmin.IsRefusal(err) || errors.Is(err, source.ErrTooOld) || source.CodeOf(err) == errcode.SecurityDisabled
+	return err != nil && !isFinal
 }
 
 // readSecurity reads the ACLs, quotas and users of both clusters.
@@ -75,8 +79,12 @@ func (g *gatherer) readSecurity(ctx context.Context) error {
 		_ = g.noteInterruption(err)
 	}
 	g.readQuotas(ctx)
+	var usersInterruption error
 	security.Users = listed(g.mirror, g.kafka, func(kafka source.Writer) ([]status.Difference, error) {
 		differences, err := g.compareUsers(ctx, kafka)
+		if isInterruption(err) {
+			usersInterruption = err
+		}
 		return differences, g.noteInterruption(err)
 	})
 	if security.Users.Unread && security.Users.Failure.Is(errcode.ClusterAuthorizationFailed) { // they all count as different
@@ -84,8 +92,8 @@ func (g *gatherer) readSecurity(ctx context.Context) error {
 		changes.Users = g.changedUsers(always, always)
 	}
 	carriesUsers := len(g.rec.CurrentStay().Users) > 0 && !g.request.NoCarry
-	if carriesUsers && security.Users.Unread && g.interruption != nil { // the plan would leave revoked users at Kafka
-		return fmt.Errorf("cannot compare the changed users with Kafka's; repeat the command, or add --no-carry: %w", g.interruption)
+	if carriesUsers && security.Users.Unread && usersInterruption != nil { // the plan would leave revoked users at Kafka
+		return fmt.Errorf("cannot compare the changed users with Kafka's; repeat the command, or add --no-carry: %w", usersInterruption)
 	}
 	return ctx.Err()
 }
