@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 
+	"tidemark/internal/core/standby/returnspeed"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/peer"
 	"tidemark/internal/mirror/status"
@@ -39,9 +40,13 @@ type part struct {
 	position, end types.Offset
 	// copied counts the bytes since the first sample.
 	left, copied    int64
+	unverified      int64
 	gaps            int64
 	hasTransactions bool
 }
+
+// isMarked reports whether its offsets take transactions or fillers at Kafka. Otherwise only the link limits its copy.
+func (p part) isMarked() bool { return p.hasTransactions || p.gaps > 0 }
 
 // Measure asks the leaders about the partitions that are not known to be complete.
 func (m *Meter) Measure(ctx context.Context, peers *peer.Router, mirror string, now func() types.Millis, positions []Position) {
@@ -55,7 +60,7 @@ func (m *Meter) Measure(ctx context.Context, peers *peer.Router, mirror string, 
 		if isKnown {
 			p.Before = old.position
 		}
-		isComplete := isKnown && old.left == 0 && p.Copied == old.position && p.End <= p.Copied
+		isComplete := isKnown && old.left+old.unverified == 0 && p.Copied == old.position && p.End <= p.Copied
 		if !isComplete {
 			asked = append(asked, p)
 		}
@@ -87,7 +92,7 @@ func (m *Meter) record(now types.Millis, all, asked []Position, sizes []Size) {
 		if s, isFound := found[p.TopicPartition]; isFound {
 			next.parts[p.TopicPartition] = part{
 				position: p.Copied, end: s.End, left: s.Left, copied: next.parts[p.TopicPartition].copied + s.Advance,
-				gaps: p.Gaps, hasTransactions: s.HasTransactions,
+				unverified: s.Unverified, gaps: p.Gaps, hasTransactions: s.HasTransactions,
 			}
 		}
 	}
@@ -115,6 +120,8 @@ type Reading struct {
 	Outrun []string
 	// Marked are those of them whose offsets take transactions or fillers at Kafka.
 	Marked []string
+	// NeedsBandwidth is set if a faster link could help with some of them.
+	NeedsBandwidth bool
 }
 
 // Read returns nil unless all partitions have been measured lately.
@@ -128,6 +135,7 @@ func (m *Meter) Read(now types.Millis) *Reading {
 	period := after.at - before.at
 	r := &Reading{}
 	var all, slowest trend
+	var readBack trend // of the partitions that only the link limits
 	outrun := map[string]bool{}
 	for name, p := range after.parts {
 		r.Bytes += p.left
@@ -138,6 +146,10 @@ func (m *Meter) Read(now types.Millis) *Reading {
 		}
 		own := trend{left: p.left, copied: p.copied - old.copied, shrunk: old.left - p.left}
 		r.BytesPerSecond += own.copied * 1000 / max(int64(period), 1)
+		if !p.isMarked() { // the verification advances in large steps, and is at least as fast as the copy
+			readBack.left += p.unverified
+			readBack.shrunk += own.copied + max(0, old.unverified-p.unverified)
+		}
 		if p.position >= old.end { // it has caught up, and what it has left is in flight
 			all.shrunk += max(0, own.shrunk)
 			continue
@@ -149,7 +161,9 @@ func (m *Meter) Read(now types.Millis) *Reading {
 		// One that waits for its turn, or for Kafka, is not outrun. Nor is one whose count of gaps rises: compaction is
 		// suspended, so its newer records have none and are copied faster.
 		if period >= trendMs && own.copied > 0 && own.shrunk < 0 && p.gaps == old.gaps {
-			outrun[name.Topic] = outrun[name.Topic] || p.hasTransactions || p.gaps > 0
+			outrun[name.Topic] = outrun[name.Topic] || p.isMarked()
+			writtenPerSecond := (own.copied - own.shrunk) * 1000 / int64(period)
+			r.NeedsBandwidth = r.NeedsBandwidth || !p.isMarked() || writtenPerSecond > returnspeed.LeastWindow
 		}
 	}
 	r.Outrun = slices.Sorted(maps.Keys(outrun))
@@ -157,7 +171,7 @@ func (m *Meter) Read(now types.Millis) *Reading {
 	r.LeftMs = status.UnknownMs
 	isShrinking := all.shrunk > 0 && period >= shortestMs
 	if len(outrun) == 0 && (all.left == 0 || isShrinking) {
-		r.LeftMs = types.Millis(float64(period) * max(all.periods(), slowest.periods()))
+		r.LeftMs = types.Millis(float64(period) * (max(all.periods(), slowest.periods()) + readBack.periods()))
 	}
 	r.Statement = r.Describe()
 	return r

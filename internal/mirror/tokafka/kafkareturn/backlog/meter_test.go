@@ -14,7 +14,7 @@ const recordBytes = 1000
 type flow struct {
 	topic                    string
 	backlog, copied, written types.Offset
-	from                     types.Offset
+	from, unverified         types.Offset
 	hasGaps, hasTransactions bool
 }
 
@@ -32,7 +32,7 @@ func read(seconds types.Offset, flows ...flow) *Reading {
 			advance := p.Copied - m.latest.parts[name].position
 			positions = append(positions, p)
 			sizes = append(sizes, Size{TopicPartition: name, Left: int64(end-p.Copied) * recordBytes, End: end,
-				Advance: int64(advance) * recordBytes, HasTransactions: f.hasTransactions})
+				Advance: int64(advance) * recordBytes, Unverified: int64(f.unverified) * recordBytes, HasTransactions: f.hasTransactions})
 		}
 		m.record(types.Millis(second+1)*1000, positions, positions, sizes)
 	}
@@ -56,6 +56,18 @@ func TestOnlyACopyThatLosesGroundIsOutrun(t *testing.T) {
 	}
 }
 
+func TestBandwidthIsNoRemedyForSmallTransactions(t *testing.T) {
+	for f, want := range map[flow]bool{
+		{backlog: 3600, copied: 5, written: 10}:                              true,
+		{backlog: 3600, copied: 5, written: 10, hasTransactions: true}:       false,
+		{backlog: 90_000, copied: 500, written: 1000, hasTransactions: true}: true,
+	} {
+		if r := read(45, f); len(r.Outrun) != 1 || r.NeedsBandwidth != want {
+			t.Errorf("%+v: got %+v", f, r)
+		}
+	}
+}
+
 func TestTheTimeLeft(t *testing.T) {
 	for name, c := range map[string]struct {
 		flows []flow
@@ -71,6 +83,10 @@ func TestTheTimeLeft(t *testing.T) {
 		"the time before the copy does not count": {[]flow{{topic: "a", backlog: 950, copied: 10, from: 5}}, 90_000},
 		"a partition that follows does not count": {
 			[]flow{{topic: "a", backlog: 1000, copied: 10}, {topic: "b", backlog: 500, copied: 500, written: 500}}, 90_000,
+		},
+		"what is in flight or has to be read back counts": {[]flow{{topic: "a", backlog: 100, copied: 10, unverified: 900}}, 90_000},
+		"small transactions are read back at once": {
+			[]flow{{topic: "a", backlog: 1000, copied: 10, unverified: 100, hasTransactions: true}}, 90_000,
 		},
 		"nothing is left":   {[]flow{{topic: "a", backlog: 10, copied: 10}}, 0},
 		"nothing is copied": {[]flow{{topic: "a", backlog: 1000}}, status.UnknownMs},

@@ -17,8 +17,8 @@ var opSizes = peer.Operation[[]Position, []Size]{Name: "return-backlog", Timeout
 type Position struct {
 	types.TopicPartition
 	ID types.TopicID
-	// Copied is a local offset, and Before is the one that was measured last.
-	Copied, Before types.Offset
+	// Copied and Verified are local offsets, and Before is the value of Copied that was measured last.
+	Copied, Verified, Before types.Offset
 	// End is where the log ended when the copy last looked, or 0.
 	End types.Offset `json:"-"`
 	// Gaps counts the gaps that the copy has filled.
@@ -28,10 +28,10 @@ type Position struct {
 // Size is what its leader has found for a Position.
 type Size struct {
 	types.TopicPartition
-	// Left has the bytes from Copied to End, and Advance those between Before and Copied.
-	Left, Advance   int64
-	End             types.Offset
-	HasTransactions bool `json:",omitempty"`
+	// Left has the bytes from Copied to End, Advance those between Before and Copied, and Unverified those from Verified to Copied.
+	Left, Advance, Unverified int64
+	End                       types.Offset
+	HasTransactions           bool `json:",omitempty"`
 }
 
 // Register lets this node report the sizes of the logs that it leads.
@@ -60,9 +60,13 @@ func sizeHere(env *host.Env, p Position) (Size, bool) {
 	view := l.View()
 	left, leftErr := l.SizeFrom(max(p.Copied, view.LogStart))
 	before, beforeErr := l.SizeFrom(max(p.Before, view.LogStart))
+	toVerify, verifyErr := l.SizeFrom(max(p.Verified, view.LogStart))
 	size := Size{TopicPartition: p.TopicPartition, Left: left, End: view.LogEnd, HasTransactions: l.HasTransactionalProducer()}
 	if p.Copied > p.Before {
 		size.Advance = max(0, before-left)
 	}
-	return size, errors.Join(leftErr, beforeErr) == nil
+	if p.Copied > p.Verified {
+		size.Unverified = max(0, toVerify-left)
+	}
+	return size, errors.Join(leftErr, beforeErr, verifyErr) == nil
 }

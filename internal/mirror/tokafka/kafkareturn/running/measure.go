@@ -39,6 +39,7 @@ func (p *Progress) positions(ret *meta.Return) (positions []backlog.Position) {
 			at.Topic, at.Partition = t.Name, int32(n)
 			r := p.results[at.TopicPartition]
 			at.Copied, at.End, at.Gaps = max(r.Copied, plan.Verified, plan.Begin)-shift, r.End-shift, r.BacklogGaps
+			at.Verified = max(r.Verified, plan.Verified, plan.Begin) - shift
 			positions = append(positions, at)
 		}
 	}
@@ -57,7 +58,11 @@ func (p *Progress) behind(ret *meta.Return, r *backlog.Reading) string {
 	if len(r.Outrun) > 0 {
 		text += " " + phrase.Names(r.Outrun)
 	}
-	text += "; raise Kafka's socket buffers or quotas, or pause the applications"
+	if r.NeedsBandwidth || len(r.Outrun) == 0 {
+		text += "; raise Kafka's socket buffers or quotas, or pause the applications"
+	} else {
+		text += "; pause the applications, or let them commit less often"
+	}
 	var curable []string
 	for _, name := range r.Marked {
 		if t := ret.Topic(name); t != nil && !t.Renumber {
