@@ -43,13 +43,7 @@ func (d *returnDriver) cutOver(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := running.CommitOffsets(ctx, d.Kafka, offsets); err != nil {
-		return err
-	}
-	if err := kafkaaccess.SetQuotas(ctx, d.Kafka, d.Ret.Quotas); err != nil { // any earlier, they could throttle the copy
-		return err
-	}
-	released, err := d.way.Release(ctx)
+	released, err := d.release(ctx, offsets)
 	if err != nil {
 		return err
 	}
@@ -96,6 +90,19 @@ func (d *returnDriver) drain(ctx context.Context) (tasks.GroupSet, error) {
 	}
 	groups.AddKafkas(atKafka)
 	return groups, groups.Idle()
+}
+
+// release gives Kafka the groups' offsets and the quotas while the way proves that it has all records.
+func (d *returnDriver) release(ctx context.Context, offsets []meta.RestoredOffset) (running.Advance, error) {
+	var writing errgroup.Group
+	writing.Go(func() error {
+		if err := running.CommitOffsets(ctx, d.Kafka, offsets); err != nil {
+			return err
+		}
+		return kafkaaccess.SetQuotas(ctx, d.Kafka, d.Ret.Quotas) // before the drain, they could throttle the copy
+	})
+	released, err := d.way.Release(ctx)
+	return released, cmp.Or(writing.Wait(), err)
 }
 
 // endTransactions aborts the open transactions on the fenced partitions, and fails until all are complete.

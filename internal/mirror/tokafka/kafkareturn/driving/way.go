@@ -27,7 +27,7 @@ type Way interface {
 	// Translate turns the offsets that the plan expects at Kafka into those that the copy has there.
 	Translate(ctx context.Context, offsets []meta.RestoredOffset) ([]meta.RestoredOffset, error)
 	// Release proves that Kafka has all records, and lets it lead. It returns a change, and is the last step before Kafka
-	// becomes the primary.
+	// becomes the primary. The groups' offsets are committed meanwhile.
 	Release(ctx context.Context) (running.Advance, error)
 	// Tidy does at Kafka what can wait until the clients have moved. It returns a change, or nil if nothing is left. With a
 	// limit, the clients are still waiting, and it leaves for later what would take longer or fails.
