@@ -30,6 +30,7 @@ const (
 	streams       = "streams"
 	orders        = "orders"       // Streams with a repartition, a window and a join
 	ordersGroup   = "orders-group" // the same with group.protocol=streams
+	batching      = "batching"     // an idempotent Java producer with large batches
 	tallier       = "tally"        // Streams with an output topic that others write too
 	share         = "share"
 )

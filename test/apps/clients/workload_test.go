@@ -3,6 +3,7 @@
 package clients
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -25,14 +26,15 @@ const talliesTopic = "tallies"
 
 // stream is the shape of a Load in drivers/java.
 type stream struct {
-	topic                                     string
+	topic, producer                           string
 	partitions, keys, perSecond, paddingBytes int
 	settings                                  map[string]*string
 }
 
 var (
-	// bulkStream has 1.6 MB/s for each partition.
-	bulkStream   = stream{topic: "bulk", partitions: 2, perSecond: 3200, paddingBytes: 990}
+	// bulkStream has 1.6 MB/s for each partition. With default batches, that takes a broker that responds within 10 ms, which
+	// none does that shares a busy machine with all the others.
+	bulkStream   = stream{topic: "bulk", producer: batching, partitions: 2, perSecond: 3200, paddingBytes: 990}
 	updateStream = stream{topic: "updates", partitions: 1, keys: 1000, perSecond: 500, paddingBytes: 90, settings: map[string]*string{
 		"cleanup.policy": new("compact"), "segment.ms": new("10000"), "min.cleanable.dirty.ratio": new("0.1"),
 	}}
@@ -64,7 +66,7 @@ func startWorkload(t *testing.T, d *driver, at site.Endpoints) *workload {
 	}
 	awaitGroups(t, at, groups...)
 	for _, s := range []stream{bulkStream, updateStream, wordStream} {
-		a := newApp(d, java44, idempotent, "-"+s.topic)
+		a := newApp(d, java44, cmp.Or(s.producer, idempotent), "-"+s.topic)
 		a.topic = s.topic
 		a.open(t.Context())
 		a.call(t.Context(), "load", s.partitions, s.keys, s.perSecond, s.paddingBytes)

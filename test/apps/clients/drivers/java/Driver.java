@@ -84,6 +84,11 @@ public final class Driver {
                 props.put("enable.idempotence", "true"); // the default since 3.0
                 producer = new KafkaProducer<>(props, new StringSerializer(), new StringSerializer());
             }
+            case "batching" -> {
+                props.put("batch.size", "262144");
+                props.put("linger.ms", "50");
+                open("idempotent", topic, id);
+            }
             case "transactional" -> {
                 props.put("transactional.id", id);
                 producer = new KafkaProducer<>(props, new StringSerializer(), new StringSerializer());
