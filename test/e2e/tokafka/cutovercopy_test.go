@@ -40,15 +40,20 @@ func (p *pair) stayWithEveryMode() {
 	p.here.transact("renumbered", "a")(true)
 	p.here.produce("renumbered", "c", "d")
 	p.here.commit("readers", "renumbered", 3)
+	p.here.setShareStart("workers", 3, everyTopic...)
+}
+
+// setShareStart sets a share group's start offset on partition 0 of some topics.
+func (b *node) setShareStart(group string, offset int64, topics ...string) {
 	request := kmsg.NewPtrAlterShareGroupOffsetsRequest()
-	request.GroupID = "workers"
-	for _, topic := range everyTopic {
+	request.GroupID = group
+	for _, topic := range topics {
 		request.Topics = append(request.Topics, kmsg.AlterShareGroupOffsetsRequestTopic{
-			Topic: topic, Partitions: []kmsg.AlterShareGroupOffsetsRequestTopicPartition{{StartOffset: 3}},
+			Topic: topic, Partitions: []kmsg.AlterShareGroupOffsetsRequestTopicPartition{{StartOffset: offset}},
 		})
 	}
-	_, err := request.RequestWith(p.t.Context(), p.here.client)
-	check(p.t, err)
+	_, err := request.RequestWith(b.t.Context(), b.client)
+	check(b.t, err)
 }
 
 // shareStart returns a share group's start offset on partition 0, or -1.

@@ -151,8 +151,14 @@ func (p *replicated) write(values ...string) consumerPosition {
 // wantContinues requires that the consumer accepts Kafka's leader, even if it has seen the fence, and sees no truncation.
 func (p *replicated) wantContinues(c consumerPosition) {
 	p.t.Helper()
+	p.wantContinuesFrom(c, c.epoch+2)
+}
+
+// wantContinuesFrom is for a consumer that accepts a leader from some epoch on.
+func (p *replicated) wantContinuesFrom(c consumerPosition, accepted types.LeaderEpoch) {
+	p.t.Helper()
 	epoch := p.kafka.partitionOf("orders").LeaderEpoch
-	if got := p.kafka.epochEnd(epoch, c.epoch); epoch <= c.epoch+1 || got.EndOffset < c.offset {
+	if got := p.kafka.epochEnd(epoch, c.epoch); epoch < accepted || got.EndOffset < c.offset {
 		p.t.Errorf("Kafka is in epoch %d, and responds to a consumer at %+v with %+v", epoch, c, got)
 	}
 }

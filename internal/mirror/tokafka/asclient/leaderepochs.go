@@ -9,23 +9,20 @@ import (
 	"slices"
 	"time"
 
-	"tidemark/internal/base/clock"
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
-	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/tokafka/elections"
 	"tidemark/internal/mirror/tokafka/kafkareturn/running"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
-	"tidemark/internal/protocol/source"
 )
 
-// Clients ignore a leader whose epoch is lower than an epoch that they know, so Kafka's epochs must exceed this cluster's. A
+// Clients ignore a leader whose epoch is lower than an epoch that they know, so Kafka's epochs must reach this cluster's. A
 // consumer sees a truncation if a record that it has read gets a higher epoch at Kafka, so the elections must follow the copy.
-// They make the epochs equal before the fence, which clients accept. The rest follows once the clients have left, so the
+// They make the epochs equal before the fence, which the clients of a handover accept unless they are share consumers. So the
 // pause needs none.
 
 // electionTime is how long elections may interrupt the copy, whose open transactions could otherwise time out.
@@ -260,90 +257,6 @@ func (d *Return) finishEpochs(ctx context.Context) (running.Change, error) {
 			return nil, nil
 		}
 	}
-}
-
-// tidyMs is how long Tidy is retried after its first failure. The standby does not mirror Kafka meanwhile.
-const tidyMs = types.Millis(60_000)
-
-// arrivalMs lets the clients that have been moved write their backlogs. An election before that would prolong their pause.
-const arrivalMs = types.Millis(5000)
-
-type tidyFailure struct{ at types.Millis }
-
-type tidyAttempt struct{ isMade bool }
-
-// patientElections awaits the response to a change of leaders beyond its caller's deadline. The next step would have to wait
-// longer for a write whose outcome is unknown.
-type patientElections struct {
-	elections.Kafka
-	ctx context.Context
-}
-
-func (k patientElections) ChangeLeaders(
-	_ context.Context, controller types.BrokerID, changes []source.LeaderChange,
-) (map[types.TopicPartition]error, error) {
-	return k.Kafka.ChangeLeaders(k.ctx, controller, changes)
-}
-
-// takeTurnInPause allows one attempt while clients wait, if this node has measured that its elections fit a limit.
-func (d *Return) takeTurnInPause(partitions int, limit time.Duration) bool {
-	attempt := running.Remember[tidyAttempt](d.Progress)
-	estimate := d.Elector().Estimate(slices.Repeat([]types.LeaderEpoch{writeback.CutoverElections}, partitions))
-	isAllowed := !attempt.isMade && estimate > 0 && estimate <= limit
-	attempt.isMade = true
-	return isAllowed
-}
-
-// Tidy raises Kafka's leader epochs above those of the fence, for the clients that accept another leader only with a higher epoch,
-// and restores the assignments. Kafka is the primary, so it waits for no replica. Like any election, these can lose a write
-// with acks=1, so they precede the clients' move if they fit the limit.
-func (d *Return) Tidy(ctx context.Context, limit time.Duration) (running.Change, error) {
-	goals := d.ElectionGoals(func(p tasks.Part) types.LeaderEpoch { return d.epochBeforeFence(p) + writeback.CutoverElections })
-	goals = slices.DeleteFunc(goals, func(g elections.Goal) bool { return g.Order == nil })
-	if len(goals) == 0 || limit > 0 && !d.takeTurnInPause(len(goals), limit) {
-		return nil, nil
-	}
-	if limit == 0 && d.Ret.HandoverAt > 0 {
-		host.Sleep(ctx, mirrorconfig.Duration(max(0, d.Ret.OpenedAt+arrivalMs-d.Env.Node.Now())))
-	}
-	kafka := patientElections{Kafka: d.Kafka, ctx: ctx}
-	if limit > 0 { // the estimate can be wrong
-		var cancel context.CancelFunc
-		ctx, cancel = clock.WithTimeout(ctx, 2*limit)
-		defer cancel()
-	}
-	var notes, unraised []string
-	o, err := d.finishStored(ctx, kafka, slices.Clone(goals))
-	for _, g := range goals {
-		if o.Epochs[g.TopicPartition] < g.Epoch {
-			unraised = append(unraised, g.Topic)
-		}
-	}
-	if limit > 0 && (err != nil || len(unraised) > 0) {
-		return nil, nil
-	}
-	if _, err = FindUnraisable(goals, o, err); err == nil {
-		_, notes, err = d.RestoreOrders(ctx) // of the partitions that could not reach their goals
-	}
-	if err != nil && limit > 0 {
-		return nil, nil
-	}
-	if err != nil {
-		since := running.Remember[tidyFailure](d.Progress)
-		since.at = cmp.Or(since.at, d.Env.Node.Now())
-		if ctx.Err() != nil || d.Env.Node.Now()-since.at < tidyMs {
-			return nil, err
-		}
-		notes = describeUnordered(err, d.Ret)
-	}
-	if len(unraised) > 0 {
-		notes = append(notes, "Kafka's leader epochs could not be raised above this cluster's in "+phrase.Names(slices.Compact(unraised))+
-			". Restart the share consumers of these topics, and any other client that stands still.")
-	}
-	return func(r *meta.Return) {
-		ForgetOrders(r)
-		r.Notes = append(r.Notes, notes...)
-	}, nil
 }
 
 // epochBeforeFence returns the highest local leader epoch that a client of the handover can know, which hides the fence's.
