@@ -45,6 +45,7 @@ func TestStay(t *testing.T) {
 		s.stay(length)
 		s.returnWhileAllChanges(s.operate("return"))
 		s.judge(false)
+		s.awaitStandby()
 	})
 	t.Run("Crash", func(t *testing.T) {
 		s := startStay(t)
@@ -57,6 +58,8 @@ func TestStay(t *testing.T) {
 		})
 		s.reviewWords()
 		s.judge(true)
+		s.waiveRest()
+		s.awaitStandby()
 	})
 }
 
@@ -247,6 +250,18 @@ func (s *stay) judge(hadTail bool) {
 	s.workload.judge(s.kafka.Endpoints, hadTail)
 	s.team.judge(s.kafka.Direct())
 	s.note("the results have been judged")
+}
+
+// waiveRest ends the review. The applications have written their exactly-once output again, as judge has shown.
+func (s *stay) waiveRest() {
+	st, err := s.returnStatus()
+	must.NoError(s.t, err)
+	if st.Review != nil {
+		s.t.Log(s.standby.Nodes[0].Run(append(strings.Fields(st.Review.Waive)[1:], "--yes")...))
+	}
+}
+
+func (s *stay) awaitStandby() {
 	s.standby.Mirror("wait", "--timeout", "30m")
 	s.awaitCheck()
 }
