@@ -148,10 +148,14 @@ func (p *replicated) write(values ...string) consumerPosition {
 	return consumerPosition{p.here.partitionOf("orders").LeaderEpoch, end}
 }
 
-// wantContinues requires that the consumer accepts Kafka's leader, even if it has seen the fence, and sees no truncation.
+// wantContinues requires that the consumer accepts Kafka's leader, and sees no truncation. Without a handover it has seen the fence.
 func (p *replicated) wantContinues(c consumerPosition) {
 	p.t.Helper()
-	p.wantContinuesFrom(c, c.epoch+2)
+	accepted := c.epoch + 2
+	if p.operation().HandoverAt > 0 {
+		accepted = c.epoch
+	}
+	p.wantContinuesFrom(c, accepted)
 }
 
 // wantContinuesFrom is for a consumer that accepts a leader from some epoch on.

@@ -52,6 +52,7 @@ func TestThePauseDoesNotGrowWithThePartitions(t *testing.T) {
 				}
 				check(t, p.here.client.ProduceSync(t.Context(), records...).FirstErr())
 				consumer := p.write("1")
+				p.here.setShareStart("workers", 1, "orders", "many") // which needs elections after the fence
 				var mu sync.Mutex
 				inPause := map[string]int{}
 				p.intercept(func(key kmsg.Key, decode func() (kmsg.Request, error)) relay.Treatment {
@@ -75,14 +76,14 @@ func TestThePauseDoesNotGrowWithThePartitions(t *testing.T) {
 				if partitions > 1 && (hasElections || pause > 15*roundTrip) {
 					t.Error("the pause has work that could precede or follow it")
 				}
-				p.wantContinuesFrom(consumer, consumer.epoch)
+				p.wantContinuesFrom(consumer, consumer.epoch+2)
 				p.wantOrder(p.order)
 			})
 		})
 	}
 }
 
-func TestElectionsFollowTheMoveOnlyForClientsThatNeedThem(t *testing.T) {
+func TestElectionsFollowTheFenceOnlyForClientsThatNeedThem(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		hasHandover, hasShareGroup bool
@@ -121,9 +122,9 @@ func TestElectionsFollowTheMoveOnlyForClientsThatNeedThem(t *testing.T) {
 					t.Errorf("after the fence, there were elections in %q, want %q", got, c.want)
 				}
 				if len(c.want) > 0 {
-					p.wantContinues(consumer)
+					p.wantContinuesFrom(consumer, consumer.epoch+2)
 				}
-				p.wantContinuesFrom(consumer, consumer.epoch)
+				p.wantContinues(consumer)
 				p.wantOrder(p.order)
 			})
 		})

@@ -25,6 +25,10 @@ const tidyMs = types.Millis(60_000)
 // arrivalMs lets the clients that have been moved write their backlogs. An election before that would prolong their pause.
 const arrivalMs = types.Millis(5000)
 
+// mostInPause limits the partitions whose elections clients wait for. The estimate knows only the controller's speed, and the
+// brokers take much longer to apply thousands of elections.
+const mostInPause = 200
+
 type tidyFailure struct{ at types.Millis }
 
 type tidyAttempt struct{ isMade bool }
@@ -47,22 +51,24 @@ func (d *Return) takeTurnInPause(partitions int, limit time.Duration) bool {
 	attempt := running.Remember[tidyAttempt](d.Progress)
 	thereAndBack := 2 * d.Elector().Step()
 	estimate := d.Elector().Estimate(slices.Repeat([]types.LeaderEpoch{thereAndBack}, partitions))
-	isAllowed := !attempt.isMade && estimate > 0 && estimate <= limit
+	isAllowed := !attempt.isMade && partitions <= mostInPause && estimate > 0 && estimate <= limit
 	attempt.isMade = true
 	return isAllowed
 }
 
 // Tidy raises Kafka's leader epochs above those of the fence, for the clients that accept another leader only with a higher epoch,
 // and restores the assignments. Kafka is the primary, so it waits for no replica. Like any election, these can lose a write
-// with acks=1, so they precede the clients' move if they fit the limit, and follow it only where they are needed.
+// with acks=1, so they precede the clients' move if they fit the limit.
 func (d *Return) Tidy(ctx context.Context, limit time.Duration) (running.Change, error) {
 	goals := d.ElectionGoals(func(p tasks.Part) types.LeaderEpoch { return d.epochBeforeFence(p) + writeback.CutoverElections })
 	goals = slices.DeleteFunc(goals, func(g elections.Goal) bool { return g.Order == nil })
 	if len(goals) == 0 || limit > 0 && !d.takeTurnInPause(len(goals), limit) {
 		return nil, nil
 	}
-	if limit == 0 && d.Ret.HandoverAt > 0 {
+	if d.Ret.HandoverAt > 0 {
 		d.spareMovedClients(ctx, goals)
+	}
+	if limit == 0 && d.Ret.HandoverAt > 0 {
 		host.Sleep(ctx, mirrorconfig.Duration(max(0, d.Ret.OpenedAt+arrivalMs-d.Env.Node.Now())))
 	}
 	kafka := patientElections{Kafka: d.Kafka, ctx: ctx}
