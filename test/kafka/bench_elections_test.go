@@ -59,7 +59,7 @@ func BenchmarkElections(b *testing.B) {
 	measure("s-before-fence", func() (elections.Outcome, error) {
 		return elector.Approach(b.Context(), writer, goals(mirror.DefaultPromotionStep), time.Hour)
 	})
-	measure("s-for-share-groups", func() (elections.Outcome, error) {
+	measure("s-after-move", func() (elections.Outcome, error) {
 		return elector.Finish(b.Context(), writer, goals(mirror.DefaultPromotionStep+writeback.CutoverElections))
 	})
 }

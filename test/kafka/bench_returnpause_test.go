@@ -56,7 +56,7 @@ func measurePause(b *testing.B, o cluster.Options, partitions, busy int) {
 	kafka := cluster.Start(b, o)
 	var settings []string
 	if o.ZooKeeper { // the elections before the fence take 19 minutes with the default step, and add nothing to the pause
-		settings = []string{"mirror.promotion.step=4"}
+		settings = []string{"mirror.promotion.step=2"}
 	}
 	r := newRoundTrip(b, kafka.Bootstrap(), 3, settings...)
 	var topics []string

@@ -40,20 +40,15 @@ func (p *pair) stayWithEveryMode() {
 	p.here.transact("renumbered", "a")(true)
 	p.here.produce("renumbered", "c", "d")
 	p.here.commit("readers", "renumbered", 3)
-	p.here.setShareStart("workers", 3, everyTopic...)
-}
-
-// setShareStart sets a share group's start offset on partition 0 of some topics.
-func (b *node) setShareStart(group string, offset int64, topics ...string) {
 	request := kmsg.NewPtrAlterShareGroupOffsetsRequest()
-	request.GroupID = group
-	for _, topic := range topics {
+	request.GroupID = "workers"
+	for _, topic := range everyTopic {
 		request.Topics = append(request.Topics, kmsg.AlterShareGroupOffsetsRequestTopic{
-			Topic: topic, Partitions: []kmsg.AlterShareGroupOffsetsRequestTopicPartition{{StartOffset: offset}},
+			Topic: topic, Partitions: []kmsg.AlterShareGroupOffsetsRequestTopicPartition{{StartOffset: 3}},
 		})
 	}
-	_, err := request.RequestWith(b.t.Context(), b.client)
-	check(b.t, err)
+	_, err := request.RequestWith(p.t.Context(), p.here.client)
+	check(p.t, err)
 }
 
 // shareStart returns a share group's start offset on partition 0, or -1.

@@ -2,7 +2,6 @@ package tokafka
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -52,7 +51,6 @@ func TestThePauseDoesNotGrowWithThePartitions(t *testing.T) {
 				}
 				check(t, p.here.client.ProduceSync(t.Context(), records...).FirstErr())
 				consumer := p.write("1")
-				p.here.setShareStart("workers", 1, "orders", "many") // which needs elections after the fence
 				var mu sync.Mutex
 				inPause := map[string]int{}
 				p.intercept(func(key kmsg.Key, decode func() (kmsg.Request, error)) relay.Treatment {
@@ -75,54 +73,6 @@ func TestThePauseDoesNotGrowWithThePartitions(t *testing.T) {
 				}
 				if partitions > 1 && (hasElections || pause > 15*roundTrip) {
 					t.Error("the pause has work that could precede or follow it")
-				}
-				p.wantContinuesFrom(consumer, consumer.epoch+2)
-				p.wantOrder(p.order)
-			})
-		})
-	}
-}
-
-func TestElectionsFollowTheFenceOnlyForClientsThatNeedThem(t *testing.T) {
-	t.Parallel()
-	for name, c := range map[string]struct {
-		hasHandover, hasShareGroup bool
-		want                       []string
-	}{
-		"a handover":    {true, false, nil},
-		"a share group": {true, true, []string{"orders"}},
-		"no handover":   {false, false, []string{"many", "orders"}},
-	} {
-		t.Run(name, func(t *testing.T) {
-			onThreeBrokers(t, 3, func(t *testing.T, p *replicated) {
-				p.addTopic("many", 40)
-				p.failOver()
-				consumer := p.write("1")
-				if c.hasShareGroup {
-					p.here.setShareStart("workers", 1, "orders")
-				}
-				var mu sync.Mutex
-				elected := map[string]bool{}
-				p.intercept(func(key kmsg.Key, decode func() (kmsg.Request, error)) relay.Treatment {
-					if key == kmsg.ElectLeaders && p.operation().FencedAt > 0 {
-						request, _ := decode()
-						mu.Lock()
-						defer mu.Unlock()
-						for _, topic := range request.(*kmsg.ElectLeadersRequest).Topics {
-							elected[topic.Topic] = true
-						}
-					}
-					return slowReorders(key, decode)
-				})
-				p.startReturn(status.ReturnRequest{MoveClients: c.hasHandover})
-				p.awaitEnd(meta.ReturnDone, "")
-				mu.Lock()
-				defer mu.Unlock()
-				if got := slices.Sorted(maps.Keys(elected)); !slices.Equal(got, c.want) {
-					t.Errorf("after the fence, there were elections in %q, want %q", got, c.want)
-				}
-				if len(c.want) > 0 {
-					p.wantContinuesFrom(consumer, consumer.epoch+2)
 				}
 				p.wantContinues(consumer)
 				p.wantOrder(p.order)

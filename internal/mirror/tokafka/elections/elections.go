@@ -59,8 +59,7 @@ type Outcome struct {
 }
 
 // Approach raises each leader epoch to its goal or to the goal minus 1, and starts no round after the time limit. It leaves the
-// leaders first in their assignments, so that Kafka's own leader balancing adds no election. A partition's last election
-// restores its stored order where it can. Finish must follow for the others.
+// leaders first in their assignments, so that Kafka's own leader balancing adds no election. Finish must follow.
 func (e *Elector) Approach(ctx context.Context, kafka Kafka, goals []Goal, limit time.Duration) (Outcome, error) {
 	began := clock.Now(ctx)
 	return e.run(ctx, kafka, goals, approach, fastest{}, func() bool { return clock.Since(ctx, began) >= limit })

@@ -182,17 +182,17 @@ func TestAnApproachStopsAtItsTimeLimit(t *testing.T) {
 	})
 }
 
-func TestAnApproachLeavesNoElectionsForThePauseOrForLater(t *testing.T) {
-	for _, hasZooKeeper := range []bool{false, true} {
-		for _, replicas := range [][]types.BrokerID{{2, 1}, {3, 1, 2}, {3, 1, 4, 2}} {
-			c := newController(t, replicas...)
-			c.hasZooKeeper = hasZooKeeper
-			goals := []Goal{{TopicPartition: orders, Epoch: 16, Order: replicas}}
-			untilDone(t, func() (Outcome, error) { return c.elector.Approach(t.Context(), c, goals, time.Hour) })
-			if outcome, err := c.elector.Finish(t.Context(), c, goals); outcome.Rounds != 0 || c.Epoch != 16 || err != nil {
-				t.Errorf("%v, ZooKeeper %v: epoch %d, %+v, %v", replicas, hasZooKeeper, c.Epoch, outcome, err)
-			}
-		}
+func TestZooKeeperFinishesInOneRound(t *testing.T) {
+	c := newController(t, 1, 2, 3)
+	c.hasZooKeeper = true
+	goals := []Goal{{TopicPartition: orders, Epoch: 16, Order: c.Replicas}}
+	untilDone(t, func() (Outcome, error) { return c.elector.Approach(t.Context(), c, goals, time.Hour) })
+	if outcome, err := c.elector.Reach(t.Context(), c, goals); outcome.Rounds != 0 || err != nil {
+		t.Errorf("the pause needs elections: %+v, %v", outcome, err)
+	}
+	goals[0].Epoch += 2
+	if outcome, err := c.elector.Finish(t.Context(), c, goals); outcome.Rounds != 1 || c.Epoch != 18 || err != nil {
+		t.Errorf("epoch %d: %+v, %v", c.Epoch, outcome, err)
 	}
 }
 

@@ -64,13 +64,10 @@ func planRound(
 }
 
 // approach is the rule of Approach. Even a partition that has reached its goal must be able to hold an election, because Finish
-// may need another one.
+// will need another election.
 func approach(g Goal, at source.Leadership, step types.LeaderEpoch) (order []types.BrokerID, elect, possible bool) {
 	order, possible = withOtherLeader(g.Order, at)
 	step = cmp.Or(step, 2)
-	if isLast := g.Epoch-at.Epoch < 2*step; isLast && awaitsPreferred(g, at) {
-		order = g.Order
-	}
 	if slices.Equal(order, at.Replicas) {
 		step = 1 // an interrupted round lacks only its election
 	}
@@ -89,7 +86,8 @@ func reach(g Goal, at source.Leadership, _ types.LeaderEpoch) (order []types.Bro
 }
 
 func finish(g Goal, at source.Leadership, step types.LeaderEpoch) (order []types.BrokerID, elect, possible bool) {
-	electsPreferred := awaitsPreferred(g, at)
+	preferred := g.Order[0]
+	electsPreferred := at.Leader != preferred && slices.Contains(at.InSync, preferred)
 	missing := g.Epoch - at.Epoch
 	if step == 0 || slices.Equal(g.Order, at.Replicas) {
 		step = 1
@@ -99,11 +97,6 @@ func finish(g Goal, at source.Leadership, step types.LeaderEpoch) (order []types
 	}
 	order, possible = withOtherLeader(g.Order, at)
 	return order, true, possible
-}
-
-// awaitsPreferred reports whether an election could give a partition the leader that its stored order prefers.
-func awaitsPreferred(g Goal, at source.Leadership) bool {
-	return at.Leader != g.Order[0] && slices.Contains(at.InSync, g.Order[0])
 }
 
 // withOtherLeader moves an in-sync follower to the front of the stored order. It takes the preferred leader only if no other

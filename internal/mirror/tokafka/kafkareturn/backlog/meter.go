@@ -6,7 +6,6 @@ import (
 	"slices"
 	"sync"
 
-	"tidemark/internal/core/standby/returnspeed"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/peer"
 	"tidemark/internal/mirror/status"
@@ -20,6 +19,8 @@ const (
 	shortestMs = 5000
 	// staleMs is the age from which a measurement says nothing about the present.
 	staleMs = 3 * trendMs
+	// trickleBytes is what any link carries in a second.
+	trickleBytes = 32 << 10
 )
 
 // Meter follows the backlogs of one operation. The zero value is ready.
@@ -163,7 +164,7 @@ func (m *Meter) Read(now types.Millis) *Reading {
 		if period >= trendMs && own.copied > 0 && own.shrunk < 0 && p.gaps == old.gaps {
 			outrun[name.Topic] = outrun[name.Topic] || p.isMarked()
 			writtenPerSecond := (own.copied - own.shrunk) * 1000 / int64(period)
-			r.NeedsBandwidth = r.NeedsBandwidth || !p.isMarked() || writtenPerSecond > returnspeed.LeastWindow
+			r.NeedsBandwidth = r.NeedsBandwidth || !p.isMarked() || writtenPerSecond > trickleBytes
 		}
 	}
 	r.Outrun = slices.Sorted(maps.Keys(outrun))

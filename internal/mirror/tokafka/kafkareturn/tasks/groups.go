@@ -60,8 +60,6 @@ type GroupSet struct {
 	planrecord.Groups
 	// Occupied are the listings of ActiveAtKafka.
 	Occupied []source.GroupListing
-	// SharedTopics are those that a share group reads, even if the mirror leaves that group out.
-	SharedTopics map[string]bool
 }
 
 // LocalGroups lists the groups with offsets on sorted topics here.
@@ -79,13 +77,7 @@ func (d *Dispatcher) LocalGroups(ctx context.Context, rec *meta.MirrorRecord, to
 		return set, err
 	}
 	slices.SortFunc(found.Groups, func(a, b planrecord.LocalGroup) int { return strings.Compare(a.Name, b.Name) })
-	set.SharedTopics = map[string]bool{}
 	for _, g := range found.Groups {
-		for _, o := range g.Offsets {
-			if o.Metadata == group.ShareStart {
-				set.SharedTopics[o.Topic] = true
-			}
-		}
 		if !filter.Group(g.Name) {
 			set.Filtered = append(set.Filtered, g.Name)
 			continue
