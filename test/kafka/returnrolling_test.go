@@ -138,7 +138,7 @@ func TestACordonedBrokerHidesTheEpochsOfItsTopicsOnly(t *testing.T) {
 	}
 	described, err := r.admin(r.kafka).ListTopics(r.ctx, "orders")
 	must.NoError(t, err)
-	if p := described["orders"].Partitions[0]; p.LeaderEpoch < 16 || p.Leader != 1 || p.Replicas[0] != 1 {
+	if p := described["orders"].Partitions[0]; p.LeaderEpoch < 17 || p.Leader != 1 || p.Replicas[0] != 1 {
 		t.Errorf("orders has %+v", p)
 	}
 }

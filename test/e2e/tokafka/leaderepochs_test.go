@@ -148,21 +148,16 @@ func (p *replicated) write(values ...string) consumerPosition {
 	return consumerPosition{p.here.partitionOf("orders").LeaderEpoch, end}
 }
 
-// wantContinues requires that the consumer accepts Kafka's leader, and sees no truncation. Without a handover it has seen the fence.
+// wantContinues requires that Kafka's epoch is higher than any that the consumer knows, because some libraries accept no other
+// leader otherwise, and that it sees no truncation. Without a handover it has seen the fence.
 func (p *replicated) wantContinues(c consumerPosition) {
 	p.t.Helper()
-	accepted := c.epoch + 2
+	known := c.epoch + 1
 	if p.operation().HandoverAt > 0 {
-		accepted = c.epoch
+		known = c.epoch
 	}
-	p.wantContinuesFrom(c, accepted)
-}
-
-// wantContinuesFrom is for a consumer that accepts a leader from some epoch on.
-func (p *replicated) wantContinuesFrom(c consumerPosition, accepted types.LeaderEpoch) {
-	p.t.Helper()
 	epoch := p.kafka.partitionOf("orders").LeaderEpoch
-	if got := p.kafka.epochEnd(epoch, c.epoch); epoch < accepted || got.EndOffset < c.offset {
+	if got := p.kafka.epochEnd(epoch, c.epoch); epoch <= known || got.EndOffset < c.offset {
 		p.t.Errorf("Kafka is in epoch %d, and responds to a consumer at %+v with %+v", epoch, c, got)
 	}
 }

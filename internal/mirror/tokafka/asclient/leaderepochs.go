@@ -20,9 +20,9 @@ import (
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
 )
 
-// Clients ignore a leader whose epoch is lower than an epoch that they know, so Kafka's epochs must reach this cluster's. A
+// Clients ignore a leader whose epoch is lower than an epoch that they know, so Kafka's epochs must exceed this cluster's. A
 // consumer sees a truncation if a record that it has read gets a higher epoch at Kafka, so the elections must follow the copy.
-// They make the epochs equal before the fence, which the clients of a handover accept unless they are share consumers. So the
+// They make the epochs equal before the fence, which most clients accept. The rest can follow once the clients have left, so the
 // pause needs none.
 
 // electionTime is how long elections may interrupt the copy, whose open transactions could otherwise time out.

@@ -46,27 +46,31 @@ func (k patientElections) ChangeLeaders(
 	return k.Kafka.ChangeLeaders(k.ctx, controller, changes)
 }
 
+// lastElections returns by how much Kafka's epochs must exceed those before the fence.
+func (d *Return) lastElections() types.LeaderEpoch {
+	if d.Ret.HandoverAt > 0 { // it has hidden the fence's epoch
+		return writeback.CutoverElections - 1
+	}
+	return writeback.CutoverElections
+}
+
 // takeTurnInPause allows one attempt while clients wait, if this node has measured that its elections fit a limit.
 func (d *Return) takeTurnInPause(partitions int, limit time.Duration) bool {
 	attempt := running.Remember[tidyAttempt](d.Progress)
-	thereAndBack := 2 * d.Elector().Step()
-	estimate := d.Elector().Estimate(slices.Repeat([]types.LeaderEpoch{thereAndBack}, partitions))
+	estimate := d.Elector().Estimate(slices.Repeat([]types.LeaderEpoch{d.lastElections()}, partitions))
 	isAllowed := !attempt.isMade && partitions <= mostInPause && estimate > 0 && estimate <= limit
 	attempt.isMade = true
 	return isAllowed
 }
 
-// Tidy raises Kafka's leader epochs above those of the fence, for the clients that accept another leader only with a higher epoch,
-// and restores the assignments. Kafka is the primary, so it waits for no replica. Like any election, these can lose a write
-// with acks=1, so they precede the clients' move if they fit the limit.
+// Tidy raises Kafka's leader epochs above those that clients know, and restores the assignments. Java's share consumer and
+// librdkafka 2.4 to 2.7 accept another leader only with a higher epoch. Kafka is the primary, so it waits for no replica. Like any
+// election, these can lose a write with acks=1, so they precede the clients' move if they fit the limit.
 func (d *Return) Tidy(ctx context.Context, limit time.Duration) (running.Change, error) {
-	goals := d.ElectionGoals(func(p tasks.Part) types.LeaderEpoch { return d.epochBeforeFence(p) + writeback.CutoverElections })
+	goals := d.ElectionGoals(func(p tasks.Part) types.LeaderEpoch { return d.epochBeforeFence(p) + d.lastElections() })
 	goals = slices.DeleteFunc(goals, func(g elections.Goal) bool { return g.Order == nil })
 	if len(goals) == 0 || limit > 0 && !d.takeTurnInPause(len(goals), limit) {
 		return nil, nil
-	}
-	if d.Ret.HandoverAt > 0 {
-		d.spareMovedClients(ctx, goals)
 	}
 	if limit == 0 && d.Ret.HandoverAt > 0 {
 		host.Sleep(ctx, mirrorconfig.Duration(max(0, d.Ret.OpenedAt+arrivalMs-d.Env.Node.Now())))
@@ -109,18 +113,4 @@ func (d *Return) Tidy(ctx context.Context, limit time.Duration) (running.Change,
 		ForgetOrders(r)
 		r.Notes = append(r.Notes, notes...)
 	}, nil
-}
-
-// spareMovedClients lowers the goals to the epochs that the clients of a handover know, except in the topics of share groups.
-// If the groups cannot be listed, any topic may have one.
-func (d *Return) spareMovedClients(ctx context.Context, goals []elections.Goal) {
-	groups, err := d.Leaders.LocalGroups(ctx, d.Mirror, tasks.TopicsOf(d.Parts))
-	if err != nil {
-		return
-	}
-	for i, g := range goals {
-		if !groups.SharedTopics[g.Topic] {
-			goals[i].Epoch -= writeback.CutoverElections
-		}
-	}
 }
