@@ -94,7 +94,7 @@ fmt-check:
 
 vet:
 	$(GO) vet ./...
-	$(GO) vet -tags kafka,versions,bench,chaos,limits,upgrade,deploy,soak,s3,guest,kubernetes ./test/...
+	$(GO) vet -tags kafka,versions,bench,chaos,limits,upgrade,deploy,soak,s3,vm,kubernetes ./test/...
 	$(GO) vet -tags chaos ./test/chaosmirror/
 	$(GO) vet -tags faults ./internal/operator/cli/...
 
@@ -131,7 +131,7 @@ endif
 	  echo "$$program is not installed, so the tests that use it were skipped. make ci requires them."; done
 	@echo "make test-slow adds the slowest end-to-end tests, most of the simulator's mutation searches, and more random cases."
 
-SUITES ?= test-slow race fuzz explore sim-night test-deploy test-browser guest kubernetes upgrade limits large chaos chaos-mirror chaos-recovery life \
+SUITES ?= test-slow race fuzz explore sim-night test-deploy test-browser vm kubernetes upgrade limits large chaos chaos-mirror chaos-recovery life \
   kafka kafka-tests kafka-versions production sweep scenarios twin faults outages clients client-releases stay connect spring flink archive soak
 test-long: ## every suite in its long form, or those in SUITES
 	TIDEMARK_STRICT=1 TIDEMARK_INSTALL_DEB=$${TIDEMARK_INSTALL_DEB-1} $(MAKE) -k -j1 LONG=1 $(SUITES)
@@ -162,9 +162,9 @@ test-deploy: $(BIN) ## packages, chart, Compose file, alerts and dashboard
 test-browser: $(BIN) $(WEB_TOOLS) ## the web console in headless Chromium; SCREENSHOTS=DIR saves every view
 	TIDEMARK_BIN=$(abspath $(BIN)) node --test --test-timeout=600000 --test-reporter=spec test/browser/*.test.js
 
-guest: $(BIN) $(RELEASE_BIN) jars ## the deb under systemd and the image under podman, in a Debian guest whose power is cut; run it as root
-	TIDEMARK_RELEASE_BIN=$(abspath $(RELEASE_BIN)) $(JARS) $(TEST) -tags kafka,guest -v -timeout 2h \
-	  -run '$(F)' ./test/release/guest/
+vm: $(BIN) $(RELEASE_BIN) jars ## the deb under systemd and the image under podman, in a Debian virtual machine whose power is cut; run it as root
+	TIDEMARK_RELEASE_BIN=$(abspath $(RELEASE_BIN)) $(JARS) $(TEST) -tags kafka,vm -v -timeout 2h \
+	  -run '$(F)' ./test/release/vm/
 
 kubernetes: $(BIN) $(RELEASE_BIN) jars ## the Helm chart on a one-node Kubernetes in namespaces of its own; run it as root
 	TIDEMARK_RELEASE=$(lastword $(RELEASES)) TIDEMARK_RELEASE_BIN=$(abspath $(RELEASE_BIN)) $(JARS) $(TEST) -tags kafka,kubernetes \

@@ -14,7 +14,7 @@ jobs:
         suites:
           - test-slow race fuzz
           - explore sim-night chaos chaos-mirror chaos-recovery life
-          - test-deploy test-browser guest kubernetes upgrade limits large archive
+          - test-deploy test-browser vm kubernetes upgrade limits large archive
           - kafka
           - kafka-tests
           - kafka-versions production

@@ -59,7 +59,7 @@ func startSource(t *testing.T) *source {
 	}
 	must.NoError(t, relay.Start())
 	t.Cleanup(func() { relay.End(syscall.SIGKILL) })
-	run(t, "", "../guest/testdata/fill-source", s.admin)
+	run(t, "", "../vm/testdata/fill-source", s.admin)
 	return s
 }
 

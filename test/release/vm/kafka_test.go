@@ -1,6 +1,6 @@
-//go:build guest && kafka
+//go:build vm && kafka
 
-package guest_test
+package vm_test
 
 import (
 	"fmt"

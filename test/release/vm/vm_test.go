@@ -1,8 +1,8 @@
-//go:build guest
+//go:build vm
 
-// Package guest_test runs the deb package under systemd and the images under podman, in a Debian guest under QEMU.
+// Package vm_test runs the deb package under systemd and the images under podman, in a Debian guest under QEMU.
 // The steps in the guest are the shell functions in testdata/guest. The source and the bucket run on the host.
-package guest_test
+package vm_test
 
 import "testing"
 

@@ -1,6 +1,6 @@
-//go:build guest
+//go:build vm
 
-package guest_test
+package vm_test
 
 import (
 	"context"

@@ -1,5 +1,0 @@
-//go:build guest && !kafka
-
-package guest_test
-
-var startSource = startTidemark

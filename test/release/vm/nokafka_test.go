@@ -1,0 +1,5 @@
+//go:build vm && !kafka
+
+package vm_test
+
+var startSource = startTidemark
