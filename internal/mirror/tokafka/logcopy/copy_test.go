@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"testing"
 
 	"tidemark/internal/core/meta"
@@ -71,6 +72,18 @@ func TestCopyIsExactThroughCrashesAndLostResponses(t *testing.T) {
 		if got, want := k.visible(max(plan.Begin, k.start)), local.visible(local.start); !slices.Equal(got, want) {
 			t.Fatalf("seed %d:\n got %q\nwant %q", seed, got, want)
 		}
+	}
+}
+
+func TestAProducersLargeBatchesTakeFewerRequests(t *testing.T) {
+	local := new(memoryLog)
+	for range 12 {
+		local.data(0, slices.Repeat([]string{strings.Repeat("x", 1000)}, 80)...)
+	}
+	c, k := newCopy(meta.ReturnPartition{}), newFake(t, nil)
+	c.BatchBytes = MergedBytes
+	if err := copyTo(c, k, local, local.end); err != nil || len(k.batches) != 2 {
+		t.Errorf("Kafka has %d batches: %v", len(k.batches), err)
 	}
 }
 

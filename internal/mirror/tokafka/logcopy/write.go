@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	// wholeBytes is the size from which a batch is sent as it is. Smaller ones are merged, because Kafka
-	// replicates each request before it reads the next.
+	// Batches are merged, because Kafka replicates each request before it reads the next. wholeBytes is the size from which a
+	// compressed one is sent as it is, because compressing it again would cost more.
 	wholeBytes = 64 << 10
 	// shortestRun is how many more commits of a producer must follow for its transactions to be merged.
 	shortestRun = 4
@@ -91,8 +91,16 @@ func (w *writer) step(at types.Offset) error {
 // isWhole reports whether a large batch starts at an offset and Kafka would store it unchanged.
 func (w *writer) isWhole(at types.Offset) bool {
 	h := &w.header
-	return w.batch() && h.BaseOffset == at && w.pos <= at && h.NextOffset() <= w.log.End && len(w.raw) >= min(wholeBytes, w.BatchBytes) &&
+	return w.batch() && h.BaseOffset == at && w.pos <= at && h.NextOffset() <= w.log.End && w.isLarge() &&
 		h.RecordsCount == h.LastOffsetDelta+1 && !h.IsControl() && !h.IsLogAppendTime() && !h.HasDeleteHorizon()
+}
+
+// isLarge reports whether the scanner's batch is not worth merging with others.
+func (w *writer) isLarge() bool {
+	if w.header.Compression() == batch.None {
+		return len(w.raw) > w.BatchBytes/2
+	}
+	return len(w.raw) >= min(wholeBytes, w.BatchBytes)
 }
 
 // merge sends consecutive records of one transaction, or of none, as one batch. Compressed records stay compressed.
@@ -108,7 +116,8 @@ func (w *writer) merge(at types.Offset) error {
 		if h := &w.header; h.IsTransactional() != first.IsTransactional() || h.IsTransactional() && h.ProducerID != first.ProducerID {
 			break
 		}
-		if first.Compression() == batch.None && w.header.Compression() != batch.None {
+		isCostly := first.Compression() == batch.None || len(w.raw) >= wholeBytes // to change to the first one's codec
+		if w.header.Compression() != first.Compression() && isCostly {
 			break
 		}
 	}
