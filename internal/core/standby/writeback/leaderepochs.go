@@ -11,7 +11,7 @@ import (
 const (
 	// MaxElections is the most elections that an operation holds for one of Kafka's partitions.
 	MaxElections = 1000
-	// CutoverElections are those that follow the cutover. One matches the fence's epoch, and the other makes Kafka's leader
+	// CutoverElections are the most that follow the cutover. One matches the fence's epoch, and the other makes Kafka's leader
 	// newer than any that a client can know.
 	CutoverElections = 2
 )

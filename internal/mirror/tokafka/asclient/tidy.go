@@ -57,7 +57,8 @@ func (d *Return) lastElections() types.LeaderEpoch {
 // takeTurnInPause allows one attempt while clients wait, if this node has measured that its elections fit a limit.
 func (d *Return) takeTurnInPause(partitions int, limit time.Duration) bool {
 	attempt := running.Remember[tidyAttempt](d.Progress)
-	estimate := d.Elector().Estimate(slices.Repeat([]types.LeaderEpoch{d.lastElections()}, partitions))
+	// Even after a handover, a partition that has its preferred leader needs two.
+	estimate := d.Elector().Estimate(slices.Repeat([]types.LeaderEpoch{writeback.CutoverElections}, partitions))
 	isAllowed := !attempt.isMade && partitions <= mostInPause && estimate > 0 && estimate <= limit
 	attempt.isMade = true
 	return isAllowed
