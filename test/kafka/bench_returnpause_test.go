@@ -88,17 +88,17 @@ func measurePause(b *testing.B, o cluster.Options, partitions, busy int) {
 	p := startPacedProducer(r, topics, partitions/busy)
 	began := time.Now()
 	r.start(status.ReturnRequest{MoveClients: true})
+	var watching sync.WaitGroup
+	b.Cleanup(watching.Wait)
+	watching.Go(func() { moveAsAHookWould(r, p.move) })
 	var st status.ReturnStatus
-	for ticks := time.Tick(250 * time.Millisecond); !isDone(st); <-ticks {
+	for ticks := time.Tick(2 * time.Second); !isDone(st); <-ticks {
 		before := st
 		if st, err = r.api.ReturnStatus(r.ctx, "standby"); err != nil || st.Halted != "" {
 			b.Fatalf("the return has failed: %v %s", err, st.Halted)
 		}
 		if st.Phase != before.Phase {
 			b.Logf("%s after %.0f s", st.Phase, time.Since(began).Seconds())
-		}
-		if st.Phase == meta.ReturnMirroring || isDone(st) {
-			p.move()
 		}
 	}
 	b.ReportMetric(time.Since(began).Seconds(), "s-in-all")
@@ -116,6 +116,19 @@ func measurePause(b *testing.B, o cluster.Options, partitions, busy int) {
 	}
 	b.ReportMetric(float64(st.PauseMs)/1000, "s-fenced")
 	b.ReportMetric(longest.took.Seconds(), "s-producer-paused")
+}
+
+// moveAsAHookWould calls move once a node has logged that Kafka is open. Frequent requests for the status of thousands of
+// partitions would prolong the pause.
+func moveAsAHookWould(r *roundTrip, move func()) {
+	for ticks := time.Tick(50 * time.Millisecond); r.t.Context().Err() == nil; <-ticks {
+		for _, n := range r.nodes {
+			if strings.Contains(n.LogEnd(16<<10), ": "+string(meta.ReturnMirroring)+`"`) {
+				move()
+				return
+			}
+		}
+	}
 }
 
 // pacedProducer measures the longest time from a write to its acknowledgement.
