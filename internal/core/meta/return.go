@@ -62,6 +62,8 @@ const (
 	ModeCreate   = "create"   // Kafka does not have the topic
 	ModeAppend   = "append"   // our records follow Kafka's unmirrored tail
 	ModeRebuild  = "rebuild"  // Kafka's topic is deleted and recreated
+	ModeTruncate = "truncate" // a guest removes Kafka's unmirrored tail, and our records take its place
+	ModeRewrite  = "rewrite"  // a guest empties Kafka's logs, and copies ours from their start
 )
 
 // Return is a confirmed return to Apache Kafka. It lists every change to Kafka before that
@@ -85,6 +87,8 @@ type Return struct {
 	TimeoutMs    types.Millis      `json:"timeoutMs"`
 	// Force ends an abort without contacting Kafka.
 	Force bool `json:"force,omitempty"`
+	// Guest is set if Kafka's replicas fetch the records from a temporary broker. ClientCopy is then empty.
+	Guest bool `json:"guest,omitempty" level:"13"`
 	ClientCopy
 	// LiftFence is set if the mirror's ACL fence also denies the return's user.
 	LiftFence bool `json:"liftFence,omitempty"`
@@ -248,6 +252,10 @@ type ReturnPartition struct {
 	// Begin is the first offset written.
 	Begin types.Offset `json:"begin,omitempty"`
 	ClientPartition
+	// Assignment has the partition's replicas at Kafka in a return with a guest. It is nil until Kafka has the partition.
+	Assignment []types.BrokerID `json:"assignment,omitempty" level:"13"`
+	// ProvedIn, if positive, is Kafka's leader epoch in which all of those have proved their truncation at Begin.
+	ProvedIn types.LeaderEpoch `json:"provedIn,omitempty" level:"13"`
 	// Start, if positive, becomes the log start once Kafka is the primary, because the records below it were deleted here.
 	Start types.Offset `json:"start,omitempty"`
 	// ObsoleteTail is the id of a topic at Kafka whose records need neither a replay nor a review, because they were

@@ -65,6 +65,8 @@ type ReturnRequest struct {
 	ReplicationFactor int16 `json:"replicationFactor,omitempty"`
 	// KeepBrokerSettings replays transactions through Kafka's coordinators.
 	KeepBrokerSettings bool `json:"keepBrokerSettings,omitempty"`
+	// Guest lets Kafka follow a temporary broker, which `tidemark mirror return --broker-config` runs.
+	Guest bool `json:"guest,omitempty"`
 	// CopyOnly keeps copying without fencing, until a request without it.
 	CopyOnly bool `json:"copyOnly,omitempty"`
 	// MoveClients takes running clients along, instead of waiting for the consumers to be stopped.
@@ -84,6 +86,8 @@ type ReturnPlan struct {
 	Plan string `json:"plan"`
 	// PlanInOrder is the id of the same plan without the deliveries that AnyOrder puts after newer records of their key.
 	PlanInOrder string `json:"planInOrder,omitempty"`
+	// Guest is set if the plan needs a temporary broker at Kafka's site.
+	Guest bool `json:"guest,omitempty"`
 	// Resumes is set if this is the plan of the return in progress.
 	Resumes bool              `json:"resumes,omitempty"`
 	Topics  []ReturnTopicPlan `json:"topics"`

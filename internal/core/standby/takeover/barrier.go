@@ -1,0 +1,116 @@
+package takeover
+
+import (
+	"fmt"
+	"slices"
+
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/replica"
+	"tidemark/internal/core/types"
+)
+
+// follower is what one of Kafka's replicas has shown by its fetches.
+type follower struct {
+	offset types.Offset
+	// connection is the one on which it has been told to truncate, or 0.
+	connection  uint64
+	isTruncated bool
+}
+
+// Fetch is a replica's request for one partition.
+type Fetch struct {
+	replica.Request
+	Broker types.BrokerID
+	// Connection is positive, and differs for each one. A fetch that was sent before a response may arrive after it on
+	// another connection.
+	Connection uint64
+}
+
+// Verdict is the kind of the response to a fetch.
+type Verdict int8
+
+// The verdicts.
+const (
+	// Hold is a response without records or an error. An error would make the replica pause or give up.
+	Hold Verdict = iota
+	// Truncate is a diverging epoch.
+	Truncate
+	// Serve allows the standby's records, if the replica's log passes the ordinary epoch rule against them.
+	Serve
+)
+
+// Respond notes a fetch, and decides the response. The epoch's end is for Truncate.
+func (p *Partition) Respond(f Fetch) (Verdict, replica.EpochEnd) {
+	if p.State.Leader != Guest || f.LeaderEpoch != p.State.Epoch || !slices.Contains(Real(p.State.Replicas), f.Broker) {
+		return Hold, replica.EpochEnd{}
+	}
+	if p.replicas == nil {
+		p.replicas = map[types.BrokerID]*follower{}
+	}
+	if p.replicas[f.Broker] == nil {
+		p.replicas[f.Broker] = &follower{}
+	}
+	seen := p.replicas[f.Broker]
+	seen.offset = f.Offset
+	seen.isTruncated = f.Offset <= p.Order.Cut && (seen.isTruncated || seen.connection == f.Connection)
+	switch {
+	case p.Order.Goal != Take && p.obstacle().Text == "", p.Rules.ServesEarly && seen.isTruncated:
+		return Serve, replica.EpochEnd{}
+	case p.Order.Goal != Take, seen.isTruncated, !p.mayTruncate():
+		return Hold, replica.EpochEnd{}
+	}
+	// With its own last epoch, a replica truncates exactly there. It does so even at its log end, which drops empty epochs.
+	seen.connection = f.Connection
+	return Truncate, replica.EpochEnd{Epoch: max(f.LastEpoch, 0), End: min(p.Order.Cut, f.Offset)}
+}
+
+// mayTruncate reports whether every replica has shown that the vault holds all its records, and none can get others.
+func (p *Partition) mayTruncate() bool {
+	return p.LeadsAlone() && !p.State.isLeaving() && p.State.Epoch >= p.Order.Epoch && p.obstacle().Text == ""
+}
+
+// obstacle says why the replicas of a partition that the guest leads cannot be truncated or served.
+func (p *Partition) obstacle() (first Obstacle) {
+	for _, id := range Real(p.State.Replicas) {
+		seen, o := p.replicas[id], p.Order
+		switch {
+		case o.Goal != Take && !slices.Contains(o.Proof.Replicas, id):
+			return Obstacle{Text: fmt.Sprintf("broker %d has been assigned since the truncation; cancel that, or abort the return", id)}
+		case o.Goal != Take:
+		case seen == nil:
+			first.Text = fmt.Sprintf("Kafka's broker %d has not fetched from the guest; check that it runs and can reach it", id)
+		case seen.offset > o.End && !p.Rules.CutsUnsaved:
+			return Obstacle{Halt: meta.HaltInterference, Text: fmt.Sprintf(
+				"its log ends at offset %d on Kafka's broker %d, and at %d in the plan", seen.offset, id, o.End)}
+		}
+	}
+	return first
+}
+
+// Proof exists once every assigned replica has fetched again after its truncation.
+func (p *Partition) Proof() Proof {
+	replicas := Real(p.State.Replicas)
+	isUnproved := func(id types.BrokerID) bool { return !p.replicas[id].isTruncated }
+	if p.Order.Goal != Take || !p.mayTruncate() || slices.ContainsFunc(replicas, isUnproved) {
+		return Proof{}
+	}
+	return Proof{Replicas: replicas, Epoch: p.State.Epoch}
+}
+
+// Forget drops what a replica has shown, because it has stopped fetching.
+func (p *Partition) Forget(id types.BrokerID) { delete(p.replicas, id) }
+
+// Copied returns the lowest log end of the replicas that are being fed, or types.NoOffset if one is not fetching.
+func (p *Partition) Copied() types.Offset {
+	lowest := types.NoOffset
+	for i, id := range Real(p.State.Replicas) {
+		seen := p.replicas[id]
+		if seen == nil || !slices.Contains(p.Order.Proof.Replicas, id) {
+			return types.NoOffset
+		}
+		if i == 0 || seen.offset < lowest {
+			lowest = seen.offset
+		}
+	}
+	return lowest
+}
