@@ -86,6 +86,7 @@ const (
 	purposeMutations
 	purposePings
 	purposeController
+	purposeDirect
 	purposePeerVerbs
 	purposeEnlistments = purposePeerVerbs + peerVerbConnections
 	purposeGroups      = purposeEnlistments + enlistmentConnections

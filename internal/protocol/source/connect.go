@@ -46,7 +46,7 @@ func connect(ctx context.Context, cfg *Config, softwareVersion, address string, 
 	if err == nil && cfg.SASL != nil {
 		err = c.logIn(ctx)
 	}
-	if err == nil {
+	if err == nil && p != purposeDirect {
 		err = c.versions.checkRequired(address)
 	}
 	if err != nil {
