@@ -109,6 +109,8 @@ type Fence struct {
 	Attempt Attempt `json:"attempt,omitzero"`
 	// Completed is set once the other cluster has reported its promotion.
 	Completed bool `json:"completed,omitempty"`
+	// Followed is set once that cluster, a Kafka, has copied the whole log from a guest and is the primary.
+	Followed bool `json:"followed,omitempty" level:"13"`
 }
 
 // IsOfStart reports whether both are of one start of one mirror.

@@ -101,9 +101,12 @@ func listFor(rec *meta.PartitionRecord, pol Policy, s Source, own *Own) timeline
 // This is where KIP-1279's last mirrored leader epoch (LMLE) becomes a timeline, to which timeline.FirstCut truncates.
 func listAtStart(rec *meta.PartitionRecord, pol Policy, s Source, own *Own) timeline.List {
 	m := s.Mirrored
-	base := listOf(s, pol)
+	base := listOf(knownList(rec, pol, s, own), s, pol)
 	if s.Timelines != nil || m == nil || m.LastEpoch < 0 {
 		return base
+	}
+	if len(base) > 1 && m.LastEpoch < base[len(base)-1].FirstEpoch {
+		return base // it has followed a guest since
 	}
 	shared := rec.Timelines
 	if len(shared) == 0 {

@@ -127,11 +127,11 @@ func regressed(shown, seen types.LeaderEpoch) Refusal {
 }
 
 // listOf is the source's list, its root derived where the source knows none (R16).
-func listOf(s Source, p Policy) timeline.List {
+func listOf(known timeline.List, s Source, p Policy) timeline.List {
 	if len(s.Timelines) > 0 {
 		return s.Timelines
 	}
-	return timeline.List{timeline.Root(s.ClusterID, sourceTopic(s, p))}
+	return known.OfKafka(s.ClusterID, sourceTopic(s, p))
 }
 
 // open starts following, with everything checked that a look can show.

@@ -105,6 +105,7 @@ func AdoptStart(rec *meta.PartitionRecord, r StartRequest, pol Policy, s Source,
 		from = rec.Clone()
 		from.Mirror.PlanID, from.Mirror.Rollback = r.PlanID, r.Rollback
 	}
+	from.Timelines = knownList(rec, pol, s, own) // from has no fence
 	pol.Consented = r.StartID
 	out, a := Adopt(&from, pol, s, own, now)
 	if a.Refused.Reason != "" {

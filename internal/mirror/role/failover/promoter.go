@@ -381,7 +381,7 @@ func keepsTombstones(rec *meta.PartitionRecord, topic config.Topic) bool {
 	if topic.Delete && topic.RetentionBytes >= 0 { // they would take the room of live keys
 		return false
 	}
-	return rec.Timelines.BeginsAtKafka()
+	return len(rec.Timelines.SinceKafka()) > 0
 }
 
 // mayEnd refuses what was asked of an earlier start. A start is ordered in the

@@ -22,7 +22,7 @@ func (d *Return) keepCopies(ctx context.Context) error {
 	}
 	var whole []string
 	for _, name := range tasks.TopicsOf(d.Parts) {
-		if fenced[name] == len(d.Ret.Topic(name).Partitions) {
+		if !d.keepsLog(name) && fenced[name] == len(d.Ret.Topic(name).Partitions) {
 			whole = append(whole, name)
 		}
 	}

@@ -13,7 +13,8 @@ import (
 )
 
 // Rejoin truncates a topic that Kafka has kept to its failover point. Any other goes to the vault whole, and the mirror
-// creates it afresh. The nodes keep both kinds as they are until the mirror has copied them back.
+// creates it afresh. The nodes keep both kinds as they are until the mirror has copied them back. After a return
+// with a guest, the first kind keeps its logs instead.
 func (d *Return) Rejoin(ctx context.Context) error {
 	if err := d.keepCopies(ctx); err != nil {
 		return err
@@ -25,6 +26,9 @@ func (d *Return) Rejoin(ctx context.Context) error {
 		} else {
 			kept = append(kept, p)
 		}
+	}
+	if err := d.markFollowed(ctx, kept); err != nil {
+		return err
 	}
 	if err := d.rollBack(ctx, tasks.TopicsOf(kept)); err != nil {
 		return err
@@ -70,6 +74,9 @@ func (d *Return) rollBack(ctx context.Context, topics []string) error {
 	}
 	request := status.FailbackRequest{PreviewRequest: status.PreviewRequest{Topics: topics, Rollback: true}, DryRun: true}
 	preview, err := d.failback(ctx, d.Mirror.Name, request)
+	if err == nil {
+		err = d.checkFollowed(&preview)
+	}
 	if err == nil {
 		request.Plan, request.DryRun = preview.Plan, false
 		_, err = d.failback(ctx, d.Mirror.Name, request)

@@ -86,7 +86,7 @@ func FollowsLoss(image *meta.Image, e *vault.Entry) bool {
 		return false
 	}
 	rec, _ := image.Partition(e.TopicID, e.Partition)
-	if rec == nil || rec.Mirror == nil || !rec.Timelines.BeginsAtKafka() {
+	if rec == nil || rec.Mirror == nil || len(rec.Timelines.SinceKafka()) == 0 {
 		return false
 	}
 	// A return has written the records that were here at a failover to Kafka again, or a rollback has given them up.

@@ -186,8 +186,11 @@ func Offered(image *meta.Image, rec *meta.MirrorRecord) *status.TruncationStatus
 	}
 	for t := range image.TopicsByName() {
 		first, _ := image.Partition(t.ID, 0)
+		if promotionFrom(first, rec) == nil {
+			continue
+		}
 		// A third timeline means that the source was a Tidemark cluster, which had taken over from Kafka.
-		if promotionFrom(first, rec) != nil && first.Timelines.BeginsAtKafka() && len(first.Timelines) <= 2 {
+		if n := len(first.Timelines.SinceKafka()); n > 0 && n <= 2 {
 			return new(statusOf(image, rec))
 		}
 	}
