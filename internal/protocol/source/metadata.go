@@ -45,6 +45,8 @@ type Partition struct {
 	Replicas, InSync int16
 	// HasOffline is set if one of them is known to be down.
 	HasOffline bool
+	// HasGuest is set if it is also assigned to a temporary broker of a return, which the other fields leave out.
+	HasGuest bool
 	// ISR and Offline are, without a leader only, the in-sync replicas and those known
 	// to be down, also where one log directory is (nil before Metadata v5).
 	ISR     []types.BrokerID
@@ -134,6 +136,7 @@ func (c *Client) Avoid(brokers []Broker) {
 
 // metadataFrom checks the answer: names and partitions once each, ids and ports in range.
 func metadataFrom(broker string, resp *kmsg.MetadataResponse) (*Metadata, error) {
+	withGuest := hideGuest(resp)
 	m := &Metadata{Controller: types.BrokerID(resp.ControllerID)}
 	if resp.ClusterID != nil {
 		m.ClusterID = *resp.ClusterID
@@ -161,6 +164,9 @@ func metadataFrom(broker string, resp *kmsg.MetadataResponse) (*Metadata, error)
 			return nil, protocolError(broker, "Metadata", "topic %q is listed twice", t.Name)
 		}
 		seen[t.Name] = true
+		for n := 0; n < len(t.Partitions) && len(withGuest) > 0; n++ {
+			t.Partitions[n].HasGuest = withGuest[types.TopicPartition{Topic: t.Name, Partition: int32(n)}]
+		}
 		m.Topics = append(m.Topics, t)
 	}
 	return m, nil

@@ -655,7 +655,7 @@ func (c *Client) SetBroker(b Broker) { c.addBroker(b) }
 
 // addBroker learns an address from a leader hint.
 func (c *Client) addBroker(b Broker) {
-	if b.ID < 0 || b.Host == "" || b.Port <= 0 || b.Port > 65535 {
+	if b.ID < 0 || isTemporary(int32(b.ID)) || b.Host == "" || b.Port <= 0 || b.Port > 65535 {
 		return
 	}
 	c.mu.Lock()

@@ -48,6 +48,7 @@ func (w Writer) TopicAccess(ctx context.Context, topics []string) (map[string]To
 	if err != nil {
 		return nil, err
 	}
+	hideGuest(resp)
 	out := map[string]TopicAccess{}
 	for _, t := range resp.Topics {
 		a := TopicAccess{Operations: Operations(t.AuthorizedOperations), Placement: map[int32][]types.BrokerID{}}

@@ -33,6 +33,7 @@ func (w Writer) Leaderships(
 	if err != nil {
 		return nil, types.NoBroker, err
 	}
+	hideGuest(resp)
 	running := map[int32]bool{}
 	for _, b := range resp.Brokers {
 		running[b.NodeID] = true

@@ -161,7 +161,8 @@ func isImpostor(t meta.ReturnTopic, at *source.Topic) bool {
 	if at == nil || !t.Recreates() || t.Past != nil || at.ID == t.KafkaID {
 		return false
 	}
-	return topicconfig.ReplicasOf(at) < t.Replicas || len(at.Partitions) > len(t.Partitions)
+	hasGuest := slices.ContainsFunc(at.Partitions, func(p source.Partition) bool { return p.HasGuest }) // in a replica's place
+	return topicconfig.ReplicasOf(at) < t.Replicas && !hasGuest || len(at.Partitions) > len(t.Partitions)
 }
 
 // checkUnwritten fails if somebody has written to one of the topics that clients have created, or keeps creating it.

@@ -40,6 +40,9 @@ func keep[T any](list []T, selects func(T) bool) (kept []T) {
 func (d *returnDriver) saveAmendment(ctx context.Context) error {
 	pending := d.Ret.Following.Amendment
 	copying := d.partOfPlan(meta.ReturnSaving, pending.Changed)
+	if d.Ret.Guest { // Kafka cannot serve the records of a partition that the guest leads
+		copying.Topics = nil
+	}
 	for i, t := range copying.Topics {
 		copying.Topics[i].Mode, copying.Topics[i].Dropped = meta.ModeContinue, nil
 		for n, p := range t.Partitions {
@@ -82,11 +85,24 @@ func (d *returnDriver) advancePart(ctx context.Context, part *meta.Return, phase
 		for _, name := range pending.Added {
 			*r.Topic(name) = *next.Topic(name)
 		}
+		for _, name := range pending.Changed {
+			keepProofs(r.Topic(name), next.Topic(name))
+		}
 		pending.Phase = next.Phase
 		if next.Prepared {
 			*pending = meta.Amendment{}
 		}
 	})
+}
+
+// keepProofs stores what a guest has proved for a topic's new partitions. prepared may be nil.
+func keepProofs(stored, prepared *meta.ReturnTopic) {
+	if prepared == nil {
+		return
+	}
+	for n, p := range prepared.Partitions {
+		stored.Partitions[n].Assignment, stored.Partitions[n].ProvedIn = p.Assignment, p.ProvedIn
+	}
 }
 
 // withdraw takes sorted topics out of the plan, and leaves them at Kafka as an abort would. If they have been deleted

@@ -106,7 +106,7 @@ func (d *returnDriver) handOver(ctx context.Context, groups tasks.GroupSet) (nex
 // checkHandover returns what the operator must change before the handover can continue.
 func (d *returnDriver) checkHandover(ctx context.Context, groups tasks.GroupSet) (waiting, err error) {
 	waiting = checkReadersStopped(d.Ret, groups)
-	if waiting == nil && d.Ret.ReleasedAt == 0 && d.Ret.ClusterID != d.Mirror.SourceClusterID {
+	if waiting == nil && d.Ret.ReleasedAt == 0 && d.Ret.ClusterID != d.Mirror.SourceClusterID && !d.Ret.Guest { // a guest uses the ids up
 		waiting, err = d.checkProducerIDs(ctx)
 	}
 	if waiting == nil && err == nil && d.Ret.HandoverAt == 0 {

@@ -78,7 +78,7 @@ func readTopics(ctx context.Context, kafka source.Writer, names []string, withCo
 	if err != nil {
 		return nil, err
 	}
-	spans, err := view.Spans(ctx, kafka, names)
+	spans, _, err := view.spans(ctx, kafka, names, source.ErrGuest) // an amendment also reads topics that are being copied
 	if err != nil {
 		return nil, err
 	}

@@ -2,6 +2,7 @@ package kafkastate
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -34,6 +35,13 @@ func (view View) Spans(ctx context.Context, kafka source.Writer, topics []string
 func (view View) SpansAndOpen(
 	ctx context.Context, kafka source.Writer, topics []string,
 ) (spans map[string]meta.SavedTopic, open map[string]bool, err error) {
+	return view.spans(ctx, kafka, topics, nil)
+}
+
+// spans takes a partition for empty if it has the tolerated error.
+func (view View) spans(
+	ctx context.Context, kafka source.Writer, topics []string, tolerated error,
+) (spans map[string]meta.SavedTopic, open map[string]bool, err error) {
 	var parts []types.TopicPartition
 	for _, name := range view.Existing(topics) {
 		for n := range view.Topics[name].Partitions {
@@ -44,7 +52,7 @@ func (view View) SpansAndOpen(
 	spans, open = map[string]meta.SavedTopic{}, map[string]bool{}
 	for _, p := range parts {
 		b, s := bounds[p], spans[p.Topic]
-		if b.Err != nil {
+		if b.Err != nil && !errors.Is(b.Err, tolerated) {
 			return nil, nil, fmt.Errorf("%s: %w", p, b.Err)
 		}
 		spans[p.Topic] = meta.SavedTopic{
@@ -111,10 +119,13 @@ func (view View) Bounds(
 		if t := view.Topics[p.Topic]; t == nil || int(p.Partition) >= len(t.Partitions) {
 			continue
 		}
-		if leader := view.Leader(p); leader == types.NoBroker {
+		switch at := view.Topics[p.Topic].Partitions[p.Partition]; {
+		case at.Leader != types.NoBroker:
+			byLeader[at.Leader] = append(byLeader[at.Leader], p)
+		case at.HasGuest:
+			out[p] = &source.Bounds{Err: source.ErrGuest}
+		default:
 			out[p] = &source.Bounds{Err: fmt.Errorf("%s has no leader at Kafka", p)}
-		} else {
-			byLeader[leader] = append(byLeader[leader], p)
 		}
 	}
 	read := func(ctx context.Context, leader types.BrokerID, own []types.TopicPartition) (boundsByPartition, error) {

@@ -1,9 +1,11 @@
 package tasks
 
 import (
+	"errors"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/mirror/tokafka/logcopy"
+	"tidemark/internal/protocol/source"
 )
 
 // copying returns the plans under which a return in progress writes the partition, or nil twice.
@@ -24,5 +26,17 @@ func (v *Visit) surveyBeforeCopy(s *writeback.Survey, t *meta.ReturnTopic, plan 
 		return kafka
 	}
 	s.KafkaStart, s.KafkaEnd, s.Tail, s.Map = min(v.Bounds.Start, plan.Begin), plan.Begin, plan.Begin, plan.Map
+	if v.Bounds.Err != nil { // a guest leads it, so Kafka serves nothing
+		s.KafkaStart = plan.Begin
+	}
 	return v.KafkaLog(s.KafkaStart, s.KafkaEnd)
+}
+
+// toleratesGuest reports whether a guest leads the partition, and the task can do without Kafka's log.
+func (v *Visit) toleratesGuest() bool {
+	if !errors.Is(v.Bounds.Err, source.ErrGuest) {
+		return false
+	}
+	t, _ := v.copying()
+	return t != nil && (v.Kind == Deliver || v.Kind == Survey && v.Final != nil)
 }

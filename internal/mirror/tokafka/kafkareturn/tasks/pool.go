@@ -67,7 +67,7 @@ func (p *pool) close() {
 // guarded keeps a defect from crashing the primary again each time the return resumes.
 func guarded(v *Visit, f func(*Visit) error) (err error) {
 	defer haltOnPanic(&err)
-	if v.Bounds != nil && v.Bounds.Err != nil {
+	if v.Bounds != nil && v.Bounds.Err != nil && !v.toleratesGuest() {
 		return v.Bounds.Err
 	}
 	defer v.ReadBack.discard()
