@@ -91,7 +91,7 @@ var mirrorLayers = [][]string{
 	{"tasks"},
 	{"pace", "backlog", "deletions", "truncation", "ledger"},
 	{"running", "copytasks", "remirror", "recovery"},
-	{"planning", "driving", "asclient"},
+	{"planning", "driving", "asclient", "asguest"},
 	{"sourcerestore"},
 	{"failover", "failback", "switchover", "drill", "kafkareturn", "arrivals", "restore"},
 	{"mirror"},
@@ -109,6 +109,7 @@ func breaksMirrorLayers(from, to string) bool {
 // reaches a way through an interface, and no way may import another.
 var waysToCopy = map[string][]string{
 	"core/standby/returnplan/clientplan": {"mirror/tokafka/kafkareturn/planning"},
+	"mirror/tokafka/asguest":             {"mirror/tokafka/kafkareturn"},
 	"mirror/tokafka/asclient":            {"mirror/tokafka/kafkareturn", "mirror/tokafka/sourcerestore"},
 }
 

@@ -61,7 +61,7 @@ func (rt route) isAudited() bool {
 	if rt.method == http.MethodGet {
 		return closed[rt.method+" "+rt.path]
 	}
-	return !strings.HasSuffix(rt.path, "/preview") && !strings.HasSuffix(rt.path, "/client-properties")
+	return !strings.HasSuffix(rt.path, "/preview") && !strings.HasSuffix(rt.path, "/client-properties") && rt.path != guestRoute
 }
 
 // handleAudited records a request before it is handled, so that a crash cannot hide it, and again if it fails.

@@ -46,6 +46,9 @@ func (rt route) bodyLimit() int64 {
 	if rt.path == conversionPath+"/{step}" {
 		return planBytesMax
 	}
+	if rt.path == guestRoute {
+		return guestBytesMax
+	}
 	return requestBytesMax
 }
 

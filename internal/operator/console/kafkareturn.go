@@ -4,10 +4,17 @@ import (
 	"context"
 	"net/http"
 
+	"tidemark/internal/core/standby/takeover"
 	"tidemark/internal/mirror/report/briefing"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/mirror/tokafka/kafkareturn"
 )
+
+// guestRoute is polled several times a second. It carries out a return whose start has been audited.
+const guestRoute = "/api/v1/mirrors/{name}/return/guest"
+
+// guestBytesMax leaves room for a proof or an obstacle of each of 100,000 partitions.
+const guestBytesMax = 16 << 20
 
 func (s *Server) returnRoutes() []route {
 	return []route{
@@ -17,6 +24,7 @@ func (s *Server) returnRoutes() []route {
 		{"GET", "/api/v1/mirrors/{name}/return/review", returnHandler(s, withFindings((*kafkareturn.Service).Review))},
 		{"GET", "/api/v1/mirrors/{name}/return/waiting", returnHandler(s, withFindings((*kafkareturn.Service).Waiting))},
 		{"POST", "/api/v1/mirrors/{name}/return/abort", returnHandler(s, (*kafkareturn.Service).Abort)},
+		{"POST", guestRoute, returnHandler(s, (*kafkareturn.Service).GuestOrders)},
 		{"POST", "/api/v1/mirrors/{name}/source-restore/preview", restorerHandler(s, previewSourceRestore)},
 		{"POST", "/api/v1/mirrors/{name}/source-restore", restorerHandler(s, (*kafkareturn.Restorer).Start)},
 		{"GET", "/api/v1/mirrors/{name}/source-restore", restorerHandler(s, sourceRestoreStatus)},
@@ -100,6 +108,12 @@ func (c *Client) ReturnReview(ctx context.Context, name string) (st status.Retur
 func (c *Client) AbortReturn(ctx context.Context, name string, r status.ReturnAbort) (st status.ReturnStatus, err error) {
 	err = c.call(ctx, http.MethodPost, mirrorPath(name, "/return/abort"), r, &st)
 	return st, err
+}
+
+// GuestOrders sends a guest's report, and returns its orders.
+func (c *Client) GuestOrders(ctx context.Context, name string, r takeover.Report) (orders takeover.Orders, err error) {
+	err = c.call(ctx, http.MethodPost, mirrorPath(name, "/return/guest"), r, &orders)
+	return orders, err
 }
 
 // SaveTail saves the records that only the old source has.

@@ -25,7 +25,7 @@ func (d *Return) Abort(ctx context.Context, restored bool, undo running.UndoCuto
 	}
 	var closed tasks.Report
 	var unclosed error
-	if d.Ret.Prepared && !restored {
+	if d.Ret.Prepared && !restored && !d.Ret.Guest { // a guest writes nothing as a client
 		closed, unclosed = d.RunCopy(ctx, tasks.Close, d.Parts)
 	}
 	if unclosed != nil && !halts.IsPermanent(unclosed) {

@@ -3,7 +3,6 @@ package asclient
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
 	"time"
 
@@ -11,7 +10,6 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/returnplan/planrecord"
-	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/tokafka/asclient/copytasks"
 	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
 	"tidemark/internal/mirror/tokafka/kafkareturn/running"
@@ -55,11 +53,17 @@ func (d *Return) copyBacklog(ctx context.Context) (running.Advance, error) {
 	if _, err := d.RunCopy(ctx, copytasks.Copy, d.Parts); err != nil {
 		return running.Advance{}, err
 	}
+	corrected, err := d.CorrectOffsets(ctx)
+	return running.Advance{IsDone: err == nil, Change: corrected}, err
+}
+
+// CorrectOffsets makes the offsets of Kafka's own groups fit the copy, once that has the backlog.
+func (d *Return) CorrectOffsets(ctx context.Context) (running.Change, error) {
 	notes, err := d.keepOldOffsets(ctx)
 	if err != nil {
-		return running.Advance{}, err
+		return nil, err
 	}
-	return running.Advance{IsDone: true, Change: func(r *meta.Return) { r.Notes = append(r.Notes, notes...) }}, nil
+	return func(r *meta.Return) { r.Notes = append(r.Notes, notes...) }, nil
 }
 
 // copyRound is done if the copy has caught up. The cutover then takes about as long as this round, and an empty one.
@@ -71,15 +75,8 @@ func (d *Return) copyRound(ctx context.Context) (round tasks.Report, a running.A
 		return round, a, err
 	}
 	took := clock.Since(ctx, began)
-	isSteady, timeout := previous > 0 && took > previous*3/4, mirrorconfig.Duration(d.Ret.TimeoutMs)
-	a = running.Advance{IsDone: took < shortRound || isSteady && took < timeout/2, Rest: took + min(took, shortRound)}
+	a = d.EndRound(took, previous, shortRound)
 	a.WriteTime = running.Remember[writeTime](d.Progress).median
-	if isSteady && !a.IsDone {
-		a.Waiting = fmt.Errorf("a round of the copy takes %s, and the cutover begins only once that is less than half of its "+
-			"timeout of %s; repeat the command with a longer --timeout if writes may pause for that long",
-			took.Round(time.Second/10), timeout)
-	}
-	d.Progress.EndRound(previous > 0 && took >= previous && !a.IsDone)
 	d.lastRound.took = took
 	return round, a, nil
 }

@@ -79,12 +79,19 @@ func advice(rec *meta.MirrorRecord, routes driving.Routes) []note.Note {
 	switch ret.Phase {
 	case meta.ReturnDone:
 		wait := "tidemark mirror wait " + rec.Name
+		copied, moved := "Copied and verified "+phrase.Count(ret.Records, "record"), "moved"
+		if ret.Guest {
+			copied, moved = "Kafka fetched "+phrase.Count(ret.Records, "offset")+" from the guest", "the return moved"
+		}
+		standby := "This cluster is the standby again, and is complete once `" + wait + "` returns."
+		if !recopies(ret) {
+			standby = "This cluster is the standby again. It has kept its logs, and has Kafka's new records once `" + wait + "` returns."
+		}
 		return slices.Concat(note.Outcome.Of("copied").
-			For(fmt.Sprintf("Copied and verified %s, and moved %s. Writes paused for %d ms.",
-				phrase.Count(ret.Records, "record"), phrase.Count(ret.Groups, "group"), max(0, ret.OpenedAt-ret.FencedAt))),
+			For(fmt.Sprintf("%s, and %s %s. Writes paused for %d ms.",
+				copied, moved, phrase.Count(ret.Groups, "group"), max(0, ret.OpenedAt-ret.FencedAt))),
 			clientAdvice(rec, routes),
-			note.Later.Of("wait").Asks("Wait until the standby is complete again.", wait).
-				For("This cluster is the standby again, and is complete once `"+wait+"` returns."))
+			note.Later.Of("wait").Asks("Wait until the standby is complete again.", wait).For(standby))
 	case meta.ReturnMirroring:
 		return clientAdvice(rec, routes)
 	}
@@ -155,12 +162,19 @@ func phaseAdvice(ret *meta.Return) []string {
 		return append([]string{"The return was aborted. This cluster is the primary, and Kafka's settings are restored. Topics and records written to Kafka stay there, and a new return continues after them."},
 			deletedAdvice(ret)...)
 	}
+	if ret.Guest {
+		return []string{"This cluster is still the primary; keep clients away from Kafka. The topics are offline there until " +
+			"the return ends, and their retention keeps running. Keep the guest running."}
+	}
 	return []string{"This cluster is still the primary; keep clients away from Kafka. Retention and compaction of the topics are suspended until the return ends."}
 }
 
 // leftovers lists what a forced abort may have left changed at Kafka.
 func leftovers(ret *meta.Return) []string {
 	lines := []string{"Kafka was not contacted. If it comes back, check it with kafka-transactions.sh find-hanging, and restore the following."}
+	if ret.Guest {
+		lines = append(lines, guestLeftovers(ret)...)
+	}
 	add := func(where string, settings []meta.ReturnSetting, created bool) {
 		for _, s := range settings {
 			stage := writeback.Before

@@ -41,6 +41,8 @@ func (svc *Service) isCopied(tp types.TopicPartition, below types.Offset) (bool,
 				"Kafka has halted, renumbers it or has made Kafka the primary, or because a restore needs them.", tp)
 		case int(tp.Partition) >= len(t.Partitions) || !isBeingCopied(ret, t.Partitions[tp.Partition]):
 			return false, nil
+		case ret.Guest:
+			return below <= svc.CopiedBelow(tp), nil
 		}
 		return svc.worker.HasVerified(e.ID, tp, t.Partitions[tp.Partition].Map.Position(below)), nil
 	}

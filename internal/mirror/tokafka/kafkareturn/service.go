@@ -18,6 +18,7 @@ import (
 	"tidemark/internal/mirror/tokafka/asclient"
 	"tidemark/internal/mirror/tokafka/asclient/copytasks"
 	"tidemark/internal/mirror/tokafka/asclient/remirror"
+	"tidemark/internal/mirror/tokafka/asguest"
 	"tidemark/internal/mirror/tokafka/kafkareturn/driving"
 	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
 	"tidemark/internal/mirror/tokafka/kafkareturn/planning"
@@ -36,6 +37,7 @@ type Service struct {
 	worker     *tasks.Worker
 	plans      *planning.Service
 	drivers    *running.Service
+	guests     *asguest.Service
 	restorer   *Restorer
 	recovery   *recovery.Service
 	remirrored *remirror.Service
@@ -59,6 +61,7 @@ func New(
 	svc.recovery = recovery.New(env, peers, svc.remirrored)
 	svc.plans = planning.New(env, peers, routes, history)
 	svc.drivers = running.New(env, peers)
+	svc.guests = asguest.New(env, peers)
 	svc.restorer = newRestorer(svc)
 	svc.worker.Register(peers)
 	tasks.ServeOpenWrites(env, peers)

@@ -142,7 +142,12 @@ func (svc *Service) drive(ctx context.Context, e *meta.Mirror) {
 		return
 	}
 	here := driving.Cluster{Peers: svc.peers, Routes: svc.routes, Tails: svc.recovery.TailsToDeliver, Amend: svc.plans.Amend}
-	driving.Drive(ctx, op, asclient.NewReturn(op, svc.failback), here)
+	client := asclient.NewReturn(op, svc.failback)
+	var way driving.Way = client
+	if op.Ret.Guest {
+		way = svc.guests.NewReturn(op, client)
+	}
+	driving.Drive(ctx, op, way, here)
 }
 
 // erasePasswords runs for as long as some are due.

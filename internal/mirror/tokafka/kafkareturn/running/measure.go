@@ -58,6 +58,9 @@ func (p *Progress) behind(ret *meta.Return, r *backlog.Reading) string {
 	if len(r.Outrun) > 0 {
 		text += " " + phrase.Names(r.Outrun)
 	}
+	if ret.Guest {
+		return text + "; give the guest a faster link to this cluster, or pause the applications"
+	}
 	if r.NeedsBandwidth || len(r.Outrun) == 0 {
 		text += "; raise Kafka's socket buffers or quotas, or pause the applications"
 	} else {

@@ -129,7 +129,7 @@ func (d *Operation) DispatchTask(ctx context.Context, t tasks.Task) (tasks.Repor
 	began := clock.Now(ctx)
 	d.sequence++
 	t.Revision, t.Driver, t.Sequence = d.revision, d.id, d.sequence
-	r, err := d.Leaders.Dispatch(ctx, d.Mirror.Name, t, d.Progress.observe)
+	r, err := d.Leaders.Dispatch(ctx, d.Mirror.Name, t, d.Progress.Observe)
 	if d.Ret.Phase == meta.ReturnDraining && len(t.Parts) > 0 {
 		d.Env.Logger.Info("cutover step ended", "mirror", d.Mirror.Name, "step", t.Kind, "partitions", len(t.Parts),
 			"took", clock.Since(ctx, began).Round(time.Millisecond))

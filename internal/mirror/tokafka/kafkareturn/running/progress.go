@@ -51,7 +51,8 @@ func (svc *Service) progressOf(mirror string, ret *meta.Return) *Progress {
 	return svc.progress[mirror]
 }
 
-func (p *Progress) observe(results []tasks.Result) {
+// Observe takes the newest results of some partitions.
+func (p *Progress) Observe(results []tasks.Result) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	advanced := false

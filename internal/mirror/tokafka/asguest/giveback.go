@@ -1,0 +1,214 @@
+package asguest
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"tidemark/internal/base/clock"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/phrase"
+	"tidemark/internal/core/standby/takeover"
+	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/host"
+	"tidemark/internal/protocol/source"
+)
+
+const (
+	metadataPoll = 50 * time.Millisecond
+	// giveBackTime is how long one attempt waits for Kafka's replicas to rejoin their ISRs.
+	giveBackTime = 10 * time.Second
+)
+
+// placement is what Kafka says of its partitions at one time. The moves come from the controller, and the rest from a broker,
+// which may be behind.
+type placement struct {
+	source.Assignments
+	moves map[types.TopicPartition]source.Move
+}
+
+// release takes the temporary brokers out of Kafka's partitions. Each pass follows from the metadata, so it can be repeated.
+type release struct {
+	plan     *meta.Return
+	previous placement
+	// reassigned has the partitions whose reassignment Kafka has accepted, and elected those that have had a preferred election.
+	reassigned, elected map[types.TopicPartition]bool
+	rejected            map[types.TopicPartition]error
+}
+
+// pass has the requests of one pass, in their order, and what it has found.
+type pass struct {
+	unclean   []types.TopicPartition
+	reassign  []source.Reassignment
+	preferred []types.TopicPartition
+	// leaderless are planned. undecided need another pass, joining have replicas that are about to rejoin the ISR, and absent
+	// have one that is down.
+	leaderless, undecided, joining, absent []types.TopicPartition
+}
+
+func newRelease(plan *meta.Return) *release {
+	return &release{
+		plan: plan, reassigned: map[types.TopicPartition]bool{}, elected: map[types.TopicPartition]bool{},
+		rejected: map[types.TopicPartition]error{},
+	}
+}
+
+// giveBack returns once Kafka's own brokers lead the planned partitions, and every partition is rid of the temporary brokers or
+// will be. It covers all of Kafka's topics for nil.
+func (d *Return) giveBack(ctx context.Context, plan *meta.Return, topics []string) error {
+	r := newRelease(plan)
+	for began := clock.Now(ctx); ; {
+		at, err := readPlacement(ctx, d.Kafka, topics)
+		if err != nil {
+			return err
+		}
+		p := r.next(at)
+		if err := r.send(ctx, d.Kafka, p); err != nil {
+			return err
+		}
+		isLate := clock.Since(ctx, began) > giveBackTime
+		switch {
+		case isLate && len(p.leaderless) > 0:
+			return fmt.Errorf("none of Kafka's brokers leads %s yet; check that their replicas are running", names(p.leaderless))
+		case isLate && len(p.undecided) > 0:
+			return fmt.Errorf("%s are still being reassigned at Kafka", names(p.undecided))
+		case isLate || len(p.leaderless)+len(p.undecided)+len(p.joining)+len(p.reassign)+len(p.unclean) == 0:
+			d.Progress.Remarks.Add(r.notes(p)...)
+			return nil
+		case !host.Sleep(ctx, metadataPoll):
+			return ctx.Err()
+		}
+	}
+}
+
+func readPlacement(ctx context.Context, kafka source.Writer, topics []string) (at placement, err error) {
+	at.moves, err = kafka.Moves(ctx)
+	if err == nil {
+		at.Assignments, err = kafka.Assignments(ctx, topics)
+	}
+	return at, err
+}
+
+func (r *release) next(at placement) (p pass) {
+	running := runningBrokers(at.Assignments)
+	for _, tp := range slices.SortedFunc(maps.Keys(at.Partitions), host.ComparePartitions) {
+		l, t := at.Partitions[tp], r.plan.Topic(tp.Topic)
+		if t != nil && int(tp.Partition) >= len(t.Partitions) {
+			t = nil
+		}
+		hasGuest := slices.ContainsFunc(l.Replicas, takeover.IsTemporary)
+		if hasGuest {
+			r.remove(&p, tp, t, at, running)
+		} else {
+			delete(r.rejected, tp)
+		}
+		wasTaken := t != nil && t.Partitions[tp.Partition].ProvedIn > 0
+		if (hasGuest || wasTaken || r.reassigned[tp]) && !r.elected[tp] && lacksPreferredLeader(l) {
+			p.preferred = append(p.preferred, tp)
+		}
+	}
+	r.previous = at
+	return p
+}
+
+func lacksPreferredLeader(l source.Leadership) bool {
+	return len(l.Replicas) > 0 && l.Leader != l.Replicas[0] && slices.Contains(takeover.Real(l.InSync), l.Replicas[0])
+}
+
+// remove adds the steps for a partition that names a temporary broker. t is its plan, or nil.
+func (r *release) remove(p *pass, tp types.TopicPartition, t *meta.ReturnTopic, at placement, running []takeover.Broker) {
+	l := at.Partitions[tp]
+	own, isTaken := takeover.Real(l.Replicas), stateOf(l).IsTaken()
+	isDown := func(id types.BrokerID) bool {
+		return !slices.ContainsFunc(running, func(b takeover.Broker) bool { return b.ID == id })
+	}
+	// Kafka rejects the election while the guest leads. With a single replica, it cannot lose another topic's records.
+	isOrphan := !isLedByKafka(l) && len(takeover.Real(l.InSync)) == 0 && (t != nil || isTaken || len(own) == 1)
+	if isOrphan && slices.ContainsFunc(own, func(id types.BrokerID) bool { return !isDown(id) }) {
+		p.unclean = append(p.unclean, tp)
+	}
+	if t != nil && !isLedByKafka(l) {
+		p.leaderless = append(p.leaderless, tp)
+	}
+	reassign := func(replicas []types.BrokerID) {
+		p.reassign = append(p.reassign, source.Reassignment{TopicPartition: tp, Replicas: replicas})
+	}
+	move, isMoving := at.moves[tp]
+	_, wasMoving := r.previous.moves[tp]
+	isLeaving := slices.ContainsFunc(move.Removing, takeover.IsTemporary)
+	switch {
+	case slices.ContainsFunc(move.Adding, takeover.IsTemporary): // another reassignment would keep waiting for that broker
+		reassign(nil)
+	case isLeaving && slices.ContainsFunc(own, isDown):
+		p.absent = append(p.absent, tp)
+	case isLeaving && t == nil: // the new replica may have much to copy
+	case isLeaving, r.reassigned[tp]:
+		p.joining = append(p.joining, tp)
+	case isTaken, t != nil && !isNew(t, tp.Partition):
+		reassign(own)
+	case t != nil:
+		reassign(takeover.Replacement(l.Replicas, plannedReplicas(t, tp.Partition, l.Replicas), running, tp.Partition))
+	case isMoving: // somebody else's, whose replicas cannot be counted yet
+		p.undecided = append(p.undecided, tp)
+	case wasMoving || !slices.Equal(l.Replicas, r.previous.Partitions[tp].Replicas): // the broker may not have seen a move end
+		p.undecided = append(p.undecided, tp)
+	default:
+		reassign(takeover.Replacement(l.Replicas, len(l.Replicas), running, tp.Partition))
+	}
+}
+
+// send holds the unclean elections first, because Kafka cancels no reassignment of a partition without an ISR. The next pass
+// shows which elections have failed.
+func (r *release) send(ctx context.Context, kafka source.Writer, p pass) error {
+	if _, err := kafka.Elect(ctx, p.unclean, true); err != nil {
+		return err
+	}
+	rejected, err := kafka.Reassign(ctx, p.reassign)
+	if err != nil {
+		return err
+	}
+	r.record(p, rejected)
+	_, err = kafka.Elect(ctx, p.preferred, false)
+	return err
+}
+
+func (r *release) record(p pass, rejected map[types.TopicPartition]error) {
+	for _, m := range p.reassign {
+		tp := m.TopicPartition
+		r.reassigned[tp] = m.Replicas != nil && rejected[tp] == nil
+		delete(r.rejected, tp)
+	}
+	maps.Copy(r.rejected, rejected)
+	for _, tp := range p.preferred {
+		r.elected[tp] = true
+	}
+}
+
+// notes names the partitions that still list a temporary broker, unless that ends by itself.
+func (r *release) notes(last pass) (lines []string) {
+	if len(last.absent) > 0 {
+		lines = append(lines, fmt.Sprintf("Broker %d stays among the replicas of %s at Kafka until their other brokers are running again.",
+			takeover.Guest, names(last.absent)))
+	}
+	var cause error
+	rejected := slices.SortedFunc(maps.Keys(r.rejected), host.ComparePartitions)
+	for _, tp := range rejected {
+		cause = cmp.Or(cause, r.rejected[tp])
+	}
+	if cause != nil {
+		lines = append(lines, fmt.Sprintf("Remove the brokers %d and %d from the replicas of %s with kafka-reassign-partitions.sh. "+
+			"Kafka has rejected that: %v.", takeover.Guest, takeover.Spare, names(rejected), cause))
+	}
+	return lines
+}
+
+func names(partitions []types.TopicPartition) string {
+	list := make([]string, len(partitions))
+	for i, tp := range partitions {
+		list[i] = tp.String()
+	}
+	return phrase.Names(list)
+}
