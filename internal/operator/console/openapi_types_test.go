@@ -5,6 +5,7 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/standby/outcome"
+	"tidemark/internal/core/standby/takeover"
 	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/metastore/member"
 	"tidemark/internal/mirror"
@@ -41,6 +42,10 @@ var bodyTypes = []any{
 
 // renamedTypes have a schema whose name is not that of the Go type.
 var renamedTypes = map[string]any{
+	"GuestReport": takeover.Report{}, "GuestTopicReport": takeover.TopicReport{}, "GuestObstacle": takeover.Obstacle{},
+	"GuestOrders": takeover.Orders{}, "GuestTopicOrders": takeover.TopicOrders{}, "GuestOrder": takeover.Order{},
+	"GuestProof": takeover.Proof{},
+
 	"Broker":              meta.BrokerRecord{},
 	"ClusterNode":         meta.NodeRecord{},
 	"ConversionFindings":  convert.Findings{},

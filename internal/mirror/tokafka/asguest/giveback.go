@@ -151,12 +151,11 @@ func (r *release) remove(p *pass, tp types.TopicPartition, t *meta.ReturnTopic, 
 		reassign(own)
 	case t != nil:
 		reassign(takeover.Replacement(l.Replicas, plannedReplicas(t, tp.Partition, l.Replicas), running, tp.Partition))
-	case isMoving: // somebody else's, whose replicas cannot be counted yet
-		p.undecided = append(p.undecided, tp)
-	case wasMoving || !slices.Equal(l.Replicas, r.previous.Partitions[tp].Replicas): // the broker may not have seen a move end
+	case wasMoving != isMoving || !slices.Equal(l.Replicas, r.previous.Partitions[tp].Replicas): // the broker may not have seen a move end
 		p.undecided = append(p.undecided, tp)
 	default:
-		reassign(takeover.Replacement(l.Replicas, len(l.Replicas), running, tp.Partition))
+		staying := slices.DeleteFunc(slices.Clone(l.Replicas), func(id types.BrokerID) bool { return slices.Contains(move.Removing, id) })
+		reassign(takeover.Replacement(staying, len(staying), running, tp.Partition))
 	}
 }
 
