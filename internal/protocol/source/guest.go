@@ -8,14 +8,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tidemark/internal/core/errcode"
-	"tidemark/internal/core/standby/takeover"
 	"tidemark/internal/core/types"
 )
 
 // ErrGuest means that a partition is assigned to the guest of a return, and that none of Kafka's own brokers leads it.
 var ErrGuest = errors.New("the guest of a return has taken it over at Kafka")
 
-func isTemporary(id int32) bool { return takeover.IsTemporary(types.BrokerID(id)) }
+func isTemporary(id int32) bool { return id == int32(types.GuestBroker) || id == int32(types.SpareBroker) }
 
 // hideGuest removes a return's temporary brokers from a response, and returns the partitions that were assigned to them.
 func hideGuest(resp *kmsg.MetadataResponse) map[types.TopicPartition]bool {

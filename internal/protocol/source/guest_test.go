@@ -5,12 +5,11 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"tidemark/internal/core/standby/takeover"
 	"tidemark/internal/core/types"
 )
 
 func TestMetadataHidesTheGuest(t *testing.T) {
-	const guest, spare = int32(takeover.Guest), int32(takeover.Spare)
+	const guest, spare = int32(types.GuestBroker), int32(types.SpareBroker)
 	m, err := metadataFrom("kafka", &kmsg.MetadataResponse{
 		ControllerID: guest,
 		Brokers:      []kmsg.MetadataResponseBroker{{NodeID: guest, Host: "guest", Port: 1}, {NodeID: 2, Host: "kafka", Port: 1}},
