@@ -109,6 +109,7 @@ func breaksMirrorLayers(from, to string) bool {
 // reaches a way through an interface, and no way may import another.
 var waysToCopy = map[string][]string{
 	"core/standby/returnplan/clientplan": {"mirror/tokafka/kafkareturn/planning"},
+	"core/standby/returnplan/guestplan":  {"mirror/tokafka/kafkareturn/planning"},
 	"mirror/tokafka/asguest":             {"mirror/tokafka/kafkareturn"},
 	"mirror/tokafka/asclient":            {"mirror/tokafka/kafkareturn", "mirror/tokafka/sourcerestore"},
 }

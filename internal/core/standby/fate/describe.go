@@ -96,7 +96,8 @@ func (e *Entry) isRemovedFor(t *meta.ReturnTopic) bool {
 		return false
 	}
 	isRebuiltEarlier := t.Recopy && (e.Cause == Older || e.HasPlaceAtKafka && e.KafkaID != t.KafkaID)
-	return (planrecord.Deletes(t.Mode, p) && e.To <= p.End || isRebuiltEarlier || e.IsLost) && e.Records > 0
+	isCut := p.Assignment != nil && e.Cause == Tail // a guest leaves no tail, also if an aborted return has removed it already
+	return (planrecord.Deletes(t.Mode, p) && e.To <= p.End || isRebuiltEarlier || isCut || e.IsLost) && e.Records > 0
 }
 
 // tail describes an entry whose records were removed at Kafka for a topic's return. t may be nil.

@@ -34,7 +34,7 @@ func (e *Entry) tailStart(plan meta.ReturnPartition) types.Offset {
 	switch {
 	case e.Truncated != nil:
 		return min(plan.Tail, e.Truncated.Point)
-	case e.Cause != Tail, isOfPlan, e.IsLost:
+	case e.Cause != Tail, isOfPlan, e.IsLost && plan.Tail < e.To:
 		return plan.Tail
 	}
 	return min(plan.Tail, e.From)

@@ -22,6 +22,9 @@ const (
 
 // DiskBytes returns what the copy adds to one replica at Kafka, after padding a number of offsets.
 func (log Log) DiskBytes(padding int64) int64 {
+	if log.IsFetched {
+		return log.Bytes
+	}
 	return min(padding, paddingBytesMax) + log.Bytes + log.Fillers*fillerBytes
 }
 
@@ -36,7 +39,7 @@ func costOf(before, after State, facts Facts) (c Cost) {
 				end = 0
 			}
 			padding := between(end, start)
-			if next.Renumbered {
+			if next.Renumbered || log.IsFetched {
 				padding, log.Fillers = 0, 0
 			}
 			c.Padding += padding

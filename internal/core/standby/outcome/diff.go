@@ -74,6 +74,11 @@ type Facts struct {
 type Log struct {
 	// Shared is the offset up to which both logs have the same records, where both have any.
 	Shared types.Offset
+	// IsCut is set if Kafka keeps the topic and loses its records from Shared on. IsRewritten is set if it then gets the
+	// whole log again.
+	IsCut, IsRewritten bool
+	// IsFetched is set if Kafka's replicas fetch the records, which takes neither padding nor fillers.
+	IsFetched bool
 	// Deleted is the offset below which the primary cluster had deleted the records.
 	Deleted types.Offset
 	// Obsolete is set if the records from Shared on precede a deletion at the primary.
@@ -127,13 +132,15 @@ func recordChanges(name string, old, next Topic, facts Facts) (changes []Change)
 		oldStart, oldEnd := old.span(n)
 		start, end := next.span(n)
 		shared := oldEnd
-		if next.ID.IsZero() { // it is created
+		if next.ID.IsZero() || log.IsCut { // a topic without an id is created
 			shared = min(log.Shared, oldEnd)
 			if tail := between(max(oldStart, shared), oldEnd); log.Obsolete {
 				obsolete += tail
 			} else {
 				newer += tail
 			}
+		}
+		if next.ID.IsZero() || log.IsRewritten {
 			erased += between(start, min(log.Deleted, end))
 		}
 		older += between(max(oldStart, log.Deleted), min(start, shared))

@@ -150,6 +150,9 @@ func topicAfter(old Topic, plan *meta.ReturnTopic, copied bool) Topic {
 		if n == len(t.Ends) {
 			t.Starts, t.Ends = append(t.Starts, 0), append(t.Ends, 0)
 		}
+		if plan.Mode == meta.ModeRewrite {
+			t.Starts[n] = 0
+		}
 		if copied && plan.Renumber {
 			p.Trim = 0
 		}

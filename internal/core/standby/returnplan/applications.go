@@ -102,9 +102,9 @@ func (t *TopicDraft) applicationFacts() writeback.TopicFacts {
 	}
 	f.TailDeleted = f.Writers.Plain && (t.tailPrecedesDeletion || t.IsRecreated && t.Plan.Mode == meta.ModeRebuild)
 	keepsRecords := slices.ContainsFunc(t.Plan.Partitions, func(p meta.ReturnPartition) bool {
-		return p.End > 0 && !planrecord.Deletes(t.Plan.Mode, p)
+		return p.End > 0 && !planrecord.Empties(t.Plan.Mode, p)
 	})
-	isChosen := t.Plan.Recreates() || planrecord.Covers(t.Whole.Request.Append, t.Name)
+	isChosen := t.Plan.Recreates() || t.Whole.Request.Guest || planrecord.Covers(t.Whole.Request.Append, t.Name)
 	isWrong := f.NeedsRebuild != "" || f.LostTombstones && keepsRecords
 	if isWrong && !isChosen {
 		f.Mode = ""

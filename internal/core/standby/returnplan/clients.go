@@ -73,7 +73,7 @@ func warnOfTwoPhase(p *Planning) {
 func planClients(p *Planning) {
 	d, ret := p.Draft, p.Draft.Return
 	p.Shown.MoveClients = ret.MoveClients
-	if !p.Facts.IsSource() {
+	if !p.Facts.IsSource() && !ret.Guest {
 		d.Notes.Add(noteIdleProducers)
 	}
 	if !ret.MoveClients {

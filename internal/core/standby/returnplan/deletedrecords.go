@@ -100,7 +100,7 @@ func (t *TopicDraft) hasDeletions() bool {
 func (t *TopicDraft) repeatDeletion(n int, below types.Offset) {
 	s, plan, placed := t.Surveys[n], t.Plan, &t.Plan.Partitions[n]
 	safe, complete := s.DeletedAtKafka(below)
-	isAtKafka := complete > s.KafkaStart && !planrecord.Deletes(plan.Mode, *placed) // unless the mode deletes them anyway
+	isAtKafka := complete > s.KafkaStart && !planrecord.Empties(plan.Mode, *placed) // unless the mode deletes them anyway
 	// Kafka Streams purges the records that it has read, and it has never read a tail.
 	isPurge := txnhistory.IsRepartition(t.Name)
 	passesTail := !isPurge && (safe < complete || s.TailRecords > 0 && below >= s.Shared() ||
@@ -126,12 +126,13 @@ func (t *TopicDraft) repeatDeletion(n int, below types.Offset) {
 		t.keptDeleted += int64(complete - s.KafkaStart)
 	case isAtKafka:
 		placed.Start = complete
-		plan.Recopy = plan.Recopy || complete > s.Mirrored // a mirror could not continue from the failover point
+		// A mirror could not continue from the failover point. After a guest's copy, it continues from the log end.
+		plan.Recopy = plan.Recopy || complete > s.Mirrored && !t.Whole.Request.Guest
 		t.Whole.Draft.Require(t.Name, acl.Delete)
 		t.Add(noteRaisesStart)
 	}
 	coversAllOlder := safe >= min(s.Map.Position(s.Start), s.Tail)
-	if planrecord.Deletes(plan.Mode, *placed) && coversAllOlder && !HasTail(s) && placed.ObsoleteTail.IsZero() {
+	if planrecord.Empties(plan.Mode, *placed) && coversAllOlder && !HasTail(s) && placed.ObsoleteTail.IsZero() {
 		placed.ObsoleteTail = plan.KafkaID
 	}
 }
@@ -168,7 +169,8 @@ func (t *TopicDraft) deleteCopied() {
 			t.keptDeleted += int64(kept)
 		}
 		// A mirror could not continue from the failover point.
-		t.Plan.Recopy = t.Plan.Recopy || local.DeletedBelow > 0 && (local.Failover == nil || local.DeletedBelow > local.Failover.LogEnd)
+		passesFailover := local.DeletedBelow > 0 && (local.Failover == nil || local.DeletedBelow > local.Failover.LogEnd)
+		t.Plan.Recopy = t.Plan.Recopy || passesFailover && !t.Whole.Request.Guest
 	}
 }
 

@@ -150,6 +150,8 @@ type KafkaTopic struct {
 	Partitions int
 	// Epochs has each partition's leader epoch.
 	Epochs []types.LeaderEpoch `json:",omitempty"`
+	// WithGuest are the partitions that have the temporary broker of a return as a replica.
+	WithGuest []int32 `json:",omitempty"`
 }
 
 // Topic describes a topic of this cluster.

@@ -18,6 +18,9 @@ var afterRebuild = map[string]string{
 	"":                reviewFirst,
 }
 
+// removers names what removes a tail, by the mode.
+var removers = map[string]string{meta.ModeRebuild: "rebuild", meta.ModeTruncate: "truncation", meta.ModeRewrite: "rewrite"}
+
 const reviewFirst = "they come back only if you review and replay them"
 
 // effectLines sums up sorted effects by group and topic.
@@ -46,11 +49,11 @@ func effectLines(effects []meta.GroupEffect, topics []returnapi.ReturnTopicPlan)
 // skipLine says what a topic's mode means for the records that a group skips.
 func skipLine(group string, skips int64, t returnapi.ReturnTopicPlan) string {
 	records := phrase.Count(skips, "record") + " of " + t.Topic
-	if t.Mode == meta.ModeRebuild && t.Deliver {
+	if meta.RemovesTail(t.Mode) && t.Deliver {
 		return fmt.Sprintf("Group %q skips %s at their old offsets, and reads them once they are delivered.", group, records)
 	}
-	if t.Mode == meta.ModeRebuild {
-		return fmt.Sprintf("Group %q skips %s, which the rebuild moves to the vault; %s.", group, records, afterRebuild[t.Replay])
+	if meta.RemovesTail(t.Mode) {
+		return fmt.Sprintf("Group %q skips %s, which the %s moves to the vault; %s.", group, records, removers[t.Mode], afterRebuild[t.Replay])
 	}
 	if t.IsDeliverable() {
 		return fmt.Sprintf("Group %q skips %s; the printed replay gives them to every group.", group, records)

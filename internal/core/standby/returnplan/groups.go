@@ -105,7 +105,7 @@ func planGroupEffects(p *Planning) {
 	for _, t := range p.Topics {
 		var output int64
 		for n, s := range t.Surveys {
-			if s.TailRecords > 0 && t.Plan.Mode != meta.ModeRebuild && !t.hasOriginalTail {
+			if s.TailRecords > 0 && !meta.RemovesTail(t.Plan.Mode) && !t.hasOriginalTail {
 				output += p.count(t.Partition(n), writeback.Range{From: s.Tail, To: s.KafkaEnd}).Transactional
 			}
 		}
@@ -154,7 +154,7 @@ func findEffects(p *Planning) (effects []meta.GroupEffect) {
 		}
 	}
 	for at, offset := range atKafka {
-		if t := p.TopicDraft(at.Topic); t.Plan.Mode == meta.ModeRebuild && !t.IsRecreated {
+		if t := p.TopicDraft(at.Topic); meta.RemovesTail(t.Plan.Mode) && !t.IsRecreated {
 			effects = append(effects, meta.GroupEffect{Group: at.Group, Topic: at.Topic, Partition: at.Partition, KafkaOffset: offset})
 		}
 	}

@@ -53,8 +53,9 @@ func relateLogs(p *Planning) map[types.TopicPartition]outcome.Log {
 			log := outcome.Log{
 				Shared: s.Tail, Deleted: max(t.deletedBelow(n), placed.Start), Obsolete: t.Plan.DropsTail(n),
 				Bytes: s.Backlog.Bytes + t.DeliveredBytes(n), Fillers: s.Backlog.Gaps,
+				IsCut: meta.RemovesTail(t.Plan.Mode), IsRewritten: t.Plan.Mode == meta.ModeRewrite, IsFetched: p.Request.Guest,
 			}
-			if f := s.Forecast; f != nil { // merged batches can compress worse
+			if f := s.Forecast; f != nil && !log.IsFetched { // merged batches can compress worse
 				log.Bytes += max(0, f.Work.Bytes-s.Backlog.Bytes)
 			}
 			if t.Copying != nil { // the first plan has found room for it
@@ -63,7 +64,7 @@ func relateLogs(p *Planning) map[types.TopicPartition]outcome.Log {
 			if placed.Sparse > 0 { // a filler record takes about a byte
 				log.Bytes, log.Fillers = log.Bytes+log.Fillers, 0
 			}
-			if t.Plan.Recopy && !t.Plan.Recreates() && len(s.Map) == 0 {
+			if t.Plan.Recopy && !t.Plan.StartsOver() && len(s.Map) == 0 {
 				log.OnlyAtStandby = int64(max(0, min(s.KafkaStart, s.Tail)-s.Start))
 			}
 			if f := s.Forecast; f != nil && f.Due > 0 {

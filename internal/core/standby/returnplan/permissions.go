@@ -121,13 +121,15 @@ func checkAccess(p *Planning) {
 	for _, t := range f.Topics {
 		d.Require(t.Name, acl.Read, acl.DescribeConfigs)
 		if !f.IsSource() || !planrecord.Has(f.Mirror.Fenced, t.Name) {
-			d.Require(t.Name, acl.Write)
+			if !d.Return.Guest {
+				d.Require(t.Name, acl.Write)
+			}
 			continue
 		}
 		if f.Kafka.Denied.Has(acl.Alter) {
 			d.Deny(acl.Alter, OnCluster, "the cluster, to remove the switchover's ACL fence.")
 		}
-		if f.Kafka.Access[t.Name].Denied.Has(acl.Write) {
+		if f.Kafka.Access[t.Name].Denied.Has(acl.Write) && !d.Return.Guest {
 			d.Return.LiftFence = true
 			d.Notes.Add(noteLiftFence)
 		} else {
@@ -154,7 +156,7 @@ func anticipateGrants(p *Planning) {
 			missing.Helpful.Add(OnCluster, op)
 		}
 	}
-	if Ask(p.Draft, p.Facts.Known.DeniedTransact, TransactQuestion{}) {
+	if !p.Request.Guest && Ask(p.Draft, p.Facts.Known.DeniedTransact, TransactQuestion{}) {
 		missing.Needed.Add(OnTransactional, acl.Write)
 	}
 	p.Draft.RequireGroups(acl.Read, p.Facts.Groups.Names)

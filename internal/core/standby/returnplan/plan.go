@@ -19,6 +19,8 @@ import (
 
 // Way plans how the records get to Kafka. One value serves one call of Plan, which calls the methods in this order.
 type Way interface {
+	// Question says how a topic is to be surveyed.
+	Question(p *Planning, topic string) TargetQuestion
 	// Place gives a topic its mode, and says at which offsets each partition's records arrive. A topic that is being
 	// copied continues, and only its new partitions are placed.
 	Place(t *TopicDraft)
@@ -69,7 +71,7 @@ func Plan(f *Facts, r returnapi.ReturnRequest, way Way) Result {
 	p := newPlanning(f, r, &meta.Return{
 		Phase: meta.ReturnSaving, ClusterID: f.Kafka.ClusterID, Accepted: r.Accept, Carry: r.Carry, Undo: meta.UndoPossible,
 		CopyOnly: r.CopyOnly, TimeoutMs: cmp.Or(r.TimeoutMs, planrecord.DefaultTimeout), MoveClients: f.Clients.Move,
-		InOrder: !r.AnyOrder && len(r.Deliver) > 0,
+		InOrder: !r.AnyOrder && len(r.Deliver) > 0, Guest: r.Guest,
 	})
 	p.way = way
 	p.Draft.Notes.AddFor(findings.TopicsStay, f.Skipped...)
@@ -79,6 +81,8 @@ func Plan(f *Facts, r returnapi.ReturnRequest, way Way) Result {
 	switch {
 	case !f.IsReadable():
 		anticipateGrants(p)
+	case f.hasLeftGuest():
+		blockLeftGuest(p)
 	case !p.findTargets():
 	case f.Running != nil:
 		p.amend()
@@ -100,7 +104,7 @@ func Normalized(r returnapi.ReturnRequest) returnapi.ReturnRequest {
 func newPlanning(f *Facts, r returnapi.ReturnRequest, ret *meta.Return) *Planning {
 	return &Planning{
 		Facts: f, Request: r, Draft: &Draft{Facts: f, Return: ret},
-		Shown: returnapi.ReturnPlan{Mirror: f.Mirror.Name, ClusterID: ret.ClusterID, Topics: []returnapi.ReturnTopicPlan{}},
+		Shown: returnapi.ReturnPlan{Mirror: f.Mirror.Name, ClusterID: ret.ClusterID, Guest: ret.Guest, Topics: []returnapi.ReturnTopicPlan{}},
 	}
 }
 
@@ -221,7 +225,7 @@ func (p *Planning) leave(format string, names ...string) {
 func (p *Planning) state() State {
 	f := p.Facts
 	rebuilds := slices.ContainsFunc(p.Request.Rebuild, func(name string) bool { return f.Kafka.Topics[name] != nil })
-	mayShorten := rebuilds || len(f.Mirror.Truncated) > 0 || f.followsAbort() || len(f.Mirror.Earlier) > 0
+	mayShorten := rebuilds || p.Request.Guest || len(f.Mirror.Truncated) > 0 || f.followsAbort() || len(f.Mirror.Earlier) > 0
 	var question StateQuestion
 	for _, name := range planrecord.Sorted(f.Groups.SharesAtKafka) {
 		if mayShorten || p.moves(name) {

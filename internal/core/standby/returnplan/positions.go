@@ -124,10 +124,7 @@ func (all *positions) keepInRebuilt(offsets []meta.RestoredOffset) (kept []meta.
 			continue
 		}
 		s := t.Surveys[o.Partition]
-		sameBelow := s.Tail // below it, the two logs have each record at the same offset
-		if len(s.Map) > 0 {
-			sameBelow = s.Map[0].Above
-		}
+		sameBelow := s.SameBelow()
 		to := outcome.KeptOffset(o.Offset, sameBelow, s.Start)
 		if local, known := all.placed[bare(o)]; known {
 			all.before[outcome.PositionOf(o)] = local
@@ -161,6 +158,8 @@ func (all *positions) keepPlacement(o meta.RestoredOffset) bool {
 	local, known := all.placed[bare(o)]
 	switch { // a forced abort or an older release's stores no positions
 	case known:
+	case meta.RemovesTail(t.Plan.Mode) && o.Offset > s.SameBelow(): // other records take the place of those that it has read
+		local = s.SameBelow()
 	case o.Offset <= s.KafkaEnd:
 		return false
 	case t.Plan.Series != "" || len(s.Map) > 0: // the offset may be in either numbering

@@ -38,6 +38,7 @@ type Known struct {
 	Fillers        Answers[FillerQuestion, []types.Offset]
 	Growth         Answers[GrowthQuestion, Growth]
 	Rehearsals     Answers[RehearsalQuestion, Rehearsal]
+	Hosting        Answers[HostingQuestion, Hosting]
 	MissingAPIs    Answers[APIQuestion, map[string][]string]
 }
 
@@ -85,6 +86,8 @@ func Ask[Q, A any](d *Draft, answers Answers[Q, A], question Q) A {
 type TargetQuestion struct {
 	Topic   string
 	Rebuild bool
+	// Whole also measures the whole log, of a topic that Kafka keeps.
+	Whole bool `json:",omitempty"`
 }
 
 // Target has the settings that a topic is to have at Kafka, and the comparison of its partitions with Kafka's.

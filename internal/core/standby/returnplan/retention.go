@@ -27,7 +27,7 @@ func (t *TopicDraft) checkRetention() (all writeback.Forecast) {
 		all.TooOld += f.TooOld
 		all.Keyless += f.Keyless
 		all.LargestBatch = max(all.LargestBatch, f.LargestBatch)
-		headless = headless || !t.Plan.Recreates() && f.Kept < s.Shared() && s.Map.Position(f.Kept) < s.KafkaStart
+		headless = headless || !t.Plan.StartsOver() && f.Kept < s.Shared() && s.Map.Position(f.Kept) < s.KafkaStart
 		if f.Bytes > all.Bytes {
 			all.Bytes, all.Fillers = f.Bytes, f.Fillers
 		}
@@ -43,10 +43,11 @@ func (t *TopicDraft) checkRetention() (all writeback.Forecast) {
 			"They count against retention.bytes=%d at Kafka until its cleaner removes them.", t.Name, all.Fillers, kafka.Bytes))
 	}
 	// Otherwise it is usually an application's DeleteRecords that was not mirrored.
-	if headless && (t.Compact || t.Earlier != nil) {
+	t.IsHeadless = headless && (t.Compact || t.Earlier != nil)
+	if t.IsHeadless {
 		t.wouldLose("its log already starts above records that cleanup.policy and retention keep here", "Choose --rebuild")
 	}
-	if presentConfigs(final).Retention().Compact && !t.Compact && !t.Plan.Recreates() {
+	if presentConfigs(final).Retention().Compact && !t.Compact && !t.Plan.StartsOver() {
 		t.NeedsRebuild = "Kafka may have compacted records that are kept here"
 		t.Add(Loss("compacted-at-kafka", "Kafka's present cleanup.policy may have compacted records that "+
 			"this cluster still has. Only --rebuild restores them"))
@@ -150,7 +151,7 @@ func (t *TopicDraft) wouldLose(why, remedy string) {
 func expireOlderAtKafka(t *TopicDraft, n int, log *outcome.Log) {
 	s, placed := t.Surveys[n], t.Plan.Partitions[n]
 	end := min(s.Map.Position(s.Start), s.Tail)
-	if end <= s.KafkaStart || planrecord.Deletes(t.Plan.Mode, placed) || placed.Start > 0 {
+	if end <= s.KafkaStart || planrecord.Empties(t.Plan.Mode, placed) || placed.Start > 0 {
 		return
 	}
 	present, final := presentConfigs(t.Target.Configs).Retention(), t.Target.Configs.Retention()

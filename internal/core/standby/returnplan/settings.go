@@ -117,7 +117,7 @@ func (t *TopicDraft) PlanSettings(needs writeback.Needs) writeback.Configs {
 	for key := range fit.Lacking {
 		delete(final.Wanted, key)
 	}
-	if !plan.Recreates() {
+	if !plan.Recreates() && !needs.Guest {
 		checkISR(t, final.Number(writeback.MinISR))
 	}
 	if !t.WasMirrored {

@@ -36,7 +36,7 @@ func checkSpace(p *Planning, facts outcome.Facts) {
 		if t.Compact && t.Shown.Bytes > 0 {
 			compacted = append(compacted, t.Name)
 		}
-		if !t.Plan.Renumber && (t.Shown.Gaps > 0 || t.Plan.Pads()) {
+		if !t.Plan.Renumber && !p.Request.Guest && (t.Shown.Gaps > 0 || t.Plan.Pads()) {
 			sparse = append(sparse, t.Name)
 		}
 	}
@@ -179,9 +179,10 @@ func useOf(dir LogDir, topics []meta.ReturnTopic, facts outcome.Facts) diskUse {
 	use := diskUse{free: dir.Free}
 	for _, t := range topics {
 		for n, size := range dir.Sizes[t.Name] {
-			if t.Recreates() {
+			if t.Recreates() || t.Mode == meta.ModeRewrite && int(n) < len(t.Partitions) {
 				use.replaced += size
-			} else if int(n) < len(t.Partitions) {
+			}
+			if !t.Recreates() && int(n) < len(t.Partitions) {
 				use.written += replicaBytes(t, int(n), facts)
 			}
 		}

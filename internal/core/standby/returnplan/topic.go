@@ -35,6 +35,8 @@ type TopicDraft struct {
 	hasOriginalTail, MustKeepTail bool
 	// NeedsRebuild says why only a rebuild gives the right result, if that is so.
 	NeedsRebuild string
+	// IsHeadless is set if Kafka's log starts above records that it should have.
+	IsHeadless bool
 	// keptDeleted counts the offsets of records that were deleted here, and that the mode leaves at Kafka.
 	keptDeleted int64
 	// tailPrecedesDeletion is set if a Kafka that never failed might have deleted unmirrored records on request.
@@ -49,8 +51,7 @@ func (p *Planning) findTargets() bool {
 	p.Shown.Topics = make([]returnapi.ReturnTopicPlan, len(f.Topics))
 	for i := range f.Topics {
 		local := &f.Topics[i]
-		question := TargetQuestion{Topic: local.Name, Rebuild: planrecord.Has(p.Request.Rebuild, local.Name)}
-		target := Ask(p.Draft, p.Facts.Known.Targets, question)
+		target := Ask(p.Draft, p.Facts.Known.Targets, p.way.Question(p, local.Name))
 		ret.Topics[i] = meta.ReturnTopic{Name: local.Name, ID: local.ID, Promotions: local.Promotions, PromotedAt: local.PromotedAt}
 		if f.Level >= meta.LevelSafeDefaults {
 			ret.Topics[i].FailedOver = local.failedOver()
@@ -156,9 +157,12 @@ func (t *TopicDraft) CheckSavers(local Partition) {
 		t.Add(Warning("node-down", "This cluster's node %d is down or out of sync, "+
 			"so only %d replicas save what is deleted at Kafka in", local.Lagging[0], savers))
 	default:
+		otherwise := ", or choose --append"
+		if t.Whole.Request.Guest {
+			otherwise = ", for"
+		}
 		t.Add(Blocker("nodes-down", "A majority of the replicas must save what is deleted at Kafka. "+
-			"Start this cluster's node %d, or move its replicas with kafka-reassign-partitions.sh, or choose --append",
-			local.Lagging[0]))
+			"Start this cluster's node %d, or move its replicas with kafka-reassign-partitions.sh%s", local.Lagging[0], otherwise))
 	}
 }
 
@@ -187,13 +191,15 @@ func (need vaultNeed) add(t *TopicDraft) {
 		twice := s.Backlog.Bytes + t.DeliveredBytes(n)
 		if plan.Recopy {
 			twice = s.LogBytes + t.DeliveredBytes(n)
+		} else if t.Whole.Request.Guest { // the local log stays as it is
+			twice = 0
 		}
 		for _, replica := range t.Partitions[n].Replicas {
 			var own int64
 			switch {
 			case !plan.Recopy:
-				own = s.Backlog.Bytes + t.DeliveredBytes(n)
-			case replica == t.Partitions[n].Leader || plan.MayExpire || !plan.Recreates() && s.Start < s.KafkaStart:
+				own = twice
+			case replica == t.Partitions[n].Leader || plan.MayExpire || !plan.StartsOver() && s.Start < s.KafkaStart:
 				own = s.LogBytes + t.DeliveredBytes(n)
 			}
 			need.vault[replica] += s.TailBytes + own
@@ -229,4 +235,16 @@ func (need vaultNeed) check(p *Planning) map[types.BrokerID]int64 {
 		}
 	}
 	return left
+}
+
+// ForecastWithoutFillers corrects the forecasts for a copy that does not fill empty offsets.
+func (t *TopicDraft) ForecastWithoutFillers() {
+	for n, s := range t.Surveys {
+		if s.Forecast != nil {
+			dense := *s.Forecast
+			dense.Bytes -= dense.Fillers
+			dense.Fillers = 0
+			t.Surveys[n].Forecast = &dense
+		}
+	}
 }

@@ -88,7 +88,7 @@ func (tr truncation) place(t *TopicDraft) {
 		for _, tail := range local.Tails {
 			t.Plan.Partitions[n].Truncated = append(t.Plan.Partitions[n].Truncated, tail.ID)
 			t.Add(noteTruncated)
-			if t.Plan.Mode != meta.ModeRebuild && HasTail(t.Surveys[n]) {
+			if !meta.RemovesTail(t.Plan.Mode) && HasTail(t.Surveys[n]) {
 				t.Add(noteTailBack)
 			}
 		}
@@ -97,7 +97,7 @@ func (tr truncation) place(t *TopicDraft) {
 				"Kafka. Start a majority of the replicas of"))
 		}
 	}
-	if len(tr.reports) == 0 || t.Plan.Recreates() || !t.WasMirrored {
+	if len(tr.reports) == 0 || t.Plan.Recreates() || !t.WasMirrored || t.Whole.Request.Guest {
 		return
 	}
 	var missed []string // of every partition, because only a missed broker may have had a tail

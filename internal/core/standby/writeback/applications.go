@@ -102,7 +102,7 @@ type TopicFacts struct {
 
 // losesTail reports whether a mode leaves Kafka without any record of the topic's tail.
 func (t TopicFacts) losesTail(mode string) bool {
-	return mode == meta.ModeRebuild || t.Truncated && !t.KeepsTail
+	return meta.RemovesTail(mode) || t.Truncated && !t.KeepsTail
 }
 
 // rebuildReason says why only a rebuild gives the right records, or returns "".
@@ -206,7 +206,7 @@ func Advise(topics []TopicFacts, commits Commits) map[string]Advice {
 		a.unrepeated[t.Name] = t.TailDeleted || hasExpired || t.Writers.Any() && !t.losesTail(out[t.Name].Mode)
 	}
 	for _, t := range topics {
-		if advice := out[t.Name]; (advice.Mode == meta.ModeRebuild || t.Truncated) && t.Writers.Any() {
+		if advice := out[t.Name]; (meta.RemovesTail(advice.Mode) || t.Truncated) && t.Writers.Any() {
 			advice.Replay, advice.Rewritten, advice.Own = a.replay(t, spoiled[t.Name])
 			if !t.losesTail(advice.Mode) && len(advice.Rewritten) > 0 { // their input is not replayed
 				advice.Replay = meta.ReplayReview

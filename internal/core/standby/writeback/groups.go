@@ -32,7 +32,7 @@ func PassedTails(shifts meta.OffsetMap, here types.Offset) (tails []Range) {
 // it moves from the local position here to Kafka. old is its offset at Kafka, or negative.
 func GroupRanges(mode string, s Survey, p meta.ReturnPartition, here, old types.Offset) (skipped, repeated []Range) {
 	shifts, kept := p.Map, s.KafkaEnd
-	if mode == meta.ModeRebuild {
+	if meta.RemovesTail(mode) {
 		shifts, kept = s.Map, s.Tail
 		if s.Renumbered {
 			shifts = shifts[:len(shifts)-1]

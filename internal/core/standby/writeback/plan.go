@@ -23,6 +23,9 @@ type Survey struct {
 	Renumbered, Spoiled bool
 	// Mirrored is the offset up to which the local log was fetched from this Kafka partition.
 	Mirrored types.Offset
+	// Identical is the offset below which Kafka has this cluster's own batches, with their leader epochs. It is at most Tail,
+	// and only the survey for a guest finds it.
+	Identical types.Offset `json:",omitempty"`
 	// FirstAt is the time of the first batch of records to write, or the present if there is none. It is zero if unknown.
 	FirstAt types.Millis
 	// NewerGaps counts the offsets from Shared on that compaction has emptied here.
@@ -72,6 +75,14 @@ func (b *Backlog) Add(o Backlog) {
 
 // Shared is the local offset up to which the logs agree.
 func (s Survey) Shared() types.Offset { return s.Tail - s.Map.Shift() }
+
+// SameBelow is the offset below which the two logs have each record at the same offset.
+func (s Survey) SameBelow() types.Offset {
+	if len(s.Map) > 0 {
+		return s.Map[0].Above
+	}
+	return s.Tail
+}
 
 // SkipsWrites reports whether retention has deleted writes here that Kafka never got, while Kafka has older records.
 func (s Survey) SkipsWrites() bool { return s.Start > s.Shared() && s.KafkaStart < s.KafkaEnd }
@@ -127,6 +138,9 @@ func Place(mode string, s Survey) (p meta.ReturnPartition, recopy bool) {
 func PlanID(r *meta.Return) string {
 	h := sha256.New()
 	fmt.Fprintf(h, "%q %t %t %t %#v\n", r.ClusterID, r.Markers, r.Direct, r.LiftFence, r.Settings)
+	if r.Guest {
+		fmt.Fprintln(h, "guest")
+	}
 	if r.MoveClients {
 		fmt.Fprintln(h, "clients")
 	}
@@ -164,6 +178,9 @@ func PlanID(r *meta.Return) string {
 		}
 		for _, p := range t.Partitions {
 			fmt.Fprintln(h, p.Tail, p.End, p.Trim > p.Begin && p.Begin > 0)
+			if r.Guest {
+				fmt.Fprintln(h, p.Begin)
+			}
 			if p.Start > 0 || !p.ObsoleteTail.IsZero() {
 				fmt.Fprintln(h, p.Start > 0, p.ObsoleteTail)
 			}
@@ -194,10 +211,32 @@ func Written(last *meta.Return) []meta.ReturnTopic {
 			if t.Renumber {
 				t.Series = last.SeriesOf(&t)
 			}
+			keepEarlierCopies(&t, last.Earlier)
 			list = append(list, t)
 		}
 	}
 	return list
+}
+
+// IsUnfed reports whether a partition was planned for a guest, which has given Kafka none of its records.
+func IsUnfed(p meta.ReturnPartition) bool { return p.Assignment != nil && p.ProvedIn == 0 }
+
+// keepEarlierCopies gives a topic's unfed partitions the plans of the aborted return before it, whose records may be there.
+func keepEarlierCopies(t *meta.ReturnTopic, earlier []meta.ReturnTopic) {
+	i := slices.IndexFunc(earlier, func(e meta.ReturnTopic) bool { return e.Name == t.Name && e.KafkaID == t.KafkaID })
+	if i < 0 {
+		return
+	}
+	before, kept := earlier[i], 0
+	for n := range min(len(t.Partitions), len(before.Partitions)) {
+		if IsUnfed(t.Partitions[n]) {
+			t.Partitions[n] = before.Partitions[n]
+			kept++
+		}
+	}
+	if kept == len(before.Partitions) {
+		t.Renumber, t.Series = before.Renumber, before.Series
+	}
 }
 
 // RequestAbort turns a return around. Once Kafka is the primary, that takes force.

@@ -25,6 +25,7 @@ const (
 	SegmentBytes     = "segment.bytes"
 	SegmentMs        = "segment.ms"
 	MinISR           = "min.insync.replicas"
+	UncleanElection  = "unclean.leader.election.enable"
 	Verification     = "transaction.partition.verification.enable"
 )
 
@@ -79,6 +80,8 @@ type Needs struct {
 	Trims, Keyless bool
 	// Gaps is set if compaction has emptied offsets of the copy, whatever the topic's policy is now.
 	Gaps bool
+	// Guest is set if Kafka's replicas fetch the records. They check none of them, so the other needs do not apply.
+	Guest bool `json:",omitempty"`
 }
 
 func (c Configs) present(key string) (value string, known bool) {
@@ -112,6 +115,9 @@ func (c Configs) Number(key string) int64 {
 
 // during returns the values with which Kafka accepts each batch unchanged and keeps it until it is verified.
 func (c Configs) during(n Needs) map[string]string {
+	if n.Guest { // Kafka must elect none of its own replicas if the guest dies
+		return map[string]string{MinISR: "1", UncleanElection: "false"}
+	}
 	atLeast := func(key string) string { return strconv.FormatInt(max(c.Number(key), n.BatchBytes), 10) }
 	values := map[string]string{
 		TimestampType: "CreateTime", "message.timestamp.before.max.ms": unlimited,
@@ -163,7 +169,7 @@ func Settings(c Configs, n Needs) (list []meta.ReturnSetting, unknown []string) 
 			after = &final
 		}
 		during := after
-		if value, ok := needed[key]; ok && (removed || value != c.Final(key)) {
+		if value, ok := needed[key]; ok && (n.Guest || removed || value != c.Final(key)) {
 			during = &value
 		}
 		hadValue := before != nil || slices.Contains(c.Stale, key)

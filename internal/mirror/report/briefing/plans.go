@@ -25,10 +25,12 @@ import (
 func IsDeletion(n note.Note) bool { return strings.HasPrefix(n.Code, returnapi.Deletes) }
 
 var modeTexts = map[string]string{
-	meta.ModeRebuild: "It DELETES and rebuilds at Kafka",
-	meta.ModeAppend:  "It appends after Kafka's unmirrored records, at shifted offsets",
-	meta.ModeCreate:  "It creates at Kafka",
-	"replace":        "It DELETES and recreates at Kafka",
+	meta.ModeRebuild:  "It DELETES and rebuilds at Kafka",
+	meta.ModeTruncate: "It TRUNCATES Kafka's unmirrored records in",
+	meta.ModeRewrite:  "It EMPTIES at Kafka and copies in full",
+	meta.ModeAppend:   "It appends after Kafka's unmirrored records, at shifted offsets",
+	meta.ModeCreate:   "It creates at Kafka",
+	"replace":         "It DELETES and recreates at Kafka",
 }
 
 // ReturnPlan returns the findings of a return's preview.
@@ -37,7 +39,7 @@ func ReturnPlan(p status.ReturnPlan) []note.Note {
 	var records int64
 	for _, t := range p.Topics {
 		records += t.Records
-		if p.Difference == nil && t.Mode == meta.ModeRebuild && t.TailRecords > 0 && !t.Deliver { // or the difference counts it
+		if p.Difference == nil && meta.RemovesTail(t.Mode) && t.TailRecords > 0 && !t.Deliver { // or the difference counts it
 			notes = append(notes, note.Loss.Of("tail").Says("Kafka loses its unmirrored records, which go to the vault, in").About(t.Topic))
 		}
 		notes = append(notes, modes(t.Topic, t.Mode, fateOf(t), t.Renumber)...)
@@ -194,7 +196,7 @@ func groupEffects(p status.ReturnPlan) (notes []note.Note) {
 		add(&repeated, e.Repeats)
 		if t := plans[e.Topic]; t.IsDeliverable() {
 			add(&skipped, e.Skips)
-		} else if t.Mode != meta.ModeRebuild {
+		} else if !meta.RemovesTail(t.Mode) {
 			add(&never, e.Skips)
 		}
 	}

@@ -347,7 +347,7 @@ func (w *Watcher) mayBeCopied(ret *meta.Return, t *target) bool {
 
 // tailAfterAbort is the size of the unmirrored tail that an aborted return has left at Kafka.
 func tailAfterAbort(ret *meta.Return, tp types.TopicPartition) int64 {
-	if t := ret.Topic(tp.Topic); !ret.Active() && t.Mode != meta.ModeRebuild {
+	if t := ret.Topic(tp.Topic); !ret.Active() && t.Mode != meta.ModeRebuild && t.Partitions[tp.Partition].ProvedIn == 0 {
 		return int64(t.Partitions[tp.Partition].End - t.Partitions[tp.Partition].Tail)
 	}
 	return 0

@@ -49,7 +49,7 @@ func (svc *Service) Compare(ctx context.Context, st *status.ReturnStatus) {
 	withholdSplit(mirror.Record.Return, st.Review)
 }
 
-// groupsByTopic returns the groups that a return has moved past a topic's tail, or that had offsets in a rebuilt topic.
+// groupsByTopic returns the groups that a return has moved past a topic's tail, or that had offsets in a topic that has lost it.
 func groupsByTopic(ret *meta.Return) map[string][]string {
 	groups := map[string][]string{}
 	for _, e := range ret.GroupEffects {
@@ -58,7 +58,7 @@ func groupsByTopic(ret *meta.Return) map[string][]string {
 		}
 	}
 	for _, o := range ret.OldOffsets {
-		if t := ret.Topic(o.Topic); t != nil && t.Mode == meta.ModeRebuild {
+		if t := ret.Topic(o.Topic); t != nil && meta.RemovesTail(t.Mode) {
 			groups[o.Topic] = append(groups[o.Topic], o.Group)
 		}
 	}

@@ -109,7 +109,7 @@ func (svc *Service) AddToRestore(ctx context.Context, rec *meta.MirrorRecord, st
 func mayHaveRemovedTails(rec *meta.MirrorRecord) bool {
 	return len(rec.Truncated)+len(rec.Return.Unreplayed) > 0 || slices.ContainsFunc(rec.Return.Topics, func(t meta.ReturnTopic) bool {
 		return t.Recopy || slices.ContainsFunc(t.Partitions, func(p meta.ReturnPartition) bool {
-			return planrecord.Deletes(t.Mode, p)
+			return planrecord.Deletes(t.Mode, p) || rec.Return.Guest && len(rec.Return.Earlier) > 0
 		})
 	})
 }

@@ -238,7 +238,9 @@ func planDuration(p *returnplan.Planning) estimate {
 		e.ms += clientinfo.FranzGoRewindMs
 	}
 	e.marked = findFirstMarkers(p)
-	offerTruncation(p, tm, e)
+	if !offerGuest(p, e) {
+		offerTruncation(p, tm, e)
+	}
 	return e
 }
 

@@ -14,6 +14,11 @@ import (
 // A topic is continued if Kafka's log is a prefix of the one here. Otherwise the operator chooses between an append and
 // a rebuild, and writeback.Advise recommends one.
 
+// Question implements returnplan.Way.
+func (w *way) Question(p *returnplan.Planning, topic string) returnplan.TargetQuestion {
+	return returnplan.TargetQuestion{Topic: topic, Rebuild: planrecord.Has(p.Request.Rebuild, topic)}
+}
+
 // Place implements returnplan.Way.
 func (w *way) Place(t *returnplan.TopicDraft) {
 	if t.Copying != nil {
@@ -51,13 +56,8 @@ func placeAdded(t *returnplan.TopicDraft) {
 
 // forecastWithoutFillers corrects the forecasts of a topic that is renumbered.
 func forecastWithoutFillers(t *returnplan.TopicDraft) {
-	for n, s := range t.Surveys {
-		if t.Plan.Renumber && s.Forecast != nil {
-			dense := *s.Forecast
-			dense.Bytes -= dense.Fillers
-			dense.Fillers = 0
-			t.Surveys[n].Forecast = &dense
-		}
+	if t.Plan.Renumber {
+		t.ForecastWithoutFillers()
 	}
 }
 

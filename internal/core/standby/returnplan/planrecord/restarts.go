@@ -57,6 +57,7 @@ func RestartReason(c clientinfo.Client, ret *meta.Return, now types.Millis) stri
 		return RestartNewTopicID
 	case keepsEpochs && uses(HidesEpochs):
 		return RestartLeaderEpoch
+	case ret.Guest: // Kafka gets the producers' own batches, and so their sequence numbers
 	case c.Idempotent && !c.IsJava() && !c.IsFranzGo(): // only those always restart their sequence numbers
 		return RestartSequenceGap
 	}
@@ -64,9 +65,9 @@ func RestartReason(c clientinfo.Client, ret *meta.Return, now types.Millis) stri
 }
 
 // HasOldProducerID reports a producer of the returned topics whose id a new Kafka can issue again. That cluster would then
-// take the batches of one for the retries of the other, and acknowledge them unwritten.
+// take the batches of one for the retries of the other, and acknowledge them unwritten. A guest uses up those ids.
 func HasOldProducerID(c clientinfo.Client, ret *meta.Return) bool {
-	return c.HasKafkaProducerID && c.MayUse(func(name string) bool { return ret.Topic(name) != nil })
+	return !ret.Guest && c.HasKafkaProducerID && c.MayUse(func(name string) bool { return ret.Topic(name) != nil })
 }
 
 // LowersOffsets reports whether some of a topic's records get lower offsets at Kafka.

@@ -34,9 +34,14 @@ func UnfinishedNames(topics []meta.UnfinishedTopic) []string {
 	return names
 }
 
-// Deletes reports whether the return deletes a partition's present records at Kafka.
+// Deletes reports whether the return deletes some of a partition's present records at Kafka.
 func Deletes(mode string, p meta.ReturnPartition) bool {
-	return mode == meta.ModeRebuild || p.Trim > p.Begin
+	return Empties(mode, p) || mode == meta.ModeTruncate && p.Begin < p.End
+}
+
+// Empties reports whether it deletes all of them.
+func Empties(mode string, p meta.ReturnPartition) bool {
+	return mode == meta.ModeRebuild || mode == meta.ModeRewrite || p.Trim > p.Begin
 }
 
 // Recreates reports whether a mode creates the topic at Kafka.

@@ -26,7 +26,7 @@ func isWholeAtKafka(ret *meta.Return, t *meta.ReturnTopic, e vault.Entry) bool {
 		return true
 	}
 	// A whole log can begin below Kafka's, unless a return has created that.
-	return t.Recreates() || slices.ContainsFunc(ret.Earlier, func(earlier meta.ReturnTopic) bool {
+	return t.StartsOver() || slices.ContainsFunc(ret.Earlier, func(earlier meta.ReturnTopic) bool {
 		return earlier.KafkaID == t.KafkaID && earlier.Recreates()
 	})
 }

@@ -91,7 +91,7 @@ func (g *gatherer) gatherChanges(ctx context.Context, pending following.Pending)
 	g.request = status.ReturnRequest{
 		Topics: options.Topics, Renumber: options.Renumber, AllowExpiry: options.AllowExpiry, Accept: ret.Accepted,
 		Carry: ret.Carry, NoCarry: options.NoCarry, ReplicationFactor: options.ReplicationFactor,
-		NoDeliver: true, KeepBrokerSettings: true,
+		NoDeliver: true, KeepBrokerSettings: true, Guest: ret.Guest,
 	}
 	g.topics = append(append([]string{}, pending.Added...), pending.Changed...) // nil would stand for all of Kafka's
 	slices.Sort(g.topics)

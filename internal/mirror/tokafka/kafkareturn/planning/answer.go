@@ -68,6 +68,7 @@ func (a answerer) decide(ctx context.Context, plan func() (open any)) error {
 			overlapped(ctx, open, &known.Fillers, source.RequestsAtOnce, a.chooseFillers),
 			each(ctx, open, &known.Growth, a.sampleWrites),
 			each(ctx, open, &known.Rehearsals, a.rehearse),
+			each(ctx, open, &known.Hosting, a.readHosting),
 			each(ctx, open, &known.MissingAPIs, a.missingAPIs),
 		)
 		if err != nil {
@@ -139,7 +140,7 @@ func (a answerer) survey(ctx context.Context, open []returnplan.TargetQuestion) 
 		target := &targets[i]
 		found[q.Topic] = target
 		for _, part := range a.partsOf(q.Topic) {
-			part.Rebuild = q.Rebuild
+			part.Rebuild, part.ForGuest = q.Rebuild || q.Whole, a.targets.request.Guest
 			if target.Failure == nil {
 				part.Final = new(target.Configs.Retention())
 			}

@@ -158,6 +158,9 @@ func (r *reader) readView(ctx context.Context, topics []string) (err error) {
 		at := &returnplan.KafkaTopic{ID: t.ID, Partitions: len(t.Partitions)}
 		for _, p := range t.Partitions {
 			at.Epochs = append(at.Epochs, p.LeaderEpoch)
+			if p.HasGuest {
+				at.WithGuest = append(at.WithGuest, p.Partition)
+			}
 		}
 		r.facts.Kafka.Topics[name] = at
 	}

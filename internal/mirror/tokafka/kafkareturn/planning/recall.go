@@ -71,6 +71,10 @@ func (svc *Service) recall(ctx context.Context, mirror string, r status.ReturnRe
 	if p.HadSourceConfig && len(r.SourceConfig) == 0 {
 		return r, fmt.Errorf("%w: plan %s was previewed with --source-config, and credentials are not remembered; pass it again, or preview without it", mirrorconfig.ErrSpec, r.Plan)
 	}
+	if p.Options.Guest != r.Guest {
+		return r, fmt.Errorf("%w: plan %s was previewed %s; do the same, or preview again", mirrorconfig.ErrSpec, r.Plan,
+			wayOption(p.Options.Guest))
+	}
 	return withOptions(r, p.Options), nil
 }
 

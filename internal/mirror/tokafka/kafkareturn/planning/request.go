@@ -31,13 +31,16 @@ func CheckResume(rec *meta.MirrorRecord, r status.ReturnRequest) error {
 	switch {
 	case ret.Phase == meta.ReturnAborting:
 		return fmt.Errorf("mirror %s: the previous return is still being aborted: %w", rec.Name, status.ErrState)
+	case r.Guest != ret.Guest && (r.Guest || !ret.Committed()): // once Kafka is the primary, the return ends without a guest
+		return fmt.Errorf("mirror %s: plan %s was started %s: %w; do the same to resume that return, or end it with --abort",
+			rec.Name, ret.Plan, wayOption(ret.Guest), status.ErrState)
 	case differs(r.Topics, "") || differs(r.AllowExpiry, "") || differs(r.Append, meta.ModeAppend) || differs(r.Rebuild, meta.ModeRebuild),
 		!renumbersAll(ret, r.Renumber), rulesOutPartOf(ret, r),
 		len(r.Topics) > 0 && len(r.Topics) < len(ret.Topics), len(r.To) > 0 && !slices.Equal(r.To, ret.Bootstrap),
 		r.KeepBrokerSettings && len(ret.Settings) > 0, slices.ContainsFunc(r.Carry, func(kind string) bool { return !slices.Contains(ret.Carry, kind) }):
 		return fmt.Errorf("mirror %s: the options differ from those of plan %s: %w; leave them out to resume that return, or end it with --abort", rec.Name, ret.Plan, status.ErrState)
 	}
-	return checkNumbers(r)
+	return cmp.Or(checkGuestOptions(r), checkNumbers(r))
 }
 
 // withoutUnplanned leaves out a request's choices for topics that are not in the plan. They may have been deleted here since,

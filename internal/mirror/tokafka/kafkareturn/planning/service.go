@@ -10,6 +10,7 @@ import (
 	"tidemark/internal/core/standby/returnplan"
 	"tidemark/internal/core/standby/returnplan/clientplan"
 	"tidemark/internal/core/standby/returnplan/findings"
+	"tidemark/internal/core/standby/returnplan/guestplan"
 	"tidemark/internal/core/standby/returnplan/planrecord"
 	"tidemark/internal/core/standby/returnplan/returnapi"
 	"tidemark/internal/mirror/host"
@@ -89,6 +90,9 @@ func firstBlocker(mirror string, blockers []string) error {
 func (svc *Service) plan(
 	ctx context.Context, rec *meta.MirrorRecord, r status.ReturnRequest, improve bool,
 ) (series []returnplan.Result, err error) {
+	if err := checkGuestOptions(r); err != nil {
+		return nil, err
+	}
 	r, err = svc.recall(ctx, rec.Name, r)
 	if err != nil {
 		return nil, err
@@ -119,7 +123,7 @@ func (g *gatherer) planSeries(ctx context.Context, r status.ReturnRequest, impro
 	plan := g.planner(ctx)
 	requested, err := plan(r)
 	isChosen := r.Plan != "" && r.Plan == requested.Preview.Plan
-	if err != nil || isChosen || !improve {
+	if err != nil || isChosen || !improve || r.Guest {
 		return []returnplan.Result{requested}, err
 	}
 	return clientplan.Improve(requested, plan)
@@ -127,8 +131,12 @@ func (g *gatherer) planSeries(ctx context.Context, r status.ReturnRequest, impro
 
 // planner plans requests on the facts that have been gathered.
 func (g *gatherer) planner(ctx context.Context) returnplan.Planner {
+	inWay := clientplan.Plan
+	if g.request.Guest {
+		inWay = guestplan.Plan
+	}
 	return returnplan.WithDefaults(func(r status.ReturnRequest) (returnplan.Result, error) {
-		return g.plan(ctx, func() returnplan.Result { return clientplan.Plan(g.facts, r) })
+		return g.plan(ctx, func() returnplan.Result { return inWay(g.facts, r) })
 	})
 }
 
@@ -136,7 +144,7 @@ func (g *gatherer) planner(ctx context.Context) returnplan.Planner {
 func PlanInProgress(rec *meta.MirrorRecord) status.ReturnPlan {
 	ret := rec.Return
 	plan := status.ReturnPlan{Mirror: rec.Name, ClusterID: ret.ClusterID, Plan: ret.Plan, Resumes: true, Settings: ret.Settings, GroupEffects: ret.GroupEffects, MoveClients: ret.MoveClients,
-		Message: []string{"This return is already in the phase " + string(ret.Phase) + "; no new one would be started."}}
+		Guest: ret.Guest, Message: []string{"This return is already in the phase " + string(ret.Phase) + "; no new one would be started."}}
 	for _, t := range ret.Topics {
 		plan.Topics = append(plan.Topics, status.ReturnTopicPlan{
 			Topic: t.Name, Mode: t.Mode, Renumber: t.Renumber, Deliver: t.Deliver,

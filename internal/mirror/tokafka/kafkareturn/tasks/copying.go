@@ -22,6 +22,10 @@ func (v *Visit) copying() (*meta.ReturnTopic, *meta.ReturnPartition) {
 // surveyBeforeCopy completes the survey of a partition that is being copied, for an amendment of its settings. Kafka's log
 // counts as ending where the copy began. The copy verifies the rest, so nothing is compared.
 func (v *Visit) surveyBeforeCopy(s *writeback.Survey, t *meta.ReturnTopic, plan *meta.ReturnPartition) (kafka logcopy.Log) {
+	if v.ForGuest { // only the guest may lead it, and that serves no consumers
+		s.KafkaStart, s.KafkaEnd, s.Tail, s.Identical = min(s.Start, plan.Begin), plan.Begin, plan.Begin, plan.Begin
+		return kafka
+	}
 	if t.Recreates() || v.Bounds == nil {
 		return kafka
 	}

@@ -19,8 +19,11 @@ func (v *Visit) history(s *writeback.Survey) (logcopy.History, error) {
 	if promotion != nil {
 		s.Mirrored = promotion.LogEnd
 	}
-	if e := v.Earlier; e != nil && e.Begin <= s.KafkaEnd {
+	if e := v.Earlier; e != nil && e.Begin <= s.KafkaEnd && !writeback.IsUnfed(*e) {
 		s.Map = e.Map
+		if e.ProvedIn > 0 { // a guest has fed it from Begin on, for longer than it has recorded
+			return logcopy.History{Floor: e.Begin, Trusted: max(e.Begin, min(s.KafkaEnd, s.End)), Returned: true}, nil
+		}
 		return logcopy.History{Floor: e.Begin, Trusted: e.Verified, Shift: e.Map.Shift(), Returned: true}, nil
 	}
 	if s.Mirrored == 0 {
@@ -107,4 +110,18 @@ func (p *pool) readLastEpochs(ctx context.Context, view kafkastate.View, parts [
 		}
 	}
 	return ends
+}
+
+// findIdenticalAfterAbort sets Survey.Identical for a partition that an aborted return has written. What it wrote as a
+// client has the same records in other batches.
+func (v *Visit) findIdenticalAfterAbort(s *writeback.Survey, kafka, local logcopy.Log) (err error) {
+	if !v.ForGuest || v.Earlier == nil {
+		return nil
+	}
+	kafka.End = min(s.Tail, s.SameBelow())
+	if v.Earlier.ProvedIn == 0 {
+		kafka.End = min(kafka.End, s.Mirrored)
+	}
+	s.Identical, err = logcopy.IdenticalEnd(kafka, local)
+	return err
 }

@@ -76,7 +76,8 @@ func (v *Visit) isRemovedTail(e vault.Entry, failedOverAt types.Millis) bool {
 	}
 	atKafka := v.View.Topics[v.Topic]
 	isOfFailover := e.AtKafka != nil && e.AtKafka.PromotedAt == localstate.PromotedAt(v.Env.Node.Image(), v.ID)
-	return isOfFailover && (atKafka == nil || atKafka.ID != e.AtKafka.TopicID)
+	wasCut := v.Earlier != nil && v.Earlier.ProvedIn > 0
+	return isOfFailover && (wasCut || atKafka == nil || atKafka.ID != e.AtKafka.TopicID)
 }
 
 // countOvertaken returns at most how many records of the tails have a key that the newer batches have too, and how many

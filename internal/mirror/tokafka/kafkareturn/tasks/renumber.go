@@ -38,6 +38,9 @@ func (v *Visit) findTail(s *writeback.Survey, kafka, whole logcopy.Log) (_ *renu
 	if v.Series == "" || kafka.End <= v.Earlier.Begin {
 		tail, err := logcopy.FindTail(kafka, whole, history)
 		s.Tail, s.CommittedHere = tail.Offset, tail.CommittedHere
+		if v.ForGuest && !history.Returned {
+			s.Identical = min(s.Tail, history.Trusted)
+		}
 		return nil, err
 	}
 	local, closed := v.Committed(whole)

@@ -2,6 +2,7 @@ package tasks
 
 import (
 	"io"
+	"slices"
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/returnplan/planrecord"
@@ -15,8 +16,8 @@ import (
 )
 
 // save puts Kafka's tail in the vault, with every other record that the return deletes there
-// and that the local log does not hold.
-func (v *Visit) save(mode string, plan meta.ReturnPartition, local logcopy.Log, renumbered writeback.Producers) error {
+// and that the local log does not hold. wasCut is as from wasCutEarlier.
+func (v *Visit) save(mode string, plan meta.ReturnPartition, local logcopy.Log, renumbered writeback.Producers, wasCut bool) error {
 	b := v.Bounds
 	if b.End != plan.End {
 		return halts.MovedSincePlan(plan.End, b.End)
@@ -27,6 +28,9 @@ func (v *Visit) save(mode string, plan meta.ReturnPartition, local logcopy.Log, 
 	if planrecord.Deletes(mode, plan) {
 		local.End = v.Marks.HighWatermark
 		older := v.KafkaLog(b.Start, plan.Tail)
+		if !planrecord.Empties(mode, plan) {
+			older = v.KafkaLog(max(b.Start, plan.Begin), plan.Tail)
+		}
 		if _, err := v.Keep(vault.CauseSourceOnly, older, func(w io.Writer) error {
 			return logcopy.ExportMissing(foreignBatches{w, renumbered}, older, local, logcopy.Straddling{Tail: plan.Tail})
 		}); err != nil {
@@ -39,12 +43,20 @@ func (v *Visit) save(mode string, plan meta.ReturnPartition, local logcopy.Log, 
 	if len(plan.Truncated) > 0 { // those entries have what Kafka lacks
 		return nil
 	}
-	return v.markLostTails()
+	return v.markLostTails(wasCut)
+}
+
+// wasCutEarlier reports whether the guest of an aborted return has truncated a partition, so that other records may have
+// the offsets of its tail.
+func wasCutEarlier(ret *meta.Return, topic *meta.ReturnTopic, partition int32) bool {
+	return slices.ContainsFunc(ret.Earlier, func(t meta.ReturnTopic) bool {
+		return t.KafkaID == topic.KafkaID && int(partition) < len(t.Partitions) && t.Partitions[partition].ProvedIn > 0
+	})
 }
 
 // markLostTails marks the tails of this failover that were saved earlier, and that Kafka no longer has whole, usually
 // because of its retention. The ledger then has them like those that the return removes.
-func (v *Visit) markLostTails() error {
+func (v *Visit) markLostTails(wasCut bool) error {
 	promotedAt := localstate.PromotedAt(v.Env.Node.Image(), v.ID)
 	for _, e := range v.Env.VaultWriter.EntriesOf(v.TopicPartition) {
 		at := e.AtKafka
@@ -52,7 +64,8 @@ func (v *Visit) markLostTails() error {
 		if !isOfFailover || at.Lost || at.TopicID != v.View.Topics[v.Topic].ID {
 			continue
 		}
-		if v.Bounds.Start <= e.From && e.To <= v.Bounds.End {
+		isReplaced := wasCut && !slices.Contains(v.Result.Entries, e.ID)
+		if v.Bounds.Start <= e.From && e.To <= v.Bounds.End && !isReplaced {
 			continue
 		}
 		lost := *at

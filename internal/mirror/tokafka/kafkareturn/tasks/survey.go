@@ -42,6 +42,9 @@ func (v *Visit) surveyLog(local logcopy.Log, save bool) (err error) {
 		if err != nil {
 			return err
 		}
+		if err := v.findIdenticalAfterAbort(s, kafka, local); err != nil {
+			return err
+		}
 		tail, err := logcopy.Measure(kafka, s.Tail)
 		if err != nil {
 			return err
@@ -73,6 +76,8 @@ func (v *Visit) surveyLog(local logcopy.Log, save bool) (err error) {
 	from := max(s.Shared(), local.Start)
 	if v.Rebuild {
 		from = local.Start
+	} else if v.ForGuest {
+		from = max(s.Identical, local.Start)
 	}
 	if s.Backlog, err = logcopy.Measure(local, from); err != nil || v.Final == nil {
 		return err
@@ -111,10 +116,18 @@ func (v *Visit) forecast(s *writeback.Survey, kafka, local logcopy.Log, from typ
 	if len(s.Map) == 0 && s.KafkaStart < s.KafkaEnd {
 		o.Identical = min(s.Mirrored, s.Tail)
 	}
-	forecast, err := logcopy.Forecast(kafka, local, o)
+	stays := kafka
+	if v.ForGuest { // the part that Kafka keeps is the same here
+		stays, o.Map, o.Identical = local, nil, 0
+		stays.End = from
+	}
+	forecast, err := logcopy.Forecast(stays, local, o)
 	s.Forecast = &forecast
 	if err == nil {
 		forecast.Delivery, err = v.deliverySize(s, kafka, settings)
+	}
+	if v.ForGuest {
+		return err
 	}
 	if err == nil && renumbered != nil {
 		err = checkRenumberedStart(s, renumbered)

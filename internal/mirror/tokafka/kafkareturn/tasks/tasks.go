@@ -114,6 +114,8 @@ type Part struct {
 	Rebuild bool                  `json:",omitempty"`
 	Earlier *meta.ReturnPartition `json:",omitempty"`
 	Newer   *Newer                `json:",omitempty"`
+	// ForGuest is set if a survey's backlog begins where Kafka's batches stop being this cluster's own.
+	ForGuest bool `json:",omitempty"`
 	// Unmirrored is set if a follower saves only the tail in its range, of a topic that has been deleted here.
 	Unmirrored *Unmirrored `json:",omitempty"`
 	// Series is set if Earlier is of a renumbered topic.
