@@ -53,7 +53,8 @@ func skipLine(group string, skips int64, t returnapi.ReturnTopicPlan) string {
 		return fmt.Sprintf("Group %q skips %s at their old offsets, and reads them once they are delivered.", group, records)
 	}
 	if meta.RemovesTail(t.Mode) {
-		return fmt.Sprintf("Group %q skips %s, which the %s moves to the vault; %s.", group, records, removers[t.Mode], afterRebuild[t.Replay])
+		return fmt.Sprintf("Group %q skips %s, which the %s moves to the vault; %s.",
+			group, records, removers[t.Mode], afterRebuild[t.Replay])
 	}
 	if t.IsDeliverable() {
 		return fmt.Sprintf("Group %q skips %s; the printed replay gives them to every group.", group, records)

@@ -104,7 +104,9 @@ func Normalized(r returnapi.ReturnRequest) returnapi.ReturnRequest {
 func newPlanning(f *Facts, r returnapi.ReturnRequest, ret *meta.Return) *Planning {
 	return &Planning{
 		Facts: f, Request: r, Draft: &Draft{Facts: f, Return: ret},
-		Shown: returnapi.ReturnPlan{Mirror: f.Mirror.Name, ClusterID: ret.ClusterID, Guest: ret.Guest, Topics: []returnapi.ReturnTopicPlan{}},
+		Shown: returnapi.ReturnPlan{
+			Mirror: f.Mirror.Name, ClusterID: ret.ClusterID, Guest: ret.Guest, Topics: []returnapi.ReturnTopicPlan{},
+		},
 	}
 }
 

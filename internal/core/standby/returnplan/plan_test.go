@@ -99,7 +99,7 @@ func TestATruncationIsOfferedIfItHalvesTheTime(t *testing.T) {
 			End: 1000, Tail: failoverPoint, KafkaEnd: 1000, TailBytes: 100 << 20, LogBytes: size,
 			Forecast: &writeback.Forecast{Work: writeback.Work{Bytes: size}},
 		})
-		s.request.Rebuild = []string{"t"}
+		s.request.Rebuild, s.Kafka.HasZooKeeper = []string{"t"}, true
 		got := finding(s.plan(), "truncate-instead")
 		if strings.Contains(got, "and the standby then copies 100.0 GiB again") != isOffered {
 			t.Errorf("after a failover at offset %d: %q", failoverPoint, got)

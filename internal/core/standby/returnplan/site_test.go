@@ -11,6 +11,7 @@ import (
 	"tidemark/internal/core/standby/note"
 	. "tidemark/internal/core/standby/returnplan"
 	"tidemark/internal/core/standby/returnplan/clientplan"
+	"tidemark/internal/core/standby/returnplan/guestplan"
 	"tidemark/internal/core/standby/returnplan/returnapi"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
@@ -76,7 +77,11 @@ func seriesOf(f *Facts, r returnapi.ReturnRequest) []Result {
 // report. That is the zero value.
 func settle(f *Facts, r returnapi.ReturnRequest) Result {
 	for {
-		result := clientplan.Plan(f, r)
+		plan := clientplan.Plan
+		if r.Guest {
+			plan = guestplan.Plan
+		}
+		result := plan(f, r)
 		switch open := result.Open.(type) {
 		case nil:
 			return result

@@ -141,3 +141,16 @@ func (r Report) remedies(last string) string {
 func namesOf(names []string) string {
 	return phrase.Names(slices.Compact(slices.Sorted(slices.Values(names))))
 }
+
+// GuestRemedy precedes the other remedies for a source that runs with KRaft.
+const GuestRemedy = "plan to return with --broker-config, which lets Kafka 3.9 or later follow this cluster, or "
+
+// WithGuest adds that remedy to the notes that have others.
+func WithGuest(notes []verdict.Note) []verdict.Note {
+	for i, n := range notes {
+		if n.Fix != "" {
+			notes[i].Fix = GuestRemedy + n.Fix
+		}
+	}
+	return notes
+}

@@ -38,6 +38,8 @@ type Findings struct {
 	Quotas    Quotas
 	// IsTidemark is set for a source to which the way back is a failback, and not a return.
 	IsTidemark bool
+	// IsKRaft is set for one that may be able to follow a return's guest.
+	IsKRaft bool
 }
 
 // brokerConfig is the configuration of one of the source's brokers, or why it is unknown.
@@ -105,7 +107,7 @@ func Source(ctx context.Context, c Client, scope Scope, node *config.Broker) (*F
 		return nil, err
 	}
 	notes = slices.Concat(notes, features(c, broker, node), ranges, back, guarantees(md))
-	found := &Findings{Notes: notes, Brokers: len(md.Brokers), Access: access, IsTidemark: md.Tidemark}
+	found := &Findings{Notes: notes, Brokers: len(md.Brokers), Access: access, IsTidemark: md.Tidemark, IsKRaft: isKRaft(md)}
 	for _, b := range md.Brokers {
 		found.Addresses = append(found.Addresses, b.Address())
 	}

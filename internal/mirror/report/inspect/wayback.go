@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"tidemark/internal/core/standby/returnspeed"
 	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/protocol/source"
 )
@@ -27,12 +28,19 @@ func wayBack(ctx context.Context, c Client, md *source.Metadata, inForce map[str
 		n.Level, n.ID, n.Fix = verdict.Warn, "return-deletions",
 			"set delete.topic.enable=true at the source before such an operation"
 		n.Detail = "the source does not delete topics, so a return cannot rebuild one and a restore cannot replace one"
+		if isKRaft(md) {
+			n.Fix = returnspeed.GuestRemedy + n.Fix
+		}
 	default:
 		n.Detail = "the source offers the requests that a return needs. Unproven, because the mirror only reads: " +
 			"an administrator's permissions, including Alter on the cluster for leader elections, and topic policies" +
 			describeElections(ctx, c, md)
 	}
 	return []verdict.Note{n}, err
+}
+
+func isKRaft(md *source.Metadata) bool {
+	return !md.Tidemark && !md.HasZooKeeper && !strings.HasPrefix(md.ClusterID, "redpanda.")
 }
 
 // describeElections says what is known to keep a return from raising the source's leader epochs, or returns "".

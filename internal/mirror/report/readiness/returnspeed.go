@@ -12,7 +12,8 @@ func (c *Collector) returnSpeedNotes(nodes []*peer.NodeEvidence) []verdict.Note 
 	if c == nil || c.link.Record().Want == meta.WantStopped {
 		return nil
 	}
-	if found := c.metadata.Inspection(); found == nil || found.IsTidemark {
+	found := c.metadata.Inspection()
+	if found == nil || found.IsTidemark {
 		return nil
 	}
 	var reports []returnspeed.Report
@@ -21,5 +22,9 @@ func (c *Collector) returnSpeedNotes(nodes []*peer.NodeEvidence) []verdict.Note 
 			reports = append(reports, *n.ReturnSpeed)
 		}
 	}
-	return returnspeed.Notes(reports, len(nodes))
+	notes := returnspeed.Notes(reports, len(nodes))
+	if found.IsKRaft {
+		return returnspeed.WithGuest(notes)
+	}
+	return notes
 }

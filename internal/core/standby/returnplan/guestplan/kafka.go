@@ -36,15 +36,15 @@ func (w *way) Prepare(p *returnplan.Planning) {
 		if t.Copying != nil || t.Plan.Recreates() {
 			continue
 		}
-		for _, c := range d.Kafka.Access[t.Name].InSync {
-			tp := t.Partition(int(c.Partition))
-			switch {
-			case int(c.Partition) >= len(t.Surveys):
-			case slices.Contains(reassigning, tp):
-				d.Notes.AddFor(blockReassigning, tp.String())
+		for n := range t.Surveys {
+			if slices.Contains(reassigning, t.Partition(n)) {
+				d.Notes.AddFor(blockReassigning, t.Partition(n).String())
 				waitFor(p, "the reassignments at Kafka")
-			case c.InSync < c.Replicas:
-				d.Notes.AddFor(blockLagging, tp.String())
+			}
+		}
+		for _, c := range d.Kafka.Access[t.Name].InSync {
+			if n := int(c.Partition); n < len(t.Surveys) && c.InSync < c.Replicas {
+				d.Notes.AddFor(blockLagging, t.Partition(n).String())
 				waitFor(p, "the replicas that are out of sync")
 			}
 		}

@@ -30,9 +30,6 @@ func (v *Visit) surveyBeforeCopy(s *writeback.Survey, t *meta.ReturnTopic, plan 
 		return kafka
 	}
 	s.KafkaStart, s.KafkaEnd, s.Tail, s.Map = min(v.Bounds.Start, plan.Begin), plan.Begin, plan.Begin, plan.Map
-	if v.Bounds.Err != nil { // a guest leads it, so Kafka serves nothing
-		s.KafkaStart = plan.Begin
-	}
 	return v.KafkaLog(s.KafkaStart, s.KafkaEnd)
 }
 
