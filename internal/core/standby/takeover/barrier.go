@@ -21,8 +21,8 @@ type follower struct {
 type Fetch struct {
 	replica.Request
 	Broker types.BrokerID
-	// Connection is positive, and differs for each one. A fetch that was sent before a response may arrive after it on
-	// another connection.
+	// Connection is positive, and higher for a connection that was accepted later. A fetch that was sent before a response
+	// may arrive after it on an earlier connection.
 	Connection uint64
 }
 
@@ -44,6 +44,13 @@ func (p *Partition) Respond(f Fetch) (Verdict, replica.EpochEnd) {
 	if p.State.Leader != Guest || f.LeaderEpoch != p.State.Epoch || !slices.Contains(Real(p.State.Replicas), f.Broker) {
 		return Hold, replica.EpochEnd{}
 	}
+	if f.Connection < p.connections[f.Broker] { // its offset may be the end of the tail, which would count as copied
+		return Hold, replica.EpochEnd{}
+	}
+	if p.connections == nil {
+		p.connections = map[types.BrokerID]uint64{}
+	}
+	p.connections[f.Broker] = f.Connection
 	if p.replicas == nil {
 		p.replicas = map[types.BrokerID]*follower{}
 	}

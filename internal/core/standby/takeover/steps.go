@@ -73,6 +73,8 @@ type Partition struct {
 	isAlone bool
 	// replicas has the last fetch of each broker in the present leader epoch.
 	replicas map[types.BrokerID]*follower
+	// connections has the newest connection on which each broker has fetched.
+	connections map[types.BrokerID]uint64
 }
 
 // Observe takes newer metadata. What the replicas have shown counts only within one leader epoch, because one of them
