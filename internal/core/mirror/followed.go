@@ -15,7 +15,7 @@ func MarkFollowed(rec *meta.PartitionRecord) meta.PartitionRecord {
 
 // knownList is the record's list, and the timeline that the source begins if it has followed the fenced log (R16).
 func knownList(rec *meta.PartitionRecord, pol Policy, s Source, own *Own) timeline.List {
-	if f := rec.Fence; f == nil || !f.Followed || f.ClusterID != s.ClusterID {
+	if f := rec.Fence; f == nil || !f.Followed || f.ClusterID != s.ClusterID || pol.Rules.NoFollowed {
 		return rec.Timelines
 	}
 	last, _ := own.LastEpoch()

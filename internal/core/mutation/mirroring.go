@@ -26,6 +26,7 @@ type MirrorCore struct {
 	NoGivenUp     bool // R28: what the adoption gave up counts as a gap
 	NoRounds      bool // R20: a source that contradicts itself is followed for ever
 	NoTakenOver   bool // R16: what a KIP-1279 source says makes no entry of the list
+	NoFollowed    bool // R16: a Kafka that has followed a guest gets no entry of the list
 	// KeepsCompacted: a cut below what the own compaction has reached goes no further down (docs/internals/adr/0027).
 	KeepsCompacted bool
 }

@@ -595,6 +595,7 @@ func (s *siteJudge) gone(m *cluster.Machine, h *cluster.Held, l *siteLog, old []
 	}
 	s.a.cuts++
 	s.a.w.k.Note(m.Name, "%s: %d batches went, %v to %v; the log is [%d, %d)", h.Part.Name(), len(cut), cut[0], cut[len(cut)-1], l.start, l.end)
+	s.keepsFollowed(m, h, cut)
 	s.vaulted(m, h, cut)
 	if first || s.a.w.k.Failure != nil {
 		return

@@ -29,6 +29,8 @@ type grain struct {
 	// marked says it of leaders that don't answer clients at the moment, too: committed
 	// offsets are yet to follow a cut.
 	marked uint8
+	// isFollowed is set once all of Kafka's replicas have had it at the end of a return with a guest.
+	isFollowed bool
 }
 
 // String is base-next@epoch, and where it was written.
@@ -72,10 +74,13 @@ type orchard struct {
 	grains map[grainKey][]*grain
 	nodes  map[*kafkamodel.Batch]*grain
 	count  int
+	// followed has the timeline that Kafka began after a partition's last return with a guest.
+	followed map[meta.PartitionID]timeline.Entry
 }
 
 func newOrchard(w *world) *orchard {
-	return &orchard{w: w, grains: map[grainKey][]*grain{}, nodes: map[*kafkamodel.Batch]*grain{}}
+	return &orchard{w: w, grains: map[grainKey][]*grain{}, nodes: map[*kafkamodel.Batch]*grain{},
+		followed: map[meta.PartitionID]timeline.Entry{}}
 }
 
 func (o *orchard) add(g *grain, h *batch.Header) {
@@ -150,8 +155,8 @@ func (o *orchard) ofNode(part meta.PartitionID, n *kafkamodel.Batch) *grain {
 	if g := o.nodes[n]; g != nil {
 		return g
 	}
-	root := timeline.Root(o.w.kafka.ID, part.Topic)
-	g := &grain{part: part, base: n.Base, next: n.Next, epoch: n.Epoch, raw: n.Raw, site: -1, node: n, timeline: root.ID, parent: o.ofNode(part, n.Parent)}
+	own := o.kafkaTimeline(part, n)
+	g := &grain{part: part, base: n.Base, next: n.Next, epoch: n.Epoch, raw: n.Raw, site: -1, node: n, timeline: own.ID, parent: o.ofNode(part, n.Parent)}
 	o.nodes[n] = g
 	if h, err := batch.ParseHeader(n.Raw); err == nil {
 		o.add(g, &h)

@@ -100,6 +100,7 @@ var mirrorsProfiles = map[string]func(*Options){
 	outageProfile:   outages,
 	staleProfile:    stalePartitions,
 	rewindProfile:   rewinds,
+	guestProfile:    guestReturns,
 	// mirrors-replaced has leaders that are cut off and replaced while records are deleted.
 	"mirrors-replaced": replacedLeaders,
 	// mirrors-by-name has a Kafka whose fetches carry no topic id, and which recreates and refills its topic.

@@ -88,6 +88,7 @@ func init() {
 		{Name: "outage", Rate: 0, Do: (*world).beginOutage},
 		{Name: "stale", Rate: 0, Do: (*world).beginStale},
 		{Name: "rewind", Rate: 0, Do: (*world).beginRewind},
+		{Name: "guest-return", Rate: 0, Do: (*world).returnWithGuest},
 	}
 }
 

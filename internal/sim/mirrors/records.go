@@ -125,6 +125,7 @@ func (s *siteJudge) written(kv meta.KV, id meta.PartitionID) {
 		s.adoptedAt[id] = s.a.w.k.Now
 		if !rec.Writable {
 			s.adopted(id, rec)
+			s.noteRejoin(old, rec)
 		}
 	}
 }

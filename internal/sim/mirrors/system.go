@@ -19,7 +19,7 @@ func (System) Profiles() []string {
 // Mutations lists the rules that the system can disable.
 func (System) Mutations() []*kernel.Mutation {
 	return slices.Concat(mirrorsMutations(), []*kernel.Mutation{rangeMutation(), relaxMutation(), byNameMutation(),
-		outageMutation(), staleMutation(), completionMutation(), rewindMutation()},
+		outageMutation(), staleMutation(), completionMutation(), rewindMutation(), guestMutation()},
 		drillMutations(), adoptionMutations(), twoPhaseMutations(), standbyMutations(),
 		replacedMutations())
 }
@@ -62,6 +62,8 @@ func (System) Probes(profile string) []string {
 		return []string{probeLaterIsKept, probeCompleted, "promotion: judged for its transactions"}
 	case rewindProfile:
 		return []string{probeSetBack, probeRestart}
+	case guestProfile:
+		return []string{probeLogKept, probeKeptAgain, probeRolledBack}
 	case "mirrors-txn":
 		return knownCutProbes
 	case "mirrors-switch-txn":
