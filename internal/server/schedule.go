@@ -44,6 +44,11 @@ func topicFilter(rec *meta.MirrorRecord) func(topic string) bool {
 func expiryRules(b *Broker) expiry.Rules {
 	return expiry.Rules{Image: b.Image, Config: b.cfg, Mirror: func(name string) expiry.Mirror {
 		return b.Mirrors().Observed(name)
+	}, CopiedBelow: func(tp types.TopicPartition) types.Offset {
+		if mirrors := b.Mirrors(); mirrors != nil {
+			return mirrors.Returns().CopiedBelow(tp)
+		}
+		return 0
 	}}
 }
 

@@ -20,7 +20,7 @@ func (limits Limits) KeepBelow(l *Log, o types.Offset, now types.Millis) (bool, 
 	if err != nil || all == rest {
 		return false, err
 	}
-	if !l.cfg.Delete {
+	if !l.cfg.Delete || limits.KeepFrom > 0 && o > limits.KeepFrom {
 		return true, nil
 	}
 	if limits.Size && l.cfg.RetentionBytes >= 0 && rest >= l.cfg.RetentionBytes {

@@ -27,6 +27,8 @@ func (l *Log) EnforceRetention(now types.Millis) (RetentionResult, error) {
 type Limits struct {
 	// Age and Size let retention.ms and retention.bytes raise the log start.
 	Age, Size bool
+	// KeepFrom, if positive, is the offset from which they remove no record.
+	KeepFrom types.Offset
 	// Pause applies to records and idempotent producers, and TxnPause to transactional producers.
 	Pause, TxnPause Pause
 	// OneSegment removes only the oldest of the expired segments.
@@ -106,6 +108,9 @@ func (l *Log) expired(now types.Millis, limits Limits) (n int, start types.Offse
 		}
 		byStart := !last && end <= l.marks.start
 		deleted := end <= l.marks.start
+		if !deleted && limits.KeepFrom > 0 && end > limits.KeepFrom {
+			break
+		}
 		bySize := (limits.Size || deleted) && excess >= s.size && l.cfg.RetentionBytes >= 0
 		byAge := (limits.Age || deleted) && l.cfg.Delete && l.cfg.RetentionMs >= 0 && l.tooOld(s, now, limits.Pause)
 		if !(byStart || bySize && l.cfg.Delete || byAge) || end > l.marks.high && !l.o.Rules.RetainAboveMark {

@@ -30,6 +30,8 @@ type Rules struct {
 	Config *config.Broker
 	// Mirror returns nil for a mirror that does not run on this node.
 	Mirror func(name string) Mirror
+	// CopiedBelow returns the offset below which Kafka has a partition's records in a return with a guest, or 0.
+	CopiedBelow func(types.TopicPartition) types.Offset
 }
 
 const forever types.Millis = math.MaxInt64
@@ -59,7 +61,12 @@ func (r Rules) Retention() func(meta.PartitionID, *meta.PartitionRecord) log.Lim
 		}
 		applies := !image.IsReturning(t.Record.Name)
 		if !rec.IsMirror() {
-			return log.Limits{Age: applies, Size: applies, Pause: Outage(rec), TxnPause: Outage(rec)}
+			own := log.Limits{Age: applies, Size: applies, Pause: Outage(rec), TxnPause: Outage(rec)}
+			if !applies && needsOnlyUncopied(image, t.Record.Name) {
+				own.KeepFrom = r.CopiedBelow(types.TopicPartition{Topic: t.Record.Name, Partition: id.Number})
+				own.Age, own.Size = own.KeepFrom > 0, own.KeepFrom > 0
+			}
+			return own
 		}
 		m, running := mirrors[rec.Mirror.Name]
 		if !running {
@@ -74,6 +81,16 @@ func (r Rules) Retention() func(meta.PartitionID, *meta.PartitionRecord) log.Lim
 			TxnPause: log.Pause{From: min(contact, m.caughtUp), To: forever},
 		}
 	}
+}
+
+// needsOnlyUncopied reports whether nothing but a return with a guest depends on a topic's records.
+func needsOnlyUncopied(image *meta.Image, topic string) bool {
+	for e := range image.Mirrors() {
+		if ret := e.Record.Return; e.Record.NeedsRecordsOf(topic) && (!ret.Active() || !ret.Guest || e.Record.SourceRestore.Active()) {
+			return false
+		}
+	}
+	return true
 }
 
 func (r Rules) mirrorLimits(image *meta.Image) map[string]mirrorLimits {

@@ -67,6 +67,38 @@ func TestAnOutageDoesNotAgeProducersOrRecords(t *testing.T) {
 	}
 }
 
+func TestOnlyCopiedRecordsExpireDuringAReturn(t *testing.T) {
+	for name, c := range map[string]struct {
+		isGuest       bool
+		copied, start types.Offset
+	}{
+		"as a client":      {copied: 2},
+		"position unknown": {isGuest: true},
+		"partly copied":    {isGuest: true, copied: 2, start: 2},
+		"all copied":       {isGuest: true, copied: 3, start: 3},
+	} {
+		n, keys := mirrortest.NewNode(t, 1), meta.KeysOf(mirrortest.ClusterID)
+		ret := &meta.Return{ID: "r", Phase: meta.ReturnCopying, Guest: c.isGuest, Topics: []meta.ReturnTopic{{Name: "t"}}}
+		n.Put(t, keys.Name("t"), meta.NameRecord{ID: mirrortest.TopicID}.Encode())
+		n.Put(t, keys.Mirror("m"), meta.MirrorRecord{Name: "m", Bootstrap: []string{"source:9092"}, Want: meta.WantStopped, Return: ret}.Encode())
+		r := Rules{Image: n.Image, Config: config.Default(), Mirror: func(string) Mirror { return nil },
+			CopiedBelow: func(types.TopicPartition) types.Offset { return c.copied }}
+		l := mirrortest.LogOf(t)
+		for offset := range types.Offset(3) {
+			marker := batch.NewMarker(batch.Commit, 7, 0, 0, 1000)
+			batch.Stamp(marker, offset, 0)
+			if _, err := l.AppendAsFollower(marker, 0); err != nil || l.Roll() != nil {
+				t.Fatalf("cannot write a segment: %v", err)
+			}
+		}
+		l.SetHighWatermark(3)
+		got, err := l.EnforceLimits(40*day, r.Retention()(partition, &meta.PartitionRecord{Writable: true}))
+		if err != nil || got.LogStart != c.start {
+			t.Errorf("%s: the log starts at %d, want %d: %v", name, got.LogStart, c.start, err)
+		}
+	}
+}
+
 func TestNoCompactionBecomesDueInAnOutage(t *testing.T) {
 	if got := rulesOf(t, observed{until: day}).CompactionTime(partition, 30*day); got != day {
 		t.Errorf("compaction is judged at %d, want the last contact", got)
