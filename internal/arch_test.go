@@ -38,6 +38,7 @@ var narrower = map[string]string{
 
 	"protocol/auth":   "protocol/wire storage/batch",
 	"protocol/gap":    "storage/batch",
+	"protocol/kraft":  "protocol/source",
 	"protocol/net":    "protocol/wire storage/vfs telemetry",
 	"protocol/source": "config protocol/auth protocol/gap protocol/wire storage/batch",
 	"protocol/wire":   "storage/vfs",
@@ -132,6 +133,7 @@ var reserved = map[string][]string{
 		"internal/broker/coordinator", "internal/broker/coordinator/transactions",
 		"internal/operator/cli/admincmd", // kadm cannot describe streams groups
 		"internal/operator/compare", "internal/mirror/tokafka/replay", "internal/sim/cluster",
+		"internal/protocol/kraft", "internal/operator/guest",
 		"internal/sim/mirrors", "internal/protocol/gap", "internal/testkit/faketest",
 	},
 	"github.com/twmb/franz-go/pkg/kgo": {"internal/operator/cli/clustercmd", "internal/operator/cli/cmdenv",

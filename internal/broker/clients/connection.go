@@ -18,8 +18,6 @@ const (
 	sampleMs = 5000
 	// nameBytes bounds each text that a client can have the registry keep.
 	nameBytes = 256
-	// firstOwnProducerID is below the producer ids of every Tidemark cluster (R30). Kafka counts its own up from zero.
-	firstOwnProducerID = 1 << 32
 )
 
 // Connection is what is known of one open connection.
@@ -125,7 +123,7 @@ func learn(c *Client, msg kmsg.Request, image *meta.Image) {
 			if use(t.Topic, t.TopicID); len(t.Partitions) > 0 {
 				h, err := batch.ParseHeader(t.Partitions[0].Records)
 				c.Idempotent = err == nil && h.ProducerID >= 0
-				c.HasKafkaProducerID = c.Idempotent && !h.IsTransactional() && h.ProducerID < firstOwnProducerID
+				c.HasKafkaProducerID = c.Idempotent && !h.IsTransactional() && h.ProducerID < types.FirstOwnProducerID
 			}
 		}
 	}

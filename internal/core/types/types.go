@@ -46,6 +46,9 @@ type ProducerID int64
 // NoProducer marks a batch that is neither idempotent nor transactional.
 const NoProducer ProducerID = -1
 
+// FirstOwnProducerID is below the producer ids of every Tidemark cluster (R30). Kafka counts its own up from zero.
+const FirstOwnProducerID ProducerID = 1 << 32
+
 // Millis is a time stamp in milliseconds since the Unix epoch, or a duration in milliseconds.
 type Millis int64
 

@@ -10,9 +10,9 @@ import (
 // The broker ids of a return. They are fixed, so that any guest and the standby recognize what an earlier guest has left.
 const (
 	// Guest leads the partitions.
-	Guest types.BrokerID = 1_999_999_999
+	Guest = types.GuestBroker
 	// Spare is registered for moments, and never runs. Cancelling its addition to a partition raises the leader epoch.
-	Spare types.BrokerID = 1_999_999_998
+	Spare = types.SpareBroker
 )
 
 // IsTemporary reports whether a broker id is one of a return.

@@ -1,0 +1,154 @@
+package guest
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"tidemark/internal/core/errcode"
+	"tidemark/internal/core/standby/takeover"
+	"tidemark/internal/protocol/wire"
+)
+
+const (
+	// trustTime is how long a connection counts as a broker's before Kafka is asked again.
+	trustTime = 30 * time.Second
+	// relayTimeout is above the time that Kafka's clients wait for a response by default.
+	relayTimeout = 2 * time.Minute
+	// relayedBytesMax bounds a relayed response.
+	relayedBytesMax = 64 << 20
+)
+
+// errNotServed closes a connection. Kafka's clients then turn to another broker.
+var errNotServed = errors.New("the guest does not serve this request")
+
+// handler serves Kafka's brokers. Applications that share their listener take the guest for any broker, so it passes their
+// requests to a real one.
+type handler struct {
+	guest       *Guest
+	connections atomic.Uint64
+}
+
+// connection is a client's, with the guest's own to a real broker on its behalf. That broker authenticates the client.
+type connection struct {
+	id           uint64
+	broker       net.Conn
+	trustedUntil time.Time
+}
+
+// Handle implements net.Handler.
+func (h *handler) Handle(ctx context.Context, req *wire.Request) (*wire.Response, error) {
+	c, isKnown := req.Conn.State.(*connection)
+	if !isKnown {
+		broker, err := h.guest.access.dial(ctx)
+		if err != nil {
+			return nil, err
+		}
+		context.AfterFunc(ctx, func() { _ = broker.Close() })
+		c = &connection{id: h.connections.Add(1), broker: broker}
+		req.Conn.State = c
+	}
+	switch req.Key {
+	case wire.KeyApiVersions, wire.KeySaslHandshake, wire.KeySaslAuthenticate:
+		return c.relay(req)
+	case wire.KeyProduce, wire.KeyShareFetch:
+		return nil, errNotServed
+	case wire.KeyListGroups, wire.KeyListTransactions, wire.KeyDescribeLogDirs: // clients ask every broker for its share
+		return wire.Encode(req, wire.NewRequest(req.Key).ResponseKind()), nil
+	case wire.KeyFetch, wire.KeyListOffsets, wire.KeyWriteTxnMarkers:
+		return h.serveBroker(ctx, c, req)
+	}
+	if !h.guest.access.mayRelay() {
+		return nil, errNotServed
+	}
+	return c.relay(req)
+}
+
+func (h *handler) serveBroker(ctx context.Context, c *connection, req *wire.Request) (*wire.Response, error) {
+	if time.Now().After(c.trustedUntil) {
+		if !h.guest.access.mayBeBroker(req) {
+			return nil, errNotServed
+		}
+		if err := c.requireClusterAction(); err != nil {
+			return nil, err
+		}
+		c.trustedUntil = time.Now().Add(trustTime)
+	}
+	body, err := req.Decode()
+	switch body := body.(type) {
+	case *kmsg.FetchRequest:
+		if replicaOf(body) >= 0 {
+			return h.fetch(ctx, c, req, body), nil
+		}
+	case *kmsg.ListOffsetsRequest:
+		return wire.Encode(req, h.listOffsets(body)), nil
+	case *kmsg.WriteTxnMarkersRequest:
+		return wire.Encode(req, h.writeMarkers(ctx, body)), nil
+	}
+	return nil, errors.Join(errNotServed, err)
+}
+
+// requireClusterAction fetches a partition that cannot exist, as a replica. Kafka checks the permission before the
+// partition, and closes a connection that has not authenticated.
+func (c *connection) requireClusterAction() error {
+	probe, part := kmsg.NewPtrFetchRequest(), kmsg.NewFetchRequestTopicPartition()
+	probe.Version, probe.ReplicaID, probe.SessionEpoch = 11, int32(takeover.Guest), -1
+	probe.Topics = []kmsg.FetchRequestTopic{{Topic: "no such topic", Partitions: []kmsg.FetchRequestTopicPartition{part}}}
+	frame, err := c.exchange(kmsg.NewRequestFormatter(kmsg.FormatterClientID("tidemark-guest")).AppendRequest(nil, probe, 0), requestTimeout)
+	if err != nil {
+		return err
+	}
+	resp := kmsg.FetchResponse{Version: probe.Version}
+	if err := resp.ReadFrom(frame[8:]); err != nil {
+		return err
+	}
+	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 ||
+		errcode.Code(resp.Topics[0].Partitions[0].ErrorCode) != errcode.UnknownTopicOrPartition {
+		return errNotServed
+	}
+	return nil
+}
+
+// relay passes a request and its response on unchanged.
+func (c *connection) relay(req *wire.Request) (*wire.Response, error) {
+	frame := binary.BigEndian.AppendUint16(make([]byte, 4), uint16(req.Key))
+	frame = binary.BigEndian.AppendUint16(frame, uint16(req.Version))
+	frame = binary.BigEndian.AppendUint32(frame, uint32(req.CorrelationID))
+	frame = append(binary.BigEndian.AppendUint16(frame, uint16(len(req.ClientID))), req.ClientID...)
+	if api, _ := wire.LookupAPI(req.Key); api.IsFlexible(req.Version) {
+		frame = append(frame, 0) // no tagged fields
+	}
+	frame = append(frame, req.Body...)
+	binary.BigEndian.PutUint32(frame, uint32(len(frame)-4))
+	response, err := c.exchange(frame, relayTimeout)
+	if err != nil {
+		return nil, err
+	}
+	return wire.NewResponse(wire.Piece{Mem: response}), nil
+}
+
+// exchange sends a frame to the real broker, and returns the response's with its size field.
+func (c *connection) exchange(request []byte, timeout time.Duration) ([]byte, error) {
+	_ = c.broker.SetDeadline(time.Now().Add(timeout)) // a closed connection fails the write
+	if _, err := c.broker.Write(request); err != nil {
+		return nil, err
+	}
+	response := make([]byte, 4)
+	if _, err := io.ReadFull(c.broker, response); err != nil {
+		return nil, err
+	}
+	size := binary.BigEndian.Uint32(response)
+	if size < 4 || size > relayedBytesMax {
+		return nil, fmt.Errorf("a response of %d bytes cannot be relayed", size)
+	}
+	response = append(response, make([]byte, size)...)
+	_, err := io.ReadFull(c.broker, response[4:])
+	return response, err
+}

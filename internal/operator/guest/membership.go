@@ -1,0 +1,95 @@
+package guest
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"tidemark/internal/broker/ids"
+	"tidemark/internal/core/errcode"
+	"tidemark/internal/core/standby/takeover"
+	"tidemark/internal/core/types"
+	"tidemark/internal/protocol/kraft"
+	"tidemark/internal/protocol/source"
+)
+
+// heartbeatInterval is half of a Kafka broker's default.
+const heartbeatInterval = time.Second
+
+// membership keeps the guest registered for as long as the standby wants it.
+type membership struct {
+	guest      *Guest
+	controller *kraft.Controller
+	// epoch is that of the registration, or 0.
+	epoch       types.BrokerEpoch
+	incarnation [16]byte
+}
+
+// registration describes one of the temporary brokers. Its directory stays the same, or Kafka would take its replicas for lost.
+func (g *Guest) registration(id types.BrokerID, incarnation [16]byte) kraft.Registration {
+	r := kraft.Registration{
+		Broker: g.address, ClusterID: g.clusterID, Listener: g.site.listener.Name, Protocol: g.site.protocol, Incarnation: incarnation,
+	}
+	r.ID = id
+	copy(r.Directory[:], fmt.Sprint("guest-", id))
+	return r
+}
+
+func (m *membership) renew(ctx context.Context) (time.Duration, error) {
+	if !m.guest.table.isWanted() {
+		return heartbeatInterval, m.leave(ctx)
+	}
+	if m.epoch == 0 {
+		if err := m.register(ctx); err != nil {
+			return 0, err
+		}
+	}
+	isFenced, err := m.controller.Heartbeat(ctx, kraft.Identity{ID: takeover.Guest, Epoch: m.epoch})
+	switch {
+	case kraft.IsUnregistered(err): // perhaps by the standby, whose next orders say so
+		m.forget()
+		return heartbeatInterval, nil
+	case err != nil:
+		return 0, fmt.Errorf("the guest cannot reach Kafka's controller: %w", err)
+	case isFenced:
+		return ordersInterval, nil
+	}
+	m.guest.table.setBrokerEpoch(m.epoch)
+	return heartbeatInterval, nil
+}
+
+func (m *membership) register(ctx context.Context) (err error) {
+	if m.incarnation == [16]byte{} { // it lets a request whose response was lost be repeated
+		m.incarnation = ids.Source(ids.System).FreshTopic()
+	}
+	m.epoch, err = m.controller.Register(ctx, m.guest.registration(takeover.Guest, m.incarnation))
+	if source.CodeOf(err) == errcode.DuplicateBrokerRegistration {
+		return errors.New("another guest is running, or Kafka has yet to notice its end")
+	}
+	if err != nil {
+		return fmt.Errorf("the guest cannot register at Kafka: %w", err)
+	}
+	return nil
+}
+
+func (m *membership) forget() {
+	m.epoch, m.incarnation = 0, [16]byte{}
+	m.guest.table.setBrokerEpoch(0)
+}
+
+// leave unregisters the guest, unless another one has taken its place.
+func (m *membership) leave(ctx context.Context) error {
+	if m.epoch == 0 {
+		return nil
+	}
+	_, err := m.controller.Heartbeat(ctx, kraft.Identity{ID: takeover.Guest, Epoch: m.epoch})
+	if err == nil {
+		err = m.guest.kafka.UnregisterBroker(ctx, takeover.Guest)
+	}
+	if err != nil && !kraft.IsUnregistered(err) {
+		return err
+	}
+	m.forget()
+	return nil
+}

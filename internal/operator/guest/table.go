@@ -1,0 +1,214 @@
+package guest
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"tidemark/internal/core/standby/takeover"
+	"tidemark/internal/core/types"
+	"tidemark/internal/protocol/source"
+)
+
+// absentAfter is how long a replica may send no fetch before the others continue without it.
+const absentAfter = 5 * time.Second
+
+// table has what the guest's tasks share.
+type table struct {
+	toReport, toRegister, toStep, toLocate signal
+
+	mu sync.Mutex // guards the following, and the partitions
+	// brokerEpoch is that of the guest's registration, or 0.
+	brokerEpoch types.BrokerEpoch
+	orders      takeover.Orders
+	// areCurrent is set if the orders were requested after that registration. Earlier ones may be those of an aborted return.
+	areCurrent bool
+	// partitions has those with an order, and any others to which the guest is assigned.
+	partitions map[types.TopicPartition]*partition
+	names      map[types.TopicID]string
+	// followerEpochs has the broker epoch of each broker's last fetch.
+	followerEpochs map[types.BrokerID]types.BrokerEpoch
+	// segmentBytes has Kafka's setting by topic. A replica rejects a response with more.
+	segmentBytes map[string]int
+	// news is closed and replaced when a waiting fetch may have something to get.
+	news chan struct{}
+}
+
+// partition is one of Kafka's.
+type partition struct {
+	takeover.Partition
+	name    types.TopicPartition
+	kafkaID types.TopicID
+	// topic is nil while the partition has no order.
+	topic *takeover.TopicOrders
+	// obstacle is what the last step has met.
+	obstacle takeover.Obstacle
+	last     lastStep
+	epochs   takeover.EpochSearch
+	feed     feed
+}
+
+func newTable() *table {
+	return &table{
+		toReport: newSignal(), toRegister: newSignal(), toStep: newSignal(), toLocate: newSignal(),
+		orders: takeover.Orders{Leave: true}, partitions: map[types.TopicPartition]*partition{}, names: map[types.TopicID]string{},
+		followerEpochs: map[types.BrokerID]types.BrokerEpoch{}, segmentBytes: map[string]int{}, news: make(chan struct{}),
+	}
+}
+
+// announce is called with mu held.
+func (t *table) announce() {
+	close(t.news)
+	t.news = make(chan struct{})
+}
+
+func (t *table) isWanted() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return !t.orders.Leave
+}
+
+// identity returns the broker epoch with which the guest may act, or 0.
+func (t *table) identity() types.BrokerEpoch {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if !t.areCurrent || t.orders.Leave {
+		return 0
+	}
+	return t.brokerEpoch
+}
+
+// setBrokerEpoch forgets all that an earlier registration knew.
+func (t *table) setBrokerEpoch(epoch types.BrokerEpoch) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if epoch != t.brokerEpoch {
+		t.brokerEpoch, t.areCurrent, t.orders.Version = epoch, false, ""
+		clear(t.partitions)
+		t.toReport.raise()
+	}
+}
+
+// takeOrders takes the response to a report.
+func (t *table) takeOrders(sent takeover.Report, orders takeover.Orders) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if sent.BrokerEpoch != t.brokerEpoch || sent.Version != "" && orders.Version == sent.Version {
+		return
+	}
+	if orders.Return != t.orders.Return {
+		clear(t.partitions)
+	}
+	if orders.Leave != t.orders.Leave {
+		t.toRegister.raise()
+	}
+	t.orders, t.areCurrent = orders, t.brokerEpoch > 0
+	for _, p := range t.partitions {
+		p.topic = nil
+	}
+	for i := range orders.Topics {
+		if t.areCurrent && !orders.Leave {
+			t.takeTopic(&orders.Topics[i])
+		}
+	}
+	t.announce()
+	t.toStep.raise()
+	t.toLocate.raise()
+}
+
+func (t *table) takeTopic(topic *takeover.TopicOrders) {
+	for n, order := range topic.Partitions {
+		tp := types.TopicPartition{Topic: topic.Name, Partition: int32(n)}
+		p := t.partitions[tp]
+		if p == nil || p.kafkaID != topic.KafkaID || p.Order.Cut != order.Cut || p.Order.End != order.End {
+			p = t.add(tp, topic.KafkaID)
+		}
+		p.topic, p.Order = topic, order
+	}
+}
+
+func (t *table) add(tp types.TopicPartition, kafkaID types.TopicID) *partition {
+	p := &partition{name: tp, kafkaID: kafkaID, feed: newFeed()}
+	p.State = takeover.State{Leader: types.NoBroker, Epoch: types.NoLeaderEpoch}
+	t.partitions[tp], t.names[kafkaID] = p, tp.Topic
+	return p
+}
+
+func stateOf(at source.Leadership) takeover.State {
+	return takeover.State{Leader: at.Leader, Epoch: at.Epoch, Replicas: at.Replicas, ISR: at.InSync}
+}
+
+// observe takes Kafka's metadata, and forgets the replicas that have stopped fetching. It is called with mu held.
+func (t *table) observe(all source.Assignments, now time.Time) {
+	for tp, at := range all.Partitions {
+		p := t.partitions[tp]
+		isNew := p == nil || p.topic == nil && p.kafkaID != at.TopicID
+		if isNew && slices.ContainsFunc(at.Replicas, takeover.IsTemporary) {
+			t.add(tp, at.TopicID)
+		}
+	}
+	for tp, p := range t.partitions {
+		at, exists := all.Partitions[tp]
+		if exists && at.TopicID == p.kafkaID {
+			p.Observe(stateOf(at))
+		}
+		if p.topic == nil && (!exists || !slices.ContainsFunc(at.Replicas, takeover.IsTemporary)) {
+			delete(t.partitions, tp)
+		}
+		for id, seen := range p.feed.positions {
+			if now.Sub(seen.at) > absentAfter {
+				p.Forget(id)
+				delete(p.feed.positions, id)
+			}
+		}
+	}
+	t.announce()
+}
+
+// isPlanned reports whether a topic is in the return's plan. It is called with mu held.
+func (t *table) isPlanned(topic string) bool {
+	_, found := slices.BinarySearchFunc(t.orders.Topics, topic, func(o takeover.TopicOrders, name string) int {
+		return strings.Compare(o.Name, name)
+	})
+	return found
+}
+
+// report also counts the partitions.
+func (t *table) report() (takeover.Report, int) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	report := takeover.Report{Version: t.orders.Version, Return: t.orders.Return, BrokerEpoch: t.brokerEpoch}
+	if !t.areCurrent || t.orders.Leave {
+		return report, 0
+	}
+	for _, topic := range t.orders.Topics {
+		r := takeover.TopicReport{
+			Name: topic.Name, KafkaID: topic.KafkaID, Proofs: map[int32]takeover.Proof{}, Obstacles: map[int32]takeover.Obstacle{},
+		}
+		for n := range int32(len(topic.Partitions)) {
+			t.partitions[types.TopicPartition{Topic: topic.Name, Partition: n}].addTo(&r)
+		}
+		if len(r.Copied) > 0 {
+			report.Topics = append(report.Topics, r)
+		}
+	}
+	return report, len(t.partitions)
+}
+
+func (p *partition) addTo(r *takeover.TopicReport) {
+	epoch, copied := types.NoLeaderEpoch, p.Copied()
+	if p.LeadsAlone() {
+		epoch = p.State.Epoch
+	}
+	if !p.feed.isCheckedAt(copied) {
+		copied = types.NoOffset
+	}
+	r.Copied, r.Epochs = append(r.Copied, copied), append(r.Epochs, epoch)
+	if proof := p.Proof(); proof.Exists() {
+		r.Proofs[p.name.Partition] = proof
+	} else if obstacle := cmp.Or(p.feed.obstacle, p.obstacle); obstacle.Text != "" {
+		r.Obstacles[p.name.Partition] = obstacle
+	}
+}
