@@ -47,6 +47,7 @@ type mirrorReturnCmd struct {
 	named
 	adminFlag
 	acceptFlag
+	guestFlags
 	Topic              []string       `help:"Only this topic; repeatable. Default: all writable topics in the mirror's filter."`
 	Append             []string       `help:"Keep Kafka's unmirrored records of this topic and write after them; repeatable, or '*'." placeholder:"TOPIC"`
 	Rebuild            []string       `help:"Delete this topic at Kafka and recreate it with exact offsets; repeatable." placeholder:"TOPIC"`
@@ -76,7 +77,7 @@ type mirrorReturnCmd struct {
 func (c *mirrorReturnCmd) request() (r status.ReturnRequest, err error) {
 	r = status.ReturnRequest{Topics: c.Topic, Append: c.Append, Rebuild: c.Rebuild, AllowExpiry: c.AllowExpiry, Accept: c.Accept, To: c.To, Carry: c.Carry, ReplicationFactor: c.ReplicationFactor,
 		Renumber: c.Renumber, KeepBrokerSettings: c.KeepBrokerSettings, CopyOnly: c.CopyOnly, MoveClients: c.MoveClients,
-		Deliver: c.Deliver, NoDeliver: c.NoDeliver, AnyOrder: c.AnyOrder, NoCarry: c.NoCarry,
+		Deliver: c.Deliver, NoDeliver: c.NoDeliver, AnyOrder: c.AnyOrder, NoCarry: c.NoCarry, Guest: c.BrokerConfig != "",
 		TimeoutMs: types.Millis(c.Timeout.Milliseconds()), Plan: c.Plan}
 	if r.SourceConfig, err = optionalProperties("--source-config", c.SourceConfig); err != nil {
 		return r, err
@@ -84,6 +85,8 @@ func (c *mirrorReturnCmd) request() (r status.ReturnRequest, err error) {
 	switch {
 	case c.Force && !c.Abort:
 		return r, fmt.Errorf("%w: --force applies only with --abort", cmdenv.ErrUsage)
+	case c.GuestAddress != "" && c.BrokerConfig == "":
+		return r, fmt.Errorf("%w: --guest-address applies only with --broker-config", cmdenv.ErrUsage)
 	case c.Wait != nil && *c.Wait < 0:
 		return r, fmt.Errorf("%w: --wait cannot be negative", cmdenv.ErrUsage)
 	case (c.Abort || c.Status) && (!reflect.ValueOf(r).IsZero() || c.Wait != nil):
@@ -107,6 +110,9 @@ func (c *mirrorReturnCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 			return c.abort(ctx, s, cl, st, r)
 		}
 		return c.printReturn(ctx, s, cl, c.withComparisons(ctx, cl, st))
+	}
+	if r.Guest {
+		return c.runAsGuest(ctx, s, cl, r)
 	}
 	if c.DryRun {
 		_, err := c.confirmPlan(ctx, s, cl, r)
@@ -161,6 +167,8 @@ func (c *mirrorReturnCmd) confirmPlan(ctx context.Context, s cmdenv.Streams, cl 
 	switch {
 	case err != nil:
 		return "", err
+	case c.guest != nil && c.guest.ClusterID() != p.ClusterID:
+		return "", c.otherClusterError(p.ClusterID)
 	case len(p.Blockers) > 0 && p.Recommendation != nil && p.Recommendation.Plan != "":
 		return "", errors.New("nothing has been changed yet; the command above starts this plan")
 	case len(p.Blockers) > 0:
@@ -173,8 +181,11 @@ func (c *mirrorReturnCmd) confirmPlan(ctx context.Context, s cmdenv.Streams, cl 
 		return "", fmt.Errorf("plan %q is out of date, the current plan is %s: review it and pass the new id with --plan", r.Plan, p.Plan)
 	}
 	warning := fmt.Sprintf("This writes to Kafka cluster %s as plan %s describes.", cmdenv.Escape(p.ClusterID), p.Plan)
-	var rebuilt, delivered []string
+	var rebuilt, truncated, delivered []string
 	for _, t := range p.Topics {
+		if (t.Mode == meta.ModeTruncate || t.Mode == meta.ModeRewrite) && !p.Resumes {
+			truncated = append(truncated, t.Topic)
+		}
 		if t.Mode == meta.ModeRebuild && !p.Resumes {
 			rebuilt = append(rebuilt, t.Topic)
 		}
@@ -184,6 +195,9 @@ func (c *mirrorReturnCmd) confirmPlan(ctx context.Context, s cmdenv.Streams, cl 
 	}
 	if len(rebuilt) > 0 {
 		warning += " It deletes and recreates " + phrase.Names(rebuilt) + " there."
+	}
+	if len(truncated) > 0 {
+		warning += " It truncates " + phrase.Names(truncated) + " there."
 	}
 	if len(delivered) > 0 {
 		warning += " It appends Kafka's unmirrored records to " + phrase.Names(delivered) +
@@ -239,6 +253,11 @@ func (c *mirrorReturnCmd) abort(ctx context.Context, s cmdenv.Streams, cl *conso
 // follow reports progress until the return ends or needs the operator.
 func (c *mirrorReturnCmd) follow(ctx context.Context, s cmdenv.Streams, cl *console.Client) error {
 	st, err := followOperation(ctx, s, func() (status.ReturnStatus, error) { return cl.ReturnStatus(ctx, c.Name) }, returnHeadline)
+	return c.conclude(ctx, s, cl, st, err)
+}
+
+// conclude reports how the command's part of a return has ended.
+func (c *mirrorReturnCmd) conclude(ctx context.Context, s cmdenv.Streams, cl *console.Client, st status.ReturnStatus, err error) error {
 	if err == nil && ctx.Err() == nil {
 		st, err = c.awaitDeparture(ctx, s, cl, st)
 	}

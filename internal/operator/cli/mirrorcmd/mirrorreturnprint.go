@@ -132,7 +132,8 @@ func (c *mirrorReturnCmd) options() command {
 
 // unremembered adds the options that a plan id does not stand for.
 func (c *mirrorReturnCmd) unremembered(line command) command {
-	line = line.flag("--source-config", c.SourceConfig).toggle("--copy-only", c.CopyOnly)
+	line = line.flag("--source-config", c.SourceConfig).toggle("--copy-only", c.CopyOnly).
+		flag("--broker-config", c.BrokerConfig).flag("--guest-address", c.GuestAddress)
 	if c.Timeout > 0 {
 		line = line.flag("--timeout", c.Timeout.String())
 	}

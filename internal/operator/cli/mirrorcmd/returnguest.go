@@ -1,0 +1,127 @@
+package mirrorcmd
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"log/slog"
+	"runtime/debug"
+	"sync"
+	"time"
+
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/takeover"
+	"tidemark/internal/mirror/status"
+	"tidemark/internal/operator/cli/cmdenv"
+	"tidemark/internal/operator/console"
+	"tidemark/internal/operator/guest"
+	"tidemark/internal/protocol/source"
+)
+
+// guestFlags make the command the guest of its return.
+type guestFlags struct {
+	BrokerConfig string `help:"The server.properties of a Kafka broker. Kafka then follows this command, which must keep running at its site." type:"existingfile" placeholder:"FILE"` //nolint:lll // a tag cannot be wrapped
+	GuestAddress string `help:"With --broker-config: where Kafka's brokers reach this command. Default: a free port of this machine." placeholder:"HOST:PORT"`                         //nolint:lll // a tag cannot be wrapped
+
+	guest *guest.Guest
+}
+
+// runAsGuest checks the guest's connections before the preview, and serves Kafka until the return ends or halts.
+func (c *mirrorReturnCmd) runAsGuest(ctx context.Context, s cmdenv.Streams, cl *console.Client, r status.ReturnRequest) error {
+	log := slog.New(slog.NewTextHandler(s.Err, &slog.HandlerOptions{Level: slog.LevelWarn}))
+	site, err := guest.ReadSite(c.BrokerConfig, c.GuestAddress, log)
+	if err != nil {
+		return fmt.Errorf("%w: --broker-config: %w", cmdenv.ErrUsage, err)
+	}
+	records, err := c.standbyClient(ctx, cl, s.Version, log)
+	if err != nil {
+		return err
+	}
+	defer records.Close()
+	orders := func(ctx context.Context, report takeover.Report) (takeover.Orders, error) {
+		return cl.GuestOrders(ctx, c.Name, report)
+	}
+	c.guest, err = guest.Open(ctx, site, guest.Standby{Orders: orders, Records: records}, log)
+	if err != nil {
+		return fmt.Errorf("--broker-config: %w", err)
+	}
+	defer c.guest.Close()
+	if c.DryRun {
+		_, err := c.confirmPlan(ctx, s, cl, r)
+		return err
+	}
+	if err := c.start(ctx, s, cl, r); err != nil {
+		return err
+	}
+	debug.SetMemoryLimit(guest.MemoryLimit)
+	printLines(s, "", fmt.Sprintf("The guest serves Kafka at %s. If it stops, repeat the command.", c.guest.Address()))
+	serving, stop := context.WithCancel(ctx)
+	var running sync.WaitGroup
+	running.Go(func() { c.guest.Run(serving) })
+	st, err := c.followAsGuest(ctx, s, cl)
+	stop()
+	running.Wait()
+	if err != nil {
+		return fmt.Errorf("%w; the return waits, and its topics may be offline at Kafka, until you repeat the command or use --abort", err)
+	}
+	return c.conclude(ctx, s, cl, st, nil)
+}
+
+// followAsGuest outlasts a standby that does not respond, and a copy that has caught up, because Kafka needs the guest.
+func (c *mirrorReturnCmd) followAsGuest(ctx context.Context, s cmdenv.Streams, cl *console.Client) (status.ReturnStatus, error) {
+	const readTimeout = 15 * time.Second
+	var last status.ReturnStatus
+	var isCaughtUp bool
+	read := func() (status.ReturnStatus, error) {
+		reading, cancel := context.WithTimeout(ctx, readTimeout)
+		defer cancel()
+		st, err := cl.ReturnStatus(reading, c.Name)
+		if err != nil {
+			last.Waiting = "the standby does not respond: " + err.Error()
+			return last, ctx.Err()
+		}
+		if st.CopyOnly && st.CaughtUp && st.Phase == meta.ReturnVerifying && !isCaughtUp {
+			isCaughtUp = true
+			printLines(s, "", "Kafka has caught up, and keeps following while this command runs. "+
+				"To cut over, stop it and repeat it without --copy-only.")
+		}
+		st.CaughtUp = st.CaughtUp && !st.CopyOnly
+		last = st
+		return st, nil
+	}
+	return followOperation(ctx, s, read, returnHeadline)
+}
+
+func (c *mirrorReturnCmd) otherClusterError(planned string) error {
+	return fmt.Errorf("%s is of Kafka cluster %s, but the return is to cluster %s; name a new cluster with --to",
+		c.BrokerConfig, cmdenv.Escape(c.guest.ClusterID()), cmdenv.Escape(planned))
+}
+
+// standbyClient connects to the nodes' listeners whose protocol is that of --command-config, unless --bootstrap names one.
+func (c *mirrorReturnCmd) standbyClient(ctx context.Context, cl *console.Client, version string, log *slog.Logger) (*source.Client, error) {
+	cluster, err := cl.Cluster(ctx)
+	if err != nil {
+		return nil, err
+	}
+	file := &source.ClientFile{}
+	if c.CommandConfig != "" {
+		file = cmdenv.ReadClientFile(c.CommandConfig)
+	}
+	var addresses []string
+	for _, b := range cluster.Brokers {
+		for _, e := range b.Endpoints {
+			if e.Security == cmp.Or(file.Props["security.protocol"], "PLAINTEXT") {
+				addresses = append(addresses, source.Broker{Host: e.Host, Port: e.Port}.Address())
+			}
+		}
+	}
+	if c.Bootstrap != cmdenv.DefaultBootstrap || len(addresses) == 0 {
+		addresses = source.Addresses(c.Bootstrap)
+	}
+	cfg, err := file.Config(addresses)
+	if err != nil {
+		return nil, fmt.Errorf("%w: --command-config: %w", cmdenv.ErrUsage, err)
+	}
+	cfg.ClientID, cfg.RequestTimeout = cmp.Or(file.Props["client.id"], "tidemark-guest"), min(cfg.RequestTimeout, 15*time.Second)
+	return source.Open(cfg, source.Options{Logger: log, SoftwareVersion: version, ClusterID: cluster.ClusterID}), nil
+}
