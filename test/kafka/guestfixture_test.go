@@ -13,7 +13,6 @@ import (
 	"testing"
 	"time"
 
-	"tidemark/internal/core/standby/takeover"
 	"tidemark/internal/core/types"
 	"tidemark/test/fixture/cluster"
 	"tidemark/test/fixture/must"
@@ -100,12 +99,12 @@ func (g *guestTrip) requireEqualFiles(topics ...string) {
 		if err != nil || failed != nil {
 			return fmt.Errorf("%v, %v", err, failed)
 		}
-		if slices.Contains(atKafka.Brokers.NodeIDs(), int32(takeover.Guest)) {
+		if slices.Contains(atKafka.Brokers.NodeIDs(), int32(types.GuestBroker)) {
 			return fmt.Errorf("the brokers are %v", atKafka.Brokers.NodeIDs())
 		}
 		for _, topic := range atKafka.Topics {
 			for _, p := range topic.Partitions {
-				isTemporary := func(id int32) bool { return takeover.IsTemporary(types.BrokerID(id)) }
+				isTemporary := func(id int32) bool { return types.BrokerID(id) >= types.SpareBroker }
 				if slices.ContainsFunc(p.Replicas, isTemporary) {
 					return fmt.Errorf("%s-%d has the replicas %v", p.Topic, p.Partition, p.Replicas)
 				}
