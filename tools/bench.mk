@@ -6,6 +6,7 @@ bench.distance = -bench 'Distance$(F)'
 bench.history = -bench HistoryDisk
 bench.cpu = -bench 'BrokerCPU/$(F)'
 bench.return = -bench '^Benchmark($(or $(F),Return|Rehearsal|Padding|ReturnTopics|ReturnGroups|Elections))$$'
+bench.guest = -v -bench '^BenchmarkGuest$$/$(F)'
 bench.convert = -bench 'Convert$(F)'
 bench.truncate = -v -bench Truncation
 bench.stay = -v -bench 'Stay$(F)'
