@@ -132,7 +132,7 @@ endif
 	@echo "make test-slow adds the slowest end-to-end tests, most of the simulator's mutation searches, and more random cases."
 
 SUITES ?= test-slow race fuzz explore sim-night test-deploy test-browser vm kubernetes upgrade limits large chaos chaos-mirror chaos-recovery life \
-  kafka kafka-tests kafka-versions production sweep scenarios twin faults outages clients client-releases stay connect spring flink archive soak
+  kafka guest-kills kafka-tests kafka-versions production sweep scenarios twin faults outages clients client-releases stay connect spring flink archive soak
 test-long: ## every suite in its long form, or those in SUITES
 	TIDEMARK_STRICT=1 TIDEMARK_INSTALL_DEB=$${TIDEMARK_INSTALL_DEB-1} $(MAKE) -k -j1 LONG=1 $(SUITES)
 
@@ -215,13 +215,17 @@ kafka: $(BIN) $(RELEASE_BIN) .cache/tidemark-ccd05f5f $(WEB_TOOLS) jars-3.9 ## t
 	TIDEMARK_OLD_BIN=$(abspath $(RELEASE_BIN)) TIDEMARK_FREEZING_BIN=$(abspath .cache/tidemark-ccd05f5f) \
 	  TIDEMARK_KAFKA_VERSIONS="$(or $(KAFKA),$(if $(LONG),3.9 4.4))" TIDEMARK_SOURCE_KILLS=$(KILLS) TIDEMARK_SUITES=$(ON) \
 	  TIDEMARK_MIGRATION_START=$(or $(START),$(if $(LONG),50000000)) TIDEMARK_RETURN_TOPICS=$(TOPICS) \
-	  $(KAFKA_TEST) $(if $(LONG),6h,45m) -v -run '$(F)' ./test/kafka/... ./test/manual/
+	  $(KAFKA_TEST) $(if $(LONG),6h,45m) -v -run '$(F)' -skip '^TestGuestKills' ./test/kafka/... ./test/manual/
 
 KAFKA_CI_TESTS := TestUncleanElectionAtSource TestFailoverGroupsGoOn TestExactlyOnceAcrossFailover TestTruncation \
-  TestReturn/4.4/prefix TestReturn/4.4/tail TestRestore/4.4/clients TestConvert TestWayBack
+  TestReturn/4.4/prefix TestReturn/4.4/tail TestGuestReturn TestRestore/4.4/clients TestConvert TestWayBack
 kafka-ci: $(BIN) jars ## CI's part of kafka: a mirror, failovers, a truncation, returns, a restore and a conversion
 	$(JARS) $(WITH_BIN) TIDEMARK_KAFKA_VERSIONS=4.4 \
 	  tools/run-named-tests '$(KAFKA_CI_TESTS)' $(GO_TEST) -tags kafka -timeout 20m ./test/kafka/ ./test/manual/
+
+guest-kills: $(BIN) jars-3.9 ## KILLS (default 50) returns with a guest, each with a kill or a freeze; SEED repeats them, KAFKA (default 4.4) selects versions
+	TIDEMARK_LONG=1 TIDEMARK_GUEST_KILLS=$(KILLS) TIDEMARK_GUEST_SEED=$(SEED) TIDEMARK_KAFKA_VERSIONS="$(KAFKA)" \
+	  $(KAFKA_TEST) 4h -v -run '^TestGuestKills$$' ./test/kafka/
 
 kafka-tests: $(BIN) ## a sample of Apache Kafka's own tests, or all with LONG=1; ON=kafka or ON=tidemark runs only that side
 	ON=$(ON) test/kafka/upstream/run .cache/kafka-tests $(BIN) '$(value F)'
@@ -266,7 +270,7 @@ client-releases: $(BIN) client-drivers ## old and new releases of each client li
 	TIDEMARK_CLIENT_RELEASE_TRIPS=$(or $(TRIPS),10) $(CLIENTS) \
 	  $(KAFKA_TEST) 1h -v $(if $(LOGS),-artifacts -outputdir $(LOGS)) -run '^TestReleases/$(F)' ./test/apps/clients/
 
-stay: $(BIN) client-drivers ## a production workload stays on the standby for T (60s; 20m with LONG=1), and returns over delayed packets; run it as root. F=Planned or F=Crash runs one half, LOGS=DIR keeps logs
+stay: $(BIN) client-drivers ## a production workload stays on the standby for T (60s; 20m with LONG=1), and returns over delayed packets; run it as root. F=Planned, Crash or Guest runs a part, LOGS=DIR keeps logs
 	TIDEMARK_STAY=$(T) $(CLIENTS) \
 	  $(KAFKA_TEST) 4h -v $(if $(LOGS),-artifacts -outputdir $(LOGS)) -run '^TestStay/$(F)' ./test/apps/clients/
 
