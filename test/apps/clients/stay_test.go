@@ -18,6 +18,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/status"
 	"tidemark/test/fixture/cluster"
 	"tidemark/test/fixture/kclient"
@@ -40,7 +41,7 @@ func TestStay(t *testing.T) {
 	length, err := time.ParseDuration(cmp.Or(os.Getenv("TIDEMARK_STAY"), "1m"))
 	must.NoError(t, err)
 	t.Run("Planned", func(t *testing.T) {
-		s := startStay(t)
+		s := startStay(t, false)
 		s.move(s.standby.Endpoints, "switchover", s.operate("switchover"))
 		s.stay(length)
 		s.returnWhileAllChanges(s.operate("return"))
@@ -48,7 +49,7 @@ func TestStay(t *testing.T) {
 		s.awaitStandby()
 	})
 	t.Run("Crash", func(t *testing.T) {
-		s := startStay(t)
+		s := startStay(t, false)
 		s.kafka.Crash()
 		s.move(s.standby.Endpoints, "failover", s.operate("failover"))
 		s.stay(length)
@@ -61,12 +62,15 @@ func TestStay(t *testing.T) {
 		s.waiveRest()
 		s.awaitStandby()
 	})
+	t.Run("Guest", func(t *testing.T) { testGuestStay(t, length) })
 }
 
 type stay struct {
 	*run
 	workload *workload
 	team     *team
+	// fromKafka are the flags with which a guest reaches the standby.
+	fromKafka []string
 }
 
 // productionSettings are those that the manual prescribes for Kafka.
@@ -83,14 +87,20 @@ func productionSettings(t *testing.T) map[string]string {
 	return settings
 }
 
-func startStay(t *testing.T) *stay {
+func startStay(t *testing.T, hasGuest bool) *stay {
+	const roundTrip = 80 * time.Millisecond
 	r := newRun(t, variant{nodes: 3, firstID: 1, secured: true})
 	options := kafkaOptions(r.sec)
-	options.Linked, options.Packets = false, new(relay.StartPackets(t, 80*time.Millisecond))
+	options.Linked, options.Packets = false, new(relay.StartPackets(t, roundTrip))
 	options.JVM = []string{"-Xmx1g", "-XX:+UseSerialGC"}
 	options.Props["listener.security.protocol.map"] += ",DISTANT:PLAINTEXT"
 	options.Props["min.insync.replicas"], options.Props["group.initial.rebalance.delay.ms"] = "2", "3000"
-	maps.Copy(options.Props, productionSettings(t))
+	var fromKafka []string
+	if hasGuest {
+		fromKafka = site.ExposeToKafka(*options.Packets, roundTrip, r.standby.Nodes...)
+	} else {
+		maps.Copy(options.Props, productionSettings(t))
+	}
 	r.standby.Set("mirror.check.accept=passwords-unchecked") // the distant listener has no SASL
 	s := site.Start(t, site.Options{Kafka: options, Standby: r.standby, RouteBootstrap: true, RouteBrokers: true})
 	r.kafka = s.Kafka
@@ -117,8 +127,10 @@ func startStay(t *testing.T) *stay {
 		must.NoError(t, addUser(name)(t.Context(), nil, adm))
 	}
 	r.awaitCheck()
-	r.awaitWayBack()
-	return &stay{run: r, workload: w, team: m}
+	if !hasGuest {
+		r.awaitWayBack()
+	}
+	return &stay{run: r, workload: w, team: m, fromKafka: fromKafka}
 }
 
 // awaitWayBack waits until the check has judged the workload, and logs the result.
@@ -180,32 +192,44 @@ func (s *stay) returnWhileAllChanges(operator func()) {
 }
 
 func (s *stay) restartBrokers(ctx context.Context) error {
-	adm := kclient.Admin(s.t, s.kafka.Direct())
 	for id := 1; id <= brokers && ctx.Err() == nil; id++ {
 		st, _ := s.returnStatus()
 		if st.Phase != meta.ReturnCopying {
 			s.t.Logf("the copy has caught up before broker %d was restarted", id)
 			return nil
 		}
-		s.kafka.Stop(id)
-		s.kafka.Restart(id)
-		err := retryFor(s.t.Context(), 5*time.Minute, func() error {
-			topics, err := adm.ListTopicsWithInternal(s.t.Context())
-			for _, topic := range topics {
-				for _, p := range topic.Partitions {
-					if len(p.ISR) < len(p.Replicas) {
-						return fmt.Errorf("%s-%d has the ISR %v", p.Topic, p.Partition, p.ISR)
-					}
-				}
-			}
-			return err
-		})
-		if err != nil {
+		if err := s.restartBroker(id); err != nil {
 			return err
 		}
-		s.note(fmt.Sprintf("broker %d has been restarted", id))
 	}
 	return nil
+}
+
+func (s *stay) restartBroker(id int) error {
+	s.kafka.Stop(id)
+	s.kafka.Restart(id)
+	if err := s.awaitISRs(); err != nil {
+		return err
+	}
+	s.note(fmt.Sprintf("broker %d has been restarted", id))
+	return nil
+}
+
+// awaitISRs waits until Kafka's ISRs are full, except where a guest is a replica.
+func (s *stay) awaitISRs() error {
+	adm := kclient.Admin(s.t, s.kafka.Direct())
+	defer adm.Close()
+	return retryFor(s.t.Context(), 5*time.Minute, func() error {
+		topics, err := adm.ListTopicsWithInternal(s.t.Context())
+		for _, topic := range topics {
+			for _, p := range topic.Partitions {
+				if len(p.ISR) < len(p.Replicas) && !slices.Contains(p.Replicas, int32(types.GuestBroker)) {
+					return fmt.Errorf("%s-%d has the ISR %v", p.Topic, p.Partition, p.ISR)
+				}
+			}
+		}
+		return err
+	})
 }
 
 func (s *stay) returnStatus() (st status.ReturnStatus, err error) {
