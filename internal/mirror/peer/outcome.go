@@ -9,7 +9,7 @@ import (
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/standby/adoption"
-	"tidemark/internal/core/standby/returnspeed"
+	"tidemark/internal/core/standby/returnplan/returnspeed"
 	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"

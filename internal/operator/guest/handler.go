@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -31,10 +30,7 @@ var errNotServed = errors.New("the guest does not serve this request")
 
 // handler serves Kafka's brokers. Applications that share their listener take the guest for any broker, so it passes their
 // requests to a real one.
-type handler struct {
-	guest       *Guest
-	connections atomic.Uint64
-}
+type handler struct{ guest *Guest }
 
 // connection is a client's, with the guest's own to a real broker on its behalf. That broker authenticates the client.
 type connection struct {
@@ -52,7 +48,7 @@ func (h *handler) Handle(ctx context.Context, req *wire.Request) (*wire.Response
 			return nil, err
 		}
 		context.AfterFunc(ctx, func() { _ = broker.Close() })
-		c = &connection{id: h.connections.Add(1), broker: broker}
+		c = &connection{id: req.Conn.Number, broker: broker}
 		req.Conn.State = c
 	}
 	switch req.Key {

@@ -109,6 +109,7 @@ func newConn(s *Server, nc net.Conn, l Listener, handshakes chan struct{}) *conn
 	c.reading, c.stopReading = context.WithCancel(c.polling)
 	c.released = make(chan struct{}, 1)
 	c.active.Store(now())
+	c.shared.Number = s.accepted.Add(1)
 	c.shared.Retire = c.drain
 	c.shared.ReleaseBody = func() { c.handling.releaseMemory() }
 	return c

@@ -106,6 +106,7 @@ type Server struct {
 	ctx      context.Context // ends when connections must
 	cancel   context.CancelFunc
 	draining atomic.Bool
+	accepted atomic.Uint64
 	work     sync.WaitGroup // accept loops and connections
 
 	mu sync.Mutex // guards the following

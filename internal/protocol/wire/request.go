@@ -43,6 +43,8 @@ type Request struct {
 
 // Conn is a connection as handlers see it.
 type Conn struct {
+	// Number is positive, and higher for a connection that its server has accepted later.
+	Number uint64
 	// Retire closes it once the requests that were received have their responses. Any goroutine may call it.
 	Retire func()
 	// ReleaseBody frees the memory of the request that is being handled, before the handler begins a wait.

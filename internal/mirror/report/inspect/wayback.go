@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"tidemark/internal/core/standby/returnspeed"
+	"tidemark/internal/core/standby/returnplan/returnspeed"
 	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/protocol/source"
 )

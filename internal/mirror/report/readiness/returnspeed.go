@@ -2,7 +2,7 @@ package readiness
 
 import (
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/standby/returnspeed"
+	"tidemark/internal/core/standby/returnplan/returnspeed"
 	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/mirror/peer"
 )

@@ -1,5 +1,5 @@
 // Package writeload measures what applications write to the source's partitions, and how fast this node could write
-// that back. It only reads, and core/standby/returnspeed judges the result.
+// that back. It only reads, and core/standby/returnplan/returnspeed judges the result.
 package writeload
 
 import (
@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/standby/returnspeed"
+	"tidemark/internal/core/standby/returnplan/returnspeed"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
