@@ -37,8 +37,11 @@ func (w *twinReturn) previewEarly() (preview string) {
 			}
 		}
 		err := w.get("", &status)
-		if ways := status.Situation.WaysBack; len(ways) > 0 {
-			preview = ways[0].Steps[len(ways[0].Steps)-1].Command
+		for _, way := range status.Situation.WaysBack {
+			last := way.Steps[len(way.Steps)-1].Command
+			if preview == "" && !strings.Contains(last, "--broker-config") {
+				preview = last
+			}
 		}
 		return errors.Join(err, errorUnless(preview != "", "it prints none"))
 	})

@@ -8,7 +8,8 @@ import (
 	"tidemark/internal/mirror/status"
 )
 
-// waysBack returns what is left of a truncation and its return, the return without one, and then the conversion.
+// waysBack returns the return with a guest, what is left of a truncation and its return, the return without either, and then
+// the conversion.
 func (f Facts) waysBack() []status.WayBack {
 	brokers := f.Truncation.Brokers
 	done := 0
@@ -52,10 +53,14 @@ func (f Facts) waysBack() []status.WayBack {
 			Steps:   []status.WayBackStep{{Text: "With Kafka running and no clients on it, preview the return.", Command: preview}},
 		})
 	}
-	if len(brokers) == 0 && f.mirroredBytes() < smallMirror {
-		ways[1].Recommended = true
-	} else {
+	switch {
+	case len(brokers) > 0:
 		ways[0].Recommended = true
+	case f.mirroredBytes() < smallMirror: // its preview recommends a guest where that helps
+		ways[1].Recommended = true
+		ways = slices.Insert(ways, 0, f.wayWithGuest(false))
+	default:
+		ways = slices.Insert(ways, 0, f.wayWithGuest(true))
 	}
 	return append(ways, status.WayBack{
 		Summary: "This cluster can become Apache Kafka itself.",
@@ -63,6 +68,19 @@ func (f Facts) waysBack() []status.WayBack {
 			Text: "Preview the conversion.", Command: "tidemark kafka convert --kafka-version 4.4 --dry-run",
 		}},
 	})
+}
+
+// wayWithGuest names its condition, because a Kafka that is down does not show whether it can have a guest.
+func (f Facts) wayWithGuest(isRecommended bool) status.WayBack {
+	return status.WayBack{
+		Summary:     "If you run Kafka 3.9 or later yourself, with KRaft, let it follow this cluster, which copies only the new records.",
+		Recommended: isRecommended,
+		Steps: []status.WayBackStep{{
+			Text: "Start Kafka without clients, and preview the return on one of its brokers.",
+			Command: f.adminCommand("return", "--broker-config", "/etc/kafka/server.properties", "--dry-run", "--wait", "15m") +
+				" " + f.apiOptions(),
+		}},
+	}
 }
 
 // smallMirror is the size up to which a return is quicker than a truncation even if it copies every topic in full.

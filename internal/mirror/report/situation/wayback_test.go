@@ -22,13 +22,14 @@ func TestALostKafkaGetsWhatIsLeftOfTheWayBack(t *testing.T) {
 		wait     = "tidemark mirror return dr --dry-run --wait 15m; "
 		truncate = "tidemark kafka truncate dr --log-dirs DIR --api URL; "
 		preview  = "tidemark mirror return dr --dry-run --wait 15m; "
+		guest    = "tidemark mirror return dr --broker-config /etc/kafka/server.properties --dry-run --wait 15m --api URL; "
 		rest     = preview + "tidemark kafka convert --kafka-version 4.4 --dry-run"
 	)
 	for name, c := range map[string]struct {
 		changes []change
 		want    string
 	}{
-		"nothing done":        {[]change{lost()}, wait + truncate + preview + rest},
+		"nothing done":        {[]change{lost()}, guest + wait + truncate + preview + rest},
 		"one broker done":     {[]change{lost(done)}, truncate + preview + rest},
 		"all done":            {[]change{lost(done, done)}, rest},
 		"an open transaction": {[]change{lost(done, open)}, wait + truncate + preview + rest},
@@ -53,23 +54,28 @@ func TestTheTruncationHasTheOptionsThatASecuredAPINeeds(t *testing.T) {
 		f.APIUsesTLS, f.APINeedsToken = true, true
 	})
 	const want = "--api https://HOST:PORT --ca-file FILE --token-file FILE"
-	if got := s.WaysBack[0].Steps[1].Command; !strings.HasSuffix(got, want) {
+	if got := s.WaysBack[1].Steps[1].Command; !strings.HasSuffix(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
 
-func TestATruncationIsRecommendedOnlyForLargeTopicsOrOnceItHasBegun(t *testing.T) {
+func TestAGuestIsRecommendedForLargeTopicsUnlessATruncationHasBegun(t *testing.T) {
 	for _, c := range []struct {
-		bytes     int64
-		brokers   []meta.TruncatedBroker
-		truncates bool
-	}{{1 << 20, nil, false}, {1 << 30, nil, true}, {1 << 20, []meta.TruncatedBroker{{Finished: true}}, true}} {
+		bytes   int64
+		brokers []meta.TruncatedBroker
+		want    string
+	}{
+		{1 << 20, nil, "Return without a truncation"}, {1 << 30, nil, "let it follow"},
+		{1 << 20, []meta.TruncatedBroker{{Finished: true}}, "truncate it"},
+	} {
 		ways := describe(failedOver, func(f *Facts) {
 			f.Truncation = &status.TruncationStatus{KnownBrokers: 2, Brokers: c.brokers}
 			f.Status.Partitions[0].Bytes = c.bytes
 		}).WaysBack
-		if ways[0].Recommended != c.truncates || ways[1].Recommended == c.truncates {
-			t.Errorf("with %+v, the ways are %+v", c, ways)
+		for _, way := range ways {
+			if way.Recommended != strings.Contains(way.Summary, c.want) {
+				t.Errorf("with %+v, the ways are %+v", c, ways)
+			}
 		}
 	}
 }
