@@ -21,7 +21,7 @@ const timeout = time.Minute
 // repeatAfter is the pause before a command runs again. Each run starts a process.
 const repeatAfter = 250 * time.Millisecond
 
-// wayBackPage is left to TestWayBack, because only Apache Kafka accepts the transactions that its return copies.
+// wayBackPage is left to TestWayBack, because only Apache Kafka can follow the guest of its return.
 const wayBackPage = "docs/way-back.md"
 
 // TestRunbooks runs each page's commands from top to bottom. With -v it prints their full output.
