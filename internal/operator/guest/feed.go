@@ -43,7 +43,8 @@ type feed struct {
 // position is a replica's last fetch.
 type position struct {
 	replica.Request
-	at time.Time
+	at         time.Time
+	connection uint64
 	// isFed is set if it may get records, and isChecked once its log has passed the epoch rule.
 	isFed, isChecked bool
 }
@@ -52,10 +53,12 @@ func newFeed() feed {
 	return feed{positions: map[types.BrokerID]*position{}, leader: types.NoBroker, epoch: types.NoLeaderEpoch}
 }
 
-// isCheckedAt reports whether every replica whose log ends at an offset has passed the epoch rule.
+// isCheckedAt reports whether every replica whose log ends at an offset has passed the epoch rule. At the standby's end, the
+// longer ones must have too.
 func (f *feed) isCheckedAt(offset types.Offset) bool {
+	isCaughtUp := f.window != nil && offset >= f.window.log.HighWatermark
 	for _, at := range f.positions {
-		if at.Offset == offset && !at.isChecked {
+		if !at.isChecked && (at.Offset == offset || isCaughtUp) {
 			return false
 		}
 	}

@@ -74,7 +74,7 @@ func (h *handler) fetchOnce(c *connection, req *kmsg.FetchRequest) (parts []wire
 			if p == nil || types.LeaderEpoch(asked.CurrentLeaderEpoch) > p.State.Epoch {
 				t.toStep.raise()
 			} else if p.kafkaID == topic.TopicID {
-				room -= h.respond(p, takeover.Fetch{Broker: broker, Connection: c.id}, asked, room, now, &part)
+				room -= h.respond(p, takeover.Fetch{Broker: broker, BrokerEpoch: t.followerEpochs[broker], Connection: c.id}, asked, room, now, &part)
 			}
 			if part.Code != 0 || part.DivergingEpoch >= 0 || len(part.Records) > 0 {
 				news = nil
@@ -98,8 +98,11 @@ func (h *handler) respond(
 	}
 	verdict, end := p.Respond(f)
 	at := p.feed.positions[f.Broker]
-	if at == nil {
-		at = &position{}
+	if at != nil && at.connection > f.Connection { // the replica has given this fetch up
+		return 0
+	}
+	if at == nil || at.connection < f.Connection {
+		at = &position{connection: f.Connection}
 		p.feed.positions[f.Broker] = at
 	}
 	at.Request, at.at, at.isFed = f.Request, now, verdict == takeover.Serve && p.topic != nil

@@ -110,18 +110,20 @@ func (s *stepper) decide(all source.Assignments) (due map[takeover.Action][]work
 
 // next also takes the guest off the partitions of other topics, on which Kafka has placed it.
 func (s *stepper) next(p *partition, brokers []source.Broker) takeover.Step {
+	if !p.State.Has(takeover.Spare) || p.spareAt.IsZero() {
+		p.spareAt = time.Now()
+	}
 	switch state := p.State; {
 	case p.topic != nil:
 		return p.Next()
-	case state.Has(takeover.Spare) && state.Replicas[len(state.Replicas)-1] == takeover.Spare && s.targets[p.name] == nil:
-		s.targets[p.name] = []types.BrokerID{} // if Kafka has placed the spare broker there, the next step replaces it
+	case state.Has(takeover.Spare) && time.Since(p.spareAt) < passingTime: // if it stays, Kafka has placed it there
 		return takeover.Step{Action: takeover.Cancel}
 	case p.Resign().Action != takeover.Wait:
 		return p.Resign()
 	case s.guest.table.isPlanned(p.name.Topic), state.IsTaken():
 		return takeover.Step{}
 	}
-	if len(s.targets[p.name]) == 0 {
+	if s.targets[p.name] == nil {
 		var running []takeover.Broker
 		for _, b := range brokers {
 			if !takeover.IsTemporary(b.ID) {

@@ -12,8 +12,12 @@ import (
 	"tidemark/internal/protocol/source"
 )
 
-// absentAfter is how long a replica may send no fetch before the others continue without it.
-const absentAfter = 5 * time.Second
+const (
+	// absentAfter is how long a replica may send no fetch before the others continue without it.
+	absentAfter = 5 * time.Second
+	// passingTime is how long an obstacle may be only the wait for the last step to show.
+	passingTime = 3 * time.Second
+)
 
 // table has what the guest's tasks share.
 type table struct {
@@ -46,8 +50,10 @@ type partition struct {
 	// obstacle is what the last step has met.
 	obstacle takeover.Obstacle
 	last     lastStep
-	epochs   takeover.EpochSearch
-	feed     feed
+	// blockedAt is when the last report found no obstacle, and spareAt when it was first seen with the spare broker.
+	blockedAt, spareAt time.Time
+	epochs             takeover.EpochSearch
+	feed               feed
 }
 
 func newTable() *table {
@@ -86,6 +92,7 @@ func (t *table) setBrokerEpoch(epoch types.BrokerEpoch) {
 	defer t.mu.Unlock()
 	if epoch != t.brokerEpoch {
 		t.brokerEpoch, t.areCurrent, t.orders.Version = epoch, false, ""
+		t.orders.Leave = t.orders.Leave || epoch == 0 // the standby may have ended the registration, so only new orders renew it
 		clear(t.partitions)
 		t.toReport.raise()
 	}
@@ -206,9 +213,14 @@ func (p *partition) addTo(r *takeover.TopicReport) {
 		copied = types.NoOffset
 	}
 	r.Copied, r.Epochs = append(r.Copied, copied), append(r.Epochs, epoch)
-	if proof := p.Proof(); proof.Exists() {
+	proof, obstacle := p.Proof(), cmp.Or(p.feed.obstacle, p.obstacle)
+	if obstacle.Text == "" || p.blockedAt.IsZero() {
+		p.blockedAt = time.Now()
+	}
+	switch {
+	case proof.Exists():
 		r.Proofs[p.name.Partition] = proof
-	} else if obstacle := cmp.Or(p.feed.obstacle, p.obstacle); obstacle.Text != "" {
+	case obstacle.Halt != "" || time.Since(p.blockedAt) > passingTime:
 		r.Obstacles[p.name.Partition] = obstacle
 	}
 }

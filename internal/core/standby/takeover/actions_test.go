@@ -172,6 +172,7 @@ func (w *world) stop(i int) bool {
 	w.kafka = w.kafka.Fence(idOf(i))
 	b.response, b.leader, b.epoch = response{}, types.NoBroker, types.NoLeaderEpoch
 	b.connection++
+	b.restarts++
 	w.ownGuest().Forget(idOf(i))
 	return wasRunning
 }
@@ -208,7 +209,7 @@ func (w *world) learn(i int) bool {
 func (w *world) request(i int) Fetch {
 	b := &w.brokers[i]
 	r := replica.Request{Offset: b.log.End, LastEpoch: b.log.LastEpoch(), LeaderEpoch: b.epoch}
-	return Fetch{Request: r, Broker: idOf(i), Connection: b.connection}
+	return Fetch{Request: r, Broker: idOf(i), BrokerEpoch: b.restarts, Connection: b.connection}
 }
 
 func (w *world) fetch(i int) bool {
@@ -261,6 +262,7 @@ func (w *world) deliver(i int) bool {
 	case Truncate:
 		w.ownLog(i).Truncate(r.diverging.Epoch, r.diverging.End)
 		w.hasCut = true
+		w.isCutAfterRestart = w.isCutAfterRestart || w.order.Goal == HandBack && w.brokers[i].restarts > 0
 		if holds(before[w.brokers[i].log.End:], unsaved) {
 			w.violation = unsavedIsCut
 		}

@@ -17,10 +17,19 @@ type follower struct {
 	isTruncated bool
 }
 
+// contact is a broker's newest fetch in any leader epoch.
+type contact struct {
+	connection  uint64
+	epoch       types.BrokerEpoch
+	mayHaveTail bool
+}
+
 // Fetch is a replica's request for one partition.
 type Fetch struct {
 	replica.Request
 	Broker types.BrokerID
+	// BrokerEpoch changes when the broker restarts.
+	BrokerEpoch types.BrokerEpoch
 	// Connection is positive, and higher for a connection that was accepted later. A fetch that was sent before a response
 	// may arrive after it on an earlier connection.
 	Connection uint64
@@ -44,13 +53,17 @@ func (p *Partition) Respond(f Fetch) (Verdict, replica.EpochEnd) {
 	if p.State.Leader != Guest || f.LeaderEpoch != p.State.Epoch || !slices.Contains(Real(p.State.Replicas), f.Broker) {
 		return Hold, replica.EpochEnd{}
 	}
-	if f.Connection < p.connections[f.Broker] { // its offset may be the end of the tail, which would count as copied
+	last, isKnown := p.brokers[f.Broker]
+	if f.Connection < last.connection { // its offset may be the end of the tail, which would count as copied
 		return Hold, replica.EpochEnd{}
 	}
-	if p.connections == nil {
-		p.connections = map[types.BrokerID]uint64{}
+	// Kafka does not sync a truncation, so a broker that has lost power can come back with its whole tail.
+	mayHaveRestarted := !isKnown || f.BrokerEpoch != last.epoch || last.mayHaveTail
+	mayHaveTail := mayHaveRestarted && p.Order.Goal == Feed && f.Offset == p.Order.End && f.Offset > p.Order.Cut
+	if p.brokers == nil {
+		p.brokers = map[types.BrokerID]contact{}
 	}
-	p.connections[f.Broker] = f.Connection
+	p.brokers[f.Broker] = contact{connection: f.Connection, epoch: f.BrokerEpoch, mayHaveTail: mayHaveTail}
 	if p.replicas == nil {
 		p.replicas = map[types.BrokerID]*follower{}
 	}
@@ -61,6 +74,9 @@ func (p *Partition) Respond(f Fetch) (Verdict, replica.EpochEnd) {
 	seen.offset = f.Offset
 	seen.isTruncated = f.Offset <= p.Order.Cut && (seen.isTruncated || seen.connection == f.Connection)
 	switch {
+	case mayHaveTail:
+		seen.offset = p.Order.Cut
+		return Truncate, replica.EpochEnd{Epoch: max(f.LastEpoch, 0), End: p.Order.Cut}
 	case p.Order.Goal != Take && p.obstacle().Text == "", p.Rules.ServesEarly && seen.isTruncated:
 		return Serve, replica.EpochEnd{}
 	case p.Order.Goal != Take, seen.isTruncated, !p.mayTruncate():
@@ -85,13 +101,27 @@ func (p *Partition) obstacle() (first Obstacle) {
 			return Obstacle{Text: fmt.Sprintf("broker %d has been assigned since the truncation; cancel that, or abort the return", id)}
 		case o.Goal != Take:
 		case seen == nil:
-			first.Text = fmt.Sprintf("Kafka's broker %d has not fetched from the guest; check that it runs and can reach it", id)
+			first = absence(id)
 		case seen.offset > o.End && !p.Rules.CutsUnsaved:
 			return Obstacle{Halt: meta.HaltInterference, Text: fmt.Sprintf(
 				"its log ends at offset %d on Kafka's broker %d, and at %d in the plan", seen.offset, id, o.End)}
 		}
 	}
 	return first
+}
+
+func absence(id types.BrokerID) Obstacle {
+	return Obstacle{Text: fmt.Sprintf("Kafka's broker %d does not fetch from the guest; check that it runs and can reach it", id)}
+}
+
+// firstAbsence names a replica that keeps a partition from being complete. The others still get records.
+func (p *Partition) firstAbsence() Obstacle {
+	for _, id := range Real(p.State.Replicas) {
+		if p.replicas[id] == nil {
+			return absence(id)
+		}
+	}
+	return Obstacle{}
 }
 
 // Proof exists once every assigned replica has fetched again after its truncation.

@@ -3,6 +3,7 @@
 package takeover
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -73,8 +74,7 @@ type Partition struct {
 	isAlone bool
 	// replicas has the last fetch of each broker in the present leader epoch.
 	replicas map[types.BrokerID]*follower
-	// connections has the newest connection on which each broker has fetched.
-	connections map[types.BrokerID]uint64
+	brokers  map[types.BrokerID]contact
 }
 
 // Observe takes newer metadata. What the replicas have shown counts only within one leader epoch, because one of them
@@ -125,7 +125,7 @@ func (p *Partition) Next() Step {
 	case !p.LeadsAlone():
 		return Step{Action: SetISR, Brokers: []types.BrokerID{Guest}}
 	}
-	return Step{Obstacle: p.obstacle()}
+	return Step{Obstacle: cmp.Or(p.obstacle(), p.firstAbsence())}
 }
 
 func (p *Partition) takeLeadership() Step {
@@ -154,14 +154,16 @@ func (p *Partition) handBack() Step {
 	return Step{}
 }
 
-// Resign lets the replicas into the ISR that are fetching and have reached the order's final end. It is also the step for
-// a partition without an order, which the guest leads only because Kafka has placed it there.
+// Resign lets replicas into the ISR: for a hand-back those at the final end, and otherwise all that are fetching once a
+// reassignment removes the guest. It is also the step for a partition without an order.
 func (p *Partition) Resign() Step {
 	s := p.State
 	isr := slices.Clone(s.ISR)
 	for _, id := range Real(s.Replicas) {
-		isProved := p.Order.Goal != HandBack || slices.Contains(p.Order.Proof.Replicas, id)
-		if f := p.replicas[id]; f != nil && isProved && f.offset >= p.Order.Final && !slices.Contains(isr, id) {
+		f := p.replicas[id]
+		isComplete := f != nil && slices.Contains(p.Order.Proof.Replicas, id) && f.offset == p.Order.Final
+		mayLead := isComplete && p.Order.Goal == HandBack || f != nil && p.Order.Goal != HandBack && s.isLeaving()
+		if mayLead && !slices.Contains(isr, id) {
 			isr = append(isr, id)
 		}
 	}

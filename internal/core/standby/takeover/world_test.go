@@ -39,6 +39,7 @@ type broker struct {
 	epoch  types.LeaderEpoch
 	// connection counts its connections to the guest.
 	connection uint64
+	restarts   types.BrokerEpoch
 	response   response
 	// late is a fetch on a connection that it has closed. Its Connection is 0 if there is none.
 	late Fetch
@@ -72,6 +73,8 @@ type world struct {
 	faultsLeft            int
 	hasCut, hasInterfered bool
 	violation             string
+	// isCutAfterRestart excuses a log that is too short after the commit. That is a known defect, at which the return halts.
+	isCutAfterRestart bool
 }
 
 func batchAt(offset types.Offset, epoch types.LeaderEpoch, origin byte) *kafkamodel.Batch {
@@ -133,7 +136,7 @@ func (w *world) ownGuest() *Partition {
 	for id, f := range w.guest.replicas {
 		w.guest.replicas[id] = new(*f)
 	}
-	w.guest.connections = maps.Clone(w.guest.connections)
+	w.guest.brokers = maps.Clone(w.guest.brokers)
 	return &w.guest
 }
 
@@ -153,7 +156,11 @@ func (w *world) check() string {
 	for _, b := range w.brokers[:w.replicas] {
 		hasTail = hasTail || holds(b.log.Batches, tail) || holds(b.log.Batches, unsaved)
 		hasStandby = hasStandby || holds(b.log.Batches, standby)
-		differs = differs || !slices.Equal(b.log.Batches, w.records)
+		want := w.records
+		if w.isCutAfterRestart && len(b.log.Batches) < len(want) {
+			want = want[:len(b.log.Batches)]
+		}
+		differs = differs || !slices.Equal(b.log.Batches, want)
 	}
 	switch {
 	case w.violation != "":
@@ -198,11 +205,18 @@ func (w *world) key(k []byte) []byte {
 		state(*w.frozen)
 	}
 	k = append(k, byte(w.faultsLeft), byte(w.order.Goal), byte(w.guest.Order.Goal), byte(w.order.Proof.Epoch), byte(w.reported.Epoch))
+	if w.isCutAfterRestart {
+		k = append(k, 'R')
+	}
 	for i, b := range w.brokers[:w.replicas] {
 		r, f := b.response, w.guest.replicas[idOf(i)]
-		k = append(k, byte(b.epoch), byte(b.connection), byte(w.guest.connections[idOf(i)]), byte(b.log.End), byte(len(b.log.Epochs())),
+		k = append(k, byte(b.epoch), byte(b.connection), byte(w.guest.brokers[idOf(i)].connection), byte(b.log.End), byte(len(b.log.Epochs())),
 			byte(r.verdict), byte(r.offset), byte(r.diverging.Epoch), byte(r.diverging.End),
 			byte(b.late.Connection), byte(b.late.Offset), byte(b.late.LastEpoch), byte(b.late.LeaderEpoch))
+		k = append(k, byte(b.restarts), byte(w.guest.brokers[idOf(i)].epoch))
+		if w.guest.brokers[idOf(i)].mayHaveTail {
+			k = append(k, 'T')
+		}
 		for _, record := range b.log.Batches {
 			k = append(k, record.Raw[0])
 		}

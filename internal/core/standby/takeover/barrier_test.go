@@ -1,0 +1,64 @@
+package takeover
+
+import (
+	"testing"
+
+	"tidemark/internal/core/replica"
+	"tidemark/internal/core/types"
+)
+
+func leading(goal Goal) *Partition {
+	p := &Partition{Order: Order{Goal: goal, Cut: 10, End: 17, Epoch: 5, Final: 12}}
+	if goal != Take {
+		p.Order.Proof = Proof{Replicas: []types.BrokerID{1, 2}, Epoch: 5}
+	}
+	p.Observe(State{Leader: Guest, Epoch: 5, Replicas: []types.BrokerID{Guest, 1, 2}, ISR: []types.BrokerID{Guest}})
+	p.Confirm(5, []types.BrokerID{Guest})
+	return p
+}
+
+func (p *Partition) fetchAt(broker types.BrokerID, starts uint64, offset types.Offset) Verdict {
+	verdict, _ := p.Respond(Fetch{
+		Broker: broker, BrokerEpoch: types.BrokerEpoch(starts), Connection: starts, Request: replica.Request{Offset: offset, LeaderEpoch: 5},
+	})
+	return verdict
+}
+
+func TestATailThatComesBackIsTruncatedAgain(t *testing.T) {
+	p := leading(Feed)
+	for i, c := range []struct {
+		starts uint64
+		offset types.Offset
+		want   Verdict
+	}{{1, 10, Serve}, {1, 17, Serve}, {2, 17, Truncate}, {2, 17, Truncate}, {2, 10, Serve}, {2, 17, Serve}, {3, 18, Serve}} {
+		p.fetchAt(2, 1, 30)
+		if got := p.fetchAt(1, c.starts, c.offset); got != c.want || got == Truncate && p.Copied() != 10 {
+			t.Errorf("fetch %d: verdict %d, want %d; %d is copied", i, got, c.want, p.Copied())
+		}
+	}
+}
+
+func TestOnlyAReplicaAtTheFinalEndGetsThePartitionBack(t *testing.T) {
+	p := leading(HandBack)
+	p.fetchAt(1, 1, 17)
+	p.fetchAt(2, 1, 12)
+	if step := p.Next(); step.Action != SetISR || len(step.Brokers) != 2 || step.Brokers[1] != 2 {
+		t.Errorf("got %+v", step)
+	}
+}
+
+func TestTheGuestKeepsAPartitionWhoseOrderHasLapsed(t *testing.T) {
+	p := leading(Take)
+	p.fetchAt(1, 1, 17)
+	p.fetchAt(2, 1, 17)
+	if step := p.Resign(); step.Action != Wait {
+		t.Errorf("got %+v", step)
+	}
+}
+
+func TestAnAbsentReplicaIsNamedAndTheOthersAreServed(t *testing.T) {
+	p := leading(Feed)
+	if verdict, step := p.fetchAt(1, 1, 10), p.Next(); verdict != Serve || step.Obstacle != absence(2) {
+		t.Errorf("got %d and %+v", verdict, step)
+	}
+}
