@@ -20,7 +20,7 @@ func RejectedFlags(line string) []string {
 		return slices.ContainsFunc(commands, func(c string) bool { return strings.HasPrefix(line+" ", c+" ") })
 	}
 	switch {
-	case is("vault replay", "vault export", "mirror transactions replay", "cluster rebalance"):
+	case is("vault replay", "vault export", "mirror return", "mirror transactions replay", "cluster rebalance"):
 		return nil
 	case is("mirror", "vault", "archive", "kafka", "events", "cluster", "meta", "user import"):
 		return kafkaFlags
