@@ -1,0 +1,85 @@
+//go:build kafka
+
+package kafka_test
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/sasl/scram"
+
+	"tidemark/internal/testkit/authtest"
+	"tidemark/test/fixture/cluster"
+	"tidemark/test/fixture/must"
+)
+
+// TestGuestSecured returns to a Kafka whose nodes authenticate each other. Each protocol needs a cluster of its own.
+func TestGuestSecured(t *testing.T) {
+	cluster.EachVersion(t, func(t *testing.T, v cluster.Version) {
+		for _, protocol := range []string{"SASL_SSL", "SSL"} {
+			t.Run(protocol, func(t *testing.T) {
+				secured := cluster.Secured{Protocol: protocol, CA: authtest.NewCA(t)}
+				c := startSharedKafka(t, cluster.Options{
+					Version: v, Brokers: 2, Combined: true, Authorizer: true, Secured: secured,
+					FormatArgs: []string{"--add-scram", "SCRAM-SHA-512=[name=app,password=app-secret]"},
+				})
+				newGuestCase(t, c).besideGuest(func(g *guestCase, address string) { g.requireOnlyBrokersFetch(secured, address) })
+			})
+		}
+	})
+}
+
+func (g *guestCase) requireOnlyBrokersFetch(secured cluster.Secured, address string) {
+	const unassigned = 77 // a fetch in the name of a real replica would displace its connection
+	broker := g.connectAs(secured, address, cluster.BrokerUser, cluster.BrokerPassword)
+	if resp, err := g.fetchAsReplica(broker, unassigned); err != nil || len(resp.Topics) != 1 {
+		g.t.Fatalf("the brokers' user gets %+v, %v", resp, err)
+	}
+	app := g.connectAs(secured, address, "app", "app-secret")
+	_, err := kmsg.NewPtrApiVersionsRequest().RequestWith(g.ctx, app) // its login works
+	must.NoError(g.t, err)
+	for who, conn := range map[string]*kgo.Broker{
+		"a user without ClusterAction": app, "a client without a login": g.connectAs(secured, address, "", ""),
+	} {
+		if resp, err := g.fetchAsReplica(conn, 1); err == nil {
+			g.t.Errorf("%s gets %+v", who, resp)
+		}
+	}
+}
+
+// connectAs has no certificate and no SASL for an empty user.
+func (g *guestCase) connectAs(secured cluster.Secured, address, user, password string) *kgo.Broker {
+	config := &tls.Config{RootCAs: x509.NewCertPool()}
+	config.RootCAs.AddCert(secured.CA.Cert)
+	var opts []kgo.Opt
+	switch {
+	case user == "":
+	case secured.Protocol == "SSL":
+		id := secured.CA.Issue(user, time.Hour)
+		certificate, err := tls.X509KeyPair([]byte(id.CertPEM()), []byte(id.KeyPEM()))
+		must.NoError(g.t, err)
+		config.Certificates = []tls.Certificate{certificate}
+	default:
+		opts = append(opts, kgo.SASL(scram.Auth{User: user, Pass: password}.AsSha512Mechanism()))
+	}
+	return client(g.t, address, append(opts, kgo.DialTLSConfig(config))...).SeedBrokers()[0]
+}
+
+func (g *guestCase) fetchAsReplica(conn *kgo.Broker, replica int32) (*kmsg.FetchResponse, error) {
+	md, err := g.metadata(g.topic)
+	must.NoError(g.t, err)
+	req, part := kmsg.NewPtrFetchRequest(), kmsg.NewFetchRequestTopicPartition()
+	part.CurrentLeaderEpoch, part.PartitionMaxBytes = md.Topics[0].Partitions[0].LeaderEpoch, 1<<20
+	req.ReplicaID, req.ReplicaState.ID, req.MaxWaitMillis = replica, replica, 100
+	req.Topics = []kmsg.FetchRequestTopic{{
+		Topic: g.topic, TopicID: md.Topics[0].TopicID, Partitions: []kmsg.FetchRequestTopicPartition{part},
+	}}
+	ctx, cancel := context.WithTimeout(g.ctx, 15*time.Second)
+	defer cancel()
+	return req.RequestWith(ctx, conn)
+}
