@@ -44,7 +44,8 @@ func (w *window) covers(offset types.Offset) bool {
 // matches applies the ordinary epoch rule to a replica's log end.
 func (w *window) matches(at replica.Request) bool {
 	at.LeaderEpoch = types.NoLeaderEpoch
-	return w.isAccepted && w.covers(at.Offset) && replica.AnswerRequest(&w.log, 0, at).Kind == replica.AnswerData
+	answer, isEmpty := replica.AnswerRequest(&w.log, 0, at), at.LastEpoch < 0 || at.Offset == 0
+	return w.isAccepted && w.covers(at.Offset) && answer.Kind == replica.AnswerData && (answer.Vouched || isEmpty)
 }
 
 // extend copies the whole batches of the standby's response to a fetch at the log end.
@@ -56,7 +57,8 @@ func (w *window) extend(records []byte) error {
 	}
 	_, err := batch.Whole(records, func(h batch.Header) {
 		if h.PartitionLeaderEpoch > w.lastEpoch {
-			_, _ = w.log.History.Assign(h.PartitionLeaderEpoch, max(h.BaseOffset, w.log.LogEnd)) // epochs and offsets both rise
+			// After a gap, the earlier epoch is known only up to its last batch.
+			_, _ = w.log.History.Assign(h.PartitionLeaderEpoch, w.log.LogEnd) // epochs and offsets both rise
 			w.lastEpoch = h.PartitionLeaderEpoch
 		}
 		w.log.LogEnd, end = h.NextOffset(), end+h.Size()
