@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"tidemark/internal/base/properties"
 	"tidemark/internal/broker/listeners"
 	"tidemark/internal/config"
 	"tidemark/internal/core/acl"
@@ -32,6 +33,14 @@ type Site struct {
 	isCertified bool
 	// rules is nil if Kafka has no authorizer.
 	rules *acl.Rules
+}
+
+// siteKeys are the settings that this file reads itself.
+var siteKeys = []string{
+	"process.roles", "listeners", "advertised.listeners", "listener.security.protocol.map", "broker.rack",
+	"inter.broker.listener.name", "security.inter.broker.protocol", "sasl.mechanism.inter.broker.protocol",
+	"controller.listener.names", "controller.quorum.voters", "controller.quorum.bootstrap.servers", "sasl.mechanism.controller.protocol",
+	"authorizer.class.name", "allow.everyone.if.no.acl.found", "super.users",
 }
 
 // brokerFile has the settings of a broker's file, and the JAAS file that KAFKA_OPTS names.
@@ -60,6 +69,26 @@ func (f brokerFile) list(key string) []string {
 	return strings.FieldsFunc(f.get(key), func(r rune) bool { return r == ',' || r == ' ' || r == '\t' })
 }
 
+// expand resolves the config provider references in siteKeys, and resolve does so for credentials. The other settings may
+// refer to secrets and variables that only the broker's process can read.
+func (f brokerFile) expand() (errs error) {
+	providers, last := properties.Providers{Settings: map[string]string{}}, map[string]int{}
+	for i, s := range f {
+		providers.Settings[s.Key], last[s.Key] = properties.Trim(s.Value), i
+	}
+	for i, s := range f {
+		if last[s.Key] != i || !slices.Contains(siteKeys, s.Key) {
+			continue
+		}
+		value, err := providers.Expand(s.Value)
+		if err != nil {
+			errs = errors.Join(errs, fmt.Errorf("%s: %s: %w", s.Where(), s.Key, err))
+		}
+		f[i].Value = value
+	}
+	return errs
+}
+
 // ReadSite reads a broker's file. address is the guest's own as HOST:PORT, or empty for a free port of this machine.
 func ReadSite(path, address string, log *slog.Logger) (*Site, error) {
 	settings, err := config.FromFile(path)
@@ -68,11 +97,11 @@ func ReadSite(path, address string, log *slog.Logger) (*Site, error) {
 	}
 	isJAAS := func(s config.Setting) bool { return s.File == "KAFKA_OPTS" && strings.HasPrefix(s.Key, "sasl.") }
 	environment := slices.DeleteFunc(config.FromEnvironment(os.Environ(), true), func(s config.Setting) bool { return !isJAAS(s) })
-	settings, err = config.Expand(append(settings, environment...))
-	if err != nil {
+	file := brokerFile(append(settings, environment...))
+	if err := file.expand(); err != nil {
 		return nil, err
 	}
-	site, err := brokerFile(settings).site(address, log)
+	site, err := file.site(address, log)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
@@ -83,8 +112,11 @@ func (f brokerFile) site(address string, log *slog.Logger) (*Site, error) {
 	if f.get("process.roles") == "" && f.get("zookeeper.connect") != "" {
 		return nil, errors.New("this Kafka uses ZooKeeper, and a guest needs KRaft; return without --broker-config")
 	}
+	if f.get("process.roles") == "" {
+		return nil, errors.New("process.roles is not set; pass the server.properties with which one of Kafka's brokers runs")
+	}
 	if !slices.Contains(f.list("process.roles"), "broker") {
-		return nil, errors.New("process.roles does not include broker; pass the server.properties of one of Kafka's brokers")
+		return nil, fmt.Errorf("process.roles is %q, not broker; pass the server.properties of one of Kafka's brokers", f.get("process.roles"))
 	}
 	name := strings.ToUpper(cmp.Or(f.get("inter.broker.listener.name"), f.get("security.inter.broker.protocol"), "PLAINTEXT"))
 	cfg, brokers, err := f.resolve(name, f.get("sasl.mechanism.inter.broker.protocol"))
@@ -112,10 +144,15 @@ func (f brokerFile) site(address string, log *slog.Logger) (*Site, error) {
 }
 
 func (f brokerFile) controllers() (*source.Config, error) {
-	names, addresses := f.list("controller.listener.names"), f.list("controller.quorum.bootstrap.servers")
-	for _, voter := range f.list("controller.quorum.voters") {
-		_, address, _ := strings.Cut(voter, "@")
-		addresses = append(addresses, address)
+	names, addresses := f.list("controller.listener.names"), []string{}
+	for _, key := range []string{"controller.quorum.bootstrap.servers", "controller.quorum.voters"} {
+		for _, element := range f.list(key) {
+			address := element[strings.LastIndexAny(element, "@/")+1:] // Kafka allows ID@ and NAME:// before it
+			if _, _, err := net.SplitHostPort(address); err != nil {
+				return nil, fmt.Errorf("%s: %q must end in HOST:PORT", key, element)
+			}
+			addresses = append(addresses, address)
+		}
 	}
 	if len(names) == 0 || len(addresses) == 0 {
 		return nil, errors.New("it needs controller.listener.names, and controller.quorum.voters or controller.quorum.bootstrap.servers")
@@ -144,8 +181,8 @@ func (f brokerFile) place(site *Site, listener, address string) (bind string, er
 		address = net.JoinHostPort(brokerHost, "0")
 	}
 	host, port, err := net.SplitHostPort(cmp.Or(address, net.JoinHostPort(hostname, "0")))
-	if _, invalid := strconv.ParseUint(port, 10, 16); err != nil || invalid != nil || host == "" {
-		return "", fmt.Errorf("the guest's address %q must be HOST:PORT", address)
+	if _, invalid := strconv.ParseUint(port, 10, 16); err != nil || invalid != nil || host == "" || net.ParseIP(host).IsUnspecified() {
+		return "", fmt.Errorf("the guest's address %q must be the HOST:PORT at which the brokers reach it", address)
 	}
 	site.host = host
 	if boundHost, _, _ := net.SplitHostPort(bound); boundHost == "" || net.ParseIP(boundHost).IsUnspecified() || !isLocal(host) {
@@ -160,31 +197,56 @@ func isLocal(host string) bool {
 	return err == nil && socket.Close() == nil
 }
 
+// protocol returns a listener's security protocol. Without a map, Kafka takes PLAINTEXT for the controllers' listener.
+func (f brokerFile) protocol(listener string) (string, error) {
+	const key = "listener.security.protocol.map"
+	isForControllers := slices.ContainsFunc(f.list("controller.listener.names"), func(n string) bool { return strings.EqualFold(n, listener) })
+	switch protocol := strings.ToUpper(f.entry(key, listener, ":")); {
+	case protocol != "":
+		return protocol, nil
+	case slices.Contains([]string{"PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"}, listener):
+		return listener, nil
+	case isForControllers && f.get(key) == "":
+		return "PLAINTEXT", nil
+	}
+	return "", fmt.Errorf("%s has no entry for %s", key, listener)
+}
+
 // resolve returns the security settings of one listener as those of a node that has no other, and a client for it.
 func (f brokerFile) resolve(listener, mechanism string) (*config.Broker, *source.Config, error) {
-	protocol := strings.ToUpper(f.entry("listener.security.protocol.map", listener, ":"))
-	if protocol == "" && slices.Contains([]string{"SSL", "SASL_PLAINTEXT", "SASL_SSL"}, listener) {
-		protocol = listener
+	protocol, err := f.protocol(listener)
+	if err != nil {
+		return nil, nil, err
 	}
 	own := func(key, value string) config.Setting { return config.Flag(key, key, value) }
 	settings := []config.Setting{
 		own("listeners", listener+"://127.0.0.1:0"), own("inter.broker.listener.name", listener),
-		own("listener.security.protocol.map", listener+":"+cmp.Or(protocol, "PLAINTEXT")),
+		// TLS is turned on afterwards: Resolve demands a key store, which a client of the controllers need not have.
+		own("listener.security.protocol.map", listener+":"+strings.Replace(protocol, "SSL", "PLAINTEXT", 1)),
 	}
 	if strings.HasPrefix(protocol, "SASL_") {
 		mechanism = cmp.Or(mechanism, "GSSAPI")
 		settings = append(settings, own("sasl.mechanism.inter.broker.protocol", mechanism), own("sasl.enabled.mechanisms", mechanism))
 	}
 	for _, s := range f {
-		if isNeeded(s.Key, listener, protocol, mechanism) {
+		if isNeeded(s.Key, listener, protocol, mechanism) || properties.IsProviderKey(s.Key) {
 			settings = append(settings, s)
 		}
 	}
-	cfg, _, err := config.Resolve(settings)
+	settings, err = config.Expand(settings)
 	if err != nil {
 		return nil, nil, err
 	}
+	cfg, _, err := config.Resolve(slices.DeleteFunc(settings, func(s config.Setting) bool { return properties.IsProviderKey(s.Key) }))
+	if err != nil {
+		return nil, nil, err
+	}
+	cfg.ProtocolMap[listener] = protocol
 	client, err := listeners.PeerClient(cfg)
+	if _, hasLogin := cfg.Login(listener, mechanism); errors.Is(err, listeners.ErrNoCredentials) && !hasLogin {
+		err = fmt.Errorf("listener.name.%s.sasl.jaas.config is not set; if the broker has a JAAS file with a %s login, "+
+			"set KAFKA_OPTS=-Djava.security.auth.login.config=FILE for this command", strings.ToLower(listener+"."+mechanism), mechanism)
+	}
 	if err != nil {
 		return nil, nil, err
 	}
