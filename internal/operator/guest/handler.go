@@ -13,6 +13,7 @@ import (
 
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/standby/takeover"
+	"tidemark/internal/core/types"
 	"tidemark/internal/protocol/wire"
 )
 
@@ -52,7 +53,9 @@ func (h *handler) Handle(ctx context.Context, req *wire.Request) (*wire.Response
 		req.Conn.State = c
 	}
 	switch req.Key {
-	case wire.KeyApiVersions, wire.KeySaslHandshake, wire.KeySaslAuthenticate:
+	case wire.KeyApiVersions:
+		return c.relay(h.withoutAddressee(req))
+	case wire.KeySaslHandshake, wire.KeySaslAuthenticate:
 		return c.relay(req)
 	case wire.KeyProduce, wire.KeyShareFetch:
 		return nil, errNotServed
@@ -65,6 +68,20 @@ func (h *handler) Handle(ctx context.Context, req *wire.Request) (*wire.Response
 		return nil, errNotServed
 	}
 	return c.relay(req)
+}
+
+// withoutAddressee removes the guest's ids from an ApiVersions request. The real broker would take the connection for a
+// misrouted one, and tell the client to bootstrap again (KIP-1242).
+func (h *handler) withoutAddressee(req *wire.Request) *wire.Request {
+	body, _ := req.Decode() // the real broker rejects a malformed request
+	asked, isDecoded := body.(*kmsg.ApiVersionsRequest)
+	if !isDecoded || asked.NodeID != int32(takeover.Guest) || asked.ClusterID == nil || *asked.ClusterID != h.guest.clusterID {
+		return req
+	}
+	asked.ClusterID, asked.NodeID = nil, int32(types.NoBroker)
+	changed := *req
+	changed.Body = asked.AppendTo(nil)
+	return &changed
 }
 
 func (h *handler) serveBroker(ctx context.Context, c *connection, req *wire.Request) (*wire.Response, error) {
