@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync"
 
 	"tidemark/internal/broker/coordinator/transactions"
 	"tidemark/internal/core/acl"
@@ -92,6 +93,17 @@ func inOrder(ctx context.Context, steps ...func(context.Context) error) error {
 		}
 	}
 	return nil
+}
+
+// atOnce runs steps that share no fact, so that their round trips overlap. It returns the error of the first that has one.
+func atOnce(ctx context.Context, steps ...func(context.Context) error) error {
+	failures := make([]error, len(steps))
+	var running sync.WaitGroup
+	for i, step := range steps {
+		running.Go(func() { failures[i] = step(ctx) })
+	}
+	running.Wait()
+	return cmp.Or(failures...)
 }
 
 // selectTopics selects the writable topics. A move to another Kafka is a switchover followed by a return, so it selects
@@ -195,8 +207,13 @@ func (g *gatherer) gather(ctx context.Context) error {
 	if err != nil || !g.facts.IsReadable() {
 		return err
 	}
-	return inOrder(ctx, g.readTopics, g.readMarkerAccess, g.findTails, g.readGroups, g.readClients, g.findStaying,
-		g.findDeletedTopics, g.findDeletedGroups, g.readAsMirror, g.readSecurity)
+	if err := g.readTopics(ctx); err != nil {
+		return err
+	}
+	readRest := func(ctx context.Context) error {
+		return inOrder(ctx, g.readMarkerAccess, g.findTails, g.readGroups, g.readClients, g.findStaying, g.findDeletedTopics, g.findDeletedGroups)
+	}
+	return atOnce(ctx, readRest, g.readAsMirror, g.readSecurity)
 }
 
 // leaveOutKept removes the kept copies that nobody has written to or named from the selection. If the mirror has
