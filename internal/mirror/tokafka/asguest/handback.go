@@ -1,6 +1,7 @@
 package asguest
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -88,18 +89,19 @@ var errIncomplete = errors.New("the hand-back has left Kafka incomplete")
 
 // checkEnds asks the new leaders themselves. A broker that has crashed since its last fetch may have lost records.
 func (d *Return) checkEnds(ctx context.Context) error {
-	err := halts.Await(ctx, func() error {
-		view, err := kafkastate.ReadView(ctx, d.Kafka, tasks.TopicsOf(d.Parts))
+	pending := slices.Clone(d.Parts)
+	err := halts.Await(ctx, func() (first error) {
+		view, err := kafkastate.ReadView(ctx, d.Kafka, tasks.TopicsOf(pending))
 		if err != nil {
 			return err
 		}
-		bounds := view.Bounds(ctx, d.Kafka, tasks.PartitionsIn(d.Parts))
-		for _, p := range d.Parts {
-			if err := checkEnd(p.TopicPartition, bounds[p.TopicPartition], d.Ret.Topic(p.Topic).Partitions[p.Partition].Verified); err != nil {
-				return err
-			}
-		}
-		return nil
+		bounds := view.Bounds(ctx, d.Kafka, tasks.PartitionsIn(pending))
+		pending = slices.DeleteFunc(pending, func(p tasks.Part) bool {
+			err := checkEnd(p.TopicPartition, bounds[p.TopicPartition], d.Ret.Topic(p.Topic).Partitions[p.Partition].Verified)
+			first = cmp.Or(first, err)
+			return err == nil
+		})
+		return first
 	})
 	switch {
 	case !errors.Is(err, errIncomplete) || ctx.Err() != nil:
