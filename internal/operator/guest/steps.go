@@ -285,6 +285,9 @@ func (s *stepper) setISRs(ctx context.Context, who kraft.Identity, all []work) e
 			}
 			list = s.takeResults(list, changes, results)
 		}
+		for _, w := range list {
+			s.block(w, "", "Kafka's controller accepts no partition epoch for its ISR")
+		}
 	}
 	return nil
 }
