@@ -65,6 +65,7 @@ func newGuestCase(t *testing.T, c *cluster.Cluster, settings ...string) *guestCa
 	g.connect(c)
 	t.Cleanup(func() {
 		g.nodes[0].kill()
+		g.connect(g.cluster) // the client of a second cluster has been closed
 		g.unregisterGuest()
 		md, err := g.metadata()
 		must.NoError(t, err)
