@@ -129,6 +129,7 @@ func (c *mirrorReturnCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 func (c *mirrorReturnCmd) start(ctx context.Context, s cmdenv.Streams, cl *console.Client, r status.ReturnRequest) (err error) {
 	const maxAttempts = 3
 	isUnreviewed := c.Yes && r.Plan == ""
+	r.Unreviewed = isUnreviewed && r.Guest // a node that knows no guest would reject the field
 	for attempt := 1; ; attempt++ {
 		confirmed := r
 		if isUnreviewed || !c.Yes {

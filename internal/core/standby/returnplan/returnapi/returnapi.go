@@ -76,6 +76,8 @@ type ReturnRequest struct {
 	TimeoutMs types.Millis `json:"timeoutMs,omitempty"`
 	// Plan is the preview's id, which a start or resume must quote. Only the preview's credentials, CopyOnly and TimeoutMs must be repeated.
 	Plan string `json:"plan,omitempty"`
+	// Unreviewed is set in a preview and in the start that follows it at once, which then does not read Kafka again.
+	Unreviewed bool `json:"unreviewed,omitempty"`
 }
 
 // ReturnPlan is the preview of a return.

@@ -34,6 +34,7 @@ type Service struct {
 	history  localstate.History
 	previews previews
 	running  plannings
+	starting unreviewed
 }
 
 // New returns the service and registers its operations.
@@ -55,6 +56,7 @@ func (svc *Service) Preview(
 		return status.ReturnPlan{}, err
 	}
 	first := series[0]
+	svc.starting.keep(rec, r, first, svc.env.Node.Now())
 	for _, shown := range []returnplan.Result{first, series[len(series)-1]} {
 		svc.previews.remember(rec.Name, shown.Preview.PlanInOrder, shown.InOrder)
 		svc.previews.remember(rec.Name, shown.Preview.Plan, shown.Request)
@@ -67,6 +69,9 @@ func (svc *Service) Preview(
 
 // PlanReturn returns the plan to store, or its first blocker.
 func (svc *Service) PlanReturn(ctx context.Context, rec *meta.MirrorRecord, r status.ReturnRequest) (*meta.Return, error) {
+	if previewed, isUsable := svc.starting.take(rec, r, svc.env.Node.Now()); isUsable {
+		return previewed.Return, nil
+	}
 	series, err := svc.plan(ctx, rec, r, false)
 	if err != nil {
 		return nil, err
