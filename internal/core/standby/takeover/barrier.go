@@ -59,7 +59,7 @@ func (p *Partition) Respond(f Fetch) (Verdict, replica.EpochEnd) {
 	}
 	// Kafka does not sync a truncation, so a broker that has lost power can come back with its whole tail.
 	mayHaveRestarted := !isKnown || f.BrokerEpoch != last.epoch || last.mayHaveTail
-	mayHaveTail := mayHaveRestarted && p.Order.Goal == Feed && f.Offset == p.Order.End && f.Offset > p.Order.Cut
+	mayHaveTail := mayHaveRestarted && f.Offset == p.Order.End && f.Offset > p.Order.Cut
 	if p.brokers == nil {
 		p.brokers = map[types.BrokerID]contact{}
 	}
@@ -74,7 +74,7 @@ func (p *Partition) Respond(f Fetch) (Verdict, replica.EpochEnd) {
 	seen.offset = f.Offset
 	seen.isTruncated = f.Offset <= p.Order.Cut && (seen.isTruncated || seen.connection == f.Connection)
 	switch {
-	case mayHaveTail:
+	case mayHaveTail && p.Order.Goal == Feed:
 		seen.offset = p.Order.Cut
 		return Truncate, replica.EpochEnd{Epoch: max(f.LastEpoch, 0), End: p.Order.Cut}
 	case p.Order.Goal != Take && p.obstacle().Text == "", p.Rules.ServesEarly && seen.isTruncated:

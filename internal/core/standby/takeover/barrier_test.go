@@ -38,6 +38,21 @@ func TestATailThatComesBackIsTruncatedAgain(t *testing.T) {
 	}
 }
 
+func TestATailThatComesBackBeforeTheOrderToFeedIsTruncatedAgain(t *testing.T) {
+	p := leading(Take)
+	for _, offset := range []types.Offset{17, 17, 10} {
+		p.fetchAt(1, 1, offset)
+		p.fetchAt(2, 1, offset)
+	}
+	proof := p.Proof()
+	p.Forget(2)
+	p.fetchAt(1, 2, 17)
+	p.Order.Goal, p.Order.Proof = Feed, proof
+	if got := p.fetchAt(1, 2, 17); got != Truncate || !proof.Exists() {
+		t.Errorf("verdict %d with the proof %+v", got, proof)
+	}
+}
+
 func TestOnlyAReplicaAtTheFinalEndGetsThePartitionBack(t *testing.T) {
 	p := leading(HandBack)
 	p.fetchAt(1, 1, 17)
