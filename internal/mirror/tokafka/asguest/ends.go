@@ -115,13 +115,22 @@ func finalEnd(ctx context.Context, p host.Partition, ret *meta.Return) types.Off
 	}
 }
 
+// floorOf keeps the records that Kafka may need again. A replica that ends where its tail did is truncated once more after a
+// restart, because its tail may have come back.
+func floorOf(p meta.ReturnPartition, followed types.Offset) types.Offset {
+	if followed <= p.End {
+		return min(followed, p.Begin)
+	}
+	return followed
+}
+
 // readEnds fails unless every partition's leader has responded with its end.
 func (d *Return) readEnds(ctx context.Context, isFinal bool) (map[types.TopicPartition]types.Offset, error) {
 	q := endsQuery{floors: floors{Return: d.Ret.ID, Topics: map[string]topicFloors{}}, IsFinal: isFinal}
 	for _, t := range d.Ret.Topics {
 		offsets := make([]types.Offset, len(t.Partitions))
 		for n := range offsets {
-			offsets[n] = d.desk.followedTo(t.KafkaID, int32(n))
+			offsets[n] = floorOf(t.Partitions[n], d.desk.followedTo(t.KafkaID, int32(n)))
 		}
 		q.Topics[t.Name] = topicFloors{ID: t.ID, Offsets: offsets}
 	}
