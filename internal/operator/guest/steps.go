@@ -38,6 +38,7 @@ type stepper struct {
 	controller *kraft.Controller
 	// targets has the assignments with which the guest is leaving other topics, because the metadata may lag.
 	targets    map[types.TopicPartition][]types.BrokerID
+	moves      map[types.TopicPartition]source.Move
 	segmentsAt time.Time
 }
 
@@ -66,6 +67,9 @@ func (s *stepper) round(ctx context.Context) (time.Duration, error) {
 		return 0, fmt.Errorf("the guest cannot read Kafka's metadata: %w", err)
 	}
 	took := time.Since(began)
+	if err := s.readMoves(ctx, all); err != nil {
+		return 0, err
+	}
 	due, isBusy := s.decide(all)
 	err = errors.Join(
 		s.readSegmentBytes(ctx), s.cancel(ctx, due[takeover.Cancel]), s.assign(ctx, due[takeover.Assign]),
@@ -76,6 +80,18 @@ func (s *stepper) round(ctx context.Context) (time.Duration, error) {
 		return max(busyPause, took), err
 	}
 	return max(idlePause, 5*took), err
+}
+
+// readMoves tells a spare broker that a raise has added from one that Kafka has placed on a new topic.
+func (s *stepper) readMoves(ctx context.Context, all source.Assignments) (err error) {
+	s.moves = nil
+	for _, at := range all.Partitions {
+		if slices.Contains(at.Replicas, takeover.Spare) {
+			s.moves, err = s.guest.kafka.Moves(ctx)
+			return err
+		}
+	}
+	return nil
 }
 
 func (s *stepper) decide(all source.Assignments) (due map[takeover.Action][]work, isBusy bool) {
@@ -96,7 +112,9 @@ func (s *stepper) decide(all source.Assignments) (due map[takeover.Action][]work
 		if isRepeat || p.obstacle.Halt != "" {
 			continue
 		}
-		p.obstacle = step.Obstacle
+		if step.Action == takeover.Wait || step.Action != p.last.action { // a repeated step keeps the cause of its failure
+			p.obstacle = step.Obstacle
+		}
 		if step.Action != takeover.Wait {
 			p.last = lastStep{action: step.Action, epoch: p.State.Epoch, at: now}
 			due[step.Action] = append(due[step.Action], work{Step: step, partition: p, state: p.State, order: p.Order})
@@ -110,14 +128,17 @@ func (s *stepper) decide(all source.Assignments) (due map[takeover.Action][]work
 
 // next also takes the guest off the partitions of other topics, on which Kafka has placed it.
 func (s *stepper) next(p *partition, brokers []source.Broker) takeover.Step {
-	if !p.State.Has(takeover.Spare) || p.spareAt.IsZero() {
+	isRaising := slices.Contains(s.moves[p.name].Adding, takeover.Spare)
+	if !p.State.Has(takeover.Spare) || isRaising || p.spareAt.IsZero() {
 		p.spareAt = time.Now()
 	}
 	switch state := p.State; {
 	case p.topic != nil:
 		return p.Next()
-	case state.Has(takeover.Spare) && time.Since(p.spareAt) < passingTime: // if it stays, Kafka has placed it there
+	case isRaising:
 		return takeover.Step{Action: takeover.Cancel}
+	case state.Has(takeover.Spare) && time.Since(p.spareAt) < passingTime: // the metadata may not show the cancellation yet
+		return takeover.Step{}
 	case p.Resign().Action != takeover.Wait:
 		return p.Resign()
 	case s.guest.table.isPlanned(p.name.Topic), state.IsTaken():

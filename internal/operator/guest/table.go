@@ -50,7 +50,7 @@ type partition struct {
 	// obstacle is what the last step has met.
 	obstacle takeover.Obstacle
 	last     lastStep
-	// blockedAt is when the last report found no obstacle, and spareAt when it was first seen with the spare broker.
+	// blockedAt is when the last report found no obstacle, and spareAt when it last had no spare broker or was being given one.
 	blockedAt, spareAt time.Time
 	epochs             takeover.EpochSearch
 	feed               feed
