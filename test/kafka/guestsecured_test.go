@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
@@ -28,10 +29,23 @@ func TestGuestSecured(t *testing.T) {
 					Version: v, Brokers: 2, Combined: true, Authorizer: true, Secured: secured,
 					FormatArgs: []string{"--add-scram", "SCRAM-SHA-512=[name=app,password=app-secret]"},
 				})
-				newGuestCase(t, c).besideGuest(func(g *guestCase, address string) { g.requireOnlyBrokersFetch(secured, address) })
+				g := newGuestCase(t, c)
+				g.addUsers(protocol)
+				g.besideGuest(func(g *guestCase, address string) { g.requireOnlyBrokersFetch(secured, address) })
 			})
 		}
 	})
+}
+
+// addUsers gives the standby Kafka's SCRAM users, whose passwords no mirror can read.
+func (g *guestCase) addUsers(protocol string) {
+	users := []kadm.UpsertSCRAM{{User: "app", Password: "app-secret", Mechanism: kadm.ScramSha512, Iterations: 4096}}
+	if protocol == "SASL_SSL" {
+		users = append(users, users[0])
+		users[1].User, users[1].Password = cluster.BrokerUser, cluster.BrokerPassword
+	}
+	altered, err := g.admin(g.here).AlterUserSCRAMs(g.ctx, nil, users)
+	must.NoError(g.t, err, altered.Error())
 }
 
 func (g *guestCase) requireOnlyBrokersFetch(secured cluster.Secured, address string) {
