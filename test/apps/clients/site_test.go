@@ -31,12 +31,13 @@ const (
 // security is the SASL_SSL setup of both clusters. A nil one is PLAINTEXT.
 type security struct {
 	ca, keystore string
+	authority    *authtest.Identity
 }
 
 func newSecurity(t *testing.T) *security {
 	ca := authtest.NewCA(t)
 	broker := ca.Issue("broker", 24*time.Hour, host)
-	return &security{authtest.File(t, ca.CertPEM()), authtest.File(t, broker.KeyPEM()+broker.CertPEM())}
+	return &security{authtest.File(t, ca.CertPEM()), authtest.File(t, broker.KeyPEM()+broker.CertPEM()), ca}
 }
 
 // brokerSettings are the same for Kafka and Tidemark.

@@ -98,6 +98,7 @@ func startStay(t *testing.T, hasGuest bool) *stay {
 	var fromKafka []string
 	if hasGuest {
 		fromKafka = site.ExposeToKafka(*options.Packets, roundTrip, r.standby.Nodes...)
+		r.sec.secureBrokers(&options.Options)
 	} else {
 		maps.Copy(options.Props, productionSettings(t))
 	}

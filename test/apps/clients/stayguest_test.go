@@ -4,7 +4,9 @@ package clients
 
 import (
 	"fmt"
+	"maps"
 	"slices"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -12,6 +14,7 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/testkit/await"
+	"tidemark/test/fixture/cluster"
 	"tidemark/test/fixture/must"
 	"tidemark/test/fixture/process"
 )
@@ -39,6 +42,14 @@ func testGuestStay(t *testing.T, length time.Duration) {
 		s.waiveRest()
 		s.awaitStandby()
 	})
+}
+
+// secureBrokers has the brokers and controllers, and therefore the guest, authenticate each other by their certificates.
+func (s *security) secureBrokers(o *cluster.Options) {
+	o.Secured = cluster.Secured{Protocol: "SSL", CA: s.authority}
+	maps.DeleteFunc(o.Props, func(key, _ string) bool { return strings.HasPrefix(key, "ssl.") })
+	o.Props["listener.security.protocol.map"] = "CLIENT:SASL_SSL,INTERNAL:PLAINTEXT,DISTANT:PLAINTEXT,CONTROLLER:SSL,BROKERS:SSL"
+	o.Props["super.users"] += ";User:" + cluster.BrokerUser
 }
 
 // followWhileAllChanges makes the team's changes and restarts Kafka's brokers in turn while Kafka follows the guest.
