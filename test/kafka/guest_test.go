@@ -10,9 +10,9 @@ import (
 	"tidemark/test/fixture/must"
 )
 
-// TestGuestReturn truncates a tail, and copies transactions, a compacted topic and a new topic.
+// TestGuestReturn truncates a tail, and copies transactions, a compacted topic and a new topic from three nodes.
 func TestGuestReturn(t *testing.T) {
-	g := newGuestTrip(t, cluster.Start(t, cluster.Options{Brokers: 2, Combined: true}), 1)
+	g := newGuestTrip(t, cluster.Start(t, cluster.Options{Brokers: 2, Combined: true}), 3)
 	kafka := g.admin(g.kafka)
 	created, err := kafka.CreateTopic(g.ctx, 2, 2, map[string]*string{"min.insync.replicas": new("2")}, "orders")
 	must.NoError(t, err)

@@ -5,10 +5,8 @@ import (
 	"fmt"
 	"slices"
 
-	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/timeline"
-	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
 )
@@ -21,15 +19,11 @@ func (d *Return) keepsLog(topic string) bool {
 
 // markFollowed lets the failback of those topics truncate nothing.
 func (d *Return) markFollowed(ctx context.Context, parts []tasks.Part) error {
-	image := d.Env.Node.Image()
-	var changes []*host.Awaited
-	for _, p := range parts {
-		rec, revision := image.Partition(p.ID, p.Partition)
-		if d.keepsLog(p.Topic) && tasks.IsFenced(rec, d.Ret) && !rec.Fence.Followed {
-			changes = append(changes, host.NewAwaited(meta.PartitionID{Topic: p.ID, Number: p.Partition}, revision, core.MarkFollowed(rec)))
-		}
+	parts = slices.DeleteFunc(slices.Clone(parts), func(p tasks.Part) bool { return !d.keepsLog(p.Topic) })
+	if len(parts) == 0 {
+		return nil
 	}
-	_, err := d.Env.WriteAll(ctx, changes) // checkFollowed finds a rejected change
+	_, err := d.Run(ctx, tasks.MarkFollowed, parts)
 	return err
 }
 

@@ -47,3 +47,20 @@ func setFences(ctx context.Context, env *host.Env, e *meta.Mirror, parts []Part,
 	}
 	return err
 }
+
+// markFollowed changes partitions that are led here. The preview of their failback shows if a change was rejected.
+func markFollowed(ctx context.Context, env *host.Env, ret *meta.Return, parts []Part) error {
+	if !ret.Guest || !ret.Committed() {
+		return errors.New("Kafka has not followed a guest")
+	}
+	image := env.Node.Image()
+	var changes []*host.Awaited
+	for _, p := range parts {
+		rec, revision := image.Partition(p.ID, p.Partition)
+		if IsFenced(rec, ret) && !rec.Fence.Followed {
+			changes = append(changes, host.NewAwaited(meta.PartitionID{Topic: p.ID, Number: p.Partition}, revision, core.MarkFollowed(rec)))
+		}
+	}
+	_, err := env.WriteAll(ctx, changes)
+	return err
+}

@@ -59,6 +59,8 @@ const (
 	Prepare = "prepare-clients"
 	Fence   = "fence"
 	Unfence = "unfence"
+	// MarkFollowed notes in the fences that Kafka has fetched the whole logs from a guest.
+	MarkFollowed = "mark-followed"
 	// Close ends what a copy has left open at Kafka. A Copier does that, and may have further kinds of its own.
 	Close = "close"
 )

@@ -269,6 +269,8 @@ func (w *Worker) perform(ctx context.Context, mirror string, s *session, j *job)
 		return nil
 	case Fence, Unfence:
 		return setFences(ctx, w.env, e, j.Parts, j.Kind == Fence)
+	case MarkFollowed:
+		return markFollowed(ctx, w.env, ret, j.Parts)
 	}
 	if to := ConnectionOf(ret); s.pool == nil || !reflect.DeepEqual(s.pool.to, to) {
 		s.pool.close()
