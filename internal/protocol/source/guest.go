@@ -14,7 +14,9 @@ import (
 // ErrGuest means that a partition is assigned to the guest of a return, and that none of Kafka's own brokers leads it.
 var ErrGuest = errors.New("the guest of a return has taken it over at Kafka")
 
-func isTemporary(id int32) bool { return id == int32(types.GuestBroker) || id == int32(types.SpareBroker) }
+func isTemporary(id int32) bool {
+	return id == int32(types.GuestBroker) || id == int32(types.SpareBroker)
+}
 
 // hideGuest removes a return's temporary brokers from a response, and returns the partitions that were assigned to them.
 func hideGuest(resp *kmsg.MetadataResponse) map[types.TopicPartition]bool {
