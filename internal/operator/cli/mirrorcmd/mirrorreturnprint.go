@@ -211,6 +211,8 @@ func returnHeadline(st status.ReturnStatus) string {
 		line = fmt.Sprintf("HALTED: %s (%s)", st.Halted, line)
 	case st.CaughtUp && st.CopyOnly:
 		line += "; caught up. To cut over, repeat the command without --copy-only, and stop the consumers or use --move-clients"
+	case st.Behind != "" && st.Waiting != "":
+		line += "; FALLING BEHIND: " + st.Behind + "; waiting: " + st.Waiting
 	case st.Behind != "":
 		line += "; FALLING BEHIND: " + st.Behind
 	case st.Waiting != "":
