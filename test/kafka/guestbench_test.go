@@ -32,12 +32,18 @@ func BenchmarkGuest(b *testing.B) {
 	for _, gib := range []int{1, 20} {
 		b.Run(fmt.Sprintf("stored-%dGiB", gib), func(b *testing.B) { benchGuestTail(b, gib) })
 	}
-	b.Run("3000-partitions", benchGuestPartitions)
+	b.Run("3000-partitions-on-disk", func(b *testing.B) { benchGuestPartitions(b, "") })
+	b.Run("3000-partitions-in-memory", func(b *testing.B) { // in production, Kafka's brokers do not share a disk
+		dir, err := os.MkdirTemp("/dev/shm", "kafka")
+		must.NoError(b, err)
+		b.Cleanup(func() { _ = os.RemoveAll(dir) })
+		benchGuestPartitions(b, dir)
+	})
 }
 
 func benchGuestPartition(b *testing.B) {
 	const mirroredMiB, returnedMiB = 300, 600
-	g := newDistantGuest(b, 3)
+	g := newDistantGuest(b, 3, "")
 	g.create(1, "large")
 	g.fill(g.kafka, "large", mirroredMiB)
 	g.mirror("create", "--source", g.cluster.DistantBootstrap())
@@ -52,7 +58,7 @@ func benchGuestPartition(b *testing.B) {
 
 func benchGuestTransactions(b *testing.B) {
 	const producers, transactions = 4, 40_000
-	g := newDistantGuest(b, 3)
+	g := newDistantGuest(b, 3, "")
 	g.create(1, "orders")
 	g.write(g.kafka, "orders", 0, 10, "mirrored")
 	g.mirrorAndFailOver("orders")
@@ -77,7 +83,7 @@ func benchGuestTransactions(b *testing.B) {
 // benchGuestTail has one broker, so that the disk holds the stored data only twice.
 func benchGuestTail(b *testing.B, gib int) {
 	const tail, added = 100, 1000
-	g := newDistantGuest(b, 1)
+	g := newDistantGuest(b, 1, "")
 	g.create(1, "stored")
 	g.write(g.kafka, "stored", 0, 1, "mirrored")
 	g.mirror("create", "--source", g.kafka)
@@ -97,13 +103,13 @@ func benchGuestTail(b *testing.B, gib int) {
 }
 
 // benchGuestPartitions has ten old and ten new records in each partition, and a tail in each topic.
-func benchGuestPartitions(b *testing.B) {
+func benchGuestPartitions(b *testing.B, dir string) {
 	const partitions = 100
 	var topics []string
 	for n := range 30 {
 		topics = append(topics, fmt.Sprint("small-", n))
 	}
-	g := newDistantGuest(b, 3)
+	g := newDistantGuest(b, 3, dir)
 	g.create(partitions, topics...)
 	g.writeUnkeyed(g.kafka, 10, partitions, topics...)
 	g.mirrorAndFailOver(topics...)
@@ -120,9 +126,10 @@ type distantGuest struct {
 	replicas int16
 }
 
-func newDistantGuest(b *testing.B, brokers int) distantGuest {
+// newDistantGuest puts Kafka's files in dir, unless that is empty.
+func newDistantGuest(b *testing.B, brokers int, dir string) distantGuest {
 	packets := relay.StartPackets(b, regionRoundTrip)
-	kafka := cluster.Start(b, cluster.Options{Brokers: brokers, Combined: true, Packets: &packets,
+	kafka := cluster.Start(b, cluster.Options{Brokers: brokers, Combined: true, Packets: &packets, Dir: dir,
 		JVM: []string{"-Xmx1g", "-XX:+UseSerialGC"}, Props: map[string]string{
 			"broker.session.timeout.ms": "9000", "broker.heartbeat.interval.ms": "2000", // these four are Kafka's defaults
 			"log.retention.check.interval.ms": "300000", "log.cleaner.backoff.ms": "15000",
