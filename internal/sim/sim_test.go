@@ -265,7 +265,8 @@ func TestMirrorsSameSeedSameRun(t *testing.T) {
 // TestMirrorsFindNothing looks through the same seeds each time: when it fails, a change is why.
 func TestMirrorsFindNothing(t *testing.T) {
 	skipIfShort(t)
-	for profile, count := range map[string]int{"mirrors": 18, "mirrors-calm": 6, "mirrors-kafka": 8, "mirrors-kip1279": 8, "mirrors-guest": 6} {
+	for profile, count := range map[string]int{"mirrors": 18, "mirrors-calm": 6, "mirrors-kafka": 8, "mirrors-kip1279": 8,
+		"mirrors-guest": 6} {
 		totals, err := Look(Search{From: 3_000_000, Count: count, Profile: profile, Found: func(r *Result) {
 			t.Errorf("%s\nreplay: tidemark sim --seed %d --profile %s", r.Summary(), r.Run.Seed, profile)
 		}})

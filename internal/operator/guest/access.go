@@ -107,7 +107,8 @@ func (a *access) mayBeBroker(req *wire.Request) bool {
 		return true
 	case a.site.isCertified:
 		rules := acl.Rules{SuperUsers: a.site.rules.SuperUsers, AllowIfNone: a.site.rules.AllowIfNone && known.areACLsRead}
-		return rules.May(known.acls, acl.Who{Principal: req.Principal, Hosts: []string{host}}, acl.ClusterAction, acl.Cluster, acl.ClusterName)
+		return rules.May(known.acls, acl.Who{Principal: req.Principal, Hosts: []string{host}}, acl.ClusterAction, acl.Cluster,
+			acl.ClusterName)
 	}
 	return !dependsOnHost || slices.Contains(known.hosts, host)
 }

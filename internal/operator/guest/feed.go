@@ -177,7 +177,8 @@ func (r *reader) choose() bool {
 		isReadable := p.topic != nil && f.obstacle.Halt == "" && w.log.LogEnd >= f.start
 		if f.leader == r.session.Broker() && isReadable && w.size <= windowBytes-fetchBytes {
 			wanted[tp] = source.FetchPartition{
-				TopicPartition: tp, TopicID: p.topic.ID, Offset: w.log.LogEnd, CurrentEpoch: f.epoch, LastEpoch: w.lastEpoch, MaxBytes: fetchBytes,
+				TopicPartition: tp, TopicID: p.topic.ID, Offset: w.log.LogEnd, CurrentEpoch: f.epoch, LastEpoch: w.lastEpoch,
+				MaxBytes: fetchBytes,
 			}
 			if !w.isAccepted {
 				delete(r.asked, tp) // only a partition that is sent again gets a verdict
@@ -210,7 +211,8 @@ func (r *reader) take(response *source.FetchAnswer) (outOfRange []source.OffsetQ
 	defer t.announce()
 	for _, got := range response.Partitions {
 		p := t.partitions[got.TopicPartition]
-		if p == nil || p.feed.window == nil || p.feed.window.log.LogEnd != got.Asked.Offset || p.feed.window.lastEpoch != got.Asked.LastEpoch {
+		if p == nil || p.feed.window == nil || p.feed.window.log.LogEnd != got.Asked.Offset ||
+			p.feed.window.lastEpoch != got.Asked.LastEpoch {
 			continue
 		}
 		f, w, err := &p.feed, p.feed.window, got.Err

@@ -70,7 +70,8 @@ func Open(ctx context.Context, site *Site, standby Standby, log *slog.Logger) (*
 	g.kafka = source.NewWriter(source.Open(site.brokers, source.Options{Logger: log}), nil)
 	g.access = &access{site: site, kafka: g.kafka}
 	g.producers = newProducers(g)
-	g.server = kafkanet.NewServer(kafkanet.Options{Handler: &handler{guest: g}, Logger: log, MemoryBytes: 128 << 20, MaxFrameBytes: 16 << 20})
+	g.server = kafkanet.NewServer(kafkanet.Options{Handler: &handler{guest: g}, Logger: log, MemoryBytes: 128 << 20,
+		MaxFrameBytes: 16 << 20})
 	bound, err := g.server.Listen(site.listener)
 	if err == nil {
 		g.address = source.Broker{ID: takeover.Guest, Host: site.host, Port: int32(bound.(*net.TCPAddr).Port), Rack: site.rack}
@@ -149,7 +150,8 @@ func (g *Guest) Run(ctx context.Context) {
 }
 
 // repeat runs a task again after the pause that it returns, or once it is woken.
-func (g *Guest) repeat(ctx context.Context, work *sync.WaitGroup, name string, wake signal, task func(context.Context) (time.Duration, error)) {
+func (g *Guest) repeat(ctx context.Context, work *sync.WaitGroup, name string, wake signal,
+	task func(context.Context) (time.Duration, error)) {
 	work.Go(func() {
 		for ctx.Err() == nil {
 			pause, err := task(ctx)

@@ -114,7 +114,8 @@ func (c *connection) requireClusterAction() error {
 	probe, part := kmsg.NewPtrFetchRequest(), kmsg.NewFetchRequestTopicPartition()
 	probe.Version, probe.ReplicaID, probe.SessionEpoch = 11, int32(takeover.Guest), -1
 	probe.Topics = []kmsg.FetchRequestTopic{{Topic: "no such topic", Partitions: []kmsg.FetchRequestTopicPartition{part}}}
-	frame, err := c.exchange(kmsg.NewRequestFormatter(kmsg.FormatterClientID("tidemark-guest")).AppendRequest(nil, probe, 0), requestTimeout)
+	frame, err := c.exchange(kmsg.NewRequestFormatter(kmsg.FormatterClientID("tidemark-guest")).AppendRequest(nil, probe, 0),
+		requestTimeout)
 	if err != nil {
 		return err
 	}

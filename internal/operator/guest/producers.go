@@ -188,7 +188,8 @@ func (p *producers) findRaises(ctx context.Context, state source.Assignments, ma
 			return nil, err
 		}
 		for _, t := range known {
-			tp := types.TopicPartition{Topic: transactions.StateTopic, Partition: statelog.PartitionFor(t.Name, int32(len(state.Partitions)))}
+			tp := types.TopicPartition{Topic: transactions.StateTopic,
+				Partition: statelog.PartitionFor(t.Name, int32(len(state.Partitions)))}
 			goals[tp] = max(goals[tp], types.LeaderEpoch(markers[t.ID]))
 		}
 	}

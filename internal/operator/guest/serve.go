@@ -74,7 +74,8 @@ func (h *handler) fetchOnce(c *connection, req *kmsg.FetchRequest) (parts []wire
 			if p == nil || types.LeaderEpoch(asked.CurrentLeaderEpoch) > p.State.Epoch {
 				t.toStep.raise()
 			} else if p.kafkaID == topic.TopicID {
-				room -= h.respond(p, takeover.Fetch{Broker: broker, BrokerEpoch: t.followerEpochs[broker], Connection: c.id}, asked, room, now, &part)
+				room -= h.respond(p, takeover.Fetch{Broker: broker, BrokerEpoch: t.followerEpochs[broker], Connection: c.id}, asked,
+					room, now, &part)
 			}
 			if part.Code != 0 || part.DivergingEpoch >= 0 || len(part.Records) > 0 {
 				news = nil

@@ -116,7 +116,8 @@ func (f brokerFile) site(address string, log *slog.Logger) (*Site, error) {
 		return nil, errors.New("process.roles is not set; pass the server.properties with which one of Kafka's brokers runs")
 	}
 	if !slices.Contains(f.list("process.roles"), "broker") {
-		return nil, fmt.Errorf("process.roles is %q, not broker; pass the server.properties of one of Kafka's brokers", f.get("process.roles"))
+		return nil, fmt.Errorf("process.roles is %q, not broker; pass the server.properties of one of Kafka's brokers",
+			f.get("process.roles"))
 	}
 	name := strings.ToUpper(cmp.Or(f.get("inter.broker.listener.name"), f.get("security.inter.broker.protocol"), "PLAINTEXT"))
 	cfg, brokers, err := f.resolve(name, f.get("sasl.mechanism.inter.broker.protocol"))
@@ -134,7 +135,8 @@ func (f brokerFile) site(address string, log *slog.Logger) (*Site, error) {
 		return nil, err
 	}
 	if f.get("authorizer.class.name") != "" {
-		site.rules = &acl.Rules{SuperUsers: map[string]bool{}, AllowIfNone: strings.EqualFold(f.get("allow.everyone.if.no.acl.found"), "true")}
+		site.rules = &acl.Rules{SuperUsers: map[string]bool{},
+			AllowIfNone: strings.EqualFold(f.get("allow.everyone.if.no.acl.found"), "true")}
 		for _, principal := range config.Principals(f.get("super.users")) {
 			site.rules.SuperUsers[principal] = true
 		}
@@ -200,7 +202,9 @@ func isLocal(host string) bool {
 // protocol returns a listener's security protocol. Without a map, Kafka takes PLAINTEXT for the controllers' listener.
 func (f brokerFile) protocol(listener string) (string, error) {
 	const key = "listener.security.protocol.map"
-	isForControllers := slices.ContainsFunc(f.list("controller.listener.names"), func(n string) bool { return strings.EqualFold(n, listener) })
+	isForControllers := slices.ContainsFunc(f.list("controller.listener.names"), func(n string) bool {
+		return strings.EqualFold(n, listener)
+	})
 	switch protocol := strings.ToUpper(f.entry(key, listener, ":")); {
 	case protocol != "":
 		return protocol, nil

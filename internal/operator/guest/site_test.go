@@ -66,7 +66,8 @@ config.providers.vault.class=com.example.VaultProvider
 func readSite(t *testing.T, text, address string) (*Site, error) {
 	t.Helper()
 	var log bytes.Buffer
-	site, err := ReadSite(authtest.File(t, text), address, slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelDebug})))
+	site, err := ReadSite(authtest.File(t, text), address,
+		slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelDebug})))
 	if shown := fmt.Sprint(err, log.String()); strings.Contains(shown, password) {
 		t.Errorf("the password is in %s", shown)
 	}
@@ -168,12 +169,15 @@ func TestReadSiteWithTLS(t *testing.T) {
 		stores("listener.name.internal.") + trust("listener.name.controller.")
 	const saslSSLSite = "INTERNAL SASL_SSL [b1:19092] TLS SCRAM-SHA-512 broker [c1:9093 c2:9093] TLS "
 	checkSites(t, map[string][2]string{
-		"one listener for all":     {single + customary, singleSite + "NoClientCert"},
-		"client certificates":      {single + "ssl.client.auth=required", singleSite + "RequireAndVerifyClientCert certified"},
-		"upper case":               {single + "listener.name.ssl.ssl.client.auth=REQUIRED ", singleSite + "RequireAndVerifyClientCert certified"},
-		"the listener's own":       {single + "ssl.client.auth=required\nlistener.name.ssl.ssl.client.auth=none", singleSite + "NoClientCert"},
-		"SASL_SSL":                 {saslSSL + "ssl.client.auth=required", saslSSLSite + "NoClientCert"},
-		"SASL_SSL and certificate": {saslSSL + "listener.name.internal.ssl.client.auth=required", saslSSLSite + "RequireAndVerifyClientCert"},
+		"one listener for all": {single + customary, singleSite + "NoClientCert"},
+		"client certificates":  {single + "ssl.client.auth=required", singleSite + "RequireAndVerifyClientCert certified"},
+		"upper case": {single + "listener.name.ssl.ssl.client.auth=REQUIRED ",
+			singleSite + "RequireAndVerifyClientCert certified"},
+		"the listener's own": {single + "ssl.client.auth=required\nlistener.name.ssl.ssl.client.auth=none",
+			singleSite + "NoClientCert"},
+		"SASL_SSL": {saslSSL + "ssl.client.auth=required", saslSSLSite + "NoClientCert"},
+		"SASL_SSL and certificate": {saslSSL + "listener.name.internal.ssl.client.auth=required",
+			saslSSLSite + "RequireAndVerifyClientCert"},
 	})
 	jks := "ssl.keystore.type=JKS\nssl.keystore.password=" + password + "\nssl.keystore.location=" + own.JKS()
 	if _, err := readSite(t, single+jks, "127.0.0.1:0"); err == nil || !strings.Contains(err.Error(), "password is wrong") {

@@ -285,7 +285,8 @@ func (g *Guest) raiseEpochs(ctx context.Context, controller *kraft.Controller, a
 			additions = append(additions, source.Reassignment{
 				TopicPartition: r.TopicPartition, Replicas: append(slices.Clone(r.replicas), takeover.Spare),
 			})
-			cancellations = append(cancellations, slices.Repeat([]source.Reassignment{{TopicPartition: r.TopicPartition}}, min(r.by, raisesAtOnce))...)
+			cancellations = append(cancellations, slices.Repeat([]source.Reassignment{{TopicPartition: r.TopicPartition}},
+				min(r.by, raisesAtOnce))...)
 		}
 		unadded, failure := g.kafka.Reassign(ctx, additions)
 		uncancelled, later := g.kafka.Reassign(ctx, cancellations)

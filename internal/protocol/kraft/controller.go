@@ -36,7 +36,8 @@ func (c *Controller) Close() {
 }
 
 // ask tries each controller once. codeOf returns the error of the whole response.
-func ask[R kmsg.Response](ctx context.Context, c *Controller, req kmsg.Request, maxVersion int16, codeOf func(R) int16) (resp R, err error) {
+func ask[R kmsg.Response](ctx context.Context, c *Controller, req kmsg.Request, maxVersion int16,
+	codeOf func(R) int16) (resp R, err error) {
 	var failures error
 	for tried := 0; tried < len(c.addresses); tried++ {
 		var got kmsg.Response

@@ -22,7 +22,8 @@ var writerVersions = map[kmsg.Key]versionRange{
 	kmsg.DeleteRecords: {1, 2}, kmsg.CreatePartitions: {1, 3}, kmsg.DescribeCluster: {0, 0},
 	kmsg.DescribeConfigs: {2, 4}, kmsg.IncrementalAlterConfigs: {0, 1}, kmsg.AlterClientQuotas: {0, 1},
 	kmsg.DescribeACLs: {1, 2}, kmsg.CreateACLs: {1, 2}, kmsg.DeleteACLs: {1, 2}, kmsg.AlterUserSCRAMCredentials: {0, 0},
-	kmsg.AlterPartitionAssignments: {0, 1}, kmsg.ListPartitionReassignments: {0, 0}, kmsg.ElectLeaders: {1, 2}, kmsg.UnregisterBroker: {0, 0},
+	kmsg.AlterPartitionAssignments: {0, 1}, kmsg.ListPartitionReassignments: {0, 0}, kmsg.ElectLeaders: {1, 2},
+	kmsg.UnregisterBroker: {0, 0},
 
 	kmsg.FindCoordinator: {2, 3}, kmsg.InitProducerID: {1, 4}, kmsg.AddPartitionsToTxn: {1, 3}, kmsg.EndTxn: {1, 3},
 	kmsg.WriteTxnMarkers: {0, 1}, kmsg.DescribeTransactions: {0, 0}, kmsg.ListTransactions: {0, 0},

@@ -156,7 +156,8 @@ func (o *orchard) ofNode(part meta.PartitionID, n *kafkamodel.Batch) *grain {
 		return g
 	}
 	own := o.kafkaTimeline(part, n)
-	g := &grain{part: part, base: n.Base, next: n.Next, epoch: n.Epoch, raw: n.Raw, site: -1, node: n, timeline: own.ID, parent: o.ofNode(part, n.Parent)}
+	g := &grain{part: part, base: n.Base, next: n.Next, epoch: n.Epoch, raw: n.Raw, site: -1, node: n, timeline: own.ID,
+		parent: o.ofNode(part, n.Parent)}
 	o.nodes[n] = g
 	if h, err := batch.ParseHeader(n.Raw); err == nil {
 		o.add(g, &h)

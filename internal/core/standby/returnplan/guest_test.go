@@ -40,17 +40,19 @@ func TestAGuestTruncatesWhereTheBatchesDiffer(t *testing.T) {
 		begin, trim types.Offset
 		recopy      bool
 	}{
-		"a prefix":         {survey: identical, mode: meta.ModeContinue, begin: 50},
-		"a tail":           {survey: diverged, mode: meta.ModeTruncate, begin: 50},
-		"a client's copy":  {identical, func(s *site) { s.target.Surveys[0].Identical = 20 }, meta.ModeTruncate, 20, 0, false},
-		"a later start":    {diverged, func(s *site) { s.target.Surveys[0].Start = 60 }, meta.ModeTruncate, 50, 60, false},
-		"a lost commit":    {diverged, func(s *site) { s.target.Surveys[0].CommittedHere = true }, meta.ModeRewrite, 0, 0, false},
-		"compacted":        {identical, compact, meta.ModeContinue, 50, 0, false},
-		"compacted, tail":  {diverged, compact, meta.ModeRewrite, 0, 0, false},
-		"tombstones gone":  {identical, func(s *site) { s.Topics[0].Compact = true }, meta.ModeRewrite, 0, 0, false},
-		"Kafka compacts":   {identical, func(s *site) { s.Topics[0].Partitions[0].MayBeCompacted = true }, meta.ModeRewrite, 0, 0, false},
-		"another topic":    {writeback.Survey{End: 9, KafkaEnd: 5}, func(s *site) { s.Topics[0].WasMirrored = false }, meta.ModeRewrite, 0, 0, true},
-		"recreated here":   {writeback.Survey{End: 9, KafkaEnd: 5}, func(s *site) { s.Topics[0].IsRecreated = true }, meta.ModeRebuild, 0, 0, true},
+		"a prefix":        {survey: identical, mode: meta.ModeContinue, begin: 50},
+		"a tail":          {survey: diverged, mode: meta.ModeTruncate, begin: 50},
+		"a client's copy": {identical, func(s *site) { s.target.Surveys[0].Identical = 20 }, meta.ModeTruncate, 20, 0, false},
+		"a later start":   {diverged, func(s *site) { s.target.Surveys[0].Start = 60 }, meta.ModeTruncate, 50, 60, false},
+		"a lost commit":   {diverged, func(s *site) { s.target.Surveys[0].CommittedHere = true }, meta.ModeRewrite, 0, 0, false},
+		"compacted":       {identical, compact, meta.ModeContinue, 50, 0, false},
+		"compacted, tail": {diverged, compact, meta.ModeRewrite, 0, 0, false},
+		"tombstones gone": {identical, func(s *site) { s.Topics[0].Compact = true }, meta.ModeRewrite, 0, 0, false},
+		"Kafka compacts":  {identical, func(s *site) { s.Topics[0].Partitions[0].MayBeCompacted = true }, meta.ModeRewrite, 0, 0, false},
+		"another topic": {writeback.Survey{End: 9, KafkaEnd: 5}, func(s *site) { s.Topics[0].WasMirrored = false },
+			meta.ModeRewrite, 0, 0, true},
+		"recreated here": {writeback.Survey{End: 9, KafkaEnd: 5}, func(s *site) { s.Topics[0].IsRecreated = true },
+			meta.ModeRebuild, 0, 0, true},
 		"missing at Kafka": {writeback.Survey{Start: 3, End: 9}, func(s *site) { s.Kafka.Topics = nil }, meta.ModeCreate, 0, 3, true},
 	} {
 		s := newGuestSite(c.survey)

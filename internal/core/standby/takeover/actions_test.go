@@ -22,7 +22,10 @@ var actions = []action{
 	{name: "the guest reports", do: (*world).report},
 	{name: "the guest is unfenced", do: func(w *world, _ int) bool { return !w.isUnregistered && w.unfence(Guest) }},
 	{name: "the standby stores the proof", do: (*world).storeProof},
-	{name: "the standby finishes", do: func(w *world, _ int) bool { return w.order.Goal == HandBack && w.isKafkaLeading() && w.unregister(0) }},
+	{name: "the standby finishes", do: func(w *world, _ int) bool {
+		return w.order.Goal == HandBack && w.isKafkaLeading() &&
+			w.unregister(0)
+	}},
 	{name: "the standby restores the assignment", perReplica: true, do: (*world).restore},
 	{name: "a replica reads the metadata", perReplica: true, do: (*world).learn},
 	{name: "a replica fetches", perReplica: true, do: (*world).fetch},

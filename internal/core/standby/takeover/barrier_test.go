@@ -19,7 +19,8 @@ func leading(goal Goal) *Partition {
 
 func (p *Partition) fetchAt(broker types.BrokerID, starts uint64, offset types.Offset) Verdict {
 	verdict, _ := p.Respond(Fetch{
-		Broker: broker, BrokerEpoch: types.BrokerEpoch(starts), Connection: starts, Request: replica.Request{Offset: offset, LeaderEpoch: 5},
+		Broker: broker, BrokerEpoch: types.BrokerEpoch(starts), Connection: starts,
+		Request: replica.Request{Offset: offset, LeaderEpoch: 5},
 	})
 	return verdict
 }

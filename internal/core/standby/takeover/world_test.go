@@ -210,7 +210,8 @@ func (w *world) key(k []byte) []byte {
 	}
 	for i, b := range w.brokers[:w.replicas] {
 		r, f := b.response, w.guest.replicas[idOf(i)]
-		k = append(k, byte(b.epoch), byte(b.connection), byte(w.guest.brokers[idOf(i)].connection), byte(b.log.End), byte(len(b.log.Epochs())),
+		k = append(k, byte(b.epoch), byte(b.connection), byte(w.guest.brokers[idOf(i)].connection), byte(b.log.End),
+			byte(len(b.log.Epochs())),
 			byte(r.verdict), byte(r.offset), byte(r.diverging.Epoch), byte(r.diverging.End),
 			byte(b.late.Connection), byte(b.late.Offset), byte(b.late.LastEpoch), byte(b.late.LeaderEpoch))
 		k = append(k, byte(b.restarts), byte(w.guest.brokers[idOf(i)].epoch))

@@ -80,7 +80,8 @@ func TestOnlyCopiedRecordsExpireDuringAReturn(t *testing.T) {
 		n, keys := mirrortest.NewNode(t, 1), meta.KeysOf(mirrortest.ClusterID)
 		ret := &meta.Return{ID: "r", Phase: meta.ReturnCopying, Guest: c.isGuest, Topics: []meta.ReturnTopic{{Name: "t"}}}
 		n.Put(t, keys.Name("t"), meta.NameRecord{ID: mirrortest.TopicID}.Encode())
-		n.Put(t, keys.Mirror("m"), meta.MirrorRecord{Name: "m", Bootstrap: []string{"source:9092"}, Want: meta.WantStopped, Return: ret}.Encode())
+		n.Put(t, keys.Mirror("m"), meta.MirrorRecord{Name: "m", Bootstrap: []string{"source:9092"}, Want: meta.WantStopped,
+			Return: ret}.Encode())
 		r := Rules{Image: n.Image, Config: config.Default(), Mirror: func(string) Mirror { return nil },
 			CopiedBelow: func(types.TopicPartition) types.Offset { return c.copied }}
 		l := mirrortest.LogOf(t)

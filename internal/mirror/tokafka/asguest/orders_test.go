@@ -15,7 +15,10 @@ func TestOrdersTakeOnlyOfferedAndUnprovedPartitions(t *testing.T) {
 	rec := &meta.MirrorRecord{Return: testPlan()}
 	f := func(offered map[string]types.TopicID, created, old []takeover.Order) takeover.Orders {
 		t.Helper()
-		orders := ordersOf(rec, offered, func(*meta.ReturnTopic, int32) *meta.PartitionRecord { return &meta.PartitionRecord{LeaderEpoch: 6} })
+		orders := ordersOf(rec, offered, func(*meta.ReturnTopic,
+			int32) *meta.PartitionRecord {
+			return &meta.PartitionRecord{LeaderEpoch: 6}
+		})
 		if !reflect.DeepEqual(orders.Topics[0].Partitions, created) || !reflect.DeepEqual(orders.Topics[1].Partitions, old) {
 			t.Errorf("got %+v", orders.Topics)
 		}

@@ -211,7 +211,8 @@ func (g *gatherer) gather(ctx context.Context) error {
 		return err
 	}
 	readRest := func(ctx context.Context) error {
-		return inOrder(ctx, g.readMarkerAccess, g.findTails, g.readGroups, g.readClients, g.findStaying, g.findDeletedTopics, g.findDeletedGroups)
+		return inOrder(ctx, g.readMarkerAccess, g.findTails, g.readGroups, g.readClients, g.findStaying, g.findDeletedTopics,
+			g.findDeletedGroups)
 	}
 	return atOnce(ctx, readRest, g.readAsMirror, g.readSecurity)
 }
