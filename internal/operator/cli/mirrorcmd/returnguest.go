@@ -3,6 +3,7 @@ package mirrorcmd
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"runtime/debug"
@@ -115,13 +116,25 @@ func (c *mirrorReturnCmd) standbyClient(ctx context.Context, cl *console.Client,
 			}
 		}
 	}
-	if c.Bootstrap != cmdenv.DefaultBootstrap || len(addresses) == 0 {
-		addresses = source.Addresses(c.Bootstrap)
+	open := func(addresses []string) (*source.Client, error) {
+		cfg, err := file.Config(addresses)
+		if err != nil {
+			return nil, fmt.Errorf("%w: --command-config: %w", cmdenv.ErrUsage, err)
+		}
+		cfg.ClientID, cfg.RequestTimeout = cmp.Or(file.Props["client.id"], "tidemark-guest"), min(cfg.RequestTimeout, 15*time.Second)
+		return source.Open(cfg, source.Options{Logger: log, SoftwareVersion: version, ClusterID: cluster.ClusterID}), nil
 	}
-	cfg, err := file.Config(addresses)
-	if err != nil {
-		return nil, fmt.Errorf("%w: --command-config: %w", cmdenv.ErrUsage, err)
+	if c.Bootstrap == cmdenv.DefaultBootstrap && len(addresses) > 0 {
+		return open(addresses)
 	}
-	cfg.ClientID, cfg.RequestTimeout = cmp.Or(file.Props["client.id"], "tidemark-guest"), min(cfg.RequestTimeout, 15*time.Second)
-	return source.Open(cfg, source.Options{Logger: log, SoftwareVersion: version, ClusterID: cluster.ClusterID}), nil
+	named, err := open(source.Addresses(c.Bootstrap))
+	if err != nil || len(addresses) == 0 {
+		return named, err
+	}
+	_, err = named.Metadata(ctx, []string{})
+	if !errors.Is(err, source.ErrOtherCluster) { // the guest's check reports any other failure
+		return named, nil
+	}
+	named.Close() // at Kafka's site, TIDEMARK_BOOTSTRAP often names Kafka
+	return open(addresses)
 }
