@@ -2,7 +2,7 @@
 # With --build-arg BASE=hooks, the image also has a shell, ssh and the route hook for HAProxy.
 ARG BASE=scratch
 
-FROM golang:1.26 AS build
+FROM golang:1.27 AS build
 WORKDIR /src
 COPY go.mod go.sum ./
 RUN go mod download
