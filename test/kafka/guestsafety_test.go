@@ -24,6 +24,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/outcome"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/testkit/await"
 	"tidemark/test/fixture/cluster"
@@ -57,6 +58,8 @@ func TestGuestSafety(t *testing.T) {
 			{name: "log-start", run: (*guestCase).startBeyondKafka},
 			{name: "older-records", run: (*guestCase).olderRecordsStay},
 			{name: "changes", run: (*guestCase).topicsChange},
+			{name: "deleted-records", run: (*guestCase).recordsAreDeleted},
+			{name: "shorter-retention", run: (*guestCase).retentionIsShortened},
 			{name: "retention", run: (*guestCase).retentionRuns, settings: []string{"log.retention.check.interval.ms=200"}},
 			{name: "kafka-1211", run: (*guestCase).leaderFailsDuringTruncation},
 			{name: "kip-1279", run: (*guestCase).uncleanElections, settings: []string{"mirror.promotion.step=1"}},
@@ -326,13 +329,18 @@ func (g *guestCase) startBeyondKafka() {
 	}
 }
 
-func (g *guestCase) olderRecordsStay() {
+// failOverWithoutOlder leaves Kafka with ten records that the standby never had.
+func (g *guestCase) failOverWithoutOlder() {
 	g.create(g.topic, 1, []int32{1, 2})
 	g.put(g.kafka, 10, "older")
 	g.startMirror("--start-from", "latest")
 	g.awaitStandby(g.kafka, g.topic)
 	g.put(g.kafka, 20, "mirrored")
 	g.failOver()
+}
+
+func (g *guestCase) olderRecordsStay() {
+	g.failOverWithoutOlder()
 	g.put(g.kafka, 7, "tail")
 	g.put(g.here, 30, "stay")
 	g.follow()
@@ -370,6 +378,33 @@ func (g *guestCase) topicsChange() {
 	if topics.Has(deleted) || len(topics[g.topic].Partitions[2].Replicas) != 2 {
 		g.t.Errorf("Kafka has %v, and %+v", topics.Names(), topics[g.topic].Partitions)
 	}
+}
+
+func (g *guestCase) recordsAreDeleted() {
+	g.seed([]int32{1, 2})
+	g.startMirror()
+	g.failOver()
+	g.put(g.here, 5, "stay")
+	guest := g.startCopy()
+	deleted, err := g.admin(g.here).DeleteRecords(g.ctx, kadm.Offsets{g.topic: {0: {Topic: g.topic, At: 4}}})
+	must.NoError(g.t, err, deleted.Error())
+	g.cutOver(guest)
+	starts, err := g.admin(g.kafka).ListStartOffsets(g.ctx, g.topic)
+	must.NoError(g.t, err, starts.Error())
+	if start := starts[g.topic][0].Offset; start != 4 {
+		g.t.Errorf("Kafka's log starts at offset %d, want 4", start)
+	}
+}
+
+func (g *guestCase) retentionIsShortened() {
+	g.failOverWithoutOlder()
+	g.put(g.here, 5, "stay")
+	guest := g.startCopy()
+	altered, err := g.admin(g.here).AlterTopicConfigs(g.ctx, []kadm.AlterConfig{{Name: "retention.ms", Value: new("3600000")}}, g.topic)
+	must.NoError(g.t, err, altered[0].Err)
+	g.awaitExit(guest, 1, "--accept")
+	g.follow("--accept", string(outcome.OlderRecords))
+	g.requireCount("stay", 5)
 }
 
 func (g *guestCase) retentionRuns() {

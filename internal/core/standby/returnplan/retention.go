@@ -157,10 +157,15 @@ func expireOlderAtKafka(t *TopicDraft, n int, log *outcome.Log) {
 	present, final := presentConfigs(t.Target.Configs).Retention(), t.Target.Configs.Retention()
 	// Kafka does not say at which offset a size is reached, or which keys are superseded.
 	losesAny := isLowerLimit(final.Bytes, present.Bytes) || final.Compact && !present.Compact
+	isShorter := isLowerLimit(int64(final.Ms), int64(present.Ms))
 	var keptNow, keptThen types.Offset
-	if losesAny {
+	switch {
+	case !losesAny && !isShorter:
+	case t.Copying != nil && t.Whole.Request.Guest: // the guest leads the partition, and cannot search it by time
+		keptThen = end
+	case losesAny:
 		keptNow, keptThen = t.Whole.firstWithin(t.Partition(n), present.Ms, end), end
-	} else if isLowerLimit(int64(final.Ms), int64(present.Ms)) {
+	default:
 		keptNow = t.Whole.firstWithin(t.Partition(n), present.Ms, end)
 		keptThen = t.Whole.firstWithin(t.Partition(n), final.Ms, end)
 	}

@@ -2,6 +2,7 @@ package tasks
 
 import (
 	"errors"
+
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/mirror/tokafka/logcopy"
@@ -23,7 +24,7 @@ func (v *Visit) copying() (*meta.ReturnTopic, *meta.ReturnPartition) {
 // counts as ending where the copy began. The copy verifies the rest, so nothing is compared.
 func (v *Visit) surveyBeforeCopy(s *writeback.Survey, t *meta.ReturnTopic, plan *meta.ReturnPartition) (kafka logcopy.Log) {
 	if v.ForGuest { // only the guest may lead it, and that serves no consumers
-		s.KafkaStart, s.KafkaEnd, s.Tail, s.Identical = min(s.Start, plan.Begin), plan.Begin, plan.Begin, plan.Begin
+		s.KafkaStart, s.KafkaEnd, s.Tail, s.Identical = min(plan.KafkaStart, plan.Begin), plan.Begin, plan.Begin, plan.Begin
 		return kafka
 	}
 	if t.Recreates() || v.Bounds == nil {
