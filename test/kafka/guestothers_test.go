@@ -27,6 +27,13 @@ func TestGuestOthers(t *testing.T) {
 		t.Run("new-topics", func(t *testing.T) { newGuestCase(t, c).besideGuest((*guestCase).createTopics) })
 		t.Run("clients", func(t *testing.T) { newGuestCase(t, c).besideGuest((*guestCase).runClients) })
 		t.Run("shutdown", func(t *testing.T) { newGuestCase(t, c).besideGuest((*guestCase).restartBroker) })
+		t.Run("environment", func(t *testing.T) {
+			g := newGuestCase(t, c)
+			g.diverge([]int32{1, 2})
+			t.Setenv("TIDEMARK_BOOTSTRAP", g.kafka)
+			t.Setenv("TIDEMARK_COMMAND_CONFIG", authtest.File(t, "security.protocol=SSL\n"))
+			g.awaitExit(g.startGuest("--dry-run"), 0, "TRUNCATES")
+		})
 		t.Run("zookeeper", func(t *testing.T) {
 			g := newGuestCase(t, c)
 			g.flags = []string{"--broker-config", authtest.File(t, "broker.id=1\nzookeeper.connect="+ports.Address(t)+"\n")}

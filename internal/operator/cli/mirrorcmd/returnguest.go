@@ -3,12 +3,13 @@ package mirrorcmd
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"runtime/debug"
 	"sync"
 	"time"
+
+	"github.com/alecthomas/kong"
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/takeover"
@@ -24,7 +25,8 @@ type guestFlags struct {
 	BrokerConfig string `help:"The server.properties of a Kafka broker. Kafka then follows this command, which must keep running at its site." type:"existingfile" placeholder:"FILE"` //nolint:lll // a tag cannot be wrapped
 	GuestAddress string `help:"With --broker-config: where Kafka's brokers reach this command. Default: a free port of this machine." placeholder:"HOST:PORT"`                         //nolint:lll // a tag cannot be wrapped
 
-	guest *guest.Guest
+	standbyBootstrap, standbyConfig string
+	guest                           *guest.Guest
 }
 
 // runAsGuest checks the guest's connections before the preview, and serves Kafka until the return ends or halts.
@@ -105,36 +107,44 @@ func (c *mirrorReturnCmd) standbyClient(ctx context.Context, cl *console.Client,
 		return nil, err
 	}
 	file := &source.ClientFile{}
-	if c.CommandConfig != "" {
-		file = cmdenv.ReadClientFile(c.CommandConfig)
+	if c.standbyConfig != "" {
+		file = cmdenv.ReadClientFile(c.standbyConfig)
 	}
+	protocol := cmp.Or(file.Props["security.protocol"], "PLAINTEXT")
 	var addresses []string
 	for _, b := range cluster.Brokers {
 		for _, e := range b.Endpoints {
-			if e.Security == cmp.Or(file.Props["security.protocol"], "PLAINTEXT") {
+			if e.Security == protocol {
 				addresses = append(addresses, source.Broker{Host: e.Host, Port: e.Port}.Address())
 			}
 		}
 	}
-	open := func(addresses []string) (*source.Client, error) {
-		cfg, err := file.Config(addresses)
-		if err != nil {
-			return nil, fmt.Errorf("%w: --command-config: %w", cmdenv.ErrUsage, err)
+	if c.standbyBootstrap != "" {
+		addresses = source.Addresses(c.standbyBootstrap)
+	}
+	if len(addresses) == 0 {
+		return nil, fmt.Errorf("%w: the standby has no %s listener; pass client properties for one of its listeners with --command-config",
+			cmdenv.ErrUsage, protocol)
+	}
+	cfg, err := file.Config(addresses)
+	if err != nil {
+		return nil, fmt.Errorf("%w: --command-config: %w", cmdenv.ErrUsage, err)
+	}
+	cfg.ClientID, cfg.RequestTimeout = cmp.Or(file.Props["client.id"], "tidemark-guest"), min(cfg.RequestTimeout, 15*time.Second)
+	return source.Open(cfg, source.Options{Logger: log, SoftwareVersion: version, ClusterID: cluster.ClusterID}), nil
+}
+
+// AfterApply takes the standby's Kafka address and login only from the command line. At Kafka's site, the environment often
+// has Kafka's own, and neither cluster may get the other's login.
+func (c *mirrorReturnCmd) AfterApply(parsed *kong.Context) error {
+	for _, given := range parsed.Path {
+		switch {
+		case given.Flag == nil:
+		case given.Flag.Name == "bootstrap":
+			c.standbyBootstrap = c.Bootstrap
+		case given.Flag.Name == "command-config":
+			c.standbyConfig = c.CommandConfig
 		}
-		cfg.ClientID, cfg.RequestTimeout = cmp.Or(file.Props["client.id"], "tidemark-guest"), min(cfg.RequestTimeout, 15*time.Second)
-		return source.Open(cfg, source.Options{Logger: log, SoftwareVersion: version, ClusterID: cluster.ClusterID}), nil
 	}
-	if c.Bootstrap == cmdenv.DefaultBootstrap && len(addresses) > 0 {
-		return open(addresses)
-	}
-	named, err := open(source.Addresses(c.Bootstrap))
-	if err != nil || len(addresses) == 0 {
-		return named, err
-	}
-	_, err = named.Metadata(ctx, []string{})
-	if !errors.Is(err, source.ErrOtherCluster) { // the guest's check reports any other failure
-		return named, nil
-	}
-	named.Close() // at Kafka's site, TIDEMARK_BOOTSTRAP often names Kafka
-	return open(addresses)
+	return nil
 }
