@@ -117,9 +117,9 @@ func finalEnd(ctx context.Context, p host.Partition, ret *meta.Return) types.Off
 
 // floorOf keeps the records that Kafka may need again. A replica that ends where its tail did is truncated once more after a
 // restart, because its tail may have come back.
-func floorOf(p meta.ReturnPartition, followed types.Offset) types.Offset {
-	if followed <= p.End {
-		return min(followed, p.Begin)
+func floorOf(ret *meta.Return, t *meta.ReturnTopic, partition int, followed types.Offset) types.Offset {
+	if order := orderOf(ret, t, t.Partitions[partition]); followed <= order.End {
+		return min(followed, order.Cut)
 	}
 	return followed
 }
@@ -130,7 +130,7 @@ func (d *Return) readEnds(ctx context.Context, isFinal bool) (map[types.TopicPar
 	for _, t := range d.Ret.Topics {
 		offsets := make([]types.Offset, len(t.Partitions))
 		for n := range offsets {
-			offsets[n] = floorOf(t.Partitions[n], d.desk.followedTo(t.KafkaID, int32(n)))
+			offsets[n] = floorOf(d.Ret, &t, n, d.desk.followedTo(t.KafkaID, int32(n)))
 		}
 		q.Topics[t.Name] = topicFloors{ID: t.ID, Offsets: offsets}
 	}
