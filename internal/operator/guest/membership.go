@@ -42,6 +42,7 @@ func (m *membership) renew(ctx context.Context) (time.Duration, error) {
 	}
 	if m.epoch == 0 {
 		if err := m.register(ctx); err != nil {
+			m.guest.table.setBrokerEpoch(0)
 			return 0, err
 		}
 	}

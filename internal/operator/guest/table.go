@@ -86,13 +86,13 @@ func (t *table) identity() types.BrokerEpoch {
 	return t.brokerEpoch
 }
 
-// setBrokerEpoch forgets all that an earlier registration knew.
+// setBrokerEpoch forgets all that an earlier registration knew. With 0, the guest registers only after new orders.
 func (t *table) setBrokerEpoch(epoch types.BrokerEpoch) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if epoch != t.brokerEpoch {
+	if epoch != t.brokerEpoch || epoch == 0 {
 		t.brokerEpoch, t.areCurrent, t.orders.Version = epoch, false, ""
-		t.orders.Leave = t.orders.Leave || epoch == 0 // the standby may have ended the registration, so only new orders renew it
+		t.orders.Leave = t.orders.Leave || epoch == 0 // the return may have ended meanwhile
 		clear(t.partitions)
 		t.toReport.raise()
 	}
