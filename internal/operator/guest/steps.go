@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"time"
 
+	"tidemark/internal/broker/coordinator/transactions"
 	"tidemark/internal/broker/ids"
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/meta"
@@ -129,15 +130,12 @@ func (s *stepper) decide(all source.Assignments) (due map[takeover.Action][]work
 // next also takes the guest off the partitions of other topics, on which Kafka has placed it.
 func (s *stepper) next(p *partition, brokers []source.Broker) takeover.Step {
 	isRaising := slices.Contains(s.moves[p.name].Adding, takeover.Spare)
-	if !p.State.Has(takeover.Spare) || isRaising || p.spareAt.IsZero() {
-		p.spareAt = time.Now()
-	}
 	switch state := p.State; {
 	case p.topic != nil:
 		return p.Next()
 	case isRaising:
 		return takeover.Step{Action: takeover.Cancel}
-	case state.Has(takeover.Spare) && time.Since(p.spareAt) < passingTime: // the metadata may not show the cancellation yet
+	case state.Has(takeover.Spare) && p.name.Topic == transactions.StateTopic: // the metadata does not show the cancellation yet
 		return takeover.Step{}
 	case p.Resign().Action != takeover.Wait:
 		return p.Resign()

@@ -50,10 +50,10 @@ type partition struct {
 	// obstacle is what the last step has met.
 	obstacle takeover.Obstacle
 	last     lastStep
-	// blockedAt is when the last report found no obstacle, and spareAt when it last had no spare broker or was being given one.
-	blockedAt, spareAt time.Time
-	epochs             takeover.EpochSearch
-	feed               feed
+	// blockedAt is when the last report found no obstacle.
+	blockedAt time.Time
+	epochs    takeover.EpochSearch
+	feed      feed
 }
 
 func newTable() *table {
