@@ -256,6 +256,8 @@ type ReturnPartition struct {
 	Assignment []types.BrokerID `json:"assignment,omitempty" level:"13"`
 	// ProvedIn, if positive, is Kafka's leader epoch in which all of those have proved their truncation at Begin.
 	ProvedIn types.LeaderEpoch `json:"provedIn,omitempty" level:"13"`
+	// ProvedBy has their broker epochs at that time.
+	ProvedBy []types.BrokerEpoch `json:"provedBy,omitempty" level:"13"`
 	// KafkaStart is Kafka's log start in the first plan of a return with a guest. Kafka cannot be asked while that leads.
 	KafkaStart types.Offset `json:"kafkaStart,omitempty" level:"13"`
 	// Start, if positive, becomes the log start once Kafka is the primary, because the records below it were deleted here.

@@ -58,7 +58,10 @@ func (p *Partition) Respond(f Fetch) (Verdict, replica.EpochEnd) {
 		return Hold, replica.EpochEnd{}
 	}
 	// Kafka does not sync a truncation, so a broker that has lost power can come back with its whole tail.
-	mayHaveRestarted := !isKnown || f.BrokerEpoch != last.epoch || last.mayHaveTail
+	mayHaveRestarted := f.BrokerEpoch != last.epoch || last.mayHaveTail
+	if !isKnown {
+		mayHaveRestarted = f.BrokerEpoch < 0 || f.BrokerEpoch != p.Order.Proof.brokerEpoch(f.Broker)
+	}
 	mayHaveTail := mayHaveRestarted && f.Offset == p.Order.End && f.Offset > p.Order.Cut
 	if p.brokers == nil {
 		p.brokers = map[types.BrokerID]contact{}
@@ -73,8 +76,9 @@ func (p *Partition) Respond(f Fetch) (Verdict, replica.EpochEnd) {
 	seen := p.replicas[f.Broker]
 	seen.offset = f.Offset
 	seen.isTruncated = f.Offset <= p.Order.Cut && (seen.isTruncated || seen.connection == f.Connection)
+	needsRecords := p.Order.Goal == Feed || p.Order.Goal == HandBack && f.Offset != p.Order.Final
 	switch {
-	case mayHaveTail && p.Order.Goal == Feed:
+	case mayHaveTail && needsRecords:
 		seen.offset = p.Order.Cut
 		return Truncate, replica.EpochEnd{Epoch: max(f.LastEpoch, 0), End: p.Order.Cut}
 	case p.Order.Goal != Take && p.obstacle().Text == "", p.Rules.ServesEarly && seen.isTruncated:
@@ -131,7 +135,11 @@ func (p *Partition) Proof() Proof {
 	if p.Order.Goal != Take || !p.mayTruncate() || slices.ContainsFunc(replicas, isUnproved) {
 		return Proof{}
 	}
-	return Proof{Replicas: replicas, Epoch: p.State.Epoch}
+	proof := Proof{Replicas: replicas, Epoch: p.State.Epoch}
+	for _, id := range replicas {
+		proof.BrokerEpochs = append(proof.BrokerEpochs, p.brokers[id].epoch)
+	}
+	return proof
 }
 
 // Forget drops what a replica has shown, because it has stopped fetching.

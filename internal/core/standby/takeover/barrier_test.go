@@ -10,7 +10,7 @@ import (
 func leading(goal Goal) *Partition {
 	p := &Partition{Order: Order{Goal: goal, Cut: 10, End: 17, Epoch: 5, Final: 12}}
 	if goal != Take {
-		p.Order.Proof = Proof{Replicas: []types.BrokerID{1, 2}, Epoch: 5}
+		p.Order.Proof = Proof{Replicas: []types.BrokerID{1, 2}, BrokerEpochs: []types.BrokerEpoch{1, 1}, Epoch: 5}
 	}
 	p.Observe(State{Leader: Guest, Epoch: 5, Replicas: []types.BrokerID{Guest, 1, 2}, ISR: []types.BrokerID{Guest}})
 	p.Confirm(5, []types.BrokerID{Guest})
@@ -51,6 +51,23 @@ func TestATailThatComesBackBeforeTheOrderToFeedIsTruncatedAgain(t *testing.T) {
 	p.Order.Goal, p.Order.Proof = Feed, proof
 	if got := p.fetchAt(1, 2, 17); got != Truncate || !proof.Exists() {
 		t.Errorf("verdict %d with the proof %+v", got, proof)
+	}
+}
+
+func TestANewGuestTruncatesOnlyTheReplicasThatHaveRestartedSinceTheProof(t *testing.T) {
+	p := leading(Feed)
+	if running, restarted := p.fetchAt(1, 1, 17), p.fetchAt(2, 2, 17); running != Serve || restarted != Truncate {
+		t.Errorf("the verdicts are %d and %d", running, restarted)
+	}
+}
+
+func TestATailThatComesBackDuringTheHandBackGetsNoRecords(t *testing.T) {
+	for final, want := range map[types.Offset]Verdict{30: Truncate, 17: Serve} {
+		p := leading(HandBack)
+		p.Order.Final = final
+		if got := p.fetchAt(1, 2, 17); got != want {
+			t.Errorf("with the final end %d, the verdict is %d, want %d", final, got, want)
+		}
 	}
 }
 

@@ -1,6 +1,10 @@
 package takeover
 
-import "tidemark/internal/core/types"
+import (
+	"slices"
+
+	"tidemark/internal/core/types"
+)
 
 // Orders tell the guest what a return wants of it. They follow from the stored return, so the guest keeps no state.
 type Orders struct {
@@ -59,12 +63,22 @@ type Order struct {
 type Proof struct {
 	// Replicas are in the order of the assignment, without the guest.
 	Replicas []types.BrokerID `json:"replicas,omitempty"`
+	// BrokerEpochs are theirs at that time, in the same order.
+	BrokerEpochs []types.BrokerEpoch `json:"brokerEpochs,omitempty"`
 	// Epoch is the leader epoch in which they have shown it.
 	Epoch types.LeaderEpoch `json:"epoch,omitempty"`
 }
 
 // Exists reports whether the value is a proof.
 func (p Proof) Exists() bool { return len(p.Replicas) > 0 }
+
+// brokerEpoch returns that of a replica, or -1.
+func (p Proof) brokerEpoch(id types.BrokerID) types.BrokerEpoch {
+	if i := slices.Index(p.Replicas, id); i >= 0 && i < len(p.BrokerEpochs) {
+		return p.BrokerEpochs[i]
+	}
+	return -1
+}
 
 // Report is what the guest sends with each request for orders.
 type Report struct {

@@ -214,7 +214,8 @@ func (w *world) key(k []byte) []byte {
 			byte(len(b.log.Epochs())),
 			byte(r.verdict), byte(r.offset), byte(r.diverging.Epoch), byte(r.diverging.End),
 			byte(b.late.Connection), byte(b.late.Offset), byte(b.late.LastEpoch), byte(b.late.LeaderEpoch))
-		k = append(k, byte(b.restarts), byte(w.guest.brokers[idOf(i)].epoch))
+		k = append(k, byte(b.restarts), byte(w.guest.brokers[idOf(i)].epoch), byte(w.order.Proof.brokerEpoch(idOf(i))),
+			byte(w.reported.brokerEpoch(idOf(i))))
 		if w.guest.brokers[idOf(i)].mayHaveTail {
 			k = append(k, 'T')
 		}

@@ -49,7 +49,7 @@ func orderOf(ret *meta.Return, t *meta.ReturnTopic, p meta.ReturnPartition) take
 		order.End = 0
 	}
 	if p.ProvedIn > 0 {
-		order.Goal, order.Proof = takeover.Feed, takeover.Proof{Replicas: p.Assignment, Epoch: p.ProvedIn}
+		order.Goal, order.Proof = takeover.Feed, takeover.Proof{Replicas: p.Assignment, BrokerEpochs: p.ProvedBy, Epoch: p.ProvedIn}
 	}
 	if ret.Phase == meta.ReturnRestoring {
 		order.Goal, order.Final = takeover.HandBack, p.Verified

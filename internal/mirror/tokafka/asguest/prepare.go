@@ -49,7 +49,7 @@ func (d *Return) Prepare(ctx context.Context) (running.Change, error) {
 		prepared(r)
 		for tp, proof := range proofs {
 			p := &r.Topic(tp.Topic).Partitions[tp.Partition]
-			p.Assignment, p.ProvedIn = proof.Replicas, proof.Epoch
+			p.Assignment, p.ProvedBy, p.ProvedIn = proof.Replicas, proof.BrokerEpochs, proof.Epoch
 		}
 	}, nil
 }

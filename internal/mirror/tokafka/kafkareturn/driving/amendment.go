@@ -101,7 +101,8 @@ func keepProofs(stored, prepared *meta.ReturnTopic) {
 		return
 	}
 	for n, p := range prepared.Partitions {
-		stored.Partitions[n].Assignment, stored.Partitions[n].ProvedIn = p.Assignment, p.ProvedIn
+		kept := &stored.Partitions[n]
+		kept.Assignment, kept.ProvedBy, kept.ProvedIn = p.Assignment, p.ProvedBy, p.ProvedIn
 	}
 }
 
