@@ -151,17 +151,17 @@ func (t *TopicDraft) wouldLose(why, remedy string) {
 func expireOlderAtKafka(t *TopicDraft, n int, log *outcome.Log) {
 	s, placed := t.Surveys[n], t.Plan.Partitions[n]
 	end := min(s.Map.Position(s.Start), s.Tail)
-	if end <= s.KafkaStart || planrecord.Empties(t.Plan.Mode, placed) || placed.Start > 0 {
+	if end <= max(s.KafkaStart, placed.Start) || planrecord.Empties(t.Plan.Mode, placed) {
 		return
 	}
-	present, final := presentConfigs(t.Target.Configs).Retention(), t.Target.Configs.Retention()
+	present, final := t.acceptedConfigs().Retention(), t.Target.Configs.Retention()
 	// Kafka does not say at which offset a size is reached, or which keys are superseded.
 	losesAny := isLowerLimit(final.Bytes, present.Bytes) || final.Compact && !present.Compact
 	isShorter := isLowerLimit(int64(final.Ms), int64(present.Ms))
 	var keptNow, keptThen types.Offset
 	switch {
 	case !losesAny && !isShorter:
-	case t.Copying != nil && t.Whole.Request.Guest: // the guest leads the partition, and cannot search it by time
+	case t.isLedByGuest(): // it cannot search a partition by time
 		keptThen = end
 	case losesAny:
 		keptNow, keptThen = t.Whole.firstWithin(t.Partition(n), present.Ms, end), end
@@ -175,6 +175,24 @@ func expireOlderAtKafka(t *TopicDraft, n int, log *outcome.Log) {
 	if staysAtKafka && !txnhistory.IsRepartition(t.Name) { // Streams purges those itself
 		t.Add(noteOlderAtKafka)
 	}
+}
+
+// acceptedConfigs returns the settings whose losses need no further consent. Those are Kafka's own, and with a guest those
+// that the running return has given it.
+func (t *TopicDraft) acceptedConfigs() writeback.Configs {
+	configs := presentConfigs(t.Target.Configs)
+	if !t.isLedByGuest() {
+		return configs
+	}
+	configs.Wanted = map[string]string{}
+	for key, after := range writeback.Values(t.Copying.Settings, writeback.After) {
+		if after == nil {
+			configs.Removed = append(configs.Removed, key)
+		} else {
+			configs.Wanted[key] = *after
+		}
+	}
+	return configs
 }
 
 // isLowerLimit compares two limits, of which a negative one is none.
