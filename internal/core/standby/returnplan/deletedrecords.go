@@ -149,11 +149,14 @@ func (t *TopicDraft) deleteCopied() {
 			local.DeletedBelow = max(local.DeletedBelow, t.Surveys[n].Start)
 		}
 		placed := &t.Plan.Partitions[n]
-		present := max(placed.Start, placed.Trim, t.Surveys[n].KafkaStart)
 		start, kept := placed.Map.Position(local.DeletedBelow), types.Offset(0)
 		if t.Copying.Mode == meta.ModeAppend && placed.Tail < placed.End { // no deletion drops a tail
 			start, kept = min(start, placed.Tail), max(0, start-placed.End)
 		}
+		if !canRaise { // Kafka would reject the deletion of an earlier plan too
+			start, placed.Start = max(start, placed.Start), 0
+		}
+		present := max(placed.Start, placed.Trim, t.Surveys[n].KafkaStart)
 		if !canRaise {
 			start, kept = present, kept+max(0, start-present)
 		}
