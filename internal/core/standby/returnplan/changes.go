@@ -91,7 +91,9 @@ func cannotCompare(p *Planning, failure *Failure) bool {
 // checkSaving keeps the saving of deleted records from filling a disk of the cluster that serves the clients.
 func checkSaving(p *Planning, room map[types.BrokerID]int64) {
 	d := p.Draft
-	ends := planrecord.ToSave(d.Return)
+	ends := slices.DeleteFunc(planrecord.ToSave(d.Return), func(end planrecord.Position) bool {
+		return p.Request.Guest && p.Facts.Copying(end.Topic) != nil
+	})
 	if len(ends) == 0 {
 		return
 	}

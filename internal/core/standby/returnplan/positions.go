@@ -151,7 +151,7 @@ func (all *positions) keepInRebuilt(offsets []meta.RestoredOffset) (kept []meta.
 func (all *positions) keepPlacement(o meta.RestoredOffset) bool {
 	t := all.p.TopicDraft(o.Topic)
 	isKept := !t.Plan.Recreates() && int(o.Partition) < len(t.Surveys) && !all.drops(o)
-	if !isKept {
+	if !isKept || t.Copying != nil { // the first plan has placed it
 		return false
 	}
 	s := t.Surveys[o.Partition]
