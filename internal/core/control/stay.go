@@ -30,7 +30,8 @@ func RecordChanges(image *meta.Image, changes meta.Stay, me Me) (plans []meta.Pl
 			})
 			stay.Lengthened = addBounded(stay.Lengthened, lengthened, &stay.Incomplete)
 			stay.Shortened = addBounded(stay.Shortened, changes.Shortened, &stay.Incomplete)
-			if len(changes.Offsets) > 0 && len(stay.Offsets) == len(old.Offsets) && e.Record.Return.Active() {
+			repeatsOffsets := len(changes.Offsets) > 0 && len(stay.Offsets) == len(old.Offsets)
+			if (repeatsOffsets || len(lengthened) > 0) && e.Record.Return.Active() {
 				stay.Repeats++
 			}
 		}

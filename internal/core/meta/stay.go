@@ -31,7 +31,7 @@ type Stay struct {
 	// Shortened are the topics whose retention has been lowered, and Lengthened those of them in which it has been raised since.
 	Shortened  []types.TopicID `json:"shortened,omitempty" level:"13"`
 	Lengthened []types.TopicID `json:"lengthened,omitempty" level:"13"`
-	// Repeats counts the deletions of offsets during a return that Offsets had listed already.
+	// Repeats counts the changes during a return that the lists may have had already: deleted offsets and raised retentions.
 	Repeats int `json:"repeats,omitempty" level:"13"`
 	// Remaining are the topics that the last return has left here. The stay continues while one of them is writable.
 	Remaining []types.TopicID `json:"remaining,omitempty" level:"13"`

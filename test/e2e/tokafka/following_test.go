@@ -580,6 +580,22 @@ func TestARetentionThatIsRaisedAgainDuringTheCopyHasDeletedAtKafkaToo(t *testing
 	})
 }
 
+// A guest lets retention run, so records can be gone although the settings are as they were.
+func TestARetentionThatIsLoweredAndRestoredAmendsThePlanEachTime(t *testing.T) {
+	inBubble(t, layout{}, func(t *testing.T, p *pair) {
+		p.stayWithOrders(nil)
+		p.here.setTopicConfig("orders", "retention.ms", year)
+		p.copyOnly(status.ReturnRequest{})
+		basis := func() string { return p.record().Return.Topic("orders").Basis }
+		for range 2 {
+			before := basis()
+			p.here.setTopicConfig("orders", "retention.ms", "86400000")
+			p.here.setTopicConfig("orders", "retention.ms", year)
+			await(t, "the topic is planned again", func() bool { return basis() != before })
+		}
+	})
+}
+
 func TestOnlyAFinalRejectionOfAnAmendmentHaltsTheReturn(t *testing.T) {
 	t.Parallel()
 	for rejection, halt := range map[*kerr.Error]string{

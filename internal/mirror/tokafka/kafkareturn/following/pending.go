@@ -15,6 +15,7 @@ import (
 	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/returnplan/planrecord"
 	"tidemark/internal/core/standby/txnhistory"
+	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
 )
@@ -52,7 +53,7 @@ func Find(image *meta.Image, rec *meta.MirrorRecord) (p Pending) {
 	for _, t := range ret.Topics {
 		if local, exists := image.Topic(t.ID); !exists {
 			p.Gone = append(p.Gone, t.Name)
-		} else if topicBasis(image, local, defaults) != t.Basis {
+		} else if topicBasis(image, rec, local, defaults) != t.Basis {
 			p.Changed = append(p.Changed, t.Name)
 		}
 	}
@@ -79,7 +80,7 @@ func Stamp(plan *meta.Return, image *meta.Image, rec *meta.MirrorRecord) {
 	defaults := defaultsOf(image, rec)
 	for i, t := range plan.Topics {
 		local, _ := image.Topic(t.ID)
-		plan.Topics[i].Basis = topicBasis(image, local, defaults)
+		plan.Topics[i].Basis = topicBasis(image, rec, local, defaults)
 	}
 	plan.Following.Basis = stayBasis(image, rec)
 }
@@ -102,9 +103,19 @@ func defaultsOf(image *meta.Image, rec *meta.MirrorRecord) (values []string) {
 	return values
 }
 
-func topicBasis(image *meta.Image, topic *meta.Topic, defaults []string) string {
+// WasShortened reports whether a topic's retention has been lowered during the stay, and raised again.
+func WasShortened(rec *meta.MirrorRecord, topic *meta.Topic) bool {
+	return slices.ContainsFunc(rec.CurrentStay().Lengthened, func(id types.TopicID) bool {
+		return id == topic.ID || id.IsZero() && topic.Record.Configs[writeback.RetentionMs] == "" // it has the brokers' default
+	})
+}
+
+func topicBasis(image *meta.Image, rec *meta.MirrorRecord, topic *meta.Topic, defaults []string) string {
 	h, t := sha256.New(), topic.Record
 	fmt.Fprintf(h, "%d %q\n", t.Partitions, defaults)
+	if WasShortened(rec, topic) { // its settings may be as before, and its records gone
+		fmt.Fprintln(h, "shortened", rec.CurrentStay().Repeats)
+	}
 	for p := range image.PartitionsOf(topic.ID) {
 		if p.Record != nil && p.Record.DeletedBelow > 0 && !txnhistory.IsRepartition(t.Name) { // Streams purges those at Kafka
 			fmt.Fprintln(h, p.ID.Number, p.Record.DeletedBelow)

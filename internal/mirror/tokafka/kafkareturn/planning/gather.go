@@ -26,6 +26,7 @@ import (
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/mirror/tokafka/kafkaadmin"
 	"tidemark/internal/mirror/tokafka/kafkareturn/deletions"
+	"tidemark/internal/mirror/tokafka/kafkareturn/following"
 	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
 	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
@@ -365,9 +366,7 @@ func (g *gatherer) describeTopic(name string) returnplan.Topic {
 	if plan := g.facts.Copying(name); plan != nil && plan.Recreates() {
 		t.WasMirrored = plan.ReplacesMirrored
 	}
-	t.WasShortened = slices.ContainsFunc(g.rec.CurrentStay().Lengthened, func(id types.TopicID) bool {
-		return id == local.ID || id.IsZero() && local.Record.Configs[writeback.RetentionMs] == "" // it has the brokers' default
-	})
+	t.WasShortened = following.WasShortened(g.rec, local)
 	for n := range local.Record.Partitions {
 		rec, _ := g.image.Partition(local.ID, n)
 		if n == 0 {
