@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"crypto"
+	"crypto/sha1"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
@@ -131,14 +132,20 @@ func jksPassword(password string) (latin1 []byte) {
 
 func openJKS(data []byte, password string) (keystore.KeyStore, error) {
 	store := keystore.New(keystore.WithOrderedAliases(), keystore.WithCaseExactAliases())
-	switch err := store.Load(bytes.NewReader(data), jksPassword(password)); {
+	file := bytes.NewReader(data)
+	err := store.Load(file, jksPassword(password))
+	switch {
 	case err == nil:
+		return store, nil
 	case !strings.Contains(err.Error(), "invalid digest"):
 		return store, fmt.Errorf("the JKS store is damaged: %w", err)
-	case password != "": // without a password Java skips the integrity check too
+	case password != "":
 		return store, errors.New("the JKS store's password is wrong")
 	}
-	return store, nil
+	// Without a password Java skips the integrity check. The library cannot, so it gets the digest of an empty password.
+	entries := data[:len(data)-file.Len()-sha1.Size]
+	digest := sha1.Sum(slices.Concat([]byte("Mighty Aphrodite"), entries))
+	return store, store.Load(bytes.NewReader(slices.Concat(entries, digest[:])), nil)
 }
 
 func jksTrusted(data []byte, password string) (certs []*x509.Certificate, err error) {
