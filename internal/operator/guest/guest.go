@@ -119,7 +119,7 @@ func (g *Guest) check(ctx context.Context) error {
 	}
 	own, err := source.DialDirect(ctx, g.site.brokers, g.Address())
 	if err != nil {
-		return fmt.Errorf("Kafka's brokers could not connect to the guest; name an address that they trust with --guest-address: %w", err)
+		return fmt.Errorf("the brokers could not connect to the guest; name an address that they trust with --guest-address: %w", err)
 	}
 	own.Close()
 	if _, err := g.standby.Records.Metadata(ctx, []string{}); err != nil {

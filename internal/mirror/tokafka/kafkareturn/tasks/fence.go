@@ -51,7 +51,7 @@ func setFences(ctx context.Context, env *host.Env, e *meta.Mirror, parts []Part,
 // markFollowed changes partitions that are led here. The preview of their failback shows if a change was rejected.
 func markFollowed(ctx context.Context, env *host.Env, ret *meta.Return, parts []Part) error {
 	if !ret.Guest || !ret.Committed() {
-		return errors.New("Kafka has not followed a guest")
+		return errors.New("the return has no guest that Kafka could have followed")
 	}
 	image := env.Node.Image()
 	var changes []*host.Awaited
