@@ -65,16 +65,19 @@ func TestAnAmendmentAsksOnlyAboutARetentionThatItShortens(t *testing.T) {
 }
 
 func TestAPlannedDeletionThatKafkaWouldRejectNeedsConsent(t *testing.T) {
-	s := newSiteWithOlder()
-	s.target.Configs.Inherited[writeback.CompactionLag] = "0"
-	s.Topics[0].Partitions[0].DeletedBelow = 10
-	s.start(t)
-	s.want(writeback.CleanupPolicy, "compact")
-	s.Topics[0].Compact = true
-	result := s.plan()
-	expectBlocker(t, "compact", result.Preview.Blockers, "10 records")
-	if start := result.Return.Topics[0].Partitions[0].Start; start != 0 {
-		t.Errorf("the plan still deletes the records below %d", start)
+	for way, renumber := range map[string][]string{"guest": nil, "client": nil, "renumbering": {"t"}} {
+		s := newSiteWithOlder()
+		s.request.Guest, s.request.Renumber = way == "guest", renumber
+		s.target.Configs.Inherited[writeback.CompactionLag] = "0"
+		s.Topics[0].Partitions[0].DeletedBelow = 10
+		s.start(t)
+		s.want(writeback.CleanupPolicy, "compact")
+		s.Topics[0].Compact = true
+		result := s.plan()
+		expectBlocker(t, way, result.Preview.Blockers, "10 records")
+		if start := result.Return.Topics[0].Partitions[0].Start; start != 0 {
+			t.Errorf("%s: the plan still deletes the records below %d", way, start)
+		}
 	}
 }
 

@@ -140,10 +140,16 @@ func (t *TopicDraft) repeatDeletion(n int, below types.Offset) {
 // deleteCopied is repeatDeletion for a topic that is being copied. Kafka has all the deleted records, because a request
 // waits for the copy.
 func (t *TopicDraft) deleteCopied() {
-	if txnhistory.IsRepartition(t.Name) || t.Plan.Renumber || t.Target.Failure != nil {
+	if t.Target.Failure != nil {
 		return
 	}
 	canRaise := strings.Contains(t.Target.Configs.Final(writeback.CleanupPolicy), "delete")
+	if txnhistory.IsRepartition(t.Name) || t.Plan.Renumber {
+		if !canRaise {
+			t.dropDeletions()
+		}
+		return
+	}
 	for n, local := range t.Partitions {
 		if t.wasEmptiedByRetention(n) {
 			local.DeletedBelow = max(local.DeletedBelow, t.Surveys[n].Start)
@@ -174,6 +180,15 @@ func (t *TopicDraft) deleteCopied() {
 		// A mirror could not continue from the failover point.
 		passesFailover := local.DeletedBelow > 0 && (local.Failover == nil || local.DeletedBelow > local.Failover.LogEnd)
 		t.Plan.Recopy = t.Plan.Recopy || passesFailover && !t.Whole.Request.Guest
+	}
+}
+
+// dropDeletions leaves the records at Kafka that an earlier plan was to delete.
+func (t *TopicDraft) dropDeletions() {
+	for n := range t.Plan.Partitions {
+		placed := &t.Plan.Partitions[n]
+		t.keptDeleted += int64(max(0, placed.Start-max(placed.Trim, t.Surveys[n].KafkaStart)))
+		placed.Start = 0
 	}
 }
 
