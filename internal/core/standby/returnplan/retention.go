@@ -177,8 +177,8 @@ func expireOlderAtKafka(t *TopicDraft, n int, log *outcome.Log) {
 	}
 }
 
-// acceptedConfigs returns the settings whose losses need no further consent. Those are Kafka's own, and with a guest those
-// that the running return has given it.
+// acceptedConfigs returns the settings under which Kafka keeps its older records now. While a guest copies the topic, those
+// are the ones that the return has given it, and a way back to Kafka's own needs consent too.
 func (t *TopicDraft) acceptedConfigs() writeback.Configs {
 	configs := presentConfigs(t.Target.Configs)
 	if !t.isLedByGuest() {
