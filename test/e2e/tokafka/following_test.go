@@ -18,6 +18,7 @@ import (
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/mirror/status"
+	"tidemark/internal/mirror/tokafka/kafkareturn/following"
 	"tidemark/internal/storage/vault"
 	"tidemark/test/fixture/relay"
 )
@@ -586,12 +587,17 @@ func TestARetentionThatIsLoweredAndRestoredAmendsThePlanEachTime(t *testing.T) {
 		p.stayWithOrders(nil)
 		p.here.setTopicConfig("orders", "retention.ms", year)
 		p.copyOnly(status.ReturnRequest{})
-		basis := func() string { return p.record().Return.Topic("orders").Basis }
-		for range 2 {
-			before := basis()
+		for _, hasGuest := range []bool{true, true, false} {
+			plan := p.record().Return.Clone()
+			plan.Guest = hasGuest
+			following.Stamp(plan, p.here.Image(), p.record())
 			p.here.setTopicConfig("orders", "retention.ms", "86400000")
 			p.here.setTopicConfig("orders", "retention.ms", year)
-			await(t, "the topic is planned again", func() bool { return basis() != before })
+			rec := *p.record()
+			rec.Return = plan
+			if changed := following.Find(p.here.Image(), &rec).Changed; (len(changed) > 0) != hasGuest {
+				t.Errorf("with a guest: %t; the topics to plan again are %v", hasGuest, changed)
+			}
 		}
 	})
 }

@@ -53,7 +53,7 @@ func Find(image *meta.Image, rec *meta.MirrorRecord) (p Pending) {
 	for _, t := range ret.Topics {
 		if local, exists := image.Topic(t.ID); !exists {
 			p.Gone = append(p.Gone, t.Name)
-		} else if topicBasis(image, rec, local, defaults) != t.Basis {
+		} else if topicBasis(image, rec, local, defaults, ret.Guest) != t.Basis {
 			p.Changed = append(p.Changed, t.Name)
 		}
 	}
@@ -80,7 +80,7 @@ func Stamp(plan *meta.Return, image *meta.Image, rec *meta.MirrorRecord) {
 	defaults := defaultsOf(image, rec)
 	for i, t := range plan.Topics {
 		local, _ := image.Topic(t.ID)
-		plan.Topics[i].Basis = topicBasis(image, rec, local, defaults)
+		plan.Topics[i].Basis = topicBasis(image, rec, local, defaults, plan.Guest)
 	}
 	plan.Following.Basis = stayBasis(image, rec)
 }
@@ -110,10 +110,10 @@ func WasShortened(rec *meta.MirrorRecord, topic *meta.Topic) bool {
 	})
 }
 
-func topicBasis(image *meta.Image, rec *meta.MirrorRecord, topic *meta.Topic, defaults []string) string {
+func topicBasis(image *meta.Image, rec *meta.MirrorRecord, topic *meta.Topic, defaults []string, hasGuest bool) string {
 	h, t := sha256.New(), topic.Record
 	fmt.Fprintf(h, "%d %q\n", t.Partitions, defaults)
-	if WasShortened(rec, topic) { // its settings may be as before, and its records gone
+	if hasGuest && WasShortened(rec, topic) { // retention runs meanwhile, so records may be gone under the same settings
 		fmt.Fprintln(h, "shortened", rec.CurrentStay().Repeats)
 	}
 	for p := range image.PartitionsOf(topic.ID) {
