@@ -50,10 +50,21 @@ func TestLinksResolve(t *testing.T) {
 	}
 }
 
-func TestEveryPageIsListed(t *testing.T) {
-	indexes := map[string]string{
-		"docs": "docs/README.md", "docs/reference": "docs/README.md", "docs/internals": "docs/internals/README.md",
+// TestCitedPagesExist covers the pages that messages, comments and shipped files name.
+func TestCitedPagesExist(t *testing.T) {
+	cited := productSource(t)
+	for _, name := range files(t, "deploy", "") {
+		cited += read(t, name)
 	}
+	for _, target := range captures(`\b(docs/[a-z0-9/-]+\.md(?:#[a-z0-9-]+)?)`, cited) {
+		if err := resolve(os.DirFS(root), "README.md", target); err != nil {
+			t.Error(err)
+		}
+	}
+}
+
+func TestEveryPageIsListed(t *testing.T) {
+	indexes := map[string]string{"docs": "docs/README.md", "docs/internals": "docs/internals/README.md"}
 	for _, page := range pages(t) {
 		index := indexes[path.Dir(page)]
 		if index == "" || index == page {

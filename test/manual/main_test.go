@@ -29,8 +29,8 @@ func TestMain(m *testing.M) {
 func files(t *testing.T, dir, suffix string) []string {
 	t.Helper()
 	var names []string
-	err := fs.WalkDir(os.DirFS(root), dir, func(name string, _ fs.DirEntry, err error) error {
-		if strings.HasSuffix(name, suffix) {
+	err := fs.WalkDir(os.DirFS(root), dir, func(name string, entry fs.DirEntry, err error) error {
+		if err == nil && !entry.IsDir() && strings.HasSuffix(name, suffix) {
 			names = append(names, name)
 		}
 		return err

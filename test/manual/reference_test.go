@@ -3,8 +3,6 @@ package manual
 import (
 	"encoding/json"
 	"fmt"
-	"maps"
-	"os"
 	"path"
 	"regexp"
 	"slices"
@@ -83,29 +81,17 @@ func TestCitedRulesAreDefined(t *testing.T) {
 	}
 }
 
-// TestHTTPReferenceIsCurrent compares docs/reference/http-api.md with what the OpenAPI document says.
-func TestHTTPReferenceIsCurrent(t *testing.T) {
+func TestEveryRouteHasASummary(t *testing.T) {
 	var api struct {
 		Paths map[string]map[string]struct{ Summary string }
 	}
 	must.NoError(t, json.Unmarshal([]byte(read(t, "internal/operator/console/openapi.json")), &api))
-	const page, update = "docs/reference/http-api.md", "TIDEMARK_UPDATE_DOCS=1 go test ./test/manual -run HTTPReference"
-	want := "# HTTP routes\n\nGenerated from the [OpenAPI document](../../internal/operator/console/openapi.json) by `" + update + "`; do not edit.\n" +
-		"[CLI and HTTP API](../interfaces.md#http-api) covers tokens and retries.\n\n| Method | Route | Purpose |\n|---|---|---|\n"
-	for _, route := range slices.Sorted(maps.Keys(api.Paths)) {
-		for _, method := range slices.Sorted(maps.Keys(api.Paths[route])) {
-			summary := api.Paths[route][method].Summary
-			if summary == "" {
+	for route, methods := range api.Paths {
+		for method, operation := range methods {
+			if operation.Summary == "" {
 				t.Errorf("%s %s has no summary", method, route)
 			}
-			want += fmt.Sprintf("| %s | `%s` | %s |\n", strings.ToUpper(method), route, strings.ReplaceAll(summary, "|", `\|`))
 		}
-	}
-	if os.Getenv("TIDEMARK_UPDATE_DOCS") != "" {
-		must.NoError(t, os.WriteFile(path.Join(root, page), []byte(want), 0o644))
-	}
-	if read(t, page) != want {
-		t.Errorf("%s is out of date: run %s", page, update)
 	}
 }
 

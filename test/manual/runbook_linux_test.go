@@ -26,7 +26,7 @@ const wayBackPage = "docs/way-back.md"
 
 // TestRunbooks runs each page's commands from top to bottom. With -v it prints their full output.
 func TestRunbooks(t *testing.T) {
-	required := []string{"tutorial.md", "install.md", "standby.md", "failover.md", "failback.md", "return.md", "vault.md",
+	required := []string{"tutorial.md", "install.md", "standby.md", "failover.md", "switchover.md", "return.md", "vault.md",
 		"cluster.md", "production.md", "archive.md"}
 	for _, page := range files(t, "docs", ".md") {
 		steps := parseSteps(read(t, page))

@@ -1,5 +1,5 @@
 // Package clients keeps applications of several client libraries running through a failover, a
-// switchover and a return, and checks what they wrote and read. See docs/reference/clients.md.
+// switchover and a return, and checks what they wrote and read. See docs/routing.md.
 //
 // The applications are written once, here. Each library runs in a driver process (see drivers)
 // that takes one request per line on standard input:

@@ -149,7 +149,7 @@ func TestTheManualHasTheTable(t *testing.T) {
 		keys := strings.ReplaceAll("`"+strings.Join(g.Keys, "`, `")+"`", ".`", ".*`")
 		fmt.Fprintf(&table, "| %s | %s | %s |\n", g.Class, g.About, keys)
 	}
-	path := filepath.Join("..", "..", "..", "..", "docs", "broker-settings.md")
+	path := filepath.Join("..", "..", "..", "..", "docs", "standby.md")
 	page, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)

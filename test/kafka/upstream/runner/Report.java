@@ -7,7 +7,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.function.Predicate;
 
-/** Prints the table for docs/compatibility.md, and every disagreement between the outcomes and exceptions.txt. */
+/** Prints the results by suite, and every disagreement between the outcomes and exceptions.txt. */
 final class Report {
     private enum Verdict { PASSED, FAILED, OMITTED }
 
