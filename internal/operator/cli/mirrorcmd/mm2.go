@@ -33,6 +33,7 @@ type mm2Line struct {
 	raw, value string // before and after provider references are resolved
 	unresolved error
 	clientKey  string // the key without its prefixes, if it is the source client's
+	ignored    bool   // a connector does not read it, so it has no value
 }
 
 // mm2Import is a MirrorMaker 2 flow as a mirror.
@@ -130,12 +131,13 @@ func (f *mm2File) defaults() {
 	}
 	has := func(keys ...string) bool {
 		return slices.ContainsFunc(f.props, func(p mm2Line) bool {
-			return p.Line > 0 && slices.Contains(keys, strings.TrimPrefix(p.Key, f.from+"->"+f.to+"."))
+			return p.Line > 0 && !p.ignored && slices.Contains(keys, strings.TrimPrefix(p.Key, f.from+"->"+f.to+"."))
 		})
 	}
 	if !has("topics.exclude", "topics.blacklist") {
-		f.spec.Exclude = `.*[\-.]internal|.*\.replica|__.*|\..*`
-		tell("topics.exclude", mm2Carried, "MirrorMaker leaves out *.internal, *-internal, *.replica and names that begin with __ or a dot by default, and so does this mirror")
+		f.spec.Exclude = `.*\.replica|` + mm2Internal
+		tell("topics.exclude", mm2Carried, "MirrorMaker leaves out its own topics, *.replica and names that begin with "+
+			"__ or a dot by default, and so does this mirror; older releases also left out *.internal and *-internal")
 	}
 	if f.excludeInternal() {
 		tell("internal topics", mm2Carried, "MirrorMaker never copies its own topics or names that begin with __ or a dot, whatever topics.exclude says, so this mirror excludes them too")

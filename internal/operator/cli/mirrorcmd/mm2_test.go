@@ -171,6 +171,9 @@ func TestImportMM2Settings(t *testing.T) {
 		filter, err := mirrorconfig.NewFilter(&meta.MirrorRecord{Topics: spec.Topics, Exclude: spec.Exclude})
 		if err != nil || filter.Topic("__canary") || filter.Topic("mm2-offsets.b.internal") || !filter.Topic("_schemas") {
 			t.Errorf("%q excludes %q: %v", lines, spec.Exclude, err)
+		} else if !filter.Topic("billing-internal") || !filter.Topic("billing.internal") ||
+			filter.Topic("b.checkpoints.internal") || filter.Topic("orders.replica") == (lines == "") {
+			t.Errorf("%q excludes other topics than MirrorMaker does: %q", lines, spec.Exclude)
 		}
 	}
 }

@@ -25,12 +25,16 @@ func readMM2(file, flow string) (*mm2File, error) {
 		return nil, fmt.Errorf("%w: %s is a Kubernetes resource, and this command does not read YAML. "+
 			"Give it the MirrorSourceConnector's configuration as a properties file", cmdenv.ErrUsage, file)
 	}
-	f := &mm2File{connector: all["connector.class"] != "" && all["clusters"] == ""}
+	isDedicated := all["clusters"] != "" && all["source.cluster.bootstrap.servers"] == ""
+	f := &mm2File{connector: all["connector.class"] != "" && !isDedicated}
 	f.providers = properties.Providers{Settings: all, Implied: f.connector}
 	for _, p := range props {
 		line := mm2Line{Line: p.Line, Key: properties.DisplayKey(p.Key), raw: p.Value}
-		line.value, line.unresolved = f.providers.Expand(p.Value)
-		line.value = properties.Trim(line.value)
+		line.ignored = f.connector && (p.Key == "clusters" || strings.Contains(p.Key, "->"))
+		if !line.ignored {
+			line.value, line.unresolved = f.providers.Expand(p.Value)
+			line.value = properties.Trim(line.value)
+		}
 		f.props = append(f.props, line)
 	}
 	if f.connector {

@@ -28,3 +28,18 @@ func TestImportMM2Client(t *testing.T) {
 		}
 	}
 }
+
+func TestImportMM2ConnectorIgnoresADedicatedMirrorMakersKeys(t *testing.T) {
+	const connector = `{"connector.class":"org.apache.kafka.connect.mirror.MirrorSourceConnector","clusters":"a,b",%s
+"source.cluster.alias":"a","target.cluster.alias":"b","source.cluster.bootstrap.servers":"x:1","topics":"orders"}`
+	for _, more := range []string{"", `"a->b.enabled":"true","a->b.topics":"other","a->b.topics.exclude":"orders",`} {
+		imp, err := importText(t, fmt.Sprintf(connector, more), "")
+		if err != nil {
+			t.Fatal(err)
+		}
+		got := fmt.Sprintln(imp.Flow, imp.Spec.Bootstrap, imp.Spec.Topics, imp.Spec.Exclude)
+		if want := `a->b [x:1] orders .*\.replica|` + mm2Internal + "\n"; got != want {
+			t.Errorf("with %q: got %s, want %s", more, got, want)
+		}
+	}
+}

@@ -19,6 +19,9 @@ import (
 // fate decides what becomes of one property, and takes over what it says.
 func (f *mm2File) fate(p *mm2Line) (fate, why string) {
 	key := p.Key
+	if p.ignored {
+		return mm2Needless, "only a dedicated MirrorMaker reads it, and this is a connector"
+	}
 	if properties.IsProviderKey(key) {
 		return mm2Needless, "references are resolved during the import"
 	}
