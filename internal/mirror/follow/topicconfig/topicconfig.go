@@ -8,6 +8,7 @@ import (
 	"math"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 
 	"tidemark/internal/config"
@@ -27,6 +28,9 @@ var storageKeys = []string{
 	RetentionMs, RetentionBytes, "file.delete.delay.ms", "flush.messages", "flush.ms", "index.interval.bytes",
 	"preallocate", "segment.bytes", "segment.index.bytes", "segment.jitter.ms", "segment.ms",
 }
+
+// remoteStorage turns tiered storage on for a topic.
+const remoteStorage = "remote.storage.enable"
 
 var builtIn = sync.OnceValue(config.Default)
 
@@ -48,6 +52,8 @@ type Result struct {
 	SourceRetention map[string]string
 	// Shorter is set if the chosen retention may delete records before the source does.
 	Shorter bool
+	// Tiered is set if the source keeps a part of the log in tiered storage.
+	Tiered bool
 }
 
 // HasLowerMinISR reports whether an acks=all write needs fewer replicas here than at the source.
@@ -62,6 +68,8 @@ type Difference struct {
 	Text string
 	// Harmless is set if applications get at least as much here.
 	Harmless bool
+	// Unsupported is set if the topic cannot have the source's value here.
+	Unsupported bool
 }
 
 func isHarmless(key, here, atSource string) bool {
@@ -69,6 +77,8 @@ func isHarmless(key, here, atSource string) bool {
 	case inherit.MinISR:
 		return limit(here) > limit(atSource)
 	case "leader.replication.throttled.replicas", "follower.replication.throttled.replicas": // set by each reassignment
+		return true
+	case "local.retention.ms", "local.retention.bytes": // they decide where records are kept, and not for how long
 		return true
 	}
 	return false
@@ -98,10 +108,13 @@ func (p Policy) Resolve(at source.TopicConfigs, current map[string]string) Resul
 		switch _, chosen := p.chosen(key); {
 		case chosen:
 			cause = "mirror." + key
+		case key == remoteStorage && strings.EqualFold(value, "true"):
+			r.Tiered = true
+			continue
 		case !config.IsTopicValue(key, value):
 			if !at.Default[key] {
 				text := fmt.Sprintf("%q is not supported here", key+"="+value)
-				r.Differences = append(r.Differences, Difference{Key: key, Text: text})
+				r.Differences = append(r.Differences, Difference{Key: key, Text: text, Unsupported: true})
 			}
 			continue
 		case slices.Contains(p.Mirror.ConfigExclude, key):

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"tidemark/internal/config"
+	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/protocol/source"
 )
 
@@ -103,5 +104,29 @@ func TestOnlyAWeakerReplicationSettingWarns(t *testing.T) {
 		if len(notes) != warnings || warnings > 0 && notes[0].ID != "topic-min.insync.replicas" {
 			t.Errorf("with %s at the source: %+v", atSource, notes)
 		}
+	}
+}
+
+func TestATieredTopicIsNoWarning(t *testing.T) {
+	const local = "local.retention.ms=3600000 local.retention.bytes=1000000"
+	for _, at := range []source.TopicConfigs{
+		{Set: pairs("remote.storage.enable=true " + local)},
+		{Set: pairs("remote.storage.enable=true"), Inherited: pairs(local)},
+		{Inherited: pairs("remote.storage.enable=false " + local)},
+	} {
+		r := policy(t, "").Resolve(at, nil)
+		notes := Notes(map[string]Result{"t": r})
+		isNoted := len(notes) == 1 && notes[0].Level == verdict.Pass && strings.Contains(notes[0].Detail, "local disks")
+		if isTiered := at.Set != nil; len(r.Configs) > 0 || isTiered && !isNoted || !isTiered && len(notes) > 0 {
+			t.Errorf("%+v: the configs are %v, and the notes %+v", at, r.Configs, notes)
+		}
+	}
+}
+
+func TestAnUnsupportedSettingIsNotAskedForHere(t *testing.T) {
+	r := policy(t, "").Resolve(source.TopicConfigs{Set: pairs("confluent.tier.enable=true")}, nil)
+	notes := Notes(map[string]Result{"t": r})
+	if len(notes) != 1 || notes[0].Level != verdict.Warn || !strings.HasPrefix(notes[0].Fix, "accept this finding") {
+		t.Errorf("the notes are %+v", notes)
 	}
 }
