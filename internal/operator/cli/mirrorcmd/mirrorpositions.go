@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -17,7 +18,7 @@ import (
 
 type mirrorPositionsCmd struct {
 	named
-	Lower string `help:"Print this file with its offsets lowered to the safe positions; - is standard input. Offsets are lines such as {\"orders\":{\"0\":150}}, as in Spark's checkpoints." placeholder:"FILE"`
+	Lower string `help:"Print this file with its offsets lowered to the safe positions; - is standard input. Offsets are lines such as {\"orders\":{\"0\":150}}, as in Spark's checkpoints. Of MirrorMaker 2's offset records, as lines of KEY, a tab and VALUE, it prints only the lowered ones." placeholder:"FILE"`
 }
 
 // position is the first offset of a partition at which this cluster's records can differ from the source's.
@@ -90,12 +91,42 @@ func (c *mirrorPositionsCmd) lower(s cmdenv.Streams, st status.Status) (err erro
 	return err
 }
 
-// lowerOffsets rewrites the lines of text that are offsets, and copies the others.
-func lowerOffsets(text []byte, st status.Status) (_ []byte, notes []string, _ error) {
-	promotions := map[types.TopicPartition]*status.Promotion{}
-	for _, p := range st.Partitions {
-		promotions[types.TopicPartition{Topic: p.Topic, Partition: p.Partition}] = p.Promotion
+// lowering lowers stored offsets, and notes what it has done.
+type lowering struct {
+	promotions map[types.TopicPartition]*status.Promotion
+	notes      []string
+}
+
+// safe returns where a consumer continues that would read the offset next.
+func (l *lowering) safe(tp types.TopicPartition, next types.Offset) (types.Offset, error) {
+	switch promotion, mirrored := l.promotions[tp]; {
+	case !mirrored:
+		l.notes = append(l.notes, fmt.Sprintf("%s: unchanged, because it is not in this mirror", tp))
+	case promotion == nil:
+		return 0, fmt.Errorf("%s is still read-only; fail it over first", tp)
+	case next > promotion.LastMirroredOffset:
+		l.notes = append(l.notes, fmt.Sprintf("%s: lowered from %d to %d", tp, next, promotion.LastMirroredOffset))
+		return promotion.LastMirroredOffset, nil
 	}
+	return next, nil
+}
+
+// lowerOffsets lowers the offsets in text, in whichever form it has them.
+func lowerOffsets(text []byte, st status.Status) (lowered []byte, notes []string, err error) {
+	l := lowering{promotions: map[types.TopicPartition]*status.Promotion{}}
+	for _, p := range st.Partitions {
+		l.promotions[types.TopicPartition{Topic: p.Topic, Partition: p.Partition}] = p.Promotion
+	}
+	if records := readMM2Offsets(text); len(records) > 0 {
+		lowered, err = l.mm2Offsets(records)
+	} else {
+		lowered, err = l.checkpoint(text)
+	}
+	return lowered, l.notes, err
+}
+
+// checkpoint rewrites the lines of text that are offsets, and copies the others.
+func (l *lowering) checkpoint(text []byte) ([]byte, error) {
 	lines, found := bytes.Split(text, []byte("\n")), false
 	for i, line := range lines {
 		var stored offsets
@@ -104,23 +135,19 @@ func lowerOffsets(text []byte, st status.Status) (_ []byte, notes []string, _ er
 		}
 		for _, topic := range slices.Sorted(maps.Keys(stored)) {
 			for _, n := range slices.Sorted(maps.Keys(stored[topic])) {
-				tp := types.TopicPartition{Topic: topic, Partition: n}
-				switch promotion, mirrored := promotions[tp]; {
-				case !mirrored:
-					notes = append(notes, fmt.Sprintf("%s: unchanged, because it is not in this mirror", tp))
-				case promotion == nil:
-					return nil, nil, fmt.Errorf("%s is still read-only; fail it over first", tp)
-				case stored[topic][n] > promotion.LastMirroredOffset:
-					notes = append(notes, fmt.Sprintf("%s: lowered from %d to %d", tp, stored[topic][n], promotion.LastMirroredOffset))
-					stored[topic][n] = promotion.LastMirroredOffset
+				safe, err := l.safe(types.TopicPartition{Topic: topic, Partition: n}, stored[topic][n])
+				if err != nil {
+					return nil, err
 				}
+				stored[topic][n] = safe
 			}
 		}
 		lines[i], _ = json.Marshal(stored) // maps of numbers
 		found = true
 	}
 	if !found {
-		return nil, nil, fmt.Errorf(`no line has offsets in the form {"TOPIC":{"PARTITION":OFFSET}}`)
+		return nil, errors.New(`no line has offsets in the form {"TOPIC":{"PARTITION":OFFSET}}, ` +
+			"or is one of MirrorMaker 2's offset records with its key")
 	}
-	return bytes.Join(lines, []byte("\n")), notes, nil
+	return bytes.Join(lines, []byte("\n")), nil
 }
