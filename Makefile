@@ -211,10 +211,11 @@ chaos-recovery: $(BIN) ## a mirroring cluster is whole within ten seconds of a m
 life: $(BIN) jars ## a secured standby through growth, a new CA, a snapshot and moves, and the advice of startup errors; F selects tests
 	$(KAFKA_TEST) 30m -v -parallel 4 -run '$(F)' ./test/production/life/
 
-kafka: $(BIN) $(RELEASE_BIN) .cache/tidemark-ccd05f5f $(WEB_TOOLS) jars-3.9 ## tests against Apache Kafka; KAFKA (default 4.4, and 3.9 too with LONG=1) selects versions
+kafka: $(BIN) $(RELEASE_BIN) .cache/tidemark-ccd05f5f $(WEB_TOOLS) jars-3.9 $(if $(LONG),mirrormaker) ## tests against Apache Kafka; KAFKA (default 4.4, and 3.9 too with LONG=1) selects versions
 	TIDEMARK_OLD_BIN=$(abspath $(RELEASE_BIN)) TIDEMARK_FREEZING_BIN=$(abspath .cache/tidemark-ccd05f5f) \
 	  TIDEMARK_KAFKA_VERSIONS="$(or $(KAFKA),$(if $(LONG),3.9 4.4))" TIDEMARK_SOURCE_KILLS=$(KILLS) TIDEMARK_SUITES=$(ON) \
 	  TIDEMARK_MIGRATION_START=$(or $(START),$(if $(LONG),50000000)) TIDEMARK_RETURN_TOPICS=$(TOPICS) \
+	  TIDEMARK_MIRRORMAKER_LIBS=$(CURDIR)/.cache/mirrormaker \
 	  $(KAFKA_TEST) $(if $(LONG),6h,45m) -v -run '$(F)' -skip '^TestGuestKills' ./test/kafka/... ./test/manual/
 
 KAFKA_CI_TESTS := TestUncleanElectionAtSource TestFailoverGroupsGoOn TestExactlyOnceAcrossFailover TestTruncation \

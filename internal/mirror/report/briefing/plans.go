@@ -49,7 +49,7 @@ func ReturnPlan(p status.ReturnPlan) []note.Note {
 		what = "returns the topics to Kafka"
 	}
 	notes = slices.Concat(headline(p.Plan, what, p.Difference), notes, groupEffects(p),
-		tailLosses(p), p.Findings, oneSided(p))
+		tailLosses(p), p.Findings, oneSided(p), mirrorMakerInReturn(p))
 	notes = withTails(p, notes)
 	for _, t := range p.Hanging {
 		if t.Command != "" {
