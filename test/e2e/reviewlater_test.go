@@ -34,6 +34,9 @@ func TestThePurgeOfAReturnSparesWhatGroupsSkippedInAnEarlierOne(t *testing.T) {
 	wantWaiting("an aborted return")
 	op.run("mirror", "return", "m", "--yes")
 	op.run("mirror", "wait", "m")
+	if out, said := op.run("vault", "export", "--return", "m"); out != "" || !strings.Contains(said, "orders are left out") {
+		t.Errorf("the export does not say what it leaves out:\n%s%s", said, out)
+	}
 	if out, said := op.run("vault", "purge", "--return", "m", "--yes"); !strings.Contains(out+said, "orders keep waiting") {
 		t.Errorf("the purge does not say what it leaves:\n%s%s", said, out)
 	}

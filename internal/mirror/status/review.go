@@ -49,13 +49,15 @@ type Comparison struct {
 	// FirstAt and LastAt bound the records' timestamps.
 	FirstAt types.Millis `json:"firstAt,omitempty"`
 	LastAt  types.Millis `json:"lastAt,omitempty"`
-	// Compared counts the records whose partitions could be read here. The next three are among those.
+	// Compared counts the records whose partitions could be read here. The next four are among those.
 	Compared int64 `json:"compared"`
 	// Present records have been written again. Changed ones have a newer record with the same key, and so do Superseded
 	// ones, whose topic is compacted.
 	Present    int64 `json:"present"`
 	Changed    int64 `json:"changed"`
 	Superseded int64 `json:"superseded"`
+	// Uncertain ones are of a compacted topic that has lost newer records, which may have deleted their keys.
+	Uncertain int64 `json:"uncertain,omitempty"`
 	// Groups consume the topic, and do not get the records without a replay.
 	Groups  []string `json:"groups,omitempty"`
 	Samples []Sample `json:"samples,omitempty"`
@@ -74,6 +76,7 @@ func (c *Comparison) Add(other Comparison) {
 	c.Present += other.Present
 	c.Changed += other.Changed
 	c.Superseded += other.Superseded
+	c.Uncertain += other.Uncertain
 	c.Samples = append(c.Samples, other.Samples...)
 	slices.SortStableFunc(c.Samples, func(a, b Sample) int { return min(len(b.Newer), 1) - min(len(a.Newer), 1) })
 	c.Samples = c.Samples[:min(len(c.Samples), SamplesShown)]
@@ -85,6 +88,9 @@ type Sample struct {
 	Key       string `json:"key"`
 	Value     string `json:"value"`
 	Newer     string `json:"newer,omitempty"`
+	// Unchanged is set if this cluster is known to have no newer record with the key. Without it and without Newer, the
+	// key's newest record is unknown.
+	Unchanged bool `json:"unchanged,omitempty"`
 }
 
 // ReviewEntry is a vault entry with waiting records, which its Records counts.

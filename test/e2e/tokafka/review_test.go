@@ -1,6 +1,7 @@
 package tokafka
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -94,6 +95,68 @@ func TestTheReviewOffersNoReplayToKafkaAfterAnotherFailover(t *testing.T) {
 		p.failOver()
 		if st, _ := p.review(); st.Review.Write+st.Review.WriteTopic != "" || len(st.Owed) != 1 {
 			t.Errorf("the review is %+v, and the status names %+v", st.Review, st.Owed)
+		}
+	})
+}
+
+func TestTheReviewCountsDeliveredRecordsWhateverFollows(t *testing.T) {
+	inBubble(t, layout{}, func(t *testing.T, p *pair) {
+		p.leaveChangedKeys()
+		for _, operation := range laterOperations {
+			operation.run(p)
+			if st, _ := p.review(); st.Review.Topics[0].Delivered != 2 {
+				t.Errorf("after %s, the review has %+v", operation.name, st.Review.Topics[0])
+			}
+		}
+	})
+}
+
+func TestTheReviewCallsAKeyUnchangedOnlyIfItKnowsThat(t *testing.T) {
+	for name, c := range map[string]struct {
+		settings map[string]string
+		// removesNewer deletes the key's newer record after another failover.
+		removesNewer bool
+		summary      string
+	}{
+		"no newer record":                   {week, false, "This cluster has no newer record"},
+		"a newer record has been removed":   {week, true, "have changed since"},
+		"a tombstone may have been removed": {map[string]string{"cleanup.policy": "compact,delete"}, true, "may have been deleted"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, layout{}, func(t *testing.T, p *pair) {
+				p.kafka.createTopic("orders", 1, c.settings)
+				p.startMirror("orders")
+				p.failOver()
+				p.kafka.put("orders", "a=tail")
+				p.returnAsRecommended(status.ReturnRequest{Rebuild: []string{"orders"}, NoDeliver: true})
+				p.awaitMirrored("orders")
+				p.failOver()
+				if c.removesNewer {
+					p.here.put("orders", "a= b=new")
+					p.here.deleteRecords("orders", 1)
+					await(t, "the record is deleted", func() bool {
+						start, _ := p.here.bounds("orders")
+						return start == 1
+					})
+				}
+				st, _ := p.review()
+				topic := st.Review.Topics[0]
+				want := []status.Sample{{Key: "a", Value: "a=tail", Unchanged: !c.removesNewer}}
+				if !slices.Equal(topic.Comparison.Samples, want) || !strings.Contains(topic.Summary, c.summary) {
+					t.Errorf("the review says %q, and shows %+v", topic.Summary, topic.Comparison.Samples)
+				}
+			})
+		})
+	}
+}
+
+func TestTheReviewDoesNotSpeakForKafkaWhileTheMirrorIsPaused(t *testing.T) {
+	inBubble(t, layout{}, func(t *testing.T, p *pair) {
+		p.rebuildWithTail()
+		check(t, p.here.Mirrors().Pause(t.Context(), mirror))
+		p.kafka.produce("orders", "newer")
+		if st, _ := p.review(); !strings.Contains(st.Review.Topics[0].Summary, "not mirrored yet") {
+			t.Errorf("the review says %q", st.Review.Topics[0].Summary)
 		}
 	})
 }

@@ -165,9 +165,13 @@ func review(st *status.ReturnStatus) (notes []note.Note) {
 	case situation.AreSkipped(r.Entries):
 		write = note.Later.Of("deliver").Asks("If the groups need them, replay those whose keys have not changed.", r.Write)
 	}
+	export := "To see all waiting records, export them."
+	if len(r.ByID) > 0 {
+		export = "To see the waiting records of this return, export them."
+	}
 	notes = append(notes,
 		note.Warning.Of("in-vault").Says("The vault has %s waiting for your review.", phrase.Count(records, "record")),
-		note.Later.Of("export").Asks("To see all waiting records, export them.", r.Show))
+		note.Later.Of("export").Asks(export, r.Show))
 	if r.Write != "" {
 		notes = append(notes, write)
 	}

@@ -17,35 +17,39 @@ func AddComparisons(r *status.ReturnStatus, byEntry map[string]status.Comparison
 		byTopic[t.Topic] = &status.Comparison{Groups: groups[t.Topic]}
 		delivered[t.Topic] = t.Delivered
 	}
+	uncompared := map[string]int64{}
 	for _, entries := range [][]status.ReviewEntry{plain.Entries, plain.ByID} {
 		for i, e := range entries {
 			c := byEntry[e.Entry]
 			byTopic[e.Topic].Add(c)
 			entries[i].Overtaken = max(e.Overtaken, min(c.Changed, e.Records))
+			uncompared[e.Topic] += max(e.Records-max(c.Compared, e.Overtaken), 0)
 		}
 	}
 	r.Review = NewReview(r, *plain, delivered)
 	for i, t := range r.Review.Topics {
 		if len(t.Reasons) > 0 {
 			t.Comparison = byTopic[t.Topic]
-			t.Summary = summaryOf(t)
+			t.Summary = summaryOf(t, uncompared[t.Topic], plain.FailedOver)
 			r.Review.Topics[i] = t
 		}
 	}
 }
 
-func summaryOf(t status.ReviewTopic) string {
+// summaryOf speaks only for this cluster's logs, because the mirror may be paused or behind.
+func summaryOf(t status.ReviewTopic, uncompared int64, isPrimary bool) string {
 	c := t.Comparison
 	isMissed := c.Present+c.Superseded < t.Waiting
-	isUnchanged := c.Compared >= t.Waiting && t.Overtaken+c.Superseded+c.Present == 0
+	isUnchanged := uncompared+t.Overtaken+c.Superseded+c.Uncertain+c.Present == 0
 	return sentences(
 		phrase.Count(t.Waiting, "record")+periodOf(c)+".",
 		when(t.Overtaken > 0, "The keys of %d have changed since.", t.Overtaken),
-		when(isUnchanged, "No key has changed since."),
+		when(c.Uncertain > 0, "The keys of %d may have been deleted since.", c.Uncertain),
+		when(isUnchanged, "This cluster has no newer record with their keys%s.",
+			when(!isPrimary, ", but Kafka may have one that is not mirrored yet")),
 		when(c.Superseded > 0, "Compaction would remove %d in favor of newer values, so they are no loss.", c.Superseded),
 		when(c.Present > 0, "Kafka has got %d again.", c.Present),
-		when(max(c.Compared, t.Overtaken) < t.Waiting, "%d could not be compared yet, or are too many for that.",
-			t.Waiting-c.Compared),
+		when(uncompared > 0, "%d could not be compared yet, or are too many for that.", uncompared),
 		when(isMissed && len(c.Groups) > 0, "These groups may miss them: %s.", phrase.Names(c.Groups)),
 	)
 }

@@ -22,14 +22,13 @@ func (svc *Service) AddToReturn(ctx context.Context, rec *meta.MirrorRecord, st 
 	image, ret := svc.env.Node.Image(), rec.Return
 	review := status.Review{FailedOver: rec.Want == meta.WantStopped || ret != nil && localstate.AnyWritable(image, ret)}
 	var h holdings
-	var delivered map[string]int64
 	offeredBy := []string{fate.ByRestore}
 	if ret != nil && ret.Phase == meta.ReturnDone {
 		h = svc.read(ctx, rec)
 		h.addReturned(image, st)
 		others := h.others()
 		review.Others, review.Removable = slices.Sorted(maps.Keys(others)), svc.removable(ctx, ret, others)
-		delivered, offeredBy = h.delivered(), append(offeredBy, fate.ByReturn)
+		offeredBy = append(offeredBy, fate.ByReturn)
 	} else {
 		h = svc.readIfWaiting(ctx, rec)
 	}
@@ -41,7 +40,7 @@ func (svc *Service) AddToReturn(ctx context.Context, rec *meta.MirrorRecord, st 
 	if len(review.Entries)+len(review.ByID)+len(review.Others) == 0 {
 		return
 	}
-	st.Review = situation.NewReview(st, review, delivered)
+	st.Review = situation.NewReview(st, review, h.delivered())
 	withholdSplit(ret, st.Review)
 }
 
@@ -99,11 +98,20 @@ func sortConsistentFirst(waiting []status.ReviewEntry) {
 	slices.SortStableFunc(waiting, func(a, b status.ReviewEntry) int { return cmp.Compare(rank(a), rank(b)) })
 }
 
-// delivered counts what a return's delivery and the replays after it have written, by topic.
+// delivered counts by topic what has been written of a finished return's entries, and of all that still wait.
 func (h holdings) delivered() map[string]int64 {
+	isCounted := map[string]bool{}
+	for _, l := range h.listed {
+		isCounted[l.ID] = l.Waits != ""
+	}
+	if ret := h.mirror.Return; ret != nil && ret.Phase == meta.ReturnDone {
+		for _, e := range h.held(meta.LedgerTail, meta.LedgerSkipped) {
+			isCounted[e.ID] = isCounted[e.ID] || e.Return == ret.ID
+		}
+	}
 	var written []fate.Record
-	for _, e := range h.held(meta.LedgerTail, meta.LedgerSkipped) {
-		if e.Return == h.mirror.Return.ID && h.Tallies[e.ID].Written > 0 {
+	for _, e := range h.Entries {
+		if isCounted[e.ID] && h.Tallies[e.ID].Written > 0 {
 			e.State = meta.LedgerOwed // so that a shorter copy is left out in any state
 			written = append(written, e)
 		}

@@ -16,6 +16,8 @@ import (
 type example struct {
 	key, value []byte
 	newestAt   types.Offset
+	// isUnchanged is as in status.Sample.
+	isUnchanged bool
 }
 
 // comparer decides about each record as a replay in order would.
@@ -68,7 +70,7 @@ func Compare(ctx context.Context, r Request) (status.Comparison, error) {
 
 func (c *comparer) visit(h *batch.Header, rec *batch.Record) error {
 	c.sum.Add(status.Comparison{FirstAt: rec.Timestamp, LastAt: rec.Timestamp})
-	s := example{key: rec.Key, value: rec.Value, newestAt: types.NoOffset}
+	s := example{key: rec.Key, value: rec.Value, newestAt: types.NoOffset, isUnchanged: rec.Key == nil}
 	if c.keys == nil {
 		c.others = withSample(c.others, s)
 		return nil
@@ -83,10 +85,12 @@ func (c *comparer) visit(h *batch.Header, rec *batch.Record) error {
 		s.newestAt = c.keys.keys[string(rec.Key)].newestAt
 		c.changed = withSample(c.changed, s)
 	default:
+		s.isUnchanged = true
 		c.others = withSample(c.others, s)
 	}
 	c.sum.Changed += out.Overtaken
 	c.sum.Superseded += out.Superseded
+	c.sum.Uncertain += out.Uncertain
 	return nil
 }
 
@@ -107,7 +111,7 @@ func withSample(samples []example, s example) []example {
 var errShown = errors.New("the newer record has been read")
 
 func (c *comparer) show(ctx context.Context, reader *localWriter, s example) (status.Sample, error) {
-	shown := status.Sample{Partition: c.request.Entry.Partition, Key: excerpt(s.key, len(s.key))}
+	shown := status.Sample{Partition: c.request.Entry.Partition, Key: excerpt(s.key, len(s.key)), Unchanged: s.isUnchanged}
 	for _, other := range append(c.changed, c.others...) {
 		if !bytes.Equal(other.value, s.value) || shown.Value == "" {
 			shown.Value = excerpt(s.value, firstDifference(s.value, other.value))

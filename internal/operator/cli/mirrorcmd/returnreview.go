@@ -1,6 +1,7 @@
 package mirrorcmd
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -44,9 +45,12 @@ func writeComparisons(w io.Writer, r *status.Review, isBrief bool) error {
 			if isBrief && (i >= sampledTopics || n >= briefSamples) {
 				break
 			}
+			if n == 0 {
+				out.WriteString("  Samples:\n")
+			}
 			fmt.Fprintf(&out, "  key      %s\n    waits  %s\n", cmdenv.Escape(sample.Key), cmdenv.Escape(sample.Value))
-			if sample.Newer != "" {
-				fmt.Fprintf(&out, "    newer  %s\n", cmdenv.Escape(sample.Newer))
+			if !sample.Unchanged {
+				fmt.Fprintf(&out, "    newer  %s\n", cmdenv.Escape(cmp.Or(sample.Newer, "(unknown)")))
 			}
 		}
 	}

@@ -108,8 +108,23 @@ func (c *vaultExportCmd) exportWaiting(ctx context.Context, s cmdenv.Streams) er
 			return err
 		}
 	}
+	printUnselected(s, c.Target, &st, c.Only, "are left out")
 	printDebts(s, &st, slices.DeleteFunc(st.Owed, func(e status.OwedEntry) bool { return e.Reason != status.OwedNoCopy }))
 	return errors.Join(missing, checkSearched(&st))
+}
+
+// printUnselected says what happens to the waiting records of some topics, or of all, that --return does not select.
+func printUnselected(s cmdenv.Streams, t cmdenv.Target, st *status.ReturnStatus, only []string, effect string) {
+	var topics []string
+	for _, e := range situation.ReviewOf(st).ByID {
+		if len(only) == 0 || slices.Contains(only, e.Topic) {
+			topics = append(topics, e.Topic)
+		}
+	}
+	if len(topics) > 0 {
+		printLines(s, "", fmt.Sprintf("Records of %s %s, because they are not of this return. `%s` names their entries.",
+			phrase.Names(topics), effect, t.Runnable("tidemark mirror status "+st.Mirror)))
+	}
 }
 
 // confirmationWait is how long the nodes get to notice that they have mirrored an entry again.
@@ -143,14 +158,7 @@ func (c *vaultPurgeCmd) chooseIncident(ctx context.Context, s cmdenv.Streams) (w
 			}
 		}
 	}
-	var left []string
-	for _, e := range situation.ReviewOf(&st).ByID {
-		left = append(left, e.Topic)
-	}
-	if len(left) > 0 {
-		printLines(s, "", fmt.Sprintf("Records of %s keep waiting, because they are not of this return. `%s` names their entries.",
-			phrase.Names(left), c.Runnable("tidemark mirror status "+c.Return)))
-	}
+	printUnselected(s, c.Target, &st, nil, "keep waiting")
 	c.Topic = ""
 	c.Force = true
 	if st.Unsearched != "" {
