@@ -1,9 +1,14 @@
 package cmdenv
 
 import (
+	"bytes"
 	"encoding/json"
+	"fmt"
 	"io"
+	"regexp"
+	"strings"
 	"time"
+	"unicode"
 
 	"gopkg.in/yaml.v3"
 
@@ -30,26 +35,58 @@ func printYAML(w io.Writer, value any) error {
 	if err != nil {
 		return err
 	}
-	var node yaml.Node
-	if err := yaml.Unmarshal(b, &node); err != nil {
+	tokens := json.NewDecoder(bytes.NewReader(b))
+	tokens.UseNumber()
+	node, err := nextNode(tokens)
+	if err != nil {
 		return err
 	}
-	blockStyle(&node)
 	enc := yaml.NewEncoder(w)
 	enc.SetIndent(2)
 	defer enc.Close()
-	return enc.Encode(&node)
+	return enc.Encode(node)
 }
 
-// blockStyle turns JSON's flow style and quotes into plain YAML.
-func blockStyle(n *yaml.Node) {
-	n.Style &^= yaml.FlowStyle
-	if n.Kind == yaml.ScalarNode && n.Tag == "!!str" {
-		n.Style = 0
+// nextNode converts a JSON value. The YAML parser cannot do that, because it rejects some strings and alters others.
+func nextNode(tokens *json.Decoder) (*yaml.Node, error) {
+	token, err := tokens.Token()
+	if err != nil {
+		return nil, err
 	}
-	for _, c := range n.Content {
-		blockStyle(c)
+	node := &yaml.Node{Kind: yaml.SequenceNode}
+	switch token := token.(type) {
+	case nil:
+		return &yaml.Node{Kind: yaml.ScalarNode, Value: "null"}, nil
+	case bool, json.Number:
+		return &yaml.Node{Kind: yaml.ScalarNode, Value: fmt.Sprint(token)}, nil
+	case string:
+		return textNode(token), nil
+	case json.Delim:
+		if token == '{' {
+			node.Kind = yaml.MappingNode
+		}
 	}
+	for tokens.More() {
+		child, err := nextNode(tokens)
+		if err != nil {
+			return nil, err
+		}
+		node.Content = append(node.Content, child)
+	}
+	_, err = tokens.Token() // the closing bracket
+	return node, err
+}
+
+// otherType matches the text that the encoder leaves unquoted, although YAML 1.1 takes it for something else.
+var otherType = regexp.MustCompile(`^(?i:y|yes|n|no|on|off|<<|=|[-+]?\d[\d_]*(:[0-5]?\d)+(\.[\d_]*)?)$`)
+
+// textNode uses double quotes for text with unprintable characters, because escapes are valid only there.
+func textNode(text string) *yaml.Node {
+	node := &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: text}
+	if otherType.MatchString(text) || strings.ContainsFunc(text, func(r rune) bool { return !unicode.IsPrint(r) }) {
+		node.Style = yaml.DoubleQuotedStyle
+	}
+	return node
 }
 
 // BytesText prints a byte count with a binary unit.

@@ -4,6 +4,9 @@ import (
 	"bytes"
 	"strings"
 	"testing"
+	"unicode/utf8"
+
+	"gopkg.in/yaml.v3"
 )
 
 // TestConfirm asks on a terminal and does nothing without the right word.
@@ -51,5 +54,35 @@ func TestYAMLHasJSONsNames(t *testing.T) {
 	}
 	if want := "- name: orders\n  id: x\n  partitions: 3\n  internal: false\n"; out.String() != want {
 		t.Errorf("printed\n%swant\n%s", out.String(), want)
+	}
+}
+
+func FuzzYAMLKeepsText(f *testing.F) {
+	for _, text := range []string{
+		"", "plain", "g\x1b[31m\r\a", "\x7f", "\u009b", "a\u0085b", "a\u202eb", "a\u2028b", "\ufeff", "\uffff", " a\n\tb\n",
+		"12", "null", "<<", "a: b", `\u202e`, "😀", strings.Repeat("long ", 300),
+	} {
+		f.Add(text)
+	}
+	f.Fuzz(func(t *testing.T, text string) {
+		var out bytes.Buffer
+		if err := (Target{Output: "yaml"}).Print(Safe(&out), map[string][]string{text: {text}}, nil); err != nil {
+			t.Fatal(err)
+		}
+		var back map[string][]any
+		err := yaml.Unmarshal(out.Bytes(), &back)
+		if err != nil || utf8.ValidString(text) && (len(back[text]) != 1 || back[text][0] != text) {
+			t.Errorf("%q is read back as %q: %v", &out, back, err)
+		}
+	})
+}
+
+func TestYAMLQuotesWhatOlderParsersTakeForOtherTypes(t *testing.T) {
+	var out bytes.Buffer
+	if err := (Target{Output: "yaml"}).Print(&out, []any{"no", "On", "1:30", "=", int64(1) << 62, nil, []int{}}, nil); err != nil {
+		t.Fatal(err)
+	}
+	if want := "- \"no\"\n- \"On\"\n- \"1:30\"\n- \"=\"\n- 4611686018427387904\n- null\n- []\n"; out.String() != want {
+		t.Errorf("printed\n%swant\n%s", &out, want)
 	}
 }
