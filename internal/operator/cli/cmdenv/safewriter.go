@@ -2,6 +2,7 @@ package cmdenv
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"io"
 	"unicode"
@@ -40,5 +41,35 @@ func (s safeWriter) Write(p []byte) (int, error) {
 	if _, err := s.w.Write(append(out, rest...)); err != nil {
 		return 0, err
 	}
+	return len(p), nil
+}
+
+// Stream passes on what write produces, in whole characters. Safe would miss one that a buffer or the network has
+// split between two writes.
+func Stream(w io.Writer, write func(io.Writer) error) error {
+	whole := &wholeCharacters{w: w}
+	err := write(whole)
+	_, flushErr := w.Write(whole.held)
+	return cmp.Or(err, flushErr)
+}
+
+type wholeCharacters struct {
+	w io.Writer
+	// held is the beginning of a character.
+	held []byte
+}
+
+func (c *wholeCharacters) Write(p []byte) (int, error) {
+	text := append(c.held, p...)
+	end := len(text)
+	for i := max(len(text)-utf8.UTFMax+1, 0); i < end; i++ {
+		if !utf8.FullRune(text[i:]) {
+			end = i
+		}
+	}
+	if _, err := c.w.Write(text[:end]); err != nil {
+		return 0, err
+	}
+	c.held = append(text[:0], text[end:]...)
 	return len(p), nil
 }

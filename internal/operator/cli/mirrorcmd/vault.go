@@ -14,6 +14,7 @@ import (
 	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/tokafka/ledger"
+	"tidemark/internal/mirror/tokafka/replay"
 	"tidemark/internal/operator/cli/cmdenv"
 	"tidemark/internal/operator/console"
 	"tidemark/internal/storage/vault"
@@ -246,7 +247,19 @@ func (c *vaultExportCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 		r.AnyOrder = c.ToTopic != e.Topic // an export has every record
 		return r.Run(ctx, s)
 	}
-	return e.client.VaultExport(ctx, c.ID, vault.Format(c.Format), cmdenv.Raw(s.Out))
+	export := func(w io.Writer) error { return e.client.VaultExport(ctx, c.ID, vault.Format(c.Format), w) }
+	switch {
+	case vault.Format(c.Format) == vault.JSONLines:
+		return cmdenv.Stream(s.Out, export)
+	case s.OutTerminal:
+		return fmt.Errorf("%w: --format segments writes binary data; redirect the output to a file", cmdenv.ErrUsage)
+	}
+	return export(cmdenv.Raw(s.Out))
+}
+
+// exportRecords prints the records that a request selects.
+func exportRecords(ctx context.Context, s cmdenv.Streams, r replay.Request) error {
+	return cmdenv.Stream(s.Out, func(w io.Writer) error { return replay.Export(ctx, r, w) })
 }
 
 type vaultPurgeCmd struct {

@@ -95,7 +95,7 @@ func (c *vaultExportCmd) exportRestore(ctx context.Context, s cmdenv.Streams) er
 	}
 	_, list, err := removedBy(ctx, c.Target, s, c.Restore, c.Only)
 	for i := 0; i < len(list) && err == nil; i++ {
-		err = replay.Export(ctx, list[i].request(), cmdenv.Raw(s.Out))
+		err = exportRecords(ctx, s, list[i].request())
 	}
 	return err
 }

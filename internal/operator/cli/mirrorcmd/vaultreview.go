@@ -104,7 +104,7 @@ func (c *vaultExportCmd) exportWaiting(ctx context.Context, s cmdenv.Streams) er
 	for _, r := range list {
 		request := r.request()
 		request.OpenTransactions = true // they wait too
-		if err := replay.Export(ctx, request, cmdenv.Raw(s.Out)); err != nil {
+		if err := exportRecords(ctx, s, request); err != nil {
 			return err
 		}
 	}
