@@ -42,3 +42,21 @@ func TestThePurgeOfAReturnSparesWhatGroupsSkippedInAnEarlierOne(t *testing.T) {
 	}
 	wantWaiting("the purge")
 }
+
+func TestAReturnInProgressCountsAnEarlierOnesRecordsAsTheReviewDoes(t *testing.T) {
+	t.Parallel()
+	src, standby := sourceAsKafka(t), startStandby(t)
+	src.CreateTopic(t, "orders", 1, nil)
+	writePairs(t, src, "orders", "a=0")
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{src.Addr}})
+	op := operate(t, standby)
+	awaitEnd(t, standby, "orders", 0, 1)
+	op.run("mirror", "failover", "m", "--yes")
+	writePairs(t, src, "orders", "a=tail b=tail c=tail")
+	writePairs(t, standby, "orders", "a=new")
+	op.run("mirror", "return", "m", "--yes", "--rebuild", "orders")
+	op.run("mirror", "wait", "m")
+	op.run("mirror", "failover", "m", "--yes")
+	out, said := op.run("mirror", "return", "m", "--yes", "--copy-only")
+	requireText(t, strings.Join(strings.Fields(out+said), " "), "WAITING WHY orders 2 1 their keys have changed")
+}

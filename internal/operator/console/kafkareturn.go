@@ -104,6 +104,12 @@ func (c *Client) ReturnReview(ctx context.Context, name string) (st status.Retur
 	return st, err
 }
 
+// ReturnWaiting is ReturnStatus with exact counts of the waiting records, also while a return is in progress.
+func (c *Client) ReturnWaiting(ctx context.Context, name string) (st status.ReturnStatus, err error) {
+	err = c.call(ctx, http.MethodGet, mirrorPath(name, "/return/waiting"), nil, &st)
+	return st, err
+}
+
 // AbortReturn begins to abort a return.
 func (c *Client) AbortReturn(ctx context.Context, name string, r status.ReturnAbort) (st status.ReturnStatus, err error) {
 	err = c.call(ctx, http.MethodPost, mirrorPath(name, "/return/abort"), r, &st)

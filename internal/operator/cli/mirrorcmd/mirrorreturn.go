@@ -265,7 +265,7 @@ func (c *mirrorReturnCmd) conclude(ctx context.Context, s cmdenv.Streams, cl *co
 	if err = cmp.Or(ctx.Err(), err); err != nil {
 		return fmt.Errorf("%w; the return continues on the cluster: see `%s`", err, c.runnable("tidemark mirror return "+c.Name+" --status"))
 	}
-	switch err := c.printReturn(ctx, s, cl, st); {
+	switch err := c.printReturn(ctx, s, cl, c.withCounts(ctx, cl, st)); {
 	case err != nil:
 		return err
 	case st.Halted != "":

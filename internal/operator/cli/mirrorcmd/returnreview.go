@@ -22,9 +22,20 @@ func (c *mirrorReturnCmd) withComparisons(ctx context.Context, cl *console.Clien
 	}
 	compared, err := cl.ReturnReview(ctx, c.Name)
 	if err != nil { // the token may not read records
-		return st
+		return c.withCounts(ctx, cl, st)
 	}
 	return compared
+}
+
+// withCounts has the nodes count the waiting records, for which the status of a return in progress has only upper
+// bounds. If that fails, the review's table is left out, and the findings still name the entries.
+func (c *mirrorReturnCmd) withCounts(ctx context.Context, cl *console.Client, st status.ReturnStatus) status.ReturnStatus {
+	if isStructured(c.Target) || st.Review == nil || st.Phase.HasEnded() {
+		return st
+	}
+	counted, _ := cl.ReturnWaiting(ctx, c.Name)
+	st.Review = counted.Review
+	return st
 }
 
 const (
