@@ -29,9 +29,22 @@ test('the overview leads to the review, and is not green until that has ended', 
   const cells = (key) => page.getByRole('row', { name: key }).getByRole('cell').allInnerTexts();
   assert.deepEqual(await cells('ada'), ['ada', '{"city":"Paris"}', '{"city":"Rome"}']);
   assert.deepEqual(await cells('bob'), ['bob', '<b>Berlin</b>', 'None']);
+  await page.see('These rows are samples');
+  await page.see(/Read \d+ s ago/);
   await page.see('--any-order');
   await page.see('--only TOPIC');
   await page.shot('review');
+
+  await operate('mirror', 'failover', 'standby', '--yes');
+  await page.view('review');
+  await page.see('The keys of 1 have changed since.');
+  assert.deepEqual(await cells('ada'), ['ada', '{"city":"Paris"}', '{"city":"Rome"}']);
+  await operate('mirror', 'return', 'standby', '--copy-only', '--no-deliver', '--yes');
+  await page.view('operations');
+  await page.follow('Review the waiting records');
+  await page.see('The keys of 1 have changed since.');
+  await operate('mirror', 'return', 'standby', '--yes');
+  await operate('mirror', 'wait', 'standby');
 
   await operate('vault', 'purge', '--return', 'standby', '--yes');
   await page.view('review');

@@ -103,12 +103,20 @@ function Shell({ session, connected }) {
     searching && h(Search, { session, pages: sections.map((s) => ({ kind: 'Page', name: s.title, to: startOf(s) })), onClose: () => setSearching(false) }));
 }
 
+/** A token file's first token, which the CLI would use too. @param {string} text a token, or lines of NAME TOKEN */
+const firstToken = (text) => text.trim().split(/[\r\n]/)[0].trim().split(/\s+/).at(-1) ?? '';
+
 function SignIn() {
   const [token, setToken] = useState('');
-  return card('', brand(), form(() => switchToken(token.trim()),
+  const onPaste = (/** @type {ClipboardEvent} */ e) => { // the field itself would join the lines
+    e.preventDefault();
+    setToken(firstToken(e.clipboardData?.getData('text') ?? ''));
+  };
+  return card('', brand(), form(() => switchToken(firstToken(token)),
     hasToken() && notice('fail', 'The node rejected this token.'),
-    el('label', 'Token', h('input', { type: 'password', required: true, pattern: '[ -~]+', ref: focus, ...bound(token, setToken) })),
-    el('p.muted', 'Paste the contents of the node’s http.token.file or http.read.token.file. It is kept until you close this tab.'),
+    el('label', 'Token', h('input', { type: 'password', required: true, pattern: '[ -~]+', ref: focus, onPaste, ...bound(token, setToken) })),
+    el('p.muted', 'Paste your token, or your line of the node’s http.token.file or http.read.token.file. ',
+      'Of several lines, the first is used. The token is kept until you close this tab.'),
     el('button.primary', 'Sign in')));
 }
 

@@ -1,6 +1,6 @@
 // Every operation runs as preview, typed confirmation, progress and result.
 import { h } from '../lib/preact.js';
-import { useEffect, useState } from '../lib/hooks.js';
+import { useEffect, useRef, useState } from '../lib/hooks.js';
 import { ApiError, messageOf } from '../api.js';
 import { visible } from '../format.js';
 import { Ago, bound, button, card, el, focus, folded, form, notice } from '../ui/widgets.js';
@@ -87,8 +87,14 @@ export function Flow({ operation, onEnd }) {
   const inputs = (/** @type {boolean} */ more) => operation.fields.filter((f) => Boolean(f.more) === more).map((f) =>
     input(f, values[f.name], (value) => setValues((v) => ({ ...v, [f.name]: value }))));
   const step = result ? 3 : progress ? 2 : plan ? 1 : 0;
+  // Each step removes or disables the control that has led to it. The keyboard then continues above the new step.
+  const stepList = useRef(/** @type {HTMLElement | null} */ (null));
+  useEffect(() => {
+    if (document.activeElement?.matches('body, :disabled')) focus(stepList.current);
+  }, [step, busy]);
   return card(operation.title, el('p.muted', operation.about),
-    el('ol.steps', steps.map((name, i) => h('li', { 'aria-current': i === step ? 'step' : undefined }, name))),
+    h('ol', { class: 'steps', tabIndex: -1, ref: stepList, 'aria-label': `${operation.title}: ${steps[step]}` },
+      steps.map((name, i) => h('li', { 'aria-current': i === step ? 'step' : undefined }, name))),
     step === 0 && form(preview,
       h('fieldset', { class: 'stack', disabled: busy || proposing }, reason && notice('warn', reason),
         inputs(false), operation.fields.some((f) => f.more) && folded('More options', inputs(true)),

@@ -7,7 +7,7 @@ import { previewRows, table } from '../ui/table.js';
 import { el, link, notice, paragraphs } from '../ui/widgets.js';
 import { acceptField, acceptance, differenceDetails, grantList, harmsOf, names } from './difference.js';
 import { modeText, renumberField, renumberWarning } from './renumber.js';
-import { adminField, follow, list, progressOf, properties } from './return.js';
+import { abort, adminField, follow, forceField, list, progressOf, properties } from './return.js';
 /** @import { Done, Restore, ReturnStatus, SourceRestorePlan, SourceRestoreRequest } from 'api' */
 /** @import { Field, Operation, Plan } from './flow.js' */
 
@@ -123,14 +123,13 @@ export const restores = {
 
 /** @param {string} mirror @returns {Operation} */
 export const abortRestore = (mirror) => ({
-  title: 'Abort the restore', action: 'Abort', about: 'End the restore at the source, and put back what it has changed.', fields: [],
-  preview: async () => ({
+  title: 'Abort the restore', action: 'Abort', about: 'End the restore at the source, and put back what it has changed.', fields: [forceField],
+  preview: async ({ force }) => ({
     details: paragraphs([progressOf(await get(url`mirrors/${mirror}/source-restore`))]), confirm: mirror,
-    warning: 'Topics that the restore has created are deleted, and those that it has deleted are put back where that is possible. The result names any that are not.',
-    async run(report) {
-      await send(url`mirrors/${mirror}/source-restore/abort`, {});
-      return follow(mirror, report, (st) => st.phase === 'aborted', 'The restore is aborted.', 'restore');
-    },
+    warning: force
+      ? 'Nothing is put back. Topics at Kafka may stay incomplete, and keep the temporary settings and the ACL fence.'
+      : 'Topics that the restore has created are deleted, and those that it has deleted are put back where that is possible. The result names any that are not.',
+    run: (report) => abort(mirror, 'restore', Boolean(force), report),
   }),
 });
 

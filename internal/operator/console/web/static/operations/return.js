@@ -1,5 +1,5 @@
 // The return to Apache Kafka. It runs on the cluster, so it outlives this page.
-import { ApiError, get, send, url } from '../api.js';
+import { ApiError, get, messageOf, send, url } from '../api.js';
 import { bytes, count, number, visible } from '../format.js';
 import { usePoll } from '../poll.js';
 import { findingList } from '../ui/findings.js';
@@ -28,7 +28,7 @@ export const progressOf = (st) => `${st.phase}: ${number(st.copied)} of ${number
 
 /** @param {ReturnStatus} st @param {string} what */
 function haltHeadline({ phase, haltCode }, what) {
-  if (phase === 'aborting') return 'The abort has halted. Fix the cause and abort again.';
+  if (phase === 'aborting') return 'The abort has halted. Fix the cause and abort again, or force the abort.';
   if (haltCode === 'OUTCOME_MISMATCH') return `Kafka differs from the plan. Correct that, or accept “mismatch” under More options, and start the ${what} again.`;
   return `The ${what} has halted. Fix the cause and start it again, or abort it.`;
 }
@@ -38,9 +38,27 @@ export const reviewTable = ({ review }) => review && review.topics.length > 0 &&
   ['Topic', (t) => t.topic], ['Delivered', (t) => t.delivered], ['Waiting', (t) => t.waiting], ['Why', (t) => t.why ?? ''],
 ], previewRows);
 
+const pause = () => new Promise((resolve) => setTimeout(resolve, 500));
+
 /** @param {ReturnStatus} st */
 const restoreResult = ({ findings, unfinished }) => [findingList(findings),
   unfinished && el('p', `Retention and compaction are still off for ${names(unfinished)}. `, link('Finish the restore…', 'restore', { how: 'finish' }))];
+
+/**
+ * Reads an operation's status, and waits while the node is down or starting. The operation continues meanwhile.
+ * @param {string} path @param {Report} report @returns {Promise<ReturnStatus>}
+ */
+async function awaitStatus(path, report) {
+  for (;;) {
+    try {
+      return await get(path);
+    } catch (error) {
+      if (error instanceof ApiError && error.status >= 400 && error.status < 500) throw error;
+      report(`Progress is unknown until the node responds again: ${visible(messageOf(error))}`);
+    }
+    await pause();
+  }
+}
 
 /**
  * Reports the progress of a return, or of a restore at the source, until it reaches a goal or stops.
@@ -48,8 +66,7 @@ const restoreResult = ({ findings, unfinished }) => [findingList(findings),
  */
 export async function follow(mirror, report, reached, headline, what = 'return') {
   for (;;) {
-    /** @type {ReturnStatus} */
-    const st = await get(url`mirrors/${mirror}/${what === 'return' ? what : 'source-restore'}`);
+    const st = await awaitStatus(url`mirrors/${mirror}/${what === 'return' ? what : 'source-restore'}`, report);
     if (st.halted) return { ok: false, headline: haltHeadline(st, what), details: paragraphs([st.halted]) };
     if (st.routeError) return { ok: false, headline: 'Kafka is now the primary, but the route hook has failed, so some or all clients have not moved.', details: paragraphs([st.routeError]) };
     if (reached(st) && st.stranded) return { ok: false, headline: 'Kafka is now the primary, but clients have not left this cluster yet.', details: link('See which ones remain', 'overview') };
@@ -59,8 +76,27 @@ export async function follow(mirror, report, reached, headline, what = 'return')
     if (reached(st)) return { ok: true, headline, details: what === 'return' ? link('See what to do next', 'overview') : restoreResult(st) };
     if (ended(st)) return { ok: false, headline: `The ${what} is ${st.phase}.` };
     report(progressOf(st), (st.copied + st.verified) / 2 / st.total);
-    await new Promise((resolve) => setTimeout(resolve, 500));
+    await pause();
   }
+}
+
+/** @type {import('./flow.js').Field} */
+export const forceField = { name: 'force', kind: 'checkbox', label: 'Force: do not contact Kafka, because it is lost' };
+
+/**
+ * Aborts a return or a restore. The result of a forced abort lists what is left changed at Kafka.
+ * @param {string} mirror @param {'return' | 'restore'} what @param {boolean} force @param {Report} report
+ * @returns {Promise<import('./flow.js').Result>}
+ */
+export async function abort(mirror, what, force, report) {
+  const path = url`mirrors/${mirror}/${what === 'return' ? what : 'source-restore'}`;
+  await send(`${path}/abort`, { force });
+  const hint = force ? '' : '. If Kafka is lost, reload this page and force the abort.';
+  const result = await follow(mirror, (text, fraction) => report(text.replace(/\.$/, '') + hint, fraction),
+    (st) => st.phase === 'aborted', `The ${what} is aborted.`, what);
+  if (!force || !result.ok) return result;
+  const { message } = await awaitStatus(path, report);
+  return { ok: false, headline: `The ${what} is aborted, but nothing was restored at Kafka.`, details: paragraphs(message) };
 }
 
 /** @param {string | undefined} value @param {boolean | undefined} empty */
@@ -175,14 +211,13 @@ export const resumeReturn = (mirror) => ({
 
 /** @param {string} mirror @returns {Operation} */
 export const abortReturn = (mirror) => ({
-  title: 'Abort the return', action: 'Abort', about: 'Stay on this cluster.', fields: [],
-  preview: async () => ({
+  title: 'Abort the return', action: 'Abort', about: 'Stay on this cluster.', fields: [forceField],
+  preview: async ({ force }) => ({
     details: paragraphs([progressOf(await get(url`mirrors/${mirror}/return`))]), confirm: mirror,
-    warning: 'This restores Kafka’s settings and group offsets, and lets clients write here. Copied records and rebuilt topics stay at Kafka.',
-    async run(report) {
-      await send(url`mirrors/${mirror}/return/abort`, {});
-      return follow(mirror, report, (st) => st.phase === 'aborted', 'The return is aborted.');
-    },
+    warning: force
+      ? 'This lets clients write here. Kafka keeps the temporary settings. If clients have moved there, there will be two primaries.'
+      : 'This restores Kafka’s settings and group offsets, and lets clients write here. Copied records and rebuilt topics stay at Kafka.',
+    run: (report) => abort(mirror, 'return', Boolean(force), report),
   }),
 });
 
@@ -207,7 +242,8 @@ export function LatestReturn({ mirror }) {
   const polled = usePoll(() => get(url`mirrors/${mirror}/return`).catch((e) => (e instanceof ApiError && e.status === 404 ? null : Promise.reject(e))), 2000);
   return card('Latest return', loaded(polled, (st) => (!st ? el('p.empty', 'There has been none.') : [
     !ended(st) && paragraphs([progressOf(st)]),
-    reviewTable(st),
+    // The status of a return in progress has only upper bounds for the records that earlier operations have left.
+    ended(st) ? reviewTable(st) : st.review && el('p', link('Review the waiting records', 'review')),
     findingList(st.findings, table('partitions', st.partitions, 'No partition has started.', [
       ['Partition', partitionName], ['Mode', (p) => p.mode], ['Copied to', (p) => p.copied], ['Verified to', (p) => p.verified], ['End', (p) => p.end],
       ['Offsets here → in Kafka', (p) => p.offsetMap?.map((s) => `from ${s.from} → ${s.to}`).join(', ') ?? (p.renumber ? 'Renumbered' : 'Equal')], ['Error', (p) => p.error ?? ''],

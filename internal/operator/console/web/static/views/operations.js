@@ -17,10 +17,14 @@ const operations = new Map(Object.entries({
   drill, verify, failover, switchover, return: returnToKafka, 'resume-return': resumeReturn, 'abort-return': abortReturn, failback, rollback, fence,
 }));
 
-/** @param {ViewProps} props */
-function Drills({ mirror, session }) {
+/**
+ * Drills keep their disk space, also when no new one can be started. So they are listed beside every operation.
+ * @param {ViewProps & { isWanted: boolean }} props `isWanted` shows an empty list too
+ */
+function Drills({ mirror, session, isWanted }) {
   /** @type {import('../poll.js').Polled<import('api').DrillList>} */
   const polled = usePoll(() => get('drills'), 2000);
+  if (!isWanted && !polled.data?.drills.some((d) => d.mirror === mirror)) return null;
   return card('Existing drills', loaded(polled, ({ drills }) => table('drills', drills.filter((d) => d.mirror === mirror), 'There are none.', [
     ['Drill', (d) => d.drill, (d) => link(d.drill, 'topics', { topics: `drill.${d.drill}.` })], ['Started', (d) => time(d.at)], ['State', (d) => d.state],
     ['Partitions', (d) => d.partitions], ['Offline', (d) => d.offline],
@@ -35,7 +39,8 @@ export function Operations(props) {
   /** @type {import('../poll.js').Polled<import('api').Summary>} */
   const polled = usePoll(() => get(url`mirrors/${mirror}/summary`), 5000, ended);
   const situation = polled.data?.status.situation;
-  const offered = situation?.operations ?? [];
+  // An abort can be forced in every phase of a return.
+  const offered = [...situation?.operations ?? [], ...situation?.returnStartedAt ? ['abort-return'] : []];
   const [fixed] = useState({ op: query.get('op') }); // the page keeps its operation when the situation changes
   fixed.op ??= [situation?.suggested ?? '', ...offered].find((name) => operations.has(name)) ?? null;
   const { op } = fixed;
@@ -46,6 +51,7 @@ export function Operations(props) {
       h('a', { href: href('operations', { op: name }), 'aria-current': name === op ? 'page' : undefined }, make(mirror).title))),
     session.readOnly ? notice('plain', 'Operations need the admin token.')
       : operation ? h(Flow, { operation, onEnd: () => setEnded(ended + 1) }) : loaded(polled, () => notice('plain', 'No operation applies now.')),
-    op === 'drill' && h(Drills, { ...props, key: ended }), op?.endsWith('return') && h(LatestReturn, { ...props, key: ended }),
+    op?.endsWith('return') && h(LatestReturn, { ...props, key: ended }),
+    h(Drills, { ...props, isWanted: op === 'drill', key: `drills ${ended}` }),
     !session.readOnly && h(Translate, props));
 }
