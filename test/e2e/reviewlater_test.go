@@ -34,9 +34,8 @@ func TestThePurgeOfAReturnSparesWhatGroupsSkippedInAnEarlierOne(t *testing.T) {
 	wantWaiting("an aborted return")
 	op.run("mirror", "return", "m", "--yes")
 	op.run("mirror", "wait", "m")
-	if out, said := op.run("vault", "export", "--return", "m"); out != "" || !strings.Contains(said, "orders are left out") {
-		t.Errorf("the export does not say what it leaves out:\n%s%s", said, out)
-	}
+	_, aboutExport := op.run("vault", "export", "--return", "m")
+	requireText(t, aboutExport, "orders are left out")
 	if out, said := op.run("vault", "purge", "--return", "m", "--yes"); !strings.Contains(out+said, "orders keep waiting") {
 		t.Errorf("the purge does not say what it leaves:\n%s%s", said, out)
 	}

@@ -112,6 +112,7 @@ func TestTheReviewCountsDeliveredRecordsWhateverFollows(t *testing.T) {
 }
 
 func TestTheReviewCallsAKeyUnchangedOnlyIfItKnowsThat(t *testing.T) {
+	bothPolicies := map[string]string{"cleanup.policy": "compact,delete"}
 	for name, c := range map[string]struct {
 		settings map[string]string
 		// removesNewer deletes the key's newer record after another failover.
@@ -120,7 +121,7 @@ func TestTheReviewCallsAKeyUnchangedOnlyIfItKnowsThat(t *testing.T) {
 	}{
 		"no newer record":                   {week, false, "This cluster has no newer record"},
 		"a newer record has been removed":   {week, true, "have changed since"},
-		"a tombstone may have been removed": {map[string]string{"cleanup.policy": "compact,delete"}, true, "may have been deleted"},
+		"a tombstone may have been removed": {bothPolicies, true, "may have been deleted"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, layout{}, func(t *testing.T, p *pair) {

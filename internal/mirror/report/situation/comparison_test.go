@@ -10,7 +10,8 @@ import (
 // The count of an entry's compared records can include some that no longer wait.
 func TestOneEntrysComparisonDoesNotCoverAnother(t *testing.T) {
 	entry := func(id string) status.ReviewEntry {
-		return status.ReviewEntry{SavedTail: status.SavedTail{Entry: id, Topic: "orders", Records: 2}, Reason: "undelivered"}
+		tail := status.SavedTail{Entry: id, Topic: "orders", Records: 2}
+		return status.ReviewEntry{SavedTail: tail, Reason: "undelivered"}
 	}
 	st := &status.ReturnStatus{}
 	st.Review = NewReview(st, status.Review{Entries: []status.ReviewEntry{entry("read"), entry("unread")}}, nil)

@@ -111,7 +111,9 @@ func withSample(samples []example, s example) []example {
 var errShown = errors.New("the newer record has been read")
 
 func (c *comparer) show(ctx context.Context, reader *localWriter, s example) (status.Sample, error) {
-	shown := status.Sample{Partition: c.request.Entry.Partition, Key: excerpt(s.key, len(s.key)), Unchanged: s.isUnchanged}
+	shown := status.Sample{
+		Partition: c.request.Entry.Partition, Key: excerpt(s.key, len(s.key)), Unchanged: s.isUnchanged,
+	}
 	for _, other := range append(c.changed, c.others...) {
 		if !bytes.Equal(other.value, s.value) || shown.Value == "" {
 			shown.Value = excerpt(s.value, firstDifference(s.value, other.value))

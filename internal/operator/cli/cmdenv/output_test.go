@@ -59,8 +59,8 @@ func TestYAMLHasJSONsNames(t *testing.T) {
 
 func FuzzYAMLKeepsText(f *testing.F) {
 	for _, text := range []string{
-		"", "plain", "g\x1b[31m\r\a", "\x7f", "\u009b", "a\u0085b", "a\u202eb", "a\u2028b", "\ufeff", "\uffff", " a\n\tb\n",
-		"12", "null", "<<", "a: b", `\u202e`, "😀", strings.Repeat("long ", 300),
+		"", "plain", "g\x1b[31m\r\a", "\x7f", "\u009b", "a\u0085b", "a\u202eb", "a\u2028b", "\ufeff", "\uffff",
+		" a\n\tb\n", "12", "null", "<<", "a: b", `\u202e`, "😀", strings.Repeat("long ", 300),
 	} {
 		f.Add(text)
 	}
@@ -79,7 +79,8 @@ func FuzzYAMLKeepsText(f *testing.F) {
 
 func TestYAMLQuotesWhatOlderParsersTakeForOtherTypes(t *testing.T) {
 	var out bytes.Buffer
-	if err := (Target{Output: "yaml"}).Print(&out, []any{"no", "On", "1:30", "=", int64(1) << 62, nil, []int{}}, nil); err != nil {
+	values := []any{"no", "On", "1:30", "=", int64(1) << 62, nil, []int{}}
+	if err := (Target{Output: "yaml"}).Print(&out, values, nil); err != nil {
 		t.Fatal(err)
 	}
 	if want := "- \"no\"\n- \"On\"\n- \"1:30\"\n- \"=\"\n- 4611686018427387904\n- null\n- []\n"; out.String() != want {

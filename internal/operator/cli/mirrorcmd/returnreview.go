@@ -29,7 +29,9 @@ func (c *mirrorReturnCmd) withComparisons(ctx context.Context, cl *console.Clien
 
 // withCounts has the nodes count the waiting records, for which the status of a return in progress has only upper
 // bounds. If that fails, the review's table is left out, and the findings still name the entries.
-func (c *mirrorReturnCmd) withCounts(ctx context.Context, cl *console.Client, st status.ReturnStatus) status.ReturnStatus {
+func (c *mirrorReturnCmd) withCounts(
+	ctx context.Context, cl *console.Client, st status.ReturnStatus,
+) status.ReturnStatus {
 	if isStructured(c.Target) || st.Review == nil || st.Phase.HasEnded() {
 		return st
 	}
