@@ -3,7 +3,9 @@ package admin
 import (
 	"context"
 	"slices"
+	"time"
 
+	"tidemark/internal/base/clock"
 	"tidemark/internal/broker/api"
 	"tidemark/internal/broker/metadata"
 	"tidemark/internal/core/acl"
@@ -22,6 +24,17 @@ type Security struct {
 func NewSecurity(session *metadata.Session, gate Gate) Security { return Security{session, gate} }
 
 var _ api.Security = Security{}
+
+// catchUpTimeout ends the wait for a metadata store that has no quorum.
+const catchUpTimeout = 10 * time.Second
+
+// CatchUp implements api.Security.
+func (s Security) CatchUp(ctx context.Context) error {
+	ctx, cancel := clock.WithTimeout(ctx, catchUpTimeout)
+	defer cancel()
+	_, err := s.session.FreshImage(ctx)
+	return KafkaError(err)
+}
 
 // ChangeACLs implements api.Security.
 func (s Security) ChangeACLs(ctx context.Context, add, remove []acl.Binding) error {

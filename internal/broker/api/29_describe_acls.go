@@ -12,12 +12,25 @@ import (
 
 // Security changes ACLs and credentials.
 type Security interface {
+	// CatchUp waits until the image has every change that any node has acknowledged. A change of ACLs that an older image
+	// shows as done already would write nothing, and report success.
+	CatchUp(ctx context.Context) error
 	// ChangeACLs adds and removes bindings, which are valid. What is so already is
 	// fine; after an error a part may be done, and asking again does the rest.
 	ChangeACLs(ctx context.Context, add, remove []acl.Binding) error
 	// ChangeCredentials sets and deletes SCRAM credentials, all or none:
 	// RESOURCE_NOT_FOUND for a deletion of what isn't there, UNACCEPTABLE_CREDENTIAL for what can't be.
 	ChangeCredentials(ctx context.Context, set []meta.ScramRecord, remove []meta.ScramID) error
+}
+
+// prepareACLChange fails if ACLs cannot be changed now, and otherwise gives the call a current image.
+func (c *Call) prepareACLChange() error {
+	if err := c.securityDisabled(); err != nil {
+		return err
+	}
+	err := c.Security.CatchUp(c.Ctx)
+	c.Image = c.Server.Image()
+	return err
 }
 
 // DescribeAcls (key 29): the access control entries that a filter finds.

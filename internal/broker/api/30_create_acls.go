@@ -22,11 +22,11 @@ func (c *Call) createACLs(in *kmsg.CreateACLsRequest) (kmsg.Response, error) {
 	out := kmsg.NewPtrCreateACLsResponse()
 	out.Results = make([]kmsg.CreateACLsResponseResult, len(in.Creations))
 	var add []acl.Binding
-	disabled := c.securityDisabled()
+	rejected := c.prepareACLChange()
 	faults := make([]error, len(in.Creations))
 	for i := range in.Creations {
 		b := bindingOf(&in.Creations[i])
-		if faults[i] = disabled; disabled != nil {
+		if faults[i] = rejected; rejected != nil {
 			continue
 		}
 		if err := b.ValidateNew(); err != nil {

@@ -19,13 +19,13 @@ import (
 func (c *Call) deleteACLs(in *kmsg.DeleteACLsRequest) (kmsg.Response, error) {
 	out := kmsg.NewPtrDeleteACLsResponse()
 	out.Results = make([]kmsg.DeleteACLsResponseResult, len(in.Filters))
-	disabled := c.securityDisabled()
+	rejected := c.prepareACLChange()
 	var remove []acl.Binding
 	found := make([][]acl.Binding, len(in.Filters))
 	for i := range in.Filters {
 		f := &in.Filters[i]
 		filter := filterOf(f.ResourceType, f.ResourceName, f.ResourcePatternType, f.Principal, f.Host, f.Operation, f.PermissionType)
-		err := disabled
+		err := rejected
 		if err == nil {
 			err = checkFilter(filter)
 		}

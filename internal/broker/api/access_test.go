@@ -323,6 +323,14 @@ type fakeSecurity struct {
 	set         []meta.ScramRecord
 	deleted     []meta.ScramID
 	err         error
+	catchUp     func() error
+}
+
+func (f *fakeSecurity) CatchUp(context.Context) error {
+	if f.catchUp == nil {
+		return nil
+	}
+	return f.catchUp()
 }
 
 func (f *fakeSecurity) ChangeACLs(_ context.Context, add, remove []acl.Binding) error {

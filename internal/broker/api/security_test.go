@@ -277,6 +277,32 @@ func TestACLs(t *testing.T) {
 	}
 }
 
+func TestAChangeOfACLsSeesWhatAnotherNodeHasAcknowledged(t *testing.T) {
+	w := newWorld(t).guarded()
+	fake := &fakeSecurity{catchUp: func() error {
+		w.grant("allow READ TOPIC literal t")
+		return nil
+	}}
+	w.server.Security = fake
+	revoke := kmsg.NewPtrDeleteACLsRequest()
+	revoke.Filters = []kmsg.DeleteACLsRequestFilter{{ResourceType: 1, ResourcePatternType: 1, Operation: 1, PermissionType: 1}}
+	askBy[*kmsg.DeleteACLsResponse](w, "User:root", revoke, 3)
+	if len(fake.remove) != 1 {
+		t.Errorf("it has removed %v", fake.remove)
+	}
+
+	fake.catchUp = func() error { return wire.ErrRequestTimedOut }
+	grant := kmsg.NewPtrCreateACLsRequest()
+	grant.Creations = []kmsg.CreateACLsRequestCreation{{
+		ResourceType: 2, ResourceName: "t", ResourcePatternType: 3, Principal: "User:alice", Host: "*", Operation: 3, PermissionType: 3,
+	}}
+	granted := askBy[*kmsg.CreateACLsResponse](w, "User:root", grant, 3).Results[0].ErrorCode
+	revoked := askBy[*kmsg.DeleteACLsResponse](w, "User:root", revoke, 3).Results[0].ErrorCode
+	if want := int16(wire.ErrRequestTimedOut); granted != want || revoked != want {
+		t.Errorf("a node that cannot catch up responds with %d and %d", granted, revoked)
+	}
+}
+
 func TestScramCredentials(t *testing.T) {
 	w := newWorld(t).guarded()
 	fake := &fakeSecurity{}
