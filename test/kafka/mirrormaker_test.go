@@ -111,7 +111,8 @@ func (f *feed) start(bootstrap string) {
 		"admin.timeout.ms=5000", "scheduled.rebalance.max.delay.ms=0",
 	}
 	for _, topic := range []string{
-		"config.storage", "offset.storage", "status.storage", "checkpoints.topic", "heartbeats.topic", "offset-syncs.topic",
+		"config.storage", "offset.storage", "status.storage",
+		"checkpoints.topic", "heartbeats.topic", "offset-syncs.topic",
 	} {
 		lines = append(lines, topic+".replication.factor=1")
 	}
@@ -206,7 +207,8 @@ func (f *feed) paste(commands string) {
 		kafka-console-producer.sh() { tool org.apache.kafka.tools.ConsoleProducer "$@"; }
 	`
 	cmd := exec.CommandContext(f.ctx, "bash", "-ec", programs+commands)
-	cmd.Env = append(os.Environ(), "BIN="+f.nodes[0].Bin, "LIBS="+cluster.Libs(f.t), "TIDEMARK_API=http://"+f.nodes[0].http)
+	cmd.Env = append(os.Environ(), "BIN="+f.nodes[0].Bin, "LIBS="+cluster.Libs(f.t),
+		"TIDEMARK_API=http://"+f.nodes[0].http)
 	cmd.Dir = f.dir
 	out, err := cmd.CombinedOutput()
 	f.t.Logf("%s\n%s", commands, out)
@@ -242,7 +244,8 @@ func (f *feed) translate() {
 	for _, topic := range feedTopics {
 		var newest *kgo.Record
 		for _, r := range records {
-			if strings.Contains(string(r.Key), "MirrorSourceConnector") && strings.Contains(string(r.Key), `"`+topic+`"`) {
+			key := string(r.Key)
+			if strings.Contains(key, "MirrorSourceConnector") && strings.Contains(key, `"`+topic+`"`) {
 				newest = r
 			}
 		}

@@ -54,7 +54,8 @@ func TestAReturnsPreviewNamesWhatMirrorMakerWouldRepeatOrSkip(t *testing.T) {
 	own := status.ReturnTopicPlan{Topic: "mm2-offset-syncs.dr.internal", Mode: meta.ModeAppend, Deliver: true}
 	topics := []status.ReturnTopicPlan{
 		{Topic: "equal", Mode: meta.ModeContinue}, {Topic: "appended", Mode: meta.ModeAppend},
-		{Topic: "renumbered", Mode: meta.ModeRebuild, Renumber: true}, {Topic: "replayed", Mode: meta.ModeTruncate, Deliver: true},
+		{Topic: "renumbered", Mode: meta.ModeRebuild, Renumber: true},
+		{Topic: "replayed", Mode: meta.ModeTruncate, Deliver: true},
 	}
 	f := func(topics []status.ReturnTopicPlan, want ...string) {
 		t.Helper()
