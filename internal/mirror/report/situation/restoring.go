@@ -45,15 +45,19 @@ func (f Facts) withRestores(s *status.Situation) {
 	case inProgress(r):
 		f.restoringAtSource(s)
 	case len(f.Copying) > 0 && calm:
-		s.State, s.Level, s.Happening = status.SituationRestoring, verdict.Warn, "Restoring a copy on this cluster, under the prefix "+phrase.Names(f.Copying)
-		s.Risk, s.Next, s.Command = "Nothing: the source is not touched, and mirroring continues.", "Wait until the copy is ready.", f.command("history")
+		s.State, s.Level = status.SituationRestoring, verdict.Warn
+		s.Happening += ". Restoring a copy on this cluster, under the prefix " + phrase.Names(f.Copying)
+		s.Risk = sentences("The restore does not touch the source, and mirroring continues.", s.Risk)
+		s.Next, s.Command = "Wait until the copy is ready.", f.command("history")
 	case change == nil:
 	case change.Kind == aclsRemoved: // a revocation is routine, and loses no record
 		s.Causes = append(s.Causes, status.Cause{Level: verdict.Warn, Subject: subjectOf(change),
 			Detail: change.Detail + ". If that was intended, do nothing", Fix: f.command("history")})
 	case calm:
-		s.State, s.Level, s.Happening = status.SituationDestructiveChange, verdict.Warn, "A destructive change was copied from the source "+span(f.Now-change.At)+" ago"
-		s.Risk = fmt.Sprintf("%s: %s. The earlier state is only in the history, which expires.", subjectOf(change), change.Detail)
+		s.State, s.Level = status.SituationDestructiveChange, verdict.Warn
+		s.Happening += ". A destructive change was copied from the source " + span(f.Now-change.At) + " ago"
+		s.Risk = sentences(fmt.Sprintf("%s: %s. The earlier state is only in the history, which expires.",
+			subjectOf(change), change.Detail), s.Risk)
 		s.Next, s.Command = "If it was a mistake, restore the earlier state. Otherwise do nothing. The history also lists any earlier changes.", f.command("history")
 		s.Operations, s.Suggested = append([]string{opRestore}, s.Operations...), opRestore
 	default:

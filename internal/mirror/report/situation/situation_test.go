@@ -294,3 +294,13 @@ func TestTheAdviceForARejectedLoginDependsOnTheOtherPartitions(t *testing.T) {
 		t.Errorf("with all partitions rejected: %s", fix)
 	}
 }
+
+func TestTheHeadingKeepsTheReadiness(t *testing.T) {
+	ready := describe()
+	for _, c := range []change{mistake, func(f *Facts) { f.Copying = []string{"old."} }} {
+		s := describe(c)
+		if !strings.HasPrefix(s.Happening, ready.Happening+". ") || !strings.HasSuffix(s.Risk, ready.Risk) {
+			t.Errorf("%+v", s)
+		}
+	}
+}
