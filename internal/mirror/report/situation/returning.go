@@ -36,7 +36,7 @@ func (f Facts) returning() status.Situation {
 		s.Happening, s.Risk, s.Operations = "Returning to "+kafka+": restoring its settings", "Writes are paused.", nil
 	case meta.ReturnMirroring:
 		s.Happening, s.Risk, s.Operations = kafka+" is the primary", "This cluster is not its standby yet.", nil
-		s.Next = "Move the clients there."
+		s.Next, s.Command = f.moveToKafka()
 	case meta.ReturnAborting:
 		s.Happening, s.Operations = "Aborting the return to "+kafka, nil
 		s.Next, s.Command = "Wait. If Kafka is lost, force the abort.", f.command("return", "--abort", "--force")
@@ -72,6 +72,21 @@ func (f Facts) returning() status.Situation {
 		s.Causes = append(s.Causes, status.Cause{Level: verdict.Warn, Subject: "return", Detail: phrase.Brief(r.Waiting)})
 	}
 	return s
+}
+
+// moveToKafka returns the next step once a return has made Kafka the primary.
+func (f Facts) moveToKafka() (next, command string) {
+	route, watch := f.Status.Route, f.command("return", "--status")
+	switch {
+	case route == nil || route.Target != meta.RouteSource || route.At < f.Return.StartedAt:
+		return "Move the clients there.", watch
+	case route.State == meta.RouteDone:
+		return "The route hook has moved the addresses there. Wait until this cluster is the standby.", watch
+	case route.State == meta.RoutePending:
+		return "Wait for the route hook, which is moving the addresses there.", watch
+	}
+	return "The route hook has failed, so some or all clients have not moved. Fix the cause, and run it again.",
+		f.command("route", "--to", meta.RouteSource)
 }
 
 // kafkaOf names a return's cluster by its address, because the old source may be running as well.

@@ -304,3 +304,23 @@ func TestTheHeadingKeepsTheReadiness(t *testing.T) {
 		}
 	}
 }
+
+func TestAReturnSaysWhatTheRouteHookHasDone(t *testing.T) {
+	for _, c := range []struct {
+		route *status.Route
+		want  string
+	}{
+		{nil, "Move the clients"},
+		{&status.Route{Target: meta.RouteStandby, State: meta.RouteDone, At: now}, "Move the clients"},
+		{&status.Route{Target: meta.RouteSource, State: meta.RouteDone, At: now - 90_000}, "Move the clients"},
+		{&status.Route{Target: meta.RouteSource, State: meta.RoutePending, At: now}, "Wait for the route hook"},
+		{&status.Route{Target: meta.RouteSource, State: meta.RouteDone, At: now}, "The route hook has moved"},
+		{&status.Route{Target: meta.RouteSource, State: meta.RouteFailed, At: now}, "The route hook has failed"},
+	} {
+		routed := func(f *Facts) { f.Status.Route = c.route }
+		s := describe(returning(status.ReturnStatus{Phase: meta.ReturnMirroring}), routed)
+		if !strings.HasPrefix(s.Next, c.want) {
+			t.Errorf("with the route %+v, the next step is %q", c.route, s.Next)
+		}
+	}
+}
