@@ -74,6 +74,9 @@ func currentStat(m *Mirrors, name string) (telemetry.ReadinessStat, error) {
 func statOf(st *status.Status, now types.Millis) telemetry.ReadinessStat {
 	stat := telemetry.ReadinessStat{Mirror: st.Mirror, Verdict: string(st.Verdict.State), Items: map[string]int{},
 		Situation: st.Situation.State, OnlyAtSource: st.Situation.OnlyAtSource, ReturnStartedAt: st.Situation.ReturnStartedAt}
+	if stat.OnlyAtSource == 0 && st.Situation.Uncounted > 0 {
+		stat.OnlyAtSource = -1
+	}
 	if b := st.Situation.ReturnBacklog; b != nil {
 		stat.Backlog = &telemetry.BacklogStat{Bytes: b.Bytes, BytesPerSecond: b.BytesPerSecond, Left: b.LeftMs}
 	}

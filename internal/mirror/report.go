@@ -84,7 +84,8 @@ func (m *Mirrors) partitionStatus(topic string, e *meta.Partition) status.Partit
 		SrcStart: seen.Start, SrcEnd: seen.End, Start: types.NoOffset, End: types.NoOffset, Bytes: -1, LagRecords: -1, LagBytes: -1, LagMs: -1,
 		VerifiedTo: m.verifier.ProvedTo(e.ID, mi.StartID), ChosenStart: mi.ChosenStart,
 	}
-	if r := m.run(mi.Name); r != nil {
+	r := m.run(mi.Name)
+	if r != nil {
 		p.SourceOutage = r.health.Partition(topic, e.ID.Number)
 	}
 	var damaged int64
@@ -106,7 +107,9 @@ func (m *Mirrors) partitionStatus(topic string, e *meta.Partition) status.Partit
 			p.Loss = status.LossOf(&rec.Promotions[n-1])
 			p.SrcEnd, p.Loss.Damaged = max(p.SrcEnd, p.Loss.SrcEnd), damaged
 		}
-		if r := m.run(mi.Name); r != nil {
+		// Without enough in-sync replicas, the source's high watermark is below its newest records.
+		p.Stale = p.Promotion != nil && (r == nil || p.SourceOutage != nil || !r.watch.IsCounted(e.ID, p.Promotion.At))
+		if r != nil {
 			if p.OldSource, p.SplitBrain = r.watch.Seen(e.ID); p.OldSource != nil {
 				p.SrcEnd = p.OldSource.End
 			}
@@ -119,7 +122,7 @@ func (m *Mirrors) partitionStatus(topic string, e *meta.Partition) status.Partit
 	var cov meta.Coverage
 	copied, seenAt := mi.Copied, seen.SeenAt
 	var c *copier.Copier
-	if r := m.run(mi.Name); r != nil {
+	if r != nil {
 		c = r.copiers.Copier(e.ID)
 	}
 	if c != nil {
@@ -132,10 +135,11 @@ func (m *Mirrors) partitionStatus(topic string, e *meta.Partition) status.Partit
 		p.LagRecords, p.LagBytes, p.LagMs = 0, 0, 0
 	}
 	p.Loss = status.LossNow(&p, copied, seenAt, c.CompleteAt(p.End, seen), m.env.Node.Now()).Covering(cov)
-	if r, _ := core.ReasonOf(p.Reason); r == core.TopicIDMismatch || core.MadeAgain(mi) {
+	if reason, _ := core.ReasonOf(p.Reason); reason == core.TopicIDMismatch || core.MadeAgain(mi) {
 		p.Loss = p.Loss.OfRecreatedTopic()
 	}
 	p.Loss.Damaged = damaged
+	p.Stale = !p.Kept && (r == nil || !r.evidence.IsCurrent(&p))
 	return p
 }
 
@@ -254,6 +258,9 @@ func (m *Mirrors) Stats() iter.Seq[telemetry.MirrorStat] {
 					lossMs = 0
 				} else if p.Loss != nil && p.Loss.Known {
 					lossMs = p.Loss.Ms
+				}
+				if p.Stale && p.Promotion == nil && p.LagRecords == 0 {
+					p.LagRecords, p.LagBytes, p.LagMs = -1, -1, -1
 				}
 				leader := host.LedBy(image, &p)
 				ok := yield(telemetry.MirrorStat{

@@ -83,7 +83,9 @@ func (m *Mirrors) unreportedStatus(image *meta.Image, topic string, e *meta.Part
 		p.Reason = fmt.Sprintf("its leader, broker %d, did not respond", leader)
 	}
 	// This node's own view of the source is too old to count.
-	if p.MarkUnreported(); p.Promotion == nil {
+	p.MarkUnreported()
+	p.Stale = !p.Kept
+	if p.Promotion == nil {
 		p.Loss = &status.Loss{SrcEnd: p.SrcEnd, SrcEpoch: p.SrcEpoch, SeenAt: types.NoTimestamp, SourceDeleted: p.Kept}
 	} else {
 		p.NotWritable = cmp.Or(p.Reason, "no leader reported on it")

@@ -12,8 +12,9 @@ import (
 type ReadinessStat struct {
 	Mirror, Verdict string
 	// Items holds each item's worst result: 0 pass, 1 warn, 2 fail.
-	Items        map[string]int
-	Situation    string
+	Items     map[string]int
+	Situation string
+	// OnlyAtSource is negative if it is unknown, and is then not exported.
 	OnlyAtSource int64
 	Outages      []OutageStat
 	// ReturnStartedAt is 0 unless a return is in progress.
@@ -117,7 +118,9 @@ func (c *readinessCollector) Collect(ch chan<- prometheus.Metric) {
 		}
 		ch <- prometheus.MustNewConstMetric(c.ready, prometheus.GaugeValue, flag[worst < 2], s.Mirror)
 		ch <- prometheus.MustNewConstMetric(c.situation, prometheus.GaugeValue, 1, s.Mirror, s.Situation)
-		ch <- prometheus.MustNewConstMetric(c.onlyAtSource, prometheus.GaugeValue, float64(s.OnlyAtSource), s.Mirror)
+		if s.OnlyAtSource >= 0 {
+			ch <- prometheus.MustNewConstMetric(c.onlyAtSource, prometheus.GaugeValue, float64(s.OnlyAtSource), s.Mirror)
+		}
 		ch <- prometheus.MustNewConstMetric(c.returnStart, prometheus.GaugeValue, float64(s.ReturnStartedAt)/1000, s.Mirror)
 		ch <- prometheus.MustNewConstMetric(c.lastRun, prometheus.GaugeValue, float64(s.DrilledAt)/1000, s.Mirror, "drill")
 		ch <- prometheus.MustNewConstMetric(c.lastRun, prometheus.GaugeValue, float64(s.VerifiedAt)/1000, s.Mirror, "verify")

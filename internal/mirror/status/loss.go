@@ -53,6 +53,8 @@ type LossSum struct {
 	// Behind and Unknown count the partitions that lack something, and those of which nothing is known.
 	Behind  int `json:"behind"`
 	Unknown int `json:"unknown"`
+	// Stale counts the other partitions whose end at the source has not been read just now.
+	Stale int `json:"stale,omitempty"`
 	// MadeAgain of those unknown are of topics that the source has made again.
 	MadeAgain int `json:"madeAgain,omitempty"`
 	// SeenAt is when the source was last seen, of the partition for which that is longest ago; -1: never.
@@ -135,6 +137,9 @@ func SumLoss(list []PartitionStatus) *LossSum {
 		}
 		if l.Records > 0 {
 			sum.Behind++
+		}
+		if p.Stale {
+			sum.Stale++
 		}
 		sum.Records += l.Records
 		sum.BelowStart += l.BelowStart

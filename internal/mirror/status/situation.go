@@ -55,6 +55,8 @@ type Situation struct {
 	Primary *Primary `json:"primary,omitempty"`
 	// OnlyAtSource bounds the records that the old source has and this cluster does not.
 	OnlyAtSource int64 `json:"onlyAtSource,omitempty"`
+	// Uncounted is the number of partitions that have failed over, and that OnlyAtSource does not cover up to now.
+	Uncounted int `json:"uncounted,omitempty"`
 	// ReturnStartedAt is present while a return is in progress.
 	ReturnStartedAt types.Millis `json:"returnStartedAt,omitempty"`
 	// ReturnBacklog is present while it copies.
@@ -105,7 +107,7 @@ type Primary struct {
 	// Producers and Consumers count the connected clients that have used the mirror's topics in the last minute.
 	Producers int `json:"producers"`
 	Consumers int `json:"consumers"`
-	// Written counts the offsets appended since the failover.
+	// Written counts the offsets appended since the failover. It is -1 if the end of some log is unknown.
 	Written int64 `json:"written"`
 }
 

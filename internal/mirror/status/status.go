@@ -84,6 +84,9 @@ type PartitionStatus struct {
 	LagRecords int64 `json:"lagRecords"`
 	LagBytes   int64 `json:"lagBytes"`
 	LagMs      int64 `json:"lagMs"`
+	// Stale is set if the source's end has not been read just now. SrcEnd, the lag, Loss and OldSource are then as
+	// last seen, and more records may be missing.
+	Stale bool `json:"stale,omitempty"`
 	// PendingDeletion counts the offsets that the source has deleted and the mirror is about to delete.
 	PendingDeletion int64 `json:"pendingDeletion,omitempty"`
 	// VerifiedTo is the offset below which both sides were proved equal; -1 before any verify.

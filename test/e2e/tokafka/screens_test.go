@@ -211,7 +211,7 @@ func TestPartitionsWithoutALeaderArePricedApart(t *testing.T) {
 		check(t, err)
 		wantWords(t, result.Situation.Risk, "may be missing in 2 partitions. The other 4 partitions have all")
 		after := awaitScreen(s.here, status.SituationSourceBack, "Kafka is partly down: 2 of 6 partitions have had no leader")
-		wantWords(t, after.Risk, "The 2 partitions that cannot be read there may have records")
+		wantWords(t, after.Risk, "The 2 partitions that are not counted there yet may have records")
 		s.brokers[2].start()
 		awaitScreen(s.here, status.SituationSourceBack, "Kafka is available")
 	})

@@ -275,7 +275,7 @@ func failoverLoss(loss *status.LossSum, s *status.Situation) []note.Note {
 		return note.Notice.Of(code).For(price.Statement)
 	case price != nil:
 		return note.Loss.Of(code).For(price.Statement)
-	case loss != nil:
+	case loss != nil && s.State != status.SituationPaused:
 		return note.Loss.Of(code).For(loss.Statement)
 	}
 	return note.Loss.Of(code).For(s.Risk)
@@ -288,6 +288,10 @@ func FailoverPlan(st status.Status) []note.Note {
 		st.LeftBehindFindings(), lostSchemas(st))
 	if s.Level == verdict.Fail || s.State == status.SituationSourceDegraded { // its advice may be against a failover
 		notes = append(notes, note.Notice.Of("advice").For(s.Next)...)
+	}
+	if s.State == status.SituationPaused {
+		notes = append(notes, note.Before.Of("resume").Asks("If the source is running, resume the mirror and let it "+
+			"catch up. A paused mirror fails over without copying the rest.", s.Command))
 	}
 	causes := slices.Clone(s.Causes)
 	for _, n := range st.Readiness {

@@ -47,7 +47,7 @@ func problem(severity note.Severity, subject, detail, fix string) note.Note {
 // Promotion returns the findings of a failover or a switchover.
 func Promotion(st status.Status, lossless bool) []note.Note {
 	isComplete := isDrained(st)
-	if isComplete && st.Situation.State == status.SituationFailedOver { // the source has not been checked since
+	if isComplete && isUnchecked(st.Situation) {
 		s := *st.Situation
 		s.Risk = "These partitions have all that the source had committed when the failover began. Later writes to it are not copied."
 		st.Situation = &s
@@ -72,6 +72,11 @@ func Promotion(st status.Status, lossless bool) []note.Note {
 				"tidemark mirror positions "+st.Mirror))
 	}
 	return note.Arrange(note.Cover(append(notes, st.Findings...), note.Notice, st.Message...))
+}
+
+// isUnchecked reports whether the source has not been checked in full since the failover.
+func isUnchecked(s *status.Situation) bool {
+	return s.State == status.SituationFailedOver || s.Uncounted > 0 && len(s.Outages) == 0
 }
 
 // isDrained reports whether a failover has copied every partition to its end, and nothing is known to be missing.

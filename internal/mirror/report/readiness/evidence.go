@@ -113,10 +113,28 @@ func (c *Collector) limitToDiscovery(loss *status.LossSum, at types.Millis) {
 	}
 }
 
+// fetchMaxAge is for how long a partition's offsets at the source count as current.
+func (c *Collector) fetchMaxAge() types.Millis {
+	return 2*c.link.Settings().FetchMaxWaitMs + evidenceSlack
+}
+
+// IsCurrent reports whether the source's end of a mirrored partition has been read just now.
+func (c *Collector) IsCurrent(p *status.PartitionStatus) bool {
+	return c.link.IsRunning() && followsSource(p) && p.SrcEnd >= 0 && c.link.Node.Now()-p.Loss.SeenAt <= c.fetchMaxAge()
+}
+
+// followsSource reports whether a partition's state and reason let it read the source's offsets.
+func followsSource(p *status.PartitionStatus) bool {
+	if reason, _ := core.ReasonOf(p.Reason); reason == core.SourceThrottled || reason == core.UncheckedGaps {
+		return true
+	}
+	return p.Reason == "" && (p.State == meta.MirrorMirroring || p.State == meta.MirrorEpochFencing)
+}
+
 // addSyncs adds what every node syncs alike, as this node has it.
 func (c *Collector) addSyncs(e *verdict.Evidence, image *meta.Image) {
 	s := c.link.Settings()
-	e.RPO, e.MaxAge = s.RPOMs, 2*s.FetchMaxWaitMs+evidenceSlack
+	e.RPO, e.MaxAge = s.RPOMs, c.fetchMaxAge()
 	e.Syncs = append(e.Syncs, c.syncEvidence(host.SyncMetadata, verdict.Topics, s.MetadataRefreshMs),
 		c.syncEvidence(host.SyncConfigs, verdict.Settings, max(s.ConfigSyncMs, s.MetadataRefreshMs)))
 	backups, _ := c.monitor.Backups.last()
@@ -233,8 +251,7 @@ func partitionEvidence(p *status.PartitionStatus, at types.Millis) verdict.Parti
 		return e
 	case p.NotWritable != "":
 		e.Unavailable = p.NotWritable
-	case p.Promotion != nil || reason == core.SourceThrottled || reason == core.UncheckedGaps: // the source's offsets are dated either way
-	case p.Reason != "" || p.State != meta.MirrorMirroring && p.State != meta.MirrorEpochFencing:
+	case p.Promotion == nil && !followsSource(p):
 		e.Doubt = strings.TrimSpace(p.State + " " + p.Reason)
 		e.Moving = reason == core.SourceLeaderMoved && p.State == meta.MirrorMirroring
 	}

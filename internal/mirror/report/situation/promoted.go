@@ -22,6 +22,7 @@ func isFenced(p *status.PartitionStatus) bool { return strings.HasPrefix(p.Reaso
 func (f Facts) promoted() status.Situation {
 	st, source := f.Status, f.oldSource()
 	s := status.Situation{State: status.SituationFailedOver, Level: verdict.Warn, Causes: f.causes(true), Primary: f.primary(), OnlyAtSource: f.onlyAtSource()}
+	s.Uncounted = f.count(isUncounted)
 	all, writable := len(st.Partitions), f.count(isWritable)
 	switch {
 	case all == 0:
@@ -78,6 +79,9 @@ func (f Facts) onlyAtSource() (records int64) {
 	return records
 }
 
+// isUncounted reports whether the old source may have records of a promoted partition that no count includes.
+func isUncounted(p *status.PartitionStatus) bool { return isPromoted(p) && p.Stale }
+
 // belowStart counts the source's records that lay below the log starts here when the partitions were promoted.
 func (f Facts) belowStart() (records int64) {
 	for _, p := range f.Status.Partitions {
@@ -97,9 +101,14 @@ func (f Facts) primary() *status.Primary {
 	distinct := func(list []string) int { return len(slices.Compact(slices.Sorted(slices.Values(list)))) }
 	out.Producers, out.Consumers = distinct(producers), distinct(consumers)
 	for _, p := range f.Status.Partitions {
-		if p.Promotion != nil {
-			out.Written += max(int64(p.End-p.Promotion.LastMirroredOffset), 0)
+		if p.Promotion == nil {
+			continue
 		}
+		if p.Unreported() || p.End < 0 {
+			out.Written = -1
+			break
+		}
+		out.Written += max(int64(p.End-p.Promotion.LastMirroredOffset), 0)
 	}
 	return out
 }
@@ -116,6 +125,7 @@ func (f Facts) sourceAway(s *status.Situation, why string) {
 		s.Risk = sentences(
 			fmt.Sprintf("The old source had up to %s not here, and is unavailable again.",
 				counted(s.OnlyAtSource, "record", "that is", "that are")),
+			f.uncountedRisk(func(p *status.PartitionStatus) bool { return isUncounted(p) && p.OldSource == nil }),
 			when(f.count(hasSplitBrain) > 0, "It has accepted writes since the failover, and may still do so."))
 	} else if f.SwitchedOver {
 		s.Risk = "The switchover has copied every record of these partitions. Writes since then exist only here."
@@ -174,13 +184,14 @@ func (f Facts) sourceBack(s *status.Situation, kind string) {
 	name := cmp.Or(when(kind == status.SourceKafka, "Kafka"), "the old source")
 	records := counted(s.OnlyAtSource, "record", "exists", "exist")
 	s.State, s.Happening = status.SituationSourceBack, f.takeover()+", and "+name+" is available"
-	uncounted := status.NeverMirroredText(f.oldSource().NeverMirrored)
+	uncounted := sentences(status.NeverMirroredText(f.oldSource().NeverMirrored), f.uncountedRisk(isUncounted))
 	s.Risk = sentences(when(uncounted == "", "No record exists only there."), "Writes since the failover exist only here.")
 	if n := f.belowStart(); n > 0 {
 		s.Risk = fmt.Sprintf("Up to %s only there. Writes since the failover exist only here.", counted(n, "older record", "exists", "exist"))
 	}
 	if s.OnlyAtSource > 0 {
-		s.Happening = fmt.Sprintf("%s: up to %s only at %s", f.takeover(), records, name)
+		s.Happening = fmt.Sprintf("%s: up to %s only at %s", f.takeover(), records, name) +
+			when(s.Uncounted > 0, ", not counting %s", phrase.Count(s.Uncounted, "partition"))
 		s.Risk = "Applications here do not see those records, and retention there will delete them. Writes since the failover exist only here."
 	}
 	s.Risk = sentences(uncounted, s.Risk, f.endedSplitBrain())
@@ -204,7 +215,8 @@ func (f Facts) sourceBack(s *status.Situation, kind string) {
 		s.State, s.Level = status.SituationSplitBrain, verdict.Fail
 		s.Happening = fmt.Sprintf("Split brain: %s has accepted writes to %s since the failover", name,
 			phrase.Count(f.count(hasSplitBrain), "partition"))
-		s.Risk = fmt.Sprintf("Up to %s only there, and the logs diverge further with each write.", records)
+		s.Risk = sentences(fmt.Sprintf("Up to %s only there, and the logs diverge further with each write.", records),
+			f.uncountedRisk(isUncounted))
 		if kind == status.SourceKafka {
 			s.Next, s.Command, s.Suggested = "Stop the producers that still use Kafka, or block their access to it. "+
 				fmt.Sprintf("This ends %s after the last write. ", span(status.SplitBrainQuiet))+
@@ -214,35 +226,41 @@ func (f Facts) sourceBack(s *status.Situation, kind string) {
 			s.Next = "Stop the producers that still use the old source. " + s.Next
 		}
 	case len(outages) > 0:
-		f.oldSourceDegraded(s, name, outages)
+		f.oldSourceDegraded(s, name, outages, uncounted)
 	case following > 0 && following == seen: // the others are not at the old source any more
 		s.State, s.Level, s.Happening = status.SituationFailedOver, verdict.Pass, "This cluster is the primary, and the old source mirrors it"
 		s.Risk, s.Next, s.Command, s.Operations = "The old source's own mirror reports its lag.", "Nothing. To move back, run a switchover on the old source.", "", nil
+		if s.Uncounted > 0 {
+			s.Level, s.Risk = verdict.Warn, sentences(f.uncountedRisk(isUncounted), s.Risk)
+		}
 	}
 }
 
 // oldSourceDegraded amends the situation after a failover, if the old source responds but is partly down.
-func (f Facts) oldSourceDegraded(s *status.Situation, name string, outages []status.Outage) {
+func (f Facts) oldSourceDegraded(s *status.Situation, name string, outages []status.Outage, uncounted string) {
 	s.Outages = outages
 	s.Happening = f.takeover() + ", and " + name + " is partly down: " + f.outagesText(outages)
-	unchecked := slices.DeleteFunc(slices.Clone(f.Status.Partitions), func(p status.PartitionStatus) bool {
-		return isCopyable(f.partitionOutage(&p))
-	})
-	if len(unchecked) > 0 || s.OnlyAtSource > 0 {
-		s.Risk = sentences(status.NeverMirroredText(f.oldSource().NeverMirrored),
-			when(s.OnlyAtSource > 0, "Up to %s only there.", counted(s.OnlyAtSource, "record", "exists", "exist")),
-			uncheckedRisk(unchecked), "Writes since the failover exist only here.", f.endedSplitBrain())
+	if s.OnlyAtSource > 0 { // the heading no longer has that number
+		s.Risk = sentences("Up to "+counted(s.OnlyAtSource, "record", "exists", "exist")+" only there.",
+			uncounted, "Writes since the failover exist only here.", f.endedSplitBrain())
 	}
 	s.Next = "Keep all clients on this cluster, and repair " + name + ". Then: " + s.Next
 	s.Causes = append(s.Causes, f.outageCauses(outages, verdict.Warn)...)
 }
 
-// uncheckedRisk describes the promoted partitions that the old source cannot be asked about.
-func uncheckedRisk(partitions []status.PartitionStatus) string {
+// uncountedRisk warns of the partitions that match, or returns "" if there are none.
+func (f Facts) uncountedRisk(match func(*status.PartitionStatus) bool) string {
+	var partitions []status.PartitionStatus
+	for i := range f.Status.Partitions {
+		if p := &f.Status.Partitions[i]; match(p) {
+			partitions = append(partitions, *p)
+		}
+	}
 	if len(partitions) == 0 {
 		return ""
 	}
-	text := "The " + phrase.Count(len(partitions), "partition") + " that cannot be read there may have records that are not here"
+	text := "The " + counted(len(partitions), "partition", "that is", "that are") +
+		" not counted there yet may have records that are not here"
 	if sum := status.SumLoss(partitions); sum != nil && sum.Unknown == 0 && sum.Records == 0 && sum.SeenAt > 0 {
 		text += ", written after " + status.UTC(sum.SeenAt)
 	}

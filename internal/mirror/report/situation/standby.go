@@ -28,6 +28,7 @@ func (f Facts) standby() status.Situation {
 	case st.State == status.StatePaused:
 		s.State, s.Level, s.Happening = status.SituationPaused, verdict.Warn, "Mirroring is paused"
 		s.Next, s.Command, s.Operations = "Resume it.", f.command("resume"), []string{opDrill, opFailover}
+		s.Risk = sentences("The lag is unknown, because a paused mirror does not read its source.", s.Risk)
 		s.Causes = f.causes(true)
 	case len(st.Partitions) == 0 && st.State != status.StateRunning && !f.justReturned():
 		s.State, s.Happening, s.Operations = status.SituationConnecting, "The source has not been reached yet", nil
@@ -57,6 +58,7 @@ func (f Facts) standby() status.Situation {
 	if n := f.count(isPromoted); n > 0 {
 		s.Causes = append(s.Causes, status.Cause{Level: verdict.Warn, Subject: phrase.Count(n, "partition"), Partitions: n, Detail: "failed over by topic, and no longer mirrored"})
 		s.Operations, s.OnlyAtSource = append(s.Operations, opReturn, opRollback, opFence), f.onlyAtSource()
+		s.Uncounted = f.count(isUncounted)
 	}
 	return s
 }

@@ -38,6 +38,9 @@ type Watcher struct {
 	mu sync.Mutex
 	// guards the following
 	seen map[meta.PartitionID]*watched
+	// counted has the partitions whose records at the source the last check has counted, and checkedAt is when it ended.
+	counted   map[meta.PartitionID]bool
+	checkedAt types.Millis
 	// kind is that of the source if the last check reached it, and failure why it did not.
 	kind, failure string
 	// unmatched has the topics of the last complete listing that had no copy here, or is nil.
@@ -105,7 +108,7 @@ func (w *Watcher) Loop() {
 		}
 		w.count()
 		if isIdle || w.link.Settings().WatchSourceMs < 0 || w.link.Client == nil {
-			w.setSource("", nil)
+			w.setResult("", nil, nil)
 			w.fence.Reset()
 			w.checks = 0
 			w.keepUnmatched(&source.Metadata{})
@@ -117,7 +120,8 @@ func (w *Watcher) Loop() {
 		promotedBefore = len(list)
 		began := clock.Now(w.link.Ctx)
 		kind, err := w.look(source.Skipping(w.link.Ctx, w.IsSilent), list)
-		if w.setSource(kind, err); err != nil {
+		w.setResult(kind, list, err)
+		if err != nil {
 			w.link.Health.Failed(syncWatch, err) // a source that is gone is what a failover is for
 			continue
 		}
@@ -150,6 +154,8 @@ type target struct {
 	isDated bool
 	// mayBeHeld is set if this check renews watched.heldAt.
 	mayBeHeld bool
+	// isCounted is set once this check has read the partition's end, or found that the source no longer has it.
+	isCounted bool
 }
 
 // promoted lists what is to be watched, and forgets what no longer is.
@@ -214,8 +220,13 @@ func (w *Watcher) look(ctx context.Context, list []*target) (kind string, err er
 	byLeader := map[types.BrokerID][]*target{}
 	for _, t := range list {
 		at := topics[t.tp.Topic]
-		if at == nil || at.Code != 0 || int(t.tp.Partition) >= len(at.Partitions) || !host.IsSourceTopic(w.link.Node.Image(), t.id, at.ID) {
-			continue // deleted, or made anew: that is another topic
+		if at != nil && at.Code != source.CodeNone {
+			t.isCounted = at.Code == source.CodeUnknownTopicOrPartition
+			continue
+		}
+		if at == nil || int(t.tp.Partition) >= len(at.Partitions) || !host.IsSourceTopic(w.link.Node.Image(), t.id, at.ID) {
+			t.isCounted = true // deleted or recreated, and NeverMirrored reports the latter
+			continue
 		}
 		if t.source = at.Partitions[t.tp.Partition]; t.source.Leader != types.NoBroker {
 			byLeader[t.source.Leader] = append(byLeader[t.source.Leader], t)
@@ -274,10 +285,10 @@ func (w *Watcher) lookAt(ctx context.Context, leader types.BrokerID, list []*tar
 	var moved []*target
 	events := sync.OnceValue(w.sourceEvents)
 	for _, t := range list {
-		if ends[t.tp].Code != 0 || after[t.tp].Code != 0 {
+		if end, responded := ends[t.tp]; !responded || end.Code != 0 || after[t.tp].Code != 0 {
 			continue
 		}
-		t.end, t.after = ends[t.tp].Offset, types.NoOffset
+		t.end, t.after, t.isCounted = ends[t.tp].Offset, types.NoOffset, true
 		if a, asked := after[t.tp]; asked {
 			t.after = a.Offset
 		}
@@ -507,10 +518,29 @@ func (w *Watcher) Seen(id meta.PartitionID) (*status.OldSource, *status.SplitBra
 	return nil, nil
 }
 
-func (w *Watcher) setSource(kind string, err error) {
+// countLasts is how long the result of a check is current. It covers the longest pause between two checks with the
+// default interval.
+const countLasts types.Millis = 30_000
+
+// IsCounted reports whether a recent check, which ended after a promotion, has counted what only the old source has of
+// a partition.
+func (w *Watcher) IsCounted(id meta.PartitionID, promotedAt types.Millis) bool {
+	now := w.link.Node.Now()
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.kind, w.failure = kind, ""; err != nil {
+	return w.counted[id] && w.checkedAt >= max(promotedAt, now-countLasts)
+}
+
+func (w *Watcher) setResult(kind string, checked []*target, err error) {
+	counted := make(map[meta.PartitionID]bool, len(checked))
+	for _, t := range checked {
+		counted[t.id] = t.isCounted
+	}
+	now := w.link.Node.Now()
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.kind, w.failure, w.counted, w.checkedAt = kind, "", counted, now
+	if err != nil {
 		w.failure = err.Error()
 	}
 }
