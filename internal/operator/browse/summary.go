@@ -1,7 +1,6 @@
 package browse
 
 import (
-	"cmp"
 	"slices"
 
 	"tidemark/internal/mirror/status"
@@ -35,21 +34,12 @@ func Summarize(st status.Status) Summary {
 			}
 		}
 	}
-	slices.SortStableFunc(order, func(a, b *status.PartitionStatus) int {
-		return cmp.Or(trouble(b)-trouble(a), cmp.Compare(behind(b), behind(a)))
-	})
+	slices.SortStableFunc(order, status.WorstFirst)
 	s.Status.Partitions = []status.PartitionStatus{}
 	for _, p := range order[:min(len(order), worstShown)] {
 		s.Status.Partitions = append(s.Status.Partitions, *p)
 	}
 	return s
-}
-
-func behind(p *status.PartitionStatus) int64 {
-	if p.OldSource != nil {
-		return p.OldSource.Unmirrored
-	}
-	return p.LagRecords
 }
 
 func trouble(p *status.PartitionStatus) int {

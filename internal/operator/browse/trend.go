@@ -36,7 +36,8 @@ type Sample struct {
 	At      types.Millis `json:"at"`
 	EveryMs int64        `json:"everyMs"`
 	// LossMs is the recovery point, or -1 if it is unknown for any partition.
-	LossMs         int64 `json:"lossMs"`
+	LossMs int64 `json:"lossMs"`
+	// LagRecords is -1 if the source's end of any partition has not been read just now.
 	LagRecords     int64 `json:"lagRecords"`
 	BytesPerSecond int64 `json:"bytesPerSecond"`
 	// WrittenPerSecond and ReadPerSecond are the clients' bytes in the topics that have failed over.
@@ -122,7 +123,11 @@ func measure(node Node, mirrors []status.Status, copied map[string]float64, at t
 				continue
 			}
 			s.Mirroring++
-			s.LagRecords += max(p.LagRecords, 0)
+			if p.Stale || s.LagRecords < 0 {
+				s.LagRecords = -1
+			} else {
+				s.LagRecords += max(p.LagRecords, 0)
+			}
 			if err != nil || p.Loss == nil || !p.Loss.Known || p.Loss.Ms < 0 || s.LossMs < 0 {
 				s.LossMs = -1
 			} else {
