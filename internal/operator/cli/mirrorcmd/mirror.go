@@ -117,8 +117,10 @@ func statusTable(st status.Status, output string) cmdenv.Table {
 	out := cmdenv.Table{Columns: []string{"TOPIC", "PARTITION", "STATE", "SOURCE-END", "END-HERE", "LAG", "LAG-MS", "REASON", "SOURCE-EPOCH", "EPOCH-HERE", "SOURCE-START", "START-HERE",
 		"LAG-BYTES", "VERIFIED-TO", "MAX-LOST-RECORDS", "MAX-LOST-MS", "SOURCE-LAST-SEEN"}, WideFrom: 8, Limit: statusRows}
 	for _, p := range worstFirst(st, nil, statusRows) {
-		row := []string{p.Topic, fmt.Sprint(p.Partition), stateText(p), fmt.Sprint(p.SrcEnd), fmt.Sprint(p.End), fmt.Sprint(p.LagRecords), fmt.Sprint(p.LagMs),
-			reasonText(st, p, output), fmt.Sprint(p.SrcEpoch), fmt.Sprint(p.Epoch), fmt.Sprint(p.SrcStart), fmt.Sprint(p.Start), fmt.Sprint(p.LagBytes), fmt.Sprint(p.VerifiedTo)}
+		lag := func(n int64) string { return countText(n, isLagStale(p)) }
+		row := []string{p.Topic, fmt.Sprint(p.Partition), stateText(p), fmt.Sprint(p.SrcEnd), fmt.Sprint(p.End),
+			lag(p.LagRecords), lag(p.LagMs), reasonText(st, p, output), fmt.Sprint(p.SrcEpoch), fmt.Sprint(p.Epoch),
+			fmt.Sprint(p.SrcStart), fmt.Sprint(p.Start), lag(p.LagBytes), fmt.Sprint(p.VerifiedTo)}
 		out.Rows = append(out.Rows, append(row, lossColumns(p)...))
 	}
 	if st.State == status.StateStopped && output != "wide" { // nothing is mirrored, so there is no lag
@@ -335,11 +337,12 @@ func (c *mirrorListCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	return c.Print(s.Out, mirrors, func() cmdenv.Table {
 		out := cmdenv.Table{Columns: []string{"MIRROR", "STATE", "PARTITIONS", "LAG", "SOURCE-CLUSTER", "REASON"}}
 		for _, m := range mirrors {
-			var lag int64
-			for _, p := range m.Partitions {
-				lag += max(p.LagRecords, 0)
+			lag := lagText(m)
+			if whole, err := cl.Status(ctx, m.Mirror); err == nil { // only the leaders know the lag
+				lag = lagText(whole)
 			}
-			out.Rows = append(out.Rows, []string{m.Mirror, m.State, fmt.Sprint(len(m.Partitions)), fmt.Sprint(lag), cmdenv.OrDash(m.SourceClusterID), m.Reason})
+			out.Rows = append(out.Rows, []string{m.Mirror, m.State, fmt.Sprint(len(m.Partitions)), lag,
+				cmdenv.OrDash(m.SourceClusterID), m.Reason})
 		}
 		return out
 	})

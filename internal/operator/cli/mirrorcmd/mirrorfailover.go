@@ -48,6 +48,10 @@ func (c *mirrorFailoverCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 		return err
 	}
 	if c.DryRun || !c.Yes {
+		st, err = c.withProgress(ctx, s, cl, st)
+		if err != nil {
+			return err
+		}
 		if err := c.explain(ctx, s, cl, st); err != nil {
 			return err
 		}
@@ -56,7 +60,7 @@ func (c *mirrorFailoverCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 			return nil
 		}
 	}
-	if err := cmdenv.Confirm(s, c.Yes, c.warning(), c.Name); err != nil {
+	if err := c.confirm(ctx, s, cl, st.Situation); err != nil {
 		return err
 	}
 	st, err = c.order(ctx, s, cl, st.StartsOf(c.Topic))
@@ -80,6 +84,40 @@ func (c *mirrorFailoverCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 			"fix the causes named above, then run the command again")
 	}
 	return undone(st)
+}
+
+// recheckTimeout bounds how long a confirmed failover waits for the status.
+const recheckTimeout = 5 * time.Second
+
+// confirm asks the operator, and fails if the preview no longer holds by then. A node that is slow to report does not
+// prevent the failover.
+func (c *mirrorFailoverCmd) confirm(ctx context.Context, s cmdenv.Streams, cl *console.Client,
+	previewed *status.Situation) error {
+	if err := cmdenv.Confirm(s, c.Yes, c.warning(), c.Name); err != nil || c.Yes {
+		return err
+	}
+	ctx, cancel := clock.WithTimeout(ctx, recheckTimeout)
+	defer cancel()
+	if now, err := cl.Status(ctx, c.Name); err == nil && isOutdated(previewed, now.Situation) {
+		return fmt.Errorf("the preview is out of date, and nothing was changed. The situation is different now: %s. "+
+			"Run the command again", now.Situation.Happening)
+	}
+	return nil
+}
+
+// isOutdated reports whether the reason for a failover, or its cost, has changed since its preview. A lag that comes
+// and goes is no such change. The console has the same rule.
+func isOutdated(previewed, now *status.Situation) bool {
+	if previewed == nil || now == nil {
+		return false
+	}
+	for _, state := range []string{status.SituationSourceDown, status.SituationSourceDegraded, status.SituationPaused} {
+		if (previewed.State == state) != (now.State == state) {
+			return true
+		}
+	}
+	isLossless := func(s *status.Situation) bool { return s.FailoverPrice != nil && s.FailoverPrice.Lossless }
+	return isLossless(previewed) && !isLossless(now)
 }
 
 // order sends a failover, one order for each start that its topics are in.
@@ -149,10 +187,6 @@ func (c *mirrorFailoverCmd) preview(ctx context.Context, cl *console.Client) (st
 
 // explain shows what the failover would lose. It fails if the failover would be rejected.
 func (c *mirrorFailoverCmd) explain(ctx context.Context, s cmdenv.Streams, cl *console.Client, st status.Status) error {
-	st, err := c.withProgress(ctx, s, cl, st)
-	if err != nil {
-		return err
-	}
 	notes := briefing.FailoverPlan(st)
 	if len(c.Topic) > 0 {
 		notes = append(notes, note.Notice.Of("").Says("Except for the table, these counts cover the whole mirror."))
@@ -233,6 +267,7 @@ func promotionTable(st status.Status) cmdenv.Table {
 	for _, p := range worstFirst(st, nil, previewRows) {
 		row := []string{p.Topic, fmt.Sprint(p.Partition), p.State, "-", "-", "-", "-", "-", "-", "-", p.Reason}
 		if pr := p.Promotion; pr != nil {
+			p.Stale = false // the row is as of SOURCE-LAST-SEEN, however recent the failover is
 			row = []string{p.Topic, fmt.Sprint(p.Partition), p.State, fmt.Sprint(pr.LastMirroredOffset), fmt.Sprint(pr.SrcEndLastSeen), cmdenv.MillisText(int64(pr.SrcEndSeenAt)),
 				lossColumns(p)[0], lossColumns(p)[1], fmt.Sprint(pr.PromotedEpoch), fmt.Sprint(pr.LastMirroredEpoch), p.Reason}
 		}

@@ -12,14 +12,15 @@ func lossColumns(p status.PartitionStatus) []string {
 	if p.Loss != nil && p.Loss.SourceDeleted {
 		return []string{"-", "-", "-"}
 	}
+	records := countText(p.Missing(), p.Stale)
 	if p.Loss == nil || !p.Loss.Known {
-		return []string{"?", "?", "-"}
+		return []string{records, "?", "-"}
 	}
 	age := "?"
 	if p.Loss.Ms != status.UnknownMs {
 		age = fmt.Sprint(p.Loss.Ms)
 	}
-	return []string{fmt.Sprint(missing(p)), age, cmdenv.MillisText(int64(p.Loss.SeenAt))}
+	return []string{records, age, cmdenv.MillisText(int64(p.Loss.SeenAt))}
 }
 
 // lossTable shows what a failover of the topics, or of all, would lose.

@@ -2,9 +2,9 @@ package mirrorcmd
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 
-	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/mirror/status"
 )
@@ -20,37 +20,34 @@ const (
 func worstFirst(st status.Status, topics []string, rows int) []status.PartitionStatus {
 	list := slices.DeleteFunc(slices.Clone(st.Partitions), func(p status.PartitionStatus) bool { return len(topics) > 0 && !slices.Contains(topics, p.Topic) })
 	if len(list) > rows {
-		slices.SortStableFunc(list, func(a, b status.PartitionStatus) int {
-			return cmp.Or(cmp.Compare(urgency(b), urgency(a)), cmp.Compare(missing(b), missing(a)))
-		})
+		slices.SortStableFunc(list, func(a, b status.PartitionStatus) int { return status.WorstFirst(&a, &b) })
 	}
 	return list
 }
 
-func urgency(p status.PartitionStatus) int {
+// countText writes a number that rests on the source's end. If that is stale, the number may have grown since.
+func countText(n int64, isStale bool) string {
 	switch {
-	case p.Kept:
-		return 0
-	case p.State == meta.MirrorFailed || p.NotWritable != "":
-		return 3
-	case p.LagRecords < 0 || p.Loss != nil && !p.Loss.Known:
-		return 2
-	case p.Reason != "":
-		return 1
+	case n < 0, n == 0 && isStale:
+		return "?"
+	case isStale:
+		return fmt.Sprint(n, "+")
 	}
-	return 0
+	return fmt.Sprint(n)
 }
 
-// missing bounds the source's records that a partition does not have.
-func missing(p status.PartitionStatus) int64 {
-	switch {
-	case p.OldSource != nil:
-		return p.OldSource.Unmirrored
-	case p.Loss != nil && p.Loss.Known:
-		return p.Loss.Records
+// lagText adds up the lag of the partitions that are mirrored.
+func lagText(st status.Status) string {
+	var lag int64
+	isStale := len(st.Partitions) == 0 && st.State != status.StateStopped
+	for _, p := range st.Partitions {
+		lag += max(p.LagRecords, 0)
+		isStale = isStale || isLagStale(p) || p.LagRecords < 0
 	}
-	return p.LagRecords
+	return countText(lag, isStale)
 }
+
+func isLagStale(p status.PartitionStatus) bool { return p.Stale && p.Promotion == nil }
 
 // reasonText is a partition's reason. Where the situation states it in full, its code is enough.
 func reasonText(st status.Status, p status.PartitionStatus, output string) string {

@@ -22,8 +22,12 @@ func printSituation(w io.Writer, t cmdenv.Target, s *status.Situation) {
 		for _, a := range p.Addresses {
 			line("Address:", fmt.Sprintf("%s (listener %s, protocol %s)", a.Bootstrap, a.Listener, a.Protocol))
 		}
-		line("Clients:", fmt.Sprintf("%s and %s connected and active; up to %s written since the failover",
-			phrase.Count(p.Producers, "producer"), phrase.Count(p.Consumers, "consumer"), phrase.Count(p.Written, "record")))
+		written := "up to " + phrase.Count(p.Written, "record")
+		if p.Written < 0 {
+			written = "an unknown number of records"
+		}
+		line("Clients:", fmt.Sprintf("%s and %s connected and active; %s written since the failover",
+			phrase.Count(p.Producers, "producer"), phrase.Count(p.Consumers, "consumer"), written))
 	}
 }
 
