@@ -1,13 +1,15 @@
 // The operations that change which cluster accepts writes.
+import { h } from '../lib/preact.js';
 import { get, send, url } from '../api.js';
 import { count, number, visible } from '../format.js';
+import { usePoll } from '../poll.js';
 import { findingList } from '../ui/findings.js';
 import { checkList, historyLink, partitionName } from '../ui/mirrorparts.js';
 import { previewRows, table } from '../ui/table.js';
 import { link, notice, paragraphs } from '../ui/widgets.js';
 import { watching } from './flow.js';
 import { adminField, properties } from './return.js';
-/** @import { Preview, Status, Summary } from 'api' */
+/** @import { Preview, Situation, Status, Summary } from 'api' */
 /** @import { Operation, Report, Result } from './flow.js' */
 
 /** @param {string} mirror @returns {Promise<Summary>} */
@@ -53,6 +55,35 @@ async function promotion(mirror, work, report) {
 /** The groups that commit offsets in transactions, until a failover has begun. @param {Status} status */
 const transactionalGroups = (status) => (status.state.startsWith('STOP') ? '' : visible((status.transactionalGroups ?? []).map((g) => g.group).join(', ')));
 
+/** How long a confirmed failover waits for the status. A node that is slow to report does not prevent it. */
+const recheckMs = 5000;
+
+/**
+ * Says so if the reason for a failover, or its cost, has changed since its preview. A lag that comes and goes is no such change.
+ * The CLI has the same rule.
+ * @param {Situation | undefined} previewed @param {Situation | undefined} now
+ */
+function outdated(previewed, now) {
+  if (!previewed || !now) return undefined;
+  const hasChanged = ['source-down', 'source-degraded', 'paused'].some((state) => (previewed.state === state) !== (now.state === state));
+  const costsMore = previewed.failoverPrice?.lossless && !now.failoverPrice?.lossless;
+  if (!hasChanged && !costsMore) return undefined;
+  return `The preview is out of date, and nothing was changed. The situation is different now: ${visible(now.happening)}. Preview again.`;
+}
+
+/** Shows a preview for as long as it holds. @param {{ mirror: string, previewed?: Situation, children?: import('preact').ComponentChildren }} props */
+function WhileCurrent({ mirror, previewed, children }) {
+  const { data, stale } = usePoll(() => summaryOf(mirror), 2000);
+  const problem = outdated(previewed, data?.status.situation);
+  return problem ? notice('fail', problem) : [stale && notice('warn', 'The node does not report, so this preview may be out of date.'), children];
+}
+
+/** @param {string} mirror @returns {Promise<Situation | undefined>} */
+const situationNow = (mirror) => Promise.race([
+  summaryOf(mirror).then((s) => s.status.situation, () => undefined),
+  new Promise((resolve) => { setTimeout(resolve, recheckMs); }),
+]);
+
 /** @param {string} mirror @returns {Operation} */
 export const failover = (mirror) => ({
   title: 'Failover', action: 'Fail over', about: 'The source is lost. Make the mirrored topics writable here; writes that were not copied stay behind.',
@@ -67,11 +98,15 @@ export const failover = (mirror) => ({
     const groups = transactionalGroups(status);
     const atRisk = groups && ` These groups may repeat or skip records: ${groups}`;
     return {
-      details: [noConsistent && notice('fail', `This failover can leave transactions partly committed, and cannot be made consistent afterwards.${atRisk}`),
-        failoverDetails(status, planned)],
+      details: h(WhileCurrent, { mirror, previewed: status.situation },
+        noConsistent && notice('fail', `This failover can leave transactions partly committed, and cannot be made consistent afterwards.${atRisk}`),
+        failoverDetails(status, planned)),
       blocked: status.state === 'STOPPED' && writable === partitions && 'This mirror has already failed over.',
       confirm: mirror, warning: `This stops mirroring and makes ${count(partitions - writable, 'partition')} writable here. Make sure that nobody writes to the source any more.`,
-      run: (report) => promotion(mirror, send(url`mirrors/${mirror}/failover`, order), report),
+      async run(report) {
+        const problem = outdated(status.situation, await situationNow(mirror));
+        return problem ? { ok: false, headline: problem } : promotion(mirror, send(url`mirrors/${mirror}/failover`, order), report);
+      },
     };
   },
 });
