@@ -42,5 +42,5 @@ export const causeList = (causes) => el('ul.checks', causes.map((c) =>
 export const primaryFacts = ({ addresses, producers, consumers, written }) => facts({
   ...Object.fromEntries(addresses.map((a) => [`bootstrap.servers of listener ${a.listener} (${a.protocol})`, el('code.command', a.bootstrap)])),
   'Connected and active': `${count(producers, 'producer')}, ${count(consumers, 'consumer')}`,
-  'Written since the failover': `up to ${count(written, 'record')}`,
+  'Written since the failover': written < 0 ? 'unknown' : `up to ${count(written, 'record')}`,
 });

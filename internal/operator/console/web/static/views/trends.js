@@ -3,7 +3,7 @@ import { gather, url } from '../api.js';
 import { bytes, count, duration, number, total } from '../format.js';
 import { usePoll } from '../poll.js';
 import { Chart } from '../ui/chart.js';
-import { card, el, loaded, partial } from '../ui/widgets.js';
+import { Ago, card, el, loaded, partial } from '../ui/widgets.js';
 /** @import { Sample, Summary } from 'api' */
 
 const sampleMs = 5000;
@@ -31,13 +31,19 @@ function combine(samples, nodes) {
     points.push({
       at: at / 1000,
       loss: known ? Math.max(...all.map((s) => s.lossMs)) : null,
-      lag: known ? total(all.map((s) => s.lagRecords)) : null,
+      lag: known && all.every((s) => s.lagRecords >= 0) ? total(all.map((s) => s.lagRecords)) : null,
       rate: whole ? total(all.map((s) => s.bytesPerSecond)) : null,
       written: whole ? total(all.map((s) => s.writtenPerSecond)) : null,
       read: whole ? total(all.map((s) => s.readPerSecond)) : null,
     });
   }
   return points;
+}
+
+/** @param {import('api').LossSum | undefined} loss */
+function lagOf(loss) {
+  if (!loss?.stale) return loss ? count(loss.records, 'record') : 'unknown';
+  return ['unknown', el('small.muted', ` (${count(loss.records, 'record')} `, h(Ago, { at: loss.seenAt }), ')')];
 }
 
 /** @param {import('../route.js').ViewProps & { summary: Summary }} props */
@@ -47,7 +53,7 @@ export function Trends({ session, mirror, summary: { status } }) {
   const loss = status.loss?.unknown === 0 ? status.loss : undefined;
   return loaded(polled, ({ items, missing }) => {
     const points = combine(items, session.nodes.length - missing.length);
-    /** @param {string} label @param {string} now @param {'loss' | 'lag' | 'rate' | 'written' | 'read'} field @param {(n: number) => string} format */
+    /** @param {string} label @param {import('preact').ComponentChildren} now @param {'loss' | 'lag' | 'rate' | 'written' | 'read'} field @param {(n: number) => string} format */
     const chart = (label, now, field, format) => card(label, el('p.figure', now), points.length === 0 ? el('p.empty', 'The first sample is on its way.')
       : h(Chart, { key: label, label, format, times: points.map((p) => p.at), values: points.map((p) => p[field]) }));
     /** @param {string} label @param {'rate' | 'written' | 'read'} field */
@@ -55,7 +61,7 @@ export function Trends({ session, mirror, summary: { status } }) {
     return [partial(missing), el('.thirds', status.state.startsWith('STOP')
       ? [traffic('Written by clients', 'written'), traffic('Read by clients', 'read')]
       : [chart('Recovery point (RPO)', duration(loss?.ms), 'loss', duration),
-        chart(`Lag${status.situation?.state === 'source-down' ? ' when the source was last seen' : ''}`, loss ? count(loss.records, 'record') : 'unknown', 'lag', number),
+        chart('Lag', lagOf(loss), 'lag', number),
         traffic('Throughput', 'rate')])];
   });
 }
