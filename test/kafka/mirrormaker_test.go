@@ -31,14 +31,14 @@ import (
 // which it has copied, and through a return.
 func TestMirrorMakerFollowsTheAdvice(t *testing.T) {
 	tier.Long(t)
-	t.Run("no hook, append", func(t *testing.T) {
+	t.Run("append without a hook", func(t *testing.T) {
 		f := newFeed(t, false)
 		f.failOver()
 		f.goBack("translate its offsets", "--append", "busy", "--append", "quiet")
 		f.translate()
 		f.resumeAt(f.kafka)
 	})
-	t.Run("hook, guest", func(t *testing.T) {
+	t.Run("guest with a hook", func(t *testing.T) {
 		f := newFeed(t, true)
 		f.failOver()
 		f.goBack("MirrorMaker 2 copies the delivered records", "--broker-config", f.source.Node(1).PropsFile())
