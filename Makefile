@@ -170,16 +170,14 @@ kubernetes: $(BIN) $(RELEASE_BIN) jars ## the Helm chart on a one-node Kubernete
 	TIDEMARK_RELEASE=$(lastword $(RELEASES)) TIDEMARK_RELEASE_BIN=$(abspath $(RELEASE_BIN)) $(JARS) $(TEST) -tags kafka,kubernetes \
 	  -exec $(CURDIR)/test/release/kubernetes/testdata/on-node -v -timeout 1h -run '$(F)' ./test/release/kubernetes/
 
-# The last release that needs a migration.
-MIGRATED := $(lastword $(filter-out $(lastword $(RELEASES)),$(RELEASES)))
 FROM ?= $(if $(LONG),$(RELEASES),$(lastword $(RELEASES)))
-EARLIER := $(sort $(MIGRATED) $(filter-out $(lastword $(RELEASES)),$(FROM)))
+EARLIER := $(filter-out $(lastword $(RELEASES)),$(FROM))
 UPGRADE_TESTS := TestReleasedDataOpens TestReleasedDataOfARestore TestReleasedDataOfAReturn TestReleasedDataOfAnArchive \
   TestReleasedDataOfALedger TestReleasedDataOfARunningReturn TestReleasedDataOfACutover TestReleasedDataOfASetAsideCopy \
   TestReleasedDataOfShareGroups TestReleasedDataOfTransactionalIDs TestRollingUpgradeOfThreeNodes
 UPGRADE = $(GO_TEST) -tags upgrade -parallel 4 ./test/release/upgrade/ ./test/e2e/
 # Earlier releases skip the tests of features that they do not have.
-upgrade: $(BIN) $(RELEASE_BIN) $(EARLIER:%=.cache/tidemark-%) ## open the stored data of every release, roll from the last one and migrate from the one before; FROM or LONG=1 adds earlier ones
+upgrade: $(BIN) $(RELEASE_BIN) $(EARLIER:%=.cache/tidemark-%) ## open the stored data of every release, and roll from the last one; FROM or LONG=1 also migrates running clusters of earlier ones
 	@git diff --quiet $(lastword $(RELEASES)) -- deploy/package/server.properties || \
 	  { echo "deploy/package/server.properties has changed, so dpkg would stop each upgrade with a question"; exit 1; }
 	$(WITH_BIN) TIDEMARK_RELEASES='$(RELEASES)' TIDEMARK_OLD_BIN=$(abspath $(RELEASE_BIN)) \
