@@ -16,7 +16,7 @@
     <dependency>
       <groupId>io.debezium</groupId>
       <artifactId>debezium-connector-jdbc</artifactId>
-      <version>3.3.1.Final</version>
+      <version>3.5.0.Final</version>
       <exclusions>
         <!-- Hibernate also loads the Jackson modules among Kafka's jars, which need Kafka's Jackson. -->
         <exclusion>
