@@ -63,6 +63,7 @@ jars:
 jars-3.9:
 	test/kafka/fetch-kafka .cache/kafka 3.9
 mirrormaker: jars
+	rm -rf .cache/mirrormaker
 	mvn -q -B -f test/kafka/mirrormaker/pom.xml dependency:copy-dependencies -DoutputDirectory=$(CURDIR)/.cache/mirrormaker -DincludeScope=runtime
 .cache/source-%:
 	@git cat-file -e '$*^{commit}' || { echo "commit $* is not in this clone: run git fetch --unshallow"; exit 1; }
