@@ -2,7 +2,6 @@ package tokafka
 
 import (
 	"reflect"
-	"slices"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -97,20 +96,11 @@ func TestTheAbortOfAReturnOutlastsItsLateWrite(t *testing.T) {
 
 func TestAnAbortOutlastsTheLateWriteOfAnotherNode(t *testing.T) {
 	inBubble(t, layout{threeNodes: true}, func(t *testing.T, p *pair) {
-		topics := []string{"audit", "events", "orders"}
-		p.mirrorSmallTopics(topics...)
+		p.mirrorSmallTopics("orders")
 		p.failOver()
-		image := p.here.Image()
-		controller, _ := image.Controller()
-		elsewhere := slices.IndexFunc(topics, func(name string) bool {
-			topic, _ := image.TopicByName(name)
-			first, _ := image.Partition(topic.ID, 0)
-			return first.Leader != controller.Record.Broker
-		})
-		if elsewhere < 0 {
-			t.Fatal("the controller's node leads all partitions")
-		}
-		p.here.produce(topics[elsewhere], "b")
+		p.awaitFullISR("orders")
+		p.handOver("orders", p.otherThanController())
+		p.here.produce("orders", "b")
 		late := p.delayWrite(kmsg.Produce, meta.ReturnCopying)
 		p.startReturn(status.ReturnRequest{})
 		await(t, "the request is held", late.isHeld.Load)
@@ -223,9 +213,7 @@ func TestAWriteWithoutAnOutcomeIsFlushedThroughKafkasQueues(t *testing.T) {
 func TestACanceledSwitchoverOutlastsItsLateFence(t *testing.T) {
 	inBubble(t, layout{kafka: withAuthorizer, threeNodes: true}, func(t *testing.T, p *pair) {
 		p.mirrorSmallTopics("orders")
-		if controller, _ := p.here.Image().Controller(); controller.Record.Broker == p.here.NodeID() {
-			p.here = p.others[0]
-		}
+		p.here = p.otherThanController()
 		late := &lateWrite{}
 		p.front.Intercept(func(key kmsg.Key, decode func() (kmsg.Request, error)) relay.Treatment {
 			if key != kmsg.CreateACLs {

@@ -259,14 +259,16 @@ func TestLostRecordsAreProtectedBeforeTheyAreEntered(t *testing.T) {
 	})
 }
 
-// hangNode silences a node that stays registered, and that is not the controller.
-func (p *pair) hangNode() {
-	hung := p.others[0]
-	if hung.NodeID() == localstate.ControllerOf(p.here.Image()) {
-		hung = p.others[1]
+// otherThanController returns one of the standby's other nodes that is not the controller.
+func (p *pair) otherThanController() *node {
+	if p.others[0].NodeID() == localstate.ControllerOf(p.here.Image()) {
+		return p.others[1]
 	}
-	p.network.silence(p.t, hung.KafkaAddr())
+	return p.others[0]
 }
+
+// hangNode silences a node that stays registered, and that is not the controller.
+func (p *pair) hangNode() { p.network.silence(p.t, p.otherThanController().KafkaAddr()) }
 
 func TestAHungNodeDoesNotDelayTheStatusOfAnActiveReturn(t *testing.T) {
 	inBubble(t, layout{threeNodes: true}, func(t *testing.T, p *pair) {
