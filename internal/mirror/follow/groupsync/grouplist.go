@@ -103,10 +103,11 @@ func describeGroup(name string, s syncedGroup, here map[types.TopicPartition]typ
 		if taken {
 			e.Clamped, e.ClampedAt = note.from, note.at
 		}
+		isAtClamp := taken && note.reason == groupClamped && e.Standby == note.to
 		switch {
 		case s.hasMembers:
 			e.Reason = groupLocalMembers
-		case s.err != "":
+		case s.err != "" && !isAtClamp: // the error is from before the failover
 			e.Reason = s.err
 		case s.emptied:
 			e.Reason = groupDeleted
