@@ -135,7 +135,7 @@ func cutEntries(t *testing.T, b *harness.Broker) map[int32][2]types.Offset {
 func TestConsistentFailover(t *testing.T) {
 	t.Parallel()
 	src := newTxnSource(t, 3)
-	standby := startStandby(t)
+	standby := startStandby(t, noHistory) // with earlier offsets, the group would be set back further
 	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{src.Addr}})
 	harness.Eventually(t, "the source is seen before the writes", func() bool {
 		rec := standby.RecordOf("tx", 0)

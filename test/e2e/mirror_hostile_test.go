@@ -67,7 +67,7 @@ func (c *poisonedConn) Write(b []byte) (int, error) {
 func TestPendingGroupOffset(t *testing.T) {
 	t.Parallel()
 	k, c := newKfake(t, kfake.NumBrokers(1), kfake.SeedTopics(1, "t"), kfake.ListenFn(poisoned))
-	standby := startStandby(t)
+	standby := startStandby(t, noHistory) // with earlier offsets, the group would be set back further
 	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: k.ListenAddrs(), Groups: "read.*"})
 	produceTo(t, c, "t", 0, "good", "POISON", "never")
 	awaitReason(t, standby, "t", 0, core.CorruptSource)
