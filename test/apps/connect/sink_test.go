@@ -143,6 +143,8 @@ func (s *shop) paste(commands []string) {
 		switch words := strings.Fields(line); {
 		case strings.Contains(line, "--only TOPIC"):
 			s.run(line+" --yes", 2) // the operator has to name a topic
+		case slices.Contains(words, "--broker-config"):
+			s.run(line, 2) // this is for a machine at Kafka's site, which has the file
 		case words[1] == "replay":
 			s.replay(line)
 		case words[1] == "purge", strings.Contains(line, "--plan"):
