@@ -231,7 +231,8 @@ func TestPlainFailoverAndRestartOfTheStandby(t *testing.T) {
 	f.recover(f.node.Addr)
 }
 
-// Flink keeps running, and commits at the standby what it has written at Kafka.
+// Flink keeps running, and commits at the standby what it has written at Kafka. The transactions that no checkpoint
+// holds fail, which restarts the jobs and can end their TaskManager.
 func TestSwitchoverAndReturn(t *testing.T) {
 	f := startFleet(t, true, &job{name: "writing", point: writing}, &job{name: "completed", point: completed}, &job{name: "pooling", naming: "POOLING", point: completed})
 	f.holdCheckpoints()
@@ -244,10 +245,27 @@ func TestSwitchoverAndReturn(t *testing.T) {
 	}
 	f.feed(f.address, numbers(200, 300))
 	f.expectOutput(f.address, numbers(0, 300))
+	t.Log("failed TaskManagers:", f.flink.ask("failures"))
 	if events := f.node.Run("events", "-o", "json"); strings.Contains(events, "TRANSACTION_MAY_BE_PARTIAL") {
 		t.Errorf("a switchover loses nothing:\n%s", events)
 	}
 	f.returnToKafka(f.address)
+}
+
+// The control for the TaskManager that a switchover can end: one also fails when Kafka itself has aborted a sink's
+// transaction. Flink treats an exception from a failed task's cleanup as fatal, and the sink throws one if a second
+// record fails before it closes, whatever the error. That is a race, so the test repeats the abort. If no TaskManager
+// fails any more, Flink has fixed that, and the manual's limit is outdated.
+func TestAbortByKafkaAlone(t *testing.T) {
+	f := startFleet(t, false, &job{name: "job"})
+	written := 200
+	await.Within(t, waitLimit, "a TaskManager fails", func() bool {
+		must.NoError(t, kclient.AbortTransactions(f.context(), f.source))
+		f.process(f.address, numbers(written, written+100))
+		written += 100
+		return f.flink.ask("failures") != "0"
+	})
+	f.expectOutput(f.address, numbers(0, written))
 }
 
 // The job has crashed with an open transaction, which a checkpoint may hold.

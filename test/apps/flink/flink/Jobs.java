@@ -1,14 +1,17 @@
 import com.fasterxml.jackson.databind.ObjectMapper;
 import java.io.BufferedReader;
 import java.io.InputStreamReader;
+import java.lang.reflect.Field;
 import java.time.Duration;
 import java.util.HashMap;
+import java.util.List;
 import java.util.Map;
 import java.util.concurrent.Callable;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.ExecutionException;
+import java.util.concurrent.atomic.AtomicInteger;
 import org.apache.flink.api.common.JobID;
 import org.apache.flink.api.common.eventtime.WatermarkStrategy;
 import org.apache.flink.api.common.functions.MapFunction;
@@ -27,6 +30,7 @@ import org.apache.flink.runtime.minicluster.MiniCluster;
 import org.apache.flink.runtime.minicluster.MiniClusterConfiguration;
 import org.apache.flink.runtime.state.FunctionInitializationContext;
 import org.apache.flink.runtime.state.FunctionSnapshotContext;
+import org.apache.flink.runtime.taskexecutor.TaskExecutor;
 import org.apache.flink.streaming.api.checkpoint.CheckpointedFunction;
 import org.apache.flink.streaming.api.datastream.DataStream;
 import org.apache.flink.streaming.api.environment.StreamExecutionEnvironment;
@@ -36,12 +40,14 @@ import org.apache.kafka.common.TopicPartition;
 /**
  * Runs jobs that copy NAME-in to NAME-out with exactly-once delivery. Each line of standard input is a
  * command, a job's name and KEY=VALUE options, and gets one line of response. Checkpoints happen only on request.
+ * The command "failures" takes no job, and counts the TaskManagers that have failed.
  */
 public class Jobs {
     private static final int PARALLELISM = 2;
     private static final Map<String, Hold> HOLDS = new ConcurrentHashMap<>();
 
     private final Map<String, JobID> jobs = new HashMap<>();
+    private final AtomicInteger failedTaskManagers = new AtomicInteger();
     private final MiniCluster cluster;
     private final String directory;
 
@@ -84,6 +90,24 @@ public class Jobs {
                 "taskmanager.bind-host", "127.0.0.1", "io.tmp.dirs", directory, "taskmanager.memory.network.min", "128m", "taskmanager.memory.network.max", "128m"));
         cluster = new MiniCluster(new MiniClusterConfiguration.Builder().setConfiguration(config).setNumSlotsPerTaskManager(32).build());
         cluster.start();
+        Thread.ofPlatform().daemon().start(this::replaceTaskManagers);
+    }
+
+    /** Starts another TaskManager whenever one has failed, as Kubernetes and YARN do. A MiniCluster does not. */
+    private void replaceTaskManagers() {
+        try {
+            Field field = MiniCluster.class.getDeclaredField("taskManagers"); // no method shows that one has ended
+            field.setAccessible(true);
+            List<?> started = (List<?>) field.get(cluster);
+            while (true) {
+                ((TaskExecutor) started.getLast()).getTerminationFuture().exceptionally(failure -> null).get();
+                failedTaskManagers.incrementAndGet();
+                cluster.startTaskManager();
+            }
+        } catch (Exception e) {
+            e.printStackTrace();
+            Runtime.getRuntime().halt(1);
+        }
     }
 
     public static void main(String[] args) throws Exception {
@@ -100,6 +124,9 @@ public class Jobs {
     }
 
     private String run(String[] words) throws Exception {
+        if (words[0].equals("failures")) {
+            return failedTaskManagers.toString();
+        }
         String name = words[1];
         JobID job = jobs.get(name);
         switch (words[0]) {
