@@ -11,7 +11,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 
 	core "tidemark/internal/core/mirror"
+	"tidemark/internal/core/types"
 	"tidemark/internal/mirror"
+	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/test/fixture/harness"
 	"tidemark/test/fixture/must"
@@ -160,4 +162,53 @@ func (s *idlessSource) hideAndReturn(t *testing.T, end int64) {
 	back.Store(true)
 	produceTo(t, s.c, "t", 0, "more")
 	awaitEnd(t, s.standby, "t", 0, end)
+}
+
+// TestSourceGainsTopicIDsDuringAStay upgrades the source after a failover. The topic "u" is never recreated, and is
+// compared after "t".
+func TestSourceGainsTopicIDsDuringAStay(t *testing.T) {
+	t.Parallel()
+	for name, recreate := range map[string]func(*testing.T, *idlessSource){
+		"the same topic": nil,
+		"shorter":        func(t *testing.T, s *idlessSource) { s.createTopic(t, 0, 1) },
+		"longer":         func(t *testing.T, s *idlessSource) { s.createTopic(t, 0, 5) },
+		"no overlap":     func(t *testing.T, s *idlessSource) { s.createTopic(t, 3, 5) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			s, ctx := mirrorIDlessSource(t), harness.Context(t)
+			_, err := kadm.NewClient(s.c).CreateTopic(ctx, 2, 1, nil, "u")
+			must.NoError(t, err)
+			produceTo(t, s.c, "u", 1, "0")
+			awaitEnd(t, s.standby, "u", 0, 0)
+			awaitEnd(t, s.standby, "u", 1, 1)
+			_, err = s.standby.Mirrors().Failover(ctx, "m", nil)
+			must.NoError(t, err)
+			_, err = s.standby.Admin(t).CreatePartitions(ctx, 1, "u")
+			must.NoError(t, err)
+			produceTo(t, s.c, "t", 0, "unmirrored")
+			if recreate != nil {
+				s.deleteTopic(t)
+				recreate(t, s)
+			}
+			s.upgraded.Store(true)
+			standby := s.standby.Restart(t)
+			listed, err := kadm.NewClient(harness.Connect(t, kgo.SeedBrokers(s.k.ListenAddrs()...))).ListTopics(ctx)
+			must.NoError(t, err)
+			isSame := func(topic string) bool {
+				local, _ := standby.Image().TopicByName(topic)
+				return host.IsSourceOfAll(standby.Image(), local.ID, types.TopicID(listed[topic].ID))
+			}
+			harness.Eventually(t, "the ids are accepted", func() bool { return isSame("u") && (recreate != nil || isSame("t")) })
+			if recreate != nil {
+				if isSame("t") {
+					t.Error("the recreated topic counts as the mirrored one")
+				}
+				return
+			}
+			harness.Eventually(t, "the unmirrored record is seen", func() bool {
+				old := statusOf(t, standby, "t", 0).OldSource
+				return old != nil && old.Unmirrored == 1
+			})
+		})
+	}
 }

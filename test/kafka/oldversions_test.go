@@ -246,3 +246,48 @@ func TestVersionsTieredStorage(t *testing.T) {
 	s.mustMatch(local, "t", 5, 7)
 	mustVerify(t, whole)
 }
+
+// TestVersionsUpgradeDuringAStay returns to a Kafka that has got its topic ids after the failover.
+func TestVersionsUpgradeDuringAStay(t *testing.T) {
+	kafka := cluster.Start(t, cluster.Options{
+		Version: cluster.V28, Props: map[string]string{"inter.broker.protocol.version": "2.7"},
+	})
+	r := newRoundTrip(t, kafka.Bootstrap(), 1)
+	topics := []string{"orders", "tail", "empty"}
+	for _, topic := range topics {
+		createTopic(r.ctx, t, client(t, r.kafka), topic, 2, 1)
+	}
+	r.write(r.kafka, "orders", 0, 10, "mirrored")
+	r.write(r.kafka, "tail", 1, 10, "mirrored")
+	r.mirror("create", "--source", r.kafka)
+	r.awaitStandby(r.kafka, topics...)
+	r.mirror("failover", "--yes")
+	r.write(r.kafka, "tail", 1, 3, "unmirrored")
+	r.write(r.here, "orders", 0, 5, "here")
+	r.write(r.here, "empty", 0, 5, "here")
+	kafka.Upgrade(cluster.V39, map[string]string{"inter.broker.protocol.version": ""})
+
+	eventually(t, time.Minute, "a plan that keeps the logs", func() error {
+		code, out, said := r.nodes[0].tidemark("mirror", "return", "standby", "--dry-run", "--append", "tail", "-o", "json")
+		if code != 0 || strings.Contains(out, `"recreated-at-kafka"`) {
+			return fmt.Errorf("exit %d:\n%s", code, said)
+		}
+		return nil
+	})
+	r.goBack(0, "is the primary", "--append", "tail")
+	r.write(r.kafka, "orders", 0, 1, "returned")
+	r.awaitStandby(r.kafka, topics...)
+	r.awaitReadable(topics...)
+	got := r.read(r.kafka, topics...)
+	r.requireEqual(got, r.read(r.here, topics...))
+	for partition, want := range map[string]int{"orders-0": 16, "tail-1": 13, "empty-0": 5} {
+		if records := got[partition+" committed"]; len(records) != want {
+			t.Errorf("%s has %d records, want %d", partition, len(records), want)
+		}
+	}
+	for _, cut := range truncationLine.FindAllStringSubmatch(r.nodes[0].LogEnd(1<<24), -1) {
+		if cut[1] != "empty" && cut[3] == "0" {
+			t.Errorf("the mirrored records are copied again: %s", cut[0])
+		}
+	}
+}

@@ -28,6 +28,21 @@ func lacksSourceID(rec *meta.PartitionRecord) bool {
 	return rec.IsMirror() && isAdopted(rec) && rec.Mirror.SourceTopicID.IsZero()
 }
 
+// NeedsSourceID is lacksSourceID for a partition that may have been promoted since. rec may be nil.
+func NeedsSourceID(rec *meta.PartitionRecord) bool {
+	return rec != nil && rec.Mirror != nil && isAdopted(rec) && rec.Mirror.SourceTopicID.IsZero()
+}
+
+// MayHaveGainedID reports whether a topic of a cluster can be the one that a promoted partition has mirrored while it
+// had no id. Only their records can show that it is. rec may be nil.
+func MayHaveGainedID(rec *meta.PartitionRecord, clusterID string, id types.TopicID) bool {
+	made := rec.LastPromotion()
+	if made == nil || !rec.Writable || rec.Mirror == nil || made.SourceClusterID != clusterID || made.CutoverAt != 0 {
+		return false
+	}
+	return rec.Mirror.SourceTopicID == id || NeedsSourceID(rec) && !made.SourceMadeAgain
+}
+
 // wasDeleted reports whether a topic without an id was seen to be deleted or
 // recreated. The stored reason is the only memory of that, so nothing may replace
 // it until a batch has been found equal.

@@ -9,13 +9,16 @@ import (
 // IsSourceTopic reports whether a partition is a copy of the source's topic with the given id, which may be zero.
 func IsSourceTopic(image *meta.Image, id meta.PartitionID, sourceID types.TopicID) bool {
 	rec, _ := image.Partition(id.Topic, id.Number)
+	if rec != nil && rec.Mirror == nil { // one that was added after a failover belongs to the same topic as the first
+		rec, _ = image.Partition(id.Topic, 0)
+	}
 	return rec != nil && core.SameTopic(rec.Mirror, id.Topic, sourceID)
 }
 
 // IsSourceOfAll is IsSourceTopic for every partition of a topic.
 func IsSourceOfAll(image *meta.Image, topic, sourceID types.TopicID) bool {
 	for p := range image.PartitionsOf(topic) {
-		if p.Record == nil || !core.SameTopic(p.Record.Mirror, topic, sourceID) {
+		if !IsSourceTopic(image, p.ID, sourceID) {
 			return false
 		}
 	}

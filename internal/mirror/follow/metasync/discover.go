@@ -28,7 +28,7 @@ func (syncer *Syncer) discover() {
 	for syncer.link.Ctx.Err() == nil {
 		s := syncer.link.Settings()
 		if !syncer.link.IsRunning() {
-			_, _ = clock.Wait(syncer.link.Ctx, clock.Forever, syncer.woken) // the loop looks at the context
+			syncer.waitRefresh(syncer.watchIDs(ctx))
 			continue
 		}
 		asked := syncer.configsDue.Swap(false)
@@ -53,6 +53,7 @@ func (syncer *Syncer) discover() {
 		}
 		topics := syncer.takeTopics(ctx, m)
 		syncer.refreshed(m)
+		syncer.acceptIDs(ctx, m)
 		if due {
 			configsAt = clock.Now(syncer.link.Ctx)
 			if err := syncer.syncConfigs(ctx, m, topics); err != nil {

@@ -1,6 +1,7 @@
 package failover
 
 import (
+	"cmp"
 	"context"
 
 	"tidemark/internal/core/errcode"
@@ -16,8 +17,12 @@ const markerFetchBytes = 128 << 10
 // transaction marker, and counts the markers before it that change nothing: aborts, and commits that the promotion has
 // written too. A source writes markers without any client when the transactions that a crash or a cut left open end.
 func (w *Watcher) skipMarkers(ctx context.Context, leader types.BrokerID, t *target, next types.Offset) (_ types.Offset, aborts int64, err error) {
+	topicID := t.id.Topic
+	if rec, _ := w.link.Node.Image().Partition(t.id.Topic, t.id.Number); rec != nil && rec.Mirror != nil {
+		topicID = cmp.Or(rec.Mirror.SourceTopicID, topicID) // they differ if an upgrade has given the topic its id
+	}
 	for more := true; more && next < t.end; {
-		p, response, err := w.link.Client.FetchAt(ctx, leader, source.FetchPartition{TopicPartition: t.tp, TopicID: t.id.Topic, Offset: next,
+		p, response, err := w.link.Client.FetchAt(ctx, leader, source.FetchPartition{TopicPartition: t.tp, TopicID: topicID, Offset: next,
 			CurrentEpoch: types.NoLeaderEpoch, LastEpoch: types.NoLeaderEpoch, MaxBytes: markerFetchBytes})
 		if err != nil {
 			return next, aborts, err
