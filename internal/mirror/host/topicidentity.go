@@ -9,10 +9,19 @@ import (
 // IsSourceTopic reports whether a partition is a copy of the source's topic with the given id, which may be zero.
 func IsSourceTopic(image *meta.Image, id meta.PartitionID, sourceID types.TopicID) bool {
 	rec, _ := image.Partition(id.Topic, id.Number)
-	if rec != nil && rec.Mirror == nil { // one that was added after a failover belongs to the same topic as the first
-		rec, _ = image.Partition(id.Topic, 0)
+	return rec != nil && (core.SameTopic(rec.Mirror, id.Topic, sourceID) || WasAddedTo(image, id, sourceID))
+}
+
+// WasAddedTo reports whether a partition that has never been mirrored belongs to a copy of the source's topic with the
+// given id. Only the first partition knows that id if an upgrade has made it differ from the local one.
+func WasAddedTo(image *meta.Image, id meta.PartitionID, sourceID types.TopicID) bool {
+	rec, _ := image.Partition(id.Topic, id.Number)
+	wasMirrored := rec != nil && rec.Mirror != nil && (core.NeedsSourceID(rec) || !rec.Mirror.SourceTopicID.IsZero())
+	if rec == nil || wasMirrored || sourceID.IsZero() {
+		return false
 	}
-	return rec != nil && core.SameTopic(rec.Mirror, id.Topic, sourceID)
+	first, _ := image.Partition(id.Topic, 0)
+	return first != nil && first.Mirror != nil && first.Mirror.SourceTopicID == sourceID
 }
 
 // IsSourceOfAll is IsSourceTopic for every partition of a topic.

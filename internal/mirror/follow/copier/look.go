@@ -201,6 +201,14 @@ func (view *SourceView) DryRun(ctx context.Context, l host.LedPartition, pol cor
 // Source returns what was seen of a partition whose dry run succeeded.
 func (view *SourceView) Source(tp types.TopicPartition) core.Source { return view.at[tp].source }
 
+// TopicID returns the id of a partition's topic at the source, which is zero if the partition was not seen.
+func (view *SourceView) TopicID(tp types.TopicPartition) (id types.TopicID) {
+	if k := view.at[tp]; k != nil {
+		id = k.source.TopicID
+	}
+	return id
+}
+
 // EndDiffers reports whether a partition was seen at the source with another end offset.
 func (view *SourceView) EndDiffers(tp types.TopicPartition, end types.Offset) bool {
 	k := view.at[tp]

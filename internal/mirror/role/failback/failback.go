@@ -253,7 +253,7 @@ func (svc *Service) requestOf(p peer.Request, l host.LedPartition) core.StartReq
 
 // beginOne is the first look, and the fence where clients write.
 func (svc *Service) beginOne(ctx context.Context, s *preview.Candidates, l host.LedPartition, p peer.Request) (peer.Outcome, *host.Awaited) {
-	pol := preview.PolicyOf(svc.env, l, s.Settings)
+	pol := preview.PolicyOf(svc.env, l, s)
 	plan, _, rec, rev, err := s.Seen.DryRun(ctx, l, pol)
 	if err != nil {
 		return peer.RefusedOutcome(l.Name, err), nil
@@ -278,7 +278,7 @@ func (svc *Service) beginOne(ctx context.Context, s *preview.Candidates, l host.
 
 // adoptOne is the second look, and the adoption or the way back (R18, R25).
 func (svc *Service) adoptOne(ctx context.Context, s *preview.Candidates, l host.LedPartition, p peer.Request) (peer.Outcome, *host.Awaited) {
-	pol := preview.PolicyOf(svc.env, l, s.Settings)
+	pol := preview.PolicyOf(svc.env, l, s)
 	plan, own, rec, rev, err := s.Seen.DryRun(ctx, l, pol)
 	if rec == nil {
 		_, rec, rev, _ = copier.Snapshot(ctx, l.Partition)

@@ -89,10 +89,13 @@ func fits(f *mirrorconfig.Filter, md *source.Metadata, t *source.Topic) bool {
 }
 
 // PolicyOf is what core/mirror must know of a partition for a start.
-func PolicyOf(env *host.Env, l host.LedPartition, s *config.Mirror) core.Policy {
-	me := env.Node.Me()
+func PolicyOf(env *host.Env, l host.LedPartition, c *Candidates) core.Policy {
+	me, s, topicID := env.Node.Me(), c.Settings, l.ID.Topic
+	if atSource := c.Seen.TopicID(l.Name); host.WasAddedTo(env.Node.Image(), l.ID, atSource) {
+		topicID = atSource
+	}
 	return core.Policy{
-		ClusterID: env.Node.ClusterID(), TopicID: l.ID.Topic, Me: me.ID, BrokerEpoch: me.Epoch,
+		ClusterID: env.Node.ClusterID(), TopicID: topicID, Me: me.ID, BrokerEpoch: me.Epoch,
 		EpochHeadroom: s.EpochHeadroom, ContinueOverGaps: s.GapPolicy == "continue", Rules: env.Rules.Core,
 	}
 }

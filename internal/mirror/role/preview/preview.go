@@ -134,7 +134,7 @@ func (planner *Planner) previewHere(ctx context.Context, p peer.Request) ([]peer
 }
 
 func (planner *Planner) previewOne(ctx context.Context, s *Candidates, l host.LedPartition, p peer.Request) peer.Outcome {
-	pol := PolicyOf(planner.env, l, s.Settings)
+	pol := PolicyOf(planner.env, l, s)
 	plan, _, rec, _, err := s.Seen.DryRun(ctx, l, pol)
 	if err != nil {
 		return peer.RefusedOutcome(l.Name, err)
