@@ -25,10 +25,15 @@ import (
 func (syncer *Syncer) discover() {
 	ctx, fails := source.Skipping(syncer.link.Ctx, syncer.link.IsSilent), 0
 	var configsAt time.Time
+	var watchesIDs bool
 	for syncer.link.Ctx.Err() == nil {
 		s := syncer.link.Settings()
+		if !watchesIDs && len(syncer.withoutSourceID(syncer.link.Node.Image())) > 0 {
+			watchesIDs = true
+			syncer.link.Spawn(func() { syncer.watchIDs(ctx) })
+		}
 		if !syncer.link.IsRunning() {
-			syncer.waitRefresh(syncer.watchIDs(ctx))
+			_, _ = clock.Wait(syncer.link.Ctx, clock.Forever, syncer.woken) // the loop looks at the context
 			continue
 		}
 		asked := syncer.configsDue.Swap(false)
@@ -53,7 +58,6 @@ func (syncer *Syncer) discover() {
 		}
 		topics := syncer.takeTopics(ctx, m)
 		syncer.refreshed(m)
-		syncer.acceptIDs(ctx, m)
 		if due {
 			configsAt = clock.Now(syncer.link.Ctx)
 			if err := syncer.syncConfigs(ctx, m, topics); err != nil {

@@ -3,14 +3,15 @@ package metasync
 import (
 	"bytes"
 	"context"
+	"maps"
 	"slices"
-	"time"
 
 	"tidemark/internal/base/clock"
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/protocol/source"
 	"tidemark/internal/storage/logread"
@@ -32,45 +33,55 @@ func (syncer *Syncer) withoutSourceID(image *meta.Image) (topics []*meta.Topic) 
 	return topics
 }
 
-// watchIDs is the round of a mirror that is not running. It returns the time until the next one.
-func (syncer *Syncer) watchIDs(ctx context.Context) time.Duration {
-	image := syncer.link.Node.Image()
-	topics := syncer.withoutSourceID(image)
-	if len(topics) == 0 {
-		return clock.Forever
-	}
-	isPromoted := func(t *meta.Topic) bool {
-		first, _ := image.Partition(t.ID, 0)
-		return first.LastPromotion() != nil
-	}
-	if slices.ContainsFunc(topics, isPromoted) {
-		m, err := syncer.refresh(ctx)
-		if err == nil { // the failover's watcher reports a source that is down
-			syncer.acceptIDs(ctx, m)
-		}
-	}
-	return mirrorconfig.Duration(syncer.link.Settings().MetadataRefreshMs)
-}
-
-// acceptIDs records the ids that the source now shows for promoted topics, if those are still the mirrored logs.
-func (syncer *Syncer) acceptIDs(ctx context.Context, m *source.Metadata) {
-	image, listed := syncer.link.Node.Image(), topicsByName(m)
-	for _, t := range syncer.withoutSourceID(image) {
-		at := listed[t.Record.Name]
-		if at == nil || at.Code != 0 || at.ID.IsZero() || !syncer.isMirroredLog(ctx, image, t, m.ClusterID, at) {
+// watchIDs runs apart from discovery, which its fetches would delay.
+func (syncer *Syncer) watchIDs(ctx context.Context) {
+	for host.Sleep(ctx, mirrorconfig.Duration(syncer.link.Settings().MetadataRefreshMs)) {
+		image := syncer.link.Node.Image()
+		promoted := slices.DeleteFunc(syncer.withoutSourceID(image), func(t *meta.Topic) bool {
+			first, _ := image.Partition(t.ID, 0)
+			return first.LastPromotion() == nil
+		})
+		if len(promoted) == 0 {
 			continue
 		}
-		// The plans are those of the compared image, so that any change since rejects them. The next round repeats it.
-		plans := control.AcceptSourceID(image, syncer.link.Name, t, at.ID, syncer.link.Node.Me())
-		err := syncer.link.CommitAll(ctx, func(*meta.Image) ([]meta.Plan, error) { return plans, nil })
-		if err == nil && len(plans) > 0 {
-			syncer.link.Logger.Info("topic id accepted", "mirror", syncer.link.Name, "topic", at.Name, "id", at.ID)
+		m, err := syncer.refresh(ctx)
+		if err != nil {
+			continue // the failover's watcher reports a source that is down
 		}
+		listed := topicsByName(m)
+		_ = clock.Each(ctx, len(promoted), comparesAtOnce, func(i int) { // the loop checks the context
+			if at := listed[promoted[i].Record.Name]; at != nil && at.Code == 0 && !at.ID.IsZero() {
+				syncer.acceptID(ctx, promoted[i].ID, m.ClusterID, at)
+			}
+		})
 	}
 }
 
-// isMirroredLog reports whether the source still has the last mirrored batch of a partition that is led here, or
-// nothing was ever mirrored. One partition is enough, because they share the id. The return compares each of them.
+// comparesAtOnce bounds the topics that are compared with the source at one time.
+const comparesAtOnce = 16
+
+// acceptID records the id that the source now shows for a promoted topic, if that is still the mirrored one.
+func (syncer *Syncer) acceptID(ctx context.Context, id types.TopicID, clusterID string, at *source.Topic) {
+	image := syncer.link.Node.Image()
+	t, exists := image.Topic(id)
+	if !exists {
+		return
+	}
+	// The plans are those of the compared image, so that any change since rejects them. The next round repeats it.
+	plans := control.AcceptSourceID(image, syncer.link.Name, t, at.ID, syncer.link.Node.Me())
+	if len(plans) == 0 || !syncer.isMirroredLog(ctx, image, t, clusterID, at) {
+		return
+	}
+	for _, plan := range plans {
+		if _, err := syncer.link.Node.Commit(ctx, plan); err != nil {
+			return
+		}
+	}
+	syncer.link.Logger.Info("topic id accepted", "mirror", syncer.link.Name, "topic", at.Name, "id", at.ID)
+}
+
+// isMirroredLog reports whether the source still has the last mirrored batch of a partition that is led here. One
+// partition is enough, because they share the id. The return compares each of them.
 func (syncer *Syncer) isMirroredLog(
 	ctx context.Context, image *meta.Image, t *meta.Topic, clusterID string, at *source.Topic,
 ) bool {
@@ -86,9 +97,32 @@ func (syncer *Syncer) isMirroredLog(
 			filled = append(filled, p)
 		}
 	}
-	return len(filled) == 0 || slices.ContainsFunc(filled, func(p *meta.Partition) bool {
-		return syncer.hasLastBatch(ctx, p, at)
-	})
+	if len(filled) == 0 { // nothing can show whether records at the source are this topic's or a successor's
+		return syncer.isUnwritten(ctx, at)
+	}
+	return slices.ContainsFunc(filled, func(p *meta.Partition) bool { return syncer.hasLastBatch(ctx, p, at) })
+}
+
+// isUnwritten reports whether every partition of a topic is known to end at offset 0 at the source.
+func (syncer *Syncer) isUnwritten(ctx context.Context, at *source.Topic) bool {
+	byLeader := map[types.BrokerID][]source.OffsetQuery{}
+	for n, p := range at.Partitions {
+		tp := types.TopicPartition{Topic: at.Name, Partition: int32(n)}
+		query := source.OffsetQuery{TopicPartition: tp, CurrentEpoch: types.NoLeaderEpoch}
+		byLeader[p.Leader] = append(byLeader[p.Leader], query)
+	}
+	if len(byLeader[types.NoBroker]) > 0 {
+		return false
+	}
+	for _, leader := range slices.Sorted(maps.Keys(byLeader)) {
+		ends, err := host.ListAt(ctx, syncer.link.Client, leader, byLeader[leader], source.Latest)
+		for _, q := range byLeader[leader] {
+			if end, responded := ends[q.TopicPartition]; err != nil || !responded || end.Code != 0 || end.Offset != 0 {
+				return false
+			}
+		}
+	}
+	return true
 }
 
 // hasLastBatch is false too if either side cannot be read now.
