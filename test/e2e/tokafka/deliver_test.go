@@ -192,6 +192,22 @@ func TestATailThatTheTopicRejectsStaysOwedAndStopsNoReturn(t *testing.T) {
 	})
 }
 
+func TestATailWithoutKeysStaysOwedIfItsTopicHasBecomeCompacted(t *testing.T) {
+	inBubble(t, layout{}, func(t *testing.T, p *pair) {
+		p.kafka.createTopic("orders", 1, nil)
+		p.startMirror("orders")
+		p.failOver()
+		check(t, p.kafka.client.ProduceSync(t.Context(), &kgo.Record{Topic: "orders", Value: []byte("event")}).FirstErr())
+		p.kafka.put("orders", "k=1")
+		p.here.setTopicConfig("orders", "cleanup.policy", "compact")
+		p.startRecommended(status.ReturnRequest{Rebuild: []string{"orders"}})
+		p.awaitEnd(meta.ReturnDone, "")
+		p.kafka.wantRecords("orders", "k=1")
+		p.wantLeft("orders")
+		wantText(t, p.returnStatus().Message, "some have no key")
+	})
+}
+
 func TestSchemasAreDeliveredOnlyIfNoRegistryHasWrittenHere(t *testing.T) {
 	t.Parallel()
 	for _, registered := range []string{"", "payments=2"} {

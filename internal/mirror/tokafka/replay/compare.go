@@ -89,7 +89,7 @@ func (c *comparer) visit(h *batch.Header, rec *batch.Record) error {
 		c.others = withSample(c.others, s)
 	}
 	c.sum.Changed += out.Overtaken
-	c.sum.Superseded += out.Superseded
+	c.sum.Superseded += out.Superseded - out.Keyless
 	c.sum.Uncertain += out.Uncertain
 	return nil
 }

@@ -272,6 +272,7 @@ func (k *keyIndex) leavesOutForOwnPartition(h *batch.Header, rec *batch.Record, 
 	}
 	if rec.Key == nil { // the topic has become compacted since, so the cleaner would have discarded it
 		out.Superseded++
+		out.Keyless++
 		return true
 	}
 	state, from := k.keys[string(rec.Key)], k.newerFrom(rec.Offset)

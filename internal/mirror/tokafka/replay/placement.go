@@ -229,6 +229,7 @@ func (out *Result) addWrites(part Result) {
 	out.InPlace += part.InPlace
 	out.Retried += part.Retried
 	out.Superseded += part.Superseded
+	out.Keyless += part.Keyless
 	out.Overtaken += part.Overtaken
 	out.Transactional += part.Transactional
 	out.Uncertain += part.Uncertain

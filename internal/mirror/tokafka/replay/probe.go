@@ -32,7 +32,8 @@ func (j *Job) Probe(ctx context.Context, oldest, newest types.Millis) (p Probe, 
 		isTooLarge := sizeAlone(record(&r, origin{topic: r.Topic}, rec))+originBytes > r.Settings.maxBytes()
 		isUntimely := !r.Settings.LogAppendTime && rec.Timestamp >= 0 && (rec.Timestamp < oldest || rec.Timestamp > newest)
 		mayBeElsewhere := r.InOrder && r.siblings != nil && rec.Key != nil
-		p.IsAtRisk = p.IsAtRisk || isTooLarge || isUntimely || mayBeElsewhere
+		lacksKey := r.Settings.Compact && rec.Key == nil
+		p.IsAtRisk = p.IsAtRisk || isTooLarge || isUntimely || mayBeElsewhere || lacksKey
 		p.HasTransactions = p.HasTransactions || h.IsTransactional()
 		last = max(last, rec.Timestamp)
 		return nil

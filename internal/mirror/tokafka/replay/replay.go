@@ -159,6 +159,8 @@ type Result struct {
 	Older    int64 `json:"older,omitempty"`
 	// Superseded records were left out of a compacted topic because their key has a newer record, or they have no key.
 	Superseded int64 `json:"superseded,omitempty"`
+	// Keyless counts those of them that have no key. No newer record stands in for these.
+	Keyless int64 `json:"-"`
 	// Overtaken records were left out of another topic for the first of those reasons, or because newer records have expired.
 	// In any topic, it includes those whose key may have a newer record in another partition. The vault keeps them.
 	Overtaken int64 `json:"overtaken,omitempty"`

@@ -79,7 +79,7 @@ func (d *returnDriver) deliverAlone(ctx context.Context, parts []tasks.Part) ([]
 		case isOvertaken:
 			r.Undelivered, r.Probe.IsOvertaken = "a part of their transactions may be older than a record with the same key", true
 		case maySplit:
-			r.Undelivered = "a part of their transactions may be unfinished, unreadable, too large or too old"
+			r.Undelivered = "a part of their transactions may be unfinished, unreadable, keyless, too large or too old"
 		default:
 			continue
 		}

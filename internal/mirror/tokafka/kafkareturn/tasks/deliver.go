@@ -70,6 +70,8 @@ func (v *Visit) deliver(topic *meta.ReturnTopic, inOrder bool) error {
 			break
 		}
 		switch {
+		case out.Keyless > 0: // only the operator's own replay, which says so, may give them up
+			v.Result.Undelivered, out.Record = "some have no key, and their topic has become compacted", nil
 		case out.Uncertain > 0:
 			v.Result.Undelivered = "some of their keys may have been deleted since"
 		case out.Open > 0:
