@@ -58,6 +58,7 @@ func TestGuestSafety(t *testing.T) {
 			{name: "log-start", run: (*guestCase).startBeyondKafka},
 			{name: "older-records", run: (*guestCase).olderRecordsStay},
 			{name: "changes", run: (*guestCase).topicsChange},
+			{name: "recreated", run: (*guestCase).topicIsRecreated},
 			{name: "deleted-records", run: (*guestCase).recordsAreDeleted},
 			{name: "shorter-retention", run: (*guestCase).retentionIsShortened},
 			{name: "retention", run: (*guestCase).retentionRuns, settings: []string{"log.retention.check.interval.ms=200"}},
@@ -378,6 +379,24 @@ func (g *guestCase) topicsChange() {
 	if topics.Has(deleted) || len(topics[g.topic].Partitions[2].Replicas) != 2 {
 		g.t.Errorf("Kafka has %v, and %+v", topics.Names(), topics[g.topic].Partitions)
 	}
+}
+
+// topicIsRecreated has limits that Kafka applies to a client's records, and not to those that it fetches.
+func (g *guestCase) topicIsRecreated() {
+	g.diverge([]int32{1, 2})
+	here := g.admin(g.here)
+	_, err := here.DeleteTopic(g.ctx, g.topic)
+	must.NoError(g.t, err)
+	limits := map[string]*string{"message.timestamp.after.max.ms": new("3600000"), "cleanup.policy": new("compact")}
+	eventually(g.t, time.Minute, "the topic is recreated", func() error {
+		_, err := here.CreateTopic(g.ctx, 1, 1, limits, g.topic)
+		return err
+	})
+	g.put(g.here, 5, "successor")
+	g.follow()
+	g.requireCount("successor", 5)
+	g.requireCount("mirrored", 0)
+	g.awaitStandby(g.kafka, g.topic)
 }
 
 func (g *guestCase) recordsAreDeleted() {

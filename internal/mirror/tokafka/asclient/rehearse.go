@@ -16,7 +16,7 @@ import (
 )
 
 func (d *Copier) rehearsal() kafkaadmin.Rehearsal {
-	return kafkaadmin.Rehearsal{Kafka: d.Kafka, ID: fmt.Sprint(d.Ret.Plan, " ", d.Ret.StartedAt)}
+	return kafkaadmin.Rehearsal{Kafka: d.Kafka, ID: fmt.Sprint(d.Ret.Plan, " ", d.Ret.StartedAt), Guest: d.Ret.Guest}
 }
 
 // replacing returns those of the topics that may take the place of one at Kafka.

@@ -35,6 +35,8 @@ type Rehearsal struct {
 	Kafka source.Writer
 	// ID makes the names unique. A repeat with the same ID removes what an earlier attempt has left.
 	ID string
+	// Guest is set if Kafka will fetch the records. It then checks none of them, so Run writes no samples.
+	Guest bool
 }
 
 // Prefix begins the name under which a topic is rehearsed. It extends the topic's name, so that

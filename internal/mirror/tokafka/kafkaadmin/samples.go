@@ -45,6 +45,9 @@ func samples(t meta.ReturnTopic) []sample {
 
 // write sends the samples to the first partition as a copy would, and deletes them if the copy must.
 func (r Rehearsal) write(ctx context.Context, t meta.ReturnTopic) error {
+	if r.Guest {
+		return nil
+	}
 	tp := types.TopicPartition{Topic: r.name(t.Name)}
 	md, err := r.Kafka.Metadata(ctx, []string{tp.Topic})
 	if err != nil {
