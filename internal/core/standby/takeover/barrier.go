@@ -115,7 +115,8 @@ func (p *Partition) obstacle() (first Obstacle) {
 }
 
 func absence(id types.BrokerID) Obstacle {
-	return Obstacle{Text: fmt.Sprintf("Kafka's broker %d does not fetch from the guest; check that it runs and can reach it", id)}
+	return Obstacle{Text: fmt.Sprintf(
+		"Kafka's broker %d does not fetch from the guest; check that it runs and can reach it, and is not throttled", id)}
 }
 
 // firstAbsence names a replica that keeps a partition from being complete. The others still get records.

@@ -10,12 +10,16 @@ import (
 	"tidemark/internal/core/standby/writeback"
 )
 
+const throttledFollowers = "follower.replication.throttled.replicas"
+
 // A message without a full stop is followed by the names that it applies to.
 var (
 	noteExtraPartitions = returnplan.Warning("extra-partitions",
 		"Kafka has partitions that do not exist here, and they are left as they are")
 	noteOlderHere = returnplan.Warning("older-here", "This cluster has records below Kafka's log start. "+
 		"Kafka does not get them, and a standby without its own retention deletes them too")
+	noteThrottled = returnplan.Warning("throttled", "Kafka's replication throttle also limits the copy, which can then "+
+		"take much longer. If a reassignment has left it behind, remove "+throttledFollowers+" from")
 	noteTruncate = returnplan.Routine("mode", "Kafka's replicas truncate their unmirrored records, which are then only in the "+
 		"vault, and fetch those written here at the same offsets. An abort does not bring them back. That applies to")
 	noteRebuild = returnplan.Routine("mode", "Kafka's topic is DELETED and recreated, as it was here. An abort does not bring it back")
@@ -115,6 +119,9 @@ func placeAdded(t *returnplan.TopicDraft) {
 func (w *way) Adapt(t *returnplan.TopicDraft, _ writeback.Forecast) {
 	if t.Target.Failure == nil {
 		t.PlanSettings(writeback.Needs{Guest: true})
+		if !t.Plan.Recreates() && t.Target.Configs.Set[throttledFollowers] != "" {
+			t.Add(noteThrottled)
+		}
 	}
 	switch t.Plan.Mode {
 	case meta.ModeCreate:
