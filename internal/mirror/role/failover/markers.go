@@ -22,8 +22,10 @@ func (w *Watcher) skipMarkers(ctx context.Context, leader types.BrokerID, t *tar
 		topicID = cmp.Or(rec.Mirror.SourceTopicID, topicID) // they differ if an upgrade has given the topic its id
 	}
 	for more := true; more && next < t.end; {
-		p, response, err := w.link.Client.FetchAt(ctx, leader, source.FetchPartition{TopicPartition: t.tp, TopicID: topicID, Offset: next,
-			CurrentEpoch: types.NoLeaderEpoch, LastEpoch: types.NoLeaderEpoch, MaxBytes: markerFetchBytes})
+		p, response, err := w.link.Client.FetchAt(ctx, leader, source.FetchPartition{
+			TopicPartition: t.tp, TopicID: topicID, Offset: next,
+			CurrentEpoch: types.NoLeaderEpoch, LastEpoch: types.NoLeaderEpoch, MaxBytes: markerFetchBytes,
+		})
 		if err != nil {
 			return next, aborts, err
 		}
