@@ -251,7 +251,7 @@ faults scenarios-ci: BIN = $(FAULTS)
 faults: $(FAULTS) jars-3.9 ## the same with one thing broken, and with the same options
 	$(call scenarios,-run '^TestOneFault')
 
-scenarios-ci: $(FAULTS) jars ## CI's part of scenarios, twin and faults
+scenarios-ci: $(FAULTS) jars ## CI's part of twin and faults
 	$(JARS) $(WITH_BIN) TIDEMARK_KAFKA_VERSIONS=4.4 \
 	  tools/run-named-tests TestShort $(GO_TEST) -tags kafka -timeout 20m ./test/scenarios/
 

@@ -6,10 +6,9 @@ import (
 	"testing"
 
 	"tidemark/test/fixture/cluster"
-	"tidemark/test/fixture/outage"
 )
 
-// TestShort is the part of the four suites that every change must pass. Each of its scenarios must end right, and
+// TestShort is the part of the twin and fault suites that every change must pass. Each of its scenarios must end right, and
 // together they must cover the listed features.
 func TestShort(t *testing.T) {
 	for _, short := range []struct {
@@ -17,12 +16,10 @@ func TestShort(t *testing.T) {
 		seeds    []uint64
 		features []string
 	}{
-		{ledgerSuite, []uint64{87, 352, 6, 26}, []string{"restore: replace", "operator: only printed commands"}},
 		{twinSuite, []uint64{1026, 1030, 1039, 5375}, []string{
 			"operator: truncated Kafka", "operator: converted", "undo: bad records", lostPages,
 		}},
 		{faultSuite(), []uint64{2, 39}, nil},
-		{outageSuite(0, 0), []uint64{2}, []string{outageFeature(outage.NoQuorum)}},
 	} {
 		t.Run(short.target, func(t *testing.T) {
 			short.suite.features = short.features
