@@ -6,10 +6,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"sync"
 	"testing"
 	"time"
 
+	"tidemark/internal/testkit/await"
 	"tidemark/test/fixture/site"
 )
 
@@ -72,6 +75,27 @@ func (o *orderedProducers) awaitWrites(t *testing.T, stage string) {
 	t.Logf("%s, all producers write within %.1f s", stage, longest.Seconds())
 }
 
+// openReaders starts Java consumers without a group. They keep fetching from their old leaders while metadata has none.
+func (o *orderedProducers) openReaders(ctx context.Context, topic string) (readers []*app) {
+	for _, library := range []string{java44, java39} {
+		a := newApp(o.drivers[library], library, assigned, "")
+		a.topic = topic
+		a.open(ctx)
+		readers = append(readers, a)
+	}
+	return readers
+}
+
+func awaitReads(t *testing.T, readers []*app, stage string) {
+	since := time.Now()
+	for _, a := range readers {
+		await.Within(t, waitLimit, a.name+" reads "+stage, func() (hasRead bool) {
+			a.update(func() { hasRead = slices.ContainsFunc(slices.Collect(maps.Values(a.reads)), since.Before) })
+			return hasRead
+		})
+	}
+}
+
 // busyOrder takes producers through a round trip. Kafka knows the sequence numbers of those that have started there, and
 // accepts any first batch from those that have started on the standby.
 func busyOrder(t *testing.T) {
@@ -95,8 +119,11 @@ func busyOrder(t *testing.T) {
 	r.operate("switchover")()
 	o.add(ctx, late)
 	o.awaitWrites(t, "after the switchover")
+	readers := o.openReaders(ctx, late[0].topic)
+	awaitReads(t, readers, "on the standby")
 	r.operate("return", "--wait", "3m")()
 	o.awaitWrites(t, "after the return")
+	awaitReads(t, readers, "after the return")
 	stop()
 	o.writing.Wait()
 

@@ -2,6 +2,7 @@ package tokafka
 
 import (
 	"errors"
+	"fmt"
 	"io"
 	"testing"
 	"time"
@@ -22,7 +23,11 @@ func (p *pair) learnsPrimary(broker *kgo.Broker) bool {
 	if leader := resp.Topics[0].Partitions[0].Leader; leader != -1 {
 		p.t.Errorf("the former primary names the leader %d", leader)
 	}
-	return resp.Brokers[0].NodeID != int32(p.here.NodeID())
+	named := resp.Brokers[0]
+	if named.NodeID == int32(p.here.NodeID()) {
+		p.t.Error("a consumer would ask again on the connection of its fetches, each of which closes it")
+	}
+	return fmt.Sprint(named.Host, ":", named.Port) != standbyAddress
 }
 
 func TestJavaLearnsOfKafkaOnlyWhenNoBatchIsInFlightHere(t *testing.T) {

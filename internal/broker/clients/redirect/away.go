@@ -235,6 +235,8 @@ func (f *filter) metadata(ctx context.Context, req *wire.Request, in *kmsg.Metad
 	out.ClusterID = nil
 	if namesPrimary {
 		out.Brokers, out.ControllerID = f.brokers, f.next().NodeID
+	} else {
+		renumberBrokers(out)
 	}
 	for i := range out.Topics {
 		t := &out.Topics[i]

@@ -20,7 +20,7 @@ import (
 //
 // No node can tell which connections belong to one client, so a client is sent away in two steps on one connection:
 //
-//  1. Its first Metadata response has this cluster's brokers and no leaders. That stops its writes, and it asks again.
+//  1. Its first Metadata response has this cluster's addresses and no leaders. That stops its writes, and it asks again.
 //  2. Its next request proves that it has received that response. The response names the primary after drainTime.
 //
 // Meanwhile every node closes the connection of a batch that arrives, which puts all of them back in the client's queue.
@@ -33,6 +33,18 @@ const (
 	// that the client has found the primary on another connection, and keeps this one under the id of a broker there.
 	lookupsBetweenSteps = 3
 )
+
+// firstOwnID is the first id of this cluster's brokers in the first step. It differs from the ids of the primary's addresses.
+const firstOwnID = firstPlaceholderID + 500_000_000
+
+// renumberBrokers makes a client use new connections for its next Metadata requests. Java's consumer keeps sending to its
+// old leaders while it is given none, and each such request closes its connection, which would undo the first step.
+func renumberBrokers(out *kmsg.MetadataResponse) {
+	for i := range out.Brokers {
+		out.Brokers[i].NodeID = firstOwnID + int32(i)
+	}
+	out.ControllerID = firstOwnID
+}
 
 // stoppedClient is a connection that has had the first step.
 type stoppedClient struct {
