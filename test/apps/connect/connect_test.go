@@ -151,7 +151,11 @@ func TestWorkerFollowsFailoverAndReturn(t *testing.T) {
 		waitLimit.String(), "--yes")
 	lsn = s.db.insert(31, 40)
 	s.awaitSink("sink", rows(1, 40))
-	await.Within(t, waitLimit, "offsets are committed at Kafka", func() bool { return s.db.hasConfirmed(lsn) })
+	await.Within(t, waitLimit, "offsets are committed at Kafka", func() bool {
+		// The worker restarts its tasks when it joins its group at Kafka. Debezium then confirms nothing until a row changes.
+		s.db.query("update orders set id = id where id = 40")
+		return s.db.hasConfirmed(lsn)
+	})
 	s.worker.repeat(http.MethodPost, "/connectors/capture/tasks/0/restart", nil)
 	s.db.insert(41, 50)
 	s.awaitSink("sink", rows(1, 50))
