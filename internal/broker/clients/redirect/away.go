@@ -23,6 +23,9 @@ import (
 // id that the new primary uses for another node.
 const firstPlaceholderID = 1_000_000_000
 
+// passingIDs is the number of further placeholders, which are each named in one response.
+const passingIDs = 1_000_000
+
 var errMoved = fmt.Errorf("%w: the primary is changing or has changed", api.ErrClose)
 
 // Wrap returns a server that sends applications to the primary.
@@ -190,6 +193,11 @@ func (f *filter) sendAway(ctx context.Context, req *wire.Request) (*wire.Respons
 		if clients.Of(req).Client().IsJava() {
 			return nil, errMoved
 		}
+		// This client requests metadata only once it has joined its group, and on this connection. If that had ended,
+		// it would start over with FindCoordinator on a new one, endlessly.
+		if isClickHouseClient(req) {
+			return wire.Encode(req, coordinators(in, f.nextUnderNewID(), wire.None)), nil
+		}
 		out = coordinators(in, f.next(), wire.None) // if that is the wrong broker, it tells the client so
 	case *kmsg.ProduceRequest:
 		return f.service.produceElsewhere(req, in)
@@ -262,6 +270,12 @@ func canBeKafkaJS(req *wire.Request) bool {
 	return isKnown && req.Version == version && clients.Of(req).Client().Software == ""
 }
 
+// isClickHouseClient reports a FindCoordinator request of the client that ClickHouse has had since 26.12. Earlier
+// releases give librdkafka the same name, but it sends at most version 2.
+func isClickHouseClient(req *wire.Request) bool {
+	return clients.Of(req).Client().Software == "ClickHouse" && req.Version > 2
+}
+
 // partition has no leader, or else one of the new primary's addresses. If that is the wrong broker, it tells the client so.
 func (f *filter) partition(number int32, namesLeader bool) kmsg.MetadataResponseTopicPartition {
 	out := kmsg.MetadataResponseTopicPartition{Partition: number, Leader: -1, LeaderEpoch: -1}
@@ -286,4 +300,13 @@ func coordinators(in *kmsg.FindCoordinatorRequest, b kmsg.MetadataResponseBroker
 
 func (f *filter) next() kmsg.MetadataResponseBroker {
 	return f.brokers[f.turn.Add(1)%uint32(len(f.brokers))]
+}
+
+// nextUnderNewID is next for a client that keeps its connections by node id, even after NOT_COORDINATOR. A new id makes
+// it connect again, so that an address that several brokers share can lead it to another one.
+func (f *filter) nextUnderNewID() kmsg.MetadataResponseBroker {
+	turn := f.turn.Add(1)
+	b := f.brokers[turn%uint32(len(f.brokers))]
+	b.NodeID = firstPlaceholderID + int32(len(f.brokers)) + int32(turn%passingIDs)
+	return b
 }
