@@ -10,6 +10,7 @@ bench.guest = -v -bench '^BenchmarkGuest$$/$(F)'
 bench.convert = -bench 'Convert$(F)'
 bench.truncate = -v -bench Truncation
 bench.stay = -v -bench 'Stay$(F)'
+bench.screens = -v -bench 'Screens/$(F)'
 bench.recovery = -v -run '^TestRecovery(Start|Takeover)?$$/($(or $(F),Busy-5000$$))/$(BUILD)'
 KAFKA_BENCHMARKS := $(patsubst bench.%,%,$(filter bench.%,$(.VARIABLES)))
 BENCHMARKS := $(sort $(KAFKA_BENCHMARKS) parts primary size readiness archive)
@@ -21,6 +22,8 @@ OLD ?= $(RELEASE_BIN)
 $(KAFKA_BENCHMARKS:%=bench-%): bench-%: $(BIN) $(OLD) mirrormaker
 	TIDEMARK_OLD_BIN=$(abspath $(OLD)) TIDEMARK_MIRRORMAKER_LIBS=$(CURDIR)/.cache/mirrormaker $(JARS) \
 	  $(TEST) ./test/kafka/ -tags kafka,bench -run '^$$' -benchtime 1x -timeout 3h $(bench.$*)
+
+bench-screens: $(WEB_TOOLS)
 
 bench-parts:
 	$(GO) test -run '^$$' -bench '$(or $(F),.)' -benchmem ./internal/... ./test/e2e
