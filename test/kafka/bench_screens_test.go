@@ -21,7 +21,7 @@ import (
 )
 
 // BenchmarkScreens times what an operator waits for: the status, the check, the previews and the console's pages. Three
-// nodes with default settings mirror a broker that is 80 ms away. Each topic has ten partitions, a record in each, and a group.
+// nodes with default settings mirror three brokers that are 80 ms away. Each topic has ten partitions with a record, and a group.
 func BenchmarkScreens(b *testing.B) {
 	for _, partitions := range []int{100, 10_000} {
 		b.Run(fmt.Sprint("partitions=", partitions), func(b *testing.B) { measureScreens(b, partitions) })
@@ -33,8 +33,8 @@ func measureScreens(b *testing.B, partitions int) {
 	must.NoError(b, err)
 	b.Cleanup(func() { must.NoError(b, os.RemoveAll(dir)) })
 	kafka := cluster.Start(b, cluster.Options{
-		RoundTrip: regionRoundTrip, Dir: dir, Authorizer: true,
-		JVM:   []string{"-Xmx2g", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"},
+		Brokers: 3, Combined: true, RoundTrip: regionRoundTrip, Dir: dir, Authorizer: true,
+		JVM:   []string{"-Xmx1g", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"},
 		Props: map[string]string{"broker.session.timeout.ms": "60000", "allow.everyone.if.no.acl.found": "true"},
 	})
 	topics := make([]string, partitions/topicWidth)

@@ -73,7 +73,7 @@ func (p *pool) visit(ctx context.Context, j *job, work func(*Visit) error) error
 		return err
 	}
 	width := Lanes
-	if j.IsWide {
+	if j.IsWide || j.Kind == Survey { // a survey mostly waits for one fetch of each partition
 		width = wideLanes
 	}
 	s := &schedule{
