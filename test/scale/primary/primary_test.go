@@ -52,7 +52,7 @@ var workloads = []workload{
 	{name: "partitions", partitions: 1500, producers: 2, readers: 2, every: tenth, records: 1, size: 100, spread: 1},
 }
 
-type result struct{ cores, compilers, p99, recordsPerSecond float64 }
+type result struct{ cores, compilers, p99, recordsPerSecond, residentMiB float64 }
 
 // BenchmarkPrimary runs all workloads on one side, stops it, and runs them on the other.
 func BenchmarkPrimary(b *testing.B) {
@@ -65,8 +65,8 @@ func BenchmarkPrimary(b *testing.B) {
 				if selected.MatchString(w.name) {
 					r := s.measure(w)
 					results[w.name] = r
-					b.Logf("%s: %.3f cores and %.2f for compilers, p99 %.1f ms, %.0f records/s",
-						w.name, r.cores, r.compilers, r.p99, r.recordsPerSecond)
+					b.Logf("%s: %.3f cores and %.2f for compilers, p99 %.1f ms, %.0f records/s, %.0f MiB",
+						w.name, r.cores, r.compilers, r.p99, r.recordsPerSecond, r.residentMiB)
 				}
 			}
 		})
@@ -128,7 +128,8 @@ func (s *side) measure(w workload) result {
 	}
 	slices.Sort(delays)
 	return result{cores: (serving - servingBefore) / seconds, compilers: (compiling - compilingBefore) / seconds,
-		p99: delays[len(delays)*99/100].Seconds() * 1000, recordsPerSecond: float64(records) / seconds}
+		p99: delays[len(delays)*99/100].Seconds() * 1000, recordsPerSecond: float64(records) / seconds,
+		residentMiB: s.residentMiB()}
 }
 
 // writeToAll returns once every replica of a new topic exists.

@@ -113,3 +113,11 @@ func (s *side) cpuSeconds() (serving, compiling float64) {
 	}
 	return serving - compiling, compiling
 }
+
+// residentMiB returns the memory of all three brokers.
+func (s *side) residentMiB() (sum float64) {
+	for _, pid := range s.pids {
+		sum += process.ResidentMiB(s.b, pid)
+	}
+	return sum
+}
