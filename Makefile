@@ -133,7 +133,7 @@ endif
 	@echo "make test-slow adds the slowest end-to-end tests, most of the simulator's mutation searches, and more random cases."
 
 SUITES ?= test-slow race fuzz explore sim-night test-deploy test-browser vm kubernetes upgrade limits large chaos chaos-mirror chaos-recovery life \
-  kafka guest-kills kafka-tests kafka-versions production sweep scenarios twin faults outages clients client-releases stay connect spring flink archive soak
+  kafka guest-kills kafka-tests kafka-versions production sweep scenarios twin faults outages clients client-releases stay connect spring flink clickhouse archive soak
 test-long: ## every suite in its long form, or those in SUITES
 	TIDEMARK_STRICT=1 TIDEMARK_INSTALL_DEB=$${TIDEMARK_INSTALL_DEB-1} $(MAKE) -k -j1 LONG=1 $(SUITES)
 
@@ -297,6 +297,13 @@ ENGINES ?= flink spark
 flink: $(BIN) jars ## Flink and Spark through crashes, a lost tail, a switchover and returns; F selects tests, LOGS=DIR keeps logs
 	test/apps/build-java test/apps/flink .cache/flink $(ENGINES)
 	TIDEMARK_FLINK_JOBS=$(CURDIR)/.cache/flink $(KAFKA_TEST) 30m $(if $(LOGS),-artifacts -outputdir $(LOGS)) -run '$(F)' ./test/apps/flink/
+
+CLICKHOUSE_PYTHON := .cache/clickhouse/bin/python
+$(CLICKHOUSE_PYTHON): test/apps/clickhouse/requirements.txt
+	python3 -m venv --clear --copies .cache/clickhouse
+	$@ -m pip install --quiet --disable-pip-version-check -r $< || { rm $@; exit 1; }
+clickhouse: $(BIN) jars $(CLICKHOUSE_PYTHON) ## ClickHouse's Kafka engine through a switchover, failovers and returns
+	TIDEMARK_CLICKHOUSE_PYTHON=$(CURDIR)/$(CLICKHOUSE_PYTHON) $(KAFKA_TEST) 20m -run '$(F)' ./test/apps/clickhouse/
 
 archive: $(BIN) ## the archive against SeaweedFS on loopback
 	$(TEST) -tags s3 -timeout 15m ./test/archive/

@@ -22,7 +22,7 @@ jobs:
           - twin
           - faults
           - outages
-          - clients connect spring flink soak
+          - clients connect spring flink clickhouse soak
     uses: ./.github/workflows/make.yml
     with:
       arguments: test-tools test-long LONG=1 SUITES='${{ matrix.suites }}'
