@@ -4,9 +4,11 @@ import (
 	"time"
 
 	"tidemark/internal/broker/coordinator/transactions"
+	"tidemark/internal/broker/partition"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/transaction"
 	"tidemark/internal/mirror/eventlog"
+	"tidemark/internal/mirror/host"
 	"tidemark/internal/protocol/wire"
 	"tidemark/internal/sim/cluster"
 	"tidemark/internal/sim/kernel"
@@ -27,11 +29,17 @@ func twoPhaseMutations() []*kernel.Mutation {
 		of("aborts-kept", "R37: a kept transaction is aborted when its producer commits it", "TwoPhaseSurvives", 1, transactions.Rules{Table: transaction.Rules{AbortsKept: true}}),
 		of("aborts-two-phase", "R37: a switchover aborts a two-phase transaction at the source", "TwoPhaseSurvives", 14, transactions.Rules{Table: transaction.Rules{AbortsTwoPhase: true}}),
 		of("kept-unreported", "R37: part of a transaction is committed without an event", "AdoptedOutcome", 14, transactions.Rules{KeptUnreported: true}),
+		{
+			Name: "mirrors-forgets-kept-commits", Rule: "R37: a truncated commit marker leaves a kept transaction open",
+			Finds: []string{"TwoPhaseSurvives"}, Profile: "mirrors-two-phase", FirstSeed: 24,
+			Change: &mutation{rules: partition.MirrorRules{Mirror: host.Rules{ForgetsKeptCommits: true}}},
+		},
 	}
 }
 
 var knownTwoPhaseProbes = []string{
 	"two-phase: a kept transaction is committed", "two-phase: a part is committed",
+	"two-phase: a truncated commit marker is written again",
 	"broker says: event " + eventlog.MayBePartial, "broker says: event " + eventlog.KeptAborted,
 }
 
@@ -76,6 +84,30 @@ func (a *adoption) isKept(c *site, t *cluster.TransactionRun) (kept bool) {
 		}
 	}
 	return kept
+}
+
+// keepsCommits is TwoPhaseSurvives for a promotion that truncates the log: no kept transaction loses its commit marker.
+// It must be called before the leader truncates.
+func (s *siteJudge) keepsCommits(id meta.PartitionID, rec *meta.PartitionRecord) {
+	made, m := rec.LastPromotion(), s.c.Machine(rec.Leader)
+	if m == nil || !m.Up() || s.logs[m.Held(id)] == nil {
+		return
+	}
+	seq := s.logs[m.Held(id)].seq
+	mirrored, promoted := fatesBelow(seq, made.EndBefore, rec), fatesBelow(seq, made.LogEnd, rec)
+	truncated := fatesBelow(seq, made.LogEnd, nil)
+	for _, t := range s.a.w.crossings.runs {
+		fate, hasRecords := truncated[t.Number]
+		losesMarker := hasRecords && fate == cluster.Open && mirrored[t.Number] == cluster.Committed
+		if !losesMarker || rec.KeptTransactions[t.In.ID] == "" {
+			continue
+		}
+		s.a.w.k.Probe("two-phase: a truncated commit marker is written again")
+		if promoted[t.Number] != cluster.Committed {
+			s.a.fail("TwoPhaseSurvives", "%s: the promotion of %v has reopened %v, which was committed", s.c.ID, id, t)
+			return
+		}
+	}
 }
 
 // watchSplits checks a promotion several times, because a failback can replace its logs at any moment.

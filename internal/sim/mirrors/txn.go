@@ -253,6 +253,9 @@ func (s *siteJudge) cutConsistently(id meta.PartitionID, old, rec *meta.Partitio
 	if made.EndBefore > 0 {
 		s.a.w.k.Probe("promotion: at a consistent cut below the log end")
 		maps.DeleteFunc(s.promised[id], func(g *grain, _ bool) bool { return g.next > made.LogEnd })
+		if len(rec.KeptTransactions) > 0 {
+			s.keepsCommits(id, rec)
+		}
 	}
 	if len(rec.CompletedTransactions) > 0 {
 		s.a.w.k.Probe(probeCompleted)

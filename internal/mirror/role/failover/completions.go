@@ -11,8 +11,30 @@ import (
 	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/follow/copier"
+	"tidemark/internal/mirror/txn/opentxns"
 	"tidemark/internal/storage/log"
 )
+
+// decideTransactions lists in a promoted partition's record the open transactions that are not to be aborted.
+// It runs on the partition's shard, before the log is truncated.
+func (pr *Promoter) decideTransactions(
+	p *promoting, c *copier.Copier, l *log.Log, chooser *opentxns.Chooser, rec *meta.PartitionRecord,
+) (err error) {
+	made := rec.LastPromotion()
+	rec.KeptTransactions, err = chooser.Kept(p.tp, l, made.LogEnd)
+	if err != nil {
+		return err
+	}
+	rec.CompletedTransactions = pr.completed(p, c, l, made.Consistent, rec.KeptTransactions)
+	if pr.link.Rules.ForgetsKeptCommits {
+		return nil
+	}
+	committed, err := chooser.Committed(p.tp, l, made.LogEnd, rec.KeptTransactions)
+	for producer, epoch := range committed {
+		rec.CompletedTransactions = withMarker(rec.CompletedTransactions, core.Completion{Producer: producer, Epoch: epoch})
+	}
+	return err
+}
 
 // completed returns the transactions that a partition's promotion commits. A consistent point names them. Without a point,
 // each partition decides alone, and leaves the kept transactions to their coordinators. It runs on the partition's shard.

@@ -257,7 +257,7 @@ func (pr *Promoter) promoteOnce(ctx context.Context, todo []promoting, faults ma
 	for i, c := range list {
 		put[i], names[i] = &c.Change, of[i].tp
 	}
-	pr.openTxns.ReportAborted(pr.link.Name, chooser, names) // first, because the commit's response can be lost
+	pr.openTxns.ReportEndings(pr.link.Name, chooser, names) // first, because the commit's response can be lost
 	pr.link.Submit(put...)
 	for i, c := range list {
 		applied, err := pr.link.Await(ctx, c)
@@ -325,10 +325,9 @@ func (pr *Promoter) preparePromotion(ctx context.Context, p *promoting, chooser 
 		made.Consistent, made.KeepsTombstones = req.At != nil, keepsTombstones(rec, o.Topic())
 		made.KeepsAfterSwitchover = made.KeepsTombstones &&
 			pr.link.Node.Image().FeatureLevel(meta.FeatureMetadata) >= meta.LevelSafeDefaults
-		if done.Record.KeptTransactions, err = chooser.Kept(p.tp, o.Log(), done.Made.LogEnd); err != nil {
+		if err := pr.decideTransactions(p, c, o.Log(), chooser, &done.Record); err != nil {
 			return err
 		}
-		done.Record.CompletedTransactions = pr.completed(p, c, o.Log(), req.At != nil, done.Record.KeptTransactions)
 		cov := c.Coverage(rec.Mirror, o.Log().View().LogStart)
 		cov.SourceDeleted = sourceloss.IsKept(pr.link.SourceLoss(), p.tp.Topic, rec)
 		made.Coverage = cov

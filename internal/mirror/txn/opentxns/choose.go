@@ -2,6 +2,7 @@ package opentxns
 
 import (
 	"context"
+	"maps"
 	"sync"
 
 	"tidemark/internal/core/meta"
@@ -21,12 +22,17 @@ type Chooser struct {
 	mu sync.Mutex
 	// notKept names the producers whose transaction is aborted or truncated, although it may be a two-phase one.
 	notKept map[types.TopicPartition][]string
+	// committed names those whose kept transaction the promotion commits.
+	committed map[types.TopicPartition][]string
 }
 
 // Chooser returns one with what this node knows now. With final, it waits for a switchover's last read of the source.
 func (s *Service) Chooser(ctx context.Context, rec *meta.MirrorRecord, final bool) (*Chooser, error) {
 	instances, err := s.d.Producers.Instances(ctx, rec.Name, final)
-	return &Chooser{policy: s.d.Producers.Policy(rec), instances: instances, notKept: map[types.TopicPartition][]string{}}, err
+	return &Chooser{
+		policy: s.d.Producers.Policy(rec), instances: instances,
+		notKept: map[types.TopicPartition][]string{}, committed: map[types.TopicPartition][]string{},
+	}, err
 }
 
 // treat decides about one open transaction, after some of its partition have been kept.
@@ -73,6 +79,35 @@ func (c *Chooser) Kept(tp types.TopicPartition, l *log.Log, at types.Offset) (ma
 		}
 	}
 	return kept, cursor.Err()
+}
+
+// Committed returns the kept transactions whose commit markers a promotion at an offset truncates. The promotion must
+// write those again: a producer that has reached a later checkpoint would never repeat its commit.
+func (c *Chooser) Committed(
+	tp types.TopicPartition, l *log.Log, at types.Offset, kept map[types.ProducerID]string,
+) (meta.MarkerEpochs, error) {
+	committed, undecided := meta.MarkerEpochs{}, maps.Clone(kept)
+	cursor := logread.Scan(l, at, l.View().LogEnd)
+	for len(undecided) > 0 && cursor.NextIntact() {
+		if cursor.SkippedTo > at { // the damage may have hidden an abort
+			break
+		}
+		h := &cursor.Header
+		id, isUndecided := undecided[h.ProducerID]
+		continuesTransaction := !h.IsControl() && h.BaseSequence > 0
+		if !isUndecided || continuesTransaction {
+			continue
+		}
+		delete(undecided, h.ProducerID)
+		// A first batch of records has no marker, and begins a transaction of which nothing is left.
+		if marker, err := batch.ParseMarker(cursor.Raw); err == nil && marker.Kind == batch.Commit {
+			committed[h.ProducerID] = h.ProducerEpoch
+			c.mu.Lock()
+			c.committed[tp] = append(c.committed[tp], id)
+			c.mu.Unlock()
+		}
+	}
+	return committed, cursor.Err()
 }
 
 // dataEpoch is the epoch of the records of a batch's transaction. In transaction version 2, a marker has the next one.

@@ -2,7 +2,6 @@ package opentxns
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
@@ -45,24 +44,34 @@ func (s *Service) reportSplit(t *kept, parts adoption.Parts) {
 	}
 }
 
-// ReportAborted names the transactions that the promotion of some partitions is about to abort, although their producers may
-// be unable to repeat them.
-func (s *Service) ReportAborted(mirror string, c *Chooser, promoted []types.TopicPartition) {
+// ReportEndings names the transactions that the promotion of some partitions is about to end: those that it aborts
+// although their producers may be unable to repeat them, and the kept ones that it commits.
+func (s *Service) ReportEndings(mirror string, c *Chooser, promoted []types.TopicPartition) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	producers := map[string]bool{}
-	var partitions []string
-	for _, tp := range promoted {
-		for _, name := range c.notKept[tp] {
-			producers[name] = true
-		}
-		if len(c.notKept[tp]) > 0 {
-			partitions = append(partitions, tp.String())
+	if producers, partitions := namesAmong(c.notKept, promoted); partitions != "" {
+		s.emit(mirror, eventlog.KeptAborted, fmt.Sprintf("the failover aborts or truncates the transactions of %s in %s; "+
+			"their producers may be unable to repeat them, and other partitions may have committed parts; "+
+			"see `tidemark mirror transactions %s`", producers, partitions, mirror))
+	}
+	if producers, partitions := namesAmong(c.committed, promoted); partitions != "" {
+		s.emit(mirror, eventlog.MayBePartial, fmt.Sprintf("the failover commits the transactions of %s in %s, as the "+
+			"source had; they lack any part that was not mirrored or is truncated; `tidemark mirror status %s` shows how "+
+			"many records their topics lack", producers, partitions, mirror))
+	}
+}
+
+// namesAmong lists the producers that some partitions have, and the partitions that have any. Both are empty without one.
+func namesAmong(byPartition map[types.TopicPartition][]string, among []types.TopicPartition) (producers, partitions string) {
+	var ids, names []string
+	for _, tp := range among {
+		if len(byPartition[tp]) > 0 {
+			ids, names = append(ids, byPartition[tp]...), append(names, tp.String())
 		}
 	}
-	if len(partitions) == 0 {
-		return
+	if len(names) == 0 {
+		return "", ""
 	}
-	s.emit(mirror, eventlog.KeptAborted, fmt.Sprintf("the failover aborts or truncates the transactions of %s in %s; their producers may be unable to repeat them, and other partitions may have committed parts; see `tidemark mirror transactions %s`",
-		phrase.Names(slices.Sorted(maps.Keys(producers))), phrase.Names(partitions), mirror))
+	slices.Sort(ids)
+	return phrase.Names(slices.Compact(ids)), phrase.Names(names)
 }
