@@ -132,7 +132,7 @@ tests:
       - {eval_time: 255m, expr: 'count(ALERTS{alertname="TidemarkReturnTakesLong",alertstate="firing"})', exp_samples: [{labels: '{}', value: 1}]}
   - interval: 1m
     input_series:
-      - {series: 'tidemark_mirror_return_remaining_seconds{job="tidemark",instance="a",mirror="m"}', values: 600x20 Infx15}
+      - {series: 'tidemark_mirror_return_remaining_seconds{job="tidemark",instance="a",mirror="m"}', values: 600x20 Inf+0x15}
     promql_expr_test:
       - {eval_time: 19m, expr: 'ALERTS{alertname="TidemarkReturnFallsBehind"}'}
       - {eval_time: 33m, expr: 'count(ALERTS{alertname="TidemarkReturnFallsBehind",alertstate="firing"})', exp_samples: [{labels: '{}', value: 1}]}
