@@ -73,7 +73,7 @@ func (p *pool) visit(ctx context.Context, j *job, work func(*Visit) error) error
 		return err
 	}
 	width := Lanes
-	if j.IsWide || j.Kind == Survey { // a survey mostly waits for one fetch of each partition
+	if j.IsWide || j.Kind == Survey { // a survey needs a round trip for each partition, even an idle one
 		width = wideLanes
 	}
 	s := &schedule{
