@@ -33,7 +33,7 @@ func (svc *Service) markFoundAtKafka(image *meta.Image, entries []vault.Entry) (
 			continue
 		}
 		isSuccessor := func(tail vault.Entry) bool {
-			if tail.Cause != vault.CauseSourceTail || tail.From > e.From || tail.To < e.To {
+			if tail.Cause != vault.CauseSourceTail || tail.To < e.To {
 				return false
 			}
 			mirror, _ := incidentOf(image, ledger.FactsOf(image, &tail))

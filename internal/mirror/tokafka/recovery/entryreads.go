@@ -65,11 +65,14 @@ func (reads entryReads) isIn(v host.VaultWriter, id, other string) bool {
 }
 
 // hasAllBatches reports whether the iterator each yields every batch of the entry id, with the same offset and checksum. A
-// batch that cannot be read counts as missing.
+// batch that cannot be read counts as missing. The markers that precede the entry's first record end none of its records,
+// and are left out: a tail begins after those that the promotion has written again.
 func hasAllBatches(v host.VaultWriter, id string, each func(func(*batch.Header, []byte) error) error) bool {
 	missing := map[types.Offset]uint32{}
 	err := v.Batches(id, func(h *batch.Header, _ []byte) error {
-		missing[h.BaseOffset] = h.CRC
+		if len(missing) > 0 || !h.IsControl() {
+			missing[h.BaseOffset] = h.CRC
+		}
 		return nil
 	})
 	if err != nil {
