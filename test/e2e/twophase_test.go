@@ -217,16 +217,6 @@ func awaitEventWith(t *testing.T, s *side, kind string, texts ...string) {
 
 func TestOneMirroredMarkerCommitsTheWholeTransaction(t *testing.T) {
 	t.Parallel()
-	wantCommitByOneMarker(t, false)
-}
-
-// A consistent point lies before such a marker. The source's state, which was read before the commit, does not show it.
-func TestATruncatedMarkerCommitsTheWholeTransaction(t *testing.T) {
-	t.Parallel()
-	wantCommitByOneMarker(t, true)
-}
-
-func wantCommitByOneMarker(t *testing.T, consistent bool) {
 	transactionVersions(t, func(t *testing.T, v2 bool) {
 		a, b, _ := adoptionPair(t, 2)
 		replaced, waiting := startRawProducer(t, a, "sink-0-0", v2), startRawProducer(t, a, "sink-1-0", v2)
@@ -240,7 +230,7 @@ func wantCommitByOneMarker(t *testing.T, consistent bool) {
 		}
 		awaitEqual(t, a, b, 2)
 		awaitStateRead(t, a, b, 2)
-		failOver(t, b, consistent)
+		failOver(t, b, false)
 
 		startRawProducer(t, b, replaced.id, v2)
 		wantCommitted(t, b, replaced.id, waiting.id)

@@ -228,11 +228,16 @@ func TestThreeNodesHaveTheCutoverWithOneDown(t *testing.T) {
 
 // starveMirror fails the fetches of some partitions while they are mirrored, until feedMirror.
 func (p *pair) starveMirror(isStarved func(types.TopicPartition) bool) {
-	here, kafka := p.here.Broker, p.kafka.Broker
-	isMirrored := func(tp types.TopicPartition) bool {
+	here := p.here.Broker
+	p.starve(func(tp types.TopicPartition) bool {
 		_, rec := host.PartitionByName(here.Image(), tp)
-		return rec != nil && rec.IsMirror() && rec.Mirror.State == meta.MirrorMirroring
-	}
+		return isStarved(tp) && rec != nil && rec.IsMirror() && rec.Mirror.State == meta.MirrorMirroring
+	})
+}
+
+// starve makes every fetch of some partitions fail at Kafka, until feedMirror.
+func (p *pair) starve(isStarved func(types.TopicPartition) bool) {
+	kafka := p.kafka.Broker
 	var version atomic.Int32
 	p.front.Intercept(func(key kmsg.Key, decode func() (kmsg.Request, error)) relay.Treatment {
 		if request, err := decode(); key == kmsg.Fetch && err == nil {
@@ -248,9 +253,11 @@ func (p *pair) starveMirror(isStarved func(types.TopicPartition) bool) {
 		}
 		for _, t := range response.Topics {
 			topic, exists := kafka.Image().Topic(t.TopicID)
-			for i := 0; exists && i < len(t.Partitions); i++ {
-				tp := types.TopicPartition{Topic: topic.Record.Name, Partition: t.Partitions[i].Partition}
-				if isStarved(tp) && isMirrored(tp) {
+			if exists {
+				t.Topic = topic.Record.Name
+			}
+			for i := range t.Partitions {
+				if isStarved(types.TopicPartition{Topic: t.Topic, Partition: t.Partitions[i].Partition}) {
 					t.Partitions[i].ErrorCode, t.Partitions[i].RecordBatches = kerr.KafkaStorageError.Code, nil
 				}
 			}

@@ -184,16 +184,18 @@ func (p *partial) failOver(consistent bool) ([]string, time.Duration) {
 }
 
 // committedHere counts the records that a read_committed consumer gets from the standby.
-func (p *partial) committedHere(topic string) int {
-	p.here.produce(topic, "end")
-	consumer, err := kgo.NewClient(append(p.here.client.Opts(), kgo.ConsumeTopics(topic), kgo.FetchIsolationLevel(kgo.ReadCommitted()))...)
-	check(p.t, err)
+func (p *partial) committedHere(topic string) int { return p.here.countCommitted(topic) }
+
+func (b *node) countCommitted(topic string) int {
+	b.produce(topic, "end")
+	consumer, err := kgo.NewClient(append(b.client.Opts(), kgo.ConsumeTopics(topic), kgo.FetchIsolationLevel(kgo.ReadCommitted()))...)
+	check(b.t, err)
 	defer consumer.Close()
-	ctx, cancel := context.WithTimeout(p.t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(b.t.Context(), time.Minute)
 	defer cancel()
 	for n := 0; ; {
 		fetches := consumer.PollFetches(ctx)
-		check(p.t, fetches.Err())
+		check(b.t, fetches.Err())
 		for _, r := range fetches.Records() {
 			if string(r.Value) == "end" {
 				return n

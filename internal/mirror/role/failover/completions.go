@@ -29,7 +29,7 @@ func (pr *Promoter) decideTransactions(
 	if pr.link.Rules.ForgetsKeptCommits {
 		return nil
 	}
-	committed, err := chooser.Committed(p.tp, l, made.LogEnd, rec.KeptTransactions)
+	committed, err := chooser.Settle(p.tp, l, made.LogEnd, rec.KeptTransactions)
 	for producer, epoch := range committed {
 		rec.CompletedTransactions = withMarker(rec.CompletedTransactions, core.Completion{Producer: producer, Epoch: epoch})
 	}

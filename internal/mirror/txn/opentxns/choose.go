@@ -81,9 +81,9 @@ func (c *Chooser) Kept(tp types.TopicPartition, l *log.Log, at types.Offset) (ma
 	return kept, cursor.Err()
 }
 
-// Committed returns the kept transactions whose commit markers a promotion at an offset truncates. The promotion must
-// write those again: a producer that has reached a later checkpoint would never repeat its commit.
-func (c *Chooser) Committed(
+// Settle decides the kept transactions whose markers a promotion at an offset truncates. It removes the aborted ones from kept,
+// and returns the committed ones. A producer that has reached a later checkpoint would never repeat such a commit.
+func (c *Chooser) Settle(
 	tp types.TopicPartition, l *log.Log, at types.Offset, kept map[types.ProducerID]string,
 ) (meta.MarkerEpochs, error) {
 	committed, undecided := meta.MarkerEpochs{}, maps.Clone(kept)
@@ -99,8 +99,11 @@ func (c *Chooser) Committed(
 			continue
 		}
 		delete(undecided, h.ProducerID)
-		// A first batch of records has no marker, and begins a transaction of which nothing is left.
-		if marker, err := batch.ParseMarker(cursor.Raw); err == nil && marker.Kind == batch.Commit {
+		switch marker, err := batch.ParseMarker(cursor.Raw); {
+		case err != nil: // records begin a transaction of which nothing is left, or compaction has emptied the marker
+		case marker.Kind == batch.Abort:
+			delete(kept, h.ProducerID)
+		case marker.Kind == batch.Commit:
 			committed[h.ProducerID] = h.ProducerEpoch
 			c.mu.Lock()
 			c.committed[tp] = append(c.committed[tp], id)
