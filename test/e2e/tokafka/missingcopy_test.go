@@ -113,6 +113,19 @@ func TestTheStandbyStillGetsTopicsOfItsOwn(t *testing.T) {
 	})
 }
 
+// The manual has a primary create its mirror of the standby long before a switchover or a failback starts that.
+func TestAMirrorThatWasNeverStartedReservesNoName(t *testing.T) {
+	inBubble(t, layout{}, func(t *testing.T, p *pair) {
+		check(t, p.here.Mirrors().Create(t.Context(), mirrorconfig.Spec{Name: mirror, Bootstrap: []string{kafkaAddress}}))
+		p.silenceKafka()
+		p.here.createAutomatically("automatic")
+		if !p.here.isWritable("automatic") {
+			t.Error("the primary creates no topic automatically")
+		}
+		p.here.createTopic("explicit", 1, nil)
+	})
+}
+
 func TestNoRestoreTakesTheNameOfATopicThatTheMirrorHasNotCopiedYet(t *testing.T) {
 	inBubble(t, layout{}, func(t *testing.T, p *pair) {
 		p.kafka.createTopic("orders", 1, nil)

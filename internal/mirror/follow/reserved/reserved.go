@@ -105,11 +105,12 @@ func reservedBy(image *meta.Image, topic string) (mirrors []*meta.MirrorRecord) 
 	return mirrors
 }
 
-// isPrimaryHere holds from a mirror's failover until the fence of its return.
+// isPrimaryHere holds from a mirror's failover until the fence of its return. It also does before the mirror's first start,
+// because a primary has such a mirror ready for a switchover or a failback.
 func isPrimaryHere(rec *meta.MirrorRecord) bool {
 	ret := rec.Return
 	isFenced := ret.Active() && (ret.Phase == meta.ReturnDraining || ret.Committed())
-	return rec.Want == meta.WantStopped && !isFenced
+	return rec.Want == meta.WantCreated || rec.Want == meta.WantStopped && !isFenced
 }
 
 // isUnderDrillPrefix reports whether a name belongs to a drill here, whose applications create topics of their own.

@@ -28,7 +28,7 @@ func NewUpcoming(specs []mirrorconfig.Spec) (*Upcoming, error) {
 	return u, nil
 }
 
-// Release is called once a mirror exists, or is known not to be created.
+// Release is called once a mirror has started, or is known not to be created.
 func (u *Upcoming) Release(mirror string) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -36,7 +36,7 @@ func (u *Upcoming) Release(mirror string) {
 }
 
 // CheckCreation returns the Kafka error with which a client's creation of a topic is rejected, or nil.
-// A mirror that is in the image decides for itself.
+// A mirror that has been started decides for itself.
 func (u *Upcoming) CheckCreation(image *meta.Image, topic string) error {
 	if u == nil {
 		return nil
@@ -44,7 +44,9 @@ func (u *Upcoming) CheckCreation(image *meta.Image, topic string) error {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	for mirror, filter := range u.filters {
-		if _, exists := image.Mirror(mirror); !exists && filter.Topic(topic) {
+		e, exists := image.Mirror(mirror)
+		hasStarted := exists && e.Record.Want != meta.WantCreated
+		if !hasStarted && filter.Topic(topic) {
 			return wire.Errorf(wire.ErrPolicyViolation,
 				"Topic %s is not created, because mirror %s is about to start and may copy it. Try again later.", topic, mirror)
 		}
