@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/google/go-cmp/cmp"
+
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/test/fixture/harness"
 	"tidemark/test/fixture/relay"
@@ -70,6 +72,10 @@ func TestTheFindingsOfRestoresAndReturns(t *testing.T) {
 	record("restore m --to-source --status")
 	op.run("mirror", "restore", "m", "--to-source", "--finish", "--yes")
 	awaitEnd(t, standby, "orders", 0, 10)
+	harness.Eventually(t, "the finished topic's settings and its group are mirrored", func() bool {
+		orders, found := standby.Image().TopicByName("orders")
+		return found && len(orders.Record.Configs) == 0 && committed(t, here, "readers", "orders", 0) == 5
+	})
 
 	op.run("mirror", "failover", "m", "--yes")
 	for _, topic := range topics {
@@ -89,7 +95,11 @@ func TestTheFindingsOfRestoresAndReturns(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if want, err := os.ReadFile(file); text != string(want) {
-		t.Errorf("the findings differ from %s (%v):\n%s", file, err, text)
+	want, err := os.ReadFile(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if diff := cmp.Diff(string(want), text); diff != "" {
+		t.Errorf("the findings differ from %s (-want +got):\n%s", file, diff)
 	}
 }
