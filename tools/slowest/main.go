@@ -1,5 +1,5 @@
-// Slowest reads the output of go test -json. It prints what a plain go test would have printed, and then the ten
-// slowest packages and tests. The caller takes the verdict from the exit code of go test.
+// Slowest reads the output of go test -json. It prints what a plain go test would have printed, the ten slowest
+// packages and tests, and the failed tests' errors once more. The caller takes the verdict from the exit code of go test.
 package main
 
 import (
@@ -10,17 +10,22 @@ import (
 	"fmt"
 	"io"
 	"log"
+	"maps"
 	"os"
 	"slices"
 	"strings"
 )
 
-const listed = 10
+const (
+	listed = 10
+	// errorLines is how much of a test's errors is repeated.
+	errorLines = 8
+)
 
 // event is a line of go test -json, as go doc test2json describes it.
 type event struct {
-	Action, Package, Test, Output string
-	Elapsed                       float64
+	Action, Package, Test, Output, OutputType string
+	Elapsed                                   float64
 }
 
 // report holds back a package's output until its result is known.
@@ -28,6 +33,7 @@ type report struct {
 	out             io.Writer
 	held            map[string][]event // by package
 	packages, tests []event
+	errors          map[string][]string // by package and test
 }
 
 func main() {
@@ -37,7 +43,7 @@ func main() {
 }
 
 func run(in io.Reader, out io.Writer) error {
-	r := report{out: out, held: map[string][]event{}}
+	r := report{out: out, held: map[string][]event{}, errors: map[string][]string{}}
 	for lines := bufio.NewReader(in); ; {
 		line, err := lines.ReadBytes('\n')
 		var e event
@@ -58,6 +64,7 @@ func run(in io.Reader, out io.Writer) error {
 	}
 	r.list("packages", r.packages)
 	r.list("tests", r.tests)
+	r.repeatErrors()
 	return nil
 }
 
@@ -67,6 +74,10 @@ func (r *report) add(e event) {
 		fmt.Fprint(r.out, e.Output)
 	case "output":
 		r.held[e.Package] = append(r.held[e.Package], e)
+		if e.OutputType == "error" || e.OutputType == "error-continue" {
+			name := e.Package + " " + e.Test
+			r.errors[name] = append(r.errors[name], e.Output)
+		}
 	case "pass", "skip", "fail":
 		if e.Test == "" {
 			r.packages = append(r.packages, e)
@@ -103,5 +114,13 @@ func (r *report) list(what string, ended []event) {
 	fmt.Fprintf(r.out, "\nThe slowest %s:\n", what)
 	for _, e := range ended[:min(listed, len(ended))] {
 		fmt.Fprintf(r.out, "%7.1f s  %s\n", e.Elapsed, strings.TrimSpace(e.Package+" "+e.Test))
+	}
+}
+
+// repeatErrors ends the output with the errors, which the logs of a test's nodes would otherwise bury.
+func (r *report) repeatErrors() {
+	for _, name := range slices.Sorted(maps.Keys(r.errors)) {
+		lines := r.errors[name]
+		fmt.Fprintf(r.out, "\nFAIL %s\n%s", name, strings.Join(lines[:min(errorLines, len(lines))], ""))
 	}
 }

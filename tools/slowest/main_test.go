@@ -60,3 +60,14 @@ func TestTenPackagesAreListed(t *testing.T) {
 		t.Errorf("got:\n%s", got)
 	}
 }
+
+func TestTheOutputEndsWithTheErrors(t *testing.T) {
+	got := printed(t, `{"Action":"output","Package":"a","Test":"TestBad","Output":"got 1\n","OutputType":"error"}
+{"Action":"output","Package":"a","Test":"TestBad","Output":"want 2\n","OutputType":"error-continue"}
+{"Action":"output","Package":"a","Test":"TestBad","Output":"a node's log\n"}
+{"Action":"fail","Package":"a","Test":"TestBad","Elapsed":2}
+{"Action":"fail","Package":"a","Elapsed":3}`)
+	if !strings.HasSuffix(got, "\nFAIL a TestBad\ngot 1\nwant 2\n") {
+		t.Errorf("got:\n%s", got)
+	}
+}
