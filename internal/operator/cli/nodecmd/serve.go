@@ -15,6 +15,7 @@ import (
 	"tidemark/internal/base/garbage"
 	"tidemark/internal/broker/logdir"
 	"tidemark/internal/config"
+	"tidemark/internal/core/meta"
 	"tidemark/internal/mirror/follow/reserved"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/status"
@@ -310,6 +311,17 @@ func (n *node) runStandby(ctx context.Context, live *liveLine) error {
 // command did: a restarted standby goes on with what it has, also after a
 // failover, when it is a standby no more.
 func (n *node) ensureMirror(ctx context.Context, spec mirrorconfig.Spec) error {
+	if err := n.createOrReconnect(ctx, spec); err != nil {
+		return err
+	}
+	// Whoever has created the mirror may have died before starting it.
+	if e, found := n.Broker.Image().Mirror(spec.Name); found && e.Record.Want != meta.WantCreated {
+		return nil
+	}
+	return n.Broker.Mirrors().Start(ctx, spec.Name)
+}
+
+func (n *node) createOrReconnect(ctx context.Context, spec mirrorconfig.Spec) error {
 	mirrors := n.Broker.Mirrors()
 	st, err := mirrors.Status(ctx, spec.Name)
 	switch {
@@ -326,10 +338,9 @@ func (n *node) ensureMirror(ctx context.Context, spec mirrorconfig.Spec) error {
 	if err := n.awaitSeedNodes(ctx); err != nil {
 		return err
 	}
-	if err := mirrors.Create(ctx, spec); errors.Is(err, status.ErrExists) {
-		return nil // another node with the same command line created it, and starts it
-	} else if err != nil {
-		return err
+	err = mirrors.Create(ctx, spec)
+	if errors.Is(err, status.ErrExists) {
+		return nil // another node with the same command line created it
 	}
-	return mirrors.Start(ctx, spec.Name)
+	return err
 }
