@@ -18,6 +18,8 @@ jobs:
           - kafka
           - kafka-tests
           - kafka-versions production
+          - guest-kills client-releases
+          - stay
           - sweep scenarios
           - twin
           - faults
