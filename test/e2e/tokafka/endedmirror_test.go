@@ -4,7 +4,9 @@ import (
 	"errors"
 	"strings"
 	"testing"
+	"time"
 
+	"tidemark/internal/core/meta"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/status"
 )
@@ -32,4 +34,28 @@ func TestASwitchoverOfAMirrorThatHasEndedFails(t *testing.T) {
 			t.Errorf("%+v", s)
 		}
 	})
+}
+
+func TestTheStatusAdvisesAReturnAfterMirroredTopicsWereRecreated(t *testing.T) {
+	t.Parallel()
+	for name, topics := range map[string][]string{"all": {"orders"}, "some": {"orders", "payments"}} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, layout{}, func(t *testing.T, p *pair) {
+				p.mirrorSmallTopics(topics...)
+				p.failOver()
+				p.kafka.produce("orders", "tail")
+				p.here.deleteTopic("orders")
+				p.here.createTopic("orders", 1, nil)
+				p.here.produce("orders", "successor")
+				time.Sleep(time.Minute) // several checks of the source, in virtual time
+				s := screenOf(p.here).Situation
+				if s.Suggested != "return" || strings.Contains(s.Risk, "No record") || !strings.Contains(s.Risk, "orders") {
+					t.Fatalf("%+v", s)
+				}
+				p.startReturn(status.ReturnRequest{Rebuild: []string{"orders"}, NoDeliver: true})
+				p.awaitEnd(meta.ReturnDone, "")
+				p.kafka.wantRecords("orders", "successor")
+			})
+		})
+	}
 }

@@ -25,11 +25,11 @@ func (f Facts) promoted() status.Situation {
 	s.Uncounted = f.count(isUncounted)
 	all, writable := len(st.Partitions), f.count(isWritable)
 	switch {
-	case all == 0:
+	case all == 0 && len(f.DeletedTopics) == 0:
 		s.Happening, s.Risk = "The mirror has ended, and has no partitions", "Nothing is copied."
 		s.Next = "If another mirror has its topics now, use that one and delete this one. Otherwise a failback starts it again."
 		s.Command, s.Operations = "tidemark mirror list", []string{opFailback, opReturn}
-	case f.count(isFenced) == all:
+	case all > 0 && f.count(isFenced) == all:
 		return status.Situation{State: status.SituationFenced, Level: verdict.Warn, Causes: s.Causes, Happening: "A switchover has fenced this cluster", Risk: "Clients cannot write here.",
 			Next: "If the other cluster has taken over, become its mirror.", Command: f.command("failback"), Operations: []string{opFailback}, Suggested: opFailback}
 	case st.State == status.StateStopping || st.State == status.StateStopped && writable < all:
@@ -116,6 +116,9 @@ func (f Facts) primary() *status.Primary {
 // sourceAway describes a complete failover whose source is down, or has not been checked yet.
 func (f Facts) sourceAway(s *status.Situation, why string) {
 	s.Happening, s.Operations = f.takeover()+": "+counted(len(f.Status.Partitions), "partition", "is", "are")+" writable here", []string{opReturn}
+	if len(f.Status.Partitions) == 0 {
+		s.Happening = f.takeover() + ", and all mirrored topics have been deleted or recreated here since"
+	}
 	if why == "" {
 		s.Operations = append(s.Operations, opRollback, opFailback, opFence)
 	}
@@ -184,7 +187,9 @@ func (f Facts) sourceBack(s *status.Situation, kind string) {
 	name := cmp.Or(when(kind == status.SourceKafka, "Kafka"), "the old source")
 	records := counted(s.OnlyAtSource, "record", "exists", "exist")
 	s.State, s.Happening = status.SituationSourceBack, f.takeover()+", and "+name+" is available"
-	uncounted := sentences(status.NeverMirroredText(f.oldSource().NeverMirrored), f.uncountedRisk(isUncounted))
+	uncounted := sentences(status.NeverMirroredText(f.oldSource().NeverMirrored), f.uncountedRisk(isUncounted),
+		when(len(f.DeletedTopics) > 0, "These topics have been deleted or recreated here, so their records there are not counted: %s.",
+			phrase.Names(f.DeletedTopics)))
 	s.Risk = sentences(when(uncounted == "", "No record exists only there."), "Writes since the failover exist only here.")
 	if n := f.belowStart(); n > 0 {
 		s.Risk = fmt.Sprintf("Up to %s only there. Writes since the failover exist only here.", counted(n, "older record", "exists", "exist"))
