@@ -76,6 +76,7 @@ func (b *node) initProducer(id string) (begin func(commit bool) error) {
 		}
 		ended, err := end.RequestWith(b.t.Context(), b.client)
 		check(b.t, err)
+		instance.ProducerID, instance.ProducerEpoch = ended.ProducerID, ended.ProducerEpoch
 		return kerr.ErrorForCode(ended.ErrorCode)
 	}
 }
@@ -110,6 +111,30 @@ func TestAnInstanceThatWasReplacedHereIsFencedAtKafka(t *testing.T) {
 		after, err := p.kafka.admin.DescribeTransactions(t.Context(), "elsewhere")
 		if err != nil || after["elsewhere"].ProducerEpoch != before["elsewhere"].ProducerEpoch {
 			t.Errorf("a producer that works at Kafka went from %+v to %+v: %v", before, after, err)
+		}
+	})
+}
+
+// Flink initializes its producer for each transaction, so one that has run two is another application's.
+func TestAReplacedInstanceWithAnIDLikeFlinksIsFenced(t *testing.T) {
+	inBubble(t, layout{}, func(t *testing.T, p *pair) {
+		p.kafka.createTopic("orders", 1, week)
+		ordinary, flink := p.kafka.initProducer("tx-0-1"), p.kafka.initProducer("sink-0-1")
+		p.startMirror("orders")
+		p.failOver()
+		replacement := p.here.initProducer("tx-0-1")
+		for range 2 {
+			check(t, replacement(true))
+			time.Sleep(time.Second) // for the markers, in virtual time
+		}
+		check(t, p.here.initProducer("sink-0-1")(true))
+		p.startReturn(status.ReturnRequest{})
+		p.awaitEnd(meta.ReturnDone, "")
+		if err := ordinary(false); err != kerr.ProducerFenced {
+			t.Errorf("the replaced instance gets %v", err)
+		}
+		if err := flink(false); err != nil {
+			t.Errorf("Flink's producer gets %v", err)
 		}
 	})
 }

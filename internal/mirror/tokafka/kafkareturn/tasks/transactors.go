@@ -20,7 +20,7 @@ func transactorsHere(ctx context.Context, coordinator *transactions.Coordinator,
 		return nil, code
 	}
 	for _, l := range all {
-		if policy.ByName(l.ID).Keeps() {
+		if policy.ByUse(l.ID, l.Reused).Keeps() {
 			continue
 		}
 		described, code := coordinator.Describe(ctx, l.ID)
