@@ -373,3 +373,32 @@ func TestADeletedTopicsTruncatedTailStaysOwed(t *testing.T) {
 		p.wantTailOwed(1)
 	})
 }
+
+func TestADeletedGroupKeepsItsOffsetsOnTopicsThatTheReturnCannotSee(t *testing.T) {
+	inBubble(t, secured, func(t *testing.T, p *pair) {
+		for _, topic := range []string{"orders", "hidden"} {
+			p.kafka.createTopic(topic, 1, nil)
+			p.kafka.produce(topic, "a")
+			p.kafka.commit("readers", topic, 1)
+		}
+		allow := func(principal, topic string) *kadm.ACLBuilder {
+			return kadm.NewACLs().Topics(topic).Allow(principal).AllowHosts("*").Operations(kadm.OpAll).
+				ResourcePatternType(kadm.ACLPatternLiteral)
+		}
+		others := allow("User:other", "*")
+		for _, grant := range []*kadm.ACLBuilder{others, allow("User:ANONYMOUS", "orders")} {
+			_, err := p.kafka.admin.CreateACLs(t.Context(), grant)
+			check(t, err)
+		}
+		p.startMirror("orders")
+		p.failOver()
+		_, err := p.here.admin.DeleteGroup(t.Context(), "readers")
+		check(t, err)
+		p.startReturn(withChanges)
+		p.awaitEnd(meta.ReturnDone, "")
+		_, err = p.kafka.admin.DeleteACLs(t.Context(), others)
+		check(t, err)
+		p.kafka.wantOffset("readers", "orders", -1)
+		p.kafka.wantOffset("readers", "hidden", 1)
+	})
+}

@@ -53,17 +53,23 @@ func checkKnown(ctx context.Context, kafka topicCreator, topics []string) error 
 	return nil
 }
 
-// MayHaveOtherTopics is false only if Kafka lists no topics but these and its internal ones, to a user who may describe
-// unused names. A topic can still be hidden by a DENY ACL, or by its own ACLs under allow.everyone.if.no.acl.found.
-func MayHaveOtherTopics(ctx context.Context, kafka source.Writer, sorted []string) (bool, error) {
+// MayHideTopics is false only for a user who may describe unused names. A topic can still be hidden by a DENY ACL, or by
+// its own ACLs under allow.everyone.if.no.acl.found.
+func MayHideTopics(ctx context.Context, kafka source.Writer) (bool, error) {
 	unused := []string{"__tidemark-no-such-topic", "no-such-topic.tidemark"} // no prefix covers both
 	probe, err := kafka.Metadata(ctx, unused)
 	if err != nil {
 		return false, err
 	}
 	mayExist := func(t source.Topic) bool { return t.Code != source.CodeUnknownTopicOrPartition }
-	if len(probe.Topics) != len(unused) || slices.ContainsFunc(probe.Topics, mayExist) {
-		return true, nil
+	return len(probe.Topics) != len(unused) || slices.ContainsFunc(probe.Topics, mayExist), nil
+}
+
+// MayHaveOtherTopics is false only if Kafka hides no topics, and lists none but these and its internal ones.
+func MayHaveOtherTopics(ctx context.Context, kafka source.Writer, sorted []string) (bool, error) {
+	mayHide, err := MayHideTopics(ctx, kafka)
+	if err != nil || mayHide {
+		return mayHide, err
 	}
 	all, err := kafka.Metadata(ctx, nil)
 	if err != nil {

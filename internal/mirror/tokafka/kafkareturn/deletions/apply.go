@@ -15,6 +15,7 @@ import (
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/tokafka/kafkaaccess"
+	"tidemark/internal/mirror/tokafka/kafkaadmin"
 	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
 	"tidemark/internal/protocol/source"
@@ -168,6 +169,11 @@ func deleteGroups(ctx context.Context, kafka source.Writer, d meta.Deletions, no
 	if err != nil {
 		return err
 	}
+	// Kafka leaves out a group's offsets on the topics that it hides, but would delete them with the group.
+	mayHide, err := kafkaadmin.MayHideTopics(ctx, kafka)
+	if err != nil {
+		return err
+	}
 	planned := map[string][]meta.RestoredOffset{}
 	for _, o := range d.Offsets {
 		planned[o.Group] = append(planned[o.Group], o)
@@ -176,7 +182,7 @@ func deleteGroups(ctx context.Context, kafka source.Writer, d meta.Deletions, no
 	err = kafka.EachGroup(ctx, len(present.All), func(kafka source.Writer, i int) error {
 		name := present.All[i]
 		g := groupDeletion{name: name, offsets: planned[name]}
-		g.whole = planrecord.Has(d.Groups, name) && g.leavesNothing(present, d)
+		g.whole = planrecord.Has(d.Groups, name) && !mayHide && g.leavesNothing(present, d)
 		left[i], failures[i] = g.apply(ctx, kafka, present)
 		return nil // the other groups are still tried
 	})
