@@ -3,6 +3,7 @@ package tokafka
 import (
 	"bytes"
 	"errors"
+	"maps"
 	"testing"
 	"time"
 
@@ -11,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/returnplan/findings"
 	"tidemark/internal/mirror/status"
 	"tidemark/test/fixture/relay"
 )
@@ -353,4 +355,44 @@ func TestPasswordsThatKafkaRejectsAreReported(t *testing.T) {
 		p.startReturn(status.ReturnRequest{})
 		wantText(t, p.awaitEnd(meta.ReturnDone, "").Notes, "Kafka rejects their passwords")
 	})
+}
+
+// Kafka's brokers can authenticate as a super user, which no ACL shows.
+func TestAReturnNamesTheNewPasswordOfASuperUserAndDoesNotCarryIt(t *testing.T) {
+	t.Parallel()
+	for name, isDuringCopy := range map[string]bool{"during the stay": false, "during the copy": true} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, withSuperUser("rotated"), func(t *testing.T, p *pair) {
+				p.stayWithRights()
+				before := p.kafka.credentialOf("rotated", meta.ScramSHA256)
+				if isDuringCopy {
+					p.copyOnly(status.ReturnRequest{})
+				}
+				p.here.setPassword("rotated", kadm.ScramSha256, "new")
+				p.startReturn(status.ReturnRequest{})
+				ret := p.awaitEnd(meta.ReturnDone, "")
+				if now := p.kafka.credentialOf("rotated", meta.ScramSHA256); !bytes.Equal(now.StoredKey, before.StoredKey) {
+					t.Error("the password has changed at Kafka")
+				}
+				wantText(t, ret.Notes, "still work there until you change them: rotated")
+				if !findings.HasLeftBehind(findings.Recorded(ret)) {
+					t.Errorf("the return counts as complete: %+v", ret.Findings)
+				}
+			})
+		})
+	}
+}
+
+func TestAReturnRemovesNoSuperUser(t *testing.T) {
+	inBubble(t, withSuperUser("removed"), func(t *testing.T, p *pair) {
+		p.stayWithRights()
+		p.here.setPassword("removed", kadm.ScramSha256, "")
+		wantText(t, p.preview(status.ReturnRequest{}).Blockers, "remove them at Kafka yourself: removed")
+	})
+}
+
+func withSuperUser(name string) layout {
+	settings := maps.Clone(withAuthorizer)
+	settings["super.users"] = "User:" + name
+	return layout{kafka: settings, here: settings}
 }

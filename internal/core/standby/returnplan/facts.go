@@ -293,6 +293,8 @@ type Security struct {
 	MissingUsers []returnapi.MissingUser
 	// UsesScram is set if Kafka has a SCRAM credential, or accepts such a mechanism.
 	UsesScram bool
+	// SuperUsers are the principals in super.users here. Kafka does not disclose its own, which the manual puts there too.
+	SuperUsers []string `json:",omitempty"`
 }
 
 // ACL is an ACL of either cluster.

@@ -7,6 +7,7 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/standby/outcome"
+	"tidemark/internal/core/standby/returnplan/findings"
 	"tidemark/internal/core/standby/returnplan/returnapi"
 )
 
@@ -18,8 +19,6 @@ var (
 
 	noteRemovesUsers = note.Outcome.Of(returnapi.Deletes + "users").
 				Says("It REMOVES at Kafka the SCRAM credentials that were removed here of")
-	noteKeepsPassword = Warning("own-password", "The return, the mirror or Kafka's brokers may authenticate as these users, "+
-		"so the passwords that were set here are not carried for")
 	blockRemovesOwn = Blocker("own-user", "The return, the mirror or Kafka's brokers may authenticate as users that were "+
 		"removed here. Create them here again, or remove them at Kafka yourself")
 )
@@ -30,7 +29,7 @@ func planChangedUsers(p *Planning) {
 	for _, id := range changed.Set {
 		switch {
 		case p.dependsOn(id.User):
-			d.Notes.AddFor(noteKeepsPassword, id.User)
+			d.Notes.AddFor(findings.PasswordsStay, id.User)
 		case !p.carries(meta.CarryChanges):
 			p.leave("the password of user %s", id.User)
 		default:
@@ -61,7 +60,7 @@ func (p *Planning) dependsOn(user string) bool {
 		return a.Principal == principal && outcome.RemovesBrokerGrant([]acl.Binding{a.Binding})
 	}
 	return principal == f.Kafka.User.Principal || principal == f.Mirror.User.Principal ||
-		slices.ContainsFunc(f.Security.KafkaACLs.Items, isBrokers)
+		slices.Contains(f.Security.SuperUsers, principal) || slices.ContainsFunc(f.Security.KafkaACLs.Items, isBrokers)
 }
 
 // missingUsers returns the users that the operator has to create at Kafka.

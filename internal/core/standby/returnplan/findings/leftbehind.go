@@ -18,6 +18,8 @@ var (
 		"because they belong to another mirror or are outside this mirror's ACL filter")
 	UsersStay = note.Loss.Of("users-left").Says("These users cannot authenticate at Kafka until you create their " +
 		"SCRAM credentials there")
+	PasswordsStay = note.Loss.Of("own-password").Says("Kafka does NOT get the passwords that were set here for these users, " +
+		"because the return, the mirror or its brokers may use them. The old ones still work there until you change them")
 	ChangesStay = note.Loss.Of(returnapi.ChangesLeft).Says("With --no-carry, Kafka does NOT get these changes that were made here")
 	FenceACLs   = note.After.Of("fence-acls").Asks("These ACLs are not carried, " +
 		"because they are removed with the switchover's fence. Add them at Kafka afterwards")
@@ -32,7 +34,9 @@ const (
 // RecordLeftBehind stores what a plan leaves behind. A return's topics and groups are left to its cutover, because they
 // can change during the copy.
 func RecordLeftBehind(r *meta.Return, planned []note.Note) {
-	codes := []string{ACLsStay.Code, UsersStay.Code, ChangesStay.Code, FenceACLs.Code, TopicLeftOut, GroupsLeftOut}
+	codes := []string{
+		ACLsStay.Code, UsersStay.Code, PasswordsStay.Code, ChangesStay.Code, FenceACLs.Code, TopicLeftOut, GroupsLeftOut,
+	}
 	for _, n := range planned {
 		if slices.Contains(codes, n.Code) {
 			Record(r, LeftBehind, n.Details...)

@@ -52,6 +52,7 @@ func (g *gatherer) readSecurity(ctx context.Context) error {
 		fence = g.rec.SourceFence
 	}
 	security, changes := &g.facts.Security, &g.facts.Changes
+	security.SuperUsers = config.Principals(g.env.Config.Security.SuperUsersText)
 	for e := range g.image.ACLs().All() {
 		b := e.Record.Binding()
 		security.ACLs = append(security.ACLs, returnplan.ACL{
