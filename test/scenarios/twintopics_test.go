@@ -285,11 +285,7 @@ func (g *generator) purge() bool {
 		}
 		r.alterOnBoth(name, "retention.ms", before)
 		for n := range int32(spec.partitions) {
-			if at := (twin.Place{Topic: r.name(name), Partition: n}); r.target == r.tidemark {
-				r.twin.allowed.EmptiedAtStandby(at)
-			} else {
-				r.twin.allowed.Trimmed(at, twin.End)
-			}
+			r.twin.allowed.Trimmed(twin.Place{Topic: r.name(name), Partition: n}, twin.End)
 		}
 	}, "empty %s with retention.ms=1, and put that setting back", name)
 	return true

@@ -198,17 +198,6 @@ func (a *Allowed) Trimmed(at Place, before ID) {
 	}
 }
 
-// EmptiedAtStandby notes that a shorter retention has emptied a partition after a failover.
-// A return does not repeat that.
-func (a *Allowed) EmptiedAtStandby(at Place) {
-	a.hasDeleted = true
-	for _, r := range a.records {
-		if r.Place == at {
-			r.outlives = RetentionStays
-		}
-	}
-}
-
 // Unmirrored notes a record that is lost with Kafka.
 func (a *Allowed) Unmirrored(id ID) { a.records[id].unmirrored = true }
 

@@ -72,8 +72,6 @@ func play(history string) *Allowed {
 			a.Trimmed(place, End)
 		case "drop":
 			a.Deleted("t")
-		case "purge":
-			a.EmptiedAtStandby(place)
 		case "crashKeeps", "followedCrashKeeps":
 			a.Crashed(view(strings.ReplaceAll(argument, ",", " ")), name != "crashKeeps")
 		default:
@@ -131,7 +129,7 @@ func TestWrongResultsAreReported(t *testing.T) {
 		"a tail missing after a DeleteRecords":     {"e0 " + tail + " trim:1", "_ a1 d4", "_ " + tailAtTwin, MissingRecords},
 		"a tail that outlives an emptying":         {tail + " empty", "@2 b2", "", ExtraRecords},
 		"a mirrored record missing with a tail":    {"?a1 b2 trim:2 back", "", "_ b2", MissingRecords},
-		"a later record missing after a purge":     {"a1 purge b2", "a1", "_ b2", MissingRecords},
+		"a later record missing after a purge":     {"a1 empty b2", "", "_ b2", MissingRecords},
 		"a deleted record that is back":            {"a1 b2 later trim:2", "a1 b2", "_ b2", ExtraRecords},
 		"a loss after compaction was turned off":   {"compact a1 delete b2 b3", "a1 _ b3", "a1 b2 b3", MissingRecords},
 		"a value replaced after it was turned off": {"compact a1 delete a2", "_ a2", "a1 a2", MissingRecords},
@@ -200,7 +198,6 @@ func TestExemptionsAreCounted(t *testing.T) {
 		{"a1 parallel", "| a1", "a1 |", []Exemption{OutOfOrderReread}},
 		{"?a1 empty back", "a1", "", []Exemption{KeptDespiteTrim}},
 		{"?a1 ?b2 trim:2 back", "", "_ b2", []Exemption{HeldForReview}},
-		{"a1 purge", "a1", "", []Exemption{RetentionStays}},
 		{
 			"a1 ?a2 a3 commit back shift:3 redeliver", "a1 a2 a3 | a2", "a1 a2 a3 |",
 			[]Exemption{DeliveredTwice, PlannedShift, RecoveredLate, RecoveredOffset},

@@ -54,7 +54,6 @@ const (
 	ChangedKeyLate   Exemption = "known limit: a record whose key has changed is replayed after the delivered rest of its tail"
 	PlainGaps        Exemption = "known limit: a plan renumbers a plain topic whose gaps only markers could fill"
 	RetriedTwice     Exemption = "known limit: an append that a topic needs keeps both copies of a retried record"
-	RetentionStays   Exemption = "known defect: Kafka keeps a record that a shorter retention has deleted at the standby"
 	FillerSpace      Exemption = "known limit: filler markers take disk space at Kafka"
 	UncertainKeys    Exemption = "known defect: a replay leaves keys out after retention has run in a compacted topic"
 	TailCompacted    Exemption = "known limit: a replica is not truncated if Kafka's cleaner has rewritten its tail"
@@ -70,7 +69,7 @@ var Exemptions = []Exemption{
 	BlockedByDeletion,
 	SameSettings, NoVerification, NoReassignment, UnreadOnFinish, NoOutput, OnlyPlainLost,
 	DeliveredTwice, ChangedKeyLate, PlainGaps, RetriedTwice,
-	RetentionStays, FillerSpace, UncertainKeys, TailCompacted, NoLateCompaction,
+	FillerSpace, UncertainKeys, TailCompacted, NoLateCompaction,
 }
 
 // Use counts a use of an exemption.
