@@ -4,7 +4,7 @@ import { gather, get } from '../api.js';
 import { visible } from '../format.js';
 import { usePoll } from '../poll.js';
 import { href } from '../route.js';
-import { bound, el, loaded, partial } from './widgets.js';
+import { bound, el, ifComplete, loaded, partial } from './widgets.js';
 /** @import { Group, Session, TopicList, VaultEntry } from 'api' */
 /** @import { Gathered } from '../api.js' */
 
@@ -56,5 +56,5 @@ export function Search({ session, pages, onClose }) {
     }),
     h('ul', { id: 'results', role: 'listbox' }, found.map((t, i) => h('li', { id: `result-${i}`, role: 'option', 'aria-selected': i === position, onClick: () => open(t) },
       el('span.grow', visible(t.name)), el('span.muted', t.kind)))),
-    loaded(polled, ({ missing }) => [partial(missing), found.length === 0 && el('p.empty', 'Nothing matches.')]));
+    loaded(polled, ({ missing }) => [partial(missing), found.length === 0 && el('p.empty', ifComplete('Nothing matches.', missing))]));
 }

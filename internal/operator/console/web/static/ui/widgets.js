@@ -52,6 +52,9 @@ export const paragraphs = (texts) => texts?.map((text) => text && el('p', prose(
 /** @param {string[]} missing */
 export const partial = (missing) => missing.length > 0 && notice('warn', el('strong', 'Incomplete: '), [...new Set(missing)].join('; '));
 
+/** What an empty list means. It means `text` only if nothing was left out. @param {string} text @param {string[]} [missing] */
+export const ifComplete = (text, missing) => (missing?.length ? 'Unknown: none was found, but the report is incomplete.' : text);
+
 /** @param {{ at: number }} props */
 export function Ago({ at }) {
   useNow();

@@ -3,7 +3,7 @@ import { get, url } from '../api.js';
 import { time } from '../format.js';
 import { usePoll } from '../poll.js';
 import { table } from '../ui/table.js';
-import { badge, card, el, link, linkButton, loaded, notice, page, paragraphs } from '../ui/widgets.js';
+import { badge, card, el, ifComplete, link, linkButton, loaded, notice, page, paragraphs } from '../ui/widgets.js';
 /** @import { Arrivals } from 'api' */
 
 /** @param {number | undefined} ms */
@@ -19,15 +19,15 @@ function show(report, mayFence) {
     report.sourceWrites.length > 0 && card('Written at the source since the failover', table('writes', report.sourceWrites, '', [
       ['Topic', (w) => w.topic], ['Offsets', (w) => w.offsets], ['Last write', (w) => time(w.lastAt)], ['Without a producer id', (w) => (w.anonymous ? 'Yes' : 'No')],
     ]), mayFence && !report.fenced && el('.row', linkButton('Fence the source…', 'operations', { op: 'fence' }))),
-    card('Groups', table('groups', report.groups, 'No group has offsets on the mirror’s topics.', [
+    card('Groups', table('groups', report.groups, ifComplete('No group has offsets on the mirror’s topics.', report.incomplete), [
       ['Group', (g) => g.group, (g) => link(g.group, 'group', { name: g.group })], ['State', (g) => g.state, stateBadge],
       ['Last at the source', (g) => timeIfAny(g.sourceAt)], ['Last commit here', (g) => timeIfAny(g.hereAt)],
     ])),
-    card('Producers', table('producers', report.producers, 'No idempotent or transactional producer was active.', [
+    card('Producers', table('producers', report.producers, ifComplete('No idempotent or transactional producer was active.', report.incomplete), [
       ['Producer', (p) => p.transactionalId ?? `id ${p.producerId}`], ['State', (p) => p.state, stateBadge], ['Topics', (p) => p.topics.join(', ')],
       ['Last at the source', (p) => timeIfAny(p.sourceAt)], ['Last here', (p) => timeIfAny(p.hereAt)],
     ])),
-    card('Connected here', table('connected', report.connected, 'No application uses the mirror’s topics here.', [
+    card('Connected here', table('connected', report.connected, ifComplete('No application uses the mirror’s topics here.', report.incomplete), [
       ['Client id', (c) => c.clientId], ['Host', (c) => c.host], ['Software', (c) => c.software ?? ''],
       ['Produced', (c) => timeIfAny(c.producedAt)], ['Fetched', (c) => timeIfAny(c.fetchedAt)],
     ])),

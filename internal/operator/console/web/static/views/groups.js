@@ -3,7 +3,7 @@ import { number, time, total } from '../format.js';
 import { usePoll } from '../poll.js';
 import { partitionName } from '../ui/mirrorparts.js';
 import { table } from '../ui/table.js';
-import { badge, card, el, facts, link, loaded, page, partial } from '../ui/widgets.js';
+import { badge, card, el, facts, ifComplete, link, loaded, page, partial } from '../ui/widgets.js';
 import { indexLogs } from './topics.js';
 /** @import * as api from 'api' */
 /** @import { Gathered } from '../api.js' */
@@ -33,7 +33,7 @@ const stateBadge = (g) => badge({ Stable: 'pass', Empty: 'plain' }[g.state] ?? '
 export function Groups({ session }) {
   const polled = usePoll(() => loadGroups(session), 5000);
   return page('Groups', 'Lag is measured against this cluster’s logs. A mirrored group is empty until its consumers move here.', loaded(polled, ({ groups, missing }) => [
-    partial(missing), card('', table('groups', groups, 'There are no consumer groups yet.', [
+    partial(missing), card('', table('groups', groups, ifComplete('There are no consumer groups yet.', missing), [
       ['Group', (g) => g.name, (g) => link(g.name, 'group', { name: g.name })], ['State', (g) => g.state, stateBadge], ['Protocol', (g) => g.type],
       ['Coordinator', (g) => g.node], ['Partitions', (g) => g.offsets.length], ['Lag', (g) => g.lag],
     ])),

@@ -3,7 +3,7 @@ import { bytes, count, number, offsets, visible } from '../format.js';
 import { usePoll } from '../poll.js';
 import { partitionTable } from '../ui/mirrorparts.js';
 import { table } from '../ui/table.js';
-import { card, el, link, loaded, notice, page, partial } from '../ui/widgets.js';
+import { card, el, ifComplete, link, loaded, notice, page, partial } from '../ui/widgets.js';
 import { historyPlot } from './historyplot.js';
 import { entryTable } from './vault.js';
 /** @import * as api from 'api' */
@@ -43,7 +43,7 @@ export function History({ session, mirror, query }) {
     return [
       explanation(history), partial(vault.missing),
       card('Leader epochs and timelines', historyPlot(history, entries)),
-      card('In the vault', entryTable(entries, 'The vault holds nothing of this partition.')),
+      card('In the vault', entryTable(entries, ifComplete('The vault holds nothing of this partition.', vault.missing))),
       card('Epochs', table('epochs', [...epochRows('Source', history.source), ...epochRows('This cluster', history.local)], 'No epoch has records.', [
         ['Cluster', (e) => e.cluster], ['Leader epoch', (e) => e.epoch, (e) => e.epoch], ['Offsets', (e) => e.from, (e) => offsets(e.from, e.to)], ['Timeline', (e) => e.timeline],
       ])),

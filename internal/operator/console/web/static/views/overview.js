@@ -5,7 +5,7 @@ import { usePoll } from '../poll.js';
 import { Archive } from '../ui/archive.js';
 import { checkList, partitionTable } from '../ui/mirrorparts.js';
 import { causeList, primaryFacts, situationBanner } from '../ui/situation.js';
-import { Ago, badge, card, el, link, loaded, notice, page, paragraphs, partial } from '../ui/widgets.js';
+import { Ago, badge, card, el, ifComplete, link, loaded, notice, page, paragraphs, partial } from '../ui/widgets.js';
 import { Trends } from './trends.js';
 /** @import { Cause, Cluster, Event, Status, Summary } from 'api' */
 /** @import { Polled } from '../poll.js' */
@@ -15,7 +15,7 @@ import { Trends } from './trends.js';
 function Problems({ causes }) {
   /** @type {Polled<Cluster>} */
   const polled = usePoll(() => get('cluster'), 5000);
-  const cluster = polled.data;
+  const cluster = polled.stale ? undefined : polled.data;
   const down = cluster ? cluster.nodes.length - cluster.brokers.length : 0;
   const ofCluster = [
     polled.stale && `The state of this cluster is unknown: ${messageOf(polled.error ?? 'the node is slow to respond')}`,
@@ -32,7 +32,8 @@ function LastRuns({ session, mirror }) {
   return loaded(polled, ({ items, missing }) => [partial(missing), [['drill', 'DRILL', 'drill'], ['verification', 'VERIF', 'verify']].map(([name, prefix, op]) => {
     const last = items.filter((e) => e.kind.startsWith(prefix)).sort((a, b) => a.at - b.at).at(-1);
     return card(`Last ${name}`,
-      last ? [el('.row', el('strong', h(Ago, { at: last.at })), last.kind === 'VERIFY_DIFFERS' && badge('fail', 'Differences')), paragraphs([last.message])] : el('p.muted', 'None on record.'),
+      last ? [el('.row', el('strong', h(Ago, { at: last.at })), last.kind === 'VERIFY_DIFFERS' && badge('fail', 'Differences')), paragraphs([last.message])]
+        : el('p.muted', ifComplete('None on record.', missing)),
       link(`Start a ${name}`, 'operations', { op }));
   })]);
 }

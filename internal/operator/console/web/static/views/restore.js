@@ -11,7 +11,7 @@ import { href } from '../route.js';
 import { Archive } from '../ui/archive.js';
 import { previewRows, table } from '../ui/table.js';
 import { changeSubject, gapCause, timeAxis } from '../ui/timeaxis.js';
-import { card, el, facts, link, loaded, notice, page, paragraphs } from '../ui/widgets.js';
+import { card, el, facts, ifComplete, link, loaded, notice, page, paragraphs } from '../ui/widgets.js';
 /** @import { DestructiveChange, MirrorHistory, ReturnStatus } from 'api' */
 /** @import { Polled } from '../poll.js' */
 /** @import { ViewProps } from '../route.js' */
@@ -35,7 +35,7 @@ const reach = (history, query) => [
   history.gaps.length > 0 && card('Gaps that cannot be restored', table('gaps', history.gaps.toReversed(), '', [
     ['Last known time', (g) => g.from, (g) => knownTime(g.from, query)], ['Next known time', (g) => g.to, (g) => (g.to ? knownTime(g.to, query) : 'none yet')], ['Cause', gapCause],
   ], previewRows)),
-  card('Destructive changes', table('changes', history.changes.toReversed(), 'None has been seen.', [
+  card('Destructive changes', table('changes', history.changes.toReversed(), ifComplete('None has been seen.', history.incomplete), [
     ['Seen', (c) => time(c.at)], ['Of', changeSubject], ['Change', (c) => c.detail], ['Size', (c) => c.size, (c) => count(c.size, c.topic ? 'record' : c.group ? 'offset' : 'ACL')], ['Action', () => '', (c) => link('Undo…', 'restore', undoing(c))],
   ], previewRows)),
 ];
@@ -46,7 +46,7 @@ const inventory = (history, readOnly) => [
     ['Prefix', (r) => r.prefix, (r) => link(r.prefix, 'topics', { topics: r.prefix })], ['As of', (r) => time(r.at)], ['State', (r) => r.state], ['Topics', (r) => r.topics.length],
     ['Action', () => '', (r) => !readOnly && link('Discard…', 'restore', { discard: r.prefix })],
   ])),
-  card('History by topic', table('topics', history.topics, 'No topic has history.', [
+  card('History by topic', table('topics', history.topics, ifComplete('No topic has history.', history.incomplete), [
     ['Topic', (t) => t.topic], ['Oldest time', (t) => (t.from ? time(t.from) : 'none')], ['Configured', (t) => t.wantedMs, (t) => duration(t.wantedMs)],
     ['Disk space', (t) => t.bytes, (t) => bytes(t.bytes)], ['Shortened by', (t) => t.limit ?? ''],
   ], previewRows)),

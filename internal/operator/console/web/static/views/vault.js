@@ -3,7 +3,7 @@ import { bytes, offsets, time } from '../format.js';
 import { usePoll } from '../poll.js';
 import { partitionName } from '../ui/mirrorparts.js';
 import { table } from '../ui/table.js';
-import { badge, card, link, loaded, page, partial } from '../ui/widgets.js';
+import { badge, card, ifComplete, link, loaded, page, partial } from '../ui/widgets.js';
 /** @import { VaultEntry } from 'api' */
 
 /** @type {Record<string, [string, string]>} */
@@ -34,6 +34,6 @@ export function Vault({ session }) {
   /** @type {import('../poll.js').Polled<import('../api.js').Gathered<VaultEntry>>} */
   const polled = usePoll(() => gather(session, 'vault', 'entries'), 5000);
   return page('Vault', 'Records saved before a log was truncated. Each replica saves its own copy.', loaded(polled, ({ items, missing }) => [
-    partial(missing), card('', entryTable(withSharedStates(items).toSorted((a, b) => b.at - a.at), 'The vault is empty.')),
+    partial(missing), card('', entryTable(withSharedStates(items).toSorted((a, b) => b.at - a.at), ifComplete('The vault is empty.', missing))),
   ]));
 }
