@@ -21,6 +21,8 @@ type Session struct {
 	// Nodes are all that the cluster remembers, whether they are up or not.
 	Nodes   []types.BrokerID `json:"nodes"`
 	Mirrors []string         `json:"mirrors"`
+	// NotReady says why the node does not serve. Its metadata may then be out of date.
+	NotReady string `json:"notReady,omitempty"`
 }
 
 // Items is a response that is one list.
@@ -51,6 +53,9 @@ func (s *Server) session(w http.ResponseWriter, r *http.Request) error {
 	who, _ := r.Context().Value(callerKey{}).(caller)
 	out := Session{ClusterID: s.node.ClusterID(), NodeID: s.node.NodeID(), Nodes: []types.BrokerID{}, Mirrors: []string{},
 		ReadOnly: who.readOnly}
+	if why := s.node.Serving(); why != nil {
+		out.NotReady = why.Error()
+	}
 	image := s.node.Image()
 	for n := range image.Nodes() {
 		out.Nodes = append(out.Nodes, n.ID)

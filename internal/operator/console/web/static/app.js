@@ -95,9 +95,11 @@ function Shell({ session, connected }) {
         session.mirrors.map((name) => el('option', name))),
       links(true), el('h3', 'Cluster'), links(false),
       el('footer.stack.tight',
-        el('.row', badge(connected ? 'pass' : 'fail', connected ? `Node ${session.nodeId}` : 'Disconnected'), session.readOnly && badge('plain', 'Read-only')),
+        el('.row', badge(!connected ? 'fail' : session.notReady ? 'warn' : 'pass', connected ? `Node ${session.nodeId}` : 'Disconnected'), session.readOnly && badge('plain', 'Read-only')),
         el('small.muted', `Cluster ${session.clusterId}`), h(ThemeChoice, null), hasToken() && button('Sign out', () => switchToken(null)))),
     h('main', { key: `${visit} ${mirror}`, tabIndex: -1, ref: focus },
+      session.notReady && notice('warn', el('strong', `Node ${session.nodeId} is not ready, so what it shows of the cluster may be out of date. `),
+        `Cause: ${session.notReady}.`),
       !section ? page('Page not found', link('Go to the overview', 'overview'))
         : section.ofMirror && !mirror ? noMirror() : h(section.views[view], { session, mirror, query })),
     searching && h(Search, { session, pages: sections.map((s) => ({ kind: 'Page', name: s.title, to: startOf(s) })), onClose: () => setSearching(false) }));

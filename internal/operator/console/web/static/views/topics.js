@@ -52,13 +52,18 @@ function lagOf(t, reported = []) {
   };
 }
 
-/** @param {api.Topic} t @param {Lag} [lag] @returns {[string, string]} */
-function healthOf(t, lag) {
+/**
+ * @param {api.Topic} t @param {Lag | undefined} lag
+ * @param {boolean} isConfirmed whether the metadata is current, and the leaders that it names have responded
+ * @returns {[string, string]}
+ */
+function healthOf(t, lag, isConfirmed) {
   if (t.leaderless > 0) return ['fail', `${t.leaderless} without a leader`];
   if (lag?.failed) return ['fail', `${lag.failed} not mirrored`];
   if (t.underReplicated > 0) return ['warn', `${t.underReplicated} under-replicated`];
   if (lag?.records) return [lag.lasting || lag.stale ? 'warn' : 'info', 'Behind the source'];
-  return lag?.stale ? ['warn', 'Lag unknown'] : ['pass', 'In sync'];
+  if (lag?.stale) return ['warn', 'Lag unknown'];
+  return isConfirmed ? ['pass', 'In sync'] : ['warn', 'Unknown'];
 }
 
 /** @param {Lag} [lag] */
@@ -93,12 +98,14 @@ export function Topics({ session }) {
   }, 5000);
   return page('Topics', 'Sizes count each partition once. The lag is in records.', loaded(polled, ({ topics, logs, mirrored }) => {
     const logOf = indexLogs(logs.items);
-    const rows = topics.items.map((t) => ({
-      ...t, lag: lagOf(t, mirrored.get(t.name)), bytes: total(Array.from({ length: t.partitions }, (_, n) => logOf(t.name, n).bytes)),
-    }));
+    const rows = topics.items.map((t) => {
+      const lag = lagOf(t, mirrored.get(t.name));
+      const size = total(Array.from({ length: t.partitions }, (_, n) => logOf(t.name, n).bytes));
+      return { ...t, lag, bytes: size, health: healthOf(t, lag, size >= 0 && !session.notReady) };
+    });
     return [partial(logs.missing), card('', table('topics', rows, 'There are no topics yet.', [
       ['Topic', (t) => t.name, (t) => link(t.name, 'topic', { name: t.name })],
-      ['Health', (t) => healthOf(t, t.lag)[1], (t) => badge(...healthOf(t, t.lag))],
+      ['Health', (t) => t.health[1], (t) => badge(...t.health)],
       ['Access', accessOf], ['Mirror', (t) => t.mirror ?? ''], ['Mirror lag', (t) => t.lag?.records ?? -1, (t) => lagText(t.lag)],
       ['Partitions', (t) => t.partitions], ['Replicas', (t) => t.replicas], ['Size', (t) => t.bytes, (t) => bytes(t.bytes)],
     ]))];
