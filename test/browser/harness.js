@@ -2,10 +2,11 @@
 import assert from 'node:assert/strict';
 import { execFile, execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { connect, createServer } from 'node:net';
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import net from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import tls from 'node:tls';
 import { chromium } from '../../tools/web/node_modules/playwright-core/index.mjs';
 
 const binary = process.env.TIDEMARK_BIN ?? assert.fail('TIDEMARK_BIN is not set: run make test-browser');
@@ -48,15 +49,21 @@ export function run(t, ...args) {
 export async function startNode(t, ...args) {
   const node = run(t, 'serve', '--data-dir', mkdtempSync(join(directory, 'node-')), '--listen', '127.0.0.1:0', '--http', '127.0.0.1:0', '--set', 'log.format=json',
     '--set', 'offsets.topic.num.partitions=3', '--set', 'group.initial.rebalance.delay.ms=0', ...args);
-  const [, kafka] = await node.printed(/node is ready.*PLAINTEXT:\/\/([\d.:]+)"/);
+  const [, kafka] = await node.printed(/node is ready.*(?:PLAINTEXT|SASL_SSL):\/\/([\d.:]+)"/);
   const [, http] = await node.printed(/HTTP API is up.*"addr":"([\d.:]+)"/);
   return { ...node, kafka, http, url: `http://${http}/` };
 }
 
-// Starts a node behind a relay that hides Tidemark's own APIs, so that a standby takes it for Apache Kafka.
-// While `down` is set, the relay drops every connection.
-export async function startAsKafka(t) {
-  const { kafka } = await startNode(t, '--set', 'advertised.listeners=PLAINTEXT://127.0.0.3:0');
+/**
+ * Starts a node behind a relay that hides Tidemark's own APIs, so that a standby takes it for Apache Kafka.
+ * While `down` is set, the relay drops every connection.
+ * @param {import('node:test').TestContext} t
+ * @param {{ config: string, keystore: string, ca: string }} [secured] the files of a node with a SASL_SSL listener
+ */
+export async function startAsKafka(t, secured) {
+  const { kafka } = await startNode(t, '--set', `advertised.listeners=${secured ? 'SASL_SSL' : 'PLAINTEXT'}://127.0.0.3:0`, ...secured ? ['--config', secured.config] : []);
+  const transport = secured ? tls : net;
+  const keys = secured ? { key: readFileSync(secured.keystore), cert: readFileSync(secured.keystore), ca: readFileSync(secured.ca) } : {};
   const port = Number(kafka.split(':')[1]);
   const open = new Set();
   const site = {
@@ -66,9 +73,9 @@ export async function startAsKafka(t) {
       open.forEach((socket) => socket.destroy());
     },
   };
-  const relay = createServer((client) => {
+  const relay = transport.createServer(keys, (client) => {
     if (site.down) return client.destroy();
-    const broker = connect(port, '127.0.0.1');
+    const broker = transport.connect({ port, host: '127.0.0.1', ca: keys.ca });
     for (const [socket, other] of [[client, broker], [broker, client]]) {
       open.add(socket.setNoDelay().on('error', () => {}).on('close', () => open.delete(socket) && other.destroy()));
     }
@@ -94,7 +101,7 @@ export async function openConsole(t, url) {
     args: ['--disable-gpu', '--disable-quic', '--host-resolver-rules=MAP other.test 127.0.0.1, MAP * ~NOTFOUND, EXCLUDE 127.0.0.1'],
   });
   t.after(() => browser.close());
-  const page = await browser.newPage({ viewport: { width: 1360, height: 860 }, locale: 'en-US' });
+  const page = await browser.newPage({ viewport: { width: 1360, height: 860 }, locale: 'en-US', ignoreHTTPSErrors: true });
   page.setDefaultTimeout(45_000);
   page.faults = [];
   page.on('pageerror', (error) => page.faults.push(error.stack));
@@ -105,6 +112,7 @@ export async function openConsole(t, url) {
     await page.goto(`${url}#/${hash}`);
   };
   page.see = (text) => page.getByText(text).first().waitFor().catch(async () => assert.fail(`no ${text} in:\n${await page.innerText('body')}\n${page.faults}`));
+  page.seeRow = (name) => page.getByRole('row', { name }).waitFor().catch(async () => assert.fail(`no row ${name} in:\n${await page.innerText('main')}`));
   page.unfold = () => page.getByText('All details').first().click();
   page.push = (name) => page.getByRole('button', { name, exact: true }).click();
   page.follow = (name) => page.getByRole('link', { name, exact: true }).first().click();

@@ -15,7 +15,6 @@ test('what has not been measured just now is neither zero nor green', async (t) 
   await mirror('create', '--source', kafka.kafka, '-c', 'mirror.partition.fetch.bytes=20000');
   await mirror('wait');
   const page = await openConsole(t, standby.url);
-  const row = (text) => page.getByRole('row', { name: text }).waitFor().catch(async () => assert.fail(`no row ${text} in:\n${await page.innerText('main')}`));
   const confirm = async () => {
     await page.getByLabel('to confirm').fill('standby');
     await page.getByLabel('to confirm').press('Enter');
@@ -24,14 +23,14 @@ test('what has not been measured just now is neither zero nor green', async (t) 
 
   await t.test('a paused mirror', async () => {
     await page.view('topics');
-    await row(/^orders In sync Read-only standby 0 /);
+    await page.seeRow(/^orders In sync Read-only standby 0 /);
     await mirror('pause');
     await write('orders', records(9));
-    await row(/^orders Lag unknown Read-only standby unknown /);
+    await page.seeRow(/^orders Lag unknown Read-only standby unknown /);
     await page.follow('orders');
-    await row(/^orders-0 PAUSED unknown /);
+    await page.seeRow(/^orders-0 PAUSED unknown /);
     await page.view('overview');
-    await row(/^clicks-0 PAUSED 0 when last seen 0 unknown /);
+    await page.seeRow(/^clicks-0 PAUSED 0 when last seen 0 unknown /);
     await page.locator('.card', { hasText: /^Lag/ }).locator('.figure', { hasText: /^unknown \(0 records .* ago\)/ }).waitFor();
     await page.shot('unknown-paused');
     await page.follow('Fail over…');
@@ -60,10 +59,10 @@ test('what has not been measured just now is neither zero nor green', async (t) 
     await mirror('alter', '-c', 'mirror.throttle.bytes.per.second=2000', '--yes');
     await write('orders', records(3000, 1000));
     await page.view('topics');
-    await row(/^orders Behind the source Read-only standby 2,\d{3} /);
+    await page.seeRow(/^orders Behind the source Read-only standby 2,\d{3} /);
     await page.shot('unknown-topics');
     await page.follow('orders');
-    await row(/^orders-0 MIRRORING 2,\d{3} /);
+    await page.seeRow(/^orders-0 MIRRORING 2,\d{3} /);
 
     kafka.setDown(true);
     await page.view('overview');
@@ -72,10 +71,10 @@ test('what has not been measured just now is neither zero nor green', async (t) 
     await perform(page, { preview: 'makes 12 partitions writable', result: /12 of 12 partitions writable/, shot: 'unknown-failover' });
     await page.view('overview');
     assert.match(await page.locator('table[aria-label=partitions] tbody tr').first().innerText(), /^orders-0\s.*\s2,\d{3} or more\s/s);
-    await row(/^clicks-0 Failed over 0 when last seen 0 unknown /);
+    await page.seeRow(/^clicks-0 Failed over 0 when last seen 0 unknown /);
     await page.shot('unknown-failed-over');
     kafka.setDown(false);
-    await row(/^clicks-0 Failed over 0 0 0 /);
+    await page.seeRow(/^clicks-0 Failed over 0 0 0 /);
   });
 
   assert.deepEqual(page.faults, []);
