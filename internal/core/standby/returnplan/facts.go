@@ -262,6 +262,8 @@ type Changes struct {
 	Quotas []Quota
 	// Users are the credentials that have been set or removed, as far as Kafka may differ.
 	Users meta.Users `json:",omitzero"`
+	// NodeUsers are this cluster's own users that have new passwords. Kafka may have users of those names.
+	NodeUsers []string `json:",omitempty"`
 	// IsIncomplete is set if there were more changes than could be recorded.
 	IsIncomplete bool
 	// SaversNeeded is how many nodes must save what is deleted at Kafka.

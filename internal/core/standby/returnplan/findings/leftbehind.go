@@ -19,7 +19,7 @@ var (
 	UsersStay = note.Loss.Of("users-left").Says("These users cannot authenticate at Kafka until you create their " +
 		"SCRAM credentials there")
 	PasswordsStay = note.Loss.Of("own-password").Says("Kafka does NOT get the passwords that were set here for these users, " +
-		"because the return, the mirror or its brokers may use them. The old ones still work there until you change them")
+		"because the return, the mirror or its brokers may use them. Any old ones still work there until you change them")
 	ChangesStay = note.Loss.Of(returnapi.ChangesLeft).Says("With --no-carry, Kafka does NOT get these changes that were made here")
 	FenceACLs   = note.After.Of("fence-acls").Asks("These ACLs are not carried, " +
 		"because they are removed with the switchover's fence. Add them at Kafka afterwards")

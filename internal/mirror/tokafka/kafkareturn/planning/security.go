@@ -90,7 +90,7 @@ func (g *gatherer) readSecurity(ctx context.Context) error {
 	})
 	if security.Users.Unread && security.Users.Failure.Is(errcode.ClusterAuthorizationFailed) { // they all count as different
 		always := func(meta.ScramID) bool { return true }
-		changes.Users = g.changedUsers(always, always)
+		changes.Users, changes.NodeUsers = g.changedUsers(always, always)
 	}
 	carriesUsers := len(g.rec.CurrentStay().Users) > 0 && !g.request.NoCarry
 	if carriesUsers && security.Users.Unread && usersInterruption != nil { // the plan would leave revoked users at Kafka
@@ -147,7 +147,8 @@ func (g *gatherer) compareUsers(ctx context.Context, kafka source.Writer) ([]sta
 	enabled, err := enabledMechanisms(ctx, kafka)
 	_ = g.noteInterruption(err) // the user need not be allowed to read them
 	g.facts.Security.UsesScram = len(users)+len(enabled) > 0
-	g.facts.Changes.Users = g.changedUsers(func(id meta.ScramID) bool { return credentials[id] }, func(id meta.ScramID) bool {
+	changes, has := &g.facts.Changes, func(id meta.ScramID) bool { return credentials[id] }
+	changes.Users, changes.NodeUsers = g.changedUsers(has, func(id meta.ScramID) bool {
 		return credentials[id] || enabled[id.Mechanism] || len(enabled) == 0 && len(users) > 0
 	})
 	missing := map[string][]string{}
