@@ -374,6 +374,23 @@ func TestADeletedTopicsTruncatedTailStaysOwed(t *testing.T) {
 	})
 }
 
+// hideTopicsExcept needs withAuthorizer.
+func (b *node) hideTopicsExcept(topic string) (reveal func()) {
+	allow := func(principal, topic string) *kadm.ACLBuilder {
+		return kadm.NewACLs().Topics(topic).Allow(principal).AllowHosts("*").Operations(kadm.OpAll).
+			ResourcePatternType(kadm.ACLPatternLiteral)
+	}
+	others := allow("User:other", "*")
+	for _, grant := range []*kadm.ACLBuilder{others, allow("User:ANONYMOUS", topic)} {
+		_, err := b.admin.CreateACLs(b.t.Context(), grant)
+		check(b.t, err)
+	}
+	return func() {
+		_, err := b.admin.DeleteACLs(b.t.Context(), others)
+		check(b.t, err)
+	}
+}
+
 func TestADeletedGroupKeepsItsOffsetsOnTopicsThatTheReturnCannotSee(t *testing.T) {
 	inBubble(t, secured, func(t *testing.T, p *pair) {
 		for _, topic := range []string{"orders", "hidden"} {
@@ -381,23 +398,14 @@ func TestADeletedGroupKeepsItsOffsetsOnTopicsThatTheReturnCannotSee(t *testing.T
 			p.kafka.produce(topic, "a")
 			p.kafka.commit("readers", topic, 1)
 		}
-		allow := func(principal, topic string) *kadm.ACLBuilder {
-			return kadm.NewACLs().Topics(topic).Allow(principal).AllowHosts("*").Operations(kadm.OpAll).
-				ResourcePatternType(kadm.ACLPatternLiteral)
-		}
-		others := allow("User:other", "*")
-		for _, grant := range []*kadm.ACLBuilder{others, allow("User:ANONYMOUS", "orders")} {
-			_, err := p.kafka.admin.CreateACLs(t.Context(), grant)
-			check(t, err)
-		}
+		reveal := p.kafka.hideTopicsExcept("orders")
 		p.startMirror("orders")
 		p.failOver()
 		_, err := p.here.admin.DeleteGroup(t.Context(), "readers")
 		check(t, err)
 		p.startReturn(withChanges)
-		p.awaitEnd(meta.ReturnDone, "")
-		_, err = p.kafka.admin.DeleteACLs(t.Context(), others)
-		check(t, err)
+		wantText(t, p.awaitEnd(meta.ReturnDone, "").Notes, "may not describe all topics: readers")
+		reveal()
 		p.kafka.wantOffset("readers", "orders", -1)
 		p.kafka.wantOffset("readers", "hidden", 1)
 	})

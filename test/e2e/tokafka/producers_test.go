@@ -138,3 +138,19 @@ func TestAReplacedInstanceWithAnIDLikeFlinksIsFenced(t *testing.T) {
 		}
 	})
 }
+
+func TestAProducerThatMayWorkOnHiddenTopicsIsNotFenced(t *testing.T) {
+	inBubble(t, secured, func(t *testing.T, p *pair) {
+		p.kafka.createTopic("orders", 1, week)
+		p.kafka.hideTopicsExcept("orders")
+		p.startMirror("orders")
+		p.failOver()
+		p.here.initProducer("both")
+		time.Sleep(time.Second)
+		atKafka := p.kafka.initProducer("both")
+		check(t, atKafka(true))
+		p.startReturn(status.ReturnRequest{})
+		wantText(t, p.awaitEnd(meta.ReturnDone, "").Notes, "because they may have worked there since: both.")
+		check(t, atKafka(false))
+	})
+}

@@ -26,6 +26,8 @@ var (
 		"because somebody has written to them there since the preview")
 	noteInUse = note.Plain("These groups KEEP offsets at Kafka that were deleted here, " +
 		"because consumers have used them there since the preview")
+	noteMayHide = note.Plain("These groups were deleted here, but KEEP any offsets at Kafka on other topics, " +
+		"because the return's user may not describe all topics")
 	noteSharePartitions = note.Plain("These share groups KEEP some start offsets that were deleted here, " +
 		"because Kafka deletes those only for whole topics")
 )
@@ -184,6 +186,9 @@ func deleteGroups(ctx context.Context, kafka source.Writer, d meta.Deletions, no
 		g := groupDeletion{name: name, offsets: planned[name]}
 		g.whole = planrecord.Has(d.Groups, name) && !mayHide && g.leavesNothing(present, d)
 		left[i], failures[i] = g.apply(ctx, kafka, present)
+		if left[i] == nil && mayHide && planrecord.Has(d.Groups, name) {
+			left[i] = &noteMayHide
+		}
 		return nil // the other groups are still tried
 	})
 	for i, n := range left {

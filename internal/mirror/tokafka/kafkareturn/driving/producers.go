@@ -12,6 +12,7 @@ import (
 	"tidemark/internal/core/standby/returnplan/findings"
 	"tidemark/internal/core/standby/returnplan/planrecord"
 	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/tokafka/kafkaadmin"
 	"tidemark/internal/mirror/tokafka/kafkareturn/running"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
 	"tidemark/internal/protocol/source"
@@ -90,10 +91,10 @@ func (d *returnDriver) firstPromotion() (at types.Millis, found bool) {
 	return at, found
 }
 
-// kafkasTransactors lists Kafka's transactional ids that the user may describe, and reports whether Kafka has topics that are
-// not returned.
+// kafkasTransactors lists Kafka's transactional ids that the user may describe, and reports whether Kafka may have topics
+// that are not returned.
 func (d *returnDriver) kafkasTransactors(ctx context.Context) (known map[string]source.Transactor, hasOtherTopics bool, err error) {
-	md, err := d.Kafka.Metadata(ctx, nil)
+	md, err := d.Kafka.Metadata(ctx, []string{})
 	if err != nil {
 		return nil, false, err
 	}
@@ -105,12 +106,15 @@ func (d *returnDriver) kafkasTransactors(ctx context.Context) (known map[string]
 	if running.IsForbidden(err) { // a Kafka before 3.0 cannot list transactional ids
 		return nil, false, nil
 	}
+	if err != nil {
+		return nil, false, err
+	}
 	known = map[string]source.Transactor{}
 	for _, t := range slices.Concat(lists...) {
 		known[t.Name] = t
 	}
-	isOther := func(t source.Topic) bool { return !t.Internal && d.Ret.Topic(t.Name) == nil }
-	return known, slices.ContainsFunc(md.Topics, isOther), err
+	hasOtherTopics, err = kafkaadmin.MayHaveOtherTopics(ctx, d.Kafka, planrecord.Sorted(planrecord.NamesOf(d.Ret.Topics)))
+	return known, hasOtherTopics, err
 }
 
 // fence raises the producer epoch of one transactional id at Kafka, unless the id is in use there. known is nil if Kafka could
