@@ -6,7 +6,6 @@ import (
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/adoption"
-	"tidemark/internal/core/standby/returnplan/planrecord"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/peer"
@@ -44,7 +43,7 @@ func (m *Mirrors) situationOf(ctx context.Context, image *meta.Image, st *status
 		f.Owed, f.SourceBootstrap = m.returns.Recovery().Owed(ctx, st.Mirror), e.Record.Bootstrap
 		f.SwitchedOver = (&adoption.Promotion{Mirror: e.Record}).Lossless()
 		f.Truncation = truncation.Offered(image, e.Record)
-		f.DeletedTopics = planrecord.DeletedNames(e.Record.CurrentStay().Topics)
+		f.DeletedTopics = e.Record.CurrentStay().Topics
 		if ret := e.Record.Return; ret != nil {
 			if r, err := m.returns.Status(ctx, st.Mirror); err == nil { // it fails if the mirror has just been deleted
 				f.Return, f.ReturnedAt = &r, ret.OpenedAt

@@ -49,7 +49,8 @@ func TestTheStatusAdvisesAReturnAfterMirroredTopicsWereRecreated(t *testing.T) {
 				p.here.produce("orders", "successor")
 				time.Sleep(time.Minute) // several checks of the source, in virtual time
 				s := screenOf(p.here).Situation
-				if s.Suggested != "return" || strings.Contains(s.Risk, "No record") || !strings.Contains(s.Risk, "orders") {
+				isUnknown := s.Uncounted == 1 && strings.Contains(s.Risk, "orders") && !strings.Contains(s.Risk, "No record")
+				if s.Suggested != "return" || !isUnknown {
 					t.Fatalf("%+v", s)
 				}
 				p.startReturn(status.ReturnRequest{Rebuild: []string{"orders"}, NoDeliver: true})

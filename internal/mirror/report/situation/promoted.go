@@ -8,6 +8,7 @@ import (
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/phrase"
+	"tidemark/internal/core/standby/returnplan/planrecord"
 	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/status"
@@ -23,6 +24,9 @@ func (f Facts) promoted() status.Situation {
 	st, source := f.Status, f.oldSource()
 	s := status.Situation{State: status.SituationFailedOver, Level: verdict.Warn, Causes: f.causes(true), Primary: f.primary(), OnlyAtSource: f.onlyAtSource()}
 	s.Uncounted = f.count(isUncounted)
+	for _, t := range f.DeletedTopics {
+		s.Uncounted += max(1, len(t.Failovers))
+	}
 	all, writable := len(st.Partitions), f.count(isWritable)
 	switch {
 	case all == 0 && len(f.DeletedTopics) == 0:
@@ -41,6 +45,9 @@ func (f Facts) promoted() status.Situation {
 		f.sourceAway(&s, source.SourceError)
 	default:
 		f.sourceBack(&s, source.Source)
+	}
+	if all == 0 && len(f.DeletedTopics) > 0 {
+		s.Next += " If another mirror has taken its other topics over, use that one instead."
 	}
 	if r := st.Route; r != nil && r.State == meta.RouteFailed && r.Target != meta.RouteCut {
 		s.Level, s.Command, s.Suggested = verdict.Fail, f.command("route"), ""
@@ -117,7 +124,7 @@ func (f Facts) primary() *status.Primary {
 func (f Facts) sourceAway(s *status.Situation, why string) {
 	s.Happening, s.Operations = f.takeover()+": "+counted(len(f.Status.Partitions), "partition", "is", "are")+" writable here", []string{opReturn}
 	if len(f.Status.Partitions) == 0 {
-		s.Happening = f.takeover() + ", and all mirrored topics have been deleted or recreated here since"
+		s.Happening = f.takeover() + ", and none of the mirrored topics is left"
 	}
 	if why == "" {
 		s.Operations = append(s.Operations, opRollback, opFailback, opFence)
@@ -129,6 +136,7 @@ func (f Facts) sourceAway(s *status.Situation, why string) {
 			fmt.Sprintf("The old source had up to %s not here, and is unavailable again.",
 				counted(s.OnlyAtSource, "record", "that is", "that are")),
 			f.uncountedRisk(func(p *status.PartitionStatus) bool { return isUncounted(p) && p.OldSource == nil }),
+			f.deletedRisk(),
 			when(f.count(hasSplitBrain) > 0, "It has accepted writes since the failover, and may still do so."))
 	} else if f.SwitchedOver {
 		s.Risk = "The switchover has copied every record of these partitions. Writes since then exist only here."
@@ -187,9 +195,7 @@ func (f Facts) sourceBack(s *status.Situation, kind string) {
 	name := cmp.Or(when(kind == status.SourceKafka, "Kafka"), "the old source")
 	records := counted(s.OnlyAtSource, "record", "exists", "exist")
 	s.State, s.Happening = status.SituationSourceBack, f.takeover()+", and "+name+" is available"
-	uncounted := sentences(status.NeverMirroredText(f.oldSource().NeverMirrored), f.uncountedRisk(isUncounted),
-		when(len(f.DeletedTopics) > 0, "These topics have been deleted or recreated here, so their records there are not counted: %s.",
-			phrase.Names(f.DeletedTopics)))
+	uncounted := sentences(status.NeverMirroredText(f.oldSource().NeverMirrored), f.uncountedRisk(isUncounted), f.deletedRisk())
 	s.Risk = sentences(when(uncounted == "", "No record exists only there."), "Writes since the failover exist only here.")
 	if n := f.belowStart(); n > 0 {
 		s.Risk = fmt.Sprintf("Up to %s only there. Writes since the failover exist only here.", counted(n, "older record", "exists", "exist"))
@@ -221,7 +227,7 @@ func (f Facts) sourceBack(s *status.Situation, kind string) {
 		s.Happening = fmt.Sprintf("Split brain: %s has accepted writes to %s since the failover", name,
 			phrase.Count(f.count(hasSplitBrain), "partition"))
 		s.Risk = sentences(fmt.Sprintf("Up to %s only there, and the logs diverge further with each write.", records),
-			f.uncountedRisk(isUncounted))
+			f.uncountedRisk(isUncounted), f.deletedRisk())
 		if kind == status.SourceKafka {
 			s.Next, s.Command, s.Suggested = "Stop the producers that still use Kafka, or block their access to it. "+
 				fmt.Sprintf("This ends %s after the last write. ", span(status.SplitBrainQuiet))+
@@ -235,7 +241,7 @@ func (f Facts) sourceBack(s *status.Situation, kind string) {
 	case following > 0 && following == seen: // the others are not at the old source any more
 		s.State, s.Level, s.Happening = status.SituationFailedOver, verdict.Pass, "This cluster is the primary, and the old source mirrors it"
 		s.Risk, s.Next, s.Command, s.Operations = "The old source's own mirror reports its lag.", "Nothing. To move back, run a switchover on the old source.", "", nil
-		if s.Uncounted > 0 {
+		if f.count(isUncounted) > 0 {
 			s.Level, s.Risk = verdict.Warn, sentences(f.uncountedRisk(isUncounted), s.Risk)
 		}
 	}
@@ -251,6 +257,13 @@ func (f Facts) oldSourceDegraded(s *status.Situation, name string, outages []sta
 	}
 	s.Next = "Keep all clients on this cluster, and repair " + name + ". Then: " + s.Next
 	s.Causes = append(s.Causes, f.outageCauses(outages, verdict.Warn)...)
+}
+
+// deletedRisk names the topics whose records at the old source nothing counts, or returns "".
+func (f Facts) deletedRisk() string {
+	return when(len(f.DeletedTopics) > 0,
+		"These topics have been deleted or recreated here, so their records at the old source are not counted: %s.",
+		phrase.Names(planrecord.DeletedNames(f.DeletedTopics)))
 }
 
 // uncountedRisk warns of the partitions that match, or returns "" if there are none.

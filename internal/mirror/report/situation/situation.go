@@ -59,7 +59,7 @@ type Facts struct {
 	// SwitchedOver is set if a switchover, rather than a failover, has promoted the mirror.
 	SwitchedOver bool
 	// DeletedTopics are the source's topics whose copies have been deleted here since the failover.
-	DeletedTopics []string
+	DeletedTopics []meta.DeletedTopic
 	// Truncation is present after a failover from Apache Kafka.
 	Truncation *status.TruncationStatus
 	// Rebuilt counts the topics that came from an archive. WithoutRetention are those whose limits are still off.
