@@ -58,7 +58,7 @@ func (n *Node) vaultNotes() []verdict.Note {
 		return nil
 	}
 	return []verdict.Note{{Area: verdict.Disk, Level: verdict.Warn, ID: "vault-limit",
-		Fix: "tidemark vault purge, or raise vault.max.bytes",
+		Fix: "run `tidemark vault purge`, or raise vault.max.bytes",
 		Detail: fmt.Sprintf("the vault of node %d has %d of %d bytes, and a consistent failover needs room for what it truncates",
 			n.ID, size, limit)}}
 }

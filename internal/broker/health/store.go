@@ -41,7 +41,7 @@ func (t StoreTrial) notes(node types.BrokerID) (notes []verdict.Note) {
 			Detail: fmt.Sprintf("node %d %s: %s", node, what, phrase.Brief(cause.Error()))})
 	}
 	if t.Write != nil {
-		say(verdict.Fail, "tidemark cluster status; for an external etcd, check its alarms and the user's permissions",
+		say(verdict.Fail, "check `tidemark cluster status`, and an external etcd's alarms and permissions",
 			"cannot write to the metadata store, which a failover needs", t.Write)
 	}
 	if len(t.Rejected) > 0 {

@@ -74,7 +74,7 @@ func userNotes(cfg *source.Config, credentials int, missing, onlyHere []string) 
 	switch {
 	case len(missing) > 0:
 		note.Level, note.Detail = verdict.Fail, "no credential here for "+phrase.Names(missing)
-		note.Fix = "tidemark user add USER, with the password it now has at the source, or tidemark user import"
+		note.Fix = "run `tidemark user add USER` with the password it now has at the source, or `tidemark user import`"
 		note.ID = verdict.IDAbout("missing-users", missing...)
 	case credentials == 0 && usesScram(cfg):
 		note.Level, note.ID, note.Fix = verdict.Warn, "users-unknown",
@@ -98,7 +98,8 @@ func userNotes(cfg *source.Config, credentials int, missing, onlyHere []string) 
 func noUserListing(cfg *source.Config) verdict.Note {
 	note := verdict.Note{Area: verdict.Users, Level: verdict.Pass, Detail: "the source does not support listing SCRAM users"}
 	if usesScram(cfg) {
-		note.Level, note.Fix = verdict.Warn, "tidemark user add USER, for each application user, or tidemark user import"
+		note.Level = verdict.Warn
+		note.Fix = "run `tidemark user add USER` for each application user, or `tidemark user import`"
 	}
 	return note
 }
