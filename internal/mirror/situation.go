@@ -9,6 +9,7 @@ import (
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/peer"
+	"tidemark/internal/mirror/report/readiness"
 	"tidemark/internal/mirror/report/situation"
 	"tidemark/internal/mirror/report/sourcehealth"
 	"tidemark/internal/mirror/restore"
@@ -25,6 +26,7 @@ func (m *Mirrors) situationOf(ctx context.Context, image *meta.Image, st *status
 	f := situation.Facts{Status: st, Addresses: situation.Addresses(image), Now: m.env.Node.Now()}
 	f.APIUsesTLS = m.env.Config.HTTPSSLKeystoreLocation != ""
 	f.APINeedsToken = m.env.Config.HTTPTokenFile != ""
+	f.SilentNodes = readiness.SilentBrokers(image, nodes)
 	for _, n := range nodes {
 		f.Nodes = append(f.Nodes, n.Activity)
 	}

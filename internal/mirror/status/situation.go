@@ -107,6 +107,8 @@ type Primary struct {
 	// Producers and Consumers count the connected clients that have used the mirror's topics in the last minute.
 	Producers int `json:"producers"`
 	Consumers int `json:"consumers"`
+	// SilentNodes counts the nodes that did not report, whose clients are therefore left out.
+	SilentNodes int `json:"silentNodes,omitempty"`
 	// Written counts the offsets appended since the failover. It is -1 if the end of some log is unknown.
 	Written int64 `json:"written"`
 }

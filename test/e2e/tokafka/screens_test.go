@@ -368,3 +368,20 @@ func TestTheRemovalOfAFrozenBrokerIsNoProblemOfTheStandby(t *testing.T) {
 		awaitScreen(s.here, status.SituationHealthy, "")
 	})
 }
+
+func TestASilentNodeLeavesItsShareOfTheStatusUnknown(t *testing.T) {
+	inBubble(t, layout{threeNodes: true}, func(t *testing.T, p *pair) {
+		p.mirrorSmallTopics("orders")
+		p.failOver()
+		p.network.silence(t, p.others[0].KafkaAddr())
+		st := screenOf(p.here)
+		for _, item := range st.Readiness {
+			if item.Level == verdict.Pass && (item.Area == verdict.Replication || item.Area == verdict.Disk) {
+				t.Errorf("%+v", item)
+			}
+		}
+		if clients := st.Situation.Primary; clients.SilentNodes != 1 {
+			t.Errorf("%+v", clients)
+		}
+	})
+}

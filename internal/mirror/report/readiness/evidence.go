@@ -209,13 +209,8 @@ func Assess(st *status.Status, scoped bool, r *Collector, image *meta.Image, nod
 		st.TransactionalGroups = status.MergeGroups(append(st.TransactionalGroups, n.Transactional...))
 	}
 	e.Readings = readingsOf(nodes, scoped || e.FailedOver)
-	silent := -len(nodes)
-	for range image.Brokers() {
-		silent++
-	}
-	if r != nil && silent > 0 {
-		e.Notes = append(e.Notes, verdict.Note{Area: verdict.Groups, Level: verdict.Fail, Kind: verdict.Unproven, Fix: "tidemark cluster status",
-			Detail: phrase.Count(silent, "broker") + " here did not report"})
+	if r != nil {
+		e.Notes = append(e.Notes, silenceNotes(SilentBrokers(image, nodes), e.Notes)...)
 	}
 	if onlyAtSource > 0 && st.State == status.StateStopped {
 		e.Notes = append(e.Notes, verdict.Note{Area: verdict.Data, Level: verdict.Fail, Summary: true, Fix: "tidemark mirror status " + st.Mirror,

@@ -100,7 +100,7 @@ func (f Facts) belowStart() (records int64) {
 }
 
 func (f Facts) primary() *status.Primary {
-	out := &status.Primary{Addresses: append([]status.Address{}, f.Addresses...)}
+	out := &status.Primary{Addresses: append([]status.Address{}, f.Addresses...), SilentNodes: f.SilentNodes}
 	var producers, consumers []string
 	for _, n := range f.Nodes {
 		producers, consumers = append(producers, n.Producers...), append(consumers, n.Consumers...)

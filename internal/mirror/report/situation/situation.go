@@ -46,8 +46,10 @@ type Facts struct {
 	Owed            []status.OwedEntry
 	SourceBootstrap []string
 	// Nodes has an element for each node that responded.
-	Nodes     []status.Activity
-	Addresses []status.Address
+	Nodes []status.Activity
+	// SilentNodes counts the registered nodes that did not.
+	SilentNodes int
+	Addresses   []status.Address
 	// Secured is set if the source needs TLS or SASL.
 	Secured bool
 	// APIUsesTLS and APINeedsToken describe this node's HTTP API.

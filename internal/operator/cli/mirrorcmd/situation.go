@@ -26,8 +26,11 @@ func printSituation(w io.Writer, t cmdenv.Target, s *status.Situation) {
 		if p.Written < 0 {
 			written = "an unknown number of records"
 		}
-		line("Clients:", fmt.Sprintf("%s and %s connected and active; %s written since the failover",
-			phrase.Count(p.Producers, "producer"), phrase.Count(p.Consumers, "consumer"), written))
+		clients := phrase.Count(p.Producers, "producer") + " and " + phrase.Count(p.Consumers, "consumer") + " connected and active"
+		if p.SilentNodes > 0 {
+			clients += ", not counting " + phrase.Count(p.SilentNodes, "node") + " that did not report"
+		}
+		line("Clients:", clients+"; "+written+" written since the failover")
 	}
 }
 

@@ -41,10 +41,10 @@ export const causeList = (causes) => el('ul.checks', causes.map((c) =>
 /** @param {number} n @param {string} noun */
 const atLeastOf = (n, noun) => (n > 0 ? `at least ${count(n, noun)}` : `an unknown number of ${noun}s`);
 
-/** `written` is unknown if a leader has not reported, and then its clients are not counted either. @param {Primary} primary */
-export const primaryFacts = ({ addresses, producers, consumers, written }) => facts({
+/** `written` is unknown if a leader has not reported, and then it may have clients too. @param {Primary} primary */
+export const primaryFacts = ({ addresses, producers, consumers, written, silentNodes }) => facts({
   ...Object.fromEntries(addresses.map((a) => [`bootstrap.servers of listener ${a.listener} (${a.protocol})`, el('code.command', a.bootstrap)])),
-  'Connected and active': written < 0 ? `${atLeastOf(producers, 'producer')}, ${atLeastOf(consumers, 'consumer')}`
+  'Connected and active': written < 0 || silentNodes ? `${atLeastOf(producers, 'producer')}, ${atLeastOf(consumers, 'consumer')}`
     : `${count(producers, 'producer')}, ${count(consumers, 'consumer')}`,
   'Written since the failover': written < 0 ? 'unknown' : `up to ${count(written, 'record')}`,
 });
