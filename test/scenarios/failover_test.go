@@ -246,6 +246,8 @@ func (r *run) switchOver(fence bool) {
 	args := []string{"--yes", "--settle", "500ms"}
 	if fence {
 		args = append(args, "--fence-acl", "--admin-config", r.properties(r.name(operatorUser)))
+	} else {
+		args = append(args, "--no-fence")
 	}
 	r.promoteKept()
 	out := r.mirror(nil, "switchover", args...)

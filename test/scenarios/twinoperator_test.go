@@ -91,7 +91,8 @@ func (g *generator) switchOverAsPrinted() {
 	g.add(func(r *run) {
 		r.source.closeProducers()
 		r.twin.firstOfStay = twin.ID(r.serial + 1)
-		r.takeOver(r.runPrinted("tidemark mirror switchover standby --settle 500ms --yes"))
+		r.takeOver(r.runPrinted("tidemark mirror switchover standby --settle 500ms --yes",
+			"--admin-config", r.properties(r.name(operatorUser))))
 		r.noteMirrored()
 	}, "switch over")
 	g.compareWithTwin("after the switchover")
