@@ -383,26 +383,32 @@ func TestAReturnNamesTheNewPasswordOfASuperUserAndDoesNotCarryIt(t *testing.T) {
 	}
 }
 
-func TestAReturnNamesTheNewPasswordOfTheNodesOwnUser(t *testing.T) {
+func TestAReturnNamesAChangedCredentialOfTheNodesOwnUser(t *testing.T) {
 	settings := maps.Clone(withAuthorizer)
 	settings["sasl.jaas.config"] = "org.apache.kafka.common.security.scram.ScramLoginModule required " +
 		`username="rotated" password="old";`
-	inBubble(t, layout{kafka: withAuthorizer, here: settings}, func(t *testing.T, p *pair) {
-		p.stayWithRights()
-		p.here.setPassword("rotated", kadm.ScramSha256, "new")
-		p.startReturn(status.ReturnRequest{})
-		wantText(t, p.awaitEnd(meta.ReturnDone, "").Notes, "still work there until you change them: rotated")
-	})
+	t.Parallel()
+	for name, password := range map[string]string{"set": "new", "removed": ""} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, layout{kafka: withAuthorizer, here: settings}, func(t *testing.T, p *pair) {
+				p.stayWithRights()
+				p.here.setPassword("rotated", kadm.ScramSha256, password)
+				p.startReturn(status.ReturnRequest{})
+				wantText(t, p.awaitEnd(meta.ReturnDone, "").Notes, "still work there until you change them: rotated")
+			})
+		})
+	}
 }
 
-func TestAReturnCarriesASuperUserThatKafkaLacks(t *testing.T) {
+// Kafka may know that user by a PLAIN password, which a new SCRAM credential would not revoke.
+func TestAReturnNamesASuperUserWhoHasNoCredentialAtKafka(t *testing.T) {
 	inBubble(t, withSuperUser("added"), func(t *testing.T, p *pair) {
 		p.stayWithRights()
 		p.here.setPassword("added", kadm.ScramSha256, "new")
 		p.startReturn(status.ReturnRequest{})
 		ret := p.awaitEnd(meta.ReturnDone, "")
-		if p.kafka.credentialOf("added", meta.ScramSHA256).User == "" || findings.HasLeftBehind(findings.Recorded(ret)) {
-			t.Errorf("Kafka lacks the user, or the result says so: %+v", ret.Findings)
+		if p.kafka.credentialOf("added", meta.ScramSHA256).User != "" || !findings.HasLeftBehind(findings.Recorded(ret)) {
+			t.Errorf("Kafka has got the credential, or the return counts as complete: %+v", ret.Findings)
 		}
 	})
 }

@@ -262,7 +262,7 @@ type Changes struct {
 	Quotas []Quota
 	// Users are the credentials that have been set or removed, as far as Kafka may differ.
 	Users meta.Users `json:",omitzero"`
-	// NodeUsers are this cluster's own users that have new passwords. Kafka may have users of those names.
+	// NodeUsers are this cluster's own users whose credentials have changed. Kafka may have users of those names.
 	NodeUsers []string `json:",omitempty"`
 	// IsIncomplete is set if there were more changes than could be recorded.
 	IsIncomplete bool

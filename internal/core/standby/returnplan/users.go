@@ -29,7 +29,7 @@ func planChangedUsers(p *Planning) {
 	d.Notes.AddFor(findings.PasswordsStay, p.Facts.Changes.NodeUsers...)
 	for _, id := range changed.Set {
 		switch {
-		case p.dependsOn(id.User) && !p.lacksCredential(id):
+		case p.dependsOn(id.User):
 			d.Notes.AddFor(findings.PasswordsStay, id.User)
 		case !p.carries(meta.CarryChanges):
 			p.leave("the password of user %s", id.User)
@@ -62,13 +62,6 @@ func (p *Planning) dependsOn(user string) bool {
 	}
 	return principal == f.Kafka.User.Principal || principal == f.Mirror.User.Principal ||
 		slices.Contains(f.Security.SuperUsers, principal) || slices.ContainsFunc(f.Security.KafkaACLs.Items, isBrokers)
-}
-
-// lacksCredential reports whether Kafka is known not to have a credential, so that nothing there can be using it.
-func (p *Planning) lacksCredential(id meta.ScramID) bool {
-	return slices.ContainsFunc(p.Facts.Security.MissingUsers, func(u returnapi.MissingUser) bool {
-		return u.Name == id.User && slices.Contains(u.Mechanisms, id.Mechanism)
-	})
 }
 
 // missingUsers returns the users that the operator has to create at Kafka.

@@ -18,7 +18,7 @@ var (
 		"because they belong to another mirror or are outside this mirror's ACL filter")
 	UsersStay = note.Loss.Of("users-left").Says("These users cannot authenticate at Kafka until you create their " +
 		"SCRAM credentials there")
-	PasswordsStay = note.Loss.Of("own-password").Says("Kafka does NOT get the passwords that were set here for these users, " +
+	PasswordsStay = note.Loss.Of("own-password").Says("Kafka does NOT get the changes to the passwords of these users, " +
 		"because the return, the mirror or its brokers may use them. Any old ones still work there until you change them")
 	ChangesStay = note.Loss.Of(returnapi.ChangesLeft).Says("With --no-carry, Kafka does NOT get these changes that were made here")
 	FenceACLs   = note.After.Of("fence-acls").Asks("These ACLs are not carried, " +

@@ -17,7 +17,7 @@ func (g *gatherer) changedUsers(mayHave, takes func(meta.ScramID) bool) (changed
 	for _, id := range g.rec.CurrentStay().Users {
 		switch e, exists := g.image.Scram(id); {
 		case isNodesOwn(g.env.Config, id):
-			if exists && mayHave(id) {
+			if mayHave(id) {
 				nodeUsers = append(nodeUsers, id.User)
 			}
 		case exists && len(e.Record.SaltedPassword) > 0 && takes(id):
