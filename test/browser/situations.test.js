@@ -19,7 +19,7 @@ test('the console and the CLI lead with the same situation through a round trip'
   const page = await openConsole(t, standby.url);
 
   // Waits for a headline, and checks the buttons and that the CLI gives the same advice.
-  const shows = async (name, headline, buttons) => {
+  const compare = async (name, headline, buttons) => {
     await page.view('overview');
     await page.locator('.headline').filter({ hasText: headline }).waitFor().catch(async () => assert.fail(await page.innerText('main')));
     await page.locator('.figure').first().waitFor();
@@ -32,6 +32,16 @@ test('the console and the CLI lead with the same situation through a round trip'
     assert.ok(words(printed).includes(words(await page.locator('.advice dd').nth(1).innerText())), printed);
     const withoutWaysBack = printed.replace(/^Back:[^]*?(?=^Verdict:)/m, '');
     assert.ok(withoutWaysBack.split('\n').length < 40, printed);
+  };
+  // The two are read at different times. A source that has just come back can still count as silent until its next ping.
+  const shows = async (...expected) => {
+    for (const deadline = Date.now() + 30_000; ;) {
+      try {
+        return await compare(...expected);
+      } catch (error) {
+        if (Date.now() > deadline) throw error;
+      }
+    }
   };
   const standbyButtons = ['Run a drill', 'Fail over…', 'Switch over…'];
   await shows('healthy', /Ready for a failover: mirroring 42 partitions/, standbyButtons);
