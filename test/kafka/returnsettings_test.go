@@ -45,13 +45,13 @@ func (r *harmCase) forbidden() {
 	r.requireSettings(recent)
 	r.requireSettings(capped, "message.timestamp.after.max.ms=9223372036854775807", "retention.ms=604800000")
 
-	// A record that the postponed limit rejects ends the postponement.
+	// A limit that is raised during the return reaches Kafka, and so does a record that needs it.
 	r.set(recent, "message.timestamp.after.max.ms", thirtyDays)
 	r.returnCase.produce(r.here, recent, 1, func(int) kgo.Record { return kgo.Record{Timestamp: time.Now().Add(month / 2)} })
 	maps.Copy(want, r.read(r.here, recent))
 	r.goBack(0, "forbids the topics' own: compression.type of "+zipped, "--keep-broker-settings", "--accept", "mismatch")
 	r.requireEqual(want, r.read(r.kafka, all...))
-	r.requireSettings(recent)
+	r.requireSettings(recent, "message.timestamp.after.max.ms="+thirtyDays)
 	r.requireSettings(capped, "retention.ms=3600000")
 	r.requireSettings(legacy, "retention.ms="+thirtyDays)
 	r.requireSettings(zipped, "compression.type=producer")
