@@ -243,9 +243,7 @@ func (r returnCase) abort() {
 	if dump, err := r.api.Meta(r.ctx, ""); err != nil || strings.Contains(string(dump), "admin-pw") {
 		r.t.Errorf("the metadata shows the password, or: %v", err)
 	}
-	if err := r.trim(topic, 5); !errors.Is(err, kerr.PolicyViolation) {
-		r.t.Errorf("DeleteRecords during a return: %v", err)
-	}
+	must.NoError(r.t, r.trim(topic, 5))
 	r.write(r.kafka, topic, 1, 1, "stray")
 	r.goBack(1, "abort.orders-1: RETURN_INTERFERENCE: another writer", "--timeout", "1m")
 	r.nodes[0].kill()

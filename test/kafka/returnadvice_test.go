@@ -32,9 +32,12 @@ func TestReturnAdviceIsRight(t *testing.T) {
 }
 
 // printed returns the arguments of the last tidemark command in an output that begins with some words, or nil.
+// It skips those that the operator has to complete, or to run at Kafka's site.
 func printed(output, words string) []string {
 	all := regexp.MustCompile(`(?m)tidemark (`+words+` [^`+"`"+`\n]*)$`).FindAllStringSubmatch(output, -1)
-	all = slices.DeleteFunc(all, func(match []string) bool { return strings.Contains(match[1], "--only TOPIC") })
+	all = slices.DeleteFunc(all, func(match []string) bool {
+		return strings.Contains(match[1], "--only TOPIC") || strings.Contains(match[1], "--broker-config")
+	})
 	if len(all) == 0 {
 		return nil
 	}
