@@ -75,7 +75,9 @@ func (g *generator) failOver(flags ...string) {
 		if readsManual {
 			command = "tidemark mirror failover standby"
 		}
-		r.takeOver(r.runPrinted(command, append(flags, "--yes")...))
+		result := r.runPrinted(command, append(flags, "--yes")...)
+		r.takeOver(result)
+		r.noteSetBack(result)
 	}, "fail over %s; by the manual=%t", strings.Join(flags, " "), readsManual)
 	if g.hasAwkwardTails {
 		g.retryAtTidemark()
@@ -83,6 +85,18 @@ func (g *generator) failOver(flags ...string) {
 		g.readPastRetries()
 	}
 	g.compareWithTwin("after the failover")
+}
+
+var setBackGroups = regexp.MustCompile(`were set back by up to [^:]+: ((?:\S+, )*\S+)`)
+
+// noteSetBack tells the judge which groups the result of a failover names as set back.
+func (r *run) noteSetBack(result output) {
+	text := strings.Join(strings.Fields(string(result.stdout)+string(result.stderr)), " ")
+	for _, match := range setBackGroups.FindAllStringSubmatch(text, -1) {
+		for group := range strings.SplitSeq(strings.TrimSuffix(match[1], "."), ", ") {
+			r.twin.allowed.SetBack(group)
+		}
+	}
 }
 
 func (g *generator) switchOverAsPrinted() {

@@ -70,6 +70,8 @@ type Allowed struct {
 	missed map[Reader][]ID
 	// outOfOrder holds the groups that process out of order, and may repeat what they had finished.
 	outOfOrder map[string]bool
+	// setBack holds the groups that a failover has set back, and the partitions in which each has committed since.
+	setBack map[string]map[Place]bool
 	// hasDeleted is set once retention or a request may have deleted a record.
 	hasDeleted bool
 	used       map[Exemption]bool
@@ -80,6 +82,7 @@ func NewAllowed() *Allowed {
 	return &Allowed{
 		records: map[ID]*tracked{}, last: map[placedKey]ID{}, lastCompactable: map[placedKey]ID{},
 		compacted: map[string]bool{}, missed: map[Reader][]ID{}, outOfOrder: map[string]bool{}, used: map[Exemption]bool{},
+		setBack:     map[string]map[Place]bool{},
 		needsAppend: map[string]bool{},
 	}
 }
@@ -198,6 +201,14 @@ func (a *Allowed) Trimmed(at Place, before ID) {
 	}
 }
 
+// SetBack notes a group that a failover has set back. It may repeat records until its next commit.
+func (a *Allowed) SetBack(group string) { a.setBack[group] = map[Place]bool{} }
+
+func (a *Allowed) isSetBack(at Place, group string) bool {
+	committed := a.setBack[group]
+	return committed != nil && !committed[at]
+}
+
 // Unmirrored notes a record that is lost with Kafka.
 func (a *Allowed) Unmirrored(id ID) { a.records[id].unmirrored = true }
 
@@ -258,6 +269,9 @@ func (a *Allowed) Shifted(topic string, from ID) {
 // Committed notes that a group has read on, or was reset.
 func (a *Allowed) Committed(reader Reader, outOfOrder bool) {
 	a.outOfOrder[reader.Group] = a.outOfOrder[reader.Group] || outOfOrder
+	if committed := a.setBack[reader.Group]; committed != nil {
+		committed[reader.Place] = true
+	}
 	delete(a.missed, reader)
 	for id, r := range a.records {
 		if r.Place == reader.Place && r.unmirrored {

@@ -149,7 +149,8 @@ func (c *comparison) groups(at Place, got, twin Partition) {
 			c.add(GroupSkips, subject, "from %+v: %s", here, some(skipped))
 		}
 		repeated := slices.DeleteFunc(without(reads, mustRead), func(r Record) bool {
-			return c.Exempts(RecoveredReread, c.of(r).recovered || c.of(r).replayed) || c.Exempts(OutOfOrderReread, c.outOfOrder[group])
+			return c.Exempts(RecoveredReread, c.of(r).recovered || c.of(r).replayed) ||
+				c.Exempts(OutOfOrderReread, c.outOfOrder[group]) || c.Exempts(SetBack, c.isSetBack(at, group))
 		})
 		if len(repeated) > 0 {
 			c.add(GroupRepeats, subject, "from %+v: %s", here, some(repeated))

@@ -55,6 +55,8 @@ func play(history string) *Allowed {
 			a.KafkaIsBack()
 		case "commit", "parallel":
 			a.Committed(Reader{place, "g"}, name == "parallel")
+		case "setBack":
+			a.SetBack("g")
 		case "redeliver":
 			a.SkippedWereDelivered(false)
 		case "retry":
@@ -169,6 +171,8 @@ func TestWrongResultsAreReported(t *testing.T) {
 		"a group without a position":        {"a1", "a1", "| a1", GroupPosition},
 		"a group that skips":                {"a1", "a1 |", "| a1", GroupSkips},
 		"a group that repeats":              {"a1", "| a1", "a1 |", GroupRepeats},
+		"a set-back group that skips":       {"a1 setBack", "a1 |", "| a1", GroupSkips},
+		"a repeat after the next commit":    {"a1 setBack commit", "| a1", "a1 |", GroupRepeats},
 		"a parallel group that skips":       {"a1 parallel", "a1 |", "| a1", GroupSkips},
 		"a group that skips what it missed": {"a1 ?a2 a3 commit back shift:3", "a1 a2 a3 |", "a1 a2 a3 |", GroupSkips},
 	} {
@@ -195,6 +199,7 @@ func TestExemptionsAreCounted(t *testing.T) {
 		{"?a1 ?b2 a3 back", "a3 b2 a1", "a1 b2 a3", []Exemption{ChangedKeyLate, RecoveredLate, RecoveredOffset}},
 		{"a1 !b2", "a1 | _ b2", "a1 b2 |", []Exemption{RecoveredOffset, RecoveredReread}},
 		{"a1 ?b2 c3 back shift:3", "a1 b2 c3", "a1 b2 c3", []Exemption{PlannedShift}},
+		{"a1 setBack", "| a1", "a1 |", []Exemption{SetBack}},
 		{"a1 parallel", "| a1", "a1 |", []Exemption{OutOfOrderReread}},
 		{"?a1 empty back", "a1", "", []Exemption{KeptDespiteTrim}},
 		{"?a1 ?b2 trim:2 back", "", "_ b2", []Exemption{HeldForReview}},

@@ -24,6 +24,7 @@ const (
 	PlannedShift      Exemption = "an append or a renumbering has changed an offset"
 	TooOldToCopy      Exemption = "a plan renumbers a topic that starts at too high an offset for a new cluster"
 	OutOfOrderReread  Exemption = "a group repeats records that it had finished out of order"
+	SetBack           Exemption = "a group repeats records after a failover has said that it sets that group back"
 )
 
 // Reasons for which a return may rebuild a topic or append to it.
@@ -64,7 +65,7 @@ const (
 var Exemptions = []Exemption{
 	NotMirrored, LostWithDisks, Expired, Compacted, RecoveredLate, RecoveredPastTrim,
 	KeptDespiteTrim, HeldForReview,
-	RecoveredOffset, RecoveredReread, PlannedShift, TooOldToCopy, OutOfOrderReread,
+	RecoveredOffset, RecoveredReread, PlannedShift, TooOldToCopy, OutOfOrderReread, SetBack,
 	OperatorsChoice, TailAtKafka, HangingInTail, LostAtKafka, TopicRecreated, DeletedAtKafka, DeletedInTheStay,
 	BlockedByDeletion,
 	SameSettings, NoVerification, NoReassignment, UnreadOnFinish, NoOutput, OnlyPlainLost,
