@@ -140,7 +140,7 @@ func (r *sharedCase) expiring() {
 		}
 		return nil
 	}
-	r.before(kmsg.ListOffsets, expire)
+	r.before(kmsg.Fetch, expire)
 	r.restore(1, "Somebody else has changed retention.ms", "--to-source", "--replace", topic)
 
 	abort := []string{"mirror", "restore", "standby", "--to-source", "--abort", "--yes"}
@@ -153,7 +153,7 @@ func (r *sharedCase) expiring() {
 	r.expect(1, "TOPIC_AUTHORIZATION_FAILED", abort...)
 	r.awaitCommitted(r.kafka, group, topic, 11)
 
-	r.before(kmsg.ListOffsets, expire)
+	r.before(kmsg.Fetch, expire)
 	r.expect(0, "back as they were", abort...)
 	r.awaitCommitted(r.kafka, group, topic, 11)
 	if got := r.read(r.kafka, topic)[topic+"-0 committed"]; len(got) != 8 {
