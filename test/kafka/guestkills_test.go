@@ -19,6 +19,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tidemark/internal/core/meta"
@@ -96,6 +97,11 @@ func startHarmedReturns(t *testing.T, v cluster.Version) *harmedReturns {
 
 func (h *harmedReturns) run(t *testing.T) {
 	h.t = t
+	admin := h.admin(h.kafka)
+	eventually(t, time.Minute, "the controller responds after the last round", func() error {
+		_, err := admin.ListPartitionReassignments(h.ctx, kadm.TopicsSet{harmedTopics[0]: {0: {}}})
+		return err
+	})
 	h.writeEverywhere(h.kafka, "mirrored")
 	h.awaitStandby(h.kafka, harmedTopics...)
 	h.awaitFullISRs(h.kafka)
