@@ -56,16 +56,17 @@ func driverCommand(t *testing.T, library string) []string {
 	}
 	jars := cluster.Libs(t)
 	python := filepath.Join(dir, "venv/bin/python")
-	withRelease := []string{"env", "PYTHONPATH=" + filepath.Join(dir, library), python}
+	oldPython := filepath.Join(dir, librdkafka19, "bin/python")
+	withRelease := []string{"env", "PYTHONPATH=" + filepath.Join(dir, library)}
 	switch library {
 	case librdkafka:
 		return []string{python, "drivers/python/driver.py"}
 	case librdkafka19:
-		return []string{filepath.Join(dir, library, "bin/python"), "drivers/python/driver.py"}
+		return []string{oldPython, "drivers/python/driver.py"}
 	case librdkafka23, librdkafka26:
-		return append(withRelease, "drivers/python/driver.py")
+		return append(withRelease, oldPython, "drivers/python/driver.py")
 	case kafkaPython20, kafkaPython, aiokafka:
-		return append(withRelease, "drivers/python/pure.py", library)
+		return append(withRelease, python, "drivers/python/pure.py", library)
 	case franz, sarama, kafkaGo:
 		return []string{filepath.Join(dir, "golang"), library}
 	case kafkaJS:
