@@ -65,7 +65,9 @@ func driverCommand(t *testing.T, library string) []string {
 		return []string{oldPython, "drivers/python/driver.py"}
 	case librdkafka23, librdkafka26:
 		return append(withRelease, oldPython, "drivers/python/driver.py")
-	case kafkaPython20, kafkaPython, aiokafka:
+	case kafkaPython20:
+		return append(withRelease, oldPython, "drivers/python/pure.py", library)
+	case kafkaPython, aiokafka:
 		return append(withRelease, python, "drivers/python/pure.py", library)
 	case franz, sarama, kafkaGo:
 		return []string{filepath.Join(dir, "golang"), library}
