@@ -4,7 +4,6 @@ import (
 	"errors"
 	"strings"
 	"testing"
-	"time"
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/mirror/mirrorconfig"
@@ -47,10 +46,13 @@ func TestTheStatusAdvisesAReturnAfterMirroredTopicsWereRecreated(t *testing.T) {
 				p.here.deleteTopic("orders")
 				p.here.createTopic("orders", 1, nil)
 				p.here.produce("orders", "successor")
-				time.Sleep(time.Minute) // several checks of the source, in virtual time
-				s := screenOf(p.here).Situation
+				var s *status.Situation
+				await(t, "the status has counted the other topics, and advises a return", func() bool {
+					s = screenOf(p.here).Situation
+					return s.Suggested == "return" && s.Uncounted <= 1
+				})
 				isUnknown := s.Uncounted == 1 && strings.Contains(s.Risk, "orders") && !strings.Contains(s.Risk, "No record")
-				if s.Suggested != "return" || !isUnknown {
+				if !isUnknown {
 					t.Fatalf("%+v", s)
 				}
 				p.startReturn(status.ReturnRequest{Rebuild: []string{"orders"}, NoDeliver: true})

@@ -125,7 +125,10 @@ func TestAReplacedInstanceWithAnIDLikeFlinksIsFenced(t *testing.T) {
 		replacement := p.here.initProducer("tx-0-1")
 		for range 2 {
 			check(t, replacement(true))
-			time.Sleep(time.Second) // for the markers, in virtual time
+			await(t, "the commit is complete", func() bool {
+				described, err := p.here.admin.DescribeTransactions(t.Context(), "tx-0-1")
+				return err == nil && described["tx-0-1"].State == "CompleteCommit"
+			})
 		}
 		check(t, p.here.initProducer("sink-0-1")(true))
 		p.startReturn(status.ReturnRequest{})
@@ -145,8 +148,9 @@ func TestAProducerThatMayWorkOnHiddenTopicsIsNotFenced(t *testing.T) {
 		p.kafka.hideTopicsExcept("orders")
 		p.startMirror("orders")
 		p.failOver()
+		failedOverAt := time.Now().UnixMilli()
 		p.here.initProducer("both")
-		time.Sleep(time.Second)
+		await(t, "the clock has passed the failover", func() bool { return time.Now().UnixMilli() > failedOverAt })
 		atKafka := p.kafka.initProducer("both")
 		check(t, atKafka(true))
 		p.startReturn(status.ReturnRequest{})
