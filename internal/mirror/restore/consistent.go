@@ -8,8 +8,6 @@ import (
 	"maps"
 	"slices"
 
-	"tidemark/internal/core/group"
-	"tidemark/internal/core/meta"
 	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/standby/restorepoint"
@@ -19,9 +17,6 @@ import (
 	"tidemark/internal/mirror/txn/pointfinder"
 	"tidemark/internal/storage/history"
 )
-
-// unnoticedLag is the most that a partition can lag without the history saying that it is behind.
-const unnoticedLag types.Millis = 60_000
 
 var opPoints = newOperation[pointsRequest, []restorepoint.Point]("history-points", peer.OperationTimeout)
 
@@ -75,19 +70,17 @@ func (s *Service) makeConsistent(ctx context.Context, p *plan, all survey, offse
 	if choice.Topics == nil && (!p.wasBehind() || p.hadSource()) {
 		choice.LimitRewind(asOf)
 	}
-	if choice.GroupsAhead && p.wasBehind() {
-		p.addWarning(note.Warning.Of("groups-ahead"), groupsAheadText)
-	}
 	isCut := p.endAt(choice, stored)
 	mayHaveOutput := (len(p.topics) > 1 || isCut) && len(offsets) > 0 && p.recordsAt == p.At
-	if mayHaveOutput && (isCut || p.wasBehind() || s.grewAfter(ctx, p, min(p.At+unnoticedLag, all.Now))) {
+	switch {
+	case !mayHaveOutput:
+	case choice.GroupsAhead && (isCut || p.wasBehind()):
+		s.rewindBeforeLag(ctx, p, choice, all.earliest, offsets)
+	case isCut || p.wasBehind() || s.grewAfter(ctx, p, min(p.At+restorepoint.UnnoticedLag, all.Now)):
 		s.rewindGroups(ctx, p, choice.GroupsAt, offsets)
 	}
 	p.setTransactionalOffsets(choice, offsets)
 }
-
-const groupsAheadText = "A partition was over a minute behind the source, and groups are set back by only a minute. " +
-	"Applications that write to that partition may skip records."
 
 func chooser(noConsistent bool) restorepoint.Chooser {
 	if noConsistent {
@@ -124,24 +117,6 @@ func (p *plan) wasBehind() bool {
 		return part.source != nil && (part.source.End > part.High || part.source.Unreachable)
 	}
 	return slices.ContainsFunc(p.topics, func(t plannedTopic) bool { return slices.ContainsFunc(t.partitions, isBehind) })
-}
-
-// grewAfter is false if the topics are known to have got no further record by a time, so that no output was under way.
-func (s *Service) grewAfter(ctx context.Context, p *plan, by types.Millis) bool {
-	var topics []history.Topic
-	for _, t := range p.topics {
-		topics = append(topics, t.Topic)
-	}
-	later, _ := s.offersAt(ctx, p.Mirror, by, topics) // a missing offer counts as growth
-	for _, t := range p.topics {
-		for n, part := range t.partitions {
-			after, fault := choose(later[meta.PartitionID{Topic: t.ID, Number: int32(n)}], true)
-			if fault != "" || after.High != part.High {
-				return true
-			}
-		}
-	}
-	return false
 }
 
 // endAt lowers the partitions' ends to a choice for some topics, and reports whether that leaves anything out.
@@ -187,47 +162,6 @@ func (p *plan) endAt(choice restorepoint.Choice, topics []restorepoint.Stored) b
 				"Topics with transaction markers: %s.")
 	}
 	return leftOut > 0
-}
-
-// rewindGroups lowers the offsets in the restored topics to those of a time, or else to the log start.
-func (s *Service) rewindGroups(ctx context.Context, p *plan, at types.Millis, offsets groupOffsets) {
-	earlier, err := s.sourceAt(ctx, p.Mirror, at, history.Groups)
-	if err != nil || earlier.Read == 0 {
-		p.Warnings = append(p.Warnings, fmt.Sprintf("Groups may be ahead of their output, so that applications skip records, "+
-			"because the history lacks the offsets of %s.", status.TimeText(at)))
-		return
-	}
-	starts := map[types.TopicPartition]types.Offset{}
-	for _, t := range p.topics {
-		for n, part := range t.partitions {
-			starts[types.TopicPartition{Topic: t.Name, Partition: int32(n)}] = part.Start
-		}
-	}
-	rewound := false
-	for name, list := range offsets {
-		then := byPartition(earlier.Offsets[name])
-		for i, o := range list {
-			tp := types.TopicPartition{Topic: o.Topic, Partition: o.Partition}
-			start, restored := starts[tp]
-			old := max(then[tp].Offset, start)
-			if !restored || old >= o.Offset {
-				continue
-			}
-			list[i].Offset, rewound = old, true
-			if o.Metadata != group.ShareStart {
-				list[i].Metadata = group.MetadataAt(then[tp].Metadata, then[tp].Offset, old)
-			}
-		}
-	}
-	if rewound {
-		p.warnOfRewind(at)
-	}
-}
-
-func (p *plan) warnOfRewind(at types.Millis) {
-	p.Warnings = append(p.Warnings,
-		fmt.Sprintf("Groups are set back to before %s, so that at-least-once applications repeat records "+
-			"instead of skipping them. A group that had no offset then starts at the log start.", status.TimeText(at)))
 }
 
 func byPartition(list []status.PastOffset) map[types.TopicPartition]status.PastOffset {

@@ -48,7 +48,9 @@ type Choice struct {
 	GroupsAt types.Millis
 	// GroupsAhead is set if MaxRewind keeps GroupsAt ahead of a partition that lagged.
 	GroupsAhead bool
-	Flaw        Flaw
+	// Copied is the time up to which every partition of the mirror is complete, or 0 if that is unknown.
+	Copied types.Millis
+	Flaw   Flaw
 }
 
 // LimitRewind keeps GroupsAt within MaxRewind of a time.
@@ -62,12 +64,11 @@ func (c *Choice) LimitRewind(from types.Millis) {
 // partition. Topics without transactions keep their later records, which applications process afterwards.
 func Choose(points []Point, topics []Stored, asOf types.Millis, mirrored bool) Choice {
 	var best Point
-	var copied types.Millis
 	c := Choice{GroupsAt: asOf}
 	transactional := slices.ContainsFunc(topics, func(t Stored) bool { return t.Transactional })
 	for _, p := range points {
 		if p.CopiedAt <= asOf {
-			copied = max(copied, p.Copied)
+			c.Copied = max(c.Copied, p.Copied)
 		}
 		if p.FoundAt == 0 || asOf-p.FoundAt > MaxAge || !p.isBetterThan(best) {
 			continue
@@ -80,8 +81,8 @@ func Choose(points []Point, topics []Stored, asOf types.Millis, mirrored bool) C
 	case c.Topics != nil:
 		c.GroupsAt = best.Complete
 		c.GroupsAhead = best.Copied > 0 && best.Complete-best.Copied > MaxRewind
-	case mirrored && copied > 0:
-		c.GroupsAt = copied
+	case mirrored && c.Copied > 0:
+		c.GroupsAt = c.Copied
 	case mirrored:
 		c.GroupsAt -= Margin
 	}
