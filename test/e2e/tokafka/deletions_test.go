@@ -410,3 +410,33 @@ func TestADeletedGroupKeepsItsOffsetsOnTopicsThatTheReturnCannotSee(t *testing.T
 		p.kafka.wantOffset("readers", "hidden", 1)
 	})
 }
+
+func TestDeletingOffsetsOnAnUnselectedTopicNeedsRead(t *testing.T) {
+	inBubble(t, secured, func(t *testing.T, p *pair) {
+		for _, topic := range []string{"orders", "later"} {
+			p.kafka.createTopic(topic, 1, nil)
+			p.kafka.produce(topic, "a")
+			p.kafka.commit("readers", topic, 1)
+		}
+		p.startMirror("orders", "later")
+		p.failOver()
+		_, err := p.here.admin.DeleteOffsets(t.Context(), "readers", kadm.TopicsSet{"later": {0: {}}})
+		check(t, err)
+		onLater := func() *kadm.ACLBuilder {
+			return kadm.NewACLs().Topics("later").ResourcePatternType(kadm.ACLPatternLiteral)
+		}
+		noRead := onLater().Deny("User:ANONYMOUS").DenyHosts("*").Operations(kadm.OpRead)
+		for _, rule := range []*kadm.ACLBuilder{onLater().Allow("User:ANONYMOUS").Operations(kadm.OpAll), noRead} {
+			_, err = p.kafka.admin.CreateACLs(t.Context(), rule)
+			check(t, err)
+		}
+		request := status.ReturnRequest{Topics: []string{"orders"}, Carry: withChanges.Carry}
+		wantText(t, p.preview(request).Blockers, "lacks READ on topics: later")
+
+		_, err = p.kafka.admin.DeleteACLs(t.Context(), noRead)
+		check(t, err)
+		p.startReturn(request)
+		p.awaitEnd(meta.ReturnDone, "")
+		p.kafka.wantOffset("readers", "later", -1)
+	})
+}

@@ -168,6 +168,9 @@ func planDeletedGroups(p *Planning) []meta.RestoredOffset {
 	d.Notes.AddFor(noteDeletesGroups, found.Groups...)
 	groups := planrecord.DeletedGroups(*planned)
 	d.RequireGroups(acl.Delete, groups)
+	for _, name := range planrecord.OffsetTopics(planned.Offsets) {
+		d.Require(name, acl.Read)
+	}
 	p.waitForMembers(slices.DeleteFunc(slices.Clone(groups), func(name string) bool {
 		return !found.Active[name] || p.moves(name)
 	}))

@@ -516,6 +516,12 @@ func (g *gatherer) findDeletedGroups(ctx context.Context) (err error) {
 	if err == nil {
 		g.facts.Changes.Groups, err = search.Find(ctx, g.kafka)
 	}
+	unselected := slices.DeleteFunc(planrecord.OffsetTopics(g.facts.Changes.Groups.Offsets), func(name string) bool {
+		return planrecord.Has(g.topics, name)
+	})
+	if err == nil && len(unselected) > 0 {
+		err = g.readAccess(ctx, unselected)
+	}
 	g.facts.Changes.Groups.Failure = failureOf(err)
 	return ctx.Err()
 }
