@@ -4,9 +4,13 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kadm"
+
 	"tidemark/internal/core/standby/restorepoint"
+	"tidemark/internal/mirror/mirrorconfig"
 	reports "tidemark/internal/mirror/status"
 	"tidemark/test/fixture/harness"
+	"tidemark/test/fixture/must"
 )
 
 func TestARestoreSetsGroupsBackAsFarAsItsPartitionsLagged(t *testing.T) {
@@ -30,4 +34,23 @@ func TestARestoreSetsGroupsBackAsFarAsItsPartitionsLagged(t *testing.T) {
 	if offset := committed(t, node.Admin(t), "old.copier", "old.in", 0); offset != 20 || strings.Contains(said, "may skip") {
 		t.Errorf("the group is at %d, and its output ends at 20:\n%s", offset, said)
 	}
+}
+
+func TestARestoreNamesAPartitionThatTheMirrorMayNotRead(t *testing.T) {
+	t.Parallel()
+	src := harness.StartBroker(t, harness.WithSetting("authorizer", "acl"), harness.WithSetting("allow.everyone.if.no.acl.found", "true"))
+	standby := startStandby(t, quickHistory()...)
+	src.CreateTopic(t, "out", 1, nil)
+	src.Produce(t, "out", 0, "a")
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{src.Addr}})
+	awaitEnd(t, standby, "out", 0, 1)
+	allButRead := kadm.NewACLs().Topics("out").ResourcePatternType(kadm.ACLPatternLiteral).Allow("User:*").
+		Operations(kadm.OpWrite, kadm.OpDescribeConfigs)
+	_, err := src.Admin(t).CreateACLs(t.Context(), allButRead)
+	must.NoError(t, err)
+	src.Produce(t, "out", 0, "b")
+	op := operate(t, standby)
+	harness.Eventually(t, "the preview says that records can be missing", func() bool {
+		return strings.Contains(strings.Join(previewNow(t, op).Warnings, " "), "out-0 (it was not being copied)")
+	})
 }

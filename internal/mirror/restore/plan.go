@@ -300,7 +300,7 @@ func (p *plan) warn() {
 			if at := part.source; at != nil && at.End > part.High {
 				behind = append(behind, fmt.Sprintf("%s (%d of %d)", name, part.High, at.End))
 			} else if at != nil && at.Unreachable {
-				behind = append(behind, name+" (its leader was unreachable)")
+				behind = append(behind, name+" (it was not being copied)")
 			}
 			if part.Unchecked {
 				unchecked = append(unchecked, name)

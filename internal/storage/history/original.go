@@ -46,7 +46,7 @@ type SourceRange struct {
 	Start types.Offset `json:"start"`
 	// End is 0 unless the source had records that the leader had not copied for a whole poll.
 	End types.Offset `json:"end,omitempty"`
-	// Unreachable is set while the partition's leader at the source does not respond.
+	// Unreachable is set while the partition's leader at the source does not respond, or the copy has stopped for another reason.
 	Unreachable bool `json:"unreachable,omitempty"`
 }
 

@@ -118,10 +118,13 @@ func (c *Copier) RecordSourceRange() {
 		return
 	}
 	fetched := s.Facts.SeenAt >= 0 && s.Facts.Start >= 0
-	if s.Reason == core.SourceUnreachable {
-		c.link.Past.SeeSource(c.id, types.NoOffset, types.NoOffset)
-	} else if fetched && !c.isStalled(s) {
+	switch {
+	case s.Reason == core.SourceTopicGone, s.Reason == core.TopicIDMismatch: // the source has no further record of it
+	case s.Reason == core.SourceLeaderMoved: // that passes long before the next call
+	case fetched && (s.Reason == core.UncheckedGaps || !c.isStalled(s)):
 		c.link.Past.SeeSource(c.id, s.Facts.Start, max(s.Facts.End, 0))
+	case fetched, s.Reason == core.SourceUnreachable:
+		c.link.Past.SeeSource(c.id, types.NoOffset, types.NoOffset)
 	}
 }
 
