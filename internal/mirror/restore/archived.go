@@ -220,6 +220,9 @@ func (s *Service) planFromArchive(ctx context.Context, mirror string, r status.R
 	return p, nil
 }
 
+const groupsAheadText = "A partition was over a minute behind the source, and groups are set back by only a minute. " +
+	"Applications that write to that partition may skip records."
+
 // addArchived plans topics, each partition with one node that downloads it. It returns those that lack a partition.
 func (s *Service) addArchived(p *plan, point *archive.Point, topics []catalog.Topic) (incomplete []string, err error) {
 	nodes := liveBrokers(s.d.Node.Image())

@@ -74,10 +74,10 @@ func (s *Service) makeConsistent(ctx context.Context, p *plan, all survey, offse
 	mayHaveOutput := (len(p.topics) > 1 || isCut) && len(offsets) > 0 && p.recordsAt == p.At
 	switch {
 	case !mayHaveOutput:
-	case choice.GroupsAhead && (isCut || p.wasBehind()):
-		s.rewindBeforeLag(ctx, p, choice, all.earliest, offsets)
+	case isCut && choice.GroupsAhead, p.wasBehind() && choice.Copied < choice.GroupsAt:
+		s.rewindBeforeLag(ctx, p, all, choice, offsets)
 	case isCut || p.wasBehind() || s.grewAfter(ctx, p, min(p.At+restorepoint.UnnoticedLag, all.Now)):
-		s.rewindGroups(ctx, p, choice.GroupsAt, offsets)
+		s.rewindGroups(ctx, p, all, offsets, choice.GroupsAt)
 	}
 	p.setTransactionalOffsets(choice, offsets)
 }

@@ -3,6 +3,7 @@ package restore
 import (
 	"context"
 	"fmt"
+	"iter"
 
 	"tidemark/internal/core/group"
 	"tidemark/internal/core/meta"
@@ -13,56 +14,71 @@ import (
 	"tidemark/internal/storage/history"
 )
 
-const groupsAheadText = "A partition was over a minute behind the source, and groups are set back by only a minute. " +
-	"Applications that write to that partition may skip records."
+const lagUnknownText = "The history does not show when these topics were last caught up, so groups may not be set back far enough. " +
+	"Applications that write to a partition that was behind may skip records."
 
-// rewindBeforeLag sets groups back to before the restored partitions fell behind, or by a minute if the history is too short.
-func (s *Service) rewindBeforeLag(ctx context.Context, p *plan, choice restorepoint.Choice, earliest types.Millis, offsets groupOffsets) {
-	before := choice.BeforeLag(p.At, earliest, func(at types.Millis) bool { return s.holdsForAll(ctx, p, at, hasSourceOf) })
-	for _, at := range []types.Millis{before, choice.Copied} { // the first can lie in a gap of the history
-		if earlier := s.groupsAt(ctx, p.Mirror, at); earlier != nil {
-			p.lowerOffsets(offsets, earlier, at)
-			return
+// rewindBeforeLag sets groups back to before the restored partitions fell behind.
+func (s *Service) rewindBeforeLag(ctx context.Context, p *plan, all survey, choice restorepoint.Choice, offsets groupOffsets) {
+	times, isEnough := choice.BeforeLag(p.At, all.earliest, func(at types.Millis) restorepoint.Holding {
+		if _, isInGap := all.gapAt(at); isInGap { // the mirror copied nothing then
+			return restorepoint.HoldsLess
+		}
+		return s.holding(ctx, p, at)
+	})
+	if !isEnough {
+		p.addWarning(note.Warning.Of("groups-ahead"), lagUnknownText)
+	}
+	s.rewindGroups(ctx, p, all, offsets, times...)
+}
+
+// holding compares the restored partitions with what the source was known to have at an earlier time.
+func (s *Service) holding(ctx context.Context, p *plan, at types.Millis) restorepoint.Holding {
+	held := restorepoint.HoldsAll
+	for restored, then := range s.statesAt(ctx, p, at) {
+		switch {
+		case then == nil || then.source == nil:
+			held = restorepoint.HoldingUnknown
+		case then.source.Unreachable || max(then.High, then.source.End) > restored.End:
+			return restorepoint.HoldsLess
 		}
 	}
-	p.addWarning(note.Warning.Of("groups-ahead"), groupsAheadText)
-	s.rewindGroups(ctx, p, choice.GroupsAt, offsets)
+	return held
 }
 
-// hasSourceOf reports whether a restored partition has all that the source was known to have in an earlier state.
-func hasSourceOf(restored, then plannedPartition) bool {
-	return then.source != nil && !then.source.Unreachable && max(then.High, then.source.End) <= restored.End
-}
-
-// rewindGroups sets groups back to a time, or warns that it cannot.
-func (s *Service) rewindGroups(ctx context.Context, p *plan, at types.Millis, offsets groupOffsets) {
-	earlier := s.groupsAt(ctx, p.Mirror, at)
-	if earlier == nil {
+// rewindGroups lowers the offsets in the restored topics to those of some times, of which the last is the earliest.
+func (s *Service) rewindGroups(ctx context.Context, p *plan, all survey, offsets groupOffsets, times ...types.Millis) {
+	var rewoundTo, lacking types.Millis
+	for _, at := range times {
+		if gap, isInGap := all.gapAt(at); isInGap {
+			at = gap.From
+		}
+		earlier, err := s.sourceAt(ctx, p.Mirror, at, history.Groups)
+		if err != nil || earlier.Read == 0 {
+			lacking = at
+			continue
+		}
+		wasLowered := p.lowerOffsets(offsets, earlier)
+		if wasLowered {
+			rewoundTo = at
+		}
+	}
+	if lacking != 0 {
 		p.Warnings = append(p.Warnings, fmt.Sprintf("Groups may be ahead of their output, so that applications skip records, "+
-			"because the history lacks the offsets of %s.", status.TimeText(at)))
-		return
+			"because the history lacks the offsets of %s.", status.TimeText(lacking)))
 	}
-	p.lowerOffsets(offsets, earlier, at)
+	if rewoundTo != 0 {
+		p.warnOfRewind(rewoundTo)
+	}
 }
 
-// groupsAt returns nil if the history lacks the groups' offsets of a time.
-func (s *Service) groupsAt(ctx context.Context, mirror string, at types.Millis) *sourceState {
-	state, err := s.sourceAt(ctx, mirror, at, history.Groups)
-	if err != nil || state.Read == 0 {
-		return nil
-	}
-	return &state
-}
-
-// lowerOffsets lowers the offsets in the restored topics to those of an earlier time, or else to the log start.
-func (p *plan) lowerOffsets(offsets groupOffsets, earlier *sourceState, at types.Millis) {
+// lowerOffsets lowers the offsets in the restored topics to earlier ones, or else to the log start.
+func (p *plan) lowerOffsets(offsets groupOffsets, earlier sourceState) (rewound bool) {
 	starts := map[types.TopicPartition]types.Offset{}
 	for _, t := range p.topics {
 		for n, part := range t.partitions {
 			starts[types.TopicPartition{Topic: t.Name, Partition: int32(n)}] = part.Start
 		}
 	}
-	rewound := false
 	for name, list := range offsets {
 		then := byPartition(earlier.Offsets[name])
 		for i, o := range list {
@@ -78,9 +94,7 @@ func (p *plan) lowerOffsets(offsets groupOffsets, earlier *sourceState, at types
 			}
 		}
 	}
-	if rewound {
-		p.warnOfRewind(at)
-	}
+	return rewound
 }
 
 func (p *plan) warnOfRewind(at types.Millis) {
@@ -91,23 +105,33 @@ func (p *plan) warnOfRewind(at types.Millis) {
 
 // grewAfter is false if the topics are known to have got no further record by a time, so that no output was under way.
 func (s *Service) grewAfter(ctx context.Context, p *plan, by types.Millis) bool {
-	return !s.holdsForAll(ctx, p, by, func(restored, later plannedPartition) bool { return later.High == restored.High })
+	for restored, later := range s.statesAt(ctx, p, by) {
+		if later == nil || later.High != restored.High {
+			return true
+		}
+	}
+	return false
 }
 
-// holdsForAll compares each restored partition with its state at another time. It is false if one's state is unknown.
-func (s *Service) holdsForAll(ctx context.Context, p *plan, at types.Millis, holds func(restored, then plannedPartition) bool) bool {
+// statesAt yields each restored partition with its state at another time, which is nil if no node has it.
+func (s *Service) statesAt(ctx context.Context, p *plan, at types.Millis) iter.Seq2[plannedPartition, *plannedPartition] {
 	var topics []history.Topic
 	for _, t := range p.topics {
 		topics = append(topics, t.Topic)
 	}
 	offers, _ := s.offersAt(ctx, p.Mirror, at, topics) // a missing offer is a fault below
-	for _, t := range p.topics {
-		for n, part := range t.partitions {
-			then, fault := choose(offers[meta.PartitionID{Topic: t.ID, Number: int32(n)}], true)
-			if fault != "" || !holds(part, then) {
-				return false
+	return func(yield func(plannedPartition, *plannedPartition) bool) {
+		for _, t := range p.topics {
+			for n, part := range t.partitions {
+				chosen, fault := choose(offers[meta.PartitionID{Topic: t.ID, Number: int32(n)}], true)
+				then := &chosen
+				if fault != "" {
+					then = nil
+				}
+				if !yield(part, then) {
+					return
+				}
 			}
 		}
 	}
-	return true
 }

@@ -5,17 +5,42 @@ import "tidemark/internal/core/types"
 // UnnoticedLag is the most that a partition can lag without the history saying that it is behind.
 const UnnoticedLag types.Millis = 60_000
 
-// BeforeLag returns a time whose group offsets are not ahead of the restored partitions, however far those lagged.
-// It returns 0 if it finds none from earliest on. holdsAllOf reports whether the partitions have everything that the
-// history knew the source to have at a time, and is not asked about other partitions, which may have lagged for longer.
-func (c Choice) BeforeLag(at, earliest types.Millis, holdsAllOf func(types.Millis) bool) types.Millis {
-	for back := UnnoticedLag; at-back-UnnoticedLag > max(c.Copied, earliest); back *= 2 {
-		if holdsAllOf(at - back) {
-			return at - back - UnnoticedLag
+// Holding says whether the restored partitions have all that the history knew the source to have at some time.
+type Holding int
+
+// The results of that comparison.
+const (
+	HoldingUnknown Holding = iota
+	HoldsLess
+	HoldsAll
+)
+
+// BeforeLag returns ever earlier times, from GroupsAt on, to whose offsets the groups must go back. Offsets can decrease,
+// so each of them counts. isEnough reports whether the last one precedes the lag of every restored partition. Those can
+// have lagged for far less time than the mirror's slowest, so it asks for their holding. The history begins at earliest.
+func (c Choice) BeforeLag(at, earliest types.Millis, holding func(types.Millis) Holding) (times []types.Millis, isEnough bool) {
+	times = []types.Millis{c.GroupsAt}
+	complete := c.Copied
+	if c.Flaw != 0 {
+		complete -= Margin
+	}
+	for back := UnnoticedLag; ; back *= 2 {
+		before := max(at-back-UnnoticedLag, complete)
+		if before < earliest {
+			return times, false
+		}
+		held := HoldsAll
+		if before > complete {
+			held = holding(at - back)
+		}
+		if held == HoldingUnknown {
+			return times, false
+		}
+		if before < c.GroupsAt {
+			times = append(times, before)
+		}
+		if held == HoldsAll {
+			return times, true
 		}
 	}
-	if c.Copied < earliest {
-		return 0
-	}
-	return c.Copied
 }

@@ -1,24 +1,45 @@
 package restorepoint
 
 import (
+	"slices"
 	"testing"
 
 	"tidemark/internal/core/types"
 )
 
 func TestGroupsGoBackAsFarAsTheRestoredPartitionsLagged(t *testing.T) {
-	const minute, at types.Millis = 60_000, 10_000 * 60_000
-	for name, c := range map[string]struct{ restoredLag, mirrorLag, history, want types.Millis }{
-		"the slowest partition is restored":   {restoredLag: 10, mirrorLag: 10, history: 1440, want: 10},
-		"another partition has long stopped":  {restoredLag: 10, mirrorLag: 900, history: 1440, want: 17},
-		"only another partition lags":         {restoredLag: 0, mirrorLag: 900, history: 1440, want: 2},
-		"it stopped before the history began": {restoredLag: 10, mirrorLag: 2000, history: 1440, want: 17},
-		"the history is shorter than the lag": {restoredLag: 10, mirrorLag: 10, history: 5, want: at / minute},
+	const second, at types.Millis = 1000, 1_000_000_000
+	for name, c := range map[string]struct {
+		// These are ages in seconds. The restored partitions are known for that long, and the groups for history.
+		restoredLag, mirrorLag, known, history types.Millis
+		flaw                                   Flaw
+		want                                   []types.Millis
+		isEnough                               bool
+	}{
+		"the slowest partition is restored":  {400, 400, 9000, 9000, 0, []types.Millis{60, 120, 180, 300, 400}, true},
+		"it lags by under two minutes":       {110, 110, 9000, 9000, 0, []types.Millis{60, 110}, true},
+		"no consistent point is stored":      {110, 110, 9000, 9000, NoPoint, []types.Millis{60, 115}, true},
+		"another partition has long stopped": {200, 8000, 9000, 9000, 0, []types.Millis{60, 120, 180, 300}, true},
+		"only another partition lags":        {0, 8000, 9000, 9000, 0, []types.Millis{60, 120}, true},
+		"the mirror's progress is unknown":   {100, at / second, 9000, 9000, 0, []types.Millis{60, 120, 180}, true},
+		"a restored partition is new":        {200, 8000, 100, 9000, 0, []types.Millis{60, 120}, false},
+		"the history began during the lag":   {400, 400, 200, 200, 0, []types.Millis{60, 120, 180}, false},
 	} {
-		holdsAllOf := func(then types.Millis) bool { return then <= at-c.restoredLag*minute }
-		got := Choice{Copied: at - c.mirrorLag*minute}.BeforeLag(at, at-c.history*minute, holdsAllOf)
-		if back := (at - got) / minute; back != c.want {
-			t.Errorf("%s: groups go back by %d minutes, want %d", name, back, c.want)
+		choice := Choice{GroupsAt: at - MaxRewind, Copied: at - c.mirrorLag*second, Flaw: c.flaw}
+		times, isEnough := choice.BeforeLag(at, at-c.history*second, func(then types.Millis) Holding {
+			switch age := (at - then) / second; {
+			case age > c.known:
+				return HoldingUnknown
+			case age < c.restoredLag:
+				return HoldsLess
+			}
+			return HoldsAll
+		})
+		for i := range times {
+			times[i] = (at - times[i]) / second
+		}
+		if !slices.Equal(times, c.want) || isEnough != c.isEnough {
+			t.Errorf("%s: groups go back by %v seconds, and that is enough: %t", name, times, isEnough)
 		}
 	}
 }
