@@ -67,16 +67,16 @@ func (s *Service) makeConsistent(ctx context.Context, p *plan, all survey, offse
 		}
 	}
 	choice := chooser(p.noConsistent)(points, stored, asOf, true)
-	if choice.Topics == nil && (!p.wasBehind() || p.hadSource()) {
+	if choice.Topics == nil {
 		choice.LimitRewind(asOf)
 	}
 	isCut := p.endAt(choice, stored)
 	mayHaveOutput := (len(p.topics) > 1 || isCut) && len(offsets) > 0 && p.recordsAt == p.At
 	switch {
 	case !mayHaveOutput:
-	case isCut && choice.GroupsAhead, p.wasBehind() && choice.Copied < choice.GroupsAt:
+	case isCut && choice.GroupsAhead, p.wasBehind():
 		s.rewindBeforeLag(ctx, p, all, choice, offsets)
-	case isCut || p.wasBehind() || s.grewAfter(ctx, p, min(p.At+restorepoint.UnnoticedLag, all.Now)):
+	case isCut || s.grewAfter(ctx, p, min(p.At+restorepoint.UnnoticedLag, all.Now)):
 		s.rewindGroups(ctx, p, all, offsets, choice.GroupsAt)
 	}
 	p.setTransactionalOffsets(choice, offsets)
@@ -87,12 +87,6 @@ func chooser(noConsistent bool) restorepoint.Chooser {
 		return restorepoint.Everything
 	}
 	return restorepoint.Choose
-}
-
-// hadSource reports whether the source of some partition was reachable.
-func (p *plan) hadSource() bool {
-	isReached := func(part plannedPartition) bool { return part.source != nil && !part.source.Unreachable }
-	return slices.ContainsFunc(p.topics, func(t plannedTopic) bool { return slices.ContainsFunc(t.partitions, isReached) })
 }
 
 // stored leaves out the copies of deleted topics, which take no part in a point.
@@ -116,7 +110,7 @@ func (p *plan) wasBehind() bool {
 	isBehind := func(part plannedPartition) bool {
 		return part.source != nil && (part.source.End > part.High || part.source.Unreachable)
 	}
-	return slices.ContainsFunc(p.topics, func(t plannedTopic) bool { return slices.ContainsFunc(t.partitions, isBehind) })
+	return slices.ContainsFunc(p.topics, func(t plannedTopic) bool { return !t.Deleted && slices.ContainsFunc(t.partitions, isBehind) })
 }
 
 // endAt lowers the partitions' ends to a choice for some topics, and reports whether that leaves anything out.

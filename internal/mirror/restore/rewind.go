@@ -114,6 +114,7 @@ func (s *Service) grewAfter(ctx context.Context, p *plan, by types.Millis) bool 
 }
 
 // statesAt yields each restored partition with its state at another time, which is nil if no node has it.
+// It leaves out deleted topics, which get no output.
 func (s *Service) statesAt(ctx context.Context, p *plan, at types.Millis) iter.Seq2[plannedPartition, *plannedPartition] {
 	var topics []history.Topic
 	for _, t := range p.topics {
@@ -122,6 +123,9 @@ func (s *Service) statesAt(ctx context.Context, p *plan, at types.Millis) iter.S
 	offers, _ := s.offersAt(ctx, p.Mirror, at, topics) // a missing offer is a fault below
 	return func(yield func(plannedPartition, *plannedPartition) bool) {
 		for _, t := range p.topics {
+			if t.Deleted {
+				continue
+			}
 			for n, part := range t.partitions {
 				chosen, fault := choose(offers[meta.PartitionID{Topic: t.ID, Number: int32(n)}], true)
 				then := &chosen

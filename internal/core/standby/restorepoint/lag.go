@@ -25,14 +25,14 @@ func (c Choice) BeforeLag(at, earliest types.Millis, holding func(types.Millis) 
 		complete -= Margin
 	}
 	for back := UnnoticedLag; ; back *= 2 {
-		before := max(at-back-UnnoticedLag, complete)
+		asked, before := at-back, at-back-UnnoticedLag
+		if before <= complete { // it is tried once, because it leaves out new topics and logs that the source has replaced
+			asked, before, complete = complete, complete, 0
+		}
 		if before < earliest {
 			return times, false
 		}
-		held := HoldsAll
-		if before > complete {
-			held = holding(at - back)
-		}
+		held := holding(asked)
 		if held == HoldingUnknown {
 			return times, false
 		}

@@ -22,6 +22,8 @@ func TestGroupsGoBackAsFarAsTheRestoredPartitionsLagged(t *testing.T) {
 		"another partition has long stopped": {200, 8000, 9000, 9000, 0, []types.Millis{60, 120, 180, 300}, true},
 		"only another partition lags":        {0, 8000, 9000, 9000, 0, []types.Millis{60, 120}, true},
 		"the mirror's progress is unknown":   {100, at / second, 9000, 9000, 0, []types.Millis{60, 120, 180}, true},
+		"the mirror's progress omits it":     {200, 3, 9000, 9000, 0, []types.Millis{60, 180, 300}, true},
+		"a new topic is in its first copy":   {9000, 200, 190, 9000, 0, []types.Millis{60, 120, 180}, false},
 		"a restored partition is new":        {200, 8000, 100, 9000, 0, []types.Millis{60, 120}, false},
 		"the history began during the lag":   {400, 400, 200, 200, 0, []types.Millis{60, 120, 180}, false},
 	} {
