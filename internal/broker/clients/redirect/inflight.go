@@ -9,7 +9,6 @@ import (
 
 	"tidemark/internal/base/clock"
 	"tidemark/internal/broker/clients"
-	"tidemark/internal/core/types"
 	"tidemark/internal/protocol/wire"
 )
 
@@ -27,8 +26,10 @@ import (
 const (
 	// drainTime covers a batch that is still in transit, and a node that learns of the new primary later than this one.
 	drainTime = time.Second
-	// stoppedFor is how long the first step counts. The cluster may have been the primary again since an older one.
-	stoppedFor = types.Millis(60_000)
+	// stoppedFor is how long a connection stays open after its first step. Java may take the second on another one, and
+	// keep this one under the id of a broker of the primary. Once this cluster sends no more clients on, Java would get
+	// its leaders there, and write to a read-only mirror.
+	stoppedFor = time.Minute
 	// lookupsBetweenSteps is how many requests for a coordinator or a producer id leave the connection open. More show
 	// that the client has found the primary on another connection, and keeps this one under the id of a broker there.
 	lookupsBetweenSteps = 3
@@ -48,7 +49,6 @@ func renumberBrokers(out *kmsg.MetadataResponse) {
 
 // stoppedClient is a connection that has had the first step.
 type stoppedClient struct {
-	at types.Millis
 	// topics have had no leaders. Java keeps those of its other topics after it has asked only for a new one.
 	topics  map[string]bool
 	lookups int
@@ -80,17 +80,20 @@ func (s *Service) stopClient(ctx context.Context, conn *wire.Conn, in *kmsg.Meta
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	earlier := s.stopped[conn]
-	if earlier != nil && s.Now()-earlier.at < stoppedFor && maps.Equal(earlier.topics, topics) {
+	if earlier != nil && maps.Equal(earlier.topics, topics) {
 		return false
 	}
 	if earlier == nil {
-		context.AfterFunc(ctx, func() {
+		open, cancel := clock.WithTimeout(ctx, stoppedFor)
+		context.AfterFunc(open, func() {
+			cancel()
+			conn.Retire()
 			s.mu.Lock()
 			defer s.mu.Unlock()
 			delete(s.stopped, conn)
 		})
 	}
-	s.stopped[conn] = &stoppedClient{at: s.Now(), topics: topics}
+	s.stopped[conn] = &stoppedClient{topics: topics}
 	return true
 }
 
