@@ -347,7 +347,7 @@ func (r *MirrorRecord) IsHandingOver(now types.Millis) bool {
 	case ret == nil || ret.HandoverAt == 0 || ret.Phase == ReturnAborting || ret.Phase == ReturnAborted:
 		return false
 	case ret.Phase == ReturnDone:
-		return now < ret.HeldUntil && r.Want == WantRunning
+		return now < ret.HeldUntil && r.Want != WantStopped
 	}
 	return true
 }

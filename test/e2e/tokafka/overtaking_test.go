@@ -71,30 +71,3 @@ func TestJavaLearnsOfKafkaOnlyWhenNoBatchIsInFlightHere(t *testing.T) {
 		}
 	})
 }
-
-// Java keeps such a connection under the id of one of Kafka's brokers, and uses it for Metadata requests. Once the
-// standby no longer sends clients on, its response would make a producer write to the read-only copy.
-func TestTheConnectionOfJavasFirstStepEndsBeforeTheStandbyServesClientsAgain(t *testing.T) {
-	inBubble(t, distantWithHook(t), func(t *testing.T, p *pair) {
-		p.mirrorSmallTopics("orders")
-		p.failOver()
-		p.startReturn(status.ReturnRequest{})
-		p.awaitEnd(meta.ReturnDone, "")
-
-		conn, err := p.network.dial(t.Context(), standbyAddress, 0)
-		check(t, err)
-		defer conn.Close()
-		for _, req := range []kmsg.Request{
-			&kmsg.ApiVersionsRequest{Version: 3, ClientSoftwareName: "apache-kafka-java", ClientSoftwareVersion: "4.4.0"},
-			&kmsg.MetadataRequest{Version: 9, Topics: []kmsg.MetadataRequestTopic{{Topic: new("orders")}}},
-		} {
-			_, err = conn.Write(kmsg.NewRequestFormatter(kmsg.FormatterClientID("producer-1")).AppendRequest(nil, req, 1))
-			check(t, err)
-		}
-		began := time.Now()
-		received, err := io.Copy(io.Discard, conn)
-		if open := time.Since(began); received == 0 || open < 10*time.Second || open > 2*time.Minute {
-			t.Errorf("the connection ends after %s and %d bytes: %v", open, received, err)
-		}
-	})
-}

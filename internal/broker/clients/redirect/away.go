@@ -56,11 +56,15 @@ func (f *filter) Handle(ctx context.Context, req *wire.Request) (*wire.Response,
 		s.dropUnknownTopicIDs(req)
 	}
 	if !s.covers(req.Listener) {
+		if s.hasOutlivedHandover(req) {
+			return nil, errMoved
+		}
 		return f.Server.Handle(ctx, req)
 	}
 	if isAuthentication(req.Key) || !isApplication(req) {
 		return f.Server.Handle(ctx, req)
 	}
+	s.noteCovered(req.Conn)
 	former, leaving := s.role()
 	if !former && !leaving {
 		return f.serve(ctx, req)

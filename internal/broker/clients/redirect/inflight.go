@@ -27,8 +27,7 @@ const (
 	// drainTime covers a batch that is still in transit, and a node that learns of the new primary later than this one.
 	drainTime = time.Second
 	// stoppedFor is how long a connection stays open after its first step. Java may take the second on another one, and
-	// keep this one under the id of a broker of the primary. Once this cluster sends no more clients on, Java would get
-	// its leaders there, and write to a read-only mirror.
+	// keep this one under the id of a broker of the primary. Each of its Metadata requests there stops its writes for a second.
 	stoppedFor = time.Minute
 	// lookupsBetweenSteps is how many requests for a coordinator or a producer id leave the connection open. More show
 	// that the client has found the primary on another connection, and keeps this one under the id of a broker there.
@@ -87,7 +86,9 @@ func (s *Service) stopClient(ctx context.Context, conn *wire.Conn, in *kmsg.Meta
 		open, cancel := clock.WithTimeout(ctx, stoppedFor)
 		context.AfterFunc(open, func() {
 			cancel()
-			conn.Retire()
+			if former, _ := s.role(); former {
+				conn.Retire()
+			}
 			s.mu.Lock()
 			defer s.mu.Unlock()
 			delete(s.stopped, conn)

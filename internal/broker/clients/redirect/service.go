@@ -38,6 +38,8 @@ type Service struct {
 	held     atomic.Int64 // bytes
 	draining atomic.Bool
 	latest   atomic.Pointer[role]
+	// newestCovered is the highest number of a connection whose client may have been sent on.
+	newestCovered atomic.Uint64
 
 	mu          sync.Mutex
 	misdirected map[*wire.Conn]misdirections  // guarded by mu
