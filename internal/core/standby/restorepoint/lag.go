@@ -21,8 +21,8 @@ const (
 func (c Choice) BeforeLag(at, earliest types.Millis, holding func(types.Millis) Holding) (times []types.Millis, isEnough bool) {
 	times = []types.Millis{c.GroupsAt}
 	complete := c.Copied
-	if c.Flaw != 0 {
-		complete -= Margin
+	if c.Flaw != 0 || c.Topics != nil { // the ends of a point can be older than Copied
+		complete = min(complete, c.GroupsAt) - Margin
 	}
 	for back := UnnoticedLag; ; back *= 2 {
 		asked, before := at-back, at-back-UnnoticedLag

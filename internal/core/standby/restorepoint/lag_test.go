@@ -45,3 +45,16 @@ func TestGroupsGoBackAsFarAsTheRestoredPartitionsLagged(t *testing.T) {
 		}
 	}
 }
+
+func TestAShortLagCostsOnlySecondsBeforeAConsistentPoint(t *testing.T) {
+	choice := Choice{Topics: map[types.TopicID]*Topic{}, GroupsAt: now - 3000, Copied: now - 1000}
+	times, isEnough := choice.BeforeLag(now, 1, func(then types.Millis) Holding {
+		if then > choice.GroupsAt {
+			return HoldsLess
+		}
+		return HoldsAll
+	})
+	if !isEnough || slices.Min(times) != choice.GroupsAt-Margin {
+		t.Errorf("groups go back to %v, and that is enough: %t", times, isEnough)
+	}
+}
