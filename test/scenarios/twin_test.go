@@ -242,7 +242,7 @@ func (r *run) compareWithTwin(when string) {
 		if err := errors.Join(err, failed); err != nil {
 			return err
 		}
-		if r.crash.outage == outage.FewReplicas && r.target != r.tidemark {
+		if r.crash.outage == outage.FewReplicas {
 			inheritMinISR(want, "2")
 		}
 		if since.IsZero() {
