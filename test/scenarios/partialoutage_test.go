@@ -152,6 +152,7 @@ func (g *partialOutage) failOverAtOnce() {
 		result := r.runPrinted("tidemark mirror failover standby --yes")
 		r.t.Logf("%s: the failover took %.1f s", g.kind, time.Since(began).Seconds())
 		r.takeOver(result)
+		r.noteSetBack(result)
 		if g.kind != outage.FailedLink {
 			r.source.closeProducers()
 			r.noteMirroredAt(r.tidemark)
