@@ -241,7 +241,10 @@ func (c *Client) refill(ctx context.Context, l *link, address string, p purpose)
 		cn.close()
 		return nil, err
 	}
-	cn.writes = c.trackingAt(address)
+	writes := c.trackingAt(address)
+	cn.mu.Lock() // its reader fails it if the broker closes it now
+	cn.writes = writes
+	cn.mu.Unlock()
 	l.c = cn
 	l.fastest.Store(&cn.fastest)
 	return cn, nil
