@@ -148,6 +148,10 @@ func TestAMarkerThatFollowsThePointLeavesNoRecordsInTheVault(t *testing.T) {
 		if len(entries) != 1 || entries[0].DataRecords() != 0 || p.committedHere("audit") != 2 {
 			t.Errorf("the vault has %+v", entries)
 		}
+		// Kafka's marker is older than the promotion, unlike the one in the next test.
+		if old := (&pair{t: t, here: p.here}).statusOf("audit").OldSource; old == nil || old.Unmirrored != 0 {
+			t.Errorf("the old source has %+v", old)
+		}
 	})
 }
 

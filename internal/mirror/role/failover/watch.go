@@ -392,7 +392,10 @@ func (w *Watcher) judge(ctx context.Context, leader types.BrokerID, t *target, e
 	if t.mayBeHeld || t.source.InSync < t.source.Replicas {
 		s.heldAt = w.link.Node.Now()
 	}
-	if first && w.link.Record().Route != nil && t.made.LogEnd < from { // a cut lets transactions time out before the promotion
+	// Markers can be older than the promotion: a cut lets transactions time out, and the source can write a commit that
+	// the promotion is completing.
+	mayHaveOlderMarkers := w.link.Record().Route != nil || len(t.completed) > 0
+	if first && mayHaveOlderMarkers && t.made.LogEnd < from {
 		if next, _, err := w.skipMarkers(ctx, leader, t, t.made.LogEnd); err != nil {
 			return false, err
 		} else if next >= from {
