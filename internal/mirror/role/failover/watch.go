@@ -395,11 +395,13 @@ func (w *Watcher) judge(ctx context.Context, leader types.BrokerID, t *target, e
 	// Markers can be older than the promotion: a cut lets transactions time out, and the source can write a commit that
 	// the promotion is completing.
 	mayHaveOlderMarkers := w.link.Record().Route != nil || len(t.completed) > 0
-	if first && mayHaveOlderMarkers && t.made.LogEnd < from {
-		if next, _, err := w.skipMarkers(ctx, leader, t, t.made.LogEnd); err != nil {
+	if unread := max(s.shown.End, t.made.LogEnd); mayHaveOlderMarkers && unread < from {
+		next, aborts, err := w.skipMarkers(ctx, leader, t, unread)
+		if err != nil {
 			return false, err
-		} else if next >= from {
-			from = t.made.LogEnd
+		}
+		if next >= from {
+			from, s.aborts = next, s.aborts+aborts
 		}
 	}
 	if s.alarm == nil {
