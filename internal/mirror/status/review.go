@@ -33,9 +33,11 @@ type ReviewTopic struct {
 	Topic     string `json:"topic"`
 	Delivered int64  `json:"delivered"`
 	Waiting   int64  `json:"waiting"`
-	// Overtaken counts the waiting records that are known to have a newer one with the same key. No printed command
+	// Overtaken counts the waiting records that have or may have had a newer one with the same key. No printed command
 	// replays them.
 	Overtaken int64 `json:"overtaken,omitempty"`
+	// Unchecked counts those of them that wait because newer records are gone, which may have had their key or been their retry.
+	Unchecked int64 `json:"unchecked,omitempty"`
 	// Reasons are those of its entries, and Why explains them.
 	Reasons []string `json:"reasons,omitempty"`
 	Why     string   `json:"why,omitempty"`
@@ -56,6 +58,8 @@ type Comparison struct {
 	Present    int64 `json:"present"`
 	Changed    int64 `json:"changed"`
 	Superseded int64 `json:"superseded"`
+	// Unchecked is as in ReviewTopic, and Changed includes them.
+	Unchecked int64 `json:"unchecked,omitempty"`
 	// Uncertain ones are of a compacted topic that has lost newer records, which may have deleted their keys.
 	Uncertain int64 `json:"uncertain,omitempty"`
 	// Groups consume the topic, and do not get the records without a replay.
@@ -75,6 +79,7 @@ func (c *Comparison) Add(other Comparison) {
 	c.Compared += other.Compared
 	c.Present += other.Present
 	c.Changed += other.Changed
+	c.Unchecked += other.Unchecked
 	c.Superseded += other.Superseded
 	c.Uncertain += other.Uncertain
 	c.Samples = append(c.Samples, other.Samples...)
@@ -97,8 +102,9 @@ type Sample struct {
 type ReviewEntry struct {
 	SavedTail
 	Reason string `json:"reason"`
-	// Overtaken is as in ReviewTopic.
+	// Overtaken and Unchecked are as in ReviewTopic.
 	Overtaken int64 `json:"overtaken,omitempty"`
+	Unchecked int64 `json:"unchecked,omitempty"`
 	// FirstAt and LastAt are the times of the first and the last record that a group has skipped.
 	FirstAt types.Millis `json:"firstAt,omitempty"`
 	LastAt  types.Millis `json:"lastAt,omitempty"`

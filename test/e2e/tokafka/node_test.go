@@ -152,13 +152,19 @@ func (b *node) produce(topic string, values ...string) {
 // transact is produce for one value in a transaction of a new producer. end returns once its marker is in the log.
 func (b *node) transact(topic, value string) (end func(commit bool)) {
 	b.t.Helper()
+	return b.transactRecord(&kgo.Record{Topic: topic, Key: []byte(value), Value: []byte(value)})
+}
+
+// transactRecord takes the record's value as the transactional id.
+func (b *node) transactRecord(record *kgo.Record) (end func(commit bool)) {
+	b.t.Helper()
+	topic, value := record.Topic, string(record.Value)
 	dial := func(ctx context.Context, _, to string) (net.Conn, error) { return b.options.DialPeer(ctx, to) }
 	producer, err := kgo.NewClient(kgo.SeedBrokers(b.client.OptValue(kgo.SeedBrokers).([]string)...), kgo.Dialer(dial),
 		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.TransactionalID(value), kgo.TransactionTimeout(time.Minute))
 	check(b.t, err)
 	b.t.Cleanup(producer.Close)
 	check(b.t, producer.BeginTransaction())
-	record := &kgo.Record{Topic: topic, Key: []byte(value), Value: []byte(value)}
 	check(b.t, producer.ProduceSync(b.t.Context(), record).FirstErr())
 	return func(commit bool) {
 		b.t.Helper()

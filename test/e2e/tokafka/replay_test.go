@@ -5,6 +5,7 @@ import (
 	"context"
 	"io"
 	"net"
+	"slices"
 	"strings"
 	"testing"
 
@@ -12,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
 	"tidemark/internal/mirror/tokafka/replay"
 	"tidemark/internal/storage/batch"
 	"tidemark/internal/storage/vault"
@@ -28,6 +30,25 @@ func (p *pair) replayOne() (replay.Result, error) {
 		Entry: vault.Entry{ID: "e", Topic: "orders", To: 1}, Bootstrap: []string{kafkaAddress}, Connect: []kgo.Opt{kgo.Dialer(dial)},
 		Open: func(context.Context) (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(raw)), nil },
 	})
+}
+
+// replayLeft replays the one tail that the return has left to Kafka, in order, as the printed command does.
+func (p *pair) replayLeft(topic string) replay.Outcome {
+	p.t.Helper()
+	p.wantLeft(topic)
+	tails := p.returnStatus().Unrecovered
+	entries, err := p.here.Vault().List()
+	check(p.t, err)
+	entry := entries[slices.IndexFunc(entries, func(e vault.Entry) bool { return e.ID == tails[0].Entry })]
+	dial := func(ctx context.Context, _, to string) (net.Conn, error) { return p.network.dial(ctx, to, 0) }
+	atKafka, _ := p.kafka.Image().TopicByName(topic)
+	job := replay.Job{Purpose: replay.ForReturn, Tails: tails, Request: replay.Request{
+		Entry: entry, Open: tasks.Opener(p.here.Vault(), entry.ID), Topic: topic, TopicID: atKafka.ID, InOrder: true,
+		Bootstrap: []string{kafkaAddress}, Connect: []kgo.Opt{kgo.Dialer(dial)},
+	}}
+	out, err := job.Run(p.t.Context())
+	check(p.t, err)
+	return out
 }
 
 func TestAReplayGivesUpOnAPartitionWithTooFewReplicas(t *testing.T) {

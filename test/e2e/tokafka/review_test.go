@@ -120,7 +120,7 @@ func TestTheReviewCallsAKeyUnchangedOnlyIfItKnowsThat(t *testing.T) {
 		summary      string
 	}{
 		"no newer record":                   {week, false, "This cluster has no newer record"},
-		"a newer record has been removed":   {week, true, "have changed since"},
+		"a newer record has been removed":   {week, true, "newer records have been deleted"},
 		"a tombstone may have been removed": {bothPolicies, true, "may have been deleted"},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -43,6 +43,9 @@ func TestASavedTailIsOwedOnceKafkaNoLongerHasIt(t *testing.T) {
 				left, command := situation.Recovery(&st)
 				wantText(t, []string{left}, "The vault has 2 records of orders")
 				wantText(t, []string{command}, "tidemark vault replay --return")
+				if out := p.replayLeft("orders"); out.Replayed+out.Present != 2 {
+					t.Errorf("the replay has not recovered both records: %+v", out.Result)
+				}
 			})
 		})
 	}

@@ -22,7 +22,9 @@ func AddComparisons(r *status.ReturnStatus, byEntry map[string]status.Comparison
 		for i, e := range entries {
 			c := byEntry[e.Entry]
 			byTopic[e.Topic].Add(c)
-			entries[i].Overtaken = max(e.Overtaken, min(c.Changed, e.Records))
+			if changed := min(c.Changed, e.Records); changed > e.Overtaken {
+				entries[i].Overtaken, entries[i].Unchecked = changed, min(c.Unchecked, changed)
+			}
 			uncompared[e.Topic] += max(e.Records-max(c.Compared, e.Overtaken), 0)
 		}
 	}
@@ -43,7 +45,8 @@ func summaryOf(t status.ReviewTopic, uncompared int64, isPrimary bool) string {
 	isUnchanged := uncompared+t.Overtaken+c.Superseded+c.Uncertain+c.Present == 0
 	return sentences(
 		phrase.Count(t.Waiting, "record")+periodOf(c)+".",
-		when(t.Overtaken > 0, "The keys of %d have changed since.", t.Overtaken),
+		when(t.Overtaken > t.Unchecked, "The keys of %d have changed since.", t.Overtaken-t.Unchecked),
+		when(t.Unchecked > 0, "%d may be outdated or sent again, because newer records have been deleted.", t.Unchecked),
 		when(c.Uncertain > 0, "The keys of %d may have been deleted since.", c.Uncertain),
 		when(isUnchanged, "This cluster has no newer record with their keys%s.",
 			when(!isPrimary, ", but Kafka may have one that is not mirrored yet")),

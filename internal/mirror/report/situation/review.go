@@ -22,6 +22,7 @@ func NewReview(r *status.ReturnStatus, review status.Review, delivered map[strin
 		row := rows[e.Topic]
 		row.Waiting += e.Records
 		row.Overtaken += e.Overtaken
+		row.Unchecked += e.Unchecked
 		if !slices.Contains(row.Reasons, e.Reason) {
 			row.Reasons = append(row.Reasons, e.Reason)
 			row.Why += when(row.Why != "", "; ") + returnapi.WaitTexts[e.Reason].Why
@@ -31,7 +32,7 @@ func NewReview(r *status.ReturnStatus, review status.Review, delivered map[strin
 	for topic, row := range rows {
 		row.Topic = topic
 		if row.Overtaken > 0 && row.Overtaken == row.Waiting {
-			row.Why = "their keys have changed since"
+			row.Why = whyOvertaken(row)
 		}
 		review.Topics = append(review.Topics, row)
 	}
@@ -49,6 +50,17 @@ func NewReview(r *status.ReturnStatus, review status.Review, delivered map[strin
 		review.Write = replayCommand(r, "--return", selectorOf(replayable))
 	}
 	return &review
+}
+
+func whyOvertaken(t status.ReviewTopic) string {
+	const changed, deleted = "their keys have changed since", "newer records have been deleted"
+	switch t.Unchecked {
+	case 0:
+		return changed
+	case t.Overtaken:
+		return deleted
+	}
+	return changed + "; " + deleted
 }
 
 // isOvertaken reports whether all waiting records of an entry have keys with newer values, so that a replay in order
@@ -82,18 +94,26 @@ func selectorOf(waiting []status.ReviewEntry) string {
 	return " --waiting"
 }
 
-// Overtaken returns a warning about the waiting records whose keys have changed since, or "" if no such record is known.
+// Overtaken returns a warning about the waiting records that a replay in order leaves out, or "" if no such record is known.
 func Overtaken(r *status.Review) string {
-	var records int64
-	var topics []string
+	changed, withChanged := countRecords(r, func(t status.ReviewTopic) int64 { return t.Overtaken - t.Unchecked })
+	unchecked, withUnchecked := countRecords(r, func(t status.ReviewTopic) int64 { return t.Unchecked })
+	return sentences(
+		when(changed > 0, "The keys of %s of %s have changed since, so a replay is right for events, but sets a "+
+			"table's rows back.", phrase.Count(changed, "waiting record"), phrase.Names(withChanged)),
+		when(unchecked > 0, "Newer records of %s have been deleted, so a replay of %s can double a retried write, or set a "+
+			"table's rows back.", phrase.Names(withUnchecked), phrase.Count(unchecked, "waiting record")))
+}
+
+// countRecords sums a count over a review's topics, and names those that add to it.
+func countRecords(r *status.Review, count func(status.ReviewTopic) int64) (records int64, topics []string) {
 	for _, t := range r.Topics {
-		if t.Overtaken > 0 {
-			records += t.Overtaken
+		if n := count(t); n > 0 {
+			records += n
 			topics = append(topics, t.Topic)
 		}
 	}
-	return when(records > 0, "The keys of %s of %s have changed since, so a replay is right for events, but sets a "+
-		"table's rows back.", phrase.Count(records, "waiting record"), phrase.Names(topics))
+	return records, topics
 }
 
 // ReviewOf returns a return's review, which is never nil.

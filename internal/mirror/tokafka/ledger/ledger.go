@@ -49,7 +49,8 @@ type Tally struct {
 	// Records leaves out markers and aborted records. Written is how many of them a replay has written or found.
 	Records, Written int64
 	// Overtaken is how many others that replay has left out, because their keys have newer records.
-	Overtaken int64 `json:",omitempty"`
+	// Unchecked is as in vault.Replay.
+	Overtaken, Unchecked int64 `json:",omitempty"`
 	// FirstAt and LastAt are the times of the first and the last record that a group has skipped.
 	FirstAt, LastAt types.Millis `json:",omitempty"`
 	// Purge says when the end of the review may remove the entry, which is of Partition.

@@ -73,7 +73,7 @@ func (h holdings) reviewEntries() (selected, byID []status.ReviewEntry) {
 		t := h.Tallies[l.ID]
 		e := status.ReviewEntry{SavedTail: tailOf(l.Record, l.Advice), Reason: l.Waits, FirstAt: t.FirstAt, LastAt: t.LastAt}
 		e.Records = h.waiting(l)
-		e.Overtaken = min(t.Overtaken, e.Records)
+		e.Overtaken, e.Unchecked = min(t.Overtaken, e.Records), min(t.Unchecked, e.Records)
 		if l.IsSelected {
 			selected = append(selected, e)
 		} else if l.Waits != "" {

@@ -104,7 +104,7 @@ func (svc *Service) tallyOf(image *meta.Image, e vault.Entry, f fate.Facts) ledg
 	for _, done := range e.Replays {
 		written := min(done.Records, t.Records)
 		if done.Topic == e.Topic && (done.Delivered || !isSkipped) && written >= t.Written {
-			t.Written, t.Overtaken = written, done.Overtaken
+			t.Written, t.Overtaken, t.Unchecked = written, done.Overtaken, done.Unchecked
 		}
 	}
 	if isSkipped && f.Record.IsOpen() {

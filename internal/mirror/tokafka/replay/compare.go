@@ -84,11 +84,15 @@ func (c *comparer) visit(h *batch.Header, rec *batch.Record) error {
 	case c.keys.leavesOut(h, rec, &out) && rec.Key != nil:
 		s.newestAt = c.keys.keys[string(rec.Key)].newestAt
 		c.changed = withSample(c.changed, s)
+	case c.present.mayHaveLostRetry(h):
+		c.request.noteUnchecked(rec.Offset, &out)
+		c.others = withSample(c.others, s)
 	default:
 		s.isUnchanged = true
 		c.others = withSample(c.others, s)
 	}
 	c.sum.Changed += out.Overtaken
+	c.sum.Unchecked += out.Unchecked
 	c.sum.Superseded += out.Superseded - out.Keyless
 	c.sum.Uncertain += out.Uncertain
 	return nil

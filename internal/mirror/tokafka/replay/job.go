@@ -170,6 +170,7 @@ func (j *Job) Selection() Request {
 	r.Divergence, r.ReturnEnd = own.Divergence, own.ReturnEnd
 	r.Earlier = j.earlierEntries(own)
 	r.siblings = j.siblingsOf()
+	r.lacksNewer = j.wasUnchecked()
 	r.holdsTransactions = !j.WithOutput && j.mayHaveUnknownOutput()
 	if earlier := j.progressSoFar(); len(earlier) > 0 {
 		r.settledEarlier = newOffsetSet(&r.Entry, earlier)
@@ -304,6 +305,6 @@ func (j *Job) recordOf(out Outcome) *vault.Replay {
 func (j *Job) progressOf(out Outcome) *vault.Replay {
 	return &vault.Replay{
 		Topic: j.Topic, TopicID: j.TopicID, Partition: j.Partition, Records: out.Replayed + out.Present,
-		Delivered: j.Purpose == ForSkipped, Partial: true, Overtaken: out.Overtaken,
+		Delivered: j.Purpose == ForSkipped, Partial: true, Overtaken: out.Overtaken, Unchecked: out.Unchecked,
 	}
 }

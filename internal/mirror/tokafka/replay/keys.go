@@ -264,11 +264,7 @@ func (k *keyIndex) leavesOut(h *batch.Header, rec *batch.Record, out *Result) bo
 
 func (k *keyIndex) leavesOutForOwnPartition(h *batch.Header, rec *batch.Record, out *Result) bool {
 	if !k.request.Settings.Compact {
-		isOvertaken := k.isOvertaken(h, rec)
-		if isOvertaken {
-			k.request.noteOvertaken(rec.Offset, out)
-		}
-		return isOvertaken
+		return k.leavesOutForOrder(h, rec, out)
 	}
 	if rec.Key == nil { // the topic has become compacted since, so the cleaner would have discarded it
 		out.Superseded++

@@ -19,12 +19,12 @@ import (
 // overtaken records in the vault.
 
 // followsKeys reports whether the replay depends on the destination's newer records of the entry's keys.
-func (r *Request) followsKeys() bool { return r.Settings.Compact || r.InOrder }
+func (r *Request) followsKeys() bool { return r.Settings.Compact || r.InOrder && !r.lacksKeys }
 
 var errHasKey = errors.New("a record has a key")
 
-// ignoreOrderWithoutKeys clears InOrder if no selected record has a key. The replay then need not decode the destination's newer records.
-func (r *Request) ignoreOrderWithoutKeys(ctx context.Context, fates map[types.Offset]fate) error {
+// lookForKeys sets lacksKeys. Without keys, the replay need not decode the destination's newer records.
+func (r *Request) lookForKeys(ctx context.Context, fates map[types.Offset]fate) error {
 	if !r.InOrder {
 		return nil
 	}
@@ -37,23 +37,51 @@ func (r *Request) ignoreOrderWithoutKeys(ctx context.Context, fates map[types.Of
 	if errors.Is(err, errHasKey) {
 		return nil
 	}
-	r.InOrder = false
+	r.lacksKeys = true
 	return err
 }
 
-// isOvertaken reports whether a destination that is not compacted has, or may have had, a newer record with the same key.
-func (k *keyIndex) isOvertaken(h *batch.Header, rec *batch.Record) bool {
+// leavesOutForOrder counts a record if a destination that is not compacted has, or may have had, a newer one with its key.
+func (k *keyIndex) leavesOutForOrder(h *batch.Header, rec *batch.Record, out *Result) bool {
 	if rec.Key == nil {
 		return false
 	}
 	r, state, from := k.request, k.keys[string(rec.Key)], k.newerFrom(rec.Offset)
-	if state.newest >= from || state.copied.isAfter(version{h.PartitionLeaderEpoch, rec.Offset}) {
-		return true
+	switch {
+	case state.newest >= from, state.copied.isAfter(version{h.PartitionLeaderEpoch, rec.Offset}):
+		r.noteOvertaken(rec.Offset, out)
+	case r.hasLostNewer(k.start, from), r.lacksNewer:
+		r.noteUnchecked(rec.Offset, out)
+	default:
+		return false
 	}
-	if r.isSavedFromDestination() { // the entry has the offsets up to its end
+	return true
+}
+
+// hasLostNewer reports whether a destination that can be read from start on has lost records from an offset on.
+func (r *Request) hasLostNewer(start, from types.Offset) bool {
+	if r.WritableFrom == nil && r.isSavedFromDestination() { // the entry has the offsets up to its end
 		from = max(from, r.Entry.To)
 	}
-	return r.isOwnPartition() && (k.divergence.Trimmed || k.start > from)
+	known := r.knownDivergence()
+	return r.isOwnPartition() && (start > from || known != nil && known.Trimmed)
+}
+
+// wasUnchecked reports whether an earlier replay to this partition has found newer records missing. That still holds
+// after a renumbering, whose offsets no longer show it. A promoted standby's own offsets do.
+func (j *Job) wasUnchecked() bool {
+	if j.Cluster == UnrelatedCluster || j.WritableFrom != nil {
+		return false
+	}
+	return slices.ContainsFunc(j.Entry.Replays, func(earlier vault.Replay) bool {
+		return earlier.Topic == j.Topic && earlier.Partition == j.Partition && earlier.Unchecked > 0
+	})
+}
+
+// noteUnchecked counts a record as left out because the newer records that would decide about it are gone.
+func (r *Request) noteUnchecked(at types.Offset, out *Result) {
+	out.Unchecked++
+	r.noteOvertaken(at, out)
 }
 
 // noteOvertaken counts the entry's record at an offset as left out.

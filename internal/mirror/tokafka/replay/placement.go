@@ -231,6 +231,7 @@ func (out *Result) addWrites(part Result) {
 	out.Superseded += part.Superseded
 	out.Keyless += part.Keyless
 	out.Overtaken += part.Overtaken
+	out.Unchecked += part.Unchecked
 	out.Transactional += part.Transactional
 	out.Uncertain += part.Uncertain
 	out.Repeated += part.Repeated

@@ -39,6 +39,8 @@ const brokerTime = math.MinInt64
 // their headers and content, and those that it never lost, by their offset and content.
 type presence struct {
 	replayed map[replayedRecord]bool
+	// lacksRetries is set in a replay in order if the destination has deleted records that may have been retries.
+	lacksRetries bool
 
 	seed maphash.Seed
 	// expected holds the entry's records by the offset that they would have in the destination.
@@ -109,6 +111,7 @@ func (p *presence) scan(ctx context.Context, r *Request, d destination, from typ
 	if err != nil {
 		return err
 	}
+	p.lacksRetries = r.InOrder && (retries.mayBeDeleted(from, p.first) || r.lacksNewer)
 	p.retried, err = retries.batches(ctx)
 	return err
 }
@@ -224,6 +227,9 @@ func (p *presence) countsAsPresent(r *Request, h *batch.Header, id origin, writt
 	out.Present++
 	return true
 }
+
+// mayHaveLostRetry reports whether a replay in order must leave out a batch, because consumers may have read its retry.
+func (p *presence) mayHaveLostRetry(h *batch.Header) bool { return p.lacksRetries && canBeRetried(h) }
 
 // wasReplayed reports whether an earlier replay wrote the record that this one would write.
 func (p *presence) wasReplayed(id origin, r *kgo.Record) bool {

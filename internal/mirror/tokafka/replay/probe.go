@@ -13,8 +13,8 @@ type Probe struct {
 	HasTransactions bool
 	// IsAtRisk is set if the replay may fail to write a selected record, or would leave out an unfinished transaction.
 	IsAtRisk bool
-	// IsOvertaken is set if the entry has transactions, and a delivery in order would leave out one of its records. Job.Probe
-	// does not set this field.
+	// IsOvertaken is set if the entry has transactions, and a delivery in order would leave out a record because of its key.
+	// Job.Probe does not set this field.
 	IsOvertaken bool `json:",omitempty"`
 }
 

@@ -90,6 +90,9 @@ type Request struct {
 	Deliver bool
 	// TailEnd, if positive, is where the tail that the topic has kept ends. Deliver looks for retries only from there on.
 	TailEnd types.Offset
+	// WritableFrom is set if the destination is a promoted standby, which has the entry's topic id but never had its tail.
+	// It is the first offset that clients could write there.
+	WritableFrom *types.Offset
 	// TopicID and Settings describe the target.
 	TopicID  types.TopicID
 	Settings Settings
@@ -110,6 +113,7 @@ type Request struct {
 	// Insist also writes the records that would count as Result.Uncertain.
 	Insist bool
 	// InOrder leaves out the records that would follow a newer one with the same key, also if the topic is not compacted.
+	// It also leaves out those whose retry the destination may have deleted.
 	InOrder bool
 	// DryRun: only count.
 	DryRun bool
@@ -122,6 +126,10 @@ type Request struct {
 	siblings *siblings
 	// holdsTransactions leaves out all committed transactions, because any of them may be exactly-once output.
 	holdsTransactions bool
+	// lacksNewer is set if the destination is known to have lost newer records, whatever its offsets show.
+	lacksNewer bool
+	// lacksKeys is set if a replay in order has found no key in the selected records.
+	lacksKeys bool
 	// onlyOutput selects the records of Rewritten instead, because an earlier replay has dealt with the others.
 	onlyOutput bool
 	// settledEarlier are the records that earlier replays in order have written or found. This replay adds its own to
@@ -164,6 +172,10 @@ type Result struct {
 	// Overtaken records were left out of another topic for the first of those reasons, or because newer records have expired.
 	// In any topic, it includes those whose key may have a newer record in another partition. The vault keeps them.
 	Overtaken int64 `json:"overtaken,omitempty"`
+	// Unchecked counts those of them that wait because newer records are gone, which may have had their key or been their retry.
+	Unchecked int64 `json:"unchecked,omitempty"`
+	// MayBeRetried counts the unchecked ones that wait only for the second reason. None of them is in a transaction.
+	MayBeRetried int64 `json:"-"`
 	// Uncertain records were left out because their key may have had a newer record that is gone.
 	Uncertain int64 `json:"uncertain,omitempty"`
 	// Repeated counts other producers' records that were appended again, because a replayed one had overwritten them.
@@ -209,7 +221,7 @@ func Run(ctx context.Context, r Request) (Result, error) {
 	if r.Local != nil && selected.records == 0 { // nothing in the log can change the result
 		return counted, nil
 	}
-	if err := r.ignoreOrderWithoutKeys(ctx, fates); err != nil {
+	if err := r.lookForKeys(ctx, fates); err != nil {
 		return out, fmt.Errorf("%w: %w", ErrUnreadable, err)
 	}
 	if err := r.searchSiblings(ctx); err != nil {
@@ -247,6 +259,9 @@ func (r *Request) write(
 		case r.holdsTransactions && fates[h.BaseOffset].isCommitted():
 			out.Transactional++
 		case keys.leavesOut(h, rec, &out):
+		case present.mayHaveLostRetry(h):
+			out.MayBeRetried++
+			r.noteUnchecked(rec.Offset, &out)
 		case wouldExpire:
 			return ErrExpired
 		case r.DryRun:

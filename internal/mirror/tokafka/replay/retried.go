@@ -2,9 +2,11 @@ package replay
 
 import (
 	"context"
+	"slices"
 
 	"tidemark/internal/core/types"
 	"tidemark/internal/storage/batch"
+	"tidemark/internal/storage/log"
 	"tidemark/internal/storage/vault"
 )
 
@@ -38,10 +40,28 @@ func newRetries(ctx context.Context, r *Request, p *presence) (*retries, error) 
 	})
 }
 
-// eachBatch visits the entry's batches outside transactions, if they have timestamps.
+// canBeRetried reports whether a batch is outside transactions, and has timestamps by which its retry could be recognized.
+func canBeRetried(h *batch.Header) bool { return !h.IsTransactional() && h.MaxTimestamp > 0 }
+
+// lostEnds are the causes of the entries that had the end of a log, where a producer may have got no response.
+var lostEnds = []log.Cause{vault.CauseSourceTail, log.CauseDivergence, log.CauseTimeline, log.CauseConsistent}
+
+// mayBeDeleted reports whether a read that was to begin at one offset has begun too late to find all retries. t may be nil.
+func (t *retries) mayBeDeleted(asked, began types.Offset) bool {
+	if t == nil || !slices.Contains(lostEnds, t.request.Entry.Cause) {
+		return false
+	}
+	from := max(asked, t.from)
+	if writable := t.request.WritableFrom; writable != nil {
+		from = max(from, *writable)
+	}
+	return t.request.hasLostNewer(began, from)
+}
+
+// eachBatch visits the entry's batches that can be retried.
 func (t *retries) eachBatch(ctx context.Context, visit func(base types.Offset, hashes []uint64)) error {
 	return walk(ctx, t.request, func(h *batch.Header, raw []byte) error {
-		if h.IsTransactional() || h.MaxTimestamp <= 0 {
+		if !canBeRetried(h) {
 			return nil
 		}
 		var hashes []uint64

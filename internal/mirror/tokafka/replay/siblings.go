@@ -74,7 +74,7 @@ func (j *Job) siblingsOf() *siblings {
 
 // searchSiblings completes the search, if the request depends on it.
 func (r *Request) searchSiblings(ctx context.Context) error {
-	if !r.InOrder || r.siblings == nil {
+	if !r.InOrder || r.lacksKeys || r.siblings == nil {
 		return nil
 	}
 	if r.Local != nil && r.LocalSibling == nil {

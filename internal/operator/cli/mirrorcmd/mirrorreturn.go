@@ -54,7 +54,7 @@ type mirrorReturnCmd struct {
 	Renumber           []string       `help:"Write only the committed records of this topic, at new offsets, and translate its groups; repeatable, or '*'." placeholder:"TOPIC"`
 	Deliver            []string       `help:"Deliver only this topic's unmirrored records, if a rebuild or a truncation removes them at Kafka; repeatable, or '*'. Default: all, unless a Flink job has run here." placeholder:"TOPIC"`
 	NoDeliver          bool           `help:"Leave all unmirrored records in the vault, for a later replay."`
-	AnyOrder           bool           `help:"Also deliver records whose keys have newer ones. That is right for events, but sets a table's rows back."`
+	AnyOrder           bool           `help:"Also deliver records whose keys have changed, which sets a table's rows back, and those whose retries may have expired."`
 	AllowExpiry        []string       `help:"Proceed although Kafka would delete records of this topic that this cluster keeps; repeatable, or '*'." placeholder:"TOPIC"`
 	To                 []string       `help:"Return to this new Kafka cluster, which becomes the mirror's source." placeholder:"HOST:PORT"`
 	Carry              []string       `help:"Also give Kafka all of this cluster's ACLs (acls) or client quotas (quotas), as a new cluster gets by default. The changes since the failover (changes) are carried by default." enum:"acls,quotas,changes" placeholder:"WHAT"`

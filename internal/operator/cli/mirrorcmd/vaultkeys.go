@@ -161,9 +161,13 @@ func keyNotes(out replay.Result, insist string) (lines []string) {
 		lines = append(lines, left+phrase.Count(out.Superseded, "record")+" that compaction would have removed, "+
 			"because the topic has newer ones or they have no key.")
 	}
-	if out.Overtaken > 0 {
-		lines = append(lines, left+phrase.Count(out.Overtaken, "record")+" whose keys may have changed since. They keep waiting. "+
+	if changed := out.Overtaken - out.Unchecked; changed > 0 {
+		lines = append(lines, left+phrase.Count(changed, "record")+" whose keys may have changed since. They keep waiting. "+
 			"If they are events, and not changes to a table, --any-order writes them.")
+	}
+	if out.Unchecked > 0 {
+		lines = append(lines, left+phrase.Count(out.Unchecked, "record")+" that may be outdated or sent again, because newer "+
+			"records have been deleted. They keep waiting. If they are events that consumers may get twice, --any-order writes them.")
 	}
 	if out.Uncertain > 0 {
 		lines = append(lines, left+phrase.Count(out.Uncertain, "record")+" whose keys may have been deleted since: "+

@@ -201,7 +201,7 @@ func replaySummary(dryRun bool, results []replay.Result) (lines []string) {
 		sum.Replayed, sum.Present, sum.Excluded = sum.Replayed+r.Replayed, sum.Present+r.Present, sum.Excluded+r.Excluded
 		sum.Rewritten, sum.Older, sum.Open = sum.Rewritten+r.Rewritten, sum.Older+r.Older, sum.Open+r.Open
 		sum.Aborted += r.Aborted
-		sum.Overtaken += r.Overtaken
+		sum.Overtaken, sum.Unchecked = sum.Overtaken+r.Overtaken, sum.Unchecked+r.Unchecked
 		sum.Restamped = sum.Restamped || r.Restamped
 		sum.Superseded, sum.Uncertain, sum.Repeated = sum.Superseded+r.Superseded, sum.Uncertain+r.Uncertain, sum.Repeated+r.Repeated
 	}

@@ -113,7 +113,7 @@ func (v *Visit) probe(job replay.Job) error {
 			trial.DryRun = true
 			var out replay.Outcome
 			out, err = v.replayEntry(trial, id)
-			sum.IsOvertaken = sum.IsOvertaken || out.Overtaken > 0
+			sum.IsOvertaken = sum.IsOvertaken || out.Overtaken > out.MayBeRetried
 		}
 		sum.HasTransactions = sum.HasTransactions || found.HasTransactions
 		sum.IsAtRisk = sum.IsAtRisk || found.IsAtRisk || err != nil
@@ -148,6 +148,7 @@ func (v *Visit) deliveryTo(topic *meta.ReturnTopic, epoch types.LeaderEpoch) (jo
 		Purpose: replay.ForReturn, Cluster: replay.ThisCluster,
 		Partitions: local.Record.Partitions,
 	}
+	job.WritableFrom = new(v.failoverEnd())
 	job.Settings.Retention = shortestRetention(job.Settings.Retention, topic)
 	for _, e := range v.Env.VaultWriter.EntriesOf(v.TopicPartition) {
 		job.Vault = append(job.Vault, replay.Held{Entry: e, Open: Opener(v.Env.VaultWriter, e.ID)})

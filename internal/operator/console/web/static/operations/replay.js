@@ -10,7 +10,8 @@ const counts = (r) => facts({
   'Skipped: aborted': number(r.aborted), 'Skipped: open transaction': number(r.open), 'Skipped: markers': number(r.control),
   'Skipped: key has a newer record': number(r.superseded ?? 0), 'Skipped: key may have been deleted': number(r.uncertain ?? 0),
   'Skipped: exactly-once output': number(r.rewritten ?? 0), 'Skipped: may be exactly-once output': number(r.transactional ?? 0),
-  'Skipped: key may have changed since': number(r.overtaken ?? 0),
+  'Skipped: key may have changed since': number((r.overtaken ?? 0) - (r.unchecked ?? 0)),
+  'Skipped: newer records are deleted': number(r.unchecked ?? 0),
 });
 
 /** @param {VaultEntry} entry @param {number} node @returns {import('./flow.js').Operation} */
@@ -19,7 +20,7 @@ export const replay = (entry, node) => ({
   fields: [
     { name: 'topic', label: 'Topic', initial: entry.topic }, { name: 'partition', kind: 'number', label: 'Partition', initial: String(entry.partition) },
     { name: 'open', kind: 'checkbox', label: 'Include transactions that the entry neither commits nor aborts' },
-    { name: 'anyOrder', kind: 'checkbox', label: 'Include records whose keys have changed since (right for events, but sets a table’s rows back)' },
+    { name: 'anyOrder', kind: 'checkbox', label: 'Include records that may be outdated (right for events, but sets a table’s rows back, and can double a retried write)' },
     { name: 'output', kind: 'checkbox', label: 'Include transactions that an exactly-once application may write again' },
   ],
   async preview({ topic, partition, open, anyOrder, output }) {

@@ -1,0 +1,53 @@
+package replay
+
+import (
+	"testing"
+
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
+	"tidemark/internal/storage/log"
+	"tidemark/internal/storage/vault"
+)
+
+// The entry has offsets 2 to 4, and the destination has five other records.
+func TestAReplayInOrderLeavesOutWhatMayHaveLostItsRetry(t *testing.T) {
+	for name, c := range map[string]struct {
+		cause     log.Cause
+		start     types.Offset
+		change    func(*Request)
+		unchecked int64
+	}{
+		"all newer records are there": {cause: vault.CauseSourceTail, start: 2},
+		"the first is deleted":        {cause: vault.CauseSourceTail, start: 3, unchecked: 3},
+		"after a failback":            {cause: log.CauseTimeline, start: 3, unchecked: 3},
+		"after an unclean election":   {cause: log.CauseDivergence, start: 3, unchecked: 3},
+		"after a consistent failover": {cause: log.CauseConsistent, start: 3, unchecked: 3},
+		"deleted before the copy": {cause: vault.CauseSourceTail, unchecked: 3, change: func(r *Request) {
+			r.Divergence = &meta.Divergence{Offset: 2, Trimmed: true}
+		}},
+		"the start of a log": {cause: log.CauseLogStart, start: 5},
+		"in any order":       {cause: vault.CauseSourceTail, start: 3, change: func(r *Request) { r.InOrder = false }},
+		"to another topic":   {cause: vault.CauseSourceTail, start: 3, change: func(r *Request) { r.Topic = "review" }},
+		"only the tail itself is deleted": {cause: vault.CauseSourceTail, start: 5, change: func(r *Request) {
+			r.Entry.AtKafka = &vault.AtKafka{}
+		}},
+		"at a standby with the same topic id": {cause: vault.CauseSourceTail, start: 3, unchecked: 3, change: func(r *Request) {
+			r.Entry.AtKafka, r.WritableFrom = &vault.AtKafka{}, new(types.Offset(2))
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r, held := tailAt(t, 2, 100, "a", "b", "c"), &heldLog{start: c.start}
+			for range 5 {
+				appendAt(t, held, 200)
+			}
+			r.Local, r.InOrder, r.Entry.Cause = held, true, c.cause
+			if c.change != nil {
+				c.change(&r)
+			}
+			_, out := appended(t, r, held)
+			if out.Unchecked != c.unchecked || out.Overtaken != c.unchecked || out.Replayed != 3-c.unchecked {
+				t.Errorf("%+v", out)
+			}
+		})
+	}
+}
