@@ -1,6 +1,7 @@
 package replay
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -60,8 +61,8 @@ func (k *keyIndex) leavesOutForOrder(h *batch.Header, rec *batch.Record, out *Re
 
 // hasLostNewer reports whether a destination that can be read from start on has lost records from an offset on.
 func (r *Request) hasLostNewer(start, from types.Offset) bool {
-	if r.WritableFrom == nil && r.isSavedFromDestination() { // the entry has the offsets up to its end
-		from = max(from, r.Entry.To)
+	if r.isSavedFromDestination() { // the entry has the offsets up to its end, unless the standby has reused them
+		from = max(from, min(r.Entry.To, *cmp.Or(r.WritableFrom, &r.Entry.To)))
 	}
 	known := r.knownDivergence()
 	return r.isOwnPartition() && (start > from || known != nil && known.Trimmed)

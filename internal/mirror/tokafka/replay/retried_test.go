@@ -51,3 +51,15 @@ func TestAReplayInOrderLeavesOutWhatMayHaveLostItsRetry(t *testing.T) {
 		})
 	}
 }
+
+// After an aborted rebuild, Kafka's topic shares no offset with the standby's, so the divergence is at 0.
+func TestADeliveryIgnoresADeletionFromBeforeTheFailover(t *testing.T) {
+	for start, want := range map[types.Offset]string{2: "c=1 d=1", 3: ""} {
+		r, held := keyedTail(t, "c=1 d=1", "e=2")
+		r.Settings, r.InOrder, r.Divergence, r.WritableFrom = Settings{}, true, &meta.Divergence{}, new(types.Offset(2))
+		r.Entry.Cause, r.Entry.AtKafka, held.start = vault.CauseSourceTail, &vault.AtKafka{}, start
+		if got, out := appended(t, r, held); got != want {
+			t.Errorf("a log that starts at %d has gained %q: %+v", start, got, out)
+		}
+	}
+}
