@@ -76,7 +76,16 @@ type busyProducer struct {
 
 func (p *pair) startBusyProducer(opts ...kgo.Opt) *busyProducer {
 	b := &busyProducer{t: p.t, acknowledged: []string{"0"}, lastAt: time.Now()}
+	// franz-go keeps asking its bootstrap address, and drops its connections to the new primary at each response of the former
+	// one. That is a known defect, so the address follows once the producer has found the new primary by itself.
+	var hasMoved atomic.Bool
 	dial := func(ctx context.Context, _, to string) (net.Conn, error) {
+		if to == kafkaAddress || to == standbyAddress {
+			hadMoved := hasMoved.Swap(true)
+			if !hadMoved {
+				_ = b.client.UpdateSeedBrokers(to) // the address is valid
+			}
+		}
 		c, err := p.network.dial(ctx, to, time.Millisecond)
 		if err == nil {
 			b.locked(func() { b.conns = append(b.conns, c) })
