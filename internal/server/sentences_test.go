@@ -77,7 +77,7 @@ func TestWhatANodeThatCantStartSays(t *testing.T) {
 	f("a program that is too old", func(w *world) *world {
 		closeNode(t, w.with().open()) // a new cluster is at the newest level
 		w.features = meta.SupportedFeatures()
-		w.features[meta.FeatureMetadata] = meta.LevelRange{Min: 1, Max: meta.LevelSafeDefaults - 1}
+		w.features[meta.FeatureMetadata] = meta.LevelRange{Min: 1, Max: meta.LevelLatest - 1}
 		return w
 	}, meta.FeatureMetadata, "too old for the cluster", "start a newer tidemark")
 	f("a program that lacks a feature", func(w *world) *world {

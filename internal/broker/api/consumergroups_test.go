@@ -130,7 +130,7 @@ func TestConsumerGroupsNeedTheirLevel(t *testing.T) {
 	if !shown() {
 		t.Error("not shown at level 1")
 	}
-	levels := meta.FeaturesRecord{Levels: map[string]int16{meta.FeatureMetadata: meta.LevelSafeDefaults}}
+	levels := meta.FeaturesRecord{Levels: map[string]int16{meta.FeatureMetadata: meta.LevelLatest}}
 	w.apply(map[string][]byte{meta.KeysOf(testCluster).Features(): levels.Encode()})
 	if shown() {
 		t.Error("shown at level 0")

@@ -23,17 +23,15 @@ func RecordChanges(image *meta.Image, changes meta.Stay, me Me) (plans []meta.Pl
 		stay.Quotas = addBounded(stay.Quotas, changes.Quotas, &stay.Incomplete)
 		stay.Defaults = addBounded(stay.Defaults, changes.Defaults, &stay.Incomplete)
 		stay.GroupConfigs = addBounded(stay.GroupConfigs, changes.GroupConfigs, &stay.Incomplete)
-		if image.FeatureLevel(meta.FeatureMetadata) >= meta.LevelSafeDefaults {
-			stay.Users = addBounded(stay.Users, changes.Users, &stay.Incomplete)
-			lengthened := slices.DeleteFunc(slices.Clone(changes.Lengthened), func(id types.TopicID) bool {
-				return !slices.Contains(stay.Shortened, id)
-			})
-			stay.Lengthened = addBounded(stay.Lengthened, lengthened, &stay.Incomplete)
-			stay.Shortened = addBounded(stay.Shortened, changes.Shortened, &stay.Incomplete)
-			repeatsOffsets := len(changes.Offsets) > 0 && len(stay.Offsets) == len(old.Offsets)
-			if (repeatsOffsets || len(lengthened) > 0) && e.Record.Return.Active() {
-				stay.Repeats++
-			}
+		stay.Users = addBounded(stay.Users, changes.Users, &stay.Incomplete)
+		lengthened := slices.DeleteFunc(slices.Clone(changes.Lengthened), func(id types.TopicID) bool {
+			return !slices.Contains(stay.Shortened, id)
+		})
+		stay.Lengthened = addBounded(stay.Lengthened, lengthened, &stay.Incomplete)
+		stay.Shortened = addBounded(stay.Shortened, changes.Shortened, &stay.Incomplete)
+		repeatsOffsets := len(changes.Offsets) > 0 && len(stay.Offsets) == len(old.Offsets)
+		if (repeatsOffsets || len(lengthened) > 0) && e.Record.Return.Active() {
+			stay.Repeats++
 		}
 		if countChanges(stay) == countChanges(old) && stay.Incomplete == old.Incomplete {
 			continue
@@ -79,7 +77,7 @@ func countChanges(s meta.Stay) int {
 func ChangeCredentialsOnRequest(image *meta.Image, change CredentialChange, me Me) ([]meta.Plan, error) {
 	keeps := false
 	for e := range image.Mirrors() {
-		keeps = keeps || image.IsStaying(e.Record) && image.FeatureLevel(meta.FeatureMetadata) >= meta.LevelSafeDefaults
+		keeps = keeps || image.IsStaying(e.Record)
 	}
 	changed := meta.Stay{Users: slices.Clone(change.Delete)}
 	change.Set = slices.Clone(change.Set)

@@ -23,16 +23,16 @@ const (
 // its groups' positions until the mirror has copied them back.
 type CutoverCopy struct {
 	// Plan is that of the operation, without the settings.
-	Plan      ReturnTopic  `json:"plan,omitzero" level:"13"`
-	Operation string       `json:"operation,omitempty" level:"13"`
-	State     CutoverState `json:"state,omitempty" level:"13"`
+	Plan      ReturnTopic  `json:"plan,omitzero"`
+	Operation string       `json:"operation,omitempty"`
+	State     CutoverState `json:"state,omitempty"`
 	// At and the plan's topic id name the nodes' files.
-	At types.Millis `json:"at,omitempty" level:"13"`
+	At types.Millis `json:"at,omitempty"`
 	// Ends are those of the logs. The plan has the offsets at which they end at Kafka.
-	Ends          []types.Offset `json:"ends,omitempty" level:"13"`
-	Transactional bool           `json:"transactional,omitempty" level:"13"`
+	Ends          []types.Offset `json:"ends,omitempty"`
+	Transactional bool           `json:"transactional,omitempty"`
 	// NewestReturn is the id of the mirror's return when the copy was taken back.
-	NewestReturn string `json:"newestReturn,omitempty" level:"13"`
+	NewestReturn string `json:"newestReturn,omitempty"`
 }
 
 // IsHeld reports whether a failover can take the copy back, and none has begun to. c may be nil.

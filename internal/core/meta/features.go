@@ -49,8 +49,8 @@ type Feature struct {
 // stand for Kafka's record forms.
 const FeatureMetadata = "tidemark.version"
 
-// LevelSafeDefaults is the level of FeatureMetadata from which records may hold the fields tagged level:"13".
-const LevelSafeDefaults = 13
+// LevelLatest is this version's own level of FeatureMetadata. Only then may records hold the fields tagged level:"14".
+const LevelLatest = 14
 
 // FeatureTransactions is Kafka's level of the transactions' protocol (KIP-890): with 2
 // producers leave it to the brokers to add partitions, and get a new epoch with every end.
@@ -65,7 +65,7 @@ const FeatureGroups = "group.version"
 func KnownFeatures() []Feature {
 	return []Feature{
 		{Name: FeatureGroups, Levels: LevelRange{Min: 0, Max: 1}, Absent: 0, Fresh: 1},
-		{Name: FeatureMetadata, Levels: LevelRange{Min: 12, Max: LevelSafeDefaults}, Absent: 1, Fresh: LevelSafeDefaults},
+		{Name: FeatureMetadata, Levels: LevelRange{Min: 13, Max: LevelLatest}, Absent: 1, Fresh: LevelLatest},
 		{Name: FeatureTransactions, Levels: LevelRange{Min: 0, Max: 2}, Absent: 0, Fresh: 2},
 	}
 }

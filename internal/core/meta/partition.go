@@ -110,7 +110,7 @@ type Fence struct {
 	// Completed is set once the other cluster has reported its promotion.
 	Completed bool `json:"completed,omitempty"`
 	// Followed is set once that cluster, a Kafka, has copied the whole log from a guest and is the primary.
-	Followed bool `json:"followed,omitempty" level:"13"`
+	Followed bool `json:"followed,omitempty"`
 }
 
 // IsOfStart reports whether both are of one start of one mirror.
@@ -272,10 +272,10 @@ type PromotionRecord struct {
 	// KeepsTombstones is set if compaction spares the tombstones from LogEnd on. Image.TombstoneHold says for how long.
 	KeepsTombstones bool `json:"keepsTombstones,omitempty"`
 	// KeepsAfterSwitchover is set if that also holds after a switchover. Release 0.9.0 compacts such a log as usual.
-	KeepsAfterSwitchover bool `json:"keepsAfterSwitchover,omitempty" level:"13"`
+	KeepsAfterSwitchover bool `json:"keepsAfterSwitchover,omitempty"`
 	// CutoverAt is set if the partition was created from a CutoverCopy, and is that copy's time. Kafka then has the records
 	// below LogEnd in other batches, and perhaps at other offsets.
-	CutoverAt types.Millis `json:"cutoverAt,omitempty" level:"13"`
+	CutoverAt types.Millis `json:"cutoverAt,omitempty"`
 }
 
 // LastPromotion returns the promotion that made the partition writable, or nil.

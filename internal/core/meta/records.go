@@ -260,7 +260,7 @@ type MirrorRecord struct {
 	// Renumbered lists the topics whose newest return or restore has renumbered them.
 	Renumbered []RenumberedTopic `json:"renumbered,omitempty"`
 	// CutoverCopies are sorted by topic.
-	CutoverCopies []CutoverCopy `json:"cutoverCopies,omitempty" level:"13"`
+	CutoverCopies []CutoverCopy `json:"cutoverCopies,omitempty"`
 	// SourceFence is nil unless a switchover has added ACLs to the source.
 	SourceFence *SourceFence `json:"sourceFence,omitempty"`
 	// SourceBrokers is nil until the source has named its brokers.

@@ -88,7 +88,7 @@ type Return struct {
 	// Force ends an abort without contacting Kafka.
 	Force bool `json:"force,omitempty"`
 	// Guest is set if Kafka's replicas fetch the records from a temporary broker. ClientCopy is then empty.
-	Guest bool `json:"guest,omitempty" level:"13"`
+	Guest bool `json:"guest,omitempty"`
 	ClientCopy
 	// LiftFence is set if the mirror's ACL fence also denies the return's user.
 	LiftFence bool `json:"liftFence,omitempty"`
@@ -133,10 +133,10 @@ type Return struct {
 	Deletions Deletions `json:"deletions,omitzero"`
 
 	// Users is empty without CarryChanges.
-	Users Users `json:"users,omitzero" level:"13"`
+	Users Users `json:"users,omitzero"`
 
 	// Following is nil if the plan cannot be amended, because it was made below level 13.
-	Following *Following `json:"following,omitempty" level:"13"`
+	Following *Following `json:"following,omitempty"`
 
 	// Defaults are the broker configs that CarryChanges sets on all brokers once Kafka is the primary, sorted.
 	Defaults []ReturnSetting `json:"defaults,omitempty"`
@@ -206,13 +206,13 @@ type ReturnTopic struct {
 	// Waits says why records of that tail wait, if Replay does not show it. Read it with Return.WhyWaits.
 	Waits string `json:"waits,omitempty"`
 	// FailedOver counts the partitions that the topic had at its failover. It is 0 if that is unknown.
-	FailedOver int32 `json:"failedOver,omitempty" level:"13"`
+	FailedOver int32 `json:"failedOver,omitempty"`
 	// OriginalTail is set if an appended topic's tail is known to have no output of an exactly-once application.
-	OriginalTail bool `json:"originalTail,omitempty" level:"13"`
+	OriginalTail bool `json:"originalTail,omitempty"`
 	// Basis is a digest of the partition count and the settings here for which the topic was planned.
-	Basis string `json:"basis,omitempty" level:"13"`
+	Basis string `json:"basis,omitempty"`
 	// ReplacesMirrored is set if a rebuild deletes the topic that the local one was mirrored from.
-	ReplacesMirrored bool `json:"replacesMirrored,omitempty" level:"13"`
+	ReplacesMirrored bool `json:"replacesMirrored,omitempty"`
 	// Unpurged is set if the topic is named like a repartition topic of Kafka Streams, but no client has purged it here.
 	Unpurged bool `json:"unpurged,omitempty"`
 	ClientTopic
@@ -253,13 +253,13 @@ type ReturnPartition struct {
 	Begin types.Offset `json:"begin,omitempty"`
 	ClientPartition
 	// Assignment has the partition's replicas at Kafka in a return with a guest. It is nil until Kafka has the partition.
-	Assignment []types.BrokerID `json:"assignment,omitempty" level:"13"`
+	Assignment []types.BrokerID `json:"assignment,omitempty"`
 	// ProvedIn, if positive, is Kafka's leader epoch in which all of those have proved their truncation at Begin.
-	ProvedIn types.LeaderEpoch `json:"provedIn,omitempty" level:"13"`
+	ProvedIn types.LeaderEpoch `json:"provedIn,omitempty"`
 	// ProvedBy has their broker epochs at that time.
-	ProvedBy []types.BrokerEpoch `json:"provedBy,omitempty" level:"13"`
+	ProvedBy []types.BrokerEpoch `json:"provedBy,omitempty"`
 	// KafkaStart is Kafka's log start in the first plan of a return with a guest. Kafka cannot be asked while that leads.
-	KafkaStart types.Offset `json:"kafkaStart,omitempty" level:"13"`
+	KafkaStart types.Offset `json:"kafkaStart,omitempty"`
 	// Start, if positive, becomes the log start once Kafka is the primary, because the records below it were deleted here.
 	Start types.Offset `json:"start,omitempty"`
 	// ObsoleteTail is the id of a topic at Kafka whose records need neither a replay nor a review, because they were

@@ -97,10 +97,10 @@ type ScramRecord struct {
 	// Mirror names the mirror that copied the credential; empty: it was made here.
 	Mirror string `json:"mirror,omitempty"`
 	// Origin is set once a mirror has found the user of a credential that was made here at its source.
-	Origin *ScramOrigin `json:"origin,omitempty" level:"13"`
+	Origin *ScramOrigin `json:"origin,omitempty"`
 	// SaltedPassword is what Kafka needs to set the credential, and is enough to authenticate. It is kept only for a
 	// password that was set during a stay, and only until a return.
-	SaltedPassword []byte `json:"saltedPassword,omitempty" level:"13"`
+	SaltedPassword []byte `json:"saltedPassword,omitempty"`
 }
 
 // ScramOrigin names the credentials of a source that one here stands for. It is revoked with them.

@@ -27,14 +27,14 @@ type Stay struct {
 	// GroupConfigs are the configs of groups that have been set or removed.
 	GroupConfigs []GroupKey `json:"groupConfigs,omitempty"`
 	// Users are the SCRAM credentials that have been set or removed.
-	Users []ScramID `json:"users,omitempty" level:"13"`
+	Users []ScramID `json:"users,omitempty"`
 	// Shortened are the topics whose retention has been lowered, and Lengthened those of them in which it has been raised since.
-	Shortened  []types.TopicID `json:"shortened,omitempty" level:"13"`
-	Lengthened []types.TopicID `json:"lengthened,omitempty" level:"13"`
+	Shortened  []types.TopicID `json:"shortened,omitempty"`
+	Lengthened []types.TopicID `json:"lengthened,omitempty"`
 	// Repeats counts the changes during a return that the lists may have had already: deleted offsets and raised retentions.
-	Repeats int `json:"repeats,omitempty" level:"13"`
+	Repeats int `json:"repeats,omitempty"`
 	// Remaining are the topics that the last return has left here. The stay continues while one of them is writable.
-	Remaining []types.TopicID `json:"remaining,omitempty" level:"13"`
+	Remaining []types.TopicID `json:"remaining,omitempty"`
 	// Incomplete is set once a list has had no room for an entry.
 	Incomplete bool `json:"incomplete,omitempty"`
 }

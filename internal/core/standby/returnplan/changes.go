@@ -58,11 +58,6 @@ func planChanges(p *Planning, room map[types.BrokerID]int64) changes {
 	planChangedUsers(p)
 	reportExcludedACLs(p)
 	checkSaving(p, room)
-	if p.Facts.Mirror.Want == meta.WantStopped && p.Facts.Level < meta.LevelSafeDefaults { // the return ends the recording
-		d.Notes.AddFor(Warning("staged", "Afterwards, ACLs, quotas, groups and topics that you change or delete here are not "+
-			"carried to Kafka, and the mirror can bring them back. Make such changes on both clusters until you have returned"),
-			p.Facts.Unselected...)
-	}
 	var withTails []string
 	for _, t := range p.Topics {
 		if t.tailPrecedesDeletion {

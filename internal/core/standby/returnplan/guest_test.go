@@ -105,7 +105,6 @@ func TestWhatKeepsAGuestAway(t *testing.T) {
 		lasts bool
 	}{
 		"ZooKeeper":       {func(s *site) { s.Kafka.HasZooKeeper = true }, true},
-		"feature level":   {func(s *site) { s.Level-- }, true},
 		"tiered storage":  {func(s *site) { s.target.Configs.Set = map[string]string{"remote.storage.enable": "true"} }, true},
 		"Strimzi":         {hosting(Hosting{IsStrimzi: true}), true},
 		"older than 3.9":  {hosting(Hosting{MetadataVersion: 20}), true},

@@ -1,11 +1,9 @@
 package returnplan
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 
-	"tidemark/internal/core/meta"
 	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/takeover"
 	"tidemark/internal/core/types"
@@ -47,8 +45,6 @@ func (p *Planning) WhyNoGuest() string {
 		}
 	}
 	switch {
-	case p.Facts.Level < meta.LevelSafeDefaults:
-		return fmt.Sprintf("this cluster's feature level is below %d", meta.LevelSafeDefaults)
 	case strings.HasPrefix(p.Facts.Kafka.ClusterID, "redpanda."):
 		return "it is Redpanda, which has another protocol between its brokers"
 	case p.Facts.Kafka.HasZooKeeper:

@@ -63,8 +63,7 @@ func planReplays(p *Planning) {
 		}
 		t.Shown.Replay = a.Replay
 		// The advice does not cover a tail that an aborted return has written after.
-		t.Plan.OriginalTail = a.IsOriginal && f.Mode == meta.ModeAppend && t.Earlier == nil &&
-			p.Draft.Level >= meta.LevelSafeDefaults
+		t.Plan.OriginalTail = a.IsOriginal && f.Mode == meta.ModeAppend && t.Earlier == nil
 		if f.Mode == meta.ModeAppend && t.Shown.TailRecords > 0 {
 			p.Draft.Notes.AddFor(Loss("not-exactly-once", "These exactly-once applications may miss or repeat records, "+
 				"because a topic of theirs is appended to and not rebuilt"), a.Groups...)

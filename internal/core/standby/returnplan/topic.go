@@ -53,9 +53,7 @@ func (p *Planning) findTargets() bool {
 		local := &f.Topics[i]
 		target := Ask(p.Draft, p.Facts.Known.Targets, p.way.Question(p, local.Name))
 		ret.Topics[i] = meta.ReturnTopic{Name: local.Name, ID: local.ID, Promotions: local.Promotions, PromotedAt: local.PromotedAt}
-		if f.Level >= meta.LevelSafeDefaults {
-			ret.Topics[i].FailedOver = local.failedOver()
-		}
+		ret.Topics[i].FailedOver = local.failedOver()
 		p.Topics = append(p.Topics, &TopicDraft{
 			Topic: local, Whole: p, Target: target, Surveys: slices.Clone(target.Surveys),
 			At: f.Kafka.Topics[local.Name], Earlier: f.WrittenEarlier(local.Name), Copying: f.Copying(local.Name),

@@ -174,11 +174,6 @@ func OwnSalt(clusterID string, rec *meta.ScramRecord) *meta.ScramOrigin {
 	return &meta.ScramOrigin{ClusterID: clusterID, Salts: map[string][]byte{rec.Mechanism: rec.Salt}}
 }
 
-// IsEnabled reports whether a cluster's feature level can store origins.
-func IsEnabled(image *meta.Image) bool {
-	return image.FeatureLevel(meta.FeatureMetadata) >= meta.LevelSafeDefaults
-}
-
 // OriginOfImport returns the origin of a credential from Kafka's own files, which has the source's salt. It is nil
 // unless the cluster is the standby of exactly one source.
 func OriginOfImport(image *meta.Image, rec *meta.ScramRecord) *meta.ScramOrigin {
@@ -189,7 +184,7 @@ func OriginOfImport(image *meta.Image, rec *meta.ScramRecord) *meta.ScramOrigin 
 			sources[m.Record.SourceClusterID], origin.ClusterID = true, m.Record.SourceClusterID
 		}
 	}
-	if len(sources) != 1 || origin.ClusterID == "" || !IsEnabled(image) {
+	if len(sources) != 1 || origin.ClusterID == "" {
 		return nil
 	}
 	return origin

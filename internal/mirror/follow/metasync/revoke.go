@@ -101,7 +101,7 @@ func (syncer *Syncer) revokeCredentials(ctx context.Context, src securitySource,
 		}
 	}
 	findings := s.Compare(candidates)
-	notes := revocationNotes(syncer.link.Config, l.image, findings, unread)
+	notes := revocationNotes(syncer.link.Config, findings, unread)
 	syncer.revocations.notes.Store(&notes)
 	revoked, err := syncer.unheld(ctx, findings)
 	switch {
@@ -184,9 +184,6 @@ func (syncer *Syncer) removeCredentials(ctx context.Context, revoked []revocatio
 }
 
 func (syncer *Syncer) recordOrigins(ctx context.Context, image *meta.Image, findings []revocation.Finding) error {
-	if !revocation.IsEnabled(image) {
-		return nil
-	}
 	findings = slices.DeleteFunc(slices.Clone(findings), func(f revocation.Finding) bool { return f.Origin == nil })
 	_, err := syncer.changeUnmodified(ctx, findings, func(c *control.CredentialChange, f revocation.Finding) {
 		rec := *f.Entry.Record

@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"tidemark/internal/config"
-	"tidemark/internal/core/meta"
 	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/revocation"
 	"tidemark/internal/core/standby/verdict"
@@ -14,17 +13,13 @@ import (
 
 // revocationNotes reports the passwords that may work here although the source has revoked them.
 // unread has the reason for each user whose salt is unknown.
-func revocationNotes(
-	node *config.Broker, image *meta.Image, findings []revocation.Finding, unread map[string]string,
-) (notes []verdict.Note) {
-	unchecked, own, needsUpgrade := map[string]string{}, map[string]bool{}, false
+func revocationNotes(node *config.Broker, findings []revocation.Finding, unread map[string]string) (notes []verdict.Note) {
+	unchecked, own := map[string]string{}, map[string]bool{}
 	for _, f := range findings {
 		switch user := f.Entry.ID.User; {
 		case f.State != revocation.Valid && isNodesOwn(node, f.Entry):
 			own[user] = true
 		case f.State != revocation.Valid:
-		case f.Origin != nil && !revocation.IsEnabled(image):
-			needsUpgrade = true
 		case unread[user] != "":
 			unchecked[user] = unread[user]
 		case f.SharesSalt:
@@ -41,10 +36,6 @@ func revocationNotes(
 			Detail: fmt.Sprintf("cannot tell whether the source has changed the password of %s: %s",
 				phrase.Names(users), unchecked[users[0]]),
 			Fix: "if that cause lasts, run `tidemark user passwd` here after each change there, and accept this finding"})
-	}
-	if needsUpgrade { // no failure, so that a rolling upgrade raises no alert
-		notes = append(notes, verdict.Note{Area: verdict.Users, Level: verdict.Warn, Fix: "tidemark cluster upgrade",
-			Detail: "at this feature level, users that were added here keep their passwords when the source revokes them"})
 	}
 	return notes
 }

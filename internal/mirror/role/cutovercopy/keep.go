@@ -58,10 +58,9 @@ type Keeper struct {
 }
 
 // Keep saves the local logs of some of the operation's topics, which must no longer grow. They may be truncated or
-// deleted once it has succeeded. It saves no topic twice, and none below feature level 13.
+// deleted once it has succeeded. It saves no topic twice.
 func (k Keeper) Keep(ctx context.Context, topics []string) error {
-	image := k.Env.Node.Image()
-	if len(topics) == 0 || image.FeatureLevel(meta.FeatureMetadata) < meta.LevelSafeDefaults {
+	if len(topics) == 0 {
 		return nil
 	}
 	if err := k.Env.Update(ctx, k.Mirror, func(rec *meta.MirrorRecord) error { return k.enter(rec, topics) }); err != nil {

@@ -27,7 +27,7 @@ func (svc *Service) handOverRights(ctx context.Context, p *status.Preview, r sta
 	if err := svc.handOverAccess(ctx, e.Record, isRepeated); err != nil {
 		return err
 	}
-	if isRepeated || !revocation.IsEnabled(image) {
+	if isRepeated {
 		return nil
 	}
 	return svc.handOverCredentials(ctx, p.Mirror, p.SourceClusterID)

@@ -323,8 +323,7 @@ func (pr *Promoter) preparePromotion(ctx context.Context, p *promoting, chooser 
 		}
 		made := &done.Record.Promotions[len(done.Record.Promotions)-1]
 		made.Consistent, made.KeepsTombstones = req.At != nil, keepsTombstones(rec, o.Topic())
-		made.KeepsAfterSwitchover = made.KeepsTombstones &&
-			pr.link.Node.Image().FeatureLevel(meta.FeatureMetadata) >= meta.LevelSafeDefaults
+		made.KeepsAfterSwitchover = made.KeepsTombstones
 		if err := pr.decideTransactions(p, c, o.Log(), chooser, &done.Record); err != nil {
 			return err
 		}

@@ -56,7 +56,7 @@ func New(env *host.Env, peers *peer.Router, mirrorOf func(name string) *Mirror) 
 }
 
 func (s *Service) isEnabled() bool {
-	return s.env.Past != nil && s.env.Node.Image().FeatureLevel(meta.FeatureMetadata) >= meta.LevelSafeDefaults
+	return s.env.Past != nil
 }
 
 // Track records a mirror's progress until its link closes, so that it outlasts the leaders that know it.

@@ -48,12 +48,11 @@ func (d *Copier) copyFor(ctx context.Context, pause time.Duration, parts []tasks
 	return nil
 }
 
-// dispatchInTurns sends one task, which ends by a time unless that is zero. The brokers of the previous release cannot take turns.
+// dispatchInTurns sends one task, which ends by a time unless that is zero.
 func (d *Copier) dispatchInTurns(
 	ctx context.Context, kind string, parts, others []tasks.Part, endsAt time.Time,
 ) (r tasks.Report, err error) {
-	t := tasks.Task{Kind: kind, IsWide: kind == copytasks.Verify, EndsAt: endsAt}
-	t.Follows = d.Env.Node.Image().FeatureLevel(meta.FeatureMetadata) >= meta.LevelSafeDefaults
+	t := tasks.Task{Kind: kind, IsWide: kind == copytasks.Verify, EndsAt: endsAt, Follows: true}
 	var spoiled []tasks.Result
 	for _, p := range parts {
 		if r, found := d.spoiled[p.TopicPartition]; found {
@@ -70,13 +69,9 @@ func (d *Copier) dispatchInTurns(
 	t.EndsEarly = func(results []tasks.Result) bool {
 		return slices.ContainsFunc(results, endsStep) || slices.ContainsFunc(results, d.needsOtherReplica)
 	}
-	if t.Follows {
-		for _, p := range others {
-			p.Kind = copytasks.Copy
-			t.Parts, isOther[p.TopicPartition] = append(t.Parts, p), true
-		}
-	} else if !endsAt.IsZero() {
-		return r, nil
+	for _, p := range others {
+		p.Kind = copytasks.Copy
+		t.Parts, isOther[p.TopicPartition] = append(t.Parts, p), true
 	}
 	t.Parts, err = d.chooseReplicas(ctx, kind, t.Parts)
 	if err != nil {

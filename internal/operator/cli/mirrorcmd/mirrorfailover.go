@@ -179,7 +179,7 @@ func (c *mirrorFailoverCmd) preview(ctx context.Context, cl *console.Client) (st
 	}
 	request.Point = status.PointNone
 	p, err := cl.Preview(ctx, c.Name, request)
-	if err != nil || p.Plan != "" { // release 0.9.0 looks for a point, and sets no group back
+	if err != nil { // a failover to the log ends must not depend on its preview
 		return status.Preview{Findings: note.Warning.Of("").For("The node cannot preview which groups would be set back.")}, nil
 	}
 	return p, nil

@@ -20,9 +20,6 @@ import (
 
 // stamp stores in a plan what its amendments need.
 func (g *gatherer) stamp(result returnplan.Result) {
-	if g.facts.Level < meta.LevelSafeDefaults {
-		return
-	}
 	r, ret := result.Request, result.Return
 	ret.Following = &meta.Following{
 		Topics: r.Topics, Append: r.Append, Rebuild: r.Rebuild, Renumber: r.Renumber, AllowExpiry: r.AllowExpiry,

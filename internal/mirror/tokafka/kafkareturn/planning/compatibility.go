@@ -11,7 +11,6 @@ import (
 	"tidemark/internal/config"
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/group"
-	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/clientinfo"
 	"tidemark/internal/core/standby/returnplan"
 	"tidemark/internal/core/standby/returnplan/planrecord"
@@ -59,9 +58,6 @@ func (g *gatherer) readCompatibility(ctx context.Context) error {
 }
 
 func (g *gatherer) readUses(ctx context.Context) error {
-	if g.facts.Level < meta.LevelSafeDefaults { // older nodes do not report them
-		return nil
-	}
 	q := usesQuery{Topics: planrecord.Sorted(g.topics)}
 	for _, t := range g.facts.Topics {
 		if t.PromotedAt > 0 && (q.Since == 0 || t.PromotedAt < q.Since) {

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 
-	"tidemark/internal/core/meta"
 	"tidemark/internal/core/phrase"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/peer"
@@ -24,9 +23,6 @@ func ServeOpenWrites(env *host.Env, peers *peer.Router) {
 
 // CheckWritesEnded fails while a write of any node can still take effect.
 func (d *Dispatcher) CheckWritesEnded(ctx context.Context, f source.WriteFilter) error {
-	if d.env.Node.Image().FeatureLevel(meta.FeatureMetadata) < meta.LevelSafeDefaults { // older nodes track no writes
-		return d.CheckOwnWritesEnded(f)
-	}
 	lists, err := opOpenWrites.Everywhere(ctx, d.peers, "", f)
 	if err != nil {
 		return err
