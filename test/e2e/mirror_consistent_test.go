@@ -162,7 +162,8 @@ func TestConsistentFailover(t *testing.T) {
 	if st := status(t, standby); st.State != "RUNNING" {
 		t.Errorf("a refused failover leaves the mirror %s", st.State)
 	}
-	st, err := standby.Mirrors().FailoverConsistent(harness.Context(t), "m", nil, p.Plan)
+	order := mirrorstatus.FailoverOrder{Plan: p.Plan, GroupsAhead: mirrorstatus.GroupsSkip}
+	st, err := standby.Mirrors().FailoverOf(harness.Context(t), "m", order)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -18,6 +18,7 @@ import (
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/mirror/mirrorconfig"
+	mirrorstatus "tidemark/internal/mirror/status"
 	"tidemark/internal/storage/batch"
 	"tidemark/test/fixture/harness"
 	"tidemark/test/fixture/relay"
@@ -78,7 +79,10 @@ func TestPendingGroupOffset(t *testing.T) {
 		return err == nil && len(d.Groups) == 1 && d.Groups[0].Reason == "PENDING" && d.Groups[0].Source == 3 &&
 			d.Groups[0].Standby == 1
 	})
-	st := failover(t, standby)
+	st, err := standby.Mirrors().FailoverOf(harness.Context(t), "m", mirrorstatus.FailoverOrder{GroupsAhead: mirrorstatus.GroupsSkip})
+	if err != nil {
+		t.Fatal(err)
+	}
 	if at := committed(t, standby.Admin(t), "readers", "t", 0); at != 1 {
 		t.Errorf("after the failover the group is at %d, want 1", at)
 	}

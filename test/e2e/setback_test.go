@@ -38,7 +38,7 @@ type splitSource struct {
 	toFar    []net.Conn
 }
 
-func startSplitSource(t *testing.T, nodes int) *splitSource {
+func startSplitSource(t *testing.T, nodes int, opts ...harness.Option) *splitSource {
 	s := &splitSource{source: harness.StartCluster(t, 2, harness.WithSetting("offsets.topic.num.partitions", "1"))}
 	var near types.BrokerID
 	harness.Eventually(t, "the groups have a coordinator", func() bool {
@@ -50,7 +50,7 @@ func startSplitSource(t *testing.T, nodes int) *splitSource {
 	s.source.CreateTopic(t, "in", []types.BrokerID{near}, nil)
 	s.source.CreateTopic(t, countsChangelog, []types.BrokerID{3 - near}, nil)
 	s.source.CreateTopic(t, "out", []types.BrokerID{3 - near}, nil)
-	s.standby = harness.StartCluster(t, nodes, append(slices.Clone(quick), fewOffsets,
+	s.standby = harness.StartCluster(t, nodes, append(slices.Concat(quick, opts), fewOffsets,
 		harness.WithSetting("mirror.fetch.max.wait.ms", "500"), harness.WithSetting("mirror.history.interval.ms", "200"),
 		harness.WithOptions(server.Options{DialSource: s.dial, Now: s.now}))...)
 	mirrorOf(t, s.standby.Nodes[1], mirrorconfig.Spec{Bootstrap: []string{s.near.Addr}})
@@ -111,18 +111,24 @@ func (s *splitSource) loseLinkThenSource(t *testing.T, outage types.Millis) {
 	s.source.Stop(t)
 }
 
-// loseLink lets the applications continue from 20 to 50 while the mirror cannot reach their output.
-func (s *splitSource) loseLink(t *testing.T, outage types.Millis) {
+func (s *splitSource) breakLink() {
 	s.mu.Lock()
+	defer s.mu.Unlock()
 	s.isBroken = true
 	for _, conn := range s.toFar {
 		_ = conn.Close()
 	}
-	s.mu.Unlock()
+}
+
+// loseLink lets the applications continue from 20 to 50 while the mirror cannot reach their output.
+func (s *splitSource) loseLink(t *testing.T, outage types.Millis) {
+	s.breakLink()
 	s.awaitProgress(t, "the changelog is behind", func(p setback.Progress) bool { return p.Behind[countsChangelog] != nil })
 	s.ahead.Add(int64(outage))
 	s.process(t, 20, 50)
-	s.awaitProgress(t, "the offsets are ahead", func(p setback.Progress) bool { return !p.Plan().IsEmpty() })
+	s.awaitProgress(t, "the offsets are ahead", func(p setback.Progress) bool {
+		return p.ReadAt > p.Behind[countsChangelog][0].Copied+outage
+	})
 }
 
 func (s *splitSource) restartStandby(t *testing.T) {
@@ -155,7 +161,8 @@ func TestAFailoverSetsGroupsBackToWhatWasCopied(t *testing.T) {
 			requireText(t, run(0, "", append(command, "--dry-run")...),
 				"missing in "+countsChangelog+"-0, out-0", "will be set back by up to 60 records", "copier, counter")
 			s.requireOffsets(t, 50, 50)
-			requireText(t, run(0, "", append(command, "--yes")...), "were set back by up to 60 records", "copier, counter")
+			requireText(t, run(0, "", append(command, "--yes")...), "were set back by up to 60 records",
+				"copier, counter")
 			s.requireOffsets(t, 20, 20)
 
 			commit(t, s.standby.Nodes[1].Admin(t), "counter", "in", 45)
@@ -206,14 +213,66 @@ func TestGroupsAreSetBackAfterTheirCoordinatorHasFrozen(t *testing.T) {
 	}
 }
 
-func TestADeadPartitionSetsBackOnlyTheGroupOfItsChangelog(t *testing.T) {
+func TestALongLagNeedsAChoice(t *testing.T) {
+	t.Parallel()
+	for choice, want := range map[string]struct{ code, offset int }{"reread": {0, 20}, "skip": {3, 50}} {
+		t.Run(choice, func(t *testing.T) {
+			t.Parallel()
+			s := startSplitSource(t, 1)
+			s.loseLinkThenSource(t, 2*restorepoint.MaxRewind)
+			s.restartStandby(t)
+			run := terminal(t, s.standby.Nodes[1])
+			for code, flag := range []string{"--dry-run", "--yes"} {
+				requireText(t, run(code, "", "mirror", "failover", "m", flag), "out-0", "reread up to 60 records",
+					"tidemark mirror failover m --groups-ahead reread", "tidemark mirror failover m --groups-ahead skip")
+			}
+			if s.standby.Nodes[1].RecordOf("in", 0).Writable {
+				t.Fatal("the failover went ahead")
+			}
+			s.requireOffsets(t, 50, 50)
+			run(want.code, "", "mirror", "failover", "m", "--yes", "--groups-ahead", choice)
+			s.requireOffsets(t, int64(want.offset), int64(want.offset))
+		})
+	}
+}
+
+func TestWithoutAHistoryALagNeedsAChoice(t *testing.T) {
+	t.Parallel()
+	s := startSplitSource(t, 1, harness.WithSetting("mirror.history.ms", "0"))
+	s.loseLinkThenSource(t, 0)
+	run := terminal(t, s.standby.Nodes[1])
+	requireText(t, run(1, "", "mirror", "failover", "m", "--yes"), "log start", "reread up to 100 records")
+	run(0, "", "mirror", "failover", "m", "--yes", "--groups-ahead", "reread")
+	s.requireOffsets(t, 0, 0)
+}
+
+func TestNoGroupGoesBackBeforeItsFirstPosition(t *testing.T) {
 	t.Parallel()
 	s := startSplitSource(t, 1)
-	s.loseLinkThenSource(t, 2*restorepoint.MaxRewind)
-	s.restartStandby(t)
-	requireText(t, terminal(t, s.standby.Nodes[1])(0, "", "mirror", "failover", "m", "--yes"),
-		"were set back by up to 30 records, to write them again: counter", "write their missing records again: out-0")
-	s.requireOffsets(t, 20, 50)
+	s.awaitCaughtUp(t, 20) // so that the first records are clearly older than the lag
+	s.loseLink(t, 0)
+	for _, offset := range []int64{30, 45} {
+		commit(t, s.near.Admin(t), "new", "in", offset)
+		awaitGroupAt(t, s.standby.Any(), "new", "in", offset)
+		read := s.now()
+		s.awaitProgress(t, "the history has the offset", func(p setback.Progress) bool { return p.Copied > read+500 })
+	}
+	s.source.Stop(t)
+	requireText(t, terminal(t, s.standby.Nodes[1])(0, "", "mirror", "failover", "m", "--yes"), "first commit")
+	if at := committed(t, s.standby.Any().Admin(t), "new", "in", 0); at != 30 {
+		t.Errorf("the new group is at %d", at)
+	}
+}
+
+// The source is lost before any fetch from the silent broker is overdue.
+func TestALinkThatHasOnlyJustFailedSetsGroupsBack(t *testing.T) {
+	t.Parallel()
+	s := startSplitSource(t, 1)
+	s.breakLink()
+	s.process(t, 20, 50)
+	s.source.Stop(t)
+	terminal(t, s.standby.Nodes[1])(0, "", "mirror", "failover", "m", "--yes")
+	s.requireOffsets(t, 20, 20)
 }
 
 func TestTopicsThatFailOverSeparatelySetGroupsBack(t *testing.T) {

@@ -44,9 +44,13 @@ func TestSwitchoverThatLeavesOffsetsExits3(t *testing.T) {
 	for _, group := range []string{"g0", "g1", "g2"} { // they have different coordinators
 		member := nodes[1].Client(t, kgo.ConsumerGroup(group), kgo.ConsumeTopics("in"), kgo.DisableAutoCommit())
 		must.NoError(t, member.PollFetches(harness.Context(t)).Err())
+		must.NoError(t, member.CommitUncommittedOffsets(harness.Context(t)))
 		commit(t, src.Admin(t), group, "in", 7)
 	}
 	commit(t, src.Admin(t), "idle", "in", 5)
+	early := startReader(t, nodes[1], "early", "in") // it commits nothing, like an application whose writes are rejected
+	early.awaitNext(t, 10)
+	commit(t, src.Admin(t), "early", "in", 3)
 
 	for _, node := range []*harness.Broker{nodes[1], nodes[2]} { // the second run is a repetition
 		requireText(t, terminal(t, node)(3, "", "mirror", "switchover", "m", "--yes"), "NOT_SWITCHED", "3 groups", "(g0, g1, g2)")
@@ -54,4 +58,5 @@ func TestSwitchoverThatLeavesOffsetsExits3(t *testing.T) {
 	if at := committed(t, nodes[1].Admin(t), "idle", "in", 0); at != 5 {
 		t.Errorf("the group without members is at %d", at)
 	}
+	early.requireRestartAt(t, 3)
 }

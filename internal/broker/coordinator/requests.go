@@ -159,7 +159,9 @@ func (c *Coordinator) DeleteGroup(ctx context.Context, groupID string) errcode.C
 // Offset implements api.Groups.
 func (c *Coordinator) Offset(ctx context.Context, groupID string, tps []types.TopicPartition) ([]group.OffsetEntry, errcode.Code) {
 	entries := make([]group.OffsetEntry, len(tps))
+	mustWait := false
 	code := c.home(groupID).look(ctx, func(t *group.Table) {
+		mustWait = t.HasConsumers(groupID) && c.awaitsPoint(tps)
 		for i, tp := range tps {
 			entries[i] = group.OffsetEntry{TopicPartition: tp, Committed: group.Committed{
 				Offset: types.NoOffset, LeaderEpoch: types.NoLeaderEpoch,
@@ -172,6 +174,9 @@ func (c *Coordinator) Offset(ctx context.Context, groupID string, tps []types.To
 	})
 	if code != errcode.None {
 		return nil, code // entries may still be written to by a loop that comes late
+	}
+	if mustWait {
+		return nil, errcode.CoordinatorLoadInProgress
 	}
 	return entries, errcode.None
 }

@@ -3,9 +3,13 @@ package coordinator
 import (
 	"bytes"
 	"context"
+	"slices"
+	"time"
 
+	"tidemark/internal/base/clock"
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/group"
+	"tidemark/internal/core/types"
 )
 
 // DecodeOffset decodes a record of another cluster's offsets topic. It returns nil for
@@ -23,8 +27,8 @@ func DecodeOffset(key, value []byte) (*group.OffsetRecord, error) {
 }
 
 // RestoreOffsets sets a group's offsets to those of a consistent failover point, which the
-// partitions' leaders are known to reach. A negative offset is deleted. It fails with
-// NON_EMPTY_GROUP if the group has members here.
+// partitions' leaders are known to reach. A negative offset is deleted. The group's members
+// here must join again, so that they continue from these offsets.
 func (c *Coordinator) RestoreOffsets(ctx context.Context, groupID string, offsets []OffsetAndMeta) error {
 	if _, err := c.topic.Ensure(ctx); err != nil {
 		return err
@@ -36,11 +40,56 @@ func (c *Coordinator) RestoreOffsets(ctx context.Context, groupID string, offset
 	for i := range list {
 		list[i].LogEnd, list[i].Delete = list[i].Offset, list[i].Offset < 0
 	}
-	r, code := submit[group.MirrorOffsetsResponse](ctx, c.home(groupID), true, func(id group.RequestID) group.Event {
-		return group.MirrorOffsets{Request: id, Group: groupID, Offsets: list}
-	})
-	if code = oneOf(code, r.Code); code != errcode.None {
-		return code
+	for {
+		r, code := submit[group.MirrorOffsetsResponse](ctx, c.home(groupID), true, func(id group.RequestID) group.Event {
+			return group.MirrorOffsets{Request: id, Group: groupID, Offsets: list, Evict: true}
+		})
+		code = oneOf(code, r.Code)
+		if code == errcode.None {
+			return nil
+		}
+		if code != errcode.RebalanceInProgress || clock.Sleep(ctx, evictPause) != nil {
+			return code
+		}
 	}
-	return nil
+}
+
+// evictPause is the wait for a write of a group's membership.
+const evictPause = 5 * time.Millisecond
+
+// Positions returns a group's committed offsets, and whether it has members that keep a position of their own.
+// It waits while the groups load.
+func (c *Coordinator) Positions(ctx context.Context, groupID string) (map[types.TopicPartition]OffsetAndMeta, bool, error) {
+	type positions struct {
+		entries    []group.OffsetEntry
+		hasMembers bool
+	}
+	l, found := c.home(groupID), make(chan positions, 1)
+	r, code := l.ask(ctx, true, func(id group.RequestID) {
+		found <- positions{l.table.Offsets(groupID), l.table.HasConsumers(groupID)}
+		l.inbox.Answer(id, group.CodeResponse{Code: errcode.None})
+	})
+	if code == errcode.None {
+		code = r.(group.CodeResponse).Code
+	}
+	if code != errcode.None {
+		return nil, false, code
+	}
+	p, offsets := <-found, map[types.TopicPartition]OffsetAndMeta{}
+	for _, e := range p.entries {
+		offsets[e.TopicPartition] = OffsetAndMeta{
+			TopicPartition: e.TopicPartition, Offset: e.Offset, LeaderEpoch: e.LeaderEpoch, Metadata: e.Metadata,
+		}
+	}
+	return offsets, p.hasMembers, nil
+}
+
+// awaitsPoint reports whether a consistent failover has yet to promote one of the partitions. A member that began
+// to read now could get records that are about to be truncated.
+func (c *Coordinator) awaitsPoint(partitions []types.TopicPartition) bool {
+	image := c.o.Image()
+	return slices.ContainsFunc(partitions, func(tp types.TopicPartition) bool {
+		_, isPending := PendingCut(image, tp)
+		return isPending
+	})
 }

@@ -136,6 +136,8 @@ type MirrorOffsets struct {
 	Request RequestID
 	Group   string
 	Offsets []MirrorOffset
+	// Evict removes the members instead of leaving the group alone. It fails with REBALANCE_IN_PROGRESS if it must be repeated.
+	Evict bool
 }
 
 // MirrorOffset is one partition of MirrorOffsets. LogEnd is the local log end
@@ -173,6 +175,8 @@ type Cut struct {
 	// from that time or that leader epoch on refer to the new records, and stay.
 	OwnSince types.Millis      `json:",omitempty"`
 	OwnEpoch types.LeaderEpoch `json:",omitempty"`
+	// EvictsReaders is set if the log is about to be truncated there, so that members may hold a position beyond it.
+	EvictsReaders bool `json:",omitempty"`
 }
 
 // ForgetTopics removes the committed offsets of deleted topics. It may come after

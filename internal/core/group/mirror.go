@@ -18,7 +18,14 @@ func (t *Table) mirrorOffsets(now types.Millis, ev MirrorOffsets, out *Effects) 
 		fail(errcode.CoordinatorNotAvailable)
 		return
 	}
-	if g != nil && (!g.isEmpty() || len(g.pendingJoin) > 0) && !g.takesMirroredDespiteMembers(ev.Offsets) {
+	evicts := ev.Evict && g.hasConsumers() && len(ev.Offsets) > 0
+	switch {
+	case evicts && !g.canEvict():
+		fail(errcode.RebalanceInProgress)
+		return
+	case evicts:
+		t.evict(g, now, out)
+	case g != nil && (!g.isEmpty() || len(g.pendingJoin) > 0) && !g.takesMirroredDespiteMembers(ev.Offsets):
 		fail(errcode.NonEmptyGroup)
 		return
 	}
@@ -27,6 +34,8 @@ func (t *Table) mirrorOffsets(now types.Millis, ev MirrorOffsets, out *Effects) 
 	for i, m := range ev.Offsets {
 		tp := types.TopicPartition{Topic: m.Topic, Partition: m.Partition}
 		switch {
+		case evicts && g.hasOutputHere(tp, m.Offset):
+			results[i] = MirrorSuperseded
 		case m.Delete && (g == nil || g.offsets[tp] == nil):
 			results[i] = MirrorUnchanged
 		case m.Delete:
@@ -39,7 +48,7 @@ func (t *Table) mirrorOffsets(now types.Millis, ev MirrorOffsets, out *Effects) 
 			if v := g.whileWaiting(tp, m, t.wall(now)); v != nil {
 				writes = append(writes, offsetWrite{tp: tp, value: v})
 			}
-		case t.holdsAlready(g, tp, m, now):
+		case !evicts && t.holdsAlready(g, tp, m, now): // the response waits for an eviction to be durable
 			results[i] = MirrorUnchanged
 		default:
 			// Invariant I-74 (GroupNotAhead): no mirrored offset is beyond the log end it was synced to.
@@ -165,7 +174,11 @@ func (t *Table) cutsWithOffsets(cuts []Cut) (selected []Cut) {
 func (t *Table) clamp(now types.Millis, ev Clamp, out *Effects) {
 	ends := map[types.TopicPartition]types.Offset{}
 	promoted := map[types.TopicPartition]Cut{}
+	var truncated []types.TopicPartition
 	for _, c := range t.cutsWithOffsets(ev.Cuts) {
+		if c.EvictsReaders {
+			truncated = append(truncated, c.TopicPartition)
+		}
 		if c.OwnSince != 0 {
 			promoted[c.TopicPartition] = c
 		}
@@ -176,6 +189,7 @@ func (t *Table) clamp(now types.Millis, ev Clamp, out *Effects) {
 	answer := &clampAnswer{request: ev.Request, awaited: 1} // one for this walk
 	for _, id := range slices.Sorted(maps.Keys(t.groups)) {
 		g := t.groups[id]
+		t.evictReaders(now, g, truncated, answer, out)
 		t.clampGroup(now, g, ends, promoted, answer, out)
 	}
 	answer.awaited--

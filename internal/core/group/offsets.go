@@ -17,6 +17,7 @@ type offset struct {
 	asked    *Committed
 	inFlight int
 	order    uint64 // of durable's record
+	txnOrder uint64 // of the last record that a transaction has committed
 	// high is at or above every value that this offset can come to have once
 	// the writes in flight have succeeded or failed, each by itself. A write that was
 	// refused may be found by the next load: it counts until one behind it has succeeded.

@@ -166,7 +166,7 @@ func (g *group) take(p *pendingOffset) {
 	if o.order > p.order {
 		return
 	}
-	o.durable, o.order = p.value, p.order
+	o.durable, o.order, o.txnOrder = p.value, p.order, p.order
 	o.high = max(o.high, p.value.Offset)
 }
 

@@ -58,6 +58,9 @@ type MirrorDriver struct {
 	RangesUnchecked     bool // R13: a parallel range is appended without checking that it continues the log
 	TrustsTopicNames    bool // R36: a response to a fetch by name is applied without confirming the topic
 	TrustsOffsets       bool // R38: a failover keeps offsets that are ahead of what their groups have written
+	TrustsSilence       bool // R38: a partition counts as copied until its next fetch is overdue
+	IgnoresLongLags     bool // R38: a partition that is over a minute behind sets no group back
+	TrustsLocalOffsets  bool // R38: a failover keeps what a group has committed on the standby
 	ForgetsKeptCommits  bool // R37: a kept transaction stays open although the promotion truncates its commit marker
 	CutsAnywhere        bool // I-250: cuts are done once whoever is called a coordinator was asked, groups loaded or not
 }

@@ -61,6 +61,7 @@ type Groups interface {
 	ClampAll(ctx context.Context, cuts []coordinator.Cut) ([]coordinator.Lowered, error)
 	ClampAt(ctx context.Context, cuts []coordinator.Cut, offices []coordinator.Office) ([]coordinator.Lowered, error)
 	Awaiting(ctx context.Context) ([]group.OffsetRecord, error)
+	Positions(ctx context.Context, group string) (_ map[types.TopicPartition]coordinator.OffsetAndMeta, hasMembers bool, _ error)
 	ListCommitted(ctx context.Context, group string) ([]coordinator.OffsetAndMeta, error)
 	Past(ctx context.Context, cuts []coordinator.Cut) ([]coordinator.Lowered, error)
 }

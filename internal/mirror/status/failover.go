@@ -23,6 +23,7 @@ type FailoverOrder struct {
 	Plan       string
 	// NoConsistent promotes at the log ends even if the topics have transactions.
 	NoConsistent bool
+	GroupsAhead  GroupsAhead
 	// Usable, if set, is called when applications can work before the failover is complete.
 	Usable func()
 }

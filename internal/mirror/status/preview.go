@@ -90,6 +90,8 @@ type PreviewRequest struct {
 	Rollback bool `json:"rollback,omitempty"`
 	// Failover previews a consistent failover instead.
 	Failover bool `json:"failover,omitempty"`
+	// GroupsAhead, with Failover, is the choice that the failover would have.
+	GroupsAhead GroupsAhead `json:"groupsAhead,omitempty"`
 	// Point, with Failover, is the query parameter "consistent", which release 0.9.0 ignores.
 	Point PointChoice `json:"-"`
 }

@@ -7,6 +7,7 @@ import (
 	"io"
 	"net/http"
 
+	"tidemark/internal/core/standby/note"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/operator/browse"
@@ -24,6 +25,8 @@ type Problem struct {
 	Error string `json:"error"`
 	// Retriable is set if a new preview can succeed: Kafka is starting, or the plan is out of date.
 	Retriable bool `json:"retriable,omitempty"`
+	// Findings are set if a failover needs a choice, and have its prices and commands.
+	Findings []note.Note `json:"findings,omitempty"`
 }
 
 // refuse answers with the status that fits err and a sentence.
@@ -48,7 +51,8 @@ func (s *Server) refuse(w http.ResponseWriter, r *http.Request, err error) {
 	if code == http.StatusInternalServerError {
 		s.log.Warn("HTTP request failed", "method", r.Method, "path", r.URL.Path, "err", err)
 	}
-	writeJSON(w, code, Problem{Error: err.Error(), Retriable: errors.As(err, new(status.RetriableError))})
+	choice, _ := errors.AsType[status.GroupsAheadError](err)
+	writeJSON(w, code, Problem{Error: err.Error(), Retriable: errors.As(err, new(status.RetriableError)), Findings: choice.Findings})
 }
 
 func writeJSON(w http.ResponseWriter, status int, value any) {

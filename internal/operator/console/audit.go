@@ -32,6 +32,7 @@ type auditedFields struct {
 	Prefix       any `json:"prefix,omitempty"`
 	Consistent   any `json:"consistent,omitempty"`
 	NoConsistent any `json:"noConsistent,omitempty"`
+	GroupsAhead  any `json:"groupsAhead,omitempty"`
 	Topic        any `json:"topic,omitempty"`
 	Topics       any `json:"topics,omitempty"`
 	Replace      any `json:"replace,omitempty"`

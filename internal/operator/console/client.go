@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 
+	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/status"
@@ -31,8 +32,9 @@ type Client struct {
 type ResponseError struct {
 	Status  int
 	Message string
-	// Retriable is that of the Problem.
+	// Retriable and Findings are those of the Problem.
 	Retriable bool
+	Findings  []note.Note
 }
 
 func (e *ResponseError) Error() string { return e.Message }
@@ -79,7 +81,7 @@ func (c *Client) accept(resp *http.Response, method, path string) (io.ReadCloser
 	b, _ := io.ReadAll(io.LimitReader(resp.Body, 1<<20))
 	var p Problem
 	if json.Unmarshal(b, &p) == nil && p.Error != "" {
-		return nil, &ResponseError{Status: resp.StatusCode, Message: p.Error, Retriable: p.Retriable}
+		return nil, &ResponseError{Status: resp.StatusCode, Message: p.Error, Retriable: p.Retriable, Findings: p.Findings}
 	}
 	// A node explains its own rejections, so this one comes from the TLS layer.
 	if host, isPlain := strings.CutPrefix(c.base(), "http://"); isPlain && resp.StatusCode == http.StatusBadRequest {

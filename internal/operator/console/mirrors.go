@@ -112,6 +112,8 @@ type FailoverRequest struct {
 	Consistent   bool   `json:"consistent,omitempty"`
 	Plan         string `json:"plan,omitempty"`
 	NoConsistent bool   `json:"noConsistent,omitempty"`
+	// GroupsAhead is needed if groups would have to reread more than a minute.
+	GroupsAhead status.GroupsAhead `json:"groupsAhead,omitempty"`
 	// StartID names the mirror's start that is ended, as its status tells it; empty:
 	// the present one. With it, what is sent twice is one order.
 	StartID string `json:"startId,omitempty"`
@@ -130,7 +132,7 @@ func (s *Server) mirrorFailover(w http.ResponseWriter, r *http.Request) error {
 	// The operator's decision stands once it has been sent: it doesn't end with the connection.
 	st, err := s.node.Mirrors().FailoverOf(context.WithoutCancel(r.Context()), r.PathValue("name"), status.FailoverOrder{
 		Topics: req.Topics, StartID: req.StartID, Consistent: req.Consistent, Plan: req.Plan, Usable: usableNotice(w, r),
-		NoConsistent: req.NoConsistent,
+		NoConsistent: req.NoConsistent, GroupsAhead: req.GroupsAhead,
 	})
 	if err != nil {
 		return err

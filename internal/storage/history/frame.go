@@ -82,38 +82,51 @@ func (d *decoder) text() string {
 // It ignores a last frame that a crash left incomplete. With errDamaged it returns what precedes the damage.
 func replay(file []byte, until types.Millis) (state map[string]string, last types.Millis, err error) {
 	state = map[string]string{}
+	last, err = eachEntry(file, until, func(_ types.Millis, key, value string) {
+		if value == "" {
+			delete(state, key)
+		} else {
+			state[key] = value
+		}
+	})
+	return state, last, err
+}
+
+// eachEntry calls f for the entries that replay applies. An empty value is a deletion.
+func eachEntry(file []byte, until types.Millis, f func(at types.Millis, key, value string)) (last types.Millis, err error) {
 	rest, ok := bytes.CutPrefix(file, []byte(journalMagic))
 	if !ok && len(file) > len(journalMagic) {
-		return state, 0, errDamaged
+		return 0, errDamaged
 	}
 	var keys []string
 	for ok && len(rest) >= headerBytes {
 		size := int(binary.BigEndian.Uint32(rest))
 		switch {
 		case len(bytes.TrimLeft(rest, "\x00")) == 0:
-			return state, last, nil
+			return last, nil
 		case crc32.ChecksumIEEE(rest[:4]) != binary.BigEndian.Uint32(rest[4:]):
-			return state, last, errDamaged
+			return last, errDamaged
 		case size > len(rest)-headerBytes:
-			return state, last, nil
+			return last, nil
 		}
 		d := decoder{rest: rest[headerBytes:][:size]}
 		if crc32.ChecksumIEEE(d.rest) != binary.BigEndian.Uint32(rest[8:]) {
-			return state, last, errDamaged
+			return last, errDamaged
 		}
 		at := types.Millis(d.int())
 		if at > until {
 			break
 		}
-		if keys = applyFrame(&d, keys, state); d.bad {
-			return state, last, errDamaged
+		keys = readFrame(&d, keys, func(key, value string) { f(at, key, value) })
+		if d.bad {
+			return last, errDamaged
 		}
 		last, rest = at, rest[headerBytes+size:]
 	}
-	return state, last, nil
+	return last, nil
 }
 
-func applyFrame(d *decoder, keys []string, state map[string]string) []string {
+func readFrame(d *decoder, keys []string, f func(key, value string)) []string {
 	for d.more() {
 		n := d.uint()
 		if n == 0 {
@@ -124,10 +137,8 @@ func applyFrame(d *decoder, keys []string, state map[string]string) []string {
 		switch {
 		case d.bad || n > uint64(len(keys)):
 			d.skip(0)
-		case value == "":
-			delete(state, keys[n-1])
 		default:
-			state[keys[n-1]] = value
+			f(keys[n-1], value)
 		}
 	}
 	return keys

@@ -49,7 +49,7 @@ func FuzzReplay(f *testing.F) {
 	f.Add(file)
 	f.Fuzz(func(t *testing.T, data []byte) {
 		d := decoder{rest: data}
-		applyFrame(&d, nil, map[string]string{})
+		readFrame(&d, nil, func(_, _ string) {})
 		if _, _, err := replay(data, math.MaxInt64); err != nil && !errors.Is(err, errDamaged) {
 			t.Fatal(err)
 		}

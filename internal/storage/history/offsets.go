@@ -33,6 +33,8 @@ type seenGroup struct {
 	everIdle, everActive bool
 	// at is the last poll, and whole the last one that had all of offsets.
 	at, whole types.Millis
+	// since is the first poll between two Records that had these offsets.
+	since types.Millis
 	// polled is like at, but lies before the node's startup until the first poll.
 	polled types.Millis
 }
@@ -110,6 +112,7 @@ func (s *Store) recordGroup(id groupID, next seenGroup, now types.Millis) {
 	if !maps.Equal(g.offsets, next.offsets) {
 		s.assessOffsets(id, g, next, now)
 		s.setOffsets(id, g, next.offsets)
+		s.noteChangedOffsets(id.mirror, next.since)
 	}
 	g.idle, g.at, g.polled = next.idle, next.at, next.at
 }

@@ -69,6 +69,10 @@ func (s *Store) SeeGroup(mirror, name string, idle bool, offsets map[Position]Of
 	defer s.inbox.mu.Unlock()
 	before, again := s.inbox.groups[id]
 	g.everIdle, g.everActive = idle || again && before.everIdle, !idle || before.everActive
+	g.since = g.at
+	if again && maps.Equal(before.offsets, offsets) {
+		g.since = before.since
+	}
 	s.inbox.groups[id] = g
 }
 
@@ -109,9 +113,6 @@ func (s *Store) recordPolls(now types.Millis) {
 	for mirror, p := range taken.points {
 		s.recordPoint(mirror, p)
 	}
-	for mirror, p := range taken.progress {
-		s.recordProgress(mirror, p)
-	}
 	for id, partitions := range taken.deleted {
 		s.dropOffsets(id, partitions)
 	}
@@ -120,6 +121,9 @@ func (s *Store) recordPolls(now types.Millis) {
 			s.polled[poll{id.mirror, Groups}] = now
 			s.recordGroup(id, g, now)
 		}
+	}
+	for mirror, p := range taken.progress {
+		s.recordProgress(mirror, p)
 	}
 	for mirror, names := range taken.listed {
 		s.polled[poll{mirror, Groups}] = now

@@ -4,20 +4,23 @@ import (
 	"encoding/json"
 
 	"tidemark/internal/core/standby/setback"
+	"tidemark/internal/core/types"
 )
 
 // progressTimes is the part of a mirror's progress that changes with every survey.
 type progressTimes struct {
 	Generation string `json:"generation"`
 	setback.Progress
+	// surveyed is when the survey began.
+	surveyed types.Millis
 }
 
-// SeeProgress takes how far one generation of a mirror has copied its partitions.
-func (s *Store) SeeProgress(mirror, generation string, p setback.Progress) {
+// SeeProgress takes how far one generation of a mirror has copied its partitions, from a survey that began at a time.
+func (s *Store) SeeProgress(mirror, generation string, p setback.Progress, surveyed types.Millis) {
 	if s.IsOn(mirror) {
 		s.inbox.mu.Lock()
 		defer s.inbox.mu.Unlock()
-		s.inbox.progress[mirror] = progressTimes{generation, p}
+		s.inbox.progress[mirror] = progressTimes{generation, p, surveyed}
 	}
 }
 
@@ -25,7 +28,23 @@ func (s *Store) SeeProgress(mirror, generation string, p setback.Progress) {
 func (s *Store) recordProgress(mirror string, p progressTimes) {
 	s.journal.setJSON(behindKeys+mirror, p.Behind)
 	p.Behind = nil
+	if changed := s.offsetsChanged[mirror]; changed > p.surveyed {
+		p.ReadAt = max(p.ReadAt, changed)
+	}
 	s.journal.setJSON(progressKeys+mirror, p)
+}
+
+// noteChangedOffsets keeps the recorded progress from vouching for offsets that were read after its survey.
+func (s *Store) noteChangedOffsets(mirror string, at types.Millis) {
+	if at <= s.offsetsChanged[mirror] {
+		return
+	}
+	s.offsetsChanged[mirror] = at
+	var p progressTimes
+	if json.Unmarshal([]byte(s.journal.state[progressKeys+mirror]), &p) == nil {
+		p.ReadAt = max(p.ReadAt, at)
+		s.journal.setJSON(progressKeys+mirror, p)
+	}
 }
 
 func (s *Store) expireProgress() {

@@ -107,7 +107,9 @@ type Store struct {
 	unsaved  map[string]bool   // keys of notices
 	newest   map[string]string // the key of each subject's last notice
 	polled   map[poll]types.Millis
-	points   map[string]restorepoint.Point
+	// offsetsChanged has when each mirror last read offsets that differed from the recorded ones.
+	offsetsChanged map[string]types.Millis
+	points         map[string]restorepoint.Point
 	// announce has the notices that Run has not passed on yet.
 	announce     []Notice
 	mustSync     bool
@@ -124,6 +126,7 @@ type Store struct {
 func Open(o Options) (*Store, error) {
 	s := &Store{o: o, replicas: map[meta.PartitionID]*Replica{}, topics: map[types.TopicID]*seenTopic{}, groups: map[groupID]*seenGroup{}, notices: map[string]*Notice{}, unsaved: map[string]bool{}}
 	s.newest, s.polled = map[string]string{}, map[poll]types.Millis{}
+	s.offsetsChanged = map[string]types.Millis{}
 	s.gapCache, s.inbox.contacts = map[string][]Gap{}, map[string]contact{}
 	s.points = map[string]restorepoint.Point{}
 	s.inbox.take()

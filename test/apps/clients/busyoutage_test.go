@@ -56,7 +56,7 @@ func busyOutage(t *testing.T, kind outage.Kind) {
 	t.Log(o.standby.Mirror("status"))
 
 	began := time.Now()
-	result := o.standby.Mirror("failover", "--yes")
+	result := o.standby.Mirror("failover", "--groups-ahead", "reread", "--yes")
 	o.moved = time.Now()
 	t.Logf("%s: the failover took %.1f s:\n%s", kind, o.moved.Sub(began).Seconds(), result)
 	o.judgeFailover()

@@ -241,6 +241,13 @@ func (g *Group) Expire(env Env) (removed []Expired) {
 	return removed
 }
 
+// RemoveAll takes every member out.
+func (g *Group) RemoveAll(env Env) {
+	for _, id := range slices.Sorted(maps.Keys(g.members)) {
+		g.remove(g.members[id], env)
+	}
+}
+
 // remove takes a member out and raises the group's epoch; the others get what it had
 // with the next target.
 func (g *Group) remove(m *Member, env Env) {

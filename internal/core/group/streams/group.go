@@ -176,6 +176,13 @@ func (g *Group) Expire(env Env) (removed []membership.Expired) {
 	return removed
 }
 
+// RemoveAll takes every member out.
+func (g *Group) RemoveAll(env Env) {
+	for _, id := range slices.Sorted(maps.Keys(g.members)) {
+		g.remove(env, id)
+	}
+}
+
 func (g *Group) remove(env Env, member string) {
 	g.erase(member)
 	g.raise(env, *g.epoch())

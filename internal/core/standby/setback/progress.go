@@ -7,20 +7,17 @@ import (
 	"tidemark/internal/core/types"
 )
 
-// Times say how far a partition has been copied. They are 0 if that is unknown.
+// Times say how far a partition has been copied.
 type Times struct {
-	// Copied is when the source had nothing more, as in restorepoint.Times.
+	// Copied is when the source had nothing more, as in restorepoint.Times, or 0 if that is unknown.
 	Copied types.Millis `json:"copied,omitempty"`
-	// Trusted is later if nothing is known to be missing, because a fetch confirms that only after its wait.
-	// Offsets that were read until then count.
-	Trusted types.Millis `json:"trusted,omitempty"`
 }
 
 // Progress is what one node knows about all partitions of a mirror, on its own clock. It is never modified.
 type Progress struct {
 	// ReadAt is when a new offset was last read from the source.
 	ReadAt types.Millis `json:"readAt,omitempty"`
-	// Behind has the partitions that trail the offsets or the other partitions, by topic and number.
+	// Behind has the partitions that trail the offsets or the others by more than a fetch, by topic and number.
 	Behind map[string]map[int32]Times `json:"behind,omitempty"`
 	// Copied is the time of all others.
 	Copied types.Millis `json:"copied,omitempty"`
@@ -30,10 +27,6 @@ type Progress struct {
 type Report struct {
 	// Copied is not positive if it is unknown.
 	Copied types.Millis `json:"c"`
-	// Fetched is set if this leader has heard from the source since it started.
-	Fetched bool `json:"f,omitempty"`
-	// Lags is set if the source has reported records that the log lacks.
-	Lags bool `json:"l,omitempty"`
 	// Truncated is set if Copied refers to a consistent point below the log end, so that no earlier progress holds.
 	Truncated bool `json:"t,omitempty"`
 }
@@ -46,58 +39,62 @@ type Survey struct {
 	Reports map[types.TopicPartition]Report
 	// FetchDelay is the greatest age of Copied in a partition that is caught up.
 	FetchDelay types.Millis
-	// Interval is the time between two surveys, by which an earlier Progress can be out of date.
-	Interval types.Millis
+}
+
+// Confirm takes an end offset that the source had after a time, for a log that ends at logEnd.
+func (s Survey) Confirm(tp types.TopicPartition, logEnd, sourceEnd types.Offset, at types.Millis) {
+	r := s.Reports[tp]
+	// A source that has less than an idle copy may have replaced records, which only a fetch would show.
+	if sourceEnd == logEnd || sourceEnd < logEnd && at <= r.Copied+s.FetchDelay {
+		r.Copied = max(r.Copied, at)
+		s.Reports[tp] = r
+	}
 }
 
 // Advance combines a survey with earlier results, which stand in for what restarted and silent leaders knew.
 func Advance(s Survey, earlier ...Progress) Progress {
-	next := Progress{ReadAt: s.ReadAt}
-	for _, p := range earlier {
-		next.ReadAt = max(next.ReadAt, p.ReadAt)
-	}
-	newest, times := next.ReadAt, make([]Times, len(s.Partitions))
+	next := Progress{ReadAt: s.lastRead(earlier)}
+	newest, times := next.ReadAt, make([]types.Millis, len(s.Partitions))
 	for i, tp := range s.Partitions {
-		times[i] = s.timesOf(tp, earlier, next.ReadAt)
-		newest = max(newest, times[i].Copied)
+		times[i] = s.copied(tp, earlier, next.ReadAt)
+		newest = max(newest, times[i])
 	}
 	for i, tp := range s.Partitions {
-		t := times[i]
-		if t.Copied == 0 || t.Trusted < newest {
-			next.addBehind(tp, t)
-		} else if next.Copied == 0 || t.Copied < next.Copied {
-			next.Copied = t.Copied
+		if copied := times[i]; copied == 0 || copied+s.FetchDelay < newest {
+			next.addBehind(tp, Times{copied})
+		} else if next.Copied == 0 || copied < next.Copied {
+			next.Copied = copied
 		}
 	}
 	return next
 }
 
-func (s Survey) timesOf(tp types.TopicPartition, earlier []Progress, readAt types.Millis) Times {
+func (s Survey) lastRead(earlier []Progress) types.Millis {
+	at := s.ReadAt
+	for _, p := range earlier {
+		at = max(at, p.ReadAt)
+	}
+	return at
+}
+
+// copied returns the time up to which a partition is complete, or 0.
+func (s Survey) copied(tp types.TopicPartition, earlier []Progress, readAt types.Millis) types.Millis {
 	r := s.Reports[tp]
-	t := Times{Copied: max(r.Copied, 0)}
-	if r.Truncated && t.Copied > 0 {
-		return Times{Copied: t.Copied, Trusted: t.Copied}
+	at := max(r.Copied, 0)
+	if r.Truncated && at > 0 {
+		return at
 	}
 	for _, p := range earlier {
-		before, isBehind := p.Behind[tp.Topic][tp.Partition]
-		if !isBehind && p.Copied > 0 {
-			before = Times{Copied: p.Copied, Trusted: p.Copied + s.FetchDelay + s.Interval}
+		if before, isBehind := p.Behind[tp.Topic][tp.Partition]; isBehind {
+			at = max(at, before.Copied)
+		} else {
+			at = max(at, p.Copied)
 		}
-		t = Times{Copied: max(t.Copied, before.Copied), Trusted: max(t.Trusted, before.Trusted)}
 	}
-	switch {
-	case t.Copied == 0:
-	case r.Truncated: // a restarted leader cannot date the point, so groups go back as far as they may
-		t.Copied = max(min(t.Copied, readAt-restorepoint.MaxRewind), 0)
-		t.Trusted = t.Copied
-	case !r.Fetched:
-		t.Trusted = max(t.Trusted, t.Copied)
-	case r.Lags:
-		t.Trusted = t.Copied
-	default:
-		t.Trusted = t.Copied + s.FetchDelay
+	if r.Truncated { // a restarted leader cannot date the point, so groups go back as far as they may without a choice
+		return max(min(at, readAt-restorepoint.MaxRewind), 0)
 	}
-	return t
+	return at
 }
 
 func (p *Progress) addBehind(tp types.TopicPartition, t Times) {
@@ -124,7 +121,7 @@ func (p Progress) Shifted(by types.Millis) Progress {
 	for topic, partitions := range p.Behind {
 		for n, t := range partitions {
 			tp := types.TopicPartition{Topic: topic, Partition: n}
-			out.addBehind(tp, Times{Copied: Shift(t.Copied, by), Trusted: Shift(t.Trusted, by)})
+			out.addBehind(tp, Times{Copied: Shift(t.Copied, by)})
 		}
 	}
 	return out

@@ -168,11 +168,6 @@ func (c *Copier) CompleteAt(end types.Offset, stored meta.SourceOffsets) types.M
 	return max(at, c.sights.absentAt(end))
 }
 
-// Lags reports whether the source's last response showed records beyond a log end. c may be nil.
-func (c *Copier) Lags(end types.Offset) bool {
-	return c.HasSeenSource() && c.seen.Load().end > end
-}
-
 // SourceEnd returns a partition's end at the source, and when that was last seen. The time is 0 if it is unknown.
 func (set *Set) SourceEnd(id meta.PartitionID) (types.Offset, types.Millis) {
 	c := set.Copier(id)

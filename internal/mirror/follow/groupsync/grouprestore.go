@@ -40,12 +40,9 @@ func (g *Syncer) RestoreGroups(ctx context.Context) error {
 	}
 	list, err := g.peers.Everywhere(ctx, partGroupsRestore, peer.Request{Mirror: g.link.Name, CutID: cut.ID}, peer.OperationTimeout)
 	missing := maps.Clone(cut.Groups.Offsets)
-	var inUse []string
 	for _, o := range list {
-		if g := o.Restored; g != nil {
-			if delete(missing, g.Group); g.InUse {
-				inUse = append(inUse, g.Group)
-			}
+		if o.Restored != nil && !o.Restored.InUse { // release 0.10.0 leaves a group with members alone
+			delete(missing, o.Restored.Group)
 		}
 	}
 	if now := g.link.PresentCut(g.link.Name); now == nil || now.ID == cut.ID && now.Groups.Restored {
@@ -59,14 +56,7 @@ func (g *Syncer) RestoreGroups(ctx context.Context) error {
 			return nil
 		}
 		next := *rec.Cut
-		if next.Groups.Restored = true; len(inUse) > 0 {
-			next.Groups.Warnings = append(slices.Clone(next.Groups.Warnings),
-				"Groups at risk: "+phrase.Names(inUse)+". They already have members here, so their offsets were not restored.")
-			next.Groups.Offsets = maps.Clone(next.Groups.Offsets)
-			for _, group := range inUse {
-				delete(next.Groups.Offsets, group)
-			}
-		}
+		next.Groups.Restored = true
 		rec.Cut = &next
 		return nil
 	})
@@ -103,8 +93,8 @@ func (h *handlers) restoreHere(ctx context.Context, p peer.Request) ([]peer.Outc
 	var done []peer.Outcome
 	for i, err := range errs {
 		switch {
-		case err == nil, errors.Is(err, errcode.NonEmptyGroup):
-			done = append(done, peer.Outcome{Restored: &peer.RestoredGroup{Group: groups[i], InUse: err != nil}})
+		case err == nil:
+			done = append(done, peer.Outcome{Restored: &peer.RestoredGroup{Group: groups[i]}})
 		case !errors.Is(err, errcode.NotCoordinator) && !errors.Is(err, errRestoreEnded):
 			return done, fmt.Errorf("group %q: %w", groups[i], err)
 		}

@@ -121,7 +121,7 @@ func (r *groupRound) fetchCommitted(ctx context.Context, names []string) map[str
 func (r *groupRound) copyGroups(ctx context.Context, names []string, fetch func(context.Context, []string) map[string]source.GroupOffsets) error {
 	before := r.link.Node.Image()
 	fetched := fetch(ctx, names)
-	changed := map[string]groupOffsets{}
+	changed, anyNew := map[string]groupOffsets{}, false
 	for _, name := range names {
 		at := fetched[name]
 		if r.final && at.Err == nil {
@@ -133,15 +133,23 @@ func (r *groupRound) copyGroups(ctx context.Context, names []string, fetch func(
 			}
 			r.note(name, func(s *syncedGroup) { s.err = at.Err.Error() })
 			r.fail(fmt.Errorf("group %q: %w", name, at.Err))
-		} else if r.hasNews(name, at.Offsets, r.number) {
+			continue
+		}
+		news, isNew := r.hasNews(name, at.Offsets, r.number)
+		if news {
 			changed[name] = at.Offsets
 		}
+		anyNew = anyNew || isNew
 	}
+	hasEnds := anyNew && r.noteNewOffsets(ctx)
 	topics, err := r.describeTopics(ctx, changed)
 	if err != nil {
 		return err
 	}
 	r.record(fetched, before, topics)
+	if hasEnds {
+		r.announceEnds()
+	}
 	r.withholdForeign(ctx, changed, topics)
 	for _, name := range slices.Sorted(maps.Keys(changed)) {
 		if err := r.write(ctx, name, changed[name], r.number); err != nil {

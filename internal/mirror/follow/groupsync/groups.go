@@ -34,7 +34,7 @@ type Syncer struct {
 	finalSyncs atomic.Int32  // how many are running
 	writing    chan struct{} // one token; see lockWrites
 	due        chan struct{} // asks for a round before the interval is over
-	holds      []hold        // guarded by writing
+	endsRead   chan struct{}
 
 	mu sync.Mutex
 	// guards the following
@@ -56,8 +56,11 @@ type Syncer struct {
 	// askedAt is when SyncNow was last called, and readAt is the time of Readings.
 	askedAt time.Time
 	readAt  types.Millis
-	// changedAt is the time of ReadAt.
+	// changedAt and ends are the results of LastRead. leaders is replaced, never changed.
 	changedAt types.Millis
+	ends      SourceEnds
+	leaders   map[types.TopicPartition]types.BrokerID
+	holds     []hold
 
 	owed owedCuts
 }
@@ -69,6 +72,7 @@ type syncedGroup struct {
 	offered    time.Time // when they were last offered to the coordinator here
 	elsewhere  bool      // another node coordinates the group here
 	source     map[types.TopicPartition]source.CommittedOffset
+	copied     groupOffsets                               // source, when it was last written
 	pending    map[types.TopicPartition]bool              // beyond our log end
 	readIn     map[types.TopicPartition]types.LeaderEpoch // the local leader epoch in which a pending offset was read
 	written    bool                                       // everything but pending is here
@@ -109,7 +113,7 @@ func New(link *host.Link, peers *peer.Router) *Syncer {
 	g := &Syncer{
 		link: link, peers: peers, writing: make(chan struct{}, 1), groups: map[string]*syncedGroup{},
 		topicIDs: map[string]types.TopicID{}, missing: map[string]missingOffsets{}, shares: map[string]*shareSettings{},
-		due: make(chan struct{}, 1),
+		due: make(chan struct{}, 1), endsRead: make(chan struct{}, 1),
 	}
 	g.writing <- struct{}{}
 	return g
@@ -162,8 +166,9 @@ func (g *Syncer) forgetOthers(names []string, round uint64) {
 	}
 }
 
-// hasNews removes the offsets of topics that are not mirrored, and reports whether the rest must be written.
-func (g *Syncer) hasNews(name string, offsets groupOffsets, round uint64) (news bool) {
+// hasNews removes the offsets of topics that are not mirrored, and reports whether the rest must be written,
+// and whether it differs from what was read before.
+func (g *Syncer) hasNews(name string, offsets groupOffsets, round uint64) (news, isNew bool) {
 	f := g.link.Filter()
 	maps.DeleteFunc(offsets, func(tp types.TopicPartition, _ source.CommittedOffset) bool { return !f.Topic(tp.Topic) })
 	targets := g.targetsOf(offsets)
@@ -175,14 +180,12 @@ func (g *Syncer) hasNews(name string, offsets groupOffsets, round uint64) (news 
 			s.err = ""
 		}
 		s.seenAt = g.link.Node.Now()
-		if !s.emptied && !maps.Equal(s.source, offsets) {
-			g.changedAt = s.seenAt
-		}
+		isNew = !s.emptied && !maps.Equal(s.source, offsets)
 		if news = !s.isCurrent(offsets, now) || !maps.Equal(s.targets, targets); !news {
 			s.at, s.err, s.round = now, "", max(s.round, round)
 		}
 	})
-	return news && len(offsets) > 0
+	return news && len(offsets) > 0, isNew
 }
 
 // targetsOf returns, for each partition that is being mirrored, when its local topic was created. Offsets must
@@ -239,6 +242,9 @@ func (g *Syncer) write(ctx context.Context, name string, offsets groupOffsets, r
 	}
 	targets := g.targetsOf(offsets)
 	res, err := g.offer(ctx, name, list)
+	if res.HasMembers && g.finalSyncs.Load() > 0 {
+		res.HasMembers, err = g.overrideIdleMembers(ctx, name, list)
+	}
 	elsewhere := errors.Is(err, wire.ErrNotCoordinator)
 	if elsewhere {
 		err = nil // the node that coordinates the group does it; or, at a start, the next round
@@ -249,6 +255,9 @@ func (g *Syncer) write(ctx context.Context, name string, offsets groupOffsets, r
 		if s.written {
 			s.at = clock.Now(g.link.Ctx)
 			s.offered, s.round = s.at, max(s.round, round)
+		}
+		if s.written && !res.HasMembers {
+			s.copied = offsets
 		}
 		waited, waitedIn := s.pending, s.readIn
 		s.pending, s.readIn = map[types.TopicPartition]bool{}, map[types.TopicPartition]types.LeaderEpoch{}

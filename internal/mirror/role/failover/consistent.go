@@ -45,7 +45,12 @@ type consistent struct {
 
 // PreviewConsistent finds the cut of a consistent failover of the topics, all if none are
 // named, and what it would leave behind. It changes nothing.
-func (svc *Service) PreviewConsistent(ctx context.Context, name string, topics []string) (p status.Preview, err error) {
+func (svc *Service) PreviewConsistent(ctx context.Context, name string, topics []string) (status.Preview, error) {
+	return svc.previewConsistent(ctx, name, status.FailoverOrder{Topics: topics})
+}
+
+func (svc *Service) previewConsistent(ctx context.Context, name string, o status.FailoverOrder) (p status.Preview, err error) {
+	topics := o.Topics
 	if err := svc.rejectLate(name, topics); err != nil {
 		return p, err
 	}
@@ -55,19 +60,19 @@ func (svc *Service) PreviewConsistent(ctx context.Context, name string, topics [
 			c, err = svc.findCut(ctx, name, topics)
 		}
 		if err == nil {
-			p, err = svc.previewCut(ctx, name, topics, c)
+			p, err = svc.previewCut(ctx, name, o, c)
 		}
 		return err
 	})
 	return p, withPlainCommand(err, name, topics)
 }
 
-// PreviewDefault is PreviewConsistent if a failover would be consistent by default, and otherwise PreviewAtLogEnds.
-func (svc *Service) PreviewDefault(ctx context.Context, name string, topics []string) (status.Preview, error) {
-	if len(svc.env.UnpromotedOf(name, topics)) == 0 || !svc.isConsistentByDefault(ctx, name, topics) {
-		return svc.PreviewAtLogEnds(ctx, name, topics)
+// previewDefault is previewConsistent if a failover would be consistent by default, and otherwise previewAtLogEnds.
+func (svc *Service) previewDefault(ctx context.Context, name string, o status.FailoverOrder) (status.Preview, error) {
+	if len(svc.env.UnpromotedOf(name, o.Topics)) == 0 || !svc.isConsistentByDefault(ctx, name, o.Topics) {
+		return svc.previewAtLogEnds(ctx, name, o)
 	}
-	return svc.PreviewConsistent(ctx, name, topics)
+	return svc.previewConsistent(ctx, name, o)
 }
 
 // FailoverConsistent is Failover at a consistent cut. A plan that is quoted must
@@ -121,7 +126,8 @@ func (svc *Service) failoverConsistent(ctx context.Context, name string, order s
 
 // orderCut has the record say the cut that the topics are promoted at: the one that is
 // under way, or one that is found now.
-func (svc *Service) orderCut(ctx context.Context, name string, topics []string, start, plan string) (*consistent, error) {
+func (svc *Service) orderCut(ctx context.Context, name string, o status.FailoverOrder, start string) (*consistent, error) {
+	topics, plan := o.Topics, o.Plan
 	c, err := svc.underWay(name, topics)
 	if err != nil {
 		return nil, err
@@ -135,7 +141,10 @@ func (svc *Service) orderCut(ctx context.Context, name string, topics []string, 
 	if err := c.mayBegin(name, plan); err != nil || begun {
 		return c, err
 	}
-	c.setBack = svc.rewinds.Apply(ctx, c.rewindScope(name, topics))
+	c.setBack, err = svc.rewinds.Apply(ctx, c.rewindScope(name, o))
+	if err != nil {
+		return nil, err
+	}
 	return c, svc.writeCut(ctx, name, topics, start, c)
 }
 
@@ -396,7 +405,8 @@ func (svc *Service) writeCut(ctx context.Context, name string, topics []string, 
 }
 
 // previewCut surveys what the cut would take.
-func (svc *Service) previewCut(ctx context.Context, name string, topics []string, c *consistent) (status.Preview, error) {
+func (svc *Service) previewCut(ctx context.Context, name string, order status.FailoverOrder, c *consistent) (status.Preview, error) {
+	topics := order.Topics
 	e, ok := svc.env.Node.Image().Mirror(name)
 	if !ok {
 		return status.Preview{}, fmt.Errorf("%w: %s", status.ErrUnknownMirror, name)
@@ -434,7 +444,7 @@ func (svc *Service) previewCut(ctx context.Context, name string, topics []string
 	head := fmt.Sprintf("%d partitions would become writable without truncation: no transaction is partly mirrored.", len(list))
 	severity := note.Outcome
 	if cut > 0 {
-		severity = note.Loss
+		severity = note.Warning
 		head = fmt.Sprintf("%d partitions would become writable; %d of them would be truncated so that no transaction is "+
 			"partly mirrored: %s would move to their brokers' vaults.",
 			len(list), cut, out.Amount())
@@ -442,7 +452,7 @@ func (svc *Service) previewCut(ctx context.Context, name string, topics []string
 	scope := opentxns.Scope{Mirror: name, Topics: topics, Point: at, Completed: c.completions}
 	out.Findings = slices.Concat(severity.Of("truncation").For(head), svc.rollbackFindings(name, c.rollbacks),
 		svc.completionFindings(name, c.completions), svc.openTxns.Preview(ctx, scope, opentxns.Failover),
-		groupsMessage(c.groups), svc.rewinds.Preview(ctx, c.rewindScope(name, topics)))
+		groupsMessage(c.groups), svc.rewinds.Preview(ctx, c.rewindScope(name, order)))
 	if i := slices.IndexFunc(out.Partitions, func(pp status.PartitionPlan) bool { return pp.PlanWhy != "" }); i >= 0 {
 		out.Findings = append(out.Findings,
 			note.Warning.Of("plan-needed").For(fmt.Sprintf("A plan is needed for %d partitions, starting with %s-%d: %s. "+
@@ -508,7 +518,8 @@ func (pr *Promoter) followCut(ctx context.Context, todo []promoting) error {
 	var cuts []coordinator.Cut
 	for _, p := range todo {
 		if at, ok := coordinator.PendingCut(image, p.tp); ok {
-			cuts = append(cuts, coordinator.Cut{TopicPartition: p.tp, Offset: at})
+			view, _ := p.part.View()
+			cuts = append(cuts, coordinator.Cut{TopicPartition: p.tp, Offset: at, EvictsReaders: view.LogEnd > at})
 		}
 	}
 	if len(cuts) == 0 {

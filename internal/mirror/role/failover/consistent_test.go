@@ -44,10 +44,10 @@ func TestACutUnderWayStays(t *testing.T) {
 	if err != nil || c == nil || c.id != "c" || !slices.Equal(c.cuts, []types.Offset{3, 4}) {
 		t.Fatalf("%+v, %v", c, err)
 	}
-	if c, err = m.orderCut(t.Context(), "m", nil, "s", "c"); err != nil || c.id != "c" {
+	if c, err = m.orderCut(t.Context(), "m", status.FailoverOrder{Plan: "c"}, "s"); err != nil || c.id != "c" {
 		t.Errorf("%+v, %v", c, err)
 	}
-	if _, err = m.orderCut(t.Context(), "m", nil, "s", "another"); !errors.Is(err, status.ErrPlan) {
+	if _, err = m.orderCut(t.Context(), "m", status.FailoverOrder{Plan: "another"}, "s"); !errors.Is(err, status.ErrPlan) {
 		t.Errorf("another plan: %v", err)
 	}
 

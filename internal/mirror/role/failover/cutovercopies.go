@@ -63,6 +63,9 @@ func (svc *Service) catchUp(ctx context.Context, name string, topics []string) e
 
 // Preview reports what a failover would truncate, and how it would move groups.
 func (svc *Service) Preview(ctx context.Context, name string, r status.PreviewRequest) (p status.Preview, err error) {
+	if err := checkChoice(r.GroupsAhead); err != nil {
+		return p, err
+	}
 	back, notes, err := svc.cutovers.Preview(ctx, cutovercopy.Scope{Mirror: name, Topics: r.Topics, AtLogEnds: r.Point == status.PointNone})
 	if err != nil {
 		return p, err
@@ -76,15 +79,16 @@ func (svc *Service) Preview(ctx context.Context, name string, r status.PreviewRe
 			}
 		}
 	}
+	order := status.FailoverOrder{Topics: topics, NoConsistent: r.Point == status.PointNone, GroupsAhead: r.GroupsAhead}
 	switch {
 	case len(back) > 0 && len(topics) == 0:
 		p = status.Preview{Mirror: name, Partitions: []status.PartitionPlan{}}
 	case r.Point == status.PointNone:
-		p, err = svc.PreviewAtLogEnds(ctx, name, topics)
+		p, err = svc.previewAtLogEnds(ctx, name, order)
 	case r.Point == status.PointIfDefault:
-		p, err = svc.PreviewDefault(ctx, name, topics)
+		p, err = svc.previewDefault(ctx, name, order)
 	default:
-		p, err = svc.PreviewConsistent(ctx, name, topics)
+		p, err = svc.previewConsistent(ctx, name, order)
 	}
 	p.Findings, p.Message = append(p.Findings, notes...), append(p.Message, note.Messages(notes)...)
 	return p, err

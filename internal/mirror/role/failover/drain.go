@@ -10,7 +10,7 @@ import (
 )
 
 // drainSource copies what the reachable part of the source has committed. With a route hook it first disconnects the
-// clients, so it fails if the consistent failover that follows would be rejected.
+// clients, so it fails if the failover that follows would be rejected.
 func (svc *Service) drainSource(ctx context.Context, name string, o status.FailoverOrder) ([]note.Note, error) {
 	e, exists := svc.env.Node.Image().Mirror(name)
 	if !exists || e.Record.Want != meta.WantRunning {
@@ -32,16 +32,19 @@ func (svc *Service) drainSource(ctx context.Context, name string, o status.Failo
 	return attempt.Run(ctx, order)
 }
 
-// rehearse fails if a consistent failover would be rejected now.
+// rehearse fails if the failover would be rejected now.
 func (svc *Service) rehearse(ctx context.Context, name string, o status.FailoverOrder) error {
 	if !o.Consistent {
-		return nil
+		return svc.rewinds.Check(ctx, rewindScope(name, o))
 	}
 	return afterElections(ctx, func() error {
 		c, err := svc.findCut(ctx, name, o.Topics)
 		if err != nil {
 			return err
 		}
-		return c.mayBegin(name, o.Plan)
+		if err := c.mayBegin(name, o.Plan); err != nil {
+			return err
+		}
+		return svc.rewinds.Check(ctx, c.rewindScope(name, o))
 	})
 }

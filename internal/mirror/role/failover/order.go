@@ -14,7 +14,6 @@ import (
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/peer"
-	"tidemark/internal/mirror/role/rewind"
 	"tidemark/internal/mirror/status"
 )
 
@@ -26,6 +25,9 @@ import (
 // FailoverOf carries out a failover. The same order once more finishes what is left and
 // gives the same outcome, until the mirror is started anew: then it is refused.
 func (svc *Service) FailoverOf(ctx context.Context, name string, o status.FailoverOrder) (status.Status, error) {
+	if err := checkChoice(o.GroupsAhead); err != nil {
+		return status.Status{}, err
+	}
 	takenBack, err := svc.takeBack(ctx, name, &o)
 	if err != nil {
 		return status.Status{}, err
@@ -110,7 +112,10 @@ func (svc *Service) failOver(ctx context.Context, name string, o status.Failover
 func (svc *Service) failoverAtLogEnds(ctx context.Context, name string, o status.FailoverOrder,
 	drained []note.Note) (status.Status, error) {
 	start, consistent := svc.env.StartOf(name), svc.env.PresentCut(name) != nil
-	setBack := svc.rewinds.Apply(ctx, rewind.Scope{Mirror: name, Topics: o.Topics})
+	setBack, err := svc.rewinds.Apply(ctx, rewindScope(name, o))
+	if err != nil {
+		return status.Status{}, err
+	}
 	if e, _ := svc.env.Node.Image().Mirror(name); len(o.Topics) == 0 || e != nil && e.Record.Cut != nil {
 		err := svc.env.Update(ctx, name, func(rec *meta.MirrorRecord) error {
 			if err := host.IsPresent(rec, o.StartID, o.Topics...); err != nil {

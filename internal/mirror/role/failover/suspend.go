@@ -29,10 +29,10 @@ const (
 func (svc *Service) orderCutSuspended(ctx context.Context, name string, order status.FailoverOrder, start string, partitions int) (*consistent, error) {
 	r := svc.promoterOf(name)
 	if r == nil || len(order.Topics) > 0 || partitions <= int(r.link.Settings().PromotionBatch) {
-		return svc.orderCut(ctx, name, order.Topics, start, order.Plan)
+		return svc.orderCut(ctx, name, order, start)
 	}
 	svc.notifyBrokers(ctx, opSuspendFetches, name) // one that misses it truncates more
-	c, err := svc.orderCut(ctx, name, nil, start, order.Plan)
+	c, err := svc.orderCut(ctx, name, order, start)
 	if err != nil {
 		svc.notifyBrokers(ctx, opResumeFetches, name) // the suspension also expires
 	}

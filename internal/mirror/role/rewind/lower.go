@@ -2,7 +2,6 @@ package rewind
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -11,7 +10,6 @@ import (
 	"tidemark/internal/base/clock"
 	"tidemark/internal/broker/coordinator"
 	"tidemark/internal/broker/coordinator/statelog"
-	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/setback"
 	"tidemark/internal/core/types"
@@ -35,24 +33,19 @@ type lowerRequest struct {
 	Groups     map[string][]setback.Change `json:"groups"`
 }
 
-// outcome sorts the groups that were to be set back.
 type outcome struct {
 	Done []string `json:"done,omitempty"`
-	// InUse have members here, and Failed had no coordinator that responded.
-	InUse  []string `json:"inUse,omitempty"`
-	Failed []string `json:"-"`
 }
 
-// lower has the coordinators write the offsets. It waits for those that are being replaced.
-func (s *Service) lower(ctx context.Context, scope Scope, d setback.Decision) (all outcome) {
+// lower has the coordinators write the offsets, and returns the groups for which none has. It waits for those that are
+// being replaced.
+func (s *Service) lower(ctx context.Context, scope Scope, changes []setback.Change) (failed []string) {
 	left := map[string][]setback.Change{}
-	for _, back := range d.Setbacks {
-		for _, c := range back.Changes {
-			left[c.Group] = append(left[c.Group], c)
-		}
+	for _, c := range changes {
+		left[c.Group] = append(left[c.Group], c)
 	}
 	if len(left) == 0 {
-		return all
+		return nil
 	}
 	generation := s.env.StartOf(scope.Mirror)
 	clock.Within(ctx, host.ForSize(s.env.Node.Image(), lowerTimeout), func(ctx context.Context) {
@@ -64,8 +57,7 @@ func (s *Service) lower(ctx context.Context, scope Scope, d setback.Decision) (a
 				s.env.Logger.Debug("cannot set all groups back yet", "mirror", scope.Mirror, "err", err)
 			}
 			for _, r := range responses {
-				all.Done, all.InUse = append(all.Done, r.Done...), append(all.InUse, r.InUse...)
-				for _, name := range slices.Concat(r.Done, r.InUse) {
+				for _, name := range r.Done {
 					delete(left, name)
 				}
 			}
@@ -75,8 +67,7 @@ func (s *Service) lower(ctx context.Context, scope Scope, d setback.Decision) (a
 			}
 		}
 	})
-	all.Failed = slices.Sorted(maps.Keys(left))
-	return all
+	return slices.Sorted(maps.Keys(left))
 }
 
 // coordinatorsOf returns the running coordinators of some groups, and whether a replica is about to become another.
@@ -109,7 +100,8 @@ func (s *Service) lowerHere(ctx context.Context, h peer.Header, request lowerReq
 	if m == nil || s.env.StartOf(h.Mirror) != request.Generation {
 		return done, fmt.Errorf("this generation of mirror %s is not running on this node", h.Mirror)
 	}
-	if err := m.Groups.Hold(ctx, request.Topics); err != nil { // this node may have missed the survey
+	m.Groups.Hold(ctx, request.Topics) // this node may have missed the survey
+	if err := m.Groups.AwaitWrites(ctx); err != nil {
 		return done, err
 	}
 	names := slices.Sorted(maps.Keys(request.Groups))
@@ -124,8 +116,6 @@ func (s *Service) lowerHere(ctx context.Context, h peer.Header, request lowerReq
 	for i, name := range names {
 		if errs[i] == nil {
 			done.Done = append(done.Done, name)
-		} else if errors.Is(errs[i], errcode.NonEmptyGroup) {
-			done.InUse = append(done.InUse, name)
 		}
 	}
 	return done, nil

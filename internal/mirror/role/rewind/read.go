@@ -7,7 +7,7 @@ import (
 	"math"
 	"slices"
 
-	"tidemark/internal/core/group"
+	"tidemark/internal/core/standby/restorepoint"
 	"tidemark/internal/core/standby/setback"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
@@ -16,32 +16,62 @@ import (
 	"tidemark/internal/storage/history"
 )
 
-var opRead = peer.Operation[readRequest, readResponse]{Name: "rewind-read", Timeout: peer.QueryTimeout}
+var (
+	opRead    = peer.Operation[readRequest, readResponse]{Name: "rewind-read", Timeout: peer.QueryTimeout}
+	opRelease = peer.Operation[[]string, peer.None]{Name: "rewind-release", Timeout: peer.QueryTimeout}
+)
 
 type readRequest struct {
 	Queries []setback.Query `json:"queries,omitempty"`
 	// Clocks has how far each node's clock is ahead of the one that the queries use.
 	Clocks map[types.BrokerID]types.Millis `json:"clocks"`
-	// Hold stops the sync of the offsets on Topics.
-	Hold   bool     `json:"hold,omitempty"`
-	Topics []string `json:"topics,omitempty"`
+	// Local are the offsets whose latest value at the source is needed in any case.
+	Local  []setback.Key `json:"local,omitempty"`
+	Topics []string      `json:"topics,omitempty"`
 }
 
 type readResponse struct {
 	// Readings are by the index of their query.
-	Readings      map[int]setback.Reading `json:"readings,omitempty"`
-	Groups        []string                `json:"groups,omitempty"`
-	Transactional []string                `json:"transactional,omitempty"`
+	Readings map[int]setback.Reading `json:"readings,omitempty"`
+	Latest   []setback.Latest        `json:"latest,omitempty"`
+	// Unaffected are the groups that commit in transactions, and only on topics that stay mirrored.
+	Unaffected []string `json:"unaffected,omitempty"`
 }
 
-// read asks the nodes that have responded to the survey.
-func (s *Service) read(ctx context.Context, mirror string, r readRequest, clocks map[types.BrokerID]types.Millis) []readResponse {
-	r.Clocks = clocks
-	responses, err := opRead.Ask(ctx, s.peers, slices.Sorted(maps.Keys(clocks)), mirror, r)
-	if err != nil {
-		s.env.Logger.Warn("some nodes cannot report earlier group offsets", "mirror", mirror, "err", err)
+// gather asks the nodes that have responded to the survey.
+func (s *Service) gather(ctx context.Context, scope Scope, plan setback.Plan, found surveyed, local []setback.Local) setback.Evidence {
+	nodes := slices.Sorted(maps.Keys(found.clocks))
+	request := readRequest{Queries: plan.Queries(), Clocks: found.clocks, Topics: scope.Topics}
+	e := setback.Evidence{Readings: make([][]setback.Reading, len(request.Queries)), Logs: found.logs, Exempt: map[string]bool{}}
+	e.Local = local
+	for _, l := range e.Local {
+		request.Local = append(request.Local, l.Key)
 	}
-	return responses
+	if len(request.Queries)+len(request.Local) == 0 {
+		return e
+	}
+	responses, err := opRead.Ask(ctx, s.peers, nodes, scope.Mirror, request)
+	if err != nil {
+		s.env.Logger.Warn("some nodes cannot report earlier group offsets", "mirror", scope.Mirror, "err", err)
+	}
+	exempt := slices.Clone(scope.Transactional)
+	for _, r := range responses {
+		for i, reading := range r.Readings {
+			e.Readings[i] = append(e.Readings[i], reading)
+		}
+		e.Latest, exempt = append(e.Latest, r.Latest...), append(exempt, r.Unaffected...)
+	}
+	for _, name := range exempt {
+		e.Exempt[name] = true
+	}
+	return e
+}
+
+func (s *Service) releaseHere(_ context.Context, h peer.Header, topics []string) (none peer.None, _ error) {
+	if m := s.mirrorOf(h.Mirror); m != nil {
+		m.Groups.Release(topics)
+	}
+	return none, nil
 }
 
 func (s *Service) readHere(ctx context.Context, h peer.Header, request readRequest) (readResponse, error) {
@@ -49,41 +79,65 @@ func (s *Service) readHere(ctx context.Context, h peer.Header, request readReque
 	if m == nil {
 		return readResponse{}, peer.ErrNoResult
 	}
-	if request.Hold { // first, so that the history has every offset that was written
-		if err := m.Groups.Hold(ctx, request.Topics); err != nil {
-			return readResponse{}, err
-		}
-	}
-	r := readResponse{Readings: map[int]setback.Reading{}, Groups: m.Groups.WithOffsets()}
-	r.Transactional = status.GroupsOn(m.Transactional(), nil)
-	latest := s.stateAt(h.Mirror, math.MaxInt64)
-	if latest == nil {
-		return r, nil
-	}
-	image, includes := s.env.Node.Image(), takesPart(h.Mirror)
-	r.Groups = append(r.Groups, latest.groups()...)
-	maps.DeleteFunc(latest.offsets, func(key setback.Key, _ history.Offset) bool {
-		t, exists := image.TopicByName(key.Topic)
-		if !exists {
-			return true
-		}
-		p, exists := image.PartitionEntry(t.ID, key.Partition)
-		return !exists || !includes(t, p)
+	r, affected := readResponse{Readings: map[int]setback.Reading{}}, status.GroupsOn(m.Transactional(), request.Topics)
+	r.Unaffected = slices.DeleteFunc(status.GroupsOn(m.Transactional(), nil), func(name string) bool {
+		return slices.Contains(affected, name)
 	})
+	needed, latest := map[setback.Key]bool{}, s.latestState(h.Mirror)
+	for _, key := range request.Local {
+		needed[key] = true
+	}
 	for i, q := range request.Queries {
-		q.At += request.Clocks[s.env.Node.NodeID()]
-		if then := s.stateAt(h.Mirror, q.At); then != nil && then.readAt > 0 {
-			r.Readings[i] = s.compare(h.Mirror, q, then, latest)
+		at := setback.Shift(q.At, request.Clocks[s.env.Node.NodeID()])
+		if then := s.stateAt(h.Mirror, at); latest != nil && then != nil && then.readAt > 0 {
+			r.Readings[i] = s.compare(h.Mirror, at, then, latest)
+		}
+		for _, key := range r.Readings[i].Undated {
+			needed[key] = true
 		}
 		peer.Progress(ctx)
 	}
+	needsAll := len(r.Readings) < len(request.Queries)
+	r.Latest = slices.DeleteFunc(m.Groups.Latest(), func(l setback.Latest) bool { return !needsAll && !needed[l.Key] })
+	if len(request.Local) > 0 && latest != nil {
+		active := s.activeGroups(h.Mirror, latest)
+		for i, l := range r.Latest {
+			r.Latest[i].IsActive = active[l.Group]
+		}
+	}
 	return r, nil
+}
+
+// latestState has only the offsets on partitions that are being mirrored. It is nil if the history is off.
+func (s *Service) latestState(mirror string) *state {
+	latest := s.stateAt(mirror, math.MaxInt64)
+	if latest != nil {
+		image := s.env.Node.Image()
+		maps.DeleteFunc(latest.offsets, func(key setback.Key, _ history.Offset) bool {
+			_, rec := host.PartitionByName(image, key.TopicPartition)
+			return !host.FollowsSource(rec, mirror)
+		})
+	}
+	return latest
+}
+
+// activeGroups returns those that have committed at the source within restorepoint.MaxRewind of the last contact.
+// In a history that is shorter, all count as active.
+func (s *Service) activeGroups(mirror string, latest *state) map[string]bool {
+	active, then := map[string]bool{}, s.stateAt(mirror, latest.readAt-restorepoint.MaxRewind)
+	for key, o := range latest.offsets {
+		if then == nil || then.offsets[key] != o {
+			active[key.Group] = true
+		}
+	}
+	return active
 }
 
 // state is what this node had read of the source at a time.
 type state struct {
 	// readAt is when it had last read the groups, or 0.
 	readAt  types.Millis
+	past    *history.Past
 	topics  map[string]history.Topic
 	offsets map[setback.Key]history.Offset
 }
@@ -100,7 +154,7 @@ func (s *Service) stateAt(mirror string, at types.Millis) *state {
 		}
 		return nil
 	}
-	st := &state{readAt: past.Changed, topics: map[string]history.Topic{}, offsets: map[setback.Key]history.Offset{}}
+	st := &state{readAt: past.Changed, past: past, topics: map[string]history.Topic{}, offsets: map[setback.Key]history.Offset{}}
 	if since, isStale := past.Stale(history.Groups); isStale {
 		st.readAt = since
 	}
@@ -123,16 +177,13 @@ func (st *state) groups() []string {
 	return slices.Sorted(maps.Keys(names))
 }
 
-// compare lists the offsets that have advanced since a query's time.
-func (s *Service) compare(mirror string, q setback.Query, then, latest *state) setback.Reading {
-	r := setback.Reading{Age: max(q.At-then.readAt, 0), Known: then.groups()}
-	// The mirror's first poll may have been under way, and a missing offset would send a group to the log start.
+// compare lists the offsets that have advanced since a time.
+func (s *Service) compare(mirror string, at types.Millis, then, latest *state) setback.Reading {
+	r := setback.Reading{Age: max(at-then.readAt, 0), Known: then.groups()}
+	// The mirror's first poll may have been under way, so that an old offset would look new.
 	before := s.stateAt(mirror, then.readAt-1)
-	unknown := map[string]bool{}
+	var added []setback.Key
 	for key, now := range latest.offsets {
-		if !q.Concerns(key.Group) {
-			continue
-		}
 		id := latest.topics[key.Topic].ID
 		o, existed := then.offsets[key]
 		switch {
@@ -141,13 +192,44 @@ func (s *Service) compare(mirror string, q setback.Query, then, latest *state) s
 				r.Changes = append(r.Changes, setback.Change{Key: key, From: now.Offset, To: o.Offset, Metadata: o.Metadata})
 			}
 		case before == nil || before.readAt == 0 || before.topics[key.Topic].ID != id:
-			unknown[key.Group] = true
-		case now.Metadata == group.ShareStart:
-			r.Changes = append(r.Changes, setback.Change{Key: key, From: now.Offset, To: types.NoOffset, Metadata: now.Metadata})
+			r.Undated = append(r.Undated, key)
 		default:
-			r.Changes = append(r.Changes, setback.Change{Key: key, From: now.Offset, To: types.NoOffset})
+			added = append(added, key)
 		}
 	}
-	r.Unknown = slices.Sorted(maps.Keys(unknown))
+	first := s.firstOffsets(then, latest, added)
+	for _, key := range added {
+		if o, isKnown := first[key]; isKnown {
+			c := setback.Change{Key: key, From: latest.offsets[key].Offset, To: types.NoOffset, First: o.Offset, Metadata: o.Metadata}
+			r.Changes = append(r.Changes, c)
+		} else {
+			r.Undated = append(r.Undated, key)
+		}
+	}
 	return r
+}
+
+// firstOffsets returns the first values of offsets that did not exist in a state.
+func (s *Service) firstOffsets(then, latest *state, keys []setback.Key) map[setback.Key]history.Offset {
+	if len(keys) == 0 {
+		return nil
+	}
+	groups, first := map[string]bool{}, map[setback.Key]history.Offset{}
+	for _, key := range keys {
+		groups[key.Group] = true
+	}
+	recorded, err := then.past.FirstOffsets(groups)
+	if err != nil { // what precedes the damage still holds
+		s.env.Logger.Warn("cannot read the first offsets of all new groups from the history", "err", err)
+	}
+	for name, offsets := range recorded {
+		for p, o := range offsets {
+			key := setback.Key{Group: name, TopicPartition: p.TopicPartition}
+			other, isListed := first[key]
+			if t := latest.topics[p.Topic]; t.HasOffsetsOf(p.TopicID) && (!isListed || o.Offset < other.Offset) {
+				first[key] = o
+			}
+		}
+	}
+	return first
 }

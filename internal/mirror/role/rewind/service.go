@@ -50,6 +50,8 @@ type known struct {
 func New(env *host.Env, peers *peer.Router, mirrorOf func(name string) *Mirror) *Service {
 	s := &Service{env: env, peers: peers, mirrorOf: mirrorOf, known: map[string]known{}}
 	opSurvey.Handle(peers, s.surveyHere)
+	opLocal.Handle(peers, s.localHere)
+	opRelease.Handle(peers, s.releaseHere)
 	opRead.Handle(peers, s.readHere)
 	opLower.Handle(peers, s.lowerHere)
 	return s
@@ -66,18 +68,29 @@ func (s *Service) Track(link *host.Link) {
 		defer s.mu.Unlock()
 		delete(s.known, link.Name)
 	}()
-	for host.Sleep(link.Ctx, time.Duration(s.interval())*time.Millisecond) {
+	for s.awaitSurvey(link) {
 		generation := s.env.StartOf(link.Name)
 		if !s.isEnabled() || link.Record().Want == meta.WantStopped {
 			continue
 		}
+		began := s.env.Node.Now()
 		found := s.survey(link.Ctx, link.Name, surveyRequest{})
 		progress := setback.Advance(found.Survey, s.Progress(link.Name))
 		s.mu.Lock()
 		s.known[link.Name] = known{generation, progress}
 		s.mu.Unlock()
-		s.env.Past.SeeProgress(link.Name, generation, progress)
+		s.env.Past.SeeProgress(link.Name, generation, progress, began)
 	}
+}
+
+// awaitSurvey also returns after new offsets, so that a restart finds them in the history together with their progress.
+func (s *Service) awaitSurvey(link *host.Link) bool {
+	var endsRead <-chan struct{}
+	if m := s.mirrorOf(link.Name); m != nil {
+		endsRead = m.Groups.EndsRead()
+	}
+	_, err := clock.Wait(link.Ctx, time.Duration(s.interval())*time.Millisecond, endsRead)
+	return err == nil
 }
 
 func (s *Service) interval() types.Millis {
@@ -112,23 +125,56 @@ type Scope struct {
 	Ends map[string]map[int32]types.Offset
 	// Transactional are the groups whose offsets the point sets.
 	Transactional []string
+	// GroupsAhead is the operator's choice, and Flags are the others that a command for this failover needs.
+	GroupsAhead status.GroupsAhead
+	Flags       []string
+}
+
+func (scope Scope) chosen(d setback.Decision) setback.Setback {
+	if d.NeedsChoice() && scope.GroupsAhead == status.GroupsSkip {
+		return d.Brief
+	}
+	return d.Safe
+}
+
+func (scope Scope) lacksChoice(d setback.Decision) bool {
+	return d.NeedsChoice() && scope.GroupsAhead == ""
 }
 
 // Preview reports what Apply would do now.
 func (s *Service) Preview(ctx context.Context, scope Scope) []note.Note {
-	return findings(scope, s.decide(ctx, scope, false), outcome{}, false)
+	d := s.decide(ctx, scope, false)
+	if scope.lacksChoice(d) {
+		return choiceFindings(scope, d)
+	}
+	return findings(scope, d, nil, false)
 }
 
-// Apply sets the groups back, and reports that and what it could not do. It never makes a failover fail.
-func (s *Service) Apply(ctx context.Context, scope Scope) []note.Note {
-	if s.env.Rules.TrustsOffsets {
+// Check fails if Apply would.
+func (s *Service) Check(ctx context.Context, scope Scope) error {
+	if scope.GroupsAhead != "" {
 		return nil
 	}
-	d := s.decide(ctx, scope, true)
-	return findings(scope, d, s.lower(ctx, scope, d), true)
+	if d := s.decide(ctx, scope, false); d.NeedsChoice() {
+		return status.GroupsAheadError{Findings: choiceFindings(scope, d)}
+	}
+	return nil
 }
 
-// decide asks the nodes. With hold, they stop copying offsets if any may have to go back.
+// Apply sets the groups back, and reports that and what it could not do. If the operator has yet to choose, it changes
+// nothing and returns a status.GroupsAheadError.
+func (s *Service) Apply(ctx context.Context, scope Scope) ([]note.Note, error) {
+	d := s.decide(ctx, scope, true)
+	if scope.lacksChoice(d) {
+		askWithin(ctx, surveyLimit, func(ctx context.Context) ([]peer.None, error) { // a hold also expires
+			return opRelease.Everywhere(ctx, s.peers, scope.Mirror, scope.Topics)
+		})
+		return nil, status.GroupsAheadError{Findings: choiceFindings(scope, d)}
+	}
+	return findings(scope, d, s.lower(ctx, scope, scope.chosen(d).Changes), true), nil
+}
+
+// decide asks the nodes. With hold, they stop copying offsets.
 func (s *Service) decide(ctx context.Context, scope Scope, hold bool) setback.Decision {
 	e, exists := s.env.Node.Image().Mirror(scope.Mirror)
 	if !exists || e.Record.Want == meta.WantStopped || !s.isEnabled() {
@@ -137,29 +183,39 @@ func (s *Service) decide(ctx context.Context, scope Scope, hold bool) setback.De
 	if len(s.env.UnpromotedOf(scope.Mirror, scope.Topics)) == 0 {
 		return setback.Decision{}
 	}
-	found := s.survey(ctx, scope.Mirror, surveyRequest{Failover: true, Ends: scope.Ends})
-	plan := setback.Advance(found.Survey, found.earlier...).Plan()
-	if plan.IsEmpty() {
-		return setback.Decision{}
+	found := s.survey(ctx, scope.Mirror, surveyRequest{Failover: true, Ends: scope.Ends, Hold: hold, Topics: scope.Topics})
+	plan := found.Plan(found.earlier...)
+	plan = mutate(plan, s.env.Rules, found.FetchDelay)
+	var local []setback.Local
+	switch {
+	case s.env.Rules.TrustsLocalOffsets:
+	case hold:
+		local = s.awaitLocal(ctx, scope)
+	default:
+		local = s.previewLocal(ctx, scope, found)
 	}
-	request := readRequest{Topics: scope.Topics, Queries: plan.Queries()}
-	request.Hold = hold && len(request.Queries) > 0
-	evidence := setback.Evidence{
-		Readings: make([][]setback.Reading, len(request.Queries)), Logs: found.logs, Transactional: map[string]bool{},
-	}
-	transactional := slices.Clone(scope.Transactional)
-	for _, r := range s.read(ctx, scope.Mirror, request, found.clocks) {
-		for i, reading := range r.Readings {
-			evidence.Readings[i] = append(evidence.Readings[i], reading)
+	return scope.narrow(plan.Decide(s.gather(ctx, scope, plan, found, local)))
+}
+
+// narrow leaves the offsets on other topics to their own failover, unless a stale partition is promoted now.
+func (scope Scope) narrow(d setback.Decision) setback.Decision {
+	for _, back := range []*setback.Setback{&d.Safe, &d.Brief} {
+		if !slices.ContainsFunc(back.Causes, func(p setback.Stale) bool { return host.Selects(scope.Topics, p.Topic) }) {
+			back.Changes = slices.DeleteFunc(back.Changes, func(c setback.Change) bool { return !host.Selects(scope.Topics, c.Topic) })
 		}
-		evidence.Groups, transactional = append(evidence.Groups, r.Groups...), append(transactional, r.Transactional...)
 	}
-	slices.Sort(evidence.Groups)
-	evidence.Groups = slices.Compact(evidence.Groups)
-	for _, name := range transactional {
-		evidence.Transactional[name] = true
+	return d
+}
+
+// mutate applies the simulator's mutations, each of which overlooks some stale partitions.
+func mutate(plan setback.Plan, rules host.Rules, fetchDelay types.Millis) setback.Plan {
+	if rules.TrustsOffsets || rules.IgnoresLongLags {
+		plan.Old = nil
 	}
-	return plan.Decide(evidence)
+	plan.Recent = slices.DeleteFunc(plan.Recent, func(p setback.Stale) bool {
+		return rules.TrustsOffsets || rules.TrustsSilence && p.Copied+fetchDelay >= plan.ReadAt
+	})
+	return plan
 }
 
 // askWithin returns the results that arrive in time. A timeout would close a connection that other requests share.

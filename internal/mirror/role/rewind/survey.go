@@ -9,6 +9,7 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/setback"
 	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/follow/groupsync"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/peer"
 )
@@ -26,6 +27,9 @@ type surveyRequest struct {
 	// Failover asks about the logs as they would be promoted. Otherwise only what is replicated counts.
 	Failover bool                              `json:"failover,omitempty"`
 	Ends     map[string]map[int32]types.Offset `json:"ends,omitempty"`
+	// Hold stops the sync of the offsets on Topics first, so that none is stored that the survey does not cover.
+	Hold   bool     `json:"hold,omitempty"`
+	Topics []string `json:"topics,omitempty"`
 }
 
 // surveyResponse has the times of the responding node's clock.
@@ -35,6 +39,7 @@ type surveyResponse struct {
 	ReadAt     types.Millis              `json:"readAt"`
 	FetchDelay types.Millis              `json:"fetchDelay"`
 	Led        map[string][]ledPartition `json:"led,omitempty"`
+	SourceEnds groupsync.SourceEnds      `json:"sourceEnds,omitzero"`
 	Earlier    setback.Progress          `json:"earlier,omitzero"`
 }
 
@@ -60,7 +65,7 @@ func takesPart(mirror string) func(*meta.Topic, *meta.Partition) bool {
 func (s *Service) survey(ctx context.Context, mirror string, request surveyRequest) surveyed {
 	image, includes := s.env.Node.Image(), takesPart(mirror)
 	found := surveyed{logs: map[types.TopicPartition]setback.Range{}, clocks: map[types.BrokerID]types.Millis{}}
-	found.Reports, found.Interval = map[types.TopicPartition]setback.Report{}, s.interval()
+	found.Reports = map[types.TopicPartition]setback.Report{}
 	for t := range image.TopicsByName() {
 		for p := range image.PartitionsOf(t.ID) {
 			if includes(t, p) {
@@ -72,6 +77,12 @@ func (s *Service) survey(ctx context.Context, mirror string, request surveyReque
 	responses := askWithin(ctx, host.ForSize(image, surveyLimit), func(ctx context.Context) ([]surveyResponse, error) {
 		return opSurvey.Everywhere(ctx, s.peers, mirror, request)
 	})
+	isOwn := func(r surveyResponse) bool { return r.Node == s.env.Node.NodeID() }
+	if request.Failover && !slices.ContainsFunc(responses, isOwn) { // without any response, no offset would look ahead
+		if own, err := s.surveyHere(ctx, peer.Header{Mirror: mirror}, request); err == nil {
+			responses = append(responses, own)
+		}
+	}
 	slices.SortFunc(responses, func(a, b surveyResponse) int { return cmp.Compare(a.Node, b.Node) })
 	for _, r := range responses {
 		ahead := clockAhead(r.Now, asked, s.env.Node.Now())
@@ -81,12 +92,24 @@ func (s *Service) survey(ctx context.Context, mirror string, request surveyReque
 		for topic, led := range r.Led {
 			for _, l := range led {
 				tp := types.TopicPartition{Topic: topic, Partition: l.Number}
-				l.Copied = setback.Shift(l.Copied, -ahead)
+				l.Copied, l.Log.EmptyUntil = setback.Shift(l.Copied, -ahead), setback.Shift(l.Log.EmptyUntil, -ahead)
 				found.Reports[tp], found.logs[tp] = l.Report, l.Log
 			}
 		}
 	}
+	for _, r := range responses {
+		found.confirm(r.SourceEnds.Ends, setback.Shift(r.SourceEnds.At, -found.clocks[r.Node]))
+	}
 	return found
+}
+
+// confirm takes the end offsets that a node read from the source after a time.
+func (found surveyed) confirm(ends map[string]map[int32]types.Offset, at types.Millis) {
+	for tp, log := range found.logs {
+		if end, isRead := ends[tp.Topic][tp.Partition]; isRead {
+			found.Confirm(tp, log.End, end, at)
+		}
+	}
 }
 
 // clockAhead returns the least difference that explains a time which another node took between two of this one's.
@@ -101,7 +124,11 @@ func (s *Service) surveyHere(ctx context.Context, h peer.Header, request surveyR
 		return surveyResponse{}, peer.ErrNoResult
 	}
 	image := s.env.Node.Image()
-	r := surveyResponse{Node: s.env.Node.NodeID(), ReadAt: m.Groups.ReadAt(), Led: map[string][]ledPartition{}}
+	if request.Hold {
+		m.Groups.Hold(ctx, request.Topics)
+	}
+	r := surveyResponse{Node: s.env.Node.NodeID(), Led: map[string][]ledPartition{}}
+	r.ReadAt, r.SourceEnds = m.Groups.LastRead()
 	r.FetchDelay = 2*types.Millis(m.Copiers.LongestWait().Milliseconds()) + transit
 	if request.Failover {
 		r.Earlier = s.Progress(h.Mirror)
@@ -112,18 +139,19 @@ func (s *Service) surveyHere(ctx context.Context, h peer.Header, request surveyR
 			continue
 		}
 		c := m.Copiers.Copier(l.ID)
-		led := ledPartition{Number: l.Name.Partition, Report: setback.Report{Fetched: c.HasSeenSource()}}
-		led.Lags = c.Lags(view.LogEnd)
-		end := view.HighWatermark
-		if request.Failover {
-			end = view.LogEnd
-			if point, isListed := request.Ends[l.Name.Topic][l.Name.Partition]; isListed && point < end {
-				end, led.Truncated = point, true
-			}
-			led.Log = setback.Range{Start: view.LogStart, End: end}
-		}
 		rec, _ := image.Partition(l.ID.Topic, l.ID.Number)
-		led.Copied = c.CompleteAt(end, image.SourceOffsets(l.ID, rec.Mirror))
+		stored := image.SourceOffsets(l.ID, rec.Mirror)
+		led := ledPartition{Number: l.Name.Partition, Log: setback.Range{Start: view.LogStart, End: view.HighWatermark}}
+		if request.Failover {
+			led.Log.End = view.LogEnd
+			if point, isListed := request.Ends[l.Name.Topic][l.Name.Partition]; isListed && point < view.LogEnd {
+				led.Log.End, led.Truncated = point, true
+			}
+			if at := c.CompleteAt(view.LogStart, stored); at > 0 {
+				led.Log.EmptyUntil = at + r.FetchDelay
+			}
+		}
+		led.Copied = c.CompleteAt(led.Log.End, stored)
 		r.Led[l.Name.Topic] = append(r.Led[l.Name.Topic], led)
 	}
 	r.Now = s.env.Node.Now()

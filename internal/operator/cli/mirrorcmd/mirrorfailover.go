@@ -1,6 +1,7 @@
 package mirrorcmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -26,6 +27,8 @@ type mirrorFailoverCmd struct {
 	Consistent   bool   `xor:"point" help:"Fail over at a point where every transaction is whole, and move later records to the vault. This is the default if the topics have transactions."`
 	NoConsistent bool   `xor:"point,plan" help:"Fail over at the log ends, even if that leaves transactions partly committed."`
 	Plan         string `xor:"plan" help:"Require the consistent point with this plan id, from --dry-run."`
+
+	GroupsAhead string `enum:",reread,skip" default:"" placeholder:"reread|skip" help:"If groups would have to reread more than a minute to write missing output again: set them back (reread), or leave them ahead (skip). Without it, such a failover changes nothing."`
 }
 
 func (c *mirrorFailoverCmd) Run(ctx context.Context, s cmdenv.Streams) error {
@@ -64,11 +67,14 @@ func (c *mirrorFailoverCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 		return err
 	}
 	st, err = c.order(ctx, s, cl, st.StartsOf(c.Topic))
+	if rejected, ok := errors.AsType[*console.ResponseError](err); ok && len(rejected.Findings) > 0 {
+		return errors.Join(c.Report(s, rejected.Findings, nil, nil), errGroupsAhead)
+	}
 	if err != nil {
 		return err
 	}
-	notes := slices.Clone(st.Findings)
-	if err := c.Report(s, append(notes, openTransactions(ctx, cl, c.Name, c.Topic)...), st, func() cmdenv.Table {
+	notes := slices.Concat(st.Findings, openTransactions(ctx, cl, c.Name, c.Topic))
+	if err := c.Report(s, notes, st, func() cmdenv.Table {
 		return promotionTable(st)
 	}); err != nil {
 		return err
@@ -85,6 +91,8 @@ func (c *mirrorFailoverCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	}
 	return undone(st)
 }
+
+var errGroupsAhead = errors.New("groups are ahead of what was copied, and the failover has not begun: run one of the two commands above")
 
 // recheckTimeout bounds how long a confirmed failover waits for the status.
 const recheckTimeout = 5 * time.Second
@@ -131,7 +139,7 @@ func (c *mirrorFailoverCmd) order(ctx context.Context, s cmdenv.Streams, cl *con
 	for i, o := range orders {
 		st, err := cl.FailoverOf(ctx, c.Name, console.FailoverRequest{
 			Topics: o.Topics, Consistent: c.Consistent, Plan: c.Plan, StartID: o.StartID, Abridged: c.Output == "table", Usable: sayUsable(s),
-			NoConsistent: c.NoConsistent,
+			NoConsistent: c.NoConsistent, GroupsAhead: status.GroupsAhead(c.GroupsAhead),
 		})
 		if err != nil {
 			return all, err
@@ -169,7 +177,7 @@ func (c *mirrorFailoverCmd) withProgress(ctx context.Context, s cmdenv.Streams, 
 
 // preview has a plan only if the failover would use a consistent point.
 func (c *mirrorFailoverCmd) preview(ctx context.Context, cl *console.Client) (status.Preview, error) {
-	request := status.PreviewRequest{Topics: c.Topic, Failover: true}
+	request := status.PreviewRequest{Topics: c.Topic, Failover: true, GroupsAhead: status.GroupsAhead(c.GroupsAhead)}
 	if c.Consistent {
 		return cl.Preview(ctx, c.Name, request)
 	}
@@ -192,7 +200,7 @@ func (c *mirrorFailoverCmd) explain(ctx context.Context, s cmdenv.Streams, cl *c
 		notes = append(notes, note.Notice.Of("").Says("Except for the table, these counts cover the whole mirror."))
 	}
 	start := commandLine("mirror", "failover", c.Name).flag("--topic", c.Topic...).toggle("--consistent", c.Consistent).
-		toggle("--no-consistent", c.NoConsistent)
+		toggle("--no-consistent", c.NoConsistent).flag("--groups-ahead", c.GroupsAhead)
 	losses := func() cmdenv.Table { return lossTable(st, c.Topic, c.Output) }
 	p, err := c.preview(ctx, cl)
 	if err != nil { // whoever considers --no-consistent needs the losses too
@@ -203,9 +211,9 @@ func (c *mirrorFailoverCmd) explain(ctx context.Context, s cmdenv.Streams, cl *c
 			notes = append(notes, note.Loss.Of("consistent").
 				Says("Without a consistent point, these groups may repeat or skip records").About(groups...))
 		}
-		notes = slices.Concat(c.withStart(notes, start), p.Findings, openTransactions(ctx, cl, c.Name, c.Topic))
+		notes = slices.Concat(c.withStart(notes, start, p), p.Findings, openTransactions(ctx, cl, c.Name, c.Topic))
 		st.Add(p.Findings)
-		return c.Report(s, notes, resultIf(c.DryRun, st), losses)
+		return cmp.Or(c.Report(s, notes, resultIf(c.DryRun, st), losses), c.unchosen(p))
 	}
 	c.Consistent = true
 	plan := c.Plan
@@ -213,14 +221,23 @@ func (c *mirrorFailoverCmd) explain(ctx context.Context, s cmdenv.Streams, cl *c
 		plan = p.Plan
 	}
 	start = start.flag("--plan", plan)
-	if err := c.printPreview(s, p, c.withStart(notes, start)...); err != nil || c.DryRun || plan == c.Plan {
+	err = cmp.Or(c.printPreview(s, p, c.withStart(notes, start, p)...), c.unchosen(p))
+	if err != nil || c.DryRun || plan == c.Plan {
 		return err
 	}
 	return fmt.Errorf("this consistent point needs its plan id, and nothing was changed: to accept it, run `%s`", start)
 }
 
-func (c *mirrorFailoverCmd) withStart(notes []note.Note, start command) []note.Note {
-	if !c.DryRun {
+// unchosen fails if the previewed failover needs a choice about its groups. A dry run has shown both plans.
+func (c *mirrorFailoverCmd) unchosen(p status.Preview) error {
+	if c.DryRun || !note.Has(p.Findings, status.FindingGroupsChoice) {
+		return nil
+	}
+	return errGroupsAhead
+}
+
+func (c *mirrorFailoverCmd) withStart(notes []note.Note, start command, p status.Preview) []note.Note {
+	if !c.DryRun || note.Has(p.Findings, status.FindingGroupsChoice) {
 		return notes
 	}
 	return append(notes, startStep("Make sure that nobody writes to the source, and fail over.", start))

@@ -30,8 +30,8 @@ const failoverDetails = (status, planned) => findingList([...status.findings ?? 
 function undone(st) {
   const findings = st.findings ?? [];
   if (st.route && !['done', 'skipped'].includes(st.route.state) || findings.some((f) => f.code === 'cut')) return 'The route hook has failed: see below.';
-  const hasLateWrites = findings.some((f) => f.code === 'late-writes' && f.severity === 'loss');
-  if (st.notSwitched || st.leftBehind?.some((n) => !n.accepted) || hasLateWrites) return 'A part of the source was left behind: see below before you move clients.';
+  // The finding 'risk' is the source's tail, which no mirror can copy. The CLI has the same rule.
+  if (findings.some((f) => f.severity === 'loss' && f.code !== 'risk')) return 'A part of the source was left behind: see below before you move clients.';
   return undefined;
 }
 
@@ -87,21 +87,28 @@ const situationNow = (mirror) => Promise.race([
 /** @param {string} mirror @returns {Operation} */
 export const failover = (mirror) => ({
   title: 'Failover', action: 'Fail over', about: 'The source is lost. Make the mirrored topics writable here; writes that were not copied stay behind.',
-  fields: [{ name: 'noConsistent', kind: 'checkbox', label: 'Fail over at the log ends, even if that leaves transactions partly committed (--no-consistent)' }],
-  async preview({ noConsistent }) {
+  fields: [
+    { name: 'noConsistent', kind: 'checkbox', label: 'Fail over at the log ends, even if that leaves transactions partly committed (--no-consistent)' },
+    { name: 'reread', kind: 'checkbox', label: 'Set groups back, even if they reread more than a minute (--groups-ahead reread)' },
+    { name: 'skip', kind: 'checkbox', label: 'Leave such groups ahead, so that their output stays missing (--groups-ahead skip)' },
+  ],
+  async preview({ noConsistent, reread, skip }) {
+    if (reread && skip) throw new Error('Groups can be set back or left ahead, but not both.');
+    const groupsAhead = reread && 'reread' || skip && 'skip' || undefined;
     const { status, partitions, writable } = await summaryOf(mirror);
     /** @type {Preview} */
-    const planned = await send(url`mirrors/${mirror}/preview?consistent=${noConsistent ? 'false' : 'default'}`, { failover: true });
+    const planned = await send(url`mirrors/${mirror}/preview?consistent=${noConsistent ? 'false' : 'default'}`, { failover: true, groupsAhead });
     const point = planned.plan ? planned : undefined;
     // A live source moves the point, so the plan is quoted only where the node requires it.
-    const order = { startId: status.startId, consistent: Boolean(point), noConsistent: Boolean(noConsistent), plan: point?.planNeeded ? point.plan : undefined };
+    const order = { startId: status.startId, consistent: Boolean(point), noConsistent: Boolean(noConsistent), groupsAhead, plan: point?.planNeeded ? point.plan : undefined };
     const groups = transactionalGroups(status);
     const atRisk = groups && ` These groups may repeat or skip records: ${groups}`;
     return {
       details: h(WhileCurrent, { mirror, previewed: status.situation },
         noConsistent && notice('fail', `This failover can leave transactions partly committed, and cannot be made consistent afterwards.${atRisk}`),
         failoverDetails(status, planned)),
-      blocked: status.state === 'STOPPED' && writable === partitions && 'This mirror has already failed over.',
+      blocked: status.state === 'STOPPED' && writable === partitions && 'This mirror has already failed over.'
+        || planned.findings?.some((f) => f.code === 'groups-choice') && 'Go back, and choose whether these groups reread or stay ahead.',
       confirm: mirror, warning: `This stops mirroring and makes ${count(partitions - writable, 'partition')} writable here. Make sure that nobody writes to the source any more.`,
       async run(report) {
         const problem = outdated(status.situation, await situationNow(mirror));
