@@ -49,6 +49,15 @@ func requireText(t *testing.T, output string, texts ...string) {
 	}
 }
 
+// requireOneLoss checks that the source's tail is the only loss on a screen, and returns the screen.
+func requireOneLoss(t *testing.T, output string) string {
+	t.Helper()
+	if n := strings.Count(output, "LOSS:"); n != 1 {
+		t.Errorf("%d lines of LOSS in:\n%s", n, output)
+	}
+	return output
+}
+
 func TestFailoverIsConsistentByDefaultAfterRestart(t *testing.T) {
 	t.Parallel()
 	standby := startStandby(t, fewOffsets)
@@ -64,7 +73,8 @@ func TestFailoverIsConsistentByDefaultAfterRestart(t *testing.T) {
 	requireText(t, run(0, "", "mirror", "failover", "m", "--dry-run"), "will be set to the consistent point: copier")
 	requireText(t, run(1, "no", "mirror", "failover", "m", "--no-consistent"), "partly committed", "skip records: copier")
 	requireText(t, run(1, "no", "mirror", "failover", "m"), "This is a consistent failover")
-	requireText(t, run(0, "", "mirror", "failover", "m", "--yes"), "were set to the consistent point: copier")
+	requireOneLoss(t, run(0, "", "mirror", "failover", "m", "--dry-run"))
+	requireText(t, requireOneLoss(t, run(0, "", "mirror", "failover", "m", "--yes")), "were set to the consistent point: copier")
 	requireOffsetsMatchOutput(t, standby)
 }
 
@@ -101,14 +111,15 @@ func TestConsistentIsRejectedAfterPlainFailover(t *testing.T) {
 	standby := startStandby(t, fewOffsets)
 	laggingOutput(t, standby).Stop(t)
 	run := terminal(t, standby)
-	requireText(t, run(0, "", "mirror", "failover", "m", "--no-consistent", "--yes"), "Groups at risk: copier")
-	run(0, "", "mirror", "failover", "m", "--yes") // a repetition continues the failover as it began
+	requireText(t, run(3, "", "mirror", "failover", "m", "--no-consistent", "--yes"), "Groups at risk: copier")
+	setBack := committed(t, standby.Admin(t), "copier", "in", 0)
+	run(3, "", "mirror", "failover", "m", "--yes") // a repetition continues the failover as it began
 	for _, flags := range [][]string{{"--yes"}, {"--dry-run"}, {"--yes", "--topic", "in"}} {
 		requireText(t, run(1, "", append([]string{"mirror", "failover", "m", "--consistent"}, flags...)...),
 			"already been failed over without a consistent point")
 	}
-	if at := committed(t, standby.Admin(t), "copier", "in", 0); at != 100 {
-		t.Errorf("the plain failover moved the group to %d", at)
+	if at := committed(t, standby.Admin(t), "copier", "in", 0); at != setBack || at == 100 {
+		t.Errorf("the plain failover left the group at %d, and it is now at %d", setBack, at)
 	}
 }
 

@@ -16,7 +16,6 @@ import (
 // omission is a way in which a mirror lacks a part of its source.
 type omission struct {
 	spec mirrorconfig.Spec
-	area verdict.Area
 	// text is in every report. afterRestart is in those of a node that has not reached the source since its start.
 	text, afterRestart string
 	// status stands in for "Ready for a failover".
@@ -27,19 +26,19 @@ const partlyReady, notReady = "would leave a part of the source behind", "Not re
 
 var omissions = map[string]omission{
 	"topic filter": {
-		spec: mirrorconfig.Spec{Topics: "orders"}, area: verdict.Topics, status: partlyReady,
+		spec: mirrorconfig.Spec{Topics: "orders"}, status: partlyReady,
 		text: "topic filter leaves out: audit", afterRestart: "topic filter leaves out: audit",
 	},
 	"group filter": {
-		spec: mirrorconfig.Spec{Groups: "other"}, area: verdict.Groups, status: partlyReady,
+		spec: mirrorconfig.Spec{Groups: "other"}, status: partlyReady,
 		text: "group filter leaves out: billing", afterRestart: `any group that does not match "other"`,
 	},
 	"no ACL sync": {
-		spec: mirrorconfig.Spec{Settings: map[string]string{"mirror.acl.sync.ms": "-1"}}, area: verdict.ACLs,
+		spec:   mirrorconfig.Spec{Settings: map[string]string{"mirror.acl.sync.ms": "-1"}},
 		status: notReady, text: "leave out ACLs of: User:alice", afterRestart: "copies no ACL",
 	},
 	"ACL filter": {
-		spec: mirrorconfig.Spec{Settings: map[string]string{"mirror.acl.include": "GROUP"}}, area: verdict.ACLs,
+		spec:   mirrorconfig.Spec{Settings: map[string]string{"mirror.acl.include": "GROUP"}},
 		status: notReady, text: "leave out ACLs of: User:alice", afterRestart: "can leave out ACLs",
 	},
 }
@@ -79,7 +78,7 @@ func (o omission) start(t *testing.T) (src, standby *harness.Broker) {
 	return src, standby
 }
 
-func TestASwitchoverThatLeavesSomethingBehindExits3(t *testing.T) {
+func TestASwitchoverWarnsOfWhatTheFiltersLeaveOut(t *testing.T) {
 	t.Parallel()
 	for name, o := range omissions {
 		t.Run(name, func(t *testing.T) {
@@ -89,29 +88,26 @@ func TestASwitchoverThatLeavesSomethingBehindExits3(t *testing.T) {
 			harness.Eventually(t, "the status says "+o.status, func() bool {
 				return strings.Contains(run(0, "", "mirror", "status", "m"), o.status)
 			})
-			requireText(t, run(0, "", "mirror", "switchover", "m", "--dry-run"), "LOSS: LEFT_BEHIND", o.text)
-			requireText(t, run(1, "no", "mirror", "switchover", "m"), "LOSS: LEFT_BEHIND", o.text)
-			requireText(t, run(3, "", "mirror", "switchover", "m", "--yes"), "LOSS: LEFT_BEHIND", o.text)
+			requireText(t, run(0, "", "mirror", "switchover", "m", "--dry-run"), "WARNING: LEFT_BEHIND", o.text)
+			requireText(t, run(1, "no", "mirror", "switchover", "m"), "WARNING: LEFT_BEHIND", o.text)
+			requireText(t, run(0, "", "mirror", "switchover", "m", "--yes"), "WARNING: LEFT_BEHIND", o.text)
 			standby.Produce(t, "orders", 0, "c")
 		})
 	}
 }
 
-func TestAFailoverThatLeavesSomethingBehindExits3(t *testing.T) {
+func TestAFailoverWarnsOfWhatTheFiltersLeaveOut(t *testing.T) {
 	t.Parallel()
 	for name, o := range omissions {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			src, standby := o.start(t)
 			src.Stop(t)
-			requireText(t, terminal(t, standby)(0, "", "mirror", "failover", "m", "--dry-run"), "LOSS: LEFT_BEHIND", o.text)
+			requireText(t, terminal(t, standby)(0, "", "mirror", "failover", "m", "--dry-run"), "WARNING: LEFT_BEHIND", o.text)
 			standby = standby.Restart(t)
 			run := terminal(t, standby)
-			requireText(t, run(3, "", "mirror", "failover", "m", "--yes"), "LOSS: LEFT_BEHIND", o.afterRestart)
+			requireText(t, run(0, "", "mirror", "failover", "m", "--yes"), "WARNING: LEFT_BEHIND", o.afterRestart)
 			standby.Produce(t, "orders", 0, "c")
-
-			run(0, "", "mirror", "alter", "m", "--config", "mirror.check.accept="+string(o.area), "--yes")
-			requireText(t, run(0, "", "mirror", "failover", "m", "--yes"), "LOSS: LEFT_BEHIND", o.afterRestart)
 		})
 	}
 }

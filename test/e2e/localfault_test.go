@@ -109,7 +109,7 @@ func TestStuckTopicOutsideTransactionsHoldsNoPointBack(t *testing.T) {
 		t.Errorf("the rebuilt topic has %d offsets, want 8", got)
 	}
 	awaitPlannedCuts(t, m.standby, 0, 4, 4)
-	m.op.run("mirror", "failover", "m", "--consistent", "--yes")
+	requireText(t, terminal(t, m.standby)(3, "", "mirror", "failover", "m", "--consistent", "--yes"), "could be copied", "stuck-0")
 	awaitStable(t, []string{m.standby.Addr}, "tx", "a", "b", "c", "d")
 }
 

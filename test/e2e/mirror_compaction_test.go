@@ -171,7 +171,7 @@ func TestAnUncheckedCopyIsNotCalledComplete(t *testing.T) {
 	run("mirror check m", 3, "state-0: may hold deleted keys or aborted records")
 	source.Stop(t)
 	run("mirror failover m --dry-run", 0, "may hold deleted keys or aborted records")
-	run("mirror failover m --yes", 0, "may hold deleted keys or aborted records")
+	run("mirror failover m --yes", 3, "may hold deleted keys or aborted records")
 	standby = standby.Restart(t)
 	standby.AwaitServed(t, "state")
 	commandAt(t, serveAPI(t, standby).Addr())("mirror check m", 3, "state-0: may hold deleted keys or aborted records")

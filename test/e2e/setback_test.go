@@ -161,7 +161,7 @@ func TestAFailoverSetsGroupsBackToWhatWasCopied(t *testing.T) {
 			requireText(t, run(0, "", append(command, "--dry-run")...),
 				"missing in "+countsChangelog+"-0, out-0", "will be set back by up to 60 records", "copier, counter")
 			s.requireOffsets(t, 50, 50)
-			requireText(t, run(0, "", append(command, "--yes")...), "were set back by up to 60 records",
+			requireText(t, requireOneLoss(t, run(0, "", append(command, "--yes")...)), "were set back by up to 60 records",
 				"copier, counter")
 			s.requireOffsets(t, 20, 20)
 

@@ -111,7 +111,12 @@ func (r *run) failOver(d disaster, check checkResult) {
 	}
 	r.promoteKept()
 	var status mirrorStatus
-	if err := r.mirror(&status, "failover", args...).err(); err != nil {
+	args = append(args, "--groups-ahead", "skip") // the ledger expects the offsets that were mirrored
+	mayLose := !d.consistent || len(unchecked) > 0 || d.racing
+	for _, kind := range lagKinds {
+		mayLose = mayLose || r.history[limited+kind.name]
+	}
+	if err := r.mirror(&status, "failover", args...).errUnlessLoss(mayLose); err != nil {
 		r.t.Fatalf("the failover fails, although check passed and the preview named no obstacle: %v", err)
 	}
 	for _, p := range status.Partitions {
@@ -131,8 +136,16 @@ func (r *run) failOver(d disaster, check checkResult) {
 // promoteKept names the deleted topics, which the ledger goes on using. The twin's scenarios have them left out.
 func (r *run) promoteKept() {
 	for _, topic := range slices.Sorted(maps.Keys(r.kept)) {
-		r.must(r.mirror(nil, "failover", "--topic", topic, "--no-consistent", "--yes").err())
+		r.must(r.mirror(nil, "failover", "--topic", topic, "--no-consistent", "--groups-ahead", "skip", "--yes").errUnlessLoss(true))
 	}
+}
+
+// errUnlessLoss is err, except for a failover that has reported an expected loss beyond the source's tail.
+func (o output) errUnlessLoss(isExpected bool) error {
+	if isExpected && o.code == 3 {
+		return nil
+	}
+	return o.err()
 }
 
 // checkRecoveryPoint compares MAX-LOST-MS with the ledger. at is no later than the time from which it counts back.

@@ -2,7 +2,6 @@ package status
 
 import (
 	"fmt"
-	"slices"
 
 	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/standby/verdict"
@@ -16,24 +15,19 @@ var leftBehindEffects = map[verdict.Area]string{
 	verdict.Users:  "They cannot authenticate here.",
 }
 
-// LeftBehindFindings returns a loss for each thing that a failover or a switchover leaves at the source.
+// LeftBehindFindings names each thing that a failover or a switchover leaves at the source. It is a loss, unless
+// the operator has chosen or accepted that.
 func (st *Status) LeftBehindFindings() (notes []note.Note) {
 	for _, n := range st.LeftBehind {
 		code := "left-behind-" + string(n.Area)
 		if n.Area == verdict.Topics && n.Kind == verdict.Chosen {
 			code = "only-at-source"
 		}
-		notes = append(notes, note.Loss.Of(code).For(fmt.Sprintf("LEFT_BEHIND: %s. %s", n.Detail, leftBehindEffects[n.Area]))...)
+		severity := note.Loss
+		if n.Accepted || n.Kind == verdict.Chosen {
+			severity = note.Warning
+		}
+		notes = append(notes, severity.Of(code).For(fmt.Sprintf("LEFT_BEHIND: %s. %s", n.Detail, leftBehindEffects[n.Area]))...)
 	}
 	return notes
-}
-
-// LeftBehindAreas names the kinds of things that are left behind, unless the operator has accepted that.
-func (st *Status) LeftBehindAreas() (areas []string) {
-	for _, n := range st.LeftBehind {
-		if !n.Accepted && !slices.Contains(areas, string(n.Area)) {
-			areas = append(areas, string(n.Area))
-		}
-	}
-	return areas
 }

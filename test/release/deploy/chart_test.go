@@ -106,7 +106,7 @@ mirrors: {standby: {source: [%q], secret: m, topics: 'shop\..*', config: {mirror
 	}
 	r.pods[1].Run("user", "add", "app", "--password-file", authtest.File(t, "app-secret"))
 	code, out, said := r.pods[1].Command("mirror", "failover", "standby", "--yes")
-	if code != 3 || !strings.Contains(out+said, "LEFT_BEHIND") {
+	if code != 0 || !strings.Contains(out+said, "LEFT_BEHIND") {
 		t.Fatalf("a failover that leaves shop-other behind exits with %d: %s%s", code, out, said)
 	}
 	writeFromOutside := func(offset int64) {

@@ -14,6 +14,12 @@ import (
 	"tidemark/internal/mirror/status"
 )
 
+// codeRisk marks what only the source has. After a failover, that is its tail.
+const codeRisk = "risk"
+
+// IsAvoidableLoss reports whether a finding of a Promotion is a loss beyond the source's tail. The console has the same rule.
+func IsAvoidableLoss(n note.Note) bool { return n.Severity == note.Loss && n.Code != codeRisk }
+
 // Situation returns a mirror's situation as findings. s may be nil.
 func Situation(s *status.Situation) []note.Note {
 	if s == nil {
@@ -23,7 +29,7 @@ func Situation(s *status.Situation) []note.Note {
 	if s.OnlyAtSource > 0 {
 		risk = note.Loss
 	}
-	notes := slices.Concat(note.Outcome.Of("situation").For(s.Happening+"."), risk.Of("risk").For(s.Risk), Causes(s.Causes))
+	notes := slices.Concat(note.Outcome.Of("situation").For(s.Happening+"."), risk.Of(codeRisk).For(s.Risk), Causes(s.Causes))
 	return append(notes, note.After.Of("next").Asks(s.Next, s.Command))
 }
 
@@ -54,7 +60,7 @@ func Promotion(st status.Status, lossless bool) []note.Note {
 	}
 	notes := Situation(st.Situation)
 	for i, n := range notes {
-		if n.Code == "risk" && !lossless && !isComplete {
+		if n.Code == codeRisk && !lossless && !isComplete {
 			notes[i].Severity = note.Loss
 		}
 	}

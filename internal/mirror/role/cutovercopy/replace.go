@@ -135,7 +135,7 @@ func (r *replacement) findings() (notes []note.Note) {
 			"and moved to the vault: %s.", phrase.Count(int(offsets), "record"), phrase.Names(slices.Sorted(maps.Keys(r.newer)))))
 	}
 	if len(r.inUse) > 0 {
-		notes = append(notes, note.Warning.Of("cutover-groups").For("These groups have members here, so they did not get their "+
+		notes = append(notes, note.Loss.Of("cutover-groups").For("These groups have members here, so they did not get their "+
 			"positions of the cutover: "+phrase.Names(slices.Compact(slices.Sorted(slices.Values(r.inUse))))+".")...)
 	}
 	return notes

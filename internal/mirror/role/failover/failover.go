@@ -214,12 +214,18 @@ func partitionFindings(list []status.PartitionStatus) (notes []note.Note) {
 			notes = append(notes, note.Blocker.Of("not-writable").Says("These partitions are not writable").
 				About(name.String()).Asks(cmp.Or(p.NotWritable, p.Reason)))
 		} else if status.LossLine(name, p.Promotion.LastMirroredOffset, p.Loss) != "" {
-			notes = append(notes,
-				note.Loss.Of("partitions").Says("These partitions may lack records, or differ from the source's").
-					About(name.String()))
+			notes = append(notes, lossOf(p.Loss).About(name.String()))
 		}
 	}
 	return notes
+}
+
+// lossOf tells a partition's share of the tail, which the result sums up elsewhere, from a loss beyond that.
+func lossOf(l *status.Loss) note.Note {
+	if l.MadeAgain || !l.Known || l.Unchecked {
+		return note.Loss.Of("partitions").Says("These partitions were never copied completely, or differ from the source's")
+	}
+	return note.Warning.Of("partitions").Says("These partitions may lack records")
 }
 
 // unfinishedFindings warns of partitions that are writable although a later step of their failover has failed.

@@ -134,12 +134,11 @@ func (svc *Service) failoverAtLogEnds(ctx context.Context, name string, o status
 			return status.Status{}, err
 		}
 	}
-	var warnings []string
+	var warnings []note.Note
 	if r := svc.promoterOf(name); r != nil && (len(svc.env.UnpromotedOf(name, o.Topics)) > 0 || !consistent) {
 		warnings = r.history.PlainFailoverWarnings(o.Topics)
 	}
 	st, err := svc.Promote(ctx, peer.OrderRequest(o, name, start), o.Usable)
-	st.Add(drained, setBack)
-	st.Message = append(st.Message, warnings...)
+	st.Add(drained, setBack, warnings)
 	return st, err
 }

@@ -67,9 +67,9 @@ func describeApplications(list []application, now types.Millis) []note.Note {
 	if shown > applicationsShown {
 		shown = applicationsShown - 1
 	}
-	notes := note.Loss.Of("").For(lines[:shown]...)
+	notes := note.Warning.Of("").For(lines[:shown]...)
 	if rest := lines[shown:]; len(rest) > 0 {
-		notes = append(notes, note.Loss.Of("").Says("%d more applications go back less far.", len(rest)).For(rest...)...)
+		notes = append(notes, note.Warning.Of("").Says("%d more applications go back less far.", len(rest)).For(rest...)...)
 	}
 	return notes
 }

@@ -7,6 +7,7 @@ import (
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/phrase"
+	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/standby/txnhistory"
 	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/core/types"
@@ -141,19 +142,18 @@ func (h *History) uncoveredWarning(why error) string {
 }
 
 // PlainFailoverWarnings names the groups whose offsets may not match their output.
-func (h *History) PlainFailoverWarnings(topics []string) []string {
+func (h *History) PlainFailoverWarnings(topics []string) (notes []note.Note) {
 	if !h.supported() {
 		return nil
 	}
-	var lines []string
-	if why := h.state().Uncovered; why != nil {
-		lines = []string{h.uncoveredWarning(why)}
+	if why := h.state().Uncovered; why != nil { // nothing shows that any group uses transactions
+		notes = note.Notice.Of("").For(h.uncoveredWarning(why))
 	}
 	for groups := range slices.Chunk(status.GroupsOn(h.TransactionalGroups(), topics), groupsPerLine) {
-		lines = append(lines, "Groups at risk: "+phrase.Names(groups)+
-			". They commit offsets in transactions, and without a consistent point they may repeat or skip records.")
+		notes = append(notes, note.Loss.Of("").For("Groups at risk: "+phrase.Names(groups)+
+			". They commit offsets in transactions, and without a consistent point they may repeat records.")...)
 	}
-	return lines
+	return notes
 }
 
 // groupsPerLine is as many as phrase.Names shows in full.

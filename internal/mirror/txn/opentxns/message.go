@@ -73,7 +73,7 @@ func summary(list status.OpenTransactions, op Operation) (notes []note.Note) {
 		"and read_committed consumers wait for them: %s.", in(status.TransactionKeep, status.TransactionOpen))
 	if len(notes) > 0 && op == Failover {
 		notes = append(notes,
-			note.Loss.Of("partial").For("Their records may be incomplete: a commit covers only those that were mirrored, "+
+			note.Warning.Of("partial").For("Their records may be incomplete: a commit covers only those that were mirrored, "+
 				"and is recorded as a TRANSACTION_MAY_BE_PARTIAL event.")...)
 	}
 	say(note.Warning.Of("will-abort"), "These transactions would be aborted if they are still undecided, "+

@@ -89,7 +89,7 @@ func (c *mirrorFailoverCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 		return errors.New("the partitions are writable, but some applications cannot work yet: " +
 			"fix the causes named above, then run the command again")
 	}
-	return undone(st)
+	return undone(st, notes)
 }
 
 var errGroupsAhead = errors.New("groups are ahead of what was copied, and the failover has not begun: run one of the two commands above")

@@ -5,27 +5,20 @@ import (
 	"slices"
 	"strings"
 
-	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/note"
+	"tidemark/internal/mirror/report/briefing"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/operator/cli/cmdenv"
 )
 
-// undone fails if a failover or a switchover has made its partitions writable, but has not moved everything.
-func undone(st status.Status) error {
+// undone fails if a failover or a switchover has made its partitions writable, but has lost more than the tail that no
+// mirror can copy, or has not moved the clients.
+func undone(st status.Status, findings []note.Note) error {
 	var problems []string
-	if areas := st.LeftBehindAreas(); len(areas) > 0 {
-		problems = append(problems, "some of the source's data was left behind ("+strings.Join(areas, ", ")+")")
+	if slices.ContainsFunc(findings, briefing.IsAvoidableLoss) {
+		problems = append(problems, "more than the source's last writes may be lost (see LOSS above)")
 	}
-	if left := st.NotSwitched; left != nil {
-		problems = append(problems, fmt.Sprintf("%s and the offsets of %s were not switched over",
-			phrase.Count(left.Partitions, "partition"), phrase.Count(left.Groups, "group")))
-	}
-	isLateWrite := func(n note.Note) bool { return n.Code == status.FindingLateWrites && n.Severity == note.Loss }
-	if slices.ContainsFunc(st.Findings, isLateWrite) {
-		problems = append(problems, "the source has accepted records that were not copied")
-	}
-	if st.Route.HasFailed() || note.Has(st.Findings, status.FindingCutFailed) {
+	if st.Route.HasFailed() || note.Has(findings, status.FindingCutFailed) {
 		problems = append(problems, "the route hook has failed")
 	}
 	if len(problems) == 0 {
