@@ -44,9 +44,6 @@ const DeletionMissedByELR Exemption = "known defect: a member of the ELR is elec
 // DeliveredByFormerLeader is an exemption for a known defect: a leader without its lease acquires from its own state.
 const DeliveredByFormerLeader Exemption = "known defect: a former leader delivers a share group's acknowledged record"
 
-// StalenessUnnoticed is an exemption for a known defect: a silent link looks like an idle partition until a fetch is overdue.
-const StalenessUnnoticed Exemption = "known defect: a partition goes stale just before the source is lost"
-
 // Probe is the name of the exemption's counter.
 func (e Exemption) Probe() string { return "exemption: " + string(e) }
 

@@ -72,10 +72,6 @@ var exemptionCases = []struct {
 		s.a.endCommit("g", commit, 47)
 		return s.a.wasLate(committedOffset{"g", 0, 47})
 	}},
-	{kernel.StalenessUnnoticed, func(s scene, within bool) bool {
-		p := processor{w: s.a.w, commits: []processed{{at: pick[time.Duration](within, 1, 0), ends: []types.Offset{5}}}}
-		return p.wasUnnoticed(processed{at: unnoticed}, 0, 4)
-	}},
 	{kernel.GapAccepted, func(s scene, within bool) bool {
 		s.records[s.h.ID] = &meta.PartitionRecord{Leader: s.m.ID, Mirror: &meta.MirrorState{Name: "m"}}
 		s.a.accepted[s.c.ID+"m"] = 5

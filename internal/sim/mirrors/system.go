@@ -19,7 +19,7 @@ func (System) Profiles() []string {
 // Mutations lists the rules that the system can disable.
 func (System) Mutations() []*kernel.Mutation {
 	return slices.Concat(mirrorsMutations(), []*kernel.Mutation{rangeMutation(), relaxMutation(), byNameMutation(),
-		outageMutation(), staleMutation(), completionMutation(), rewindMutation(), guestMutation()},
+		outageMutation(), staleMutation(), completionMutation(), guestMutation()}, rewindMutations(),
 		drillMutations(), adoptionMutations(), twoPhaseMutations(), standbyMutations(),
 		replacedMutations())
 }
@@ -61,7 +61,7 @@ func (System) Probes(profile string) []string {
 	case staleProfile:
 		return []string{probeLaterIsKept, probeCompleted, "promotion: judged for its transactions"}
 	case rewindProfile:
-		return []string{probeSetBack, probeRestart}
+		return []string{probeSetBack, probeRestart, probeChoice, probeLocal}
 	case guestProfile:
 		return []string{probeLogKept, probeKeptAgain, probeRolledBack}
 	case "mirrors-txn":
