@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"crypto/rand"
 	"strings"
 	"testing"
 
@@ -34,6 +35,45 @@ func TestARestoreSetsGroupsBackAsFarAsItsPartitionsLagged(t *testing.T) {
 	if offset := committed(t, node.Admin(t), "old.copier", "old.in", 0); offset != 20 || strings.Contains(said, "may skip") {
 		t.Errorf("the group is at %d, and its output ends at 20:\n%s", offset, said)
 	}
+}
+
+func TestARestoreFromTheArchiveSetsGroupsBackBeyondAMinute(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	s := startSplitSource(t, 1, archivingTo(dir)...)
+	archived(t, dir)
+	s.loseLink(t, 0)
+	s.ahead.Add(int64(2 * restorepoint.MaxRewind))
+	s.process(t, 50, 60)
+	s.ahead.Add(int64(2 * restorepoint.MaxRewind))
+	node, late := s.standby.Nodes[1], s.now()
+	var at string
+	harness.Eventually(t, "the archive has the long outage", func() bool {
+		at = archived(t, dir)
+		return at > reports.TimeText(late)
+	})
+	said := terminal(t, node)(0, "", "mirror", "restore", "m", "--at", at, "--prefix", "old.", "--archive", archiveIDs(dir)[0])
+	if offset := committed(t, node.Admin(t), "old.copier", "old.in", 0); offset != 20 {
+		t.Errorf("the group is at %d, and its output ends at 20:\n%s", offset, said)
+	}
+}
+
+func TestARestoreFromAHistoryThatBeganDuringALagSkipsNothing(t *testing.T) {
+	t.Parallel()
+	src, standby := harness.StartBroker(t, fewOffsets), startStandby(t, quickHistory()...)
+	src.CreateTopic(t, "in", 1, nil)
+	src.CreateTopic(t, "out", 1, nil)
+	src.Produce(t, "in", 0, harness.Values("order", 30)...)
+	for range 30 {
+		src.Produce(t, "out", 0, rand.Text()+strings.Repeat(rand.Text(), 1000))
+	}
+	commit(t, src.Admin(t), "copier", "in", 30)
+	slow := map[string]string{"mirror.throttle.bytes.per.second": "1000", "mirror.partition.fetch.bytes": "1024"}
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{src.Addr}, Settings: slow})
+	op := operate(t, standby)
+	harness.Eventually(t, "the preview restarts the group", func() bool {
+		return strings.Contains(strings.Join(previewNow(t, op).Warnings, " "), "Groups therefore start at the log start")
+	})
 }
 
 func TestARestoreNamesAPartitionThatTheMirrorMayNotRead(t *testing.T) {

@@ -195,6 +195,10 @@ func (s *Service) planFromArchive(ctx context.Context, mirror string, r status.R
 	if err != nil {
 		return nil, err
 	}
+	point, err = point.RewindBeforeLag(ctx, topics)
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", status.ErrState, err)
+	}
 	p := newPlan(mirror, at, r)
 	p.Archived, p.NotOfSource = true, s.notOfSource(point, mirror, topics)
 	if p.NotOfSource != "" {
@@ -219,9 +223,6 @@ func (s *Service) planFromArchive(ctx context.Context, mirror string, r status.R
 	}
 	return p, nil
 }
-
-const groupsAheadText = "A partition was over a minute behind the source, and groups are set back by only a minute. " +
-	"Applications that write to that partition may skip records."
 
 // addArchived plans topics, each partition with one node that downloads it. It returns those that lack a partition.
 func (s *Service) addArchived(p *plan, point *archive.Point, topics []catalog.Topic) (incomplete []string, err error) {
@@ -264,9 +265,6 @@ func (s *Service) addArchived(p *plan, point *archive.Point, topics []catalog.To
 	for _, origin := range slices.Sorted(maps.Keys(stored)) {
 		p.endAt(point.Choices[origin], stored[origin])
 		p.setTransactionalOffsets(point.Choices[origin], offsets)
-		if point.Choices[origin].GroupsAhead {
-			p.addWarning(note.Warning.Of("groups-ahead"), groupsAheadText)
-		}
 	}
 	p.addGroups(offsets)
 	p.warnOf(note.Loss.Of("incomplete"), incomplete,
@@ -309,7 +307,9 @@ func (p *plan) warnOfArchive(point *archive.Point, topics []catalog.Topic) {
 					m.Gap.Cause, sourceGapText(*m.Gap)))
 		}
 	}
-	if point.RewoundTo > 0 {
+	if point.RewoundTo > 0 && point.Restarted {
+		p.addWarning(note.Warning.Of("groups-restarted"), restartedText)
+	} else if point.RewoundTo > 0 {
 		p.warnOfRewind(point.RewoundTo)
 	}
 	for _, d := range point.Damage {

@@ -54,6 +54,11 @@ func (s *Service) Rebuild(ctx context.Context, request status.RebuildRequest) (s
 	if err := r.sortTopics(); err != nil {
 		return status.Rebuild{}, err
 	}
+	rewound, err := r.point.RewindBeforeLag(ctx, slices.Concat(r.unfinished, r.fresh))
+	if err != nil {
+		return status.Rebuild{}, fmt.Errorf("%w: %w", status.ErrState, err)
+	}
+	r.point = rewound
 	all, leftOut, err := r.planOf(slices.Concat(r.unfinished, r.fresh))
 	if err != nil {
 		return status.Rebuild{}, err

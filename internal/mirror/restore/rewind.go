@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"iter"
+	"slices"
 
 	"tidemark/internal/core/group"
 	"tidemark/internal/core/meta"
@@ -17,6 +18,9 @@ import (
 const lagUnknownText = "The history does not show when these topics were last caught up, so groups may not be set back far enough. " +
 	"Applications that write to a partition that was behind may skip records."
 
+const restartedText = "These topics were behind the source, and no offsets from before that are stored. Groups therefore start at " +
+	"the log start, so that they skip no record. To reread less, restore a time at which the mirror was caught up."
+
 // rewindBeforeLag sets groups back to before the restored partitions fell behind.
 func (s *Service) rewindBeforeLag(ctx context.Context, p *plan, all survey, choice restorepoint.Choice, offsets groupOffsets) {
 	times, isEnough := choice.BeforeLag(p.At, all.earliest, func(at types.Millis) restorepoint.Holding {
@@ -25,10 +29,22 @@ func (s *Service) rewindBeforeLag(ctx context.Context, p *plan, all survey, choi
 		}
 		return s.holding(ctx, p, at)
 	})
+	if !isEnough && choice.Copied < all.earliest && p.lacksRecords() {
+		if p.lowerOffsets(offsets, sourceState{}) {
+			p.addWarning(note.Warning.Of("groups-restarted"), restartedText)
+		}
+		return
+	}
 	if !isEnough {
 		p.addWarning(note.Warning.Of("groups-ahead"), lagUnknownText)
 	}
 	s.rewindGroups(ctx, p, all, offsets, times...)
+}
+
+// lacksRecords reports whether the source was known to have more of a restored partition.
+func (p *plan) lacksRecords() bool {
+	lacks := func(part plannedPartition) bool { return part.source != nil && part.source.End > part.High }
+	return slices.ContainsFunc(p.topics, func(t plannedTopic) bool { return !t.Deleted && slices.ContainsFunc(t.partitions, lacks) })
 }
 
 // holding compares the restored partitions with what the source was known to have at an earlier time.

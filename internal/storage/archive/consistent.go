@@ -25,7 +25,7 @@ func (ix *Index) ChooseAt(ctx context.Context, at types.Millis, choose restorepo
 	if p.Time > 0 && len(p.Damage) == 0 {
 		p.Time = max(p.Time, ix.Listing.LastDate(at)) // later only while a clock is behind
 	}
-	p.Choices = map[string]restorepoint.Choice{}
+	p.Choices, p.index = map[string]restorepoint.Choice{}, ix
 	stored := p.StoredTopics()
 	for _, origin := range slices.Sorted(maps.Keys(stored)) {
 		if err := ix.makeConsistent(ctx, p, origin, stored[origin], choose); err != nil {
@@ -66,6 +66,46 @@ func (ix *Index) makeConsistent(ctx context.Context, p *Point, origin string, to
 	return err
 }
 
+// RewindBeforeLag returns the point with the groups of the restored topics set back to before those fell behind. A
+// restore needs that beyond restorepoint.MaxRewind, which only bounds what a prune keeps. If the archive has no such
+// state, the groups go to the log start.
+func (p *Point) RewindBeforeLag(ctx context.Context, restored []catalog.Topic) (*Point, error) {
+	rewound, isRestored := *p, map[types.TopicID]bool{}
+	rewound.Groups = maps.Clone(p.Groups)
+	for _, t := range restored {
+		isRestored[t.ID] = true
+	}
+	stored := p.StoredTopics()
+	for _, origin := range slices.Sorted(maps.Keys(stored)) {
+		topics := slices.DeleteFunc(stored[origin], func(t restorepoint.Stored) bool { return !isRestored[t.ID] })
+		choice := p.Choices[origin]
+		neverCaughtUp := choice.Copied == 0 && origin != restorepoint.Own
+		lags, isUnreachable := p.lagOf(topics)
+		if len(topics) < 2 || !(choice.GroupsAhead && (lags || isUnreachable) || neverCaughtUp && lags) {
+			continue
+		}
+		earlier, err := p.index.earlier(ctx, &rewound, choice.Copied)
+		if err != nil {
+			return nil, err
+		}
+		rewound.RewindGroups(&earlier.Point, max(choice.Copied, 1), topics)
+		rewound.Restarted = rewound.Restarted || earlier.Time == 0
+	}
+	return &rewound, nil
+}
+
+// lagOf reports whether the source was known to have more of some topics, and whether a part of them was unreachable.
+func (p *Point) lagOf(topics []restorepoint.Stored) (lags, isUnreachable bool) {
+	for _, t := range topics {
+		for n := range t.Partitions {
+			part := p.Partitions[catalog.PartitionID{Topic: t.ID, Number: int32(n)}]
+			lags = lags || part.Source.Known && part.Source.End > part.End
+			isUnreachable = isUnreachable || part.Source.Known && part.Source.Unreachable
+		}
+	}
+	return lags, isUnreachable
+}
+
 // earlier reads a state that p depends on, and adds its damage to p.
 func (ix *Index) earlier(ctx context.Context, p *Point, at types.Millis) (*Point, error) {
 	earlier, err := ix.pointOf(ctx, ix.Listing.UpTo(at))
@@ -84,7 +124,7 @@ func (p *Point) Caveats() []string {
 	}
 	list := p.Point.Caveats()
 	if slices.ContainsFunc(slices.Collect(maps.Values(p.Choices)), func(c restorepoint.Choice) bool { return c.GroupsAhead }) {
-		list = append(list, "a partition was over a minute behind the source, so applications that write to it may skip records")
+		list = append(list, "a partition was over a minute behind the source, so a restore sets groups back by more than that")
 	}
 	switch worst {
 	case restorepoint.NoPoint:

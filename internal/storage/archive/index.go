@@ -142,9 +142,12 @@ type Point struct {
 	Damage []Damage
 	// Complete is the time of a nearby state without shortfalls, if this one has any and its user has looked for one.
 	Complete types.Millis
+	// Restarted is set if RewindBeforeLag has found no earlier state for some groups.
+	Restarted bool
 	// Choices has the consistent point of each catalog.Topic.Origin.
 	Choices map[string]restorepoint.Choice
 
+	index *Index
 	nodes []catalog.NodeState
 	// writers has the node of each stream.
 	writers map[string]types.BrokerID
