@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"tidemark/internal/core/meta"
+	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/txn"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
@@ -139,6 +140,10 @@ func withPlainCommand(err error, name string, topics []string) error {
 	for _, topic := range topics {
 		words = append(words, "--topic="+source.ShellWord(topic))
 	}
-	return fmt.Errorf("%w. This request has failed nothing over. To accept partly committed transactions, run `%s`",
-		err, strings.Join(words, " "))
+	advice := "To accept partly committed transactions"
+	if refusal, ok := errors.AsType[*core.Refusal](err); ok && refusal.Reason == core.UnknownTransactions {
+		advice = "First fail over all topics except those named, with --topic, so that their transactions stay whole. " +
+			"To accept partly committed transactions in the rest"
+	}
+	return fmt.Errorf("%w. This request has failed nothing over. %s, run `%s`", err, advice, strings.Join(words, " "))
 }
