@@ -149,10 +149,8 @@ func (g *partialOutage) failOverAtOnce() {
 		r.twin.fate = nil
 		r.twin.firstOfStay = twin.ID(r.serial + 1)
 		began := time.Now()
-		result := r.runPrinted("tidemark mirror failover standby --yes")
+		r.failOverBy("tidemark mirror failover standby")
 		r.t.Logf("%s: the failover took %.1f s", g.kind, time.Since(began).Seconds())
-		r.takeOver(result)
-		r.noteSetBack(result)
 		if g.kind != outage.FailedLink {
 			r.source.closeProducers()
 			r.noteMirroredAt(r.tidemark)

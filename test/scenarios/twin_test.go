@@ -131,6 +131,8 @@ type twinRun struct {
 	allowed *twin.Allowed
 	// reported holds the differences that have failed the scenario already, which continues to find others.
 	reported map[twin.Difference]bool
+	// checkedAt precedes the last check that found the standby complete, and openSince a transaction that was open then.
+	checkedAt, openSince time.Time
 	// fate is told the ID of each record that is written, or is nil.
 	fate func(twin.ID)
 	// firstHalf begins a transaction that a failover splits, and retried is sent to both clusters.

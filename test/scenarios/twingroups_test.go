@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"slices"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -57,7 +58,7 @@ func (g *generator) commitAt(group, topic string, percent int) {
 			}
 			return r.commitAs(s, group, reader.Topic, position)
 		})
-		r.twin.allowed.Committed(reader, group == outOfOrderGroup)
+		r.twin.allowed.Committed(reader, offsets[r.target], time.Now(), group == outOfOrderGroup)
 		r.cover("group: " + group)
 	}, "the group %s commits at %d%% of %s-0", group, percent, topic)
 }
@@ -212,7 +213,8 @@ func (g *generator) shareGroupReads() bool {
 		r.both(func(s *site) error { return s.client.SetStartOffset(r.ctx, reader.Group, reader.Topic, 0) })
 		r.both(func(s *site) error { return s.client.Accept(r.ctx, reader.Group, reader.Topic, offsets[s]) })
 		r.both(func(s *site) error { return s.client.SetStartOffset(r.ctx, reader.Group, reader.Topic, offsets[s]) })
-		r.twin.allowed.Committed(reader, false)
+		r.twin.allowed.Committed(reader, 0, time.Now(), false)
+		r.twin.allowed.Committed(reader, offsets[r.target], time.Now(), false)
 	}, "the share group accepts %d%% of %s-0", percent, topic)
 	return true
 }

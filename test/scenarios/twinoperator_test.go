@@ -75,9 +75,7 @@ func (g *generator) failOver(flags ...string) {
 		if readsManual {
 			command = "tidemark mirror failover standby"
 		}
-		result := r.runPrinted(command, append(flags, "--yes")...)
-		r.takeOver(result)
-		r.noteSetBack(result)
+		r.failOverBy(command, flags...)
 	}, "fail over %s; by the manual=%t", strings.Join(flags, " "), readsManual)
 	if g.hasAwkwardTails {
 		g.retryAtTidemark()
@@ -87,14 +85,28 @@ func (g *generator) failOver(flags ...string) {
 	g.compareWithTwin("after the failover")
 }
 
-var setBackGroups = regexp.MustCompile(`were set back by up to [^:]+: ((?:\S+, )*\S+)`)
+var (
+	setBackGroups = regexp.MustCompile(`were set back by up to [^:]+: ((?:\S+, )*\S+)`)
+	rereadCommand = regexp.MustCompile(`tidemark mirror failover .* --groups-ahead reread.*`)
+)
 
-// noteSetBack tells the judge which groups the result of a failover names as set back.
-func (r *run) noteSetBack(result output) {
+// failOverBy chooses to reread if the failover asks. Only the groups that its result names may have been set back, and
+// the judge decides how far.
+func (r *run) failOverBy(command string, flags ...string) {
+	result := r.runPrinted(command, append(flags, "--yes")...)
+	if reread := rereadCommand.Find(result.stderr); result.code == 1 && reread != nil {
+		result = r.runPrinted(string(reread), "--yes")
+	}
+	r.takeOver(result)
+	complete := r.twin.checkedAt
+	if began := r.twin.openSince; !began.IsZero() && began.Before(complete) {
+		complete = began
+	}
+	r.twin.openSince = time.Time{}
 	text := strings.Join(strings.Fields(string(result.stdout)+string(result.stderr)), " ")
 	for _, match := range setBackGroups.FindAllStringSubmatch(text, -1) {
 		for group := range strings.SplitSeq(strings.TrimSuffix(match[1], "."), ", ") {
-			r.twin.allowed.SetBack(group)
+			r.twin.allowed.SetBack(group, complete)
 		}
 	}
 }
@@ -135,6 +147,7 @@ func (r *run) awaitCleanCheck() {
 		return
 	}
 	since := time.Now().UnixMilli()
+	r.twin.checkedAt = time.Now()
 	r.poll("mirror check passes", func() error {
 		var check checkResult
 		var status struct {

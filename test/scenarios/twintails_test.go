@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"time"
 
 	"tidemark/test/scenarios/twin"
 )
@@ -61,6 +62,7 @@ func (g *generator) beforeAwkwardTails() {
 		g.add(func(r *run) { r.writeOnBoth(plainProducer, r.twinRecords(fewRecords(topic, 4)), true) }, "write to %s", topic)
 	}
 	g.add(func(r *run) {
+		r.twin.openSince = time.Now()
 		r.twin.firstHalf = r.twinRecords(fewRecords(splitTopic, 2))
 		for _, s := range r.bothSites() {
 			p := r.producer(s, splitProducer)

@@ -70,8 +70,9 @@ type Allowed struct {
 	missed map[Reader][]ID
 	// outOfOrder holds the groups that process out of order, and may repeat what they had finished.
 	outOfOrder map[string]bool
-	// setBack holds the groups that a failover has set back, and the partitions in which each has committed since.
-	setBack map[string]map[Place]bool
+	// commits holds each group's commits, and rereads the records that a failover has undone them for.
+	commits map[Reader][]commit
+	rereads map[Reader]map[ID]bool
 	// hasDeleted is set once retention or a request may have deleted a record.
 	hasDeleted bool
 	used       map[Exemption]bool
@@ -82,7 +83,7 @@ func NewAllowed() *Allowed {
 	return &Allowed{
 		records: map[ID]*tracked{}, last: map[placedKey]ID{}, lastCompactable: map[placedKey]ID{},
 		compacted: map[string]bool{}, missed: map[Reader][]ID{}, outOfOrder: map[string]bool{}, used: map[Exemption]bool{},
-		setBack:     map[string]map[Place]bool{},
+		commits: map[Reader][]commit{}, rereads: map[Reader]map[ID]bool{},
 		needsAppend: map[string]bool{},
 	}
 }
@@ -201,12 +202,36 @@ func (a *Allowed) Trimmed(at Place, before ID) {
 	}
 }
 
-// SetBack notes a group that a failover has set back. It may repeat records until its next commit.
-func (a *Allowed) SetBack(group string) { a.setBack[group] = map[Place]bool{} }
+// commit is a group's position on the primary from a time on.
+type commit struct {
+	at     time.Time
+	offset int64
+}
 
-func (a *Allowed) isSetBack(at Place, group string) bool {
-	committed := a.setBack[group]
-	return committed != nil && !committed[at]
+// pollMargin is how much older than a loss the newest offsets can be that a standby has recorded before it.
+const pollMargin = 5 * time.Second
+
+// SetBack notes a group that a failover has set back, and when the standby last had all that Kafka had committed. Until
+// its next commit, the group may repeat what it has read since then, because its output for that may be missing.
+func (a *Allowed) SetBack(group string, complete time.Time) {
+	for reader, commits := range a.commits {
+		if reader.Group != group {
+			continue
+		}
+		from := commits[0].offset // no group goes back before its first position
+		for _, c := range commits {
+			if c.at.Before(complete.Add(-pollMargin)) {
+				from = c.offset
+			} else {
+				from = min(from, c.offset)
+			}
+		}
+		a.rereads[reader] = map[ID]bool{}
+		for id, r := range a.records {
+			isNewer := !r.Time.Before(complete.Add(-pollMargin))
+			a.rereads[reader][id] = r.Place == reader.Place && (r.Offset >= from || isNewer)
+		}
+	}
 }
 
 // Unmirrored notes a record that is lost with Kafka.
@@ -266,12 +291,11 @@ func (a *Allowed) Shifted(topic string, from ID) {
 	}
 }
 
-// Committed notes that a group has read on, or was reset.
-func (a *Allowed) Committed(reader Reader, outOfOrder bool) {
+// Committed notes that a group has read on, or was reset, to an offset of the primary.
+func (a *Allowed) Committed(reader Reader, offset int64, at time.Time, outOfOrder bool) {
 	a.outOfOrder[reader.Group] = a.outOfOrder[reader.Group] || outOfOrder
-	if committed := a.setBack[reader.Group]; committed != nil {
-		committed[reader.Place] = true
-	}
+	a.commits[reader] = append(a.commits[reader], commit{at, offset})
+	delete(a.rereads, reader)
 	delete(a.missed, reader)
 	for id, r := range a.records {
 		if r.Place == reader.Place && r.unmirrored {

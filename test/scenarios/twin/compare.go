@@ -150,7 +150,7 @@ func (c *comparison) groups(at Place, got, twin Partition) {
 		}
 		repeated := slices.DeleteFunc(without(reads, mustRead), func(r Record) bool {
 			return c.Exempts(RecoveredReread, c.of(r).recovered || c.of(r).replayed) ||
-				c.Exempts(OutOfOrderReread, c.outOfOrder[group]) || c.Exempts(SetBack, c.isSetBack(at, group))
+				c.Exempts(OutOfOrderReread, c.outOfOrder[group]) || c.Exempts(SetBack, c.rereads[Reader{at, group}][r.ID])
 		})
 		if len(repeated) > 0 {
 			c.add(GroupRepeats, subject, "from %+v: %s", here, some(repeated))

@@ -54,9 +54,9 @@ func play(history string) *Allowed {
 		case "back":
 			a.KafkaIsBack()
 		case "commit", "parallel":
-			a.Committed(Reader{place, "g"}, name == "parallel")
+			a.Committed(Reader{place, "g"}, offset, now, name == "parallel")
 		case "setBack":
-			a.SetBack("g")
+			a.SetBack("g", now)
 		case "redeliver":
 			a.SkippedWereDelivered(false)
 		case "retry":
@@ -168,13 +168,15 @@ func TestWrongResultsAreReported(t *testing.T) {
 			retry + " needsAppend append:4", "a1 b2 c3 c3 d4 d4", retryAtTwin, DoubledRecords,
 		},
 
-		"a group without a position":        {"a1", "a1", "| a1", GroupPosition},
-		"a group that skips":                {"a1", "a1 |", "| a1", GroupSkips},
-		"a group that repeats":              {"a1", "| a1", "a1 |", GroupRepeats},
-		"a set-back group that skips":       {"a1 setBack", "a1 |", "| a1", GroupSkips},
-		"a repeat after the next commit":    {"a1 setBack commit", "| a1", "a1 |", GroupRepeats},
-		"a parallel group that skips":       {"a1 parallel", "a1 |", "| a1", GroupSkips},
-		"a group that skips what it missed": {"a1 ?a2 a3 commit back shift:3", "a1 a2 a3 |", "a1 a2 a3 |", GroupSkips},
+		"a group without a position":         {"a1", "a1", "| a1", GroupPosition},
+		"a group that skips":                 {"a1", "a1 |", "| a1", GroupSkips},
+		"a group that repeats":               {"a1", "| a1", "a1 |", GroupRepeats},
+		"a set-back group that skips":        {"commit a1 commit setBack", "a1 |", "| a1", GroupSkips},
+		"a group set back too far":           {"commit a1 commit later b2 commit setBack", "| a1 b2", "a1 b2 |", GroupRepeats},
+		"a repeat before the first position": {"a1 later commit b2 commit setBack", "| a1 b2", "a1 b2 |", GroupRepeats},
+		"a repeat after the next commit":     {"commit a1 commit setBack commit", "| a1", "a1 |", GroupRepeats},
+		"a parallel group that skips":        {"a1 parallel", "a1 |", "| a1", GroupSkips},
+		"a group that skips what it missed":  {"a1 ?a2 a3 commit back shift:3", "a1 a2 a3 |", "a1 a2 a3 |", GroupSkips},
 	} {
 		if got := kindsOf(play(c.history).Compare(view(c.got), view(c.twin))); !slices.Equal(got, []Kind{c.want}) {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
@@ -199,7 +201,7 @@ func TestExemptionsAreCounted(t *testing.T) {
 		{"?a1 ?b2 a3 back", "a3 b2 a1", "a1 b2 a3", []Exemption{ChangedKeyLate, RecoveredLate, RecoveredOffset}},
 		{"a1 !b2", "a1 | _ b2", "a1 b2 |", []Exemption{RecoveredOffset, RecoveredReread}},
 		{"a1 ?b2 c3 back shift:3", "a1 b2 c3", "a1 b2 c3", []Exemption{PlannedShift}},
-		{"a1 setBack", "| a1", "a1 |", []Exemption{SetBack}},
+		{"a1 commit later b2 commit setBack", "a1 | b2", "a1 b2 |", []Exemption{SetBack}},
 		{"a1 parallel", "| a1", "a1 |", []Exemption{OutOfOrderReread}},
 		{"?a1 empty back", "a1", "", []Exemption{KeptDespiteTrim}},
 		{"?a1 ?b2 trim:2 back", "", "_ b2", []Exemption{HeldForReview}},

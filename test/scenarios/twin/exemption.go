@@ -24,7 +24,7 @@ const (
 	PlannedShift      Exemption = "an append or a renumbering has changed an offset"
 	TooOldToCopy      Exemption = "a plan renumbers a topic that starts at too high an offset for a new cluster"
 	OutOfOrderReread  Exemption = "a group repeats records that it had finished out of order"
-	SetBack           Exemption = "a group repeats records after a failover has said that it sets that group back"
+	SetBack           Exemption = "a group repeats what it read after the standby was last complete"
 )
 
 // Reasons for which a return may rebuild a topic or append to it.
