@@ -307,6 +307,28 @@ func TestIdempotentProducerContinuesAcrossALostTail(t *testing.T) {
 	}
 }
 
+func TestAProducerOfALogAppendTimeTopicContinuesAcrossALostTail(t *testing.T) {
+	t.Parallel()
+	stamped := harness.WithSetting("log.message.timestamp.type", "LogAppendTime")
+	a, _ := startSideWith(t, "A", 1, stamped)
+	b, _ := startSideWith(t, "B", 1, stamped)
+	a.createTopic(t, 1)
+	mirrorOf(t, b.any(), mirrorconfig.Spec{Bootstrap: a.addresses()})
+	p := startRawProducer(t, a, "", false)
+	p.want("Produce", p.write(0, "kept"), errcode.None)
+	awaitEqual(t, a, b, 1)
+	pauseMirror(t, b)
+	p.want("Produce", p.write(0, "lost"), errcode.None)
+	failOver(t, b, false)
+	b.any().AwaitServed(t, backTopic)
+	p.moveTo(b)
+	for _, want := range []errcode.Code{errcode.RequestTimedOut, errcode.None} {
+		code, err := p.send(0, 2, "after")
+		must.NoError(t, err)
+		p.want("the batch after the gap", errcode.Code(code), want)
+	}
+}
+
 // The older instance sleeps through both switchovers, and still holds this cluster's own producer id.
 func TestInstanceReplacedAtTheOtherClusterStaysFenced(t *testing.T) {
 	t.Parallel()

@@ -43,6 +43,13 @@ func (l *Log) AppendAsLeader(raw []byte, epoch types.LeaderEpoch, a LeaderAppend
 	if dup.Duplicate {
 		return Appended{First: dup.FirstOffset, Last: dup.LastOffset, NextOffset: l.marks.end, Duplicate: true, LogStart: l.marks.start, AppendTime: l.duplicateTime(dup)}, nil
 	}
+	if l.cfg.LogAppendTime && a.Origin != OriginCoordinator {
+		batch.SetLogAppendTime(raw, now) // only now, because a rejected batch may be validated again
+		h, err = batch.ParseHeader(raw)
+		if err != nil {
+			return Appended{}, err
+		}
+	}
 	h.BaseOffset, h.PartitionLeaderEpoch = l.marks.end, epoch
 	batch.Stamp(raw, h.BaseOffset, epoch)
 	out := Appended{First: h.BaseOffset, Last: h.LastOffset(), NextOffset: h.NextOffset(), Bytes: len(raw), Batches: 1, LogStart: l.marks.start, AppendTime: types.NoTimestamp}
@@ -95,14 +102,10 @@ func (l *Log) validate(raw []byte, a LeaderAppend, now types.Millis) ([]byte, ba
 			return raw, h, err
 		}
 	}
-	switch {
-	case l.cfg.LogAppendTime:
-		batch.SetLogAppendTime(raw, now)
-	case p.MaxTimestampDiffers():
-		batch.SetMaxTimestamp(raw, p.MaxTimestamp)
-	default:
+	if l.cfg.LogAppendTime || !p.MaxTimestampDiffers() {
 		return raw, h, nil
 	}
+	batch.SetMaxTimestamp(raw, p.MaxTimestamp)
 	h, err = batch.ParseHeader(raw)
 	return raw, h, err
 }
