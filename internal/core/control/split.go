@@ -29,6 +29,12 @@ func (l Limits) ops() int {
 	return l.Ops
 }
 
+// Leaving returns limits that leave room for n compares, which the caller adds to each transaction.
+func (l Limits) Leaving(n int) Limits {
+	l.Ops = max(1, l.ops()-n)
+	return l
+}
+
 // Split merges plans, in order, into as few transactions as the limits allow.
 // Each of those may be carried out or not on its own: a merged plan is refused
 // if any of its parts would be. A single plan beyond the limits stays as it is.

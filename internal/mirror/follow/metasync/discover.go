@@ -360,14 +360,16 @@ var errNotRunning = errors.New("the mirror is no longer running")
 //
 // Invariant I-260 (R23, R25): nothing is made for a mirror that was failed over: it
 // would be promoted at once, empty, on a history of its own.
-func (syncer *Syncer) whileRunning(image *meta.Image, n int, plan func([]meta.MirrorState) ([]meta.Plan, error)) ([]meta.Plan, error) {
+func (syncer *Syncer) whileRunning(
+	image *meta.Image, n int, plan func([]meta.MirrorState, control.Limits) ([]meta.Plan, error),
+) ([]meta.Plan, error) {
 	e, ok := image.Mirror(syncer.link.Name)
 	unasked := syncer.link.Rules.MadeUnasked
 	if !ok || e.Record.Want != meta.WantRunning && !unasked {
 		return nil, errNotRunning
 	}
 	states := slices.Repeat([]meta.MirrorState{*core.NewMirrored(syncer.link.Name, e.Record.StartID)}, n)
-	plans, err := plan(states)
+	plans, err := plan(states, syncer.link.Node.Limits().Leaving(1))
 	for i := range plans {
 		if unasked {
 			break
@@ -400,12 +402,12 @@ func (syncer *Syncer) createTopic(ctx context.Context, t *source.Topic, configs 
 	}
 	err := syncer.link.CommitAll(ctx, func(image *meta.Image) ([]meta.Plan, error) {
 		req.ReplicationFactor = host.Replicas(image, syncer.link.Settings())
-		return syncer.whileRunning(image, len(t.Partitions), func(states []meta.MirrorState) ([]meta.Plan, error) {
+		return syncer.whileRunning(image, len(t.Partitions), func(states []meta.MirrorState, limits control.Limits) ([]meta.Plan, error) {
 			for i := range states {
 				states[i].ChosenStart = starts.offsets[i]
 			}
 			req.Mirrors = states
-			return control.CreateTopic(image, req, syncer.link.Node.Me(), syncer.link.Node.Limits())
+			return control.CreateTopic(image, req, syncer.link.Node.Me(), limits)
 		})
 	})
 	if errors.Is(err, control.ErrTopicExists) {
@@ -447,14 +449,16 @@ func (syncer *Syncer) addPartitions(ctx context.Context, here *meta.Topic, t *so
 			Topic: here.ID, Count: count, MinISR: int(syncer.link.Config.Topic(now.Record.Configs).MinInsyncReplicas),
 			TimelineID: syncer.link.IDs.Fresh(),
 		}
-		return syncer.whileRunning(image, int(count-now.Record.Partitions), func(states []meta.MirrorState) ([]meta.Plan, error) {
+		added := int(count - now.Record.Partitions)
+		return syncer.whileRunning(image, added, func(states []meta.MirrorState, limits control.Limits) ([]meta.Plan, error) {
 			for i := range states {
 				states[i].SourceTopicID = t.ID // differs from ours after a source upgrade
 			}
 			req.Mirrors = states
-			plans, err := control.CreatePartitions(image, req, syncer.link.Node.Me(), syncer.link.Node.Limits())
+			unchanged := mirroredStill(image, here.ID)
+			plans, err := control.CreatePartitions(image, req, syncer.link.Node.Me(), limits.Leaving(len(unchanged)))
 			for i := range plans {
-				plans[i].If = append(slices.Clip(plans[i].If), mirroredStill(image, here.ID)...)
+				plans[i].If = append(slices.Clip(plans[i].If), unchanged...)
 			}
 			return plans, err
 		})
