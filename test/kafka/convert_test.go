@@ -17,6 +17,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"tidemark/internal/core/types"
+	"tidemark/internal/storage/batch"
 	"tidemark/internal/testkit/await"
 	"tidemark/test/fixture/kclient"
 	"tidemark/test/fixture/must"
@@ -27,7 +29,7 @@ func TestConvert(t *testing.T) {
 	c := newConversion(t, 1, true, "log.retention.hours=1000", "group.consumer.heartbeat.interval.ms=500",
 		"group.share.heartbeat.interval.ms=500")
 	cl, topics := c.client(), []string{"mirrored", "output", "queue"}
-	c.failOver(cl)
+	lossy := c.failOver(cl)
 	c.configure(cl)
 	c.write(cl, "compacted", 0, 100)
 	c.write(cl, "queue", 0, 10)
@@ -65,6 +67,7 @@ func TestConvert(t *testing.T) {
 	c.awaitOffset(cl, "billing", "mirrored", 30)
 	c.requireAccess()
 	c.commitTransaction(open, cl)
+	c.writeAs(cl, lossy)
 
 	c.write(cl, "queue", 0, 1)
 	got := c.share(c.client(kgo.ShareGroup("workers"), kgo.ConsumeTopics("queue")), 3, acceptAll)
@@ -101,12 +104,55 @@ func TestConvert(t *testing.T) {
 	}
 }
 
-// failOver gives the cluster the topic "mirrored" and the group "billing" of a source that then dies.
-func (c *conversion) failOver(cl *kgo.Client) {
+// failOver gives the cluster the topic "mirrored" and the group "billing" of a source that then dies. It returns a
+// producer whose last batch is lost.
+func (c *conversion) failOver(cl *kgo.Client) *batch.Producer {
 	source := c.mirrorSource(cl)
 	c.requireFailure("read-only mirrors", c.arguments()...)
+	lossy := c.loseTail(source)
 	source.Kill()
 	c.nodes[0].failover()
+	c.acceptRetries()
+	return lossy
+}
+
+// loseTail returns a producer of which the standby has only the first of two batches.
+func (c *conversion) loseTail(source *node) *batch.Producer {
+	there := client(c.t, source.Addr)
+	id, epoch, err := there.ProducerID(c.ctx)
+	must.NoError(c.t, err)
+	producer := &batch.Producer{ID: types.ProducerID(id), Epoch: epoch}
+	c.writeAs(there, producer)
+	c.nodes[0].waitCaughtUp(0, ends(c.ctx, c.t, there, "mirrored"))
+	c.nodes[0].Run("mirror", "pause", "standby")
+	c.writeAs(there, producer)
+	return producer
+}
+
+// writeAs writes a producer's next batch to the second partition of "mirrored". Unlike franz-go, it keeps the epoch and the
+// sequence numbers after an error, as librdkafka must.
+func (c *conversion) writeAs(cl *kgo.Client, producer *batch.Producer) {
+	c.t.Helper()
+	b := batch.NewBuilder(batch.BuilderOptions{Producer: producer, LeaderEpoch: types.NoLeaderEpoch})
+	b.AppendRecord(&batch.Record{Timestamp: types.Millis(time.Now().UnixMilli()), Value: []byte("numbered")})
+	raw, err := b.Build()
+	must.NoError(c.t, err)
+	topics, err := kadm.NewClient(cl).ListTopics(c.ctx, "mirrored")
+	must.NoError(c.t, err)
+	request := kmsg.NewPtrProduceRequest()
+	request.Acks, request.TimeoutMillis = -1, 30_000
+	request.Topics = []kmsg.ProduceRequestTopic{{Topic: "mirrored", TopicID: topics["mirrored"].ID,
+		Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: 1, Records: raw}}}}
+	response, err := request.RequestWith(c.ctx, cl.Broker(int(topics["mirrored"].Partitions[1].Leader)))
+	must.NoError(c.t, err)
+	must.NoError(c.t, kerr.ErrorForCode(response.Topics[0].Partitions[0].ErrorCode))
+	producer.BaseSequence++
+}
+
+// acceptRetries is for a conversion right after a failover, when no producer is retrying.
+func (c *conversion) acceptRetries() {
+	c.requireFailure("--accept doubled-retries: mirrored", c.arguments()...)
+	c.accepted = []string{"--accept", "doubled-retries"}
 }
 
 func (c *conversion) mirrorSource(cl *kgo.Client) *node {

@@ -34,9 +34,11 @@ import (
 
 // conversion is a Tidemark cluster that becomes Kafka at the same addresses.
 type conversion struct {
-	t     testing.TB
-	ctx   context.Context
-	nodes []*node
+	// accepted are flags for every conversion.
+	accepted []string
+	t        testing.TB
+	ctx      context.Context
+	nodes    []*node
 	// access is what a super user's client needs, and transport the same without the user.
 	access, transport []kgo.Opt
 	ports             string
@@ -129,7 +131,8 @@ func (c *conversion) awaitOffset(cl *kgo.Client, group, topic string, want int64
 }
 
 func (c *conversion) arguments(more ...string) []string {
-	return append([]string{"kafka", "convert", "--kafka-version", "4.4", "--ports", c.ports, "--yes", "-o", "json"}, more...)
+	return append([]string{"kafka", "convert", "--kafka-version", "4.4", "--ports", c.ports, "--yes", "-o", "json"},
+		slices.Concat(c.accepted, more)...)
 }
 
 func (c *conversion) run(more ...string) []convert.Output {

@@ -156,6 +156,7 @@ func TestConvertKeepsWhatOnlyAnOutageHasKept(t *testing.T) {
 	source.Kill()
 	await.Within(t, leastPatience, "the record is an hour old", func() bool { return time.Now().After(expires) })
 	c.nodes[0].failover()
+	c.acceptRetries()
 	c.requireFailure("Kafka would expire records", c.arguments()...)
 	c.commit(cl, "late", "expiring", 1)
 	c.requireFailure("mirror drill delete", c.arguments()...)

@@ -40,6 +40,7 @@ func TestConversion(t *testing.T) {
 	}
 	var result convert.Result
 	output := s.Run("kafka", "convert", "--kafka-version", string(cluster.Latest), "--ports", strings.Join(free, ","),
+		"--accept", "doubled-retries", // the applications have moved here, and the profile's older producers are gone
 		"--yes", "-o", "json")
 	must.NoError(t, json.Unmarshal([]byte(output), &result))
 	s.AdoptConverted(result.Nodes)

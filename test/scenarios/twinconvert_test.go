@@ -49,7 +49,8 @@ func (g *generator) converts() bool {
 	return rand.New(rand.NewPCG(g.seed, 56)).IntN(5) == 0
 }
 
-// convertToKafka leaves the target as it is, because Kafka takes over its addresses.
+// convertToKafka leaves the target as it is, because Kafka takes over its addresses. Every write has had its response, so
+// no producer is retrying.
 func (r *run) convertToKafka(changesDefaults bool) {
 	var free []string
 	for range len(r.peers) + 2 {
@@ -57,7 +58,7 @@ func (r *run) convertToKafka(changesDefaults bool) {
 	}
 	var result convert.Result
 	r.must(r.command(&result, "kafka", "convert", "--kafka-version", string(cluster.Latest), "--ports",
-		strings.Join(free, ","), "--yes").err())
+		strings.Join(free, ","), "--yes", "--accept", convert.DoubledRetries).err())
 	// Retention starts as early as the twin's. The crash must not undo a DeleteRecords, as it can for a minute at any Kafka.
 	settings := []string{"log.initial.task.delay.ms=100", "log.flush.start.offset.checkpoint.interval.ms=200"}
 	if changesDefaults { // at a restart, any Kafka 4.4 takes back a broker's last dynamic config if its newest snapshot has it

@@ -63,6 +63,19 @@ func (s *State) GapBefore(b Batch, promotedAt types.Offset) (Gap, bool) {
 	return Gap{Records: skipped, Certain: true}, skipped > 0 && skipped < sequences/2
 }
 
+// RemoveBelow removes the producers without transactions whose last batch lies below an offset, and returns their number.
+func (s *State) RemoveBelow(offset types.Offset) (removed int) {
+	for id, p := range s.producers {
+		isTransactional := p.txnOpen || p.coordinatorEpoch >= 0 || p.n == 0
+		if !isTransactional && p.batches[p.n-1].lastOffset < offset {
+			delete(s.producers, id)
+			removed++
+		}
+	}
+	s.whole = s.whole && removed == 0
+	return removed
+}
+
 // retriesMax bounds the producers that Retries remembers. Forgetting one costs it another retry.
 const retriesMax = 16384
 

@@ -69,6 +69,8 @@ type Request struct {
 	Drill        string       `json:"drill,omitempty"`
 	Ports        []int32      `json:"ports,omitempty"`
 	At           types.Millis `json:"at,omitempty"`
+	// AcceptsRetries is set if the operator has accepted DoubledRetries.
+	AcceptsRetries bool `json:"acceptsRetries,omitempty"`
 	// Password is the one that Kafka's controllers share.
 	Password string `json:"password,omitempty"`
 	Plan     *Plan  `json:"plan,omitempty"`

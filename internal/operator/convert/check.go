@@ -36,7 +36,7 @@ func (j *job) nodePrefix() string { return fmt.Sprintf("node %d: ", j.broker.Nod
 
 // check finds all that would not convert exactly, while the broker runs.
 func (j *job) check() (*Findings, error) {
-	f := &Findings{Problems: j.metadataFaults(), Notes: j.notes()}
+	f := &Findings{Problems: append(j.metadataFaults(), j.retryFaults()...), Notes: j.notes()}
 	_, faults := j.properties()
 	for _, fault := range slices.Concat(faults, j.dirs.check(j.replicas), j.busyPorts()) {
 		f.Problems = append(f.Problems, j.nodePrefix()+fault)

@@ -101,7 +101,7 @@ func (j *job) writeReplica(ctx context.Context, w *kafkadir.Writer, r *replica, 
 		})
 	}
 	if j.request.Drill == "" {
-		return w.Link(r.log.Dir(), r.log.View(), r.name, id)
+		return w.Link(r.log.Dir(), r.log.View(), r.name, id, j.producersForKafka(r))
 	}
 	return r.partition.Do(context.WithoutCancel(ctx), func(o *partition.Owned) error {
 		if o.Log().View().LogEnd != r.end {
@@ -110,6 +110,6 @@ func (j *job) writeReplica(ctx context.Context, w *kafkadir.Writer, r *replica, 
 		if err := o.Log().Roll(); err != nil {
 			return err
 		}
-		return w.Link(o.Log().Dir(), o.Log().View(), r.name, id)
+		return w.Link(o.Log().Dir(), o.Log().View(), r.name, id, nil)
 	})
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -24,12 +25,13 @@ const (
 // ConvertCmd turns the cluster into Apache Kafka.
 type ConvertCmd struct {
 	cmdenv.Target
-	KafkaVersion string  `help:"The release of Apache Kafka that will start. Only 4.4 is supported." placeholder:"VERSION"`
-	Drill        string  `help:"Convert this drill for other ports, while Tidemark keeps running." placeholder:"NAME"`
-	Ports        []int32 `help:"Ports for Kafka's new listeners (default from 9093; a drill's from 19092)." placeholder:"PORT"`
-	Undo         bool    `help:"Go back, if Kafka has accepted no write. With --drill, delete that Kafka's directories."`
-	DryRun       bool    `help:"Run the checks and change nothing."`
-	Yes          bool    `help:"Do not ask for confirmation."`
+	KafkaVersion string   `help:"The release of Apache Kafka that will start. Only 4.4 is supported." placeholder:"VERSION"`
+	Drill        string   `help:"Convert this drill for other ports, while Tidemark keeps running." placeholder:"NAME"`
+	Ports        []int32  `help:"Ports for Kafka's new listeners (default from 9093; a drill's from 19092)." placeholder:"PORT"`
+	Accept       []string `help:"Proceed despite a harm that the check names." enum:"doubled-retries" placeholder:"NAME"`
+	Undo         bool     `help:"Go back, if Kafka has accepted no write. With --drill, delete that Kafka's directories."`
+	DryRun       bool     `help:"Run the checks and change nothing."`
+	Yes          bool     `help:"Do not ask for confirmation."`
 }
 
 // Run continues an interrupted conversion if every node has written its directories, and otherwise begins again.
@@ -93,6 +95,7 @@ func (c *ConvertCmd) request() convert.Request {
 	r := convert.Request{
 		ID: ids.Fresh(), Password: ids.Fresh(), At: types.Millis(time.Now().UnixMilli()),
 		KafkaVersion: kafkadir.Version, Drill: c.Drill, Ports: c.Ports,
+		AcceptsRetries: slices.Contains(c.Accept, convert.DoubledRetries),
 	}
 	first := int32(firstPort)
 	if c.Drill != "" {

@@ -70,7 +70,7 @@ func linked(t *testing.T) (*vfs.Mem, Ends) {
 	check(t, l.Close())
 	w, err := NewWriter(fsys, "/kafka")
 	check(t, err)
-	check(t, w.Link(l.Dir(), l.View(), orders, types.TopicID{1}), w.Bootstrap(NewMetadata(), 1000, []byte("node.id=1")))
+	check(t, w.Link(l.Dir(), l.View(), orders, types.TopicID{1}, nil), w.Bootstrap(NewMetadata(), 1000, []byte("node.id=1")))
 	ends, err := w.Finish(dirfiles.MetaProperties{ClusterID: "c", NodeID: 1})
 	check(t, err)
 	return fsys.CrashClone(vfs.CrashConfig{}), ends

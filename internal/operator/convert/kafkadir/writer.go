@@ -10,6 +10,7 @@ import (
 	"sync"
 
 	"tidemark/internal/core/epoch"
+	"tidemark/internal/core/txn"
 	"tidemark/internal/core/types"
 	"tidemark/internal/storage/log"
 	"tidemark/internal/storage/log/dirfiles"
@@ -52,7 +53,8 @@ func NewWriter(fsys vfs.FS, dir string) (*Writer, error) {
 
 // Link gives Kafka a log whose files do not change during the call, and whose last segment is closed or empty.
 // Kafka continues in a new segment, so it writes to no shared file unless it truncates below the view's end.
-func (w *Writer) Link(from string, view log.View, tp types.TopicPartition, id types.TopicID) error {
+// producers replaces the log's producer state at its end, unless it is nil.
+func (w *Writer) Link(from string, view log.View, tp types.TopicPartition, id types.TopicID, producers *txn.State) error {
 	dir := path.Join(w.dir, tp.String())
 	names, err := w.fs.List(from)
 	if err == nil {
@@ -68,6 +70,7 @@ func (w *Writer) Link(from string, view log.View, tp types.TopicPartition, id ty
 		switch {
 		case strings.HasSuffix(suffix, ".swap"):
 			err = fmt.Errorf("%s is part of an unfinished compaction", path.Join(from, name))
+		case suffix == snapshotSuffix && base == view.LogEnd && producers != nil: // a write would change the shared file
 		case suffix == snapshotSuffix && base <= view.LogEnd:
 			err = w.link(from, dir, name, base > view.RecoveryPoint)
 		case suffix == logSuffix && base < view.LogEnd:
@@ -80,6 +83,12 @@ func (w *Writer) Link(from string, view log.View, tp types.TopicPartition, id ty
 	}
 	if size != view.Size {
 		return fmt.Errorf("the segments in %s have %d bytes, and the log has %d", from, size, view.Size)
+	}
+	if producers != nil {
+		err = w.write(path.Join(dir, log.FileName(view.LogEnd, snapshotSuffix)), producers.EncodeSnapshot())
+		if err != nil {
+			return err
+		}
 	}
 	epochs := slices.DeleteFunc(view.History.Entries(), func(e epoch.Entry) bool { return e.Start >= view.LogEnd })
 	cleaned := min(max(view.Cleaned, view.LogStart), view.LogEnd)
