@@ -32,9 +32,9 @@ func TestRecordsThatOutlivedAnOutageBlockAReturn(t *testing.T) {
 		p.beginShortLived()
 		p.failOverAfter(130 * time.Second)
 		for _, r := range []status.ReturnRequest{{}, {Rebuild: []string{"orders"}}} {
-			wantText(t, p.preview(r).Blockers, "--allow-expiry orders")
+			wantText(t, p.preview(r).Blockers, "--accept unread-records:orders")
 		}
-		accepted := status.ReturnRequest{AllowExpiry: []string{"orders"}}
+		accepted := status.ReturnRequest{Accept: []string{"unread-records:orders"}}
 		wantText(t, p.preview(accepted).Message, "3 records")
 		p.startReturn(accepted)
 		p.awaitEnd(meta.ReturnDone, "")
@@ -49,6 +49,29 @@ func TestRecordsThatOutlivedAnOutageMayExpireOnceTheyAreRead(t *testing.T) {
 		p.startReturn(status.ReturnRequest{})
 		p.awaitEnd(meta.ReturnDone, "")
 	})
+}
+
+func TestRecordsThatOutlivedAnOutageBlockNoReturnWithoutAGroupThatMissesThem(t *testing.T) {
+	t.Parallel()
+	for name, hasGroup := range map[string]bool{"no group": false, "a group that has long stopped": true} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, layout{}, func(_ *testing.T, p *pair) {
+				p.kafka.createTopic("orders", 1, map[string]string{"retention.ms": "120000"})
+				p.kafka.produce("orders", "ancient")
+				if hasGroup {
+					p.kafka.commit("readers", "orders", 0)
+				}
+				time.Sleep(100 * time.Second)
+				p.kafka.produce("orders", "outlived")
+				time.Sleep(100 * time.Second)
+				p.kafka.produce("orders", "recent")
+				p.startMirror("orders")
+				p.failOverAfter(60 * time.Second)
+				p.startReturn(status.ReturnRequest{})
+				p.awaitEnd(meta.ReturnDone, "")
+			})
+		})
+	}
 }
 
 func TestABriefOutageDoesNotBlockAReturn(t *testing.T) {

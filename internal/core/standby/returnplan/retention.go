@@ -2,6 +2,8 @@ package returnplan
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 
 	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/outcome"
@@ -56,10 +58,7 @@ func (t *TopicDraft) checkRetention() (all writeback.Forecast) {
 		t.wouldLose(fmt.Sprintf("%d records are older than its retention.ms of %d", all.TooOld, kafka.Ms),
 			"Set a longer retention.ms on the topic here")
 	}
-	if n := countOutlived(t); n > 0 {
-		t.wouldLose(phrase.Count(n, "record")+" outlived retention.ms here, because the source's outage did not count as age",
-			"Let the groups read them, or set a longer retention.ms on the topic here and choose --rebuild")
-	}
+	t.checkOutlived()
 	if lag := final.Number(writeback.CompactionLag); kafka.Compact && !t.Compact {
 		t.wouldLose("it compacts the topic, and this cluster does not", "Set the same cleanup.policy on both clusters")
 	} else if kafka.Compact && lag < int64(t.MinCompactionLagMs) {
@@ -117,23 +116,50 @@ func (t *TopicDraft) checkTailFits() {
 		"make Kafka delete other records: %s.", t.Name, why))
 }
 
-// countOutlived counts the records that only an outage has kept. It leaves out those that every group of the topic has
-// read: Kafka would have deleted them by now if it had never failed, and nobody misses them.
-func countOutlived(t *TopicDraft) (records int64) {
-	finished := map[int32]int{}
-	for _, offsets := range t.Readers {
-		for _, o := range offsets {
-			if int(o.Partition) < len(t.Surveys) && o.Offset >= t.Surveys[o.Partition].Forecast.OutlivedEnd {
-				finished[o.Partition]++
+// checkOutlived deals with the records that only an outage has kept here. A Kafka that never failed would have deleted them
+// by now, so they block the plan only if the outage has kept a group from reading them in time.
+func (t *TopicDraft) checkOutlived() {
+	var records int64
+	for _, s := range t.Surveys {
+		records += s.Forecast.Outlived
+	}
+	if records == 0 {
+		return
+	}
+	d, groups := t.Whole.Draft, t.groupsWithinOutlived()
+	lost := fmt.Sprintf("Kafka deletes %s of topic %s before these groups have read them, because the outage counts as age "+
+		"there: %s.", phrase.Count(records, "record"), t.Name, phrase.Names(groups))
+	isAccepted := outcome.Accepted(t.Whole.Request.Accept).Has(outcome.UnreadRecords, t.Name) ||
+		planrecord.Covers(t.Whole.Request.AllowExpiry, t.Name)
+	switch {
+	case len(t.Readers) == 0:
+		t.Add(Warning("outlived", "Kafka deletes the records older than retention.ms, which the outage has kept here. "+
+			"First let any consumer without a group read"))
+	case len(groups) == 0:
+	case isAccepted:
+		d.Notes.Add(Loss(string(outcome.UnreadRecords), "%s You accepted this.", lost))
+	default:
+		d.Notes.Add(Blocker(string(outcome.UnreadRecords), "%s Let the groups catch up, or set a longer retention.ms on the "+
+			"topic here and choose --rebuild, or add --accept %s.", lost, outcome.UnreadRecords.On(t.Name)))
+	}
+}
+
+// groupsWithinOutlived leaves out the groups that were so far behind that they have lost records regardless of the outage.
+func (t *TopicDraft) groupsWithinOutlived() (groups []string) {
+	for _, group := range slices.Sorted(maps.Keys(t.Readers)) {
+		positions := map[int32]types.Offset{}
+		for _, o := range t.Readers[group] {
+			positions[o.Partition] = o.Offset
+		}
+		for n, s := range t.Surveys {
+			position := max(positions[int32(n)], s.Start)
+			if s.Forecast.Outlived > 0 && position >= s.Forecast.OutlivedStart && position < s.Forecast.OutlivedEnd {
+				groups = append(groups, group)
+				break
 			}
 		}
 	}
-	for n, s := range t.Surveys {
-		if len(t.Readers) == 0 || finished[int32(n)] < len(t.Readers) {
-			records += s.Forecast.Outlived
-		}
-	}
-	return records
+	return groups
 }
 
 // wouldLose blocks the plan, unless the operator has accepted the loss.
