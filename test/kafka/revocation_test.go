@@ -265,3 +265,18 @@ func TestRightsSurviveARoundTrip(t *testing.T) {
 		must.NoError(t, write(n.Addr, "app"))
 	})
 }
+
+func TestANewPasswordIsNoticedThroughAnotherListener(t *testing.T) {
+	cluster.EachVersion(t, func(t *testing.T, v cluster.Version) {
+		k := startScramKafka(t, v)
+		k.setPassword("changed", "old")
+		k.setPassword("kept", "old")
+		n := startStandby(t, k.AdminBootstrap(), "--set", "mirror.scram.sync.ms=300") // that listener has no SASL
+		eventually(t, time.Minute, "the users are imported", func() error { return n.succeeds("user", "import", k.Node(1).DataDir()) })
+		k.setPassword("changed", "new")
+		n.awaitSyncNote("scram", "no credential here for changed")
+		if users := n.Run("user", "list"); !strings.Contains(users, "kept") {
+			t.Errorf("an unchanged user is gone: %s", users)
+		}
+	})
+}

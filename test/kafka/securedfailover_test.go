@@ -149,12 +149,8 @@ func TestSecuredFailover(t *testing.T) {
 		}
 		standbys, atStandby[l] = append(standbys, n), addresses[l]
 	}
-	for i, n := range standbys {
+	for _, n := range standbys {
 		n.waitCaughtUp(time.Minute, ends(ctx, t, admin, listeners...))
-		if listeners[i] != "SCRAM" { // the mirror's listener discloses no salts
-			n.awaitSyncNote("scram", "does not offer SCRAM-SHA-512")
-			must.NoError(t, n.succeeds("mirror", "alter", "standby", "--yes", "-c", "mirror.check.accept=passwords-unchecked"))
-		}
 		eventually(t, time.Minute, "mirror check passes", func() error { return n.succeeds("mirror", "check", "standby") })
 	}
 	kafka.KillAll()

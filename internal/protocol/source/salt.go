@@ -3,6 +3,8 @@ package source
 import (
 	"context"
 	"encoding/base64"
+	"maps"
+	"slices"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -10,7 +12,7 @@ import (
 
 // SaltBroker is a broker at which the salts of SCRAM credentials can be read.
 type SaltBroker struct {
-	// Mechanisms are those that its listener offers. Asking for another one counts as a failed authentication.
+	// Mechanisms are those that its listeners offer. Asking for another one counts as a failed authentication.
 	Mechanisms []string
 	// Salt begins to authenticate as a user, and closes the connection once the broker has sent the salt (RFC 5802,
 	// section 5). Kafka counts that as neither a success nor a failure, provided that it has the credential.
@@ -18,22 +20,46 @@ type SaltBroker struct {
 	Salt func(ctx context.Context, user, mechanism string) ([]byte, error)
 }
 
-// SaltBroker returns the broker that lists the users, so that both come from the same metadata.
-func (c *Client) SaltBroker(ctx context.Context) (broker SaltBroker, err error) {
+// saltRoute leads to a listener that offers a SCRAM mechanism.
+type saltRoute struct {
+	cfg      *Config
+	address  string
+	versions versionTable
+}
+
+// SaltBroker returns the broker that lists the users, so that both come from the same metadata. For those of the wanted
+// mechanisms that the client's own listener lacks, it looks for another listener in the broker's configs.
+func (c *Client) SaltBroker(ctx context.Context, wanted []string) (broker SaltBroker, err error) {
+	var own *conn
 	err = c.anyBrokerFor(ctx, purposeUsers, func(cn *conn) error {
-		broker.Mechanisms = cn.mechanisms
-		broker.Salt = func(ctx context.Context, user, mechanism string) ([]byte, error) {
-			return readSalt(ctx, cn, user, mechanism)
-		}
+		own = cn
 		return nil
 	})
-	return broker, err
+	if err != nil {
+		return broker, err
+	}
+	routes := map[string]saltRoute{}
+	if slices.ContainsFunc(wanted, func(m string) bool { return !slices.Contains(own.mechanisms, m) }) {
+		others, err := c.otherSaltRoutes(ctx, own)
+		if err != nil && CodeOf(err) != CodeClusterAuthFailed {
+			return broker, err
+		}
+		maps.Copy(routes, others)
+	}
+	for _, mechanism := range own.mechanisms {
+		routes[mechanism] = saltRoute{cfg: own.cfg, address: own.address, versions: own.versions}
+	}
+	broker.Mechanisms = slices.Sorted(maps.Keys(routes))
+	broker.Salt = func(ctx context.Context, user, mechanism string) ([]byte, error) {
+		return readSalt(ctx, routes[mechanism], user, mechanism)
+	}
+	return broker, nil
 }
 
 var saslName = strings.NewReplacer("=", "=3D", ",", "=2C")
 
-// readSalt uses a new connection to the broker of another one.
-func readSalt(ctx context.Context, other *conn, user, mechanism string) ([]byte, error) {
+// readSalt uses a new connection.
+func readSalt(ctx context.Context, other saltRoute, user, mechanism string) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, other.cfg.ConnectTimeout)
 	defer cancel()
 	cn, err := dial(ctx, other.cfg, other.address, purposeUsers)

@@ -25,7 +25,7 @@ type securitySource interface {
 	ACLs(ctx context.Context) ([]source.ACL, error)
 	ScramUsers(ctx context.Context) ([]source.ScramUser, error)
 	ScramKeys(ctx context.Context) ([]wire.ScramCredential, error)
-	SaltBroker(ctx context.Context) (source.SaltBroker, error)
+	SaltBroker(ctx context.Context, wanted []string) (source.SaltBroker, error)
 }
 
 var _ securitySource = (*source.Client)(nil)

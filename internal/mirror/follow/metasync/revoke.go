@@ -60,7 +60,13 @@ func (syncer *Syncer) sourceOf(l userListing) *revocation.Source {
 func (syncer *Syncer) readSalts(
 	ctx context.Context, src securitySource, s *revocation.Source, candidates []*meta.Scram, revision meta.Revision,
 ) (unread map[string]string, err error) {
-	broker, err := src.SaltBroker(ctx)
+	var mechanisms []string
+	for _, e := range candidates {
+		for _, id := range s.Followed(e.ID) {
+			mechanisms = append(mechanisms, id.Mechanism)
+		}
+	}
+	broker, err := src.SaltBroker(ctx, mechanisms)
 	if err != nil {
 		return nil, err
 	}
@@ -72,7 +78,8 @@ func (syncer *Syncer) readSalts(
 			return !slices.Contains(s.Offered, id.Mechanism)
 		})
 		if len(followed) > 0 && len(readable) == 0 {
-			unread[e.ID.User] = "the mirror's listener at the source does not offer " + followed[0].Mechanism
+			unread[e.ID.User] = "the mirror finds no listener of the source that offers " + followed[0].Mechanism +
+				" and is as secure as its own"
 		}
 		for _, id := range readable {
 			wanted[id] = max(wanted[id], e.ModRevision)
