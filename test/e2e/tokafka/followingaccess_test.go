@@ -369,7 +369,13 @@ func TestAReturnNamesTheNewPasswordOfASuperUserAndDoesNotCarryIt(t *testing.T) {
 					p.copyOnly(status.ReturnRequest{})
 				}
 				p.here.setPassword("rotated", kadm.ScramSha256, "new")
-				p.startReturn(status.ReturnRequest{})
+				if isDuringCopy {
+					p.startReturn(status.ReturnRequest{})
+					wantText(t, []string{p.awaitEnd(meta.ReturnVerifying, meta.HaltChange).Halted}, "--accept old-password")
+				} else {
+					wantText(t, p.preview(status.ReturnRequest{}).Blockers, "--accept old-password")
+				}
+				p.startReturn(oldPasswords("rotated"))
 				ret := p.awaitEnd(meta.ReturnDone, "")
 				if now := p.kafka.credentialOf("rotated", meta.ScramSHA256); !bytes.Equal(now.StoredKey, before.StoredKey) {
 					t.Error("the password has changed at Kafka")
@@ -393,7 +399,7 @@ func TestAReturnNamesAChangedCredentialOfTheNodesOwnUser(t *testing.T) {
 			inBubble(t, layout{kafka: withAuthorizer, here: settings}, func(t *testing.T, p *pair) {
 				p.stayWithRights()
 				p.here.setPassword("rotated", kadm.ScramSha256, password)
-				p.startReturn(status.ReturnRequest{})
+				p.startReturn(oldPasswords("rotated"))
 				wantText(t, p.awaitEnd(meta.ReturnDone, "").Notes, "still work there until you change them: rotated")
 			})
 		})
@@ -405,7 +411,7 @@ func TestAReturnNamesASuperUserWhoHasNoCredentialAtKafka(t *testing.T) {
 	inBubble(t, withSuperUser("added"), func(t *testing.T, p *pair) {
 		p.stayWithRights()
 		p.here.setPassword("added", kadm.ScramSha256, "new")
-		p.startReturn(status.ReturnRequest{})
+		p.startReturn(oldPasswords("added"))
 		ret := p.awaitEnd(meta.ReturnDone, "")
 		if p.kafka.credentialOf("added", meta.ScramSHA256).User != "" || !findings.HasLeftBehind(findings.Recorded(ret)) {
 			t.Errorf("Kafka has got the credential, or the return counts as complete: %+v", ret.Findings)

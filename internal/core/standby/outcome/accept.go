@@ -33,12 +33,16 @@ const (
 	UnrecordedChanges Harm = "unrecorded-changes"
 	// RejectedClients use a feature or exceed a limit of Kafka that this cluster allows.
 	RejectedClients Harm = "rejected-clients"
+	// OldPassword may still work at Kafka, because the return cannot change or remove it there. It is accepted by user.
+	OldPassword Harm = "old-password"
+	// OldACLs stay at Kafka although they were removed here, because they are outside the mirror's filter.
+	OldACLs Harm = "old-acls"
 	// Mismatch means that Kafka differs from the plan at the end.
 	Mismatch Harm = "mismatch"
 )
 
 var harms = []Harm{OlderRecords, StandbyRecords, ErasedRecords, UnreadRecords, GroupPosition, SplitApplication,
-	NewReaders, Lockout, Unrehearsed, UnrecordedChanges, RejectedClients, Mismatch}
+	NewReaders, Lockout, Unrehearsed, UnrecordedChanges, RejectedClients, OldPassword, OldACLs, Mismatch}
 
 // On returns the name under which the harm is accepted for one topic.
 func (h Harm) On(topic string) string { return string(h) + ":" + topic }
@@ -55,7 +59,7 @@ func (a Accepted) Has(h Harm, topic string) bool {
 func (a Accepted) Validate() error {
 	for _, name := range a {
 		harm, topic, hasTopic := strings.Cut(name, ":")
-		takesNoTopic := slices.Contains([]Harm{Mismatch, Lockout, UnrecordedChanges, RejectedClients}, Harm(harm))
+		takesNoTopic := slices.Contains([]Harm{Mismatch, Lockout, UnrecordedChanges, RejectedClients, OldACLs}, Harm(harm))
 		if !slices.Contains(harms, Harm(harm)) || hasTopic && (topic == "" || takesNoTopic) {
 			return fmt.Errorf("cannot accept %q: use a name that the preview prints, such as %s", name, OlderRecords.On("orders"))
 		}

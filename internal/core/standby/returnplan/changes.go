@@ -9,6 +9,7 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/note"
+	"tidemark/internal/core/standby/outcome"
 	"tidemark/internal/core/standby/returnplan/findings"
 	"tidemark/internal/core/standby/returnplan/planrecord"
 	"tidemark/internal/core/standby/returnplan/returnapi"
@@ -29,6 +30,8 @@ var (
 			Says("It REMOVES at Kafka these ACLs, which were removed here")
 	noteRemovesQuotas = note.Outcome.Of(returnapi.Deletes + "quotas").
 				Says("It REMOVES at Kafka these quotas, which were removed here")
+	blockOldACLs = Blocker(string(outcome.OldACLs), "Rights that were taken away here would stay at Kafka, because they are "+
+		"outside the mirror's ACL filter. Add --accept %s, or first make the same change there to", outcome.OldACLs)
 	noteDeletesFirst = Warning("collision", "Their names collide with new topics, "+
 		"so these are deleted before the copy, and an abort does not bring them back")
 	noteCollides = Blocker("rejected", "Kafka cannot create a topic whose name differs from another only in '.' and '_'. "+
@@ -203,16 +206,26 @@ func planChangedACLs(p *Planning) (isCarried bool) {
 	return isCarried
 }
 
-// reportExcludedACLs names the ACLs that were added here outside the mirror's filter, which no plan carries.
+// reportExcludedACLs names the ACLs that were changed here outside the mirror's filter, which no plan carries. A change that
+// has taken a right away blocks the plan until Kafka has it too, or the operator accepts that.
 func reportExcludedACLs(p *Planning) {
 	security := p.Facts.Security
 	if security.KafkaACLs.Failure.Is(errcode.SecurityDisabled) {
 		return
 	}
 	here, atKafka := bindings(security.ACLs), bindings(security.KafkaACLs.Items)
+	isAccepted := p.Request.NoCarry || outcome.Accepted(p.Request.Accept).Has(outcome.OldACLs, "")
 	for _, b := range p.Facts.Changes.ExcludedACLs {
-		if here[b] && !atKafka[b] {
+		mayDiffer := here[b] != atKafka[b] || security.KafkaACLs.Unread
+		isRevocation := here[b] == (b.Permission == acl.Deny)
+		switch {
+		case !mayDiffer:
+		case isRevocation && !isAccepted:
+			p.Draft.Notes.AddFor(blockOldACLs, b.String())
+		case here[b]:
 			p.Draft.Notes.AddFor(findings.ACLsStay, b.String())
+		default:
+			p.Draft.Notes.AddFor(findings.OldACLsStay, b.String())
 		}
 	}
 }

@@ -262,8 +262,9 @@ type Changes struct {
 	Quotas []Quota
 	// Users are the credentials that have been set or removed, as far as Kafka may differ.
 	Users meta.Users `json:",omitzero"`
-	// NodeUsers are this cluster's own users whose credentials have changed. Kafka may have users of those names.
-	NodeUsers []string `json:",omitempty"`
+	// Unconfirmed are the users whose credentials have changed, and who may have a password at Kafka that Users leaves as it
+	// is: one that Kafka does not list, or that of a user as whom this cluster's nodes authenticate.
+	Unconfirmed []string `json:",omitempty"`
 	// IsIncomplete is set if there were more changes than could be recorded.
 	IsIncomplete bool
 	// SaversNeeded is how many nodes must save what is deleted at Kafka.
@@ -297,6 +298,8 @@ type Security struct {
 	UsesScram bool
 	// SuperUsers are the principals in super.users here. Kafka does not disclose its own, which the manual puts there too.
 	SuperUsers []string `json:",omitempty"`
+	// BrokerCandidates are the changed users as whom Kafka's brokers could authenticate to each other.
+	BrokerCandidates []string `json:",omitempty"`
 }
 
 // ACL is an ACL of either cluster.

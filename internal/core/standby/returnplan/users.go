@@ -8,6 +8,7 @@ import (
 	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/standby/outcome"
 	"tidemark/internal/core/standby/returnplan/findings"
+	"tidemark/internal/core/standby/returnplan/planrecord"
 	"tidemark/internal/core/standby/returnplan/returnapi"
 )
 
@@ -19,6 +20,9 @@ var (
 
 	noteRemovesUsers = note.Outcome.Of(returnapi.Deletes + "users").
 				Says("It REMOVES at Kafka the SCRAM credentials that were removed here of")
+	blockOldPasswords = Blocker(string(outcome.OldPassword), "An old password may keep working at Kafka, because a return "+
+		"changes neither PLAIN passwords nor those of privileged users. Make the change there yourself, and add "+
+		"--accept %s for each of", outcome.OldPassword.On("USER"))
 	blockRemovesOwn = Blocker("own-user", "The return, the mirror or Kafka's brokers may authenticate as users that were "+
 		"removed here. Create them here again, or remove them at Kafka yourself")
 )
@@ -26,11 +30,11 @@ var (
 // planChangedUsers plans the credentials to set and to remove.
 func planChangedUsers(p *Planning) {
 	d, changed := p.Draft, p.Facts.Changes.Users
-	d.Notes.AddFor(findings.PasswordsStay, p.Facts.Changes.NodeUsers...)
+	unconfirmed := slices.Clone(p.Facts.Changes.Unconfirmed)
 	for _, id := range changed.Set {
 		switch {
 		case p.dependsOn(id.User):
-			d.Notes.AddFor(findings.PasswordsStay, id.User)
+			unconfirmed = append(unconfirmed, id.User)
 		case !p.carries(meta.CarryChanges):
 			p.leave("the password of user %s", id.User)
 		default:
@@ -49,9 +53,23 @@ func planChangedUsers(p *Planning) {
 			d.Notes.AddFor(noteRemovesUsers, id.User)
 		}
 	}
+	checkOldPasswords(p, slices.Compact(planrecord.Sorted(unconfirmed)))
 	if !d.Return.Users.IsEmpty() && d.Kafka.Denied.Has(acl.Alter) {
 		d.Deny(acl.Alter, OnCluster, "the cluster, to change SCRAM credentials.")
 	}
+}
+
+// checkOldPasswords blocks the plan until the operator has accepted each password that may keep working at Kafka.
+func checkOldPasswords(p *Planning, users []string) {
+	var blocking []string
+	for _, user := range users {
+		if p.Request.NoCarry || outcome.Accepted(p.Request.Accept).Has(outcome.OldPassword, user) {
+			p.Draft.Notes.AddFor(findings.PasswordsStay, user)
+		} else {
+			blocking = append(blocking, user)
+		}
+	}
+	p.Draft.Notes.AddFor(blockOldPasswords, blocking...)
 }
 
 // dependsOn reports whether the return, the mirror or Kafka's brokers may be using a user's credentials at Kafka.
@@ -61,7 +79,8 @@ func (p *Planning) dependsOn(user string) bool {
 		return a.Principal == principal && outcome.RemovesBrokerGrant([]acl.Binding{a.Binding})
 	}
 	return principal == f.Kafka.User.Principal || principal == f.Mirror.User.Principal ||
-		slices.Contains(f.Security.SuperUsers, principal) || slices.ContainsFunc(f.Security.KafkaACLs.Items, isBrokers)
+		slices.Contains(f.Security.SuperUsers, principal) || slices.Contains(f.Security.BrokerCandidates, user) ||
+		slices.ContainsFunc(f.Security.KafkaACLs.Items, isBrokers)
 }
 
 // missingUsers returns the users that the operator has to create at Kafka.

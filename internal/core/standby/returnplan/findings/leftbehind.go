@@ -18,8 +18,10 @@ var (
 		"because they belong to another mirror or are outside this mirror's ACL filter")
 	UsersStay = note.Loss.Of("users-left").Says("These users cannot authenticate at Kafka until you create their " +
 		"SCRAM credentials there")
-	PasswordsStay = note.Loss.Of("own-password").Says("Kafka does NOT get the changes to the passwords of these users, " +
-		"because the return, the mirror or its brokers may use them. Any old ones still work there until you change them")
+	PasswordsStay = note.Loss.Of("own-password").Says("Kafka does NOT get the changes to the passwords of these users. " +
+		"Any old ones still work there until you change them")
+	OldACLsStay = note.Loss.Of("old-acls").Says("Kafka KEEPS these ACLs, which were removed here and are outside the " +
+		"mirror's ACL filter")
 	ChangesStay = note.Loss.Of(returnapi.ChangesLeft).Says("With --no-carry, Kafka does NOT get these changes that were made here")
 	FenceACLs   = note.After.Of("fence-acls").Asks("These ACLs are not carried, " +
 		"because they are removed with the switchover's fence. Add them at Kafka afterwards")
@@ -35,7 +37,8 @@ const (
 // can change during the copy.
 func RecordLeftBehind(r *meta.Return, planned []note.Note) {
 	codes := []string{
-		ACLsStay.Code, UsersStay.Code, PasswordsStay.Code, ChangesStay.Code, FenceACLs.Code, TopicLeftOut, GroupsLeftOut,
+		ACLsStay.Code, OldACLsStay.Code, UsersStay.Code, PasswordsStay.Code, ChangesStay.Code, FenceACLs.Code,
+		TopicLeftOut, GroupsLeftOut,
 	}
 	for _, n := range planned {
 		if slices.Contains(codes, n.Code) {

@@ -88,9 +88,11 @@ func (g *gatherer) readSecurity(ctx context.Context) error {
 		}
 		return differences, g.noteInterruption(err)
 	})
-	if security.Users.Unread && security.Users.Failure.Is(errcode.ClusterAuthorizationFailed) { // they all count as different
-		always := func(meta.ScramID) bool { return true }
-		changes.Users, changes.NodeUsers = g.changedUsers(always, always)
+	if security.Users.Unread { // they all count as different
+		changes.Users, changes.Unconfirmed = g.changedUsers(logins{})
+	}
+	if security.Users.Unread && !security.Users.Failure.Is(errcode.ClusterAuthorizationFailed) { // Kafka has no such requests
+		changes.Users = meta.Users{}
 	}
 	carriesUsers := len(g.rec.CurrentStay().Users) > 0 && !g.request.NoCarry
 	if carriesUsers && security.Users.Unread && usersInterruption != nil { // the plan would leave revoked users at Kafka
@@ -144,22 +146,21 @@ func (g *gatherer) compareUsers(ctx context.Context, kafka source.Writer) ([]sta
 	for _, u := range users {
 		atKafka[u.User], credentials[meta.ScramID{User: u.User, Mechanism: scramMechanisms[u.Mechanism]}] = true, true
 	}
-	enabled, err := enabledMechanisms(ctx, kafka)
+	known, err := readMechanisms(ctx, kafka)
 	_ = g.noteInterruption(err) // the user need not be allowed to read them
-	g.facts.Security.UsesScram = len(users)+len(enabled) > 0
-	changes, has := &g.facts.Changes, func(id meta.ScramID) bool { return credentials[id] }
-	changes.Users, changes.NodeUsers = g.changedUsers(has, func(id meta.ScramID) bool {
-		return credentials[id] || enabled[id.Mechanism] || len(enabled) == 0 && len(users) > 0
-	})
+	known.listed = credentials
+	g.facts.Security.BrokerCandidates = g.brokerCandidates(known)
+	g.facts.Security.UsesScram = len(users) > 0 || known.enablesScram()
+	g.facts.Changes.Users, g.facts.Changes.Unconfirmed = g.changedUsers(known)
 	missing := map[string][]string{}
 	for e := range g.image.Scrams() {
 		if !atKafka[e.ID.User] && isNodesOwn(g.env.Config, e.ID) {
 			continue
 		}
 		here[e.ID.User] = true
-		needed := len(enabled) == 0 || enabled[e.ID.Mechanism]
+		needed := !known.enablesScram() || known.enabled[e.ID.Mechanism]
 		if atKafka[e.ID.User] { // at the old cluster, it works as before
-			needed = enabled[e.ID.Mechanism] && !g.facts.IsSource()
+			needed = known.enabled[e.ID.Mechanism] && !g.facts.IsSource()
 		}
 		if needed && !credentials[e.ID] {
 			missing[e.ID.User] = append(missing[e.ID.User], e.ID.Mechanism)
@@ -176,24 +177,6 @@ func (g *gatherer) compareUsers(ctx context.Context, kafka source.Writer) ([]sta
 		})
 	}
 	return returnplan.Differences("user", here, atKafka, "has no SCRAM credential at Kafka", "can authenticate at Kafka"), nil
-}
-
-// enabledMechanisms returns the SCRAM mechanisms that a listener of Kafka accepts. It is empty if Kafka does not say.
-func enabledMechanisms(ctx context.Context, kafka source.Writer) (map[string]bool, error) {
-	md, err := kafka.Metadata(ctx, []string{})
-	if err != nil {
-		return nil, err
-	}
-	settings, err := kafka.BrokerSettings(ctx, md.Controller)
-	enabled := map[string]bool{}
-	for key, value := range settings {
-		for _, mechanism := range scramMechanisms {
-			if strings.HasSuffix(key, "sasl.enabled.mechanisms") && strings.Contains(value, mechanism) {
-				enabled[mechanism] = true
-			}
-		}
-	}
-	return enabled, err
 }
 
 // namedUsers returns the users whom the permissions and quotas here name, if Kafka is a new cluster.

@@ -1,37 +1,115 @@
 package planning
 
 import (
+	"context"
 	"slices"
+	"strings"
 
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/returnplan"
+	"tidemark/internal/protocol/source"
 )
 
-// changedUsers returns the credentials that were set or removed here since the failover, as far as Kafka needs them.
-// mayHave reports whether Kafka may have a credential, and takes whether it would use one. The nodes' own users are
-// listed apart, if Kafka may have them too.
-func (g *gatherer) changedUsers(mayHave, takes func(meta.ScramID) bool) (changed meta.Users, nodeUsers []string) {
+// logins is what is known of the passwords that Kafka accepts.
+type logins struct {
+	// listed has Kafka's SCRAM credentials. It is nil if they are unknown.
+	listed map[meta.ScramID]bool
+	// enabled has the SASL mechanisms that some listener accepts. It is nil if they are unknown.
+	enabled map[string]bool
+	// betweenBrokers is the SASL mechanism with which the brokers authenticate to each other, if they set one.
+	betweenBrokers string
+}
+
+// readMechanisms returns all but the credentials.
+func readMechanisms(ctx context.Context, kafka source.Writer) (l logins, err error) {
+	md, err := kafka.Metadata(ctx, []string{})
+	if err != nil {
+		return l, err
+	}
+	settings, err := kafka.BrokerSettings(ctx, md.Controller)
+	if err != nil {
+		return l, err
+	}
+	l.enabled, l.betweenBrokers = map[string]bool{}, settings["sasl.mechanism.inter.broker.protocol"]
+	for key, value := range settings {
+		if !strings.HasSuffix(key, "sasl.enabled.mechanisms") {
+			continue
+		}
+		for mechanism := range strings.SplitSeq(value, ",") {
+			l.enabled[strings.TrimSpace(mechanism)] = true
+		}
+	}
+	return l, nil
+}
+
+func (l logins) enablesScram() bool {
+	return l.enabled[meta.ScramSHA256] || l.enabled[meta.ScramSHA512]
+}
+
+func (l logins) mayHave(id meta.ScramID) bool { return l.listed == nil || l.listed[id] }
+
+// takes reports whether Kafka would use a credential.
+func (l logins) takes(id meta.ScramID) bool {
+	return l.mayHave(id) || l.enabled[id.Mechanism] || !l.enablesScram() && len(l.listed) > 0
+}
+
+// mayHide reports whether Kafka may accept a password of a user that it does not list. That is a PLAIN password, or one in
+// a provider's own store.
+func (l logins) mayHide(user string) bool {
+	if slices.ContainsFunc(bothMechanisms(user), func(id meta.ScramID) bool { return l.listed[id] }) {
+		return false
+	}
+	hasOwnStore := l.enablesScram() && len(l.listed) == 0
+	return l.enabled == nil || l.enabled["PLAIN"] || hasOwnStore
+}
+
+func bothMechanisms(user string) []meta.ScramID {
+	return []meta.ScramID{{User: user, Mechanism: meta.ScramSHA256}, {User: user, Mechanism: meta.ScramSHA512}}
+}
+
+// brokerCandidates returns the changed users as whom Kafka's brokers could authenticate. Kafka hides that name. An application's
+// user needs an ACL, whereas the brokers' is a super user or has ClusterAction, which the planner checks.
+func (g *gatherer) brokerCandidates(kafka logins) (users []string) {
+	for _, id := range g.rec.CurrentStay().Users {
+		hasACL := slices.ContainsFunc(g.facts.Security.KafkaACLs.Items, func(a returnplan.ACL) bool {
+			return a.Principal == "User:"+id.User
+		})
+		if kafka.listed[meta.ScramID{User: id.User, Mechanism: kafka.betweenBrokers}] && !hasACL {
+			users = append(users, id.User)
+		}
+	}
+	return users
+}
+
+// changedUsers returns the credentials that were set or removed here since the failover, as far as Kafka needs them. It
+// lists apart the users who may keep an old password at Kafka nevertheless.
+func (g *gatherer) changedUsers(kafka logins) (changed meta.Users, unconfirmed []string) {
 	isUser := map[string]bool{}
 	for e := range g.image.Scrams() {
 		isUser[e.ID.User] = true
 	}
 	for _, id := range g.rec.CurrentStay().Users {
-		switch e, exists := g.image.Scram(id); {
+		e, exists := g.image.Scram(id)
+		keepsOld := kafka.mayHide(id.User)
+		switch {
 		case isNodesOwn(g.env.Config, id):
-			if mayHave(id) {
-				nodeUsers = append(nodeUsers, id.User)
-			}
-		case exists && len(e.Record.SaltedPassword) > 0 && takes(id):
+			keepsOld = keepsOld || kafka.mayHave(id)
+		case exists && len(e.Record.SaltedPassword) > 0 && kafka.takes(id):
 			changed.Set = append(changed.Set, id)
 		case !isUser[id.User]: // Kafka may have a mechanism that this cluster never had
-			changed.Removed = append(changed.Removed, meta.ScramID{User: id.User, Mechanism: meta.ScramSHA256},
-				meta.ScramID{User: id.User, Mechanism: meta.ScramSHA512})
+			changed.Removed = append(changed.Removed, bothMechanisms(id.User)...)
 		case !exists:
 			changed.Removed = append(changed.Removed, id)
+		default: // Kafka does not take its mechanism, or the salted password is gone
+			keepsOld = keepsOld || slices.ContainsFunc(bothMechanisms(id.User), kafka.mayHave)
+		}
+		if keepsOld {
+			unconfirmed = append(unconfirmed, id.User)
 		}
 	}
-	changed.Removed = slices.DeleteFunc(changed.Removed, func(id meta.ScramID) bool { return !mayHave(id) })
+	changed.Removed = slices.DeleteFunc(changed.Removed, func(id meta.ScramID) bool { return !kafka.mayHave(id) })
 	slices.SortFunc(changed.Set, meta.CompareScramIDs)
 	slices.SortFunc(changed.Removed, meta.CompareScramIDs)
 	changed.Removed = slices.Compact(changed.Removed)
-	return changed, nodeUsers
+	return changed, unconfirmed
 }

@@ -1,0 +1,87 @@
+package tokafka
+
+import (
+	"bytes"
+	"maps"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/outcome"
+	"tidemark/internal/core/standby/returnplan/findings"
+	"tidemark/internal/mirror/mirrorconfig"
+	"tidemark/internal/mirror/status"
+)
+
+func oldPasswords(users ...string) (r status.ReturnRequest) {
+	for _, user := range users {
+		r.Accept = append(r.Accept, outcome.OldPassword.On(user))
+	}
+	return r
+}
+
+func TestAPasswordThatKafkaDoesNotListBlocksAReturnUntilItIsAccepted(t *testing.T) {
+	t.Parallel()
+	for name, mechanisms := range map[string]string{"PLAIN": "PLAIN", "a provider's store": "SCRAM-SHA-512"} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, layout{kafka: map[string]string{"sasl.enabled.mechanisms": mechanisms}}, func(t *testing.T, p *pair) {
+				for _, user := range []string{"removed", "rotated", "unchanged"} {
+					p.here.setPassword(user, kadm.ScramSha512, "old")
+				}
+				p.stayWithOrders(nil)
+				p.here.setPassword("removed", kadm.ScramSha512, "")
+				p.here.setPassword("rotated", kadm.ScramSha512, "new")
+				wantText(t, p.preview(status.ReturnRequest{}).Blockers, "old-password:USER for each of: removed, rotated.")
+				wantText(t, p.preview(oldPasswords("removed")).Blockers, "for each of: rotated.")
+				p.startReturn(oldPasswords("removed", "rotated"))
+				ret := p.awaitEnd(meta.ReturnDone, "")
+				wantText(t, ret.Notes, "still work there until you change them: removed, rotated")
+				if !findings.HasLeftBehind(findings.Recorded(ret)) {
+					t.Errorf("the return counts as complete: %+v", ret.Findings)
+				}
+			})
+		})
+	}
+}
+
+func TestARevocationOutsideTheFilterBlocksAReturnUntilKafkaHasIt(t *testing.T) {
+	inBubble(t, secured, func(t *testing.T, p *pair) {
+		p.kafka.createTopic("orders", 1, nil)
+		p.kafka.grant("private")
+		p.here.grant("private")
+		spec := mirrorconfig.Spec{Name: mirror, Bootstrap: []string{kafkaAddress},
+			Settings: map[string]string{"mirror.acl.exclude": "TOPIC;private"}}
+		check(t, p.here.Mirrors().Create(t.Context(), spec))
+		check(t, p.here.Mirrors().Start(t.Context(), mirror))
+		p.awaitMirrored("orders")
+		p.failOver()
+		p.here.revoke("private")
+		wantText(t, p.preview(status.ReturnRequest{}).Blockers, "--accept old-acls")
+		wantText(t, p.preview(status.ReturnRequest{Accept: []string{"old-acls"}}).Message, "Kafka KEEPS these ACLs")
+		p.kafka.revoke("private")
+		p.startReturn(status.ReturnRequest{})
+		if ret := p.awaitEnd(meta.ReturnDone, ""); findings.HasLeftBehind(findings.Recorded(ret)) {
+			t.Errorf("the return counts as incomplete: %+v", ret.Findings)
+		}
+	})
+}
+
+// The standby's super.users does not name the brokers' user.
+func TestAReturnCarriesNoPasswordThatKafkasBrokersCouldUse(t *testing.T) {
+	settings := maps.Clone(withAuthorizer)
+	settings["sasl.mechanism.inter.broker.protocol"] = meta.ScramSHA256
+	inBubble(t, layout{kafka: settings, here: withAuthorizer}, func(t *testing.T, p *pair) {
+		p.kafka.setPassword("revoked", kadm.ScramSha256, "old") // an application's, which has an ACL
+		p.stayWithRights()
+		before := p.kafka.credentialOf("rotated", meta.ScramSHA256)
+		p.here.setPassword("rotated", kadm.ScramSha256, "new")
+		p.here.setPassword("revoked", kadm.ScramSha256, "new")
+		wantText(t, p.preview(status.ReturnRequest{}).Blockers, "for each of: rotated.")
+		p.startReturn(oldPasswords("rotated"))
+		p.awaitEnd(meta.ReturnDone, "")
+		if now := p.kafka.credentialOf("rotated", meta.ScramSHA256); !bytes.Equal(now.StoredKey, before.StoredKey) {
+			t.Error("the password has changed at Kafka")
+		}
+	})
+}
