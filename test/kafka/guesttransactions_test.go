@@ -4,9 +4,11 @@ package kafka_test
 
 import (
 	"cmp"
+	"encoding/json"
 	"fmt"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -15,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"tidemark/internal/mirror/status"
 	"tidemark/internal/storage/batch"
 	"tidemark/test/fixture/cluster"
 	"tidemark/test/fixture/kclient"
@@ -32,6 +35,7 @@ func TestGuestTransactions(t *testing.T) {
 		t.Run("kept", func(t *testing.T) { newGuestCase(t, shared(), "mirror.transaction.keep.ids=kept").keptTransaction() })
 		t.Run("open-here", func(t *testing.T) { newGuestCase(t, shared()).openAtCutover() })
 		t.Run("open-in-tail", func(t *testing.T) { newGuestCase(t, shared()).openInTail() })
+		t.Run("partly-copied", func(t *testing.T) { newGuestCase(t, shared()).partlyCopied() })
 		t.Run("both", func(t *testing.T) { newGuestCase(t, shared()).usedOnBoth() })
 	})
 }
@@ -149,6 +153,26 @@ func (g *guestCase) openAtCutover() {
 	})
 	g.requireCommits()
 	g.requireCount("open", 0)
+}
+
+// partlyCopied changes to the client's way after a guest has copied the first half of a transaction.
+func (g *guestCase) partlyCopied() {
+	g.diverge([]int32{1})
+	guest := g.startCopy()
+	open := g.begin(g.here, "half")
+	g.awaitCopied(1)
+	guest.End(syscall.SIGKILL)
+	g.mirror("return", "--abort", "--yes")
+	g.awaitRestored(1)
+	g.expect(0, "--plan", "mirror", "return", "standby", "--dry-run")
+	g.goBack(1, "nothing has been changed yet")
+	must.NoError(g.t, open.ProduceSync(g.ctx, &kgo.Record{Topic: g.topic, Value: []byte("half")}).FirstErr())
+	must.NoError(g.t, open.EndTransaction(g.ctx, kgo.TryCommit))
+	g.awaitStable(g.here, g.topic)
+	var preview status.ReturnPlan
+	must.NoError(g.t, json.Unmarshal([]byte(g.mirror("return", "--dry-run", "-o", "json")), &preview))
+	g.goBack(0, "", "--plan", cmp.Or(preview.Recommendation, &preview).Plan)
+	g.requireCount("half", 2)
 }
 
 func (g *guestCase) openInTail() {

@@ -69,6 +69,12 @@ func (v *Visit) surveyLog(local logcopy.Log, save bool) (err error) {
 				return err
 			}
 		}
+		if !s.CommittedHere && !save {
+			s.CommittedHere, err = v.isPartlyCopied(s, kafka, local)
+			if err != nil {
+				return err
+			}
+		}
 	}
 	if v.Result.Survey = s; save {
 		return v.saveTail(s.Tail, s.KafkaEnd)

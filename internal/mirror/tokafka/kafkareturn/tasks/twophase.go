@@ -4,6 +4,7 @@ import (
 	"errors"
 
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/tokafka/logcopy"
 	"tidemark/internal/storage/batch"
@@ -30,6 +31,18 @@ func (v *Visit) isCommittedOnlyHere(rec *meta.PartitionRecord, kafka, local logc
 		}
 	}
 	return false, err
+}
+
+// isPartlyCopied reports whether an aborted guest has given Kafka a part of a transaction that is committed here, or still can
+// be. Another guest would copy the rest, but a client cannot continue it.
+func (v *Visit) isPartlyCopied(s *writeback.Survey, kafka, local logcopy.Log) (bool, error) {
+	if v.ForGuest || v.Earlier == nil || len(s.Map) > 0 {
+		return false, nil
+	}
+	if l := v.Replica.Log(); s.Undecided && (l == nil || l.View().LastStable < s.Tail) {
+		return true, nil
+	}
+	return logcopy.LacksCopiedCommit(kafka, local, s.Tail)
 }
 
 // leaveCommittedHere removes the transactions that were open at the promotion, and are committed here too.
