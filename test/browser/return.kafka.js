@@ -7,7 +7,6 @@ test('history and return with Apache Kafka', async (t) => {
   const source = { kafka: process.env.SOURCE_BOOTSTRAP ?? assert.fail('run make kafka') };
   const standby = await startNode(t);
   const mirror = (...args) => tidemark('mirror', ...args, '--api', standby.url);
-  // All records have one key, so the preview recommends an append, which keeps their order.
   const write = (node, lines) => kcat(node, ['-P', '-t', 'orders', '-k', 'key'], lines);
   write(source, 'a\nb\n');
   mirror('create', 'standby', '--source', source.kafka);
@@ -37,6 +36,8 @@ test('history and return with Apache Kafka', async (t) => {
   await page.push('Back');
   await page.getByLabel('Client properties').fill('# the writer\nsecurity.protocol = PLAINTEXT\n');
   await page.getByLabel('do not cut over').check();
+  await page.getByText('More options').click();
+  await page.getByLabel('Append:').fill('orders');
   await perform(page, { preview: 'writes to Kafka cluster', result: /caught up/, shot: 'return-copy' });
   await page.follow('Abort the return');
   await page.see('Stay on this cluster');

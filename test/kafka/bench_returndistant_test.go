@@ -56,8 +56,8 @@ func BenchmarkDistantReturn(b *testing.B) {
 		r.keepCommitting(100 * time.Millisecond)
 		plan, err := r.api.PreviewReturn(r.ctx, "standby", r.request)
 		must.NoError(r.t, err)
-		if !plan.Difference.Cost.Endless || plan.Recommendation == nil || !plan.Recommendation.Topics[0].Renumber {
-			b.Fatalf("the preview does not recommend renumbering: %+v", plan)
+		if !plan.Difference.Cost.Endless || !strings.Contains(strings.Join(plan.Message, " "), "--renumber is faster") {
+			b.Fatalf("the preview does not offer renumbering: %+v", plan)
 		}
 		r.start(r.request)
 		began := time.Now()

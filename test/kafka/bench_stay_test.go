@@ -203,7 +203,7 @@ func (s *streamsStay) truncate() {
 	s.brokers.Configure(map[string]string{"log.cleaner.enable": "false"})
 	s.brokers.RestartAll()
 	s.awaitStable(s.kafka, s.app.Output, s.app.ID+"-words-repartition", s.app.ID+"-counts-changelog")
-	s.nodes[0].tidemark("mirror", "return", "standby", "--dry-run", "--wait", "15m") // it exits 1 because of the tails
+	s.nodes[0].tidemark("mirror", "return", "standby", "--dry-run", "--wait", "15m")
 	s.brokers.KillAll()
 	s.brokers.Configure(map[string]string{"log.cleaner.enable": ""})
 	s.b.ReportMetric(time.Since(began).Seconds(), "s-first-run")

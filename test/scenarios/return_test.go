@@ -64,10 +64,10 @@ type returnPlan struct {
 }
 
 type topicPlan struct {
-	Topic, Mode, Recommended string
-	Compacted                bool
-	Bytes, Gaps              int64
-	Settings                 []struct{ Key, Before, After string }
+	Topic, Mode string
+	Compacted   bool
+	Bytes, Gaps int64
+	Settings    []struct{ Key, Before, After string }
 }
 
 type returnStatus struct {
@@ -94,9 +94,8 @@ type returning struct {
 	// appended holds the topics that any attempt appended to, and messages the sentences of all previews.
 	appended map[string]bool
 	messages []string
-	// forfeits holds the compacted topics that the operator appended to without a recommendation.
-	forfeits    map[string]bool
-	recommended map[string]string
+	// forfeits holds the compacted topics that the operator appended to.
+	forfeits map[string]bool
 	// accepted holds the flags that accept harmful differences.
 	accepted     []string
 	stalePlans   int
@@ -127,7 +126,7 @@ func (g *generator) returnToKafka() (viaRelay bool) {
 	if g.percent(70) {
 		g.cleanUp()
 	}
-	ret := &returning{returnOptions: o, replaced: judge.Ledger{}, appended: map[string]bool{}, forfeits: map[string]bool{}, recommended: map[string]string{}, announced: map[[2]string]string{}}
+	ret := &returning{returnOptions: o, replaced: judge.Ledger{}, appended: map[string]bool{}, forfeits: map[string]bool{}, announced: map[[2]string]string{}}
 	g.add(func(r *run) { ret.run = r; ret.prepare() }, "Kafka is available for a return")
 	if o.interruption != "" {
 		g.add(func(*run) { ret.copyFirst() }, "copy to Kafka %v; then %s", o, o.interruption)
@@ -197,7 +196,7 @@ func (r *returning) preview() []string {
 		if acceptedMore {
 			continue
 		}
-		if out.code != 0 {
+		if out.code != 0 || r.plan.Plan == "" {
 			r.acceptBlockers(out)
 			return nil
 		}
@@ -209,9 +208,6 @@ func (r *returning) preview() []string {
 func (r *returning) followAdvice(chosen map[string]string) bool {
 	before, user := maps.Clone(chosen), r.user
 	for _, t := range r.plan.Topics {
-		if t.Recommended != "" {
-			r.recommended[t.Topic] = t.Recommended
-		}
 		switch {
 		case t.Mode == "" && chosen[t.Topic] == "":
 			chosen[t.Topic] = r.choices[short(t.Topic)]
@@ -304,7 +300,7 @@ func (r *returning) start(status any, more ...string) bool {
 		}
 		r.cover("return: " + t.Mode)
 		r.appended[t.Topic] = r.appended[t.Topic] || t.Mode == "append"
-		r.forfeits[t.Topic] = r.forfeits[t.Topic] || t.Mode == "append" && t.Compacted && r.recommended[t.Topic] != "append"
+		r.forfeits[t.Topic] = r.forfeits[t.Topic] || t.Mode == "append" && t.Compacted
 		r.applyAnnouncedSettings(t.Topic)
 	}
 	if r.quota {

@@ -66,7 +66,7 @@ func busyCrash(t *testing.T, truncates bool, streamsKind string) {
 // truncateKafka follows the manual, and first lets Kafka end the transactions that the crash has left open.
 func (r *run) truncateKafka() {
 	r.kafka.RestartAll()
-	preview, _ := r.standby.TryMirror("return", "--dry-run", "--wait", "3m") // it exits 1 for the tail
+	preview, _ := r.standby.TryMirror("return", "--dry-run", "--wait", "3m")
 	r.keep("first-preview", preview)
 	r.kafka.KillAll()
 	for id := 1; id <= brokers; id++ {

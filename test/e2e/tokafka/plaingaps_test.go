@@ -47,12 +47,12 @@ func TestARebuiltTopicWithoutTransactionsGetsNoMarker(t *testing.T) {
 	})
 }
 
-func TestAPreviewRecommendsAPlanWithoutFirstMarkers(t *testing.T) {
+func TestAPreviewNamesFirstMarkersAndKeepsTheOffsets(t *testing.T) {
 	inBubble(t, layout{}, func(t *testing.T, p *pair) {
 		p.stayWithBusyKeys(map[string]string{"max.compaction.lag.ms": "1000"})
 		asked := p.preview(status.ReturnRequest{})
 		wantText(t, asked.Message, "segmentio/kafka-go takes a marker for a message")
-		if asked.Plan == "" || asked.Recommendation == nil || !asked.Recommendation.Topics[0].Renumber {
+		if asked.Plan == "" || asked.Recommendation != nil {
 			t.Fatalf("the plan is %q, and the recommendation %+v", asked.Plan, asked.Recommendation)
 		}
 		p.startReturn(status.ReturnRequest{Renumber: []string{"state"}})

@@ -97,8 +97,8 @@ func TestAnAppendWarnsOfConsumersThatKeepTheirOwnOffsets(t *testing.T) {
 		if !c.commits {
 			s.Groups = Groups{}
 		}
-		if c.rebuilds {
-			s.request.Rebuild = []string{"t"}
+		if !c.rebuilds {
+			s.request.Append = []string{"t"}
 		}
 		c.client.ClientID = "ledger"
 		s.Clients.Connected = []clientinfo.Client{c.client}

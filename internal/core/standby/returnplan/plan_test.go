@@ -107,7 +107,7 @@ func TestATruncationIsOfferedIfItHalvesTheTime(t *testing.T) {
 	}
 }
 
-func TestASlowTopicIsRenumberedOnlyOnceItHasAMode(t *testing.T) {
+func TestASlowTopicIsRenumberedOnlyOnRequest(t *testing.T) {
 	s := newSite(writeback.Survey{
 		End: 1e6, Tail: 50, KafkaEnd: 60, TailRecords: 10, Forecast: &writeback.Forecast{Work: writeback.Work{Waits: 2e6}},
 	})
@@ -115,7 +115,7 @@ func TestASlowTopicIsRenumberedOnlyOnceItHasAMode(t *testing.T) {
 	series := s.series()
 	got := clientplan.Recommend(series)
 	topic := got.Topics[0]
-	if len(series) != 3 || topic.Recommended != meta.ModeAppend || !topic.Renumber || !strings.Contains(got.Message[0], "RENUMBERS t") {
+	if topic.Mode != meta.ModeRebuild || topic.Renumber || !strings.Contains(strings.Join(got.Message, " "), "--renumber is faster") {
 		t.Errorf("after %d plans: %+v", len(series), got)
 	}
 }

@@ -44,7 +44,7 @@ func planReplays(p *Planning) {
 	for i, t := range p.Topics {
 		f, a := facts[i], tails[i].advice
 		t.hasOriginalTail = a.IsOriginal
-		t.MustKeepTail = a.MustKeepTail
+		t.AllowsAppend = a.AllowsAppend
 		if f.Mode == "" {
 			t.Shown.Recommended, t.Shown.Why = a.Mode, a.Why
 		}

@@ -31,8 +31,8 @@ type TopicDraft struct {
 
 	Plan  *meta.ReturnTopic
 	Shown *returnapi.ReturnTopicPlan
-	// hasOriginalTail and MustKeepTail are IsOriginal and MustKeepTail of writeback.Advice.
-	hasOriginalTail, MustKeepTail bool
+	// hasOriginalTail and AllowsAppend are IsOriginal and AllowsAppend of writeback.Advice.
+	hasOriginalTail, AllowsAppend bool
 	// NeedsRebuild says why only a rebuild gives the right result, if that is so.
 	NeedsRebuild string
 	// IsHeadless is set if Kafka's log starts above records that it should have.

@@ -1,6 +1,7 @@
 package writeback
 
 import (
+	"cmp"
 	"slices"
 
 	"tidemark/internal/core/meta"
@@ -160,8 +161,8 @@ type Advice struct {
 	IsOriginal bool
 	// NeedsPartitions is set if an application must read Kafka's extra partitions again, because its output is removed.
 	NeedsPartitions bool
-	// MustKeepTail is set if a rebuild would remove records of the tail that could not be written again without a review.
-	MustKeepTail bool
+	// AllowsAppend is set if the topic has no mode, and an append would give Kafka the right records.
+	AllowsAppend bool
 }
 
 // rewrittenMax bounds the producers, and the ranges of their own transactions, that a plan stores for one topic.
@@ -177,8 +178,6 @@ type applications struct {
 	outside map[types.ProducerID][]OffsetCommit
 	// stateful are the producers that have written the tail of an internal topic of Kafka Streams.
 	stateful map[types.ProducerID]bool
-	// spanning are the producers that have written the tails of a compacted topic and of another one.
-	spanning map[types.ProducerID]bool
 	// works are by topic, in the order of its producers.
 	works map[string][]work
 	// unrepeated are the topics whose tail the return does not give to its readers again.
@@ -188,16 +187,16 @@ type applications struct {
 	twoPhase, incomplete bool
 }
 
-// Advise recommends a mode for each topic that has none, and says which tails to replay afterwards.
+// Advise recommends a rebuild for each topic that has none, and says which tails to replay afterwards.
 func Advise(topics []TopicFacts, commits Commits) map[string]Advice {
 	a := link(topics, commits)
 	spoiled, out := a.upstreamOfKeptOutput(), map[string]Advice{}
-	mayHideApplication := commits.Incomplete && slices.ContainsFunc(topics, func(t TopicFacts) bool { return t.Transactional })
 	for _, t := range topics {
 		advice := Advice{Mode: t.Mode, Groups: a.groupsOf(t), IsOriginal: a.isOriginal(t)}
-		advice.MustKeepTail = spoiled[t.Name] || t.ExtraPartitions || t.TailDeleted
 		if t.Mode == "" {
-			advice.Mode, advice.Why = a.recommend(t, spoiled[t.Name], mayHideApplication)
+			obstacle := cmp.Or(t.rebuildReason(), t.Misplaces)
+			advice.Mode, advice.AllowsAppend = meta.ModeRebuild, obstacle == ""
+			advice.Why = cmp.Or(obstacle, "every record keeps its offset")
 		}
 		out[t.Name] = advice
 	}
@@ -243,7 +242,6 @@ func link(topics []TopicFacts, commits Commits) applications {
 			a.stateful[producer] = a.stateful[producer] || isOfStreams(t.Name)
 		}
 	}
-	a.spanning = spanningProducers(topics)
 	for _, c := range commits.List {
 		if a.topics[c.Topic] != nil {
 			a.commits[c.Producer], a.readers[c.Topic] = append(a.commits[c.Producer], c), append(a.readers[c.Topic], c.Group)
@@ -257,24 +255,6 @@ func link(topics []TopicFacts, commits Commits) applications {
 		}
 	}
 	return a
-}
-
-// spanningProducers finds the producers whose transactions a newer record can supersede in part.
-func spanningProducers(topics []TopicFacts) map[types.ProducerID]bool {
-	written, spanning := map[types.ProducerID]int{}, map[types.ProducerID]bool{}
-	for _, t := range topics {
-		for _, producer := range t.Writers.Producers {
-			written[producer]++
-		}
-	}
-	for _, t := range topics {
-		for _, producer := range t.Writers.Producers {
-			if t.Compact && written[producer] > 1 {
-				spanning[producer] = true
-			}
-		}
-	}
-	return spanning
 }
 
 // inputsOf lists the topics from which a topic's tail was, or may have been, derived.
@@ -310,19 +290,12 @@ func (a applications) groupsOf(t TopicFacts) []string {
 	return slices.Compact(groups)
 }
 
-// keepsExtraPartitions reports whether Kafka's extra partitions speak against a rebuild. Those of an exactly-once
-// application's input are added here instead.
-func (a applications) keepsExtraPartitions(t TopicFacts) bool {
-	return t.ExtraPartitions && len(a.readers[t.Name]) == 0
-}
-
 // upstreamOfKeptOutput finds the topics whose replay would double output that stays at Kafka,
 // directly or through other applications.
 func (a applications) upstreamOfKeptOutput() map[string]bool {
 	var next []string
 	for _, t := range a.topics {
-		rebuilt := t.losesTail(t.Mode) || t.Mode == "" && (!a.keepsExtraPartitions(*t) || t.rebuildReason() != "")
-		if !rebuilt {
+		if t.Mode != "" && !t.losesTail(t.Mode) {
 			next = append(next, a.inputsOf(*t)...)
 		}
 	}
@@ -335,30 +308,6 @@ func (a applications) upstreamOfKeptOutput() map[string]bool {
 		}
 	}
 	return found
-}
-
-func (a applications) recommend(t TopicFacts, spoiled, mayHideApplication bool) (mode, why string) {
-	switch {
-	case t.rebuildReason() != "":
-		return meta.ModeRebuild, t.rebuildReason()
-	case a.keepsExtraPartitions(t):
-		return meta.ModeAppend, "a rebuild would drop Kafka's extra partitions"
-	case t.Misplaces != "":
-		return meta.ModeRebuild, t.Misplaces
-	case len(a.inputsOf(t)) > 0, slices.ContainsFunc(a.works[t.Name], func(w work) bool { return w.unproven }):
-		return meta.ModeRebuild, "transactions stay exactly-once"
-	case a.twoPhase:
-		return meta.ModeRebuild, "a Flink job may store its offsets"
-	case spoiled:
-		return meta.ModeAppend, "Kafka keeps its unmirrored output"
-	case len(a.readers[t.Name]) > 0:
-		return meta.ModeRebuild, "an exactly-once application reads it"
-	case mayHideApplication && t.Consumed:
-		return meta.ModeRebuild, "an exactly-once application may read it"
-	case slices.ContainsFunc(t.Writers.Producers, func(p types.ProducerID) bool { return a.spanning[p] }):
-		return meta.ModeRebuild, "an append could keep one part of a transaction and supersede another"
-	}
-	return meta.ModeAppend, "nothing is deleted at Kafka"
 }
 
 // replay decides which part of a rebuilt topic's tail has to be written again from the vault.

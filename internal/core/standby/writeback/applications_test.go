@@ -34,28 +34,28 @@ func TestAdviceDecidesForEachTransaction(t *testing.T) {
 	for name, c := range map[string]struct {
 		out, own TailWriters
 		commits  Commits
-		// want has the replays of out and own after a rebuild, and the mode that is recommended for own.
+		// want has the replays of out and own after a rebuild.
 		want string
 	}{
-		"an epoch for each":     {committedBy(1, 1, 3), committedBy(1, 2), Commits{List: []OffsetCommit{single}}, "none all append"},
-		"both kinds in a topic": {committedBy(1, 1, 2), committedBy(1, 4), Commits{List: []OffsetCommit{single}}, "review all append"},
+		"an epoch for each":     {committedBy(1, 1, 3), committedBy(1, 2), Commits{List: []OffsetCommit{single}}, "none all"},
+		"both kinds in a topic": {committedBy(1, 1, 2), committedBy(1, 4), Commits{List: []OffsetCommit{single}}, "review all"},
 		"another input": {committedBy(1, 1), committedBy(1, 2),
-			Commits{List: []OffsetCommit{single, elsewhere}, Incomplete: true}, "none all append"},
+			Commits{List: []OffsetCommit{single, elsewhere}, Incomplete: true}, "none all"},
 		"compacted commits": {committedBy(1, 1), committedBy(1, 2),
-			Commits{List: []OffsetCommit{single}, Incomplete: true}, "none review rebuild"},
+			Commits{List: []OffsetCommit{single}, Incomplete: true}, "none review"},
 		"one epoch": {
-			committedBy(1, 1), committedBy(1, 1), Commits{List: []OffsetCommit{shared}}, "review review rebuild",
+			committedBy(1, 1), committedBy(1, 1), Commits{List: []OffsetCommit{shared}}, "review review",
 		},
 		"one epoch and the coordinator's log": {
-			committedBy(1, 1), committedBy(1, 1), Commits{List: []OffsetCommit{logged}}, "none all append",
+			committedBy(1, 1), committedBy(1, 1), Commits{List: []OffsetCommit{logged}}, "none all",
 		},
 		"an epoch without offsets": {
-			committedBy(1, 1), committedBy(1, 2), Commits{List: []OffsetCommit{shared}}, "review all append",
+			committedBy(1, 1), committedBy(1, 2), Commits{List: []OffsetCommit{shared}}, "review all",
 		},
 		"commits that are missing": {committedBy(1, 1), committedBy(1, 2),
-			Commits{List: []OffsetCommit{cut}}, "none review rebuild"},
-		"an unread partition":            {unread, committedBy(1, 2), Commits{List: []OffsetCommit{single}}, "review all append"},
-		"only an unfinished transaction": {committedBy(1), committedBy(1, 2), Commits{List: []OffsetCommit{single}}, "none all append"},
+			Commits{List: []OffsetCommit{cut}}, "none review"},
+		"an unread partition":            {unread, committedBy(1, 2), Commits{List: []OffsetCommit{single}}, "review all"},
+		"only an unfinished transaction": {committedBy(1), committedBy(1, 2), Commits{List: []OffsetCommit{single}}, "none all"},
 	} {
 		topics := []TopicFacts{
 			{Name: "in", Mode: meta.ModeRebuild, Consumed: true, Writers: TailWriters{Plain: true}},
@@ -63,8 +63,7 @@ func TestAdviceDecidesForEachTransaction(t *testing.T) {
 			{Name: "own", Mode: meta.ModeRebuild, Transactional: true, Writers: c.own},
 		}
 		rebuilt := Advise(topics, c.commits)
-		topics[2].Mode = ""
-		got := rebuilt["out"].Replay + " " + rebuilt["own"].Replay + " " + Advise(topics, c.commits)["own"].Mode
+		got := rebuilt["out"].Replay + " " + rebuilt["own"].Replay
 		if got != c.want {
 			t.Errorf("%s: got %s, want %s", name, got, c.want)
 		}
@@ -80,41 +79,39 @@ func TestAdviceCoversWholeApplications(t *testing.T) {
 		// want has the mode, replay and rewritten producers of orders, ledger, totals and clicks.
 		want string
 	}{
-		"only the first input is replayed": {nil, Commits{List: chain}, "rebuild all [], rebuild none [1], rebuild none [2], append  []"},
-		"without applications":             {nil, Commits{}, "append  [], append  [], append  [], append  []"},
+		"only the first input is replayed": {nil, Commits{List: chain}, "rebuild all [], rebuild none [1], rebuild none [2], rebuild all []"},
+		"without applications":             {nil, Commits{}, "rebuild all [], rebuild all [], rebuild all [], rebuild all []"},
 		"input from outside the return": {nil, Commits{List: []OffsetCommit{commitOf(1, "copier", "elsewhere", true)}},
-			"append  [], append  [], append  [], append  []"},
+			"rebuild all [], rebuild all [], rebuild all [], rebuild all []"},
 		"one of two inputs is not returned": {nil, Commits{List: append(chain[:2:2], commitOf(1, "copier", "elsewhere", true))},
-			"rebuild all [], rebuild review [], rebuild none [2], append  []"},
+			"rebuild all [], rebuild review [], rebuild none [2], rebuild all []"},
 		"the input's tail stays": {func(orders, _, _ *TopicFacts) { orders.Mode = meta.ModeAppend },
-			Commits{List: chain}, "append  [], rebuild review [], rebuild none [2], append  []"},
+			Commits{List: chain}, "append  [], rebuild review [], rebuild none [2], rebuild all []"},
 		"output with other writers": {func(_, ledger, totals *TopicFacts) {
 			ledger.Writers.Plain = true
 			totals.Writers.Add(committedBy(3, 1))
-		}, Commits{List: chain}, "rebuild all [], rebuild part [1], rebuild part [2], append  []"},
-		"the last output stays": {func(_, _, totals *TopicFacts) { totals.Mode = meta.ModeAppend },
-			Commits{List: chain}, "append  [], rebuild review [], append  [], append  []"},
-		"a replay would double it": {func(orders, _, totals *TopicFacts) { orders.Mode, totals.ExtraPartitions = meta.ModeRebuild, true },
-			Commits{List: chain}, "rebuild review [], rebuild none [1], append  [], append  []"},
+		}, Commits{List: chain}, "rebuild all [], rebuild part [1], rebuild part [2], rebuild all []"},
+		"a replay would double it": {func(orders, _, totals *TopicFacts) { orders.Mode, totals.Mode = meta.ModeRebuild, meta.ModeAppend },
+			Commits{List: chain}, "rebuild review [], rebuild none [1], append  [], rebuild all []"},
 		"output without a tail does no harm": {func(_, ledger, totals *TopicFacts) {
 			ledger.Mode, ledger.Writers, totals.Mode = meta.ModeContinue, TailWriters{}, meta.ModeAppend
-		}, Commits{List: chain}, "rebuild all [], continue  [], append  [], append  []"},
+		}, Commits{List: chain}, "rebuild all [], continue  [], append  [], rebuild all []"},
 		"a cycle": {func(orders, _, totals *TopicFacts) {
 			orders.Writers.Add(committedBy(2, 1))
 			totals.Mode = meta.ModeAppend
-		}, Commits{List: chain}, "rebuild review [2], rebuild none [1], append  [], append  []"},
+		}, Commits{List: chain}, "rebuild review [2], rebuild none [1], append  [], rebuild all []"},
 		"a group that is unknown here": {nil, Commits{List: []OffsetCommit{commitOf(1, "copier", "orders", false)}},
-			"rebuild all [], rebuild review [], append  [], append  []"},
-		"unreadable commits": {nil, Commits{Incomplete: true}, "rebuild all [], rebuild review [], rebuild review [], append  []"},
+			"rebuild all [], rebuild review [], rebuild all [], rebuild all []"},
+		"unreadable commits": {nil, Commits{Incomplete: true}, "rebuild all [], rebuild review [], rebuild review [], rebuild all []"},
 		"unreadable commits without groups": {func(orders, ledger, _ *TopicFacts) { orders.Consumed, ledger.Consumed = false, false },
-			Commits{Incomplete: true}, "append  [], append  [], append  [], append  []"},
+			Commits{Incomplete: true}, "rebuild all [], rebuild all [], rebuild all [], rebuild all []"},
 		"a Flink job copies orders to ledger": {nil, Commits{List: chain[1:], TwoPhase: true},
 			"rebuild all [], rebuild review [], rebuild none [2], rebuild all []"},
 		"a Flink job has not processed the tail": {func(_, ledger, _ *TopicFacts) { ledger.Writers = TailWriters{} },
 			Commits{List: chain[1:], TwoPhase: true}, "rebuild all [], rebuild  [], rebuild none [2], rebuild all []"},
 		"expired tombstones": {
 			func(orders, _, _ *TopicFacts) { orders.LostTombstones = true }, Commits{},
-			"rebuild all [], append  [], append  [], append  []",
+			"rebuild all [], rebuild all [], rebuild all [], rebuild all []",
 		},
 	} {
 		topics := []TopicFacts{

@@ -151,7 +151,7 @@ func isRetriable(err error) bool {
 	return ok && problem.Retriable
 }
 
-// proposed is the plan that the prompt offers. A recommendation rebuilds topics or changes offsets, so --yes does not accept it.
+// proposed is the plan that the prompt offers. A recommendation rebuilds topics, so --yes does not accept it.
 func (c *mirrorReturnCmd) proposed(p status.ReturnPlan) status.ReturnPlan {
 	if p.Recommendation != nil && !c.Yes && !c.DryRun {
 		return *p.Recommendation
@@ -165,12 +165,15 @@ func (c *mirrorReturnCmd) confirmPlan(ctx context.Context, s cmdenv.Streams, cl 
 		err = c.printPlan(s, p)
 		printLines(s, "", c.endOfWait(p)...)
 	}
+	recommends := len(p.Blockers) > 0 && p.Recommendation != nil && p.Recommendation.Plan != ""
 	switch {
 	case err != nil:
 		return "", err
 	case c.guest != nil && c.guest.ClusterID() != p.ClusterID:
 		return "", c.otherClusterError(p.ClusterID)
-	case len(p.Blockers) > 0 && p.Recommendation != nil && p.Recommendation.Plan != "":
+	case recommends && c.DryRun:
+		return "", nil
+	case recommends:
 		return "", errors.New("nothing has been changed yet; the command above starts this plan")
 	case len(p.Blockers) > 0:
 		return "", errors.New("the return is blocked; nothing was changed, and -o wide shows all details")

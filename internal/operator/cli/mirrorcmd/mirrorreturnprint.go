@@ -53,9 +53,6 @@ func (c *mirrorReturnCmd) printPlan(s cmdenv.Streams, whole status.ReturnPlan) e
 	} else if c.DryRun && p.Plan != "" {
 		notes = append(notes, startStep("Start the return.", start(p.Plan)))
 	}
-	if whole.Plan != "" && p.Plan == "" {
-		notes = append(notes, c.blockedRecommendation(whole)...)
-	}
 	notes = note.Cover(notes, note.Detail, removedBlockers(whole)...)
 	err := c.Report(s, notes, resultIf(isResult, whole), func() cmdenv.Table { return returnTopicsTable(p) })
 	if !c.IsBrief() {
@@ -100,20 +97,6 @@ func withoutRepeatedTopics(notes []note.Note) []note.Note {
 		}
 	}
 	return notes
-}
-
-// blockedRecommendation explains a preview whose blockers are only those of the recommended plan.
-func (c *mirrorReturnCmd) blockedRecommendation(asked status.ReturnPlan) []note.Note {
-	notes := []note.Note{note.Outcome.Of("recommendation-blocked").Says("The recommended plan is BLOCKED for the " +
-		"reasons below, so it has no plan id. The return that you asked for is not blocked.")}
-	for _, n := range asked.Findings {
-		if n.Code == returnapi.TooSlow {
-			notes = append(notes, n)
-		}
-	}
-	return append(notes, note.Fix.Of("preview-again").Asks("Remove the causes of the blockers, and preview again. "+
-		"Only to return without the recommendation, use --yes in place of --dry-run.",
-		c.options().flag("--admin-config", c.AdminConfig).toggle("--dry-run", true).String()))
 }
 
 // options returns this command without its action and its --admin-config.

@@ -1,6 +1,7 @@
 package mirrorcmd
 
 import (
+	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -63,10 +64,10 @@ func TestADryRunWaitsForAKafkaThatIsStarting(t *testing.T) {
 				began := time.Now()
 				_, err = command.confirmPlan(t.Context(), cmdenv.Streams{Out: &out, Err: &out},
 					client.Over(&http.Client{Transport: &c.node}), status.ReturnRequest{})
-				if err == nil {
-					t.Fatal("the preview has succeeded")
+				if hasPlan := c.want == "The wait is over"; hasPlan != (err == nil) {
+					t.Fatalf("the preview ends with %v", err)
 				}
-				got := strings.Join(strings.Fields(out.String()), " ") + " error: " + err.Error()
+				got := fmt.Sprint(strings.Join(strings.Fields(out.String()), " "), " error: ", err)
 				if took := time.Since(began); took != c.took || !strings.Contains(got, c.want) {
 					t.Errorf("got %q after %s, want %q after %s", got, took, c.want, c.took)
 				}

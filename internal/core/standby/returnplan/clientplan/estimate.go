@@ -24,35 +24,18 @@ const (
 	passes = 4
 	// handoverMs is the usual time to prepare running clients.
 	handoverMs = 15_000
-	// slowSeconds is the time from which renumbering is offered, if that is several times as fast. It stops the topics' consumers,
-	// which a copy does not, so it is recommended only from tooSlowSeconds on.
-	slowSeconds    = 15 * 60
-	tooSlowSeconds = 24 * 60 * 60
+	// slowSeconds is the time from which renumbering is offered, if that is several times as fast.
+	slowSeconds = 15 * 60
 	// slowRebuildMs is the estimate from which a preview offers a truncation.
 	slowRebuildMs = 3 * 60_000
 )
+
+const renumberingPrice = "but it changes the offsets, so the topic's consumers must stop and delete their state"
 
 // estimate is how long an operation takes.
 type estimate struct {
 	ms      types.Millis
 	endless bool
-	// slow are the topics that are slow with equal offsets, and not when they are renumbered. renumber has them if they are too slow.
-	slow, renumber []string
-	// marked are the topics without transactions whose equal offsets take transaction markers.
-	marked []string
-}
-
-// toRenumber returns the topics for which that is recommended.
-func (e estimate) toRenumber() []string {
-	return slices.Compact(planrecord.Sorted(slices.Concat(e.renumber, e.marked)))
-}
-
-// why gives the reason to renumber.
-func (e estimate) why() string {
-	if len(e.renumber) == 0 {
-		return "Equal offsets would take transaction markers in topics that have never had one: " + writeback.MarkerEffects + "."
-	}
-	return e.describeTime()
 }
 
 func (e estimate) describeTime() string {
@@ -183,11 +166,8 @@ func (tm *timer) estimate() estimate {
 	}
 	faster, ends := tm.seconds(parts)
 	if ends && (!finishes || faster < seconds/2) {
-		e.slow = slices.Compact(topics)
-		d.Notes.AddFor(returnplan.Warning(returnapi.TooSlow, "%s Use --renumber for", e.describeTime()), e.slow...)
-		if !finishes || seconds >= tooSlowSeconds {
-			e.renumber = e.slow
-		}
+		d.Notes.AddFor(returnplan.Warning(returnapi.TooSlow, "%s --renumber is faster, %s. It would help with",
+			e.describeTime(), renumberingPrice), slices.Compact(topics)...)
 	} else if !finishes {
 		d.Notes.Add(returnplan.Warning(returnapi.TooSlow, "The applications write faster than this return can copy. "+
 			"Slow them down, or raise socket.receive.buffer.bytes and socket.send.buffer.bytes at Kafka."))
@@ -199,8 +179,9 @@ func (tm *timer) estimate() estimate {
 func (w *way) Finish(p *returnplan.Planning) (ms types.Millis, endless bool) {
 	planShiftedClients(p)
 	planRenumberedClients(p)
-	w.estimate, w.curable = planDuration(p), findCurableAppends(p)
-	return w.estimate.ms, w.estimate.endless
+	w.appendOffer = offerAppend(p)
+	e := planDuration(p)
+	return e.ms, e.endless
 }
 
 // planDuration chooses where a return uses filler records, and estimates its time.
@@ -237,15 +218,14 @@ func planDuration(p *returnplan.Planning) estimate {
 	if ret := p.Draft.Return; ret.MoveClients && planrecord.HasFranzGoWriter(p.Facts.Clients.Connected, ret, p.Facts.Clients.At) {
 		e.ms += clientinfo.FranzGoRewindMs
 	}
-	e.marked = findFirstMarkers(p)
-	if !offerGuest(p, e) {
+	marked := findFirstMarkers(p)
+	if !offerGuest(p, e, len(marked) > 0) {
 		offerTruncation(p, tm, e)
 	}
 	return e
 }
 
-// findFirstMarkers warns of the topics that would get their first transaction markers, and returns those that can be
-// renumbered instead.
+// findFirstMarkers warns of the topics that would get their first transaction markers, and returns them.
 func findFirstMarkers(p *returnplan.Planning) (topics []string) {
 	for _, t := range p.Topics {
 		if writeback.GetsFirstMarkers(t.Plan, t.Surveys) {

@@ -1,7 +1,6 @@
 package clientplan
 
 import (
-	"slices"
 	"testing"
 
 	"tidemark/internal/core/meta"
@@ -12,21 +11,21 @@ import (
 	"tidemark/internal/core/types"
 )
 
-func TestACopyThatEndsWithinADayKeepsItsOffsets(t *testing.T) {
+func TestRenumberingIsOfferedOnlyForASlowCopy(t *testing.T) {
 	for name, c := range map[string]struct {
-		load                     writeback.Load
-		isOffered, isRecommended bool
+		load      writeback.Load
+		isOffered bool
 	}{
-		"minutes":    {writeback.Load{Backlog: 200, Growth: 0.5}, false, false},
-		"hours":      {writeback.Load{Backlog: 3600, Growth: 0.5}, true, false},
-		"days":       {writeback.Load{Backlog: 3600, Growth: 0.99}, true, true},
-		"never ends": {writeback.Load{Backlog: 200, Growth: 1}, true, true},
+		"minutes":    {writeback.Load{Backlog: 200, Growth: 0.5}, false},
+		"hours":      {writeback.Load{Backlog: 3600, Growth: 0.5}, true},
+		"days":       {writeback.Load{Backlog: 3600, Growth: 0.99}, true},
+		"never ends": {writeback.Load{Backlog: 200, Growth: 1}, true},
 	} {
 		draft := &returnplan.Draft{Facts: &returnplan.Facts{}, Return: &meta.Return{}}
 		tm := timer{draft: draft, parts: []timed{{TopicPartition: types.TopicPartition{Topic: "tallies"}, planned: c.load}}}
-		isRecommended := slices.Contains(tm.estimate().toRenumber(), "tallies")
-		if isRecommended != c.isRecommended || note.Has(draft.Notes, returnapi.TooSlow) != c.isOffered {
-			t.Errorf("%s: recommended is %t, with the notes %v", name, isRecommended, draft.Notes)
+		tm.estimate()
+		if note.Has(draft.Notes, returnapi.TooSlow) != c.isOffered {
+			t.Errorf("%s: the notes are %v", name, draft.Notes)
 		}
 	}
 }

@@ -8,7 +8,7 @@ import (
 )
 
 // offerGuest recommends a return with a guest, if that spares something and Kafka can have one. It reports whether it has.
-func offerGuest(p *returnplan.Planning, e estimate) bool {
+func offerGuest(p *returnplan.Planning, e estimate, addsMarkers bool) bool {
 	var rebuilds, shifts bool
 	for _, t := range p.Topics {
 		rebuilds = rebuilds || t.Plan.Mode == "" || t.Plan.Mode == meta.ModeRebuild && !t.IsRecreated
@@ -18,8 +18,11 @@ func offerGuest(p *returnplan.Planning, e estimate) bool {
 	if rebuilds {
 		gains = append(gains, "deletes no topic")
 	}
-	if shifts || len(e.marked) > 0 {
+	if shifts {
 		gains = append(gains, "keeps all offsets")
+	}
+	if addsMarkers {
+		gains = append(gains, "adds no transaction marker")
 	}
 	if e.endless || e.ms >= slowRebuildMs {
 		gains = append(gains, "is as fast as the mirror")
@@ -31,7 +34,8 @@ func offerGuest(p *returnplan.Planning, e estimate) bool {
 	if len(p.Request.To) > 0 {
 		command += " --to " + strings.Join(p.Request.To, ",")
 	}
-	p.Draft.Notes.Add(returnplan.Warning("guest-instead", "A return through a temporary broker %s.", strings.Join(gains, " and ")).
+	p.Draft.Notes.Add(returnplan.Warning("guest-instead", "A return with a guest is the better way, because it %s.",
+		strings.Join(gains, " and ")).
 		Asks("Preview it at Kafka's site.", command))
 	return true
 }

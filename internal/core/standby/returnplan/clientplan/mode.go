@@ -12,7 +12,7 @@ import (
 )
 
 // A topic is continued if Kafka's log is a prefix of the one here. Otherwise the operator chooses between an append and
-// a rebuild, and writeback.Advise recommends one.
+// a rebuild, and the preview recommends the rebuild.
 
 // Question implements returnplan.Way.
 func (w *way) Question(p *returnplan.Planning, topic string) returnplan.TargetQuestion {

@@ -3,6 +3,7 @@
 package clientplan
 
 import (
+	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/standby/returnplan"
 	"tidemark/internal/core/standby/returnplan/returnapi"
 )
@@ -11,9 +12,8 @@ import (
 type way struct {
 	// halfRenumbered are the topics whose renumbering by an aborted return the plan does not continue.
 	halfRenumbered []string
-	estimate       estimate
-	// curable are the appends that a rebuild would improve on.
-	curable []curableAppend
+	// appendOffer is added to a recommendation that rebuilds the topics without a mode.
+	appendOffer note.List
 }
 
 // Plan plans a return in this way.

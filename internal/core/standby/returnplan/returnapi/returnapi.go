@@ -22,7 +22,7 @@ const (
 	Reordered = "reordered"
 	// ChangesLeft names the changes that a return with NoCarry leaves out.
 	ChangesLeft = "changes-left"
-	// TooSlow says why the recommended plan renumbers topics.
+	// TooSlow says that the copy takes long, and what would be faster.
 	TooSlow = "too-slow"
 )
 
@@ -118,7 +118,7 @@ type ReturnPlan struct {
 	Users []MissingUser `json:"users,omitempty"`
 	// Difference is what the return changes at Kafka. It is absent while a topic has no mode.
 	Difference *outcome.Difference `json:"difference,omitempty"`
-	// Recommendation is the recommended plan, if it chooses modes or renumbers topics.
+	// Recommendation is the recommended plan, if it chooses modes or continues a renumbering.
 	Recommendation *ReturnPlan `json:"recommendation,omitempty"`
 	// Findings rank what the messages say.
 	Findings []note.Note `json:"findings,omitempty"`

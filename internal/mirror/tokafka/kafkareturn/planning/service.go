@@ -46,8 +46,7 @@ func New(env *host.Env, peers *peer.Router, hook Hook, history localstate.Histor
 	return svc
 }
 
-// Preview plans a return. It also plans the recommended one if topics need a choice or are too slow with equal
-// offsets.
+// Preview plans a return. It also plans the recommended one if topics need a choice.
 func (svc *Service) Preview(
 	ctx context.Context, rec *meta.MirrorRecord, r status.ReturnRequest,
 ) (status.ReturnPlan, error) {
