@@ -3,6 +3,7 @@ package source
 import (
 	"context"
 	"encoding/base64"
+	"errors"
 	"maps"
 	"slices"
 	"strings"
@@ -25,7 +26,12 @@ type saltRoute struct {
 	cfg      *Config
 	address  string
 	versions versionTable
+	// isOther is set if the mirror does not use that listener. Its address may be the clients', and lead to the standby.
+	isOther bool
 }
+
+// errOtherBroker keeps the salts of another cluster from counting as new passwords.
+var errOtherBroker = errors.New("the source's SCRAM listener leads to a broker that offers other requests than the source")
 
 // SaltBroker returns the broker that lists the users, so that both come from the same metadata. For those of the wanted
 // mechanisms that the client's own listener lacks, it looks for another listener in the broker's configs.
@@ -40,10 +46,7 @@ func (c *Client) SaltBroker(ctx context.Context, wanted []string) (broker SaltBr
 	}
 	routes := map[string]saltRoute{}
 	if slices.ContainsFunc(wanted, func(m string) bool { return !slices.Contains(own.mechanisms, m) }) {
-		others, err := c.otherSaltRoutes(ctx, own)
-		if err != nil && CodeOf(err) != CodeClusterAuthFailed {
-			return broker, err
-		}
+		others, _ := c.otherSaltRoutes(ctx, own) // the check reports unread salts, and deleted users must still be removed
 		maps.Copy(routes, others)
 	}
 	for _, mechanism := range own.mechanisms {
@@ -68,6 +71,14 @@ func readSalt(ctx context.Context, other saltRoute, user, mechanism string) ([]b
 	}
 	defer cn.close()
 	cn.versions = other.versions
+	if other.isOther { // only an authenticated client could ask for the cluster id
+		if err := cn.negotiate(ctx, cleanVersion("")); err != nil {
+			return nil, err
+		}
+		if !maps.Equal(cn.versions, other.versions) {
+			return nil, errOtherBroker
+		}
+	}
 	rejected := func(code int16) error {
 		return &Error{Kind: ErrAuth, Broker: cn.address, Op: mechanism, Sentence: "the broker sent no salt", Code: Code(code)}
 	}

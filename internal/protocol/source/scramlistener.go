@@ -40,6 +40,11 @@ func scramListeners(configs map[string]string, host string) (found []scramListen
 	return found
 }
 
+func isLoopback(address string) bool {
+	host, _, _ := net.SplitHostPort(address)
+	return host == "localhost" || net.ParseIP(host).IsLoopback()
+}
+
 func splitCommas(list string) []string {
 	return strings.Fields(strings.ReplaceAll(list, ",", " "))
 }
@@ -66,6 +71,8 @@ func (c *Client) otherSaltRoutes(ctx context.Context, cn *conn) (map[string]salt
 	for _, l := range slices.Backward(scramListeners(configs, host)) {
 		cfg := *cn.cfg
 		switch {
+		case isLoopback(l.address) && !isLoopback(cn.address):
+			continue
 		case !l.hasTLS && cfg.TLS != nil: // a salt that removes users must be as trustworthy as the mirror's own connection
 			continue
 		case l.hasTLS && cfg.TLS == nil:
@@ -75,7 +82,7 @@ func (c *Client) otherSaltRoutes(ctx context.Context, cn *conn) (map[string]salt
 			}
 		}
 		for _, mechanism := range l.mechanisms {
-			routes[mechanism] = saltRoute{cfg: &cfg, address: l.address, versions: cn.versions}
+			routes[mechanism] = saltRoute{cfg: &cfg, address: l.address, versions: cn.versions, isOther: true}
 		}
 	}
 	return routes, nil
