@@ -149,7 +149,7 @@ func (c *conversion) writeAs(cl *kgo.Client, producer *batch.Producer) {
 	producer.BaseSequence++
 }
 
-// acceptRetries is for a conversion right after a failover, when no producer is retrying.
+// acceptRetries is for a conversion after a failover, when no producer is retrying.
 func (c *conversion) acceptRetries() {
 	c.requireFailure("--accept doubled-retries: mirrored", c.arguments()...)
 	c.accepted = []string{"--accept", "doubled-retries"}

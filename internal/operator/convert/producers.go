@@ -1,26 +1,16 @@
 package convert
 
 import (
-	"cmp"
-	"fmt"
-	"slices"
-	"time"
-
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/txn"
-	"tidemark/internal/core/types"
 )
 
 // A failover can lose an idempotent producer's last batches. This cluster accepts the gap in its sequence numbers, but Kafka
 // does so only for a producer that it does not know, and librdkafka stops at the rejection. The conversion therefore hides
-// the producers that have not written since the failover. Kafka then cannot recognize their retries, so it waits for those.
+// the producers that have not written since the failover. Kafka then cannot recognize their retries, so the operator decides.
 
-// DoubledRetries is the name by which the operator accepts that risk instead.
+// DoubledRetries is the name by which the operator accepts that risk.
 const DoubledRetries = "doubled-retries"
-
-// retryTime is the longest default time for which Java and librdkafka retry a batch.
-const retryTime = types.Millis(5 * time.Minute / time.Millisecond)
 
 // lossyPromotion returns the failover that may have lost a tail of a replica's partition, or nil.
 func (j *job) lossyPromotion(r *replica) *meta.PromotionRecord {
@@ -48,24 +38,15 @@ func (j *job) producersForKafka(r *replica) *txn.State {
 	return state
 }
 
-// retryFaults rejects the conversion while a producer that Kafka will not know may still retry a mirrored batch.
+// retryFaults rejects the conversion if a producer that Kafka will not know could retry a mirrored batch. Some clients do so
+// for as long as they run.
 func (j *job) retryFaults() []string {
-	var topics []string
-	var wait types.Millis
+	faults := named{}
 	for _, r := range j.replicas {
-		if j.request.AcceptsRetries || !j.leads(r) || j.producersForKafka(r) == nil {
-			continue
-		}
-		made := r.record.LastPromotion()
-		left := cmp.Or(made.SourceSeenAt, made.At) + retryTime - j.broker.Now()
-		if left > 0 {
-			topics, wait = append(topics, r.name.Topic), max(wait, left)
+		if !j.request.AcceptsRetries && j.leads(r) && j.producersForKafka(r) != nil {
+			faults.add("idempotent producers have not written since the failover, and Kafka would store their retries twice; "+
+				"move those that still run here first, and then add --accept "+DoubledRetries, r.name.Topic)
 		}
 	}
-	if len(topics) == 0 {
-		return nil
-	}
-	return []string{fmt.Sprintf("%sidempotent producers have not written since the failover, and Kafka would store their "+
-		"retries twice; move them here first, wait %d seconds, or add --accept %s: %s",
-		j.nodePrefix(), wait/1000+1, DoubledRetries, phrase.Names(slices.Compact(topics)))}
+	return faults.sentences(j.nodePrefix())
 }
