@@ -65,6 +65,7 @@ func TestRecordsThatOutlivedAnOutageBlockNoReturnWithoutAGroupThatMissesThem(t *
 				p.kafka.produce("orders", "outlived")
 				time.Sleep(100 * time.Second)
 				p.kafka.produce("orders", "recent")
+				p.kafka.deleteRecords("orders", 1)
 				p.startMirror("orders")
 				p.failOverAfter(60 * time.Second)
 				p.startReturn(status.ReturnRequest{})

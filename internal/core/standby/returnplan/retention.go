@@ -126,7 +126,10 @@ func (t *TopicDraft) checkOutlived() {
 	if records == 0 {
 		return
 	}
-	d, groups := t.Whole.Draft, t.groupsWithinOutlived()
+	d := t.Whole.Draft
+	groups, overtaken := t.groupsBehindOutlived()
+	d.Notes.AddFor(Warning("outlived", "These groups have already lost records to retention, and lose those that the outage has kept"),
+		overtaken...)
 	lost := fmt.Sprintf("Kafka deletes %s of topic %s before these groups have read them, because the outage counts as age "+
 		"there: %s.", phrase.Count(records, "record"), t.Name, phrase.Names(groups))
 	isAccepted := outcome.Accepted(t.Whole.Request.Accept).Has(outcome.UnreadRecords, t.Name) ||
@@ -144,22 +147,26 @@ func (t *TopicDraft) checkOutlived() {
 	}
 }
 
-// groupsWithinOutlived leaves out the groups that were so far behind that they have lost records regardless of the outage.
-func (t *TopicDraft) groupsWithinOutlived() (groups []string) {
+// groupsBehindOutlived returns the groups that have yet to read outlived records. It lists apart those that retention has
+// overtaken here in spite of the outage.
+func (t *TopicDraft) groupsBehindOutlived() (reading, overtaken []string) {
 	for _, group := range slices.Sorted(maps.Keys(t.Readers)) {
-		positions := map[int32]types.Offset{}
+		positions := map[int]types.Offset{}
 		for _, o := range t.Readers[group] {
-			positions[o.Partition] = o.Offset
+			positions[int(o.Partition)] = o.Offset
 		}
 		for n, s := range t.Surveys {
-			position := max(positions[int32(n)], s.Start)
-			if s.Forecast.Outlived > 0 && position >= s.Forecast.OutlivedStart && position < s.Forecast.OutlivedEnd {
-				groups = append(groups, group)
-				break
+			position, hasCommitted := positions[n]
+			switch {
+			case s.Forecast.Outlived == 0, hasCommitted && position >= s.Forecast.OutlivedEnd:
+			case hasCommitted && position < s.Start:
+				overtaken = append(overtaken, group)
+			default:
+				reading = append(reading, group)
 			}
 		}
 	}
-	return groups
+	return slices.Compact(reading), overtaken
 }
 
 // wouldLose blocks the plan, unless the operator has accepted the loss.

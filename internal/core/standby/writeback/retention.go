@@ -66,10 +66,9 @@ type Forecast struct {
 	Kept types.Offset
 	Due  int64
 	// Outlived counts those of the due records that are kept here because of the source's outage, and that Kafka
-	// would delete. A group from OutlivedStart on has missed no older record, and one from OutlivedEnd on has read them.
-	Outlived      int64        `json:",omitempty"`
-	OutlivedStart types.Offset `json:",omitempty"`
-	OutlivedEnd   types.Offset `json:",omitempty"`
+	// would delete. They end at OutlivedEnd.
+	Outlived    int64        `json:",omitempty"`
+	OutlivedEnd types.Offset `json:",omitempty"`
 	// TooOld counts the returned records from Kept on that Kafka's retention.ms has passed.
 	TooOld int64
 	// Bytes is the size of Kafka's log from Kept on, of which Fillers fill empty offsets. It is

@@ -91,11 +91,6 @@ func findOutlived(local Log, o Outlook, below types.Offset, f *writeback.Forecas
 	const trailingMarkersMax = 1000 // a group need not have passed them
 	outlived.Start = max(kept, below-trailingMarkersMax)
 	f.OutlivedEnd, err = RecordsEnd(outlived, below)
-	if err != nil {
-		return err
-	}
-	outlived.Start = max(local.Start, kept-trailingMarkersMax)
-	f.OutlivedStart, err = RecordsEnd(outlived, kept)
 	return err
 }
 
