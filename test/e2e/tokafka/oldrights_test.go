@@ -23,11 +23,16 @@ func oldPasswords(users ...string) (r status.ReturnRequest) {
 
 func TestAPasswordThatKafkaDoesNotListBlocksAReturnUntilItIsAccepted(t *testing.T) {
 	t.Parallel()
-	for name, mechanisms := range map[string]string{"PLAIN": "PLAIN", "a provider's store": "SCRAM-SHA-512"} {
+	for name, mechanisms := range map[string]string{
+		"PLAIN": "PLAIN", "a provider's store": "SCRAM-SHA-512", "both kinds": "PLAIN,SCRAM-SHA-512",
+	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, layout{kafka: map[string]string{"sasl.enabled.mechanisms": mechanisms}}, func(t *testing.T, p *pair) {
 				for _, user := range []string{"removed", "rotated", "unchanged"} {
 					p.here.setPassword(user, kadm.ScramSha512, "old")
+					if name == "both kinds" {
+						p.kafka.setPassword(user, kadm.ScramSha512, "old")
+					}
 				}
 				p.stayWithOrders(nil)
 				p.here.setPassword("removed", kadm.ScramSha512, "")

@@ -90,6 +90,7 @@ func (g *gatherer) readSecurity(ctx context.Context) error {
 	})
 	if security.Users.Unread { // they all count as different
 		changes.Users, changes.Unconfirmed = g.changedUsers(logins{})
+		security.BrokerCandidates = g.brokerCandidates(logins{})
 	}
 	if security.Users.Unread && !security.Users.Failure.Is(errcode.ClusterAuthorizationFailed) { // Kafka has no such requests
 		changes.Users = meta.Users{}

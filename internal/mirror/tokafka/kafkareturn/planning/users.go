@@ -53,12 +53,9 @@ func (l logins) takes(id meta.ScramID) bool {
 	return l.mayHave(id) || l.enabled[id.Mechanism] || !l.enablesScram() && len(l.listed) > 0
 }
 
-// mayHide reports whether Kafka may accept a password of a user that it does not list. That is a PLAIN password, or one in
-// a provider's own store.
-func (l logins) mayHide(user string) bool {
-	if slices.ContainsFunc(bothMechanisms(user), func(id meta.ScramID) bool { return l.listed[id] }) {
-		return false
-	}
+// mayHidePasswords reports whether Kafka may accept passwords that it does not list. Those are PLAIN passwords, which a user can
+// have beside a SCRAM credential, and those in a provider's own store.
+func (l logins) mayHidePasswords() bool {
 	hasOwnStore := l.enablesScram() && len(l.listed) == 0
 	return l.enabled == nil || l.enabled["PLAIN"] || hasOwnStore
 }
@@ -74,7 +71,11 @@ func (g *gatherer) brokerCandidates(kafka logins) (users []string) {
 		hasACL := slices.ContainsFunc(g.facts.Security.KafkaACLs.Items, func(a returnplan.ACL) bool {
 			return a.Principal == "User:"+id.User
 		})
-		if kafka.listed[meta.ScramID{User: id.User, Mechanism: kafka.betweenBrokers}] && !hasACL {
+		mayBeTheirs := kafka.listed[meta.ScramID{User: id.User, Mechanism: kafka.betweenBrokers}]
+		if kafka.enabled == nil { // their mechanism is unknown
+			mayBeTheirs = slices.ContainsFunc(bothMechanisms(id.User), kafka.mayHave)
+		}
+		if mayBeTheirs && !hasACL {
 			users = append(users, id.User)
 		}
 	}
@@ -90,7 +91,7 @@ func (g *gatherer) changedUsers(kafka logins) (changed meta.Users, unconfirmed [
 	}
 	for _, id := range g.rec.CurrentStay().Users {
 		e, exists := g.image.Scram(id)
-		keepsOld := kafka.mayHide(id.User)
+		keepsOld := kafka.mayHidePasswords()
 		switch {
 		case isNodesOwn(g.env.Config, id):
 			keepsOld = keepsOld || kafka.mayHave(id)
