@@ -7,7 +7,7 @@
 //
 // Mirroring and failover only read from the source. A switchover changes a Tidemark source: it
 // fences its partitions, has it abort their open transactions, and can make it a mirror of
-// this cluster. Only a return, a restore at the source and an ACL fence write to Apache Kafka.
+// this cluster. Only a return, a restore at the source and a fence write to Apache Kafka.
 //
 // A log is changed only on its partition's shard. A partition's state is its metadata record
 // and its log; what is held in memory is rebuilt after a restart.

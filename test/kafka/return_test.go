@@ -386,9 +386,9 @@ func (r returnCase) awaitWritable(want bool, topics ...string) {
 func (r returnCase) fence() {
 	topics := []string{r.seed(r.kafka, ".orders"), r.seed(r.kafka, "-without-acl")}
 	r.follow(topics...)
-	switchover := []string{"mirror", "switchover", "standby", "--yes", r.as("admin"), "--settle"}
-	r.expect(1, "lacks Alter on the cluster", switchover[:4]...)
-	r.expect(1, "the ACL fence was removed", append(switchover, "1h", "--timeout", "1s")...)
+	switchover := []string{"mirror", "switchover", "standby", "--yes", "--fence-acl", r.as("admin"), "--settle"}
+	r.expect(1, "lacks Alter on the cluster", switchover[:5]...)
+	r.expect(1, "the fence was removed", append(switchover, "1h", "--timeout", "1s")...)
 	r.awaitWritable(true, topics...)
 
 	ended := make(chan struct{})
@@ -405,7 +405,7 @@ func (r returnCase) fence() {
 		return nil
 	})
 
-	r.expect(0, "The ACL fence stays", append(switchover, "1500ms")...)
+	r.expect(0, "The fence stays", append(switchover, "1500ms")...)
 	r.awaitWritable(false, topics...)
 	if dump, err := r.api.Meta(r.ctx, "acls"); err != nil || strings.Contains(string(dump), "User:*") || !strings.Contains(string(dump), "User:writer") {
 		r.t.Errorf("want Kafka's ACLs without the fence: %v\n%s", err, dump)

@@ -100,6 +100,7 @@ func (r *MirrorRecord) largeFields() map[string]largeField {
 	addFence := func(path string, fence **SourceFence) {
 		if f := detach(fence); f != nil {
 			fields[path+".denied"], fields[path+".open"] = large(&f.Denied), large(&f.Open)
+			fields[path+".limited"] = large(&f.Limited)
 		}
 	}
 	addFence("sourceFence", &r.SourceFence)

@@ -389,12 +389,14 @@ func (r *MirrorRecord) NeedsRecordsOf(topic string) bool {
 	return replaces || r.Return.Active() && r.Return.Topic(topic) != nil
 }
 
-// SourceFence lists the ACLs with which a switchover stops the writers of a Kafka source.
+// SourceFence lists the topic settings and ACLs that stop the writers of a Kafka source.
 type SourceFence struct {
 	ID string `json:"id"`
 	// Denied topics have DENY Write for everyone. Open ones had no ACL, and may have ALLOW All as well.
 	Denied []string `json:"denied"`
 	Open   []string `json:"open,omitempty"`
+	// Limited topics have a size limit that no batch meets. They are sorted by name.
+	Limited []LimitedTopic `json:"limited,omitempty" level:"14"`
 	// Kept is set together with the promotion. Until then the fence lasts only while Broker
 	// has the registration BrokerEpoch and Canceled is not set.
 	Kept        bool              `json:"kept,omitempty"`
@@ -403,8 +405,35 @@ type SourceFence struct {
 	BrokerEpoch types.BrokerEpoch `json:"brokerEpoch"`
 	// Restore is the cluster's RestoreID when the fence was set.
 	Restore string `json:"restore,omitempty"`
-	// ClientConfig can remove the ACLs. It is erased with the promotion.
+	// ClientConfig can remove the fence. It is erased with the promotion.
 	ClientConfig map[string]string `json:"clientConfig,omitempty"`
+}
+
+// LimitedTopic has the values that a fence's settings have replaced.
+type LimitedTopic struct {
+	Name string `json:"name" level:"14"`
+	// Own were set on the topic, and Inherited came from the brokers.
+	Own       map[string]string `json:"own,omitempty" level:"14"`
+	Inherited map[string]string `json:"inherited,omitempty" level:"14"`
+}
+
+// LimitedNames returns the sorted names of the topics with the size limit. f may be nil.
+func (f *SourceFence) LimitedNames() (names []string) {
+	if f == nil {
+		return nil
+	}
+	for _, t := range f.Limited {
+		names = append(names, t.Name)
+	}
+	return names
+}
+
+// Topics returns the sorted names of all fenced topics. f may be nil.
+func (f *SourceFence) Topics() []string {
+	if f == nil {
+		return nil
+	}
+	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(f.Denied, f.LimitedNames()))))
 }
 
 // hideWriteCredentials changes a shallow copy of a record.

@@ -2,5 +2,5 @@
 // from the source.
 //
 // It may import: mirror/eventlog, mirror/host, mirror/mirrorconfig, mirror/peer, mirror/status,
-// mirror/report/inspect, mirror/role/aclfence.
+// mirror/report/inspect, mirror/role/aclfence, mirror/role/sizefence.
 package follow

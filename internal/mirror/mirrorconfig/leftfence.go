@@ -14,7 +14,7 @@ func FenceOnPrimary(image *meta.Image, mirror string) (problem, command string) 
 	if !exists || e.Record.Want == meta.WantStopped || e.Record.SourceFence == nil || !e.Record.SourceFence.Kept {
 		return "", ""
 	}
-	topics := slices.DeleteFunc(slices.Clone(e.Record.SourceFence.Denied), func(name string) bool {
+	topics := slices.DeleteFunc(e.Record.SourceFence.Topics(), func(name string) bool {
 		t, exists := image.TopicByName(name)
 		if !exists {
 			return true
@@ -25,6 +25,6 @@ func FenceOnPrimary(image *meta.Image, mirror string) (problem, command string) 
 	if len(topics) == 0 {
 		return "", ""
 	}
-	return "the source is the primary again, but the ACL fence still denies writes to " + phrase.Names(topics),
+	return "the source is the primary again, but the fence still rejects writes to " + phrase.Names(topics),
 		"tidemark mirror unfence " + mirror + AdminOption(IsSecured(e.Record))
 }

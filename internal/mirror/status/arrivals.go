@@ -27,7 +27,7 @@ type Arrivals struct {
 	SourceWrites []SourceWrites `json:"sourceWrites"`
 	// Connected are the applications that use the mirror's topics on any node now.
 	Connected []clients.Client `json:"connected"`
-	// Fenced is set if an ACL fence is recorded for the source.
+	// Fenced is set if a fence is recorded for the source.
 	Fenced bool `json:"fenced,omitempty"`
 	// Incomplete says what could not be checked.
 	Incomplete []string `json:"incomplete,omitempty"`

@@ -199,7 +199,7 @@ type OwedEntry struct {
 	OfferedBy string `json:"-"`
 }
 
-// UnfenceRequest removes the ACL fence that a switchover left at a Kafka source.
+// UnfenceRequest removes the fence that a switchover left at a Kafka source.
 type UnfenceRequest struct {
 	// AdminConfig holds client properties that may alter ACLs. Empty: the mirror's.
 	AdminConfig map[string]string `json:"adminConfig,omitempty"`

@@ -136,7 +136,7 @@ type Activity struct {
 	Source      string        `json:"source,omitempty"`
 	SourceError string        `json:"sourceError,omitempty"`
 	Health      *SourceHealth `json:"health,omitempty"`
-	// FenceFault says why the ACL fence at the old source does not hold.
+	// FenceFault says why the fence at the old source does not hold.
 	FenceFault string `json:"fenceFault,omitempty"`
 	// NeverMirrored are the topics that the old source has created, recreated or grown without this cluster following.
 	NeverMirrored []string `json:"neverMirrored,omitempty"`

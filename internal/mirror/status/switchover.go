@@ -15,11 +15,11 @@ type SwitchoverRequest struct {
 	SettleMs types.Millis `json:"settleMs,omitempty"`
 	// Reverse has the source, if it is Tidemark, become a mirror of this cluster afterwards.
 	Reverse bool `json:"reverse,omitempty"`
-	// FenceACL stops the writers of an Apache Kafka source with a DENY ACL, even if a route hook disconnects them.
+	// FenceACL stops the writers of an Apache Kafka source with a DENY ACL instead of a size limit.
 	FenceACL bool `json:"fenceAcl,omitempty"`
 	// SkipFence leaves it to the operator to stop them.
 	SkipFence bool `json:"noFence,omitempty"`
-	// AdminConfig holds client properties that may alter ACLs. Empty: the mirror's.
+	// AdminConfig holds client properties that may set the fence. Empty: the mirror's.
 	AdminConfig map[string]string `json:"adminConfig,omitempty"`
 	// DryRun says what would be waited for and changes nothing.
 	DryRun bool `json:"dryRun,omitempty"`

@@ -3,5 +3,6 @@
 //
 // It may import: mirror/host, mirror/mirrorconfig, mirror/peer, mirror/status, mirror/follow/topicconfig,
 // mirror/follow/inherit, mirror/follow/expiry, mirror/follow/keptcopies, mirror/report/briefing,
-// mirror/report/situation, mirror/role/aclfence, mirror/role/cutovercopy, mirror/txn/opentxns, mirror/exposure.
+// mirror/report/situation, mirror/role/aclfence, mirror/role/sizefence, mirror/role/sourcefence,
+// mirror/role/cutovercopy, mirror/txn/opentxns, mirror/exposure.
 package tokafka

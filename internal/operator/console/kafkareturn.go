@@ -128,7 +128,7 @@ func (c *Client) SaveTail(ctx context.Context, name string, r status.SaveTailReq
 	return saved, err
 }
 
-// Unfence removes a switchover's ACL fence from Kafka.
+// Unfence removes a switchover's fence from Kafka.
 func (c *Client) Unfence(ctx context.Context, name string, r status.UnfenceRequest) (d Done, err error) {
 	err = c.call(ctx, http.MethodPost, mirrorPath(name, "/unfence"), r, &d)
 	return d, err

@@ -7,7 +7,7 @@
 // out as parts of the response they came in, never decoded and never copied; the
 // memory that answers take is counted against a Budget.
 //
-// A mirror only reads through it; returns, restores and ACL fences also write.
+// A mirror only reads through it; returns, restores and fences also write.
 // It never decides what a difference between two logs means (core/mirror does) and never retries by itself beyond choosing
 // another bootstrap address: back-off is the caller's, who knows what waits.
 // A source is not trusted: a lying length, count, correlation id or offset is an

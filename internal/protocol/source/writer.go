@@ -11,7 +11,7 @@ import (
 	"tidemark/internal/core/types"
 )
 
-// Writer adds the requests that change a Kafka cluster. Only a return and an ACL fence use one.
+// Writer adds the requests that change a Kafka cluster. Only a return and a fence use one.
 // No call that writes records or markers retries: after an error the outcome is unknown.
 type Writer struct {
 	*Client

@@ -14,6 +14,11 @@ import (
 
 // Switchovers whose node is lost on the way (docs/internals/adr/0032), and what they may leave behind.
 
+// mirrorsKafka reports whether a mirror's source is the model of Kafka, which has no settings to fence it with.
+func (w *world) mirrorsKafka(mirror string) bool {
+	return w.kafka != nil && mirror == mirrorOf(kafkaFar{w: w, s: w.kafka})
+}
+
 // switchoverDies orders a switchover, and a while later its node crashes, or loses its
 // registration and goes on where it was: at any step between fence and promotion.
 func (w *world) switchoverDies(d kernel.Dice) string {
@@ -29,7 +34,8 @@ func (w *world) switchoverDies(d kernel.Dice) string {
 	what := fmt.Sprintf("switchover %s reverse false", name)
 	if !w.verb(d, c, what, func(ctx context.Context, at *mirror.Mirrors) error {
 		w.k.After(after, "a switchover's node is lost", func() { w.loses(c, at, crashes) })
-		_, err := at.Switchover(ctx, name, status.SwitchoverRequest{TimeoutMs: types.Millis(patience.Milliseconds()), SettleMs: 1000})
+		_, err := at.Switchover(ctx, name, status.SwitchoverRequest{TimeoutMs: types.Millis(patience.Milliseconds()), SettleMs: 1000,
+			SkipFence: w.mirrorsKafka(name)})
 		return err
 	}) {
 		return ""

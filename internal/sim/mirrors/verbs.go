@@ -258,7 +258,8 @@ func (w *world) switchover(d kernel.Dice) string {
 	}
 	what := fmt.Sprintf("switchover %s reverse %v", name, reverse)
 	if !w.verb(d, c, what, func(ctx context.Context, m *mirror.Mirrors) error {
-		_, err := m.Switchover(ctx, name, status.SwitchoverRequest{TimeoutMs: 8000, SettleMs: 1000, Reverse: reverse})
+		_, err := m.Switchover(ctx, name, status.SwitchoverRequest{TimeoutMs: 8000, SettleMs: 1000, Reverse: reverse,
+			SkipFence: w.mirrorsKafka(name)})
 		return err
 	}) {
 		return ""

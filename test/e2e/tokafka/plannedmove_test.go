@@ -157,7 +157,7 @@ func TestASwitchoverReportsALossOnlyIfKafkaHasMoreThanAborts(t *testing.T) {
 					}
 					return relay.Treatment{}
 				})
-				st, err := p.here.Mirrors().Switchover(t.Context(), mirror, status.SwitchoverRequest{})
+				st, err := p.here.Mirrors().Switchover(t.Context(), mirror, status.SwitchoverRequest{SkipFence: late == "record"})
 				check(t, err)
 				if _, kafkaEnd := p.kafka.bounds("orders"); kafkaEnd < 3 {
 					t.Fatal("Kafka has written nothing after the promotion")

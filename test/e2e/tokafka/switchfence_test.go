@@ -9,7 +9,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tidemark/internal/core/standby/note"
 	"tidemark/internal/mirror/status"
@@ -33,10 +32,10 @@ func (p *pair) wantUnfencedWarning(r status.SwitchoverRequest, want bool) {
 	}
 }
 
-func TestASwitchoverFencesAKafkaWithAnAuthorizer(t *testing.T) {
+func TestASwitchoverCanFenceWithACLs(t *testing.T) {
 	inBubble(t, layout{kafka: withAuthorizer}, func(t *testing.T, p *pair) {
 		p.mirrorSmallTopics("orders")
-		p.wantUnfencedWarning(status.SwitchoverRequest{}, false)
+		p.wantUnfencedWarning(status.SwitchoverRequest{FenceACL: true}, false)
 		err := p.kafka.client.ProduceSync(t.Context(), &kgo.Record{Topic: "orders"}).FirstErr()
 		if !errors.Is(err, kerr.TopicAuthorizationFailed) {
 			t.Errorf("a write at Kafka after the switchover: %v", err)
@@ -53,7 +52,7 @@ func TestARollbackReportsTheFenceThatItLeaves(t *testing.T) {
 			check(t, err)
 			return strings.Contains(fmt.Sprintf("%+v", found), "tidemark mirror unfence "+mirror)
 		}
-		_, err := p.switchOverWith(status.SwitchoverRequest{})
+		_, err := p.switchOverWith(status.SwitchoverRequest{FenceACL: true})
 		if check(t, err); asksToUnfence() {
 			t.Error("the check objects to the fence of a standby that is the primary")
 		}
@@ -73,39 +72,16 @@ func TestARollbackReportsTheFenceThatItLeaves(t *testing.T) {
 
 func TestASwitchoverThatMayNotFenceNeedsNoFence(t *testing.T) {
 	inBubble(t, layout{kafka: withAuthorizer}, func(t *testing.T, p *pair) {
-		everyone := kmsg.CreateACLsRequestCreation{
-			ResourceType: kmsg.ACLResourceTypeCluster, ResourceName: "kafka-cluster", Principal: "User:*", Host: "*",
-			ResourcePatternType: kmsg.ACLResourcePatternTypeLiteral, PermissionType: kmsg.ACLPermissionTypeAllow,
-			Operation: kmsg.ACLOperationDescribe,
-		}
-		_, err := (&kmsg.CreateACLsRequest{Creations: []kmsg.CreateACLsRequestCreation{everyone}}).RequestWith(t.Context(), p.kafka.client)
-		check(t, err)
 		p.mirrorSmallTopics("orders")
-		_, err = p.switchOverWith(status.SwitchoverRequest{})
-		if !errors.Is(err, status.ErrState) || !strings.Contains(err.Error(), "--no-fence") || p.here.isWritable("orders") {
-			t.Fatalf("a switchover without Alter on the cluster: %v", err)
+		for _, code := range []*kerr.Error{kerr.TopicAuthorizationFailed, kerr.PolicyViolation} {
+			p.rejectSettings(code, func(_ alteredResource, c alteredConfig) bool { return c.Name == "compression.type" })
+			_, err := p.switchOverWith(status.SwitchoverRequest{})
+			if !errors.Is(err, status.ErrState) || !strings.Contains(err.Error(), "--no-fence") || p.here.isWritable("orders") {
+				t.Fatalf("a switchover whose fence gets %s: %v", code.Message, err)
+			}
 		}
 		p.wantUnfencedWarning(status.SwitchoverRequest{SkipFence: true}, true)
 		p.kafka.produce("orders", "unfenced")
-	})
-}
-
-func TestASwitchoverSaysThatItCannotFenceAnOpenKafka(t *testing.T) {
-	inBubble(t, layout{}, func(_ *testing.T, p *pair) {
-		p.mirrorSmallTopics("orders")
-		p.wantUnfencedWarning(status.SwitchoverRequest{}, true)
-	})
-}
-
-func TestAHookReplacesTheACLFence(t *testing.T) {
-	l := withHook(t)
-	l.kafka = withAuthorizer
-	inBubble(t, l, func(t *testing.T, p *pair) {
-		p.mirrorSmallTopics("orders")
-		p.wantUnfencedWarning(status.SwitchoverRequest{}, false)
-		if n := p.kafka.Image().ACLs().Len(); n > 0 {
-			t.Errorf("Kafka has got %d ACLs", n)
-		}
 	})
 }
 

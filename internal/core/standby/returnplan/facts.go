@@ -78,6 +78,8 @@ type Mirror struct {
 	// Fenced are the topics with a switchover's ACL fence at the source, sorted. HasFence is set while it stands.
 	Fenced   []string
 	HasFence bool
+	// Limited are the topics that are fenced with a size limit, sorted.
+	Limited []string `json:",omitempty"`
 	// OffsetsAreConsistent is set if a consistent failover has covered the groups' offsets.
 	OffsetsAreConsistent bool
 	// StillMirrored are the topics that have not been failed over.

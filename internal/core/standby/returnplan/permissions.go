@@ -120,6 +120,9 @@ func checkAccess(p *Planning) {
 	d, f := p.Draft, p.Facts
 	for _, t := range f.Topics {
 		d.Require(t.Name, acl.Read, acl.DescribeConfigs)
+		if f.IsSource() && planrecord.Has(f.Mirror.Limited, t.Name) {
+			d.Require(t.Name, acl.AlterConfigs)
+		}
 		if !f.IsSource() || !planrecord.Has(f.Mirror.Fenced, t.Name) {
 			if !d.Return.Guest {
 				d.Require(t.Name, acl.Write)
@@ -176,7 +179,10 @@ func checkMirror(p *Planning, c carried) {
 	if !p.Facts.IsSource() {
 		d.Notes.Add(note.Outcome.Of("new-source").Says("Kafka cluster %s becomes the mirror's source. "+
 			"Its ACLs then replace the mirrored ones here.", d.Return.ClusterID))
-		if m.HasFence {
+		if len(m.Limited) > 0 {
+			d.Notes.Add(Warning("old-fence", "The old cluster stays fenced, and `mirror unfence` cannot change that after this "+
+				"return. To write there again, reset max.message.bytes and compression.type on its topics."))
+		} else if m.HasFence {
 			d.Notes.Add(Warning("old-fence",
 				"The old cluster keeps its ACL fence, and `mirror unfence` cannot remove it after this return."))
 		}

@@ -9,8 +9,10 @@ import (
 
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/mirror/follow/topicconfig"
 	"tidemark/internal/mirror/host"
+	"tidemark/internal/mirror/role/sizefence"
 	"tidemark/internal/protocol/source"
 )
 
@@ -19,6 +21,8 @@ type topicConfigs struct {
 	at  source.TopicConfigs
 	set map[string]string // what a new topic gets here; nil if unknown
 	err error
+	// isFenced is set if the topic has a fence's size limit. at then lacks the fence's values, and those that they hide.
+	isFenced bool
 }
 
 // configsDenied is the error code with which the source responded to DescribeConfigs.
@@ -46,6 +50,10 @@ func (syncer *Syncer) sourceConfigs(ctx context.Context, topics []string) map[st
 			if brokers != nil {
 				brokers.Apply(tc)
 			}
+			isFenced := sizefence.HasLimit(tc)
+			if isFenced {
+				tc.Set = writeback.WithoutFreeze(tc.Set)
+			}
 			_, exists := image.TopicByName(name)
 			switch {
 			case err != nil:
@@ -53,9 +61,9 @@ func (syncer *Syncer) sourceConfigs(ctx context.Context, topics []string) map[st
 			case !ok || tc.Code != 0:
 				out[name] = topicConfigs{err: configsDenied(tc.Code)}
 			case exists:
-				out[name] = topicConfigs{at: tc}
+				out[name] = topicConfigs{at: tc, isFenced: isFenced}
 			default:
-				out[name] = topicConfigs{at: tc, set: syncer.configPolicy().Resolve(tc, nil).Configs}
+				out[name] = topicConfigs{at: tc, set: syncer.configPolicy().Resolve(tc, nil).Configs, isFenced: isFenced}
 			}
 		}
 	}
@@ -86,6 +94,7 @@ func (syncer *Syncer) syncConfigs(ctx context.Context, md *source.Metadata, topi
 		results[name] = result
 		round.remember(name, at)
 	}
+	var fenced []string
 	deferred := map[string]source.TopicConfigs{}
 	for chunk := range slices.Chunk(topics, topicsPerDescribe) {
 		configs := syncer.sourceConfigs(ctx, chunk)
@@ -96,6 +105,10 @@ func (syncer *Syncer) syncConfigs(ctx context.Context, md *source.Metadata, topi
 			}
 			if e, ok := syncer.link.Node.Image().Mirror(syncer.link.Name); ok && e.Record.IsRestoring(name) {
 				continue // its settings may be temporary
+			}
+			if c.isFenced { // the copy keeps its settings, or it would reject every write after a failover
+				fenced = append(fenced, name)
+				continue
 			}
 			if c.err == nil && recording {
 				syncer.recordOriginal(listed[name], c.at)
@@ -112,19 +125,24 @@ func (syncer *Syncer) syncConfigs(ctx context.Context, md *source.Metadata, topi
 		apply(name, round.withHeld(name, deferred[name]), err)
 	}
 	syncer.settings.Store(round.next)
-	// A topic that failed over or could not be read keeps its last result.
-	if last := syncer.link.TopicConfigs.Load(); last != nil {
-		image := syncer.link.Node.Image()
-		for name, result := range *last {
-			if _, synced := results[name]; !synced && host.IsMirrored(image, syncer.link.Name, name) {
-				results[name] = result
-			}
-		}
-	}
+	syncer.addLastResults(results)
 	syncer.warnUnsaved(syncer.raiseMinISR(ctx, results))
 	syncer.link.TopicConfigs.Store(&results)
-	syncer.link.Health.Note(host.SyncConfigs, topicconfig.Notes(results))
+	syncer.link.Health.Note(host.SyncConfigs, append(topicconfig.Notes(results), syncer.fencedNotes(fenced)...))
 	return errors.Join(faults...)
+}
+
+// addLastResults gives the topics that failed over or could not be read their last result.
+func (syncer *Syncer) addLastResults(results map[string]topicconfig.Result) {
+	last, image := syncer.link.TopicConfigs.Load(), syncer.link.Node.Image()
+	if last == nil {
+		return
+	}
+	for name, result := range *last {
+		if _, synced := results[name]; !synced && host.IsMirrored(image, syncer.link.Name, name) {
+			results[name] = result
+		}
+	}
 }
 
 // setConfigs stores a topic's configs. reset are the keys that the source no longer sets.

@@ -150,7 +150,7 @@ func advise(r status.Arrivals, there atSource) []string {
 		return append(lines, "Stop them with a failback on that cluster, which saves them in its vault.")
 	case r.Fenced:
 		lines = append(lines,
-			fmt.Sprintf("An ACL fence has been set. `tidemark mirror status %s` shows whether it still holds.", r.Mirror))
+			fmt.Sprintf("A fence has been set. `tidemark mirror status %s` shows whether it still holds.", r.Mirror))
 	default:
 		lines = append(lines, fmt.Sprintf("To stop them, run `tidemark mirror fence %s`.", r.Mirror))
 	}

@@ -6,7 +6,7 @@ import (
 	"tidemark/internal/mirror/mirrorconfig"
 )
 
-// fenceNotes reports an ACL fence that a rollback has left at the source.
+// fenceNotes reports a fence that a rollback has left at the source.
 func fenceNotes(image *meta.Image, mirror string) []verdict.Note {
 	problem, command := mirrorconfig.FenceOnPrimary(image, mirror)
 	if problem == "" {

@@ -231,7 +231,7 @@ func (f Facts) sourceBack(s *status.Situation, kind string) {
 		if kind == status.SourceKafka {
 			s.Next, s.Command, s.Suggested = "Stop the producers that still use Kafka, or block their access to it. "+
 				fmt.Sprintf("This ends %s after the last write. ", span(status.SplitBrainQuiet))+
-				"If Kafka has an authorizer, you can fence it instead.",
+				"You can fence Kafka instead.",
 				f.adminCommand("fence"), opFence
 		} else {
 			s.Next = "Stop the producers that still use the old source. " + s.Next

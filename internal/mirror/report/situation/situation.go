@@ -56,7 +56,7 @@ type Facts struct {
 	APIUsesTLS, APINeedsToken bool
 	// SourceRejects is set if the source responds, and credentials or certificates keep the mirror out.
 	SourceRejects bool
-	// SourceFenced is set if ACLs were created to stop the writers of a Kafka source. See isFenceIntact.
+	// SourceFenced is set if a fence was set to stop the writers of a Kafka source. See isFenceIntact.
 	SourceFenced bool
 	// SwitchedOver is set if a switchover, rather than a failover, has promoted the mirror.
 	SwitchedOver bool

@@ -12,12 +12,14 @@ import (
 
 	"tidemark/internal/core/acl"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/protocol/source"
 )
 
 const (
-	propagationTimeout = 30 * time.Second
+	// PropagationTimeout bounds the wait for a change.
+	PropagationTimeout = 30 * time.Second
 	propagationPoll    = 50 * time.Millisecond
 	aclsPerRequest     = 1000
 )
@@ -59,17 +61,31 @@ func Without(list []source.ACL, fences ...*meta.SourceFence) []source.ACL {
 	return slices.DeleteFunc(list, func(a source.ACL) bool { return own[a] })
 }
 
-// Select returns the part of a fence that covers some topics, or nil if there is none.
-func Select(f *meta.SourceFence, keep func(topic string) bool) *meta.SourceFence {
-	if f == nil {
-		return nil
+// Plan checks that admin may fence topics, and returns the topics to deny and those that have no ACL.
+func Plan(ctx context.Context, admin source.Writer, topics []string) (denied, open []string, err error) {
+	access, err := admin.ClusterAccess(ctx)
+	if err != nil {
+		return nil, nil, err
 	}
-	part, drop := *f, func(topic string) bool { return !keep(topic) }
-	part.Denied, part.Open = slices.DeleteFunc(slices.Clone(f.Denied), drop), slices.DeleteFunc(slices.Clone(f.Open), drop)
-	if len(part.Denied) == 0 {
-		return nil
+	if !access.Allows(int8(acl.Alter)) {
+		return nil, nil, fmt.Errorf("%s lacks Alter on the cluster; pass another user's properties with --admin-config",
+			admin.Config().Principal())
 	}
-	return &part
+	existing, err := admin.TopicACLs(ctx, types.NoBroker)
+	if err != nil {
+		return nil, nil, err
+	}
+	denied, open = plan(existing, topics)
+	return denied, open, nil
+}
+
+// Missing returns the denied topics whose ACL is not in a source's list.
+func Missing(f *meta.SourceFence, listed []source.ACL) []string {
+	present := make(map[source.ACL]bool, len(listed))
+	for _, a := range listed {
+		present[a] = true
+	}
+	return slices.DeleteFunc(slices.Clone(f.Denied), func(topic string) bool { return present[denials(topic)[0]] })
 }
 
 // plan leaves out the denials that exist already, so that lifting the fence keeps them.
@@ -94,6 +110,9 @@ func plan(existing map[source.ACL]bool, topics []string) (denied, open []string)
 	return denied, open
 }
 
+// HasACLs is false for a fence that consists of topic settings only, and for nil.
+func HasACLs(f *meta.SourceFence) bool { return f != nil && (len(f.Limited) == 0 || len(f.Denied) > 0) }
+
 // Apply creates a recorded fence's ACLs and waits until all brokers enforce them. reader is the mirror's user.
 func Apply(ctx context.Context, admin, reader source.Writer, f *meta.SourceFence) error {
 	return ApplyNoting(ctx, admin, reader, f, func() error { return nil })
@@ -101,6 +120,9 @@ func Apply(ctx context.Context, admin, reader source.Writer, f *meta.SourceFence
 
 // ApplyNoting is Apply, and calls ungranted if the source needs no grants for the fence's Open topics.
 func ApplyNoting(ctx context.Context, admin, reader source.Writer, f *meta.SourceFence, ungranted func() error) error {
+	if !HasACLs(f) {
+		return nil
+	}
 	if len(f.Open) > 0 {
 		open, err := allowsEveryone(ctx, admin, reader, probeName(f))
 		if err == nil && open {
@@ -144,7 +166,7 @@ func IsExempt(ctx context.Context, admin source.Writer, f *meta.SourceFence) (bo
 
 // Remove deletes a fence's ACLs and waits until no broker enforces them. f may be nil.
 func Remove(ctx context.Context, admin source.Writer, f *meta.SourceFence) error {
-	if f == nil {
+	if !HasACLs(f) {
 		return nil
 	}
 	if err := change(ctx, admin, append(denials(f.Denied...), denials(probeName(f))...), false); err != nil {
@@ -154,7 +176,7 @@ func Remove(ctx context.Context, admin source.Writer, f *meta.SourceFence) error
 }
 
 func change(ctx context.Context, admin source.Writer, list []source.ACL, present bool) error {
-	ctx, cancel := context.WithTimeout(ctx, propagationTimeout)
+	ctx, cancel := context.WithTimeout(ctx, PropagationTimeout)
 	defer cancel()
 	send := admin.DeleteACLs
 	if present {

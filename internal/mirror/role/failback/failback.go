@@ -16,6 +16,7 @@ import (
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/peer"
 	"tidemark/internal/mirror/role/preview"
+	"tidemark/internal/mirror/role/sourcefence"
 	"tidemark/internal/mirror/status"
 )
 
@@ -46,6 +47,11 @@ func (svc *Service) Failback(ctx context.Context, name string, r status.Failback
 	}
 	if message != nil {
 		p.Message, p.Findings = message, note.Outcome.Of("mirroring").For(message...)
+	}
+	if err == nil {
+		if failure := sourcefence.RemoveAfterRollback(ctx, svc.env, name, topicsOf(&p)); failure != nil {
+			svc.env.Logger.Warn("cannot remove the source's fence with the mirror's user", "mirror", name, "err", failure)
+		}
 	}
 	if problem, command := mirrorconfig.FenceOnPrimary(svc.env.Node.Image(), name); problem != "" {
 		action := "Remove the fence before the producers go back: " + problem + "."

@@ -14,7 +14,7 @@ import (
 	"tidemark/internal/mirror/eventlog"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/mirrorconfig"
-	"tidemark/internal/mirror/role/aclfence"
+	"tidemark/internal/mirror/role/sourcefence"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/protocol/source"
 )
@@ -25,7 +25,7 @@ type Watcher struct {
 	IsSilent func(address string) bool
 
 	link  *host.Link
-	fence aclfence.Watch
+	fence sourcefence.Watch
 	// written is set once a partition has grown between two checks, until the fence's watch knows. Only Loop uses it.
 	written bool
 	// checks counts the checks since the source was last unreachable. Only Loop uses it.
@@ -126,7 +126,7 @@ func (w *Watcher) Loop() {
 			continue
 		}
 		w.link.Health.OK(syncWatch)
-		if kafka, ok := w.link.Client.(aclfence.Lister); ok {
+		if kafka, ok := w.link.Client.(sourcefence.Lister); ok {
 			w.fence.Observe(w.link.Ctx, kafka, w.link.Record().SourceFence, types.Millis(began.UnixMilli()), w.written)
 		}
 		w.written = false
@@ -558,7 +558,7 @@ func (w *Watcher) Source() (kind, failure string) {
 	return w.kind, w.failure
 }
 
-// FenceFault says why the ACL fence at the old source does not hold, if there is one.
+// FenceFault says why the fence at the old source does not hold, if there is one.
 func (w *Watcher) FenceFault() string { return w.fence.Fault() }
 
 func (w *Watcher) keepUnmatched(all *source.Metadata) {

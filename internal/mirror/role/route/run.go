@@ -45,7 +45,7 @@ func (s *Service) reconcile(mirror string) *run {
 	}
 	switch {
 	case s.isAbandonedLocked(image, e.Record):
-		if !s.recovering[mirror] {
+		if !s.recovering[mirror] && !AwaitsUnfencing(e.Record) {
 			s.recovering[mirror] = true
 			s.Start(func() { s.takeOver(mirror) })
 		}
@@ -102,12 +102,19 @@ func (s *Service) execute(ctx context.Context, mirror string, r meta.Route, self
 	})
 }
 
+// AwaitsUnfencing reports whether a cut has to outlast its failed switchover, because Kafka may still have the fence.
+// Disconnected producers retry, whereas the fence would fail their sends.
+func AwaitsUnfencing(rec *meta.MirrorRecord) bool {
+	isCut := rec.Route != nil && rec.Route.Target == meta.RouteCut
+	return isCut && rec.Want != meta.WantStopped && rec.SourceFence != nil && !rec.SourceFence.Kept
+}
+
 // takeOver finishes what an operation has left. Its request gets the very next sequence number
 // rather than the time, so the hook rejects it if an operator has moved the addresses meanwhile.
 func (s *Service) takeOver(mirror string) {
 	s.persist(s.Ctx, mirror, func(rec *meta.MirrorRecord) error {
 		image, left := s.Node.Image(), rec.Route
-		if !s.isAbandoned(image, rec) {
+		if !s.isAbandoned(image, rec) || AwaitsUnfencing(rec) {
 			return errUnchanged
 		}
 		target := left.Target

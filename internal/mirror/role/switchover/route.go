@@ -9,6 +9,7 @@ import (
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/peer"
+	"tidemark/internal/mirror/role/route"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/protocol/source"
 )
@@ -48,12 +49,13 @@ func (s *sides) routePlan() []string {
 	return nil
 }
 
-// cutAddresses disconnects the source's clients. It fails with the hook, if nothing else stops their writes.
+// cutAddresses disconnects the source's clients. It fails with the hook unless the operator has chosen otherwise,
+// because the fence would fail the sends of clients that are meant to move.
 func (s *sides) cutAddresses(ctx context.Context) (err error) {
 	if s.cut, err = s.svc.deps.Routes.CutForSwitchover(ctx, s.name); err != nil {
 		return fmt.Errorf("cannot cut the clients' broker addresses: %w", err)
 	}
-	if isStopped := s.tidemark || s.aclFence != nil || s.noFence; s.cut != nil && !s.isCut() && !isStopped {
+	if isStopped := s.tidemark || s.hasACLFence() || s.noFence; s.cut != nil && !s.isCut() && !isStopped {
 		return errors.New("the route hook has not disconnected Kafka's clients: repair it, add --fence-acl, " +
 			"or stop the producers yourself and add --no-fence")
 	}
@@ -86,6 +88,9 @@ func (s *sides) restoreAddresses(ctx context.Context, cause error) error {
 	for _, warning := range s.cutWarnings() {
 		cause = fmt.Errorf("%w. %s", cause, warning)
 	}
+	if route.AwaitsUnfencing(e.Record) {
+		return fmt.Errorf("%w. The clients stay disconnected until then, so that their sends do not fail", cause)
+	}
 	if moved := s.svc.deps.Routes.Move(ctx, s.name); moved != nil {
 		return fmt.Errorf("%w. %s", cause, moved.Message)
 	}
@@ -103,7 +108,7 @@ type transactionLister interface {
 func (s *sides) findStranded(ctx context.Context) {
 	s.stranded = nil
 	lister, ok := s.link.Client.(transactionLister)
-	if !ok || !s.isCut() || s.tidemark || s.aclFence != nil { // producers that bypass the cut can commit despite a DENY
+	if !ok || !s.isCut() || s.tidemark || s.hasACLFence() { // producers that bypass the cut can commit despite a DENY
 		return
 	}
 	md, err := s.link.Client.Metadata(ctx, []string{})

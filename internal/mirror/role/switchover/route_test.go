@@ -64,11 +64,11 @@ func TestATransactionThatIsDecidedAfterTheDrainIsWaitedFor(t *testing.T) {
 	if err := s.stillStranded(t.Context(), drained); err != nil {
 		t.Errorf("an undecided transaction: %v", err)
 	}
-	s.aclFence = &meta.SourceFence{}
+	s.fence = &meta.SourceFence{}
 	if s.stillStranded(t.Context(), drained) == nil {
 		t.Error("a transaction is stranded although producers are expected to bypass the cut")
 	}
-	s.aclFence, states[12] = nil, source.TxnPrepareCommit
+	s.fence, states[12] = nil, source.TxnPrepareCommit
 	if s.stillStranded(t.Context(), drained) == nil {
 		t.Error("a committing transaction would be aborted")
 	}

@@ -13,7 +13,7 @@ import (
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/eventlog"
 	"tidemark/internal/mirror/host"
-	"tidemark/internal/mirror/role/aclfence"
+	"tidemark/internal/mirror/role/sourcefence"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/protocol/source"
 )
@@ -88,8 +88,8 @@ func (s *sides) order(ctx context.Context) error {
 		if err == nil {
 			err = s.checkCut(rec)
 		}
-		if err == nil && s.aclFence != nil {
-			err = aclfence.Keep(&next, s.aclFence.ID)
+		if err == nil && s.fence != nil {
+			err = sourcefence.Keep(&next, s.fence.ID)
 		}
 		if err != nil {
 			return fmt.Errorf("mirror %s: %w: %w", s.name, err, status.ErrState)

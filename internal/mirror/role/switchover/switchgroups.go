@@ -45,12 +45,12 @@ func (s *sides) coordinatorsPlan(ctx context.Context) []string {
 }
 
 // syncDrained calls sync, and returns the end offsets that the groups' offsets belong to. Even without clients, Kafka
-// writes markers when their transactions time out, so after a cut or with an ACL fence it drains and syncs again.
+// writes markers when their transactions time out, so after a cut or with a fence it drains and syncs again.
 func (s *sides) syncDrained(ctx context.Context, ends map[types.TopicPartition]types.Offset,
 	sync func(context.Context, map[types.TopicPartition]types.Offset) error) (map[types.TopicPartition]types.Offset, error) {
 	draining, cancel := clock.WithTimeout(ctx, s.timeout)
 	defer cancel()
-	clientsStopped := s.isCut() || s.aclFence != nil
+	clientsStopped := s.isCut() || s.fence != nil
 	for {
 		err := sync(ctx, ends)
 		if !errors.Is(err, errSourceGrew) || !clientsStopped {

@@ -22,7 +22,8 @@ import (
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/peer"
-	"tidemark/internal/mirror/role/aclfence"
+	"tidemark/internal/mirror/role/sizefence"
+	"tidemark/internal/mirror/role/sourcefence"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/protocol/source"
 )
@@ -76,7 +77,7 @@ type fenced struct {
 // written again and the mirror runs on. Where this node dies in between, another
 // one takes it back (switchback.go).
 //
-// The writers of any other source are stopped by the route hook or by ACLs, as far as it allows that, and its
+// The writers of any other source are stopped by a fence of topic settings or ACLs, and its
 // end offsets must stay unchanged for a while. What it accepts afterwards is reported.
 func (svc *Service) Switchover(ctx context.Context, name string, r status.SwitchoverRequest) (status.Status, error) {
 	if err := svc.env.PresentStart(name, r.StartID); err != nil {
@@ -97,7 +98,7 @@ func (svc *Service) Switchover(ctx context.Context, name string, r status.Switch
 			return status.Status{}, err
 		}
 	}
-	if err := s.planACLFence(ctx, r); err != nil {
+	if err := s.planFence(ctx, r); err != nil {
 		return status.Status{}, err
 	}
 	if err := s.checkRoute(ctx); err != nil {
@@ -138,7 +139,7 @@ func (svc *Service) Switchover(ctx context.Context, name string, r status.Switch
 	st.AddRoute(moveAddresses())
 	st.Add(note.Fix.Of("not-completed").For(s.reportCompleted(ctx, s.list)...),
 		note.Warning.Of("open-transactions").For(slices.Concat(s.abortedWords(), s.strandedWords())...),
-		note.Outcome.Of("fence").Says("The ACL fence stays at Kafka until you return or unfence.").For(s.aclFenceKept()...),
+		note.Outcome.Of("fence").Says("The fence stays at Kafka until you return or unfence.").For(s.fenceKept()...),
 		s.lateWrites(ctx, ends))
 	reportNotSwitched(&st, s.notSwitched())
 	if r.Reverse {
@@ -182,7 +183,7 @@ func (s *sides) decide(ctx context.Context) (ends map[types.TopicPartition]types
 	if err == nil {
 		s.markers, s.markersErr = s.lateMarkers(ctx)
 		err = s.order(ctx)
-		if refused := (*core.Refusal)(nil); err != nil && s.attempt.IsZero() && s.aclFence == nil && !errors.As(err, &refused) {
+		if refused := (*core.Refusal)(nil); err != nil && s.attempt.IsZero() && s.fence == nil && !errors.As(err, &refused) {
 			return nil, err // nothing says whether it was committed
 		}
 	}
@@ -228,8 +229,8 @@ type sides struct {
 	groupsInUse []string
 	// aborted are the transactional ids whose open transaction the source has aborted.
 	aborted []string
-	// aclFence is nil unless the source is to be fenced with ACLs.
-	aclFence *meta.SourceFence
+	// fence is nil for a Tidemark source, and with noFence.
+	fence *meta.SourceFence
 	// noFence is set if the operator has stopped the source's producers.
 	noFence bool
 	// cut is nil unless the route hook was asked to cut the source's addresses. stranded are the
@@ -344,8 +345,8 @@ func (s *sides) find(ctx context.Context) error {
 }
 
 func (s *sides) plan() []string {
-	if s.aclFence != nil {
-		return s.aclFencePlan()
+	if s.fence != nil {
+		return s.fencePlan()
 	}
 	if s.tidemark {
 		return []string{fmt.Sprintf("%s would be fenced at the source, drained within %s, and made writable here.",
@@ -363,10 +364,11 @@ func (s *sides) plan() []string {
 func (s *sides) fenceAndDrain(ctx context.Context) (map[types.TopicPartition]types.Offset, error) {
 	ctx, cancel := clock.WithTimeout(ctx, s.timeout-s.quietTook)
 	defer cancel()
-	if s.aclFence != nil {
-		if err := aclfence.Set(ctx, s.svc.env, s.link.Record(), s.aclFence); err != nil {
-			return nil, fmt.Errorf("cannot set the ACL fence: %w", err)
+	if s.fence != nil {
+		if err := sourcefence.Set(ctx, s.svc.env, s.link.Record(), s.fence); err != nil {
+			return nil, fmt.Errorf("cannot fence Kafka: %w", err)
 		}
+		s.settle = max(s.settle, sizefence.ApplyPause)
 	}
 	if !s.tidemark {
 		return s.awaitStill(ctx)
@@ -666,8 +668,8 @@ func (q *asked) add(p switched) {
 // is the operator's to open (mirror reopen). It says in words what has become of both sides.
 func (s *sides) reopen() string {
 	const runsOn = "mirroring continues"
-	if s.aclFence != nil {
-		return s.cancelACLFence()
+	if s.fence != nil {
+		return s.cancelFence()
 	}
 	if !s.tidemark {
 		return runsOn

@@ -13,7 +13,7 @@ import (
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/peer"
-	"tidemark/internal/mirror/role/aclfence"
+	"tidemark/internal/mirror/role/sourcefence"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/mirror/tokafka/asclient"
 	"tidemark/internal/mirror/tokafka/asclient/copytasks"
@@ -166,7 +166,7 @@ func (svc *Service) Abort(ctx context.Context, name string, r status.ReturnAbort
 	})
 }
 
-// Fence denies writes at Kafka to the topics that have been promoted here.
+// Fence stops writes at Kafka to the topics that have been promoted here.
 func (svc *Service) Fence(ctx context.Context, name string, r status.FenceRequest) ([]string, error) {
 	rec, err := svc.mirror(name)
 	if err != nil {
@@ -179,16 +179,16 @@ func (svc *Service) Fence(ctx context.Context, name string, r status.FenceReques
 			topics = append(topics, t.Record.Name)
 		}
 	}
-	return aclfence.Impose(ctx, svc.env, rec, topics, r)
+	return sourcefence.Impose(ctx, svc.env, rec, topics, r)
 }
 
-// Unfence removes the ACL fence from Kafka.
+// Unfence removes the fence from Kafka.
 func (svc *Service) Unfence(ctx context.Context, name string, r status.UnfenceRequest) ([]string, error) {
 	rec, err := svc.mirror(name)
 	if err != nil {
 		return nil, err
 	}
-	return aclfence.Unfence(ctx, svc.env, rec, r)
+	return sourcefence.Unfence(ctx, svc.env, rec, r)
 }
 
 // Undisturbed rejects an operation on topics, or on all if none is named, that are being returned.

@@ -9,7 +9,7 @@ import (
 	"tidemark/internal/base/clock"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/mirror/host"
-	"tidemark/internal/mirror/role/aclfence"
+	"tidemark/internal/mirror/role/sourcefence"
 	"tidemark/internal/mirror/tokafka/asclient"
 	"tidemark/internal/mirror/tokafka/kafkareturn/driving"
 	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
@@ -120,7 +120,7 @@ func (svc *Service) due(image *meta.Image) map[string]routine {
 				svc.drive(ctx, e)
 			}}
 		}
-		if f := e.Record.SourceFence; aclfence.IsAbandoned(image, f) {
+		if f := e.Record.SourceFence; sourcefence.IsAbandoned(image, f) {
 			due["fence/"+e.ID] = routine{version: f.ID, revision: e.ModRevision, run: func(ctx context.Context) { svc.liftAbandoned(ctx, e.ID, f.ID) }}
 		}
 	}
@@ -161,11 +161,11 @@ func (svc *Service) erasePasswords(ctx context.Context) {
 
 func (svc *Service) liftAbandoned(ctx context.Context, mirror, id string) {
 	for {
-		_, err := aclfence.Cancel(ctx, svc.env, mirror, id)
+		_, err := sourcefence.Cancel(ctx, svc.env, mirror, id)
 		if err == nil || ctx.Err() != nil {
 			return
 		}
-		svc.env.Logger.Error("cannot remove the ACL fence of an interrupted switchover yet", "mirror", mirror, "err", err)
+		svc.env.Logger.Error("cannot remove the fence of an interrupted switchover yet", "mirror", mirror, "err", err)
 		host.Sleep(ctx, cleanupRetry)
 	}
 }

@@ -28,7 +28,7 @@ type MirrorCmd struct {
 	SaveTail   mirrorSaveTailCmd   `cmd:"" name:"save-tail" help:"After a failover, save the records that only Apache Kafka has in the vault."`
 	Clients    mirrorClientsCmd    `cmd:"" help:"Show which groups and producers have arrived here, and which still use the source."`
 	Fence      mirrorFenceCmd      `cmd:"" help:"After a failover, stop writes to the same topics at Apache Kafka with ACLs."`
-	Unfence    mirrorUnfenceCmd    `cmd:"" help:"Remove the ACL fence from Apache Kafka."`
+	Unfence    mirrorUnfenceCmd    `cmd:"" help:"Remove the fence from Apache Kafka."`
 	Route      mirrorRouteCmd      `cmd:"" help:"Run the route hook again, to move the clients' broker addresses to the primary."`
 	Abandon    mirrorAbandonCmd    `cmd:"" help:"Undo a failback that has not yet copied any records."`
 	AcceptGap  mirrorAcceptGapCmd  `cmd:"" name:"accept-gap" help:"Skip records the source has deleted and resume mirroring."`

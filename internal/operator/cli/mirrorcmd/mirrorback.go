@@ -143,8 +143,8 @@ func (c *mirrorFailbackCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 type mirrorSwitchoverCmd struct {
 	named
 	adminFlag
-	FenceACL  bool          `name:"fence-acl" xor:"fence" help:"Stop Kafka's producers with a DENY ACL. This is the default if Kafka has an authorizer and no route hook disconnects them."`
-	SkipFence bool          `name:"no-fence" xor:"fence" help:"Set no ACL, and continue if the route hook fails. You must have stopped Kafka's producers."`
+	FenceACL  bool          `name:"fence-acl" xor:"fence" help:"Fence Kafka with a DENY ACL instead of topic settings, and continue if the route hook fails. Super users are not stopped."`
+	SkipFence bool          `name:"no-fence" xor:"fence" help:"Do not fence Kafka, and continue if the route hook fails. You must have stopped Kafka's producers."`
 	Timeout   time.Duration `help:"Roll back if the mirror has not caught up within this time." default:"1m"`
 	Settle    time.Duration `help:"How long an Apache Kafka source's end offsets must stay unchanged." default:"3s"`
 	Reverse   bool          `help:"Make the source a mirror of this cluster afterwards (Tidemark sources only)."`

@@ -84,7 +84,7 @@ func sourceWritesTable(a status.Arrivals) cmdenv.Table {
 type mirrorFenceCmd struct {
 	named
 	adminFlag
-	DryRun bool `help:"Show the ACLs without creating them."`
+	DryRun bool `help:"Show the fence without setting it."`
 	Yes    bool `short:"y" help:"Do not ask for confirmation."`
 }
 

@@ -10,6 +10,7 @@ import (
 	"tidemark/internal/core/standby/returnplan/planrecord"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/mirror/role/aclfence"
+	"tidemark/internal/mirror/role/sizefence"
 	"tidemark/internal/mirror/tokafka/kafkaaccess"
 	"tidemark/internal/mirror/tokafka/kafkareturn/deletions"
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
@@ -36,11 +37,14 @@ func (d *returnDriver) revertAccess(ctx context.Context) error {
 	)
 }
 
-// refenceKafka puts back the ACL fence that the return has lifted, if there was one.
+// refenceKafka puts back the fence that the return has lifted, if there was one.
 func (d *returnDriver) refenceKafka(ctx context.Context) error {
 	fence := d.SourceFence()
-	if fence == nil || !d.Ret.LiftFence {
+	if fence == nil {
 		return nil
+	}
+	if err := sizefence.Apply(ctx, d.Kafka, fence.Limited); err != nil || !d.Ret.LiftFence {
+		return err
 	}
 	reader, err := d.Env.DialWriter(d.Mirror.Bootstrap, d.Mirror.ClientConfig, d.Ret.ClusterID)
 	if err != nil {

@@ -17,6 +17,8 @@ import (
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/role/aclfence"
+	"tidemark/internal/mirror/role/sizefence"
+	"tidemark/internal/mirror/role/sourcefence"
 	"tidemark/internal/mirror/tokafka/kafkaaccess"
 	"tidemark/internal/mirror/tokafka/kafkareturn/deletions"
 )
@@ -33,6 +35,12 @@ func (d *returnDriver) reopenKafka(ctx context.Context) error {
 	unset, err := d.setUsers(ctx)
 	if err != nil {
 		return err
+	}
+	// The topics that are not returned may stay, and Kafka can give a deleted topic's settings to its successor.
+	if rest := sourcefence.Select(d.SourceFence(), func(topic string) bool { return d.Ret.Topic(topic) == nil }); rest != nil {
+		if err := sizefence.Remove(ctx, d.Kafka, rest.Limited, nil); err != nil {
+			return err
+		}
 	}
 	undeleted, err := d.applyDeletions(ctx)
 	if err != nil {
@@ -55,7 +63,7 @@ func (d *returnDriver) reopenKafka(ctx context.Context) error {
 				rec.Return.Topics[i].Settings = planrecord.LeftToDefaults(t)
 			}
 		}
-		rec.SourceFence = aclfence.Select(rec.SourceFence,
+		rec.SourceFence = sourcefence.Select(rec.SourceFence,
 			func(topic string) bool { return rec.SourceClusterID == d.Ret.ClusterID && !d.Unfences(topic) })
 		old := *rec
 		rec.SourceClusterID, rec.Bootstrap = d.Ret.ClusterID, d.Ret.Bootstrap

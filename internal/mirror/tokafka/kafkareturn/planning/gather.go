@@ -315,7 +315,7 @@ func (g *gatherer) describeMirror() {
 	m.Want = rec.Want
 	m.OffsetsAreConsistent = rec.Cut != nil && rec.Cut.StartID == rec.StartID && rec.Cut.Groups.Covered
 	if fence := rec.SourceFence; fence != nil {
-		m.HasFence, m.Fenced = true, planrecord.Sorted(fence.Denied)
+		m.HasFence, m.Fenced, m.Limited = true, planrecord.Sorted(fence.Denied), fence.LimitedNames()
 	}
 	if last := rec.Return; last != nil { // without its credentials
 		m.Last = &meta.Return{Phase: last.Phase, Prepared: last.Prepared, Topics: last.Topics, OldOffsets: last.OldOffsets}

@@ -25,7 +25,7 @@ import (
 	"tidemark/internal/mirror/follow/topicconfig"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/mirrorconfig"
-	"tidemark/internal/mirror/role/aclfence"
+	"tidemark/internal/mirror/role/sourcefence"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
 	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
@@ -432,7 +432,7 @@ func (p *restorePlanner) blockOnHanging(ctx context.Context) error {
 }
 
 func (p *restorePlanner) planFence(ctx context.Context) (err error) {
-	if p.to.Fence, err = aclfence.Plan(ctx, p.env, p.rec, p.query.AdminConfig, p.topics); err != nil {
+	if p.to.Fence, err = sourcefence.Plan(ctx, p.env, p.rec, p.query.AdminConfig, p.topics, sourcefence.ACLs); err != nil {
 		p.draft.Notes.Add(note.Blocker.Of("fence").Says("Cannot fence the topics: %v.", err))
 		return nil
 	}

@@ -12,10 +12,12 @@ import (
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/returnplan"
+	"tidemark/internal/core/standby/returnplan/planrecord"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/follow/inherit"
 	"tidemark/internal/mirror/follow/topicconfig"
+	"tidemark/internal/mirror/role/sizefence"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/mirror/tokafka/kafkaadmin"
 	"tidemark/internal/protocol/source"
@@ -37,6 +39,9 @@ func (tg *targets) read(ctx context.Context, topics []string) (err error) {
 	tg.present, err = kafkaadmin.Describe(ctx, tg.kafka, topics)
 	if err != nil {
 		return err
+	}
+	if fence := tg.rec.SourceFence; fence != nil && tg.facts.IsSource() {
+		sizefence.Hide(tg.present, fence.Limited)
 	}
 	var brokers []types.BrokerID
 	for _, b := range tg.view.Brokers {
@@ -176,6 +181,9 @@ func (tg *targets) finalConfigs(
 	c = writeback.Configs{Set: at.Set, Inherited: at.Inherited, Wanted: wanted, Recreated: replicas > 0}
 	if creates && tg.facts.IsSource() && t.Promotions > 0 { // Kafka had a topic of this name
 		c.Stale = slices.AppendSeq(slices.Collect(maps.Keys(own)), maps.Keys(originalOf(local).Configs))
+	}
+	if c.Recreated && tg.facts.IsSource() && planrecord.Has(tg.facts.Mirror.Limited, t.Name) { // it is deleted with its fence
+		c.Stale = append(c.Stale, sizefence.Keys()...)
 	}
 	for key, value := range own { // the mirror would not have stored these, so somebody has set them
 		if topicconfig.IsRetention(key) && t.HadOwnRetention { // the mirror stores both limits then

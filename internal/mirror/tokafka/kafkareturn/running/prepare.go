@@ -3,13 +3,14 @@ package running
 import (
 	"context"
 	"slices"
-	"time"
 
 	"tidemark/internal/core/acl"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/role/aclfence"
+	"tidemark/internal/mirror/role/sizefence"
+	"tidemark/internal/mirror/role/sourcefence"
 	"tidemark/internal/mirror/tokafka/kafkaaccess"
 	"tidemark/internal/mirror/tokafka/kafkaadmin"
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
@@ -17,7 +18,7 @@ import (
 )
 
 // ApplyPause covers the moment between a broker reporting a config and its logs obeying it.
-const ApplyPause = 500 * time.Millisecond
+const ApplyPause = sizefence.ApplyPause
 
 // PrepareKafka gives Kafka its topics, the carried ACLs and the share groups' settings, and ends the phase.
 func (d *Operation) PrepareKafka(ctx context.Context, prepareTopics func(context.Context) (Change, error)) error {
@@ -25,6 +26,9 @@ func (d *Operation) PrepareKafka(ctx context.Context, prepareTopics func(context
 		return err
 	}
 	prepared, err := prepareTopics(ctx)
+	if err == nil {
+		err = d.removeSizeLimit(ctx)
+	}
 	if err == nil && d.Ret.LiftFence {
 		err = aclfence.Remove(ctx, d.Kafka, d.SourceFence())
 	}
@@ -50,15 +54,29 @@ func (d *Operation) Configure(ctx context.Context, view kafkastate.View, values 
 	return kafkaadmin.Configure(ctx, d.Kafka, view.Brokers, values)
 }
 
-// SourceFence is the part of a switchover's ACL fence that covers the returned topics, or nil.
+// removeSizeLimit opens the returned topics for the copy. A guest does not need that, but it leads the partitions by now,
+// and the cutover would otherwise have to wait for the change. The plan's own values have been set already.
+func (d *Operation) removeSizeLimit(ctx context.Context) error {
+	planned := source.ConfigValues{}
+	for _, t := range d.Ret.Topics {
+		planned[t.Name] = writeback.Values(t.Settings, writeback.During)
+	}
+	fence := sourcefence.Select(d.SourceFence(), func(topic string) bool { return planned[topic] != nil })
+	if fence == nil {
+		return nil
+	}
+	return sizefence.Remove(ctx, d.Kafka, fence.Limited, planned)
+}
+
+// SourceFence is the part of a switchover's fence that covers the returned topics, or nil.
 func (d *Operation) SourceFence() *meta.SourceFence {
 	if d.Mirror.SourceClusterID != d.Ret.ClusterID {
 		return nil
 	}
-	return aclfence.Select(d.Mirror.SourceFence, d.Unfences)
+	return sourcefence.Select(d.Mirror.SourceFence, d.Unfences)
 }
 
-// Unfences reports whether the operation lifts a switchover's ACL fence from a topic.
+// Unfences reports whether the operation lifts a switchover's fence from a topic.
 func (d *Operation) Unfences(topic string) bool {
 	return d.Ret.Topic(topic) != nil || d.Ret.Deletions.HasTopic(topic)
 }

@@ -124,7 +124,7 @@ export const switchover = (mirror) => ({
   fields: [
     { name: 'reverse', kind: 'checkbox', label: 'Make the source a mirror of this cluster afterwards (Tidemark sources only)' },
     { name: 'seconds', kind: 'number', label: 'Roll back if not caught up within (seconds)', initial: '60' },
-    adminField('of a user that may fence Kafka with ACLs (empty for the mirror’s)'),
+    adminField('of a user that may fence Kafka (empty for the mirror’s)'),
     { name: 'noFence', kind: 'checkbox', label: 'Set no fence, because I have stopped all of Kafka’s producers' },
   ],
   async preview({ reverse, seconds, admin: file, noFence }) {

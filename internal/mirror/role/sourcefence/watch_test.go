@@ -1,12 +1,14 @@
-package aclfence
+package sourcefence
 
 import (
 	"context"
 	"strings"
 	"testing"
 
+	"tidemark/internal/core/acl"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/role/aclfence"
 	"tidemark/internal/protocol/source"
 )
 
@@ -14,9 +16,18 @@ type listing []source.ACL
 
 func (l listing) ACLs(context.Context) ([]source.ACL, error) { return l, nil }
 
+func (l listing) TopicConfigs(context.Context, []string) (map[string]source.TopicConfigs, error) {
+	return nil, nil
+}
+
+func denial(topic string) source.ACL {
+	return aclfence.SourceACL(acl.Binding{Resource: acl.Topic, Pattern: acl.Literal, Name: topic,
+		Principal: acl.Everyone, Host: acl.Wildcard, Operation: acl.Write, Permission: acl.Deny})
+}
+
 func TestAFenceThatDoesNotHoldIsReported(t *testing.T) {
 	var w Watch
-	fence, whole := &meta.SourceFence{ID: "f", Kept: true, Denied: []string{"a", "b"}}, listing(denials("a", "b"))
+	fence, whole := &meta.SourceFence{ID: "f", Kept: true, Denied: []string{"a", "b"}}, listing{denial("a"), denial("b")}
 	poll := func(second types.Millis, acls listing, written bool, want string) {
 		t.Helper()
 		w.Observe(t.Context(), acls, fence, second*1000, written)

@@ -1,4 +1,4 @@
-package aclfence
+package sourcefence
 
 import (
 	"context"
@@ -8,6 +8,9 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/role/aclfence"
+	"tidemark/internal/mirror/role/sizefence"
+	"tidemark/internal/mirror/tokafka/kafkaadmin"
 	"tidemark/internal/protocol/source"
 )
 
@@ -18,15 +21,16 @@ const (
 	enforcedAfter types.Millis = 5000
 )
 
-// Lister lists a source's ACLs.
+// Lister lists a source's ACLs and its topics' settings.
 type Lister interface {
+	TopicConfigs(ctx context.Context, topics []string) (map[string]source.TopicConfigs, error)
 	ACLs(ctx context.Context) ([]source.ACL, error)
 }
 
 // Watch finds out whether a fence still stops writes. One goroutine calls Observe and Reset, and any may call Fault.
 type Watch struct {
 	id string
-	// intactSince is 0 while ACLs of the fence are missing.
+	// intactSince is 0 while a part of the fence is missing.
 	intactSince, listedAt, polledAt types.Millis
 	fault                           atomic.Pointer[string]
 }
@@ -45,21 +49,20 @@ func (w *Watch) Observe(ctx context.Context, kafka Lister, f *meta.SourceFence, 
 	if w.intactSince > 0 && !written && now-w.listedAt < listEvery {
 		return
 	}
-	listed, err := kafka.ACLs(ctx)
+	missing, err := findMissing(ctx, kafka, f)
 	if source.IsRetriable(err) {
 		return
 	}
 	w.listedAt = now
-	// If the mirror's user may not list ACLs, only a write shows the fault.
-	switch open := unfenced(f, listed); {
-	case err == nil && len(open) > 0:
+	// If the mirror's user may not read the fence, only a write shows the fault.
+	switch {
+	case missing != "":
 		w.intactSince = 0
-		w.fault.Store(new("the source no longer has the fence's ACLs on " + phrase.Names(open) +
-			"; an operator that manages ACLs may have removed them"))
+		w.fault.Store(&missing)
 	case w.intactSince == 0:
 		w.intactSince = now
 		w.fault.Store(nil)
-	case written && previous-w.intactSince >= enforcedAfter:
+	case written && len(f.Limited) == 0 && previous-w.intactSince >= enforcedAfter:
 		w.fault.Store(new("the source has accepted writes despite the fence, which does not stop super users or IAM users"))
 	}
 }
@@ -70,12 +73,33 @@ func (w *Watch) Reset() {
 	w.fault.Store(nil)
 }
 
-func unfenced(f *meta.SourceFence, listed []source.ACL) []string {
-	present := make(map[source.ACL]bool, len(listed))
-	for _, a := range listed {
-		present[a] = true
+// findMissing says which part of a fence the source no longer has, or returns "".
+func findMissing(ctx context.Context, kafka Lister, f *meta.SourceFence) (string, error) {
+	if len(f.Limited) == 0 {
+		listed, err := kafka.ACLs(ctx)
+		if open := aclfence.Missing(f, listed); err == nil && len(open) > 0 {
+			return "the source no longer has the fence's ACLs on " + phrase.Names(open) +
+				"; an operator that manages ACLs may have removed them", nil
+		}
+		return "", err
 	}
-	return slices.DeleteFunc(slices.Clone(f.Denied), func(topic string) bool { return present[denials(topic)[0]] })
+	var open []string
+	for names := range slices.Chunk(f.LimitedNames(), kafkaadmin.TopicsPerRequest) {
+		present, err := kafka.TopicConfigs(ctx, names)
+		if err != nil {
+			return "", err
+		}
+		for _, name := range names {
+			if at := present[name]; at.Code == source.CodeNone && !sizefence.IsIntact(at) {
+				open = append(open, name)
+			}
+		}
+	}
+	if len(open) == 0 {
+		return "", nil
+	}
+	return "the source no longer has the fence's settings on " + phrase.Names(open) +
+		"; a topic operator may have reverted them", nil
 }
 
 // Fault says why the fence does not hold. It is empty if it does, or if there is none.

@@ -1,0 +1,176 @@
+// Package sizefence stops the writers of Apache Kafka's topics with two topic settings, which needs no authorizer and
+// also stops super users. Kafka's leaders then reject every client's batch as too large. Transaction markers still fit,
+// and neither followers nor the cleaner are bound by the limit.
+package sizefence
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"tidemark/internal/base/clock"
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/writeback"
+	"tidemark/internal/mirror/tokafka/kafkaadmin"
+	"tidemark/internal/protocol/source"
+)
+
+// Settings names the fence's values in messages.
+const Settings = writeback.MaxBytes + "=" + writeback.FrozenBytes + " and " +
+	writeback.Compression + "=" + writeback.FrozenCompression
+
+// ApplyPause covers the moment between a broker reporting a setting and its logs obeying it.
+const ApplyPause = 500 * time.Millisecond
+
+var fenceValues = map[string]string{
+	writeback.MaxBytes: writeback.FrozenBytes, writeback.Compression: writeback.FrozenCompression,
+}
+
+// Keys returns the names of the fence's settings.
+func Keys() []string { return slices.Sorted(maps.Keys(fenceValues)) }
+
+// HasLimit reports whether a topic has the size limit of a fence, whoever has set it.
+func HasLimit(at source.TopicConfigs) bool {
+	return at.Set[writeback.MaxBytes] == writeback.FrozenBytes
+}
+
+// IsIntact reports whether a topic has both settings.
+func IsIntact(at source.TopicConfigs) bool {
+	return HasLimit(at) && at.Set[writeback.Compression] == writeback.FrozenCompression
+}
+
+// Plan reads what the fence would replace, and checks that Kafka accepts both it and its removal. It changes nothing.
+// The result includes the topics of the fence that is in place, and leaves out those that Kafka does not have.
+func Plan(
+	ctx context.Context, admin source.Writer, topics []string, inPlace []meta.LimitedTopic,
+) ([]meta.LimitedTopic, error) {
+	present, err := describe(ctx, admin, slices.Compact(slices.Sorted(slices.Values(append(namesOf(inPlace), topics...)))))
+	if err != nil {
+		return nil, err
+	}
+	Hide(present, inPlace)
+	var planned []meta.LimitedTopic
+	fenced, earlier := source.ConfigValues{}, source.ConfigValues{}
+	for _, name := range slices.Sorted(maps.Keys(present)) {
+		t := meta.LimitedTopic{Name: name, Own: replaced(present[name].Set), Inherited: replaced(present[name].Inherited)}
+		planned, fenced[name], earlier[name] = append(planned, t), valuesOf(fenceValues), valuesOf(t.Own)
+	}
+	if err := kafkaadmin.Validate(ctx, admin, fenced); err != nil {
+		return nil, err
+	}
+	return planned, kafkaadmin.Validate(ctx, admin, earlier)
+}
+
+// replaced returns those of a topic's values that the fence replaces, or nil.
+func replaced(all map[string]string) map[string]string {
+	values := maps.Clone(all)
+	maps.DeleteFunc(values, func(key, _ string) bool { return fenceValues[key] == "" })
+	if len(values) == 0 {
+		return nil
+	}
+	return values
+}
+
+// valuesOf returns a change of both settings, which removes the one that own lacks.
+func valuesOf(own map[string]string) map[string]*string {
+	values := map[string]*string{}
+	for key := range fenceValues {
+		values[key] = nil
+		if value, isSet := own[key]; isSet {
+			values[key] = &value
+		}
+	}
+	return values
+}
+
+func namesOf(topics []meta.LimitedTopic) []string {
+	return (&meta.SourceFence{Limited: topics}).LimitedNames()
+}
+
+// describe leaves out the topics that Kafka does not have.
+func describe(ctx context.Context, admin source.Writer, names []string) (map[string]source.TopicConfigs, error) {
+	present, err := kafkaadmin.Describe(ctx, admin, names)
+	maps.DeleteFunc(present, func(_ string, at source.TopicConfigs) bool {
+		return at.Code == source.CodeUnknownTopicOrPartition
+	})
+	for _, name := range names {
+		err = cmp.Or(err, source.Rejection("describe configs of "+name, present[name].Code, nil))
+	}
+	return present, err
+}
+
+// Hide replaces the fence's values in Kafka's settings with the earlier ones.
+func Hide(present map[string]source.TopicConfigs, fenced []meta.LimitedTopic) {
+	for _, t := range fenced {
+		at := present[t.Name]
+		for key, value := range fenceValues {
+			if at.Set[key] != value {
+				continue
+			}
+			delete(at.Set, key)
+			if earlier, wasOwn := t.Own[key]; wasOwn {
+				at.Set[key] = earlier
+			} else if earlier, isKnown := t.Inherited[key]; isKnown && at.Inherited != nil {
+				at.Inherited[key] = earlier
+			}
+		}
+	}
+}
+
+// Apply sets a recorded fence, and waits until every running broker reports it.
+func Apply(ctx context.Context, admin source.Writer, fenced []meta.LimitedTopic) error {
+	present, err := describe(ctx, admin, namesOf(fenced))
+	if err != nil {
+		return err
+	}
+	values := source.ConfigValues{}
+	for name := range present {
+		values[name] = valuesOf(fenceValues)
+	}
+	return configure(ctx, admin, values)
+}
+
+// Remove restores the earlier values, and waits until every running broker reports them. It leaves alone the
+// settings that somebody has changed since, and those in others.
+func Remove(ctx context.Context, admin source.Writer, fenced []meta.LimitedTopic, others source.ConfigValues) error {
+	present, err := describe(ctx, admin, namesOf(fenced))
+	if err != nil {
+		return err
+	}
+	values := source.ConfigValues{}
+	for _, t := range fenced {
+		at, exists := present[t.Name]
+		if !exists {
+			continue
+		}
+		values[t.Name] = valuesOf(t.Own)
+		maps.DeleteFunc(values[t.Name], func(key string, earlier *string) bool {
+			_, isTaken := others[t.Name][key]
+			value, isSet := at.Set[key]
+			// The earlier value is written again, because the broker that has responded may not know the fence yet.
+			isEarlier := isSet == (earlier != nil) && (!isSet || value == *earlier)
+			return isTaken || value != fenceValues[key] && !isEarlier
+		})
+	}
+	return configure(ctx, admin, values)
+}
+
+func configure(ctx context.Context, admin source.Writer, values source.ConfigValues) error {
+	if len(values) == 0 {
+		return nil
+	}
+	md, err := admin.Metadata(ctx, []string{})
+	if err != nil {
+		return err
+	}
+	if err := kafkaadmin.Configure(ctx, admin, md.Brokers, values); err != nil {
+		return fmt.Errorf("cannot change the topics' settings: %w", err)
+	}
+	return nil
+}
+
+// AwaitEffect waits until the logs obey a change that all brokers have reported.
+func AwaitEffect(ctx context.Context) error { return clock.Sleep(ctx, ApplyPause) }
