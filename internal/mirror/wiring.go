@@ -110,6 +110,12 @@ func (m *Mirrors) ReservedTopics() reserved.Topics {
 	}
 }
 
+// IsUnlisted reports whether a mirror's source has said that it has no ACLs or quotas for the mirror to copy.
+func (m *Mirrors) IsUnlisted(name, sync string) bool {
+	r := m.run(name)
+	return r != nil && r.metadata.IsUnlisted(sync)
+}
+
 // The lookups below give a service the part of a running mirror that it needs, or nil.
 
 func (m *Mirrors) running(name string) (*host.Link, *groupsync.Syncer) {

@@ -37,5 +37,5 @@ func (b *Broker) credential(user, mechanism string) (auth.Credential, bool) {
 
 // SetCredentials stores SCRAM credentials in one transaction.
 func (b *Broker) SetCredentials(ctx context.Context, set []meta.ScramRecord) error {
-	return admin.NewSecurity(b.session, b.adminGate()).ChangeCredentials(ctx, set, nil)
+	return admin.NewSecurity(b.session, b.adminGate(), b.reservedChanges()).ChangeCredentials(ctx, set, nil)
 }

@@ -16,6 +16,9 @@ import (
 	"tidemark/internal/config"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/follow/metasync"
+	"tidemark/internal/mirror/follow/reserved"
+	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/tokafka/kafkareturn/following"
 	"tidemark/internal/telemetry"
@@ -33,7 +36,7 @@ func (b *Broker) openPartitions(ctx context.Context) error {
 	b.chores = newChores(b.ctx)
 	b.topics = admin.NewTopics(b.session, admin.TopicOptions{
 		Config: b.cfg, LogLevel: telemetry.LevelOf(b.logger), IDs: b.fresh, NewTopicID: b.freshTopicID, AwaitServed: b.partitions.AwaitServed, CoordinatorTopic: b.coordinatorTopic,
-		Gate: b.adminGate(),
+		Gate: b.adminGate(), Reserved: b.reservedChanges(),
 		CheckCreation: func(ctx context.Context, topic string, isAutomatic bool) error {
 			s := b.services.Load()
 			if s == nil || s.mirrors == nil {
@@ -145,6 +148,17 @@ func (b *Broker) adminGate() admin.Gate {
 	}
 }
 
+// reservedChanges keeps clients from making a change that belongs at a mirror's source.
+func (b *Broker) reservedChanges() reserved.Changes {
+	isUnlisted := func(sync string) func(mirror string) bool {
+		return func(mirror string) bool {
+			s := b.services.Load()
+			return s != nil && s.mirrors != nil && s.mirrors.IsUnlisted(mirror, sync)
+		}
+	}
+	return reserved.Changes{Defaults: b.cfg.Mirror, HasNoACLs: isUnlisted(host.SyncACLs), HasNoQuotas: isUnlisted(metasync.SyncQuotas)}
+}
+
 // releaseRecords records a deletion before it happens, so that no cutover can come between the two.
 func (b *Broker) releaseRecords(ctx context.Context, tp types.TopicPartition, below types.Offset) error {
 	if err := b.Mirrors().Returns().AwaitCopied(ctx, tp, below); err != nil {
@@ -164,7 +178,7 @@ func (b *Broker) apiDeps() api.Deps {
 		Transactions: b.services.Load().txns, Markers: b.markers(), Cluster: admin.NewElections(b.session),
 		Operator: operator{b}, Metrics: b.counts, Verbs: verbs{b},
 		Shares: newShareNode(b), ShareGroups: groups, StreamsGroups: b.Groups(), FetchedBy: b.partitions.FetchedBy,
-		HasVault: b.vault.Viewed, Access: b.access(), Audit: b.audit, Security: admin.NewSecurity(b.session, b.adminGate()),
+		HasVault: b.vault.Viewed, Access: b.access(), Audit: b.audit, Security: admin.NewSecurity(b.session, b.adminGate(), b.reservedChanges()),
 		ClusterMirrors: b.cfg.Mirror.KIP1279,
 	}
 }

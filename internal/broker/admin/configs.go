@@ -61,6 +61,9 @@ func (t *Topics) alterBroker(ctx context.Context, name string, changes []api.Con
 		if err := checkBroker(i, id, next); err != nil {
 			return nil, err
 		}
+		if err := t.o.Reserved.CheckBrokerSettings(i, metadata.BrokerConfigs(i, id), next); err != nil {
+			return nil, err
+		}
 		p, err := control.AlterBrokerConfigs(i, id, next, t.session.Me())
 		if err != nil {
 			return nil, err
@@ -104,7 +107,7 @@ func checkBroker(image *meta.Image, id types.BrokerID, next map[string]string) e
 	return nil
 }
 
-// AlterQuotas implements api.Quotas. A mirror no longer maintains an entity that was changed here.
+// AlterQuotas implements api.Quotas. A mirror does not maintain an entity that was set here.
 func (t *Topics) AlterQuotas(ctx context.Context, e meta.Entity, changes []api.ConfigChange, validateOnly bool) error {
 	return t.alterEntity(ctx, e, changes, false, validateOnly)
 }
@@ -119,6 +122,9 @@ func (t *Topics) alterEntity(ctx context.Context, e meta.Entity, changes []api.C
 			if err := t.o.Config.ValidateGroup(next); err != nil {
 				return nil, wire.Errorf(wire.ErrInvalidConfig, "%v", err)
 			}
+		}
+		if err := t.o.Reserved.CheckEntity(i, e, next); err != nil {
+			return nil, err
 		}
 		changed := meta.Stay{Quotas: changedQuotas(e, changes), GroupConfigs: changedGroupConfigs(e, changes, i.ConfigsOf(e), next)}
 		record, err := control.RecordChanges(i, changed, t.session.Me())

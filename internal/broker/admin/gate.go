@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"tidemark/internal/broker/metadata"
+	"tidemark/internal/core/acl"
 	"tidemark/internal/core/meta"
 )
 
@@ -23,4 +24,11 @@ type Gate func(ctx context.Context, s Subject, change func() error) error
 
 func (g Gate) commit(ctx context.Context, session *metadata.Session, s Subject, build func(*meta.Image) ([]meta.Plan, error)) error {
 	return g(ctx, s, func() error { return KafkaError(session.Plan(ctx, build)) })
+}
+
+// Reserved rejects the changes that belong at another cluster, of which this one is the standby.
+type Reserved interface {
+	CheckACLs(image *meta.Image, add, remove []acl.Binding) error
+	CheckEntity(image *meta.Image, entity meta.Entity, next map[string]string) error
+	CheckBrokerSettings(image *meta.Image, old, next map[string]string) error
 }

@@ -16,12 +16,15 @@ import (
 // Security changes ACLs and credentials (api.Security). A change is done when this
 // node's image shows it: whoever was answered finds it enforced here.
 type Security struct {
-	session *metadata.Session
-	gate    Gate
+	session  *metadata.Session
+	gate     Gate
+	reserved Reserved
 }
 
 // NewSecurity returns a Security that commits through session.
-func NewSecurity(session *metadata.Session, gate Gate) Security { return Security{session, gate} }
+func NewSecurity(session *metadata.Session, gate Gate, reserved Reserved) Security {
+	return Security{session, gate, reserved}
+}
 
 var _ api.Security = Security{}
 
@@ -40,6 +43,9 @@ func (s Security) CatchUp(ctx context.Context) error {
 func (s Security) ChangeACLs(ctx context.Context, add, remove []acl.Binding) error {
 	change := control.ACLChange{Add: add, Remove: remove}
 	return s.gate.commit(ctx, s.session, Subject{}, func(i *meta.Image) ([]meta.Plan, error) {
+		if err := s.reserved.CheckACLs(i, add, remove); err != nil {
+			return nil, err
+		}
 		plans, err := control.ChangeACLs(i, change, s.session.Me(), s.session.Limits())
 		if err != nil {
 			return nil, err

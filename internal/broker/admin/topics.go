@@ -40,6 +40,7 @@ type TopicOptions struct {
 	// CheckCreation returns the error for a topic whose name is reserved for a mirror.
 	CheckCreation func(ctx context.Context, topic string, isAutomatic bool) error
 	Gate          Gate
+	Reserved      Reserved
 }
 
 // NewTopics returns a Topics that commits through session.
@@ -200,7 +201,7 @@ func lastToReturn(i *meta.Image, id types.TopicID) string {
 func (t *Topics) refuseMirrored(i *meta.Image, topic *meta.Topic, what string) error {
 	for p := range i.PartitionsOf(topic.ID) {
 		if p.Record != nil && p.Record.IsMirror() {
-			return wire.Errorf(wire.ErrPolicyViolation, "Topic %s can't be %s: mirror %q copies it; fail the mirror over first.", topic.Record.Name, what, p.Record.Mirror.Name)
+			return wire.Errorf(wire.ErrPolicyViolation, "Topic %s can't be %s: mirror %q copies it; make this change at its source, or fail the mirror over first.", topic.Record.Name, what, p.Record.Mirror.Name)
 		}
 	}
 	return nil

@@ -107,7 +107,7 @@ func TestTheStandbyStillGetsTopicsOfItsOwn(t *testing.T) {
 		wantAutomatic("drill.one.output", true)
 		wantAutomatic("drill.two.output", false)
 		wantAutomatic("scratch", false)
-		p.here.createTopic("scratch", 1, nil)
+		p.here.wantNoCreation("scratch", kerr.PolicyViolation)
 		p.failOver()
 		wantAutomatic("later", true)
 	})

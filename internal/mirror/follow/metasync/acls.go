@@ -53,7 +53,11 @@ func (syncer *Syncer) syncACLs(ctx context.Context, src securitySource) (string,
 	fences := syncer.fences()
 	listed, err := src.ACLs(ctx)
 	listed = aclfence.Without(listed, append(fences, syncer.fences()...)...)
+	if err == nil {
+		syncer.noACLs.Store(false)
+	}
 	if hasSourceCode(err, errcode.SecurityDisabled) { // entries copied earlier are kept
+		syncer.noACLs.Store(true)
 		const detail = "the source has no authorizer"
 		syncer.link.Health.Note(host.SyncACLs, []verdict.Note{{Area: verdict.ACLs, Level: verdict.Pass, Detail: detail}})
 		_, err := syncer.hold(ctx, aclRemovals, sourceloss.Listing{}) // there is no removal to hold

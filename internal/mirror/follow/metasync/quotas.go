@@ -32,6 +32,9 @@ func (syncer *Syncer) quotaSync(src quotaSource) *accessSync {
 	round := func(ctx context.Context, _ securitySource) (string, error) {
 		listed, err := src.Quotas(ctx)
 		isDenied.Store(hasSourceCode(err, source.CodeClusterAuthFailed))
+		if isUnlisted := isDenied.Load() || errors.Is(err, source.ErrTooOld); isUnlisted || err == nil {
+			syncer.noQuotas.Store(isUnlisted)
+		}
 		note, err := syncer.syncQuotas(ctx, listed, err)
 		if note.Area = verdict.Features; note.Detail != "" {
 			syncer.link.Health.Note(SyncQuotas, []verdict.Note{note})

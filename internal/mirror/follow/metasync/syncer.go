@@ -39,6 +39,8 @@ type Syncer struct {
 	brokers atomic.Pointer[inherit.Reading]
 	// replicaOffline is set if the last discovery saw a replica whose broker or log directory is down.
 	replicaOffline atomic.Bool
+	// noACLs is set if the source has no authorizer, and noQuotas if it does not list its quotas to the mirror.
+	noACLs, noQuotas atomic.Bool
 }
 
 // New returns a syncer that passes the source's metadata on to copiers.
@@ -62,6 +64,11 @@ func (syncer *Syncer) StartSecurity() {
 	if client, ok := syncer.link.Client.(inspect.Client); ok {
 		syncer.link.Spawn(func() { syncer.inspectLoop(client) })
 	}
+}
+
+// IsUnlisted reports whether the source has said that it has nothing for the sync of ACLs or of quotas.
+func (syncer *Syncer) IsUnlisted(sync string) bool {
+	return sync == host.SyncACLs && syncer.noACLs.Load() || sync == SyncQuotas && syncer.noQuotas.Load()
 }
 
 // Wake asks for a round of discovery now.

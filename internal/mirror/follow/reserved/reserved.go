@@ -1,5 +1,5 @@
-// Package reserved keeps the names in a mirror's filter for that mirror while its source is the primary. A topic
-// that a client created under such a name would be writable, and the source would never get its records.
+// Package reserved rejects the changes that belong at a mirror's source while that is the primary. The source would
+// never get a topic, an ACL, a quota or a setting that a client made here, nor the records of such a topic.
 package reserved
 
 import (
@@ -29,12 +29,12 @@ type Topics struct {
 	Lookup func(ctx context.Context, mirror, topic string) (*source.Metadata, error)
 }
 
-// CheckCreation returns the Kafka error with which a client's creation of a topic is rejected, or nil. An automatic
-// creation is rejected for every reserved name. Any other is allowed once the source has confirmed that it has no
-// such topic.
+// CheckCreation returns the Kafka error with which a client's creation of a topic is rejected, or nil. Applications
+// that declare their topics accept that one exists, so the error says so if the source has it.
 func (t Topics) CheckCreation(ctx context.Context, topic string, isAutomatic bool) error {
 	image := t.Image()
-	for _, rec := range reservedBy(image, topic) {
+	mirrors := reservedBy(image, topic)
+	for _, rec := range mirrors {
 		if _, exists := image.NameEntry(topic); exists {
 			return wire.Errorf(wire.ErrTopicAlreadyExists, "Topic %s already exists.", topic)
 		}
@@ -43,16 +43,16 @@ func (t Topics) CheckCreation(ctx context.Context, topic string, isAutomatic boo
 				"Topic %s is not created automatically, because the source of mirror %s is its primary.", topic, rec.Name)
 		}
 		exists, err := t.existsAtSource(ctx, rec, topic)
-		if err != nil {
-			return wire.Errorf(wire.ErrPolicyViolation, "Topic %s is not created, because the source of mirror %s may "+
-				"have it: %v. Try again later, exclude the topic from the mirror, or fail over first.", topic, rec.Name, err)
-		}
-		if exists {
+		if err == nil && exists {
 			return wire.Errorf(wire.ErrTopicAlreadyExists,
 				"Topic %s already exists at the source of mirror %s, which has not copied it yet.", topic, rec.Name)
 		}
 	}
-	return nil
+	if len(mirrors) == 0 {
+		return nil
+	}
+	return belongsAtSource(mirrors[0], "Topic "+topic+" is not created", "Create it",
+		"For a topic of this cluster's own, first exclude its name with `tidemark mirror alter "+mirrors[0].Name+" --exclude`.")
 }
 
 // IsKnownAtSource reports whether a topic is reserved, and is known to exist at the source. It sends no request,

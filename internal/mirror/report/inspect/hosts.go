@@ -58,7 +58,7 @@ func (a Access) CompareHosts(ctx context.Context, here Standby) (notes []verdict
 			}
 		}
 	}
-	const fix = "grant the same to the clients' own addresses, or to all hosts"
+	const fix = "at the source, grant the same to the clients' own addresses, or to all hosts"
 	if len(denied) > 0 {
 		notes = append(notes, verdict.Note{Area: verdict.ACLs, Level: verdict.Fail, ID: verdict.IDAbout("balancer-only", denied...),
 			Detail: "allowed only from the load balancer, which clients bypass after a failover: " + phrase.Names(denied), Fix: fix})

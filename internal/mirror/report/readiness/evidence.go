@@ -221,7 +221,8 @@ func Assess(st *status.Status, scoped bool, r *Collector, image *meta.Image, nod
 			Detail: fmt.Sprintf("the verification of %s found differences in %s", status.UTC(v.Ended), phrase.Count(v.Different, "partition"))})
 	}
 	e.Notes = slices.Concat(e.Notes, changingNotes(changing), keptNotes(deleted), obstacles, rackNotes(image, st.Partitions),
-		replicationNotes(image, st.Partitions), internalReplicaNotes(image), restoreNotes(image, st), fenceNotes(image, st.Mirror))
+		replicationNotes(image, st.Partitions), internalReplicaNotes(image), restoreNotes(image, st), fenceNotes(image, st.Mirror),
+		ownTopicNotes(image, st.Mirror))
 	e.Notes = withRoutingSummary(slices.Concat(e.Notes, clockNotes(nodes), r.returnSpeedNotes(nodes)), nodes)
 	check := verdict.Assess(e)
 	st.Verdict, st.Readiness = &check.Verdict, check.Items
