@@ -39,7 +39,10 @@ func assemble(env *host.Env) *Mirrors {
 	m.promotions = copier.NewPromotions(m.copiersOf, m.recheck)
 	m.verifier = verify.New(env, m.linkOf)
 	m.planner = preview.New(env, peers)
-	m.routes = route.New(route.Deps{Config: env.Config.Route, Node: env.Node, Update: env.Update, Emit: env.Emit, Start: env.Start, Ctx: env.Ctx})
+	m.routes = route.New(route.Deps{
+		Config: env.Config.Route, Node: env.Node, Update: env.Update, Emit: env.Emit, Start: env.Start, Ctx: env.Ctx,
+		Clusters: route.Clusters{OwnID: env.Node.ClusterID, OwnLogin: env.OwnLogin, Open: env.Open},
+	})
 	m.producers = m.newProducers()
 	m.openTxns = m.newOpenTransactions()
 	m.setAside = keptcopies.NewService(env.Node, peers, env.Past, func() string { return env.IDs.Fresh() })

@@ -114,6 +114,7 @@ func (b *Broker) startMirrors(groups *coordinator.Coordinator, txns *transaction
 		RenumberedDir: filepath.Join(b.dirs.First().Path, renumberedDir),
 		Events:        events, EventHistory: history, Vault: b.vault, VaultWriter: b.vault, GroupTable: groups,
 		Clients: handovers, IDs: b.fresh, DialSource: b.opts.DialSource,
+		OwnLogin:         func() *source.Config { return b.peerClient.Config() },
 		WriteAbortMarker: b.writeAbortMarker, Storage: mirrorStorage{b}, CredentialProblems: b.credentials.Problems, Secured: b.cfg.Protocol(b.interBroker) != "PLAINTEXT",
 		Past: b.history, ForkPast: b.partitions.ForkPast, ObjectArchive: objects,
 		OpenTransactionLogs: b.partitions.OpenTransactionLogs, LogsOpened: b.partitions.BacklogOpened(), Lapsed: b.session.Lapsed,

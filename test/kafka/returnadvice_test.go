@@ -258,9 +258,9 @@ func (r returnCase) keepWriting(topic string) (acknowledged *atomic.Int64, stop 
 func (r returnCase) hook() {
 	hook, err := exec.LookPath("true") // Kafka's address leads to Kafka anyway
 	must.NoError(r.t, err)
-	r.restartWith("mirror.route.hook="+hook, "mirror.route.addresses="+r.kafka)
 	topic := r.seed(r.kafka, ".orders")
 	r.failOver(topic)
+	r.restartWith("mirror.route.hook="+hook, "mirror.route.addresses="+r.kafka)
 	acknowledged, stop := r.keepWriting(topic)
 	last := r.keepReading(topic, kgo.ConsumerGroup("shipping"), kgo.AutoCommitInterval(100*time.Millisecond), kgo.HeartbeatInterval(500*time.Millisecond))
 	awaitTraffic := func(where string, beyond int64) {

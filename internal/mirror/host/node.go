@@ -113,6 +113,8 @@ type Options struct {
 	// empty; nil: a Kafka client. Jitter draws from [0, n); nil: at random. Both are the simulator's.
 	Connect func(cfg *source.Config, clusterID string) Source
 	Jitter  func(n int64) int64
+	// OwnLogin returns the configuration with which this cluster's nodes connect to each other.
+	OwnLogin func() *source.Config
 	// DialSource opens the connections to a source. The default is TCP.
 	DialSource func(ctx context.Context, address string) (net.Conn, error)
 	// Storage is nil on a node without real disks.

@@ -44,6 +44,10 @@ func RouteOf(mirror string, r *meta.Route) *Route {
 	switch {
 	case r.State == meta.RouteDone:
 		out.Message = "The clients' broker addresses " + result + "."
+		if r.Error != "" {
+			out.Message = "The route hook reports that the clients' broker addresses " + result + ", but " + r.Error + "."
+			out.Error = ""
+		}
 	case r.State == meta.RoutePending:
 		out.Message = fmt.Sprintf("Broker %d is running the route hook to %s.", r.Broker, action)
 	case r.Target == meta.RouteCut:

@@ -137,8 +137,13 @@ func checkWayToKafka(p *Planning) {
 			"The route hook cannot move clients that use this cluster's own addresses. Set mirror.route.addresses on "+
 				"every node, or pass --move-clients and move those addresses yourself, or stop these"), ids...)
 	}
-	if clients.HasHook && len(p.Request.To) > 0 { // the hook cannot tell the old brokers from the new ones
+	switch {
+	case !clients.HasHook || p.Facts.IsSource() || p.Facts.Early:
+	case clients.HaveLeftSource: // the hook cannot tell the old brokers from the new ones
 		d.Notes.Add(note.Before.Of("balancer").Asks("Point the load balancer's source backends at the new Kafka's brokers."))
+	default: // clients may still use those backends
+		d.Notes.Add(note.Before.Of("balancer").Asks("Move the clients' addresses here. Only then point the load balancer's "+
+			"source backends at the new Kafka's brokers.", "tidemark mirror route "+p.Facts.Mirror.Name+" --to standby"))
 	}
 	if clients.HookFailure != nil {
 		d.Notes.Add(Blocker("source-side-down", "The addresses cannot move to Kafka: %s.", clients.HookFailure.Text))

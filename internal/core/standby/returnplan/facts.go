@@ -80,6 +80,8 @@ type Mirror struct {
 	HasFence bool
 	// Limited are the topics that are fenced with a size limit, sorted.
 	Limited []string `json:",omitempty"`
+	// Unfenced are the topics that the old cluster of a migration still accepts writes to.
+	Unfenced []string `json:",omitempty"`
 	// OffsetsAreConsistent is set if a consistent failover has covered the groups' offsets.
 	OffsetsAreConsistent bool
 	// StillMirrored are the topics that have not been failed over.
@@ -239,6 +241,8 @@ type Clients struct {
 	// HasHook is set if there is a route hook, and HookFailure if it cannot move the addresses to Kafka.
 	HasHook     bool
 	HookFailure *Failure
+	// HaveLeftSource is set if the hook has moved the addresses here.
+	HaveLeftSource bool `json:",omitempty"`
 	// AreSentOn is set if this cluster tells its clients of addresses that the hook moves.
 	AreSentOn bool
 	// HookObstacle is why the cutover will not run the hook.

@@ -7,6 +7,7 @@ import (
 
 	"tidemark/internal/core/acl"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/standby/outcome"
 	"tidemark/internal/core/standby/returnplan/planrecord"
@@ -179,6 +180,10 @@ func checkMirror(p *Planning, c carried) {
 	if !p.Facts.IsSource() {
 		d.Notes.Add(note.Outcome.Of("new-source").Says("Kafka cluster %s becomes the mirror's source. "+
 			"Its ACLs then replace the mirrored ones here.", d.Return.ClusterID))
+		if len(m.Unfenced) > 0 {
+			d.Notes.Add(Blocker("old-unfenced", "The old cluster still accepts writes, which nothing would copy, to %s. "+
+				"Run `tidemark mirror fence %s`, or stop its producers yourself and add --no-fence.", phrase.Names(m.Unfenced), m.Name))
+		}
 		if len(m.Limited) > 0 {
 			d.Notes.Add(Warning("old-fence", "The old cluster stays fenced, and `mirror unfence` cannot change that after this "+
 				"return. To write there again, reset max.message.bytes and compression.type on its topics."))

@@ -138,7 +138,7 @@ func (s *Service) CheckMirror(ctx context.Context, rec *meta.MirrorRecord, sourc
 	image, addresses := s.Node.Image(), s.Config.Addresses
 	var notes []verdict.Note
 	if rec.Want != meta.WantStopped { // they lead here then, and each probe would be audited as a failed handshake
-		notes = checkAddresses(ctx, addresses)
+		notes = append(checkAddresses(ctx, addresses), s.checkCluster(ctx, rec)...)
 	}
 	if writable := writableTopics(image); s.Config.Listener != "" && rec.FailedBack && rec.Want != meta.WantStopped && len(writable) > 0 {
 		notes = append(notes, note(verdict.Warn, "move or delete those topics", "no client is sent to the primary while these topics are writable here: %s", phrase.Names(writable)))
@@ -181,6 +181,17 @@ func writableTopics(image *meta.Image) (names []string) {
 		}
 	}
 	return names
+}
+
+// checkCluster fails if the addresses lead to a cluster that is neither this one nor the source, as after a migration.
+func (s *Service) checkCluster(ctx context.Context, rec *meta.MirrorRecord) []verdict.Note {
+	if len(s.Config.Addresses) == 0 || isMoving(rec) {
+		return nil
+	}
+	if a := s.arrivalAt(ctx, rec, meta.RouteSource); a.isStranger {
+		return []verdict.Note{note(verdict.Fail, downFix(meta.RouteSource), "%v", a.wrong)}
+	}
+	return nil
 }
 
 // checkAddresses only warns of an address that does not respond: the source may be down, and the

@@ -52,6 +52,11 @@ func primary(image *meta.Image, rec *meta.MirrorRecord) string {
 	return meta.RouteSource
 }
 
+// HaveLeftSource reports whether the hook has moved the addresses to the standby, so that no client uses the source side.
+func (s *Service) HaveLeftSource(rec *meta.MirrorRecord) bool {
+	return rec.Route != nil && rec.Route.Target == meta.RouteStandby && rec.Route.State == meta.RouteDone
+}
+
 // lastSide returns the side that the addresses were last sent to.
 func lastSide(r *meta.Route) string {
 	switch {

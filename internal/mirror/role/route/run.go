@@ -61,8 +61,9 @@ func (s *Service) reconcile(mirror string) *run {
 // await returns the outcome of a request that this node has recorded.
 func (s *Service) await(ctx context.Context, mirror string, asked meta.Route) (*meta.Route, error) {
 	if running := s.reconcile(mirror); running != nil && running.sequence == asked.Sequence {
-		// The hook has its own timeout. This one covers a metadata store that stops responding.
-		limit := time.Duration(s.Config.TimeoutMs)*time.Millisecond + 10*storeRetry
+		// The hook, the confirmation and a cut after it have their own timeouts. This one covers a metadata store that
+		// stops responding.
+		limit := 3*time.Duration(s.Config.TimeoutMs)*time.Millisecond + probeTimeout + 10*storeRetry
 		if _, err := clock.Wait(ctx, limit, running.done); err != nil {
 			return nil, err
 		}
@@ -85,8 +86,15 @@ func (s *Service) execute(ctx context.Context, mirror string, r meta.Route, self
 		close(self.done)
 	}()
 	_, err := runHook(ctx, s.Config, r.Target, mirror, r.Sequence)
+	var doubt error
+	if err == nil {
+		doubt, err = s.confirm(ctx, mirror, r)
+	}
 	if ctx.Err() != nil {
 		return
+	}
+	if doubt != nil {
+		r.Error = doubt.Error()
 	}
 	kind := eventlog.RouteChanged
 	if r.State = meta.RouteDone; err != nil {

@@ -28,8 +28,9 @@ type Node interface {
 
 // Deps is all that the service may use.
 type Deps struct {
-	Config config.Route
-	Node   Node
+	Config   config.Route
+	Node     Node
+	Clusters Clusters
 	// Update changes a mirror's record, and returns once the image shows the change.
 	Update func(ctx context.Context, mirror string, change func(*meta.MirrorRecord) error) error
 	Emit   func(status.Event)

@@ -57,6 +57,7 @@ type mirrorReturnCmd struct {
 	AnyOrder           bool           `help:"Also deliver records whose keys have changed, which sets a table's rows back, and those whose retries may have expired."`
 	AllowExpiry        []string       `help:"Proceed although Kafka would delete records of this topic that this cluster keeps; repeatable, or '*'." placeholder:"TOPIC"`
 	To                 []string       `help:"Return to this new Kafka cluster, which becomes the mirror's source." placeholder:"HOST:PORT"`
+	SkipFence          bool           `name:"no-fence" help:"With --to: continue although the old cluster still accepts writes. You must have stopped its producers."`
 	Carry              []string       `help:"Also give Kafka all of this cluster's ACLs (acls) or client quotas (quotas), as a new cluster gets by default. The changes since the failover (changes) are carried by default." enum:"acls,quotas,changes" placeholder:"WHAT"`
 	NoCarry            bool           `help:"Carry only what --carry names. Kafka then keeps the topics, records, groups and ACLs that were deleted here."`
 	SourceConfig       string         `help:"Client properties for mirroring afterwards. Default: unchanged." type:"existingfile" placeholder:"FILE"`
@@ -78,7 +79,7 @@ func (c *mirrorReturnCmd) request() (r status.ReturnRequest, err error) {
 	r = status.ReturnRequest{Topics: c.Topic, Append: c.Append, Rebuild: c.Rebuild, AllowExpiry: c.AllowExpiry, Accept: c.Accept, To: c.To, Carry: c.Carry, ReplicationFactor: c.ReplicationFactor,
 		Renumber: c.Renumber, KeepBrokerSettings: c.KeepBrokerSettings, CopyOnly: c.CopyOnly, MoveClients: c.MoveClients,
 		Deliver: c.Deliver, NoDeliver: c.NoDeliver, AnyOrder: c.AnyOrder, NoCarry: c.NoCarry, Guest: c.BrokerConfig != "",
-		TimeoutMs: types.Millis(c.Timeout.Milliseconds()), Plan: c.Plan}
+		TimeoutMs: types.Millis(c.Timeout.Milliseconds()), Plan: c.Plan, NoFence: c.SkipFence}
 	if r.SourceConfig, err = optionalProperties("--source-config", c.SourceConfig); err != nil {
 		return r, err
 	}

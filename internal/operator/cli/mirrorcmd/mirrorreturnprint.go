@@ -106,7 +106,7 @@ func (c *mirrorReturnCmd) options() command {
 		flag("--renumber", c.Renumber...).flag("--allow-expiry", c.AllowExpiry...).flag("--accept", c.Accept...).
 		flag("--to", c.To...).toggle("--no-deliver", c.NoDeliver).toggle("--any-order", c.AnyOrder).toggle("--no-carry", c.NoCarry).
 		flag("--carry", c.Carry...).toggle("--keep-broker-settings", c.KeepBrokerSettings).toggle("--move-clients",
-		c.MoveClients).flag("--plan", c.Plan)
+		c.MoveClients).toggle("--no-fence", c.SkipFence).flag("--plan", c.Plan)
 	if c.ReplicationFactor != 0 {
 		line = line.flag("--replication-factor", fmt.Sprint(c.ReplicationFactor))
 	}

@@ -52,6 +52,7 @@ type Cluster struct {
 // Routes moves the broker addresses that clients use. Without a hook it does nothing.
 type Routes interface {
 	Enabled() bool
+	HaveLeftSource(rec *meta.MirrorRecord) bool
 	ReturnObstacle(rec *meta.MirrorRecord, returning []string) string
 	CheckTarget(ctx context.Context, rec *meta.MirrorRecord, returning []string) error
 	Cut(ctx context.Context, mirror string, topics []string) error

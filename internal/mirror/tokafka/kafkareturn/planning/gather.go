@@ -215,7 +215,7 @@ func (g *gatherer) gather(ctx context.Context) error {
 		return inOrder(ctx, g.readMarkerAccess, g.findTails, g.readGroups, g.readClients, g.findStaying, g.findDeletedTopics,
 			g.findDeletedGroups)
 	}
-	return atOnce(ctx, readRest, g.readAsMirror, g.readSecurity)
+	return atOnce(ctx, readRest, g.readAsMirror, g.readSecurity, g.findUnfenced)
 }
 
 // leaveOutKept removes the kept copies that nobody has written to or named from the selection. If the mirror has
@@ -470,7 +470,8 @@ func (g *gatherer) readClients(ctx context.Context) error {
 		Connected: clientinfo.Merge(found.Clients), At: g.env.Node.Now(), Move: g.ret.MoveClients,
 		HasHook: g.hook.Enabled(), AreSentOn: g.env.Config.Route.SendsClientsOn(),
 	}
-	if c.Move && c.HasHook && !g.ret.CopyOnly {
+	c.HaveLeftSource = g.hook.HaveLeftSource(g.rec)
+	if c.Move && c.HasHook && !g.ret.CopyOnly && !g.facts.Early {
 		c.HookFailure = failureOf(g.hook.CheckTarget(ctx, g.rec, g.topics))
 	}
 	_, c.UseTransactions = g.image.TopicByName(transactions.StateTopic)

@@ -22,6 +22,7 @@ import (
 // Hook is the route hook; see package route.
 type Hook interface {
 	Enabled() bool
+	HaveLeftSource(rec *meta.MirrorRecord) bool
 	ReturnObstacle(rec *meta.MirrorRecord, returning []string) string
 	CheckTarget(ctx context.Context, rec *meta.MirrorRecord, returning []string) error
 }

@@ -186,13 +186,14 @@ export const returnToKafka = (mirror) => ({
     { name: 'quotas', more: true, kind: 'checkbox', label: 'Give Kafka this cluster’s client quotas' },
     { name: 'noCarry', more: true, kind: 'checkbox', label: 'Do not carry the changes since the failover (Kafka keeps what was deleted or revoked here)' },
     { name: 'noDeliver', more: true, kind: 'checkbox', label: 'Leave the unmirrored records in the vault, for a later replay' },
+    { name: 'noFence', more: true, kind: 'checkbox', label: 'Leave the old cluster of a migration unfenced, because I have stopped its producers' },
     { name: 'keep', more: true, kind: 'checkbox', label: 'Change no broker setting (transactions are then slower, and a Kafka election can halt them)' },
     acceptField,
   ],
   preview: (values) => previewReturn(mirror, values, {
     topics: list(values.topics), append: list(values.append), rebuild: list(values.rebuild), allowExpiry: list(values.expiry), to: list(values.to), keepBrokerSettings: Boolean(values.keep),
     renumber: list(values.renumber), carry: ['acls', 'quotas'].filter((kind) => values[kind]),
-    noCarry: Boolean(values.noCarry), noDeliver: Boolean(values.noDeliver),
+    noCarry: Boolean(values.noCarry), noDeliver: Boolean(values.noDeliver), noFence: Boolean(values.noFence),
   }),
 });
 
