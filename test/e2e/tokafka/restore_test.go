@@ -315,12 +315,16 @@ func TestAnAbortGivesAFrozenTopicItsCompressionBack(t *testing.T) {
 	})
 }
 
-func TestARestoreReportsThatAPolicyHasWeakenedItsFreeze(t *testing.T) {
+func TestARestoreNeedsNoFenceIfAPolicyWeakensItsFreeze(t *testing.T) {
 	inBubble(t, layout{}, func(t *testing.T, p *pair) {
 		request := p.mistake(0)
 		p.rejectSettings(kerr.PolicyViolation, func(_ alteredResource, c alteredConfig) bool {
 			return c.Value != nil && *c.Value == "gzip"
 		})
+		plan, err := p.here.Mirrors().Returns().ToSource().Preview(t.Context(), mirror, request)
+		check(t, err)
+		wantText(t, plan.Blockers, "--no-fence")
+		request.NoFence = true
 		p.startRestore(request)
 		p.awaitEnd(meta.ReturnDone, "")
 		if notes := strings.Join(p.operation().Notes, "\n"); !strings.Contains(notes, "does not allow compression.type=gzip on orders") {

@@ -53,15 +53,24 @@ func Plan(
 	}
 	Hide(present, inPlace)
 	var planned []meta.LimitedTopic
-	fenced, earlier := source.ConfigValues{}, source.ConfigValues{}
+	earlier := source.ConfigValues{}
 	for _, name := range slices.Sorted(maps.Keys(present)) {
 		t := meta.LimitedTopic{Name: name, Own: replaced(present[name].Set), Inherited: replaced(present[name].Inherited)}
-		planned, fenced[name], earlier[name] = append(planned, t), valuesOf(fenceValues), valuesOf(t.Own)
+		planned, earlier[name] = append(planned, t), valuesOf(t.Own)
 	}
-	if err := kafkaadmin.Validate(ctx, admin, fenced); err != nil {
+	if err := Validate(ctx, admin, namesOf(planned)); err != nil {
 		return nil, err
 	}
 	return planned, kafkaadmin.Validate(ctx, admin, earlier)
+}
+
+// Validate asks whether Kafka would accept the fence on topics.
+func Validate(ctx context.Context, admin source.Writer, topics []string) error {
+	values := source.ConfigValues{}
+	for _, name := range topics {
+		values[name] = valuesOf(fenceValues)
+	}
+	return kafkaadmin.Validate(ctx, admin, values)
 }
 
 // replaced returns those of a topic's values that the fence replaces, or nil.

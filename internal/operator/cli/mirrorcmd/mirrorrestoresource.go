@@ -29,6 +29,7 @@ type toSourceFlags struct {
 	Finish             bool     `help:"Give restored topics their retention and compaction back. --topic selects some of them."`
 	KeepNewACLs        bool     `name:"keep-new-acls" help:"With --acls: remove nothing."`
 	FenceACL           bool     `name:"fence-acl" help:"With --replace: stop the producers with a DENY ACL meanwhile. Needs a super user."`
+	SkipFence          bool     `name:"no-fence" help:"With --replace: continue although Kafka forbids the settings that stop the producers. You must have stopped them."`
 	ReplicationFactor  int16    `help:"Replicas of the topics at the source. Default: the original's." placeholder:"N"`
 	KeepBrokerSettings bool     `help:"Change no broker setting at the source. Transactions are then slower."`
 	Plan               string   `help:"Plan id from --to-source --dry-run. Default: show a preview and use its plan."`
@@ -39,7 +40,7 @@ type toSourceFlags struct {
 
 func (c *mirrorRestoreCmd) sourceRequest() (r status.SourceRestoreRequest, err error) {
 	r = status.SourceRestoreRequest{At: c.At, Topics: c.Topic, Prefix: c.Prefix, Replace: c.Replace, Groups: c.Group, ACLs: c.ACLs, KeepNewACLs: c.KeepNewACLs,
-		Renumber: c.Renumber, FenceACL: c.FenceACL, ReplicationFactor: c.ReplicationFactor,
+		Renumber: c.Renumber, FenceACL: c.FenceACL, NoFence: c.SkipFence, ReplicationFactor: c.ReplicationFactor,
 		KeepBrokerSettings: c.KeepBrokerSettings, Finish: c.Finish, Accept: c.Accept, Plan: c.Plan}
 	r.Archive, r.AcceptHoles = c.Archive, c.AcceptHoles
 	switch {
@@ -187,7 +188,8 @@ func (c *mirrorRestoreCmd) printSourcePlan(s cmdenv.Streams, p status.SourceRest
 func (c *mirrorRestoreCmd) confirmation(plan, at string) command {
 	line := commandLine("mirror", "restore", c.Name, "--to-source").flag("--at", at).flag("--replace", c.Replace...).flag("--topic", c.Topic...).
 		flag("--prefix", c.Prefix).flag("--group", c.Group...).toggle("--acls", c.ACLs).toggle("--keep-new-acls", c.KeepNewACLs).toggle("--finish", c.Finish).
-		toggle("--fence-acl", c.FenceACL).toggle("--keep-broker-settings", c.KeepBrokerSettings).flag("--accept", c.Accept...).
+		toggle("--fence-acl", c.FenceACL).toggle("--no-fence", c.SkipFence).
+		toggle("--keep-broker-settings", c.KeepBrokerSettings).flag("--accept", c.Accept...).
 		flag("--renumber", c.Renumber...).flag("--archive", c.Archive).toggle("--accept-holes", c.AcceptHoles)
 	if c.ReplicationFactor != 0 {
 		line = line.flag("--replication-factor", fmt.Sprint(c.ReplicationFactor))

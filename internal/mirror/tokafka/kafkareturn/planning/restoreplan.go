@@ -25,8 +25,10 @@ import (
 	"tidemark/internal/mirror/follow/topicconfig"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/mirrorconfig"
+	"tidemark/internal/mirror/role/sizefence"
 	"tidemark/internal/mirror/role/sourcefence"
 	"tidemark/internal/mirror/status"
+	"tidemark/internal/mirror/tokafka/kafkaadmin"
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
 	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
 )
@@ -403,6 +405,9 @@ func (p *restorePlanner) planReplacement(ctx context.Context) error {
 	if p.query.FenceACL {
 		return p.planFence(ctx)
 	}
+	if err := p.checkFreeze(ctx); err != nil {
+		return err
+	}
 	_, err := kafkastate.AwaitQuiet(ctx, p.kafka, p.view, p.topics)
 	if busy, ok := errors.AsType[kafkastate.BusyError](err); ok {
 		p.draft.Notes.Add(note.Blocker.Of("running-producers").Says("Stop the producers of %s, or add --fence-acl: records are arriving, "+
@@ -410,6 +415,20 @@ func (p *restorePlanner) planReplacement(ctx context.Context) error {
 		return nil
 	}
 	p.draft.Notes.Add(p.stopClients().Explains("Keep the producers stopped. A stray record is rejected, or halts the restore."))
+	return err
+}
+
+// checkFreeze blocks if Kafka forbids the settings that stop the writers of a topic before its deletion.
+func (p *restorePlanner) checkFreeze(ctx context.Context) error {
+	if p.query.NoFence {
+		return nil
+	}
+	err := sizefence.Validate(ctx, p.kafka, p.view.Existing(p.topics))
+	if kafkaadmin.IsForbidden(err) {
+		p.draft.Notes.Add(note.Blocker.Of("fence").Says("Cannot stop the topics' producers with %s: %v. "+
+			"Add --fence-acl, or stop them all yourself and add --no-fence.", sizefence.Settings, err))
+	}
+	_, err = rejectionOf(err) // the plan names a missing permission
 	return err
 }
 
