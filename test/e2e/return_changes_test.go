@@ -384,7 +384,7 @@ func TestReturnCarriesChangedACLs(t *testing.T) {
 			args := []string{"--dry-run"}
 			if name == "to a new cluster" {
 				s.kafka = startAsKafka(t)
-				args = append(args, "--to", s.kafka.Addr)
+				args = append(args, "--to", s.kafka.Addr, "--no-fence")
 			}
 			text, _ := s.screen(args...)
 			s.finish("--plan", printedPlan.FindStringSubmatch(text)[1])

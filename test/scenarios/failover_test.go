@@ -5,11 +5,15 @@ package scenarios
 import (
 	"bytes"
 	"cmp"
+	"errors"
 	"maps"
 	"slices"
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"tidemark/test/scenarios/judge"
 )
@@ -254,13 +258,25 @@ func (g *generator) switchover() bool {
 	return true
 }
 
+// requireFenced lets a super user's producer that nobody has stopped write to the old primary.
+func (r *run) requireFenced(topics []string) {
+	stray, err := kgo.NewClient(clientOptions(r.source.addr, admin)...)
+	r.must(err)
+	defer stray.Close()
+	for _, topic := range topics {
+		err := stray.ProduceSync(r.ctx, &kgo.Record{Topic: topic, Key: []byte("k")}).FirstErr()
+		if !errors.Is(err, kerr.MessageTooLarge) {
+			r.t.Fatalf("WRONG after the switchover: a write to %s at Kafka has the outcome %v", topic, err)
+		}
+	}
+}
+
 // switchOver must lose nothing, including what was written since the last check.
 func (r *run) switchOver(fence bool) {
-	args := []string{"--yes", "--settle", "500ms"}
+	operator := "--admin-config=" + r.properties(r.name(operatorUser))
+	args := []string{"--yes", "--settle", "500ms", operator}
 	if fence {
-		args = append(args, "--fence-acl", "--admin-config", r.properties(r.name(operatorUser)))
-	} else {
-		args = append(args, "--no-fence")
+		args = append(args, "--fence-acl")
 	}
 	r.promoteKept()
 	out := r.mirror(nil, "switchover", args...)
@@ -270,6 +286,10 @@ func (r *run) switchOver(fence bool) {
 	}
 	if err := out.err(); err != nil {
 		r.t.Fatalf("the switchover fails, although check passed: %v", err)
+	}
+	if !fence && len(r.source.ledger) > 0 { // the ledger has Kafka's settings without the size limit
+		r.requireFenced(r.source.ledger.Names())
+		r.must(r.mirror(nil, "unfence", "--yes", operator).err())
 	}
 	before, ends := r.standbyLedger(), judge.Ends{}
 	before.Confirm(time.Now())

@@ -149,7 +149,7 @@ func (r *returning) prepare() {
 		r.source, r.sourceRole = r.useKafka(replacement), replacement
 	}
 	if r.newCluster {
-		r.args = append(r.args, "--to", r.source.addr)
+		r.args = append(r.args, "--to", r.source.addr, "--no-fence") // a switchover may have left the old one running
 	} else {
 		r.connect(r.sourceRole)
 	}

@@ -5,6 +5,7 @@ package scenarios
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -119,6 +120,7 @@ func (g *generator) switchOverAsPrinted() {
 		r.twin.firstOfStay = twin.ID(r.serial + 1)
 		r.takeOver(r.runPrinted("tidemark mirror switchover standby --settle 500ms --yes",
 			"--admin-config", r.properties(r.name(operatorUser))))
+		r.requireFenced(slices.Sorted(maps.Keys(r.topicIDs(r.source))))
 		r.noteMirrored()
 	}, "switch over")
 	g.compareWithTwin("after the switchover")

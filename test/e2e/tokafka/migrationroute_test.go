@@ -97,10 +97,9 @@ func TestAMigrationFailsWhileTheAddressesLeadToTheOldKafka(t *testing.T) {
 		}
 
 		lb.source.Store(new(kafkaAddress))
-		await(t, "the check names the old Kafka", func() bool {
-			found, err := p.here.Mirrors().Check(t.Context(), mirror)
-			return err == nil && strings.Contains(fmt.Sprintf("%+v", found), "cluster "+old.ClusterID()+" responds at")
-		})
+		found, err := p.here.Mirrors().Check(t.Context(), mirror)
+		check(t, err)
+		wantText(t, []string{fmt.Sprintf("%+v", found)}, "cluster "+old.ClusterID()+" responds at")
 	})
 }
 

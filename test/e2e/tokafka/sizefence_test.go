@@ -170,11 +170,11 @@ func TestASecondStandbyDoesNotCopyTheFence(t *testing.T) {
 		second := startNode(t, p.network, "127.0.0.1:9095", 0, nil)
 		check(t, second.Mirrors().Create(t.Context(), mirrorconfig.Spec{Name: mirror, Bootstrap: []string{kafkaAddress}}))
 		check(t, second.Mirrors().Start(t.Context(), mirror))
-		await(t, "the check reports the fence", func() bool {
-			found, err := second.Mirrors().Check(t.Context(), mirror)
-			return err == nil && strings.Contains(fmt.Sprintf("%+v", found), "the source rejects every write")
-		})
-		_, err := second.Mirrors().Failover(t.Context(), mirror, nil)
+		time.Sleep(time.Minute) // in virtual time
+		found, err := second.Mirrors().Check(t.Context(), mirror)
+		check(t, err)
+		wantText(t, []string{fmt.Sprintf("%+v", found)}, "the source rejects every write")
+		_, err = second.Mirrors().Failover(t.Context(), mirror, nil)
 		check(t, errors.Join(err, second.tryWrite("orders"), second.tryWrite("events")))
 	})
 }
