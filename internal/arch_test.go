@@ -54,7 +54,9 @@ var narrower = map[string]string{
 	"storage/vault":        "storage/batch storage/log storage/vfs",
 	"storage/vfs":          "",
 
-	"mirror/tokafka/replay": "config mirror/status protocol/gap storage/batch storage/log storage/logread storage/vault",
+	"mirror/tokafka/replay": "config mirror/status mirror/tokafka/replay/retries protocol/gap storage/batch storage/log " +
+		"storage/logread storage/vault",
+	"mirror/tokafka/replay/retries": "storage/batch storage/vault",
 
 	// The checkers and the model of Kafka stay independent of the code that they check.
 	"mirror/tokafka/lossguard": "storage/batch",
@@ -74,7 +76,7 @@ var narrower = map[string]string{
 
 // mirrorLayers orders the packages under internal/mirror by name: each may import only those of earlier layers.
 var mirrorLayers = [][]string{
-	{"inherit", "salts", "lossguard"},
+	{"inherit", "salts", "lossguard", "retries"},
 	{"mirrorconfig", "topicconfig", "inspect", "refetch", "offsetlog"},
 	{"expiry", "reserved"},
 	{"status", "logcopy", "kafkaadmin", "hanging", "elections"},

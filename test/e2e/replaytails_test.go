@@ -11,8 +11,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/mirrorconfig"
 	reports "tidemark/internal/mirror/status"
+	"tidemark/internal/storage/batch"
 	"tidemark/test/fixture/harness"
 	"tidemark/test/fixture/must"
 )
@@ -117,6 +119,20 @@ func TestAReturnDoesNotDoubleATailThatWasReplayedHere(t *testing.T) {
 	o.want(o.src, "a=0 c=new b=tail")
 }
 
+// sendSame writes the only record of an idempotent producer to t, and returns the offset that follows it.
+func sendSame(t *testing.T, b *harness.Broker, producer types.ProducerID, at time.Time) int64 {
+	t.Helper()
+	builder := batch.NewBuilder(batch.BuilderOptions{Producer: &batch.Producer{ID: producer}})
+	builder.Append(types.Millis(at.UnixMilli()), []byte("same"), []byte("1"))
+	raw, err := builder.Build()
+	must.NoError(t, err)
+	response := produceRaw(t, rawClient(t, b), "t", 0, -1, raw)
+	if response.ErrorCode != 0 {
+		t.Fatalf("the write fails with code %d", response.ErrorCode)
+	}
+	return response.BaseOffset + 1
+}
+
 func TestAReplayLeavesOutWhatAProducerRetriedAfterTheFailover(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct{ acknowledged, want string }{
@@ -125,17 +141,13 @@ func TestAReplayLeavesOutWhatAProducerRetriedAfterTheFailover(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			o, at := newOutage(t, nil, ""), time.Now()
-			write := func(b *harness.Broker) {
-				r := &kgo.Record{Topic: "t", Key: []byte("same"), Value: []byte("1"), Timestamp: at}
-				must.NoError(t, b.Client(t).ProduceSync(harness.Context(t), r).FirstErr())
-			}
-			write(o.src)
+			sendSame(t, o.src, 901, at)
 			awaitEnd(t, o.standby, "t", 0, 1)
 			o.failOver()
 			writePairs(t, o.src, "t", c.acknowledged)
-			write(o.src) // retried
-			write(o.src) // an equal record that was not
-			write(o.standby)
+			sendSame(t, o.src, 902, at) // retried
+			sendSame(t, o.src, 903, at) // an equal record that was not
+			sendSame(t, o.standby, 902, at)
 			o.rebuild()
 			o.replay("--any-order")
 			o.want(o.src, c.want)
@@ -228,6 +240,9 @@ func TestAReplayOfSkippedRecordsLeavesOutWhatAProducerRetried(t *testing.T) {
 		want                      string
 	}{
 		"one of two equal records": {isRetried: true, want: "a=0 b=tail same=1 same=1 c=new same=1 b=tail same=1"},
+		"one of two equal records in two entries": {
+			isSavedBetween: true, isRetried: true, want: "a=0 b=tail same=1 same=1 c=new same=1 b=tail same=1",
+		},
 		"an equal record in a later entry is no retry": {
 			isSavedBetween: true, want: "a=0 b=tail same=1 same=1 c=new b=tail same=1 same=1",
 		},
@@ -235,22 +250,17 @@ func TestAReplayOfSkippedRecordsLeavesOutWhatAProducerRetried(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			o, at := newOutage(t, nil, "a=0"), time.Now()
-			write := func(b *harness.Broker) int64 {
-				r := &kgo.Record{Topic: "t", Key: []byte("same"), Value: []byte("1"), Timestamp: at}
-				must.NoError(t, b.Client(t).ProduceSync(harness.Context(t), r).FirstErr())
-				return r.Offset + 1
-			}
 			commit(t, o.src.Admin(t), "readers", "t", 1)
 			o.failOver()
 			writePairs(t, o.src, "t", "b=tail")
-			write(o.src)
+			sendSame(t, o.src, 901, at)
 			if c.isSavedBetween {
 				o.op.run("mirror", "save-tail", "m")
 			}
-			write(o.src)
+			sendSame(t, o.src, 902, at)
 			end := int64(writePairs(t, o.standby, "t", "c=new"))
 			if c.isRetried {
-				end = write(o.standby)
+				end = sendSame(t, o.standby, 902, at)
 			}
 			commit(t, o.standby.Admin(t), "readers", "t", end)
 			o.op.run("mirror", "return", "m", "--yes", "--append", "t")

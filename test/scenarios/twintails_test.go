@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"time"
 
+	"tidemark/internal/core/types"
+	recordbatch "tidemark/internal/storage/batch"
 	"tidemark/test/scenarios/twin"
 )
 
@@ -22,7 +24,7 @@ const (
 
 var awkwardSettings = map[string]map[string]string{
 	splitTopic:     {},
-	retriedTopic:   {"message.timestamp.type": "CreateTime"},
+	retriedTopic:   {"message.timestamp.type": "LogAppendTime"},
 	largeTopic:     {"max.message.bytes": "3000000"},
 	narrowTopic:    {"max.message.bytes": "100000"},
 	recreatedTopic: {"cleanup.policy": "compact"},
@@ -109,7 +111,10 @@ func (g *generator) writeAwkwardTails() {
 		r.writeOnBoth(plainProducer, r.twinRecords(load{topic: retriedTopic, count: 2}), true)
 		r.twin.fate = nil
 		r.twin.retried = r.twinRecords(fewRecords(retriedTopic, 3))
-		r.writeOnBoth(plainProducer, r.twin.retried, true)
+		for _, s := range r.bothSites() {
+			r.sendRetried(s)
+		}
+		r.noteWritten(r.twin.retried)
 		r.cover(awkwardTails)
 	}, "%s gets records, and the last response is lost", retriedTopic)
 }
@@ -128,11 +133,31 @@ func (r *run) recreateOnlyAtKafka() {
 // retryAtTidemark sends the records again whose response was lost. The twin's producer had no reason to.
 func (g *generator) retryAtTidemark() {
 	g.add(func(r *run) {
-		r.writeTo(r.tidemark, plainProducer, r.twin.retried, true)
+		r.sendRetried(r.tidemark)
 		for _, record := range r.twin.retried {
 			r.twin.allowed.Retried(twin.IDOf(record.Header), record.Offset)
 		}
 	}, "the producer retries at Tidemark")
+}
+
+// retrier is the producer id of the batch that is retried. No broker of a scenario issues it.
+const retrier = 3_000_000_000
+
+// sendRetried sends the same batch to each site, as a producer does that has had no response.
+func (r *run) sendRetried(s *site) {
+	records := r.twin.retried
+	b := recordbatch.NewBuilder(recordbatch.BuilderOptions{Producer: &recordbatch.Producer{ID: retrier}})
+	for _, record := range records {
+		header := recordbatch.RecordHeader{Key: "h", Value: []byte(record.Header)}
+		b.Append(types.Millis(record.Timestamp), record.Key, record.Value, header)
+	}
+	raw, err := b.Build()
+	r.must(err)
+	first, err := s.client.ProduceBatch(r.ctx, records[0].Topic, records[0].Partition, raw)
+	r.must(err)
+	for i := range records {
+		records[i].Offset = first + int64(i)
+	}
 }
 
 // readOnAtTidemark takes a group past the failover point, so that an append would make it skip the tail.

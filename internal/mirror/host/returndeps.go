@@ -19,6 +19,7 @@ type VaultWriter interface {
 	Import(r log.Removal, fill func(io.Writer) error) (id string, err error)
 	NoteReplay(id string, r vault.Replay) error
 	NoteAtKafka(id string, at vault.AtKafka) error
+	NoteRetries(id string, r vault.Retries) error
 	NoteTruncated(id string, t vault.Truncated) error
 	EntriesOf(tp types.TopicPartition) []vault.Entry
 	Batches(id string, visit func(h *batch.Header, raw []byte) error) error

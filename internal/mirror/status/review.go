@@ -36,7 +36,7 @@ type ReviewTopic struct {
 	// Overtaken counts the waiting records that have or may have had a newer one with the same key. No printed command
 	// replays them.
 	Overtaken int64 `json:"overtaken,omitempty"`
-	// Unchecked counts those of them that wait because newer records are gone, which may have had their key or been their retry.
+	// Unchecked counts those of them that may have been sent again, or whose key may have had a newer record that is gone.
 	Unchecked int64 `json:"unchecked,omitempty"`
 	// Reasons are those of its entries, and Why explains them.
 	Reasons []string `json:"reasons,omitempty"`

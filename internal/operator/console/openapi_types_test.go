@@ -80,6 +80,7 @@ var renamedTypes = map[string]any{
 	"VaultFile":           vault.FileEntry{},
 	"VaultRenumbered":     vault.Renumbered{},
 	"VaultReplay":         vault.Replay{},
+	"VaultRetries":        vault.Retries{},
 	"VaultTruncated":      vault.Truncated{},
 	"VaultUsage":          vault.Usage{},
 	"VaultView":           vault.EntryView{},

@@ -66,6 +66,8 @@ type Entry struct {
 	AtKafka *AtKafka `json:"atKafka,omitempty"`
 	// Truncated is set for a tail that was removed from Kafka's files. It is not in the manifest.
 	Truncated *Truncated `json:"truncated,omitempty"`
+	// Retries is set once the standby has compared a tail with its own log. It is not in the manifest.
+	Retries *Retries `json:"retries,omitempty"`
 	// Damaged says what is wrong with an entry that can't be read; it isn't in the manifest.
 	Damaged string `json:"damaged,omitempty"`
 	// State is set by List and Show. It is not in the manifest.
@@ -133,5 +135,6 @@ func (v *Vault) readEntry(folder, id string) *Entry {
 	v.readReplays(&e)
 	v.readAtKafka(&e)
 	v.readTruncated(&e)
+	v.readRetries(&e)
 	return &e
 }

@@ -166,7 +166,7 @@ func (v *Vault) renew(id string, at types.Millis) (still bool, err error) {
 	}
 	next := *kept
 	next.At, next.Replays, next.AtKafka = at, nil, nil // the last two have their own files
-	next.Truncated = nil
+	next.Truncated, next.Retries = nil, nil
 	if err := v.writeManifest(next.dir, &next); err != nil {
 		return true, fmt.Errorf("vault: entry %s, which holds the removed records already: %w", id, err)
 	}

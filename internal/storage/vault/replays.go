@@ -34,7 +34,7 @@ type Replay struct {
 	// Overtaken counts the records that a replay in order has left out, because their keys have newer ones. Such a replay
 	// is Partial, and only records its progress.
 	Overtaken int64 `json:"overtaken,omitempty"`
-	// Unchecked counts those of them that it has left out only because newer records are gone.
+	// Unchecked counts those of them that it has left out only because newer records are gone, or may be their retries.
 	Unchecked int64 `json:"unchecked,omitempty"`
 	// Settled then has a bit for each offset from the entry's first on, which is set if the record was written or found.
 	// It is absent for a very large entry.

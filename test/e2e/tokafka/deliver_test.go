@@ -265,8 +265,7 @@ func TestADeliveryToARenumberedTopicLeavesOutARetry(t *testing.T) {
 		p.failOver()
 		p.kafka.produce("orders", "tail")
 		for _, n := range []*node{p.kafka, p.here} {
-			retried := &kgo.Record{Topic: "orders", Value: []byte("retried"), Timestamp: time.Now().Truncate(time.Hour)}
-			check(t, n.client.ProduceSync(t.Context(), retried).FirstErr())
+			n.send("orders", batchOf(t, &batch.Producer{ID: 7}, "retried"))
 		}
 		p.startRecommended(status.ReturnRequest{Rebuild: []string{"orders"}, Renumber: []string{"orders"}})
 		p.awaitEnd(meta.ReturnDone, "")

@@ -6,8 +6,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/report/situation"
 	"tidemark/internal/mirror/status"
+	"tidemark/internal/storage/batch"
 )
 
 func TestATailWaitsIfRetentionMayHaveDeletedItsRetry(t *testing.T) {
@@ -20,9 +22,13 @@ func TestATailWaitsIfRetentionMayHaveDeletedItsRetry(t *testing.T) {
 			p.startMirror(topics...)
 			p.failOver()
 			sentAt := time.Now()
+			// Each value has its own producer.
 			send := func(n *node, topic, value string, key []byte) {
-				record := &kgo.Record{Topic: topic, Key: key, Value: []byte(value), Timestamp: sentAt}
-				check(t, n.client.ProduceSync(t.Context(), record).FirstErr())
+				b := batch.NewBuilder(batch.BuilderOptions{Producer: &batch.Producer{ID: types.ProducerID(len(value))}})
+				b.Append(types.Millis(sentAt.UnixMilli()), key, []byte(value))
+				raw, err := b.Build()
+				check(t, err)
+				n.send(topic, raw)
 			}
 			for _, topic := range topics {
 				send(p.kafka, topic, "tail", nil)
@@ -49,11 +55,11 @@ func TestATailWaitsIfRetentionMayHaveDeletedItsRetry(t *testing.T) {
 				p.kafka.wantRecords("kept", "retried", "tail")
 				p.wantTable("brief 0 2 not-delivered", "kept 2 0")
 				st := p.returnStatus()
-				if why := st.Review.Topics[0].Why; why != "newer records have been deleted" {
+				if why := st.Review.Topics[0].Why; why != "newer records are gone or look the same" {
 					t.Errorf("the reason is %q", why)
 				}
-				want := "Newer records of brief have been deleted, so a replay of 2 waiting records can double a retried " +
-					"write, or set a table's rows back."
+				want := "Newer records of brief are gone or look the same, so a replay of 2 waiting records can double a " +
+					"retried write, or set a table's rows back."
 				if got := situation.Overtaken(st.Review); got != want {
 					t.Errorf("the warning is %q", got)
 				}

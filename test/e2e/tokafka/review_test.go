@@ -120,7 +120,7 @@ func TestTheReviewCallsAKeyUnchangedOnlyIfItKnowsThat(t *testing.T) {
 		summary      string
 	}{
 		"no newer record":                   {week, false, "This cluster has no newer record"},
-		"a newer record has been removed":   {week, true, "newer records have been deleted"},
+		"a newer record has been removed":   {week, true, "newer records are gone or look the same"},
 		"a tombstone may have been removed": {bothPolicies, true, "may have been deleted"},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -61,6 +61,28 @@ func (c Client) leader(ctx context.Context, topic string, partition int32) (*kgo
 	return nil, cmp.Or(err, error(kerr.LeaderNotAvailable))
 }
 
+// ProduceBatch sends a batch as it is, and returns its base offset.
+func (c Client) ProduceBatch(ctx context.Context, topic string, partition int32, raw []byte) (int64, error) {
+	id, err := c.TopicID(ctx, topic)
+	if err != nil {
+		return 0, err
+	}
+	leader, err := c.leader(ctx, topic, partition)
+	if err != nil {
+		return 0, err
+	}
+	req := kmsg.NewPtrProduceRequest()
+	req.Topics = []kmsg.ProduceRequestTopic{{
+		Topic: topic, TopicID: id, Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: partition, Records: raw}},
+	}}
+	resp, err := req.RequestWith(ctx, leader)
+	if err != nil {
+		return 0, err
+	}
+	written := resp.Topics[0].Partitions[0]
+	return written.BaseOffset, kerr.ErrorForCode(written.ErrorCode)
+}
+
 // Brokers returns the addresses that the client's first seed advertises.
 func (c Client) Brokers(ctx context.Context) (addresses []string, err error) {
 	req := kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}}

@@ -46,7 +46,7 @@ func summaryOf(t status.ReviewTopic, uncompared int64, isPrimary bool) string {
 	return sentences(
 		phrase.Count(t.Waiting, "record")+periodOf(c)+".",
 		when(t.Overtaken > t.Unchecked, "The keys of %d have changed since.", t.Overtaken-t.Unchecked),
-		when(t.Unchecked > 0, "%d may be outdated or sent again, because newer records have been deleted.", t.Unchecked),
+		when(t.Unchecked > 0, "%d may be outdated or sent again, because newer records are gone or look the same.", t.Unchecked),
 		when(c.Uncertain > 0, "The keys of %d may have been deleted since.", c.Uncertain),
 		when(isUnchanged, "This cluster has no newer record with their keys%s.",
 			when(!isPrimary, ", but Kafka may have one that is not mirrored yet")),

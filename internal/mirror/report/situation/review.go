@@ -53,7 +53,7 @@ func NewReview(r *status.ReturnStatus, review status.Review, delivered map[strin
 }
 
 func whyOvertaken(t status.ReviewTopic) string {
-	const changed, deleted = "their keys have changed since", "newer records have been deleted"
+	const changed, deleted = "their keys have changed since", "newer records are gone or look the same"
 	switch t.Unchecked {
 	case 0:
 		return changed
@@ -101,8 +101,8 @@ func Overtaken(r *status.Review) string {
 	return sentences(
 		when(changed > 0, "The keys of %s of %s have changed since, so a replay is right for events, but sets a "+
 			"table's rows back.", phrase.Count(changed, "waiting record"), phrase.Names(withChanged)),
-		when(unchecked > 0, "Newer records of %s have been deleted, so a replay of %s can double a retried write, or set a "+
-			"table's rows back.", phrase.Names(withUnchecked), phrase.Count(unchecked, "waiting record")))
+		when(unchecked > 0, "Newer records of %s are gone or look the same, so a replay of %s can double a retried write, "+
+			"or set a table's rows back.", phrase.Names(withUnchecked), phrase.Count(unchecked, "waiting record")))
 }
 
 // countRecords sums a count over a review's topics, and names those that add to it.

@@ -18,6 +18,8 @@ type History struct {
 	Mirrored types.Offset
 	// Completed has the mirrored transactions whose commit markers the promotion has written.
 	Completed meta.MarkerEpochs
+	// IsOriginal is set if no return has written to Kafka since, so that both logs have the producers' own batches.
+	IsOriginal bool
 }
 
 // Tail is where Kafka's log differs from the local one.
@@ -149,10 +151,21 @@ func matchFrom(kafka, local Log, divergence types.Offset, h History) (types.Offs
 		if mayHaveBeenTombstone || h.commitsAnother(k.entry(), own) || !sameContent(k, l, own) {
 			break
 		}
+		isUnmirroredPlain := own.Kind == writeback.Data && !k.header.IsTransactional() && k.offset() >= h.Mirrored
+		if h.IsOriginal && isUnmirroredPlain && !isRetry(k, l) {
+			break
+		}
 		if !state.Match(k.entry(), own, false) {
 			break
 		}
 		state.Advance(k.offset() + 1)
 	}
 	return state.Clean, cmp.Or(k.err, l.err)
+}
+
+// isRetry reports whether one producer has sent the same record to both clusters. Equal contents do not show that.
+func isRetry(k, l *scanner) bool {
+	a, b := &k.header, &l.header
+	isSameProducer := a.HasProducer() && a.ProducerID == b.ProducerID && a.ProducerEpoch == b.ProducerEpoch
+	return isSameProducer && a.BaseSequence+k.record().OffsetDelta == b.BaseSequence+l.record().OffsetDelta
 }

@@ -175,6 +175,9 @@ func (svc *Service) aimHere(job *replay.Job, ret *meta.Return, d *meta.Divergenc
 		return
 	}
 	job.Local, job.TopicID = local, id
+	if !rec.IsMirror() {
+		job.Cluster = replay.ThisCluster
+	}
 	job.Partitions, job.LocalSibling = topic.Record.Partitions, svc.InSyncReplicas(topic.ID)
 	job.Settings = replay.SettingsOf(svc.env.Config.Topic(topic.Record.Configs))
 }

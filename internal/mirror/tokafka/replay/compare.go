@@ -79,12 +79,12 @@ func (c *comparer) visit(h *batch.Header, rec *batch.Record) error {
 	var out Result
 	id := c.lists.originOf(c.request, h, rec)
 	switch {
-	case c.present.countsAsPresent(c.request, h, id, record(c.request, id, rec), &out):
+	case c.present.countsAsPresent(c.request, id, record(c.request, id, rec), &out):
 		c.sum.Present++
 	case c.keys.leavesOut(h, rec, &out) && rec.Key != nil:
 		s.newestAt = c.keys.keys[string(rec.Key)].newestAt
 		c.changed = withSample(c.changed, s)
-	case c.present.mayHaveLostRetry(h):
+	case c.present.mayBeRetried(c.request, h, rec.Offset):
 		c.request.noteUnchecked(rec.Offset, &out)
 		c.others = withSample(c.others, s)
 	default:

@@ -170,7 +170,11 @@ func (j *Job) Selection() Request {
 	r.Divergence, r.ReturnEnd = own.Divergence, own.ReturnEnd
 	r.Earlier = j.earlierEntries(own)
 	r.siblings = j.siblingsOf()
-	r.lacksNewer = j.wasUnchecked()
+	r.keepsProducerIDs = j.Cluster == ThisCluster
+	if j.Entry.Retries.IsFinal() && !j.isCopy() {
+		r.Retries = j.Entry.Retries
+	}
+	r.lacksNewer = j.lacksNewer(r.Retries)
 	r.holdsTransactions = !j.WithOutput && j.mayHaveUnknownOutput()
 	if earlier := j.progressSoFar(); len(earlier) > 0 {
 		r.settledEarlier = newOffsetSet(&r.Entry, earlier)

@@ -35,6 +35,9 @@ type Log interface {
 type destination interface {
 	// scan visits the partition from an offset on, and returns the first and last offset covered.
 	scan(ctx context.Context, from types.Offset, visit func(stored)) (first, last types.Offset, err error)
+	// logStart and eachBatch follow a scan. eachBatch visits the committed batches from an offset on.
+	logStart() types.Offset
+	eachBatch(ctx context.Context, from types.Offset, visit func(*batch.Header, []byte) error) error
 	// firstAt returns the first offset whose timestamp is ts or later, or the end. ts is positive.
 	firstAt(ctx context.Context, ts types.Millis) (types.Offset, error)
 	write(ctx context.Context, r *kgo.Record) error
@@ -92,7 +95,7 @@ func (w *localWriter) scan(ctx context.Context, from types.Offset, visit func(st
 	first = max(from, start)
 	err = w.eachBetween(ctx, first, end, func(h *batch.Header, rec *batch.Record) error {
 		s := stored{asClientRecord(rec), h.IsTransactional(), h.IsControl(), h.IsLogAppendTime()}
-		s.ProducerID = int64(h.ProducerID)
+		s.ProducerID, s.LeaderEpoch = int64(h.ProducerID), int32(h.PartitionLeaderEpoch)
 		if rec.Offset < committed {
 			visit(s)
 		} else if _, replayed := originOf(s.Headers); replayed {
@@ -103,7 +106,7 @@ func (w *localWriter) scan(ctx context.Context, from types.Offset, visit func(st
 	return first, committed - 1, err
 }
 
-// isTooNew reports whether a batch can be neither a replay nor a retry of the entry's records.
+// isTooNew reports whether a batch cannot be a replay of the entry's records.
 func (w *localWriter) isTooNew(h *batch.Header) bool {
 	hasOwnTime := !h.IsControl() && !h.IsLogAppendTime() && !h.HasDeleteHorizon()
 	return w.newestSaved > 0 && hasOwnTime && h.BaseTimestamp > w.newestSaved
@@ -113,6 +116,32 @@ func (w *localWriter) isTooNew(h *batch.Header) bool {
 func (w *localWriter) eachBetween(
 	ctx context.Context, from, to types.Offset, visit func(*batch.Header, *batch.Record) error,
 ) error {
+	return w.eachBatchBetween(ctx, from, to, func(h *batch.Header, raw []byte) error {
+		if w.isTooNew(h) {
+			return nil
+		}
+		return eachRecord(raw, func(rec *batch.Record) error {
+			if rec.Offset < from {
+				return nil
+			}
+			return visit(h, rec)
+		})
+	})
+}
+
+func (w *localWriter) logStart() types.Offset {
+	start, _, _ := w.log.Bounds()
+	return start
+}
+
+func (w *localWriter) eachBatch(ctx context.Context, from types.Offset, visit func(*batch.Header, []byte) error) error {
+	start, committed, _ := w.log.Bounds()
+	return w.eachBatchBetween(ctx, max(from, start), committed, visit)
+}
+
+func (w *localWriter) eachBatchBetween(
+	ctx context.Context, from, to types.Offset, visit func(*batch.Header, []byte) error,
+) error {
 	for at, before := from, types.NoOffset; before < at && at < to; {
 		raw, err := w.log.Read(at, to)
 		if err := errors.Join(err, ctx.Err()); err != nil {
@@ -121,16 +150,7 @@ func (w *localWriter) eachBetween(
 		before = at
 		it := batch.Iterate(raw) // as a variable of the loop, it would be allocated for each batch
 		for ; it.Next(); at = it.Header.NextOffset() {
-			if w.isTooNew(&it.Header) {
-				continue
-			}
-			err := eachRecord(it.Raw, func(rec *batch.Record) error {
-				if rec.Offset < from {
-					return nil
-				}
-				return visit(&it.Header, rec)
-			})
-			if err != nil {
+			if err := visit(&it.Header, it.Raw); err != nil {
 				return err
 			}
 		}

@@ -13,6 +13,7 @@ import (
 
 	"tidemark/internal/core/types"
 	"tidemark/internal/storage/batch"
+	"tidemark/internal/storage/vault"
 	"tidemark/test/fixture/must"
 )
 
@@ -101,10 +102,11 @@ func TestADeliveryDecodesNoBatchThatIsNewerThanTheTail(t *testing.T) {
 	}
 }
 
-func TestADeliveryFindsALateRetryThatSharesItsBatchWithNewRecords(t *testing.T) {
+func TestADeliveryHoldsARecordWhoseLateRetryMayShareABatchWithNewRecords(t *testing.T) {
 	r, held := stayAfterTail(t)
-	appendAt(t, held, 100, 5000)
-	if got, out := appended(t, r, held); got != "" || out.Retried != 1 {
+	appendAt(t, held, 5000, 100)
+	r.InOrder, r.Entry.Cause = true, vault.CauseSourceTail
+	if got, out := appended(t, r, held); got != "" || out.Retried != 0 || out.Unchecked != 1 {
 		t.Errorf("%q: %+v", got, out)
 	}
 }

@@ -68,9 +68,12 @@ func (r *Request) hasLostNewer(start, from types.Offset) bool {
 	return r.isOwnPartition() && (start > from || known != nil && known.Trimmed)
 }
 
-// wasUnchecked reports whether an earlier replay to this partition has found newer records missing. That still holds
-// after a renumbering, whose offsets no longer show it. A promoted standby's own offsets do.
-func (j *Job) wasUnchecked() bool {
+// lacksNewer reports whether the standby or an earlier replay to this partition has found newer records missing. That still
+// holds after a renumbering, whose offsets no longer show it. A promoted standby's own offsets do. verdict may be nil.
+func (j *Job) lacksNewer(verdict *vault.Retries) bool {
+	if verdict != nil {
+		return verdict.Trimmed && j.isOwnPartition()
+	}
 	if j.Cluster == UnrelatedCluster || j.WritableFrom != nil {
 		return false
 	}
@@ -79,7 +82,7 @@ func (j *Job) wasUnchecked() bool {
 	})
 }
 
-// noteUnchecked counts a record as left out because the newer records that would decide about it are gone.
+// noteUnchecked counts a record as left out because the newer records are gone, or cannot decide about it.
 func (r *Request) noteUnchecked(at types.Offset, out *Result) {
 	out.Unchecked++
 	r.noteOvertaken(at, out)

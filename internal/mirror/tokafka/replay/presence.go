@@ -39,29 +39,35 @@ const brokerTime = math.MinInt64
 // their headers and content, and those that it never lost, by their offset and content.
 type presence struct {
 	replayed map[replayedRecord]bool
-	// lacksRetries is set in a replay in order if the destination has deleted records that may have been retries.
-	lacksRetries bool
+	// retries is nil if the destination can have none.
+	retries *vault.Retries
 
 	seed maphash.Seed
 	// expected holds the entry's records by the offset that they would have in the destination.
-	expected map[types.Offset]uint64
+	expected map[types.Offset]expectedRecord
 	// renumbered holds those offsets by the entry's own, where a return has renumbered the records.
 	renumbered map[types.Offset]types.Offset
 	// found is true for committed records that are equal, and false for anything else at such an offset.
 	found     map[types.Offset]bool
 	undecided map[int64][]types.Offset // by producer
 	equal     int
-	// retried has the base offsets of the batches that their producers have written again.
-	retried map[types.Offset]bool
 	// first and last bound the offsets that were read.
 	first, last types.Offset
+	// isTail is set for a failover's tail. The standby has given its offsets to other records, which can have equal contents,
+	// but not its leader epochs.
+	isTail bool
+}
+
+type expectedRecord struct {
+	content uint64
+	epoch   types.LeaderEpoch
 }
 
 // findPresent reads the destination from the first offset that can hold the entry's records, or newer ones with their
 // keys. The index is nil unless the replay follows keys.
 func findPresent(ctx context.Context, r *Request, d destination, fates map[types.Offset]fate) (*presence, *keyIndex, error) {
-	p := &presence{replayed: map[replayedRecord]bool{}, seed: maphash.MakeSeed(), expected: map[types.Offset]uint64{}, found: map[types.Offset]bool{},
-		undecided: map[int64][]types.Offset{}, renumbered: map[types.Offset]types.Offset{}}
+	p := &presence{replayed: map[replayedRecord]bool{}, seed: maphash.MakeSeed(), expected: map[types.Offset]expectedRecord{},
+		found: map[types.Offset]bool{}, undecided: map[int64][]types.Offset{}, renumbered: map[types.Offset]types.Offset{}}
 	var keys *keyIndex
 	if r.followsKeys() {
 		keys = newKeyIndex(r, p)
@@ -98,21 +104,15 @@ func findPresent(ctx context.Context, r *Request, d destination, fates map[types
 }
 
 // scan reads the destination once, also for another observer.
-func (p *presence) scan(ctx context.Context, r *Request, d destination, from types.Offset, observe func(stored)) error {
-	retries, err := newRetries(ctx, r, p)
-	if err != nil {
-		return err
-	}
+func (p *presence) scan(ctx context.Context, r *Request, d destination, from types.Offset, observe func(stored)) (err error) {
 	p.first, p.last, err = d.scan(ctx, from, func(s stored) {
 		p.observe(s)
-		retries.observe(s)
 		observe(s)
 	})
 	if err != nil {
 		return err
 	}
-	p.lacksRetries = r.InOrder && (retries.mayBeDeleted(from, p.first) || r.lacksNewer)
-	p.retried, err = retries.batches(ctx)
+	p.retries, err = r.findRetries(ctx, d)
 	return err
 }
 
@@ -127,6 +127,8 @@ func (p *presence) expect(
 	// A topic that ended below the entry has an earlier replay at lower offsets. Those records
 	// have their own timestamps, or the broker's, which is later than the entry.
 	oldest := cmp.Or(r.Entry.At, math.MaxInt64)
+	p.isTail = r.Entry.Cause == vault.CauseSourceTail && (r.Retries != nil || r.keepsProducerIDs)
+	mayBeInPlace := !r.Deliver && (!p.isTail || r.isSavedFromDestination() || r.keepsProducerIDs)
 	err = walk(ctx, r, func(h *batch.Header, raw []byte) error {
 		if new(Result).leftOut(h, fates[h.BaseOffset], r.OpenTransactions) {
 			return nil
@@ -142,8 +144,8 @@ func (p *presence) expect(
 			if r.isRewritten(h, fates[h.BaseOffset]) && !r.onlyOutput {
 				return nil
 			}
-			if !r.Deliver {
-				p.expected[p.offsetOf(r, rec.Offset)] = p.hash(asClientRecord(rec))
+			if mayBeInPlace {
+				p.expected[p.offsetOf(r, rec.Offset)] = expectedRecord{p.hash(asClientRecord(rec)), h.PartitionLeaderEpoch}
 			}
 			oldest = min(oldest, rec.Timestamp)
 			return nil
@@ -195,7 +197,7 @@ func (p *presence) observe(s stored) {
 			p.confirm(p.undecided[s.ProducerID]...)
 		}
 		delete(p.undecided, s.ProducerID)
-	case !expected || p.hash(s.Record) != want:
+	case !expected, p.hash(s.Record) != want.content, p.isTail && types.LeaderEpoch(s.LeaderEpoch) != want.epoch:
 	case s.transactional:
 		p.undecided[s.ProducerID] = append(p.undecided[s.ProducerID], at)
 	default:
@@ -214,22 +216,19 @@ func (p *presence) identify(id origin, r *kgo.Record) replayedRecord {
 }
 
 // countsAsPresent counts a record that the destination has in any form.
-func (p *presence) countsAsPresent(r *Request, h *batch.Header, id origin, written *kgo.Record, out *Result) bool {
+func (p *presence) countsAsPresent(r *Request, id origin, written *kgo.Record, out *Result) bool {
 	switch {
 	case p.wasReplayed(id, written):
-	case p.retried[h.BaseOffset]:
-		out.Retried++
 	case !r.Deliver && p.isInPlace(r, p.offsetOf(r, originalOffset(written))):
 		out.InPlace++
+	case p.retries.IsRetried(originalOffset(written)):
+		out.Retried++
 	default:
 		return false
 	}
 	out.Present++
 	return true
 }
-
-// mayHaveLostRetry reports whether a replay in order must leave out a batch, because consumers may have read its retry.
-func (p *presence) mayHaveLostRetry(h *batch.Header) bool { return p.lacksRetries && canBeRetried(h) }
 
 // wasReplayed reports whether an earlier replay wrote the record that this one would write.
 func (p *presence) wasReplayed(id origin, r *kgo.Record) bool {

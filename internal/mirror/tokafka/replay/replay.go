@@ -93,6 +93,8 @@ type Request struct {
 	// WritableFrom is set if the destination is a promoted standby, which has the entry's topic id but never had its tail.
 	// It is the first offset that clients could write there.
 	WritableFrom *types.Offset
+	// Retries, if set, is the standby's verdict on the entry, and covers all that the destination has accepted since.
+	Retries *vault.Retries
 	// TopicID and Settings describe the target.
 	TopicID  types.TopicID
 	Settings Settings
@@ -106,14 +108,14 @@ type Request struct {
 	// KeepsTombstones is set if the destination still has every tombstone from the Divergence on.
 	KeepsTombstones bool
 	// NewestSaved, if positive, is the latest timestamp in the entries of SameLog. A replay into a Local log that is not
-	// compacted then decodes no batch that begins later. A replay or a retry keeps the timestamps and the order.
+	// compacted then decodes no batch that begins later. An earlier replay has kept the timestamps.
 	NewestSaved types.Millis
 	// SameLog are the ids of the entries from the same topic id and partition, and Earlier of others that precede this one.
 	SameLog, Earlier []string
 	// Insist also writes the records that would count as Result.Uncertain.
 	Insist bool
 	// InOrder leaves out the records that would follow a newer one with the same key, also if the topic is not compacted.
-	// It also leaves out those whose retry the destination may have deleted.
+	// It also leaves out those that their producer may have sent again.
 	InOrder bool
 	// DryRun: only count.
 	DryRun bool
@@ -128,6 +130,8 @@ type Request struct {
 	holdsTransactions bool
 	// lacksNewer is set if the destination is known to have lost newer records, whatever its offsets show.
 	lacksNewer bool
+	// keepsProducerIDs is set if the destination is this cluster, which has its batches as their producers have sent them.
+	keepsProducerIDs bool
 	// lacksKeys is set if a replay in order has found no key in the selected records.
 	lacksKeys bool
 	// onlyOutput selects the records of Rewritten instead, because an earlier replay has dealt with the others.
@@ -172,9 +176,9 @@ type Result struct {
 	// Overtaken records were left out of another topic for the first of those reasons, or because newer records have expired.
 	// In any topic, it includes those whose key may have a newer record in another partition. The vault keeps them.
 	Overtaken int64 `json:"overtaken,omitempty"`
-	// Unchecked counts those of them that wait because newer records are gone, which may have had their key or been their retry.
+	// Unchecked counts those of them that may have been sent again, or whose key may have had a newer record that is gone.
 	Unchecked int64 `json:"unchecked,omitempty"`
-	// MayBeRetried counts the unchecked ones that wait only for the second reason. None of them is in a transaction.
+	// MayBeRetried counts the unchecked ones that wait only for the first reason. None of them is in a transaction.
 	MayBeRetried int64 `json:"-"`
 	// Uncertain records were left out because their key may have had a newer record that is gone.
 	Uncertain int64 `json:"uncertain,omitempty"`
@@ -255,11 +259,11 @@ func (r *Request) write(
 		written := record(r, id, rec)
 		r.settled.set(rec.Offset, true)
 		switch {
-		case present.countsAsPresent(r, h, id, written, &out):
+		case present.countsAsPresent(r, id, written, &out):
 		case r.holdsTransactions && fates[h.BaseOffset].isCommitted():
 			out.Transactional++
 		case keys.leavesOut(h, rec, &out):
-		case present.mayHaveLostRetry(h):
+		case present.mayBeRetried(r, h, rec.Offset):
 			out.MayBeRetried++
 			r.noteUnchecked(rec.Offset, &out)
 		case wouldExpire:

@@ -78,7 +78,7 @@ func shareStates(list []nodeEntry) {
 	}
 }
 
-// shareReplays gives each copy of an entry the other copies and their replays, which a node misses while it is down.
+// shareReplays gives each copy of an entry the other copies, their replays and their verdict, which a node misses while it is down.
 func shareReplays(list []nodeEntry) {
 	all := map[string][]vault.Replay{}
 	copies := map[string][]nodeEntry{}
@@ -93,6 +93,11 @@ func shareReplays(list []nodeEntry) {
 		}
 	}
 	for i := range list {
+		for _, other := range copies[list[i].ID] {
+			if other.Retries.IsFinal() {
+				list[i].Retries = other.Retries
+			}
+		}
 		list[i].Replays = all[list[i].ID]
 		list[i].copies = copies[list[i].ID]
 	}

@@ -167,7 +167,8 @@ func keyNotes(out replay.Result, insist string) (lines []string) {
 	}
 	if out.Unchecked > 0 {
 		lines = append(lines, left+phrase.Count(out.Unchecked, "record")+" that may be outdated or sent again, because newer "+
-			"records have been deleted. They keep waiting. If they are events that consumers may get twice, --any-order writes them.")
+			"records are gone or look the same. They keep waiting. If they are events that consumers may get twice, "+
+			"--any-order writes them.")
 	}
 	if out.Uncertain > 0 {
 		lines = append(lines, left+phrase.Count(out.Uncertain, "record")+" whose keys may have been deleted since: "+
@@ -176,7 +177,7 @@ func keyNotes(out replay.Result, insist string) (lines []string) {
 	}
 	if out.Retried > 0 {
 		lines = append(lines, left+phrase.Count(out.Retried, "record")+" that producers have sent again, "+
-			"with the same timestamps and contents.")
+			"with the same producer id, epoch and sequence numbers.")
 	}
 	if out.Restamped {
 		lines = append(lines, restampedNote)

@@ -25,6 +25,9 @@ func (d *returnDriver) becomeStandby(ctx context.Context) error {
 	if err := d.followAccess(ctx); err != nil {
 		return err
 	}
+	if _, err := d.Run(ctx, tasks.ConcludeRetries, nil); err != nil { // before the local logs are replaced
+		return err
+	}
 	if err := d.way.Rejoin(ctx); err != nil {
 		return err
 	}

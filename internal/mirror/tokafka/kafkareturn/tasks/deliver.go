@@ -214,6 +214,13 @@ func (v *Visit) replayEntry(job replay.Job, id string) (replay.Outcome, error) {
 		return replay.Outcome{}, err
 	}
 	defer v.delivering.Release(job.Entry.Records)
+	if isOfLastFailover(v.Env.Node.Image(), &job.Entry) {
+		verdict, err := findRetries(v.Ctx, v.Env, v.Replica, &job.Entry, false)
+		if err != nil {
+			return replay.Outcome{}, err
+		}
+		job.Retries = verdict
+	}
 	return job.Run(v.Ctx)
 }
 

@@ -26,15 +26,22 @@ func (v *Visit) history(s *writeback.Survey) (logcopy.History, error) {
 		}
 		return logcopy.History{Floor: e.Begin, Trusted: e.Verified, Shift: e.Map.Shift(), Returned: true}, nil
 	}
+	isOriginal := promotion != nil && !v.mayBeWrittenSince(promotion)
 	if s.Mirrored == 0 {
-		return logcopy.History{}, nil
+		return logcopy.History{IsOriginal: isOriginal}, nil
 	}
 	divergence, err := v.findDivergence(promotion)
-	history := logcopy.History{Trusted: divergence, Mirrored: s.Mirrored}
+	history := logcopy.History{Trusted: divergence, Mirrored: s.Mirrored, IsOriginal: isOriginal}
 	if rec, _ := v.Env.Node.Image().Partition(v.ID, v.Partition); rec != nil {
 		history.Completed = rec.CompletedTransactions
 	}
 	return history, err
+}
+
+// mayBeWrittenSince reports whether a return may have copied records to Kafka since a promotion.
+func (v *Visit) mayBeWrittenSince(promotion *meta.PromotionRecord) bool {
+	mirror, exists := v.Env.Node.Image().Mirror(promotion.Mirror)
+	return !exists || mirror.Record.Return != nil && mirror.Record.Return.StartedAt >= promotion.At
 }
 
 // promotionFromKafka returns the partition's last promotion, or nil unless it had mirrored Kafka's present topic until then.

@@ -9,6 +9,7 @@ import (
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
 	"tidemark/internal/mirror/tokafka/logcopy"
+	"tidemark/internal/mirror/tokafka/replay/retries"
 	"tidemark/internal/storage/batch"
 	"tidemark/internal/storage/vault"
 )
@@ -18,14 +19,11 @@ import (
 // has sent again here, because Kafka's response was lost.
 
 const (
-	// overtakenKeysMax bounds the keys and the records of a tail that are remembered, and overtakenBytesMax how much of
+	// overtakenKeysMax bounds the keys of a tail that are remembered, and overtakenBytesMax how much of
 	// the local log is searched for them. Beyond either, a record with a key counts as overtaken.
 	overtakenKeysMax  = 200_000
 	overtakenBytesMax = 64 << 20
 )
-
-// batches visits a sequence of batches.
-type batches func(visit func(*batch.Header, []byte) error) error
 
 // errEnough ends a visit early.
 var errEnough = errors.New("enough has been read")
@@ -47,7 +45,7 @@ func (v *Visit) surveyOvertaken(s *writeback.Survey, kafka, local logcopy.Log) (
 	if !keysHaveMoved && (failover.LogEnd >= local.End || v.Env.Config.Topic(topic.Record.Configs).Compact) {
 		return nil
 	}
-	var tails []batches
+	var tails []retries.Batches
 	if s.TailRecords > 0 {
 		tails = append(tails, func(visit func(*batch.Header, []byte) error) error { return logcopy.EachBatch(kafka, s.Tail, visit) })
 	}
@@ -81,77 +79,57 @@ func (v *Visit) isRemovedTail(e vault.Entry, failedOverAt types.Millis) bool {
 }
 
 // countOvertaken returns at most how many records of the tails have a key that the newer batches have too, and how many
-// others the newer batches repeat.
-func countOvertaken(tails []batches, newer batches) (overtaken, retried int64, err error) {
-	o := &overlap{seed: maphash.MakeSeed(), keys: map[uint64]int64{}, records: map[uint64]int64{}}
+// others the newer batches repeat, or may repeat.
+func countOvertaken(tails []retries.Batches, newer retries.Batches) (overtaken, retried int64, err error) {
+	isCutShort := false
+	searched := func(visit func(*batch.Header, []byte) error) error {
+		read := 0
+		err := newer(func(h *batch.Header, raw []byte) error {
+			read += len(raw)
+			if read > overtakenBytesMax {
+				return errEnough
+			}
+			return visit(h, raw)
+		})
+		if errors.Is(err, errEnough) {
+			isCutShort = true
+			return nil
+		}
+		return err
+	}
+	seed, keys := maphash.MakeSeed(), map[uint64]int64{}
 	for _, tail := range tails {
-		if err := tail(eachRecord(o.remember)); err != nil {
+		var verdict vault.Retries
+		if err := (retries.Search{Tail: tail, Newer: searched}).AddTo(&verdict); err != nil {
+			return 0, 0, err
+		}
+		err := tail(eachRecord(func(_ *batch.Header, r *batch.Record) {
+			if verdict.IsRetried(r.Offset) || verdict.MayBeRetried(r.Offset) {
+				retried++
+			} else if r.Key != nil && !countBounded(keys, maphash.Bytes(seed, r.Key)) {
+				overtaken++
+			}
+		}))
+		if err != nil {
 			return 0, 0, err
 		}
 	}
-	if len(o.keys)+len(o.records) == 0 {
-		return 0, 0, nil
+	if len(keys) == 0 {
+		return overtaken, retried, nil
 	}
-	match, read := eachRecord(o.match), 0
-	err = newer(func(h *batch.Header, raw []byte) error {
-		read += len(raw)
-		if len(o.keys)+len(o.records) == 0 || read > overtakenBytesMax {
-			return errEnough
+	err = searched(eachRecord(func(_ *batch.Header, r *batch.Record) {
+		if r.Key != nil {
+			key := maphash.Bytes(seed, r.Key)
+			overtaken += keys[key]
+			delete(keys, key)
 		}
-		return match(h, raw)
-	})
-	if !errors.Is(err, errEnough) {
-		return o.overtaken, o.retried, err
+	}))
+	if isCutShort {
+		for _, records := range keys {
+			overtaken += records
+		}
 	}
-	for _, records := range o.keys {
-		o.overtaken += records
-	}
-	return o.overtaken, o.retried, nil
-}
-
-// overlap compares tails with the newer records.
-type overlap struct {
-	seed maphash.Seed
-	// keys and records count the tails' records that have no match yet, by the hashes of their keys and their contents.
-	keys, records      map[uint64]int64
-	overtaken, retried int64
-}
-
-func (o *overlap) remember(h *batch.Header, r *batch.Record) {
-	if r.Key != nil && !countBounded(o.keys, maphash.Bytes(o.seed, r.Key)) {
-		o.overtaken++
-	}
-	if canBeRetried(h, r) {
-		countBounded(o.records, hashRecord(o.seed, r))
-	}
-}
-
-func (o *overlap) match(h *batch.Header, r *batch.Record) {
-	if r.Key != nil {
-		key := maphash.Bytes(o.seed, r.Key)
-		o.overtaken += o.keys[key]
-		delete(o.keys, key)
-	}
-	content := hashRecord(o.seed, r)
-	if !canBeRetried(h, r) || o.records[content] == 0 {
-		return
-	}
-	o.records[content]--
-	o.retried++
-	if r.Key != nil { // a delivery leaves it out
-		o.overtaken--
-	}
-}
-
-// hashRecord hashes a record's timestamp, key and value.
-func hashRecord(seed maphash.Seed, r *batch.Record) uint64 {
-	content := [...]uint64{uint64(r.Timestamp), maphash.Bytes(seed, r.Key), maphash.Bytes(seed, r.Value)}
-	return maphash.Comparable(seed, content)
-}
-
-// canBeRetried reports whether a second copy of a record could be told from a new record with the same contents.
-func canBeRetried(h *batch.Header, r *batch.Record) bool {
-	return !h.IsTransactional() && r.Timestamp > 0
+	return overtaken, retried, err
 }
 
 // countBounded counts a hash, and reports false if there is no room for it.

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"tidemark/internal/mirror/tokafka/logcopy"
+	"tidemark/internal/mirror/tokafka/replay/retries"
 	"tidemark/internal/storage/batch"
 	"tidemark/test/fixture/must"
 )
@@ -12,7 +13,7 @@ func TestOvertakenRecordsAreCountedByKey(t *testing.T) {
 	// Each letter is a key, a dot is a record without one, and a plus is a record that exceeds the search.
 	// Records differ in their values, except for those with the key R and the exclamation marks, which have no key.
 	var serial byte
-	of := func(keys string) batches {
+	of := func(keys string) retries.Batches {
 		l := &testLog{t: t}
 		for _, key := range []byte(keys) {
 			serial++
@@ -34,7 +35,7 @@ func TestOvertakenRecordsAreCountedByKey(t *testing.T) {
 	for newer, want := range map[string][2]int64{
 		"": {0, 0}, ".x": {0, 0}, "aac": {3, 0}, "abcx": {4, 0}, "a+": {5, 0}, "R": {0, 1}, "!!Ra": {2, 2},
 	} {
-		overtaken, retried, err := countOvertaken([]batches{of("aba.!"), of("cR")}, of(newer))
+		overtaken, retried, err := countOvertaken([]retries.Batches{of("aba.!"), of("cR")}, of(newer))
 		must.NoError(t, err)
 		if got := [2]int64{overtaken, retried}; got != want {
 			t.Errorf("after %q, the overtaken and the retried records are %d, want %d", newer, got, want)

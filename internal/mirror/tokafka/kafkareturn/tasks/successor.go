@@ -137,3 +137,9 @@ func hasReplayedRecord(raw []byte, scratch *batch.Scratch) (bool, error) {
 	}
 	return false, it.Err()
 }
+
+// hashRecord hashes a record's timestamp, key and value.
+func hashRecord(seed maphash.Seed, r *batch.Record) uint64 {
+	content := [...]uint64{uint64(r.Timestamp), maphash.Bytes(seed, r.Key), maphash.Bytes(seed, r.Value)}
+	return maphash.Comparable(seed, content)
+}

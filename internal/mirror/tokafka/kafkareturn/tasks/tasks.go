@@ -61,6 +61,8 @@ const (
 	Unfence = "unfence"
 	// MarkFollowed notes in the fences that Kafka has fetched the whole logs from a guest.
 	MarkFollowed = "mark-followed"
+	// ConcludeRetries stores the final verdicts on the tails in each broker's vault. It has no parts.
+	ConcludeRetries = "conclude-retries"
 	// Close ends what a copy has left open at Kafka. A Copier does that, and may have further kinds of its own.
 	Close = "close"
 )

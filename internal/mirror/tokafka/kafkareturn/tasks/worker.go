@@ -269,6 +269,8 @@ func (w *Worker) perform(ctx context.Context, mirror string, s *session, j *job)
 		return nil
 	case Fence, Unfence:
 		return setFences(ctx, w.env, e, j.Parts, j.Kind == Fence)
+	case ConcludeRetries:
+		return concludeRetries(ctx, w.env, ret)
 	case MarkFollowed:
 		return markFollowed(ctx, w.env, ret, j.Parts)
 	}

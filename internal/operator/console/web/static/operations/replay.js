@@ -11,7 +11,7 @@ const counts = (r) => facts({
   'Skipped: key has a newer record': number(r.superseded ?? 0), 'Skipped: key may have been deleted': number(r.uncertain ?? 0),
   'Skipped: exactly-once output': number(r.rewritten ?? 0), 'Skipped: may be exactly-once output': number(r.transactional ?? 0),
   'Skipped: key may have changed since': number((r.overtaken ?? 0) - (r.unchecked ?? 0)),
-  'Skipped: newer records are deleted': number(r.unchecked ?? 0),
+  'Skipped: may be outdated or sent again': number(r.unchecked ?? 0),
 });
 
 /** @param {VaultEntry} entry @param {number} node @returns {import('./flow.js').Operation} */
