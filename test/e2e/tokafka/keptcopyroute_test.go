@@ -1,9 +1,11 @@
 package tokafka
 
 import (
+	"fmt"
 	"net"
 	"os/exec"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -12,7 +14,9 @@ import (
 	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/standby/sourceloss"
 	mirrors "tidemark/internal/mirror"
+	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/status"
+	"tidemark/test/fixture/relay"
 )
 
 // withHook is a standby whose route hook always succeeds.
@@ -33,9 +37,13 @@ func (p *pair) mirrorWithKeptCopy() {
 		p.kafka.produce(topic, "a")
 	}
 	p.startMirror(topics...)
-	p.kafka.deleteTopic("scratch")
+	p.deleteAndKeep("scratch")
+}
+
+func (p *pair) deleteAndKeep(topic string) {
+	p.kafka.deleteTopic(topic)
 	await(p.t, "the copy is kept", func() bool {
-		t, _ := p.here.Image().TopicByName("scratch")
+		t, _ := p.here.Image().TopicByName(topic)
 		first, _ := p.here.Image().Partition(t.ID, 0)
 		return sourceloss.IsOrphan(first)
 	})
@@ -81,6 +89,54 @@ func TestAReturnDoesNotTakeClientsAwayFromAKeptCopyInUse(t *testing.T) {
 		plan := p.preview(status.ReturnRequest{Topics: []string{"events", "orders"}, MoveClients: true})
 		wantText(t, plan.Blockers, "scratch")
 		p.startReturn(status.ReturnRequest{})
+		p.awaitEnd(meta.ReturnDone, "")
+		p.wantRoute(meta.RouteSource)
+	})
+}
+
+func TestAKeptCopyInUseBlocksAMoveAlsoIfOtherTopicsStay(t *testing.T) {
+	inBubble(t, withHook(t), func(t *testing.T, p *pair) {
+		p.failOverWithKeptCopy()
+		p.here.produce("scratch", "b")
+		p.here.createTopic("local", 1, nil)
+		plan := p.preview(status.ReturnRequest{Topics: []string{"events", "orders"}, MoveClients: true})
+		wantText(t, plan.Blockers, "scratch")
+	})
+}
+
+func TestAKeptCopyInUseOfASecondMirrorBlocksAMove(t *testing.T) {
+	inBubble(t, withHook(t), func(t *testing.T, p *pair) {
+		m := p.here.Mirrors()
+		for name, topic := range map[string]string{mirror: "orders", "second": "scratch"} {
+			p.kafka.createTopic(topic, 1, week)
+			p.kafka.produce(topic, "a")
+			check(t, m.Create(t.Context(), mirrorconfig.Spec{Name: name, Bootstrap: []string{kafkaAddress}, Topics: topic}))
+			check(t, m.Start(t.Context(), name))
+			p.awaitMirrored(topic)
+		}
+		p.deleteAndKeep("scratch")
+		_, err := m.Failover(t.Context(), "second", []string{"scratch"})
+		check(t, err)
+		p.failOver()
+		p.here.produce("scratch", "b")
+		wantText(t, p.preview(status.ReturnRequest{MoveClients: true}).Blockers, "scratch")
+	})
+}
+
+func TestACutoverWaitsForAKeptCopyThatCameIntoUseDuringTheCopy(t *testing.T) {
+	inBubble(t, withHook(t), func(t *testing.T, p *pair) {
+		p.failOverWithKeptCopy()
+		p.front.Intercept(func(key kmsg.Key, _ func() (kmsg.Request, error)) relay.Treatment {
+			return relay.Treatment{Drop: key == kmsg.Produce}
+		})
+		p.startReturn(status.ReturnRequest{})
+		p.here.produce("scratch", "b")
+		p.endFaults()
+		await(t, "the return names the copy", func() bool {
+			return p.operation().Committed() || strings.Contains(fmt.Sprintf("%+v", p.returnStatus()), "clients have written to scratch")
+		})
+		p.wantRoute(meta.RouteStandby)
+		p.here.deleteTopic("scratch")
 		p.awaitEnd(meta.ReturnDone, "")
 		p.wantRoute(meta.RouteSource)
 	})

@@ -120,7 +120,8 @@ func checkWayToKafka(p *Planning) {
 	stay := whyClientsStay(clients)
 	if stay != "" {
 		d.Notes.Add(Warning("clients-stay", "%s.", stay))
-	} else {
+	}
+	if willRunHook := clients.HasHook && clients.HookObstacle == ""; willRunHook || stay == "" {
 		d.Notes.AddFor(Blocker("copies-in-use", "The cutover would send all clients to Kafka, "+
 			"although they have written to topics that it has deleted. Return these too, or delete them here"), clients.CopiesInUse...)
 	}

@@ -109,6 +109,9 @@ func (d *returnDriver) checkHandover(ctx context.Context, groups tasks.GroupSet)
 	if waiting == nil && d.Ret.ReleasedAt == 0 && d.Ret.ClusterID != d.Mirror.SourceClusterID && !d.Ret.Guest { // a guest uses the ids up
 		waiting, err = d.checkProducerIDs(ctx)
 	}
+	if waiting == nil && err == nil {
+		waiting, err = d.checkKeptCopies(ctx)
+	}
 	if waiting == nil && err == nil && d.Ret.HandoverAt == 0 {
 		waiting = d.Routes.CheckTarget(ctx, d.Mirror, tasks.TopicsOf(d.Parts))
 	}
