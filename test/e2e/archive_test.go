@@ -101,11 +101,6 @@ func TestRebuildAfterAFailover(t *testing.T) {
 	deleteRecordsOf(t, src, "orders", 5)
 	writeTransactions(t, src)
 	standby := startStandby(t, archivingTo(dir, harness.WithSetting("archive.exclude", "priv.*"), harness.WithSetting("authorizer", "acl"), harness.WithSetting("super.users", "User:ANONYMOUS"))...)
-	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{src.Addr}})
-	awaitEnd(t, standby, "orders", 0, 20)
-	awaitEnd(t, standby, "orders", 1, 0)
-	awaitEnd(t, standby, "tx", 0, 5)
-	awaitEnd(t, standby, "private", 0, 0)
 	quota := kadm.AlterClientQuotaEntry{Entity: kadm.ClientQuotaEntity{{Type: "user", Name: new("alice")}}, Ops: []kadm.AlterClientQuotaOp{{Key: "producer_byte_rate", Value: 1e6}}}
 	if done, err := standby.Admin(t).AlterClientQuotas(harness.Context(t), []kadm.AlterClientQuotaEntry{quota}); err != nil || done[0].Err != nil {
 		t.Fatal(err, done)
@@ -114,6 +109,11 @@ func TestRebuildAfterAFailover(t *testing.T) {
 	if done, err := standby.Admin(t).CreateACLs(harness.Context(t), rule); err != nil || done[0].Err != nil {
 		t.Fatal(err, done)
 	}
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{src.Addr}})
+	awaitEnd(t, standby, "orders", 0, 20)
+	awaitEnd(t, standby, "orders", 1, 0)
+	awaitEnd(t, standby, "tx", 0, 5)
+	awaitEnd(t, standby, "private", 0, 0)
 	harness.Eventually(t, "the archive has a consistent point", func() bool {
 		out, _ := archiveCommand("verify", "file://"+dir, "--at", archived(t, dir))
 		return !strings.Contains(out, "consistent") && !strings.Contains(out, "exactly-once")

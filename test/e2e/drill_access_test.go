@@ -18,10 +18,6 @@ func TestDrillInheritsPermissions(t *testing.T) {
 	src, b := harness.StartBroker(t), guardedBroker(t)
 	src.CreateTopic(t, "orders", 1, nil)
 	src.Produce(t, "orders", 0, "a")
-	mirrorOf(t, b, mirrorconfig.Spec{Bootstrap: []string{src.Addr}})
-	awaitEnd(t, b, "orders", 0, 1)
-	var report mirrorstatus.DrillReport
-	operate(t, b).json(&report, "mirror", "drill", "m", "friday")
 	const fork = "drill.friday.orders"
 	b.CreateTopic(t, "drill.never.orders", 1, nil)
 
@@ -29,6 +25,10 @@ func TestDrillInheritsPermissions(t *testing.T) {
 	denial.Permission, unrelated.Pattern, explicit.Pattern = acl.Deny, acl.Prefixed, acl.Prefixed
 	grant(t, b, denial, unrelated, explicit, allowed("denied", acl.All, acl.Topic, "*"),
 		allowed("writer", acl.Write, acl.Topic, "orders"), allowed("reader", acl.Read, acl.Topic, "orders"), allowed("reader", acl.Read, acl.Group, "billing"))
+	mirrorOf(t, b, mirrorconfig.Spec{Bootstrap: []string{src.Addr}})
+	awaitEnd(t, b, "orders", 0, 1)
+	var report mirrorstatus.DrillReport
+	operate(t, b).json(&report, "mirror", "drill", "m", "friday")
 	for user, want := range map[string]error{"writer": nil, "tester": nil,
 		"reader": kerr.TopicAuthorizationFailed, "denied": kerr.TopicAuthorizationFailed, "other": kerr.TopicAuthorizationFailed} {
 		setPassword(t, b, user, "secret")

@@ -286,9 +286,9 @@ func TestADrillThatCantBeMadeLeavesNothing(t *testing.T) {
 	src.CreateTopic(t, "t", 1, nil)
 	src.Produce(t, "t", 0, "a")
 	standby := startStandby(t)
+	standby.CreateTopic(t, "drill_d_t", 1, nil)
 	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{src.Addr}})
 	awaitEnd(t, standby, "t", 0, 1)
-	standby.CreateTopic(t, "drill_d_t", 1, nil)
 	_, err := standby.Mirrors().Drill(harness.Context(t), "m", mirrorstatus.DrillRequest{Drill: "d"})
 	if err == nil || !strings.Contains(err.Error(), "nothing was created") {
 		t.Fatal(err)

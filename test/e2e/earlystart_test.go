@@ -23,7 +23,7 @@ func TestClientsAreServedWhileLogsAreOpened(t *testing.T) {
 	source, b := harness.StartBroker(t), startStandby(t)
 	source.CreateTopic(t, "mirrored", 1, nil)
 	source.Produce(t, "mirrored", 0, "a")
-	mirrorOf(t, b, mirrorconfig.Spec{Bootstrap: []string{source.Addr}})
+	mirrorOf(t, b, mirrorconfig.Spec{Bootstrap: []string{source.Addr}, Exclude: "quiet|busy"})
 	awaitEnd(t, b, "mirrored", 0, 1)
 	for _, topic := range []string{"quiet", "busy"} {
 		b.CreateTopic(t, topic, 1, nil)

@@ -358,6 +358,13 @@ func principals(b *harness.Broker) (names []string) {
 	return names
 }
 
+// grantOnStandby gives the standby an ACL of its own, which the mirror's filter covers afterwards.
+func (s *stay) grantOnStandby(user string) {
+	s.op.run("mirror", "alter", "m", "--yes", "--config", "mirror.acl.exclude=*;*;*;*;User:"+user)
+	s.must(s.here.Admin(s.t).CreateACLs(harness.Context(s.t), readGrant(user)))
+	s.op.run("mirror", "alter", "m", "--yes", "--unset", "mirror.acl.exclude")
+}
+
 func TestReturnCarriesChangedACLs(t *testing.T) {
 	t.Parallel()
 	for name, want := range map[string][]string{
@@ -374,7 +381,7 @@ func TestReturnCarriesChangedACLs(t *testing.T) {
 				grant(kafka, "kept")
 				grant(kafka, "removed")
 			}, "orders")
-			grant(s.here, "standby")
+			s.grantOnStandby("standby")
 			harness.Eventually(t, "the ACLs are here", func() bool { return len(principals(s.here)) == 3 })
 			s.failOver()
 			grant(s.kafka, "unmirrored")
@@ -512,7 +519,7 @@ func TestCarriedACLsAndQuotasFollowKafkaAfterTheReturn(t *testing.T) {
 	}
 	s := beginStay(t, nil, "orders")
 	s.must(s.kafka.Admin(t).CreateACLs(ctx, readGrant("kept")))
-	s.must(s.here.Admin(t).CreateACLs(ctx, readGrant("standby")))
+	s.grantOnStandby("standby")
 	s.failOver()
 	s.must(s.here.Admin(t).CreateACLs(ctx, readGrant("emergency")))
 	setQuota(s.here, 2000)

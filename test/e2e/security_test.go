@@ -261,7 +261,7 @@ func TestMirrorCopiesSecurity(t *testing.T) {
 	grant(t, source, write, read, broker, allowed("mirror", acl.Read, acl.Topic, "*"), allowed("mirror", acl.DescribeConfigs, acl.Topic, "*"),
 		allowed("mirror", acl.Describe, acl.Group, "*"), allowed("mirror", acl.Alter, acl.Cluster, acl.ClusterName))
 	own, same := allowed("operator", acl.All, acl.Topic, "*"), read
-	grant(t, standby, own)
+	grant(t, standby, own, same)
 	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{at(t, source, "SASL_SSL")}, ClientConfig: map[string]string{
 		"security.protocol": "SASL_SSL", "ssl.truststore.type": "PEM", "ssl.truststore.location": cert, "sasl.mechanism": "SCRAM-SHA-512",
 		"sasl.jaas.config": `org.apache.kafka.common.security.scram.ScramLoginModule required username="mirror" password="m";`}})
@@ -278,7 +278,6 @@ func TestMirrorCopiesSecurity(t *testing.T) {
 	if err := produceAs(t, as(t, standby, sha256Of("alice", "secret")), "orders"); err == nil {
 		t.Error("a mirror is written to")
 	}
-	grant(t, standby, same) // from now on it is the standby's own
 	deleteACLs(t, source, read)
 	deleteACLs(t, source, write)
 	harness.Eventually(t, "what the source has no more is gone", func() bool { return !has(write)() })

@@ -17,9 +17,9 @@ func TestSwitchoverThatSkipsATopicExits3(t *testing.T) {
 	src.CreateTopic(t, "in", 1, nil)
 	src.Produce(t, "in", 0, "a")
 	standby := harness.StartBroker(t, fewOffsets)
+	standby.CreateTopic(t, "new", 1, nil) // the mirror cannot create a topic whose name is taken
 	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{src.Addr}})
 	awaitEnd(t, standby, "in", 0, 1)
-	standby.CreateTopic(t, "new", 1, nil) // the mirror cannot create a topic whose name is taken
 	standby.Produce(t, "new", 0, "local")
 	src.CreateTopic(t, "new", 2, nil)
 

@@ -122,6 +122,7 @@ func TestVaultReplayGoesOn(t *testing.T) {
 	if err != nil || len(entries) != 1 {
 		t.Fatal(entries, err)
 	}
+	op.run("mirror", "alter", "m", "--topics", "t", "--yes") // the other names are then the standby's own
 	s.standby.CreateTopic(t, "rescue", 1, nil)
 	var r replay.Result
 	op.json(&r, "vault", "replay", entries[0].ID, "--topic", "rescue", "--yes")

@@ -12,6 +12,7 @@ import (
 
 	"tidemark/internal/core/acl"
 	"tidemark/internal/core/standby/verdict"
+	"tidemark/internal/mirror"
 	"tidemark/internal/mirror/status"
 	"tidemark/test/fixture/harness"
 	"tidemark/test/fixture/must"
@@ -25,7 +26,7 @@ func TestAGrantForTheBalancerAloneFails(t *testing.T) {
 	}
 	s.source.addACLs(from("127.0.0.1")) // the host of mirror.route.addresses
 	s.awaitFinding(verdict.Fail, verdict.ACLs, "the clients' own addresses")
-	s.standby.addACLs(from("127.0.0.9"))
+	s.source.addACLs(from("127.0.0.9"))
 	s.awaitNoFinding()
 }
 
@@ -39,6 +40,8 @@ func TestAQuotaThatOnlyTheStandbyHasWarns(t *testing.T) {
 		must.NoError(t, err)
 		must.NoError(t, results[0].Err)
 	}
+	s.alterMirror(mirror.Alteration{Exclude: new("local")})
+	s.standby.createTopic("local") // without topics of its own, a standby accepts no quota
 	alter(kadm.AlterClientQuotaOp{Key: "consumer_byte_rate", Value: 1})
 	s.awaitFinding(verdict.Warn, verdict.Features, "remove those quotas")
 	alter(kadm.AlterClientQuotaOp{Key: "consumer_byte_rate", Remove: true})

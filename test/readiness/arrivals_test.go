@@ -17,8 +17,8 @@ import (
 func TestAReplayIsNoMissingProducer(t *testing.T) {
 	t.Parallel()
 	standby := harness.StartBroker(t)
-	source := mirrorInto(t, standby)
 	standby.CreateTopic(t, "saved", 1, nil)
+	source := mirrorInto(t, standby)
 	standby.Produce(t, "saved", 0, "lost")
 	batches := standby.LogBytes(t, "saved", 0)
 	result, err := replay.Run(t.Context(), replay.Request{
