@@ -149,3 +149,19 @@ func TestTheCheckNamesATopicOfTheStandbyThatIsInTheFilter(t *testing.T) {
 		wantText(t, []string{fmt.Sprintf("%+v", found)}, "the source never gets their records: invoices")
 	})
 }
+
+func TestAStoppedMirrorWithoutWritableTopicsDoesNotOpenTheStandby(t *testing.T) {
+	inBubble(t, layout{kafka: asSuperUser, here: asSuperUser}, func(t *testing.T, p *pair) {
+		p.mirrorSmallTopics("orders")
+		p.failOver()
+		p.here.deleteTopic("orders")
+		p.kafka.createTopic("payments", 1, nil)
+		m := p.here.Mirrors()
+		check(t, m.Create(t.Context(), mirrorconfig.Spec{Name: "second", Bootstrap: []string{kafkaAddress}, Topics: "payments"}))
+		check(t, m.Start(t.Context(), "second"))
+		p.awaitMirrored("payments")
+		if err := granting("bob", "payments")(p.here); !errors.Is(err, kerr.PolicyViolation) {
+			t.Errorf("a grant at the standby: %v", err)
+		}
+	})
+}

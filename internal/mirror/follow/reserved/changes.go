@@ -30,18 +30,27 @@ func belongsAtSource(rec *meta.MirrorRecord, what, action, ownWay string) error 
 	return wire.Errorf(wire.ErrPolicyViolation, "%s", strings.TrimSpace(text))
 }
 
-// standbyOf returns the mirrors whose source is the primary. It returns none while this cluster records its changes for
-// a return, because it is then the primary of some of a source's topics.
+// standbyOf returns the mirrors whose source is the primary. It returns none while this cluster is the primary of
+// some of a source's topics, because their applications need such changes here.
 func standbyOf(image *meta.Image) (mirrors []*meta.MirrorRecord) {
 	for e := range image.Mirrors() {
 		switch {
-		case image.IsBetweenReturns(e.Record), e.Record.Want == meta.WantStopped && isPrimaryHere(e.Record):
+		case image.IsBetweenReturns(e.Record), e.Record.Want == meta.WantStopped && isPrimaryHere(e.Record) && hasWritableTopic(image, e.ID):
 			return nil
 		case !isPrimaryHere(e.Record):
 			mirrors = append(mirrors, e.Record)
 		}
 	}
 	return mirrors
+}
+
+func hasWritableTopic(image *meta.Image, mirror string) bool {
+	for t := range image.TopicsByName() {
+		if first, _ := image.Partition(t.ID, 0); first != nil && first.Writable && first.Mirror != nil && first.Mirror.Name == mirror {
+			return true
+		}
+	}
+	return false
 }
 
 // CheckACLs rejects the ACLs that a mirror would copy, and the removal of those that it has copied.
