@@ -16,6 +16,7 @@ import (
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/note"
+	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/status"
 	"tidemark/test/fixture/relay"
 )
@@ -153,5 +154,35 @@ func TestAMigrationNeedsAFenceAtTheOldKafka(t *testing.T) {
 		check(t, err)
 		p.startReturn(toNewCluster)
 		p.awaitEnd(meta.ReturnDone, "")
+	})
+}
+
+func TestAMigrationWithAHookNeedsTheAddresses(t *testing.T) {
+	l := withHook(t)
+	delete(l.here, "mirror.route.addresses")
+	inBubble(t, l, func(t *testing.T, p *pair) {
+		p.startMigration()
+		p.awaitSwitchover()
+		wantText(t, p.preview(toNewCluster).Blockers, "Set mirror.route.addresses")
+	})
+}
+
+func TestAMoveIgnoresTheAddressesOfAnotherSource(t *testing.T) {
+	l, lb := withBalancer(t)
+	l.here["mirror.route.addresses"] += "," + newAddress
+	inBubble(t, l, func(t *testing.T, p *pair) {
+		lb.start(p)
+		p.startMigration()
+		p.kafka.createTopic("payments", 1, nil)
+		m := p.here.Mirrors()
+		check(t, m.Create(t.Context(), mirrorconfig.Spec{Name: "second", Bootstrap: []string{newAddress}, Topics: "payments"}))
+		check(t, m.Start(t.Context(), "second"))
+		p.awaitMirrored("payments")
+		for _, side := range []string{meta.RouteStandby, meta.RouteSource} {
+			r, err := m.Route(t.Context(), mirror, status.RouteRequest{To: side})
+			if err != nil || r.State != meta.RouteDone || lb.side() != side {
+				t.Errorf("a move to the %s: %+v, %v", side, r, err)
+			}
+		}
 	})
 }

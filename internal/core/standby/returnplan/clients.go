@@ -146,6 +146,10 @@ func checkWayToKafka(p *Planning) {
 		d.Notes.Add(note.Before.Of("balancer").Asks("Move the clients' addresses here. Only then point the load balancer's "+
 			"source backends at the new Kafka's brokers.", "tidemark mirror route "+p.Facts.Mirror.Name+" --to standby"))
 	}
+	if clients.LacksAddresses && !p.Facts.IsSource() {
+		d.Notes.Add(Blocker("no-addresses", "Set mirror.route.addresses on every node. "+
+			"Nothing else can show that the route hook leads the clients to the new Kafka, and not to the old one."))
+	}
 	if clients.HookFailure != nil {
 		d.Notes.Add(Blocker("source-side-down", "The addresses cannot move to Kafka: %s.", clients.HookFailure.Text))
 	}

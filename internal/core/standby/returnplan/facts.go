@@ -241,6 +241,8 @@ type Clients struct {
 	// HasHook is set if there is a route hook, and HookFailure if it cannot move the addresses to Kafka.
 	HasHook     bool
 	HookFailure *Failure
+	// LacksAddresses is set if there is a hook, but no mirror.route.addresses.
+	LacksAddresses bool `json:",omitempty"`
 	// HaveLeftSource is set if the hook has moved the addresses here.
 	HaveLeftSource bool `json:",omitempty"`
 	// AreSentOn is set if this cluster tells its clients of addresses that the hook moves.

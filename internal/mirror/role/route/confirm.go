@@ -106,6 +106,22 @@ type arrival struct {
 	isStranger bool
 }
 
+// isOfOtherSource reports whether an address that leads to a cluster can belong to the mirror of another source.
+// The addresses are a setting of the node, whereas the hook moves those of one mirror.
+func (s *Service) isOfOtherSource(rec *meta.MirrorRecord, clusterID string) bool {
+	for e := range s.Node.Image().Mirrors() {
+		other := e.Record
+		if other.SourceClusterID == rec.SourceClusterID {
+			continue
+		}
+		isRoutedHere := lastSide(other.Route) == meta.RouteStandby
+		if clusterID == other.SourceClusterID || isRoutedHere && clusterID == s.Clusters.OwnID() {
+			return true
+		}
+	}
+	return false
+}
+
 func (s *Service) arrivalAt(ctx context.Context, rec *meta.MirrorRecord, side string) (a arrival) {
 	want := s.clusterOf(rec, side)
 	if want == "" { // the mirror has never reached its source
@@ -118,7 +134,7 @@ func (s *Service) arrivalAt(ctx context.Context, rec *meta.MirrorRecord, side st
 		switch {
 		case d.err != nil:
 			unknown, cause = append(unknown, d.address), d.err
-		case d.clusterID != want:
+		case d.clusterID != want && !s.isOfOtherSource(rec, d.clusterID):
 			wrong, reached = append(wrong, d.address), d.clusterID
 			isSide := d.clusterID == s.Clusters.OwnID() || d.clusterID == s.clusterOf(rec, meta.RouteSource)
 			a.isStranger = a.isStranger || !isSide

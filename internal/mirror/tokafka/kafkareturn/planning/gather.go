@@ -470,6 +470,7 @@ func (g *gatherer) readClients(ctx context.Context) error {
 		Connected: clientinfo.Merge(found.Clients), At: g.env.Node.Now(), Move: g.ret.MoveClients,
 		HasHook: g.hook.Enabled(), AreSentOn: g.env.Config.Route.SendsClientsOn(),
 	}
+	c.LacksAddresses = c.HasHook && len(g.env.Config.Route.Addresses) == 0
 	c.HaveLeftSource = g.hook.HaveLeftSource(g.rec)
 	if c.Move && c.HasHook && !g.ret.CopyOnly && !g.facts.Early {
 		c.HookFailure = failureOf(g.hook.CheckTarget(ctx, g.rec, g.topics))
