@@ -12,6 +12,7 @@ import (
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/peer"
+	"tidemark/internal/mirror/role/sourcefence"
 	"tidemark/internal/mirror/status"
 )
 
@@ -79,9 +80,11 @@ func (m *Mirrors) Would(ctx context.Context, name, verb string, topics []string)
 		if _, err := control.DeleteMirror(image, name, m.env.Node.Me()); err != nil {
 			return nil, deleteFault(name, err)
 		}
-		return []string{
-			fmt.Sprintf("mirror %s would be deleted with its history and set-aside copies; its topics stay", name),
-		}, nil
+		lines := []string{fmt.Sprintf("mirror %s would be deleted with its history and set-aside copies; its topics stay", name)}
+		if left := sourcefence.Left(e.Record.SourceFence); left != "" {
+			lines = append(lines, left)
+		}
+		return lines, nil
 	case "abandon":
 		return wouldOnTopics(image, name, topics, "no failback is in progress", wouldAbandon)
 	case "accept-gap":

@@ -5,15 +5,19 @@ import (
 	"fmt"
 	"maps"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/status"
+	"tidemark/test/fixture/relay"
 )
 
 // ownLimits are a topic's own values of the settings that the fence replaces.
@@ -177,4 +181,129 @@ func TestASecondStandbyDoesNotCopyTheFence(t *testing.T) {
 		_, err = second.Mirrors().Failover(t.Context(), mirror, nil)
 		check(t, errors.Join(err, second.tryWrite("orders"), second.tryWrite("events")))
 	})
+}
+
+func TestASwitchoverDoesNotTakeAnotherStandbysFenceForTheTopicsSettings(t *testing.T) {
+	inBubble(t, layout{}, func(t *testing.T, p *pair) {
+		p.mirrorForFence()
+		check(t, configuring(kmsg.ConfigResourceTypeTopic, "orders", "max.message.bytes", "78")(p.kafka))
+		_, err := p.switchOverWith(status.SwitchoverRequest{})
+		wantText(t, []string{fmt.Sprint(err)}, "somebody else has fenced orders")
+	})
+}
+
+func TestASwitchoverDoesNotStartIfABrokerCannotConfirmItsFence(t *testing.T) {
+	inBubble(t, withHook(t), func(t *testing.T, p *pair) {
+		p.mirrorForFence()
+		p.dropConfirmations()
+		_, err := p.switchOverWith(status.SwitchoverRequest{})
+		wantText(t, []string{fmt.Sprint(err)}, "nothing was changed")
+		if route := p.record().Route; route != nil {
+			t.Errorf("the route is %+v", route)
+		}
+	})
+}
+
+func TestTheFenceIsRemovedAlthoughABrokerCannotConfirmThat(t *testing.T) {
+	inBubble(t, layout{}, func(t *testing.T, p *pair) {
+		p.mirrorForFence()
+		p.awaitSwitchover()
+		p.dropConfirmations()
+		_, err := p.here.Mirrors().Returns().Unfence(t.Context(), mirror, status.UnfenceRequest{})
+		check(t, err)
+		p.wantUnfenced()
+	})
+}
+
+// dropConfirmations drops the requests that ask a single broker for some of a topic's settings.
+func (p *pair) dropConfirmations() {
+	p.front.Intercept(func(key kmsg.Key, decode func() (kmsg.Request, error)) relay.Treatment {
+		if key != kmsg.DescribeConfigs {
+			return relay.Treatment{}
+		}
+		r, err := decode()
+		if err != nil {
+			return relay.Treatment{}
+		}
+		first := r.(*kmsg.DescribeConfigsRequest).Resources[0]
+		return relay.Treatment{Drop: first.ResourceType == kmsg.ConfigResourceTypeTopic && len(first.ConfigNames) > 0}
+	})
+}
+
+func TestAFenceThatKafkaGetsAfterItsCancellationIsRemoved(t *testing.T) {
+	inBubble(t, layout{}, func(t *testing.T, p *pair) {
+		p.mirrorForFence()
+		var once sync.Once
+		p.front.Intercept(func(key kmsg.Key, _ func() (kmsg.Request, error)) relay.Treatment {
+			if key == kmsg.IncrementalAlterConfigs && p.record().SourceFence != nil {
+				once.Do(p.forgetFence) // as the controller does if the switchover's node stalls here
+			}
+			return relay.Treatment{}
+		})
+		if _, err := p.switchOverWith(status.SwitchoverRequest{}); err == nil {
+			t.Fatal("the switchover has succeeded without its fence in the record")
+		}
+		p.wantUnfenced()
+	})
+}
+
+func TestWhatForgetsTheFencePrintsTheEarlierSettings(t *testing.T) {
+	const earlier = "compression.type=lz4,max.message.bytes=200000 on orders"
+	inBubble(t, layout{}, func(t *testing.T, p *pair) {
+		p.mirrorForFence()
+		preview, err := p.switchOverWith(status.SwitchoverRequest{DryRun: true})
+		check(t, err)
+		wantText(t, preview.Message, earlier)
+		p.awaitSwitchover()
+		deletion, err := p.here.Mirrors().Would(t.Context(), mirror, "delete", nil)
+		check(t, err)
+		wantText(t, deletion, earlier)
+		p.startKafka(newAddress, newBehindRelay, nil)
+		p.startReturn(toNewCluster)
+		wantText(t, p.awaitEnd(meta.ReturnDone, "").Notes, earlier)
+	})
+}
+
+func TestASwitchoverAlsoFencesTheTopicsThatWereFailedOverBefore(t *testing.T) {
+	inBubble(t, layout{}, func(t *testing.T, p *pair) {
+		p.mirrorForFence()
+		_, err := p.here.Mirrors().Failover(t.Context(), mirror, []string{"events"})
+		check(t, err)
+		p.awaitSwitchover()
+		p.wantFenced()
+	})
+}
+
+func TestAFenceAfterAForcedAbortKeepsTheEarlierSettings(t *testing.T) {
+	inBubble(t, layout{}, func(t *testing.T, p *pair) {
+		p.mirrorForFence()
+		p.awaitSwitchover()
+		p.startReturn(status.ReturnRequest{CopyOnly: true})
+		await(t, "the copy has caught up", func() bool { return p.operation().Phase == meta.ReturnVerifying })
+		check(t, p.abortReturn(true))
+		p.awaitEnd(meta.ReturnAborted, "")
+		wantText(t, p.returnStatus().Message, "tidemark mirror fence "+mirror)
+		_, err := p.here.Mirrors().Returns().Fence(t.Context(), mirror, status.FenceRequest{})
+		check(t, err)
+		p.wantFenced()
+		_, err = p.here.Mirrors().Returns().Unfence(t.Context(), mirror, status.UnfenceRequest{})
+		check(t, err)
+		if got := p.kafka.settingsOf("orders")["compression.type"]; got != "lz4" {
+			t.Errorf("orders has the compression %q", got)
+		}
+	})
+}
+
+func (p *pair) forgetFence() {
+	rec := *p.record()
+	rec.SourceFence = nil
+	epoch, _ := p.here.Image().BrokerEpoch(p.here.NodeID())
+	plans, err := control.UpdateMirror(p.here.Image(), rec, control.Me{ID: p.here.NodeID(), Epoch: epoch})
+	for _, plan := range plans {
+		_, failure := p.here.Commit(p.t.Context(), plan)
+		err = errors.Join(err, failure)
+	}
+	if err != nil {
+		p.t.Error(err)
+	}
 }

@@ -123,6 +123,10 @@ func checkAccess(p *Planning) {
 		d.Require(t.Name, acl.Read, acl.DescribeConfigs)
 		if f.IsSource() && planrecord.Has(f.Mirror.Limited, t.Name) {
 			d.Require(t.Name, acl.AlterConfigs)
+			if !d.Return.Guest {
+				d.Notes.Add(Detail("fence-lifted", "Kafka's fence would also stop the copy, so it is removed BEFORE that. "+
+					"A producer that still writes to Kafka then halts the return."))
+			}
 		}
 		if !f.IsSource() || !planrecord.Has(f.Mirror.Fenced, t.Name) {
 			if !d.Return.Guest {
@@ -186,7 +190,7 @@ func checkMirror(p *Planning, c carried) {
 		}
 		if len(m.Limited) > 0 {
 			d.Notes.Add(Warning("old-fence", "The old cluster stays fenced, and `mirror unfence` cannot change that after this "+
-				"return. To write there again, reset max.message.bytes and compression.type on its topics."))
+				"return. The result says how to remove the fence by hand."))
 		} else if m.HasFence {
 			d.Notes.Add(Warning("old-fence",
 				"The old cluster keeps its ACL fence, and `mirror unfence` cannot remove it after this return."))

@@ -9,10 +9,12 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"tidemark/internal/base/clock"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/mirror/tokafka/kafkaadmin"
 	"tidemark/internal/protocol/source"
@@ -24,6 +26,9 @@ const Settings = writeback.MaxBytes + "=" + writeback.FrozenBytes + " and " +
 
 // ApplyPause covers the moment between a broker reporting a setting and its logs obeying it.
 const ApplyPause = 500 * time.Millisecond
+
+// brokerTimeout bounds the wait for a broker that Kafka lists, but that this node may not reach.
+const brokerTimeout = 5 * time.Second
 
 var fenceValues = map[string]string{
 	writeback.MaxBytes: writeback.FrozenBytes, writeback.Compression: writeback.FrozenCompression,
@@ -51,17 +56,83 @@ func Plan(
 	if err != nil {
 		return nil, err
 	}
-	Hide(present, inPlace)
+	stored := map[string]meta.LimitedTopic{}
+	for _, t := range inPlace {
+		stored[t.Name] = t
+	}
 	var planned []meta.LimitedTopic
+	var foreign []string
 	earlier := source.ConfigValues{}
 	for _, name := range slices.Sorted(maps.Keys(present)) {
-		t := meta.LimitedTopic{Name: name, Own: replaced(present[name].Set), Inherited: replaced(present[name].Inherited)}
+		t, isStored := stored[name] // Kafka may have a return's temporary values by now
+		if !isStored {
+			t = meta.LimitedTopic{Name: name, Own: replaced(present[name].Set), Inherited: replaced(present[name].Inherited)}
+		}
+		if !isStored && HasLimit(present[name]) {
+			foreign = append(foreign, name)
+		}
 		planned, earlier[name] = append(planned, t), valuesOf(t.Own)
+	}
+	if len(foreign) > 0 {
+		return nil, fmt.Errorf("somebody else has fenced %s, so another standby may be the primary; "+
+			"remove that fence first", phrase.Names(foreign))
 	}
 	if err := Validate(ctx, admin, namesOf(planned)); err != nil {
 		return nil, err
 	}
-	return planned, kafkaadmin.Validate(ctx, admin, earlier)
+	if err := kafkaadmin.Validate(ctx, admin, earlier); err != nil {
+		return nil, err
+	}
+	_, silent, err := findBrokers(ctx, admin, earlier)
+	return planned, cmp.Or(err, silent)
+}
+
+// findBrokers returns the brokers that show this node the settings of one of the topics, and why others do not.
+func findBrokers(
+	ctx context.Context, admin source.Writer, topics source.ConfigValues,
+) (responding []source.Broker, silent, err error) {
+	if len(topics) == 0 {
+		return nil, nil, nil
+	}
+	md, err := admin.Metadata(ctx, []string{})
+	if err != nil {
+		return nil, nil, err
+	}
+	name := slices.Min(slices.Collect(maps.Keys(topics)))
+	asking, cancel := clock.WithTimeout(ctx, brokerTimeout)
+	defer cancel()
+	failures := make([]error, len(md.Brokers))
+	err = source.Overlap(ctx, len(md.Brokers), len(md.Brokers), func(i int) error {
+		_, failures[i] = admin.ConfigsAt(asking, md.Brokers[i].ID, source.ConfigValues{name: topics[name]})
+		return nil
+	})
+	for i, b := range md.Brokers {
+		if failures[i] == nil {
+			responding = append(responding, b)
+		} else {
+			silent = fmt.Errorf("broker %d could not confirm the change: %w", b.ID, failures[i])
+		}
+	}
+	return responding, silent, err
+}
+
+// EarlierValues says how to remove a fence by hand. It names every topic, because nothing else shows their values.
+func EarlierValues(fenced []meta.LimitedTopic) string {
+	byValues := map[string][]string{}
+	for _, t := range fenced {
+		var values []string
+		for _, key := range slices.Sorted(maps.Keys(t.Own)) {
+			values = append(values, key+"="+t.Own[key])
+		}
+		if text := strings.Join(values, ","); text != "" {
+			byValues[text] = append(byValues[text], t.Name)
+		}
+	}
+	text := "To remove the fence by hand, delete " + strings.Join(Keys(), " and ") + " from the topics with kafka-configs.sh."
+	for _, values := range slices.Sorted(maps.Keys(byValues)) {
+		text += " Then set " + values + " on " + strings.Join(byValues[values], ", ") + "."
+	}
+	return text
 }
 
 // Validate asks whether Kafka would accept the fence on topics.
@@ -139,10 +210,17 @@ func Apply(ctx context.Context, admin source.Writer, fenced []meta.LimitedTopic)
 	for name := range present {
 		values[name] = valuesOf(fenceValues)
 	}
-	return configure(ctx, admin, values)
+	if len(values) == 0 {
+		return nil
+	}
+	md, err := admin.Metadata(ctx, []string{})
+	if err != nil {
+		return err
+	}
+	return configure(ctx, admin, md.Brokers, values)
 }
 
-// Remove restores the earlier values, and waits until every running broker reports them. It leaves alone the
+// Remove restores the earlier values, and waits until the brokers that respond report them. It leaves alone the
 // settings that somebody has changed since, and those in others.
 func Remove(ctx context.Context, admin source.Writer, fenced []meta.LimitedTopic, others source.ConfigValues) error {
 	present, err := describe(ctx, admin, namesOf(fenced))
@@ -164,18 +242,15 @@ func Remove(ctx context.Context, admin source.Writer, fenced []meta.LimitedTopic
 			return isTaken || value != fenceValues[key] && !isEarlier
 		})
 	}
-	return configure(ctx, admin, values)
-}
-
-func configure(ctx context.Context, admin source.Writer, values source.ConfigValues) error {
-	if len(values) == 0 {
-		return nil
-	}
-	md, err := admin.Metadata(ctx, []string{})
+	brokers, _, err := findBrokers(ctx, admin, values) // the others get the change from Kafka's controller
 	if err != nil {
 		return err
 	}
-	if err := kafkaadmin.Configure(ctx, admin, md.Brokers, values); err != nil {
+	return configure(ctx, admin, brokers, values)
+}
+
+func configure(ctx context.Context, admin source.Writer, brokers []source.Broker, values source.ConfigValues) error {
+	if err := kafkaadmin.Configure(ctx, admin, brokers, values); err != nil {
 		return fmt.Errorf("cannot change the topics' settings: %w", err)
 	}
 	return nil

@@ -3,6 +3,7 @@
 package sourcefence
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -109,6 +110,9 @@ func Set(ctx context.Context, env *host.Env, rec *meta.MirrorRecord, f *meta.Sou
 	if err != nil {
 		return err
 	}
+	if len(f.Limited) > 0 { // for an operator who loses this cluster before the switchover ends
+		env.Logger.Info("fencing Kafka", "mirror", rec.Name, "undo", sizefence.EarlierValues(f.Limited))
+	}
 	return applyAs(ctx, env, rec, f.ClientConfig, f)
 }
 
@@ -181,6 +185,32 @@ func Cancel(ctx context.Context, env *host.Env, name, id string) (kept bool, err
 		return kept, err
 	}
 	return false, lift(ctx, env, canceled, canceled.SourceFence.ClientConfig)
+}
+
+// Withdraw is Cancel for the node that has set a fence. The controller may have canceled and forgotten the fence while
+// this node was stalled, and so before Kafka got it.
+func Withdraw(ctx context.Context, env *host.Env, name string, f *meta.SourceFence) (kept bool, err error) {
+	if err := awaitOwnWrites(ctx, env, name); err != nil {
+		return false, err
+	}
+	var own *meta.MirrorRecord
+	err = env.Update(ctx, name, func(rec *meta.MirrorRecord) error {
+		own = nil
+		isCanceled := rec.SourceFence != nil && rec.SourceFence.ID == f.ID && rec.SourceFence.Canceled
+		if isForgotten := rec.SourceFence == nil && rec.Want != meta.WantStopped; isForgotten || isCanceled {
+			canceled := *f
+			canceled.Canceled = true
+			rec.SourceFence, own = cmp.Or(rec.SourceFence, &canceled), rec
+		}
+		return nil
+	})
+	switch {
+	case err != nil:
+		return false, err
+	case own != nil:
+		return false, lift(ctx, env, own, f.ClientConfig)
+	}
+	return Cancel(ctx, env, name, f.ID)
 }
 
 // awaitOwnWrites precedes a cancellation. The controller then lifts the fence too, and knows nothing of a change that
@@ -271,6 +301,17 @@ func Unfence(ctx context.Context, env *host.Env, rec *meta.MirrorRecord, r statu
 			rec.Name, err, permissionsFor(f))
 	}
 	return []string{"The source accepts writes again to " + phrase.Names(f.Topics()) + "."}, nil
+}
+
+// Left says what stays at Kafka if a mirror forgets its fence, or returns "". f may be nil.
+func Left(f *meta.SourceFence) string {
+	switch {
+	case f == nil:
+		return ""
+	case len(f.Limited) == 0:
+		return "The source keeps the fence's ACLs, which you can remove with kafka-acls.sh."
+	}
+	return "The source keeps rejecting writes to " + phrase.Names(f.LimitedNames()) + ". " + sizefence.EarlierValues(f.Limited)
 }
 
 func permissionsFor(f *meta.SourceFence) string {

@@ -35,6 +35,8 @@ func (s *sides) planFence(ctx context.Context, r status.SwitchoverRequest) (err 
 	kind, means, otherwise := sourcefence.SizeLimit, sizefence.Settings, "If Kafka does not allow those settings, use --fence-acl. "
 	if r.FenceACL {
 		kind, means, otherwise = sourcefence.ACLs, "an ACL fence", ""
+	} else {
+		topics = append(topics, s.promotedEarlier()...)
 	}
 	s.fence, err = sourcefence.Plan(ctx, s.svc.env, s.link.Record(), r.AdminConfig, slices.Compact(topics), kind)
 	if err != nil {
@@ -42,6 +44,17 @@ func (s *sides) planFence(ctx context.Context, r status.SwitchoverRequest) (err 
 			"%sIf you have stopped them all yourself, switch over with --no-fence", s.name, status.ErrState, means, err, otherwise)
 	}
 	return nil
+}
+
+// promotedEarlier returns the topics that have been failed over on their own. Their fence had to be removed for this one.
+func (s *sides) promotedEarlier() (topics []string) {
+	image := s.svc.env.Node.Image()
+	for t := range image.TopicsByName() {
+		if p, _ := image.Partition(t.ID, 0); p != nil && p.Writable && p.Mirror != nil && p.Mirror.Name == s.name {
+			topics = append(topics, t.Record.Name)
+		}
+	}
+	return topics
 }
 
 // hasACLFence reports whether the operator has chosen ACLs, and so expects producers that the route hook does not stop.
@@ -61,7 +74,7 @@ func (s *sides) fencePlan() []string {
 		phrase.Count(len(s.list), "partition"), s.settle, s.timeout)
 	if !s.hasACLFence() {
 		return []string{fmt.Sprintf("Kafka would get %s on %s. Producers that still reach it then fail with MESSAGE_TOO_LARGE. %s",
-			sizefence.Settings, phrase.Names(s.fence.Topics()), drain)}
+			sizefence.Settings, phrase.Names(s.fence.Topics()), drain), sizefence.EarlierValues(s.fence.Limited)}
 	}
 	lines := []string{fmt.Sprintf("Kafka would get DENY Write for User:* on %s. Producers then fail with an authorization error; "+
 		"super users are not stopped. %s", phrase.Names(s.fence.Denied), drain)}
@@ -83,12 +96,15 @@ func (s *sides) fenceKept() []string {
 // cancelFence lifts the fence of a failed switchover and says what became of it.
 func (s *sides) cancelFence() string {
 	env := s.svc.env
-	kept, err := sourcefence.Cancel(env.Ctx, env, s.name, s.fence.ID)
+	if !s.hasSetFence {
+		return "mirroring continues"
+	}
+	kept, err := sourcefence.Withdraw(env.Ctx, env, s.name, s.fence)
 	switch {
 	case err != nil:
 		s.link.Spawn(func() { // the controller takes over only once the cancellation is recorded
 			for err := err; err != nil && host.Sleep(s.link.Ctx, 5*time.Second); {
-				_, err = sourcefence.Cancel(s.link.Ctx, env, s.name, s.fence.ID)
+				_, err = sourcefence.Withdraw(s.link.Ctx, env, s.name, s.fence)
 			}
 		})
 		return fmt.Sprintf("removing the fence failed and is being retried (%v)", err)

@@ -164,5 +164,5 @@ func (s *sides) strandedWords() []string {
 	if len(s.stranded) == 0 {
 		return nil
 	}
-	return []string{fmt.Sprintf("%d transactions were open when the addresses were cut. The source aborts them at their timeout, and `tidemark mirror transactions %s` shows whether they were kept or aborted here.", len(s.stranded), s.name)}
+	return []string{fmt.Sprintf("%d transactions were open when the addresses were cut. The source aborts them at their timeout, unless a producer that bypasses the addresses commits one first, and `tidemark mirror transactions %s` shows whether they were kept or aborted here.", len(s.stranded), s.name)}
 }

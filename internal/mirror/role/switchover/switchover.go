@@ -231,6 +231,8 @@ type sides struct {
 	aborted []string
 	// fence is nil for a Tidemark source, and with noFence.
 	fence *meta.SourceFence
+	// hasSetFence is set once Kafka may have got it.
+	hasSetFence bool
 	// noFence is set if the operator has stopped the source's producers.
 	noFence bool
 	// cut is nil unless the route hook was asked to cut the source's addresses. stranded are the
@@ -365,6 +367,7 @@ func (s *sides) fenceAndDrain(ctx context.Context) (map[types.TopicPartition]typ
 	ctx, cancel := clock.WithTimeout(ctx, s.timeout-s.quietTook)
 	defer cancel()
 	if s.fence != nil {
+		s.hasSetFence = true
 		if err := sourcefence.Set(ctx, s.svc.env, s.link.Record(), s.fence); err != nil {
 			return nil, fmt.Errorf("cannot fence Kafka: %w", err)
 		}

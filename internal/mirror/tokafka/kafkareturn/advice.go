@@ -95,7 +95,11 @@ func advice(rec *meta.MirrorRecord, routes driving.Routes) []note.Note {
 	case meta.ReturnMirroring:
 		return clientAdvice(rec, routes)
 	}
-	return outcomeFirst(phaseAdvice(ret))
+	lines := phaseAdvice(ret)
+	if ret.Phase == meta.ReturnAborted && ret.Force && ret.ClusterID == rec.SourceClusterID && len(rec.SourceFence.LimitedNames()) > 0 {
+		lines = append(lines, fmt.Sprintf("The return may have removed Kafka's fence. Once Kafka is back, run `tidemark mirror fence %s`.", rec.Name))
+	}
+	return outcomeFirst(lines)
 }
 
 // outcomeFirst ranks the lines of phaseAdvice and restoreAdvice.

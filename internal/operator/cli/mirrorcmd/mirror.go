@@ -301,16 +301,21 @@ func (c *mirrorDeleteCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	}
 	if c.DryRun {
 		words, err := cl.TryDelete(ctx, c.Name)
-		for _, line := range words {
-			fmt.Fprintf(s.Err, "%s; nothing was changed\n", line)
+		if len(words) > 0 {
+			words[0] += "; nothing was changed"
+			fmt.Fprintln(s.Err, strings.Join(words, "\n"))
 		}
 		return err
 	}
 	if err := cmdenv.Askable(s, c.Yes); err != nil {
 		return err
 	}
-	if _, err := cl.TryDelete(ctx, c.Name); err != nil {
+	words, err := cl.TryDelete(ctx, c.Name)
+	if err != nil {
 		return err
+	}
+	for _, consequence := range words[min(1, len(words)):] {
+		fmt.Fprintln(s.Err, consequence)
 	}
 	warning := "This deletes the mirror " + c.Name + ", its history and the copies it has set aside. Its topics stay."
 	if err := cmdenv.Confirm(s, c.Yes, warning, c.Name); err != nil {

@@ -63,6 +63,9 @@ func (d *returnDriver) reopenKafka(ctx context.Context) error {
 				rec.Return.Topics[i].Settings = planrecord.LeftToDefaults(t)
 			}
 		}
+		if f := rec.SourceFence; rec.SourceClusterID != d.Ret.ClusterID && len(f.LimitedNames()) > 0 {
+			rec.Return.Notes = append(rec.Return.Notes, "The old cluster stays fenced. "+sizefence.EarlierValues(f.Limited))
+		}
 		rec.SourceFence = sourcefence.Select(rec.SourceFence,
 			func(topic string) bool { return rec.SourceClusterID == d.Ret.ClusterID && !d.Unfences(topic) })
 		old := *rec
