@@ -29,8 +29,8 @@ func (b *node) setDefault(key, value string, brokers ...int32) {
 func (p *pair) stayWithADefault(retention string) {
 	p.kafka.createTopic("plain", 1, nil)
 	p.kafka.createTopic("own", 1, week)
-	p.startMirror("plain", "own")
 	p.here.setDefault("log.cleaner.min.cleanable.ratio", "0.3")
+	p.startMirror("plain", "own")
 	p.failOver()
 	p.kafka.createTopic("other", 1, nil)
 	p.here.setDefault("log.retention.ms", retention)
