@@ -35,8 +35,8 @@ type SourceRestoreRequest struct {
 	Accept []string `json:"accept,omitempty"`
 	// FenceACL denies writes to the replaced topics meanwhile. The writing user must be a super user.
 	FenceACL bool `json:"fenceAcl,omitempty"`
-	// NoFence replaces topics although Kafka does not allow the settings that stop their writers.
-	NoFence bool `json:"noFence,omitempty"`
+	// SkipFence replaces topics although Kafka does not allow the settings that stop their writers.
+	SkipFence bool `json:"noFence,omitempty"`
 	// AdminConfig holds client properties for writing. Empty: the mirror's.
 	AdminConfig map[string]string `json:"adminConfig,omitempty"`
 	// ReplicationFactor is that of the restored topics. 0: the original's, or else as in a return.

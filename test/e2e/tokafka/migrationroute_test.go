@@ -147,7 +147,7 @@ func TestAMigrationNeedsAFenceAtTheOldKafka(t *testing.T) {
 		p.startMigration()
 		p.failOver()
 		wantText(t, p.preview(toNewCluster).Blockers, "tidemark mirror fence "+mirror)
-		if blockers := p.preview(status.ReturnRequest{To: toNewCluster.To, NoFence: true}).Blockers; len(blockers) > 0 {
+		if blockers := p.preview(status.ReturnRequest{To: toNewCluster.To, SkipFence: true}).Blockers; len(blockers) > 0 {
 			t.Errorf("the blockers with --no-fence: %q", blockers)
 		}
 		_, err := p.here.Mirrors().Returns().Fence(t.Context(), mirror, status.FenceRequest{})

@@ -324,7 +324,7 @@ func TestARestoreNeedsNoFenceIfAPolicyWeakensItsFreeze(t *testing.T) {
 		plan, err := p.here.Mirrors().Returns().ToSource().Preview(t.Context(), mirror, request)
 		check(t, err)
 		wantText(t, plan.Blockers, "--no-fence")
-		request.NoFence = true
+		request.SkipFence = true
 		p.startRestore(request)
 		p.awaitEnd(meta.ReturnDone, "")
 		if notes := strings.Join(p.operation().Notes, "\n"); !strings.Contains(notes, "does not allow compression.type=gzip on orders") {

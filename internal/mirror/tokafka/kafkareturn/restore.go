@@ -61,7 +61,7 @@ func normalize(q status.SourceRestoreRequest) (status.SourceRestoreRequest, erro
 		problem = "--keep-new-acls applies only with --acls"
 	case q.FenceACL && len(q.Replace) == 0:
 		problem = "--fence-acl applies only with --replace"
-	case q.NoFence && (len(q.Replace) == 0 || q.FenceACL):
+	case q.SkipFence && (len(q.Replace) == 0 || q.FenceACL):
 		problem = "--no-fence applies only with --replace, and without --fence-acl"
 	case len(q.Renumber) > 0 && q.Prefix == "" && len(q.Replace) == 0:
 		problem = "--renumber applies only with --prefix or --replace"

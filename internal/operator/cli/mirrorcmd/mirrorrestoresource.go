@@ -40,7 +40,7 @@ type toSourceFlags struct {
 
 func (c *mirrorRestoreCmd) sourceRequest() (r status.SourceRestoreRequest, err error) {
 	r = status.SourceRestoreRequest{At: c.At, Topics: c.Topic, Prefix: c.Prefix, Replace: c.Replace, Groups: c.Group, ACLs: c.ACLs, KeepNewACLs: c.KeepNewACLs,
-		Renumber: c.Renumber, FenceACL: c.FenceACL, NoFence: c.SkipFence, ReplicationFactor: c.ReplicationFactor,
+		Renumber: c.Renumber, FenceACL: c.FenceACL, SkipFence: c.SkipFence, ReplicationFactor: c.ReplicationFactor,
 		KeepBrokerSettings: c.KeepBrokerSettings, Finish: c.Finish, Accept: c.Accept, Plan: c.Plan}
 	r.Archive, r.AcceptHoles = c.Archive, c.AcceptHoles
 	switch {

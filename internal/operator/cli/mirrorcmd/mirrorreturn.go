@@ -79,7 +79,7 @@ func (c *mirrorReturnCmd) request() (r status.ReturnRequest, err error) {
 	r = status.ReturnRequest{Topics: c.Topic, Append: c.Append, Rebuild: c.Rebuild, AllowExpiry: c.AllowExpiry, Accept: c.Accept, To: c.To, Carry: c.Carry, ReplicationFactor: c.ReplicationFactor,
 		Renumber: c.Renumber, KeepBrokerSettings: c.KeepBrokerSettings, CopyOnly: c.CopyOnly, MoveClients: c.MoveClients,
 		Deliver: c.Deliver, NoDeliver: c.NoDeliver, AnyOrder: c.AnyOrder, NoCarry: c.NoCarry, Guest: c.BrokerConfig != "",
-		TimeoutMs: types.Millis(c.Timeout.Milliseconds()), Plan: c.Plan, NoFence: c.SkipFence}
+		TimeoutMs: types.Millis(c.Timeout.Milliseconds()), Plan: c.Plan, SkipFence: c.SkipFence}
 	if r.SourceConfig, err = optionalProperties("--source-config", c.SourceConfig); err != nil {
 		return r, err
 	}

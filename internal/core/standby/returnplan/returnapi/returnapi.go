@@ -39,8 +39,8 @@ type ReturnRequest struct {
 	// Deliver names topics whose unmirrored records are written here before the copy, if the plan removes them at Kafka
 	// and they need no review; "*" is all. Empty: all, unless a job like Flink's has run here.
 	Deliver []string `json:"deliver,omitempty"`
-	// NoFence returns to a new cluster although the old one still accepts writes.
-	NoFence bool `json:"noFence,omitempty"`
+	// SkipFence returns to a new cluster although the old one still accepts writes.
+	SkipFence bool `json:"noFence,omitempty"`
 	// NoDeliver leaves all of those records in the vault.
 	NoDeliver bool `json:"noDeliver,omitempty"`
 	// InOrder limits the delivery to the records whose keys have no newer one, which is the default.

@@ -215,7 +215,7 @@ func (g *gatherer) gather(ctx context.Context) error {
 		return inOrder(ctx, g.readMarkerAccess, g.findTails, g.readGroups, g.readClients, g.findStaying, g.findDeletedTopics,
 			g.findDeletedGroups)
 	}
-	return atOnce(ctx, readRest, g.readAsMirror, g.readSecurity, g.findUnfenced)
+	return atOnce(ctx, readRest, g.readAsMirror, g.readSecurity, func(ctx context.Context) error { return findUnfenced(ctx, g) })
 }
 
 // leaveOutKept removes the kept copies that nobody has written to or named from the selection. If the mirror has

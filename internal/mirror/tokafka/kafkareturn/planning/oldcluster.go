@@ -19,10 +19,10 @@ const oldClusterTimeout = 5 * time.Second
 
 // findUnfenced finds the topics that the old cluster of a migration still accepts writes to. A cluster that does not
 // respond is taken to be lost, and a Tidemark source has fenced itself in its switchover.
-func (g *gatherer) findUnfenced(ctx context.Context) error {
+func findUnfenced(ctx context.Context, g *gatherer) error {
 	rec, f := g.rec, g.facts
 	hasFencedItself := rec.Switch != nil && rec.Switch.StartID == rec.StartID && rec.Switch.State == meta.SwitchOrdered
-	if f.IsSource() || f.Early || g.request.NoFence || hasFencedItself {
+	if f.IsSource() || f.Early || g.request.SkipFence || hasFencedItself {
 		return nil
 	}
 	old, err := g.env.DialWriter(rec.Bootstrap, rec.ClientConfig, rec.SourceClusterID)

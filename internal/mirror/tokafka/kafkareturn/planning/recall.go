@@ -101,7 +101,7 @@ func withOptions(r, earlier status.ReturnRequest) status.ReturnRequest {
 	if !r.NoDeliver && len(r.Deliver) == 0 {
 		r.NoDeliver, r.Deliver = earlier.NoDeliver, earlier.Deliver
 	}
-	r.NoFence = r.NoFence || earlier.NoFence
+	r.SkipFence = r.SkipFence || earlier.SkipFence
 	r.AnyOrder = r.AnyOrder || earlier.AnyOrder && !r.InOrder
 	r.ReplicationFactor = cmp.Or(r.ReplicationFactor, earlier.ReplicationFactor)
 	r.KeepBrokerSettings, r.MoveClients = r.KeepBrokerSettings || earlier.KeepBrokerSettings, r.MoveClients || earlier.MoveClients

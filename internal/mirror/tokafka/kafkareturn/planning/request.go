@@ -70,7 +70,7 @@ func checkOpposites(r status.ReturnRequest) error {
 		return fmt.Errorf("%w: --no-carry and --carry changes exclude each other", mirrorconfig.ErrSpec)
 	case r.NoDeliver && len(r.Deliver) > 0:
 		return fmt.Errorf("%w: --no-deliver and --deliver exclude each other", mirrorconfig.ErrSpec)
-	case r.NoFence && len(r.To) == 0:
+	case r.SkipFence && len(r.To) == 0:
 		return fmt.Errorf("%w: --no-fence applies only with --to", mirrorconfig.ErrSpec)
 	case r.InOrder && r.AnyOrder:
 		return fmt.Errorf("%w: inOrder and anyOrder exclude each other", mirrorconfig.ErrSpec)

@@ -405,7 +405,7 @@ func (p *restorePlanner) planReplacement(ctx context.Context) error {
 	if p.query.FenceACL {
 		return p.planFence(ctx)
 	}
-	if err := p.checkFreeze(ctx); err != nil {
+	if err := checkFreeze(ctx, p); err != nil {
 		return err
 	}
 	_, err := kafkastate.AwaitQuiet(ctx, p.kafka, p.view, p.topics)
@@ -419,8 +419,8 @@ func (p *restorePlanner) planReplacement(ctx context.Context) error {
 }
 
 // checkFreeze blocks if Kafka forbids the settings that stop the writers of a topic before its deletion.
-func (p *restorePlanner) checkFreeze(ctx context.Context) error {
-	if p.query.NoFence {
+func checkFreeze(ctx context.Context, p *restorePlanner) error {
+	if p.query.SkipFence {
 		return nil
 	}
 	err := sizefence.Validate(ctx, p.kafka, p.view.Existing(p.topics))
