@@ -32,7 +32,7 @@ func TestASavedTailIsOwedOnceKafkaNoLongerHasIt(t *testing.T) {
 				check(t, err)
 				time.Sleep(time.Second)
 				c.lose(p)
-				p.startRecommended(status.ReturnRequest{})
+				p.startRecommended(status.ReturnRequest{Append: []string{"orders"}})
 				p.awaitEnd(meta.ReturnDone, "")
 				if !c.isOwed {
 					p.wantNothingOwed()
