@@ -79,7 +79,7 @@ func (v *Visit) isRemovedTail(e vault.Entry, failedOverAt types.Millis) bool {
 }
 
 // countOvertaken returns at most how many records of the tails have a key that the newer batches have too, and how many
-// others the newer batches repeat, or may repeat.
+// the newer batches repeat, or may repeat. A proven retry is not among the former.
 func countOvertaken(tails []retries.Batches, newer retries.Batches) (overtaken, retried int64, err error) {
 	isCutShort := false
 	searched := func(visit func(*batch.Header, []byte) error) error {
@@ -106,7 +106,8 @@ func countOvertaken(tails []retries.Batches, newer retries.Batches) (overtaken, 
 		err := tail(eachRecord(func(_ *batch.Header, r *batch.Record) {
 			if verdict.IsRetried(r.Offset) || verdict.MayBeRetried(r.Offset) {
 				retried++
-			} else if r.Key != nil && !countBounded(keys, maphash.Bytes(seed, r.Key)) {
+			}
+			if r.Key != nil && !verdict.IsRetried(r.Offset) && !countBounded(keys, maphash.Bytes(seed, r.Key)) {
 				overtaken++
 			}
 		}))

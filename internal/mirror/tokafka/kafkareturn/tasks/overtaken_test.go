@@ -33,7 +33,7 @@ func TestOvertakenRecordsAreCountedByKey(t *testing.T) {
 		return func(visit func(*batch.Header, []byte) error) error { return logcopy.EachBatch(l.log(), 0, visit) }
 	}
 	for newer, want := range map[string][2]int64{
-		"": {0, 0}, ".x": {0, 0}, "aac": {3, 0}, "abcx": {4, 0}, "a+": {5, 0}, "R": {0, 1}, "!!Ra": {2, 2},
+		"": {0, 0}, ".x": {0, 0}, "aac": {3, 0}, "abcx": {4, 0}, "a+": {5, 0}, "R": {1, 1}, "!!Ra": {3, 2},
 	} {
 		overtaken, retried, err := countOvertaken([]retries.Batches{of("aba.!"), of("cR")}, of(newer))
 		must.NoError(t, err)

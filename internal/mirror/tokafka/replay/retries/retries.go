@@ -3,7 +3,8 @@
 //
 // A retry has the producer id, the epoch and the sequence number of its original. Equal contents never prove a retry. They
 // only raise a doubt where a producer's numbers cannot decide: it has none, or it has bumped its epoch, which renumbers
-// the batches that are not acknowledged. Transactions are left out, because a failover aborts them.
+// the batches that are not acknowledged. Timestamps decide nothing, because brokers and some clients set them again at each
+// attempt. Transactions are left out, because a failover aborts them.
 package retries
 
 import (
@@ -54,7 +55,7 @@ func (s Search) addInParts(verdict *vault.Retries, size int) error {
 			switch {
 			case p.sent[identityOf(h, r, content)]:
 				retried = withOffset(retried, r.Offset)
-			case p.mayBeRenumbered(h, r, content):
+			case p.contents[content] > rankOf(h): // it may have been sent again under other numbers
 				doubtful = withOffset(doubtful, r.Offset)
 			}
 		})
@@ -109,14 +110,6 @@ const afterAll rank = math.MaxInt32
 
 func rankOf(h *batch.Header) rank { return rank(max(h.ProducerEpoch, 0)) + 1 }
 
-// equals has the highest ranks of the newer records with some content: of all, and of those with a broker's timestamp.
-type equals struct{ all, stamped rank }
-
-type timedContent struct {
-	content   uint64
-	timestamp types.Millis
-}
-
 // part is the search for some offsets of a tail.
 type part struct {
 	batch.Range
@@ -125,23 +118,17 @@ type part struct {
 	scratch batch.Scratch
 
 	writers map[types.ProducerID]writer
-	// contents has a key for each of the part's records.
-	contents map[uint64]equals
-	// oldest and newest bound their timestamps, and isStamped is set if a broker has chosen any.
-	oldest, newest types.Millis
-	isStamped      bool
-
-	// sent and timed describe the newer records that have such contents.
+	// contents has a key for each of the part's records, with the highest rank of the newer records that are equal.
+	contents map[uint64]rank
+	// sent has the identities of those.
 	sent     map[identity]bool
-	timed    map[timedContent]rank
 	hasFound bool
 }
 
 func newPart(isCopy bool, from types.Offset) *part {
 	return &part{
 		Range: batch.Range{From: from, To: math.MaxInt64}, isCopy: isCopy, seed: maphash.MakeSeed(),
-		writers: map[types.ProducerID]writer{}, contents: map[uint64]equals{}, oldest: math.MaxInt64, newest: math.MinInt64,
-		sent: map[identity]bool{}, timed: map[timedContent]rank{},
+		writers: map[types.ProducerID]writer{}, contents: map[uint64]rank{}, sent: map[identity]bool{},
 	}
 }
 
@@ -154,9 +141,7 @@ func (p *part) index(tail Batches, size int) error {
 			w = writer{firstEpoch: h.ProducerEpoch, lowest: sequence, highest: sequence}
 		}
 		p.writers[p.writerOf(h)] = writer{min(w.firstEpoch, h.ProducerEpoch), min(w.lowest, sequence), max(w.highest, sequence)}
-		p.contents[p.contentOf(h, r)] = equals{}
-		p.oldest, p.newest = min(p.oldest, r.Timestamp), max(p.newest, r.Timestamp)
-		p.isStamped = p.isStamped || h.IsLogAppendTime()
+		p.contents[p.contentOf(h, r)] = 0
 		size--
 		if size == 0 {
 			p.To = h.NextOffset()
@@ -236,36 +221,16 @@ func (p *part) observe(h *batch.Header, raw []byte) error {
 	records := batch.Records(raw, &p.scratch)
 	for records.Next() {
 		r := &records.Record
-		isInTime := p.oldest <= r.Timestamp && r.Timestamp <= p.newest
-		if !isInTime && !p.isStamped && !h.IsLogAppendTime() { // a producer's timestamp stays with its record
-			continue
-		}
 		content := p.contentOf(h, r)
 		found, isWanted := p.contents[content]
 		if !isWanted {
 			continue
 		}
-		found.all = max(found.all, own)
-		if h.IsLogAppendTime() {
-			found.stamped = max(found.stamped, own)
-		} else if isInTime {
-			at := timedContent{content, r.Timestamp}
-			p.timed[at] = max(p.timed[at], own)
-		}
 		id, w := identityOf(h, r, content), p.writers[p.writerOf(h)]
 		if h.HasProducer() && w.lowest <= id.sequence && id.sequence <= w.highest {
 			p.sent[id] = true
 		}
-		p.contents[content], p.hasFound = found, true
+		p.contents[content], p.hasFound = max(found, own), true
 	}
 	return records.Err()
-}
-
-// mayBeRenumbered reports whether a newer record could be a retry of one of the part's records under other numbers.
-func (p *part) mayBeRenumbered(h *batch.Header, r *batch.Record, content uint64) bool {
-	found := p.contents[content]
-	if h.IsLogAppendTime() {
-		return found.all > rankOf(h)
-	}
-	return max(found.stamped, p.timed[timedContent{content, r.Timestamp}]) > rankOf(h)
 }

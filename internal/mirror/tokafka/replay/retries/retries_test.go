@@ -66,6 +66,9 @@ func TestOnlyAProducersNumbersProveARetry(t *testing.T) {
 			tail:  []sent{{producer: 1, values: "a", stampedAt: 5}, {producer: 1, sequence: 1, values: "a", stampedAt: 5}},
 			newer: []sent{{producer: 1, sequence: 1, values: "a", stampedAt: 900}}, want: ".R",
 		},
+		"with a new timestamp of the producer": {
+			tail: []sent{{producer: 1, values: "a"}}, newer: []sent{{producer: 1, values: "a", at: 900}}, want: "R",
+		},
 		"a batch that was split": {
 			tail:  []sent{{producer: 1, sequence: 7, values: "abc"}},
 			newer: []sent{{producer: 1, sequence: 7, values: "a"}, {producer: 1, sequence: 8, values: "b"}}, want: "RR.",
@@ -86,11 +89,11 @@ func TestOnlyAProducersNumbersProveARetry(t *testing.T) {
 		"a bumped epoch": {
 			tail:  []sent{{producer: 1, sequence: 5, values: "ab"}, {producer: 1, sequence: 7, values: "c"}},
 			newer: []sent{{producer: 1, epoch: 1, values: "cd"}, {producer: 1, epoch: 1, sequence: 2, values: "a", at: 1}},
-			want:  "..?",
+			want:  "?.?",
 		},
 		"no producer id": {
 			tail:  []sent{{values: "ab"}, {values: "b"}, {values: "c", at: 1}},
-			newer: []sent{{values: "bc"}}, want: ".??.",
+			newer: []sent{{values: "bc"}}, want: ".???",
 		},
 		"no producer id, and a timestamp of Kafka": {
 			tail: []sent{{values: "ab", stampedAt: 5}}, newer: []sent{{values: "b", at: 900}}, want: ".?",
