@@ -17,6 +17,7 @@ import (
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/storage/batch"
 	"tidemark/internal/storage/log"
+	"tidemark/internal/storage/vault"
 	"tidemark/internal/storage/vfs"
 	"tidemark/internal/testkit/await"
 	"tidemark/test/fixture/harness"
@@ -146,6 +147,17 @@ func TestAStandbyThatMissedTombstonesAndMarkersRepairsEveryReplica(t *testing.T)
 			}
 			return err
 		})
+	}
+	saved := map[log.Cause]int64{}
+	for _, node := range standby.Nodes {
+		entries, err := node.Vault().List()
+		must.NoError(t, err)
+		for _, e := range entries {
+			saved[e.Cause] += e.DataRecords()
+		}
+	}
+	if len(saved) != 1 || saved[vault.CauseRepair] == 0 { // a replay would bring the deleted key back
+		t.Errorf("the vaults have %v, want only records that do not wait", saved)
 	}
 	run("mirror verify m", 0) // only now: it also compares followers, which are repaired after their leader
 }

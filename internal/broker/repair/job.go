@@ -53,6 +53,9 @@ type Replica struct {
 	// Keeps, if not nil, reports whether the log must not be replaced. hasMore says that it has batches which the
 	// upstream lacks.
 	Keeps func(hasMore bool) bool
+	// Save, if not nil, gets the log and its copy before that replaces it. The copy has the upstream's batches of a range. It
+	// returns the ids of the vault entries that it has made, and an error stops the repair.
+	Save func(own, copied *log.Log, config log.Config, from, to types.Offset) ([]string, error)
 	// Report receives the outcome of each attempt.
 	Report func(Result, error)
 }
@@ -63,6 +66,8 @@ type Result struct {
 	From, To types.Offset
 	// Repaired is set if they differed and were replaced.
 	Repaired bool
+	// Saved is what Replica.Save has returned.
+	Saved []string
 	// Bytes were fetched.
 	Bytes int64
 }
@@ -110,7 +115,9 @@ func (j *job) run(ctx context.Context) error {
 		return ErrKept
 	}
 	var staged *log.Repair
+	var config log.Config
 	err = j.own(func() (err error) {
+		config = j.log.Config()
 		staged, err = j.log.StartRepair(j.check)
 		return err
 	})
@@ -129,6 +136,12 @@ func (j *job) run(ctx context.Context) error {
 	}
 	if err := staged.CatchUp(); err != nil {
 		return err
+	}
+	if j.Save != nil {
+		j.Saved, err = j.Save(j.log, staged.Copy(), config, j.From, j.To)
+	}
+	if err != nil {
+		return fmt.Errorf("save the records that the repair would remove: %w", err)
 	}
 	err = j.own(func() error { return j.log.FinishRepair(staged, j.stable) })
 	j.Repaired = err == nil

@@ -119,6 +119,9 @@ func (r *Repair) Assemble(from types.Offset) (err error) {
 	return errors.Join(r.spool.Truncate(0), r.CatchUp())
 }
 
+// Copy returns the assembled copy, for the goroutine that fills it to read.
+func (r *Repair) Copy() *Log { return r.staged.copy }
+
 // eachChunk passes the downloaded batches to f in offset order.
 func (r *Repair) eachChunk(f func([]byte) error) error {
 	for _, chunk := range slices.Backward(r.chunks) {

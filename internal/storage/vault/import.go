@@ -17,9 +17,10 @@ const (
 	CauseSourceTail log.Cause = "SOURCE_TAIL" // the old source has the records, and they were never mirrored
 	CauseSourceOnly log.Cause = "SOURCE_ONLY" // older records that a return deletes at Kafka
 	CauseReturned   log.Cause = "RETURNED"    // a local log that is replaced by a fresh copy of Kafka's
+	CauseRepair     log.Cause = "REPAIR"      // a repair has removed them, and the source may have deleted their keys
 )
 
-// IsImported reports whether Import made the entry.
+// IsImported reports whether the entry has records from Kafka, or ones that a return has given to it.
 func (e *Entry) IsImported() bool {
 	return e.Cause == CauseSourceTail || e.Cause == CauseSourceOnly || e.Cause == CauseReturned
 }

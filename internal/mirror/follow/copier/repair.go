@@ -5,11 +5,15 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"tidemark/internal/broker/repair"
 	core "tidemark/internal/core/mirror"
+	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/follow/dropped"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/status"
+	"tidemark/internal/storage/batch"
 	"tidemark/internal/storage/log"
 )
 
@@ -26,7 +30,7 @@ func (c *Copier) queueCheck(o host.Owned) {
 	if up, copying := c.upstream(o); copying && repair.IsNeeded(l, up) {
 		c.set.repairs.Add(c, func() repair.Replica {
 			return repair.Replica{Client: confirmingSource{c.link.Client, c}, Own: c.ownAsMirror,
-				Pace: c.paceCheck, Keeps: c.keepsRecords, Report: c.reportCheck}
+				Pace: c.paceCheck, Keeps: c.keepsRecords, Save: c.saveDropped, Report: c.reportCheck}
 		})
 	}
 }
@@ -66,6 +70,17 @@ func (c *Copier) keepsRecords(hasMore bool) bool {
 	return c.excludesCompaction() || hasMore && l != nil && l.Cleaned() == 0
 }
 
+// saveDropped puts in the vault what a repair removes, unless compaction explains that. The simulator has no such vault.
+func (c *Copier) saveDropped(own, copied *log.Log, config log.Config, from, to types.Offset) ([]string, error) {
+	if c.link.VaultWriter == nil {
+		return nil, nil
+	}
+	r := dropped.Repair{
+		Own: own, Copy: copied, TopicID: c.id.Topic, Range: batch.Range{From: from, To: to}, Config: config, Now: c.now(),
+	}
+	return r.Save(c.link.VaultWriter)
+}
+
 func (c *Copier) excludesCompaction() bool {
 	return slices.Contains(c.link.Settings().ConfigExclude, "cleanup.policy")
 }
@@ -85,10 +100,14 @@ func (c *Copier) reportCheck(r repair.Result, err error) {
 	if err == nil {
 		c.repairRequested.Store(false)
 	}
+	var saved string
+	if len(r.Saved) > 0 {
+		saved = "; records that the source no longer has are in the vault, as " + strings.Join(r.Saved, " and ")
+	}
 	if r.Repaired {
 		c.link.Emit(status.Event{
 			At: c.now(), Mirror: c.link.Name, Kind: "REPAIRED", Topic: c.tp.Topic, Partition: c.tp.Partition, From: r.From, To: r.To,
-			Message: fmt.Sprintf("%s: offsets %d to %d were copied again, because the source's compaction may have removed tombstones or transaction markers before they were mirrored", c.tp, r.From, r.To-1),
+			Message: fmt.Sprintf("%s: offsets %d to %d were copied again, because the source's compaction may have removed tombstones or transaction markers before they were mirrored", c.tp, r.From, r.To-1) + saved,
 		})
 	}
 }
