@@ -78,7 +78,7 @@ var narrower = map[string]string{
 var mirrorLayers = [][]string{
 	{"inherit", "salts", "lossguard", "retries"},
 	{"mirrorconfig", "topicconfig", "inspect", "refetch", "offsetlog"},
-	{"expiry", "reserved"},
+	{"expiry", "dropped", "reserved"},
 	{"status", "logcopy", "kafkaadmin", "hanging", "elections"},
 	{"catchup", "sizefence"},
 	{"renumber", "eventlog", "situation", "sourcehealth", "replay"},
@@ -92,7 +92,7 @@ var mirrorLayers = [][]string{
 	{"localstate"},
 	{"kafkastate", "following", "passwords"},
 	{"tasks"},
-	{"pace", "backlog", "deletions", "truncation", "ledger"},
+	{"pace", "tailsaver", "backlog", "deletions", "truncation", "ledger"},
 	{"running", "copytasks", "remirror", "recovery"},
 	{"planning", "driving", "asclient", "asguest"},
 	{"sourcerestore"},

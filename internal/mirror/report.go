@@ -153,10 +153,14 @@ func promotionOf(rec *meta.PartitionRecord) *status.Promotion {
 	if n == 0 {
 		return nil
 	}
-	made := rec.Promotions[n-1]
+	made, saved := rec.Promotions[n-1], rec.SavedTail
+	if saved.FailedOverAt != made.At {
+		saved = meta.SavedTail{}
+	}
 	return &status.Promotion{
 		LastMirroredEpoch: made.LastMirroredEpoch, LastMirroredOffset: made.LogEnd,
 		SrcEndLastSeen: made.SourceEnd, SrcEndSeenAt: made.SourceSeenAt, PromotedEpoch: made.PromotedEpoch, At: made.At,
+		SavedTo: saved.To, Expired: saved.Expired,
 	}
 }
 

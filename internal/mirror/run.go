@@ -57,6 +57,7 @@ func newRun(m *Mirrors, rec *meta.MirrorRecord) *run {
 	r.health = newSourceHealth(link)
 	link.IsSilent = r.health.IsSilent
 	r.watch.IsSilent = r.health.IsSilent
+	r.watch.SawKafka = m.returns.NewTailSaver(link).Notice
 	r.producers = adopter.NewFollower(link, r.copiers, r.health.IsSilent)
 	r.history = exactlyonce.New(link, r.copiers, r.groups, exactlyonce.Source{
 		IsWiped: r.metadata.IsWiped, IsSilent: r.health.IsSilent, TxnTopics: r.producers.TxnTopics, Commits: r.producers.Commits,

@@ -178,7 +178,13 @@ func RecordDeletion(
 ) []meta.Plan {
 	rec, _ := image.Partition(topic.ID, partition)
 	mirror, _ := counterpart(image, topic)
-	if mirror == nil || rec == nil || !rec.Writable || below <= rec.DeletedBelow {
+	if mirror == nil || rec == nil || !rec.Writable {
+		return nil
+	}
+	// A partition that has never had a record here may have some at Kafka.
+	isFirstAtZero := below == 0 && !isPurge && !rec.WasEmptied && rec.LastPromotion() != nil && rec.LastPromotion().LogEnd == 0 &&
+		image.FeatureLevel(meta.FeatureMetadata) >= meta.LevelLatest
+	if below <= rec.DeletedBelow && !isFirstAtZero {
 		return nil
 	}
 	var failoverPoint types.Offset
@@ -190,7 +196,7 @@ func RecordDeletion(
 	}
 	p, _ := image.PartitionEntry(topic.ID, partition)
 	next := rec.Clone()
-	next.DeletedBelow = below
+	next.DeletedBelow, next.WasEmptied = max(rec.DeletedBelow, below), rec.WasEmptied || isFirstAtZero
 	return []meta.Plan{writePartition(image, p, next, me, "record a deletion in")}
 }
 

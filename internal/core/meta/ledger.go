@@ -13,6 +13,7 @@ const LedgerVersion = 1
 
 // The kinds of records in the ledger.
 const (
+	LedgerSaved     = "saved"     // they were never mirrored, and no return has dealt with them; from level 14 on
 	LedgerTail      = "tail"      // a return or a truncation has removed them at Kafka
 	LedgerSkipped   = "skipped"   // they stay at Kafka, where a return has moved groups past them
 	LedgerDisplaced = "displaced" // a return had written them, and Kafka has lost them
@@ -57,6 +58,8 @@ type LedgerRecord struct {
 	// Carried is set if an earlier return has removed the records, and Truncated if a truncation has.
 	Carried   bool `json:"carried,omitempty"`
 	Truncated bool `json:"truncated,omitempty"`
+	// Overwritten is set if Kafka has lost them, and may have had other records at their offsets since.
+	Overwritten bool `json:"overwritten,omitempty" level:"14"`
 	// Older is set if they precede the failover point or the restored time.
 	Older bool `json:"older,omitempty"`
 	// Successor is set if their topic had replaced the restored one. Start is the first offset of a restore's entry.

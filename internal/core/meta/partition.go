@@ -69,6 +69,10 @@ type PartitionRecord struct {
 	// DeletedBelow is the offset of a DeleteRecords request that was served since the last promotion, and that a return
 	// repeats at Kafka. See control.RecordDeletion.
 	DeletedBelow types.Offset `json:"deletedBelow,omitempty"`
+	// WasEmptied is set if such a request was served at offset 0, which DeletedBelow cannot show.
+	WasEmptied bool `json:"wasEmptied,omitempty" level:"14"`
+	// SavedTail may be that of an earlier failover, so read it with TailSoFar.
+	SavedTail SavedTail `json:"savedTail,omitzero" level:"14"`
 	// SourceEpochs are leader epochs above the last promotion's that only the source has used. See control.PassClientEpoch.
 	SourceEpochs []EpochRange `json:"sourceEpochs,omitempty"`
 }

@@ -246,6 +246,8 @@ func (t *ReturnTopic) Lowers(partition int32) bool {
 
 // ReturnPartition is the plan for one partition. All offsets but those in Map are Kafka's.
 type ReturnPartition struct {
+	// ExpiredBelow is Kafka's log start when the return saved its tails, if that had passed the failover point.
+	ExpiredBelow types.Offset `json:"expiredBelow,omitempty" level:"14"`
 	// Tail to End are the offsets that only Kafka had.
 	Tail types.Offset `json:"tail,omitempty"`
 	End  types.Offset `json:"end,omitempty"`

@@ -106,7 +106,7 @@ func Promote(rec *meta.PartitionRecord, r PromoteRequest) (Promotion, error) {
 	forgetStart(out.Mirror)
 	out.Promotions, out.KeptTransactions = append(out.Promotions, made), nil
 	out.CompletedTransactions = nil
-	out.DeletedBelow = 0
+	out.DeletedBelow, out.WasEmptied = 0, false
 	out.SourceEpochs = nil
 	checkChange(rec, &out)
 	return Promotion{Record: out, Made: made, OnLeaderOnlyFrom: min(made.HighWatermark, made.LogEnd), OnLeaderOnlyTo: made.LogEnd}, nil

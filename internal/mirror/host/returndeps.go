@@ -26,6 +26,7 @@ type VaultWriter interface {
 	Usage() vault.Usage
 	FreeBytes() (int64, error)
 	Purge(id string) error
+	Supersede(id string, earlier []vault.Entry) error
 	OnChange(f func()) (cancel func())
 }
 

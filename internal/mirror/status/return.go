@@ -176,6 +176,7 @@ const (
 	OwedPartlyReplayed = returnapi.WaitsPartly
 	OwedSkipped        = returnapi.WaitsSkipped
 	OwedConsistent     = returnapi.WaitsConsistent
+	OwedUnmirrored     = returnapi.WaitsUnmirrored
 	OwedDeletedTopic   = returnapi.WaitsDeletedTopic
 )
 
@@ -193,7 +194,7 @@ type OwedEntry struct {
 	Records   int64  `json:"records"`
 	// Reason is lost-at-source, left-over (by an earlier return or restore), no-copy (no node can read it),
 	// aborted-return, partly-replayed, skipped (by groups), consistent-failover (which has truncated them)
-	// or deleted-topic (the tail of a topic that was deleted here).
+	// deleted-topic (the tail of a topic that was deleted here) or unmirrored (a tail that no return has dealt with).
 	Reason string `json:"reason"`
 	// OfferedBy is set if the status of the newest return or restore has the entry, with better advice than Reason's.
 	OfferedBy string `json:"-"`

@@ -55,6 +55,8 @@ type Situation struct {
 	Primary *Primary `json:"primary,omitempty"`
 	// OnlyAtSource bounds the records that the old source has and this cluster does not.
 	OnlyAtSource int64 `json:"onlyAtSource,omitempty"`
+	// Expired bounds the unmirrored records that Kafka has deleted before they could be saved.
+	Expired int64 `json:"expired,omitempty"`
 	// Uncounted is the number of partitions that have failed over, and that OnlyAtSource does not cover up to now.
 	Uncounted int `json:"uncounted,omitempty"`
 	// ReturnStartedAt is present while a return is in progress.

@@ -124,6 +124,10 @@ type Promotion struct {
 	SrcEndSeenAt       types.Millis      `json:"srcEndSeenAt"`
 	PromotedEpoch      types.LeaderEpoch `json:"promotedEpoch"`
 	At                 types.Millis      `json:"at"`
+	// SavedTo is the offset up to which Kafka's unmirrored records have been copied to the vault. Expired bounds those that
+	// Kafka had deleted by then.
+	SavedTo types.Offset `json:"savedTo,omitempty"`
+	Expired int64        `json:"expired,omitempty"`
 }
 
 // Description is `mirror describe`: the status, the spec without secrets, and the health of each sync.

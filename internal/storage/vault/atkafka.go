@@ -22,6 +22,8 @@ type AtKafka struct {
 	Map meta.OffsetMap `json:"map,omitempty"`
 	// PromotedAt is the time of the failover that left a tail.
 	PromotedAt types.Millis `json:"promotedAt,omitempty"`
+	// WritableFrom is the first offset that clients could write here after that failover, or nil if it is unknown.
+	WritableFrom *types.Offset `json:"writableFrom,omitempty"`
 	// MayExpire is set if Kafka is expected to delete them, or its offsets cannot confirm them for another reason.
 	MayExpire bool `json:"mayExpire,omitempty"`
 	// VerifiedBy names the mirror whose return has read all of the records back from Kafka. It is cleared if the
@@ -34,6 +36,10 @@ type AtKafka struct {
 	// For a saved tail, it is set without KeptTo once a return has found that Kafka's log does not cover its offsets.
 	Lost   bool         `json:"lost,omitempty"`
 	KeptTo types.Offset `json:"keptTo,omitempty"`
+	// Overwritten is set with Lost if Kafka may have had other records at a saved tail's offsets since.
+	Overwritten bool `json:"overwritten,omitempty"`
+	// Replaces has the ids of shorter copies of a tail, which were purged because this entry has all their batches.
+	Replaces []string `json:"replaces,omitempty"`
 	// Renumbered is set if Map applies only below its From.
 	Renumbered *Renumbered `json:"renumbered,omitempty"`
 }
@@ -64,9 +70,14 @@ func (e *Entry) KafkaOffset(o types.Offset) types.Offset {
 	return e.AtKafka.Map.Position(o+1) - 1
 }
 
-// NoteAtKafka records where an entry's records should be in Apache Kafka.
+// NoteAtKafka records where an entry's records should be in Apache Kafka. It keeps Replaces unless at has any.
 func (v *Vault) NoteAtKafka(id string, at AtKafka) error {
-	return v.annotate(id, atKafkaFile, func(Entry) (any, func(*Entry)) { return at, func(e *Entry) { e.AtKafka = &at } })
+	return v.annotate(id, atKafkaFile, func(before Entry) (any, func(*Entry)) {
+		if at.Replaces == nil && before.AtKafka != nil {
+			at.Replaces = before.AtKafka.Replaces
+		}
+		return at, func(e *Entry) { e.AtKafka = &at }
+	})
 }
 
 // annotate replaces one of the files next to an entry's manifest. next returns the file's

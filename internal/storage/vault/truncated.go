@@ -50,7 +50,7 @@ func (v *Vault) NoteTruncated(id string, t Truncated) error {
 	if err != nil {
 		return err
 	}
-	contained, err := v.containedIn(&e)
+	contained, err := v.containedIn(&e, func(Entry) bool { return true })
 	if err != nil {
 		return err
 	}
@@ -66,19 +66,14 @@ func (v *Vault) NoteTruncated(id string, t Truncated) error {
 	if err != nil {
 		return err
 	}
-	for _, other := range contained {
-		if err := v.Purge(other.ID); err != nil && !errors.Is(err, ErrNoEntry) {
-			return err
-		}
-	}
-	return nil
+	return v.replace(&e, contained)
 }
 
-// containedIn returns the entries of the same kind that have not been replayed, and whose batches another one has.
-func (v *Vault) containedIn(whole *Entry) (contained []Entry, err error) {
+// containedIn returns the wanted entries of the same kind that have not been replayed, and whose batches another one has.
+func (v *Vault) containedIn(whole *Entry, isWanted func(Entry) bool) (contained []Entry, err error) {
 	for _, e := range v.of(types.TopicPartition{Topic: whole.Topic, Partition: whole.Partition}) {
 		isAlike := e.ID != whole.ID && e.TopicID == whole.TopicID && e.Cause == CauseSourceTail && e.Cause == whole.Cause
-		if !isAlike || e.From < whole.From || e.To > whole.To || len(e.Replays) > 0 || e.DamagedBytes > 0 {
+		if !isAlike || !isWanted(e) || e.From < whole.From || e.To > whole.To || len(e.Replays) > 0 || e.DamagedBytes > 0 {
 			continue
 		}
 		var part summary

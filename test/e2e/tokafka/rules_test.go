@@ -70,7 +70,8 @@ func (p *pair) returnAsRecommended(r status.ReturnRequest) {
 
 // failOverAmidMarkers fails over consistently while a transaction is committed in orders, and still open in lagging.
 // That aborts its order, and truncates the marker and two later orders.
-func (p *pair) failOverAmidMarkers() {
+// Kafka then deletes some topics, before the standby has seen their tails.
+func (p *pair) failOverAmidMarkers(deleted ...string) {
 	p.kafka.createTopic("orders", 1, week)
 	p.kafka.createTopic("lagging", 1, week)
 	p.startMirror("orders", "lagging")
@@ -87,6 +88,9 @@ func (p *pair) failOverAmidMarkers() {
 	p.awaitMirrored("orders", "lagging")
 	p.failOverConsistently()
 	p.kafka.appendRaw("lagging", batch.NewMarker(batch.Commit, 7, 1, 0, now))
+	for _, topic := range deleted {
+		p.kafka.deleteTopic(topic)
+	}
 	time.Sleep(5 * time.Second)
 }
 
@@ -128,9 +132,7 @@ var leavings = map[log.Cause]func(*pair){
 		p.kafka.produce("orders", "other")
 	},
 	log.CauseConsistent: func(p *pair) {
-		p.failOverAmidMarkers()
-		p.kafka.deleteTopic("orders")
-		p.kafka.deleteTopic("lagging")
+		p.failOverAmidMarkers("orders", "lagging")
 		p.returnAsRecommended(status.ReturnRequest{Renumber: []string{"*"}})
 		p.wantTable("orders 0 3 consistent-failover")
 	},
@@ -155,6 +157,7 @@ var leavings = map[log.Cause]func(*pair){
 	// The source or the leader has deleted these itself, as a Kafka that never failed would have.
 	log.CauseRestart:  nil,
 	log.CauseLogStart: nil,
+	vault.CauseRepair: nil, // a tombstone may have deleted these
 }
 
 func TestCommittedRecordsThatLeaveALogStayOwed(t *testing.T) {
@@ -265,6 +268,7 @@ var independentReasons = map[string]string{
 	returnapi.WaitsOlder:      "they are not in the tail",
 	returnapi.WaitsConsistent: "they are not in the tail",
 	returnapi.WaitsLost:       "it follows the return",
+	returnapi.WaitsUnmirrored: "no return has dealt with the tail",
 }
 
 func TestTheRecommendedPlanDeliversOnlyWhatStandsAlone(t *testing.T) {

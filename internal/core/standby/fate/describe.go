@@ -32,7 +32,7 @@ func Describe(image *meta.Image, skips Skips, e *Entry) (r *meta.LedgerRecord) {
 			r, found.Mirror = found, rec.Name
 		}
 	}
-	r = cmp.Or(r, e.ofLostLog(image))
+	r = cmp.Or(r, e.ofLostLog(image), e.ofStay(image))
 	if r != nil && e.HasOnlyHidden { // no application misses those
 		r.State = meta.LedgerDelivered
 	}
@@ -43,6 +43,7 @@ func Describe(image *meta.Image, skips Skips, e *Entry) (r *meta.LedgerRecord) {
 func (e *Entry) record(kind string, isReplayed bool) *meta.LedgerRecord {
 	r := &meta.LedgerRecord{
 		Kind: kind, State: meta.LedgerOwed, Topic: e.Topic, Partition: e.Partition, From: e.From, To: e.To, Records: e.Records,
+		Overwritten: e.IsOverwritten,
 	}
 	if isReplayed {
 		r.State = meta.LedgerDelivered
@@ -241,6 +242,26 @@ func (e *Entry) ofDeletedTopic(rec *meta.MirrorRecord) *meta.LedgerRecord {
 	}
 	r := e.record(meta.LedgerDeleted, false)
 	r.SavedAt = e.At
+	return r
+}
+
+// ofStay describes a tail of a partition's last failover, while this cluster is its primary.
+func (e *Entry) ofStay(image *meta.Image) *meta.LedgerRecord {
+	p, _ := image.Partition(e.TopicID, e.Partition)
+	first, _ := image.Partition(e.TopicID, 0)
+	failover := p.LastPromotion()
+	switch {
+	case image.FeatureLevel(meta.FeatureMetadata) < meta.LevelLatest, failover == nil, first.LastPromotion() == nil:
+		return nil
+	case e.Cause != Tail, !e.HasPlaceAtKafka, e.IsReplayed, e.DataRecords == 0:
+		return nil
+	case e.Truncated != nil && e.Truncated.FailedOverAt != failover.At:
+		return nil
+	case e.Truncated == nil && e.PromotedAt != first.LastPromotion().At:
+		return nil
+	}
+	r := e.replayedRecord(meta.LedgerSaved, e.HasEndedReplay)
+	r.Mirror, r.TopicID, r.SavedAt, r.Records = failover.Mirror, e.KafkaID, e.At, e.DataRecords
 	return r
 }
 

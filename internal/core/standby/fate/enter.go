@@ -2,6 +2,7 @@ package fate
 
 import (
 	"bytes"
+	"maps"
 	"slices"
 
 	"tidemark/internal/core/meta"
@@ -13,6 +14,8 @@ type Copy struct {
 	ID string
 	// Replayed is set if the vault has recorded a complete replay of it, and HasReachedGroups is as in Entry.
 	Replayed, HasReachedGroups bool
+	// Replaces has the ids of the entries that were purged because this one has all their records.
+	Replaces []string
 	// Record is the result of Describe.
 	Record *meta.LedgerRecord
 }
@@ -28,8 +31,12 @@ func Enter(image *meta.Image, self types.BrokerID, copies []Copy) Changes {
 			delivered.add(e.Record)
 		}
 	}
+	isReplaced := map[string]bool{}
 	for _, c := range copies {
 		isHeld[c.ID] = true
+		for _, id := range c.Replaces {
+			isReplaced[id] = true
+		}
 		stored := recordOf(image, c.ID)
 		next := merge(image, self, stored, c)
 		if next != nil && delivered.covers(next) {
@@ -40,7 +47,11 @@ func Enter(image *meta.Image, self types.BrokerID, copies []Copy) Changes {
 		}
 	}
 	for e := range image.Ledger() {
-		if !isHeld[e.ID] && slices.Contains(e.Record.Holders, self) {
+		switch {
+		case isHeld[e.ID]:
+		case isReplaced[e.ID]:
+			maps.Copy(wanted, Waive(image, self, e.ID))
+		case slices.Contains(e.Record.Holders, self):
 			wanted[e.ID] = withoutHolder(*e.Record, self)
 		}
 	}
@@ -71,12 +82,17 @@ func merge(image *meta.Image, self types.BrokerID, stored *meta.LedgerRecord, c 
 		return mergeUndescribed(image, self, *stored, c)
 	case stored == nil:
 		return withHolder(*described, self)
+	case described.Kind == meta.LedgerSaved && stored.Kind != described.Kind && isOfNewestReturn(image, stored):
+		return mergeUndescribed(image, self, *stored, c) // another holder knows that Kafka no longer has the records
 	}
 	next, state := *stored, laterState(stored.State, c.Record.State)
-	if c.Record.Return != stored.Return || c.Record.Pending != stored.Pending || stored.Kind == meta.LedgerLeftover {
+	isAdvanced := c.Record.Return != stored.Return || c.Record.Pending != stored.Pending || stored.Kind == meta.LedgerLeftover ||
+		stored.Kind == meta.LedgerSaved && c.Record.Kind != stored.Kind
+	if isAdvanced {
 		next = *c.Record
 		next.Holders = stored.Holders
 	}
+	next.Overwritten = stored.Overwritten || c.Record.Overwritten
 	if wasOnlySkipped := stored.Kind == meta.LedgerSkipped && next.Kind != stored.Kind; !wasOnlySkipped {
 		next.State = state
 	}
@@ -89,6 +105,8 @@ func mergeUndescribed(image *meta.Image, self types.BrokerID, next meta.LedgerRe
 		next.State = meta.LedgerDelivered
 	}
 	switch {
+	case next.Kind == meta.LedgerSaved && isLeftAtKafka(image, &next):
+		return nil
 	case isOfNewestReturn(image, &next) && !next.Pending: // another holder may have described it
 	case next.Pending && next.Kind == meta.LedgerTail && next.IsOpen() && !returnsTopic(image, &next):
 		next.Kind, next.Pending = meta.LedgerLeftover, false // an aborted return may have deleted them
@@ -96,10 +114,31 @@ func mergeUndescribed(image *meta.Image, self types.BrokerID, next meta.LedgerRe
 		return nil
 	case !next.IsOpen():
 		return withoutHolder(next, self)
-	case !slices.Contains([]string{meta.LedgerLost, meta.LedgerDeleted, meta.LedgerSkipped}, next.Kind) && !next.Pending:
+	case !slices.Contains([]string{meta.LedgerLost, meta.LedgerDeleted, meta.LedgerSkipped, meta.LedgerSaved}, next.Kind) &&
+		!next.Pending:
 		next.Kind = meta.LedgerLeftover
 	}
 	return withHolder(next, self)
+}
+
+// isLeftAtKafka reports whether a return that followed the save of a tail has made the log that has it the primary's, or has
+// carried a deletion that covers it.
+func isLeftAtKafka(image *meta.Image, r *meta.LedgerRecord) bool {
+	mirror, exists := image.Mirror(r.Mirror)
+	if !exists || r.Overwritten {
+		return false
+	}
+	ret := mirror.Record.Return
+	t := ret.Topic(r.Topic)
+	if t == nil || !ret.Committed() || int(r.Partition) >= len(t.Partitions) {
+		return false
+	}
+	if r.SavedAt < t.PromotedAt || r.SavedAt > ret.OpenedAt { // it is from another failover
+		return false
+	}
+	p := t.Partitions[r.Partition]
+	isKept := t.KafkaID == r.TopicID && !t.Recreates() && len(p.Truncated) == 0
+	return p.ObsoleteTail == r.TopicID || isKept && p.ExpiredBelow <= r.From && r.To <= p.End
 }
 
 func isOfNewestReturn(image *meta.Image, r *meta.LedgerRecord) bool {

@@ -57,6 +57,8 @@ type Entry struct {
 	PromotedAt types.Millis
 	// IsLost is set if Kafka has lost some of the records. IsUnprovable is also set if Kafka is expected to delete them.
 	IsLost, IsUnprovable bool
+	// IsOverwritten is set if Kafka may have had other records at their offsets since, and the ledger can record that.
+	IsOverwritten bool
 
 	// Truncated is nil unless the entry has a tail that was removed from Kafka's files.
 	Truncated *TruncatedTail

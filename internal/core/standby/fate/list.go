@@ -79,6 +79,9 @@ func withoutSuperseded(ret *meta.Return, records []Record) []Record {
 			return false
 		}
 		r.Return, r.Pending = ret.ID, false
+		if r.Kind == meta.LedgerSaved {
+			r.Kind = meta.LedgerTail
+		}
 		return newest.covers(&r.LedgerRecord)
 	})
 }
@@ -124,7 +127,7 @@ func listOf(advice meta.TailReplay) List {
 }
 
 // WithoutShorter sorts records by partition and offset, and leaves out the unreplayed ones that lie inside another, such as
-// those of `mirror save-tail`. Offsets are comparable only within one of Kafka's topics, and an earlier topic of the same name
+// those of a node that has missed a later save. Offsets are comparable only within one of Kafka's topics, and an earlier topic of the same name
 // comes first.
 func WithoutShorter(records []Record) []Record {
 	firstSaved := map[types.TopicID]types.Millis{}
@@ -168,5 +171,5 @@ func spaceOf(r *meta.LedgerRecord) (offsetSpace, bool) {
 		TopicPartition: types.TopicPartition{Topic: r.Topic, Partition: r.Partition},
 		topicID:        r.TopicID, kind: r.Kind, replay: r.Return, older: r.Older,
 	}
-	return space, isOfReturn(r) && !r.Truncated && !r.Carried
+	return space, (isOfReturn(r) || r.Kind == meta.LedgerSaved) && !r.Truncated && !r.Carried && !r.Overwritten
 }

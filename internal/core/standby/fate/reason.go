@@ -24,7 +24,8 @@ func isOfferedBy(ret *meta.Return, r *meta.LedgerRecord) bool {
 
 // isLeftToReturn reports whether a return in progress has yet to decide about a record. ret may be nil.
 func isLeftToReturn(ret *meta.Return, r *meta.LedgerRecord) bool {
-	return ret.Active() && r.Pending && len(r.Holders) > 0 && !isOfAborted(ret, r)
+	isTaken := r.Pending || r.Kind == meta.LedgerSaved && ret.Topic(r.Topic) != nil
+	return ret.Active() && isTaken && len(r.Holders) > 0 && !isOfAborted(ret, r)
 }
 
 // isOfAborted reports whether an aborted return has saved a tail, and no later one has finished. ret may be nil.
@@ -55,6 +56,8 @@ func (f Facts) whyOwed() (reason, offeredBy string) {
 	switch r.Kind {
 	case meta.LedgerLost, meta.LedgerDisplaced:
 		return returnapi.WaitsLost, offeredBy
+	case meta.LedgerSaved:
+		return returnapi.WaitsUnmirrored, ""
 	case meta.LedgerDeleted:
 		return returnapi.WaitsDeletedTopic, ""
 	case meta.LedgerSkipped:

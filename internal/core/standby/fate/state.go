@@ -31,7 +31,7 @@ func (f Facts) state() State {
 // IsWhollyReplayed reports whether a ledger record shows that all of its entry has been replayed. That is false for the kinds
 // that are closed although a replay can leave records out, such as excluded records. r may be nil.
 func IsWhollyReplayed(r *meta.LedgerRecord) bool {
-	wholeKinds := []string{meta.LedgerTail, meta.LedgerLost, meta.LedgerDeleted, meta.LedgerLeftover}
+	wholeKinds := []string{meta.LedgerSaved, meta.LedgerTail, meta.LedgerLost, meta.LedgerDeleted, meta.LedgerLeftover}
 	return r != nil && r.State == meta.LedgerDelivered && slices.Contains(wholeKinds, r.Kind)
 }
 

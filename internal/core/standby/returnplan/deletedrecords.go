@@ -73,7 +73,7 @@ func (t *TopicDraft) placeDeletedRecords() {
 		if t.wasEmptiedByRetention(n) {
 			below = t.Surveys[n].Start
 		}
-		if (local.DeletedBelow > 0 || below > 0) && t.Target.Failure == nil && (local.WasMirrored || t.Earlier != nil) {
+		if (local.DeletedBelow > 0 || local.WasEmptied || below > 0) && t.Target.Failure == nil && (local.WasMirrored || t.Earlier != nil) {
 			t.repeatDeletion(n, below)
 		}
 	}

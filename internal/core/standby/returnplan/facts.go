@@ -189,6 +189,8 @@ type Partition struct {
 	StartAtFailover types.Offset
 	// DeletedBelow is the offset of a DeleteRecords request since then, or 0.
 	DeletedBelow types.Offset
+	// WasEmptied is set if such a request was served at offset 0.
+	WasEmptied bool `json:",omitempty"`
 	// KeepsTombstones is set if the cleaner has kept every tombstone that was written since the failover.
 	KeepsTombstones bool
 	// WasMirrored is set if it was copied from Kafka's present topic.

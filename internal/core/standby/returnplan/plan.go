@@ -142,6 +142,7 @@ func (p *Planning) decide() {
 func (p *Planning) finish() {
 	d, ret := p.Draft, p.Draft.Return
 	warnOfRestoredState(p)
+	noteExpiredTails(p)
 	if p.Facts.Early {
 		d.Notes.Add(noteEarly)
 	}

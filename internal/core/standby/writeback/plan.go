@@ -44,8 +44,10 @@ type Survey struct {
 	// truncated tail, and is 0 for a compacted topic.
 	Overtaken int64 `json:",omitempty"`
 	// Retried counts the records of those tails that were found again here, where their producer has sent them once more.
-	// They are not among the overtaken ones.
+	// It includes those that are in doubt, which may be among the overtaken ones too.
 	Retried int64 `json:",omitempty"`
+	// Expired counts the unmirrored offsets that Kafka has deleted before they could be saved.
+	Expired int64 `json:",omitempty"`
 	// TailRecords and TailBytes measure what only Kafka has.
 	TailRecords, TailBytes int64
 	TailTransactional      bool

@@ -154,5 +154,5 @@ func advise(r status.Arrivals, there atSource) []string {
 	default:
 		lines = append(lines, fmt.Sprintf("To stop them, run `tidemark mirror fence %s`.", r.Mirror))
 	}
-	return append(lines, fmt.Sprintf("To recover the records, run `tidemark mirror save-tail %s` and replay its vault entries.", r.Mirror))
+	return append(lines, fmt.Sprintf("The standby saves their records in its vault. `tidemark mirror status %s` names the entries.", r.Mirror))
 }

@@ -26,7 +26,7 @@ func Situation(s *status.Situation) []note.Note {
 		return nil
 	}
 	risk := note.Notice
-	if s.OnlyAtSource > 0 {
+	if s.OnlyAtSource+s.Expired > 0 {
 		risk = note.Loss
 	}
 	notes := slices.Concat(note.Outcome.Of("situation").For(s.Happening+"."), risk.Of(codeRisk).For(s.Risk), Causes(s.Causes))
@@ -92,7 +92,7 @@ func isDrained(st status.Status) bool {
 		return false
 	}
 	hasFailedOver := s.State == status.SituationFailedOver || s.State == status.SituationSourceBack
-	return hasFailedOver && s.OnlyAtSource+loss.Records+loss.Damaged == 0 && loss.Unknown+loss.Unchecked == 0
+	return hasFailedOver && s.OnlyAtSource+s.Expired+loss.Records+loss.Damaged == 0 && loss.Unknown+loss.Unchecked == 0
 }
 
 // staleStores warns of local state that may be ahead of its changelog. Kafka Streams, Quix Streams, Faust and Samza all
@@ -120,7 +120,7 @@ func Return(st status.ReturnStatus) []note.Note {
 		}
 	}
 	left, _ := situation.Recovery(&st)
-	isEmpty := len(situation.ReviewOf(&st).Waiting()) == 0 && st.Unsearched == ""
+	isEmpty := len(situation.ReviewOf(&st).Waiting()) == 0 && st.Unsearched == "" && !note.Has(notes, findings.Expired.Code)
 	if isEmpty && !note.Has(notes, Superseded) { // a later failover may have left another tail
 		notes = append(notes, note.Outcome.Of("recovered").For(left)...)
 	}

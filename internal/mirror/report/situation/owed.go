@@ -18,7 +18,7 @@ type Debt struct {
 func Debts(owed []status.OwedEntry, toPrimary string) (debts []Debt) {
 	for _, reason := range []string{
 		status.OwedLostAtSource, status.OwedLeftOver, status.OwedAborted, status.OwedPartlyReplayed,
-		status.OwedSkipped, status.OwedDeletedTopic, status.OwedConsistent, status.OwedNoCopy,
+		status.OwedSkipped, status.OwedDeletedTopic, status.OwedConsistent, status.OwedUnmirrored, status.OwedNoCopy,
 	} {
 		var records int64
 		var topics, ids []string
@@ -67,6 +67,12 @@ func Debts(owed []status.OwedEntry, toPrimary string) (debts []Debt) {
 			d.Problem = "A consistent failover has moved " + what + " to the vault."
 			d.Next = "A return looks for them at Kafka. Without one, replay or purge their entries."
 			d.Command = "tidemark vault list"
+		case status.OwedUnmirrored:
+			d.Problem = "The vault has " + what + " that Kafka had accepted, and that were never mirrored."
+			d.Next = review + replay
+			if toPrimary == "" {
+				d.Next = "Leave the entries " + entries + " to the return. Replay or purge them only if there will be none."
+			}
 		case status.OwedNoCopy:
 			d.Problem = "No node has a readable copy of " + what + " that had been saved for a replay."
 			d.Next = fmt.Sprintf("Unless a vault's disk can be recovered, give up the entries %s.", entries)

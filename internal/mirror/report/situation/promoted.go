@@ -46,6 +46,9 @@ func (f Facts) promoted() status.Situation {
 	default:
 		f.sourceBack(&s, source.Source)
 	}
+	s.Expired = f.expired()
+	s.Risk = sentences(when(s.Expired > 0, "Kafka has deleted up to %s before the standby could save them. They are lost.",
+		phrase.Count(s.Expired, "unmirrored record")), s.Risk)
 	if all == 0 && len(f.DeletedTopics) > 0 {
 		s.Next += " If another mirror has taken its other topics over, use that one instead."
 	}
@@ -80,10 +83,30 @@ func (f Facts) isFenceIntact() bool { return f.SourceFenced && f.oldSource().Fen
 func (f Facts) onlyAtSource() (records int64) {
 	for _, p := range f.Status.Partitions {
 		if p.OldSource != nil {
-			records += p.OldSource.Unmirrored
+			records += max(p.OldSource.Unmirrored-expiredOf(&p), 0)
 		}
 	}
 	return records
+}
+
+// expired bounds the unmirrored records that Kafka has deleted before they were saved.
+func (f Facts) expired() (records int64) {
+	for i := range f.Status.Partitions {
+		records += expiredOf(&f.Status.Partitions[i])
+	}
+	return records
+}
+
+func expiredOf(p *status.PartitionStatus) int64 {
+	if p.Promotion == nil {
+		return 0
+	}
+	return p.Promotion.Expired
+}
+
+// isUnsaved reports whether the old source has unmirrored records that have not been copied to the vault.
+func isUnsaved(p *status.PartitionStatus) bool {
+	return p.OldSource != nil && p.OldSource.Unmirrored > 0 && (p.Promotion == nil || p.Promotion.SavedTo < p.OldSource.End)
 }
 
 // isUncounted reports whether the old source may have records of a promoted partition that no count includes.
@@ -204,6 +227,10 @@ func (f Facts) sourceBack(s *status.Situation, kind string) {
 		s.Happening = fmt.Sprintf("%s: up to %s only at %s", f.takeover(), records, name) +
 			when(s.Uncounted > 0, ", not counting %s", phrase.Count(s.Uncounted, "partition"))
 		s.Risk = "Applications here do not see those records, and retention there will delete them. Writes since the failover exist only here."
+		if f.count(isUnsaved) == 0 {
+			s.Risk = "Applications here do not see those records, which have been copied to the vault. " +
+				"Writes since the failover exist only here."
+		}
 	}
 	s.Risk = sentences(uncounted, s.Risk, f.endedSplitBrain())
 	if kind == status.SourceKafka {

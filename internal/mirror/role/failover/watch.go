@@ -23,6 +23,9 @@ import (
 type Watcher struct {
 	// IsSilent, which may be nil, reports a broker that does not respond. Its partitions are not checked.
 	IsSilent func(address string) bool
+	// SawKafka, which may be nil, gets the end offsets that each check has read from Apache Kafka, without those that a return
+	// explains. It must not block.
+	SawKafka func(ends map[meta.PartitionID]types.Offset)
 
 	link  *host.Link
 	fence sourcefence.Watch
@@ -121,6 +124,9 @@ func (w *Watcher) Loop() {
 		began := clock.Now(w.link.Ctx)
 		kind, err := w.look(source.Skipping(w.link.Ctx, w.IsSilent), list)
 		w.setResult(kind, list, err)
+		if kind == status.SourceKafka && w.SawKafka != nil {
+			w.SawKafka(clientsEnds(list))
+		}
 		if err != nil {
 			w.link.Health.Failed(syncWatch, err) // a source that is gone is what a failover is for
 			continue
@@ -156,6 +162,19 @@ type target struct {
 	mayBeHeld bool
 	// isCounted is set once this check has read the partition's end, or found that the source no longer has it.
 	isCounted bool
+	// hasEnd is set in the first case, and isExempt too if no client can have written up to that end.
+	hasEnd, isExempt bool
+}
+
+// clientsEnds returns the end offsets that a check has read, and that clients may have raised.
+func clientsEnds(list []*target) map[meta.PartitionID]types.Offset {
+	ends := map[meta.PartitionID]types.Offset{}
+	for _, t := range list {
+		if t.hasEnd && !t.isExempt {
+			ends[t.id] = t.end
+		}
+	}
+	return ends
 }
 
 // promoted lists what is to be watched, and forgets what no longer is.
@@ -288,7 +307,7 @@ func (w *Watcher) lookAt(ctx context.Context, leader types.BrokerID, list []*tar
 		if end, responded := ends[t.tp]; !responded || end.Code != 0 || after[t.tp].Code != 0 {
 			continue
 		}
-		t.end, t.after, t.isCounted = ends[t.tp].Offset, types.NoOffset, true
+		t.end, t.after, t.isCounted, t.hasEnd = ends[t.tp].Offset, types.NoOffset, true, true
 		if a, asked := after[t.tp]; asked {
 			t.after = a.Offset
 		}
@@ -326,7 +345,7 @@ func (w *Watcher) mayHaveCommittedTail(t *target, end types.Offset) bool {
 
 // exempt records a partition whose growth at the source is no alarm.
 func (w *Watcher) exempt(t *target, shown status.OldSource) {
-	shown.End, shown.SeenAt = t.end, w.link.Node.Now()
+	shown.End, shown.SeenAt, t.isExempt = t.end, w.link.Node.Now(), true
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.seen[t.id] = &watched{promoted: types.NoLeaderEpoch, shown: shown}
@@ -427,7 +446,7 @@ func (w *Watcher) judge(ctx context.Context, leader types.BrokerID, t *target, e
 	if first && !written && s.shown.Unmirrored > 0 {
 		w.link.Emit(status.Event{
 			At: now, Mirror: w.link.Name, Kind: eventlog.SourceAhead, Topic: t.tp.Topic, Partition: t.tp.Partition, From: t.made.LogEnd, To: t.end, Records: s.shown.Unmirrored,
-			Message: fmt.Sprintf("%s: the old source is back and has offsets %d to %d that were not mirrored (epoch %d); save them with `tidemark mirror save-tail %s` (Apache Kafka) or a failback there (Tidemark)", t.tp, t.made.LogEnd, t.end-1, t.source.LeaderEpoch, w.link.Name),
+			Message: fmt.Sprintf("%s: the old source is back and has offsets %d to %d that were not mirrored (epoch %d); those of Apache Kafka are copied to the vault now, and a failback at a Tidemark source saves them there", t.tp, t.made.LogEnd, t.end-1, t.source.LeaderEpoch),
 		})
 	}
 	return written, nil

@@ -23,6 +23,7 @@ import (
 	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
 	"tidemark/internal/mirror/tokafka/kafkareturn/planning"
 	"tidemark/internal/mirror/tokafka/kafkareturn/running"
+	"tidemark/internal/mirror/tokafka/kafkareturn/tailsaver"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
 	"tidemark/internal/mirror/tokafka/recovery"
 )
@@ -209,4 +210,9 @@ func (svc *Service) SaveTail(ctx context.Context, name string, r status.SaveTail
 		return status.SavedTails{}, err
 	}
 	return svc.plans.SaveTail(ctx, rec, r)
+}
+
+// NewTailSaver returns the saver for a mirror that runs on this node.
+func (svc *Service) NewTailSaver(link *host.Link) *tailsaver.Saver {
+	return tailsaver.New(link, svc.plans.SaveSeen)
 }

@@ -29,6 +29,9 @@ func (svc *Service) Notice(image *meta.Image) {
 		svc.recovery.Notice()
 		hasWork = hasWork || e.Record.Return != nil || e.Record.SourceRestore != nil || e.Record.SourceFence != nil
 	}
+	for e := range image.Ledger() { // after a rollback, the mirror copies a saved tail
+		hasWork = hasWork || e.Record.Kind == meta.LedgerSaved
+	}
 	if !hasWork {
 		return
 	}

@@ -25,7 +25,7 @@ var removers = map[string]string{
 	"server/schedule.go":                       "TestCommittedRecordsThatLeaveALogStayOwed",
 	"storage/vault/vault.go":                   "TestAnOpenEntryDoesNotExpire",
 	"storage/vault/keep.go":                    "TestAGapIsProtectedWhileItsSourceHasLostItsState",
-	"storage/vault/truncated.go":               "TestTheTailsOfAllReplicasShareOneEntry",
+	"storage/vault/supersede.go":               "TestTheTailsOfAllReplicasShareOneEntry",
 	"mirror/tokafka/asclient/remirror/room.go": "TestVerifiedEntriesStayIfKafkaIsLost",
 	"mirror/tokafka/recovery/roundtrip.go":     "TestARoundTripKeepsItsEntriesUntilTheyAreMirroredAgain",
 	"mirror/follow/keptcopies/expiry.go":       "TestOnlyOldConfirmedCopiesExpire",

@@ -46,6 +46,7 @@ func EntryOf(image *meta.Image, e *vault.Entry) *fate.Entry {
 	if at := e.AtKafka; at != nil {
 		out.HasPlaceAtKafka, out.KafkaID, out.PromotedAt = true, at.TopicID, at.PromotedAt
 		out.IsLost, out.IsUnprovable = at.Lost, at.Lost || at.MayExpire
+		out.IsOverwritten = at.Overwritten && image.FeatureLevel(meta.FeatureMetadata) >= meta.LevelLatest
 		out.KafkaFrom, out.KafkaTo = RangeAtKafka(*e)
 	}
 	if t := e.Truncated; t != nil {

@@ -39,6 +39,9 @@ func (svc *Service) surveyVault(image *meta.Image) (contents ledger.Contents, er
 			ID: e.ID, Replayed: e.IsReplayed(), HasReachedGroups: facts.Entry.HasReachedGroups,
 			Record: fate.Describe(image, skips, facts.Entry),
 		}
+		if e.AtKafka != nil {
+			c.Replaces = e.AtKafka.Replaces
+		}
 		contents.Copies = append(contents.Copies, c)
 		if !facts.IsEntered {
 			facts.Record = c.Record

@@ -47,6 +47,8 @@ func (r *Request) divergence(firstByTime types.Offset) meta.Divergence {
 		d = meta.Divergence{Offset: min(d.Offset, e.AtKafka.Renumbered.Begin), Renumbered: true}
 	case e.Cause == vault.CauseSourceOnly: // its records lie between those that the topic has
 		d.Offset = e.To
+	case r.WritableFrom != nil: // the entry may lack the start of its tail
+		d.Offset = min(d.Offset, *r.WritableFrom)
 	}
 	if d.At == 0 { // the entry may have been saved long after the histories diverged
 		d.At = e.At

@@ -1,6 +1,7 @@
 package replay
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -170,7 +171,10 @@ func (j *Job) Selection() Request {
 	r.Divergence, r.ReturnEnd = own.Divergence, own.ReturnEnd
 	r.Earlier = j.earlierEntries(own)
 	r.siblings = j.siblingsOf()
-	r.keepsProducerIDs = j.Cluster == ThisCluster
+	if at := j.Entry.AtKafka; j.Cluster == ThisCluster && j.TopicID == j.Entry.TopicID && at != nil {
+		r.WritableFrom = cmp.Or(r.WritableFrom, at.WritableFrom)
+	}
+	r.keepsProducerIDs = r.WritableFrom != nil
 	if j.Entry.Retries.IsFinal() && !j.isCopy() {
 		r.Retries = j.Entry.Retries
 	}

@@ -83,7 +83,8 @@ func findPresent(ctx context.Context, r *Request, d destination, fates map[types
 		return nil, nil, err
 	}
 	keys.divergence = r.divergence(from)
-	if newer := keys.newerFrom(keys.lowest); r.knownDivergence() != nil && (r.Settings.Compact || newer < from) {
+	isLocated := r.knownDivergence() != nil || r.WritableFrom != nil
+	if newer := keys.newerFrom(keys.lowest); isLocated && (r.Settings.Compact || newer < from) {
 		from = newer
 	}
 	keys.next = from

@@ -130,7 +130,7 @@ type Request struct {
 	holdsTransactions bool
 	// lacksNewer is set if the destination is known to have lost newer records, whatever its offsets show.
 	lacksNewer bool
-	// keepsProducerIDs is set if the destination is this cluster, which has its batches as their producers have sent them.
+	// keepsProducerIDs is set if the destination is the log that failed over, which has its batches as their producers have sent them.
 	keepsProducerIDs bool
 	// lacksKeys is set if a replay in order has found no key in the selected records.
 	lacksKeys bool

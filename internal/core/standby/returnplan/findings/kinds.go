@@ -24,13 +24,14 @@ var (
 	HiddenEpochs = note.Warning.Of("hidden-epochs")
 	Holes        = note.Loss.Of("holes")
 	LeftBehind   = note.Loss.Of("left-behind")
+	Expired      = note.Loss.Of("tail-expired")
 	Unselected   = note.Detail.Of("unselected")
 	Routed       = note.Outcome.Of("route")
 	Delivered    = note.Outcome.Of("delivered")
 	Routine      = note.Detail.Of("routine")
 
 	stored = []note.Note{Restart, RestartStalled, MoveClients, StartAtOnce, Renumbered, ResumeOperator, Aborted, Holes,
-		Routed, Delivered, Routine, HiddenEpochs, Unfenced, LeftBehind, Unselected}
+		Routed, Delivered, Routine, HiddenEpochs, Unfenced, LeftBehind, Expired, Unselected}
 )
 
 // RestartCost says what the restart of these clients costs, if one has the client id of a Kafka Streams thread.

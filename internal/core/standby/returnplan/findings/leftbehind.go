@@ -50,6 +50,6 @@ func RecordLeftBehind(r *meta.Return, planned []note.Note) {
 // HasLeftBehind reports whether the result of a return or a restore names a topic, a group or a right that it lacks.
 func HasLeftBehind(result []note.Note) bool {
 	return slices.ContainsFunc(result, func(n note.Note) bool {
-		return n.Severity == note.Loss && slices.Contains([]string{LeftBehind.Code, TopicLeftOut, GroupsLeftOut}, n.Code)
+		return n.Severity == note.Loss && slices.Contains([]string{LeftBehind.Code, Expired.Code, TopicLeftOut, GroupsLeftOut}, n.Code)
 	})
 }

@@ -22,6 +22,8 @@ const (
 const (
 	LeftOver = "left-over"
 	Aborted  = "aborted-return"
+	// WaitsUnmirrored is the reason of a tail that no return has dealt with.
+	WaitsUnmirrored = "unmirrored"
 )
 
 // WaitText explains a reason in a preview and in a result.
@@ -33,6 +35,7 @@ type WaitText struct {
 // WaitTexts has the text for each reason.
 var WaitTexts = map[string]WaitText{
 	WaitsUndelivered: {Why: "not delivered"},
+	WaitsUnmirrored:  {Why: "never mirrored, and saved from Kafka"},
 	WaitsOutput: {
 		Why: "exactly-once output",
 		Check: "Check that the applications write their exactly-once output again. Windows and joins drop input that is " +

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/phrase"
@@ -50,9 +51,28 @@ func (d *returnDriver) save(ctx context.Context) error {
 		return err
 	}
 	return d.Update(ctx, func(r *meta.Return) {
+		if image.FeatureLevel(meta.FeatureMetadata) >= meta.LevelLatest {
+			noteExpired(r, saved)
+		}
 		writeback.Advance(r, writeback.PhaseDone)
 		findings.Record(r, findings.Routine, savedNotes(r, saved)...)
 	})
+}
+
+// noteExpired stores where Kafka's logs begin, so that no holder of a tail that was saved earlier takes it to be there still.
+func noteExpired(r *meta.Return, saved tasks.Report) {
+	r.Topics = slices.Clone(r.Topics)
+	isCloned := map[string]bool{}
+	for _, result := range saved.Results {
+		t := r.Topic(result.Topic)
+		if t == nil || result.ExpiredBelow == 0 {
+			continue
+		}
+		if !isCloned[t.Name] {
+			t.Partitions, isCloned[t.Name] = slices.Clone(t.Partitions), true
+		}
+		t.Partitions[result.Partition].ExpiredBelow = result.ExpiredBelow
+	}
 }
 
 // savedNotes names the topics whose saved records need no recovery. The status derives those that do

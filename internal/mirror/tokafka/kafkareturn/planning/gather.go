@@ -379,7 +379,7 @@ func (g *gatherer) describeTopic(name string) returnplan.Topic {
 			WasMirrored:     isAtSource && host.IsSourceTopic(g.image, meta.PartitionID{Topic: local.ID, Number: n}, at.ID),
 		}
 		if rec.Writable { // a mirrored partition may still have that of an earlier failover
-			p.DeletedBelow = rec.DeletedBelow
+			p.DeletedBelow, p.WasEmptied = rec.DeletedBelow, rec.WasEmptied
 		}
 		_, lagging := tasks.Followers(g.image, tasks.Part{TopicPartition: types.TopicPartition{Partition: n}, ID: local.ID})
 		for _, follower := range lagging {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/phrase"
@@ -42,15 +43,22 @@ func (svc *Service) SaveTail(ctx context.Context, rec *meta.MirrorRecord, r stat
 			}
 			out.Tails = append(out.Tails, tail)
 		}
-		if s.Tail < s.KafkaStart {
-			out.Message = append(out.Message, fmt.Sprintf("%s: Kafka has already deleted the unmirrored offsets %d to %d.", res.TopicPartition, s.Tail, s.KafkaStart-1))
+		if s.Expired > 0 {
+			out.Message = append(out.Message, fmt.Sprintf("%s: Kafka has already deleted up to %s.", res.TopicPartition,
+				phrase.Count(s.Expired, "unmirrored record")))
 		}
 		if s.Undecided {
 			undecided = append(undecided, res.String())
 		}
 	}
 	if !r.DryRun {
-		out.Message = append(out.Message, g.saveOnFollowers(ctx, found)...)
+		missed, err := g.saveOnFollowers(ctx, found)
+		if err != nil {
+			out.Message = append(out.Message, fmt.Sprintf("Not every replica has saved a copy: %v.", err))
+		} else if len(missed) > 0 {
+			out.Message = append(out.Message,
+				"Replicas that are down or out of sync have no copy of the unmirrored records of "+phrase.Names(missed)+".")
+		}
 	}
 	md, err := g.kafka.Metadata(ctx, nil)
 	if err != nil {
@@ -66,10 +74,30 @@ func (svc *Service) SaveTail(ctx context.Context, rec *meta.MirrorRecord, r stat
 	return out, nil
 }
 
-// saveOnFollowers has the live followers save the tails that their leaders found. It returns a message for those that did not.
-func (g *gatherer) saveOnFollowers(ctx context.Context, found tasks.Report) []string {
+// SaveSeen is SaveTail for some partitions, and tries each only once. It returns the results of the leaders that have
+// succeeded, even with an error.
+func (svc *Service) SaveSeen(
+	ctx context.Context, rec *meta.MirrorRecord, partitions map[meta.PartitionID]bool,
+) ([]tasks.Result, error) {
+	g, err := svc.newGatherer(ctx, rec, status.ReturnRequest{})
+	if err != nil {
+		return nil, err
+	}
+	defer g.close()
+	parts := slices.DeleteFunc(g.partsOf(g.topics...), func(p tasks.Part) bool {
+		return !partitions[meta.PartitionID{Topic: p.ID, Number: p.Partition}]
+	})
+	task := tasks.Task{Kind: tasks.SaveTail, Kafka: tasks.ConnectionOf(g.ret), Parts: parts}
+	found, err := g.leaders.Dispatch(ctx, rec.Name, task, nil)
+	err = cmp.Or(err, found.Failure())
+	found.Results = slices.DeleteFunc(found.Results, func(r tasks.Result) bool { return r.Error != "" || r.Survey == nil })
+	_, failed := g.saveOnFollowers(ctx, found)
+	return found.Results, cmp.Or(err, failed)
+}
+
+// saveOnFollowers has the live followers save the tails that their leaders found. It returns the partitions that have others.
+func (g *gatherer) saveOnFollowers(ctx context.Context, found tasks.Report) (missed []string, err error) {
 	t := tasks.Task{Kind: tasks.SaveTail, Kafka: tasks.ConnectionOf(g.ret)}
-	var missed []string
 	for _, r := range found.Results {
 		local, _ := g.image.TopicByName(r.Topic)
 		if len(r.Entries) == 0 {
@@ -85,10 +113,5 @@ func (g *gatherer) saveOnFollowers(ctx context.Context, found tasks.Report) []st
 		}
 	}
 	saved, err := g.leaders.Dispatch(ctx, g.rec.Name, t, nil)
-	if err = cmp.Or(err, saved.Failure()); err != nil {
-		return []string{fmt.Sprintf("Not every replica has saved a copy: %v.", err)}
-	} else if len(missed) > 0 {
-		return []string{"Replicas that are down or out of sync have no copy of the unmirrored records of " + phrase.Names(missed) + "."}
-	}
-	return nil
+	return missed, cmp.Or(err, saved.Failure())
 }

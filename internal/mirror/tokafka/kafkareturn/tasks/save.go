@@ -22,6 +22,9 @@ func (v *Visit) save(mode string, plan meta.ReturnPartition, local logcopy.Log, 
 	if b.End != plan.End {
 		return halts.MovedSincePlan(plan.End, b.End)
 	}
+	if b.Start > min(plan.Tail, v.failoverEnd()) {
+		v.Result.ExpiredBelow = b.Start
+	}
 	if plan.Start == plan.End && plan.Start > 0 { // the tail is saved with the other deleted records
 		return nil
 	}
@@ -101,31 +104,21 @@ func (v *Visit) saveUnmirrored(to types.Offset) error {
 	return v.saveTailOf(v.Unmirrored.PromotedAt, from, to)
 }
 
+// saveTailAlone serves a SaveTail task.
+func (v *Visit) saveTailAlone() error {
+	if v.Unmirrored != nil && len(v.Ranges) == 1 {
+		return v.saveUnmirrored(v.Ranges[0].To)
+	}
+	v.isEarly = !v.ID.IsZero() // a return names no local topic when it saves what it deletes
+	if v.Follower != nil && len(v.Ranges) == 1 {
+		return v.saveTail(v.Ranges[0].From, v.Ranges[0].To)
+	}
+	return v.survey(true)
+}
+
 // saveTail is saveTailOf for the local topic's last failover.
 func (v *Visit) saveTail(from, to types.Offset) error {
 	return v.saveTailOf(localstate.PromotedAt(v.Env.Node.Image(), v.ID), from, to)
-}
-
-// saveTailOf saves a range of Kafka's log, with the first records of the transactions that commit in it, which the
-// failover has aborted here. It notes which of Kafka's topics holds them.
-func (v *Visit) saveTailOf(promotedAt types.Millis, from, to types.Offset) error {
-	if v.Bounds == nil || max(from, v.Bounds.Start) >= to {
-		return nil
-	}
-	straddling, err := logcopy.FindStraddling(v.KafkaLog(v.Bounds.Start, to), max(from, v.Bounds.Start))
-	if err != nil {
-		return err
-	}
-	if err := v.leaveCommittedHere(straddling); err != nil {
-		return err
-	}
-	tail := v.KafkaLog(straddling.Start(), to)
-	id, err := v.Keep(vault.CauseSourceTail, tail, func(w io.Writer) error { return logcopy.ExportTail(w, tail, straddling) })
-	if id == "" || err != nil {
-		return err
-	}
-	at := vault.AtKafka{TopicID: v.View.Topics[v.Topic].ID, PromotedAt: promotedAt}
-	return v.Env.VaultWriter.NoteAtKafka(id, at)
 }
 
 // Keep makes a vault entry of what fill writes from a log. The id is empty if that is nothing.

@@ -76,6 +76,7 @@ func (v *Visit) surveyLog(local logcopy.Log, save bool) (err error) {
 			}
 		}
 	}
+	s.Expired = v.countExpired()
 	if v.Result.Survey = s; save {
 		return v.saveTail(s.Tail, s.KafkaEnd)
 	}

@@ -199,6 +199,8 @@ type Result struct {
 	// Probe describes the entries that a leader has only examined.
 	Probe replay.Probe `json:",omitzero"`
 
+	// ExpiredBelow is as in meta.ReturnPartition.
+	ExpiredBelow types.Offset `json:",omitempty"`
 	// CopyOf is the deleted topic, if the part was one of its set-aside replicas.
 	CopyOf types.TopicID `json:",omitzero"`
 	// OnlyHere counts the offsets that Writers covers in the copy of a topic that Kafka has deleted.

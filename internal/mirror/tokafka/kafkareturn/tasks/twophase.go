@@ -45,7 +45,8 @@ func (v *Visit) isPartlyCopied(s *writeback.Survey, kafka, local logcopy.Log) (b
 	return logcopy.LacksCopiedCommit(kafka, local, s.Tail)
 }
 
-// leaveCommittedHere removes the transactions that were open at the promotion, and are committed here too.
+// leaveCommittedHere removes the transactions that were open at the promotion, and are committed here too. An early
+// save also leaves out those that are still open here, which the return saves if they are aborted.
 func (v *Visit) leaveCommittedHere(straddling logcopy.Straddling) error {
 	promotion := v.promotionFromKafka()
 	if promotion == nil || straddling.Start() >= min(straddling.Tail, promotion.LogEnd) {
@@ -69,8 +70,8 @@ func (v *Visit) leaveCommittedHere(straddling logcopy.Straddling) error {
 		return nil
 	}
 	outcomes, err := firstOutcomes(local, shared, producers)
-	for producer, isCommitted := range outcomes {
-		if isCommitted {
+	for producer := range producers {
+		if isCommitted, hasEnded := outcomes[producer]; isCommitted || !hasEnded && v.isEarly {
 			straddling.Leave(producer, shared)
 		}
 	}

@@ -42,6 +42,9 @@ type Visit struct {
 	// fetchBytes is this lane's share of readBackBytes.
 	fetchBytes int32
 	ReadBack   readBack
+	// isEarly is set for a save of the tail that is no part of a return. room then limits it.
+	isEarly bool
+	room    *vaultRoom
 	// onlyReads is set if the task leaves Kafka's log as it is. fetchedFrom is then the offset of this visit's last
 	// fetch, or nil. The lane has a copy of its batches, because a reader may change them.
 	onlyReads   bool

@@ -28,6 +28,8 @@ type Copier interface {
 
 // Worker runs the tasks that this broker is given.
 type Worker struct {
+	room      *vaultRoom
+	savings   savings
 	env       *host.Env
 	newCopier func(*host.Env) Copier
 
@@ -59,7 +61,10 @@ type session struct {
 
 // NewWorker returns a broker's worker.
 func NewWorker(env *host.Env, newCopier func(*host.Env) Copier) *Worker {
-	return &Worker{env: env, newCopier: newCopier, jobs: map[string]*job{}, sessions: map[string]*session{}}
+	return &Worker{
+		env: env, newCopier: newCopier, room: &vaultRoom{vault: env.VaultWriter},
+		jobs: map[string]*job{}, sessions: map[string]*session{},
+	}
 }
 
 // Register has the worker serve the tasks that dispatchers send.
@@ -219,12 +224,11 @@ func (w *Worker) inspect(ctx context.Context, j *job) error {
 			return v.saveNewerAtSource()
 		case j.Kind == SaveCopy && v.Newer != nil:
 			return v.saveNewerHere()
-		case v.Unmirrored != nil && len(v.Ranges) == 1:
-			return v.saveUnmirrored(v.Ranges[0].To)
-		case v.Follower != nil && len(v.Ranges) == 1:
-			return v.saveTail(v.Ranges[0].From, v.Ranges[0].To)
+		case j.Kind == SaveTail:
+			v.room = w.room
+			return w.savings.alone(v.Ctx, v.TopicPartition, v.saveTailAlone)
 		}
-		return v.survey(j.Kind == SaveTail)
+		return v.survey(false)
 	})
 }
 
@@ -288,5 +292,11 @@ func (w *Worker) perform(ctx context.Context, mirror string, s *session, j *job)
 	if err := s.copier.Open(ret, j.Parts); err != nil {
 		return err
 	}
-	return s.pool.visit(ctx, j, func(v *Visit) error { return v.perform(v.Kind, ret, s.copier) })
+	return s.pool.visit(ctx, j, func(v *Visit) error {
+		perform := func() error { return v.perform(v.Kind, ret, s.copier) }
+		if v.Kind == Save {
+			return w.savings.alone(v.Ctx, v.TopicPartition, perform)
+		}
+		return perform()
+	})
 }
