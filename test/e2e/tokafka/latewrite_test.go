@@ -2,6 +2,7 @@ package tokafka
 
 import (
 	"reflect"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -210,28 +211,42 @@ func TestAWriteWithoutAnOutcomeIsFlushedThroughKafkasQueues(t *testing.T) {
 
 // A late denial would stop Kafka's producers, and no record would say why. The controller, which lifts a canceled fence, is
 // not the node that has sent it.
-func TestACanceledSwitchoverOutlastsItsLateFence(t *testing.T) {
-	inBubble(t, layout{kafka: withAuthorizer, threeNodes: true}, func(t *testing.T, p *pair) {
-		p.mirrorSmallTopics("orders")
-		p.here = p.otherThanController()
-		late := &lateWrite{}
-		p.front.Intercept(func(key kmsg.Key, decode func() (kmsg.Request, error)) relay.Treatment {
-			if key != kmsg.CreateACLs {
-				return relay.Treatment{}
-			}
-			request, _ := decode()
-			for _, c := range request.(*kmsg.CreateACLsRequest).Creations {
-				if c.ResourceName == "orders" && c.PermissionType == kmsg.ACLPermissionTypeDeny && !late.isHeld.Swap(true) {
-					time.Sleep(75 * time.Second) // longer than the switchover waits for its fence and for its removal
-					late.isDelivered.Store(true)
-				}
-			}
-			return relay.Treatment{}
+// fencesOrders reports whether a request sets either kind of fence on orders.
+func fencesOrders(request kmsg.Request) bool {
+	switch r := request.(type) {
+	case *kmsg.CreateACLsRequest:
+		return slices.ContainsFunc(r.Creations, func(c kmsg.CreateACLsRequestCreation) bool {
+			return c.ResourceName == "orders" && c.PermissionType == kmsg.ACLPermissionTypeDeny
 		})
-		if _, err := p.switchOverWith(status.SwitchoverRequest{}); err == nil {
-			t.Fatal("the switchover has succeeded without its fence")
-		}
-		late.wantNotBefore(t, "the fence is forgotten", func() bool { return p.record().SourceFence == nil })
-		p.kafka.produce("orders", "unfenced")
-	})
+	case *kmsg.IncrementalAlterConfigsRequest:
+		return !r.ValidateOnly
+	}
+	return false
+}
+
+func TestACanceledSwitchoverOutlastsItsLateFence(t *testing.T) {
+	for _, kind := range []kmsg.Key{kmsg.CreateACLs, kmsg.IncrementalAlterConfigs} {
+		t.Run(kind.Name(), func(t *testing.T) {
+			inBubble(t, layout{kafka: withAuthorizer, threeNodes: true}, func(t *testing.T, p *pair) {
+				p.mirrorSmallTopics("orders")
+				p.here = p.otherThanController()
+				late := &lateWrite{}
+				p.front.Intercept(func(key kmsg.Key, decode func() (kmsg.Request, error)) relay.Treatment {
+					if key != kind {
+						return relay.Treatment{}
+					}
+					if request, _ := decode(); fencesOrders(request) && !late.isHeld.Swap(true) {
+						time.Sleep(75 * time.Second) // longer than the switchover waits for its fence and for its removal
+						late.isDelivered.Store(true)
+					}
+					return relay.Treatment{}
+				})
+				if _, err := p.switchOverWith(status.SwitchoverRequest{FenceACL: kind == kmsg.CreateACLs}); err == nil {
+					t.Fatal("the switchover has succeeded without its fence")
+				}
+				late.wantNotBefore(t, "the fence is forgotten", func() bool { return p.record().SourceFence == nil })
+				check(t, p.kafka.tryWrite("orders"))
+			})
+		})
+	}
 }
