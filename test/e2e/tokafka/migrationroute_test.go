@@ -186,3 +186,23 @@ func TestAMoveIgnoresTheAddressesOfAnotherSource(t *testing.T) {
 		}
 	})
 }
+
+func TestAMoveFailsIfNoAddressHasLeftForAnotherMirrorsSide(t *testing.T) {
+	l, lb := withBalancer(t)
+	inBubble(t, l, func(t *testing.T, p *pair) {
+		lb.start(p)
+		p.startMigration()
+		p.kafka.createTopic("payments", 1, nil)
+		m := p.here.Mirrors()
+		check(t, m.Create(t.Context(), mirrorconfig.Spec{Name: "second", Bootstrap: []string{newAddress}, Topics: "payments"}))
+		check(t, m.Start(t.Context(), "second"))
+		p.awaitMirrored("payments")
+		_, err := m.Route(t.Context(), "second", status.RouteRequest{To: meta.RouteStandby})
+		check(t, err)
+		lb.source.Store(new(standbyAddress))
+		r, err := m.Route(t.Context(), mirror, status.RouteRequest{To: meta.RouteSource})
+		if err != nil || r.State != meta.RouteFailed {
+			t.Errorf("a move to the source that ends at the standby: %+v, %v", r, err)
+		}
+	})
+}

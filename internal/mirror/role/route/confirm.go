@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -130,11 +131,15 @@ func (s *Service) arrivalAt(ctx context.Context, rec *meta.MirrorRecord, side st
 	var wrong, unknown []string
 	var reached string
 	var cause error
-	for _, d := range s.identify(ctx, rec, side) {
+	found := s.identify(ctx, rec, side)
+	// If no address has moved, one that seems to be another mirror's is more likely this one's.
+	hasArrived := slices.ContainsFunc(found, func(d destination) bool { return d.clusterID == want })
+	for _, d := range found {
+		isForeign := hasArrived && s.isOfOtherSource(rec, d.clusterID)
 		switch {
 		case d.err != nil:
 			unknown, cause = append(unknown, d.address), d.err
-		case d.clusterID != want && !s.isOfOtherSource(rec, d.clusterID):
+		case d.clusterID != want && !isForeign:
 			wrong, reached = append(wrong, d.address), d.clusterID
 			isSide := d.clusterID == s.Clusters.OwnID() || d.clusterID == s.clusterOf(rec, meta.RouteSource)
 			a.isStranger = a.isStranger || !isSide
