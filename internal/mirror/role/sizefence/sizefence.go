@@ -80,11 +80,17 @@ func Plan(
 	if err := Validate(ctx, admin, namesOf(planned)); err != nil {
 		return nil, err
 	}
-	if err := kafkaadmin.Validate(ctx, admin, earlier); err != nil {
-		return nil, err
+	return planned, kafkaadmin.Validate(ctx, admin, earlier)
+}
+
+// CheckBrokers fails if a broker could not confirm that it has applied a fence.
+func CheckBrokers(ctx context.Context, admin source.Writer, planned []meta.LimitedTopic) error {
+	earlier := source.ConfigValues{}
+	for _, t := range planned {
+		earlier[t.Name] = valuesOf(t.Own)
 	}
 	_, silent, err := findBrokers(ctx, admin, earlier)
-	return planned, cmp.Or(err, silent)
+	return cmp.Or(err, silent)
 }
 
 // findBrokers returns the brokers that show this node the settings of one of the topics, and why others do not.

@@ -49,7 +49,17 @@ func Plan(
 	if rec.SourceFence != nil {
 		return nil, fmt.Errorf("an earlier fence is still in place; remove it with `tidemark mirror unfence %s`", rec.Name)
 	}
-	return plan(ctx, env, rec, props, topics, kind)
+	f, err := plan(ctx, env, rec, props, topics, kind)
+	if err != nil || kind != SizeLimit {
+		return f, err
+	}
+	// A switchover relies on the fence at once. One that is kept after a failover has to do with the brokers that are left.
+	admin, err := dial(env, rec, props)
+	if err != nil {
+		return nil, err
+	}
+	defer admin.Close()
+	return f, sizefence.CheckBrokers(ctx, admin, f.Limited)
 }
 
 // plan also works while a fence is in place, whose limited topics it then includes.
