@@ -113,7 +113,12 @@ func (r *sizeRun) whileMirroring() {
 }
 
 func (r *sizeRun) roleChanges() {
-	r.mirror("failover --no-consistent --yes")
+	r.measure("failover --no-consistent --yes", func() {
+		code, _, said := r.Nodes[0].Command("mirror", "failover", production.Mirror, "--no-consistent", "--yes")
+		if code != 0 && code != 3 { // 3 names the transactional groups, which may repeat records
+			r.t.Error(said)
+		}
+	})
 	r.writeTen(r.Standby(), production.Bulk)
 	r.mirror("preview --rollback")
 	r.measure("truncation of ten records", func() {
