@@ -39,6 +39,14 @@ type splitSource struct {
 }
 
 func startSplitSource(t *testing.T, nodes int, opts ...harness.Option) *splitSource {
+	s := newSplitSource(t, nodes, opts...)
+	mirrorOf(t, s.standby.Nodes[1], mirrorconfig.Spec{Bootstrap: []string{s.near.Addr}})
+	s.process(t, 0, 20)
+	s.awaitCaughtUp(t, 20)
+	return s
+}
+
+func newSplitSource(t *testing.T, nodes int, opts ...harness.Option) *splitSource {
 	s := &splitSource{source: harness.StartCluster(t, 2, harness.WithSetting("offsets.topic.num.partitions", "1"))}
 	var near types.BrokerID
 	harness.Eventually(t, "the groups have a coordinator", func() bool {
@@ -53,9 +61,6 @@ func startSplitSource(t *testing.T, nodes int, opts ...harness.Option) *splitSou
 	s.standby = harness.StartCluster(t, nodes, append(slices.Concat(quick, opts), fewOffsets,
 		harness.WithSetting("mirror.fetch.max.wait.ms", "500"), harness.WithSetting("mirror.history.interval.ms", "200"),
 		harness.WithOptions(server.Options{DialSource: s.dial, Now: s.now}))...)
-	mirrorOf(t, s.standby.Nodes[1], mirrorconfig.Spec{Bootstrap: []string{s.near.Addr}})
-	s.process(t, 0, 20)
-	s.awaitCaughtUp(t, 20)
 	return s
 }
 
@@ -287,6 +292,29 @@ func TestTopicsThatFailOverSeparatelySetGroupsBack(t *testing.T) {
 				if said := run(0, "", "mirror", "failover", "m", "--topic", topic, "--yes"); i == 0 {
 					requireText(t, said, "were set back", "copier, counter")
 				}
+				s.requireOffsets(t, 20, 20)
+			}
+		})
+	}
+}
+
+func TestTheOutputInAnotherMirrorSetsGroupsBack(t *testing.T) {
+	t.Parallel()
+	for _, order := range [][]string{{"m", "output"}, {"output", "m"}} {
+		t.Run(order[0]+" first", func(t *testing.T) {
+			t.Parallel()
+			s := newSplitSource(t, 1)
+			run := terminal(t, s.standby.Nodes[1])
+			for name, topics := range map[string]string{"m": "in", "output": "out|" + countsChangelog} {
+				run(0, "", "mirror", "create", name, "--source", s.near.Addr, "--topics", topics)
+			}
+			s.process(t, 0, 20)
+			s.awaitCaughtUp(t, 20)
+			s.breakLink()
+			s.process(t, 20, 50)
+			s.source.Stop(t)
+			for _, name := range order {
+				run(0, "", "mirror", "failover", name, "--yes")
 				s.requireOffsets(t, 20, 20)
 			}
 		})

@@ -103,6 +103,20 @@ func (s Setback) Records() (records int64) {
 	return records
 }
 
+// Add includes the setback of another mirror's groups.
+func (s *Setback) Add(other Setback) {
+	if len(other.Changes)+len(other.New)+len(other.Unplaced) == 0 {
+		return
+	}
+	for _, cause := range other.Causes {
+		if !slices.Contains(s.Causes, cause) {
+			s.Causes = append(s.Causes, cause)
+		}
+	}
+	s.At, s.Changes, s.New = staleSince(s.Causes), append(s.Changes, other.Changes...), append(s.New, other.New...)
+	s.Undated, s.Unplaced = append(s.Undated, other.Undated...), append(s.Unplaced, other.Unplaced...)
+}
+
 // Decision has the two things that a failover can do.
 type Decision struct {
 	// Safe leaves no group ahead of its output. Brief is the part of that which rereads at most restorepoint.MaxRewind.

@@ -22,8 +22,11 @@ type Plan struct {
 }
 
 // Plan finds the stale partitions. Earlier results stand in for what restarted and silent leaders knew.
-func (s Survey) Plan(earlier ...Progress) Plan {
-	plan := Plan{ReadAt: s.lastRead(earlier)}
+func (s Survey) Plan(earlier ...Progress) Plan { return s.PlanFor(s.LastRead(earlier...), earlier...) }
+
+// PlanFor is Plan for the offsets that any mirror of the source has read until a time.
+func (s Survey) PlanFor(readAt types.Millis, earlier ...Progress) Plan {
+	plan := Plan{ReadAt: readAt}
 	for _, tp := range s.Partitions {
 		stale := Stale{tp, s.copied(tp, earlier, plan.ReadAt)}
 		switch {

@@ -53,7 +53,7 @@ func (s Survey) Confirm(tp types.TopicPartition, logEnd, sourceEnd types.Offset,
 
 // Advance combines a survey with earlier results, which stand in for what restarted and silent leaders knew.
 func Advance(s Survey, earlier ...Progress) Progress {
-	next := Progress{ReadAt: s.lastRead(earlier)}
+	next := Progress{ReadAt: s.LastRead(earlier...)}
 	newest, times := next.ReadAt, make([]types.Millis, len(s.Partitions))
 	for i, tp := range s.Partitions {
 		times[i] = s.copied(tp, earlier, next.ReadAt)
@@ -69,7 +69,8 @@ func Advance(s Survey, earlier ...Progress) Progress {
 	return next
 }
 
-func (s Survey) lastRead(earlier []Progress) types.Millis {
+// LastRead returns when a new offset was last read, or 0.
+func (s Survey) LastRead(earlier ...Progress) types.Millis {
 	at := s.ReadAt
 	for _, p := range earlier {
 		at = max(at, p.ReadAt)

@@ -1,6 +1,7 @@
 package rewind
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -35,6 +36,23 @@ type lowerRequest struct {
 
 type outcome struct {
 	Done []string `json:"done,omitempty"`
+}
+
+// lowerAll is lower for the offsets of any mirror.
+func (s *Service) lowerAll(ctx context.Context, scope Scope, changes []setback.Change) (failed []string) {
+	byMirror := map[string][]setback.Change{}
+	for _, c := range changes {
+		name := cmp.Or(s.mirrorName(c.TopicPartition), scope.Mirror)
+		byMirror[name] = append(byMirror[name], c)
+	}
+	for _, name := range slices.Sorted(maps.Keys(byMirror)) {
+		of := Scope{Mirror: name}
+		if name == scope.Mirror {
+			of = scope
+		}
+		failed = append(failed, s.lower(ctx, of, byMirror[name])...)
+	}
+	return failed
 }
 
 // lower has the coordinators write the offsets, and returns the groups for which none has. It waits for those that are

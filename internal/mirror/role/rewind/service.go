@@ -171,7 +171,7 @@ func (s *Service) Apply(ctx context.Context, scope Scope) ([]note.Note, error) {
 		})
 		return nil, status.GroupsAheadError{Findings: choiceFindings(scope, d)}
 	}
-	return findings(scope, d, s.lower(ctx, scope, scope.chosen(d).Changes), true), nil
+	return findings(scope, d, s.lowerAll(ctx, scope, scope.chosen(d).Changes), true), nil
 }
 
 // decide asks the nodes. With hold, they stop copying offsets.
@@ -184,7 +184,11 @@ func (s *Service) decide(ctx context.Context, scope Scope, hold bool) setback.De
 		return setback.Decision{}
 	}
 	found := s.survey(ctx, scope.Mirror, surveyRequest{Failover: true, Ends: scope.Ends, Hold: hold, Topics: scope.Topics})
-	plan := found.Plan(found.earlier...)
+	plan, siblings := found.Plan(found.earlier...), s.surveySiblings(ctx, e.Record, scope.Mirror)
+	for _, other := range siblings {
+		theirs := other.planSince(plan.ReadAt)
+		plan.Old, plan.Recent = append(plan.Old, theirs.Old...), append(plan.Recent, theirs.Recent...)
+	}
 	plan = mutate(plan, s.env.Rules, found.FetchDelay)
 	var local []setback.Local
 	switch {
@@ -194,17 +198,34 @@ func (s *Service) decide(ctx context.Context, scope Scope, hold bool) setback.De
 	default:
 		local = s.previewLocal(ctx, scope, found)
 	}
-	return scope.narrow(plan.Decide(s.gather(ctx, scope, plan, found, local)))
+	d := plan.Decide(s.gather(ctx, scope, plan, found, local))
+	s.narrow(scope, &d.Safe)
+	s.narrow(scope, &d.Brief)
+	for _, other := range siblings {
+		theirs := s.decideSibling(ctx, scope, found, other)
+		d.Safe.Add(theirs.Safe)
+		d.Brief.Add(theirs.Brief)
+	}
+	return d
 }
 
 // narrow leaves the offsets on other topics to their own failover, unless a stale partition is promoted now.
-func (scope Scope) narrow(d setback.Decision) setback.Decision {
-	for _, back := range []*setback.Setback{&d.Safe, &d.Brief} {
-		if !slices.ContainsFunc(back.Causes, func(p setback.Stale) bool { return host.Selects(scope.Topics, p.Topic) }) {
-			back.Changes = slices.DeleteFunc(back.Changes, func(c setback.Change) bool { return !host.Selects(scope.Topics, c.Topic) })
-		}
+func (s *Service) narrow(scope Scope, back *setback.Setback) {
+	if !slices.ContainsFunc(back.Causes, func(p setback.Stale) bool { return s.promotes(scope, p.TopicPartition) }) {
+		back.Changes = slices.DeleteFunc(back.Changes, func(c setback.Change) bool { return !s.promotes(scope, c.TopicPartition) })
 	}
-	return d
+}
+
+func (s *Service) promotes(scope Scope, tp types.TopicPartition) bool {
+	return host.Selects(scope.Topics, tp.Topic) && s.mirrorName(tp) == scope.Mirror
+}
+
+// mirrorName returns the mirror that copies a partition, or "".
+func (s *Service) mirrorName(tp types.TopicPartition) string {
+	if _, rec := host.PartitionByName(s.env.Node.Image(), tp); rec != nil && rec.IsMirror() {
+		return rec.Mirror.Name
+	}
+	return ""
 }
 
 // mutate applies the simulator's mutations, each of which overlooks some stale partitions.
