@@ -42,6 +42,10 @@ func TestARestoreFromTheArchiveSetsGroupsBackBeyondAMinute(t *testing.T) {
 	dir := t.TempDir()
 	s := startSplitSource(t, 1, archivingTo(dir)...)
 	archived(t, dir)
+	s.ahead.Add(int64(2 * restorepoint.Margin)) // the groups are older than the margin by which a restore goes back
+	s.awaitCaughtUp(t, 20)
+	caughtUp := reports.TimeText(s.now())
+	harness.Eventually(t, "the archive has that time", func() bool { return archived(t, dir) > caughtUp })
 	s.loseLink(t, 0)
 	s.ahead.Add(int64(2 * restorepoint.MaxRewind))
 	s.process(t, 50, 60)
@@ -71,6 +75,7 @@ func TestARestoreFromAHistoryThatBeganDuringALagSkipsNothing(t *testing.T) {
 	slow := map[string]string{"mirror.throttle.bytes.per.second": "1000", "mirror.partition.fetch.bytes": "1024"}
 	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{src.Addr}, Settings: slow})
 	op := operate(t, standby)
+	harness.Eventually(t, "the history has the topics", func() bool { return len(historyOf(op).Topics) == 2 })
 	harness.Eventually(t, "the preview restarts the group", func() bool {
 		return strings.Contains(strings.Join(previewNow(t, op).Warnings, " "), "Groups therefore start at the log start")
 	})

@@ -81,17 +81,66 @@ func (p *Point) RewindBeforeLag(ctx context.Context, restored []catalog.Topic) (
 		choice := p.Choices[origin]
 		neverCaughtUp := choice.Copied == 0 && origin != restorepoint.Own
 		lags, isUnreachable := p.lagOf(topics)
-		if len(topics) < 2 || !(choice.GroupsAhead && (lags || isUnreachable) || neverCaughtUp && lags) {
+		mayBeAhead := choice.GroupsAhead && (lags || isUnreachable) || neverCaughtUp && lags
+		if len(topics) < 2 || !mayBeAhead {
 			continue
 		}
-		earlier, err := p.index.earlier(ctx, &rewound, choice.Copied)
-		if err != nil {
+		if err := rewound.rewindBeforeLag(ctx, choice, topics, lags); err != nil {
 			return nil, err
 		}
-		rewound.RewindGroups(&earlier.Point, max(choice.Copied, 1), topics)
-		rewound.Restarted = rewound.Restarted || earlier.Time == 0
 	}
 	return &rewound, nil
+}
+
+// rewindBeforeLag steps back until the source had nothing that the topics lack. Other topics may have lagged for longer.
+func (p *Point) rewindBeforeLag(ctx context.Context, choice restorepoint.Choice, topics []restorepoint.Stored, lags bool) error {
+	var failed error
+	beginning := p.index.Listing.Beginning()
+	times, isEnough := choice.BeforeLag(p.RecordsAsOf(), beginning, func(at types.Millis) restorepoint.Holding {
+		earlier, err := p.index.earlier(ctx, p, at)
+		if err != nil {
+			failed = err
+			return restorepoint.HoldingUnknown
+		}
+		return p.holding(earlier, topics)
+	})
+	if failed != nil {
+		return failed
+	}
+	switch {
+	case isEnough:
+	case choice.Copied >= beginning:
+		times = append(times, choice.Copied)
+	case lags:
+		p.RewindGroups(&catalog.Point{}, 1, topics) // a time before any commit
+		p.Restarted = true
+		return nil
+	}
+	for _, at := range times {
+		earlier, err := p.index.earlier(ctx, p, max(at, beginning))
+		if err != nil {
+			return err
+		}
+		p.RewindGroups(&earlier.Point, max(at, beginning), topics)
+	}
+	return nil
+}
+
+// holding compares some topics with what the source was known to have in an earlier state.
+func (p *Point) holding(earlier *Point, topics []restorepoint.Stored) restorepoint.Holding {
+	held := restorepoint.HoldsAll
+	for _, t := range topics {
+		for n := range t.Partitions {
+			id := catalog.PartitionID{Topic: t.ID, Number: int32(n)}
+			switch then := earlier.Partitions[id]; {
+			case !then.Source.Known:
+				held = restorepoint.HoldingUnknown
+			case then.Source.Unreachable || max(then.End, then.Source.End) > p.Partitions[id].End:
+				return restorepoint.HoldsLess
+			}
+		}
+	}
+	return held
 }
 
 // lagOf reports whether the source was known to have more of some topics, and whether a part of them was unreachable.
