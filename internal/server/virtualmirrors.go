@@ -50,6 +50,7 @@ func (b *Broker) virtualMirrors(groups *coordinator.Coordinator, txns *transacti
 		Node: mirrorNode{b}, Groups: of, Transactions: txns, Config: b.cfg, Logger: b.logger, Metrics: b.metrics, Version: b.opts.Version, FS: b.fs, Vault: b.vault, TransactionsDir: v.Mirrors.TransactionsDir,
 		Context: v.context(context.Background()), Connect: v.Mirrors.Connect, Jitter: v.Mirrors.Jitter, IDs: b.fresh, Rules: b.rules.Mirrors.Mirror,
 		LogsOpened: b.partitions.BacklogOpened(), Lapsed: b.session.Lapsed, Past: past,
+		SetsNoGroupBack: past == nil,
 	})
 }
 

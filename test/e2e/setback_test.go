@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"os"
+	"path/filepath"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -249,6 +251,22 @@ func TestWithoutAHistoryALagNeedsAChoice(t *testing.T) {
 	requireText(t, run(1, "", "mirror", "failover", "m", "--yes"), "log start", "reread up to 100 records")
 	run(0, "", "mirror", "failover", "m", "--yes", "--groups-ahead", "reread")
 	s.requireOffsets(t, 0, 0)
+}
+
+func TestANodeWhoseHistoryDoesNotOpenStillAsks(t *testing.T) {
+	t.Parallel()
+	s := newSplitSource(t, 1)
+	broken := s.standby.Nodes[1]
+	broken.Stop(t)
+	must.NoError(t, os.RemoveAll(filepath.Join(broken.Dir, "history")))
+	must.NoError(t, os.WriteFile(filepath.Join(broken.Dir, "history"), nil, 0o600))
+	s.standby.Restart(t, 1)
+	mirrorOf(t, s.standby.Nodes[1], mirrorconfig.Spec{Bootstrap: []string{s.near.Addr}})
+	s.process(t, 0, 20)
+	s.breakLink()
+	s.process(t, 20, 50)
+	s.source.Stop(t)
+	requireText(t, terminal(t, s.standby.Nodes[1])(1, "", "mirror", "failover", "m", "--yes"), "--groups-ahead reread")
 }
 
 func TestNoGroupGoesBackBeforeItsFirstPosition(t *testing.T) {

@@ -72,6 +72,8 @@ type Options struct {
 	Groups Groups
 	// Transactions takes over the transactions that a promotion keeps.
 	Transactions *transactions.Coordinator
+	// SetsNoGroupBack is set on a simulated node that runs without a history.
+	SetsNoGroupBack bool
 	// Config is the node's configuration; its Mirror part holds the defaults of mirrors.
 	Config  *config.Broker
 	Logger  *slog.Logger

@@ -41,7 +41,7 @@ func (g *Syncer) EndsRead() <-chan struct{} { return g.endsRead }
 // noteNewOffsets dates offsets that have just been read. It must precede their write, and their entry in the history.
 func (g *Syncer) noteNewOffsets(ctx context.Context) (hasEnds bool) {
 	read := SourceEnds{At: g.link.Node.Now()}
-	if g.link.Past != nil && g.finalSyncs.Load() == 0 { // only a failover needs them, on a node with a history
+	if !g.link.SetsNoGroupBack && g.finalSyncs.Load() == 0 { // a switchover copies everything
 		clock.Within(ctx, endsLimit, func(ctx context.Context) { read.Ends = g.readEnds(ctx) })
 	}
 	g.mu.Lock()

@@ -57,10 +57,6 @@ func New(env *host.Env, peers *peer.Router, mirrorOf func(name string) *Mirror) 
 	return s
 }
 
-func (s *Service) isEnabled() bool {
-	return s.env.Past != nil
-}
-
 // Track records a mirror's progress until its link closes, so that it outlasts the leaders that know it.
 func (s *Service) Track(link *host.Link) {
 	defer func() {
@@ -70,7 +66,7 @@ func (s *Service) Track(link *host.Link) {
 	}()
 	for s.awaitSurvey(link) {
 		generation := s.env.StartOf(link.Name)
-		if !s.isEnabled() || link.Record().Want == meta.WantStopped {
+		if s.env.SetsNoGroupBack || link.Record().Want == meta.WantStopped {
 			continue
 		}
 		began := s.env.Node.Now()
@@ -177,7 +173,7 @@ func (s *Service) Apply(ctx context.Context, scope Scope) ([]note.Note, error) {
 // decide asks the nodes. With hold, they stop copying offsets.
 func (s *Service) decide(ctx context.Context, scope Scope, hold bool) setback.Decision {
 	e, exists := s.env.Node.Image().Mirror(scope.Mirror)
-	if !exists || e.Record.Want == meta.WantStopped || !s.isEnabled() {
+	if !exists || e.Record.Want == meta.WantStopped || s.env.SetsNoGroupBack {
 		return setback.Decision{}
 	}
 	if len(s.env.UnpromotedOf(scope.Mirror, scope.Topics)) == 0 {
