@@ -1,13 +1,16 @@
 package rewind
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 
 	"tidemark/internal/base/clock"
 	"tidemark/internal/broker/coordinator"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/standby/setback"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
@@ -29,13 +32,13 @@ func (s *Service) previewLocal(ctx context.Context, scope Scope, found surveyed)
 	})...)
 }
 
-// awaitLocal is previewLocal for all coordinators. It waits for those that are being replaced. A failover reports
-// those that stay away.
-func (s *Service) awaitLocal(ctx context.Context, scope Scope) []setback.Local {
-	var lists [][]setback.Local
+// awaitLocal is previewLocal for all coordinators. It waits for those that are being replaced. If one fails
+// until the end, it returns the responses of the others with that error.
+func (s *Service) awaitLocal(ctx context.Context, scope Scope) (_ []setback.Local, failed error) {
+	byKey := map[setback.Key]setback.Local{}
 	clock.Within(ctx, host.ForSize(s.env.Node.Image(), lowerTimeout), func(ctx context.Context) {
 		for {
-			var failed error
+			var lists [][]setback.Local
 			before := s.env.Node.Image()
 			moved := s.peers.WithCoordinators(func(offices []coordinator.Office) error {
 				brokers := map[types.BrokerID]bool{}
@@ -48,6 +51,9 @@ func (s *Service) awaitLocal(ctx context.Context, scope Scope) []setback.Local {
 				lists, failed = opLocal.Ask(ctx, s.peers, slices.Sorted(maps.Keys(brokers)), scope.Mirror, request)
 				return nil
 			})
+			for _, l := range slices.Concat(lists...) {
+				byKey[l.Key] = l
+			}
 			allKnowIt := before.FeatureLevel(meta.FeatureMetadata) >= meta.LevelLatest
 			mayImprove := failed != nil && allKnowIt || moved != nil && !hasLostCoordinator(before) || isElecting(before)
 			if !mayImprove || !host.Sleep(ctx, lowerPause) {
@@ -55,7 +61,22 @@ func (s *Service) awaitLocal(ctx context.Context, scope Scope) []setback.Local {
 			}
 		}
 	})
-	return slices.Concat(lists...)
+	return slices.SortedFunc(maps.Values(byKey), func(a, b setback.Local) int {
+		return cmp.Or(cmp.Compare(a.Group, b.Group), host.ComparePartitions(a.TopicPartition, b.TopicPartition))
+	}), failed
+}
+
+// unlistedFindings reports that coordinators have not listed their groups. Those of release 0.10.0 cannot.
+func (s *Service) unlistedFindings(failed error) []note.Note {
+	if failed == nil {
+		return nil
+	}
+	severity := note.Loss
+	if s.env.Node.Image().FeatureLevel(meta.FeatureMetadata) < meta.LevelLatest {
+		severity = note.Warning
+	}
+	return severity.Of(FindingAhead).For(fmt.Sprintf("Groups that were in use here before the failover may be ahead "+
+		"of their output, because their coordinator has not listed them: %v.", failed))
 }
 
 // isElecting reports whether a replica is about to become the coordinator of some groups.

@@ -139,7 +139,7 @@ func (scope Scope) lacksChoice(d setback.Decision) bool {
 
 // Preview reports what Apply would do now.
 func (s *Service) Preview(ctx context.Context, scope Scope) []note.Note {
-	d := s.decide(ctx, scope, false)
+	d, _ := s.decide(ctx, scope, false)
 	if scope.lacksChoice(d) {
 		return choiceFindings(scope, d)
 	}
@@ -151,7 +151,7 @@ func (s *Service) Check(ctx context.Context, scope Scope) error {
 	if scope.GroupsAhead != "" {
 		return nil
 	}
-	if d := s.decide(ctx, scope, false); d.NeedsChoice() {
+	if d, _ := s.decide(ctx, scope, false); d.NeedsChoice() {
 		return status.GroupsAheadError{Findings: choiceFindings(scope, d)}
 	}
 	return nil
@@ -160,24 +160,25 @@ func (s *Service) Check(ctx context.Context, scope Scope) error {
 // Apply sets the groups back, and reports that and what it could not do. If the operator has yet to choose, it changes
 // nothing and returns a status.GroupsAheadError.
 func (s *Service) Apply(ctx context.Context, scope Scope) ([]note.Note, error) {
-	d := s.decide(ctx, scope, true)
+	d, unlisted := s.decide(ctx, scope, true)
 	if scope.lacksChoice(d) {
 		askWithin(ctx, surveyLimit, func(ctx context.Context) ([]peer.None, error) { // a hold also expires
 			return opRelease.Everywhere(ctx, s.peers, scope.Mirror, scope.Topics)
 		})
 		return nil, status.GroupsAheadError{Findings: choiceFindings(scope, d)}
 	}
-	return findings(scope, d, s.lowerAll(ctx, scope, scope.chosen(d).Changes), true), nil
+	failed := s.lowerAll(ctx, scope, scope.chosen(d).Changes)
+	return append(findings(scope, d, failed, true), s.unlistedFindings(unlisted)...), nil
 }
 
-// decide asks the nodes. With hold, they stop copying offsets.
-func (s *Service) decide(ctx context.Context, scope Scope, hold bool) setback.Decision {
+// decide asks the nodes. With hold, they stop copying offsets, and unlisted is the error of awaitLocal.
+func (s *Service) decide(ctx context.Context, scope Scope, hold bool) (_ setback.Decision, unlisted error) {
 	e, exists := s.env.Node.Image().Mirror(scope.Mirror)
 	if !exists || e.Record.Want == meta.WantStopped || s.env.SetsNoGroupBack {
-		return setback.Decision{}
+		return setback.Decision{}, nil
 	}
 	if len(s.env.UnpromotedOf(scope.Mirror, scope.Topics)) == 0 {
-		return setback.Decision{}
+		return setback.Decision{}, nil
 	}
 	found := s.survey(ctx, scope.Mirror, surveyRequest{Failover: true, Ends: scope.Ends, Hold: hold, Topics: scope.Topics})
 	plan, siblings := found.Plan(found.earlier...), s.surveySiblings(ctx, e.Record, scope.Mirror)
@@ -190,7 +191,7 @@ func (s *Service) decide(ctx context.Context, scope Scope, hold bool) setback.De
 	switch {
 	case s.env.Rules.TrustsLocalOffsets:
 	case hold:
-		local = s.awaitLocal(ctx, scope)
+		local, unlisted = s.awaitLocal(ctx, scope)
 	default:
 		local = s.previewLocal(ctx, scope, found)
 	}
@@ -202,7 +203,7 @@ func (s *Service) decide(ctx context.Context, scope Scope, hold bool) setback.De
 		d.Safe.Add(theirs.Safe)
 		d.Brief.Add(theirs.Brief)
 	}
-	return d
+	return d, unlisted
 }
 
 // narrow leaves the offsets on other topics to their own failover, unless a stale partition is promoted now.
