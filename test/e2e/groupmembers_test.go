@@ -9,8 +9,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"tidemark/internal/core/control"
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/group"
+	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/restorepoint"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/mirrorconfig"
@@ -191,5 +193,39 @@ func TestAReaderBeyondTheConsistentPointGoesBack(t *testing.T) {
 	}
 	if at := committed(t, standby.Admin(t), "dashboard", "tx", 0); at > 5 {
 		t.Errorf("the group is at %d", at)
+	}
+}
+
+func TestMembersWaitForAConsistentPointButNotForever(t *testing.T) {
+	t.Parallel()
+	s := startSplitSource(t, 1)
+	standby, ctx := s.standby.Nodes[1], harness.Context(t)
+	startReader(t, standby, "dashboard", "in")
+	awaitMembers(t, standby, "dashboard")
+	image := standby.Image() // the failover of one topic has stored its point, and its node has died
+	e, _ := image.Mirror("m")
+	in, _ := image.TopicByName("in")
+	rec := *e.Record
+	rec.Cut = &meta.ConsistentCut{ID: "0123456789ab", StartID: rec.StartID, At: s.now()}
+	rec.Cut.Offsets = map[string][]types.Offset{in.ID.String(): {20}}
+	epoch, _ := image.BrokerEpoch(standby.NodeID())
+	plans, err := control.UpdateMirror(image, rec, control.Me{ID: standby.NodeID(), Epoch: epoch})
+	must.NoError(t, err)
+	_, err = standby.Commit(ctx, plans[0])
+	must.NoError(t, err)
+	fetch := func() errcode.Code {
+		_, code := standby.Groups().Offset(ctx, "dashboard", []types.TopicPartition{{Topic: "in"}})
+		return code
+	}
+	harness.Eventually(t, "the member must wait", func() bool { return fetch() == errcode.CoordinatorLoadInProgress })
+	inTransaction := standby.Groups().CommitTxn(ctx, group.TxnCommit{Commit: group.Commit{
+		Group: "dashboard", Generation: -1, Offsets: []group.CommitOffset{{Topic: "in", Offset: 20, Retention: -1}},
+	}})
+	if inTransaction.Code != errcode.CoordinatorLoadInProgress {
+		t.Errorf("a commit in a transaction got %+v", inTransaction)
+	}
+	s.ahead.Add(int64(2 * restorepoint.MaxRewind))
+	if code := fetch(); code != errcode.None {
+		t.Errorf("the member still gets %v", code)
 	}
 }

@@ -3,6 +3,7 @@ package coordinator
 import (
 	"context"
 	"encoding/hex"
+	"slices"
 	"time"
 
 	"tidemark/internal/base/clock"
@@ -161,7 +162,7 @@ func (c *Coordinator) Offset(ctx context.Context, groupID string, tps []types.To
 	entries := make([]group.OffsetEntry, len(tps))
 	mustWait := false
 	code := c.home(groupID).look(ctx, func(t *group.Table) {
-		mustWait = t.HasConsumers(groupID) && c.awaitsPoint(tps)
+		mustWait = t.HasConsumers(groupID) && slices.ContainsFunc(tps, c.awaitsPoint)
 		for i, tp := range tps {
 			entries[i] = group.OffsetEntry{TopicPartition: tp, Committed: group.Committed{
 				Offset: types.NoOffset, LeaderEpoch: types.NoLeaderEpoch,

@@ -3,7 +3,6 @@ package coordinator
 import (
 	"bytes"
 	"context"
-	"slices"
 	"time"
 
 	"tidemark/internal/base/clock"
@@ -84,12 +83,18 @@ func (c *Coordinator) Positions(ctx context.Context, groupID string) (map[types.
 	return offsets, p.hasMembers, nil
 }
 
-// awaitsPoint reports whether a consistent failover has yet to promote one of the partitions. A member that began
-// to read now could get records that are about to be truncated.
-func (c *Coordinator) awaitsPoint(partitions []types.TopicPartition) bool {
+// pointWait bounds how long a partition that cannot be promoted keeps its consumers from their other partitions.
+const pointWait types.Millis = 60_000
+
+// awaitsPoint reports whether a consistent failover is about to promote a partition. A member that began to read now
+// could get records that are about to be truncated, and a transaction could outlast the eviction of its member.
+func (c *Coordinator) awaitsPoint(tp types.TopicPartition) bool {
 	image := c.o.Image()
-	return slices.ContainsFunc(partitions, func(tp types.TopicPartition) bool {
-		_, isPending := PendingCut(image, tp)
-		return isPending
-	})
+	if _, isPending := PendingCut(image, tp); !isPending {
+		return false
+	}
+	t, _ := image.TopicByName(tp.Topic)
+	rec, _ := image.Partition(t.ID, tp.Partition)
+	m, _ := image.Mirror(rec.Mirror.Name)
+	return rec.Leader != types.NoBroker && c.o.Now()-m.Record.Cut.At < pointWait
 }

@@ -39,6 +39,11 @@ func (c *Coordinator) GuardTxn(ctx context.Context, groupID string, id types.Pro
 
 // CommitTxn implements api.Groups.
 func (c *Coordinator) CommitTxn(ctx context.Context, ev group.TxnCommit) group.CommitResponse {
+	for _, o := range ev.Offsets {
+		if c.awaitsPoint(types.TopicPartition{Topic: o.Topic, Partition: o.Partition}) {
+			return group.CommitResponse{Code: errcode.CoordinatorLoadInProgress}
+		}
+	}
 	if c.o.Rules.OffsetsAtOnce {
 		return c.Commit(ctx, ev.Commit)
 	}
