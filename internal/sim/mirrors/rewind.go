@@ -47,6 +47,7 @@ func rewindMutations() (list []*kernel.Mutation) {
 	add("mirrors-trusts-silence", "a partition counts as copied until a fetch is overdue", host.Rules{TrustsSilence: true})
 	add("mirrors-ignores-long-lags", "a lag of over a minute sets no group back", host.Rules{IgnoresLongLags: true})
 	add("mirrors-trusts-local-offsets", "a failover keeps what a group has committed on the standby", host.Rules{TrustsLocalOffsets: true})
+	list[len(list)-1].FirstSeed = 60 // it shows only if no stale partition sets the group back
 	return list
 }
 
