@@ -549,17 +549,16 @@ func TestADeletedTopicsTailIsNotCarriedPastAnAbortedReturn(t *testing.T) {
 	o.want(o.src, "c=new")
 }
 
-func TestAReplayHereCountsAlthoughSomeRecordsAreInPlace(t *testing.T) {
+func TestAReplayHereCountsAlthoughSomeRecordsAreRetried(t *testing.T) {
 	t.Parallel()
 	o, at := newOutage(t, nil, "a=0"), time.Now()
 	o.failOver()
 	for b, first := range map[*harness.Broker]string{o.src: "c=tail", o.standby: "d=new"} {
 		writePairs(t, b, "t", first)
-		r := &kgo.Record{Topic: "t", Key: []byte("b"), Value: []byte("both"), Timestamp: at}
-		must.NoError(t, b.Client(t).ProduceSync(harness.Context(t), r).FirstErr())
+		sendSame(t, b, 901, at)
 	}
 	o.saveAndReplayHere()
-	o.want(o.standby, "a=0 d=new b=both c=tail")
+	o.want(o.standby, "a=0 d=new same=1 c=tail")
 	if _, state := entryOf(t, o.op, "t", "SOURCE_TAIL"); state != "replayed" {
 		t.Errorf("the entry is %s", state)
 	}
@@ -691,7 +690,7 @@ func TestAReplayBringsBackASavedTailThatKafkaHasDeleted(t *testing.T) {
 	o.returnAsRecommended()
 	o.replay()
 	o.replay()
-	if got := strings.Join(readPairs(t, o.src, "t", 2), " "); got != "c=tail d=new b=tail" {
+	if got := strings.Join(readPairs(t, o.src, "t", 2), " "); got != "b=tail c=tail" { // the rebuild has put d=new at offset 1
 		t.Errorf("the topic has %s", got)
 	}
 }
