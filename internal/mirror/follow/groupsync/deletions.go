@@ -227,8 +227,7 @@ func (r *groupRound) looksLikeLoss(deleted map[string]groupOffsets) bool {
 
 // isMirroredSince reports whether a partition has followed this mirror's source without a promotion since a time.
 func (r *groupRound) isMirroredSince(tp types.TopicPartition, since types.Millis) bool {
-	_, rec := host.PartitionByName(r.link.Node.Image(), tp)
-	return r.isMirrored(tp) && !slices.ContainsFunc(rec.Promotions, func(p meta.PromotionRecord) bool { return p.At >= since })
+	return r.isMirrored(tp) && !wasPromotedSince(r.link.Node.Image(), tp, since)
 }
 
 // deleteOffsets leaves a group alone that has members here, or that another node coordinates.

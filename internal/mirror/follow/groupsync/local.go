@@ -9,6 +9,7 @@ import (
 	"tidemark/internal/broker/coordinator"
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/group"
+	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/setback"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
@@ -17,10 +18,17 @@ import (
 
 // Latest returns the source's offsets on mirrored partitions as this node last read them, also if that was before it
 // started. They are sorted by group.
-func (g *Syncer) Latest() (list []setback.Latest) {
+func (g *Syncer) Latest() []setback.Latest {
+	list, _ := g.latest()
+	return list
+}
+
+// latest also returns when each group was read.
+func (g *Syncer) latest() (list []setback.Latest, readAt map[string]types.Millis) {
+	readAt = map[string]types.Millis{}
 	image, filter, byGroup := g.link.Node.Image(), g.link.Filter(), map[string]groupOffsets{}
 	for name, last := range g.link.Past.LastGroups(g.link.Name) {
-		byGroup[name] = groupOffsets{}
+		byGroup[name], readAt[name] = groupOffsets{}, last.At
 		for at, o := range last.Offsets {
 			if at.TopicID.IsZero() || mirrors(image, at.Topic, at.TopicID) {
 				byGroup[name][at.TopicPartition] = source.CommittedOffset{Offset: o.Offset, Metadata: o.Metadata}
@@ -32,7 +40,7 @@ func (g *Syncer) Latest() (list []setback.Latest) {
 		if s.emptied {
 			delete(byGroup, name)
 		} else if s.source != nil {
-			byGroup[name] = maps.Clone(s.source)
+			byGroup[name], readAt[name] = maps.Clone(s.source), s.seenAt
 			maps.DeleteFunc(byGroup[name], func(tp types.TopicPartition, _ source.CommittedOffset) bool {
 				return s.mayBeOfPredecessor(image, tp)
 			})
@@ -48,14 +56,24 @@ func (g *Syncer) Latest() (list []setback.Latest) {
 			}
 		}
 	}
-	return list
+	return list, readAt
+}
+
+// wasPromotedSince reports whether a partition has been writable here since a time.
+func wasPromotedSince(image *meta.Image, tp types.TopicPartition, at types.Millis) bool {
+	_, rec := host.PartitionByName(image, tp)
+	return rec != nil && slices.ContainsFunc(rec.Promotions, func(p meta.PromotionRecord) bool { return p.At >= at })
 }
 
 // Local returns the offsets on some topics, or on all, of the source's groups that are coordinated here and have been
 // in use here: those that are ahead of the source's, and all of a group with members.
 func (g *Syncer) Local(ctx context.Context, topics []string) (list []setback.Local, _ error) {
 	byGroup := map[string][]setback.Latest{}
-	for _, l := range g.Latest() {
+	offsets, readAt := g.latest()
+	for _, l := range offsets {
+		if wasPromotedSince(g.link.Node.Image(), l.TopicPartition, readAt[l.Group]) {
+			continue // a return has carried this cluster's offset to the source, and the mirror has not read it back yet
+		}
 		if host.Selects(topics, l.Topic) && l.Metadata != group.ShareStart { // a mirrored partition delivers nothing
 			byGroup[l.Group] = append(byGroup[l.Group], l)
 		}
