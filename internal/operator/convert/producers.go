@@ -1,6 +1,8 @@
 package convert
 
 import (
+	"fmt"
+
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/txn"
 )
@@ -26,16 +28,16 @@ func (j *job) lossyPromotion(r *replica) *meta.PromotionRecord {
 
 // producersForKafka returns a replica's producer state without the producers that may continue after a gap, or nil if there
 // are none.
-func (j *job) producersForKafka(r *replica) *txn.State {
+func (j *job) producersForKafka(r *replica) (*txn.State, error) {
 	made := j.lossyPromotion(r)
 	if made == nil {
-		return nil
+		return nil, nil
 	}
-	state := r.log.CloneProducers()
-	if state.RemoveBelow(made.LogEnd) == 0 {
-		return nil
+	state, err := r.log.ProducersAt(r.log.View().LogEnd)
+	if err != nil || state.RemoveBelow(made.LogEnd) == 0 {
+		return nil, err
 	}
-	return state
+	return state, nil
 }
 
 // retryFaults rejects the conversion if a producer that Kafka will not know could retry a mirrored batch. Some clients do so
@@ -43,7 +45,13 @@ func (j *job) producersForKafka(r *replica) *txn.State {
 func (j *job) retryFaults() []string {
 	faults := named{}
 	for _, r := range j.replicas {
-		if !j.request.AcceptsRetries && j.leads(r) && j.producersForKafka(r) != nil {
+		if j.request.AcceptsRetries || !j.leads(r) {
+			continue
+		}
+		state, err := j.producersForKafka(r)
+		if err != nil {
+			faults.add(fmt.Sprintf("the producer state cannot be read (%v)", err), r.name.Topic)
+		} else if state != nil {
 			faults.add("idempotent producers have not written since the failover, and Kafka would store their retries twice; "+
 				"move those that still run here first, and then add --accept "+DoubledRetries, r.name.Topic)
 		}

@@ -101,7 +101,11 @@ func (j *job) writeReplica(ctx context.Context, w *kafkadir.Writer, r *replica, 
 		})
 	}
 	if j.request.Drill == "" {
-		return w.Link(r.log.Dir(), r.log.View(), r.name, id, j.producersForKafka(r))
+		producers, err := j.producersForKafka(r)
+		if err != nil {
+			return err
+		}
+		return w.Link(r.log.Dir(), r.log.View(), r.name, id, producers)
 	}
 	return r.partition.Do(context.WithoutCancel(ctx), func(o *partition.Owned) error {
 		if o.Log().View().LogEnd != r.end {

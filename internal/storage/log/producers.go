@@ -71,13 +71,12 @@ func (l *Log) loadProducers(r *Recovery) (*txn.State, error) {
 	return state, err
 }
 
-// ProducersAt (W) lists the producers as a truncation to an offset would leave them.
-func (l *Log) ProducersAt(o types.Offset) ([]txn.Producer, error) {
-	state, err := l.producersAt(o)
-	if err != nil {
-		return nil, err
+// ProducersAt (W) returns a copy of the producer state as a truncation to an offset would leave it.
+func (l *Log) ProducersAt(o types.Offset) (*txn.State, error) {
+	if o == l.marks.end {
+		return l.producers.Clone(), nil
 	}
-	return state.Producers(), nil
+	return l.producersAt(o)
 }
 
 // recallBytes is how much of the log below a snapshot is searched for the batches

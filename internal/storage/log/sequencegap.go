@@ -13,13 +13,6 @@ func (l *Log) Producer(id types.ProducerID) (x txn.Producer, last txn.LastOffset
 	return l.producers.Producer(id)
 }
 
-// CloneProducers (R) returns a copy of the producer state at the log end.
-func (l *Log) CloneProducers() *txn.State {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.producers.Clone()
-}
-
 // GapBefore (W) is txn.State.GapBefore for a batch that AppendAsLeader found out of order.
 func (l *Log) GapBefore(h *batch.Header, promotedAt types.Offset) (txn.Batch, txn.Gap, bool) {
 	b := producerBatch(h, l.marks.end)

@@ -144,16 +144,16 @@ func (s *Service) beforePromotion(ctx context.Context, c *Chooser, req peer.Requ
 	at := lg.View().LogEnd
 	var open []core.TxnOpen
 	if point, given := req.Cut[l.Name.String()]; given && point < at {
-		var producers []txn.Producer
+		var state *txn.State
 		err := l.Partition.Do(ctx, func(o host.Owned) (err error) {
-			producers, err = o.Log().ProducersAt(point)
+			state, err = o.Log().ProducersAt(point)
 			return err
 		})
 		if err != nil {
 			return nil, err
 		}
 		at = point
-		for _, p := range producers {
+		for _, p := range state.Producers() {
 			if p.TxnFirstOffset >= 0 {
 				open = append(open, core.TxnOpen{Producer: p.ID, Epoch: p.Epoch, First: p.TxnFirstOffset})
 			}

@@ -66,14 +66,14 @@ func bothMechanisms(user string) []meta.ScramID {
 
 // brokerCandidates returns the changed users as whom Kafka's brokers could authenticate. Kafka hides that name. An application's
 // user needs an ACL, whereas the brokers' is a super user or has ClusterAction, which the planner checks.
-func (g *gatherer) brokerCandidates(kafka logins) (users []string) {
-	for _, id := range g.rec.CurrentStay().Users {
-		hasACL := slices.ContainsFunc(g.facts.Security.KafkaACLs.Items, func(a returnplan.ACL) bool {
+func (l logins) brokerCandidates(changed []meta.ScramID, acls []returnplan.ACL) (users []string) {
+	for _, id := range changed {
+		hasACL := slices.ContainsFunc(acls, func(a returnplan.ACL) bool {
 			return a.Principal == "User:"+id.User
 		})
-		mayBeTheirs := kafka.listed[meta.ScramID{User: id.User, Mechanism: kafka.betweenBrokers}]
-		if kafka.enabled == nil { // their mechanism is unknown
-			mayBeTheirs = slices.ContainsFunc(bothMechanisms(id.User), kafka.mayHave)
+		mayBeTheirs := l.listed[meta.ScramID{User: id.User, Mechanism: l.betweenBrokers}]
+		if l.enabled == nil { // their mechanism is unknown
+			mayBeTheirs = slices.ContainsFunc(bothMechanisms(id.User), l.mayHave)
 		}
 		if mayBeTheirs && !hasACL {
 			users = append(users, id.User)
