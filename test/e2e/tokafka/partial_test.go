@@ -176,8 +176,12 @@ func (p *partial) startApplication(name string, coordinatorAt types.BrokerID, op
 // failOver returns the result's messages, and how long it took.
 func (p *partial) failOver(consistent bool) ([]string, time.Duration) {
 	p.t.Helper()
+	return p.failOverBy(status.FailoverOrder{Consistent: consistent, NoConsistent: !consistent})
+}
+
+func (p *partial) failOverBy(order status.FailoverOrder) ([]string, time.Duration) {
+	p.t.Helper()
 	began := time.Now()
-	order := status.FailoverOrder{Consistent: consistent, NoConsistent: !consistent}
 	st, err := p.here.Mirrors().FailoverOf(p.t.Context(), mirror, order)
 	check(p.t, err)
 	return st.Message, time.Since(began)
@@ -219,7 +223,7 @@ func TestAFailoverCopiesWhatTheReachableBrokersHave(t *testing.T) {
 				time.Sleep(90 * time.Second) // after a shorter outage, the failover would set the group back
 				p.kafka[0].produce("pay", "a", "b")
 				p.kafka[0].commit(group, "pay", 2)
-				messages, took := p.failOver(false)
+				messages, took := p.failOverBy(status.FailoverOrder{NoConsistent: true, GroupsAhead: status.GroupsSkip})
 				p.here.wantRecords("pay", "a", "b")
 				p.here.wantOffset(group, "pay", 2)
 				wantText(t, messages, "Copied 2 partitions up to the source's end offsets first. For 1 more, no leader responded in time.")
