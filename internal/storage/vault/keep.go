@@ -11,6 +11,7 @@ import (
 
 	"tidemark/internal/base/assert"
 	"tidemark/internal/core/types"
+	"tidemark/internal/storage/batch"
 	"tidemark/internal/storage/log"
 	"tidemark/internal/storage/vfs"
 )
@@ -143,6 +144,9 @@ func (v *Vault) known(r *log.Removal, s *summary) (id string, ok bool, err error
 			continue
 		}
 		holds, err := v.holds(e, r, s)
+		if holds && err == nil && e.IsImported() { // the comparison has read only the headers
+			err = v.eachBatch(e, func(_ *batch.Header, raw []byte) error { return batch.VerifyCRC(raw) })
+		}
 		if err != nil {
 			v.opts.Logger.Warn("vault entry can't be compared", "entry", e.ID, "error", err)
 			continue
