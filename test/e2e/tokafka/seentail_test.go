@@ -261,6 +261,12 @@ func (p *pair) rollBack() {
 // replayHere replays an entry by its id on the standby.
 func (p *pair) replayHere(e vault.Entry) {
 	p.t.Helper()
+	check(p.t, p.here.Vault().NoteReplay(e.ID, p.replayUnrecorded(e)))
+}
+
+// replayUnrecorded is a replayHere that is interrupted after its last write.
+func (p *pair) replayUnrecorded(e vault.Entry) vault.Replay {
+	p.t.Helper()
 	dial := func(ctx context.Context, _, to string) (net.Conn, error) { return p.network.dial(ctx, to, 0) }
 	job := replay.Job{Cluster: replay.ThisCluster, Request: replay.Request{
 		Entry: e, Open: tasks.Opener(p.here.Vault(), e.ID), Topic: e.Topic, TopicID: e.TopicID, InOrder: true,
@@ -268,7 +274,22 @@ func (p *pair) replayHere(e vault.Entry) {
 	}}
 	out, err := job.Run(p.t.Context())
 	check(p.t, err)
-	check(p.t, p.here.Vault().NoteReplay(e.ID, *out.Record))
+	return *out.Record
+}
+
+func TestAnInterruptedReplayOfAReplacedEntryHidesNoNewerValue(t *testing.T) {
+	inBubble(t, layout{}, func(t *testing.T, p *pair) {
+		p.kafka.createTopic("orders", 1, compacted)
+		p.startMirror("orders")
+		p.failOver()
+		p.kafka.put("orders", "k=1")
+		p.awaitSaved(1)
+		p.replayUnrecorded(p.here.tails()[0])
+		p.kafka.put("orders", "k=2")
+		p.awaitSaved(2)
+		p.replayHere(p.here.tails()[0])
+		p.here.wantRecords("orders", "k=1", "k=2")
+	})
 }
 
 func TestAReplayHereFindsWhatPrecedesItsEntrysOffsets(t *testing.T) {

@@ -240,12 +240,25 @@ func (k *keyIndex) versionOf(s stored) (v version, related bool) {
 		return v, false
 	}
 	r, entry := k.request, lastHeader(s.Record, HeaderEntry)
-	if entry != r.Entry.ID && !slices.Contains(r.SameLog, entry) {
-		return beforeAll, slices.Contains(r.Earlier, entry)
-	}
 	epoch, badEpoch := strconv.ParseInt(id.epoch, 10, 32)
 	offset, badOffset := strconv.ParseInt(id.offset, 10, 64)
-	return version{types.LeaderEpoch(epoch), types.Offset(offset)}, badEpoch == nil && badOffset == nil
+	v = version{types.LeaderEpoch(epoch), types.Offset(offset)}
+	switch {
+	case entry == r.Entry.ID, slices.Contains(r.SameLog, entry):
+	case slices.Contains(r.Earlier, entry):
+		return beforeAll, true
+	case !r.hasTakenOver(id, v.offset):
+		return beforeAll, false
+	}
+	return v, badEpoch == nil && badOffset == nil
+}
+
+// hasTakenOver reports whether a replayed record came from an entry that the request's entry has replaced since. The ids of
+// those entries are not all kept, because a growing tail replaces its entry every few seconds.
+func (r *Request) hasTakenOver(id origin, at types.Offset) bool {
+	e := &r.Entry
+	isOfPartition := id.topic == e.Topic && id.partition == strconv.Itoa(int(e.Partition))
+	return e.AtKafka != nil && len(e.AtKafka.Replaces) > 0 && isOfPartition && e.From <= at && at < e.To
 }
 
 // leavesOut counts a record that could replace a newer value or revive a deleted key. k may be nil.
