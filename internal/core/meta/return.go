@@ -413,7 +413,7 @@ type SourceFence struct {
 
 // LimitedTopic has the values that a fence's settings have replaced.
 type LimitedTopic struct {
-	Name string `json:"name" level:"14"`
+	Name string `json:"name,omitempty" level:"14"`
 	// Own were set on the topic, and Inherited came from the brokers.
 	Own       map[string]string `json:"own,omitempty" level:"14"`
 	Inherited map[string]string `json:"inherited,omitempty" level:"14"`

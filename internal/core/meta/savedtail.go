@@ -6,9 +6,9 @@ import "tidemark/internal/core/types"
 // the vault entries, which the operator may purge.
 type SavedTail struct {
 	// FailedOverAt is the time of that failover.
-	FailedOverAt types.Millis `json:"failedOverAt" level:"14"`
+	FailedOverAt types.Millis `json:"failedOverAt,omitempty" level:"14"`
 	// To is Kafka's end offset at the last save.
-	To types.Offset `json:"to" level:"14"`
+	To types.Offset `json:"to,omitempty" level:"14"`
 	// Expired counts the unmirrored offsets that Kafka had deleted before they could be saved.
 	Expired int64 `json:"expired,omitempty" level:"14"`
 }
