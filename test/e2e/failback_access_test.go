@@ -11,6 +11,7 @@ import (
 	"tidemark/internal/core/acl"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/verdict"
+	"tidemark/internal/mirror"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/test/fixture/harness"
 	"tidemark/test/fixture/must"
@@ -45,7 +46,9 @@ func TestAFormerPrimaryFollowsTheACLsAndQuotasThatItOnceSet(t *testing.T) {
 	setClientQuota(t, b.any(), "new", rate, 1)
 	a.failBack(t, 0)
 	await(a, "1000", "kept", "new", "node", "revoked")
+	alterMirror(t, a.any(), mirror.Alteration{Settings: map[string]string{"mirror.acl.exclude": "*;*;*;*;User:local"}})
 	grant(t, a.any(), allowed("local", acl.Read, acl.Topic, backTopic))
+	alterMirror(t, a.any(), mirror.Alteration{Unset: []string{"mirror.acl.exclude"}})
 	harness.Eventually(t, "A has copied the quotas", func() bool {
 		return a.any().Image().ConfigsOf(meta.Entity{Client: meta.Named("new")})[rate] == "1"
 	})
@@ -202,4 +205,11 @@ func TestAFormerPrimaryLosesTheDenialsAndSettingsThatWereRemovedMeanwhile(t *tes
 	setReset(b, "latest")
 	a.failBack(t, 0)
 	await(a, "2000", "latest", "kept")
+}
+
+func alterMirror(t *testing.T, b *harness.Broker, a mirror.Alteration) {
+	t.Helper()
+	if _, err := b.Mirrors().Alter(harness.Context(t), "m", a); err != nil {
+		t.Fatal(err)
+	}
 }

@@ -17,6 +17,7 @@ import (
 	mirrorstatus "tidemark/internal/mirror/status"
 	"tidemark/internal/operator/compare"
 	"tidemark/internal/storage/batch"
+	"tidemark/internal/storage/vault"
 	"tidemark/internal/testkit/tier"
 	"tidemark/test/fixture/harness"
 )
@@ -240,7 +241,7 @@ func (s *side) vaulted(t *testing.T) map[types.BrokerID]map[string]bool {
 			t.Fatal(err)
 		}
 		for _, e := range entries {
-			if e.Topic != backTopic {
+			if e.Topic != backTopic || e.Cause == vault.CauseSourceTail { // those come from the other cluster
 				continue
 			}
 			err := n.Vault().Batches(e.ID, func(_ *batch.Header, raw []byte) error {

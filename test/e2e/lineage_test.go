@@ -12,6 +12,7 @@ import (
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/timeline"
 	"tidemark/internal/core/types"
+	"tidemark/internal/mirror"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/operator/compare"
 	"tidemark/test/fixture/harness"
@@ -153,6 +154,7 @@ func TestLineageAfterTheMiddleIsPromoted(t *testing.T) {
 func TestMirrorLoopIsRefused(t *testing.T) {
 	t.Parallel()
 	a, b, c := chain(t)
+	alterMirror(t, c, mirror.Alteration{Exclude: new("own")})
 	c.CreateTopic(t, "own", 1, nil)
 	if _, err := a.Admin(t).DeleteTopics(harness.Context(t), "t"); err != nil {
 		t.Fatal(err)

@@ -72,7 +72,7 @@ func TestStandbyDeletesOnlyWhatTheSourceDeletes(t *testing.T) {
 	source.CreateTopic(t, "overdue", 1, map[string]string{"retention.ms": "1000"})
 	produceAged(t, source, "inherited")
 	produceAged(t, source, "overdue")
-	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{source.Addr}})
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{source.Addr}, Exclude: "before"})
 	mirrorOf(t, archive, mirrorconfig.Spec{Bootstrap: []string{source.Addr}, Settings: map[string]string{"mirror.retention.ms": "-1"}})
 	awaitEnd(t, standby, "inherited", 0, 100)
 	awaitEnd(t, standby, "overdue", 0, 100)

@@ -97,9 +97,9 @@ func TestQuotasAreMirrored(t *testing.T) {
 	for _, client := range []string{"a", "b", "c"} {
 		setClientQuota(t, src, client, key, 1)
 	}
-	mirrorOf(t, b, mirrorconfig.Spec{Bootstrap: []string{src.Addr}})
-	await("1", "1", "1")
 	setClientQuota(t, b, "a", key, 9)
+	mirrorOf(t, b, mirrorconfig.Spec{Bootstrap: []string{src.Addr}})
+	await("9", "1", "1")
 	b = b.Restart(t)
 	setClientQuota(t, src, "b", key, 2)
 	setClientQuota(t, src, "c", key, 0)

@@ -20,7 +20,7 @@ func TestRebalanceGrowsMirroredTopics(t *testing.T) {
 	c := harness.StartCluster(t, 3, append([]harness.Option{harness.WithSetting("mirror.replication.factor", "1"),
 		harness.WithSetting("replica.fetch.max.bytes", "1024"), harness.WithSetting("offsets.topic.num.partitions", "3")}, quick...)...)
 	node := c.Any()
-	mirrorOf(t, node, mirrorconfig.Spec{Bootstrap: []string{source.Addr}})
+	mirrorOf(t, node, mirrorconfig.Spec{Bootstrap: []string{source.Addr}, Topics: "t"})
 	harness.Eventually(t, "the topic is mirrored", func() bool { return c.Record("t", 0) != nil })
 	first := c.Record("t", 0).Leader
 	c.Nodes[first].AwaitEnd(t, "t", 20)

@@ -224,7 +224,7 @@ func TestOnlyAFormerPrimarySendsClientsOn(t *testing.T) {
 	}
 	b.failOver(t, 1)
 	ctx := harness.Context(t)
-	must.NoError(t, a.any().Mirrors().Create(ctx, mirrorconfig.Spec{Name: "back", Bootstrap: b.appAddresses()}))
+	must.NoError(t, a.any().Mirrors().Create(ctx, mirrorconfig.Spec{Name: "back", Bootstrap: b.appAddresses(), Exclude: "local"}))
 	if _, err := a.any().Mirrors().Failback(ctx, "back", mirrorstatus.FailbackRequest{}); err != nil {
 		t.Fatal(err)
 	}

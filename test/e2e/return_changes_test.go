@@ -208,7 +208,8 @@ func TestReturnDeletesTheRecordsThatWereDeletedHere(t *testing.T) {
 	s.must(s.here.Admin(t).AlterTopicConfigs(harness.Context(t),
 		[]kadm.AlterConfig{{Name: "cleanup.policy", Value: new("compact")}}, "compacted"))
 
-	text, _ := s.screen("--rebuild", "rebuilt", "--dry-run")
+	text, _ := s.screen("--rebuild", "rebuilt", "--append", "before-tail", "--append", "at-tail", "--append", "past-tail",
+		"--append", "late-tail", "--dry-run")
 	s.says(text, "It DELETES at Kafka the records that were deleted here",
 		"It DELETES and rebuilds at Kafka: compacted.", "It DELETES and rebuilds at Kafka: rebuilt.")
 	if text := s.finish("--plan", printedPlan.FindStringSubmatch(text)[1]); strings.Contains(text, "--return m --b") {

@@ -228,11 +228,11 @@ func TestAbove(t *testing.T) {
 			t.Errorf("%s at level %d: %q, want %q", key, level, got, want)
 		}
 	}
-	f("scram/x", `{"v":1,"origin":{}}`, 12, "origin")
-	f("scram/x", `{"v":1,"origin":{}}`, 13, "")
-	f("mirrors/x", `{"v":1,"return":{"topics":[{"name":"a"},{"failedOver":2}]}}`, 12, "failedOver")
-	f("mirrors/x", `{"v":1,"return":{"failedOver":2}}`, 12, "")
-	f("news/x", `{"v":1}`, 12, "without a type")
+	f("mirrors/x", `{"v":1,"sourceFence":{"limited":[]}}`, 13, "limited")
+	f("mirrors/x", `{"v":1,"sourceFence":{"limited":[]}}`, 14, "")
+	f("mirrors/x", `{"v":1,"return":{"topics":[{"name":"a"},{"partitions":[{"expiredBelow":2}]}]}}`, 13, "expiredBelow")
+	f("mirrors/x", `{"v":1,"return":{"expiredBelow":2}}`, 13, "")
+	f("news/x", `{"v":1}`, 13, "without a type")
 }
 
 // TestRollingUpgradeOfThreeNodes: three processes of a cluster get a newer program,

@@ -40,7 +40,7 @@ func TestAQuotaThatOnlyTheStandbyHasWarns(t *testing.T) {
 		must.NoError(t, err)
 		must.NoError(t, results[0].Err)
 	}
-	s.alterMirror(mirror.Alteration{Exclude: new("local")})
+	s.alter(mirror.Alteration{Exclude: new("local")})
 	s.standby.createTopic("local") // without topics of its own, a standby accepts no quota
 	alter(kadm.AlterClientQuotaOp{Key: "consumer_byte_rate", Value: 1})
 	s.awaitFinding(verdict.Warn, verdict.Features, "remove those quotas")

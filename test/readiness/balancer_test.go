@@ -40,7 +40,7 @@ func (s *site) item(area verdict.Area) verdict.Note {
 func TestAStandbyThatIsDownAtTheBalancerStopsASwitchover(t *testing.T) {
 	t.Parallel()
 	s := startSite(t)
-	s.source.addACLs(allow("mirror").Topics("*").Operations(kadm.OpAlterConfigs))
+	s.source.addACLs(allow("mirror").Clusters().Operations(kadm.OpAlter))
 	proxy, point := s.startBalancer()
 	s.awaitNoFinding()
 	point(ports.Address(t))
@@ -74,7 +74,7 @@ func TestTheBalancerNeverBlocksAFailover(t *testing.T) {
 func TestAHookThatRejectsTheProbeStaysHealthy(t *testing.T) {
 	t.Parallel()
 	s := startSite(t)
-	s.source.addACLs(allow("mirror").Topics("*").Operations(kadm.OpAlterConfigs))
+	s.source.addACLs(allow("mirror").Clusters().Operations(kadm.OpAlter))
 	s.setHook(`[ "$1" != status ] || [ "$3" = 0 ]`)
 	if n := s.item(verdict.Routing); n.Level != verdict.Pass || !strings.Contains(n.Detail, "not checked") {
 		t.Errorf("the check has %+v", n)

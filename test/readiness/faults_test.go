@@ -49,15 +49,10 @@ func widerAtSource(key, narrower, value string, uses ...kgo.Opt) fault {
 func deniedHere(name string, entry *kadm.ACLBuilder) fault {
 	return fault{name: name, area: verdict.ACLs, fix: "remove the DENY",
 		cause: func(s *site) {
-			s.alterMirror(mirror.Alteration{Settings: map[string]string{"mirror.acl.exclude": "*;*;*;DENY"}})
+			s.alter(mirror.Alteration{Settings: map[string]string{"mirror.acl.exclude": "*;*;*;DENY"}})
 			s.standby.addACLs(entry)
-			s.alterMirror(mirror.Alteration{Unset: []string{"mirror.acl.exclude"}})
+			s.alter(mirror.Alteration{Unset: []string{"mirror.acl.exclude"}})
 		}, cure: func(s *site) { s.standby.removeACLs(entry) }}
-}
-
-func (s *site) alterMirror(a mirror.Alteration) {
-	_, err := s.standby.Mirrors().Alter(s.t.Context(), "m", a)
-	must.NoError(s.t, err)
 }
 
 func grantNotCopied(key, wrong string) fault {

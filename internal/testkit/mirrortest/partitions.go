@@ -62,6 +62,9 @@ type Unready struct {
 
 func (Unready) Name() types.TopicPartition { return types.TopicPartition{Topic: "t"} }
 
+// View reports a log that is not open.
+func (Unready) View() (log.View, bool) { return log.View{}, false }
+
 func (u Unready) Do(context.Context, func(host.Owned) error) error {
 	if u.Node.Tries++; u.Node.Tried != nil {
 		u.Node.Tried(u.Node.Tries)

@@ -255,6 +255,7 @@ func TestAFailoverDoesNotWaitForALostSource(t *testing.T) {
 func TestAFailoverCopiesUpToTheEndsAfterTheDisconnection(t *testing.T) {
 	inPartialOutage(t, withHook(t).here, func(t *testing.T, p *partial) {
 		payments := p.startApplication("payments", 1, nil, "pay")
+		time.Sleep(2 * time.Second)
 		losses["frozen"](p, lostBroker)
 		time.Sleep(20 * time.Second)
 		var hook sync.WaitGroup

@@ -114,7 +114,7 @@ var weightless = map[reflect.Type]string{
 		UnderRetention Past Series Placed Defaulted Recopy Settings RaisesEpochs Waits Unpurged FailedOver
 		OriginalTail Basis ReplacesMirrored`,
 	reflect.TypeFor[meta.ReturnPartition](): `ObsoleteTail Room DenseEnd NextEpoch Verified Order KnownEpoch PlainFillers
-		Assignment ProvedIn ProvedBy KafkaStart`,
+		Assignment ProvedIn ProvedBy KafkaStart ExpiredBelow`,
 	reflect.TypeFor[meta.Deletions](): "Offsets Groups ACLs",
 }
 
