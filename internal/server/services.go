@@ -178,7 +178,8 @@ func (b *Broker) apiDeps() api.Deps {
 		Transactions: b.services.Load().txns, Markers: b.markers(), Cluster: admin.NewElections(b.session),
 		Operator: operator{b}, Metrics: b.counts, Verbs: verbs{b},
 		Shares: newShareNode(b), ShareGroups: groups, StreamsGroups: b.Groups(), FetchedBy: b.partitions.FetchedBy,
-		HasVault: b.vault.Viewed, Access: b.access(), Audit: b.audit, Security: admin.NewSecurity(b.session, b.adminGate(), b.reservedChanges()),
+		HasVault: b.vault.Viewed, Access: b.access(), Audit: b.audit,
+		Security:       admin.NewSecurity(b.session, b.adminGate(), b.reservedChanges()),
 		ClusterMirrors: b.cfg.Mirror.KIP1279,
 	}
 }

@@ -69,7 +69,9 @@ func (r *reader) requireRestartAt(t *testing.T, offset int64) {
 }
 
 func groupProtocols(t *testing.T, test func(*testing.T, ...kgo.Opt)) {
-	for name, opts := range map[string][]kgo.Opt{"classic": nil, "consumer": {kgo.ServerSideBalancer(), kgo.Balancers(kgo.CooperativeStickyBalancer())}} {
+	for name, opts := range map[string][]kgo.Opt{
+		"classic": nil, "consumer": {kgo.ServerSideBalancer(), kgo.Balancers(kgo.CooperativeStickyBalancer())},
+	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			test(t, opts...)

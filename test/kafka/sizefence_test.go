@@ -48,7 +48,8 @@ func TestSwitchoverFence(t *testing.T) {
 	if result := <-exited; !strings.HasPrefix(result, "0 ") {
 		t.Fatalf("the switchover exits %s", result)
 	}
-	if err := job.ProduceSync(r.ctx, &kgo.Record{Topic: "orders", Value: []byte("late")}).FirstErr(); !errors.Is(err, kerr.MessageTooLarge) {
+	late := &kgo.Record{Topic: "orders", Value: []byte("late")}
+	if err := job.ProduceSync(r.ctx, late).FirstErr(); !errors.Is(err, kerr.MessageTooLarge) {
 		t.Errorf("the job's next write: %v", err)
 	}
 	r.requireFenced(topics...)
@@ -97,7 +98,8 @@ func (r *roundTrip) awaitFenced(topics ...string) {
 	eventually(r.t, time.Minute, "Kafka has the size limit", func() error {
 		described, err := admin.DescribeTopicConfigs(r.ctx, topics...)
 		for _, topic := range described {
-			if !slices.ContainsFunc(topic.Configs, func(c kadm.Config) bool { return c.Key == "max.message.bytes" && c.MaybeValue() == "78" }) {
+			isLimit := func(c kadm.Config) bool { return c.Key == "max.message.bytes" && c.MaybeValue() == "78" }
+			if !slices.ContainsFunc(topic.Configs, isLimit) {
 				return fmt.Errorf("%s has none", topic.Name)
 			}
 		}

@@ -126,7 +126,8 @@ func (g *generator) returnToKafka() (viaRelay bool) {
 	if g.percent(70) {
 		g.cleanUp()
 	}
-	ret := &returning{returnOptions: o, replaced: judge.Ledger{}, appended: map[string]bool{}, forfeits: map[string]bool{}, announced: map[[2]string]string{}}
+	ret := &returning{returnOptions: o, replaced: judge.Ledger{}, appended: map[string]bool{},
+		forfeits: map[string]bool{}, announced: map[[2]string]string{}}
 	g.add(func(r *run) { ret.run = r; ret.prepare() }, "Kafka is available for a return")
 	if o.interruption != "" {
 		g.add(func(*run) { ret.copyFirst() }, "copy to Kafka %v; then %s", o, o.interruption)

@@ -201,7 +201,8 @@ func lastToReturn(i *meta.Image, id types.TopicID) string {
 func (t *Topics) refuseMirrored(i *meta.Image, topic *meta.Topic, what string) error {
 	for p := range i.PartitionsOf(topic.ID) {
 		if p.Record != nil && p.Record.IsMirror() {
-			return wire.Errorf(wire.ErrPolicyViolation, "Topic %s can't be %s: mirror %q copies it; make this change at its source, or fail the mirror over first.", topic.Record.Name, what, p.Record.Mirror.Name)
+			return wire.Errorf(wire.ErrPolicyViolation, "Topic %s can't be %s: mirror %q copies it; "+
+				"make this change at its source, or fail the mirror over first.", topic.Record.Name, what, p.Record.Mirror.Name)
 		}
 	}
 	return nil

@@ -127,7 +127,8 @@ func listOf(advice meta.TailReplay) List {
 }
 
 // WithoutShorter sorts records by partition and offset, and leaves out the unreplayed ones that lie inside another, such as
-// those of a node that has missed a later save. Offsets are comparable only within one of Kafka's topics, and an earlier topic of the same name
+// those of a node that has missed a later save. Offsets are comparable only within one of Kafka's topics,
+// and an earlier topic of the same name
 // comes first.
 func WithoutShorter(records []Record) []Record {
 	firstSaved := map[types.TopicID]types.Millis{}

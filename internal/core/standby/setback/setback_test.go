@@ -114,11 +114,13 @@ func TestGroupsGoBackToWhatWasCopied(t *testing.T) {
 		"an undated offset":                    {recent, [][]Reading{{{Undated: []Key{app, {"exact", input}}}}}, "app=10 or "},
 		"a long lag":                           {dead, [][]Reading{{only(change("app", 20))}}, "app=20 or "},
 		"a long lag without commits":           {dead, [][]Reading{{only()}}, ""},
-		"a long and a short lag":               {both, [][]Reading{{only(change("app", 20))}, {only(change("app", 200))}}, "app=20 or app=200"},
-		"not below the log start":              {recent, [][]Reading{{only(change("app", 3))}}, "app=10"},
-		"not beyond the log end":               {recent, [][]Reading{{only(Change{Key: app, From: 500, To: 450})}}, ""},
-		"a new group":                          {recent, [][]Reading{{added}}, "app=250"},
-		"a group that one node had not read":   {recent, [][]Reading{{added, {Undated: []Key{app}}, only()}}, ""},
+		"a long and a short lag": {
+			both, [][]Reading{{only(change("app", 20))}, {only(change("app", 200))}}, "app=20 or app=200",
+		},
+		"not below the log start":            {recent, [][]Reading{{only(change("app", 3))}}, "app=10"},
+		"not beyond the log end":             {recent, [][]Reading{{only(Change{Key: app, From: 500, To: 450})}}, ""},
+		"a new group":                        {recent, [][]Reading{{added}}, "app=250"},
+		"a group that one node had not read": {recent, [][]Reading{{added, {Undated: []Key{app}}, only()}}, ""},
 	} {
 		requireDecision(t, name, c.plan, Evidence{Readings: c.readings, Latest: []Latest{{Key: app, Offset: 300}}}, c.want)
 	}

@@ -79,8 +79,10 @@ func TestAdviceCoversWholeApplications(t *testing.T) {
 		// want has the mode, replay and rewritten producers of orders, ledger, totals and clicks.
 		want string
 	}{
-		"only the first input is replayed": {nil, Commits{List: chain}, "rebuild all [], rebuild none [1], rebuild none [2], rebuild all []"},
-		"without applications":             {nil, Commits{}, "rebuild all [], rebuild all [], rebuild all [], rebuild all []"},
+		"only the first input is replayed": {
+			nil, Commits{List: chain}, "rebuild all [], rebuild none [1], rebuild none [2], rebuild all []",
+		},
+		"without applications": {nil, Commits{}, "rebuild all [], rebuild all [], rebuild all [], rebuild all []"},
 		"input from outside the return": {nil, Commits{List: []OffsetCommit{commitOf(1, "copier", "elsewhere", true)}},
 			"rebuild all [], rebuild all [], rebuild all [], rebuild all []"},
 		"one of two inputs is not returned": {nil, Commits{List: append(chain[:2:2], commitOf(1, "copier", "elsewhere", true))},

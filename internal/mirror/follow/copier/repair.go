@@ -107,7 +107,8 @@ func (c *Copier) reportCheck(r repair.Result, err error) {
 	if r.Repaired {
 		c.link.Emit(status.Event{
 			At: c.now(), Mirror: c.link.Name, Kind: "REPAIRED", Topic: c.tp.Topic, Partition: c.tp.Partition, From: r.From, To: r.To,
-			Message: fmt.Sprintf("%s: offsets %d to %d were copied again, because the source's compaction may have removed tombstones or transaction markers before they were mirrored", c.tp, r.From, r.To-1) + saved,
+			Message: fmt.Sprintf("%s: offsets %d to %d were copied again, because the source's compaction may have removed "+
+				"tombstones or transaction markers before they were mirrored", c.tp, r.From, r.To-1) + saved,
 		})
 	}
 }

@@ -35,7 +35,8 @@ func belongsAtSource(rec *meta.MirrorRecord, what, action, ownWay string) error 
 func standbyOf(image *meta.Image) (mirrors []*meta.MirrorRecord) {
 	for e := range image.Mirrors() {
 		switch {
-		case image.IsBetweenReturns(e.Record), e.Record.Want == meta.WantStopped && isPrimaryHere(e.Record) && hasWritableTopic(image, e.ID):
+		case image.IsBetweenReturns(e.Record),
+			e.Record.Want == meta.WantStopped && isPrimaryHere(e.Record) && hasWritableTopic(image, e.ID):
 			return nil
 		case !isPrimaryHere(e.Record):
 			mirrors = append(mirrors, e.Record)

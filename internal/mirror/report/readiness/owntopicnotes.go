@@ -29,5 +29,6 @@ func ownTopicNotes(image *meta.Image, mirror string) []verdict.Note {
 	}
 	return []verdict.Note{{Area: verdict.Producers, Level: verdict.Warn,
 		Detail: "writable here although in the mirror's filter, so the source never gets their records: " + phrase.Names(own),
-		Fix:    "move their records and clients to the source and delete them here, or exclude them with tidemark mirror alter " + mirror + " --exclude"}}
+		Fix: "move their records and clients to the source and delete them here, " +
+			"or exclude them with tidemark mirror alter " + mirror + " --exclude"}}
 }

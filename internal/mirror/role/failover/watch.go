@@ -446,7 +446,9 @@ func (w *Watcher) judge(ctx context.Context, leader types.BrokerID, t *target, e
 	if first && !written && s.shown.Unmirrored > 0 {
 		w.link.Emit(status.Event{
 			At: now, Mirror: w.link.Name, Kind: eventlog.SourceAhead, Topic: t.tp.Topic, Partition: t.tp.Partition, From: t.made.LogEnd, To: t.end, Records: s.shown.Unmirrored,
-			Message: fmt.Sprintf("%s: the old source is back and has offsets %d to %d that were not mirrored (epoch %d); those of Apache Kafka are copied to the vault now, and a failback at a Tidemark source saves them there", t.tp, t.made.LogEnd, t.end-1, t.source.LeaderEpoch),
+			Message: fmt.Sprintf("%s: the old source is back and has offsets %d to %d that were not mirrored (epoch %d); "+
+				"those of Apache Kafka are copied to the vault now, and a failback at a Tidemark source saves them there",
+				t.tp, t.made.LogEnd, t.end-1, t.source.LeaderEpoch),
 		})
 	}
 	return written, nil

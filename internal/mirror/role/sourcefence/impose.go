@@ -56,7 +56,8 @@ func Impose(ctx context.Context, env *host.Env, rec *meta.MirrorRecord, topics [
 		return nil, fmt.Errorf("mirror %s: the fence may be incomplete: %w; repeat the command, or run `tidemark mirror unfence %s`", rec.Name, err, rec.Name)
 	}
 	if now, ok := env.Node.Image().Mirror(rec.Name); !ok || now.Record.SourceFence == nil || now.Record.SourceFence.ID != f.ID {
-		return nil, fmt.Errorf("mirror %s: its fence was removed while it was being set, so a part may remain: %w; check the topics' settings and ACLs", rec.Name, status.ErrState)
+		return nil, fmt.Errorf("mirror %s: its fence was removed while it was being set, so a part may remain: %w; "+
+			"check the topics' settings and ACLs", rec.Name, status.ErrState)
 	}
 	if kind == SizeLimit {
 		return []string{"The source rejects every write to " + phrase.Names(f.LimitedNames()) + "."}, sizefence.AwaitEffect(ctx)

@@ -184,7 +184,8 @@ func (c *mirrorSwitchoverCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	if err != nil {
 		return err
 	}
-	return cmp.Or(c.Report(s, c.withAdminFiles(st.Findings), st, func() cmdenv.Table { return promotionTable(st) }), undone(st, st.Findings))
+	return cmp.Or(c.Report(s, c.withAdminFiles(st.Findings), st, func() cmdenv.Table { return promotionTable(st) }),
+		undone(st, st.Findings))
 }
 
 func (c *mirrorSwitchoverCmd) preview(ctx context.Context, s cmdenv.Streams, cl *console.Client,
