@@ -67,7 +67,7 @@ func TestConvert(t *testing.T) {
 	c.awaitOffset(cl, "billing", "mirrored", 30)
 	c.requireAccess()
 	c.commitTransaction(open, cl)
-	c.writeAs(cl, lossy)
+	c.writeAs(c.client(), lossy) // the first client still has a connection to the node that has exited
 
 	c.write(cl, "queue", 0, 1)
 	got := c.share(c.client(kgo.ShareGroup("workers"), kgo.ConsumeTopics("queue")), 3, acceptAll)
