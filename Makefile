@@ -3,7 +3,7 @@ SHELL := /bin/bash
 GO ?= go
 BIN := bin/tidemark
 # The released commits, oldest first.
-RELEASES := da068ea 8d165e7 ccd05f5f f307cd90 4d2619b5 643afacc 4f3d1840 0789a474 5d5e914d
+RELEASES := da068ea 8d165e7 ccd05f5f f307cd90 4d2619b5 643afacc 4f3d1840 0789a474 5d5e914d 9616d464
 RELEASE_BINS := $(RELEASES:%=.cache/tidemark-%)
 FIRST_RELEASE_BIN := $(firstword $(RELEASE_BINS))
 RELEASE_BIN := $(lastword $(RELEASE_BINS))
