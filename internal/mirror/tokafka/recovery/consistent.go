@@ -78,8 +78,9 @@ func (svc *Service) watchConsistent() {
 		entries, _ := svc.env.Vault.List() // it lists what is in memory
 		next := map[consistentStep]bool{}
 		for _, e := range entries {
-			rec, _ := svc.env.Node.Image().Partition(e.TopicID, e.Partition)
-			if !isOpenConsistent(e) || rec == nil || ctx.Err() != nil {
+			image := svc.env.Node.Image()
+			rec, _ := image.Partition(e.TopicID, e.Partition)
+			if !isOpenConsistent(e) || rec == nil || isBeingReplaced(image, rec, e.Topic) || ctx.Err() != nil {
 				continue
 			}
 			step := consistentStep{entry: e.ID, isMirror: rec.IsMirror()}
@@ -87,6 +88,16 @@ func (svc *Service) watchConsistent() {
 		}
 		done = next
 	}
+}
+
+// isBeingReplaced reports whether a failover is putting a cutover's copy in the place of a mirrored log. It saves the log's newer
+// records first, so finding them in that log does not show that they have been mirrored again.
+func isBeingReplaced(image *meta.Image, rec *meta.PartitionRecord, topic string) bool {
+	if !rec.IsMirror() {
+		return false
+	}
+	mirror, exists := image.Mirror(rec.Mirror.Name)
+	return exists && mirror.Record.IsTakingBack(topic)
 }
 
 // compareWithLog compares an entry with its partition's log. It returns true if the comparison need not be repeated until the
