@@ -20,8 +20,9 @@ import (
 
 const tailRecords = 3
 
-// failOverWithATail has the release take over from a source that has accepted further records.
-func failOverWithATail(t *testing.T) (n, source *node, via *relay.Relay) {
+// failOverWithATail has the release take over from a source that has accepted further records. Their keys count from
+// firstKey, and those that the standby writes count from 0.
+func failOverWithATail(t *testing.T, firstKey int) (n, source *node, via *relay.Relay) {
 	n = startAtLevel(t, withLedger)
 	via = relay.Start(t)
 	via.RenameClients() // so that the source passes for Kafka
@@ -29,26 +30,27 @@ func failOverWithATail(t *testing.T) (n, source *node, via *relay.Relay) {
 	via.Point(source.Addr)
 	n.follow(source, via.Addr())
 	n.run("mirror failover dr --yes")
-	source.produce(source.Client(), "mirrored", tailRecords)
+	source.produceFrom(source.Client(), "mirrored", firstKey, tailRecords)
 	n.produce(n.Client(), "mirrored", vaultedRecords)
 	return n, source, via
 }
 
 // TestReleasedDataOfALedger recovers a tail that a return of the release has left in the vault.
 func TestReleasedDataOfALedger(t *testing.T) {
-	n, source, via := failOverWithATail(t)
+	n, source, via := failOverWithATail(t, 0) // the tail waits, because its keys have changed
+	waits := fmt.Sprint(`"waiting": `, tailRecords)
 	n.run("mirror return dr --rebuild mirrored --yes")
 	n.run("mirror wait dr --timeout 1m")
 	if !n.needsMigration() {
 		for _, next := range []string{os.Getenv("TIDEMARK_BIN"), n.Bin} {
 			n.Kill()
 			n.start(next)
-			n.awaitOutput("mirror status dr -o json", "vault replay --return dr")
+			n.awaitOutput("mirror status dr -o json", waits)
 		}
 	}
 
 	n.crashAndUpgrade()
-	n.awaitOutput("mirror status dr -o json", "vault replay --return dr")
+	n.awaitOutput("mirror status dr -o json", waits)
 	if waiting := n.run("vault export --return dr"); strings.Count(waiting, "\n") != tailRecords {
 		t.Errorf("the waiting records are %s", waiting)
 	}
@@ -62,7 +64,7 @@ func TestReleasedDataOfALedger(t *testing.T) {
 // TestReleasedDataOfARunningReturn kills the release after it has deleted a topic at Kafka. The return continues,
 // unless a migration halts it.
 func TestReleasedDataOfARunningReturn(t *testing.T) {
-	n, source, via := failOverWithATail(t)
+	n, source, via := failOverWithATail(t, vaultedRecords)
 	var recreated atomic.Bool
 	kill := sync.OnceFunc(n.Kill)
 	via.Intercept(func(key kmsg.Key, decode func() (kmsg.Request, error)) relay.Treatment {
@@ -94,7 +96,7 @@ func TestReleasedDataOfARunningReturn(t *testing.T) {
 
 // TestReleasedDataOfACutover kills the release once Kafka is the primary. No upgrade may halt that return.
 func TestReleasedDataOfACutover(t *testing.T) {
-	n, source, via := failOverWithATail(t)
+	n, source, via := failOverWithATail(t, vaultedRecords)
 	api, kill := n.API(), sync.OnceFunc(n.Kill)
 	via.Intercept(func(kmsg.Key, func() (kmsg.Request, error)) relay.Treatment {
 		if st, err := api.ReturnStatus(t.Context(), "dr"); err == nil && st.Phase == meta.ReturnRestoring {

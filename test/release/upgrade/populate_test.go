@@ -77,9 +77,11 @@ func populate(source, n *node) state {
 }
 
 // produce writes one batch per record, so that small segments roll.
-func (n *node) produce(cl *kgo.Client, topic string, count int) {
+func (n *node) produce(cl *kgo.Client, topic string, count int) { n.produceFrom(cl, topic, 0, count) }
+
+func (n *node) produceFrom(cl *kgo.Client, topic string, firstKey, count int) {
 	for i := range count {
-		r := &kgo.Record{Topic: topic, Key: fmt.Append(nil, i), Value: fmt.Append(nil, n.Addr, "/", i)}
+		r := &kgo.Record{Topic: topic, Key: fmt.Append(nil, firstKey+i), Value: fmt.Append(nil, n.Addr, "/", i)}
 		must.NoError(n.t, cl.ProduceSync(harness.Context(n.t), r).FirstErr())
 	}
 }
