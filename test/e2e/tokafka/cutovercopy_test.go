@@ -421,7 +421,9 @@ func TestATopicThatKafkaHasDeletedIsNotTakenBack(t *testing.T) {
 		p.kafka.deleteTopic("orders")
 		p.feedMirror()
 		await(t, "the copies are given up", func() bool { return len(p.record().CutoverCopies)+len(p.here.cutoverFiles()) == 0 })
-		p.here.failOver()
+		order := status.FailoverOrder{NoConsistent: true, GroupsAhead: status.GroupsSkip} // orders-1 was never copied
+		_, err := p.here.Mirrors().FailoverOf(t.Context(), mirror, order)
+		check(t, err)
 		p.here.wantRecords("other", "a", "newer")
 	})
 }
