@@ -106,7 +106,9 @@ func TestAFailoverWarnsOfWhatTheFiltersLeaveOut(t *testing.T) {
 			requireText(t, terminal(t, standby)(0, "", "mirror", "failover", "m", "--dry-run"), "WARNING: LEFT_BEHIND", o.text)
 			standby = standby.Restart(t)
 			run := terminal(t, standby)
-			requireText(t, run(0, "", "mirror", "failover", "m", "--yes"), "WARNING: LEFT_BEHIND", o.afterRestart)
+			// The mirror is too young for its history to have the group's earlier offsets.
+			result := run(0, "", "mirror", "failover", "m", "--yes", "--groups-ahead", "reread")
+			requireText(t, result, "WARNING: LEFT_BEHIND", o.afterRestart)
 			standby.Produce(t, "orders", 0, "c")
 		})
 	}
