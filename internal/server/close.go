@@ -52,6 +52,9 @@ func (b *Broker) shutDown(ctx context.Context) error {
 	b.ready.Store(false)
 	running := b.services.Load()
 	quiesced := running != nil && running.requests.Load().IsClosed()
+	if running != nil && running.mirrors != nil {
+		running.mirrors.Rewinds().RecordProgress(ctx) // while this node still leads its partitions
+	}
 	if b.session != nil && b.cfg.ControlledShutdown && !quiesced && (running != nil || b.opts.virtual != nil) {
 		b.session.Drain(ctx)
 	}

@@ -60,9 +60,10 @@ func newSplitSource(t *testing.T, nodes int, opts ...harness.Option) *splitSourc
 	s.source.CreateTopic(t, "in", []types.BrokerID{near}, nil)
 	s.source.CreateTopic(t, countsChangelog, []types.BrokerID{3 - near}, nil)
 	s.source.CreateTopic(t, "out", []types.BrokerID{3 - near}, nil)
-	s.standby = harness.StartCluster(t, nodes, append(slices.Concat(quick, opts), fewOffsets,
-		harness.WithSetting("mirror.fetch.max.wait.ms", "500"), harness.WithSetting("mirror.history.interval.ms", "200"),
-		harness.WithOptions(server.Options{DialSource: s.dial, Now: s.now}))...)
+	s.standby = harness.StartCluster(t, nodes, slices.Concat(quick, []harness.Option{
+		fewOffsets, harness.WithSetting("mirror.fetch.max.wait.ms", "500"), harness.WithSetting("mirror.history.interval.ms", "200"),
+		harness.WithOptions(server.Options{DialSource: s.dial, Now: s.now}),
+	}, opts)...)
 	return s
 }
 
@@ -125,6 +126,12 @@ func (s *splitSource) breakLink() {
 	for _, conn := range s.toFar {
 		_ = conn.Close()
 	}
+}
+
+func (s *splitSource) repairLink() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.isBroken = false
 }
 
 // loseLink lets the applications continue from 20 to 50 while the mirror cannot reach their output.
@@ -346,11 +353,26 @@ func TestOffsetsAreMirroredAgainAfterARollback(t *testing.T) {
 	run := terminal(t, s.standby.Nodes[1])
 	requireText(t, run(0, "", "mirror", "failover", "m", "--yes"), "were set back")
 	s.requireOffsets(t, 20, 20)
-	s.mu.Lock()
-	s.isBroken = false
-	s.mu.Unlock()
+	s.repairLink()
 	run(0, "", "mirror", "failback", "m", "--rollback", "--yes")
 	awaitGroupAt(t, s.standby.Any(), "counter", "in", 50)
+}
+
+// No periodic survey has seen the records, which arrived after the offsets.
+func TestARestartForgetsNothingThatWasCopied(t *testing.T) {
+	t.Parallel()
+	s := newSplitSource(t, 1, harness.WithSetting("mirror.history.interval.ms", "3600000"))
+	s.breakLink()
+	mirrorOf(t, s.standby.Nodes[1], mirrorconfig.Spec{Bootstrap: []string{s.near.Addr}})
+	s.process(t, 0, 20)
+	s.repairLink()
+	harness.Eventually(t, "the fetches have confirmed the offsets", func() bool {
+		return len(s.standby.Nodes[1].Mirrors().Rewinds().Preview(harness.Context(t), rewind.Scope{Mirror: "m"})) == 0
+	})
+	s.source.Stop(t)
+	s.restartStandby(t)
+	terminal(t, s.standby.Nodes[1])(0, "", "mirror", "failover", "m", "--yes")
+	s.requireOffsets(t, 20, 20)
 }
 
 func TestAMirrorThatIsCaughtUpSetsNothingBack(t *testing.T) {

@@ -37,6 +37,9 @@ type Service struct {
 	peers    *peer.Router
 	mirrorOf func(name string) *Mirror
 
+	// advancing keeps a survey's result from replacing one that it does not include.
+	advancing sync.Mutex
+
 	mu    sync.Mutex
 	known map[string]known // by mirror; guarded by mu
 }
@@ -44,6 +47,8 @@ type Service struct {
 type known struct {
 	generation string
 	progress   setback.Progress
+	// surveyed is when the newest of its surveys began.
+	surveyed types.Millis
 }
 
 // New returns the service and registers its operations. mirrorOf returns nil for a mirror that does not run here.
@@ -65,18 +70,36 @@ func (s *Service) Track(link *host.Link) {
 		delete(s.known, link.Name)
 	}()
 	for s.awaitSurvey(link) {
-		generation := s.env.StartOf(link.Name)
-		if s.env.SetsNoGroupBack || link.Record().Want == meta.WantStopped {
-			continue
-		}
-		began := s.env.Node.Now()
-		found := s.survey(link.Ctx, link.Name, surveyRequest{})
-		progress := setback.Advance(found.Survey, s.Progress(link.Name))
-		s.mu.Lock()
-		s.known[link.Name] = known{generation, progress}
-		s.mu.Unlock()
-		s.env.Past.SeeProgress(link.Name, generation, progress, began)
+		s.advance(link.Ctx, link.Name, link.Record(), surveyRequest{})
 	}
+}
+
+// RecordProgress surveys the partitions that this node leads. Call it before the node stops, so that a later failover
+// does not set groups back for records that were copied since the last survey.
+func (s *Service) RecordProgress(ctx context.Context) {
+	for e := range s.env.Node.Image().Mirrors() {
+		if s.env.Past.IsOn(e.ID) && s.mirrorOf(e.ID) != nil {
+			s.advance(ctx, e.ID, e.Record, surveyRequest{onlyHere: true})
+		}
+	}
+}
+
+func (s *Service) advance(ctx context.Context, mirror string, rec *meta.MirrorRecord, request surveyRequest) {
+	if s.env.SetsNoGroupBack || rec.Want == meta.WantStopped {
+		return
+	}
+	next := known{generation: s.env.StartOf(mirror), surveyed: s.env.Node.Now()}
+	found := s.survey(ctx, mirror, request)
+	s.advancing.Lock()
+	defer s.advancing.Unlock()
+	next.progress = setback.Advance(found.Survey, s.Progress(mirror))
+	s.mu.Lock()
+	if last := s.known[mirror]; last.generation == next.generation {
+		next.surveyed = min(max(next.surveyed, last.surveyed), s.env.Node.Now())
+	}
+	s.known[mirror] = next
+	s.mu.Unlock()
+	s.env.Past.SeeProgress(mirror, next.generation, next.progress, next.surveyed)
 }
 
 // awaitSurvey also returns after new offsets, so that a restart finds them in the history together with their progress.

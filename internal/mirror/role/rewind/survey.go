@@ -30,6 +30,8 @@ type surveyRequest struct {
 	// Hold stops the sync of the offsets on Topics first, so that none is stored that the survey does not cover.
 	Hold   bool     `json:"hold,omitempty"`
 	Topics []string `json:"topics,omitempty"`
+	// onlyHere asks no other node.
+	onlyHere bool
 }
 
 // surveyResponse has the times of the responding node's clock.
@@ -74,11 +76,15 @@ func (s *Service) survey(ctx context.Context, mirror string, request surveyReque
 		}
 	}
 	asked := s.env.Node.Now()
-	responses := askWithin(ctx, host.ForSize(image, surveyLimit), func(ctx context.Context) ([]surveyResponse, error) {
-		return opSurvey.Everywhere(ctx, s.peers, mirror, request)
-	})
+	var responses []surveyResponse
+	if !request.onlyHere {
+		responses = askWithin(ctx, host.ForSize(image, surveyLimit), func(ctx context.Context) ([]surveyResponse, error) {
+			return opSurvey.Everywhere(ctx, s.peers, mirror, request)
+		})
+	}
 	isOwn := func(r surveyResponse) bool { return r.Node == s.env.Node.NodeID() }
-	if request.Failover && !slices.ContainsFunc(responses, isOwn) { // without any response, no offset would look ahead
+	needsOwn := request.onlyHere || request.Failover // without any response, no offset would look ahead
+	if needsOwn && !slices.ContainsFunc(responses, isOwn) {
 		if own, err := s.surveyHere(ctx, peer.Header{Mirror: mirror}, request); err == nil {
 			responses = append(responses, own)
 		}
