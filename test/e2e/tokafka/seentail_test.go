@@ -5,10 +5,12 @@ import (
 	"net"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/returnplan/findings"
@@ -19,6 +21,7 @@ import (
 	"tidemark/internal/mirror/tokafka/replay"
 	"tidemark/internal/storage/batch"
 	"tidemark/internal/storage/vault"
+	"tidemark/test/fixture/relay"
 )
 
 // expiresAtKafka has only Kafka apply retention, and do so promptly.
@@ -318,5 +321,40 @@ func TestAReplayedTailDoesNotWaitAgainWhileItGrows(t *testing.T) {
 			time.Sleep(time.Minute)
 			p.wantWaiting(int64(i + 1))
 		}
+	})
+}
+
+func TestASaveThatOutlastsAnAbortedReturnTakesNoneOfItsCopies(t *testing.T) {
+	inBubble(t, layout{here: map[string]string{"mirror.watch.source.ms": "-1"}}, func(t *testing.T, p *pair) {
+		p.failOverOrders("CreateTime")
+		p.kafka.produce("orders", "tail")
+		p.here.produce("orders", "new")
+		var isHeld atomic.Bool
+		aborted, saved := make(chan struct{}), make(chan error)
+		p.front.Intercept(func(key kmsg.Key, _ func() (kmsg.Request, error)) relay.Treatment {
+			if key == kmsg.ListOffsets && isHeld.CompareAndSwap(false, true) {
+				<-aborted
+			}
+			return relay.Treatment{}
+		})
+		go func() {
+			_, err := p.here.Mirrors().Returns().SaveTail(t.Context(), mirror, status.SaveTailRequest{})
+			saved <- err
+		}()
+		await(t, "the save has begun", isHeld.Load)
+		p.startReturn(status.ReturnRequest{Append: []string{"orders"}, CopyOnly: true})
+		await(t, "the return has copied", func() bool { return slices.Contains(p.kafka.records("orders"), "new") })
+		check(t, p.abortReturn(false))
+		p.awaitEnd(meta.ReturnAborted, "")
+		close(aborted)
+		if err := <-saved; err == nil {
+			t.Error("the save has succeeded")
+		}
+		p.returnAsRecommended(status.ReturnRequest{Rebuild: []string{"orders"}, NoDeliver: true})
+		if left := p.returnStatus().Unrecovered; len(left) != 1 || left[0].To != 1 {
+			t.Errorf("the tails are %+v", left)
+		}
+		p.replayLeft("orders")
+		p.kafka.wantRecords("orders", "new", "tail")
 	})
 }

@@ -28,7 +28,7 @@ func (svc *Service) SaveTail(ctx context.Context, rec *meta.MirrorRecord, r stat
 	var found tasks.Report
 	err = g.readView(ctx, g.topics)
 	if err == nil {
-		found, err = g.dispatch(ctx, tasks.Task{Kind: kind, Parts: g.partsOf(g.topics...)})
+		found, err = g.dispatch(ctx, tasks.Task{Kind: kind, Parts: g.partsToSave()})
 	}
 	if err != nil {
 		return out, fmt.Errorf("mirror %s: %w", rec.Name, err)
@@ -84,7 +84,7 @@ func (svc *Service) SaveSeen(
 		return nil, err
 	}
 	defer g.close()
-	parts := slices.DeleteFunc(g.partsOf(g.topics...), func(p tasks.Part) bool {
+	parts := slices.DeleteFunc(g.partsToSave(), func(p tasks.Part) bool {
 		return !partitions[meta.PartitionID{Topic: p.ID, Number: p.Partition}]
 	})
 	task := tasks.Task{Kind: tasks.SaveTail, Kafka: tasks.ConnectionOf(g.ret), Parts: parts}
@@ -93,6 +93,15 @@ func (svc *Service) SaveSeen(
 	found.Results = slices.DeleteFunc(found.Results, func(r tasks.Result) bool { return r.Error != "" || r.Survey == nil })
 	_, failed := g.saveOnFollowers(ctx, found)
 	return found.Results, cmp.Or(err, failed)
+}
+
+// partsToSave returns the partitions of the selected topics.
+func (g *gatherer) partsToSave() []tasks.Part {
+	parts := g.partsOf(g.topics...)
+	for i := range parts {
+		parts[i].LastReturn = tasks.LastReturnOf(g.rec)
+	}
+	return parts
 }
 
 // saveOnFollowers has the live followers save the tails that their leaders found. It returns the partitions that have others.
@@ -104,7 +113,7 @@ func (g *gatherer) saveOnFollowers(ctx context.Context, found tasks.Report) (mis
 			continue
 		}
 		live, down := tasks.Followers(g.image, tasks.Part{
-			TopicPartition: r.TopicPartition, ID: local.ID,
+			TopicPartition: r.TopicPartition, ID: local.ID, LastReturn: tasks.LastReturnOf(g.rec),
 			Ranges: []writeback.Range{{From: r.Survey.Tail, To: r.Survey.KafkaEnd}},
 		})
 		t.Parts = append(t.Parts, live...)

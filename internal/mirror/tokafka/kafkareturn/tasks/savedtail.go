@@ -11,8 +11,10 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/txnhistory"
 	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
 	"tidemark/internal/mirror/tokafka/logcopy"
 	"tidemark/internal/storage/batch"
 	"tidemark/internal/storage/vault"
@@ -178,8 +180,29 @@ func (v *Visit) exportAfter(w io.Writer, e *vault.Entry, to types.Offset) error 
 	return logcopy.Export(w, v.KafkaLog(e.To, to))
 }
 
-// early guards a save that is no part of a return. It fails if the disk has no room, or if a return has begun meanwhile,
-// which may have put other records at Kafka's offsets.
+// LastReturn identifies a mirror's newest return and says whether it is in progress. Its ID is empty if there is none.
+type LastReturn struct {
+	Mirror   string
+	ID       string `json:",omitempty"`
+	IsActive bool   `json:",omitempty"`
+}
+
+// LastReturnOf describes the newest return in a mirror's record.
+func LastReturnOf(mirror *meta.MirrorRecord) LastReturn {
+	if mirror.Return == nil {
+		return LastReturn{Mirror: mirror.Name}
+	}
+	return LastReturn{Mirror: mirror.Name, ID: mirror.Return.ID, IsActive: mirror.Return.Active()}
+}
+
+// isOutdated reports whether a return has begun or ended since. The zero value never is.
+func (r LastReturn) isOutdated(image *meta.Image) bool {
+	mirror, exists := image.Mirror(r.Mirror)
+	return exists && LastReturnOf(mirror.Record) != r
+}
+
+// early guards a save that is no part of a return. It fails if the disk has no room, or if a return has run since the save
+// was planned, which may have put its own records into the tail.
 func (v *Visit) early(fill func(io.Writer) error) func(io.Writer) error {
 	return func(w io.Writer) error {
 		spool := &limitedWriter{Writer: w, room: v.room}
@@ -200,6 +223,9 @@ func (v *Visit) early(fill func(io.Writer) error) func(io.Writer) error {
 		}
 		if isReturning {
 			return errors.New("it is being returned, or is no longer writable here")
+		}
+		if v.LastReturn.isOutdated(image) {
+			return halts.Outdatedf("a return has begun or ended during the save; save it again")
 		}
 		return nil
 	}

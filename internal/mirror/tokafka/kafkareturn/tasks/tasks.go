@@ -118,6 +118,8 @@ type Part struct {
 	Rebuild bool                  `json:",omitempty"`
 	Earlier *meta.ReturnPartition `json:",omitempty"`
 	Newer   *Newer                `json:",omitempty"`
+	// LastReturn is what Earlier was taken from, for a save of the tail that is no part of a return.
+	LastReturn LastReturn `json:",omitzero"`
 	// ForGuest is set if a survey's backlog begins where Kafka's batches stop being this cluster's own.
 	ForGuest bool `json:",omitempty"`
 	// Unmirrored is set if a follower saves only the tail in its range, of a topic that has been deleted here.
