@@ -43,7 +43,8 @@ func keysSecurity() []key {
 				"Anyone who reaches the node can then read the records and the mirror's password."},
 		{name: jaasFileKey, rule: text(), own: true, doc: "JAAS file with KafkaServer sections, which Kafka gets from -Djava.security.auth.login.config."},
 		{name: "mirror.credential.allowlist", rule: listOf(), bind: func(b *Broker) any { return &b.Mirror.CredentialAllowlist }, own: true,
-			doc: "Absolute files and directories with keytabs, tokens and keys that mirrors created through the API may use. The word aws allows the node's AWS credentials."},
+			doc: "Absolute files and directories with keytabs, tokens, keys and key stores that mirrors created through the API " +
+				"may use. The word aws allows the node's AWS credentials."},
 		{name: "connection.failed.authentication.delay.ms", def: "100", rule: longs(0), bind: func(b *Broker) any { return &b.Security.FailureDelayMs },
 			doc: "Delay before responding to a failed authentication."},
 	}

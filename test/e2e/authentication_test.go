@@ -86,6 +86,7 @@ func TestRequestsCannotUseTheNodesCredentials(t *testing.T) {
 	for _, p := range [][2]string{
 		{url, " FILE://" + private}, {url, "file:relative"}, {url, "file:" + filepath.Dir(allowed) + "/%2e%2e/file"}, {"ssl.key.location", private}, {"sasl.mechanism", "aws_msk_iam "},
 		{"sasl.jaas.config", `Krb5LoginModule required useKeyTab=TRUE keyTab="` + private + `";`}, {"sasl.jaas.config", "Krb5LoginModule required useTicketCache=true;"},
+		{"ssl.keystore.location", private},
 		{"sasl.jaas.config", `OAuthBearerLoginModule required ssl.keystore.location="` + private + `";`},
 	} {
 		s := spec("m", p[0], p[1])

@@ -113,6 +113,7 @@ func CheckAllowed(props map[string]string, allowlist []string) (err error) {
 		}
 	}
 	check(oauth.TokenURLKey, oauth.FilePath(props[oauth.TokenURLKey]))
+	check("ssl.keystore.location", props["ssl.keystore.location"])
 	check("ssl.key.location", props["ssl.key.location"])
 	if mechanismOf(props) == "AWS_MSK_IAM" && !slices.Contains(allowlist, "aws") {
 		err = errors.Join(err, properties.Errorf("sasl.mechanism", "AWS_MSK_IAM uses the node's AWS credentials; add aws to the node's mirror.credential.allowlist"))
