@@ -5,6 +5,7 @@ import (
 	"encoding/base64"
 	"fmt"
 	"math"
+	"slices"
 
 	"tidemark/internal/base/assert"
 	"tidemark/internal/core/meta"
@@ -65,6 +66,7 @@ func recoverRestored(image *meta.Image, p *meta.Partition, policy Policy, me Me)
 	next.ISR, next.ELR = []meta.ISRMember{best.member}, nil
 	next.UncleanOnce, next.Restored = false, false
 	next.Timelines = list
+	next.OwnTimelines = append(next.OwnTimelines, begunSinceBackup(r, list)...)
 	if r.Writable {
 		// A mirror promotes nothing: it adopts its source's list at its next session (R18).
 		extended, err := list.Extend(timeline.Entry{ID: restoredTimeline(image, p), FirstEpoch: next.LeaderEpoch, FirstOffset: best.end})
@@ -77,6 +79,18 @@ func recoverRestored(image *meta.Image, p *meta.Partition, policy Policy, me Me)
 	c.Plan = writePartition(image, p, c.Record, me, "elect, after the restore, the leader of")
 	c.compareElected(image, me)
 	return c, true
+}
+
+// begunSinceBackup returns the ids of the timelines that the replicas have applied and a backup's record lacks. This cluster
+// may have begun them in a failover that the backup does not know, so no mirror may give them up without a plan (R24).
+func begunSinceBackup(r *meta.PartitionRecord, applied timeline.List) (ids []string) {
+	shared := max(timeline.Compare(r.Timelines, applied).Shared, 1) // a root has its own rule
+	for _, e := range applied[min(shared, len(applied)):] {
+		if !slices.Contains(r.OwnTimelines, e.ID) {
+			ids = append(ids, e.ID)
+		}
+	}
+	return ids
 }
 
 // checkAbove states that a partition from a backup is led in a new epoch.
