@@ -82,6 +82,32 @@ func TestDeclaredMirror(t *testing.T) {
 	}
 }
 
+func TestANewDiskDoesNotUndoChangesToADeclaredMirror(t *testing.T) {
+	t.Parallel()
+	source := harness.StartBroker(t)
+	source.CreateTopic(t, "orders", 1, nil)
+	source.CreateTopic(t, "payments", 1, nil)
+	start := func(settings ...string) *process.Node {
+		n := newBinaryNode(t)
+		n.Set(append(settings, "mirrors.dr.source="+source.Addr, "mirrors.dr.topics=orders", "mirrors.gone.source="+source.Addr,
+			"mirrors.gone.topics=payments", "offsets.topic.num.partitions=1")...).StartReady()
+		return n
+	}
+	first := start()
+	harness.Eventually(t, "both mirrors exist", func() bool { return strings.Count(first.Output(), "created the declared mirror") == 2 })
+	first.Run("mirror", "wait", "dr")
+	first.Run("mirror", "alter", "dr", "--groups", "emergency", "--yes")
+	first.Run("mirror", "wait", "gone")
+	first.Run("mirror", "failover", "gone", "--yes")
+	first.Run("mirror", "delete", "gone", "--yes")
+
+	second := start("node.id=2", "metadata.join="+first.HTTP)
+	must.NoError(t, second.AwaitLog("keeps those changes"), second.AwaitLog("is not recreated"))
+	if out := first.Run("mirror", "describe", "dr", "-o", "json"); !strings.Contains(out, "emergency") {
+		t.Errorf("the change is undone:\n%s", out)
+	}
+}
+
 func TestOfflineCommandsAsRoot(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("needs root")

@@ -2,7 +2,8 @@
 //
 // A declaration is applied once, and again whenever it changes. An unchanged one changes nothing,
 // so a restart never undoes what an operator did in an emergency, and a node that still has an
-// old file cannot revert a newer one. Each node records a digest of what it has applied.
+// old file cannot revert a newer one. Each node records a digest of what it has applied. A node that joins a
+// cluster with an empty disk takes its declarations as applied.
 package declared
 
 import (
@@ -20,6 +21,7 @@ import (
 
 	"tidemark/internal/config"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/types"
 	"tidemark/internal/mirror"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/status"
@@ -47,21 +49,54 @@ type Applier struct {
 
 const digestFile = "declared-mirrors.json"
 
+func digestOf(spec mirrorconfig.Spec) (string, error) {
+	encoded, err := json.Marshal(spec)
+	return fmt.Sprintf("%x", sha256.Sum256(encoded)), err
+}
+
+// Inherit is for the first start of a node with an empty disk. If other nodes have been using the cluster, they have applied
+// the declarations, and an operator may have altered or deleted those mirrors since. It then records them as applied.
+func (a *Applier) Inherit(self types.BrokerID, specs []mirrorconfig.Spec) (err error) {
+	if len(specs) == 0 || isFounding(a.Image(), self) {
+		return nil
+	}
+	digests := map[string]string{}
+	for _, spec := range specs {
+		digests[spec.Name], err = digestOf(spec)
+		if err != nil {
+			return err
+		}
+	}
+	return a.writeDigests(digests)
+}
+
+// isFounding reports whether a node is the first that has ever registered, or the cluster has no topic or mirror yet.
+func isFounding(image *meta.Image, self types.BrokerID) bool {
+	own, known := image.NodeEntry(self)
+	isFirst := known && own.Record != nil && len(own.Record.Replaced) == 0
+	for other := range image.Nodes() {
+		isFirst = isFirst && own.CreateRevision <= other.CreateRevision
+	}
+	hasMirrors := len(slices.Collect(image.Mirrors())) > 0
+	return isFirst || !hasMirrors && image.TopicCount() == 0
+}
+
 // Apply applies one declaration unless this node has done so before. It may be repeated after an error.
 func (a *Applier) Apply(ctx context.Context, spec mirrorconfig.Spec) error {
 	applied, err := a.readDigests()
 	if err != nil {
 		return err
 	}
-	encoded, err := json.Marshal(spec)
+	digest, err := digestOf(spec)
 	if err != nil {
 		return err
 	}
-	digest, log := fmt.Sprintf("%x", sha256.Sum256(encoded)), a.Log.With("mirror", spec.Name)
+	log := a.Log.With("mirror", spec.Name)
 	entry, exists := a.Image().Mirror(spec.Name)
 	switch unchanged := applied[spec.Name] == digest; {
 	case unchanged && !exists:
-		log.Warn("the declared mirror was deleted and is not recreated; remove its declaration, or run tidemark mirror create")
+		log.Warn("the declared mirror was deleted, or only this node declares it, and is not recreated; " +
+			"remove its declaration, or run tidemark mirror create")
 		return nil
 	case exists && entry.Record.Want == meta.WantStopped:
 		if differs(entry.Record, spec) {

@@ -2,7 +2,11 @@ package nodecmd
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
 
 	"tidemark/internal/config"
 	"tidemark/internal/mirror/exposure"
@@ -11,6 +15,7 @@ import (
 	"tidemark/internal/operator/declared"
 	"tidemark/internal/protocol/source"
 	"tidemark/internal/server"
+	"tidemark/internal/storage/log/dirfiles"
 )
 
 // declaredSpecs reads and validates the mirrors that the configuration declares.
@@ -50,11 +55,23 @@ func checkExposure(ctx context.Context, cfg *config.Broker, specs []mirrorconfig
 	return nil
 }
 
+// hasNewDisk reports whether a node has never started on its first log directory.
+func hasNewDisk(cfg *config.Broker) bool {
+	_, err := os.Stat(filepath.Join(cfg.LogDirs[0], dirfiles.MetaPropertiesFile))
+	return errors.Is(err, fs.ErrNotExist)
+}
+
 // applyDeclared applies the declared mirrors, and retries those that fail until ctx ends.
 // The node serves meanwhile: it may be the primary.
 func (n *node) applyDeclared(ctx context.Context) {
 	applier := declared.Applier{Mirrors: n.Broker.Mirrors(), Image: n.Broker.Image, BeforeCreate: n.awaitSeedNodes, Dir: n.cfg.LogDirs[0], Log: n.log}
 	pending := n.declared
+	if n.hasNewDisk {
+		_ = retry(ctx, n.log, "cannot record the declared mirrors; retrying", func() (again bool, err error) { // it fails only when ctx ends
+			err = applier.Inherit(n.cfg.NodeID, pending)
+			return err != nil && ctx.Err() == nil, err
+		})
+	}
 	for _, spec := range pending {
 		n.warnOfOpenListeners(spec)
 	}

@@ -110,7 +110,9 @@ type node struct {
 	log      *slog.Logger
 	cfg      *config.Broker
 	declared []mirrorconfig.Spec
-	upcoming *reserved.Upcoming
+	// hasNewDisk is set if this is the node's first start on its directories.
+	hasNewDisk bool
+	upcoming   *reserved.Upcoming
 
 	conversion *convert.Node
 }
@@ -161,12 +163,12 @@ func Start(ctx context.Context, f *Flags, s cmdenv.Streams) (*node, error) {
 	limitHeap(logger)
 	defer garbage.Tolerate()()
 	defer garbage.Tune()()
-	boot := &bootstrap{cfg: cfg, opts: opts, access: access}
+	boot, isNew := &bootstrap{cfg: cfg, opts: opts, access: access}, hasNewDisk(cfg)
 	opened, ln, err := boot.open(ctx)
 	if err != nil {
 		return nil, err
 	}
-	n := &node{Broker: opened, cfg: cfg, log: logger, declared: declared, upcoming: upcoming, conversion: conversion}
+	n := &node{Broker: opened, cfg: cfg, log: logger, declared: declared, hasNewDisk: isNew, upcoming: upcoming, conversion: conversion}
 	conversion.Attach(opened)
 	access.Audit = n.Broker.Audit()
 	if access.Tokens != nil {
