@@ -247,6 +247,10 @@ func (j *job) notes() []string {
 				"and nothing can return to the source of", m.ID)
 		}
 	}
+	for _, node := range append([]types.BrokerID{types.NoBroker}, j.layout.nodes...) {
+		notes.add("If you delete the last of a broker's dynamic configs in Kafka's first hour, a restart in that hour brings it back",
+			slices.Sorted(maps.Keys(j.layout.brokerConfigs(node)))...)
+	}
 	for _, l := range cfg.Listeners {
 		if slices.Contains(cfg.Mechanisms(l.Name), "OAUTHBEARER") {
 			notes.add("Kafka needs -Dorg.apache.kafka.sasl.oauthbearer.allowed.urls with the URLs of these listeners", l.Name)

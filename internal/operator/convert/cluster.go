@@ -250,15 +250,22 @@ func (c *Cluster) Exit(ctx context.Context, id string) error {
 	return c.sendContactLast(ctx, c.nodes, StepExit, Request{ID: id})
 }
 
-// CheckUndo returns an error if Kafka runs on any node, or has accepted a write there.
-func (c *Cluster) CheckUndo(ctx context.Context) error {
-	_, err := send(ctx, c.in(Converted), StepInspect, Request{})
-	return err
+// CheckUndo returns an error if Kafka runs on any node, or has accepted a write there. The notes name the records that
+// Kafka has deleted, and that an undo brings back.
+func (c *Cluster) CheckUndo(ctx context.Context) (notes []string, err error) {
+	reports, err := send(ctx, c.in(Converted), StepInspect, Request{})
+	for _, r := range reports {
+		if r.Findings != nil {
+			notes = append(notes, r.Findings.Notes...)
+		}
+	}
+	slices.Sort(notes)
+	return slices.Compact(notes), err
 }
 
 // Undo removes Kafka's directories, and waits until Tidemark serves again.
 func (c *Cluster) Undo(ctx context.Context) error {
-	if err := c.CheckUndo(ctx); err != nil {
+	if _, err := c.CheckUndo(ctx); err != nil {
 		return err
 	}
 	if _, err := send(ctx, c.in(Converted), StepRetract, Request{}); err != nil {

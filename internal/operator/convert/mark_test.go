@@ -4,10 +4,13 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"strings"
 	"syscall"
 	"testing"
 
+	"tidemark/internal/core/types"
 	"tidemark/internal/operator/convert/kafkadir"
+	"tidemark/internal/storage/log"
 	"tidemark/internal/storage/vfs"
 )
 
@@ -173,5 +176,30 @@ func TestKafkasDirectoryStaysOnceItHasTheOnlyCopyOfASegment(t *testing.T) {
 	}
 	if err := d.checkOwnLogs(m); err == nil {
 		t.Error("the missing segment is not noticed")
+	}
+}
+
+func TestAnUndoNamesTheRecordsThatKafkaHasDeleted(t *testing.T) {
+	d, m := preparedDirectories(t, vfs.NewMem())
+	write := func(name, text string) {
+		t.Helper()
+		if err := errors.Join(d.fs.MkdirAll(filepath.Dir(name)), vfs.WriteAtomic(d.fs, name, []byte(text))); err != nil {
+			t.Fatal(err)
+		}
+	}
+	// The first segment of each at Kafka. A state topic is generated, so it begins at Tidemark's log end.
+	for name, base := range map[string]types.Offset{"inside-0": 0, "whole-0": 9, "same-0": 0, "__consumer_offsets-0": 9} {
+		m.Ends[1][name] = 9
+		write("/b/"+name+"/"+log.FileName(0, ".log"), "records")
+		write("/b/tmp/"+name+"/"+log.FileName(base, ".log"), "")
+	}
+	write("/b/"+log.LogStartFile, "0\n2\ninside 0 1\nsame 0 2\n")
+	write("/b/tmp/"+log.LogStartFile, "0\n1\ninside 0 4\n")
+	if err := errors.Join(d.commit(m), d.inspect(m)); err != nil {
+		t.Fatal(err)
+	}
+	notes := d.deletedAtKafka(m)
+	if len(notes) != 1 || !strings.HasSuffix(notes[0], "again: inside-0 below offset 4, whole-0 below offset 9") {
+		t.Errorf("the notes: %q", notes)
 	}
 }

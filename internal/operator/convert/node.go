@@ -285,7 +285,10 @@ func (n *Node) exit(context.Context, Request) (Report, error) {
 }
 
 func (n *Node) inspect(context.Context, Request) (Report, error) {
-	return Report{}, n.dirs.inspect(n.mark)
+	if err := n.dirs.inspect(n.mark); err != nil {
+		return Report{}, err
+	}
+	return Report{Findings: &Findings{Notes: n.dirs.deletedAtKafka(n.mark)}}, nil
 }
 
 func (n *Node) retract(context.Context, Request) (Report, error) {

@@ -184,10 +184,15 @@ func (c *ConvertCmd) undo(ctx context.Context, s cmdenv.Streams, cluster *conver
 			return err
 		}
 		return say("Kafka's directories of the drill are deleted.")
-	case c.DryRun:
-		if err := cluster.CheckUndo(ctx); err != nil {
-			return err
-		}
+	}
+	notes, err := cluster.CheckUndo(ctx)
+	if err != nil {
+		return err
+	}
+	for _, note := range notes {
+		fmt.Fprint(s.Err, cmdenv.Wrap("Note: ", note))
+	}
+	if c.DryRun {
 		return say("Kafka has accepted no write, so the cluster can go back. Nothing was changed.")
 	}
 	if err := cluster.Undo(ctx); err != nil {

@@ -54,6 +54,36 @@ func checkEnd(fsys vfs.FS, dir string, end types.Offset) error {
 	return err
 }
 
+// LogStarts returns the log starts of partitions in a log directory, by the names of their directories. Kafka checkpoints
+// only those that lie inside a segment.
+func LogStarts(fsys vfs.FS, dir string, partitions []string) (map[string]types.Offset, error) {
+	var lines []log.CheckpointLine
+	data, err := vfs.ReadFile(fsys, path.Join(dir, log.LogStartFile), 1<<30)
+	if err == nil {
+		lines, err = log.ParseOffsets(data)
+	}
+	if vfs.IgnoreAbsent(err) != nil {
+		return nil, err
+	}
+	starts := map[string]types.Offset{}
+	for _, line := range lines {
+		starts[line.TopicPartition.String()] = line.Offset
+	}
+	for _, partition := range partitions {
+		names, err := fsys.List(path.Join(dir, partition))
+		if vfs.IgnoreAbsent(err) != nil {
+			return nil, err
+		}
+		for _, name := range names { // they are sorted
+			if base, suffix := splitName(name); suffix == logSuffix {
+				starts[partition] = max(starts[partition], base)
+				break
+			}
+		}
+	}
+	return starts, nil
+}
+
 // requested are the metadata records that only a client's request causes.
 var requested = []byte{
 	topicRecord, partitionRecord, configRecord, removeTopicRecord, delegationTokenRecord,
