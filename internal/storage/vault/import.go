@@ -33,6 +33,9 @@ func (v *Vault) Import(r log.Removal, fill func(io.Writer) error) (id string, er
 	if v.opts.ReadOnly {
 		return "", ErrReadOnly
 	}
+	if err := v.disk.failure(); err != nil {
+		return "", err
+	}
 	dir := path.Join(v.opts.Dir, r.TopicPartition.String())
 	if err := v.opts.FS.MkdirAll(dir); err != nil {
 		return "", err

@@ -95,3 +95,27 @@ func TestARebuildCommitsNothingOnATopicThatIsRecreatedDuringItsCopy(t *testing.T
 		p.kafka.wantOffset("only-at-kafka", topics[0], -1)
 	})
 }
+
+func TestAnAbortBeforeTheRebuildLeavesARecreatedTopicAlone(t *testing.T) {
+	inBubble(t, layout{}, func(t *testing.T, p *pair) {
+		p.kafka.createTopic("orders", 1, week)
+		p.kafka.produce("orders", "a")
+		p.kafka.commit("readers", "orders", 1)
+		p.startMirror("orders")
+		p.failOver()
+		p.kafka.produce("orders", "tail")
+		p.here.produce("orders", "b")
+		wait := p.loseKafkaIn(meta.ReturnSaving)
+		p.startReturn(status.ReturnRequest{Rebuild: []string{"orders"}})
+		wait()
+		own := map[string]string{"retention.ms": "-1"}
+		p.kafka.deleteTopic("orders")
+		p.kafka.createTopic("orders", 1, own)
+		p.kafka.produce("orders", "other")
+		check(t, p.abortReturn(false))
+		p.endFaults()
+		p.awaitEnd(meta.ReturnAborted, "")
+		p.wantSettings("orders", own)
+		p.kafka.wantOffset("readers", "orders", -1)
+	})
+}

@@ -8,6 +8,7 @@ import (
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/note"
+	"tidemark/internal/core/standby/returnplan/findings"
 	"tidemark/internal/core/standby/returnplan/planrecord"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/mirror/tokafka/kafkaadmin"
@@ -58,6 +59,9 @@ func (d *Copier) OldOffsetsOf(topics []meta.ReturnTopic) []meta.RestoredOffset {
 // putBackRebuilt gives an aborted rebuild's topics their existence and their groups back. Their
 // records are here and in the vault, and only another return can complete them.
 func (d *Return) putBackRebuilt(ctx context.Context, restored bool) ([]string, error) {
+	if findings.HasDeletedNothing(d.Ret) {
+		return nil, nil
+	}
 	view, err := kafkastate.ReadView(ctx, d.Kafka, tasks.TopicsOf(d.Parts))
 	if err != nil {
 		return nil, err

@@ -9,6 +9,7 @@ import (
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/adoption"
+	"tidemark/internal/core/standby/returnplan/findings"
 	"tidemark/internal/core/standby/sourceloss"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/mirror/host"
@@ -160,6 +161,10 @@ func (svc *Service) resume(ctx context.Context, rec *meta.MirrorRecord, r status
 // Abort reopens this cluster and restores Kafka's settings, in the background.
 func (svc *Service) Abort(ctx context.Context, name string, r status.ReturnAbort) (status.ReturnStatus, error) {
 	return svc.amend(ctx, returning, name, r.AdminConfig, func(now *meta.MirrorRecord) error {
+		isRestored := now.Return.Restore != host.RestoreOf(svc.env.Node.Image()) // a backup does not know what followed it
+		if now.Return.Phase == meta.ReturnSaving && !isRestored {
+			findings.RecordNothingDeleted(now.Return)
+		}
 		if err := writeback.RequestAbort(now.Return, r.Force); err != nil {
 			return fmt.Errorf("mirror %s: %w: %w", name, err, status.ErrState)
 		}

@@ -19,19 +19,20 @@ var (
 	Renumbered     = note.Before.Of("renumbered") // it must precede the restarts
 	ResumeOperator = note.Later.Of("resume-operator").
 			Asks("If you have paused a topic operator, give it the topics' final settings, and resume it.")
-	Aborted      = note.Warning.Of("aborted-transactions")
-	Unfenced     = note.Warning.Of("unfenced-producers")
-	HiddenEpochs = note.Warning.Of("hidden-epochs")
-	Holes        = note.Loss.Of("holes")
-	LeftBehind   = note.Loss.Of("left-behind")
-	Expired      = note.Loss.Of("tail-expired")
-	Unselected   = note.Detail.Of("unselected")
-	Routed       = note.Outcome.Of("route")
-	Delivered    = note.Outcome.Of("delivered")
-	Routine      = note.Detail.Of("routine")
+	Aborted        = note.Warning.Of("aborted-transactions")
+	Unfenced       = note.Warning.Of("unfenced-producers")
+	Unacknowledged = note.Warning.Of("unacknowledged-writes")
+	HiddenEpochs   = note.Warning.Of("hidden-epochs")
+	Holes          = note.Loss.Of("holes")
+	LeftBehind     = note.Loss.Of("left-behind")
+	Expired        = note.Loss.Of("tail-expired")
+	Unselected     = note.Detail.Of("unselected")
+	Routed         = note.Outcome.Of("route")
+	Delivered      = note.Outcome.Of("delivered")
+	Routine        = note.Detail.Of("routine")
 
 	stored = []note.Note{Restart, RestartStalled, MoveClients, StartAtOnce, Renumbered, ResumeOperator, Aborted, Holes,
-		Routed, Delivered, Routine, HiddenEpochs, Unfenced, LeftBehind, Expired, Unselected}
+		Routed, Delivered, Routine, HiddenEpochs, Unfenced, LeftBehind, Expired, Unselected, Unacknowledged}
 )
 
 // RestartCost says what the restart of these clients costs, if one has the client id of a Kafka Streams thread.
@@ -73,4 +74,17 @@ func Recorded(r *meta.Return) (notes []note.Note) {
 		}
 	}
 	return notes
+}
+
+// nothingDeleted is the code of a finding that only an abort reads.
+const nothingDeleted = "nothing-deleted"
+
+// RecordNothingDeleted stores that a return is aborted before it has deleted or created any of its topics at Kafka.
+func RecordNothingDeleted(r *meta.Return) {
+	r.Findings = append(r.Findings, meta.ReturnFinding{Code: nothingDeleted})
+}
+
+// HasDeletedNothing reports whether RecordNothingDeleted was called. Any topic with another id is then somebody else's.
+func HasDeletedNothing(r *meta.Return) bool {
+	return slices.ContainsFunc(r.Findings, func(f meta.ReturnFinding) bool { return f.Code == nothingDeleted })
 }

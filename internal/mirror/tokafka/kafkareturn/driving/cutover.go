@@ -54,6 +54,7 @@ func (d *returnDriver) cutOver(ctx context.Context) error {
 		writeback.Advance(r, writeback.PhaseDone)
 		released.Change(r)
 		d.recordUnfenced(r)
+		d.recordUnacknowledged(r)
 		r.Groups, r.GroupEffects = len(groups.Moving), groups.FinalEffects(r)
 		r.Deletions = deletions.StillDeleted(r.Deletions, d.Env.Node.Image(), offsets)
 		d.recordLeftBehind(r, groups.Filtered)

@@ -47,6 +47,7 @@ func (d *returnDriver) handOver(ctx context.Context, groups tasks.GroupSet) (nex
 		return nil, err
 	}
 	if d.Ret.HandoverAt == 0 {
+		d.rememberLeaders()
 		return func(r *meta.Return) { r.HandoverAt = now }, nil
 	}
 	if d.Ret.ReleasedAt > 0 { // the fence is next, and awaitDeparture waits for the members here

@@ -7,6 +7,7 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/outcome"
+	"tidemark/internal/core/standby/returnplan/findings"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/mirror/tokafka/kafkaadmin"
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
@@ -71,7 +72,7 @@ func (d *Operation) RestoreSettings(ctx context.Context) error {
 	values := source.ConfigValues{source.AllBrokers: writeback.Values(d.Ret.Settings, writeback.Before)}
 	for _, t := range d.Ret.Topics {
 		at, stage := view.Topics[t.Name], writeback.Before
-		mayHaveNewID := t.Recreates() && !d.Ret.Prepared
+		mayHaveNewID := t.Recreates() && !d.Ret.Prepared && !findings.HasDeletedNothing(d.Ret)
 		if at == nil || at.ID != t.KafkaID && !mayHaveNewID {
 			continue
 		}

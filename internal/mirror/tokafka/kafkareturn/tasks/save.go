@@ -1,6 +1,8 @@
 package tasks
 
 import (
+	"errors"
+	"fmt"
 	"io"
 	"slices"
 
@@ -132,6 +134,10 @@ func (v *Visit) Keep(cause log.Cause, from logcopy.Log, fill func(io.Writer) err
 	}, fill)
 	if id != "" {
 		v.Result.Entries = append(v.Result.Entries, id)
+	}
+	if errors.Is(err, vault.ErrOffline) {
+		err = fmt.Errorf("the vault disk of node %d has failed; repair it and restart that node, or stop the node if most "+
+			"replicas are on others: %w", v.Env.Node.NodeID(), err)
 	}
 	return id, err
 }
