@@ -164,7 +164,7 @@ func (p *Partition) Readers() []replica.Reader {
 }
 
 func (p *Partition) readRecords(l *log.Log, from, to types.Offset, req api.ReadRequest, out *api.ReadResult) error {
-	chunk, err := l.Read(from, log.ReadLimit{To: to, MaxBytes: req.MaxBytes, MinOne: req.MinOne})
+	chunk, err := l.Read(from, log.ReadLimit{To: to, MaxBytes: req.MaxBytes, MinOne: req.MinOne, CheckOrder: true})
 	if err != nil {
 		return readFault(err)
 	}

@@ -88,7 +88,7 @@ func BenchmarkRead(b *testing.B) {
 	l.SetHighWatermark(l.View().LogEnd)
 	end := l.View().LogEnd
 	read := func(b *testing.B, from types.Offset) {
-		c, err := l.Read(from, ReadLimit{To: end, MaxBytes: 1 << 20, MinOne: true})
+		c, err := l.Read(from, ReadLimit{To: end, MaxBytes: 1 << 20, MinOne: true, CheckOrder: true})
 		if err != nil || c.Bytes == 0 {
 			b.Fatal(err, c.Bytes)
 		}
@@ -110,6 +110,15 @@ func BenchmarkRead(b *testing.B) {
 		b.Fatal(err)
 	}
 	b.Run("sealed", func(b *testing.B) {
+		b.ReportAllocs()
+		for o := types.Offset(0); b.Loop(); o = (o + 7919) % end {
+			read(b, o)
+		}
+	})
+	if err := l.Flush(); err != nil {
+		b.Fatal(err)
+	}
+	b.Run("synced", func(b *testing.B) { // only these reads check the order
 		b.ReportAllocs()
 		for o := types.Offset(0); b.Loop(); o = (o + 7919) % end {
 			read(b, o)

@@ -68,6 +68,9 @@ func (l *Log) readOnce(from types.Offset, lim ReadLimit) (Chunk, error) {
 			return Chunk{FirstOffset: from}, nil
 		}
 		c, err := p.read(from, min(lim.To, end), lim)
+		if err == nil && lim.CheckOrder {
+			c, err = p.inOrder(from, l.View().RecoveryPoint, c)
+		}
 		err = l.settled(&p, err)
 		if err != nil || len(c.Slices) == 0 {
 			p.seg.release()

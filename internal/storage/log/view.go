@@ -30,6 +30,8 @@ type ReadLimit struct {
 	To       types.Offset // no record at or above it is returned (high watermark, last stable offset or log end)
 	MaxBytes int          // bytes to return at most
 	MinOne   bool         // return the first batch even if it is larger than MaxBytes (KIP-74)
+	// CheckOrder ends the chunk before a batch whose base offset is damaged, for a reader that passes the bytes on unread.
+	CheckOrder bool
 }
 
 // Slice is a run of whole batches in one file.
