@@ -11,6 +11,7 @@ import (
 const (
 	monitorEvery      types.Millis = 1000
 	storeMonitorEvery types.Millis = 30_000
+	deletedFilesEvery types.Millis = 60_000
 )
 
 // startMonitors connects package monitor to the node's state and its event log.
@@ -56,6 +57,7 @@ func (b *Broker) startScrub() {
 		Completed: func(began types.Millis) { b.metrics.Log.ScrubBegan.Set(float64(began) / 1000) },
 	}
 	b.chores.after(0, func() { scrub.Run(b.chores.ctx, o) })
+	b.chores.every(deletedFilesEvery, func() { b.partitions.FindDeletedFiles(b.chores.ctx) })
 }
 
 func (b *Broker) recordEvents(events []monitor.Event) {

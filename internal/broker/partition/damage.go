@@ -4,8 +4,11 @@ import (
 	"context"
 	"errors"
 	"io/fs"
+	"slices"
 	"sync/atomic"
+	"time"
 
+	"tidemark/internal/base/clock"
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
@@ -135,16 +138,39 @@ func (p *Partition) inspectSegment(
 			})
 		}
 		if errors.Is(err, fs.ErrNotExist) {
-			err = p.Do(ctx, func(o *Owned) error {
-				_, err := log.FileCheck{Log: o.Log()}.RecordMissing()
-				return err
-			})
+			err = p.recordMissing(ctx)
 		}
 		if !errors.Is(err, log.ErrCheckOvertaken) {
 			break
 		}
 	}
 	return found, err
+}
+
+// listingPause follows each replica in FindDeletedFiles. A pass over 50,000 replicas takes 100 seconds.
+const listingPause = 2 * time.Millisecond
+
+// FindDeletedFiles lists the directory of each open log, and records its deleted segments as damage.
+// An intact replica causes no work on its shard.
+func (set *Set) FindDeletedFiles(ctx context.Context) {
+	for _, p := range slices.Collect(set.All()) {
+		if clock.Sleep(ctx, listingPause) != nil {
+			return
+		}
+		if l := p.Log(); l == nil || !(log.FileCheck{Log: l}).MayMissFiles() {
+			continue
+		}
+		if err := p.recordMissing(ctx); err != nil && ctx.Err() == nil {
+			p.env.logger.Warn("cannot check for deleted segment files", "partition", p.tp.String(), "err", err)
+		}
+	}
+}
+
+func (p *Partition) recordMissing(ctx context.Context) error {
+	return p.Do(ctx, func(o *Owned) error {
+		_, err := log.FileCheck{Log: o.Log()}.RecordMissing()
+		return err
+	})
 }
 
 // Scrub verifies the segment at an offset, reading it through wrap, and returns the offset after it.
