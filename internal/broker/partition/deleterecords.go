@@ -45,7 +45,8 @@ func (p *Partition) DeleteRecords(ctx context.Context, before types.Offset) (typ
 	}
 	if _, err := p.shard.wait(ctx, clock.Forever, op.done); err != nil {
 		if ctx.Err() != nil {
-			return types.NoOffset, wire.Errorf(wire.ErrRequestTimedOut, "timed out waiting for the in-sync replicas of %s to advance their log start offsets to %d; the deletion continues", p.tp, op.at)
+			return types.NoOffset, wire.Errorf(wire.ErrRequestTimedOut, "timed out waiting for the in-sync and eligible "+
+				"replicas of %s to advance their log start offsets to %d; the deletion continues", p.tp, op.at)
 		}
 		return types.NoOffset, outcomeOf(err)
 	}
@@ -97,9 +98,10 @@ func (p *Partition) abandonDeletes(err error) {
 	p.deletes = nil
 }
 
-// settleDeletes answers the deletions that every in-sync replica has carried out.
+// settleDeletes answers the deletions that every in-sync replica has carried out. They wait while the ELR has a
+// member, because its election would bring the records back.
 func (p *Partition) settleDeletes() {
-	if len(p.deletes) == 0 || !p.leads() {
+	if len(p.deletes) == 0 || !p.leads() || len(p.record.ELR) > 0 {
 		return
 	}
 	own := p.durableStart(p.log.View())

@@ -159,11 +159,6 @@ var exemptionCases = []struct {
 		s.l.starts.deleted, s.l.unclean = []deletion{{low: 1, at: 10, by: []types.BrokerID{1}}}, pick[time.Duration](within, 10, 9)
 		s.staysDeleted(s.m, s.h, s.l)
 	}},
-	{kernel.DeletionMissedByELR, "DeletedIsGone", func(s *scene, within bool) {
-		s.l.starts.deleted = []deletion{{low: 1, at: 10, by: []types.BrokerID{1}, elr: []types.BrokerID{2}}}
-		s.staysDeleted(&Machine{ID: pick[types.BrokerID](within, 2, 3)}, s.h, s.l)
-		s.staysDeleted(s.m, s.h, s.l)
-	}},
 	{kernel.LogStartLowered, "LogStartLegal", func(s *scene, within bool) {
 		s.uncleanIf(within)
 		s.startMoved(s.m, s.h, log.View{LogStart: 1, LogEnd: 5}, 2, 5)

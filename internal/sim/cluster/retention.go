@@ -23,14 +23,11 @@ type logStarts struct {
 	deleted []deletion
 }
 
-// deletion is an answer to DeleteRecords: below low nothing was left, when it came, on who was in sync.
+// deletion is an answer to DeleteRecords: below low nothing was left, when it came, on who was in sync or eligible.
 type deletion struct {
 	low types.Offset
 	at  time.Duration
 	by  []types.BrokerID
-	// elr is the ELR at that time. isUndone is set once one of its members has led with the deleted records.
-	elr      []types.BrokerID
-	isUndone bool
 }
 
 // startMoved judges a log start that isn't where it was (LogStartLegal): it rises, up to the
@@ -69,7 +66,7 @@ func (j *Judge) startMoved(m *Machine, h *Held, v log.View, start, end types.Off
 }
 
 // staysDeleted demands of a new leader that what was deleted everywhere is gone
-// (DeletedIsGone), if it was in sync when that was said. That holds across
+// (DeletedIsGone), if it was in sync or eligible when that was said. That holds across
 // crashes. Each answer is judged by its own moment: one that comes
 // after an unclean election, and promises less, doesn't renew what that one took.
 func (j *Judge) staysDeleted(m *Machine, h *Held, l *ledger) {
@@ -78,14 +75,12 @@ func (j *Judge) staysDeleted(m *Machine, h *Held, l *ledger) {
 		if h.Start >= d.low {
 			continue
 		}
-		d.isUndone = d.isUndone || slices.Contains(d.elr, m.ID)
 		if !slices.Contains(d.by, m.ID) || j.c.Kernel.Exempts(kernel.LogStartLowered, l.unclean >= d.at) {
 			continue
 		}
-		if !j.c.Kernel.Exempts(kernel.DeletionMissedByELR, d.isUndone) {
-			j.fail("DeletedIsGone", "%s %s: leads with log start %d; records below %d were deleted on every in-sync replica", m.Name, h.Part.Name(), h.Start, d.low)
-			return
-		}
+		j.fail("DeletedIsGone", "%s %s: leads with log start %d; records below %d were deleted on every in-sync and eligible replica",
+			m.Name, h.Part.Name(), h.Start, d.low)
+		return
 	}
 }
 
@@ -120,7 +115,7 @@ func (c *Cluster) deleteRecords(d kernel.Dice) string {
 			var low types.Offset
 			if low, err = part.DeleteRecords(ctx, before); err == nil {
 				if l.record != nil {
-					done := deletion{low: low, at: c.Kernel.Now, by: l.record.ISRIDs(), elr: l.record.ELRIDs()}
+					done := deletion{low: low, at: c.Kernel.Now, by: slices.Concat(l.record.ISRIDs(), l.record.ELRIDs())}
 					l.starts.deleted = append(l.starts.deleted, done)
 				}
 				c.Kernel.Probe("operator: records deleted on every in-sync replica")

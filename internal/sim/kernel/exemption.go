@@ -38,9 +38,6 @@ const (
 // CommittedLate is an exemption for a known defect: a coordinator accepts an offset that a truncation has just removed.
 const CommittedLate Exemption = "known defect: a commit that was under way follows a consistent failover's truncation"
 
-// DeletionMissedByELR is an exemption for a known defect: DeleteRecords does not wait for the ELR, whose members can be elected.
-const DeletionMissedByELR Exemption = "known defect: a member of the ELR is elected without a deletion of records"
-
 // DeliveredByFormerLeader is an exemption for a known defect: a leader without its lease acquires from its own state.
 const DeliveredByFormerLeader Exemption = "known defect: a former leader delivers a share group's acknowledged record"
 
