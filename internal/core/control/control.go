@@ -33,6 +33,7 @@ var (
 	ErrNodeIDInUse          = errors.New("the node id is in use")                    // DUPLICATE_BROKER_REGISTRATION
 	ErrOtherFolder          = errors.New("the node id is another data directory's")  // DUPLICATE_BROKER_REGISTRATION
 	ErrNodeReplaced         = errors.New("the node was replaced")                    // DUPLICATE_BROKER_REGISTRATION
+	ErrSurvivorsDown        = errors.New("surviving replicas are down")              // DUPLICATE_BROKER_REGISTRATION
 	ErrUnknownNode          = errors.New("there is no such node")                    // BROKER_ID_NOT_REGISTERED
 	ErrFeatureLevel         = errors.New("feature level")                            // INVALID_UPDATE_VERSION
 	ErrNotRegistered        = errors.New("this registration has ended")              // STALE_BROKER_EPOCH

@@ -43,7 +43,10 @@ func MayJoin(image *meta.Image, id types.BrokerID, folders []string) error {
 		return fmt.Errorf("node id %d: %w: this data directory (%s) was the node's before it was replaced; start it with another node id, or empty the directory",
 			id, ErrNodeReplaced, strings.Join(folders, ", "))
 	}
-	if len(n.Directories) == 0 || overlap(folders, n.Directories) {
+	if len(n.Directories) == 0 {
+		return mayReplace(image, id)
+	}
+	if overlap(folders, n.Directories) {
 		return nil
 	}
 	if held, _ := holds(image, id); held > 0 {
@@ -52,6 +55,40 @@ func MayJoin(image *meta.Image, id types.BrokerID, folders []string) error {
 			id, ErrOtherFolder, strings.Join(n.Directories, ", "), held, strings.Join(folders, ", "), id)
 	}
 	return nil
+}
+
+// mayReplace keeps an empty node out while that would let a partition elect a leader without a replica that may have its
+// only records. The election waits for the in-sync and eligible replicas, of which the empty node would be one, but not for others.
+func mayReplace(image *meta.Image, id types.BrokerID) error {
+	var down []types.BrokerID
+	for p := range image.Partitions() {
+		r := p.Record
+		if r == nil || r.UncleanOnce || !NeedsLeader(image, r) {
+			continue
+		}
+		awaited := holders(r)
+		if !slices.Contains(awaited, id) {
+			continue
+		}
+		for _, other := range r.Replicas {
+			_, isUp := image.Broker(other)
+			if !isUp && !slices.Contains(awaited, other) && !slices.Contains(down, other) && !isReleased(image, other) {
+				down = append(down, other)
+			}
+		}
+	}
+	if len(down) == 0 {
+		return nil
+	}
+	slices.Sort(down)
+	return fmt.Errorf("node id %d: %w: nodes %v may have the only records of partitions that wait for this empty node; "+
+		"start them first, or release each one that is lost too with tidemark cluster replace", id, ErrSurvivorsDown, down)
+}
+
+// isReleased reports whether a node's id waits for a new data directory.
+func isReleased(image *meta.Image, id types.BrokerID) bool {
+	entry, known := image.NodeEntry(id)
+	return known && entry.Record != nil && len(entry.Record.Directories) == 0
 }
 
 // holds counts the partitions that have a replica on a broker, and those that have no other.
