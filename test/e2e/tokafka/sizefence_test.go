@@ -307,3 +307,23 @@ func (p *pair) forgetFence() {
 		p.t.Error(err)
 	}
 }
+
+func TestARepeatedFenceKeepsWhatWasSetAfterAnUnfenceByHand(t *testing.T) {
+	inBubble(t, layout{}, func(t *testing.T, p *pair) {
+		p.mirrorForFence()
+		p.failOver()
+		_, err := p.here.Mirrors().Returns().Fence(t.Context(), mirror, status.FenceRequest{})
+		check(t, err)
+		p.kafka.setTopicConfig("orders", "max.message.bytes", "300000") // the other setting stays the fence's
+		p.kafka.setTopicConfig("events", "max.message.bytes", "400000")
+		p.kafka.setTopicConfig("events", "compression.type", "snappy")
+		_, err = p.here.Mirrors().Returns().Fence(t.Context(), mirror, status.FenceRequest{})
+		check(t, err)
+		p.wantFenced()
+		_, err = p.here.Mirrors().Returns().Unfence(t.Context(), mirror, status.UnfenceRequest{})
+		check(t, err)
+		retention := week["retention.ms"]
+		p.wantSettings("orders", map[string]string{"retention.ms": retention, "max.message.bytes": "300000", "compression.type": "lz4"})
+		p.wantSettings("events", map[string]string{"retention.ms": retention, "max.message.bytes": "400000", "compression.type": "snappy"})
+	})
+}

@@ -48,9 +48,10 @@ func IsIntact(at source.TopicConfigs) bool {
 }
 
 // Plan reads what the fence would replace, and checks that Kafka accepts both it and its removal. It changes nothing.
-// The result includes the topics of the fence that is in place, and leaves out those that Kafka does not have.
+// The result includes the topics of the fence that is in place, and leaves out those that Kafka does not have. lastReturn
+// may be nil.
 func Plan(
-	ctx context.Context, admin source.Writer, topics []string, inPlace []meta.LimitedTopic,
+	ctx context.Context, admin source.Writer, topics []string, inPlace []meta.LimitedTopic, lastReturn *meta.Return,
 ) ([]meta.LimitedTopic, error) {
 	present, err := describe(ctx, admin, slices.Compact(slices.Sorted(slices.Values(append(namesOf(inPlace), topics...)))))
 	if err != nil {
@@ -64,13 +65,13 @@ func Plan(
 	var foreign []string
 	earlier := source.ConfigValues{}
 	for _, name := range slices.Sorted(maps.Keys(present)) {
-		t, isStored := stored[name] // Kafka may have a return's temporary values by now
-		if !isStored {
-			t = meta.LimitedTopic{Name: name, Own: replaced(present[name].Set), Inherited: replaced(present[name].Inherited)}
-		}
-		if !isStored && HasLimit(present[name]) {
+		t, isStored := stored[name]
+		if isStored {
+			revealEarlier(present, t, lastReturn)
+		} else if HasLimit(present[name]) {
 			foreign = append(foreign, name)
 		}
+		t = meta.LimitedTopic{Name: name, Own: replaced(present[name].Set), Inherited: replaced(present[name].Inherited)}
 		planned, earlier[name] = append(planned, t), valuesOf(t.Own)
 	}
 	if len(foreign) > 0 {
@@ -81,6 +82,20 @@ func Plan(
 		return nil, err
 	}
 	return planned, kafkaadmin.Validate(ctx, admin, earlier)
+}
+
+// revealEarlier is Hide for one topic, and also replaces the temporary values that an aborted return has left. Any other
+// value is the topic's own, because somebody has removed the fence by hand.
+func revealEarlier(present map[string]source.TopicConfigs, fenced meta.LimitedTopic, lastReturn *meta.Return) {
+	at := present[fenced.Name]
+	if returned := lastReturn.Topic(fenced.Name); returned != nil && lastReturn.Phase == meta.ReturnAborted {
+		for _, s := range returned.Settings {
+			if fenceValues[s.Key] != "" && s.During != "" && s.During != s.Before && at.Set[s.Key] == s.During {
+				at.Set[s.Key] = fenceValues[s.Key]
+			}
+		}
+	}
+	Hide(present, []meta.LimitedTopic{fenced})
 }
 
 // CheckBrokers fails if a broker could not confirm that it has applied a fence.

@@ -83,7 +83,7 @@ func plan(
 		f.Denied, f.Open, err = aclfence.Plan(ctx, admin, topics)
 		return f, err
 	}
-	f.Limited, err = sizefence.Plan(ctx, admin, topics, f.Limited)
+	f.Limited, err = sizefence.Plan(ctx, admin, topics, f.Limited, rec.Return)
 	switch {
 	case source.CodeOf(err) == errcode.TopicAuthorizationFailed:
 		return nil, fmt.Errorf("%s lacks AlterConfigs or DescribeConfigs on the topics; pass another user's properties with --admin-config",
