@@ -440,3 +440,34 @@ func TestDeletingOffsetsOnAnUnselectedTopicNeedsRead(t *testing.T) {
 		p.kafka.wantOffset("readers", "later", -1)
 	})
 }
+
+func TestADeletedGroupKeepsItsOffsetsOnTopicsThatAnACLHides(t *testing.T) {
+	t.Parallel()
+	for name, hiding := range map[string]*kadm.ACLBuilder{
+		"a denial": kadm.NewACLs().Topics("hidden").Deny("User:ANONYMOUS").DenyHosts("*").ResourcePatternType(kadm.ACLPatternLiteral),
+		"a grant to another user": kadm.NewACLs().Topics("hid").Allow("User:other").AllowHosts("*").
+			ResourcePatternType(kadm.ACLPatternPrefixed),
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, secured, func(t *testing.T, p *pair) {
+				for _, topic := range []string{"orders", "hidden"} {
+					p.kafka.createTopic(topic, 1, nil)
+					p.kafka.produce(topic, "a")
+					p.kafka.commit("readers", topic, 1)
+				}
+				_, err := p.kafka.admin.CreateACLs(t.Context(), hiding.Operations(kadm.OpAll))
+				check(t, err)
+				p.startMirror("orders")
+				p.failOver()
+				_, err = p.here.admin.DeleteGroup(t.Context(), "readers")
+				check(t, err)
+				p.startReturn(withChanges)
+				p.awaitEnd(meta.ReturnDone, "")
+				_, err = p.kafka.admin.DeleteACLs(t.Context(), hiding)
+				check(t, err)
+				p.kafka.wantOffset("readers", "orders", -1)
+				p.kafka.wantOffset("readers", "hidden", 1)
+			})
+		})
+	}
+}

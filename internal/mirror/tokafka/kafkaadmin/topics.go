@@ -3,8 +3,10 @@ package kafkaadmin
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 
+	"tidemark/internal/core/acl"
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/types"
 	"tidemark/internal/protocol/source"
@@ -63,6 +65,42 @@ func MayHideTopics(ctx context.Context, kafka source.Writer) (bool, error) {
 	}
 	mayExist := func(t source.Topic) bool { return t.Code != source.CodeUnknownTopicOrPartition }
 	return len(probe.Topics) != len(unused) || slices.ContainsFunc(probe.Topics, mayExist), nil
+}
+
+// MayHideAnyTopic is MayHideTopics, and also tries each name that an ACL has. It is true if Kafka hides its ACLs.
+func MayHideAnyTopic(ctx context.Context, kafka source.Writer) (bool, error) {
+	if mayHide, err := MayHideTopics(ctx, kafka); mayHide || err != nil {
+		return mayHide, err
+	}
+	acls, err := kafka.ACLs(ctx)
+	switch code := source.CodeOf(err); {
+	case code == errcode.SecurityDisabled:
+		return false, nil
+	case code == errcode.ClusterAuthorizationFailed:
+		return true, nil
+	case err != nil:
+		return false, err
+	}
+	names := map[string]bool{}
+	for _, a := range acls {
+		switch {
+		case a.Resource != int8(acl.Topic), a.Name == "*":
+		case a.Pattern == int8(acl.Prefixed):
+			names[a.Name+".tidemark"] = true
+		default:
+			names[a.Name] = true
+		}
+	}
+	for some := range slices.Chunk(slices.Sorted(maps.Keys(names)), TopicsPerRequest) {
+		probe, err := kafka.Metadata(ctx, some)
+		if err != nil {
+			return false, err
+		}
+		if slices.ContainsFunc(probe.Topics, func(t source.Topic) bool { return t.Code == source.CodeTopicAuthorizationFailed }) {
+			return true, nil
+		}
+	}
+	return false, nil
 }
 
 // MayHaveOtherTopics is false only if Kafka hides no topics, and lists none but these and its internal ones.

@@ -172,7 +172,7 @@ func deleteGroups(ctx context.Context, kafka source.Writer, d meta.Deletions, no
 		return err
 	}
 	// Kafka leaves out a group's offsets on the topics that it hides, but would delete them with the group.
-	mayHide, err := kafkaadmin.MayHideTopics(ctx, kafka)
+	mayHide, err := kafkaadmin.MayHideAnyTopic(ctx, kafka)
 	if err != nil {
 		return err
 	}
