@@ -157,6 +157,7 @@ func (t *Table) sweep(now types.Millis, out *Effects) {
 		case t.hasLost(x):
 			out.Notes = append(out.Notes, Note{ID: x.id, What: "aborting a transaction: some of its partitions now mirror another cluster", Metadata: x.meta})
 			t.decide(x, x.meta.fenced(wall), out, func(errcode.Code, *Effects) {})
+		case x.meta.Failed().IsSet: // a return must still leave that transaction out
 		case x.meta.State == Empty || x.meta.State == CompleteCommit || x.meta.State == CompleteAbort:
 			if wall-x.meta.UpdatedAt >= t.cfg.IDExpiration {
 				t.forget(x, out)

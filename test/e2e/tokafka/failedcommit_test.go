@@ -102,3 +102,14 @@ func TestAFailedTransactionStaysVisibleBesideChangedKeys(t *testing.T) {
 		})
 	}
 }
+
+func TestAFailedTransactionWaitsAfterItsIDWouldHaveExpired(t *testing.T) {
+	inBubble(t, layout{here: map[string]string{"transactional.id.expiration.ms": "1000"}}, func(_ *testing.T, p *pair) {
+		p.failOverOrders("CreateTime")
+		p.commitAtKafka("failed", 0, 0, 1)
+		p.retryCommit(0, 5)
+		time.Sleep(time.Minute)
+		p.returnAsRecommended(status.ReturnRequest{})
+		p.wantTable("orders 0 1 failed-transaction")
+	})
+}
