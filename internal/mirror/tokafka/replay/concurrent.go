@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -88,13 +89,18 @@ func (k *keyIndex) openBelow(end types.Offset) (producer int64, found bool) {
 }
 
 // repeatOverwritten appends again the newest record of each key that this replay has overwritten. In a compacted topic,
-// it does so for earlier replays too. In another topic, the operator may have asked for their order.
+// it does so for earlier replays too. In another topic, the operator may have asked for their order, so it does so only for
+// an interrupted one.
 func (k *keyIndex) repeatOverwritten(ctx context.Context, d destination, out *Result) error {
 	replayed, since := out.Replayed, out.FirstOffset
-	if k.request.Settings.Compact {
+	mayContinue := k.request.Local == nil && !k.request.isRepetition()
+	switch {
+	case k.request.Settings.Compact:
 		since = 0
-	} else if replayed == 0 {
+	case replayed == 0 && !mayContinue:
 		return nil
+	case replayed == 0:
+		since = math.MaxInt64
 	}
 	defer func() { out.Replayed, out.Repeated = replayed, out.Replayed-replayed }() // the destination counts both
 	for range maxRepeatRounds {
@@ -103,7 +109,8 @@ func (k *keyIndex) repeatOverwritten(ctx context.Context, d destination, out *Re
 		}
 		originals := map[types.Offset]types.Offset{} // by the offset to read them from
 		for _, state := range k.keys {
-			if state.isOverwritten() && state.replayedAt >= since {
+			wasInterrupted := mayContinue && state.isOfEntry && state.newest >= k.request.returnEnd()
+			if state.isOverwritten() && (state.replayedAt >= since || wasInterrupted) {
 				originals[state.newestAt] = state.newest
 			}
 		}

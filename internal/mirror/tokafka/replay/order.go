@@ -68,6 +68,13 @@ func (r *Request) hasLostNewer(start, from types.Offset) bool {
 	return r.isOwnPartition() && (start > from || known != nil && known.Trimmed)
 }
 
+// mayHaveLostReplayed reports whether a destination that can be read from start on has deleted offsets at which an interrupted
+// replay may have written. In a compacted topic, the keys decide.
+func (r *Request) mayHaveLostReplayed(start types.Offset) bool {
+	known := r.knownDivergence()
+	return r.InOrder && !r.Settings.Compact && r.Local == nil && known != nil && start > max(known.Offset, r.ReturnEnd)
+}
+
 // lacksNewer reports whether the standby or an earlier replay to this partition has found newer records missing. That still
 // holds after a renumbering, whose offsets no longer show it. A promoted standby's own offsets do. verdict may be nil.
 func (j *Job) lacksNewer(verdict *vault.Retries) bool {

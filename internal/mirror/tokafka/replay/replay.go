@@ -254,6 +254,7 @@ func (r *Request) write(
 	if err != nil {
 		return out, err
 	}
+	mayBeReplayed := r.mayHaveLostReplayed(w.logStart())
 	err = eachSelected(ctx, r, fates, &out, func(h *batch.Header, rec *batch.Record) error {
 		id := lists.originOf(r, h, rec)
 		written := record(r, id, rec)
@@ -265,6 +266,8 @@ func (r *Request) write(
 		case keys.leavesOut(h, rec, &out):
 		case present.mayBeRetried(r, h, rec.Offset):
 			out.MayBeRetried++
+			r.noteUnchecked(rec.Offset, &out)
+		case mayBeReplayed:
 			r.noteUnchecked(rec.Offset, &out)
 		case wouldExpire:
 			return ErrExpired
