@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
@@ -127,6 +128,51 @@ func TestRecordsBehindACommittedMarkerAreOwedOnce(t *testing.T) {
 		time.Sleep(30 * time.Second)
 		if _, waiting := p.review(); waiting != 2 {
 			t.Errorf("%d records wait:\n%s", waiting, p.describeVault())
+		}
+	})
+}
+
+// commitKeptAtKafka fails over while a transaction is open, which then writes a second record and commits at Kafka. It returns
+// the request that commits it here.
+func (p *pair) commitKeptAtKafka(opts []kgo.Opt) *kmsg.EndTxnRequest {
+	sink := p.newProducer(flinkID, opts)
+	sink.write("orders")
+	id, epoch, err := sink.client.ProducerID(p.t.Context())
+	check(p.t, err)
+	time.Sleep(10 * time.Second)
+	p.failOverConsistently()
+	check(p.t, sink.client.ProduceSync(p.t.Context(), &kgo.Record{Topic: "orders", Value: []byte("y")}).FirstErr())
+	sink.end(kgo.TryCommit)
+	return &kmsg.EndTxnRequest{TransactionalID: flinkID, ProducerID: id, ProducerEpoch: epoch, Commit: true}
+}
+
+func (p *pair) hasOneTailFrom(offset types.Offset) bool {
+	tails := p.here.tails()
+	return len(tails) == 1 && tails[0].From == offset
+}
+
+func TestATailIsSavedAgainOnceAKeptTransactionIsAborted(t *testing.T) {
+	withKeptTransactions(t, func(t *testing.T, p *pair, opts []kgo.Opt) {
+		p.commitKeptAtKafka(opts)
+		await(t, "the unmirrored record is saved", func() bool { return p.hasOneTailFrom(1) })
+		await(t, "the transaction has timed out here, and is saved whole", func() bool { return p.hasOneTailFrom(0) })
+	})
+}
+
+func TestAReturnDoesNotSaveAKeptTransactionThatIsCommittedHereLater(t *testing.T) {
+	withKeptTransactions(t, func(t *testing.T, p *pair, opts []kgo.Opt) {
+		commit := p.commitKeptAtKafka(opts)
+		p.startRecommended(status.ReturnRequest{Rebuild: []string{"orders"}, Renumber: []string{"orders"}})
+		time.Sleep(10 * time.Second)
+		wantText(t, []string{p.returnStatus().Waiting}, flinkID+" is committed at Kafka and still open here")
+		job := p.here.connect(opts...)
+		await(t, "the transaction is committed here", func() bool {
+			response, err := commit.RequestWith(t.Context(), job)
+			return err == nil && response.ErrorCode == 0
+		})
+		p.awaitEnd(meta.ReturnDone, "")
+		if !p.hasOneTailFrom(1) {
+			t.Errorf("the vault has:\n%s", p.describeVault())
 		}
 	})
 }

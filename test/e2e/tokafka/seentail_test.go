@@ -358,3 +358,17 @@ func TestASaveThatOutlastsAnAbortedReturnTakesNoneOfItsCopies(t *testing.T) {
 		p.kafka.wantRecords("orders", "new", "tail")
 	})
 }
+
+func TestAFollowerThatMissedTheSaveOfATailGetsItLater(t *testing.T) {
+	inBubble(t, layout{threeNodes: true}, func(t *testing.T, p *pair) {
+		p.failOverOrders("CreateTime")
+		p.awaitFullISR("orders")
+		leader := p.here.partition("orders").Leader
+		follower := p.others[slices.IndexFunc(p.others, func(n *node) bool { return n.NodeID() != leader })]
+		follower.stop()
+		p.kafka.produce("orders", "tail")
+		await(t, "the others have saved the tail", func() bool { return p.here.partition("orders").TailSoFar().To == 1 })
+		follower.start()
+		p.awaitSaved(1)
+	})
+}

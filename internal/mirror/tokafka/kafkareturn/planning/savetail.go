@@ -50,6 +50,9 @@ func (svc *Service) SaveTail(ctx context.Context, rec *meta.MirrorRecord, r stat
 		if s.Undecided {
 			undecided = append(undecided, res.String())
 		}
+		if res.IsProvisional {
+			out.Message = append(out.Message, res.String()+": a transaction that is still open here is saved once it is aborted.")
+		}
 	}
 	if !r.DryRun {
 		missed, err := g.saveOnFollowers(ctx, found)

@@ -5,6 +5,7 @@ package tailsaver
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"time"
 
@@ -45,6 +46,9 @@ type progress struct {
 	meta.SavedTail
 	// restsUntil is the earliest time of the next attempt.
 	restsUntil time.Time
+	// servedReplicas are the in-sync replicas that had no copy before the last save without a failure. They are not asked again,
+	// because Kafka may have deleted the records.
+	servedReplicas []types.BrokerID
 }
 
 // New returns an idle saver.
@@ -61,15 +65,18 @@ func (s *Saver) Notice(ends map[meta.PartitionID]types.Offset) {
 	if s.link.VaultWriter == nil || s.isSaving || mirror.Return.Active() {
 		return
 	}
-	due := map[meta.PartitionID]bool{}
+	due, lacking := map[meta.PartitionID]bool{}, replicasWithoutCopy(image, mirror.Name)
 	for id, end := range ends {
 		rec, _ := image.Partition(id.Topic, id.Number)
 		last := s.saved[id]
 		if stored := rec.TailSoFar(); last.FailedOverAt != stored.FailedOverAt {
 			last = progress{SavedTail: stored}
-			s.saved[id] = last
 		}
-		if end != last.To && !now.Before(last.restsUntil) {
+		if len(lacking[id]) == 0 {
+			last.servedReplicas = nil
+		}
+		s.saved[id] = last
+		if (end != last.To || !slices.Equal(lacking[id], last.servedReplicas)) && !now.Before(last.restsUntil) {
 			due[id] = true
 		}
 	}
@@ -79,20 +86,57 @@ func (s *Saver) Notice(ends map[meta.PartitionID]types.Offset) {
 	}
 }
 
+// replicasWithoutCopy returns, by partition, the in-sync replicas that hold none of the waiting entries that reach furthest
+// into its tail. They were down or full during the save, have lost their disks, or are new.
+func replicasWithoutCopy(image *meta.Image, mirror string) map[meta.PartitionID][]types.BrokerID {
+	ends, holders := map[meta.PartitionID]types.Offset{}, map[meta.PartitionID][]types.BrokerID{}
+	for e := range image.Ledger() {
+		r := e.Record
+		topic, exists := image.TopicByName(r.Topic)
+		if !exists || r.Mirror != mirror || r.Kind != meta.LedgerSaved || r.State != meta.LedgerOwed || r.Overwritten {
+			continue
+		}
+		id := meta.PartitionID{Topic: topic.ID, Number: r.Partition}
+		rec, _ := image.Partition(id.Topic, id.Number)
+		if r.SavedAt < rec.TailSoFar().FailedOverAt || r.To < ends[id] {
+			continue
+		}
+		if r.To > ends[id] {
+			ends[id], holders[id] = r.To, nil
+		}
+		holders[id] = append(holders[id], r.Holders...)
+	}
+	lacking := map[meta.PartitionID][]types.BrokerID{}
+	for id := range ends {
+		rec, _ := image.Partition(id.Topic, id.Number)
+		if rec == nil {
+			continue
+		}
+		for _, replica := range rec.Replicas {
+			if rec.InISR(replica) && !slices.Contains(holders[id], replica) {
+				lacking[id] = append(lacking[id], replica)
+			}
+		}
+	}
+	return lacking
+}
+
 // run takes the image in which the partitions were found to be due.
 func (s *Saver) run(mirror *meta.MirrorRecord, image *meta.Image, due map[meta.PartitionID]bool) {
 	ctx := s.link.Ctx
 	began := clock.Now(ctx)
 	results, err := s.save(ctx, mirror, due)
-	saved := map[meta.PartitionID]meta.SavedTail{}
+	saved, isProvisional := map[meta.PartitionID]meta.SavedTail{}, map[meta.PartitionID]bool{}
 	for _, r := range results {
 		topic, exists := image.TopicByName(r.Topic)
 		if !exists {
 			continue
 		}
+		id := meta.PartitionID{Topic: topic.ID, Number: r.Partition}
 		rec, _ := image.Partition(topic.ID, r.Partition)
-		saved[meta.PartitionID{Topic: topic.ID, Number: r.Partition}] = meta.SavedTail{
-			FailedOverAt: rec.TailSoFar().FailedOverAt, To: r.Survey.KafkaEnd, Expired: r.Survey.Expired,
+		isProvisional[id] = r.IsProvisional
+		if !r.IsProvisional {
+			saved[id] = meta.SavedTail{FailedOverAt: rec.TailSoFar().FailedOverAt, To: r.Survey.KafkaEnd, Expired: r.Survey.Expired}
 		}
 	}
 	unrecorded := s.record(ctx, saved)
@@ -102,13 +146,19 @@ func (s *Saver) run(mirror *meta.MirrorRecord, image *meta.Image, due map[meta.P
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.isSaving = false
-	rest := restFactor * now.Sub(began)
+	rest, lacking := restFactor*now.Sub(began), replicasWithoutCopy(image, mirror.Name)
 	for id := range due {
+		next := s.saved[id]
+		next.restsUntil = now.Add(max(rest, growthPause))
 		if tail, isSaved := saved[id]; isSaved && unrecorded == nil {
-			s.saved[id] = progress{tail, now.Add(max(rest, growthPause))}
-		} else {
-			s.saved[id] = progress{s.saved[id].SavedTail, now.Add(min(rest, retryPauseMax))}
+			next.SavedTail = tail
+		} else if !isProvisional[id] {
+			next.restsUntil = now.Add(min(rest, retryPauseMax))
 		}
+		if err == nil {
+			next.servedReplicas = lacking[id]
+		}
+		s.saved[id] = next
 	}
 	switch {
 	case err == nil:

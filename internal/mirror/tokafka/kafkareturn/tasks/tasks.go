@@ -201,6 +201,8 @@ type Result struct {
 	// Probe describes the entries that a leader has only examined.
 	Probe replay.Probe `json:",omitzero"`
 
+	// IsProvisional is set if a save has left out a transaction that is still open here, so it must be repeated.
+	IsProvisional bool `json:",omitempty"`
 	// ExpiredBelow is as in meta.ReturnPartition.
 	ExpiredBelow types.Offset `json:",omitempty"`
 	// CopyOf is the deleted topic, if the part was one of its set-aside replicas.

@@ -1,7 +1,9 @@
 package tasks
 
 import (
+	"cmp"
 	"errors"
+	"fmt"
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/writeback"
@@ -46,7 +48,7 @@ func (v *Visit) isPartlyCopied(s *writeback.Survey, kafka, local logcopy.Log) (b
 }
 
 // leaveCommittedHere removes the transactions that were open at the promotion, and are committed here too. An early
-// save also leaves out those that are still open here, which the return saves if they are aborted.
+// save also leaves out those that are still open here, and is then provisional. A return's save waits for them.
 func (v *Visit) leaveCommittedHere(straddling logcopy.Straddling) error {
 	promotion := v.promotionFromKafka()
 	if promotion == nil || straddling.Start() >= min(straddling.Tail, promotion.LogEnd) {
@@ -70,12 +72,23 @@ func (v *Visit) leaveCommittedHere(straddling logcopy.Straddling) error {
 		return nil
 	}
 	outcomes, err := firstOutcomes(local, shared, producers)
+	if err != nil {
+		return err
+	}
 	for producer := range producers {
-		if isCommitted, hasEnded := outcomes[producer]; isCommitted || !hasEnded && v.isEarly {
+		first, straddles := straddling.FirstOffsets()[producer]
+		isCommitted, hasEnded := outcomes[producer]
+		isOpen := straddles && first < shared && !hasEnded && other.Marks.LastStable < shared
+		if isOpen && !v.isEarly {
+			return fmt.Errorf("the transaction of %s is committed at Kafka and still open here; "+
+				"restart its job, so that it commits it here too", cmp.Or(rec.KeptTransactions[producer], "a producer"))
+		}
+		if isCommitted || !hasEnded && v.isEarly {
 			straddling.Leave(producer, shared)
 		}
+		v.Result.IsProvisional = v.Result.IsProvisional || isOpen
 	}
-	return err
+	return nil
 }
 
 // spared returns the producers whose open transactions the promotion has not aborted. rec may be nil.
