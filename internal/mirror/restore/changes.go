@@ -63,7 +63,7 @@ func markRestored(changes []status.DestructiveChange, ret *meta.Return) {
 	to := ret.ToSource
 	// An earlier restore is known only by the time that it has restored, so it counts only for the next change.
 	earlier := map[string]types.Millis{}
-	for _, t := range to.Replaced {
+	for _, t := range slices.Backward(to.Replaced) { // the newest of a name comes first
 		earlier[t.Name] = t.At
 	}
 	for i, c := range changes {

@@ -3,6 +3,7 @@ package logcopy
 import (
 	"cmp"
 	"io"
+	"slices"
 
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
@@ -127,6 +128,54 @@ func Export(w io.Writer, from Log) error {
 // ExportMissing writes the batches below t.Tail that have a record which held lacks at that
 // offset, those of the transactions in t, and the markers of their transactions.
 func ExportMissing(w io.Writer, from, held Log, t Straddling) error {
+	return exportMissing(w, from, held, t, func(_, _ *batch.Header) bool { return false })
+}
+
+// ExportMissingOfOther is ExportMissing for the logs of two topics, where equal records can have different outcomes.
+func ExportMissingOfOther(w io.Writer, from, held Log, t Straddling) error {
+	if t.Tail <= from.Start {
+		return ExportMissing(w, from, held, t)
+	}
+	abortedHere, err := findAborted(held, from.Start)
+	var abortedThere abortedRanges
+	if err == nil && len(abortedHere) > 0 {
+		abortedThere, err = findAborted(from, from.Start)
+	}
+	if err != nil {
+		return err
+	}
+	return exportMissing(w, from, held, t, func(theirs, own *batch.Header) bool { return abortedHere.has(own) && !abortedThere.has(theirs) })
+}
+
+// abortedRanges has each producer's aborted transactions in order, from their first offsets to their markers.
+type abortedRanges map[types.ProducerID][]batch.Range
+
+func findAborted(l Log, from types.Offset) (abortedRanges, error) {
+	found, first := abortedRanges{}, map[types.ProducerID]types.Offset{}
+	err := EachBatch(l, from, func(h *batch.Header, raw []byte) error {
+		began, isOpen := first[h.ProducerID]
+		switch {
+		case h.IsControl() && isOpen:
+			delete(first, h.ProducerID)
+			if marker, err := batch.ParseMarker(raw); err == nil && marker.Kind == batch.Abort {
+				found[h.ProducerID] = append(found[h.ProducerID], batch.Range{From: began, To: h.BaseOffset})
+			}
+		case h.IsTransactional() && !h.IsControl() && !isOpen:
+			first[h.ProducerID] = h.BaseOffset
+		}
+		return nil
+	})
+	return found, err
+}
+
+func (a abortedRanges) has(h *batch.Header) bool {
+	ranges := a[h.ProducerID]
+	i, _ := slices.BinarySearchFunc(ranges, h.BaseOffset, func(r batch.Range, at types.Offset) int { return cmp.Compare(r.To, at) })
+	return i < len(ranges) && ranges[i].From <= h.BaseOffset
+}
+
+// exportMissing asks differs about the batches of two equal records.
+func exportMissing(w io.Writer, from, held Log, t Straddling, differs func(theirs, own *batch.Header) bool) error {
 	s, l := scan(from, from.Start), scan(held, from.Start)
 	exported := map[types.ProducerID]bool{} // open transactions, whose markers must follow
 	for ; s.batch(); s.pos = s.header.NextOffset() {
@@ -141,7 +190,8 @@ func ExportMissing(w io.Writer, from, held Log, t Straddling) error {
 			it := batch.Records(s.raw, &s.scratch)
 			for !needed && it.Next() {
 				at := it.Record.Offset
-				needed = at >= s.pos && at < t.Tail && (l.at(at).Kind != writeback.Data || !logread.SameRecord(&it.Record, l.record()))
+				needed = at >= s.pos && at < t.Tail &&
+					(l.at(at).Kind != writeback.Data || !logread.SameRecord(&it.Record, l.record()) || differs(h, &l.header))
 			}
 			s.fail(it.Err())
 		}

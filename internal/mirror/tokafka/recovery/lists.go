@@ -12,6 +12,7 @@ import (
 	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/fate"
 	"tidemark/internal/core/standby/returnplan/planrecord"
+	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/status"
 )
 
@@ -82,9 +83,13 @@ func (svc *Service) AddToRestore(ctx context.Context, rec *meta.MirrorRecord, st
 	h := svc.read(ctx, rec)
 	st.Owed = h.owed(fate.ByReturn, fate.ByRestore)
 	removed := slices.DeleteFunc(slices.Clone(h.listed), func(l fate.Listed) bool { return l.Kind != meta.LedgerRemoved })
-	rank := map[bool]int{true: 1}
+	rank, firstSaved := map[bool]int{true: 1}, map[types.TopicID]types.Millis{}
+	for _, l := range removed {
+		firstSaved[l.TopicID] = min(l.SavedAt, cmp.Or(firstSaved[l.TopicID], l.SavedAt))
+	}
 	slices.SortFunc(removed, func(a, b fate.Listed) int { // of the entries for one range, the fullest comes first
 		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition), rank[a.Successor]-rank[b.Successor],
+			cmp.Compare(firstSaved[a.TopicID], firstSaved[b.TopicID]),
 			cmp.Compare(a.Start, b.Start), cmp.Compare(a.To, b.To), cmp.Compare(b.Records, a.Records), cmp.Compare(a.ID, b.ID))
 	})
 	for _, l := range removed {

@@ -1,6 +1,7 @@
 package sourcerestore
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -69,6 +70,7 @@ func (d *driver) noteReplaced(r *meta.Return) {
 	if !listsEntries(r) {
 		return
 	}
+	earlier := r.ToSource.Replaced
 	r.ToSource.Replaced = make([]meta.ReplacedTopic, len(r.Topics))
 	for i, t := range r.Topics {
 		r.ToSource.Replaced[i] = meta.ReplacedTopic{Name: t.Name, At: r.ToSource.At, KafkaID: t.KafkaID, OfID: t.Past.OfID,
@@ -82,4 +84,25 @@ func (d *driver) noteReplaced(r *meta.Return) {
 			r.ToSource.Replaced[i].Replay.Divergences = ends
 		}
 	}
+	r.ToSource.Replaced = withEarlier(r.ToSource.Replaced, earlier)
+}
+
+// earlierMax bounds the topics of earlier restores that a mirror's record keeps.
+const earlierMax = 1000
+
+// withEarlier adds the topics that earlier restores have started from, because no later one may save their set-aside copies
+// again. They have no entries, and follow the newest restore's topic of the same name.
+func withEarlier(newest, earlier []meta.ReplacedTopic) []meta.ReplacedTopic {
+	isListed := map[types.TopicID]bool{}
+	for _, t := range newest {
+		isListed[t.OfID] = true
+	}
+	all := slices.Clone(newest)
+	for _, t := range slices.SortedStableFunc(slices.Values(earlier), func(a, b meta.ReplacedTopic) int { return cmp.Compare(b.At, a.At) }) {
+		if !isListed[t.OfID] && len(all) < len(newest)+earlierMax {
+			all = append(all, meta.ReplacedTopic{Name: t.Name, At: t.At, KafkaID: t.KafkaID, OfID: t.OfID})
+		}
+	}
+	slices.SortStableFunc(all, func(a, b meta.ReplacedTopic) int { return cmp.Compare(a.Name, b.Name) })
+	return all
 }

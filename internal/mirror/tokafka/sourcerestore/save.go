@@ -101,6 +101,9 @@ func (d *driver) saveSetAside(ctx context.Context) (parts []tasks.Part, saved ta
 	}
 	for i, p := range parts {
 		parts[i].Newer = newerIn(d.Ret.Topic(p.Topic).Past, p.ID, p.Partition)
+		if parts[i].Newer.Successor {
+			parts[i].Newer.DeletedAt = p.SetAside.Key.DeletedAt
+		}
 	}
 	task := tasks.Task{Kind: tasks.SaveCopy, Kafka: tasks.ConnectionOf(d.Ret), Parts: parts}
 	saved, err = d.Leaders.Dispatch(ctx, d.Mirror.Name, task, nil)
@@ -285,6 +288,9 @@ func (d *driver) newerHere(image *meta.Image, t meta.ReturnTopic, local *meta.To
 	mirrored := t.Past.Mirrored
 	for n := range local.Record.Partitions {
 		what := newerIn(t.Past, local.ID, n)
+		if what.Successor && !localstate.IsSameTopic(image, local.ID, mirrored.ID) {
+			what.DeletedAt = d.Ret.StartedAt - 1
+		}
 		if what.From > 0 && !outcome.Accepted(d.Ret.Accepted).Has(outcome.StandbyRecords, t.Name) {
 			what.Start = t.Partitions[n].Trim
 		}

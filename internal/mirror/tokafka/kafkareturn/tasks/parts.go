@@ -19,6 +19,9 @@ type Newer struct {
 	End   types.Offset
 	// Own are the producers of an earlier attempt, whose batches are left out.
 	Own writeback.Producers
+	// DeletedAt, if positive, is a time by which the source had deleted the log's topic. It dates the entries, so that a replay
+	// takes the topics of one name in their order.
+	DeletedAt types.Millis `json:",omitempty"`
 	// Successor is set if the log is of another topic than the restored one, whose partition ends at RestoredEnd.
 	Successor   bool         `json:",omitempty"`
 	RestoredEnd types.Offset `json:",omitempty"`

@@ -96,8 +96,12 @@ func (v *Visit) saveNewer(what *Newer, from, restored logcopy.Log, local types.T
 			return err
 		}
 		from.End = min(from.End, straddling.End)
+		export := logcopy.ExportMissing
+		if what.Successor {
+			export = logcopy.ExportMissingOfOther
+		}
 		if _, err := v.Keep(vault.CauseSourceOnly, from, func(w io.Writer) error {
-			return logcopy.ExportMissing(foreignBatches{w, what.Own}, from, restored, straddling)
+			return export(foreignBatches{w, what.Own}, from, restored, straddling)
 		}); err != nil {
 			return err
 		}

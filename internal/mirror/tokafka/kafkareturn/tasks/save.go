@@ -1,6 +1,7 @@
 package tasks
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -128,9 +129,13 @@ func (v *Visit) Keep(cause log.Cause, from logcopy.Log, fill func(io.Writer) err
 	if from.Start >= from.End {
 		return "", nil
 	}
+	at := v.Env.Node.Now()
+	if v.Newer != nil {
+		at = cmp.Or(v.Newer.DeletedAt, at)
+	}
 	id, err := v.Env.VaultWriter.Import(log.Removal{TopicPartition: v.TopicPartition, TopicID: v.ID, Cause: cause,
 		Note: "Kafka cluster " + v.View.ClusterID,
-		From: from.Start, To: from.End, HighWatermark: from.End, LeaderHighWatermark: types.NoOffset, At: v.Env.Node.Now(),
+		From: from.Start, To: from.End, HighWatermark: from.End, LeaderHighWatermark: types.NoOffset, At: at,
 	}, fill)
 	if id != "" {
 		v.Result.Entries = append(v.Result.Entries, id)
