@@ -371,3 +371,23 @@ func TestATailThatAppearsAfterThePreviewAsksForANewOne(t *testing.T) {
 		}
 	})
 }
+
+func TestARebuildAfterAnAbortedAppendLeavesNoCopiesToReplay(t *testing.T) {
+	t.Parallel()
+	for name, second := range map[string][]string{"one tail": nil, "a second tail": {"second tail"}} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, layout{}, func(t *testing.T, p *pair) {
+				p.failOverOrders("CreateTime")
+				p.kafka.produce("orders", "tail")
+				p.here.produce("orders", "new", "newer")
+				p.startReturn(status.ReturnRequest{Append: []string{"orders"}, CopyOnly: true})
+				await(t, "the copy has caught up", func() bool { return p.returnStatus().CaughtUp })
+				check(t, p.abortReturn(false))
+				p.awaitEnd(meta.ReturnAborted, "")
+				p.kafka.produce("orders", second...)
+				p.returnAsRecommended(status.ReturnRequest{Rebuild: []string{"orders"}, NoDeliver: true})
+				p.wantWaiting(int64(1 + len(second)))
+			})
+		})
+	}
+}
