@@ -372,6 +372,72 @@ func TestATailThatAppearsAfterThePreviewAsksForANewOne(t *testing.T) {
 	})
 }
 
+func TestATailThatKafkaWouldSoonDeleteWaits(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		settings     map[string]string
+		age          time.Duration
+		kafkaDefault string
+	}{
+		"it would expire during the copy": {settings: week, age: 7*24*time.Hour - 10*time.Minute},
+		"Kafka has a shorter default":     {age: 2 * time.Hour, kafkaDefault: "3600000"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, layout{kafka: map[string]string{"log.retention.check.interval.ms": "86400000"}}, func(t *testing.T, p *pair) {
+				p.kafka.createTopic("orders", 1, c.settings)
+				p.startMirror("orders")
+				p.failOver()
+				p.kafka.produceAt("orders", "tail", time.Now().Add(-c.age))
+				if c.kafkaDefault != "" {
+					p.kafka.setDefault("log.retention.ms", c.kafkaDefault)
+				}
+				p.returnAsRecommended(status.ReturnRequest{})
+				p.wantLeft("orders")
+				wantText(t, p.returnStatus().Message, "raise retention.ms there before you replay them")
+				p.kafka.setTopicConfig("orders", "retention.ms", "-1")
+				p.replayLeft("orders")
+				p.kafka.wantRecords("orders", "tail")
+			})
+		})
+	}
+}
+
+func TestARegistrysTopicIsKnownByItsKeys(t *testing.T) {
+	t.Parallel()
+	const atKafka, here = `{"keytype":"SCHEMA","subject":"orders","magic":1}=2`, `{"keytype":"SCHEMA","subject":"payments","magic":1}=2`
+	for name, c := range map[string]struct{ beforePlan, afterPlan string }{
+		"it registers before the plan": {beforePlan: here},
+		"it registers after the plan":  {afterPlan: here},
+		"it registers nothing":         {},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, layout{}, func(t *testing.T, p *pair) {
+				p.kafka.createTopic("registry", 1, compacted)
+				p.kafka.createTopic("orders", 1, week)
+				p.kafka.put("registry", `{"keytype":"NOOP","magic":0}=`)
+				p.startMirror("registry", "orders")
+				p.failOver()
+				p.kafka.put("registry", atKafka)
+				p.kafka.produce("orders", "tail")
+				p.here.put("registry", c.beforePlan)
+				wait := p.loseKafkaIn(meta.ReturnPreparing)
+				p.startRecommended(status.ReturnRequest{})
+				wait()
+				p.here.put("registry", c.afterPlan)
+				p.endFaults()
+				p.awaitEnd(meta.ReturnDone, "")
+				if c.beforePlan+c.afterPlan == "" {
+					p.kafka.wantRecords("registry", "", atKafka)
+					p.wantNothingOwed()
+					return
+				}
+				p.kafka.wantRecords("registry", "", here)
+				p.wantTable("orders 0 1 schema-conflict", "registry 0 1 schema-conflict")
+			})
+		})
+	}
+}
+
 func TestARebuildAfterAnAbortedAppendLeavesNoCopiesToReplay(t *testing.T) {
 	t.Parallel()
 	for name, second := range map[string][]string{"one tail": nil, "a second tail": {"second tail"}} {

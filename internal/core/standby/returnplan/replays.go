@@ -206,11 +206,13 @@ func (c *Clients) mayHaveTwoPhase() bool {
 // hasTwoSchemaHistories reports whether a schema registry has written here, where it did not see Kafka's tail.
 func (t *TopicDraft) hasTwoSchemaHistories() bool {
 	var hasTail, wasWritten bool
+	hasSchemas := t.Name == writeback.SchemasTopic
 	for n, s := range t.Surveys {
+		hasSchemas = hasSchemas || s.HasSchemas
 		hasTail = hasTail || s.TailRecords > 0 || len(t.Partitions[n].Tails) > 0
 		wasWritten = wasWritten || s.Shared() < s.End
 	}
-	return t.Name == writeback.SchemasTopic && hasTail && wasWritten
+	return hasSchemas && hasTail && wasWritten
 }
 
 var (

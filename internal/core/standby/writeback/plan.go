@@ -46,6 +46,8 @@ type Survey struct {
 	// Retried counts the records of those tails that were found again here, where their producer has sent them once more.
 	// It includes those that are in doubt, which may be among the overtaken ones too.
 	Retried int64 `json:",omitempty"`
+	// HasSchemas is set if the partition is a schema registry's.
+	HasSchemas bool `json:",omitempty"`
 	// Expired counts the unmirrored offsets that Kafka has deleted before they could be saved.
 	Expired int64 `json:",omitempty"`
 	// TailRecords and TailBytes measure what only Kafka has.

@@ -1,9 +1,11 @@
 package driving
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
+	"strconv"
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/phrase"
@@ -12,8 +14,11 @@ import (
 	"tidemark/internal/core/standby/returnplan/returnapi"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/follow/inherit"
 	"tidemark/internal/mirror/status"
+	"tidemark/internal/mirror/tokafka/kafkaadmin"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
+	"tidemark/internal/protocol/source"
 )
 
 // Tails reads the ledger's entries of the topics that a return delivers. open are in the order of their replay, and
@@ -33,7 +38,11 @@ func (d *returnDriver) deliver(ctx context.Context) error {
 		return err
 	}
 	d.Progress.Wait(errDelivering, false)
-	results, err := d.deliverAlone(ctx, d.partsWith(open))
+	parts := d.partsWith(open)
+	if err := d.addKafkaRetention(ctx, parts); err != nil {
+		return err
+	}
+	results, err := d.deliverAlone(ctx, parts)
 	if err != nil {
 		return err
 	}
@@ -47,25 +56,70 @@ func (d *returnDriver) deliver(ctx context.Context) error {
 	})
 }
 
+// addKafkaRetention sets the parts' KafkaRetention. It stays 0 for a default that Kafka does not show.
+func (d *returnDriver) addKafkaRetention(ctx context.Context, parts []tasks.Part) error {
+	if len(parts) == 0 {
+		return nil
+	}
+	present, err := kafkaadmin.Describe(ctx, d.Kafka, tasks.TopicsOf(parts))
+	if err != nil {
+		return err
+	}
+	cluster, err := d.Kafka.Metadata(ctx, []string{})
+	if err != nil {
+		return err
+	}
+	var brokers []types.BrokerID
+	for _, b := range cluster.Brokers {
+		brokers = append(brokers, b.ID)
+	}
+	values, err := inherit.Read(ctx, d.Kafka, brokers)
+	if err != nil && source.CodeOf(err) == source.CodeNone {
+		return err
+	}
+	const key = writeback.RetentionMs
+	fallback := values.TopicDefaults()[key]
+	for i, p := range parts {
+		at := present[p.Topic]
+		own := at.Set[key]
+		if _, isTemporary := writeback.Values(d.Ret.Topic(p.Topic).Settings, writeback.After)[key]; isTemporary {
+			own = ""
+		}
+		retention, _ := strconv.ParseInt(cmp.Or(own, at.Inherited[key], fallback), 10, 64)
+		parts[i].KafkaRetention = types.Millis(retention)
+	}
+	return nil
+}
+
 // deliverAlone writes the parts that stand alone. Schemas come first, because any record may refer to one. A transaction
 // can span any partitions, so those with transactions are delivered only if all of them can be.
 func (d *returnDriver) deliverAlone(ctx context.Context, parts []tasks.Part) ([]tasks.Result, error) {
-	var schemas, others []tasks.Part
+	var toProbe, schemas, others []tasks.Part
 	for _, p := range parts {
-		p.Probe = p.Topic != writeback.SchemasTopic
-		if p.Probe {
-			others = append(others, p)
-		} else {
+		p.Probe = true
+		if p.Topic != writeback.SchemasTopic {
+			toProbe = append(toProbe, p)
+		}
+	}
+	probed, err := d.Run(ctx, tasks.Deliver, toProbe)
+	if err != nil {
+		return nil, err
+	}
+	hasSchemas := map[string]bool{writeback.SchemasTopic: true}
+	for _, r := range probed.Results {
+		hasSchemas[r.Topic] = r.HasSchemas
+	}
+	probed.Results = slices.DeleteFunc(probed.Results, func(r tasks.Result) bool { return r.HasSchemas })
+	for _, p := range parts {
+		if hasSchemas[p.Topic] {
 			schemas = append(schemas, p)
+		} else {
+			others = append(others, p)
 		}
 	}
 	results, err := d.write(ctx, schemas)
 	if err != nil || slices.ContainsFunc(results, func(r tasks.Result) bool { return r.Undelivered != "" }) {
 		return results, err
-	}
-	probed, err := d.Run(ctx, tasks.Deliver, others)
-	if err != nil {
-		return nil, err
 	}
 	maySplit := slices.ContainsFunc(probed.Results, func(r tasks.Result) bool {
 		return r.Probe.HasTransactions && r.Probe.IsAtRisk
@@ -87,9 +141,6 @@ func (d *returnDriver) deliverAlone(ctx context.Context, parts []tasks.Part) ([]
 		isLeft[r.TopicPartition] = true
 	}
 	others = slices.DeleteFunc(others, func(p tasks.Part) bool { return isLeft[p.TopicPartition] })
-	for i := range others {
-		others[i].Probe = false
-	}
 	written, err := d.write(ctx, others)
 	return append(results, written...), err
 }

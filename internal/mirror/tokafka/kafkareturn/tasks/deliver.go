@@ -27,6 +27,8 @@ const deliveredAtOnce = 2_000_000
 
 var errTooMany = errors.New("they are too many for the memory of a node that serves clients")
 
+var errExpiresSoon = errors.New("they are so old that Kafka would soon delete them, so raise retention.ms there before you replay them")
+
 // deliver writes a partition's tails from the vault to the local log, from where the return copies them. A repetition
 // recognizes their records there, as does a later replay at Kafka, so an entry can be left to that at any point. It fails
 // only if another attempt can do better. A follower only syncs its log, and a part with Delivered only marks those entries.
@@ -34,7 +36,7 @@ func (v *Visit) deliver(topic *meta.ReturnTopic, inOrder bool) error {
 	if v.Delivered != nil {
 		return v.noteDelivered()
 	}
-	_, err := v.OpenLocal()
+	local, err := v.OpenLocal()
 	if err != nil {
 		return err
 	}
@@ -50,12 +52,16 @@ func (v *Visit) deliver(topic *meta.ReturnTopic, inOrder bool) error {
 		return err
 	}
 	job.InOrder = inOrder
-	if _, _, end := job.Local.Bounds(); v.Topic == writeback.SchemasTopic && end > v.failoverEnd() {
-		v.Result.Undelivered, v.Result.NeedsReview = "a registry may have given the same ids to other schemas here", true
-		return nil
+	v.Result.HasSchemas, err = v.hasSchemas(local)
+	if err != nil {
+		return err
 	}
 	if v.Probe {
 		return v.probe(job)
+	}
+	if _, _, end := job.Local.Bounds(); v.Result.HasSchemas && end > v.failoverEnd() {
+		v.Result.Undelivered, v.Result.NeedsReview = "a registry may have given the same ids to other schemas here", true
+		return nil
 	}
 	delivered := map[string]vault.Replay{}
 	for _, id := range v.Entries {
@@ -64,6 +70,9 @@ func (v *Visit) deliver(topic *meta.ReturnTopic, inOrder bool) error {
 		isInterrupted := now != epoch || lost != nil || v.Ctx.Err() != nil || errors.Is(err, replay.ErrUnreplicated)
 		if isInterrupted {
 			return cmp.Or(err, errors.New("the delivery was interrupted"))
+		}
+		if errors.Is(err, replay.ErrExpired) {
+			err = errExpiresSoon
 		}
 		if err != nil { // the later entries must not precede this one
 			v.Result.Undelivered = err.Error()
@@ -149,7 +158,9 @@ func (v *Visit) deliveryTo(topic *meta.ReturnTopic, epoch types.LeaderEpoch) (jo
 		Partitions: local.Record.Partitions,
 	}
 	job.WritableFrom = new(v.failoverEnd())
-	job.Settings.Retention = shortestRetention(job.Settings.Retention, topic)
+	if retention := shortestRetention(job.Settings.Retention, v.KafkaRetention, topic); retention > 0 {
+		job.Settings.Retention = (retention + 1) / 2 // the other half is for the copy, and for consumers that are stopped
+	}
 	for _, e := range v.Env.VaultWriter.EntriesOf(v.TopicPartition) {
 		job.Vault = append(job.Vault, replay.Held{Entry: e, Open: Opener(v.Env.VaultWriter, e.ID)})
 	}
@@ -173,13 +184,15 @@ func (v *Visit) deliveryTo(topic *meta.ReturnTopic, epoch types.LeaderEpoch) (jo
 	return job, err
 }
 
-// shortestRetention returns the local retention.ms, or the one that the plan gives Kafka's topic if that is shorter.
-func shortestRetention(local types.Millis, topic *meta.ReturnTopic) types.Millis {
-	for _, s := range topic.Settings {
-		final, _ := strconv.ParseInt(s.After, 10, 64) // 0 for a default, which the plan does not have
-		if s.Key == writeback.RetentionMs && final > 0 && (local < 0 || types.Millis(final) < local) {
-			return types.Millis(final)
-		}
+// shortestRetention returns the local retention.ms, or Kafka's after the return if that is shorter. atKafka is as
+// Part.KafkaRetention.
+func shortestRetention(local, atKafka types.Millis, topic *meta.ReturnTopic) types.Millis {
+	if planned := writeback.Values(topic.Settings, writeback.After)[writeback.RetentionMs]; planned != nil {
+		final, _ := strconv.ParseInt(*planned, 10, 64) // Kafka has validated it
+		atKafka = types.Millis(final)
+	}
+	if atKafka > 0 && (local < 0 || atKafka < local) {
+		return atKafka
 	}
 	return local
 }

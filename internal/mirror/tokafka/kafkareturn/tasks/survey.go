@@ -117,6 +117,10 @@ func (v *Visit) forecast(s *writeback.Survey, kafka, local logcopy.Log, from typ
 	if err := v.surveyAges(s, local, from); err != nil {
 		return err
 	}
+	s.HasSchemas, err = v.hasSchemas(local)
+	if err != nil {
+		return err
+	}
 	settings := v.Env.Config.Topic(t.Record.Configs)
 	o := logcopy.Outlook{Here: RetentionOf(settings), Kafka: *v.Final, Now: v.Env.Node.Now(), From: from, Map: s.Map}
 	o.BatchBytes, o.Extension = BatchBytes(settings), v.extensionOf(o.Here, o.Now)

@@ -132,6 +132,8 @@ type Part struct {
 	// Entries are those that a leader delivers, in order, and Delivered those that a replica marks as replayed.
 	Entries   []string                `json:",omitempty"`
 	Delivered map[string]vault.Replay `json:",omitempty"`
+	// KafkaRetention, if positive, is the retention.ms that the topic has at Kafka unless the plan gives it a value.
+	KafkaRetention types.Millis `json:",omitempty"`
 	// Probe is set if the leader only examines the Entries.
 	Probe bool `json:",omitempty"`
 	// Final is Kafka's retention after the return, if a survey is to include a forecast.
@@ -198,6 +200,8 @@ type Result struct {
 	Undelivered string                  `json:",omitempty"`
 	// NeedsReview is set if no replay should write those by itself either.
 	NeedsReview bool `json:",omitempty"`
+	// HasSchemas is set with Probe if the partition is a schema registry's.
+	HasSchemas bool `json:",omitempty"`
 	// Probe describes the entries that a leader has only examined.
 	Probe replay.Probe `json:",omitzero"`
 
