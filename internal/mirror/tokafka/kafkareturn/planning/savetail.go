@@ -28,7 +28,7 @@ func (svc *Service) SaveTail(ctx context.Context, rec *meta.MirrorRecord, r stat
 	var found tasks.Report
 	err = g.readView(ctx, g.topics)
 	if err == nil {
-		found, err = g.dispatch(ctx, tasks.Task{Kind: kind, Parts: g.partsToSave()})
+		found, err = g.dispatch(ctx, tasks.Task{Kind: kind, Parts: partsToSave(g)})
 	}
 	if err != nil {
 		return out, fmt.Errorf("mirror %s: %w", rec.Name, err)
@@ -87,7 +87,7 @@ func (svc *Service) SaveSeen(
 		return nil, err
 	}
 	defer g.close()
-	parts := slices.DeleteFunc(g.partsToSave(), func(p tasks.Part) bool {
+	parts := slices.DeleteFunc(partsToSave(g), func(p tasks.Part) bool {
 		return !partitions[meta.PartitionID{Topic: p.ID, Number: p.Partition}]
 	})
 	task := tasks.Task{Kind: tasks.SaveTail, Kafka: tasks.ConnectionOf(g.ret), Parts: parts}
@@ -99,7 +99,7 @@ func (svc *Service) SaveSeen(
 }
 
 // partsToSave returns the partitions of the selected topics.
-func (g *gatherer) partsToSave() []tasks.Part {
+func partsToSave(g *gatherer) []tasks.Part {
 	parts := g.partsOf(g.topics...)
 	for i := range parts {
 		parts[i].LastReturn = tasks.LastReturnOf(g.rec)
