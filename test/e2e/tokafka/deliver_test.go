@@ -451,6 +451,7 @@ func TestARebuildAfterAnAbortedAppendLeavesNoCopiesToReplay(t *testing.T) {
 				check(t, p.abortReturn(false))
 				p.awaitEnd(meta.ReturnAborted, "")
 				p.kafka.produce("orders", second...)
+				time.Sleep(time.Minute) // the standby sees Kafka's new end, and saves again
 				p.returnAsRecommended(status.ReturnRequest{Rebuild: []string{"orders"}, NoDeliver: true})
 				p.wantWaiting(int64(1 + len(second)))
 			})

@@ -87,9 +87,14 @@ func (svc *Service) SaveSeen(
 		return nil, err
 	}
 	defer g.close()
-	parts := slices.DeleteFunc(partsToSave(g), func(p tasks.Part) bool {
-		return !partitions[meta.PartitionID{Topic: p.ID, Number: p.Partition}]
-	})
+	isNotDue := func(p tasks.Part) bool { return !partitions[meta.PartitionID{Topic: p.ID, Number: p.Partition}] }
+	parts := slices.DeleteFunc(partsToSave(g), isNotDue)
+	if len(g.facts.Mirror.Earlier) > 0 { // Kafka's topic ids show which logs have an aborted return's copies
+		if err := g.readView(ctx, tasks.TopicsOf(parts)); err != nil {
+			return nil, err
+		}
+		parts = slices.DeleteFunc(partsToSave(g), isNotDue)
+	}
 	task := tasks.Task{Kind: tasks.SaveTail, Kafka: tasks.ConnectionOf(g.ret), Parts: parts}
 	found, err := g.leaders.Dispatch(ctx, rec.Name, task, nil)
 	err = cmp.Or(err, found.Failure())
