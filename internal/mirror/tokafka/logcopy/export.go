@@ -144,7 +144,8 @@ func ExportMissingOfOther(w io.Writer, from, held Log, t Straddling) error {
 	if err != nil {
 		return err
 	}
-	return exportMissing(w, from, held, t, func(theirs, own *batch.Header) bool { return abortedHere.has(own) && !abortedThere.has(theirs) })
+	differs := func(theirs, own *batch.Header) bool { return abortedHere.has(own) && !abortedThere.has(theirs) }
+	return exportMissing(w, from, held, t, differs)
 }
 
 // abortedRanges has each producer's aborted transactions in order, from their first offsets to their markers.

@@ -98,7 +98,8 @@ func withEarlier(newest, earlier []meta.ReplacedTopic) []meta.ReplacedTopic {
 		isListed[t.OfID] = true
 	}
 	all := slices.Clone(newest)
-	for _, t := range slices.SortedStableFunc(slices.Values(earlier), func(a, b meta.ReplacedTopic) int { return cmp.Compare(b.At, a.At) }) {
+	latestFirst := func(a, b meta.ReplacedTopic) int { return cmp.Compare(b.At, a.At) }
+	for _, t := range slices.SortedStableFunc(slices.Values(earlier), latestFirst) {
 		if !isListed[t.OfID] && len(all) < len(newest)+earlierMax {
 			all = append(all, meta.ReplacedTopic{Name: t.Name, At: t.At, KafkaID: t.KafkaID, OfID: t.OfID})
 		}
