@@ -2,6 +2,7 @@ package guest
 
 import (
 	"bytes"
+	"math"
 
 	"tidemark/internal/core/replica"
 	"tidemark/internal/core/types"
@@ -82,7 +83,9 @@ func (w *window) trim(below types.Offset) {
 }
 
 // read returns the batches from an offset on, up to the first that may not be served. Only the first may exceed the limit.
+// A replica appends them to one segment, whose offsets must fit in 31 bits relative to the first.
 func (w *window) read(from types.Offset, limit int, mayServe func(*batch.Header, []byte) bool) (parts [][]byte, size int) {
+	var first types.Offset
 	for _, p := range w.pieces {
 		if p.end <= from {
 			continue
@@ -90,11 +93,15 @@ func (w *window) read(from types.Offset, limit int, mayServe func(*batch.Header,
 		begin, end, isFull := 0, 0, false
 		for end < len(p.batches) && !isFull {
 			h, _ := batch.ParseHeader(p.batches[end:]) // extend has parsed it
+			if size == 0 {
+				first = h.BaseOffset
+			}
+			isTooMuch := size+h.Size() > limit || h.NextOffset()-first > math.MaxInt32
 			switch {
 			case h.NextOffset() <= from:
 				end += h.Size()
 				begin = end
-			case size > 0 && size+h.Size() > limit, !mayServe(&h, p.batches[end:end+h.Size()]):
+			case size > 0 && isTooMuch, !mayServe(&h, p.batches[end:end+h.Size()]):
 				isFull = true
 			default:
 				end, size = end+h.Size(), size+h.Size()

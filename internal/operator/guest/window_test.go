@@ -118,3 +118,12 @@ func TestWindowMatchesOnlyLogsThatItCanVouchFor(t *testing.T) {
 		}
 	}
 }
+
+func TestAResponseFitsOneSegmentsOffsets(t *testing.T) {
+	const far = 1 << 31
+	all := [][]byte{batchAt(t, 0, 1, 0), batchAt(t, far-20, 1, 0), batchAt(t, far, 1, 0), batchAt(t, 3*far, 1, 0)}
+	w := acceptedWindow(t, endingAt(0, types.NoLeaderEpoch), all...)
+	checkRead(t, w, 0, pieceBytes, 4*far, all[:2]...)
+	checkRead(t, w, 10, pieceBytes, 4*far, all[1:3]...)
+	checkRead(t, w, far+10, pieceBytes, 4*far, all[3])
+}
