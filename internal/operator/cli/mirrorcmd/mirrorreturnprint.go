@@ -117,6 +117,9 @@ func (c *mirrorReturnCmd) options() command {
 func (c *mirrorReturnCmd) unremembered(line command) command {
 	line = line.flag("--source-config", c.SourceConfig).toggle("--copy-only", c.CopyOnly).
 		flag("--broker-config", c.BrokerConfig).flag("--guest-address", c.GuestAddress)
+	if c.BrokerConfig != "" {
+		line = line.flag("--bootstrap", c.standbyBootstrap).flag("--command-config", c.standbyConfig)
+	}
 	if c.Timeout > 0 {
 		line = line.flag("--timeout", c.Timeout.String())
 	}

@@ -38,3 +38,12 @@ func TestOnlyAReturnThatMovesClientsFailsForThem(t *testing.T) {
 		}
 	}
 }
+
+func TestAGuestsPrintedCommandHasItsLoginAtTheStandby(t *testing.T) {
+	var c mirrorReturnCmd
+	c.Name, c.BrokerConfig, c.standbyBootstrap, c.standbyConfig = "dr", "server.properties", "west:9093", "west.properties"
+	const want = "tidemark mirror return dr --broker-config server.properties --bootstrap west:9093 --command-config west.properties"
+	if got := c.options().String(); got != want {
+		t.Errorf("got %s", got)
+	}
+}
