@@ -57,7 +57,21 @@ func (m *membership) renew(ctx context.Context) (time.Duration, error) {
 		return ordersInterval, nil
 	}
 	m.guest.table.setBrokerEpoch(m.epoch)
-	return heartbeatInterval, nil
+	return heartbeatInterval, m.amend(ctx)
+}
+
+// amend claims the features of an upgraded controller. Kafka enables none that a registered broker lacks.
+func (m *membership) amend(ctx context.Context) error {
+	isOutdated, err := m.controller.HasNewFeatures(ctx)
+	if err != nil || !isOutdated {
+		return nil // the next heartbeat reports an unreachable controller
+	}
+	epoch, err := m.controller.Register(ctx, m.guest.registration(takeover.Guest, m.incarnation))
+	if err != nil {
+		return fmt.Errorf("the guest cannot amend its registration at Kafka: %w", err)
+	}
+	m.epoch = epoch // it is another one if the standby has just unregistered the guest
+	return nil
 }
 
 func (m *membership) register(ctx context.Context) (err error) {

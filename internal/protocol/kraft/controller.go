@@ -20,6 +20,8 @@ type Controller struct {
 	cfg       *source.Config
 	addresses []string // the first one is in use
 	conn      *source.Direct
+	// claimed are the features of the last registration.
+	claimed []kmsg.ApiVersionsResponseSupportedFeature
 }
 
 // NewController returns a client that connects when it is first used. The addresses are the config's bootstrap ones.
@@ -95,10 +97,28 @@ type Registration struct {
 
 var securityProtocols = map[string]int16{"PLAINTEXT": 0, "SSL": 1, "SASL_PLAINTEXT": 2, "SASL_SSL": 3}
 
-// Register registers a fenced broker that claims to support the controller's own features.
-func (c *Controller) Register(ctx context.Context, r Registration) (types.BrokerEpoch, error) {
-	offered, err := ask(ctx, c, &kmsg.ApiVersionsRequest{ClientSoftwareName: "tidemark-guest", ClientSoftwareVersion: "1"}, 4,
+func (c *Controller) versions(ctx context.Context) (*kmsg.ApiVersionsResponse, error) {
+	return ask(ctx, c, &kmsg.ApiVersionsRequest{ClientSoftwareName: "tidemark-guest", ClientSoftwareVersion: "1"}, 4,
 		func(resp *kmsg.ApiVersionsResponse) int16 { return resp.ErrorCode })
+}
+
+// HasNewFeatures reports whether the controller supports feature levels that the last registration has not claimed.
+func (c *Controller) HasNewFeatures(ctx context.Context) (bool, error) {
+	offered, err := c.versions(ctx)
+	if err != nil {
+		return false, err
+	}
+	return slices.ContainsFunc(offered.SupportedFeatures, func(f kmsg.ApiVersionsResponseSupportedFeature) bool {
+		return !slices.ContainsFunc(c.claimed, func(own kmsg.ApiVersionsResponseSupportedFeature) bool {
+			return own.Name == f.Name && own.MaxVersion >= f.MaxVersion
+		})
+	}), nil
+}
+
+// Register registers a fenced broker that claims to support the controller's own features. With the incarnation of the present
+// registration, it only amends that.
+func (c *Controller) Register(ctx context.Context, r Registration) (types.BrokerEpoch, error) {
+	offered, err := c.versions(ctx)
 	if err != nil {
 		return 0, err
 	}
@@ -121,6 +141,7 @@ func (c *Controller) Register(ctx context.Context, r Registration) (types.Broker
 	if err != nil {
 		return 0, err
 	}
+	c.claimed = offered.SupportedFeatures
 	return types.BrokerEpoch(resp.BrokerEpoch), nil
 }
 
