@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"strconv"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -59,8 +60,16 @@ func (h *handler) Handle(ctx context.Context, req *wire.Request) (*wire.Response
 		return c.relay(req)
 	case wire.KeyProduce, wire.KeyShareFetch:
 		return nil, errNotServed
-	case wire.KeyListGroups, wire.KeyListTransactions, wire.KeyDescribeLogDirs: // clients ask every broker for its share
+	case wire.KeyListGroups, wire.KeyListTransactions: // clients ask every broker for its share
 		return wire.Encode(req, wire.NewRequest(req.Key).ResponseKind()), nil
+	case wire.KeyDescribeLogDirs: // Java's client takes a response without a directory for a denial
+		dir := kmsg.NewDescribeLogDirsResponseDir()
+		dir.Dir = "/tidemark-guest"
+		return wire.Encode(req, &kmsg.DescribeLogDirsResponse{Dirs: []kmsg.DescribeLogDirsResponseDir{dir}}), nil
+	case wire.KeyDescribeConfigs:
+		if own := ownConfigs(req); own != nil {
+			return wire.Encode(req, own), nil
+		}
 	case wire.KeyFetch, wire.KeyListOffsets, wire.KeyWriteTxnMarkers:
 		return h.serveBroker(ctx, c, req)
 	}
@@ -68,6 +77,26 @@ func (h *handler) Handle(ctx context.Context, req *wire.Request) (*wire.Response
 		return nil, errNotServed
 	}
 	return c.relay(req)
+}
+
+// ownConfigs says that the guest has no settings, or returns nil if the request is for anything else. A real broker describes
+// only its own.
+func ownConfigs(req *wire.Request) *kmsg.DescribeConfigsResponse {
+	body, _ := req.Decode() // the real broker rejects a malformed request
+	asked, isDecoded := body.(*kmsg.DescribeConfigsRequest)
+	if !isDecoded {
+		return nil
+	}
+	resp := kmsg.NewPtrDescribeConfigsResponse()
+	for _, r := range asked.Resources {
+		isBroker := r.ResourceType == kmsg.ConfigResourceTypeBroker || r.ResourceType == kmsg.ConfigResourceTypeBrokerLogger
+		if !isBroker || r.ResourceName != strconv.Itoa(int(takeover.Guest)) {
+			return nil
+		}
+		described := kmsg.DescribeConfigsResponseResource{ResourceType: r.ResourceType, ResourceName: r.ResourceName}
+		resp.Resources = append(resp.Resources, described)
+	}
+	return resp
 }
 
 // withoutAddressee removes the guest's ids from an ApiVersions request. The real broker would take the connection for a
