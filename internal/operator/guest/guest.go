@@ -3,9 +3,7 @@
 package guest
 
 import (
-	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -15,7 +13,6 @@ import (
 	"time"
 
 	"tidemark/internal/base/clock"
-	"tidemark/internal/core/acl"
 	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/standby/takeover"
 	"tidemark/internal/core/types"
@@ -68,6 +65,12 @@ type Guest struct {
 func Open(ctx context.Context, site *Site, standby Standby, log *slog.Logger) (*Guest, error) {
 	g := &Guest{site: site, standby: standby, table: newTable(), troubles: map[string]error{}}
 	g.kafka = source.NewWriter(source.Open(site.brokers, source.Options{Logger: log}), nil)
+	if err := g.askKafka(ctx); err != nil {
+		g.kafka.Close()
+		return nil, err
+	}
+	site = g.site
+	g.table.checkpointTime = site.checkpointTime
 	g.access = &access{site: site, kafka: g.kafka}
 	g.producers = newProducers(g)
 	g.server = kafkanet.NewServer(kafkanet.Options{Handler: &handler{guest: g}, Logger: log, MemoryBytes: 128 << 20,
@@ -75,7 +78,7 @@ func Open(ctx context.Context, site *Site, standby Standby, log *slog.Logger) (*
 	bound, err := g.server.Listen(site.listener)
 	if err == nil {
 		g.address = source.Broker{ID: takeover.Guest, Host: site.host, Port: int32(bound.(*net.TCPAddr).Port), Rack: site.rack}
-		err = g.check(ctx)
+		err = g.checkConnections(ctx)
 	}
 	if err != nil {
 		g.Close()
@@ -96,36 +99,6 @@ func (g *Guest) Close() {
 	cancel()
 	_ = g.server.Shutdown(ended) // nothing needs a response any more
 	g.kafka.Close()
-}
-
-func (g *Guest) check(ctx context.Context) error {
-	md, err := g.kafka.Metadata(ctx, []string{})
-	if err != nil {
-		return fmt.Errorf("cannot reach Kafka's inter-broker listener: %w", err)
-	}
-	g.clusterID = md.ClusterID
-	g.kafka.Pin(md.ClusterID)
-	allowed, err := g.kafka.ClusterAccess(ctx)
-	if err == nil && !allowed.Allows(int8(acl.Alter)) {
-		err = errors.New("the brokers' user lacks Alter on the cluster, which reassignments and elections need")
-	}
-	if err = cmp.Or(err, g.access.refresh(ctx)); err != nil {
-		return err
-	}
-	controller := kraft.NewController(g.site.controllers)
-	defer controller.Close()
-	if _, err := controller.Heartbeat(ctx, kraft.Identity{ID: takeover.Spare, Epoch: -1}); !kraft.IsUnregistered(err) {
-		return fmt.Errorf("cannot use Kafka's controllers as a broker: %w", cmp.Or(err, errors.New("they accept an unknown broker")))
-	}
-	own, err := source.DialDirect(ctx, g.site.brokers, g.Address())
-	if err != nil {
-		return fmt.Errorf("the brokers could not connect to the guest; name an address that they trust with --guest-address: %w", err)
-	}
-	own.Close()
-	if _, err := g.standby.Records.Metadata(ctx, []string{}); err != nil {
-		return fmt.Errorf("cannot read the standby; pass its address with --bootstrap, and a login with --command-config: %w", err)
-	}
-	return nil
 }
 
 // Run follows the standby's orders until the context ends, and then unregisters.

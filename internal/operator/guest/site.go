@@ -33,6 +33,13 @@ type Site struct {
 	isCertified bool
 	// rules is nil if Kafka has no authorizer.
 	rules *acl.Rules
+	// checkpointTime is the longest that a broker takes to store its log starts.
+	checkpointTime time.Duration
+
+	// file, address and log are what the site was made from.
+	file    brokerFile
+	address string
+	log     *slog.Logger
 }
 
 // siteKeys are the settings that this file reads itself.
@@ -42,6 +49,20 @@ var siteKeys = []string{
 	"controller.listener.names", "controller.quorum.voters", "controller.quorum.bootstrap.servers", "sasl.mechanism.controller.protocol",
 	"authorizer.class.name", "allow.everyone.if.no.acl.found", "super.users",
 }
+
+// tlsKeys are those of Kafka's settings that the guest needs for TLS. Kafka ignores the keys that it does not know.
+var tlsKeys = []string{
+	"ssl.cipher.suites", "ssl.client.auth", "ssl.enabled.protocols", "ssl.endpoint.identification.algorithm", "ssl.key.password",
+	"ssl.keystore.certificate.chain", "ssl.keystore.key", "ssl.keystore.location", "ssl.keystore.password", "ssl.keystore.type",
+	"ssl.principal.mapping.rules", "ssl.protocol", "ssl.truststore.certificates", "ssl.truststore.location",
+	"ssl.truststore.password", "ssl.truststore.type",
+}
+
+// The settings that say when a broker checkpoints its log starts: regularly, and first after its startup.
+const checkpointInterval, firstCheckpoint = "log.flush.start.offset.checkpoint.interval.ms", "log.initial.task.delay.ms"
+
+// checkpointMargin is for the truncation and the checkpoint themselves.
+const checkpointMargin = 5 * time.Second
 
 // brokerFile has the settings of a broker's file, and the JAAS file that KAFKA_OPTS names.
 type brokerFile []config.Setting
@@ -63,6 +84,15 @@ func (f brokerFile) entry(key, listener, separator string) string {
 		}
 	}
 	return ""
+}
+
+// duration returns a setting in milliseconds, or Kafka's default.
+func (f brokerFile) duration(key string, byDefault time.Duration) time.Duration {
+	ms, err := strconv.ParseInt(f.get(key), 10, 32)
+	if err != nil {
+		return byDefault
+	}
+	return time.Duration(ms) * time.Millisecond
 }
 
 func (f brokerFile) list(key string) []string {
@@ -108,6 +138,28 @@ func ReadSite(path, address string, log *slog.Logger) (*Site, error) {
 	return site, nil
 }
 
+// asRunning returns the site with the values that a broker has in force, where the guest's protection depends on them. They
+// can come from --override or a dynamic config. Kafka lists secrets and unknown keys without their values.
+func (s *Site) asRunning(inForce map[string]string) (*Site, error) {
+	file, prefix := slices.Clone(s.file), "listener.name."+strings.ToLower(s.listener.Name)+"."
+	for _, key := range []string{
+		"authorizer.class.name", "ssl.client.auth", prefix + "ssl.client.auth", "ssl.principal.mapping.rules",
+		prefix + "ssl.principal.mapping.rules", "broker.rack", checkpointInterval, firstCheckpoint,
+	} {
+		if inForce[key] != "" {
+			file = append(file, config.Setting{Key: key, Value: inForce[key], Source: config.SourceFile, File: "the running broker"})
+		}
+	}
+	running, err := file.site(s.address, s.log)
+	if err != nil {
+		return nil, err
+	}
+	if _, hasSuperUsers := inForce["super.users"]; hasSuperUsers && running.isCertified && file.get("super.users") == "" {
+		return nil, errors.New("the broker runs with super.users, by which the guest recognizes Kafka's brokers; add them to the file")
+	}
+	return running, nil
+}
+
 func (f brokerFile) site(address string, log *slog.Logger) (*Site, error) {
 	if f.get("process.roles") == "" && f.get("zookeeper.connect") != "" {
 		return nil, errors.New("this Kafka uses ZooKeeper, and a guest needs KRaft; return without --broker-config")
@@ -124,7 +176,8 @@ func (f brokerFile) site(address string, log *slog.Logger) (*Site, error) {
 	if err != nil {
 		return nil, err
 	}
-	site := &Site{brokers: brokers, protocol: cfg.Protocol(name), rack: f.get("broker.rack")}
+	site := &Site{brokers: brokers, protocol: cfg.Protocol(name), rack: f.get("broker.rack"), file: f, address: address, log: log}
+	site.checkpointTime = max(f.duration(checkpointInterval, time.Minute), f.duration(firstCheckpoint, 30*time.Second)) + checkpointMargin
 	site.isCertified = site.protocol == "SSL" && cfg.ClientAuth(name) != "none"
 	site.controllers, err = f.controllers()
 	if err != nil {
@@ -177,6 +230,9 @@ func (f brokerFile) place(site *Site, listener, address string) (bind string, er
 		return "", fmt.Errorf("listeners has no address for the inter-broker listener %s", listener)
 	}
 	hostname, _ := os.Hostname() // the check of the guest's own address reports an empty one
+	if brokerHost == "" || address == "" && !isLocal(brokerHost) {
+		hostname = canonicalName(hostname, net.LookupHost, net.LookupAddr)
+	}
 	brokerHost = cmp.Or(brokerHost, hostname)
 	site.brokers.Bootstrap = []string{net.JoinHostPort(brokerHost, brokerPort)}
 	if address == "" && isLocal(brokerHost) {
@@ -191,6 +247,21 @@ func (f brokerFile) place(site *Site, listener, address string) (bind string, er
 		host = ""
 	}
 	return net.JoinHostPort(host, port), nil
+}
+
+// canonicalName returns the name that a broker advertises for a listener without a host, which its certificate must have.
+func canonicalName(hostname string, addressesOf, namesOf func(string) ([]string, error)) string {
+	addresses, _ := addressesOf(hostname) // without them, the name stays as it is
+	if len(addresses) == 0 {
+		return hostname
+	}
+	isIPv4 := func(address string) bool { return !strings.Contains(address, ":") }
+	address := addresses[max(0, slices.IndexFunc(addresses, isIPv4))] // Java prefers those
+	names, _ := namesOf(address)
+	if len(names) == 0 {
+		return address
+	}
+	return strings.TrimSuffix(names[0], ".")
 }
 
 // isLocal reports whether a host is this machine.
@@ -241,6 +312,14 @@ func (f brokerFile) resolve(listener, mechanism string) (*config.Broker, *source
 	if err != nil {
 		return nil, nil, err
 	}
+	for i, s := range settings {
+		// Go's TLS 1.3 cannot do without this suite. Kafka's brokers offer and accept only those of their own list.
+		const mandatory = "TLS_AES_128_GCM_SHA256"
+		hasTLS13 := strings.Contains(s.Value, "TLS_AES_") || strings.Contains(s.Value, "TLS_CHACHA20_")
+		if strings.HasSuffix(s.Key, "ssl.cipher.suites") && hasTLS13 && !strings.Contains(s.Value, mandatory) {
+			settings[i].Value = mandatory + "," + s.Value
+		}
+	}
 	cfg, _, err := config.Resolve(slices.DeleteFunc(settings, func(s config.Setting) bool { return properties.IsProviderKey(s.Key) }))
 	if err != nil {
 		return nil, nil, err
@@ -261,10 +340,10 @@ func (f brokerFile) resolve(listener, mechanism string) (*config.Broker, *source
 // isNeeded reports whether a key concerns a listener's TLS, or how a broker logs in there. Kafka checks the others' logins.
 func isNeeded(key, listener, protocol, mechanism string) bool {
 	key = strings.TrimPrefix(key, "listener.name."+strings.ToLower(listener)+".")
-	key = strings.TrimPrefix(key, strings.ToLower(mechanism)+".")
-	if strings.HasPrefix(key, "ssl.") {
+	if slices.Contains(tlsKeys, key) {
 		return strings.HasSuffix(protocol, "SSL")
 	}
+	key = strings.TrimPrefix(key, strings.ToLower(mechanism)+".")
 	isForLogin := strings.HasPrefix(key, "sasl.jaas.") || strings.HasPrefix(key, "sasl.") && source.Uses(key) && key != "sasl.mechanism"
 	return isForLogin && strings.HasPrefix(protocol, "SASL_")
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"log/slog"
+	"net"
 	"os"
 	"strings"
 	"testing"
@@ -179,12 +180,48 @@ func TestReadSiteWithTLS(t *testing.T) {
 		"SASL_SSL and certificate": {saslSSL + "listener.name.internal.ssl.client.auth=required",
 			saslSSLSite + "RequireAndVerifyClientCert"},
 	})
+	const hardened = "ssl.cipher.suites=TLS_AES_256_GCM_SHA384,TLS_CHACHA20_POLY1305_SHA256"
+	const ofTheImage = "ssl.keystore.filename=k.jks\nssl.keystore.credentials=a\nssl.key.credentials=b\nssl.truststore.filename=t.jks\n"
+	checkSites(t, map[string][2]string{
+		"keys that Kafka ignores": {single + ofTheImage + "listener.name.ssl.ssl.truststore.credentials=c", singleSite + "NoClientCert"},
+		"only the longer keys":    {single + hardened, singleSite + "NoClientCert"},
+	})
+	checkRunningSite(t, single, singleSite)
 	jks := "ssl.keystore.type=JKS\nssl.keystore.password=" + password + "\nssl.keystore.location=" + own.JKS()
 	if _, err := readSite(t, single+jks, "127.0.0.1:0"); err == nil || !strings.Contains(err.Error(), "password is wrong") {
 		t.Errorf("a wrong password: %v", err)
 	}
 	if _, err := readSite(t, single+"ssl.keystore.location=", "127.0.0.1:0"); err == nil || !strings.Contains(err.Error(), "ssl.keystore") {
 		t.Errorf("no key store: %v", err)
+	}
+}
+
+// checkRunningSite has a broker with settings that its file lacks.
+func checkRunningSite(t *testing.T, file, described string) {
+	site, err := readSite(t, file, "127.0.0.1:0")
+	authtest.Check(t, err)
+	inForce := map[string]string{
+		"listener.name.ssl.ssl.client.auth": "required", "authorizer.class.name": "a.B", checkpointInterval: "90000",
+	}
+	running, err := site.asRunning(inForce)
+	authtest.Check(t, err)
+	got := describeSite(running)
+	if got != described+"RequireAndVerifyClientCert certified map[] false" || running.checkpointTime != 95*time.Second {
+		t.Errorf("the running site is %s, with checkpoints within %s", got, running.checkpointTime)
+	}
+	inForce["super.users"] = ""
+	if _, err := site.asRunning(inForce); err == nil || !strings.Contains(err.Error(), "super.users") {
+		t.Errorf("undisclosed super users: %v", err)
+	}
+}
+
+func TestCanonicalName(t *testing.T) {
+	records := map[string][]string{"b1": {"fd00::1", "10.0.0.1"}, "10.0.0.1": {"b1.example."}, "b2": {"10.0.0.2"}}
+	lookUp := func(key string) ([]string, error) { return records[key], nil }
+	for hostname, want := range map[string]string{"b1": "b1.example", "b2": "10.0.0.2", "b3": "b3"} {
+		if got := canonicalName(hostname, lookUp, lookUp); got != want {
+			t.Errorf("%s: got %s, want %s", hostname, got, want)
+		}
 	}
 }
 
@@ -223,12 +260,13 @@ func TestReadSiteNamesTheCause(t *testing.T) {
 func TestGuestAddress(t *testing.T) {
 	hostname, err := os.Hostname()
 	authtest.Check(t, err)
+	hostname = canonicalName(hostname, net.LookupHost, net.LookupAddr)
 	const everywhere = "listeners=PLAINTEXT://0.0.0.0:9092\nadvertised.listeners=PLAINTEXT://127.0.0.1:9092"
 	for _, c := range []struct{ listeners, address, want string }{
 		{"listeners=PLAINTEXT://127.0.0.1:9092", "", "127.0.0.1:9092 127.0.0.1 127.0.0.1:0"},
 		{everywhere, "", "127.0.0.1:9092 127.0.0.1 :0"},
 		{everywhere, "guest:7000", "127.0.0.1:9092 guest :7000"},
-		{"listeners=", "guest:7000", hostname + ":9092 guest :7000"},
+		{"listeners=", "guest:7000", net.JoinHostPort(hostname, "9092") + " guest :7000"},
 	} {
 		site, err := readSite(t, brokerNode+c.listeners, c.address)
 		authtest.Check(t, err)

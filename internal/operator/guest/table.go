@@ -36,6 +36,8 @@ type table struct {
 	followerEpochs map[types.BrokerID]types.BrokerEpoch
 	// segmentBytes has Kafka's setting by topic. A replica rejects a response with more.
 	segmentBytes map[string]int
+	// checkpointTime is the longest that a broker takes to store its log starts.
+	checkpointTime time.Duration
 	// news is closed and replaced when a waiting fetch may have something to get.
 	news chan struct{}
 }

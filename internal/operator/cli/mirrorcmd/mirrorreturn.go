@@ -161,7 +161,7 @@ func (c *mirrorReturnCmd) proposed(p status.ReturnPlan) status.ReturnPlan {
 }
 
 func (c *mirrorReturnCmd) confirmPlan(ctx context.Context, s cmdenv.Streams, cl *console.Client, r status.ReturnRequest) (string, error) {
-	p, err := c.previewSettled(ctx, s, cl, r)
+	p, err := c.previewWithGuest(ctx, s, cl, r)
 	if p = c.proposed(p); err == nil {
 		err = c.printPlan(s, p)
 		printLines(s, "", c.endOfWait(p)...)

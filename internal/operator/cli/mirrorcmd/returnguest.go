@@ -70,6 +70,24 @@ func (c *mirrorReturnCmd) runAsGuest(ctx context.Context, s cmdenv.Streams, cl *
 	return c.conclude(ctx, s, cl, st, nil)
 }
 
+// previewWithGuest adds the checks of a new plan that need the brokers' own user, if the command is a guest.
+func (c *mirrorReturnCmd) previewWithGuest(
+	ctx context.Context, s cmdenv.Streams, cl *console.Client, r status.ReturnRequest,
+) (status.ReturnPlan, error) {
+	p, err := c.previewSettled(ctx, s, cl, r)
+	if err != nil || c.guest == nil || p.Resumes || len(p.Blockers) > 0 || c.guest.ClusterID() != p.ClusterID {
+		return p, err
+	}
+	var topics []string
+	for _, t := range p.Topics {
+		topics = append(topics, t.Topic)
+	}
+	if err := c.guest.CheckTopics(ctx, topics); err != nil {
+		return p, fmt.Errorf("--broker-config: %w", err)
+	}
+	return p, nil
+}
+
 // followAsGuest outlasts a standby that does not respond, and a copy that has caught up, because Kafka needs the guest.
 func (c *mirrorReturnCmd) followAsGuest(ctx context.Context, s cmdenv.Streams, cl *console.Client) (status.ReturnStatus, error) {
 	const readTimeout = 15 * time.Second
