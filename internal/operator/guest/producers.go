@@ -27,6 +27,10 @@ const (
 	spareProducerIDs = 10_000
 	// producersMax bounds the producers that are remembered.
 	producersMax = 100_000
+	// idsPerConnection are worth another connection to the controller, up to allocationsAtOnce.
+	idsPerConnection, allocationsAtOnce = 100_000, 32
+	// allocationTime is how often the progress of a long allocation is reported.
+	allocationTime = 10 * time.Second
 )
 
 var errCoordinatorRaised = errors.New("the guest is raising the epochs of Kafka's transaction coordinators")
@@ -99,13 +103,12 @@ func (p *producers) settle(ctx context.Context) (time.Duration, error) {
 // useUp takes the producer ids below a limit from the controller, and from the blocks that the brokers hold. A producer that
 // got one of them could have its records dropped as duplicates.
 func (p *producers) useUp(ctx context.Context, limit types.ProducerID) error {
-	who := kraft.Identity{ID: takeover.Guest, Epoch: p.guest.table.identity()}
-	for end := types.ProducerID(0); end < limit; {
-		var err error
-		end, err = p.controller.AllocateProducerIDs(ctx, who)
-		if err != nil {
-			return fmt.Errorf("the guest cannot use up Kafka's producer ids: %w", err)
-		}
+	end, err := p.allocate(ctx, limit)
+	if err != nil {
+		return fmt.Errorf("the guest cannot use up Kafka's producer ids: %w", err)
+	}
+	if end < limit { // the status shows this while the next attempt continues
+		return fmt.Errorf("the guest is using up Kafka's producer ids, and has reached %d of %d", end, limit)
 	}
 	md, err := p.guest.kafka.Metadata(ctx, []string{})
 	if err == nil {
@@ -118,6 +121,30 @@ func (p *producers) useUp(ctx context.Context, limit types.ProducerID) error {
 	defer p.mu.Unlock()
 	p.unusable = limit
 	return nil
+}
+
+// allocate takes blocks until one reaches the limit or allocationTime is over, and returns the highest end. The controller
+// takes one request of a connection at a time, and commits those of several together.
+func (p *producers) allocate(ctx context.Context, limit types.ProducerID) (types.ProducerID, error) {
+	who, began := kraft.Identity{ID: takeover.Guest, Epoch: p.guest.table.identity()}, time.Now()
+	first, err := p.controller.AllocateProducerIDs(ctx, who)
+	if err != nil || first >= limit {
+		return first, err
+	}
+	connections := min(1+(limit-first)/idsPerConnection, allocationsAtOnce)
+	ends, failures := make([]types.ProducerID, connections), make([]error, connections)
+	var allocating sync.WaitGroup
+	for i := range ends {
+		allocating.Go(func() {
+			controller := kraft.NewController(p.guest.site.controllers)
+			defer controller.Close()
+			for failures[i] == nil && ends[i] < limit && time.Since(began) < allocationTime {
+				ends[i], failures[i] = controller.AllocateProducerIDs(ctx, who)
+			}
+		})
+	}
+	allocating.Wait()
+	return max(first, slices.Max(ends)), cmp.Or(failures...)
 }
 
 func (p *producers) drain(ctx context.Context, broker source.Broker, limit types.ProducerID) error {
@@ -173,7 +200,8 @@ func (p *producers) passMarkers(ctx context.Context, markers map[types.ProducerI
 	return nil
 }
 
-// findRaises leaves out the producers that no coordinator knows, because Kafka writes no further marker for them.
+// findRaises leaves out the producers that no coordinator knows, because Kafka writes no further marker for them. With an
+// authorizer, Kafka may have hidden such a producer's transactional id, so any coordinator can be its own.
 func (p *producers) findRaises(ctx context.Context, state source.Assignments, markers map[types.ProducerID]int32) ([]raise, error) {
 	coordinators, goals := map[types.BrokerID]bool{}, map[types.TopicPartition]types.LeaderEpoch{}
 	for _, at := range state.Partitions {
@@ -182,6 +210,7 @@ func (p *producers) findRaises(ctx context.Context, state source.Assignments, ma
 	if coordinators[types.NoBroker] {
 		return nil, errors.New("one of Kafka's transaction coordinators is offline")
 	}
+	unlisted := maps.Clone(markers)
 	for broker := range coordinators {
 		known, err := p.guest.kafka.Transactors(ctx, broker, slices.Collect(maps.Keys(markers)))
 		if err != nil {
@@ -191,6 +220,13 @@ func (p *producers) findRaises(ctx context.Context, state source.Assignments, ma
 			tp := types.TopicPartition{Topic: transactions.StateTopic,
 				Partition: statelog.PartitionFor(t.Name, int32(len(state.Partitions)))}
 			goals[tp] = max(goals[tp], types.LeaderEpoch(markers[t.ID]))
+			delete(unlisted, t.ID)
+		}
+	}
+	if len(unlisted) > 0 && p.guest.site.rules != nil {
+		highest := types.LeaderEpoch(slices.Max(slices.Collect(maps.Values(unlisted))))
+		for tp := range state.Partitions {
+			goals[tp] = max(goals[tp], highest)
 		}
 	}
 	var raises []raise
