@@ -97,7 +97,11 @@ func (h *handler) respond(
 		Offset: types.Offset(asked.FetchOffset), LastEpoch: types.LeaderEpoch(asked.LastFetchedEpoch),
 		LeaderEpoch: types.LeaderEpoch(asked.CurrentLeaderEpoch),
 	}
+	f.LogStart = types.Offset(asked.LogStartOffset)
 	verdict, end := p.Respond(f)
+	if verdict == takeover.Truncate && p.Order.Lowers(f.LogStart) {
+		p.startLoweredAt = now
+	}
 	at := p.feed.positions[f.Broker]
 	if at != nil && at.connection > f.Connection { // the replica has given this fetch up
 		return 0
@@ -143,7 +147,8 @@ func (h *handler) addRecords(p *partition, at *position, limit int, part *wire.F
 	return size
 }
 
-// listOffsets tells a replica whose fetch was out of range where to begin. The guest claims no records beyond that.
+// listOffsets tells a replica whose fetch was out of range where to begin. The guest claims no records beyond that. A group
+// coordinator gets the log end, without which it fails every request for a share group's offsets.
 func (h *handler) listOffsets(req *kmsg.ListOffsetsRequest) kmsg.Response {
 	t, resp := h.guest.table, kmsg.NewPtrListOffsetsResponse()
 	t.mu.Lock()
@@ -159,6 +164,11 @@ func (h *handler) listOffsets(req *kmsg.ListOffsetsRequest) kmsg.Response {
 				if at != nil && at.isFed && at.Offset < p.feed.start && p.feed.obstacle.Halt == "" {
 					part.ErrorCode, part.Offset = 0, int64(p.feed.start)
 				}
+			}
+			// A consumer names the leader epoch, and must not take this offset for its position.
+			isForLag := req.ReplicaID == int32(types.NoBroker) && asked.CurrentLeaderEpoch < 0
+			if isForLag && types.Millis(asked.Timestamp) == source.Latest && p != nil && p.topic != nil {
+				part.ErrorCode, part.Offset = 0, int64(max(p.Order.Cut, p.Copied()))
 			}
 			listed.Partitions = append(listed.Partitions, part)
 		}

@@ -2,6 +2,7 @@ package guest
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"strings"
 	"sync"
@@ -54,8 +55,10 @@ type partition struct {
 	last     lastStep
 	// blockedAt is when the last report found no obstacle.
 	blockedAt time.Time
-	epochs    takeover.EpochSearch
-	feed      feed
+	// startLoweredAt is when a truncation may last have lowered a replica's log start, or zero.
+	startLoweredAt time.Time
+	epochs         takeover.EpochSearch
+	feed           feed
 }
 
 func newTable() *table {
@@ -133,6 +136,9 @@ func (t *table) takeTopic(topic *takeover.TopicOrders) {
 		p := t.partitions[tp]
 		if p == nil || p.kafkaID != topic.KafkaID || p.Order.Cut != order.Cut || p.Order.End != order.End {
 			p = t.add(tp, topic.KafkaID)
+			if order.LowersStart {
+				p.startLoweredAt = time.Now()
+			}
 		}
 		p.topic, p.Order = topic, order
 	}
@@ -197,7 +203,7 @@ func (t *table) report() (takeover.Report, int) {
 			Name: topic.Name, KafkaID: topic.KafkaID, Proofs: map[int32]takeover.Proof{}, Obstacles: map[int32]takeover.Obstacle{},
 		}
 		for n := range int32(len(topic.Partitions)) {
-			t.partitions[types.TopicPartition{Topic: topic.Name, Partition: n}].addTo(&r)
+			t.partitions[types.TopicPartition{Topic: topic.Name, Partition: n}].addTo(&r, t.checkpointTime)
 		}
 		if len(r.Copied) > 0 {
 			report.Topics = append(report.Topics, r)
@@ -206,8 +212,15 @@ func (t *table) report() (takeover.Report, int) {
 	return report, len(t.partitions)
 }
 
-func (p *partition) addTo(r *takeover.TopicReport) {
+// addTo counts nothing as copied while a crash would bring a replica's old log start back. After the hand-back, nobody
+// could repair that.
+func (p *partition) addTo(r *takeover.TopicReport, checkpointTime time.Duration) {
 	epoch, copied := types.NoLeaderEpoch, p.Copied()
+	var checkpoint takeover.Obstacle
+	if time.Since(p.startLoweredAt) < checkpointTime {
+		copied = types.NoOffset
+		checkpoint.Text = fmt.Sprintf("Kafka's brokers have yet to checkpoint its lower log start, which takes up to %s", checkpointTime)
+	}
 	if p.LeadsAlone() {
 		epoch = p.State.Epoch
 	}
@@ -215,7 +228,7 @@ func (p *partition) addTo(r *takeover.TopicReport) {
 		copied = types.NoOffset
 	}
 	r.Copied, r.Epochs = append(r.Copied, copied), append(r.Epochs, epoch)
-	proof, obstacle := p.Proof(), cmp.Or(p.feed.obstacle, p.obstacle)
+	proof, obstacle := p.Proof(), cmp.Or(p.feed.obstacle, p.obstacle, checkpoint)
 	if obstacle.Text == "" || p.blockedAt.IsZero() {
 		p.blockedAt = time.Now()
 	}

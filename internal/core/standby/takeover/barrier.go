@@ -27,7 +27,8 @@ type contact struct {
 // Fetch is a replica's request for one partition.
 type Fetch struct {
 	replica.Request
-	Broker types.BrokerID
+	LogStart types.Offset
+	Broker   types.BrokerID
 	// BrokerEpoch changes when the broker restarts.
 	BrokerEpoch types.BrokerEpoch
 	// Connection is positive, and higher for a connection that was accepted later. A fetch that was sent before a response
@@ -62,7 +63,9 @@ func (p *Partition) Respond(f Fetch) (Verdict, replica.EpochEnd) {
 	if !isKnown {
 		mayHaveRestarted = f.BrokerEpoch < 0 || f.BrokerEpoch != p.Order.Proof.brokerEpoch(f.Broker)
 	}
-	mayHaveTail := mayHaveRestarted && f.Offset == p.Order.End && f.Offset > p.Order.Cut
+	// Its log start comes from a checkpoint, which may be older than the truncation. A hand-back follows a newer one.
+	hasOldStart := p.Order.Lowers(f.LogStart) && p.Order.Goal != HandBack
+	mayHaveTail := mayHaveRestarted && (f.Offset == p.Order.End && f.Offset > p.Order.Cut || hasOldStart)
 	if p.brokers == nil {
 		p.brokers = map[types.BrokerID]contact{}
 	}

@@ -95,3 +95,20 @@ func TestAnAbsentReplicaIsNamedAndTheOthersAreServed(t *testing.T) {
 		t.Errorf("got %d and %+v", verdict, step)
 	}
 }
+
+func TestALogStartThatComesBackIsTruncatedAgain(t *testing.T) {
+	p := leading(Feed)
+	for i, c := range []struct {
+		starts        uint64
+		start, offset types.Offset
+		want          Verdict
+	}{{1, 10, 30, Serve}, {1, 14, 30, Serve}, {2, 14, 30, Truncate}, {2, 14, 30, Truncate}, {2, 10, 10, Serve}, {3, 18, 30, Serve}} {
+		got, _ := p.Respond(Fetch{
+			Broker: 1, BrokerEpoch: types.BrokerEpoch(c.starts), Connection: c.starts, LogStart: c.start,
+			Request: replica.Request{Offset: c.offset, LeaderEpoch: 5},
+		})
+		if got != c.want {
+			t.Errorf("fetch %d: verdict %d, want %d", i, got, c.want)
+		}
+	}
+}

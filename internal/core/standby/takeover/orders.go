@@ -51,12 +51,19 @@ type Order struct {
 	End types.Offset `json:"end,omitempty"`
 	// Start, if it is above Cut, becomes Kafka's log start, because the standby has no records between the two.
 	Start types.Offset `json:"start,omitempty"`
+	// LowersStart is set while an earlier guest may have lowered Kafka's log start too recently for a checkpoint.
+	LowersStart bool `json:"lowersStart,omitempty"`
 	// Epoch is the least leader epoch that the partition must have at Kafka.
 	Epoch types.LeaderEpoch `json:"epoch,omitempty"`
 	// Proof is the stored one, from the goal Feed on.
 	Proof Proof `json:"proof,omitzero"`
 	// Final is the end of the fenced log, with the goal HandBack.
 	Final types.Offset `json:"final,omitempty"`
+}
+
+// Lowers reports whether a log start may be Kafka's old one, which would hide records that the replicas get.
+func (o Order) Lowers(logStart types.Offset) bool {
+	return logStart > max(o.Cut, o.Start) && logStart <= o.End
 }
 
 // Proof says that all of a partition's replicas have been truncated.

@@ -48,6 +48,8 @@ func orderOf(ret *meta.Return, t *meta.ReturnTopic, p meta.ReturnPartition) take
 	if t.Recreates() {
 		order.End = 0
 	}
+	// The later phases follow a report that has waited for Kafka's checkpoint.
+	order.LowersStart = order.Lowers(p.KafkaStart) && (ret.Phase == meta.ReturnPreparing || ret.Phase == meta.ReturnCopying)
 	if p.ProvedIn > 0 {
 		order.Goal, order.Proof = takeover.Feed, takeover.Proof{Replicas: p.Assignment, BrokerEpochs: p.ProvedBy, Epoch: p.ProvedIn}
 	}

@@ -85,7 +85,10 @@ func place(t *returnplan.TopicDraft, n int) meta.ReturnPartition {
 	s := t.Surveys[n]
 	p := meta.ReturnPartition{Tail: s.Tail, End: s.KafkaEnd, Goal: s.End}
 	if !t.Plan.StartsOver() {
-		p.Begin, p.Verified, p.KafkaStart = s.Identical, s.Identical, s.KafkaStart
+		p.Begin, p.Verified = s.Identical, s.Identical
+	}
+	if !t.Plan.Recreates() {
+		p.KafkaStart = s.KafkaStart
 	}
 	if s.Start > p.Begin {
 		p.Trim = s.Start
