@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"sync"
 	"time"
 
 	"tidemark/internal/broker/coordinator/transactions"
@@ -71,9 +72,10 @@ func (s *stepper) round(ctx context.Context) (time.Duration, error) {
 	if err := s.readMoves(ctx, all); err != nil {
 		return 0, err
 	}
+	unread := s.readSegmentBytes(ctx)
 	due, isBusy := s.decide(all)
 	err = errors.Join(
-		s.readSegmentBytes(ctx), s.cancel(ctx, due[takeover.Cancel]), s.assign(ctx, due[takeover.Assign]),
+		unread, s.cancel(ctx, due[takeover.Cancel]), s.assign(ctx, due[takeover.Assign]),
 		s.join(ctx, who, due[takeover.Join]), s.elect(ctx, due[takeover.Elect]), s.raiseAll(ctx, due[takeover.Raise]),
 		s.setISRs(ctx, who, due[takeover.SetISR]),
 	)
@@ -83,11 +85,11 @@ func (s *stepper) round(ctx context.Context) (time.Duration, error) {
 	return max(idlePause, 5*took), err
 }
 
-// readMoves tells a spare broker that a raise has added from one that Kafka has placed on a new topic.
+// readMoves tells a temporary broker that is being added or removed from one that Kafka has placed on a new topic.
 func (s *stepper) readMoves(ctx context.Context, all source.Assignments) (err error) {
 	s.moves = nil
 	for _, at := range all.Partitions {
-		if slices.Contains(at.Replicas, takeover.Spare) {
+		if slices.Contains(at.Replicas, takeover.Spare) || slices.Index(at.Replicas, takeover.Guest) > 0 {
 			s.moves, err = s.guest.kafka.Moves(ctx)
 			return err
 		}
@@ -106,8 +108,9 @@ func (s *stepper) decide(all source.Assignments) (due map[takeover.Action][]work
 			delete(s.targets, tp)
 		}
 	}
+	brokers := sync.OnceValue(func() []takeover.Broker { return ownBrokers(all) })
 	for _, p := range t.partitions {
-		step := s.next(p, all.Brokers)
+		step := s.next(p, brokers)
 		isRepeat := p.last.action == step.Action && p.last.epoch == p.State.Epoch && now.Sub(p.last.at) < showTime
 		isBusy = isBusy || step.Action != takeover.Wait || now.Sub(p.last.at) < showTime
 		if isRepeat || p.obstacle.Halt != "" {
@@ -128,30 +131,64 @@ func (s *stepper) decide(all source.Assignments) (due map[takeover.Action][]work
 }
 
 // next also takes the guest off the partitions of other topics, on which Kafka has placed it.
-func (s *stepper) next(p *partition, brokers []source.Broker) takeover.Step {
-	isRaising := slices.Contains(s.moves[p.name].Adding, takeover.Spare)
+func (s *stepper) next(p *partition, brokers func() []takeover.Broker) takeover.Step {
+	t, move := s.guest.table, s.moves[p.name]
 	switch state := p.State; {
+	case p.topic != nil && p.Order.Goal == takeover.Take && t.segmentBytes[p.name.Topic] == 0: // it could not be served
+		return takeover.Step{Obstacle: takeover.Obstacle{Text: "the guest has not read its topic's settings at Kafka"}}
 	case p.topic != nil:
 		return p.Next()
-	case isRaising:
+	case slices.Contains(move.Adding, takeover.Spare):
 		return takeover.Step{Action: takeover.Cancel}
 	case state.Has(takeover.Spare) && p.name.Topic == transactions.StateTopic: // the metadata does not show the cancellation yet
 		return takeover.Step{}
 	case p.Resign().Action != takeover.Wait:
 		return p.Resign()
-	case s.guest.table.isPlanned(p.name.Topic), state.IsTaken():
+	case t.isPlanned(p.name.Topic), state.IsTaken():
+		return takeover.Step{}
+	case state.AwaitsElection(): // the reassignment may be waiting for a stopped broker
+		return takeover.Step{Action: takeover.Elect}
+	case slices.ContainsFunc(move.Removing, takeover.IsTemporary):
+		isMoving := func(id types.BrokerID) bool {
+			return slices.Contains(move.Removing, id) || slices.Contains(move.Adding, id)
+		}
+		s.targets[p.name] = append(slices.DeleteFunc(slices.Clone(state.Replicas), isMoving), move.Adding...)
 		return takeover.Step{}
 	}
-	if s.targets[p.name] == nil {
-		var running []takeover.Broker
-		for _, b := range brokers {
-			if !takeover.IsTemporary(b.ID) {
-				running = append(running, takeover.Broker{ID: b.ID, Rack: b.Rack})
-			}
-		}
-		s.targets[p.name] = takeover.Replacement(p.State.Replicas, len(p.State.Replicas), running, p.name.Partition)
+	replicas, target := p.State.Replicas, s.targets[p.name]
+	if target == nil {
+		target = takeover.Replacement(replicas, len(replicas), brokers(), p.name.Partition)
 	}
-	return takeover.Step{Action: takeover.Assign, Brokers: s.targets[p.name]}
+	if len(target) < len(replicas) && s.targets[p.name] == nil {
+		target = withGuestLast(replicas)
+	} else {
+		s.targets[p.name] = target
+	}
+	if slices.Equal(target, replicas) {
+		return takeover.Step{}
+	}
+	return takeover.Step{Action: takeover.Assign, Brokers: target}
+}
+
+// withGuestLast is for a partition for which Kafka has no other broker. The guest then keeps that broker's place, until one
+// starts or the standby reports the missing replica.
+func withGuestLast(replicas []types.BrokerID) []types.BrokerID {
+	isOwn := func(id types.BrokerID) bool { return !takeover.IsTemporary(id) }
+	return slices.Concat(takeover.Real(replicas), slices.DeleteFunc(slices.Clone(replicas), isOwn))
+}
+
+func ownBrokers(all source.Assignments) []takeover.Broker {
+	var running []takeover.Broker
+	for _, b := range all.Brokers {
+		if !takeover.IsTemporary(b.ID) {
+			running = append(running, takeover.Broker{ID: b.ID, Rack: b.Rack})
+		}
+	}
+	var assignments [][]types.BrokerID
+	for _, at := range all.Partitions {
+		assignments = append(assignments, at.Replicas)
+	}
+	return takeover.WithStopped(running, assignments)
 }
 
 // block notes why a partition's step has failed.
@@ -196,6 +233,12 @@ func (s *stepper) assign(ctx context.Context, list []work) error {
 	}
 	rejected, failure := s.guest.kafka.Reassign(ctx, changes)
 	s.blockRejected(list, rejected)
+	for _, w := range list {
+		tp := w.partition.name
+		if s.targets[tp] != nil && source.CodeOf(rejected[tp]) == errcode.InvalidReplicaAssignment { // a broker is unregistered or cordoned
+			s.targets[tp] = withGuestLast(w.state.Replicas)
+		}
+	}
 	return cmp.Or(err, failure)
 }
 

@@ -23,28 +23,51 @@ func Real(brokers []types.BrokerID) []types.BrokerID {
 	return slices.DeleteFunc(slices.Clone(brokers), IsTemporary)
 }
 
-// Broker is one of Kafka's own brokers that is running.
+// PartitionsMax bounds the partitions of one guest. Kafka's controller writes a record for each when the guest registers
+// again or is unregistered, and rejects an operation with more than 10,000. The rest is for new partitions of other topics.
+const PartitionsMax = 9_900
+
+// Broker is one of Kafka's own brokers.
 type Broker struct {
-	ID   types.BrokerID
-	Rack string
+	ID        types.BrokerID
+	Rack      string
+	IsStopped bool
+}
+
+// WithStopped adds the brokers that have replicas and are not running. Kafka's metadata does not list them.
+func WithStopped(running []Broker, assignments [][]types.BrokerID) []Broker {
+	all, isKnown := slices.Clone(running), map[types.BrokerID]bool{Guest: true, Spare: true}
+	for _, b := range running {
+		isKnown[b.ID] = true
+	}
+	for _, replicas := range assignments {
+		for _, id := range replicas {
+			if !isKnown[id] {
+				all, isKnown[id] = append(all, Broker{ID: id, IsStopped: true}), true
+			}
+		}
+	}
+	return all
 }
 
 // Replacement returns an assignment of count replicas without the temporary brokers, or fewer if Kafka lacks brokers. Kafka
-// places new partitions on them as on any others. The result depends only on the arguments, so that it is safe to repeat.
-func Replacement(replicas []types.BrokerID, count int, running []Broker, partition int32) []types.BrokerID {
+// places new partitions on them as on any others, and prefers them to a stopped broker, which comes last here too. The result
+// depends only on the arguments, so that it is safe to repeat.
+func Replacement(replicas []types.BrokerID, count int, brokers []Broker, partition int32) []types.BrokerID {
 	target := Real(replicas)
 	target = target[:min(count, len(target))]
-	running = slices.SortedFunc(slices.Values(running), func(a, b Broker) int { return cmp.Compare(a.ID, b.ID) })
-	if len(running) > 0 {
-		first := int(partition) % len(running)
-		running = slices.Concat(running[first:], running[:first])
+	brokers = slices.SortedFunc(slices.Values(brokers), func(a, b Broker) int { return cmp.Compare(a.ID, b.ID) })
+	if len(brokers) > 0 {
+		first := int(partition) % len(brokers)
+		brokers = slices.Concat(brokers[first:], brokers[:first])
 	}
 	isUsed := func(b Broker) bool { return slices.Contains(target, b.ID) }
-	hasUsedRack := func(b Broker) bool {
-		return slices.ContainsFunc(running, func(other Broker) bool { return isUsed(other) && other.Rack == b.Rack })
+	isUsedOrStopped := func(b Broker) bool { return b.IsStopped || isUsed(b) }
+	isInUsedRackOrStopped := func(b Broker) bool {
+		return b.IsStopped || slices.ContainsFunc(brokers, func(other Broker) bool { return isUsed(other) && other.Rack == b.Rack })
 	}
-	for _, avoids := range []func(Broker) bool{hasUsedRack, isUsed} {
-		for _, b := range running {
+	for _, avoids := range []func(Broker) bool{isInUsedRackOrStopped, isUsedOrStopped, isUsed} {
+		for _, b := range brokers {
 			if len(target) < count && !avoids(b) {
 				target = append(target, b.ID)
 			}

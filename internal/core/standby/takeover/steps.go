@@ -24,8 +24,14 @@ type State struct {
 func (s State) Has(id types.BrokerID) bool { return slices.Contains(s.Replicas, id) }
 
 // IsTaken reports whether the guest has left Kafka's own replicas out of the ISR, so that none of them can be elected.
+// In the first leader epoch, Kafka has only placed a new partition on the guest and on stopped brokers.
 func (s State) IsTaken() bool {
-	return len(s.Replicas) > 1 && s.Replicas[0] == Guest && len(Real(s.ISR)) == 0
+	return s.Epoch > 0 && len(s.Replicas) > 1 && s.Replicas[0] == Guest && len(Real(s.ISR)) == 0
+}
+
+// AwaitsElection reports whether the guest leads a partition whose preferred leader could take its place.
+func (s State) AwaitsElection() bool {
+	return s.Leader == Guest && s.isLeaving() && slices.Contains(s.ISR, s.Replicas[0])
 }
 
 // isLeaving reports whether a reassignment removes the guest. Kafka lists such a replica after those that stay.

@@ -16,6 +16,7 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/writeback"
+	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/tokafka/kafkaadmin"
@@ -180,6 +181,9 @@ func (d *Copier) enforceSettings(ctx context.Context) (differed bool, err error)
 		if at := view.Topics[name]; name != source.AllBrokers && (at == nil || at.ID != d.Ret.Topic(name).KafkaID) {
 			continue // it is somebody else's topic now
 		}
+		if at := view.Topics[name]; d.Ret.Guest && at != nil && isTakenBack(d.Ret.Topic(name), at) {
+			continue // the guest's way halts for that
+		}
 		again[name] = values[name]
 		for _, key := range keys {
 			byKey[key] = append(byKey[key], cmp.Or(name, "the brokers"))
@@ -205,6 +209,16 @@ func (d *Copier) enforceSettings(ctx context.Context) (differed bool, err error)
 		host.Sleep(ctx, running.ApplyPause)
 	}
 	return true, err
+}
+
+// isTakenBack reports whether one of Kafka's own brokers leads a partition that a guest has truncated.
+func isTakenBack(t *meta.ReturnTopic, at *source.Topic) bool {
+	for n, p := range at.Partitions[:min(len(at.Partitions), len(t.Partitions))] {
+		if t.Partitions[n].ProvedIn > 0 && p.Leader != types.NoBroker {
+			return true
+		}
+	}
+	return false
 }
 
 // IsExposed reports whether retention applies to a topic only because of its temporary cleanup.policy.

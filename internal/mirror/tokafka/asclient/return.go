@@ -33,6 +33,9 @@ func NewReturn(op *running.Operation, failback Failback) *Return {
 	return d
 }
 
+// Claim has nothing to check, because the copy itself notices other writers.
+func (d *Return) Claim(context.Context) (running.Change, error) { return nil, nil }
+
 // Rehearse tries each rebuild. The preview has named what cannot be rehearsed.
 func (d *Return) Rehearse(ctx context.Context) error {
 	_, err := d.RehearseReplacing(ctx, d.Ret.Topics)

@@ -26,6 +26,7 @@ type verdict struct {
 // obstacles meanwhile.
 func (d *Return) await(ctx context.Context, check func(report) verdict) error {
 	began, seen := clock.Now(ctx), d.desk.newest().sequence
+	checkedAt := began
 	var v verdict
 	for {
 		r, wasBlocked := d.desk.newest(), v.obstacle != nil
@@ -40,6 +41,12 @@ func (d *Return) await(ctx context.Context, check func(report) verdict) error {
 			v = check(r)
 		}
 		seen = r.sequence
+		if now := clock.Now(ctx); !r.isFresh(now) && now.Sub(checkedAt) >= reportLife { // a running guest notices that itself
+			checkedAt = now
+			if err := d.checkNotTakenBack(ctx); halts.IsPermanent(err) {
+				return err
+			}
+		}
 		if halts.IsPermanent(v.obstacle) {
 			return v.obstacle
 		}

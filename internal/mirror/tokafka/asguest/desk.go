@@ -90,6 +90,13 @@ func (d *desk) newest() report {
 	return d.latest
 }
 
+// isKeptOut reports whether guests have reported, and none of them has been registered.
+func (d *desk) isKeptOut() bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.latest.sequence > 0 && d.newestEpoch <= 0
+}
+
 // followedTo returns the offset up to which Kafka is known to have a partition's records, or 0.
 func (d *desk) followedTo(kafkaID types.TopicID, partition int32) types.Offset {
 	d.mu.Lock()

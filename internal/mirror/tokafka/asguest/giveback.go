@@ -37,6 +37,8 @@ type release struct {
 	// reassigned has the partitions whose reassignment Kafka has accepted, and elected those that have had a preferred election.
 	reassigned, elected map[types.TopicPartition]bool
 	rejected            map[types.TopicPartition]error
+	// short has the partitions that get fewer replicas than their creator has asked for.
+	short map[types.TopicPartition]bool
 }
 
 // pass has the requests of one pass, in their order, and what it has found.
@@ -47,12 +49,14 @@ type pass struct {
 	// leaderless are planned. undecided need another pass, joining have replicas that are about to rejoin the ISR, and absent
 	// have one that is down.
 	leaderless, undecided, joining, absent []types.TopicPartition
+	// foreign are those that another return has taken.
+	foreign []types.TopicPartition
 }
 
 func newRelease(plan *meta.Return) *release {
 	return &release{
 		plan: plan, reassigned: map[types.TopicPartition]bool{}, elected: map[types.TopicPartition]bool{},
-		rejected: map[types.TopicPartition]error{},
+		rejected: map[types.TopicPartition]error{}, short: map[types.TopicPartition]bool{},
 	}
 }
 
@@ -94,14 +98,20 @@ func readPlacement(ctx context.Context, kafka source.Writer, topics []string) (a
 
 func (r *release) next(at placement) (p pass) {
 	running := runningBrokers(at.Assignments)
+	var assignments [][]types.BrokerID
+	for _, l := range at.Partitions {
+		assignments = append(assignments, l.Replicas)
+	}
+	brokers := takeover.WithStopped(running, assignments)
 	for _, tp := range slices.SortedFunc(maps.Keys(at.Partitions), host.ComparePartitions) {
-		l, t := at.Partitions[tp], r.plan.Topic(tp.Topic)
-		if t != nil && int(tp.Partition) >= len(t.Partitions) {
-			t = nil
+		l, t := at.Partitions[tp], planOf(r.plan, tp)
+		if t == nil && stateOf(l).IsTaken() {
+			p.foreign = append(p.foreign, tp)
+			continue
 		}
 		hasGuest := slices.ContainsFunc(l.Replicas, takeover.IsTemporary)
 		if hasGuest {
-			r.remove(&p, tp, t, at, running)
+			r.remove(&p, tp, t, at, running, brokers)
 		} else {
 			delete(r.rejected, tp)
 		}
@@ -114,19 +124,24 @@ func (r *release) next(at placement) (p pass) {
 	return p
 }
 
+// planOf returns the plan of a partition's topic, or nil if the partition is not returned.
+func planOf(plan *meta.Return, tp types.TopicPartition) *meta.ReturnTopic {
+	if t := plan.Topic(tp.Topic); t != nil && int(tp.Partition) < len(t.Partitions) {
+		return t
+	}
+	return nil
+}
+
 func lacksPreferredLeader(l source.Leadership) bool {
 	return len(l.Replicas) > 0 && l.Leader != l.Replicas[0] && slices.Contains(takeover.Real(l.InSync), l.Replicas[0])
 }
 
-// remove adds the steps for a partition that names a temporary broker. t is its plan, or nil.
-func (r *release) remove(p *pass, tp types.TopicPartition, t *meta.ReturnTopic, at placement, running []takeover.Broker) {
+// remove adds the steps for a partition that names a temporary broker. t is its plan, or nil. brokers includes stopped ones.
+func (r *release) remove(p *pass, tp types.TopicPartition, t *meta.ReturnTopic, at placement, running, brokers []takeover.Broker) {
 	l := at.Partitions[tp]
-	own, isTaken := takeover.Real(l.Replicas), stateOf(l).IsTaken()
-	isDown := func(id types.BrokerID) bool {
-		return !slices.ContainsFunc(running, func(b takeover.Broker) bool { return b.ID == id })
-	}
+	own, isDown := takeover.Real(l.Replicas), isStoppedIn(running)
 	// Kafka rejects the election while the guest leads. With a single replica, it cannot lose another topic's records.
-	isOrphan := !isLedByKafka(l) && len(takeover.Real(l.InSync)) == 0 && (t != nil || isTaken || len(own) == 1)
+	isOrphan := !isLedByKafka(l) && len(takeover.Real(l.InSync)) == 0 && (t != nil || len(own) == 1)
 	if isOrphan && slices.ContainsFunc(own, func(id types.BrokerID) bool { return !isDown(id) }) {
 		p.unclean = append(p.unclean, tp)
 	}
@@ -139,23 +154,28 @@ func (r *release) remove(p *pass, tp types.TopicPartition, t *meta.ReturnTopic, 
 	move, isMoving := at.moves[tp]
 	_, wasMoving := r.previous.moves[tp]
 	isLeaving := slices.ContainsFunc(move.Removing, takeover.IsTemporary)
+	staying := slices.DeleteFunc(slices.Clone(l.Replicas), func(id types.BrokerID) bool { return slices.Contains(move.Removing, id) })
 	switch {
 	case slices.ContainsFunc(move.Adding, takeover.IsTemporary): // another reassignment would keep waiting for that broker
 		reassign(nil)
-	case isLeaving && slices.ContainsFunc(own, isDown):
+	case isLeaving && slices.ContainsFunc(takeover.Real(staying), isDown):
 		p.absent = append(p.absent, tp)
 	case isLeaving && t == nil: // the new replica may have much to copy
 	case isLeaving, r.reassigned[tp]:
 		p.joining = append(p.joining, tp)
-	case isTaken, t != nil && !isNew(t, tp.Partition):
+	case t != nil && !isNew(t, tp.Partition):
 		reassign(own)
 	case t != nil:
-		reassign(takeover.Replacement(l.Replicas, plannedReplicas(t, tp.Partition, l.Replicas), running, tp.Partition))
+		count := plannedReplicas(t, tp.Partition, l.Replicas)
+		target := takeover.Replacement(onRunning(l.Replicas, count, running, tp.Partition), count, brokers, tp.Partition)
+		r.short[tp] = len(target) < count
+		reassign(target)
 	case wasMoving != isMoving || !slices.Equal(l.Replicas, r.previous.Partitions[tp].Replicas): // the broker may not have seen a move end
 		p.undecided = append(p.undecided, tp)
 	default:
-		staying := slices.DeleteFunc(slices.Clone(l.Replicas), func(id types.BrokerID) bool { return slices.Contains(move.Removing, id) })
-		reassign(takeover.Replacement(staying, len(staying), running, tp.Partition))
+		target := takeover.Replacement(staying, len(staying), brokers, tp.Partition)
+		r.short[tp] = len(target) < len(staying)
+		reassign(target)
 	}
 }
 
@@ -191,6 +211,16 @@ func (r *release) notes(last pass) (lines []string) {
 	if len(last.absent) > 0 {
 		lines = append(lines, fmt.Sprintf("Broker %d stays among the replicas of %s at Kafka until their other brokers are running again.",
 			takeover.Guest, names(last.absent)))
+	}
+	if len(last.foreign) > 0 {
+		lines = append(lines, fmt.Sprintf("The guest of another return has taken %s at Kafka, which this one leaves as they are.",
+			names(last.foreign)))
+	}
+	short := slices.SortedFunc(maps.Keys(r.short), host.ComparePartitions)
+	short = slices.DeleteFunc(short, func(tp types.TopicPartition) bool { return !r.short[tp] })
+	if len(short) > 0 {
+		lines = append(lines, fmt.Sprintf("Add a replica to %s with kafka-reassign-partitions.sh. "+
+			"Kafka had placed one on the guest, and has no other broker for it.", names(short)))
 	}
 	var cause error
 	rejected := slices.SortedFunc(maps.Keys(r.rejected), host.ComparePartitions)

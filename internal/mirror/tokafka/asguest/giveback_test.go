@@ -39,6 +39,7 @@ func describe(p pass) (text string) {
 	add("undecided", p.undecided)
 	add("joining", p.joining)
 	add("absent", p.absent)
+	add("foreign", p.foreign)
 	return text
 }
 
@@ -48,7 +49,7 @@ func TestReleaseSteps(t *testing.T) {
 		tp := types.TopicPartition{Topic: topic}
 		at := placement{moves: map[types.TopicPartition]source.Move{}}
 		at.Brokers = []source.Broker{{ID: 1}, {ID: 2}, {ID: 3}}
-		at.Partitions = map[types.TopicPartition]source.Leadership{tp: {Leader: leader, Replicas: replicas, InSync: isr}}
+		at.Partitions = map[types.TopicPartition]source.Leadership{tp: {Leader: leader, Epoch: 1, Replicas: replicas, InSync: isr}}
 		if move != nil {
 			at.moves[tp] = *move
 		}
@@ -71,6 +72,10 @@ func TestReleaseSteps(t *testing.T) {
 	f("old", 2, ids{2, 1, guest}, ids{2}, leaving, "joining;")
 	f("old", 2, ids{2, 9, guest}, ids{2}, leaving, "absent;")
 	f("new", 3, ids{3, guest}, ids{3}, nil, "[3 1];")
+	f("new", nobody, ids{guest, 9}, nil, nil, "[1 2];leaderless;")
+	f("new", nobody, ids{1, 2, guest, 9}, nil, &source.Move{Adding: ids{1, 2}, Removing: ids{guest, 9}}, "unclean;leaderless;joining;")
+	f("other", nobody, ids{guest, 2, 1}, nil, nil, "foreign;", "foreign;")
+	f("other", 3, ids{3, 1, 2, guest}, ids{3}, nil, "undecided;", "[3 1 2];")
 	f("other", 3, ids{3, guest}, ids{3}, nil, "undecided;", "[3 1];", "joining;")
 	f("other", 3, ids{3, 1, guest}, ids{3}, leaving, "", "")
 	f("other", 3, ids{2, guest, 3}, ids{3}, &source.Move{Adding: ids{2}, Removing: ids{3}}, "undecided;", "[2 1];")
@@ -82,7 +87,7 @@ func TestReleaseSteps(t *testing.T) {
 func TestIsPlaced(t *testing.T) {
 	f := func(replicas, isr ids, want bool) {
 		t.Helper()
-		if got := isPlaced(takeover.State{Replicas: replicas, ISR: isr}, 2); got != want {
+		if got := isPlaced(takeover.State{Replicas: replicas, ISR: isr}, 2, []takeover.Broker{{ID: 1}, {ID: 2}, {ID: 3}}); got != want {
 			t.Errorf("%v with the ISR %v: got %v", replicas, isr, got)
 		}
 	}
@@ -90,14 +95,18 @@ func TestIsPlaced(t *testing.T) {
 	f(ids{1, 2, 3}, ids{1, 2, 3}, false)
 	f(ids{1, guest}, ids{1}, false)
 	f(ids{guest, 1}, ids{guest, 1}, false)
-	f(ids{guest, 1}, ids{guest}, true)
+	f(ids{guest, 9}, ids{guest}, false)
+	f(ids{1, 9}, ids{1}, false)
+	f(ids{1}, ids{1}, false)
+	f(ids{guest, 1, 2}, ids{guest}, true)
 	f(ids{guest, 1, 2}, ids{1, 2}, true)
 }
 
-func TestCheckEnd(t *testing.T) {
+func TestCheckBounds(t *testing.T) {
 	f := func(b *source.Bounds, fails, isIncomplete bool) {
 		t.Helper()
-		if err := checkEnd(types.TopicPartition{}, b, 10); (err != nil) != fails || errors.Is(err, errIncomplete) != isIncomplete {
+		plan := meta.ReturnPartition{Begin: 2, KafkaStart: 4, Verified: 10}
+		if err := checkBounds(types.TopicPartition{}, b, plan); (err != nil) != fails || errors.Is(err, errIncomplete) != isIncomplete {
 			t.Errorf("%+v: got %v", b, err)
 		}
 	}
@@ -106,5 +115,7 @@ func TestCheckEnd(t *testing.T) {
 	f(&source.Bounds{Err: source.ErrGuest}, true, false)
 	f(&source.Bounds{End: 9, High: 9, Stable: 9}, true, true)
 	f(&source.Bounds{End: 10, High: 10, Stable: 3}, true, true)
+	f(&source.Bounds{Start: 4, End: 10, High: 10, Stable: 10}, true, true)
+	f(&source.Bounds{Start: 6, End: 10, High: 10, Stable: 10}, false, false)
 	f(nil, true, true)
 }

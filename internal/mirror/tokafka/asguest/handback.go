@@ -97,7 +97,7 @@ func (d *Return) checkEnds(ctx context.Context) error {
 		}
 		bounds := view.Bounds(ctx, d.Kafka, tasks.PartitionsIn(pending))
 		pending = slices.DeleteFunc(pending, func(p tasks.Part) bool {
-			err := checkEnd(p.TopicPartition, bounds[p.TopicPartition], d.Ret.Topic(p.Topic).Partitions[p.Partition].Verified)
+			err := checkBounds(p.TopicPartition, bounds[p.TopicPartition], d.Ret.Topic(p.Topic).Partitions[p.Partition])
 			first = cmp.Or(first, err)
 			return err == nil
 		})
@@ -114,13 +114,15 @@ func (d *Return) checkEnds(ctx context.Context) error {
 		"to continue at Kafka as it is, repeat the command with --accept %s", err, outcome.Mismatch)
 }
 
-// checkEnd compares a leader's offsets, or nil, with the final end.
-func checkEnd(tp types.TopicPartition, b *source.Bounds, final types.Offset) error {
-	switch {
+// checkBounds compares a leader's offsets, or nil, with the plan. Retention may have raised the log start.
+func checkBounds(tp types.TopicPartition, b *source.Bounds, plan meta.ReturnPartition) error {
+	switch final := plan.Verified; {
 	case b == nil:
 		return fmt.Errorf("%w: %s is missing there", errIncomplete, tp)
 	case b.Err != nil:
 		return fmt.Errorf("%s: %w", tp, b.Err)
+	case b.Start == plan.KafkaStart && b.Start > max(plan.Begin, plan.Trim, plan.Start):
+		return fmt.Errorf("%w: %s has its old log start %d there again", errIncomplete, tp, b.Start)
 	case b.End < final:
 		return fmt.Errorf("%w: %s ends at offset %d there, and at %d here", errIncomplete, tp, b.End, final)
 	case b.High < final:
@@ -137,8 +139,11 @@ func (d *Return) Abort(ctx context.Context, restored bool, undo running.UndoCuto
 	d.desk.offer(nil, nil)
 	whole, topics := d.Mirror.Return, tasks.TopicsOf(d.Parts)
 	if whole.Phase == meta.ReturnAborting {
-		topics = nil
-		if err := d.unregister(ctx); err != nil {
+		isOthers, err := d.isGuestOfOthers(ctx)
+		if err == nil && !isOthers {
+			topics, err = nil, d.unregister(ctx)
+		}
+		if err != nil {
 			return nil, err
 		}
 	}

@@ -28,6 +28,9 @@ func (d *Return) Prepare(ctx context.Context) (running.Change, error) {
 	if err := d.await(ctx, func(report) verdict { return verdict{isDone: true} }); err != nil {
 		return nil, err
 	}
+	if err := d.checkNoOtherReturn(ctx); err != nil {
+		return nil, err
+	}
 	prepared, err := d.Admin.Prepare(ctx)
 	if err != nil {
 		return nil, err
@@ -72,8 +75,8 @@ func (d *Return) awaitProofs(
 	return proofs, err
 }
 
-// place fails until the new partitions have the planned number of Kafka's own replicas. Kafka places them on the guest as on
-// any broker, and gives an added partition as many replicas as partition 0 has with the guest.
+// place fails until the new partitions have the planned number of replicas on Kafka's running brokers. Kafka also places them on
+// the guest and on stopped brokers, and gives an added partition as many replicas as partition 0 has with the guest.
 func (d *Return) place(ctx context.Context, parts []tasks.Part) error {
 	parts = slices.DeleteFunc(slices.Clone(parts), func(p tasks.Part) bool { return !isNew(d.Ret.Topic(p.Topic), p.Partition) })
 	if len(parts) == 0 {
@@ -85,16 +88,20 @@ func (d *Return) place(ctx context.Context, parts []tasks.Part) error {
 	}
 	var moves []source.Reassignment
 	var led []types.TopicPartition
+	running := runningBrokers(at)
 	for _, p := range parts {
 		l, exists := at.Partitions[p.TopicPartition]
 		if !exists {
 			return fmt.Errorf("%s is not ready at Kafka", p.TopicPartition)
 		}
 		count := plannedReplicas(d.Ret.Topic(p.Topic), p.Partition, l.Replicas)
-		if isPlaced(stateOf(l), count) {
+		if isPlaced(stateOf(l), count, running) {
 			continue
 		}
-		target := takeover.Replacement(l.Replicas, count, runningBrokers(at), p.Partition)
+		target := onRunning(l.Replicas, count, running, p.Partition)
+		if len(target) < count {
+			return fmt.Errorf("%s needs %d replicas, and only %d of Kafka's brokers are running", p.TopicPartition, count, len(running))
+		}
 		moves = append(moves, source.Reassignment{TopicPartition: p.TopicPartition, Replicas: target})
 		if !isLedByKafka(l) {
 			led = append(led, p.TopicPartition)
@@ -133,12 +140,23 @@ func plannedReplicas(t *meta.ReturnTopic, partition int32, present []types.Broke
 }
 
 // isPlaced reports whether the guest can take a new partition with the replicas that it has.
-func isPlaced(s takeover.State, count int) bool {
-	own := len(takeover.Real(s.Replicas))
-	if own == len(s.Replicas) {
-		return own <= count
+func isPlaced(s takeover.State, count int, running []takeover.Broker) bool {
+	own := takeover.Real(s.Replicas)
+	if len(own) != count || slices.ContainsFunc(own, isStoppedIn(running)) {
+		return false
 	}
-	return s.IsTaken() || s.Replicas[0] == takeover.Guest && own == count
+	return len(own) == len(s.Replicas) || s.Replicas[0] == takeover.Guest
+}
+
+// onRunning returns the replicas for a new partition, which has no records to keep on a stopped broker.
+func onRunning(replicas []types.BrokerID, count int, running []takeover.Broker, partition int32) []types.BrokerID {
+	return takeover.Replacement(slices.DeleteFunc(slices.Clone(replicas), isStoppedIn(running)), count, running, partition)
+}
+
+func isStoppedIn(running []takeover.Broker) func(types.BrokerID) bool {
+	return func(id types.BrokerID) bool {
+		return !slices.ContainsFunc(running, func(b takeover.Broker) bool { return b.ID == id })
+	}
 }
 
 func stateOf(l source.Leadership) takeover.State {

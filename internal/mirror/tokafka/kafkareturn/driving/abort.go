@@ -25,7 +25,7 @@ func (d *returnDriver) abort(ctx context.Context, restored bool) error {
 	if d.Ret.Force {
 		return d.Update(ctx, func(r *meta.Return) { writeback.Advance(r, writeback.PhaseDone) })
 	}
-	return d.WithKafka(ctx, func(ctx context.Context) error { return d.abortAtKafka(ctx, restored) })
+	return d.WithKafka(ctx, d.claimed(func(ctx context.Context) error { return d.abortAtKafka(ctx, restored) }))
 }
 
 // revertAccess comes first in an abort, because carried ACLs and quotas may deny or throttle the other steps.

@@ -108,7 +108,21 @@ func (d *returnDriver) attempt(ctx context.Context) error {
 	case !known:
 		return halts.Outdatedf("unknown phase %q", d.Ret.Phase)
 	}
-	return d.WithKafka(ctx, run)
+	return d.WithKafka(ctx, d.claimed(run))
+}
+
+// claimed runs a step only if the return is still this cluster's at Kafka.
+func (d *returnDriver) claimed(run running.Step) running.Step {
+	return func(ctx context.Context) error {
+		change, err := d.way.Claim(ctx)
+		switch {
+		case err != nil:
+			return err
+		case change != nil:
+			return d.Update(ctx, change)
+		}
+		return run(ctx)
+	}
 }
 
 // rehearseAndSave is the first phase of a return.

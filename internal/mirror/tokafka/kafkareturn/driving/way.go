@@ -13,6 +13,9 @@ import (
 // Way is how a return gets the records to Kafka. One serves all topics of a return. Any call can be interrupted, and is then
 // repeated, perhaps on another node, so a way keeps what it must not forget in the stored return.
 type Way interface {
+	// Claim precedes every attempt at Kafka, and fails if the return may no longer change anything there. It may return a change
+	// that must be stored first.
+	Claim(ctx context.Context) (running.Change, error)
 	// Rehearse fails if Kafka would reject a later step. Nothing has been saved or deleted yet.
 	Rehearse(ctx context.Context) error
 	// Prepare makes Kafka's topics ready for the records, and returns the change that stores their ids.
