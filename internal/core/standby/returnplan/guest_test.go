@@ -106,6 +106,7 @@ func TestWhatKeepsAGuestAway(t *testing.T) {
 	}{
 		"ZooKeeper":       {func(s *site) { s.Kafka.HasZooKeeper = true }, true},
 		"tiered storage":  {func(s *site) { s.target.Configs.Set = map[string]string{"remote.storage.enable": "true"} }, true},
+		"storage of t":    {func(s *site) { s.target.Configs.Set = map[string]string{"confluent.tier.enable": "true"} }, true},
 		"Strimzi":         {hosting(Hosting{IsStrimzi: true}), true},
 		"older than 3.9":  {hosting(Hosting{MetadataVersion: 20}), true},
 		"managed service": {hosting(Hosting{Hosts: []string{"b-1.prod.c2.kafka.eu-west-1.amazonaws.com"}}), true},
@@ -122,6 +123,18 @@ func TestWhatKeepsAGuestAway(t *testing.T) {
 			t.Errorf("%s: the offer is %q", want, offer)
 		}
 	}
+}
+
+func TestAGuestNeedsARunningBrokerForEachNewReplica(t *testing.T) {
+	s := newGuestSite(writeback.Survey{End: 9})
+	s.Kafka.Topics, s.Kafka.Brokers, s.target.Replicas = nil, 2, 3
+	expectBlocker(t, "a new topic", s.plan().Preview.Blockers, "Start more of Kafka's brokers")
+}
+
+func TestAGuestTakesNoMorePartitionsThanKafkaCanRelease(t *testing.T) {
+	s := newSite(slices.Repeat([]writeback.Survey{identical}, 10_000)...)
+	s.request.Guest = true
+	expectBlocker(t, "10,000 partitions", s.plan().Preview.Blockers, "--topic selects fewer")
 }
 
 func TestThePlanIDNamesTheWay(t *testing.T) {

@@ -14,6 +14,8 @@ var (
 		"These topics are offline at Kafka whenever this command is not running, until the return ends or is aborted.")
 	blockLagging = returnplan.Blocker("wait", "Every replica at Kafka must truncate its log, and some are not in the ISR. "+
 		"Start their brokers and wait, or replace those replicas, of")
+	blockFewBrokers = returnplan.Blocker("few-brokers", "Every replica must fetch from the guest. "+
+		"Start more of Kafka's brokers, or lower --replication-factor, for")
 	blockReassigning = returnplan.Blocker("wait", "Wait for the end of Kafka's reassignment, or cancel it, of")
 	blockCordoned    = returnplan.Blocker("cordoned", "Kafka does not reassign a partition while all log directories of "+
 		"one of its brokers are cordoned. Clear cordoned.log.dirs, or return without --broker-config, for")
@@ -33,6 +35,9 @@ func (w *way) Prepare(p *returnplan.Planning) {
 	d.Notes.Add(noteOffline)
 	reassigning := returnplan.Ask(d, d.Known.Hosting, returnplan.HostingQuestion{}).Reassigning
 	for _, t := range p.Topics {
+		if t.Copying == nil && t.At == nil && int(t.Plan.Replicas) > d.Kafka.Brokers {
+			t.Add(blockFewBrokers)
+		}
 		if t.Copying != nil || t.Plan.Recreates() {
 			continue
 		}
