@@ -6,6 +6,9 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
+	"fmt"
+	"os"
+	"slices"
 	"testing"
 	"time"
 
@@ -15,6 +18,8 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"tidemark/internal/testkit/authtest"
+	"tidemark/internal/testkit/ports"
+	"tidemark/internal/testkit/tier"
 	"tidemark/test/fixture/cluster"
 	"tidemark/test/fixture/must"
 )
@@ -96,4 +101,66 @@ func (g *guestCase) fetchAsReplica(conn *kgo.Broker, replica int32) (*kmsg.Fetch
 	ctx, cancel := context.WithTimeout(g.ctx, 15*time.Second)
 	defer cancel()
 	return req.RequestWith(ctx, conn)
+}
+
+// TestGuestRights gives the guest a user with only the documented rights, and a file that differs from the running broker.
+func TestGuestRights(t *testing.T) {
+	tier.Long(t)
+	cluster.EachVersion(t, func(t *testing.T, v cluster.Version) {
+		secured := cluster.Secured{Protocol: "SSL", CA: authtest.NewCA(t)}
+		c := startSharedKafka(t, cluster.Options{Version: v, Brokers: 1, Authorizer: true, Secured: secured, Props: map[string]string{
+			"ssl.cipher.suites": "TLS_AES_256_GCM_SHA384,TLS_CHACHA20_POLY1305_SHA256", "ssl.keystore.filename": "kafka.jks",
+		}})
+		// withFile appends to a copy of the broker's file.
+		withFile := func(g *guestCase, lines string) {
+			own, err := os.ReadFile(c.Node(1).PropsFile())
+			must.NoError(g.t, err)
+			g.flags = []string{"--broker-config", authtest.File(g.t, string(own)+lines)}
+		}
+		t.Run("overridden", func(t *testing.T) {
+			g := newGuestCase(t, c)
+			withFile(g, "ssl.client.auth=none\nauthorizer.class.name=\n")
+			g.diverge([]int32{1})
+			address := ports.Address(t)
+			guest := g.startCopy("--guest-address", address)
+			g.requireOnlyBrokersFetch(secured, address)
+			g.cutOver(guest)
+		})
+		limited := "ssl.keystore.location=" + secured.CA.Issue("limited", time.Hour, "127.0.0.1").JKS() + "\n"
+		t.Run("missing", func(t *testing.T) {
+			g := newGuestCase(t, c)
+			g.diverge([]int32{1})
+			withFile(g, limited)
+			g.allow(kadm.NewACLs().Clusters().Operations(kadm.OpClusterAction, kadm.OpAlter, kadm.OpDescribeConfigs))
+			g.awaitExit(g.startGuest("--dry-run"), 1,
+				"lacks IdempotentWrite on the cluster, to use up producer ids; Describe on all topics")
+			g.allow(kadm.NewACLs().Clusters().Operations(kadm.OpIdempotentWrite))
+			g.allow(kadm.NewACLs().Topics("*").Operations(kadm.OpDescribe))
+			g.awaitExit(g.startGuest("--dry-run"), 1, "lacks DescribeConfigs on "+g.topic)
+		})
+		t.Run("kept", func(t *testing.T) { // the user cannot describe the transactional id
+			g := newGuestCase(t, c, "mirror.transaction.keep.ids=kept")
+			withFile(g, limited)
+			g.allow(kadm.NewACLs().Clusters().Operations(kadm.OpClusterAction, kadm.OpAlter, kadm.OpDescribeConfigs,
+				kadm.OpIdempotentWrite))
+			g.allow(kadm.NewACLs().Topics("*").Operations(kadm.OpDescribe, kadm.OpDescribeConfigs))
+			g.keptTransaction()
+		})
+	})
+}
+
+// allow grants rights to the user "limited", and waits until the broker has them.
+func (g *guestCase) allow(rights *kadm.ACLBuilder) {
+	g.t.Helper()
+	kafka := g.admin(g.kafka)
+	created, err := kafka.CreateACLs(g.ctx, rights.Allow("User:limited").AllowHosts("*").ResourcePatternType(kadm.ACLPatternLiteral))
+	must.NoError(g.t, err)
+	eventually(g.t, time.Minute, "the ACLs are in force", func() error {
+		listed, err := kafka.DescribeACLs(g.ctx, rights)
+		isMissing := func(r kadm.DescribeACLsResult) bool { return len(r.Described) == 0 }
+		if err == nil && slices.ContainsFunc(listed, isMissing) {
+			err = fmt.Errorf("created %+v, listed %+v", created, listed)
+		}
+		return err
+	})
 }
