@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -60,8 +61,9 @@ func TestAFormerPrimaryFollowsTheACLsAndQuotasThatItOnceSet(t *testing.T) {
 
 func TestFormerPrimaryFollowsWhatWasRevokedMeanwhile(t *testing.T) {
 	t.Parallel()
-	for name, c := range map[string]struct{ exportsKeys, isPartial bool }{
-		"copied": {true, false}, "added by hand": {false, false}, "with a topic of its own": {false, true},
+	for name, c := range map[string]struct{ exportsKeys, isPartial, isEmptied bool }{
+		"copied": {exportsKeys: true}, "added by hand": {}, "with a topic of its own": {isPartial: true},
+		"after its records have expired": {isEmptied: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -97,6 +99,10 @@ func TestFormerPrimaryFollowsWhatWasRevokedMeanwhile(t *testing.T) {
 			setPassword(t, b, "changed", "new")
 			removeUser(t, b, "deleted")
 			deleteACLs(t, b, revoked)
+			if c.isEmptied {
+				deleted, err := a.Admin(t).DeleteRecords(t.Context(), kadm.Offsets{"orders": {0: {Topic: "orders", At: 1}}})
+				must.NoError(t, err, deleted.Error())
+			}
 
 			sessions := map[string]func() error{}
 			for _, user := range users {

@@ -51,8 +51,10 @@ type PartitionPlan struct {
 	Node      types.BrokerID `json:"node"` // the leader: its vault keeps what is cut from it
 	PlanID    string         `json:"planId"`
 	// Relation of our timelines to the source's: equal, behind, ahead, fork, unrelated, empty.
-	Relation string       `json:"relation"`
-	LogEnd   types.Offset `json:"logEnd"`
+	Relation string `json:"relation"`
+	// IsRelated is set if the log shares a timeline with the source's, even if it is empty.
+	IsRelated bool         `json:"related,omitempty"`
+	LogEnd    types.Offset `json:"logEnd"`
 	// CutAt is the first offset that would go, LogEnd if none does.
 	CutAt types.Offset      `json:"cutAt"`
 	Cuts  []core.PlannedCut `json:"cuts"`

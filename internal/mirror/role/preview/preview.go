@@ -12,6 +12,7 @@ import (
 	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/note"
+	"tidemark/internal/core/timeline"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/mirrorconfig"
@@ -141,6 +142,7 @@ func (planner *Planner) previewOne(ctx context.Context, s *Candidates, l host.Le
 	}
 	pp := &status.PartitionPlan{Topic: l.Name.Topic, Partition: l.Name.Partition, Node: planner.env.Node.NodeID(), PlanID: plan.ID, Relation: plan.Relation,
 		LogEnd: plan.LogEnd, CutAt: plan.CutAt, Cuts: plan.Cuts, Gap: plan.Gap, MinTimestamp: types.NoTimestamp, MaxTimestamp: types.NoTimestamp}
+	pp.IsRelated = timeline.Compare(plan.Ours, plan.Theirs).Relation != timeline.NoCommon
 	if pp.Cuts == nil {
 		pp.Cuts = []core.PlannedCut{}
 	}

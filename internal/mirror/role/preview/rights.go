@@ -15,10 +15,13 @@ import (
 // IsOfFormerPrimary reports whether a failback makes a former primary the standby of its successor. A rollback, a return
 // and the takeover of an unrelated topic happen on a standby, whose own users and grants the source never had.
 func IsOfFormerPrimary(p *status.Preview, r status.PreviewRequest) bool {
-	sharesRecords := func(pp status.PartitionPlan) bool {
-		return pp.Refused == "" && pp.Relation != timeline.NoCommon.String() && pp.Relation != core.RelationEmpty
+	isRelated := func(pp status.PartitionPlan) bool {
+		if pp.Relation == core.RelationEmpty {
+			return pp.Refused == "" && pp.IsRelated
+		}
+		return pp.Refused == "" && pp.Relation != timeline.NoCommon.String()
 	}
-	return !r.Rollback && slices.ContainsFunc(p.Partitions, sharesRecords)
+	return !r.Rollback && slices.ContainsFunc(p.Partitions, isRelated)
 }
 
 // EndsPrimary reports whether a failback selects every topic that is writable here. The cluster then has no
