@@ -30,7 +30,7 @@ import (
 
 var migratedTopics = []string{"aged", "compacted", "plain", "transactional"}
 
-// migration follows docs/return.md. The old Kafka runs throughout.
+// migration follows docs/migration.md. The old Kafka runs throughout.
 type migration struct {
 	*roundTrip
 	logStart    int64
