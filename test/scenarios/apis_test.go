@@ -71,5 +71,6 @@ var twinFeatures = []string{
 	"return: recommended", "return: rebuild", "return: renumber", "return: new cluster",
 	"operator: truncated Kafka", awkwardTails, manySmallGaps, deletionUnderProducer,
 	streamsRan, listenerRan, lostPages, supervised, followedManual, abortedReturn, distantReturn, deliveredTail,
+	returnedWithGuest, guestAfterAbort, clientAfterAbort, guestWasRestarted,
 	string(oldTopic), string(overtakenKey), earlyPreview, countedRepeats,
 }

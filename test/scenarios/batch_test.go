@@ -151,6 +151,8 @@ type sharedKafka struct {
 	// verifying is held during a return to a broker that verifies transactions. Such a return
 	// turns the verification off and on again for the whole broker.
 	verifying *sync.Mutex
+	// returns is held exclusively during a return with a guest, and shared during the others.
+	returns sync.RWMutex
 }
 
 // batch holds what its scenarios share.

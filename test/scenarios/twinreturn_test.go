@@ -45,7 +45,8 @@ func (g *generator) goBack() {
 type twinReturn struct {
 	*run
 	habits
-	mode string
+	mode   string
+	guests guests
 	// topics are those to which the mode applies, and busy is the one that an application writes meanwhile.
 	topics []string
 	busy   string
@@ -61,7 +62,7 @@ func (g *generator) returnBy(mode string) {
 	if mode == toNewCluster {
 		g.otherClusters = append(g.otherClusters, newCluster)
 	}
-	w := twinReturn{habits: g.habits, mode: mode, topics: g.topicNames(), busy: g.busyTopic}
+	w := twinReturn{habits: g.habits, mode: mode, topics: g.topicNames(), busy: g.busyTopic, guests: g.chooseGuests(mode)}
 	if !slices.Contains(w.topics, w.busy) {
 		w.busy = g.anyTopic()
 	}
@@ -75,7 +76,7 @@ func (g *generator) returnBy(mode string) {
 			w.toOriginal()
 		}
 		r.coverIf(!r.blocked, "return: "+mode)
-	}, "return: %s; %+v", mode, g.habits)
+	}, "return: %s; %+v; guests %+v", mode, g.habits, w.guests)
 	g.writeEverywhere()
 	g.compareWithTwin("after the return")
 }
@@ -170,6 +171,10 @@ func (w *twinReturn) carryOut(preview string, before map[string]topicAtKafka) {
 	}
 	w.target = w.source
 	w.followRoute(out)
+	w.coverGuests()
+	if w.guests.last && (!w.aborts || w.guests.first) { // an aborted rebuild has given the topic another id
+		withGuest(before)
+	}
 	w.checkModes(before, w.chosen)
 	w.checkRepeats(read)
 	delivered := w.review().hasDelivered()
@@ -188,12 +193,17 @@ func (w *twinReturn) carryOut(preview string, before map[string]topicAtKafka) {
 }
 
 func (w *twinReturn) start(preview string) (out output, started bool) {
+	defer w.takeTurn()()
 	if lock := w.kafka[w.sourceRole].verifying; lock != nil {
 		lock.Lock()
 		defer lock.Unlock()
 	}
 	if w.aborts {
-		_, started = w.operate("mirror return", preview, w.chosen, w.copyFirst)
+		copyFirst := w.copyFirst
+		if w.guests.first {
+			copyFirst = w.copyAsGuest
+		}
+		_, started = w.operate("mirror return", preview, w.flagsOf(w.guests.first), copyFirst)
 		if !started {
 			return out, false
 		}
@@ -201,7 +211,7 @@ func (w *twinReturn) start(preview string) (out output, started bool) {
 		w.writeOnBoth(plainProducer, w.twinRecords(fewRecords(w.busy, 3)), true)
 		w.cover(abortedReturn)
 	}
-	return w.operate("mirror return", preview, w.chosen, func(printed string) output {
+	return w.operate("mirror return", preview, w.flagsOf(w.guests.last), func(printed string) output {
 		return w.finish(w.withoutPlan(printed, preview))
 	})
 }
@@ -214,7 +224,7 @@ func (w *twinReturn) withoutPlan(printed, preview string) string {
 	}
 	w.cover(returnedWithoutPlan)
 	command := strings.Replace(preview, " --dry-run", "", 1)
-	for _, word := range w.chosen {
+	for _, word := range w.flagsOf(w.guests.last) {
 		command += " '" + word + "'"
 	}
 	return command
@@ -223,7 +233,12 @@ func (w *twinReturn) withoutPlan(printed, preview string) string {
 // finish runs a return to its end.
 func (w *twinReturn) finish(command string) output {
 	if w.isDistant {
-		copied := w.copyFirst(command)
+		copyFirst := w.copyFirst
+		if w.guests.last {
+			copyFirst = w.copyAsGuest
+			w.cover(guestWasRestarted)
+		}
+		copied := copyFirst(command)
 		if copied.code != 0 {
 			return copied
 		}
