@@ -115,11 +115,14 @@ func (r *run) failOver(d disaster, check checkResult) {
 	}
 	r.promoteKept()
 	var status mirrorStatus
-	args = append(args, "--groups-ahead", "skip") // the ledger expects the offsets that were mirrored
-	mayLose := !d.consistent || len(unchecked) > 0 || d.racing
+	mayLag := d.racing
 	for _, kind := range lagKinds {
-		mayLose = mayLose || r.history[limited+kind.name]
+		mayLag = mayLag || r.history[limited+kind.name]
 	}
+	if mayLag || d.restart { // otherwise the failover must not ask
+		args = append(args, "--groups-ahead", "skip") // the ledger expects the offsets that were mirrored
+	}
+	mayLose := mayLag || !d.consistent && r.history[committedInTransaction] || len(unchecked) > 0
 	if err := r.mirror(&status, "failover", args...).errUnlessLoss(mayLose); err != nil {
 		r.t.Fatalf("the failover fails, although check passed and the preview named no obstacle: %v", err)
 	}
