@@ -141,7 +141,7 @@ func TestSecuredFailover(t *testing.T) {
 
 	var standbys []*node
 	for _, l := range listeners {
-		n, addresses := standbyFrom(t, kafka.Node(1), atKafka[l], site.clientFile(l, "mirror"))
+		n, addresses := standbyFrom(t, kafka.Node(1), atKafka[l], site.clientFile(l, "mirror", site.trust())) // for the salts
 		must.NoError(t, n.succeeds("user", "import", kafka.Node(1).DataDir()))
 		if conn, err := net.Dial("tcp", addresses["CONTROLLER"]); err == nil {
 			_ = conn.Close()

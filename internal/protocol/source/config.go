@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"maps"
 	"net"
 	"slices"
 	"strconv"
@@ -42,6 +43,8 @@ type Config struct {
 	Unused []string
 
 	addresses addressMap
+	// trust has the trust store's properties if TLS is nil, for another listener that has TLS.
+	trust map[string]string
 }
 
 // Defaults of the properties that a mirror uses, as in Kafka's clients unless said.
@@ -184,6 +187,9 @@ func (c *Config) setSecurity(props map[string]string) error {
 	var tlsErr, saslErr, err error
 	if strings.HasSuffix(protocol, "SSL") {
 		c.TLS, tlsErr = tlsconfig.NewClient(props)
+	} else {
+		c.trust = maps.Clone(props)
+		maps.DeleteFunc(c.trust, func(key, _ string) bool { return !strings.HasPrefix(key, "ssl.truststore.") })
 	}
 	if strings.HasPrefix(protocol, "SASL_") {
 		c.SASL, saslErr = newSASL(props)

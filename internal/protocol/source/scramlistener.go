@@ -76,7 +76,7 @@ func (c *Client) otherSaltRoutes(ctx context.Context, cn *conn) (map[string]salt
 		case !l.hasTLS && cfg.TLS != nil: // a salt that removes users must be as trustworthy as the mirror's own connection
 			continue
 		case l.hasTLS && cfg.TLS == nil:
-			cfg.TLS, err = tlsconfig.NewClient(nil)
+			cfg.TLS, err = tlsconfig.NewClient(cfg.trust)
 			if err != nil {
 				return nil, err
 			}
