@@ -2,12 +2,9 @@ package nodecmd
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"io/fs"
-	"os"
-	"path/filepath"
 
+	"tidemark/internal/broker/logdir"
 	"tidemark/internal/config"
 	"tidemark/internal/mirror/exposure"
 	"tidemark/internal/mirror/mirrorconfig"
@@ -15,7 +12,7 @@ import (
 	"tidemark/internal/operator/declared"
 	"tidemark/internal/protocol/source"
 	"tidemark/internal/server"
-	"tidemark/internal/storage/log/dirfiles"
+	"tidemark/internal/storage/vfs"
 )
 
 // declaredSpecs reads and validates the mirrors that the configuration declares.
@@ -55,11 +52,8 @@ func checkExposure(ctx context.Context, cfg *config.Broker, specs []mirrorconfig
 	return nil
 }
 
-// hasNewDisk reports whether a node has never started on its first log directory.
-func hasNewDisk(cfg *config.Broker) bool {
-	_, err := os.Stat(filepath.Join(cfg.LogDirs[0], dirfiles.MetaPropertiesFile))
-	return errors.Is(err, fs.ErrNotExist)
-}
+// hasNewDisk reports whether a node has never served on its first log directory. A start that was refused does not count.
+func hasNewDisk(cfg *config.Broker) bool { return !logdir.WasUsed(vfs.OS(), cfg.LogDirs[0]) }
 
 // applyDeclared applies the declared mirrors, and retries those that fail until ctx ends.
 // The node serves meanwhile: it may be the primary.
