@@ -270,5 +270,7 @@ var kafkaSettings = map[string]string{
 	// The cleaner clears its whole buffer for each partition.
 	"log.cleaner.dedupe.buffer.size": "2097152", "log.index.size.max.bytes": "65536",
 	"create.topic.policy.class.name": "TopicPolicy", "alter.config.policy.class.name": "TopicPolicy",
+	// A guest that has lowered a log start waits for this.
+	"log.flush.start.offset.checkpoint.interval.ms": "2000",
 	"quota.window.num": fmt.Sprint(quotaWindowSeconds + 1),
 }
