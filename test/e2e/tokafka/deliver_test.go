@@ -453,7 +453,13 @@ func TestARebuildAfterAnAbortedAppendLeavesNoCopiesToReplay(t *testing.T) {
 				p.kafka.produce("orders", second...)
 				time.Sleep(time.Minute) // the standby sees Kafka's new end, and saves again
 				p.returnAsRecommended(status.ReturnRequest{Rebuild: []string{"orders"}, NoDeliver: true})
-				p.wantWaiting(int64(1 + len(second)))
+				var toReplay int64
+				for _, tail := range p.returnStatus().Unrecovered {
+					toReplay += tail.Records
+				}
+				if want := int64(1 + len(second)); toReplay != want {
+					t.Errorf("%d records are left to the replay, want %d", toReplay, want)
+				}
 			})
 		})
 	}

@@ -47,7 +47,7 @@ func (v *Visit) perform(kind string, ret *meta.Return, copier Copier) error {
 		if err != nil {
 			return err
 		}
-		return v.save(ret, topic, local)
+		return v.save(topic.Mode, topic.Partitions[v.Partition], local, renumberedBy(ret, topic), wasCutEarlier(ret, topic, v.Partition))
 	}
 	return copier.Perform(kind, ret, v)
 }

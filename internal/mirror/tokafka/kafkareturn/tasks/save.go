@@ -9,6 +9,7 @@ import (
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/returnplan/planrecord"
+	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
 	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
@@ -18,9 +19,9 @@ import (
 )
 
 // save puts Kafka's tail in the vault, with every other record that the return deletes there
-// and that the local log does not hold.
-func (v *Visit) save(ret *meta.Return, topic *meta.ReturnTopic, local logcopy.Log) error {
-	b, mode, plan := v.Bounds, topic.Mode, topic.Partitions[v.Partition]
+// and that the local log does not hold. wasCut is as from wasCutEarlier.
+func (v *Visit) save(mode string, plan meta.ReturnPartition, local logcopy.Log, renumbered writeback.Producers, wasCut bool) error {
+	b := v.Bounds
 	if b.End != plan.End {
 		return halts.MovedSincePlan(plan.End, b.End)
 	}
@@ -37,8 +38,7 @@ func (v *Visit) save(ret *meta.Return, topic *meta.ReturnTopic, local logcopy.Lo
 			older = v.KafkaLog(max(b.Start, plan.Begin), plan.Tail)
 		}
 		if _, err := v.Keep(vault.CauseSourceOnly, older, func(w io.Writer) error {
-			w = foreignBatches{v.withoutAppended(w, ret, topic, local), renumberedBy(ret, topic)}
-			return logcopy.ExportMissing(w, older, local, logcopy.Straddling{Tail: plan.Tail})
+			return logcopy.ExportMissing(foreignBatches{w, renumbered}, older, local, logcopy.Straddling{Tail: plan.Tail})
 		}); err != nil {
 			return err
 		}
@@ -49,7 +49,7 @@ func (v *Visit) save(ret *meta.Return, topic *meta.ReturnTopic, local logcopy.Lo
 	if len(plan.Truncated) > 0 { // those entries have what Kafka lacks
 		return nil
 	}
-	return v.markLostTails(wasCutEarlier(ret, topic, v.Partition))
+	return v.markLostTails(wasCut)
 }
 
 // wasCutEarlier reports whether the guest of an aborted return has truncated a partition, so that other records may have
