@@ -7,7 +7,6 @@ import (
 	"net"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -19,7 +18,6 @@ import (
 	"tidemark/internal/mirror/tokafka/replay"
 	"tidemark/internal/storage/batch"
 	"tidemark/internal/storage/vault"
-	"tidemark/test/fixture/relay"
 )
 
 // replayOne replays a record to the first partition of orders at Kafka.
@@ -38,13 +36,6 @@ func (p *pair) replayOne() (replay.Result, error) {
 // replayLeft replays the one tail that the return has left to Kafka, in order, as the printed command does.
 func (p *pair) replayLeft(topic string) replay.Outcome {
 	p.t.Helper()
-	out, err := p.jobForLeft(topic).Run(p.t.Context())
-	check(p.t, err)
-	return out
-}
-
-func (p *pair) jobForLeft(topic string) *replay.Job {
-	p.t.Helper()
 	p.wantLeft(topic)
 	tails := p.returnStatus().Unrecovered
 	entries, err := p.here.Vault().List()
@@ -52,10 +43,13 @@ func (p *pair) jobForLeft(topic string) *replay.Job {
 	entry := entries[slices.IndexFunc(entries, func(e vault.Entry) bool { return e.ID == tails[0].Entry })]
 	dial := func(ctx context.Context, _, to string) (net.Conn, error) { return p.network.dial(ctx, to, 0) }
 	atKafka, _ := p.kafka.Image().TopicByName(topic)
-	return &replay.Job{Purpose: replay.ForReturn, Tails: tails, Request: replay.Request{
+	job := replay.Job{Purpose: replay.ForReturn, Tails: tails, Request: replay.Request{
 		Entry: entry, Open: tasks.Opener(p.here.Vault(), entry.ID), Topic: topic, TopicID: atKafka.ID, InOrder: true,
 		Bootstrap: []string{kafkaAddress}, Connect: []kgo.Opt{kgo.Dialer(dial)},
 	}}
+	out, err := job.Run(p.t.Context())
+	check(p.t, err)
+	return out
 }
 
 func TestAReplayGivesUpOnAPartitionWithTooFewReplicas(t *testing.T) {
@@ -91,33 +85,6 @@ func TestAReplayNeedsOnlyItsOwnPartition(t *testing.T) {
 		})
 		if out, err := p.replayOne(); err != nil || out.Replayed != 1 {
 			t.Errorf("%d records were replayed: %v", out.Replayed, err)
-		}
-	})
-}
-
-func TestARepeatedReplayRepairsWhatAnInterruptedOneHasOverwritten(t *testing.T) {
-	inBubble(t, layout{}, func(t *testing.T, p *pair) {
-		p.failOverOrders("CreateTime")
-		p.kafka.put("orders", "k=tail")
-		p.returnAsRecommended(status.ReturnRequest{NoDeliver: true})
-		p.kafka.client.PurgeTopicsFromClient("orders")
-		ctx, interrupt := context.WithCancel(t.Context())
-		defer interrupt()
-		var hasWritten atomic.Bool
-		p.front.Intercept(func(key kmsg.Key, _ func() (kmsg.Request, error)) relay.Treatment {
-			if key == kmsg.Produce && hasWritten.CompareAndSwap(false, true) {
-				p.kafka.put("orders", "k=new")
-				interrupt()
-			}
-			return relay.Treatment{}
-		})
-		if _, err := p.jobForLeft("orders").Run(ctx); err == nil {
-			t.Fatal("the replay was not interrupted")
-		}
-		await(t, "the older value is last", func() bool { return slices.Equal(p.kafka.records("orders"), []string{"k=new", "k=tail"}) })
-		for range 2 {
-			p.replayLeft("orders")
-			p.kafka.wantRecords("orders", "k=new", "k=tail", "k=new")
 		}
 	})
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -89,18 +88,13 @@ func (k *keyIndex) openBelow(end types.Offset) (producer int64, found bool) {
 }
 
 // repeatOverwritten appends again the newest record of each key that this replay has overwritten. In a compacted topic,
-// it does so for earlier replays too. In another topic, the operator may have asked for their order, so it does so only for
-// an interrupted one.
+// it does so for earlier replays too. In another topic, the operator may have asked for their order.
 func (k *keyIndex) repeatOverwritten(ctx context.Context, d destination, out *Result) error {
 	replayed, since := out.Replayed, out.FirstOffset
-	mayContinue := k.request.Local == nil && !k.request.isRepetition()
-	switch {
-	case k.request.Settings.Compact:
+	if k.request.Settings.Compact {
 		since = 0
-	case replayed == 0 && !mayContinue:
+	} else if replayed == 0 {
 		return nil
-	case replayed == 0:
-		since = math.MaxInt64
 	}
 	defer func() { out.Replayed, out.Repeated = replayed, out.Replayed-replayed }() // the destination counts both
 	for range maxRepeatRounds {
@@ -109,8 +103,7 @@ func (k *keyIndex) repeatOverwritten(ctx context.Context, d destination, out *Re
 		}
 		originals := map[types.Offset]types.Offset{} // by the offset to read them from
 		for _, state := range k.keys {
-			wasInterrupted := mayContinue && state.isOfEntry && state.newest >= k.request.returnEnd()
-			if state.isOverwritten() && (state.replayedAt >= since || wasInterrupted) {
+			if state.isOverwritten() && state.replayedAt >= since {
 				originals[state.newestAt] = state.newest
 			}
 		}

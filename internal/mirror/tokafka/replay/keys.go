@@ -37,8 +37,6 @@ type keyState struct {
 	hasValue bool
 	// replayedAt is the offset of the last record that a replay has written. Records from outdatedFrom on are newer.
 	replayedAt, outdatedFrom types.Offset
-	// isOfEntry is set if the record at replayedAt is one of the request's entry.
-	isOfEntry bool
 	// endsDeleted is set if the last record to replay is a tombstone.
 	endsDeleted bool
 	// lateAt is the timestamp of that record if the old source accepted it after the failover, and otherwise 0.
@@ -203,17 +201,15 @@ func (k *keyIndex) observe(s stored) {
 func (k *keyIndex) effectOf(s stored, state *keyState) func() {
 	at, hasValue := types.Offset(s.Offset), s.Value != nil
 	written := types.Millis(s.Timestamp.UnixMilli())
-	isOfEntry := lastHeader(s.Record, HeaderEntry) == k.request.Entry.ID
 	replayed := func(outdatedFrom types.Offset) {
 		if at > state.replayedAt {
-			state.replayedAt, state.outdatedFrom, state.isOfEntry = at, outdatedFrom, isOfEntry
+			state.replayedAt, state.outdatedFrom = at, outdatedFrom
 		}
 	}
 	if own, expected := k.own[at]; expected && own.content == k.present.hash(s.Record) {
 		return func() { state.noteCopy(own.version, hasValue) }
 	}
 	if original, ok := repeatedOffset(k.request, s.Record); ok {
-		isOfEntry = true
 		return func() {
 			state.noteWritten(original, at, written)
 			replayed(original + 1)
