@@ -86,7 +86,7 @@ func MayHideAnyTopic(ctx context.Context, kafka source.Writer) (bool, error) {
 		switch {
 		case a.Resource != int8(acl.Topic), a.Name == "*":
 		case a.Pattern == int8(acl.Prefixed):
-			names[a.Name+".tidemark"] = true
+			names[a.Name+"0tidemark"] = true // after a delimiter, a longer prefix could grant the name
 		default:
 			names[a.Name] = true
 		}
