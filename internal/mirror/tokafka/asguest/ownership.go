@@ -2,7 +2,6 @@ package asguest
 
 import (
 	"context"
-	"fmt"
 	"slices"
 
 	"tidemark/internal/core/meta"
@@ -17,9 +16,9 @@ import (
 // All returns use the same broker id for their guests, and an operator can take partitions back without the standby. So the
 // standby asks Kafka whose they are before it changes anything.
 
-// Claim halts the return if somebody else has given one of Kafka's brokers a partition that the guest had taken. An abort then
-// becomes a forced one, which leaves Kafka alone. Otherwise an abort first drops the proofs' broker epochs, so that a later
-// attempt does not take its elections for somebody else's.
+// Claim halts the return or its abort if somebody else has given one of Kafka's brokers a partition that the guest had taken.
+// Otherwise an abort first drops the proofs' broker epochs, so that a later attempt does not take its elections for
+// somebody else's.
 func (d *Return) Claim(ctx context.Context) (running.Change, error) {
 	if d.Ret.Phase != meta.ReturnAborting {
 		return nil, d.checkNotTakenBack(ctx)
@@ -32,11 +31,7 @@ func (d *Return) Claim(ctx context.Context) (running.Change, error) {
 	case err != nil && !running.IsForbidden(err): // the abort removes the carried ACLs, which may be the cause
 		return nil, err
 	case len(lost) > 0:
-		return func(r *meta.Return) {
-			r.Force = true
-			r.Notes = append(r.Notes, fmt.Sprintf("The abort has changed nothing at Kafka, because %s. "+
-				"Find out which cluster the applications use before you change either.", twoPrimaries(lost)))
-		}, nil
+		return nil, twoPrimaries(lost)
 	}
 	return func(r *meta.Return) {
 		for _, t := range r.Topics {
@@ -50,15 +45,15 @@ func (d *Return) Claim(ctx context.Context) (running.Change, error) {
 func (d *Return) checkNotTakenBack(ctx context.Context) error {
 	lost, err := d.findTakenBack(ctx)
 	if len(lost) > 0 {
-		return halts.Errorf(meta.HaltInterference, "%s. Find out which cluster the applications use, and abort the return, "+
-			"which then changes nothing at Kafka", twoPrimaries(lost))
+		return twoPrimaries(lost)
 	}
 	return err
 }
 
-func twoPrimaries(lost []types.TopicPartition) string {
-	return fmt.Sprintf("somebody has taken %s back from the guest, so there are two primaries, and Kafka may have records "+
-		"that this cluster lacks", names(lost))
+func twoPrimaries(lost []types.TopicPartition) error {
+	return halts.Errorf(meta.HaltInterference, "somebody has taken %s back from the guest, so there are two primaries, and Kafka "+
+		"may have records that this cluster lacks. Find out which cluster the applications use. Then abort the return with --force, "+
+		"which changes nothing at Kafka and lists what is left to do there", names(lost))
 }
 
 // heldTopics names the topics with a partition that only the guest may lead. The return itself gives back those that have been
