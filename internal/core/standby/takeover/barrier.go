@@ -63,8 +63,12 @@ func (p *Partition) Respond(f Fetch) (Verdict, replica.EpochEnd) {
 	if !isKnown {
 		mayHaveRestarted = f.BrokerEpoch < 0 || f.BrokerEpoch != p.Order.Proof.brokerEpoch(f.Broker)
 	}
-	// Its log start comes from a checkpoint, which may be older than the truncation. A hand-back follows a newer one.
-	hasOldStart := p.Order.Lowers(f.LogStart) && p.Order.Goal != HandBack
+	if p.Order.Goal == Take {
+		p.oldStart = max(p.oldStart, f.LogStart)
+	}
+	// Its log start comes from a checkpoint, which may be older than the truncation. A hand-back follows a newer one, and
+	// only retention raises a start beyond the old one.
+	hasOldStart := p.Order.Lowers(f.LogStart) && f.LogStart <= max(p.Order.OldStart, p.oldStart) && p.Order.Goal != HandBack
 	mayHaveTail := mayHaveRestarted && (f.Offset == p.Order.End && f.Offset > p.Order.Cut || hasOldStart)
 	if p.brokers == nil {
 		p.brokers = map[types.BrokerID]contact{}

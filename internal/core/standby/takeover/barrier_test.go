@@ -98,11 +98,15 @@ func TestAnAbsentReplicaIsNamedAndTheOthersAreServed(t *testing.T) {
 
 func TestALogStartThatComesBackIsTruncatedAgain(t *testing.T) {
 	p := leading(Feed)
+	p.Order.OldStart = 14
 	for i, c := range []struct {
 		starts        uint64
 		start, offset types.Offset
 		want          Verdict
-	}{{1, 10, 30, Serve}, {1, 14, 30, Serve}, {2, 14, 30, Truncate}, {2, 14, 30, Truncate}, {2, 10, 10, Serve}, {3, 18, 30, Serve}} {
+	}{
+		{1, 10, 30, Serve}, {1, 14, 30, Serve}, {2, 14, 30, Truncate}, {2, 14, 30, Truncate}, {2, 10, 10, Serve},
+		{3, 15, 30, Serve}, {4, 18, 30, Serve}, // retention has raised these
+	} {
 		got, _ := p.Respond(Fetch{
 			Broker: 1, BrokerEpoch: types.BrokerEpoch(c.starts), Connection: c.starts, LogStart: c.start,
 			Request: replica.Request{Offset: c.offset, LeaderEpoch: 5},

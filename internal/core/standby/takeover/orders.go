@@ -51,6 +51,8 @@ type Order struct {
 	End types.Offset `json:"end,omitempty"`
 	// Start, if it is above Cut, becomes Kafka's log start, because the standby has no records between the two.
 	Start types.Offset `json:"start,omitempty"`
+	// OldStart is Kafka's log start in the plan.
+	OldStart types.Offset `json:"oldStart,omitempty"`
 	// LowersStart is set while an earlier guest may have lowered Kafka's log start too recently for a checkpoint.
 	LowersStart bool `json:"lowersStart,omitempty"`
 	// Epoch is the least leader epoch that the partition must have at Kafka.

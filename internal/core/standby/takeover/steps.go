@@ -81,6 +81,8 @@ type Partition struct {
 	// replicas has the last fetch of each broker in the present leader epoch.
 	replicas map[types.BrokerID]*follower
 	brokers  map[types.BrokerID]contact
+	// oldStart is the highest log start that a replica has shown before the proof. Retention may have raised it since the plan.
+	oldStart types.Offset
 }
 
 // Observe takes newer metadata. What the replicas have shown counts only within one leader epoch, because one of them

@@ -44,7 +44,7 @@ func ordersOf(
 }
 
 func orderOf(ret *meta.Return, t *meta.ReturnTopic, p meta.ReturnPartition) takeover.Order {
-	order := takeover.Order{Goal: takeover.Take, Cut: p.Begin, End: p.End, Start: p.Trim}
+	order := takeover.Order{Goal: takeover.Take, Cut: p.Begin, End: p.End, Start: p.Trim, OldStart: p.KafkaStart}
 	if t.Recreates() {
 		order.End = 0
 	}
