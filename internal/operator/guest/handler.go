@@ -8,6 +8,7 @@ import (
 	"io"
 	"net"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -130,7 +131,7 @@ func (h *handler) serveBroker(ctx context.Context, c *connection, req *wire.Requ
 			return h.fetch(ctx, c, req, body), nil
 		}
 	case *kmsg.ListOffsetsRequest:
-		return wire.Encode(req, h.listOffsets(body)), nil
+		return wire.Encode(req, h.listOffsets(body, strings.HasPrefix(req.ClientID, coordinatorClient))), nil
 	case *kmsg.WriteTxnMarkersRequest:
 		return wire.Encode(req, h.writeMarkers(ctx, body)), nil
 	}

@@ -147,9 +147,12 @@ func (h *handler) addRecords(p *partition, at *position, limit int, part *wire.F
 	return size
 }
 
+// coordinatorClient begins the client id with which Kafka's group coordinator asks for the lag of share groups.
+const coordinatorClient = "NetworkPartitionMetadataClient-client-"
+
 // listOffsets tells a replica whose fetch was out of range where to begin. The guest claims no records beyond that. A group
 // coordinator gets the log end, without which it fails every request for a share group's offsets.
-func (h *handler) listOffsets(req *kmsg.ListOffsetsRequest) kmsg.Response {
+func (h *handler) listOffsets(req *kmsg.ListOffsetsRequest, isCoordinator bool) kmsg.Response {
 	t, resp := h.guest.table, kmsg.NewPtrListOffsetsResponse()
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -165,9 +168,8 @@ func (h *handler) listOffsets(req *kmsg.ListOffsetsRequest) kmsg.Response {
 					part.ErrorCode, part.Offset = 0, int64(p.feed.start)
 				}
 			}
-			// A consumer names the leader epoch, and must not take this offset for its position.
-			isForLag := req.ReplicaID == int32(types.NoBroker) && asked.CurrentLeaderEpoch < 0
-			if isForLag && types.Millis(asked.Timestamp) == source.Latest && p != nil && p.topic != nil {
+			// Any other client could take this offset for its position.
+			if isCoordinator && types.Millis(asked.Timestamp) == source.Latest && p != nil && p.topic != nil {
 				part.ErrorCode, part.Offset = 0, int64(max(p.Order.Cut, p.Copied()))
 			}
 			listed.Partitions = append(listed.Partitions, part)
