@@ -24,7 +24,7 @@ const (
 	newestMetadataVersion = 33
 )
 
-// askKafka checks the brokers' user and Kafka's version, and replaces the file's settings with those that are in force.
+// askKafka checks Kafka's version, and replaces the file's settings with those that are in force.
 func (g *Guest) askKafka(ctx context.Context) error {
 	md, err := g.kafka.Metadata(ctx, []string{})
 	if err == nil && len(md.Brokers) == 0 {
@@ -35,14 +35,11 @@ func (g *Guest) askKafka(ctx context.Context) error {
 	}
 	g.clusterID = md.ClusterID
 	g.kafka.Pin(md.ClusterID)
-	if err := g.checkRights(ctx); err != nil {
-		return err
-	}
 	isOfFile := func(b source.Broker) bool { return b.Address() == g.site.brokers.Bootstrap[0] }
 	broker := md.Brokers[max(0, slices.IndexFunc(md.Brokers, isOfFile))].ID
 	_, inForce, err := g.kafka.DescribeBroker(ctx, broker)
 	if err != nil {
-		return fmt.Errorf("cannot read the settings of Kafka's broker %d: %w", broker, err)
+		return fmt.Errorf("cannot read the settings of Kafka's broker %d, for which its user needs DescribeConfigs on the cluster: %w", broker, err)
 	}
 	g.site, err = g.site.asRunning(inForce)
 	if err != nil {
@@ -84,7 +81,6 @@ func (g *Guest) checkRights(ctx context.Context) error {
 		text      string
 	}{
 		{onCluster.Allows(int8(acl.Alter)), "Alter on the cluster, for reassignments and elections"},
-		{onCluster.Allows(int8(acl.DescribeConfigs)), "DescribeConfigs on the cluster, to read a broker's settings"},
 		{onCluster.Allows(int8(acl.IdempotentWrite)), "IdempotentWrite on the cluster, to use up producer ids"},
 		{
 			onTopics[transactions.StateTopic].Allows(int8(acl.Describe)) && onTopics[anyTopic].Allows(int8(acl.Describe)),
@@ -124,6 +120,9 @@ func (g *Guest) checkConnections(ctx context.Context) error {
 
 // CheckTopics fails if the guest could not serve the topics of a return that has not begun. It changes nothing at Kafka.
 func (g *Guest) CheckTopics(ctx context.Context, topics []string) error {
+	if err := g.checkRights(ctx); err != nil {
+		return err
+	}
 	access, err := g.kafka.TopicAccess(ctx, topics)
 	if err != nil {
 		return err
