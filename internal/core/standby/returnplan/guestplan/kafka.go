@@ -35,7 +35,7 @@ func (w *way) Prepare(p *returnplan.Planning) {
 	d.Notes.Add(noteOffline)
 	reassigning := returnplan.Ask(d, d.Known.Hosting, returnplan.HostingQuestion{}).Reassigning
 	for _, t := range p.Topics {
-		if t.Copying == nil && t.At == nil && int(t.Plan.Replicas) > d.Kafka.Brokers {
+		if t.Copying == nil && t.Plan.Recreates() && int(t.Plan.Replicas) > d.Kafka.Brokers {
 			t.Add(blockFewBrokers)
 		}
 		if t.Copying != nil || t.Plan.Recreates() {
