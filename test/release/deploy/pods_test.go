@@ -15,7 +15,7 @@ import (
 	"strings"
 	"testing"
 
-	"gopkg.in/yaml.v3"
+	"go.yaml.in/yaml/v4"
 
 	"tidemark/internal/testkit/authtest"
 	"tidemark/internal/testkit/await"

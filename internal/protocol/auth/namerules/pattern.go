@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/dlclark/regexp2"
+	"github.com/dlclark/regexp2/v2"
 )
 
 // pattern is a Java regular expression. Go's own engine has no lookaround and replaces empty
@@ -18,12 +18,15 @@ type pattern struct{ anywhere, whole *regexp2.Regexp }
 // javaOnly finds syntax that regexp2 would accept with another meaning.
 var javaOnly = regexp.MustCompile(`&&|\(\?<\w|\\[QhHRVX]|\[[^\]\\]*\[`)
 
+// noStackLimit keeps a long name from failing a rule that it matches, and so from getting the name of a later rule.
+var noStackLimit = regexp2.OptionMaxBacktrackingStackSize(-1)
+
 func compile(expr string) (p pattern, err error) {
 	if found := javaOnly.FindString(expr); found != "" {
 		return p, fmt.Errorf("%q in the expression %q is not supported; use numbered groups and simple character classes", found, expr)
 	}
-	if p.anywhere, err = regexp2.Compile(expr, regexp2.RE2); err == nil {
-		p.whole, err = regexp2.Compile(`\A(?:`+expr+`)\z`, regexp2.RE2)
+	if p.anywhere, err = regexp2.Compile(expr, regexp2.RE2, noStackLimit); err == nil {
+		p.whole, err = regexp2.Compile(`\A(?:`+expr+`)\z`, regexp2.RE2, noStackLimit)
 	}
 	return p, err
 }
