@@ -272,6 +272,8 @@ func (c *mirrorReturnCmd) conclude(ctx context.Context, s cmdenv.Streams, cl *co
 	switch err := c.printReturn(ctx, s, cl, c.withCounts(ctx, cl, st)); {
 	case err != nil:
 		return err
+	case st.Halted != "" && st.Phase == meta.ReturnAborting:
+		return errors.New("the abort has halted; with --force, it changes nothing at Kafka")
 	case st.Halted != "":
 		return errors.New("the return has halted; fix the cause and repeat the command, or add --abort")
 	case st.Phase == meta.ReturnAborted && !c.Abort:

@@ -94,6 +94,8 @@ func (d *returnDriver) attempt(ctx context.Context) error {
 	switch {
 	case err != nil:
 		return err
+	case d.Ret.Phase == meta.ReturnAborting && d.Ret.HaltCode == meta.HaltInterference: // until the abort is requested again
+		return nil
 	case d.Ret.Phase == meta.ReturnAborting:
 		return d.abort(ctx, restored)
 	case d.Ret.Halted != "" && restored:
@@ -116,6 +118,8 @@ func (d *returnDriver) claimed(run running.Step) running.Step {
 	return func(ctx context.Context) error {
 		change, err := d.way.Claim(ctx)
 		switch {
+		case d.Ret.Phase == meta.ReturnAborting && halts.Code(err) == meta.HaltInterference: // an abort retries all other errors
+			return d.Update(ctx, func(r *meta.Return) { running.Halt(r, err) })
 		case err != nil:
 			return err
 		case change != nil:
