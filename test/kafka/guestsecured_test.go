@@ -134,6 +134,7 @@ func TestGuestRights(t *testing.T) {
 			g.allow(kadm.NewACLs().Clusters().Operations(kadm.OpClusterAction, kadm.OpAlter, kadm.OpDescribeConfigs))
 			g.awaitExit(g.startGuest("--dry-run"), 1,
 				"lacks IdempotentWrite on the cluster, to use up producer ids; Describe on all topics")
+			g.awaitExit(g.startGuest("--plan", "3f09ce0f0b0b"), 1, "lacks IdempotentWrite on the cluster")
 			g.allow(kadm.NewACLs().Clusters().Operations(kadm.OpIdempotentWrite))
 			g.allow(kadm.NewACLs().Topics("*").Operations(kadm.OpDescribe))
 			g.awaitExit(g.startGuest("--dry-run"), 1, "lacks DescribeConfigs on "+g.topic)

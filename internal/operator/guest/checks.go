@@ -39,7 +39,7 @@ func (g *Guest) askKafka(ctx context.Context) error {
 	broker := md.Brokers[max(0, slices.IndexFunc(md.Brokers, isOfFile))].ID
 	_, inForce, err := g.kafka.DescribeBroker(ctx, broker)
 	if err != nil {
-		return fmt.Errorf("cannot read the settings of Kafka's broker %d, for which its user needs DescribeConfigs on the cluster: %w", broker, err)
+		return fmt.Errorf("cannot read the settings of Kafka's broker %d, which needs DescribeConfigs on the cluster: %w", broker, err)
 	}
 	g.site, err = g.site.asRunning(inForce)
 	if err != nil {
@@ -66,7 +66,8 @@ func checkVersions(metadataVersion int16, offered map[string][2]int16) error {
 	return nil
 }
 
-func (g *Guest) checkRights(ctx context.Context) error {
+// CheckRights fails if the brokers' user lacks a right that a new return may need.
+func (g *Guest) CheckRights(ctx context.Context) error {
 	onCluster, err := g.kafka.ClusterAccess(ctx)
 	if err != nil {
 		return err
@@ -120,7 +121,7 @@ func (g *Guest) checkConnections(ctx context.Context) error {
 
 // CheckTopics fails if the guest could not serve the topics of a return that has not begun. It changes nothing at Kafka.
 func (g *Guest) CheckTopics(ctx context.Context, topics []string) error {
-	if err := g.checkRights(ctx); err != nil {
+	if err := g.CheckRights(ctx); err != nil {
 		return err
 	}
 	access, err := g.kafka.TopicAccess(ctx, topics)

@@ -53,6 +53,9 @@ func (c *mirrorReturnCmd) runAsGuest(ctx context.Context, s cmdenv.Streams, cl *
 		_, err := c.confirmPlan(ctx, s, cl, r)
 		return err
 	}
+	if err := c.checkConfirmedGuest(ctx, cl, r); err != nil {
+		return err
+	}
 	if err := c.start(ctx, s, cl, r); err != nil {
 		return err
 	}
@@ -68,6 +71,22 @@ func (c *mirrorReturnCmd) runAsGuest(ctx context.Context, s cmdenv.Streams, cl *
 		return fmt.Errorf("%w; the return waits, and its topics may be offline at Kafka, until you repeat the command or use --abort", err)
 	}
 	return c.conclude(ctx, s, cl, st, nil)
+}
+
+// checkConfirmedGuest checks the brokers' rights for a plan that starts without a preview. A running return does without that,
+// because its topics are offline until the guest serves them.
+func (c *mirrorReturnCmd) checkConfirmedGuest(ctx context.Context, cl *console.Client, r status.ReturnRequest) error {
+	if !c.Yes || r.Plan == "" {
+		return nil
+	}
+	last, err := cl.ReturnStatus(ctx, c.Name) // it fails if the mirror has had no return
+	if err == nil && !last.Phase.HasEnded() {
+		return nil
+	}
+	if err := c.guest.CheckRights(ctx); err != nil {
+		return fmt.Errorf("--broker-config: %w", err)
+	}
+	return nil
 }
 
 // previewWithGuest adds the checks of a new plan that need the brokers' own user, if the command is a guest.
