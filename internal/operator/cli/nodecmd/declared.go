@@ -3,6 +3,8 @@ package nodecmd
 import (
 	"context"
 	"fmt"
+	"os"
+	"path/filepath"
 
 	"tidemark/internal/broker/logdir"
 	"tidemark/internal/config"
@@ -52,8 +54,22 @@ func checkExposure(ctx context.Context, cfg *config.Broker, specs []mirrorconfig
 	return nil
 }
 
-// hasNewDisk reports whether a node has never served on its first log directory. A start that was refused does not count.
-func hasNewDisk(cfg *config.Broker) bool { return !logdir.WasUsed(vfs.OS(), cfg.LogDirs[0]) }
+// newDiskFile marks a directory whose first start has failed, which leaves it looking used.
+const newDiskFile = "declared-mirrors.new"
+
+// hasNewDisk reports whether a node has never served on its first log directory.
+func hasNewDisk(cfg *config.Broker) bool {
+	_, err := os.Stat(filepath.Join(cfg.LogDirs[0], newDiskFile))
+	return err == nil || !logdir.WasUsed(vfs.OS(), cfg.LogDirs[0])
+}
+
+// markNewDisk follows a failed first start.
+func markNewDisk(cfg *config.Broker) error {
+	if !logdir.WasUsed(vfs.OS(), cfg.LogDirs[0]) {
+		return nil
+	}
+	return vfs.WriteAtomic(vfs.OS(), filepath.Join(cfg.LogDirs[0], newDiskFile), nil)
+}
 
 // applyDeclared applies the declared mirrors, and retries those that fail until ctx ends.
 // The node serves meanwhile: it may be the primary.
@@ -61,8 +77,12 @@ func (n *node) applyDeclared(ctx context.Context) {
 	applier := declared.Applier{Mirrors: n.Broker.Mirrors(), Image: n.Broker.Image, BeforeCreate: n.awaitSeedNodes, Dir: n.cfg.LogDirs[0], Log: n.log}
 	pending := n.declared
 	if n.hasNewDisk {
-		_ = retry(ctx, n.log, "cannot record the declared mirrors; retrying", func() (again bool, err error) { // it fails only when ctx ends
+		// It fails only when ctx ends.
+		_ = retry(ctx, n.log, "cannot record the declared mirrors; retrying", func() (again bool, err error) {
 			err = applier.Inherit(n.cfg.NodeID, pending)
+			if err == nil {
+				err = vfs.IgnoreAbsent(os.Remove(filepath.Join(applier.Dir, newDiskFile)))
+			}
 			return err != nil && ctx.Err() == nil, err
 		})
 	}

@@ -10,15 +10,17 @@ import (
 
 func TestADiskIsStillNewAfterARefusedStart(t *testing.T) {
 	cfg := &config.Broker{LogDirs: []string{t.TempDir()}}
-	for _, step := range []struct {
-		file  string
-		isNew bool
-	}{{"meta.properties", true}, {"metadata-revision-checkpoint", false}} {
-		if err := os.WriteFile(filepath.Join(cfg.LogDirs[0], step.file), nil, 0o600); err != nil {
-			t.Fatal(err)
-		}
-		if got := hasNewDisk(cfg); got != step.isNew {
-			t.Errorf("with %s, the disk counts as new: %t", step.file, got)
-		}
+	if !hasNewDisk(cfg) {
+		t.Fatal("an empty disk is not new")
+	}
+	// A node that is refused still writes its checkpoints as it closes.
+	if err := os.WriteFile(filepath.Join(cfg.LogDirs[0], "metadata-revision-checkpoint"), nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if hasNewDisk(cfg) {
+		t.Fatal("a used disk is new")
+	}
+	if err := markNewDisk(cfg); err != nil || !hasNewDisk(cfg) {
+		t.Errorf("the marked disk is not new: %v", err)
 	}
 }

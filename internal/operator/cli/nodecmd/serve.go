@@ -165,6 +165,9 @@ func Start(ctx context.Context, f *Flags, s cmdenv.Streams) (*node, error) {
 	defer garbage.Tune()()
 	boot, isNew := &bootstrap{cfg: cfg, opts: opts, access: access}, hasNewDisk(cfg)
 	opened, ln, err := boot.open(ctx)
+	if err != nil && isNew && len(declared) > 0 {
+		return nil, errors.Join(err, markNewDisk(cfg))
+	}
 	if err != nil {
 		return nil, err
 	}
