@@ -68,6 +68,7 @@ func (c *Client) otherSaltRoutes(ctx context.Context, cn *conn) (map[string]salt
 	maps.Copy(configs, settings)
 	host, _, _ := net.SplitHostPort(cn.address)
 	routes := map[string]saltRoute{}
+	var untrusted error
 	for _, l := range slices.Backward(scramListeners(configs, host)) {
 		cfg := *cn.cfg
 		switch {
@@ -78,12 +79,16 @@ func (c *Client) otherSaltRoutes(ctx context.Context, cn *conn) (map[string]salt
 		case l.hasTLS && cfg.TLS == nil:
 			cfg.TLS, err = tlsconfig.NewClient(cfg.trust)
 			if err != nil {
-				return nil, err
+				untrusted = err
+				continue
 			}
 		}
 		for _, mechanism := range l.mechanisms {
 			routes[mechanism] = saltRoute{cfg: &cfg, address: l.address, versions: cn.versions, isOther: true}
 		}
+	}
+	if len(routes) == 0 {
+		return routes, untrusted
 	}
 	return routes, nil
 }
