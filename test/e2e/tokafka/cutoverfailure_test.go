@@ -28,7 +28,9 @@ func TestAReturnReportsThatANodeFailedDuringItsCutover(t *testing.T) {
 				}
 				p.endFaults()
 				ret := p.awaitEnd(meta.ReturnDone, "")
-				isReported := slices.ContainsFunc(ret.Findings, func(f meta.ReturnFinding) bool { return f.Code == "unacknowledged-writes" })
+				isReported := slices.ContainsFunc(ret.Findings, func(f meta.ReturnFinding) bool {
+					return f.Code == "unacknowledged-writes"
+				})
 				if isReported != fails {
 					t.Errorf("the result: %q", ret.Notes)
 				}

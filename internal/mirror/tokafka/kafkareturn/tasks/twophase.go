@@ -81,7 +81,8 @@ func (v *Visit) leaveCommittedHere(straddling logcopy.Straddling) error {
 		isOpen := straddles && first < shared && !hasEnded && other.Marks.LastStable < shared
 		if isOpen && !v.isEarly {
 			return fmt.Errorf("the transaction of %s is committed at Kafka and still open here; "+
-				"restart its job, so that it commits it here too, or end it here with kafka-transactions.sh forceTerminateTransaction",
+				"restart its job, so that it commits it here too, or abort it here with Kafka 4.4's kafka-transactions.sh "+
+				"forceTerminateTransaction",
 				cmp.Or(rec.KeptTransactions[producer], "a producer"))
 		}
 		if isCommitted || !hasEnded && v.isEarly {
