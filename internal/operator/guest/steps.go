@@ -157,7 +157,7 @@ func (s *stepper) next(p *partition, brokers func() []takeover.Broker) takeover.
 	}
 	replicas, target := p.State.Replicas, s.targets[p.name]
 	if target == nil {
-		target = takeover.Replacement(replicas, len(replicas), brokers(), p.name.Partition)
+		target = withStoppedLast(takeover.Replacement(replicas, len(replicas), brokers(), p.name.Partition), brokers())
 	}
 	if len(target) < len(replicas) && s.targets[p.name] == nil {
 		target = withGuestLast(replicas)
@@ -168,6 +168,19 @@ func (s *stepper) next(p *partition, brokers func() []takeover.Broker) takeover.
 		return takeover.Step{}
 	}
 	return takeover.Step{Action: takeover.Assign, Brokers: target}
+}
+
+// withStoppedLast lets a preferred election replace the guest. Kafka 3.9 ends the reassignment only once all replicas are in the ISR.
+func withStoppedLast(replicas []types.BrokerID, brokers []takeover.Broker) []types.BrokerID {
+	var running, stopped []types.BrokerID
+	for _, id := range replicas {
+		if slices.Contains(brokers, takeover.Broker{ID: id, IsStopped: true}) {
+			stopped = append(stopped, id)
+		} else {
+			running = append(running, id)
+		}
+	}
+	return append(running, stopped...)
 }
 
 // withGuestLast is for a partition for which Kafka has no other broker. The guest then keeps that broker's place, until one

@@ -47,7 +47,7 @@ func TestAnotherTopicKeepsItsReplicationFactor(t *testing.T) {
 	}{
 		"a stopped broker": {takeover.State{Leader: 1, Replicas: ids{1, guest}}, withStopped, source.Move{}, takeover.Assign, ids{1, 2}},
 		"beside a stopped one": {takeover.State{Leader: guest, Replicas: ids{guest, 2}, ISR: ids{guest}}, withStopped, source.Move{},
-			takeover.Assign, ids{2, 1}},
+			takeover.Assign, ids{1, 2}},
 		"no other broker":   {takeover.State{Leader: guest, Replicas: ids{guest, 1}}, one, source.Move{}, takeover.Assign, ids{1, guest}},
 		"in the last place": {takeover.State{Leader: 1, Replicas: ids{1, guest}}, one, source.Move{}, takeover.Wait, nil},
 		"being replaced":    {takeover.State{Leader: 1, Replicas: ids{1, 2, guest}}, withStopped, leaving, takeover.Wait, nil},
