@@ -197,7 +197,7 @@ func (g *guestCase) takenBack() {
 	})
 	g.requireSettings(g.topic, twoInSync, changed)
 	g.expect(1, "two primaries", "mirror", "return", "standby", "--abort", "--yes")
-	g.mirror("return", "--abort", "--force", "--yes")
+	g.expect(0, "two primaries", "mirror", "return", "standby", "--abort", "--force", "--yes")
 	g.requireSettings(g.topic, twoInSync, changed)
 	g.requireCount("live", 5)
 	eventually(g.t, time.Minute, "the status reports Kafka's own records", func() error {

@@ -56,6 +56,11 @@ func (f Facts) returning() status.Situation {
 			s.Next, s.Command = "Stop the client that uses Kafka, abort this return, and preview a new one.", f.command("return", "--abort")
 			s.Operations, s.Suggested = []string{opAbort}, opAbort
 		}
+		if r.HaltCode == meta.HaltInterference && r.Phase == meta.ReturnAborting {
+			s.Next = "Find out which cluster the applications use, and force the abort."
+			s.Command = f.command("return", "--abort", "--force")
+			s.Operations, s.Suggested = []string{opAbort}, opAbort
+		}
 		if r.HaltCode == meta.HaltMigrated {
 			s.Next, s.Command = "Abort this return, and preview a new one.", f.command("return", "--abort")
 			s.Operations, s.Suggested = []string{opAbort}, opAbort

@@ -139,6 +139,10 @@ func TestSituations(t *testing.T) {
 		{[]change{tail, returning(status.ReturnStatus{Phase: meta.ReturnVerifying, CopyOnly: true, CaughtUp: true})}, "returning", "caught up", "return dr", verdict.Warn, "resume-return abort-return", 0},
 		{[]change{tail, returning(status.ReturnStatus{Phase: meta.ReturnVerifying, CopyOnly: true, Halted: "denied"})}, "halted", "halted", "return dr --copy-only", verdict.Fail, "resume-return abort-return", 1},
 		{[]change{tail, returning(status.ReturnStatus{Phase: meta.ReturnVerifying, Halted: "t-0: x", HaltCode: meta.HaltInterference})}, "halted", "halted", "return dr --abort", verdict.Fail, "abort-return", 1},
+		{
+			[]change{tail, returning(status.ReturnStatus{Phase: meta.ReturnAborting, Halted: "x", HaltCode: meta.HaltInterference})},
+			"halted", "aborting", "return dr --abort --force", verdict.Fail, "abort-return", 1,
+		},
 		{[]change{tail, returning(status.ReturnStatus{Phase: meta.ReturnRestoring, Halted: "x"})}, "halted", "restoring", "return dr", verdict.Fail, "resume-return", 1},
 		{[]change{returning(done)}, "standby-again", "is its standby", "", verdict.Pass, "drill verify failover switchover", 0},
 		{[]change{returning(done), behind}, "standby-again", "catching up", "wait dr", verdict.Warn, "drill verify failover switchover", 0},

@@ -156,6 +156,9 @@ func phaseAdvice(ret *meta.Return) []string {
 	case meta.ReturnDraining, meta.ReturnRestoring:
 		return []string{"Writes are paused. Keep clients away from Kafka for now."}
 	case meta.ReturnAborting:
+		if ret.HaltCode == meta.HaltInterference {
+			return []string{"The abort has changed nothing at Kafka. To end the return like that, add --force."}
+		}
 		return []string{"The return is being aborted. If Kafka is lost, add --force."}
 	case meta.ReturnAborted:
 		if ret.Force {

@@ -165,6 +165,10 @@ func (svc *Service) Abort(ctx context.Context, name string, r status.ReturnAbort
 		if now.Return.Phase == meta.ReturnSaving && !isRestored {
 			findings.RecordNothingDeleted(now.Return)
 		}
+		if r.Force && now.Return.Guest && now.Return.HaltCode == meta.HaltInterference {
+			now.Return.Notes = append(now.Return.Notes, "Kafka was in use when the return halted, so there may be two primaries. "+
+				"Fence Kafka or change its settings only if the applications use this cluster.")
+		}
 		if err := writeback.RequestAbort(now.Return, r.Force); err != nil {
 			return fmt.Errorf("mirror %s: %w: %w", name, err, status.ErrState)
 		}
