@@ -164,12 +164,15 @@ func Start(ctx context.Context, f *Flags, s cmdenv.Streams) (*node, error) {
 	defer garbage.Tolerate()()
 	defer garbage.Tune()()
 	boot, isNew := &bootstrap{cfg: cfg, opts: opts, access: access}, hasNewDisk(cfg)
-	opened, ln, err := boot.open(ctx)
-	if err != nil && isNew && len(declared) > 0 {
-		return nil, errors.Join(err, markNewDisk(cfg))
+	failed := func(err error) error {
+		if isNew && len(declared) > 0 {
+			return errors.Join(err, markNewDisk(cfg))
+		}
+		return err
 	}
+	opened, ln, err := boot.open(ctx)
 	if err != nil {
-		return nil, err
+		return nil, failed(err)
 	}
 	n := &node{Broker: opened, cfg: cfg, log: logger, declared: declared, hasNewDisk: isNew, upcoming: upcoming, conversion: conversion}
 	conversion.Attach(opened)
@@ -182,7 +185,7 @@ func Start(ctx context.Context, f *Flags, s cmdenv.Streams) (*node, error) {
 	if ln != nil {
 		n.API, err = boot.starting.Serve(ln, console.Convertible(console.NodeOf(n.Broker), conversion), access, logger)
 		if err != nil {
-			return nil, errors.Join(err, ln.Close(), n.Close())
+			return nil, failed(errors.Join(err, ln.Close(), n.Close()))
 		}
 		logger.Info("HTTP API is up", "addr", n.API.Addr())
 	}
