@@ -32,9 +32,9 @@ func (s *Service) previewLocal(ctx context.Context, scope Scope, found surveyed)
 	})...)
 }
 
-// awaitLocal is previewLocal for all coordinators. It waits for those that are being replaced. If one fails
-// until the end, it returns the responses of the others with that error.
-func (s *Service) awaitLocal(ctx context.Context, scope Scope) (_ []setback.Local, failed error) {
+// awaitLocal is previewLocal for all coordinators, which it also returns. It waits for those that are being replaced. If one
+// fails until the end, it returns the responses of the others with that error.
+func (s *Service) awaitLocal(ctx context.Context, scope Scope) (_ []setback.Local, coordinators []types.BrokerID, failed error) {
 	byKey := map[setback.Key]setback.Local{}
 	clock.Within(ctx, host.ForSize(s.env.Node.Image(), lowerTimeout), func(ctx context.Context) {
 		for {
@@ -48,7 +48,8 @@ func (s *Service) awaitLocal(ctx context.Context, scope Scope) (_ []setback.Loca
 					}
 				}
 				request := localRequest{Topics: scope.Topics, Offices: offices}
-				lists, failed = opLocal.Ask(ctx, s.peers, slices.Sorted(maps.Keys(brokers)), scope.Mirror, request)
+				coordinators = slices.Sorted(maps.Keys(brokers))
+				lists, failed = opLocal.Ask(ctx, s.peers, coordinators, scope.Mirror, request)
 				return nil
 			})
 			for _, l := range slices.Concat(lists...) {
@@ -63,10 +64,10 @@ func (s *Service) awaitLocal(ctx context.Context, scope Scope) (_ []setback.Loca
 	})
 	return slices.SortedFunc(maps.Values(byKey), func(a, b setback.Local) int {
 		return cmp.Or(cmp.Compare(a.Group, b.Group), host.ComparePartitions(a.TopicPartition, b.TopicPartition))
-	}), failed
+	}), coordinators, failed
 }
 
-// unlistedFindings reports that coordinators have not listed their groups. Those of release 0.10.0 cannot.
+// unlistedFindings reports that nodes have not reported their groups. Those of release 0.10.0 cannot list them.
 func (s *Service) unlistedFindings(failed error) []note.Note {
 	if failed == nil {
 		return nil
@@ -75,8 +76,8 @@ func (s *Service) unlistedFindings(failed error) []note.Note {
 	if s.env.Node.Image().FeatureLevel(meta.FeatureMetadata) < meta.LevelLatest {
 		severity = note.Warning
 	}
-	return severity.Of(FindingAhead).For(fmt.Sprintf("Groups that were in use here before the failover may be ahead "+
-		"of their output, because their coordinator has not listed them: %v.", failed))
+	return severity.Of(FindingAhead).For(fmt.Sprintf("Groups may be ahead of their output, "+
+		"because a node has not reported their offsets: %v.", failed))
 }
 
 // isElecting reports whether a replica is about to become the coordinator of some groups.

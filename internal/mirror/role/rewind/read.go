@@ -38,8 +38,10 @@ type readResponse struct {
 	Unaffected []string `json:"unaffected,omitempty"`
 }
 
-// gather asks the nodes that have responded to the survey.
-func (s *Service) gather(ctx context.Context, scope Scope, plan setback.Plan, found surveyed, local []setback.Local) setback.Evidence {
+// gather asks the nodes that have responded to the survey. With an error, it returns what the others have reported.
+func (s *Service) gather(
+	ctx context.Context, scope Scope, plan setback.Plan, found surveyed, local []setback.Local,
+) (setback.Evidence, error) {
 	nodes := slices.Sorted(maps.Keys(found.clocks))
 	request := readRequest{Queries: plan.Queries(), Clocks: found.clocks, Topics: scope.Topics}
 	e := setback.Evidence{Readings: make([][]setback.Reading, len(request.Queries)), Logs: found.logs, Exempt: map[string]bool{}}
@@ -48,7 +50,7 @@ func (s *Service) gather(ctx context.Context, scope Scope, plan setback.Plan, fo
 		request.Local = append(request.Local, l.Key)
 	}
 	if len(request.Queries)+len(request.Local) == 0 {
-		return e
+		return e, nil
 	}
 	responses, err := opRead.Ask(ctx, s.peers, nodes, scope.Mirror, request)
 	if err != nil {
@@ -64,7 +66,7 @@ func (s *Service) gather(ctx context.Context, scope Scope, plan setback.Plan, fo
 	for _, name := range exempt {
 		e.Exempt[name] = true
 	}
-	return e
+	return e, err
 }
 
 func (s *Service) releaseHere(_ context.Context, h peer.Header, topics []string) (none peer.None, _ error) {

@@ -3,6 +3,7 @@
 package rewind
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sync"
@@ -194,14 +195,28 @@ func (s *Service) Apply(ctx context.Context, scope Scope) ([]note.Note, error) {
 	return append(findings(scope, d, failed, true), s.unlistedFindings(unlisted)...), nil
 }
 
-// decide asks the nodes. With hold, they stop copying offsets, and unlisted is the error of awaitLocal.
-func (s *Service) decide(ctx context.Context, scope Scope, hold bool) (_ setback.Decision, unlisted error) {
+// decideAttempts bounds how often a failover asks all nodes, because the response of a running one was lost.
+const decideAttempts = 3
+
+// decide asks the nodes. With hold, they stop copying offsets, and the error says whose groups the decision may not cover.
+func (s *Service) decide(ctx context.Context, scope Scope, hold bool) (setback.Decision, error) {
+	for attempt := 1; ; attempt++ {
+		d, unlisted, missed := s.decideOnce(ctx, scope, hold, attempt == 1)
+		if missed == nil || !hold || attempt == decideAttempts {
+			return d, cmp.Or(unlisted, missed)
+		}
+	}
+}
+
+// decideOnce returns the error of awaitLocal as unlisted. missed is set if a node has responded to only some of the requests,
+// or with needsAll to none. It may be the only one that has read the newest offsets.
+func (s *Service) decideOnce(ctx context.Context, scope Scope, hold, needsAll bool) (_ setback.Decision, unlisted, missed error) {
 	e, exists := s.env.Node.Image().Mirror(scope.Mirror)
 	if !exists || e.Record.Want == meta.WantStopped || s.env.SetsNoGroupBack {
-		return setback.Decision{}, nil
+		return setback.Decision{}, nil, nil
 	}
 	if len(s.env.UnpromotedOf(scope.Mirror, scope.Topics)) == 0 {
-		return setback.Decision{}, nil
+		return setback.Decision{}, nil, nil
 	}
 	found := s.survey(ctx, scope.Mirror, surveyRequest{Failover: true, Ends: scope.Ends, Hold: hold, Topics: scope.Topics})
 	plan, siblings := found.Plan(found.earlier...), s.surveySiblings(ctx, e.Record, scope.Mirror)
@@ -211,22 +226,33 @@ func (s *Service) decide(ctx context.Context, scope Scope, hold bool) (_ setback
 	}
 	plan = mutate(plan, s.env.Rules, found.FetchDelay)
 	var local []setback.Local
+	var required []types.BrokerID
 	switch {
 	case s.env.Rules.TrustsLocalOffsets:
 	case hold:
-		local, unlisted = s.awaitLocal(ctx, scope)
+		local, required, unlisted = s.awaitLocal(ctx, scope)
 	default:
 		local = s.previewLocal(ctx, scope, found)
 	}
-	d := plan.Decide(s.gather(ctx, scope, plan, found, local))
+	evidence, missed := s.gather(ctx, scope, plan, found, local)
+	if needsAll {
+		for b := range s.env.Node.Image().Brokers() {
+			required = append(required, b.ID)
+		}
+	}
+	if unlisted == nil {
+		missed = cmp.Or(missed, found.require(required))
+	}
+	d := plan.Decide(evidence)
 	s.narrow(scope, &d.Safe)
 	s.narrow(scope, &d.Brief)
 	for _, other := range siblings {
-		theirs := s.decideSibling(ctx, scope, found, other)
+		theirs, err := s.decideSibling(ctx, scope, found, other)
+		missed = cmp.Or(missed, err)
 		d.Safe.Add(theirs.Safe)
 		d.Brief.Add(theirs.Brief)
 	}
-	return d, unlisted
+	return d, unlisted, missed
 }
 
 // narrow leaves the offsets on other topics to their own failover, unless a stale partition is promoted now.

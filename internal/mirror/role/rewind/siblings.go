@@ -34,7 +34,7 @@ func (found surveyed) planSince(readAt types.Millis) setback.Plan {
 }
 
 // decideSibling sets a sibling's groups back for the stale partitions that the scope promotes.
-func (s *Service) decideSibling(ctx context.Context, scope Scope, own surveyed, other sibling) setback.Decision {
+func (s *Service) decideSibling(ctx context.Context, scope Scope, own surveyed, other sibling) (setback.Decision, error) {
 	plan := own.planSince(other.LastRead(other.earlier...))
 	staysMirrored := func(p setback.Stale) bool { return !s.promotes(scope, p.TopicPartition) }
 	plan.Old, plan.Recent = slices.DeleteFunc(plan.Old, staysMirrored), slices.DeleteFunc(plan.Recent, staysMirrored)
@@ -43,5 +43,6 @@ func (s *Service) decideSibling(ctx context.Context, scope Scope, own surveyed, 
 		promoted[p.Topic] = true
 	}
 	about := Scope{Mirror: other.name, Topics: slices.Sorted(maps.Keys(promoted))}
-	return plan.Decide(s.gather(ctx, about, plan, other.surveyed, nil))
+	evidence, err := s.gather(ctx, about, plan, other.surveyed, nil)
+	return plan.Decide(evidence), err
 }

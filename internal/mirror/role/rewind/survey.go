@@ -3,6 +3,7 @@ package rewind
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"time"
 
@@ -107,6 +108,16 @@ func (s *Service) survey(ctx context.Context, mirror string, request surveyReque
 		found.confirm(r.SourceEnds.Ends, setback.Shift(r.SourceEnds.At, -found.clocks[r.Node]))
 	}
 	return found
+}
+
+// require fails unless some nodes have responded.
+func (found surveyed) require(nodes []types.BrokerID) error {
+	for _, id := range nodes {
+		if _, hasResponded := found.clocks[id]; !hasResponded {
+			return fmt.Errorf("node %d has not responded in time", id)
+		}
+	}
+	return nil
 }
 
 // confirm takes the end offsets that a node read from the source after a time.
