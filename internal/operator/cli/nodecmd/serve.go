@@ -177,11 +177,7 @@ func Start(ctx context.Context, f *Flags, s cmdenv.Streams) (*node, error) {
 	n := &node{Broker: opened, cfg: cfg, log: logger, declared: declared, hasNewDisk: isNew, upcoming: upcoming, conversion: conversion}
 	conversion.Attach(opened)
 	access.Audit = n.Broker.Audit()
-	if access.Tokens != nil {
-		if err := opened.Metrics().Register(telemetry.TokenCollector(access.Tokens.Validity)); err != nil {
-			logger.Error("metrics are missing", "err", err)
-		}
-	}
+	n.registerTokenMetrics(access)
 	if ln != nil {
 		n.API, err = boot.starting.Serve(ln, console.Convertible(console.NodeOf(n.Broker), conversion), access, logger)
 		if err != nil {
@@ -190,6 +186,16 @@ func Start(ctx context.Context, f *Flags, s cmdenv.Streams) (*node, error) {
 		logger.Info("HTTP API is up", "addr", n.API.Addr())
 	}
 	return n, nil
+}
+
+// registerTokenMetrics exports the validity of the HTTP API's tokens.
+func (n *node) registerTokenMetrics(access console.Access) {
+	if access.Tokens == nil {
+		return
+	}
+	if err := n.Broker.Metrics().Register(telemetry.TokenCollector(access.Tokens.Validity)); err != nil {
+		n.log.Error("metrics are missing", "err", err)
+	}
 }
 
 // apiAccess returns the admin API's certificate, tokens and allowed hosts.
