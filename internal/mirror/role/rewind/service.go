@@ -5,6 +5,7 @@ package rewind
 import (
 	"cmp"
 	"context"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -200,8 +201,9 @@ const decideAttempts = 3
 
 // decide asks the nodes. With hold, they stop copying offsets, and the error says whose groups the decision may not cover.
 func (s *Service) decide(ctx context.Context, scope Scope, hold bool) (setback.Decision, error) {
+	responded := map[types.BrokerID]bool{}
 	for attempt := 1; ; attempt++ {
-		d, unlisted, missed := s.decideOnce(ctx, scope, hold, attempt == 1)
+		d, unlisted, missed := s.decideOnce(ctx, scope, hold, attempt == 1, responded)
 		if missed == nil || !hold || attempt == decideAttempts {
 			return d, cmp.Or(unlisted, missed)
 		}
@@ -209,8 +211,10 @@ func (s *Service) decide(ctx context.Context, scope Scope, hold bool) (setback.D
 }
 
 // decideOnce returns the error of awaitLocal as unlisted. missed is set if a node has responded to only some of the requests,
-// or with needsAll to none. It may be the only one that has read the newest offsets.
-func (s *Service) decideOnce(ctx context.Context, scope Scope, hold, needsAll bool) (_ setback.Decision, unlisted, missed error) {
+// or with needsAll to none. It may be the only one that has read the newest offsets. responded collects the nodes over all attempts.
+func (s *Service) decideOnce(
+	ctx context.Context, scope Scope, hold, needsAll bool, responded map[types.BrokerID]bool,
+) (_ setback.Decision, unlisted, missed error) {
 	e, exists := s.env.Node.Image().Mirror(scope.Mirror)
 	if !exists || e.Record.Want == meta.WantStopped || s.env.SetsNoGroupBack {
 		return setback.Decision{}, nil, nil
@@ -235,6 +239,10 @@ func (s *Service) decideOnce(ctx context.Context, scope Scope, hold, needsAll bo
 		local = s.previewLocal(ctx, scope, found)
 	}
 	evidence, missed := s.gather(ctx, scope, plan, found, local)
+	for id := range found.clocks {
+		responded[id] = true
+	}
+	required = append(required, slices.Sorted(maps.Keys(responded))...)
 	if needsAll {
 		for b := range s.env.Node.Image().Brokers() {
 			required = append(required, b.ID)
