@@ -73,6 +73,9 @@ func leftBehind(st *status.ReturnStatus) error {
 	if problem, _, _ := situation.Stranded(st); problem != "" && st.MovedClients {
 		return errors.New("the return is complete, but its clients have not left this cluster; repeat the command to check again")
 	}
+	if st.Phase == meta.ReturnAborted || st.CopyOnly && st.Phase != meta.ReturnDone { // this cluster is still the primary
+		return nil
+	}
 	return checkComplete("return", st.Findings)
 }
 

@@ -3,6 +3,9 @@ package mirrorcmd
 import (
 	"testing"
 
+	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/note"
+	"tidemark/internal/core/standby/returnplan/findings"
 	"tidemark/internal/core/standby/returnplan/returnapi"
 	"tidemark/internal/mirror/report/situation"
 	"tidemark/internal/mirror/status"
@@ -35,6 +38,15 @@ func TestOnlyAReturnThatMovesClientsFailsForThem(t *testing.T) {
 	} {
 		if err := leftBehind(&c.status); (err != nil) != c.fails {
 			t.Errorf("%+v: %v", c.status, err)
+		}
+	}
+}
+
+func TestOnlyAReturnThatHasCutOverFailsForAnExpiredTail(t *testing.T) {
+	lost := []note.Note{findings.Expired.Says("Kafka has deleted 3 unmirrored records")}
+	for phase, fails := range map[meta.ReturnPhase]bool{meta.ReturnVerifying: false, meta.ReturnAborted: false, meta.ReturnDone: true} {
+		if err := leftBehind(&status.ReturnStatus{Phase: phase, CopyOnly: phase == meta.ReturnVerifying, Findings: lost}); (err != nil) != fails {
+			t.Errorf("%s: %v", phase, err)
 		}
 	}
 }
