@@ -159,6 +159,7 @@ func (g *generator) recreateTopic() bool {
 // recopy waits until the standby has replaced its copy of a recreated topic. If that was the last of the scenario's
 // first topics, the standby holds the removal, and the operator accepts it.
 func (r *run) recopy(topic string) {
+	r.history[recreatedAtKafka] = true
 	r.poll("the standby mirrors the recreated topic", func() error {
 		var check checkResult
 		r.must(r.get("/check", &check))

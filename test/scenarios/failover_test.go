@@ -61,7 +61,10 @@ func (g *generator) failover() bool {
 // unsavedHistory bounds the transaction history that a crash loses. A node saves it every ten seconds.
 const unsavedHistory = 15 * time.Second
 
-const limited = "limited by "
+const (
+	limited          = "limited by "
+	recreatedAtKafka = "a topic was recreated at Kafka"
+)
 
 // unmirroredTail writes to the old source after the standby has lost contact with it.
 func (g *generator) unmirroredTail() {
@@ -123,6 +126,7 @@ func (r *run) failOver(d disaster, check checkResult) {
 		args = append(args, "--groups-ahead", "skip") // the ledger expects the offsets that were mirrored
 	}
 	mayLose := mayLag || !d.consistent && r.history[committedInTransaction] || len(unchecked) > 0
+	mayLose = mayLose || d.comesBack != original && r.history[recreatedAtKafka] // the recreation may have been part of the disaster
 	if err := r.mirror(&status, "failover", args...).errUnlessLoss(mayLose); err != nil {
 		r.t.Fatalf("the failover fails, although check passed and the preview named no obstacle: %v", err)
 	}

@@ -323,6 +323,9 @@ func (r *returning) completed(out output) bool {
 	if out.code == 3 && bytes.Contains(out.stdout, []byte("With --no-carry, Kafka does NOT get")) {
 		return true
 	}
+	if out.code == 3 && r.hasLostOnlyExpiredTails(out) {
+		return true
+	}
 	if out.code == 0 || !bytes.Contains(out.stdout, []byte("outgrew retention.bytes")) {
 		r.requireSuccess(out)
 		return true
@@ -333,11 +336,30 @@ func (r *returning) completed(out output) bool {
 	return false
 }
 
+// hasLostOnlyExpiredTails reports whether a return has ended, and all that it leaves behind is unmirrored records
+// that Kafka's retention has deleted.
+func (r *returning) hasLostOnlyExpiredTails(out output) bool {
+	var result struct {
+		Phase    string
+		Findings []struct{ Code string }
+	}
+	r.must(json.Unmarshal(out.stdout, &result))
+	codes := map[string]bool{}
+	for _, f := range result.Findings {
+		codes[f.Code] = true
+	}
+	return result.Phase == "done" && codes["tail-expired"] && !codes["left-behind"] && r.mayHaveTrimmed()
+}
+
 // retentionMayHaveRun reports whether a log start may have moved since the preview, which invalidates a plan.
 func (r *returning) retentionMayHaveRun() bool {
 	if r.stalePlans++; r.stalePlans > 3 {
 		return false
 	}
+	return r.mayHaveTrimmed()
+}
+
+func (r *returning) mayHaveTrimmed() bool {
 	for _, l := range []judge.Ledger{r.tidemark.ledger, r.source.ledger, r.replaced} {
 		for _, t := range l {
 			for n := range t.Partitions {
