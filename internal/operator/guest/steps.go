@@ -160,7 +160,7 @@ func (s *stepper) next(p *partition, brokers func() []takeover.Broker) takeover.
 		target = withStoppedLast(takeover.Replacement(replicas, len(replicas), brokers(), p.name.Partition), brokers())
 	}
 	if len(target) < len(replicas) && s.targets[p.name] == nil {
-		target = withGuestLast(withStoppedLast(replicas, brokers()))
+		target = withGuestLast(replicas)
 	} else {
 		s.targets[p.name] = target
 	}
