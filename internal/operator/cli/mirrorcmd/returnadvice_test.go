@@ -45,7 +45,8 @@ func TestOnlyAReturnThatMovesClientsFailsForThem(t *testing.T) {
 func TestOnlyAReturnThatHasCutOverFailsForAnExpiredTail(t *testing.T) {
 	lost := []note.Note{findings.Expired.Says("Kafka has deleted 3 unmirrored records")}
 	for phase, fails := range map[meta.ReturnPhase]bool{meta.ReturnVerifying: false, meta.ReturnAborted: false, meta.ReturnDone: true} {
-		if err := leftBehind(&status.ReturnStatus{Phase: phase, CopyOnly: phase == meta.ReturnVerifying, Findings: lost}); (err != nil) != fails {
+		st := status.ReturnStatus{Phase: phase, CopyOnly: phase == meta.ReturnVerifying, Findings: lost}
+		if err := leftBehind(&st); (err != nil) != fails {
 			t.Errorf("%s: %v", phase, err)
 		}
 	}
