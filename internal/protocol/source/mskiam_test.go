@@ -12,12 +12,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"tidemark/internal/protocol/auth/mskiam"
 	"tidemark/internal/testkit/authtest"
 )
 
 // TestMSKIAM uses mocks of the broker and of STS. It checks whose credentials sign the
 // request; computing the signature is franz-go's job.
 func TestMSKIAM(t *testing.T) {
+	NewIAM = mskiam.New
 	sts := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		fmt.Fprintf(w, `<AssumeRoleResponse><AssumeRoleResult><Credentials><AccessKeyId>%s</AccessKeyId><SecretAccessKey>s</SecretAccessKey>
 <SessionToken>t</SessionToken><Expiration>2200-01-01T00:00:00Z</Expiration></Credentials></AssumeRoleResult></AssumeRoleResponse>`, r.PostFormValue("RoleSessionName"))

@@ -13,11 +13,16 @@ import (
 	"tidemark/internal/base/properties"
 	"tidemark/internal/protocol/auth/jaas"
 	"tidemark/internal/protocol/auth/kerberos"
-	"tidemark/internal/protocol/auth/mskiam"
 	"tidemark/internal/protocol/auth/oauth"
 )
 
 const jaasKey = "sasl.jaas.config"
+
+// NewIAM makes the AWS_MSK_IAM mechanism. Package server sets it when the program is initialized, so that the other
+// users of this package do not link the AWS SDK.
+var NewIAM = func(jaas.Entry) (sasl.Mechanism, error) {
+	return nil, properties.Errorf("sasl.mechanism", "AWS_MSK_IAM is not linked into this program")
+}
 
 // SASLConfig says how a client authenticates.
 type SASLConfig struct {
@@ -67,7 +72,7 @@ func newSASL(props map[string]string) (*SASLConfig, error) {
 		s.Client, err = kerberos.NewClient(props, login)
 	case jaas.IAM:
 		s.Advice = "check the AWS credentials and their kafka-cluster:Connect permission"
-		s.Client, err = mskiam.New(login)
+		s.Client, err = NewIAM(login)
 	default:
 		s.Advice = "check user name and password in sasl.jaas.config"
 		err = s.usePassword(login)
