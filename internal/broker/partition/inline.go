@@ -69,6 +69,7 @@ func NewInline(o InlineOptions) *Inline {
 	if o.Context != nil {
 		env.ctx = o.Context
 	}
+	env.repairs = env.newRepairQueue()
 	if o.Peer != nil {
 		env.peer = o.Peer
 	}

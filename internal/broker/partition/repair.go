@@ -15,6 +15,10 @@ import (
 // errUnchecked rejects a comparison with a log that may be wrong itself.
 var errUnchecked = wire.Errorf(wire.ErrLeaderNotAvailable, "the leader's log has not been compared with its own source yet")
 
+func (env *environment) newRepairQueue() *repair.Queue {
+	return repair.NewQueue(env.ctx, func(f func()) { clock.TryGo(env.ctx, env.background, f) })
+}
+
 // noteSourceConfig has a mirrored log compared if it was compacted by outdated settings.
 func (p *Partition) noteSourceConfig() {
 	if p.record == nil || !p.record.IsMirror() {

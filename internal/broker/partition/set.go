@@ -12,7 +12,6 @@ import (
 	"tidemark/internal/broker/ids"
 	"tidemark/internal/broker/logdir"
 	"tidemark/internal/broker/metadata"
-	"tidemark/internal/broker/repair"
 	"tidemark/internal/config"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
@@ -97,7 +96,7 @@ func (set *Set) Start(session *metadata.Session, vault log.Keeper, past *history
 	syncMs := int64(set.cfg.LogFlushBackgroundMs)
 	env.syncsOften = syncMs > 0 && syncMs < log.WriteBackAge.Milliseconds()
 	env.keeper, env.history, env.fetching = vault, past, fetching
-	env.repairs = repair.NewQueue(env.ctx, func(f func()) { clock.TryGo(env.ctx, env.background, f) })
+	env.repairs = env.newRepairQueue()
 	if wrap := env.rules.Mirrors.Keeper; wrap != nil {
 		env.keeper = wrap(vault)
 	}

@@ -12,7 +12,6 @@ import (
 	"tidemark/internal/base/clock"
 	"tidemark/internal/broker/follow"
 	"tidemark/internal/broker/partition"
-	"tidemark/internal/broker/repair"
 	"tidemark/internal/config"
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/epoch"
@@ -294,10 +293,7 @@ func (c nodeClock) WithTimeout(ctx context.Context, _ time.Duration) (context.Co
 }
 
 // fetching keeps what the partition wants of its leader until it is replicated.
-type fetching struct {
-	repair.Client // not called: these nodes have no metadata image, and so compare no logs
-	n             *node
-}
+type fetching struct{ n *node }
 
 func (f fetching) Want(w follow.Want) { f.n.want = &w }
 

@@ -25,12 +25,13 @@ type asker struct {
 	id    types.BrokerID
 	epoch types.BrokerEpoch
 	start types.Offset // of its log
+	check types.Check
 }
 
 // nobody counts: a mirror's fetch.
-var nobody = asker{types.NoBroker, types.NoBrokerEpoch, types.NoOffset}
+var nobody = asker{types.NoBroker, types.NoBrokerEpoch, types.NoOffset, types.CheckNone}
 
-func (n *node) asks(w *follow.Want) asker { return asker{n.id, n.epoch, w.LogStart} }
+func (n *node) asks(w *follow.Want) asker { return asker{n.id, n.epoch, w.LogStart, w.Check} }
 
 // read asks a node's partition as Fetch does, and gives the bytes.
 func (n *node) read(r replica.Request, by asker, maxBytes int) (replica.Reply, []byte, error) {
@@ -57,6 +58,7 @@ func (n *node) read(r replica.Request, by asker, maxBytes int) (replica.Reply, [
 	var out api.ReadResult
 	err := n.in.Partition().Read(r.Offset, api.ReadRequest{
 		CurrentLeaderEpoch: r.LeaderEpoch, LastFetchedEpoch: last, MaxBytes: maxBytes, MinOne: maxBytes > 0, Replica: by.id, ReplicaEpoch: by.epoch, ReplicaStart: by.start,
+		Check: by.check,
 	}, &out)
 	if out.Release != nil {
 		defer out.Release()
@@ -204,6 +206,9 @@ func (c *cluster) replicate(r replication) {
 					break
 				}
 			}
+		}
+		if r.learn && r.crash == "" {
+			n.compare(leader)
 		}
 		if r.crash == "append" {
 			n.powerLoss(1) // what was written is on the disk, what was not is not
