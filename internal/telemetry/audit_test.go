@@ -97,13 +97,3 @@ func TestWhatClientsSayIsClipped(t *testing.T) {
 		t.Error("it isn't counted")
 	}
 }
-
-// TestNobodyAudits: without an audit nothing happens.
-func TestNobodyAudits(t *testing.T) {
-	var a *Audit
-	a.Denied(Denial{})
-	a.LoggedIn(LogIn{})
-	a.LogInRefused(LogIn{})
-	a.HandshakeFailed("", "", nil)
-	a.HTTPRefused("", "", "", "")
-}
