@@ -78,7 +78,6 @@ func replaceWithRelease(t *testing.T, kafka *cluster.Cluster) (afterRestart func
 	r.nodes[0].start()
 	r.nodes[0].waitReady()
 	r.expect(0, "", "cluster", "upgrade")
-	r.expect(0, early+", "+late+": Kafka's next restart may bring back settings", "mirror", "status", "standby", "-o", "json")
 	r.finishRestore(0, "", "--topic", early)
 	return func() {
 		r.requireSettings(early, "retention.ms=-1")

@@ -8,31 +8,12 @@ import (
 	"tidemark/internal/core/types"
 )
 
-// Unfinished lists the restored topics that wait for their final settings, by name. last is the
-// newest restore, or nil. One that ended without a check may come from release 0.3.0, whose
-// topics can get the settings of their predecessors at Kafka's next restart.
+// Unfinished lists the restored topics that wait for their final settings, by name. last is the newest restore, or nil.
 func Unfinished(last *meta.Return) []meta.UnfinishedTopic {
 	if last == nil {
 		return nil
 	}
-	list := slices.Clone(last.ToSource.Unfinished)
-	if last.Active() || last.Checked || !last.ToSource.Replace || !last.ToSource.Changed {
-		return list
-	}
-	for _, t := range last.Topics {
-		var stale []meta.ReturnSetting
-		during := Values(t.Settings, During)
-		if during[MaxBytes] == nil {
-			stale = append(stale, meta.ReturnSetting{Key: MaxBytes})
-		}
-		for _, s := range t.Settings {
-			if s.Key != MaxBytes && Value(s, Before) != nil && during[s.Key] == nil {
-				stale = append(stale, meta.ReturnSetting{Key: s.Key, During: s.Before})
-			}
-		}
-		list = put(list, meta.UnfinishedTopic{Name: t.Name, KafkaID: t.KafkaID, Settings: append(PendingOf(list, t.Name, t.KafkaID), stale...)})
-	}
-	return list
+	return slices.Clone(last.ToSource.Unfinished)
 }
 
 // UnfinishedAfter returns the list once a restore has written its topics or finished earlier ones.
@@ -89,16 +70,9 @@ func search(list []meta.UnfinishedTopic, name string) (int, bool) {
 func IsStale(s meta.ReturnSetting) bool { return s.Before == "" && !s.EmptyBefore || s.Key == MaxBytes }
 
 // Waiting names the topics whose retention or compaction is still off.
-func Waiting(list []meta.UnfinishedTopic) []string {
-	return namesWith(list, func(s meta.ReturnSetting) bool { return !IsStale(s) })
-}
-
-// AtRisk names the topics that a restart of Kafka may give other settings.
-func AtRisk(list []meta.UnfinishedTopic) []string { return namesWith(list, IsStale) }
-
-func namesWith(list []meta.UnfinishedTopic, match func(meta.ReturnSetting) bool) (names []string) {
+func Waiting(list []meta.UnfinishedTopic) (names []string) {
 	for _, t := range list {
-		if slices.ContainsFunc(t.Settings, match) {
+		if slices.ContainsFunc(t.Settings, func(s meta.ReturnSetting) bool { return !IsStale(s) }) {
 			names = append(names, t.Name)
 		}
 	}
@@ -106,7 +80,7 @@ func namesWith(list []meta.UnfinishedTopic, match func(meta.ReturnSetting) bool)
 }
 
 // SelectUnfinished returns the entries of sorted names, or all if there are none. A topic that is
-// not listed may come from an older restore of release 0.3.0, which left no record.
+// not listed may still have the size limit with which a restore has stopped its predecessor's writes.
 func SelectUnfinished(list []meta.UnfinishedTopic, names []string) (selected []meta.UnfinishedTopic) {
 	if len(names) == 0 {
 		return list

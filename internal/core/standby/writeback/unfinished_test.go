@@ -19,27 +19,12 @@ func TestTopicsStayUnfinishedAcrossRestores(t *testing.T) {
 	list = UnfinishedAfter(restoreOf(list, "a", retentionOff))
 	list = UnfinishedAfter(restoreOf(list, "c", retentionOff))
 	list = UnfinishedAfter(restoreOf(list, "c")) // restored again, to a time before that retention was set
-	if got := Waiting(list); !slices.Equal(got, []string{"a", "b"}) || len(AtRisk(list)) > 0 {
-		t.Fatalf("waiting %q, at risk %q", got, AtRisk(list))
+	if got := Waiting(list); !slices.Equal(got, []string{"a", "b"}) {
+		t.Fatalf("waiting %q", got)
 	}
 	finish := &meta.Return{ToSource: &meta.ToSource{Unfinished: list, Finish: SelectUnfinished(list, []string{"b"})}}
 	if got := Waiting(UnfinishedAfter(finish)); !slices.Equal(got, []string{"a"}) {
 		t.Errorf("after finishing b, %q are waiting", got)
-	}
-}
-
-func TestAnUncheckedReplacementIsAtRisk(t *testing.T) {
-	last := restoreOf(nil, "t")
-	if got := AtRisk(Unfinished(last)); len(got) > 0 {
-		t.Errorf("a checked restore leaves %q at risk", got)
-	}
-	last.Checked = false
-	if got := AtRisk(Unfinished(last)); !slices.Equal(got, []string{"t"}) {
-		t.Errorf("a restore of release 0.3.0 leaves %q at risk", got)
-	}
-	last.Topics[0].Settings = []meta.ReturnSetting{{Key: MaxBytes, During: "5000", After: "5000"}}
-	if got := AtRisk(Unfinished(last)); len(got) > 0 {
-		t.Errorf("a topic that was created with its own limit is at risk: %q", got)
 	}
 }
 
@@ -53,9 +38,8 @@ func TestFinishingKeepsLaterChanges(t *testing.T) {
 }
 
 func TestFinishingRemovesWhatARestartHasBroughtBack(t *testing.T) {
-	last := restoreOf(nil, "t")
-	last.Checked, last.Topics[0].Settings = false, []meta.ReturnSetting{{Key: CleanupPolicy, Before: "compact"}}
-	list := Unfinished(last)
+	stale := []meta.ReturnSetting{{Key: MaxBytes}, {Key: CleanupPolicy, During: "compact"}}
+	list := Unfinished(restoreOf([]meta.UnfinishedTopic{{Name: "t", Settings: stale}}, "other"))
 	for policy, want := range map[string]int{"compact": 2, "compact,delete": 1} {
 		pending, _ := StillPending(list[0].Settings, map[string]string{CleanupPolicy: policy, MaxBytes: FrozenBytes})
 		if len(pending) != want || len(Waiting(list)) > 0 {

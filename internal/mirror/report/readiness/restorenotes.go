@@ -22,11 +22,6 @@ func restoreNotes(image *meta.Image, st *status.Status) (notes []verdict.Note) {
 	finish := fmt.Sprintf("tidemark mirror restore %s --to-source --finish", st.Mirror)
 	finish += mirrorconfig.AdminOption(mirrorconfig.IsSecured(e.Record))
 	unfinished := writeback.Unfinished(e.Record.SourceRestore)
-	atRisk := writeback.AtRisk(unfinished)
-	if len(atRisk) > 0 {
-		notes = append(notes, verdict.Note{Area: verdict.Settings, Level: verdict.Warn, Fix: finish,
-			Detail: phrase.Names(atRisk) + ": Kafka's next restart may bring back settings of the topics that a restore replaced, and reject every write"})
-	}
 	reverted, keys := revertedSettings(image, unfinished)
 	if len(reverted) > 0 {
 		notes = append(notes, verdict.Note{Area: verdict.Settings, Level: verdict.Warn, Fix: finish,
