@@ -65,7 +65,7 @@ func TestNoPrintedCommandWritesARecordAfterANewerOneWithItsKey(t *testing.T) {
 	}
 }
 
-func TestAReplayByIDKeepsTheOrderOnRequest(t *testing.T) {
+func TestAReplayByIDKeepsTheOrder(t *testing.T) {
 	t.Parallel()
 	o := newOutage(t, nil, "a=0")
 	o.failOver()
@@ -73,8 +73,8 @@ func TestAReplayByIDKeepsTheOrderOnRequest(t *testing.T) {
 	writePairs(t, o.standby, "t", "a=new")
 	o.op.run("mirror", "save-tail", "m")
 	id, _ := entryOf(t, o.op, "t", "SOURCE_TAIL")
-	for _, flags := range []string{"--yes", "--yes --in-order"} {
-		o.op.run(strings.Fields("vault replay " + id + " " + flags)...)
+	for range 2 {
+		o.op.run("vault", "replay", id, "--yes")
 		o.want(o.standby, "a=0 a=new b=1 b=2")
 	}
 	if _, state := entryOf(t, o.op, "t", "SOURCE_TAIL"); state != "protected" {

@@ -29,8 +29,7 @@ type vaultReplayCmd struct {
 	Skipped          bool     `help:"With --return: append the records that groups skipped in appended topics again, so that they read them."`
 	Waiting          bool     `help:"With --return: replay the records that wait, including those that need a review."`
 	WithOutput       bool     `help:"With an id, --only, --skipped or --waiting: also write transactions that are, or may be, the output of exactly-once applications. Those that an application writes again are then there twice."`
-	InOrder          bool     `help:"Write no record after a newer one with the same key, which is the default." xor:"order"`
-	AnyOrder         bool     `help:"Also write records whose keys have changed, which sets a table's rows back, and those that a producer may have sent again." xor:"order"`
+	AnyOrder         bool     `help:"Also write records whose keys have changed, which sets a table's rows back, and those that a producer may have sent again."`
 	Topic            string   `help:"Destination topic (default: the original)." placeholder:"NAME"`
 	Partition        int32    `help:"Destination partition (default: the original)." default:"-1" placeholder:"N"`
 	FromOffset       *int64   `help:"Start at this offset of the entry, as vault export prints it." placeholder:"OFFSET"`

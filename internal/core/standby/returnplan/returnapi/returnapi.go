@@ -43,8 +43,6 @@ type ReturnRequest struct {
 	SkipFence bool `json:"noFence,omitempty"`
 	// NoDeliver leaves all of those records in the vault.
 	NoDeliver bool `json:"noDeliver,omitempty"`
-	// InOrder limits the delivery to the records whose keys have no newer one, which is the default.
-	InOrder bool `json:"inOrder,omitempty"`
 	// AnyOrder delivers the others too.
 	AnyOrder bool `json:"anyOrder,omitempty"`
 	// AllowExpiry names topics whose records Kafka may delete although this cluster would keep them; "*" is all.

@@ -102,7 +102,7 @@ func withOptions(r, earlier status.ReturnRequest) status.ReturnRequest {
 		r.NoDeliver, r.Deliver = earlier.NoDeliver, earlier.Deliver
 	}
 	r.SkipFence = r.SkipFence || earlier.SkipFence
-	r.AnyOrder = r.AnyOrder || earlier.AnyOrder && !r.InOrder
+	r.AnyOrder = r.AnyOrder || earlier.AnyOrder
 	r.ReplicationFactor = cmp.Or(r.ReplicationFactor, earlier.ReplicationFactor)
 	r.KeepBrokerSettings, r.MoveClients = r.KeepBrokerSettings || earlier.KeepBrokerSettings, r.MoveClients || earlier.MoveClients
 	return r

@@ -72,8 +72,6 @@ func checkOpposites(r status.ReturnRequest) error {
 		return fmt.Errorf("%w: --no-deliver and --deliver exclude each other", mirrorconfig.ErrSpec)
 	case r.SkipFence && len(r.To) == 0:
 		return fmt.Errorf("%w: --no-fence applies only with --to", mirrorconfig.ErrSpec)
-	case r.InOrder && r.AnyOrder:
-		return fmt.Errorf("%w: inOrder and anyOrder exclude each other", mirrorconfig.ErrSpec)
 	}
 	return nil
 }
