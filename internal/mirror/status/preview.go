@@ -94,7 +94,7 @@ type PreviewRequest struct {
 	Failover bool `json:"failover,omitempty"`
 	// GroupsAhead, with Failover, is the choice that the failover would have.
 	GroupsAhead GroupsAhead `json:"groupsAhead,omitempty"`
-	// Point, with Failover, is the query parameter "consistent", which release 0.9.0 ignores.
+	// Point, with Failover, is the query parameter "consistent".
 	Point PointChoice `json:"-"`
 }
 

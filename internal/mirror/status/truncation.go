@@ -88,7 +88,7 @@ type TruncationPoint struct {
 	Covered bool     `json:"covered,omitempty"`
 	// FirstSavedAt is when a tail of the partition was first saved, or 0.
 	FirstSavedAt types.Millis `json:"firstSavedAt,omitempty"`
-	// ReadsGaps is set unless the release is too old for a query with gaps.
+	// ReadsGaps is always set. Without it, the command of release 0.10.0 sends no query with gaps.
 	ReadsGaps bool `json:"readsGaps,omitempty"`
 	// InGaps has the last record of each key in the query's gaps, up to the offset GapsEnd.
 	InGaps  []GapRecord  `json:"inGaps,omitempty"`

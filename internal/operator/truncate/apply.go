@@ -56,9 +56,6 @@ func (p *Plan) report(ctx context.Context, finished bool) (status.TruncationStat
 		}
 	}
 	broker.SetLeft(append(compacted, others...))
-	if p.isOldStandby {
-		broker.MoreLeft = nil
-	}
 	return p.standby.ReportTruncation(ctx, p.mirror, status.TruncationReport{ClusterID: p.files.ClusterID, Broker: broker})
 }
 

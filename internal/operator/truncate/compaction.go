@@ -136,9 +136,6 @@ func (p *Plan) addMissing(
 	ctx context.Context, c *candidate, gaps []status.LogGap, missing map[string]status.GapRecord,
 ) error {
 	for len(gaps) > 0 {
-		if !c.response.ReadsGaps {
-			return errUnavailable
-		}
 		replica := c.query()
 		replica.Gaps = gaps
 		q := status.TruncationQuery{ClusterID: p.files.ClusterID, Replicas: []status.ReplicaEnd{replica}}

@@ -229,7 +229,6 @@ func (s *standby) CompareReplicas(_ context.Context, _ string, q status.Truncati
 			h, _ := batch.ParseHeader(s.mirrored.batches[point.End-1])
 			point.Last = &status.BatchIdentity{Offset: h.BaseOffset, Epoch: h.PartitionLeaderEpoch, CRC: h.CRC}
 		}
-		point.ReadsGaps = true
 		if len(r.Gaps) > 0 {
 			s.readGap(r.Gaps[0].From, &point)
 		}

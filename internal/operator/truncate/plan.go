@@ -44,8 +44,6 @@ type Plan struct {
 	files   *stoppedkafka.Broker
 	// earlier is the broker's last truncation, if there is one.
 	earlier meta.TruncatedBroker
-	// isOldStandby is set if the standby would reject a report with MoreLeft.
-	isOldStandby bool
 }
 
 // Left is a replica that cannot be truncated.
@@ -111,7 +109,6 @@ func Prepare(ctx context.Context, files *stoppedkafka.Broker, standby Standby, m
 		return nil, err
 	}
 	p.Replicas = len(all)
-	p.isOldStandby = !slices.ContainsFunc(all, func(c *candidate) bool { return c.response.ReadsGaps })
 	for _, c := range all {
 		if c.obstacle != "" {
 			p.Left = append(p.Left, Left{

@@ -19,8 +19,7 @@ import (
 // The same facts serve every request that selects the same topics and reaches Kafka in the same way.
 type Facts struct {
 	Now types.Millis
-	// Level is this cluster's feature level, and Nodes counts its running nodes.
-	Level int16
+	// Nodes counts this cluster's running nodes.
 	Nodes int
 	// Early is set if the topics are still mirrored. The plan is then only a preview.
 	Early bool

@@ -29,7 +29,7 @@ type site struct {
 // newSite has a partition for each survey.
 func newSite(surveys ...writeback.Survey) *site {
 	s := &site{Facts: Facts{
-		Now: 100 * day, Level: meta.LevelLatest, Nodes: 1, Mirror: Mirror{Name: "standby", SourceClusterID: "kafka"},
+		Now: 100 * day, Nodes: 1, Mirror: Mirror{Name: "standby", SourceClusterID: "kafka"},
 		Kafka: Kafka{
 			ClusterID: "kafka", Brokers: 3, TakesMarkers: true, User: User{Principal: "User:admin"},
 			Topics: map[string]*KafkaTopic{"t": {ID: topicID, Partitions: len(surveys)}},

@@ -129,18 +129,17 @@ func (c *mirrorReturnCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 // purges a topic. If nobody has reviewed the plan, it is then previewed again.
 func (c *mirrorReturnCmd) start(ctx context.Context, s cmdenv.Streams, cl *console.Client, r status.ReturnRequest) (err error) {
 	const maxAttempts = 3
-	isUnreviewed := c.Yes && r.Plan == ""
-	r.Unreviewed = isUnreviewed && r.Guest // a node that knows no guest would reject the field
+	r.Unreviewed = c.Yes && r.Plan == ""
 	for attempt := 1; ; attempt++ {
 		confirmed := r
-		if isUnreviewed || !c.Yes {
+		if r.Unreviewed || !c.Yes {
 			confirmed.Plan, err = c.confirmPlan(ctx, s, cl, r)
 			if err != nil {
 				return err
 			}
 		}
 		_, err = withPlanningProgress(ctx, s, cl, cl.StartReturn, c.Name, confirmed)
-		if !isUnreviewed || !isRetriable(err) || attempt == maxAttempts {
+		if !r.Unreviewed || !isRetriable(err) || attempt == maxAttempts {
 			return err
 		}
 		printLines(s, "", "The clusters have changed since the preview, so it is repeated.")

@@ -80,7 +80,7 @@ func (svc *Service) connect(rec *meta.MirrorRecord, ret *meta.Return) (r *reader
 		return nil, err
 	}
 	r.facts = &returnplan.Facts{
-		Now: r.began, Level: r.image.FeatureLevel(meta.FeatureMetadata), Nodes: len(slices.Collect(r.image.Brokers())),
+		Now: r.began, Nodes: len(slices.Collect(r.image.Brokers())),
 		Mirror: returnplan.Mirror{Name: rec.Name, SourceClusterID: rec.SourceClusterID, User: userOf(r.mirror.Config())},
 		Kafka: returnplan.Kafka{
 			ClusterID: ret.ClusterID, User: userOf(r.kafka.Config()), Access: map[string]returnplan.Access{},
