@@ -62,44 +62,6 @@ func (d *watchedDisk) Open(name string) (vfs.File, error) { d.note(name); return
 func (d *watchedDisk) List(name string) ([]string, error) { d.note(name); return d.FS.List(name) }
 func (d *watchedDisk) Stat(name string) (vfs.Info, error) { d.note(name); return d.FS.Stat(name) }
 
-func TestUpgradedMirrorAsksEveryNodeForASuccessor(t *testing.T) {
-	tier.Slow(t)
-	t.Parallel()
-	c := harness.StartCluster(t, 3, append([]harness.Option{fewOffsets, noHistory}, quick...)...)
-	mirrorTopics(t, c.Nodes[1], "live")
-	disk := &watchedDisk{FS: vfs.OS()}
-	for _, id := range three {
-		o := server.Options{}
-		if id == 1 {
-			o.FS = disk
-		}
-		c.RestartWith(t, id, harness.WithOptions(o))
-		c.AwaitISR(t, "live", three...)
-	}
-	standby, long := c.Nodes[1], time.Now().Add(-24*time.Hour)
-	asUpgraded(t, standby)
-	plantCopy(t, c.Nodes[3].Dir, "twice", time.Now().Add(time.Hour))
-	old, single := plantCopy(t, standby.Dir, "twice", long), plantCopy(t, standby.Dir, "once", long)
-	alterSettings(t, standby, "mirror.kept.retention.ms", "0")
-	harness.Eventually(t, "the copy without a successor expires", func() bool { return !single() })
-	if !old() {
-		t.Fatal("the old copy has expired before its successor")
-	}
-
-	c.Nodes[3].Stop(t)
-	harness.Eventually(t, "node 3 has left", func() bool { _, isUp := standby.Image().Broker(3); return !isUp })
-	since := disk.listings.Load()
-	harness.Eventually(t, "node 1 has searched again", func() bool { return disk.listings.Load() > since+10 })
-	if !old() {
-		t.Fatal("the old copy has expired while the node with its successor is down")
-	}
-
-	must.NoError(t, os.RemoveAll(filepath.Join(c.Nodes[3].Dir, "history", "set-aside")))
-	successor := plantCopy(t, c.Nodes[3].Dir, "twice", long.Add(time.Hour))
-	c.Restart(t, 3)
-	harness.Eventually(t, "both expire once the successor is old", func() bool { return !old() && !successor() })
-}
-
 // liveSamples counts the sampled allocations that are still in use, and were made in a package or for it.
 func liveSamples(pkg string) (n int64) {
 	for range 3 { // the profile is two cycles old

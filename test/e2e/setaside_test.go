@@ -305,31 +305,6 @@ func TestUpgradedMirrorKeepsItsCopiesWithoutALimit(t *testing.T) {
 	}
 }
 
-func TestUpgradedMirrorExpiresOnlyCopiesWhoseNameIsUnused(t *testing.T) {
-	t.Parallel()
-	dir := t.TempDir()
-	standby := startStandby(t, fewOffsets, noHistory, harness.WithDir(dir))
-	source := mirrorTopics(t, standby, "live", "other", "recreated", "gone")
-	asUpgraded(t, standby)
-	for _, topic := range []string{"recreated", "gone"} {
-		recreateAtSource(t, source, topic)
-		awaitEnd(t, standby, topic, 0, 1)
-	}
-	removeAtSource(t, source, "gone")
-	alterSettings(t, standby, "mirror.kept.retention.ms", "0")
-	harness.Eventually(t, "one copy is left on disk", func() bool {
-		copies, _ := filepath.Glob(filepath.Join(dir, "history", "set-aside", "*", "*"))
-		_, isTopic := standby.Image().TopicByName("gone")
-		return len(copies) == 1 && !isTopic
-	})
-	left := deletionsIn(t, standby)
-	i := slices.IndexFunc(left, func(c mirrorstatus.DestructiveChange) bool { return strings.Contains(c.Command, "recreated") })
-	if i < 0 {
-		t.Fatalf("the history has %+v", left)
-	}
-	requireRestorable(t, standby, "recreated", left[i].Command)
-}
-
 func TestCopyThatCannotBeSavedStays(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -462,20 +437,6 @@ func TestMirrorWithItsOwnRetentionStopsAtAGap(t *testing.T) {
 	}
 	alterSettings(t, standby, "gap.policy", "continue")
 	awaitEnd(t, standby, "t", 0, 5)
-}
-
-func TestUpgradedMirrorStopsAtAGapIfTheVaultExpires(t *testing.T) {
-	t.Parallel()
-	standby := startStandby(t, fewOffsets, noHistory, harness.WithSetting("vault.max.age.ms", "3600000"))
-	source := mirrorTopics(t, standby, "t")
-	asUpgraded(t, standby)
-	standby.Stop(t)
-	source.Produce(t, "t", 0, "missed", "new")
-	deleteRecordsOf(t, source, "t", 4)
-	standby = standby.Restart(t)
-	if p := awaitReason(t, standby, "t", 0, core.SourceGap); p.Start != 0 || p.End != 3 {
-		t.Errorf("the older records have left: %+v", p)
-	}
 }
 
 func TestGapPolicyFailAppliesToTheTopicsOfAJoin(t *testing.T) {

@@ -37,8 +37,7 @@ func (c *Copier) owesGap() bool {
 	return rec.IsMirror() && (rec.Mirror.State == meta.MirrorMirroring || rec.Mirror.State == meta.MirrorLogAlignment)
 }
 
-// continuesOverGaps is false by default for a mirror with its own retention, because a gap empties the log. So it is
-// for a mirror from before release 0.7.0 if the vault would purge those records, which used to stay.
+// continuesOverGaps is false by default for a mirror with its own retention, because a gap empties the log.
 // Kafka Streams purges its repartition topics all the time, but only those with its suffix override gap.policy=fail.
 func (c *Copier) continuesOverGaps(s *config.Mirror) bool {
 	const key = "gap.policy"
@@ -50,6 +49,5 @@ func (c *Copier) continuesOverGaps(s *config.Mirror) bool {
 		return s.GapPolicy == "continue"
 	}
 	followsRetention := s.RetentionMs == config.SourceRetention && s.RetentionBytes == config.SourceRetention
-	wouldBePurged := rec.DefaultKeptMs == 0 && c.link.Config.Vault.MaxAgeMs >= 0
-	return followsRetention && !wouldBePurged || txnhistory.IsRepartition(c.tp.Topic)
+	return followsRetention || txnhistory.IsRepartition(c.tp.Topic)
 }

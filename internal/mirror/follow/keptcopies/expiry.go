@@ -3,7 +3,6 @@ package keptcopies
 import (
 	"context"
 	"errors"
-	"math"
 	"slices"
 	"time"
 
@@ -248,12 +247,9 @@ func (e *Expiry) sweep(ctx context.Context) (faults error) {
 	if len(gaps) == 0 && !e.Copies.store.Has(e.Name, expired) {
 		return errors.Join(faults, err)
 	}
-	listing, err := e.ListTopics(ctx)
+	_, err = e.ListTopics(ctx) // nothing expires while the source is out of reach
 	if err != nil || !e.mayExpire(e.Node.Image()) {
 		return errors.Join(faults, err)
-	}
-	if mirror.Record.DefaultKeptMs == 0 {
-		return errors.Join(faults, e.removeUnlisted(ctx, expired, listing))
 	}
 	for _, id := range gaps {
 		faults = errors.Join(faults, e.Vault.Purge(id))
@@ -261,68 +257,17 @@ func (e *Expiry) sweep(ctx context.Context) (faults error) {
 	return errors.Join(faults, e.Copies.RemoveHere(e.Name, expired))
 }
 
-// removeUnlisted spares the copies of recreated topics, which a mirror from before release 0.7.0 never let expire.
-func (e *Expiry) removeUnlisted(ctx context.Context, expired setaside.Filter, listing *source.Metadata) error {
-	if !isComplete(e.Node.Image()) { // a successor's copy may be on a node that is down
-		return nil
-	}
-	here, faults := e.Copies.store.List(e.Name, expired, math.MaxInt)
-	listed := e.job(listing).listed()
-	var unused setaside.Filter
-	for _, c := range here {
-		if _, isTopic := e.Node.Image().TopicByName(c.Name); listed[c.Name] == nil && !isTopic {
-			unused.Topics = append(unused.Topics, c.Name)
-		}
-	}
-	if len(unused.Topics) == 0 {
-		return faults
-	}
-	everywhere, err := e.Copies.List(ctx, e.Name, unused)
-	if err != nil {
-		return errors.Join(faults, err)
-	}
-	expired.Keys = withoutNewerCopy(everywhere, expired.Before)
-	if len(expired.Keys) == 0 {
-		return faults
-	}
-	return errors.Join(faults, e.Copies.RemoveHere(e.Name, expired))
-}
-
-// isComplete reports whether every node is up, except those that have been decommissioned.
-func isComplete(image *meta.Image) bool {
-	for n := range image.Nodes() {
-		if _, isUp := image.Broker(n.Record.ID); !isUp && !n.Record.Decommissioned {
-			return false
-		}
-	}
-	return true
-}
-
-// withoutNewerCopy returns the copies of the topics whose copies were all set aside before a time.
-func withoutNewerCopy(copies []*Copy, before types.Millis) (keys []setaside.Key) {
-	hasNewer := map[string]bool{}
-	for _, c := range copies {
-		hasNewer[c.Name] = hasNewer[c.Name] || c.DeletedAt >= before
-	}
-	for _, c := range copies {
-		if !hasNewer[c.Name] {
-			keys = append(keys, c.Key())
-		}
-	}
-	return keys
-}
-
 // Purged selects the copies that a purge of a topic's history erases.
 func Purged(topic string, at types.Millis) setaside.Filter {
 	return setaside.Filter{Topics: []string{topic}, Before: at + 1}
 }
 
-// expiredGaps returns the vault entries of gaps before a time. A mirror from before release 0.7.0 keeps them, and so
-// does one that is meant to keep records for longer than its source.
+// expiredGaps returns the vault entries of gaps before a time. A mirror keeps them if it is meant to keep records for
+// longer than its source.
 func (e *Expiry) expiredGaps(rec *meta.MirrorRecord, before types.Millis) (ids []string, err error) {
 	s := e.Settings()
 	hasOwnRetention := s.RetentionMs != config.SourceRetention || s.RetentionBytes != config.SourceRetention
-	if e.Vault == nil || rec.DefaultKeptMs == 0 || hasOwnRetention {
+	if e.Vault == nil || hasOwnRetention {
 		return nil, nil
 	}
 	entries, err := e.Vault.List()

@@ -99,18 +99,3 @@ func TestAcceptedRemovalsGetTheWholeRetention(t *testing.T) {
 		}
 	}
 }
-
-func TestOldCopiesLastAsLongAsTheirSuccessor(t *testing.T) {
-	copyOf := func(name string, deletedAt types.Millis) *Copy {
-		c := &Copy{}
-		c.Name, c.DeletedAt = name, deletedAt
-		return c
-	}
-	copies := []*Copy{copyOf("once", day), copyOf("twice", 2*day), copyOf("twice", 20*day)}
-	if got := withoutNewerCopy(copies, 10*day); len(got) != 1 || got[0] != copies[0].Key() {
-		t.Errorf("before the successor expires: %v", got)
-	}
-	if got := withoutNewerCopy(copies, 21*day); len(got) != len(copies) {
-		t.Errorf("after the successor has expired: %v", got)
-	}
-}
