@@ -35,19 +35,6 @@ func openWords(tp types.TopicPartition, list []peer.OpenTxn) string {
 	return fmt.Sprintf("%s has an open transaction of producer %d, starting at offset %d", tp, list[0].Producer, list[0].First)
 }
 
-// pendingTransactions says what has to be waited for, "" if nothing.
-func pendingTransactions(s *peer.Settled, stranded map[types.ProducerID]bool) string {
-	switch {
-	case len(s.Silent) > 0:
-		return fmt.Sprintf("no coordinator reported on the transactions of %s", s.Silent[0])
-	case len(s.Left) > 0:
-		return fmt.Sprintf("%d transactions aren't complete at the source: %s", len(s.Left), someOf(s.Left))
-	case len(s.Spared) > len(stranded):
-		return opentxns.SparedReason(s.Spared)
-	}
-	return ""
-}
-
 // someOf names at most five.
 func someOf(ids []string) string {
 	if len(ids) > 5 {
@@ -87,12 +74,12 @@ func (s *sides) endTransactions(ctx context.Context) error {
 			return errors.New(reverseObstacle(slices.Sorted(maps.Values(a.Spared))))
 		}
 		s.strandSpared(a.Spared)
-		waits := pendingTransactions(&a, s.stranded)
+		waits := opentxns.Pending(&a, len(s.stranded))
 		if err != nil {
-			waits = fmt.Sprintf("cannot query the source's transaction coordinators: %v", err)
+			waits = fmt.Errorf("cannot query the source's transaction coordinators: %v", err)
 		}
 		s.aborted = append(s.aborted, a.Aborted...)
-		if waits == "" {
+		if waits == nil {
 			return nil
 		}
 		if !host.Sleep(ctx, switchLook) {
@@ -202,24 +189,8 @@ func (svc *Service) settleSource(ctx context.Context, q *asked) ([]byte, error) 
 			tps = append(tps, types.TopicPartition{Topic: topic.Record.Name, Partition: n})
 		}
 	}
-	state, ok := image.TopicByName(transactions.StateTopic)
-	if !ok {
-		return json.Marshal(peer.Settled{})
-	}
-	// A broker that doesn't answer may coordinate nothing: what nobody spoke for is told.
-	list, _ := svc.peers.Everywhere(ctx, peer.OpSettle, peer.Request{Settle: tps, Spare: q.Spare}, peer.QueryTimeout)
-	all := peer.Settled{Spared: map[types.ProducerID]string{}}
-	for n := range state.Record.Partitions {
-		tp := types.TopicPartition{Topic: transactions.StateTopic, Partition: n}
-		i := slices.IndexFunc(list, func(o peer.Outcome) bool { return o.TopicPartition == tp && o.Settled != nil })
-		if i < 0 {
-			all.Silent = append(all.Silent, tp)
-			continue
-		}
-		all.Aborted = append(all.Aborted, list[i].Settled.Aborted...)
-		all.Left = append(all.Left, list[i].Settled.Left...)
-		maps.Copy(all.Spared, list[i].Settled.Spared)
-	}
+	// A broker that does not respond may coordinate nothing, and Silent has the partitions that nobody has reported on.
+	all, _ := opentxns.Settle(ctx, image, svc.peers, peer.Request{Settle: tps, Spare: q.Spare})
 	return json.Marshal(all)
 }
 

@@ -91,7 +91,7 @@ func TestASwitchoverWaitsForTransactions(t *testing.T) {
 		}
 	}
 	f("no coordinator reported on the transactions of __transaction_state-4", []fenced{end}, peer.Settled{Silent: []types.TopicPartition{silent}})
-	f("1 transactions aren't complete at the source: c (PrepareCommit)", []fenced{end}, peer.Settled{Left: []string{"c (PrepareCommit)"}})
+	f("transactions are still ending: c (PrepareCommit)", []fenced{end}, peer.Settled{Left: []string{"c (PrepareCommit)"}})
 	f("transaction coordinators: no such verb", []fenced{end}, errors.New("no such verb"))
 	f("at the source t-0 has an open transaction of producer 12, starting at offset 3; abort a hanging transaction there with kafka-transactions abort", []fenced{open}, peer.Settled{})
 }
