@@ -3,7 +3,6 @@ package failover
 import (
 	"context"
 
-	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
@@ -11,6 +10,7 @@ import (
 	"tidemark/internal/mirror/role/cutovercopy"
 	"tidemark/internal/mirror/role/drain"
 	"tidemark/internal/mirror/role/rewind"
+	"tidemark/internal/mirror/role/route"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/mirror/txn/opentxns"
 )
@@ -23,7 +23,7 @@ type Deps struct {
 	Promoter func(mirror string) *Promoter
 	// Status reports the topics, or all if none are named, as their leaders see them.
 	Status           func(ctx context.Context, mirror string, topics []string) (status.Status, error)
-	Routes           Routes
+	Routes           *route.Service
 	OpenTransactions *opentxns.Service
 	Deleted          Deleted
 	Drains           *drain.Service
@@ -43,15 +43,6 @@ type Deleted interface {
 	Advice(ctx context.Context, mirror string, topics []string) string
 }
 
-// Routes moves the source's broker addresses; see package route.
-type Routes interface {
-	Reserve(mirror string) (release func())
-	CutsAtFailover(rec *meta.MirrorRecord) bool
-	CutForFailover(ctx context.Context, mirror string) bool
-	CutWith(rec *meta.MirrorRecord)
-	Promoted(ctx context.Context, mirror string, topics []string) *status.Route
-}
-
 // Service coordinates failovers across the cluster. Its decisions are stored in the
 // mirror's record; each leader's Promoter carries them out.
 type Service struct {
@@ -60,7 +51,7 @@ type Service struct {
 
 	env        *host.Env
 	peers      *peer.Router
-	routes     Routes
+	routes     *route.Service
 	deleted    Deleted
 	drains     *drain.Service
 	rewinds    *rewind.Service

@@ -14,17 +14,6 @@ import (
 	"tidemark/internal/protocol/source"
 )
 
-// Routes cuts and moves the source's broker addresses; see package route.
-type Routes interface {
-	Enabled() bool
-	SwitchoverObstacle(rec *meta.MirrorRecord) string
-	CheckTarget(ctx context.Context, rec *meta.MirrorRecord, returning []string) error
-	Reserve(mirror string) (release func())
-	CutForSwitchover(ctx context.Context, mirror string) (*meta.Route, error)
-	Move(ctx context.Context, mirror string) *status.Route
-	Promoted(ctx context.Context, mirror string, topics []string) *status.Route
-}
-
 // willCut reports whether the switchover is to cut the source's addresses.
 func (s *sides) willCut() bool {
 	routes := s.svc.deps.Routes

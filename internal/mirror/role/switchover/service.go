@@ -9,6 +9,7 @@ import (
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/mirrorconfig"
 	"tidemark/internal/mirror/peer"
+	"tidemark/internal/mirror/role/route"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/mirror/txn/opentxns"
 )
@@ -28,7 +29,7 @@ type Deps struct {
 	Reverse func(ctx context.Context, mirror string, topics []string) error
 	// Ended is called when this node stops working on a switchover, which may leave a rollback due.
 	Ended            func()
-	Routes           Routes
+	Routes           *route.Service
 	OpenTransactions *opentxns.Service
 	// WriteAbortMarker appends to a partition that this node leads.
 	WriteAbortMarker func(ctx context.Context, producer types.ProducerID, tp types.TopicPartition) error
