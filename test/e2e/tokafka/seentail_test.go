@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -179,6 +180,49 @@ func TestASavedTailThatKafkaHasOverwrittenStillWaits(t *testing.T) {
 			t.Errorf("Kafka has %q", got)
 		}
 		p.wantNothingOwed()
+	})
+}
+
+// One save waits at each of its ListOffsets requests in turn, while the tail grows and a second save copies all of it.
+func TestASaveThatIsOvertakenTakesNothingForOverwritten(t *testing.T) {
+	inBubble(t, layout{here: map[string]string{"mirror.watch.source.ms": "3600000"}}, func(t *testing.T, p *pair) {
+		p.failOverOrders("CreateTime")
+		p.kafka.produce("orders", "first")
+		save := func() error {
+			_, err := p.here.Mirrors().Returns().SaveTail(t.Context(), mirror, status.SaveTailRequest{})
+			return err
+		}
+		check(t, save())
+		for heldRequest := int32(1); ; heldRequest++ {
+			var requests atomic.Int32
+			held, release, done := make(chan struct{}), make(chan struct{}), make(chan error, 1)
+			respondTo(p, kmsg.ListOffsets, func(*kmsg.ListOffsetsRequest) kmsg.Response {
+				if requests.Add(1) == heldRequest {
+					close(held)
+					select {
+					case <-release:
+					case <-time.After(5 * time.Second): // the second save waits for this one
+					}
+				}
+				return nil
+			})
+			go func() { done <- save() }()
+			select {
+			case err := <-done:
+				check(t, err)
+				p.endFaults()
+				if waiting := p.situation().Waiting; waiting != int64(heldRequest) {
+					t.Errorf("%d of %d records wait:\n%s", waiting, heldRequest, p.describeVault())
+				}
+				return
+			case <-held:
+			}
+			synctest.Wait()
+			p.kafka.produce("orders", "later")
+			check(t, save())
+			close(release)
+			check(t, <-done)
+		}
 	})
 }
 

@@ -112,7 +112,13 @@ func (v *Visit) savedEarlier(at vault.AtKafka) (earlier []vault.Entry, err error
 
 // hasLost reports whether Kafka has lost a batch in another way than by retention or compaction.
 func (v *Visit) hasLost(saved *batch.Header) (isLost bool, err error) {
-	switch b := v.Bounds; {
+	b := v.Bounds
+	if saved.NextOffset() > b.High { // the batch may be from a save that has overtaken this one since it read the bounds
+		b = cmp.Or(v.View.Bounds(v.Ctx, v.Client, []types.TopicPartition{v.TopicPartition})[v.TopicPartition], b)
+	}
+	switch {
+	case b.Err != nil:
+		return false, b.Err
 	case saved.NextOffset() <= b.Start:
 		return false, nil
 	case saved.NextOffset() > b.End:
@@ -121,7 +127,7 @@ func (v *Visit) hasLost(saved *batch.Header) (isLost bool, err error) {
 		return false, fmt.Errorf("offset %d is not yet replicated at Kafka", saved.LastOffset())
 	}
 	isGap := true
-	err = logcopy.EachBatch(v.KafkaLog(v.Bounds.Start, v.Bounds.High), saved.LastOffset(), func(h *batch.Header, _ []byte) error {
+	err = logcopy.EachBatch(v.KafkaLog(b.Start, b.High), saved.LastOffset(), func(h *batch.Header, _ []byte) error {
 		isInPlace := h.BaseOffset == saved.BaseOffset && h.PartitionLeaderEpoch == saved.PartitionLeaderEpoch
 		isCleaned := h.LastOffset() == saved.LastOffset() && (h.IsCompacted() || h.HasDeleteHorizon())
 		isGap, isLost = h.BaseOffset > saved.LastOffset(), !isInPlace || h.CRC != saved.CRC && !isCleaned
