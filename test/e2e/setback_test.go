@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -140,8 +141,9 @@ func (s *splitSource) loseLink(t *testing.T, outage types.Millis) {
 	s.awaitProgress(t, "the changelog is behind", func(p setback.Progress) bool { return p.Behind[countsChangelog] != nil })
 	s.ahead.Add(int64(outage))
 	s.process(t, 20, 50)
+	read := s.now()
 	s.awaitProgress(t, "the offsets are ahead", func(p setback.Progress) bool {
-		return p.ReadAt > p.Behind[countsChangelog][0].Copied+outage
+		return p.ReadAt > p.Behind[countsChangelog][0].Copied+outage && p.Behind["in"] == nil && p.Copied >= read
 	})
 }
 
@@ -323,21 +325,53 @@ func TestTopicsThatFailOverSeparatelySetGroupsBack(t *testing.T) {
 	}
 }
 
+// loseOutputOfAnotherMirror mirrors the input as m, and the rest as output, which then misses the last records.
+func loseOutputOfAnotherMirror(t *testing.T, nodes int) *splitSource {
+	s := newSplitSource(t, nodes)
+	run := terminal(t, s.standby.Nodes[1])
+	for name, topics := range map[string]string{"m": "in", "output": "out|" + countsChangelog} {
+		run(0, "", "mirror", "create", name, "--source", s.near.Addr, "--topics", topics)
+	}
+	s.process(t, 0, 20)
+	s.awaitCaughtUp(t, 20)
+	polled := s.now()
+	harness.Eventually(t, "the output is confirmed", func() bool {
+		p := s.standby.Nodes[1].Mirrors().Rewinds().Progress("output")
+		return p.Copied > polled && len(p.Behind) == 0
+	})
+	s.breakLink()
+	s.process(t, 20, 50)
+	s.source.Stop(t)
+	return s
+}
+
+// A failover either sets the groups back or says that it could not, whichever of its requests the other nodes never get.
+func TestAFailoverReportsNodesThatDoNotRespondAboutAnotherMirror(t *testing.T) {
+	t.Parallel()
+	for _, operation := range []string{"rewind-survey", "rewind-read"} {
+		t.Run(operation, func(t *testing.T) {
+			t.Parallel()
+			s := loseOutputOfAnotherMirror(t, 3)
+			s.standby.Gates.Lose(func(request []byte) bool {
+				return bytes.Contains(request, []byte(operation)) && bytes.Contains(request, []byte(`"mirror":"m"`))
+			})
+			order := mirrorstatus.FailoverOrder{NoConsistent: true, GroupsAhead: mirrorstatus.GroupsReread}
+			st, err := s.standby.Nodes[1].Mirrors().FailoverOf(harness.Context(t), "output", order)
+			must.NoError(t, err)
+			if !note.Has(st.Findings, rewind.FindingAhead) {
+				t.Errorf("the findings are %+v", st.Findings)
+			}
+		})
+	}
+}
+
 func TestTheOutputInAnotherMirrorSetsGroupsBack(t *testing.T) {
 	t.Parallel()
 	for _, order := range [][]string{{"m", "output"}, {"output", "m"}} {
 		t.Run(order[0]+" first", func(t *testing.T) {
 			t.Parallel()
-			s := newSplitSource(t, 1)
+			s := loseOutputOfAnotherMirror(t, 1)
 			run := terminal(t, s.standby.Nodes[1])
-			for name, topics := range map[string]string{"m": "in", "output": "out|" + countsChangelog} {
-				run(0, "", "mirror", "create", name, "--source", s.near.Addr, "--topics", topics)
-			}
-			s.process(t, 0, 20)
-			s.awaitCaughtUp(t, 20)
-			s.breakLink()
-			s.process(t, 20, 50)
-			s.source.Stop(t)
 			for _, name := range order {
 				run(0, "", "mirror", "failover", name, "--yes")
 				s.requireOffsets(t, 20, 20)

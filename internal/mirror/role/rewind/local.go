@@ -112,7 +112,7 @@ func withoutCoordinator(image *meta.Image) (list []*meta.PartitionRecord) {
 func (s *Service) localHere(ctx context.Context, h peer.Header, request localRequest) ([]setback.Local, error) {
 	m := host.AwaitRun(ctx, s.mirrorOf, h.Mirror)
 	if m == nil {
-		return nil, peer.ErrNoResult
+		return nil, errNotRunning(h.Mirror)
 	}
 	if _, err := s.env.Groups.ClampAt(ctx, nil, request.Offices); err != nil { // fails until this node knows of its election
 		return nil, err

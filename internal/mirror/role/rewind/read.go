@@ -3,6 +3,7 @@ package rewind
 import (
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"math"
 	"slices"
@@ -79,7 +80,7 @@ func (s *Service) releaseHere(_ context.Context, h peer.Header, topics []string)
 func (s *Service) readHere(ctx context.Context, h peer.Header, request readRequest) (readResponse, error) {
 	m := host.AwaitRun(ctx, s.mirrorOf, h.Mirror)
 	if m == nil {
-		return readResponse{}, peer.ErrNoResult
+		return readResponse{}, errNotRunning(h.Mirror)
 	}
 	r, affected := readResponse{Readings: map[int]setback.Reading{}}, status.GroupsOn(m.Transactional(), request.Topics)
 	r.Unaffected = slices.DeleteFunc(status.GroupsOn(m.Transactional(), nil), func(name string) bool {
@@ -234,4 +235,9 @@ func (s *Service) firstOffsets(then, latest *state, keys []setback.Key) map[setb
 		}
 	}
 	return first
+}
+
+// errNotRunning fails a request, because an empty response would say that no group is ahead.
+func errNotRunning(mirror string) error {
+	return fmt.Errorf("mirror %s is not running on this node", mirror)
 }

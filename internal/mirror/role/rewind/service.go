@@ -250,6 +250,9 @@ func (s *Service) decideOnce(
 	}
 	if unlisted == nil {
 		missed = cmp.Or(missed, found.require(required))
+		for _, other := range siblings {
+			missed = cmp.Or(missed, other.require(required))
+		}
 	}
 	d := plan.Decide(evidence)
 	s.narrow(scope, &d.Safe)
