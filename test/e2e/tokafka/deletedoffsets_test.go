@@ -1,6 +1,7 @@
 package tokafka
 
 import (
+	"slices"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -10,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tidemark/internal/core/types"
+	"tidemark/internal/metastore/mem"
 	"tidemark/internal/mirror/mirrorconfig"
 )
 
@@ -42,6 +44,35 @@ func TestOffsetsDeletedDuringAStopGoOnceTheGroupCanBeRead(t *testing.T) {
 		p.here.wantOffset("readers", "orders", 1)
 		p.endFaults()
 		await(t, "the offset is deleted", func() bool { return p.here.committed("readers", "orders") == -1 })
+	})
+}
+
+func TestOffsetsDeletedWhileTheirCoordinatorHereIsLostGo(t *testing.T) {
+	inBubble(t, layout{threeNodes: true}, func(t *testing.T, p *pair) {
+		p.kafka.createTopic("orders", 1, nil)
+		p.kafka.produce("orders", "a")
+		p.kafka.commit("readers", "orders", 1)
+		p.kafka.commit("others", "orders", 1)
+		p.startMirror("orders")
+		nodes := append(p.others, p.here)
+		await(t, "every node has read the group", func() bool {
+			return !slices.ContainsFunc(nodes, func(n *node) bool { return n.Mirrors().Rewinds().Progress(mirror).ReadAt == 0 })
+		})
+		id, err := p.here.Groups().FindCoordinator(t.Context(), "readers")
+		check(t, err)
+		at := slices.IndexFunc(nodes, func(n *node) bool { return n.NodeID() == id })
+		lost, other := nodes[at], nodes[(at+1)%3]
+		lost.store.Cut(true) // its registration outlasts it
+		lease := lost.LeaseID()
+		time.AfterFunc(time.Minute, func() { lost.store.Store.(*mem.Store).ExpireLease(lease) })
+		_ = lost.Close(t.Context()) // it cannot deregister
+		_, err = p.kafka.admin.DeleteOffsets(t.Context(), "readers", kadm.TopicsSet{"orders": {0: {}}})
+		check(t, err)
+		await(t, "the offset is deleted", func() bool {
+			offsets, err := other.Groups().ListCommitted(t.Context(), "readers")
+			offsetsAtThird, errAtThird := nodes[(at+2)%3].Groups().ListCommitted(t.Context(), "readers")
+			return err == nil && len(offsets) == 0 || errAtThird == nil && len(offsetsAtThird) == 0
+		})
 	})
 }
 

@@ -120,8 +120,11 @@ func (r *groupRound) copyDeletions(ctx context.Context) error {
 			clear(deleted[name])
 		}
 		r.link.Past.SeeDeletedOffsets(r.link.Name, name, slices.Collect(maps.Keys(deleted[name])))
-		if err := r.deleteOffsets(ctx, name, deleted[name]); err != nil {
-			r.fail(fmt.Errorf("group %q: cannot delete the offsets that the source has deleted: %w", name, err))
+		err := r.deleteOffsets(ctx, name, deleted[name])
+		if errors.Is(err, wire.ErrNotCoordinator) {
+			r.leaveToCoordinator(name, deleted[name], due[name].seenAt)
+		} else if err != nil {
+			r.failDeletion(name, err)
 			continue
 		}
 		r.mu.Lock()
@@ -131,6 +134,10 @@ func (r *groupRound) copyDeletions(ctx context.Context) error {
 		r.mu.Unlock()
 	}
 	return nil
+}
+
+func (r *groupRound) failDeletion(name string, err error) {
+	r.fail(fmt.Errorf("group %q: cannot delete the offsets that the source has deleted: %w", name, err))
 }
 
 // confirmMissing asks the source's coordinators again. It returns, for each group that could be read, the
@@ -230,7 +237,7 @@ func (r *groupRound) isMirroredSince(tp types.TopicPartition, since types.Millis
 	return r.isMirrored(tp) && !wasPromotedSince(r.link.Node.Image(), tp, since)
 }
 
-// deleteOffsets leaves a group alone that has members here, or that another node coordinates.
+// deleteOffsets leaves a group alone that has members here.
 func (r *groupRound) deleteOffsets(ctx context.Context, name string, offsets groupOffsets) error {
 	unlock, err := r.lockWrites(ctx)
 	if err != nil {
@@ -249,9 +256,6 @@ func (r *groupRound) deleteOffsets(ctx context.Context, name string, offsets gro
 		list = append(list, coordinator.OffsetAndMeta{TopicPartition: tp, Offset: types.NoOffset, Deleted: true})
 	}
 	result, err := r.link.Groups.SyncOffsets(ctx, name, list, nil)
-	if errors.Is(err, wire.ErrNotCoordinator) {
-		return nil
-	}
 	if err != nil || result.HasMembers {
 		return err
 	}

@@ -63,6 +63,7 @@ func (g *Syncer) sync(ctx context.Context, final bool) (reached bool, err error)
 	if r.unlisted == nil {
 		r.noteMissedDeletions()
 	}
+	r.repeatLeftDeletions(ctx)
 	r.fail(r.copyDeletions(ctx))
 	r.fail(g.settleDoubts(ctx))
 	if len(r.withheld) > 0 {

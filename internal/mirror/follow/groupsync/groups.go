@@ -42,6 +42,8 @@ type Syncer struct {
 	told   toldEnds
 	// missing has the copied offsets that the source no longer shows, until their deletion is settled.
 	missing map[string]missingOffsets
+	// left has the deletions that were confirmed while another node coordinated the group.
+	left map[string]leftDeletion
 	// shares has the settings of share groups, and configured the groups that have any at the source.
 	shares     map[string]*shareSettings
 	configured configuredGroups
@@ -113,7 +115,7 @@ func New(link *host.Link, peers *peer.Router) *Syncer {
 	g := &Syncer{
 		link: link, peers: peers, writing: make(chan struct{}, 1), groups: map[string]*syncedGroup{},
 		topicIDs: map[string]types.TopicID{}, missing: map[string]missingOffsets{}, shares: map[string]*shareSettings{},
-		due: make(chan struct{}, 1), endsRead: make(chan struct{}, 1),
+		due: make(chan struct{}, 1), endsRead: make(chan struct{}, 1), left: map[string]leftDeletion{},
 	}
 	g.writing <- struct{}{}
 	return g
