@@ -1,9 +1,13 @@
 package server
 
 import (
+	"context"
 	"errors"
+	"log/slog"
 
 	"tidemark/internal/broker/logdir"
+	"tidemark/internal/broker/partition"
+	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/follow/expiry"
@@ -31,7 +35,17 @@ func (b *Broker) startChores() {
 	c.every(prepareEvery, func() { b.partitions.PrepareAgain(c.ctx) })
 	c.every(b.partitions.ISRTickInterval(), b.partitions.TickISRs)
 	if cfg.LogCleanerEnable {
-		b.partitions.StartCompaction(c.ctx, &c.work, expiryRules(b).CompactionTime, topicFilter)
+		b.partitions.StartCompaction(c.ctx, &c.work, expiryRules(b).CompactionTime, topicFilter, releaseTombstones(mirrorNode{b}, b.logger))
+	}
+}
+
+func releaseTombstones(node mirrorNode, logger *slog.Logger) partition.ReleaseTombstones {
+	return func(ctx context.Context, id meta.PartitionID) {
+		for _, plan := range control.ReleaseTombstones(node.Image(), id, node.Me()) {
+			if _, err := node.Commit(ctx, plan); err != nil {
+				logger.Debug("cannot end a tombstone hold yet", "topicId", id.Topic, "partition", id.Number, "err", err)
+			}
+		}
 	}
 }
 

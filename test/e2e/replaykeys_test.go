@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"golang.org/x/sync/errgroup"
 
@@ -332,6 +333,38 @@ func TestAReplayLeavesTheValuesOfARunningProducer(t *testing.T) {
 		if got := last[fmt.Sprint(key)]; got == "" || (got == "new") != (key >= updated) {
 			t.Fatalf("key %d has %q, and the producer has updated those from %d on", key, got, updated)
 		}
+	}
+}
+
+// Kept tombstones would count toward the limit, so that retention deletes live keys which Kafka would still have.
+func TestASizeLimitAfterAFailoverEndsTheTombstoneHold(t *testing.T) {
+	t.Parallel()
+	src, standby := sourceAsKafka(t), startStandby(t, quickHistory()...)
+	settings := eagerlyCompacted()
+	settings["cleanup.policy"], settings["delete.retention.ms"] = "compact,delete", "1"
+	src.CreateTopic(t, "prices", 1, settings)
+	writePairs(t, src, "prices", "b=0")
+	mirrorOf(t, standby, mirrorconfig.Spec{Bootstrap: []string{src.Addr}})
+	awaitEnd(t, standby, "prices", 0, 1)
+	operate(t, standby).run("mirror", "failover", "m", "--yes")
+	isHeld := func() bool {
+		rec := standby.RecordOf("prices", 0)
+		return standby.Image().TombstoneHold(rec, rec.LastPromotion().At, meta.LongestStayMs) != nil
+	}
+	setLimit := func(bytes string) {
+		limit := []kadm.AlterConfig{{Name: "retention.bytes", Value: &bytes}}
+		_, err := standby.Admin(t).AlterTopicConfigs(harness.Context(t), limit, "prices")
+		must.NoError(t, err)
+	}
+	writePairs(t, standby, "prices", "b=")
+	if !isHeld() {
+		t.Fatal("the failover keeps no tombstones")
+	}
+	setLimit("1000000")
+	awaitExpiry(t, standby, "prices", "b=")
+	setLimit("-1")
+	if isHeld() {
+		t.Error("a return would rely on tombstones that are gone")
 	}
 }
 

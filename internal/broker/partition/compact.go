@@ -20,6 +20,7 @@ type compactor struct {
 	spawn    func()
 	timeOf   CompactionTime
 	filterOf TopicFilter
+	release  ReleaseTombstones
 
 	mu sync.Mutex // guards the following
 	// busy are being compacted; resting failed and are left alone until then.
@@ -41,11 +42,16 @@ type CompactionTime func(id meta.PartitionID, now types.Millis) types.Millis
 // TopicFilter returns the test for the topics that a mirror covers.
 type TopicFilter func(*meta.MirrorRecord) func(topic string) bool
 
+// ReleaseTombstones ends a partition's tombstone hold on all of its replicas. It is called again until the hold has ended.
+type ReleaseTombstones func(context.Context, meta.PartitionID)
+
 // StartCompaction starts log.cleaner.threads workers, which stop when ctx ends.
-func (set *Set) StartCompaction(ctx context.Context, work *sync.WaitGroup, timeOf CompactionTime, filterOf TopicFilter) {
+func (set *Set) StartCompaction(
+	ctx context.Context, work *sync.WaitGroup, timeOf CompactionTime, filterOf TopicFilter, release ReleaseTombstones,
+) {
 	c := &compactor{
 		set: set, timeOf: timeOf, busy: make(map[*Partition]bool), resting: make(map[*Partition]time.Time),
-		changed: make(chan struct{}), filterOf: filterOf,
+		changed: make(chan struct{}), filterOf: filterOf, release: release,
 	}
 	c.spawn = func() { clock.TryGo(ctx, work, func() { c.run(ctx) }) }
 	set.compactor.Store(c)
@@ -163,17 +169,22 @@ func (c *compactor) survey(ctx context.Context) (candidates []*candidate, held m
 			continue
 		}
 		next := &candidate{Partition: p}
-		at := c.timeOf(meta.PartitionID{Topic: p.id, Number: p.tp.Partition}, p.env.now())
-		isWhole := p.isReturnedWhole(filters)
+		id := meta.PartitionID{Topic: p.id, Number: p.tp.Partition}
+		at := c.timeOf(id, p.env.now())
+		isWhole, mustRelease := p.isReturnedWhole(filters), false
 		err := p.Do(ctx, func(o *Owned) error {
 			if o.Log() != nil && p.mayDelete() {
 				next.logDir = p.dir
 				next.all = o.Log().Cleanable(at, nil)
 				next.hold = p.heldForReturnFrom(isWhole)
 				next.allowed = o.Log().Cleanable(at, next.hold)
+				mustRelease = p.leading && p.hasSizeLimit() && p.keptForReturnFrom() != nil
 			}
 			return nil
 		})
+		if err == nil && mustRelease {
+			c.release(ctx, id)
+		}
 		if err != nil || !next.all.Due && !next.allowed.Due {
 			continue
 		}
@@ -283,13 +294,16 @@ func (p *Partition) isReturnedWhole(filters func() map[string]func(topic string)
 // were created here from their start. It runs on the shard.
 func (p *Partition) heldForReturnFrom(isReturnedWhole bool) *types.Offset {
 	switch {
-	case p.topic.Delete && p.topic.RetentionBytes >= 0: // old values would take the room of live keys
+	case p.hasSizeLimit():
 		return nil
 	case isReturnedWhole:
 		return new(types.Offset(0))
 	}
 	return p.keptForReturnFrom()
 }
+
+// hasSizeLimit reports whether old values and tombstones would take the room of live keys. It runs on the shard.
+func (p *Partition) hasSizeLimit() bool { return p.topic.Delete && p.topic.RetentionBytes >= 0 }
 
 // keptForReturnFrom returns the offset from which a failed-over log keeps its tombstones, or nil. It runs on the shard.
 func (p *Partition) keptForReturnFrom() *types.Offset {

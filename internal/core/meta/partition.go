@@ -73,6 +73,8 @@ type PartitionRecord struct {
 	WasEmptied bool `json:"wasEmptied,omitempty" level:"14"`
 	// SavedTail may be that of an earlier failover, so read it with TailSoFar.
 	SavedTail SavedTail `json:"savedTail,omitzero" level:"14"`
+	// TombstonesReleased is the time of the last promotion whose tombstone hold was ended early. See Image.TombstoneHold.
+	TombstonesReleased types.Millis `json:"tombstonesReleased,omitempty" level:"14"`
 	// SourceEpochs are leader epochs above the last promotion's that only the source has used. See control.PassClientEpoch.
 	SourceEpochs []EpochRange `json:"sourceEpochs,omitempty"`
 }

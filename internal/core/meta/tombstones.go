@@ -18,6 +18,9 @@ func (i *Image) TombstoneHold(rec *PartitionRecord, now, limit types.Millis) *Pr
 	if made == nil || !made.KeepsTombstones || now-made.At >= limit {
 		return nil
 	}
+	if rec.TombstonesReleased != 0 && rec.TombstonesReleased == made.At {
+		return nil
+	}
 	if rec.Mirror == nil || rec.Mirror.StartID != made.StartID { // a failback was begun and abandoned
 		return nil
 	}
