@@ -90,7 +90,7 @@ func (syncer *Syncer) Inspection() *inspect.Findings { return syncer.inspection.
 
 // scopeNotes reports how many of the source's topics are visible, and which are left out.
 func scopeNotes(mirror string, md *source.Metadata, f *mirrorconfig.Filter, isNew func(string) bool) []verdict.Note {
-	var unlisted, platform []string
+	var unlisted, platform, withoutID []string
 	filtered, visible := filteredOut(md, f), 0
 	for _, t := range md.Topics {
 		if t.Internal || mirrorconfig.IsBrokersOwn(t.Name) {
@@ -102,6 +102,9 @@ func scopeNotes(mirror string, md *source.Metadata, f *mirrorconfig.Filter, isNe
 		}
 		if f.Topic(t.Name) && (t.Code != 0 || len(t.Partitions) == 0) && !isNew(t.Name) {
 			unlisted = append(unlisted, t.Name)
+		}
+		if f.Topic(t.Name) && t.Code == 0 && t.ID.IsZero() {
+			withoutID = append(withoutID, t.Name)
 		}
 	}
 	notes := []verdict.Note{{Area: verdict.Topics, Level: verdict.Pass, Detail: phrase.Count(visible, "topic") + " visible at the source"}}
@@ -116,6 +119,12 @@ func scopeNotes(mirror string, md *source.Metadata, f *mirrorconfig.Filter, isNe
 		notes[0].Detail += "; left out by the mirror's filter: " + phrase.Names(filtered)
 	}
 	notes = append(notes, inspect.StateTopics(mirror, filtered)...)
+	if len(withoutID) > 0 {
+		notes = append(notes, verdict.Note{Area: verdict.Topics, Level: verdict.Warn, ID: "no-topic-ids",
+			Detail: "the source has no topic ids for " + phrase.Names(withoutID) +
+				", so a topic that is recreated quickly can be appended to its old copy",
+			Fix: "upgrade the source to Kafka 2.8, or wait for the event SOURCE_TOPIC_GONE before you recreate a topic"})
+	}
 	if len(unlisted) > 0 {
 		notes = append(notes, verdict.Note{Area: verdict.Topics, Level: verdict.Fail, Kind: verdict.Unproven, Detail: "the source lists no partitions for " + phrase.Names(unlisted)})
 	}
