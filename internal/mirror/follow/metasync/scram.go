@@ -30,8 +30,9 @@ func (syncer *Syncer) syncScram(ctx context.Context, src securitySource) (string
 	image := syncer.link.Node.Image()
 	users, err := src.ScramUsers(ctx)
 	if errors.Is(err, source.ErrTooOld) {
-		note := noUserListing(syncer.link.Client.Config())
-		syncer.link.Health.Note(host.SyncScram, []verdict.Note{note})
+		cfg := syncer.link.Client.Config()
+		note, here := noUserListing(cfg), usersOnlyHere(image, nil, config.Principals(syncer.link.Config.Security.SuperUsersText))
+		syncer.link.Health.Note(host.SyncScram, append([]verdict.Note{note}, unlistedUserNotes(cfg, here)...))
 		return note.Detail, nil
 	}
 	if err != nil {

@@ -88,10 +88,25 @@ func userNotes(cfg *source.Config, credentials int, missing, onlyHere []string) 
 			Detail: "deleted at the source, or never there, but able to authenticate here: " + phrase.Names(onlyHere),
 			Fix:    "tidemark user remove USER"}}
 	}
-	if len(onlyHere) > 0 {
+	if len(onlyHere) > 0 && !usesPassword(cfg) {
 		note.Detail += "; not SCRAM users at the source, but able to authenticate here: " + phrase.Names(onlyHere)
 	}
-	return []verdict.Note{note}
+	return append([]verdict.Note{note}, unlistedUserNotes(cfg, onlyHere)...)
+}
+
+// unlistedUserNotes reports the users here of a source that accepts passwords but lists no users, as with PLAIN or a
+// provider's own store. Nothing shows when it revokes one.
+func unlistedUserNotes(cfg *source.Config, users []string) []verdict.Note {
+	if len(users) == 0 || !usesPassword(cfg) {
+		return nil
+	}
+	return []verdict.Note{{Area: verdict.Users, Level: verdict.Fail, ID: "passwords-unchecked",
+		Detail: "cannot tell whether the source has removed " + phrase.Names(users) + " or changed the password, because it lists no users",
+		Fix:    "run `tidemark user passwd` or `tidemark user remove` here after each change there, and accept this finding"}}
+}
+
+func usesPassword(cfg *source.Config) bool {
+	return usesScram(cfg) || cfg.SASL != nil && cfg.SASL.Mechanism == "PLAIN"
 }
 
 // noUserListing describes a source before Kafka 2.7. That is a warning only where SCRAM is known to be in use.

@@ -1,6 +1,7 @@
 package metasync
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -22,5 +23,17 @@ func TestUsersThatTheSourceHasDeletedAreNamed(t *testing.T) {
 		[]string{"User:broker"}))
 	if len(notes) != 2 || notes[1].Level != verdict.Warn || !strings.HasSuffix(notes[1].Detail, "here: former") {
 		t.Error(notes)
+	}
+}
+
+func TestTheCheckFailsIfNothingShowsARevokedPassword(t *testing.T) {
+	for mechanism, want := range map[string]bool{"PLAIN": true, "SCRAM-SHA-512": true, "GSSAPI": false} {
+		notes := userNotes(&source.Config{SASL: &source.SASLConfig{Mechanism: mechanism}}, 0, nil, []string{"shop"})
+		fails := slices.ContainsFunc(notes, func(n verdict.Note) bool {
+			return n.Level == verdict.Fail && n.ID == "passwords-unchecked" && strings.Contains(n.Detail, "shop")
+		})
+		if fails != want {
+			t.Errorf("with %s, the notes are %v", mechanism, notes)
+		}
 	}
 }
