@@ -66,7 +66,13 @@ func laggingOutput(t *testing.T, standby *harness.Broker, opts ...kgo.Opt) *harn
 	awaitGroupAt(t, standby, "copier", "in", 20)
 	awaitSyncNote(t, standby, "transactions", "commit in transactions: copier")
 	stop()
-	src.Produce(t, "in", 0, harness.Values("b", 80)...)
+	// A plain failover can date the groups only if the history has two records from before the lag.
+	op := operate(t, standby)
+	historyOf(op)
+	src.Produce(t, "in", 0, harness.Values("b", 40)...)
+	awaitEnd(t, standby, "in", 0, 60)
+	historyOf(op)
+	src.Produce(t, "in", 0, harness.Values("c", 40)...)
 	awaitEnd(t, standby, "in", 0, 100)
 	awaitPlannedCuts(t, standby, 100, 24)
 	if _, err := standby.Mirrors().Alter(harness.Context(t), "m", mirror.Alteration{Settings: map[string]string{"mirror.throttle.bytes.per.second": "5000"}}); err != nil {

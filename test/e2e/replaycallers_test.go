@@ -38,6 +38,7 @@ func (o *outage) mixedTail() {
 	commit(t, o.src.Admin(t), "listener", "t", 1)
 	awaitEnd(t, o.standby, "out", 0, int64(writePairs(t, o.src, "out", "a=0")))
 	awaitSyncNote(t, o.standby, "transactions", "covers consumer offsets")
+	awaitConfirmed(t, o.standby, o.op)
 	o.op.run("mirror", "failover", "m", "--consistent", "--yes")
 	commit(t, o.standby.Admin(t), "listener", "t", 1)
 	o.listenerWithOwnSends()

@@ -13,6 +13,7 @@ import (
 
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/mirrorconfig"
+	"tidemark/internal/mirror/role/rewind"
 	reports "tidemark/internal/mirror/status"
 	"tidemark/internal/storage/batch"
 	"tidemark/test/fixture/harness"
@@ -26,9 +27,12 @@ type outage struct {
 	op           *operator
 }
 
+// quickWatch also has Kafka's tail saved in the background, at any point of a test.
+var quickWatch = harness.WithSetting("mirror.watch.source.ms", "50")
+
 func newOutage(t *testing.T, settings map[string]string, mirrored string, here ...harness.Option) *outage {
 	o := &outage{t: t, src: sourceAsKafka(t, harness.WithSetting("log.cleaner.backoff.ms", "50"))}
-	o.standby = startStandby(t, append(here, harness.WithSetting("mirror.watch.source.ms", "50"))...)
+	o.standby = startStandby(t, append([]harness.Option{harness.WithSetting("mirror.watch.source.ms", "600000")}, here...)...)
 	o.src.CreateTopic(t, "t", 1, settings)
 	end := writePairs(t, o.src, "t", mirrored)
 	// If the offsets topic appeared later, a failover could come before the standby has read it.
@@ -39,7 +43,21 @@ func newOutage(t *testing.T, settings map[string]string, mirrored string, here .
 	return o
 }
 
-func (o *outage) failOver() { o.op.run("mirror", "failover", "m", "--yes") }
+// awaitConfirmed waits until the standby has read the source's offsets, and a failover would set no group back.
+func awaitConfirmed(t *testing.T, standby *harness.Broker, op *operator) {
+	t.Helper()
+	op.run("mirror", "wait", "m")
+	harness.Eventually(t, "the fetches have confirmed the offsets", func() bool { return setsNoGroupBack(t, standby) })
+}
+
+func setsNoGroupBack(t *testing.T, standby *harness.Broker) bool {
+	return len(standby.Mirrors().Rewinds().Preview(harness.Context(t), rewind.Scope{Mirror: "m"})) == 0
+}
+
+func (o *outage) failOver() {
+	awaitConfirmed(o.t, o.standby, o.op)
+	o.op.run("mirror", "failover", "m", "--yes")
+}
 
 // returnAsRecommended returns the preview's text, and leaves the operator connected to the source.
 func (o *outage) returnAsRecommended() string {
@@ -161,7 +179,7 @@ func TestAReplayLeavesOutWhatAProducerRetriedAfterTheFailover(t *testing.T) {
 func TestAReturnToATopicThatKafkaHasRecreated(t *testing.T) {
 	t.Parallel()
 	compacted := map[string]string{"cleanup.policy": "compact"}
-	o := newOutage(t, compacted, "a=old b=old y=old z=old")
+	o := newOutage(t, compacted, "a=old b=old y=old z=old", quickWatch)
 	o.failOver()
 	_, err := o.src.Admin(t).DeleteTopic(harness.Context(t), "t")
 	must.NoError(t, err)
@@ -185,7 +203,7 @@ func (o *outage) awaitUncounted(topics string) {
 
 func TestTheStatusNamesWhatKafkaCreatedAfterTheLastContact(t *testing.T) {
 	t.Parallel()
-	o := newOutage(t, nil, "a=0")
+	o := newOutage(t, nil, "a=0", quickWatch)
 	o.failOver()
 	o.src.CreateTopic(t, "late", 1, nil)
 	_, err := o.src.Admin(t).UpdatePartitions(harness.Context(t), 2, "t")
@@ -286,7 +304,7 @@ func TestAReturnsStatusStopsAskingToWaitForACompleteStandby(t *testing.T) {
 
 func TestTheCopiesOfAForcedAbortAreNoSplitBrain(t *testing.T) {
 	t.Parallel()
-	o := newOutage(t, nil, "a=0")
+	o := newOutage(t, nil, "a=0", quickWatch)
 	o.failOver()
 	writePairs(t, o.standby, "t", "b=new c=new")
 	o.op.run("mirror", "return", "m", "--yes", "--copy-only")

@@ -69,6 +69,7 @@ func beginStayOn(t *testing.T, here *harness.Broker, prepare func(kafka *harness
 			return committed(t, admin, "readers", topic, 0) == 5 && committed(t, admin, "others", topic, 0) == 7
 		})
 	}
+	harness.Eventually(t, "the fetches have confirmed the offsets", func() bool { return setsNoGroupBack(t, here) })
 	return s
 }
 
