@@ -95,6 +95,7 @@ var mirrorLayers = [][]string{
 	{"tasks"},
 	{"pace", "tailsaver", "backlog", "deletions", "truncation", "ledger"},
 	{"running", "copytasks", "remirror", "recovery"},
+	{"sharedsteps"},
 	{"planning", "driving", "asclient", "asguest"},
 	{"sourcerestore"},
 	{"failover", "failback", "switchover", "drill", "kafkareturn", "arrivals", "restore"},

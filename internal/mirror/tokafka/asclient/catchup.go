@@ -57,15 +57,6 @@ func (d *Return) copyBacklog(ctx context.Context) (running.Advance, error) {
 	return running.Advance{IsDone: err == nil, Change: corrected}, err
 }
 
-// CorrectOffsets makes the offsets of Kafka's own groups fit the copy, once that has the backlog.
-func (d *Return) CorrectOffsets(ctx context.Context) (running.Change, error) {
-	notes, err := d.keepOldOffsets(ctx)
-	if err != nil {
-		return nil, err
-	}
-	return func(r *meta.Return) { r.Notes = append(r.Notes, notes...) }, nil
-}
-
 // copyRound is done if the copy has caught up. The cutover then takes about as long as this round, and an empty one.
 func (d *Return) copyRound(ctx context.Context) (round tasks.Report, a running.Advance, err error) {
 	began, previous := clock.Now(ctx), d.lastRound.took

@@ -8,18 +8,13 @@ import (
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/tokafka/asclient/copytasks"
 	"tidemark/internal/mirror/tokafka/kafkareturn/running"
+	"tidemark/internal/mirror/tokafka/kafkareturn/sharedsteps"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
 )
 
-// Copier prepares topics at Kafka, and has the nodes write to them as its clients. A return and a restore both use it.
+// Copier has the nodes write to Kafka as its clients. A return and a restore both use it.
 type Copier struct {
-	*running.Operation
-	// replacesAll is set if every created topic may take the place of one at Kafka.
-	replacesAll bool
-	memory      *guardMemory
-	impostors   map[string]int // how often each topic was deleted because a client had created it
-	// probeEnded is set once Kafka has the earlier values of Probed again. The next update clears that list.
-	probeEnded bool
+	*sharedsteps.Steps
 	// spoiled has the results of the partitions that no task may resume, until the operator has seen the halt.
 	spoiled map[types.TopicPartition]tasks.Result
 	// differing are the replicas that cannot continue a renumbered copy.
@@ -28,19 +23,8 @@ type Copier struct {
 
 // NewCopier returns the copier for one version of an operation.
 func NewCopier(op *running.Operation) *Copier {
-	d := &Copier{
-		Operation: op, replacesAll: op.Ret.ToSource != nil && op.Ret.ToSource.Replace,
-		memory: running.Remember[guardMemory](op.Progress), impostors: map[string]int{},
-		spoiled: map[types.TopicPartition]tasks.Result{},
-	}
-	op.OnUpdate = func(rec *meta.MirrorRecord, next *meta.Return) {
-		if d.probeEnded {
-			next.Probed = nil
-		}
-		if next.Phase == meta.ReturnMirroring {
-			rec.NoteRenumbered(next)
-		}
-	}
+	d := &Copier{spoiled: map[types.TopicPartition]tasks.Result{}}
+	d.Steps = sharedsteps.New(op, d.Translate)
 	return d
 }
 

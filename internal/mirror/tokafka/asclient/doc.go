@@ -1,3 +1,3 @@
-// Package asclient gets records to Kafka by writing them again as its client. That needs rebuilds, rehearsals, temporary
-// settings, fillers, renumbering and leader elections. Return is this way for a return, and a restore uses the Copier.
+// Package asclient gets records to Kafka by writing them again as its client. That needs fillers, renumbering and
+// leader elections. Return is this way for a return, and a restore uses the Copier.
 package asclient

@@ -111,17 +111,6 @@ func (d *Copier) Translate(ctx context.Context, offsets []meta.RestoredOffset) (
 	return offsets, err
 }
 
-// earlierOffsets returns the plan's OldOffsets as they apply to Kafka's present topics.
-func (d *Return) earlierOffsets(ctx context.Context) ([]meta.RestoredOffset, error) {
-	rebuilt, err := d.Translate(ctx, d.OldOffsetsOf(d.replacing(d.Ret.Topics)))
-	all := slices.Clone(d.Ret.OldOffsets)
-	for _, o := range rebuilt {
-		i, _ := slices.BinarySearchFunc(all, o, planrecord.CompareOffsets)
-		all[i] = o
-	}
-	return all, err
-}
-
 // renumberedReplays returns, by topic, the advice whose divergences a renumbering changes.
 func (d *Return) renumberedReplays(ctx context.Context) (map[string]*meta.TailReplay, error) {
 	replays := map[string]*meta.TailReplay{}

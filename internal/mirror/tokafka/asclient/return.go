@@ -8,23 +8,27 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/mirror/tokafka/asclient/copytasks"
 	"tidemark/internal/mirror/tokafka/kafkareturn/running"
+	"tidemark/internal/mirror/tokafka/kafkareturn/sharedsteps"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
 )
 
 // Return is the way of a return that writes every record to Kafka again, as its client.
 type Return struct {
 	*Copier
-	failback Failback
+	failback sharedsteps.Failback
 
 	lastRound *roundTime
 	isGuarded bool // guardRecords has passed
 }
 
+// Failback makes local topics mirrors again.
+type Failback = sharedsteps.Failback
+
 // roundTime is 0 unless the last round has succeeded.
 type roundTime struct{ took time.Duration }
 
 // NewReturn returns the way for one version of a return.
-func NewReturn(op *running.Operation, failback Failback) *Return {
+func NewReturn(op *running.Operation, failback sharedsteps.Failback) *Return {
 	d := &Return{Copier: NewCopier(op), failback: failback, lastRound: running.Remember[roundTime](op.Progress)}
 	if d.Ret.HandoverAt == 0 { // the steps of a handover hardly interrupt the rounds, and its clients are waiting
 		d.lastRound.took = 0
@@ -35,12 +39,6 @@ func NewReturn(op *running.Operation, failback Failback) *Return {
 
 // Claim has nothing to check, because the copy itself notices other writers.
 func (d *Return) Claim(context.Context) (running.Change, error) { return nil, nil }
-
-// Rehearse tries each rebuild. The preview has named what cannot be rehearsed.
-func (d *Return) Rehearse(ctx context.Context) error {
-	_, err := d.RehearseReplacing(ctx, d.Ret.Topics)
-	return err
-}
 
 // Drain writes and verifies the last records.
 func (d *Return) Drain(ctx context.Context) error {
@@ -70,6 +68,9 @@ func (d *Return) Release(ctx context.Context) (running.Advance, error) {
 		}
 	}}, nil
 }
+
+// Rejoin has the mirror copy from Kafka again what was written here.
+func (d *Return) Rejoin(ctx context.Context) error { return d.FollowKafka(ctx, d.failback) }
 
 // Halt raises the local leader epochs after a failed cutover, and otherwise writes the postponed settings when they are due.
 func (d *Return) Halt(ctx context.Context) error {

@@ -97,7 +97,7 @@ func isSpoiled(r tasks.Result) bool { return r.Permanent && halts.Spoils(r.Code)
 
 // needsPostponed reports whether Kafka may have rejected a write for lack of the postponed settings, which Guard then writes.
 func (d *Copier) needsPostponed(r tasks.Result) bool {
-	return r.Code == meta.HaltRefused && d.hasPostponed()
+	return r.Code == meta.HaltRefused && d.HasPostponed()
 }
 
 // needsOtherReplica reports a new mismatch of a renumbered copy, which another replica may be able to continue.

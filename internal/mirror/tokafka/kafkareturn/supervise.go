@@ -11,6 +11,7 @@ import (
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/role/sourcefence"
 	"tidemark/internal/mirror/tokafka/asclient"
+	"tidemark/internal/mirror/tokafka/asguest"
 	"tidemark/internal/mirror/tokafka/kafkareturn/driving"
 	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
 	"tidemark/internal/mirror/tokafka/kafkareturn/passwords"
@@ -145,12 +146,11 @@ func (svc *Service) drive(ctx context.Context, e *meta.Mirror) {
 		return
 	}
 	here := driving.Cluster{Peers: svc.peers, Routes: svc.routes, Tails: svc.recovery.TailsToDeliver, Amend: svc.plans.Amend}
-	client := asclient.NewReturn(op, svc.failback)
-	var way driving.Way = client
 	if op.Ret.Guest {
-		way = svc.guests.NewReturn(op, client)
+		driving.Drive(ctx, op, svc.guests.NewReturn(op, asguest.NewAdmin(op, svc.failback)), here)
+		return
 	}
-	driving.Drive(ctx, op, way, here)
+	driving.Drive(ctx, op, asclient.NewReturn(op, svc.failback), here)
 }
 
 // erasePasswords runs for as long as some are due.

@@ -13,12 +13,12 @@ import (
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/role/aclfence"
-	"tidemark/internal/mirror/tokafka/asclient"
 	"tidemark/internal/mirror/tokafka/kafkaaccess"
 	"tidemark/internal/mirror/tokafka/kafkaadmin"
 	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
 	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
+	"tidemark/internal/mirror/tokafka/kafkareturn/sharedsteps"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
 	"tidemark/internal/protocol/source"
 )
@@ -256,7 +256,7 @@ func (d *driver) removeAdded(
 		return nil, err
 	}
 	removed := map[string]bool{}
-	for some := range slices.Chunk(unused, asclient.ReplacedAtOnce) {
+	for some := range slices.Chunk(unused, sharedsteps.ReplacedAtOnce) {
 		if err := d.removeUnused(ctx, view, some, spans, removed); err != nil && !halts.IsPermanent(err) {
 			return nil, err
 		}

@@ -11,6 +11,7 @@ import (
 	"tidemark/internal/mirror/tokafka/asclient"
 	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
 	"tidemark/internal/mirror/tokafka/kafkareturn/running"
+	"tidemark/internal/mirror/tokafka/kafkareturn/sharedsteps"
 )
 
 func replacement(phase meta.ReturnPhase) *meta.Return {
@@ -66,7 +67,7 @@ func TestAnUndoDoesNotExposeACompactedTopicToRetention(t *testing.T) {
 		t.Error("compaction would start during the copy")
 	}
 	topic.Settings = append(topic.Settings, meta.ReturnSetting{Key: writeback.CompactionLag, During: "9223372036854775807"})
-	if asclient.IsExposed(topic.Settings) || !asclient.IsExposed(simplified(topic)) {
+	if sharedsteps.IsExposed(topic.Settings) || !sharedsteps.IsExposed(simplified(topic)) {
 		t.Error("the policy delete must end after the padding exactly if retention applies")
 	}
 }
@@ -77,7 +78,7 @@ func TestWhichTopicsCanTakeTheirOwnPolicyBeforeTheCopy(t *testing.T) {
 		"an empty policy":       {{Key: writeback.CleanupPolicy, During: "delete", EmptyAfter: true}},
 		"an unfinished restore": {{Key: writeback.CleanupPolicy, During: "delete", After: "compact"}, {Key: writeback.CompactionLag, During: forever, After: forever}},
 	} {
-		if !asclient.IsExposed(settings) || !avoidsCompaction(settings) {
+		if !sharedsteps.IsExposed(settings) || !avoidsCompaction(settings) {
 			t.Errorf("%s: the topic stays under retention", name)
 		}
 	}
@@ -123,7 +124,8 @@ func TestForcingAnAbortSaysWhatItLeaves(t *testing.T) {
 
 func TestARestoreLeavesATopicThatWasReplacedSinceItsPreview(t *testing.T) {
 	previewed, other := meta.SavedTopic{ID: types.TopicID{1}}, meta.SavedTopic{ID: types.TopicID{2}}
-	d := &driver{Copier: &asclient.Copier{Operation: &running.Operation{Ret: replacement(meta.ReturnSaving)}}}
+	op := &running.Operation{Ret: replacement(meta.ReturnSaving)}
+	d := &driver{Copier: &asclient.Copier{Steps: &sharedsteps.Steps{Operation: op}}}
 	d.Ret.ToSource.Changed, d.Ret.Topics[0].Past = false, &meta.PastTopic{Old: &meta.OldTopic{Span: previewed}}
 	if err := d.checkPlanned(map[string]meta.SavedTopic{"t": previewed}); err != nil {
 		t.Error(err)

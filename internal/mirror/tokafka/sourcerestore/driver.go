@@ -25,6 +25,7 @@ import (
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
 	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
 	"tidemark/internal/mirror/tokafka/kafkareturn/running"
+	"tidemark/internal/mirror/tokafka/kafkareturn/sharedsteps"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
 	"tidemark/internal/protocol/source"
 )
@@ -357,7 +358,7 @@ func (d *driver) saveAgain(ctx context.Context, why string) error {
 	return d.Update(ctx, func(r *meta.Return) {
 		writeback.Advance(r, writeback.StartOver)
 		r.ToSource.Repeats++
-		if r.ToSource.Repeats > asclient.RepeatsMax {
+		if r.ToSource.Repeats > sharedsteps.RepeatsMax {
 			running.Halt(r, halts.Errorf(meta.HaltClients, "%s at the source; stop the clients and repeat the command", why))
 		}
 	})

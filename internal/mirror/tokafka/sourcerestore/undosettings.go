@@ -10,11 +10,11 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/mirror/host"
-	"tidemark/internal/mirror/tokafka/asclient"
 	"tidemark/internal/mirror/tokafka/asclient/copytasks"
 	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
 	"tidemark/internal/mirror/tokafka/kafkareturn/running"
+	"tidemark/internal/mirror/tokafka/kafkareturn/sharedsteps"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
 	"tidemark/internal/protocol/source"
 )
@@ -26,7 +26,7 @@ func (d *driver) recreateOrSimplify(ctx context.Context) error {
 	if !d.Ret.IsUndoing() || source.CodeOf(err) != errcode.PolicyViolation {
 		return err
 	}
-	rejected, named := errors.AsType[asclient.CreationError](err)
+	rejected, named := errors.AsType[sharedsteps.CreationError](err)
 	topics, changed := slices.Clone(d.Ret.Topics), false
 	for i, t := range topics {
 		if !named || t.Name == rejected.Topic {
@@ -133,7 +133,7 @@ func (d *driver) exposed() []meta.ReturnTopic {
 	if !d.Ret.IsUndoing() {
 		return nil
 	}
-	return slices.DeleteFunc(slices.Clone(d.Ret.Topics), func(t meta.ReturnTopic) bool { return !asclient.IsExposed(t.Settings) })
+	return slices.DeleteFunc(slices.Clone(d.Ret.Topics), func(t meta.ReturnTopic) bool { return !sharedsteps.IsExposed(t.Settings) })
 }
 
 // protectVerified ends the retention of an undo's exposed topics, and checks that it has deleted nothing.

@@ -23,13 +23,12 @@ import (
 
 // The tasks of a copy.
 const (
-	Pad     = "pad"
-	Sparse  = "sparse"
-	Clean   = "clean"
-	Copy    = "copy"
-	Verify  = "verify"
-	Drain   = "drain"
-	Archive = "archive"
+	Pad    = "pad"
+	Sparse = "sparse"
+	Clean  = "clean"
+	Copy   = "copy"
+	Verify = "verify"
+	Drain  = "drain"
 	// Final reports the end of a fenced log as its only position, and Translate renumbers positions.
 	Final     = "final"
 	Translate = "translate"
@@ -97,7 +96,7 @@ func (s *copies) Perform(kind string, ret *meta.Return, at *tasks.Visit) error {
 		v.Result.NextEpoch = v.View.Topics[v.Topic].Partitions[v.Partition].LeaderEpoch + 1
 	}
 	k := newTarget(at, ret, c.Producers)
-	if topic.Renumber && kind != Archive {
+	if topic.Renumber && kind != tasks.Archive {
 		return v.performRenumbered(kind, k, s.renumbered[v.TopicPartition])
 	}
 	c.Pipelined, c.NeverTimesOut, c.IsTurnOver = ret.Pipelined, ret.Direct, v.IsTurnOver
@@ -120,7 +119,7 @@ func (s *copies) Perform(kind string, ret *meta.Return, at *tasks.Visit) error {
 		return c.AbortOpen(k)
 	case err != nil:
 		return err
-	case kind == Archive:
+	case kind == tasks.Archive:
 		return v.archive(topic, c.Plan, local)
 	}
 	if ret.IsUndoing() && kind != tasks.Close && c.Plan.Trim < min(local.Start, c.Plan.Goal) { // the copy would fill them as empty

@@ -63,6 +63,8 @@ const (
 	MarkFollowed = "mark-followed"
 	// ConcludeRetries stores the final verdicts on the tails in each broker's vault. It has no parts.
 	ConcludeRetries = "conclude-retries"
+	// Archive has a Copier save a local log before it is replaced.
+	Archive = "archive"
 	// Close ends what a copy has left open at Kafka. A Copier does that, and may have further kinds of its own.
 	Close = "close"
 )

@@ -1,4 +1,4 @@
-package asclient
+package sharedsteps
 
 import (
 	"cmp"
@@ -25,7 +25,7 @@ const (
 //
 // The first batch is one topic, so a Kafka that rejects all creations loses only that topic. The batches start over at that
 // size whenever the controller's quota has delayed a topic, because a client could create a topic that is missing for long.
-func (d *Copier) ReplaceTopics(
+func (d *Steps) ReplaceTopics(
 	ctx context.Context, view kafkastate.View, topics []meta.ReturnTopic,
 	mayDelete func(context.Context, kafkastate.View, []meta.ReturnTopic) error,
 ) error {
@@ -50,7 +50,7 @@ func (d *Copier) ReplaceTopics(
 
 // replaceBatch creates every topic that it has deleted, even if another deletion fails. It reports whether a creation
 // needed a second request.
-func (d *Copier) replaceBatch(
+func (d *Steps) replaceBatch(
 	ctx context.Context, view kafkastate.View, topics []meta.ReturnTopic,
 ) (wasDelayed bool, err error) {
 	ids := make([]types.TopicID, len(topics))
@@ -78,7 +78,7 @@ func newTopics(topics []meta.ReturnTopic, at writeback.Stage) []source.NewTopic 
 }
 
 // CreateTopics returns an error for each topic, which is nil if Kafka now has a topic of that name.
-func (d *Copier) CreateTopics(
+func (d *Steps) CreateTopics(
 	ctx context.Context, view kafkastate.View, topics []meta.ReturnTopic, at writeback.Stage,
 ) []error {
 	failures := make([]error, len(topics))

@@ -1,6 +1,7 @@
-package asclient
+package sharedsteps
 
 import (
+	"context"
 	"testing"
 
 	"tidemark/internal/core/meta"
@@ -12,13 +13,17 @@ import (
 	"tidemark/internal/testkit/mirrortest"
 )
 
-// returning returns the way of a return of topic "t" to an empty Kafka.
-func returning(t *testing.T) *Return {
+// returning returns the steps of a return of topic "t" to an empty Kafka.
+func returning(t *testing.T) *Steps {
 	env, rec, kafka := mirrortest.CarryingACLs(t)
 	peers := peer.NewRouter(env)
 	tasks.ServeOpenWrites(env, peers)
-	return NewReturn(&running.Operation{Env: env, Mirror: rec, Ret: rec.Return, Kafka: kafka, Progress: &running.Progress{},
-		Leaders: tasks.NewDispatcher(env, peers)}, nil)
+	return New(&running.Operation{Env: env, Mirror: rec, Ret: rec.Return, Kafka: kafka, Progress: &running.Progress{},
+		Leaders: tasks.NewDispatcher(env, peers)}, unchanged)
+}
+
+func unchanged(_ context.Context, offsets []meta.RestoredOffset) ([]meta.RestoredOffset, error) {
+	return offsets, nil
 }
 
 func must(t *testing.T, err error) {

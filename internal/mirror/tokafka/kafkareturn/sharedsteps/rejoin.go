@@ -1,4 +1,4 @@
-package asclient
+package sharedsteps
 
 import (
 	"context"
@@ -8,14 +8,12 @@ import (
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/mirror/status"
-	"tidemark/internal/mirror/tokafka/asclient/copytasks"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
 )
 
-// Rejoin truncates a topic that Kafka has kept to its failover point. Any other goes to the vault whole, and the mirror
-// creates it afresh. The nodes keep both kinds as they are until the mirror has copied them back. After a return
-// with a guest, the first kind keeps its logs instead.
-func (d *Return) Rejoin(ctx context.Context) error {
+// FollowKafka fails back the topics that Kafka has kept. Any other goes to the vault whole, and the mirror creates it
+// afresh. The nodes keep a copy of each log that loses records, until the mirror has copied them back.
+func (d *Steps) FollowKafka(ctx context.Context, failback Failback) error {
 	if err := d.keepCopies(ctx); err != nil {
 		return err
 	}
@@ -27,13 +25,10 @@ func (d *Return) Rejoin(ctx context.Context) error {
 			kept = append(kept, p)
 		}
 	}
-	if err := d.markFollowed(ctx, kept); err != nil {
+	if err := d.rollBack(ctx, failback, tasks.TopicsOf(kept)); err != nil {
 		return err
 	}
-	if err := d.rollBack(ctx, tasks.TopicsOf(kept)); err != nil {
-		return err
-	}
-	if _, err := d.Run(ctx, copytasks.Archive, d.withInSyncFollowers(replaced)); err != nil {
+	if _, err := d.Run(ctx, tasks.Archive, d.withInSyncFollowers(replaced)); err != nil {
 		return err
 	}
 	for _, name := range tasks.TopicsOf(replaced) {
@@ -53,7 +48,7 @@ func (d *Return) Rejoin(ctx context.Context) error {
 	return nil
 }
 
-func (d *Return) withInSyncFollowers(parts []tasks.Part) []tasks.Part {
+func (d *Steps) withInSyncFollowers(parts []tasks.Part) []tasks.Part {
 	image, all := d.Env.Node.Image(), slices.Clone(parts)
 	for _, p := range parts {
 		rec, _ := image.Partition(p.ID, p.Partition)
@@ -64,7 +59,7 @@ func (d *Return) withInSyncFollowers(parts []tasks.Part) []tasks.Part {
 }
 
 // rollBack starts the mirror, and has it take over topics that exist here.
-func (d *Return) rollBack(ctx context.Context, topics []string) error {
+func (d *Steps) rollBack(ctx context.Context, failback Failback, topics []string) error {
 	if len(topics) == 0 {
 		return d.UpdateMirror(ctx, func(rec *meta.MirrorRecord) {
 			if rec.Want == meta.WantStopped || rec.Want == meta.WantCreated {
@@ -73,13 +68,10 @@ func (d *Return) rollBack(ctx context.Context, topics []string) error {
 		})
 	}
 	request := status.FailbackRequest{PreviewRequest: status.PreviewRequest{Topics: topics, Rollback: true}, DryRun: true}
-	preview, err := d.failback(ctx, d.Mirror.Name, request)
-	if err == nil {
-		err = d.checkFollowed(&preview)
-	}
+	preview, err := failback(ctx, d.Mirror.Name, request)
 	if err == nil {
 		request.Plan, request.DryRun = preview.Plan, false
-		_, err = d.failback(ctx, d.Mirror.Name, request)
+		_, err = failback(ctx, d.Mirror.Name, request)
 	}
 	return err
 }

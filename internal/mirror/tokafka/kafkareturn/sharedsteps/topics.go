@@ -1,4 +1,4 @@
-package asclient
+package sharedsteps
 
 import (
 	"cmp"
@@ -23,7 +23,7 @@ import (
 )
 
 // Prepare gives Kafka the topics, partitions and settings that the copy needs.
-func (d *Copier) Prepare(ctx context.Context) (running.Change, error) {
+func (d *Steps) Prepare(ctx context.Context) (running.Change, error) {
 	view, err := kafkastate.ReadView(ctx, d.Kafka, tasks.TopicsOf(d.Parts))
 	if err = cmp.Or(d.CheckTopics(), err); err != nil {
 		return nil, err
@@ -59,7 +59,7 @@ func (d *Copier) Prepare(ctx context.Context) (running.Change, error) {
 }
 
 // awaitPrepared waits until a broker shows the created and grown topics.
-func (d *Copier) awaitPrepared(ctx context.Context) (view kafkastate.View, err error) {
+func (d *Steps) awaitPrepared(ctx context.Context) (view kafkastate.View, err error) {
 	err = halts.Await(ctx, func() (err error) {
 		view, err = kafkastate.ReadView(ctx, d.Kafka, tasks.TopicsOf(d.Parts))
 		for _, t := range d.Ret.Topics {
@@ -75,7 +75,7 @@ func (d *Copier) awaitPrepared(ctx context.Context) (view kafkastate.View, err e
 }
 
 // shapeTopics creates, grows and replaces topics. It deletes none while another one contradicts the plan.
-func (d *Copier) shapeTopics(ctx context.Context, view kafkastate.View) error {
+func (d *Steps) shapeTopics(ctx context.Context, view kafkastate.View) error {
 	var missing, impostors, rebuilt, grown []meta.ReturnTopic
 	for _, t := range d.Ret.Topics {
 		switch at := view.Topics[t.Name]; {
@@ -112,7 +112,7 @@ func (d *Copier) shapeTopics(ctx context.Context, view kafkastate.View) error {
 }
 
 // checkSaved fails unless topics can be deleted, and still end where they did when they were compared and saved.
-func (d *Copier) checkSaved(ctx context.Context, view kafkastate.View, topics []meta.ReturnTopic) error {
+func (d *Steps) checkSaved(ctx context.Context, view kafkastate.View, topics []meta.ReturnTopic) error {
 	if err := d.CheckReplicasOnline(ctx, planrecord.NamesOf(topics)); err != nil {
 		return err
 	}
@@ -136,7 +136,7 @@ func (d *Copier) checkSaved(ctx context.Context, view kafkastate.View, topics []
 }
 
 // checkCreated makes sure that the created topics have the planned replicas. It returns a note about those on other brokers.
-func (d *Copier) checkCreated(ctx context.Context, view kafkastate.View) (notes note.List, err error) {
+func (d *Steps) checkCreated(ctx context.Context, view kafkastate.View) (notes note.List, err error) {
 	access, err := d.Kafka.TopicAccess(ctx, tasks.TopicsOf(d.Parts))
 	if err != nil {
 		return notes, err
@@ -166,7 +166,7 @@ func isImpostor(t meta.ReturnTopic, at *source.Topic) bool {
 }
 
 // checkUnwritten fails if somebody has written to one of the topics that clients have created, or keeps creating it.
-func (d *Copier) checkUnwritten(ctx context.Context, view kafkastate.View, topics []meta.ReturnTopic) error {
+func (d *Steps) checkUnwritten(ctx context.Context, view kafkastate.View, topics []meta.ReturnTopic) error {
 	spans, err := kafkastate.AwaitQuiet(ctx, d.Kafka, view, planrecord.NamesOf(topics))
 	if _, busy := errors.AsType[kafkastate.BusyError](err); err != nil && !busy {
 		return err
@@ -187,7 +187,7 @@ func (d *Copier) checkUnwritten(ctx context.Context, view kafkastate.View, topic
 
 // ClearStale keeps a restart of Kafka from giving created topics the settings of their
 // predecessors, for the keys that they do not have at a stage. It returns a note if Kafka refuses.
-func (d *Copier) ClearStale(
+func (d *Steps) ClearStale(
 	ctx context.Context, view kafkastate.View, topics []meta.ReturnTopic, at writeback.Stage,
 ) ([]string, error) {
 	keys := map[string][]string{}

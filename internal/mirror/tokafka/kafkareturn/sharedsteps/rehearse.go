@@ -1,4 +1,4 @@
-package asclient
+package sharedsteps
 
 import (
 	"context"
@@ -15,20 +15,26 @@ import (
 	"tidemark/internal/mirror/tokafka/kafkareturn/kafkastate"
 )
 
-func (d *Copier) rehearsal() kafkaadmin.Rehearsal {
+func (d *Steps) rehearsal() kafkaadmin.Rehearsal {
 	return kafkaadmin.Rehearsal{Kafka: d.Kafka, ID: fmt.Sprint(d.Ret.Plan, " ", d.Ret.StartedAt), Guest: d.Ret.Guest}
 }
 
 // replacing returns those of the topics that may take the place of one at Kafka.
-func (d *Copier) replacing(topics []meta.ReturnTopic) []meta.ReturnTopic {
+func (d *Steps) replacing(topics []meta.ReturnTopic) []meta.ReturnTopic {
 	return slices.DeleteFunc(slices.Clone(topics), func(t meta.ReturnTopic) bool {
 		return t.Mode != meta.ModeRebuild && !d.replacesAll
 	})
 }
 
+// Rehearse tries each rebuild. The preview has named what cannot be rehearsed.
+func (d *Steps) Rehearse(ctx context.Context) error {
+	_, err := d.RehearseReplacing(ctx, d.Ret.Topics)
+	return err
+}
+
 // RehearseReplacing tries the replacement of each topic that the operation will delete. It returns a note
 // about those that it could not try.
-func (d *Copier) RehearseReplacing(ctx context.Context, topics []meta.ReturnTopic) ([]string, error) {
+func (d *Steps) RehearseReplacing(ctx context.Context, topics []meta.ReturnTopic) ([]string, error) {
 	topics = d.replacing(topics)
 	if len(topics) == 0 {
 		return nil, nil
@@ -65,12 +71,12 @@ func (d *Copier) RehearseReplacing(ctx context.Context, topics []meta.ReturnTopi
 }
 
 // RemoveRehearsal deletes what an interrupted rehearsal has left.
-func (d *Copier) RemoveRehearsal(ctx context.Context) error {
+func (d *Steps) RemoveRehearsal(ctx context.Context) error {
 	return d.rehearsal().Remove(ctx, d.replacing(d.Ret.Topics))
 }
 
 // CheckReplicasOnline fails while a replica of a topic that is about to be deleted is offline.
-func (d *Copier) CheckReplicasOnline(ctx context.Context, topics []string) error {
+func (d *Steps) CheckReplicasOnline(ctx context.Context, topics []string) error {
 	access, err := d.Kafka.TopicAccess(ctx, topics)
 	if offline := kafkastate.OfflineReplicas(topics, access); len(offline) > 0 {
 		return fmt.Errorf("start Kafka's brokers; replicas of %s are offline", phrase.Names(offline))

@@ -1,4 +1,4 @@
-package asclient
+package sharedsteps
 
 import (
 	"context"
@@ -18,18 +18,23 @@ import (
 	"tidemark/internal/protocol/source"
 )
 
-// keepOldOffsets gives groups the positions back that Kafka deleted with rebuilt topics, in this return or an
-// aborted one, unless the cutover sets them. It returns notes about the groups that it leaves out.
-func (d *Return) keepOldOffsets(ctx context.Context) ([]string, error) {
-	deleted, err := d.Translate(ctx, d.OldOffsetsOf(d.replacing(d.Ret.Topics)))
+// CorrectOffsets gives groups the positions back that Kafka deleted with rebuilt topics, in this return or an aborted
+// one, unless the cutover sets them. Kafka must have the backlog. The change notes the groups that it leaves out.
+func (d *Steps) CorrectOffsets(ctx context.Context) (running.Change, error) {
+	deleted, err := d.translate(ctx, d.OldOffsetsOf(d.replacing(d.Ret.Topics)))
 	if err != nil {
 		return nil, err
 	}
 	var notes note.List
+	var skipped []string
+	change := func(r *meta.Return) { r.Notes = slices.Concat(r.Notes, notes.Messages(), skipped) }
 	corrected, err := d.correctedOffsets(ctx, &notes)
+	if err != nil {
+		return nil, err
+	}
 	deleted = append(deleted, corrected...)
-	if err != nil || len(deleted) == 0 {
-		return notes.Messages(), err
+	if len(deleted) == 0 {
+		return change, nil
 	}
 	slices.SortFunc(deleted, planrecord.CompareOffsets)
 	groups, err := d.Leaders.FindGroups(ctx, d.Mirror, d.Kafka, tasks.TopicsOf(d.Parts))
@@ -41,15 +46,18 @@ func (d *Return) keepOldOffsets(ctx context.Context) ([]string, error) {
 		return nil, err
 	}
 	moving := groups.Translated(d.Ret)
-	skipped, err := running.CommitWherePossible(ctx, d.Kafka, slices.DeleteFunc(deleted, func(o meta.RestoredOffset) bool {
+	skipped, err = running.CommitWherePossible(ctx, d.Kafka, slices.DeleteFunc(deleted, func(o meta.RestoredOffset) bool {
 		_, moves := slices.BinarySearchFunc(moving, o, planrecord.CompareOffsets)
 		return moves
 	}))
-	return append(notes.Messages(), skipped...), err
+	if err != nil {
+		return nil, err
+	}
+	return change, nil
 }
 
 // OldOffsetsOf returns the offsets that groups had on some of Kafka's topics before the operation.
-func (d *Copier) OldOffsetsOf(topics []meta.ReturnTopic) []meta.RestoredOffset {
+func (d *Steps) OldOffsetsOf(topics []meta.ReturnTopic) []meta.RestoredOffset {
 	names := planrecord.NamesOf(topics)
 	return slices.DeleteFunc(slices.Clone(d.Ret.OldOffsets), func(o meta.RestoredOffset) bool {
 		return !planrecord.Has(names, o.Topic)
@@ -58,7 +66,7 @@ func (d *Copier) OldOffsetsOf(topics []meta.ReturnTopic) []meta.RestoredOffset {
 
 // putBackRebuilt gives an aborted rebuild's topics their existence and their groups back. Their
 // records are here and in the vault, and only another return can complete them.
-func (d *Return) putBackRebuilt(ctx context.Context, restored bool) ([]string, error) {
+func (d *Steps) putBackRebuilt(ctx context.Context, restored bool) ([]string, error) {
 	if findings.HasDeletedNothing(d.Ret) {
 		return nil, nil
 	}
@@ -98,7 +106,7 @@ func (d *Return) putBackRebuilt(ctx context.Context, restored bool) ([]string, e
 	if err != nil {
 		return nil, err
 	}
-	offsets, err := d.Translate(ctx, d.OldOffsetsOf(rebuilt))
+	offsets, err := d.translate(ctx, d.OldOffsetsOf(rebuilt))
 	if err != nil {
 		return nil, err
 	}
@@ -107,7 +115,7 @@ func (d *Return) putBackRebuilt(ctx context.Context, restored bool) ([]string, e
 }
 
 // clearUnprepared does the part of an interrupted preparation that created topics need even after an abort.
-func (d *Return) clearUnprepared(ctx context.Context, view kafkastate.View, created []meta.ReturnTopic) ([]string, error) {
+func (d *Steps) clearUnprepared(ctx context.Context, view kafkastate.View, created []meta.ReturnTopic) ([]string, error) {
 	if d.Ret.Prepared {
 		return nil, nil
 	}

@@ -1,4 +1,4 @@
-package asclient
+package sharedsteps
 
 import (
 	"cmp"
@@ -48,7 +48,7 @@ func (m *guardMemory) revertedKeys() string {
 }
 
 // noteReverted adds one remark for each key, however often it is changed.
-func (d *Copier) noteReverted(key string, on []string) {
+func (d *Steps) noteReverted(key string, on []string) {
 	d.memory.mu.Lock()
 	defer d.memory.mu.Unlock()
 	if !slices.Contains(d.memory.reverted, key) {
@@ -59,7 +59,7 @@ func (d *Copier) noteReverted(key string, on []string) {
 }
 
 // Guard keeps the copy's settings in force during a step, because a topic operator may revert them.
-func (d *Copier) Guard(ctx context.Context, run running.Step) error {
+func (d *Steps) Guard(ctx context.Context, run running.Step) error {
 	if _, err := d.enforceSettings(ctx); halts.IsPermanent(err) {
 		return err
 	}
@@ -78,7 +78,7 @@ func (d *Copier) Guard(ctx context.Context, run running.Step) error {
 	if cause := <-interrupted; cause != nil && err != nil {
 		err = cause
 	}
-	if errors.Is(err, errPostponed) || halts.Code(err) == meta.HaltRefused && d.hasPostponed() {
+	if errors.Is(err, errPostponed) || halts.Code(err) == meta.HaltRefused && d.HasPostponed() {
 		return d.endPostponement(ctx)
 	}
 	if !halts.IsPermanent(err) {
@@ -94,9 +94,9 @@ func (d *Copier) Guard(ctx context.Context, run running.Step) error {
 }
 
 // watchSettings returns when the step has ended, or with the reason to interrupt it.
-func (d *Copier) watchSettings(ctx context.Context) error {
+func (d *Steps) watchSettings(ctx context.Context) error {
 	for pause := guardInterval; host.Sleep(ctx, pause); {
-		if d.hasPostponed() && d.untilPostponed() <= 0 {
+		if d.HasPostponed() && d.untilPostponed() <= 0 {
 			return errPostponed
 		}
 		began := clock.Now(ctx)
@@ -109,11 +109,11 @@ func (d *Copier) watchSettings(ctx context.Context) error {
 }
 
 // ProtectHalted writes the postponed settings of a halted return in time. It could not resume once its records have expired.
-func (d *Copier) ProtectHalted(ctx context.Context) error {
+func (d *Steps) ProtectHalted(ctx context.Context) error {
 	if !d.Ret.Prepared || !d.Ret.Phase.IsBeforeCutover() {
 		return nil
 	}
-	if d.hasPostponed() {
+	if d.HasPostponed() {
 		host.Sleep(ctx, d.untilPostponed())
 		return d.endPostponement(ctx) // it does nothing once the driver is replaced
 	}
@@ -129,16 +129,16 @@ func (d *Copier) ProtectHalted(ctx context.Context) error {
 }
 
 // untilPostponed returns the time until the postponed settings are due.
-func (d *Copier) untilPostponed() time.Duration {
+func (d *Steps) untilPostponed() time.Duration {
 	return mirrorconfig.Duration(max(0, d.Ret.StartedAt+writeback.PostponeMs-d.Env.Node.Now()))
 }
 
-func (d *Copier) hasPostponed() bool {
+func (d *Steps) HasPostponed() bool {
 	return slices.ContainsFunc(d.Ret.Topics, func(t meta.ReturnTopic) bool { return t.UnderRetention })
 }
 
 // endPostponement records that all settings apply, so that an abort knows of them. The next driver writes them.
-func (d *Copier) endPostponement(ctx context.Context) error {
+func (d *Steps) endPostponement(ctx context.Context) error {
 	return d.Update(ctx, func(r *meta.Return) {
 		d.memory.unwritten.Store(true)
 		for i := range r.Topics {
@@ -148,7 +148,7 @@ func (d *Copier) endPostponement(ctx context.Context) error {
 }
 
 // guardedValues returns the values that the copy relies on, apart from those that its steps change.
-func (d *Copier) guardedValues() source.ConfigValues {
+func (d *Steps) guardedValues() source.ConfigValues {
 	all := source.ConfigValues{source.AllBrokers: writeback.Values(d.Ret.Settings, writeback.During)}
 	for _, t := range d.Ret.Topics {
 		values := writeback.Values(writeback.Applied(t), writeback.During)
@@ -166,7 +166,7 @@ func (d *Copier) guardedValues() source.ConfigValues {
 }
 
 // enforceSettings reads the copy's settings back, and writes those of a changed topic again.
-func (d *Copier) enforceSettings(ctx context.Context) (differed bool, err error) {
+func (d *Steps) enforceSettings(ctx context.Context) (differed bool, err error) {
 	values := d.guardedValues()
 	changed, err := kafkaadmin.Changed(ctx, d.Kafka, values)
 	if err != nil || len(changed) == 0 {
@@ -181,7 +181,7 @@ func (d *Copier) enforceSettings(ctx context.Context) (differed bool, err error)
 		if at := view.Topics[name]; name != source.AllBrokers && (at == nil || at.ID != d.Ret.Topic(name).KafkaID) {
 			continue // it is somebody else's topic now
 		}
-		if at := view.Topics[name]; d.Ret.Guest && at != nil && isTakenBack(d.Ret.Topic(name), at) {
+		if at := view.Topics[name]; at != nil && isTakenBack(d.Ret.Topic(name), at) {
 			continue // the guest's way halts for that
 		}
 		again[name] = values[name]

@@ -1,4 +1,4 @@
-package asclient
+package sharedsteps
 
 import (
 	"context"
@@ -13,8 +13,8 @@ import (
 	"tidemark/internal/protocol/source"
 )
 
-// abortingWithTopic returns the way of a prepared return's abort, whose Kafka has topic "t".
-func abortingWithTopic(t *testing.T) *Return {
+// abortingWithTopic returns the steps of a prepared return's abort, whose Kafka has topic "t".
+func abortingWithTopic(t *testing.T) *Steps {
 	d := returning(t)
 	md, err := d.Kafka.Metadata(t.Context(), []string{})
 	must(t, err)

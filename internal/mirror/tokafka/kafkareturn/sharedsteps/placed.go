@@ -1,4 +1,4 @@
-package asclient
+package sharedsteps
 
 import (
 	"context"
@@ -13,7 +13,7 @@ import (
 )
 
 // translatePlaced returns the offsets that the plan's Placed groups need in the copy, and their local positions.
-func (d *Return) translatePlaced(ctx context.Context) (needed []meta.RestoredOffset, local []types.Offset, err error) {
+func (d *Steps) translatePlaced(ctx context.Context) (needed []meta.RestoredOffset, local []types.Offset, err error) {
 	for _, t := range d.Ret.Topics {
 		for _, placed := range t.Placed {
 			key := meta.RestoredOffset{Group: placed.Group, Topic: t.Name, Partition: placed.Partition}
@@ -25,13 +25,13 @@ func (d *Return) translatePlaced(ctx context.Context) (needed []meta.RestoredOff
 			}
 		}
 	}
-	needed, err = d.Translate(ctx, needed)
+	needed, err = d.translate(ctx, needed)
 	return needed, local, err
 }
 
 // correctedOffsets returns new values, sorted, for those offsets of aborted returns that do not fit the copy.
 // It leaves out the offsets that somebody has changed since the plan was made.
-func (d *Return) correctedOffsets(ctx context.Context, notes *note.List) ([]meta.RestoredOffset, error) {
+func (d *Steps) correctedOffsets(ctx context.Context, notes *note.List) ([]meta.RestoredOffset, error) {
 	needed, _, err := d.translatePlaced(ctx)
 	if err != nil || len(needed) == 0 {
 		return nil, err
@@ -55,7 +55,7 @@ func (d *Return) correctedOffsets(ctx context.Context, notes *note.List) ([]meta
 
 // putBackOffsets is the part of an abort that makes Kafka's group offsets fit the records that stay there.
 // It returns the placedOffsets.
-func (d *Return) putBackOffsets(ctx context.Context, undo running.UndoCutover, notes *note.List) (map[string][]meta.PlacedOffset, error) {
+func (d *Steps) putBackOffsets(ctx context.Context, undo running.UndoCutover, notes *note.List) (map[string][]meta.PlacedOffset, error) {
 	earlier, err := d.earlierOffsets(ctx)
 	if err == nil {
 		err = undo(ctx, earlier, notes)
@@ -82,7 +82,7 @@ func (d *Return) putBackOffsets(ctx context.Context, undo running.UndoCutover, n
 
 // placedOffsets returns, by topic, the offsets that this return may have given to Kafka's own groups.
 // An abort stores them for the next return.
-func (d *Return) placedOffsets(ctx context.Context) (map[string][]meta.PlacedOffset, error) {
+func (d *Steps) placedOffsets(ctx context.Context) (map[string][]meta.PlacedOffset, error) {
 	given, local, err := d.translatePlaced(ctx)
 	if err != nil {
 		return nil, err
@@ -91,7 +91,7 @@ func (d *Return) placedOffsets(ctx context.Context) (map[string][]meta.PlacedOff
 	for _, o := range rebuilt {
 		local = append(local, o.Offset)
 	}
-	rebuilt, err = d.Translate(ctx, rebuilt)
+	rebuilt, err = d.translate(ctx, rebuilt)
 	placed := map[string][]meta.PlacedOffset{}
 	for i, o := range append(given, rebuilt...) {
 		placed[o.Topic] = append(placed[o.Topic], meta.PlacedOffset{
@@ -99,4 +99,15 @@ func (d *Return) placedOffsets(ctx context.Context) (map[string][]meta.PlacedOff
 		})
 	}
 	return placed, err
+}
+
+// earlierOffsets returns the plan's OldOffsets as they apply to Kafka's present topics.
+func (d *Steps) earlierOffsets(ctx context.Context) ([]meta.RestoredOffset, error) {
+	rebuilt, err := d.translate(ctx, d.OldOffsetsOf(d.replacing(d.Ret.Topics)))
+	all := slices.Clone(d.Ret.OldOffsets)
+	for _, o := range rebuilt {
+		i, _ := slices.BinarySearchFunc(all, o, planrecord.CompareOffsets)
+		all[i] = o
+	}
+	return all, err
 }

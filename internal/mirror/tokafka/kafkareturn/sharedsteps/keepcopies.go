@@ -1,4 +1,4 @@
-package asclient
+package sharedsteps
 
 import (
 	"context"
@@ -10,19 +10,20 @@ import (
 )
 
 // Keeper returns what saves the operation's local topics, which the mirror has to copy from Kafka again.
-func (d *Copier) Keeper(positions func(ctx context.Context, topics []string) (cutovercopy.Positions, error)) cutovercopy.Keeper {
+func (d *Steps) Keeper(positions func(ctx context.Context, topics []string) (cutovercopy.Positions, error)) cutovercopy.Keeper {
 	return cutovercopy.Keeper{Env: d.Env, Peers: d.Leaders.Peers(), Mirror: d.Mirror.Name, Operation: d.Ret, Positions: positions}
 }
 
 // keepCopies saves the topics that are still whole, before any is truncated or deleted.
-func (d *Return) keepCopies(ctx context.Context) error {
+func (d *Steps) keepCopies(ctx context.Context) error {
 	fenced := map[string]int{}
 	for _, p := range d.FencedParts() {
 		fenced[p.Topic]++
 	}
 	var whole []string
 	for _, name := range tasks.TopicsOf(d.Parts) {
-		if !d.keepsLog(name) && fenced[name] == len(d.Ret.Topic(name).Partitions) {
+		t := d.Ret.Topic(name)
+		if keepsLog := d.Ret.Guest && !t.Recopy; !keepsLog && fenced[name] == len(t.Partitions) {
 			whole = append(whole, name)
 		}
 	}
@@ -30,7 +31,7 @@ func (d *Return) keepCopies(ctx context.Context) error {
 }
 
 // localPositions includes the groups that the mirror's filter leaves out.
-func (d *Return) localPositions(ctx context.Context, topics []string) (cutovercopy.Positions, error) {
+func (d *Steps) localPositions(ctx context.Context, topics []string) (cutovercopy.Positions, error) {
 	groups, err := d.Leaders.LocalGroups(ctx, &meta.MirrorRecord{Name: d.Mirror.Name}, topics)
 	positions := cutovercopy.Positions{}
 	for _, g := range groups.Moving {

@@ -1,4 +1,4 @@
-package asclient
+package sharedsteps
 
 import (
 	"context"
@@ -21,7 +21,7 @@ import (
 const operatorInterval = 10 * time.Second
 
 // probed returns the topics at Kafka that the operation will delete.
-func (d *Copier) probed(ctx context.Context) (kafkastate.View, []meta.ReturnTopic, error) {
+func (d *Steps) probed(ctx context.Context) (kafkastate.View, []meta.ReturnTopic, error) {
 	topics := d.replacing(d.Ret.Topics)
 	if len(topics) == 0 {
 		return kafkastate.View{}, nil, nil
@@ -32,7 +32,7 @@ func (d *Copier) probed(ctx context.Context) (kafkastate.View, []meta.ReturnTopi
 
 // checkNoOperator halts before a deletion if somebody would revert the settings of the copy. Where no operator is
 // likely, only the topics that retention is deleting from are worth the wait.
-func (d *Copier) checkNoOperator(ctx context.Context) error {
+func (d *Steps) checkNoOperator(ctx context.Context) error {
 	if err := d.EndProbe(ctx); err != nil {
 		return err
 	}
@@ -85,14 +85,14 @@ func (d *Copier) checkNoOperator(ctx context.Context) error {
 }
 
 // probeOf returns the probe of those topics that the record lists.
-func (d *Copier) probeOf(view kafkastate.View, topics []meta.ReturnTopic) kafkaadmin.Probe {
+func (d *Steps) probeOf(view kafkastate.View, topics []meta.ReturnTopic) kafkaadmin.Probe {
 	topics = slices.DeleteFunc(topics, func(t meta.ReturnTopic) bool { return !planrecord.Has(d.Ret.Probed, t.Name) })
 	return kafkaadmin.NewProbe(d.Kafka, view.Brokers, topics)
 }
 
 // EndProbe puts back what checkNoOperator has changed, also after an interruption. It leaves the same values
 // alone if somebody else has set them at another time.
-func (d *Copier) EndProbe(ctx context.Context) error {
+func (d *Steps) EndProbe(ctx context.Context) error {
 	if len(d.Ret.Probed) == 0 || d.probeEnded {
 		return nil
 	}
