@@ -93,7 +93,9 @@ func (d *Draft) MayPass() bool {
 }
 
 // isLedByGuest reports whether a guest is copying the topic, so that Kafka cannot serve its records.
-func (t *TopicDraft) isLedByGuest() bool { return t.Copying != nil && t.Whole.Request.Guest }
+func (t *TopicDraft) isLedByGuest() bool {
+	return t.Copying != nil && !t.Whole.Draft.way().IsKafkaReadable
+}
 
 // spansBeforeCopy returns the offsets of the records that Kafka has of a topic, apart from those of the return.
 func (t *TopicDraft) spansBeforeCopy() (starts, ends []types.Offset) {

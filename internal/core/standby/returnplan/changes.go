@@ -90,7 +90,7 @@ func cannotCompare(p *Planning, failure *Failure) bool {
 func checkSaving(p *Planning, room map[types.BrokerID]int64) {
 	d := p.Draft
 	ends := slices.DeleteFunc(planrecord.ToSave(d.Return), func(end planrecord.Position) bool {
-		return p.Request.Guest && p.Facts.Copying(end.Topic) != nil
+		return !d.way().IsKafkaReadable && p.Facts.Copying(end.Topic) != nil
 	})
 	if len(ends) == 0 {
 		return

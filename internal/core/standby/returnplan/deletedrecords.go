@@ -127,7 +127,7 @@ func (t *TopicDraft) repeatDeletion(n int, below types.Offset) {
 	case isAtKafka:
 		placed.Start = complete
 		// A mirror could not continue from the failover point. After a guest's copy, it continues from the log end.
-		plan.Recopy = plan.Recopy || complete > s.Mirrored && !t.Whole.Request.Guest
+		plan.Recopy = plan.Recopy || complete > s.Mirrored && !t.Whole.Draft.way().KeepsBatches
 		t.Whole.Draft.Require(t.Name, acl.Delete)
 		t.Add(noteRaisesStart)
 	}
@@ -179,7 +179,7 @@ func (t *TopicDraft) deleteCopied() {
 		}
 		// A mirror could not continue from the failover point.
 		passesFailover := local.DeletedBelow > 0 && (local.Failover == nil || local.DeletedBelow > local.Failover.LogEnd)
-		t.Plan.Recopy = t.Plan.Recopy || passesFailover && !t.Whole.Request.Guest
+		t.Plan.Recopy = t.Plan.Recopy || passesFailover && !t.Whole.Draft.way().KeepsBatches
 	}
 }
 

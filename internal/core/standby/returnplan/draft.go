@@ -13,6 +13,7 @@ import (
 	"tidemark/internal/core/standby/outcome"
 	"tidemark/internal/core/standby/returnplan/findings"
 	"tidemark/internal/core/standby/returnplan/planrecord"
+	"tidemark/internal/core/standby/returnway"
 )
 
 // Draft is a plan in the making, with its findings. Its methods are the steps that returns and restores share.
@@ -27,6 +28,8 @@ type Draft struct {
 	// transacts is set if the copy needs transactional ids.
 	transacts bool
 }
+
+func (d *Draft) way() returnway.Way { return returnway.Of(d.Return) }
 
 func isBlocker(n note.Note) bool { return n.Severity == note.Blocker }
 

@@ -53,7 +53,8 @@ func relateLogs(p *Planning) map[types.TopicPartition]outcome.Log {
 			log := outcome.Log{
 				Shared: s.Tail, Deleted: max(t.deletedBelow(n), placed.Start), Obsolete: t.Plan.DropsTail(n),
 				Bytes: s.Backlog.Bytes + t.DeliveredBytes(n), Fillers: s.Backlog.Gaps,
-				IsCut: meta.RemovesTail(t.Plan.Mode), IsRewritten: t.Plan.Mode == meta.ModeRewrite, IsFetched: p.Request.Guest,
+				IsCut: meta.RemovesTail(t.Plan.Mode), IsRewritten: t.Plan.Mode == meta.ModeRewrite,
+				IsFetched: p.Draft.way().KeepsBatches,
 			}
 			if f := s.Forecast; f != nil && !log.IsFetched { // merged batches can compress worse
 				log.Bytes += max(0, f.Work.Bytes-s.Backlog.Bytes)

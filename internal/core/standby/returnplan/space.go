@@ -36,7 +36,7 @@ func checkSpace(p *Planning, facts outcome.Facts) {
 		if t.Compact && t.Shown.Bytes > 0 {
 			compacted = append(compacted, t.Name)
 		}
-		if !t.Plan.Renumber && !p.Request.Guest && (t.Shown.Gaps > 0 || t.Plan.Pads()) {
+		if !t.Plan.Renumber && p.Draft.way().Produces && (t.Shown.Gaps > 0 || t.Plan.Pads()) {
 			sparse = append(sparse, t.Name)
 		}
 	}

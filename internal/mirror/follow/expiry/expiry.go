@@ -8,6 +8,7 @@ import (
 	"tidemark/internal/config"
 	"tidemark/internal/core/group"
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/returnway"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/follow/topicconfig"
 	"tidemark/internal/mirror/mirrorconfig"
@@ -86,7 +87,9 @@ func (r Rules) Retention() func(meta.PartitionID, *meta.PartitionRecord) log.Lim
 // needsOnlyUncopied reports whether nothing but a return with a guest depends on a topic's records.
 func needsOnlyUncopied(image *meta.Image, topic string) bool {
 	for e := range image.Mirrors() {
-		if ret := e.Record.Return; e.Record.NeedsRecordsOf(topic) && (!ret.Active() || !ret.Guest || e.Record.SourceRestore.Active()) {
+		ret := e.Record.Return
+		letsExpire := ret.Active() && !returnway.Of(ret).SuspendsRetention && !e.Record.SourceRestore.Active()
+		if !letsExpire && e.Record.NeedsRecordsOf(topic) {
 			return false
 		}
 	}

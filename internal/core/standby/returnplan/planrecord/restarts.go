@@ -5,6 +5,7 @@ import (
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/clientinfo"
+	"tidemark/internal/core/standby/returnway"
 	"tidemark/internal/core/types"
 )
 
@@ -57,7 +58,7 @@ func RestartReason(c clientinfo.Client, ret *meta.Return, now types.Millis) stri
 		return RestartNewTopicID
 	case keepsEpochs && uses(HidesEpochs):
 		return RestartLeaderEpoch
-	case ret.Guest: // Kafka gets the producers' own batches, and so their sequence numbers
+	case returnway.Of(ret).KeepsBatches: // and so the producers' sequence numbers
 	case c.Idempotent && !c.IsJava() && !c.IsFranzGo(): // only those always restart their sequence numbers
 		return RestartSequenceGap
 	}
@@ -67,7 +68,8 @@ func RestartReason(c clientinfo.Client, ret *meta.Return, now types.Millis) stri
 // HasOldProducerID reports a producer of the returned topics whose id a new Kafka can issue again. That cluster would then
 // take the batches of one for the retries of the other, and acknowledge them unwritten. A guest uses up those ids.
 func HasOldProducerID(c clientinfo.Client, ret *meta.Return) bool {
-	return !ret.Guest && c.HasKafkaProducerID && c.MayUse(func(name string) bool { return ret.Topic(name) != nil })
+	isReturned := func(name string) bool { return ret.Topic(name) != nil }
+	return !returnway.Of(ret).KeepsBatches && c.HasKafkaProducerID && c.MayUse(isReturned)
 }
 
 // LowersOffsets reports whether some of a topic's records get lower offsets at Kafka.

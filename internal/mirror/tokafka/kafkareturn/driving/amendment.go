@@ -7,6 +7,7 @@ import (
 	"tidemark/internal/core/control"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/returnplan/planrecord"
+	"tidemark/internal/core/standby/returnway"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/mirror/tokafka/kafkaaccess"
 	"tidemark/internal/mirror/tokafka/kafkareturn/deletions"
@@ -40,7 +41,7 @@ func keep[T any](list []T, selects func(T) bool) (kept []T) {
 func (d *returnDriver) saveAmendment(ctx context.Context) error {
 	pending := d.Ret.Following.Amendment
 	copying := d.partOfPlan(meta.ReturnSaving, pending.Changed)
-	if d.Ret.Guest { // Kafka cannot serve the records of a partition that the guest leads
+	if !returnway.Of(d.Ret).IsKafkaReadable {
 		copying.Topics = nil
 	}
 	for i, t := range copying.Topics {

@@ -14,6 +14,7 @@ import (
 	"tidemark/internal/core/standby/clientinfo"
 	"tidemark/internal/core/standby/returnplan/findings"
 	"tidemark/internal/core/standby/returnplan/planrecord"
+	"tidemark/internal/core/standby/returnway"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/status"
@@ -107,7 +108,8 @@ func (d *returnDriver) handOver(ctx context.Context, groups tasks.GroupSet) (nex
 // checkHandover returns what the operator must change before the handover can continue.
 func (d *returnDriver) checkHandover(ctx context.Context, groups tasks.GroupSet) (waiting, err error) {
 	waiting = checkReadersStopped(d.Ret, groups)
-	if waiting == nil && d.Ret.ReleasedAt == 0 && d.Ret.ClusterID != d.Mirror.SourceClusterID && !d.Ret.Guest { // a guest uses the ids up
+	mayReissueIDs := d.Ret.ClusterID != d.Mirror.SourceClusterID && !returnway.Of(d.Ret).KeepsBatches
+	if waiting == nil && d.Ret.ReleasedAt == 0 && mayReissueIDs {
 		waiting, err = d.checkProducerIDs(ctx)
 	}
 	if waiting == nil && err == nil {

@@ -8,6 +8,7 @@ import (
 	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/returnplan/findings"
 	"tidemark/internal/core/standby/returnplan/planrecord"
+	"tidemark/internal/core/standby/returnway"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/tokafka/kafkareturn/running"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
@@ -39,7 +40,7 @@ func (d *returnDriver) rememberLeaders() {
 // recordUnacknowledged names the topics whose leader has changed during the handover. If another process has begun that,
 // they are all.
 func (d *returnDriver) recordUnacknowledged(r *meta.Return) {
-	if r.HandoverAt == 0 || r.Guest {
+	if r.HandoverAt == 0 || returnway.Of(r).KeepsBatches {
 		return
 	}
 	topics := tasks.TopicsOf(d.Parts)

@@ -14,6 +14,7 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/returnplan/planrecord"
+	"tidemark/internal/core/standby/returnway"
 	"tidemark/internal/core/standby/txnhistory"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
@@ -53,7 +54,7 @@ func Find(image *meta.Image, rec *meta.MirrorRecord) (p Pending) {
 	for _, t := range ret.Topics {
 		if local, exists := image.Topic(t.ID); !exists {
 			p.Gone = append(p.Gone, t.Name)
-		} else if topicBasis(image, rec, local, defaults, ret.Guest) != t.Basis {
+		} else if topicBasis(image, rec, local, defaults, returnway.Of(ret)) != t.Basis {
 			p.Changed = append(p.Changed, t.Name)
 		}
 	}
@@ -80,7 +81,7 @@ func Stamp(plan *meta.Return, image *meta.Image, rec *meta.MirrorRecord) {
 	defaults := defaultsOf(image, rec)
 	for i, t := range plan.Topics {
 		local, _ := image.Topic(t.ID)
-		plan.Topics[i].Basis = topicBasis(image, rec, local, defaults, plan.Guest)
+		plan.Topics[i].Basis = topicBasis(image, rec, local, defaults, returnway.Of(plan))
 	}
 	plan.Following.Basis = stayBasis(image, rec)
 }
@@ -110,10 +111,10 @@ func WasShortened(rec *meta.MirrorRecord, topic *meta.Topic) bool {
 	})
 }
 
-func topicBasis(image *meta.Image, rec *meta.MirrorRecord, topic *meta.Topic, defaults []string, hasGuest bool) string {
+func topicBasis(image *meta.Image, rec *meta.MirrorRecord, topic *meta.Topic, defaults []string, way returnway.Way) string {
 	h, t := sha256.New(), topic.Record
 	fmt.Fprintf(h, "%d %q\n", t.Partitions, defaults)
-	if hasGuest && WasShortened(rec, topic) { // retention runs meanwhile, so records may be gone under the same settings
+	if !way.SuspendsRetention && WasShortened(rec, topic) { // records may be gone under the same settings
 		fmt.Fprintln(h, "shortened", rec.CurrentStay().Repeats)
 	}
 	for p := range image.PartitionsOf(topic.ID) {

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/returnway"
 	"tidemark/internal/mirror/role/cutovercopy"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
 	"tidemark/internal/storage/history"
@@ -23,7 +24,7 @@ func (d *Steps) keepCopies(ctx context.Context) error {
 	var whole []string
 	for _, name := range tasks.TopicsOf(d.Parts) {
 		t := d.Ret.Topic(name)
-		if keepsLog := d.Ret.Guest && !t.Recopy; !keepsLog && fenced[name] == len(t.Partitions) {
+		if keepsLog := returnway.Of(d.Ret).KeepsBatches && !t.Recopy; !keepsLog && fenced[name] == len(t.Partitions) {
 			whole = append(whole, name)
 		}
 	}

@@ -7,6 +7,7 @@ import (
 
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
+	"tidemark/internal/core/standby/returnway"
 	"tidemark/internal/mirror/host"
 )
 
@@ -50,7 +51,7 @@ func setFences(ctx context.Context, env *host.Env, e *meta.Mirror, parts []Part,
 
 // markFollowed changes partitions that are led here. The preview of their failback shows if a change was rejected.
 func markFollowed(ctx context.Context, env *host.Env, ret *meta.Return, parts []Part) error {
-	if !ret.Guest || !ret.Committed() {
+	if !returnway.Of(ret).KeepsBatches || !ret.Committed() {
 		return errors.New("the return has no guest that Kafka could have followed")
 	}
 	image := env.Node.Image()
