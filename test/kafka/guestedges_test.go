@@ -126,7 +126,13 @@ func (g *guestCase) manyProducerIDs() {
 	resp, err := req.RequestWith(g.ctx, client(g.t, g.here).SeedBrokers()[0])
 	must.NoError(g.t, err)
 	must.NoError(g.t, kerr.ErrorForCode(resp.Topics[0].Partitions[0].ErrorCode))
-	g.follow()
+	g.awaitExit(g.startGuest("--dry-run"), 0, fmt.Sprintf("the guest first uses up %d producer ids", id))
+	guest := g.startGuest()
+	g.awaitLeader(guestBrokerID)
+	if issued, _, err := client(g.t, g.kafka).ProducerID(g.ctx); err != nil || issued <= id {
+		g.t.Errorf("the topic is offline while Kafka still issues the producer id %d: %v", issued, err)
+	}
+	g.awaitExit(guest, 0, "")
 	issued, _, err := client(g.t, g.kafka).ProducerID(g.ctx)
 	if err != nil || issued <= id {
 		g.t.Errorf("Kafka issues the producer id %d: %v", issued, err)

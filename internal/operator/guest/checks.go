@@ -12,6 +12,7 @@ import (
 	"tidemark/internal/core/acl"
 	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/takeover"
+	"tidemark/internal/mirror/tokafka/kafkaadmin"
 	"tidemark/internal/protocol/kraft"
 	"tidemark/internal/protocol/source"
 	"tidemark/internal/protocol/wire"
@@ -135,7 +136,7 @@ func (g *Guest) CheckTopics(ctx context.Context, topics []string) error {
 	all, err := g.kafka.Assignments(ctx, nil)
 	var taken []string
 	for tp, at := range all.Partitions {
-		if stateOf(at).IsTaken() {
+		if stateOf(at).IsTaken() && !kafkaadmin.IsGuestRehearsal(tp.Topic) {
 			taken = append(taken, tp.Topic)
 		}
 	}

@@ -97,7 +97,9 @@ func (f *feeder) locate(ctx context.Context) (time.Duration, error) {
 	t, topics := f.guest.table, []string{}
 	t.mu.Lock()
 	for _, topic := range t.orders.Topics {
-		topics = append(topics, topic.Name)
+		if !topic.IsRehearsal() {
+			topics = append(topics, topic.Name)
+		}
 	}
 	t.mu.Unlock()
 	md, err := f.guest.standby.Records.Metadata(ctx, topics)

@@ -53,6 +53,8 @@ type Guest struct {
 	table     *table
 	access    *access
 	producers *producers
+	// standbyRights only asks what the guest may do at the standby.
+	standbyRights source.Writer
 	// raising is held while the spare broker is registered.
 	raising sync.Mutex
 
@@ -65,6 +67,7 @@ type Guest struct {
 func Open(ctx context.Context, site *Site, standby Standby, log *slog.Logger) (*Guest, error) {
 	g := &Guest{site: site, standby: standby, table: newTable(), troubles: map[string]error{}}
 	g.kafka = source.NewWriter(source.Open(site.brokers, source.Options{Logger: log}), nil)
+	g.standbyRights = source.NewWriter(standby.Records, nil)
 	if err := g.askKafka(ctx); err != nil {
 		g.kafka.Close()
 		return nil, err
@@ -112,6 +115,7 @@ func (g *Guest) Run(ctx context.Context) {
 	g.repeat(ctx, &work, "steps", g.table.toStep, steps.round)
 	g.repeat(ctx, &work, "leaders", g.table.toLocate, feed.locate)
 	g.repeat(ctx, &work, "producers", g.producers.toSettle, g.producers.settle)
+	g.repeat(ctx, &work, "rehearsal", g.table.toRehearse, g.rehearse)
 	g.repeat(ctx, &work, "access", nil, func(ctx context.Context) (time.Duration, error) { return accessInterval, g.access.refresh(ctx) })
 	work.Wait()
 	leaving, cancel := context.WithTimeout(context.WithoutCancel(ctx), leaveTimeout)

@@ -63,16 +63,14 @@ func (p *producers) admits(h *batch.Header, raw []byte, isForeign bool) bool {
 	if !h.HasProducer() || h.ProducerID >= types.FirstOwnProducerID || !isForeign && !h.IsControl() {
 		return true
 	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if isForeign && h.ProducerID >= p.unusable {
-		p.wanted = max(p.wanted, h.ProducerID)
-		p.toSettle.raise()
+	if isForeign && !p.isUsedUp(h.ProducerID) {
 		return false
 	}
 	if !h.IsControl() {
 		return true
 	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
 	marker, err := batch.ParseMarker(raw)
 	if err != nil || marker.CoordinatorEpoch <= max(p.lowestEpoch, p.harmless[h.ProducerID]) { // compaction leaves empty ones
 		return true
@@ -80,6 +78,17 @@ func (p *producers) admits(h *batch.Header, raw []byte, isForeign bool) bool {
 	p.markers[h.ProducerID] = max(p.markers[h.ProducerID], marker.CoordinatorEpoch)
 	p.toSettle.raise()
 	return false
+}
+
+// isUsedUp reports whether Kafka can no longer issue a producer id, and otherwise has that prepared.
+func (p *producers) isUsedUp(id types.ProducerID) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if id >= p.unusable {
+		p.wanted = max(p.wanted, id)
+		p.toSettle.raise()
+	}
+	return id < p.unusable
 }
 
 func (p *producers) settle(ctx context.Context) (time.Duration, error) {

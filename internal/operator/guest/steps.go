@@ -134,7 +134,7 @@ func (s *stepper) decide(all source.Assignments) (due map[takeover.Action][]work
 func (s *stepper) next(p *partition, brokers func() []takeover.Broker) takeover.Step {
 	t, move := s.guest.table, s.moves[p.name]
 	switch state := p.State; {
-	case p.topic != nil && p.Order.Goal == takeover.Take && t.segmentBytes[p.name.Topic] == 0: // it could not be served
+	case p.topic != nil && p.Order.Goal == takeover.Take && t.lacksSettings(p.topic): // it could not be served
 		return takeover.Step{Obstacle: takeover.Obstacle{Text: "the guest has not read its topic's settings at Kafka"}}
 	case p.topic != nil:
 		return p.Next()
@@ -416,7 +416,7 @@ func (s *stepper) readSegmentBytes(ctx context.Context) error {
 	var topics []string
 	t.mu.Lock()
 	for _, topic := range t.orders.Topics {
-		if len(topic.Partitions) > 0 && (isDue || t.segmentBytes[topic.Name] == 0) {
+		if len(topic.Partitions) > 0 && (isDue && !topic.IsRehearsal() || t.lacksSettings(&topic)) {
 			topics = append(topics, topic.Name)
 		}
 	}

@@ -22,7 +22,7 @@ const (
 
 // table has what the guest's tasks share.
 type table struct {
-	toReport, toRegister, toStep, toLocate signal
+	toReport, toRegister, toStep, toLocate, toRehearse signal
 
 	mu sync.Mutex // guards the following, and the partitions
 	// brokerEpoch is that of the guest's registration, or 0.
@@ -30,6 +30,8 @@ type table struct {
 	orders      takeover.Orders
 	// areCurrent is set if the orders were requested after that registration. Earlier ones may be those of an aborted return.
 	areCurrent bool
+	// rehearsedFor is the return for which the guest has passed its own part of the rehearsal.
+	rehearsedFor string
 	// partitions has those with an order, and any others to which the guest is assigned.
 	partitions map[types.TopicPartition]*partition
 	names      map[types.TopicID]string
@@ -63,7 +65,7 @@ type partition struct {
 
 func newTable() *table {
 	return &table{
-		toReport: newSignal(), toRegister: newSignal(), toStep: newSignal(), toLocate: newSignal(),
+		toReport: newSignal(), toRegister: newSignal(), toStep: newSignal(), toLocate: newSignal(), toRehearse: newSignal(),
 		orders: takeover.Orders{Leave: true}, partitions: map[types.TopicPartition]*partition{}, names: map[types.TopicID]string{},
 		followerEpochs: map[types.BrokerID]types.BrokerEpoch{}, segmentBytes: map[string]int{}, news: make(chan struct{}),
 	}
@@ -128,7 +130,11 @@ func (t *table) takeOrders(sent takeover.Report, orders takeover.Orders) {
 	t.announce()
 	t.toStep.raise()
 	t.toLocate.raise()
+	t.toRehearse.raise()
 }
+
+// mustRehearse is called with mu held.
+func (t *table) mustRehearse() bool { return t.orders.Rehearse && t.rehearsedFor != t.orders.Return }
 
 func (t *table) takeTopic(topic *takeover.TopicOrders) {
 	for n, order := range topic.Partitions {
@@ -182,6 +188,11 @@ func (t *table) observe(all source.Assignments, now time.Time) {
 	t.announce()
 }
 
+// lacksSettings reports whether a topic's records cannot be served yet. It is called with mu held.
+func (t *table) lacksSettings(topic *takeover.TopicOrders) bool {
+	return !topic.IsRehearsal() && t.segmentBytes[topic.Name] == 0
+}
+
 // isPlanned reports whether a topic is in the return's plan. It is called with mu held.
 func (t *table) isPlanned(topic string) bool {
 	_, found := slices.BinarySearchFunc(t.orders.Topics, topic, func(o takeover.TopicOrders, name string) int {
@@ -195,6 +206,9 @@ func (t *table) report() (takeover.Report, int) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	report := takeover.Report{Version: t.orders.Version, Return: t.orders.Return, BrokerEpoch: t.brokerEpoch}
+	if t.mustRehearse() {
+		report.Waiting = "it is rehearsing, before any topic goes offline"
+	}
 	if !t.areCurrent || t.orders.Leave {
 		return report, 0
 	}

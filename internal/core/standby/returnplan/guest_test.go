@@ -125,6 +125,27 @@ func TestWhatKeepsAGuestAway(t *testing.T) {
 	}
 }
 
+func TestAGuestMustBeAbleToRehearse(t *testing.T) {
+	for want, verdict := range map[string]Takeover{
+		"lacks DELETE":         {Denied: Operations{acl.Delete}, Prefix: "t.rehearsal-"},
+		"--accept unrehearsed": {Rejection: &Failure{Text: "not in the catalog"}},
+	} {
+		s := newGuestSite(diverged)
+		s.Known.Takeovers.Set(TakeoverQuestion{Topic: "t"}, verdict)
+		result := s.plan()
+		expectBlocker(t, want, result.Preview.Blockers, want)
+		if finding(result, "guest-rehearsal") == "" {
+			t.Errorf("%s: the preview does not say what only the rehearsal tries", want)
+		}
+		s.request.Accept = []string{string(outcome.Unrehearsed)}
+		result = s.plan()
+		expectBlocker(t, want, result.Preview.Blockers, "")
+		if finding(result, "guest-unrehearsed") == "" {
+			t.Errorf("%s: the preview does not warn of the missing rehearsal", want)
+		}
+	}
+}
+
 func TestAGuestNeedsARunningBrokerForEachNewReplica(t *testing.T) {
 	s := newGuestSite(writeback.Survey{End: 9})
 	s.Kafka.Topics, s.Kafka.Brokers, s.target.Replicas = nil, 2, 3

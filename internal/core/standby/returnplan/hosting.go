@@ -26,6 +26,17 @@ type Hosting struct {
 	Reassigning []types.TopicPartition
 }
 
+// TakeoverQuestion asks whether a guest could rehearse on a temporary topic whose name begins with that of a returned one.
+type TakeoverQuestion struct{ Topic string }
+
+// Takeover is Kafka's verdict.
+type Takeover struct {
+	// Denied are the operations that the user lacks on the topics with the prefix.
+	Denied    Operations
+	Prefix    string
+	Rejection *Failure
+}
+
 // leastMetadataVersion is 3.9-IV0.
 const leastMetadataVersion = 21
 

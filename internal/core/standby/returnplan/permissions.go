@@ -40,6 +40,9 @@ var (
 // OnTopic returns the resource of a topic.
 func OnTopic(name string) Resource { return Resource{Kind: "topic", Name: name} }
 
+// OnTopicPrefix returns the resource of the topics whose names begin with a prefix.
+func OnTopicPrefix(prefix string) Resource { return Resource{Kind: "topic-prefix", Name: prefix} }
+
 // OnGroup returns the resource of a group.
 func OnGroup(name string) Resource { return Resource{Kind: "group", Name: name} }
 

@@ -38,6 +38,7 @@ type Known struct {
 	Fillers        Answers[FillerQuestion, []types.Offset]
 	Growth         Answers[GrowthQuestion, Growth]
 	Rehearsals     Answers[RehearsalQuestion, Rehearsal]
+	Takeovers      Answers[TakeoverQuestion, Takeover]
 	Hosting        Answers[HostingQuestion, Hosting]
 	MissingAPIs    Answers[APIQuestion, map[string][]string]
 }

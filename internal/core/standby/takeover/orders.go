@@ -15,7 +15,11 @@ type Orders struct {
 	ClusterID string `json:"clusterId"`
 	// Leave is set once the guest must unregister and stay away.
 	Leave bool `json:"leave,omitempty"`
-	// Topics has every topic of the plan, sorted. The guest moves its replicas of all others to Kafka's brokers.
+	// Rehearse is set until the first takeover. The guest then reports that it is waiting until it has read the standby and
+	// used up producer ids.
+	Rehearse bool `json:"rehearse,omitempty"`
+	// Topics has every topic of the plan and that of a rehearsal, sorted. The guest moves its replicas of all others to Kafka's
+	// brokers.
 	Topics []TopicOrders `json:"topics,omitempty"`
 }
 
@@ -29,6 +33,9 @@ type TopicOrders struct {
 	IsForeign  bool    `json:"isForeign,omitempty"`
 	Partitions []Order `json:"partitions,omitempty"`
 }
+
+// IsRehearsal reports whether the topic is a temporary one, which has no records and exists only at Kafka.
+func (t *TopicOrders) IsRehearsal() bool { return t.ID.IsZero() }
 
 // Goal is what the guest does with a partition.
 type Goal int8

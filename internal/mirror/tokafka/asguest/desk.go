@@ -2,6 +2,8 @@ package asguest
 
 import (
 	"reflect"
+	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -27,6 +29,8 @@ type desk struct {
 	offered     map[string]types.TopicID
 	offeredIn   *meta.Return
 	isDismissed bool
+	// rehearsed has the orders for the topic of a running rehearsal, which are never changed.
+	rehearsed *takeover.TopicOrders
 	// followed has the highest offsets that all replicas have been reported to have, by Kafka's topic.
 	followed map[types.TopicID][]types.Offset
 }
@@ -113,6 +117,23 @@ func (d *desk) offer(stored *meta.Return, kafkaIDs map[string]types.TopicID) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.offeredIn, d.offered = stored, kafkaIDs
+}
+
+// rehearse replaces the orders for the rehearsal's topic. With nil, there are none.
+func (d *desk) rehearse(topic *takeover.TopicOrders) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.rehearsed = topic
+}
+
+// addRehearsal adds those orders to the plan's.
+func (d *desk) addRehearsal(orders *takeover.Orders) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.rehearsed != nil {
+		orders.Topics = append(orders.Topics, *d.rehearsed)
+		slices.SortFunc(orders.Topics, func(a, b takeover.TopicOrders) int { return strings.Compare(a.Name, b.Name) })
+	}
 }
 
 // dismiss tells the guest to leave.

@@ -138,6 +138,11 @@ func checkBounds(tp types.TopicPartition, b *source.Bounds, plan meta.ReturnPart
 func (d *Return) Abort(ctx context.Context, restored bool, undo running.UndoCutover) (running.Change, error) {
 	d.desk.offer(nil, nil)
 	whole, topics := d.Mirror.Return, tasks.TopicsOf(d.Parts)
+	if !whole.Prepared {
+		if err := d.removeOwnRehearsal(ctx); err != nil {
+			return nil, err
+		}
+	}
 	if whole.Phase == meta.ReturnAborting {
 		isOthers, err := d.isGuestOfOthers(ctx)
 		if err == nil && !isOthers {

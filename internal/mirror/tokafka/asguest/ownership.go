@@ -8,6 +8,7 @@ import (
 	"tidemark/internal/core/standby/takeover"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
+	"tidemark/internal/mirror/tokafka/kafkaadmin"
 	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
 	"tidemark/internal/mirror/tokafka/kafkareturn/running"
 	"tidemark/internal/protocol/source"
@@ -104,7 +105,7 @@ func guestsPartitions(plan *meta.Return, at source.Assignments) (hasOwn bool, fo
 		switch {
 		case planOf(plan, tp) != nil:
 			hasOwn = hasOwn || slices.ContainsFunc(l.Replicas, takeover.IsTemporary)
-		case stateOf(l).IsTaken():
+		case stateOf(l).IsTaken() && !kafkaadmin.IsGuestRehearsal(tp.Topic):
 			foreign = append(foreign, tp)
 		}
 	}

@@ -31,6 +31,9 @@ func (d *Return) Prepare(ctx context.Context) (running.Change, error) {
 	if err := d.checkNoOtherReturn(ctx); err != nil {
 		return nil, err
 	}
+	if err := d.rehearseTakeover(ctx); err != nil {
+		return nil, err
+	}
 	prepared, err := d.Admin.Prepare(ctx)
 	if err != nil {
 		return nil, err

@@ -80,10 +80,12 @@ func (svc *Service) ordersHere(ctx context.Context, mirror string, f forwarded) 
 	if isDismissed || !needsGuest(ret) {
 		return versioned(takeover.Orders{Return: ret.ID, ClusterID: ret.ClusterID, Leave: true}, f.Report), nil
 	}
-	return versioned(ordersOf(e.Record, offered, func(t *meta.ReturnTopic, n int32) *meta.PartitionRecord {
+	orders := ordersOf(e.Record, offered, func(t *meta.ReturnTopic, n int32) *meta.PartitionRecord {
 		rec, _ := image.Partition(t.ID, n)
 		return rec
-	}), f.Report), nil
+	})
+	d.addRehearsal(&orders)
+	return versioned(orders, f.Report), nil
 }
 
 // deskOf returns the desk of a mirror's newest return.

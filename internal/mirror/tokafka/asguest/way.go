@@ -30,6 +30,8 @@ type Return struct {
 	desk *desk
 	// drained has what the last Drain has proved.
 	drained map[types.TopicPartition]position
+	// rehearsedBy is the broker epoch of the guest that has passed the rehearsal.
+	rehearsedBy types.BrokerEpoch
 }
 
 // NewReturn returns the way for one version of a return. It withdraws the orders that only the previous driver had given.

@@ -251,16 +251,21 @@ func (r Rehearsal) Remove(ctx context.Context, topics []meta.ReturnTopic) error 
 	if len(topics) == 0 {
 		return nil
 	}
+	return r.removeListed(ctx, r.Names(topics), func(string) bool { return true })
+}
+
+// removeListed deletes the selected ones of some topics, or of all for nil.
+func (r Rehearsal) removeListed(ctx context.Context, names []string, selects func(topic string) bool) error {
 	deleted := map[types.TopicID]bool{}
 	return Await(ctx, IsRefusal, func() error {
-		md, err := r.Kafka.Metadata(ctx, r.Names(topics))
+		md, err := r.Kafka.Metadata(ctx, names)
 		if err != nil {
 			return err
 		}
 		var left error
 		var ids []types.TopicID
 		for _, t := range md.Topics {
-			if t.Code != source.CodeNone {
+			if t.Code != source.CodeNone || !selects(t.Name) {
 				continue
 			}
 			left = fmt.Errorf("topic %s is still at Kafka", t.Name)

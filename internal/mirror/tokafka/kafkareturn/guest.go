@@ -8,6 +8,7 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/takeover"
 	"tidemark/internal/core/types"
+	"tidemark/internal/mirror/tokafka/kafkaadmin"
 )
 
 // GuestOrders takes a guest's report, and returns its orders. Any node can be asked.
@@ -28,6 +29,9 @@ func guestLeftovers(ret *meta.Return) []string {
 		"each returned partition without a leader: `kafka-leader-election.sh --election-type unclean`",
 		"each partition that lists one of those brokers: cancel its reassignment if one adds that broker, and then assign it " +
 			"only Kafka's own brokers, with kafka-reassign-partitions.sh",
+	}
+	if !ret.Prepared {
+		lines = append(lines, "any topic whose name ends with "+kafkaadmin.GuestRehearsal{ID: ret.ID}.Ending()+": delete it")
 	}
 	for _, t := range ret.Topics {
 		var assignments [][]types.BrokerID

@@ -12,6 +12,8 @@ import (
 	"github.com/alecthomas/kong"
 
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/note"
+	"tidemark/internal/core/standby/returnplan/planrecord"
 	"tidemark/internal/core/standby/takeover"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/operator/cli/cmdenv"
@@ -19,6 +21,9 @@ import (
 	"tidemark/internal/operator/guest"
 	"tidemark/internal/protocol/source"
 )
+
+// noticeableWait is the least time for using up producer ids that a preview mentions.
+const noticeableWait = 5 * time.Second
 
 // guestFlags make the command the guest of its return.
 type guestFlags struct {
@@ -97,14 +102,23 @@ func (c *mirrorReturnCmd) previewWithGuest(
 	if err != nil || c.guest == nil || p.Resumes || len(p.Blockers) > 0 || c.guest.ClusterID() != p.ClusterID {
 		return p, err
 	}
-	var topics []string
+	var topics, created []string
 	for _, t := range p.Topics {
 		topics = append(topics, t.Topic)
+		if planrecord.Recreates(t.Mode) {
+			created = append(created, t.Topic)
+		}
 	}
 	if err := c.guest.CheckTopics(ctx, topics); err != nil {
 		return p, fmt.Errorf("--broker-config: %w", err)
 	}
-	return p, nil
+	highest, err := c.guest.HighestProducerID(ctx, topics, created)
+	if wait := time.Duration(highest/guest.ProducerIDsPerSecond) * time.Second; wait >= noticeableWait {
+		n := note.Warning.Of("producer-ids").Says("Unless Kafka has issued them already, the guest first uses up %d producer ids, "+
+			"which adds about %s before any topic goes offline.", highest, wait)
+		p.Findings = append(p.Findings, n)
+	}
+	return p, err
 }
 
 // followAsGuest outlasts a standby that does not respond, and a copy that has caught up, because Kafka needs the guest.

@@ -33,6 +33,7 @@ func (w *way) Prepare(p *returnplan.Planning) {
 		d.Deny(acl.Alter, returnplan.OnCluster, "the cluster, to give Kafka its partitions back.")
 	}
 	d.Notes.Add(noteOffline)
+	checkRehearsal(p)
 	reassigning := returnplan.Ask(d, d.Known.Hosting, returnplan.HostingQuestion{}).Reassigning
 	for _, t := range p.Topics {
 		if t.Copying == nil && t.Plan.Recreates() && int(t.Plan.Replicas) > d.Kafka.Brokers {

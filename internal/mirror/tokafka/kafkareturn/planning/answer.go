@@ -68,6 +68,7 @@ func (a answerer) decide(ctx context.Context, plan func() (open any)) error {
 			overlapped(ctx, open, &known.Fillers, source.RequestsAtOnce, a.chooseFillers),
 			each(ctx, open, &known.Growth, a.sampleWrites),
 			each(ctx, open, &known.Rehearsals, a.rehearse),
+			each(ctx, open, &known.Takeovers, a.checkTakeover),
 			each(ctx, open, &known.Hosting, a.readHosting),
 			each(ctx, open, &known.MissingAPIs, a.missingAPIs),
 		)

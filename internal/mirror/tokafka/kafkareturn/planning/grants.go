@@ -34,6 +34,8 @@ func grantCommand(user *source.Config, operations, kind string, names []string) 
 		on = source.ClusterResource
 	case returnplan.OnTransactional.Kind:
 		on += " --resource-pattern-type prefixed"
+	case returnplan.OnTopicPrefix("").Kind:
+		on = source.Resources(returnplan.OnTopic("").Kind, names) + " --resource-pattern-type prefixed"
 	case returnplan.OnAllTransactional.Kind: // no denial has shown that it is safe, so pasting it must do nothing
 		on = source.Resources(returnplan.OnTransactional.Kind, []string{acl.Wildcard})
 		return "# " + source.WildcardCaveat + "; otherwise: " + user.GrantCommand(operations, on)

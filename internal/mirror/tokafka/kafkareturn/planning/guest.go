@@ -28,6 +28,17 @@ func wayOption(isGuest bool) string {
 	return "without --broker-config"
 }
 
+func (r *reader) checkTakeover(ctx context.Context, q returnplan.TakeoverQuestion) (verdict returnplan.Takeover, err error) {
+	rehearsal := kafkaadmin.GuestRehearsal{Kafka: r.kafka, ID: r.ret.ID}
+	topic, err := rehearsal.Topic(ctx, q.Topic, r.view.Brokers)
+	if err == nil {
+		verdict.Denied, err = rehearsal.Check(ctx, r.view.Controller, topic)
+	}
+	verdict.Prefix = kafkaadmin.Prefix(q.Topic)
+	verdict.Rejection, err = rejectionOf(err)
+	return verdict, err
+}
+
 // readHosting leaves out what the user may not read.
 func (r *reader) readHosting(ctx context.Context, _ returnplan.HostingQuestion) (h returnplan.Hosting, err error) {
 	for _, b := range r.view.Brokers {
