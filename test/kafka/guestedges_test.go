@@ -279,21 +279,24 @@ func (g *guestCase) brokerIsStopped() {
 	g.awaitExit(g.startGuest("--dry-run", "--replication-factor", "3"), 1, "Start more of Kafka's brokers")
 
 	guest := g.startCopy("--replication-factor", "2")
-	two, three := g.otherTopic(2), g.otherTopic(3)
+	two, three, four := g.otherTopic(2), g.otherTopic(3), g.otherTopic(4)
+	g.create(four, 1, []int32{guestBrokerID, 3, 1, 2}) // no broker can take the guest's place, and the next replica is stopped
 	createTopic(g.ctx, g.t, client(g.t, g.kafka), two, 9, 2)
 	createTopic(g.ctx, g.t, client(g.t, g.kafka), three, 9, 3)
 	eventually(g.t, time.Minute, "Kafka's own brokers lead the other topics", func() error {
-		md, err := g.metadata(two, three)
+		md, err := g.metadata(two, three, four)
 		if err != nil {
 			return err
 		}
-		for _, p := range slices.Concat(md.Topics[0].Partitions, md.Topics[1].Partitions) {
+		for _, p := range slices.Concat(md.Topics[0].Partitions, md.Topics[1].Partitions, md.Topics[2].Partitions) {
 			if p.Leader < 1 || p.Leader > 2 {
 				return fmt.Errorf("%+v", p)
 			}
 		}
 		return nil
 	})
+	_, err = g.admin(g.kafka).DeleteTopic(g.ctx, four)
+	must.NoError(g.t, err)
 	g.cutOver(guest, "--replication-factor", "2")
 	g.awaitReplicas(created, 2, 2)
 	g.cluster.Restart(3)

@@ -107,7 +107,7 @@ func (g *Guest) Close() {
 // Run follows the standby's orders until the context ends, and then unregisters.
 func (g *Guest) Run(ctx context.Context) {
 	member := &membership{guest: g, controller: kraft.NewController(g.site.controllers)}
-	steps := &stepper{guest: g, controller: kraft.NewController(g.site.controllers), targets: map[types.TopicPartition][]types.BrokerID{}}
+	steps := &stepper{guest: g, controller: kraft.NewController(g.site.controllers)}
 	var work sync.WaitGroup
 	feed := &feeder{guest: g, work: &work, isStarted: map[types.BrokerID]bool{}}
 	g.repeat(ctx, &work, "orders", g.table.toReport, g.exchangeOrders)

@@ -28,6 +28,8 @@ const (
 	idlePause = 500 * time.Millisecond
 	// showTime is how long the metadata gets to show a step before that is repeated.
 	showTime = 700 * time.Millisecond
+	// rejectionLife is how long an assignment that Kafka has called invalid is not repeated.
+	rejectionLife = 30 * time.Second
 	// segmentsInterval is how often Kafka's segment.bytes are read again.
 	segmentsInterval = 10 * time.Second
 	// raisesAtOnce keeps one request below the metadata records that Kafka's controller accepts.
@@ -38,8 +40,6 @@ const (
 type stepper struct {
 	guest      *Guest
 	controller *kraft.Controller
-	// targets has the assignments with which the guest is leaving other topics, because the metadata may lag.
-	targets    map[types.TopicPartition][]types.BrokerID
 	moves      map[types.TopicPartition]source.Move
 	segmentsAt time.Time
 }
@@ -103,13 +103,11 @@ func (s *stepper) decide(all source.Assignments) (due map[takeover.Action][]work
 	defer t.mu.Unlock()
 	t.observe(all, now)
 	due = map[takeover.Action][]work{}
-	for tp := range s.targets {
-		if t.partitions[tp] == nil {
-			delete(s.targets, tp)
-		}
-	}
 	brokers := sync.OnceValue(func() []takeover.Broker { return ownBrokers(all) })
 	for _, p := range t.partitions {
+		if now.Sub(p.last.at) > rejectionLife {
+			p.ForgetRejections()
+		}
 		step := s.next(p, brokers)
 		isRepeat := p.last.action == step.Action && p.last.epoch == p.State.Epoch && now.Sub(p.last.at) < showTime
 		isBusy = isBusy || step.Action != takeover.Wait || now.Sub(p.last.at) < showTime
@@ -130,64 +128,18 @@ func (s *stepper) decide(all source.Assignments) (due map[takeover.Action][]work
 	return due, isBusy
 }
 
-// next also takes the guest off the partitions of other topics, on which Kafka has placed it.
 func (s *stepper) next(p *partition, brokers func() []takeover.Broker) takeover.Step {
 	t, move := s.guest.table, s.moves[p.name]
-	switch state := p.State; {
-	case p.topic != nil && p.Order.Goal == takeover.Take && t.lacksSettings(p.topic): // it could not be served
+	switch {
+	case p.topic == nil:
+		return p.Leave(takeover.Surroundings{
+			Partition: p.name.Partition, Adding: move.Adding, Removing: move.Removing, Brokers: brokers,
+			IsPlanned: t.isPlanned(p.name.Topic), IsCoordinators: p.name.Topic == transactions.StateTopic,
+		})
+	case p.Order.Goal == takeover.Take && t.lacksSettings(p.topic): // it could not be served
 		return takeover.Step{Obstacle: takeover.Obstacle{Text: "the guest has not read its topic's settings at Kafka"}}
-	case p.topic != nil:
-		return p.Next()
-	case slices.Contains(move.Adding, takeover.Spare):
-		return takeover.Step{Action: takeover.Cancel}
-	case state.Has(takeover.Spare) && p.name.Topic == transactions.StateTopic: // the metadata does not show the cancellation yet
-		return takeover.Step{}
-	case p.Resign().Action != takeover.Wait:
-		return p.Resign()
-	case t.isPlanned(p.name.Topic), state.IsTaken():
-		return takeover.Step{}
-	case state.AwaitsElection(): // the reassignment may be waiting for a stopped broker
-		return takeover.Step{Action: takeover.Elect}
-	case slices.ContainsFunc(move.Removing, takeover.IsTemporary):
-		isMoving := func(id types.BrokerID) bool {
-			return slices.Contains(move.Removing, id) || slices.Contains(move.Adding, id)
-		}
-		s.targets[p.name] = append(slices.DeleteFunc(slices.Clone(state.Replicas), isMoving), move.Adding...)
-		return takeover.Step{}
 	}
-	replicas, target := p.State.Replicas, s.targets[p.name]
-	if target == nil {
-		target = withStoppedLast(takeover.Replacement(replicas, len(replicas), brokers(), p.name.Partition), brokers())
-	}
-	if len(target) < len(replicas) && s.targets[p.name] == nil {
-		target = withGuestLast(replicas)
-	} else {
-		s.targets[p.name] = target
-	}
-	if slices.Equal(target, replicas) {
-		return takeover.Step{}
-	}
-	return takeover.Step{Action: takeover.Assign, Brokers: target}
-}
-
-// withStoppedLast lets a preferred election replace the guest. Kafka 3.9 ends the reassignment only once all replicas are in the ISR.
-func withStoppedLast(replicas []types.BrokerID, brokers []takeover.Broker) []types.BrokerID {
-	var running, stopped []types.BrokerID
-	for _, id := range replicas {
-		if slices.Contains(brokers, takeover.Broker{ID: id, IsStopped: true}) {
-			stopped = append(stopped, id)
-		} else {
-			running = append(running, id)
-		}
-	}
-	return append(running, stopped...)
-}
-
-// withGuestLast is for a partition for which Kafka has no other broker. The guest then keeps that broker's place, until one
-// starts or the standby reports the missing replica.
-func withGuestLast(replicas []types.BrokerID) []types.BrokerID {
-	isOwn := func(id types.BrokerID) bool { return !takeover.IsTemporary(id) }
-	return slices.Concat(takeover.Real(replicas), slices.DeleteFunc(slices.Clone(replicas), isOwn))
+	return p.Next()
 }
 
 func ownBrokers(all source.Assignments) []takeover.Broker {
@@ -246,10 +198,11 @@ func (s *stepper) assign(ctx context.Context, list []work) error {
 	}
 	rejected, failure := s.guest.kafka.Reassign(ctx, changes)
 	s.blockRejected(list, rejected)
+	s.guest.table.mu.Lock()
+	defer s.guest.table.mu.Unlock()
 	for _, w := range list {
-		tp := w.partition.name
-		if s.targets[tp] != nil && source.CodeOf(rejected[tp]) == errcode.InvalidReplicaAssignment { // a broker is unregistered or cordoned
-			s.targets[tp] = withGuestLast(w.state.Replicas)
+		if source.CodeOf(rejected[w.partition.name]) == errcode.InvalidReplicaAssignment {
+			w.partition.Reject(w.Brokers)
 		}
 	}
 	return cmp.Or(err, failure)

@@ -83,6 +83,7 @@ type Partition struct {
 	brokers  map[types.BrokerID]contact
 	// oldStart is the highest log start that a replica has shown before the proof. Retention may have raised it since the plan.
 	oldStart types.Offset
+	leaving  leaving
 }
 
 // Observe takes newer metadata. What the replicas have shown counts only within one leader epoch, because one of them
