@@ -126,13 +126,13 @@ func checkAccess(p *Planning) {
 		d.Require(t.Name, acl.Read, acl.DescribeConfigs)
 		if f.IsSource() && planrecord.Has(f.Mirror.Limited, t.Name) {
 			d.Require(t.Name, acl.AlterConfigs)
-			if !d.Return.Guest {
+			if d.way().Produces {
 				d.Notes.Add(Detail("fence-lifted", "Kafka's fence would also stop the copy, so it is removed BEFORE that. "+
 					"A producer that still writes to Kafka then halts the return."))
 			}
 		}
 		if !f.IsSource() || !planrecord.Has(f.Mirror.Fenced, t.Name) {
-			if !d.Return.Guest {
+			if d.way().Produces {
 				d.Require(t.Name, acl.Write)
 			}
 			continue
@@ -140,7 +140,7 @@ func checkAccess(p *Planning) {
 		if f.Kafka.Denied.Has(acl.Alter) {
 			d.Deny(acl.Alter, OnCluster, "the cluster, to remove the switchover's ACL fence.")
 		}
-		if f.Kafka.Access[t.Name].Denied.Has(acl.Write) && !d.Return.Guest {
+		if f.Kafka.Access[t.Name].Denied.Has(acl.Write) && d.way().Produces {
 			d.Return.LiftFence = true
 			d.Notes.Add(noteLiftFence)
 		} else {
@@ -167,7 +167,7 @@ func anticipateGrants(p *Planning) {
 			missing.Helpful.Add(OnCluster, op)
 		}
 	}
-	if !p.Request.Guest && Ask(p.Draft, p.Facts.Known.DeniedTransact, TransactQuestion{}) {
+	if p.Draft.way().Produces && Ask(p.Draft, p.Facts.Known.DeniedTransact, TransactQuestion{}) {
 		missing.Needed.Add(OnTransactional, acl.Write)
 	}
 	p.Draft.RequireGroups(acl.Read, p.Facts.Groups.Names)

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/returnway"
 	"tidemark/internal/core/standby/takeover"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/tokafka/kafkaadmin"
@@ -49,5 +50,6 @@ func guestLeftovers(ret *meta.Return) []string {
 
 // recopies reports whether the standby must copy some of a return's topics from Kafka again.
 func recopies(ret *meta.Return) bool {
-	return !ret.Guest || slices.ContainsFunc(ret.Topics, func(t meta.ReturnTopic) bool { return t.Recopy })
+	return !returnway.Of(ret).KeepsBatches ||
+		slices.ContainsFunc(ret.Topics, func(t meta.ReturnTopic) bool { return t.Recopy })
 }
