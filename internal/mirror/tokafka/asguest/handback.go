@@ -158,7 +158,10 @@ func (d *Return) Abort(ctx context.Context, restored bool, undo running.UndoCuto
 	if err := d.giveBack(ctx, whole, topics); err != nil {
 		return nil, err
 	}
-	undone, err := d.Admin.Abort(ctx, restored, undo)
+	if err := d.SettleReturn(ctx); err != nil {
+		return nil, err
+	}
+	undone, err := d.PutBack(ctx, restored, undo)
 	if err != nil {
 		return nil, err
 	}

@@ -23,7 +23,7 @@ func (d *Return) Prepare(ctx context.Context) (running.Change, error) {
 		return d.Ret.Topic(p.Topic).Partitions[p.Partition].ProvedIn > 0
 	})
 	if len(unproved) == 0 {
-		return d.Admin.Prepare(ctx)
+		return d.Steps.Prepare(ctx)
 	}
 	if err := d.await(ctx, func(report) verdict { return verdict{isDone: true} }); err != nil {
 		return nil, err
@@ -34,7 +34,7 @@ func (d *Return) Prepare(ctx context.Context) (running.Change, error) {
 	if err := d.rehearseTakeover(ctx); err != nil {
 		return nil, err
 	}
-	prepared, err := d.Admin.Prepare(ctx)
+	prepared, err := d.Steps.Prepare(ctx)
 	if err != nil {
 		return nil, err
 	}

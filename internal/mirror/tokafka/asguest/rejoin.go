@@ -12,11 +12,11 @@ import (
 )
 
 // Rejoin has the mirror continue at the end of the local logs, because Kafka has the same batches.
-func (d *admin) Rejoin(ctx context.Context) error { return d.FollowKafka(ctx, d.failBackWhole) }
+func (d *Return) Rejoin(ctx context.Context) error { return d.FollowKafka(ctx, d.failBackWhole) }
 
 // failBackWhole marks the logs so that their failback truncates nothing. It rejects the preview of a leader that has
 // not seen the mark, because its plan would roll the stay back.
-func (d *admin) failBackWhole(ctx context.Context, mirror string, r status.FailbackRequest) (status.Preview, error) {
+func (d *Return) failBackWhole(ctx context.Context, mirror string, r status.FailbackRequest) (status.Preview, error) {
 	if !r.DryRun {
 		return d.failback(ctx, mirror, r)
 	}

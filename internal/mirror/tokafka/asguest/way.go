@@ -9,25 +9,15 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/tokafka/kafkareturn/running"
+	"tidemark/internal/mirror/tokafka/kafkareturn/sharedsteps"
 )
-
-// Admin does the steps that need only Kafka's admin requests, and that do not depend on how the records get there.
-type Admin interface {
-	Rehearse(ctx context.Context) error
-	Prepare(ctx context.Context) (running.Change, error)
-	Guard(ctx context.Context, run running.Step) error
-	// CorrectOffsets makes the offsets of Kafka's own groups fit the copy, once that has the backlog.
-	CorrectOffsets(ctx context.Context) (running.Change, error)
-	Rejoin(ctx context.Context) error
-	Abort(ctx context.Context, restored bool, undo running.UndoCutover) (running.Change, error)
-}
 
 // Return is the way for one version of a return.
 type Return struct {
-	*running.Operation
-	Admin
-	svc  *Service
-	desk *desk
+	*sharedsteps.Steps
+	failback sharedsteps.Failback
+	svc      *Service
+	desk     *desk
 	// drained has what the last Drain has proved.
 	drained map[types.TopicPartition]position
 	// rehearsedBy is the broker epoch of the guest that has passed the rehearsal.
@@ -35,8 +25,9 @@ type Return struct {
 }
 
 // NewReturn returns the way for one version of a return. It withdraws the orders that only the previous driver had given.
-func (svc *Service) NewReturn(op *running.Operation, admin Admin) *Return {
-	d := &Return{Operation: op, Admin: admin, svc: svc, desk: svc.deskOf(op.Mirror)}
+func (svc *Service) NewReturn(op *running.Operation, failback sharedsteps.Failback) *Return {
+	d := &Return{failback: failback, svc: svc, desk: svc.deskOf(op.Mirror)}
+	d.Steps = sharedsteps.New(op, d.Translate)
 	d.desk.offer(nil, nil)
 	return d
 }

@@ -11,7 +11,6 @@ import (
 	"tidemark/internal/mirror/host"
 	"tidemark/internal/mirror/role/sourcefence"
 	"tidemark/internal/mirror/tokafka/asclient"
-	"tidemark/internal/mirror/tokafka/asguest"
 	"tidemark/internal/mirror/tokafka/kafkareturn/driving"
 	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
 	"tidemark/internal/mirror/tokafka/kafkareturn/passwords"
@@ -147,7 +146,7 @@ func (svc *Service) drive(ctx context.Context, e *meta.Mirror) {
 	}
 	here := driving.Cluster{Peers: svc.peers, Routes: svc.routes, Tails: svc.recovery.TailsToDeliver, Amend: svc.plans.Amend}
 	if op.Ret.Guest {
-		driving.Drive(ctx, op, svc.guests.NewReturn(op, asguest.NewAdmin(op, svc.failback)), here)
+		driving.Drive(ctx, op, svc.guests.NewReturn(op, svc.failback), here)
 		return
 	}
 	driving.Drive(ctx, op, asclient.NewReturn(op, svc.failback), here)
