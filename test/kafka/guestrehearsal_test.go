@@ -144,7 +144,8 @@ func (g *guestCase) policyForbidsRehearsal() {
 func (g *guestCase) userMayNotRehearse() {
 	users, kafka := returnCase{roundTrip: g.roundTrip}, g.admin(g.kafka)
 	g.seed([]int32{1})
-	g.mirror("create", "--source", g.cluster.Bootstrap(), "--source-config", users.properties("admin"), "--topics", g.topic, "--groups", g.name)
+	g.mirror("create", "--source", g.cluster.Bootstrap(), "--source-config", users.properties("admin"),
+		"--topics", g.topic, "--groups", g.name)
 	g.failOver()
 	g.put(g.here, 30, "stay")
 	grant := func(rights *kadm.ACLBuilder, pattern kadm.ACLPattern) {
@@ -158,7 +159,8 @@ func (g *guestCase) userMayNotRehearse() {
 	awaitGrants := func(want string) {
 		eventually(g.t, time.Minute, "the preview asks for: "+want, func() error {
 			var plan status.ReturnPlan
-			_, out, said := g.nodes[0].tidemark(slices.Concat([]string{"mirror", "return", "standby", "--dry-run", "-o", "json"}, g.flags)...)
+			args := slices.Concat([]string{"mirror", "return", "standby", "--dry-run", "-o", "json"}, g.flags)
+			_, out, said := g.nodes[0].tidemark(args...)
 			if json.Unmarshal([]byte(out), &plan) != nil || !strings.Contains(strings.Join(plan.Grants, "\n"), want) ||
 				(len(plan.Blockers) == 0) != (want == "") {
 				return errors.New(out + said)

@@ -22,13 +22,14 @@ func TestTheStepsOffAnotherTopic(t *testing.T) {
 		want    Action
 		target  ids
 	}{
-		"a stopped broker":     {State{Leader: 1, Replicas: ids{1, Guest}}, withStopped, Surroundings{}, Assign, ids{1, 2}},
-		"beside a stopped one": {State{Leader: Guest, Replicas: ids{Guest, 2}, ISR: ids{Guest}}, withStopped, Surroundings{}, Assign, ids{1, 2}},
-		"no other broker":      {State{Leader: Guest, Replicas: ids{Guest, 1}}, one, Surroundings{}, Assign, ids{1, Guest}},
-		"in the last place":    {State{Leader: 1, Replicas: ids{1, Guest}}, one, Surroundings{}, Wait, nil},
-		"during a restart":     {State{Leader: 1, Replicas: ids{2, 1, Guest}}, withStopped, Surroundings{}, Wait, nil},
-		"being replaced":       {State{Leader: 1, Replicas: ids{1, 2, Guest}}, withStopped, leaving, Wait, nil},
-		"leading meanwhile":    {State{Leader: Guest, Replicas: ids{1, 2, Guest}, ISR: ids{Guest, 1}}, withStopped, leaving, Elect, nil},
+		"a stopped broker": {State{Leader: 1, Replicas: ids{1, Guest}}, withStopped, Surroundings{}, Assign, ids{1, 2}},
+		"beside a stopped one": {State{Leader: Guest, Replicas: ids{Guest, 2}, ISR: ids{Guest}}, withStopped, Surroundings{},
+			Assign, ids{1, 2}},
+		"no other broker":   {State{Leader: Guest, Replicas: ids{Guest, 1}}, one, Surroundings{}, Assign, ids{1, Guest}},
+		"in the last place": {State{Leader: 1, Replicas: ids{1, Guest}}, one, Surroundings{}, Wait, nil},
+		"during a restart":  {State{Leader: 1, Replicas: ids{2, 1, Guest}}, withStopped, Surroundings{}, Wait, nil},
+		"being replaced":    {State{Leader: 1, Replicas: ids{1, 2, Guest}}, withStopped, leaving, Wait, nil},
+		"leading meanwhile": {State{Leader: Guest, Replicas: ids{1, 2, Guest}, ISR: ids{Guest, 1}}, withStopped, leaving, Elect, nil},
 		"another return's": {State{Leader: Guest, Epoch: 3, Replicas: ids{Guest, 1}, ISR: ids{Guest}}, withStopped, Surroundings{},
 			Wait, nil},
 		"an added spare":    {withSpare, withStopped, Surroundings{Adding: ids{Spare}, IsCoordinators: true}, Cancel, nil},
@@ -134,7 +135,8 @@ func TestTheGuestLeavesEveryPlacement(t *testing.T) {
 			"running": {}, "stopped": {kafka: kafkamodel.Registration{Fenced: ids{3}}},
 			"unregistered": {kafka: kafkamodel.Registration{Fenced: ids{3}}, unregistered: 3},
 		} {
-			isr := slices.DeleteFunc(slices.Clone(replicas), func(id types.BrokerID) bool { return slices.Contains(start.kafka.Fenced, id) })
+			isStopped := func(id types.BrokerID) bool { return slices.Contains(start.kafka.Fenced, id) }
+			isr := slices.DeleteFunc(slices.Clone(replicas), isStopped)
 			start.kafka.Replicas, start.kafka.ISR, start.kafka.Leader = replicas, isr, isr[0]
 			for stops := types.BrokerID(1); stops <= 3; stops++ {
 				for before := range 6 {
