@@ -17,8 +17,8 @@ var (
 	noteTailBack  = Warning("tail-back", "Kafka has unmirrored records again in these truncated topics, from a broker that was "+
 		"missed, a late transaction marker or a client").Asks("Stop Kafka and truncate every broker again, or choose " +
 		"--append or --rebuild.")
-	noteMissedBrokers = Warning("missed-brokers", "An unclean election would bring the unmirrored records back and drop the returned "+
-		"records, until these brokers are truncated or in sync again")
+	blockMissedBrokers = Blocker("missed-brokers", "An unclean election would bring the unmirrored records back and drop the "+
+		"returned records. Truncate these brokers too, or wait until all of Kafka's replicas are in sync")
 	noteReopened = Detail("reopened", "The return first aborts the transactions that a truncation has reopened, "+
 		"as the failover has done here, in")
 )
@@ -63,6 +63,14 @@ func (tr truncation) missed(tp types.TopicPartition) (brokers []types.BrokerID) 
 	return brokers
 }
 
+// isInSync reports whether all replicas of a partition follow its leader, which makes a missed one drop its tail.
+func (tr truncation) isInSync(tp types.TopicPartition) bool {
+	access := tr.kafka.Access[tp.Topic]
+	return !slices.Contains(access.Offline, tp.String()) && slices.ContainsFunc(access.InSync, func(c ReplicaCount) bool {
+		return c.Partition == tp.Partition && c.InSync == c.Replicas
+	})
+}
+
 // checkReplicas finds a partition whose tail was truncated although one replica may have compacted it, because it was
 // left alone for that or never examined. That replica drops the tail as a follower, and still lacks the values that
 // the tail had replaced.
@@ -102,12 +110,13 @@ func (tr truncation) place(t *TopicDraft) {
 	}
 	var missed []string // of every partition, because only a missed broker may have had a tail
 	for n := range tr.kafka.Access[t.Name].Placement {
-		if int(n) < len(t.Surveys) && HasTail(t.Surveys[n]) { // the leader has that tail too
+		isAtLeader := int(n) < len(t.Surveys) && HasTail(t.Surveys[n])
+		if isAtLeader || tr.isInSync(t.Partition(int(n))) {
 			continue
 		}
 		for _, broker := range tr.missed(t.Partition(int(n))) {
 			missed = append(missed, fmt.Sprint(broker))
 		}
 	}
-	t.Whole.Draft.Notes.AddFor(noteMissedBrokers, slices.Compact(planrecord.Sorted(missed))...)
+	t.Whole.Draft.Notes.AddFor(blockMissedBrokers, slices.Compact(planrecord.Sorted(missed))...)
 }

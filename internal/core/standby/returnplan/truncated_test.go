@@ -1,6 +1,8 @@
 package returnplan_test
 
 import (
+	"slices"
+	"strings"
 	"testing"
 
 	"tidemark/internal/core/meta"
@@ -35,14 +37,34 @@ func TestATailThatPrecedesADeletionIsKeptForAReview(t *testing.T) {
 	}
 }
 
-func TestOnlyATailThatTheLeaderLacksCanComeBack(t *testing.T) {
-	for kafkaEnd, warns := range map[types.Offset]bool{50: true, 60: false} {
-		s := newSite(writeback.Survey{End: 100, Tail: 50, KafkaEnd: kafkaEnd, Mirrored: 50})
-		s.Kafka.Access = map[string]Access{"t": {Replicas: 1, Placement: map[int32][]types.BrokerID{0: {1}}}}
-		s.Mirror.Truncated = []meta.TruncatedBroker{{Broker: 1, Finished: true, Replicas: 1, LeftCount: 1}}
+func TestAReturnIsBlockedWhileAMissedReplicaCanBringItsTailBack(t *testing.T) {
+	for name, c := range map[string]struct {
+		kafkaEnd    types.Offset
+		inSync      int
+		offline     []string
+		isTruncated bool
+		blocks      bool
+	}{
+		"it is out of sync":            {kafkaEnd: 50, inSync: 1, blocks: true},
+		"it is down, and still listed": {kafkaEnd: 50, inSync: 2, offline: []string{"t-0"}, blocks: true},
+		"it follows the leader":        {kafkaEnd: 50, inSync: 2},
+		"it was truncated":             {kafkaEnd: 50, inSync: 1, isTruncated: true},
+		"the leader has the tail too":  {kafkaEnd: 60, inSync: 1},
+	} {
+		s := newSite(writeback.Survey{End: 100, Tail: 50, KafkaEnd: c.kafkaEnd, Mirrored: 50})
+		s.Kafka.Access = map[string]Access{"t": {
+			Replicas: 2, Placement: map[int32][]types.BrokerID{0: {1, 2}},
+			InSync: []ReplicaCount{{InSync: c.inSync, Replicas: 2}}, Offline: c.offline,
+		}}
+		s.Mirror.Truncated = []meta.TruncatedBroker{{Broker: 1, Finished: true, Replicas: 1}}
+		if c.isTruncated {
+			s.Mirror.Truncated = append(s.Mirror.Truncated, meta.TruncatedBroker{Broker: 2, Finished: true, Replicas: 1})
+		}
 		s.request.Append = []string{"t"}
-		if got := finding(s.plan(), "missed-brokers"); (got != "") != warns {
-			t.Errorf("Kafka ends at %d, and the warning is %q", kafkaEnd, got)
+		blockers := s.plan().Preview.Blockers
+		namesBroker := func(text string) bool { return strings.HasSuffix(text, "replicas are in sync: 2.") }
+		if slices.ContainsFunc(blockers, namesBroker) != c.blocks {
+			t.Errorf("%s: the blockers are %q", name, blockers)
 		}
 	}
 }
