@@ -89,7 +89,10 @@ func (g *guestCase) brokersCannotReachGuest() {
 	g.diverge([]int32{1})
 	address := g.unreachableAddress()
 	g.awaitExit(g.startGuest("--dry-run", address), 0, "Only the return itself tries whether every broker reaches the guest")
-	g.awaitExit(g.startGuest(address), 1, "does not fetch from the guest")
+	halted := g.startGuest(address)
+	for _, text := range []string{"does not fetch from the guest", "has not taken over any topic", "--guest-address localhost:"} {
+		g.awaitExit(halted, 1, text)
+	}
 	g.awaitReturn("it has halted", func(st status.ReturnStatus) bool { return st.HaltCode == meta.HaltRehearsal })
 	g.requireUntouched()
 	g.awaitNoRehearsal()

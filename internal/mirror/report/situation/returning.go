@@ -227,3 +227,6 @@ func AddNotMirroredAgain(s *status.Situation, entries []status.SavedTail) {
 	cause := status.Cause{Level: verdict.Fail, Subject: "return", Detail: detail, Fix: ReplayCommand(ids[0]+" --create", "")}
 	s.Causes = slices.Insert(s.Causes, 0, cause)
 }
+
+// SuggestsResuming reports whether a situation's command resumes a halted return.
+func SuggestsResuming(s *status.Situation) bool { return s != nil && s.Suggested == opResume }

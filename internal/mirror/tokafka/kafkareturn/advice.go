@@ -169,6 +169,9 @@ func phaseAdvice(ret *meta.Return) []string {
 		return append([]string{"The return was aborted. This cluster is the primary, and Kafka's settings are restored. Topics and records written to Kafka stay there, and a new return continues after them."},
 			deletedAdvice(ret)...)
 	}
+	if ret.Guest && !ret.Prepared && (ret.Phase == meta.ReturnSaving || ret.HaltCode == meta.HaltRehearsal) {
+		return []string{"This cluster is still the primary; keep clients away from Kafka. The guest has not taken over any topic yet."}
+	}
 	if ret.Guest {
 		return []string{"This cluster is still the primary; keep clients away from Kafka. The topics are offline there until " +
 			"the return ends, and their retention keeps running. Keep the guest running."}

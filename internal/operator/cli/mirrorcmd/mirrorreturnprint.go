@@ -115,11 +115,8 @@ func (c *mirrorReturnCmd) options() command {
 
 // unremembered adds the options that a plan id does not stand for.
 func (c *mirrorReturnCmd) unremembered(line command) command {
-	line = line.flag("--source-config", c.SourceConfig).toggle("--copy-only", c.CopyOnly).
-		flag("--broker-config", c.BrokerConfig).flag("--guest-address", c.GuestAddress)
-	if c.BrokerConfig != "" {
-		line = line.flag("--bootstrap", c.standbyBootstrap).flag("--command-config", c.standbyConfig)
-	}
+	line = line.flag("--source-config", c.SourceConfig).toggle("--copy-only", c.CopyOnly)
+	line = c.asGuest(line)
 	if c.Timeout > 0 {
 		line = line.flag("--timeout", c.Timeout.String())
 	}
@@ -254,6 +251,9 @@ func (c *mirrorReturnCmd) printReturn(
 	}
 	if err != nil {
 		return err
+	}
+	if st.Halted != "" && c.BrokerConfig != "" && situation.SuggestsResuming(m.Situation) {
+		m.Situation.Command += " " + c.asGuest(nil).String()
 	}
 	notes := append(situationAround(st, m.Situation), st.Findings...)
 	if c.Status && m.Verdict != nil && m.Verdict.State == verdict.Complete {

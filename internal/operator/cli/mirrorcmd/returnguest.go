@@ -34,6 +34,15 @@ type guestFlags struct {
 	guest                           *guest.Guest
 }
 
+// asGuest adds the flags that make another command the same guest, if this is one.
+func (f *guestFlags) asGuest(line command) command {
+	if f.BrokerConfig == "" {
+		return line
+	}
+	return line.flag("--broker-config", f.BrokerConfig).flag("--guest-address", f.GuestAddress).
+		flag("--bootstrap", f.standbyBootstrap).flag("--command-config", f.standbyConfig)
+}
+
 // runAsGuest checks the guest's connections before the preview, and serves Kafka until the return ends or halts.
 func (c *mirrorReturnCmd) runAsGuest(ctx context.Context, s cmdenv.Streams, cl *console.Client, r status.ReturnRequest) error {
 	log := slog.New(slog.NewTextHandler(s.Err, &slog.HandlerOptions{Level: slog.LevelWarn}))
