@@ -48,32 +48,46 @@ func TestOffsetsDeletedDuringAStopGoOnceTheGroupCanBeRead(t *testing.T) {
 }
 
 func TestOffsetsDeletedWhileTheirCoordinatorHereIsLostGo(t *testing.T) {
-	inBubble(t, layout{threeNodes: true}, func(t *testing.T, p *pair) {
-		p.kafka.createTopic("orders", 1, nil)
-		p.kafka.produce("orders", "a")
-		p.kafka.commit("readers", "orders", 1)
-		p.kafka.commit("others", "orders", 1)
-		p.startMirror("orders")
-		nodes := append(p.others, p.here)
-		await(t, "every node has read the group", func() bool {
-			return !slices.ContainsFunc(nodes, func(n *node) bool { return n.Mirrors().Rewinds().Progress(mirror).ReadAt == 0 })
+	for name, losesKafka := range map[string]bool{"Kafka stays": false, "Kafka is lost too": true} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, layout{threeNodes: true}, func(t *testing.T, p *pair) {
+				p.kafka.createTopic("orders", 1, nil)
+				p.kafka.produce("orders", "a")
+				p.kafka.commit("readers", "orders", 1)
+				p.kafka.commit("others", "orders", 1)
+				p.startMirror("orders")
+				survivors, expire := p.loseCoordinatorOf("readers")
+				_, err := p.kafka.admin.DeleteOffsets(t.Context(), "readers", kadm.TopicsSet{"orders": {0: {}}})
+				check(t, err)
+				time.Sleep(30 * time.Second) // the dead coordinator stays registered for several rounds
+				if losesKafka {
+					p.silenceKafka()
+				}
+				expire()
+				await(t, "the offset is deleted", func() bool {
+					return slices.ContainsFunc(survivors, func(n *node) bool {
+						offsets, err := n.Groups().ListCommitted(t.Context(), "readers")
+						return err == nil && len(offsets) == 0
+					})
+				})
+			})
 		})
-		id, err := p.here.Groups().FindCoordinator(t.Context(), "readers")
-		check(t, err)
-		at := slices.IndexFunc(nodes, func(n *node) bool { return n.NodeID() == id })
-		lost, other := nodes[at], nodes[(at+1)%3]
-		lost.store.Cut(true) // its registration outlasts it
-		lease := lost.LeaseID()
-		time.AfterFunc(time.Minute, func() { lost.store.Store.(*mem.Store).ExpireLease(lease) })
-		_ = lost.Close(t.Context()) // it cannot deregister
-		_, err = p.kafka.admin.DeleteOffsets(t.Context(), "readers", kadm.TopicsSet{"orders": {0: {}}})
-		check(t, err)
-		await(t, "the offset is deleted", func() bool {
-			offsets, err := other.Groups().ListCommitted(t.Context(), "readers")
-			offsetsAtThird, errAtThird := nodes[(at+2)%3].Groups().ListCommitted(t.Context(), "readers")
-			return err == nil && len(offsets) == 0 || errAtThird == nil && len(offsetsAtThird) == 0
-		})
+	}
+}
+
+// loseCoordinatorOf stops the node that coordinates a group. Its registration lasts until expire is called.
+func (p *pair) loseCoordinatorOf(group string) (survivors []*node, expire func()) {
+	nodes := append(slices.Clone(p.others), p.here)
+	await(p.t, "every node has read the group", func() bool {
+		return !slices.ContainsFunc(nodes, func(n *node) bool { return n.Mirrors().Rewinds().Progress(mirror).ReadAt == 0 })
 	})
+	id, err := p.here.Groups().FindCoordinator(p.t.Context(), group)
+	check(p.t, err)
+	at := slices.IndexFunc(nodes, func(n *node) bool { return n.NodeID() == id })
+	lost, lease := nodes[at], nodes[at].LeaseID()
+	lost.store.Cut(true)
+	_ = lost.Close(p.t.Context()) // it cannot deregister
+	return slices.Delete(nodes, at, at+1), func() { lost.store.Store.(*mem.Store).ExpireLease(lease) }
 }
 
 func TestAWaitingOffsetDoesNotPassToARecreatedTopic(t *testing.T) {

@@ -43,6 +43,7 @@ func (g *Syncer) sync(ctx context.Context, final bool) (reached bool, err error)
 	began := g.link.Node.Now()
 	listed, err := g.link.Client.Groups(ctx)
 	if err != nil && len(listed) == 0 {
+		r.repeatLeftDeletions(ctx)
 		return false, err
 	}
 	r.unlisted = err

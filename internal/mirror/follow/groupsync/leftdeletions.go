@@ -40,27 +40,32 @@ func (r *groupRound) repeatLeftDeletions(ctx context.Context) {
 	left := maps.Clone(r.left)
 	r.mu.Unlock()
 	for _, name := range slices.Sorted(maps.Keys(left)) {
-		err := r.deleteOffsets(ctx, name, r.stillDeleted(name, left[name]))
+		rest, offsets := r.stillDeleted(name, left[name]), groupOffsets{}
+		for tp := range rest.seenAt {
+			offsets[tp] = source.CommittedOffset{}
+		}
+		err := r.deleteOffsets(ctx, name, offsets)
 		isElsewhere := errors.Is(err, wire.ErrNotCoordinator)
 		if err != nil && !isElsewhere {
 			r.failDeletion(name, err)
 		}
 		r.mu.Lock()
-		until := r.left[name].until
-		if until == left[name].until && (err == nil || isElsewhere && r.link.Node.Now() > until) {
+		switch {
+		case r.left[name].until != rest.until: // another round has added to it
+		case err == nil, isElsewhere && r.link.Node.Now() > rest.until:
 			delete(r.left, name)
+		default:
+			r.left[name] = rest
 		}
 		r.mu.Unlock()
 	}
 }
 
 // stillDeleted leaves out the offsets that the source has again, and those that a failover or a restore has made this cluster's own.
-func (r *groupRound) stillDeleted(name string, left leftDeletion) groupOffsets {
-	offsets := groupOffsets{}
-	for tp, seenAt := range left.seenAt {
-		if r.Dropped(name, tp) && !r.isPinned(name, tp) && r.isMirroredSince(tp, seenAt) {
-			offsets[tp] = source.CommittedOffset{}
-		}
-	}
-	return offsets
+func (r *groupRound) stillDeleted(name string, left leftDeletion) leftDeletion {
+	left.seenAt = maps.Clone(left.seenAt)
+	maps.DeleteFunc(left.seenAt, func(tp types.TopicPartition, seenAt types.Millis) bool {
+		return !r.Dropped(name, tp) || r.isPinned(name, tp) || !r.isMirroredSince(tp, seenAt)
+	})
+	return left
 }
