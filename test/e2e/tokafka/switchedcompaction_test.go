@@ -1,12 +1,16 @@
 package tokafka
 
 import (
+	"errors"
 	"slices"
 	"strconv"
+	"sync"
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
@@ -66,5 +70,35 @@ func TestCompactionResumesAfterAMigration(t *testing.T) {
 			time.Sleep(10 * time.Second)
 			return !slices.Contains(p.here.records("state"), "0")
 		})
+	})
+}
+
+func TestNoReturnBeginsWithAPlanThatReliesOnReleasedTombstones(t *testing.T) {
+	inBubble(t, layout{here: map[string]string{"log.cleaner.backoff.ms": "100"}}, func(t *testing.T, p *pair) {
+		p.kafka.createTopic("state", 1, map[string]string{"cleanup.policy": "compact,delete"})
+		p.kafka.produce("state", "a")
+		p.startMirror("state")
+		p.failOver()
+		request := status.ReturnRequest{Plan: p.preview(status.ReturnRequest{}).Plan}
+		planning, resume := make(chan struct{}), make(chan struct{})
+		signal := sync.OnceFunc(func() { close(planning) })
+		respondTo(p, kmsg.ListOffsets, func(*kmsg.ListOffsetsRequest) kmsg.Response {
+			signal()
+			<-resume
+			return nil
+		})
+		started := make(chan error, 1)
+		go func() {
+			_, err := p.here.Mirrors().Returns().Start(t.Context(), mirror, request)
+			started <- err
+		}()
+		<-planning
+		_, err := p.here.admin.AlterTopicConfigs(t.Context(), []kadm.AlterConfig{{Name: "retention.bytes", Value: new("1000000")}}, "state")
+		check(t, err)
+		await(t, "the hold has ended", func() bool { return p.here.partition("state").TombstonesReleased != 0 })
+		close(resume)
+		if err := <-started; !errors.Is(err, status.ErrPlan) {
+			t.Errorf("the start ends with %v", err)
+		}
 	})
 }
