@@ -40,6 +40,7 @@ func TestGuestRehearsal(t *testing.T) {
 		t.Run("unreachable", func(t *testing.T) { newGuestCase(t, c).brokersCannotReachGuest() })
 		t.Run("crash", func(t *testing.T) { newGuestCase(t, c).rehearsalIsInterrupted() })
 		t.Run("strictname", func(t *testing.T) { newGuestCase(t, c).policyForbidsRehearsal() })
+		t.Run("counted", func(t *testing.T) { newGuestCase(t, c).policyFailsOnManualAssignment() })
 		t.Run("rights", func(t *testing.T) { newGuestCase(t, c).userMayNotRehearse() })
 	})
 }
@@ -139,6 +140,16 @@ func (g *guestCase) rehearsalIsInterrupted() {
 func (g *guestCase) policyForbidsRehearsal() {
 	g.diverge([]int32{1})
 	g.awaitExit(g.startGuest("--dry-run"), 1, "add --accept unrehearsed")
+	g.follow("--accept", "unrehearsed")
+	g.requireEqualFiles(g.topic)
+}
+
+// policyFailsOnManualAssignment needs its name, for which TopicPolicy reads a replication factor that may be null.
+func (g *guestCase) policyFailsOnManualAssignment() {
+	g.diverge([]int32{1})
+	g.awaitExit(g.startGuest("--dry-run"), 0, "Only the return itself tries")
+	g.awaitExit(g.startGuest(), 1, "add --accept unrehearsed")
+	g.requireUntouched()
 	g.follow("--accept", "unrehearsed")
 	g.requireEqualFiles(g.topic)
 }

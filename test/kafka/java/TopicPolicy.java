@@ -17,6 +17,9 @@ public class TopicPolicy implements CreateTopicPolicy, AlterConfigPolicy {
         if (request.topic().contains("strictname") && request.topic().contains("rehearsal")) {
             throw new PolicyViolationException("this name is not in the catalog");
         }
+        if (request.topic().contains("counted") && request.topic().contains("rehearsal") && request.replicationFactor() < 1) {
+            throw new PolicyViolationException("it needs a replica"); // a manual assignment has no factor, so this throws earlier
+        }
     }
 
     @Override

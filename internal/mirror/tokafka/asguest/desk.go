@@ -29,6 +29,8 @@ type desk struct {
 	offered     map[string]types.TopicID
 	offeredIn   *meta.Return
 	isDismissed bool
+	// offeredTo, unless it is 0, is the broker epoch of the only guest that may take them.
+	offeredTo types.BrokerEpoch
 	// rehearsed has the orders for the topic of a running rehearsal, which are never changed.
 	rehearsed *takeover.TopicOrders
 	// followed has the highest offsets that all replicas have been reported to have, by Kafka's topic.
@@ -113,11 +115,13 @@ func (d *desk) followedTo(kafkaID types.TopicID, partition int32) types.Offset {
 
 // offer lets the guest take the unproved partitions of some topics, until the stored return changes. The driver stores the
 // proofs with its next change, so the guest goes from Take to Feed without a gap.
-func (d *desk) offer(stored *meta.Return, kafkaIDs map[string]types.TopicID) {
+func (d *desk) offer(stored *meta.Return, kafkaIDs map[string]types.TopicID, to types.BrokerEpoch) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.offeredIn, d.offered = stored, kafkaIDs
+	d.offeredIn, d.offered, d.offeredTo = stored, kafkaIDs, to
 }
+
+func (d *desk) withdrawOffer() { d.offer(nil, nil, 0) }
 
 // rehearse replaces the orders for the rehearsal's topic. With nil, there are none.
 func (d *desk) rehearse(topic *takeover.TopicOrders) {
@@ -143,11 +147,12 @@ func (d *desk) dismiss() {
 	d.isDismissed = true
 }
 
-// standing returns what the driver has added to a version of the stored return.
-func (d *desk) standing(stored *meta.Return) (offered map[string]types.TopicID, isDismissed bool) {
+// standing returns what the driver has added to a version of the stored return, for the guest with a broker epoch.
+func (d *desk) standing(stored *meta.Return, guest types.BrokerEpoch) (offered map[string]types.TopicID, isDismissed bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.offeredIn != nil && reflect.DeepEqual(stored, d.offeredIn) {
+	isForOther := d.offeredTo != 0 && d.offeredTo != guest
+	if d.offeredIn != nil && !isForOther && reflect.DeepEqual(stored, d.offeredIn) {
 		offered = d.offered
 	}
 	return offered, d.isDismissed

@@ -71,7 +71,7 @@ func (d *Return) awaitHandBack(ctx context.Context) error {
 
 func (d *Return) isGuestWorking(ctx context.Context) bool {
 	r := d.desk.newest()
-	_, isDismissed := d.desk.standing(d.Ret)
+	_, isDismissed := d.desk.standing(d.Ret, 0)
 	return !isDismissed && r.BrokerEpoch > 0 && r.isFresh(clock.Now(ctx))
 }
 
@@ -136,12 +136,10 @@ func checkBounds(tp types.TopicPartition, b *source.Bounds, plan meta.ReturnPart
 // Abort gives Kafka its partitions back with the records that they have by now. It needs no guest. If only some topics leave
 // the plan, the guest stays for the others.
 func (d *Return) Abort(ctx context.Context, restored bool, undo running.UndoCutover) (running.Change, error) {
-	d.desk.offer(nil, nil)
+	d.desk.withdrawOffer()
 	whole, topics := d.Mirror.Return, tasks.TopicsOf(d.Parts)
-	if !whole.Prepared {
-		if err := d.removeOwnRehearsal(ctx); err != nil {
-			return nil, err
-		}
+	if err := d.removeInterruptedRehearsal(ctx); err != nil {
+		return nil, err
 	}
 	if whole.Phase == meta.ReturnAborting {
 		isOthers, err := d.isGuestOfOthers(ctx)
@@ -154,6 +152,9 @@ func (d *Return) Abort(ctx context.Context, restored bool, undo running.UndoCuto
 	}
 	if !host.Sleep(ctx, halts.RetryPause) { // the brokers learn of the guest's last changes
 		return nil, ctx.Err()
+	}
+	if err := d.removeInterruptedRehearsal(ctx); err != nil { // Kafka may list a new topic only now
+		return nil, err
 	}
 	if err := d.giveBack(ctx, whole, topics); err != nil {
 		return nil, err

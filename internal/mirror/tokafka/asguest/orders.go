@@ -21,7 +21,7 @@ func ordersOf(
 	rec *meta.MirrorRecord, offered map[string]types.TopicID, local func(*meta.ReturnTopic, int32) *meta.PartitionRecord,
 ) takeover.Orders {
 	ret := rec.Return
-	orders := takeover.Orders{Return: ret.ID, ClusterID: ret.ClusterID, Rehearse: rehearsalStem(ret) != ""}
+	orders := takeover.Orders{Return: ret.ID, ClusterID: ret.ClusterID, Rehearse: !ret.Prepared}
 	for i := range ret.Topics {
 		t := &ret.Topics[i]
 		own := takeover.TopicOrders{Name: t.Name, ID: t.ID, KafkaID: t.KafkaID}

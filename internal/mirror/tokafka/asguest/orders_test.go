@@ -43,9 +43,9 @@ func TestOrdersTakeOnlyOfferedAndUnprovedPartitions(t *testing.T) {
 func TestAnOfferEndsWithItsVersionOfTheReturn(t *testing.T) {
 	d, halted := newDesk("r"), testPlan()
 	halted.Halted = "a reason"
-	d.offer(testPlan(), map[string]types.TopicID{"new": {2}})
-	same, _ := d.standing(testPlan())
-	changed, _ := d.standing(halted)
+	d.offer(testPlan(), map[string]types.TopicID{"new": {2}}, 0)
+	same, _ := d.standing(testPlan(), 1)
+	changed, _ := d.standing(halted, 1)
 	if len(same) != 1 || changed != nil {
 		t.Errorf("got %v, and %v after a change", same, changed)
 	}

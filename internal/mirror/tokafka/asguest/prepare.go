@@ -3,6 +3,7 @@ package asguest
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -18,7 +19,7 @@ import (
 // Prepare gives Kafka the topics and their settings, and has the guest truncate all replicas. Its change stores the proofs,
 // after which the replicas get records.
 func (d *Return) Prepare(ctx context.Context) (running.Change, error) {
-	d.desk.offer(nil, nil)
+	d.desk.withdrawOffer()
 	unproved := slices.DeleteFunc(slices.Clone(d.Parts), func(p tasks.Part) bool {
 		return d.Ret.Topic(p.Topic).Partitions[p.Partition].ProvedIn > 0
 	})
@@ -46,7 +47,7 @@ func (d *Return) Prepare(ctx context.Context) (running.Change, error) {
 	if err := halts.Await(ctx, func() error { return d.place(ctx, unproved) }); err != nil {
 		return nil, err
 	}
-	d.desk.offer(d.Mirror.Return, kafkaIDs)
+	d.desk.offer(d.Mirror.Return, kafkaIDs, d.rehearsedBy)
 	proofs, err := d.awaitProofs(ctx, unproved, kafkaIDs)
 	if err != nil {
 		return nil, err
@@ -60,12 +61,18 @@ func (d *Return) Prepare(ctx context.Context) (running.Change, error) {
 	}, nil
 }
 
-// awaitProofs takes all proofs from one report, because a proof lapses with the guest's registration or leader epoch.
+// awaitProofs takes all proofs from one report, because a proof lapses with the guest's registration or leader epoch. It fails
+// if another guest replaces the one that has rehearsed.
 func (d *Return) awaitProofs(
 	ctx context.Context, parts []tasks.Part, kafkaIDs map[string]types.TopicID,
 ) (map[types.TopicPartition]takeover.Proof, error) {
 	proofs := map[types.TopicPartition]takeover.Proof{}
+	var replaced error
 	err := d.await(ctx, func(r report) verdict {
+		if d.rehearsedBy != 0 && r.BrokerEpoch != d.rehearsedBy {
+			replaced = errors.New("the guest has registered again since its rehearsal")
+			return verdict{isDone: true}
+		}
 		var sum tally
 		for _, p := range parts {
 			t := r.topic(p.Topic, kafkaIDs[p.Topic])
@@ -75,7 +82,7 @@ func (d *Return) awaitProofs(
 		}
 		return sum.verdict()
 	})
-	return proofs, err
+	return proofs, cmp.Or(err, replaced)
 }
 
 // place fails until the new partitions have the planned number of replicas on Kafka's running brokers. Kafka also places them on

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"tidemark/internal/base/clock"
+	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/outcome"
 	"tidemark/internal/core/standby/takeover"
@@ -47,6 +48,7 @@ func (d *Return) rehearseTakeover(ctx context.Context) error {
 	if d.Mirror.Return.Prepared || d.rehearsedBy == guest {
 		return nil
 	}
+	d.rehearsedBy = 0
 	if err := d.removeLeftRehearsals(ctx); err != nil {
 		return err
 	}
@@ -98,7 +100,9 @@ func (d *Return) createRehearsal(ctx context.Context, stem string, md *source.Me
 		created := d.Kafka.CreateTopics(ctx, md.Controller, []source.NewTopic{topic}, false)[0]
 		orders.Name, orders.KafkaID, err = topic.Name, created.ID, created.Err
 	}
-	if kafkaadmin.IsRefusal(err) {
+	// A policy that expects a partition count throws an exception. Before Kafka 4.2.1, each attempt makes the controller resign.
+	code := source.CodeOf(err)
+	if kafkaadmin.IsRefusal(err) || code == errcode.UnknownServerError || code == errcode.InvalidReplicationFactor {
 		return orders, cannotRehearse(err)
 	}
 	orders.Partitions = slices.Repeat([]takeover.Order{{Goal: takeover.Take, Epoch: rehearsedEpoch}}, len(topic.Placement))
@@ -162,6 +166,13 @@ func (d *Return) explain(ctx context.Context, failure error, guest types.BrokerE
 
 func (d *Return) removeOwnRehearsal(ctx context.Context) error {
 	return d.rehearsal().Remove(ctx, d.isOwnRehearsal)
+}
+
+func (d *Return) removeInterruptedRehearsal(ctx context.Context) error {
+	if d.Mirror.Return.Prepared {
+		return nil
+	}
+	return d.removeOwnRehearsal(ctx)
 }
 
 func (d *Return) isOwnRehearsal(topic string) bool {

@@ -76,7 +76,7 @@ func (svc *Service) ordersHere(ctx context.Context, mirror string, f forwarded) 
 	}
 	d := svc.deskOf(e.Record)
 	d.receive(f.Report, clock.Now(ctx))
-	offered, isDismissed := d.standing(ret)
+	offered, isDismissed := d.standing(ret, f.Report.BrokerEpoch)
 	if isDismissed || !needsGuest(ret) {
 		return versioned(takeover.Orders{Return: ret.ID, ClusterID: ret.ClusterID, Leave: true}, f.Report), nil
 	}

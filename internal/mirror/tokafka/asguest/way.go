@@ -28,7 +28,7 @@ type Return struct {
 func (svc *Service) NewReturn(op *running.Operation, failback sharedsteps.Failback) *Return {
 	d := &Return{failback: failback, svc: svc, desk: svc.deskOf(op.Mirror)}
 	d.Steps = sharedsteps.New(op, d.Translate)
-	d.desk.offer(nil, nil)
+	d.desk.withdrawOffer()
 	return d
 }
 

@@ -79,6 +79,7 @@ func (r GuestRehearsal) Check(ctx context.Context, controller types.BrokerID, t 
 	if err != nil {
 		return nil, err
 	}
+	t.Placement = nil // with it, a policy gets no counts, and one that fails on that can make Kafka's controller resign
 	_, err = r.Kafka.ValidateTopic(ctx, controller, t)
 	if source.CodeOf(err) == errcode.TopicAuthorizationFailed {
 		denied = append(denied, acl.Create)
