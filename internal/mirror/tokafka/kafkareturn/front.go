@@ -105,23 +105,12 @@ func (svc *Service) begin(ctx context.Context, op operation, rec *meta.MirrorRec
 		if now.StartID != rec.StartID || failedOver || now.Writing() != nil || !reflect.DeepEqual(*op.slot(now), *op.slot(rec)) {
 			return op.stale(rec.Name, c.plan)
 		}
-		if hasReleasedTombstones(before, svc.env.Node.Image()) {
+		if planning.HasReleasedTombstones(before, svc.env.Node.Image()) {
 			return op.stale(rec.Name, c.plan)
 		}
 		*op.slot(now) = ret
 		return nil
 	})
-}
-
-// hasReleasedTombstones reports whether a partition has stopped keeping tombstones, on which a plan may rely.
-func hasReleasedTombstones(before, now *meta.Image) bool {
-	for p := range now.Partitions() {
-		earlier, _ := before.Partition(p.ID.Topic, p.ID.Number)
-		if earlier != nil && p.Record != nil && earlier.TombstonesReleased != p.Record.TombstonesReleased {
-			return true
-		}
-	}
-	return false
 }
 
 func (svc *Service) resumeConfirmed(ctx context.Context, op operation, rec *meta.MirrorRecord, c confirmation) (status.ReturnStatus, error) {

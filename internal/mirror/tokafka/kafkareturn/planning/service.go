@@ -51,12 +51,13 @@ func New(env *host.Env, peers *peer.Router, hook Hook, history localstate.Histor
 func (svc *Service) Preview(
 	ctx context.Context, rec *meta.MirrorRecord, r status.ReturnRequest,
 ) (status.ReturnPlan, error) {
+	before := svc.env.Node.Image()
 	series, err := svc.plan(ctx, rec, r, true)
 	if err != nil {
 		return status.ReturnPlan{}, err
 	}
 	first := series[0]
-	svc.starting.keep(rec, r, first, svc.env.Node.Now())
+	svc.starting.keep(rec, r, keptPlan{first, before}, svc.env.Node.Now())
 	for _, shown := range []returnplan.Result{first, series[len(series)-1]} {
 		svc.previews.remember(rec.Name, shown.Preview.PlanInOrder, shown.InOrder)
 		svc.previews.remember(rec.Name, shown.Preview.Plan, shown.Request)
@@ -69,8 +70,9 @@ func (svc *Service) Preview(
 
 // PlanReturn returns the plan to store, or its first blocker.
 func (svc *Service) PlanReturn(ctx context.Context, rec *meta.MirrorRecord, r status.ReturnRequest) (*meta.Return, error) {
-	if previewed, isUsable := svc.starting.take(rec, r, svc.env.Node.Now()); isUsable {
-		return previewed.Return, nil
+	kept, isUsable := svc.starting.take(rec, r, svc.env.Node.Now())
+	if isUsable && !HasReleasedTombstones(kept.before, svc.env.Node.Image()) {
+		return kept.Return, nil
 	}
 	series, err := svc.plan(ctx, rec, r, false)
 	if err != nil {

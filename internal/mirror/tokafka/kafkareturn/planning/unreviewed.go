@@ -18,11 +18,17 @@ type unreviewed struct {
 	mu      sync.Mutex // guards the following
 	mirror  *meta.MirrorRecord
 	request status.ReturnRequest
-	result  returnplan.Result
+	result  keptPlan
 	at      types.Millis
 }
 
-func (u *unreviewed) keep(mirror *meta.MirrorRecord, r status.ReturnRequest, result returnplan.Result, now types.Millis) {
+// keptPlan is a plan, with the metadata from before it was made.
+type keptPlan struct {
+	returnplan.Result
+	before *meta.Image
+}
+
+func (u *unreviewed) keep(mirror *meta.MirrorRecord, r status.ReturnRequest, result keptPlan, now types.Millis) {
 	if !r.Unreviewed || result.Preview.Plan == "" || len(result.Preview.Blockers) > 0 {
 		return
 	}
@@ -33,11 +39,11 @@ func (u *unreviewed) keep(mirror *meta.MirrorRecord, r status.ReturnRequest, res
 }
 
 // take returns the plan once, and only for the same request and an unchanged mirror.
-func (u *unreviewed) take(mirror *meta.MirrorRecord, r status.ReturnRequest, now types.Millis) (returnplan.Result, bool) {
+func (u *unreviewed) take(mirror *meta.MirrorRecord, r status.ReturnRequest, now types.Millis) (keptPlan, bool) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	result := u.result
 	isUsable := now-u.at <= unreviewedLife && reflect.DeepEqual(u.request, r) && reflect.DeepEqual(u.mirror, mirror)
-	u.mirror, u.request, u.result = nil, status.ReturnRequest{}, returnplan.Result{}
+	u.mirror, u.request, u.result = nil, status.ReturnRequest{}, keptPlan{}
 	return result, isUsable
 }

@@ -30,8 +30,8 @@ func TestOnlyAnUnreviewedPreviewIsStartedWithoutPlanningAgain(t *testing.T) {
 		start := call{request: status.ReturnRequest{Unreviewed: true, Plan: "a"}, at: 10_100}
 		change(&preview, &start)
 		var u unreviewed
-		u.keep(&preview.mirror, preview.request, returnplan.Result{Preview: status.ReturnPlan{Plan: "a",
-			Blockers: preview.blockers}}, preview.at)
+		u.keep(&preview.mirror, preview.request, keptPlan{Result: returnplan.Result{Preview: status.ReturnPlan{Plan: "a",
+			Blockers: preview.blockers}}}, preview.at)
 		if _, isUsable := u.take(&start.mirror, start.request, start.at); isUsable != (name == "") {
 			t.Errorf("%q: the plan is usable: %t", name, isUsable)
 		}
