@@ -78,7 +78,7 @@ func (d *Draft) blockerCode(usual string, f *Failure) string {
 // passingBlockers are the codes of the blockers that usually end without the operator, such as during a rolling restart.
 var passingBlockers = []string{
 	blockUndecided.Code, "min-isr", "few-brokers", "offline-replicas", "nodes-down", "changes-unknown", "mirror-login", "wait",
-	codeRejectedForNow, codeGuestLeft,
+	codeRejectedForNow, codeGuestLeft, blockMissedBrokers.Code,
 }
 
 // MayPass reports whether waiting can remove all blockers.

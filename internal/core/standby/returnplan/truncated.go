@@ -18,7 +18,7 @@ var (
 		"missed, a late transaction marker or a client").Asks("Stop Kafka and truncate every broker again, or choose " +
 		"--append or --rebuild.")
 	blockMissedBrokers = Blocker("missed-brokers", "An unclean election would bring the unmirrored records back and drop the "+
-		"returned records. Truncate these brokers too, or wait until all of Kafka's replicas are in sync")
+		"returned records. Truncate these brokers too, wait until their replicas are in sync, or reassign those if a broker is gone")
 	noteReopened = Detail("reopened", "The return first aborts the transactions that a truncation has reopened, "+
 		"as the failover has done here, in")
 )
