@@ -227,7 +227,7 @@ func TestTruncationWithAnOpenTransaction(t *testing.T) {
 	})
 }
 
-// TestTruncationThatMissesABroker lets that broker win an unclean election after the return.
+// TestTruncationThatMissesABroker returns only once that broker has dropped its tail, and then lets it lead.
 func TestTruncationThatMissesABroker(t *testing.T) {
 	tier.Long(t)
 	r := newTruncation(t, cluster.Latest, 1)
@@ -241,24 +241,12 @@ func TestTruncationThatMissesABroker(t *testing.T) {
 	r.truncate(0, "1 of 2 brokers", 1)
 	r.brokers.Restart(1)
 	r.awaitISR("orders", 1)
-	r.goBack(0, "are truncated or in sync again: 2", "--dry-run")
-	r.goBack(0, "a truncation has cut", "--no-deliver")
-	r.awaitStandby(r.kafka, "orders")
+	r.goBack(1, "Truncate these brokers too", "--dry-run")
+	r.goBack(1, "Truncate these brokers too", "--no-deliver")
 
-	r.brokers.Stop(1)
 	r.brokers.Restart(2)
-	var replay []string
-	eventually(t, time.Minute, "the status reports the election", func() error {
-		_, out, said := r.nodes[0].tidemark("mirror", "return", "standby", "--status")
-		if !strings.Contains(out+said, "Kafka has lost records") || strings.Count(out+said, "vault replay") != 1 {
-			return fmt.Errorf("%s%s", out, said)
-		}
-		replay = printed(out+said, "vault replay")
-		return nil
-	})
-	if _, out, said := r.nodes[0].tidemark("mirror", "status", "standby"); !strings.Contains(out+said, "Kafka has lost records") {
-		t.Errorf("the mirror's status is silent:\n%s%s", out, said)
-	}
-	r.expect(0, "", append(replay, "--yes")...)
-	r.requireValues("orders", "mirrored tail new new")
+	r.awaitISR("orders", 2)
+	r.returnAndReplay("orders")
+	r.brokers.Stop(1)
+	r.requireValues("orders", "mirrored new new tail")
 }
