@@ -13,7 +13,7 @@ import (
 	"tidemark/internal/core/standby/outcome"
 	"tidemark/internal/core/standby/returnplan/findings"
 	"tidemark/internal/core/standby/returnplan/planrecord"
-	"tidemark/internal/core/standby/returnway"
+	"tidemark/internal/core/standby/returnplan/returnway"
 )
 
 // Draft is a plan in the making, with its findings. Its methods are the steps that returns and restores share.

@@ -8,7 +8,7 @@ import (
 	"tidemark/internal/config"
 	"tidemark/internal/core/group"
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/standby/returnway"
+	"tidemark/internal/core/standby/returnplan/returnway"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/follow/topicconfig"
 	"tidemark/internal/mirror/mirrorconfig"

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/standby/returnway"
+	"tidemark/internal/core/standby/returnplan/returnway"
 	"tidemark/internal/core/standby/takeover"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/tokafka/kafkaadmin"

@@ -5,7 +5,7 @@ import (
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/clientinfo"
-	"tidemark/internal/core/standby/returnway"
+	"tidemark/internal/core/standby/returnplan/returnway"
 	"tidemark/internal/core/types"
 )
 

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/standby/returnway"
+	"tidemark/internal/core/standby/returnplan/returnway"
 	"tidemark/internal/mirror/role/cutovercopy"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
 	"tidemark/internal/storage/history"

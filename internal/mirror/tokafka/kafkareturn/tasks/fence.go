@@ -7,7 +7,7 @@ import (
 
 	"tidemark/internal/core/meta"
 	core "tidemark/internal/core/mirror"
-	"tidemark/internal/core/standby/returnway"
+	"tidemark/internal/core/standby/returnplan/returnway"
 	"tidemark/internal/mirror/host"
 )
 
