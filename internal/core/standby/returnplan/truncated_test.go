@@ -62,7 +62,7 @@ func TestAReturnIsBlockedWhileAMissedReplicaCanBringItsTailBack(t *testing.T) {
 		}
 		s.request.Append = []string{"t"}
 		blockers := s.plan().Preview.Blockers
-		namesBroker := func(text string) bool { return strings.HasSuffix(text, "replicas are in sync: 2.") }
+		namesBroker := func(text string) bool { return strings.HasSuffix(text, "if a broker is gone: 2.") }
 		if slices.ContainsFunc(blockers, namesBroker) != c.blocks {
 			t.Errorf("%s: the blockers are %q", name, blockers)
 		}
