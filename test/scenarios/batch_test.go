@@ -21,7 +21,10 @@ import (
 )
 
 // fixedSeeds together cover every feature. Choose them again after a change to the generator.
-var fixedSeeds = []uint64{87, 547, 352, 191, 591, 157, 463, 260, 6, 368, 1118, 1219, 2469, 966031399, 26, 420}
+var fixedSeeds = []uint64{
+	87, 547, 352, 191, 591, 157, 463, 260, 6, 368, 1118, 1219, 2469, 966031399, 26, 420,
+	10002, 10004, 10011, 10015, 10020, 10029, 10031, 10039, 10057, 10089, 10104, 10107, 10109, 10110, 10127, // with a guest
+}
 
 const (
 	// concurrency is the number of scenarios that run at a time. Most of a scenario is waiting,

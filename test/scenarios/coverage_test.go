@@ -44,6 +44,7 @@ var features = []string{
 	"failover: plain", "failover: consistent", "failover: switchover",
 	"return: continue", "return: create", "return: append", "return: rebuild", "return: to a new cluster",
 	"return: copy first", "return: aborted and repeated", "return: through coordinators",
+	returnedWithGuest, guestAfterAbort, clientAfterAbort, "return: truncate", "return: rewrite",
 
 	"combination: tombstone expired during an outage", "combination: abort marker expired during an outage",
 	"combination: consistent failover after markers expired", "combination: return of compacted offsets under a size limit",

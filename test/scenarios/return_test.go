@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"time"
 
+	"tidemark/test/fixture/process"
 	"tidemark/test/scenarios/judge"
 )
 
@@ -36,6 +37,7 @@ type returnOptions struct {
 	quota              bool
 	// interruption is empty, or what happens after a first copy: "pause", "crash" or "abort".
 	interruption string
+	guests       guests
 }
 
 func (o returnOptions) String() string {
@@ -53,7 +55,7 @@ func (o returnOptions) String() string {
 			text += ", " + option.text
 		}
 	}
-	return text
+	return text + o.guests.String()
 }
 
 type returnPlan struct {
@@ -100,6 +102,10 @@ type returning struct {
 	accepted     []string
 	stalePlans   int
 	unlockBroker func()
+	endTurn      func()
+	// hasGuest is set if the attempt that is due has one. guest is the command that keeps Kafka following, or nil.
+	hasGuest bool
+	guest    *process.Process
 	// suspended is when the command that began the return ended. Retention had stopped by then.
 	suspended time.Time
 }
@@ -126,7 +132,8 @@ func (g *generator) returnToKafka() (viaRelay bool) {
 	if g.percent(70) {
 		g.cleanUp()
 	}
-	ret := &returning{returnOptions: o, replaced: judge.Ledger{}, appended: map[string]bool{},
+	o.guests = g.chooseLedgerGuests(o.interruption == "abort")
+	ret := &returning{hasGuest: o.guests.first, returnOptions: o, replaced: judge.Ledger{}, appended: map[string]bool{},
 		forfeits: map[string]bool{}, announced: map[[2]string]string{}}
 	g.add(func(r *run) { ret.run = r; ret.prepare() }, "Kafka is available for a return")
 	if o.interruption != "" {
@@ -175,19 +182,22 @@ func (r *returning) lockBroker() {
 // preview obtains a plan, and makes the choices that it asks for. It returns the flags that start
 // the return, or nil if the return is blocked for a cause that the preview names.
 func (r *returning) preview() []string {
+	r.awaitTurn()
 	r.lockBroker()
 	chosen := map[string]string{}
 	for _, name := range r.forced {
 		chosen[r.name(name)] = r.choices[name]
 	}
 	for {
-		args := append(slices.Concat(r.args, r.accepted), r.adminConfig())
+		args := r.inWay(append(slices.Concat(r.args, r.accepted), r.adminConfig()))
 		for topic, mode := range chosen {
-			args = append(args, "--"+mode, topic)
+			if !r.hasGuest {
+				args = append(args, "--"+mode, topic)
+			}
 		}
 		r.plan = returnPlan{}
 		out := r.mirror(&r.plan, "return", append(args, "--dry-run")...)
-		if r.followAdvice(chosen) {
+		if r.followAdvice(chosen) || r.waiveRehearsal() {
 			continue
 		}
 		if r.noteCombinations(); r.raiseSizeLimits() {
@@ -302,14 +312,15 @@ func (r *returning) start(status any, more ...string) bool {
 		r.cover("return: " + t.Mode)
 		r.appended[t.Topic] = r.appended[t.Topic] || t.Mode == "append"
 		r.forfeits[t.Topic] = r.forfeits[t.Topic] || t.Mode == "append" && t.Compacted
+		r.noteTruncation(t)
 		r.applyAnnouncedSettings(t.Topic)
 	}
-	if r.quota {
+	if r.quota && !r.hasGuest {
 		r.setQuota(r.source, r.user, "producer_byte_rate", float64(max(500, backlog/throttledSeconds)))
 		defer r.setQuota(r.source, r.user, "producer_byte_rate", 0)
 		r.coverIf(r.history[abortedHere] && r.user == operatorUser, "combination: return of an aborted transaction under a quota")
 	}
-	out := r.mirror(status, "return", append(args, more...)...)
+	out := r.runReturn(status, append(args, more...))
 	r.suspended = time.Now()
 	if bytes.Contains(out.stderr, []byte("PLAN_STALE")) && r.retentionMayHaveRun() {
 		return r.start(status, more...)
@@ -392,6 +403,7 @@ func (r *returning) applyAnnouncedSettings(topic string) {
 
 func (r *returning) copyFirst() {
 	if !r.start(nil, "--copy-only") {
+		r.endTurn()
 		return
 	}
 	r.cover("return: copy first")
@@ -401,12 +413,16 @@ func (r *returning) copyFirst() {
 		r.startNode()
 	case "abort":
 		r.requireSuccess(r.mirror(nil, "return", "--abort", "--yes"))
-		r.forced = nil
+		r.stopGuest()
+		r.forced, r.hasGuest = nil, r.guests.last
 		r.cover("return: aborted and repeated")
 	}
 }
 
 func (r *returning) cutOver() {
+	r.awaitTurn()
+	defer r.endTurn()
+	r.stopGuest()
 	for id, txn := range r.tidemark.open {
 		if txn.commitsOffset { // its application is a consumer, and those must stop before the cutover
 			r.end(r.tidemark, id, false)
@@ -414,7 +430,7 @@ func (r *returning) cutOver() {
 	}
 	var status returnStatus
 	if r.interruption == "pause" || r.interruption == "crash" {
-		if !r.completed(r.mirror(&status, "return", "--yes")) {
+		if !r.completed(r.runReturn(&status, r.inWay([]string{"--yes"}))) {
 			return
 		}
 	} else if !r.start(&status) {
@@ -423,8 +439,10 @@ func (r *returning) cutOver() {
 	if r.unlockBroker != nil {
 		r.unlockBroker()
 	}
+	r.endTurn()
+	r.coverWays(r.guests, r.interruption == "abort")
 	r.coverIf(r.newCluster, "return: to a new cluster")
-	r.coverIf(r.user == writerUser && r.history[abortedHere], "return: through coordinators")
+	r.coverIf(!r.hasGuest && r.user == writerUser && r.history[abortedHere], "return: through coordinators")
 	r.tidemark.closeProducers()
 	r.source.ledger, r.target, r.following = r.expectedAtKafka(status), r.source, true
 	r.tidemark.ledger, r.sourceUnknown = judge.Ledger{}, false

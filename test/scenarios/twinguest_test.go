@@ -26,12 +26,15 @@ type guests struct{ first, last bool }
 
 // chooseGuests has a random source of its own, so that it changes no other step of a seed.
 func (g *generator) chooseGuests(mode string) guests {
-	random := rand.New(rand.NewPCG(g.seed, 21))
 	if mode == byRenumber {
 		return guests{}
 	}
+	return drawGuests(rand.New(rand.NewPCG(g.seed, 21)), g.habits.aborts)
+}
+
+func drawGuests(random *rand.Rand, aborts bool) guests {
 	last := random.IntN(100) < guestPercent
-	changesWays := g.habits.aborts && random.IntN(100) < changesWaysPercent
+	changesWays := aborts && random.IntN(100) < changesWaysPercent
 	return guests{first: last != changesWays, last: last}
 }
 
@@ -40,14 +43,19 @@ func (w *twinReturn) flagsOf(hasGuest bool) []string {
 	if !hasGuest {
 		return w.chosen
 	}
-	brokerFile := w.kafka[w.sourceRole].Node(1).PropsFile()
-	return slices.Concat(w.chosen, []string{"--broker-config", brokerFile, "--command-config", w.properties(admin)})
+	return slices.Concat(w.chosen, w.guestFlags())
+}
+
+func (r *run) guestFlags() []string {
+	return []string{"--broker-config", r.kafka[r.sourceRole].Node(1).PropsFile(), "--command-config", r.properties(admin)}
 }
 
 // takeTurn waits until the shared Kafka is free for the return. Kafka can have one guest, and no other return meanwhile.
-func (w *twinReturn) takeTurn() (end func()) {
-	returns := &w.kafka[w.sourceRole].returns
-	if w.guests.first || w.guests.last {
+func (w *twinReturn) takeTurn() (end func()) { return w.kafka[w.sourceRole].takeTurn(w.guests) }
+
+func (k *sharedKafka) takeTurn(ways guests) (end func()) {
+	returns := &k.returns
+	if ways.first || ways.last {
 		returns.Lock()
 		return returns.Unlock
 	}
@@ -93,8 +101,10 @@ func withGuest(topics map[string]topicAtKafka) {
 	}
 }
 
-func (w *twinReturn) coverGuests() {
-	w.coverIf(w.guests.last, returnedWithGuest)
-	w.coverIf(w.aborts && w.guests == guests{last: true}, guestAfterAbort)
-	w.coverIf(w.aborts && w.guests == guests{first: true}, clientAfterAbort)
+func (w *twinReturn) coverGuests() { w.coverWays(w.guests, w.aborts) }
+
+func (r *run) coverWays(ways guests, aborts bool) {
+	r.coverIf(ways.last, returnedWithGuest)
+	r.coverIf(aborts && ways == guests{last: true}, guestAfterAbort)
+	r.coverIf(aborts && ways == guests{first: true}, clientAfterAbort)
 }
