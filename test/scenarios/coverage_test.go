@@ -25,7 +25,7 @@ var features = []string{
 	"standby: excluded settings", "standby: shorter retention", "standby: longer retention", "standby: start position", "standby: three nodes",
 
 	"records: Java", "records: franz-go", "records: tombstones", "records: without keys", "records: old timestamps", "records: large batch", "records: many updates",
-	"transaction: committed", "transaction: aborted", "transaction: open at a failover", "transaction: with offsets",
+	"transaction: committed", "transaction: aborted", "transaction: open at a failover", transactionWithOffsets,
 	"transaction: Java", "transaction: franz-go", "transaction: protocol version 1", protocolVersion2,
 
 	"event: standby stopped", "event: standby killed", "event: source unreachable", "event: mirror paused", "event: lag",
@@ -52,7 +52,8 @@ var features = []string{
 }
 
 const (
-	protocolVersion2 = "transaction: protocol version 2"
+	protocolVersion2       = "transaction: protocol version 2"
+	transactionWithOffsets = "transaction: with offsets"
 	// endedBlocked counts the scenarios that end early because Tidemark rejected an operation, or named a
 	// partition that would differ, beforehand.
 	endedBlocked = "ended: blocked beforehand"

@@ -125,7 +125,7 @@ func (r *run) failOver(d disaster, check checkResult) {
 	if mayLag || d.restart { // otherwise the failover must not ask
 		args = append(args, "--groups-ahead", "skip") // the ledger expects the offsets that were mirrored
 	}
-	mayLose := mayLag || !d.consistent && r.history[committedInTransaction] || len(unchecked) > 0
+	mayLose := mayLag || !d.consistent && r.covered[transactionWithOffsets] || len(unchecked) > 0
 	mayLose = mayLose || d.comesBack != original && r.history[recreatedAtKafka] // the recreation may have been part of the disaster
 	if err := r.mirror(&status, "failover", args...).errUnlessLoss(mayLose); err != nil {
 		r.t.Fatalf("the failover fails, although check passed and the preview named no obstacle: %v", err)

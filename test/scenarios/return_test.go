@@ -498,15 +498,23 @@ func mentions(sentences []string, topic, phrase string) bool {
 
 // checkSaved checks that the records of a topic that was deleted at Kafka are in its successor or in the vault.
 func (r *run) checkSaved(name string, old, successor *judge.Topic) {
-	var entries []struct {
-		ID        string
-		Partition int
-	}
-	r.must(r.command(&entries, "vault", "list", "--topic", name).err())
-	saved := make([][]judge.Record, maxPartitions)
-	for _, e := range entries {
-		saved[e.Partition] = append(saved[e.Partition], r.export(e.ID)...)
-	}
+	var saved [maxPartitions][]judge.Record
+	r.poll("the vault is read", func() error { // the standby purges its own logs' entries once it has mirrored them again
+		var entries []struct {
+			ID        string
+			Partition int
+		}
+		r.must(r.command(&entries, "vault", "list", "--topic", name).err())
+		clear(saved[:])
+		for _, e := range entries {
+			out := r.command(nil, "vault", "export", e.ID)
+			if err := out.err(); err != nil {
+				return err
+			}
+			saved[e.Partition] = append(saved[e.Partition], r.exported(out)...)
+		}
+		return nil
+	})
 	for n := range old.Partitions {
 		if err := old.CheckSaved(int32(n), successor.Partitions[n], saved[n], time.Now()); err != nil {
 			r.t.Fatalf("WRONG after %s-%d was recreated: %v", name, n, err)
@@ -514,9 +522,7 @@ func (r *run) checkSaved(name string, old, successor *judge.Topic) {
 	}
 }
 
-func (r *run) export(entry string) (records []judge.Record) {
-	out := r.command(nil, "vault", "export", entry)
-	r.must(out.err())
+func (r *run) exported(out output) (records []judge.Record) {
 	data := func(text *string) []byte {
 		if text == nil {
 			return nil

@@ -277,7 +277,7 @@ func (r *run) begin(id producerID, loads []load, input string) {
 		offset := partition.StableEnd()
 		r.must(p.(javaProducer).sendOffset(group, r.name(input), 0, offset))
 		partition.Commit(group, offset, txn.serial)
-		r.cover("transaction: with offsets")
+		r.cover(transactionWithOffsets)
 	}
 	r.cover("transaction: " + strings.TrimSuffix(id.library, "-v1"))
 }
