@@ -39,6 +39,8 @@ type injector struct {
 	holdAt meta.ReturnPhase
 	// limitsRetention and pipelines are the mode's.
 	limitsRetention, pipelines bool
+	// hasGuest makes steps of the requests in guestRefusals.
+	hasGuest bool
 
 	mu       sync.Mutex
 	counting bool
@@ -80,7 +82,7 @@ func (in *injector) die() {
 func (in *injector) intercept(key kmsg.Key, decode func() (kmsg.Request, error)) relay.Treatment {
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	if in.dead || refusals[key] == nil {
+	if in.dead || refusals[key] == nil && (!in.hasGuest || guestRefusals[key] == nil) {
 		return relay.Treatment{Drop: in.dead}
 	}
 	request, err := decode()
@@ -97,6 +99,10 @@ func (in *injector) intercept(key kmsg.Key, decode func() (kmsg.Request, error))
 		return relay.Treatment{Drop: true}
 	}
 	if produce, ok := request.(*kmsg.ProduceRequest); ok && produce.Acks == 0 { // it has no response
+		return relay.Treatment{}
+	}
+	isRepeated := slices.Contains(in.steps[max(0, len(in.steps)-2):], key.Name())
+	if isRepeated && (key == kmsg.AlterPartitionAssignments || key == kmsg.ElectLeaders) { // until the metadata shows them
 		return relay.Treatment{}
 	}
 	switch in.next(key.Name()) {

@@ -25,6 +25,7 @@ type service interface {
 
 func (r *run) returning(q status.ReturnRequest) operation {
 	q.Renumber = r.renumbered
+	q = r.inWay(q)
 	return operation{
 		preview: func() (string, []string, error) {
 			plan, err := r.node.Mirrors().Returns().Preview(r.ctx, mirror, q)

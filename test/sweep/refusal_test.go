@@ -3,6 +3,7 @@
 package sweep
 
 import (
+	"cmp"
 	"reflect"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -26,7 +27,8 @@ func validatesOnly(request kmsg.Request) bool {
 
 // refuse builds the response that rejects every part of a request.
 func refuse(request kmsg.Request) kmsg.Response {
-	return refuseWith(request, refusals[kmsg.Key(request.Key())])
+	key := kmsg.Key(request.Key())
+	return refuseWith(request, cmp.Or(refusals[key], guestRefusals[key]))
 }
 
 func refuseWith(request kmsg.Request, why *kerr.Error) kmsg.Response {

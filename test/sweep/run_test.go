@@ -33,9 +33,10 @@ const (
 
 // site is the Kafka that all runs share.
 type site struct {
-	bootstrap string
-	kafka     *kgo.Client
-	admin     *kadm.Client
+	bootstrap  string
+	brokerFile string
+	kafka      *kgo.Client
+	admin      *kadm.Client
 }
 
 // run is one trial, with a standby and a topic of its own.
@@ -50,6 +51,10 @@ type run struct {
 	renumbered []string
 	// saved is a record that the operation removes from Kafka.
 	saved string
+	// hasGuest is set if the next return is to have one. endGuest is nil unless one is running.
+	ways     ways
+	hasGuest bool
+	endGuest func()
 
 	in    *injector
 	store *mem.Store
@@ -104,6 +109,10 @@ func (r *run) startNode() {
 
 // restart replaces a crashed node, which can reach neither Kafka nor the metadata while it stops.
 func (r *run) restart() {
+	if r.endGuest != nil { // the next node has another address
+		r.stopGuest()
+		defer r.startGuest()
+	}
 	r.node.Stop(r.t)
 	r.store.Advance(time.Hour) // ends its lease
 	r.startNode()

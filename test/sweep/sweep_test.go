@@ -50,7 +50,7 @@ func TestSweep(t *testing.T) {
 	}
 	skew := chooseSkew(t)
 	kafka := s.startKafka(t)
-	for i, m := range modes {
+	for i, m := range slices.Concat(guestModes(), modes) {
 		t.Run(m.name, func(t *testing.T) { s.sweepMode(t, m, skew+i) })
 	}
 	t.Logf("%d runs", s.runs)
@@ -80,7 +80,8 @@ func chooseSkew(t *testing.T) int {
 
 func (s *sweep) startKafka(t *testing.T) *cluster.Cluster {
 	options := cluster.Options{Authorizer: true, Users: map[string]string{"admin": "admin-pw"},
-		Props: map[string]string{"num.network.threads": "1", "broker.session.timeout.ms": "60000", "log.segment.delete.delay.ms": "1000", "log.index.size.max.bytes": "4096"}}
+		Props: map[string]string{"num.network.threads": "1", "broker.session.timeout.ms": "60000", "log.segment.delete.delay.ms": "1000", "log.index.size.max.bytes": "4096",
+			"log.flush.start.offset.checkpoint.interval.ms": "2000"}}
 	if s.stride == 1 { // the optimizing compiler pays off
 		options.JVM = []string{"-Xmx1g", "-XX:+UseSerialGC"}
 	}
@@ -95,7 +96,7 @@ func (s *sweep) startKafka(t *testing.T) *cluster.Cluster {
 		s.relays <- via
 	}
 	cl := kclient.New(t, kafka.AdminBootstrap())
-	s.site = site{kafka.AdminBootstrap(), cl, kadm.NewClient(cl)}
+	s.site = site{kafka.AdminBootstrap(), kafka.Node(1).PropsFile(), cl, kadm.NewClient(cl)}
 	return kafka
 }
 
@@ -162,6 +163,7 @@ func (s *sweep) try(t *testing.T, m mode, tr trial) (steps []string) {
 	if m.renumbers {
 		r.renumbered = r.seeded
 	}
+	defer r.stopGuest()
 	op := m.prepare(r)
 	before, plan := r.read(), r.preview(op)
 	after := before.with(m.changes)
@@ -187,11 +189,12 @@ func (s *sweep) try(t *testing.T, m mode, tr trial) (steps []string) {
 	case !m.keepsCopy:
 		got = r.awaitState("Kafka is as before", before)
 	default:
-		got = r.awaitAbortedReturn(before, after, m.recreates)
+		got = r.awaitAbortedReturn(before, after, m.recreates || r.saved != "")
 	}
-	if st.Phase != meta.ReturnDone && m.keepsCopy && (m.recreates || m.renumbers) {
+	if st.Phase != meta.ReturnDone && m.keepsCopy && (m.recreates || m.renumbers || r.ways != ways{}) {
 		again := op
-		if m.recreates {
+		r.hasGuest = r.ways.second
+		if m.recreates || r.ways.first != r.ways.second {
 			again = r.returningAgain()
 		}
 		r.complete(again)
