@@ -155,11 +155,14 @@ func (r *release) remove(p *pass, tp types.TopicPartition, t *meta.ReturnTopic, 
 	_, wasMoving := r.previous.moves[tp]
 	isLeaving := slices.ContainsFunc(move.Removing, takeover.IsTemporary)
 	staying := slices.DeleteFunc(slices.Clone(l.Replicas), func(id types.BrokerID) bool { return slices.Contains(move.Removing, id) })
+	isOutOfSync := func(id types.BrokerID) bool { return !slices.Contains(l.InSync, id) }
 	switch {
 	case slices.ContainsFunc(move.Adding, takeover.IsTemporary): // another reassignment would keep waiting for that broker
 		reassign(nil)
 	case isLeaving && slices.ContainsFunc(takeover.Real(staying), isDown):
 		p.absent = append(p.absent, tp)
+	case isLeaving && isLedByKafka(l) && !slices.ContainsFunc(slices.Concat(staying, move.Adding), isOutOfSync):
+		reassign(staying) // an unclean election does not complete a reassignment, and no replica is left to join the ISR
 	case isLeaving && t == nil: // the new replica may have much to copy
 	case isLeaving, r.reassigned[tp]:
 		p.joining = append(p.joining, tp)

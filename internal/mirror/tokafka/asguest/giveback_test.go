@@ -74,6 +74,8 @@ func TestReleaseSteps(t *testing.T) {
 	f("new", 3, ids{3, guest}, ids{3}, nil, "[3 1];")
 	f("new", nobody, ids{guest, 9}, nil, nil, "[1 2];leaderless;")
 	f("new", nobody, ids{1, 2, guest, 9}, nil, &source.Move{Adding: ids{1, 2}, Removing: ids{guest, 9}}, "unclean;leaderless;joining;")
+	f("new", 1, ids{1, guest}, ids{1}, &source.Move{Adding: ids{1}, Removing: ids{guest}}, "[1];")
+	f("other", 1, ids{1, guest}, ids{1}, &source.Move{Adding: ids{2}, Removing: ids{guest}}, "")
 	f("other", nobody, ids{guest, 2, 1}, nil, nil, "foreign;", "foreign;")
 	f("other", 3, ids{3, 1, 2, guest}, ids{3}, nil, "undecided;", "[3 1 2];")
 	f("other", 3, ids{3, guest}, ids{3}, nil, "undecided;", "[3 1];", "joining;")
