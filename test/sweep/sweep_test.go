@@ -80,7 +80,8 @@ func chooseSkew(t *testing.T) int {
 
 func (s *sweep) startKafka(t *testing.T) *cluster.Cluster {
 	options := cluster.Options{Authorizer: true, Users: map[string]string{"admin": "admin-pw"},
-		Props: map[string]string{"num.network.threads": "1", "broker.session.timeout.ms": "60000", "log.segment.delete.delay.ms": "1000", "log.index.size.max.bytes": "4096",
+		Props: map[string]string{"num.network.threads": "1", "broker.session.timeout.ms": "60000",
+			"log.segment.delete.delay.ms": "1000", "log.index.size.max.bytes": "4096",
 			"log.flush.start.offset.checkpoint.interval.ms": "2000"}}
 	if s.stride == 1 { // the optimizing compiler pays off
 		options.JVM = []string{"-Xmx1g", "-XX:+UseSerialGC"}
