@@ -114,7 +114,7 @@ func TestNoReplayWritesExactlyOnceOutputUnlessItIsAskedTo(t *testing.T) {
 	}
 }
 
-func TestSkippedTransactionsWaitIfTheyMayBeExactlyOnceOutput(t *testing.T) {
+func TestAnAppendsTransactionsWaitIfTheyMayBeExactlyOnceOutput(t *testing.T) {
 	t.Parallel()
 	o := newOutage(t, nil, "a=0")
 	o.mixedTail()
@@ -122,19 +122,17 @@ func TestSkippedTransactionsWaitIfTheyMayBeExactlyOnceOutput(t *testing.T) {
 	o.op.run("mirror", "return", "m", "--yes", "--append", "*")
 	o.op.args = append(o.op.args[:2], "--bootstrap", o.src.Addr)
 	returned := readPairs(t, o.src, "out", 0)
-	for _, naming := range []string{"--skipped", "--waiting"} {
-		_, said, code := o.op.try("vault", "replay", "--return", "m", naming, "--yes")
-		if got := readPairs(t, o.src, "out", 0); code != 3 || !slices.Equal(got, returned) {
-			t.Fatalf("the replay with %s exits %d, and the topic has %v:\n%s", naming, code, got, said)
-		}
+	_, said, code := o.op.try("vault", "replay", "--return", "m", "--waiting", "--yes")
+	if got := readPairs(t, o.src, "out", 0); code != 3 || !slices.Equal(got, returned) {
+		t.Fatalf("the replay exits %d, and the topic has %v:\n%s", code, got, said)
 	}
-	o.op.run("vault", "replay", "--return", "m", "--skipped", "--with-output", "--yes")
+	o.op.run("vault", "replay", "--return", "m", "--waiting", "--with-output", "--yes")
 	if got := readPairs(t, o.src, "out", 0); len(got) != len(returned)+4 {
 		t.Errorf("with the output, the topic has %v", got)
 	}
 }
 
-func TestSkippedTransactionsThatConsumedNothingAreReplayed(t *testing.T) {
+func TestAnAppendDeliversTransactionsThatConsumedNothing(t *testing.T) {
 	t.Parallel()
 	o, ctx := newOutage(t, nil, "a=0"), harness.Context(t)
 	commit(t, o.src.Admin(t), "readers", "t", 1)
@@ -146,8 +144,6 @@ func TestSkippedTransactionsThatConsumedNothingAreReplayed(t *testing.T) {
 	o.want(o.src, "a=0 b=tail")
 	commit(t, o.standby.Admin(t), "readers", "t", int64(writePairs(t, o.standby, "t", "c=new")))
 	o.op.run("mirror", "return", "m", "--yes", "--append", "t")
-	o.op.args = append(o.op.args[:2], "--bootstrap", o.src.Addr)
-	o.op.run("vault", "replay", "--return", "m", "--skipped", "--yes")
 	o.want(o.src, "a=0 b=tail c=new b=tail")
 }
 

@@ -49,17 +49,17 @@ func TestAnIncompleteReplayOfARestoreFailsUntilItIsCompleted(t *testing.T) {
 	o.op.run(replay...)
 }
 
-func TestAnIncompleteReplayOfSkippedRecordsFailsUntilItIsCompleted(t *testing.T) {
+func TestAnIncompleteReplayOfAKeptTailFailsUntilItIsCompleted(t *testing.T) {
 	t.Parallel()
 	o := newOutage(t, compactedAndDeleted, "a=0")
 	o.failOver()
 	writePairs(t, o.src, "t", "b=tail")
 	commit(t, o.src.Admin(t), "readers", "t", 1)
 	commit(t, o.standby.Admin(t), "readers", "t", int64(writePairs(t, o.standby, "t", "c=new d=new")))
-	o.op.run("mirror", "return", "m", "--yes", "--append", "t")
+	o.op.run("mirror", "return", "m", "--yes", "--append", "t", "--no-deliver")
 	o.trim(o.src, 3)
 	o.op.args = append(o.op.args[:2], "--bootstrap", o.src.Addr)
-	replay := []string{"vault", "replay", "--return", "m", "--skipped", "--yes"}
+	replay := []string{"vault", "replay", "--return", "m", "--yes"}
 	o.failsEachTime(replay...)
 	id, _ := entryOf(t, o.op, "t", "SOURCE_TAIL")
 	if said, _ := o.op.run("mirror", "return", "m", "--status"); !strings.Contains(said, "may have been deleted") {

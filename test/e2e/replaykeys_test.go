@@ -137,7 +137,6 @@ func TestTheReplayOfAReturnKeepsNewerKeys(t *testing.T) {
 	op.run("vault", "replay", id, "--yes")
 	replay := []string{"vault", "replay", "--return", "m", "--yes"}
 	op.run(replay...)
-	op.run(append(replay, "--skipped")...)
 	for _, topic := range topics {
 		wantLastValues(t, src, topic, "a=new c=tail e=tail z=1")
 	}
@@ -214,8 +213,7 @@ func TestTheReplayOfAReturnAfterAStayLongerThanTombstonesLive(t *testing.T) {
 
 	op.args = append(op.args[:2], "--bootstrap", src.Addr)
 	replay := []string{"vault", "replay", "--return", "m", "--yes"}
-	op.run(append(replay, "--only", "rebuilt", "--only", "renumbered")...)
-	op.run(append(replay, "--skipped")...)
+	op.run(append(replay, "--only", "rebuilt", "--only", "renumbered", "--only", "appended")...)
 	for _, topic := range exact {
 		wantLastValues(t, src, topic, "a=new c=tail d=later e=tail z=1")
 	}

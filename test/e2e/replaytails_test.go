@@ -238,7 +238,7 @@ func TestATailThatAGroupHasSkippedStaysProtected(t *testing.T) {
 	o.failOver()
 	writePairs(t, o.src, "t", "b=tail")
 	commit(t, o.standby.Admin(t), "readers", "t", int64(writePairs(t, o.standby, "t", "c=new")))
-	o.op.run("mirror", "return", "m", "--yes", "--append", "t")
+	o.op.run("mirror", "return", "m", "--yes", "--append", "t", "--no-deliver")
 	o.op.args = append(o.op.args[:2], "--bootstrap", o.src.Addr)
 	harness.Eventually(t, "the returned records are confirmed", func() bool {
 		list, _ := o.op.run("vault", "list")
@@ -247,11 +247,11 @@ func TestATailThatAGroupHasSkippedStaysProtected(t *testing.T) {
 	id, _ := entryOf(t, o.op, "t", "SOURCE_TAIL")
 	operate(t, o.standby).run("vault", "replay", id, "--yes") // the standby has the records in place, which delivers none
 	o.op.run("vault", "purge", "--replayed", "--yes")
-	o.op.run("vault", "replay", "--return", "m", "--skipped", "--yes")
+	o.op.run("vault", "replay", "--return", "m", "--yes")
 	o.want(o.src, "a=0 b=tail c=new b=tail")
 }
 
-func TestAReplayOfSkippedRecordsLeavesOutWhatAProducerRetried(t *testing.T) {
+func TestAReplayOfAKeptTailLeavesOutWhatAProducerRetried(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		isSavedBetween, isRetried bool
@@ -281,10 +281,10 @@ func TestAReplayOfSkippedRecordsLeavesOutWhatAProducerRetried(t *testing.T) {
 				end = sendSame(t, o.standby, 902, at)
 			}
 			commit(t, o.standby.Admin(t), "readers", "t", end)
-			o.op.run("mirror", "return", "m", "--yes", "--append", "t")
+			o.op.run("mirror", "return", "m", "--yes", "--append", "t", "--no-deliver")
 			o.op.args = append(o.op.args[:2], "--bootstrap", o.src.Addr)
 			for range 2 {
-				o.op.run("vault", "replay", "--return", "m", "--skipped", "--any-order", "--yes")
+				o.op.run("vault", "replay", "--return", "m", "--any-order", "--yes")
 				o.want(o.src, c.want)
 			}
 		})

@@ -20,12 +20,12 @@ func TestThePurgeOfAReturnSparesWhatGroupsSkippedInAnEarlierOne(t *testing.T) {
 	commit(t, standby.Admin(t), "app", "orders", int64(writePairs(t, standby, "orders", "c=new")))
 	wantWaiting := func(step string) {
 		out, said := op.run("mirror", "return", "m", "--status")
-		if text := out + said; !strings.Contains(text, "skipped by groups") || strings.Count(text, "Groups may have skipped") != 1 {
+		if text := out + said; strings.Count(text, "not delivered") != 1 {
 			t.Errorf("after %s, the status must name the skipped record once:\n%s", step, text)
 		}
 	}
 
-	op.run("mirror", "return", "m", "--yes", "--append", "orders")
+	op.run("mirror", "return", "m", "--yes", "--append", "orders", "--no-deliver")
 	op.run("mirror", "wait", "m")
 	op.run("mirror", "failover", "m", "--yes")
 	wantWaiting("another failover")
@@ -34,12 +34,12 @@ func TestThePurgeOfAReturnSparesWhatGroupsSkippedInAnEarlierOne(t *testing.T) {
 	wantWaiting("an aborted return")
 	op.run("mirror", "return", "m", "--yes")
 	op.run("mirror", "wait", "m")
-	_, aboutExport := op.run("vault", "export", "--return", "m")
-	requireText(t, aboutExport, "orders are left out")
-	if out, said := op.run("vault", "purge", "--return", "m", "--yes"); !strings.Contains(out+said, "orders keep waiting") {
-		t.Errorf("the purge does not say what it leaves:\n%s%s", said, out)
+	wantWaiting("another return")
+	op.args = append(op.args[:2], "--bootstrap", src.Addr)
+	op.run("vault", "replay", "--return", "m", "--yes")
+	if got := strings.Join(readPairs(t, src, "orders", 0), " "); got != "a=0 b=skipped c=new b=skipped" {
+		t.Errorf("after the replay, Kafka has %s", got)
 	}
-	wantWaiting("the purge")
 }
 
 func TestAReturnInProgressCountsAnEarlierOnesRecordsAsTheReviewDoes(t *testing.T) {

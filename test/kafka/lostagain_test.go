@@ -80,7 +80,7 @@ func TestKafkaIsLostRightAfterARoundTrip(t *testing.T) {
 	for _, key := range []string{"orders-1 committed", "orders-1 uncommitted"} {
 		want[key] = tail[key]
 	}
-	r.goBack(0, "", "--append", "orders")
+	r.goBack(0, "", "--append", "orders", "--no-deliver")
 	r.awaitStandby(r.kafka, topics...)
 	r.requireEqual(want, r.read(r.kafka, topics[:3]...))
 	r.requireEqual(want, r.read(r.here, topics[:3]...))

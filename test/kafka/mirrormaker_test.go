@@ -34,7 +34,7 @@ func TestMirrorMakerFollowsTheAdvice(t *testing.T) {
 	t.Run("append without a hook", func(t *testing.T) {
 		f := newFeed(t, false)
 		f.failOver()
-		f.goBack("translate its offsets", "--append", "busy", "--append", "quiet")
+		f.goBack("translate its offsets", "--append", "busy", "--append", "quiet", "--no-deliver")
 		f.translate()
 		f.resumeAt(f.kafka)
 	})

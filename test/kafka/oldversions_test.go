@@ -274,7 +274,7 @@ func TestVersionsUpgradeDuringAStay(t *testing.T) {
 		}
 		return nil
 	})
-	r.goBack(0, "is the primary", "--append", "tail")
+	r.goBack(0, "is the primary", "--append", "tail", "--no-deliver")
 	r.write(r.kafka, "orders", 0, 1, "returned")
 	r.awaitStandby(r.kafka, topics...)
 	r.awaitReadable(topics...)

@@ -208,24 +208,26 @@ func (r returnCase) tail() {
 	r.goBack(1, "Choose --append or --rebuild", r.as("writer"))
 	r.goBack(1, "is not a selected topic", r.as("writer"), "--rebuild", "*")
 
-	r.goBack(0, "", r.as("writer"), "--topic", appended, "--append", "*", "--copy-only")
+	r.goBack(0, "", r.as("writer"), "--topic", appended, "--append", "*", "--any-order", "--copy-only")
 	r.goBack(0, "aborted", "--abort")
 	r.requireReturned([]string{rebuilt}, r.as("writer"), "--rebuild", rebuilt) // continues the append
 	st := r.goBack(0, "waiting for your review", "--status")
 	if len(st.Unrecovered) > 0 {
 		r.t.Errorf("the tail was replayed above, and the status lists %+v", st.Unrecovered)
 	}
-	if got := st.Partitions[0].OffsetMap; !slices.Equal(got, []meta.OffsetShift{{Above: 10, From: 10, To: 15}}) {
-		r.t.Errorf("offset map %+v", got)
+	if got := st.Partitions[0]; !got.Renumber || got.RenumberedFrom != 10 || got.Begin != 15 {
+		r.t.Errorf("the appended partition is %+v", got)
 	}
-	if got := r.read(r.kafka, appended)[appended+"-0 committed"]; len(got) != 20 || !strings.Contains(got[14], "unmirrored") || !strings.Contains(got[15], `"0"="here"`) {
+	got := r.read(r.kafka, appended)[appended+"-0 committed"]
+	if len(got) != 25 || !strings.Contains(got[14], "unmirrored") || !strings.Contains(got[15], `"0"="here"`) ||
+		!strings.Contains(got[20], "unmirrored") {
 		r.t.Errorf("Kafka has %q", got)
 	}
 	r.awaitStandby(r.kafka, appended)
 	r.requireEqual(r.read(r.kafka, appended), r.read(r.here, appended))
 	for _, side := range []string{r.kafka, r.here} {
 		r.awaitCommitted(side, "tail.ahead", appended, 17)
-		r.awaitCommitted(side, "tail.behind", appended, 10)
+		r.awaitCommitted(side, "tail.behind", appended, 15)
 		r.awaitCommitted(side, "tail.ahead", rebuilt, 12)
 	}
 	r.requireSettings(rebuilt, "flush.ms=900000")

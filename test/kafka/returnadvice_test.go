@@ -186,7 +186,7 @@ func (r returnCase) hanging() {
 	must.NoError(r.t, err)
 	r.commitInTransaction(alive, "alive", "bystander", "bystander")
 
-	modes := []string{"--append", appended, "--rebuild", rebuilt}
+	modes := []string{"--append", appended, "--rebuild", rebuilt, "--no-deliver"}
 	expectActions := func(user string, code int, text, want string) {
 		r.t.Helper()
 		eventually(r.t, time.Minute, want, func() error {

@@ -57,7 +57,7 @@ func (r returnCase) tails() {
 	r.commit(r.here, "audit", appended, 8)
 	r.commit(r.kafka, "forgotten", rebuilt, 3)
 	args := []string{r.as("admin"), "--append", appended, "--rebuild", rebuilt, "--no-deliver"}
-	for _, text := range []string{`Group "billing" skips 9 records of tails.appended`,
+	for _, text := range []string{`Group "billing" skips 7 records of tails.appended`,
 		`Group "billing" skips 7 records of tails.rebuilt`,
 		`Group "audit" will read 6 records of tails.appended again`, "start these groups at once: billing."} {
 		r.goBack(0, text, append(args, "--dry-run")...)
@@ -76,14 +76,13 @@ func (r returnCase) tails() {
 	r.expect(0, "", "vault", "purge", "--topic", rebuilt, "--force", "--yes")
 
 	st := r.goBack(0, "", args...)
-	if len(st.Unrecovered) != 1 || st.Unrecovered[0].Topic != rebuilt || st.Unrecovered[0].Records != 9 {
-		r.t.Errorf("the result does not name the rebuilt topic's tail: %+v", st.Unrecovered)
+	if len(st.Unrecovered) != 2 || !st.Unrecovered[0].Kept || st.Unrecovered[1].Kept || st.Unrecovered[1].Records != 9 {
+		r.t.Errorf("the result does not name both tails: %+v", st.Unrecovered)
 	}
-	if want := (meta.GroupEffect{Group: "billing", Topic: appended, KafkaOffset: 12, Skips: 9}); !slices.Contains(st.GroupEffects, want) {
+	if want := (meta.GroupEffect{Group: "billing", Topic: appended, KafkaOffset: 12, Skips: 7}); !slices.Contains(st.GroupEffects, want) {
 		r.t.Errorf("Kafka's old offsets are not kept: %+v", st.GroupEffects)
 	}
 	r.awaitCommitted(r.kafka, "forgotten", rebuilt, 3)
-	replay(appended, "tails.appended 0 0 9")
 	r.expect(1, "may be the only copy", "vault", "purge", "--topic", rebuilt, "--yes")
 	// Kafka has the appended tail, but billing has skipped it.
 	isNeeded := func(unreplayed []string) bool {
@@ -101,15 +100,17 @@ func (r returnCase) tails() {
 		r.t.Fatalf("after the purge: %v", got)
 	}
 	replay(rebuilt, "tails.rebuilt 0 9 0")
+	replay(appended, "tails.appended 0 9 0")
 	r.expect(0, "purged", "vault", "purge", "--topic", rebuilt, "--yes")
+	want := map[bool]int{false: 24, true: 33} // an append keeps the tail in its place too
 	for topic, records := range r.read(r.kafka, appended, rebuilt) {
-		if len(records) != 24 {
-			r.t.Errorf("%s has %d records at Kafka, want 24", topic, len(records))
+		if len(records) != want[strings.HasPrefix(topic, appended)] {
+			r.t.Errorf("%s has %d records at Kafka", topic, len(records))
 		}
 	}
 }
 
-// skipped replays all of an appended tail that a group has passed, whatever it had committed at Kafka.
+// skipped delivers all of an appended tail that a group has passed, whatever it had committed at Kafka.
 func (r returnCase) skipped() {
 	topic := r.seed(r.kafka, ".orders")
 	r.failOver(topic)
@@ -117,11 +118,11 @@ func (r returnCase) skipped() {
 	r.write(r.here, topic, 0, 5, "here")
 	r.commit(r.kafka, "shipping", topic, 12)
 	r.commit(r.here, "shipping", topic, 15)
-	r.goBack(0, "vault replay --return standby --skipped", r.as("admin"), "--append", topic)
-	deliver := []string{"vault", "replay", "--return", "standby", "--skipped", "--bootstrap", r.kafka, "--any-order", "--yes"}
-	r.expect(0, topic+" 0 9 0", append(deliver, "--dry-run")...)
-	r.expect(0, topic+" 0 9 0", deliver...)
-	r.expect(0, "no unmirrored record was found", deliver...)
+	st := r.goBack(0, "Delivered Kafka's unmirrored records", r.as("admin"), "--append", topic, "--any-order")
+	got := r.read(r.kafka, topic)[topic+"-0 committed"]
+	if len(got) != 33 || !strings.Contains(got[24], "unmirrored") || len(st.Unrecovered) > 0 {
+		r.t.Errorf("Kafka has %q, and %+v are left", got, st.Unrecovered)
+	}
 	r.awaitCommitted(r.kafka, "shipping", topic, 24)
 }
 
@@ -226,6 +227,44 @@ func TestReturnAcrossUpgrade(t *testing.T) {
 			r.expect(1, "may be the only copy", "vault", "purge", "--topic", forever, "--yes")
 			ids, _ := r.entries()
 			r.expect(0, forever+" 0 1 0", "vault", "replay", ids[forever+" SOURCE_TAIL"], "--bootstrap", r.kafka, "--yes")
+		})
+	}
+}
+
+// TestAppendAcrossUpgrade lets TIDEMARK_OLD_BIN begin or finish an append that moves a group past Kafka's tail.
+func TestAppendAcrossUpgrade(t *testing.T) {
+	old := os.Getenv("TIDEMARK_OLD_BIN")
+	if old == "" {
+		t.Fatal("TIDEMARK_OLD_BIN names no release: run make kafka")
+	}
+	kafka := cluster.Start(t, cluster.Options{})
+	for name, flag := range map[string]string{"running": "--copy-only", "finished": "--timeout=1m"} {
+		t.Run(name, func(t *testing.T) {
+			r := returnCase{roundTrip: newRoundTripOf(t, old, kafka.Bootstrap(), 1, acceptsOthers), name: name}
+			topic := r.seed(r.kafka, ".orders")
+			r.mirror("create", "--source", r.kafka, "--topics", name+".*")
+			r.awaitStandby(r.kafka, topic)
+			r.mirror("failover", "--yes")
+			r.write(r.kafka, topic, 0, 3, "unmirrored")
+			r.write(r.here, topic, 0, 5, "here")
+			r.commit(r.here, name, topic, 15)
+			r.goBack(0, "", "--append", topic, flag)
+			r.nodes[0].stop()
+			r.nodes[0].Bin = binary(t)
+			r.nodes[0].start()
+			r.nodes[0].waitReady()
+			if flag == "--copy-only" {
+				r.goBack(0, "is the primary")
+			}
+			r.awaitCommitted(r.kafka, name, topic, 18)
+			r.awaitStandby(r.kafka, topic)
+			r.expect(0, topic+" 0 3 0", "vault", "replay", "--return", "standby", "--waiting", "--any-order", "--yes",
+				"--bootstrap", r.kafka)
+			got := r.read(r.kafka, topic)[topic+"-0 committed"]
+			if len(got) != 21 || !strings.Contains(got[18], "unmirrored") {
+				t.Errorf("Kafka has %q", got)
+			}
+			r.goBack(0, "No unmirrored record is left", "--status")
 		})
 	}
 }

@@ -135,8 +135,7 @@ func TestEachScreenLeadsToTheNext(t *testing.T) {
 	}
 	s.paste(0, printed(result, "mirror wait"))
 	review := s.paste(0, printed(result, "mirror return"))
-	skipped := printed(strings.Replace(review, "--waiting --only TOPIC", "--skipped --only orders", 1), "vault replay")
-	s.paste(0, skipped, "--yes")
+	s.paste(0, printed(strings.Replace(review, "--only TOPIC", "--only orders", 1), "vault replay"), "--yes")
 
 	s.await("mirror restore standby --at 5s --to-source --replace orders --dry-run", "mirror restore")
 	at := time.Now().UTC().Format(time.RFC3339Nano)

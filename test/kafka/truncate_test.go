@@ -113,7 +113,7 @@ func (r truncation) returnAndReplay(topics ...string) {
 	want := r.read(r.here, topics...)
 	r.goBack(0, "", "--dry-run", "--wait", "1m")
 	for _, p := range r.goBack(0, "Replay those that need no review", "--no-deliver").Partitions {
-		if p.Mode != "continue" || len(p.OffsetMap) > 0 {
+		if p.Mode != "continue" || p.Renumber {
 			r.t.Errorf("the return has not continued %+v", p)
 		}
 	}

@@ -76,7 +76,6 @@ type returnStatus struct {
 	Partitions []struct {
 		Topic     string
 		Partition int32
-		OffsetMap []judge.Shift
 
 		Renumber              bool
 		Begin, RenumberedFrom int64
@@ -459,7 +458,7 @@ func (r *returning) expectedAtKafka(status returnStatus) judge.Ledger {
 	l.AbortOpen()
 	for _, p := range status.Partitions {
 		if old := r.source.ledger[p.Topic]; r.appended[p.Topic] && old != nil && !p.Renumber {
-			l[p.Topic].AppendTo(old, p.Partition, p.OffsetMap, r.forfeits[p.Topic], now)
+			l[p.Topic].AppendTo(old, p.Partition, r.forfeits[p.Topic], now)
 		}
 	}
 	for name, t := range l {

@@ -61,9 +61,6 @@ func (v review) replays(adminFile string) (commands []string) {
 			commands = append(commands, replay+" --waiting --with-output --only "+topic)
 		}
 	}
-	if v.waitingFor("skipped") != nil {
-		commands = append(commands, replay+" --skipped --with-output") // an append has kept that output at Kafka
-	}
 	return commands
 }
 

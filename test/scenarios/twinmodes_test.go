@@ -197,7 +197,7 @@ func (r *run) checkModes(before map[string]topicAtKafka, chosen []string) {
 			detail := fmt.Sprintf("the mode is %s, and the truncation's obstacle %q", p.Mode, r.twin.left[p.Topic])
 			found = append(found, twin.Difference{Kind: twin.NotContinued, Subject: p.Topic, Detail: detail})
 		}
-		if p.Renumber && !asksFor(chosen, "--renumber", p.Topic) {
+		if p.Renumber && !asksFor(chosen, "--renumber", p.Topic) && !asksFor(chosen, "--append", p.Topic) {
 			isOld := r.obstacle == oldTopic && p.Topic == r.name(retriedTopic)
 			hasPlainGaps := r.twin.allowed.HasHadCompaction(p.Topic) && !r.history[hasMarkers+short(p.Topic)]
 			isExempt := r.twin.allowed.Exempts(twin.TooOldToCopy, isOld && r.sourceRole != original) ||
@@ -216,7 +216,7 @@ func (r *run) checkModes(before map[string]topicAtKafka, chosen []string) {
 			r.twin.allowed.Shifted(p.Topic, 0)
 		case p.Mode == "append" && r.crash.losesPages:
 			r.twin.allowed.Shifted(p.Topic, r.twin.firstUnsynced)
-		case p.Renumber, p.Mode == "append":
+		case p.Renumber:
 			r.twin.allowed.Shifted(p.Topic, r.twin.firstOfStay)
 		}
 	}

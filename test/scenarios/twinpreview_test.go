@@ -68,7 +68,7 @@ func (w *twinReturn) previewEarly() (preview string) {
 
 // unannouncedRetries takes a topic that the return has appended to.
 func (r *run) unannouncedRetries(topic string) []twin.Difference {
-	const warning = "sent again after the failover will be there twice"
+	const warning = "which stay in their old place too"
 	preview := strings.Join(strings.Fields(string(r.twin.preview.stdout)), " ")
 	if topic != r.name(retriedTopic) || strings.Contains(preview, warning) {
 		return nil

@@ -323,8 +323,5 @@ func (w *twinReturn) replay(command string) {
 		return
 	}
 	w.must(result.err())
-	if strings.Contains(command, "--skipped") {
-		w.twin.allowed.SkippedWereDelivered(slices.Contains(w.chosen, "--deliver"))
-	}
 	w.cover("operator: printed replay")
 }

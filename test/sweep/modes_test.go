@@ -59,7 +59,7 @@ var modes = []mode{
 	{name: "merged", leastSteps: 25, prepare: prepareMerged, keepsCopy: true, pipelines: true,
 		changes: continued.with(state{"t": "log: 1=b 2=c 4=d 6=d 8=d 10=d 12=d 14=d"})},
 	{name: "append", leastSteps: 14, prepare: prepareAppend, changes: state{"t": "log: 1=b 2=c 4=tail 5=d",
-		"g on t": "7"}, keepsCopy: true},
+		"g on t": "6"}, keepsCopy: true},
 	{name: "abort-cutover", leastSteps: 4, prepare: prepareContinue(true), changes: continued, keepsCopy: true,
 		holdAt: meta.ReturnRestoring},
 	{name: "renumber", leastSteps: 8, renumbers: true, prepare: prepareAppend, keepsCopy: true,
@@ -146,7 +146,7 @@ func prepareCarry(r *run) operation {
 func prepareAppend(r *run) operation {
 	r.failOver()
 	r.write("tail")
-	return r.returning(status.ReturnRequest{Append: []string{r.topic}, KeepBrokerSettings: true})
+	return r.returning(status.ReturnRequest{Append: []string{r.topic}, KeepBrokerSettings: true, NoDeliver: true})
 }
 
 func prepareRebuild(r *run) operation {

@@ -15,7 +15,7 @@ const LedgerVersion = 1
 const (
 	LedgerSaved     = "saved"     // they were never mirrored, and no return has dealt with them; from level 14 on
 	LedgerTail      = "tail"      // a return or a truncation has removed them at Kafka
-	LedgerSkipped   = "skipped"   // they stay at Kafka, where a return has moved groups past them
+	LedgerKept      = "skipped"   // they stay at Kafka, where an append moves groups past them
 	LedgerDisplaced = "displaced" // a return had written them, and Kafka has lost them
 	LedgerRemoved   = "removed"   // a restore has removed them at the source
 	LedgerLost      = "lost"      // they had been mirrored, and Kafka has lost them or a failover has truncated them
@@ -70,7 +70,8 @@ type LedgerRecord struct {
 	Replay     TailReplay   `json:"replay,omitzero"`
 	Divergence *Divergence  `json:"divergence,omitempty"`
 	ReturnEnd  types.Offset `json:"returnEnd,omitempty"`
-	Compacted  bool         `json:"compacted,omitempty"`
+	// Compacted was written by release 0.10.0, and is not used.
+	Compacted bool `json:"compacted,omitempty"`
 }
 
 // LedgerEntry is an entry of an image. Its id is that of the vault entry.
@@ -78,6 +79,9 @@ type LedgerEntry = Entry[string, LedgerRecord]
 
 // IsOpen reports whether some of the records have not been seen again.
 func (r *LedgerRecord) IsOpen() bool { return r.State != LedgerDelivered }
+
+// IsTail reports whether the records are a tail that a return delivers, or leaves to a replay.
+func (r *LedgerRecord) IsTail() bool { return r.Kind == LedgerTail || r.Kind == LedgerKept }
 
 // IsOfConsistentFailover reports whether a consistent failover has removed the records here. They have no kind of
 // their own, because release 0.7.0 would replace one that it does not know.

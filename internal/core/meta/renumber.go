@@ -48,6 +48,31 @@ func (t *ReturnTopic) KafkaEnd(partition int) types.Offset {
 	return p.Verified
 }
 
+// ForConsumers returns a partition's plan with the Map that translates their positions. A consumer at the failover point
+// gets a delivered tail after the newer records, so it must not read the one that an append leaves in place too.
+func (t *ReturnTopic) ForConsumers(partition int) ReturnPartition {
+	p := t.Partitions[partition]
+	if t.Deliver && t.Mode == ModeAppend {
+		p.Map = slices.Clone(p.Map)
+		for i := range p.Map {
+			p.Map[i].Above--
+		}
+	}
+	return p
+}
+
+// Translation returns what translates the offsets of one of the operation's topics. Only a renumbered one has a Series.
+func (r *Return) Translation(t *ReturnTopic) RenumberedTopic {
+	out := RenumberedTopic{Name: t.Name, ID: t.ID, Plan: r.Plan, At: r.StartedAt}
+	if t.Renumber {
+		out.Series = r.SeriesOf(t)
+	}
+	for n := range t.Partitions {
+		out.Partitions = append(out.Partitions, t.ForConsumers(n))
+	}
+	return out
+}
+
 // SeriesOf returns the id of the operation that began to renumber a topic.
 func (r *Return) SeriesOf(t *ReturnTopic) string { return cmp.Or(t.Series, r.ID) }
 
@@ -63,9 +88,7 @@ func (r *MirrorRecord) NoteRenumbered(ret *Return) {
 	})
 	for _, t := range ret.Topics {
 		if t.Renumber {
-			r.Renumbered = append(r.Renumbered, RenumberedTopic{
-				Name: t.Name, ID: t.ID, Series: ret.SeriesOf(&t), Plan: ret.Plan, At: ret.StartedAt, Partitions: t.Partitions,
-			})
+			r.Renumbered = append(r.Renumbered, ret.Translation(&t))
 		}
 	}
 }

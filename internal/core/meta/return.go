@@ -60,7 +60,7 @@ const (
 const (
 	ModeContinue = "continue" // Kafka's log is a prefix of ours
 	ModeCreate   = "create"   // Kafka does not have the topic
-	ModeAppend   = "append"   // our records follow Kafka's unmirrored tail
+	ModeAppend   = "append"   // our records are renumbered after Kafka's unmirrored tail
 	ModeRebuild  = "rebuild"  // Kafka's topic is deleted and recreated
 	ModeTruncate = "truncate" // a guest removes Kafka's unmirrored tail, and our records take its place
 	ModeRewrite  = "rewrite"  // a guest empties Kafka's logs, and copies ours from their start
@@ -107,7 +107,7 @@ type Return struct {
 	Earlier []ReturnTopic `json:"earlier,omitempty"`
 	// Unreplayed are the topics of finished returns whose tails were still only in the vault when this one began.
 	Unreplayed []ReturnTopic `json:"unreplayed,omitempty"`
-	// GroupEffects are those of the preview, up to a limit. The cutover corrects the skips in appended topics.
+	// GroupEffects are those of the preview, up to a limit.
 	GroupEffects []GroupEffect `json:"groupEffects,omitempty"`
 	// Accepted names the harmful differences that the operator has accepted.
 	Accepted []string `json:"accepted,omitempty"`
@@ -199,7 +199,7 @@ type ReturnTopic struct {
 	Replicas   int16  `json:"replicas,omitempty"`
 	// MayExpire is set if the operator accepted that Kafka deletes records which this cluster would keep.
 	MayExpire bool `json:"mayExpire,omitempty"`
-	// Replay is set if a rebuild deletes a tail.
+	// Replay is set if the topic has a tail, which groups get from the vault.
 	Replay *TailReplay `json:"replay,omitempty"`
 	// Deliver is set if that tail is written to the local topic before the copy.
 	Deliver bool `json:"deliver,omitempty"`
@@ -207,7 +207,7 @@ type ReturnTopic struct {
 	Waits string `json:"waits,omitempty"`
 	// FailedOver counts the partitions that the topic had at its failover. It is 0 if that is unknown.
 	FailedOver int32 `json:"failedOver,omitempty"`
-	// OriginalTail is set if an appended topic's tail is known to have no output of an exactly-once application.
+	// OriginalTail was written by release 0.10.0, and is not used.
 	OriginalTail bool `json:"originalTail,omitempty"`
 	// Basis is a digest of the partition count and the settings here for which the topic was planned.
 	Basis string `json:"basis,omitempty"`

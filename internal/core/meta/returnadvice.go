@@ -10,7 +10,7 @@ const (
 	ReplayReview = "review" // a replay might double records
 )
 
-// TailReplay is a plan's advice for the tail that a rebuild deletes at Kafka.
+// TailReplay is a plan's advice for a topic's tail.
 type TailReplay struct {
 	// Scope is one of the Replay constants.
 	Scope string `json:"scope"`

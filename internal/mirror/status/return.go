@@ -57,12 +57,12 @@ type ReturnStatus struct {
 	Records    int64            `json:"records"`
 	Groups     int              `json:"groups"`
 	Partitions []ReturnProgress `json:"partitions"`
-	// GroupEffects are those of the plan. After the cutover, they have the skips that it has caused in appended topics.
+	// GroupEffects are those of the plan.
 	GroupEffects []meta.GroupEffect `json:"groupEffects,omitempty"`
 	Message      []string           `json:"message,omitempty"`
 	// Review has all of the mirror's waiting records. It is absent if none wait, and the vault has nothing of the incident.
 	Review *Review `json:"review,omitempty"`
-	// Unrecovered lists the tails that a finished return deleted at Kafka, and that are only in the vault.
+	// Unrecovered lists the tails that a finished return has left to a replay.
 	Unrecovered []SavedTail `json:"unrecovered,omitempty"`
 	// ToReview lists the entries with other records that it deleted, such as expired ones.
 	// Unsearched says why either list may be incomplete.
@@ -76,8 +76,6 @@ type ReturnStatus struct {
 	// has removed. From is then the offset from which they count as newer, including transactions that end there or later.
 	// For a return, it lists the tails whose replay has left out exactly-once output, or keys that may have been deleted.
 	Replayed []SavedTail `json:"replayed,omitempty"`
-	// Skipped lists the parts of tails that stay at Kafka, that groups have skipped, and that have not been delivered.
-	Skipped []SavedTail `json:"skipped,omitempty"`
 	// Displaced lists the entries with returned records that Kafka has lost before they were mirrored again, or has
 	// dropped because a broker with a truncated tail has won an unclean election.
 	Displaced []SavedTail `json:"displaced,omitempty"`
@@ -109,9 +107,7 @@ type ReturnProgress struct {
 	Renumber bool `json:"renumber,omitempty"`
 	// RenumberedFrom is the local offset from which they do.
 	RenumberedFrom types.Offset `json:"renumberedFrom,omitempty"`
-	// OffsetMap is absent if offsets are equal on both sides, or renumbered.
-	OffsetMap []meta.OffsetShift `json:"offsetMap,omitempty"`
-	Error     string             `json:"error,omitempty"`
+	Error          string       `json:"error,omitempty"`
 }
 
 // ReturnAbort aborts a return.
@@ -145,8 +141,8 @@ type SavedTail struct {
 	Entry string `json:"entry,omitempty"`
 	// Truncated is set if the tail was removed from Kafka's files before the return.
 	Truncated bool `json:"truncated,omitempty"`
-	// Compacted is set for a skipped tail of a compacted topic.
-	Compacted bool `json:"compacted,omitempty"`
+	// Kept is set if an append has left the tail at Kafka, and has moved groups past it. A replay appends it again.
+	Kept bool `json:"kept,omitempty"`
 	// Divergence tells a replay which records at Kafka are newer. It is absent if that is unknown.
 	Divergence *meta.Divergence `json:"divergence,omitempty"`
 	// Repartitioned is set if the records were in a topic with another number of partitions than the present one, so that
@@ -157,8 +153,6 @@ type SavedTail struct {
 	KeyPartitions int32 `json:"keyPartitions,omitempty"`
 	// Siblings has the Divergence of each partition, if the topic had another count at the return.
 	Siblings []meta.Divergence `json:"siblings,omitempty"`
-	// IsOriginal is set if records that groups have skipped are known to be no output of an exactly-once application.
-	IsOriginal bool `json:"isOriginal,omitempty"`
 	// ReturnEnd is the offset up to which the return has written the partition at Kafka.
 	ReturnEnd types.Offset `json:"returnEnd,omitempty"`
 	// RewrittenProducers are the ids of the producers whose records a return's replay leaves out.
@@ -174,7 +168,6 @@ const (
 	OwedAborted        = returnapi.Aborted
 	OwedNoCopy         = returnapi.WaitsNoCopy
 	OwedPartlyReplayed = returnapi.WaitsPartly
-	OwedSkipped        = returnapi.WaitsSkipped
 	OwedConsistent     = returnapi.WaitsConsistent
 	OwedUnmirrored     = returnapi.WaitsUnmirrored
 	OwedDeletedTopic   = returnapi.WaitsDeletedTopic
@@ -193,7 +186,7 @@ type OwedEntry struct {
 	Partition int32  `json:"partition"`
 	Records   int64  `json:"records"`
 	// Reason is lost-at-source, left-over (by an earlier return or restore), no-copy (no node can read it),
-	// aborted-return, partly-replayed, skipped (by groups), consistent-failover (which has truncated them)
+	// aborted-return, partly-replayed, consistent-failover (which has truncated them)
 	// deleted-topic (the tail of a topic that was deleted here) or unmirrored (a tail that no return has dealt with).
 	Reason string `json:"reason"`
 	// OfferedBy is set if the status of the newest return or restore has the entry, with better advice than Reason's.

@@ -105,9 +105,6 @@ type ReviewEntry struct {
 	// Overtaken and Unchecked are as in ReviewTopic.
 	Overtaken int64 `json:"overtaken,omitempty"`
 	Unchecked int64 `json:"unchecked,omitempty"`
-	// FirstAt and LastAt are the times of the first and the last record that a group has skipped.
-	FirstAt types.Millis `json:"firstAt,omitempty"`
-	LastAt  types.Millis `json:"lastAt,omitempty"`
 }
 
 // Waiting returns all entries with waiting records.

@@ -22,7 +22,7 @@ type Replay struct {
 	Partition int32         `json:"partition"`
 	Records   int64         `json:"records"` // written, then or in earlier tries
 	At        types.Millis  `json:"at"`
-	// Delivered is set if records that groups had skipped were appended again.
+	// Delivered is set if the records were written although an append has left them in their topic.
 	Delivered bool `json:"delivered,omitempty"`
 	// Partial is set if the replay left out records that may exist nowhere else.
 	Partial bool `json:"partial,omitempty"`

@@ -101,7 +101,7 @@ func (s *stay) requireSameOffsets() {
 		s.t.Errorf("%s has not returned", talliesTopic)
 	}
 	for _, p := range st.Partitions {
-		if p.Renumber || len(p.OffsetMap) > 0 {
+		if p.Renumber {
 			s.t.Errorf("%s-%d has other offsets at Kafka: %+v", p.Topic, p.Partition, p)
 		}
 	}

@@ -147,8 +147,15 @@ func TestWorkerFollowsFailoverAndReturn(t *testing.T) {
 
 	t.Log("the return keeps Kafka's tail, and the connector that was added meanwhile")
 	s.Kafka.Restart(1)
+	sinks := []string{"sink", "late"}
+	for _, name := range sinks { // an append renumbers their topic
+		s.worker.repeat(http.MethodPut, "/connectors/"+name+"/stop", nil)
+	}
 	s.Standby.Mirror("return", "--admin-config", authtest.File(t, "client.id=return\n"), "--append", "*", "--wait",
 		waitLimit.String(), "--yes")
+	for _, name := range sinks {
+		s.worker.repeat(http.MethodPut, "/connectors/"+name+"/resume", nil)
+	}
 	lsn = s.db.insert(31, 40)
 	s.awaitSink("sink", rows(1, 40))
 	await.Within(t, waitLimit, "offsets are committed at Kafka", func() bool {

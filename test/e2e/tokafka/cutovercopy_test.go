@@ -175,6 +175,9 @@ func (p *pair) wantSecondReturn() {
 		if topic == "rebuilt" { // a return after an aborted one delivers that one's tail
 			got = slices.DeleteFunc(got, func(value string) bool { return value == "tail" })
 		}
+		if topic == "appended" && len(got) > len(want) && got[len(got)-1] == "tail" { // likewise
+			got = got[:len(got)-1]
+		}
 		if !slices.Equal(slices.Sorted(slices.Values(got)), want) {
 			p.t.Errorf("Kafka has %q in %s", got, topic)
 		}
@@ -364,8 +367,9 @@ func TestAFailoverRaisesPositionsThatAreNotMirroredYet(t *testing.T) {
 		p.silenceKafka()
 		p.here.failOver()
 		p.here.wantRecords("rebuilt", "a", "b", "c", "d", "newer")
-		for topic, position := range map[string]int64{"continued": 3, "appended": 4, "rebuilt": 3, "created": 3} {
-			p.here.wantOffset("readers", topic, position)
+		p.here.wantRecords("appended", "a", "b", "c", "d") // no map translates its positions, so it is back at the cutover
+		for _, topic := range []string{"continued", "appended", "rebuilt", "created"} {
+			p.here.wantOffset("readers", topic, 3)
 		}
 	})
 }

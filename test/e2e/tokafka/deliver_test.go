@@ -446,7 +446,7 @@ func TestARebuildAfterAnAbortedAppendLeavesNoCopiesToReplay(t *testing.T) {
 				p.failOverOrders("CreateTime")
 				p.kafka.produce("orders", "tail")
 				p.here.produce("orders", "new", "newer")
-				p.startReturn(status.ReturnRequest{Append: []string{"orders"}, CopyOnly: true})
+				p.startReturn(status.ReturnRequest{Append: []string{"orders"}, CopyOnly: true, NoDeliver: true})
 				await(t, "the copy has caught up", func() bool { return p.returnStatus().CaughtUp })
 				check(t, p.abortReturn(false))
 				p.awaitEnd(meta.ReturnAborted, "")

@@ -279,14 +279,14 @@ func TestADeletionOfRecordsWaitsForNoOtherPartition(t *testing.T) {
 
 func TestADeletionOfRecordsDropsNoAppendedTail(t *testing.T) {
 	inBubble(t, layout{}, func(t *testing.T, p *pair) {
-		p.stayWithAllModes()
-		p.copyOnly(allModes)
-		p.here.deleteRecords("appended", 3)
-		p.startReturn(allModes)
-		wantText(t, []string{p.awaitEnd(meta.ReturnVerifying, meta.HaltChange).Halted}, "--accept erased-records:appended")
-		p.startReturn(status.ReturnRequest{Accept: []string{"erased-records:appended"}})
+		p.beginAppendOfTheLastRelease() // a renumbered topic rejects the request
+		p.here.produce("orders", "deleted", "new")
+		p.here.deleteRecords("orders", 2)
+		p.startReturn(status.ReturnRequest{})
+		wantText(t, []string{p.awaitEnd(meta.ReturnVerifying, meta.HaltChange).Halted}, "--accept erased-records:orders")
+		p.startReturn(status.ReturnRequest{Accept: []string{"erased-records:orders"}})
 		p.awaitEnd(meta.ReturnDone, "")
-		p.kafka.wantRecords("appended", "tail", "c", "d")
+		p.kafka.wantRecords("orders", "b", "c", "deleted", "new")
 	})
 }
 
@@ -304,6 +304,7 @@ func TestANewTopicThatNeedsAChoiceHaltsUntilItIsMade(t *testing.T) {
 		p.startReturn(status.ReturnRequest{Append: []string{"new"}})
 		p.awaitEnd(meta.ReturnDone, "")
 		p.kafka.wantRecords("new", "theirs", "ours")
+		p.wantLeft("new")
 		p.kafka.wantRecords("orders", "a", "b", "c", "d")
 	})
 }

@@ -41,7 +41,7 @@ func (p *pair) leaveSkipped() {
 	p.kafka.produce("orders", "tail")
 	p.here.produce("orders", "b")
 	p.here.commit("readers", "orders", 2)
-	p.startReturn(status.ReturnRequest{Append: []string{"orders"}})
+	p.startReturn(status.ReturnRequest{Append: []string{"orders"}, NoDeliver: true})
 	p.awaitEnd(meta.ReturnDone, "")
 }
 
@@ -191,7 +191,7 @@ func (p *pair) describeVault() string {
 	for label, st := range map[string]status.ReturnStatus{"return": returned, "restore": restored} {
 		for list, tails := range map[string][]status.SavedTail{
 			"unrecovered": st.Unrecovered, "toReview": st.ToReview, "rewritten": st.Rewritten, "withheld": st.Withheld,
-			"replayed": st.Replayed, "skipped": st.Skipped, "displaced": st.Displaced,
+			"replayed": st.Replayed, "displaced": st.Displaced,
 		} {
 			add(label+" "+list, tails)
 		}

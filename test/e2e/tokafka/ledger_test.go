@@ -191,7 +191,7 @@ func TestAReturnThatRewritesLostRecordsOwesNone(t *testing.T) {
 		p.failOver()
 		p.cutKafkasPower()
 		p.kafka.produce("orders", "other")
-		p.startReturn(status.ReturnRequest{Append: []string{"orders"}})
+		p.startReturn(status.ReturnRequest{Append: []string{"orders"}, NoDeliver: true})
 		p.awaitEnd(meta.ReturnDone, "")
 		p.awaitMirrored("orders")
 		p.kafka.wantRecords("orders", "other", "a", "b")
@@ -227,12 +227,12 @@ func TestAnOpenEntryDoesNotExpire(t *testing.T) {
 		p.kafka.produce("orders", "tail")
 		p.here.produce("orders", "b")
 		p.here.commit("readers", "orders", 2)
-		p.startReturn(status.ReturnRequest{Append: []string{"orders"}})
+		p.startReturn(status.ReturnRequest{Append: []string{"orders"}, NoDeliver: true})
 		p.awaitEnd(meta.ReturnDone, "")
 		id := p.entry(vault.CauseSourceTail).ID
 		check(t, p.here.Vault().NoteReplay(id, vault.Replay{Topic: "orders"}))
 		time.Sleep(2 * time.Minute)
-		if e := p.entry(vault.CauseSourceTail); e == nil || !e.IsProtected() || len(p.returnStatus().Skipped) != 1 {
+		if e := p.entry(vault.CauseSourceTail); e == nil || !e.IsProtected() || len(p.returnStatus().Unrecovered) != 1 {
 			t.Fatalf("the records that the group has skipped are in %+v", e)
 		}
 		check(t, p.here.Vault().NoteReplay(id, vault.Replay{Topic: "orders", Delivered: true}))

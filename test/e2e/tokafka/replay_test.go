@@ -37,7 +37,12 @@ func (p *pair) replayOne() (replay.Result, error) {
 func (p *pair) replayLeft(topic string) replay.Outcome {
 	p.t.Helper()
 	p.wantLeft(topic)
-	tails := p.returnStatus().Unrecovered
+	return p.replayFirst(topic, p.returnStatus().Unrecovered)
+}
+
+// replayFirst replays the first of a return's tails to Kafka.
+func (p *pair) replayFirst(topic string, tails []status.SavedTail) replay.Outcome {
+	p.t.Helper()
 	entries, err := p.here.Vault().List()
 	check(p.t, err)
 	entry := entries[slices.IndexFunc(entries, func(e vault.Entry) bool { return e.ID == tails[0].Entry })]

@@ -1,6 +1,8 @@
 package tokafka
 
 import (
+	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -60,8 +62,12 @@ func (p *pair) wantReturned(more ...string) {
 	}
 	st, err := p.here.Mirrors().Returns().Status(p.t.Context(), mirror)
 	check(p.t, err)
-	if len(st.Unrecovered) != 1 || st.Unrecovered[0].Topic != "rebuilt" || st.Unrecovered[0].Records != 1 {
-		p.t.Errorf("the tails to replay are %+v, want that of rebuilt", st.Unrecovered)
+	var left []string
+	for _, tail := range st.Unrecovered {
+		left = append(left, fmt.Sprint(tail.Topic, " ", tail.Records))
+	}
+	if !slices.Equal(left, []string{"appended 1", "rebuilt 1"}) {
+		p.t.Errorf("the tails to replay are %+v, want those of appended and rebuilt", st.Unrecovered)
 	}
 	p.awaitMirrored("continued", "appended", "rebuilt", "created")
 }

@@ -264,7 +264,6 @@ var independentReasons = map[string]string{
 	returnapi.WaitsReview:     "the planner treats it like precedes-deletion",
 	returnapi.WaitsPartly:     "no transaction of a compacted topic is delivered",
 	returnapi.WaitsNoCopy:     "the delivery treats an entry that it cannot read like one that is rejected",
-	returnapi.WaitsSkipped:    "Kafka keeps the records",
 	returnapi.WaitsOlder:      "they are not in the tail",
 	returnapi.WaitsConsistent: "they are not in the tail",
 	returnapi.WaitsLost:       "it follows the return",

@@ -14,12 +14,10 @@ func TestASavedTailIsOwedOnceKafkaNoLongerHasIt(t *testing.T) {
 	for name, c := range map[string]struct {
 		layout layout
 		lose   func(*pair)
-		isOwed bool
 	}{
-		"Kafka keeps it":      {layout{}, func(*pair) {}, false},
-		"it is deleted":       {layout{threeNodes: true}, func(p *pair) { p.kafka.deleteRecords("orders", 2) }, true},
-		"its start is gone":   {layout{}, func(p *pair) { p.kafka.deleteRecords("orders", 1) }, true},
-		"a crash has lost it": {neverSyncs, (*pair).cutKafkasPower, true},
+		"it is deleted":       {layout{threeNodes: true}, func(p *pair) { p.kafka.deleteRecords("orders", 2) }},
+		"its start is gone":   {layout{}, func(p *pair) { p.kafka.deleteRecords("orders", 1) }},
+		"a crash has lost it": {neverSyncs, (*pair).cutKafkasPower},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, c.layout, func(t *testing.T, p *pair) {
@@ -32,12 +30,8 @@ func TestASavedTailIsOwedOnceKafkaNoLongerHasIt(t *testing.T) {
 				check(t, err)
 				time.Sleep(time.Second)
 				c.lose(p)
-				p.startRecommended(status.ReturnRequest{Append: []string{"orders"}})
+				p.startRecommended(status.ReturnRequest{Append: []string{"orders"}, NoDeliver: true})
 				p.awaitEnd(meta.ReturnDone, "")
-				if !c.isOwed {
-					p.wantNothingOwed()
-					return
-				}
 				p.wantLeft("orders")
 				st := p.returnStatus()
 				left, command := situation.Recovery(&st)
@@ -51,7 +45,7 @@ func TestASavedTailIsOwedOnceKafkaNoLongerHasIt(t *testing.T) {
 	}
 }
 
-func TestAGroupIsOwedAllOfASavedTailThatKafkaHasPartlyDeleted(t *testing.T) {
+func TestAnAppendDeliversAllOfASavedTailThatKafkaHasPartlyDeleted(t *testing.T) {
 	inBubble(t, layout{}, func(t *testing.T, p *pair) {
 		p.kafka.createTopic("orders", 1, week)
 		p.kafka.produce("orders", "a")
@@ -66,8 +60,7 @@ func TestAGroupIsOwedAllOfASavedTailThatKafkaHasPartlyDeleted(t *testing.T) {
 		p.kafka.deleteRecords("orders", 2)
 		p.startRecommended(status.ReturnRequest{Append: []string{"orders"}})
 		p.awaitEnd(meta.ReturnDone, "")
-		if skipped := p.returnStatus().Skipped; len(skipped) != 1 || skipped[0].Records != 2 {
-			t.Errorf("the status names %+v as skipped, want 2 records", skipped)
-		}
+		p.kafka.wantRecords("orders", "later tail", "new", "tail", "later tail")
+		p.wantNothingOwed()
 	})
 }

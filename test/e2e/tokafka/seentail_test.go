@@ -245,7 +245,7 @@ func TestASavedTailWaitsUntilThePrimaryHasIt(t *testing.T) {
 		waiting int64
 	}{
 		"a return delivers it":  {func(p *pair) { p.returnAsRecommended(status.ReturnRequest{Rebuild: []string{"orders"}}) }, 0},
-		"a return keeps it":     {func(p *pair) { p.returnAsRecommended(status.ReturnRequest{Append: []string{"orders"}}) }, 0},
+		"an append delivers it": {func(p *pair) { p.returnAsRecommended(status.ReturnRequest{Append: []string{"orders"}}) }, 0},
 		"a rollback mirrors it": {(*pair).rollBack, 0},
 		"another Kafka lacks it": {func(p *pair) {
 			p.front.Point("127.0.0.1:1")
@@ -386,7 +386,7 @@ func TestASaveThatOutlastsAnAbortedReturnTakesNoneOfItsCopies(t *testing.T) {
 			saved <- err
 		}()
 		await(t, "the save has begun", isHeld.Load)
-		p.startReturn(status.ReturnRequest{Append: []string{"orders"}, CopyOnly: true})
+		p.startReturn(status.ReturnRequest{Append: []string{"orders"}, CopyOnly: true, NoDeliver: true})
 		await(t, "the return has copied", func() bool { return slices.Contains(p.kafka.records("orders"), "new") })
 		check(t, p.abortReturn(false))
 		p.awaitEnd(meta.ReturnAborted, "")

@@ -297,6 +297,10 @@ func TestAFenceAfterAForcedAbortKeepsTheEarlierSettings(t *testing.T) {
 func (p *pair) forgetFence() {
 	rec := *p.record()
 	rec.SourceFence = nil
+	p.storeRecord(rec)
+}
+
+func (p *pair) storeRecord(rec meta.MirrorRecord) {
 	epoch, _ := p.here.Image().BrokerEpoch(p.here.NodeID())
 	plans, err := control.UpdateMirror(p.here.Image(), rec, control.Me{ID: p.here.NodeID(), Epoch: epoch})
 	for _, plan := range plans {

@@ -87,7 +87,7 @@ func TestOnlyAnExpiredTombstoneExcusesARevivedKey(t *testing.T) {
 			value := write(l["t"].Partitions[0], 0, "a=1")
 			here := l.Clone()["t"]
 			write(here.Partitions[0], 0, "a")
-			here.AppendTo(l["t"], 0, nil, c.accepted, now.Add(time.Second))
+			here.AppendTo(l["t"], 0, c.accepted, now.Add(time.Second))
 			expect(t, here.CheckLog(0, logOf(2, value...), now.Add(time.Second)), c.want)
 		})
 	}

@@ -137,7 +137,9 @@ func diverged(t *testing.T) (kafka, here *Topic, records []Record) {
 func TestAppendKeepsTheTailAndShiftsOffsets(t *testing.T) {
 	kafka, here, records := diverged(t)
 	here.Partitions[0].Commit("g", 2, 0)
-	here.AppendTo(kafka, 0, []Shift{{Above: 1, From: 1, To: 2}}, false, now)
+	if err := here.Renumber(0, Renumbering{From: 1, Begin: 2, Positions: []int64{0, 1, 3}}, kafka, false, now); err != nil {
+		t.Fatal(err)
+	}
 	records[2].Offset++
 	expect(t, here.CheckLog(0, Log{StableEnd: 3, End: 3, Records: records}, now), "")
 	expect(t, here.CheckLog(0, Log{StableEnd: 3, End: 3, Records: []Record{records[0], records[2]}}, now), "missing")

@@ -186,54 +186,22 @@ func (t *Topic) Returned(now time.Time) {
 	}
 }
 
-// Shift is one entry of a return's offset map.
-type Shift struct{ Above, From, To int64 }
-
-// position translates a consumer's position as the manual describes.
-func position(shifts []Shift, p int64) int64 {
-	for _, s := range slices.Backward(shifts) {
-		if p > s.Above {
-			return s.To + max(0, p-s.From)
-		}
-	}
-	return p
-}
-
-// AppendTo turns a partition into the result of appending its new records to Kafka's log, old.
+// AppendTo turns a partition into the result of an append that keeps its offsets, because Kafka's log, old, has no tail.
 // If tombstonesForfeited, the operator has accepted that a key comes back if its tombstone has expired here.
-func (t *Topic) AppendTo(old *Topic, partition int32, shifts []Shift, tombstonesForfeited bool, now time.Time) {
+func (t *Topic) AppendTo(old *Topic, partition int32, tombstonesForfeited bool, now time.Time) {
 	t.age(now)
 	old.age(now)
 	old.Grow(len(t.Partitions))
 	p, kafka := t.Partitions[partition], old.Partitions[partition]
-	shared := kafka.End
-	if len(shifts) > 0 {
-		shared = min(shared, shifts[0].Above)
-	}
 	merged := slices.Clone(kafka.entries)
 	for _, e := range p.entries {
-		skipped := slices.ContainsFunc(shifts, func(s Shift) bool { return s.Above <= e.Offset && e.Offset < s.From })
-		if e.isBelow(shared) || skipped && e.expired && t.mayKeepOlderValues(tombstonesForfeited) {
-			continue
-		}
-		if skipped && e.expired {
-			e.Offset, e.txn, e.marker, e.omitted = position(shifts, e.Offset+1), 0, 0, true
+		if !e.isBelow(kafka.End) {
+			e.forfeited = tombstonesForfeited && e.tombstoneExpired
 			merged = append(merged, e)
-			continue
 		}
-		e.Offset, e.marker, e.forfeited = position(shifts, e.Offset+1)-1, position(shifts, e.marker+1)-1, tombstonesForfeited && e.tombstoneExpired
-		merged = append(merged, e)
 	}
-	p.entries, p.End, p.deleted = merged, max(position(shifts, p.End), kafka.End), kafka.deleted
-	if p.compacted > 0 {
-		p.compacted = position(shifts, p.compacted)
-	}
+	p.entries, p.End, p.deleted = merged, max(p.End, kafka.End), kafka.deleted
 	p.compacted = max(p.compacted, kafka.compacted)
-	for group := range p.commits {
-		for i := range p.commits[group] {
-			p.commits[group][i].offset = position(shifts, p.commits[group][i].offset)
-		}
-	}
 }
 
 // mayKeepOlderValues reports whether a return may leave a key's older record at Kafka if the newer one has expired here.

@@ -42,8 +42,8 @@ type tracked struct {
 	unmirrored, lost bool
 	// recovered is set if it may have come back after newer records, and replayed if it has come back in its order.
 	recovered, replayed bool
-	// skipped is set if a group has committed while it was unmirrored, and deliveredAgain once the operator has repeated it.
-	skipped, deliveredAgain bool
+	// deliveredAgain is set if an append has kept it in Kafka's tail, and has delivered it too.
+	deliveredAgain bool
 	// retried is set if both clusters have stored it, and keptTwice if a return may have kept both copies.
 	retried, keptTwice bool
 	// shifted is set if a plan has given it another offset.
@@ -110,10 +110,13 @@ func (a *Allowed) Retried(id ID, offset int64) {
 // NeedsAppend notes that a rebuild would renumber a topic, or would break the order of one of its keys.
 func (a *Allowed) NeedsAppend(topic string) { a.needsAppend[topic] = true }
 
-// Appended notes that a return has appended to a topic. That may keep both copies of a retried record, but only if the
-// topic needed the append.
+// Appended notes that a return has appended to a topic. That keeps its tail beside the delivered records. It may also
+// keep both copies of a retried record, but only if the topic needed the append.
 func (a *Allowed) Appended(topic string) {
 	for _, r := range a.records {
+		if r.Topic == topic && (r.unmirrored || r.recovered) && !r.retried {
+			r.deliveredAgain = true
+		}
 		if r.Topic == topic && r.retried && a.needsAppend[topic] {
 			r.keptTwice = true
 			r.shifted = true
@@ -269,19 +272,6 @@ func (a *Allowed) KafkaIsBack() {
 	}
 }
 
-// SkippedWereDelivered notes that the operator has replayed the records that groups had skipped. Only the order of
-// keys, a deletion, a topic's age or the operator's choice is a reason to prefer that to a rebuild.
-func (a *Allowed) SkippedWereDelivered(wasChosen bool) {
-	hasKeyedTail := map[string]bool{}
-	for _, r := range a.records {
-		isInTail := r.unmirrored || r.recovered
-		hasKeyedTail[r.Topic] = hasKeyedTail[r.Topic] || isInTail && r.Key != ""
-	}
-	for _, r := range a.records {
-		r.deliveredAgain = r.skipped && (hasKeyedTail[r.Topic] || a.needsAppend[r.Topic] || a.hasDeleted || wasChosen)
-	}
-}
-
 // Shifted notes that a plan gives other offsets to a topic's records from one on.
 func (a *Allowed) Shifted(topic string, from ID) {
 	for id, r := range a.records {
@@ -299,7 +289,6 @@ func (a *Allowed) Committed(reader Reader, offset int64, at time.Time, outOfOrde
 	delete(a.missed, reader)
 	for id, r := range a.records {
 		if r.Place == reader.Place && r.unmirrored {
-			r.skipped = true
 			a.missed[reader] = append(a.missed[reader], id)
 		}
 	}

@@ -57,8 +57,6 @@ func play(history string) *Allowed {
 			a.Committed(Reader{place, "g"}, offset, now, name == "parallel")
 		case "setBack":
 			a.SetBack("g", now)
-		case "redeliver":
-			a.SkippedWereDelivered(false)
 		case "retry":
 			a.Retried(ID(id), offset-1)
 		case "needsAppend":
@@ -148,21 +146,21 @@ func TestWrongResultsAreReported(t *testing.T) {
 		"a mirrored record is lost in the crash": {"a1 b2 crashKeeps:a1 back", "a1", "a1 b2", MissingRecords},
 		"the same under a supervisor":            {"a1 b2 followedCrashKeeps:a1", "a1", "a1 b2", MissingRecords},
 
-		"a second delivery that nobody skipped": {tail + " shift:4 redeliver", "a1 b2 c3 d4 b2 c3", tailAtTwin, DoubledRecords},
+		"a second copy without an append": {tail + " shift:4", "a1 b2 c3 d4 b2 c3", tailAtTwin, DoubledRecords},
 		"a third delivery": {
-			"a1 ?b2 ?c3 d4 commit back shift:4 redeliver", "a1 b2 c3 d4 b2 c3 b2 c3", tailAtTwin, DoubledRecords,
+			"a1 ?b2 ?c3 d4 commit back append:4", "a1 b2 c3 d4 b2 c3 b2 c3", tailAtTwin, DoubledRecords,
 		},
 		"a second delivery in reverse": {
-			"a1 ?b2 ?c3 ?e4 d5 commit back shift:5 redeliver", "a1 b2 c3 e4 d5 e4 c3 b2", "a1 b2 c3 e4 d5", RecordOrder,
+			"a1 ?b2 ?c3 ?e4 d5 commit back append:5", "a1 b2 c3 e4 d5 e4 c3 b2", "a1 b2 c3 e4 d5", RecordOrder,
 		},
 
 		"a retry doubled by a needless append": {retry + " append:4", "a1 b2 c3 c3 d4", retryAtTwin, DoubledRecords},
 		"a retry doubled without an append":    {retry + " needsAppend", "a1 b2 c3 c3 d4", retryAtTwin, DoubledRecords},
 		"a third copy of a retried record": {
-			retry + " needsAppend append:4 redeliver", "a1 b2 c3 c3 d4 b2 c3", retryAtTwin, DoubledRecords,
+			retry + " needsAppend append:4", "a1 b2 c3 c3 d4 b2 c3", retryAtTwin, DoubledRecords,
 		},
 		"a replayed copy in place of the retry": {
-			retry + " needsAppend append:4 redeliver", "a1 b2 c3 d4 b2 c3", retryAtTwin, RecordOrder,
+			retry + " needsAppend append:4", "a1 b2 c3 d4 b2 c3", retryAtTwin, RecordOrder,
 		},
 		"another record doubled by an append": {
 			retry + " needsAppend append:4", "a1 b2 c3 c3 d4 d4", retryAtTwin, DoubledRecords,
@@ -206,11 +204,11 @@ func TestExemptionsAreCounted(t *testing.T) {
 		{"?a1 empty back", "a1", "", []Exemption{KeptDespiteTrim}},
 		{"?a1 ?b2 trim:2 back", "", "_ b2", []Exemption{HeldForReview}},
 		{
-			"a1 ?a2 a3 commit back shift:3 redeliver", "a1 a2 a3 | a2", "a1 a2 a3 |",
+			"a1 ?a2 a3 commit back append:3", "a1 a2 a3 | a2", "a1 a2 a3 |",
 			[]Exemption{DeliveredTwice, PlannedShift, RecoveredLate, RecoveredOffset},
 		},
 		{
-			retry + " needsAppend append:4 redeliver", "a1 b2 c3 c3 d4 b2", retryAtTwin,
+			retry + " needsAppend append:4", "a1 b2 c3 c3 d4 b2", retryAtTwin,
 			[]Exemption{DeliveredTwice, RetriedTwice, PlannedShift, RecoveredLate, RecoveredOffset},
 		},
 	} {

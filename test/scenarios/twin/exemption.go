@@ -51,7 +51,7 @@ const (
 
 // The limits and defects of docs/limits.md that the judge accepts or the scenarios avoid.
 const (
-	DeliveredTwice   Exemption = "known limit: a skipped tail is delivered again to all, given keys, a deletion or age"
+	DeliveredTwice   Exemption = "known limit: an append keeps a tail beside its delivered copy"
 	ChangedKeyLate   Exemption = "known limit: a record whose key has changed is replayed after the delivered rest of its tail"
 	PlainGaps        Exemption = "known limit: a plan renumbers a plain topic whose gaps only markers could fill"
 	RetriedTwice     Exemption = "known limit: an append that a topic needs keeps both copies of a retried record"

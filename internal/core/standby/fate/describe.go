@@ -6,29 +6,14 @@ import (
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/returnplan/planrecord"
-	"tidemark/internal/core/types"
 )
-
-// Skips has, for each mirror's newest return, the appended partitions in which groups skip records.
-type Skips map[*meta.Return]map[types.TopicPartition]meta.GroupEffect
-
-// SkipsOf indexes an image once for all entries of a vault, because a return's effects are sorted by group.
-func SkipsOf(image *meta.Image) Skips {
-	skips := Skips{}
-	for mirror := range image.Mirrors() {
-		if ret := mirror.Record.Return; ret != nil && ret.Committed() {
-			skips[ret] = planrecord.MostSkipped(ret, ret.GroupEffects)
-		}
-	}
-	return skips
-}
 
 // Describe returns the ledger record that the mirrors' newest operations give an entry, or nil if they owe applications
 // nothing of it. The record has no holders.
-func Describe(image *meta.Image, skips Skips, e *Entry) (r *meta.LedgerRecord) {
+func Describe(image *meta.Image, e *Entry) (r *meta.LedgerRecord) {
 	for mirror := range image.Mirrors() {
 		rec := mirror.Record
-		if found := cmp.Or(e.ofRestore(rec), e.ofReturn(rec, skips), r, e.ofDeletedTopic(rec)); found != r {
+		if found := cmp.Or(e.ofRestore(rec), e.ofReturn(rec), r, e.ofDeletedTopic(rec)); found != r {
 			r, found.Mirror = found, rec.Name
 		}
 	}
@@ -61,12 +46,12 @@ func (e *Entry) replayedRecord(kind string, hasEnded bool) *meta.LedgerRecord {
 }
 
 // ofReturn describes an entry that a mirror's newest return accounts for.
-func (e *Entry) ofReturn(rec *meta.MirrorRecord, skips Skips) *meta.LedgerRecord {
+func (e *Entry) ofReturn(rec *meta.MirrorRecord) *meta.LedgerRecord {
 	ret := rec.Return
 	if ret == nil {
 		return nil
 	}
-	r := cmp.Or(e.displaced(rec), e.skipped(ret, skips))
+	r := e.displaced(rec)
 	if r == nil || !e.IsLost { // otherwise the replay of r includes what is lost
 		r = cmp.Or(e.tail(ret, ret.Topic(e.Topic)), e.carried(ret), r)
 	}
@@ -79,34 +64,48 @@ func (e *Entry) ofReturn(rec *meta.MirrorRecord, skips Skips) *meta.LedgerRecord
 	return r
 }
 
-// isRemovedFor reports whether Kafka no longer has an entry's records after a topic's return. An aborted return before it
-// may have saved them, or also have rebuilt their topic. t may be nil.
-func (e *Entry) isRemovedFor(t *meta.ReturnTopic) bool {
+// kindAfter returns meta.LedgerTail if Kafka no longer has an entry's records after a topic's return, meta.LedgerKept if
+// groups move past them, and otherwise "". An aborted return before it may have saved them, or also have rebuilt their
+// topic. t may be nil.
+func (e *Entry) kindAfter(t *meta.ReturnTopic) string {
 	if !e.isFromKafka() || t == nil || e.TopicID != t.ID || e.Partition < 0 || int(e.Partition) >= len(t.Partitions) {
-		return false
+		return ""
 	}
 	p := t.Partitions[e.Partition]
 	switch {
 	case e.Cause == Older && IsPurgedByStreams(t): // Kafka Streams has processed and purged them here
-		return false
 	case e.Truncated != nil:
-		return slices.Contains(p.Truncated, e.ID) && (e.Truncated.HasRecords || t.Replay != nil)
+		if slices.Contains(p.Truncated, e.ID) && (e.Truncated.HasRecords || t.Replay != nil) {
+			return meta.LedgerTail
+		}
 	case e.PromotedAt != 0 && t.PromotedAt != 0 && e.PromotedAt != t.PromotedAt: // it is from another outage
-		return false
-	case !p.ObsoleteTail.IsZero() && (!e.HasPlaceAtKafka || e.KafkaID == p.ObsoleteTail):
-		return false
+	case !p.ObsoleteTail.IsZero() && (!e.HasPlaceAtKafka || e.KafkaID == p.ObsoleteTail), e.Records == 0:
+	case e.isKeptBy(t, p):
+		return meta.LedgerKept
+	case planrecord.Deletes(t.Mode, p) && e.To <= p.End, e.IsLost,
+		t.Recopy && (e.Cause == Older || e.HasPlaceAtKafka && e.KafkaID != t.KafkaID), // it was rebuilt earlier
+		p.Assignment != nil && e.Cause == Tail:                                        // a guest leaves no tail, also if an aborted return has removed it already
+		return meta.LedgerTail
 	}
-	isRebuiltEarlier := t.Recopy && (e.Cause == Older || e.HasPlaceAtKafka && e.KafkaID != t.KafkaID)
-	isCut := p.Assignment != nil && e.Cause == Tail // a guest leaves no tail, also if an aborted return has removed it already
-	return (planrecord.Deletes(t.Mode, p) && e.To <= p.End || isRebuiltEarlier || isCut || e.IsLost) && e.Records > 0
+	return ""
 }
 
-// tail describes an entry whose records were removed at Kafka for a topic's return. t may be nil.
+// isKeptBy reports whether an append writes after an entry's records.
+func (e *Entry) isKeptBy(t *meta.ReturnTopic, p meta.ReturnPartition) bool {
+	if t.Mode != meta.ModeAppend || len(p.Map) == 0 || e.Cause != Tail || e.HasPlaceAtKafka && e.KafkaID != t.KafkaID {
+		return false
+	}
+	isOfPredecessor := t.Replay == nil && t.Renumber && t.Promotions == 0 // a client has deleted that topic here
+	return !isOfPredecessor && max(min(p.Tail, p.Map[0].Above), p.ExpiredBelow) < e.To && e.To <= p.End
+}
+
+// tail describes an entry whose records groups do not get from Kafka's log after a topic's return. t may be nil.
 func (e *Entry) tail(ret *meta.Return, t *meta.ReturnTopic) *meta.LedgerRecord {
-	if !e.isRemovedFor(t) {
+	kind := e.kindAfter(t)
+	if kind == "" {
 		return nil
 	}
-	r := e.replayedRecord(meta.LedgerTail, e.HasEndedReplay)
+	r := e.replayedRecord(kind, e.HasEndedReplay)
 	r.TopicID, r.SavedAt = e.KafkaID, e.At
 	r.Older, r.Truncated = e.Cause == Older, e.Truncated != nil
 	r.Divergence, r.ReturnEnd = e.divergence(ret, t), t.KafkaEnd(int(e.Partition))
@@ -119,7 +118,7 @@ func (e *Entry) tail(ret *meta.Return, t *meta.ReturnTopic) *meta.LedgerRecord {
 
 // carried describes a tail that an earlier return has left, and that the newest one has taken over.
 func (e *Entry) carried(ret *meta.Return) *meta.LedgerRecord {
-	at := slices.IndexFunc(ret.Unreplayed, func(t meta.ReturnTopic) bool { return e.isRemovedFor(&t) })
+	at := slices.IndexFunc(ret.Unreplayed, func(t meta.ReturnTopic) bool { return e.kindAfter(&t) != "" })
 	if at < 0 || e.At >= ret.StartedAt {
 		return nil
 	}
@@ -155,37 +154,11 @@ func (e *Entry) displaced(rec *meta.MirrorRecord) *meta.LedgerRecord {
 	return nil
 }
 
-// skipped describes the part of a saved tail that the cutover has moved groups past.
-func (e *Entry) skipped(ret *meta.Return, skips Skips) *meta.LedgerRecord {
-	t := ret.Topic(e.Topic)
-	if skips[ret][e.TopicPartition].Skips == 0 || e.Cause != Tail || e.TopicID != t.ID {
-		return nil
-	}
-	plan := t.Partitions[e.Partition]
-	unmirrored := plan.Tail
-	if len(plan.Map) > 0 { // an aborted return may have written after an earlier tail
-		unmirrored = min(unmirrored, plan.Map[0].Above)
-	}
-	if e.To <= max(unmirrored, e.From) || e.To > plan.End {
-		return nil
-	}
-	// Any records before the first unmirrored one begin transactions that commit in the tail.
-	r := e.replayedRecord(meta.LedgerSkipped, e.HasReachedGroups)
-	r.Records = min(e.Records, int64(e.To-e.From))
-	r.Divergence, r.Compacted = &meta.Divergence{TopicID: t.KafkaID, Offset: e.From}, e.IsCompacted
-	return r
-}
-
-// IsSkipped reports whether Kafka has an entry's records, and a return has moved groups past them. Mirroring them again
-// then proves nothing.
-func IsSkipped(image *meta.Image, skips Skips, e *Entry) bool {
-	for ret := range skips {
-		if e.skipped(ret, skips) != nil {
-			return true
-		}
-	}
-	r := recordOf(image, e.ID)
-	return r != nil && r.Kind == meta.LedgerSkipped
+// IsKept reports whether Kafka has an entry's records, and an append moves groups past them. Mirroring them again then
+// proves nothing.
+func IsKept(image *meta.Image, e *Entry) bool {
+	r := cmp.Or(Describe(image, e), recordOf(image, e.ID))
+	return r != nil && r.Kind == meta.LedgerKept
 }
 
 // replacedFor returns the topic whose replacement by a restore has made an entry, or nil. restore may be nil.

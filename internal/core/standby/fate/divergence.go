@@ -14,7 +14,7 @@ func (e *Entry) divergence(ret *meta.Return, t *meta.ReturnTopic) *meta.Divergen
 	if t.Replay != nil && int(e.Partition) < len(t.Replay.Divergences) {
 		d = t.Replay.Divergences[e.Partition]
 	}
-	if t.Renumber && (e.Cause == Older || !d.Renumbered) {
+	if t.Renumber && (e.Cause == Older || !d.Renumbered && t.Mode != meta.ModeAppend) {
 		return nil
 	}
 	if e.Cause == Older { // its keys may have been deleted before the failover
@@ -76,25 +76,35 @@ type Advice struct {
 	meta.TailReplay
 	KeyPartitions           int32
 	Siblings, Repartitioned []meta.Divergence
-	IsOriginal              bool
 }
 
-// adviceOf takes the advice from the plan that has removed or skipped a record's entry.
-func adviceOf(ret *meta.Return, r *meta.LedgerRecord) (a Advice) {
-	t := ret.Topic(r.Topic)
-	if r.Carried {
-		a.TailReplay = r.Replay
-		if at := slices.IndexFunc(ret.Unreplayed, func(t meta.ReturnTopic) bool { return t.Name == r.Topic }); at >= 0 {
-			t = &ret.Unreplayed[at]
-		}
+// replayOf returns the scope of a tail's replay, and the reason for it that the newest return has stored. ret may be nil.
+func replayOf(ret *meta.Return, r *meta.LedgerRecord) (replay meta.TailReplay, waits string) {
+	isOfEarlier := r.Carried || r.Kind == meta.LedgerKept && (ret == nil || r.Return != ret.ID)
+	if t := ret.Topic(r.Topic); t != nil && t.Replay != nil && !isOfEarlier {
+		return *t.Replay, ret.WhyWaits(r.Topic)
 	}
-	if t == nil || r.Kind == meta.LedgerDisplaced {
+	replay = r.Replay
+	if r.Kind == meta.LedgerKept && (replay.Scope == "" || !r.Carried) { // release 0.10.0 stored no advice for an append
+		replay.Scope = meta.ReplayReview
+	}
+	return replay, ""
+}
+
+// adviceOf takes the advice from the plan that has left a record's entry to a replay.
+func adviceOf(ret *meta.Return, r *meta.LedgerRecord) (a Advice) {
+	if r.Kind == meta.LedgerDisplaced {
 		return a
 	}
-	if !r.Carried && t.Replay != nil && r.Kind != meta.LedgerSkipped {
-		a.TailReplay = *t.Replay
+	a.TailReplay, _ = replayOf(ret, r)
+	t := ret.Topic(r.Topic)
+	if at := slices.IndexFunc(ret.Unreplayed, func(t meta.ReturnTopic) bool { return t.Name == r.Topic }); r.Carried && at >= 0 {
+		t = &ret.Unreplayed[at]
 	}
-	a.KeyPartitions, a.IsOriginal = t.FailedOver, r.Kind == meta.LedgerSkipped && t.OriginalTail
+	if t == nil {
+		return a
+	}
+	a.KeyPartitions = t.FailedOver
 	if t.FailedOver > 0 && int(t.FailedOver) != len(t.Partitions) {
 		a.Siblings = divergences(ret, t)
 	}

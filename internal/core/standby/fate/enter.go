@@ -93,15 +93,21 @@ func merge(image *meta.Image, self types.BrokerID, stored *meta.LedgerRecord, c 
 		next.Holders = stored.Holders
 	}
 	next.Overwritten = stored.Overwritten || c.Record.Overwritten
-	if wasOnlySkipped := stored.Kind == meta.LedgerSkipped && next.Kind != stored.Kind; !wasOnlySkipped {
-		next.State = state
+	next.State = state
+	if !c.canClose(&next) {
+		next.State = stored.State
 	}
 	return withHolder(next, self)
 }
 
+// canClose is false if the copy's replays may only have found a kept tail in its place, behind the groups' positions.
+func (c Copy) canClose(r *meta.LedgerRecord) bool {
+	return r.Kind != meta.LedgerKept || r.Pending || c.HasReachedGroups
+}
+
 // mergeUndescribed takes an entry that none of the newest operations accounts for on this node.
 func mergeUndescribed(image *meta.Image, self types.BrokerID, next meta.LedgerRecord, c Copy) *meta.LedgerRecord {
-	if c.Replayed && (next.Kind != meta.LedgerSkipped || c.HasReachedGroups) {
+	if c.Replayed && c.canClose(&next) {
 		next.State = meta.LedgerDelivered
 	}
 	switch {
@@ -114,7 +120,7 @@ func mergeUndescribed(image *meta.Image, self types.BrokerID, next meta.LedgerRe
 		return nil
 	case !next.IsOpen():
 		return withoutHolder(next, self)
-	case !slices.Contains([]string{meta.LedgerLost, meta.LedgerDeleted, meta.LedgerSkipped, meta.LedgerSaved}, next.Kind) &&
+	case !slices.Contains([]string{meta.LedgerLost, meta.LedgerDeleted, meta.LedgerKept, meta.LedgerSaved}, next.Kind) &&
 		!next.Pending:
 		next.Kind = meta.LedgerLeftover
 	}
@@ -198,7 +204,7 @@ func Members(image *meta.Image, nodes []types.BrokerID) []types.BrokerID {
 // ranges are entries that cover the shorter copies of their tails, such as those of `mirror save-tail`.
 type ranges map[offsetSpace][]*meta.LedgerRecord
 
-// isFinalTail takes a record that has an offsetSpace. Kafka has removed such a tail, or groups have skipped it.
+// isFinalTail takes a record that has an offsetSpace. Kafka has removed such a tail, or groups are past it.
 func isFinalTail(r *meta.LedgerRecord) bool { return r.Kind != meta.LedgerDisplaced && !r.Pending }
 
 func (all ranges) add(r *meta.LedgerRecord) {

@@ -34,12 +34,10 @@ type Entry struct {
 	// DataRecords leaves out markers and aborted records. HasOnlyHidden is set if the entry is known to have nothing else.
 	Records, DataRecords int64
 	HasOnlyHidden        bool
-	// IsCompacted is set unless the topic here is known not to be compacted. Only Describe needs it.
-	IsCompacted bool
 
 	IsDamaged, IsReplayed bool
 	// HasEndedReplay is set after a replay into the entry's topic, even if that has left out records. IsUndecided is set if the
-	// operator did not choose to leave them out. HasReachedGroups is set after a replay for groups that had skipped them.
+	// operator did not choose to leave them out. HasReachedGroups is set if it has also appended what an append had kept.
 	HasEndedReplay, IsUndecided, HasReachedGroups bool
 	// IsVerified is set if a return has read all of the records back from Kafka.
 	IsVerified bool

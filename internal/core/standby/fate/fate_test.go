@@ -106,7 +106,7 @@ var cases = []struct {
 	{"an earlier return's advice", Tail, []change{owedTail, carried, advised(meta.ReplayNone, "")},
 		"owed not-delivered purge:now"},
 	{"older records", Older, []change{owedTail, older}, "owed older-records purge:now"},
-	{"a skipped tail", Tail, []change{replayed, entered(meta.LedgerSkipped, meta.LedgerOwed)}, "owed skipped purge:now"},
+	{"a kept tail", Tail, []change{replayed, entered(meta.LedgerKept, meta.LedgerOwed)}, "owed needs-review purge:now"},
 	{"a lost vault", Tail, []change{owedTail, vanished}, "no-copy purge:not-yet"},
 	{"replayed from another copy", Tail, []change{entered(meta.LedgerTail, meta.LedgerDelivered)}, "replayed purge:now"},
 	{"left by an earlier return", Tail, []change{early, entered(meta.LedgerLeftover, meta.LedgerOwed)}, "owed left-over"},

@@ -19,12 +19,11 @@ type List int8
 
 // The lists, by their names in status.ReturnStatus. Unlisted is the zero value.
 const (
-	ToReview List = iota - 7
+	ToReview List = iota - 6
 	InReplayed
 	Unrecovered
 	Withheld
 	Rewritten
-	Skipped
 	Displaced
 	Unlisted
 )
@@ -89,12 +88,10 @@ func withoutSuperseded(ret *meta.Return, records []Record) []Record {
 func (l Listed) returnList() List {
 	isPartial := l.LedgerRecord.State == meta.LedgerPartial
 	switch {
-	case isPartial && l.Kind == meta.LedgerTail && !l.Older:
+	case isPartial && l.IsTail() && !l.Older:
 		return InReplayed
 	case isPartial:
 		return Unlisted
-	case l.Kind == meta.LedgerSkipped:
-		return Skipped
 	case l.Kind == meta.LedgerDisplaced:
 		return Displaced
 	case l.Older:
@@ -171,6 +168,9 @@ func spaceOf(r *meta.LedgerRecord) (offsetSpace, bool) {
 	space := offsetSpace{
 		TopicPartition: types.TopicPartition{Topic: r.Topic, Partition: r.Partition},
 		topicID:        r.TopicID, kind: r.Kind, replay: r.Return, older: r.Older,
+	}
+	if r.IsTail() {
+		space.kind = meta.LedgerTail
 	}
 	return space, (isOfReturn(r) || r.Kind == meta.LedgerSaved) && !r.Truncated && !r.Carried && !r.Overwritten
 }

@@ -24,7 +24,7 @@ func wantSurvey(t *testing.T, mirror *meta.MirrorRecord, records []Record, want 
 	t.Helper()
 	lists := map[List]string{
 		ToReview: "toReview", InReplayed: "replayed", Unrecovered: "unrecovered", Withheld: "withheld", Rewritten: "rewritten",
-		Skipped: "skipped", Displaced: "displaced", Unlisted: "-",
+		Displaced: "displaced", Unlisted: "-",
 	}
 	var got []string
 	for _, l := range Survey(mirror, records, func(string) bool { return false }) {
@@ -47,10 +47,10 @@ func TestEntriesAreListedByAdvice(t *testing.T) {
 	wantSurvey(t, returned(meta.ReturnDone), []Record{
 		heldTail("doubtful", "doubtful", 0, 5), heldTail("output", "output", 5, 9), heldTail("unknown", "t", 5, 9),
 		heldTail("expired", "output", 0, 5, func(r *Record) { r.Older = true }),
-		heldTail("now", "t", 20, 25, func(r *Record) { r.Kind = meta.LedgerSkipped }),
-		heldTail("before", "t", 20, 22, func(r *Record) { r.Kind, r.Return = meta.LedgerSkipped, "earlier" }),
+		heldTail("now", "t", 20, 25, func(r *Record) { r.Kind = meta.LedgerKept }),
+		heldTail("before", "t", 20, 22, func(r *Record) { r.Kind, r.Return = meta.LedgerKept, "earlier" }),
 	}, "expired toReview older-records *", "unknown unrecovered not-delivered *", "doubtful withheld needs-review *",
-		"output rewritten exactly-once-output *", "now skipped skipped *", "before - skipped")
+		"now withheld needs-review *", "before withheld needs-review *", "output rewritten exactly-once-output *")
 }
 
 func TestOnlyAHeldCopyOfTheSameTailHidesAShorterOne(t *testing.T) {

@@ -13,14 +13,11 @@ const (
 
 // isOfReturn reports whether a record has a kind that a return's status lists.
 func isOfReturn(r *meta.LedgerRecord) bool {
-	return r.Kind == meta.LedgerTail || r.Kind == meta.LedgerSkipped || r.Kind == meta.LedgerDisplaced
+	return r.IsTail() || r.Kind == meta.LedgerDisplaced
 }
 
-// isOfferedBy reports whether a return offers the replay of a record once it has finished. Only the return in which groups have
-// skipped records knows where their tail ends. ret may be nil.
-func isOfferedBy(ret *meta.Return, r *meta.LedgerRecord) bool {
-	return ret != nil && isOfReturn(r) && (r.Kind != meta.LedgerSkipped || r.Return == ret.ID)
-}
+// isOfferedBy reports whether a return offers the replay of a record once it has finished. ret may be nil.
+func isOfferedBy(ret *meta.Return, r *meta.LedgerRecord) bool { return ret != nil && isOfReturn(r) }
 
 // isLeftToReturn reports whether a return in progress has yet to decide about a record. ret may be nil.
 func isLeftToReturn(ret *meta.Return, r *meta.LedgerRecord) bool {
@@ -30,7 +27,7 @@ func isLeftToReturn(ret *meta.Return, r *meta.LedgerRecord) bool {
 
 // isOfAborted reports whether an aborted return has saved a tail, and no later one has finished. ret may be nil.
 func isOfAborted(ret *meta.Return, r *meta.LedgerRecord) bool {
-	if ret == nil || r.Kind != meta.LedgerTail || r.Carried || r.Return != ret.ID {
+	if ret == nil || !r.IsTail() || r.Carried || r.Return != ret.ID {
 		return false
 	}
 	isWritten := (&meta.Return{Topics: ret.Earlier}).Topic(r.Topic) != nil
@@ -60,8 +57,6 @@ func (f Facts) whyOwed() (reason, offeredBy string) {
 		return returnapi.WaitsUnmirrored, ""
 	case meta.LedgerDeleted:
 		return returnapi.WaitsDeletedTopic, ""
-	case meta.LedgerSkipped:
-		return returnapi.WaitsSkipped, offeredBy
 	case meta.LedgerRemoved:
 		return returnapi.LeftOver, ByRestore
 	}
@@ -71,14 +66,10 @@ func (f Facts) whyOwed() (reason, offeredBy string) {
 // whyWaits returns Decision.Waits. The ledger record must be open. Only a tail's reason depends on the return's plan.
 func (f Facts) whyWaits(owed string) string {
 	r := f.Record
-	if r.Kind != meta.LedgerTail || owed == returnapi.WaitsNoCopy || owed == returnapi.Aborted {
+	if !r.IsTail() || owed == returnapi.WaitsNoCopy || owed == returnapi.Aborted {
 		return owed
 	}
-	advice, stored := r.Replay, ""
-	if t := f.Return.Topic(r.Topic); t != nil && t.Replay != nil && !r.Carried {
-		advice = *t.Replay
-		stored = f.Return.WhyWaits(r.Topic)
-	}
+	advice, stored := replayOf(f.Return, r)
 	isPartial := r.State == meta.LedgerPartial || f.HasProgress && len(advice.Rewritten) > 0
 	switch {
 	case isPartial && (r.Older || len(advice.Rewritten) == 0):

@@ -31,8 +31,8 @@ func (f Facts) state() State {
 // IsWhollyReplayed reports whether a ledger record shows that all of its entry has been replayed. That is false for the kinds
 // that are closed although a replay can leave records out, such as excluded records. r may be nil.
 func IsWhollyReplayed(r *meta.LedgerRecord) bool {
-	wholeKinds := []string{meta.LedgerSaved, meta.LedgerTail, meta.LedgerLost, meta.LedgerDeleted, meta.LedgerLeftover}
-	return r != nil && r.State == meta.LedgerDelivered && slices.Contains(wholeKinds, r.Kind)
+	wholeKinds := []string{meta.LedgerSaved, meta.LedgerLost, meta.LedgerDeleted, meta.LedgerLeftover}
+	return r != nil && r.State == meta.LedgerDelivered && (r.IsTail() || slices.Contains(wholeKinds, r.Kind))
 }
 
 // purge returns Decision.Purge, which depends only on the entry's own partition. Until that partition is mirrored again, the

@@ -1,6 +1,7 @@
 package returnplan_test
 
 import (
+	"strings"
 	"testing"
 
 	"tidemark/internal/core/meta"
@@ -66,18 +67,48 @@ func TestNoRecommendationShiftsOffsets(t *testing.T) {
 
 func TestAnAppendIsNotOfferedWhereItIsWrong(t *testing.T) {
 	s := newReadSite(60)
-	s.target.Surveys[0].TailReplayed = true
+	s.target.Surveys[0].HasSchemas = true
 	if plan := clientplan.Recommend(s.series()); note.Has(plan.Findings, "append-instead") {
 		t.Errorf("%q", plan.Message)
 	}
 }
 
-func TestAnAppendNamesTheRetriesThatItDoubles(t *testing.T) {
-	s := newReadSite(50)
-	s.target.Surveys[0].Retried = 1
+// The group has its position here, and Kafka's tail has the offsets 50 to 52.
+func TestAnAppendRenumbersAndDeliversItsTail(t *testing.T) {
+	for name, c := range map[string]struct {
+		noDeliver       bool
+		position, moved types.Offset
+		effects         string
+	}{
+		"past the failover point": {position: 60, moved: 63, effects: "reads them once they are delivered"},
+		"at the failover point":   {position: 50, moved: 53, effects: "reads them once they are delivered"},
+		"before it":               {position: 49, moved: 49, effects: "will read 3 records of t again"},
+		"at it, and no delivery":  {noDeliver: true, position: 50, moved: 50},
+	} {
+		s := newReadSite(c.position)
+		s.request = returnapi.ReturnRequest{Append: []string{"t"}, Deliver: []string{"t"}}
+		if c.noDeliver {
+			s.request = returnapi.ReturnRequest{Append: []string{"t"}, NoDeliver: true}
+		}
+		result := s.plan()
+		got := result.Return.Topics[0]
+		if !got.Renumber || got.Deliver == c.noDeliver || got.Replay == nil || got.Replay.Scope != meta.ReplayAll {
+			t.Errorf("%s: %+v", name, got)
+		}
+		if moved := s.Groups.Translated(result.Return)[0].Offset; moved != c.moved {
+			t.Errorf("%s: the group moves to %d, want %d", name, moved, c.moved)
+		}
+		if said := finding(result, "group-effects"); !strings.Contains(said, c.effects) || (said == "") != (c.effects == "") {
+			t.Errorf("%s: the preview says %q", name, said)
+		}
+	}
+}
+
+func TestAnAppendWithoutATailKeepsAllOffsets(t *testing.T) {
+	s := newSite(prefix)
 	s.request.Append = []string{"t"}
-	if finding(s.plan(), "retried") == "" {
-		t.Error("the preview does not warn")
+	if got := s.plan().Return.Topics[0]; got.Renumber || len(got.Partitions[0].Map) > 0 {
+		t.Errorf("%+v", got)
 	}
 }
 

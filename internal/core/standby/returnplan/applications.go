@@ -44,9 +44,8 @@ func (t *TopicDraft) isRecreatedAtKafka() bool {
 func (t *TopicDraft) whyAppendMisplaces() string {
 	// A few records out of order do not justify a rebuild, unless they decide the values of keys.
 	orderMatters := t.Compact || t.isRecreatedAtKafka()
-	var replayed, bothWrote, lost bool
+	var bothWrote, lost bool
 	for n, s := range t.Surveys {
-		replayed = replayed || s.TailReplayed
 		if s.TailRecords == 0 {
 			continue
 		}
@@ -58,8 +57,6 @@ func (t *TopicDraft) whyAppendMisplaces() string {
 		}
 	}
 	switch {
-	case replayed:
-		return "Kafka's unmirrored records were replayed here, and an append would double them"
 	case t.keepsFailedCommit():
 		return "Kafka has committed a transaction that its producer was told had failed, and an append would keep it"
 	case t.hasTwoSchemaHistories():

@@ -82,11 +82,6 @@ func planClients(p *Planning) {
 	}
 	d.Notes.Add(noteHandover)
 	checkWayToKafka(p)
-	for _, t := range ret.Topics {
-		if IsShifted(t) {
-			d.Notes.AddFor(noteRereads, t.Name)
-		}
-	}
 	for _, c := range p.Facts.Clients.Connected {
 		reason := planrecord.RestartReason(c, ret, p.Facts.Clients.At)
 		if !p.Facts.IsSource() && planrecord.HasOldProducerID(c, ret) {
@@ -167,33 +162,14 @@ func whyClientsStay(c Clients) string {
 	return ""
 }
 
-// explainFranzGo names a franz-go client that continues without a restart, but late or with repeats. A handover
-// cannot prepare an idle producer, and a cooperative member keeps fetching from its old position until it has rejoined.
+// explainFranzGo names an idle franz-go producer, which a handover cannot prepare. It continues without a restart, but late.
 func explainFranzGo(d *Draft, c clientinfo.Client, now types.Millis) {
-	var repeats int64
-	for _, t := range d.Return.Topics {
-		if !c.MayUse(func(name string) bool { return name == t.Name }) {
-			continue
-		}
-		if c.ProducedAt > 0 && !planrecord.IsWriting(c, now) && planrecord.HidesEpochs(&t) {
-			d.Notes.AddFor(findings.RestartStalled.Explains("An idle franz-go producer stands still for about 40 "+
-				"seconds at its next write, until it accepts Kafka's leader epochs. "+
-				"To avoid that, restart these at Kafka"), c.ClientID)
-		}
-		for _, plan := range t.Partitions {
-			repeats += int64(max(0, plan.Map.Shift()))
-		}
+	isHidden := func(name string) bool {
+		return d.Return.Topic(name) != nil && planrecord.HidesEpochs(d.Return.Topic(name))
 	}
-	if c.Member && repeats > 0 {
-		records := phrase.Count(repeats, "record")
-		n := Warning("member-rereads", "These franz-go members can reread up to %s unless you stop them", records).
-			Explains("A franz-go group member fetches at Kafka before it has rejoined, "+
-				"so its group can read up to %s again. To avoid that, stop these before the cutover", records)
-		d.Notes.AddFor(n, c.ClientID)
+	if c.ProducedAt > 0 && !planrecord.IsWriting(c, now) && planrecord.HidesAnyEpochs(d.Return) && c.MayUse(isHidden) {
+		d.Notes.AddFor(findings.RestartStalled.Explains("An idle franz-go producer stands still for about 40 "+
+			"seconds at its next write, until it accepts Kafka's leader epochs. "+
+			"To avoid that, restart these at Kafka"), c.ClientID)
 	}
-}
-
-// IsShifted reports whether an append gives records of the topic higher offsets.
-func IsShifted(t meta.ReturnTopic) bool {
-	return !t.Renumber && slices.ContainsFunc(t.Partitions, func(p meta.ReturnPartition) bool { return p.Map.Shift() > 0 })
 }

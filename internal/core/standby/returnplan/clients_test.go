@@ -33,24 +33,19 @@ func TestAHookWithoutAddressesBlocksRunningClients(t *testing.T) {
 	}
 }
 
-func TestThePreviewNamesFranzGoClientsThatStallOrReread(t *testing.T) {
-	shifted := meta.ReturnPartition{Map: meta.OffsetMap{{From: 5, To: 25}}}
+func TestThePreviewNamesFranzGoClientsThatStall(t *testing.T) {
 	ret := &meta.Return{MoveClients: true, ClientCopy: meta.ClientCopy{Markers: true}, Topics: []meta.ReturnTopic{
-		{Name: "orders", Mode: meta.ModeAppend, Partitions: []meta.ReturnPartition{shifted, shifted}},
 		{Name: "same", Mode: meta.ModeContinue},
 	}}
 	facts := &Facts{Clients: Clients{At: 10_000, AreSentOn: true, Connected: []clientinfo.Client{
 		{ClientID: "busy", Software: "kgo", ProducedAt: 9000, Topics: []string{"same"}},
 		{ClientID: "shop", Software: "kgo", ProducedAt: 1, Topics: []string{"same"}},
-		{ClientID: "billing", Software: "kgo", Member: true, FetchedAt: 1, Topics: []string{"orders"}},
-		{ClientID: "unshifted", Software: "kgo", Member: true, FetchedAt: 1, Topics: []string{"same"}},
+		{ClientID: "member", Software: "kgo", Member: true, FetchedAt: 1, Topics: []string{"same"}},
 		{ClientID: "java", Software: "apache-kafka-java", Member: true, ProducedAt: 1},
 	}}}
 	result := Resume(facts, returnapi.ReturnRequest{}, ret, returnapi.ReturnPlan{})
-	stalls, rereads := finding(result, findings.RestartStalled.Code), finding(result, "member-rereads")
-	if !strings.HasSuffix(stalls, ": shop.") || !strings.HasSuffix(rereads, ": billing.") ||
-		!strings.Contains(rereads, "up to 40 records") {
-		t.Errorf("%q and %q", stalls, rereads)
+	if stalls := finding(result, findings.RestartStalled.Code); !strings.HasSuffix(stalls, ": shop.") {
+		t.Errorf("%q", stalls)
 	}
 }
 
@@ -82,29 +77,25 @@ func TestThePreviewAndTheResultSayWhatARestartOfStreamsCosts(t *testing.T) {
 
 func TestAnAppendWarnsOfConsumersThatKeepTheirOwnOffsets(t *testing.T) {
 	for name, c := range map[string]struct {
-		client            clientinfo.Client
-		commits, rebuilds bool
-		warns             bool
+		client   clientinfo.Client
+		rebuilds bool
+		warns    bool
 	}{
-		"a member that never commits": {client: clientinfo.Client{FetchedAt: 1, Member: true}, warns: true},
-		"a consumer without a group":  {client: clientinfo.Client{FetchedAt: 1}, commits: true, warns: true},
-		"a member that commits":       {client: clientinfo.Client{FetchedAt: 1, Member: true}, commits: true},
+		"a consumer without a group":  {client: clientinfo.Client{FetchedAt: 1}, warns: true},
+		"a member of a group":         {client: clientinfo.Client{FetchedAt: 1, Member: true}},
 		"a rebuild keeps the offsets": {client: clientinfo.Client{FetchedAt: 1}, rebuilds: true},
 		"a producer":                  {client: clientinfo.Client{ProducedAt: 1}},
 		"a consumer of another topic": {client: clientinfo.Client{FetchedAt: 1, Topics: []string{"other"}}},
 	} {
 		s := newReadSite(50)
-		if !c.commits {
-			s.Groups = Groups{}
-		}
 		if !c.rebuilds {
 			s.request.Append = []string{"t"}
 		}
 		c.client.ClientID = "ledger"
 		s.Clients.Connected = []clientinfo.Client{c.client}
 		series := s.series()
-		got := finding(series[len(series)-1], "own-offsets")
-		if warns := strings.Contains(got, "will repeat") && strings.HasSuffix(got, ": ledger."); warns != c.warns {
+		got := finding(series[len(series)-1], findings.Renumbered.Code)
+		if warns := strings.Contains(got, "offsets that they store: ledger"); warns != c.warns {
 			t.Errorf("%s: %q", name, got)
 		}
 	}

@@ -18,8 +18,11 @@ var afterRebuild = map[string]string{
 	"":                reviewFirst,
 }
 
-// removers names what removes a tail, by the mode.
-var removers = map[string]string{meta.ModeRebuild: "rebuild", meta.ModeTruncate: "truncation", meta.ModeRewrite: "rewrite"}
+// removers names what takes a tail to the vault, by the mode.
+var removers = map[string]string{
+	meta.ModeRebuild: "rebuild moves", meta.ModeTruncate: "truncation moves", meta.ModeRewrite: "rewrite moves",
+	meta.ModeAppend: "append copies",
+}
 
 const reviewFirst = "they come back only if you review and replay them"
 
@@ -49,21 +52,14 @@ func effectLines(effects []meta.GroupEffect, topics []returnapi.ReturnTopicPlan)
 // skipLine says what a topic's mode means for the records that a group skips.
 func skipLine(group string, skips int64, t returnapi.ReturnTopicPlan) string {
 	records := phrase.Count(skips, "record") + " of " + t.Topic
-	if meta.RemovesTail(t.Mode) && t.Deliver {
+	if t.OwesTail() && t.Deliver {
 		return fmt.Sprintf("Group %q skips %s at their old offsets, and reads them once they are delivered.", group, records)
 	}
-	if meta.RemovesTail(t.Mode) {
-		return fmt.Sprintf("Group %q skips %s, which the %s moves to the vault; %s.",
+	if t.OwesTail() {
+		return fmt.Sprintf("Group %q skips %s, which the %s to the vault; %s.",
 			group, records, removers[t.Mode], afterRebuild[t.Replay])
 	}
-	if t.IsDeliverable() {
-		return fmt.Sprintf("Group %q skips %s; the printed replay gives them to every group.", group, records)
-	}
-	line := fmt.Sprintf("Group %q will never read %s. To bring them back, pass --rebuild %s", group, records, t.Topic)
-	if t.TailRecords > 0 {
-		line += ", and replay its unmirrored records afterwards"
-	}
-	return line + "."
+	return fmt.Sprintf("Group %q will never read %s. To bring them back, pass --rebuild %s.", group, records, t.Topic)
 }
 
 // SkipCaveats returns, by topic, what a recommendation must add because groups skip records in its plan.
@@ -78,7 +74,7 @@ func SkipCaveats(plan returnapi.ReturnPlan) map[string]string {
 	for _, t := range plan.Topics {
 		switch names := phrase.Names(groups[t.Topic]); {
 		case names == "", t.Deliver:
-		case t.Mode != meta.ModeRebuild && !t.IsDeliverable():
+		case !t.OwesTail():
 			caveats[t.Topic] = "; but these groups will never read some of its records: " + names
 		case t.Replay != meta.ReplayNone:
 			caveats[t.Topic] = "; these groups skip its unmirrored records until you replay them: " + names

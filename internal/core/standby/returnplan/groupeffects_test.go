@@ -6,13 +6,12 @@ import (
 	"testing"
 
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/standby/returnplan/planrecord"
 	"tidemark/internal/core/standby/returnplan/returnapi"
 )
 
 var skippingPlan = returnapi.ReturnPlan{
 	Topics: []returnapi.ReturnTopicPlan{
-		{Topic: "appended", Mode: meta.ModeAppend, TailRecords: 9},
+		{Topic: "appended", Mode: meta.ModeAppend, Replay: meta.ReplayAll, TailRecords: 9},
 		{Topic: "continued", Mode: meta.ModeContinue},
 		{Topic: "output", Mode: meta.ModeRebuild, Replay: meta.ReplayNone, TailRecords: 9},
 		{Topic: "rebuilt", Mode: meta.ModeRebuild, Replay: meta.ReplayAll, TailRecords: 9},
@@ -26,7 +25,7 @@ var skippingPlan = returnapi.ReturnPlan{
 
 func TestTheWarningOfSkippedRecordsFitsTheMode(t *testing.T) {
 	want := []string{
-		"Group \"g\" skips 7 records of appended; the printed replay gives them to every group.",
+		"Group \"g\" skips 7 records of appended, which the append copies to the vault; the printed replay brings them back.",
 		`Group "g" will never read 2 records of continued. To bring them back, pass --rebuild continued.`,
 		`Group "g" skips 5 records of output, which the rebuild moves to the vault; they are exactly-once output, which waits there for a review.`,
 		"Group \"g\" skips 6 records of rebuilt, which the rebuild moves to the vault; the printed replay brings them back.",
@@ -43,14 +42,5 @@ func TestARecommendationNamesTheGroupsThatSkipRecords(t *testing.T) {
 	want := map[string]string{"appended": later, "continued": never, "rebuilt": later}
 	if got := SkipCaveats(skippingPlan); !maps.Equal(got, want) {
 		t.Errorf("%q", got)
-	}
-}
-
-func TestTheLongestSkipOfAnAppendedPartitionIsAlwaysStored(t *testing.T) {
-	ret := &meta.Return{Topics: []meta.ReturnTopic{{Name: "t", Mode: meta.ModeAppend}}}
-	effects := []meta.GroupEffect{{Group: "a", Topic: "t", Repeats: 1}, {Group: "b", Topic: "t", Skips: 5},
-		{Group: "c", Topic: "t", Skips: 2}}
-	if got := planrecord.EffectsToStore(ret, effects, 1); !slices.Equal(got, effects[:2]) {
-		t.Errorf("%+v", got)
 	}
 }

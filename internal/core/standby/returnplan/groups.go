@@ -1,8 +1,8 @@
 package returnplan
 
 import (
+	"cmp"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 
@@ -80,46 +80,34 @@ func (d *Draft) SetGroupSettings(settings GroupSettings, required []string) {
 // count counts the committed records in ranges of a partition.
 func (p *Planning) count(tp types.TopicPartition, ranges ...writeback.Range) (sum writeback.Count) {
 	for _, r := range ranges {
-		c := Ask(p.Draft, p.Facts.Known.Counts, CountQuestion{TopicPartition: tp, Range: r})
-		sum.Records += c.Records
-		sum.Transactional += c.Transactional
+		sum.Records += Ask(p.Draft, p.Facts.Known.Counts, CountQuestion{TopicPartition: tp, Range: r}).Records
 	}
 	return sum
 }
 
-// planGroupEffects counts the records that each group skips or repeats, and those that applications may double.
+// effectsStored bounds the group effects in a return's record.
+const effectsStored = 500
+
+// planGroupEffects counts the records that each group skips or repeats.
 func planGroupEffects(p *Planning) {
 	if slices.ContainsFunc(p.Topics, func(t *TopicDraft) bool { return t.Target.Failure != nil }) {
 		return
 	}
 	d, effects := p.Draft, findEffects(p)
-	slices.SortFunc(effects, planrecord.CompareEffects)
+	slices.SortFunc(effects, func(a, b meta.GroupEffect) int {
+		return cmp.Or(cmp.Compare(a.Group, b.Group), cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
+	})
 	p.Shown.GroupEffects = effects
 	d.Notes.Add(note.Detail.Of("group-effects").For(effectLines(effects, p.Shown.Topics)...)...)
-	d.Return.GroupEffects = planrecord.EffectsToStore(d.Return, effects, planrecord.EffectsStored)
+	d.Return.GroupEffects = effects[:min(len(effects), effectsStored)]
 	if len(d.Return.GroupEffects) < len(effects) {
 		d.Notes.Add(Detail("effects-unstored", "The return cannot store all of the groups' present offsets at Kafka. "+
 			"Keep the output of --dry-run -o json."))
 	}
-	var lines, doubled []string
-	for _, t := range p.Topics {
-		var output int64
-		for n, s := range t.Surveys {
-			if s.TailRecords > 0 && !meta.RemovesTail(t.Plan.Mode) && !t.hasOriginalTail {
-				output += p.count(t.Partition(n), writeback.Range{From: s.Tail, To: s.KafkaEnd}).Transactional
-			}
-		}
-		if output > 0 {
-			doubled = append(doubled, t.Name)
-			lines = append(lines, fmt.Sprintf("Kafka's %s has %d unmirrored records of committed transactions. "+
-				"Exactly-once applications may have written them again here; with append, both stay.", t.Name, output))
-		}
-	}
-	d.Notes.Add(noteDoubledOutput.About(doubled...).For(findings.FirstLines(lines, "So do %d more topics.")...)...)
 }
 
 // findEffects lists the group offsets that skip or repeat records, or whose value at Kafka shows how much of a tail was
-// read. It leaves out recreated topics, whose old records are not for the groups to read.
+// read. It leaves out recreated topics, whose old records are not for the groups to read, and those without a mode.
 func findEffects(p *Planning) (effects []meta.GroupEffect) {
 	atKafka := map[outcome.Position]types.Offset{}
 	for _, o := range p.state().Offsets {
@@ -128,7 +116,7 @@ func findEffects(p *Planning) (effects []meta.GroupEffect) {
 	for _, g := range p.Facts.Groups.Moving {
 		for _, o := range g.Offsets {
 			t, n, position := p.TopicDraft(o.Topic), int(o.Partition), outcome.Position{Group: g.Name, TopicPartition: o.TopicPartition}
-			if n >= len(t.Surveys) || t.IsRecreated {
+			if n >= len(t.Surveys) || t.IsRecreated || t.Plan.Mode == "" {
 				continue
 			}
 			old, isAtKafka := atKafka[position]
@@ -140,8 +128,12 @@ func findEffects(p *Planning) (effects []meta.GroupEffect) {
 			if g.Active { // it keeps reading until the cutover
 				o.Offset = max(o.Offset, s.End)
 			}
-			skipped, repeated := writeback.GroupRanges(t.Plan.Mode, s, t.Plan.Partitions[n], o.Offset, old)
-			if read := min(old, s.KafkaEnd); deliversWholeTail(t.Plan) && read > s.Tail {
+			skipped, repeated := writeback.GroupRanges(t.Plan.Mode, s, t.Plan.ForConsumers(n), o.Offset, old)
+			read := min(old, s.KafkaEnd)
+			if t.Plan.Mode == meta.ModeAppend && o.Offset < s.Shared() { // it reads the tail in its place too
+				read = s.KafkaEnd
+			}
+			if deliversWholeTail(t.Plan) && read > s.Tail {
 				repeated = append(repeated, writeback.Range{From: s.Tail, To: read})
 			}
 			skipped, repeated = withoutDeleted(skipped, t.Plan, n), withoutDeleted(repeated, t.Plan, n)

@@ -46,12 +46,8 @@ var (
 		"which may refer to offsets that change, and can repeat records")
 	noteEarly = note.Outcome.Of(returnapi.Early).Says("The topics are still mirrored, " +
 		"so this previews the return that would follow a switchover now. It has no plan id.")
-	noteDoubledOutput = Loss("doubled-output",
-		"Exactly-once output may be doubled, because Kafka keeps unmirrored transactions in")
 	noteShiftsSavepoint = Loss("savepoint-shifted", "A Flink job that reads one of these topics would MISS and "+
 		"REPEAT records, because an append shifts the offsets in its savepoint. Choose --rebuild for its input")
-	NoteRetried = Loss("retried", "Records that a producer has sent again after the failover will be there twice, in").
-			Asks("A truncation or --rebuild avoids that.")
 	noteForeignTopics = Warning("topics-stay", "These topics stay here, because they belong to another mirror")
 	noteOlderAtKafka  = Warning("older-at-kafka",
 		"Kafka keeps records below this cluster's log start, and consumers can read them there. "+
@@ -78,8 +74,6 @@ var (
 	// NoteReplay is the step that brings back the records that a plan moves to the vault.
 	NoteReplay = note.Later.Of("replay").
 			Asks("Run the replay that the result prints, to bring back the vault's records of")
-	noteRereads = Detail("rereads", "A running consumer without a group keeps its offset, "+
-		"so it reads as many records again as the offsets are shifted in")
 	noteUncompared = Routine("passwords", "Passwords are neither compared nor copied to Kafka.")
 	noteHandover   = Routine("handover", "Running clients move with the cutover; keep them away from Kafka until then.")
 )

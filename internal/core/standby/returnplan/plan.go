@@ -141,7 +141,6 @@ func (p *Planning) decide() {
 // finish completes the preview, and gives a plan without blockers its id.
 func (p *Planning) finish() {
 	d, ret := p.Draft, p.Draft.Return
-	warnOfRestoredState(p)
 	noteExpiredTails(p)
 	if p.Facts.Early {
 		d.Notes.Add(noteEarly)

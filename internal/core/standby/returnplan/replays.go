@@ -43,7 +43,6 @@ func planReplays(p *Planning) {
 	p.tails = tails
 	for i, t := range p.Topics {
 		f, a := facts[i], tails[i].advice
-		t.hasOriginalTail = a.IsOriginal
 		t.AllowsAppend = a.AllowsAppend
 		if f.Mode == "" {
 			t.Shown.Recommended, t.Shown.Why = a.Mode, a.Why
@@ -62,17 +61,12 @@ func planReplays(p *Planning) {
 				"transactions have consumed. Grant Read on it to avoid a review of", phrase.Brief(commits.StateUnread)))
 		}
 		t.Shown.Replay = a.Replay
-		// The advice does not cover a tail that an aborted return has written after.
-		t.Plan.OriginalTail = a.IsOriginal && f.Mode == meta.ModeAppend && t.Earlier == nil
 		if f.Mode == meta.ModeAppend && t.Shown.TailRecords > 0 {
 			p.Draft.Notes.AddFor(Loss("not-exactly-once", "These exactly-once applications may miss or repeat records, "+
 				"because a topic of theirs is appended to and not rebuilt"), a.Groups...)
 		}
 		if f.Mode == meta.ModeAppend && f.Misplaces != "" {
 			t.Add(Loss("append-misplaces", "Only --rebuild gives the right records, because %s, in", f.Misplaces))
-		}
-		if f.Mode == meta.ModeAppend && HasRetries(t) {
-			t.Add(NoteRetried)
 		}
 		isShifted := slices.ContainsFunc(t.Plan.Partitions, func(p meta.ReturnPartition) bool { return p.Map.Shift() != 0 })
 		if len(p.Facts.Clients.TwoPhase.Items) > 0 && isShifted {
@@ -186,10 +180,10 @@ func (t *TopicDraft) mayHaveKeysElsewhere() bool {
 
 func isReplayed(scope string) bool { return scope == meta.ReplayAll || scope == meta.ReplayPart }
 
-// canDeliver reports whether a topic's tail can be written here before the copy. After an append, Kafka may still have it.
+// canDeliver reports whether a topic's tail can be written here before the copy.
 func canDeliver(t *TopicDraft) bool {
 	replay := t.Plan.Replay
-	return replay != nil && isReplayed(replay.Scope) && !replay.Repartitioned && t.Plan.Mode != meta.ModeAppend &&
+	return replay != nil && isReplayed(replay.Scope) && !replay.Repartitioned &&
 		(t.Whole.Request.AnyOrder || !t.mayHaveKeysElsewhere())
 }
 
@@ -231,11 +225,6 @@ func Overtaken(t *TopicDraft) (records int64) {
 		records += s.Overtaken
 	}
 	return records
-}
-
-// HasRetries reports whether Kafka's tail has records that their producer has also written here.
-func HasRetries(t *TopicDraft) bool {
-	return slices.ContainsFunc(t.Surveys, func(s writeback.Survey) bool { return s.Retried > 0 && s.TailRecords > 0 })
 }
 
 func warnOfOrder(t *TopicDraft) {

@@ -31,8 +31,8 @@ type TopicDraft struct {
 
 	Plan  *meta.ReturnTopic
 	Shown *returnapi.ReturnTopicPlan
-	// hasOriginalTail and AllowsAppend are IsOriginal and AllowsAppend of writeback.Advice.
-	hasOriginalTail, AllowsAppend bool
+	// AllowsAppend is that of writeback.Advice.
+	AllowsAppend bool
 	// NeedsRebuild says why only a rebuild gives the right result, if that is so.
 	NeedsRebuild string
 	// IsHeadless is set if Kafka's log starts above records that it should have.

@@ -151,14 +151,12 @@ type Advice struct {
 	Mode, Why string
 	// Groups are the exactly-once applications that read the topic or wrote its tail.
 	Groups []string
-	// Replay is one of the meta.Replay constants if a rebuild removes a tail, and otherwise empty.
+	// Replay is one of the meta.Replay constants if groups get a tail from the vault, and otherwise empty.
 	Replay string
 	// Rewritten are the producers whose records a replay leaves out.
 	Rewritten []types.ProducerID
 	// Own are their transactions that it writes all the same.
 	Own []meta.Transactions
-	// IsOriginal is set if the tail is proven to have no output of an exactly-once application.
-	IsOriginal bool
 	// NeedsPartitions is set if an application must read Kafka's extra partitions again, because its output is removed.
 	NeedsPartitions bool
 	// AllowsAppend is set if the topic has no mode, and an append would give Kafka the right records.
@@ -192,7 +190,7 @@ func Advise(topics []TopicFacts, commits Commits) map[string]Advice {
 	a := link(topics, commits)
 	spoiled, out := a.upstreamOfKeptOutput(), map[string]Advice{}
 	for _, t := range topics {
-		advice := Advice{Mode: t.Mode, Groups: a.groupsOf(t), IsOriginal: a.isOriginal(t)}
+		advice := Advice{Mode: t.Mode, Groups: a.groupsOf(t)}
 		if t.Mode == "" {
 			obstacle := cmp.Or(t.rebuildReason(), t.Misplaces)
 			advice.Mode, advice.AllowsAppend = meta.ModeRebuild, obstacle == ""
@@ -202,10 +200,12 @@ func Advise(topics []TopicFacts, commits Commits) map[string]Advice {
 	}
 	for _, t := range topics {
 		hasExpired := t.Writers.Expired && !txnhistory.IsRepartition(t.Name) // Kafka Streams derives those records again
-		a.unrepeated[t.Name] = t.TailDeleted || hasExpired || t.Writers.Any() && !t.losesTail(out[t.Name].Mode)
+		isPassed := t.losesTail(out[t.Name].Mode) || t.Mode == meta.ModeAppend
+		a.unrepeated[t.Name] = t.TailDeleted || hasExpired || t.Writers.Any() && !isPassed
 	}
 	for _, t := range topics {
-		if advice := out[t.Name]; (meta.RemovesTail(advice.Mode) || t.Truncated) && t.Writers.Any() {
+		advice := out[t.Name]
+		if (meta.RemovesTail(advice.Mode) || t.Mode == meta.ModeAppend || t.Truncated) && t.Writers.Any() {
 			advice.Replay, advice.Rewritten, advice.Own = a.replay(t, spoiled[t.Name])
 			if !t.losesTail(advice.Mode) && len(advice.Rewritten) > 0 { // their input is not replayed
 				advice.Replay = meta.ReplayReview
@@ -272,13 +272,6 @@ func (a applications) inputsOf(t TopicFacts) (inputs []string) {
 	return inputs
 }
 
-func (a applications) isOriginal(t TopicFacts) bool {
-	mayBeDerived := func(w work) bool { return len(w.commits) > 0 || w.unproven }
-	hasOtherInput := func(producer types.ProducerID) bool { return len(a.outside[producer]) > 0 }
-	return !a.incomplete && !a.twoPhase && !slices.ContainsFunc(a.works[t.Name], mayBeDerived) &&
-		!slices.ContainsFunc(t.Writers.Producers, hasOtherInput)
-}
-
 func (a applications) groupsOf(t TopicFacts) []string {
 	groups := slices.Clone(a.readers[t.Name])
 	for _, w := range a.works[t.Name] {
@@ -310,7 +303,7 @@ func (a applications) upstreamOfKeptOutput() map[string]bool {
 	return found
 }
 
-// replay decides which part of a rebuilt topic's tail has to be written again from the vault.
+// replay decides which part of a topic's tail has to be written again from the vault.
 func (a applications) replay(t TopicFacts, spoiled bool) (scope string, rewritten []types.ProducerID, own []meta.Transactions) {
 	original, doubtful := t.Writers.Plain, false
 	isUnrepeated := func(c OffsetCommit) bool { return !c.Moves || a.unrepeated[c.Topic] }

@@ -87,21 +87,21 @@ func TestAdviceCoversWholeApplications(t *testing.T) {
 			"rebuild all [], rebuild all [], rebuild all [], rebuild all []"},
 		"one of two inputs is not returned": {nil, Commits{List: append(chain[:2:2], commitOf(1, "copier", "elsewhere", true))},
 			"rebuild all [], rebuild review [], rebuild none [2], rebuild all []"},
-		"the input's tail stays": {func(orders, _, _ *TopicFacts) { orders.Mode = meta.ModeAppend },
-			Commits{List: chain}, "append  [], rebuild review [], rebuild none [2], rebuild all []"},
+		"an appended input is delivered too": {func(orders, _, _ *TopicFacts) { orders.Mode = meta.ModeAppend },
+			Commits{List: chain}, "append all [], rebuild none [1], rebuild none [2], rebuild all []"},
 		"output with other writers": {func(_, ledger, totals *TopicFacts) {
 			ledger.Writers.Plain = true
 			totals.Writers.Add(committedBy(3, 1))
 		}, Commits{List: chain}, "rebuild all [], rebuild part [1], rebuild part [2], rebuild all []"},
 		"a replay would double it": {func(orders, _, totals *TopicFacts) { orders.Mode, totals.Mode = meta.ModeRebuild, meta.ModeAppend },
-			Commits{List: chain}, "rebuild review [], rebuild none [1], append  [], rebuild all []"},
+			Commits{List: chain}, "rebuild review [], rebuild none [1], append review [2], rebuild all []"},
 		"output without a tail does no harm": {func(_, ledger, totals *TopicFacts) {
 			ledger.Mode, ledger.Writers, totals.Mode = meta.ModeContinue, TailWriters{}, meta.ModeAppend
-		}, Commits{List: chain}, "rebuild all [], continue  [], append  [], rebuild all []"},
+		}, Commits{List: chain}, "rebuild all [], continue  [], append review [2], rebuild all []"},
 		"a cycle": {func(orders, _, totals *TopicFacts) {
 			orders.Writers.Add(committedBy(2, 1))
 			totals.Mode = meta.ModeAppend
-		}, Commits{List: chain}, "rebuild review [2], rebuild none [1], append  [], rebuild all []"},
+		}, Commits{List: chain}, "rebuild review [2], rebuild none [1], append review [2], rebuild all []"},
 		"a group that is unknown here": {nil, Commits{List: []OffsetCommit{commitOf(1, "copier", "orders", false)}},
 			"rebuild all [], rebuild review [], rebuild all [], rebuild all []"},
 		"unreadable commits": {nil, Commits{Incomplete: true}, "rebuild all [], rebuild review [], rebuild review [], rebuild all []"},

@@ -16,9 +16,9 @@ func TestGroupRanges(t *testing.T) {
 		here, old types.Offset
 		want      string // skipped and repeated
 	}{
-		{meta.ModeAppend, tail, 12, 14, "[{10 20 false}] []"},
+		{meta.ModeAppend, tail, 12, 14, "[{14 20 false}] []"},
 		{meta.ModeAppend, tail, 12, -1, "[{10 20 false}] []"},
-		{meta.ModeAppend, tail, 12, 20, "[{10 20 false}] []"},
+		{meta.ModeAppend, tail, 12, 20, "[] []"},
 		{meta.ModeAppend, tail, 10, 10, "[] []"},
 		{meta.ModeAppend, tail, 8, 14, "[] [{8 14 false}]"},
 		{meta.ModeRebuild, tail, 8, 14, "[{14 20 false}] [{8 10 false}]"},

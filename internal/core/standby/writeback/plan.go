@@ -38,14 +38,9 @@ type Survey struct {
 	Blanks int64 `json:",omitempty"`
 	// CommittedHere is set if a transaction is committed here and not at Kafka, which has lost its marker or never had it.
 	CommittedHere bool
-	// TailReplayed is set if a replay has written records of Kafka's tail to the local log.
-	TailReplayed bool `json:",omitempty"`
 	// Overtaken is at most how many records of the tail have a key that was written here since the failover. It includes a
 	// truncated tail, and is 0 for a compacted topic.
 	Overtaken int64 `json:",omitempty"`
-	// Retried counts the records of those tails that were found again here, where their producer has sent them once more.
-	// It includes those that are in doubt, which may be among the overtaken ones too.
-	Retried int64 `json:",omitempty"`
 	// HasSchemas is set if the partition is a schema registry's.
 	HasSchemas bool `json:",omitempty"`
 	// Expired counts the unmirrored offsets that Kafka has deleted before they could be saved.
@@ -87,6 +82,9 @@ func (s Survey) SameBelow() types.Offset {
 	}
 	return s.Tail
 }
+
+// Shifts reports whether the records to be written would get other offsets after Kafka's end.
+func (s Survey) Shifts() bool { return s.Tail < s.KafkaEnd || s.Start > s.Shared() || len(s.Map) > 0 }
 
 // SkipsWrites reports whether retention has deleted writes here that Kafka never got, while Kafka has older records.
 func (s Survey) SkipsWrites() bool { return s.Start > s.Shared() && s.KafkaStart < s.KafkaEnd }

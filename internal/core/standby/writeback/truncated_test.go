@@ -18,10 +18,10 @@ func TestAdviceForTruncatedTails(t *testing.T) {
 		"both truncated":          {truncated, truncated, meta.ReplayAll, meta.ReplayNone},
 		"a rebuilt output":        {truncated, rebuilt, meta.ReplayAll, meta.ReplayNone},
 		"a rebuilt input":         {rebuilt, truncated, meta.ReplayAll, meta.ReplayNone},
-		"an appended output":      {truncated, appended, meta.ReplayReview, ""},
-		"an appended input":       {appended, truncated, "", meta.ReplayReview},
+		"an appended output":      {truncated, appended, meta.ReplayReview, meta.ReplayReview},
+		"an appended input":       {appended, truncated, meta.ReplayAll, meta.ReplayNone},
 		"some output is at Kafka": {truncated, partly, meta.ReplayReview, meta.ReplayReview},
-		"some input is at Kafka":  {partly, truncated, meta.ReplayAll, meta.ReplayReview},
+		"some input is at Kafka":  {partly, truncated, meta.ReplayAll, meta.ReplayNone},
 	} {
 		c.input.Name, c.input.Writers = "input", TailWriters{Plain: true}
 		c.output.Name, c.output.Writers = "output", committedBy(7, 1)

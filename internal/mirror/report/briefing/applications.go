@@ -4,7 +4,6 @@ import (
 	"regexp"
 	"slices"
 
-	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/note"
 	"tidemark/internal/mirror/report/inspect"
 	"tidemark/internal/mirror/status"
@@ -61,7 +60,7 @@ func mirrorMakerInReturn(p status.ReturnPlan) []note.Note {
 			isUsed = true
 			continue
 		}
-		if t.Mode == meta.ModeAppend || t.Renumber {
+		if t.Renumber {
 			shifted = append(shifted, t.Topic)
 		}
 		if t.Deliver {

@@ -53,7 +53,7 @@ func TestAFailoversPreviewNamesMirrorMaker(t *testing.T) {
 func TestAReturnsPreviewNamesWhatMirrorMakerWouldRepeatOrSkip(t *testing.T) {
 	own := status.ReturnTopicPlan{Topic: "mm2-offset-syncs.dr.internal", Mode: meta.ModeAppend, Deliver: true}
 	topics := []status.ReturnTopicPlan{
-		{Topic: "equal", Mode: meta.ModeContinue}, {Topic: "appended", Mode: meta.ModeAppend},
+		{Topic: "equal", Mode: meta.ModeContinue}, {Topic: "appended", Mode: meta.ModeAppend, Renumber: true},
 		{Topic: "renumbered", Mode: meta.ModeRebuild, Renumber: true},
 		{Topic: "replayed", Mode: meta.ModeTruncate, Deliver: true},
 	}

@@ -28,7 +28,7 @@ var modeTexts = map[string]string{
 	meta.ModeRebuild:  "It DELETES and rebuilds at Kafka",
 	meta.ModeTruncate: "It TRUNCATES Kafka's unmirrored records in",
 	meta.ModeRewrite:  "It EMPTIES at Kafka and copies in full",
-	meta.ModeAppend:   "It appends after Kafka's unmirrored records, at shifted offsets",
+	meta.ModeAppend:   "It appends after Kafka's unmirrored records, which stay in their old place too, in",
 	meta.ModeCreate:   "It creates at Kafka",
 	"replace":         "It DELETES and recreates at Kafka",
 }
@@ -173,7 +173,7 @@ func changes(d *outcome.Difference, known []note.Note, shown int) (notes []note.
 	return append(notes, note.Outcome.Of("").For(lines...)...)
 }
 
-// groupEffects counts the records that groups skip and repeat, each once. What they skip in a rebuilt topic is the rebuild's loss.
+// groupEffects counts the records that groups skip and repeat, each once. What they skip of a tail is that tail's loss.
 func groupEffects(p status.ReturnPlan) (notes []note.Note) {
 	plans := map[string]status.ReturnTopicPlan{}
 	for _, t := range p.Topics {
@@ -184,7 +184,7 @@ func groupEffects(p status.ReturnPlan) (notes []note.Note) {
 		groups, topics []string
 	}
 	newSum := func() sum { return sum{most: map[types.TopicPartition]int64{}} }
-	never, skipped, repeated := newSum(), newSum(), newSum()
+	never, repeated := newSum(), newSum()
 	for _, e := range p.GroupEffects {
 		add := func(s *sum, records int64) {
 			if records > 0 {
@@ -194,9 +194,7 @@ func groupEffects(p status.ReturnPlan) (notes []note.Note) {
 			}
 		}
 		add(&repeated, e.Repeats)
-		if t := plans[e.Topic]; t.IsDeliverable() {
-			add(&skipped, e.Skips)
-		} else if !meta.RemovesTail(t.Mode) {
+		if !plans[e.Topic].OwesTail() {
 			add(&never, e.Skips)
 		}
 	}
@@ -215,7 +213,6 @@ func groupEffects(p status.ReturnPlan) (notes []note.Note) {
 		}
 	}
 	state(never, note.Loss.Of("never-read").Asks("--rebuild and a replay bring them back."), "will never read")
-	state(skipped, note.Loss.Of("skipped").Asks("They wait for your review."), "skip")
 	rereads := note.Warning.Of("repeated")
 	isReplayed := func(topic string) bool {
 		return plans[topic].Waits == returnapi.WaitsUndelivered

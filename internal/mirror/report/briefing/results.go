@@ -164,17 +164,11 @@ func review(st *status.ReturnStatus) (notes []note.Note) {
 			}
 		}
 	}
-	if skipped, _ := situation.Skipped(st); !r.FailedOver {
-		notes = append(notes, note.Warning.Of("skipped").For(skipped)...)
-	}
 	// Scripts may run the command of the code "replay", so that never writes what needs a review.
 	write := note.Later.Of("replay-waiting").
 		Asks("Replay the topics that applications miss, by adding --only. Exactly-once output also needs --with-output.", r.Write)
-	switch {
-	case situation.NeedsNoReview(r.Entries):
+	if situation.NeedsNoReview(r.Entries) {
 		write = note.Later.Of("replay").Asks("Replay those that need no review."+unadvised(st), r.Write)
-	case situation.AreSkipped(r.Entries):
-		write = note.Later.Of("deliver").Asks("If the groups need them, replay those whose keys have not changed.", r.Write)
 	}
 	export := "To see all waiting records, export them."
 	if len(r.ByID) > 0 {

@@ -18,7 +18,7 @@ type Debt struct {
 func Debts(owed []status.OwedEntry, toPrimary string) (debts []Debt) {
 	for _, reason := range []string{
 		status.OwedLostAtSource, status.OwedLeftOver, status.OwedAborted, status.OwedPartlyReplayed,
-		status.OwedSkipped, status.OwedDeletedTopic, status.OwedConsistent, status.OwedUnmirrored, status.OwedNoCopy,
+		status.OwedDeletedTopic, status.OwedConsistent, status.OwedUnmirrored, status.OwedNoCopy,
 	} {
 		var records int64
 		var topics, ids []string
@@ -57,9 +57,6 @@ func Debts(owed []status.OwedEntry, toPrimary string) (debts []Debt) {
 			d.Problem = "A replay has left " + what + " in the vault, which are exactly-once output, belong to unfinished " +
 				"transactions, or have keys that may have been deleted."
 			d.Next = review + ". Then repeat its replay with --again" + orWaive
-		case status.OwedSkipped:
-			d.Problem = "Groups may have skipped " + what + " in a return."
-			d.Next = review + ", and have the applications process it if they need it. Then purge it with `" + waive + "`."
 		case status.OwedDeletedTopic:
 			d.Problem = "The vault has " + what + " that had not been mirrored when the topic was deleted here."
 			d.Next = review + ". Then replay it with `" + ReplayCommand(first+" --create", toPrimary) + "`" + orWaive

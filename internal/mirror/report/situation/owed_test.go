@@ -18,11 +18,10 @@ func TestOpenEntriesAreNamedOnceInEverySituation(t *testing.T) {
 		f.Owed = []status.OwedEntry{
 			{Entry: "id-tail", Reason: status.OwedLeftOver, OfferedBy: status.OfferedByReturn},
 			{Entry: "id-removed", Reason: status.OwedLeftOver, OfferedBy: status.OfferedByRestore},
-			{Entry: "id-skipped", Reason: status.OwedSkipped, OfferedBy: status.OfferedByReturn},
 			{Entry: "id-partial", Reason: status.OwedPartlyReplayed},
 		}
 	}
-	const offered, byID = "[--return --to-source id-partial]", "[id-tail id-removed id-skipped id-partial]"
+	const offered, byID = "[--return --to-source id-partial]", "[id-tail id-removed id-partial]"
 	for name, c := range map[string]struct {
 		change change
 		want   string
@@ -35,7 +34,7 @@ func TestOpenEntriesAreNamedOnceInEverySituation(t *testing.T) {
 		s := describe(returned, owed, c.change)
 		text := fmt.Sprint(s.Next, s.Command, s.Causes)
 		var named []string
-		for _, word := range strings.Fields("--return --to-source id-tail id-removed id-skipped id-partial") {
+		for _, word := range strings.Fields("--return --to-source id-tail id-removed id-partial") {
 			if strings.Contains(text, word) {
 				named = append(named, word)
 			}

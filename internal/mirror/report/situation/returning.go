@@ -191,27 +191,6 @@ func topicsOf(tails []status.SavedTail) string {
 	return phrase.Names(topics)
 }
 
-// Skipped names the groups that a finished return has moved past records which are still in Kafka's
-// topics, and gives the command that delivers those. Both are empty if there are none.
-func Skipped(r *status.ReturnStatus) (problem, command string) {
-	undelivered := map[string]bool{}
-	for _, t := range r.Skipped {
-		undelivered[t.Topic] = true
-	}
-	var groups []string
-	for _, e := range r.GroupEffects {
-		if e.Skips > 0 && undelivered[e.Topic] {
-			groups = append(groups, e.Group)
-		}
-	}
-	if len(groups) == 0 {
-		return "", ""
-	}
-	problem = sentences("These groups have skipped Kafka's unmirrored records: "+phrase.Names(groups)+".",
-		"A replay gives them to every group.")
-	return problem, replayCommand(r, "--return", " --skipped")
-}
-
 // AddNotMirroredAgain tells of the returned records that only a lost Kafka and the vault have.
 func AddNotMirroredAgain(s *status.Situation, entries []status.SavedTail) {
 	if len(entries) == 0 {

@@ -75,21 +75,11 @@ func NeedsNoReview(waiting []status.ReviewEntry) bool {
 	})
 }
 
-// AreSkipped reports whether groups have skipped all records that a replay in order can write.
-func AreSkipped(waiting []status.ReviewEntry) bool {
-	return !slices.ContainsFunc(waiting, func(e status.ReviewEntry) bool {
-		return e.Reason != returnapi.WaitsSkipped && !isOvertaken(e)
-	})
-}
-
 // selectorOf returns the flag with which a replay selects the waiting records. Records that need no review are replayed first,
 // because the applications' output for those records shows whether the other records are still needed.
 func selectorOf(waiting []status.ReviewEntry) string {
-	switch {
-	case NeedsNoReview(waiting):
+	if NeedsNoReview(waiting) {
 		return ""
-	case AreSkipped(waiting):
-		return " --skipped"
 	}
 	return " --waiting"
 }

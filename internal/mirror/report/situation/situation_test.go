@@ -224,21 +224,6 @@ func TestABlockedPreviewShowsUntilALaterOneIsNot(t *testing.T) {
 	}
 }
 
-func TestSkippedNamesOnlyRecordsThatKafkaStillHas(t *testing.T) {
-	r := &status.ReturnStatus{
-		Partitions:   []status.ReturnProgress{{Topic: "kept", Mode: meta.ModeAppend}, {Topic: "rebuilt", Mode: meta.ModeRebuild}},
-		GroupEffects: []meta.GroupEffect{{Group: "audit", Topic: "rebuilt", Skips: 3}, {Group: "late", Topic: "kept", Repeats: 2}},
-	}
-	if got, _ := Skipped(r); got != "" {
-		t.Errorf("without a skip in an appended topic: %s", got)
-	}
-	r.GroupEffects = append(r.GroupEffects, meta.GroupEffect{Group: "billing", Topic: "kept", Skips: 7})
-	r.Skipped = []status.SavedTail{{Topic: "kept"}}
-	if got, command := Skipped(r); !strings.Contains(got, "records: billing.") || !strings.Contains(command, "--skipped") {
-		t.Errorf("with one: %s", got)
-	}
-}
-
 func TestAReturnNamesTheClusterThatItGoesTo(t *testing.T) {
 	copying := describe(back(status.SourceKafka, status.OldSource{}), returning(status.ReturnStatus{Phase: meta.ReturnCopying}))
 	if !strings.HasPrefix(copying.Happening, "Returning to Kafka at kafka:9092") || !strings.HasPrefix(copying.Risk, "This cluster is still the primary.") {

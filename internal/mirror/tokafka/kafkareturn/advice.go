@@ -252,17 +252,6 @@ func stepsAfterRestore(ret *meta.Return, st *status.ReturnStatus) []note.Note {
 	return nil
 }
 
-// warnOfSkipped names the records that groups have skipped in the previous return, which the next one no longer offers.
-func (svc *Service) warnOfSkipped(ctx context.Context, name string) []note.Note {
-	st, err := svc.Status(ctx, name)
-	problem, command := situation.Skipped(&st)
-	if err != nil || problem == "" {
-		return nil
-	}
-	text := "After this return, the previous one's skipped records can no longer be delivered. " + problem
-	return []note.Note{note.Loss.Of("skipped").Says("%s To deliver them first, run `%s`.", text, command)}
-}
-
 // warnOfUnreplayed returns a note if another replacement would take the place of one that still needs its replay.
 func (r *Restorer) warnOfUnreplayed(ctx context.Context, name string) []string {
 	st, err := r.Status(ctx, name)

@@ -104,8 +104,6 @@ func (svc *Service) Preview(ctx context.Context, name string, r status.ReturnReq
 	plan, err := svc.plans.Preview(ctx, rec, r)
 	if err == nil { // a choice of modes is no obstacle if the recommended ones would work
 		svc.lastPreviews.note(name, status.LastPreview{At: svc.env.Node.Now()}, cmp.Or(plan.Recommendation, &plan).Blockers)
-		shown := cmp.Or(plan.Recommendation, &plan)
-		shown.Findings = append(shown.Findings, svc.warnOfSkipped(ctx, name)...)
 	}
 	return plan, err
 }

@@ -51,8 +51,6 @@ type Tally struct {
 	// Overtaken is how many others that replay has left out, because their keys have newer records.
 	// Unchecked is as in vault.Replay.
 	Overtaken, Unchecked int64 `json:",omitempty"`
-	// FirstAt and LastAt are the times of the first and the last record that a group has skipped.
-	FirstAt, LastAt types.Millis `json:",omitempty"`
 	// Purge says when the end of the review may remove the entry, which is of Partition.
 	Purge     fate.Removal         `json:",omitempty"`
 	Partition types.TopicPartition `json:",omitzero"`

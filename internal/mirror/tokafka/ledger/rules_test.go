@@ -126,7 +126,7 @@ func TestAReplayCountsForAHolderThatMissedIt(t *testing.T) {
 
 func TestALaterReturnForgetsOnlyWhatKafkaStillHas(t *testing.T) {
 	c := newCluster(t)
-	skipped := tail("skipped", func(r *meta.LedgerRecord) { r.Kind = meta.LedgerSkipped })
+	skipped := tail("skipped", func(r *meta.LedgerRecord) { r.Kind = meta.LedgerKept })
 	output := tail("output", func(r *meta.LedgerRecord) { r.Replay.Scope = meta.ReplayNone })
 	c.enter(vaults{1: {tail("aborted", pending), tail("carried"), tail("owed"), output, skipped}, 2: {{ID: "carried"}}})
 	c.beginReturn("second")
@@ -152,11 +152,11 @@ func TestAnAbortedReturnsTailStaysOwedIfTheNextLeavesOutItsTopic(t *testing.T) {
 
 func TestAReplayForGroupsClosesTheShorterCopiesOfItsReturn(t *testing.T) {
 	c := newCluster(t)
-	skipped := func(r *meta.LedgerRecord) { r.Kind = meta.LedgerSkipped }
+	skipped := func(r *meta.LedgerRecord) { r.Kind = meta.LedgerKept }
 	short := func(r *meta.LedgerRecord) { r.To = 3 }
 	earlier := tail("earlier", skipped, short, func(r *meta.LedgerRecord) { r.Return = "earlier" })
-	c.enter(vaults{1: {tail("e", skipped, delivered), earlier, tail("removed", short), tail("short", skipped, short)}})
+	c.enter(vaults{1: {tail("e", skipped, delivered), earlier, tail("short", skipped, short)}})
 	c.beginReturn("second")
-	c.enter(vaults{1: {{ID: "e"}, {ID: "earlier"}, {ID: "removed"}, {ID: "short"}}})
-	c.want("earlier: skipped owed [1];removed: leftover owed [1];")
+	c.enter(vaults{1: {{ID: "e"}, {ID: "earlier"}, {ID: "short"}}})
+	c.want("earlier: skipped owed [1];")
 }

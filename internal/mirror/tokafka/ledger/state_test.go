@@ -32,7 +32,7 @@ func TestTheLedgerDecidesBeforeAnEntrysOwnFiles(t *testing.T) {
 		"with outdated metadata":     {entry: diverged, isOutdated: true, want: vault.StateProtected},
 		"a follower's lost records":  {diverged, record(meta.LedgerLost, meta.LedgerOwed), false, vault.StateOwed},
 		"another node saw the loss":  {verified, record(meta.LedgerDisplaced, meta.LedgerOwed), false, vault.StateOwed},
-		"replayed, but not to group": {replayed, record(meta.LedgerSkipped, meta.LedgerOwed), false, vault.StateOwed},
+		"replayed, but not to group": {replayed, record(meta.LedgerKept, meta.LedgerOwed), false, vault.StateOwed},
 		"replayed from another copy": {saved, record(meta.LedgerTail, meta.LedgerDelivered), false, vault.StateReplayed},
 		"with excluded records":      {saved, record(meta.LedgerRemoved, meta.LedgerDelivered), false, vault.StateProtected},
 		"damaged": {

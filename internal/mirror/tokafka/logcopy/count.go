@@ -30,7 +30,7 @@ func CountCommitted(l Log, ranges []writeback.Range) ([]writeback.Count, error) 
 		case s.header.IsControl():
 			for i, n := range undecided[id] {
 				if s.marker.Kind == batch.Commit {
-					between[i].Records, between[i].Transactional = between[i].Records+n, between[i].Transactional+n
+					between[i].Records += n
 				}
 			}
 			delete(undecided, id)
@@ -47,7 +47,7 @@ func CountCommitted(l Log, ranges []writeback.Range) ([]writeback.Count, error) 
 	for n, r := range ranges {
 		for i, bound := range bounds {
 			if r.From < bound && bound <= r.To {
-				counts[n].Records, counts[n].Transactional = counts[n].Records+between[i].Records, counts[n].Transactional+between[i].Transactional
+				counts[n].Records += between[i].Records
 			}
 		}
 	}

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/standby/returnplan/returnapi"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/peer"
 	"tidemark/internal/mirror/report/situation"
@@ -118,17 +117,8 @@ func (svc *Service) replayOf(e status.ReviewEntry, tails []status.SavedTail) (jo
 		Request: replay.Request{Topic: e.Topic, Partition: e.Partition, OpenTransactions: true},
 		Purpose: replay.ForReturn, WithOutput: true, Tails: tails,
 	}
-	recordOf := func(id string) *meta.LedgerRecord {
-		if stored, found := svc.env.Node.Image().LedgerEntry(id); found && stored.Record != nil {
-			return stored.Record
-		}
-		return &meta.LedgerRecord{}
-	}
-	switch own := recordOf(e.Entry); {
-	case e.Reason == returnapi.WaitsSkipped: // the records of a later outage are no part of this tail
-		job.Purpose = replay.ForSkipped
-		job.Tails = slices.DeleteFunc(slices.Clone(tails), func(t status.SavedTail) bool { return recordOf(t.Entry).Return != own.Return })
-	case own.Kind == meta.LedgerRemoved:
+	stored, found := svc.env.Node.Image().LedgerEntry(e.Entry)
+	if found && stored.Record != nil && stored.Record.Kind == meta.LedgerRemoved {
 		job.Purpose = replay.ForRestore
 	}
 	for _, entry := range svc.env.VaultWriter.EntriesOf(types.TopicPartition{Topic: e.Topic, Partition: e.Partition}) {

@@ -10,23 +10,10 @@ import (
 	"tidemark/internal/storage/vault"
 )
 
-// entryReads caches, by entry id, what the surveys of the vault have read. Entries never change, and surveys do not overlap.
-type entryReads map[string]*entryRead
-
-type entryRead struct {
-	// times caches the results of timeAt by offset, and isIn caches the results of isIn by the other entry's id.
-	times map[types.Offset]types.Millis
-	isIn  map[string]bool
-}
+// entryReads caches the results of isIn, by the ids of both entries. Entries never change, and surveys do not overlap.
+type entryReads map[[2]string]bool
 
 var errEnoughRead = errors.New("enough has been read")
-
-func (reads entryReads) of(id string) *entryRead {
-	if reads[id] == nil {
-		reads[id] = &entryRead{times: map[types.Offset]types.Millis{}, isIn: map[string]bool{}}
-	}
-	return reads[id]
-}
 
 // keepOnly forgets the entries that have been purged.
 func (reads entryReads) keepOnly(entries []vault.Entry) {
@@ -34,34 +21,18 @@ func (reads entryReads) keepOnly(entries []vault.Entry) {
 	for _, e := range entries {
 		isHeld[e.ID] = true
 	}
-	maps.DeleteFunc(reads, func(id string, _ *entryRead) bool { return !isHeld[id] })
-}
-
-// timeAt returns the time of an entry's batch at an offset, or 0 if that cannot be read.
-func (reads entryReads) timeAt(v host.VaultWriter, id string, at types.Offset) types.Millis {
-	times := reads.of(id).times
-	if _, known := times[at]; !known {
-		times[at] = 0
-		_ = v.Batches(id, func(h *batch.Header, _ []byte) error { // the time is only a hint
-			if h.NextOffset() <= at {
-				return nil
-			}
-			times[at] = max(h.MaxTimestamp, 0)
-			return errEnoughRead
-		})
-	}
-	return times[at]
+	maps.DeleteFunc(reads, func(ids [2]string, _ bool) bool { return !isHeld[ids[0]] })
 }
 
 // isIn reports whether every batch of the entry id is also in the entry other.
 func (reads entryReads) isIn(v host.VaultWriter, id, other string) bool {
-	known := reads.of(id).isIn
-	if _, found := known[other]; !found {
-		known[other] = hasAllBatches(v, id, func(visit func(*batch.Header, []byte) error) error {
+	ids := [2]string{id, other}
+	if _, found := reads[ids]; !found {
+		reads[ids] = hasAllBatches(v, id, func(visit func(*batch.Header, []byte) error) error {
 			return v.Batches(other, visit)
 		})
 	}
-	return known[other]
+	return reads[ids]
 }
 
 // hasAllBatches reports whether the iterator each yields every batch of the entry id, with the same offset and checksum. A

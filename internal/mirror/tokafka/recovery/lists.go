@@ -20,8 +20,8 @@ import (
 func tailOf(e fate.Record, a fate.Advice) status.SavedTail {
 	return status.SavedTail{
 		Entry: e.ID, Topic: e.Topic, Partition: e.Partition, From: e.From, To: e.To, Records: e.Records,
-		Truncated: e.Truncated, Compacted: e.Compacted, Divergence: e.Divergence, ReturnEnd: e.ReturnEnd,
-		KeyPartitions: a.KeyPartitions, Siblings: a.Siblings, Repartitioned: a.Repartitioned, IsOriginal: a.IsOriginal,
+		Truncated: e.Truncated, Kept: e.Kind == meta.LedgerKept, Divergence: e.Divergence, ReturnEnd: e.ReturnEnd,
+		KeyPartitions: a.KeyPartitions, Siblings: a.Siblings, Repartitioned: a.Repartitioned,
 		RewrittenProducers: a.Rewritten, OwnTransactions: a.Own,
 	}
 }
@@ -30,7 +30,7 @@ func tailOf(e fate.Record, a fate.Advice) status.SavedTail {
 func addToList(st *status.ReturnStatus, l fate.Listed) {
 	list := map[fate.List]*[]status.SavedTail{
 		fate.ToReview: &st.ToReview, fate.InReplayed: &st.Replayed, fate.Unrecovered: &st.Unrecovered,
-		fate.Withheld: &st.Withheld, fate.Rewritten: &st.Rewritten, fate.Skipped: &st.Skipped, fate.Displaced: &st.Displaced,
+		fate.Withheld: &st.Withheld, fate.Rewritten: &st.Rewritten, fate.Displaced: &st.Displaced,
 	}[l.List]
 	if list != nil {
 		*list = append(*list, tailOf(l.Record, l.Advice))
@@ -46,9 +46,6 @@ func (h holdings) addReturned(image *meta.Image, st *status.ReturnStatus) {
 		}
 	}
 	st.Unsearched = h.unsearched(image)
-	if ret := h.mirror.Return; h.err != nil && len(planrecord.MostSkipped(ret, ret.GroupEffects)) > 0 {
-		st.Unsearched = phrase.Brief(h.err.Error())
-	}
 }
 
 // unsearched says why tails of a finished return may be missing, or returns "".
@@ -64,7 +61,7 @@ func (h holdings) unsearched(image *meta.Image) string {
 
 // damage names an entry of a returned topic that no node can read, if there is one.
 func (h holdings) damage() string {
-	ret, readable := h.mirror.Return, h.held(meta.LedgerTail, meta.LedgerDisplaced)
+	ret, readable := h.mirror.Return, h.held(meta.LedgerTail, meta.LedgerKept, meta.LedgerDisplaced)
 	for _, damaged := range h.Damaged {
 		directory, id := path.Split(damaged) // it is TOPIC-PARTITION/ID
 		topic := directory[:max(strings.LastIndexByte(directory, '-'), 0)]
@@ -114,7 +111,7 @@ func (svc *Service) AddToRestore(ctx context.Context, rec *meta.MirrorRecord, st
 func mayHaveRemovedTails(rec *meta.MirrorRecord) bool {
 	return len(rec.Truncated)+len(rec.Return.Unreplayed) > 0 || slices.ContainsFunc(rec.Return.Topics, func(t meta.ReturnTopic) bool {
 		return t.Recopy || slices.ContainsFunc(t.Partitions, func(p meta.ReturnPartition) bool {
-			return planrecord.Deletes(t.Mode, p) || rec.Return.Guest && len(rec.Return.Earlier) > 0
+			return planrecord.Deletes(t.Mode, p) || len(p.Map) > 0 || rec.Return.Guest && len(rec.Return.Earlier) > 0
 		})
 	})
 }

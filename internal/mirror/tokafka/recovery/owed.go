@@ -97,7 +97,7 @@ func (svc *Service) TailsToDeliver(
 	ctx context.Context, rec *meta.MirrorRecord,
 ) (open []status.SavedTail, delivered []string, err error) {
 	h := svc.read(ctx, rec)
-	for _, e := range fate.WithoutShorter(h.held(meta.LedgerTail)) {
+	for _, e := range fate.WithoutShorter(h.held(meta.LedgerTail, meta.LedgerKept)) {
 		if t := rec.Return.Topic(e.Topic); t == nil || !t.Deliver || e.Return != rec.Return.ID || e.Carried || e.Older {
 			continue
 		}
@@ -125,7 +125,7 @@ func (svc *Service) Unreplayed(ctx context.Context, rec *meta.MirrorRecord) []me
 	h := svc.read(ctx, rec)
 	isLeft := map[string]bool{}
 	for _, l := range h.listed {
-		isLeft[l.Topic] = isLeft[l.Topic] || l.Kind == meta.LedgerTail && l.List != fate.Unlisted
+		isLeft[l.Topic] = isLeft[l.Topic] || l.IsTail() && l.List != fate.Unlisted
 	}
 	isIncomplete := h.unsearched(svc.env.Node.Image()) != ""
 	return slices.DeleteFunc(slices.Concat(last.Unreplayed, last.Topics), func(t meta.ReturnTopic) bool {

@@ -71,7 +71,7 @@ func withholdSplit(ret *meta.Return, review *status.Review) {
 func (h holdings) reviewEntries() (selected, byID []status.ReviewEntry) {
 	for _, l := range h.listed {
 		t := h.Tallies[l.ID]
-		e := status.ReviewEntry{SavedTail: tailOf(l.Record, l.Advice), Reason: l.Waits, FirstAt: t.FirstAt, LastAt: t.LastAt}
+		e := status.ReviewEntry{SavedTail: tailOf(l.Record, l.Advice), Reason: l.Waits}
 		e.Records = h.waiting(l)
 		e.Overtaken, e.Unchecked = min(t.Overtaken, e.Records), min(t.Unchecked, e.Records)
 		if l.IsSelected {
@@ -105,7 +105,7 @@ func (h holdings) delivered() map[string]int64 {
 		isCounted[l.ID] = l.Waits != ""
 	}
 	if ret := h.mirror.Return; ret != nil && ret.Phase == meta.ReturnDone {
-		for _, e := range h.held(meta.LedgerTail, meta.LedgerSkipped) {
+		for _, e := range h.held(meta.LedgerTail, meta.LedgerKept) {
 			isCounted[e.ID] = isCounted[e.ID] || e.Return == ret.ID
 		}
 	}

@@ -26,18 +26,15 @@ func (svc *Service) surveyVault(image *meta.Image) (contents ledger.Contents, er
 		svc.env.Logger.Warn("cannot mark the vault entries that have been delivered", "err", err)
 	}
 	contents.Tallies = map[string]ledger.Tally{}
-	skips := fate.SkipsOf(image)
 	for _, e := range entries {
 		if e.Damaged != "" {
 			contents.Damaged = append(contents.Damaged, e.ID)
 			continue
 		}
 		facts := ledger.FactsOf(image, &e)
-		local, isKnown := image.TopicByName(e.Topic)
-		facts.Entry.IsCompacted = !isKnown || svc.env.Config.Topic(local.Record.Configs).Compact
 		c := fate.Copy{
 			ID: e.ID, Replayed: e.IsReplayed(), HasReachedGroups: facts.Entry.HasReachedGroups,
-			Record: fate.Describe(image, skips, facts.Entry),
+			Record: fate.Describe(image, facts.Entry),
 		}
 		if e.AtKafka != nil {
 			c.Replaces = e.AtKafka.Replaces
@@ -103,15 +100,12 @@ func incidentOf(image *meta.Image, f fate.Facts) (name string, purge fate.Remova
 func (svc *Service) tallyOf(image *meta.Image, e vault.Entry, f fate.Facts) ledger.Tally {
 	t := ledger.Tally{Partition: partitionOf(e), Records: e.DataRecords()}
 	t.Mirror, t.Purge = incidentOf(image, f)
-	isSkipped := f.Record != nil && f.Record.Kind == meta.LedgerSkipped
+	isKept := f.Record != nil && f.Record.Kind == meta.LedgerKept && f.Record.IsOpen()
 	for _, done := range e.Replays {
 		written := min(done.Records, t.Records)
-		if done.Topic == e.Topic && (done.Delivered || !isSkipped) && written >= t.Written {
+		if done.Topic == e.Topic && (done.Delivered || !isKept) && written >= t.Written {
 			t.Written, t.Overtaken, t.Unchecked = written, done.Overtaken, done.Unchecked
 		}
-	}
-	if isSkipped && f.Record.IsOpen() {
-		t.FirstAt, t.LastAt = svc.reads.timeAt(svc.env.VaultWriter, e.ID, f.Record.From), e.MaxTimestamp
 	}
 	return t
 }

@@ -24,10 +24,7 @@ func lastCopy(rec *meta.MirrorRecord, topic string) (last meta.RenumberedTopic, 
 		if t == nil || !ret.Committed() || ret.IsUndoing() || ret.StartedAt < last.At {
 			continue
 		}
-		last = meta.RenumberedTopic{Name: topic, ID: t.ID, Plan: ret.Plan, At: ret.StartedAt, Partitions: t.Partitions}
-		if t.Renumber {
-			last.Series = ret.SeriesOf(t)
-		}
+		last = ret.Translation(t)
 	}
 	if last.Name == "" {
 		err = fmt.Errorf("%w: mirror %s knows of no finished return or restore of topic %q", mirrorconfig.ErrSpec,

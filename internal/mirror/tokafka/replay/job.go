@@ -11,7 +11,6 @@ import (
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/status"
-	"tidemark/internal/storage/batch"
 	"tidemark/internal/storage/log"
 	"tidemark/internal/storage/vault"
 )
@@ -21,9 +20,8 @@ type Purpose int
 
 // The purposes of a Job.
 const (
-	ByID       Purpose = iota // the operator has named the entry
-	ForReturn                 // a return delivers the entry, or has left it to a replay
-	ForSkipped                // the topic still has the records, and groups have skipped them
+	ByID      Purpose = iota // the operator has named the entry
+	ForReturn                // a return delivers the entry, or has left it to a replay
 	ForRestore
 )
 
@@ -113,13 +111,7 @@ func (j *Job) isCopy() bool { return j.Topic != j.Entry.Topic || j.Cluster == Un
 
 // mayHaveUnknownOutput reports whether any of the entry's transactions may be output that an application writes again.
 func (j *Job) mayHaveUnknownOutput() bool {
-	switch j.Purpose {
-	case ByID:
-		return j.IsUndecided || !j.isAdvised && !j.isCopy()
-	case ForSkipped:
-		return j.IsUndecided || !j.tail().IsOriginal
-	}
-	return j.IsUndecided
+	return j.IsUndecided || j.Purpose == ByID && !j.isAdvised && !j.isCopy()
 }
 
 func (j *Job) isOwnTail(t status.SavedTail) bool { return t.Entry == j.Entry.ID }
@@ -132,17 +124,20 @@ func (j *Job) tail() status.SavedTail {
 	return status.SavedTail{}
 }
 
+// isKept reports whether the destination has the entry's records behind the groups' positions, because of an append.
+func (j *Job) isKept() bool { return j.tail().Kept && !j.isCopy() }
+
 // IsPlaced reports whether the records' keys choose their partitions.
 func (j *Job) IsPlaced() bool { return len(j.tail().Repartitioned) > 0 && !j.IsDirected }
 
 // Done returns the earlier replay that leaves the job nothing to write, or nil. Retention may have removed its records
 // from the topic since.
 func (j *Job) Done() *vault.Replay {
-	if j.Insist || j.Purpose == ForSkipped {
+	if j.Insist {
 		return nil
 	}
 	for _, r := range j.Entry.Replays {
-		if j.hasReached(r) && (!r.Partial || j.hasLeftOnlyOutput(r) && !j.WithOutput) {
+		if j.hasReached(r) && (r.Delivered || !j.isKept()) && (!r.Partial || j.hasLeftOnlyOutput(r) && !j.WithOutput) {
 			return &r
 		}
 	}
@@ -191,18 +186,12 @@ func (j *Job) Selection() Request {
 			r.Rewritten, r.Own = nil, nil
 		}
 	}
-	switch j.Purpose {
-	case ForRestore: // a restore leaves none of the entry's records in place
+	switch {
+	case j.Purpose == ForRestore: // a restore leaves none of the entry's records in place
 		r.Deliver = true
 		r.CommittedFrom = own.From
-	case ForSkipped:
-		r.Deliver = true
-		r.Only = &batch.Range{From: own.From, To: r.Entry.To}
-		for _, t := range j.Tails {
-			if t.Topic == own.Topic && t.Partition == own.Partition { // a tail can span entries
-				r.TailEnd = max(r.TailEnd, t.To)
-			}
-		}
+	case j.isKept():
+		r.Deliver, r.TailEnd = true, r.Entry.To
 	}
 	for _, e := range j.Vault {
 		if e.TopicID != r.Entry.TopicID || e.Partition != r.Entry.Partition {
@@ -288,10 +277,7 @@ func (j *Job) recordOf(out Outcome) *vault.Replay {
 	if out.Transactional > 0 {
 		return nil
 	}
-	unfinished := out.Unsafe + out.Open + out.Excluded + out.Older
-	if j.Purpose != ForSkipped { // otherwise the groups have read the rest
-		unfinished += out.Unselected
-	}
+	unfinished := out.Unsafe + out.Open + out.Excluded + out.Older + out.Unselected
 	waiting := out.Uncertain + out.Rewritten
 	if unfinished > 0 && j.Purpose != ForRestore {
 		return nil
@@ -299,10 +285,9 @@ func (j *Job) recordOf(out Outcome) *vault.Replay {
 	if out.Overtaken > 0 {
 		return j.progressOf(out)
 	}
-	wasSkipped := func(r vault.Replay) bool { return r.Delivered && r.HasEnded() && r.Topic == j.Topic }
 	return &vault.Replay{
 		Topic: j.Topic, TopicID: j.TopicID, Partition: j.Partition, Records: out.Replayed + out.Present,
-		Delivered: j.Purpose == ForSkipped || slices.ContainsFunc(j.Entry.Replays, wasSkipped),
+		Delivered: j.isKept(),
 		Partial:   unfinished+waiting > 0,
 		Undecided: waiting+out.Open > 0,
 		Uncertain: out.Uncertain > 0,
@@ -313,6 +298,6 @@ func (j *Job) recordOf(out Outcome) *vault.Replay {
 func (j *Job) progressOf(out Outcome) *vault.Replay {
 	return &vault.Replay{
 		Topic: j.Topic, TopicID: j.TopicID, Partition: j.Partition, Records: out.Replayed + out.Present,
-		Delivered: j.Purpose == ForSkipped, Partial: true, Overtaken: out.Overtaken, Unchecked: out.Unchecked,
+		Delivered: j.isKept(), Partial: true, Overtaken: out.Overtaken, Unchecked: out.Unchecked,
 	}
 }

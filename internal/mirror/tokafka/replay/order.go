@@ -157,14 +157,14 @@ func (s *offsetSet) set(at types.Offset, isMember bool) {
 	}
 }
 
-// progressSoFar returns the unfinished replays in order that the job continues. A job for skipped records ignores the progress
-// of a replay by id, which has only found those records at their old offsets, behind the groups' positions.
+// progressSoFar returns the unfinished replays in order that the job continues. A job for a kept tail ignores the progress
+// of a replay by id, which may only have found those records at their old offsets, behind the groups' positions.
 func (j *Job) progressSoFar() []vault.Replay {
 	if j.Insist || j.Cluster == UnrelatedCluster {
 		return nil
 	}
 	return slices.DeleteFunc(slices.Clone(j.Entry.Replays), func(r vault.Replay) bool {
-		isSameWay := r.Topic == j.Topic && r.Partition == j.Partition && (r.Delivered || j.Purpose != ForSkipped)
+		isSameWay := r.Topic == j.Topic && r.Partition == j.Partition && (r.Delivered || !j.isKept())
 		return r.HasEnded() || !isSameWay
 	})
 }

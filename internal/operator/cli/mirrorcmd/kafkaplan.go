@@ -130,7 +130,7 @@ func followOperation(ctx context.Context, s cmdenv.Streams, read func() (status.
 
 // notableFirst orders the partitions with an error first, and then those with shifted offsets.
 func notableFirst(a, b status.ReturnProgress) int {
-	rank := func(p status.ReturnProgress) int { return 2*min(len(p.Error), 1) + min(len(p.OffsetMap), 1) }
+	rank := func(p status.ReturnProgress) int { return 2*min(len(p.Error), 1) + map[bool]int{true: 1}[p.Renumber] }
 	return rank(b) - rank(a)
 }
 

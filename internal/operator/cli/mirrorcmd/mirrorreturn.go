@@ -49,10 +49,10 @@ type mirrorReturnCmd struct {
 	acceptFlag
 	guestFlags
 	Topic              []string       `help:"Only this topic; repeatable. Default: all writable topics in the mirror's filter."`
-	Append             []string       `help:"Keep Kafka's unmirrored records of this topic and write after them; repeatable, or '*'." placeholder:"TOPIC"`
+	Append             []string       `help:"Keep Kafka's unmirrored records of this topic, and renumber the newer ones after them; repeatable, or '*'." placeholder:"TOPIC"`
 	Rebuild            []string       `help:"Delete this topic at Kafka and recreate it with exact offsets; repeatable." placeholder:"TOPIC"`
 	Renumber           []string       `help:"Write only the committed records of this topic, at new offsets, and translate its groups; repeatable, or '*'." placeholder:"TOPIC"`
-	Deliver            []string       `help:"Deliver only this topic's unmirrored records, if a rebuild or a truncation removes them at Kafka; repeatable, or '*'. Default: all, unless a Flink job has run here." placeholder:"TOPIC"`
+	Deliver            []string       `help:"Deliver only this topic's unmirrored records; repeatable, or '*'. Default: all, unless a Flink job has run here." placeholder:"TOPIC"`
 	NoDeliver          bool           `help:"Leave all unmirrored records in the vault, for a later replay."`
 	AnyOrder           bool           `help:"Also deliver records whose keys have changed, which sets a table's rows back, and those whose retries may have expired."`
 	AllowExpiry        []string       `help:"Proceed although Kafka would delete records of this topic that this cluster keeps; repeatable, or '*'." placeholder:"TOPIC"`

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/phrase"
@@ -269,15 +268,12 @@ func (c *mirrorReturnCmd) printReturn(
 	return c.Report(s, notes, st, func() cmdenv.Table {
 		out := cmdenv.Table{Columns: []string{"TOPIC", "PARTITION", "MODE", "BEGIN", "COPIED", "VERIFIED", "END", "OFFSET-MAP", "ERROR"}, Limit: previewRows}
 		for _, p := range slices.SortedStableFunc(slices.Values(st.Partitions), notableFirst) {
-			var shifts []string
+			offsets := "equal"
 			if p.Renumber {
-				shifts = append(shifts, fmt.Sprint("renumbered from ", p.RenumberedFrom))
-			}
-			for _, m := range p.OffsetMap {
-				shifts = append(shifts, fmt.Sprintf("%+d from %d", m.To-m.From, m.From))
+				offsets = fmt.Sprint("renumbered from ", p.RenumberedFrom)
 			}
 			out.Rows = append(out.Rows, []string{p.Topic, fmt.Sprint(p.Partition), p.Mode, fmt.Sprint(p.Begin), fmt.Sprint(p.Copied), fmt.Sprint(p.Verified),
-				fmt.Sprint(p.End), cmp.Or(strings.Join(shifts, ", "), "equal"), errorCell(st, p)})
+				fmt.Sprint(p.End), offsets, errorCell(st, p)})
 		}
 		return out
 	})

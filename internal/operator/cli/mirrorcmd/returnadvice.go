@@ -41,13 +41,13 @@ func (f adminFlag) withAdminFile(text string) string {
 
 // groupsLeftShort names the groups that a plan moves past records which no replay delivers later, or returns "".
 func groupsLeftShort(p status.ReturnPlan) string {
-	rebuilt := map[string]bool{}
+	isOwed := map[string]bool{}
 	for _, t := range p.Topics {
-		rebuilt[t.Topic] = t.Mode == meta.ModeRebuild
+		isOwed[t.Topic] = t.OwesTail()
 	}
 	var groups []string
 	for _, e := range p.GroupEffects {
-		if e.Skips > 0 && !rebuilt[e.Topic] {
+		if e.Skips > 0 && !isOwed[e.Topic] {
 			groups = append(groups, e.Group)
 		}
 	}

@@ -151,8 +151,8 @@ func (e nodeEntry) isStillMirroredBy(m status.Status) bool {
 	})
 }
 
-// keyNotes explains what a replay has done for the keys of a topic. insist is how to override it.
-func keyNotes(out replay.Result, insist string) (lines []string) {
+// keyNotes explains what a replay has done for the keys of a topic.
+func keyNotes(out replay.Result) (lines []string) {
 	left := "Left out "
 	if out.DryRun {
 		left = "Would leave out "
@@ -173,7 +173,7 @@ func keyNotes(out replay.Result, insist string) (lines []string) {
 	if out.Uncertain > 0 {
 		lines = append(lines, left+phrase.Count(out.Uncertain, "record")+" whose keys may have been deleted since: "+
 			"newer records have been removed, and tombstones may be among them. The vault keeps them protected. "+
-			"To write them anyway, "+insist+".")
+			"To write them anyway, repeat the command with --again.")
 	}
 	if out.Retried > 0 {
 		lines = append(lines, left+phrase.Count(out.Retried, "record")+" that producers have sent again, "+
@@ -232,11 +232,12 @@ func (c *vaultReplayCmd) checkEarlierCertain(incomplete []status.SavedTail) erro
 	return errUncertain(partitions)
 }
 
-// leftIncomplete returns the entries that are still open after one of their replays, which must match.
-func leftIncomplete(st *status.ReturnStatus, entries []nodeEntry, matches func(vault.Replay) bool) (left []status.SavedTail) {
+// leftIncomplete returns the entries that are still open after a replay that has left out keys which may have been deleted.
+func leftIncomplete(st *status.ReturnStatus, entries []nodeEntry) (left []status.SavedTail) {
 	for _, e := range entries {
 		isOpen := func(o status.OwedEntry) bool { return o.Entry == e.ID && o.Reason == status.OwedPartlyReplayed }
-		if slices.ContainsFunc(e.Replays, matches) && slices.ContainsFunc(st.Owed, isOpen) {
+		isUncertain := slices.ContainsFunc(e.Replays, func(r vault.Replay) bool { return r.Uncertain })
+		if isUncertain && slices.ContainsFunc(st.Owed, isOpen) {
 			left = append(left, status.SavedTail{Entry: e.ID, Topic: e.Topic, Partition: e.Partition})
 		}
 	}

@@ -20,11 +20,11 @@ import (
 	"tidemark/internal/storage/vault"
 )
 
-// recover replays the tails that a mirror's last return deleted at Kafka, each to its own partition.
+// recover replays the tails that a mirror's last return has left in the vault, each to its own partition.
 func (c *vaultReplayCmd) recover(ctx context.Context, s cmdenv.Streams) error {
-	if c.ID != "" || c.Topic != "" || c.Partition >= 0 || c.Create || c.Again && c.Skipped {
+	if c.ID != "" || c.Topic != "" || c.Partition >= 0 || c.Create {
 		return fmt.Errorf("%w: --return chooses the entries and their destinations; leave out the id, --topic, "+
-			"--partition and --create, and with --skipped also --again", cmdenv.ErrUsage)
+			"--partition and --create", cmdenv.ErrUsage)
 	}
 	st, err := finishedReturn(ctx, c.Target, c.Return)
 	if err != nil {
@@ -77,11 +77,8 @@ func (c *vaultReplayCmd) recover(ctx context.Context, s cmdenv.Streams) error {
 		printLines(s, "", returnSummary(c.DryRun, results))
 	}
 	incomplete := leftUncertain(st.Replayed, entries)
-	switch {
-	case c.Waiting: // the results cover them
+	if c.Waiting { // the results cover them
 		incomplete = nil
-	case c.Skipped:
-		incomplete = leftIncomplete(&st, entries, func(r vault.Replay) bool { return r.Delivered && r.Partial && r.HasEnded() })
 	}
 	return cmp.Or(err, checkSearched(&st), checkCertain(results...), c.checkEarlierCertain(incomplete), c.checkCopies(&st),
 		checkTransactions(results...))
@@ -149,8 +146,6 @@ func (c *vaultReplayCmd) chooseRecords(s cmdenv.Streams, st *status.ReturnStatus
 		chosen = slices.DeleteFunc(waitingRecords(st, c.Only), func(r removedRecords) bool {
 			return slices.ContainsFunc(st.ToReview, func(t status.SavedTail) bool { return t.Entry == r.tail.Entry })
 		})
-	case c.Skipped:
-		add(true, replay.ForSkipped, st.Skipped)
 	default:
 		add(c.Again, replay.ForReturn, st.Replayed)
 		add(true, replay.ForReturn, st.Unrecovered)

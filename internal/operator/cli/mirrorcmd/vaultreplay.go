@@ -23,12 +23,11 @@ import (
 type vaultReplayCmd struct {
 	cmdenv.Target
 	ID               string   `arg:"" optional:"" help:"The entry's id, as vault list prints it."`
-	Return           string   `help:"Instead of one entry, replay the unmirrored records that this mirror's last return deleted at Kafka, without the output of exactly-once applications." placeholder:"MIRROR"`
+	Return           string   `help:"Instead of one entry, replay the unmirrored records that this mirror's last return has left in the vault, without the output of exactly-once applications." placeholder:"MIRROR"`
 	Restore          string   `help:"Instead of one entry, replay the records that this mirror's last restore with --replace removed, without the output of exactly-once applications." placeholder:"MIRROR"`
 	Only             []string `help:"With --return or --restore: only this topic, even if the operation advises a review; repeatable." placeholder:"TOPIC"`
-	Skipped          bool     `help:"With --return: append the records that groups skipped in appended topics again, so that they read them."`
 	Waiting          bool     `help:"With --return: replay the records that wait, including those that need a review."`
-	WithOutput       bool     `help:"With an id, --only, --skipped or --waiting: also write transactions that are, or may be, the output of exactly-once applications. Those that an application writes again are then there twice."`
+	WithOutput       bool     `help:"With an id, --only or --waiting: also write transactions that are, or may be, the output of exactly-once applications. Those that an application writes again are then there twice."`
 	AnyOrder         bool     `help:"Also write records whose keys have changed, which sets a table's rows back, and those that a producer may have sent again."`
 	Topic            string   `help:"Destination topic (default: the original)." placeholder:"NAME"`
 	Partition        int32    `help:"Destination partition (default: the original)." default:"-1" placeholder:"N"`
@@ -58,10 +57,10 @@ func (c *vaultReplayCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 		return err
 	}
 	switch {
-	case c.Waiting && (c.Return == "" || c.Skipped):
-		return fmt.Errorf("%w: --waiting needs --return, and includes what --skipped selects", cmdenv.ErrUsage)
-	case c.WithOutput && c.ID == "" && !c.Waiting && !c.Skipped && len(c.Only) == 0:
-		return fmt.Errorf("%w: --with-output needs an entry's id, --only, --skipped or --waiting", cmdenv.ErrUsage)
+	case c.Waiting && c.Return == "":
+		return fmt.Errorf("%w: --waiting needs --return", cmdenv.ErrUsage)
+	case c.WithOutput && c.ID == "" && !c.Waiting && len(c.Only) == 0:
+		return fmt.Errorf("%w: --with-output needs an entry's id, --only or --waiting", cmdenv.ErrUsage)
 	case c.Restore != "":
 		return c.replayRestore(ctx, s)
 	case c.excludesAny():
@@ -70,9 +69,9 @@ func (c *vaultReplayCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 		return fmt.Errorf("%w: --from-offset and --to-offset apply to one entry, and not with --return", cmdenv.ErrUsage)
 	case c.Return != "":
 		return c.recover(ctx, s)
-	case c.ID == "" || len(c.Only) > 0 || c.Skipped:
+	case c.ID == "" || len(c.Only) > 0:
 		return fmt.Errorf("%w: name an entry, or a mirror with --return or --restore; "+
-			"--only and --skipped do not apply to an entry", cmdenv.ErrUsage)
+			"--only does not apply to an entry", cmdenv.ErrUsage)
 	}
 	e, err := entryArg{c.Target, c.ID}.entry(ctx, s)
 	if err != nil {
@@ -199,11 +198,7 @@ func (c *vaultReplayCmd) write(ctx context.Context, s cmdenv.Streams, e nodeEntr
 
 // explainOutcome says what a replay has left out, and why its entry may not count as replayed.
 func explainOutcome(s cmdenv.Streams, job *replay.Job, out replay.Outcome) {
-	insist := "repeat the command with --again"
-	if job.Purpose == replay.ForSkipped {
-		insist = "replay entry " + out.Entry + " with --again"
-	}
-	for _, line := range keyNotes(out.Result, insist) {
+	for _, line := range keyNotes(out.Result) {
 		fmt.Fprintf(s.Err, "%s-%d: %s\n", out.Topic, out.Partition, line)
 	}
 	if out.Rewritten > 0 {

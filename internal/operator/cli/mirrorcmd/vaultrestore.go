@@ -13,7 +13,6 @@ import (
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/mirror/tokafka/replay"
 	"tidemark/internal/operator/cli/cmdenv"
-	"tidemark/internal/storage/vault"
 )
 
 // replayLanes is how many partitions are replayed at once.
@@ -102,7 +101,7 @@ func (c *vaultExportCmd) exportRestore(ctx context.Context, s cmdenv.Streams) er
 
 // replayRestore writes the records that a restore has removed back to their partitions, apart from the excluded ones.
 func (c *vaultReplayCmd) replayRestore(ctx context.Context, s cmdenv.Streams) (err error) {
-	namesEntry := c.ID != "" || c.Return != "" || c.Skipped || c.FromOffset != nil || c.ToOffset != nil
+	namesEntry := c.ID != "" || c.Return != "" || c.FromOffset != nil || c.ToOffset != nil
 	if namesEntry || c.Topic != "" || c.Partition >= 0 || c.Create {
 		return fmt.Errorf("%w: --restore chooses the entries and their destinations; "+
 			"select records with --only and the --exclude options", cmdenv.ErrUsage)
@@ -127,7 +126,7 @@ func (c *vaultReplayCmd) replayRestore(ctx context.Context, s cmdenv.Streams) (e
 		tails = append(tails, r.tail)
 		entries = append(entries, r.entry)
 	}
-	incomplete := leftIncomplete(&st, entries, func(r vault.Replay) bool { return r.Uncertain })
+	incomplete := leftIncomplete(&st, entries)
 	if before := len(list); !c.Again {
 		list = slices.DeleteFunc(list, func(r removedRecords) bool {
 			return slices.ContainsFunc(st.Replayed, func(t status.SavedTail) bool { return t.Entry == r.tail.Entry })
@@ -221,5 +220,5 @@ func replaySummary(dryRun bool, results []replay.Result) (lines []string) {
 	add(sum.Older, " from before the restored time or offsets.")
 	add(sum.Aborted, " of aborted transactions.")
 	add(sum.Open, " of unfinished transactions, which --open-transactions includes, afterwards with --again.")
-	return append(lines, keyNotes(sum, "repeat the command with --again")...)
+	return append(lines, keyNotes(sum)...)
 }

@@ -50,11 +50,7 @@ func waitingRecords(st *status.ReturnStatus, only []string) (list []removedRecor
 		if e.Reason == returnapi.WaitsNoCopy || len(only) > 0 && !slices.Contains(only, e.Topic) {
 			continue
 		}
-		r := removedRecords{tail: e.SavedTail, purpose: replay.ForReturn, withOutput: true}
-		if e.Reason == returnapi.WaitsSkipped {
-			r.purpose = replay.ForSkipped
-		}
-		list = append(list, r)
+		list = append(list, removedRecords{tail: e.SavedTail, purpose: replay.ForReturn, withOutput: true})
 	}
 	return list
 }

@@ -177,7 +177,6 @@ func (tm *timer) estimate() estimate {
 
 // Finish implements returnplan.Way.
 func (w *way) Finish(p *returnplan.Planning) (ms types.Millis, endless bool) {
-	planShiftedClients(p)
 	planRenumberedClients(p)
 	w.appendOffer = offerAppend(p)
 	e := planDuration(p)

@@ -12,7 +12,7 @@ func offerGuest(p *returnplan.Planning, e estimate, addsMarkers bool) bool {
 	var rebuilds, shifts bool
 	for _, t := range p.Topics {
 		rebuilds = rebuilds || t.Plan.Mode == "" || t.Plan.Mode == meta.ModeRebuild && !t.IsRecreated
-		shifts = shifts || t.Plan.Renumber || returnplan.IsShifted(*t.Plan)
+		shifts = shifts || t.Plan.Renumber
 	}
 	var gains []string
 	if rebuilds {

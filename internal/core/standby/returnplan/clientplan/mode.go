@@ -27,6 +27,7 @@ func (w *way) Place(t *returnplan.TopicDraft) {
 	}
 	t.Plan.Mode = chooseMode(t)
 	w.chooseNumbering(t)
+	forecastWithoutFillers(t)
 	place(t)
 }
 
@@ -97,11 +98,16 @@ func chooseMode(t *returnplan.TopicDraft) string {
 func (w *way) chooseNumbering(t *returnplan.TopicDraft) {
 	plan, earlier := t.Plan, t.Earlier
 	plan.Renumber = planrecord.Covers(t.Whole.Request.Renumber, t.Name)
-	forecastWithoutFillers(t)
+	hasCopied := slices.ContainsFunc(t.Surveys, func(s writeback.Survey) bool { return s.Renumbered })
+	// Kafka's log also ends at other offsets after an aborted renumbering without a tail.
+	if hasCopied && plan.Mode == meta.ModeAppend && earlier.Mode != meta.ModeAppend &&
+		!planrecord.Covers(t.Whole.Request.Append, t.Name) {
+		plan.Mode = meta.ModeContinue
+	}
+	plan.Renumber = plan.Renumber || plan.Mode == meta.ModeAppend && slices.ContainsFunc(t.Surveys, writeback.Survey.Shifts)
 	if plan.Recreates() || earlier == nil || !earlier.Renumber {
 		return
 	}
-	hasCopied := slices.ContainsFunc(t.Surveys, func(s writeback.Survey) bool { return s.Renumbered })
 	switch {
 	case !hasCopied && earlier.Mode != meta.ModeRebuild: // a rebuild has already renumbered the groups' offsets
 		return
@@ -114,9 +120,6 @@ func (w *way) chooseNumbering(t *returnplan.TopicDraft) {
 			"Continue with --renumber, or choose --rebuild, for"))
 	}
 	plan.Series = earlier.Series
-	if plan.Mode == meta.ModeAppend && earlier.Mode != meta.ModeAppend && !planrecord.Covers(t.Whole.Request.Append, t.Name) {
-		plan.Mode = meta.ModeContinue
-	}
 }
 
 // place plans the partitions, and checks what that requires.

@@ -10,9 +10,9 @@ var (
 	blockCommittedHere = returnplan.Blocker("committed-here", "Choose --rebuild for these topics, "+
 		"because transactions are committed here and not at Kafka, or still can be")
 	noteAppend = returnplan.Routine("mode",
-		"Append deletes nothing. Kafka's unmirrored records stay, and those written here follow at shifted offsets. "+
-			"Groups move by the offset map: those past the failover point skip the unmirrored records, and the others read them. "+
-			"Offsets stored outside Kafka need the map, and exactly-once applications may miss those records or count them twice")
+		"Append deletes nothing. Kafka's unmirrored records stay, and those written here follow at new offsets. "+
+			"Groups get the unmirrored records from the vault, as after a rebuild. "+
+			"A consumer that starts before the failover point reads them in their old place too")
 	noteAppendCompacted = returnplan.Warning("append-compacted",
 		"Keys can keep Kafka's unmirrored values, and deleted ones can come back, in").
 		Explains("With append, a compacted key keeps its unmirrored value unless it was written here later, " +

@@ -1,10 +1,7 @@
 package clientplan
 
 import (
-	"slices"
-
 	"tidemark/internal/core/meta"
-	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/clientinfo"
 	"tidemark/internal/core/standby/note"
 	"tidemark/internal/core/standby/returnplan"
@@ -16,26 +13,6 @@ import (
 func mayKeepOffsets(c clientinfo.Client, topics []string) bool {
 	reads := c.FetchedAt > 0 && c.MayUse(func(name string) bool { return planrecord.Has(topics, name) })
 	return reads && !clientinfo.IsRestoreConsumer(c.ClientID)
-}
-
-const ownOffsets = "own-offsets"
-
-// planShiftedClients names the consumers whose positions an append shifts, and the return cannot translate.
-func planShiftedClients(p *returnplan.Planning) {
-	var topics, ids []string
-	for _, t := range p.Topics {
-		if !returnplan.IsShifted(*t.Plan) {
-			continue
-		}
-		for _, c := range p.Facts.Clients.Connected {
-			if mayKeepOffsets(c, []string{t.Name}) && (!c.Member || len(t.Readers) == 0) {
-				topics, ids = append(topics, t.Name), append(ids, c.ClientID)
-			}
-		}
-	}
-	p.Draft.Notes.AddFor(returnplan.Warning(ownOffsets, "The offsets of %s shift, so a consumer that keeps its own will repeat "+
-		"records. These may read there without committing", phrase.Names(slices.Compact(topics))).
-		Asks("--rebuild avoids that."), ids...)
 }
 
 // planRenumberedClients names the applications that a return's renumbering affects.

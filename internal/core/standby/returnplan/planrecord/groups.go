@@ -51,7 +51,7 @@ func (set Groups) Translated(ret *meta.Return) (offsets []meta.RestoredOffset) {
 			if int(o.Partition) >= len(t.Partitions) {
 				continue
 			}
-			plan := t.Partitions[o.Partition]
+			plan := t.ForConsumers(int(o.Partition))
 			here := meta.RestoredOffset{Group: g.Name, Topic: o.Topic, Partition: o.Partition, Offset: o.Offset, Metadata: o.Metadata}
 			if t.Renumber || plan.Map.Shift() != 0 { // later records move even if the offset does not
 				here.Metadata = group.PortableMetadata(o.Metadata)

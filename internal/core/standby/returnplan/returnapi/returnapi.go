@@ -193,7 +193,7 @@ type ReturnTopicPlan struct {
 	// Recommended is append or rebuild for a topic whose mode the request left open, and Why the reason.
 	Recommended string `json:"recommended,omitempty"`
 	Why         string `json:"why,omitempty"`
-	// Replay is all, part, none or review: how much of the tail that a rebuild deletes is to be replayed.
+	// Replay is all, part, none or review: how much of the tail is to be replayed.
 	Replay string `json:"replay,omitempty"`
 	// Waits says why some or all of that tail stays in the vault.
 	Waits string `json:"waits,omitempty"`
@@ -213,7 +213,7 @@ type ReturnTopicPlan struct {
 	Settings   []meta.ReturnSetting `json:"settings,omitempty"`
 }
 
-// IsDeliverable reports whether a skipped tail can be appended again.
-func (t ReturnTopicPlan) IsDeliverable() bool {
-	return t.Mode == meta.ModeAppend && t.TailRecords > 0
+// OwesTail reports whether groups get the topic's tail from the vault, instead of from its place in Kafka's log.
+func (t ReturnTopicPlan) OwesTail() bool {
+	return meta.RemovesTail(t.Mode) || t.Mode == meta.ModeAppend && t.TailRecords > 0
 }

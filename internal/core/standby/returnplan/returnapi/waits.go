@@ -10,7 +10,6 @@ const (
 	WaitsDeletion     = "precedes-deletion"
 	WaitsReview       = "needs-review"
 	WaitsOlder        = "older-records"
-	WaitsSkipped      = "skipped"
 	WaitsConsistent   = "consistent-failover"
 	WaitsLost         = "lost-at-source"
 	WaitsDeletedTopic = "deleted-topic"
@@ -66,7 +65,6 @@ var WaitTexts = map[string]WaitText{
 		Why:   "older, and were already gone here",
 		Check: "The replay leaves out the older records. To bring them back, replay their SOURCE_ONLY entries by id.",
 	},
-	WaitsSkipped:    {Why: "at Kafka, but skipped by groups"},
 	WaitsConsistent: {Why: "removed by the consistent failover, and not found at Kafka"},
 	WaitsLost: {
 		Why: "mirrored or returned, and then lost at Kafka",

@@ -119,10 +119,9 @@ func (svc *Service) Run(cleanUp CleanUp) {
 // claims lists the entries that await confirmation, and notes on new ones where they belong.
 func (svc *Service) claims(image *meta.Image) (list []claim, err error) {
 	entries, err := svc.env.Vault.List()
-	skips := fate.SkipsOf(image)
 	for _, e := range entries {
 		// A return gives a truncated tail's offsets to other records, perhaps in the same leader epoch.
-		if len(e.Replays) > 0 || len(e.Epochs) == 0 || e.Truncated != nil || fate.IsSkipped(image, skips, ledger.EntryOf(image, &e)) {
+		if len(e.Replays) > 0 || len(e.Epochs) == 0 || e.Truncated != nil || fate.IsKept(image, ledger.EntryOf(image, &e)) {
 			continue
 		}
 		if at := returnedTo(image, e); e.AtKafka == nil && at != nil {

@@ -55,7 +55,7 @@ func (d *returnDriver) cutOver(ctx context.Context) error {
 		released.Change(r)
 		d.recordUnfenced(r)
 		d.recordUnacknowledged(r)
-		r.Groups, r.GroupEffects = len(groups.Moving), groups.FinalEffects(r)
+		r.Groups = len(groups.Moving)
 		r.Deletions = deletions.StillDeleted(r.Deletions, d.Env.Node.Image(), offsets)
 		d.recordLeftBehind(r, groups.Filtered)
 		if r.HandoverAt == 0 {

@@ -31,7 +31,7 @@ func (d *returnDriver) needsDelivery() bool {
 	return !d.Ret.Delivered && slices.ContainsFunc(d.Ret.Topics, func(t meta.ReturnTopic) bool { return t.Deliver })
 }
 
-// deliver writes Kafka's tails to the local topics. Kafka no longer has them, so no abort can leave them on both clusters.
+// deliver writes Kafka's tails to the local topics. Only an append leaves them at Kafka too.
 func (d *returnDriver) deliver(ctx context.Context) error {
 	open, _, err := d.Tails(ctx, d.Mirror)
 	if err != nil {

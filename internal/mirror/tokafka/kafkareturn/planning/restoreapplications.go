@@ -124,7 +124,7 @@ func (p *restorePlanner) planRestoreReplays(found applications.Found, commits wr
 			f.Writers, f.Consumed = t.Writers, len(t.Moved) > 0
 			f.Writers.Plain = f.Writers.Plain || p.query.FenceACL // producers may write until the fence stands
 		case planrecord.Has(found.Missing, name):
-			f.Mode, f.Writers = meta.ModeAppend, writeback.TailWriters{Plain: true, Producers: t.Writers.Producers}
+			f.Mode, f.Writers = meta.ModeContinue, writeback.TailWriters{Plain: true, Producers: t.Writers.Producers}
 		}
 		facts = append(facts, f)
 	}

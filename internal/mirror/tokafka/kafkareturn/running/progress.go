@@ -119,9 +119,9 @@ func (svc *Service) StatusOf(name string, ret *meta.Return, advice []note.Note) 
 				r = p.results[types.TopicPartition{Topic: t.Name, Partition: int32(n)}]
 				r.End = max(r.End, plan.Goal)
 			}
-			shown := status.ReturnProgress{Topic: t.Name, Partition: int32(n), Mode: t.Mode, Begin: plan.Begin, OffsetMap: plan.Map, Error: r.Error,
+			shown := status.ReturnProgress{Topic: t.Name, Partition: int32(n), Mode: t.Mode, Begin: plan.Begin, Error: r.Error,
 				Copied: max(r.Copied, plan.Verified), Verified: max(r.Verified, plan.Verified), End: max(r.End, plan.Verified)}
-			if t.Renumber {
+			if t.Renumber || len(plan.Map) > 0 {
 				showRenumbered(&shown, ret, &t)
 			}
 			st.Partitions, st.Records = append(st.Partitions, shown), st.Records+r.Records
@@ -136,7 +136,7 @@ func (svc *Service) StatusOf(name string, ret *meta.Return, advice []note.Note) 
 // showRenumbered corrects a partition's progress, which is in nominal offsets.
 func showRenumbered(p *status.ReturnProgress, ret *meta.Return, t *meta.ReturnTopic) {
 	plan := t.Partitions[p.Partition]
-	p.Renumber, p.RenumberedFrom, p.OffsetMap = true, plan.From(), nil
+	p.Renumber, p.RenumberedFrom = true, plan.From()
 	for _, offset := range []*types.Offset{&p.Copied, &p.Verified, &p.End} {
 		*offset = max(plan.Begin, *offset-plan.Trim)
 		if ret.Committed() || !ret.Active() {

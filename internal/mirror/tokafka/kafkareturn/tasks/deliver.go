@@ -87,7 +87,7 @@ func (v *Visit) deliver(topic *meta.ReturnTopic, inOrder bool) error {
 			v.Result.Undelivered = "some belong to unfinished transactions"
 		}
 		if out.Record != nil {
-			out.Record.At = v.Env.Node.Now()
+			out.Record.At, out.Record.Delivered = v.Env.Node.Now(), topic.Mode == meta.ModeAppend
 			delivered[id] = *out.Record
 		}
 	}

@@ -28,7 +28,7 @@ const (
 // errEnough ends a visit early.
 var errEnough = errors.New("enough has been read")
 
-// surveyOvertaken sets Survey.Overtaken and Retried for the tail at Kafka, and for those that are only in this vault.
+// surveyOvertaken sets Survey.Overtaken for the tail at Kafka, and for those that are only in this vault.
 func (v *Visit) surveyOvertaken(s *writeback.Survey, kafka, local logcopy.Log) (err error) {
 	image := v.Env.Node.Image()
 	topic, exists := image.Topic(v.ID)
@@ -54,7 +54,7 @@ func (v *Visit) surveyOvertaken(s *writeback.Survey, kafka, local logcopy.Log) (
 			tails = append(tails, func(visit func(*batch.Header, []byte) error) error { return v.Env.VaultWriter.Batches(e.ID, visit) })
 		}
 	}
-	s.Overtaken, s.Retried, err = countOvertaken(tails, func(visit func(*batch.Header, []byte) error) error {
+	s.Overtaken, err = countOvertaken(tails, func(visit func(*batch.Header, []byte) error) error {
 		err := logcopy.EachBatch(local, failover.LogEnd, visit)
 		if err == nil && keysHaveMoved { // the other partitions are not searched, so any key may be there
 			return errEnough
@@ -78,9 +78,9 @@ func (v *Visit) isRemovedTail(e vault.Entry, failedOverAt types.Millis) bool {
 	return isOfFailover && (wasCut || atKafka == nil || atKafka.ID != e.AtKafka.TopicID)
 }
 
-// countOvertaken returns at most how many records of the tails have a key that the newer batches have too, and how many
-// the newer batches repeat, or may repeat. A proven retry is not among the former.
-func countOvertaken(tails []retries.Batches, newer retries.Batches) (overtaken, retried int64, err error) {
+// countOvertaken returns at most how many records of the tails have a key that the newer batches have too. A proven
+// retry is not among them.
+func countOvertaken(tails []retries.Batches, newer retries.Batches) (overtaken int64, err error) {
 	isCutShort := false
 	searched := func(visit func(*batch.Header, []byte) error) error {
 		read := 0
@@ -101,22 +101,19 @@ func countOvertaken(tails []retries.Batches, newer retries.Batches) (overtaken, 
 	for _, tail := range tails {
 		var verdict vault.Retries
 		if err := (retries.Search{Tail: tail, Newer: searched}).AddTo(&verdict); err != nil {
-			return 0, 0, err
+			return 0, err
 		}
 		err := tail(eachRecord(func(_ *batch.Header, r *batch.Record) {
-			if verdict.IsRetried(r.Offset) || verdict.MayBeRetried(r.Offset) {
-				retried++
-			}
 			if r.Key != nil && !verdict.IsRetried(r.Offset) && !countBounded(keys, maphash.Bytes(seed, r.Key)) {
 				overtaken++
 			}
 		}))
 		if err != nil {
-			return 0, 0, err
+			return 0, err
 		}
 	}
 	if len(keys) == 0 {
-		return overtaken, retried, nil
+		return overtaken, nil
 	}
 	err = searched(eachRecord(func(_ *batch.Header, r *batch.Record) {
 		if r.Key != nil {
@@ -130,7 +127,7 @@ func countOvertaken(tails []retries.Batches, newer retries.Batches) (overtaken, 
 			overtaken += records
 		}
 	}
-	return overtaken, retried, err
+	return overtaken, err
 }
 
 // countBounded counts a hash, and reports false if there is no room for it.

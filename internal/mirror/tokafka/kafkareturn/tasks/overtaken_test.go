@@ -32,13 +32,11 @@ func TestOvertakenRecordsAreCountedByKey(t *testing.T) {
 		}
 		return func(visit func(*batch.Header, []byte) error) error { return logcopy.EachBatch(l.log(), 0, visit) }
 	}
-	for newer, want := range map[string][2]int64{
-		"": {0, 0}, ".x": {0, 0}, "aac": {3, 0}, "abcx": {4, 0}, "a+": {5, 0}, "R": {1, 1}, "!!Ra": {3, 2},
-	} {
-		overtaken, retried, err := countOvertaken([]retries.Batches{of("aba.!"), of("cR")}, of(newer))
+	for newer, want := range map[string]int64{"": 0, ".x": 0, "aac": 3, "abcx": 4, "a+": 5, "R": 1, "!!Ra": 3} {
+		got, err := countOvertaken([]retries.Batches{of("aba.!"), of("cR")}, of(newer))
 		must.NoError(t, err)
-		if got := [2]int64{overtaken, retried}; got != want {
-			t.Errorf("after %q, the overtaken and the retried records are %d, want %d", newer, got, want)
+		if got != want {
+			t.Errorf("after %q, %d records are overtaken, want %d", newer, got, want)
 		}
 	}
 }

@@ -1,15 +1,12 @@
 package tasks
 
 import (
-	"slices"
-
 	"tidemark/internal/config"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
 	"tidemark/internal/mirror/tokafka/logcopy"
 	"tidemark/internal/mirror/tokafka/renumber"
-	"tidemark/internal/storage/vault"
 )
 
 // surveyAttempts bounds how often a survey starts over because retention has overtaken it.
@@ -51,7 +48,6 @@ func (v *Visit) surveyLog(local logcopy.Log, save bool) (err error) {
 		}
 		s.TailRecords, s.TailBytes, s.TailTransactional = tail.Records, tail.Bytes, tail.Transactional
 		s.Writers.Plain = tail.Records > 0
-		s.TailReplayed = v.isTailReplayed(s)
 		if s.Undecided {
 			if s.Blanks, err = logcopy.CountBlanks(local, s.Shared()); err != nil {
 				return err
@@ -90,16 +86,6 @@ func (v *Visit) surveyLog(local logcopy.Log, save bool) (err error) {
 		return err
 	}
 	return v.forecast(s, kafka, local, from, renumbered)
-}
-
-// isTailReplayed reports whether records that Kafka still has in its tail were saved and then replayed here.
-func (v *Visit) isTailReplayed(s *writeback.Survey) bool {
-	return slices.ContainsFunc(v.Env.VaultWriter.EntriesOf(v.TopicPartition), func(e vault.Entry) bool {
-		isOfTopic := e.Cause == vault.CauseSourceTail && e.AtKafka != nil && e.AtKafka.TopicID == v.View.Topics[v.Topic].ID
-		isInTail := s.Tail < e.To && e.To <= s.KafkaEnd
-		wentHere := func(r vault.Replay) bool { return r.TopicID == v.ID && r.Records > 0 }
-		return isOfTopic && isInTail && slices.ContainsFunc(e.Replays, wentHere)
-	})
 }
 
 // forecast completes a survey whose backlog begins at an offset. renumbered is as findTail returns it.

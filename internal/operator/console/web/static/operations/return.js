@@ -177,7 +177,7 @@ export const returnToKafka = (mirror) => ({
   fields: [
     adminField('of a user that may write (empty for the mirror’s)'), ...cutoverFields,
     { name: 'topics', more: true, label: 'Topics (comma-separated; empty for all)' },
-    { name: 'append', more: true, label: 'Append: topics that keep Kafka’s unmirrored records (* for all)' },
+    { name: 'append', more: true, label: 'Append: topics whose new records are renumbered after Kafka’s unmirrored ones (* for all)' },
     { name: 'rebuild', more: true, label: 'Rebuild: topics to delete and recreate in Kafka' },
     renumberField,
     { name: 'expiry', more: true, label: 'Allow expiry: topics whose records Kafka may delete although this cluster keeps them' },
