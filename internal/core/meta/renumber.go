@@ -49,10 +49,10 @@ func (t *ReturnTopic) KafkaEnd(partition int) types.Offset {
 }
 
 // ForConsumers returns a partition's plan with the Map that translates their positions. A consumer at the failover point
-// gets a delivered tail after the newer records, so it must not read the one that an append leaves in place too.
+// gets the tail from the vault, after the newer records, so it must not read the one that an append leaves in place too.
 func (t *ReturnTopic) ForConsumers(partition int) ReturnPartition {
 	p := t.Partitions[partition]
-	if t.Deliver && t.Mode == ModeAppend {
+	if t.Replay != nil && t.Mode == ModeAppend {
 		p.Map = slices.Clone(p.Map)
 		for i := range p.Map {
 			p.Map[i].Above--

@@ -54,6 +54,22 @@ func TestNoGroupSkipsTheTailOfAnAppend(t *testing.T) {
 	}
 }
 
+func TestAKeptTailThatWaitsIsReplayedOnceAndInOrder(t *testing.T) {
+	inBubble(t, layout{}, func(t *testing.T, p *pair) {
+		p.kafka.createTopic("orders", 1, week)
+		p.kafka.put("orders", "k=0")
+		p.startMirror("orders")
+		p.failOver()
+		p.kafka.put("orders", "k=1 k=2")
+		p.here.put("orders", "other=new")
+		p.here.commit("readers", "orders", 1)
+		p.returnAsRecommended(status.ReturnRequest{Append: []string{"orders"}, NoDeliver: true})
+		p.kafka.wantOffset("readers", "orders", 3)
+		p.replayFirst("orders", p.returnStatus().Unrecovered)
+		p.kafka.wantRecords("orders", "k=0", "k=1", "k=2", "other=new", "k=1", "k=2")
+	})
+}
+
 // beginAppendOfTheLastRelease leaves an append of orders that has copied nothing yet, as release 0.10.0 has stored it.
 func (p *pair) beginAppendOfTheLastRelease() {
 	p.failOverWithTail()

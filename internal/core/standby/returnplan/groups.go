@@ -146,8 +146,12 @@ func findEffects(p *Planning) (effects []meta.GroupEffect) {
 		}
 	}
 	for at, offset := range atKafka {
-		if t := p.TopicDraft(at.Topic); meta.RemovesTail(t.Plan.Mode) && !t.IsRecreated {
-			effects = append(effects, meta.GroupEffect{Group: at.Group, Topic: at.Topic, Partition: at.Partition, KafkaOffset: offset})
+		t, effect := p.TopicDraft(at.Topic), meta.GroupEffect{Group: at.Group, Topic: at.Topic, Partition: at.Partition, KafkaOffset: offset}
+		if t.Plan.Mode == meta.ModeAppend && deliversWholeTail(t.Plan) && int(at.Partition) < len(t.Surveys) {
+			effect.Repeats = t.Surveys[at.Partition].TailRecords // it keeps its offset, so it gets the original and the copy
+		}
+		if (meta.RemovesTail(t.Plan.Mode) || effect.Repeats > 0) && !t.IsRecreated {
+			effects = append(effects, effect)
 		}
 	}
 	return effects

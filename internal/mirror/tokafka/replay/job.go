@@ -127,6 +127,18 @@ func (j *Job) tail() status.SavedTail {
 // isKept reports whether the destination has the entry's records behind the groups' positions, because of an append.
 func (j *Job) isKept() bool { return j.tail().Kept && !j.isCopy() }
 
+// keptEnd returns where the kept tail ends that has this entry's records. It can go on in further entries.
+func (j *Job) keptEnd() types.Offset {
+	own, end := j.tail(), j.Entry.To
+	byStart := func(a, b status.SavedTail) int { return cmp.Compare(a.From, b.From) }
+	for _, t := range slices.SortedFunc(slices.Values(j.Tails), byStart) {
+		if t.Kept && t.Topic == own.Topic && t.Partition == own.Partition && t.From <= end {
+			end = max(end, t.To)
+		}
+	}
+	return end
+}
+
 // IsPlaced reports whether the records' keys choose their partitions.
 func (j *Job) IsPlaced() bool { return len(j.tail().Repartitioned) > 0 && !j.IsDirected }
 
@@ -191,7 +203,7 @@ func (j *Job) Selection() Request {
 		r.Deliver = true
 		r.CommittedFrom = own.From
 	case j.isKept():
-		r.Deliver, r.TailEnd = true, r.Entry.To
+		r.Deliver, r.TailEnd = true, j.keptEnd()
 	}
 	for _, e := range j.Vault {
 		if e.TopicID != r.Entry.TopicID || e.Partition != r.Entry.Partition {

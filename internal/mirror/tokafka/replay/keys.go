@@ -209,6 +209,9 @@ func (k *keyIndex) effectOf(s stored, state *keyState) func() {
 	if own, expected := k.own[at]; expected && own.content == k.present.hash(s.Record) {
 		return func() { state.noteCopy(own.version, hasValue) }
 	}
+	if at < k.request.TailEnd && !k.request.Settings.Compact { // the kept tail is not newer than itself
+		return func() {}
+	}
 	if original, ok := repeatedOffset(k.request, s.Record); ok {
 		return func() {
 			state.noteWritten(original, at, written)
