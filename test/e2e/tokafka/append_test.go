@@ -70,6 +70,25 @@ func TestAKeptTailThatWaitsIsReplayedOnceAndInOrder(t *testing.T) {
 	})
 }
 
+func TestAKeptTailOverwritesNoKeyOfARecreatedTopic(t *testing.T) {
+	inBubble(t, layout{}, func(t *testing.T, p *pair) {
+		p.kafka.createTopic("orders", 1, week)
+		p.kafka.put("orders", "k=0")
+		p.startMirror("orders")
+		p.failOver()
+		p.kafka.put("orders", "k=1")
+		p.returnAsRecommended(status.ReturnRequest{Append: []string{"orders"}, NoDeliver: true})
+		tails := p.returnStatus().Unrecovered
+		time.Sleep(time.Second) // the new value has a later timestamp
+		p.kafka.deleteTopic("orders")
+		p.kafka.createTopic("orders", 1, week)
+		p.kafka.client.PurgeTopicsFromClient("orders")
+		p.kafka.put("orders", "k=new")
+		p.replayFirst("orders", tails)
+		p.kafka.wantRecords("orders", "k=new")
+	})
+}
+
 // beginAppendOfTheLastRelease leaves an append of orders that has copied nothing yet, as release 0.10.0 has stored it.
 func (p *pair) beginAppendOfTheLastRelease() {
 	p.failOverWithTail()

@@ -81,7 +81,9 @@ type Advice struct {
 // replayOf returns the scope of a tail's replay, and the reason for it that the newest return has stored. ret may be nil.
 func replayOf(ret *meta.Return, r *meta.LedgerRecord) (replay meta.TailReplay, waits string) {
 	isOfEarlier := r.Carried || r.Kind == meta.LedgerKept && (ret == nil || r.Return != ret.ID)
-	if t := ret.Topic(r.Topic); t != nil && t.Replay != nil && !isOfEarlier {
+	t := ret.Topic(r.Topic)
+	isUnadvised := t == nil || t.Replay == nil || r.Kind == meta.LedgerKept && !t.Renumber
+	if !isUnadvised && !isOfEarlier {
 		return *t.Replay, ret.WhyWaits(r.Topic)
 	}
 	replay = r.Replay

@@ -83,7 +83,7 @@ func TestAnAppendRenumbersAndDeliversItsTail(t *testing.T) {
 		"past the failover point": {position: 60, moved: 63, effects: "reads them once they are delivered"},
 		"at the failover point":   {position: 50, moved: 53, effects: "reads them once they are delivered"},
 		"before it":               {position: 49, moved: 49, effects: "will read 3 records of t again"},
-		"at it, and no delivery":  {noDeliver: true, position: 50, moved: 50},
+		"at it, and no delivery":  {noDeliver: true, position: 50, moved: 53, effects: "the printed replay brings them back"},
 	} {
 		s := newReadSite(c.position)
 		s.request = returnapi.ReturnRequest{Append: []string{"t"}, Deliver: []string{"t"}}

@@ -64,6 +64,14 @@ func (r *Request) deliversInPlace() bool {
 	return r.Deliver && r.isSavedFromDestination()
 }
 
+// tailEndHere is TailEnd if the destination is the log that has kept the tail, and otherwise 0.
+func (r *Request) tailEndHere() types.Offset {
+	if r.Partition != r.Entry.Partition || !r.isSavedFromDestination() {
+		return 0
+	}
+	return r.TailEnd
+}
+
 func (r *Request) isSavedFromDestination() bool {
 	e := &r.Entry
 	return e.Cause == vault.CauseSourceTail && e.AtKafka != nil && e.AtKafka.TopicID == r.TopicID

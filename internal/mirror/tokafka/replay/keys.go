@@ -206,11 +206,11 @@ func (k *keyIndex) effectOf(s stored, state *keyState) func() {
 			state.replayedAt, state.outdatedFrom = at, outdatedFrom
 		}
 	}
+	if at < k.request.tailEndHere() && !k.request.Settings.Compact { // the kept tail is not newer than itself
+		return func() {}
+	}
 	if own, expected := k.own[at]; expected && own.content == k.present.hash(s.Record) {
 		return func() { state.noteCopy(own.version, hasValue) }
-	}
-	if at < k.request.TailEnd && !k.request.Settings.Compact { // the kept tail is not newer than itself
-		return func() {}
 	}
 	if original, ok := repeatedOffset(k.request, s.Record); ok {
 		return func() {

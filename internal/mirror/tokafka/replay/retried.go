@@ -30,7 +30,7 @@ func (r *Request) findRetries(ctx context.Context, d destination) (*vault.Retrie
 	case r.Deliver && r.TailEnd == 0: // a restore has removed the retries too
 		return nil, nil
 	}
-	from := max(divergence.Offset, r.TailEnd)
+	from := max(divergence.Offset, r.tailEndHere())
 	writable := from
 	if r.WritableFrom != nil {
 		writable = *r.WritableFrom
