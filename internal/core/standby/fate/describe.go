@@ -84,7 +84,7 @@ func (e *Entry) kindAfter(t *meta.ReturnTopic) string {
 		return meta.LedgerKept
 	case planrecord.Deletes(t.Mode, p) && e.To <= p.End, e.IsLost,
 		t.Recopy && (e.Cause == Older || e.HasPlaceAtKafka && e.KafkaID != t.KafkaID), // it was rebuilt earlier
-		p.Assignment != nil && e.Cause == Tail:                                        // a guest leaves no tail, also if an aborted return has removed it already
+		p.Assignment != nil && e.Cause == Tail:                                        // a guest leaves no tail, even after an abort
 		return meta.LedgerTail
 	}
 	return ""

@@ -146,7 +146,8 @@ func findEffects(p *Planning) (effects []meta.GroupEffect) {
 		}
 	}
 	for at, offset := range atKafka {
-		t, effect := p.TopicDraft(at.Topic), meta.GroupEffect{Group: at.Group, Topic: at.Topic, Partition: at.Partition, KafkaOffset: offset}
+		t := p.TopicDraft(at.Topic)
+		effect := meta.GroupEffect{Group: at.Group, Topic: at.Topic, Partition: at.Partition, KafkaOffset: offset}
 		if t.Plan.Mode == meta.ModeAppend && deliversWholeTail(t.Plan) && int(at.Partition) < len(t.Surveys) {
 			effect.Repeats = t.Surveys[at.Partition].TailRecords // it keeps its offset, so it gets the original and the copy
 		}

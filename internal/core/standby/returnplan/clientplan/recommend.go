@@ -75,6 +75,7 @@ func offerAppend(p *returnplan.Planning) (offer note.List) {
 		}
 	}
 	offer.AddFor(returnplan.Warning("append-instead", "--append would copy %s instead of %s, but it shifts offsets, and "+
-		"Kafka keeps its unmirrored records beside the delivered ones. It is possible for", phrase.Bytes(appended), phrase.Bytes(rebuilt)), topics...)
+		"Kafka keeps its unmirrored records beside the delivered ones. It is possible for",
+		phrase.Bytes(appended), phrase.Bytes(rebuilt)), topics...)
 	return offer
 }
