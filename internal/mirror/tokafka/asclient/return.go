@@ -21,9 +21,6 @@ type Return struct {
 	isGuarded bool // guardRecords has passed
 }
 
-// Failback makes local topics mirrors again.
-type Failback = sharedsteps.Failback
-
 // roundTime is 0 unless the last round has succeeded.
 type roundTime struct{ took time.Duration }
 

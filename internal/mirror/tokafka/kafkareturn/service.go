@@ -24,6 +24,7 @@ import (
 	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
 	"tidemark/internal/mirror/tokafka/kafkareturn/planning"
 	"tidemark/internal/mirror/tokafka/kafkareturn/running"
+	"tidemark/internal/mirror/tokafka/kafkareturn/sharedsteps"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tailsaver"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
 	"tidemark/internal/mirror/tokafka/recovery"
@@ -34,7 +35,7 @@ type Service struct {
 	env        *host.Env
 	peers      *peer.Router
 	routes     driving.Routes
-	failback   asclient.Failback
+	failback   sharedsteps.Failback
 	history    localstate.History
 	worker     *tasks.Worker
 	plans      *planning.Service
@@ -52,7 +53,7 @@ type Service struct {
 
 // New returns the service and registers its operations. It is idle until Notice finds work.
 func New(
-	env *host.Env, peers *peer.Router, failback asclient.Failback, routes driving.Routes, history localstate.History,
+	env *host.Env, peers *peer.Router, failback sharedsteps.Failback, routes driving.Routes, history localstate.History,
 ) *Service {
 	svc := &Service{
 		env: env, peers: peers, routes: routes, failback: failback, history: history,

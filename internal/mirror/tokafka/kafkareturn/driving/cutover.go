@@ -4,11 +4,9 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 
 	"golang.org/x/sync/errgroup"
 
-	"tidemark/internal/broker/coordinator/transactions"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/phrase"
 	"tidemark/internal/core/standby/adoption"
@@ -109,32 +107,13 @@ func (d *returnDriver) release(ctx context.Context, offsets []meta.RestoredOffse
 // endTransactions aborts the open transactions on the fenced partitions, and fails until all are complete.
 // Those of two-phase producers are only waited for.
 func (d *returnDriver) endTransactions(ctx context.Context) error {
-	state, ok := d.Env.Node.Image().TopicByName(transactions.StateTopic)
-	if !ok {
-		return nil
-	}
 	request := peer.Request{Spare: d.twoPhaseNames()}
 	for _, p := range d.Parts {
 		request.Settle = append(request.Settle, p.TopicPartition)
 	}
-	list, err := d.Peers.Everywhere(ctx, peer.OpSettle, request, peer.QueryTimeout)
-	reported := map[int32]bool{}
-	for _, o := range list {
-		if o.Settled == nil {
-			continue
-		}
-		reported[o.Partition], d.aborted = true, append(d.aborted, o.Settled.Aborted...)
-		if len(o.Settled.Left) > 0 {
-			err = fmt.Errorf("transactions are still ending here: %s", phrase.Names(o.Settled.Left))
-		}
-		if len(o.Settled.Spared) > 0 {
-			err = errors.New(opentxns.SparedReason(o.Settled.Spared))
-		}
-	}
-	if err == nil && len(reported) < int(state.Record.Partitions) {
-		err = errors.New("transaction coordinators are moving")
-	}
-	return err
+	settled, err := opentxns.Settle(ctx, d.Env.Node.Image(), d.Peers, request)
+	d.aborted = append(d.aborted, settled.Aborted...)
+	return cmp.Or(opentxns.Pending(&settled, 0), err)
 }
 
 // reopen lets clients write here again after a cutover has failed.
