@@ -198,14 +198,7 @@ func (r *run) checkModes(before map[string]topicAtKafka, chosen []string) {
 			found = append(found, twin.Difference{Kind: twin.NotContinued, Subject: p.Topic, Detail: detail})
 		}
 		if p.Renumber && !asksFor(chosen, "--renumber", p.Topic) && !asksFor(chosen, "--append", p.Topic) {
-			isOld := r.obstacle == oldTopic && p.Topic == r.name(retriedTopic)
-			hasPlainGaps := r.twin.allowed.HasHadCompaction(p.Topic) && !r.history[hasMarkers+short(p.Topic)]
-			isExempt := r.twin.allowed.Exempts(twin.TooOldToCopy, isOld && r.sourceRole != original) ||
-				r.twin.allowed.Exempts(twin.PlainGaps, hasPlainGaps)
-			if !isExempt {
-				detail := "the mode is " + p.Mode
-				found = append(found, twin.Difference{Kind: twin.Renumbered, Subject: p.Topic, Detail: detail})
-			}
+			found = append(found, twin.Difference{Kind: twin.Renumbered, Subject: p.Topic, Detail: "the mode is " + p.Mode})
 		}
 		if p.Mode == "append" {
 			r.twin.allowed.Appended(p.Topic)

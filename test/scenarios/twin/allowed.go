@@ -88,12 +88,6 @@ func NewAllowed() *Allowed {
 	}
 }
 
-// HasHadCompaction reports whether a topic may have gaps.
-func (a *Allowed) HasHadCompaction(topic string) bool {
-	_, found := a.compacted[topic]
-	return found
-}
-
 // Wrote notes a record. IDs must rise with the order in which a partition gets its records.
 func (a *Allowed) Wrote(w Written) {
 	a.records[w.ID] = &tracked{Written: w}

@@ -22,7 +22,6 @@ const (
 	RecoveredOffset   Exemption = "a recovered or replayed record has another offset"
 	RecoveredReread   Exemption = "a group reads a recovered or replayed record again"
 	PlannedShift      Exemption = "an append or a renumbering has changed an offset"
-	TooOldToCopy      Exemption = "a plan renumbers a topic that starts at too high an offset for a new cluster"
 	OutOfOrderReread  Exemption = "a group repeats records that it had finished out of order"
 	SetBack           Exemption = "a group repeats what it read after the standby was last complete"
 )
@@ -53,7 +52,6 @@ const (
 const (
 	DeliveredTwice   Exemption = "known limit: an append keeps a tail beside its delivered copy"
 	ChangedKeyLate   Exemption = "known limit: a record whose key has changed is replayed after the delivered rest of its tail"
-	PlainGaps        Exemption = "known limit: a plan renumbers a plain topic whose gaps only markers could fill"
 	RetriedTwice     Exemption = "known limit: an append that a topic needs keeps both copies of a retried record"
 	FillerSpace      Exemption = "known limit: filler markers take disk space at Kafka"
 	UncertainKeys    Exemption = "known defect: a replay leaves keys out after retention has run in a compacted topic"
@@ -65,11 +63,11 @@ const (
 var Exemptions = []Exemption{
 	NotMirrored, LostWithDisks, Expired, Compacted, RecoveredLate, RecoveredPastTrim,
 	KeptDespiteTrim, HeldForReview,
-	RecoveredOffset, RecoveredReread, PlannedShift, TooOldToCopy, OutOfOrderReread, SetBack,
+	RecoveredOffset, RecoveredReread, PlannedShift, OutOfOrderReread, SetBack,
 	OperatorsChoice, TailAtKafka, HangingInTail, LostAtKafka, TopicRecreated, DeletedAtKafka, DeletedInTheStay,
 	BlockedByDeletion,
 	SameSettings, NoVerification, NoReassignment, UnreadOnFinish, NoOutput, OnlyPlainLost,
-	DeliveredTwice, ChangedKeyLate, PlainGaps, RetriedTwice,
+	DeliveredTwice, ChangedKeyLate, RetriedTwice,
 	FillerSpace, UncertainKeys, TailCompacted, NoLateCompaction,
 }
 
