@@ -39,9 +39,10 @@ func TestNoPrintedCommandWritesARecordAfterANewerOneWithItsKey(t *testing.T) {
 		overtaken      int64
 		pasted, events string
 	}{
-		"the replay of a skipped tail": {"--append t", 3, tail + " " + newer + " d=after b=tail", "a=tail c=tail d=tail"},
-		"the replay after a rebuild":   {"--rebuild t --no-deliver", 3, newer + " d=after b=tail", "a=tail c=tail d=tail"},
-		"the delivery":                 {"--rebuild t", 2, newer + " b=tail d=tail d=after", "a=tail c=tail"},
+		"the replay after an append": {"--append t --no-deliver", 3, tail + " " + newer + " d=after b=tail", "a=tail c=tail d=tail"},
+		"the delivery of an append":  {"--append t", 2, tail + " " + newer + " b=tail d=tail d=after", "a=tail c=tail"},
+		"the replay after a rebuild": {"--rebuild t --no-deliver", 3, newer + " d=after b=tail", "a=tail c=tail d=tail"},
+		"the delivery":               {"--rebuild t", 2, newer + " b=tail d=tail d=after", "a=tail c=tail"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

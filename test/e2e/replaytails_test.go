@@ -245,7 +245,7 @@ func TestATailThatAGroupHasSkippedStaysProtected(t *testing.T) {
 		return strings.Contains(list, "replayed")
 	})
 	id, _ := entryOf(t, o.op, "t", "SOURCE_TAIL")
-	operate(t, o.standby).run("vault", "replay", id, "--yes") // the standby has the records in place, which delivers none
+	operate(t, o.standby).fails("vault", "replay", id, "--yes") // the standby is read-only, and its own copy delivers nothing
 	o.op.run("vault", "purge", "--replayed", "--yes")
 	o.op.run("vault", "replay", "--return", "m", "--yes")
 	o.want(o.src, "a=0 b=tail c=new b=tail")

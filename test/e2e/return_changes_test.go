@@ -217,16 +217,16 @@ func TestReturnDeletesTheRecordsThatWereDeletedHere(t *testing.T) {
 		t.Error("the result advises a replay without a review")
 	}
 	text, _ = s.screen("--status")
-	s.says(text, "Unmirrored records precede a DeleteRecords request", "rebuilt")
+	s.says(text, "Unmirrored records precede a DeleteRecords request", "rebuilt", "at-tail")
 	old := harness.Values("old", 10)
 	s.wantAtKafka("continued", old[8], old[9], "new", "newer")
-	s.wantAtKafka("before-tail", old[8], old[9], "tail", "new", "newer")
+	s.wantAtKafka("before-tail", old[8], old[9], "tail", "new", "newer", "tail")
 	s.wantAtKafka("at-tail", "tail", "new", "newer")
 	s.wantAtKafka("past-tail", "tail", "newer")
 	s.wantAtKafka("rebuilt", "newer")
 	s.wantAtKafka("late-tail", "from a producer that did not move", "newer")
 	s.wantAtKafka("compacted", old[9], "new", "newer")
-	s.wantOffset("readers", "at-tail", 10)
+	s.wantOffset("readers", "at-tail", 11) // the tail waits for the review
 	s.wantInVault("at-tail", "continued")
 }
 

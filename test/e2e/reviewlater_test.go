@@ -37,7 +37,7 @@ func TestThePurgeOfAReturnSparesWhatGroupsSkippedInAnEarlierOne(t *testing.T) {
 	wantWaiting("another return")
 	op.args = append(op.args[:2], "--bootstrap", src.Addr)
 	op.run("vault", "replay", "--return", "m", "--yes")
-	if got := strings.Join(readPairs(t, src, "orders", 0), " "); got != "a=0 b=skipped c=new b=skipped" {
+	if got := strings.Join(readPairs(t, src, "orders", 0), " "); got != "a=mirrored b=skipped c=new b=skipped" {
 		t.Errorf("after the replay, Kafka has %s", got)
 	}
 }

@@ -88,7 +88,7 @@ func (p *pair) wantReturnWithoutRecopy() {
 	p.awaitEnd(meta.ReturnDone, "")
 	p.kafka.wantRecords("empty", "c")
 	p.kafka.wantRecords("grown", "a", "b", "c")
-	p.kafka.wantRecords("tail", "a", "b", "tail", "c")
+	p.kafka.wantRecords("tail", "a", "b", "tail", "c", "tail")
 	if p.here.topicID("grown") != before {
 		p.t.Error("the local logs were replaced")
 	}
