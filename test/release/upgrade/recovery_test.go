@@ -3,17 +3,20 @@
 package upgrade
 
 import (
+	"encoding/json"
 	"fmt"
 	"os"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tidemark/internal/core/meta"
+	"tidemark/internal/mirror/status"
 	"tidemark/internal/testkit/await"
 	"tidemark/test/fixture/harness"
 	"tidemark/test/fixture/must"
@@ -138,6 +141,7 @@ func TestReleasedDataOfShareGroups(t *testing.T) {
 	source.produce(cl, "mirrored", vaultedRecords)
 	n.run("mirror wait dr --timeout 1m")
 	n.awaitOutput("mirror groups dr -o json", fmt.Sprint(`"standby": `, mirroredRecords))
+	n.awaitStoredProgress()
 
 	source.Kill()
 	n.crashAndUpgrade()
@@ -145,6 +149,22 @@ func TestReleasedDataOfShareGroups(t *testing.T) {
 	n.acceptShared(mirroredRecords, mirroredRecords+vaultedRecords)
 	source.start(n.Bin)
 	source.acceptShared(mirroredRecords, mirroredRecords+vaultedRecords)
+}
+
+// awaitStoredProgress waits until the history shows that the mirror has caught up with the offsets that it has read. If both
+// clusters crash before that, a failover must set the groups back. It takes a fetch, a survey and a record of the history.
+func (n *node) awaitStoredProgress() {
+	history := func() (h status.History) {
+		must.NoError(n.t, json.Unmarshal([]byte(n.run("mirror history dr -o json")), &h))
+		return h
+	}
+	caughtUp := history().To
+	await.NoErrorEvery(n.t, 200*time.Millisecond, harness.Patience, "the history has the progress", func() error {
+		if h := history(); h.To < caughtUp+4*h.PrecisionMs {
+			return fmt.Errorf("it ends at %d", h.To)
+		}
+		return nil
+	})
 }
 
 // acceptShared requires that the share group gets exactly the offsets from next up to end.
