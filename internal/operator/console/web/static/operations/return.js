@@ -247,7 +247,7 @@ export function LatestReturn({ mirror }) {
     ended(st) ? reviewTable(st) : st.review && el('p', link('Review the waiting records', 'review')),
     findingList(st.findings, table('partitions', st.partitions, 'No partition has started.', [
       ['Partition', partitionName], ['Mode', (p) => p.mode], ['Copied to', (p) => p.copied], ['Verified to', (p) => p.verified], ['End', (p) => p.end],
-      ['Offsets here → in Kafka', (p) => p.offsetMap?.map((s) => `from ${s.from} → ${s.to}`).join(', ') ?? (p.renumber ? 'Renumbered' : 'Equal')], ['Error', (p) => p.error ?? ''],
+      ['Offsets at Kafka', (p) => (p.renumber || p.mode === 'append' ? 'Renumbered' : 'Equal')], ['Error', (p) => p.error ?? ''],
     ])),
   ])));
 }
