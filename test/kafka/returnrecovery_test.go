@@ -237,9 +237,9 @@ func TestAppendAcrossUpgrade(t *testing.T) {
 	if old == "" {
 		t.Fatal("TIDEMARK_OLD_BIN names no release: run make kafka")
 	}
-	kafka := cluster.Start(t, cluster.Options{})
 	for name, flag := range map[string]string{"running": "--copy-only", "finished": "--timeout=1m"} {
 		t.Run(name, func(t *testing.T) {
+			kafka := cluster.Start(t, cluster.Options{})
 			r := returnCase{roundTrip: newRoundTripOf(t, old, kafka.Bootstrap(), 1, acceptsOthers), name: name}
 			topic := r.seed(r.kafka, ".orders")
 			r.mirror("create", "--source", r.kafka, "--topics", name+".*")
