@@ -120,7 +120,7 @@ func (o *otherTopic) check(stops types.BrokerID, before int) error {
 	case preferred != Guest && stops != preferred && k.Replicas[0] != preferred && isRunning(preferred):
 		return fmt.Errorf("the preferred leader has changed: %+v", k)
 	case o.rejections > 4:
-		return fmt.Errorf("Kafka has rejected %d assignments", o.rejections) //nolint:staticcheck // it is a name
+		return fmt.Errorf("%d assignments were rejected", o.rejections)
 	}
 	return nil
 }

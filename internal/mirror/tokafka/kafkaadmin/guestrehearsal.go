@@ -53,7 +53,7 @@ func (r GuestRehearsal) Topic(ctx context.Context, stem string, running []source
 		}
 	}
 	if len(running) == 0 {
-		return source.NewTopic{}, errors.New("Kafka lists no running broker") //nolint:staticcheck // it is a name
+		return source.NewTopic{}, errors.New("no broker is running at Kafka")
 	}
 	if len(brokers) == 0 { // Kafka's rejection says why
 		brokers = []types.BrokerID{running[0].ID}
