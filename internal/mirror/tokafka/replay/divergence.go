@@ -66,7 +66,8 @@ func (r *Request) deliversInPlace() bool {
 
 // tailEndHere is TailEnd if the destination is the log that has kept the tail, and otherwise 0.
 func (r *Request) tailEndHere() types.Offset {
-	if r.Partition != r.Entry.Partition || !r.isSavedFromDestination() {
+	isSameLog := r.isSavedFromDestination() || r.Entry.AtKafka == nil && r.knownDivergence() != nil // that note can be damaged
+	if r.Partition != r.Entry.Partition || !isSameLog {
 		return 0
 	}
 	return r.TailEnd

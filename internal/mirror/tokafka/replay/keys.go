@@ -206,7 +206,7 @@ func (k *keyIndex) effectOf(s stored, state *keyState) func() {
 			state.replayedAt, state.outdatedFrom = at, outdatedFrom
 		}
 	}
-	if at < k.request.tailEndHere() && !k.request.Settings.Compact { // the kept tail is not newer than itself
+	if k.inPlace && at < k.request.tailEndHere() && !k.request.Settings.Compact { // the kept tail is not newer than itself
 		return func() {}
 	}
 	if own, expected := k.own[at]; expected && own.content == k.present.hash(s.Record) {
