@@ -1,9 +1,14 @@
 package tokafka
 
 import (
+	"errors"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"tidemark/internal/core/meta"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/storage/vault"
 )
@@ -35,6 +40,45 @@ func TestAPlannedRoundTripLeavesNothingInTheVault(t *testing.T) {
 		p.kafka.deleteRecords(topics[1], 3)
 		await(t, "the vault is empty", func() bool { return p.here.Vault().Usage().Entries == 0 })
 	})
+}
+
+func TestAPurgeWhileAReturnIsPlannedLeavesNothingInTheVault(t *testing.T) {
+	t.Parallel()
+	for name, isUnreviewed := range map[string]bool{"in a preview that is started at once": true, "at the start": false} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, layout{}, func(t *testing.T, p *pair) {
+				const topic = "app-by-key-repartition"
+				p.kafka.createTopic(topic, 1, week)
+				p.kafka.produce(topic, "a")
+				p.startMirror(topic)
+				p.awaitSwitchover()
+				p.here.produce(topic, "b", "c")
+				request, returns := status.ReturnRequest{Unreviewed: isUnreviewed, Rebuild: []string{topic}}, p.here.Mirrors().Returns()
+				if !isUnreviewed {
+					request.Plan = p.preview(request).Plan
+				}
+				var isPurged atomic.Bool
+				respondTo(p, kmsg.DescribeConfigs, func(*kmsg.DescribeConfigsRequest) kmsg.Response {
+					if !isPurged.Swap(true) {
+						p.here.deleteRecords(topic, 2)
+					}
+					return nil
+				})
+				if isUnreviewed {
+					request.Plan = p.preview(request).Plan
+				}
+				if _, err := returns.Start(t.Context(), mirror, request); errors.Is(err, status.ErrPlan) {
+					request.Plan = ""
+					p.startReturn(request)
+				} else {
+					check(t, err)
+				}
+				p.awaitEnd(meta.ReturnDone, "")
+				p.kafka.deleteRecords(topic, 3)
+				await(t, "the vault is empty", func() bool { return p.here.Vault().Usage().Entries == 0 })
+			})
+		})
+	}
 }
 
 func TestARoundTripKeepsItsEntriesUntilTheyAreMirroredAgain(t *testing.T) {

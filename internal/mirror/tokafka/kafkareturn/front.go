@@ -105,7 +105,7 @@ func (svc *Service) begin(ctx context.Context, op operation, rec *meta.MirrorRec
 		if now.StartID != rec.StartID || failedOver || now.Writing() != nil || !reflect.DeepEqual(*op.slot(now), *op.slot(rec)) {
 			return op.stale(rec.Name, c.plan)
 		}
-		if planning.HasReleasedTombstones(before, svc.env.Node.Image()) {
+		if planning.IsOutdated(before, svc.env.Node.Image()) {
 			return op.stale(rec.Name, c.plan)
 		}
 		*op.slot(now) = ret

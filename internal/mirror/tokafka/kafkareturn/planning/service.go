@@ -71,7 +71,7 @@ func (svc *Service) Preview(
 // PlanReturn returns the plan to store, or its first blocker.
 func (svc *Service) PlanReturn(ctx context.Context, rec *meta.MirrorRecord, r status.ReturnRequest) (*meta.Return, error) {
 	kept, isUsable := svc.starting.take(rec, r, svc.env.Node.Now())
-	if isUsable && !HasReleasedTombstones(kept.before, svc.env.Node.Image()) {
+	if isUsable && !IsOutdated(kept.before, svc.env.Node.Image()) {
 		return kept.Return, nil
 	}
 	series, err := svc.plan(ctx, rec, r, false)
