@@ -3,10 +3,10 @@ package tokafka
 import (
 	"slices"
 	"testing"
-	"time"
 
 	"tidemark/internal/core/meta"
 	"tidemark/internal/mirror/status"
+	"tidemark/internal/storage/log"
 )
 
 // failOverWithTail leaves one mirrored record in orders, and a tail of two.
@@ -79,7 +79,6 @@ func TestAKeptTailOverwritesNoKeyOfARecreatedTopic(t *testing.T) {
 		p.kafka.put("orders", "k=1")
 		p.returnAsRecommended(status.ReturnRequest{Append: []string{"orders"}, NoDeliver: true})
 		tails := p.returnStatus().Unrecovered
-		time.Sleep(time.Second) // the new value has a later timestamp
 		p.kafka.deleteTopic("orders")
 		p.kafka.createTopic("orders", 1, week)
 		p.kafka.client.PurgeTopicsFromClient("orders")
@@ -113,7 +112,11 @@ func TestAnAppendOfTheLastReleaseEndsAndLeavesItsTailToAReview(t *testing.T) {
 		p.kafka.wantOffset("past", "orders", 4)
 		p.kafka.wantOffset("at", "orders", 1)
 		p.awaitMirrored("orders")
-		time.Sleep(time.Minute) // the standby has Kafka's copy of the tail now, which must not close its entry
+		// The same pass finds Kafka's copy of the tail in the mirrored log, which must not close its entry.
+		await(t, "the returned records are confirmed", func() bool {
+			returned := p.entry(log.CauseTimeline)
+			return returned != nil && len(returned.Replays) > 0
+		})
 		p.wantTable("orders 0 2 needs-review")
 		p.replayFirst("orders", p.returnStatus().Withheld)
 		p.kafka.wantRecords("orders", "a", "b", "c", "new", "b", "c")

@@ -59,7 +59,12 @@ func TestOffsetsDeletedWhileTheirCoordinatorHereIsLostGo(t *testing.T) {
 				survivors, expire := p.loseCoordinatorOf("readers")
 				_, err := p.kafka.admin.DeleteOffsets(t.Context(), "readers", kadm.TopicsSet{"orders": {0: {}}})
 				check(t, err)
-				time.Sleep(30 * time.Second) // the dead coordinator stays registered for several rounds
+				var rounds atomic.Int32
+				respondTo(p, kmsg.ListGroups, func(*kmsg.ListGroupsRequest) kmsg.Response {
+					rounds.Add(1)
+					return nil
+				})
+				await(t, "the other nodes have confirmed the deletion in several rounds", func() bool { return rounds.Load() >= 20 })
 				if losesKafka {
 					p.silenceKafka()
 				}
