@@ -10,7 +10,7 @@ import (
 // Outcome is what became, in this cluster, of the transaction that a producer had at a mirror's source.
 type Outcome int8
 
-// Aborted, Committed and Open are stored by these numbers.
+// All but Pending are stored by these numbers.
 const (
 	// InDoubt: it may be committed, in whole or in part.
 	InDoubt Outcome = 0
@@ -165,7 +165,9 @@ func (t *Table) adopt(now types.Millis, ev Adopt, out *Effects) {
 	switch {
 	case outcome == Pending:
 		out.answer(ev, errcode.ConcurrentTransactions)
-	case outcome == InDoubt && ev.Intent == ToCommit, outcome == Committed && ev.Intent == ToAbort && !repeated:
+	case outcome == InDoubt && ev.Intent == ToCommit:
+		t.rejectInDoubt(now, x, ev, out)
+	case outcome == Committed && ev.Intent == ToAbort && !repeated:
 		out.answer(ev, errcode.InvalidTxnState)
 	case ev.Intent == ToAbort:
 		t.takeOver(now, x, ev, repeated, Aborted, out)
@@ -174,9 +176,27 @@ func (t *Table) adopt(now types.Millis, ev Adopt, out *Effects) {
 	}
 }
 
-// repeats reports whether the transactional id was adopted from this producer.
+// rejectInDoubt responds once the rejection is durable, because the application may then repeat the transaction.
+func (t *Table) rejectInDoubt(now types.Millis, x *entry, ev Adopt, out *Effects) {
+	switch {
+	case x != nil && x.meta.FailedCommit == ev.failedCommit():
+		out.answer(ev, errcode.InvalidTxnState)
+	case x != nil && x.meta.IsKept():
+		next := x.meta
+		next.FailedCommit = ev.failedCommit()
+		t.change(x, next, out, func(_ types.Millis, code errcode.Code, out *Effects) {
+			out.answer(ev, cmp.Or(code, errcode.InvalidTxnState))
+		})
+	default:
+		t.takeOver(now, x, ev, false, InDoubt, out)
+	}
+}
+
+// repeats reports whether the transactional id was adopted from this producer. A commit in doubt decides nothing, so the
+// producer's next request is judged again.
 func (ev Adopt) repeats(x *entry) bool {
-	return x != nil && x.meta.Origin == Origin{ev.Generation, ev.ProducerID, ev.Epoch, x.meta.Origin.Outcome}
+	return x != nil && x.meta.Origin.Outcome != InDoubt &&
+		x.meta.Origin == Origin{ev.Generation, ev.ProducerID, ev.Epoch, x.meta.Origin.Outcome}
 }
 
 // IsUnused reports whether an adopted producer has done nothing with its new producer id yet.
@@ -224,13 +244,17 @@ func (t *Table) takeOver(now types.Millis, x *entry, ev Adopt, repeated bool, ou
 		next.Timeout = min(ev.Timeout, t.cfg.MaxTimeout)
 	}
 	next.Origin = Origin{ev.Generation, ev.ProducerID, ev.Epoch, outcome}
-	if ev.Intent == ToCommit && outcome == Aborted {
+	if ev.Intent == ToCommit && outcome != Committed {
 		next.FailedCommit = ev.failedCommit()
+	} else if x.meta.Origin.Generation == ev.Generation {
+		next.FailedCommit = x.meta.FailedCommit
 	}
 	respond := func(_ types.Millis, code errcode.Code, out *Effects) {
 		switch {
 		case code != errcode.None:
 			out.answer(ev, code)
+		case outcome == InDoubt:
+			out.answer(ev, errcode.InvalidTxnState)
 		case ev.Intent == ToWrite, ev.Intent == ToCommit && outcome != Committed:
 			out.answer(ev, errcode.UnknownProducerID)
 		default:

@@ -137,6 +137,6 @@ func (t *Table) endKept(now types.Millis, x *entry, ev Adopt, out *Effects) bool
 // Its epoch will be above zero, which tells Flink that it has to look for further open transactions.
 func (m Metadata) replaceKept(id types.ProducerID) Metadata {
 	next := fresh(id)
-	next.Epoch, next.Origin = 0, m.Origin
+	next.Epoch, next.Origin, next.FailedCommit = 0, m.Origin, m.FailedCommit
 	return next
 }
