@@ -377,7 +377,11 @@ func (p *Partition) cutNow(own *Own, out *Effects) {
 	p.rounds.cutting(p.source.LeaderEpoch, p.cutAt(), own.LogEnd)
 	t := p.ask(cutting)
 	if p.restart {
-		out.add(Restart{Ticket: t, At: p.restartAt, Cause: CauseRestart})
+		cause := CauseRestart
+		if anew { // the source has lost records of this log, which the ledger must learn
+			cause = CauseDivergence
+		}
+		out.add(Restart{Ticket: t, At: p.restartAt, Cause: cause})
 		return
 	}
 	out.add(Cut{Ticket: t, At: p.look.LogEnd, Cause: CauseDivergence, Anew: anew,
