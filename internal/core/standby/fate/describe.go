@@ -203,8 +203,10 @@ func (e *Entry) ofRestore(rec *meta.MirrorRecord) *meta.LedgerRecord {
 func (e *Entry) ofDeletedTopic(rec *meta.MirrorRecord) *meta.LedgerRecord {
 	hasTail := func(t meta.DeletedTopic) bool {
 		switch {
-		case t.Name != e.Topic || len(t.Failovers) == 0:
+		case t.Name != e.Topic:
 			return false
+		case len(t.Failovers) == 0: // an aborted return has created it, and the entry of the whole topic has no time
+			return e.KafkaID == t.KafkaID && e.PromotedAt != 0
 		case e.Truncated != nil:
 			return e.Truncated.FailedOverAt == t.Failover(e.Partition).At
 		}

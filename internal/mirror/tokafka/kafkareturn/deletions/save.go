@@ -60,21 +60,21 @@ func Save(ctx context.Context, leaders *tasks.Dispatcher, image *meta.Image, rec
 	return nil
 }
 
-// tails returns a part for each partition of the mirrored topics that a return deletes because they were deleted here.
+// tails returns a part for each partition of the mirrored or copied topics that a return deletes because they were deleted here.
 func tails(rec *meta.MirrorRecord, ret *meta.Return) (parts []tasks.Part) {
 	if rec.Stay == nil {
 		return nil
 	}
 	for _, t := range rec.Stay.Topics {
-		if len(t.Failovers) == 0 {
-			continue
-		}
 		for n, end := range deletedEnds(ret, t) {
+			begin := &tasks.Unmirrored{FollowsCopy: true, PromotedAt: ret.StartedAt}
+			if len(t.Failovers) > 0 {
+				begin = &tasks.Unmirrored{FailoverPoint: t.Failover(int32(n)), PromotedAt: t.Failovers[0].At}
+			}
 			end = min(end, copyBegin(ret, t.KafkaID, n))
 			parts = append(parts, tasks.Part{
 				TopicPartition: types.TopicPartition{Topic: t.Name, Partition: int32(n)}, ID: t.KafkaID,
-				Ranges:     []writeback.Range{{To: end}},
-				Unmirrored: &tasks.Unmirrored{FailoverPoint: t.Failover(int32(n)), PromotedAt: t.Failovers[0].At},
+				Ranges: []writeback.Range{{To: end}}, Unmirrored: begin,
 			})
 		}
 	}

@@ -14,6 +14,7 @@ import (
 	"tidemark/internal/mirror/tokafka/kafkareturn/halts"
 	"tidemark/internal/mirror/tokafka/kafkareturn/localstate"
 	"tidemark/internal/mirror/tokafka/logcopy"
+	"tidemark/internal/storage/batch"
 	"tidemark/internal/storage/log"
 	"tidemark/internal/storage/vault"
 )
@@ -86,7 +87,9 @@ func (v *Visit) markLostTails(wasCut bool) error {
 // Unmirrored says where the tail of a deleted topic's partition begins.
 type Unmirrored struct {
 	meta.FailoverPoint
-	// PromotedAt is the time of the topic's failover.
+	// FollowsCopy is set if an aborted return has created Kafka's topic, which therefore has no failover point.
+	FollowsCopy bool `json:",omitempty"`
+	// PromotedAt is the time of the topic's failover, or else of the return.
 	PromotedAt types.Millis
 }
 
@@ -104,7 +107,32 @@ func (v *Visit) saveUnmirrored(to types.Offset) error {
 			from = 0
 		}
 	}
+	if v.Unmirrored.FollowsCopy && v.Bounds != nil && v.Bounds.Start < to {
+		var err error
+		from, err = endOfFirstCopy(v.KafkaLog(v.Bounds.Start, to))
+		if err != nil {
+			return err
+		}
+	}
 	return v.saveTailOf(v.Unmirrored.PromotedAt, from, to)
+}
+
+// endOfFirstCopy returns the offset up to which one return's own producers have written a log. Those of a guest's copy or of a
+// second return cannot be told from a client's, so their records count as unmirrored.
+func endOfFirstCopy(kafka logcopy.Log) (end types.Offset, err error) {
+	var own writeback.Producers
+	err = logcopy.EachBatch(kafka, kafka.Start, func(h *batch.Header, _ []byte) error {
+		own = cmp.Or(own, writeback.RangeOf(h.ProducerID))
+		if !writeback.IsStandIn(h.ProducerID) || !own.Owns(h.ProducerID) {
+			return errEnough
+		}
+		end = h.NextOffset()
+		return nil
+	})
+	if errors.Is(err, errEnough) {
+		err = nil
+	}
+	return end, err
 }
 
 // saveTailAlone serves a SaveTail task.
