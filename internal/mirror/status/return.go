@@ -148,7 +148,9 @@ type SavedTail struct {
 	// Repartitioned is set if the records were in a topic with another number of partitions than the present one, so that
 	// a replay places them by their keys. It has the Divergence of each present partition.
 	Repartitioned []meta.Divergence `json:"repartitioned,omitempty"`
-	// KeyPartitions is the topic's partition count at the failover or at the restored time, or 0 if that is unknown. With
+	// Generation orders the topics of one name whose records a restore has removed. It is 0 for the restored one.
+	Generation int `json:"generation,omitempty"`
+	// KeyPartitions is the topic's partition count before its tail or at the restored time, or 0 if that is unknown. With
 	// any other count, newer records with the same keys can be in other partitions.
 	KeyPartitions int32 `json:"keyPartitions,omitempty"`
 	// Siblings has the Divergence of each partition, if the topic had another count at the return.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"path"
 	"slices"
 	"strings"
@@ -27,13 +28,15 @@ func tailOf(e fate.Record, a fate.Advice) status.SavedTail {
 }
 
 // addToList appends an entry to its list in a status, if it has one.
-func addToList(st *status.ReturnStatus, l fate.Listed) {
+func addToList(st *status.ReturnStatus, l fate.Listed, generation int) {
 	list := map[fate.List]*[]status.SavedTail{
 		fate.ToReview: &st.ToReview, fate.InReplayed: &st.Replayed, fate.Unrecovered: &st.Unrecovered,
 		fate.Withheld: &st.Withheld, fate.Rewritten: &st.Rewritten, fate.Displaced: &st.Displaced,
 	}[l.List]
 	if list != nil {
-		*list = append(*list, tailOf(l.Record, l.Advice))
+		tail := tailOf(l.Record, l.Advice)
+		tail.Generation = generation
+		*list = append(*list, tail)
 	}
 }
 
@@ -41,7 +44,7 @@ func addToList(st *status.ReturnStatus, l fate.Listed) {
 func (h holdings) addReturned(image *meta.Image, st *status.ReturnStatus) {
 	for _, l := range h.listed {
 		if l.Kind != meta.LedgerRemoved {
-			addToList(st, l)
+			addToList(st, l, 0)
 			st.Unadvised = st.Unadvised || l.List == fate.Unrecovered && l.Advice.Scope == ""
 		}
 	}
@@ -89,8 +92,10 @@ func (svc *Service) AddToRestore(ctx context.Context, rec *meta.MirrorRecord, st
 			cmp.Compare(firstSaved[a.TopicID], firstSaved[b.TopicID]),
 			cmp.Compare(a.Start, b.Start), cmp.Compare(a.To, b.To), cmp.Compare(b.Records, a.Records), cmp.Compare(a.ID, b.ID))
 	})
+	times := slices.Sorted(maps.Values(firstSaved))
 	for _, l := range removed {
-		addToList(st, l)
+		earlier, _ := slices.BinarySearch(times, firstSaved[l.TopicID])
+		addToList(st, l, rank[l.Successor]*(earlier+1))
 	}
 	isHeld := map[string]bool{}
 	for _, e := range h.held(meta.LedgerRemoved) {

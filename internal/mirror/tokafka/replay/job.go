@@ -226,6 +226,9 @@ func (j *Job) earlierEntries(own status.SavedTail) (ids []string) {
 		if len(own.Repartitioned) > 0 { // these records can go to any partition, and follow the entries that keep their partitions
 			precedes = i < at || len(t.Repartitioned) == 0
 		}
+		if t.Generation != own.Generation && len(t.Repartitioned)+len(own.Repartitioned) > 0 {
+			precedes = t.Generation < own.Generation
+		}
 		if t.Topic == own.Topic && precedes {
 			ids = append(ids, t.Entry)
 		}

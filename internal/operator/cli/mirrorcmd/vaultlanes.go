@@ -63,7 +63,7 @@ func keySearches(list []removedRecords) map[string]*replay.KeySearch {
 }
 
 // lanesOf returns the indexes of the entries that must be replayed in order. Those are a partition's, or a whole topic's
-// if some are placed by their keys, which then come last.
+// if some are placed by their keys, which then come last among those of their generation.
 func lanesOf(list []removedRecords) map[types.TopicPartition][]int {
 	placed := map[string][]int{}
 	for i, r := range list {
@@ -84,6 +84,7 @@ func lanesOf(list []removedRecords) map[types.TopicPartition][]int {
 	for topic, last := range placed {
 		lane := types.TopicPartition{Topic: topic}
 		lanes[lane] = append(lanes[lane], last...)
+		slices.SortStableFunc(lanes[lane], func(a, b int) int { return list[a].tail.Generation - list[b].tail.Generation })
 	}
 	return lanes
 }
