@@ -2,6 +2,7 @@ package fate
 
 import (
 	"cmp"
+	"math"
 	"slices"
 
 	"tidemark/internal/core/meta"
@@ -19,12 +20,24 @@ func (e *Entry) divergence(ret *meta.Return, t *meta.ReturnTopic) *meta.Divergen
 	}
 	if e.Cause == Older { // its keys may have been deleted before the failover
 		d.At, d.Stay = 0, nil
+		d.Offset = min(d.Offset, appendedAbove(ret, t, int(e.Partition)))
 	}
 	if d.Stay != nil {
 		d.Stay = locateStay(ret, t, int(e.Partition), d)
 	}
 	d.TopicID = t.KafkaID
 	return &d
+}
+
+// appendedAbove returns where the tail begins that an aborted append has kept in a partition, or the highest offset.
+func appendedAbove(ret *meta.Return, t *meta.ReturnTopic, partition int) types.Offset {
+	for _, earlier := range ret.Earlier {
+		isAppend := earlier.ID == t.ID && earlier.Promotions == t.Promotions && earlier.Mode == meta.ModeAppend
+		if isAppend && partition < len(earlier.Partitions) && len(earlier.Partitions[partition].Map) > 0 {
+			return earlier.Partitions[partition].Map[0].Above
+		}
+	}
+	return math.MaxInt64
 }
 
 // tailStart returns where an entry's tail began. A plan knows that only for the tail that it has found at Kafka. If one

@@ -48,6 +48,19 @@ func repeatedOffset(r *Request, rec *kgo.Record) (types.Offset, bool) {
 	return types.Offset(offset), ours && err == nil
 }
 
+// comparedTo returns the HeaderCompared that the last replay has given a record, or never.
+func comparedTo(rec *kgo.Record) types.Offset {
+	at := len(rec.Headers) - originHeaders - 1
+	if at < 0 || rec.Headers[at].Key != HeaderCompared {
+		return never
+	}
+	offset, err := strconv.ParseInt(string(rec.Headers[at].Value), 10, 64)
+	if err != nil {
+		return never
+	}
+	return types.Offset(offset)
+}
+
 func (k *keyIndex) readOn(ctx context.Context, d destination) error {
 	_, last, err := d.scan(ctx, k.next, k.observe)
 	if err == nil {
@@ -87,14 +100,16 @@ func (k *keyIndex) openBelow(end types.Offset) (producer int64, found bool) {
 	return 0, false
 }
 
-// repeatOverwritten appends again the newest record of each key that this replay has overwritten. In a compacted topic,
-// it does so for earlier replays too. In another topic, the operator may have asked for their order.
+// repeatOverwritten appends again the newest record of each key that this replay or an interrupted one has overwritten. In a
+// topic that is not compacted, it leaves the keys alone whose order the operator has waived.
 func (k *keyIndex) repeatOverwritten(ctx context.Context, d destination, out *Result) error {
 	replayed, since := out.Replayed, out.FirstOffset
 	if k.request.Settings.Compact {
 		since = 0
-	} else if replayed == 0 {
+	} else if replayed == 0 && k.request.Local != nil {
 		return nil
+	} else if replayed == 0 {
+		since = never
 	}
 	defer func() { out.Replayed, out.Repeated = replayed, out.Replayed-replayed }() // the destination counts both
 	for range maxRepeatRounds {
@@ -103,7 +118,7 @@ func (k *keyIndex) repeatOverwritten(ctx context.Context, d destination, out *Re
 		}
 		originals := map[types.Offset]types.Offset{} // by the offset to read them from
 		for _, state := range k.keys {
-			if state.isOverwritten() && state.replayedAt >= since {
+			if state.isOverwritten() && (state.replayedAt >= since || state.newest >= state.racedFrom) {
 				originals[state.newestAt] = state.newest
 			}
 		}

@@ -28,3 +28,15 @@ func TestAKeptTailsEndAppliesOnlyToItsOwnLog(t *testing.T) {
 		}
 	}
 }
+
+// An aborted append of release 0.10.0 can have left the first tail, and the next return continues that append.
+func TestAnEarlierKeptTailDoesNotSupersedeALaterOne(t *testing.T) {
+	id := types.TopicID{1}
+	r, held := keyedTail(t, "b=1", "b=1") // the first tail has b=0
+	r.Entry.Cause, r.Entry.AtKafka = vault.CauseSourceTail, &vault.AtKafka{TopicID: id}
+	r.TopicID, r.Deliver, r.TailEnd, r.ReturnEnd = id, true, 3, 3
+	r.Divergence = &meta.Divergence{TopicID: id, Offset: 1}
+	if got, out := appended(t, r, held); got != "b=1" {
+		t.Errorf("the replay writes %q: %+v", got, out)
+	}
+}

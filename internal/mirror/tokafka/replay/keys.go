@@ -25,6 +25,9 @@ func (v version) isAfter(other version) bool {
 	return cmp.Or(cmp.Compare(v.epoch, other.epoch), cmp.Compare(v.offset, other.offset)) > 0
 }
 
+// never follows every offset.
+const never = types.Offset(math.MaxInt64)
+
 // keyState is what the destination has committed for one of the entry's keys.
 type keyState struct {
 	// newest is the offset of the last record that another producer has written. newestAt is higher if a replay has
@@ -37,6 +40,8 @@ type keyState struct {
 	hasValue bool
 	// replayedAt is the offset of the last record that a replay has written. Records from outdatedFrom on are newer.
 	replayedAt, outdatedFrom types.Offset
+	// racedFrom is the offset from which that replay had not seen the key's records, or never if it did not keep their order.
+	racedFrom types.Offset
 	// endsDeleted is set if the last record to replay is a tombstone.
 	endsDeleted bool
 	// lateAt is the timestamp of that record if the old source accepted it after the failover, and otherwise 0.
@@ -201,12 +206,13 @@ func (k *keyIndex) observe(s stored) {
 func (k *keyIndex) effectOf(s stored, state *keyState) func() {
 	at, hasValue := types.Offset(s.Offset), s.Value != nil
 	written := types.Millis(s.Timestamp.UnixMilli())
-	replayed := func(outdatedFrom types.Offset) {
+	replayed := func(outdatedFrom, racedFrom types.Offset) {
 		if at > state.replayedAt {
-			state.replayedAt, state.outdatedFrom = at, outdatedFrom
+			state.replayedAt, state.outdatedFrom, state.racedFrom = at, outdatedFrom, racedFrom
 		}
 	}
-	if k.inPlace && at < k.request.tailEndHere() && !k.request.Settings.Compact { // the kept tail is not newer than itself
+	// A kept tail is not newer than itself. In a compacted topic, only what follows one of its records can replace that.
+	if k.inPlace && at < k.request.tailEndHere() && (!k.request.Settings.Compact || at < k.request.Entry.From) {
 		return func() {}
 	}
 	if own, expected := k.own[at]; expected && own.content == k.present.hash(s.Record) {
@@ -215,7 +221,7 @@ func (k *keyIndex) effectOf(s stored, state *keyState) func() {
 	if original, ok := repeatedOffset(k.request, s.Record); ok {
 		return func() {
 			state.noteWritten(original, at, written)
-			replayed(original + 1)
+			replayed(original+1, original+1)
 		}
 	}
 	if v, related := k.versionOf(s); related {
@@ -227,7 +233,7 @@ func (k *keyIndex) effectOf(s stored, state *keyState) func() {
 			if wonByTimestamp { // only over that record, because a transaction that is still open may have a newer one
 				outdatedFrom = max(outdatedFrom, state.newest+1)
 			}
-			replayed(outdatedFrom)
+			replayed(outdatedFrom, comparedTo(s.Record))
 		}
 	}
 	if at < k.request.returnEnd() && state.lateAt > 0 && written < state.lateAt {

@@ -68,11 +68,30 @@ func (r *Request) hasLostNewer(start, from types.Offset) bool {
 	return r.isOwnPartition() && (start > from || known != nil && known.Trimmed)
 }
 
-// mayHaveLostReplayed reports whether a destination that can be read from start on has deleted offsets at which an interrupted
-// replay may have written. In a compacted topic, the keys decide.
-func (r *Request) mayHaveLostReplayed(start types.Offset) bool {
+// mayHaveLostReplayed reports whether a destination has deleted offsets at which an interrupted replay may have written records
+// with timestamps from oldest on. In a compacted topic, the keys decide.
+func (r *Request) mayHaveLostReplayed(ctx context.Context, d destination, oldest types.Millis) (bool, error) {
+	start := d.logStart()
+	switch known, inferred := r.knownDivergence(), r.divergence(0); {
+	case !r.InOrder, r.Settings.Compact, start == 0:
+		return false, nil
+	case known != nil:
+		return r.Local == nil && start > max(known.Offset, r.ReturnEnd), nil
+	case r.Insist:
+		return false, nil
+	case !inferred.Renumbered:
+		return r.hasLostNewer(start, inferred.Offset), nil
+	}
+	// Nothing relates the offsets, so only a first record that is older than the entry shows that the log reaches back.
+	first, err := d.firstAt(ctx, max(oldest, 1))
+	return first <= start, err
+}
+
+// isTailAgain reports whether a rebuild has saved one of the entry's offsets as older, although it follows the failover point.
+// An aborted append had kept that tail at Kafka, and only the tail's own entry has the verdict on its retries and keys.
+func (r *Request) isTailAgain(at types.Offset) bool {
 	known := r.knownDivergence()
-	return r.InOrder && !r.Settings.Compact && r.Local == nil && known != nil && start > max(known.Offset, r.ReturnEnd)
+	return r.InOrder && r.Entry.Cause == vault.CauseSourceOnly && r.ReturnEnd > 0 && known != nil && at >= known.Offset
 }
 
 // lacksNewer reports whether the standby or an earlier replay to this partition has found newer records missing. That still

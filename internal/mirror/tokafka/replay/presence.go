@@ -209,8 +209,10 @@ func (p *presence) observe(s stored) {
 // identify takes a record that ends with the headers of a replay.
 func (p *presence) identify(id origin, r *kgo.Record) replayedRecord {
 	own := kgo.Record{Key: r.Key, Value: r.Value, Headers: r.Headers[:max(len(r.Headers)-originHeaders, 0)]}
-	if last := len(own.Headers) - 1; last >= 0 && own.Headers[last].Key == HeaderTimestamp {
-		own.Headers = own.Headers[:last]
+	for _, optional := range []string{HeaderCompared, HeaderTimestamp} {
+		if last := len(own.Headers) - 1; last >= 0 && own.Headers[last].Key == optional {
+			own.Headers = own.Headers[:last]
+		}
 	}
 	id.timeline = "" // an entry from the local log names it, and one with the same record from Kafka does not
 	return replayedRecord{id, p.hash(&own), r.Timestamp.UnixMilli()}

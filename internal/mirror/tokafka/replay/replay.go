@@ -24,6 +24,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"slices"
 	"strconv"
 
@@ -47,6 +48,9 @@ const (
 	HeaderEntry     = writeback.HeaderReplayed
 	// HeaderTimestamp precedes those in a topic with LogAppendTime, which replaces the timestamp itself.
 	HeaderTimestamp = "tidemark.origin.timestamp"
+	// HeaderCompared comes between them if a client replays a key in order, in a topic that is not compacted. Its value is the
+	// offset below which the partition had no newer record with that key.
+	HeaderCompared = "tidemark.origin.compared"
 
 	originHeaders = 6
 )
@@ -139,6 +143,8 @@ type Request struct {
 	// settledEarlier are the records that earlier replays in order have written or found. This replay adds its own to
 	// settled. Either may be nil.
 	settledEarlier, settled *offsetSet
+	// comparedTo, unless it is nil, is the value of HeaderCompared.
+	comparedTo []byte
 	// codec compresses what is written. It is one that the entry's producers have used, so its consumers can read it.
 	codec batch.Codec
 }
@@ -249,12 +255,17 @@ func (r *Request) write(
 	}
 	if local, isLocal := w.(*localWriter); isLocal {
 		local.keys = keys
+	} else if keys != nil && !r.Settings.Compact {
+		r.comparedTo = strconv.AppendInt(nil, int64(present.last+1), 10)
 	}
 	wouldExpire, err := r.wouldExpire(ctx, w, present.last+1, selected.newest)
 	if err != nil {
 		return out, err
 	}
-	mayBeReplayed := r.mayHaveLostReplayed(w.logStart())
+	mayBeReplayed, err := r.mayHaveLostReplayed(ctx, w, selected.oldest)
+	if err != nil {
+		return out, err
+	}
 	err = eachSelected(ctx, r, fates, &out, func(h *batch.Header, rec *batch.Record) error {
 		id := lists.originOf(r, h, rec)
 		written := record(r, id, rec)
@@ -267,7 +278,7 @@ func (r *Request) write(
 		case present.mayBeRetried(r, h, rec.Offset):
 			out.MayBeRetried++
 			r.noteUnchecked(rec.Offset, &out)
-		case mayBeReplayed:
+		case mayBeReplayed, r.isTailAgain(rec.Offset):
 			r.noteUnchecked(rec.Offset, &out)
 		case wouldExpire:
 			return ErrExpired
@@ -290,16 +301,16 @@ func (r *Request) write(
 
 // selection is what a request replays, before any comparison with the destination.
 type selection struct {
-	records int64
-	newest  types.Millis
+	records        int64
+	oldest, newest types.Millis
 }
 
 // selectionOf counts the other records in out.
 func selectionOf(ctx context.Context, r *Request, fates map[types.Offset]fate, out *Result) (selection, error) {
-	s := selection{newest: types.NoTimestamp}
+	s := selection{oldest: math.MaxInt64, newest: types.NoTimestamp}
 	err := eachSelected(ctx, r, fates, out, func(_ *batch.Header, rec *batch.Record) error {
 		s.records++
-		s.newest = max(s.newest, rec.Timestamp)
+		s.oldest, s.newest = min(s.oldest, rec.Timestamp), max(s.newest, rec.Timestamp)
 		return nil
 	})
 	return s, err
@@ -427,6 +438,9 @@ func record(r *Request, id origin, rec *batch.Record) *kgo.Record {
 	out.Topic, out.Partition = r.Topic, r.Partition
 	if r.Settings.LogAppendTime {
 		out.Headers = append(out.Headers, kgo.RecordHeader{Key: HeaderTimestamp, Value: strconv.AppendInt(nil, int64(rec.Timestamp), 10)})
+	}
+	if r.comparedTo != nil && rec.Key != nil {
+		out.Headers = append(out.Headers, kgo.RecordHeader{Key: HeaderCompared, Value: r.comparedTo})
 	}
 	for _, h := range [originHeaders][2]string{{HeaderTopic, id.topic}, {HeaderPartition, id.partition}, {HeaderOffset, id.offset}, {HeaderEpoch, id.epoch}, {HeaderTimeline, id.timeline}, {HeaderEntry, r.Entry.ID}} {
 		out.Headers = append(out.Headers, kgo.RecordHeader{Key: h[0], Value: []byte(h[1])})

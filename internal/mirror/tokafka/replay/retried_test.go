@@ -25,9 +25,15 @@ func TestAReplayInOrderLeavesOutWhatMayHaveLostItsRetry(t *testing.T) {
 		"deleted before the copy": {cause: vault.CauseSourceTail, unchecked: 3, change: func(r *Request) {
 			r.Divergence = &meta.Divergence{Offset: 2, Trimmed: true}
 		}},
-		"the start of a log": {cause: log.CauseLogStart, start: 5},
+		"the start of a log": {cause: log.CauseLogStart, start: 5, unchecked: 3}, // an interrupted replay may be gone
 		"in any order":       {cause: vault.CauseSourceTail, start: 3, change: func(r *Request) { r.InOrder = false }},
-		"to another topic":   {cause: vault.CauseSourceTail, start: 3, change: func(r *Request) { r.Topic = "review" }},
+		"to another topic":   {cause: vault.CauseSourceTail, change: func(r *Request) { r.Topic = "review" }},
+		"to one that is trimmed": {cause: vault.CauseSourceTail, start: 3, unchecked: 3, change: func(r *Request) {
+			r.Topic = "review"
+		}},
+		"to one that still has older records": {cause: vault.CauseSourceTail, start: 3, change: func(r *Request) {
+			r.Topic, r.Open = "review", tailAt(t, 2, 300, "a", "b", "c").Open
+		}},
 		"only the tail itself is deleted": {cause: vault.CauseSourceTail, start: 5, change: func(r *Request) {
 			r.Entry.AtKafka = &vault.AtKafka{}
 		}},
