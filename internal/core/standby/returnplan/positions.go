@@ -156,10 +156,14 @@ func (all *positions) keepPlacement(o meta.RestoredOffset) bool {
 	}
 	s := t.Surveys[o.Partition]
 	local, known := all.placed[bare(o)]
+	losesTail := meta.RemovesTail(t.Plan.Mode) && s.SameBelow() < s.KafkaEnd || len(t.Partitions[o.Partition].Tails) > 0
+	isShareOfTail := planrecord.IsShareStart(o) && losesTail
 	switch { // a forced abort or an older release's stores no positions
 	case known:
 	case meta.RemovesTail(t.Plan.Mode) && o.Offset > s.SameBelow(): // other records take the place of those that it has read
 		local = s.SameBelow()
+	case o.Offset <= s.KafkaEnd && isShareOfTail: // setting it makes Kafka forget the acknowledgements above it
+		local = o.Offset
 	case o.Offset <= s.KafkaEnd:
 		return false
 	case t.Plan.Series != "" || len(s.Map) > 0: // the offset may be in either numbering
@@ -173,7 +177,7 @@ func (all *positions) keepPlacement(o meta.RestoredOffset) bool {
 		local = min(local, s.Shared())
 	}
 	t.Plan.Placed = append(t.Plan.Placed, meta.PlacedOffset{Group: o.Group, Partition: o.Partition, Kafka: o.Offset, Local: local})
-	mayChange := t.Plan.Renumber || t.Plan.Partitions[o.Partition].Map.Position(local) != o.Offset
+	mayChange := isShareOfTail || t.Plan.Renumber || t.Plan.Partitions[o.Partition].Map.Position(local) != o.Offset
 	return mayChange && !all.p.moves(o.Group)
 }
 

@@ -27,11 +27,12 @@ func PartitionOf(o meta.RestoredOffset) types.TopicPartition {
 	return types.TopicPartition{Topic: o.Topic, Partition: o.Partition}
 }
 
-func isShareStart(o meta.RestoredOffset) bool { return o.Metadata == group.ShareStart }
+// IsShareStart reports whether an offset is a share group's start offset.
+func IsShareStart(o meta.RestoredOffset) bool { return o.Metadata == group.ShareStart }
 
 // ShareGroupsOf returns the share groups among sorted offsets.
 func ShareGroupsOf(offsets []meta.RestoredOffset) []string {
-	return GroupsOf(slices.DeleteFunc(slices.Clone(offsets), func(o meta.RestoredOffset) bool { return !isShareStart(o) }))
+	return GroupsOf(slices.DeleteFunc(slices.Clone(offsets), func(o meta.RestoredOffset) bool { return !IsShareStart(o) }))
 }
 
 // OffsetTopics returns the topics of offsets, sorted.

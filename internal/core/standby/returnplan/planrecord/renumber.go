@@ -24,7 +24,7 @@ func RenumberedReaders(ret *meta.Return, offsets []meta.RestoredOffset) (groups,
 		}
 	}
 	for _, o := range offsets {
-		if !isShareStart(o) && (affected[o.Group] || ret.Topic(o.Topic).Renumber) {
+		if !IsShareStart(o) && (affected[o.Group] || ret.Topic(o.Topic).Renumber) {
 			groups = append(groups, o.Group)
 		}
 	}

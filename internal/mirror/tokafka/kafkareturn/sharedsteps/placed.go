@@ -30,7 +30,7 @@ func (d *Steps) translatePlaced(ctx context.Context) (needed []meta.RestoredOffs
 }
 
 // correctedOffsets returns new values, sorted, for those offsets of aborted returns that do not fit the copy.
-// It leaves out the offsets that somebody has changed since the plan was made.
+// A share group's is set even if it fits. It leaves out the offsets that somebody has changed since the plan.
 func (d *Steps) correctedOffsets(ctx context.Context, notes *note.List) ([]meta.RestoredOffset, error) {
 	needed, _, err := d.translatePlaced(ctx)
 	if err != nil || len(needed) == 0 {
@@ -49,7 +49,7 @@ func (d *Steps) correctedOffsets(ctx context.Context, notes *note.List) ([]meta.
 			notes.AddFor(note.Plain("These groups may have SKIPPED records at Kafka, "+
 				"if they consumed there before the return could lower their offsets. Check them"), o.Group)
 		}
-		return !has || now.Offset != old || now.Offset == o.Offset
+		return !has || now.Offset != old || now.Offset == o.Offset && !planrecord.IsShareStart(o)
 	}), nil
 }
 
