@@ -208,7 +208,7 @@ func (r *run) follow(advice string) bool {
 }
 
 // asksToAcceptLoss matches the flags with which an operator accepts that deleted records leave no right result.
-var asksToAcceptLoss = regexp.MustCompile(`--accept[ =](older|standby|erased)-records|--allow-expiry`)
+var asksToAcceptLoss = regexp.MustCompile(`--accept[ =](older|erased)-records`)
 
 var printedAbort = regexp.MustCompile(`(?m)kafka-transactions.sh (.* abort .*)$`)
 
@@ -234,7 +234,7 @@ func (r *run) operate(operation, preview string, chosen []string, start func(str
 		next := out.printed(operation)
 		loss := asksToAcceptLoss.Find(out.stdout)
 		switch {
-		case out.code != 0 && loss != nil && r.twin.allowed.Exempts(twin.BlockedByDeletion, r.twin.allowed.HasDeleted()):
+		case out.code != 0 && loss != nil && r.twin.allowed.Exempts(twin.RefusedAfterDeletion, r.twin.allowed.HasDeleted()):
 			r.cover("blocked: " + string(loss))
 			r.t.Logf("blocked beforehand: %s", r.node.last)
 			r.blocked = true

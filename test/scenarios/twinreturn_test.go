@@ -316,8 +316,9 @@ func (c *copyRace) restart(end int64) {
 func (w *twinReturn) replay(command string) {
 	result := w.confirm(command)
 	// An expired record may have been a tombstone, so the operator must decide.
-	asksForReview := result.code == 1 && strings.Contains(string(result.stderr), "--again")
-	if w.twin.allowed.Exempts(twin.UncertainKeys, asksForReview && w.twin.allowed.HasExpiredKeys()) {
+	_, refusal, _ := strings.Cut(string(result.stderr), "the replay of ")
+	asksForReview := result.code == 1 && strings.Contains(refusal, "--again")
+	if w.twin.allowed.Exempts(twin.RefusedExpiredKeys, asksForReview && w.twin.allowed.HasExpiredKeys(refusal)) {
 		w.t.Logf("blocked beforehand: %s", w.node.last)
 		w.blocked = true
 		return

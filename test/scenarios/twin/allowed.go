@@ -121,10 +121,10 @@ func (a *Allowed) Appended(topic string) {
 // HasDeleted reports whether retention or a request may have deleted a record.
 func (a *Allowed) HasDeleted() bool { return a.hasDeleted }
 
-// HasExpiredKeys reports whether retention may have deleted a record of a compacted topic.
-func (a *Allowed) HasExpiredKeys() bool {
+// HasExpiredKeys reports whether retention may have deleted a record of a compacted partition that a message names.
+func (a *Allowed) HasExpiredKeys(message string) bool {
 	for _, r := range a.records {
-		if r.expired && a.compacted[r.Topic] {
+		if r.expired && a.compacted[r.Topic] && strings.Contains(message, r.Topic+"-"+strconv.Itoa(int(r.Partition))) {
 			return true
 		}
 	}

@@ -28,14 +28,19 @@ const (
 
 // Reasons for which a return may rebuild a topic or append to it.
 const (
-	OperatorsChoice   Exemption = "not continued: the operator chose that"
-	TailAtKafka       Exemption = "not continued: Kafka has a tail, and was not truncated"
-	HangingInTail     Exemption = "not continued: a transaction hangs in Kafka's tail, and the operator has not aborted it"
-	LostAtKafka       Exemption = "not continued: Kafka has lost a record that the standby has"
-	TopicRecreated    Exemption = "not continued: the topic was recreated on one side"
-	DeletedAtKafka    Exemption = "not continued: Kafka has deleted records that the standby never had"
-	DeletedInTheStay  Exemption = "not continued: the standby has deleted records of a topic that was compacted"
-	BlockedByDeletion Exemption = "blocked: the preview asks to accept a loss after retention or a deletion"
+	OperatorsChoice  Exemption = "not continued: the operator chose that"
+	TailAtKafka      Exemption = "not continued: Kafka has a tail, and was not truncated"
+	HangingInTail    Exemption = "not continued: a transaction hangs in Kafka's tail, and the operator has not aborted it"
+	LostAtKafka      Exemption = "not continued: Kafka has lost a record that the standby has"
+	TopicRecreated   Exemption = "not continued: the topic was recreated on one side"
+	DeletedAtKafka   Exemption = "not continued: Kafka has deleted records that the standby never had"
+	DeletedInTheStay Exemption = "not continued: the standby has deleted records of a topic that was compacted"
+)
+
+// Correct refusals, which end a scenario. Tidemark has changed or dropped nothing, and only the operator can decide.
+const (
+	RefusedAfterDeletion Exemption = "refused: a plan would remove older records at Kafka, or leave deleted ones there"
+	RefusedExpiredKeys   Exemption = "refused: a replay keeps keys in the vault whose tombstones retention may have deleted"
 )
 
 // Cases that the scenarios avoid because of Kafka or of their own cost.
@@ -54,7 +59,6 @@ const (
 	ChangedKeyLate   Exemption = "known limit: a record whose key has changed is replayed after the delivered rest of its tail"
 	RetriedTwice     Exemption = "known limit: an append that a topic needs keeps both copies of a retried record"
 	FillerSpace      Exemption = "known limit: filler markers take disk space at Kafka"
-	UncertainKeys    Exemption = "known defect: a replay leaves keys out after retention has run in a compacted topic"
 	TailCompacted    Exemption = "known limit: a replica is not truncated if Kafka's cleaner has rewritten its tail"
 	NoLateCompaction Exemption = "known limit, avoided: no topic becomes compacted after its records were recovered out of order"
 )
@@ -65,10 +69,10 @@ var Exemptions = []Exemption{
 	KeptDespiteTrim, HeldForReview,
 	RecoveredOffset, RecoveredReread, PlannedShift, OutOfOrderReread, SetBack,
 	OperatorsChoice, TailAtKafka, HangingInTail, LostAtKafka, TopicRecreated, DeletedAtKafka, DeletedInTheStay,
-	BlockedByDeletion,
+	RefusedAfterDeletion, RefusedExpiredKeys,
 	SameSettings, NoVerification, NoReassignment, UnreadOnFinish, NoOutput, OnlyPlainLost,
 	DeliveredTwice, ChangedKeyLate, RetriedTwice,
-	FillerSpace, UncertainKeys, TailCompacted, NoLateCompaction,
+	FillerSpace, TailCompacted, NoLateCompaction,
 }
 
 // Use counts a use of an exemption.
