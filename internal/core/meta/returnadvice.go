@@ -22,7 +22,8 @@ type TailReplay struct {
 	Older bool `json:"older,omitempty"`
 	// Repartitioned is set if Kafka's topic had been recreated with fewer partitions, so its keys belong in others.
 	Repartitioned bool `json:"repartitioned,omitempty"`
-	// Divergences has an element for each partition of a compacted topic. Its offsets are local until the cutover.
+	// Divergences has an element for each partition of a compacted or renumbered topic. Its offsets are local until the
+	// cutover.
 	Divergences []Divergence `json:"divergences,omitempty"`
 }
 

@@ -2,9 +2,12 @@ package source
 
 import (
 	"context"
+	"strconv"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"tidemark/internal/core/types"
 )
 
 // TopicConfigs is the configuration of one topic at the source.
@@ -73,4 +76,33 @@ func (c *Client) configs(ctx context.Context, kind kmsg.ConfigResourceType, ownS
 		return nil
 	})
 	return out, err
+}
+
+// DefaultRetention returns the retention.ms that a topic would inherit without a value of its own, or 0 if the source does not
+// say. It needs no permission on the cluster, because a topic's synonyms show its brokers' settings.
+func (c *Client) DefaultRetention(ctx context.Context, topic string) (retention types.Millis, err error) {
+	req := kmsg.NewPtrDescribeConfigsRequest()
+	req.IncludeSynonyms = true
+	req.Resources = []kmsg.DescribeConfigsRequestResource{
+		{ResourceType: resourceTopic, ResourceName: topic, ConfigNames: []string{"retention.ms"}},
+	}
+	units := map[string]types.Millis{"log.retention.ms": 1, "log.retention.minutes": 60_000, "log.retention.hours": 3_600_000}
+	err = c.anyBroker(ctx, func(cn *conn) error {
+		kr, err := cn.ask(ctx, req)
+		if err != nil {
+			return err
+		}
+		for _, r := range kr.(*kmsg.DescribeConfigsResponse).Resources {
+			for _, e := range r.Configs {
+				for _, s := range e.ConfigSynonyms { // the one that counts comes first
+					if s.Value != nil && retention == 0 {
+						value, _ := strconv.ParseInt(*s.Value, 10, 64) // the source has validated it
+						retention = types.Millis(value) * units[s.Name]
+					}
+				}
+			}
+		}
+		return nil
+	})
+	return retention, err
 }

@@ -162,10 +162,7 @@ func TestATruncatedTailIsDelivered(t *testing.T) {
 		p.startMirror("orders")
 		p.failOver()
 		p.uploadTail("orders")
-		_, err := p.here.Mirrors().Truncations().Report(t.Context(), mirror, status.TruncationReport{
-			ClusterID: p.kafka.ClusterID(), Broker: meta.TruncatedBroker{Broker: p.kafka.NodeID(), Finished: true, Replicas: 1},
-		})
-		check(t, err)
+		p.reportTruncated(1)
 		p.here.produce("orders", "new")
 		id := p.kafka.topicID("orders")
 		p.startRecommended(status.ReturnRequest{})

@@ -31,14 +31,18 @@ func (p *pair) commitAtKafka(value string, sequence int32, epoch, markerEpoch in
 
 // retryCommit sends the commit whose response was lost to the standby, which must reject it.
 func (p *pair) retryCommit(epoch, version int16) {
+	if got := p.commitHere(epoch, version); got != kerr.TransactionAbortable && got != kerr.UnknownProducerID {
+		p.t.Fatalf("the retried commit gets %v", got)
+	}
+}
+
+func (p *pair) commitHere(epoch, version int16) error {
 	versions := kversion.Stable()
 	versions.SetMaxKeyVersion(int16(kmsg.EndTxn), version)
 	request := &kmsg.EndTxnRequest{TransactionalID: "payments", ProducerID: paymentsProducer, ProducerEpoch: epoch, Commit: true}
 	response, err := request.RequestWith(p.t.Context(), p.here.connect(kgo.MaxVersions(versions)))
 	check(p.t, err)
-	if got := kerr.ErrorForCode(response.ErrorCode); got != kerr.TransactionAbortable && got != kerr.UnknownProducerID {
-		p.t.Fatalf("the retried commit gets %v", got)
-	}
+	return kerr.ErrorForCode(response.ErrorCode)
 }
 
 func TestATransactionThatWasReportedAsFailedWaits(t *testing.T) {

@@ -43,15 +43,28 @@ func (p *pair) replayLeft(topic string) replay.Outcome {
 // replayFirst replays the first of a return's tails to Kafka.
 func (p *pair) replayFirst(topic string, tails []status.SavedTail) replay.Outcome {
 	p.t.Helper()
+	if tails[0].Topic != topic {
+		p.t.Fatalf("the first tail is %+v", tails[0])
+	}
+	return p.runReplay(p.replayJob(tails, 0))
+}
+
+// replayJob returns the replay in order of one of a return's tails to Kafka.
+func (p *pair) replayJob(tails []status.SavedTail, i int) *replay.Job {
+	p.t.Helper()
 	entries, err := p.here.Vault().List()
 	check(p.t, err)
-	entry := entries[slices.IndexFunc(entries, func(e vault.Entry) bool { return e.ID == tails[0].Entry })]
+	entry := entries[slices.IndexFunc(entries, func(e vault.Entry) bool { return e.ID == tails[i].Entry })]
 	dial := func(ctx context.Context, _, to string) (net.Conn, error) { return p.network.dial(ctx, to, 0) }
-	atKafka, _ := p.kafka.Image().TopicByName(topic)
-	job := replay.Job{Purpose: replay.ForReturn, Tails: tails, Request: replay.Request{
-		Entry: entry, Open: tasks.Opener(p.here.Vault(), entry.ID), Topic: topic, TopicID: atKafka.ID, InOrder: true,
-		Bootstrap: []string{kafkaAddress}, Connect: []kgo.Opt{kgo.Dialer(dial)},
+	atKafka, _ := p.kafka.Image().TopicByName(entry.Topic)
+	return &replay.Job{Purpose: replay.ForReturn, Tails: tails, Request: replay.Request{
+		Entry: entry, Open: tasks.Opener(p.here.Vault(), entry.ID), Topic: entry.Topic, TopicID: atKafka.ID, InOrder: true,
+		Partition: entry.Partition, Bootstrap: []string{kafkaAddress}, Connect: []kgo.Opt{kgo.Dialer(dial)},
 	}}
+}
+
+func (p *pair) runReplay(job *replay.Job) replay.Outcome {
+	p.t.Helper()
 	out, err := job.Run(p.t.Context())
 	check(p.t, err)
 	return out

@@ -262,6 +262,7 @@ var independentReasons = map[string]string{
 	returnapi.WaitsOutput:     "a replay leaves out whole transactions, in every topic",
 	returnapi.WaitsFailed:     "the same",
 	returnapi.WaitsReview:     "the planner treats it like precedes-deletion",
+	returnapi.WaitsTruncation: "the same",
 	returnapi.WaitsPartly:     "no transaction of a compacted topic is delivered",
 	returnapi.WaitsNoCopy:     "the delivery treats an entry that it cannot read like one that is rejected",
 	returnapi.WaitsOlder:      "they are not in the tail",

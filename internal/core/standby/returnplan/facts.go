@@ -93,6 +93,8 @@ type Mirror struct {
 	// WasTruncated is set if `kafka truncate` has ever run, and Truncated has its reports since the last failover.
 	WasTruncated bool
 	Truncated    []meta.TruncatedBroker
+	// MayHideMissed is set if those count replicas of other topics than the returned ones, and may have missed as many.
+	MayHideMissed bool `json:",omitempty"`
 	// User is the one with which the mirror reads Kafka afterwards. Denied has what it may not do, by topic.
 	User         User
 	Denied       map[string]Operations
@@ -178,7 +180,9 @@ type Topic struct {
 	WasShortened bool `json:",omitempty"`
 	// WasMirrored is set if it was copied from Kafka's present topic, and IsRecreated if that is its predecessor.
 	WasMirrored, IsRecreated bool
-	Partitions               []Partition
+	// AddedInLag counts the failed-over partitions that Kafka may have added after the others' tails had begun.
+	AddedInLag int32 `json:",omitempty"`
+	Partitions []Partition
 }
 
 // Partition describes a partition of this cluster.
@@ -211,6 +215,10 @@ type Tail struct {
 	ID      string
 	Point   types.Offset
 	Writers writeback.TailWriters
+	// Before counts the offsets below Point from which it has the beginnings of transactions.
+	Before types.Offset `json:",omitempty"`
+	// IsContested is set if another replica's tail has another leader epoch at one of its offsets.
+	IsContested bool `json:",omitempty"`
 }
 
 // Groups describes the groups of both clusters.

@@ -157,7 +157,7 @@ func storeReplay(t *TopicDraft, a writeback.Advice) {
 		plan.Replay.Repartitioned = t.isRepartitioned()
 	}
 	plan.Replay = mergeReplays(abortedReplay(t), plan.Replay)
-	if plan.Replay != nil && t.Compact {
+	if plan.Replay != nil && (t.Compact || plan.Renumber && plan.Mode != meta.ModeAppend) {
 		replay := *plan.Replay
 		replay.Divergences = divergences(t)
 		plan.Replay = &replay
@@ -172,10 +172,10 @@ func (t *TopicDraft) isRepartitioned() bool {
 	return isOtherTopic && t.At.Partitions < len(t.Surveys)
 }
 
-// mayHaveKeysElsewhere reports whether the tail has keys, and partitions were added since the failover. Only a replay
+// mayHaveKeysElsewhere reports whether the tail has keys, and partitions were added since it began. Only a replay
 // compares those keys, because a delivery reads one partition.
 func (t *TopicDraft) mayHaveKeysElsewhere() bool {
-	return t.failedOver() > 0 && int(t.failedOver()) != len(t.Partitions) && Overtaken(t) > 0
+	return t.keyPartitions() > 0 && int(t.keyPartitions()) != len(t.Partitions) && Overtaken(t) > 0
 }
 
 func isReplayed(scope string) bool { return scope == meta.ReplayAll || scope == meta.ReplayPart }

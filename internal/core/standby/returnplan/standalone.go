@@ -52,6 +52,8 @@ func withholdDependent(tails []*tail) {
 			t.withhold(returnapi.WaitsSchemas)
 		case t.topic.tailPrecedesDeletion && t.advice.Replay != meta.ReplayNone:
 			t.withhold(returnapi.WaitsDeletion)
+		case t.topic.hasUncertainTruncation() && t.advice.Replay != meta.ReplayNone:
+			t.withhold(returnapi.WaitsTruncation)
 		}
 	}
 	// A delivery leaves out a compacted topic's record if its key has a newer value. A client can write that value at any time,

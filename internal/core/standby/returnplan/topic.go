@@ -53,7 +53,7 @@ func (p *Planning) findTargets() bool {
 		local := &f.Topics[i]
 		target := Ask(p.Draft, p.Facts.Known.Targets, p.way.Question(p, local.Name))
 		ret.Topics[i] = meta.ReturnTopic{Name: local.Name, ID: local.ID, Promotions: local.Promotions, PromotedAt: local.PromotedAt}
-		ret.Topics[i].FailedOver = local.failedOver()
+		ret.Topics[i].FailedOver = local.keyPartitions()
 		p.Topics = append(p.Topics, &TopicDraft{
 			Topic: local, Whole: p, Target: target, Surveys: slices.Clone(target.Surveys),
 			At: f.Kafka.Topics[local.Name], Earlier: f.WrittenEarlier(local.Name), Copying: f.Copying(local.Name),
@@ -69,8 +69,11 @@ func (p *Planning) findTargets() bool {
 	return p.Draft.Open == nil
 }
 
-// failedOver counts the partitions that the topic had at its failover.
-func (t *Topic) failedOver() (count int32) {
+// keyPartitions counts the partitions that the topic had when its tails began.
+func (t *Topic) keyPartitions() int32 { return t.FailedOver() - t.AddedInLag }
+
+// FailedOver counts the partitions that the topic had at its failover.
+func (t *Topic) FailedOver() (count int32) {
 	for _, p := range t.Partitions {
 		if p.Failover != nil {
 			count++

@@ -29,11 +29,14 @@ type truncation struct {
 	reports map[types.BrokerID]meta.TruncatedBroker
 	// replicas counts each broker's replicas of the mirrored partitions.
 	replicas map[types.BrokerID]int
+	// mayHideMissed is as in Mirror.
+	mayHideMissed bool
 }
 
 func newTruncation(p *Planning) truncation {
 	tr := truncation{
 		kafka: &p.Facts.Kafka, reports: map[types.BrokerID]meta.TruncatedBroker{}, replicas: map[types.BrokerID]int{},
+		mayHideMissed: p.Facts.Mirror.MayHideMissed,
 	}
 	for _, report := range p.Facts.Mirror.Truncated {
 		tr.reports[report.Broker] = report
@@ -55,7 +58,7 @@ func newTruncation(p *Planning) truncation {
 func (tr truncation) missed(tp types.TopicPartition) (brokers []types.BrokerID) {
 	for _, broker := range tr.kafka.Access[tp.Topic].Placement[tp.Partition] {
 		report := tr.reports[broker]
-		sawAllDirectories := report.Replicas >= tr.replicas[broker]
+		sawAllDirectories := report.Replicas >= tr.replicas[broker] && !tr.mayHideMissed
 		if !sawAllDirectories || !report.HasTruncated(tp) {
 			brokers = append(brokers, broker)
 		}
@@ -88,6 +91,21 @@ func (tr truncation) checkReplicas(t *TopicDraft) {
 				"which `kafka truncate` on its broker checks"
 		}
 	}
+}
+
+// hasUncertainTruncation reports whether a truncated tail can have records that Kafka had dropped in an election, or those of a
+// transaction whose first commit marker was mirrored. The local log shows the latter only while it has them.
+func (t *TopicDraft) hasUncertainTruncation() bool {
+	for n, s := range t.Surveys {
+		local := t.Partitions[n]
+		for _, tail := range local.Tails {
+			mayBeCommitted := tail.Before > 0 && local.Failover != nil && tail.Point < local.Failover.LogEnd
+			if tail.IsContested || s.ContestsTruncated || mayBeCommitted && s.Start > tail.Point-tail.Before {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // place gives a placed topic the entries that its replay needs.

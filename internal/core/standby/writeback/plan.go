@@ -41,6 +41,8 @@ type Survey struct {
 	// Overtaken is at most how many records of the tail have a key that was written here since the failover. It includes a
 	// truncated tail, and is 0 for a compacted topic.
 	Overtaken int64 `json:",omitempty"`
+	// ContestsTruncated is set if Kafka's tail has later leader epochs at the offsets of a truncated one.
+	ContestsTruncated bool `json:",omitempty"`
 	// HasSchemas is set if the partition is a schema registry's.
 	HasSchemas bool `json:",omitempty"`
 	// Expired counts the unmirrored offsets that Kafka has deleted before they could be saved.

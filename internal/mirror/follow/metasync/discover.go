@@ -453,6 +453,9 @@ func (syncer *Syncer) addPartitions(ctx context.Context, here *meta.Topic, t *so
 		return syncer.whileRunning(image, added, func(states []meta.MirrorState, limits control.Limits) ([]meta.Plan, error) {
 			for i := range states {
 				states[i].SourceTopicID = t.ID // differs from ours after a source upgrade
+				if image.FeatureLevel(meta.FeatureMetadata) >= meta.LevelLatest {
+					states[i].AddedAt = syncer.link.Node.Now()
+				}
 			}
 			req.Mirrors = states
 			unchanged := mirroredStill(image, here.ID)

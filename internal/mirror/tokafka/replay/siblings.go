@@ -120,6 +120,7 @@ func (s *KeySearch) run(ctx context.Context, r Request) error {
 // job, whose keys then count as changed.
 func (s *KeySearch) readKeys(ctx context.Context, r Request) (oldest types.Millis, err error) {
 	oldest = r.Entry.At
+	firstIn := map[string]int32{}
 	for _, e := range s.entries {
 		isOwn := e.ID == r.Entry.ID
 		if isOwn {
@@ -127,10 +128,17 @@ func (s *KeySearch) readKeys(ctx context.Context, r Request) (oldest types.Milli
 		}
 		err := walk(ctx, &Request{Entry: e.Entry, Open: e.Open}, func(h *batch.Header, raw []byte) error {
 			return eachRecord(raw, func(rec *batch.Record) error {
-				if !h.IsControl() && rec.Key != nil {
-					s.found[string(rec.Key)] = nil
-					oldest = min(oldest, rec.Timestamp)
+				if h.IsControl() || rec.Key == nil {
+					return nil
 				}
+				key := string(rec.Key)
+				if first, isKnown := firstIn[key]; !isKnown {
+					firstIn[key], s.found[key] = e.Partition, nil
+				} else if first != e.Partition && r.mayHaveKeysInOtherTails() {
+					s.note(first, key)
+					s.note(e.Partition, key)
+				}
+				oldest = min(oldest, rec.Timestamp)
 				return nil
 			})
 		})
@@ -139,6 +147,12 @@ func (s *KeySearch) readKeys(ctx context.Context, r Request) (oldest types.Milli
 		}
 	}
 	return oldest, nil
+}
+
+// mayHaveKeysInOtherTails reports whether a key can have moved to another partition while Kafka accepted the tails. Nothing
+// then shows which of its records is the newer one.
+func (r *Request) mayHaveKeysInOtherTails() bool {
+	return r.Entry.AtKafka != nil && r.belongs == nil && r.siblings.haveChanged()
 }
 
 // openSibling returns partition n of the request's topic for reading.
@@ -171,7 +185,7 @@ func (s *KeySearch) searchPartition(ctx context.Context, r Request, n int32, old
 	if isKnown { // positions decide where they can, because producers choose the timestamps
 		from = min(from, known.Offset)
 	}
-	keys := newerKeys{sought: s, partition: n, open: map[int64][]string{}}
+	keys := newerKeys{sought: s, partition: n, open: map[int64][]string{}, countsReplayed: r.mayHaveKeysInOtherTails()}
 	first, last, err := d.scan(ctx, from, keys.observe)
 	if err != nil {
 		return err
@@ -222,6 +236,8 @@ type newerKeys struct {
 	partition int32
 	open      map[int64][]string // the keys in open transactions, by producer
 	read      int64
+	// countsReplayed is set if a record from another partition's tail can be newer.
+	countsReplayed bool
 }
 
 func (k *newerKeys) observe(s stored) {
@@ -233,7 +249,7 @@ func (k *newerKeys) observe(s stored) {
 			k.sought.note(k.partition, k.open[s.ProducerID]...)
 		}
 		delete(k.open, s.ProducerID)
-	case isReplayed, !k.sought.seeks(s.Key):
+	case isReplayed && !k.countsReplayed, !k.sought.seeks(s.Key):
 	case s.transactional:
 		k.open[s.ProducerID] = append(k.open[s.ProducerID], string(s.Key))
 	default:

@@ -28,6 +28,13 @@ func (s *Saved) Writers() writeback.TailWriters {
 	return writeback.TailWriters{Producers: t.Producers, Committed: s.Committed, Plain: t.Plain, FirstCommitAt: t.FirstCommitAt}
 }
 
+// IsContestedBy reports whether another tail has another leader epoch at one of this one's offsets. Epochs that agree at the
+// last common offset agree below it too.
+func (s *Saved) IsContestedBy(other Saved) bool {
+	last := min(s.To, other.To) - 1
+	return other.Cause == s.Cause && last >= max(s.Truncated.Point, other.Truncated.Point) && s.EpochAt(last) != other.EpochAt(last)
+}
+
 // FindSaved returns the copies that the running nodes have. After an error, those of some nodes are missing.
 func FindSaved(
 	ctx context.Context, peers *peer.Router, mirror string, partitions []types.TopicPartition,

@@ -209,6 +209,11 @@ func statusOf(image *meta.Image, rec *meta.MirrorRecord) status.TruncationStatus
 	return st
 }
 
+// HasUnseenReplicas reports whether the truncations have found fewer replicas than Kafka has of the failed-over partitions.
+func HasUnseenReplicas(image *meta.Image, rec *meta.MirrorRecord) bool {
+	return statusOf(image, rec).UnseenReplicas > 0
+}
+
 // replicasAtSource counts Kafka's replicas of the failed-over partitions, as far as their replication factors are known.
 func replicasAtSource(image *meta.Image, rec *meta.MirrorRecord) (count int) {
 	for t := range image.TopicsByName() {

@@ -8,6 +8,7 @@ const (
 	WaitsTransaction  = "transaction-part"
 	WaitsSchemas      = "schema-conflict"
 	WaitsDeletion     = "precedes-deletion"
+	WaitsTruncation   = "uncertain-truncation"
 	WaitsReview       = "needs-review"
 	WaitsOlder        = "older-records"
 	WaitsConsistent   = "consistent-failover"
@@ -42,8 +43,8 @@ var WaitTexts = map[string]WaitText{
 	},
 	WaitsFailed: {
 		Why: "in a transaction that was reported as failed",
-		Check: "A producer was told that its last transaction had failed. Replay that one only if the application has " +
-			"neither repeated nor canceled it. Any earlier transactions that wait with it were acknowledged.",
+		Check: "A producer got an error for the commit of its last transaction. Replay that one only if the application " +
+			"has neither repeated nor canceled it. Any earlier transactions that wait with it were acknowledged.",
 	},
 	WaitsTransaction: {
 		Why: "in transactions that cannot be delivered whole",
@@ -56,6 +57,11 @@ var WaitTexts = map[string]WaitText{
 			"whose id now means another schema, so compare the ids first.",
 	},
 	WaitsDeletion: {Why: "older than a deletion of records here"},
+	WaitsTruncation: {
+		Why: "from a truncated replica whose log Kafka had changed",
+		Check: "An election or a crash at Kafka has replaced a part of a truncated tail. Its entries may have records that " +
+			"were never acknowledged, or that consumers already have. Compare them, and replay the right ones by id.",
+	},
 	WaitsReview: {
 		Why: "possibly input or output of exactly-once applications",
 		Check: "Check what the exactly-once applications have written since the failover. A replay can double it, " +

@@ -14,11 +14,9 @@ import (
 	"tidemark/internal/core/standby/returnplan/returnapi"
 	"tidemark/internal/core/standby/writeback"
 	"tidemark/internal/core/types"
-	"tidemark/internal/mirror/follow/inherit"
 	"tidemark/internal/mirror/status"
 	"tidemark/internal/mirror/tokafka/kafkaadmin"
 	"tidemark/internal/mirror/tokafka/kafkareturn/tasks"
-	"tidemark/internal/protocol/source"
 )
 
 // Tails reads the ledger's entries of the topics that a return delivers. open are in the order of their replay, and
@@ -56,7 +54,7 @@ func (d *returnDriver) deliver(ctx context.Context) error {
 	})
 }
 
-// addKafkaRetention sets the parts' KafkaRetention. It stays 0 for a default that Kafka does not show.
+// addKafkaRetention sets the parts' KafkaRetention.
 func (d *returnDriver) addKafkaRetention(ctx context.Context, parts []tasks.Part) error {
 	if len(parts) == 0 {
 		return nil
@@ -65,20 +63,12 @@ func (d *returnDriver) addKafkaRetention(ctx context.Context, parts []tasks.Part
 	if err != nil {
 		return err
 	}
-	cluster, err := d.Kafka.Metadata(ctx, []string{})
+	inherited, err := d.Kafka.DefaultRetention(ctx, parts[0].Topic)
 	if err != nil {
 		return err
 	}
-	var brokers []types.BrokerID
-	for _, b := range cluster.Brokers {
-		brokers = append(brokers, b.ID)
-	}
-	values, err := inherit.Read(ctx, d.Kafka, brokers)
-	if err != nil && source.CodeOf(err) == source.CodeNone {
-		return err
-	}
 	const key = writeback.RetentionMs
-	fallback := values.TopicDefaults()[key]
+	fallback := strconv.FormatInt(int64(inherited), 10)
 	for i, p := range parts {
 		at := present[p.Topic]
 		own := at.Set[key]
@@ -199,9 +189,16 @@ func (d *returnDriver) replicasOf(written tasks.Report) (followers, holders []ta
 	return followers, holders
 }
 
+var noteExpiresEarly = note.Plain("Delivered records keep their timestamps, so Kafka can delete them after half of " +
+	"retention.ms. Start the stopped consumers before then, of")
+
 func recordDelivery(r *meta.Return, results []tasks.Result, delivered []string) {
 	var left note.List
+	var expiring []string
 	for _, result := range results {
+		if result.ExpiresEarly {
+			expiring = append(expiring, result.TopicPartition.String())
+		}
 		if result.Undelivered == "" {
 			continue
 		}
@@ -216,6 +213,7 @@ func recordDelivery(r *meta.Return, results []tasks.Result, delivered []string) 
 		}
 	}
 	r.Notes = append(r.Notes, findings.FirstLines(left.Messages(), "It has done so for %d more reasons.")...)
+	r.Notes = append(r.Notes, noteExpiresEarly.Naming(expiring...)...)
 	if len(delivered) > 0 {
 		findings.Record(r, findings.Delivered,
 			"Delivered Kafka's unmirrored records of "+phrase.Names(delivered)+", after the newer ones.")

@@ -1,7 +1,9 @@
 package localstate
 
 import (
+	"cmp"
 	"fmt"
+	"math"
 	"slices"
 
 	"tidemark/internal/core/meta"
@@ -77,12 +79,20 @@ func SplitForeign(image *meta.Image, rec *meta.MirrorRecord, topics []string) (o
 	return own, foreign
 }
 
-// FailedOverPartitions counts the partitions that a topic had at its failover. Those that were added since have had none.
-func FailedOverPartitions(image *meta.Image, topic types.TopicID) (count int32) {
+// KeyPartitions counts the partitions that a topic had at Kafka when its tails began. Those that were added after the failover
+// have had no promotion. Those that Kafka added while an older partition lagged do not count either.
+func KeyPartitions(image *meta.Image, topic types.TopicID) (count int32) {
+	completeAt := types.Millis(math.MaxInt64)
 	for p := range image.PartitionsOf(topic) {
-		if p.Record != nil && p.Record.LastPromotion() != nil {
-			count++
+		made := p.Record.LastPromotion()
+		if made == nil {
+			continue
 		}
+		if m := p.Record.Mirror; m != nil && m.AddedAt > completeAt {
+			break
+		}
+		count++
+		completeAt = min(completeAt, made.At-cmp.Or(made.MissingMs, made.At)) // without a bound, the tail can be of any age
 	}
 	return count
 }

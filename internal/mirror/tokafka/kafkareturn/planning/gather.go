@@ -392,6 +392,7 @@ func (g *gatherer) describeTopic(name string) returnplan.Topic {
 		}
 		t.Partitions = append(t.Partitions, p)
 	}
+	t.AddedInLag = t.FailedOver() - localstate.KeyPartitions(g.image, local.ID)
 	t.IsRecreated = at != nil && g.rec.HasDeleted(at.ID) && t.Promotions == 0
 	return t
 }
@@ -409,6 +410,8 @@ func (g *gatherer) findTails(ctx context.Context) error {
 	}
 	m := &g.facts.Mirror
 	m.WasTruncated, m.Truncated = true, truncation.Brokers(g.image, g.rec)
+	hasReturned := len(m.StillMirrored) > 0 || g.rec.Stay != nil && len(g.rec.Stay.Remaining) > 0
+	m.MayHideMissed = hasReturned || len(g.facts.Unselected) > 0 && truncation.HasUnseenReplicas(g.image, g.rec)
 	var partitions []types.TopicPartition
 	for _, part := range g.partsOf(g.topics...) {
 		partitions = append(partitions, part.TopicPartition)
@@ -422,7 +425,10 @@ func (g *gatherer) findTails(ctx context.Context) error {
 		for _, e := range slices.SortedFunc(slices.Values(copies[tp]), func(a, b truncation.Saved) int { return cmp.Compare(a.At, b.At) }) {
 			isListed := slices.ContainsFunc(p.Tails, func(other returnplan.Tail) bool { return other.ID == e.ID })
 			if e.Cause == vault.CauseSourceTail && !isListed {
-				p.Tails = append(p.Tails, returnplan.Tail{ID: e.ID, Point: e.Truncated.Point, Writers: e.Writers()})
+				p.Tails = append(p.Tails, returnplan.Tail{
+					ID: e.ID, Point: e.Truncated.Point, Writers: e.Writers(), Before: e.Truncated.Point - e.From,
+					IsContested: slices.ContainsFunc(copies[tp], e.IsContestedBy),
+				})
 			}
 		}
 		p.MayBeCompacted = slices.ContainsFunc(m.Truncated, func(b meta.TruncatedBroker) bool {

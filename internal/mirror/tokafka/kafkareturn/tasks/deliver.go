@@ -92,7 +92,21 @@ func (v *Visit) deliver(topic *meta.ReturnTopic, inOrder bool) error {
 		}
 	}
 	v.Result.Delivered = delivered
-	return v.syncLocal()
+	if len(delivered) > 0 {
+		v.Result.ExpiresEarly, err = expiresEarly(job, v.Env.Node.Now())
+	}
+	return cmp.Or(err, v.syncLocal())
+}
+
+// expiresEarly reports whether all records of a delivery's log have used more than a twentieth of the retention.
+func expiresEarly(job replay.Job, now types.Millis) (bool, error) {
+	half := job.Settings.Retention
+	if half <= 0 {
+		return false, nil
+	}
+	recent, err := job.Local.FirstAt(max(now-half/10, 1))
+	_, _, end := job.Local.Bounds()
+	return recent >= end, err
 }
 
 // probe finds out whether the entries have transactions, and whether a delivery might leave a part of them.
@@ -175,7 +189,7 @@ func (v *Visit) deliveryTo(topic *meta.ReturnTopic, epoch types.LeaderEpoch) (jo
 	for _, id := range v.Entries {
 		job.Tails = append(job.Tails, status.SavedTail{
 			Entry: id, Topic: v.Topic, Partition: v.Partition, Divergence: &d,
-			KeyPartitions:      localstate.FailedOverPartitions(v.Env.Node.Image(), v.ID),
+			KeyPartitions:      localstate.KeyPartitions(v.Env.Node.Image(), v.ID),
 			RewrittenProducers: topic.Replay.Rewritten, OwnTransactions: topic.Replay.Own,
 			ReturnEnd: plan.Goal - plan.Map.Shift(), // Kafka has accepted nothing since the plan
 		})

@@ -37,7 +37,7 @@ func (v *Visit) surveyOvertaken(s *writeback.Survey, kafka, local logcopy.Log) (
 	if !exists {
 		return nil
 	}
-	failedOver := localstate.FailedOverPartitions(image, v.ID)
+	failedOver := localstate.KeyPartitions(image, v.ID)
 	keysHaveMoved := failedOver > 0 && failedOver != topic.Record.Partitions
 	if failover == nil {
 		failover = &meta.PromotionRecord{LogEnd: local.End}
@@ -62,6 +62,27 @@ func (v *Visit) surveyOvertaken(s *writeback.Survey, kafka, local logcopy.Log) (
 		return err
 	})
 	return err
+}
+
+// surveyContest sets Survey.ContestsTruncated.
+func (v *Visit) surveyContest(s *writeback.Survey) error {
+	rec, _ := v.Env.Node.Image().Partition(v.ID, v.Partition)
+	failover := rec.LastPromotion()
+	if t, _ := v.copying(); failover == nil || s.TailRecords == 0 || t != nil {
+		return nil
+	}
+	for _, e := range v.Env.VaultWriter.EntriesOf(v.TopicPartition) {
+		if e.Truncated == nil || !v.isRemovedTail(e, failover.At) || e.To <= s.Tail {
+			continue
+		}
+		last := min(e.To, s.KafkaEnd) - 1
+		end, err := v.epochEnd(e.EpochAt(last))
+		if err != nil {
+			return err
+		}
+		s.ContestsTruncated = s.ContestsTruncated || end.Epoch != e.EpochAt(last) || end.End <= last
+	}
+	return nil
 }
 
 // isRemovedTail reports whether a truncation or an aborted rebuild has left an entry of a failover to be replayed.

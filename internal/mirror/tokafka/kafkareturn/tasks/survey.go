@@ -100,6 +100,9 @@ func (v *Visit) forecast(s *writeback.Survey, kafka, local logcopy.Log, from typ
 	if err := v.surveyOvertaken(s, kafka, local); err != nil {
 		return err
 	}
+	if err := v.surveyContest(s); err != nil {
+		return err
+	}
 	if err := v.surveyAges(s, local, from); err != nil {
 		return err
 	}

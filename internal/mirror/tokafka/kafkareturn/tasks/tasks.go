@@ -200,6 +200,8 @@ type Result struct {
 	// Delivered has the entries that a Deliver has completed, and Undelivered says why it has left the others.
 	Delivered   map[string]vault.Replay `json:",omitempty"`
 	Undelivered string                  `json:",omitempty"`
+	// ExpiresEarly is set if retention can delete the delivered records much sooner than new ones.
+	ExpiresEarly bool `json:",omitempty"`
 	// NeedsReview is set if no replay should write those by itself either.
 	NeedsReview bool `json:",omitempty"`
 	// HasSchemas is set with Probe if the partition is a schema registry's.
