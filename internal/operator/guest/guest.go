@@ -30,8 +30,10 @@ const (
 	ordersPerPartition = 50 * time.Microsecond
 	// ordersTimeout passes over a node that has frozen.
 	ordersTimeout = 10 * time.Second
-	retryPause    = 500 * time.Millisecond
-	leaveTimeout  = 10 * time.Second
+	// ordersLife is how long a guest stays without orders. The standby cannot fence it, which an abort may need.
+	ordersLife   = time.Minute
+	retryPause   = 500 * time.Millisecond
+	leaveTimeout = 10 * time.Second
 )
 
 // Standby is how the guest reaches the cluster that is the primary.
@@ -165,6 +167,7 @@ func (g *Guest) exchangeOrders(ctx context.Context) (time.Duration, error) {
 	}
 	orders, err := g.standby.Orders(ctx, report)
 	if err != nil {
+		g.table.expireOrders(time.Now())
 		return 0, fmt.Errorf("the guest cannot get its orders: %w", err)
 	}
 	if !orders.Leave && orders.ClusterID != g.clusterID {

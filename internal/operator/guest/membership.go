@@ -93,12 +93,13 @@ func (m *membership) forget() {
 	m.guest.table.setBrokerEpoch(0)
 }
 
-// leave unregisters the guest, unless another one has taken its place.
+// leave unregisters the guest, unless another one has taken its place. Kafka rejects that if it would change 10,000
+// partitions, and after the fence it changes none.
 func (m *membership) leave(ctx context.Context) error {
 	if m.epoch == 0 {
 		return nil
 	}
-	_, err := m.controller.Heartbeat(ctx, kraft.Identity{ID: takeover.Guest, Epoch: m.epoch})
+	err := m.controller.Fence(ctx, kraft.Identity{ID: takeover.Guest, Epoch: m.epoch})
 	if err == nil {
 		err = m.guest.kafka.UnregisterBroker(ctx, takeover.Guest)
 	}

@@ -28,6 +28,8 @@ type table struct {
 	// brokerEpoch is that of the guest's registration, or 0.
 	brokerEpoch types.BrokerEpoch
 	orders      takeover.Orders
+	// orderedAt is when the standby has last responded.
+	orderedAt time.Time
 	// areCurrent is set if the orders were requested after that registration. Earlier ones may be those of an aborted return.
 	areCurrent bool
 	// rehearsedFor is the return for which the guest has passed its own part of the rehearsal.
@@ -109,6 +111,7 @@ func (t *table) setBrokerEpoch(epoch types.BrokerEpoch) {
 func (t *table) takeOrders(sent takeover.Report, orders takeover.Orders) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	t.orderedAt = time.Now()
 	if sent.BrokerEpoch != t.brokerEpoch || sent.Version != "" && orders.Version == sent.Version {
 		return
 	}
@@ -131,6 +134,15 @@ func (t *table) takeOrders(sent takeover.Report, orders takeover.Orders) {
 	t.toStep.raise()
 	t.toLocate.raise()
 	t.toRehearse.raise()
+}
+
+// expireOrders makes the guest leave Kafka if the standby has not responded for too long. New orders bring it back.
+func (t *table) expireOrders(now time.Time) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if now.Sub(t.orderedAt) > ordersLife {
+		t.orders.Leave, t.orders.Version = true, ""
+	}
 }
 
 // mustRehearse is called with mu held.

@@ -153,7 +153,19 @@ type Identity struct {
 
 // Heartbeat claims to have read all metadata, because a lower offset would keep other brokers from shutting down.
 func (c *Controller) Heartbeat(ctx context.Context, who Identity) (isFenced bool, err error) {
-	req := &kmsg.BrokerHeartbeatRequest{BrokerID: int32(who.ID), BrokerEpoch: int64(who.Epoch), CurrentMetadataOffset: math.MaxInt64}
+	return c.heartbeat(ctx, who, false)
+}
+
+// Fence takes a broker's leaderships away. Unlike UnregisterBroker, that works for any number of partitions.
+func (c *Controller) Fence(ctx context.Context, who Identity) error {
+	_, err := c.heartbeat(ctx, who, true)
+	return err
+}
+
+func (c *Controller) heartbeat(ctx context.Context, who Identity, wantsFence bool) (isFenced bool, err error) {
+	req := &kmsg.BrokerHeartbeatRequest{
+		BrokerID: int32(who.ID), BrokerEpoch: int64(who.Epoch), CurrentMetadataOffset: math.MaxInt64, WantFence: wantsFence,
+	}
 	resp, err := ask(ctx, c, req, 0, func(resp *kmsg.BrokerHeartbeatResponse) int16 { return resp.ErrorCode })
 	return err != nil || resp.IsFenced, err
 }

@@ -1,7 +1,6 @@
 package returnplan
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 
@@ -54,14 +53,12 @@ func isManagedHost(host string) bool {
 // WhyNoGuest says why Kafka cannot have a guest for the planned topics, or returns "".
 func (p *Planning) WhyNoGuest() string {
 	var tiered []string
-	partitions := 0
 	for _, t := range p.Topics {
 		c := t.Target.Configs
 		isOn := func(key string) bool { return isTrue(c.Final(key)) || isTrue(presentConfigs(c).Final(key)) }
 		if isOn(remoteStorage) || isOn(confluentTiering) {
 			tiered = append(tiered, t.Name)
 		}
-		partitions += len(t.Partitions)
 	}
 	switch {
 	case strings.HasPrefix(p.Facts.Kafka.ClusterID, "redpanda."):
@@ -70,9 +67,6 @@ func (p *Planning) WhyNoGuest() string {
 		return "it shows no KRaft controllers, as with ZooKeeper"
 	case len(tiered) > 0:
 		return "a truncation does not reach the tiered storage of " + phrase.Names(tiered)
-	case partitions > takeover.PartitionsMax:
-		return fmt.Sprintf("its controller cannot remove a broker with more than %d partitions, and the return has %d; "+
-			"--topic selects fewer", takeover.PartitionsMax, partitions)
 	}
 	switch h := Ask(p.Draft, p.Facts.Known.Hosting, HostingQuestion{}); {
 	case h.IsStrimzi:

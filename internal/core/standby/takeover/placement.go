@@ -23,10 +23,6 @@ func Real(brokers []types.BrokerID) []types.BrokerID {
 	return slices.DeleteFunc(slices.Clone(brokers), IsTemporary)
 }
 
-// PartitionsMax bounds the partitions of one guest. Kafka's controller writes a record for each when the guest registers
-// again or is unregistered, and rejects an operation with more than 10,000. The rest is for new partitions of other topics.
-const PartitionsMax = 9_900
-
 // Broker is one of Kafka's own brokers.
 type Broker struct {
 	ID        types.BrokerID

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"tidemark/internal/base/clock"
+	"tidemark/internal/core/errcode"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/standby/outcome"
 	"tidemark/internal/core/standby/takeover"
@@ -78,7 +79,11 @@ func (d *Return) isGuestWorking(ctx context.Context) bool {
 // unregister comes before the partitions are given back, because a guest that has lost its way here could take them again.
 func (d *Return) unregister(ctx context.Context) error {
 	d.desk.dismiss()
-	if err := d.Kafka.UnregisterBroker(ctx, takeover.Guest); err != nil {
+	err := d.Kafka.UnregisterBroker(ctx, takeover.Guest)
+	if source.CodeOf(err) == errcode.PolicyViolation { // a guest that still runs asks for the fence, with or without orders
+		return errors.New("waiting until Kafka has fenced the guest, which has too many partitions to be unregistered before that")
+	}
+	if err != nil {
 		return err
 	}
 	return d.Kafka.UnregisterBroker(ctx, takeover.Spare)
