@@ -40,6 +40,8 @@ func (p *Partition) Leave(at Surroundings) Step {
 		return Step{Action: Elect}
 	case slices.ContainsFunc(at.Removing, IsTemporary):
 		return p.awaitMove(at)
+	case len(at.Removing) > 0:
+		return Step{}
 	}
 	target := p.chooseTarget(at)
 	if target == nil || slices.Equal(target, p.State.Replicas) {
@@ -64,7 +66,7 @@ func (p *Partition) awaitMove(at Surroundings) Step {
 }
 
 // chooseTarget replaces the temporary brokers. If Kafka has no other broker, they keep their places as the last replicas, until
-// one starts or the standby reports the missing replica. It returns nil if Kafka has rejected both.
+// one starts or the standby reports the missing replica.
 func (p *Partition) chooseTarget(at Surroundings) []types.BrokerID {
 	replicas, target := p.State.Replicas, p.leaving.target
 	if target == nil {
@@ -81,9 +83,31 @@ func (p *Partition) chooseTarget(at Surroundings) []types.BrokerID {
 	isOwn := func(id types.BrokerID) bool { return !IsTemporary(id) }
 	target = slices.Concat(p.inElectionOrder(Real(replicas), at), slices.DeleteFunc(slices.Clone(replicas), isOwn))
 	if p.isRejected(target) {
-		return nil
+		return p.withoutRejectedBroker(at)
 	}
 	return target
+}
+
+// withoutRejectedBroker lets the guest resign although Kafka accepts one of the partition's brokers in no assignment. No code
+// says which, so it replaces each in turn, until Kafka has rejected them all.
+func (p *Partition) withoutRejectedBroker(at Surroundings) []types.BrokerID {
+	replicas := p.State.Replicas
+	if p.State.Leader != Guest {
+		return nil
+	}
+	for _, suspect := range Real(replicas) {
+		kept := slices.DeleteFunc(slices.Clone(replicas), func(id types.BrokerID) bool { return id == suspect })
+		others := slices.DeleteFunc(slices.Clone(at.Brokers()), func(b Broker) bool { return b.ID == suspect })
+		target := p.inElectionOrder(Replacement(kept, len(replicas), others, at.Partition), at)
+		if len(target) < len(replicas) {
+			target = append(target, Guest)
+		}
+		if len(target) == len(replicas) && !p.isRejected(target) {
+			p.leaving.target = target
+			return target
+		}
+	}
+	return nil
 }
 
 // inElectionOrder puts stopped brokers last where a preferred election has to replace the guest. Other partitions keep their

@@ -111,7 +111,8 @@ func (o *otherTopic) check(stops types.BrokerID, before int) error {
 	}
 	k := o.kafka
 	isRunning := func(id types.BrokerID) bool { return !slices.Contains(k.Fenced, id) }
-	canLead := slices.ContainsFunc(Real(k.Replicas), isRunning) && !slices.Contains(k.Replicas, o.unregistered)
+	isReplaceable := count <= 3 || !slices.Contains(k.Replicas, o.unregistered)
+	canLead := slices.ContainsFunc(Real(k.Replicas), isRunning) && isReplaceable
 	switch {
 	case len(k.Replicas)-len(k.Removing) != count:
 		return fmt.Errorf("the replication factor has changed: %+v", k)
