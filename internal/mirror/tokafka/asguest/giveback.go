@@ -80,7 +80,9 @@ func (d *Return) giveBack(ctx context.Context, plan *meta.Return, topics []strin
 		case isLate && len(p.undecided) > 0:
 			return fmt.Errorf("%s are still being reassigned at Kafka", names(p.undecided))
 		case isLate || len(p.leaderless)+len(p.undecided)+len(p.joining)+len(p.reassign)+len(p.unclean) == 0:
-			d.Progress.Remarks.Add(r.notes(p)...)
+			if topics == nil || plan.Phase == meta.ReturnAborting { // a topic that leaves the plan may be deleted before the end
+				d.Progress.Remarks.Add(r.notes(p)...)
+			}
 			return nil
 		case !host.Sleep(ctx, metadataPoll):
 			return ctx.Err()
