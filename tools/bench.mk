@@ -13,7 +13,7 @@ bench.stay = -v -bench 'Stay$(F)'
 bench.screens = -v -bench 'Screens/$(F)'
 bench.recovery = -v -run '^TestRecovery(Start|Takeover)?$$/($(or $(F),Busy-5000$$))/$(BUILD)'
 KAFKA_BENCHMARKS := $(patsubst bench.%,%,$(filter bench.%,$(.VARIABLES)))
-BENCHMARKS := $(sort $(KAFKA_BENCHMARKS) parts primary size readiness archive)
+BENCHMARKS := $(sort $(KAFKA_BENCHMARKS) parts guest-scale primary size readiness archive)
 
 .PHONY: bench $(BENCHMARKS:%=bench-%)
 bench: bench-$(or $(B),parts) ## the benchmark B; docs/performance.md has the results
@@ -30,6 +30,9 @@ bench-parts:
 
 bench-size: $(BIN) jars
 	$(JARS) $(TEST) -tags kafka,bench -timeout 60m -v -run '^TestSize$$' ./test/production/
+
+bench-guest-scale: $(BIN) jars
+	$(JARS) $(TEST) -tags kafka,bench -timeout 60m -v -run '^$$' -bench 'GuestScale/$(F)' -benchtime 1x ./test/kafka/
 
 bench-primary: $(BIN) jars
 	$(JARS) $(TEST) -tags kafka,bench -timeout 60m -v -run '^$$' -bench 'Primary/$(F)' -benchtime 1x ./test/scale/primary/

@@ -4,6 +4,7 @@ package kafka_test
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -33,12 +34,8 @@ func BenchmarkGuest(b *testing.B) {
 		b.Run(fmt.Sprintf("stored-%dGiB", gib), func(b *testing.B) { benchGuestTail(b, gib) })
 	}
 	b.Run("3000-partitions-on-disk", func(b *testing.B) { benchGuestPartitions(b, "") })
-	b.Run("3000-partitions-in-memory", func(b *testing.B) { // in production, Kafka's brokers do not share a disk
-		dir, err := os.MkdirTemp("/dev/shm", "kafka")
-		must.NoError(b, err)
-		b.Cleanup(func() { _ = os.RemoveAll(dir) })
-		benchGuestPartitions(b, dir)
-	})
+	// In production, Kafka's brokers do not share a disk.
+	b.Run("3000-partitions-in-memory", func(b *testing.B) { benchGuestPartitions(b, inMemory(b)) })
 }
 
 func benchGuestPartition(b *testing.B) {
@@ -120,6 +117,66 @@ func benchGuestPartitions(b *testing.B, dir string) {
 	g.requireEqualFiles(topics...)
 }
 
+// BenchmarkGuestScale times an abort and a return on both sides of the 10,000 records that Kafka's controller accepts at once.
+func BenchmarkGuestScale(b *testing.B) {
+	for _, partitions := range []int{3000, 12_000} {
+		b.Run(fmt.Sprint(partitions), func(b *testing.B) { benchGuestScale(b, partitions) })
+	}
+}
+
+// benchGuestScale has one broker and no distance, which leaves the work that grows with the partitions.
+func benchGuestScale(b *testing.B, total int) {
+	const partitions, patience = 100, 10 * time.Minute
+	var topics []string
+	for n := range total / partitions {
+		topics = append(topics, fmt.Sprint("small-", n))
+	}
+	kafka := cluster.Start(b, cluster.Options{Dir: inMemory(b), JVM: []string{"-Xmx2g", "-XX:+UseSerialGC"}, Props: defaultTimers})
+	g := distantGuest{newGuestTrip(b, kafka, 1, "log.cleaner.backoff.ms=15000", "mirror.metadata.refresh.ms=10000"), 1}
+	g.create(partitions, topics...)
+	g.writeUnkeyed(g.kafka, 10, partitions, topics...)
+	g.mirror("create", "--source", g.kafka)
+	g.awaitStandby(g.kafka, topics...)
+	g.mirror("failover", "--yes")
+	g.writeUnkeyed(g.kafka, 1, 1, topics...)
+	g.writeUnkeyed(g.here, 10, partitions, topics...)
+
+	began, copying := time.Now(), g.startGuest("--copy-only")
+	await.NoErrorEvery(b, 100*time.Millisecond, patience, "Kafka has caught up", func() error {
+		if !copying.Running() {
+			b.Fatalf("the guest has ended: %s", copying.LastLine())
+		}
+		if !strings.Contains(copying.Output(), "Kafka has caught up") {
+			return errors.New(copying.LastLine())
+		}
+		return nil
+	})
+	b.ReportMetric(time.Since(began).Seconds(), "s-first-copy")
+	b.ReportMetric(float64(peakResidentKiB(copying.PID()))/1024, "first-peak-MiB")
+	began = time.Now()
+	g.mirror("return", "--abort", "--yes")
+	b.ReportMetric(time.Since(began).Seconds(), "s-abort")
+	g.requireEqualFiles(topics...)
+
+	g.writeUnkeyed(g.here, 10, partitions, topics...)
+	g.flags = append(g.flags, "--api", "http://"+g.nodes[0].http, "--no-deliver")
+	g.timeCommand(b)
+	g.requireEqualFiles(topics...)
+}
+
+func inMemory(b *testing.B) (dir string) {
+	dir, err := os.MkdirTemp("/dev/shm", "kafka")
+	must.NoError(b, err)
+	b.Cleanup(func() { _ = os.RemoveAll(dir) })
+	return dir
+}
+
+var defaultTimers = map[string]string{
+	"broker.session.timeout.ms": "9000", "broker.heartbeat.interval.ms": "2000",
+	"log.retention.check.interval.ms": "300000", "log.cleaner.backoff.ms": "15000",
+	"controller.quorum.fetch.timeout.ms": "20000", // not Kafka's default, so that a busy machine causes no elections
+}
+
 // distantGuest is a guestTrip of one node, in which only the benchmark's own clients cross no distance.
 type distantGuest struct {
 	*guestTrip
@@ -130,11 +187,7 @@ type distantGuest struct {
 func newDistantGuest(b *testing.B, brokers int, dir string) distantGuest {
 	packets := relay.StartPackets(b, regionRoundTrip)
 	kafka := cluster.Start(b, cluster.Options{Brokers: brokers, Combined: true, Packets: &packets, Dir: dir,
-		JVM: []string{"-Xmx1g", "-XX:+UseSerialGC"}, Props: map[string]string{
-			"broker.session.timeout.ms": "9000", "broker.heartbeat.interval.ms": "2000", // these four are Kafka's defaults
-			"log.retention.check.interval.ms": "300000", "log.cleaner.backoff.ms": "15000",
-			"controller.quorum.fetch.timeout.ms": "20000", // a busy machine causes no elections
-		}})
+		JVM: []string{"-Xmx1g", "-XX:+UseSerialGC"}, Props: defaultTimers})
 	g := newGuestTrip(b, kafka, 1, "log.cleaner.backoff.ms=15000")
 	n := g.nodes[0]
 	n.stop()

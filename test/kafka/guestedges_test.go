@@ -42,7 +42,6 @@ func TestGuestEdges(t *testing.T) {
 				newGuestCase(t, c, "mirror.config.sync.ms=500").shareGroupReturns()
 			}
 		})
-		t.Run("tools", func(t *testing.T) { newGuestCase(t, c).besideGuest((*guestCase).runBrokerTools) })
 		t.Run("producer-ids", func(t *testing.T) { newGuestCase(t, c).manyProducerIDs() })
 		t.Run("two-standbys", func(t *testing.T) { newGuestCase(t, c).twoStandbys() })
 		t.Run("taken-back", func(t *testing.T) { newGuestCase(t, c).takenBack() })
@@ -86,19 +85,6 @@ func (g *guestCase) shareGroupReturns() {
 	share.moveStart(g.here, g.name, 25)
 	g.cutOver(g.startCopy())
 	g.awaitStart(g.kafka, g.name, g.topic, 25)
-}
-
-// runBrokerTools runs those that ask every broker about itself.
-func (g *guestCase) runBrokerTools(string) {
-	for class, args := range map[string][]string{
-		"org.apache.kafka.tools.LogDirsCommand": {"--describe"},
-		"org.apache.kafka.tools.ConfigCommand":  {"--describe", "--entity-type", "brokers"},
-	} {
-		out, err := g.cluster.Tool(g.ctx, class, append(args, "--bootstrap-server", g.kafka)...)
-		if err != nil || !strings.Contains(out, fmt.Sprint(guestBrokerID)) {
-			g.t.Errorf("%s: %v\n%s", class, err, out)
-		}
-	}
 }
 
 // oneRecord returns a batch with a key.

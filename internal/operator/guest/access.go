@@ -1,6 +1,7 @@
 package guest
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,7 +14,6 @@ import (
 
 	"tidemark/internal/core/acl"
 	"tidemark/internal/mirror/tokafka/kafkaaccess"
-	"tidemark/internal/protocol/auth"
 	"tidemark/internal/protocol/source"
 	"tidemark/internal/protocol/wire"
 )
@@ -27,12 +27,22 @@ type access struct {
 	known atomic.Pointer[knownAccess]
 	// turn selects the broker to try first.
 	turn atomic.Uint32
+	// endpoints are those that have been added, and files has the brokers' listeners. Only add and refresh use them.
+	endpoints []*endpoint
+	files     map[source.Broker]brokerFile
+}
+
+// route leads from one of the guest's endpoints to the brokers that can authenticate its clients.
+type route struct {
+	*endpoint
+	addresses []string
 }
 
 type knownAccess struct {
-	// brokers are the addresses of those that can authenticate the guest's clients, and hosts the IP addresses of all.
-	brokers, hosts []string
-	acls           sortedACLs
+	// routes are by listener, and hosts the IP addresses of all brokers.
+	routes map[string]route
+	hosts  []string
+	acls   sortedACLs
 	// areACLsRead is not set if Kafka's authorizer does not list them.
 	areACLsRead bool
 }
@@ -47,21 +57,26 @@ func (all sortedACLs) From(b acl.Binding) iter.Seq[acl.Binding] {
 
 func namesHost(b acl.Binding) bool { return b.Host != acl.Wildcard }
 
+// add comes before an endpoint listens, and before the guest runs.
+func (a *access) add(ctx context.Context, e *endpoint) error {
+	a.endpoints = append(a.endpoints, e)
+	return a.refresh(ctx)
+}
+
 func (a *access) refresh(ctx context.Context) error {
 	md, err := a.kafka.Metadata(ctx, []string{})
 	if err != nil {
 		return fmt.Errorf("the guest cannot read Kafka's metadata: %w", err)
 	}
-	next := &knownAccess{}
-	isKerberos := a.site.brokers.SASL != nil && a.site.brokers.SASL.Mechanism == auth.GSSAPI
+	next := &knownAccess{routes: map[string]route{}}
+	for _, e := range a.endpoints {
+		next.routes[e.listener.Name] = a.routeOf(ctx, e, md.Brokers)
+	}
 	for _, b := range md.Brokers {
-		if !isKerberos || b.Host == a.site.host { // a ticket is for one host
-			next.brokers = append(next.brokers, b.Address())
-		}
 		addresses, _ := net.DefaultResolver.LookupHost(ctx, b.Host) // such a broker is then turned away where hosts matter
 		next.hosts = append(next.hosts, addresses...)
 	}
-	if len(next.brokers) == 0 {
+	if len(next.routes[a.site.listener.Name].addresses) == 0 {
 		return errors.New("with Kerberos, the guest must have the host name of one of Kafka's brokers that is running")
 	}
 	if a.site.rules != nil {
@@ -75,15 +90,33 @@ func (a *access) refresh(ctx context.Context) error {
 	return nil
 }
 
-// dial connects to a real broker, without authenticating by SASL. Each call begins with another one.
-func (a *access) dial(ctx context.Context) (conn net.Conn, err error) {
-	known := a.known.Load()
-	if known == nil {
-		return nil, errNotServed
+// routeOf asks each broker once for its other listeners, on which the guest may have no login to read the metadata.
+func (a *access) routeOf(ctx context.Context, e *endpoint, brokers []source.Broker) route {
+	r, isInterBroker := route{endpoint: e}, e == &a.site.endpoint
+	for _, b := range brokers {
+		address := b.Address()
+		if !isInterBroker && a.files[b] == nil {
+			inForce, _ := a.kafka.BrokerValues(ctx, b.ID, []string{"listeners", "advertised.listeners"}) // the next refresh asks again
+			a.files[b] = runningFile(inForce)
+		}
+		if !isInterBroker {
+			address, _ = a.files[b].addressesOf(e.listener.Name)
+		}
+		host, port, err := net.SplitHostPort(address)
+		host = cmp.Or(host, b.Host)
+		if err == nil && (!e.isKerberos || host == e.host) { // a ticket is for one host
+			r.addresses = append(r.addresses, net.JoinHostPort(host, port))
+		}
 	}
-	for range known.brokers {
+	return r
+}
+
+// dial connects to a real broker, without authenticating by SASL. Each call begins with another one.
+func (a *access) dial(ctx context.Context, r route) (conn net.Conn, err error) {
+	err = errNotServed
+	for range r.addresses {
 		dialing, cancel := context.WithTimeout(ctx, requestTimeout)
-		conn, err = a.site.brokers.DialContext(dialing, "tcp", known.brokers[int(a.turn.Add(1))%len(known.brokers)])
+		conn, err = r.brokers.DialContext(dialing, "tcp", r.addresses[int(a.turn.Add(1))%len(r.addresses)])
 		cancel()
 		if err == nil {
 			break
@@ -93,9 +126,9 @@ func (a *access) dial(ctx context.Context) (conn net.Conn, err error) {
 }
 
 // mayRelay reports whether a real broker would grant a relayed request no more than the client's own.
-func (a *access) mayRelay() bool {
+func (a *access) mayRelay(e *endpoint) bool {
 	known := a.known.Load()
-	return a.site.rules == nil || !a.site.isCertified && known.areACLsRead && !slices.ContainsFunc(known.acls, namesHost)
+	return a.site.rules == nil || !e.isCertified && known.areACLsRead && !slices.ContainsFunc(known.acls, namesHost)
 }
 
 // mayBeBroker completes the real broker's verdict on a client's ClusterAction.

@@ -99,21 +99,12 @@ func (g *Guest) CheckRights(ctx context.Context) error {
 	return nil
 }
 
-// checkConnections needs the guest's listener.
 func (g *Guest) checkConnections(ctx context.Context) error {
-	if err := g.access.refresh(ctx); err != nil {
-		return err
-	}
 	controller := kraft.NewController(g.site.controllers)
 	defer controller.Close()
 	if _, err := controller.Heartbeat(ctx, kraft.Identity{ID: takeover.Spare, Epoch: -1}); !kraft.IsUnregistered(err) {
 		return fmt.Errorf("cannot use Kafka's controllers as a broker: %w", cmp.Or(err, errors.New("they accept an unknown broker")))
 	}
-	own, err := source.DialDirect(ctx, g.site.brokers, g.Address())
-	if err != nil {
-		return fmt.Errorf("the brokers could not connect to the guest; name an address that they trust with --guest-address: %w", err)
-	}
-	own.Close()
 	if _, err := g.standby.Records.Metadata(ctx, []string{}); err != nil {
 		return fmt.Errorf("cannot read the standby; pass its address with --bootstrap, and a login with --command-config: %w", err)
 	}

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
-	"net"
 	"slices"
 	"sync"
 	"time"
@@ -46,11 +45,15 @@ type Standby struct {
 
 // Guest listens from Open until Close.
 type Guest struct {
+	// Unserved names the listeners of Kafka's clients that it does not have, each with the cause.
+	Unserved []string
+
 	site      *Site
 	standby   Standby
 	kafka     source.Writer
 	clusterID string
-	address   source.Broker
+	// endpoints begins with the site's own.
+	endpoints []*endpoint
 	server    *kafkanet.Server
 	table     *table
 	access    *access
@@ -76,14 +79,16 @@ func Open(ctx context.Context, site *Site, standby Standby, log *slog.Logger) (*
 	}
 	site = g.site
 	g.table.checkpointTime = site.checkpointTime
-	g.access = &access{site: site, kafka: g.kafka}
+	g.access = &access{site: site, kafka: g.kafka, files: map[source.Broker]brokerFile{}}
 	g.producers = newProducers(g)
 	g.server = kafkanet.NewServer(kafkanet.Options{Handler: &handler{guest: g}, Logger: log, MemoryBytes: 128 << 20,
 		MaxFrameBytes: 16 << 20})
-	bound, err := g.server.Listen(site.listener)
+	err := g.listen(ctx, &site.endpoint)
 	if err == nil {
-		g.address = source.Broker{ID: takeover.Guest, Host: site.host, Port: int32(bound.(*net.TCPAddr).Port), Rack: site.rack}
 		err = g.checkConnections(ctx)
+	}
+	if err == nil {
+		err = g.serveClients(ctx)
 	}
 	if err != nil {
 		g.Close()
@@ -94,9 +99,6 @@ func Open(ctx context.Context, site *Site, standby Standby, log *slog.Logger) (*
 
 // ClusterID returns that of the guest's Kafka.
 func (g *Guest) ClusterID() string { return g.clusterID }
-
-// Address returns the one that Kafka's brokers must reach.
-func (g *Guest) Address() string { return g.address.Address() }
 
 // Close stops listening.
 func (g *Guest) Close() {

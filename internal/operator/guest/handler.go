@@ -31,8 +31,7 @@ const (
 // errNotServed closes a connection. Kafka's clients then turn to another broker.
 var errNotServed = errors.New("the guest does not serve this request")
 
-// handler serves Kafka's brokers. Applications that share their listener take the guest for any broker, so it passes their
-// requests to a real one.
+// handler serves Kafka's brokers. Applications take the guest for any broker, so it passes their requests to a real one.
 type handler struct{ guest *Guest }
 
 // connection is a client's, with the guest's own to a real broker on its behalf. That broker authenticates the client.
@@ -44,9 +43,10 @@ type connection struct {
 
 // Handle implements net.Handler.
 func (h *handler) Handle(ctx context.Context, req *wire.Request) (*wire.Response, error) {
+	route := h.guest.access.known.Load().routes[req.Listener]
 	c, isKnown := req.Conn.State.(*connection)
 	if !isKnown {
-		broker, err := h.guest.access.dial(ctx)
+		broker, err := h.guest.access.dial(ctx, route)
 		if err != nil {
 			return nil, err
 		}
@@ -67,37 +67,75 @@ func (h *handler) Handle(ctx context.Context, req *wire.Request) (*wire.Response
 		dir := kmsg.NewDescribeLogDirsResponseDir()
 		dir.Dir = "/tidemark-guest"
 		return wire.Encode(req, &kmsg.DescribeLogDirsResponse{Dirs: []kmsg.DescribeLogDirsResponseDir{dir}}), nil
-	case wire.KeyDescribeConfigs:
+	case wire.KeyDescribeConfigs, wire.KeyIncrementalAlterConfigs:
 		if own := ownConfigs(req); own != nil {
 			return wire.Encode(req, own), nil
 		}
-	case wire.KeyFetch, wire.KeyListOffsets, wire.KeyWriteTxnMarkers:
+	case wire.KeyListOffsets:
+		if isTool(req.ClientID) && h.guest.access.mayRelay(route.endpoint) {
+			return h.listForTool(c, req)
+		}
+		return h.serveBroker(ctx, c, req)
+	case wire.KeyFetch, wire.KeyWriteTxnMarkers:
 		return h.serveBroker(ctx, c, req)
 	}
-	if !h.guest.access.mayRelay() {
+	if !h.guest.access.mayRelay(route.endpoint) {
 		return nil, errNotServed
 	}
 	return c.relay(req)
 }
 
-// ownConfigs says that the guest has no settings, or returns nil if the request is for anything else. A real broker describes
-// only its own.
-func ownConfigs(req *wire.Request) *kmsg.DescribeConfigsResponse {
+// ownConfigs says that the guest has no settings, or returns nil if the request is for anything else. A real broker handles
+// only its own. A change has no effect and succeeds, because Kafka's tools set and remove throttles on every broker.
+func ownConfigs(req *wire.Request) kmsg.Response {
+	isOwn := func(kind kmsg.ConfigResourceType, name string) bool {
+		isBroker := kind == kmsg.ConfigResourceTypeBroker || kind == kmsg.ConfigResourceTypeBrokerLogger
+		return isBroker && name == strconv.Itoa(int(takeover.Guest))
+	}
 	body, _ := req.Decode() // the real broker rejects a malformed request
-	asked, isDecoded := body.(*kmsg.DescribeConfigsRequest)
-	if !isDecoded {
-		return nil
-	}
-	resp := kmsg.NewPtrDescribeConfigsResponse()
-	for _, r := range asked.Resources {
-		isBroker := r.ResourceType == kmsg.ConfigResourceTypeBroker || r.ResourceType == kmsg.ConfigResourceTypeBrokerLogger
-		if !isBroker || r.ResourceName != strconv.Itoa(int(takeover.Guest)) {
-			return nil
+	switch asked := body.(type) {
+	case *kmsg.DescribeConfigsRequest:
+		resp := kmsg.NewPtrDescribeConfigsResponse()
+		for _, r := range asked.Resources {
+			if !isOwn(r.ResourceType, r.ResourceName) {
+				return nil
+			}
+			described := kmsg.DescribeConfigsResponseResource{ResourceType: r.ResourceType, ResourceName: r.ResourceName}
+			resp.Resources = append(resp.Resources, described)
 		}
-		described := kmsg.DescribeConfigsResponseResource{ResourceType: r.ResourceType, ResourceName: r.ResourceName}
-		resp.Resources = append(resp.Resources, described)
+		return resp
+	case *kmsg.IncrementalAlterConfigsRequest:
+		resp := kmsg.NewPtrIncrementalAlterConfigsResponse()
+		for _, r := range asked.Resources {
+			if !isOwn(r.ResourceType, r.ResourceName) {
+				return nil
+			}
+			altered := kmsg.IncrementalAlterConfigsResponseResource{ResourceType: r.ResourceType, ResourceName: r.ResourceName}
+			resp.Resources = append(resp.Resources, altered)
+		}
+		return resp
 	}
-	return resp
+	return nil
+}
+
+// listForTool gives Kafka's tools the log ends, without which they fail for all topics. A real broker checks their rights.
+func (h *handler) listForTool(c *connection, req *wire.Request) (*wire.Response, error) {
+	body, err := req.Decode()
+	if err != nil {
+		return nil, err
+	}
+	asked, checked := body.(*kmsg.ListOffsetsRequest), kmsg.NewPtrListOffsetsResponse()
+	if err := c.ask(asked, checked); err != nil {
+		return nil, err
+	}
+	for _, topic := range checked.Topics {
+		for _, p := range topic.Partitions {
+			if errcode.Code(p.ErrorCode) == errcode.TopicAuthorizationFailed {
+				return wire.Encode(req, checked), nil // the client asks again for the other topics
+			}
+		}
+	}
+	return wire.Encode(req, h.listOffsets(asked, true)), nil
 }
 
 // withoutAddressee removes the guest's ids from an ApiVersions request. The real broker would take the connection for a
@@ -116,7 +154,7 @@ func (h *handler) withoutAddressee(req *wire.Request) *wire.Request {
 
 func (h *handler) serveBroker(ctx context.Context, c *connection, req *wire.Request) (*wire.Response, error) {
 	if time.Now().After(c.trustedUntil) {
-		if !h.guest.access.mayBeBroker(req) {
+		if req.Listener != h.guest.site.listener.Name || !h.guest.access.mayBeBroker(req) {
 			return nil, errNotServed
 		}
 		if err := c.requireClusterAction(); err != nil {
@@ -144,13 +182,8 @@ func (c *connection) requireClusterAction() error {
 	probe, part := kmsg.NewPtrFetchRequest(), kmsg.NewFetchRequestTopicPartition()
 	probe.Version, probe.ReplicaID, probe.SessionEpoch = 11, int32(takeover.Guest), -1
 	probe.Topics = []kmsg.FetchRequestTopic{{Topic: "no such topic", Partitions: []kmsg.FetchRequestTopicPartition{part}}}
-	frame, err := c.exchange(kmsg.NewRequestFormatter(kmsg.FormatterClientID("tidemark-guest")).AppendRequest(nil, probe, 0),
-		requestTimeout)
-	if err != nil {
-		return err
-	}
-	resp := kmsg.FetchResponse{Version: probe.Version}
-	if err := resp.ReadFrom(frame[8:]); err != nil {
+	var resp kmsg.FetchResponse
+	if err := c.ask(probe, &resp); err != nil {
 		return err
 	}
 	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 ||
@@ -158,6 +191,21 @@ func (c *connection) requireClusterAction() error {
 		return errNotServed
 	}
 	return nil
+}
+
+// ask sends a request in the client's name.
+func (c *connection) ask(req kmsg.Request, resp kmsg.Response) error {
+	frame, err := c.exchange(kmsg.NewRequestFormatter(kmsg.FormatterClientID("tidemark-guest")).AppendRequest(nil, req, 0),
+		requestTimeout)
+	if err != nil {
+		return err
+	}
+	resp.SetVersion(req.GetVersion())
+	header := 8
+	if resp.IsFlexible() {
+		header++ // Kafka sends no tagged fields there
+	}
+	return resp.ReadFrom(frame[min(header, len(frame)):])
 }
 
 // relay passes a request and its response on unchanged.

@@ -28,10 +28,10 @@ type membership struct {
 
 // registration describes one of the temporary brokers. Its directory stays the same, or Kafka would take its replicas for lost.
 func (g *Guest) registration(id types.BrokerID, incarnation [16]byte) kraft.Registration {
-	r := kraft.Registration{
-		Broker: g.address, ClusterID: g.clusterID, Listener: g.site.listener.Name, Protocol: g.site.protocol, Incarnation: incarnation,
+	r := kraft.Registration{ID: id, Rack: g.site.rack, ClusterID: g.clusterID, Incarnation: incarnation}
+	for _, e := range g.endpoints {
+		r.Listeners = append(r.Listeners, kraft.Listener{Name: e.listener.Name, Protocol: e.protocol, Host: e.host, Port: e.port})
 	}
-	r.ID = id
 	copy(r.Directory[:], fmt.Sprint("guest-", id))
 	return r
 }

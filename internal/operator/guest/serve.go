@@ -3,6 +3,7 @@ package guest
 import (
 	"context"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -150,9 +151,14 @@ func (h *handler) addRecords(p *partition, at *position, limit int, part *wire.F
 // coordinatorClient begins the client id with which Kafka's group coordinator asks for the lag of share groups.
 const coordinatorClient = "NetworkPartitionMetadataClient-client-"
 
+// isTool reports whether a client id is that of one of Kafka's tools, or the default of its admin client.
+func isTool(clientID string) bool {
+	return strings.HasPrefix(clientID, "adminclient-") || clientID == "GetOffsetShell"
+}
+
 // listOffsets tells a replica whose fetch was out of range where to begin. The guest claims no records beyond that. A group
-// coordinator gets the log end, without which it fails every request for a share group's offsets.
-func (h *handler) listOffsets(req *kmsg.ListOffsetsRequest, isCoordinator bool) kmsg.Response {
+// coordinator needs the log end, without which it fails every request for a share group's offsets.
+func (h *handler) listOffsets(req *kmsg.ListOffsetsRequest, showsEnd bool) kmsg.Response {
 	t, resp := h.guest.table, kmsg.NewPtrListOffsetsResponse()
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -169,7 +175,7 @@ func (h *handler) listOffsets(req *kmsg.ListOffsetsRequest, isCoordinator bool) 
 				}
 			}
 			// Any other client could take this offset for its position.
-			if isCoordinator && types.Millis(asked.Timestamp) == source.Latest && p != nil && p.topic != nil {
+			if showsEnd && types.Millis(asked.Timestamp) == source.Latest && p != nil && p.topic != nil {
 				part.ErrorCode, part.Offset = 0, int64(max(p.Order.Cut, p.Copied()))
 			}
 			listed.Partitions = append(listed.Partitions, part)

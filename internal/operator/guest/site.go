@@ -16,6 +16,7 @@ import (
 	"tidemark/internal/broker/listeners"
 	"tidemark/internal/config"
 	"tidemark/internal/core/acl"
+	"tidemark/internal/protocol/auth"
 	kafkanet "tidemark/internal/protocol/net"
 	"tidemark/internal/protocol/source"
 )
@@ -25,22 +26,34 @@ const requestTimeout = 8 * time.Second
 
 // Site is what the guest takes from the server.properties of one of Kafka's brokers.
 type Site struct {
-	// brokers and controllers authenticate as that broker does.
-	brokers, controllers *source.Config
-	listener             kafkanet.Listener
-	protocol, host, rack string
-	// isCertified is set if a client's certificate, and not SASL, determines its principal.
-	isCertified bool
+	// endpoint is on the inter-broker listener. Its brokers and controllers authenticate as that broker does.
+	endpoint
+	controllers *source.Config
+	rack        string
 	// rules is nil if Kafka has no authorizer.
 	rules *acl.Rules
 	// checkpointTime is the longest that a broker takes to store its log starts.
 	checkpointTime time.Duration
 
-	// file, address and log are what the site was made from.
-	file    brokerFile
-	address string
-	log     *slog.Logger
+	// file, addresses and log are what the site was made from.
+	file      brokerFile
+	addresses string
+	log       *slog.Logger
 }
+
+// endpoint is the guest's part of one of Kafka's listeners.
+type endpoint struct {
+	listener       kafkanet.Listener
+	protocol, host string
+	// brokers connects to the real ones on that listener.
+	brokers *source.Config
+	// isCertified is set if a client's certificate, and not SASL, determines its principal.
+	isCertified, isKerberos bool
+	// port is set once the guest listens.
+	port int32
+}
+
+func (e *endpoint) address() string { return source.Broker{Host: e.host, Port: e.port}.Address() }
 
 // siteKeys are the settings that this file reads itself.
 var siteKeys = []string{
@@ -77,8 +90,8 @@ func (f brokerFile) get(key string) string {
 }
 
 // entry returns what follows a listener's name and a separator in a list.
-func (f brokerFile) entry(key, listener, separator string) string {
-	for _, element := range strings.Split(f.get(key), ",") {
+func entry(list, listener, separator string) string {
+	for _, element := range strings.Split(list, ",") {
 		if name, value, _ := strings.Cut(element, separator); strings.EqualFold(strings.TrimSpace(name), listener) {
 			return strings.TrimSpace(value)
 		}
@@ -119,8 +132,9 @@ func (f brokerFile) expand() (errs error) {
 	return errs
 }
 
-// ReadSite reads a broker's file. address is the guest's own as HOST:PORT, or empty for a free port of this machine.
-func ReadSite(path, address string, log *slog.Logger) (*Site, error) {
+// ReadSite reads a broker's file. addresses is empty for free ports of this machine. Otherwise it lists the guest's own as
+// HOST:PORT, and as NAME://HOST:PORT for other listeners than the inter-broker one.
+func ReadSite(path, addresses string, log *slog.Logger) (*Site, error) {
 	settings, err := config.FromFile(path)
 	if err != nil {
 		return nil, err
@@ -131,7 +145,7 @@ func ReadSite(path, address string, log *slog.Logger) (*Site, error) {
 	if err := file.expand(); err != nil {
 		return nil, err
 	}
-	site, err := file.site(address, log)
+	site, err := file.site(addresses, log)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
@@ -141,16 +155,14 @@ func ReadSite(path, address string, log *slog.Logger) (*Site, error) {
 // asRunning returns the site with the values that a broker has in force, where the guest's protection depends on them. They
 // can come from --override or a dynamic config. Kafka lists secrets and unknown keys without their values.
 func (s *Site) asRunning(inForce map[string]string) (*Site, error) {
-	file, prefix := slices.Clone(s.file), "listener.name."+strings.ToLower(s.listener.Name)+"."
-	for _, key := range []string{
-		"authorizer.class.name", "ssl.client.auth", prefix + "ssl.client.auth", "ssl.principal.mapping.rules",
-		prefix + "ssl.principal.mapping.rules", "broker.rack", checkpointInterval, firstCheckpoint,
-	} {
-		if inForce[key] != "" {
-			file = append(file, config.Setting{Key: key, Value: inForce[key], Source: config.SourceFile, File: "the running broker"})
+	file := slices.Clone(s.file)
+	for _, setting := range runningFile(inForce) {
+		isOfTLS := strings.HasSuffix(setting.Key, "ssl.client.auth") || strings.HasSuffix(setting.Key, "ssl.principal.mapping.rules")
+		if isOfTLS || slices.Contains([]string{"authorizer.class.name", "broker.rack", checkpointInterval, firstCheckpoint}, setting.Key) {
+			file = append(file, setting)
 		}
 	}
-	running, err := file.site(s.address, s.log)
+	running, err := file.site(s.addresses, s.log)
 	if err != nil {
 		return nil, err
 	}
@@ -160,7 +172,17 @@ func (s *Site) asRunning(inForce map[string]string) (*Site, error) {
 	return running, nil
 }
 
-func (f brokerFile) site(address string, log *slog.Logger) (*Site, error) {
+// runningFile has the settings whose values a broker has disclosed.
+func runningFile(inForce map[string]string) (f brokerFile) {
+	for key, value := range inForce {
+		if value != "" {
+			f = append(f, config.Setting{Key: key, Value: value, Source: config.SourceFile, File: "the running broker"})
+		}
+	}
+	return f
+}
+
+func (f brokerFile) site(addresses string, log *slog.Logger) (*Site, error) {
 	if f.get("process.roles") == "" && f.get("zookeeper.connect") != "" {
 		return nil, errors.New("this Kafka uses ZooKeeper, and a guest needs KRaft; return without --broker-config")
 	}
@@ -172,18 +194,28 @@ func (f brokerFile) site(address string, log *slog.Logger) (*Site, error) {
 			f.get("process.roles"))
 	}
 	name := strings.ToUpper(cmp.Or(f.get("inter.broker.listener.name"), f.get("security.inter.broker.protocol"), "PLAINTEXT"))
-	cfg, brokers, err := f.resolve(name, f.get("sasl.mechanism.inter.broker.protocol"))
+	protocol, err := f.protocol(name)
 	if err != nil {
 		return nil, err
 	}
-	site := &Site{brokers: brokers, protocol: cfg.Protocol(name), rack: f.get("broker.rack"), file: f, address: address, log: log}
+	site := &Site{rack: f.get("broker.rack"), file: f, addresses: addresses, log: log}
 	site.checkpointTime = max(f.duration(checkpointInterval, time.Minute), f.duration(firstCheckpoint, 30*time.Second)) + checkpointMargin
-	site.isCertified = site.protocol == "SSL" && cfg.ClientAuth(name) != "none"
-	site.controllers, err = f.controllers()
+	address := entry(addresses, name, "://")
+	for element := range strings.SplitSeq(addresses, ",") {
+		named, _, isNamed := strings.Cut(element, "://")
+		if !isNamed {
+			address = cmp.Or(address, element)
+		} else if _, bound := f.addressesOf(named); bound == "" {
+			return nil, fmt.Errorf("the guest's address %q is for a listener that the broker does not have", element)
+		}
+	}
+	site.endpoint, err = f.endpoint(name, protocol, address, log)
 	if err != nil {
 		return nil, err
 	}
-	bind, err := f.place(site, name, address)
+	site.listener.Exempt = true
+	site.isKerberos = site.brokers.SASL != nil && site.brokers.SASL.Mechanism == auth.GSSAPI
+	site.controllers, err = f.controllers()
 	if err != nil {
 		return nil, err
 	}
@@ -194,8 +226,21 @@ func (f brokerFile) site(address string, log *slog.Logger) (*Site, error) {
 			site.rules.SuperUsers[principal] = true
 		}
 	}
-	site.listener, err = listeners.WithoutSASL(cfg, name, bind, log)
-	return site, err
+	return site, nil
+}
+
+// endpoint has a free port of this machine if the address is empty.
+func (f brokerFile) endpoint(listener, protocol, address string, log *slog.Logger) (endpoint, error) {
+	cfg, brokers, err := f.resolve(listener, protocol, f.get("sasl.mechanism.inter.broker.protocol"))
+	if err != nil {
+		return endpoint{}, err
+	}
+	e := endpoint{brokers: brokers, protocol: protocol, isCertified: protocol == "SSL" && cfg.ClientAuth(listener) != "none"}
+	bind, err := f.place(&e, listener, address)
+	if err == nil {
+		e.listener, err = listeners.WithoutSASL(cfg, listener, bind, log)
+	}
+	return e, err
 }
 
 func (f brokerFile) controllers() (*source.Config, error) {
@@ -212,20 +257,28 @@ func (f brokerFile) controllers() (*source.Config, error) {
 	if len(names) == 0 || len(addresses) == 0 {
 		return nil, errors.New("it needs controller.listener.names, and controller.quorum.voters or controller.quorum.bootstrap.servers")
 	}
-	_, client, err := f.resolve(strings.ToUpper(names[0]), f.get("sasl.mechanism.controller.protocol"))
+	name := strings.ToUpper(names[0])
+	protocol, err := f.protocol(name)
+	if err != nil {
+		return nil, err
+	}
+	_, client, err := f.resolve(name, protocol, f.get("sasl.mechanism.controller.protocol"))
 	if err == nil {
 		client.Bootstrap = addresses
 	}
 	return client, err
 }
 
+// addressesOf returns the broker's on a listener. Their hosts may be empty.
+func (f brokerFile) addressesOf(listener string) (advertised, bound string) {
+	bound = entry(cmp.Or(f.get("listeners"), "PLAINTEXT://:9092"), listener, "://")
+	return cmp.Or(entry(f.get("advertised.listeners"), listener, "://"), bound), bound
+}
+
 // place finds the broker's address and the guest's, and returns the one to bind.
-func (f brokerFile) place(site *Site, listener, address string) (bind string, err error) {
-	bound := f.entry("listeners", listener, "://")
-	if f.get("listeners") == "" {
-		bound = ":9092"
-	}
-	brokerHost, brokerPort, err := net.SplitHostPort(cmp.Or(f.entry("advertised.listeners", listener, "://"), bound))
+func (f brokerFile) place(e *endpoint, listener, address string) (bind string, err error) {
+	advertised, bound := f.addressesOf(listener)
+	brokerHost, brokerPort, err := net.SplitHostPort(advertised)
 	if err != nil {
 		return "", fmt.Errorf("listeners has no address for the inter-broker listener %s", listener)
 	}
@@ -234,7 +287,7 @@ func (f brokerFile) place(site *Site, listener, address string) (bind string, er
 		hostname = canonicalName(hostname, net.LookupHost, net.LookupAddr)
 	}
 	brokerHost = cmp.Or(brokerHost, hostname)
-	site.brokers.Bootstrap = []string{net.JoinHostPort(brokerHost, brokerPort)}
+	e.brokers.Bootstrap = []string{net.JoinHostPort(brokerHost, brokerPort)}
 	if address == "" && isLocal(brokerHost) {
 		address = net.JoinHostPort(brokerHost, "0")
 	}
@@ -242,7 +295,7 @@ func (f brokerFile) place(site *Site, listener, address string) (bind string, er
 	if _, invalid := strconv.ParseUint(port, 10, 16); err != nil || invalid != nil || host == "" || net.ParseIP(host).IsUnspecified() {
 		return "", fmt.Errorf("the guest's address %q must be the HOST:PORT at which the brokers reach it", address)
 	}
-	site.host = host
+	e.host = host
 	if boundHost, _, _ := net.SplitHostPort(bound); boundHost == "" || net.ParseIP(boundHost).IsUnspecified() || !isLocal(host) {
 		host = ""
 	}
@@ -276,7 +329,7 @@ func (f brokerFile) protocol(listener string) (string, error) {
 	isForControllers := slices.ContainsFunc(f.list("controller.listener.names"), func(n string) bool {
 		return strings.EqualFold(n, listener)
 	})
-	switch protocol := strings.ToUpper(f.entry(key, listener, ":")); {
+	switch protocol := strings.ToUpper(entry(f.get(key), listener, ":")); {
 	case protocol != "":
 		return protocol, nil
 	case slices.Contains([]string{"PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"}, listener):
@@ -288,11 +341,7 @@ func (f brokerFile) protocol(listener string) (string, error) {
 }
 
 // resolve returns the security settings of one listener as those of a node that has no other, and a client for it.
-func (f brokerFile) resolve(listener, mechanism string) (*config.Broker, *source.Config, error) {
-	protocol, err := f.protocol(listener)
-	if err != nil {
-		return nil, nil, err
-	}
+func (f brokerFile) resolve(listener, protocol, mechanism string) (*config.Broker, *source.Config, error) {
 	own := func(key, value string) config.Setting { return config.Flag(key, key, value) }
 	settings := []config.Setting{
 		own("listeners", listener+"://127.0.0.1:0"), own("inter.broker.listener.name", listener),
@@ -308,7 +357,7 @@ func (f brokerFile) resolve(listener, mechanism string) (*config.Broker, *source
 			settings = append(settings, s)
 		}
 	}
-	settings, err = config.Expand(settings)
+	settings, err := config.Expand(settings)
 	if err != nil {
 		return nil, nil, err
 	}

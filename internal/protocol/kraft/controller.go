@@ -88,11 +88,16 @@ func (c *Controller) learnOthers(ctx context.Context) {
 
 // Registration describes a broker.
 type Registration struct {
-	source.Broker
-	ClusterID string
-	// Listener and Protocol are the name and the security protocol of its only listener.
-	Listener, Protocol     string
+	ID                     types.BrokerID
+	ClusterID, Rack        string
+	Listeners              []Listener
 	Incarnation, Directory [16]byte
+}
+
+// Listener is one that a broker advertises.
+type Listener struct {
+	Name, Protocol, Host string
+	Port                 int32
 }
 
 var securityProtocols = map[string]int16{"PLAINTEXT": 0, "SSL": 1, "SASL_PLAINTEXT": 2, "SASL_SSL": 3}
@@ -125,9 +130,11 @@ func (c *Controller) Register(ctx context.Context, r Registration) (types.Broker
 	req := &kmsg.BrokerRegistrationRequest{
 		BrokerID: int32(r.ID), ClusterID: r.ClusterID, IncarnationID: r.Incarnation, LogDirs: [][16]byte{r.Directory},
 		PreviousBrokerEpoch: -1,
-		Listeners: []kmsg.BrokerRegistrationRequestListener{{
-			Name: r.Listener, Host: r.Host, Port: uint16(r.Port), SecurityProtocol: securityProtocols[r.Protocol],
-		}},
+	}
+	for _, l := range r.Listeners {
+		req.Listeners = append(req.Listeners, kmsg.BrokerRegistrationRequestListener{
+			Name: l.Name, Host: l.Host, Port: uint16(l.Port), SecurityProtocol: securityProtocols[l.Protocol],
+		})
 	}
 	if r.Rack != "" {
 		req.Rack = &r.Rack

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"runtime/debug"
+	"strings"
 	"sync"
 	"time"
 
@@ -27,8 +28,8 @@ const noticeableWait = 5 * time.Second
 
 // guestFlags make the command the guest of its return.
 type guestFlags struct {
-	BrokerConfig string `help:"The server.properties of a Kafka broker. Kafka then follows this command, which must keep running at its site." type:"existingfile" placeholder:"FILE"` //nolint:lll // a tag cannot be wrapped
-	GuestAddress string `help:"With --broker-config: where Kafka's brokers reach this command. Default: a free port of this machine." placeholder:"HOST:PORT"`                         //nolint:lll // a tag cannot be wrapped
+	BrokerConfig string `help:"The server.properties of a Kafka broker. Kafka then follows this command, which must keep running at its site." type:"existingfile" placeholder:"FILE"`                                //nolint:lll // a tag cannot be wrapped
+	GuestAddress string `help:"With --broker-config: where Kafka's brokers reach this command. Add ,NAME://HOST:PORT for each listener of its clients. Default: free ports of this machine." placeholder:"HOST:PORT"` //nolint:lll // a tag cannot be wrapped
 
 	standbyBootstrap, standbyConfig string
 	guest                           *guest.Guest
@@ -74,7 +75,7 @@ func (c *mirrorReturnCmd) runAsGuest(ctx context.Context, s cmdenv.Streams, cl *
 		return err
 	}
 	debug.SetMemoryLimit(guest.MemoryLimit)
-	printLines(s, "", fmt.Sprintf("The guest serves Kafka at %s. If it stops, repeat the command.", c.guest.Address()))
+	printLines(s, "", fmt.Sprintf("The guest serves Kafka at %s. If it stops, repeat the command.", strings.Join(c.guest.Addresses(), ", ")))
 	serving, stop := context.WithCancel(ctx)
 	var running sync.WaitGroup
 	running.Go(func() { c.guest.Run(serving) })
@@ -121,6 +122,7 @@ func (c *mirrorReturnCmd) previewWithGuest(
 	if err := c.guest.CheckTopics(ctx, topics); err != nil {
 		return p, fmt.Errorf("--broker-config: %w", err)
 	}
+	p.Findings = append(p.Findings, c.listenerNotes()...)
 	highest, err := c.guest.HighestProducerID(ctx, topics, created)
 	if wait := time.Duration(highest/guest.ProducerIDsPerSecond) * time.Second; wait >= noticeableWait {
 		n := note.Warning.Of("producer-ids").Says("Unless Kafka has issued them already, the guest first uses up %d producer ids, "+
@@ -128,6 +130,20 @@ func (c *mirrorReturnCmd) previewWithGuest(
 		p.Findings = append(p.Findings, n)
 	}
 	return p, err
+}
+
+// listenerNotes says what the guest means for Kafka's clients, whose way to it no rehearsal can try.
+func (f *guestFlags) listenerNotes() (notes []note.Note) {
+	kind := note.Warning.Of("guest-listeners")
+	if f.GuestAddress == "" && len(f.guest.Addresses()) > 1 {
+		notes = append(notes, kind.Says("Kafka's clients will connect to the guest on free ports of this machine. "+
+			"If a firewall prevents that, pass --guest-address."))
+	}
+	if len(f.guest.Unserved) > 0 {
+		notes = append(notes, kind.Says("Admin calls of librdkafka and KafkaJS can fail during the return on the listeners "+
+			"that the guest cannot serve: %s.", cmdenv.Escape(strings.Join(f.guest.Unserved, "; "))))
+	}
+	return notes
 }
 
 // followAsGuest outlasts a standby that does not respond, and a copy that has caught up, because Kafka needs the guest.
