@@ -42,7 +42,10 @@ func TestGuestEdges(t *testing.T) {
 				newGuestCase(t, c, "mirror.config.sync.ms=500").shareGroupReturns()
 			}
 		})
-		t.Run("producer-ids", func(t *testing.T) { newGuestCase(t, c).manyProducerIDs() })
+		t.Run("producer-ids", func(t *testing.T) { newGuestCase(t, c).manyProducerIDs(5_000_000, 1) })
+		t.Run("forgotten-producer", func(t *testing.T) {
+			newGuestCase(t, c, "producer.id.expiration.ms=1", "log.retention.check.interval.ms=100").manyProducerIDs(7_000_000, 0)
+		})
 		t.Run("two-standbys", func(t *testing.T) { newGuestCase(t, c).twoStandbys() })
 		t.Run("taken-back", func(t *testing.T) { newGuestCase(t, c).takenBack() })
 		t.Run("log-start", func(t *testing.T) { newGuestCase(t, c).logStartComesBack() })
@@ -96,9 +99,9 @@ func (g *guestCase) oneRecord(o batch.BuilderOptions, value string) []byte {
 	return raw
 }
 
-// manyProducerIDs returns a topic from the stay with a producer id that this Kafka is far from issuing.
-func (g *guestCase) manyProducerIDs() {
-	const id = 5_000_000
+// manyProducerIDs returns a topic from the stay with a producer id that this Kafka is far from issuing. The standby
+// remembers that producer, or none.
+func (g *guestCase) manyProducerIDs(id int64, remembered int) {
 	g.diverge([]int32{1})
 	created, err := g.admin(g.here).CreateTopic(g.ctx, 1, 1, nil, g.name+".new")
 	must.NoError(g.t, err)
@@ -106,12 +109,21 @@ func (g *guestCase) manyProducerIDs() {
 	req := kmsg.NewPtrProduceRequest()
 	req.Acks, req.Topics = -1, []kmsg.ProduceRequestTopic{{
 		Topic: created.Topic, TopicID: created.ID, Partitions: []kmsg.ProduceRequestTopicPartition{{
-			Records: g.oneRecord(batch.BuilderOptions{LeaderEpoch: types.NoLeaderEpoch, Producer: &batch.Producer{ID: id}}, "foreign"),
+			Records: g.oneRecord(batch.BuilderOptions{LeaderEpoch: types.NoLeaderEpoch, Producer: &batch.Producer{ID: types.ProducerID(id)}}, "foreign"),
 		}},
 	}}
 	resp, err := req.RequestWith(g.ctx, client(g.t, g.here).SeedBrokers()[0])
 	must.NoError(g.t, err)
 	must.NoError(g.t, kerr.ErrorForCode(resp.Topics[0].Partitions[0].ErrorCode))
+	here := g.admin(g.here)
+	eventually(g.t, time.Minute, "the standby's producers", func() error {
+		described, err := here.DescribeProducers(g.ctx, kadm.TopicsSet{created.Topic: {0: {}}})
+		all := slices.DeleteFunc(described.SortedProducers(), func(p kadm.DescribedProducer) bool { return p.ProducerID != id })
+		if err == nil && len(all) != remembered {
+			err = fmt.Errorf("%+v", all)
+		}
+		return err
+	})
 	g.awaitExit(g.startGuest("--dry-run"), 0, fmt.Sprintf("the guest first uses up %d producer ids", id))
 	guest := g.startGuest()
 	g.awaitLeader(guestBrokerID)
