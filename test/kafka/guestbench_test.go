@@ -117,7 +117,7 @@ func benchGuestPartitions(b *testing.B, dir string) {
 	g.requireEqualFiles(topics...)
 }
 
-// BenchmarkGuestScale times an abort and a return on both sides of the 10,000 records that Kafka's controller accepts at once.
+// BenchmarkGuestScale times a return and an abort on both sides of the 10,000 records that Kafka's controller accepts at once.
 func BenchmarkGuestScale(b *testing.B) {
 	for _, partitions := range []int{3000, 12_000} {
 		b.Run(fmt.Sprint(partitions), func(b *testing.B) { benchGuestScale(b, partitions) })
@@ -141,7 +141,13 @@ func benchGuestScale(b *testing.B, total int) {
 	g.writeUnkeyed(g.kafka, 1, 1, topics...)
 	g.writeUnkeyed(g.here, 10, partitions, topics...)
 
-	began, copying := time.Now(), g.startGuest("--copy-only")
+	g.timeCommand(b, "--api", "http://"+g.nodes[0].http)
+	g.requireEqualFiles(topics...)
+
+	g.awaitStandby(g.kafka, topics...)
+	g.mirror("failover", "--yes")
+	g.writeUnkeyed(g.here, 10, partitions, topics...)
+	copying := g.startGuest("--copy-only")
 	await.NoErrorEvery(b, 100*time.Millisecond, patience, "Kafka has caught up", func() error {
 		if !copying.Running() {
 			b.Fatalf("the guest has ended: %s", copying.LastLine())
@@ -151,16 +157,9 @@ func benchGuestScale(b *testing.B, total int) {
 		}
 		return nil
 	})
-	b.ReportMetric(time.Since(began).Seconds(), "s-first-copy")
-	b.ReportMetric(float64(peakResidentKiB(copying.PID()))/1024, "first-peak-MiB")
-	began = time.Now()
+	began := time.Now()
 	g.mirror("return", "--abort", "--yes")
 	b.ReportMetric(time.Since(began).Seconds(), "s-abort")
-	g.requireEqualFiles(topics...)
-
-	g.writeUnkeyed(g.here, 10, partitions, topics...)
-	g.flags = append(g.flags, "--api", "http://"+g.nodes[0].http, "--no-deliver")
-	g.timeCommand(b)
 	g.requireEqualFiles(topics...)
 }
 
@@ -238,9 +237,9 @@ func (g distantGuest) moveAwayAndFailOver(topic string) {
 }
 
 // timeCommand runs a return, and reports its time, its pause and the guest's memory.
-func (g distantGuest) timeCommand(b *testing.B) time.Duration {
+func (g distantGuest) timeCommand(b *testing.B, args ...string) time.Duration {
 	guest := &process.Process{Bin: g.nodes[0].Bin, LogFile: filepath.Join(b.TempDir(), "guest.log"),
-		Args: slices.Concat([]string{"mirror", "return", "standby", "--yes"}, g.flags)}
+		Args: slices.Concat([]string{"mirror", "return", "standby", "--yes"}, g.flags, args)}
 	defer func() {
 		guest.End(syscall.SIGKILL)
 		b.Log(guest.LogEnd(6000))
