@@ -21,7 +21,17 @@ const (
 	metadataPoll = 50 * time.Millisecond
 	// giveBackTime is how long one attempt waits for Kafka's replicas to rejoin their ISRs.
 	giveBackTime = 10 * time.Second
+	// A broker shows no newer metadata while it applies a change of many partitions, and each poll describes them all.
+	timePerPartition, pausePerPartition = time.Millisecond, 25 * time.Microsecond
 )
+
+func (d *Return) scaled(wait time.Duration) time.Duration {
+	return wait + time.Duration(len(d.Parts))*timePerPartition
+}
+
+func (d *Return) pollPause() time.Duration {
+	return metadataPoll + time.Duration(len(d.Parts))*pausePerPartition
+}
 
 // placement is what Kafka says of its partitions at one time. The moves come from the controller, and the rest from a broker,
 // which may be behind.
@@ -73,7 +83,7 @@ func (d *Return) giveBack(ctx context.Context, plan *meta.Return, topics []strin
 		if err := r.send(ctx, d.Kafka, p); err != nil {
 			return err
 		}
-		isLate := clock.Since(ctx, began) > giveBackTime
+		isLate := clock.Since(ctx, began) > d.scaled(giveBackTime)
 		switch {
 		case isLate && len(p.leaderless) > 0:
 			return fmt.Errorf("none of Kafka's brokers leads %s yet; check that their replicas are running", names(p.leaderless))
@@ -84,7 +94,7 @@ func (d *Return) giveBack(ctx context.Context, plan *meta.Return, topics []strin
 				d.Progress.Remarks.Add(r.notes(p)...)
 			}
 			return nil
-		case !host.Sleep(ctx, metadataPoll):
+		case !host.Sleep(ctx, d.pollPause()):
 			return ctx.Err()
 		}
 	}

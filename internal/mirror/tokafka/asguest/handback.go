@@ -46,7 +46,7 @@ func (d *Return) Tidy(ctx context.Context, limit time.Duration) (running.Change,
 // awaitHandBack gives a running guest time to put the replicas in the ISR, which spares them an unclean election.
 func (d *Return) awaitHandBack(ctx context.Context) error {
 	fewest, progressAt := 2*len(d.Parts), clock.Now(ctx)
-	for d.isGuestWorking(ctx) && clock.Since(ctx, progressAt) < handBackStall {
+	for d.isGuestWorking(ctx) && clock.Since(ctx, progressAt) < d.scaled(handBackStall) {
 		at, err := d.Kafka.Assignments(ctx, tasks.TopicsOf(d.Parts))
 		if err != nil {
 			return err
@@ -63,7 +63,7 @@ func (d *Return) awaitHandBack(ctx context.Context) error {
 		if steps < fewest {
 			fewest, progressAt = steps, clock.Now(ctx)
 		}
-		if steps == 0 || !host.Sleep(ctx, metadataPoll) {
+		if steps == 0 || !host.Sleep(ctx, d.pollPause()) {
 			break
 		}
 	}
