@@ -115,7 +115,7 @@ func (p *Partition) accept(now types.Millis, own *Own, ev Fetched, v replica.Ver
 	t := p.ask(appending)
 	if v.HasRebase {
 		probeRebase.Reached()
-		out.add(Restart{Ticket: t, At: v.Rebase, Cause: CauseRestart})
+		out.add(Restart{Ticket: t, At: v.Rebase, Cause: CauseRestart, IsRebase: true})
 	}
 	if v.RaiseLogStart > own.LogStart {
 		if !v.Vouched {

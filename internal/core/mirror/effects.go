@@ -120,6 +120,8 @@ type Restart struct {
 	Ticket Ticket
 	At     types.Offset
 	Cause  Cause
+	// IsRebase is set if the log is empty, and only moves down to the batch that has its start. That batch follows.
+	IsRebase bool
 }
 
 // RaiseLogStart moves the log start up, synced if not Vouched; what it passes

@@ -75,7 +75,9 @@ func (c *Copier) onLog(o host.Owned, e core.Effect, checkpoint, data []byte) err
 		}
 		r, err := o.Log().Restart(e.At, reason)
 		o.Refresh()
-		c.tellCut(o, before, r, reason.Cause, err)
+		if !e.IsRebase { // which would lower the offsets of groups below the log start
+			c.tellCut(o, before, r, reason.Cause, err)
+		}
 		return err
 	case core.RaiseLogStart:
 		if e.Vouched && !o.MayDelete() {
