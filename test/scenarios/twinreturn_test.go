@@ -63,6 +63,9 @@ func (g *generator) returnBy(mode string) {
 		g.otherClusters = append(g.otherClusters, newCluster)
 	}
 	w := twinReturn{habits: g.habits, mode: mode, topics: g.topicNames(), busy: g.busyTopic, guests: g.chooseGuests(mode)}
+	if mode == byRebuild && w.guests != (guests{}) { // a guest leaves the operator no choice of modes
+		mode, w.mode = recommended, recommended
+	}
 	if !slices.Contains(w.topics, w.busy) {
 		w.busy = g.anyTopic()
 	}
