@@ -140,8 +140,8 @@ func (g *generator) retryAtTidemark() {
 	}, "the producer retries at Tidemark")
 }
 
-// retrier is the producer id of the batch that is retried. No broker of a scenario issues it.
-const retrier = 3_000_000_000
+// retrier is the producer id of the batch that is retried. No broker of a scenario issues it, and a guest soon uses it up.
+const retrier = 1_000_999
 
 // sendRetried sends the same batch to each site, as a producer does that has had no response.
 func (r *run) sendRetried(s *site) {
