@@ -106,10 +106,10 @@ func (g *guestCase) manyProducerIDs(id int64, remembered int) {
 	created, err := g.admin(g.here).CreateTopic(g.ctx, 1, 1, nil, g.name+".new")
 	must.NoError(g.t, err)
 	g.write(g.here, created.Topic, 0, 1, "stay")
-	req := kmsg.NewPtrProduceRequest()
+	req, producer := kmsg.NewPtrProduceRequest(), &batch.Producer{ID: types.ProducerID(id)}
 	req.Acks, req.Topics = -1, []kmsg.ProduceRequestTopic{{
 		Topic: created.Topic, TopicID: created.ID, Partitions: []kmsg.ProduceRequestTopicPartition{{
-			Records: g.oneRecord(batch.BuilderOptions{LeaderEpoch: types.NoLeaderEpoch, Producer: &batch.Producer{ID: types.ProducerID(id)}}, "foreign"),
+			Records: g.oneRecord(batch.BuilderOptions{LeaderEpoch: types.NoLeaderEpoch, Producer: producer}, "foreign"),
 		}},
 	}}
 	resp, err := req.RequestWith(g.ctx, client(g.t, g.here).SeedBrokers()[0])

@@ -75,7 +75,8 @@ func (c *mirrorReturnCmd) runAsGuest(ctx context.Context, s cmdenv.Streams, cl *
 		return err
 	}
 	debug.SetMemoryLimit(guest.MemoryLimit)
-	printLines(s, "", fmt.Sprintf("The guest serves Kafka at %s. If it stops, repeat the command.", strings.Join(c.guest.Addresses(), ", ")))
+	addresses := strings.Join(c.guest.Addresses(), ", ")
+	printLines(s, "", fmt.Sprintf("The guest serves Kafka at %s. If it stops, repeat the command.", addresses))
 	serving, stop := context.WithCancel(ctx)
 	var running sync.WaitGroup
 	running.Go(func() { c.guest.Run(serving) })
