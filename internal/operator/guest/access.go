@@ -96,7 +96,10 @@ func (a *access) routeOf(ctx context.Context, e *endpoint, brokers []source.Brok
 	for _, b := range brokers {
 		address := b.Address()
 		if !isInterBroker && a.files[b] == nil {
-			inForce, _ := a.kafka.BrokerValues(ctx, b.ID, []string{"listeners", "advertised.listeners"}) // the next refresh asks again
+			inForce, err := a.kafka.BrokerValues(ctx, b.ID, []string{"listeners", "advertised.listeners"})
+			if err != nil {
+				continue // the next refresh asks again
+			}
 			a.files[b] = runningFile(inForce)
 		}
 		if !isInterBroker {
