@@ -183,7 +183,7 @@ func TestASavedTailThatKafkaHasOverwrittenStillWaits(t *testing.T) {
 	})
 }
 
-// One save waits at each of its ListOffsets requests in turn, while the tail grows and a second save copies all of it.
+// Each response with Kafka's log end in turn reaches one save late, after the tail has grown and a second save has copied it.
 func TestASaveThatIsOvertakenTakesNothingForOverwritten(t *testing.T) {
 	inBubble(t, layout{here: map[string]string{"mirror.watch.source.ms": "3600000"}}, func(t *testing.T, p *pair) {
 		p.failOverOrders("CreateTime")
@@ -193,26 +193,33 @@ func TestASaveThatIsOvertakenTakesNothingForOverwritten(t *testing.T) {
 			return err
 		}
 		check(t, save())
-		for heldRequest := int32(1); ; heldRequest++ {
+		for delayed := int32(1); ; delayed++ {
+			_, end := p.kafka.bounds("orders")
 			var requests atomic.Int32
 			held, release, done := make(chan struct{}), make(chan struct{}), make(chan error, 1)
-			respondTo(p, kmsg.ListOffsets, func(*kmsg.ListOffsetsRequest) kmsg.Response {
-				if requests.Add(1) == heldRequest {
-					close(held)
-					select {
-					case <-release:
-					case <-time.After(5 * time.Second): // the second save waits for this one
-					}
+			respondTo(p, kmsg.ListOffsets, func(r *kmsg.ListOffsetsRequest) kmsg.Response {
+				const debugger = -2 // asks for the log end, which is the last of the bounds
+				if r.ReplicaID != debugger || requests.Add(1) != delayed {
+					return nil
 				}
-				return nil
+				close(held)
+				select {
+				case <-release:
+				case <-time.After(5 * time.Second): // the second save waits for this one
+				}
+				response := r.ResponseKind().(*kmsg.ListOffsetsResponse)
+				response.Topics = []kmsg.ListOffsetsResponseTopic{
+					{Topic: "orders", Partitions: []kmsg.ListOffsetsResponseTopicPartition{{Offset: end}}},
+				}
+				return response
 			})
 			go func() { done <- save() }()
 			select {
 			case err := <-done:
 				check(t, err)
 				p.endFaults()
-				if waiting := p.situation().Waiting; waiting != int64(heldRequest) {
-					t.Errorf("%d of %d records wait:\n%s", waiting, heldRequest, p.describeVault())
+				if waiting := p.situation().Waiting; delayed == 1 || waiting != int64(delayed) {
+					t.Errorf("%d of %d records wait:\n%s", waiting, delayed, p.describeVault())
 				}
 				return
 			case <-held:
@@ -222,6 +229,13 @@ func TestASaveThatIsOvertakenTakesNothingForOverwritten(t *testing.T) {
 			check(t, save())
 			close(release)
 			check(t, <-done)
+			entries, err := p.here.Vault().List() // now, because the next save of the same records would remove the mark
+			check(t, err)
+			for _, e := range entries {
+				if e.AtKafka.Overwritten {
+					t.Errorf("the entry %s counts as overwritten", e.ID)
+				}
+			}
 		}
 	})
 }
