@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"tidemark/internal/core/standby/restorepoint"
+	"tidemark/internal/core/standby/setback"
 	"tidemark/internal/mirror/mirrorconfig"
 	reports "tidemark/internal/mirror/status"
 	"tidemark/test/fixture/harness"
@@ -59,6 +60,40 @@ func TestARestoreFromTheArchiveSetsGroupsBackBeyondAMinute(t *testing.T) {
 	said := terminal(t, node)(0, "", "mirror", "restore", "m", "--at", at, "--prefix", "old.", "--archive", archiveIDs(dir)[0])
 	if offset := committed(t, node.Admin(t), "old.copier", "old.in", 0); offset != 20 {
 		t.Errorf("the group is at %d, and its output ends at 20:\n%s", offset, said)
+	}
+}
+
+func TestARestoreSetsNoGroupBackBeforeItsFirstCommit(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	s := startSplitSource(t, 1, archivingTo(dir)...)
+	awaitArchived := func() (at string) {
+		polled := s.now()
+		s.awaitProgress(t, "the history has the offsets", func(p setback.Progress) bool { return p.Copied > polled+500 })
+		now := reports.TimeText(s.now())
+		harness.Eventually(t, "the archive has that time", func() bool {
+			at = archived(t, dir)
+			return at > now
+		})
+		return at
+	}
+	awaitArchived()
+	s.ahead.Add(int64(2 * restorepoint.Margin))
+	awaitArchived()
+	s.loseLink(t, 0)
+	var at string
+	for _, offset := range []int64{30, 45} {
+		commit(t, s.near.Admin(t), "new", "in", offset)
+		awaitGroupAt(t, s.standby.Any(), "new", "in", offset)
+		at = awaitArchived()
+	}
+	node := s.standby.Nodes[1]
+	for prefix, flags := range map[string][]string{"history.": nil, "archive.": {"--archive", archiveIDs(dir)[0]}} {
+		said := terminal(t, node)(0, "", append([]string{"mirror", "restore", "m", "--at", at, "--prefix", prefix}, flags...)...)
+		if offset := committed(t, node.Admin(t), prefix+"new", prefix+"in", 0); offset != 30 {
+			t.Errorf("%snew is at %d:\n%s", prefix, offset, said)
+		}
+		requireText(t, said, "no further than their first commit")
 	}
 }
 

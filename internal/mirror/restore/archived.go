@@ -312,6 +312,7 @@ func (p *plan) warnOfArchive(point *archive.Point, topics []catalog.Topic) {
 	} else if point.RewoundTo > 0 {
 		p.warnOfRewind(point.RewoundTo)
 	}
+	p.warnOfNewGroups(point.NewGroups)
 	for _, d := range point.Damage {
 		p.Warnings = append(p.Warnings, fmt.Sprintf("An earlier state of one node is used, because %v.", d))
 	}

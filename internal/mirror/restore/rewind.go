@@ -50,11 +50,11 @@ func (p *plan) lacksRecords() bool {
 // holding compares the restored partitions with what the source was known to have at an earlier time.
 func (s *Service) holding(ctx context.Context, p *plan, at types.Millis) restorepoint.Holding {
 	held := restorepoint.HoldsAll
-	for restored, then := range s.statesAt(ctx, p, at) {
-		switch {
+	for _, state := range s.statesAt(ctx, p, at) {
+		switch then := state.then; {
 		case then == nil || then.source == nil:
 			held = restorepoint.HoldingUnknown
-		case then.source.Unreachable || max(then.High, then.source.End) > restored.End:
+		case then.source.Unreachable || max(then.High, then.source.End) > state.restored.End:
 			return restorepoint.HoldsLess
 		}
 	}
@@ -64,6 +64,7 @@ func (s *Service) holding(ctx context.Context, p *plan, at types.Millis) restore
 // rewindGroups lowers the offsets in the restored topics to those of some times, of which the last is the earliest.
 func (s *Service) rewindGroups(ctx context.Context, p *plan, all survey, offsets groupOffsets, times ...types.Millis) {
 	var rewoundTo, lacking types.Millis
+	var newer []string
 	for _, at := range times {
 		if gap, isInGap := all.gapAt(at); isInGap {
 			at = gap.From
@@ -73,6 +74,7 @@ func (s *Service) rewindGroups(ctx context.Context, p *plan, all survey, offsets
 			lacking = at
 			continue
 		}
+		newer = append(newer, s.addFirstOffsets(ctx, p, at, offsets, &earlier)...)
 		wasLowered := p.lowerOffsets(offsets, earlier)
 		if wasLowered {
 			rewoundTo = at
@@ -85,16 +87,23 @@ func (s *Service) rewindGroups(ctx context.Context, p *plan, all survey, offsets
 	if rewoundTo != 0 {
 		p.warnOfRewind(rewoundTo)
 	}
+	p.warnOfNewGroups(newer)
 }
 
-// lowerOffsets lowers the offsets in the restored topics to earlier ones, or else to the log start.
-func (p *plan) lowerOffsets(offsets groupOffsets, earlier sourceState) (rewound bool) {
+// starts returns the log start of each restored partition.
+func (p *plan) starts() map[types.TopicPartition]types.Offset {
 	starts := map[types.TopicPartition]types.Offset{}
 	for _, t := range p.topics {
 		for n, part := range t.partitions {
 			starts[types.TopicPartition{Topic: t.Name, Partition: int32(n)}] = part.Start
 		}
 	}
+	return starts
+}
+
+// lowerOffsets lowers the offsets in the restored topics to earlier ones, or else to the log start.
+func (p *plan) lowerOffsets(offsets groupOffsets, earlier sourceState) (rewound bool) {
+	starts := p.starts()
 	for name, list := range offsets {
 		then := byPartition(earlier.Offsets[name])
 		for i, o := range list {
@@ -116,28 +125,34 @@ func (p *plan) lowerOffsets(offsets groupOffsets, earlier sourceState) (rewound 
 func (p *plan) warnOfRewind(at types.Millis) {
 	p.Warnings = append(p.Warnings,
 		fmt.Sprintf("Groups are set back to before %s, so that at-least-once applications repeat records "+
-			"instead of skipping them. A group that had no offset then starts at the log start.", status.TimeText(at)))
+			"instead of skipping them.", status.TimeText(at)))
 }
 
 // grewAfter is false if the topics are known to have got no further record by a time, so that no output was under way.
 func (s *Service) grewAfter(ctx context.Context, p *plan, by types.Millis) bool {
-	for restored, later := range s.statesAt(ctx, p, by) {
-		if later == nil || later.High != restored.High {
+	for _, state := range s.statesAt(ctx, p, by) {
+		if state.then == nil || state.then.High != state.restored.High {
 			return true
 		}
 	}
 	return false
 }
 
-// statesAt yields each restored partition with its state at another time, which is nil if no node has it.
+// comparedPartition has a restored partition and its state at another time, which is nil if no node has it.
+type comparedPartition struct {
+	restored plannedPartition
+	then     *plannedPartition
+}
+
+// statesAt yields each restored partition with its state at a time.
 // It leaves out deleted topics, which get no output.
-func (s *Service) statesAt(ctx context.Context, p *plan, at types.Millis) iter.Seq2[plannedPartition, *plannedPartition] {
+func (s *Service) statesAt(ctx context.Context, p *plan, at types.Millis) iter.Seq2[types.TopicPartition, comparedPartition] {
 	var topics []history.Topic
 	for _, t := range p.topics {
 		topics = append(topics, t.Topic)
 	}
 	offers, _ := s.offersAt(ctx, p.Mirror, at, topics) // a missing offer is a fault below
-	return func(yield func(plannedPartition, *plannedPartition) bool) {
+	return func(yield func(types.TopicPartition, comparedPartition) bool) {
 		for _, t := range p.topics {
 			if t.Deleted {
 				continue
@@ -148,7 +163,7 @@ func (s *Service) statesAt(ctx context.Context, p *plan, at types.Millis) iter.S
 				if fault != "" {
 					then = nil
 				}
-				if !yield(part, then) {
+				if !yield(types.TopicPartition{Topic: t.Name, Partition: int32(n)}, comparedPartition{part, then}) {
 					return
 				}
 			}

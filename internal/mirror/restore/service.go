@@ -97,6 +97,7 @@ func New(d Deps) *Service {
 	opPurge.handle(s, s.purgeHere)
 	opPlan.handle(s, s.planHere)
 	opSource.handle(s, s.sourceHere)
+	opFirst.handle(s, s.firstHere)
 	opPoints.handle(s, s.pointsHere)
 	opFork.handle(s, s.forkHere)
 	opDownload.handle(s, s.downloadHere)

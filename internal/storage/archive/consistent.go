@@ -59,11 +59,28 @@ func (ix *Index) makeConsistent(ctx context.Context, p *Point, origin string, to
 	if !p.HasGroupsAfter(groupsAt) {
 		return nil
 	}
-	earlier, err := ix.earlier(ctx, p, groupsAt)
-	if err == nil {
-		p.RewindGroups(&earlier.Point, groupsAt, topics)
+	return p.rewindTo(ctx, groupsAt, topics)
+}
+
+// rewindTo sets the groups of some topics back to a time, or else to the first state after it that has their offsets.
+func (p *Point) rewindTo(ctx context.Context, at types.Millis, topics []restorepoint.Stored) error {
+	earlier, err := p.index.earlier(ctx, p, at)
+	if err != nil {
+		return err
 	}
-	return err
+	wanted := p.NewOffsets(&earlier.Point, topics)
+	for _, next := range slices.Compact(p.index.Listing.Times()) {
+		if next <= at || next > p.Time || len(wanted) == 0 {
+			continue
+		}
+		later, err := p.index.earlier(ctx, p, next)
+		if err != nil {
+			return err
+		}
+		p.TakeFirstOffsets(&earlier.Point, &later.Point, wanted)
+	}
+	p.RewindGroups(&earlier.Point, at, topics)
+	return nil
 }
 
 // RewindBeforeLag returns the point with the groups of the restored topics set back to before those fell behind. A
@@ -117,11 +134,9 @@ func (p *Point) rewindBeforeLag(ctx context.Context, choice restorepoint.Choice,
 		return nil
 	}
 	for _, at := range times {
-		earlier, err := p.index.earlier(ctx, p, max(at, beginning))
-		if err != nil {
+		if err := p.rewindTo(ctx, max(at, beginning), topics); err != nil {
 			return err
 		}
-		p.RewindGroups(&earlier.Point, max(at, beginning), topics)
 	}
 	return nil
 }

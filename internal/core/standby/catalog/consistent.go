@@ -1,6 +1,7 @@
 package catalog
 
 import (
+	"maps"
 	"slices"
 
 	"tidemark/internal/core/group"
@@ -104,7 +105,7 @@ func (p *Point) HasGroupsAfter(at types.Millis) bool {
 
 // RewindGroups takes the offsets in some topics back to those of an earlier state, which is that of a time. A newer
 // offset could be past input whose output is not restored, which the application would skip. An offset that did not
-// exist then becomes the log start.
+// exist then becomes the log start, unless TakeFirstOffsets has added it.
 func (p *Point) RewindGroups(earlier *Point, at types.Millis, topics []restorepoint.Stored) {
 	included := map[types.TopicID]bool{}
 	for _, t := range topics {
@@ -114,13 +115,7 @@ func (p *Point) RewindGroups(earlier *Point, at types.Millis, topics []restorepo
 		if p.groupsChanged[g.Coordinator] <= at {
 			continue
 		}
-		then := map[PartitionID]Offset{}
-		if old := earlier.Groups[name]; old != nil {
-			for _, o := range old.Offsets {
-				then[o.Partition] = o
-			}
-		}
-		rewound := *g
+		then, rewound := earlier.offsetsOf(name), *g
 		rewound.Offsets = slices.Clone(g.Offsets)
 		for i, o := range g.Offsets {
 			old := then[o.Partition]
@@ -136,6 +131,57 @@ func (p *Point) RewindGroups(earlier *Point, at types.Millis, topics []restorepo
 		p.Groups[name] = &rewound
 	}
 	p.Uses(earlier)
+}
+
+// NewOffsets returns, by group, the partitions of some topics on which it had no offset in an earlier state, although they had
+// records that the point has too. Kafka does not record where a group began, so those go back only to their first commit.
+func (p *Point) NewOffsets(earlier *Point, topics []restorepoint.Stored) map[string][]PartitionID {
+	included, added := map[types.TopicID]bool{}, map[string][]PartitionID{}
+	for _, t := range topics {
+		included[t.ID] = true
+	}
+	for name, g := range p.Groups {
+		then := earlier.offsetsOf(name)
+		for _, o := range g.Offsets {
+			_, existed := then[o.Partition]
+			if id := o.Partition; !existed && included[id.Topic] && earlier.Partitions[id].End > p.Partitions[id].Start {
+				added[name] = append(added[name], id)
+			}
+		}
+	}
+	return added
+}
+
+// TakeFirstOffsets moves those of the wanted offsets that a later state has into an earlier one, for RewindGroups.
+func (p *Point) TakeFirstOffsets(earlier, later *Point, wanted map[string][]PartitionID) {
+	for _, name := range slices.Sorted(maps.Keys(wanted)) {
+		has := later.offsetsOf(name)
+		var completed Group
+		if old := earlier.Groups[name]; old != nil {
+			completed.Offsets = slices.Clone(old.Offsets)
+		}
+		wanted[name] = slices.DeleteFunc(wanted[name], func(id PartitionID) bool {
+			first, exists := has[id]
+			if exists && first.Offset > p.Partitions[id].Start {
+				completed.Offsets, p.NewGroups = append(completed.Offsets, first), append(slices.Clip(p.NewGroups), name)
+			}
+			return exists
+		})
+		earlier.Groups[name] = &completed
+		if len(wanted[name]) == 0 {
+			delete(wanted, name)
+		}
+	}
+}
+
+func (p *Point) offsetsOf(name string) map[PartitionID]Offset {
+	offsets := map[PartitionID]Offset{}
+	if g := p.Groups[name]; g != nil {
+		for _, o := range g.Offsets {
+			offsets[o.Partition] = o
+		}
+	}
+	return offsets
 }
 
 // Uses notes that the point depends on an earlier state.

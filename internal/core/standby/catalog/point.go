@@ -33,6 +33,8 @@ type Point struct {
 	// RewoundTo is set if RewindGroups has lowered an offset. groupsFrom are the manifests that it used.
 	RewoundTo  types.Millis
 	groupsFrom []Name
+	// NewGroups are those that TakeFirstOffsets has given an offset.
+	NewGroups []string
 	// groupsChanged has, for each coordinator, a time by which all its offsets had been committed.
 	groupsChanged map[int32]types.Millis
 }
