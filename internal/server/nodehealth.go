@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"tidemark/internal/broker/health"
+	"tidemark/internal/core/standby/verdict"
+	"tidemark/internal/mirror/tokafka/ledger"
 	"tidemark/internal/protocol/source"
 )
 
@@ -19,6 +21,7 @@ func newHealth(b *Broker) *health.Node {
 		u := b.vault.Usage()
 		return u.Bytes, u.MaxBytes
 	}
+	n.Removals = func() []verdict.Note { return ledger.UnlistedNotes(b.Image(), b.vault, n.ID) }
 	n.Stalled = func() []string { return b.stalls.State().Dirs }
 	for _, l := range b.cfg.Listeners {
 		if stores := b.credentials.Stores(l.Name); stores != nil {

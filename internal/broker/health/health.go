@@ -25,6 +25,8 @@ type Node struct {
 	TryStore func(context.Context) StoreTrial
 	// Vault returns the vault's size and its limit, which is negative if it has none. It may be nil.
 	Vault func() (size, limit int64)
+	// Removals reports the vault entries with committed records. It may be nil.
+	Removals func() []verdict.Note
 	// Stalled returns the directories whose disks have stalled. It may be nil.
 	Stalled func() []string
 }
@@ -42,6 +44,9 @@ func (n *Node) Notes(now time.Time) []verdict.Note {
 		notes = append(notes, verdict.Note{Area: verdict.Disk, Level: verdict.Fail, ID: "disk-stalled",
 			Detail: fmt.Sprintf("the disk of %s on node %d has stalled", dir, n.ID),
 			Fix:    "see A stalled disk in docs/cluster.md"})
+	}
+	if n.Removals != nil {
+		notes = append(notes, n.Removals()...)
 	}
 	return append(notes, n.vaultNotes()...)
 }

@@ -198,6 +198,19 @@ func (v *Vault) List() ([]Entry, error) {
 	return entries, nil
 }
 
+// Matching returns some entries without their State, oldest first. match must not call the vault.
+func (v *Vault) Matching(match func(*Entry) bool) []Entry {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	matched := map[string]*Entry{}
+	for id, e := range v.entries {
+		if match(e) {
+			matched[id] = e
+		}
+	}
+	return oldestFirst(matched)
+}
+
 // of gives a partition's entries, oldest first.
 func (v *Vault) of(tp types.TopicPartition) []Entry {
 	v.mu.Lock()

@@ -3,9 +3,12 @@ package tokafka
 import (
 	"errors"
 	"path"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
+	"tidemark/internal/mirror/status"
 	"tidemark/internal/storage/batch"
 	"tidemark/internal/storage/log"
 	"tidemark/internal/storage/vfs"
@@ -42,5 +45,24 @@ func TestARepairSavesWhatAPowerLossHasRemovedAtKafka(t *testing.T) {
 		if e := p.entry(log.CauseDivergence); e == nil || e.From != 1 || e.To != 2 {
 			t.Errorf("the vault has %+v", e)
 		}
+	})
+}
+
+func TestTheStatusNamesOlderRecordsThatARepairHasRemoved(t *testing.T) {
+	inBubble(t, layout{}, func(t *testing.T, p *pair) {
+		p.kafka.createTopic("state", 1, map[string]string{"cleanup.policy": "compact", "segment.ms": "60000", "delete.retention.ms": "1000"})
+		p.kafka.produce("state", "kept", "lost")
+		p.startMirror("state")
+		check(t, p.here.Mirrors().Pause(t.Context(), mirror))
+		p.kafka.produce("state", "unmirrored")
+		time.Sleep(2 * time.Minute)
+		p.kafka.produce("state", "later")
+		p.kafka.keepFirstBatch("state")
+		check(t, p.here.Mirrors().Resume(t.Context(), mirror))
+		await(t, "the status names the record", func() bool {
+			return slices.ContainsFunc(p.situation().Causes, func(c status.Cause) bool {
+				return strings.Contains(c.Detail, "a repair has removed up to 1 record of state")
+			})
+		})
 	})
 }
