@@ -140,3 +140,24 @@ func TestATopicKeepsTheSourcesValueIfOneNodeHasAnother(t *testing.T) {
 	c.RestartWith(t, 3, harness.WithSetting("message.max.bytes", "2097152"))
 	awaitTopicSetting(t, c.Any(), "orders", "max.message.bytes", "2097152", false)
 }
+
+func TestARemovedRetentionFallsBackToTheSourcesDefault(t *testing.T) {
+	t.Parallel()
+	source := harness.StartBroker(t, harness.WithSetting("log.retention.ms", "-1"))
+	source.CreateTopic(t, "orders", 1, nil)
+	c := harness.StartCluster(t, 2, quick...)
+	c.RestartWith(t, 2, harness.WithSetting("log.retention.ms", "-1"))
+	mirrorOf(t, c.Any(), mirrorconfig.Spec{Bootstrap: []string{source.Addr}})
+	standby := c.Nodes[1]
+	awaitTopicSetting(t, standby, "orders", "retention.ms", "-1", true)
+	harness.Eventually(t, "the mirror has described the topic", func() bool {
+		topic, _ := standby.Image().TopicByName("orders")
+		return topic.Record.Original != nil
+	})
+	failover(t, standby)
+	declared := []kadm.AlterConfig{{Name: "max.message.bytes", Value: new("5000")}}
+	altered, err := standby.Admin(t).AlterTopicConfigsState(t.Context(), declared, "orders")
+	must.NoError(t, err, altered[0].Err)
+	awaitTopicSetting(t, standby, "orders", "max.message.bytes", "5000", true)
+	awaitTopicSetting(t, standby, "orders", "retention.ms", "-1", true)
+}

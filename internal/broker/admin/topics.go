@@ -279,6 +279,7 @@ func (t *Topics) AlterConfigs(ctx context.Context, r api.ConfigResource, changes
 		if err != nil {
 			return nil, err
 		}
+		keepSourceDefaults(topic.Record, next)
 		minISR := int(t.o.Config.Topic(next).MinInsyncReplicas)
 		plans, err := control.AlterTopicConfigs(i, topic.ID, next, minISR, t.session.Me(), t.session.Limits())
 		if err != nil {
@@ -289,6 +290,19 @@ func (t *Topics) AlterConfigs(ctx context.Context, r api.ConfigResource, changes
 		return append(record, plans...), err
 	}
 	return t.commit(ctx, Subject{Topic: r.Name, IsLocal: !replace && onlyThrottles(changes)}, validateOnly, build)
+}
+
+// keepSourceDefaults gives a removed setting the value that it would have at the source, because this cluster's default
+// may delete records sooner.
+func keepSourceDefaults(topic *meta.TopicRecord, next map[string]string) {
+	if topic.Original == nil {
+		return
+	}
+	for key, value := range topic.Original.Defaults {
+		if _, isSet := next[key]; !isSet {
+			next[key] = value
+		}
+	}
 }
 
 // onlyThrottles reports whether changes touch nothing but replication throttles. Those name this

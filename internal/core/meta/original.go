@@ -9,6 +9,8 @@ type OriginalTopic struct {
 	Configs map[string]string `json:"configs,omitempty"`
 	// Standby has the values that the standby has put in place of the source's.
 	Standby map[string]string `json:"standby,omitempty"`
+	// Defaults has the source's defaults that decide when records are deleted, if they are stored on the topic here.
+	Defaults map[string]string `json:"defaults,omitempty" level:"14"`
 }
 
 // Equal compares two descriptions, either of which may be nil.
@@ -16,5 +18,6 @@ func (o *OriginalTopic) Equal(other *OriginalTopic) bool {
 	if o == nil || other == nil {
 		return o == other
 	}
-	return o.Replicas == other.Replicas && maps.Equal(o.Configs, other.Configs) && maps.Equal(o.Standby, other.Standby)
+	return o.Replicas == other.Replicas && maps.Equal(o.Configs, other.Configs) && maps.Equal(o.Standby, other.Standby) &&
+		maps.Equal(o.Defaults, other.Defaults)
 }

@@ -45,6 +45,9 @@ func (syncer *Syncer) recordAdded(ctx context.Context, m *source.Metadata, befor
 // rememberOriginal stores what a return needs to create the topic again. Only the controller's node writes it.
 func (syncer *Syncer) rememberOriginal(ctx context.Context, topic string, original *meta.OriginalTopic) error {
 	return syncer.link.CommitAll(ctx, func(image *meta.Image) ([]meta.Plan, error) {
+		if image.FeatureLevel(meta.FeatureMetadata) < meta.LevelLatest {
+			original.Defaults = nil
+		}
 		t, ok := image.TopicByName(topic)
 		if !ok || !syncer.writesSecurity(image) || t.Record.Original.Equal(original) {
 			return nil, nil

@@ -19,6 +19,12 @@ func (p Policy) Original(listed *source.Topic, at source.TopicConfigs, r Result)
 		if own[key] && !copied && !IsRetention(key) && !strings.HasSuffix(key, ".throttled.replicas") {
 			o.Configs[key] = value
 		}
+		if !own[key] && copied && r.Configs[key] == value && (IsRetention(key) || key == "cleanup.policy") {
+			if o.Defaults == nil {
+				o.Defaults = map[string]string{}
+			}
+			o.Defaults[key] = value
+		}
 	}
 	for key := range r.SourceRetention {
 		if value, stored := r.Configs[key]; stored {
