@@ -151,6 +151,13 @@ func TestGather(t *testing.T) {
 	if _, e = gather(1000, a, Report{Mirror: "a", Generation: "a0", Instance: newer, Examined: 2}); e.Instance != nil || !e.Incomplete {
 		t.Errorf("a report of another generation: %+v", e)
 	}
+	evicted := Report{Mirror: "a", Generation: "a1", HasEvicted: true}
+	if _, e = gather(1000, a, evicted); !Decide(p, e).Superseded {
+		t.Error("a producer whose id may have been evicted is not fenced")
+	}
+	if _, e = gather(1000, a, evicted, Report{Mirror: "a", Generation: "a1", Instance: newer}); Decide(p, e).Superseded {
+		t.Error("the newest instance is fenced because another id was evicted")
+	}
 	if _, e = gather(1501, a); !e.Unreliable {
 		t.Error("evidence that may have expired is reliable")
 	}

@@ -61,6 +61,8 @@ type Evidence struct {
 	Instance *Instance
 	// Final is set if that state was read to its end after the promotion; Reading while it still may be.
 	Final, Reading bool
+	// HasEvicted is set if ids were dropped at the limit, so that an unknown one may have a newer instance.
+	HasEvicted bool
 
 	// The rest is needed only for Producer.Ending.
 
@@ -90,7 +92,7 @@ const earlyStartMs types.Millis = 300_000
 
 // Decide returns the producer's claim to its transactional id.
 func Decide(p Producer, e *Evidence) transaction.Claim {
-	c := transaction.Claim{Generation: e.Generation, Siblings: e.Siblings, Since: e.PromotedAt}
+	c := transaction.Claim{Generation: e.Generation, Siblings: e.Siblings, Since: e.PromotedAt, Superseded: e.HasEvicted}
 	if in := e.Instance; in != nil {
 		c.Superseded, c.Timeout, c.SourceStartedBy = in.supersedes(p), in.Timeout, in.StartedBy
 		c.Since = max(min(e.PromotedAt, in.StartedBy), e.PromotedAt-earlyStartMs)

@@ -16,6 +16,8 @@ type Report struct {
 	// Final and Reading are as in Evidence.
 	Final   bool `json:"final,omitempty"`
 	Reading bool `json:"reading,omitempty"`
+	// HasEvicted is as in Evidence.
+	HasEvicted bool `json:"hasEvicted,omitempty"`
 	// Examined counts the promoted partitions that the node leads and has examined.
 	Examined int     `json:"examined,omitempty"`
 	Traces   []Trace `json:"traces,omitempty"`
@@ -66,7 +68,7 @@ func Gather(p Producer, c Cluster, reports []Report) (mirror string, e *Evidence
 	}
 	e = &Evidence{
 		Generation: origin.StartID, PromotedAt: from.At, Instance: from.Instance, Final: from.Final, Reading: from.Reading,
-		Lossless: from.Lossless(), Consistent: from.Consistent,
+		Lossless: from.Lossless(), Consistent: from.Consistent, HasEvicted: from.HasEvicted,
 		Unreliable: c.mayHaveExpired(from.Promotion),
 	}
 	var copies []*Promotion
@@ -115,7 +117,7 @@ func merge(p *Promotion, reports []Report) source {
 		if r.Instance != nil && (s.Instance == nil || r.Instance.Offset > s.Instance.Offset) {
 			s.Instance = r.Instance
 		}
-		s.Final, s.Reading = s.Final || r.Final, s.Reading || r.Reading
+		s.Final, s.Reading, s.HasEvicted = s.Final || r.Final, s.Reading || r.Reading, s.HasEvicted || r.HasEvicted
 		s.Examined, s.Traces = s.Examined+r.Examined, append(s.Traces, r.Traces...)
 	}
 	return s

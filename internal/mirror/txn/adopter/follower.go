@@ -119,7 +119,7 @@ func (f *Follower) report(ctx context.Context, id string, r *adoption.Report) er
 	defer f.mu.Unlock()
 	if g := f.generation; g != nil && g.startID == r.Generation {
 		r.Instance, r.Final = g.reader.Instance(id)
-		r.Reading = f.reading
+		r.Reading, r.HasEvicted = f.reading, g.reader.Counts().Evicted > 0
 	} else { // the loop is about to open the generation
 		r.Reading = f.willRead()
 	}
@@ -391,7 +391,7 @@ func (g *generation) coverage() verdict.Note {
 		n.Level, n.Detail = verdict.Pass,
 			fmt.Sprintf("running producers can continue after a failover; %d transactional ids are known", counts.IDs)
 		if counts.Evicted > 0 {
-			n.Detail += fmt.Sprintf(", and the %d oldest finished ones were evicted at the limit", counts.Evicted)
+			n.Detail += fmt.Sprintf(", and the %d oldest finished ones were evicted at the limit, so their producers must restart", counts.Evicted)
 		}
 	}
 	return n
