@@ -2,6 +2,8 @@ package e2e
 
 import (
 	"errors"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -10,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"tidemark/internal/core/meta"
+	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror"
 	"tidemark/internal/mirror/mirrorconfig"
@@ -176,4 +179,12 @@ func TestThreeNodesKeepTheOffsetsThatMostGroupsLoseAtOnce(t *testing.T) {
 			t.Errorf("the group %s is at %d, want 1", group, got)
 		}
 	}
+	const kept = "may have lost rather than deleted the offsets"
+	awaitNote(t, standby, verdict.Warn, kept)
+	_, err = standby.Admin(t).DeleteGroups(t.Context(), groups...)
+	must.NoError(t, err)
+	harness.Eventually(t, "the check no longer names them", func() bool {
+		check, err := standby.Mirrors().Check(t.Context(), "m")
+		return err == nil && !slices.ContainsFunc(check.Items, func(n verdict.Note) bool { return strings.Contains(n.Detail, kept) })
+	})
 }

@@ -113,11 +113,14 @@ func (r *groupRound) copyDeletions(ctx context.Context) error {
 	isLoss := r.looksLikeLoss(deleted)
 	for _, name := range slices.Sorted(maps.Keys(deleted)) {
 		maps.DeleteFunc(deleted[name], func(tp types.TopicPartition, _ source.CommittedOffset) bool {
-			return isLoss || foreign[tp] || r.isPinned(name, tp) || !r.isMirroredSince(tp, due[name].seenAt[tp])
+			return foreign[tp] || r.isPinned(name, tp) || !r.isMirroredSince(tp, due[name].seenAt[tp])
 		})
-		if due[name].hadNoCoordinator {
+		if due[name].hadNoCoordinator && !isLoss {
 			r.announceLoss(name, deleted[name], due[name])
-			clear(deleted[name])
+		}
+		if due[name].hadNoCoordinator || isLoss {
+			r.keep(name, deleted[name])
+			deleted[name] = nil
 		}
 		r.link.Past.SeeDeletedOffsets(r.link.Name, name, slices.Collect(maps.Keys(deleted[name])))
 		err := r.deleteOffsets(ctx, name, deleted[name])
@@ -134,6 +137,36 @@ func (r *groupRound) copyDeletions(ctx context.Context) error {
 		r.mu.Unlock()
 	}
 	return nil
+}
+
+// keep remembers offsets that stay, so that the status names their group.
+func (g *Syncer) keep(name string, offsets groupOffsets) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if len(offsets) > 0 {
+		maps.Copy(offsets, g.kept[name])
+		g.kept[name] = offsets
+	}
+}
+
+// forgetKept drops the groups whose kept offsets the source has again, or that this node no longer has.
+func (r *groupRound) forgetKept(ctx context.Context) {
+	r.mu.Lock()
+	kept := maps.Clone(r.kept)
+	r.mu.Unlock()
+	for _, name := range slices.Sorted(maps.Keys(kept)) {
+		stored, _, err := r.link.Groups.Positions(ctx, name)
+		stays := err != nil && !errors.Is(err, errcode.NotCoordinator)
+		for tp := range kept[name] {
+			_, isStored := stored[tp]
+			stays = stays || isStored && r.Dropped(name, tp) && r.isMirrored(tp)
+		}
+		if !stays {
+			r.mu.Lock()
+			delete(r.kept, name)
+			r.mu.Unlock()
+		}
+	}
 }
 
 func (r *groupRound) failDeletion(name string, err error) {

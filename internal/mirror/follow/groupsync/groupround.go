@@ -66,6 +66,7 @@ func (g *Syncer) sync(ctx context.Context, final bool) (reached bool, err error)
 	}
 	r.repeatLeftDeletions(ctx)
 	r.fail(r.copyDeletions(ctx))
+	r.forgetKept(ctx)
 	r.fail(g.settleDoubts(ctx))
 	if len(r.withheld) > 0 {
 		r.fail(fmt.Errorf("cannot confirm that the source still has the mirrored log of %s", phrase.Names(r.withheld)))

@@ -44,6 +44,8 @@ type Syncer struct {
 	missing map[string]missingOffsets
 	// left has the deletions that were confirmed while another node coordinated the group.
 	left map[string]leftDeletion
+	// kept has the offsets that the source no longer has and that stay here, of the groups that this node coordinates.
+	kept map[string]groupOffsets
 	// shares has the settings of share groups, and configured the groups that have any at the source.
 	shares     map[string]*shareSettings
 	configured configuredGroups
@@ -116,6 +118,7 @@ func New(link *host.Link, peers *peer.Router) *Syncer {
 		link: link, peers: peers, writing: make(chan struct{}, 1), groups: map[string]*syncedGroup{},
 		topicIDs: map[string]types.TopicID{}, missing: map[string]missingOffsets{}, shares: map[string]*shareSettings{},
 		due: make(chan struct{}, 1), endsRead: make(chan struct{}, 1), left: map[string]leftDeletion{},
+		kept: map[string]groupOffsets{},
 	}
 	g.writing <- struct{}{}
 	return g

@@ -30,7 +30,7 @@ func (g *Syncer) WaitingNotes() []verdict.Note {
 			}
 		}
 	}
-	missing := slices.Collect(maps.Keys(g.missing))
+	missing, kept := slices.Collect(maps.Keys(g.missing)), slices.Sorted(maps.Keys(g.kept))
 	g.mu.Unlock()
 	var notes []verdict.Note
 	add := func(detail string, groups []string) {
@@ -44,6 +44,12 @@ func (g *Syncer) WaitingNotes() []verdict.Note {
 	add("offsets wait for their records to be mirrored: ", names)
 	if g.link.IsRunning() {
 		add("the source has yet to confirm that it has deleted offsets of: ", missing)
+	}
+	if len(kept) > 0 && g.link.IsRunning() {
+		notes = append(notes, verdict.Note{
+			Area: verdict.Groups, Level: verdict.Warn, Kind: verdict.Held, Fix: "if they must start afresh, delete them here too",
+			Detail: "the source may have lost rather than deleted the offsets of these groups, so they stay here: " + phrase.Names(kept),
+		})
 	}
 	return notes
 }
