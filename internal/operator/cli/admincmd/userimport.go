@@ -51,6 +51,9 @@ func (c *userImportCmd) Run(ctx context.Context, s cmdenv.Streams) error {
 	if kept > 0 {
 		fmt.Fprintf(s.Err, "warning: existing credentials kept: %d; their passwords may differ from the imported ones, and --replace overwrites them\n", kept)
 	}
+	if found.FromPasswords {
+		fmt.Fprintln(s.Err, uncomparedNote)
+	}
 	if c.DryRun {
 		fmt.Fprintln(s.Err, "dry run: nothing was changed")
 	}
