@@ -104,6 +104,10 @@ func TestFormerPrimaryFollowsWhatWasRevokedMeanwhile(t *testing.T) {
 				must.NoError(t, err, deleted.Error())
 			}
 
+			if c.isPartial {
+				grant(t, a, allowed("kept", acl.Write, acl.Topic, acl.Wildcard))
+			}
+
 			sessions := map[string]func() error{}
 			for _, user := range users {
 				sessions[user] = openSession(t, a, user, "old")
@@ -113,8 +117,10 @@ func TestFormerPrimaryFollowsWhatWasRevokedMeanwhile(t *testing.T) {
 			if strings.Contains(preview, "are removed here") == c.isPartial {
 				t.Errorf("the preview: %s", preview)
 			}
-			operate(t, a).run("mirror", "failback", "m", "--yes")
+			result, _ := operate(t, a).run("mirror", "failback", "m", "--yes")
 			if c.isPartial {
+				requireText(t, result, "keeps its SCRAM users")
+				harness.Eventually(t, "the grant on the topic is gone", func() bool { return !a.Image().ACLs().Has(revoked) })
 				awaitNote(t, a, verdict.Fail, "revoked at the source before the failback")
 				awaitNote(t, a, verdict.Warn, "able to authenticate here: deleted")
 				must.NoError(t, sessions["deleted"]())

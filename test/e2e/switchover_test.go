@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"tidemark/internal/core/acl"
 	"tidemark/internal/core/meta"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/mirrorconfig"
@@ -180,7 +181,12 @@ func TestSwitchoverFromAnotherSource(t *testing.T) {
 // are needed, LOG_ALIGNMENT waits: the leader has cut, and fetches nothing.
 func TestAbandonReadsTheCutBack(t *testing.T) {
 	t.Parallel()
-	a, b := startSide(t, "A", 3), startSide(t, "B", 1)
+	options := []harness.Option{
+		harness.WithSetting("authorizer", "acl"), harness.WithSetting("super.users", "User:ANONYMOUS"),
+		harness.WithSetting("mirror.acl.sync.ms", "10"),
+	}
+	a, _ := startSideWith(t, "A", 3, options...)
+	b, _ := startSideWith(t, "B", 1, options...)
 	a.createTopic(t, 1)
 	a.write(t, 1, "first", 3)
 	mirrorOf(t, b.any(), mirrorconfig.Spec{Bootstrap: a.addresses()})
@@ -189,6 +195,8 @@ func TestAbandonReadsTheCutBack(t *testing.T) {
 	a.write(t, 1, "own", 2)
 	b.failOver(t, 1)
 	leader := a.nodes[a.record(0).Leader]
+	unmirrored := allowed("unmirrored", acl.Read, acl.Topic, backTopic)
+	grant(t, leader, unmirrored)
 	for _, n := range a.nodes {
 		if n != leader {
 			n.Stop(t)
@@ -213,12 +221,19 @@ func TestAbandonReadsTheCutBack(t *testing.T) {
 	harness.Eventually(t, "the leader has made its first cut and waits", func() bool {
 		return a.logEnd(t, 0) == 3 && a.record(0).Mirror.State == meta.MirrorLogAlignment
 	})
+	truncatedAt := leader.Now()
+	harness.Eventually(t, "the syncs have had several rounds", func() bool {
+		return syncOf(describe(t, leader), "metadata").LastSuccess > truncatedAt+1000
+	})
 	if _, err := m.Abandon(ctx, "m", nil); err != nil {
 		t.Fatal(err)
 	}
 	harness.Eventually(t, "it is written again", func() bool { return a.record(0).Writable && a.logEnd(t, 0) == 5 })
 	if after := leader.LogBytes(t, backTopic, 0); string(after) != string(before) {
 		t.Errorf("the log is not what it was: %d bytes, %d before", len(after), len(before))
+	}
+	if !leader.Image().ACLs().Has(unmirrored) {
+		t.Error("a grant is gone")
 	}
 	rec := a.record(0)
 	if len(rec.Timelines) != 2 || rec.Timelines[1].FirstOffset != 5 || len(rec.Promotions) != 0 || len(rec.OwnTimelines) != 2 {

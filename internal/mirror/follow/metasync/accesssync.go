@@ -8,6 +8,7 @@ import (
 
 	"tidemark/internal/base/clock"
 	"tidemark/internal/config"
+	core "tidemark/internal/core/mirror"
 	"tidemark/internal/core/standby/verdict"
 	"tidemark/internal/core/types"
 	"tidemark/internal/mirror/host"
@@ -62,7 +63,7 @@ func (syncer *Syncer) runAccessSync(s *accessSync) {
 			return
 		}
 		every := s.interval(link.Settings())
-		if _, met := link.Health.Last(host.SyncMetadata); every < 0 || !link.IsRunning() || !met {
+		if _, met := link.Health.Last(host.SyncMetadata); every < 0 || !link.IsRunning() || !met || syncer.mayBeAbandoned() {
 			wait = securityPatience
 			continue
 		}
@@ -88,6 +89,27 @@ func (syncer *Syncer) runAccessSync(s *accessSync) {
 			s.readAt.Store(int64(began))
 		}
 	}
+}
+
+// mayBeAbandoned reports whether a failback has copied nothing yet. This cluster can then be the primary again, with
+// the rights that it had.
+func (syncer *Syncer) mayBeAbandoned() (may bool) {
+	if !syncer.link.Record().FailedBack {
+		return false
+	}
+	image, filter := syncer.link.Node.Image(), syncer.link.Filter()
+	for t := range image.TopicsByName() {
+		for p := range image.PartitionsOf(t.ID) {
+			switch rec := p.Record; {
+			case rec == nil || !t.Record.IsProduction() || !filter.Topic(t.Record.Name):
+			case rec.Writable || core.MayGoBack(rec):
+				may = true
+			case rec.IsMirror() && rec.Mirror.Name == syncer.link.Name && rec.Mirror.Copied:
+				return false
+			}
+		}
+	}
+	return may
 }
 
 // isLasting reports whether more rounds would copy no more, so that the failure is a finding and no reason to wait.

@@ -3,6 +3,7 @@ package failback
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -46,7 +47,9 @@ func (svc *Service) Failback(ctx context.Context, name string, r status.Failback
 		err = svc.shortenStay(ctx, &p)
 	}
 	if message != nil {
-		p.Message, p.Findings = message, note.Outcome.Of("mirroring").For(message...)
+		kept := slices.DeleteFunc(p.Findings, func(n note.Note) bool { return n.Code != preview.FindingRights })
+		p.Findings = append(note.Outcome.Of("mirroring").For(message...), kept...)
+		p.Message = note.Messages(p.Findings)
 	}
 	if err == nil {
 		if failure := sourcefence.RemoveAfterRollback(ctx, svc.env, name, topicsOf(&p)); failure != nil {

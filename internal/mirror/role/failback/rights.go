@@ -20,11 +20,17 @@ import (
 func (svc *Service) handOverRights(ctx context.Context, p *status.Preview, r status.PreviewRequest) error {
 	image := svc.env.Node.Image()
 	e, exists := image.Mirror(p.Mirror)
-	if !exists || !preview.IsOfFormerPrimary(p, r) || !preview.EndsPrimary(image, e.Record, r.Topics) {
+	if !exists || !preview.IsOfFormerPrimary(p, r) {
 		return nil
 	}
+	if !preview.EndsPrimary(image, e.Record, r.Topics) {
+		taken := topicsOf(p)
+		return svc.handOverAccess(ctx, e.Record, true, func(b acl.Binding) bool {
+			return b.Resource == acl.Topic && b.Pattern == acl.Literal && slices.Contains(taken, b.Name)
+		})
+	}
 	isRepeated := e.Record.FailedBack && e.Record.Want != meta.WantStopped // the standby may have got its own since
-	if err := svc.handOverAccess(ctx, e.Record, isRepeated); err != nil {
+	if err := svc.handOverAccess(ctx, e.Record, isRepeated, func(acl.Binding) bool { return true }); err != nil {
 		return err
 	}
 	if isRepeated {
@@ -68,8 +74,8 @@ func hasFailedBack(rec *meta.PartitionRecord) bool {
 	return rec != nil && rec.IsMirror() && rec.Mirror.State != meta.MirrorStarting
 }
 
-// handOverAccess hands over what the mirror's filters cover. onlyGrants leaves alone what lets nobody in.
-func (svc *Service) handOverAccess(ctx context.Context, rec *meta.MirrorRecord, onlyGrants bool) error {
+// handOverAccess hands over what the mirror's filters and selects cover. onlyGrants leaves alone what lets nobody in.
+func (svc *Service) handOverAccess(ctx context.Context, rec *meta.MirrorRecord, onlyGrants bool, selects func(acl.Binding) bool) error {
 	s, err := mirrorconfig.SettingsOf(svc.env.Config.Mirror, rec.Settings)
 	if err != nil {
 		return err
@@ -85,7 +91,7 @@ func (svc *Service) handOverAccess(ctx context.Context, rec *meta.MirrorRecord, 
 	return svc.env.CommitAll(ctx, func(image *meta.Image) ([]meta.Plan, error) {
 		var acls []acl.Binding
 		for e := range image.ACLs().All() {
-			if b := e.Record.Binding(); (b.Permission == acl.Allow || !onlyGrants) && f.Copies(b) {
+			if b := e.Record.Binding(); (b.Permission == acl.Allow || !onlyGrants) && f.Copies(b) && selects(b) {
 				acls = append(acls, b)
 			}
 		}

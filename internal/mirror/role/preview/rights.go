@@ -42,6 +42,9 @@ func EndsPrimary(image *meta.Image, rec *meta.MirrorRecord, only []string) bool 
 	return true
 }
 
+// FindingRights is the code of the warning about the rights that a failback removes or leaves in force.
+const FindingRights = "rights"
+
 // rightsNotes says what a failback does to this cluster's grants and users, if it has any.
 func rightsNotes(env *host.Env, rec *meta.MirrorRecord, p *status.Preview, r status.PreviewRequest) []note.Note {
 	image := env.Node.Image()
@@ -51,9 +54,9 @@ func rightsNotes(env *host.Env, rec *meta.MirrorRecord, p *status.Preview, r sta
 	case !hasRights || !IsOfFormerPrimary(p, r):
 		return nil
 	case EndsPrimary(image, rec, r.Topics):
-		return note.Warning.Of("rights").For("ACLs, quotas and SCRAM users that the source does not have are removed here, " +
+		return note.Warning.Of(FindingRights).For("ACLs, quotas and SCRAM users that the source does not have are removed here, " +
 			"and so are passwords that it has changed.")
 	}
-	return note.Warning.Of("rights").For("Other topics stay writable here, so this cluster keeps its grants and SCRAM users. " +
-		"Repeat here what has been revoked at the source since the failover.")
+	return note.Warning.Of(FindingRights).For("Other topics stay writable here, so this cluster keeps its SCRAM users, " +
+		"and each grant that does not name a topic of this failback. Repeat here what has been revoked at the source since the failover.")
 }
